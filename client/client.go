@@ -1,12 +1,12 @@
-// Package client runs executions on this node. It registers with the region's servers, keeps one session with
-// their leader, starts assigned executions as space allows, stores outputs and logs durably, and reports each
-// result until a raft index answers it. It decides nothing about a partition: the servers' log does.
+// Package client runs executions on this node. It registers with the region's servers, keeps one session with their leader,
+// starts assigned executions as capacity allows, stores outputs and logs durably, and reports each result until the servers
+// acknowledge it with a raft index. It decides nothing about a partition: the servers' log does.
 //
-// The packages below it do the work: session (the stream and its lease), execution (the pure state machine
-// and the queue), worker (the loop that carries out the decisions of execution), driver, sandbox (directories
-// and variables), split, merge, results (of other runs, as inputs), manifest (shards read ahead), checkpoint
-// (state for a restart), fingerprint (the node's resources and attributes), devices (its GPUs and so on), room (free space on its disk) and
-// serve (data for other nodes). This package wires them.
+// The packages below it do the work: session (the stream and its lease), execution (the pure state machine and the queue), worker
+// (the loop that carries out the decisions of execution), driver, sandbox (directories and variables), split, merge, results (of
+// other runs, as inputs), manifest (shards read ahead), checkpoint (state for a restart), fingerprint (the node's resources and
+// attributes), devices (GPUs and other devices), diskgc (free disk space) and serve (data for other nodes). This package wires
+// them.
 package client
 
 import (
@@ -48,12 +48,12 @@ import (
 
 // Client is one node of a region.
 type Client struct {
-	cfg  Config
-	id   sheaf.NodeID
-	dir  string        // the data directory
-	own  *scratch.Dir  // dir, if it is temporary
-	disk *durable.Disk // syncs the data directory, unless that is temporary
-	file *checkpoint.File
+	cfg        Config
+	id         sheaf.NodeID
+	dir        string        // the data directory
+	tempDir    *scratch.Dir  // dir, if it is temporary
+	disk       *durable.Disk // syncs the data directory, unless that is temporary
+	checkpoint *checkpoint.File
 
 	nodeSources []sheaf.NodeSource // advertised to the servers; set before the first session
 	lastSession uint64             // as recorded in the data directory; 0 if it is not
@@ -61,7 +61,7 @@ type Client struct {
 	nodes serve.Nodes
 	ran   atomic.Bool
 
-	working atomic.Pointer[working] // while Run lasts
+	running atomic.Pointer[components] // set while Run is running
 
 	ready    chan struct{} // closed at the first welcome
 	welcomed sync.Once
@@ -70,18 +70,18 @@ type Client struct {
 // New checks cfg, prepares the data directory and locks it: no other client can use it until Run has ended or
 // [Client.Close] is called. It starts nothing.
 func New(cfg Config) (*Client, error) {
-	cfg, err := cfg.filled()
+	cfg, err := cfg.withDefaults()
 	if err != nil {
 		return nil, err
 	}
 	c := &Client{cfg: cfg, dir: cfg.DataDir, disk: new(durable.Disk), ready: make(chan struct{})}
 	if c.dir == "" {
-		if c.own, err = scratch.New(); err != nil {
+		if c.tempDir, err = scratch.New(); err != nil {
 			return nil, err
 		}
-		c.dir, c.disk = c.own.Path, durable.Temporary()
-		if c.own.InRAM {
-			cfg.Logger.Warn("the data of tasks fills the machine's memory: no disk has a place for it; set TMPDIR to a directory on a disk",
+		c.dir, c.disk = c.tempDir.Path, durable.Temporary()
+		if c.tempDir.InRAM {
+			cfg.Logger.Warn("task data is stored in RAM: no usable directory on a disk; set TMPDIR to a directory on a disk",
 				"directory", c.dir)
 		}
 	}
@@ -95,31 +95,31 @@ func New(cfg Config) (*Client, error) {
 func (c *Client) open() error {
 	for _, d := range []string{"", "drivers"} {
 		if err := c.disk.MkdirAll(filepath.Join(c.dir, d), 0o711); err != nil {
-			return fmt.Errorf("make the data directory: %w", err)
+			return fmt.Errorf("create the data directory: %w", err)
 		}
 	}
 	if err := c.openCheckpoint(); err != nil {
 		return err
 	}
-	if err := c.recall(); err != nil {
+	if err := c.loadLastSession(); err != nil {
 		return err
 	}
 	if err := c.clearScratch(); err != nil {
 		return err
 	}
 	if c.lastSession != 0 {
-		if err := c.writeMark(); err != nil {
+		if err := c.writeMarker(); err != nil {
 			return err
 		}
 	}
-	id, err := c.file.Value(nodeKey)
+	id, err := c.checkpoint.Value(nodeKey)
 	if err != nil {
 		return fmt.Errorf("read the node's identity: %w", err)
 	}
 	if id == "" {
 		id = randomID()
-		if err := c.file.SetValue(nodeKey, id); err != nil {
-			return fmt.Errorf("keep the node's identity: %w", err)
+		if err := c.checkpoint.SetValue(nodeKey, id); err != nil {
+			return fmt.Errorf("store the node's identity: %w", err)
 		}
 	}
 	c.id = sheaf.NodeID(id)
@@ -127,32 +127,32 @@ func (c *Client) open() error {
 }
 
 func (c *Client) openCheckpoint() (err error) {
-	if c.own != nil {
-		c.file, err = checkpoint.OpenTemporary()
+	if c.tempDir != nil {
+		c.checkpoint, err = checkpoint.OpenTemporary()
 		return err
 	}
-	damaged, file, err := checkpoint.Open(filepath.Join(c.dir, checkpointName))
-	if damaged != nil {
-		c.cfg.Logger.Warn("the checkpoint is damaged and was moved aside: executions of the earlier process are ended", "error", damaged)
+	corruption, file, err := checkpoint.Open(filepath.Join(c.dir, checkpointName))
+	if corruption != nil {
+		c.cfg.Logger.Warn("moved a corrupt checkpoint aside; killing the executions of the previous process", "error", corruption)
 	}
 	if err != nil {
 		return err
 	}
-	c.file = file
+	c.checkpoint = file
 	return nil
 }
 
-// scratch is the directory for spools and the drivers' sockets.
-func (c *Client) scratch() string { return filepath.Join(c.dir, "tmp") }
+// scratchDir is the directory for spools and the drivers' sockets.
+func (c *Client) scratchDir() string { return filepath.Join(c.dir, "tmp") }
 
 // clearScratch removes the files of a killed agent. The checkpoint is open by now, so nobody else uses the
 // directory.
 func (c *Client) clearScratch() error {
-	if err := rmtree.Tree(c.scratch()); err != nil {
+	if err := rmtree.Tree(c.scratchDir()); err != nil {
 		return fmt.Errorf("clear the directory of temporary files: %w", err)
 	}
-	if err := os.Mkdir(c.scratch(), 0o711); err != nil {
-		return fmt.Errorf("make the directory of temporary files: %w", err)
+	if err := os.Mkdir(c.scratchDir(), 0o711); err != nil {
+		return fmt.Errorf("create the directory of temporary files: %w", err)
 	}
 	return nil
 }
@@ -174,12 +174,12 @@ func (c *Client) Close() error {
 
 func (c *Client) release() error {
 	var errs []error
-	if c.file != nil {
-		errs = append(errs, c.file.Close())
-		c.file = nil
+	if c.checkpoint != nil {
+		errs = append(errs, c.checkpoint.Close())
+		c.checkpoint = nil
 	}
-	if c.own != nil {
-		errs = append(errs, c.own.Remove())
+	if c.tempDir != nil {
+		errs = append(errs, c.tempDir.Remove())
 	}
 	return errors.Join(errs...)
 }
@@ -200,9 +200,9 @@ func (c *Client) ID() sheaf.NodeID { return c.id }
 // Cluster is the ID of the node's cluster, empty until the node has joined one. It is known until Run has
 // ended.
 func (c *Client) Cluster() string {
-	id, err := c.file.Value(clusterKey)
+	id, err := c.checkpoint.Value(clusterKey)
 	if err != nil {
-		c.cfg.Logger.Warn("cluster's ID not read", "error", err)
+		c.cfg.Logger.Warn("cannot read the cluster ID", "error", err)
 	}
 	return id
 }
@@ -210,20 +210,19 @@ func (c *Client) Cluster() string {
 // Ready is closed once a leader has welcomed the node for the first time.
 func (c *Client) Ready() <-chan struct{} { return c.ready }
 
-// Nodes is the service that servers and other clients ask for logs, records,
-// files and previews. The agent registers it on its RPC listener; before Run
-// and after it every call answers Unavailable.
+// Nodes is the service through which servers and other clients read logs, records, files and previews. The agent registers it on
+// its RPC listener; before and after Run every call returns Unavailable.
 func (c *Client) Nodes() wire.NodesServer { return &c.nodes }
 
-// Run runs the client until ctx ends, and is called once. Before it returns it hands its queue back to the leader, and
-// ends programs and WASM. Containers go on, and the next Run on the same data directory re-attaches to them. An error is a failure of
-// the node itself, such as a disk that fails to sync.
+// Run runs the client until ctx is done, and is called once. Before it returns it hands its queue back to the leader, and kills
+// exec and WASM tasks. Containers keep running, and the next Run on the same data directory re-attaches to them. An error is a
+// failure of the node itself, such as a disk that fails to sync.
 func (c *Client) Run(ctx context.Context) (err error) {
 	if c.ran.Swap(true) {
 		return sheaf.Internal.New("the client's Run was already called")
 	}
 	defer func() { err = errors.Join(err, c.release()) }()
-	if c.own != nil {
+	if c.tempDir != nil {
 		go c.clearLeftovers()
 	}
 	if err := oomscore.MakeRoom(); err != nil {
@@ -246,35 +245,37 @@ func (c *Client) Run(ctx context.Context) (err error) {
 		return err
 	}
 	reader := devices.New(c.cfg.DeviceDirs, c.cfg.Logger)
-	found := reader.Read(ctx)
+	inventory := reader.Read(ctx)
 	peers := newPeers(c.cfg)
 	defer peers.close()
-	chain := &results.Reader{Node: c.id, Peer: peers.node, Stores: st.Run}
-	hosts := &httpio.Throttle{}
-	sources, kept, err := c.sources(chain, hosts)
+	resultReader := &results.Reader{Node: c.id, Peer: peers.node, Stores: st.Run}
+	throttle := &httpio.Throttle{}
+	sources, fileCache, err := c.sources(resultReader, throttle)
 	if err != nil {
 		return err
 	}
 	keys := &datatoken.Keys{}
 	w := worker.New(worker.Config{
-		Place: sandbox.Place{NodeID: c.id, NodeName: c.cfg.Name, Region: c.cfg.Region, Datacenter: c.cfg.Datacenter,
+		Node: sandbox.Node{NodeID: c.id, NodeName: c.cfg.Name, Region: c.cfg.Region, Datacenter: c.cfg.Datacenter,
 			Attributes: fp.Attributes},
-		Resources: fp.Resources, Slots: c.cfg.Slots, AtMost: c.cfg.AtMost, Devices: found, Drivers: c.plugins(),
-		KeepDrivers: c.cfg.KeepDrivers, Within: c.within(limits), Sockets: c.sockets(),
+		Resources: fp.Resources, Slots: c.cfg.Slots, MaxConcurrent: c.cfg.AtMost, Devices: inventory, Drivers: c.plugins(),
+		KeepDrivers: c.cfg.KeepDrivers, InProcess: c.inProcessDrivers(limits), Sockets: c.sockets(),
 		DriverDir: filepath.Join(c.dir, "drivers"),
-		Store:     st, Checkpoint: c.file, Spaces: spaces, Secrets: secret.NewFiles(string(c.id)), Sources: sources,
-		Places: c.places(hosts), TempDir: c.scratch(), Ahead: c.cfg.CacheBytes / 4, Held: kept.Held, Paused: hosts.Paused,
-		Peer: peers.node, PeerAt: peers.at, Keys: keys, Logger: c.cfg.Logger,
+		Store:     st, Checkpoint: c.checkpoint, Spaces: spaces, Secrets: secret.NewFiles(string(c.id)), Sources: sources,
+		Destinations: c.publishConfig(throttle), TempDir: c.scratchDir(), PrefetchBytes: c.cfg.CacheBytes / 4, CachedBytes: fileCache.Held,
+		Paused: throttle.Paused,
+		Peer:   peers.node, PeerAt: peers.atAddress, Keys: keys, Logger: c.cfg.Logger,
 	})
-	h := &handler{Worker: w, client: c, fingerprint: fp, devices: found}
+	h := &handler{Worker: w, client: c, fingerprint: fp, devices: inventory}
 	s := session.New(session.Config{Servers: c.cfg.Discovery.Servers, Dial: c.cfg.Dialer.Server, BootID: randomID(), Handler: h,
 		Logger: c.cfg.Logger})
 	w.Attach(s)
-	chain.Leader = s.Leader
-	c.working.Store(&working{w, kept, st})
-	defer c.working.Store(nil)
+	resultReader.Leader = s.Leader
+	c.running.Store(&components{w, fileCache, st})
+	defer c.running.Store(nil)
 
-	c.nodes.Open(serve.Source{Store: st, Sources: sources, Follow: w.Follow, Keys: keys, Lacks: w.Lacks, LacksResult: w.LacksResult})
+	c.nodes.Open(serve.Source{Store: st, Sources: sources, Follow: w.Follow, Keys: keys, ReportMissing: w.ReportMissing,
+		ReportMissingResult: w.ReportMissingResult})
 	defer c.nodes.Close()
 	// The worker and the session outlive ctx until the queue is returned.
 	interrupted := ctx.Done()
@@ -313,7 +314,7 @@ func (c *Client) Run(ctx context.Context) (err error) {
 		}
 	})
 	g.Go(func() error {
-		reader.Follow(ctx, func(v *devices.Inventory) {
+		reader.Watch(ctx, func(v *devices.Inventory) {
 			c.cfg.Logger.Info("the node's devices have changed", "devices", v.Attributes()[sheaf.DevicesAttribute],
 				"unhealthy", v.Attributes()[sheaf.UnhealthyDevicesAttribute])
 			w.SetDevices(v)
@@ -322,34 +323,34 @@ func (c *Client) Run(ctx context.Context) (err error) {
 		})
 		return nil
 	})
-	keeper := c.room(st, kept, w)
+	gc := c.newDiskGC(st, fileCache, w)
 	g.Go(func() error {
-		_ = keeper.Run(ctx) // ends only with ctx
+		_ = gc.Run(ctx) // ends only with ctx
 		return nil
 	})
 	g.Go(func() error {
-		expireFailed(ctx, st, c.cfg.Logger)
+		runFailedOutputGC(ctx, st, c.cfg.Logger)
 		return nil
 	})
 	return g.Wait()
 }
 
-// within returns the constructors of the drivers that run in this process. Without cgroups there are none: the driver
-// would have to look for the leftovers of programs among the agent's own children.
-func (c *Client) within(cgroups bool) map[string]func() drivers.Driver {
-	made := map[string]func() drivers.Driver{}
+// inProcessDrivers returns the constructors of the drivers that run in this process. Without cgroups there are none: the driver
+// would have to find the orphans of tasks among the agent's own children.
+func (c *Client) inProcessDrivers(cgroups bool) map[string]func() drivers.Driver {
+	constructors := map[string]func() drivers.Driver{}
 	for _, d := range c.cfg.Drivers {
 		if d.Within && cgroups {
-			made[d.Name] = func() drivers.Driver {
+			constructors[d.Name] = func() drivers.Driver {
 				e := exec.New()
-				if c.own != nil { // the temporary files of tasks belong on the same disk
+				if c.tempDir != nil { // the temporary files of tasks belong on the same disk
 					e.TempDir = filepath.Dir(c.dir)
 				}
 				return e
 			}
 		}
 	}
-	return made
+	return constructors
 }
 
 // sockets returns the sockets that drivers need, by driver.
@@ -366,13 +367,13 @@ func (c *Client) plugins() []plugin.Config {
 	var list []plugin.Config
 	for _, d := range c.cfg.Drivers {
 		env := slices.Clone(d.Env)
-		if c.own != nil { // the temporary files of tasks belong on the same disk
+		if c.tempDir != nil { // the temporary files of tasks belong on the same disk
 			env = append(env, "TMPDIR="+filepath.Dir(c.dir))
 		}
 		if d.Options != nil {
 			env = append(env, plugin.Setting(d.Options))
 		}
-		list = append(list, plugin.Config{Name: d.Name, Command: d.Command, Env: env, SocketDir: c.scratch(), Checksum: d.Checksum,
+		list = append(list, plugin.Config{Name: d.Name, Command: d.Command, Env: env, SocketDir: c.scratchDir(), Checksum: d.Checksum,
 			MTLS: d.Checksum != nil, Log: c.cfg.Logger})
 	}
 	return list

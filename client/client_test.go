@@ -135,7 +135,7 @@ func TestKill(t *testing.T) {
 	}
 }
 
-// TestUnansweredSurviveRestart: the next process lists results that were durable and sent but not answered,
+// TestUnansweredSurviveRestart: the next process lists results that were durable and sent but not acked,
 // and sends them again under its own session.
 func TestUnansweredSurviveRestart(t *testing.T) {
 	const n = 50
@@ -227,7 +227,7 @@ func TestLeaseExpiry(t *testing.T) {
 	if began {
 		t.Fatal("the second began without a lease")
 	}
-	l.result("r.1.1") // the next pulse brings a lease
+	l.result("r.1.1") // the next heartbeat brings a lease
 }
 
 func TestTimeoutAndExit(t *testing.T) {

@@ -15,8 +15,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// Discovery finds the other members of the region. The agent answers from gossip; its answers are hints and
-// may be stale.
+// Discovery finds the other members of the region. The agent implements it with gossip, so its results are hints and may be stale.
 type Discovery interface {
 	// Servers lists the RPC addresses (host:port) of the region's servers, the
 	// likeliest leader first. An empty list means that none is known yet.
@@ -36,8 +35,8 @@ type Driver struct {
 	// Within runs the driver in the client's process if tasks can be limited there. Short programs then take much less
 	// time. Only the driver exec can do so.
 	Within bool
-	// Socket is that of a daemon without which the driver cannot work; "" if there is none. While it is missing, the
-	// client does not start the driver to ask for its health again.
+	// Socket is the socket of a daemon that the driver needs; "" if there is none. While it is missing, the client does not start the
+	// driver to check its health.
 	Socket string
 	// Options are returned by plugin.Options in its process.
 	Options map[string]string
@@ -72,7 +71,7 @@ type Config struct {
 	// Slots, if positive, is the number of executions that the node runs at once, regardless of their
 	// resources. It is for benchmarks with drivers that use nothing.
 	Slots int
-	// AtMost, if positive, limits the number of concurrent executions besides their resources.
+	// MaxConcurrent, if positive, limits the number of concurrent executions besides their resources.
 	AtMost int
 
 	// DeviceDirs are directories with CDI specifications of this node's devices. Later ones take precedence. Two clients on
@@ -81,7 +80,7 @@ type Config struct {
 
 	Attributes map[string]string // added to the fingerprint's
 	Drivers    []Driver
-	// KeepDrivers keeps the processes of the drivers after the start, because work for them is sure to come.
+	// KeepDrivers keeps the driver processes running after startup, because work for them is certain to come.
 	KeepDrivers bool
 	FileRoots   []FileRoot
 	Buckets     []s3.Bucket  // readable by jobs; tried in this order
@@ -91,8 +90,8 @@ type Config struct {
 	// CacheBytes bounds the cache of files fetched from elsewhere; 0 is DefaultCache.
 	CacheBytes int64
 
-	// Room sets how full the disk of DataDir may get before the client frees space; zero fields are
-	// DefaultRoom. LookEvery is the interval between checks; 0 is DefaultLook.
+	// DiskLimits sets how full the disk of DataDir may get before the client frees space; zero fields are DefaultDiskLimits.
+	// GCInterval is the interval between checks; 0 is DefaultGCInterval.
 	Room      diskgc.Limits
 	LookEvery time.Duration
 
@@ -105,19 +104,18 @@ type Config struct {
 	Logger *slog.Logger // discards
 }
 
-// DefaultCache is the default size of the cache of fetched files: enough for a day's inputs, and small beside
-// today's disks.
+// DefaultCache is the default size of the cache of fetched files: enough for a day's inputs, and small compared with current disks.
 const DefaultCache = 20 << 30
 
-// DefaultRoom leaves a tenth of the disk to running work.
-var DefaultRoom = diskgc.Limits{Disk: 90, Inodes: 90}
+// DefaultDiskLimits leaves a tenth of the disk to running work.
+var DefaultDiskLimits = diskgc.Limits{Disk: 90, Inodes: 90}
 
-// DefaultLook is short beside the time in which a tenth of a disk fills, and long beside the time that
-// measuring all runs takes on a full one.
-const DefaultLook = time.Minute
+// DefaultGCInterval is short compared with the time to fill a tenth of a disk, and long compared with the time to measure all
+// runs on a full one.
+const DefaultGCInterval = time.Minute
 
-// filled checks c and fills in the defaults.
-func (c Config) filled() (Config, error) {
+// withDefaults validates c and fills in the defaults.
+func (c Config) withDefaults() (Config, error) {
 	if c.Name == "" {
 		host, err := os.Hostname()
 		if err != nil {
@@ -151,8 +149,8 @@ func (c Config) filled() (Config, error) {
 		}
 	}
 	c.CacheBytes = cmp.Or(c.CacheBytes, DefaultCache)
-	c.Room.Disk, c.Room.Inodes = cmp.Or(c.Room.Disk, DefaultRoom.Disk), cmp.Or(c.Room.Inodes, DefaultRoom.Inodes)
-	c.LookEvery = cmp.Or(c.LookEvery, DefaultLook)
+	c.Room.Disk, c.Room.Inodes = cmp.Or(c.Room.Disk, DefaultDiskLimits.Disk), cmp.Or(c.Room.Inodes, DefaultDiskLimits.Inodes)
+	c.LookEvery = cmp.Or(c.LookEvery, DefaultGCInterval)
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}

@@ -9,19 +9,19 @@ import (
 )
 
 const (
-	// keepFailed is how long a node keeps outputs of failed attempts: until somebody has looked at the failure.
-	keepFailed = 24 * time.Hour
-	// failedEvery is the interval between checks of their age.
-	failedEvery = 10 * time.Minute
+	// failedOutputTTL is how long a node keeps outputs of failed attempts: long enough for somebody to investigate.
+	failedOutputTTL = 24 * time.Hour
+	// failedOutputGCInterval is the interval between checks of their age.
+	failedOutputGCInterval = 10 * time.Minute
 )
 
-// expireFailed deletes outputs of failed attempts once their time is over, until ctx ends.
-func expireFailed(ctx context.Context, st *store.Store, log *slog.Logger) {
-	tick := time.NewTicker(failedEvery)
+// runFailedOutputGC deletes expired outputs of failed attempts until ctx is done.
+func runFailedOutputGC(ctx context.Context, st *store.Store, log *slog.Logger) {
+	tick := time.NewTicker(failedOutputGCInterval)
 	defer tick.Stop()
 	for {
-		if _, err := st.DropFailed(ctx, time.Now().Add(-keepFailed), 0); err != nil && ctx.Err() == nil {
-			log.Warn("old outputs of failed attempts not deleted", "error", err)
+		if _, err := st.DropFailed(ctx, time.Now().Add(-failedOutputTTL), 0); err != nil && ctx.Err() == nil {
+			log.Warn("cannot delete expired outputs of failed attempts", "error", err)
 		}
 		select {
 		case <-tick.C:

@@ -10,7 +10,7 @@ import (
 )
 
 // TestRuntimeComesAndGoes: the servers learn when a driver's runtime starts after the agent, and when it is gone.
-// Executions of other drivers go on meanwhile.
+// Executions of other drivers continue meanwhile.
 func TestRuntimeComesAndGoes(t *testing.T) {
 	t.Run("asked", func(t *testing.T) { runtimeComesAndGoes(t, false) })
 	t.Run("with a socket to look for", func(t *testing.T) { runtimeComesAndGoes(t, true) })

@@ -63,7 +63,7 @@ type leader struct {
 	pulse      *wire.Pulse
 	// Settings.
 	leaseMs    uint32
-	silent     bool // results and pulses are not answered
+	silent     bool // results and heartbeats are not acked
 	verdict    wire.Verdict
 	verdicts   map[string]wire.Verdict // by ExecutionID, before verdict
 	count      bool                    // results are counted and not kept

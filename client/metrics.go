@@ -12,29 +12,29 @@ import (
 	"github.com/sheaf-run/agent/data/output/store"
 )
 
-// Metrics of a client. An agent for trying things out may have several, which the label node tells apart.
+// Metrics of a client. A dev agent may run several clients, which the label node distinguishes.
 var (
-	metricCPU          = nodeMetric("sheaf_client_cpu_hertz", "Processor speed that the node offers to tasks, over all cores.")
-	metricCPUTaken     = nodeMetric("sheaf_client_cpu_reserved_hertz", "Processor speed that running tasks have reserved.")
-	metricMemory       = nodeMetric("sheaf_client_memory_bytes", "Memory that the node offers to tasks.")
-	metricMemoryTaken  = nodeMetric("sheaf_client_memory_reserved_bytes", "Memory that running tasks have reserved.")
-	metricDisk         = nodeMetric("sheaf_client_disk_bytes", "Disk space that the node offers to tasks.")
-	metricDiskTaken    = nodeMetric("sheaf_client_disk_reserved_bytes", "Disk space that running tasks have reserved.")
-	metricExecutions   = nodeMetric("sheaf_client_executions", "Executions on the node by state.", "state")
-	metricCached       = nodeMetric("sheaf_client_cache_bytes", "Fetched files that the node keeps.")
-	metricCacheLimit   = nodeMetric("sheaf_client_cache_limit_bytes", "Maximum size of the kept files.")
-	metricCacheRequest = nodeMetric("sheaf_client_cache_requests_total", "Requests for files of other machines by result.", "result")
+	metricCPU            = nodeMetric("sheaf_client_cpu_hertz", "Processor speed that the node offers to tasks, over all cores.")
+	metricCPUReserved    = nodeMetric("sheaf_client_cpu_reserved_hertz", "Processor speed that running tasks have reserved.")
+	metricMemory         = nodeMetric("sheaf_client_memory_bytes", "Memory that the node offers to tasks.")
+	metricMemoryReserved = nodeMetric("sheaf_client_memory_reserved_bytes", "Memory that running tasks have reserved.")
+	metricDisk           = nodeMetric("sheaf_client_disk_bytes", "Disk space that the node offers to tasks.")
+	metricDiskReserved   = nodeMetric("sheaf_client_disk_reserved_bytes", "Disk space that running tasks have reserved.")
+	metricExecutions     = nodeMetric("sheaf_client_executions", "Executions on the node by state.", "state")
+	metricCached         = nodeMetric("sheaf_client_cache_bytes", "Fetched files that the node keeps.")
+	metricCacheLimit     = nodeMetric("sheaf_client_cache_limit_bytes", "Maximum size of the kept files.")
+	metricCacheRequest   = nodeMetric("sheaf_client_cache_requests_total", "Requests for files of other machines by result.", "result")
 )
 
 func nodeMetric(name, help string, labels ...string) *prometheus.Desc {
 	return prometheus.NewDesc(name, help, append([]string{"node"}, labels...), nil)
 }
 
-// askUsage bounds how long reading the metrics waits for a busy client.
-const askUsage = time.Second
+// usageTimeout bounds how long a scrape waits for a busy client.
+const usageTimeout = time.Second
 
-// working is the part of a running client that others may use.
-type working struct {
+// components are the parts of a running client that other goroutines may use.
+type components struct {
 	worker *worker.Worker
 	cache  *cache.Cache
 	store  *store.Store
@@ -50,14 +50,14 @@ func (collector) Describe(chan<- *prometheus.Desc) {}
 
 // Collect implements prometheus.Collector.
 func (c collector) Collect(out chan<- prometheus.Metric) {
-	w := c.client.working.Load()
+	w := c.client.running.Load()
 	if w == nil {
 		return
 	}
 	value := func(d *prometheus.Desc, kind prometheus.ValueType, v float64, labels ...string) {
 		out <- prometheus.MustNewConstMetric(d, kind, v, append([]string{c.client.cfg.Name}, labels...)...)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), askUsage)
+	ctx, cancel := context.WithTimeout(context.Background(), usageTimeout)
 	defer cancel()
 	if u, err := w.worker.Usage(ctx); err == nil {
 		const mega = 1e6
@@ -65,9 +65,9 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 			offered, reserved *prometheus.Desc
 			of                func(execution.Need) float64
 		}{
-			{metricCPU, metricCPUTaken, func(n execution.Need) float64 { return float64(n.CPU) * mega }},
-			{metricMemory, metricMemoryTaken, func(n execution.Need) float64 { return float64(n.Memory) }},
-			{metricDisk, metricDiskTaken, func(n execution.Need) float64 { return float64(n.Disk) }},
+			{metricCPU, metricCPUReserved, func(n execution.Need) float64 { return float64(n.CPU) * mega }},
+			{metricMemory, metricMemoryReserved, func(n execution.Need) float64 { return float64(n.Memory) }},
+			{metricDisk, metricDiskReserved, func(n execution.Need) float64 { return float64(n.Disk) }},
 		} {
 			value(x.offered, prometheus.GaugeValue, x.of(u.Total))
 			value(x.reserved, prometheus.GaugeValue, x.of(u.Reserved))

@@ -13,8 +13,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// handler speaks to the servers for the node: its worker answers for the executions, and the handler for the
-// rest.
+// handler implements session.Handler: the worker handles executions, and handler itself the registration.
 type handler struct {
 	*worker.Worker
 	client      *Client
@@ -64,15 +63,15 @@ func (p *peers) node(id sheaf.NodeID) (wire.NodesClient, func(), error) {
 	if !ok {
 		return nil, nil, sheaf.Unavailable.Errorf("node %s is not reachable: no member of the region answers for it", id)
 	}
-	client, err := p.at(address)
+	client, err := p.atAddress(address)
 	return client, func() {}, err
 }
 
-// region returns the outputs of another region, which this region's servers pass on.
+// region returns a client for the outputs of another region, which this region's servers relay.
 func (p *peers) region(region string) (wire.NodesClient, func(), error) {
 	servers := p.cfg.Discovery.Servers()
 	if len(servers) == 0 {
-		return nil, nil, sheaf.Unavailable.Errorf("outputs lie in region %s, and no server is known that can read them", region)
+		return nil, nil, sheaf.Unavailable.Errorf("outputs are stored in region %s, and no server is known that can read them", region)
 	}
 	conn, err := p.dial(servers[0], p.cfg.Dialer.Server)
 	if err != nil {
@@ -81,8 +80,8 @@ func (p *peers) region(region string) (wire.NodesClient, func(), error) {
 	return &wire.RegionOutputs{Region: region, Relays: wire.NewRelaysClient(conn)}, func() {}, nil
 }
 
-// at returns the service of the node at an address.
-func (p *peers) at(address string) (wire.NodesClient, error) {
+// atAddress returns the service of the node at an address.
+func (p *peers) atAddress(address string) (wire.NodesClient, error) {
 	conn, err := p.dial(address, func(address string) (*grpc.ClientConn, error) { return p.cfg.Dialer.Node(address, "") })
 	if err != nil {
 		return nil, err

@@ -7,10 +7,10 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// OpenOutput opens a file of an attempt's output that this client keeps, while Run lasts. It may be moved away if nobody
+// OpenOutput opens a file of an attempt's output on this client, while Run is running. The caller may move the file if nobody
 // needs this client's data afterwards.
 func (c *Client) OpenOutput(run sheaf.RunID, partition int, attempt uint32, output, path string) (*os.File, error) {
-	w := c.working.Load()
+	w := c.running.Load()
 	if w == nil {
 		return nil, sheaf.Unavailable.New("the client is not running")
 	}

@@ -31,7 +31,7 @@ func (h *handler) Registration() (*wire.RegisterRequest, error) {
 	if err != nil {
 		return nil, err
 	}
-	adopted, err := h.client.file.Value(adoptedKey)
+	adopted, err := h.client.checkpoint.Value(adoptedKey)
 	if err != nil {
 		return nil, fmt.Errorf("read whether the data directory was adopted: %w", err)
 	}
@@ -68,12 +68,12 @@ func (h *handler) Registered(r *wire.RegisterResponse) error {
 		return sheaf.Conflict.Errorf("the data directory %s belongs to cluster %s, and the servers are of cluster %s", c.dir, old, id).
 			WithHint("use the servers of its cluster, or an empty data directory")
 	}
-	if err := c.file.SetValues(map[string]string{clusterKey: id, sessionKey: strconv.FormatUint(r.GetSession(), 10),
+	if err := c.checkpoint.SetValues(map[string]string{clusterKey: id, sessionKey: strconv.FormatUint(r.GetSession(), 10),
 		adoptedKey: ""}); err != nil {
 		return fmt.Errorf("record the number of the session: %w", err)
 	}
 	c.lastSession = r.GetSession()
-	if err := c.writeMark(); err != nil {
+	if err := c.writeMarker(); err != nil {
 		return err
 	}
 	if c.cfg.Joined != nil {
@@ -82,28 +82,27 @@ func (h *handler) Registered(r *wire.RegisterResponse) error {
 	return nil
 }
 
-// mark is the path of a file that repeats the number of the last session. Agents of earlier versions do not
-// record the number, but clear this directory when they start. So a missing file means that the recorded
-// number is out of date.
-func (c *Client) mark() string { return filepath.Join(c.scratch(), sessionKey) }
+// markerPath is the path of a file that repeats the number of the last session. Older agents do not record the number, but clear
+// this directory when they start. So a missing file means that the recorded number is stale.
+func (c *Client) markerPath() string { return filepath.Join(c.scratchDir(), sessionKey) }
 
-func (c *Client) writeMark() error {
-	if err := c.disk.WriteFile(c.mark(), []byte(strconv.FormatUint(c.lastSession, 10))); err != nil {
+func (c *Client) writeMarker() error {
+	if err := c.disk.WriteFile(c.markerPath(), []byte(strconv.FormatUint(c.lastSession, 10))); err != nil {
 		return fmt.Errorf("record the number of the session: %w", err)
 	}
 	return nil
 }
 
-// recall reads the number of the last session. It stays 0 if the data directory has no current one.
-func (c *Client) recall() error {
-	text, err := c.file.Value(sessionKey)
+// loadLastSession reads the number of the last session. It stays 0 if the data directory has no current one.
+func (c *Client) loadLastSession() error {
+	number, err := c.checkpoint.Value(sessionKey)
 	if err != nil {
 		return fmt.Errorf("read the number of the last session: %w", err)
 	}
-	if mark, err := os.ReadFile(c.mark()); text == "" || err != nil || string(mark) != text {
+	if marker, err := os.ReadFile(c.markerPath()); number == "" || err != nil || string(marker) != number {
 		return nil
 	}
-	c.lastSession, err = strconv.ParseUint(text, 10, 64)
+	c.lastSession, err = strconv.ParseUint(number, 10, 64)
 	if err != nil {
 		return fmt.Errorf("read the number of the last session: %w", err)
 	}
@@ -118,12 +117,12 @@ func Adopt(dataDir string) (sheaf.NodeID, error) {
 		return "", sheaf.NotFound.Errorf("there is no client in data directory %q", filepath.Dir(dataDir)).WithCause(err).
 			WithField("data-dir").WithHint("name the data_dir of the configuration")
 	}
-	damaged, file, err := checkpoint.Open(path)
+	corruption, file, err := checkpoint.Open(path)
 	if err != nil {
-		return "", errors.Join(damaged, err)
+		return "", errors.Join(corruption, err)
 	}
-	if damaged != nil { // and the node's ID is lost with it
-		return "", errors.Join(damaged, file.Close())
+	if corruption != nil { // and the node's ID is lost with it
+		return "", errors.Join(corruption, file.Close())
 	}
 	id, err := file.Value(nodeKey)
 	if err == nil {

@@ -28,9 +28,9 @@ import (
 const openTimeout = 2 * time.Second
 
 var (
-	executions = []byte("executions") // execution ID → JSON of Execution
-	runs       = []byte("runs")       // run ID → RunSpec, as received over the wire
-	meta       = []byte("meta")
+	executionsBucket = []byte("executions") // execution ID → JSON of Execution
+	runsBucket       = []byte("runs")       // run ID → RunSpec, as received over the wire
+	metaBucket       = []byte("meta")
 )
 
 // Execution is an execution that may outlive the client.
@@ -50,9 +50,9 @@ type Execution struct {
 type File struct{ db *bbolt.DB }
 
 // Open opens the file at path and creates it if it does not exist. If another process holds the file, the
-// error is a Conflict. A damaged file is moved aside and reported as the first result: the drivers can find
+// error is a Conflict. A corrupt file is moved aside and reported as the first result: the drivers can find
 // its executions too.
-func Open(path string) (damaged error, f *File, err error) {
+func Open(path string) (corruption error, f *File, err error) {
 	f, err = open(path)
 	if err == nil || sheaf.ClassOf(err) == sheaf.Conflict {
 		return nil, f, err
@@ -60,12 +60,12 @@ func Open(path string) (damaged error, f *File, err error) {
 	if !errors.Is(err, bolterrors.ErrInvalid) && !errors.Is(err, bolterrors.ErrChecksum) && !errors.Is(err, bolterrors.ErrVersionMismatch) {
 		return nil, nil, err
 	}
-	damaged = err
+	corruption = err
 	if err := os.Rename(path, path+".damaged"); err != nil {
-		return damaged, nil, fmt.Errorf("set the damaged checkpoint aside: %w", err)
+		return corruption, nil, fmt.Errorf("set the damaged checkpoint aside: %w", err)
 	}
 	f, err = open(path)
-	return damaged, f, err
+	return corruption, f, err
 }
 
 func open(path string) (*File, error) {
@@ -80,10 +80,10 @@ func open(path string) (*File, error) {
 	if err := durable.SyncDir(filepath.Dir(path)); err != nil { // the file may be new
 		return nil, fmt.Errorf("open checkpoint %s: %w", path, errors.Join(err, db.Close()))
 	}
-	return begin(db)
+	return initialize(db)
 }
 
-// OpenTemporary creates a checkpoint in memory, for a client whose data is deleted when it ends.
+// OpenTemporary creates a checkpoint in memory, for a client whose data is deleted when it exits.
 func OpenTemporary() (*File, error) {
 	inMemory := func(name string, _ int, _ os.FileMode) (*os.File, error) {
 		fd, err := unix.MemfdCreate(name, unix.MFD_CLOEXEC)
@@ -96,32 +96,32 @@ func OpenTemporary() (*File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open a checkpoint in memory: %w", err)
 	}
-	return begin(db)
+	return initialize(db)
 }
 
-// begin checks the format of an open file, and creates its buckets if it is new.
-func begin(db *bbolt.DB) (*File, error) {
+// initialize checks the format of an open file, and creates its buckets if it is new.
+func initialize(db *bbolt.DB) (*File, error) {
 	path := db.Path()
 	// Check the format before the first write: a newer version's file stays as it is.
-	whole := false
+	initialized := false
 	err := db.View(func(tx *bbolt.Tx) error {
-		b := tx.Bucket(meta)
-		whole = tx.Bucket(executions) != nil && tx.Bucket(runs) != nil && b != nil && b.Get(formatKey) != nil
-		return readable(b)
+		b := tx.Bucket(metaBucket)
+		initialized = tx.Bucket(executionsBucket) != nil && tx.Bucket(runsBucket) != nil && b != nil && b.Get(formatKey) != nil
+		return checkFormat(b)
 	})
 	if err != nil {
 		return nil, fmt.Errorf("open checkpoint %s: %w", path, errors.Join(err, db.Close()))
 	}
-	if whole { // so does a file that belongs to another cluster
+	if initialized { // do not write either: the file may belong to another cluster
 		return &File{db: db}, nil
 	}
 	err = db.Update(func(tx *bbolt.Tx) error {
-		for _, name := range [][]byte{executions, runs, meta} {
+		for _, name := range [][]byte{executionsBucket, runsBucket, metaBucket} {
 			if _, err := tx.CreateBucketIfNotExists(name); err != nil {
 				return err
 			}
 		}
-		return tx.Bucket(meta).Put(formatKey, []byte(strconv.Itoa(format)))
+		return tx.Bucket(metaBucket).Put(formatKey, []byte(strconv.Itoa(format)))
 	})
 	if err != nil {
 		return nil, fmt.Errorf("open checkpoint %s: %w", path, errors.Join(err, db.Close()))
@@ -134,15 +134,15 @@ const format = 1
 
 var formatKey = []byte("format")
 
-// readable refuses the file of a newer version. b is its bucket meta.
-func readable(b *bbolt.Bucket) error {
+// checkFormat rejects the file of a newer version. b is its bucket meta.
+func checkFormat(b *bbolt.Bucket) error {
 	if b == nil {
 		return nil // just created
 	}
-	text := string(b.Get(formatKey))
-	if n, err := strconv.Atoi(text); text != "" && (err != nil || n > format) {
+	version := string(b.Get(formatKey))
+	if n, err := strconv.Atoi(version); version != "" && (err != nil || n > format) {
 		return sheaf.Conflict.Errorf("the client's data directory was written by a newer version (format %s, this one reads %d)",
-			text, format).WithField("data_dir").WithHint("start that version, or give this one a data directory of its own")
+			version, format).WithField("data_dir").WithHint("start that version, or give this one a data directory of its own")
 	}
 	return nil
 }
@@ -154,11 +154,11 @@ func (f *File) Close() error { return f.db.Close() }
 func (f *File) Save(list []Execution, specs map[sheaf.RunID][]byte) error {
 	err := f.db.Update(func(tx *bbolt.Tx) error {
 		for id, spec := range specs {
-			if err := tx.Bucket(runs).Put([]byte(id), spec); err != nil {
+			if err := tx.Bucket(runsBucket).Put([]byte(id), spec); err != nil {
 				return err
 			}
 		}
-		b := tx.Bucket(executions)
+		b := tx.Bucket(executionsBucket)
 		for _, e := range list {
 			v, err := json.Marshal(e)
 			if err != nil {
@@ -183,7 +183,7 @@ func (f *File) Remove(ids []string) error {
 		return nil // without a write, since the file may belong to another cluster
 	}
 	err := f.db.Update(func(tx *bbolt.Tx) error {
-		b := tx.Bucket(executions)
+		b := tx.Bucket(executionsBucket)
 		for _, id := range ids {
 			if err := b.Delete([]byte(id)); err != nil {
 				return err
@@ -201,11 +201,11 @@ func (f *File) Remove(ids []string) error {
 func (f *File) RemoveRun(id sheaf.RunID) error {
 	known := false
 	err := f.db.View(func(tx *bbolt.Tx) error {
-		known = tx.Bucket(runs).Get([]byte(id)) != nil
+		known = tx.Bucket(runsBucket).Get([]byte(id)) != nil
 		return nil
 	})
 	if err == nil && known {
-		err = f.db.Update(func(tx *bbolt.Tx) error { return tx.Bucket(runs).Delete([]byte(id)) })
+		err = f.db.Update(func(tx *bbolt.Tx) error { return tx.Bucket(runsBucket).Delete([]byte(id)) })
 	}
 	if err != nil {
 		return fmt.Errorf("remove run %s from the checkpoint: %w", id, err)
@@ -218,7 +218,7 @@ func (f *File) RemoveRun(id sheaf.RunID) error {
 func (f *File) Load() (list []Execution, specs map[sheaf.RunID][]byte, err error) {
 	specs = map[sheaf.RunID][]byte{}
 	err = f.db.View(func(tx *bbolt.Tx) error {
-		err := tx.Bucket(executions).ForEach(func(_, v []byte) error {
+		err := tx.Bucket(executionsBucket).ForEach(func(_, v []byte) error {
 			var e Execution
 			if json.Unmarshal(v, &e) == nil {
 				list = append(list, e)
@@ -228,7 +228,7 @@ func (f *File) Load() (list []Execution, specs map[sheaf.RunID][]byte, err error
 		if err != nil {
 			return err
 		}
-		return tx.Bucket(runs).ForEach(func(k, v []byte) error {
+		return tx.Bucket(runsBucket).ForEach(func(k, v []byte) error {
 			specs[sheaf.RunID(k)] = bytes.Clone(v)
 			return nil
 		})
@@ -239,10 +239,10 @@ func (f *File) Load() (list []Execution, specs map[sheaf.RunID][]byte, err error
 	return list, specs, nil
 }
 
-// Value reads a setting that the client stores beside its executions; "" if it is not set.
+// Value reads a setting that the client stores alongside its executions; "" if it is not set.
 func (f *File) Value(name string) (value string, err error) {
 	err = f.db.View(func(tx *bbolt.Tx) error {
-		value = string(tx.Bucket(meta).Get([]byte(name)))
+		value = string(tx.Bucket(metaBucket).Get([]byte(name)))
 		return nil
 	})
 	return value, err
@@ -257,7 +257,7 @@ func (f *File) SetValue(name, value string) error {
 func (f *File) SetValues(values map[string]string) error {
 	return f.db.Update(func(tx *bbolt.Tx) error {
 		for name, value := range values {
-			if err := tx.Bucket(meta).Put([]byte(name), []byte(value)); err != nil {
+			if err := tx.Bucket(metaBucket).Put([]byte(name), []byte(value)); err != nil {
 				return err
 			}
 		}

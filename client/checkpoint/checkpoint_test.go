@@ -15,9 +15,9 @@ import (
 
 func mustOpen(t *testing.T, path string) *File {
 	t.Helper()
-	damaged, f, err := Open(path)
-	if err != nil || damaged != nil {
-		t.Fatal(err, damaged)
+	corruption, f, err := Open(path)
+	if err != nil || corruption != nil {
+		t.Fatal(err, corruption)
 	}
 	return f
 }
@@ -69,7 +69,7 @@ func TestSurvivesReopening(t *testing.T) {
 	}
 }
 
-// TestDamagedIsSetAside: a client starts despite a damaged checkpoint, and keeps the file for inspection.
+// TestDamagedIsSetAside: a client starts despite a corrupt checkpoint, and keeps the file for inspection.
 func TestDamagedIsSetAside(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "client.db")
 	f := mustOpen(t, path)
@@ -86,9 +86,9 @@ func TestDamagedIsSetAside(t *testing.T) {
 	if err := os.WriteFile(path, b, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	damaged, f, err := Open(path)
-	if err != nil || damaged == nil {
-		t.Fatalf("opened with %v, damage %v", err, damaged)
+	corruption, f, err := Open(path)
+	if err != nil || corruption == nil {
+		t.Fatalf("opened with %v, damage %v", err, corruption)
 	}
 	defer f.Close()
 	if _, err := os.Stat(path + ".damaged"); err != nil {
@@ -104,7 +104,7 @@ func TestSecondProcessIsRefused(t *testing.T) {
 	}
 }
 
-// TestNewerVersion: the file of a newer version is refused and stays the same, byte for byte.
+// TestNewerVersion: the file of a newer version is rejected and stays the same, byte for byte.
 func TestNewerVersion(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "client.db")
 	_, f, err := Open(path)
@@ -121,9 +121,9 @@ func TestNewerVersion(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	damaged, _, err := Open(path)
-	if damaged != nil || sheaf.ClassOf(err) != sheaf.Conflict || !strings.Contains(err.Error(), "newer version") {
-		t.Errorf("opened: %v, %v", damaged, err)
+	corruption, _, err := Open(path)
+	if corruption != nil || sheaf.ClassOf(err) != sheaf.Conflict || !strings.Contains(err.Error(), "newer version") {
+		t.Errorf("opened: %v, %v", corruption, err)
 	}
 	if after, err := os.ReadFile(path); err != nil || !bytes.Equal(before, after) {
 		t.Errorf("it was touched: %v", err)

@@ -8,23 +8,23 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Start is the moment when an execution began, from which its timeout counts. The wall clock may jump before the next
-// process reads it, so it is also given by the machine's monotonic clock.
+// Start is the time when an execution started, from which its timeout counts. The wall clock may jump before the next process
+// reads it, so it is also recorded on the machine's monotonic clock.
 type Start struct {
 	Started time.Time     `json:"started"`
 	Boot    string        `json:"boot,omitempty"`   // identifies the boot of the machine
 	Uptime  time.Duration `json:"uptime,omitempty"` // on the monotonic clock, which begins with the boot
 }
 
-// moment is one moment on both clocks.
-type moment struct {
+// clockReading is one instant on both clocks.
+type clockReading struct {
 	now    time.Time
 	boot   string // empty if unknown
 	uptime time.Duration
 }
 
-func present() moment {
-	m := moment{now: time.Now()}
+func readClocks() clockReading {
+	m := clockReading{now: time.Now()}
 	var ts unix.Timespec
 	id, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if err == nil && unix.ClockGettime(unix.CLOCK_MONOTONIC, &ts) == nil {
@@ -33,10 +33,10 @@ func present() moment {
 	return m
 }
 
-// StartOf returns the start of an execution that began in this process.
-func StartOf(t time.Time) Start { return startOf(t, present()) }
+// NewStart returns the start of an execution that began in this process.
+func NewStart(t time.Time) Start { return newStart(t, readClocks()) }
 
-func startOf(t time.Time, m moment) Start {
+func newStart(t time.Time, m clockReading) Start {
 	s := Start{Started: t.Round(0), Boot: m.boot}
 	if m.boot != "" {
 		s.Uptime = m.uptime - m.now.Sub(t)
@@ -44,11 +44,11 @@ func startOf(t time.Time, m moment) Start {
 	return s
 }
 
-// Begun returns the start as a time that can be compared with others of this process.
-func (s Start) Begun() time.Time { return s.begun(present()) }
+// Time returns the start as a time that can be compared with others of this process.
+func (s Start) Time() time.Time { return s.timeAt(readClocks()) }
 
-func (s Start) begun(m moment) time.Time {
-	if s.Boot == "" || s.Boot != m.boot { // an earlier version wrote it, or the machine has started anew
+func (s Start) timeAt(m clockReading) time.Time {
+	if s.Boot == "" || s.Boot != m.boot { // an older version wrote it, or the machine has rebooted
 		return s.Started
 	}
 	return m.now.Add(s.Uptime - m.uptime)

@@ -17,8 +17,8 @@ type kfdGPU struct {
 	uniqueID uint64 // 0 if it has none; the partitions of a card share it
 }
 
-// learnAMD finds the names by which ROCm selects AMD's devices. Their specification has only device files.
-func (r *Reader) learnAMD(v *Inventory) {
+// probeAMD finds the names by which ROCm selects AMD's devices. Their specification has only device files.
+func (r *Reader) probeAMD(v *Inventory) {
 	var gpus []kfdGPU
 	for _, d := range v.devices {
 		if !strings.HasPrefix(d.Kind, "amd.com/gpu") || isAll(d) {
@@ -47,15 +47,15 @@ func (r *Reader) learnAMD(v *Inventory) {
 // kfdGPUs lists the GPUs in ROCm's order, which may differ from that of their device files.
 func (r *Reader) kfdGPUs() []kfdGPU {
 	files, _ := filepath.Glob(r.root + "/sys/class/kfd/kfd/topology/nodes/*/properties") // the pattern is valid
-	slices.SortFunc(files, natural)
+	slices.SortFunc(files, naturalOrder)
 	var gpus []kfdGPU
 	for _, f := range files {
-		text, err := os.ReadFile(f)
+		data, err := os.ReadFile(f)
 		if err != nil {
 			continue // a GPU that this process may not use: ROCm does not count it either
 		}
 		values := map[string]uint64{}
-		for line := range strings.Lines(string(text)) {
+		for line := range strings.Lines(string(data)) {
 			if name, value, ok := strings.Cut(strings.TrimSpace(line), " "); ok {
 				values[name], _ = strconv.ParseUint(value, 10, 64) // 0 means none
 			}

@@ -17,12 +17,12 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-func write(t *testing.T, path, text string) {
+func write(t *testing.T, path, data string) {
 	t.Helper()
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
+	if err := os.WriteFile(path, []byte(data), 0o644); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -66,11 +66,11 @@ func TestInventory(t *testing.T) {
 	if got, want := attrs[sheaf.UnhealthyDevicesAttribute], "example.com/gpu=broken: /dev/no-such-device does not exist"; got != want {
 		t.Errorf("unhealthy are %q, want %q", got, want)
 	}
-	list := v.Working()
+	list := v.Healthy()
 	if len(list) != 2 || !slices.Equal(list[0].Names, []string{"example.com/gpu=2", "example.com/gpu=uuid-of-2"}) {
 		t.Fatalf("found %v", list)
 	}
-	got, err := v.Equip(append(list[0].Names, list[1].Names...))
+	got, err := v.Edits(append(list[0].Names, list[1].Names...))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -82,7 +82,7 @@ func TestInventory(t *testing.T) {
 		edits.DeviceNodes[1].HostPath != "/dev/full" {
 		t.Errorf("a container gets %s: %v", got.EditsJson, err)
 	}
-	if _, err := v.Equip([]string{"example.com/gpu=7"}); err == nil {
+	if _, err := v.Edits([]string{"example.com/gpu=7"}); err == nil {
 		t.Error("a device that does not exist was given out")
 	}
 }
@@ -91,11 +91,11 @@ func TestInventory(t *testing.T) {
 func TestChanges(t *testing.T) {
 	r, dir, log := reader(t)
 	file, node := filepath.Join(dir, "x.json"), filepath.Join(dir, "node")
-	text := `{"cdiVersion": "0.5.0", "kind": "example.com/card", "devices": [{"name": "a", "containerEdits": {"deviceNodes": [{"path": "` +
+	data := `{"cdiVersion": "0.5.0", "kind": "example.com/card", "devices": [{"name": "a", "containerEdits": {"deviceNodes": [{"path": "` +
 		node + `"}]}}]}`
 	write(t, filepath.Join(dir, "odd.json"),
 		`{"cdiVersion": "0.5.0", "kind": "example.com/x", "devices": [{"name": "a", "containerEdits": {"mounts": [null]}}]}`)
-	if n := len(r.Read(t.Context()).Working()); n != 0 {
+	if n := len(r.Read(t.Context()).Healthy()); n != 0 {
 		t.Fatalf("found %d devices in empty directories", n)
 	}
 	for _, step := range []struct {
@@ -104,24 +104,24 @@ func TestChanges(t *testing.T) {
 		works  int // -1: nothing has changed
 	}{
 		{"nothing", func() {}, -1},
-		{"a specification without its device file", func() { write(t, file, text) }, 0},
+		{"a specification without its device file", func() { write(t, file, data) }, 0},
 		{"the file", func() { write(t, node, "") }, 1},
 		{"nothing again", func() {}, -1},
 		{"another file", func() { write(t, filepath.Join(dir, "notes.txt"), "") }, 1},
-		{"a mistake", func() { write(t, file, text[:50]) }, 0},
+		{"a mistake", func() { write(t, file, data[:50]) }, 0},
 		{"a mistake elsewhere", func() { write(t, filepath.Join(dir, "notes.txt"), "more") }, 0},
-		{"the specification", func() { write(t, file, text) }, 1},
-		{"the same device again", func() { write(t, filepath.Join(dir, "y.yaml"), text) }, 0},
+		{"the specification", func() { write(t, file, data) }, 1},
+		{"the same device again", func() { write(t, filepath.Join(dir, "y.yaml"), data) }, 0},
 		{"once", func() { _ = os.Remove(filepath.Join(dir, "y.yaml")) }, 1},
 		{"no specification", func() { _ = os.Remove(file) }, 0},
 	} {
 		step.change()
-		v := r.Look(t.Context())
+		v := r.Poll(t.Context())
 		switch {
 		case v == nil && step.works >= 0:
 			t.Errorf("%s: no change was seen", step.name)
-		case v != nil && len(v.Working()) != step.works:
-			t.Errorf("%s: %d devices work, want %d", step.name, len(v.Working()), step.works)
+		case v != nil && len(v.Healthy()) != step.works:
+			t.Errorf("%s: %d devices work, want %d", step.name, len(v.Healthy()), step.works)
 		}
 	}
 	if n := strings.Count(log.String(), "x.json error="); n != 1 {
@@ -159,7 +159,7 @@ func TestNVIDIA(t *testing.T) {
 	if got := v.Attributes()[sheaf.DevicesAttribute]; got != want {
 		t.Errorf("devices are %q, want %q", got, want)
 	}
-	got, err := v.Equip([]string{"nvidia.com/gpu=0", "nvidia.com/gpu=GPU-aaa", "nvidia.com/gpu=1:1"})
+	got, err := v.Edits([]string{"nvidia.com/gpu=0", "nvidia.com/gpu=GPU-aaa", "nvidia.com/gpu=1:1"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -167,7 +167,7 @@ func TestNVIDIA(t *testing.T) {
 		"CUDA_VISIBLE_DEVICES=GPU-aaa,MIG-ddd"}; !slices.Equal(got.Env, want) {
 		t.Errorf("a program gets %v, want %v", got.Env, want)
 	}
-	if _, err := v.Equip([]string{"nvidia.com/gpu=1"}); err == nil {
+	if _, err := v.Edits([]string{"nvidia.com/gpu=1"}); err == nil {
 		t.Error("a card in MIG mode was given out as a whole")
 	}
 	answers = false
@@ -195,7 +195,7 @@ func TestKernelDrivers(t *testing.T) {
 
 func TestNaturalOrder(t *testing.T) {
 	names := []string{"x=GPU-1", "x=10", "x=2:0", "x=2", "x=1:10", "x=1:9", "x=0"}
-	slices.SortFunc(names, natural)
+	slices.SortFunc(names, naturalOrder)
 	if want := []string{"x=0", "x=1:9", "x=1:10", "x=2", "x=2:0", "x=10", "x=GPU-1"}; !slices.Equal(names, want) {
 		t.Errorf("order is %v, want %v", names, want)
 	}

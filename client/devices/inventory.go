@@ -3,7 +3,7 @@
 // their models and memory, and everything that a task needs to use some of them.
 //
 // The rules for names: "all" is a device only if its kind has no other, as on WSL 2. Names of one kind with equal edits
-// are one device. An NVIDIA card in MIG mode is not a device, but its parts are.
+// are one device. An NVIDIA card in MIG mode is not a device, but its instances are.
 package devices
 
 import (
@@ -45,8 +45,8 @@ type device struct {
 	problem  string // why it does not work
 }
 
-// Working lists the devices that work.
-func (v *Inventory) Working() []execution.Device {
+// Healthy lists the devices that work.
+func (v *Inventory) Healthy() []execution.Device {
 	var list []execution.Device
 	for _, d := range v.devices {
 		if d.problem == "" {
@@ -56,7 +56,7 @@ func (v *Inventory) Working() []execution.Device {
 	return list
 }
 
-// Attributes returns the node attributes that tell the servers about the devices.
+// Attributes returns the node attributes that describe the devices.
 func (v *Inventory) Attributes() map[string]string {
 	var groups []sheaf.NodeDevice
 	var problems []string
@@ -92,9 +92,9 @@ func (v *Inventory) Attributes() map[string]string {
 // maxProblems limits how many devices a node's description lists as unhealthy.
 const maxProblems = 16
 
-// Equip returns everything that an execution needs to use the devices of these names. Several names of one device count
+// Edits returns everything that an execution needs to use the devices of these names. Several names of one device count
 // once.
-func (v *Inventory) Equip(names []string) (*driverpb.Devices, error) {
+func (v *Inventory) Edits(names []string) (*driverpb.Devices, error) {
 	var list []*device
 	for _, name := range names {
 		d := v.byName[name]
@@ -107,12 +107,12 @@ func (v *Inventory) Equip(names []string) (*driverpb.Devices, error) {
 	}
 	out := &driverpb.Devices{}
 	all := &cdi.ContainerEdits{}
-	var of []*cdi.Spec
+	var seenSpecs []*cdi.Spec
 	visible := map[string][]string{} // by variable
 	for _, d := range list {
 		out.Names = append(out.Names, d.Names[0])
-		if !slices.Contains(of, d.spec) {
-			of = append(of, d.spec)
+		if !slices.Contains(seenSpecs, d.spec) {
+			seenSpecs = append(seenSpecs, d.spec)
 			all.Append(&cdi.ContainerEdits{ContainerEdits: &d.spec.ContainerEdits})
 		}
 		all.Append(&cdi.ContainerEdits{ContainerEdits: d.edits})

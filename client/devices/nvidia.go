@@ -15,32 +15,31 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// smiTimeout bounds one question to nvidia-smi. It takes seconds if it has to wake all cards, and hangs with a broken
-// one.
+// smiTimeout bounds one call of nvidia-smi. It takes seconds if it has to wake all cards, and hangs on a broken one.
 const smiTimeout = 15 * time.Second
 
-// card is an NVIDIA card, or a part of one in MIG mode.
+// card is an NVIDIA card, or a MIG instance of one.
 type card struct {
-	uuid   string
-	model  string
-	memory sheaf.Size
-	minor  string // N of /dev/nvidiaN; "" if unknown
-	index  string // "0", or "0:1" for a part; "" if unknown
-	bus    string // its PCI address, as in "0000:07:00.0"; "" if unknown
-	parts  bool   // it is in MIG mode
+	uuid    string
+	model   string
+	memory  sheaf.Size
+	minor   string // N of /dev/nvidiaN; "" if unknown
+	index   string // "0", or "0:1" for a MIG instance; "" if unknown
+	bus     string // its PCI address, as in "0000:07:00.0"; "" if unknown
+	migMode bool   // it is in MIG mode
 }
 
 var (
 	nvidiaNode = regexp.MustCompile(`^/dev/nvidia(\d+)$`)
-	partName   = regexp.MustCompile(`(?i)^\d+:\d+$|^mig`)
+	migName    = regexp.MustCompile(`(?i)^\d+:\d+$|^mig`)
 	// Lines of `nvidia-smi -L`.
-	smiCard = regexp.MustCompile(`^GPU (\d+): (.*) \(UUID: (\S+)\)`)
-	smiPart = regexp.MustCompile(`^\s+MIG (\S+)\s+Device\s+(\d+): \(UUID: (\S+)\)`)
-	ofPart  = regexp.MustCompile(`(\d+)gb`) // the memory in a part's profile, such as "3g.20gb"
+	smiCard   = regexp.MustCompile(`^GPU (\d+): (.*) \(UUID: (\S+)\)`)
+	smiMIG    = regexp.MustCompile(`^\s+MIG (\S+)\s+Device\s+(\d+): \(UUID: (\S+)\)`)
+	migMemory = regexp.MustCompile(`(\d+)gb`) // the memory in a MIG profile, such as "3g.20gb"
 )
 
-// learnNVIDIA adds the models, memory and UUIDs of NVIDIA's devices, and removes cards in MIG mode.
-func (r *Reader) learnNVIDIA(ctx context.Context, v *Inventory) {
+// probeNVIDIA adds the models, memory and UUIDs of NVIDIA's devices, and removes cards in MIG mode.
+func (r *Reader) probeNVIDIA(ctx context.Context, v *Inventory) {
 	isNVIDIA := func(d *device) bool { return strings.HasPrefix(d.Kind, "nvidia.com/") }
 	if !slices.ContainsFunc(v.devices, isNVIDIA) {
 		r.checkAt = time.Time{}
@@ -51,29 +50,29 @@ func (r *Reader) learnNVIDIA(ctx context.Context, v *Inventory) {
 		if !isNVIDIA(d) {
 			continue
 		}
-		c := find(cards, d)
+		c := findCard(cards, d)
 		d.Model, d.Memory = c.model, c.memory
 		if !isAll(d) {
-			d.variable, d.visible = cudaVariable, cmp.Or(c.uuid, uuidOf(d), shortName(d.Names[0]))
+			d.variable, d.visible = cudaVariable, cmp.Or(c.uuid, deviceUUID(d), shortName(d.Names[0]))
 		}
-		d.problem = r.listed.problem(cards, d, c)
-		if c.parts && !isPart(d) {
+		d.problem = r.lastList.problem(cards, d, c)
+		if c.migMode && !isMIGInstance(d) {
 			d.problem = "it is in MIG mode, and its specification lists no parts"
 		}
 	}
-	// The tools list a card in MIG mode beside its parts.
-	var whole []*device
+	// The tools list a card in MIG mode alongside its instances.
+	var usable []*device
 	for _, d := range v.devices {
-		if isNVIDIA(d) && !isPart(d) &&
-			slices.ContainsFunc(v.devices, func(p *device) bool { return isNVIDIA(p) && isPart(p) && partOf(p, d) }) {
+		if isNVIDIA(d) && !isMIGInstance(d) &&
+			slices.ContainsFunc(v.devices, func(p *device) bool { return isNVIDIA(p) && isMIGInstance(p) && isInstanceOf(p, d) }) {
 			for _, name := range d.Names {
 				delete(v.byName, name)
 			}
 			continue
 		}
-		whole = append(whole, d)
+		usable = append(usable, d)
 	}
-	v.devices = whole
+	v.devices = usable
 }
 
 // shortName returns the name of a device within its kind.
@@ -85,25 +84,25 @@ func shortName(qualified string) string {
 // isAll reports whether a device stands for all of its kind.
 func isAll(d *device) bool { return shortName(d.Names[0]) == allDevices }
 
-func isPart(d *device) bool {
-	return slices.ContainsFunc(d.Names, func(name string) bool { return partName.MatchString(shortName(name)) })
+func isMIGInstance(d *device) bool {
+	return slices.ContainsFunc(d.Names, func(name string) bool { return migName.MatchString(shortName(name)) })
 }
 
-// partOf reports whether p is a part of the card d. A part has the card's device file, and more.
-func partOf(p, d *device) bool {
-	if node := nodeOf(d); node != "" {
-		return node == nodeOf(p)
+// isInstanceOf reports whether p is a MIG instance of the card d. An instance has the card's device file, and more.
+func isInstanceOf(p, d *device) bool {
+	if node := minorNumber(d); node != "" {
+		return node == minorNumber(p)
 	}
 	return slices.ContainsFunc(p.Names, func(name string) bool { return strings.HasPrefix(name, d.Names[0]+":") })
 }
 
 // sameCard reports whether two devices are one card, which several specifications may describe in different ways.
 func sameCard(x, y *device) bool {
-	return nodeOf(x) != "" && nodeOf(x) == nodeOf(y) && !isPart(x) && !isPart(y)
+	return minorNumber(x) != "" && minorNumber(x) == minorNumber(y) && !isMIGInstance(x) && !isMIGInstance(y)
 }
 
-// nodeOf returns N of the device file /dev/nvidiaN, or "".
-func nodeOf(d *device) string {
+// minorNumber returns N of the device file /dev/nvidiaN, or "".
+func minorNumber(d *device) string {
 	for _, n := range d.edits.DeviceNodes {
 		if m := nvidiaNode.FindStringSubmatch(n.Path); m != nil {
 			return m[1]
@@ -112,7 +111,7 @@ func nodeOf(d *device) string {
 	return ""
 }
 
-func uuidOf(d *device) string {
+func deviceUUID(d *device) string {
 	for _, name := range d.Names {
 		if s := shortName(name); strings.HasPrefix(s, "GPU-") || strings.HasPrefix(s, "MIG-") {
 			return s
@@ -121,16 +120,15 @@ func uuidOf(d *device) string {
 	return ""
 }
 
-// find returns the card or part that a device is: by its UUID, its device file, or its index. "all" counts as its
-// smallest card.
-func find(cards []card, d *device) card {
+// findCard returns the card or MIG instance of a device: by its UUID, its device file, or its index. "all" counts as its smallest card.
+func findCard(cards []card, d *device) card {
 	if isAll(d) && len(cards) > 0 {
 		return slices.MinFunc(cards, func(a, b card) int { return cmp.Compare(a.memory, b.memory) })
 	}
-	uuid, node, part := uuidOf(d), nodeOf(d), isPart(d)
+	uuid, node, mig := deviceUUID(d), minorNumber(d), isMIGInstance(d)
 	for _, same := range []func(c card) bool{
 		func(c card) bool { return uuid != "" && c.uuid == uuid },
-		func(c card) bool { return !part && node != "" && c.minor == node },
+		func(c card) bool { return !mig && node != "" && c.minor == node },
 		func(c card) bool {
 			return c.index != "" && slices.ContainsFunc(d.Names, func(name string) bool {
 				return strings.TrimPrefix(strings.TrimPrefix(shortName(name), "gpu"), "mig") == c.index
@@ -144,14 +142,14 @@ func find(cards []card, d *device) card {
 	return card{}
 }
 
-// nvidiaCards lists the cards and parts that the driver knows. If nvidia-smi does not answer, the cards keep the memory
-// that it told before.
+// nvidiaCards lists the cards and MIG instances that the driver knows. If nvidia-smi fails, the cards keep the memory that it
+// reported last.
 func (r *Reader) nvidiaCards(ctx context.Context) []card {
 	cards := r.nvidiaProc()
 	if r.cards == nil {
 		r.cards = map[string]card{}
 	}
-	at := func(uuid string) *card {
+	cardByUUID := func(uuid string) *card {
 		i := slices.IndexFunc(cards, func(c card) bool { return c.uuid == uuid })
 		if i < 0 {
 			i = len(cards)
@@ -160,12 +158,12 @@ func (r *Reader) nvidiaCards(ctx context.Context) []card {
 		return &cards[i]
 	}
 	err := r.listCards(ctx)
-	if err == nil || r.listed.code != 0 { // with one broken card it fails, and still reports the others
+	if err == nil || r.lastList.code != 0 { // with one broken card it fails, and still reports the others
 		memory, memoryErr := r.smi(ctx, "--query-gpu=uuid,memory.total,mig.mode.current", "--format=csv,noheader,nounits")
-		addMemory(memory, at)
+		addMemory(memory, cardByUUID)
 		err = cmp.Or(err, memoryErr)
 	}
-	addList(r.listed.output, at)
+	addList(r.lastList.output, cardByUUID)
 	if err != nil && !os.IsNotExist(err) {
 		r.warn("nvidia-smi does not answer: the memory of GPUs may be unknown", "error", err)
 	}
@@ -179,23 +177,23 @@ func (r *Reader) nvidiaCards(ctx context.Context) []card {
 	return cards
 }
 
-// addList adds the answer to `nvidia-smi -L`.
-func addList(list string, at func(uuid string) *card) {
+// addList adds the output of `nvidia-smi -L`.
+func addList(list string, cardByUUID func(uuid string) *card) {
 	index, model := "", ""
 	for line := range strings.Lines(list) {
 		if m := smiCard.FindStringSubmatch(line); m != nil {
 			index, model = m[1], m[2]
-			c := at(m[3])
+			c := cardByUUID(m[3])
 			c.index, c.model = index, model
 			continue
 		}
-		m := smiPart.FindStringSubmatch(line)
+		m := smiMIG.FindStringSubmatch(line)
 		if m == nil {
 			continue
 		}
-		c := at(m[3])
+		c := cardByUUID(m[3])
 		c.index, c.model = index+":"+m[2], model+" MIG "+m[1]
-		if size := ofPart.FindStringSubmatch(m[1]); size != nil {
+		if size := migMemory.FindStringSubmatch(m[1]); size != nil {
 			gib, _ := strconv.ParseInt(size[1], 10, 32) // the pattern has only digits; 0 if there are too many
 			c.memory = sheaf.Size(gib) << 30
 		}
@@ -203,7 +201,7 @@ func addList(list string, at func(uuid string) *card) {
 }
 
 // addMemory adds lines such as "GPU-5c89…, 81559, Disabled".
-func addMemory(table string, at func(uuid string) *card) {
+func addMemory(table string, cardByUUID func(uuid string) *card) {
 	for line := range strings.Lines(table) {
 		f := strings.Split(line, ",")
 		if len(f) != 3 {
@@ -213,8 +211,8 @@ func addMemory(table string, at func(uuid string) *card) {
 		if err != nil {
 			continue
 		}
-		c := at(strings.TrimSpace(f[0]))
-		c.memory, c.parts = sheaf.Size(mib)<<20, strings.TrimSpace(f[2]) == "Enabled"
+		c := cardByUUID(strings.TrimSpace(f[0]))
+		c.memory, c.migMode = sheaf.Size(mib)<<20, strings.TrimSpace(f[2]) == "Enabled"
 	}
 }
 
@@ -226,12 +224,12 @@ func (r *Reader) nvidiaProc() []card {
 	}
 	var cards []card
 	for _, f := range files {
-		text, err := os.ReadFile(f)
+		data, err := os.ReadFile(f)
 		if err != nil {
 			continue
 		}
 		c := card{bus: filepath.Base(filepath.Dir(f))}
-		for line := range strings.Lines(string(text)) {
+		for line := range strings.Lines(string(data)) {
 			name, value, _ := strings.Cut(line, ":")
 			value = strings.TrimSpace(value)
 			switch strings.TrimSpace(name) {

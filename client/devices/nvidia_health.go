@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// healthEvery is the interval between checks of NVIDIA's cards. A check may wake all of them.
-const healthEvery = 30 * time.Second
+// healthInterval is the interval between checks of NVIDIA's cards. A check may wake all of them.
+const healthInterval = 30 * time.Second
 
 // smiFailures are the exit codes of nvidia-smi with which the cards that it does not list cannot be used.
 var smiFailures = map[int]string{
@@ -31,11 +31,11 @@ type smiList struct {
 // listCards runs `nvidia-smi -L`. If that gives no exit code, as after a timeout, the last result still holds.
 func (r *Reader) listCards(ctx context.Context) error {
 	output, err := r.smi(ctx, "-L")
-	r.checkAt = time.Now().Add(healthEvery)
+	r.checkAt = time.Now().Add(healthInterval)
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.Exited() {
-		r.listed = smiList{output, exit.ExitCode()}
+		r.lastList = smiList{output, exit.ExitCode()}
 	} else if err == nil {
-		r.listed = smiList{output: output}
+		r.lastList = smiList{output: output}
 	}
 	return err
 }
@@ -45,28 +45,28 @@ func (r *Reader) cardsChanged(ctx context.Context) bool {
 	if r.checkAt.IsZero() || time.Now().Before(r.checkAt) {
 		return false
 	}
-	before := r.listed
+	before := r.lastList
 	_ = r.listCards(ctx) // Read reports errors
-	return r.listed != before
+	return r.lastList != before
 }
 
-// names reports whether the output has a card's bus address, as in errors, instead of its entry.
-func (l smiList) names(c card) bool {
+// hasError reports whether the output has a card's bus address, as in errors, instead of its entry.
+func (l smiList) hasError(c card) bool {
 	return c.bus != "" && c.index == "" && strings.Contains(strings.ToLower(l.output), strings.ToLower(c.bus))
 }
 
-// problem returns why a device does not work, or "". c is the device's card or part.
+// problem returns why a device does not work, or "". c is the device's card or MIG instance.
 func (l smiList) problem(cards []card, d *device, c card) string {
 	if i := slices.IndexFunc(cards, func(x card) bool {
-		return l.names(x) && (x.bus == c.bus || x.minor != "" && x.minor == nodeOf(d))
+		return l.hasError(x) && (x.bus == c.bus || x.minor != "" && x.minor == minorNumber(d))
 	}); i >= 0 {
 		return "nvidia-smi cannot reach the GPU at " + cards[i].bus
 	}
-	if c.index != "" || l.code == 0 || slices.ContainsFunc(cards, l.names) {
+	if c.index != "" || l.code == 0 || slices.ContainsFunc(cards, l.hasError) {
 		return "" // it is listed, or the failure is another card's
 	}
-	if why, ok := smiFailures[l.code]; ok {
-		return fmt.Sprintf("nvidia-smi exited with code %d: %s", l.code, why)
+	if reason, ok := smiFailures[l.code]; ok {
+		return fmt.Sprintf("nvidia-smi exited with code %d: %s", l.code, reason)
 	}
 	if slices.ContainsFunc(cards, func(x card) bool { return x.index != "" }) {
 		return fmt.Sprintf("nvidia-smi exited with code %d and lists only other GPUs", l.code)

@@ -21,24 +21,24 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// lookEvery is the interval between checks for changed specifications and missing device files. A check reads
+// pollInterval is the interval between checks for changed specifications and missing device files. A check reads
 // directories, and no files.
-const lookEvery = 2 * time.Second
+const pollInterval = 2 * time.Second
 
 // Reader reads the specifications of a node's devices. It is not safe for concurrent use.
 type Reader struct {
 	dirs []string // later ones take precedence
 	log  *slog.Logger
 
-	root  string // of /proc and /sys; "" but in tests
-	smi   func(ctx context.Context, args ...string) (string, error)
-	cards map[string]card // NVIDIA's, as last reported, by UUID
-	saw   string          // state of the directories and device files at the last reading
-	last  *Inventory
-	told  map[string]bool // errors that were logged
+	root      string // of /proc and /sys; "" except in tests
+	smi       func(ctx context.Context, args ...string) (string, error)
+	cards     map[string]card // NVIDIA's, as last reported, by UUID
+	lastState string          // state of the directories and device files at the last reading
+	last      *Inventory
+	warned    map[string]bool // errors that were logged
 
-	listed  smiList   // the last result of nvidia-smi
-	checkAt time.Time // when to run it again; zero without NVIDIA's devices
+	lastList smiList   // the last result of nvidia-smi
+	checkAt  time.Time // when to run it again; zero without NVIDIA's devices
 }
 
 // New returns a reader of the specifications in these directories. Later ones take precedence.
@@ -46,25 +46,25 @@ func New(dirs []string, log *slog.Logger) *Reader { return &Reader{dirs: dirs, l
 
 // Read reads all specifications.
 func (r *Reader) Read(ctx context.Context) *Inventory {
-	r.saw = r.state()
-	found, ignored := r.specified()
+	r.lastState = r.state()
+	found, ignored := r.readSpecs()
 	v := &Inventory{byName: map[string]*device{}, ignored: ignored}
 	names := map[string]int{} // by kind
 	for _, d := range found {
 		names[d.GetSpec().Kind]++
 	}
-	for _, name := range slices.SortedFunc(maps.Keys(found), natural) {
+	for _, name := range slices.SortedFunc(maps.Keys(found), naturalOrder) {
 		if d := found[name]; d.Name != allDevices || names[d.GetSpec().Kind] == 1 && len(d.GetSpec().Devices) == 1 {
 			v.add(name, d)
 		}
 	}
-	r.learnNVIDIA(ctx, v)
-	r.learnAMD(v)
+	r.probeNVIDIA(ctx, v)
+	r.probeAMD(v)
 	for _, d := range v.devices {
 		r.describe(d)
 	}
 	r.last = v
-	r.saw = r.state()
+	r.lastState = r.state()
 	return v
 }
 
@@ -84,9 +84,9 @@ func (v *Inventory) add(name string, d *cdi.Device) {
 	v.byName[name] = x
 }
 
-// Follow calls changed with a new inventory whenever the devices have changed, until ctx ends.
-func (r *Reader) Follow(ctx context.Context, changed func(*Inventory)) {
-	tick := time.NewTicker(lookEvery)
+// Watch calls changed with a new inventory whenever the devices have changed, until ctx is done.
+func (r *Reader) Watch(ctx context.Context, changed func(*Inventory)) {
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -94,16 +94,16 @@ func (r *Reader) Follow(ctx context.Context, changed func(*Inventory)) {
 			return
 		case <-tick.C:
 		}
-		if v := r.Look(ctx); v != nil {
+		if v := r.Poll(ctx); v != nil {
 			changed(v)
 		}
 	}
 }
 
-// Look returns a new inventory if the specifications, their files or the cards' health have changed since the last
+// Poll returns a new inventory if the specifications, their files or the cards' health have changed since the last
 // reading, or else nil.
-func (r *Reader) Look(ctx context.Context) *Inventory {
-	if r.state() == r.saw && !r.cardsChanged(ctx) {
+func (r *Reader) Poll(ctx context.Context) *Inventory {
+	if r.state() == r.lastState && !r.cardsChanged(ctx) {
 		return nil
 	}
 	return r.Read(ctx)
@@ -126,10 +126,10 @@ func (r *Reader) state() string {
 	if r.last != nil {
 		checked := map[*cdi.Spec]bool{}
 		for _, d := range r.last.devices {
-			fmt.Fprintln(&b, missing(d.edits))
+			fmt.Fprintln(&b, firstMissingPath(d.edits))
 			if !checked[d.spec] {
 				checked[d.spec] = true
-				fmt.Fprintln(&b, missing(&d.spec.ContainerEdits))
+				fmt.Fprintln(&b, firstMissingPath(&d.spec.ContainerEdits))
 			}
 		}
 	}
@@ -139,7 +139,7 @@ func (r *Reader) state() string {
 // describe adds a device's model and memory, and checks whether it works. The specification's annotations take
 // precedence over the kernel's information.
 func (r *Reader) describe(d *device) {
-	r.fromSys(d)
+	r.probeSysfs(d)
 	for _, notes := range []map[string]string{d.spec.Annotations, annotations(d)} {
 		for key, value := range notes {
 			switch key[strings.LastIndex(key, "/")+1:] {
@@ -156,10 +156,10 @@ func (r *Reader) describe(d *device) {
 		}
 	}
 	d.Model = strings.Join(strings.Fields(strings.ReplaceAll(d.Model, ";", " ")), " ")
-	if p := missing(d.edits); p != "" && d.problem == "" {
+	if p := firstMissingPath(d.edits); p != "" && d.problem == "" {
 		d.problem = p + " does not exist"
 	}
-	if p := missing(&d.spec.ContainerEdits); p != "" && d.problem == "" {
+	if p := firstMissingPath(&d.spec.ContainerEdits); p != "" && d.problem == "" {
 		d.problem = fmt.Sprintf("%s does not exist (if the driver has changed, generate %s again)", p, d.spec.GetPath())
 	}
 }
@@ -173,8 +173,8 @@ func annotations(d *device) map[string]string {
 	return nil
 }
 
-// missing returns the first device file, mounted file or hook that does not exist, or "". No container starts without it.
-func missing(edits *specs.ContainerEdits) string {
+// firstMissingPath returns the first device file, mounted file or hook that does not exist, or "". No container starts without it.
+func firstMissingPath(edits *specs.ContainerEdits) string {
 	var paths []string
 	for _, n := range edits.DeviceNodes {
 		paths = append(paths, cmp.Or(n.HostPath, n.Path))
@@ -197,8 +197,8 @@ func missing(edits *specs.ContainerEdits) string {
 	return ""
 }
 
-// fromSys reads the model and memory of a graphics card whose driver is part of the kernel, such as AMD's.
-func (r *Reader) fromSys(d *device) {
+// probeSysfs reads the model and memory of a graphics card whose driver is part of the kernel, such as AMD's.
+func (r *Reader) probeSysfs(d *device) {
 	for _, n := range d.edits.DeviceNodes {
 		path := cmp.Or(n.HostPath, n.Path)
 		if !strings.HasPrefix(path, "/dev/dri/") {
@@ -208,8 +208,8 @@ func (r *Reader) fromSys(d *device) {
 		if model, err := os.ReadFile(filepath.Join(dir, "product_name")); err == nil && d.Model == "" {
 			d.Model = strings.TrimSpace(string(model))
 		}
-		if text, err := os.ReadFile(filepath.Join(dir, "mem_info_vram_total")); err == nil {
-			if bytes, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64); err == nil {
+		if data, err := os.ReadFile(filepath.Join(dir, "mem_info_vram_total")); err == nil {
+			if bytes, err := strconv.ParseInt(strings.TrimSpace(string(data)), 10, 64); err == nil {
 				d.Memory = sheaf.Size(bytes)
 			}
 		}
@@ -219,20 +219,20 @@ func (r *Reader) fromSys(d *device) {
 // warn logs each message once.
 func (r *Reader) warn(msg string, args ...any) {
 	key := fmt.Sprint(msg, args)
-	if r.told == nil || len(r.told) > maxTold {
-		r.told = map[string]bool{}
+	if r.warned == nil || len(r.warned) > maxWarnings {
+		r.warned = map[string]bool{}
 	}
-	if !r.told[key] {
-		r.told[key] = true
+	if !r.warned[key] {
+		r.warned[key] = true
 		r.log.Warn(msg, args...)
 	}
 }
 
-// maxTold limits the memory for messages that are not repeated.
-const maxTold = 256
+// maxWarnings limits the memory for deduplicating warnings.
+const maxWarnings = 256
 
-// natural orders names by their numbers, and UUIDs last: "0", "1:0", "10", "GPU-…".
-func natural(a, b string) int {
+// naturalOrder orders names by their numbers, and UUIDs last: "0", "1:0", "10", "GPU-…".
+func naturalOrder(a, b string) int {
 	for a != "" && b != "" {
 		i, j := digits(a), digits(b)
 		switch {

@@ -12,16 +12,16 @@ import (
 // maxReason bounds the quote of an error in a node's description, in characters.
 const maxReason = 300
 
-// specified returns the devices of all specifications by their qualified names. A later directory takes precedence. If two
+// readSpecs returns the devices of all specifications by their qualified names. A later directory takes precedence. If two
 // files of one directory have the same device, neither counts, as in other tools. ignored lists unused files and devices.
-func (r *Reader) specified() (all map[string]*cdi.Device, ignored []string) {
+func (r *Reader) readSpecs() (all map[string]*cdi.Device, ignored []string) {
 	all = map[string]*cdi.Device{}
 	for priority, dir := range r.dirs {
 		files, err := os.ReadDir(dir)
 		if err != nil && !os.IsNotExist(err) {
-			r.warn("directory of device specifications not read", "error", err)
+			r.warn("cannot read a directory of device specifications", "error", err)
 		}
-		here := map[string]string{} // file by device
+		fileByDevice := map[string]string{} // file by device
 		for _, f := range files {
 			path := filepath.Join(dir, f.Name())
 			if ext := filepath.Ext(path); ext != ".json" && ext != ".yaml" {
@@ -36,20 +36,20 @@ func (r *Reader) specified() (all map[string]*cdi.Device, ignored []string) {
 			for i := range spec.Devices {
 				d := spec.GetDevice(spec.Devices[i].Name)
 				name := d.GetQualifiedName()
-				if other := here[name]; other != "" {
+				if other := fileByDevice[name]; other != "" {
 					r.warn("device not used: two specifications have it", "device", name, "file", path, "other", other)
 					ignored = append(ignored, fmt.Sprintf("%s: both %s and %s have it", name, other, path))
 					delete(all, name)
 					continue
 				}
-				here[name], all[name] = path, d
+				fileByDevice[name], all[name] = path, d
 			}
 		}
 	}
 	return all, ignored
 }
 
-// readSpec reads a specification. The library may panic at mistakes, such as null in a list.
+// readSpec reads a specification. The library may panic on invalid input, such as null in a list.
 func readSpec(path string, priority int) (spec *cdi.Spec, err error) {
 	defer func() {
 		if p := recover(); p != nil {

@@ -15,7 +15,7 @@ import (
 // working returns the short names of the devices that work.
 func working(v *Inventory) string {
 	var names []string
-	for _, d := range v.Working() {
+	for _, d := range v.Healthy() {
 		names = append(names, shortName(d.Names[0]))
 	}
 	return strings.Join(names, " ")
@@ -28,11 +28,11 @@ func TestSpecificationVersions(t *testing.T) {
 		write(t, filepath.Join(dir, "x.yaml"),
 			fmt.Sprintf(`{cdiVersion: %q, kind: example.com/gpu, devices: [{name: a, containerEdits: {env: [A=b]}}]}`, version))
 		v := r.Read(t.Context())
-		why := v.Attributes()[sheaf.UnhealthyDevicesAttribute]
-		if version == "9.0.0" && (!strings.Contains(why, "x.yaml") || !strings.Contains(why, version)) {
-			t.Errorf("%s: got the reason %q, want the file and its version", version, why)
+		reason := v.Attributes()[sheaf.UnhealthyDevicesAttribute]
+		if version == "9.0.0" && (!strings.Contains(reason, "x.yaml") || !strings.Contains(reason, version)) {
+			t.Errorf("%s: got the reason %q, want the file and its version", version, reason)
 		} else if version != "9.0.0" && working(v) != "a" {
-			t.Errorf("%s: got devices %q (%s), want a", version, working(v), why)
+			t.Errorf("%s: got devices %q (%s), want a", version, working(v), reason)
 		}
 	}
 }
@@ -56,23 +56,23 @@ func TestMissingFiles(t *testing.T) {
 		} {
 			r, dir, _ := reader(t)
 			file := filepath.Join(t.TempDir(), "file")
-			text := strings.ReplaceAll(strings.ReplaceAll(place, "EDIT", c.edit), "FILE", file)
-			write(t, filepath.Join(dir, "x.yaml"), `{cdiVersion: "0.6.0", kind: example.com/gpu, `+text+`}`)
+			data := strings.ReplaceAll(strings.ReplaceAll(place, "EDIT", c.edit), "FILE", file)
+			write(t, filepath.Join(dir, "x.yaml"), `{cdiVersion: "0.6.0", kind: example.com/gpu, `+data+`}`)
 			write(t, file, "")
 			if got := working(r.Read(t.Context())); got != "a" {
-				t.Fatalf("%s: got devices %q, want a", text, got)
+				t.Fatalf("%s: got devices %q, want a", data, got)
 			}
 			if err := os.Remove(file); err != nil {
 				t.Fatal(err)
 			}
-			v := r.Look(t.Context())
+			v := r.Poll(t.Context())
 			if got := v != nil && working(v) == "" &&
 				strings.Contains(v.Attributes()[sheaf.UnhealthyDevicesAttribute], file); got != c.needed {
-				t.Errorf("%s without the file: got unhealthy = %v, want %v", text, got, c.needed)
+				t.Errorf("%s without the file: got unhealthy = %v, want %v", data, got, c.needed)
 			}
 			write(t, file, "")
-			if v := r.Look(t.Context()); c.needed && (v == nil || working(v) != "a") {
-				t.Errorf("%s with the file again: got no device, want a", text)
+			if v := r.Poll(t.Context()); c.needed && (v == nil || working(v) != "a") {
+				t.Errorf("%s with the file again: got no device, want a", data)
 			}
 		}
 	}
@@ -109,7 +109,7 @@ func TestLostCard(t *testing.T) {
 	check := func(list string, code int) {
 		smi(list, code)
 		r.checkAt = time.Now()
-		if changed := r.Look(t.Context()); changed != nil {
+		if changed := r.Poll(t.Context()); changed != nil {
 			v = changed
 		}
 	}
@@ -130,9 +130,9 @@ func TestLostCard(t *testing.T) {
 		{"Insufficient Permissions", 4, "0 1 2"},
 	} {
 		check(c.list, c.code)
-		why := v.Attributes()[sheaf.UnhealthyDevicesAttribute]
-		if got := working(v); got != c.want || (why == "") != (got == "0 1 2") {
-			t.Errorf("%q with exit code %d: got devices %q (%s), want %q", c.list, c.code, got, why, c.want)
+		reason := v.Attributes()[sheaf.UnhealthyDevicesAttribute]
+		if got := working(v); got != c.want || (reason == "") != (got == "0 1 2") {
+			t.Errorf("%q with exit code %d: got devices %q (%s), want %q", c.list, c.code, got, reason, c.want)
 		}
 		check(healthy, 0)
 		if got, want := v.Attributes()[sheaf.DevicesAttribute], "3 nvidia.com/gpu 23034MiB NVIDIA L4"; got != want {
@@ -152,7 +152,7 @@ func TestOnlyAll(t *testing.T) {
 	if got, want := v.Attributes()[sheaf.DevicesAttribute], "1 nvidia.com/gpu 24564MiB NVIDIA GeForce RTX 4090"; got != want {
 		t.Errorf("got devices %q, want %q", got, want)
 	}
-	got, err := v.Equip([]string{"nvidia.com/gpu=all"})
+	got, err := v.Edits([]string{"nvidia.com/gpu=all"})
 	if want := []string{"SHEAF_DEVICES=nvidia.com/gpu=all"}; err != nil || !slices.Equal(got.Env, want) {
 		t.Errorf("got variables %v, %v, want %v", got.GetEnv(), err, want)
 	}
@@ -179,7 +179,7 @@ func TestAMD(t *testing.T) {
 		for i, id := range c.ids {
 			write(t, fmt.Sprint(nodes, 9+i, "/properties"), fmt.Sprintf("simd_count 304\ndrm_render_minor %d\nunique_id %d\n", 129-i, id))
 		}
-		got, err := r.Read(t.Context()).Equip([]string{"amd.com/gpu=0", "amd.com/gpu=1"})
+		got, err := r.Read(t.Context()).Edits([]string{"amd.com/gpu=0", "amd.com/gpu=1"})
 		if err != nil || !slices.Contains(got.Env, "ROCR_VISIBLE_DEVICES="+c.want) {
 			t.Errorf("%s: got %v, %v, want ROCR_VISIBLE_DEVICES=%s", c.name, got.GetEnv(), err, c.want)
 		}

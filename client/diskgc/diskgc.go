@@ -14,8 +14,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// maxKept bounds the runs in one request, the largest first: some 300 KiB of names and sizes.
-const maxKept = 4096
+// maxRuns bounds the runs in one request, the largest first: about 300 KiB of names and sizes.
+const maxRuns = 4096
 
 // Limits set how full the disk may be, in percent of its size; 100 is no limit.
 type Limits struct {
@@ -29,44 +29,44 @@ type Usage struct {
 	Files, FreeFiles int64 // both 0 if the file system has no fixed number of inodes
 }
 
-// over returns how much must be freed to meet the limits; 0 if they are met.
-func (l Limits) over(u Usage) (bytes, files int64) {
+// excess returns how much must be freed to meet the limits; 0 if they are met.
+func (l Limits) excess(u Usage) (bytes, files int64) {
 	above := func(used, free int64, percent int) int64 {
 		return max(used-int64(float64(used+free)*float64(percent)/100), 0)
 	}
 	return above(u.Bytes, u.FreeBytes, l.Disk), above(u.Files, u.FreeFiles, l.Inodes)
 }
 
-// Kept is the disk space that a run uses.
-type Kept struct {
+// RunUsage is the disk space that a run uses.
+type RunUsage struct {
 	Run          sheaf.RunID
 	Bytes, Files int64
 }
 
-// Keeper keeps free space on one client's disk.
-type Keeper struct {
-	Limits  Limits
-	Every   time.Duration // interval between checks
-	Measure func() (Usage, error)
+// Collector keeps free space on one client's disk.
+type Collector struct {
+	Limits   Limits
+	Interval time.Duration // interval between checks
+	Measure  func() (Usage, error)
 	// Shrink removes outputs of failed attempts and fetched files, and returns how many bytes it has freed.
 	Shrink func(ctx context.Context, bytes int64) (int64, error)
-	// Sizes measures all runs with data here. It may take long.
-	Sizes func(ctx context.Context) ([]Kept, error)
-	// Ask tells the servers how much must be freed and how much each run uses. It does nothing without a
-	// connection to the servers, or while earlier deletions are under way: the next check asks again.
-	Ask    func(bytes, files int64, runs []Kept)
-	Logger *slog.Logger
+	// Sizes measures all runs with data here. It may be slow.
+	Sizes func(ctx context.Context) ([]RunUsage, error)
+	// RequestDeletion reports to the servers how much must be freed and how much each run uses. It does nothing without a connection
+	// to the servers, or while earlier deletions are under way: the next check repeats the request.
+	RequestDeletion func(bytes, files int64, runs []RunUsage)
+	Logger          *slog.Logger
 
-	crowded bool // as last logged
+	underPressure bool // as last logged
 }
 
-// Run checks the disk at intervals until ctx ends. It returns the error of ctx.
-func (k *Keeper) Run(ctx context.Context) error {
-	tick := time.NewTicker(k.Every)
+// Run checks the disk at intervals until ctx is done. It returns the error of ctx.
+func (c *Collector) Run(ctx context.Context) error {
+	tick := time.NewTicker(c.Interval)
 	defer tick.Stop()
 	for {
-		if err := k.look(ctx); ctx.Err() == nil && err != nil {
-			k.Logger.Warn("cannot free disk space", "error", err)
+		if err := c.collect(ctx); ctx.Err() == nil && err != nil {
+			c.Logger.Warn("cannot free disk space", "error", err)
 		}
 		select {
 		case <-tick.C:
@@ -76,34 +76,34 @@ func (k *Keeper) Run(ctx context.Context) error {
 	}
 }
 
-// look checks the disk once and frees space if needed.
-func (k *Keeper) look(ctx context.Context) error {
-	u, err := k.Measure()
+// collect checks the disk once and frees space if needed.
+func (c *Collector) collect(ctx context.Context) error {
+	u, err := c.Measure()
 	if err != nil {
 		return err
 	}
-	bytes, files := k.Limits.over(u)
+	bytes, files := c.Limits.excess(u)
 	if bytes > 0 {
-		gained, err := k.Shrink(ctx, bytes)
+		freed, err := c.Shrink(ctx, bytes)
 		if err != nil {
 			return err
 		}
-		if gained > 0 {
-			k.Logger.Info("disk usage is over its limit: removed fetched files and outputs of failed attempts", "bytes", gained)
+		if freed > 0 {
+			c.Logger.Info("disk usage is over its limit: removed fetched files and outputs of failed attempts", "bytes", freed)
 		}
-		bytes = max(bytes-gained, 0)
+		bytes = max(bytes-freed, 0)
 	}
 	if bytes == 0 && files == 0 {
-		k.crowded = false
+		c.underPressure = false
 		return nil
 	}
-	runs, err := k.Sizes(ctx)
+	runs, err := c.Sizes(ctx)
 	if err != nil {
 		return err
 	}
-	slices.SortFunc(runs, func(a, b Kept) int { return cmp.Compare(b.Bytes, a.Bytes) })
-	runs = runs[:min(len(runs), maxKept)]
-	var all Kept
+	slices.SortFunc(runs, func(a, b RunUsage) int { return cmp.Compare(b.Bytes, a.Bytes) })
+	runs = runs[:min(len(runs), maxRuns)]
+	var all RunUsage
 	for _, r := range runs {
 		all.Bytes, all.Files = all.Bytes+r.Bytes, all.Files+r.Files
 	}
@@ -113,18 +113,18 @@ func (k *Keeper) look(ctx context.Context) error {
 	if all.Files < files {
 		files = 0
 	}
-	helps := bytes > 0 || files > 0
-	if !k.crowded {
-		k.crowded = true
+	canFree := bytes > 0 || files > 0
+	if !c.underPressure {
+		c.underPressure = true
 		level := slog.LevelWarn
-		if !helps {
+		if !canFree {
 			level = slog.LevelError // others have filled the disk
 		}
-		k.Logger.Log(ctx, level, "disk usage is over its limit", "used", u.Bytes, "free", u.FreeBytes, "files", u.Files, "of runs",
-			all.Bytes, "deleting finished runs", helps)
+		c.Logger.Log(ctx, level, "disk usage is over its limit", "used", u.Bytes, "free", u.FreeBytes, "files", u.Files, "of runs",
+			all.Bytes, "deleting finished runs", canFree)
 	}
-	if helps {
-		k.Ask(bytes, files, runs)
+	if canFree {
+		c.RequestDeletion(bytes, files, runs)
 	}
 	return nil
 }

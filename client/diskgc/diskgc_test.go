@@ -12,16 +12,16 @@ import (
 
 // TestLook checks the actions on a disk of 1,000 bytes and 100 inodes with a limit of 80 percent.
 func TestLook(t *testing.T) {
-	kept := func(sizes ...int64) (list []Kept) {
+	kept := func(sizes ...int64) (list []RunUsage) {
 		for i, s := range sizes {
-			list = append(list, Kept{sheaf.RunID(fmt.Sprint("r", i)), s, s / 10})
+			list = append(list, RunUsage{sheaf.RunID(fmt.Sprint("r", i)), s, s / 10})
 		}
 		return list
 	}
 	for name, c := range map[string]struct {
 		used, files int64
 		cached      int64
-		runs        []Kept
+		runs        []RunUsage
 		want        string
 	}{
 		"room":                        {used: 800, files: 80, cached: 500, runs: kept(100), want: ""},
@@ -34,15 +34,15 @@ func TestLook(t *testing.T) {
 		"bytes help and inodes don't": {used: 900, files: 99, runs: kept(100), want: "shrink 100 ask 100 0 r0"},
 	} {
 		var did []string
-		k := &Keeper{
+		k := &Collector{
 			Limits:  Limits{Disk: 80, Inodes: 80},
 			Measure: func() (Usage, error) { return Usage{c.used, 1000 - c.used, c.files, 100 - c.files}, nil },
 			Shrink: func(_ context.Context, n int64) (int64, error) {
 				did = append(did, "shrink", fmt.Sprint(n))
 				return min(n, c.cached), nil
 			},
-			Sizes: func(context.Context) ([]Kept, error) { return c.runs, nil },
-			Ask: func(bytes, files int64, runs []Kept) {
+			Sizes: func(context.Context) ([]RunUsage, error) { return c.runs, nil },
+			RequestDeletion: func(bytes, files int64, runs []RunUsage) {
 				did = append(did, "ask", fmt.Sprint(bytes), fmt.Sprint(files))
 				for _, r := range runs {
 					did = append(did, string(r.Run))
@@ -50,7 +50,7 @@ func TestLook(t *testing.T) {
 			},
 			Logger: slog.New(slog.DiscardHandler),
 		}
-		if err := k.look(t.Context()); err != nil {
+		if err := k.collect(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		if got := strings.Join(did, " "); got != c.want {
@@ -60,10 +60,10 @@ func TestLook(t *testing.T) {
 }
 
 func TestNoLimit(t *testing.T) {
-	if bytes, files := (Limits{100, 100}).over(Usage{Bytes: 1000, Files: 10}); bytes != 0 || files != 0 {
+	if bytes, files := (Limits{100, 100}).excess(Usage{Bytes: 1000, Files: 10}); bytes != 0 || files != 0 {
 		t.Errorf("of a full disk %d bytes and %d files must go, with no limit", bytes, files)
 	}
-	if bytes, files := (Limits{80, 80}).over(Usage{Bytes: 10, FreeBytes: 90}); bytes != 0 || files != 0 {
+	if bytes, files := (Limits{80, 80}).excess(Usage{Bytes: 10, FreeBytes: 90}); bytes != 0 || files != 0 {
 		t.Errorf("without inodes: %d, %d", bytes, files)
 	}
 }

@@ -1,9 +1,8 @@
-// Package driver keeps one task driver's process for the client. It starts the process when the first run
-// needs it, restarts and recovers it after a crash, and stops it when it is idle. Commands are queued without
-// blocking and sent in order. The events of all drivers arrive on one channel. Every event of a stream is in
-// that channel before the end of the stream is reported.
+// Package driver manages one task driver's process for the client. It starts the process when the first run needs it, restarts
+// and recovers it after a crash, and stops it when it is idle. Commands are queued without blocking and sent in order. The events
+// of all drivers arrive on one channel. Every event of a stream is in that channel before the end of the stream is reported.
 //
-// The driver exec may also run within this process; see within.
+// The driver exec may also run in this process; see inProcess.
 package driver
 
 import (
@@ -23,7 +22,7 @@ import (
 
 const (
 	// recoverTimeout bounds the recovery of an earlier process's executions: a container runtime may have
-	// hundreds to inspect and end.
+	// hundreds to inspect and kill.
 	recoverTimeout = 2 * time.Minute
 	// fingerprintTimeout bounds the start of the driver's process and its fingerprint of the node.
 	fingerprintTimeout = 90 * time.Second
@@ -32,8 +31,8 @@ const (
 	commandBuffer = 256
 )
 
-// Ended reports the end of a driver's stream. Err is nil after an orderly close.
-type Ended struct {
+// StreamEnd reports the end of a driver's stream. Err is nil after an orderly close.
+type StreamEnd struct {
 	Driver *Driver
 	Err    error
 }
@@ -43,14 +42,14 @@ type Ended struct {
 type Driver struct {
 	Name string
 
-	host     host
-	stateDir string
-	log      *slog.Logger
-	events   chan<- *driverpb.Event
-	ended    func(Ended)
+	host        host
+	stateDir    string
+	log         *slog.Logger
+	events      chan<- *driverpb.Event
+	onStreamEnd func(StreamEnd)
 
-	begun chan struct{}   // closed when Run begins
-	life  context.Context // the context of Run; read after begun
+	started chan struct{}   // closed when Run begins
+	runCtx  context.Context // the context of Run; read after begun
 
 	mu     sync.Mutex
 	queue  []*driverpb.Command
@@ -60,43 +59,43 @@ type Driver struct {
 
 // stream is one Execute call.
 type stream struct {
-	close chan struct{} // closed to end the stream in order
+	close chan struct{} // closed to end the stream gracefully
 	done  chan struct{} // closed when Execute has returned
 }
 
 // Config configures a Driver.
 type Config struct {
-	Plugin   plugin.Config
-	Within   func() drivers.Driver // makes the driver if it runs in this process; nil gives it one of its own
-	StateDir string                // directory for the driver's own files
-	Events   chan<- *driverpb.Event
-	Ended    func(Ended) // called once for each successful Recover, when its stream is over
-	Logger   *slog.Logger
+	Plugin      plugin.Config
+	InProcess   func() drivers.Driver // creates the driver if it runs in this process; nil gives it its own process
+	StateDir    string                // directory for the driver's own files
+	Events      chan<- *driverpb.Event
+	OnStreamEnd func(StreamEnd) // called once for each successful Recover, when its stream is over
+	Logger      *slog.Logger
 }
 
 // New returns a driver without starting its process.
 func New(c Config) *Driver {
 	var h host
-	if c.Within != nil {
-		h = &within{name: c.Plugin.Name, make: c.Within}
+	if c.InProcess != nil {
+		h = &inProcess{name: c.Plugin.Name, newDriver: c.InProcess}
 	} else {
 		h = plugin.NewHost(c.Plugin)
 	}
 	return &Driver{
 		Name: c.Plugin.Name, host: h, stateDir: c.StateDir, log: c.Logger,
-		events: c.Events, ended: c.Ended, begun: make(chan struct{}), wake: make(chan struct{}, 1),
+		events: c.Events, onStreamEnd: c.OnStreamEnd, started: make(chan struct{}), wake: make(chan struct{}, 1),
 	}
 }
 
-// Run allows the process to start until ctx ends. Then the driver ends the executions that cannot be
-// recovered, and its process stops. The other executions go on without it.
+// Run allows the process to start until ctx is done. Then the driver kills the executions that cannot be recovered, and its
+// process stops. The other executions keep running without it.
 func (d *Driver) Run(ctx context.Context) error {
-	d.life = ctx
-	close(d.begun)
-	hostCtx, end := context.WithCancel(context.WithoutCancel(ctx))
-	defer end()
-	over := make(chan error, 1)
-	go func() { over <- d.host.Run(hostCtx) }()
+	d.runCtx = ctx
+	close(d.started)
+	hostCtx, stopHost := context.WithCancel(context.WithoutCancel(ctx))
+	defer stopHost()
+	hostErr := make(chan error, 1)
+	go func() { hostErr <- d.host.Run(hostCtx) }()
 	<-ctx.Done()
 	d.mu.Lock()
 	s := d.stream
@@ -104,15 +103,14 @@ func (d *Driver) Run(ctx context.Context) error {
 	if s != nil {
 		<-s.done
 	}
-	end()
-	if err := <-over; !errors.Is(err, context.Canceled) {
+	stopHost()
+	if err := <-hostErr; !errors.Is(err, context.Canceled) {
 		return fmt.Errorf("end driver %q: %w", d.Name, err)
 	}
 	return nil
 }
 
-// Fingerprint asks whether the driver works here. A driver that cannot answer is unhealthy, and the reason
-// says why.
+// Fingerprint checks whether the driver works here. A driver that does not respond is unhealthy, with the error as the reason.
 func (d *Driver) Fingerprint(ctx context.Context) sheaf.NodeDriver {
 	ctx, cancel := context.WithTimeout(ctx, fingerprintTimeout)
 	defer cancel()
@@ -123,7 +121,7 @@ func (d *Driver) Fingerprint(ctx context.Context) sheaf.NodeDriver {
 	return sheaf.NodeDriver{Name: d.Name, Healthy: fp.GetHealthy(), Reason: fp.GetReason(), Attributes: fp.GetAttributes()}
 }
 
-// Recover re-attaches to the known executions that still run, has the driver end all other executions of this
+// Recover re-attaches to the known executions that still run, has the driver kill all other executions of this
 // client, and opens the stream. It returns the IDs of the running executions. After an error the driver is
 // closed and reports no running executions.
 func (d *Driver) Recover(ctx context.Context, known []*driverpb.Known) ([]string, error) {
@@ -137,9 +135,9 @@ func (d *Driver) Recover(ctx context.Context, known []*driverpb.Known) ([]string
 	return resp.GetRunning(), nil
 }
 
-// open begins an Execute that lasts until Run's context ends, Rest is called, or the process dies.
+// open begins an Execute that lasts until Run's context is done, Rest is called, or the process dies.
 func (d *Driver) open() {
-	<-d.begun
+	<-d.started
 	s := &stream{close: make(chan struct{}), done: make(chan struct{})}
 	d.mu.Lock()
 	d.queue, d.stream = nil, s
@@ -151,13 +149,13 @@ func (d *Driver) open() {
 		d.pump(s, commands)
 	}()
 	go func() {
-		err := d.host.Execute(d.life, commands, d.events)
+		err := d.host.Execute(d.runCtx, commands, d.events)
 		d.mu.Lock()
 		d.queue, d.stream = nil, nil
 		d.mu.Unlock()
 		close(s.done)
 		<-pumped
-		d.ended(Ended{Driver: d, Err: err})
+		d.onStreamEnd(StreamEnd{Driver: d, Err: err})
 	}()
 }
 
@@ -212,7 +210,7 @@ func (d *Driver) Release(ctx context.Context, handle string) error {
 	return d.host.Release(ctx, handle)
 }
 
-// Rest closes the stream in order and ends the process. No execution may be running.
+// Rest closes the stream gracefully and stops the process. No execution may be running.
 func (d *Driver) Rest() {
 	d.mu.Lock()
 	s := d.stream
@@ -224,13 +222,13 @@ func (d *Driver) Rest() {
 	d.host.Rest()
 }
 
-// Kill ends an unresponsive process, like a crash.
+// Kill kills an unresponsive process, which is handled like a crash.
 func (d *Driver) Kill() {
 	d.log.Warn("killing unresponsive driver", "driver", d.Name, "pid", d.host.Pid())
 	d.host.Rest()
 }
 
-// Crashed reports whether err means that a driver's process died, and not that the driver refused a request.
+// Crashed reports whether err means that a driver's process died, and not that the driver rejected a request.
 func Crashed(err error) bool {
 	return errors.Is(err, plugin.ErrCrashed) || errors.Is(err, plugin.ErrStart) || errors.Is(err, plugin.ErrClosed)
 }

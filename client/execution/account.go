@@ -14,7 +14,7 @@ type Need struct {
 	Pids   int64
 }
 
-// NeedOf returns the resources that a task asks for, without its shard's bytes.
+// NewNeed returns the resources that a task requests, without its shard's bytes.
 func NeedOf(r sheaf.Resources) Need {
 	return Need{CPU: int64(r.CPU), Memory: int64(r.Memory), Disk: int64(r.Disk), Pids: int64(r.Pids)}
 }
@@ -27,13 +27,13 @@ func (n Need) minus(m Need) Need {
 	return Need{n.CPU - m.CPU, n.Memory - m.Memory, n.Disk - m.Disk, n.Pids - m.Pids}
 }
 
-// within reports whether n is at most m in each resource.
-func (n Need) within(m Need) bool {
+// fitsIn reports whether n is at most m in each resource.
+func (n Need) fitsIn(m Need) bool {
 	return n.CPU <= m.CPU && n.Memory <= m.Memory && n.Disk <= m.Disk && n.Pids <= m.Pids
 }
 
-// times returns how often n fits into m, at least 0.
-func (n Need) times(m Need) int {
+// fitCount returns how often n fits into m, at least 0.
+func (n Need) fitCount(m Need) int {
 	k := int64(math.MaxInt32)
 	for _, d := range [...][2]int64{{n.CPU, m.CPU}, {n.Memory, m.Memory}, {n.Disk, m.Disk}, {n.Pids, m.Pids}} {
 		if d[0] > 0 {
@@ -57,10 +57,10 @@ func (n Need) share(total Need) float64 {
 
 // Accountant accounts for the node's capacity. Reservations never exceed the total.
 type Accountant struct {
-	total, used Need
-	slots       int // if positive, capacity counts executions, regardless of their resources
-	most        int // if positive, no more executions than this, whatever resources are free
-	taken       int // executions that hold a reservation
+	total, used   Need
+	slots         int // if positive, capacity counts executions, regardless of their resources
+	maxConcurrent int // if positive, no more executions than this, whatever resources are free
+	reservations  int // executions that hold a reservation
 }
 
 // NewAccountant returns an accountant with all of total free. If slots is positive, it counts executions
@@ -69,9 +69,9 @@ func NewAccountant(total Need, slots int) Accountant {
 	return Accountant{total: total, slots: slots}
 }
 
-// AtMost returns the accountant with a limit on executions besides their resources; 0 means no limit.
-func (a Accountant) AtMost(n int) Accountant {
-	a.most = n
+// WithMaxConcurrent returns the accountant with a limit on executions besides their resources; 0 means no limit.
+func (a Accountant) WithMaxConcurrent(n int) Accountant {
+	a.maxConcurrent = n
 	return a
 }
 
@@ -83,40 +83,40 @@ func (a *Accountant) Fits(n Need) bool {
 	case a.slots > 0:
 		return true
 	}
-	return n.within(a.total.minus(a.used))
+	return n.fitsIn(a.total.minus(a.used))
 }
 
-// Ever reports whether n fits on the node when nothing else runs.
-func (a *Accountant) Ever(n Need) bool { return a.slots > 0 || n.within(a.total) }
+// CanEverFit reports whether n fits on the node when nothing else runs.
+func (a *Accountant) CanEverFit(n Need) bool { return a.slots > 0 || n.fitsIn(a.total) }
 
-// Slots returns how many executions that need n fit at once.
+// Slots returns how many executions that need n can run concurrently.
 func (a *Accountant) Slots(n Need) int {
 	fit := a.slots
 	if fit == 0 {
-		fit = n.times(a.total)
+		fit = n.fitCount(a.total)
 	}
-	if a.most > 0 {
-		fit = min(fit, a.most)
+	if a.maxConcurrent > 0 {
+		fit = min(fit, a.maxConcurrent)
 	}
 	return fit
 }
 
-// Take reserves n. It must fit, unless a re-attached execution holds it already.
-func (a *Accountant) Take(n Need) {
+// Reserve reserves n. It must fit, unless a re-attached execution holds it already.
+func (a *Accountant) Reserve(n Need) {
 	a.used = a.used.plus(n)
-	a.taken++
+	a.reservations++
 }
 
-// Give returns a reservation.
-func (a *Accountant) Give(n Need) {
+// Release returns a reservation.
+func (a *Accountant) Release(n Need) {
 	a.used = a.used.minus(n)
-	a.taken--
-	if a.taken < 0 || a.used.CPU < 0 || a.used.Memory < 0 || a.used.Disk < 0 || a.used.Pids < 0 {
-		panic("execution: more capacity was given back than taken")
+	a.reservations--
+	if a.reservations < 0 || a.used.CPU < 0 || a.used.Memory < 0 || a.used.Disk < 0 || a.used.Pids < 0 {
+		panic("execution: more capacity was released than reserved")
 	}
 }
 
 // Full reports whether no execution at all can begin.
 func (a *Accountant) Full() bool {
-	return a.slots > 0 && a.taken >= a.slots || a.most > 0 && a.taken >= a.most
+	return a.slots > 0 && a.reservations >= a.slots || a.maxConcurrent > 0 && a.reservations >= a.maxConcurrent
 }

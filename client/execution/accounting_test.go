@@ -11,7 +11,7 @@ import (
 
 // TestExactAccounting plays a client against a model of its assignments. Under random assignments,
 // take-backs, kills, ends, answers and listings, each attempt is in one place, begins at most once, and is
-// sent until it is answered.
+// sent until it is acked.
 func TestExactAccounting(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := node(5)
@@ -115,13 +115,14 @@ func TestExactAccounting(t *testing.T) {
 			"reconnect": func(t *rapid.T) {
 				l := c.Hello()
 				listed := map[uint32]string{}
-				for what, xs := range map[string][]*wire.Executions{"queued": l.Queued, "executing": l.Executing, "finished": l.Finished} {
+				for kindName, xs := range map[string][]*wire.Executions{"queued": l.Queued, "executing": l.Executing,
+					"finished": l.Finished} {
 					for _, x := range xs {
 						each(x, func(p uint32) {
-							if was := listed[p]; was != "" && !(began[p] && (was == "queued" || what == "queued")) {
-								t.Fatalf("partition %d is listed as %s and %s", p, was, what)
+							if was := listed[p]; was != "" && !(began[p] && (was == "queued" || kindName == "queued")) {
+								t.Fatalf("partition %d is listed as %s and %s", p, was, kindName)
 							}
-							listed[p] = what
+							listed[p] = kindName
 						})
 					}
 				}
@@ -135,11 +136,11 @@ func TestExactAccounting(t *testing.T) {
 			},
 			"": func(t *rapid.T) {
 				settle()
-				if c.account.taken > 5 {
-					t.Fatalf("%d executions hold capacity for 5", c.account.taken)
+				if c.account.reservations > 5 {
+					t.Fatalf("%d executions hold capacity for 5", c.account.reservations)
 				}
-				if len(c.live) == 0 && c.account.taken != 0 {
-					t.Fatalf("nothing is live and %d hold capacity", c.account.taken)
+				if len(c.live) == 0 && c.account.reservations != 0 {
+					t.Fatalf("nothing is live and %d hold capacity", c.account.reservations)
 				}
 			},
 		})

@@ -6,8 +6,8 @@ import (
 )
 
 const (
-	// maxResults and maxText bound one message of results: some 64 KiB of columns and as much text, the most
-	// that a command in the servers' log may hold.
+	// maxResults and maxText bound one message of results: about 64 KiB of columns and as much text, which is the limit for a command
+	// in the servers' log.
 	maxResults = 1024
 	maxText    = 48 << 10
 )
@@ -25,7 +25,7 @@ func Columns(list []*Result, node sheaf.NodeID, session uint64) []*wire.Results 
 		g := group{r.Run, r.Generation, r.Kind}
 		c := open[g]
 		if c == nil {
-			c = &columns{Results: &wire.Results{Run: string(r.Run.Of()), Generation: r.Generation, Kind: r.Kind, Node: string(node),
+			c = &columns{Results: &wire.Results{Run: string(r.Run.BaseID()), Generation: r.Generation, Kind: r.Kind, Node: string(node),
 				Session: session}}
 			open[g] = c
 			all = append(all, c.Results)

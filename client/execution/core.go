@@ -10,17 +10,16 @@ import (
 )
 
 const (
-	// windowLen bounds the fetched shards of one run that wait for space: enough to begin a batch at once,
-	// and few enough that shards of a thousand files each cost only megabytes.
+	// windowLen bounds the fetched shards of one run that wait for capacity: enough to start a whole batch, and few enough that
+	// shards of a thousand files each cost only megabytes.
 	windowLen = 64
-	// maxOwn bounds concurrent splits and merges: they read and hash without an account.
-	maxOwn = 4
-	// patience is how long others may pass a partition that does not fit. After it, space is kept free for
-	// the partition.
-	patience = 2 * time.Second
-	// YoungAge is the age from which the client saves an execution in the checkpoint and measures its disk
+	// maxBuiltins bounds concurrent splits and merges: they read and hash without a reservation.
+	maxBuiltins = 4
+	// starvationTimeout is how long others may overtake a partition that does not fit. After it, capacity is kept free for the partition.
+	starvationTimeout = 2 * time.Second
+	// CheckpointAge is the age from which the client saves an execution in the checkpoint and measures its disk
 	// use.
-	YoungAge = time.Second
+	CheckpointAge = time.Second
 	// reportAge is the age from which an execution is reported to the servers as running. The result of a
 	// shorter one is report enough.
 	reportAge = 250 * time.Millisecond
@@ -28,44 +27,45 @@ const (
 	// sync of so many takes little longer than a sync of one, and while a disk hangs they would pile up by
 	// the ten thousand, at half a kilobyte each.
 	maxStoring = 4096
-	// fetchPause is the wait after a failed fetch of shards.
-	fetchPause = time.Second
+	// fetchRetryDelay is the delay after a failed fetch of shards.
+	fetchRetryDelay = time.Second
 )
 
 // Core is the state of all runs and executions of the client.
 type Core struct {
-	account Accountant
-	shelf   shelf
-	runs    map[sheaf.RunID]*Run
-	active  []*Run // runs with waiting executions, in no order
-	unsent  []*Run // runs with unsent results, in no order
-	gather  time.Duration
-	looked  time.Time // when running executions were last checked for reports
-	live    map[*Execution]struct{}
-	owning  int // splits and merges under way
-	storing int // executions of partitions in phase Storing
+	account    Accountant
+	devices    deviceAllocator
+	runs       map[sheaf.RunID]*Run
+	active     []*Run // runs with waiting executions, in no order
+	unsent     []*Run // runs with unsent results, in no order
+	batchDelay time.Duration
+	lastReport time.Time // when running executions were last checked for reports
+	live       map[*Execution]struct{}
+	builtins   int // splits and merges under way
+	storing    int // executions of partitions in phase Storing
 
-	ahead, mostAhead int64 // bytes fetched or staged for waiting partitions, and their limit
+	prefetchBytes, maxPrefetchBytes int64 // bytes fetched or staged for waiting partitions, and their limit
 
 	lease           time.Time // nothing begins after this time
 	awaitingWelcome bool      // from Hello until Welcome nothing begins, so that the listing stays true
-	refused         bool      // the node takes no work at present
-	settled         time.Time // when rates were last settled
+	rejecting       bool      // the node accepts no work at present
+	ratesUpdated    time.Time // when rates were last updated
 	rate            rate
-	floor           float64 // the least pass of the runs that began lately: new runs start here
+	minPass         float64 // the minimum pass of the runs that began recently: new runs start here
 
 	fx Effects
 }
 
 // New returns an empty core for a node of that capacity. It begins nothing before its first Welcome.
 func New(account Accountant) *Core {
-	return &Core{account: account, runs: map[sheaf.RunID]*Run{}, live: map[*Execution]struct{}{}, awaitingWelcome: true, gather: sendEvery}
+	return &Core{account: account, runs: map[sheaf.RunID]*Run{}, live: map[*Execution]struct{}{}, awaitingWelcome: true,
+		batchDelay: defaultBatchDelay}
 }
 
 // Effects begins waiting executions if possible, and hands the caller the pending effects. The batches are
 // valid until the next call.
 func (c *Core) Effects(now time.Time, into *Effects) {
-	c.begin(now)
+	c.schedule(now)
 	c.sendDue(now)
 	into.reset()
 	*into, c.fx = c.fx, *into
@@ -88,7 +88,7 @@ func (c *Core) Live() int { return len(c.live) }
 
 // Slots returns how many executions of r fit at once.
 func (c *Core) Slots(r *Run) int {
-	return c.shelf.times(r.Limits.Devices, r.DeviceRule, c.account.Slots(r.Need))
+	return c.devices.slots(r.Limits.Devices, r.DeviceRule, c.account.Slots(r.Need))
 }
 
 // Rate returns the recent rate of ended executions per second.
@@ -103,20 +103,19 @@ func (c *Core) Waiting() int {
 	return n
 }
 
-// AddRun adds a run, or updates its spec. With prepare the driver is asked again before more of the run
-// begins.
+// AddRun adds a run, or updates its spec. With prepare the driver prepares it again before more of it begins.
 func (c *Core) AddRun(spec Spec, prepare bool) *Run {
 	r := c.runs[spec.ID]
 	if r == nil {
-		r = &Run{Spec: spec, live: map[uint64]*Execution{}, going: map[uint32]int{}, ended: map[uint64]*Result{},
-			chores: map[choreKey]*Execution{}, pass: c.floor}
+		r = &Run{Spec: spec, live: map[uint64]*Execution{}, liveByPartition: map[uint32]int{}, unacked: map[uint64]*Result{},
+			builtins: map[builtinKey]*Execution{}, pass: c.minPass}
 		c.runs[spec.ID] = r
 	}
 	r.Spec = spec
 	r.Weight = max(r.Weight, 1)
-	r.over = false
+	r.finished = false
 	if prepare && r.gate != gatePreparing {
-		r.gate = gateShut
+		r.gate = gateClosed
 	}
 	return r
 }
@@ -124,30 +123,30 @@ func (c *Core) AddRun(spec Spec, prepare bool) *Run {
 // Assign queues executions. It reports false if the run is not known.
 func (c *Core) Assign(x *wire.Executions, now time.Time) bool {
 	r := c.runs[RunKey(sheaf.RunID(x.GetRun()), x.GetKind())]
-	if r == nil || !aligned(x) {
+	if r == nil || !validColumns(x) {
 		return false
 	}
-	if isChore(x.GetKind()) {
-		c.assignChore(r, x, now)
+	if isBuiltin(x.GetKind()) {
+		c.assignBuiltin(r, x, now)
 		return true
 	}
 	if r.waiting() == 0 {
 		c.active = append(c.active, r)
-		r.pass = max(r.pass, c.floor)
-		r.blocked = time.Time{}
+		r.pass = max(r.pass, c.minPass)
+		r.blockedSince = time.Time{}
 	}
 	for i := range x.First {
 		r.enqueue(span{first: x.First[i], count: x.Count[i], attempt: x.Attempt[i], generation: x.Generation})
 	}
 	if r.gate == gateFailed {
-		r.gate = gateShut
+		r.gate = gateClosed
 	}
-	c.settleActive()
+	c.pruneActive()
 	return true
 }
 
-// aligned reports whether the columns of x are consistent: they come from the network.
-func aligned(x *wire.Executions) bool {
+// validColumns reports whether the columns of x are consistent: they come from the network.
+func validColumns(x *wire.Executions) bool {
 	if len(x.GetFirst()) != len(x.GetCount()) || len(x.GetFirst()) != len(x.GetAttempt()) {
 		return false
 	}
@@ -159,23 +158,23 @@ func aligned(x *wire.Executions) bool {
 	return true
 }
 
-// settleActive removes runs without waiting executions from the active ones.
-func (c *Core) settleActive() {
+// pruneActive removes runs without waiting executions from the active ones.
+func (c *Core) pruneActive() {
 	c.active = slices.DeleteFunc(c.active, func(r *Run) bool { return r.waiting() == 0 })
 }
 
 // Lease allows executions to begin until the given time.
 func (c *Core) Lease(until time.Time) { c.lease = until }
 
-// Refuse sets whether the node takes no work at present, for example because its disk is full.
-func (c *Core) Refuse(refuse bool) { c.refused = refuse }
+// SetRejecting sets whether the node rejects work, for example because its disk is full.
+func (c *Core) SetRejecting(rejecting bool) { c.rejecting = rejecting }
 
 // Ready reports whether the driver has made the run ready.
 func (c *Core) Ready(r *Run) bool { return r.gate == gateOpen }
 
-// AskPrepare marks a run as being prepared although none of its executions wait. It reports false if the
+// MarkPreparing marks a run as being prepared although none of its executions wait. It reports false if the
 // driver has prepared it already or is doing so.
-func (c *Core) AskPrepare(r *Run) bool {
+func (c *Core) MarkPreparing(r *Run) bool {
 	if r.gate == gatePreparing || r.gate == gateOpen {
 		return false
 	}
@@ -208,7 +207,7 @@ func (c *Core) PrepareFailed(r *Run) {
 func (c *Core) Unprepare(driver string) {
 	for _, r := range c.runs {
 		if r.Driver == driver && r.gate != gateFailed {
-			r.gate = gateShut
+			r.gate = gateClosed
 			c.forget(r)
 		}
 	}
@@ -219,17 +218,17 @@ func (c *Core) Fetched(r *Run, s Shards) {
 	r.fetching = false
 	for i := range r.window {
 		w := &r.window[i]
-		if at := int(w.partition) - int(s.First); w.shard == nil && at >= 0 && at < len(s.Shards) && s.Shards[at] != nil {
-			w.shard = s.Shards[at]
+		if index := int(w.partition) - int(s.First); w.shard == nil && index >= 0 && index < len(s.Shards) && s.Shards[index] != nil {
+			w.shard = s.Shards[index]
 			w.bytes = w.shard.Bytes()
 		}
 	}
 }
 
-// FetchFailed has the window fetched again after a pause.
+// FetchFailed has the window fetched again after a delay.
 func (c *Core) FetchFailed(r *Run, now time.Time) {
 	r.fetching = false
-	r.refetch = now.Add(fetchPause)
+	r.nextFetch = now.Add(fetchRetryDelay)
 }
 
 // Find returns the live execution with an ID that drivers use, or nil.
@@ -256,22 +255,22 @@ func (c *Core) RunEnd(id sheaf.RunID, deleted bool, now time.Time) {
 	if r.Kind() == wire.Kind_KIND_PARTITION {
 		c.RunEnd(RunKey(id, wire.Kind_KIND_REDUCE), deleted, now)
 	}
-	r.over, r.deleted = true, r.deleted || deleted
+	r.finished, r.deleted = true, r.deleted || deleted
 	for _, w := range r.window {
-		c.left(w)
+		c.cancelPrefetch(w)
 	}
 	r.queue, r.window = queue{}, nil
-	c.settleActive()
+	c.pruneActive()
 	for _, e := range r.live {
 		c.stop(e, StopKilled, now)
 	}
-	for k, e := range r.chores {
-		c.endChore(r, k, e)
+	for k, e := range r.builtins {
+		c.cancelBuiltin(r, k, e)
 	}
 	if r.deleted {
 		r.unsent = nil
-		for k, res := range r.ended {
-			delete(r.ended, k)
+		for k, res := range r.unacked {
+			delete(r.unacked, k)
 			c.fx.Drop = append(c.fx.Drop, res)
 		}
 	}
@@ -281,25 +280,25 @@ func (c *Core) RunEnd(id sheaf.RunID, deleted bool, now time.Time) {
 // Deleted reports whether the run's data is no longer wanted.
 func (r *Run) Deleted() bool { return r.deleted }
 
-// forget drops a run that is over and has nothing left to do or answer.
+// forget drops a run that is over and has nothing left to do and no unacked result.
 func (c *Core) forget(r *Run) {
-	if r.over && r.idle() && c.runs[r.ID] == r && r.gate != gatePreparing && !c.reduces(r) {
+	if r.finished && r.idle() && c.runs[r.ID] == r && r.gate != gatePreparing && !c.hasReduce(r) {
 		delete(c.runs, r.ID)
 		c.fx.Forget = append(c.fx.Forget, r)
-		if base := c.runs[r.Of()]; base != nil {
+		if base := c.runs[r.BaseID()]; base != nil {
 			c.forget(base)
 		}
 	}
 }
 
-// reduces reports whether the run's reduce is here. The reduce needs the run's data.
-func (c *Core) reduces(r *Run) bool {
+// hasReduce reports whether the run's reduce is here. The reduce needs the run's data.
+func (c *Core) hasReduce(r *Run) bool {
 	return r.Kind() == wire.Kind_KIND_PARTITION && c.runs[RunKey(r.ID, wire.Kind_KIND_REDUCE)] != nil
 }
 
-func (c *Core) check(e *Execution, want Phase) bool {
+func (c *Core) expectPhase(e *Execution, want Phase) bool {
 	if e.Phase != want {
-		panic(fmt.Sprintf("execution: %s is %v where it should be %v", e.ID, e.Phase, want))
+		panic(fmt.Sprintf("execution: %s is in phase %v, want %v", e.ID, e.Phase, want))
 	}
 	return e.Stop != StopKilled
 }

@@ -56,7 +56,7 @@ func TestNothingBegins(t *testing.T) {
 		"before it is prepared":        func(*Core) {},
 		"between hello and welcome":    func(c *Core) { c.Prepared(c.Run("r"), t0); c.Hello() },
 		"after the lease":              func(c *Core) { c.Prepared(c.Run("r"), t0); c.Lease(t0.Add(-time.Second)) },
-		"while the node takes no work": func(c *Core) { c.Prepared(c.Run("r"), t0); c.Refuse(true) },
+		"while the node takes no work": func(c *Core) { c.Prepared(c.Run("r"), t0); c.SetRejecting(true) },
 		"when preparing failed":        func(c *Core) { c.PrepareFailed(c.Run("r")) },
 		"when all is taken back":       func(c *Core) { c.TakeBack("r", 1, 10); c.Prepared(c.Run("r"), t0) },
 		"when all is killed":           func(c *Core) { c.Kill(assign("r", 0, 10), t0); c.Prepared(c.Run("r"), t0) },
@@ -364,7 +364,7 @@ func TestLostWithItsDriver(t *testing.T) {
 	opened(c, spec("r"), 2, t0)
 	running := effects(c, t0).Start
 	c.Started(running[0].ID, []byte("state"))
-	if !running[0].Outlives() || running[1].Outlives() {
+	if !running[0].Recoverable() || running[1].Recoverable() {
 		t.Fatal("what outlives its driver is mistaken")
 	}
 	c.Lost(running[1], "gone", t0.Add(3*time.Second))
@@ -409,7 +409,7 @@ func TestVerdicts(t *testing.T) {
 		if got != want {
 			t.Errorf("%v: %q, want %q", verdict, got, want)
 		}
-		if answered := len(r.ended) == 0; answered != (want == "keep" || want == "drop") {
+		if answered := len(r.unacked) == 0; answered != (want == "keep" || want == "drop") {
 			t.Errorf("%v: result is kept: %v", verdict, !answered)
 		}
 	}
@@ -469,7 +469,7 @@ func BenchmarkCore(b *testing.B) {
 	}
 }
 
-// TestResultsGoTogether: while more of a run waits here, or earlier results are unanswered, its results are
+// TestResultsGoTogether: while more of a run waits here, or earlier results are unacked, its results are
 // sent at intervals. The first result and the last waiting one go at once.
 func TestResultsGoTogether(t *testing.T) {
 	for name, x := range map[string]struct {
@@ -479,7 +479,7 @@ func TestResultsGoTogether(t *testing.T) {
 	}{
 		"each is answered before the next ends":   {answers: true, want: "[1 0 0 2 2 1]"},
 		"none is answered":                        {want: "[1 0 0 2 0 0]"},
-		"the servers ask for larger messages":     {answers: true, gather: 2 * sendEvery, want: "[1 0 0 0 4 1]"},
+		"the servers ask for larger messages":     {answers: true, gather: 2 * defaultBatchDelay, want: "[1 0 0 0 4 1]"},
 		"the servers ask for more than is useful": {gather: time.Hour, want: "[1 0 0 0 0 0]"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -511,17 +511,17 @@ func TestResultsGoTogether(t *testing.T) {
 				c.Stored(ended)
 				told(effects(c, now).Send)
 				sent = append(sent, n)
-				now = now.Add(sendEvery * 2 / 5)
+				now = now.Add(defaultBatchDelay * 2 / 5)
 			}
 			if got := fmt.Sprint(sent); got != x.want {
 				t.Errorf("results were sent %v, want %s", got, x.want)
 			}
-			c.Tick(now.Add(mostGather), func(*Run) time.Duration { return 0 })
+			c.Tick(now.Add(maxBatchDelay), func(*Run) time.Duration { return 0 })
 			last := 0
 			if x.want[len(x.want)-2] == '0' {
 				last = 1
 			}
-			if got := len(effects(c, now.Add(mostGather)).Send); min(got, 1) != last {
+			if got := len(effects(c, now.Add(maxBatchDelay)).Send); min(got, 1) != last {
 				t.Errorf("%d are sent in the end; want all that are left", got)
 			}
 		})
@@ -533,20 +533,20 @@ func TestResultsGoTogether(t *testing.T) {
 func TestReportsGoWithResults(t *testing.T) {
 	c := node(2)
 	opened(c, spec("r"), 6, t0)
-	at := func(d time.Duration) (fx *Effects) {
+	index := func(d time.Duration) (fx *Effects) {
 		c.Tick(t0.Add(d), func(*Run) time.Duration { return 0 })
 		return effects(c, t0.Add(d))
 	}
-	fx := at(0)
+	fx := index(0)
 	first := fx.Start[0]
-	if n := len(at(reportAge - 1).Reports); n != 0 {
+	if n := len(index(reportAge - 1).Reports); n != 0 {
 		t.Errorf("%d young ones are reported", n)
 	}
-	if n := len(at(reportAge + sendEvery).Reports); n != 2 {
+	if n := len(index(reportAge + defaultBatchDelay).Reports); n != 2 {
 		t.Errorf("%d are reported, want both that run", n)
 	}
 	exit(c, first)
-	fx = at(2 * time.Second)
+	fx = index(2 * time.Second)
 	if len(fx.Start) != 1 {
 		t.Fatalf("%d begin", len(fx.Start))
 	}
@@ -569,7 +569,7 @@ func TestWelcomeSendsOnce(t *testing.T) {
 	c.Stored(effects(c, t0).Store[0])
 	c.Hello()
 	c.Welcome(&wire.Welcome{LeaseMs: 60_000}, t0)
-	if n := len(effects(c, t0).Send) + len(effects(c, t0.Add(sendEvery)).Send); n != 2 {
+	if n := len(effects(c, t0).Send) + len(effects(c, t0.Add(defaultBatchDelay)).Send); n != 2 {
 		t.Errorf("%d results were sent of 2", n)
 	}
 }

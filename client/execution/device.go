@@ -15,41 +15,41 @@ type Device struct {
 	sheaf.NodeDevice
 }
 
-// shelf hands out the node's devices. A device is free if no execution holds one of its names. So it stays with its
+// deviceAllocator allocates the node's devices. A device is free if no execution holds one of its names. So it stays with its
 // execution while its specification is gone, or lists it under another name first.
-type shelf struct {
+type deviceAllocator struct {
 	all  []Device
 	held map[string]int // by name
 }
 
 // SetDevices replaces the list of the node's devices that work. Executions keep theirs.
-func (c *Core) SetDevices(list []Device) { c.shelf.all = list }
+func (c *Core) SetDevices(list []Device) { c.devices.all = list }
 
-func (s *shelf) free(d *Device) bool {
+func (s *deviceAllocator) free(d *Device) bool {
 	return len(s.held) == 0 || !slices.ContainsFunc(d.Names, func(name string) bool { return s.held[name] > 0 })
 }
 
 // pick returns the names of the devices for one execution, or nil if there are not enough. With all it also considers
 // devices in use.
-func (s *shelf) pick(need []sheaf.Device, rule sheaf.DeviceRule, all bool) []string {
+func (s *deviceAllocator) pick(need []sheaf.Device, rule sheaf.DeviceRule, all bool) []string {
 	var names []string
 	for _, d := range need {
-		var suited []*Device
+		var suitable []*Device
 		for i := range s.all {
 			x := &s.all[i]
 			if rule.Suits(d, x.NodeDevice) && (all || s.free(x)) && !slices.Contains(names, x.Names[0]) {
-				suited = append(suited, x)
+				suitable = append(suitable, x)
 			}
 		}
-		// The least of them will do: others may need the larger ones.
-		slices.SortStableFunc(suited, func(a, b *Device) int { return cmp.Compare(a.Memory, b.Memory) })
+		// Prefer the smallest: others may need the larger ones.
+		slices.SortStableFunc(suitable, func(a, b *Device) int { return cmp.Compare(a.Memory, b.Memory) })
 		if !d.Mixed {
-			suited = sameModel(suited, d.Count)
+			suitable = sameModel(suitable, d.Count)
 		}
-		if len(suited) < d.Count {
+		if len(suitable) < d.Count {
 			return nil
 		}
-		for _, x := range suited[:d.Count] {
+		for _, x := range suitable[:d.Count] {
 			names = append(names, x.Names...)
 		}
 	}
@@ -70,7 +70,7 @@ func sameModel(list []*Device, n int) []*Device {
 	return nil
 }
 
-func (s *shelf) take(names []string) {
+func (s *deviceAllocator) reserve(names []string) {
 	if s.held == nil {
 		s.held = map[string]int{}
 	}
@@ -79,7 +79,7 @@ func (s *shelf) take(names []string) {
 	}
 }
 
-func (s *shelf) give(names []string) {
+func (s *deviceAllocator) release(names []string) {
 	for _, name := range names {
 		if s.held[name]--; s.held[name] == 0 {
 			delete(s.held, name)
@@ -87,24 +87,24 @@ func (s *shelf) give(names []string) {
 	}
 }
 
-// times returns how many executions can have these devices at once.
-func (s *shelf) times(need []sheaf.Device, rule sheaf.DeviceRule, most int) int {
+// slots returns how many executions can have these devices concurrently, up to limit.
+func (s *deviceAllocator) slots(need []sheaf.Device, rule sheaf.DeviceRule, limit int) int {
 	if len(need) == 0 {
-		return most
+		return limit
 	}
 	groups := make([]sheaf.NodeDevice, len(s.all))
 	for i, x := range s.all {
 		groups[i] = x.NodeDevice
 	}
 	for _, d := range need {
-		most = min(most, rule.Times(d, groups))
+		limit = min(limit, rule.Times(d, groups))
 	}
-	return most
+	return limit
 }
 
 // share returns the largest fraction of the devices of one kind that these are.
-func (s *shelf) share(need []sheaf.Device) float64 {
-	most := 0.0
+func (s *deviceAllocator) share(need []sheaf.Device) float64 {
+	limit := 0.0
 	for _, d := range need {
 		n := 0
 		for _, x := range s.all {
@@ -112,30 +112,30 @@ func (s *shelf) share(need []sheaf.Device) float64 {
 				n++
 			}
 		}
-		most = max(most, float64(d.Count)/float64(max(n, d.Count)))
+		limit = max(limit, float64(d.Count)/float64(max(n, d.Count)))
 	}
-	return most
+	return limit
 }
 
-// devicesFor reports whether the devices for r's next partition are free. Once a run has waited for devices for longer
-// than patience, no other run gets any of the same kind, so that small tasks never starve one that needs many.
-func (c *Core) devicesFor(r *Run, now time.Time) bool {
+// devicesAvailable reports whether the devices for r's next partition are free. Once a run has waited for devices for longer than
+// starvationTimeout, no other run gets any of the same kind, so that small tasks never starve one that needs many.
+func (c *Core) devicesAvailable(r *Run, now time.Time) bool {
 	need := r.Limits.Devices
 	if len(need) == 0 {
 		return true
 	}
-	if c.shelf.pick(need, r.DeviceRule, false) == nil {
-		if r.scarce.IsZero() {
-			r.scarce = now
+	if c.devices.pick(need, r.DeviceRule, false) == nil {
+		if r.noDevicesSince.IsZero() {
+			r.noDevicesSince = now
 		}
-		if c.shelf.pick(need, r.DeviceRule, true) == nil {
-			r.scarce = time.Time{} // the node has lost them, and the servers take the work back
+		if c.devices.pick(need, r.DeviceRule, true) == nil {
+			r.noDevicesSince = time.Time{} // the node has lost them, and the servers retract the work
 		}
 		return false
 	}
 	return !slices.ContainsFunc(c.active, func(o *Run) bool {
-		return o != r && o.gate == gateOpen && !o.scarce.IsZero() && now.Sub(o.scarce) > patience &&
-			(r.scarce.IsZero() || o.scarce.Before(r.scarce)) && slices.ContainsFunc(need, o.needsKind)
+		return o != r && o.gate == gateOpen && !o.noDevicesSince.IsZero() && now.Sub(o.noDevicesSince) > starvationTimeout &&
+			(r.noDevicesSince.IsZero() || o.noDevicesSince.Before(r.noDevicesSince)) && slices.ContainsFunc(need, o.needsKind)
 	})
 }
 

@@ -41,9 +41,9 @@ func TestPickDevices(t *testing.T) {
 		{"in use under another name", "a a", "x/gpu=GPU-0", sheaf.Device{Count: 1}, "1"},
 		{"too few are free", "a a", "x/gpu=0", sheaf.Device{Count: 2}, ""},
 	} {
-		s := shelf{all: gpus(strings.Fields(c.models)...)}
+		s := deviceAllocator{all: gpus(strings.Fields(c.models)...)}
 		if c.held != "" {
-			s.take([]string{c.held})
+			s.reserve([]string{c.held})
 		}
 		c.want.Name = "x/gpu"
 		var got []string
@@ -88,13 +88,13 @@ func TestExclusiveDevices(t *testing.T) {
 			"change": func(t *rapid.T) {
 				c.SetDevices(rapid.Permutation(all).Draw(t, "order")[:rapid.IntRange(0, 5).Draw(t, "left")])
 			},
-			"later": func(*rapid.T) { now = now.Add(patience + 1) },
+			"later": func(*rapid.T) { now = now.Add(starvationTimeout + 1) },
 			"": func(t *rapid.T) {
 				c.Lease(now.Add(time.Minute))
 				effects(c, now)
 				users := map[string]string{}
 				for x := range c.live {
-					if !x.holdsRest {
+					if !x.holdsCompute {
 						continue
 					}
 					if len(x.Devices) != 2*x.Run.Limits.Devices[0].Count {
@@ -107,15 +107,15 @@ func TestExclusiveDevices(t *testing.T) {
 						users[name] = x.ID
 					}
 				}
-				if len(users) != len(c.shelf.held) {
-					t.Fatalf("%d names are held, and executions have %d", len(c.shelf.held), len(users))
+				if len(users) != len(c.devices.held) {
+					t.Fatalf("%d names are held, and executions have %d", len(c.devices.held), len(users))
 				}
 			},
 		})
 	})
 }
 
-// TestManyDevicesGetTheirTurn: a task that needs all devices gets them, although small tasks go on and on. Tasks without
+// TestManyDevicesGetTheirTurn: a task that needs all devices gets them, although small tasks continue and on. Tasks without
 // devices do not wait for it.
 func TestManyDevicesGetTheirTurn(t *testing.T) {
 	c := node(100)
@@ -127,7 +127,7 @@ func TestManyDevicesGetTheirTurn(t *testing.T) {
 	}
 	opened(c, spec("large", wants(2)), 1, t0)
 	effects(c, t0)
-	now := t0.Add(patience + 1)
+	now := t0.Add(starvationTimeout + 1)
 	exit(c, running[0])
 	running = append(running[1:], effects(c, now).Start...)
 	if len(running) != 2 {
@@ -147,7 +147,7 @@ func TestManyDevicesGetTheirTurn(t *testing.T) {
 	}
 }
 
-// TestVanishedDevices: work waits for devices that have vanished, without blocking the rest, and can be taken back.
+// TestVanishedDevices: work waits for devices that have vanished, without blocking the rest, and can be retracted.
 func TestVanishedDevices(t *testing.T) {
 	c := node(100)
 	r := opened(c, spec("r", wants(1)), 3, t0)

@@ -16,14 +16,14 @@ type Listing struct {
 }
 
 // Hello lists everything and pauses: nothing begins until Welcome, so that the executions listed as queued
-// are still queued when the answer comes.
+// are still queued when the reply arrives.
 func (c *Core) Hello() Listing {
 	c.awaitingWelcome = true
 	c.unsent = nil
 	var l Listing
 	for _, id := range slices.Sorted(maps.Keys(c.runs)) {
 		r := c.runs[id]
-		r.unsent = nil // Welcome sends all unanswered results
+		r.unsent = nil // Welcome sends all unacked results
 		var queued, executing, finished []span
 		queued = append(queued, r.queue.spans[r.queue.head:]...)
 		for _, w := range r.window {
@@ -34,32 +34,32 @@ func (c *Core) Hello() Listing {
 				executing = append(executing, span{e.Partition, 1, e.Attempt, e.Generation})
 			}
 		}
-		for _, res := range r.ended {
-			if res.Stray {
+		for _, res := range r.unacked {
+			if res.Orphan {
 				continue
 			}
 			finished = append(finished, span{res.Partition, 1, res.Attempt, res.Generation})
 		}
-		l.Queued = list(l.Queued, r.Of(), r.Kind(), queued)
-		l.Executing = list(l.Executing, r.Of(), r.Kind(), executing)
-		l.Finished = list(l.Finished, r.Of(), r.Kind(), finished)
-		for _, e := range r.chores {
+		l.Queued = appendListing(l.Queued, r.BaseID(), r.Kind(), queued)
+		l.Executing = appendListing(l.Executing, r.BaseID(), r.Kind(), executing)
+		l.Finished = appendListing(l.Finished, r.BaseID(), r.Kind(), finished)
+		for _, e := range r.builtins {
 			s := []span{{0, 1, e.Attempt, e.Generation}}
 			switch {
 			case e.Result != nil:
-				l.Finished = list(l.Finished, id, e.Kind, s)
+				l.Finished = appendListing(l.Finished, id, e.Kind, s)
 			case e.busy:
-				l.Executing = list(l.Executing, id, e.Kind, s)
+				l.Executing = appendListing(l.Executing, id, e.Kind, s)
 			default:
-				l.Queued = list(l.Queued, id, e.Kind, s)
+				l.Queued = appendListing(l.Queued, id, e.Kind, s)
 			}
 		}
 	}
 	return l
 }
 
-// list appends spans, one message a generation, in order and joined.
-func list(to []*wire.Executions, run sheaf.RunID, kind wire.Kind, spans []span) []*wire.Executions {
+// appendListing appends spans, one message a generation, in order and joined.
+func appendListing(to []*wire.Executions, run sheaf.RunID, kind wire.Kind, spans []span) []*wire.Executions {
 	slices.SortFunc(spans, func(a, b span) int {
 		return cmp.Or(cmp.Compare(a.generation, b.generation), cmp.Compare(a.first, b.first), cmp.Compare(a.attempt, b.attempt))
 	})
@@ -74,9 +74,8 @@ func list(to []*wire.Executions, run sheaf.RunID, kind wire.Kind, spans []span) 
 	return to
 }
 
-// Welcome takes the leader's answer to Hello. It ends the executions that the answer names, continues the
-// others, and sends every unanswered result again. It forgets runs with nothing left: the leader describes a
-// run again before it assigns more of it.
+// Welcome handles the leader's reply to Hello. It kills the executions that the reply names, continues the others, and resends
+// every unacked result. It forgets runs with nothing left: the leader describes a run again before it assigns more of it.
 func (c *Core) Welcome(w *wire.Welcome, now time.Time) {
 	for _, x := range w.GetKill() {
 		c.Kill(x, now)
@@ -88,41 +87,40 @@ func (c *Core) Welcome(w *wire.Welcome, now time.Time) {
 	}
 	for _, r := range c.runs {
 		if r.gate == gateFailed {
-			r.gate = gateShut // the report of the failure may have been lost with the stream
+			r.gate = gateClosed // the report of the failure may have been lost with the stream
 		}
-		for _, res := range r.ended {
+		for _, res := range r.unacked {
 			c.fx.Send = append(c.fx.Send, res)
 		}
-		for _, e := range r.chores {
+		for _, e := range r.builtins {
 			if e.Result != nil {
 				c.fx.Send = append(c.fx.Send, e.Result)
 			}
 		}
-		if r.idle() && r.gate != gatePreparing && !c.reduces(r) {
+		if r.idle() && r.gate != gatePreparing && !c.hasReduce(r) {
 			delete(c.runs, r.ID)
 			c.fx.Forget = append(c.fx.Forget, r)
 		}
 	}
-	c.beginChores(now)
+	c.startBuiltins(now)
 }
 
-// Adopt takes over an execution that was started before this process.
+// Adopt adds an execution that was started before this process.
 func (c *Core) Adopt(r *Run, partition, attempt, generation uint32, started time.Time, state []byte, devices []string) *Execution {
 	e := &Execution{
 		Run: r, Kind: r.Kind(), Partition: partition, Attempt: attempt, Generation: generation,
-		ID:   string(sheaf.NewExecutionID(r.Of(), int(partition), attempt)),
+		ID:   string(sheaf.NewExecutionID(r.BaseID(), int(partition), attempt)),
 		Need: r.Need, Begun: started, Started: started, Phase: Running, State: state, Saved: true, Devices: devices,
 	}
 	r.add(e)
 	c.live[e] = struct{}{}
-	c.take(e)
+	c.reserve(e)
 	return e
 }
 
-// AdoptResult takes over a durable result that was not answered before this process began, or a result that
-// asks for a verdict on a stray.
+// AdoptResult adds a durable result that was not acked before this process started, or a result that requests a verdict on an orphan.
 func (c *Core) AdoptResult(res *Result) {
-	res.Run.ended[key(res.Partition, res.Attempt)] = res
+	res.Run.unacked[key(res.Partition, res.Attempt)] = res
 	if !c.awaitingWelcome {
 		c.fx.Send = append(c.fx.Send, res)
 	}

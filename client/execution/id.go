@@ -8,25 +8,26 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// reduceMark ends the core's ID of a run's reduce. No run's own ID contains the sign, and every file name
-// may.
-const reduceMark = "+reduce"
+// reduceSuffix ends the core's ID of a run's reduce. The plus sign is invalid in run IDs, but valid in file names.
+const reduceSuffix = "+reduce"
 
 // RunKey is the core's ID for a run's executions of one kind. A reduce has a task of its own, so the core
 // treats it as a run of its own.
 func RunKey(run sheaf.RunID, kind wire.Kind) sheaf.RunID {
 	if kind == wire.Kind_KIND_REDUCE {
-		return run + reduceMark
+		return run + reduceSuffix
 	}
 	return run
 }
 
-// Of is the ID by which the servers know r.
-func (r *Run) Of() sheaf.RunID { return sheaf.RunID(strings.TrimSuffix(string(r.ID), reduceMark)) }
+// BaseID is the ID by which the servers know r.
+func (r *Run) BaseID() sheaf.RunID {
+	return sheaf.RunID(strings.TrimSuffix(string(r.ID), reduceSuffix))
+}
 
 // Kind is the kind of r's executions.
 func (r *Run) Kind() wire.Kind {
-	if strings.HasSuffix(string(r.ID), reduceMark) {
+	if strings.HasSuffix(string(r.ID), reduceSuffix) {
 		return wire.Kind_KIND_REDUCE
 	}
 	return wire.Kind_KIND_PARTITION
@@ -53,11 +54,11 @@ func ParseID(id string) (run sheaf.RunID, partition, attempt uint32, ok bool) {
 	return sheaf.RunID(id[:i]), uint32(p), uint32(a), true
 }
 
-// ownID names a split or merge for people; no driver sees it.
-func ownID(run sheaf.RunID, kind wire.Kind, attempt uint32) string {
-	what := "split"
+// builtinID names a split or merge in logs; no driver sees it.
+func builtinID(run sheaf.RunID, kind wire.Kind, attempt uint32) string {
+	kindName := "split"
 	if kind == wire.Kind_KIND_MERGE {
-		what = "merge"
+		kindName = "merge"
 	}
-	return string(run) + "." + what + "." + strconv.FormatUint(uint64(attempt), 10)
+	return string(run) + "." + kindName + "." + strconv.FormatUint(uint64(attempt), 10)
 }

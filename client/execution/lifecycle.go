@@ -10,14 +10,14 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// noFiles is the digest of the manifest of an attempt that leaves no files.
-var noFiles = sha256.Sum256(nil)
+// emptyDigest is the digest of the manifest of an attempt that leaves no files.
+var emptyDigest = sha256.Sum256(nil)
 
 // Staged reports that the directories of e exist.
 func (c *Core) Staged(e *Execution, now time.Time) {
 	switch {
-	case !c.check(e, Staging):
-		c.cancelled(e)
+	case !c.expectPhase(e, Staging):
+		c.cancelUnstarted(e)
 	case e.Run.gate != gateOpen: // the driver died meanwhile
 		e.Run.ready = append(e.Run.ready, e)
 		c.openGate(e.Run)
@@ -26,16 +26,16 @@ func (c *Core) Staged(e *Execution, now time.Time) {
 	}
 }
 
-// cancelled ends an execution that was killed before it started.
-func (c *Core) cancelled(e *Execution) {
+// cancelUnstarted ends an execution that was killed before it started.
+func (c *Core) cancelUnstarted(e *Execution) {
 	e.Result = newResult(e)
 	e.Result.fail(sheaf.OutcomeFailed, sheaf.FailNone, "cancelled before it started")
-	c.ended(e)
+	c.finish(e)
 }
 
-// StageFailed reports why the directories of e could not be made.
+// StageFailed reports why the directories of e could not be created.
 func (c *Core) StageFailed(e *Execution, kind sheaf.FailureKind, msg string) {
-	c.check(e, Staging)
+	c.expectPhase(e, Staging)
 	e.Result = newResult(e)
 	e.Result.fail(sheaf.OutcomeFailed, kind, msg)
 	c.store(e)
@@ -49,48 +49,48 @@ func (c *Core) Started(id string, state []byte) {
 	}
 }
 
-// Exited takes the driver's final report on an execution. It returns the execution, or nil if none of that ID
-// runs here. For a failure the caller sets the last stderr lines in its Result before the next Effects.
+// Exited handles the driver's final report on an execution. It returns the execution, or nil if none of that ID runs here. For a
+// failure the caller sets the last stderr lines in its Result before the next Effects.
 func (c *Core) Exited(x *driverpb.Exited) *Execution {
 	e := c.Find(x.GetExecution())
 	if e == nil || e.Phase != Running {
 		return nil
 	}
 	e.Result = newResult(e)
-	judge(e, x, e.Result)
+	fillResult(e, x, e.Result)
 	e.Run.brief = x.GetDurationMs() < briefTask.Milliseconds()
-	c.ended(e)
+	c.finish(e)
 	return e
 }
 
 // Lost reports that the outcome of e can no longer be known.
-func (c *Core) Lost(e *Execution, why string, now time.Time) {
+func (c *Core) Lost(e *Execution, reason string, now time.Time) {
 	if e.Phase != Running {
 		return
 	}
 	e.Result = newResult(e)
 	e.Result.StartedMs, e.Result.DurationMs = e.Started.UnixMilli(), elapsedMs(e.Started, now)
-	e.Result.fail(sheaf.OutcomeLost, sheaf.FailDriver, why)
-	c.ended(e)
+	e.Result.fail(sheaf.OutcomeLost, sheaf.FailDriver, reason)
+	c.finish(e)
 }
 
-func (c *Core) ended(e *Execution) {
-	if e.Result.Keeps() {
-		e.Result.Digest = noFiles
+func (c *Core) finish(e *Execution) {
+	if e.Result.KeepsOutput() {
+		e.Result.Digest = emptyDigest
 	}
 	if !e.Run.Stages {
 		c.store(e)
 		return
 	}
-	e.step(Harvesting)
+	e.transition(Harvesting)
 	c.release(e, false)
 	c.fx.Harvest = append(c.fx.Harvest, e)
 }
 
 // Harvested delivers the digest of e's output manifest. It is ignored if e's outputs are not kept.
 func (c *Core) Harvested(e *Execution, digest [32]byte) {
-	c.check(e, Harvesting)
-	if e.Result.Keeps() {
+	c.expectPhase(e, Harvesting)
+	if e.Result.KeepsOutput() {
 		e.Result.Digest = digest
 	}
 	c.store(e)
@@ -98,14 +98,14 @@ func (c *Core) Harvested(e *Execution, digest [32]byte) {
 
 // HarvestFailed reports why the outputs of e cannot be kept.
 func (c *Core) HarvestFailed(e *Execution, kind sheaf.FailureKind, msg string) {
-	c.check(e, Harvesting)
+	c.expectPhase(e, Harvesting)
 	e.Result.fail(sheaf.OutcomeFailed, kind, msg)
 	c.store(e)
 }
 
 // store has the record of e written to disk.
 func (c *Core) store(e *Execution) {
-	e.step(Storing)
+	e.transition(Storing)
 	c.storing++
 	e.Result.Unwanted = e.Stop == StopKilled
 	e.Shard = nil
@@ -113,10 +113,10 @@ func (c *Core) store(e *Execution) {
 	c.fx.Store = append(c.fx.Store, e)
 }
 
-// Stored reports that the record of e is durable. Its result is sent soon, and again until it is answered,
+// Stored reports that the record of e is durable. Its result is sent soon, and again until it is acked,
 // unless e was killed.
 func (c *Core) Stored(e *Execution) {
-	e.step(Durable)
+	e.transition(Durable)
 	c.storing--
 	c.release(e, true)
 	delete(c.live, e)
@@ -129,13 +129,13 @@ func (c *Core) Stored(e *Execution) {
 	}
 	r.rate.count++
 	c.rate.count++
-	r.ended[key(e.Partition, e.Attempt)] = res
+	r.unacked[key(e.Partition, e.Attempt)] = res
 	if !c.awaitingWelcome {
 		c.sendSoon(r, res)
 	}
 }
 
-// Answered takes the servers' verdicts.
+// Acked handles the servers' verdicts.
 func (c *Core) Answered(a *wire.Answers) {
 	r := c.runs[RunKey(sheaf.RunID(a.GetRun()), a.GetKind())]
 	if r == nil || len(a.Partition) != len(a.Attempt) || len(a.Partition) != len(a.Verdict) {
@@ -143,28 +143,28 @@ func (c *Core) Answered(a *wire.Answers) {
 	}
 	for i, partition := range a.Partition {
 		verdict := wire.Verdict(a.Verdict[i])
-		if isChore(a.Kind) {
-			c.choreAnswered(r, choreKey{a.Kind, a.Attempt[i]}, verdict)
+		if isBuiltin(a.Kind) {
+			c.builtinAcked(r, builtinKey{a.Kind, a.Attempt[i]}, verdict)
 			continue
 		}
 		k := key(partition, a.Attempt[i])
-		res := r.ended[k]
+		res := r.unacked[k]
 		if res == nil {
 			continue
 		}
 		switch verdict {
 		case wire.Verdict_VERDICT_COMMITTED, wire.Verdict_VERDICT_ALREADY:
-			delete(r.ended, k)
+			delete(r.unacked, k)
 			c.fx.Keep = append(c.fx.Keep, res)
 		case wire.Verdict_VERDICT_RECORDED:
-			delete(r.ended, k)
-			if res.Stray || res.Ignored { // a failure or loss leaves no output
+			delete(r.unacked, k)
+			if res.Orphan || res.Ignored { // a failure or loss leaves no output
 				c.fx.Drop = append(c.fx.Drop, res)
 			} else {
 				c.fx.Keep = append(c.fx.Keep, res)
 			}
 		case wire.Verdict_VERDICT_SUPERSEDED, wire.Verdict_VERDICT_CANCELLED:
-			delete(r.ended, k)
+			delete(r.unacked, k)
 			c.fx.Drop = append(c.fx.Drop, res)
 		case wire.Verdict_VERDICT_RESEND:
 			c.fx.Send = append(c.fx.Send, res)
@@ -173,20 +173,20 @@ func (c *Core) Answered(a *wire.Answers) {
 	c.forget(r)
 }
 
-// stop ends e for the given reason, unless it is already ending for another one.
-func (c *Core) stop(e *Execution, why Stop, now time.Time) {
-	if e.Stop == StopKilled || e.Stop != StopNone && why != StopKilled {
+// stop stops e for the given reason, unless it is already stopping for another one.
+func (c *Core) stop(e *Execution, reason Stop, now time.Time) {
+	if e.Stop == StopKilled || e.Stop != StopNone && reason != StopKilled {
 		return
 	}
 	first := e.Stop == StopNone
-	e.Stop = why
+	e.Stop = reason
 	if e.Phase == Storing {
 		e.Result.Unwanted = true
 	}
 	if e.Phase == Staging {
 		if i := slices.Index(e.Run.ready, e); i >= 0 {
 			e.Run.ready = slices.Delete(e.Run.ready, i, i+1)
-			c.cancelled(e)
+			c.cancelUnstarted(e)
 		} else {
 			c.fx.Unstage = append(c.fx.Unstage, e)
 		}
@@ -197,11 +197,11 @@ func (c *Core) stop(e *Execution, why Stop, now time.Time) {
 	}
 }
 
-// Unkept reports why the stdout of e cannot be kept. The execution fails: nobody must take a partial result
-// for a complete one.
-func (c *Core) Unkept(e *Execution, why string, now time.Time) {
+// StdoutFailed reports why the stdout of e cannot be stored. The execution fails, so that nobody mistakes a partial result for a
+// complete one.
+func (c *Core) StdoutFailed(e *Execution, reason string, now time.Time) {
 	if e.Phase == Running && e.Stop == StopNone {
-		e.unkept = why
+		e.stdoutErr = reason
 		c.stop(e, StopStdout, now)
 	}
 }

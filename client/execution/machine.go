@@ -15,7 +15,7 @@ type Phase uint8
 
 // The phases, in order. A phase without work may be skipped.
 const (
-	Staging    Phase = iota // its directories are being made
+	Staging    Phase = iota // its directories are being created
 	Running                 // its driver runs it
 	Harvesting              // its outputs are being digested or removed, and its directories removed
 	Storing                 // its record is being written to disk
@@ -27,7 +27,7 @@ var phaseNames = [...]string{"staging", "running", "harvesting", "storing", "dur
 // String is the phase's name.
 func (p Phase) String() string { return phaseNames[p] }
 
-// Stop says why the client ends an execution before its time.
+// Stop is the reason why the client stops an execution early.
 type Stop uint8
 
 // The reasons. The first reason stays, except that Killed replaces any other: nobody waits for that result
@@ -51,11 +51,11 @@ type Execution struct {
 	ID         string
 	Phase      Phase
 	Shard      *sheaf.Shard // nil without a split
-	Ahead      *Ahead       // the work that began while it waited, or nil
+	Prefetch   *Prefetch    // the work that started while it waited, or nil
 	Need       Need         // reserved; all but the disk is released when it ends, the disk when it is durable
 	Devices    []string     // names of the devices that only it uses; see [Device]
 	Begun      time.Time    // when it left the queue
-	Started    time.Time    // when the driver was told to start; zero before
+	Started    time.Time    // when the start was sent to the driver; zero before
 	Stop       Stop
 	StopSent   time.Time
 	Exited     bool   // its driver has reported its end, and its last output is being written
@@ -65,15 +65,15 @@ type Execution struct {
 	Saved  bool    // in the checkpoint, and removed from it once durable
 	Result *Result // set when it has ended
 
-	unkept    string // why its stdout cannot be kept
-	busy      bool   // the split or merge is running
-	reported  bool   // reported to the servers as running
-	holdsDisk bool
-	holdsRest bool
-	share     float64 // of the node, that it counts for its run
+	stdoutErr    string // why its stdout cannot be kept
+	busy         bool   // the split or merge is running
+	reported     bool   // reported to the servers as running
+	holdsDisk    bool
+	holdsCompute bool
+	share        float64 // of the node, that it counts for its run
 }
 
-// Result is the result of an ended execution. Text is nil if there is nothing to say.
+// Result is the result of an ended execution. Text is nil if there is no message.
 type Result struct {
 	Run        *Run
 	Kind       wire.Kind
@@ -92,15 +92,15 @@ type Result struct {
 	// Unwanted results belong to killed executions: their record is kept for its logs and never sent.
 	Unwanted bool
 	// Ignored failures may count as succeeded by the job's on_exit; the servers decide. The client keeps
-	// their outputs and sends their digest until the answer comes.
+	// their outputs and sends their digest until the verdict arrives.
 	Ignored bool
-	// Stray results belong to attempts whose output was found without a record when this process started.
-	// They ask whether the output is committed, and are not listed in Hello.
-	Stray bool
+	// Orphan results belong to attempts whose output was found without a record when this process started.
+	// They query whether the output is committed, and are not listed in Hello.
+	Orphan bool
 }
 
-// Keeps reports whether the outputs are kept until the result is answered.
-func (r *Result) Keeps() bool { return r.Outcome == sheaf.OutcomeSucceeded || r.Ignored }
+// KeepsOutput reports whether the outputs are kept until the result is acked.
+func (r *Result) KeepsOutput() bool { return r.Outcome == sheaf.OutcomeSucceeded || r.Ignored }
 
 // Text is the message and the last stderr lines of a failed execution.
 type Text struct {
@@ -114,8 +114,8 @@ const (
 	MaxStderr  = 2 << 10
 )
 
-// next lists the phases that may follow each.
-var next = [...][]Phase{
+// transitions lists the phases that may follow each.
+var transitions = [...][]Phase{
 	Staging:    {Running, Harvesting, Storing},
 	Running:    {Harvesting, Storing},
 	Harvesting: {Storing},
@@ -123,9 +123,9 @@ var next = [...][]Phase{
 	Durable:    nil,
 }
 
-// step moves e to the next phase.
-func (e *Execution) step(to Phase) {
-	if !slices.Contains(next[e.Phase], to) {
+// transition moves e to the next phase.
+func (e *Execution) transition(to Phase) {
+	if !slices.Contains(transitions[e.Phase], to) {
 		panic(fmt.Sprintf("execution: %s cannot go from %v to %v", e.ID, e.Phase, to))
 	}
 	e.Phase = to
@@ -139,5 +139,5 @@ func (e *Execution) Deadline() time.Time {
 	return e.Started.Add(e.Run.Timeout)
 }
 
-// Outlives reports whether a restarted driver can find the execution by its state.
-func (e *Execution) Outlives() bool { return len(e.State) > 0 }
+// Recoverable reports whether a restarted driver can find the execution by its state.
+func (e *Execution) Recoverable() bool { return len(e.State) > 0 }

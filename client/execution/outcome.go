@@ -12,10 +12,9 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// judge fills r from the driver's report on the end of e. The client's reason for stopping an execution takes
-// precedence over the driver's report: a task killed at its timeout died of a signal, but the signal is not
-// the cause.
-func judge(e *Execution, x *driverpb.Exited, r *Result) {
+// fillResult fills r from the driver's exit report for e. The client's reason for stopping an execution takes precedence over the
+// driver's report: a task killed at its timeout died of a signal, but the signal is not the cause.
+func fillResult(e *Execution, x *driverpb.Exited, r *Result) {
 	r.ExitCode = x.ExitCode
 	r.DurationMs = uint32(min(max(x.DurationMs, 0), math.MaxUint32))
 	r.CPUMs = uint32(min(max(x.CpuMs, 0), math.MaxUint32))
@@ -24,9 +23,9 @@ func judge(e *Execution, x *driverpb.Exited, r *Result) {
 	if r.StartedMs == 0 && !e.Started.IsZero() {
 		r.StartedMs = e.Started.UnixMilli()
 	}
-	kind, msg := cause(e, x)
-	byItself := kind == sheaf.FailSignal || kind == sheaf.FailMemory && x.ExitCode == 0
-	if byItself && slices.Contains(e.Run.OnExit, int(x.ExitCode)) {
+	kind, msg := failureCause(e, x)
+	selfInflicted := kind == sheaf.FailSignal || kind == sheaf.FailMemory && x.ExitCode == 0
+	if selfInflicted && slices.Contains(e.Run.OnExit, int(x.ExitCode)) {
 		kind = sheaf.FailExit // the one kind whose code the servers look up in on_exit
 	}
 	if kind == sheaf.FailNone {
@@ -37,7 +36,7 @@ func judge(e *Execution, x *driverpb.Exited, r *Result) {
 	r.Ignored = kind == sheaf.FailExit && slices.Contains(e.Run.Ignore, int(x.ExitCode))
 }
 
-func cause(e *Execution, x *driverpb.Exited) (sheaf.FailureKind, string) {
+func failureCause(e *Execution, x *driverpb.Exited) (sheaf.FailureKind, string) {
 	l := e.Run.Limits
 	switch {
 	case e.Stop == StopTimeout:
@@ -45,7 +44,7 @@ func cause(e *Execution, x *driverpb.Exited) (sheaf.FailureKind, string) {
 	case e.Stop == StopDisk:
 		return sheaf.FailDisk, fmt.Sprintf("killed: over its disk limit of %v (raise resources.disk)", l.Disk)
 	case e.Stop == StopStdout:
-		return sheaf.FailDisk, "killed: its stdout cannot be kept: " + e.unkept
+		return sheaf.FailDisk, "killed: its stdout cannot be kept: " + e.stdoutErr
 	case x.NotStarted:
 		return sheaf.FailDriver, "could not be started: " + cmp.Or(x.Error, "the driver gives no reason")
 	case x.ExitCode == 0 && x.Signal == "" && x.Error == "" && x.OutOfMemory:
@@ -63,15 +62,15 @@ func cause(e *Execution, x *driverpb.Exited) (sheaf.FailureKind, string) {
 		if x.ExitCode > 0 {
 			msg += fmt.Sprintf(" (exit code %d)", x.ExitCode)
 		}
-		return sheaf.FailSignal, msg + behind(x.Error)
+		return sheaf.FailSignal, msg + detailSuffix(x.Error)
 	case x.ExitCode > 0:
-		return sheaf.FailExit, fmt.Sprintf("exit code %d", x.ExitCode) + behind(x.Error)
+		return sheaf.FailExit, fmt.Sprintf("exit code %d", x.ExitCode) + detailSuffix(x.Error)
 	default:
 		return sheaf.FailDriver, cmp.Or(x.Error, "ended without an exit code")
 	}
 }
 
-func behind(s string) string {
+func detailSuffix(s string) string {
 	if s == "" {
 		return ""
 	}
@@ -88,14 +87,14 @@ func (r *Result) fail(o sheaf.Outcome, kind sheaf.FailureKind, msg string) {
 	r.Text.Message = Clip(msg, MaxMessage)
 }
 
-// Clip cuts s to at most most bytes, at a rune boundary, and makes it valid UTF-8.
-func Clip(s string, most int) string {
+// Clip truncates s to at most limit bytes, at a rune boundary, and makes it valid UTF-8.
+func Clip(s string, limit int) string {
 	s = strings.ToValidUTF8(s, "\uFFFD")
-	if len(s) <= most {
+	if len(s) <= limit {
 		return s
 	}
 	const mark = "…"
-	cut := most - len(mark)
+	cut := limit - len(mark)
 	for cut > 0 && s[cut]&0xC0 == 0x80 {
 		cut--
 	}

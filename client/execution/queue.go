@@ -45,15 +45,15 @@ func (q *queue) push(s span) {
 // front returns the first partition of a queue that is not empty.
 func (q *queue) front() uint32 { return q.spans[q.head].first }
 
-// pop takes up to most consecutive partitions from the front. The count of the returned span is 0 if the
+// pop takes up to limit consecutive partitions from the front. The count of the returned span is 0 if the
 // queue is empty.
-func (q *queue) pop(most uint32) span {
-	if q.head == len(q.spans) || most == 0 {
+func (q *queue) pop(limit uint32) span {
+	if q.head == len(q.spans) || limit == 0 {
 		return span{}
 	}
 	front := &q.spans[q.head]
 	out := *front
-	out.count = min(out.count, most)
+	out.count = min(out.count, limit)
 	front.first += out.count
 	front.count -= out.count
 	q.count -= int(out.count)
@@ -66,15 +66,15 @@ func (q *queue) pop(most uint32) span {
 	return out
 }
 
-// unpush takes up to most partitions from the back: they came last and would have begun last.
-func (q *queue) unpush(most uint32) span {
+// popBack takes up to limit partitions from the back: they came last and would have begun last.
+func (q *queue) popBack(limit uint32) span {
 	n := len(q.spans)
-	if q.head == n || most == 0 {
+	if q.head == n || limit == 0 {
 		return span{}
 	}
 	back := &q.spans[n-1]
 	out := *back
-	out.count = min(out.count, most)
+	out.count = min(out.count, limit)
 	out.first = back.end() - out.count
 	back.count -= out.count
 	q.count -= int(out.count)

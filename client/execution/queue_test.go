@@ -35,7 +35,7 @@ func TestQueueAgainstList(t *testing.T) {
 				}
 			},
 			"unpush": func(t *rapid.T) {
-				s := q.unpush(rapid.Uint32Range(0, 4).Draw(t, "most"))
+				s := q.popBack(rapid.Uint32Range(0, 4).Draw(t, "most"))
 				for i := s.count; i > 0; i-- {
 					last := list[len(list)-1]
 					if last != (item{s.first + i - 1, s.attempt}) {

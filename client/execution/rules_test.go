@@ -114,7 +114,7 @@ func TestIgnoredFailure(t *testing.T) {
 		c.Staged(x, t0)
 		effects(c, t0)
 		c.Exited(&driverpb.Exited{Execution: x.ID, ExitCode: 7})
-		if h := effects(c, t0).Harvest; len(h) != 1 || !h[0].Result.Keeps() {
+		if h := effects(c, t0).Harvest; len(h) != 1 || !h[0].Result.KeepsOutput() {
 			t.Fatal("its output is not harvested")
 		}
 		c.Harvested(x, [32]byte{1})
@@ -141,7 +141,7 @@ func TestIgnoredFailureWithoutHarvest(t *testing.T) {
 	c.Exited(&driverpb.Exited{Execution: x.ID, ExitCode: 7})
 	effects(c, t0)
 	c.HarvestFailed(x, sheaf.FailOutput, "not a file")
-	if r := effects(c, t0).Store[0].Result; r.Failure != sheaf.FailOutput || r.Keeps() || r.Digest != [32]byte{} {
+	if r := effects(c, t0).Store[0].Result; r.Failure != sheaf.FailOutput || r.KeepsOutput() || r.Digest != [32]byte{} {
 		t.Fatalf("reported as %+v", r)
 	}
 }
@@ -179,7 +179,7 @@ func TestStrays(t *testing.T) {
 	} {
 		c := New(NewAccountant(Need{}, 1))
 		r := c.AddRun(Spec{ID: "r"}, false)
-		c.AdoptResult(&Result{Run: r, Partition: 3, Attempt: 2, Outcome: sheaf.OutcomeLost, Stray: true})
+		c.AdoptResult(&Result{Run: r, Partition: 3, Attempt: 2, Outcome: sheaf.OutcomeLost, Orphan: true})
 		if l := c.Hello(); len(l.Executing)+len(l.Finished)+len(l.Queued) != 0 {
 			t.Fatalf("lists %+v", l)
 		}

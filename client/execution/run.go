@@ -13,24 +13,24 @@ type Spec struct {
 	Generation uint32
 	Driver     string
 	Need       Need          // of one partition, without its shard's bytes
-	Weight     int           // its share of the node beside other runs; at least 1
+	Weight     int           // its share of the node relative to other runs; at least 1
 	Timeout    time.Duration // of one attempt; 0 is none
 	Shards     bool          // each partition has a shard, fetched before it begins
 	Remote     bool          // its shards have files from elsewhere, which are fetched whole
 	Local      bool          // its shards are staged from this machine's disks alone
-	Stages     bool          // has inputs or outputs, whose directories are made before and harvested or removed after
+	Stages     bool          // has inputs or outputs, whose directories are created before and harvested or removed after
 	Limits     sheaf.Resources
 	DeviceRule sheaf.DeviceRule
 	OnExit     []int // exit codes that the job's on_exit names
 	Ignore     []int // exit codes of OnExit that the servers count as succeeded
 }
 
-// gate says whether the driver is ready for the partitions of a run.
+// gate tracks whether the driver is ready for the partitions of a run.
 type gate uint8
 
 const (
-	gateShut      gate = iota // the driver has not been asked yet
-	gatePreparing             // the driver was asked
+	gateClosed    gate = iota // not requested from the driver yet
+	gatePreparing             // requested from the driver
 	gateOpen
 	gateFailed // until the servers assign more of the run
 )
@@ -43,27 +43,27 @@ type Run struct {
 	gate  gate
 	queue queue
 	// window is the front of the queue of a run with shards. Its partitions have left the spans so that their
-	// shards can be fetched. They have not begun, and can still be taken back or killed.
-	window   []candidate
-	fetching bool
-	refetch  time.Time // no fetch before this time, after a failed one
+	// shards can be fetched. They have not begun, and can still be retracted or killed.
+	window    []candidate
+	fetching  bool
+	nextFetch time.Time // no fetch before this time, after a failed one
 
-	live   map[uint64]*Execution   // begun, not durable
-	going  map[uint32]int          // executions of live at a partition: 1, except for re-attached ones
-	ready  []*Execution            // staged executions of live that wait for the gate
-	ended  map[uint64]*Result      // durable, not answered
-	unsent []*Result               // results of ended that were not sent yet
-	sent   time.Time               // when results were last sent
-	chores map[choreKey]*Execution // splits and merges, from assignment to answer
+	live            map[uint64]*Execution     // begun, not durable
+	liveByPartition map[uint32]int            // executions of live at a partition: 1, except for re-attached ones
+	ready           []*Execution              // staged executions of live that wait for the gate
+	unacked         map[uint64]*Result        // durable, not acked
+	unsent          []*Result                 // results of ended that were not sent yet
+	lastSent        time.Time                 // when results were last sent
+	builtins        map[builtinKey]*Execution // splits and merges, from assignment to answer
 
-	used    float64   // the sum of its live executions' dominant shares
-	pass    float64   // executions begun, divided by the weight: breaks ties between runs of equal use
-	blocked time.Time // since when its next partition has not fitted
-	scarce  time.Time // since when its next partition has waited for devices
-	rate    rate
-	brief   bool // its last task took less than briefTask
-	over    bool // nothing more of it will be assigned
-	deleted bool
+	used           float64   // the sum of its live executions' dominant shares
+	pass           float64   // executions begun, divided by the weight: breaks ties between runs of equal use
+	blockedSince   time.Time // since when its next partition has not fitted
+	noDevicesSince time.Time // since when its next partition has waited for devices
+	rate           rate
+	brief          bool // its last task took less than briefTask
+	finished       bool // nothing more of it will be assigned
+	deleted        bool
 }
 
 // candidate is a partition of a run's window.
@@ -71,10 +71,10 @@ type candidate struct {
 	partition, attempt, generation uint32
 	shard                          *sheaf.Shard // nil until fetched
 	bytes                          int64        // of the shard
-	ahead                          *Ahead       // nil until work for it has begun
+	prefetch                       *Prefetch    // nil until work for it has begun
 }
 
-type choreKey struct {
+type builtinKey struct {
 	kind    wire.Kind
 	attempt uint32
 }
@@ -89,23 +89,23 @@ func (r *Run) waiting() int { return r.queue.count + len(r.window) }
 // add adds e to live.
 func (r *Run) add(e *Execution) {
 	r.live[key(e.Partition, e.Attempt)] = e
-	r.going[e.Partition]++
+	r.liveByPartition[e.Partition]++
 }
 
 // remove removes e from live.
 func (r *Run) remove(e *Execution) {
 	delete(r.live, key(e.Partition, e.Attempt))
-	if r.going[e.Partition]--; r.going[e.Partition] <= 0 {
-		delete(r.going, e.Partition)
+	if r.liveByPartition[e.Partition]--; r.liveByPartition[e.Partition] <= 0 {
+		delete(r.liveByPartition, e.Partition)
 	}
 }
 
-// bringForward moves a partition without a running attempt to the front, and reports whether there is one:
-// two attempts at a partition never run at once on a node. The partitions that it skips go to the back.
+// bringForward moves a partition without a running attempt to the front, and reports whether there is one: two attempts at a
+// partition never run concurrently on a node. The partitions that it skips go to the back.
 func (r *Run) bringForward() bool {
 	if len(r.window) > 0 {
 		for range r.window {
-			if r.going[r.window[0].partition] == 0 {
+			if r.liveByPartition[r.window[0].partition] == 0 {
 				return true
 			}
 			w := r.window[0]
@@ -114,8 +114,8 @@ func (r *Run) bringForward() bool {
 		}
 		return false
 	}
-	for range min(r.queue.count, len(r.going)+1) {
-		if r.going[r.queue.front()] == 0 {
+	for range min(r.queue.count, len(r.liveByPartition)+1) {
+		if r.liveByPartition[r.queue.front()] == 0 {
 			return true
 		}
 		r.queue.push(r.queue.pop(1))
@@ -127,39 +127,38 @@ func (r *Run) bringForward() bool {
 // twice.
 func (r *Run) enqueue(s span) {
 	r.queue.remove(s)
-	here := map[uint32]bool{}
+	present := map[uint32]bool{}
 	for _, e := range matching(r.live, s) {
-		here[e.Partition] = true
+		present[e.Partition] = true
 	}
-	for _, res := range matching(r.ended, s) {
-		here[res.Partition] = true
+	for _, res := range matching(r.unacked, s) {
+		present[res.Partition] = true
 	}
 	for _, w := range r.window {
 		if w.attempt == s.attempt && w.partition >= s.first && w.partition < s.end() {
-			here[w.partition] = true
+			present[w.partition] = true
 		}
 	}
-	if len(here) == 0 {
+	if len(present) == 0 {
 		r.queue.push(s)
 		return
 	}
 	for i := range s.count {
-		if p := s.first + i; !here[p] {
+		if p := s.first + i; !present[p] {
 			r.queue.push(span{first: p, count: 1, attempt: s.attempt, generation: s.generation})
 		}
 	}
 }
 
-// idle reports whether the run has nothing left to do or to answer.
+// idle reports whether the run has nothing left to do and no unacked result.
 func (r *Run) idle() bool {
-	return r.waiting() == 0 && len(r.live) == 0 && len(r.ended) == 0 && len(r.chores) == 0
+	return r.waiting() == 0 && len(r.live) == 0 && len(r.unacked) == 0 && len(r.builtins) == 0
 }
 
 // Rate returns the recent rate of ended partitions per second.
 func (r *Run) Rate() float64 { return r.rate.perSecond }
 
-// rateHalfLife is how fast a rate forgets: short, so that lookahead grows within a second of a run's start.
-// The servers smooth the rest.
+// rateHalfLife is how fast a rate decays: short, so that lookahead grows within a second of a run's start. The servers smooth the rest.
 const rateHalfLife = 500 * time.Millisecond
 
 // rate counts events and smooths them to events per second.
@@ -168,14 +167,14 @@ type rate struct {
 	perSecond float64
 }
 
-// settle folds in the events counted during the passed time.
-func (r *rate) settle(passed time.Duration) {
-	if passed <= 0 {
+// update folds in the events counted during the elapsed time.
+func (r *rate) update(elapsed time.Duration) {
+	if elapsed <= 0 {
 		return
 	}
-	now := float64(r.count) / passed.Seconds()
+	now := float64(r.count) / elapsed.Seconds()
 	r.count = 0
-	keep := 1.0 / (1.0 + passed.Seconds()/rateHalfLife.Seconds())
+	keep := 1.0 / (1.0 + elapsed.Seconds()/rateHalfLife.Seconds())
 	r.perSecond = r.perSecond*keep + now*(1-keep)
 	if r.perSecond < 0.001 {
 		r.perSecond = 0

@@ -6,18 +6,18 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// sendEvery is how long successes of a run are gathered while more of it waits here, unless the servers set
-// another time. For the servers a message of ten results costs little more than a message of one, and a
-// thousand nodes send many. The waiting executions, about a second's work, keep the node busy meanwhile.
-const sendEvery = 250 * time.Millisecond
+// defaultBatchDelay is how long successes of a run are batched while more of it waits here, unless the servers set another time.
+// For the servers a message of ten results costs little more than a message of one, and a thousand nodes send many. The waiting
+// executions, about a second's work, keep the node busy meanwhile.
+const defaultBatchDelay = 250 * time.Millisecond
 
-// mostGather bounds the time that the servers may set.
-const mostGather = 5 * time.Second
+// maxBatchDelay bounds the time that the servers may set.
+const maxBatchDelay = 5 * time.Second
 
-// Gather sets how long results are gathered, as the servers ask; 0 changes nothing.
+// SetBatchDelay sets how long results are batched, as the servers request; 0 changes nothing.
 func (c *Core) Gather(d time.Duration) {
 	if d > 0 {
-		c.gather = min(d, mostGather)
+		c.batchDelay = min(d, maxBatchDelay)
 	}
 }
 
@@ -25,7 +25,7 @@ func (c *Core) Gather(d time.Duration) {
 // delay.
 func (c *Core) sendSoon(r *Run, res *Result) {
 	if res.Outcome != sheaf.OutcomeSucceeded {
-		r.sent = time.Time{}
+		r.lastSent = time.Time{}
 	}
 	if len(r.unsent) == 0 {
 		c.unsent = append(c.unsent, r)
@@ -33,32 +33,31 @@ func (c *Core) sendSoon(r *Run, res *Result) {
 	r.unsent = append(r.unsent, res)
 }
 
-// sendDue sends the results of runs with nothing waiting here at once, so that the servers learn of free
-// space and of a run's end without delay. Results of other runs are sent at intervals. While earlier results
-// are unanswered, the leader would not look at new ones sooner, and the busier it is, the smaller messages it
-// would get.
+// sendDue immediately sends the results of runs with nothing waiting here, so that the servers learn of free capacity and of a
+// run's end without delay. Results of other runs are sent at intervals. While earlier results are unacked, the leader would not
+// process new ones sooner, and the busier it is, the smaller messages it would get.
 func (c *Core) sendDue(now time.Time) {
 	keep, sent := c.unsent[:0], false
 	for _, r := range c.unsent {
 		switch {
 		case len(r.unsent) == 0: // they were sent another way
-		case now.Sub(r.sent) < c.gather && (r.waiting() > 0 || len(r.ended) > len(r.unsent)):
+		case now.Sub(r.lastSent) < c.batchDelay && (r.waiting() > 0 || len(r.unacked) > len(r.unsent)):
 			keep = append(keep, r)
 		default:
 			c.fx.Send = append(c.fx.Send, r.unsent...)
-			r.unsent, r.sent, sent = nil, now, true
+			r.unsent, r.lastSent, sent = nil, now, true
 		}
 	}
 	clear(c.unsent[len(keep):])
 	c.unsent = keep
-	if sent && now.Sub(c.looked) >= c.gather/2 { // then the reports go in the same packet
+	if sent && now.Sub(c.lastReport) >= c.batchDelay/2 { // then the reports go in the same packet
 		c.report(now)
 	}
 }
 
-// report has the servers told of running executions that they do not know of.
+// report queues reports of the running executions that the servers do not know of.
 func (c *Core) report(now time.Time) {
-	c.looked = now
+	c.lastReport = now
 	for e := range c.live {
 		if e.Phase == Running && !e.reported && now.Sub(e.Started) >= reportAge {
 			e.reported = true

@@ -3,27 +3,27 @@ package execution
 import "time"
 
 const (
-	// settleEvery is how often rates are updated: often enough to see a run speed up, rarely enough that a
+	// rateInterval is how often rates are updated: often enough to see a run speed up, rarely enough that a
 	// batch does not look like a rate.
-	settleEvery = 100 * time.Millisecond
-	// hungAfter is how long a driver may take to end an execution after its grace period.
-	hungAfter = 30 * time.Second
+	rateInterval = 100 * time.Millisecond
+	// hungTimeout is how long a driver may take to stop an execution after its grace period.
+	hungTimeout = 30 * time.Second
 )
 
 // Tick handles everything that depends on time alone: timeouts, rates, reports of running executions, and
-// checkpoints and disk checks of executions past YoungAge. grace returns the time that a driver has to end a
+// checkpoints and disk checks of executions past CheckpointAge. grace returns the time that a driver has to stop a
 // run's executions.
 func (c *Core) Tick(now time.Time, grace func(*Run) time.Duration) {
-	if passed := now.Sub(c.settled); c.settled.IsZero() || passed >= settleEvery {
-		if !c.settled.IsZero() {
-			c.rate.settle(passed)
+	if elapsed := now.Sub(c.ratesUpdated); c.ratesUpdated.IsZero() || elapsed >= rateInterval {
+		if !c.ratesUpdated.IsZero() {
+			c.rate.update(elapsed)
 			for _, r := range c.runs {
-				r.rate.settle(passed)
+				r.rate.update(elapsed)
 			}
 		}
-		c.settled = now
+		c.ratesUpdated = now
 	}
-	if now.Sub(c.looked) >= c.gather {
+	if now.Sub(c.lastReport) >= c.batchDelay {
 		c.report(now)
 	}
 	for e := range c.live {
@@ -34,14 +34,14 @@ func (c *Core) Tick(now time.Time, grace func(*Run) time.Duration) {
 		if d := e.Deadline(); !d.IsZero() && !now.Before(d) {
 			c.stop(e, StopTimeout, now)
 		}
-		if e.Stop != StopNone && !e.StopSent.IsZero() && now.Sub(e.StopSent) > grace(e.Run)+hungAfter {
+		if e.Stop != StopNone && !e.StopSent.IsZero() && now.Sub(e.StopSent) > grace(e.Run)+hungTimeout {
 			e.StopSent = now
 			c.fx.Hung = append(c.fx.Hung, e)
 		}
-		if age < YoungAge {
+		if age < CheckpointAge {
 			continue
 		}
-		if !e.Saved && e.Outlives() {
+		if !e.Saved && e.Recoverable() {
 			e.Saved = true
 			c.fx.Save = append(c.fx.Save, e)
 		}
@@ -49,7 +49,7 @@ func (c *Core) Tick(now time.Time, grace func(*Run) time.Duration) {
 			c.fx.Watch = append(c.fx.Watch, e)
 		}
 	}
-	c.beginChores(now)
+	c.startBuiltins(now)
 }
 
 // Idle reports whether the node knows no run, so that Tick has nothing urgent to do.

@@ -9,5 +9,5 @@ type Usage struct {
 
 // Usage returns the present use of the node.
 func (c *Core) Usage() Usage {
-	return Usage{Total: c.account.total, Reserved: c.account.used, Running: c.account.taken, Waiting: c.Waiting()}
+	return Usage{Total: c.account.total, Reserved: c.account.used, Running: c.account.reservations, Waiting: c.Waiting()}
 }

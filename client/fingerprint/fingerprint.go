@@ -1,5 +1,5 @@
-// Package fingerprint measures a node's resources for executions (processor time in MHz, memory, disk and
-// processes) and the attributes that jobs may ask for. It reads /proc and the file system, and changes
+// Package fingerprint measures a node's resources for executions (CPU time in MHz, memory, disk and
+// processes) and the attributes that jobs may require. It reads /proc and the file system, and changes
 // nothing.
 package fingerprint
 
@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	// fallbackMHz is assumed for a processor that does not report its frequency, as virtual ones do not.
+	// fallbackMHz is assumed for a CPU that does not report its frequency, as virtual ones do not.
 	fallbackMHz = 2000
 	// fallbackPids is the kernel's own default, used if the kernel does not report its limit.
 	fallbackPids = 32768
@@ -56,7 +56,7 @@ func Measure(o Options) (Fingerprint, error) {
 		return Fingerprint{}, err
 	}
 	attrs := attributes()
-	attrs["cpu.cores"] = strconv.Itoa(int(math.Ceil(processors(allowed.CPUs))))
+	attrs["cpu.cores"] = strconv.Itoa(int(math.Ceil(usableCPUs(allowed.CPUs))))
 	attrs[sheaf.CoreMHzAttribute] = strconv.Itoa(min(mhz/runtime.NumCPU(), r.CPU)) // less if a quota leaves less than one core
 	attrs["memory.bytes"] = strconv.FormatInt(int64(r.Memory), 10)
 	attrs["cgroup.limits"] = map[bool]string{true: "enforced", false: "none"}[o.Limits]
@@ -66,7 +66,7 @@ func Measure(o Options) (Fingerprint, error) {
 
 func resources(o Options, allowed cgroup.Allowance, mhz int) (sheaf.Resources, error) {
 	var r sheaf.Resources
-	r.CPU = pick(o.Override.CPU, int(float64(mhz)*processors(allowed.CPUs)/float64(runtime.NumCPU())), o.Reserve.CPU)
+	r.CPU = pick(o.Override.CPU, int(float64(mhz)*usableCPUs(allowed.CPUs)/float64(runtime.NumCPU())), o.Reserve.CPU)
 	memory := memoryBytes(readFile("/proc/meminfo"))
 	if allowed.Memory > 0 {
 		memory = min(memory, sheaf.Size(allowed.Memory))
@@ -90,13 +90,13 @@ func pick[T ~int | ~int64](override, measured, reserve T) T {
 	return max(measured-reserve, 0)
 }
 
-// machineMHz returns the sum of the frequencies of the machine's processors. Virtual ones report a slightly different one
+// machineMHz returns the sum of the frequencies of the machine's CPUs. Virtual ones report a slightly different one
 // each time.
 func machineMHz() int {
 	return cpuMHz(readFile("/proc/cpuinfo"), readFile("/sys/devices/system/cpu/cpu0/cpufreq/cpuinfo_max_freq"), runtime.NumCPU())
 }
 
-// cpuMHz returns the sum of the frequencies of n processors: n times the first one's maximum if the kernel
+// cpuMHz returns the sum of the frequencies of n CPUs: n times the first one's maximum if the kernel
 // reports it, else the frequencies in /proc/cpuinfo.
 func cpuMHz(cpuinfo, maxKHz []byte, n int) int {
 	if khz, err := strconv.Atoi(string(bytes.TrimSpace(maxKHz))); err == nil && khz > 0 {
@@ -116,8 +116,8 @@ func cpuMHz(cpuinfo, maxKHz []byte, n int) int {
 	return int(sum) + (n-seen)*fallbackMHz
 }
 
-// processors returns how many processors this process may use at once. A quota of 0 is none.
-func processors(quota float64) float64 {
+// usableCPUs returns how many CPUs this process may use concurrently. A quota of 0 is none.
+func usableCPUs(quota float64) float64 {
 	n := float64(runtime.NumCPU())
 	if quota <= 0 {
 		return n
@@ -178,7 +178,7 @@ func attributes() map[string]string {
 }
 
 // cgroupVersion returns "2" if the unified tree has controllers, else "1": a machine may have an empty second
-// tree beside the first.
+// hierarchy alongside the first.
 func cgroupVersion() string {
 	var st unix.Statfs_t
 	if unix.Statfs("/sys/fs/cgroup", &st) == nil && st.Type == unix.CGROUP2_SUPER_MAGIC {

@@ -15,13 +15,13 @@ import (
 )
 
 const (
-	// aheadBytes is how much one call reads beyond the request: ten chunks hold tens of thousands of small
+	// readAheadBytes is how much one call reads beyond the request: ten chunks hold tens of thousands of small
 	// shards.
-	aheadBytes = 640 << 10
-	// aheadPartitions is how many partitions a call asks for; it stops reading at aheadBytes.
-	aheadPartitions = 1 << 16
-	// maxKept bounds the runs with a cached piece.
-	maxKept = 8
+	readAheadBytes = 640 << 10
+	// readAheadPartitions is how many partitions a call requests; it stops reading at readAheadBytes.
+	readAheadPartitions = 1 << 16
+	// maxCached bounds the runs with a cached piece.
+	maxCached = 8
 )
 
 // Leader returns the servers' leader, and waits until there is one.
@@ -31,21 +31,21 @@ type Leader func(ctx context.Context) (wire.ServersClient, error)
 type Reader struct {
 	leader Leader
 
-	mu   sync.Mutex
-	kept map[name]*piece
-	age  uint64
+	mu    sync.Mutex
+	cache map[cacheKey]*piece
+	clock uint64
 }
 
-type name struct {
+type cacheKey struct {
 	run     sheaf.RunID
 	attempt uint32
 }
 
 // piece is a sequence of consecutive chunks.
 type piece struct {
-	chunks []chunk
-	last   bool // the manifest ends with the last chunk
-	age    uint64
+	chunks   []chunk
+	last     bool // the manifest ends with the last chunk
+	lastUsed uint64
 }
 
 type chunk struct {
@@ -54,7 +54,7 @@ type chunk struct {
 }
 
 // New returns a reader.
-func New(leader Leader) *Reader { return &Reader{leader: leader, kept: map[name]*piece{}} }
+func New(leader Leader) *Reader { return &Reader{leader: leader, cache: map[cacheKey]*piece{}} }
 
 // Shards reads count shards from first on. The manifest was sealed by a run's split attempt with total
 // partitions.
@@ -62,20 +62,20 @@ func (r *Reader) Shards(ctx context.Context, run sheaf.RunID, attempt, total, fi
 	if count == 0 || uint64(first)+uint64(count) > uint64(total) {
 		return nil, sheaf.Internal.Errorf("run %s has %d partitions, and %d+%d were assigned", run, total, first, count)
 	}
-	key := name{run, attempt}
+	key := cacheKey{run, attempt}
 	r.mu.Lock()
-	p := r.kept[key]
+	p := r.cache[key]
 	if p != nil {
-		r.age++
-		p.age = r.age
+		r.clock++
+		p.lastUsed = r.clock
 	}
 	r.mu.Unlock()
-	if p == nil || !p.holds(first, count) {
+	if p == nil || !p.contains(first, count) {
 		var err error
 		if p, err = r.fetch(ctx, key, total, first, count); err != nil {
 			return nil, fmt.Errorf("read the shards of partitions %d-%d: %w", first, first+count-1, err)
 		}
-		r.keep(key, p)
+		r.put(key, p)
 	}
 	return p.decode(first, count)
 }
@@ -84,31 +84,31 @@ func (r *Reader) Shards(ctx context.Context, run sheaf.RunID, attempt, total, fi
 func (r *Reader) Forget(run sheaf.RunID) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for k := range r.kept {
+	for k := range r.cache {
 		if k.run == run {
-			delete(r.kept, k)
+			delete(r.cache, k)
 		}
 	}
 }
 
-func (r *Reader) keep(key name, p *piece) {
+func (r *Reader) put(key cacheKey, p *piece) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.age++
-	p.age = r.age
-	r.kept[key] = p
-	for len(r.kept) > maxKept {
-		var oldest name
-		for k, q := range r.kept {
-			if o := r.kept[oldest]; o == nil || q.age < o.age {
+	r.clock++
+	p.lastUsed = r.clock
+	r.cache[key] = p
+	for len(r.cache) > maxCached {
+		var oldest cacheKey
+		for k, q := range r.cache {
+			if o := r.cache[oldest]; o == nil || q.lastUsed < o.lastUsed {
 				oldest = k
 			}
 		}
-		delete(r.kept, oldest)
+		delete(r.cache, oldest)
 	}
 }
 
-func (r *Reader) fetch(ctx context.Context, key name, total, first, count uint32) (*piece, error) {
+func (r *Reader) fetch(ctx context.Context, key cacheKey, total, first, count uint32) (*piece, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel() // ends the stream if reading stops early
 	leader, err := r.leader(ctx)
@@ -116,9 +116,9 @@ func (r *Reader) fetch(ctx context.Context, key name, total, first, count uint32
 		return nil, err
 	}
 	// One more than needed: the start of the next partition shows that the last one is complete.
-	asked := min(max(count+1, aheadPartitions), total-first)
+	requested := min(max(count+1, readAheadPartitions), total-first)
 	stream, err := leader.ReadManifest(ctx, &wire.ReadManifestRequest{
-		Run: string(key.run), SplitAttempt: key.attempt, First: first, Count: asked,
+		Run: string(key.run), SplitAttempt: key.attempt, First: first, Count: requested,
 	})
 	if err != nil {
 		return nil, err
@@ -128,26 +128,26 @@ func (r *Reader) fetch(ctx context.Context, key name, total, first, count uint32
 	for {
 		m, err := stream.Recv()
 		if errors.Is(err, io.EOF) {
-			p.last = first+asked == total
+			p.last = first+requested == total
 			break
 		}
 		if err != nil {
 			return nil, err
 		}
 		p.chunks = append(p.chunks, chunk{first: m.GetFirst(), count: m.GetCount(), data: m.GetData()})
-		if bytes += len(m.GetData()); bytes >= aheadBytes && p.holds(first, count) {
+		if bytes += len(m.GetData()); bytes >= readAheadBytes && p.contains(first, count) {
 			break
 		}
 	}
-	if !p.holds(first, count) {
+	if !p.contains(first, count) {
 		return nil, sheaf.Internal.New("the manifest does not contain them")
 	}
 	return p, nil
 }
 
-// holds reports whether p contains all of the partitions completely. The last one is complete if another
+// contains reports whether p contains all of the partitions completely. The last one is complete if another
 // begins after it or if the manifest ends there.
-func (p *piece) holds(first, count uint32) bool {
+func (p *piece) contains(first, count uint32) bool {
 	if len(p.chunks) == 0 || first < p.chunks[0].first {
 		return false
 	}

@@ -127,16 +127,16 @@ func TestBounds(t *testing.T) {
 			t.Errorf("shards %v of 10 were read", at)
 		}
 	}
-	for i := range 3 * maxKept {
+	for i := range 3 * maxCached {
 		if _, err := r.Shards(t.Context(), sheaf.RunID(fmt.Sprint("r", i)), 1, 10, 0, 1); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if len(r.kept) != maxKept {
-		t.Errorf("pieces of %d runs are kept, want %d", len(r.kept), maxKept)
+	if len(r.cache) != maxCached {
+		t.Errorf("pieces of %d runs are kept, want %d", len(r.cache), maxCached)
 	}
-	r.Forget(sheaf.RunID(fmt.Sprint("r", 3*maxKept-1)))
-	if len(r.kept) != maxKept-1 {
+	r.Forget(sheaf.RunID(fmt.Sprint("r", 3*maxCached-1)))
+	if len(r.cache) != maxCached-1 {
 		t.Error("a run that is over is not forgotten")
 	}
 }

@@ -45,7 +45,7 @@ func (m *Merge) Gather(ctx context.Context, dir string) error {
 	return err
 }
 
-// request asks, as this attempt, for the outputs from a partition on.
+// request returns this attempt's request for the outputs, starting at a partition.
 func (m *Merge) request(from uint32) *wire.ReadOutputsRequest {
 	req := &wire.ReadOutputsRequest{Run: string(m.Run), Generation: m.Generation, From: from, Node: string(m.Node)}
 	if m.Reduce {

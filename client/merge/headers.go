@@ -15,19 +15,19 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// Clients record the header of each file in an output with a header. If the run took over outputs of one without, or
-// with fewer lines, the merge reads the beginning and the end of these files. It also does if the header depends on the
-// dialect, which a node of an earlier version may have misread.
+// Clients record the header of each file in an output with a header. If the run reused outputs of a run without one, or with
+// fewer lines, the merge reads the beginning and the end of these files. It also does if the header depends on the dialect, which
+// a node of an older version may have misread.
 
 const (
-	// headersAtOnce is how many files are read at the same time, to hide the round trips to their nodes.
-	headersAtOnce = 16
-	// headersAhead bounds the files of the partitions that wait for headers.
-	headersAhead = 4096
+	// maxHeaderReads is how many files are read concurrently, to hide the round trips to their nodes.
+	maxHeaderReads = 16
+	// headerBatch bounds the files of the partitions that wait for headers.
+	headerBatch = 4096
 )
 
-// headed adds missing headers to the files of partitions. headers has the number of lines by output.
-func (m *Merge) headed(ctx context.Context, headers map[string]int,
+// withHeaders adds missing headers to the files of partitions. headers has the number of lines by output.
+func (m *Merge) withHeaders(ctx context.Context, headers map[string]int,
 	recorded iter.Seq2[merge.Partition, error]) iter.Seq2[merge.Partition, error] {
 	return func(yield func(merge.Partition, error) bool) {
 		var waiting []merge.Partition
@@ -52,7 +52,7 @@ func (m *Merge) headed(ctx context.Context, headers map[string]int,
 				return
 			}
 			waiting = append(waiting, p)
-			if files += 1 + len(p.Files); files >= headersAhead && !flush() {
+			if files += 1 + len(p.Files); files >= headerBatch && !flush() {
 				return
 			}
 		}
@@ -60,10 +60,10 @@ func (m *Merge) headed(ctx context.Context, headers map[string]int,
 	}
 }
 
-func (m *Merge) readHeaders(ctx context.Context, headers map[string]int, of []merge.Partition) error {
+func (m *Merge) readHeaders(ctx context.Context, headers map[string]int, partitions []merge.Partition) error {
 	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(headersAtOnce)
-	for _, p := range of {
+	g.SetLimit(maxHeaderReads)
+	for _, p := range partitions {
 		for i := range p.Files {
 			f := &p.Files[i]
 			lines := headers[f.Output]
@@ -83,7 +83,7 @@ func (m *Merge) readHeaders(ctx context.Context, headers map[string]int, of []me
 	return g.Wait()
 }
 
-// readHeader reads a file's header, and whether its last line ends. It waits for a node that is away.
+// readHeader reads a file's header, and whether its last line is terminated. It retries while the file's node is unreachable.
 func (m *Merge) readHeader(ctx context.Context, f *sheaf.File, p sheaf.Part, lines int) error {
 	read := func(offset, length int64) ([]byte, error) {
 		r, err := m.openFile(ctx, f, p, offset, length)
@@ -97,19 +97,19 @@ func (m *Merge) readHeader(ctx context.Context, f *sheaf.File, p sheaf.Part, lin
 	}
 	var since time.Time
 	for {
-		begin, err := read(0, min(f.Size, output.MaxHeader))
+		head, err := read(0, min(f.Size, output.MaxHeader))
 		if err == nil {
-			var end []byte
-			if end, err = read(max(f.Size-output.TailSize, 0), min(f.Size, output.TailSize)); err == nil {
-				f.Header = output.Header(begin, f.Size, lines, f.Path)
-				f.NoNewline = output.LacksNewline(f.Header, end)
+			var tail []byte
+			if tail, err = read(max(f.Size-output.TailSize, 0), min(f.Size, output.TailSize)); err == nil {
+				f.Header = output.Header(head, f.Size, lines, f.Path)
+				f.NoNewline = output.LacksNewline(f.Header, tail)
 				return nil
 			}
 		}
-		if u := (&unread{err}); ctx.Err() != nil || !u.patient(&since) {
+		if u := (&unavailableError{err}); ctx.Err() != nil || !u.shouldRetry(&since) {
 			return err
 		}
-		if err := wait.Sleep(ctx, retryPause); err != nil {
+		if err := wait.Sleep(ctx, retryDelay); err != nil {
 			return err
 		}
 	}

@@ -22,8 +22,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// retryPause is the wait before a call is retried that failed because there was no leader.
-const retryPause = 200 * time.Millisecond
+// retryDelay is the delay before retrying a call that failed because there was no leader.
+const retryDelay = 200 * time.Millisecond
 
 // ErrSuperseded is returned when the servers no longer consider this merge attempt valid: nobody waits for
 // it.
@@ -39,34 +39,34 @@ type Merge struct {
 	Job        *sheaf.Job
 	Dir        string // for data that does not fit into memory
 	Store      *store.Run
-	// Stores opens the local outputs of another run that this run has taken over.
+	// Stores opens the local outputs of another run that this run reuses.
 	Stores func(run sheaf.RunID) (*store.Run, error)
 	// Leader waits for the servers' leader and the session's number there.
 	Leader func(ctx context.Context) (wire.ServersClient, uint64, error)
 	// Peer connects to the service of another node.
 	Peer func(id sheaf.NodeID) (client wire.NodesClient, done func(), err error)
-	// Lacks tells the servers that a local output is missing or damaged.
-	Lacks func(run sheaf.RunID, partition int, attempt uint32, reason string)
-	// Places configures where results may be published.
-	Places publish.Config
-	Logger *slog.Logger
+	// ReportMissing reports to the servers that a local output is missing or corrupt.
+	ReportMissing func(run sheaf.RunID, partition int, attempt uint32, reason string)
+	// Destinations configures where results may be published.
+	Destinations publish.Config
+	Logger       *slog.Logger
 
-	tokens tokens
-	made   made
+	tokens    tokenCache
+	producers producers
 }
 
-// Do merges the outputs, or takes over the merge of an earlier run with the same outputs. It has the result
+// Do merges the outputs, or reuses the merge of an earlier run with the same outputs. It has the result
 // sealed and publishes it if the job says so. A conflict between partitions is an error of class
 // sheaf.Conflict. If the result is sealed already, Do only publishes it.
 func (m *Merge) Do(ctx context.Context) error {
-	first, err := m.first(ctx)
+	head, err := m.awaitHead(ctx)
 	if err != nil {
 		return err
 	}
-	if first.GetPublish() != "" {
-		return m.publish(ctx, first)
+	if head.GetPublish() != "" {
+		return m.publish(ctx, head)
 	}
-	req, err := m.unchanged(ctx, first)
+	req, err := m.reuseUnchanged(ctx, head)
 	if err == nil && req == nil {
 		req, err = m.merge(ctx)
 	}
@@ -80,7 +80,7 @@ func (m *Merge) Do(ctx context.Context) error {
 func (m *Merge) merge(ctx context.Context) (*wire.SealResultRequest, error) {
 	w, err := m.Store.CreateMerged(m.Attempt)
 	if err != nil {
-		return nil, fmt.Errorf("keep the merged manifest: %w", err)
+		return nil, fmt.Errorf("store the merged manifest: %w", err)
 	}
 	defer func() { _ = w.Close() }() // no-op after Commit
 	sum, err := merge.Merge(ctx, m.Job.Results(), m.partitions(ctx), w, merge.Options{Dir: m.Dir})
@@ -88,20 +88,20 @@ func (m *Merge) merge(ctx context.Context) (*wire.SealResultRequest, error) {
 		return nil, err
 	}
 	if err := w.Commit(); err != nil {
-		return nil, fmt.Errorf("keep the merged manifest: %w", err)
+		return nil, fmt.Errorf("store the merged manifest: %w", err)
 	}
-	return m.sealing(sum.SHA256[:], uint64(sum.Files), uint64(sum.Bytes)), nil
+	return m.sealRequest(sum.SHA256[:], uint64(sum.Files), uint64(sum.Bytes)), nil
 }
 
-// sealing returns the request to seal a merged manifest that is durable here.
-func (m *Merge) sealing(digest []byte, files, bytes uint64) *wire.SealResultRequest {
+// sealRequest returns the request to seal a merged manifest that is durable here.
+func (m *Merge) sealRequest(digest []byte, files, bytes uint64) *wire.SealResultRequest {
 	return &wire.SealResultRequest{
 		Run: string(m.Run), Generation: m.Generation, MergeAttempt: m.Attempt, Node: string(m.Node),
 		Digest: digest, Files: files, Bytes: bytes,
 	}
 }
 
-// seal retries until it gets an answer: the servers accept the same seal again.
+// seal retries until it gets a verdict: sealing is idempotent.
 func (m *Merge) seal(ctx context.Context, req *wire.SealResultRequest) error {
 	for {
 		leader, session, err := m.Leader(ctx)
@@ -117,17 +117,17 @@ func (m *Merge) seal(ctx context.Context, req *wire.SealResultRequest) error {
 			case wire.Verdict_VERDICT_SUPERSEDED, wire.Verdict_VERDICT_CANCELLED:
 				return ErrSuperseded
 			}
-		} else if final(err) {
+		} else if isPermanent(err) {
 			return fmt.Errorf("seal the result: %w", err)
 		}
-		if err := wait.Sleep(ctx, retryPause); err != nil {
+		if err := wait.Sleep(ctx, retryDelay); err != nil {
 			return err
 		}
 	}
 }
 
-// final reports whether a retry cannot help.
-func final(err error) bool {
+// isPermanent reports whether a retry cannot help.
+func isPermanent(err error) bool {
 	switch status.Code(err) {
 	case codes.InvalidArgument, codes.NotFound, codes.PermissionDenied, codes.AlreadyExists:
 		return true

@@ -25,36 +25,37 @@ import (
 // shutting down. The next attempt deletes the rest.
 const cleanTimeout = 10 * time.Second
 
-// first returns the first message of the servers' list of outputs. It says where to publish the result, and
-// whether an earlier run has merged the same outputs.
-func (m *Merge) first(ctx context.Context) (*wire.Outputs, error) {
+// awaitHead returns the first message of the servers' list of outputs. It has the destination of the result, and whether an
+// earlier run has merged the same outputs.
+func (m *Merge) awaitHead(ctx context.Context) (*wire.Outputs, error) {
 	if m.Job.Publish == nil && !m.Job.Reuse {
 		return nil, nil
 	}
 	for {
-		first, err := m.ask(ctx)
+		head, err := m.readHead(ctx)
 		switch {
 		case err == nil:
-			return first, nil
+			return head, nil
 		case ctx.Err() != nil:
 			return nil, ctx.Err()
 		case status.Code(err) == codes.Aborted:
 			return nil, ErrSuperseded
-		case final(err) || status.Code(err) == codes.Unknown:
+		case isPermanent(err) || status.Code(err) == codes.Unknown:
 			return nil, err
 		}
-		if err := wait.Sleep(ctx, retryPause); err != nil {
+		if err := wait.Sleep(ctx, retryDelay); err != nil {
 			return nil, err
 		}
 	}
 }
 
-// ask reads the first message of the servers' list.
-func (m *Merge) ask(ctx context.Context) (*wire.Outputs, error) { return m.askFrom(ctx, 0, false) }
+// readHead reads the first message of the servers' list.
+func (m *Merge) readHead(ctx context.Context) (*wire.Outputs, error) {
+	return m.readHeadFrom(ctx, 0, false)
+}
 
-// askFrom reads the first message of the list from a partition on; with listed, the first one that lists any
-// partitions.
-func (m *Merge) askFrom(ctx context.Context, partition int, listed bool) (*wire.Outputs, error) {
+// readHeadFrom reads the first message of the list, starting at a partition; with nonEmpty, the first one that lists any partitions.
+func (m *Merge) readHeadFrom(ctx context.Context, partition int, nonEmpty bool) (*wire.Outputs, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	leader, _, err := m.Leader(ctx)
@@ -66,46 +67,46 @@ func (m *Merge) askFrom(ctx context.Context, partition int, listed bool) (*wire.
 		return nil, err
 	}
 	for {
-		first, err := stream.Recv()
+		head, err := stream.Recv()
 		if errors.Is(err, io.EOF) {
 			return nil, nil
 		}
-		if err != nil || !listed || len(first.Partition) > 0 {
-			return first, err
+		if err != nil || !nonEmpty || len(head.Partition) > 0 {
+			return head, err
 		}
 	}
 }
 
 // publish writes the result, has it sealed, and publishes the manifest. If an earlier attempt has sealed the
 // result, it only publishes the manifest.
-func (m *Merge) publish(ctx context.Context, first *wire.Outputs) error {
-	place, err := m.Places.Open(first.GetPublish())
+func (m *Merge) publish(ctx context.Context, head *wire.Outputs) error {
+	dest, err := m.Destinations.Open(head.GetPublish())
 	if err != nil {
 		return err
 	}
-	defer func() { _ = place.Close() }() // nothing is buffered
-	attempt, digest := first.GetSealedAttempt(), first.GetSealedDigest()
+	defer func() { _ = dest.Close() }() // nothing is buffered
+	attempt, digest := head.GetSealedAttempt(), head.GetSealedDigest()
 	if attempt == 0 {
-		req, err := m.write(ctx, place, first.GetMissing())
+		req, err := m.write(ctx, dest, head.GetMissing())
 		if err != nil {
-			m.discard(ctx, place)
+			m.discard(ctx, dest)
 			return err
 		}
 		if err := m.seal(ctx, req); err != nil {
 			// After any other error the result may be sealed.
 			if errors.Is(err, ErrSuperseded) {
-				m.discard(ctx, place)
+				m.discard(ctx, dest)
 			}
 			return err
 		}
 		attempt, digest = m.Attempt, req.Digest
 	}
-	err = publish.Finish(ctx, place, m.Run, attempt, hex.EncodeToString(digest))
+	err = publish.Finish(ctx, dest, m.Run, attempt, hex.EncodeToString(digest))
 	if errors.Is(err, publish.ErrStale) {
 		return ErrSuperseded
 	}
 	if err != nil {
-		return fmt.Errorf("publish to %s: %w", first.GetPublish(), err)
+		return fmt.Errorf("publish to %s: %w", head.GetPublish(), err)
 	}
 	return m.seal(ctx, &wire.SealResultRequest{
 		Run: string(m.Run), Generation: m.Generation, MergeAttempt: m.Attempt, Node: string(m.Node), Digest: digest, Published: true,
@@ -113,7 +114,7 @@ func (m *Merge) publish(ctx context.Context, first *wire.Outputs) error {
 }
 
 // write merges the outputs and writes the result's files to their destination.
-func (m *Merge) write(ctx context.Context, place publish.Place, missing uint32) (*wire.SealResultRequest, error) {
+func (m *Merge) write(ctx context.Context, dest publish.Place, missing uint32) (*wire.SealResultRequest, error) {
 	req, err := m.merge(ctx)
 	if err != nil {
 		return nil, err
@@ -123,13 +124,13 @@ func (m *Merge) write(ctx context.Context, place publish.Place, missing uint32) 
 		return nil, err
 	}
 	defer manifest.Close()
-	req.Root, err = publish.Write(ctx, place, publish.Input{
+	req.Root, err = publish.Write(ctx, dest, publish.Input{
 		Run: m.Run, Job: m.Job.Name, Generation: m.Generation, Attempt: m.Attempt, Result: hex.EncodeToString(req.Digest),
 		Missing: missing, Manifest: manifest, Open: m.open, Dir: m.Dir,
 		Damaged: func(p sheaf.Part, reason string) {
 			if p.Node == m.Node {
-				run, as := m.made.by(m.Run, p.Partition)
-				m.Lacks(run, as, p.Attempt, reason)
+				run, sourcePartition := m.producers.lookup(m.Run, p.Partition)
+				m.ReportMissing(run, sourcePartition, p.Attempt, reason)
 			}
 		},
 	})
@@ -140,11 +141,11 @@ func (m *Merge) write(ctx context.Context, place publish.Place, missing uint32) 
 }
 
 // discard deletes the files that this attempt has written.
-func (m *Merge) discard(ctx context.Context, place publish.Place) {
+func (m *Merge) discard(ctx context.Context, dest publish.Place) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanTimeout)
 	defer cancel()
-	if err := publish.Discard(ctx, place, m.Run, m.Attempt); err != nil {
-		m.Logger.Warn("files of an abandoned merge not deleted yet", "run", m.Run, "attempt", m.Attempt, "error", err)
+	if err := publish.Discard(ctx, dest, m.Run, m.Attempt); err != nil {
+		m.Logger.Warn("cannot delete the files of an abandoned merge", "run", m.Run, "attempt", m.Attempt, "error", err)
 	}
 }
 
@@ -160,7 +161,7 @@ func (m *Merge) openAt(ctx context.Context, f *sheaf.File, p sheaf.Part, offset 
 // openFile opens a partition's file, here or on the node that has it; length 0 reads to its end.
 func (m *Merge) openFile(ctx context.Context, f *sheaf.File, p sheaf.Part, offset, length int64) (io.ReadCloser, error) {
 	name := cmp.Or(p.Path, f.Path)
-	run, as := m.made.by(m.Run, p.Partition)
+	run, sourcePartition := m.producers.lookup(m.Run, p.Partition)
 	if p.Node == m.Node {
 		st := m.Store
 		if run != m.Run {
@@ -169,9 +170,9 @@ func (m *Merge) openFile(ctx context.Context, f *sheaf.File, p sheaf.Part, offse
 				return nil, err
 			}
 		}
-		r, err := st.OpenFile(store.Key{Partition: as, Attempt: p.Attempt}, f.Output, name, offset, length)
+		r, err := st.OpenFile(store.Key{Partition: sourcePartition, Attempt: p.Attempt}, f.Output, name, offset, length)
 		if sheaf.ClassOf(err) == sheaf.NotFound {
-			m.Lacks(run, as, p.Attempt, "a file of its output is gone")
+			m.ReportMissing(run, sourcePartition, p.Attempt, "a file of its output is gone")
 		}
 		return r, err
 	}
@@ -184,21 +185,22 @@ func (m *Merge) openFile(ctx context.Context, f *sheaf.File, p sheaf.Part, offse
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(datatoken.With(ctx, token))
-	stream, err := peer.ReadFile(ctx, &wire.ReadFileRequest{Run: string(run), Partition: uint32(as), Attempt: p.Attempt, Output: f.Output,
-		Path: []byte(name), Offset: uint64(offset), Length: uint64(length)})
+	stream, err := peer.ReadFile(ctx,
+		&wire.ReadFileRequest{Run: string(run), Partition: uint32(sourcePartition), Attempt: p.Attempt, Output: f.Output,
+			Path: []byte(name), Offset: uint64(offset), Length: uint64(length)})
 	if err != nil {
 		cancel()
 		done()
 		return nil, err
 	}
-	return &remoteFile{recv: stream.Recv, end: func() { cancel(); done() }}, nil
+	return &remoteFile{recv: stream.Recv, release: func() { cancel(); done() }}, nil
 }
 
 // remoteFile reads a file from another node.
 type remoteFile struct {
-	recv func() (*wire.FilePiece, error)
-	end  func()
-	rest []byte
+	recv    func() (*wire.FilePiece, error)
+	release func()
+	rest    []byte
 }
 
 func (r *remoteFile) Read(b []byte) (int, error) {
@@ -215,27 +217,27 @@ func (r *remoteFile) Read(b []byte) (int, error) {
 }
 
 func (r *remoteFile) Close() error {
-	r.end()
+	r.release()
 	return nil
 }
 
-// tokens caches the latest data token.
-type tokens struct {
-	mu    sync.Mutex
-	token []byte
-	at    time.Time
+// tokenCache caches the latest data token.
+type tokenCache struct {
+	mu        sync.Mutex
+	token     []byte
+	fetchedAt time.Time
 }
 
 // get returns a token that stays valid for a while.
-func (t *tokens) get(ctx context.Context, ask func(context.Context) (*wire.Outputs, error)) ([]byte, error) {
+func (t *tokenCache) get(ctx context.Context, fetch func(context.Context) (*wire.Outputs, error)) ([]byte, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.at.IsZero() || time.Since(t.at) > datatoken.Lifetime/3 {
-		first, err := ask(ctx)
+	if t.fetchedAt.IsZero() || time.Since(t.fetchedAt) > datatoken.Lifetime/3 {
+		head, err := fetch(ctx)
 		if err != nil {
 			return nil, fmt.Errorf("get a data token: %w", err)
 		}
-		t.token, t.at = first.GetToken(), time.Now()
+		t.token, t.fetchedAt = head.GetToken(), time.Now()
 	}
 	return t.token, nil
 }

@@ -20,8 +20,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// noFiles is the digest of an empty manifest, which need not be read.
-var noFiles = output.Digest(nil)
+// emptyDigest is the digest of an empty manifest, which need not be read.
+var emptyDigest = output.Digest(nil)
 
 // partitions reads, in order, the manifests of the outputs that the servers froze for this merge.
 func (m *Merge) partitions(ctx context.Context) iter.Seq2[merge.Partition, error] {
@@ -32,16 +32,16 @@ func (m *Merge) partitions(ctx context.Context) iter.Seq2[merge.Partition, error
 		}
 	}
 	if len(headers) == 0 {
-		return m.recorded(ctx)
+		return m.recordedPartitions(ctx)
 	}
-	return m.headed(ctx, headers, m.recorded(ctx))
+	return m.withHeaders(ctx, headers, m.recordedPartitions(ctx))
 }
 
-// recorded reads the manifests as the nodes recorded them. It resumes a broken stream after the last partition.
-func (m *Merge) recorded(ctx context.Context) iter.Seq2[merge.Partition, error] {
+// recordedPartitions reads the manifests as the nodes recorded them. It resumes a broken stream after the last partition.
+func (m *Merge) recordedPartitions(ctx context.Context) iter.Seq2[merge.Partition, error] {
 	return func(yield func(merge.Partition, error) bool) {
 		from, last := uint32(0), uint32(0)
-		var since time.Time // when the next output could first not be read
+		var since time.Time // when reading the next output first failed
 		for {
 			done, err := m.readFrom(ctx, &from, yield)
 			if done {
@@ -50,20 +50,20 @@ func (m *Merge) recorded(ctx context.Context) iter.Seq2[merge.Partition, error] 
 			if from > last {
 				last, since = from, time.Time{}
 			}
-			var u *unread
+			var u *unavailableError
 			switch {
 			case ctx.Err() != nil:
 				err = ctx.Err()
-			case errors.As(err, &u) && u.patient(&since):
-				if err = wait.Sleep(ctx, retryPause); err == nil {
+			case errors.As(err, &u) && u.shouldRetry(&since):
+				if err = wait.Sleep(ctx, retryDelay); err == nil {
 					continue
 				}
 			case errors.As(err, &u):
 				err = u.error
 			case status.Code(err) == codes.Aborted:
 				err = ErrSuperseded
-			case !final(err) && status.Code(err) != codes.Unknown:
-				if err = wait.Sleep(ctx, retryPause); err == nil {
+			case !isPermanent(err) && status.Code(err) != codes.Unknown:
+				if err = wait.Sleep(ctx, retryDelay); err == nil {
 					continue
 				}
 			}
@@ -102,7 +102,7 @@ func (m *Merge) readFrom(ctx context.Context, from *uint32, yield func(merge.Par
 	}
 }
 
-// origin is the source of outputs: a node, and the run there that made them.
+// origin is the source of outputs: a node, and the run there that produced them.
 type origin struct{ node, run uint32 } // indexes into the message; run 0 is the merged run itself
 
 // readBatch reads the manifests of one message, those of each origin in one pass. Done means that the reader
@@ -114,23 +114,23 @@ func (m *Merge) readBatch(ctx context.Context, outs *wire.Outputs, from *uint32,
 	spans := map[origin][]store.Span{}
 	var order []origin
 	for i, p := range outs.Partition {
-		o, as := madeAs(outs, i)
+		o, sourcePartition := itemOrigin(outs, i)
 		if int(o.node) >= len(outs.Nodes) || int(o.run) > len(outs.Runs) {
 			return false, status.Errorf(codes.InvalidArgument, "the servers' list of outputs does not name the node or run of partition %d",
 				p)
 		}
-		if [32]byte(outs.Digest[32*i:]) == noFiles {
+		if [32]byte(outs.Digest[32*i:]) == emptyDigest {
 			continue
 		}
 		list := spans[o]
-		if k := len(list) - 1; k >= 0 && list[k].Attempt == outs.Attempt[i] && list[k].First+list[k].Count == as {
+		if k := len(list) - 1; k >= 0 && list[k].Attempt == outs.Attempt[i] && list[k].First+list[k].Count == sourcePartition {
 			list[k].Count++
 			continue
 		}
 		if list == nil {
 			order = append(order, o)
 		}
-		spans[o] = append(list, store.Span{First: as, Count: 1, Attempt: outs.Attempt[i]})
+		spans[o] = append(list, store.Span{First: sourcePartition, Count: 1, Attempt: outs.Attempt[i]})
 	}
 	next := map[origin]func() (store.Record, error, bool){}
 	for _, o := range order {
@@ -144,16 +144,16 @@ func (m *Merge) readBatch(ctx context.Context, outs *wire.Outputs, from *uint32,
 	}
 	for i, p := range outs.Partition {
 		part := merge.Partition{Index: int(p), Attempt: outs.Attempt[i], Node: sheaf.NodeID(outs.Nodes[outs.Node[i]])}
-		if digest := [32]byte(outs.Digest[32*i:]); digest != noFiles {
-			o, as := madeAs(outs, i)
-			files, err := m.manifestOf(next[o], part, m.runOf(outs, o), as, digest)
+		if digest := [32]byte(outs.Digest[32*i:]); digest != emptyDigest {
+			o, sourcePartition := itemOrigin(outs, i)
+			files, err := m.readManifest(next[o], part, m.originRun(outs, o), sourcePartition, digest)
 			if err != nil {
 				return false, err
 			}
 			part.Files = files
 		}
-		if o, as := madeAs(outs, i); o.run > 0 {
-			m.made.add(int(p), as, m.runOf(outs, o))
+		if o, sourcePartition := itemOrigin(outs, i); o.run > 0 {
+			m.producers.add(int(p), sourcePartition, m.originRun(outs, o))
 		}
 		if !yield(part, nil) {
 			return true, nil
@@ -163,15 +163,15 @@ func (m *Merge) readBatch(ctx context.Context, outs *wire.Outputs, from *uint32,
 	return false, nil
 }
 
-// madeAs returns the origin of item i of a message, and the partition's number there.
-func madeAs(outs *wire.Outputs, i int) (origin, int) {
+// itemOrigin returns the origin of item i of a message, and the partition's number there.
+func itemOrigin(outs *wire.Outputs, i int) (origin, int) {
 	if len(outs.MadeBy) != len(outs.Partition) || len(outs.MadeAs) != len(outs.Partition) {
 		return origin{node: outs.Node[i]}, int(outs.Partition[i])
 	}
 	return origin{outs.Node[i], outs.MadeBy[i]}, int(outs.MadeAs[i])
 }
 
-func (m *Merge) runOf(outs *wire.Outputs, o origin) sheaf.RunID {
+func (m *Merge) originRun(outs *wire.Outputs, o origin) sheaf.RunID {
 	if o.run == 0 {
 		return m.Run
 	}
@@ -180,14 +180,14 @@ func (m *Merge) runOf(outs *wire.Outputs, o origin) sheaf.RunID {
 
 // records reads the records of one origin.
 func (m *Merge) records(ctx context.Context, outs *wire.Outputs, o origin, spans []store.Span) (iter.Seq2[store.Record, error], error) {
-	run, node := m.runOf(outs, o), sheaf.NodeID(outs.Nodes[o.node])
+	run, node := m.originRun(outs, o), sheaf.NodeID(outs.Nodes[o.node])
 	if node != m.Node {
 		if o.run > 0 && len(outs.Tokens) == len(outs.Runs) {
 			ctx = datatoken.With(ctx, outs.Tokens[o.run-1])
 		} else {
 			ctx = datatoken.With(ctx, outs.GetToken())
 		}
-		return m.remote(ctx, node, run, spans), nil
+		return m.remoteRecords(ctx, node, run, spans), nil
 	}
 	if o.run == 0 {
 		return m.Store.Records(spans), nil
@@ -199,60 +199,60 @@ func (m *Merge) records(ctx context.Context, outs *wire.Outputs, o origin, spans
 	return st.Records(spans), nil
 }
 
-// patience is how long the merge retries an output that its node does not deliver although the servers list
-// it there: longer than the servers wait before they have it made again.
-const patience = 10 * time.Minute
+// unavailableTimeout is how long the merge retries an output that its node does not deliver although the servers list it there:
+// longer than the servers wait before they schedule it again.
+const unavailableTimeout = 10 * time.Minute
 
-// patient reports whether to try again.
-func (u *unread) patient(since *time.Time) bool {
+// shouldRetry reports whether unavailableTimeout has not passed yet. It sets *since at the first failure.
+func (u *unavailableError) shouldRetry(since *time.Time) bool {
 	if since.IsZero() {
 		*since = time.Now()
 	}
-	return time.Since(*since) < patience
+	return time.Since(*since) < unavailableTimeout
 }
 
-// unread wraps the reason why an output could not be read. Its node may come back, or report the output
-// missing. Then the servers have it made again, and this attempt is superseded.
-type unread struct{ error }
+// unavailableError wraps the reason why an output could not be read. Its node may come back, or report the output missing. Then
+// the servers schedule it again, and this attempt is superseded.
+type unavailableError struct{ error }
 
-func (u *unread) Unwrap() error { return u.error }
+func (u *unavailableError) Unwrap() error { return u.error }
 
-// manifestOf returns the files of an output after comparing its manifest with the committed digest. Another
+// readManifest returns the files of an output after comparing its manifest with the committed digest. Another
 // node has already checked its own manifest. If that one differs, the node committed a digest that its output
 // does not have, and a retry cannot help.
-func (m *Merge) manifestOf(next func() (store.Record, error, bool), want merge.Partition, run sheaf.RunID, as int,
+func (m *Merge) readManifest(next func() (store.Record, error, bool), want merge.Partition, run sheaf.RunID, sourcePartition int,
 	digest [32]byte) ([]sheaf.File, error) {
-	of := func(err error) error {
+	wrap := func(err error) error {
 		return fmt.Errorf("output of partition %d (attempt %d, node %s): %w", want.Index, want.Attempt, want.Node, err)
 	}
-	here := want.Node == m.Node
+	local := want.Node == m.Node
 	rec, err, ok := next()
-	if err == nil && (!ok || rec.Partition != as || rec.Attempt != want.Attempt) {
+	if err == nil && (!ok || rec.Partition != sourcePartition || rec.Attempt != want.Attempt) {
 		err = errors.New("its node no longer has it")
 	}
-	lacks := store.MissingReason(err)
+	reason := store.MissingReason(err)
 	if err == nil && output.Digest(rec.Manifest) != digest {
 		err = errors.New("its manifest is not the one that was committed")
-		if !here {
-			return nil, of(err)
+		if !local {
+			return nil, wrap(err)
 		}
-		lacks = err.Error()
+		reason = err.Error()
 	}
-	if lacks != "" && here {
-		m.Lacks(run, as, want.Attempt, lacks)
+	if reason != "" && local {
+		m.ReportMissing(run, sourcePartition, want.Attempt, reason)
 	}
 	if err != nil {
-		return nil, &unread{of(err)}
+		return nil, &unavailableError{wrap(err)}
 	}
 	decoded, err := output.Decode(rec.Manifest)
 	if err != nil {
-		return nil, &unread{of(err)}
+		return nil, &unavailableError{wrap(err)}
 	}
 	return decoded.Files, nil
 }
 
-// remote reads records from another node.
-func (m *Merge) remote(ctx context.Context, id sheaf.NodeID, run sheaf.RunID, spans []store.Span) iter.Seq2[store.Record, error] {
+// remoteRecords reads records from another node.
+func (m *Merge) remoteRecords(ctx context.Context, id sheaf.NodeID, run sheaf.RunID, spans []store.Span) iter.Seq2[store.Record, error] {
 	return func(yield func(store.Record, error) bool) {
 		peer, done, err := m.Peer(id)
 		if err != nil {

@@ -83,7 +83,7 @@ func TestCommittedDigestIsHeldAgainstTheOutput(t *testing.T) {
 			Peer: func(sheaf.NodeID) (wire.NodesClient, func(), error) {
 				return &keeper{manifest: manifest}, func() {}, nil
 			},
-			Lacks: func(sheaf.RunID, int, uint32, string) { t.Errorf("%s: said that it lacks what lies elsewhere", name) },
+			ReportMissing: func(sheaf.RunID, int, uint32, string) { t.Errorf("%s: said that it lacks what lies elsewhere", name) },
 		}
 		var files []string
 		said := ""
@@ -129,7 +129,7 @@ func TestOwnOutputThatDiffersIsMadeAgain(t *testing.T) {
 		Leader: func(context.Context) (wire.ServersClient, uint64, error) {
 			return &committed{node: "here", digest: output.Digest([]byte("made up\n"))}, 1, nil
 		},
-		Lacks: func(run sheaf.RunID, partition int, attempt uint32, reason string) {
+		ReportMissing: func(run sheaf.RunID, partition int, attempt uint32, reason string) {
 			if run == "r" && partition == 0 && attempt == 1 {
 				said = reason
 			}

@@ -13,45 +13,45 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// unchanged takes over the merged manifest of an earlier run, if the servers say that this merge would make
-// the same one, and returns the request to seal it. It returns nil if there is no such run or its manifest is
-// not available. Then the caller merges the outputs.
-func (m *Merge) unchanged(ctx context.Context, first *wire.Outputs) (*wire.SealResultRequest, error) {
-	if first.GetUnchanged() == "" || len(first.GetSealedDigest()) != sha256.Size {
+// reuseUnchanged reuses the merged manifest of an earlier run, if the servers report that this merge would produce the same one,
+// and returns the request to seal it. It returns nil if there is no such run or its manifest is not available. Then the caller
+// merges the outputs.
+func (m *Merge) reuseUnchanged(ctx context.Context, head *wire.Outputs) (*wire.SealResultRequest, error) {
+	if head.GetUnchanged() == "" || len(head.GetSealedDigest()) != sha256.Size {
 		return nil, nil
 	}
 	if slices.ContainsFunc(m.Job.Results(), func(o sheaf.Output) bool { return o.Header > 0 }) {
-		return nil, nil // a node of an earlier version may have cut the headers in the wrong place
+		return nil, nil // a node of an older version may have cut the headers at the wrong offset
 	}
-	if err := m.takeManifest(ctx, first); err != nil {
+	if err := m.copyManifest(ctx, head); err != nil {
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
-		m.Logger.Warn("cannot reuse the merged manifest of an earlier run; merging the outputs", "run", m.Run, "earlier", first.Unchanged,
+		m.Logger.Warn("cannot reuse the merged manifest of an earlier run; merging the outputs", "run", m.Run, "earlier", head.Unchanged,
 			"error", err)
 		return nil, nil
 	}
-	return m.sealing(first.SealedDigest, first.GetFiles(), first.GetBytes()), nil
+	return m.sealRequest(head.SealedDigest, head.GetFiles(), head.GetBytes()), nil
 }
 
-// takeManifest stores the manifest here as the result of this attempt.
-func (m *Merge) takeManifest(ctx context.Context, first *wire.Outputs) error {
-	digest, node := [32]byte(first.SealedDigest), sheaf.NodeID(first.GetSealedNode())
+// copyManifest stores the manifest here as the result of this attempt.
+func (m *Merge) copyManifest(ctx context.Context, head *wire.Outputs) error {
+	digest, node := [32]byte(head.SealedDigest), sheaf.NodeID(head.GetSealedNode())
 	if node == m.Node {
-		from, err := m.Stores(sheaf.RunID(first.Unchanged))
+		from, err := m.Stores(sheaf.RunID(head.Unchanged))
 		if err != nil {
 			return err
 		}
-		return m.Store.ReuseMerged(m.Attempt, from, first.GetSealedAttempt(), digest)
+		return m.Store.ReuseMerged(m.Attempt, from, head.GetSealedAttempt(), digest)
 	}
 	peer, done, err := m.Peer(node)
 	if err != nil {
 		return err
 	}
 	defer done()
-	ctx, cancel := context.WithCancel(datatoken.With(ctx, first.GetToken()))
+	ctx, cancel := context.WithCancel(datatoken.With(ctx, head.GetToken()))
 	defer cancel()
-	stream, err := peer.ReadResult(ctx, &wire.ReadResultRequest{Run: first.Unchanged, MergeAttempt: first.GetSealedAttempt()})
+	stream, err := peer.ReadResult(ctx, &wire.ReadResultRequest{Run: head.Unchanged, MergeAttempt: head.GetSealedAttempt()})
 	if err != nil {
 		return fmt.Errorf("read it from node %s: %w", node, err)
 	}

@@ -45,7 +45,7 @@ func (k *keeper) ReadResult(context.Context, *wire.ReadResultRequest,
 }
 
 // TestUnchangedResultIsTakenOver: the merged manifest of an earlier run is taken over, whichever node has it.
-// If it is missing or damaged, the outputs are merged.
+// If it is missing or corrupt, the outputs are merged.
 func TestUnchangedResultIsTakenOver(t *testing.T) {
 	merged := []byte(`{"output":"out","path":"as it was merged before"}` + "\n")
 	digest := sha256.Sum256(merged)
@@ -77,11 +77,11 @@ func TestUnchangedResultIsTakenOver(t *testing.T) {
 		if c.here != nil {
 			put(t, before, 3, c.here)
 		}
-		own, err := s.Run("r")
+		merging, err := s.Run("r")
 		if err != nil {
 			t.Fatal(err)
 		}
-		put(t, own, 2, []byte("left by an earlier start of the client"))
+		put(t, merging, 2, []byte("left by an earlier start of the client"))
 		manifest := oneFile()
 		servers := &knowing{committed: committed{node: "other", digest: output.Digest(manifest)}, before: &wire.Outputs{
 			Unchanged: "before", SealedNode: c.node, SealedAttempt: 3, SealedDigest: digest[:], Files: 7, Bytes: 70,
@@ -90,7 +90,7 @@ func TestUnchangedResultIsTakenOver(t *testing.T) {
 			servers.before = &wire.Outputs{}
 		}
 		m := &Merge{
-			Run: "r", Generation: 1, Attempt: 2, Node: "here", Store: own, Stores: s.Run, Dir: t.TempDir(),
+			Run: "r", Generation: 1, Attempt: 2, Node: "here", Store: merging, Stores: s.Run, Dir: t.TempDir(),
 			Logger: slog.New(slog.DiscardHandler),
 			Job: &sheaf.Job{Reuse: true,
 				Outputs: []sheaf.Output{{Name: "out", Path: "/out"}, {Name: "t", Path: "/t", Header: c.header}}},
@@ -103,7 +103,7 @@ func TestUnchangedResultIsTakenOver(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 			continue
 		}
-		f, err := own.OpenMerged(2)
+		f, err := merging.OpenMerged(2)
 		if err != nil {
 			t.Errorf("%s: %v", name, err)
 			continue

@@ -38,9 +38,9 @@ type Reader struct {
 
 type grantsKey struct{}
 
-// Granted returns a context for reading results with tokens that the servers granted. Without tokens a node
+// WithGrants returns a context for reading results with tokens that the servers granted. Without tokens a node
 // may read the results that are inputs of runs that it executes.
-func Granted(ctx context.Context, grants map[sheaf.RunID][]byte) context.Context {
+func WithGrants(ctx context.Context, grants map[sheaf.RunID][]byte) context.Context {
 	return context.WithValue(ctx, grantsKey{}, grants)
 }
 
@@ -59,11 +59,11 @@ func (r *Reader) Open(rawURL string) (source.Source, error) {
 type result struct {
 	reader *Reader
 	run    sheaf.RunID
-	pages  pages
+	pages  pageCache
 }
 
-// ask reads the first message of the servers' list of outputs.
-func (x *result) ask(ctx context.Context, req *wire.ReadOutputsRequest) (*wire.Outputs, error) {
+// queryOutputs reads the first message of the servers' list of outputs.
+func (x *result) queryOutputs(ctx context.Context, req *wire.ReadOutputsRequest) (*wire.Outputs, error) {
 	leader, _, err := x.reader.Leader(ctx)
 	if err != nil {
 		return nil, err
@@ -76,36 +76,36 @@ func (x *result) ask(ctx context.Context, req *wire.ReadOutputsRequest) (*wire.O
 	req.Run, req.Node = string(x.run), string(x.reader.Node)
 	stream, err := leader.ReadOutputs(ctx, req)
 	if err != nil {
-		return nil, failed("find the result of run "+string(x.run), err)
+		return nil, rpcError("find the result of run "+string(x.run), err)
 	}
 	out, err := stream.Recv()
 	if errors.Is(err, io.EOF) {
 		return &wire.Outputs{}, nil
 	}
 	if err != nil {
-		return nil, failed("find the result of run "+string(x.run), err)
+		return nil, rpcError("find the result of run "+string(x.run), err)
 	}
 	return out, nil
 }
 
 // manifest fetches the merged manifest into the cache and checks its digest.
 func (x *result) manifest(ctx context.Context) (path string, release func(), err error) {
-	path, err = patiently(ctx, func(bool) (path string, err error) {
-		path, release, err = x.cached(ctx)
+	path, err = withRetry(ctx, func(bool) (path string, err error) {
+		path, release, err = x.cachedManifest(ctx)
 		return path, err
 	})
 	return path, release, err
 }
 
-func (x *result) cached(ctx context.Context) (path string, release func(), err error) {
-	at, err := x.ask(ctx, &wire.ReadOutputsRequest{Result: true})
+func (x *result) cachedManifest(ctx context.Context) (path string, release func(), err error) {
+	sealed, err := x.queryOutputs(ctx, &wire.ReadOutputsRequest{Result: true})
 	if err != nil {
 		return "", nil, err
 	}
-	digest := hex.EncodeToString(at.GetSealedDigest())
+	digest := hex.EncodeToString(sealed.GetSealedDigest())
 	return x.reader.Cache.Get(ctx, cache.KeyOf("", "sha256:"+digest, cache.Unknown), func(ctx context.Context, w io.Writer) error {
 		sum := sha256.New()
-		if err := x.fetch(ctx, at, io.MultiWriter(w, sum)); err != nil {
+		if err := x.fetch(ctx, sealed, io.MultiWriter(w, sum)); err != nil {
 			return fmt.Errorf("fetch the manifest of the result of run %s: %w", x.run, err)
 		}
 		if got := hex.EncodeToString(sum.Sum(nil)); got != digest {
@@ -115,14 +115,14 @@ func (x *result) cached(ctx context.Context) (path string, release func(), err e
 	})
 }
 
-func (x *result) fetch(ctx context.Context, at *wire.Outputs, w io.Writer) error {
-	node := sheaf.NodeID(at.GetSealedNode())
+func (x *result) fetch(ctx context.Context, sealed *wire.Outputs, w io.Writer) error {
+	node := sheaf.NodeID(sealed.GetSealedNode())
 	if node == x.reader.Node {
 		st, err := x.reader.Stores(x.run)
 		if err != nil {
 			return err
 		}
-		f, err := st.OpenMerged(at.GetSealedAttempt())
+		f, err := st.OpenMerged(sealed.GetSealedAttempt())
 		if err != nil {
 			return err
 		}
@@ -132,14 +132,14 @@ func (x *result) fetch(ctx context.Context, at *wire.Outputs, w io.Writer) error
 	}
 	peer, done, err := x.reader.Peer(node)
 	if err != nil {
-		return away{err}
+		return unreachableError{err}
 	}
 	defer done()
-	ctx, cancel := context.WithCancel(datatoken.With(ctx, at.GetToken()))
+	ctx, cancel := context.WithCancel(datatoken.With(ctx, sealed.GetToken()))
 	defer cancel()
-	stream, err := peer.ReadResult(ctx, &wire.ReadResultRequest{Run: string(x.run), MergeAttempt: at.GetSealedAttempt()})
+	stream, err := peer.ReadResult(ctx, &wire.ReadResultRequest{Run: string(x.run), MergeAttempt: sealed.GetSealedAttempt()})
 	if err != nil {
-		return nodeFailed(node, err)
+		return nodeError(node, err)
 	}
 	for {
 		piece, err := stream.Recv()
@@ -147,7 +147,7 @@ func (x *result) fetch(ctx context.Context, at *wire.Outputs, w io.Writer) error
 			return nil
 		}
 		if err != nil {
-			return nodeFailed(node, err)
+			return nodeError(node, err)
 		}
 		if _, err := w.Write(piece.GetData()); err != nil {
 			return err
@@ -155,8 +155,8 @@ func (x *result) fetch(ctx context.Context, at *wire.Outputs, w io.Writer) error
 	}
 }
 
-// failed wraps an error of a call and keeps the class that the other side gave it.
-func failed(step string, err error) error {
+// rpcError wraps an error of a call and keeps the class that the other side gave it.
+func rpcError(step string, err error) error {
 	class := sheaf.Unavailable
 	switch status.Code(err) {
 	case codes.Canceled, codes.DeadlineExceeded:

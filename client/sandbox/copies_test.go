@@ -27,7 +27,7 @@ func TestWritesToCopiedInputs(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		s, err := root.Make(t.Context(), Request{
+		s, err := root.Create(t.Context(), Request{
 			Run: "r", Whole: true, Stager: &stage.Stager{}, Inputs: []stage.Input{{Name: "in", Mount: "/in", Source: src}},
 			Shard: shard.Whole([]sheaf.Input{{Name: "in", Mount: "/in"}}),
 		})

@@ -3,6 +3,6 @@
 //
 // A [Task] is compiled once for a run and is then cheap for each execution; its methods may be called
 // concurrently. [Root] owns the directories of executions below one directory of the client. When a client
-// starts, it removes the directories of earlier processes, except those of executions that go on. Output
+// starts, it removes the directories of earlier processes, except those of executions that are still running. Output
 // directories belong to the store, not to this package.
 package sandbox

@@ -14,19 +14,19 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// written is the time of all files of jobs, so that an output that contains it is the same on every node.
-var written = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
+// fileModTime is the modification time of all files of jobs, so that an output that contains it is the same on every node.
+var fileModTime = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
 
 // WriteFiles writes the files of a run's task once for all its executions, and returns their mounts in the working
-// directory. Writing them again replaces only changed files, each at once.
+// directory. Writing them again replaces only changed files, each atomically.
 func (r *Root) WriteFiles(run sheaf.RunID, files []sheaf.JobFile) ([]*driverpb.Mount, error) {
 	var mounts []*driverpb.Mount
 	for _, f := range files {
 		if !filepath.IsLocal(f.Path) {
 			return nil, sheaf.Invalid.Errorf("file %q leads out of the working directory", f.Path).WithField("task.files")
 		}
-		to := filepath.Join(r.filesOf(run), f.Path)
-		if err := put(to, f); err != nil {
+		to := filepath.Join(r.filesDir(run), f.Path)
+		if err := writeFile(to, f); err != nil {
 			return nil, fmt.Errorf("write file %q of the job: %w", f.Path, err)
 		}
 		mounts = append(mounts, &driverpb.Mount{Source: to, Target: f.Path, ReadOnly: true})
@@ -36,20 +36,20 @@ func (r *Root) WriteFiles(run sheaf.RunID, files []sheaf.JobFile) ([]*driverpb.M
 
 // RemoveFiles removes the files of a run. None of its executions is running.
 func (r *Root) RemoveFiles(run sheaf.RunID) error {
-	err := rmtree.Tree(r.filesOf(run))
+	err := rmtree.Tree(r.filesDir(run))
 	r.ForgetRun(run)
 	return err
 }
 
-// filesOf is the directory of a run's files. Clean removes it, too.
-func (r *Root) filesOf(run sheaf.RunID) string { return filepath.Join(r.dir, string(run), "files") }
+// filesDir is the directory of a run's files. Clean removes it, too.
+func (r *Root) filesDir(run sheaf.RunID) string { return filepath.Join(r.dir, string(run), "files") }
 
-func put(to string, f sheaf.JobFile) error {
+func writeFile(to string, f sheaf.JobFile) error {
 	mode := fs.FileMode(0o444)
 	if f.Executable {
 		mode = 0o555
 	}
-	if same(to, f.Data, mode) {
+	if hasContent(to, f.Data, mode) {
 		return nil
 	}
 	if err := os.MkdirAll(filepath.Dir(to), 0o755); err != nil {
@@ -60,7 +60,7 @@ func put(to string, f sheaf.JobFile) error {
 		return err
 	}
 	_, err = w.Write(f.Data)
-	err = errors.Join(err, w.Chmod(mode), w.Close(), os.Chtimes(w.Name(), written, written))
+	err = errors.Join(err, w.Chmod(mode), w.Close(), os.Chtimes(w.Name(), fileModTime, fileModTime))
 	if err == nil {
 		err = os.Rename(w.Name(), to)
 	}
@@ -70,13 +70,13 @@ func put(to string, f sheaf.JobFile) error {
 	return nil
 }
 
-func same(path string, data []byte, mode fs.FileMode) bool {
+func hasContent(path string, data []byte, mode fs.FileMode) bool {
 	info, err := os.Lstat(path)
 	if err != nil || info.Mode() != mode || info.Size() != int64(len(data)) {
 		return false
 	}
-	now, err := os.ReadFile(path)
-	return err == nil && bytes.Equal(now, data)
+	current, err := os.ReadFile(path)
+	return err == nil && bytes.Equal(current, data)
 }
 
 // DropFiles removes the files of the job from a working directory that is an output, except those that the task has
@@ -86,7 +86,7 @@ func (s *Space) DropFiles(files []sheaf.JobFile) error {
 		if o.Target != sheaf.WorkingDir || len(files) == 0 {
 			continue
 		}
-		root, err := os.OpenRoot(o.Host) // the task may have made links that lead elsewhere
+		root, err := os.OpenRoot(o.Host) // the task may have created links that point elsewhere
 		if err != nil {
 			return fmt.Errorf("open output %q: %w", o.Name, err)
 		}
@@ -113,6 +113,6 @@ func unchanged(root *os.Root, f sheaf.JobFile) bool {
 	if info.Size() != int64(len(f.Data)) {
 		return false
 	}
-	now, err := root.ReadFile(f.Path)
-	return err == nil && bytes.Equal(now, f.Data)
+	current, err := root.ReadFile(f.Path)
+	return err == nil && bytes.Equal(current, f.Data)
 }

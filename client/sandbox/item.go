@@ -24,7 +24,7 @@ func (t *Task) Item(s *sheaf.Shard, mounts []*driverpb.Mount) Item {
 	case t.columns > 0:
 		row := sheaf.RowValues(s.Key)
 		for len(row) < t.columns {
-			row = append(row, "") // the manifest is damaged
+			row = append(row, "") // the manifest is corrupt
 		}
 		i := Item{key: s.Key, row: row}
 		if t.columns == 1 {
@@ -73,14 +73,14 @@ func hostPath(p string, mounts []*driverpb.Mount) string {
 	return host
 }
 
-// name returns a path without its directory.
-func name(p string) string {
+// baseName returns a path without its directory.
+func baseName(p string) string {
 	p = strings.TrimRight(p, "/")
 	return p[strings.LastIndexByte(p, '/')+1:]
 }
 
-// dir returns the directory of a path. It does not clean it, because a value may be a URL.
-func dir(p string) string {
+// dirName returns the directory of a path. It does not clean it, because a value may be a URL.
+func dirName(p string) string {
 	switch i := strings.LastIndexByte(strings.TrimRight(p, "/"), '/'); {
 	case i < 0 && !strings.HasPrefix(p, "/"):
 		return "."
@@ -94,8 +94,8 @@ func dir(p string) string {
 // stem returns a path or name without its extension. A name such as ".profile" has none.
 func stem(p string) string {
 	name := p[strings.LastIndexByte(p, '/')+1:]
-	if at := strings.LastIndexByte(name, '.'); at > 0 {
-		return p[:len(p)-len(name)+at]
+	if dot := strings.LastIndexByte(name, '.'); dot > 0 {
+		return p[:len(p)-len(name)+dot]
 	}
 	return p
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-var place = Place{NodeID: "n1", NodeName: "box", Region: "global", Datacenter: "dc1", Attributes: map[string]string{"quoted": `a "b"`}}
+var place = Node{NodeID: "n1", NodeName: "box", Region: "global", Datacenter: "dc1", Attributes: map[string]string{"quoted": `a "b"`}}
 
 func job(change ...func(*sheaf.Job)) *sheaf.Job {
 	j := &sheaf.Job{Name: "thumbs", Type: sheaf.JobBatch, Namespace: "default", Task: sheaf.Task{Name: "t"}}

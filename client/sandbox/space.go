@@ -38,7 +38,7 @@ type Root struct {
 // OpenRoot opens the directory and creates it if it does not exist.
 func OpenRoot(dir string) (*Root, error) {
 	if err := os.MkdirAll(dir, 0o711); err != nil {
-		return nil, fmt.Errorf("make the directory of executions: %w", err)
+		return nil, fmt.Errorf("create the directory of executions: %w", err)
 	}
 	return &Root{dir: dir}, nil
 }
@@ -85,8 +85,8 @@ type Request struct {
 	Shard              sheaf.Shard
 	Whole              bool // the shard is all inputs: they are mounted in place if possible
 	Stager             *stage.Stager
-	// Alike says that other executions of the run need the same directories, as partitions do.
-	Alike bool
+	// Reusable is set if other executions of the run need the same directories, as partitions do.
+	Reusable bool
 	// Gather, if set, creates the inputs in a directory of the space.
 	Gather func(ctx context.Context, dir string) ([]stage.Input, error)
 }
@@ -105,20 +105,20 @@ type Space struct {
 }
 
 // ErrOutputs marks a Make that failed at the output directories, and not at the inputs.
-var ErrOutputs = errors.New("make the output directories")
+var ErrOutputs = errors.New("create the output directories")
 
-// Make creates the directories. After an error none of them are left.
-func (r *Root) Make(ctx context.Context, q Request) (*Space, error) {
+// Create creates the directories. After an error none of them are left.
+func (r *Root) Create(ctx context.Context, q Request) (*Space, error) {
 	s := &Space{run: q.Run, dir: filepath.Join(r.dir, string(q.Run), AttemptName(q.Partition, q.Attempt))}
-	if q.Alike {
+	if q.Reusable {
 		if err := r.reuse(s); err != nil {
 			return nil, err
 		}
 	}
-	if err := s.make(ctx, q); err != nil {
+	if err := s.create(ctx, q); err != nil {
 		return nil, errors.Join(err, s.remove())
 	}
-	if q.Alike && s.skeleton == nil {
+	if q.Reusable && s.skeleton == nil {
 		parts := []string{filepath.Base(s.Scratch)}
 		if s.tree != nil {
 			parts = append(parts, s.tree.Skeleton...)
@@ -128,11 +128,11 @@ func (r *Root) Make(ctx context.Context, q Request) (*Space, error) {
 	return s, nil
 }
 
-func (s *Space) make(ctx context.Context, q Request) error {
+func (s *Space) create(ctx context.Context, q Request) error {
 	s.Scratch = filepath.Join(s.dir, "scratch")
 	if s.skeleton == nil {
 		if err := os.MkdirAll(s.Scratch, 0o755); err != nil {
-			return fmt.Errorf("make the scratch directory: %w", err)
+			return fmt.Errorf("create the scratch directory: %w", err)
 		}
 	}
 	if q.Gather != nil {
@@ -178,8 +178,8 @@ func (s *Space) make(ctx context.Context, q Request) error {
 	return nil
 }
 
-// Found returns the space of an execution that an earlier process began.
-func (r *Root) Found(run sheaf.RunID, partition, attempt uint32, outputs []output.Dir) *Space {
+// Reattach returns the space of an execution that an earlier process started.
+func (r *Root) Reattach(run sheaf.RunID, partition, attempt uint32, outputs []output.Dir) *Space {
 	s := &Space{dir: filepath.Join(r.dir, string(run), AttemptName(partition, attempt)), Outputs: outputs}
 	s.Scratch = filepath.Join(s.dir, "scratch")
 	return s
@@ -200,8 +200,8 @@ func (s *Space) remove() error {
 }
 
 // Used returns the bytes on disk below the outputs and the scratch directory. Files that vanish meanwhile
-// don't count. It stops counting past most.
-func (s *Space) Used(most int64) int64 {
+// don't count. It stops counting past limit.
+func (s *Space) Used(limit int64) int64 {
 	var used int64
 	count := func(_ string, d fs.DirEntry, err error) error {
 		if err != nil {
@@ -216,14 +216,14 @@ func (s *Space) Used(most int64) int64 {
 		} else {
 			used += info.Size()
 		}
-		if used > most {
+		if used > limit {
 			return fs.SkipAll
 		}
 		return nil
 	}
 	_ = filepath.WalkDir(s.Scratch, count)
 	for _, o := range s.Outputs {
-		if used > most {
+		if used > limit {
 			break
 		}
 		_ = filepath.WalkDir(o.Host, count)

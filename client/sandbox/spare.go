@@ -12,7 +12,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// Making and removing the directories of an execution takes half as long as a short program. So they are emptied, and
+// Creating and removing the directories of an execution takes half as long as a short program. So they are emptied, and
 // renamed for the next execution of the same run. Drivers can then keep their mounts, too.
 
 // maxSpares bounds the spare spaces of all runs. Under load, a space is taken soon after it was returned.
@@ -25,10 +25,10 @@ type spare struct {
 	skeleton rmtree.Skeleton
 }
 
-// Release removes the files of an ended execution, except its outputs, which belong to the store. settled says that
-// its program has certainly ended: that of a lost execution may still write to its directories.
-func (r *Root) Release(s *Space, settled bool) error {
-	if !settled || s.skeleton == nil || s.skeleton.Strip(s.dir) != nil {
+// Release removes the files of an ended execution, except its outputs, which belong to the store. exited is set if its program has
+// certainly exited: that of a lost execution may still write to its directories.
+func (r *Root) Release(s *Space, exited bool) error {
+	if !exited || s.skeleton == nil || s.skeleton.Strip(s.dir) != nil {
 		return s.remove()
 	}
 	dir := filepath.Join(filepath.Dir(s.dir), "spare-"+strconv.FormatUint(r.released.Add(1), 10))

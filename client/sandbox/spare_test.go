@@ -45,8 +45,8 @@ func TestSpareSpacesAreAsNew(t *testing.T) {
 			return err
 		}}
 		space := func(partition uint32, path string) *Space {
-			s, err := root.Make(t.Context(), Request{
-				Run: "r", Partition: partition, Attempt: 1, Alike: true, Stager: stager,
+			s, err := root.Create(t.Context(), Request{
+				Run: "r", Partition: partition, Attempt: 1, Reusable: true, Stager: stager,
 				Inputs: []stage.Input{{Name: "in", Mount: "/in", Source: folderSource(src)}},
 				Shard:  sheaf.Shard{Data: []sheaf.Datum{{Atoms: []sheaf.Atom{{Input: "in", Path: path}}}}},
 			})

@@ -18,8 +18,8 @@ import (
 // ShardMount is the directory in which a task finds its shard file. Images leave this path alone.
 const ShardMount = "/run/sheaf"
 
-// Place describes the node to its executions.
-type Place struct {
+// Node describes the node to its executions.
+type Node struct {
 	NodeID     sheaf.NodeID
 	NodeName   string
 	Region     string
@@ -29,11 +29,11 @@ type Place struct {
 
 // Task is a run's task, ready for a driver.
 type Task struct {
-	config template
-	same   []byte // the config of every execution, if it has no reference that differs
-	raw    []byte // the config with its references
-	env    []template
-	fixed  []string // env entries that are the same for all, at their index in env; "" for others
+	config         template
+	constantConfig []byte // the config of every execution, if it has no reference that differs
+	raw            []byte // the config with its references
+	env            []template
+	constantEnv    []string // env entries that are the same for all, at their index in env; "" for others
 
 	items   bool // each partition has an item
 	columns int  // number of values of that item, if it is a row
@@ -42,7 +42,7 @@ type Task struct {
 
 // Compile compiles the task of a run of n partitions. Unknown references are Invalid errors, and so are two
 // names that give the same variable.
-func Compile(run sheaf.RunID, job *sheaf.Job, n int, at Place) (*Task, error) {
+func Compile(run sheaf.RunID, job *sheaf.Job, n int, node Node) (*Task, error) {
 	lookup := func(name string) (string, bool) {
 		switch name {
 		case "partition.count":
@@ -52,10 +52,10 @@ func Compile(run sheaf.RunID, job *sheaf.Job, n int, at Place) (*Task, error) {
 		case "job.name":
 			return job.Name, true
 		case "node.name":
-			return at.NodeName, true
+			return node.NodeName, true
 		}
 		if attr, ok := strings.CutPrefix(name, "node.attr."); ok {
-			return at.Attributes[attr], true
+			return node.Attributes[attr], true
 		}
 		return "", false
 	}
@@ -69,7 +69,7 @@ func Compile(run sheaf.RunID, job *sheaf.Job, n int, at Place) (*Task, error) {
 		return nil, fmt.Errorf("config of task %q: %w", job.Task.Name, err)
 	}
 	if t.config.constant() {
-		t.same = t.config.appendTo(nil, nil)
+		t.constantConfig = t.config.appendTo(nil, nil)
 	}
 	vars := map[string]string{
 		"SHEAF_PARTITION_INDEX": "${partition.index}",
@@ -82,10 +82,10 @@ func Compile(run sheaf.RunID, job *sheaf.Job, n int, at Place) (*Task, error) {
 		"SHEAF_JOB_NAME":        job.Name,
 		"SHEAF_JOB_TYPE":        job.Type,
 		"SHEAF_NAMESPACE":       job.Namespace,
-		"SHEAF_REGION":          at.Region,
-		"SHEAF_NODE_ID":         string(at.NodeID),
-		"SHEAF_NODE_NAME":       at.NodeName,
-		"SHEAF_DATACENTER":      at.Datacenter,
+		"SHEAF_REGION":          node.Region,
+		"SHEAF_NODE_ID":         string(node.NodeID),
+		"SHEAF_NODE_NAME":       node.NodeName,
+		"SHEAF_DATACENTER":      node.Datacenter,
 	} {
 		vars[name] = sheaf.EscapeTemplate(v)
 	}
@@ -112,7 +112,7 @@ func Compile(run sheaf.RunID, job *sheaf.Job, n int, at Place) (*Task, error) {
 		}
 	}
 	for name, v := range job.Task.Env {
-		if _, ours := vars[name]; !ours {
+		if _, sheafName := vars[name]; !sheafName {
 			vars[name] = v
 		}
 	}
@@ -120,16 +120,16 @@ func Compile(run sheaf.RunID, job *sheaf.Job, n int, at Place) (*Task, error) {
 		vars[noBytecode] = "1"
 	}
 	if slices.Contains(job.Compat, "bacalhau") {
-		for theirs, ours := range bacalhau {
-			if _, there := vars[theirs]; !there {
-				vars[theirs] = vars[ours]
+		for alias, sheafName := range bacalhau {
+			if _, exists := vars[alias]; !exists {
+				vars[alias] = vars[sheafName]
 			}
 		}
 	}
 	return t, t.setEnv(vars, refs)
 }
 
-// noBytecode keeps Python from writing files beside the modules that travel with a job: the working directory may be an
+// noBytecode keeps Python from writing files next to the modules that travel with a job: the working directory may be an
 // output.
 const noBytecode = "PYTHONDONTWRITEBYTECODE"
 
@@ -145,10 +145,10 @@ var bacalhau = map[string]string{
 	"BACALHAU_NODE_ID":         "SHEAF_NODE_ID",
 }
 
-func addPath(vars map[string]string, prefix, what, name, p string) error {
+func addPath(vars map[string]string, prefix, kind, name, p string) error {
 	v := prefix + sheaf.VariableName(name)
-	if _, there := vars[v]; there {
-		return sheaf.Invalid.Errorf("two %ss share the variable %s", what, v).WithField(what).WithHint("rename one of them")
+	if _, exists := vars[v]; exists {
+		return sheaf.Invalid.Errorf("two %ss share the variable %s", kind, v).WithField(kind).WithHint("rename one of them")
 	}
 	vars[v] = sheaf.EscapeTemplate(p)
 	return nil
@@ -173,7 +173,7 @@ func (t *Task) setEnv(vars map[string]string, refs *resolver) error {
 		if c.constant() {
 			fixed = string(c.appendTo(nil, nil))
 		}
-		t.fixed = append(t.fixed, fixed)
+		t.constantEnv = append(t.constantEnv, fixed)
 	}
 	return nil
 }
@@ -207,12 +207,12 @@ func (t *Task) Expand(partition, attempt uint32, id string, item Item) (config [
 	if t.items {
 		v.number, v.item = strconv.FormatUint(uint64(partition)+1, 10), item
 	}
-	if config = t.same; config == nil {
+	if config = t.constantConfig; config == nil {
 		config = t.config.appendTo(make([]byte, 0, t.config.size+64), &v)
 	}
 	env = make([]string, len(t.env))
 	var buf [256]byte
-	for i, f := range t.fixed {
+	for i, f := range t.constantEnv {
 		if f == "" {
 			f = string(t.env[i].appendTo(buf[:0], &v))
 		}

@@ -141,16 +141,16 @@ func (t template) appendTo(b []byte, v *values) []byte {
 		case p.ref == literal:
 			b = append(b, p.text...)
 		case t.json:
-			b = appendJSONText(b, v.of(p))
+			b = appendJSONText(b, v.get(p))
 		default:
-			b = append(b, v.of(p)...)
+			b = append(b, v.get(p)...)
 		}
 	}
 	return b
 }
 
-// of returns the value of a reference.
-func (v *values) of(p part) string {
+// get returns the value of a reference.
+func (v *values) get(p part) string {
 	switch p.ref {
 	case refIndex:
 		return v.index
@@ -163,13 +163,13 @@ func (v *values) of(p part) string {
 	case refPath:
 		return v.item.path
 	case refName:
-		return name(v.item.path)
+		return baseName(v.item.path)
 	case refDir:
-		return dir(v.item.path)
+		return dirName(v.item.path)
 	case refStem:
 		return stem(v.item.path)
 	case refNameStem:
-		return stem(name(v.item.path))
+		return stem(baseName(v.item.path))
 	case refKey:
 		return v.item.key
 	case refColumn:

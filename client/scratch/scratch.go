@@ -20,41 +20,41 @@ import (
 const (
 	// prefix begins the names of the directories. Earlier versions used sheaf-client- without a lock.
 	prefix = "sheaf-data-"
-	// enough is the free space for which the usual place is taken, even if another has more.
-	enough = 2 << 30
-	// maxTries limits how often to create a directory: another program may delete a new one before it is locked.
-	maxTries = 10
+	// minFree is the free space at which the default location is used, even if another has more.
+	minFree = 2 << 30
+	// maxAttempts limits how often to create a directory: another program may delete a new one before it is locked.
+	maxAttempts = 10
 )
 
 // Dir is a temporary directory.
 type Dir struct {
 	Path  string // absolute
-	InRAM bool   // no place on a disk was usable
+	InRAM bool   // no location on a disk was usable
 	lock  *os.File
 }
 
-// place is a directory for temporary directories.
-type place struct {
+// location is a parent for temporary directories.
+type location struct {
 	path  string
 	free  int64 // bytes
 	inRAM bool
 }
 
-// New creates a directory in the first place on a disk with enough free space, or else in the one with the most.
+// New creates a directory in the first location on a disk with enough free space, or else in the one with the most.
 func New() (*Dir, error) {
 	var errs []error
-	for _, p := range ranked(places(), measure) {
+	for _, p := range rankLocations(locations(), measure) {
 		d, err := p.create()
 		if err == nil {
 			return d, nil
 		}
 		errs = append(errs, err)
 	}
-	return nil, fmt.Errorf("make a temporary directory: %w", errors.Join(errs...))
+	return nil, fmt.Errorf("create a temporary directory: %w", errors.Join(errs...))
 }
 
-// places lists the possible places, the usual one first. A place that TMPDIR names is the only one: the user chose it.
-func places() []string {
+// locations lists the candidates, the default first. If TMPDIR is set, it is the only one: the user chose it.
+func locations() []string {
 	if chosen := os.Getenv("TMPDIR"); chosen != "" {
 		return []string{chosen}
 	}
@@ -65,59 +65,59 @@ func places() []string {
 	return list
 }
 
-// ranked sorts places by preference: those on a disk with enough space, then other disks by their free space, then RAM.
-// Places that cannot be measured are left out, unless there are no others.
-func ranked(paths []string, measure func(string) (place, error)) []place {
-	var list []place
+// rankLocations sorts locations by preference: those on a disk with enough space, then other disks by their free space, then RAM.
+// Locations that cannot be measured are omitted, unless there are no others.
+func rankLocations(paths []string, measure func(string) (location, error)) []location {
+	var list []location
 	for _, path := range paths {
 		if p, err := measure(path); err == nil {
 			list = append(list, p)
 		}
 	}
 	if len(list) == 0 {
-		return []place{{path: paths[0]}}
+		return []location{{path: paths[0]}}
 	}
-	rank := func(p place) (class int, taken int64) {
+	rank := func(p location) (class int, negFree int64) {
 		switch {
 		case p.inRAM:
 			return 2, -p.free
-		case p.free < enough:
+		case p.free < minFree:
 			return 1, -p.free
 		}
 		return 0, 0
 	}
-	slices.SortStableFunc(list, func(a, b place) int {
-		classA, takenA := rank(a)
-		classB, takenB := rank(b)
-		return cmp.Or(cmp.Compare(classA, classB), cmp.Compare(takenA, takenB))
+	slices.SortStableFunc(list, func(a, b location) int {
+		classA, negFreeA := rank(a)
+		classB, negFreeB := rank(b)
+		return cmp.Or(cmp.Compare(classA, classB), cmp.Compare(negFreeA, negFreeB))
 	})
 	return list
 }
 
-func (p place) create() (*Dir, error) {
-	at, err := filepath.Abs(p.path)
+func (p location) create() (*Dir, error) {
+	dir, err := filepath.Abs(p.path)
 	if err != nil {
 		return nil, err
 	}
-	if err := os.MkdirAll(at, 0o700); err != nil { // the cache may be missing
+	if err := os.MkdirAll(dir, 0o700); err != nil { // the cache may be missing
 		return nil, err
 	}
-	for range maxTries {
-		path, err := os.MkdirTemp(at, prefix+"*")
+	for range maxAttempts {
+		path, err := os.MkdirTemp(dir, prefix+"*")
 		if err != nil {
 			return nil, err
 		}
 		if lock, err := lockDir(path); err == nil {
 			return &Dir{Path: path, InRAM: p.inRAM, lock: lock}, nil
-		} else if !errors.Is(err, errTaken) {
+		} else if !errors.Is(err, errInUse) {
 			return nil, errors.Join(err, os.Remove(path))
 		}
 	}
-	return nil, fmt.Errorf("%s: other programs delete new directories", at)
+	return nil, fmt.Errorf("%s: other programs delete new directories", dir)
 }
 
-// errTaken is the error for a directory that another program has locked or deleted.
-var errTaken = errors.New("the directory is in use")
+// errInUse is the error for a directory that another program has locked or deleted.
+var errInUse = errors.New("the directory is in use")
 
 // Remove deletes the directory.
 func (d *Dir) Remove() error {
@@ -128,16 +128,16 @@ func (d *Dir) Remove() error {
 	return err
 }
 
-// Clear deletes the directories that killed programs of this user left in any place.
+// Clear deletes the directories that killed programs of this user left in any location.
 func Clear() error {
 	var errs []error
-	for _, p := range places() {
+	for _, p := range locations() {
 		entries, err := filepath.Glob(filepath.Join(p, prefix+"*"))
 		if err != nil {
-			return fmt.Errorf("look for old temporary directories: %w", err)
+			return fmt.Errorf("list old temporary directories: %w", err)
 		}
 		for _, path := range entries {
-			if err := clearOne(path); err != nil && !errors.Is(err, errTaken) && !errors.Is(err, fs.ErrNotExist) {
+			if err := clearOne(path); err != nil && !errors.Is(err, errInUse) && !errors.Is(err, fs.ErrNotExist) {
 				errs = append(errs, err)
 			}
 		}

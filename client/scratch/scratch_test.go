@@ -29,24 +29,25 @@ func TestMain(m *testing.M) {
 }
 
 func TestRanked(t *testing.T) {
-	disk := func(gib int64) place { return place{free: gib << 30} }
-	ram := func(gib int64) place { return place{free: gib << 30, inRAM: true} }
+	disk := func(gib int64) location { return location{free: gib << 30} }
+	ram := func(gib int64) location { return location{free: gib << 30, inRAM: true} }
 	for _, c := range []struct {
 		name   string
-		places map[string]place
+		places map[string]location
 		want   []string
 	}{
-		{"the usual place", map[string]place{"/tmp": disk(3), "/var/tmp": disk(90), "/home": disk(9)},
+		{"the usual place", map[string]location{"/tmp": disk(3), "/var/tmp": disk(90), "/home": disk(9)},
 			[]string{"/tmp", "/var/tmp", "/home"}},
-		{"/tmp in RAM", map[string]place{"/tmp": ram(60), "/var/tmp": disk(5), "/home": disk(9)}, []string{"/var/tmp", "/home", "/tmp"}},
-		{"little space", map[string]place{"/tmp": disk(0), "/var/tmp": disk(1), "/home": disk(9)}, []string{"/home", "/var/tmp", "/tmp"}},
-		{"little space everywhere", map[string]place{"/tmp": disk(0), "/var/tmp": ram(9), "/home": disk(1)},
+		{"/tmp in RAM", map[string]location{"/tmp": ram(60), "/var/tmp": disk(5), "/home": disk(9)}, []string{"/var/tmp", "/home", "/tmp"}},
+		{"little space", map[string]location{"/tmp": disk(0), "/var/tmp": disk(1), "/home": disk(9)},
+			[]string{"/home", "/var/tmp", "/tmp"}},
+		{"little space everywhere", map[string]location{"/tmp": disk(0), "/var/tmp": ram(9), "/home": disk(1)},
 			[]string{"/home", "/tmp", "/var/tmp"}},
-		{"only RAM", map[string]place{"/tmp": ram(1), "/var/tmp": ram(2)}, []string{"/var/tmp", "/tmp"}},
+		{"only RAM", map[string]location{"/tmp": ram(1), "/var/tmp": ram(2)}, []string{"/var/tmp", "/tmp"}},
 		{"nothing known", nil, []string{"/tmp"}},
 	} {
 		var got []string
-		for _, p := range ranked([]string{"/tmp", "/var/tmp", "/home"}, func(path string) (place, error) {
+		for _, p := range rankLocations([]string{"/tmp", "/var/tmp", "/home"}, func(path string) (location, error) {
 			p, ok := c.places[path]
 			if !ok {
 				return p, errors.New("unknown")
@@ -79,7 +80,7 @@ func TestOnDisk(t *testing.T) {
 		in     string
 		inRAM  bool
 	}{{[]string{ram, disk}, disk, false}, {[]string{ram, ram + "/cache"}, ram, true}} {
-		d, err := ranked(c.places, measure)[0].create()
+		d, err := rankLocations(c.places, measure)[0].create()
 		if err != nil {
 			t.Fatal(err)
 		}

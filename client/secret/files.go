@@ -51,9 +51,9 @@ func inMemory(dir string) error {
 	return nil
 }
 
-// Make writes the files of a run's secrets and returns their mounts. A second call replaces changed files,
+// Write writes the files of a run's secrets and returns their mounts. A second call replaces changed files,
 // each one atomically.
-func (f *Files) Make(run sheaf.RunID, task *sheaf.Task, set *Set) ([]*driverpb.Mount, error) {
+func (f *Files) Write(run sheaf.RunID, task *sheaf.Task, set *Set) ([]*driverpb.Mount, error) {
 	if !HasFiles(task) {
 		return nil, nil
 	}
@@ -62,19 +62,19 @@ func (f *Files) Make(run sheaf.RunID, task *sheaf.Task, set *Set) ([]*driverpb.M
 			WithHint("mount a tmpfs at /run, or use the secrets as variables")
 	}
 	if err := f.ensure(); err != nil {
-		return nil, fmt.Errorf("make the directory of secrets: %w", err)
+		return nil, fmt.Errorf("create the directory of secrets: %w", err)
 	}
 	var mounts []*driverpb.Mount
 	for i, target := range directories(task) {
 		dir := filepath.Join(f.dir, string(run), strconv.Itoa(i))
 		if err := os.MkdirAll(dir, 0o700); err != nil {
-			return nil, fmt.Errorf("make a directory of secrets: %w", err)
+			return nil, fmt.Errorf("create a directory of secrets: %w", err)
 		}
 		for _, t := range task.Secrets {
 			if t.File == "" || path.Dir(t.File) != target {
 				continue
 			}
-			if err := put(filepath.Join(dir, path.Base(t.File)), set.values[t.Name].Reveal()); err != nil {
+			if err := writeFile(filepath.Join(dir, path.Base(t.File)), set.values[t.Name].Reveal()); err != nil {
 				return nil, fmt.Errorf("write the file of secret %q: %w", t.Name, err)
 			}
 		}
@@ -83,7 +83,7 @@ func (f *Files) Make(run sheaf.RunID, task *sheaf.Task, set *Set) ([]*driverpb.M
 	return mounts, nil
 }
 
-// ensure creates the directory, and refuses one that belongs to somebody else.
+// ensure creates the directory, and rejects one that belongs to somebody else.
 func (f *Files) ensure() error {
 	if err := os.Mkdir(f.dir, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
@@ -103,8 +103,8 @@ func (f *Files) ensure() error {
 	return inMemory(f.dir)
 }
 
-// put writes a file that only its user can read.
-func put(name string, value []byte) error {
+// writeFile writes a file that only its user can read.
+func writeFile(name string, value []byte) error {
 	if old, err := os.ReadFile(name); err == nil && bytes.Equal(old, value) {
 		return nil
 	}

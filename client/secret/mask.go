@@ -7,22 +7,22 @@ import (
 )
 
 const (
-	// minMasked is the length of the shortest text that is masked: shorter ones occur in logs by chance, and
-	// masking them would leave little of the logs.
+	// minMasked is the length of the shortest string that is masked: shorter ones occur in logs by chance, and masking them would
+	// leave little of the logs.
 	minMasked = 8
-	// mark replaces a secret.
-	mark = "***"
+	// replacement replaces a secret.
+	replacement = "***"
 )
 
-// matcher finds texts in a stream with an Aho-Corasick automaton. It is immutable.
+// matcher finds patterns in a stream with an Aho-Corasick automaton. It is immutable.
 type matcher struct{ nodes []state }
 
-// state is a prefix of some of the texts.
+// state is a prefix of some of the patterns.
 type state struct {
-	edges []edge // by byte
-	fail  int32  // the state of its longest proper suffix that is a prefix, too
-	depth int32  // bytes of the prefix
-	found int32  // bytes of the longest text that ends here; 0 for none
+	edges    []edge // by byte
+	fail     int32  // the state of its longest proper suffix that is a prefix, too
+	depth    int32  // bytes of the prefix
+	matchLen int32  // bytes of the longest pattern that ends here; 0 for none
 }
 
 type edge struct {
@@ -30,10 +30,10 @@ type edge struct {
 	to int32
 }
 
-// newMatcher returns a matcher of texts, nil if there are none.
-func newMatcher(texts [][]byte) *matcher {
+// newMatcher returns a matcher of patterns, nil if there are none.
+func newMatcher(patterns [][]byte) *matcher {
 	m := &matcher{nodes: make([]state, 1)}
-	for _, t := range texts {
+	for _, t := range patterns {
 		at := int32(0)
 		for _, b := range t {
 			next := m.step(at, b)
@@ -46,7 +46,7 @@ func newMatcher(texts [][]byte) *matcher {
 			}
 			at = next
 		}
-		m.nodes[at].found = m.nodes[at].depth
+		m.nodes[at].matchLen = m.nodes[at].depth
 	}
 	if len(m.nodes) == 1 {
 		return nil
@@ -61,13 +61,13 @@ func newMatcher(texts [][]byte) *matcher {
 			if at != 0 {
 				n.fail = m.next(m.nodes[at].fail, e.b)
 			}
-			n.found = max(n.found, m.nodes[n.fail].found)
+			n.matchLen = max(n.matchLen, m.nodes[n.fail].matchLen)
 		}
 	}
 	return m
 }
 
-// step returns the state after b, -1 if no text continues with b.
+// step returns the state after b, -1 if no pattern continues with b.
 func (m *matcher) step(at int32, b byte) int32 {
 	edges := m.nodes[at].edges
 	if len(edges) == 1 { // nearly always
@@ -101,7 +101,7 @@ func (m *matcher) next(at int32, b byte) int32 {
 // goroutine may use it.
 type Masker struct {
 	m      *matcher
-	at     int32
+	state  int32
 	held   []byte // passed through m and not returned yet
 	hidden []span // secrets in held, in order and not overlapping
 }
@@ -109,7 +109,7 @@ type Masker struct {
 // span covers bytes first to last-1 of held.
 type span struct {
 	first, last int
-	told        bool // its mark was returned
+	replaced    bool // its replacement was returned
 }
 
 // Write takes the next piece and returns the bytes, also of earlier pieces, that are ready. The result is
@@ -120,12 +120,12 @@ func (k *Masker) Write(data []byte) []byte {
 	}
 	for _, b := range data {
 		k.held = append(k.held, b)
-		k.at = k.m.next(k.at, b)
-		if n := int(k.m.nodes[k.at].found); n > 0 {
+		k.state = k.m.next(k.state, b)
+		if n := int(k.m.nodes[k.state].matchLen); n > 0 {
 			k.hide(span{first: max(0, len(k.held)-n), last: len(k.held)})
 		}
 	}
-	return k.give(len(k.held) - int(k.m.nodes[k.at].depth))
+	return k.emit(len(k.held) - int(k.m.nodes[k.state].depth))
 }
 
 // hide adds a span. It ends after all others.
@@ -135,25 +135,25 @@ func (k *Masker) hide(s span) {
 		if last.last <= s.first {
 			break
 		}
-		s.first, s.told = min(s.first, last.first), s.told || last.told
+		s.first, s.replaced = min(s.first, last.first), s.replaced || last.replaced
 		k.hidden = k.hidden[:len(k.hidden)-1]
 	}
 	k.hidden = append(k.hidden, s)
 }
 
-// give removes the first n bytes from held and returns them masked.
-func (k *Masker) give(n int) []byte {
+// emit removes the first n bytes from held and returns them masked.
+func (k *Masker) emit(n int) []byte {
 	var out []byte
 	at := 0
 	for len(k.hidden) > 0 && k.hidden[0].first < n {
 		s := k.hidden[0]
 		out = append(out, k.held[at:s.first]...)
-		if !s.told {
-			out = append(out, mark...)
+		if !s.replaced {
+			out = append(out, replacement...)
 		}
 		at = min(s.last, n)
-		if s.last > n { // its rest follows without another mark
-			k.hidden[0] = span{first: n, last: s.last, told: true}
+		if s.last > n { // its rest follows without another replacement
+			k.hidden[0] = span{first: n, last: s.last, replaced: true}
 			break
 		}
 		k.hidden = k.hidden[1:]
@@ -167,16 +167,16 @@ func (k *Masker) give(n int) []byte {
 	return out
 }
 
-// End returns the held bytes: the stream ended before they became a secret.
-func (k *Masker) End() []byte {
+// Flush returns the held bytes: the stream ended before they became a secret.
+func (k *Masker) Flush() []byte {
 	if k.m == nil {
 		return nil
 	}
-	k.at = 0
-	return k.give(len(k.held))
+	k.state = 0
+	return k.emit(len(k.held))
 }
 
-// maskable returns the texts to mask: each value without trailing newlines, and each of its lines, since
+// maskable returns the strings to mask: each value without trailing newlines, and each of its lines, since
 // programs print line by line.
 func maskable(values [][]byte) [][]byte {
 	var all [][]byte

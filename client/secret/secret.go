@@ -18,12 +18,12 @@ type Set struct {
 	matcher *matcher // nil if there is nothing to mask
 }
 
-// NewSet returns the secrets of a task from a server's answer. It fails if a secret is missing or cannot be a
+// NewSet returns the secrets of a task from a server's response. It fails if a secret is missing or cannot be a
 // variable.
-func NewSet(job *sheaf.Job, given []*wire.SecretValue) (*Set, error) {
+func NewSet(job *sheaf.Job, received []*wire.SecretValue) (*Set, error) {
 	s := &Set{values: map[string]sheaf.Secret{}}
 	var values [][]byte
-	for _, v := range given {
+	for _, v := range received {
 		s.values[v.GetName()] = sheaf.NewSecret(v.GetValue())
 		values = append(values, v.GetValue())
 	}
@@ -75,14 +75,14 @@ func (s *Set) Masker() *Masker {
 	return &Masker{m: s.matcher}
 }
 
-// Mask returns text with its secrets replaced by ***.
+// Mask returns a string with its secrets replaced by ***.
 func (s *Set) Mask(text string) string {
 	if s == nil || s.matcher == nil {
 		return text
 	}
 	k := s.Masker()
 	out := append([]byte(nil), k.Write([]byte(text))...)
-	return string(append(out, k.End()...))
+	return string(append(out, k.Flush()...))
 }
 
 // FileVariable is the prefix of the variables that hold the paths of secrets' files.

@@ -19,13 +19,13 @@ import (
 func set(t *testing.T, values ...string) *Set {
 	t.Helper()
 	job := &sheaf.Job{}
-	var given []*wire.SecretValue
+	var received []*wire.SecretValue
 	for i, v := range values {
 		name := string(rune('a' + i))
 		job.Task.Secrets = append(job.Task.Secrets, sheaf.TaskSecret{Name: name, File: "/secrets/" + name})
-		given = append(given, &wire.SecretValue{Name: name, Value: []byte(v)})
+		received = append(received, &wire.SecretValue{Name: name, Value: []byte(v)})
 	}
-	s, err := NewSet(job, given)
+	s, err := NewSet(job, received)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -63,7 +63,7 @@ func TestMask(t *testing.T) {
 			for piece := range slices.Chunk([]byte(c.text), n) {
 				got = append(got, k.Write(piece)...)
 			}
-			if got = append(got, k.End()...); string(got) != c.want {
+			if got = append(got, k.Flush()...); string(got) != c.want {
 				t.Errorf("%q of %q by %d is %q, want %q", c.text, c.values, n, got, c.want)
 			}
 		}
@@ -115,7 +115,7 @@ func FuzzMask(f *testing.F) {
 			if !hidden[i] {
 				want = append(want, c)
 			} else if i == 0 || !hidden[i-1] {
-				want = append(want, mark...)
+				want = append(want, replacement...)
 			}
 		}
 		k := Masker{m: newMatcher(values)}
@@ -124,9 +124,9 @@ func FuzzMask(f *testing.F) {
 			n := 1 + r.IntN(len(rest))
 			got, rest = append(got, k.Write(rest[:n])...), rest[n:]
 		}
-		got = append(got, k.End()...)
+		got = append(got, k.Flush()...)
 		// Adjacent secrets have a mark each.
-		if got = marks.ReplaceAll(got, []byte(mark)); !bytes.Equal(got, want) {
+		if got = marks.ReplaceAll(got, []byte(replacement)); !bytes.Equal(got, want) {
 			t.Errorf("%q of %q is %q, want %q", text, values, got, want)
 		}
 	})
@@ -171,7 +171,7 @@ func TestFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	for range 2 { // the second call changes nothing
-		mounts, err := f.Make("run", task, s)
+		mounts, err := f.Write("run", task, s)
 		if err != nil || len(mounts) != 2 || mounts[0].Target != "/etc2/x" || mounts[1].Target != "/secrets" {
 			t.Fatalf("mounts %v, %v", mounts, err)
 		}
@@ -194,7 +194,7 @@ func TestFiles(t *testing.T) {
 	if info, err := os.Stat(f.dir); err != nil || info.Mode().Perm() != 0o700 {
 		t.Errorf("others enter it: %v, %v", info.Mode(), err)
 	}
-	if _, err := f.Make("other", task, s); err != nil {
+	if _, err := f.Write("other", task, s); err != nil {
 		t.Fatal(err)
 	}
 	if err := NewFiles(of).Clean(func(run sheaf.RunID) bool { return run == "other" }); err != nil {
@@ -231,7 +231,7 @@ func TestFilesAreNotOthers(t *testing.T) {
 		if err := make(f.dir); err != nil {
 			t.Fatal(err)
 		}
-		if mounts, err := f.Make("r", task, s); err == nil {
+		if mounts, err := f.Write("r", task, s); err == nil {
 			t.Errorf("%s is used: %v", what, mounts)
 		}
 		if err := os.RemoveAll(f.dir); err != nil {
@@ -241,11 +241,11 @@ func TestFilesAreNotOthers(t *testing.T) {
 	var st unix.Statfs_t
 	if err := unix.Statfs(t.TempDir(), &st); err == nil && st.Type != unix.TMPFS_MAGIC {
 		f := &Files{dir: filepath.Join(t.TempDir(), "x")}
-		if mounts, err := f.Make("r", task, s); err == nil {
+		if mounts, err := f.Write("r", task, s); err == nil {
 			t.Errorf("a disk is used: %v", mounts)
 		}
 	}
-	if _, err := (&Files{}).Make("r", task, s); sheaf.ClassOf(err) != sheaf.Unavailable {
+	if _, err := (&Files{}).Write("r", task, s); sheaf.ClassOf(err) != sheaf.Unavailable {
 		t.Errorf("no memory file system: %v", err)
 	}
 }

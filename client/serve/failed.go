@@ -44,7 +44,7 @@ func (n *Nodes) ReadFailed(req *wire.ReadFailedRequest, stream grpc.ServerStream
 		}
 		rest, err := st.FailedManifest(k)
 		if sheaf.ClassOf(err) == sheaf.NotFound {
-			continue // its time was over
+			continue // it has expired
 		}
 		if err != nil {
 			return toStatus(err)

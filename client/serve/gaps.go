@@ -7,8 +7,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// gapsAtOnce bounds the executions in one message: some 50 KB.
-const gapsAtOnce = 4096
+// maxGapsPerMessage bounds the executions in one message: some 50 KB.
+const maxGapsPerMessage = 4096
 
 // ReadGaps implements the service.
 func (n *Nodes) ReadGaps(req *wire.ReadGapsRequest, stream grpc.ServerStreamingServer[wire.Gaps]) error {
@@ -34,7 +34,7 @@ func (n *Nodes) ReadGaps(req *wire.ReadGapsRequest, stream grpc.ServerStreamingS
 		}
 		m.Partition, m.Attempt = append(m.Partition, uint32(rec.Partition)), append(m.Attempt, rec.Attempt)
 		m.Stdout, m.Stderr = append(m.Stdout, uint64(rec.Stdout.Dropped)), append(m.Stderr, uint64(rec.Stderr.Dropped))
-		if len(m.Partition) >= gapsAtOnce {
+		if len(m.Partition) >= maxGapsPerMessage {
 			if err := stream.Send(m); err != nil {
 				return err
 			}

@@ -9,10 +9,10 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// gate admits calls while there is a source, and ends them when the source closes.
+// gate admits calls while there is a source, and cancels them when the source closes.
 type gate struct {
 	mu     sync.Mutex
-	source *Source // nil while shut
+	source *Source // nil while closed
 	ctx    context.Context
 	cancel context.CancelFunc
 	calls  sync.WaitGroup
@@ -34,18 +34,18 @@ func (g *gate) close() {
 	g.source = nil
 	g.cancel()
 	g.mu.Unlock()
-	gone := make(chan struct{})
+	drained := make(chan struct{})
 	go func() {
 		g.calls.Wait()
-		close(gone)
+		close(drained)
 	}()
 	select {
-	case <-gone:
+	case <-drained:
 	case <-time.After(closeTimeout): // a call that hangs on a dead connection costs only memory
 	}
 }
 
-// enter begins a call. Its context ends with the call's own or when the gate closes.
+// enter begins a call. Its context is done with the call's own or when the gate closes.
 func (g *gate) enter(ctx context.Context) (context.Context, *Source, func(), error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

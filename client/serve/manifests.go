@@ -12,29 +12,29 @@ import (
 )
 
 const (
-	// maxListed bounds the bytes of cached manifests: some 200,000 files. Files of a longer manifest are not
+	// maxCachedBytes bounds the bytes of cached manifests: some 200,000 files. Files of a longer manifest are not
 	// looked up; their readers check them against the manifest.
-	maxListed = 32 << 20
-	// maxHeld bounds the number of cached manifests, and so the search for one.
-	maxHeld = 256
+	maxCachedBytes = 32 << 20
+	// maxCachedManifests bounds the number of cached manifests, and so the search for one.
+	maxCachedManifests = 256
 )
 
-// manifests caches the manifests of the outputs whose files were requested last: the files of a result are
+// manifestCache caches the manifests of the outputs whose files were requested last: the files of a result are
 // fetched one by one.
-type manifests struct {
-	mu    sync.Mutex
-	held  []listing // most recently used last
-	bytes int
+type manifestCache struct {
+	mu      sync.Mutex
+	entries []cachedManifest // most recently used last
+	bytes   int
 }
 
-type listing struct {
+type cachedManifest struct {
 	run      sheaf.RunID
 	key      store.Key
-	manifest []byte // nil if it is longer than maxListed
+	manifest []byte // nil if it is longer than maxCachedBytes
 }
 
 // find returns the entry of a file in the manifest of an attempt, or nil.
-func (m *manifests) find(run sheaf.RunID, st *store.Run, k store.Key, output, path string) *sheaf.File {
+func (m *manifestCache) find(run sheaf.RunID, st *store.Run, k store.Key, output, path string) *sheaf.File {
 	manifest, ok := m.get(run, k)
 	if !ok {
 		rec, err := st.Record(k.Partition, k.Attempt)
@@ -42,42 +42,42 @@ func (m *manifests) find(run sheaf.RunID, st *store.Run, k store.Key, output, pa
 			return nil
 		}
 		manifest = rec.Manifest
-		m.keep(listing{run, k, manifest})
+		m.put(cachedManifest{run, k, manifest})
 	}
-	return lookUp(manifest, output, path)
+	return searchManifest(manifest, output, path)
 }
 
-func (m *manifests) get(run sheaf.RunID, k store.Key) ([]byte, bool) {
+func (m *manifestCache) get(run sheaf.RunID, k store.Key) ([]byte, bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for i := len(m.held) - 1; i >= 0; i-- {
-		if l := m.held[i]; l.run == run && l.key == k {
-			m.held = append(slices.Delete(m.held, i, i+1), l)
+	for i := len(m.entries) - 1; i >= 0; i-- {
+		if l := m.entries[i]; l.run == run && l.key == k {
+			m.entries = append(slices.Delete(m.entries, i, i+1), l)
 			return l.manifest, true
 		}
 	}
 	return nil, false
 }
 
-func (m *manifests) keep(l listing) {
-	if len(l.manifest) > maxListed {
+func (m *manifestCache) put(l cachedManifest) {
+	if len(l.manifest) > maxCachedBytes {
 		l.manifest = nil
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if slices.ContainsFunc(m.held, func(h listing) bool { return h.run == l.run && h.key == l.key }) {
+	if slices.ContainsFunc(m.entries, func(h cachedManifest) bool { return h.run == l.run && h.key == l.key }) {
 		return // another call cached it meanwhile
 	}
-	m.held = append(m.held, l)
+	m.entries = append(m.entries, l)
 	m.bytes += len(l.manifest)
-	for m.bytes > maxListed || len(m.held) > maxHeld {
-		m.bytes -= len(m.held[0].manifest)
-		m.held = slices.Delete(m.held, 0, 1)
+	for m.bytes > maxCachedBytes || len(m.entries) > maxCachedManifests {
+		m.bytes -= len(m.entries[0].manifest)
+		m.entries = slices.Delete(m.entries, 0, 1)
 	}
 }
 
-// lookUp finds a file in a manifest. The lines are sorted by output, then path.
-func lookUp(manifest []byte, output, path string) *sheaf.File {
+// searchManifest finds a file in a manifest. The lines are sorted by output, then path.
+func searchManifest(manifest []byte, output, path string) *sheaf.File {
 	for len(manifest) > 0 {
 		middle := len(manifest) / 2
 		from, end := bytes.LastIndexByte(manifest[:middle], '\n')+1, len(manifest)

@@ -28,12 +28,12 @@ func TestLookUp(t *testing.T) {
 		if want.Link != "" {
 			continue
 		}
-		if got := lookUp(encoded, want.Output, want.Path); got == nil || !reflect.DeepEqual(*got, want) {
+		if got := searchManifest(encoded, want.Output, want.Path); got == nil || !reflect.DeepEqual(*got, want) {
 			t.Errorf("%s/%q: %+v, want %+v", want.Output, want.Path, got, want)
 		}
 	}
 	for _, missing := range [][2]string{{"out", ""}, {"out", "a\n"}, {"out", "link"}, {"out", "zz"}, {"nut", "a"}, {"zut", "a"}} {
-		if got := lookUp(encoded, missing[0], missing[1]); got != nil {
+		if got := searchManifest(encoded, missing[0], missing[1]); got != nil {
 			t.Errorf("%q: found %+v", missing, got)
 		}
 	}

@@ -29,7 +29,7 @@ func (n *Nodes) Preview(req *wire.PreviewRequest, stream grpc.ServerStreamingSer
 	if err := json.Unmarshal(req.GetJobJson(), job); err != nil {
 		return toStatus(sheaf.Invalid.New("the job cannot be read").WithCause(err))
 	}
-	ctx = grantedBy(ctx, req)
+	ctx = withGrants(ctx, req)
 	var sent uint32
 	var line []byte
 	var manifest *shard.Writer

@@ -32,7 +32,7 @@ func (n *Nodes) ReadRecords(req *wire.ReadRecordsRequest, stream grpc.ServerStre
 		return status.Error(codes.InvalidArgument, "the ranges' columns have different lengths")
 	}
 	run := sheaf.RunID(req.GetRun())
-	if err := s.may(stream.Context(), run, &wire.Executions{First: req.First, Count: req.Count, Attempt: req.Attempt}); err != nil {
+	if err := s.authorize(stream.Context(), run, &wire.Executions{First: req.First, Count: req.Count, Attempt: req.Attempt}); err != nil {
 		return toStatus(err)
 	}
 	st, err := s.run(run)
@@ -48,8 +48,8 @@ func (n *Nodes) ReadRecords(req *wire.ReadRecordsRequest, stream grpc.ServerStre
 	}
 	for rec, err := range st.Records(spans) {
 		if err != nil {
-			if why := store.MissingReason(err); why != "" {
-				s.Lacks(run, rec.Partition, rec.Attempt, why)
+			if reason := store.MissingReason(err); reason != "" {
+				s.ReportMissing(run, rec.Partition, rec.Attempt, reason)
 			}
 			return toStatus(err)
 		}
@@ -131,17 +131,17 @@ func (s *Source) sendLogs(stream grpc.ServerStreamingServer[wire.ReadRecordsRepl
 				m = &wire.ReadRecordsReply{Partition: m.Partition, Attempt: m.Attempt, ExitCode: m.ExitCode}
 			}
 			if stderr {
-				m.Stderr = append(cut(p), p.Data...)
+				m.Stderr = append(gapMarker(p), p.Data...)
 			} else {
-				m.Stdout = append(cut(p), p.Data...)
+				m.Stdout = append(gapMarker(p), p.Data...)
 			}
 		}
 	}
 	return stream.Send(m)
 }
 
-// cut returns the text that replaces bytes dropped by rotation.
-func cut(p store.Piece) []byte {
+// gapMarker returns the text that replaces bytes dropped by rotation.
+func gapMarker(p store.Piece) []byte {
 	if p.Dropped == 0 {
 		return nil
 	}

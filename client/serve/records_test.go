@@ -125,9 +125,9 @@ func served(t *testing.T, st *store.Store) wire.NodesClient {
 	nodes := &serve.Nodes{}
 	nodes.Open(serve.Source{
 		Store: st, Keys: &datatoken.Keys{},
-		Follow:      func(context.Context, sheaf.RunID, uint32, uint32) bool { return false },
-		Lacks:       func(sheaf.RunID, int, uint32, string) {},
-		LacksResult: func(sheaf.RunID, uint32) {},
+		Follow:              func(context.Context, sheaf.RunID, uint32, uint32) bool { return false },
+		ReportMissing:       func(sheaf.RunID, int, uint32, string) {},
+		ReportMissingResult: func(sheaf.RunID, uint32) {},
 	})
 	g := grpc.NewServer(wire.ServerOptions()...)
 	wire.RegisterNodesServer(g, nodes)

@@ -28,7 +28,7 @@ import (
 // pieceLen bounds the data of one message.
 const pieceLen = 64 << 10
 
-// Nodes is the service. Its zero value answers Unavailable; it works from [Nodes.Open] to [Nodes.Close].
+// Nodes is the service. Its zero value returns Unavailable; it works from [Nodes.Open] to [Nodes.Close].
 type Nodes struct {
 	wire.UnimplementedNodesServer
 	gate gate
@@ -43,21 +43,21 @@ type Source struct {
 	Follow func(ctx context.Context, run sheaf.RunID, partition, attempt uint32) bool
 	// Keys check the data tokens of other clients.
 	Keys *datatoken.Keys
-	// Lacks reports that an attempt's record or files are missing or damaged.
-	Lacks func(run sheaf.RunID, partition int, attempt uint32, reason string)
-	// LacksResult reports that the merged manifest of an attempt is missing.
-	LacksResult func(run sheaf.RunID, attempt uint32)
+	// ReportMissing reports that an attempt's record or files are missing or corrupt.
+	ReportMissing func(run sheaf.RunID, partition int, attempt uint32, reason string)
+	// ReportMissingResult reports that the merged manifest of an attempt is missing.
+	ReportMissingResult func(run sheaf.RunID, attempt uint32)
 
-	manifests *manifests
+	manifests *manifestCache
 }
 
 // Open starts serving.
 func (n *Nodes) Open(s Source) {
-	s.manifests = &manifests{}
+	s.manifests = &manifestCache{}
 	n.gate.open(&s)
 }
 
-// Close ends all calls and waits for them.
+// Close cancels all calls and waits for them.
 func (n *Nodes) Close() { n.gate.close() }
 
 // ReadLog implements the service.
@@ -113,7 +113,7 @@ func (n *Nodes) ReadFile(req *wire.ReadFileRequest, stream grpc.ServerStreamingS
 	}
 	defer done()
 	run := sheaf.RunID(req.GetRun())
-	if err := s.may(stream.Context(), run,
+	if err := s.authorize(stream.Context(), run,
 		&wire.Executions{First: []uint32{req.GetPartition()}, Count: []uint32{1}, Attempt: []uint32{req.GetAttempt()}}); err != nil {
 		return toStatus(err)
 	}
@@ -130,8 +130,8 @@ func (n *Nodes) ReadFile(req *wire.ReadFileRequest, stream grpc.ServerStreamingS
 	f, head, err := openPart(st, k, req)
 	if err != nil {
 		// The run may have been deleted since its manifest was read: check again.
-		if sheaf.ClassOf(err) == sheaf.NotFound && (&manifests{}).find(run, st, k, req.GetOutput(), string(req.GetPath())) != nil {
-			s.Lacks(run, k.Partition, k.Attempt, "a file of its output is gone")
+		if sheaf.ClassOf(err) == sheaf.NotFound && (&manifestCache{}).find(run, st, k, req.GetOutput(), string(req.GetPath())) != nil {
+			s.ReportMissing(run, k.Partition, k.Attempt, "a file of its output is gone")
 		}
 		return toStatus(err)
 	}
@@ -156,7 +156,7 @@ func (n *Nodes) ReadFile(req *wire.ReadFileRequest, stream grpc.ServerStreamingS
 		return err
 	}
 	if listed != nil && listed.SHA256 != "" && listed.SHA256 != hex.EncodeToString(sum.Sum(nil)) {
-		s.Lacks(run, k.Partition, k.Attempt, "a file of its output is damaged")
+		s.ReportMissing(run, k.Partition, k.Attempt, "a file of its output is damaged")
 		return status.Errorf(codes.DataLoss, "file %q of output %q of %s is damaged: it differs from the committed file",
 			output.Clip(listed.Path), listed.Output, sheaf.NewExecutionID(run, k.Partition, k.Attempt))
 	}
@@ -187,28 +187,28 @@ func openPart(st *store.Run, k store.Key, req *wire.ReadFileRequest) (io.ReadClo
 	}{io.LimitReader(f, length), f}, head, nil
 }
 
-// serversOnly refuses clients: no token covers these calls.
+// serversOnly rejects clients: no token covers these calls.
 func (s *Source) serversOnly(ctx context.Context) error {
-	if id, proven := wire.PeerOf(ctx); proven && id.Role != pki.Server {
+	if id, authenticated := wire.PeerOf(ctx); authenticated && id.Role != pki.Server {
 		return sheaf.Denied.Errorf("only servers may make this call, not %s", id)
 	}
 	return nil
 }
 
-// may returns an error if the caller of ctx may not read outputs of a run; nil outputs means the whole run.
-// Servers may read everything; another client needs a token. In plain text servers cannot be told from
-// others, so a token is checked only if there is one.
-func (s *Source) may(ctx context.Context, run sheaf.RunID, outputs *wire.Executions) error {
+// authorize returns an error if the caller of ctx may not read outputs of a run; nil outputs means the whole run. Servers may
+// read everything; another client needs a token. Without TLS servers cannot be distinguished from others, so a token is checked
+// only if there is one.
+func (s *Source) authorize(ctx context.Context, run sheaf.RunID, outputs *wire.Executions) error {
 	token := datatoken.Shown(ctx)
-	id, proven := wire.PeerOf(ctx)
-	if token == nil && (!proven || id.Role == pki.Server) {
+	id, authenticated := wire.PeerOf(ctx)
+	if token == nil && (!authenticated || id.Role == pki.Server) {
 		return nil
 	}
 	c, err := s.Keys.Check(token)
 	if err != nil {
 		return err
 	}
-	if proven && id.Role != pki.Server && id.Name != c.HolderName {
+	if authenticated && id.Role != pki.Server && id.Name != c.HolderName {
 		return sheaf.Denied.Errorf("the data token is for node %s, not for %s", c.HolderName, id)
 	}
 	return datatoken.Allows(c, run, outputs)
@@ -221,8 +221,8 @@ func (n *Nodes) ReadResult(req *wire.ReadResultRequest, stream grpc.ServerStream
 		return err
 	}
 	defer done()
-	// The manifest lists the files of every output, so a token for one output, made for moving it, is enough.
-	if err := s.may(stream.Context(), sheaf.RunID(req.GetRun()), &wire.Executions{}); err != nil {
+	// The manifest lists the files of every output, so a token for one output, issued for moving it, is enough.
+	if err := s.authorize(stream.Context(), sheaf.RunID(req.GetRun()), &wire.Executions{}); err != nil {
 		return toStatus(err)
 	}
 	st, err := s.run(sheaf.RunID(req.GetRun()))
@@ -232,20 +232,20 @@ func (n *Nodes) ReadResult(req *wire.ReadResultRequest, stream grpc.ServerStream
 	f, err := st.OpenMerged(req.GetMergeAttempt())
 	if err != nil {
 		if sheaf.ClassOf(err) == sheaf.NotFound {
-			s.LacksResult(sheaf.RunID(req.GetRun()), req.GetMergeAttempt())
+			s.ReportMissingResult(sheaf.RunID(req.GetRun()), req.GetMergeAttempt())
 		}
 		return toStatus(err)
 	}
 	defer f.Close()
-	lines, err := wantedLines(f, req.GetPaths())
+	lines, err := selectLines(f, req.GetPaths())
 	if err != nil {
 		return toStatus(err)
 	}
 	return copyPieces(lines, func(b []byte) error { return stream.Send(&wire.ResultPiece{Data: b}) })
 }
 
-// wantedLines returns a part of a merged manifest, or all of it without paths.
-func wantedLines(manifest *os.File, paths *wire.ResultPaths) (io.Reader, error) {
+// selectLines returns a part of a merged manifest, or all of it without paths.
+func selectLines(manifest *os.File, paths *wire.ResultPaths) (io.Reader, error) {
 	if paths == nil {
 		return manifest, nil
 	}
@@ -283,8 +283,8 @@ func copyPieces(r io.Reader, send func([]byte) error) error {
 	}
 }
 
-// codeOf maps error classes to gRPC codes.
-var codeOf = map[sheaf.Class]codes.Code{
+// grpcCodes maps error classes to gRPC codes.
+var grpcCodes = map[sheaf.Class]codes.Code{
 	sheaf.Invalid: codes.InvalidArgument, sheaf.NotFound: codes.NotFound, sheaf.Conflict: codes.Aborted,
 	sheaf.Unavailable: codes.Unavailable, sheaf.Denied: codes.PermissionDenied, sheaf.TooLarge: codes.OutOfRange,
 	sheaf.Unsupported: codes.Unimplemented, sheaf.TimedOut: codes.DeadlineExceeded,
@@ -304,7 +304,7 @@ func toStatus(err error) error {
 	if e, ok := errors.AsType[*sheaf.Error](err); ok && e.Hint != "" {
 		msg += "; " + e.Hint
 	}
-	code, ok := codeOf[sheaf.ClassOf(err)]
+	code, ok := grpcCodes[sheaf.ClassOf(err)]
 	if !ok {
 		code = codes.Internal
 	}

@@ -92,9 +92,9 @@ func TestTokens(t *testing.T) {
 	keys.Learn(signer.Public(), now)
 	nodes.Open(serve.Source{
 		Store: filled(t), Keys: &keys,
-		Follow:      func(context.Context, sheaf.RunID, uint32, uint32) bool { return false },
-		Lacks:       func(sheaf.RunID, int, uint32, string) {},
-		LacksResult: func(sheaf.RunID, uint32) {},
+		Follow:              func(context.Context, sheaf.RunID, uint32, uint32) bool { return false },
+		ReportMissing:       func(sheaf.RunID, int, uint32, string) {},
+		ReportMissingResult: func(sheaf.RunID, uint32) {},
 	})
 	defer nodes.Close()
 

@@ -26,7 +26,7 @@ func (n *Nodes) Survey(ctx context.Context, req *wire.SurveyRequest) (*wire.Surv
 	if err := json.Unmarshal(req.GetJobJson(), job); err != nil {
 		return nil, toStatus(sheaf.Invalid.New("the job cannot be read").WithCause(err))
 	}
-	ctx = grantedBy(ctx, req)
+	ctx = withGrants(ctx, req)
 	reply := &wire.SurveyReply{}
 	for _, name := range req.GetInputs() {
 		digest, matched, err := split.TriggerDigest(ctx, job, name, s.Sources)
@@ -40,14 +40,14 @@ func (n *Nodes) Survey(ctx context.Context, req *wire.SurveyRequest) (*wire.Surv
 	return reply, nil
 }
 
-// granting is a request with tokens for the results that it reads.
-type granting interface {
+// grantRequest is a request with tokens for the results that it reads.
+type grantRequest interface {
 	GetReads() []string
 	GetGrants() [][]byte
 }
 
-// grantedBy returns a context for reading the results that a request names.
-func grantedBy(ctx context.Context, req granting) context.Context {
+// withGrants returns a context for reading the results that a request names.
+func withGrants(ctx context.Context, req grantRequest) context.Context {
 	reads, tokens := req.GetReads(), req.GetGrants()
 	if len(tokens) != len(reads) {
 		return ctx
@@ -56,5 +56,5 @@ func grantedBy(ctx context.Context, req granting) context.Context {
 	for i, run := range reads {
 		grants[sheaf.RunID(run)] = tokens[i]
 	}
-	return results.Granted(ctx, grants)
+	return results.WithGrants(ctx, grants)
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // Outbox queues the messages to the leader on one stream. They are sent in order, and Add never blocks. Its
-// length is bounded by the client's unanswered results, and these by its lookahead.
+// length is bounded by the client's unacked results, and these by its lookahead.
 type Outbox struct {
 	mu    sync.Mutex
 	queue []*wire.FromClient
@@ -31,7 +31,7 @@ type sender interface {
 	Send(*wire.FromClient) error
 }
 
-// pump sends queued messages until ctx ends or a send fails. Only pump sends on the stream.
+// pump sends queued messages until ctx is done or a send fails. Only pump sends on the stream.
 func (o *Outbox) pump(ctx context.Context, to sender) {
 	var batch []*wire.FromClient
 	for {

@@ -1,5 +1,5 @@
 // Package session keeps the client's one stream to the leader of its region. It registers the node again for
-// each stream, follows the servers' hints to the leader, and reconnects, with growing pauses, until Run ends.
+// each stream, follows the servers' hints to the leader, and reconnects, with exponential backoff, until Run returns.
 // The [Handler] interprets the messages. The session guarantees their order: after a call of Hello, Welcome
 // comes first, and nothing of an earlier stream comes after Closed.
 package session
@@ -25,21 +25,20 @@ import (
 )
 
 const (
-	// firstPause and longestPause bound the wait between attempts: soon enough to find a server that starts
-	// together with the client, slow enough that a thousand clients don't overrun a returning leader.
-	firstPause   = 30 * time.Millisecond
-	longestPause = 5 * time.Second
-	// electionSpread is the longest additional wait after the loss of one of several servers. The others have no leader
-	// yet, and all clients asking at once would delay the election. Queued executions go on meanwhile.
-	electionSpread = 600 * time.Millisecond
+	// baseBackoff and maxBackoff bound the delay between attempts: short enough to find a server that starts together with the
+	// client, long enough that a thousand clients don't overrun a returning leader.
+	baseBackoff = 30 * time.Millisecond
+	maxBackoff  = 5 * time.Second
+	// electionJitter is the longest additional delay after the loss of one of several servers. The others have no leader yet, and all
+	// clients connecting at the same time would delay the election. Queued executions continue meanwhile.
+	electionJitter = 600 * time.Millisecond
 	// callTimeout bounds a registration, and the wait for Welcome.
 	callTimeout = 10 * time.Second
-	// maxRedirects bounds how many hints in a row are followed without a pause.
+	// maxRedirects bounds how many hints in a row are followed without a delay.
 	maxRedirects = 3
-	// settled is how long a stream must last to count as a success. If streams keep breaking sooner, the
-	// session pauses between them.
-	settled = 5 * time.Second
-	// leaderTrailer is the trailer with the leader's address in a follower's answer.
+	// minStableStream is how long a stream must last to reset the backoff.
+	minStableStream = 5 * time.Second
+	// leaderTrailer is the trailer with the leader's address in a follower's response.
 	leaderTrailer = "sheaf-leader"
 	// hintTrailer is the trailer with the hint of a server's error.
 	hintTrailer = "sheaf-hint-bin"
@@ -49,7 +48,7 @@ const (
 type Handler interface {
 	// Registration describes the node as it is now, and the cluster that its data directory records.
 	Registration() (*wire.RegisterRequest, error)
-	// Registered takes the answer to a registration.
+	// Registered handles the response to a registration.
 	Registered(*wire.RegisterResponse) error
 	// Hello lists the client's executions. Messages added to out from then on are sent after it.
 	Hello(ctx context.Context, session uint64, out *Outbox) (*wire.Hello, error)
@@ -77,7 +76,7 @@ type Session struct {
 	leader  wire.ServersClient // nil without a stream
 	number  uint64
 	changed chan struct{}           // closed and replaced when the two above change
-	end     context.CancelCauseFunc // ends the present attempt or stream; nil between them
+	cancel  context.CancelCauseFunc // cancels the current attempt or stream; nil between them
 }
 
 // New returns a session without connecting.
@@ -114,23 +113,23 @@ func (s *Session) set(leader wire.ServersClient, number uint64) {
 // errRenewed is why a stream ends after Renew.
 var errRenewed = errors.New("the node's description changed")
 
-// Renew has the node registered again with its present description. Its executions go on.
+// Renew has the node registered again with its present description. Its executions continue.
 func (s *Session) Renew() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.end != nil {
-		s.end(errRenewed)
+	if s.cancel != nil {
+		s.cancel(errRenewed)
 	}
 }
 
-// errRefused marks a refusal, by the handler or a server, that another attempt will not change.
-var errRefused = errors.New("refused")
+// errRejected marks a rejection, by the handler or a server, that another attempt will not change.
+var errRejected = errors.New("refused")
 
-// Run connects and serves streams until ctx ends. It returns early only if the cluster refuses the node for
-// good. A node that was welcomed once has running work and keeps trying: the refusal may come from a server
-// of another cluster, and may be corrected there.
+// Run connects and serves streams until ctx is done. It returns early only if the cluster rejects the node permanently. A node
+// that was welcomed once has running work and keeps trying: the rejection may come from a server of another cluster, and may be
+// corrected there.
 func (s *Session) Run(ctx context.Context) error {
-	pause, redirects, hint, next := firstPause, 0, "", 0
+	backoff, redirects, hint, next := baseBackoff, 0, "", 0
 	joined := false
 	for {
 		address := hint
@@ -141,11 +140,11 @@ func (s *Session) Run(ctx context.Context) error {
 			}
 		}
 		var err error
-		var spread time.Duration
+		var jitter time.Duration
 		hint = ""
 		if address != "" {
 			var welcomed bool
-			began := time.Now()
+			started := time.Now()
 			welcomed, hint, err = s.serve(ctx, address)
 			if ctx.Err() != nil {
 				return nil
@@ -156,18 +155,18 @@ func (s *Session) Run(ctx context.Context) error {
 				hint = address
 				continue
 			}
-			if errors.Is(err, errRefused) && !joined {
+			if errors.Is(err, errRejected) && !joined {
 				return fmt.Errorf("join the cluster at %s: %w", address, err)
 			}
 			if welcomed {
-				if time.Since(began) >= settled {
-					pause = firstPause
+				if time.Since(started) >= minStableStream {
+					backoff = baseBackoff
 				}
 				redirects = 0
-				next, spread = s.afterLoss(address)
+				next, jitter = s.afterLoss(address)
 				s.cfg.Logger.Info("session ended", "server", address, "error", err)
-			} else if status.Code(err) == codes.AlreadyExists || errors.Is(err, errRefused) {
-				s.cfg.Logger.Error("the servers refuse this node for now; retrying", "server", address, "error", err)
+			} else if status.Code(err) == codes.AlreadyExists || errors.Is(err, errRejected) {
+				s.cfg.Logger.Error("the servers rejected this node; retrying", "server", address, "error", err)
 			} else {
 				level := slog.LevelDebug
 				if isTLSError(err) {
@@ -181,10 +180,10 @@ func (s *Session) Run(ctx context.Context) error {
 			continue
 		}
 		redirects = 0
-		if wait.Sleep(ctx, spread+pause/2+rand.N(pause)) != nil {
+		if wait.Sleep(ctx, jitter+backoff/2+rand.N(backoff)) != nil {
 			return nil //nolint:nilerr // the end of ctx is a normal shutdown
 		}
-		pause = min(pause*3/2, longestPause)
+		backoff = min(backoff*3/2, maxBackoff)
 	}
 }
 
@@ -194,7 +193,7 @@ func isTLSError(err error) bool {
 }
 
 // afterLoss returns which of the known servers to try first after a stream has ended, and how much longer to wait for that.
-func (s *Session) afterLoss(address string) (next int, spread time.Duration) {
+func (s *Session) afterLoss(address string) (next int, jitter time.Duration) {
 	known := s.cfg.Servers()
 	if len(known) < 2 {
 		return 0, 0
@@ -202,7 +201,7 @@ func (s *Session) afterLoss(address string) (next int, spread time.Duration) {
 	if known[0] == address {
 		next = 1
 	}
-	return next, rand.N(electionSpread)
+	return next, rand.N(electionJitter)
 }
 
 // serve registers at the server and serves one stream to its end, or until Renew. hint is the leader's address
@@ -210,22 +209,22 @@ func (s *Session) afterLoss(address string) (next int, spread time.Duration) {
 func (s *Session) serve(ctx context.Context, address string) (welcomed bool, hint string, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	s.setEnd(cancel)
-	defer s.setEnd(nil)
-	welcomed, hint, err = s.attend(ctx, address)
+	s.setCancel(cancel)
+	defer s.setCancel(nil)
+	welcomed, hint, err = s.runStream(ctx, address)
 	if cause := context.Cause(ctx); errors.Is(cause, errRenewed) {
 		err = cause
 	}
 	return welcomed, hint, err
 }
 
-func (s *Session) setEnd(end context.CancelCauseFunc) {
+func (s *Session) setCancel(cancel context.CancelCauseFunc) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.end = end
+	s.cancel = cancel
 }
 
-func (s *Session) attend(ctx context.Context, address string) (welcomed bool, hint string, err error) {
+func (s *Session) runStream(ctx context.Context, address string) (welcomed bool, hint string, err error) {
 	conn, err := s.cfg.Dial(address)
 	if err != nil {
 		return false, "", err
@@ -295,12 +294,12 @@ func (s *Session) register(ctx context.Context, servers wire.ServersClient) (num
 	if err != nil {
 		switch status.Code(err) {
 		case codes.InvalidArgument, codes.PermissionDenied:
-			return 0, "", fmt.Errorf("%w: %w", errRefused, sheafError(err, trailer))
+			return 0, "", fmt.Errorf("%w: %w", errRejected, sheafError(err, trailer))
 		}
 		return 0, trailerValue(trailer, leaderTrailer), fmt.Errorf("register: %w", err)
 	}
 	if err := s.cfg.Handler.Registered(resp); err != nil {
-		return 0, "", fmt.Errorf("%w: %w", errRefused, err)
+		return 0, "", fmt.Errorf("%w: %w", errRejected, err)
 	}
 	return resp.GetSession(), "", nil
 }
@@ -312,9 +311,9 @@ func sheafError(err error, trailer metadata.MD) error {
 // awaitWelcome receives the first message, with a timeout: a server that lost its leadership meanwhile may
 // never send it.
 func (s *Session) awaitWelcome(cancel context.CancelFunc, stream wire.Servers_SessionClient) (*wire.FromServer, error) {
-	late := time.AfterFunc(s.callTimeout, cancel)
+	timeout := time.AfterFunc(s.callTimeout, cancel)
 	m, err := stream.Recv()
-	if !late.Stop() {
+	if !timeout.Stop() {
 		return nil, fmt.Errorf("no welcome within %v", s.callTimeout)
 	}
 	if err != nil {

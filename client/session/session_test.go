@@ -21,7 +21,7 @@ import (
 
 func TestMain(m *testing.M) { leaktest.Main(m) }
 
-// server answers with the given handlers; a nil handler refuses.
+// server answers with the given handlers; a nil handler rejects.
 type server struct {
 	wire.UnimplementedServersServer
 	register func(ctx context.Context, req *wire.RegisterRequest) (*wire.RegisterResponse, error)
@@ -220,7 +220,7 @@ func TestRefusedForGood(t *testing.T) {
 	_, done := run(t, newRecorder(), address)
 	select {
 	case err := <-done:
-		if !errors.Is(err, errRefused) {
+		if !errors.Is(err, errRejected) {
 			t.Errorf("ended with %v", err)
 		}
 		var said *sheaf.Error

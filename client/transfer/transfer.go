@@ -25,8 +25,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// filesAtOnce is how many files of one attempt are read at once: enough to hide a round trip.
-const filesAtOnce = 8
+// maxConcurrentFiles is how many files of one attempt are read concurrently: enough to hide a round trip.
+const maxConcurrentFiles = 8
 
 // Transfer is one batch.
 type Transfer struct {
@@ -36,17 +36,17 @@ type Transfer struct {
 	Peer func(address string) (wire.NodesClient, error)
 }
 
-// Do copies the outputs. The answer lists the copies and the reason for each failure.
+// Do copies the outputs. The reply lists the copies and the reason for each failure.
 func (t *Transfer) Do(ctx context.Context) *wire.Fetched {
 	f := t.Fetch
-	answer := &wire.Fetched{Id: f.GetId(), Kept: &wire.Executions{Run: f.GetOutputs().GetRun()}}
-	if err := t.do(datatoken.With(ctx, f.GetToken()), answer); err != nil {
-		answer.Error = err.Error()
+	reply := &wire.Fetched{Id: f.GetId(), Kept: &wire.Executions{Run: f.GetOutputs().GetRun()}}
+	if err := t.do(datatoken.With(ctx, f.GetToken()), reply); err != nil {
+		reply.Error = err.Error()
 	}
-	return answer
+	return reply
 }
 
-func (t *Transfer) do(ctx context.Context, answer *wire.Fetched) error {
+func (t *Transfer) do(ctx context.Context, reply *wire.Fetched) error {
 	o := t.Fetch.GetOutputs()
 	st, err := t.Store.Run(sheaf.RunID(o.GetRun()))
 	if err != nil {
@@ -57,17 +57,17 @@ func (t *Transfer) do(ctx context.Context, answer *wire.Fetched) error {
 		return err
 	}
 	if t.Fetch.GetMergeAttempt() > 0 {
-		if err := t.result(ctx, st, peer); err != nil {
+		if err := t.copyMergedManifest(ctx, st, peer); err != nil {
 			return err
 		}
-		answer.Result = true
+		reply.Result = true
 	}
-	wanted, err := t.wanted()
-	if err != nil || len(wanted) == 0 {
+	items, err := t.items()
+	if err != nil || len(items) == 0 {
 		return err
 	}
-	kept, err := t.records(ctx, st, peer, wanted)
-	if len(kept) == 0 {
+	stored, err := t.copyRecords(ctx, st, peer, items)
+	if len(stored) == 0 {
 		return err
 	}
 	// Sync before reporting the copies. After a restart the client asks about unreported copies like any
@@ -75,47 +75,47 @@ func (t *Transfer) do(ctx context.Context, answer *wire.Fetched) error {
 	if serr := t.Store.Sync(); serr != nil {
 		return errors.Join(err, serr)
 	}
-	keys := make([]store.Key, len(kept))
-	for i, w := range kept {
+	keys := make([]store.Key, len(stored))
+	for i, w := range stored {
 		keys[i] = w.key
 	}
 	if aerr := st.Ack(keys); aerr != nil {
 		return errors.Join(err, aerr)
 	}
-	for _, w := range kept {
-		answer.Kept.First = append(answer.Kept.First, uint32(w.key.Partition))
-		answer.Kept.Count = append(answer.Kept.Count, 1)
-		answer.Kept.Attempt = append(answer.Kept.Attempt, w.key.Attempt)
+	for _, w := range stored {
+		reply.Kept.First = append(reply.Kept.First, uint32(w.key.Partition))
+		reply.Kept.Count = append(reply.Kept.Count, 1)
+		reply.Kept.Attempt = append(reply.Kept.Attempt, w.key.Attempt)
 	}
 	return err
 }
 
-// wanted is an attempt to copy.
-type wanted struct {
+// item is an attempt to copy.
+type item struct {
 	key    store.Key
 	digest [32]byte // zero for a failed attempt
 }
 
-func (t *Transfer) wanted() ([]wanted, error) {
+func (t *Transfer) items() ([]item, error) {
 	o := t.Fetch.GetOutputs()
 	if len(o.First) != len(o.Count) || len(o.First) != len(o.Attempt) {
 		return nil, errors.New("the list of outputs has columns of different lengths")
 	}
-	var list []wanted
+	var list []item
 	for i, first := range o.First {
 		for p := range min(o.Count[i], sheaf.MaxPartitions) {
-			at := 32 * len(list)
-			if at+32 > len(t.Fetch.Digest) {
+			offset := 32 * len(list)
+			if offset+32 > len(t.Fetch.Digest) {
 				return nil, errors.New("the list of outputs has fewer digests than outputs")
 			}
-			list = append(list, wanted{store.Key{Partition: int(first + p), Attempt: o.Attempt[i]}, [32]byte(t.Fetch.Digest[at:])})
+			list = append(list, item{store.Key{Partition: int(first + p), Attempt: o.Attempt[i]}, [32]byte(t.Fetch.Digest[offset:])})
 		}
 	}
 	return list, nil
 }
 
-// result copies the merged manifest.
-func (t *Transfer) result(ctx context.Context, st *store.Run, peer wire.NodesClient) error {
+// copyMergedManifest copies the merged manifest.
+func (t *Transfer) copyMergedManifest(ctx context.Context, st *store.Run, peer wire.NodesClient) error {
 	attempt := t.Fetch.GetMergeAttempt()
 	if f, err := st.OpenMerged(attempt); err == nil {
 		f.Close()
@@ -150,41 +150,41 @@ func (t *Transfer) result(ctx context.Context, st *store.Run, peer wire.NodesCli
 	return w.Commit()
 }
 
-// records copies the wanted attempts and returns the ones in the store.
-func (t *Transfer) records(ctx context.Context, st *store.Run, peer wire.NodesClient, list []wanted) ([]wanted, error) {
-	var kept []wanted
+// copyRecords copies the wanted attempts and returns the ones in the store.
+func (t *Transfer) copyRecords(ctx context.Context, st *store.Run, peer wire.NodesClient, list []item) ([]item, error) {
+	var stored []item
 	req := &wire.ReadRecordsRequest{Run: t.Fetch.Outputs.Run, Logs: true}
-	var asked []wanted
+	var requested []item
 	for _, w := range list {
 		if rec, err := st.Record(w.key.Partition, w.key.Attempt); err == nil && rec.Digest == w.digest {
-			kept = append(kept, w) // already here: an earlier answer was lost
+			stored = append(stored, w) // already here: an earlier reply was lost
 			continue
 		}
-		asked = append(asked, w)
+		requested = append(requested, w)
 		req.First, req.Count, req.Attempt = append(req.First, uint32(w.key.Partition)), append(req.Count, 1),
 			append(req.Attempt, w.key.Attempt)
 	}
-	if len(asked) == 0 {
-		return kept, nil
+	if len(requested) == 0 {
+		return stored, nil
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	recv, err := wire.Records(ctx, peer, req, wire.MaxManifest)
 	if err != nil {
-		return kept, fmt.Errorf("read records: %w", err)
+		return stored, fmt.Errorf("read records: %w", err)
 	}
-	for _, w := range asked {
-		if err := t.record(ctx, st, peer, recv, w); err != nil {
-			return kept, fmt.Errorf("partition %d, attempt %d: %w", w.key.Partition, w.key.Attempt, err)
+	for _, w := range requested {
+		if err := t.copyRecord(ctx, st, peer, recv, w); err != nil {
+			return stored, fmt.Errorf("partition %d, attempt %d: %w", w.key.Partition, w.key.Attempt, err)
 		}
-		kept = append(kept, w)
+		stored = append(stored, w)
 	}
-	return kept, nil
+	return stored, nil
 }
 
-// record copies one attempt: its record and logs, which recv returns in pieces, and its files.
-func (t *Transfer) record(ctx context.Context, st *store.Run, peer wire.NodesClient, recv func() (*wire.ReadRecordsReply, error),
-	w wanted) (err error) {
+// copyRecord copies one attempt: its record and logs, which recv returns in pieces, and its files.
+func (t *Transfer) copyRecord(ctx context.Context, st *store.Run, peer wire.NodesClient, recv func() (*wire.ReadRecordsReply, error),
+	w item) (err error) {
 	first, err := recv()
 	if err != nil {
 		return fmt.Errorf("read its record: %w", err)
@@ -200,9 +200,9 @@ func (t *Transfer) record(ctx context.Context, st *store.Run, peer wire.NodesCli
 	if err != nil {
 		return err
 	}
-	taken := false
+	appended := false
 	defer func() {
-		if !taken {
+		if !appended {
 			logs.Discard()
 		}
 	}()
@@ -225,10 +225,10 @@ func (t *Transfer) record(ctx context.Context, st *store.Run, peer wire.NodesCli
 	if !succeeded {
 		manifest = nil // files of a failed attempt are not kept
 	}
-	if err := t.files(ctx, st, peer, w.key, manifest); err != nil {
+	if err := t.copyFiles(ctx, st, peer, w.key, manifest); err != nil {
 		return errors.Join(err, st.DeleteOutput(w.key))
 	}
-	taken = true
+	appended = true
 	return st.Append(store.Record{
 		Partition: w.key.Partition, Attempt: w.key.Attempt, Generation: first.GetGeneration(),
 		Outcome: sheaf.Outcome(first.GetOutcome()), Failure: sheaf.FailureKind(first.GetFailure()), ExitCode: first.GetExitCode(),
@@ -238,8 +238,8 @@ func (t *Transfer) record(ctx context.Context, st *store.Run, peer wire.NodesCli
 	}, logs)
 }
 
-// files copies the files of an attempt and creates its links.
-func (t *Transfer) files(ctx context.Context, st *store.Run, peer wire.NodesClient, k store.Key, manifest []byte) error {
+// copyFiles copies the files of an attempt and creates its links.
+func (t *Transfer) copyFiles(ctx context.Context, st *store.Run, peer wire.NodesClient, k store.Key, manifest []byte) error {
 	list, err := output.Decode(manifest)
 	if err != nil || len(list.Files) == 0 {
 		return err
@@ -264,10 +264,10 @@ func (t *Transfer) files(ctx context.Context, st *store.Run, peer wire.NodesClie
 		roots[d.Name] = root
 	}
 	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(filesAtOnce)
+	g.SetLimit(maxConcurrentFiles)
 	for _, f := range list.Files {
 		g.Go(func() error {
-			if err := t.file(ctx, roots[f.Output], peer, k, f); err != nil {
+			if err := t.copyFile(ctx, roots[f.Output], peer, k, f); err != nil {
 				return fmt.Errorf("file %q of output %q: %w", output.Clip(f.Path), f.Output, err)
 			}
 			return nil
@@ -276,7 +276,7 @@ func (t *Transfer) files(ctx context.Context, st *store.Run, peer wire.NodesClie
 	return g.Wait()
 }
 
-func (t *Transfer) file(ctx context.Context, root *os.Root, peer wire.NodesClient, k store.Key, f sheaf.File) error {
+func (t *Transfer) copyFile(ctx context.Context, root *os.Root, peer wire.NodesClient, k store.Key, f sheaf.File) error {
 	if err := root.MkdirAll(path.Dir(f.Path), 0o755); err != nil {
 		return err
 	}

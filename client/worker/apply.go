@@ -10,8 +10,8 @@ import (
 	"github.com/sheaf-run/agent/internal/wire"
 )
 
-// carryOut carries out effects until the core has none left.
-func (w *Worker) carryOut() {
+// applyEffects applies effects until the core has none left.
+func (w *Worker) applyEffects() {
 	for {
 		w.core.Effects(w.now, &w.fx)
 		if w.fx.Empty() {
@@ -28,11 +28,11 @@ func (w *Worker) perform(fx *execution.Effects) {
 	for _, f := range fx.Fetch {
 		w.fetch(f)
 	}
-	for _, a := range fx.Leave {
+	for _, a := range fx.CancelPrefetch {
 		a.Stop()
 	}
-	for _, a := range fx.Ahead {
-		w.fetchAhead(a)
+	for _, a := range fx.Prefetch {
+		w.prefetch(a)
 	}
 	for _, a := range fx.StageAhead {
 		w.stageAhead(a)
@@ -41,7 +41,7 @@ func (w *Worker) perform(fx *execution.Effects) {
 		w.stage(x)
 	}
 	for _, x := range fx.Unstage {
-		taskOf(x).unstage()
+		ensureTask(x).unstage()
 	}
 	for _, x := range fx.Start {
 		w.start(x)
@@ -50,21 +50,21 @@ func (w *Worker) perform(fx *execution.Effects) {
 		w.stop(x)
 	}
 	if len(fx.Start)+len(fx.Stop) > 0 {
-		for _, e := range w.engines {
+		for _, e := range w.driverStates {
 			w.flushCommands(e)
 		}
 	}
 	for _, x := range fx.Harvest {
 		w.harvest(x)
 	}
-	w.durable.add(fx.Store, fx.Keep, fx.Drop)
-	w.straysAnswered(fx.Keep, fx.Drop)
+	w.records.add(fx.Store, fx.Keep, fx.Drop)
+	w.orphansAcked(fx.Keep, fx.Drop)
 	w.sendResults(fx.Send)
 	for _, x := range fx.Own {
-		w.beginChore(x)
+		w.startBuiltin(x)
 	}
 	for _, x := range fx.End {
-		x.Data.(*chore).cancel()
+		x.Data.(*builtin).cancel()
 	}
 	for _, r := range fx.Forget {
 		w.forget(r)
@@ -73,13 +73,13 @@ func (w *Worker) perform(fx *execution.Effects) {
 	w.save(fx.Save)
 	w.watchDisk(fx.Watch)
 	for _, x := range fx.Hung {
-		w.kill(dataOf(x.Run).engine)
+		w.kill(runState(x.Run).driverState)
 	}
 }
 
-// kill ends an unresponsive driver's process. Its end is handled as a crash.
-func (w *Worker) kill(e *engine) {
-	if e.state == engineOpen {
+// kill kills an unresponsive driver's process, which is handled as a crash.
+func (w *Worker) kill(e *driverState) {
+	if e.phase == driverOpen {
 		w.jobs.Go(e.driver.Kill)
 	}
 }
@@ -87,12 +87,12 @@ func (w *Worker) kill(e *engine) {
 // fetch reads shards for a run's window.
 func (w *Worker) fetch(f execution.Fetch) {
 	r, ctx := f.Run, w.ctx
-	spec := dataOf(r).spec
+	spec := runState(r).spec
 	w.jobs.Go(func() {
 		shards, err := w.reader.Shards(ctx, r.ID, spec.GetSplitAttempt(), spec.GetPartitions(), f.First, f.Count)
 		w.post(func() {
 			if err != nil {
-				w.log.Warn("shards not read", "run", r.ID, "error", err)
+				w.log.Warn("cannot read shards", "run", r.ID, "error", err)
 				w.core.FetchFailed(r, w.now)
 				return
 			}
@@ -110,14 +110,14 @@ type startCommand struct {
 
 // start queues the command that starts x; flushCommands sends it.
 func (w *Worker) start(x *execution.Execution) {
-	d := dataOf(x.Run)
-	if d.engine.state != engineOpen {
+	d := runState(x.Run)
+	if d.driverState.phase != driverOpen {
 		w.core.Lost(x, "its driver's process ended before it started", w.now)
 		return
 	}
 	c := &startCommand{}
 	s := &c.start
-	s.Execution, s.Handle, s.Share = x.ID, d.handle, d.share
+	s.Execution, s.Handle, s.Share = x.ID, d.handle, d.poolKey
 	index := x.Partition
 	if x.Kind == wire.Kind_KIND_REDUCE {
 		index = 0 // the only one
@@ -126,14 +126,14 @@ func (w *Worker) start(x *execution.Execution) {
 	if d.spec.GetShare() {
 		attempt = wire.AtHome(attempt)
 	}
-	s.ConfigJson, s.Env = d.task.Expand(index, attempt, x.ID, itemOf(d, x))
+	s.ConfigJson, s.Env = d.task.Expand(index, attempt, x.ID, executionItem(d, x))
 	s.Env = d.secrets.set.Env(s.Env)
 	if t, ok := x.Data.(*task); ok && t.space != nil {
 		s.Mounts, s.WorkDir = t.space.Mounts, t.space.Scratch
 		if len(d.secrets.mounts) > 0 {
 			s.Mounts = append(slices.Clone(s.Mounts), d.secrets.mounts...)
 		}
-		if d.engine.hostPaths {
+		if d.driverState.hostPaths {
 			sandbox.HostPaths(s.Env, s.Mounts)
 		}
 	}
@@ -145,23 +145,23 @@ func (w *Worker) start(x *execution.Execution) {
 	if len(x.Devices) > 0 {
 		s.Share = "" // an idle sandbox would keep the devices
 		var err error
-		if s.Devices, err = w.devices.Equip(x.Devices); err != nil {
+		if s.Devices, err = w.devices.Edits(x.Devices); err != nil {
 			w.core.Lost(x, err.Error()+" before it started", w.now)
 			return
 		}
 	}
 	c.body.Start = s
 	c.command.Body = &c.body
-	d.engine.batch = append(d.engine.batch, &c.command)
+	d.driverState.batch = append(d.driverState.batch, &c.command)
 }
 
-// stop queues the command that ends x.
+// stop queues the command that stops x.
 func (w *Worker) stop(x *execution.Execution) {
-	d := dataOf(x.Run)
-	if t, ok := x.Data.(*task); ok && t.printer != nil {
-		t.printer.hurry()
+	d := runState(x.Run)
+	if t, ok := x.Data.(*task); ok && t.logWriter != nil {
+		t.logWriter.stopWaiting()
 	}
-	d.engine.batch = append(d.engine.batch, &driverpb.Command{Body: &driverpb.Command_Stop{Stop: &driverpb.Stop{
+	d.driverState.batch = append(d.driverState.batch, &driverpb.Command{Body: &driverpb.Command_Stop{Stop: &driverpb.Stop{
 		Execution: x.ID, Signal: d.job.Task.KillSignal, GraceMs: d.grace().Milliseconds(),
 	}}})
 }
@@ -169,7 +169,7 @@ func (w *Worker) stop(x *execution.Execution) {
 // grace is the time between the signal and the kill. A task that cannot receive the signal has none: it would
 // only run on.
 func (d *runData) grace() time.Duration {
-	if d.engine != nil && d.engine.deaf {
+	if d.driverState != nil && d.driverState.noSignals {
 		return 0
 	}
 	return time.Duration(d.job.Task.KillTimeout)
@@ -177,11 +177,11 @@ func (d *runData) grace() time.Duration {
 
 // flushCommands sends a driver's queued commands. If the driver is not open, it drops them: the executions
 // are lost with the stream on which they were started.
-func (w *Worker) flushCommands(e *engine) {
+func (w *Worker) flushCommands(e *driverState) {
 	if len(e.batch) == 0 {
 		return
 	}
-	if e.state == engineOpen {
+	if e.phase == driverOpen {
 		e.driver.Send(e.batch...)
 	}
 	clear(e.batch)

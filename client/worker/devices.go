@@ -10,11 +10,11 @@ func (w *Worker) SetDevices(v *devices.Inventory) { w.post(func() { w.setDevices
 
 func (w *Worker) setDevices(v *devices.Inventory) {
 	w.devices = v
-	w.core.SetDevices(v.Working())
+	w.core.SetDevices(v.Healthy())
 }
 
-// countCores replaces the cores that a task asks for by the processor time that they are on this node.
-func (w *Worker) countCores(r *sheaf.Resources) {
-	n := sheaf.Node{Resources: w.cfg.Resources, Attributes: w.cfg.Place.Attributes}
+// resolveCores replaces the cores that a task asks for by the CPU time that they are on this node.
+func (w *Worker) resolveCores(r *sheaf.Resources) {
+	n := sheaf.Node{Resources: w.cfg.Resources, Attributes: w.cfg.Node.Attributes}
 	r.CPU = n.CPUFor(*r)
 }

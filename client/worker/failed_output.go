@@ -11,7 +11,7 @@ import (
 
 // keepsFailed reports whether the job wants the output of x if it has failed.
 func keepsFailed(x *execution.Execution) bool {
-	return dataOf(x.Run).job.Failure.KeepOutput && x.Stop != execution.StopKilled && x.Result.Outcome != sheaf.OutcomeLost
+	return runState(x.Run).job.Failure.KeepOutput && x.Stop != execution.StopKilled && x.Result.Outcome != sheaf.OutcomeLost
 }
 
 // keepFailed keeps the output of x, which has failed. It reports whether there is any.
@@ -22,10 +22,10 @@ func (w *Worker) keepFailed(ctx context.Context, x *execution.Execution, space *
 	_ = space.DropFiles(files) // any files that remain are kept too
 	m, err := output.Harvest(ctx, space.Outputs, output.Limits{Bytes: limit, Lenient: true})
 	if err == nil && len(m.Files) > 0 {
-		err = dataOf(x.Run).store.KeepFailed(keyOf(x.Partition, x.Attempt), m)
+		err = runState(x.Run).store.KeepFailed(storeKey(x.Partition, x.Attempt), m)
 	}
 	if err != nil && ctx.Err() == nil {
-		w.log.Warn("output of a failed attempt not kept", "execution", x.ID, "error", err)
+		w.log.Warn("cannot store the output of a failed attempt", "execution", x.ID, "error", err)
 	}
 	return err == nil && len(m.Files) > 0
 }

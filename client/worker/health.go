@@ -13,65 +13,65 @@ import (
 )
 
 const (
-	// firstCheck and slowestCheck bound the growing pauses between questions to an unhealthy driver. Each
+	// baseHealthBackoff and maxHealthBackoff bound the exponential backoff between health checks of an unhealthy driver. Each check
 	// starts its process. At boot containerd is often a second behind the agent; later an operator waits for it.
-	firstCheck   = time.Second
-	slowestCheck = 30 * time.Second
+	baseHealthBackoff = time.Second
+	maxHealthBackoff  = 30 * time.Second
 )
 
 // health is the loop's view of one driver's abilities on this node.
 type health struct {
 	node     sheaf.NodeDriver
-	asking   bool
-	next     time.Time     // when to ask an unhealthy driver again
-	pause    time.Duration // after the next question
-	doubtful bool          // a healthy driver could not prepare a run
+	checking bool
+	next     time.Time     // when to check an unhealthy driver again
+	backoff  time.Duration // after the next check
+	suspect  bool          // a healthy driver could not prepare a run
 }
 
-// learn takes over a driver's answer. The first one comes from the recovery.
-func (e *engine) learn(n sheaf.NodeDriver) {
+// setFingerprint records a driver's fingerprint. The first one comes from the recovery.
+func (e *driverState) setFingerprint(n sheaf.NodeDriver) {
 	e.health.node = n
 	e.hostPaths = n.Attributes["driver."+e.driver.Name+".mounts"] == "none"
-	e.deaf = n.Attributes["driver."+e.driver.Name+".signals"] == "none"
+	e.noSignals = n.Attributes["driver."+e.driver.Name+".signals"] == "none"
 }
 
-// checkHealth asks unhealthy and doubtful drivers again. A changed answer is announced to the servers.
+// checkHealth fingerprints unhealthy and suspect drivers again. A change is announced to the servers.
 func (w *Worker) checkHealth() {
-	for _, e := range w.engines {
+	for _, e := range w.driverStates {
 		h := &e.health
-		if h.asking || h.node.Healthy && !h.doubtful || w.now.Before(h.next) {
+		if h.checking || h.node.Healthy && !h.suspect || w.now.Before(h.next) {
 			continue
 		}
 		if socket := w.cfg.Sockets[e.driver.Name]; socket != "" && !h.node.Healthy {
 			if _, err := os.Stat(socket); errors.Is(err, fs.ErrNotExist) {
-				h.pause, h.next = 0, w.now.Add(firstCheck)
+				h.backoff, h.next = 0, w.now.Add(baseHealthBackoff)
 				continue
 			}
 		}
-		h.pause = min(max(2*h.pause, firstCheck), slowestCheck)
-		h.asking, h.doubtful = true, false
+		h.backoff = min(max(2*h.backoff, baseHealthBackoff), maxHealthBackoff)
+		h.checking, h.suspect = true, false
 		ctx := w.ctx
 		w.jobs.Go(func() {
 			n := e.driver.Fingerprint(ctx)
-			w.post(func() { w.checked(e, n) })
+			w.post(func() { w.healthChecked(e, n) })
 		})
 	}
 }
 
-func (w *Worker) checked(e *engine, n sheaf.NodeDriver) {
+func (w *Worker) healthChecked(e *driverState, n sheaf.NodeDriver) {
 	h := &e.health
 	before := h.node
-	h.asking, h.next = false, w.now.Add(h.pause)
-	if e.state == engineClosed {
-		w.rest(e) // the question has started its process
+	h.checking, h.next = false, w.now.Add(h.backoff)
+	if e.phase == driverClosed {
+		w.suspend(e) // the check has started its process
 	}
 	if n.Healthy {
-		h.pause, h.next = 0, time.Time{}
+		h.backoff, h.next = 0, time.Time{}
 	}
 	if w.ctx.Err() != nil || reflect.DeepEqual(before, n) {
 		return
 	}
-	e.learn(n)
+	e.setFingerprint(n)
 	if n.Healthy != before.Healthy {
 		w.log.Info("driver's health changed", "driver", n.Name, "healthy", n.Healthy, "reason", n.Reason)
 	}
@@ -81,7 +81,7 @@ func (w *Worker) checked(e *engine, n sheaf.NodeDriver) {
 // drivers lists the health and attributes of the node's drivers, by name.
 func (w *Worker) drivers() []sheaf.NodeDriver {
 	var list []sheaf.NodeDriver
-	for _, e := range w.engines {
+	for _, e := range w.driverStates {
 		list = append(list, e.health.node)
 	}
 	slices.SortFunc(list, func(a, b sheaf.NodeDriver) int { return strings.Compare(a.Name, b.Name) })

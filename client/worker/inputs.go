@@ -19,10 +19,10 @@ import (
 type inputs struct {
 	stager *stage.Stager
 	whole  sheaf.Shard // the shard of a partition without a split: all inputs
-	// fetches holds a token for each staging of the run that fetches from elsewhere; nil if none does. So a
+	// fetches is a semaphore for the run's stagings that fetch remote files; nil if none does. So a
 	// slow host delays only this run, and other runs can use the disk.
-	fetches chan struct{}
-	ahead   chan struct{} // the same for partitions that wait; they do not delay those that have begun
+	fetches    chan struct{}
+	prefetches chan struct{} // the same for partitions that wait; they do not delay those that have begun
 
 	mu      sync.Mutex // locked while the sources are being opened
 	closed  bool
@@ -30,29 +30,29 @@ type inputs struct {
 	sources []source.Source
 }
 
-// inputsOf returns the inputs of a run, and creates them at the first staging. It does not open their
+// ensureInputs returns the inputs of a run, and creates them at the first staging. It does not open their
 // sources.
-func (w *Worker) inputsOf(d *runData) *inputs {
+func (w *Worker) ensureInputs(d *runData) *inputs {
 	if d.inputs != nil {
 		return d.inputs
 	}
-	in := &inputs{stager: &stage.Stager{Links: !d.engine.hostPaths, ShardMount: sandbox.ShardMount}, whole: shard.Whole(d.job.Inputs)}
+	in := &inputs{stager: &stage.Stager{Links: !d.driverState.hostPaths, ShardMount: sandbox.ShardMount}, whole: shard.Whole(d.job.Inputs)}
 	if d.job.Split != nil && d.job.Split.Columns() == nil {
 		in.stager.ShardFile = func(to io.Writer, s sheaf.Shard) error {
 			_, err := to.Write(shard.AppendShardFile(nil, &s))
 			return err
 		}
 	}
-	if !d.reduce && farInputs(d.job) {
+	if !d.reduce && hasRemoteInputs(d.job) {
 		in.fetches = make(chan struct{}, cap(w.pool))
-		in.ahead = make(chan struct{}, aheadAtOnce)
+		in.prefetches = make(chan struct{}, maxPrefetches)
 	}
 	d.inputs = in
 	return in
 }
 
-// farInputs reports whether a job has inputs that are fetched from elsewhere.
-func farInputs(job *sheaf.Job) bool {
+// hasRemoteInputs reports whether a job has inputs that must be fetched.
+func hasRemoteInputs(job *sheaf.Job) bool {
 	return slices.ContainsFunc(job.Inputs, func(i sheaf.Input) bool { return sheaf.Origin(i.Source) != "" })
 }
 
@@ -63,7 +63,7 @@ func (in *inputs) open(job *sheaf.Job, from source.Config) ([]stage.Input, error
 	if in.list != nil {
 		return in.list, nil
 	}
-	if in.closed { // a partition was given up while it waited for its inputs
+	if in.closed { // a partition was cancelled while it waited for its inputs
 		return nil, context.Canceled
 	}
 	var list []stage.Input

@@ -6,10 +6,10 @@ import (
 	"github.com/sheaf-run/agent/drivers/driverpb"
 )
 
-// itemOf returns the item of an execution, with a path that its task can open.
-func itemOf(d *runData, x *execution.Execution) sandbox.Item {
+// executionItem returns the item of an execution, with a path that its task can open.
+func executionItem(d *runData, x *execution.Execution) sandbox.Item {
 	var mounts []*driverpb.Mount
-	if t, ok := x.Data.(*task); ok && t.space != nil && d.engine.hostPaths {
+	if t, ok := x.Data.(*task); ok && t.space != nil && d.driverState.hostPaths {
 		mounts = t.space.Mounts
 	}
 	return d.task.Item(x.Shard, mounts)

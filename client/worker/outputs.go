@@ -7,14 +7,13 @@ import (
 )
 
 const (
-	// transfersAtOnce is how many batches of outputs are copied from other nodes at once; more would wait for
-	// the same disk.
-	transfersAtOnce = 2
+	// maxTransfers is how many batches of outputs are copied from other nodes concurrently; more would wait for the same disk.
+	maxTransfers = 2
 	// maxDeleted bounds the confirmed deletions in one message.
 	maxDeleted = 1024
 )
 
-// transfer copies outputs from another node, and answers when the copies are durable.
+// transfer copies outputs from another node, and replies when the copies are durable.
 func (w *Worker) transfer(f *wire.Fetch) {
 	ctx := w.ctx
 	w.jobs.Go(func() {
@@ -25,17 +24,17 @@ func (w *Worker) transfer(f *wire.Fetch) {
 		}
 		defer func() { <-w.transfers }()
 		t := &transfer.Transfer{Fetch: f, Store: w.cfg.Store, Peer: w.cfg.PeerAt}
-		answer := t.Do(ctx)
+		reply := t.Do(ctx)
 		if ctx.Err() != nil {
 			return
 		}
-		w.post(func() { w.send(&wire.FromClient{Body: &wire.FromClient_Fetched{Fetched: answer}}) })
+		w.post(func() { w.send(&wire.FromClient{Body: &wire.FromClient_Fetched{Fetched: reply}}) })
 	})
 }
 
-// Lacks tells the servers that a local output is missing or damaged. Without a session it tells them nothing:
-// the next reader will notice again.
-func (w *Worker) Lacks(run sheaf.RunID, partition int, attempt uint32, reason string) {
+// ReportMissing reports to the servers that a local output is missing or corrupt. Without a session it does nothing: the next
+// reader will notice again.
+func (w *Worker) ReportMissing(run sheaf.RunID, partition int, attempt uint32, reason string) {
 	w.log.Error("cannot read a committed output; reporting it to the servers", "run", run, "partition", partition, "attempt", attempt,
 		"reason", reason)
 	w.post(func() {
@@ -46,9 +45,9 @@ func (w *Worker) Lacks(run sheaf.RunID, partition int, attempt uint32, reason st
 	})
 }
 
-// Crowded tells the servers that the disk is too full. It does nothing while deletions are under way, since
-// their gain is not visible yet.
-func (w *Worker) Crowded(c *wire.Crowded) {
+// ReportDiskPressure reports to the servers that the disk is too full. It does nothing while deletions are under way, since the
+// space that they free is not visible yet.
+func (w *Worker) ReportDiskPressure(c *wire.Crowded) {
 	w.post(func() {
 		if w.deleting == 0 {
 			w.send(&wire.FromClient{Body: &wire.FromClient_Crowded{Crowded: c}})
@@ -64,29 +63,29 @@ func (w *Worker) deleteRun(id sheaf.RunID) {
 		w.post(func() {
 			w.deleting--
 			if err != nil {
-				w.log.Warn("run's data not deleted", "run", id, "error", err)
+				w.log.Warn("cannot delete the data of a run", "run", id, "error", err)
 				return
 			}
-			w.deleted(id)
+			w.confirmDeleted(id)
 		})
 	})
 }
 
-// deleted confirms that no data of a run is left.
-func (w *Worker) deleted(id sheaf.RunID) {
-	if w.up.out == nil || !w.up.welcomed {
+// confirmDeleted confirms that no data of a run is left.
+func (w *Worker) confirmDeleted(id sheaf.RunID) {
+	if w.upstream.out == nil || !w.upstream.welcomed {
 		return // the next Hello does not list the run
 	}
-	w.up.deleted = append(w.up.deleted, string(id))
-	if len(w.up.deleted) >= maxDeleted {
+	w.upstream.deleted = append(w.upstream.deleted, string(id))
+	if len(w.upstream.deleted) >= maxDeleted {
 		w.sendDeleted()
 	}
 }
 
 // sendDeleted sends the pending confirmations.
 func (w *Worker) sendDeleted() {
-	if len(w.up.deleted) > 0 {
-		w.send(&wire.FromClient{Body: &wire.FromClient_Deleted{Deleted: &wire.Deleted{Runs: w.up.deleted}}})
-		w.up.deleted = nil
+	if len(w.upstream.deleted) > 0 {
+		w.send(&wire.FromClient{Body: &wire.FromClient_Deleted{Deleted: &wire.Deleted{Runs: w.upstream.deleted}}})
+		w.upstream.deleted = nil
 	}
 }

@@ -1,8 +1,8 @@
 package worker
 
-// do runs a disk job beside the loop, when there is a token for it. The goroutine then waits for another job: growing the
-// stack of a new one takes as long as a few system calls.
-func (w *Worker) do(job func()) {
+// goDisk runs a disk job off the loop, when the pool has a free slot. The goroutine then waits for another job: growing the stack
+// of a new one takes as long as a few system calls.
+func (w *Worker) goDisk(job func()) {
 	select {
 	case w.handOff <- job:
 		return
@@ -10,7 +10,7 @@ func (w *Worker) do(job func()) {
 	}
 	w.jobs.Go(func() {
 		for {
-			withToken(w.pool, job)
+			withSemaphore(w.pool, job)
 			if job = w.nextJob(); job == nil {
 				return
 			}
@@ -32,13 +32,13 @@ func (w *Worker) nextJob() func() {
 	}
 }
 
-// doWith runs a job beside the loop, when one of the given tokens is free.
-func (w *Worker) doWith(tokens chan struct{}, job func()) {
-	w.jobs.Go(func() { withToken(tokens, job) })
+// goLimited runs a job off the loop, when the semaphore has a free slot.
+func (w *Worker) goLimited(semaphore chan struct{}, job func()) {
+	w.jobs.Go(func() { withSemaphore(semaphore, job) })
 }
 
-func withToken(tokens chan struct{}, job func()) {
-	tokens <- struct{}{}
-	defer func() { <-tokens }()
+func withSemaphore(semaphore chan struct{}, job func()) {
+	semaphore <- struct{}{}
+	defer func() { <-semaphore }()
 	job()
 }

@@ -18,28 +18,28 @@ var errUnknownRun = errors.New("executions were assigned before their run was de
 
 // Hello lists the client's executions for a new stream; see session.Handler.
 func (w *Worker) Hello(ctx context.Context, number uint64, out *session.Outbox) (*wire.Hello, error) {
-	kept, err := w.cfg.Store.Runs()
+	stored, err := w.cfg.Store.Runs()
 	if err != nil {
 		return nil, err
 	}
 	var hello *wire.Hello
-	err = w.ask(ctx, func() {
+	err = w.call(ctx, func() {
 		l := w.core.Hello()
-		hello = &wire.Hello{Node: string(w.cfg.Place.NodeID), Queued: l.Queued, Executing: l.Executing, Finished: l.Finished}
-		for _, id := range kept {
+		hello = &wire.Hello{Node: string(w.cfg.Node.NodeID), Queued: l.Queued, Executing: l.Executing, Finished: l.Finished}
+		for _, id := range stored {
 			hello.Kept = append(hello.Kept, string(id))
 		}
-		w.up.out, w.up.number, w.up.welcomed, w.up.deleted = out, number, false, nil
+		w.upstream.out, w.upstream.session, w.upstream.welcomed, w.upstream.deleted = out, number, false, nil
 	})
 	return hello, err
 }
 
 // Closed discards a stream that has ended.
 func (w *Worker) Closed(ctx context.Context, out *session.Outbox) {
-	_ = w.ask(ctx, func() { // an error means that the loop has ended, and the stream with it
-		if w.up.out == out {
-			w.up.out, w.up.welcomed = nil, false
-			w.stopping.ack(w.up.sequence)
+	_ = w.call(ctx, func() { // an error means that the loop has ended, and the stream with it
+		if w.upstream.out == out {
+			w.upstream.out, w.upstream.welcomed = nil, false
+			w.shutdown.ack(w.upstream.sequence)
 		}
 	})
 }
@@ -48,7 +48,7 @@ func (w *Worker) Closed(ctx context.Context, out *session.Outbox) {
 func (w *Worker) Receive(ctx context.Context, m *wire.FromServer) error {
 	if a := m.GetAssign(); a != nil {
 		var known bool
-		if err := w.ask(ctx, func() { known = w.assign(a) }); err != nil {
+		if err := w.call(ctx, func() { known = w.assign(a) }); err != nil {
 			return err
 		}
 		if !known {
@@ -70,14 +70,14 @@ func (w *Worker) assign(a *wire.Executions) bool {
 func (w *Worker) receive(m *wire.FromServer) {
 	switch b := m.GetBody().(type) {
 	case *wire.FromServer_Welcome:
-		w.up.welcomed = true
+		w.upstream.welcomed = true
 		w.unknown.listed = map[sheaf.RunID]bool{}
-		w.up.lease = time.Duration(b.Welcome.GetLeaseMs()) * time.Millisecond
+		w.upstream.lease = time.Duration(b.Welcome.GetLeaseMs()) * time.Millisecond
 		w.cfg.Keys.Learn(b.Welcome.GetDataKey(), b.Welcome.GetTimeMs())
 		w.core.Welcome(b.Welcome, w.now)
 		w.repeatPrepared()
 		w.sendPrepared()
-		w.pulse(true)
+		w.heartbeat(true)
 	case *wire.FromServer_Run:
 		if _, err := w.addRun(b.Run); err != nil {
 			w.log.Error("cannot read the description of a run", "run", b.Run.GetRun(), "error", err)
@@ -91,15 +91,15 @@ func (w *Worker) receive(m *wire.FromServer) {
 	case *wire.FromServer_Answers:
 		w.core.Answered(b.Answers)
 	case *wire.FromServer_Lease:
-		w.up.lease = time.Duration(b.Lease.GetLeaseMs()) * time.Millisecond
-		w.core.Lease(w.now.Add(w.up.lease))
-		w.stopping.ack(b.Lease.GetSequence())
-		w.settleUnknown()
+		w.upstream.lease = time.Duration(b.Lease.GetLeaseMs()) * time.Millisecond
+		w.core.Lease(w.now.Add(w.upstream.lease))
+		w.shutdown.ack(b.Lease.GetSequence())
+		w.reconcileUnknown()
 		w.core.Gather(time.Duration(b.Lease.GetGatherMs()) * time.Millisecond)
 	case *wire.FromServer_Fetch:
 		w.transfer(b.Fetch)
 	case *wire.FromServer_Expected:
-		w.lookFor(b.Expected)
+		w.verifyExpected(b.Expected)
 	case *wire.FromServer_End:
 		if b.End.GetUnknown() {
 			w.listUnknown(sheaf.RunID(b.End.GetRun()))
@@ -109,12 +109,12 @@ func (w *Worker) receive(m *wire.FromServer) {
 			w.sweep(b.End)
 			return
 		}
-		w.end(b.End)
+		w.endRun(b.End)
 	}
 }
 
-// end ends a run that is over or deleted.
-func (w *Worker) end(end *wire.RunEnd) {
+// endRun ends a run that is over or deleted.
+func (w *Worker) endRun(end *wire.RunEnd) {
 	id := sheaf.RunID(end.GetRun())
 	if w.core.Run(id) == nil && end.GetDelete() {
 		w.deleteRun(id)
@@ -134,16 +134,16 @@ func (w *Worker) sweep(end *wire.RunEnd) {
 	w.jobs.Go(func() {
 		ctx, cancel := context.WithTimeout(ctx, sweepTimeout)
 		defer cancel()
-		place, err := w.cfg.Places.Open(end.GetUnpublished())
+		dest, err := w.cfg.Destinations.Open(end.GetUnpublished())
 		if err == nil {
-			err = errors.Join(publish.Sweep(ctx, place, id), place.Close())
+			err = errors.Join(publish.Sweep(ctx, dest, id), dest.Close())
 		}
 		if w.ctx.Err() != nil {
 			return // the servers ask the next process again
 		}
 		if err != nil && sheaf.ClassOf(err) != sheaf.Denied {
-			w.log.Error("leftover files of a deleted run not deleted", "run", id, "place", end.GetUnpublished(), "error", err)
+			w.log.Error("cannot delete leftover files of a deleted run", "run", id, "destination", end.GetUnpublished(), "error", err)
 		}
-		w.post(func() { w.end(end) })
+		w.post(func() { w.endRun(end) })
 	})
 }

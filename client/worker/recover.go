@@ -20,8 +20,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// recover restores the state of an earlier process: unanswered results, and executions that still run. Before
-// it returns, it ends everything else of that process, so that no execution runs twice at once when it is
+// recover restores the state of an earlier process: unacked results, and executions that still run. Before
+// it returns, it kills everything else of that process, so that no execution runs twice concurrently when it is
 // placed again.
 func (w *Worker) recover(ctx context.Context) error {
 	w.now = time.Now()
@@ -39,7 +39,7 @@ func (w *Worker) recover(ctx context.Context) error {
 	byDriver := map[string][]checkpoint.Execution{}
 	for _, e := range saved {
 		id := string(sheaf.NewExecutionID(e.Run, int(e.Partition), e.Attempt))
-		if w.recorded(e) || w.engines[e.Driver] == nil || specs[e.Run] == nil {
+		if w.hasRecord(e) || w.driverStates[e.Driver] == nil || specs[e.Run] == nil {
 			stale = append(stale, id)
 			continue
 		}
@@ -51,25 +51,25 @@ func (w *Worker) recover(ctx context.Context) error {
 	}
 	stale = append(stale, gone...)
 	if err := w.cfg.Spaces.Clean(func(run sheaf.RunID, attempt string) bool { return adopted[string(run)+"."+attempt] }); err != nil {
-		w.log.Warn("directories of earlier executions not removed", "error", err)
+		w.log.Warn("cannot remove the directories of earlier executions", "error", err)
 	}
 	if err := w.cfg.Secrets.Clean(func(run sheaf.RunID) bool {
-		return w.core.Run(run) != nil && dataOf(w.core.Run(run)).spec != nil
+		return w.core.Run(run) != nil && runState(w.core.Run(run)).spec != nil
 	}); err != nil {
-		w.log.Warn("files of earlier secrets not removed", "error", err)
+		w.log.Warn("cannot remove the files of earlier secrets", "error", err)
 	}
-	w.saver.add(func() error { return w.saver.file.Remove(stale) })
+	w.checkpoints.add(func() error { return w.checkpoints.file.Remove(stale) })
 	for id := range specs {
-		if w.core.Run(id) == nil || dataOf(w.core.Run(id)).spec == nil {
-			w.saver.removeRun(id)
+		if w.core.Run(id) == nil || runState(w.core.Run(id)).spec == nil {
+			w.checkpoints.removeRun(id)
 		}
 	}
-	return w.findStrays()
+	return w.findOrphans()
 }
 
-// recorded reports whether an execution in the checkpoint already has a record: it ended after the checkpoint
+// hasRecord reports whether an execution in the checkpoint already has a record: it ended after the checkpoint
 // was written.
-func (w *Worker) recorded(e checkpoint.Execution) bool {
+func (w *Worker) hasRecord(e checkpoint.Execution) bool {
 	st, err := w.cfg.Store.Run(e.Run)
 	if err != nil {
 		return false
@@ -81,18 +81,18 @@ func (w *Worker) recorded(e checkpoint.Execution) bool {
 // recoverDrivers fingerprints every driver and has it re-attach to its executions.
 func (w *Worker) recoverDrivers(ctx context.Context, saved map[string][]checkpoint.Execution,
 	specs map[sheaf.RunID][]byte) (adopted map[string]bool, gone []string) {
-	type answer struct {
-		engine  *engine
+	type reply struct {
+		engine  *driverState
 		running []string
 		err     error
 	}
 	var mu sync.Mutex
-	var answers []answer
+	var replies []reply
 	var wg sync.WaitGroup
-	for name, e := range w.engines {
+	for name, e := range w.driverStates {
 		wg.Go(func() {
-			a := answer{engine: e}
-			e.learn(e.driver.Fingerprint(ctx))
+			a := reply{engine: e}
+			e.setFingerprint(e.driver.Fingerprint(ctx))
 			var known []*driverpb.Known
 			for _, x := range saved[name] {
 				known = append(known,
@@ -104,14 +104,14 @@ func (w *Worker) recoverDrivers(ctx context.Context, saved map[string][]checkpoi
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			answers = append(answers, a)
+			replies = append(replies, a)
 		})
 	}
 	wg.Wait()
 	w.now = time.Now()
-	slices.SortFunc(answers, func(a, b answer) int { return strings.Compare(a.engine.driver.Name, b.engine.driver.Name) })
+	slices.SortFunc(replies, func(a, b reply) int { return strings.Compare(a.engine.driver.Name, b.engine.driver.Name) })
 	adopted = map[string]bool{}
-	for _, a := range answers {
+	for _, a := range replies {
 		running := map[string]bool{}
 		for _, id := range a.running {
 			running[id] = true
@@ -120,7 +120,7 @@ func (w *Worker) recoverDrivers(ctx context.Context, saved map[string][]checkpoi
 		case a.err != nil && ctx.Err() == nil:
 			w.log.Warn("driver cannot recover its executions", "driver", a.engine.driver.Name, "error", a.err)
 		case a.err == nil && (len(a.running) > 0 || w.cfg.KeepDrivers):
-			a.engine.state, a.engine.used = engineOpen, w.now
+			a.engine.phase, a.engine.lastUsed = driverOpen, w.now
 		}
 		for _, x := range saved[a.engine.driver.Name] {
 			id := string(sheaf.NewExecutionID(x.Run, int(x.Partition), x.Attempt))
@@ -130,7 +130,7 @@ func (w *Worker) recoverDrivers(ctx context.Context, saved map[string][]checkpoi
 				continue
 			}
 			if err := w.adopt(x, specs[x.Run]); err != nil {
-				w.log.Warn("execution not re-attached", "execution", id, "error", err)
+				w.log.Warn("cannot re-attach to execution", "execution", id, "error", err)
 				gone = append(gone, id)
 				continue
 			}
@@ -144,7 +144,7 @@ func (w *Worker) recoverDrivers(ctx context.Context, saved map[string][]checkpoi
 	return adopted, gone
 }
 
-// adopt takes over one execution that is still running.
+// adopt re-attaches one execution that is still running.
 func (w *Worker) adopt(e checkpoint.Execution, spec []byte) error {
 	s := &wire.RunSpec{}
 	if err := proto.Unmarshal(spec, s); err != nil {
@@ -154,18 +154,18 @@ func (w *Worker) adopt(e checkpoint.Execution, spec []byte) error {
 	if err != nil {
 		return err
 	}
-	dataOf(r).specSaved = true
-	if dataOf(r).job.Reduce != nil && e.Partition == s.GetPartitions() {
+	runState(r).specSaved = true
+	if runState(r).job.Reduce != nil && e.Partition == s.GetPartitions() {
 		r = w.addReduce(e.Run)
 	}
-	d := dataOf(r)
-	if d.engine == nil {
+	d := runState(r)
+	if d.driverState == nil {
 		return d.taskErr
 	}
-	x := w.core.Adopt(r, e.Partition, e.Attempt, e.Generation, e.Begun(), e.State, e.Devices)
-	t := taskOf(x)
+	x := w.core.Adopt(r, e.Partition, e.Attempt, e.Generation, e.Time(), e.State, e.Devices)
+	t := ensureTask(x)
 	if r.Stages {
-		t.space = w.cfg.Spaces.Found(e.Run, e.Partition, e.Attempt, e.Outputs)
+		t.space = w.cfg.Spaces.Reattach(e.Run, e.Partition, e.Attempt, e.Outputs)
 	}
 	w.openLogs(x, t)
 	w.recoverSecrets(r)
@@ -180,13 +180,13 @@ const gapMark = "\n[… the process that read its output was killed: what it pri
 
 // markGap warns that output may be missing in the logs of a running task.
 func (w *Worker) markGap(id string) {
-	w.logged(&driverpb.Log{Execution: id, Stderr: true, Data: []byte(gapMark)})
+	w.handleLog(&driverpb.Log{Execution: id, Stderr: true, Data: []byte(gapMark)})
 }
 
-// recoverResults takes over durable results without an answer.
+// recoverResults loads the durable results that are not acked.
 func (w *Worker) recoverResults() error {
 	return w.cfg.Store.Unacked(func(id sheaf.RunID, rec store.Record) error {
-		r, err := w.bare(id)
+		r, err := w.ensureRun(id)
 		if err != nil {
 			return err
 		}
@@ -198,36 +198,36 @@ func (w *Worker) recoverResults() error {
 			Ignored: rec.Outcome == sheaf.OutcomeFailed && rec.Digest != [32]byte{},
 		}
 		if rec.Outcome != sheaf.OutcomeSucceeded {
-			res.Text = &execution.Text{Message: rec.Message, Stderr: w.stderrOf(dataOf(r).store, rec)}
+			res.Text = &execution.Text{Message: rec.Message, Stderr: w.stderrTail(runState(r).store, rec)}
 		}
 		w.core.AdoptResult(res)
 		return nil
 	})
 }
 
-// stderrOf reads the last lines of a record's stderr.
-func (w *Worker) stderrOf(st *store.Run, rec store.Record) string {
+// stderrTail reads the last lines of a record's stderr.
+func (w *Worker) stderrTail(st *store.Run, rec store.Record) string {
 	end, err := st.StderrTail(w.ctx, rec, 2*execution.MaxStderr)
 	if err != nil {
-		w.log.Warn("stderr not read", "partition", rec.Partition, "error", err)
+		w.log.Warn("cannot read stderr", "partition", rec.Partition, "error", err)
 	}
 	return execution.LastLines(end)
 }
 
-// leave writes the executions that outlive this process to the checkpoint. The loop has ended.
-func (w *Worker) leave() {
+// saveOnShutdown writes the executions that outlive this process to the checkpoint. The loop has ended.
+func (w *Worker) saveOnShutdown() {
 	var list []*execution.Execution
 	for x := range w.core.Executions {
-		if x.Phase == execution.Running && x.Outlives() && x.Stop == execution.StopNone {
+		if x.Phase == execution.Running && x.Recoverable() && x.Stop == execution.StopNone {
 			list = append(list, x)
 		}
 	}
 	w.save(list)
 	unsettled := map[sheaf.RunID]bool{}
 	for r := range w.core.Runs {
-		unsettled[r.Of()] = true
+		unsettled[r.BaseID()] = true
 	}
-	for _, s := range w.strays.waiting {
+	for _, s := range w.orphans.waiting {
 		unsettled[s.id] = true
 	}
 	w.cfg.Store.SetUnsettled(slices.Sorted(maps.Keys(unsettled)))
@@ -236,7 +236,7 @@ func (w *Worker) leave() {
 // Follow makes the logs of a running local execution readable, even if it has not printed yet. It reports
 // whether there is such an execution; attempt 0 is any.
 func (w *Worker) Follow(ctx context.Context, run sheaf.RunID, partition, attempt uint32) (running bool) {
-	_ = w.ask(ctx, func() { // an error means that nothing runs any more
+	_ = w.call(ctx, func() { // an error means that nothing runs any more
 		for _, kind := range [...]wire.Kind{wire.Kind_KIND_PARTITION, wire.Kind_KIND_REDUCE} {
 			r := w.core.Run(execution.RunKey(run, kind))
 			if r == nil {
@@ -245,7 +245,7 @@ func (w *Worker) Follow(ctx context.Context, run sheaf.RunID, partition, attempt
 			for x := range r.Executions {
 				if x.Partition == partition && (attempt == 0 || x.Attempt == attempt) {
 					running = true
-					w.openLogs(x, taskOf(x))
+					w.openLogs(x, ensureTask(x))
 				}
 			}
 		}

@@ -21,37 +21,37 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// maxPrepareCrashes is how many driver crashes during preparation make this node refuse a run.
+// maxPrepareCrashes is how many driver crashes during preparation make this node reject a run.
 const maxPrepareCrashes = 3
 
-// runData is the loop's data of a run, beside the core's.
+// runData is the loop's data of a run, in addition to the core's.
 type runData struct {
-	spec      *wire.RunSpec // nil if only old results of the run are here
-	job       *sheaf.Job
-	task      *sandbox.Task
-	taskErr   error // the task cannot be compiled here
-	engine    *engine
-	store     *store.Run
-	inputs    *inputs // nil before the first staging
-	handle    string
-	digest    string // digest of the prepared image or module
-	warning   string // the driver's warning about it
-	preparing bool
-	resolving []func(error) // splits that wait for digest
-	asked     int           // number of prepare calls; only the answer to the latest counts
-	crashes   int
-	specSaved bool
-	share     string            // executions with the same value may run in one sandbox in turn; "" if each has its own
-	secrets   secrets           // from the last preparation
-	files     []*driverpb.Mount // the job's, in the working directory; from the last preparation
-	reading   bool              // its secrets are being read to mask logs
-	reduce    bool              // the run is the reduce of a run
+	spec           *wire.RunSpec // nil if only old results of the run are here
+	job            *sheaf.Job
+	task           *sandbox.Task
+	taskErr        error // the task cannot be compiled here
+	driverState    *driverState
+	store          *store.Run
+	inputs         *inputs // nil before the first staging
+	handle         string
+	digest         string // digest of the prepared image or module
+	warning        string // the driver's warning about it
+	preparing      bool
+	digestWaiters  []func(error) // splits that wait for digest
+	prepareCalls   int           // number of prepare calls; only the response to the latest counts
+	crashes        int
+	specSaved      bool
+	poolKey        string            // executions with the same value may run in one sandbox in turn; "" if each has its own
+	secrets        secrets           // from the last preparation
+	files          []*driverpb.Mount // the job's, in the working directory; from the last preparation
+	readingSecrets bool              // its secrets are being read to mask logs
+	reduce         bool              // the run is the reduce of a run
 }
 
-func dataOf(r *execution.Run) *runData { return r.Data.(*runData) }
+func runState(r *execution.Run) *runData { return r.Data.(*runData) }
 
-// bare adds a run of which only results are here.
-func (w *Worker) bare(id sheaf.RunID) (*execution.Run, error) {
+// ensureRun returns a run. If it is unknown, it adds it without a spec, for its stored results.
+func (w *Worker) ensureRun(id sheaf.RunID) (*execution.Run, error) {
 	if r := w.core.Run(id); r != nil {
 		return r, nil
 	}
@@ -67,44 +67,45 @@ func (w *Worker) bare(id sheaf.RunID) (*execution.Run, error) {
 // addRun adds a run, or updates its spec.
 func (w *Worker) addRun(spec *wire.RunSpec) (*execution.Run, error) {
 	id := sheaf.RunID(spec.GetRun())
-	if r := w.core.Run(id); r != nil && dataOf(r).spec != nil && proto.Equal(dataOf(r).spec, spec) {
+	if r := w.core.Run(id); r != nil && runState(r).spec != nil && proto.Equal(runState(r).spec, spec) {
 		return w.core.AddRun(r.Spec, false), nil
 	}
 	job := &sheaf.Job{}
 	if err := json.Unmarshal(spec.GetJobJson(), job); err != nil {
 		return nil, fmt.Errorf("read the job of run %s: %w", id, err)
 	}
-	w.countCores(&job.Task.Resources)
+	w.resolveCores(&job.Task.Resources)
 	if job.Reduce != nil {
-		w.countCores(&job.Reduce.Task.Resources)
+		w.resolveCores(&job.Reduce.Task.Resources)
 	}
-	r, err := w.bare(id)
+	r, err := w.ensureRun(id)
 	if err != nil {
 		return nil, err
 	}
-	d := dataOf(r)
+	d := runState(r)
 	d.spec, d.job, d.specSaved = spec, job, false
-	d.engine = w.engines[job.Task.Driver]
-	d.share = sandbox.PoolKey(job)
-	d.task, d.taskErr = sandbox.Compile(id, job, int(spec.GetPartitions()), w.cfg.Place)
-	if d.engine == nil {
+	d.driverState = w.driverStates[job.Task.Driver]
+	d.poolKey = sandbox.PoolKey(job)
+	d.task, d.taskErr = sandbox.Compile(id, job, int(spec.GetPartitions()), w.cfg.Node)
+	if d.driverState == nil {
 		d.taskErr = sheaf.Unavailable.Errorf("this node has no driver %q", job.Task.Driver)
 	}
-	again := d.digest != "" && spec.GetImageDigest() != "" && spec.GetImageDigest() != d.digest
-	return w.core.AddRun(specOf(spec, job), again), nil
+	reprepare := d.digest != "" && spec.GetImageDigest() != "" && spec.GetImageDigest() != d.digest
+	return w.core.AddRun(coreSpec(spec, job), reprepare), nil
 }
 
-// specOf returns the core's spec of a run.
-func specOf(spec *wire.RunSpec, job *sheaf.Job) execution.Spec {
+// coreSpec returns the core's spec of a run.
+func coreSpec(spec *wire.RunSpec, job *sheaf.Job) execution.Spec {
 	s := execution.Spec{
 		ID: sheaf.RunID(spec.GetRun()), Generation: spec.GetGeneration(), Driver: job.Task.Driver,
-		Need: execution.NeedOf(job.Task.Resources), Weight: weightOf(spec, job), Timeout: time.Duration(job.Task.Timeout),
+		Need: execution.NeedOf(job.Task.Resources), Weight: runWeight(spec, job), Timeout: time.Duration(job.Task.Timeout),
 		Shards: job.Split != nil || job.Splits() && len(job.Inputs) > 0, Stages: len(job.Inputs) > 0 || len(job.Outputs) > 0 ||
 			secret.HasFiles(&job.Task), Limits: job.Task.Resources,
 	}
 	s.DeviceRule = level.DeviceRule(spec.GetLevel(), level.Newest)
-	s.Remote = s.Shards && (job.Split == nil || job.Split.Records == "") && farInputs(job) // of records, only a part of a file is read
-	s.Local = s.Shards && s.Stages && !farInputs(job)
+	// of records, only a part of a file is read
+	s.Remote = s.Shards && (job.Split == nil || job.Split.Records == "") && hasRemoteInputs(job)
+	s.Local = s.Shards && s.Stages && !hasRemoteInputs(job)
 	for _, p := range job.Failure.OnExit {
 		s.OnExit = append(s.OnExit, p.Codes...)
 		if p.Action == sheaf.ActionIgnore {
@@ -118,7 +119,7 @@ func specOf(spec *wire.RunSpec, job *sheaf.Job) execution.Spec {
 // priority 1, and not a hundred times. The servers weigh runs the same way.
 const weightFloor = 10
 
-func weightOf(spec *wire.RunSpec, job *sheaf.Job) int {
+func runWeight(spec *wire.RunSpec, job *sheaf.Job) int {
 	if p := spec.GetPriority(); p > 0 {
 		return weightFloor + int(p)
 	}
@@ -127,44 +128,44 @@ func weightOf(spec *wire.RunSpec, job *sheaf.Job) int {
 
 // prepare has the driver prepare a run.
 func (w *Worker) prepare(r *execution.Run) {
-	d := dataOf(r)
+	d := runState(r)
 	if d.taskErr != nil {
 		w.prepared(r, nil, d.taskErr)
 		return
 	}
-	e := d.engine
-	e.used = w.now
-	d.asked++
-	if e.state != engineOpen {
+	e := d.driverState
+	e.lastUsed = w.now
+	d.prepareCalls++
+	if e.phase != driverOpen {
 		e.pending = append(e.pending, r)
 		w.open(e)
 		return
 	}
 	d.preparing = true
 	req := &driverpb.PrepareRequest{
-		Run: string(r.Of()), ConfigJson: d.task.Raw(), PinnedDigest: d.spec.GetImageDigest(),
+		Run: string(r.BaseID()), ConfigJson: d.task.Raw(), PinnedDigest: d.spec.GetImageDigest(),
 		MemoryBytes: int64(d.job.Task.Resources.Memory), Network: d.job.Task.Network,
 		ReportsWarning: d.spec.GetLevel() >= level.Recovery && !d.spec.GetShare(), // a share's warnings stay in its region
 	}
-	ctx, asked, job := w.ctx, d.asked, d.job
+	ctx, call, job := w.ctx, d.prepareCalls, d.job
 	w.jobs.Go(func() {
-		given, err := w.equip(ctx, r, job)
+		loaded, err := w.prepareSecrets(ctx, r, job)
 		var files []*driverpb.Mount
 		if err == nil {
 			files, err = w.cfg.Spaces.WriteFiles(r.ID, job.Task.Files)
 		}
 		var resp *driverpb.PrepareResponse
 		if err == nil {
-			req.RegistryCredentials = given.set.Registry(&job.Task)
-			resp, err = w.makeReady(ctx, e, job, req)
+			req.RegistryCredentials = loaded.set.Registry(&job.Task)
+			resp, err = w.fetchAndPrepare(ctx, e, job, req)
 		}
-		err = given.maskError(err)
+		err = loaded.maskError(err)
 		w.post(func() {
-			if asked != d.asked {
+			if call != d.prepareCalls {
 				return // the driver's process has ended since, and the handle with it
 			}
-			if given.set != nil {
-				d.secrets = given
+			if loaded.set != nil {
+				d.secrets = loaded
 			}
 			if files != nil {
 				d.files = files
@@ -175,41 +176,41 @@ func (w *Worker) prepare(r *execution.Run) {
 	})
 }
 
-// makeReady fetches the files that the driver needs, and has it prepare the run.
-func (w *Worker) makeReady(ctx context.Context, e *engine, job *sheaf.Job,
+// fetchAndPrepare fetches the files that the driver needs, and has it prepare the run.
+func (w *Worker) fetchAndPrepare(ctx context.Context, e *driverState, job *sheaf.Job,
 	req *driverpb.PrepareRequest) (*driverpb.PrepareResponse, error) {
-	files, err := w.bring(ctx, job, req.ConfigJson)
+	files, err := w.fetchArtifacts(ctx, job, req.ConfigJson)
 	if err != nil {
 		return nil, err
 	}
-	defer files.done()
+	defer files.releaseAll()
 	req.ConfigJson = files.config
 	resp, err := e.driver.Prepare(ctx, req)
-	if err != nil && files.of != "" {
-		err = fmt.Errorf("%s: %w", files.of, err)
+	if err != nil && files.source != "" {
+		err = fmt.Errorf("%s: %w", files.source, err)
 	}
 	return resp, err
 }
 
-// prepared continues after a run was prepared or failed to prepare, and tells the servers.
+// prepared continues after a run was prepared or failed to prepare, and reports to the servers.
 func (w *Worker) prepared(r *execution.Run, resp *driverpb.PrepareResponse, err error) {
-	d := dataOf(r)
+	d := runState(r)
 	if w.ctx.Err() != nil {
 		return
 	}
 	if err != nil && driver.Crashed(err) {
 		if d.crashes++; d.crashes < maxPrepareCrashes {
-			w.unprepare(d.engine)
-			w.resolved(d, err)
+			w.unprepare(d.driverState)
+			w.notifyDigestWaiters(d, err)
 			return
 		}
 	}
-	result := &wire.PrepareResult{Run: string(r.Of()), Kind: r.Kind()}
+	result := &wire.PrepareResult{Run: string(r.BaseID()), Kind: r.Kind()}
 	if err != nil {
 		w.log.Warn("run cannot be prepared", "run", r.ID, "driver", r.Driver, "error", err)
 		d.crashes = 0
-		if d.engine != nil && sheaf.ClassOf(err) == sheaf.Unavailable {
-			d.engine.health.doubtful = true
+		if d.driverState != nil && sheaf.ClassOf(err) == sheaf.Unavailable {
+			d.driverState.health.suspect = true
 		}
 		result.Error, result.RetryAfterMs = execution.Clip(withHint(err), execution.MaxMessage), drivers.RetryAfterMs(err)
 		switch sheaf.ClassOf(err) {
@@ -224,9 +225,9 @@ func (w *Worker) prepared(r *execution.Run, resp *driverpb.PrepareResponse, err 
 		result.Digest, result.Warning = d.digest, d.warning
 		w.core.Prepared(r, w.now)
 	}
-	w.up.prepared = append(w.up.prepared, result)
+	w.upstream.prepared = append(w.upstream.prepared, result)
 	w.sendPrepared()
-	w.resolved(d, err)
+	w.notifyDigestWaiters(d, err)
 }
 
 // withHint returns an error's message and its remedy: the servers keep only one string.
@@ -239,35 +240,35 @@ func withHint(err error) string {
 
 // release releases the handle of a prepared run, if it has one.
 func (w *Worker) release(r *execution.Run, d *runData) {
-	e, handle, ctx := d.engine, d.handle, w.ctx
+	e, handle, ctx := d.driverState, d.handle, w.ctx
 	d.handle = ""
-	if e == nil || handle == "" || e.state != engineOpen {
+	if e == nil || handle == "" || e.phase != driverOpen {
 		return
 	}
 	w.jobs.Go(func() {
 		if err := e.driver.Release(ctx, handle); err != nil && ctx.Err() == nil {
-			w.log.Debug("handle not released", "run", r.ID, "error", err)
+			w.log.Debug("cannot release handle", "run", r.ID, "error", err)
 		}
 	})
 }
 
 // forget drops a run of which nothing is left.
 func (w *Worker) forget(r *execution.Run) {
-	d := dataOf(r)
+	d := runState(r)
 	d.inputs.close()
 	d.inputs = nil
 	w.reader.Forget(r.ID)
-	w.forgetSpaces(r.Of())
+	w.forgetSpaces(r.BaseID())
 	if len(d.job.Task.Files) > 0 {
 		if err := w.cfg.Spaces.RemoveFiles(r.ID); err != nil {
-			w.log.Warn("files of a job not removed", "run", r.ID, "error", err)
+			w.log.Warn("cannot remove the files of a job", "run", r.ID, "error", err)
 		}
 	}
 	if secret.HasFiles(&d.job.Task) {
 		w.forgetSecrets(r.ID)
 	}
 	if d.specSaved {
-		w.saver.removeRun(r.ID)
+		w.checkpoints.removeRun(r.ID)
 	}
 	w.release(r, d)
 	if r.Deleted() && !d.reduce {

@@ -17,11 +17,11 @@ import (
 )
 
 const (
-	// secretsPatience is how long the preparation of a run waits for servers that cannot provide its secrets:
+	// secretsTimeout is how long the preparation of a run waits for servers that cannot provide its secrets:
 	// about twice the time that they need for a new leader.
-	secretsPatience = 20 * time.Second
-	// secretsPause is the wait between two requests.
-	secretsPause = time.Second
+	secretsTimeout = 20 * time.Second
+	// secretsRetryDelay is the delay between two requests.
+	secretsRetryDelay = time.Second
 	// maxHeld bounds the held output that cannot be masked yet. Drivers that respect the flow control of logs
 	// never reach it.
 	maxHeld = 2 << 20
@@ -35,26 +35,26 @@ type secrets struct {
 	lost bool
 }
 
-// readSecrets asks the leader for the secrets of a run, and retries until patience is over.
-func (w *Worker) readSecrets(ctx context.Context, run sheaf.RunID, job *sheaf.Job, patience time.Duration) (*secret.Set, error) {
-	until := time.Now().Add(patience)
+// readSecrets requests the secrets of a run from the leader, and retries until the timeout.
+func (w *Worker) readSecrets(ctx context.Context, run sheaf.RunID, job *sheaf.Job, timeout time.Duration) (*secret.Set, error) {
+	deadline := time.Now().Add(timeout)
 	for {
-		set, err := w.askSecrets(ctx, run, job)
-		if err == nil || sheaf.ClassOf(err) != sheaf.Unavailable || time.Now().After(until) {
+		set, err := w.requestSecrets(ctx, run, job)
+		if err == nil || sheaf.ClassOf(err) != sheaf.Unavailable || time.Now().After(deadline) {
 			return set, err
 		}
-		if err := wait.Sleep(ctx, secretsPause); err != nil {
+		if err := wait.Sleep(ctx, secretsRetryDelay); err != nil {
 			return nil, err
 		}
 	}
 }
 
-func (w *Worker) askSecrets(ctx context.Context, run sheaf.RunID, job *sheaf.Job) (*secret.Set, error) {
+func (w *Worker) requestSecrets(ctx context.Context, run sheaf.RunID, job *sheaf.Job) (*secret.Set, error) {
 	leader, session, err := w.session.Leader(ctx)
 	if err != nil {
 		return nil, err
 	}
-	resp, err := leader.ReadSecrets(ctx, &wire.ReadSecretsRequest{Run: string(run), Node: string(w.cfg.Place.NodeID), Session: session})
+	resp, err := leader.ReadSecrets(ctx, &wire.ReadSecretsRequest{Run: string(run), Node: string(w.cfg.Node.NodeID), Session: session})
 	if err != nil {
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
@@ -73,32 +73,32 @@ func (w *Worker) askSecrets(ctx context.Context, run sheaf.RunID, job *sheaf.Job
 	return secret.NewSet(job, resp.GetSecrets())
 }
 
-// equip reads a run's secrets and creates their files.
-func (w *Worker) equip(ctx context.Context, r *execution.Run, job *sheaf.Job) (secrets, error) {
+// prepareSecrets reads a run's secrets and creates their files.
+func (w *Worker) prepareSecrets(ctx context.Context, r *execution.Run, job *sheaf.Job) (secrets, error) {
 	if !secret.Needed(job) {
 		return secrets{}, nil
 	}
-	set, err := w.readSecrets(ctx, r.Of(), job, secretsPatience)
+	set, err := w.readSecrets(ctx, r.BaseID(), job, secretsTimeout)
 	if err != nil {
 		return secrets{}, err
 	}
-	mounts, err := w.cfg.Secrets.Make(r.ID, &job.Task, set)
+	mounts, err := w.cfg.Secrets.Write(r.ID, &job.Task, set)
 	return secrets{set: set, mounts: mounts}, err
 }
 
 // recoverSecrets reads the secrets of a run with re-attached executions. The executions do not need them, but
 // their logs must be masked.
 func (w *Worker) recoverSecrets(r *execution.Run) {
-	d := dataOf(r)
-	if !secret.Needed(d.job) || d.secrets.set != nil || d.reading {
+	d := runState(r)
+	if !secret.Needed(d.job) || d.secrets.set != nil || d.readingSecrets {
 		return
 	}
-	d.reading = true
+	d.readingSecrets = true
 	ctx, job := w.ctx, d.job
 	w.jobs.Go(func() {
-		set, err := w.readSecrets(ctx, r.Of(), job, 1<<62)
+		set, err := w.readSecrets(ctx, r.BaseID(), job, 1<<62)
 		w.post(func() {
-			d.reading = false
+			d.readingSecrets = false
 			if d.secrets.set == nil && err == nil {
 				d.secrets.set = set
 			}
@@ -119,7 +119,7 @@ func (w *Worker) recoverSecrets(r *execution.Run) {
 }
 
 // mask returns a piece of a log with its secrets masked. The result is valid until the next call.
-func mask(masks *[2]*secret.Masker, set *secret.Set, p piece) []byte {
+func mask(masks *[2]*secret.Masker, set *secret.Set, p logPiece) []byte {
 	m := &masks[0]
 	if p.stderr {
 		m = &masks[1]
@@ -132,8 +132,8 @@ func mask(masks *[2]*secret.Masker, set *secret.Set, p piece) []byte {
 
 // hold keeps a piece if it cannot be masked yet, and reports whether it did. Output is acknowledged only when
 // it is written, so the task waits until its secrets are known.
-func (w *Worker) hold(x *execution.Execution, t *task, p piece) bool {
-	d := dataOf(x.Run)
+func (w *Worker) hold(x *execution.Execution, t *task, p logPiece) bool {
+	d := runState(x.Run)
 	if !t.withheld && (d.secrets.set != nil || !secret.Needed(d.job)) {
 		return false
 	}
@@ -151,7 +151,7 @@ func (w *Worker) withhold(x *execution.Execution, t *task) {
 		if !p.stderr {
 			t.missing += int64(len(p.data))
 		}
-		acknowledge(dataOf(x.Run).engine.driver, x.ID, len(p.data))
+		acknowledge(runState(x.Run).driverState.driver, x.ID, len(p.data))
 	}
 	t.unmasked = nil
 }
@@ -159,7 +159,7 @@ func (w *Worker) withhold(x *execution.Execution, t *task) {
 // writeHeld writes the held output of x once the secrets of its run are known, or withholds it once they are
 // lost.
 func (w *Worker) writeHeld(x *execution.Execution, t *task) {
-	if dataOf(x.Run).secrets.lost && len(t.unmasked) > 0 {
+	if runState(x.Run).secrets.lost && len(t.unmasked) > 0 {
 		t.withheld = true
 	}
 	if t.withheld {
@@ -168,10 +168,10 @@ func (w *Worker) writeHeld(x *execution.Execution, t *task) {
 	held := t.unmasked
 	t.unmasked, t.unmaskedBytes = nil, 0
 	for _, p := range held {
-		w.print(x, t, p)
+		w.writeLog(x, t, p)
 	}
-	if t.then != nil {
-		w.endLogs(x, t.then)
+	if t.onUnmasked != nil {
+		w.endLogs(x, t.onUnmasked)
 	}
 }
 
@@ -187,8 +187,8 @@ func (s secrets) maskError(err error) error {
 	if err == nil || s.set == nil {
 		return err
 	}
-	text := err.Error()
-	if clean := s.set.Mask(text); clean != text {
+	raw := err.Error()
+	if clean := s.set.Mask(raw); clean != raw {
 		return sheaf.ClassOf(err).New(clean)
 	}
 	return err
@@ -197,6 +197,6 @@ func (s secrets) maskError(err error) error {
 // forgetSecrets removes the files of a run's secrets. Its executions have ended.
 func (w *Worker) forgetSecrets(run sheaf.RunID) {
 	if err := w.cfg.Secrets.Remove(run); err != nil {
-		w.log.Warn("files of secrets not removed", "run", run, "error", err)
+		w.log.Warn("cannot remove the files of secrets", "run", run, "error", err)
 	}
 }

@@ -13,16 +13,16 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// watchEvery is how often the disk use of executions is measured.
-const watchEvery = time.Second
+// diskCheckInterval is how often the disk use of executions is measured.
+const diskCheckInterval = time.Second
 
 // spaceRequest describes the directories of a partition. shard is nil without a split.
 func (w *Worker) spaceRequest(r *execution.Run, partition, attempt uint32, shard *sheaf.Shard) sandbox.Request {
-	d := dataOf(r)
-	in := w.inputsOf(d)
+	d := runState(r)
+	in := w.ensureInputs(d)
 	req := sandbox.Request{
-		Run: r.Of(), Partition: partition, Attempt: attempt, Store: d.store,
-		Outputs: d.job.Outputs, Shard: in.whole, Whole: true, Stager: in.stager, Alike: r.Kind() != wire.Kind_KIND_REDUCE,
+		Run: r.BaseID(), Partition: partition, Attempt: attempt, Store: d.store,
+		Outputs: d.job.Outputs, Shard: in.whole, Whole: true, Stager: in.stager, Reusable: r.Kind() != wire.Kind_KIND_REDUCE,
 	}
 	if shard != nil && !d.readsWhole() {
 		req.Shard, req.Whole = *shard, false
@@ -33,36 +33,36 @@ func (w *Worker) spaceRequest(r *execution.Run, partition, attempt uint32, shard
 	return req
 }
 
-// stage makes the directories of x beside the loop.
+// stage creates the directories of x off the loop.
 func (w *Worker) stage(x *execution.Execution) {
-	if x.Ahead != nil {
-		if e, ok := x.Ahead.Data.(*early); ok {
-			w.takeEarly(x, e)
+	if x.Prefetch != nil {
+		if e, ok := x.Prefetch.Data.(*earlyStaging); ok {
+			w.useEarlyStaging(x, e)
 			return
 		}
 	}
 	req := w.spaceRequest(x.Run, x.Partition, x.Attempt, x.Shard)
-	beside := w.do
+	spawn := w.goDisk
 	if x.Kind == wire.Kind_KIND_REDUCE { // takes long and waits for other nodes
-		req.Gather, beside = w.gather(x), w.jobs.Go
+		req.Gather, spawn = w.gather(x), w.jobs.Go
 	}
-	if in := dataOf(x.Run).inputs; in.fetches != nil {
-		beside = func(job func()) { w.doWith(in.fetches, job) }
+	if in := runState(x.Run).inputs; in.fetches != nil {
+		spawn = func(job func()) { w.goLimited(in.fetches, job) }
 	}
 	ctx, cancel := context.WithCancel(w.ctx)
-	taskOf(x).unstage = cancel
-	if x.Ahead != nil { // the staging now waits for it, and nobody does afterwards
-		context.AfterFunc(ctx, x.Ahead.Stop)
+	ensureTask(x).unstage = cancel
+	if x.Prefetch != nil { // the staging now waits for it, and nobody does afterwards
+		context.AfterFunc(ctx, x.Prefetch.Stop)
 	}
-	beside(func() {
-		space, err := w.cfg.Spaces.Make(ctx, req)
+	spawn(func() {
+		space, err := w.cfg.Spaces.Create(ctx, req)
 		w.post(func() {
 			cancel()
 			switch {
 			case err == nil:
-				taskOf(x).space = space
+				ensureTask(x).space = space
 				w.core.Staged(x, w.now)
-			case noRoom(err) && ctx.Err() == nil && x.Stop != execution.StopKilled:
+			case isNoSpace(err) && ctx.Err() == nil && x.Stop != execution.StopKilled:
 				w.stageLater(x, err)
 			case errors.Is(err, sandbox.ErrOutputs):
 				w.core.StageFailed(x, sheaf.FailOutput, withHint(err))
@@ -73,17 +73,17 @@ func (w *Worker) stage(x *execution.Execution) {
 	})
 }
 
-// noRoom reports whether err means a full disk. This is not the task's fault, and may pass.
-func noRoom(err error) bool {
+// isNoSpace reports whether err means a full disk. This is not the task's fault, and may be temporary.
+func isNoSpace(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }
 
-// stageLater retries the staging after a while. Until then the node takes no more work.
+// stageLater retries the staging after a while. Until then the node rejects further work.
 func (w *Worker) stageLater(x *execution.Execution, err error) {
-	w.refuse(err)
-	time.AfterFunc(noRoomPause, func() {
+	w.setRejecting(err)
+	time.AfterFunc(noSpaceDelay, func() {
 		w.post(func() {
-			w.refuse(nil)
+			w.setRejecting(nil)
 			w.stage(x)
 		})
 	})
@@ -91,25 +91,25 @@ func (w *Worker) stageLater(x *execution.Execution, err error) {
 
 // harvest digests the outputs of x if they are wanted, and removes the rest.
 func (w *Worker) harvest(x *execution.Execution) {
-	t := taskOf(x)
-	d := dataOf(x.Run)
-	wanted := x.Result.Keeps() && x.Stop != execution.StopKilled
+	t := ensureTask(x)
+	d := runState(x.Run)
+	wanted := x.Result.KeepsOutput() && x.Stop != execution.StopKilled
 	limit, files, keeps := int64(d.job.Task.Resources.Disk), d.job.Task.Files, keepsFailed(x)
 	ctx := w.ctx
-	w.do(func() {
-		h := harvested{}
+	w.goDisk(func() {
+		h := harvestResult{}
 		if t.space != nil {
 			h = harvest(ctx, t.space, files, wanted, limit)
-			h.left = wanted && t.space.WroteToInputs()
+			h.leftovers = wanted && t.space.WroteToInputs()
 		}
 		if (!wanted || h.err != nil) && len(d.job.Outputs) > 0 && !(keeps && w.keepFailed(ctx, x, t.space, files, limit)) {
-			if err := d.store.DeleteOutput(keyOf(x.Partition, x.Attempt)); err != nil {
-				w.log.Warn("output not deleted", "execution", x.ID, "error", err)
+			if err := d.store.DeleteOutput(storeKey(x.Partition, x.Attempt)); err != nil {
+				w.log.Warn("cannot delete output", "execution", x.ID, "error", err)
 			}
 		}
 		if t.space != nil {
 			if err := w.cfg.Spaces.Release(t.space, wanted); err != nil {
-				w.log.Warn("directories not removed", "execution", x.ID, "error", err)
+				w.log.Warn("cannot remove directories", "execution", x.ID, "error", err)
 			}
 		}
 		w.post(func() {
@@ -120,20 +120,20 @@ func (w *Worker) harvest(x *execution.Execution) {
 				w.core.HarvestFailed(x, h.kind, h.err.Error())
 				return
 			}
-			t.manifest, t.left = h.manifest, t.left || h.left
+			t.manifest, t.leftovers = h.manifest, t.leftovers || h.leftovers
 			w.core.Harvested(x, h.digest)
 		})
 	})
 }
 
-// forgetSpaces removes the directories of a run's executions, beside the loop.
+// forgetSpaces removes the directories of a run's executions, off the loop.
 func (w *Worker) forgetSpaces(run sheaf.RunID) {
-	w.do(func() {
+	w.goDisk(func() {
 		if err := w.cfg.Spaces.DropSpares(run); err != nil {
-			w.log.Warn("directories not removed", "run", run, "error", err)
+			w.log.Warn("cannot remove directories", "run", run, "error", err)
 		}
 		w.post(func() {
-			// After a retry, executions may be making their directories there.
+			// After a retry, executions may be creating their directories there.
 			if w.core.Run(run) == nil && w.core.Run(execution.RunKey(run, wire.Kind_KIND_REDUCE)) == nil {
 				w.cfg.Spaces.ForgetRun(run)
 			}
@@ -141,27 +141,27 @@ func (w *Worker) forgetSpaces(run sheaf.RunID) {
 	})
 }
 
-// harvested is the result of a harvest.
-type harvested struct {
-	manifest []byte
-	digest   [32]byte
-	left     bool // the task wrote files to its inputs, which are not kept
-	kind     sheaf.FailureKind
-	err      error
+// harvestResult is the result of a harvest.
+type harvestResult struct {
+	manifest  []byte
+	digest    [32]byte
+	leftovers bool // the task wrote files to its inputs, which are not kept
+	kind      sheaf.FailureKind
+	err       error
 }
 
-func harvest(ctx context.Context, space *sandbox.Space, files []sheaf.JobFile, wanted bool, limit int64) harvested {
+func harvest(ctx context.Context, space *sandbox.Space, files []sheaf.JobFile, wanted bool, limit int64) harvestResult {
 	if !wanted {
-		return harvested{}
+		return harvestResult{}
 	}
 	if err := space.Verify(); err != nil {
-		return harvested{kind: sheaf.FailStage, err: err}
+		return harvestResult{kind: sheaf.FailStage, err: err}
 	}
 	if len(space.Outputs) == 0 {
-		return harvested{digest: output.Digest(nil)}
+		return harvestResult{digest: output.Digest(nil)}
 	}
 	if err := space.DropFiles(files); err != nil {
-		return harvested{kind: sheaf.FailOutput, err: err}
+		return harvestResult{kind: sheaf.FailOutput, err: err}
 	}
 	m, err := output.Harvest(ctx, space.Outputs, output.Limits{Bytes: limit})
 	if err != nil {
@@ -169,21 +169,21 @@ func harvest(ctx context.Context, space *sandbox.Space, files []sheaf.JobFile, w
 		if sheaf.ClassOf(err) == sheaf.TooLarge {
 			kind = sheaf.FailDisk
 		}
-		return harvested{kind: kind, err: err}
+		return harvestResult{kind: kind, err: err}
 	}
 	b := m.Encode()
-	return harvested{manifest: b, digest: output.Digest(b)}
+	return harvestResult{manifest: b, digest: output.Digest(b)}
 }
 
-// watch is the state of measuring disk use; one pass runs at a time.
-type watch struct {
+// diskWatch is the state of measuring disk use; one pass runs at a time.
+type diskWatch struct {
 	busy bool
 	last time.Time
 }
 
 // watchDisk measures the disk use of executions past YoungAge, and stops those over their limit.
 func (w *Worker) watchDisk(list []*execution.Execution) {
-	if len(list) == 0 || w.watch.busy || w.now.Sub(w.watch.last) < watchEvery {
+	if len(list) == 0 || w.diskWatch.busy || w.now.Sub(w.diskWatch.last) < diskCheckInterval {
 		return
 	}
 	type watched struct {
@@ -193,23 +193,23 @@ func (w *Worker) watchDisk(list []*execution.Execution) {
 	}
 	var all []watched
 	for _, x := range list {
-		t := taskOf(x)
-		most := int64(dataOf(x.Run).job.Task.Resources.Disk)
-		if t.space != nil && most > 0 {
-			all = append(all, watched{x.ID, t.space, most})
+		t := ensureTask(x)
+		limit := int64(runState(x.Run).job.Task.Resources.Disk)
+		if t.space != nil && limit > 0 {
+			all = append(all, watched{x.ID, t.space, limit})
 		}
 	}
-	w.watch.busy, w.watch.last = true, w.now
+	w.diskWatch.busy, w.diskWatch.last = true, w.now
 	w.jobs.Go(func() {
-		var over []string
+		var exceeded []string
 		for _, a := range all {
 			if a.space.Used(a.most) > a.most {
-				over = append(over, a.id)
+				exceeded = append(exceeded, a.id)
 			}
 		}
 		w.post(func() {
-			w.watch.busy = false
-			for _, id := range over {
+			w.diskWatch.busy = false
+			for _, id := range exceeded {
 				if x := w.core.Find(id); x != nil {
 					w.core.OverDisk(x, w.now)
 				}

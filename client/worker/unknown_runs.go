@@ -11,33 +11,32 @@ import (
 )
 
 const (
-	// keepUnknown is how long a node keeps results of a run that the servers do not know. An operator may
+	// unknownRunTTL is how long a node keeps results of a run that the servers do not know. An operator may
 	// have restored the wrong snapshot, and needs the results again with the right one. A full disk ends it
 	// earlier.
-	keepUnknown = 7 * 24 * time.Hour
-	// unknownPace is how often that time is counted down and saved.
-	unknownPace = time.Hour
+	unknownRunTTL = 7 * 24 * time.Hour
+	// unknownRunInterval is how often that time is counted down and saved.
+	unknownRunInterval = time.Hour
 	// unknownKey is the setting of the checkpoint that holds the time left.
 	unknownKey = "unknown_runs"
 )
 
-// unknown holds runs with local results that the servers do not know. The time counts only while an agent
-// runs, so that a jump of the wall clock deletes nothing.
-type unknown struct {
-	left   map[sheaf.RunID]time.Duration // until the results are deleted
-	at     time.Time                     // when left was counted down last
-	listed map[sheaf.RunID]bool          // by the servers, since Welcome; nil once the list is complete
+// unknownRuns holds runs with local results that the servers do not know. The time counts only while an agent runs, so that a
+// jump of the wall clock deletes nothing.
+type unknownRuns struct {
+	remaining map[sheaf.RunID]time.Duration // until the results are deleted
+	updated   time.Time                     // when left was counted down last
+	listed    map[sheaf.RunID]bool          // by the servers, since Welcome; nil once the list is complete
 }
 
-// settle takes over the servers' list and returns the number of new runs in it. The servers know a run again
-// if it is no longer listed.
-func (u *unknown) settle() (added int, changed bool) {
-	before := len(u.left)
-	maps.DeleteFunc(u.left, func(id sheaf.RunID, _ time.Duration) bool { return !u.listed[id] })
-	changed = len(u.left) < before
+// reconcile applies the servers' list and returns the number of new runs in it. The servers know a run again if it is no longer listed.
+func (u *unknownRuns) reconcile() (added int, changed bool) {
+	before := len(u.remaining)
+	maps.DeleteFunc(u.remaining, func(id sheaf.RunID, _ time.Duration) bool { return !u.listed[id] })
+	changed = len(u.remaining) < before
 	for id := range u.listed {
-		if _, ok := u.left[id]; !ok {
-			u.left[id] = keepUnknown
+		if _, ok := u.remaining[id]; !ok {
+			u.remaining[id] = unknownRunTTL
 			added++
 		}
 	}
@@ -45,27 +44,27 @@ func (u *unknown) settle() (added int, changed bool) {
 	return added, changed || added > 0
 }
 
-// pass counts down the time until now, and returns the runs whose time is over.
-func (u *unknown) pass(now time.Time) (over []sheaf.RunID) {
-	passed := now.Sub(u.at)
-	u.at = now
-	for id, left := range u.left {
-		if left > passed {
-			u.left[id] = left - passed
+// advance counts down the time until now, and returns the runs that have expired.
+func (u *unknownRuns) advance(now time.Time) (expired []sheaf.RunID) {
+	elapsed := now.Sub(u.updated)
+	u.updated = now
+	for id, remaining := range u.remaining {
+		if remaining > elapsed {
+			u.remaining[id] = remaining - elapsed
 			continue
 		}
-		delete(u.left, id)
-		over = append(over, id)
+		delete(u.remaining, id)
+		expired = append(expired, id)
 	}
-	return over
+	return expired
 }
 
 // recoverUnknown reads the saved runs of an earlier process.
 func (w *Worker) recoverUnknown() error {
-	w.unknown.left, w.unknown.at = map[sheaf.RunID]time.Duration{}, w.now
-	text, err := w.cfg.Checkpoint.Value(unknownKey)
-	if err == nil && text != "" {
-		err = json.Unmarshal([]byte(text), &w.unknown.left)
+	w.unknown.remaining, w.unknown.updated = map[sheaf.RunID]time.Duration{}, w.now
+	raw, err := w.cfg.Checkpoint.Value(unknownKey)
+	if err == nil && raw != "" {
+		err = json.Unmarshal([]byte(raw), &w.unknown.remaining)
 	}
 	if err != nil {
 		return fmt.Errorf("read which runs the servers do not know: %w", err)
@@ -81,30 +80,30 @@ func (w *Worker) listUnknown(id sheaf.RunID) {
 	}
 }
 
-// settleUnknown follows the first lease of a session, which the servers send after their list.
-func (w *Worker) settleUnknown() {
+// reconcileUnknown follows the first lease of a session, which the servers send after their list.
+func (w *Worker) reconcileUnknown() {
 	if w.unknown.listed == nil {
 		return
 	}
-	added, changed := w.unknown.settle()
+	added, changed := w.unknown.reconcile()
 	if added > 0 {
-		w.log.Warn("the servers do not know runs that have results here: keeping the results for now", "runs", added, "for", keepUnknown)
+		w.log.Warn("the servers do not know runs that have results here: keeping the results for now", "runs", added, "for", unknownRunTTL)
 	}
 	if changed {
 		w.saveUnknown()
 	}
 }
 
-// expireUnknown deletes results whose time is over. It does so only in a session: the servers may know the
+// expireUnknown deletes results that have expired. It does so only in a session: the servers may know the
 // run again.
 func (w *Worker) expireUnknown() {
-	if w.now.Sub(w.unknown.at) < unknownPace || !w.up.welcomed || w.unknown.listed != nil {
+	if w.now.Sub(w.unknown.updated) < unknownRunInterval || !w.upstream.welcomed || w.unknown.listed != nil {
 		return
 	}
-	counted := len(w.unknown.left) > 0
-	for _, id := range w.unknown.pass(w.now) {
+	counted := len(w.unknown.remaining) > 0
+	for _, id := range w.unknown.advance(w.now) {
 		w.log.Warn("deleting the results of a run that the servers do not know", "run", id)
-		w.end(&wire.RunEnd{Run: string(id), Delete: true})
+		w.endRun(&wire.RunEnd{Run: string(id), Delete: true})
 	}
 	if counted {
 		w.saveUnknown()
@@ -112,9 +111,9 @@ func (w *Worker) expireUnknown() {
 }
 
 func (w *Worker) saveUnknown() {
-	text, err := json.Marshal(w.unknown.left)
+	raw, err := json.Marshal(w.unknown.remaining)
 	if err != nil {
 		panic("durations cannot be written as JSON: " + err.Error())
 	}
-	w.saver.add(func() error { return w.saver.file.SetValue(unknownKey, string(text)) })
+	w.checkpoints.add(func() error { return w.checkpoints.file.SetValue(unknownKey, string(raw)) })
 }

@@ -12,19 +12,19 @@ import (
 // if they know the run in between.
 func TestUnknownRunsExpire(t *testing.T) {
 	now := time.Now()
-	u := unknown{left: map[sheaf.RunID]time.Duration{}, at: now}
+	u := unknownRuns{remaining: map[sheaf.RunID]time.Duration{}, updated: now}
 	list := func(ids ...sheaf.RunID) (int, bool) {
 		u.listed = map[sheaf.RunID]bool{}
 		for _, id := range ids {
 			u.listed[id] = true
 		}
-		return u.settle()
+		return u.reconcile()
 	}
 	if added, changed := list("a", "b"); added != 2 || !changed {
 		t.Errorf("%d were added, changed %v", added, changed)
 	}
-	now = now.Add(keepUnknown - time.Hour)
-	if over := u.pass(now); over != nil {
+	now = now.Add(unknownRunTTL - time.Hour)
+	if over := u.advance(now); over != nil {
 		t.Errorf("%v are deleted too early", over)
 	}
 	if added, changed := list("a", "b"); added != 0 || changed {
@@ -35,10 +35,10 @@ func TestUnknownRunsExpire(t *testing.T) {
 	}
 	list("a", "b")
 	now = now.Add(time.Hour)
-	if over := u.pass(now); len(over) != 1 || over[0] != "a" {
+	if over := u.advance(now); len(over) != 1 || over[0] != "a" {
 		t.Errorf("%v are deleted, want a", over)
 	}
-	if want := map[sheaf.RunID]time.Duration{"b": keepUnknown - time.Hour}; !maps.Equal(u.left, want) {
-		t.Errorf("left are %v, want %v", u.left, want)
+	if want := map[sheaf.RunID]time.Duration{"b": unknownRunTTL - time.Hour}; !maps.Equal(u.remaining, want) {
+		t.Errorf("left are %v, want %v", u.remaining, want)
 	}
 }

@@ -1,5 +1,5 @@
 // Package worker carries out the decisions of the client's core (package execution). One loop owns the core
-// and all data of runs and executions. Slow work (staging, harvesting, syncs, calls) runs beside the loop and
+// and all data of runs and executions. Slow work (staging, harvesting, syncs, calls) runs off the loop and
 // comes back to it as a function. A short execution needs no goroutine or directory of its own: it is one
 // command to its driver, one event back and one record in a batch.
 package worker
@@ -35,10 +35,10 @@ import (
 )
 
 const (
-	// tickEvery is the interval of the core's Tick, and so the precision of timeouts.
-	tickEvery = 100 * time.Millisecond
-	// idleTickEvery is the longest interval while the node has no work. Waking up is most of the cost of an idle agent.
-	idleTickEvery = time.Second
+	// activeTickInterval is the interval of the core's Tick, and so the precision of timeouts.
+	activeTickInterval = 100 * time.Millisecond
+	// idleTickInterval is the longest interval while the node has no work. Waking up is most of the cost of an idle agent.
+	idleTickInterval = time.Second
 	// maxDrain bounds the events handled before effects are carried out, so that a flood of logs never delays
 	// a start by much.
 	maxDrain = 1024
@@ -46,36 +46,35 @@ const (
 	eventBuffer = 4096
 	// inboxLen bounds the functions that wait for the loop; beyond it, callers of post wait.
 	inboxLen = 256
-	// restAfter is how long an idle driver's process is kept: longer than the pauses of a person who submits
-	// again and again.
-	restAfter = 30 * time.Second
+	// driverIdleTimeout is how long an idle driver's process is kept: longer than the gaps between the jobs of an interactive user.
+	driverIdleTimeout = 30 * time.Second
 )
 
 // Config configures a Worker. The caller keeps ownership of everything in it.
 type Config struct {
-	Place     sandbox.Place
-	Resources sheaf.Resources
-	Slots     int
-	AtMost    int                // executions at once, whatever resources are free; 0: no limit
-	Devices   *devices.Inventory // until SetDevices
-	Drivers   []plugin.Config
+	Node          sandbox.Node
+	Resources     sheaf.Resources
+	Slots         int
+	MaxConcurrent int                // concurrent executions, whatever resources are free; 0: no limit
+	Devices       *devices.Inventory // until SetDevices
+	Drivers       []plugin.Config
 	// KeepDrivers keeps the processes of idle drivers after the recovery, as if they had just had work.
-	KeepDrivers bool
-	Within      map[string]func() drivers.Driver // makes the drivers that run in this process, by name
-	Sockets     map[string]string                // of the daemons that drivers need, by name
-	DriverDir   string                           // each driver has its own directory in it
-	Store       *store.Store
-	Checkpoint  *checkpoint.File
-	Spaces      *sandbox.Root
-	Secrets     *secret.Files
-	Sources     source.Config
-	Places      publish.Config
-	TempDir     string // for spools
-	// Ahead limits the bytes that are fetched or staged for partitions before they begin.
-	Ahead int64
-	// Held returns the cached bytes by origin. It may be nil.
-	Held func() map[string]int64
-	// Paused lists the hosts that asked this node to come back later. It may be nil.
+	KeepDrivers  bool
+	InProcess    map[string]func() drivers.Driver // creates the drivers that run in this process, by name
+	Sockets      map[string]string                // of the daemons that drivers need, by name
+	DriverDir    string                           // each driver has its own directory in it
+	Store        *store.Store
+	Checkpoint   *checkpoint.File
+	Spaces       *sandbox.Root
+	Secrets      *secret.Files
+	Sources      source.Config
+	Destinations publish.Config
+	TempDir      string // for spools
+	// PrefetchBytes limits the bytes that are fetched or staged for partitions before they begin.
+	PrefetchBytes int64
+	// CachedBytes returns the cached bytes by origin. It may be nil.
+	CachedBytes func() map[string]int64
+	// Paused lists the hosts that throttle this node. It may be nil.
 	Paused func() []httpio.Pause
 	// Peer connects to the service of another node.
 	Peer func(id sheaf.NodeID) (client wire.NodesClient, done func(), err error)
@@ -98,34 +97,34 @@ type Worker struct {
 	inbox  chan func()
 	done   chan struct{} // closed when the loop has ended: later posts are dropped
 
-	durable   *durable
-	saver     *saver
-	deletions *serialQueue  // of runs; they may take long, and no result must wait for them
-	pool      chan struct{} // a token for each running disk job
-	handOff   chan func()   // to the goroutines that wait for a disk job
-	waiting   atomic.Int32  // their number
-	jobs      sync.WaitGroup
+	records     *recordWriter
+	checkpoints *checkpointWriter
+	deletions   *serialQueue  // of runs; they may take long, and no result must wait for them
+	pool        chan struct{} // semaphore for disk jobs
+	handOff     chan func()   // to the goroutines that wait for a disk job
+	waiting     atomic.Int32  // their number
+	jobs        sync.WaitGroup
 
-	transfers chan struct{} // a token for each batch being copied
-	searches  chan struct{} // a token for the one running search for outputs
+	transfers chan struct{} // semaphore for the batches being copied
+	searches  chan struct{} // semaphore for the one running check of expected outputs
 
 	// Owned by the loop.
-	ctx     context.Context // of Run
-	core    *execution.Core
-	fx      execution.Effects
-	now     time.Time
-	engines map[string]*engine
-	up      up
-	watch   watch
-	strays  strays
-	unknown unknown
-	devices *devices.Inventory
-	failure error // ends Run
-	idle    bool  // there has been no work since the last tick
+	ctx          context.Context // of Run
+	core         *execution.Core
+	fx           execution.Effects
+	now          time.Time
+	driverStates map[string]*driverState
+	upstream     upstream
+	diskWatch    diskWatch
+	orphans      orphanSet
+	unknown      unknownRuns
+	devices      *devices.Inventory
+	failure      error // ends Run
+	idle         bool  // there has been no work since the last tick
 
 	announce func([]sheaf.NodeDriver)
 
-	stopping *stopping // nil until ReturnQueue
+	shutdown *shutdown // nil until ReturnQueue
 
 	deleting int // runs that are being deleted or wait for deletion
 }
@@ -136,44 +135,45 @@ func New(cfg Config) *Worker {
 		cfg: cfg, log: cfg.Logger,
 		events: make(chan *driverpb.Event, eventBuffer), inbox: make(chan func(), inboxLen), done: make(chan struct{}),
 		pool: make(chan struct{}, 2*runtime.GOMAXPROCS(0)), handOff: make(chan func()),
-		transfers: make(chan struct{}, transfersAtOnce), searches: make(chan struct{}, 1),
-		core:    execution.New(execution.NewAccountant(execution.NeedOf(cfg.Resources), cfg.Slots).AtMost(cfg.AtMost)),
-		engines: map[string]*engine{},
+		transfers: make(chan struct{}, maxTransfers), searches: make(chan struct{}, 1),
+		core: execution.New(execution.NewAccountant(execution.NeedOf(cfg.Resources), cfg.Slots).
+			WithMaxConcurrent(cfg.MaxConcurrent)),
+		driverStates: map[string]*driverState{},
 	}
-	w.core.FetchAhead(cfg.Ahead)
+	w.core.SetPrefetchLimit(cfg.PrefetchBytes)
 	w.setDevices(cfg.Devices)
-	w.durable, w.deletions = newDurable(w), newSerialQueue()
-	w.saver = newSaver(cfg.Checkpoint, cfg.Logger)
+	w.records, w.deletions = newRecordWriter(w), newSerialQueue()
+	w.checkpoints = newCheckpointWriter(cfg.Checkpoint, cfg.Logger)
 	w.reader = manifest.New(func(ctx context.Context) (wire.ServersClient, error) {
 		leader, _, err := w.session.Leader(ctx)
 		return leader, err
 	})
 	for _, p := range cfg.Drivers {
-		w.engines[p.Name] = newEngine(w, p)
+		w.driverStates[p.Name] = newDriverState(w, p)
 	}
 	return w
 }
 
-// Attach sets the session for the worker's answers.
+// Attach sets the session through which the worker calls the leader.
 func (w *Worker) Attach(s *session.Session) { w.session = s }
 
-// Run recovers the executions of an earlier process, and then works until ctx ends. It announces the drivers
+// Run recovers the executions of an earlier process, and then works until ctx is done. It announces the drivers
 // after the recovery, and again whenever their health changes. When it returns, the executions that outlive it
-// are in the checkpoint and go on. All others have ended.
+// are in the checkpoint and continue. All others have ended.
 func (w *Worker) Run(ctx context.Context, announce func([]sheaf.NodeDriver)) error {
 	// The drivers and the disk end after the loop, so that it can send them its last commands and records.
-	tail, stop := context.WithCancel(context.WithoutCancel(ctx))
+	shutdownCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
 	loopCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	w.ctx = loopCtx
-	var engines, disk errgroup.Group
-	for _, e := range w.engines {
-		engines.Go(func() error { return e.driver.Run(tail) })
+	var driverGroup, disk errgroup.Group
+	for _, e := range w.driverStates {
+		driverGroup.Go(func() error { return e.driver.Run(shutdownCtx) })
 	}
-	disk.Go(func() error { return w.durable.run(tail) })
-	disk.Go(func() error { w.deletions.run(tail); return nil })
-	disk.Go(func() error { w.saver.queue.run(tail); return nil })
+	disk.Go(func() error { return w.records.run(shutdownCtx) })
+	disk.Go(func() error { w.deletions.run(shutdownCtx); return nil })
+	disk.Go(func() error { w.checkpoints.queue.run(shutdownCtx); return nil })
 
 	err := w.recover(loopCtx)
 	if err == nil {
@@ -183,10 +183,10 @@ func (w *Worker) Run(ctx context.Context, announce func([]sheaf.NodeDriver)) err
 	}
 	cancel()
 	close(w.done)
-	w.leave()
+	w.saveOnShutdown()
 	w.jobs.Wait()
 	stop()
-	return errors.Join(err, engines.Wait(), disk.Wait())
+	return errors.Join(err, driverGroup.Wait(), disk.Wait())
 }
 
 // post has the loop run f. After the loop has ended f is dropped.
@@ -197,14 +197,14 @@ func (w *Worker) post(f func()) {
 	}
 }
 
-// ask has the loop run f, and waits for it.
-func (w *Worker) ask(ctx context.Context, f func()) error {
+// call has the loop run f, and waits for it.
+func (w *Worker) call(ctx context.Context, f func()) error {
 	ran := make(chan struct{})
 	g := func() { f(); close(ran) }
 	select {
 	case w.inbox <- g:
 	case <-w.done:
-		return errEnded
+		return errShuttingDown
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -212,22 +212,22 @@ func (w *Worker) ask(ctx context.Context, f func()) error {
 	case <-ran:
 		return nil
 	case <-w.done:
-		return errEnded
+		return errShuttingDown
 	}
 }
 
-// errEnded is the answer after the loop has ended.
-var errEnded = sheaf.Unavailable.New("the client is shutting down")
+// errShuttingDown is returned after the loop has ended.
+var errShuttingDown = sheaf.Unavailable.New("the client is shutting down")
 
 func (w *Worker) loop(ctx context.Context) error {
-	every := tickEvery
-	tick := time.NewTicker(every)
+	interval := activeTickInterval
+	tick := time.NewTicker(interval)
 	defer tick.Stop()
 	for {
 		select {
 		case ev := <-w.events:
 			w.now = time.Now()
-			w.event(ev)
+			w.handleEvent(ev)
 			w.drain(maxDrain)
 		case f := <-w.inbox:
 			w.now = time.Now()
@@ -239,33 +239,34 @@ func (w *Worker) loop(ctx context.Context) error {
 		case <-ctx.Done():
 			return w.failure
 		}
-		w.carryOut()
+		w.applyEffects()
 		if w.failure != nil {
 			return w.failure
 		}
-		if next := w.tickInterval(); next != every {
-			every = next
-			tick.Reset(every)
+		if next := w.tickInterval(); next != interval {
+			interval = next
+			tick.Reset(interval)
 		}
 	}
 }
 
-// tickInterval lets a node without work sleep longer, but never so long that a pulse would be much too late. Only a tick
-// finds it idle, so that a series of short runs cannot put off the next tick for ever.
+// tickInterval lets a node without work sleep longer, but never so long that a heartbeat would be much too late. Only a tick
+// finds it idle, so that a series of short runs cannot postpone the next tick indefinitely.
 func (w *Worker) tickInterval() time.Duration {
-	w.idle = w.idle && w.core.Idle() && w.up.welcomed && len(w.up.deleted) == 0 && w.up.told == w.up.refused
+	w.idle = w.idle && w.core.Idle() && w.upstream.welcomed && len(w.upstream.deleted) == 0 &&
+		w.upstream.reportedRejection == w.upstream.rejection
 	if !w.idle {
-		return tickEvery
+		return activeTickInterval
 	}
-	return min(max(w.up.lease/16, tickEvery), idleTickEvery)
+	return min(max(w.upstream.lease/16, activeTickInterval), idleTickInterval)
 }
 
-// drain handles up to most waiting items without blocking.
-func (w *Worker) drain(most int) {
-	for range most {
+// drain handles up to limit waiting items without blocking.
+func (w *Worker) drain(limit int) {
+	for range limit {
 		select {
 		case ev := <-w.events:
-			w.event(ev)
+			w.handleEvent(ev)
 		case f := <-w.inbox:
 			f()
 		default:
@@ -275,12 +276,12 @@ func (w *Worker) drain(most int) {
 }
 
 func (w *Worker) tick() {
-	w.core.Tick(w.now, func(r *execution.Run) time.Duration { return dataOf(r).grace() })
-	w.restIdle()
+	w.core.Tick(w.now, func(r *execution.Run) time.Duration { return runState(r).grace() })
+	w.suspendIdle()
 	w.checkHealth()
 	w.sendDeleted()
 	w.expireUnknown()
-	w.pulse(false)
+	w.heartbeat(false)
 	w.idle = true
 }
 

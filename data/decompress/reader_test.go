@@ -66,7 +66,7 @@ func frame(header []byte, blocks int) []byte {
 	return append(b, 3, 0, 0x10, 'x')
 }
 
-// TestLargeWindows: files of zstd --long=31 were rejected, and those of one segment were called damaged.
+// TestLargeWindows: files of zstd --long=31 were rejected, and those of one segment were called corrupt.
 func TestLargeWindows(t *testing.T) {
 	const block = 128 << 10
 	segment := func(size uint32) []byte { return binary.LittleEndian.AppendUint32([]byte{0xa0}, size) }

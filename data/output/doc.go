@@ -2,5 +2,5 @@
 // fixed order and encoding. Equal outputs therefore have equal manifests, and one digest covers all content.
 //
 // Its subpackages store, merge and deliver outputs: store has the client's durable records, logs and output files;
-// merge combines the manifests of all partitions; result writes the folder that users get.
+// merge combines the manifests of all partitions; result writes the directory that users get.
 package output

@@ -38,8 +38,8 @@ func (m Manifest) Encode() []byte {
 // Digest returns the sha256 of an encoded manifest. It is not zero for an empty one.
 func Digest(encoded []byte) [sha256.Size]byte { return sha256.Sum256(encoded) }
 
-// Decode parses the result of Encode. Manifests come from other machines, so Decode refuses files that are out of
-// order or repeated, and paths that [CheckPath] refuses.
+// Decode parses the result of Encode. Manifests come from other machines, so Decode rejects files that are out of
+// order or repeated, and paths that [CheckPath] rejects.
 func Decode(encoded []byte) (Manifest, error) {
 	var m Manifest
 	for line := 1; len(encoded) > 0; line++ {

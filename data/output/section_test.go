@@ -72,7 +72,7 @@ func TestSectionReadsLittle(t *testing.T) {
 	}
 }
 
-// FuzzSection: a damaged manifest gives an error or some part of it, and the search ends.
+// FuzzSection: a corrupt manifest gives an error or some part of it, and the search ends.
 func FuzzSection(f *testing.F) {
 	f.Add([]byte("{\"output\":\"a\",\"path\":\"x\",\"size\":1}\n{\"output\":\"b\",\"path\":\"y\",\"size\":1}\n"), "b", "y", "z")
 	f.Add([]byte("{\"size\":\n,\"size\":\n"), "b", "", "")

@@ -23,7 +23,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// strict returns a place in a bucket of a service that refuses requests for which refuse returns an S3 error code. If
+// strict returns a place in a bucket of a service that rejects requests for which reject returns an S3 error code. If
 // google is true, the service has the host name of Google's.
 func strict(t *testing.T, prefix string, google bool, refuse func(*http.Request) string) (publish.Place, *minio.Client) {
 	t.Helper()

@@ -3,7 +3,7 @@
 //
 // # Layout
 //
-// Each run has a folder with its name below the job's URL:
+// Each run has a directory with its name below the job's URL:
 //
 //	<run>/manifest.json                       written last; a folder without it has no result
 //	<run>/<attempt>/files.jsonl               a line of [File] for each file of the result
@@ -37,7 +37,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// Names in a run's folder.
+// Names in a run's directory.
 const (
 	ManifestName = "manifest.json"
 	stagedName   = "result.json"
@@ -55,7 +55,7 @@ type Manifest struct {
 	Run        sheaf.RunID `json:"run"`
 	Job        string      `json:"job"`
 	Generation uint32      `json:"generation"`
-	Attempt    uint32      `json:"attempt"`                      // number of the merge attempt, whose folder has the files
+	Attempt    uint32      `json:"attempt"`                      // number of the merge attempt, whose directory has the files
 	Files      int64       `json:"files"`                        // number of files
 	Bytes      int64       `json:"bytes"`                        // total size
 	Missing    uint32      `json:"missing_partitions,omitempty"` // failed partitions that the job tolerates
@@ -137,7 +137,7 @@ func Finish(ctx context.Context, p Place, run sheaf.RunID, attempt uint32, resul
 // may serve the previous one for some seconds.
 const maxBackoff = 10 * time.Second
 
-// Sweep deletes everything in a run's folder that is not part of the published result. It is for runs that will not
+// Sweep deletes everything in a run's directory that is not part of the published result. It is for runs that will not
 // be merged again.
 func Sweep(ctx context.Context, p Place, run sheaf.RunID) error {
 	return sweep(ctx, p, run, math.MaxUint32)
@@ -166,7 +166,7 @@ func sweep(ctx context.Context, p Place, run sheaf.RunID, upTo uint32) error {
 	return nil
 }
 
-// isForeign reports whether publishing never creates a file or directory of this name in a run's folder. Users may add files
+// isForeign reports whether publishing never creates a file or directory of this name in a run's directory. Users may add files
 // there, or choose the name of an existing directory as the run's ID.
 func isForeign(run sheaf.RunID, name string) bool {
 	if name == string(run) {
@@ -180,7 +180,7 @@ func isForeign(run sheaf.RunID, name string) bool {
 	return !slices.Contains([]string{"", stagedName, listName, outputsName, carName, partCar}, first)
 }
 
-// attemptIn returns the attempt whose folder contains an object.
+// attemptIn returns the attempt whose directory contains an object.
 func attemptIn(run sheaf.RunID, name string) (attempt uint32, ok bool) {
 	dir, _, _ := strings.Cut(strings.TrimPrefix(name, string(run)+"/"), "/")
 	n, err := strconv.ParseUint(dir, 10, 32)
@@ -216,7 +216,7 @@ func clearEarlier(ctx context.Context, p Place, run sheaf.RunID, attempt uint32)
 }
 
 // clearSameID deletes a different result that an earlier run with the same ID published from an attempt with the same
-// number. This attempt writes to the same names, so the folder would otherwise mix the files of both.
+// number. This attempt writes to the same names, so the directory would otherwise mix the files of both.
 func clearSameID(ctx context.Context, p Place, in *Input) error {
 	data, _, err := p.Get(ctx, path.Join(attemptDir(in.Run, in.Attempt), stagedName))
 	if err != nil && sheaf.ClassOf(err) == sheaf.NotFound {
@@ -252,7 +252,7 @@ func Discard(ctx context.Context, p Place, run sheaf.RunID, attempt uint32) erro
 	return nil
 }
 
-// publishedDir returns the folder of the attempt in the run's manifest, or "" without a manifest.
+// publishedDir returns the directory of the attempt in the run's manifest, or "" without a manifest.
 func publishedDir(ctx context.Context, p Place, run sheaf.RunID) (string, error) {
 	data, _, err := p.Get(ctx, path.Join(string(run), ManifestName))
 	if err != nil && sheaf.ClassOf(err) == sheaf.NotFound {

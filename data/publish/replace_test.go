@@ -79,7 +79,7 @@ func count(t *testing.T, p *dirDestination) {
 }
 
 // TestWriterThatStops: a writer stops after it was decided that its version comes next, and before that version is
-// visible. The next writer makes it visible. When the first one goes on, it changes nothing.
+// visible. The next writer makes it visible. When the first one continues, it changes nothing.
 func TestWriterThatStops(t *testing.T) {
 	dir := t.TempDir()
 	stopped, other := openPlace(t, dir), openPlace(t, dir)

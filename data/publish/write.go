@@ -57,7 +57,7 @@ type Input struct {
 	Dir     string // for temporary files
 }
 
-// Write writes all files of a result below the attempt's folder, with their list and manifest, and makes them
+// Write writes all files of a result below the attempt's directory, with their list and manifest, and makes them
 // durable. They are invisible until [Finish]. Write holds a bounded part of the manifest in memory. If the files go
 // to a CAR file, it returns the root, otherwise "".
 func Write(ctx context.Context, p Place, in Input) (root string, err error) {
@@ -274,7 +274,7 @@ func retryUnavailable(ctx context.Context, do func() error) error {
 // relative returns an object's name relative to the manifest.
 func (w *writer) relative(name string) string { return strings.TrimPrefix(name, string(w.in.Run)+"/") }
 
-// objectName returns the name of a file's object. Paths that a service would refuse, because they are not UTF-8 or too
+// objectName returns the name of a file's object. Paths that a service would reject, because they are not UTF-8 or too
 // long, are replaced by their digest; the list has the path.
 func (w *writer) objectName(f *sheaf.File) string {
 	dir := path.Join(w.dir, outputsName, f.Output) + "/"

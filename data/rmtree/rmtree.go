@@ -15,7 +15,7 @@ import (
 // directories read-only, as installers and Go's module cache do; only root may ignore that. A missing tree is not an
 // error.
 func Tree(path string) error {
-	if path != "" && !strings.HasSuffix(path, ".") && remove(unix.AT_FDCWD, path, true) == nil { // RemoveAll refuses "."
+	if path != "" && !strings.HasSuffix(path, ".") && remove(unix.AT_FDCWD, path, true) == nil { // RemoveAll rejects "."
 		return nil
 	}
 	err := os.RemoveAll(path)

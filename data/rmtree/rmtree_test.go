@@ -27,7 +27,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// TestTreeOfReadOnlyFolders checks that an agent without root rights deletes the read-only directories of its tasks.
+// TestTreeOfReadOnlyFolders checks that an agent without root permissions deletes the read-only directories of its tasks.
 func TestTreeOfReadOnlyFolders(t *testing.T) {
 	top, err := os.MkdirTemp("", "discard-")
 	if err != nil {

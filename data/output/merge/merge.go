@@ -15,7 +15,7 @@
 // a link that meets anything but the same link, whatever the value of on_conflict. With a header, the joined file has
 // the header once (see header.go).
 //
-// none: the files of each partition go to a folder "<index>/", so there are no conflicts.
+// none: the files of each partition go to a directory "<index>/", so there are no conflicts.
 //
 // A file with one part has that part's digest. For a file with several parts the digest is unknown until they are
 // joined: SHA256 is empty, and each part has its own. Links have no parts.

@@ -20,7 +20,7 @@ type Layout struct {
 }
 
 // Check returns an error of class Conflict if a foreign file in dir has a name that every result of this layout needs.
-// Write would move it aside, but such a folder was more likely named by mistake. Check changes nothing.
+// Write would move it aside, but such a directory was more likely named by mistake. Check changes nothing.
 func Check(dir string, l Layout) error {
 	root, err := os.OpenRoot(dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -54,7 +54,7 @@ func Check(dir string, l Layout) error {
 	return nil
 }
 
-// ownedNames returns the files at the top of a folder that belong to its result, or to one that is being installed.
+// ownedNames returns the files at the top of a directory that belong to its result, or to one that is being installed.
 func ownedNames(root *os.Root) (map[string]bool, error) {
 	old, err := findPrior(root, ".")
 	if old == nil && err == nil && isRealDir(root, stagingDir) {

@@ -17,7 +17,7 @@ import (
 const (
 	outputsDir    = "outputs"
 	partitionsDir = "partitions"
-	// PreviousDir has the earlier result while the folder has an incomplete one.
+	// PreviousDir has the earlier result while the directory has an incomplete one.
 	PreviousDir = ".sheaf-previous"
 	// FailedDir may have a result of its own, with the outputs of the run's failed attempts. It is removed with the run's result.
 	FailedDir = "failed"
@@ -32,14 +32,14 @@ const (
 	legacyStaging = ".partial"
 )
 
-// topLevel has the names that a result may have in its folder, except for its list.
+// topLevel has the names that a result may have in its directory, except for its list.
 var topLevel = []string{outputsDir, partitionsDir, streams[0], streams[1], tableName, outcomesName, reduceLogs[0], reduceLogs[1]}
 
-// destination is a locked folder. Each step of its commit is idempotent, so the next writer can finish an interrupted one.
+// destination is a locked directory. Each step of its commit is idempotent, so the next writer can finish an interrupted one.
 type destination struct {
 	root *os.Root
 	sum  *Summary
-	// interrupt, if not nil, is called before each change to the folder. An error stops the writer as a kill would.
+	// interrupt, if not nil, is called before each change to the directory. An error stops the writer as a kill would.
 	interrupt func() error
 }
 
@@ -264,13 +264,13 @@ func (d *destination) openStaging(run sheaf.RunID) (*os.Root, error) {
 	return d.root.OpenRoot(stagingDir)
 }
 
-// reusable reports whether the folder has outputs that may share their files with the next result, because they will be deleted.
+// reusable reports whether the directory has outputs that may share their files with the next result, because they will be deleted.
 func (d *destination) reusable(next header) (bool, error) {
 	_, _, keep, err := d.results(next)
 	return !keep && isRealDir(d.root, outputsDir), err
 }
 
-// stageExisting stages the folder's file of this name if it has this size. The caller checks its content.
+// stageExisting stages the directory's file of this name if it has this size. The caller checks its content.
 func (d *destination) stageExisting(name string, size int64) bool {
 	info, err := d.root.Lstat(name)
 	if err != nil || !info.Mode().IsRegular() || info.Size() != size || !isRealDir(d.root, path.Dir(name)) {

@@ -86,7 +86,7 @@ func (r *modelRun) source() Source {
 	return src
 }
 
-// snapshot returns the content of all files in a folder by path; that of a link is "-> target".
+// snapshot returns the content of all files in a directory by path; that of a link is "-> target".
 func snapshot(t rapid.TB, dir string) map[string]string {
 	combined := map[string]string{}
 	err := filepath.WalkDir(dir, func(p string, d fs.DirEntry, err error) error {
@@ -107,13 +107,13 @@ func snapshot(t rapid.TB, dir string) map[string]string {
 	return combined
 }
 
-// folderModel predicts the content of the folder after any history.
+// folderModel predicts the content of the directory after any history.
 type folderModel struct {
 	dir      string
 	runs     []*modelRun
 	user     []string        // the contents of the user's files; each is unique, and begins with "user"
 	touched  map[string]bool // paths that the user has written or deleted
-	lastGood *modelRun       // the latest complete result that was seen in the folder
+	lastGood *modelRun       // the latest complete result that was seen in the directory
 }
 
 // resultFiles returns the visible files that the user did not write, without lists.
@@ -125,7 +125,7 @@ func resultFiles(combined map[string]string) map[string]string {
 	return files
 }
 
-// hasAll reports whether a directory of the folder has all files of a run that the user left alone.
+// hasAll reports whether a directory of the directory has all files of a run that the user left alone.
 func (m *folderModel) hasAll(combined map[string]string, r *modelRun, dirs ...string) bool {
 	for name, content := range r.want {
 		if !m.touched[name] &&

@@ -6,12 +6,12 @@ import (
 	"path"
 )
 
-// directory is an open directory of the folder. Its files are reached with one call each, while the folder's root would
+// directory is an open directory of the directory. Its files are reached with one call each, while the directory's root would
 // open every directory of a path again for each name.
 type directory struct {
 	*os.Root
 	top  *os.Root
-	name string   // path in the folder
+	name string   // path in the directory
 	file *os.File // for calls that take two directories
 }
 

@@ -121,7 +121,7 @@ func (w *writer) fetchResumable(ctx context.Context, j *download, buf []byte, de
 
 // setMode sets the mode of a complete file. For 0644 it leaves the mode to the umask. Windows has no such modes.
 func setMode(f *os.File, l *output.Line, current fs.FileMode) error {
-	mode := fs.FileMode(l.Mode)&fs.ModePerm | 0o400 // the owner must be able to read it to write the folder again
+	mode := fs.FileMode(l.Mode)&fs.ModePerm | 0o400 // the owner must be able to read it to write the directory again
 	if runtime.GOOS == "windows" || mode == 0o644 && current&0o111 == 0 {
 		return nil
 	}

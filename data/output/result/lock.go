@@ -8,12 +8,12 @@ import (
 	"github.com/sheaf-run/agent/internal/wait"
 )
 
-// lockPollInterval is the interval between attempts to lock a folder. A blocking call could not be interrupted.
+// lockPollInterval is the interval between attempts to lock a directory. A blocking call could not be interrupted.
 const lockPollInterval = 50 * time.Millisecond
 
 var errBusy = errors.New("another command is writing to the directory")
 
-// lock waits until no other writer uses a folder.
+// lock waits until no other writer uses a directory.
 func lock(ctx context.Context, dir string) (unlock func(), err error) {
 	for {
 		if unlock, err = tryLock(dir); !errors.Is(err, errBusy) {

@@ -20,7 +20,7 @@ const (
 // download is a file to fetch.
 type download struct {
 	line    *output.Line
-	name    string // path in the folder
+	name    string // path in the directory
 	sum     string
 	reused  bool
 	fetched int64 // bytes

@@ -20,7 +20,7 @@ var streams = [2]string{"stdout", "stderr"}
 // reduceLogs are the names of the reduce's logs.
 var reduceLogs = [2]string{"reduce.stdout", "reduce.stderr"}
 
-// tableName is the file about all partitions that replaces a folder for each.
+// tableName is the file about all partitions that replaces a directory for each.
 const tableName = "partitions.jsonl"
 
 // outcomesName is the file that a [Table] writes.

@@ -1,4 +1,4 @@
-// Package result writes the result folder of a run:
+// Package result writes the result directory of a run:
 //
 //	outputs/<name>/…                             the merged output
 //	stdout  stderr                               of all partitions, in partition order
@@ -16,7 +16,7 @@
 // foreign files whose names the result needs, move to a directory kept-<n>. An incomplete result moves the earlier one to
 // [PreviousDir], where it stays until the next complete one, unless none of its partitions succeeded.
 //
-// Names come from tasks and are untrusted: nothing is written outside the folder. Links are created last, and only if
+// Names come from tasks and are untrusted: nothing is written outside the directory. Links are created last, and only if
 // they stay within their output. A file that the file system cannot store under its path gets another name; see nameMapper.
 package result
 
@@ -57,11 +57,11 @@ type Source struct {
 	// Workers goroutines and 16 more for small parts, and again to resume a broken transfer.
 	Fetch func(ctx context.Context, f sheaf.File, p sheaf.Part, offset int64) (io.ReadCloser, error)
 	// Local, if not nil, opens the file that a part comes from, if it is on this machine and nobody needs it after Write.
-	// Write moves such a file into the folder where it can, and fetches it otherwise.
+	// Write moves such a file into the directory where it can, and fetches it otherwise.
 	Local func(f sheaf.File, p sheaf.Part) (*os.File, error)
 	// Partitions are in ascending order of index; nil means none.
 	Partitions iter.Seq2[Partition, error]
-	// Flat, if not nil, reports which outputs have a folder for each partition in the manifest. Write then puts the
+	// Flat, if not nil, reports which outputs have a directory for each partition in the manifest. Write then puts the
 	// partition's number into the names of their files, and writes one file about all partitions.
 	Flat func(output string) bool
 	// Table, if not nil, writes results.csv while Partitions is read.
@@ -96,7 +96,7 @@ type Summary struct {
 
 	Moved      int64       // edited or foreign files that were in the way
 	FirstMoved string      // the path of one of them
-	MovedTo    string      // the directory in the folder that has them now
+	MovedTo    string      // the directory in the directory that has them now
 	Previous   sheaf.RunID // the run whose result is in PreviousDir, if this one is incomplete
 	Transient  bool        // no partition of Previous succeeded, so the next run replaces it
 	Replaced   sheaf.RunID // the other run whose result was deleted, if this one is incomplete
@@ -113,7 +113,7 @@ const (
 	tagName = "tag"
 )
 
-// Write writes the result to the folder dir and creates it if needed. It waits for other writers of that folder. The error
+// Write writes the result to the directory dir and creates it if needed. It waits for other writers of that directory. The error
 // has class Conflict if content does not match its digest, and Unavailable if the disk is full. Complete data stays for the
 // next attempt.
 func Write(ctx context.Context, dir string, src Source) (Summary, error) {
@@ -148,7 +148,7 @@ func writeWithRules(ctx context.Context, dir string, src Source, rules *nameRule
 	return w.sum, wrapNoSpace(dir, err)
 }
 
-// writer writes one folder.
+// writer writes one directory.
 type writer struct {
 	src  Source
 	dest *destination

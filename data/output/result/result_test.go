@@ -78,7 +78,7 @@ func (w *world) source() Source {
 	}
 }
 
-// tree lists the files in a folder with their content.
+// tree lists the files in a directory with their content.
 func tree(t *testing.T, dir string) []string {
 	t.Helper()
 	var combined []string
@@ -240,7 +240,7 @@ func TestWritingAgainFetchesWhatIsMissing(t *testing.T) {
 		t.Fatal("half a result has a manifest.json")
 	}
 	write(t, dir, w.source())
-	// One file is damaged, one missing, one truncated.
+	// One file is corrupt, one missing, one truncated.
 	os.WriteFile(dir+"/outputs/o/d3/f", []byte("CONTENT3"), 0o644)
 	os.Remove(dir + "/outputs/o/d4/f")
 	os.WriteFile(dir+"/outputs/o/joined", []byte("abc"), 0o644)

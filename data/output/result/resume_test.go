@@ -114,7 +114,7 @@ func TestStubbornlyCut(t *testing.T) {
 	}
 }
 
-// TestDamagedLeftovers checks that damaged data from a killed attempt is fetched again.
+// TestDamagedLeftovers checks that corrupt data from a killed attempt is fetched again.
 func TestDamagedLeftovers(t *testing.T) {
 	joined := func(w *world) string { return w.content["0/joined"] + w.content["1/joined"] + w.content["2/joined"] }
 	for name, c := range map[string]struct {

@@ -162,7 +162,7 @@ func (d *destination) unchanged(ctx context.Context, old *priorResult, f listedF
 	return f.Size == f.info.Size() && f.SHA256 != "" && digest(ctx, f.dir, base, buf) == f.SHA256
 }
 
-// digest returns the hex sha256 of a file, or "" if it cannot be read or the context ends.
+// digest returns the hex sha256 of a file, or "" if it cannot be read or the context is done.
 func digest(ctx context.Context, dir *os.Root, name string, buf []byte) string {
 	f, err := dir.OpenFile(name, os.O_RDONLY|noPoll, 0)
 	if err != nil {

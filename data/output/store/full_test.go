@@ -140,7 +140,7 @@ func TestLogsOnAFullDisk(t *testing.T) {
 	must(t, s.Close())
 }
 
-// TestStdoutOnAFullDisk checks that a full disk causes no gap in stdout: data that does not fit is refused, and can
+// TestStdoutOnAFullDisk checks that a full disk causes no gap in stdout: data that does not fit is rejected, and can
 // be written once there is space.
 func TestStdoutOnAFullDisk(t *testing.T) {
 	dir := fullDisk(t, "8m")

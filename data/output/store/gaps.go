@@ -49,7 +49,7 @@ func (r *Run) gaps(yield func(Record) bool) error {
 				return more, nil
 			})
 			switch {
-			case err != nil && !r.noteCorruption(err): // damage is reported when the record is read
+			case err != nil && !r.noteCorruption(err): // corruption is reported when the record is read
 				return err
 			case !more:
 				return nil

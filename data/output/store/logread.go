@@ -55,7 +55,7 @@ func (l inlineLog) readAt(off int64, b []byte) (int64, int, error) {
 func (l inlineLog) bounds() (cut, tail, end int64) { return l.head, l.head + l.dropped, l.size }
 
 // OpenLog opens a log for reading, also that of a running attempt; attempt 0 is the latest known one. With follow,
-// reads wait for more data until the attempt or ctx ends.
+// reads wait for more data until the attempt or ctx is done.
 func (r *Run) OpenLog(ctx context.Context, partition int, attempt uint32, stderr, follow bool) (*LogReader, error) {
 	lr := &LogReader{ctx: ctx, follow: follow, index: streamIndex(stderr)}
 	if lr.live = r.running(partition, attempt); lr.live != nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// Missing calls fn for each attempt of the spans whose committed output is not here: the record is missing, damaged
+// Missing calls fn for each attempt of the spans whose committed output is not here: the record is missing, corrupt
 // or has another digest, or the output files are gone. digests has the expected digests, one after the other. Missing
 // does not read output files.
 func (r *Run) Missing(spans []Span, digests []byte, fn func(k Key, reason string)) error {

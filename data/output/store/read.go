@@ -140,7 +140,7 @@ func (r Record) clone() Record {
 	return r
 }
 
-// Records reads durable records in the order of spans and, within one, of partitions. For a missing or damaged record
+// Records reads durable records in the order of spans and, within one, of partitions. For a missing or corrupt record
 // it yields an error, with a Record that has only Partition and Attempt. The caller may continue after it.
 func (r *Run) Records(spans []Span) iter.Seq2[Record, error] {
 	return func(yield func(Record, error) bool) {

@@ -254,7 +254,7 @@ func (s *segmentScanner) segment(n uint32, fn func(indexUpdate) error) error {
 
 // skip finds the next valid record after an invalid one. It returns 0 if there is none, and the tail is then
 // truncated. A batch is written only after the previous one was synced, so invalid data before a later batch is
-// damage, not a torn write.
+// corruption, not a torn write.
 func (s *segmentScanner) skip(rd *reader, cause error) (int64, error) {
 	var corruption *Corruption
 	if !errors.As(cause, &corruption) {

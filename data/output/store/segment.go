@@ -104,7 +104,7 @@ type reader struct {
 	block        []byte // data of seg, from start on
 	start        int64
 	buf          []byte
-	onCorruption func(*Corruption) // called for damage that does not prevent reading a record
+	onCorruption func(*Corruption) // called for corruption that does not prevent reading a record
 }
 
 func (r *reader) close() {
@@ -172,7 +172,7 @@ func (r *reader) bytes(off int64, n int) ([]byte, error) {
 		return r.block[d : d+int64(n)], nil
 	}
 	if n > blockLen {
-		// The length may be damaged, so do not allocate more than the size of the file.
+		// The length may be corrupt, so do not allocate more than the size of the file.
 		st, err := r.seg.f.Stat()
 		if err != nil {
 			return nil, err

@@ -38,7 +38,7 @@ const (
 // Options are the settings of a store. The zero value is usable.
 type Options struct {
 	Stdout, Stderr int64         // limits of each log in bytes, head and tail together; 0 means MaxStdout and MaxStderr
-	Log            *slog.Logger  // reports repairs and damage; nil discards
+	Log            *slog.Logger  // reports repairs and corruption; nil discards
 	Disk           *durable.Disk // syncs the files; nil always syncs
 }
 
@@ -66,12 +66,12 @@ type Store struct {
 	// inheritedSynced is set once the data of earlier processes is durable.
 	inheritedSynced atomic.Bool
 
-	corruptionsMu sync.Mutex // guards damage; no other lock is taken while it is held
+	corruptionsMu sync.Mutex // guards corruption; no other lock is taken while it is held
 	corruptions   []Corruption
 }
 
 // Open opens the store in dir and creates it if needed. If another process uses the store, the error has class
-// Conflict. A store in another format is refused and not modified.
+// Conflict. A store in another format is rejected and not modified.
 func Open(dir string, opts Options) (*Store, error) {
 	s := &Store{
 		dir: dir, logLimits: [2]int64{cmp.Or(opts.Stdout, MaxStdout), cmp.Or(opts.Stderr, MaxStderr)}, log: opts.Log, disk: opts.Disk,

@@ -153,7 +153,7 @@ func (s *Store) fullSync(name string, f *os.File) error {
 }
 
 // syncTree calls step for the files below base, then for the directories. A missing tree is not an error: it was
-// deleted because its record was answered as superseded.
+// deleted because its record was acked as superseded.
 func syncTree(base string, step func(string, *os.File) error) error {
 	err := filepath.WalkDir(base, func(name string, e fs.DirEntry, err error) error {
 		if err != nil {

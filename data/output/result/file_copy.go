@@ -76,7 +76,7 @@ func (c *fileCopy) run(ctx context.Context) (string, error) {
 func (c *fileCopy) copyPart(ctx context.Context, p sheaf.Part) error {
 	sum, reusable := c.line.Hash(p), min(c.unread, p.Size)
 	before := c.fileHash
-	if reusable > 0 && c.dst != nil { // the existing data may be damaged
+	if reusable > 0 && c.dst != nil { // the existing data may be corrupt
 		var err error
 		if c.fileHash, err = cloneHash(before); err != nil {
 			return err
@@ -97,7 +97,7 @@ func (c *fileCopy) copyPart(ctx context.Context, p sheaf.Part) error {
 	if got != p.SHA256 && c.dst == nil {
 		return errMismatch
 	}
-	if got != p.SHA256 && reusable > 0 { // the existing data is damaged, and the rest of it may be too
+	if got != p.SHA256 && reusable > 0 { // the existing data is corrupt, and the rest of it may be too
 		c.fileHash, sum, c.unread = before, c.line.Hash(p), 0
 		c.existingSize = max(c.existingSize, c.offset+p.Size)
 		if err := c.fetch(ctx, p, 0, sum); err != nil {

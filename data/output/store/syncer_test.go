@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestFileSystemSyncThatHidesFailures: where syncfs succeeds although the disk refused a write, the store must not use
+// TestFileSystemSyncThatHidesFailures: where syncfs succeeds although the disk rejected a write, the store must not use
 // it, however many files there are.
 func TestFileSystemSyncThatHidesFailures(t *testing.T) {
 	dir, refused := t.TempDir(), errors.New("input/output error")

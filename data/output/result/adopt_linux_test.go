@@ -12,7 +12,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// TestFilesAreMoved checks which files on this machine move into the folder, and that the others are copied: a person who
+// TestFilesAreMoved checks which files on this machine move into the directory, and that the others are copied: a person who
 // edits a result must not change a file that somebody else needs.
 func TestFilesAreMoved(t *testing.T) {
 	changed := time.Date(2026, 5, 1, 12, 0, 0, 123, time.UTC)

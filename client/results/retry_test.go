@@ -115,13 +115,13 @@ func TestNodeRestarts(t *testing.T) {
 func TestNodeStaysAway(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	tries := 0
-	_, err := patiently(ctx, func(bool) (any, error) {
+	_, err := withRetry(ctx, func(bool) (any, error) {
 		if tries++; tries == 3 {
 			cancel()
 		}
-		return nil, away{errors.New("no address")}
+		return nil, unreachableError{errors.New("no address")}
 	})
-	if tries != 3 || !isAway(err) {
+	if tries != 3 || !isUnreachable(err) {
 		t.Errorf("%d tries, %v", tries, err)
 	}
 }

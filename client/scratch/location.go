@@ -10,14 +10,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// measure reads the kind and the free space of a place's file system. The place may be missing.
-func measure(path string) (place, error) {
-	p := place{path: path}
+// measure reads the type and the free space of a location's file system. The location may be missing.
+func measure(path string) (location, error) {
+	p := location{path: path}
 	var st unix.Statfs_t
 	err := unix.Statfs(path, &st)
-	for at := path; errors.Is(err, unix.ENOENT) && filepath.Dir(at) != at; {
-		at = filepath.Dir(at)
-		err = unix.Statfs(at, &st)
+	for dir := path; errors.Is(err, unix.ENOENT) && filepath.Dir(dir) != dir; {
+		dir = filepath.Dir(dir)
+		err = unix.Statfs(dir, &st)
 	}
 	if err != nil {
 		return p, fmt.Errorf("measure the file system of %s: %w", path, err)
@@ -27,29 +27,29 @@ func measure(path string) (place, error) {
 	return p, nil
 }
 
-// lockDir locks a directory of this user until the file is closed or the program ends. It returns errTaken if another
+// lockDir locks a directory of this user until the file is closed or the program exits. It returns errInUse if another
 // program has locked the directory, or deleted it before the lock.
 func lockDir(path string) (*os.File, error) {
 	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if slices.ContainsFunc([]error{unix.ENOENT, unix.EACCES, unix.ENOTDIR, unix.ELOOP}, func(other error) bool {
 		return errors.Is(err, other)
 	}) {
-		return nil, errTaken // of another user, or not one of these directories
+		return nil, errInUse // of another user, or not one of these directories
 	} else if err != nil {
 		return nil, fmt.Errorf("lock %s: %w", path, err)
 	}
 	f := os.NewFile(uintptr(fd), path)
-	var held, there unix.Stat_t
+	var opened, current unix.Stat_t
 	err = unix.Flock(fd, unix.LOCK_EX|unix.LOCK_NB)
 	if err == nil {
-		err = errors.Join(unix.Fstat(fd, &held), unix.Lstat(path, &there))
+		err = errors.Join(unix.Fstat(fd, &opened), unix.Lstat(path, &current))
 	}
-	taken := errors.Is(err, unix.EWOULDBLOCK) || errors.Is(err, unix.ENOENT) || held.Ino != there.Ino || int(held.Uid) != os.Geteuid()
-	if err != nil || taken {
+	inUse := errors.Is(err, unix.EWOULDBLOCK) || errors.Is(err, unix.ENOENT) || opened.Ino != current.Ino || int(opened.Uid) != os.Geteuid()
+	if err != nil || inUse {
 		f.Close()
 	}
-	if taken {
-		return nil, errTaken
+	if inUse {
+		return nil, errInUse
 	} else if err != nil {
 		return nil, fmt.Errorf("lock %s: %w", path, err)
 	}

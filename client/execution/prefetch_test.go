@@ -10,9 +10,9 @@ import (
 )
 
 // remote returns a core with one slot and a run whose shards have ten bytes each.
-func remote(most int64, count uint32) (*Core, *Run) {
+func remote(limit int64, count uint32) (*Core, *Run) {
 	c := node(1)
-	c.FetchAhead(most)
+	c.SetPrefetchLimit(limit)
 	r := opened(c, spec("r", func(s *Spec) { s.Shards, s.Stages, s.Remote = true, true, true }), count, t0)
 	c.Fetched(r, shardsOf(int(count), 10))
 	return c, r
@@ -26,7 +26,7 @@ func shardsOf(count int, size int64) Shards {
 	return Shards{Shards: shards}
 }
 
-func indexes(all []*Ahead) (out []int) {
+func indexes(all []*Prefetch) (out []int) {
 	for _, a := range all {
 		out = append(out, a.Shard.Index)
 	}
@@ -36,22 +36,22 @@ func indexes(all []*Ahead) (out []int) {
 func TestInputsAreFetchedAhead(t *testing.T) {
 	c, _ := remote(30, 6)
 	fx := effects(c, t0)
-	if len(fx.Stage) != 1 || fx.Stage[0].Ahead != nil || !slices.Equal(indexes(fx.Ahead), []int{1, 2, 3}) {
-		t.Fatalf("%d staged, ahead %v; want one, and the 30 bytes of the next three", len(fx.Stage), indexes(fx.Ahead))
+	if len(fx.Stage) != 1 || fx.Stage[0].Prefetch != nil || !slices.Equal(indexes(fx.Prefetch), []int{1, 2, 3}) {
+		t.Fatalf("%d staged, ahead %v; want one, and the 30 bytes of the next three", len(fx.Stage), indexes(fx.Prefetch))
 	}
-	first, next := fx.Stage[0], fx.Ahead[0]
-	if fx := effects(c, t0); len(fx.Ahead) != 0 {
-		t.Errorf("fetched twice: %v", indexes(fx.Ahead))
+	first, next := fx.Stage[0], fx.Prefetch[0]
+	if fx := effects(c, t0); len(fx.Prefetch) != 0 {
+		t.Errorf("fetched twice: %v", indexes(fx.Prefetch))
 	}
 	c.Staged(first, t0)
 	exit(c, first)
 	fx = effects(c, t0)
-	if len(fx.Stage) != 1 || fx.Stage[0].Ahead != next || !slices.Equal(indexes(fx.Ahead), []int{4}) || len(fx.Leave) != 0 {
-		t.Errorf("when one has begun: %d staged, ahead %v, left %v", len(fx.Stage), indexes(fx.Ahead), indexes(fx.Leave))
+	if len(fx.Stage) != 1 || fx.Stage[0].Prefetch != next || !slices.Equal(indexes(fx.Prefetch), []int{4}) || len(fx.CancelPrefetch) != 0 {
+		t.Errorf("when one has begun: %d staged, ahead %v, left %v", len(fx.Stage), indexes(fx.Prefetch), indexes(fx.CancelPrefetch))
 	}
 }
 
-// Partitions that are taken back, killed or of an ended run make room for others.
+// Partitions that are retracted, killed or of an ended run make room for others.
 func TestFetchesAheadEnd(t *testing.T) {
 	for name, leave := range map[string]func(*Core){
 		"taken back": func(c *Core) { c.TakeBack("r", 1, 5) },
@@ -61,10 +61,10 @@ func TestFetchesAheadEnd(t *testing.T) {
 		c, _ := remote(30, 6)
 		effects(c, t0)
 		leave(c)
-		left := indexes(effects(c, t0).Leave)
+		left := indexes(effects(c, t0).CancelPrefetch)
 		slices.Sort(left)
-		if !slices.Equal(left, []int{1, 2, 3}) || c.ahead != 0 {
-			t.Errorf("%s: left %v with %d bytes, want 1 to 3 and none", name, left, c.ahead)
+		if !slices.Equal(left, []int{1, 2, 3}) || c.prefetchBytes != 0 {
+			t.Errorf("%s: left %v with %d bytes, want 1 to 3 and none", name, left, c.prefetchBytes)
 		}
 	}
 }
@@ -81,11 +81,11 @@ func TestStagingAhead(t *testing.T) {
 		"one for each slot": {2, true, time.Millisecond, 10, []int{3, 4}},
 		"many slots":        {10, true, time.Millisecond, 10, []int{11, 12, 13, 14, 15, 16, 17, 18}},
 		"long tasks":        {2, true, briefTask, 10, nil},
-		"large shards":      {2, true, time.Millisecond, smallStaged + 1, nil},
+		"large shards":      {2, true, time.Millisecond, maxStagedAheadBytes + 1, nil},
 		"pieces from afar":  {2, false, time.Millisecond, 10, nil},
 	} {
 		c := node(tc.slots)
-		c.FetchAhead(1 << 30)
+		c.SetPrefetchLimit(1 << 30)
 		r := opened(c, spec("r", func(s *Spec) { s.Shards, s.Stages, s.Local = true, true, tc.local }), 30, t0)
 		c.Fetched(r, shardsOf(30, tc.size))
 		fx := effects(c, t0)
@@ -98,10 +98,10 @@ func TestStagingAhead(t *testing.T) {
 			t.Errorf("%s: %v staged ahead, want %v", name, got, tc.want)
 		}
 		back := c.TakeBack("r", 1, 30)
-		left := indexes(effects(c, t0).Leave)
+		left := indexes(effects(c, t0).CancelPrefetch)
 		slices.Sort(left)
-		if int(back.GetCount()[0]) != 30-tc.slots-1 || !slices.Equal(left, tc.want) || c.ahead != 0 {
-			t.Errorf("%s: gave back %v, left %v with %d bytes", name, back, left, c.ahead)
+		if int(back.GetCount()[0]) != 30-tc.slots-1 || !slices.Equal(left, tc.want) || c.prefetchBytes != 0 {
+			t.Errorf("%s: gave back %v, left %v with %d bytes", name, back, left, c.prefetchBytes)
 		}
 	}
 }
@@ -113,7 +113,7 @@ func TestWorkAheadOfTooLargePartitionEnds(t *testing.T) {
 	c.Staged(first, t0)
 	exit(c, first)
 	c.account.slots, c.account.total = 0, r.Need
-	if fx := effects(c, t0); len(fx.Store) != 1 || !slices.Equal(indexes(fx.Leave), []int{1}) || c.ahead != 0 {
-		t.Errorf("%d failed, left %v with %d bytes", len(fx.Store), indexes(fx.Leave), c.ahead)
+	if fx := effects(c, t0); len(fx.Store) != 1 || !slices.Equal(indexes(fx.CancelPrefetch), []int{1}) || c.prefetchBytes != 0 {
+		t.Errorf("%d failed, left %v with %d bytes", len(fx.Store), indexes(fx.CancelPrefetch), c.prefetchBytes)
 	}
 }

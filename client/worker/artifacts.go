@@ -11,23 +11,23 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// brought holds the fetched files that a driver needs to prepare a task.
-type brought struct {
+// artifacts holds the fetched files that a driver needs to prepare a task.
+type artifacts struct {
 	config  []byte   // the task's config with the local paths of the files
 	release []func() // release the files in the cache
-	of      string   // their source, for messages
+	source  string   // their source, for messages
 }
 
-func (b *brought) done() {
+func (b *artifacts) releaseAll() {
 	for _, f := range b.release {
 		f()
 	}
 }
 
-// bring fetches the remote files that a task's driver needs. The driver copies or imports them, so they are
+// fetchArtifacts fetches the remote files that a task's driver needs. The driver copies or imports them, so they are
 // released once it has prepared the task.
-func (w *Worker) bring(ctx context.Context, job *sheaf.Job, config []byte) (brought, error) {
-	b := brought{config: config}
+func (w *Worker) fetchArtifacts(ctx context.Context, job *sheaf.Job, config []byte) (artifacts, error) {
+	b := artifacts{config: config}
 	files := sheaf.TaskFiles(&job.Task)
 	if len(files) == 0 {
 		return b, nil
@@ -39,25 +39,25 @@ func (w *Worker) bring(ctx context.Context, job *sheaf.Job, config []byte) (brou
 	for _, f := range files {
 		host, release, err := fetchOne(ctx, f.URL, w.cfg.Sources)
 		if err != nil {
-			b.done()
+			b.releaseAll()
 			return b, fmt.Errorf("fetch the %s: %w", f.Argument, err)
 		}
 		b.release = append(b.release, release)
-		b.of = f.URL
+		b.source = f.URL
 		if args[f.Argument], err = json.Marshal(f.Prefix + sheaf.EscapeTemplate(host)); err != nil {
-			b.done()
+			b.releaseAll()
 			return b, err
 		}
 	}
 	var err error
 	if b.config, err = json.Marshal(args); err != nil {
-		b.done()
+		b.releaseAll()
 	}
 	return b, err
 }
 
-// errSecond ends a listing with more than one file.
-var errSecond = errors.New("there is a second")
+// errMultipleFiles aborts a listing with more than one file.
+var errMultipleFiles = errors.New("more than one file")
 
 // fetchOne fetches the only file of a source.
 func fetchOne(ctx context.Context, rawURL string, from source.Config) (host string, release func(), err error) {
@@ -66,7 +66,7 @@ func fetchOne(ctx context.Context, rawURL string, from source.Config) (host stri
 		return "", nil, err
 	}
 	defer func() { err = errors.Join(err, s.Close()) }()
-	far, ok := s.(stage.Fetcher)
+	fetcher, ok := s.(stage.Fetcher)
 	if !ok {
 		return "", nil, fmt.Errorf("source %q cannot be fetched", rawURL)
 	}
@@ -74,18 +74,18 @@ func fetchOne(ctx context.Context, rawURL string, from source.Config) (host stri
 	err = s.List(ctx, source.Scope{}, func(entries []sheaf.Entry) error {
 		for _, e := range entries {
 			if file != nil || e.Kind != sheaf.EntryFile {
-				return errSecond
+				return errMultipleFiles
 			}
 			file = &e
 		}
 		return nil
 	})
 	switch {
-	case errors.Is(err, errSecond) || err == nil && file == nil:
+	case errors.Is(err, errMultipleFiles) || err == nil && file == nil:
 		return "", nil, sheaf.Invalid.Errorf("%q is a directory, not a file", rawURL).WithField("task.config").
 			WithHint("name the file itself")
 	case err != nil:
 		return "", nil, err
 	}
-	return far.Fetch(ctx, file.Path, file.Identity())
+	return fetcher.Fetch(ctx, file.Path, file.Identity())
 }

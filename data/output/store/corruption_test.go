@@ -175,7 +175,7 @@ func TestTornTail(t *testing.T) {
 	}
 }
 
-// TestDamageBeforeTheTail checks damage before the last batch. That data was synced, so it cannot be a torn write:
+// TestDamageBeforeTheTail checks corruption before the last batch. That data was synced, so it cannot be a torn write:
 // the store reports it and keeps the records that follow.
 func TestDamageBeforeTheTail(t *testing.T) {
 	dir := small(t, false)

@@ -7,21 +7,20 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// Kill ends executions that the servers no longer consider valid. Queued ones are dropped, running ones are
+// Kill stops executions that the servers no longer consider valid. Queued ones are dropped, running ones are
 // stopped, and results that are not durable yet are never sent. A result that may have been sent still waits
-// for its answer: it may be committed, which also makes its partition invalid to execute, and the answer may
-// follow the kill.
+// for its verdict: it may be committed, which also makes its partition invalid to execute, and the verdict may follow the kill.
 func (c *Core) Kill(x *wire.Executions, now time.Time) {
 	r := c.runs[RunKey(sheaf.RunID(x.GetRun()), x.GetKind())]
-	if r == nil || !aligned(x) {
+	if r == nil || !validColumns(x) {
 		return
 	}
 	for i := range x.First {
 		s := span{first: x.First[i], count: x.Count[i], attempt: x.Attempt[i]}
-		if isChore(x.Kind) {
-			k := choreKey{x.Kind, s.attempt}
-			if e := r.chores[k]; e != nil {
-				c.endChore(r, k, e)
+		if isBuiltin(x.Kind) {
+			k := builtinKey{x.Kind, s.attempt}
+			if e := r.builtins[k]; e != nil {
+				c.cancelBuiltin(r, k, e)
 			}
 			continue
 		}
@@ -31,7 +30,7 @@ func (c *Core) Kill(x *wire.Executions, now time.Time) {
 			c.stop(e, StopKilled, now)
 		}
 	}
-	c.settleActive()
+	c.pruneActive()
 	c.forget(r)
 }
 
@@ -58,7 +57,7 @@ func (c *Core) dropFrom(w []candidate, s span) []candidate {
 	keep := w[:0]
 	for _, x := range w {
 		if x.attempt == s.attempt && x.partition >= s.first && x.partition < s.end() {
-			c.left(x)
+			c.cancelPrefetch(x)
 			continue
 		}
 		keep = append(keep, x)
@@ -67,32 +66,32 @@ func (c *Core) dropFrom(w []candidate, s span) []candidate {
 	return keep
 }
 
-// TakeBack drops up to most partitions that have not begun, the last assigned first, and returns them. From
+// Retract drops up to limit partitions that have not begun, the last assigned first, and returns them. From
 // then on they cannot begin here.
-func (c *Core) TakeBack(run sheaf.RunID, generation, most uint32) *wire.Executions {
+func (c *Core) TakeBack(run sheaf.RunID, generation, limit uint32) *wire.Executions {
 	out := &wire.Executions{Run: string(run), Generation: generation}
 	r := c.runs[run]
 	if r == nil {
 		return out
 	}
-	for most > 0 {
-		s := r.queue.unpush(most)
+	for limit > 0 {
+		s := r.queue.popBack(limit)
 		if s.count == 0 {
 			break
 		}
-		most -= s.count
+		limit -= s.count
 		appendSpan(out, s)
 	}
-	for most > 0 && len(r.window) > 0 {
+	for limit > 0 && len(r.window) > 0 {
 		n := len(r.window) - 1
 		w := r.window[n]
 		r.window[n] = candidate{}
 		r.window = r.window[:n]
-		c.left(w)
-		most--
+		c.cancelPrefetch(w)
+		limit--
 		appendSpan(out, span{first: w.partition, count: 1, attempt: w.attempt})
 	}
-	c.settleActive()
+	c.pruneActive()
 	return out
 }
 

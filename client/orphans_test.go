@@ -45,7 +45,7 @@ func untilExists(t *testing.T, path string, want bool) {
 }
 
 // TestStraysAreAskedAbout: a restarted client finds output without a record. It deletes the output only when
-// the servers answer that it is not committed. Committed output stays even if its record is damaged.
+// the servers answer that it is not committed. Committed output stays even if its record is corrupt.
 func TestStraysAreAskedAbout(t *testing.T) {
 	const left = 1100 // more than one question holds
 	l := newLeader(t)

@@ -13,19 +13,19 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// noRoomPause is the wait before a batch is retried that found no room on the disk.
-const noRoomPause = time.Second
+// noSpaceDelay is the delay before retrying a write that failed on a full disk.
+const noSpaceDelay = time.Second
 
-// While more of its run waits on this node, a success is not sent at once anyway. So its record waits for up to linger, or
-// until there are fullBatch of them: a sync takes as much processor time as several short executions.
+// While more of its run waits on this node, a success is not sent immediately anyway. So its record waits for up to linger, or
+// until there are fullBatch of them: a sync takes as much CPU time as several short executions.
 const (
 	linger    = 10 * time.Millisecond
 	fullBatch = 256
 )
 
-// durable makes records durable in batches: executions that end during a sync form the next batch. Under
-// light load a batch is one record, written at once.
-type durable struct {
+// recordWriter makes records durable in batches: executions that end during a sync form the next batch. Under light load a batch
+// is one record, written immediately.
+type recordWriter struct {
 	w *Worker
 
 	mu      sync.Mutex
@@ -40,12 +40,12 @@ type deletion struct {
 	key store.Key
 }
 
-func newDurable(w *Worker) *durable {
-	return &durable{w: w, acks: map[*runData][]store.Key{}, wake: make(chan struct{}, 1)}
+func newRecordWriter(w *Worker) *recordWriter {
+	return &recordWriter{w: w, acks: map[*runData][]store.Key{}, wake: make(chan struct{}, 1)}
 }
 
-// add queues records to write and answers to mark. The loop calls it.
-func (d *durable) add(ended []*execution.Execution, keep, drop []*execution.Result) {
+// add queues records and acks to write. The loop calls it.
+func (d *recordWriter) add(ended []*execution.Execution, keep, drop []*execution.Result) {
 	if len(ended)+len(keep)+len(drop) == 0 {
 		return
 	}
@@ -56,19 +56,19 @@ func (d *durable) add(ended []*execution.Execution, keep, drop []*execution.Resu
 		return !x.Run.Queued() || x.Result.Outcome != sheaf.OutcomeSucceeded
 	})
 	for _, r := range keep {
-		if r.Stray {
+		if r.Orphan {
 			continue
 		}
-		run := dataOf(r.Run)
-		d.acks[run] = append(d.acks[run], keyOf(r.Partition, r.Attempt))
+		run := runState(r.Run)
+		d.acks[run] = append(d.acks[run], storeKey(r.Partition, r.Attempt))
 	}
 	for _, r := range drop {
-		run := dataOf(r.Run)
-		if !r.Stray { // it has no record
-			d.acks[run] = append(d.acks[run], keyOf(r.Partition, r.Attempt))
+		run := runState(r.Run)
+		if !r.Orphan { // it has no record
+			d.acks[run] = append(d.acks[run], storeKey(r.Partition, r.Attempt))
 		}
-		if len(run.job.Outputs) > 0 || run.spec == nil || r.Stray {
-			d.deletes = append(d.deletes, deletion{run.store, keyOf(r.Partition, r.Attempt)})
+		if len(run.job.Outputs) > 0 || run.spec == nil || r.Orphan {
+			d.deletes = append(d.deletes, deletion{run.store, storeKey(r.Partition, r.Attempt)})
 		}
 	}
 	d.mu.Unlock()
@@ -79,9 +79,9 @@ func (d *durable) add(ended []*execution.Execution, keep, drop []*execution.Resu
 	}
 }
 
-// run writes until ctx ends, and then the rest of the queue. An error means that the disk cannot be trusted
+// run writes until ctx is done, and then the rest of the queue. An error means that the disk cannot be trusted
 // any more.
-func (d *durable) run(ctx context.Context) error {
+func (d *recordWriter) run(ctx context.Context) error {
 	var ended []*execution.Execution
 	acks := map[*runData][]store.Key{}
 	var deletes []deletion
@@ -101,16 +101,15 @@ func (d *durable) run(ctx context.Context) error {
 			}
 			return err
 		}
-		// Delete before marking the answers: after a crash the client asks again about the outputs that are
-		// left.
+		// Delete before writing the acks: after a crash the client queries the servers again about the outputs that are left.
 		for _, x := range deletes {
 			if err := x.run.DeleteOutput(x.key); err != nil {
-				d.w.log.Warn("output not deleted", "partition", x.key.Partition, "attempt", x.key.Attempt, "error", err)
+				d.w.log.Warn("cannot delete output", "partition", x.key.Partition, "attempt", x.key.Attempt, "error", err)
 			}
 		}
 		for run, keys := range acks {
 			if err := run.store.Ack(keys); err != nil {
-				d.w.log.Warn("answers not marked", "error", err)
+				d.w.log.Warn("cannot record acks", "error", err)
 			}
 		}
 		clear(acks)
@@ -119,8 +118,8 @@ func (d *durable) run(ctx context.Context) error {
 	}
 }
 
-// wait returns when a batch is due or ctx has ended. If none is due yet, it first tidies the store.
-func (d *durable) wait(ctx context.Context) {
+// wait returns when a batch is due or ctx is done. If none is due yet, it first closes the store's idle files.
+func (d *recordWriter) wait(ctx context.Context) {
 	if len(d.wake) == 0 && ctx.Err() == nil {
 		d.w.cfg.Store.CloseIdle()
 	}
@@ -130,13 +129,13 @@ func (d *durable) wait(ctx context.Context) {
 	}
 }
 
-// write makes a batch durable. If the disk is full, it waits for room.
-func (d *durable) write(ctx context.Context, ended []*execution.Execution) error {
+// write makes a batch durable. If the disk is full, it waits for free space.
+func (d *recordWriter) write(ctx context.Context, ended []*execution.Execution) error {
 	if len(ended) == 0 {
 		return nil
 	}
 	full := false
-	again := func(step func() error) error {
+	retry := func(step func() error) error {
 		for {
 			err := step()
 			if err == nil || sheaf.ClassOf(err) != sheaf.Unavailable {
@@ -144,30 +143,30 @@ func (d *durable) write(ctx context.Context, ended []*execution.Execution) error
 			}
 			if !full {
 				full = true
-				d.w.post(func() { d.w.refuse(err) })
+				d.w.post(func() { d.w.setRejecting(err) })
 			}
-			if wait.Sleep(ctx, noRoomPause) != nil {
+			if wait.Sleep(ctx, noSpaceDelay) != nil {
 				return nil //nolint:nilerr // a result that is not durable is not sent, and its partition runs again
 			}
 		}
 	}
 	for _, x := range ended {
 		t, _ := x.Data.(*task)
-		if err := again(func() error { return appendRecord(x, t) }); err != nil {
-			return fmt.Errorf("keep the record of %s: %w", x.ID, err)
+		if err := retry(func() error { return appendRecord(x, t) }); err != nil {
+			return fmt.Errorf("store the record of %s: %w", x.ID, err)
 		}
 	}
-	if err := again(d.w.cfg.Store.Sync); err != nil {
+	if err := retry(d.w.cfg.Store.Sync); err != nil {
 		return fmt.Errorf("make %d records durable: %w", len(ended), err)
 	}
 	list := slices.Clone(ended)
 	d.w.post(func() {
 		if full {
-			d.w.refuse(nil)
+			d.w.setRejecting(nil)
 		}
 		for _, x := range list {
 			if x.Saved {
-				d.w.saver.remove(x.ID)
+				d.w.checkpoints.remove(x.ID)
 			}
 			d.w.core.Stored(x)
 		}
@@ -193,8 +192,8 @@ func appendRecord(x *execution.Execution, t *task) error {
 	if t != nil {
 		rec.Manifest, logs = t.manifest, t.logs
 	}
-	st := dataOf(x.Run).store
-	if t != nil && t.left && r.Outcome == sheaf.OutcomeSucceeded {
+	st := runState(x.Run).store
+	if t != nil && t.leftovers && r.Outcome == sheaf.OutcomeSucceeded {
 		_ = st.MarkLeftovers() // only a hint
 	}
 	return st.Append(rec, logs)

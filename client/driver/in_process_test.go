@@ -25,15 +25,17 @@ func (deaf) Execute(_ context.Context, _ <-chan *driverpb.Command, events chan<-
 
 // A driver in this process that hangs is given up like a process that is killed: its executions are lost, not stuck.
 func TestHungDriverWithinIsGivenUp(t *testing.T) {
-	events, ended := make(chan *driverpb.Event, 1), make(chan Ended, 1)
+	events, ended := make(chan *driverpb.Event, 1), make(chan StreamEnd, 1)
 	made := 0
 	d := New(Config{
-		Plugin: plugin.Config{Name: "deaf"}, Events: events, Ended: func(e Ended) { ended <- e }, Logger: slog.New(slog.DiscardHandler),
-		Within: func() drivers.Driver { made++; return deaf{} },
+		Plugin: plugin.Config{Name: "deaf"}, Events: events, OnStreamEnd: func(e StreamEnd) {
+			ended <- e
+		}, Logger: slog.New(slog.DiscardHandler),
+		InProcess: func() drivers.Driver { made++; return deaf{} },
 	})
 	ctx, cancel := context.WithCancel(t.Context())
-	over := make(chan error, 1)
-	go func() { over <- d.Run(ctx) }()
+	hostErr := make(chan error, 1)
+	go func() { hostErr <- d.Run(ctx) }()
 	if _, err := d.Recover(t.Context(), nil); err != nil {
 		t.Fatal(err)
 	}
@@ -50,7 +52,7 @@ func TestHungDriverWithinIsGivenUp(t *testing.T) {
 	d.Kill()
 	<-ended
 	cancel()
-	if err := <-over; err != nil {
+	if err := <-hostErr; err != nil {
 		t.Error(err)
 	}
 }

@@ -7,10 +7,9 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// begin starts waiting executions while there is space. Each step picks the run that uses least of the node
-// for its weight.
-func (c *Core) begin(now time.Time) {
-	if c.awaitingWelcome || c.refused || now.After(c.lease) {
+// schedule starts waiting executions while there is capacity. Each step picks the run that uses least of the node for its weight.
+func (c *Core) schedule(now time.Time) {
+	if c.awaitingWelcome || c.rejecting || now.After(c.lease) {
 		return
 	}
 	for _, r := range c.active {
@@ -20,7 +19,7 @@ func (c *Core) begin(now time.Time) {
 	if !c.account.Full() && c.storing < maxStoring {
 		c.beginWaiting(now)
 	}
-	c.workAhead()
+	c.prefetch()
 }
 
 func (c *Core) beginWaiting(now time.Time) {
@@ -34,22 +33,22 @@ func (c *Core) beginWaiting(now time.Time) {
 		emptied = emptied || r.waiting() == 0
 	}
 	if emptied {
-		c.settleActive()
+		c.pruneActive()
 	}
 }
 
-// openGate asks the driver to prepare the run, if nobody has yet.
+// openGate has the driver prepare the run, unless that was already requested.
 func (c *Core) openGate(r *Run) {
-	if r.gate == gateShut {
+	if r.gate == gateClosed {
 		r.gate = gatePreparing
 		c.fx.Prepare = append(c.fx.Prepare, r)
 	}
 }
 
-// choose returns the run whose next partition begins, nil if none can. A partition that has not fitted for
-// longer than patience blocks the others, so that small ones never starve a large one.
+// choose returns the run whose next partition begins, nil if none can. A partition that has not fitted for longer than
+// starvationTimeout blocks the others, so that small ones never starve a large one.
 func (c *Core) choose(now time.Time) *Run {
-	var best, waits *Run
+	var best, starved *Run
 	for _, r := range c.active {
 		if r.gate != gateOpen || r.waiting() == 0 {
 			continue
@@ -58,30 +57,30 @@ func (c *Core) choose(now time.Time) *Run {
 			continue
 		}
 		need := c.nextNeed(r)
-		if c.account.Ever(need) && !c.devicesFor(r, now) {
+		if c.account.CanEverFit(need) && !c.devicesAvailable(r, now) {
 			continue
 		}
-		if !c.account.Fits(need) && c.account.Ever(need) {
-			if r.blocked.IsZero() {
-				r.blocked = now
+		if !c.account.Fits(need) && c.account.CanEverFit(need) {
+			if r.blockedSince.IsZero() {
+				r.blockedSince = now
 			}
-			if now.Sub(r.blocked) > patience && (waits == nil || r.blocked.Before(waits.blocked)) {
-				waits = r
+			if now.Sub(r.blockedSince) > starvationTimeout && (starved == nil || r.blockedSince.Before(starved.blockedSince)) {
+				starved = r
 			}
 			continue
 		}
-		if best == nil || before(r, best) {
+		if best == nil || hasPrecedence(r, best) {
 			best = r
 		}
 	}
-	if waits != nil {
+	if starved != nil {
 		return nil
 	}
 	return best
 }
 
-// before orders runs by current use for their weight, then by executions begun for their weight.
-func before(a, b *Run) bool {
+// hasPrecedence orders runs by current use for their weight, then by executions begun for their weight.
+func hasPrecedence(a, b *Run) bool {
 	x, y := a.used/float64(a.Weight), b.used/float64(b.Weight)
 	if x != y {
 		return x < y
@@ -107,26 +106,26 @@ func (c *Core) beginOne(r *Run, now time.Time) {
 		w = r.window[0]
 		r.window[0] = candidate{}
 		r.window = r.window[1:]
-		if w.ahead != nil {
-			c.ahead -= w.bytes
+		if w.prefetch != nil {
+			c.prefetchBytes -= w.bytes
 		}
 	} else {
 		s := r.queue.pop(1)
 		w = candidate{partition: s.first, attempt: s.attempt, generation: s.generation}
 	}
-	r.blocked, r.scarce = time.Time{}, time.Time{}
-	c.floor = max(c.floor, r.pass)
+	r.blockedSince, r.noDevicesSince = time.Time{}, time.Time{}
+	c.minPass = max(c.minPass, r.pass)
 	r.pass += 1 / float64(r.Weight)
 	e := &Execution{
 		Run: r, Kind: r.Kind(), Partition: w.partition, Attempt: w.attempt, Generation: w.generation,
-		ID:    string(sheaf.NewExecutionID(r.Of(), int(w.partition), w.attempt)),
-		Shard: w.shard, Ahead: w.ahead, Need: need, Begun: now,
+		ID:    string(sheaf.NewExecutionID(r.BaseID(), int(w.partition), w.attempt)),
+		Shard: w.shard, Prefetch: w.prefetch, Need: need, Begun: now,
 	}
 	r.add(e)
 	c.live[e] = struct{}{}
-	if !c.account.Ever(need) {
-		if w.ahead != nil {
-			c.fx.Leave = append(c.fx.Leave, w.ahead)
+	if !c.account.CanEverFit(need) {
+		if w.prefetch != nil {
+			c.fx.CancelPrefetch = append(c.fx.CancelPrefetch, w.prefetch)
 		}
 		e.Result = newResult(e)
 		e.Result.fail(sheaf.OutcomeFailed, sheaf.FailDisk,
@@ -134,7 +133,7 @@ func (c *Core) beginOne(r *Run, now time.Time) {
 		c.store(e)
 		return
 	}
-	c.take(e)
+	c.reserve(e)
 	if r.Stages {
 		c.fx.Stage = append(c.fx.Stage, e)
 		return
@@ -144,33 +143,33 @@ func (c *Core) beginOne(r *Run, now time.Time) {
 
 // start hands e to its driver. Its directories exist.
 func (c *Core) start(e *Execution, now time.Time) {
-	e.step(Running)
+	e.transition(Running)
 	e.Started = now
 	c.fx.Start = append(c.fx.Start, e)
 }
 
-func (c *Core) take(e *Execution) {
-	c.account.Take(e.Need)
-	e.holdsRest, e.holdsDisk = true, true
+func (c *Core) reserve(e *Execution) {
+	c.account.Reserve(e.Need)
+	e.holdsCompute, e.holdsDisk = true, true
 	if e.Devices == nil { // otherwise it was re-attached with them
-		e.Devices = c.shelf.pick(e.Run.Limits.Devices, e.Run.DeviceRule, false)
+		e.Devices = c.devices.pick(e.Run.Limits.Devices, e.Run.DeviceRule, false)
 	}
-	c.shelf.take(e.Devices)
-	e.share = max(e.Need.share(c.account.total), c.shelf.share(e.Run.Limits.Devices))
+	c.devices.reserve(e.Devices)
+	e.share = max(e.Need.share(c.account.total), c.devices.share(e.Run.Limits.Devices))
 	e.Run.used += e.share
 }
 
-// release returns the reservations of e: all but the disk when its program has ended, and the disk when its
-// outputs are in their final place.
+// release returns the reservations of e: all but the disk when its program has exited, and the disk when its outputs are in their
+// final location.
 func (c *Core) release(e *Execution, disk bool) {
-	if e.holdsRest {
-		e.holdsRest = false
+	if e.holdsCompute {
+		e.holdsCompute = false
 		part := e.Need
 		if e.holdsDisk {
 			part.Disk = 0
 		}
-		c.account.Give(part)
-		c.shelf.give(e.Devices)
+		c.account.Release(part)
+		c.devices.release(e.Devices)
 		r := e.Run
 		if r.used -= e.share; r.used < 1e-9 {
 			r.used = 0
@@ -178,15 +177,15 @@ func (c *Core) release(e *Execution, disk bool) {
 	}
 	if disk && e.holdsDisk {
 		e.holdsDisk = false
-		c.account.giveDisk(e.Need.Disk)
+		c.account.releaseDisk(e.Need.Disk)
 	}
 }
 
-// giveDisk returns disk that an execution held longer than its other reservations.
-func (a *Accountant) giveDisk(bytes int64) {
+// releaseDisk returns disk that an execution held longer than its other reservations.
+func (a *Accountant) releaseDisk(bytes int64) {
 	a.used.Disk -= bytes
 	if a.used.Disk < 0 {
-		panic("execution: more disk was given back than taken")
+		panic("execution: more disk was released than reserved")
 	}
 }
 
@@ -210,7 +209,7 @@ func (c *Core) fillWindow(r *Run, now time.Time) {
 		}
 		r.window = w
 	}
-	if r.fetching || now.Before(r.refetch) {
+	if r.fetching || now.Before(r.nextFetch) {
 		return
 	}
 	for i, w := range r.window {
@@ -231,14 +230,14 @@ func newResult(e *Execution) *Result {
 	return &Result{Run: e.Run, Kind: e.Kind, Partition: e.Partition, Attempt: e.Attempt, Generation: e.Generation, ExitCode: -1}
 }
 
-func (c *Core) assignChore(r *Run, x *wire.Executions, now time.Time) {
+func (c *Core) assignBuiltin(r *Run, x *wire.Executions, now time.Time) {
 	for _, attempt := range x.Attempt {
-		k := choreKey{x.Kind, attempt}
-		if r.chores[k] != nil {
+		k := builtinKey{x.Kind, attempt}
+		if r.builtins[k] != nil {
 			continue
 		}
-		r.chores[k] = &Execution{Run: r, Kind: x.Kind, Attempt: attempt, Generation: x.Generation, ID: ownID(r.ID, x.Kind, attempt),
+		r.builtins[k] = &Execution{Run: r, Kind: x.Kind, Attempt: attempt, Generation: x.Generation, ID: builtinID(r.ID, x.Kind, attempt),
 			Begun: now}
 	}
-	c.beginChores(now)
+	c.startBuiltins(now)
 }

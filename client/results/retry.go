@@ -1,0 +1,51 @@
+package results
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/sheaf-run/agent/internal/wait"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+const (
+	// unreachableTimeout is how long a read retries an unreachable node. A restart takes seconds, and must not cost the reading
+	// partition an attempt.
+	unreachableTimeout = 20 * time.Second
+	// retryDelay is the delay between two attempts.
+	retryDelay = 250 * time.Millisecond
+)
+
+// unreachableError is the error of a node that does not respond.
+type unreachableError struct{ error }
+
+// Unwrap returns the cause.
+func (a unreachableError) Unwrap() error { return a.error }
+
+// nodeError wraps an error of a call to a node.
+func nodeError(node sheaf.NodeID, err error) error {
+	wrapped := rpcError("read from node "+string(node), err)
+	if status.Code(err) == codes.Unavailable {
+		return unreachableError{wrapped}
+	}
+	return wrapped
+}
+
+func isUnreachable(err error) bool { return errors.As(err, new(unreachableError)) }
+
+// withRetry retries a read: immediately after the first failure, since outputs move, and then while a node is unreachable, up to
+// unreachableTimeout. refresh is set if cached locations may be stale.
+func withRetry[T any](ctx context.Context, read func(refresh bool) (T, error)) (T, error) {
+	got, err := read(false)
+	for deadline := time.Now().Add(unreachableTimeout); err != nil && ctx.Err() == nil; {
+		if got, err = read(true); !isUnreachable(err) || time.Now().After(deadline) {
+			break
+		}
+		_ = wait.Sleep(ctx, retryDelay) // the loop checks ctx
+	}
+	return got, err
+}
