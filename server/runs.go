@@ -10,9 +10,8 @@ import (
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/events"
 	"github.com/sheaf-run/agent/server/fsm"
-	"github.com/sheaf-run/agent/server/gaps"
 	"github.com/sheaf-run/agent/server/leader"
-	"github.com/sheaf-run/agent/server/provenance"
+	"github.com/sheaf-run/agent/server/outputs"
 	"github.com/sheaf-run/agent/server/reuse"
 	"github.com/sheaf-run/agent/server/scheduler"
 	"github.com/sheaf-run/agent/server/state"
@@ -161,19 +160,19 @@ func (s *Server) Grant(node sheaf.NodeID, run sheaf.RunID) ([]byte, error) {
 // Diff reports for each partition of a job whether it would run, and why. manifest is the split of the job.
 func (s *Server) Diff(ctx context.Context, job sheaf.Job, manifest [][]byte, each func(reuse.Line) error) error {
 	snap := s.store.Snapshot()
-	return reuse.Diff(ctx, s.store, snap, (&gaps.Finder{Snapshot: snap, Node: s.Node}).Whole(ctx), &job, manifest, each)
+	return reuse.Diff(ctx, s.store, snap, (&outputs.GapFinder{Snapshot: snap, Node: s.Node}).StdoutComplete(ctx), &job, manifest, each)
 }
 
 // Shards calls each for count partitions of a run, starting at first, with the data that they read. It lists at
 // most atoms atoms of each.
-func (s *Server) Shards(ctx context.Context, run *state.Run, first, count, atoms int, each func(provenance.Read) error) error {
-	return provenance.Shards(ctx, s.store, run, first, count, atoms, each)
+func (s *Server) Shards(ctx context.Context, run *state.Run, first, count, atoms int, each func(outputs.ShardInfo) error) error {
+	return outputs.ScanShards(ctx, s.store, run, first, count, atoms, each)
 }
 
 // WhyRan returns the reasons why a partition of a run with reuse did not reuse the output of an earlier run.
 func (s *Server) WhyRan(ctx context.Context, r *state.Run, partition int) ([]string, error) {
 	snap := s.store.Snapshot()
-	return reuse.Why(ctx, s.store, snap, (&gaps.Finder{Snapshot: snap, Node: s.Node}).Whole(ctx), r, partition)
+	return reuse.Why(ctx, s.store, snap, (&outputs.GapFinder{Snapshot: snap, Node: s.Node}).StdoutComplete(ctx), r, partition)
 }
 
 // Cancel cancels a run. If it has finished, Cancel does nothing and returns no error.

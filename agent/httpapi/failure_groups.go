@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/server/provenance"
+	"github.com/sheaf-run/agent/server/outputs"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -58,7 +58,7 @@ func (a *API) addInputs(ctx context.Context, r *state.Run, g *sheaf.ErrorGroup) 
 			break
 		}
 		left -= n
-		err := a.Server.Shards(ctx, r, x.First, n, 1, func(read provenance.Read) error {
+		err := a.Server.Shards(ctx, r, x.First, n, 1, func(read outputs.ShardInfo) error {
 			if len(read.Atoms) > 0 {
 				g.Inputs = append(g.Inputs, sheaf.FailedInput{Partition: read.Partition, Path: read.Atoms[0].Path, More: read.Total - 1})
 			}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/internal/wire"
-	"github.com/sheaf-run/agent/server/provenance"
+	"github.com/sheaf-run/agent/server/outputs"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -60,7 +60,7 @@ func (a *API) folder(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	if err := provenance.Sizes(&pieceReader{recv: stream.Recv, node: node}, page.add); err != nil {
+	if err := outputs.ScanSizes(&pieceReader{recv: stream.Recv, node: node}, page.add); err != nil {
 		return nil, lostResult(run, err)
 	}
 	if page.next != "" {

@@ -7,7 +7,7 @@ import (
 	"math/bits"
 	"net/http"
 
-	"github.com/sheaf-run/agent/server/provenance"
+	"github.com/sheaf-run/agent/server/outputs"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/server/state/table"
 	"github.com/sheaf-run/agent/sheaf"
@@ -121,7 +121,7 @@ func (a *API) sizeCells(ctx context.Context, out *cells, run *state.Run, known u
 		if k < len(chunks) {
 			end = min(max(int(chunks[k].First), first+1), total)
 		}
-		err := a.Server.Shards(ctx, run, first, end-first, 0, func(read provenance.Read) error {
+		err := a.Server.Shards(ctx, run, first, end-first, 0, func(read outputs.ShardInfo) error {
 			out.add(firstCell+byte(bits.Len64(uint64(read.Bytes))), 1)
 			return nil
 		})

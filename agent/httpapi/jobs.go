@@ -13,7 +13,7 @@ import (
 	"github.com/sheaf-run/agent/data/rows"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/server"
-	"github.com/sheaf-run/agent/server/gaps"
+	"github.com/sheaf-run/agent/server/outputs"
 	"github.com/sheaf-run/agent/server/runlist"
 	"github.com/sheaf-run/agent/server/scheduler"
 	"github.com/sheaf-run/agent/server/state"
@@ -319,8 +319,8 @@ func (a *API) summary(ctx context.Context, in *struct {
 	}
 	if in.Gaps {
 		var unknown error
-		f := gaps.Finder{Snapshot: snap, Node: a.Server.Node}
-		if out.Gaps, unknown = f.InRun(ctx, r); unknown != nil {
+		f := outputs.GapFinder{Snapshot: snap, Node: a.Server.Node}
+		if out.Gaps, unknown = f.RunGaps(ctx, r); unknown != nil {
 			out.GapsUnknown = unknown.Error()
 		}
 		out.LeftFiles = f.LeftFiles(ctx, r)

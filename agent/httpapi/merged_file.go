@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/internal/wire"
-	"github.com/sheaf-run/agent/server/provenance"
+	"github.com/sheaf-run/agent/server/outputs"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -36,7 +36,7 @@ func (a *API) mergedFile(w http.ResponseWriter, r *http.Request, in *struct {
 	}
 	var file *sheaf.File
 	body := &startedWriter{to: w}
-	err = provenance.Find(&pieceReader{recv: stream.Recv, node: node}, output, path, provenance.Found{
+	err = outputs.FindFiles(&pieceReader{recv: stream.Recv, node: node}, output, path, outputs.FileVisitor{
 		File: func(f sheaf.File) error {
 			if f.Path != path || f.Link != "" {
 				return missing

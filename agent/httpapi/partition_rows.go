@@ -3,7 +3,7 @@ package httpapi
 import (
 	"context"
 
-	"github.com/sheaf-run/agent/server/provenance"
+	"github.com/sheaf-run/agent/server/outputs"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -19,7 +19,7 @@ func (a *API) addValues(ctx context.Context, r *state.Run, list []sheaf.Partitio
 			n++
 		}
 		first := list[0].Index
-		err := a.Server.Shards(ctx, r, first, n, 0, func(read provenance.Read) error {
+		err := a.Server.Shards(ctx, r, first, n, 0, func(read outputs.ShardInfo) error {
 			list[read.Partition-first].Row = r.Job.Split.NameValues(read.Key)
 			return nil
 		})

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/server/provenance"
+	"github.com/sheaf-run/agent/server/outputs"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -162,7 +162,7 @@ func (a *API) partitionInputs(ctx context.Context, in *struct {
 	out := api.PartitionInputs{Atoms: []api.Atom{}}
 	n, err := partitionOf(r, in.N)
 	if err == nil && !r.IsReduce(n) {
-		err = a.Server.Shards(ctx, r, n, 1, int(most), func(read provenance.Read) error {
+		err = a.Server.Shards(ctx, r, n, 1, int(most), func(read outputs.ShardInfo) error {
 			out = api.PartitionInputs{Atoms: appendAtoms(out.Atoms, read.Atoms), Total: read.Total, Bytes: read.Bytes}
 			return nil
 		})

@@ -10,7 +10,7 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/internal/wire"
-	"github.com/sheaf-run/agent/server/provenance"
+	"github.com/sheaf-run/agent/server/outputs"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -71,7 +71,7 @@ func (a *API) provenance(w http.ResponseWriter, r *http.Request, in *struct {
 		return err
 	}
 	manifest := &pieceReader{recv: stream.Recv, node: node}
-	if err := provenance.Find(manifest, o.file.Output, o.file.Path, provenance.Found{File: o.found, Part: o.part}); err != nil {
+	if err := outputs.FindFiles(manifest, o.file.Output, o.file.Path, outputs.FileVisitor{File: o.found, Part: o.part}); err != nil {
 		return lostResult(run, err)
 	}
 	if o.files == 0 {
@@ -121,11 +121,11 @@ type origins struct {
 
 // begin checks the output's name and prepares the first line.
 func (o *origins) begin(name, path string) error {
-	outputs := o.run.Job.Results()
-	i := slices.IndexFunc(outputs, func(x sheaf.Output) bool { return x.Name == name })
+	results := o.run.Job.Results()
+	i := slices.IndexFunc(results, func(x sheaf.Output) bool { return x.Name == name })
 	if i < 0 {
 		var names []string
-		for _, x := range outputs {
+		for _, x := range results {
 			names = append(names, x.Name)
 		}
 		return sheaf.NotFound.Errorf("run %s has no output %q", o.run.ID, name).WithField("path").WithLimit(strings.Join(names, ", ")).
@@ -136,7 +136,7 @@ func (o *origins) begin(name, path string) error {
 		t, image = o.run.Job.Reduce.Task, o.run.Reduce.Image
 	}
 	o.file = api.ProvenanceFile{
-		Run: o.run.ID, Job: o.run.Job.Name, Output: name, Merge: outputs[i].Merge, Path: path,
+		Run: o.run.ID, Job: o.run.Job.Name, Output: name, Merge: results[i].Merge, Path: path,
 		Task: t.Name, Driver: t.Driver, Config: t.Config, Image: image,
 	}
 	o.sums, o.seen, o.last = map[int]*api.ProvenancePart{}, map[int]int{}, sheaf.MaxPartitions
@@ -265,7 +265,7 @@ func (a *API) writeParts(ctx context.Context, o *origins, atoms int, out *lines)
 			to++
 		}
 		batch := o.parts[from:to]
-		err := a.Server.Shards(ctx, o.run, batch[0].Partition, len(batch), atoms, func(read provenance.Read) error {
+		err := a.Server.Shards(ctx, o.run, batch[0].Partition, len(batch), atoms, func(read outputs.ShardInfo) error {
 			p := &batch[read.Partition-batch[0].Partition]
 			o.complete(p)
 			p.Key, p.AtomsAll = read.Key, read.Total

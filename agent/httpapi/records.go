@@ -10,7 +10,7 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/internal/wire"
-	"github.com/sheaf-run/agent/server/records"
+	"github.com/sheaf-run/agent/server/outputs"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -30,8 +30,8 @@ func (a *API) records(w http.ResponseWriter, r *http.Request, in *struct {
 	}
 	headers.write(w)
 	out := newLines(w)
-	read := records.Reader{Node: a.Server.Node, Logs: in.Logs, Failed: recordError,
-		Each: func(i records.Item, reply *wire.ReadRecordsReply) error {
+	read := outputs.RecordReader{Node: a.Server.Node, Logs: in.Logs, Failed: recordError,
+		Each: func(i outputs.RecordRef, reply *wire.ReadRecordsReply) error {
 			rec := api.Record{Partition: i.Tag, Attempt: reply.Attempt, ExitCode: int(reply.ExitCode), Stdout: reply.Stdout,
 				Stderr: reply.Stderr, More: reply.More || reply.ManifestMore,
 				StdoutMissing: reply.StdoutMissing, StderrMissing: reply.StderrMissing}
@@ -41,7 +41,7 @@ func (a *API) records(w http.ResponseWriter, r *http.Request, in *struct {
 			}
 			return out.write(rec)
 		}}
-	read.Lost = func(i records.Item) error { // a failed partition is not run again when its node is lost
+	read.Lost = func(i outputs.RecordRef) error { // a failed partition is not run again when its node is lost
 		rec := api.Record{Partition: i.Tag, Attempt: i.Attempt, ExitCode: -1, LogsLost: true}
 		if code := snap.Partition(run, i.Tag).ExitCode; code != nil {
 			rec.ExitCode = *code
@@ -58,7 +58,7 @@ func (a *API) records(w http.ResponseWriter, r *http.Request, in *struct {
 				continue
 			}
 			maker, as := madeBy(run, p)
-			item := records.Item{Node: p.Node, Run: maker, Partition: as, Attempt: p.Attempt, Tag: i,
+			item := outputs.RecordRef{Node: p.Node, Run: maker, Partition: as, Attempt: p.Attempt, Tag: i,
 				Optional: p.State == sheaf.PartitionFailed}
 			if err := read.Add(r.Context(), item); err != nil {
 				return out.end(err)
@@ -70,7 +70,7 @@ func (a *API) records(w http.ResponseWriter, r *http.Request, in *struct {
 
 // recordError converts the error of a node that was asked for records.
 func recordError(node sheaf.NodeID, err error) error {
-	if errors.Is(err, records.ErrMissing) {
+	if errors.Is(err, outputs.ErrRecordMissing) {
 		return sheaf.Unavailable.Errorf("node %s keeps fewer records than it committed", node)
 	}
 	return nodeError(node, err)

@@ -6,7 +6,7 @@ import (
 
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/fsm"
-	"github.com/sheaf-run/agent/server/gaps"
+	"github.com/sheaf-run/agent/server/outputs"
 	"github.com/sheaf-run/agent/server/reuse"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
@@ -49,8 +49,8 @@ func (t *Term) takeOver(ctx context.Context, r *state.Run) error {
 	a := &adoption{term: t, run: r}
 	var failed error // an error of the log
 	snap := t.Store.Snapshot()
-	kept := gaps.Finder{Snapshot: snap, Node: t.Node}
-	err := reuse.Compare(ctx, t.Store, snap, kept.Whole(ctx), r, func(found []reuse.Match) error {
+	kept := outputs.GapFinder{Snapshot: snap, Node: t.Node}
+	err := reuse.Compare(ctx, t.Store, snap, kept.StdoutComplete(ctx), r, func(found []reuse.Match) error {
 		for _, m := range found {
 			if failed = a.add(ctx, m); failed != nil {
 				return failed

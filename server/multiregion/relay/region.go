@@ -16,8 +16,7 @@ import (
 
 	"github.com/sheaf-run/agent/internal/federation"
 	"github.com/sheaf-run/agent/internal/wire"
-	"github.com/sheaf-run/agent/server/gaps"
-	"github.com/sheaf-run/agent/server/records"
+	"github.com/sheaf-run/agent/server/outputs"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -68,9 +67,9 @@ func (r *Region) ReadRecords(req *wire.ReadRecordsRequest, st grpc.ServerStreami
 	if len(req.First) != len(req.Count) || len(req.First) != len(req.Attempt) {
 		return status.Error(codes.InvalidArgument, "the ranges' columns have different lengths")
 	}
-	read := records.Reader{
+	read := outputs.RecordReader{
 		Node: r.Node, Logs: req.Logs, Failed: failed,
-		Each: func(_ records.Item, reply *wire.ReadRecordsReply) error {
+		Each: func(_ outputs.RecordRef, reply *wire.ReadRecordsReply) error {
 			reply.Attempt = wire.AtHome(reply.Attempt)
 			return st.Send(reply)
 		},
@@ -79,7 +78,7 @@ func (r *Region) ReadRecords(req *wire.ReadRecordsRequest, st grpc.ServerStreami
 		for k := range min(req.Count[i], sheaf.MaxPartitions) {
 			node, attempt, err := place(snap, run, first+k, req.Attempt[i])
 			if err == nil {
-				err = read.Add(st.Context(), records.Item{Node: node, Run: run.ID, Partition: int(first + k), Attempt: attempt})
+				err = read.Add(st.Context(), outputs.RecordRef{Node: node, Run: run.ID, Partition: int(first + k), Attempt: attempt})
 			}
 			if err != nil {
 				return err
@@ -91,7 +90,7 @@ func (r *Region) ReadRecords(req *wire.ReadRecordsRequest, st grpc.ServerStreami
 
 // failed passes on the error of a node, with its code.
 func failed(node sheaf.NodeID, err error) error {
-	if errors.Is(err, records.ErrMissing) {
+	if errors.Is(err, outputs.ErrRecordMissing) {
 		return status.Errorf(codes.NotFound, "node %s: %v", node, err)
 	}
 	s := status.Convert(err)
@@ -212,14 +211,14 @@ func (r *Region) ReadGaps(req *wire.ReadGapsRequest, st grpc.ServerStreamingServ
 	if err != nil {
 		return err
 	}
-	finder := gaps.Finder{Snapshot: snap, Node: r.Node}
+	finder := outputs.GapFinder{Snapshot: snap, Node: r.Node}
 	out := &wire.Gaps{LeftFiles: finder.LeftFiles(st.Context(), run)}
 	for i, row := range run.Partitions.In(sheaf.PartitionSucceeded) {
-		gap, err := finder.Of(st.Context(), state.Made{Run: run, Partition: i, Row: row})
+		gap, err := finder.Lookup(st.Context(), state.Made{Run: run, Partition: i, Row: row})
 		if err != nil {
 			return status.Error(codes.Unavailable, err.Error())
 		}
-		if gap == (gaps.Gap{}) {
+		if gap == (outputs.Gap{}) {
 			continue
 		}
 		out.Partition, out.Attempt = append(out.Partition, uint32(i)), append(out.Attempt, wire.AtHome(row.Attempt))

@@ -1,4 +1,4 @@
-package provenance
+package outputs
 
 import (
 	"bytes"
@@ -16,7 +16,7 @@ func FuzzSizes(f *testing.F) {
 		want := sheaf.File{Output: "out", Path: path, Link: link, Size: size, Parts: make([]sheaf.Part, parts%4000)}
 		manifest := bytes.Repeat(append(want.AppendJSON(nil), '\n'), 2)
 		n := 0
-		err := Sizes(bytes.NewReader(manifest), func(got sheaf.File) bool {
+		err := ScanSizes(bytes.NewReader(manifest), func(got sheaf.File) bool {
 			if n++; got.Output != "out" || got.Path != path || got.Link != link || got.Size != size {
 				t.Errorf("got %+v", got)
 			}
@@ -25,7 +25,7 @@ func FuzzSizes(f *testing.F) {
 		if err != nil || n != 2 {
 			t.Errorf("%d files: %v", n, err)
 		}
-		if Sizes(bytes.NewReader(manifest[:len(manifest)-3]), func(sheaf.File) bool { return true }) == nil {
+		if ScanSizes(bytes.NewReader(manifest[:len(manifest)-3]), func(sheaf.File) bool { return true }) == nil {
 			t.Error("a manifest that is cut off was accepted")
 		}
 	})

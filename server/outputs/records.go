@@ -1,6 +1,4 @@
-// Package records reads the records of executions from the nodes that keep them, in the order in which the caller
-// names them.
-package records
+package outputs
 
 import (
 	"context"
@@ -11,12 +9,12 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// atOnce is how many records are requested from all nodes at once. It keeps the requests below the limit of a message,
+// recordBatchSize is how many records are requested from all nodes at once. It keeps the requests below the limit of a message,
 // however the records are spread.
-const atOnce = 10_000
+const recordBatchSize = 10_000
 
-// Item names a record.
-type Item struct {
+// RecordRef names a record.
+type RecordRef struct {
 	Node      sheaf.NodeID
 	Run       sheaf.RunID
 	Partition int
@@ -25,19 +23,19 @@ type Item struct {
 	Optional  bool // if its node does not provide it, the reader calls Lost and continues
 }
 
-// Reader reads records. Add items, and call Flush at the end.
-type Reader struct {
+// RecordReader reads records. Add items, and call Flush at the end.
+type RecordReader struct {
 	Node func(sheaf.NodeID) (wire.NodesClient, error)
 	Logs bool
 	// Each receives each message about a record, in the order of the items. The last one about an item has neither More
 	// nor ManifestMore.
-	Each func(Item, *wire.ReadRecordsReply) error
+	Each func(RecordRef, *wire.ReadRecordsReply) error
 	// Failed converts the error of a node.
 	Failed func(sheaf.NodeID, error) error
 	// Lost receives, in place of Each, an optional item that could not be read.
-	Lost func(Item) error
+	Lost func(RecordRef) error
 
-	order []Item
+	order []RecordRef
 	asks  map[source]*wire.ReadRecordsRequest
 }
 
@@ -48,11 +46,11 @@ type source struct {
 	optional bool // a stream ends at its first missing record
 }
 
-// ErrMissing is the error of a node that keeps fewer records than it was asked for.
-var ErrMissing = errors.New("the node no longer has the record")
+// ErrRecordMissing is the error of a node that keeps fewer records than it was asked for.
+var ErrRecordMissing = errors.New("the node no longer has the record")
 
 // Add reads another record, and everything before it if enough was added.
-func (r *Reader) Add(ctx context.Context, i Item) error {
+func (r *RecordReader) Add(ctx context.Context, i RecordRef) error {
 	if r.asks == nil {
 		r.asks = map[source]*wire.ReadRecordsRequest{}
 	}
@@ -68,14 +66,14 @@ func (r *Reader) Add(ctx context.Context, i Item) error {
 		ask.First, ask.Count, ask.Attempt = append(ask.First, uint32(i.Partition)), append(ask.Count, 1), append(ask.Attempt, i.Attempt)
 	}
 	r.order = append(r.order, i)
-	if len(r.order) >= atOnce {
+	if len(r.order) >= recordBatchSize {
 		return r.Flush(ctx)
 	}
 	return nil
 }
 
 // Flush reads all records that were added.
-func (r *Reader) Flush(ctx context.Context) error {
+func (r *RecordReader) Flush(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	streams := map[source]receiver{}
@@ -90,12 +88,12 @@ func (r *Reader) Flush(ctx context.Context) error {
 		from := source{i.Node, i.Run, i.Optional}
 		for more, begun := true, false; more; begun = true {
 			var reply *wire.ReadRecordsReply
-			err := ErrMissing
+			err := ErrRecordMissing
 			if recv := streams[from]; recv != nil {
 				reply, err = recv()
 			}
 			if errors.Is(err, io.EOF) {
-				err = ErrMissing
+				err = ErrRecordMissing
 			}
 			if err != nil && i.Optional && !begun && ctx.Err() == nil {
 				streams[from] = nil
@@ -120,7 +118,7 @@ func (r *Reader) Flush(ctx context.Context) error {
 // receiver returns the next message of a stream.
 type receiver func() (*wire.ReadRecordsReply, error)
 
-func (r *Reader) open(ctx context.Context, node sheaf.NodeID, req *wire.ReadRecordsRequest) (receiver, error) {
+func (r *RecordReader) open(ctx context.Context, node sheaf.NodeID, req *wire.ReadRecordsRequest) (receiver, error) {
 	conn, err := r.Node(node)
 	if err != nil {
 		return nil, err

@@ -1,7 +1,4 @@
-// Package provenance finds out where a file of a run's result comes from: its parts, and the inputs that the
-// partitions which made them have read. It holds one piece of the manifests at a time, however long they are, and
-// passes each result on as it finds it.
-package provenance
+package outputs
 
 import (
 	"bufio"
@@ -18,17 +15,17 @@ import (
 // to six bytes for each of its 4096.
 const window = 64 << 10
 
-// Found receives the results, in the order of the manifest.
-type Found struct {
+// FileVisitor receives the results, in the order of the manifest.
+type FileVisitor struct {
 	// File starts a file. Its Parts are not set.
 	File func(f sheaf.File) error
 	// Part is a part of the file that started last.
 	Part func(p sheaf.Part) error
 }
 
-// Find searches a merged manifest for a path of an output. It reports the file there, or all files below the
+// FindFiles searches a merged manifest for a path of an output. It reports the file there, or all files below the
 // directory there. The path "" stands for the whole output.
-func Find(manifest io.Reader, output, path string, found Found) error {
+func FindFiles(manifest io.Reader, output, path string, found FileVisitor) error {
 	in := bufio.NewReaderSize(manifest, window)
 	file, below := prefixes(output, path)
 	encoded := append(head(output), `,"path_b64":`...)
@@ -90,7 +87,7 @@ func prefixes(output, path string) (file, below []byte) {
 }
 
 // read decodes one line piece by piece.
-func read(in io.Reader, wanted func(path string) bool, found Found) error {
+func read(in io.Reader, wanted func(path string) bool, found FileVisitor) error {
 	dec := json.NewDecoder(in)
 	var f sheaf.File
 	var b64 struct{ path, link, header []byte }

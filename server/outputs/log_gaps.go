@@ -1,6 +1,4 @@
-// Package gaps finds the partitions whose logs lack bytes because they printed more than is kept. The replicated log
-// does not record this, so the package asks the nodes that keep the records, each of them once for a run.
-package gaps
+package outputs
 
 import (
 	"context"
@@ -21,18 +19,18 @@ import (
 )
 
 const (
-	// atOnce is how many nodes are asked at the same time.
-	atOnce = 32
-	// patience is how long a node may take to answer. It reads an index, or once all records if an earlier version
+	// maxGapQueries is how many nodes are asked at the same time.
+	maxGapQueries = 32
+	// gapQueryTimeout is how long a node may take to answer. It reads an index, or once all records if an earlier version
 	// wrote them.
-	patience = 10 * time.Second
+	gapQueryTimeout = 10 * time.Second
 )
 
 // Gap is the number of bytes that are missing from an execution's logs.
 type Gap struct{ Stdout, Stderr int64 }
 
-// Finder remembers the answers of the nodes. It is for one snapshot and one goroutine.
-type Finder struct {
+// GapFinder remembers the answers of the nodes. It is for one snapshot and one goroutine.
+type GapFinder struct {
 	Snapshot *state.Snapshot
 	Node     func(sheaf.NodeID) (wire.NodesClient, error)
 
@@ -49,27 +47,27 @@ type answers struct {
 	left   bool // tasks left files that are not kept
 }
 
-// Of returns how many bytes are missing from the logs of a committed output. It fails if the output's node does not
+// Lookup returns how many bytes are missing from the logs of a committed output. It fails if the output's node does not
 // answer. A node of an earlier version cannot tell, and counts as one that misses nothing.
-func (f *Finder) Of(ctx context.Context, m state.Made) (Gap, error) {
+func (f *GapFinder) Lookup(ctx context.Context, m state.Made) (Gap, error) {
 	a := f.ask(ctx, m.Run)
 	return a.gaps[m.Row.Node][execution{uint32(m.Partition), m.Row.Attempt}], a.silent[m.Row.Node]
 }
 
-// Whole reports whether the stdout of a committed output is complete. It is not if the output's node does not answer.
-func (f *Finder) Whole(ctx context.Context) func(state.Made) bool {
+// StdoutComplete reports whether the stdout of a committed output is complete. It is not if the output's node does not answer.
+func (f *GapFinder) StdoutComplete(ctx context.Context) func(state.Made) bool {
 	return func(m state.Made) bool {
-		gap, err := f.Of(ctx, m)
+		gap, err := f.Lookup(ctx, m)
 		return err == nil && gap.Stdout == 0
 	}
 }
 
-// InRun sums up the bytes that are missing from the logs of a run's committed partitions and its reduce. The error
+// RunGaps sums up the bytes that are missing from the logs of a run's committed partitions and its reduce. The error
 // says why there may be more.
-func (f *Finder) InRun(ctx context.Context, r *state.Run) (list []sheaf.LogGap, unknown error) {
+func (f *GapFinder) RunGaps(ctx context.Context, r *state.Run) (list []sheaf.LogGap, unknown error) {
 	stdout, stderr := sheaf.LogGap{Log: "stdout"}, sheaf.LogGap{Log: "stderr"}
 	add := func(partition int, m state.Made) {
-		gap, err := f.Of(ctx, m)
+		gap, err := f.Lookup(ctx, m)
 		if unknown == nil {
 			unknown = err
 		}
@@ -101,12 +99,12 @@ func (f *Finder) InRun(ctx context.Context, r *state.Run) (list []sheaf.LogGap, 
 }
 
 // LeftFiles reports whether tasks of a run that succeeded left files that are not kept.
-func (f *Finder) LeftFiles(ctx context.Context, r *state.Run) bool {
+func (f *GapFinder) LeftFiles(ctx context.Context, r *state.Run) bool {
 	return r.Partitions != nil && f.ask(ctx, r).left
 }
 
 // any reports whether logs may lack bytes, of the run or of a run whose outputs it took over.
-func (f *Finder) any(ctx context.Context, r *state.Run) bool {
+func (f *GapFinder) any(ctx context.Context, r *state.Run) bool {
 	a := f.ask(ctx, r)
 	found := len(a.gaps)+len(a.silent) > 0
 	for _, id := range r.Reuse.Makers {
@@ -119,7 +117,7 @@ func (f *Finder) any(ctx context.Context, r *state.Run) bool {
 }
 
 // ask asks all nodes that have outputs of the run, unless it has asked them already.
-func (f *Finder) ask(ctx context.Context, r *state.Run) *answers {
+func (f *GapFinder) ask(ctx context.Context, r *state.Run) *answers {
 	if a := f.runs[r]; a != nil {
 		return a
 	}
@@ -138,7 +136,7 @@ func (f *Finder) ask(ctx context.Context, r *state.Run) *answers {
 		nodes[r.Reduce.Node] = struct{}{}
 	}
 	var g errgroup.Group
-	g.SetLimit(atOnce)
+	g.SetLimit(maxGapQueries)
 	for number := range nodes {
 		g.Go(func() error {
 			found, left, err := f.read(ctx, number, r.ID)
@@ -158,7 +156,7 @@ func (f *Finder) ask(ctx context.Context, r *state.Run) *answers {
 	return a
 }
 
-func (f *Finder) read(ctx context.Context, number uint32, run sheaf.RunID) (found map[execution]Gap, left bool, err error) {
+func (f *GapFinder) read(ctx context.Context, number uint32, run sheaf.RunID) (found map[execution]Gap, left bool, err error) {
 	n := f.Snapshot.NodeByNumber(number)
 	if n == nil || n.Status == sheaf.NodeDown {
 		return nil, false, fmt.Errorf("the node that keeps records of run %s is gone", run)
@@ -167,7 +165,7 @@ func (f *Finder) read(ctx context.Context, number uint32, run sheaf.RunID) (foun
 	if err != nil {
 		return nil, false, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, gapQueryTimeout)
 	defer cancel()
 	stream, err := conn.ReadGaps(ctx, &wire.ReadGapsRequest{Run: string(run)})
 	if err != nil {

@@ -1,4 +1,4 @@
-package provenance_test
+package outputs
 
 import (
 	"bytes"
@@ -8,7 +8,6 @@ import (
 	"testing"
 	"testing/iotest"
 
-	"github.com/sheaf-run/agent/server/provenance"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -75,7 +74,7 @@ func TestFind(t *testing.T) {
 				}
 				n = 0
 			}
-			err := provenance.Find(in, c.output, c.path, provenance.Found{
+			err := FindFiles(in, c.output, c.path, FileVisitor{
 				File: func(f sheaf.File) error {
 					end()
 					got.WriteString(f.Path)
@@ -97,14 +96,14 @@ func TestFind(t *testing.T) {
 }
 
 func TestFindBroken(t *testing.T) {
-	found := provenance.Found{File: func(sheaf.File) error { return nil }, Part: func(sheaf.Part) error { return nil }}
+	found := FileVisitor{File: func(sheaf.File) error { return nil }, Part: func(sheaf.Part) error { return nil }}
 	for _, text := range []string{`{"output":"out","path":"c","size":`, `{"output":"out","path":"c","size":1,"parts":[{]}`,
 		`{"output":"out","path":"c","parts":[{"partition":"x"}]}`} {
-		if err := provenance.Find(strings.NewReader(text), "out", "c", found); err == nil {
+		if err := FindFiles(strings.NewReader(text), "out", "c", found); err == nil {
 			t.Errorf("%s is read as a manifest", text)
 		}
 	}
-	if err := provenance.Find(iotest.TimeoutReader(iotest.OneByteReader(bytes.NewReader(manifest()))), "out", "c", found); err == nil {
+	if err := FindFiles(iotest.TimeoutReader(iotest.OneByteReader(bytes.NewReader(manifest()))), "out", "c", found); err == nil {
 		t.Error("a manifest that breaks off is read as if it were whole")
 	}
 }

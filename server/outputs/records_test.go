@@ -1,4 +1,4 @@
-package records
+package outputs
 
 import (
 	"context"
@@ -13,15 +13,15 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// node has the records of the partitions below 10.
-type node struct{ wire.NodesClient }
+// recordNode has the records of the partitions below 10.
+type recordNode struct{ wire.NodesClient }
 
 type recordStream struct {
 	grpc.ClientStream
 	partitions []uint32
 }
 
-func (node) ReadRecords(_ context.Context, req *wire.ReadRecordsRequest, _ ...grpc.CallOption) (wire.Nodes_ReadRecordsClient, error) {
+func (recordNode) ReadRecords(_ context.Context, req *wire.ReadRecordsRequest, _ ...grpc.CallOption) (wire.Nodes_ReadRecordsClient, error) {
 	s := &recordStream{}
 	for i, first := range req.First {
 		for n := range req.Count[i] {
@@ -42,7 +42,7 @@ func (s *recordStream) Recv() (*wire.ReadRecordsReply, error) {
 
 // TestOptionalRecords guards against results that could not be fetched because the log of a failed partition was gone.
 func TestOptionalRecords(t *testing.T) {
-	for want, items := range map[string][]Item{
+	for want, items := range map[string][]RecordRef{
 		"0 lost 2 ":  {{Node: "up"}, {Node: "gone", Partition: 1, Optional: true}, {Node: "up", Partition: 2}},
 		"lost 1 ":    {{Node: "up", Partition: 10, Optional: true}, {Node: "up", Partition: 1}},
 		"0 1 ":       {{Node: "up", Optional: true}, {Node: "up", Partition: 1}},
@@ -50,15 +50,18 @@ func TestOptionalRecords(t *testing.T) {
 		"lost error": {{Node: "gone", Optional: true}, {Node: "up", Partition: 10}},
 	} {
 		got := ""
-		r := Reader{
+		r := RecordReader{
 			Node: func(id sheaf.NodeID) (wire.NodesClient, error) {
 				if id == "gone" {
 					return nil, errors.New("it is down")
 				}
-				return node{}, nil
+				return recordNode{}, nil
 			},
-			Each:   func(_ Item, reply *wire.ReadRecordsReply) error { got += fmt.Sprint(reply.Partition, " "); return nil },
-			Lost:   func(Item) error { got += "lost "; return nil },
+			Each: func(_ RecordRef, reply *wire.ReadRecordsReply) error {
+				got += fmt.Sprint(reply.Partition, " ")
+				return nil
+			},
+			Lost:   func(RecordRef) error { got += "lost "; return nil },
 			Failed: func(_ sheaf.NodeID, err error) error { return err },
 		}
 		var err error

@@ -1,4 +1,4 @@
-package provenance
+package outputs
 
 import (
 	"bufio"
@@ -11,9 +11,9 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// Sizes calls each with the output, path, size and link of every file of a merged manifest, in order, until it returns
+// ScanSizes calls each with the output, path, size and link of every file of a merged manifest, in order, until it returns
 // false. The other fields may be missing: it reads only the beginning of most lines.
-func Sizes(manifest io.Reader, each func(sheaf.File) bool) error {
+func ScanSizes(manifest io.Reader, each func(sheaf.File) bool) error {
 	in := bufio.NewReaderSize(manifest, window)
 	for more := true; more; {
 		begin, err := in.ReadSlice('\n')
@@ -31,7 +31,7 @@ func Sizes(manifest io.Reader, each func(sheaf.File) bool) error {
 			continue
 		}
 		rest := &line{in: in, ended: whole}
-		found := Found{File: func(f sheaf.File) error { more = each(f); return errOther }}
+		found := FileVisitor{File: func(f sheaf.File) error { more = each(f); return errOther }}
 		if err := read(io.MultiReader(bytes.NewReader(bytes.Clone(begin)), rest), func(string) bool { return true }, found); err != nil {
 			return err
 		}

@@ -1,4 +1,4 @@
-package gaps
+package outputs
 
 import (
 	"context"
@@ -17,26 +17,26 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// node answers like a client, or with an error.
-type node struct {
+// gapNode answers like a client, or with an error.
+type gapNode struct {
 	wire.NodesClient
 	gaps  []*wire.Gaps
 	err   error
 	asked int
 }
 
-func (n *node) ReadGaps(context.Context, *wire.ReadGapsRequest, ...grpc.CallOption) (grpc.ServerStreamingClient[wire.Gaps], error) {
+func (n *gapNode) ReadGaps(context.Context, *wire.ReadGapsRequest, ...grpc.CallOption) (grpc.ServerStreamingClient[wire.Gaps], error) {
 	n.asked++
-	return &answer{rest: n.gaps, err: n.err}, nil
+	return &gapStream{rest: n.gaps, err: n.err}, nil
 }
 
-type answer struct {
+type gapStream struct {
 	grpc.ClientStream
 	rest []*wire.Gaps
 	err  error
 }
 
-func (a *answer) Recv() (*wire.Gaps, error) {
+func (a *gapStream) Recv() (*wire.Gaps, error) {
 	if len(a.rest) == 0 {
 		if a.err != nil {
 			return nil, a.err
@@ -48,9 +48,9 @@ func (a *answer) Recv() (*wire.Gaps, error) {
 	return m, nil
 }
 
-// TestFinder uses four partitions on two nodes. The committed attempt at the last one is not the attempt whose log
+// TestGapFinder uses four partitions on two nodes. The committed attempt at the last one is not the attempt whose log
 // lacks bytes.
-func TestFinder(t *testing.T) {
+func TestGapFinder(t *testing.T) {
 	store := state.New(&state.MemoryChunks{})
 	txn := store.Begin(1, 1)
 	for _, id := range []sheaf.NodeID{"a", "b"} {
@@ -63,29 +63,30 @@ func TestFinder(t *testing.T) {
 	}
 	txn.Commit()
 	snap := store.Snapshot()
-	a := &node{gaps: []*wire.Gaps{{Partition: []uint32{0, 1}, Attempt: []uint32{1, 1}, Stdout: []uint64{100, 1}, Stderr: []uint64{0, 0}}}}
+	a := &gapNode{gaps: []*wire.Gaps{{Partition: []uint32{0, 1}, Attempt: []uint32{1, 1}, Stdout: []uint64{100, 1},
+		Stderr: []uint64{0, 0}}}}
 	for name, c := range map[string]struct {
-		b       *node
+		b       *gapNode
 		whole   string // by partition
 		stderr  int64
 		unknown string
 	}{
-		"both answer": {&node{gaps: []*wire.Gaps{{Partition: []uint32{2}, Attempt: []uint32{1}, Stdout: []uint64{0},
+		"both answer": {&gapNode{gaps: []*wire.Gaps{{Partition: []uint32{2}, Attempt: []uint32{1}, Stdout: []uint64{0},
 			Stderr: []uint64{7}}}}, "nyyy", 7, ""},
-		"an earlier version": {&node{err: status.Error(codes.Unimplemented, "unknown method")}, "nyyy", 0, ""},
-		"one is silent":      {&node{err: errors.New("connection refused")}, "nynn", 0, "connection refused"},
-		"nonsense":           {&node{gaps: []*wire.Gaps{{Partition: []uint32{2}}}}, "nynn", 0, "different lengths"},
+		"an earlier version": {&gapNode{err: status.Error(codes.Unimplemented, "unknown method")}, "nyyy", 0, ""},
+		"one is silent":      {&gapNode{err: errors.New("connection refused")}, "nynn", 0, "connection refused"},
+		"nonsense":           {&gapNode{gaps: []*wire.Gaps{{Partition: []uint32{2}}}}, "nynn", 0, "different lengths"},
 	} {
 		a.asked = 0
-		f := &Finder{Snapshot: snap, Node: func(id sheaf.NodeID) (wire.NodesClient, error) {
-			return map[sheaf.NodeID]*node{"a": a, "b": c.b}[id], nil
+		f := &GapFinder{Snapshot: snap, Node: func(id sheaf.NodeID) (wire.NodesClient, error) {
+			return map[sheaf.NodeID]*gapNode{"a": a, "b": c.b}[id], nil
 		}}
-		whole, got := f.Whole(t.Context()), ""
+		whole, got := f.StdoutComplete(t.Context()), ""
 		for i := range 4 {
 			m, _ := snap.Origin(snap.Run("r"), i)
 			got += map[bool]string{true: "y", false: "n"}[whole(m)]
 		}
-		list, err := f.InRun(t.Context(), snap.Run("r"))
+		list, err := f.RunGaps(t.Context(), snap.Run("r"))
 		if got != c.whole || (err == nil) != (c.unknown == "") || err != nil && !strings.Contains(err.Error(), c.unknown) {
 			t.Errorf("%s: whole are %s, want %s; %v", name, got, c.whole, err)
 		}

@@ -1,4 +1,4 @@
-package provenance
+package outputs
 
 import (
 	"context"
@@ -13,8 +13,8 @@ type Chunks interface {
 	Chunk(r *state.Run, seq int) ([]byte, error)
 }
 
-// Read lists the data that a partition reads: its first atoms, and their total number.
-type Read struct {
+// ShardInfo lists the data that a partition reads: its first atoms, and their total number.
+type ShardInfo struct {
 	Partition int
 	Key       string
 	Atoms     []sheaf.Atom
@@ -22,13 +22,13 @@ type Read struct {
 	Bytes     int64 // of all atoms; 0 without a split
 }
 
-// Shards calls yield for each of the run's partitions first to first+count-1, in order, with at most `most` of its
+// ScanShards calls yield for each of the run's partitions first to first+count-1, in order, with at most `most` of its
 // atoms. It holds the chunks of these partitions in memory.
-func Shards(ctx context.Context, chunks Chunks, r *state.Run, first, count, most int, yield func(Read) error) error {
+func ScanShards(ctx context.Context, chunks Chunks, r *state.Run, first, count, most int, yield func(ShardInfo) error) error {
 	if !r.Job.Splits() || len(r.Job.Inputs) == 0 && r.Job.Split.Columns() == nil {
 		atoms := atomsOf(shard.Whole(r.Job.Inputs))
 		for i := range count {
-			if err := yield(Read{Partition: first + i, Atoms: atoms[:min(len(atoms), most)], Total: len(atoms)}); err != nil {
+			if err := yield(ShardInfo{Partition: first + i, Atoms: atoms[:min(len(atoms), most)], Total: len(atoms)}); err != nil {
 				return err
 			}
 		}
@@ -54,7 +54,7 @@ func Shards(ctx context.Context, chunks Chunks, r *state.Run, first, count, most
 		data = append(data, b)
 	}
 	return shard.Scan(data, first, count, func(v *shard.View) error {
-		read := Read{Partition: v.Index, Key: v.Key, Total: len(v.Atoms), Bytes: v.Bytes}
+		read := ShardInfo{Partition: v.Index, Key: v.Key, Total: len(v.Atoms), Bytes: v.Bytes}
 		if len(r.Job.Inputs) == 0 {
 			read.Total = 0
 			return yield(read)
