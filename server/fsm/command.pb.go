@@ -83,7 +83,7 @@ type RetryRun_Which int32
 const (
 	RetryRun_WHICH_FAILED     RetryRun_Which = 0 // failed and cancelled partitions; or the split, merge or reduce, if that failed
 	RetryRun_WHICH_PARTITIONS RetryRun_Which = 1 // the partitions in first and count; none may have succeeded
-	RetryRun_WHICH_LOST       RetryRun_Which = 2 // committed partitions whose output lies on a node that is down
+	RetryRun_WHICH_LOST       RetryRun_Which = 2 // committed partitions whose output is on a node that is down
 )
 
 // Enum value maps for RetryRun_Which.
@@ -182,7 +182,7 @@ func (WriteSecret_What) EnumDescriptor() ([]byte, []int) {
 // Command is one entry of the log.
 type Command struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Cluster time, Unix milliseconds, stamped by the leader. It never goes back: the state machine takes the later of
+	// Cluster time, Unix milliseconds, stamped by the leader. It never decreases: the state machine takes the later of
 	// this time and its own.
 	TimeMs int64 `protobuf:"varint,1,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"`
 	// Types that are valid to be assigned to Body:
@@ -920,7 +920,7 @@ type StartStanding struct {
 	JobJson   []byte                 `protobuf:"bytes,5,opt,name=job_json,json=jobJson,proto3" json:"job_json,omitempty"` // its job
 	DueMs     int64                  `protobuf:"varint,6,opt,name=due_ms,json=dueMs,proto3" json:"due_ms,omitempty"`      // the scheduled time that is due; 0 for a start by request
 	NextMs    int64                  `protobuf:"varint,7,opt,name=next_ms,json=nextMs,proto3" json:"next_ms,omitempty"`   // the next scheduled time
-	// Not 0: due_ms was missed, and this is the missed time that the run makes up for. The run waits for earlier ones.
+	// Not 0: due_ms was missed, and this is the missed time that the run catches up on. The run waits for earlier ones.
 	LateMs int64  `protobuf:"varint,8,opt,name=late_ms,json=lateMs,proto3" json:"late_ms,omitempty"`
 	Skip   string `protobuf:"bytes,9,opt,name=skip,proto3" json:"skip,omitempty"`  // not empty: why there is no run for due_ms. Without a run, nothing starts
 	Home   string `protobuf:"bytes,10,opt,name=home,proto3" json:"home,omitempty"` // of a job with multiregion, as in RegisterJob
@@ -1131,7 +1131,7 @@ func (x *InputDigest) GetDigest() []byte {
 	return nil
 }
 
-// ConfirmNotices says which notices their receivers have taken, and why others were not delivered.
+// ConfirmNotices records which notifications were delivered, and why others were not delivered.
 type ConfirmNotices struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Delivered     []uint64               `protobuf:"varint,1,rep,packed,name=delivered,proto3" json:"delivered,omitempty"` // their numbers
@@ -1303,7 +1303,7 @@ type RegisterNode struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	NodeJson      []byte                 `protobuf:"bytes,1,opt,name=node_json,json=nodeJson,proto3" json:"node_json,omitempty"` // sheaf.Node; Session, Status, Eligible and Registered are ignored
 	BootId        string                 `protobuf:"bytes,2,opt,name=boot_id,json=bootId,proto3" json:"boot_id,omitempty"`
-	Region        string                 `protobuf:"bytes,3,opt,name=region,proto3" json:"region,omitempty"` // not empty: the node stands for this region of the federation, and boot_id is its cluster's ID
+	Region        string                 `protobuf:"bytes,3,opt,name=region,proto3" json:"region,omitempty"` // not empty: the node represents this region of the federation, and boot_id is its cluster's ID
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1748,7 +1748,7 @@ func (x *SealManifest) GetSeal() *wire.ManifestSeal {
 	return nil
 }
 
-// ApplyPlan places executions. The state machine checks each placement again, refuses those that no longer fit, and
+// ApplyPlan places executions. The state machine checks each placement again, rejects those that no longer fit, and
 // places the rest.
 type ApplyPlan struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1800,7 +1800,7 @@ type Placement struct {
 	Run           string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
 	Kind          wire.Kind              `protobuf:"varint,2,opt,name=kind,proto3,enum=sheaf.wire.v1.Kind" json:"kind,omitempty"`
 	Node          string                 `protobuf:"bytes,3,opt,name=node,proto3" json:"node,omitempty"`
-	Session       uint64                 `protobuf:"varint,4,opt,name=session,proto3" json:"session,omitempty"`    // the node's session; any other refuses the placement
+	Session       uint64                 `protobuf:"varint,4,opt,name=session,proto3" json:"session,omitempty"`    // the node's session; any other rejects the placement
 	First         []uint32               `protobuf:"varint,5,rep,packed,name=first,proto3" json:"first,omitempty"` // ranges of pending partitions; empty for other kinds
 	Count         []uint32               `protobuf:"varint,6,rep,packed,name=count,proto3" json:"count,omitempty"`
 	Backup        bool                   `protobuf:"varint,7,opt,name=backup,proto3" json:"backup,omitempty"` // the partitions are assigned elsewhere and get a second attempt
@@ -2123,13 +2123,13 @@ func (x *RetryRun) GetCount() []uint32 {
 	return nil
 }
 
-// InvalidateOutput says that committed outputs are lost and must be made again. It affects only outputs whose
+// InvalidateOutput records that committed outputs are lost and must be produced again. It affects only outputs whose
 // committed attempt it names.
 type InvalidateOutput struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Outputs *wire.Executions       `protobuf:"bytes,1,opt,name=outputs,proto3" json:"outputs,omitempty"`
 	Reason  string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
-	// For a finished run, record only that the outputs are lost; RetryRun makes them again.
+	// For a finished run, record only that the outputs are lost; RetryRun produces them again.
 	Note          bool `protobuf:"varint,3,opt,name=note,proto3" json:"note,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2545,7 +2545,7 @@ type ChangeRun struct {
 	Run           string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
 	Held          *bool                  `protobuf:"varint,2,opt,name=held,proto3,oneof" json:"held,omitempty"`               // paused: nothing more of it is placed
 	Priority      *uint32                `protobuf:"varint,3,opt,name=priority,proto3,oneof" json:"priority,omitempty"`       // 1..100
-	Parallelism   *uint32                `protobuf:"varint,4,opt,name=parallelism,proto3,oneof" json:"parallelism,omitempty"` // executions under way at once, instead of the job's limit; 0 means no limit
+	Parallelism   *uint32                `protobuf:"varint,4,opt,name=parallelism,proto3,oneof" json:"parallelism,omitempty"` // executions in flight, instead of the job's limit; 0 means no limit
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2617,7 +2617,7 @@ type WriteSecret struct {
 	Name          string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
 	Jobs          []string               `protobuf:"bytes,4,rep,name=jobs,proto3" json:"jobs,omitempty"` // patterns; if empty, keep the existing ones, or use "*" for a new secret
 	Sealed        []byte                 `protobuf:"bytes,5,opt,name=sealed,proto3" json:"sealed,omitempty"`
-	Version       uint64                 `protobuf:"varint,6,opt,name=version,proto3" json:"version,omitempty"` // WHAT_RESEAL: version of the value that was resealed; any other refuses it
+	Version       uint64                 `protobuf:"varint,6,opt,name=version,proto3" json:"version,omitempty"` // WHAT_RESEAL: version of the value that was resealed; any other rejects it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2955,8 +2955,8 @@ func (*ChangeNode_Purge_) isChangeNode_Change() {}
 
 func (*ChangeNode_Tell_) isChangeNode_Change() {}
 
-// MoveOutputs says that another node has copies of committed outputs, and holds them from now on. It skips outputs
-// that lie elsewhere, or whose committed attempt is another.
+// MoveOutputs records that another node has copies of committed outputs, and holds them from now on. It skips outputs
+// that are stored elsewhere, or whose committed attempt differs.
 type MoveOutputs struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Outputs       *wire.Executions       `protobuf:"bytes,1,opt,name=outputs,proto3" json:"outputs,omitempty"`
@@ -3028,15 +3028,15 @@ func (x *MoveOutputs) GetMergeAttempt() uint32 {
 // WriteACL changes access rules. It makes all changes or none.
 type WriteACL struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// put_tokens holds one management token, the cluster's first. Refused if there has been one, unless reset_index is
-	// the index at which it was made.
+	// put_tokens holds one management token, the cluster's first. Rejected if there has been one, unless reset_index is
+	// the index at which it was created.
 	Bootstrap      bool         `protobuf:"varint,1,opt,name=bootstrap,proto3" json:"bootstrap,omitempty"`
 	ResetIndex     uint64       `protobuf:"varint,2,opt,name=reset_index,json=resetIndex,proto3" json:"reset_index,omitempty"`
 	PutPolicies    []*ACLPolicy `protobuf:"bytes,3,rep,name=put_policies,json=putPolicies,proto3" json:"put_policies,omitempty"`
 	DeletePolicies []string     `protobuf:"bytes,4,rep,name=delete_policies,json=deletePolicies,proto3" json:"delete_policies,omitempty"` // tokens keep their other policies
 	PutTokens      []*ACLToken  `protobuf:"bytes,5,rep,name=put_tokens,json=putTokens,proto3" json:"put_tokens,omitempty"`                // all must be new
 	DeleteTokens   []string     `protobuf:"bytes,6,rep,name=delete_tokens,json=deleteTokens,proto3" json:"delete_tokens,omitempty"`       // accessors
-	ReapExpired    bool         `protobuf:"varint,7,opt,name=reap_expired,json=reapExpired,proto3" json:"reap_expired,omitempty"`         // delete expired tokens, at most 1,000 at once
+	ReapExpired    bool         `protobuf:"varint,7,opt,name=reap_expired,json=reapExpired,proto3" json:"reap_expired,omitempty"`         // delete expired tokens, at most 1,000 per command
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -3277,7 +3277,7 @@ type WriteNamespace struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Name        string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Description string                 `protobuf:"bytes,2,opt,name=description,proto3" json:"description,omitempty"`
-	// Refused while the namespace has unfinished runs. Finished runs are deleted with it.
+	// Rejected while the namespace has unfinished runs. Finished runs are deleted with it.
 	Delete        bool `protobuf:"varint,3,opt,name=delete,proto3" json:"delete,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3334,7 +3334,7 @@ func (x *WriteNamespace) GetDelete() bool {
 	return false
 }
 
-// AdoptOutputs takes over outputs for partitions of a newly split run. Earlier runs of the same job made them from
+// AdoptOutputs reuses outputs for partitions of a newly split run. Earlier runs of the same job produced them from
 // equal shards. The state machine checks each partition again: if the output is no longer committed, or the partition
 // is not pending, it is skipped and runs. Nothing of the run is placed until done is set.
 type AdoptOutputs struct {
@@ -3342,7 +3342,7 @@ type AdoptOutputs struct {
 	Run           string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
 	SplitAttempt  uint32                 `protobuf:"varint,2,opt,name=split_attempt,json=splitAttempt,proto3" json:"split_attempt,omitempty"` // of the manifest that was compared
 	Sources       []*AdoptOutputs_Source `protobuf:"bytes,3,rep,name=sources,proto3" json:"sources,omitempty"`
-	Done          bool                   `protobuf:"varint,4,opt,name=done,proto3" json:"done,omitempty"` // partitions that were not taken over by now run
+	Done          bool                   `protobuf:"varint,4,opt,name=done,proto3" json:"done,omitempty"` // partitions that were not reused by now run
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3405,7 +3405,7 @@ func (x *AdoptOutputs) GetDone() bool {
 	return false
 }
 
-// NoteConflict says that the outputs of two partitions cannot be merged as the run's job requires. It refers to these
+// NoteConflict records that the outputs of two partitions cannot be merged as the run's job requires. It refers to these
 // exact outputs, and is ignored if either partition has committed another one or none.
 type NoteConflict struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3552,7 +3552,7 @@ func (x *RaiseLevel) GetLevel() uint32 {
 	return 0
 }
 
-// FollowAccess takes over access rules of another cluster, the one in the authoritative region of the federation. Needs
+// FollowAccess replicates the access rules of another cluster, the one in the authoritative region of the federation. Needs
 // the level "regions".
 type FollowAccess struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3560,8 +3560,8 @@ type FollowAccess struct {
 	Cluster string `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
 	// If not 0, begin to follow only if no policy or namespace was written after this index.
 	IfIndex uint64              `protobuf:"varint,2,opt,name=if_index,json=ifIndex,proto3" json:"if_index,omitempty"`
-	Changes *wire.AccessChanges `protobuf:"bytes,3,opt,name=changes,proto3" json:"changes,omitempty"` // refused unless the cluster is the one that this one follows
-	// That cluster has taken over the rules of the one that this cluster followed so far, or of this cluster itself. So the
+	Changes *wire.AccessChanges `protobuf:"bytes,3,opt,name=changes,proto3" json:"changes,omitempty"` // rejected unless the cluster is the one that this one follows
+	// That cluster has inherited the rules of the one that this cluster followed so far, or of this cluster itself. So the
 	// rows from the former one, or the global tokens of this one, count as copied from there.
 	Continues     bool `protobuf:"varint,4,opt,name=continues,proto3" json:"continues,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -3720,7 +3720,7 @@ func (x *ChangeShare) GetSeal() *wire.ManifestSeal {
 	return nil
 }
 
-// RegionSilent says that a region has not answered for longer than the run's job allows. The job decides what happens
+// RegionSilent records that a region has been silent for longer than the run's job allows. The job decides what happens
 // to its share.
 type RegionSilent struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3782,7 +3782,7 @@ func (x *RegionSilent) GetSession() uint64 {
 	return 0
 }
 
-// RemoveRegion ends all claims of another region for good: the partitions that it has, and the runs that it assigned to
+// RemoveRegion permanently ends all claims of another region: the partitions that it has, and the runs that it assigned to
 // this one.
 type RemoveRegion struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3935,7 +3935,7 @@ func (x *ChangeNode_Drain) GetDeadlineMs() int64 {
 	return 0
 }
 
-// EndDrain says that the node is empty, or that it goes back into use.
+// EndDrain records that the node is empty, or that it goes back into use.
 type ChangeNode_EndDrain struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Cancel        bool                   `protobuf:"varint,1,opt,name=cancel,proto3" json:"cancel,omitempty"` // the node is eligible again
@@ -3980,7 +3980,7 @@ func (x *ChangeNode_EndDrain) GetCancel() bool {
 	return false
 }
 
-// Purge forgets a node that is down. Outputs that lie only there are lost.
+// Purge forgets a node that is down. Outputs that are stored only there are lost.
 type ChangeNode_Purge struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Force         bool                   `protobuf:"varint,1,opt,name=force,proto3" json:"force,omitempty"` // even if it has such outputs

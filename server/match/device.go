@@ -8,7 +8,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// LacksDevices says which of the requested devices a node does not have, whether or not they are in use.
+// CheckDevices returns which of the requested devices a node does not have, whether or not they are in use.
 func LacksDevices(n *sheaf.Node, need []sheaf.Device, logLevel uint32) (Code, string) {
 	if len(need) == 0 {
 		return "", ""
@@ -26,19 +26,19 @@ func LacksDevices(n *sheaf.Node, need []sheaf.Device, logLevel uint32) (Code, st
 		}
 		mixed := d
 		mixed.Mixed = true
-		text := fmt.Sprintf("one execution needs %s, the node has ", d)
+		reason := fmt.Sprintf("one execution needs %s, the node has ", d)
 		if len(same) == 0 {
-			text += "none"
+			reason += "none"
 		} else {
-			text += strings.Join(same, " and ")
+			reason += strings.Join(same, " and ")
 		}
 		if rule.Times(mixed, all) > 0 {
-			text += ", of different models: mixed = true allows them"
+			reason += ", of different models: mixed = true allows them"
 		}
-		if why := n.Attributes[sheaf.UnhealthyDevicesAttribute]; strings.Contains(why, d.Kind()+"=") {
-			text += "; " + why
+		if problem := n.Attributes[sheaf.UnhealthyDevicesAttribute]; strings.Contains(problem, d.Kind()+"=") {
+			reason += "; " + problem
 		}
-		return Devices, text
+		return Devices, reason
 	}
 	return "", ""
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-func TestLacksDevices(t *testing.T) {
+func TestCheckDevices(t *testing.T) {
 	n := node(func(n *sheaf.Node) {
 		n.Attributes[sheaf.DevicesAttribute] = "2 nvidia.com/gpu 81559MiB NVIDIA H100; 1 nvidia.com/gpu 15GiB Tesla T4"
 		n.Attributes[sheaf.UnhealthyDevicesAttribute] = "nvidia.com/gpu=3: /dev/nvidia3 does not exist"
@@ -35,9 +35,9 @@ func TestLacksDevices(t *testing.T) {
 		{"cores", sheaf.Resources{CPU: 100, Cores: 2}, "", "", 2},
 		{"too many cores", sheaf.Resources{CPU: 100, Cores: 5}, match.CPU, "needs 5 cores, the node has 4", 1},
 	} {
-		code, text := match.Of(job(func(j *sheaf.Job) { j.Task.Resources = c.need })).Lacks(n, level.Newest)
-		if code != c.code || !strings.Contains(text, c.text) {
-			t.Errorf("%s: got %s %q, want %s %q", c.name, code, text, c.code, c.text)
+		code, reason := match.Of(job(func(j *sheaf.Job) { j.Task.Resources = c.need })).Check(n, level.Newest)
+		if code != c.code || !strings.Contains(reason, c.text) {
+			t.Errorf("%s: got %s %q, want %s %q", c.name, code, reason, c.code, c.text)
 		}
 		if slots, _ := match.Slots(n, c.need); slots != c.slots {
 			t.Errorf("%s: got %d slots, want %d", c.name, slots, c.slots)

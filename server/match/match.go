@@ -18,39 +18,38 @@ type Code string
 
 // The codes, in the order in which they are tested; the first one that applies is reported.
 const (
-	Datacenter Code = "datacenter"
-	NoDriver   Code = "no_driver"
-	Unhealthy  Code = "unhealthy_driver"
-	Constraint Code = "constraint"
-	NoSource   Code = "no_source" // cannot read an input
-	NoFile     Code = "no_file"   // cannot fetch a module, or an image's archive
-	NoPlace    Code = "no_place"  // may not write to the destination of the result
-	CPU        Code = "cpu"       // the whole node is too small for one execution
-	Memory     Code = "memory"
-	Disk       Code = "disk"
-	Pids       Code = "pids"
-	Devices    Code = "devices" // has no such devices, or fewer than one execution needs
+	Datacenter    Code = "datacenter"
+	NoDriver      Code = "no_driver"
+	Unhealthy     Code = "unhealthy_driver"
+	Constraint    Code = "constraint"
+	NoSource      Code = "no_source" // cannot read an input
+	NoFile        Code = "no_file"   // cannot fetch a module, or an image's archive
+	NoDestination Code = "no_place"  // may not write to the destination of the result
+	CPU           Code = "cpu"       // the whole node is too small for one execution
+	Memory        Code = "memory"
+	Disk          Code = "disk"
+	Pids          Code = "pids"
+	Devices       Code = "devices" // has no such devices, or fewer than one execution needs
 )
 
-// Requirement holds everything that a job requires of a node. It remembers comparisons, and is not safe for
-// concurrent use.
+// Requirement holds everything that a job requires of a node. It caches comparisons, and is not safe for concurrent use.
 type Requirement struct {
-	job         *sheaf.Job
-	everywhere  bool // any datacenter will do
-	constraints []condition
-	affinities  []condition
-	weights     int // sum of the affinities' weights, without their signs
-	inputs      []Input
-	files       []Input // needed by the task's driver
+	job           *sheaf.Job
+	anyDatacenter bool // any datacenter will do
+	constraints   []condition
+	affinities    []condition
+	weights       int // sum of the affinities' weights, without their signs
+	inputs        []Input
+	files         []Input // needed by the task's driver
 }
 
-// Of returns the requirements of a job.
+// ForJob returns the requirements of a job.
 func Of(job *sheaf.Job) *Requirement {
 	r := &Requirement{job: job, inputs: Inputs(job)}
 	for _, f := range sheaf.TaskFiles(&job.Task) {
-		r.files = append(r.files, readOf("the "+f.Argument, f.URL))
+		r.files = append(r.files, newRead("the "+f.Argument, f.URL))
 	}
-	r.everywhere = len(job.Datacenters) == 0 || slices.Contains(job.Datacenters, "*")
+	r.anyDatacenter = len(job.Datacenters) == 0 || slices.Contains(job.Datacenters, "*")
 	for _, c := range job.Constraints {
 		r.constraints = append(r.constraints, compile(c))
 	}
@@ -61,44 +60,44 @@ func Of(job *sheaf.Job) *Requirement {
 	return r
 }
 
-// Lacks says which requirement of the job's tasks a node does not meet. The code is empty if it meets all. logLevel is
-// the level of the cluster's log.
-func (r *Requirement) Lacks(n *sheaf.Node, logLevel uint32) (Code, string) {
-	if !r.everywhere && !slices.ContainsFunc(r.job.Datacenters, func(pattern string) bool {
+// Check returns which requirement of the job's tasks a node does not meet. The code is empty if it meets all. logLevel is the level of the
+// cluster's log.
+func (r *Requirement) Check(n *sheaf.Node, logLevel uint32) (Code, string) {
+	if !r.anyDatacenter && !slices.ContainsFunc(r.job.Datacenters, func(pattern string) bool {
 		ok, err := path.Match(pattern, n.Datacenter)
 		return ok && err == nil
 	}) {
 		return Datacenter, fmt.Sprintf("is in datacenter %q, which the job does not allow", n.Datacenter)
 	}
-	if code, text := r.lacksDriver(n); code != "" {
-		return code, text
+	if code, reason := r.checkDriver(n); code != "" {
+		return code, reason
 	}
 	for i := range r.constraints {
 		if c := &r.constraints[i]; !c.met(n) {
-			return Constraint, c.unmet(n)
+			return Constraint, c.explain(n)
 		}
 	}
 	for _, x := range r.inputs {
-		if _, ok := x.SourceOf(n); !ok {
+		if _, ok := x.Source(n); !ok {
 			if x.Scheme == "file" {
-				return NoSource, fmt.Sprintf("may not read %s of %s: no directory in its configuration contains it", x.Path, x.What)
+				return NoSource, fmt.Sprintf("may not read %s of %s: no directory in its configuration contains it", x.Path, x.Label)
 			}
-			return NoSource, fmt.Sprintf("cannot read %s:// of %s", x.Scheme, x.What)
+			return NoSource, fmt.Sprintf("cannot read %s:// of %s", x.Scheme, x.Label)
 		}
 	}
 	for _, x := range r.files {
-		if _, ok := x.SourceOf(n); ok {
+		if _, ok := x.Source(n); ok {
 			continue
 		}
 		if x.Scheme == "file" {
-			return NoFile, fmt.Sprintf("may not read %s for %s: no directory in its configuration contains it", x.Path, x.What)
+			return NoFile, fmt.Sprintf("may not read %s for %s: no directory in its configuration contains it", x.Path, x.Label)
 		}
-		return NoFile, fmt.Sprintf("cannot fetch %s by %s://", x.What, x.Scheme)
+		return NoFile, fmt.Sprintf("cannot fetch %s by %s://", x.Label, x.Scheme)
 	}
-	return r.lacksRoom(n, logLevel)
+	return r.checkResources(n, logLevel)
 }
 
-func (r *Requirement) lacksDriver(n *sheaf.Node) (Code, string) {
+func (r *Requirement) checkDriver(n *sheaf.Node) (Code, string) {
 	i := slices.IndexFunc(n.Drivers, func(d sheaf.NodeDriver) bool { return d.Name == r.job.Task.Driver })
 	if i < 0 {
 		return NoDriver, fmt.Sprintf("has no driver %q", r.job.Task.Driver)
@@ -109,25 +108,25 @@ func (r *Requirement) lacksDriver(n *sheaf.Node) (Code, string) {
 	return "", ""
 }
 
-func (r *Requirement) lacksRoom(n *sheaf.Node, logLevel uint32) (Code, string) {
-	need, has := r.job.Task.Resources, n.Resources
+func (r *Requirement) checkResources(n *sheaf.Node, logLevel uint32) (Code, string) {
+	need, actual := r.job.Task.Resources, n.Resources
 	cpu := n.CPUFor(need)
 	switch {
-	case cpu > has.CPU && need.Cores > 0:
-		return CPU, fmt.Sprintf("one execution needs %d cores, the node has %d", need.Cores, has.CPU/(cpu/need.Cores))
-	case cpu > has.CPU:
-		return CPU, fmt.Sprintf("one execution needs %d MHz of cpu, the node has %d MHz", need.CPU, has.CPU)
-	case need.Memory > has.Memory:
-		return Memory, fmt.Sprintf("one execution needs %s of memory, the node has %s", need.Memory.Rounded(), has.Memory.Rounded())
-	case need.Disk > has.Disk:
-		return Disk, fmt.Sprintf("one execution needs %s of disk, the node has %s", need.Disk.Rounded(), has.Disk.Rounded())
-	case need.Pids > has.Pids:
-		return Pids, fmt.Sprintf("one execution needs %d pids, the node has %d", need.Pids, has.Pids)
+	case cpu > actual.CPU && need.Cores > 0:
+		return CPU, fmt.Sprintf("one execution needs %d cores, the node has %d", need.Cores, actual.CPU/(cpu/need.Cores))
+	case cpu > actual.CPU:
+		return CPU, fmt.Sprintf("one execution needs %d MHz of cpu, the node has %d MHz", need.CPU, actual.CPU)
+	case need.Memory > actual.Memory:
+		return Memory, fmt.Sprintf("one execution needs %s of memory, the node has %s", need.Memory.Rounded(), actual.Memory.Rounded())
+	case need.Disk > actual.Disk:
+		return Disk, fmt.Sprintf("one execution needs %s of disk, the node has %s", need.Disk.Rounded(), actual.Disk.Rounded())
+	case need.Pids > actual.Pids:
+		return Pids, fmt.Sprintf("one execution needs %d pids, the node has %d", need.Pids, actual.Pids)
 	}
 	return LacksDevices(n, need.Devices, logLevel)
 }
 
-// Preference says how well a node meets the job's affinities, from -1 to 1; 0 if there are none.
+// Preference scores how well a node meets the job's affinities, from -1 to 1; 0 if there are none.
 func (r *Requirement) Preference(n *sheaf.Node) float64 {
 	if r.weights == 0 {
 		return 0
@@ -141,45 +140,44 @@ func (r *Requirement) Preference(n *sheaf.Node) float64 {
 	return float64(sum) / float64(r.weights)
 }
 
-// Able returns the nodes that can run the job now: they are ready, eligible, and lack nothing.
+// Feasible returns the nodes that can run the job now: they are ready, eligible, and meet all requirements.
 func (r *Requirement) Able(nodes []*sheaf.Node, logLevel uint32) []*sheaf.Node {
-	var able []*sheaf.Node
+	var feasible []*sheaf.Node
 	for _, n := range nodes {
 		if n.Status != sheaf.NodeReady || !n.Eligible {
 			continue
 		}
-		if code, _ := r.Lacks(n, logLevel); code == "" {
-			able = append(able, n)
+		if code, _ := r.Check(n, logLevel); code == "" {
+			feasible = append(feasible, n)
 		}
 	}
-	return able
+	return feasible
 }
 
 // maxSlots limits the result for a task that asks for no resources.
 const maxSlots int64 = 4096
 
-// Slots returns how many executions with these needs fit on a node at once, at least 1, and the resource that limits
-// them.
+// Slots returns how many executions with these needs fit on a node concurrently, at least 1, and the resource that limits them.
 func Slots(n *sheaf.Node, need sheaf.Resources) (int, string) {
-	s, what, has := int64(math.MaxInt64), "", n.Resources
+	s, label, actual := int64(math.MaxInt64), "", n.Resources
 	for _, x := range [...]struct {
 		what      string
 		has, need int64
 	}{
-		{"cpu", int64(has.CPU), int64(n.CPUFor(need))}, {"memory", int64(has.Memory), int64(need.Memory)},
-		{"disk", int64(has.Disk), int64(need.Disk)}, {"pids", int64(has.Pids), int64(need.Pids)},
+		{"cpu", int64(actual.CPU), int64(n.CPUFor(need))}, {"memory", int64(actual.Memory), int64(need.Memory)},
+		{"disk", int64(actual.Disk), int64(need.Disk)}, {"pids", int64(actual.Pids), int64(need.Pids)},
 	} {
 		if x.need > 0 && x.has/x.need < s {
-			s, what = x.has/x.need, x.what
+			s, label = x.has/x.need, x.what
 		}
 	}
 	if len(need.Devices) > 0 {
 		all := n.Devices()
 		for _, d := range need.Devices {
 			if times := int64(d.Times(all)); times < s {
-				s, what = times, d.Kind()
+				s, label = times, d.Kind()
 			}
 		}
 	}
-	return int(max(1, min(s, maxSlots))), what
+	return int(max(1, min(s, maxSlots))), label
 }

@@ -71,19 +71,19 @@ func TestConditions(t *testing.T) {
 	} {
 		x := sheaf.Constraint{Attribute: "${" + c.attribute + "}", Operator: c.operator, Value: c.value}
 		r := match.Of(job(func(j *sheaf.Job) { j.Constraints = []sheaf.Constraint{x} }))
-		for range 2 { // the second result comes from its memory
-			code, text := r.Lacks(node(), level.Newest)
+		for range 2 { // the second result comes from the cache
+			code, reason := r.Check(node(), level.Newest)
 			if (code == "") != c.met {
-				t.Errorf("%s %s %q: got %s %q, want met = %t", c.attribute, c.operator, c.value, code, text, c.met)
+				t.Errorf("%s %s %q: got %s %q, want met = %t", c.attribute, c.operator, c.value, code, reason, c.met)
 			}
-			if code != "" && (code != match.Constraint || !strings.Contains(text, c.attribute)) {
-				t.Errorf("%s %s %q: got %s %q, want a constraint that names the attribute", c.attribute, c.operator, c.value, code, text)
+			if code != "" && (code != match.Constraint || !strings.Contains(reason, c.attribute)) {
+				t.Errorf("%s %s %q: got %s %q, want a constraint that names the attribute", c.attribute, c.operator, c.value, code, reason)
 			}
 		}
 	}
 }
 
-func TestLacks(t *testing.T) {
+func TestCheck(t *testing.T) {
 	reads := func(source string) func(*sheaf.Job) {
 		return func(j *sheaf.Job) { j.Inputs = []sheaf.Input{{Name: "in", Source: source}} }
 	}
@@ -98,7 +98,7 @@ func TestLacks(t *testing.T) {
 		{"a glob of datacenters", func(j *sheaf.Job) { j.Datacenters = []string{"us-*", "eu-*"} }, "", ""},
 		{"another datacenter", func(j *sheaf.Job) { j.Datacenters = []string{"us-*", "eu"} }, match.Datacenter, `"eu-1"`},
 		{"no driver", func(j *sheaf.Job) { j.Task.Driver = "x" }, match.NoDriver, `"x"`},
-		{"a driver that is not well", func(j *sheaf.Job) { j.Task.Driver = "sick" }, match.Unhealthy, "no reason"},
+		{"unhealthy driver", func(j *sheaf.Job) { j.Task.Driver = "sick" }, match.Unhealthy, "no reason"},
 		{"no module", func(j *sheaf.Job) {
 			j.Task.Config = map[string]any{"module": "https://elsewhere/m.wasm"}
 		}, match.NoFile, "cannot fetch the module by https://"},
@@ -107,14 +107,14 @@ func TestLacks(t *testing.T) {
 		{"a module of the node's", func(j *sheaf.Job) { j.Task.Config = map[string]any{"module": "file:///far/m.wasm"} }, "", ""},
 		{"an image of a registry", func(j *sheaf.Job) { j.Task.Config = map[string]any{"image": "example.org/x:1"} }, "", ""},
 		{"no source", reads("file:///data/x"), match.NoSource, `/data/x of input "in"`},
-		{"sizes for people", func(j *sheaf.Job) {
+		{"readable sizes", func(j *sheaf.Job) {
 			j.Task.Resources.Memory = 1000 << 30
 		}, match.Memory, "needs 1000GiB of memory, the node has 23.5GiB"},
 		{"pids", func(j *sheaf.Job) { j.Task.Resources.Pids = 101 }, match.Pids, "the node has 100"},
 	} {
-		code, text := match.Of(job(c.job)).Lacks(node(), level.Newest)
-		if code != c.code || !strings.Contains(text, c.text) {
-			t.Errorf("%s: got %s %q, want %s %q", c.name, code, text, c.code, c.text)
+		code, reason := match.Of(job(c.job)).Check(node(), level.Newest)
+		if code != c.code || !strings.Contains(reason, c.text) {
+			t.Errorf("%s: got %s %q, want %s %q", c.name, code, reason, c.code, c.text)
 		}
 	}
 }
@@ -140,7 +140,7 @@ func TestPreference(t *testing.T) {
 	}
 }
 
-func TestAble(t *testing.T) {
+func TestFeasible(t *testing.T) {
 	nodes := []*sheaf.Node{node(), node(func(n *sheaf.Node) { n.Status = sheaf.NodeDown }),
 		node(func(n *sheaf.Node) { n.Eligible = false }), node(func(n *sheaf.Node) { n.Drivers = nil })}
 	if got := match.Of(job()).Able(nodes, level.Newest); len(got) != 1 || got[0] != nodes[0] {
@@ -152,21 +152,21 @@ func FuzzConditions(f *testing.F) {
 	f.Add("6.10.0-28-amd64", "6.9")
 	f.Add("1e400", "-0")
 	f.Add("99999999999.1.1.1.1.1.1", "v")
-	f.Fuzz(func(t *testing.T, has, wants string) {
-		n := node(func(n *sheaf.Node) { n.Attributes = map[string]string{"x": has, "version": has} })
+	f.Fuzz(func(t *testing.T, actual, operand string) {
+		n := node(func(n *sheaf.Node) { n.Attributes = map[string]string{"x": actual, "version": actual} })
 		for _, name := range []string{"x", "version"} {
 			met := map[string]bool{}
 			for _, op := range []string{"<", "=", ">", "!=", "regexp", "set_contains"} {
 				r := match.Of(job(func(j *sheaf.Job) {
 					j.Constraints = []sheaf.Constraint{{Attribute: "${node.attr." + name + "}", Operator: op,
-						Value: sheaf.EscapeTemplate(wants)}}
+						Value: sheaf.EscapeTemplate(operand)}}
 				}))
-				code, _ := r.Lacks(n, level.Newest)
+				code, _ := r.Check(n, level.Newest)
 				met[op] = code == ""
 			}
-			if met["="] == met["!="] || strings.Contains(wants, "$") {
-				if !strings.Contains(wants, "$") {
-					t.Fatalf("%q and %q: got the same result for = and !=, want opposite ones", has, wants)
+			if met["="] == met["!="] || strings.Contains(operand, "$") {
+				if !strings.Contains(operand, "$") {
+					t.Fatalf("%q and %q: got the same result for = and !=, want opposite ones", actual, operand)
 				}
 				return
 			}
@@ -177,7 +177,7 @@ func FuzzConditions(f *testing.F) {
 				}
 			}
 			if one != 1 {
-				t.Fatalf("%q and %q: got %v, want exactly one of <, = and >", has, wants, met)
+				t.Fatalf("%q and %q: got %v, want exactly one of <, = and >", actual, operand, met)
 			}
 		}
 	})
@@ -196,7 +196,7 @@ func TestRemoteInputs(t *testing.T) {
 		"car:///data/x.car#/d": true, "car:///other/x.car": false,
 	} {
 		in := match.Inputs(&sheaf.Job{Inputs: []sheaf.Input{{Name: "in", Source: url}}})
-		if _, got := in[0].SourceOf(n); got != want {
+		if _, got := in[0].Source(n); got != want {
 			t.Errorf("%s: got %v, want %v", url, got, want)
 		}
 	}

@@ -5,5 +5,5 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// Stamps reports whether a node's splits have stamps, with which reuse notices more changes.
-func Stamps(n *sheaf.Node) bool { return level.OfNode(n.Attributes) >= level.Recovery }
+// SupportsStamps reports whether a node's splits have stamps, with which reuse detects more changes.
+func SupportsStamps(n *sheaf.Node) bool { return level.OfNode(n.Attributes) >= level.Recovery }

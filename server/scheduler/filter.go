@@ -121,7 +121,7 @@ func rejectNode(r *Request, n *Node, required *match.Requirement) (Code, string)
 		return Outdated, "runs a version that does not support this job: upgrade it"
 	}
 	if r.Kind != Merge { // a merge reads manifests from other clients, and any client can do that
-		if code, reason := required.Lacks(n.Node, n.LogLevel); code != "" {
+		if code, reason := required.Check(n.Node, n.LogLevel); code != "" {
 			return code, reason
 		}
 	}
@@ -141,10 +141,10 @@ func rejectNode(r *Request, n *Node, required *match.Requirement) (Code, string)
 
 // rejectPublisher returns why a node cannot publish the result.
 func rejectPublisher(r *Request, n *Node) (Code, string) {
-	if code, reason := match.LacksPlace(n.Node, r.Publish); code != "" {
+	if code, reason := match.CheckDestination(n.Node, r.Publish); code != "" {
 		return code, reason
 	}
-	if s, _ := match.PlaceOf(n.Node, r.Publish); !s.Shared && r.Wrote != "" && n.ID != r.Wrote {
+	if s, _ := match.Destination(n.Node, r.Publish); !s.Shared && r.Wrote != "" && n.ID != r.Wrote {
 		return Pinned, fmt.Sprintf("the result was written by node %s, in a directory that is not shared", r.Wrote)
 	}
 	return "", ""
@@ -153,7 +153,7 @@ func rejectPublisher(r *Request, n *Node) (Code, string) {
 // readsPrivateFiles reports whether the node reads an input from files that may look different on other nodes.
 func readsPrivateFiles(n *Node, in []match.Input) bool {
 	return slices.ContainsFunc(in, func(x match.Input) bool {
-		s, ok := x.SourceOf(n.Node)
+		s, ok := x.Source(n.Node)
 		return ok && s.Scheme == "file" && !s.Shared
 	})
 }

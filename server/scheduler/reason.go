@@ -24,7 +24,7 @@ const (
 	Constraint        = match.Constraint
 	NoSource          = match.NoSource
 	NoFile            = match.NoFile
-	NoPlace           = match.NoPlace
+	NoPlace           = match.NoDestination
 	CPU               = match.CPU
 	Memory            = match.Memory
 	Disk              = match.Disk

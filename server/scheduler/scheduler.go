@@ -123,8 +123,9 @@ func Schedule(r Request) Plan {
 	plan := Plan{Explanation: explanation}
 	switch r.Kind {
 	case Split, Merge, Reduce:
-		if r.Kind == Split && r.Job.Reuse && slices.ContainsFunc(candidates, func(c candidate) bool { return match.Stamps(c.Node.Node) }) {
-			candidates = slices.DeleteFunc(candidates, func(c candidate) bool { return !match.Stamps(c.Node.Node) })
+		if r.Kind == Split && r.Job.Reuse &&
+			slices.ContainsFunc(candidates, func(c candidate) bool { return match.SupportsStamps(c.Node.Node) }) {
+			candidates = slices.DeleteFunc(candidates, func(c candidate) bool { return !match.SupportsStamps(c.Node.Node) })
 		}
 		if best := pick(r.Kind, candidates); best != nil {
 			plan.Placements = []Placement{{Node: best.ID, Session: best.Session}}
