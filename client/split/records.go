@@ -40,7 +40,7 @@ func listRecords(ctx context.Context, job *sheaf.Job, tree *source.Tree, sink fu
 	p := &recordSplitter{ctx: ctx, tree: tree, sink: sink, batch: max(s.BatchSize, 1), pieceNames: map[uint64]bool{},
 		seed: maphash.MakeSeed()}
 	p.rule = records.Rule{Kind: s.Records, Header: s.Header, MaxBytes: int64(s.MaxBytes), Digests: job.Reuse}
-	p.rule.Separator, p.rule.Quotes, p.rule.MaxPieces = s.Separator, s.Quotes, sheaf.MaxPartitions*p.batch
+	p.rule.Separator, p.rule.Quotes, p.rule.MaxPieces = s.Separator, s.Quotes, sheaf.MaxPartitions
 	if p.rule.MaxBytes == 0 {
 		p.rule.MaxBytes = records.DefaultMaxBytes
 	}
