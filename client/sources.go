@@ -22,7 +22,7 @@ import (
 func (c *Client) sources(results *results.Reader, throttle *httpio.Throttle) (source.Config, *cache.Cache, error) {
 	s := source.Config{StagingDir: c.dir}
 	for _, r := range c.cfg.FileRoots {
-		s.Files = append(s.Files, source.Root{Path: r.Path, Shared: r.Shared})
+		s.Files = append(s.Files, source.Root{Path: r.Path})
 		c.nodeSources = append(c.nodeSources, sheaf.NodeSource{Scheme: "file", Root: r.Path, Shared: r.Shared, Writable: r.Writable})
 		if r.Writable {
 			c.nodeSources = append(c.nodeSources, sheaf.NodeSource{Scheme: "car", Root: r.Path, Shared: r.Shared, Writable: true})

@@ -211,8 +211,7 @@ func (p *recordSplitter) flushPartition() error {
 		return nil
 	}
 	if s.Partitions == sheaf.MaxPartitions {
-		return sheaf.TooLarge.New("the split makes more partitions than a run may have").WithField("split").
-			WithLimitf("%d partitions", sheaf.MaxPartitions).WithHint("raise max_bytes")
+		return tooManyPartitions("raise max_bytes")
 	}
 	v.Index = s.Partitions
 	if s.Partitions == 0 || v.Bytes < s.Smallest {

@@ -54,8 +54,7 @@ func listByRule(
 	}
 	s := shard.NewSplitter(rule, func(v *shard.View) error {
 		if v.Index >= sheaf.MaxPartitions {
-			return sheaf.TooLarge.New("the split makes more partitions than a run may have").WithField("split").
-				WithLimit("10000000 partitions").WithHint("raise batch_size")
+			return tooManyPartitions("raise batch_size")
 		}
 		return sink(v)
 	})
@@ -66,4 +65,9 @@ func listByRule(
 	stats, err := s.Finish()
 	stats.Warnings = append(stats.Warnings, filter.warnings()...)
 	return stats, err
+}
+
+func tooManyPartitions(hint string) error {
+	return sheaf.TooLarge.New("the split makes more partitions than a run may have").WithField("split").
+		WithLimitf("%d partitions", sheaf.MaxPartitions).WithHint(hint)
 }

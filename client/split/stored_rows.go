@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/sheaf-run/agent/data/rows"
+	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -25,10 +25,8 @@ func StoredRows(run sheaf.RunID, table *sheaf.Rows, leader func(context.Context)
 			switch status.Code(err) {
 			case codes.OK:
 			case codes.Unavailable, codes.DeadlineExceeded, codes.ResourceExhausted:
-				select {
-				case <-ctx.Done():
-					return ctx.Err()
-				case <-time.After(retryDelay):
+				if err := wait.Sleep(ctx, retryDelay); err != nil {
+					return err
 				}
 			default:
 				return err

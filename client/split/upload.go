@@ -13,6 +13,7 @@ import (
 
 	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/data/source"
+	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -114,10 +115,8 @@ func (u *Upload) send(ctx context.Context, sp *spool, seal *wire.ManifestSeal) e
 		case codes.InvalidArgument, codes.NotFound, codes.PermissionDenied, codes.AlreadyExists, codes.OutOfRange:
 			return fmt.Errorf("upload the shard manifest: %w", err)
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(retryDelay):
+		if err := wait.Sleep(ctx, retryDelay); err != nil {
+			return err
 		}
 	}
 }
@@ -145,10 +144,7 @@ func (u *Upload) sendOnce(ctx context.Context, sp *spool, seal *wire.ManifestSea
 				return errSealed
 			}
 			stored.Store(int64(m.GetContiguous()))
-			select {
-			case progress <- struct{}{}:
-			default:
-			}
+			wait.Notify(progress)
 		}
 	})
 	g.Go(func() error {

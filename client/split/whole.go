@@ -54,8 +54,7 @@ func listRows(ctx context.Context, job *sheaf.Job, rows Rows, sources source.Con
 				WithLimitf("%d bytes", sheaf.MaxRowKey).WithHint("put long values into files, and their names into the row")
 		}
 		if n++; n > sheaf.MaxPartitions {
-			return sheaf.TooLarge.New("the split makes more partitions than a run may have").WithField("split").
-				WithLimitf("%d partitions", sheaf.MaxPartitions).WithHint("divide the rows among several runs")
+			return tooManyPartitions("divide the rows among several runs")
 		}
 		files.check(row)
 		return sink(v)

@@ -1,6 +1,9 @@
 package shard
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+	"slices"
+)
 
 // bufferBlockSize is the block size in bytes for held atoms: large enough for few blocks, small enough that growing one
 // copies little.
@@ -27,14 +30,9 @@ func (t *inputNames) id(name string) uint64 {
 	if t.last < len(t.names) && t.names[t.last] == name {
 		return uint64(t.last)
 	}
-	for i, n := range t.names {
-		if n == name {
-			t.last = i
-			return uint64(i)
-		}
+	if t.last = slices.Index(t.names, name); t.last < 0 {
+		t.last, t.names = len(t.names), append(t.names, name)
 	}
-	t.last = len(t.names)
-	t.names = append(t.names, name)
 	return uint64(t.last)
 }
 

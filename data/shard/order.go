@@ -3,6 +3,7 @@ package shard
 import (
 	"container/heap"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -108,11 +109,7 @@ func (o *groupOrderer) finish() (dropped int64, err error) {
 			WithHintf(`it sees paths below the base, as in %q; correct it, or set group_rest = "keep" or "drop"`,
 				o.rule.relativeToBase(o.unmatched.first[0]))
 	}
-	keys := make([]string, 0, len(o.groups)+1)
-	for k := range o.groups {
-		keys = append(keys, k)
-	}
-	slices.Sort(keys)
+	keys := slices.Sorted(maps.Keys(o.groups))
 	all := make([]*atomBuffer, 0, len(keys)+1)
 	for _, k := range keys {
 		all = append(all, o.groups[k])

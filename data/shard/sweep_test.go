@@ -33,8 +33,8 @@ func TestSweep(t *testing.T) {
 		}
 		var got []string
 		_ = s.Each(func(v []string) error { got = append(got, strings.Join(v, " ")); return nil })
-		if strings.Join(got, "|") != want || s.Len() != len(got) {
-			t.Errorf("%s gives %d: %v, want %s", given, s.Len(), got, want)
+		if strings.Join(got, "|") != want || s.total != len(got) {
+			t.Errorf("%s gives %d: %v, want %s", given, s.total, got, want)
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"os"
 	pathpkg "path"
 	"path/filepath"
+	"strconv"
 	"strings"
 
 	"github.com/sheaf-run/agent/sheaf"
@@ -18,13 +19,9 @@ type fileSource struct {
 	realPath      string // the root directory with links resolved
 	singleName    string // the listed name of a single file; "" for a directory
 	singleTarget  string // the name of a single file in real
-	shared        bool
 	dir           rootDir
 	config        Config
 }
-
-// Shared reports whether the configuration marks the directory as shared.
-func (s *fileSource) Shared() bool { return s.shared }
 
 // Close closes the root directory.
 func (s *fileSource) Close() error { return s.dir.Close() }
@@ -62,7 +59,7 @@ func (s *fileSource) Stat(_ context.Context, path string) (sheaf.Entry, error) {
 	}
 	st, err := s.dir.lstat(name)
 	if err != nil {
-		return sheaf.Entry{}, wrapFSError("look at "+quote(path), "", err)
+		return sheaf.Entry{}, wrapFSError("look at "+strconv.Quote(path), "", err)
 	}
 	e := sheaf.Entry{Path: path}
 	s.fillEntry(&e, name, st)
@@ -97,7 +94,7 @@ func (s *fileSource) Open(_ context.Context, path, identity string) (File, error
 	if err != nil {
 		return nil, err
 	}
-	step := "open " + quote(path)
+	step := "open " + strconv.Quote(path)
 	f, err := s.dir.open(name, readFlags, false)
 	if errors.Is(err, errOutside) {
 		var inside string
@@ -157,13 +154,13 @@ func (s *fileSource) rootRelative(path string) (string, error) {
 func CheckPath(path string) error {
 	if path == "" || path[0] == '/' || strings.IndexByte(path, 0) >= 0 || pathpkg.Clean(path) != path || path == "." || path == ".." ||
 		strings.HasPrefix(path, "../") {
-		return sheaf.Invalid.New("path " + quote(path) + " is not a clean path below the source")
+		return sheaf.Invalid.New("path " + strconv.Quote(path) + " is not a clean path below the source")
 	}
 	return nil
 }
 
 func notFoundError(path string) error {
-	return sheaf.NotFound.New("the source holds no " + quote(path))
+	return sheaf.NotFound.New("the source holds no " + strconv.Quote(path))
 }
 
 // hostFile is an open local file.
@@ -184,10 +181,11 @@ func (f *hostFile) Host() *os.File { return f.File }
 func (f *hostFile) Check() error {
 	st, err := fstat(f.File)
 	if err != nil {
-		return wrapFSError("look again at "+quote(f.entry.Path), "", err)
+		return wrapFSError("look again at "+strconv.Quote(f.entry.Path), "", err)
 	}
 	if st.size != f.entry.Size || st.mtime != f.entry.MTime {
-		return sheaf.Conflict.Errorf("%s was %s and is %s", quote(f.entry.Path), f.entry.Identity(), sheaf.StatIdentity(st.size, st.mtime)).
+		return sheaf.Conflict.Errorf("%s was %s and is %s",
+			strconv.Quote(f.entry.Path), f.entry.Identity(), sheaf.StatIdentity(st.size, st.mtime)).
 			WithCause(ErrChanged)
 	}
 	return nil

@@ -238,47 +238,46 @@ func TestOpenRejects(t *testing.T) {
 	writeFile(t, filepath.Join(top, "allowed-not/a"), "")
 	must(t, os.Symlink("../allowed-not", filepath.Join(top, "allowed/link")))
 	must(t, unix.Mkfifo(filepath.Join(top, "allowed/fifo"), 0o644))
-	cfg := Config{Files: []Root{{Path: filepath.Join(top, "allowed")}, {Path: filepath.Join(top, "allowed/in"), Shared: true},
+	cfg := Config{Files: []Root{{Path: filepath.Join(top, "allowed")}, {Path: filepath.Join(top, "allowed/in")},
 		{Path: filepath.Join(top, "gone")}}}
 	for _, c := range []struct {
-		url    string
-		class  sheaf.Class
-		shared bool
+		url   string
+		class sheaf.Class
 	}{
-		{"file://" + top + "/allowed", "", false},
-		{"file://localhost" + top + "/allowed/in", "", true},
-		{top + "/allowed/in/../in/", "", true},
-		{top + "/allowed/in/a", "", true},
-		{"file://" + top + "/allowed%2Fin", "", true},
-		{top + "/allowed-not", sheaf.Denied, false},
-		{top + "/allowed/link", sheaf.Denied, false},
-		{top + "/allowed/../allowed-not", sheaf.Denied, false},
-		{top, sheaf.Denied, false},
-		{"/etc", sheaf.Denied, false},
-		{"/nothing/there", sheaf.Denied, false},
-		{top + "/allowed/nothing", sheaf.NotFound, false},
-		{top + "/allowed/in/a/b", sheaf.NotFound, false},
-		{top + "/allowed/fifo", sheaf.Invalid, false},
-		{"", sheaf.Invalid, false},
-		{"relative/path", sheaf.Invalid, false},
-		{"file://relative/path", sheaf.Invalid, false},
-		{"file:///%zz", sheaf.Invalid, false},
-		{"/a\x00b", sheaf.Invalid, false},
-		{"ftp://host/x", sheaf.Invalid, false},
-		{"s3://bucket/x", sheaf.Unsupported, false},
-		{"https://host/x", sheaf.Unsupported, false},
-		{"job://name/out", sheaf.Unsupported, false},
-		{"ipfs://not-a-cid", sheaf.Unsupported, false},
-		{"car:///data/x.car", sheaf.Unsupported, false},
-		{"http://169.254.7.7/private/", sheaf.Invalid, false},
-		{"http://[::ffff:169.254.7.7]/", sheaf.Invalid, false},
-		{"https://0xa9fe0707/", sheaf.Unsupported, false},
-		{"HTTP://169.254.7.7/", sheaf.Invalid, false},
-		{"file://169.254.7.7/latest", sheaf.Invalid, false},
+		{"file://" + top + "/allowed", ""},
+		{"file://localhost" + top + "/allowed/in", ""},
+		{top + "/allowed/in/../in/", ""},
+		{top + "/allowed/in/a", ""},
+		{"file://" + top + "/allowed%2Fin", ""},
+		{top + "/allowed-not", sheaf.Denied},
+		{top + "/allowed/link", sheaf.Denied},
+		{top + "/allowed/../allowed-not", sheaf.Denied},
+		{top, sheaf.Denied},
+		{"/etc", sheaf.Denied},
+		{"/nothing/there", sheaf.Denied},
+		{top + "/allowed/nothing", sheaf.NotFound},
+		{top + "/allowed/in/a/b", sheaf.NotFound},
+		{top + "/allowed/fifo", sheaf.Invalid},
+		{"", sheaf.Invalid},
+		{"relative/path", sheaf.Invalid},
+		{"file://relative/path", sheaf.Invalid},
+		{"file:///%zz", sheaf.Invalid},
+		{"/a\x00b", sheaf.Invalid},
+		{"ftp://host/x", sheaf.Invalid},
+		{"s3://bucket/x", sheaf.Unsupported},
+		{"https://host/x", sheaf.Unsupported},
+		{"job://name/out", sheaf.Unsupported},
+		{"ipfs://not-a-cid", sheaf.Unsupported},
+		{"car:///data/x.car", sheaf.Unsupported},
+		{"http://169.254.7.7/private/", sheaf.Invalid},
+		{"http://[::ffff:169.254.7.7]/", sheaf.Invalid},
+		{"https://0xa9fe0707/", sheaf.Unsupported},
+		{"HTTP://169.254.7.7/", sheaf.Invalid},
+		{"file://169.254.7.7/latest", sheaf.Invalid},
 	} {
 		s, err := Open(c.url, cfg)
 		if c.class == "" {
-			if err != nil || s.Shared() != c.shared {
+			if err != nil {
 				t.Errorf("%q: %v", c.url, err)
 				continue
 			}

@@ -3,6 +3,7 @@ package source
 import (
 	"context"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/sheaf-run/agent/sheaf"
@@ -26,7 +27,7 @@ func NewIndex(entries []sheaf.Entry) (*Index, error) {
 		}
 		previousKind, duplicate := kinds[e.Path]
 		if duplicate && (previousKind != sheaf.EntryDir || e.Kind != sheaf.EntryDir) {
-			return nil, sheaf.Invalid.New(quote(e.Path) + " is in the source twice").WithField("source").
+			return nil, sheaf.Invalid.New(strconv.Quote(e.Path) + " is in the source twice").WithField("source").
 				WithHint("give each file a path of its own")
 		}
 		if !duplicate {
@@ -39,7 +40,8 @@ func NewIndex(entries []sheaf.Entry) (*Index, error) {
 			dir = dir[:strings.LastIndexByte(dir, '/')]
 			kind, known := kinds[dir]
 			if known && kind != sheaf.EntryDir {
-				return nil, sheaf.Invalid.Errorf("%s is a %s in the source, and %s lies below it", quote(dir), kind, quote(e.Path)).
+				return nil, sheaf.Invalid.Errorf("%s is a %s in the source, and %s lies below it",
+					strconv.Quote(dir), kind, strconv.Quote(e.Path)).
 					WithField("source").WithHint("rename one of the two")
 			}
 			if known {
@@ -83,15 +85,7 @@ func (x *Index) List(ctx context.Context, scope Scope, yield func([]sheaf.Entry)
 		from, _ = x.find(prefix)
 	}
 	excluded := map[string]bool{} // directories
-	batch := make([]sheaf.Entry, 0, min(BatchEntries, len(x.entries)))
-	flush := func() error {
-		if err := ctx.Err(); err != nil || len(batch) == 0 {
-			return err
-		}
-		err := yield(batch)
-		batch = batch[:0]
-		return err
-	}
+	batch := Batcher{Yield: yield}
 	for _, e := range x.entries[from:] {
 		if !strings.HasPrefix(e.Path, prefix) {
 			break
@@ -104,11 +98,9 @@ func (x *Index) List(ctx context.Context, scope Scope, yield func([]sheaf.Entry)
 		if skip {
 			continue
 		}
-		if batch = append(batch, e); len(batch) == BatchEntries {
-			if err := flush(); err != nil {
-				return err
-			}
+		if err := batch.Add(ctx, e); err != nil {
+			return err
 		}
 	}
-	return flush()
+	return batch.Flush(ctx)
 }

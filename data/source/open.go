@@ -7,6 +7,8 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 
@@ -37,16 +39,13 @@ func OpenLocal(path string) (Source, error) {
 		_, err = os.Stat(path)
 	}
 	if err != nil {
-		return nil, wrapFSError("open "+quote(path), "", err)
+		return nil, wrapFSError("open "+strconv.Quote(path), "", err)
 	}
 	return openFile(path, Config{Files: []Root{{Path: path}}})
 }
 
 // filePath returns the clean path of a file URL or a plain path.
 func filePath(rawURL string) (string, error) {
-	invalid := func(msg, hint string) error {
-		return sheaf.Invalid.Errorf("source %q %s", rawURL, msg).WithField("source").WithHint(hint)
-	}
 	path := rawURL
 	if scheme, rest, ok := strings.Cut(rawURL, "://"); ok && !strings.Contains(scheme, "/") {
 		if scheme != "file" {
@@ -54,24 +53,24 @@ func filePath(rawURL string) (string, error) {
 				return "", sheaf.Unsupported.Errorf("source %q: this client does not read %s:// sources", rawURL, scheme).
 					WithField("source").WithHint("name one in its configuration, or copy the files to where it can read them: file:///…")
 			}
-			return "", invalid("has the unknown scheme "+scheme, "write file:///path")
+			return "", InvalidURL(rawURL, "has the unknown scheme "+scheme, "write file:///path")
 		}
 		rest = strings.TrimPrefix(rest, "localhost")
 		if !strings.HasPrefix(rest, "/") {
-			return "", invalid("names a host", "a path is absolute and the URL has three slashes: file:///"+rest)
+			return "", InvalidURL(rawURL, "names a host", "a path is absolute and the URL has three slashes: file:///"+rest)
 		}
 		var err error
 		if path, err = url.PathUnescape(rest); err != nil {
-			return "", invalid("has a malformed %-escape", "write a literal % as %25, or give the plain path")
+			return "", InvalidURL(rawURL, "has a malformed %-escape", "write a literal % as %25, or give the plain path")
 		}
 	}
 	switch {
 	case path == "":
-		return "", invalid("is empty", "write file:///path")
+		return "", InvalidURL(rawURL, "is empty", "write file:///path")
 	case path[0] != '/':
-		return "", invalid("is not absolute", "write file:///path")
+		return "", InvalidURL(rawURL, "is not absolute", "write file:///path")
 	case strings.IndexByte(path, 0) >= 0:
-		return "", invalid("holds a NUL byte", "no file has one in its name")
+		return "", InvalidURL(rawURL, "holds a NUL byte", "no file has one in its name")
 	}
 	return filepath.Clean(path), nil
 }
@@ -86,65 +85,45 @@ func openFile(path string, cfg Config) (Source, error) {
 	}
 	if err != nil {
 		// Reveal whether a path exists only where jobs may read.
-		if _, ok := findRoot(path, cfg.Files); !ok {
+		if !cfg.allows(path) {
 			return nil, deniedError(path)
 		}
-		return nil, wrapFSError("open source "+quote(path), "source", err)
+		return nil, wrapFSError("open source "+strconv.Quote(path), "source", err)
 	}
-	root, ok := findRoot(realPath, cfg.Files)
-	if !ok {
+	if !cfg.allows(realPath) {
 		return nil, deniedError(path)
 	}
 	info, err := os.Lstat(realPath)
 	if err != nil {
-		return nil, wrapFSError("open source "+quote(path), "source", err)
+		return nil, wrapFSError("open source "+strconv.Quote(path), "source", err)
 	}
-	s := &fileSource{requestedPath: path, realPath: realPath, shared: root.Shared, config: cfg}
+	s := &fileSource{requestedPath: path, realPath: realPath, config: cfg}
 	switch {
 	case info.IsDir():
 	case info.Mode().IsRegular():
 		s.realPath, s.singleName, s.singleTarget = filepath.Dir(realPath), filepath.Base(path), filepath.Base(realPath)
 		s.requestedPath = s.realPath
 	default:
-		return nil, sheaf.Invalid.Errorf("source %s is neither a directory nor a file", quote(path)).WithField("source").
+		return nil, sheaf.Invalid.Errorf("source %s is neither a directory nor a file", strconv.Quote(path)).WithField("source").
 			WithHint("name a directory, or one file")
 	}
 	if s.dir, err = openRoot(s.realPath); err != nil {
-		return nil, wrapFSError("open source "+quote(path), "source", err)
+		return nil, wrapFSError("open source "+strconv.Quote(path), "source", err)
 	}
 	return s, nil
 }
 
-// findRoot returns the deepest root that contains path.
-func findRoot(path string, roots []Root) (Root, bool) {
-	best, found := Root{}, false
-	for _, r := range roots {
+// allows reports whether a path is under one of the roots.
+func (c Config) allows(path string) bool {
+	return slices.ContainsFunc(c.Files, func(r Root) bool {
 		realPath, err := filepath.EvalSymlinks(r.Path)
-		if err != nil {
-			continue // a missing root contains nothing
-		}
-		if _, ok := cutDir(realPath, path); ok && (!found || len(realPath) > len(best.Path)) {
-			best, found = Root{Path: realPath, Shared: r.Shared}, true
-		}
-	}
-	return best, found
-}
-
-// cutDir returns path relative to dir if it lies in dir. Both must be absolute and clean.
-func cutDir(dir, path string) (rel string, ok bool) {
-	switch {
-	case path == dir:
-		return "", true
-	case dir == "/":
-		return path[1:], true
-	case strings.HasPrefix(path, dir) && path[len(dir)] == '/':
-		return path[len(dir)+1:], true
-	}
-	return "", false
+		return err == nil && sheaf.PathWithin(path, realPath) // a missing root contains nothing
+	})
 }
 
 func deniedError(path string) error {
-	return sheaf.Denied.Errorf("source %s is not in a directory that jobs may read on this client", quote(path)).WithField("source").
+	return sheaf.Denied.Errorf("source %s is not in a directory that jobs may read on this client", strconv.Quote(path)).
+		WithField("source").
 		WithHintf("add file_root %q {} to the client block of the agent's configuration", path)
 }
 
@@ -168,6 +147,3 @@ func wrapFSError(step, field string, err error) error {
 	}
 	return class.New(step).WithCause(msg).WithField(field).WithHint(hint)
 }
-
-// quote quotes a name for messages and escapes control characters and invalid bytes.
-func quote(name string) string { return fmt.Sprintf("%q", name) }

@@ -9,6 +9,7 @@ import (
 	"os"
 	"runtime"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"unsafe"
@@ -38,12 +39,6 @@ func (s *fileSource) readDir(path string, scratch []byte) (*dirListing, error) {
 	names, items, err := readDirents(dir, scratch)
 	if err != nil {
 		return nil, err
-	}
-	stats := len(items)
-	for _, it := range items {
-		if it.kind != sheaf.EntryFile {
-			stats-- // the directory entry says enough
-		}
 	}
 	batchSize := max(minStatBatch, (len(items)+runtime.GOMAXPROCS(0)-1)/runtime.GOMAXPROCS(0))
 	var wg sync.WaitGroup
@@ -103,7 +98,7 @@ func readDirents(dir *os.File, scratch []byte) (names []byte, items []dirEntry, 
 			items = append(items, dirEntry{off: int32(len(names)), len: int32(len(name)), fileStat: fileStat{kind: direntKind(kind)}})
 			names = append(append(names, name...), 0)
 			if len(names) > maxNameBytes {
-				return nil, nil, sheaf.TooLarge.New("the names of the directory " + quote(dir.Name()) + " do not fit in memory").
+				return nil, nil, sheaf.TooLarge.New("the names of the directory " + strconv.Quote(dir.Name()) + " do not fit in memory").
 					WithLimit("1 GiB").WithHint("spread the files over more directories")
 			}
 		}

@@ -46,11 +46,34 @@ type Source interface {
 	// root, if it is a directory.
 	Local(path string) (host string, ok bool)
 
-	// Shared reports whether other nodes with the same configuration see the same files.
-	Shared() bool
-
 	// Close releases the source's resources. Open files stay open.
 	Close() error
+}
+
+// NotLocal is embedded by sources without local files.
+type NotLocal struct{}
+
+// Local reports that there is no local path.
+func (NotLocal) Local(string) (string, bool) { return "", false }
+
+// Close does nothing. Sources that hold resources override it.
+func (NotLocal) Close() error { return nil }
+
+// CheckFile returns the error of [Source.Open] if e is not a file with the given identity, which may be empty. hint is the remedy
+// for a changed file.
+func CheckFile(e sheaf.Entry, identity, hint string) error {
+	switch {
+	case e.Kind != sheaf.EntryFile:
+		return sheaf.Invalid.Errorf("open %q: it is a %s, not a file", e.Path, e.Kind).WithField("source")
+	case identity != "" && identity != e.Tag:
+		return sheaf.Conflict.Errorf("open %q: it was %s and is %s", e.Path, identity, e.Tag).WithCause(ErrChanged).WithHint(hint)
+	}
+	return nil
+}
+
+// InvalidURL returns the error for the URL of a source. problem continues the sentence that begins with the URL.
+func InvalidURL(rawURL, problem, hint string) error {
+	return sheaf.Invalid.Errorf("source %q %s", rawURL, problem).WithField("source").WithHint(hint)
 }
 
 // Scope limits a listing to a part of a source.
@@ -98,6 +121,5 @@ type Opener func(rawURL string) (Source, error)
 
 // Root is a directory that jobs may read, with all files below it.
 type Root struct {
-	Path   string // absolute; "/" allows any
-	Shared bool   // all nodes that list it see the same files
+	Path string // absolute; "/" allows any
 }

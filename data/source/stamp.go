@@ -9,6 +9,7 @@ import (
 	"hash/maphash"
 	"io"
 	"os"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -131,7 +132,7 @@ func (s *fileSource) stamp(ctx context.Context, e *sheaf.Entry, buf []byte) erro
 	}
 	defer func() { _ = f.Close() }() // only read
 	if e.Stamp, err = s.config.stampFile(ctx, f.Host(), buf, time.Now()); err != nil {
-		return cmp.Or(ctx.Err(), wrapFSError("read "+quote(e.Path), "", err))
+		return cmp.Or(ctx.Err(), wrapFSError("read "+strconv.Quote(e.Path), "", err))
 	}
 	return nil
 }

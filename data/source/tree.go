@@ -43,15 +43,6 @@ func OpenTree(inputs []sheaf.Input, cfg Config) (*Tree, error) {
 	return t, nil
 }
 
-// NewTree combines open sources, one for each input. The tree closes the sources, unless NewTree fails.
-func NewTree(inputs []sheaf.Input, sources []Source) (*Tree, error) {
-	t := &Tree{inputs: inputs, sources: sources}
-	if err := t.sortMounts(); err != nil {
-		return nil, err
-	}
-	return t, nil
-}
-
 // sortMounts sorts the mounts and their parent directories.
 func (t *Tree) sortMounts() error {
 	inputByDir := map[string]int{} // the input below each directory, -1 for several
@@ -61,7 +52,7 @@ func (t *Tree) sortMounts() error {
 				WithHint("begin it with /")
 		}
 		for j := range i {
-			if mountsOverlap(in.Mount, t.inputs[j].Mount) {
+			if sheaf.PathWithin(in.Mount, t.inputs[j].Mount) || sheaf.PathWithin(t.inputs[j].Mount, in.Mount) {
 				return sheaf.Invalid.Errorf("the mounts of inputs %q and %q overlap", t.inputs[j].Name, in.Name).WithField("mount").
 					WithHint("mount them in separate directories")
 			}
@@ -95,54 +86,24 @@ func (s treeSegment) key() string {
 	return s.path
 }
 
-func mountsOverlap(a, b string) bool {
-	if len(a) > len(b) {
-		a, b = b, a
-	}
-	_, ok := cutDir(a, b)
-	return ok
-}
-
 // parent returns the parent directory of an absolute clean path other than "/".
 func parent(path string) string { return path[:max(1, strings.LastIndexByte(path, '/'))] }
 
 // Walk passes the entries of the whole tree to yield, in bytewise order of their absolute paths, as [Source] does. It
 // lists mounts and their parents as directories. descend gets absolute paths and may be nil.
 func (t *Tree) Walk(ctx context.Context, descend func(dir string) bool, yield func([]sheaf.Entry) error) error {
-	return t.walk(ctx, "/", descend, yield)
-}
-
-// WalkBelow is Walk for the content of one directory: that of a directory atom, in the order for shard.TreeHash.
-func (t *Tree) WalkBelow(ctx context.Context, dir string, yield func([]sheaf.Entry) error) error {
-	return t.walk(ctx, dir, nil, yield)
-}
-
-func (t *Tree) walk(ctx context.Context, dir string, descend func(string) bool, yield func([]sheaf.Entry) error) error {
-	if input, rel, ok := t.find(dir); ok && rel != "" {
-		return t.list(ctx, input, Scope{Below: rel, Descend: t.relativeFilter(input, descend)}, yield)
-	}
-	found := dir == "/"
 	for _, s := range t.order {
-		_, ok := cutDir(dir, s.path)
-		if found = found || ok; !ok {
-			continue
-		}
-		if err := ctx.Err(); err != nil {
-			return err
-		}
-		var err error
+		err := ctx.Err()
 		switch {
-		case s.mount && (descend == nil || descend(s.path)):
-			err = t.list(ctx, s.input, Scope{Descend: t.relativeFilter(s.input, descend)}, yield)
-		case !s.mount && s.path != dir:
+		case err != nil:
+		case !s.mount:
 			err = yield([]sheaf.Entry{{Path: s.path, Input: int32(s.input), Kind: sheaf.EntryDir}})
+		case descend == nil || descend(s.path):
+			err = t.list(ctx, s.input, Scope{Descend: t.relativeFilter(s.input, descend), Stamp: t.relativeFilter(s.input, t.Stamp)}, yield)
 		}
 		if err != nil {
 			return err
 		}
-	}
-	if !found {
-		return notInTreeError(dir)
 	}
 	return nil
 }
@@ -150,7 +111,6 @@ func (t *Tree) walk(ctx context.Context, dir string, descend func(string) bool, 
 // list lists a source under its mount.
 func (t *Tree) list(ctx context.Context, input int, scope Scope, yield func([]sheaf.Entry) error) error {
 	prefix := strings.TrimSuffix(t.inputs[input].Mount, "/") + "/"
-	scope.Stamp = t.relativeFilter(input, t.Stamp)
 	var yieldErr error
 	var paths []byte
 	err := t.sources[input].List(ctx, scope, func(entries []sheaf.Entry) error {
@@ -182,45 +142,18 @@ func (t *Tree) relativeFilter(input int, descend func(string) bool) func(string)
 	return func(dir string) bool { return descend(prefix + dir) }
 }
 
-// find returns the input whose mount contains path, and the path in its source.
-func (t *Tree) find(path string) (input int, rel string, ok bool) {
-	for i, in := range t.inputs {
-		if rel, ok := cutDir(in.Mount, path); ok {
-			return i, rel, true
-		}
-	}
-	return 0, "", false
-}
-
-func notInTreeError(path string) error {
-	return sheaf.NotFound.New(quote(path) + " is not in the mount of any input")
-}
-
 // Open opens the file at an absolute path of the tree, like [Source.Open].
 func (t *Tree) Open(ctx context.Context, path, identity string) (File, error) {
-	input, rel, ok := t.find(path)
-	if !ok {
-		return nil, notInTreeError(path)
+	for i, in := range t.inputs {
+		if sheaf.PathWithin(path, in.Mount) {
+			f, err := t.sources[i].Open(ctx, strings.TrimPrefix(path[len(in.Mount):], "/"), identity)
+			if err != nil {
+				return nil, fmt.Errorf("input %q: %w", in.Name, err)
+			}
+			return f, nil
+		}
 	}
-	f, err := t.sources[input].Open(ctx, rel, identity)
-	if err != nil {
-		return nil, fmt.Errorf("input %q: %w", t.inputs[input].Name, err)
-	}
-	return f, nil
-}
-
-// Local returns the local path of the file at an absolute path of the tree, if it has one.
-func (t *Tree) Local(path string) (host string, ok bool) {
-	input, rel, ok := t.find(path)
-	if !ok {
-		return "", false
-	}
-	return t.sources[input].Local(rel)
-}
-
-// Shared reports whether every input is shared.
-func (t *Tree) Shared() bool {
-	return !slices.ContainsFunc(t.sources, func(s Source) bool { return !s.Shared() })
+	return nil, sheaf.NotFound.Errorf("%q is not in the mount of any input", path)
 }
 
 // Close closes all sources.

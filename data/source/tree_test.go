@@ -53,9 +53,14 @@ func openTree(t testing.TB, inputs []sheaf.Input) *source.Tree {
 	return tree
 }
 
+// walk returns the entries under dir.
 func walk(t testing.TB, tree *source.Tree, dir string) (all []sheaf.Entry) {
-	err := tree.WalkBelow(context.Background(), dir, func(b []sheaf.Entry) error {
-		all = append(all, b...)
+	err := tree.Walk(context.Background(), nil, func(b []sheaf.Entry) error {
+		for _, e := range b {
+			if e.Path != dir && sheaf.PathWithin(e.Path, dir) {
+				all = append(all, e)
+			}
+		}
 		return nil
 	})
 	if err != nil {
@@ -88,20 +93,6 @@ func TestTreeIsInOrder(t *testing.T) {
 			t.Errorf("%s is of input %q", e.Path, name)
 		}
 	}
-	if got := sourcetest.Paths(walk(t, tree, "/in/a")); !slices.Equal(got, []string{"/in/a/b/", "/in/a/b/c", "/in/a/x"}) {
-		t.Errorf("below a mount: %q", got)
-	}
-	if got := sourcetest.Paths(walk(t, tree, "/in/a/b")); !slices.Equal(got, []string{"/in/a/b/c"}) {
-		t.Errorf("below a directory: %q", got)
-	}
-	if got := sourcetest.Paths(walk(t, tree, "/in/a.c")); !slices.Equal(got, []string{"/in/a.c/d/", "/in/a.c/d/z"}) {
-		t.Errorf("below a directory above a mount: %q", got)
-	}
-	for _, dir := range []string{"/nowhere", "/in/a/nowhere"} {
-		if err := tree.WalkBelow(t.Context(), dir, func([]sheaf.Entry) error { return nil }); sheaf.ClassOf(err) != sheaf.NotFound {
-			t.Errorf("below %s: %v", dir, err)
-		}
-	}
 	f, err := tree.Open(t.Context(), "/in/a/b/c", "")
 	if err != nil {
 		t.Fatal(err)
@@ -109,9 +100,6 @@ func TestTreeIsInOrder(t *testing.T) {
 	defer f.Close()
 	if b, err := io.ReadAll(f); err != nil || string(b) != "b/c" {
 		t.Errorf("/in/a/b/c holds %q, %v", b, err)
-	}
-	if host, ok := tree.Local("/in/a/b/c"); !ok || filepath.Base(host) != "c" {
-		t.Errorf("/in/a/b/c lies at %q", host)
 	}
 	if _, err := tree.Open(t.Context(), "/elsewhere/c", ""); sheaf.ClassOf(err) != sheaf.NotFound {
 		t.Errorf("outside all mounts: %v", err)
@@ -296,7 +284,7 @@ func TestAtomIdentityMatches(t *testing.T) {
 	if id := identity(); id != atom.Identity {
 		t.Fatalf("split says %s, the walk %s", atom.Identity, id)
 	}
-	host, _ := tree.Local("/in/d/e/b")
+	host := strings.TrimPrefix(inputs[0].Source, "file://") + "/d/e/b"
 	if err := os.WriteFile(host, []byte("longer than it was"), 0o644); err != nil {
 		t.Fatal(err)
 	}

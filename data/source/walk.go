@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"runtime"
+	"strconv"
 	"sync"
 	"sync/atomic"
 
@@ -158,7 +159,7 @@ func (w *walker) emit(ctx context.Context, n *dirNode) error {
 		if location == "" {
 			location = w.source.realPath
 		}
-		return wrapFSError(fmt.Sprintf("list %s", quote(location)), "", n.err)
+		return wrapFSError(fmt.Sprintf("list %s", strconv.Quote(location)), "", n.err)
 	}
 	w.mu.Lock()
 	if w.readAhead -= len(n.items); w.readAhead <= maxReadAhead {

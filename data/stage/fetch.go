@@ -15,10 +15,7 @@ const fetchConcurrency = 256
 
 // FetchAhead fetches the files of a shard whose inputs are remote, so that staging it later finds them in the cache.
 func FetchAhead(ctx context.Context, sh sheaf.Shard, inputs []Input) error {
-	mounts := make([]sheaf.Input, len(inputs))
-	for i, in := range inputs {
-		mounts[i] = sheaf.Input{Name: in.Name, Mount: in.Mount}
-	}
+	mounts := jobInputs(inputs)
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(fetchConcurrency)
 	for _, a := range sh.Atoms() {

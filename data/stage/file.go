@@ -35,12 +35,6 @@ type linkedFile struct {
 	stat fileState
 }
 
-// put lays out the file at rel, unless it already exists: a file may be in several tuples of a shard.
-func (l *layout) put(p *inputDir, rel, path, identity string) error {
-	_, err := l.stageFile(p, rel, path, identity)
-	return err
-}
-
 // stageFile lays out the file at rel. It checks the identity if that can be checked on a local file.
 func (l *layout) stageFile(p *inputDir, rel, path, identity string) (fileState, error) {
 	if err := l.checkContext(); err != nil {

@@ -57,6 +57,13 @@ type Input struct {
 	Source Source
 }
 
+func jobInputs(inputs []Input) (all []sheaf.Input) {
+	for _, in := range inputs {
+		all = append(all, sheaf.Input{Name: in.Name, Mount: in.Mount})
+	}
+	return all
+}
+
 // Stager lays out shards. Its methods may be called concurrently.
 type Stager struct {
 	// Links allows hard links to the original files, and inputs mounted from their original location. Set it only if
@@ -180,7 +187,7 @@ func (l *layout) stage(sh sheaf.Shard, inputs []Input) error {
 	if err := os.MkdirAll(l.tree.dir, 0o755); err != nil {
 		return err
 	}
-	mounts := make([]sheaf.Input, len(inputs))
+	mounts := jobInputs(inputs)
 	for i, in := range inputs {
 		p, err := newInputDir(in, filepath.Join(l.tree.dir, "in"+strconv.Itoa(i)))
 		if err != nil {
@@ -188,7 +195,6 @@ func (l *layout) stage(sh sheaf.Shard, inputs []Input) error {
 		}
 		l.inputs[i] = p
 		l.tree.Skeleton = append(l.tree.Skeleton, filepath.Base(p.host))
-		mounts[i] = sheaf.Input{Name: in.Name, Mount: in.Mount}
 	}
 	atoms := outermost(sh.Atoms())
 	if err := l.fetchAtoms(mounts, atoms); err != nil {
@@ -257,7 +263,8 @@ func (l *layout) stageAtom(inputs []sheaf.Input, a *sheaf.Atom) error {
 		return l.stagePiece(l.inputs[locations[0].Input], locations[0].Rel, a)
 	}
 	if !a.Dir {
-		return l.put(l.inputs[locations[0].Input], locations[0].Rel, a.Path, a.Identity)
+		_, err := l.stageFile(l.inputs[locations[0].Input], locations[0].Rel, a.Path, a.Identity)
+		return err
 	}
 	h := newHasher(a)
 	var whole []*inputDir

@@ -54,11 +54,8 @@ func (w *wholeAtom) verify() error {
 func (t *Tree) Verify() error {
 	base, fd, last := noDir, noDir, ""
 	defer func() {
-		for _, d := range []int{base, fd} {
-			if d != noDir {
-				closeDir(d)
-			}
-		}
+		closeDir(base)
+		closeDir(fd)
 	}()
 	for i := range t.linked {
 		f := &t.linked[i]
@@ -73,9 +70,7 @@ func (t *Tree) Verify() error {
 			if err != nil {
 				return fmt.Errorf("verify inputs: %w", &os.PathError{Op: "open", Path: f.dir, Err: err})
 			}
-			if fd != noDir {
-				closeDir(fd)
-			}
+			closeDir(fd)
 			fd, last = next, f.dir
 		}
 		var st unix.Stat_t

@@ -13,6 +13,7 @@ package archive
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -43,18 +44,8 @@ const (
 )
 
 func (l Limits) withDefaults() Limits {
-	if l.Bytes == 0 {
-		l.Bytes = defaultBytes
-	}
-	if l.Members == 0 {
-		l.Members = defaultMembers
-	}
-	if l.Ratio == 0 {
-		l.Ratio = defaultRatio
-	}
-	if l.Free == 0 {
-		l.Free = defaultFree
-	}
+	l.Bytes, l.Members = cmp.Or(l.Bytes, defaultBytes), cmp.Or(l.Members, defaultMembers)
+	l.Ratio, l.Free = cmp.Or(l.Ratio, defaultRatio), cmp.Or(l.Free, defaultFree)
 	return l
 }
 

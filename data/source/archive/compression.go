@@ -122,11 +122,14 @@ func (s errorClassifier) Read(b []byte) (int, error) {
 	case errors.Is(err, zstd.ErrWindowSizeExceeded) || errors.Is(err, zstd.ErrDecoderSizeExceeded) || errors.As(err, &window):
 		err = sheaf.TooLarge.New("unpacking it takes too large a window").WithCause(err).WithField("source").
 			WithLimitf("%d MiB", maxWindow>>20).WithHint("compress it again without --long, or with a smaller dictionary")
-	case strings.HasPrefix(err.Error(), "xz: unsupported"): // the package has no error value for it
+	case isUnsupportedXZFilter(err):
 		err = invalid("compress it again without --x86, --delta and the like", "its xz filters are not supported")
 	}
 	return n, err
 }
+
+// isUnsupportedXZFilter matches the message, because the library has no error value for it.
+func isUnsupportedXZFilter(err error) bool { return strings.HasPrefix(err.Error(), "xz: unsupported") }
 
 // Decompress decodes an HTTP content coding: gzip, zstd or deflate. The limits for archives apply.
 func Decompress(ctx context.Context, coding string, r io.Reader, limits Limits) (io.ReadCloser, error) {
@@ -160,9 +163,7 @@ func decodeError(coding string, err error) error {
 	if sheafErr, ok := errors.AsType[*sheaf.Error](err); ok {
 		return sheafErr
 	}
-	e := invalid("store the file again", "the data compressed by %s is damaged", coding)
-	e.Err = err
-	return e
+	return invalid("store the file again", "the data compressed by %s is damaged", coding).WithCause(err)
 }
 
 // openDeflate reads deflate data in the zlib format, as the standard requires, or raw, as some servers send it.

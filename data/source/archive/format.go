@@ -140,7 +140,5 @@ func corruptError(err error) error {
 	if sheafErr, ok := errors.AsType[*sheaf.Error](err); ok {
 		return sheafErr
 	}
-	e := invalid("make it again", "the archive is damaged")
-	e.Err = err
-	return e
+	return invalid("make it again", "the archive is damaged").WithCause(err)
 }

@@ -19,6 +19,7 @@ import (
 
 // Files is a [source.Source] of the members of an archive, read from its pack.
 type Files struct {
+	source.NotLocal
 	*source.Index
 	pack    *pack
 	extents map[string]extent
@@ -121,27 +122,17 @@ func (x *Files) Stat(_ context.Context, path string) (sheaf.Entry, error) { retu
 // Open opens a member that is a file.
 func (x *Files) Open(_ context.Context, path, identity string) (source.File, error) {
 	e, err := x.Index.Stat(path)
+	if err == nil {
+		err = source.CheckFile(e, identity, "run the job again on an archive that does not change")
+	}
 	if err != nil {
 		return nil, err
-	}
-	if e.Kind != sheaf.EntryFile {
-		return nil, sheaf.Invalid.Errorf("open %q: it is a %s, not a file", path, e.Kind).WithField("source")
-	}
-	if identity != "" && identity != e.Tag {
-		return nil, sheaf.Conflict.Errorf("open %q: it was %s and is %s", path, identity, e.Tag).WithCause(source.ErrChanged).
-			WithHint("run the job again on an archive that does not change")
 	}
 	ext := x.extents[path]
 	x.pack.refs.Add(1)
 	return &file{SectionReader: io.NewSectionReader(x.pack, ext.offset, ext.size), entry: e, hash: sha256.New(),
 		close: sync.OnceValue(x.pack.unref)}, nil
 }
-
-// Local reports that members are not local files.
-func (*Files) Local(string) (string, bool) { return "", false }
-
-// Shared reports that every node sees the same members.
-func (*Files) Shared() bool { return true }
 
 // Close releases the pack.
 func (x *Files) Close() error { return x.pack.unref() }

@@ -40,12 +40,9 @@ func Provide(env source.Env) (source.Opener, []sheaf.NodeSource, error) {
 // a part is wanted, a fragment selects it: #CID, #/path or #CID/path.
 func Opener(roots []source.Root) source.Opener {
 	return func(rawURL string) (source.Source, error) {
-		invalid := func(msg, hint string) error {
-			return sheaf.Invalid.Errorf("source %q %s", rawURL, msg).WithField("source").WithHint(hint)
-		}
 		u, err := url.Parse(rawURL)
 		if err != nil || u.Scheme != "car" || u.Host != "" && u.Host != "localhost" || u.RawQuery != "" || !strings.HasPrefix(u.Path, "/") {
-			return nil, invalid("names no CAR file", "write car:///path/file.car, with three slashes")
+			return nil, source.InvalidURL(rawURL, "names no CAR file", "write car:///path/file.car, with three slashes")
 		}
 		rootCID, subPath, _ := strings.Cut(u.Fragment, "/")
 		c := &carSource{}
@@ -55,7 +52,7 @@ func Opener(roots []source.Root) source.Opener {
 			}
 		}
 		if subPath = strings.Trim(subPath, "/"); subPath != "" && source.CheckPath(subPath) != nil {
-			return nil, invalid("has a path behind # that is not clean", "write it without .. and double slashes")
+			return nil, source.InvalidURL(rawURL, "has a path behind # that is not clean", "write it without .. and double slashes")
 		}
 		c.subPath = subPath
 		c.dir, err = source.Open(sheaf.FileURL(u.Path), source.Config{Files: roots})
@@ -64,7 +61,8 @@ func Opener(roots []source.Root) source.Opener {
 		}
 		c.name = path.Base(path.Clean(u.Path))
 		if _, isDir := c.dir.Local(""); isDir {
-			return nil, errors.Join(invalid("is a directory", "name a CAR file, or the directory with file://"), c.dir.Close())
+			return nil, errors.Join(source.InvalidURL(rawURL, "is a directory", "name a CAR file, or the directory with file://"),
+				c.dir.Close())
 		}
 		return c, nil
 	}
@@ -72,6 +70,7 @@ func Opener(roots []source.Root) source.Opener {
 
 // carSource is a source of the files in a CAR file.
 type carSource struct {
+	source.NotLocal
 	dir     source.Source // the directory with the CAR file
 	name    string
 	root    cid.Cid // undefined means the file's only root
@@ -228,12 +227,6 @@ func (f *carSource) Open(ctx context.Context, path, identity string) (source.Fil
 	f.archive.refs.Add(1)
 	return memberFile{opened, sync.OnceValue(f.archive.release)}, nil
 }
-
-// Local reports that files in a CAR file are not local files.
-func (*carSource) Local(string) (string, bool) { return "", false }
-
-// Shared reports whether other nodes see the same CAR file.
-func (f *carSource) Shared() bool { return f.dir.Shared() }
 
 // Close closes the CAR file.
 func (f *carSource) Close() error {

@@ -55,7 +55,7 @@ func writeCAR(t *testing.T, files map[string]string) (string, cid.Cid) {
 
 func open(t *testing.T, url string) source.Source {
 	t.Helper()
-	s, err := Opener([]source.Root{{Path: "/", Shared: true}})(url)
+	s, err := Opener([]source.Root{{Path: "/"}})(url)
 	if err != nil {
 		t.Fatal(err)
 	}

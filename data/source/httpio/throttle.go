@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"sync"
 	"time"
+
+	"github.com/sheaf-run/agent/internal/wait"
 )
 
 const (
@@ -129,10 +131,8 @@ func (h *Throttle) waitForPause(ctx context.Context, name string) error {
 		if delay <= 0 {
 			return ctx.Err()
 		}
-		select {
-		case <-time.After(delay):
-		case <-ctx.Done():
-			return ctx.Err()
+		if err := wait.Sleep(ctx, delay); err != nil {
+			return err
 		}
 	}
 }

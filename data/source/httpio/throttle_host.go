@@ -1,6 +1,10 @@
 package httpio
 
-import "time"
+import (
+	"time"
+
+	"github.com/sheaf-run/agent/internal/wait"
+)
 
 // hostState is a host that has asked for fewer requests. Its methods take the current time and require the lock of Throttle.
 type hostState struct {
@@ -41,7 +45,7 @@ func (x *hostState) recordRejection(now, sentAt time.Time, pause time.Duration, 
 		if x.backoffs == 0 || !sentAt.Before(x.lastRejection) { // else it belongs to a crowd that was refused together
 			x.backoffs++
 		}
-		pause = min(baseBackoff<<min(x.backoffs-1, maxBackoffs), maxBackoff)
+		pause = wait.Backoff(baseBackoff, maxBackoff, x.backoffs-1)
 	} else {
 		x.backoffs = 0
 	}

@@ -11,13 +11,13 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/http"
-	"net/netip"
 	"net/url"
 	"path"
 	"strings"
 	"time"
 
 	"github.com/sheaf-run/agent/data/source/httpio"
+	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -41,7 +41,6 @@ const (
 // client sends requests to the configured hosts.
 type client struct {
 	hosts    []*hostClient
-	resolve  resolveFunc
 	throttle *httpio.Throttle
 }
 
@@ -55,7 +54,7 @@ func newClient(o Options) (*client, error) {
 	if o.connect == nil {
 		o.connect = (&net.Dialer{Timeout: dialTimeout, KeepAlive: keepAlive}).DialContext
 	}
-	w := &client{resolve: net.DefaultResolver.LookupNetIP, throttle: cmp.Or(o.Throttle, &httpio.Throttle{})}
+	w := &client{throttle: cmp.Or(o.Throttle, &httpio.Throttle{})}
 	for _, h := range o.Hosts {
 		if _, err := path.Match(h.Pattern, "x"); err != nil || h.Pattern == "" {
 			return nil, sheaf.Invalid.New("the pattern of hosts is malformed").WithField(fmt.Sprintf("client.https %q", h.Pattern)).
@@ -70,9 +69,7 @@ func newClient(o Options) (*client, error) {
 			}
 		}
 		d := dialer{allowPrivate: h.Private, connect: o.connect,
-			resolve: func(ctx context.Context, network, host string) ([]netip.Addr, error) {
-				return w.resolve(ctx, network, host)
-			}}
+			resolve: net.DefaultResolver.LookupNetIP}
 		w.hosts = append(w.hosts, &hostClient{h, &http.Transport{
 			DialContext: d.dial, TLSClientConfig: conf, TLSHandshakeTimeout: dialTimeout, ForceAttemptHTTP2: true, DisableCompression: true,
 			ResponseHeaderTimeout: headerTimeout, IdleConnTimeout: 30 * time.Second, MaxConnsPerHost: maxHostConns,
@@ -109,7 +106,7 @@ func isRetryableStatus(status int) bool {
 
 // get retries a request until it gets a final response: 200, 206, 412 or 416. The caller closes the body.
 func (w *client) get(ctx context.Context, u *url.URL, header http.Header) (*http.Response, error) {
-	for attempt, backoff := 1, baseBackoff; ; attempt, backoff = attempt+1, min(2*backoff, maxBackoff) {
+	for attempt := 1; ; attempt++ {
 		resp, err := w.followRedirects(ctx, u, header)
 		switch {
 		case err == nil && !isRetryableStatus(resp.StatusCode):
@@ -126,11 +123,10 @@ func (w *client) get(ctx context.Context, u *url.URL, header http.Header) (*http
 		if attempt == maxAttempts || ctx.Err() != nil || !isTemporary(err) {
 			return nil, wrapError(u, err)
 		}
-		// Add jitter, so that requests refused together do not return together.
-		select {
-		case <-time.After(backoff/2 + rand.N(backoff)):
-		case <-ctx.Done():
-			return nil, ctx.Err()
+		// Add jitter, so that requests that were rejected together are not retried together.
+		backoff := wait.Backoff(baseBackoff, maxBackoff, attempt-1)
+		if err := wait.Sleep(ctx, backoff/2+rand.N(backoff)); err != nil {
+			return nil, err
 		}
 	}
 }

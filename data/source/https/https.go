@@ -102,22 +102,19 @@ type resource struct {
 	list, unpack bool
 }
 
-func invalidURL(rawURL, msg, hint string) error {
-	return sheaf.Invalid.Errorf("source %q %s", rawURL, msg).WithField("source").WithHint(hint)
-}
-
 // parse splits a URL and its fragment.
 func parse(rawURL string) (resource, error) {
 	u, err := url.Parse(rawURL)
 	switch {
 	case err != nil:
-		return resource{}, invalidURL(rawURL, "is not a URL", "write a literal % as %25")
+		return resource{}, source.InvalidURL(rawURL, "is not a URL", "write a literal % as %25")
 	case u.Scheme != "https" || u.Opaque != "":
-		return resource{}, invalidURL(rawURL, "is not an https URL", "write https://host/path")
+		return resource{}, source.InvalidURL(rawURL, "is not an https URL", "write https://host/path")
 	case u.Hostname() == "":
-		return resource{}, invalidURL(rawURL, "names no host", "write https://host/path")
+		return resource{}, source.InvalidURL(rawURL, "names no host", "write https://host/path")
 	case u.User != nil:
-		return resource{}, invalidURL("https://…@"+u.Host, "holds a user or password", "credentials belong in the clients' configuration")
+		return resource{}, source.InvalidURL("https://…@"+u.Host, "holds a user or password",
+			"credentials belong in the clients' configuration")
 	}
 	if err := checkHost(u.Hostname()); err != nil {
 		return resource{}, err
@@ -125,13 +122,14 @@ func parse(rawURL string) (resource, error) {
 	r := resource{name: path.Base(u.Path)}
 	options, err := url.ParseQuery(u.EscapedFragment())
 	if err != nil {
-		return resource{}, invalidURL(rawURL, "has a malformed fragment", "after # write unpack, list, name=… or sha256=…, joined by &")
+		return resource{}, source.InvalidURL(rawURL, "has a malformed fragment",
+			"after # write unpack, list, name=… or sha256=…, joined by &")
 	}
 	for key, values := range options {
 		v := values[0]
 		switch {
 		case len(values) > 1:
-			return resource{}, invalidURL(rawURL, "sets "+key+" twice", "set it once")
+			return resource{}, source.InvalidURL(rawURL, "sets "+key+" twice", "set it once")
 		case key == "list" && v == "":
 			r.list = true
 		case key == "unpack" && v == "":
@@ -140,19 +138,19 @@ func parse(rawURL string) (resource, error) {
 			r.name = v
 		case key == "sha256":
 			if !isDigest(v) {
-				return resource{}, invalidURL(rawURL, "has a malformed digest", "sha256sum prints it, 64 hexadecimal digits")
+				return resource{}, source.InvalidURL(rawURL, "has a malformed digest", "sha256sum prints it, 64 hexadecimal digits")
 			}
 			r.digest = "sha256:" + strings.ToLower(v)
 		default:
-			return resource{}, invalidURL(rawURL, fmt.Sprintf("has the unknown option %q after #", key),
+			return resource{}, source.InvalidURL(rawURL, fmt.Sprintf("has the unknown option %q after #", key),
 				"after # write unpack, list, name=… or sha256=…, joined by &")
 		}
 	}
 	if r.list && r.unpack {
-		return resource{}, invalidURL(rawURL, "cannot be both a list and an archive", "keep one of list and unpack")
+		return resource{}, source.InvalidURL(rawURL, "cannot be both a list and an archive", "keep one of list and unpack")
 	}
 	if !r.list && !r.unpack && (strings.Contains(r.name, "/") || source.CheckPath(r.name) != nil) {
-		return resource{}, invalidURL(rawURL, "names no file", "add a name: …#name=data.csv")
+		return resource{}, source.InvalidURL(rawURL, "names no file", "add a name: …#name=data.csv")
 	}
 	u.Fragment, u.RawFragment = "", ""
 	r.url = u
@@ -165,20 +163,12 @@ func isDigest(s string) bool {
 
 // baseSource has the fields and methods that all sources of this package share.
 type baseSource struct {
+	source.NotLocal
 	client   *client
 	cache    Cache
 	limits   archive.Limits
 	resource resource
 }
-
-// Local reports that the files are not local.
-func (*baseSource) Local(string) (string, bool) { return "", false }
-
-// Shared reports that all nodes with the same configuration see the same files.
-func (*baseSource) Shared() bool { return true }
-
-// Close does nothing: connections belong to the process.
-func (*baseSource) Close() error { return nil }
 
 // redact returns a URL without parts that may be secret.
 func redact(u *url.URL) string {

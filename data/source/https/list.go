@@ -133,7 +133,7 @@ func (s *listSource) parseLine(fields []string) (r resource, filePath string, er
 	}
 	u, err := url.Parse(fields[0])
 	if err != nil {
-		return r, "", invalidURL(fields[0], "is not a URL", "write a literal % as %25")
+		return r, "", source.InvalidURL(fields[0], "is not a URL", "write a literal % as %25")
 	}
 	u = s.resource.url.ResolveReference(u)
 	if len(fields) == 2 { // the path replaces the URL's name
@@ -143,7 +143,7 @@ func (s *listSource) parseLine(fields []string) (r resource, filePath string, er
 		return r, "", err
 	}
 	if r.list || r.unpack {
-		return r, "", invalidURL(fields[0], "is a list or an archive", "make it an input of its own")
+		return r, "", source.InvalidURL(fields[0], "is a list or an archive", "make it an input of its own")
 	}
 	if _, err := s.client.findHost(r.url); err != nil {
 		return r, "", err
@@ -151,7 +151,7 @@ func (s *listSource) parseLine(fields []string) (r resource, filePath string, er
 	filePath = r.name
 	if len(fields) == 2 {
 		if filePath, err = url.PathUnescape(fields[1]); err != nil {
-			return r, "", invalidURL(fields[1], "has a malformed %-escape", "write a literal % as %25")
+			return r, "", source.InvalidURL(fields[1], "has a malformed %-escape", "write a literal % as %25")
 		}
 		filePath = path.Clean(filePath)
 	}
@@ -215,11 +215,11 @@ func (s *listSource) Open(ctx context.Context, path, identity string) (source.Fi
 		return nil, err
 	}
 	e, err := index.Stat(path)
+	if err == nil {
+		err = source.CheckFile(e, "", "")
+	}
 	if err != nil {
 		return nil, err
-	}
-	if e.Kind != sheaf.EntryFile {
-		return nil, sheaf.Invalid.Errorf("open %q: it is a directory, not a file", path).WithField("source")
 	}
 	return s.open(ctx, byPath[path], path, identity)
 }

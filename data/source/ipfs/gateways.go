@@ -17,6 +17,7 @@ import (
 
 	"github.com/sheaf-run/agent/data/source/httpio"
 	"github.com/sheaf-run/agent/data/source/unixfs"
+	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -74,47 +75,35 @@ func followSubdomainRedirect(next *http.Request, via []*http.Request) error {
 	return nil
 }
 
-// Get tries the gateways in permit, starting with the one that answered last.
+// Get tries the gateways in turn, starting with the one that last had a block.
 func (g *gatewayClient) Get(ctx context.Context, c cid.Cid) ([]byte, error) {
-	for round, pause := 1, baseBackoff; ; round, pause = round+1, 2*pause {
+	for round := 1; ; round++ {
 		var errs []error
-		missing := 0
-		ask := func(index int) ([]byte, bool) {
-			block, err := g.getFrom(ctx, g.urls[index], c)
-			if err == nil {
-				g.preferred.Store(uint32(index))
-				return block, true
-			}
-			if sheaf.ClassOf(err) == sheaf.NotFound {
-				missing++
-			}
-			errs = append(errs, fmt.Errorf("gateway %s: %w", g.urls[index].Host, err))
-			return nil, false
-		}
-		start := int(g.preferred.Load())
 		var paused []int
-		for i := range g.urls {
+		missing, start := 0, int(g.preferred.Load())
+		// Gateways that are not paused come first. The paused ones follow only if no other can still have the block.
+		for i := 0; i < len(g.urls)+len(paused); i++ {
 			index := (start + i) % len(g.urls)
-			if g.throttle.Until(g.urls[index].Host).After(time.Now()) {
+			if i == len(g.urls) && missing+len(paused) < len(g.urls) && round < maxRounds {
+				break
+			}
+			if i >= len(g.urls) {
+				index = paused[i-len(g.urls)]
+			} else if g.throttle.Until(g.urls[index].Host).After(time.Now()) {
 				paused = append(paused, index)
 				continue
 			}
-			if block, ok := ask(index); ok {
+			block, err := g.getFrom(ctx, g.urls[index], c)
+			switch {
+			case err == nil:
+				g.preferred.Store(uint32(index))
 				return block, nil
-			}
-			if ctx.Err() != nil {
+			case ctx.Err() != nil:
 				return nil, ctx.Err()
+			case sheaf.ClassOf(err) == sheaf.NotFound:
+				missing++
 			}
-		}
-		if missing+len(paused) == len(g.urls) || round == maxRounds { // only the paused gateways can still have it
-			for _, index := range paused {
-				if block, ok := ask(index); ok {
-					return block, nil
-				}
-				if ctx.Err() != nil {
-					return nil, ctx.Err()
-				}
-			}
+			errs = append(errs, fmt.Errorf("gateway %s: %w", g.urls[index].Host, err))
 		}
 		if missing == len(g.urls) {
 			return nil, sheaf.NotFound.Errorf("no gateway has block %s", c).WithField("source").
@@ -124,25 +113,24 @@ func (g *gatewayClient) Get(ctx context.Context, c cid.Cid) ([]byte, error) {
 			return nil, sheaf.Unavailable.Errorf("get block %s", c).WithCause(errors.Join(errs...)).WithField("source").
 				WithHint("check the gateways in the client's configuration")
 		}
-		select {
-		case <-time.After(pause/2 + rand.N(pause)):
-		case <-ctx.Done():
-			return nil, ctx.Err()
+		backoff := wait.Backoff(baseBackoff, blockTimeout, round-1)
+		if err := wait.Sleep(ctx, backoff/2+rand.N(backoff)); err != nil {
+			return nil, err
 		}
 	}
 }
 
 // getFrom requests a block from one gateway and verifies it. If the gateway asks for a pause, ask waits for it.
 func (g *gatewayClient) getFrom(ctx context.Context, u *url.URL, c cid.Cid) ([]byte, error) {
-	ask := *u
-	ask.Path += "/ipfs/" + c.String()
-	ask.RawQuery = "format=raw"
+	blockURL := *u
+	blockURL.Path += "/ipfs/" + c.String()
+	blockURL.RawQuery = "format=raw"
 	for {
 		permit, err := g.throttle.Acquire(ctx, u.Host)
 		if err != nil {
 			return nil, err
 		}
-		block, retry, err := g.send(ctx, permit, &ask)
+		block, retry, err := g.send(ctx, permit, &blockURL)
 		switch {
 		case retry:
 		case err != nil:

@@ -58,15 +58,14 @@ func parse(rawURL string) (root cid.Cid, subPath string, err error) {
 	rest, ok := strings.CutPrefix(rawURL, "ipfs://")
 	raw, escaped, _ := strings.Cut(rest, "/")
 	if !ok || strings.ContainsAny(rest, "?#") {
-		return cid.Undef, "", sheaf.Invalid.Errorf("source %q is not an ipfs URL", rawURL).WithField("source").
-			WithHint("write ipfs://CID or ipfs://CID/path, with ? as %3F and # as %23")
+		return cid.Undef, "", source.InvalidURL(rawURL, "is not an ipfs URL",
+			"write ipfs://CID or ipfs://CID/path, with ? as %3F and # as %23")
 	}
 	if root, err = unixfs.Parse(raw); err != nil {
 		return cid.Undef, "", err
 	}
 	if subPath, err = url.PathUnescape(strings.TrimSuffix(escaped, "/")); err != nil {
-		return cid.Undef, "", sheaf.Invalid.Errorf("source %q has a malformed %%-escape", rawURL).WithField("source").
-			WithHint("write a literal % as %25")
+		return cid.Undef, "", source.InvalidURL(rawURL, "has a malformed %-escape", "write a literal % as %25")
 	}
 	return root, subPath, nil
 }

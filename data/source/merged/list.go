@@ -45,7 +45,7 @@ func (s *Source) Stat(ctx context.Context, rel string) (sheaf.Entry, error) {
 }
 
 func notFoundError(rel string) error {
-	return sheaf.NotFound.Errorf("the result holds no %q", rel)
+	return sheaf.NotFound.Errorf("the result has no %q", rel)
 }
 
 // entry returns the listing entry of v and the file that holds its content: for a link, the target.
@@ -131,8 +131,7 @@ func (s *Source) List(ctx context.Context, scope source.Scope, yield func([]shea
 			return err
 		}
 	}
-	l := &listing{ctx: ctx, index: x, prefixLen: len(prefix), scope: scope, yield: yield,
-		batch:      make([]sheaf.Entry, 0, source.BatchEntries),
+	l := &listing{ctx: ctx, index: x, prefixLen: len(prefix), scope: scope, batch: source.Batcher{Yield: yield},
 		scopeCache: map[string]bool{}}
 	l.nextLateDir, _ = slices.BinarySearch(x.lateDirs, prefix)
 	err = x.scanFrom(f, prefix, func(v *sheaf.File) (bool, error) {
@@ -144,7 +143,7 @@ func (s *Source) List(ctx context.Context, scope source.Scope, yield func([]shea
 	if err != nil {
 		return err
 	}
-	return l.flush()
+	return l.batch.Flush(ctx)
 }
 
 // listing is a listing in progress.
@@ -153,14 +152,13 @@ type listing struct {
 	index       *index
 	prefixLen   int // length of the listed directory's path, with its slash
 	scope       source.Scope
-	yield       func([]sheaf.Entry) error
-	batch       []sheaf.Entry
+	batch       source.Batcher
 	last        string          // the previous file
 	nextLateDir int             // position in index.late
 	scopeCache  map[string]bool // whether each directory is in the scope
 }
 
-// maxScopeCache is the most entries in listing.decided.
+// maxScopeCache is the maximum number of entries in listing.scopeCache.
 const maxScopeCache = 4096
 
 func (l *listing) file(f *os.File, v *sheaf.File) error {
@@ -188,14 +186,14 @@ func (l *listing) file(f *os.File, v *sheaf.File) error {
 	if err != nil {
 		return err
 	}
-	return l.add(e)
+	return l.batch.Add(l.ctx, e)
 }
 
 func (l *listing) dir(path string) error {
 	if !l.inScope(path) {
 		return nil
 	}
-	return l.add(sheaf.Entry{Path: path, Kind: sheaf.EntryDir})
+	return l.batch.Add(l.ctx, sheaf.Entry{Path: path, Kind: sheaf.EntryDir})
 }
 
 // inScope reports whether the scope includes all parent directories of a path.
@@ -220,20 +218,4 @@ func (l *listing) inScope(path string) bool {
 		}
 	}
 	return true
-}
-
-func (l *listing) add(e sheaf.Entry) error {
-	if l.batch = append(l.batch, e); len(l.batch) == source.BatchEntries {
-		return l.flush()
-	}
-	return nil
-}
-
-func (l *listing) flush() error {
-	if err := l.ctx.Err(); err != nil || len(l.batch) == 0 {
-		return err
-	}
-	err := l.yield(l.batch)
-	l.batch = l.batch[:0]
-	return err
 }

@@ -40,6 +40,7 @@ type Config struct {
 
 // Source is one output of a result.
 type Source struct {
+	source.NotLocal
 	cfg Config
 
 	mu      sync.Mutex
@@ -201,12 +202,6 @@ func (x *index) isDir(f *os.File, path string) (found bool, err error) {
 	})
 	return found, err
 }
-
-// Local reports that results are not local files that tasks can read.
-func (*Source) Local(string) (string, bool) { return "", false }
-
-// Shared reports that every node reads the same files.
-func (*Source) Shared() bool { return true }
 
 // Close releases the manifest.
 func (s *Source) Close() error {

@@ -16,15 +16,11 @@ import (
 // Open opens a file. Its parts are read from their own locations.
 func (s *Source) Open(ctx context.Context, rel, identity string) (source.File, error) {
 	e, err := s.Stat(ctx, rel)
+	if err == nil {
+		err = source.CheckFile(e, identity, "run the job again")
+	}
 	if err != nil {
 		return nil, err
-	}
-	if e.Kind != sheaf.EntryFile {
-		return nil, sheaf.Invalid.Errorf("open %q: it is a %s, not a file", rel, e.Kind).WithField("source")
-	}
-	if identity != "" && identity != e.Tag {
-		return nil, sheaf.Conflict.Errorf("open %q: it was %s and is %s", rel, identity, e.Tag).WithCause(source.ErrChanged).
-			WithHint("run the job again")
 	}
 	f, x, err := s.open(ctx)
 	if err != nil {

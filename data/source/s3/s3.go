@@ -81,31 +81,31 @@ func Opener(buckets []Bucket) source.Opener {
 
 // parse splits a URL.
 func parse(rawURL string) (bucket, key, version string, err error) {
-	invalid := func(msg, hint string) error {
-		return sheaf.Invalid.Errorf("source %q %s", rawURL, msg).WithField("source").WithHint(hint)
-	}
 	rest, ok := strings.CutPrefix(rawURL, "s3://")
 	if !ok {
-		return "", "", "", invalid("is not an s3 URL", "write s3://bucket/prefix/")
+		return "", "", "", source.InvalidURL(rawURL, "is not an s3 URL", "write s3://bucket/prefix/")
 	}
 	bucket, key, _ = strings.Cut(rest, "/")
 	if bucket == "" || strings.ContainsAny(bucket, ":@?#%") {
 		return "", "", "",
-			invalid("names no bucket", "write s3://bucket/prefix/; endpoint and credentials belong to the client's configuration")
+			source.InvalidURL(rawURL, "names no bucket",
+				"write s3://bucket/prefix/; endpoint and credentials belong to the client's configuration")
 	}
 	key, version, ok = cutVersion(key)
 	if !ok {
-		return "", "", "", invalid("names no version of an object", "write s3://bucket/key?versionId=ID, and a literal ? as %3F")
+		return "", "", "", source.InvalidURL(rawURL, "names no version of an object",
+			"write s3://bucket/key?versionId=ID, and a literal ? as %3F")
 	}
 	key, err = url.PathUnescape(key)
 	if err != nil {
-		return "", "", "", invalid("has a malformed %-escape", "write a literal % as %25")
+		return "", "", "", source.InvalidURL(rawURL, "has a malformed %-escape", "write a literal % as %25")
 	}
 	if len(key) > sheaf.MaxKeyLen {
-		return "", "", "", invalid(fmt.Sprintf("has a key of %d bytes; S3 allows %d", len(key), sheaf.MaxKeyLen), "name a shorter prefix")
+		return "", "", "", source.InvalidURL(rawURL, fmt.Sprintf("has a key of %d bytes; S3 allows %d", len(key), sheaf.MaxKeyLen),
+			"name a shorter prefix")
 	}
 	if key != "" && checkKey(strings.TrimSuffix(key, "/")) != nil {
-		return "", "", "", invalid("has an empty name, a . or a .. in it", "write the prefix as the objects have it")
+		return "", "", "", source.InvalidURL(rawURL, "has an empty name, a . or a .. in it", "write the prefix as the objects have it")
 	}
 	return bucket, key, version, nil
 }
@@ -123,6 +123,7 @@ func checkKey(key string) error {
 
 // bucketSource is a source of a bucket or a part of it.
 type bucketSource struct {
+	source.NotLocal
 	client     *Client
 	bucket     string
 	prefix     string // ends in a slash, or is empty
@@ -200,15 +201,6 @@ func (s *bucketSource) wrapError(step, permission string, err error) error {
 	}
 	return s.client.Fault("source", step, permission, err)
 }
-
-// Local reports that objects are not local files.
-func (*bucketSource) Local(string) (string, bool) { return "", false }
-
-// Shared reports that all nodes with the same configuration see the same objects.
-func (*bucketSource) Shared() bool { return true }
-
-// Close does nothing: connections belong to the process.
-func (*bucketSource) Close() error { return nil }
 
 // key returns the object key of a path relative to the root.
 func (s *bucketSource) key(rel string) (string, error) {

@@ -58,8 +58,8 @@ func checkCID(c cid.Cid) error {
 	return nil
 }
 
-// verify checks that a block matches its CID.
-func verify(c cid.Cid, block []byte) error {
+// Verify checks that a block matches its CID. If not, the error has class Unavailable.
+func Verify(c cid.Cid, block []byte) error {
 	got, err := c.Prefix().Sum(block)
 	if err != nil {
 		return fmt.Errorf("verify block %s: %w", c, err)
@@ -70,9 +70,6 @@ func verify(c cid.Cid, block []byte) error {
 	}
 	return nil
 }
-
-// Verify checks that a block matches its CID. If not, the error has class Unavailable.
-func Verify(c cid.Cid, block []byte) error { return verify(c, block) }
 
 // link is a link of a node.
 type link struct {

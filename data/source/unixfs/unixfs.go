@@ -23,6 +23,7 @@ import (
 
 // Source provides the files below a CID, or one file.
 type Source struct {
+	source.NotLocal
 	blocks  Blocks
 	root    cid.Cid
 	subPath string // path below root where the source begins; "" for root itself
@@ -72,7 +73,7 @@ func (s *Source) block(ctx context.Context, c cid.Cid) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return block, verify(c, block)
+	return block, Verify(c, block)
 }
 
 // rootInode returns the directory or file where the source begins.
@@ -163,15 +164,11 @@ func (s *Source) Stat(ctx context.Context, rel string) (sheaf.Entry, error) {
 // Open opens a file. It reads at most the file's first block.
 func (s *Source) Open(ctx context.Context, rel, identity string) (source.File, error) {
 	e, f, err := s.stat(ctx, rel)
+	if err == nil {
+		err = source.CheckFile(e, identity, "run the job again")
+	}
 	if err != nil {
 		return nil, err
-	}
-	if e.Kind != sheaf.EntryFile {
-		return nil, sheaf.Invalid.Errorf("open %q: it is a %s, not a file", rel, e.Kind).WithField("source")
-	}
-	if identity != "" && identity != e.Tag {
-		return nil, sheaf.Conflict.Errorf("open %q: it was %s and is %s", rel, identity, e.Tag).WithCause(source.ErrChanged).
-			WithField("source").WithHint("run the job again")
 	}
 	n := f.node
 	if n == nil {
@@ -183,22 +180,13 @@ func (s *Source) Open(ctx context.Context, rel, identity string) (source.File, e
 	return &file{s: s, ctx: ctx, entry: e, cid: f.cid, root: n}, nil
 }
 
-// Local reports that the files are not local.
-func (*Source) Local(string) (string, bool) { return "", false }
-
-// Shared reports that every node sees the same files.
-func (*Source) Shared() bool { return true }
-
-// Close does nothing.
-func (*Source) Close() error { return nil }
-
 // List lists one directory after another, with several concurrent block requests.
 func (s *Source) List(ctx context.Context, scope source.Scope, yield func([]sheaf.Entry) error) error {
 	root, err := s.rootInode(ctx)
 	if err != nil {
 		return err
 	}
-	l := &lister{s: s, ctx: ctx, scope: scope, yield: yield}
+	l := &lister{s: s, ctx: ctx, scope: scope, batch: source.Batcher{Yield: yield}}
 	switch {
 	case s.singleName != "" && scope.Below != "":
 		return s.notFoundError(scope.Below)
@@ -221,7 +209,7 @@ func (s *Source) List(ctx context.Context, scope source.Scope, yield func([]shea
 	if err := l.dir(scope.Below, root, 0); err != nil {
 		return err
 	}
-	return l.flush()
+	return l.batch.Flush(ctx)
 }
 
 // lister is a listing in progress.
@@ -229,17 +217,7 @@ type lister struct {
 	s     *Source
 	ctx   context.Context
 	scope source.Scope
-	yield func([]sheaf.Entry) error
-	batch []sheaf.Entry
-}
-
-func (l *lister) flush() error {
-	if err := l.ctx.Err(); err != nil || len(l.batch) == 0 {
-		return err
-	}
-	err := l.yield(l.batch)
-	l.batch = l.batch[:0]
-	return err
+	batch source.Batcher
 }
 
 // deferredDir is a directory whose content must wait until its siblings that sort before it are listed: names that share its
@@ -283,10 +261,8 @@ func (l *lister) dir(rel string, f *inode, depth int) error {
 			if err := enter(e.Path); err != nil {
 				return err
 			}
-			if l.batch = append(l.batch, e); len(l.batch) == source.BatchEntries {
-				if err := l.flush(); err != nil {
-					return err
-				}
+			if err := l.batch.Add(l.ctx, e); err != nil {
+				return err
 			}
 			if e.Kind == sheaf.EntryDir && (l.scope.Descend == nil || l.scope.Descend(e.Path)) {
 				deferred = append(deferred, deferredDir{e.Path, inodes[i]})
