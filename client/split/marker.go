@@ -11,7 +11,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// datedSource is a source that knows when a file was written, although its entries do not say so.
+// datedSource is a source that knows when a file was written, although its entries do not include that.
 type datedSource interface {
 	Modified(ctx context.Context, path string) (time.Time, error)
 }
@@ -48,7 +48,7 @@ func TriggerDigest(ctx context.Context, job *sheaf.Job, input string, sources so
 		}
 		marker.MTime = max(modified.UnixMilli(), 0)
 	}
-	if marker.MTime == 0 { // the source cannot tell that an empty marker was written again
+	if marker.MTime == 0 { // the source cannot detect that an empty marker was written again
 		if digest, _, err = Digest(ctx, job, input, sources); err != nil {
 			return nil, 0, err
 		}

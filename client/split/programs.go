@@ -97,9 +97,9 @@ type programScanner struct {
 	warnings   []string
 }
 
-// script is a text that may name programs.
+// script is shell or program source that may name other programs.
 type script struct {
-	path    string // "" for the texts of the job
+	path    string // "" for the job's command, arguments, variables and files
 	content string
 	words   []string
 }
@@ -323,7 +323,7 @@ func isMounted(job *sheaf.Job, name string) bool {
 		slices.ContainsFunc(job.Outputs, func(out sheaf.Output) bool { return path.IsAbs(out.Path) && sheaf.PathWithin(name, out.Path) })
 }
 
-// role is the use of a file, as far as a text shows it.
+// role is the use of a file, as far as a script shows it.
 type role int
 
 const (
@@ -425,7 +425,7 @@ func (p *programScanner) warn(format string, args ...any) {
 	}
 }
 
-// words splits a text at the characters that end a path in a shell or an option. ">" stays, as a word. Quoted absolute paths with
+// words splits a script at the characters that end a path in a shell or an option. ">" stays, as a word. Quoted absolute paths with
 // spaces follow the other words. An absolute path loses its shell escapes, and is split from a short option as in -f/a.awk.
 func words(content string) []string {
 	var split []string

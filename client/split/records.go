@@ -20,14 +20,14 @@ import (
 )
 
 const (
-	// cutConcurrency is how many files are read at once to find their records.
+	// cutConcurrency is how many files are read concurrently to find their records.
 	cutConcurrency = 8
 	// maxQueuedFiles is how many files may wait for an earlier one to be cut.
 	maxQueuedFiles = 1024
-	// magicBytes is how much of a file tells its compression.
+	// magicBytes is how much of a file identifies its compression.
 	magicBytes = 4
-	// maxSmallCuts is the most cuts to find one by one in pieces below smallPiece bytes. Each reads 64 KiB, so reading the file once is
-	// faster.
+	// maxSmallCuts is the maximum number of cuts to find one by one in pieces below smallPiece bytes. Each reads 64 KiB, so reading the
+	// file once is faster.
 	maxSmallCuts, smallPiece = 1024, 64 << 10
 	// maxBatchPieces bounds the pieces of one partition, which are in memory together, to some 200 MB.
 	maxBatchPieces = 1 << 19
@@ -68,7 +68,7 @@ func listRecords(ctx context.Context, job *sheaf.Job, tree *source.Tree, sink fu
 	return p.stats, nil
 }
 
-// recordSplitter passes on the pieces of files, in the order of the files.
+// recordSplitter emits the pieces of files, in the order of the files.
 type recordSplitter struct {
 	ctx   context.Context
 	tree  *source.Tree
@@ -81,8 +81,7 @@ type recordSplitter struct {
 	view    shard.View
 	stats   shard.Stats
 
-	// pieceNames has a hash for each name that pieces take, without their number. The value tells whether it is that of
-	// a cut file.
+	// pieceNames has a hash for each name that pieces take, without their number. The value is true for a file that is cut.
 	pieceNames map[uint64]bool
 	seed       maphash.Seed
 
@@ -144,7 +143,7 @@ func (p *recordSplitter) add(v *shard.View) error {
 	return nil
 }
 
-// emitNext passes on the first waiting file.
+// emitNext emits the first waiting file.
 func (p *recordSplitter) emitNext() error {
 	f := p.queue[0]
 	<-f.done
@@ -204,7 +203,7 @@ func (p *recordSplitter) addAtom(key string, a shard.Atom) error {
 	return nil
 }
 
-// flushPartition passes on the current partition.
+// flushPartition emits the current partition.
 func (p *recordSplitter) flushPartition() error {
 	v, s := &p.view, &p.stats
 	if len(v.Atoms) == 0 {
@@ -296,7 +295,7 @@ func (p *recordSplitter) reserveNames(f *queuedFile) error {
 	other, taken := p.pieceNames[hash]
 	p.pieceNames[hash] = f.needsCut || other
 	if taken && (f.needsCut || other) {
-		return sheaf.Invalid.Errorf("%q and another matched file would both give %q", f.atom.Path, stem+".000000"+ext).
+		return sheaf.Invalid.Errorf("%q and another matched file would both produce %q", f.atom.Path, stem+".000000"+ext).
 			WithField("split.glob").WithHint("match only one of them with the glob")
 	}
 	return nil

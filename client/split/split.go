@@ -16,8 +16,8 @@ import (
 type Rows func(ctx context.Context, yield func(row []string) error) error
 
 // List lists the inputs of a job and passes its shards to sink, in order. A job without a split has as many
-// shards as its count. The rows of a job come from rows, or from the job itself if rows is nil. Errors are the
-// user's mistakes, with a class that says so, or errors of the source.
+// shards as its count. The rows of a job come from rows, or from the job itself if rows is nil. Errors are user errors, with their class,
+// or errors of the source.
 func List(ctx context.Context, job *sheaf.Job, rows Rows, sources source.Config, sink func(*shard.View) error) (shard.Stats, error) {
 	switch {
 	case job.Split == nil:

@@ -15,7 +15,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// StoredRows returns the rows that the servers hold for a run's table. It resumes a broken stream, and compares the rows
+// StoredRows returns the rows that the servers hold for a run's table. It resumes an interrupted stream, and compares the rows
 // with the table's digest at the end.
 func StoredRows(run sheaf.RunID, table *sheaf.Rows, leader func(context.Context) (wire.ServersClient, uint64, error)) Rows {
 	return func(ctx context.Context, yield func([]string) error) error {

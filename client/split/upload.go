@@ -21,7 +21,7 @@ import (
 const (
 	// maxUnacked bounds the unacknowledged chunks to 2 MiB, so that neither side buffers a whole manifest.
 	maxUnacked = 32
-	// retryDelay is the wait before a broken upload resumes.
+	// retryDelay is the wait before an interrupted upload resumes.
 	retryDelay = 200 * time.Millisecond
 )
 

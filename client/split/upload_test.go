@@ -155,7 +155,7 @@ func TestUpload(t *testing.T) {
 	}
 }
 
-// TestUploadResumes: a broken upload resumes after the last chunk that the servers have, and lists nothing
+// TestUploadResumes: an interrupted upload resumes after the last chunk that the servers have, and lists nothing
 // again.
 func TestUploadResumes(t *testing.T) {
 	s := &fakeServers{fail: func(stream, message int) error {

@@ -11,7 +11,7 @@ import (
 // readAheadBatches bounds the batches that are listed but not split yet.
 const readAheadBatches = 4
 
-// walkAhead is like tree.Walk, but the listing goes on while yield works. A service then prepares its next page while the
+// walkAhead is like tree.Walk, but the listing continues while yield works. A service then prepares its next page while the
 // last one is being split.
 func walkAhead(ctx context.Context, tree *source.Tree, descend func(dir string) bool, yield func([]sheaf.Entry) error) (err error) {
 	ctx, cancel := context.WithCancel(ctx)

@@ -8,7 +8,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// listCount passes on the shards of a job without a split: all inputs each.
+// listCount emits the shards of a job without a split: all inputs each.
 func listCount(ctx context.Context, job *sheaf.Job, sources source.Config, sink func(*shard.View) error) (shard.Stats, error) {
 	stats, v, err := wholeShard(ctx, job, sources)
 	if err != nil {
@@ -26,7 +26,7 @@ func listCount(ctx context.Context, job *sheaf.Job, sources source.Config, sink 
 	return wholeStats(stats, v, job.Count), nil
 }
 
-// listRows passes on a shard for each row: all inputs, with the row as its key.
+// listRows emits a shard for each row: all inputs, with the row as its key.
 func listRows(ctx context.Context, job *sheaf.Job, rows Rows, sources source.Config, sink func(*shard.View) error) (shard.Stats, error) {
 	if rows == nil || len(job.Split.Sweep) > 0 {
 		rows = jobRows(job.Split)

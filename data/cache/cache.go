@@ -163,7 +163,7 @@ type Fetch func(ctx context.Context, w io.Writer) error
 
 // Get returns the path of a complete file with the key's content, and fetches it if needed. The file stays until
 // release is called, once. Callers that want the same content share one fetch; if the context of the one that runs it
-// ends, another takes over.
+// is canceled, another repeats it.
 func (c *Cache) Get(ctx context.Context, key Key, fetch Fetch) (path string, release func(), err error) {
 	digest := key.digest()
 	for {
@@ -252,13 +252,13 @@ func (c *Cache) write(ctx context.Context, f *file, key Key, fetch Fetch) (int64
 	}
 	final := filepath.Join(c.dir, (&file{digest: f.digest, origin: f.origin, size: w.n}).name())
 	if key.Modified == 0 && out.file == nil {
-		out.path = final // it is written at once, so it needs no other name until it is complete
+		out.path = final // it is written in one call, so it needs no other name until it is complete
 	}
 	if err = out.finish(mode); err == nil && key.Modified != 0 {
 		err = os.Chtimes(out.path, time.Time{}, time.Unix(0, key.Modified))
 	}
 	if err == nil && out.path != final {
-		err = syscall.Rename(out.path, final) // os.Rename would look at the new name first, which no directory has
+		err = syscall.Rename(out.path, final) // os.Rename would stat the new name first, which no directory has
 	}
 	if err != nil {
 		return 0, errors.Join(err, out.remove())
@@ -302,7 +302,7 @@ func (c *Cache) evictTo(limit int64) error {
 	for c.bytes > limit && c.idle.Len() > 0 {
 		f := c.idle.Back().Value.(*file)
 		if err := os.Remove(filepath.Join(c.dir, f.name())); err != nil && !errors.Is(err, os.ErrNotExist) {
-			return fmt.Errorf("make room in the cache: %w", err)
+			return fmt.Errorf("evict from the cache: %w", err)
 		}
 		c.idle.Remove(f.idle)
 		delete(c.files, f.digest)
@@ -322,14 +322,14 @@ func (c *Cache) Shrink(bytes int64) (freed int64, err error) {
 	return before - c.bytes, err
 }
 
-// GetOrCreate returns the path of a file and calls make to create it if needed; name must describe the content completely.
+// GetOrCreate returns the path of a file and calls create to create it if needed; name must describe the content completely.
 // An unused file may be evicted, and is then created again. The file stays until release is called, once.
 func (c *Cache) GetOrCreate(ctx context.Context, name string,
 	create func(ctx context.Context, w io.Writer) error) (path string, release func(), err error) {
 	return c.Get(ctx, Key{Source: "made", Identity: name, Size: Unknown}, create)
 }
 
-// Held returns the cached bytes of each sheaf.Origin.
+// BytesByOrigin returns the cached bytes of each sheaf.Origin.
 func (c *Cache) Held() map[string]int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()

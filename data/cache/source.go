@@ -18,15 +18,15 @@ type Source struct {
 	Cache *Cache
 
 	initOnce sync.Once
-	slots    chan struct{} // a token for each file that is being fetched
+	slots    chan struct{} // semaphore of the fetches
 }
 
 // maxConcurrentFetches is the number of files that a source fetches concurrently. At 20 ms a request that is 6,400 small files
-// a second at most, more than two processors store. With 64, the last files of each partition left them idle.
+// a second at most, more than two CPUs store. With 64, the last files of each partition left them idle.
 const maxConcurrentFetches = 128
 
-// acquire waits until another file may be fetched. The caller ends its turn with leave. Turns are given in the order in
-// which they were asked for, so the partition that began first is ready first.
+// acquire waits until another file may be fetched. The caller must call release. Slots are granted in FIFO order, so the partition that
+// began first is ready first.
 func (s *Source) acquire(ctx context.Context) error {
 	s.initOnce.Do(func() { s.slots = make(chan struct{}, maxConcurrentFetches) })
 	select {
@@ -42,12 +42,12 @@ func (s *Source) release() { <-s.slots }
 // transferrer is a source that reads a listed file with one request.
 type transferrer interface {
 	// Transfer returns a reader of the file at path in the version that its identity names, and its size, or [Unknown].
-	// Reading fails with [source.ErrChanged] if the source has another version by now. ok is false if the identity does
-	// not say enough; then the file must be opened.
+	// Reading fails with [source.ErrChanged] if the source has another version by now. ok is false if the identity is not sufficient; then
+	// the file must be opened.
 	Transfer(ctx context.Context, path, identity string) (body io.ReadCloser, size int64, ok bool)
 }
 
-// locator is a source whose paths may stand for other files later, such as a list of URLs. Their identities could be equal.
+// locator is a source whose paths may refer to other files later, such as a list of URLs. Their identities could be equal.
 type locator interface {
 	// Locate returns the URL of the file at path.
 	Locate(ctx context.Context, path string) (string, error)
@@ -66,7 +66,7 @@ func (s *Source) Fetch(ctx context.Context, rel, identity string) (host string, 
 		return "", nil, err
 	}
 	f, err := s.Open(ctx, rel, identity)
-	s.release() // whoever waits for a file in the cache must not keep others from fetching it
+	s.release() // a caller that waits for a file in the cache must not block others from fetching it
 	if err != nil {
 		return "", nil, err
 	}
@@ -102,7 +102,7 @@ func (s *Source) get(ctx context.Context, rel string, e *sheaf.Entry, body io.Re
 	})
 }
 
-// bufferPool for copies are reused: most files may be much smaller.
+// bufferPool has buffers for copies: most files may be much smaller.
 var bufferPool = sync.Pool{New: func() any { return new([32 << 10]byte) }}
 
 // contextReader stops reading when a context ends.

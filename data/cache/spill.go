@@ -26,7 +26,7 @@ func newSpillFile(path string) *spillFile {
 	return &spillFile{path: path, buffer: spillPool.Get().(*[spillThreshold]byte)}
 }
 
-// free gives the buffer back.
+// free returns the buffer to its pool.
 func (s *spillFile) free() { spillPool.Put(s.buffer) }
 
 func (s *spillFile) Write(p []byte) (int, error) {

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// bufferBlockSize is the block size in bytes for held atoms: large enough for few blocks, small enough that growing one
+// bufferBlockSize is the block size in bytes for buffered atoms: large enough for few blocks, small enough that growing one
 // copies little.
 const bufferBlockSize = 256 << 10
 

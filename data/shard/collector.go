@@ -173,7 +173,7 @@ func (c *collector) close() {
 	}
 }
 
-// flush passes on the queue. No directory may be open.
+// flush emits the queue. No directory may be open.
 func (c *collector) flush() {
 	for i := range c.queue {
 		if c.err == nil {

@@ -46,7 +46,7 @@ const (
 const (
 	kindDir  = 1
 	kindEnds = 2  // the last atom of its datum
-	kindTag  = 4  // the identity is a text
+	kindTag  = 4  // the identity is a string
 	kindName = 16 // with kindEnds: the datum has its own key
 	kindTree = 8  // the identity is treePrefix and a sha256, stored in half the bytes
 )
@@ -71,7 +71,7 @@ const (
 )
 
 // errCorrupt is the error for a chunk that no [Writer] has written.
-var errCorrupt = errors.New("the shard manifest is damaged")
+var errCorrupt = errors.New("the shard manifest is corrupt")
 
 // column has the bytes of a column or, when reading, those that are left.
 type column []byte

@@ -30,7 +30,7 @@ type expr struct {
 	kind      string
 	operands  []*expr
 	leafIndex int // for a leaf, its index in combination.over
-	// byKey says that data are looked up by key: the block is part of a join or group, or the keyed part of such a
+	// byKey is set if data are looked up by key: the block is part of a join or group, or the keyed part of such a
 	// cross.
 	byKey bool
 	outer bool // in a join: keep data without a counterpart

@@ -154,7 +154,7 @@ func TestEmptyCombination(t *testing.T) {
 	}
 }
 
-// TestLargeProductsAreRejectedEarly checks that 10^16 tuples are refused at once.
+// TestLargeProductsAreRejectedEarly checks that 10^16 tuples are rejected at once.
 func TestLargeProductsAreRejectedEarly(t *testing.T) {
 	var paths []string
 	for i := range 10_000 {
@@ -219,7 +219,7 @@ type modelDatum struct {
 	paths []string
 }
 
-// modelMaxData is the most data that the model builds; larger cases are skipped.
+// modelMaxData is the maximum number of data that the model builds; larger cases are skipped.
 const modelMaxData = 5000
 
 // modelData evaluates an expression by its definition. It may stop after modelMaxData data.

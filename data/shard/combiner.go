@@ -12,7 +12,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// maxData is the most data of a combination. The manifest of a hundred million pairs is about a gigabyte.
+// maxData is the maximum number of data of a combination. The manifest of a hundred million pairs is about a gigabyte.
 const maxData = 100_000_000
 
 // combiner creates the shards of a combination. It holds the atoms of each over in front-coded form, but never the
@@ -102,7 +102,7 @@ func (t *combiner) finish() (dropped int64, err error) {
 	return 0, t.cut.close()
 }
 
-// checkSize refuses a product that is too large, before generating it.
+// checkSize rejects a product that is too large, before generating it.
 func (t *combiner) checkSize(n uint64) error {
 	kind := t.root.kind
 	if batch := uint64(max(t.cut.rule.batch, 0)); batch > 0 && !t.cut.rule.stable && (n-1)/batch >= sheaf.MaxPartitions && n > 0 {

@@ -112,7 +112,7 @@ func (c *cutter) startGroup(key string) error {
 	return nil
 }
 
-// close passes on the current shard, if it has atoms.
+// close emits the current shard, if it has atoms.
 func (c *cutter) close() error {
 	if c.dataCount == 0 {
 		return nil

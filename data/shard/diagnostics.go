@@ -104,8 +104,8 @@ func (s *diagnostics) warnings(dropped int64) []string {
 	}
 	add(int64(len(s.rule.inputsOutsideBase)), "base_path %q leaves out all files of %s",
 		s.rule.base, strings.Join(s.rule.inputsOutsideBase, ", "))
-	add(s.nestedMatches.n, "%s inside matched directories and go with them: %s in %q",
-		pluralize(s.nestedMatches.n, "match lies", "matches lie"), &s.nestedMatches, s.nestingDir)
+	add(s.nestedMatches.n, "%s inside matched directories and included with them: %s in %q",
+		pluralize(s.nestedMatches.n, "match is", "matches are"), &s.nestedMatches, s.nestingDir)
 	add(s.dirLinks.n, "%s not followed: %s", pluralize(s.dirLinks.n, "link to a directory was", "links to directories were"), &s.dirLinks)
 	add(s.escapingLinks.n, "%s not followed: %s; make the target an input of its own, or copy it into this one",
 		pluralize(s.escapingLinks.n, "link out of the source was", "links out of the source were"), &s.escapingLinks)

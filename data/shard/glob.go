@@ -95,7 +95,7 @@ func isEscaped(pattern string, i int) bool {
 	return n%2 == 1
 }
 
-// cutSegments splits a glob at the slashes outside braces. It refuses malformed globs.
+// cutSegments splits a glob at the slashes outside braces. It rejects malformed globs.
 func cutSegments(pattern string) (parts []string, err error) {
 	depth, from := 0, 0
 	for i := 0; i < len(pattern); i++ {
@@ -105,7 +105,7 @@ func cutSegments(pattern string) (parts []string, err error) {
 				return nil, globError(pattern, "ends in a backslash", `write "\\\\" for a backslash itself`)
 			}
 			if pattern[i] == '/' {
-				return nil, globError(pattern, "escapes a slash", "no name holds a slash: leave the backslash out")
+				return nil, globError(pattern, "escapes a slash", "no name contains a slash: leave the backslash out")
 			}
 		case '[':
 			end, err := classEnd(pattern, i)

@@ -138,7 +138,7 @@ func (r *Rule) Reads(file string) bool {
 	return matched && r.files
 }
 
-// Encloses reports whether a directory of the tree (an absolute path) is an atom, or lies within one.
+// Encloses reports whether a directory of the tree (an absolute path) is an atom, or is within one.
 func (r *Rule) Encloses(dir string) bool {
 	if r.combination != nil {
 		return slices.ContainsFunc(r.combination.leaves, func(o *selector) bool { return o.rule.Encloses(dir) })

@@ -132,7 +132,7 @@ func TestSplitFollowsTheModel(t *testing.T) {
 		shards, stats, err := split(oneInput, rule, list, rapid.IntRange(1, 9).Draw(t, "step"))
 		if err != nil {
 			if rule.Partitions > 0 && len(groups) > rule.Partitions {
-				return // refused because of its name
+				return // rejected because of its name
 			}
 			t.Fatal(err)
 		}

@@ -43,7 +43,7 @@ func SelectFunc(n int, extentAt func(i int) Extent, first, count int) (from, to 
 }
 
 // Decode reads the partitions first to first+count-1 from the chunks returned by [Select], in order. It fails if a
-// chunk is damaged or a partition is incomplete.
+// chunk is corrupt or a partition is incomplete.
 func Decode(chunks [][]byte, first, count int) ([]sheaf.Shard, error) {
 	shards := make([]sheaf.Shard, 0, min(count, 1024))
 	err := Scan(chunks, first, count, func(v *View) error {

@@ -22,7 +22,7 @@ type Splitter struct {
 
 // finisher is the last step, which turns atoms into shards.
 type finisher interface {
-	// finish passes on all held atoms and returns how many were dropped.
+	// finish emits all buffered atoms and returns how many were dropped.
 	finish() (dropped int64, err error)
 }
 
@@ -60,7 +60,7 @@ func (s *Splitter) Add(entries []sheaf.Entry) error {
 
 func (s *Splitter) add(e *sheaf.Entry) {
 	if e.Path <= s.last || e.Path[0] != '/' {
-		s.err = fmt.Errorf("the listing is out of order: %q behind %q", e.Path, s.last)
+		s.err = fmt.Errorf("the listing is out of order: %q after %q", e.Path, s.last)
 		return
 	}
 	s.last = e.Path
@@ -74,7 +74,7 @@ func (s *Splitter) add(e *sheaf.Entry) {
 	}
 }
 
-// Finish passes on the remaining shards and returns the totals. If nothing matched, the error is Invalid and
+// Finish emits the remaining shards and returns the totals. If nothing matched, the error is Invalid and
 // describes the listing, unless the rule allows an empty split.
 func (s *Splitter) Finish() (Stats, error) {
 	for _, c := range s.collectors {

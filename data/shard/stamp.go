@@ -11,7 +11,7 @@ import (
 // ID identifies the input of a partition for reuse.
 type ID struct {
 	Print Fingerprint
-	// Stamp tells apart shards with equal fingerprints: see [Fingerprinter.Stamp]. It is 0 if a client below level 4 wrote the
+	// Stamp distinguishes shards with equal fingerprints: see [Fingerprinter.Stamp]. It is 0 if a client below level 4 wrote the
 	// manifest.
 	Stamp uint64
 }
@@ -29,7 +29,7 @@ func (f *Fingerprinter) Stamp(v *View) uint64 {
 		a := &v.Atoms[i]
 		f.buf = binary.BigEndian.AppendUint64(f.buf, a.Stamp)
 		if a.Tag != "" && !a.Dir && !isDigest(a.Tag) {
-			f.putString(f.sources[a.Input]) // common servers make an ETag of time and size
+			f.putString(f.sources[a.Input]) // common servers derive an ETag from time and size
 		}
 		if len(f.buf) >= hashBufferSize {
 			f.sum.Write(f.buf)

@@ -15,18 +15,18 @@ type Sweep struct {
 	total  int
 }
 
-// paramValues are the values of a parameter: texts and ranges in order.
+// paramValues are the values of a parameter: literals and ranges in order.
 type paramValues struct {
 	runs  []valueRun
 	count int
 }
 
-// valueRun is a text, or the integers from first on, each with at least width characters.
+// valueRun is a literal, or the integers from first on, each with at least width characters.
 type valueRun struct {
 	text  string
 	count int
 	first int64
-	step  int64 // 0 for a text, else 1 or -1
+	step  int64 // 0 for a literal, else 1 or -1
 	width int
 }
 
@@ -99,7 +99,7 @@ func parseValues(p sheaf.Parameter) (paramValues, error) {
 // rangePattern matches values that are meant as ranges. A path such as "../data" is none.
 var rangePattern = regexp.MustCompile(`^([+-]?[0-9][0-9.eE_]*?)?\.\.([+-]?[0-9][0-9.eE_]*)?$`)
 
-// parseRun reads a value: "a..b" is a range of integers, anything else a text.
+// parseRun reads a value: "a..b" is a range of integers, anything else a literal.
 func parseRun(name, value string) (valueRun, error) {
 	if strings.IndexByte(value, 0) >= 0 {
 		return valueRun{}, invalid("split.sweep", fmt.Sprintf("a value of parameter %q contains a NUL byte", name),
@@ -129,7 +129,7 @@ func isZeroPadded(n string) bool {
 
 func newRun(first, last int64, width int) valueRun {
 	r := valueRun{first: first, step: 1, width: width}
-	distance := uint64(last) - uint64(first) // right for all integers, because it wraps around
+	distance := uint64(last) - uint64(first) // correct for all integers, because it wraps around
 	if last < first {
 		r.step, distance = -1, uint64(first)-uint64(last)
 	}

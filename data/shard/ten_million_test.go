@@ -26,7 +26,7 @@ func files(n int, yield func([]sheaf.Entry) error) error {
 	return nil
 }
 
-// TestTenMillionFiles splits one file more than the maximum number of partitions. One file per partition is refused
+// TestTenMillionFiles splits one file more than the maximum number of partitions. One file per partition is rejected
 // at the limit, batches succeed, and neither keeps processed files in memory.
 func TestTenMillionFiles(t *testing.T) {
 	const n = sheaf.MaxPartitions + 1

@@ -20,7 +20,7 @@ func (b *Batcher) Add(ctx context.Context, e sheaf.Entry) error {
 	return b.Flush(ctx)
 }
 
-// Flush passes on the entries that are left, unless ctx is done.
+// Flush emits the entries that are left, unless ctx is done.
 func (b *Batcher) Flush(ctx context.Context) error {
 	if err := ctx.Err(); err != nil || len(b.batch) == 0 {
 		return err

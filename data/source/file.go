@@ -59,7 +59,7 @@ func (s *fileSource) Stat(_ context.Context, path string) (sheaf.Entry, error) {
 	}
 	st, err := s.dir.lstat(name)
 	if err != nil {
-		return sheaf.Entry{}, wrapFSError("look at "+strconv.Quote(path), "", err)
+		return sheaf.Entry{}, wrapFSError("stat "+strconv.Quote(path), "", err)
 	}
 	e := sheaf.Entry{Path: path}
 	s.fillEntry(&e, name, st)
@@ -160,7 +160,7 @@ func CheckPath(path string) error {
 }
 
 func notFoundError(path string) error {
-	return sheaf.NotFound.New("the source holds no " + strconv.Quote(path))
+	return sheaf.NotFound.New("the source has no " + strconv.Quote(path))
 }
 
 // hostFile is an open local file.
@@ -181,7 +181,7 @@ func (f *hostFile) Host() *os.File { return f.File }
 func (f *hostFile) Check() error {
 	st, err := fstat(f.File)
 	if err != nil {
-		return wrapFSError("look again at "+strconv.Quote(f.entry.Path), "", err)
+		return wrapFSError("stat "+strconv.Quote(f.entry.Path), "", err)
 	}
 	if st.size != f.entry.Size || st.mtime != f.entry.MTime {
 		return sheaf.Conflict.Errorf("%s was %s and is %s",

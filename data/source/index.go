@@ -40,7 +40,7 @@ func NewIndex(entries []sheaf.Entry) (*Index, error) {
 			dir = dir[:strings.LastIndexByte(dir, '/')]
 			kind, known := kinds[dir]
 			if known && kind != sheaf.EntryDir {
-				return nil, sheaf.Invalid.Errorf("%s is a %s in the source, and %s lies below it",
+				return nil, sheaf.Invalid.Errorf("%s is a %s in the source, but it contains %s",
 					strconv.Quote(dir), kind, strconv.Quote(e.Path)).
 					WithField("source").WithHint("rename one of the two")
 			}

@@ -16,7 +16,7 @@ func newInodeState(info fs.FileInfo) inodeState {
 	return inodeState{st.Dev, st.Ino, st.Size, st.Mtim.Nano(), st.Ctim.Nano()}
 }
 
-// birthTime returns when a file was created, in ns since 1970, or 0 if its file system does not record that. It tells a new file
+// birthTime returns when a file was created, in ns since 1970, or 0 if its file system does not record that. It distinguishes a new file
 // from a deleted one with the same inode number.
 func birthTime(f *os.File) int64 {
 	var st unix.Statx_t

@@ -19,8 +19,8 @@ import (
 )
 
 // Open opens the source at a URL or at an absolute local path. The error is Invalid for an unknown scheme,
-// Unsupported for a scheme without an opener in the configuration, Denied for a place that the configuration does not
-// allow, and NotFound for a place that does not exist.
+// Unsupported for a scheme without an opener in the configuration, Denied for a location that the configuration does not allow, and
+// NotFound for one that does not exist.
 func Open(rawURL string, cfg Config) (Source, error) {
 	if scheme, _, ok := strings.Cut(rawURL, "://"); ok && cfg.Others[scheme] != nil {
 		return cfg.Others[scheme](rawURL)
@@ -70,12 +70,12 @@ func filePath(rawURL string) (string, error) {
 	case path[0] != '/':
 		return "", InvalidURL(rawURL, "is not absolute", "write file:///path")
 	case strings.IndexByte(path, 0) >= 0:
-		return "", InvalidURL(rawURL, "holds a NUL byte", "no file has one in its name")
+		return "", InvalidURL(rawURL, "contains a NUL byte", "no file has one in its name")
 	}
 	return filepath.Clean(path), nil
 }
 
-// openFile opens the directory or file at path if it lies below one of the roots after links are resolved.
+// openFile opens the directory or file at path if it is under one of the roots after links are resolved.
 func openFile(path string, cfg Config) (Source, error) {
 	realPath, err := filepath.EvalSymlinks(path)
 	if composed := norm.NFC.String(path); errors.Is(err, fs.ErrNotExist) && composed != path {

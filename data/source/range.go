@@ -11,11 +11,11 @@ const (
 	// rangeBlockSize is the size in bytes of one request for a part of a remote file: large enough that its transfer takes
 	// longer than the round trip.
 	rangeBlockSize = 2 << 20
-	// rangeReadAhead is how many blocks are requested at once. One connection rarely uses the whole network.
+	// rangeReadAhead is how many blocks are requested concurrently. One connection rarely uses the whole network.
 	rangeReadAhead = 4
 )
 
-// Range returns a reader of the bytes from..to-1 of a file. It reads remote files in blocks, several at once. The
+// Range returns a reader of the bytes from..to-1 of a file. It reads remote files in concurrent blocks. The
 // caller closes it before the file.
 func Range(ctx context.Context, f File, from, end int64) io.ReadCloser {
 	if f.Host() != nil {
@@ -26,7 +26,7 @@ func Range(ctx context.Context, f File, from, end int64) io.ReadCloser {
 
 // localRange reads a part of a local file.
 type localRange struct {
-	ctx       context.Context // ends the reading
+	ctx       context.Context // cancels reads
 	file      io.Reader
 	remaining int64
 }
@@ -45,12 +45,12 @@ func (r *localRange) Read(p []byte) (int, error) {
 func (*localRange) Close() error { return nil }
 
 func truncatedError(missing int64) error {
-	return fmt.Errorf("the file lacks its last %d bytes: %w", missing, ErrChanged)
+	return fmt.Errorf("the last %d bytes of the file are missing: %w", missing, ErrChanged)
 }
 
 // remoteRange reads a part of a remote file.
 type remoteRange struct {
-	ctx         context.Context // ends the reading
+	ctx         context.Context // cancels reads
 	file        io.ReaderAt
 	next, end   int64              // the bytes that were not requested yet
 	pending     []chan blockResult // requested blocks, in order

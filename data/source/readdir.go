@@ -105,7 +105,7 @@ func readDirents(dir *os.File, scratch []byte) (names []byte, items []dirEntry, 
 	}
 }
 
-// maxNameBytes is the most bytes for the names of one directory. It fits an item's offset with room to spare.
+// maxNameBytes is the maximum number of bytes for the names of one directory. It fits the offset of a dirEntry.
 const maxNameBytes = 1 << 30
 
 func direntKind(t byte) sheaf.EntryKind {

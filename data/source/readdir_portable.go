@@ -13,7 +13,7 @@ import (
 
 // readPortableDir reads a directory of the source with all fields of its entries, as readDir does, but on every system.
 func (s *fileSource) readPortableDir(path string) (*dirListing, error) {
-	if st, err := s.dir.lstat(path); err != nil || st.kind != sheaf.EntryDir { // a link may have taken its place
+	if st, err := s.dir.lstat(path); err != nil || st.kind != sheaf.EntryDir { // a link may have replaced it
 		return nil, errors.Join(err, &os.PathError{Op: "read", Path: path, Err: syscall.ENOTDIR})
 	}
 	dir, err := s.dir.open(path, os.O_RDONLY, true)

@@ -12,7 +12,7 @@ import (
 // maxOpenAttempts is how many times an open is tried that fails because a parent directory is being renamed.
 const maxOpenAttempts = 16
 
-// kernelRoot is a rootDir by the kernel, which refuses any path that leaves the directory (EXDEV).
+// kernelRoot is a rootDir enforced by the kernel, which rejects any path that leaves the directory (EXDEV).
 type kernelRoot struct{ fd *os.File }
 
 // openRoot opens the directory at path, which must not contain links.

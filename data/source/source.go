@@ -5,8 +5,7 @@
 // sources of a job, each at its mount, into one ordered tree. Every kind of source passes the test suite in
 // data/source/sourcetest.
 //
-// All methods may be called concurrently. Package data/shard splits the listed files; package data/stage lays them
-// out for a task.
+// All methods may be called concurrently. Package data/shard splits the listed files; package data/stage stages them for a task.
 package source
 
 import (
@@ -22,7 +21,7 @@ import (
 // while open.
 var ErrChanged = errors.New("changed since it was listed")
 
-// BatchEntries is the most entries in one call of a listing's callback: large enough to make the cost of calls
+// BatchEntries is the maximum number of entries in one call of a listing's callback: large enough to make the cost of calls
 // negligible, small enough to notice cancellation soon.
 const BatchEntries = 1024
 
@@ -104,7 +103,7 @@ type File interface {
 	Host() *os.File
 }
 
-// Config says which files jobs may read on this machine.
+// Config determines which files jobs may read on this machine.
 type Config struct {
 	Files []Root // for file:// sources
 

@@ -18,7 +18,7 @@ var (
 	errLoop = sheaf.Invalid.New("the link is part of a loop")
 )
 
-// followLink returns the state of a link's target, without looking outside the root.
+// followLink returns the state of a link's target, without reading outside the root.
 func (s *fileSource) followLink(name string) fileStat {
 	st, err := s.dir.stat(name)
 	if errors.Is(err, errOutside) {

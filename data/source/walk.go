@@ -17,8 +17,8 @@ import (
 // few MB.
 const maxReadAhead = 1 << 16
 
-// Several readers per processor pay off even if all metadata is in memory, since a reader sometimes waits for the
-// file system: a million files then take 0.85 of the time of one reader per processor.
+// Several readers per CPU pay off even if all metadata is in memory, since a reader sometimes waits for the
+// file system: a million files then take 0.85 of the time of one reader per CPU.
 const (
 	readersPerCPU = 4
 	maxReaders    = 64 // each has a buffer
@@ -70,7 +70,7 @@ type walker struct {
 	scratch []byte // of the caller; each reader has its own
 
 	mu        sync.Mutex
-	wake      sync.Cond  // signals something to read, room to read it, or the end
+	wake      sync.Cond  // signals work, free read-ahead capacity, or the stop
 	unread    []*dirNode // directories to read, unclaimed when added; the next one is last
 	readAhead int        // entries read whose listing has not begun
 	stopped   bool

@@ -17,12 +17,12 @@ import (
 )
 
 const (
-	nameBatch = 1024 // names read from a directory at once
+	nameBatch = 1024 // names read from a directory per call
 	// maxDepth is the deepest nesting of directories below an atom: each level needs a descriptor.
 	maxDepth = 512
 )
 
-// stageDir lays out a directory of a source with its whole content.
+// stageDir stages a directory of a source with its whole content.
 func (l *layout) stageDir(p *inputDir, rel string, h *hasher) error {
 	fd, err := p.open(rel)
 	if err != nil {
@@ -40,7 +40,7 @@ func joinPath(dir, name string) string {
 	return dir + "/" + name
 }
 
-// stageEntry lays out an entry of a directory, unless it is a directory itself.
+// stageEntry stages an entry of a directory, unless it is a directory itself.
 func (l *layout) stageEntry(p *inputDir, rel string, e os.DirEntry, h *hasher) error {
 	path := p.treePath(rel)
 	switch e.Type() {
@@ -190,7 +190,7 @@ func (h *hasher) addParents(mount string) {
 	}
 }
 
-// addTree adds the content of a source's directory without laying it out.
+// addTree adds the content of a source's directory without staging it.
 func (h *hasher) addTree(ctx context.Context, p *inputDir, rel string) error {
 	if !h.enabled() {
 		return nil

@@ -9,7 +9,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// fetchConcurrency is the number of files that one shard asks for at once. Their source limits the requests of all shards, and
+// fetchConcurrency is the number of files that one shard requests concurrently. Their source limits the requests of all shards, and
 // serves them in order.
 const fetchConcurrency = 256
 
@@ -103,7 +103,7 @@ func (l *layout) fetch(all []fetchRequest) error {
 	return err
 }
 
-// stageFetched lays out a fetched file.
+// stageFetched stages a fetched file.
 func (l *layout) stageFetched(p *inputDir, rel, path, identity string) (fileState, error) {
 	f, ok := l.fetched[path]
 	if !ok {

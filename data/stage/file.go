@@ -35,7 +35,7 @@ type linkedFile struct {
 	stat fileState
 }
 
-// stageFile lays out the file at rel. It checks the identity if that can be checked on a local file.
+// stageFile stages the file at rel. It checks the identity if that can be checked on a local file.
 func (l *layout) stageFile(p *inputDir, rel, path, identity string) (fileState, error) {
 	if err := l.checkContext(); err != nil {
 		return fileState{}, err
@@ -89,7 +89,7 @@ func (l *layout) recordLink(p *inputDir, name, path, identity string, st *unix.S
 	return got, nil
 }
 
-// statStaged returns the state of a file that was laid out before.
+// statStaged returns the state of a file that was staged before.
 func (l *layout) statStaged(p *inputDir, name, path string) (fileState, error) {
 	var st unix.Stat_t
 	if err := unix.Fstatat(p.dstFD, name, &st, unix.AT_SYMLINK_NOFOLLOW); err != nil {
@@ -98,7 +98,7 @@ func (l *layout) statStaged(p *inputDir, name, path string) (fileState, error) {
 	return newFileState(&st), nil
 }
 
-// stageLinkTarget lays out the target of the link at rel, in the directory entered last.
+// stageLinkTarget stages the target of the link at rel, in the directory entered last.
 func (l *layout) stageLinkTarget(p *inputDir, rel, path, identity string) (fileState, error) {
 	host, ok := p.in.Source.Local(rel)
 	if !ok {
@@ -107,7 +107,7 @@ func (l *layout) stageLinkTarget(p *inputDir, rel, path, identity string) (fileS
 	return l.stageHostFile(p, host, rel, path, identity)
 }
 
-// stageHostFile lays out a file of this host as rel, in the directory entered last.
+// stageHostFile stages a file of this host as rel, in the directory entered last.
 func (l *layout) stageHostFile(p *inputDir, host, rel, path, identity string) (fileState, error) {
 	dirFD, err := l.openHostDir(filepath.Dir(host))
 	if err != nil {
@@ -183,7 +183,7 @@ func (l *layout) copyAs(p *inputDir, dirFD int, name, dstName, path, identity st
 		return got, nil
 	}
 	if err != nil {
-		return got, &os.PathError{Op: "make", Path: path, Err: err}
+		return got, &os.PathError{Op: "create", Path: path, Err: err}
 	}
 	dst := os.NewFile(uintptr(out), path)
 	defer dst.Close()

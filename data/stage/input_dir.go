@@ -16,7 +16,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// noDir stands for a directory that is not open.
+// noDir is the descriptor of a directory that is not open.
 const noDir = -1
 
 // inputDir is an input's source and the directory for its files. It keeps the current directories open: atoms are
@@ -52,7 +52,7 @@ func newInputDir(in Input, host string) (*inputDir, error) {
 	}
 	if err != nil {
 		p.close()
-		return nil, fmt.Errorf("make directory of input %q: %w", in.Name, err)
+		return nil, fmt.Errorf("create directory of input %q: %w", in.Name, err)
 	}
 	return p, nil
 }
@@ -121,7 +121,7 @@ func openNoFollow(host string) (int, error) {
 	return openBelow(root, strings.Trim(host, "/"))
 }
 
-// openBelow opens a directory name by name and refuses links.
+// openBelow opens a directory name by name and rejects links.
 func openBelow(root int, dir string) (int, error) {
 	const flags = unix.O_PATH | unix.O_DIRECTORY | unix.O_NOFOLLOW | unix.O_CLOEXEC
 	fd, err := unix.Openat(root, ".", flags, 0)
@@ -164,7 +164,7 @@ func (p *inputDir) createDir(dir string) error {
 			closeDir(parent)
 		}
 		if err != nil {
-			return &os.PathError{Op: "make directory", Path: filepath.Join(p.host, at), Err: err}
+			return &os.PathError{Op: "create directory", Path: filepath.Join(p.host, at), Err: err}
 		}
 		parent, parentPath, p.created[at] = next, at, true
 	}
@@ -181,7 +181,7 @@ func (p *inputDir) linkDir(rel, to string, h *hasher) error {
 		err = unix.Symlinkat(relTarget, p.hostFD, rel)
 	}
 	if err != nil && !errors.Is(err, unix.EEXIST) { // an atom may be in several tuples of a shard
-		return &os.PathError{Op: "make link", Path: filepath.Join(p.host, rel), Err: err}
+		return &os.PathError{Op: "create link", Path: filepath.Join(p.host, rel), Err: err}
 	}
 	return nil
 }
@@ -202,7 +202,7 @@ type lister interface {
 	List(ctx context.Context, scope source.Scope, yield func([]sheaf.Entry) error) error
 }
 
-// stageListing lays out a directory of an input according to the source's listing.
+// stageListing stages a directory of an input according to the source's listing.
 func (l *layout) stageListing(p *inputDir, rel string, h *hasher) error {
 	src, ok := p.in.Source.(lister)
 	if !ok {

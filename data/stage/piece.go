@@ -40,7 +40,7 @@ func (l *layout) stagePiece(p *inputDir, rel string, a *sheaf.Atom) error {
 	defer func() { _ = f.Close() }() // only read
 	out, err := unix.Openat(p.dstFD, name, unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL|unix.O_CLOEXEC, 0o644)
 	if err != nil {
-		return &os.PathError{Op: "make", Path: a.Path, Err: err}
+		return &os.PathError{Op: "create", Path: a.Path, Err: err}
 	}
 	dst := os.NewFile(uintptr(out), a.Path)
 	err = l.writePiece(dst, f, &x)
@@ -63,7 +63,7 @@ func (l *layout) writePiece(dst *os.File, f source.File, x *sheaf.Piece) error {
 		return errors.Join(l.copyRange(dst, f, 0, x.Header), l.copyRange(dst, f, x.Offset, x.Length))
 	}
 	if x.Header > 0 {
-		// How much of the file gives the header is unknown, so its beginning is read little by little.
+		// The compressed size of the header is unknown, so the file is read in small steps.
 		head := io.NopCloser(io.NewSectionReader(f, 0, f.Entry().Size))
 		if err := l.copyDecompressed(dst, head, x.Compression, 0, x.Header); err != nil {
 			return err

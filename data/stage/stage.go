@@ -1,4 +1,4 @@
-// Package stage lays out the atoms of a shard as the directory tree for its task: a host directory for each input, to
+// Package stage stages the atoms of a shard as the directory tree for its task: a host directory for each input, to
 // be mounted read-only at the input's mount.
 //
 // Files are hard links if links are allowed and both sides are on the same file system, otherwise reflinks, otherwise
@@ -6,9 +6,9 @@
 // within the same atom, and is left out otherwise. A link out of the source, and any entry that is neither a file nor a directory,
 // is an error that names it. If links are allowed, an input that a shard takes as a whole is mounted from its
 // original location, including its links. The content is that seen by the split: each atom's identity is checked when
-// it is laid out, and again by [Tree.Verify] after the run.
+// it is staged, and again by [Tree.Verify] after the run.
 //
-// The package never reads outside a source: it opens directories name by name and refuses links among them. The
+// The package never reads outside a source: it opens directories name by name and rejects links among them. The
 // source itself resolves links to files.
 //
 // The caller decides whether staging is needed: a shard without data creates nothing on disk.
@@ -64,7 +64,7 @@ func jobInputs(inputs []Input) (all []sheaf.Input) {
 	return all
 }
 
-// Stager lays out shards. Its methods may be called concurrently.
+// Stager stages shards. Its methods may be called concurrently.
 type Stager struct {
 	// Links allows hard links to the original files, and inputs mounted from their original location. Set it only if
 	// the task's mounts are guaranteed to be read-only.
@@ -85,7 +85,7 @@ type Mount struct {
 	ReadOnly bool
 }
 
-// Tree is a shard that was laid out.
+// Tree is a shard that was staged.
 type Tree struct {
 	Mounts []Mount
 	Bytes  int64 // bytes copied; links cost nothing
@@ -101,7 +101,7 @@ type Tree struct {
 // contextCheckInterval is the number of files between two checks of the context.
 const contextCheckInterval = 256
 
-// Stage lays out shard below dir, which it creates if needed and the tree then owns. The error has class Conflict if
+// Stage stages shard below dir, which it creates if needed and the tree then owns. The error has class Conflict if
 // a file changed since the split, and Invalid if an entry cannot be staged; both name it. After an error dir has been
 // removed.
 func (s *Stager) Stage(ctx context.Context, dir string, shard sheaf.Shard, inputs []Input) (*Tree, error) {
@@ -139,7 +139,7 @@ func (s *Stager) Whole(inputs []Input) (*Tree, error) {
 func (s *Stager) writeShard(t *Tree, shard sheaf.Shard) error {
 	host := filepath.Join(t.dir, "shard")
 	name := filepath.Join(host, ShardName)
-	// No O_TRUNC: ext4 would write the file to the disk at once.
+	// No O_TRUNC: ext4 would write the file to the disk immediately.
 	const flags = unix.O_WRONLY | unix.O_CREAT | unix.O_NOFOLLOW | unix.O_CLOEXEC
 	fd, err := unix.Open(name, flags, 0o644)
 	if errors.Is(err, unix.ENOENT) {
@@ -159,7 +159,7 @@ func (s *Stager) writeShard(t *Tree, shard sheaf.Shard) error {
 	return nil
 }
 
-// truncateHere ends a file at its present position.
+// truncateHere truncates a file at its current offset.
 func truncateHere(f *os.File) error {
 	loc, err := f.Seek(0, io.SeekCurrent)
 	if err != nil {
@@ -171,7 +171,7 @@ func truncateHere(f *os.File) error {
 	return f.Truncate(loc)
 }
 
-// layout is a shard being laid out.
+// layout is a shard being staged.
 type layout struct {
 	ctx       context.Context
 	links     bool
@@ -180,7 +180,7 @@ type layout struct {
 	files     int
 	hostDir   string // the directory of this host that hostDirFD is open for
 	hostDirFD int
-	fetched   map[string]fetchedFile // fetched files that are not laid out yet, by path in the tree
+	fetched   map[string]fetchedFile // fetched files that are not staged yet, by path in the tree
 }
 
 func (l *layout) stage(sh sheaf.Shard, inputs []Input) error {

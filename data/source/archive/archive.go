@@ -1,12 +1,12 @@
 // Package archive converts archives to packs. A pack is one file: the contents of all members, followed by an index
 // that gives random access to each member.
 //
-// The package never uses a member's name as a path on disk, so no name can escape. It still refuses a whole archive
+// The package never uses a member's name as a path on disk, so no name can escape. It still rejects a whole archive
 // if a name contains "..". As in tar and unzip, leading slashes are dropped, and of two members with one name the last wins.
 // A link to a file is listed as that file; other links are listed as links. [Limits] bound the unpacked size, also in
 // proportion to the archive's size.
 //
-// The first bytes tell the formats apart: tar, zip, and data compressed by gzip, zstd, bzip2 or xz. Compressed data
+// The first bytes identify the format: tar, zip, and data compressed by gzip, zstd, bzip2 or xz. Compressed data
 // that is not a tar is a single file, named like the archive without its suffix. Archives inside archives are
 // ordinary files.
 package archive
@@ -63,7 +63,7 @@ func invalid(hint, format string, args ...any) *sheaf.Error {
 
 func tooLarge(limit, format string, args ...any) error {
 	return sheaf.TooLarge.Errorf(format, args...).WithField("source").WithLimit(limit).
-		WithHint("unpack it by hand, or make smaller archives")
+		WithHint("unpack it by hand, or create smaller archives")
 }
 
 // Version is part of the cache key of packs. Increase it when Pack's output for the same archive changes.
@@ -91,7 +91,7 @@ func newPacker(ctx context.Context, r io.Reader, w io.Writer, limits Limits) *pa
 func (p *packer) pack(read func() error) error {
 	if err := read(); err != nil {
 		if p.in.err != nil {
-			return p.in.err // the cause; the decoder's error says less
+			return p.in.err // the cause; the decoder's error is less specific
 		}
 		return err
 	}

@@ -199,7 +199,7 @@ func TestLinks(t *testing.T) {
 	}
 }
 
-// TestHostile checks that hostile archives are refused or contained, and that no member is written to disk by its
+// TestHostile checks that hostile archives are rejected or contained, and that no member is written to disk by its
 // name.
 func TestHostile(t *testing.T) {
 	reg := func(names ...string) []byte {

@@ -54,7 +54,7 @@ func detectCompression(head []byte) *compression {
 	return nil
 }
 
-// trimSuffix returns the name of the unpacked file, and whether the name says that it is a tar.
+// trimSuffix returns the name of the unpacked file, and whether it is the name of a tar.
 func (c *compression) trimSuffix(name string) (rest string, isTarName bool) {
 	lower := strings.ToLower(name)
 	for suffix, canonical := range suffixAliases {
@@ -111,7 +111,7 @@ func openXZ(r io.Reader) (io.ReadCloser, error) {
 	return errorClassifier{io.NopCloser(z)}, nil
 }
 
-// errorClassifier tells unsupported features of a format from damaged data.
+// errorClassifier distinguishes unsupported features of a format from corrupt data.
 type errorClassifier struct{ io.ReadCloser }
 
 func (s errorClassifier) Read(b []byte) (int, error) {
@@ -163,7 +163,7 @@ func decodeError(coding string, err error) error {
 	if sheafErr, ok := errors.AsType[*sheaf.Error](err); ok {
 		return sheafErr
 	}
-	return invalid("store the file again", "the data compressed by %s is damaged", coding).WithCause(err)
+	return invalid("store the file again", "the data compressed by %s is corrupt", coding).WithCause(err)
 }
 
 // openDeflate reads deflate data in the zlib format, as the standard requires, or raw, as some servers send it.
@@ -191,9 +191,9 @@ func (d *limitedDecoder) Read(p []byte) (int, error) {
 	n, err := d.ReadCloser.Read(p)
 	switch d.n += int64(n); {
 	case d.in.err != nil:
-		err = d.in.err // the cause; the decoder's error says less
+		err = d.in.err // the cause; the decoder's error is less specific
 	case d.n > d.limits.allowance(d.in.n):
-		return 0, d.limits.exceededError("unpacking what %s had packed stopped: more comes out than may", d.coding)
+		return 0, d.limits.exceededError("decompress %s data: the output exceeds the limit", d.coding)
 	case err != nil && !errors.Is(err, io.EOF):
 		err = decodeError(d.coding, err)
 	}

@@ -51,7 +51,7 @@ const (
 	xzSample   = "/Td6WFoAAATm1rRGAgAhARYAAAB0L+WjAQAHYSxiCjEsMgoAvpy9SbUSKv4AASAIuxnZux+2830BAAAAAARZWg=="
 )
 
-// TestOneFile checks that a single compressed file is unpacked, not reported as a damaged archive.
+// TestOneFile checks that a single compressed file is unpacked, not reported as a corrupt archive.
 func TestOneFile(t *testing.T) {
 	const text = "a,b\n1,2\n"
 	zeros := strings.Repeat("\x00", 4096)
@@ -119,7 +119,7 @@ func TestPartsOfZstd(t *testing.T) {
 	}
 }
 
-// TestWindow checks that a stream that needs too much memory is not reported as damaged.
+// TestWindow checks that a stream that needs too much memory is not reported as corrupt.
 func TestWindow(t *testing.T) {
 	x := fromBase64(t, xzSample)
 	x[12+4] = 37 // a dictionary of 1.5 GiB

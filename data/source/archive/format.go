@@ -76,7 +76,7 @@ func (p *packer) readCompressed(c *compression, head io.Reader) error {
 		return p.readEmptyTar(inner)
 	}
 	if name, err = p.cleanName(name); err != nil || name == "" || strings.Contains(name, "/") {
-		return invalid("add a name: …#unpack&name=data.csv", "it holds one file without a name")
+		return invalid("add a name: …#unpack&name=data.csv", "it contains one file without a name")
 	}
 	return p.addFile(name, inner, false)
 }
@@ -135,10 +135,10 @@ func (p *packer) readEmptyTar(r io.Reader) error {
 	}
 }
 
-// corruptError marks err as caused by a damaged archive, unless err reports an unsupported feature.
+// corruptError marks err as caused by a corrupt archive, unless err reports an unsupported feature.
 func corruptError(err error) error {
 	if sheafErr, ok := errors.AsType[*sheaf.Error](err); ok {
 		return sheafErr
 	}
-	return invalid("make it again", "the archive is damaged").WithCause(err)
+	return invalid("recreate it", "the archive is corrupt").WithCause(err)
 }

@@ -66,7 +66,7 @@ func Open(path string, release func()) (*Files, error) {
 	return x, nil
 }
 
-var errCorrupt = errors.New("it is damaged")
+var errCorrupt = errors.New("it is corrupt")
 
 // readIndex reads the index at the end of the pack.
 func (x *Files) readIndex() ([]sheaf.Entry, error) {
@@ -162,7 +162,7 @@ func (f *file) Read(b []byte) (int, error) {
 	n, err := f.SectionReader.Read(b)
 	f.hash.Write(b[:n])
 	if errors.Is(err, io.EOF) && "sha256:"+hex.EncodeToString(f.hash.Sum(nil)) != f.entry.Tag {
-		return n, sheaf.Unavailable.Errorf("%q was damaged on this machine's disk", f.entry.Path).
+		return n, sheaf.Unavailable.Errorf("%q was corrupted on this machine's disk", f.entry.Path).
 			WithHint("empty the cache in the client's data directory")
 	}
 	return n, err

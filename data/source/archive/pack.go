@@ -53,12 +53,12 @@ type packer struct {
 // cleanName returns the clean path of a member, "" for the archive's root. The given name may begin with "./" or "/", and
 // end with "/".
 func (p *packer) cleanName(rawName string) (string, error) {
-	const hint = "make the archive from within the directory, as in tar -C DIR -cf x.tar ."
+	const hint = "create the archive from within the directory, as in tar -C DIR -cf x.tar ."
 	switch {
 	case len(rawName) > maxName:
 		return "", tooLarge(fmt.Sprintf("%d bytes", maxName), "the name of a member has %d bytes", len(rawName))
 	case strings.IndexByte(rawName, 0) >= 0:
-		return "", invalid(hint, "the name %q of a member holds a NUL", rawName)
+		return "", invalid(hint, "the name %q of a member contains a NUL", rawName)
 	}
 	for part := range strings.SplitSeq(rawName, "/") {
 		if part == ".." {
@@ -81,7 +81,7 @@ func (p *packer) add(m member) error {
 	if i, duplicate := p.names[m.Path]; duplicate {
 		previous := p.members[i].Kind
 		if (m.Kind == sheaf.EntryDir) != (previous == sheaf.EntryDir) {
-			return invalid("make it again, with each name once", "member %q is in the archive twice, once as a directory", m.Path)
+			return invalid("recreate it, with each name once", "member %q is in the archive twice, once as a directory", m.Path)
 		}
 		p.members[i] = m
 		return nil
@@ -112,7 +112,7 @@ func (p *packer) addFile(name string, r io.Reader, exec bool) error {
 		}
 		n, err := r.Read(p.buf)
 		if int64(n) > p.remaining() {
-			return p.limits.exceededError("unpacking stopped at member %q: more comes out than may", name)
+			return p.limits.exceededError("unpack member %q: the output exceeds the limit", name)
 		}
 		h.Write(p.buf[:n])
 		p.offset += int64(n)
@@ -135,7 +135,7 @@ func (p *packer) addFile(name string, r io.Reader, exec bool) error {
 func (p *packer) addHardLink(name, target string) error {
 	i, ok := p.names[target]
 	if !ok || p.members[i].Kind == sheaf.EntryDir {
-		return invalid("make it again from files alone", "member %q is a hard link to %q, which is not an earlier file", name, target)
+		return invalid("recreate it from files alone", "member %q is a hard link to %q, which is not an earlier file", name, target)
 	}
 	m := p.members[i]
 	m.Path = name

@@ -66,7 +66,7 @@ func (p *packer) addTarMember(name string, h *tar.Header, content io.Reader) err
 	case tar.TypeChar, tar.TypeBlock:
 		return p.add(member{Path: name, Kind: sheaf.EntryDevice})
 	case gnuMultiVolume:
-		return invalid("join the volumes: unpack them with tar -xM, and make one archive", "member %q began in another volume", name)
+		return invalid("join the volumes: unpack them with tar -xM, and create one archive", "member %q began in another volume", name)
 	}
 	if strings.HasSuffix(h.Name, "/") && h.Size == 0 { // how old versions of tar mark a directory
 		return p.add(member{Path: name, Kind: sheaf.EntryDir})

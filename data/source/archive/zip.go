@@ -111,7 +111,7 @@ func (p *packer) addZipMember(m *zip.File) error {
 		return err
 	}
 	if m.Flags&1 != 0 {
-		return invalid("make it without a password", "member %q is encrypted", name)
+		return invalid("recreate it without a password", "member %q is encrypted", name)
 	}
 	mode := m.Mode()
 	if strings.HasSuffix(rawName, "/") || mode.IsDir() && m.UncompressedSize64 == 0 {
@@ -123,7 +123,7 @@ func (p *packer) addZipMember(m *zip.File) error {
 		if label := methodNames[m.Method]; label != "" {
 			method += " (" + label + ")"
 		}
-		return invalid("make it again with Deflate, the default of zip", "member %q is compressed by %s, which is not supported",
+		return invalid("recreate it with Deflate, the default of zip", "member %q is compressed by %s, which is not supported",
 			name, method)
 	}
 	if err != nil {

@@ -52,7 +52,7 @@ func Opener(roots []source.Root) source.Opener {
 			}
 		}
 		if subPath = strings.Trim(subPath, "/"); subPath != "" && source.CheckPath(subPath) != nil {
-			return nil, source.InvalidURL(rawURL, "has a path behind # that is not clean", "write it without .. and double slashes")
+			return nil, source.InvalidURL(rawURL, "has a path after # that is not clean", "write it without .. and double slashes")
 		}
 		c.subPath = subPath
 		c.dir, err = source.Open(sheaf.FileURL(u.Path), source.Config{Files: roots})
@@ -131,7 +131,7 @@ func (f *carSource) load(ctx context.Context) (*unixfs.Source, error) {
 func (f *carSource) index(opened source.File) (*unixfs.Source, error) {
 	corruptError := func(err error) error {
 		return sheaf.Invalid.Errorf("%q cannot be read as a CAR file", f.name).WithCause(err).WithField("source").
-			WithHint("make it again, as with ipfs dag export")
+			WithHint("recreate it, as with ipfs dag export")
 	}
 	blocks, err := newBlockStore(opened)
 	if err != nil {
@@ -180,10 +180,10 @@ func (b *blockStore) Get(ctx context.Context, c cid.Cid) (block []byte, err erro
 	switch {
 	case errors.As(err, &missing):
 		return nil, sheaf.NotFound.Errorf("the CAR file has no block %s", c).WithField("source").
-			WithHint("make it again, with all blocks below its root")
+			WithHint("recreate it, with all blocks below its root")
 	case err != nil:
 		return nil, sheaf.Invalid.Errorf("block %s of the CAR file cannot be read", c).WithCause(err).WithField("source").
-			WithHint("make it again")
+			WithHint("recreate it")
 	case len(block) > unixfs.MaxBlock:
 		return nil, sheaf.TooLarge.Errorf("block %s has %d bytes", c, len(block)).WithField("source").
 			WithLimitf("%d bytes", unixfs.MaxBlock)

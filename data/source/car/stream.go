@@ -225,7 +225,7 @@ func (w *Writer) Finish() (cid.Cid, error) {
 	root := link.(cidlink.Link).Cid
 	head, err := header(root)
 	if err == nil && int64(len(head)) != w.headerLen {
-		panic(fmt.Sprintf("car: a header of %d bytes where room is for %d", len(head), w.headerLen))
+		panic(fmt.Sprintf("car: the header has %d bytes, but %d were reserved", len(head), w.headerLen))
 	}
 	if err == nil {
 		err = w.buf.Flush()

@@ -84,7 +84,8 @@ func (t *tree) add(entries []sheaf.Entry) error {
 			t.dirs[e.Path] = nil
 		case sheaf.EntryFile:
 		default:
-			return sheaf.Invalid.Errorf("%q is a %s", e.Path, e.Kind).WithHint("leave it out: a CAR file holds files and directories")
+			return sheaf.Invalid.Errorf("%q is a %s", e.Path, e.Kind).
+				WithHint("leave it out: a CAR file contains only files and directories")
 		}
 		dir := parentDir(e.Path)
 		t.dirs[dir] = append(t.dirs[dir], e)

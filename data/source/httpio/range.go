@@ -30,7 +30,7 @@ func ExtractRange(body io.ReadCloser, header http.Header, length, from, to, size
 	}
 	if first > from || last < from || length >= 0 && length != last-first+1 {
 		_ = body.Close() // nothing was read
-		return nil, sheaf.Unavailable.Errorf("asked for bytes %d-%d of %d, got %d bytes with Content-Range %q", from, to-1, size, length,
+		return nil, sheaf.Unavailable.Errorf("requested bytes %d-%d of %d, got %d bytes with Content-Range %q", from, to-1, size, length,
 			header.Get("Content-Range")).WithField("source").WithHint("check proxies between this client and the service")
 	}
 	return &rangeBody{ReadCloser: body, skip: from - first, remaining: to - from}, nil

@@ -14,13 +14,13 @@ import (
 )
 
 const (
-	// maxPause is the longest pause to wait for. It also limits how long a host may refuse every request before its
-	// refusal becomes an error.
+	// maxPause is the longest pause to wait for. It also limits how long a host may reject every request before its
+	// rejection becomes an error.
 	maxPause = 24 * time.Hour
-	// baseBackoff is the pause after a refusal without Retry-After; it doubles up to maxBackoff.
+	// baseBackoff is the delay after a rejection without Retry-After; it doubles up to maxBackoff.
 	baseBackoff = time.Second
 	maxBackoff  = time.Minute
-	// maxBackoffs is the most refusals in a row without Retry-After. Their pauses add up to five minutes.
+	// maxBackoffs limits consecutive rejections without Retry-After. Their delays add up to five minutes.
 	maxBackoffs = 10
 	// slowStartEnd is the number of concurrent requests that ends the slow start: sources have at most 32 connections to a
 	// host.
@@ -46,18 +46,18 @@ type Throttle struct {
 type Pause struct {
 	Host  string
 	Until time.Time
-	Why   string // status of the refusal
+	Why   string // status of the rejection
 }
 
 // Permit is the permission to send one request.
 type Permit struct {
 	throttle *Throttle
 	name     string
-	host     *hostState // nil if the host has not asked for a pause
+	host     *hostState // nil if the host is not throttled
 	sentAt   time.Time
 }
 
-// Acquire waits until a request to the host is allowed. The caller ends the turn with Release.
+// Acquire waits until a request to the host is allowed. The caller must release the permit.
 func (h *Throttle) Acquire(ctx context.Context, name string) (*Permit, error) {
 	for {
 		if err := ctx.Err(); err != nil {
@@ -85,8 +85,8 @@ func (h *Throttle) Acquire(ctx context.Context, name string) (*Permit, error) {
 	}
 }
 
-// Release ends the turn with the host's response, or nil if there was none. It reports whether the host asked for a
-// pause. In that case the caller calls Acquire again, which waits for the pause, and does not count this try.
+// Release returns the permit with the host's response, or nil if there was none. It reports whether the request should be retried after a
+// pause. In that case the caller calls Acquire again, which waits for the pause, and does not count this attempt.
 func (t *Permit) Release(resp *http.Response) (retry bool) {
 	h, now := t.throttle, time.Now()
 	pause, rejected := retryAfter(resp, now)
@@ -152,7 +152,7 @@ func (h *Throttle) Paused() []Pause {
 	return all
 }
 
-// retryAfter reports whether a response asks for a pause, and its length; 0 means unspecified.
+// retryAfter reports whether a response demands a pause, and its length; 0 means unspecified.
 func retryAfter(resp *http.Response, now time.Time) (pause time.Duration, rejected bool) {
 	if resp == nil || resp.StatusCode != http.StatusTooManyRequests && resp.StatusCode != http.StatusServiceUnavailable {
 		return 0, false

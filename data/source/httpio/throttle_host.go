@@ -6,13 +6,13 @@ import (
 	"github.com/sheaf-run/agent/internal/wait"
 )
 
-// hostState is a host that has asked for fewer requests. Its methods take the current time and require the lock of Throttle.
+// hostState is the state of a throttled host. Its methods take the current time and require the lock of Throttle.
 type hostState struct {
 	until          time.Time     // send no request before
-	reason         string        // status of the last refusal
-	firstRejection time.Time     // start of the current series of refusals
-	lastRejection  time.Time     // time of the last refusal
-	backoffs       int           // refusals in a row without a pause in the response
+	reason         string        // status of the last rejection
+	firstRejection time.Time     // start of the current series of rejections
+	lastRejection  time.Time     // time of the last rejection
+	backoffs       int           // rejections in a row without a pause in the response
 	slots          int           // limit of concurrent requests
 	inFlight       int           // requests in flight
 	changed        chan struct{} // closed to wake waiting requests
@@ -27,7 +27,7 @@ func (x *hostState) tryAcquire(now time.Time) bool {
 	return true
 }
 
-// recordSuccess records a response that is not a refusal. It reports whether the host keeps up, so that it can be
+// recordSuccess records a response that is not a rejection. It reports whether the host keeps up, so that it can be
 // forgotten.
 func (x *hostState) recordSuccess() bool {
 	x.slots++
@@ -35,14 +35,14 @@ func (x *hostState) recordSuccess() bool {
 	return x.slots > slowStartEnd
 }
 
-// recordRejection records a refusal of a request that was sent at began. pause is the pause that the host asked for, or 0. It
-// reports whether waiting makes sense.
+// recordRejection records a rejection of a request that was sent at sentAt. pause is the host's Retry-After, or 0. It
+// reports whether to retry.
 func (x *hostState) recordRejection(now, sentAt time.Time, pause time.Duration, reason string) bool {
 	if x.firstRejection.IsZero() || now.Sub(x.until) > idleHostTTL {
 		x.firstRejection, x.backoffs = now, 0
 	}
 	if pause == 0 {
-		if x.backoffs == 0 || !sentAt.Before(x.lastRejection) { // else it belongs to a crowd that was refused together
+		if x.backoffs == 0 || !sentAt.Before(x.lastRejection) { // concurrent requests that are rejected together count once
 			x.backoffs++
 		}
 		pause = wait.Backoff(baseBackoff, maxBackoff, x.backoffs-1)

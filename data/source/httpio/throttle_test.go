@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// quotaService answers a limited number of requests in each window and refuses the others, like services with quotas. It
+// quotaService answers a limited number of requests in each window and rejects the others, like services with quotas. It
 // uses the clock of synctest.
 type quotaService struct {
 	limit      int
@@ -67,7 +67,7 @@ func (s *quotaService) RoundTrip(*http.Request) (*http.Response, error) {
 
 func seconds(left time.Duration) string { return strconv.Itoa(int(math.Ceil(left.Seconds()))) }
 
-// get sends a request until the host does not refuse it.
+// get sends a request until the host does not reject it.
 func get(ctx context.Context, hosts *Throttle, s http.RoundTripper) (*http.Response, error) {
 	for {
 		permit, err := hosts.Acquire(ctx, "data.example.org")
@@ -108,7 +108,7 @@ func TestQuota(t *testing.T) {
 				if elapsed := time.Since(begin); s.accepted != 60 || s.early > 0 || elapsed > time.Minute {
 					t.Errorf("%d of 60 were answered in %v, %d requests came early", s.accepted, elapsed, s.early)
 				}
-				if s.rejected > 60 { // 40 are sent before the first refusal arrives
+				if s.rejected > 60 { // 40 are sent before the first rejection arrives
 					t.Errorf("%d requests were refused", s.rejected)
 				}
 			})
@@ -167,7 +167,7 @@ func TestSlowStart(t *testing.T) {
 	})
 }
 
-// TestStopsRetrying checks that refusals become an error if a host refuses forever, and that a host that is down is not
+// TestStopsRetrying checks that rejections become an error if a host rejects forever, and that a host that is down is not
 // throttled.
 func TestStopsRetrying(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -208,7 +208,7 @@ func TestCancel(t *testing.T) {
 	})
 }
 
-// TestTransport checks that a library gets the refusal only after the pause, so that it signs the next request then.
+// TestTransport checks that a library gets the rejection only after the pause, so that it signs the next request then.
 func TestTransport(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hosts := &Throttle{}

@@ -2,8 +2,8 @@ package httpio
 
 import "net/http"
 
-// Transport wraps base for a library that retries by itself. Each request waits for its permit. A refusal is returned
-// only after the pause, so that the library signs the next try with the current time.
+// Transport wraps base for a library that retries by itself. Each request waits for its permit. A rejection is returned
+// only after the pause, so that the library signs the next attempt with the current time.
 func (h *Throttle) Transport(base http.RoundTripper) http.RoundTripper {
 	return &throttledTransport{h, base}
 }

@@ -22,11 +22,11 @@ import (
 )
 
 const (
-	// maxRedirects is the most redirects for one request: enough for a mirror and its storage.
+	// maxRedirects is the maximum number of redirects for one request: enough for a mirror and its storage.
 	maxRedirects = 5
 	// maxAttempts is how many times a request is sent if it fails temporarily.
 	maxAttempts = 6
-	// baseBackoff is the pause after the first try; it doubles up to maxBackoff.
+	// baseBackoff is the delay after the first attempt; it doubles up to maxBackoff.
 	baseBackoff = 100 * time.Millisecond
 	maxBackoff  = 5 * time.Second
 	// headerTimeout limits the wait for a response, and stallTimeout the wait for more of its body.
@@ -34,7 +34,7 @@ const (
 	stallTimeout  = 60 * time.Second
 	// maxHeaderBytes is the largest response header in bytes.
 	maxHeaderBytes = 64 << 10
-	// maxHostConns is the most connections from this node to one host.
+	// maxHostConns is the maximum number of connections from this node to one host.
 	maxHostConns = 32
 )
 
@@ -80,7 +80,7 @@ func newClient(o Options) (*client, error) {
 	return w, nil
 }
 
-// findHost returns the configuration block for a URL, or an error that says why there is none.
+// findHost returns the configuration block for a URL, or an error that explains why there is none.
 func (w *client) findHost(u *url.URL) (*hostClient, error) {
 	if u.Scheme != "https" {
 		return nil, sheaf.Denied.New(redact(u) + " is not https").WithField("source").WithHint("use an https URL of the same file")
@@ -147,7 +147,7 @@ func wrapError(u *url.URL, err error) error {
 	if errors.As(err, &sheafErr) || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
 		return fmt.Errorf("read %s: %w", redact(u), err)
 	}
-	var byPath *url.Error // its text contains the query, which may be secret
+	var byPath *url.Error // its message contains the query, which may be secret
 	if errors.As(err, &byPath) {
 		err = byPath.Err
 	}
@@ -155,7 +155,7 @@ func wrapError(u *url.URL, err error) error {
 		WithHint("check the host's name, and that it can be reached from the client")
 }
 
-// followRedirects sends a request and follows redirects. If a host asks for a pause, once waits and sends the request again.
+// followRedirects sends a request and follows redirects. If a host is throttling, it waits and retries.
 func (w *client) followRedirects(ctx context.Context, u *url.URL, header http.Header) (*http.Response, error) {
 	for hop := 0; ; {
 		h, err := w.findHost(u)
@@ -188,8 +188,7 @@ func (w *client) followRedirects(ctx context.Context, u *url.URL, header http.He
 	}
 }
 
-// send sends one request when its host allows it. later reports whether the host asked for the request to be
-// repeated.
+// send sends one request when its host allows it. retry reports whether the host throttled it.
 func (w *client) send(ctx context.Context, h *hostClient, u *url.URL, header http.Header) (resp *http.Response, retry bool, err error) {
 	permit, err := w.throttle.Acquire(ctx, u.Host)
 	if err != nil {

@@ -69,7 +69,7 @@ var (
 	teredo       = prefixes("2001::/32") // stores the IPv4 address inverted
 )
 
-// checkAddress refuses addresses that jobs must not reach through this node.
+// checkAddress rejects addresses that jobs must not reach through this node.
 func checkAddress(a netip.Addr, allowPrivate bool) error {
 	v4 := embeddedIPv4(a)
 	switch {
@@ -83,7 +83,7 @@ func checkAddress(a netip.Addr, allowPrivate bool) error {
 	return nil
 }
 
-// checkHost refuses spellings of addresses that only some resolvers understand. A host that ends in a number must be
+// checkHost rejects spellings of addresses that only some resolvers understand. A host that ends in a number must be
 // an address in its standard form.
 func checkHost(host string) error {
 	if _, err := netip.ParseAddr(host); err == nil {

@@ -84,7 +84,7 @@ func (c *download) verify() error {
 	return io.EOF
 }
 
-// Close ends the transfer.
+// Close aborts the transfer.
 func (c *download) Close() error { return errors.Join(c.decoded.Close(), c.body.Close()) }
 
 func hashIdentity(h hash.Hash) string { return "sha256:" + hex.EncodeToString(h.Sum(nil)) }
@@ -96,7 +96,7 @@ func digestMismatchError(u *url.URL, got, want string) error {
 		redact(u), got, want).WithField("source")
 }
 
-// pack creates the pack of a resource, once per node, and opens it. If a transfer breaks and cannot resume, it starts
+// pack creates the pack of a resource, once per node, and opens it. If a transfer is interrupted and cannot resume, it starts
 // again.
 func (s *baseSource) pack(ctx context.Context, v version, name []string,
 	create func(ctx context.Context, w io.Writer) error) (*archive.Files, error) {

@@ -100,7 +100,7 @@ func (s *baseSource) openFetched(ctx context.Context, r resource, v version, pat
 	return fetchedFile{f, e}, nil
 }
 
-// file is an open file. It resumes broken transfers.
+// file is an open file. It resumes interrupted transfers.
 type file struct {
 	*httpio.Reader
 	client   *client
@@ -172,7 +172,7 @@ func (f *file) sequentialVersion() version {
 	return f.version
 }
 
-// Check asks the server whether the file is unchanged, unless the digest has already proved it.
+// Check verifies with the server that the file is unchanged, unless the digest has already proved it.
 func (f *file) Check() error {
 	if f.verified {
 		return nil

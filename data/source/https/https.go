@@ -1,11 +1,11 @@
 // Package https reads inputs from web servers: a file, the members of an archive, or the files in a list of URLs.
 //
-// The agent's configuration says which hosts may be used, and whether they may have private addresses. The package
+// The agent's configuration determines which hosts may be used, and whether they may have private addresses. The package
 // resolves a name once and dials the address that it checked. It checks each redirect in the same way. It uses no
 // proxy from the environment, keeps no cookies, and never sends one host's credentials to another.
 //
 // A file is identified by its size and its ETag or, without one, its modification time. Every response must match, so
-// a replaced file is noticed and never mixed with the old one. Broken transfers resume where they stopped.
+// a replaced file is detected and never mixed with the old one. Interrupted transfers resume where they stopped.
 package https
 
 import (
@@ -31,9 +31,9 @@ type Host struct {
 	Headers map[string]string // sent with each request, only to these hosts
 }
 
-// Cache stores files made from downloads. The Cache of data/cache is one.
+// Cache stores files created from downloads. The Cache of data/cache is one.
 type Cache interface {
-	// GetOrCreate returns the path of a file. It calls make to create the file unless a file of that name exists; name must
+	// GetOrCreate returns the path of a file. It calls create to create the file unless a file of that name exists; name must
 	// describe the content completely. The file stays until release is called.
 	GetOrCreate(ctx context.Context, name string,
 		create func(ctx context.Context, w io.Writer) error) (path string, release func(), err error)
@@ -113,7 +113,7 @@ func parse(rawURL string) (resource, error) {
 	case u.Hostname() == "":
 		return resource{}, source.InvalidURL(rawURL, "names no host", "write https://host/path")
 	case u.User != nil:
-		return resource{}, source.InvalidURL("https://…@"+u.Host, "holds a user or password",
+		return resource{}, source.InvalidURL("https://…@"+u.Host, "contains a user or password",
 			"credentials belong in the clients' configuration")
 	}
 	if err := checkHost(u.Hostname()); err != nil {
@@ -177,7 +177,7 @@ func redact(u *url.URL) string {
 
 // statusError returns the error for an unexpected response.
 func statusError(u *url.URL, resp *http.Response) error {
-	e := sheaf.Invalid.Errorf("%s answers %q", redact(u), resp.Status).WithField("source").WithHint("check the URL")
+	e := sheaf.Invalid.Errorf("%s responded with %q", redact(u), resp.Status).WithField("source").WithHint("check the URL")
 	switch s := resp.StatusCode; {
 	case s == http.StatusNotFound || s == http.StatusGone:
 		e.Class = sheaf.NotFound
@@ -186,7 +186,7 @@ func statusError(u *url.URL, resp *http.Response) error {
 	case isRetryableStatus(s):
 		e.Class, e.Hint = sheaf.Unavailable, "try again later"
 		if after := resp.Header.Get("Retry-After"); after != "" {
-			e.Hint = fmt.Sprintf("try again later: it answers Retry-After: %q", after)
+			e.Hint = fmt.Sprintf("try again later: it sent Retry-After: %q", after)
 		}
 	}
 	return e

@@ -332,7 +332,7 @@ func TestInvalidURLs(t *testing.T) {
 	}
 }
 
-// TestInterruptedTransfers checks that a broken transfer resumes where it stopped, and only from the same file.
+// TestInterruptedTransfers checks that an interrupted transfer resumes where it stopped, and only from the same file.
 func TestInterruptedTransfers(t *testing.T) {
 	for _, unsupported := range []string{"", "range", "etag"} {
 		s := startServer(t)

@@ -21,7 +21,7 @@ import (
 
 const (
 	maxListBytes = 16 << 20
-	// maxListURLs is the most URLs in a list: listing requests each of them once.
+	// maxListURLs is the maximum number of URLs in a list: listing requests each of them once.
 	maxListURLs = 100_000
 	// listConcurrency is the number of concurrent requests while listing: all connections to a host.
 	listConcurrency = maxHostConns

@@ -11,7 +11,7 @@ import (
 )
 
 // openListed returns a reader of the resource r in the version that its identity names, and its size. Nothing is sent
-// before the first read, and one request is enough: its response says which version it transfers. ok is false if the
+// before the first read, and one request is enough: its response identifies the version that it transfers. ok is false if the
 // identity lacks the size.
 func (s *baseSource) openListed(ctx context.Context, r resource, path, identity string) (body io.ReadCloser, size int64, ok bool) {
 	colon := strings.LastIndexByte(identity, ':')
@@ -30,7 +30,7 @@ func (s *baseSource) openListed(ctx context.Context, r resource, path, identity 
 // listedFile is a file that is read once, from the beginning to the end.
 type listedFile struct{ *file }
 
-// Read reads the next bytes. At the end it asks the server whether the file is unchanged, unless all responses had a
+// Read reads the next bytes. At the end it verifies with the server that the file is unchanged, unless all responses had a
 // strong ETag: other validators may stay the same while a file is being replaced.
 func (f listedFile) Read(p []byte) (int, error) {
 	n, err := f.file.Read(p)

@@ -57,7 +57,7 @@ func responseVersion(resp *http.Response) version {
 	return v
 }
 
-// tag returns the identity of a file of this version, or "" if versions cannot be told apart.
+// tag returns the identity of a file of this version, or "" if versions cannot be distinguished.
 func (v version) tag() string {
 	if v.validator == "" {
 		return ""
@@ -104,7 +104,7 @@ func (w *client) probe(ctx context.Context, u *url.URL) (version, error) {
 	return v, err
 }
 
-// getRange requests the bytes from..to-1 of the version v. It also returns v with everything that the response says.
+// getRange requests the bytes from..to-1 of the version v. It also returns v completed from the response.
 func (w *client) getRange(ctx context.Context, u *url.URL, v version, from, to int64) (io.ReadCloser, version, error) {
 	header := http.Header{"Range": {fmt.Sprintf("bytes=%d-%d", from, to-1)}}
 	if v.etag != "" {

@@ -22,12 +22,12 @@ import (
 )
 
 const (
-	// maxRounds is how many times all gateways are tried for a block, with growing pauses, before reading fails.
+	// maxRounds is how many times all gateways are tried for a block, with exponential backoff, before reading fails.
 	maxRounds   = 5
 	baseBackoff = 200 * time.Millisecond
 	// blockTimeout limits the request for one block to one gateway, which may have to search for it.
 	blockTimeout = 60 * time.Second
-	// maxHostConns is the most connections to one host.
+	// maxHostConns is the maximum number of connections to one host.
 	maxHostConns = 32
 	// maxRedirects allows one redirect to the subdomain and one from http to https.
 	maxRedirects = 2
@@ -38,7 +38,7 @@ type gatewayClient struct {
 	client    *http.Client
 	throttle  *httpio.Throttle
 	urls      []*url.URL
-	preferred atomic.Uint32 // the gateway that answered last
+	preferred atomic.Uint32 // the gateway that last had a block
 }
 
 func newClient() *http.Client {
@@ -62,7 +62,7 @@ func newClient() *http.Client {
 }
 
 // followSubdomainRedirect follows a redirect from https://HOST/ipfs/CID to https://CID.ipfs.HOST: subdomain gateways give each
-// CID its own origin. Any other redirect counts as the gateway's answer, since the operator did not configure its
+// CID its own origin. Any other redirect counts as the gateway's response, since the operator did not configure its
 // target.
 func followSubdomainRedirect(next *http.Request, via []*http.Request) error {
 	from, to := via[0].URL, next.URL
@@ -120,7 +120,7 @@ func (g *gatewayClient) Get(ctx context.Context, c cid.Cid) ([]byte, error) {
 	}
 }
 
-// getFrom requests a block from one gateway and verifies it. If the gateway asks for a pause, ask waits for it.
+// getFrom requests a block from one gateway and verifies it. If the gateway is throttling, it waits and retries.
 func (g *gatewayClient) getFrom(ctx context.Context, u *url.URL, c cid.Cid) ([]byte, error) {
 	blockURL := *u
 	blockURL.Path += "/ipfs/" + c.String()
@@ -141,7 +141,7 @@ func (g *gatewayClient) getFrom(ctx context.Context, u *url.URL, c cid.Cid) ([]b
 	}
 }
 
-// send uses the turn for one request. It reports whether the gateway wants to be asked again later.
+// send uses the permit for one request. It reports whether to retry after the gateway's pause.
 func (g *gatewayClient) send(ctx context.Context, permit *httpio.Permit, u *url.URL) (block []byte, retry bool, err error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, u.String(), nil)
 	if err != nil {
@@ -163,9 +163,9 @@ func (g *gatewayClient) send(ctx context.Context, permit *httpio.Permit, u *url.
 	case s == http.StatusNotFound || s == http.StatusGone:
 		return nil, false, sheaf.NotFound.New("it has no such block")
 	case s >= 300 && s < 400:
-		return nil, false, fmt.Errorf("it answers %q and leads to another host", resp.Status)
+		return nil, false, fmt.Errorf("got %q, a redirect to another host", resp.Status)
 	case s != http.StatusOK:
-		return nil, false, fmt.Errorf("it answers %q", resp.Status)
+		return nil, false, fmt.Errorf("got %q", resp.Status)
 	}
 	block, err = io.ReadAll(io.LimitReader(resp.Body, unixfs.MaxBlock+1))
 	if err != nil {

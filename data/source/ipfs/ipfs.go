@@ -1,6 +1,6 @@
 // Package ipfs reads files by CID from gateways, block by block. It requests only raw blocks (the trustless gateway
 // protocol) and verifies each by its CID. A gateway can therefore withhold content but never change it. If a gateway
-// fails or sends a wrong block, the next one is tried.
+// fails or sends a corrupt block, the next one is tried.
 package ipfs
 
 import (
@@ -26,8 +26,7 @@ func Provide(env source.Env) (open source.Opener, roots []sheaf.NodeSource, err 
 	return open, roots, err
 }
 
-// Opener opens ipfs://CID and ipfs://CID/path through gateways, which are tried in turn. hosts, which may be nil,
-// tracks gateways that ask for fewer requests.
+// Opener opens ipfs://CID and ipfs://CID/path through gateways, which are tried in turn. throttle may be nil.
 func Opener(gatewayURLs []string, throttle *httpio.Throttle) (source.Opener, error) {
 	g := &gatewayClient{client: newClient(), throttle: cmp.Or(throttle, &httpio.Throttle{})}
 	for _, raw := range gatewayURLs {

@@ -269,7 +269,7 @@ func TestRetryAfter(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	permit, err := throttle.Acquire(t.Context(), u.Host) // another source of this node was refused
+	permit, err := throttle.Acquire(t.Context(), u.Host) // another source of this node was rejected
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	// blockLines is the most manifest lines read to find one path; this takes some 100 µs.
+	// blockLines is the maximum number of manifest lines read to find one path; this takes some 100 µs.
 	blockLines = 64
 	// maxLine is the longest line of a manifest, in bytes: a file joined from a million parts.
 	maxLine = 256 << 20
@@ -55,7 +55,7 @@ var _ source.Source = (*Source)(nil)
 type index struct {
 	blocks []block
 	end    int64 // of the output's lines
-	// lateDirs lists, in order, directories whose content comes after files that sort behind the directory itself: a.txt
+	// lateDirs lists, in order, directories whose content comes after files that sort after the directory itself: a.txt
 	// comes between a and a/b.
 	lateDirs []string
 }
@@ -194,7 +194,7 @@ func (x *index) find(f *os.File, path string) (found *sheaf.File, err error) {
 	return found, err
 }
 
-// isDir reports whether files lie below a path.
+// isDir reports whether files are under a path.
 func (x *index) isDir(f *os.File, path string) (found bool, err error) {
 	err = x.scanFrom(f, path+"/", func(v *sheaf.File) (bool, error) {
 		found = strings.HasPrefix(v.Path, path+"/")

@@ -100,7 +100,7 @@ func (f *file) wrapError(p sheaf.Part, err error) error {
 }
 
 func corruptError(f *sheaf.File, p sheaf.Part) error {
-	return sheaf.Unavailable.Errorf("%q is damaged: the output of partition %d differs from the committed one", f.Path, p.Partition).
+	return sheaf.Unavailable.Errorf("%q is corrupt: the output of partition %d differs from the committed one", f.Path, p.Partition).
 		WithHint("run `agent job retry -lost` for that run")
 }
 

@@ -57,7 +57,7 @@ var expressRegions = map[string]string{
 	"euc1": "eu-central-1", "euw1": "eu-west-1", "eun1": "eu-north-1",
 }
 
-// expressRegion returns the region of a directory bucket, whose name ends in --ZONE--x-s3. The service cannot be asked.
+// expressRegion returns the region of a directory bucket, whose name ends in --ZONE--x-s3. The service has no query for it.
 func expressRegion(bucket string) (string, error) {
 	zone := strings.TrimSuffix(bucket, "--x-s3")
 	zone = zone[strings.LastIndex(zone, "--")+2:]

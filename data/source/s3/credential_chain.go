@@ -27,7 +27,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// Places to look for credentials, by their names in the configuration.
+// Credential providers, by their names in the configuration.
 const (
 	Environment  = "environment"   // AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY
 	Profile      = "profile"       // the configuration files of AWS's own tools
@@ -39,7 +39,7 @@ const (
 const roleTimeout = 10 * time.Second
 
 // credentialChain selects one of the AWS SDK's credential providers. The SDK's own chain has a fixed order and ends at a metadata
-// address; this one has the configured order. It skips only places that are not configured at all, and keeps to the
+// address; this one has the configured order. It skips only providers that are not configured at all, and keeps to the
 // first that is.
 type credentialChain struct {
 	providers []string
@@ -48,12 +48,12 @@ type credentialChain struct {
 	selected  string
 }
 
-// unconfiguredError is the reason why a place has no credentials, if it is not broken.
+// unconfiguredError is the reason why a provider has no credentials, if it has not failed.
 type unconfiguredError string
 
 func (e unconfiguredError) Error() string { return string(e) }
 
-// FindCredentials returns the credentials of the first place that has any. It looks when they are first used.
+// FindCredentials returns the credentials of the first provider that has any. They are retrieved on first use.
 func FindCredentials(providers []string, profile string) (*credentials.Credentials, error) {
 	known := []string{Environment, Profile, WebIdentity, InstanceRole}
 	for _, p := range providers {
@@ -79,7 +79,7 @@ func (c *credentialChain) credentials() *credentials.Credentials {
 	return credentials.New(k)
 }
 
-// read finds the credentials, or reads them again from the place found earlier.
+// read finds the credentials, or reads them again from the provider selected earlier.
 func (c *credentialChain) read(credCtx *credentials.CredContext) (credentials.Value, error) {
 	ctx := context.Background()
 	if credCtx != nil && credCtx.Context != nil {
@@ -113,7 +113,7 @@ func (c *credentialChain) read(credCtx *credentials.CredContext) (credentials.Va
 		WithHint("provide them in one of these places, or name another in the client's s3 block")
 }
 
-// providerError returns the error for a place that is configured but fails to provide credentials.
+// providerError returns the error for a provider that is configured but fails to provide credentials.
 func providerError(provider string, err error) error {
 	e := sheaf.Denied.New("get credentials from " + provider).WithCause(err).WithField("client.s3.credentials").
 		WithHint("repair them, or remove " + provider + " from credentials in the client's s3 block")
@@ -125,7 +125,7 @@ func providerError(provider string, err error) error {
 	return e
 }
 
-// retrieve returns the credentials of a place. It creates the provider anew, so that changed files count.
+// retrieve returns the credentials of a provider. It creates the provider each time, to pick up changed files.
 func (c *credentialChain) retrieve(ctx context.Context, provider string) (aws.Credentials, error) {
 	if provider == Profile {
 		return c.fromProfile(ctx)

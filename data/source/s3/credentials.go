@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// renewInterval is the pause between attempts to renew credentials that are still valid.
+// renewInterval is the delay between attempts to renew credentials that are still valid.
 const renewInterval = 10 * time.Second
 
 // reloadingProvider reads credentials again when they are about to expire or when one of their files changes. If that fails, it
@@ -65,7 +65,7 @@ func (k *reloadingProvider) IsExpired() bool {
 	return !k.renewAt.IsZero() && !time.Now().Before(k.renewAt) || filesState(k.files) != k.fileState
 }
 
-// errNoKeys is the error for a place without credentials.
+// errNoKeys is the error for a provider without credentials.
 var errNoKeys = errors.New("access key or secret key is empty")
 
 // filesState returns a string that changes when one of the files changes.

@@ -13,7 +13,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// Fault converts the error of a request to one with a class and a remedy. right is the S3 permission that the request
+// WrapError converts the error of a request to one with a class and a remedy. permission is the S3 action that the request
 // needs.
 func (c *Client) Fault(field, step, permission string, err error) *sheaf.Error {
 	e := sheaf.Unavailable.New(step).WithCause(err).WithField(field).WithHint("check the endpoint, and that the service runs")
@@ -51,7 +51,7 @@ func (c *Client) Fault(field, step, permission string, err error) *sheaf.Error {
 // header is missing.
 func (c *Client) deniedHint(permission string) string {
 	if c.express && !strings.HasPrefix(permission, "kms:") {
-		permission = "s3express:CreateSession" // it stands for all permissions on objects
+		permission = "s3express:CreateSession" // it covers all permissions on objects
 	}
 	hint := "grant " + permission + " to the credentials in the client's s3 block"
 	switch {
@@ -83,7 +83,7 @@ func isWrongRegion(r minio.ErrorResponse) bool {
 	return r.StatusCode == http.StatusMovedPermanently || r.StatusCode == http.StatusTemporaryRedirect
 }
 
-// isExpired reports whether the credentials have expired. S3 answers 400 in that case.
+// isExpired reports whether the credentials have expired. S3 responds with 400 in that case.
 func isExpired(r minio.ErrorResponse) bool {
 	switch r.Code {
 	case "ExpiredToken", "ExpiredTokenException", "InvalidToken", "TokenRefreshRequired":
@@ -92,8 +92,8 @@ func isExpired(r minio.ErrorResponse) bool {
 	return false
 }
 
-// statObject stats an object. The response to a HEAD request has no body and so no reason for a refusal; look therefore
-// repeats a refused request as a GET of the first byte.
+// statObject stats an object. The response to a HEAD request has no body and so no reason for a rejection; statObject therefore
+// repeats a rejected request as a GET of the first byte.
 func (s *bucketSource) statObject(ctx context.Context, key, version string) (minio.ObjectInfo, error) {
 	info, err := s.client.StatObject(ctx, s.bucket, key, s.options(version))
 	status := minio.ToErrorResponse(err).StatusCode

@@ -15,7 +15,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// List lists objects page by page, and several ranges of keys at once if there are many pages. S3 sorts by key, so "a-b"
+// List lists objects page by page, and several ranges of keys concurrently if there are many pages. S3 sorts by key, so "a-b"
 // comes before "a/x", but a listing has the directory "a" before both. At the end of each page, List therefore checks
 // which prefixes of the last key are directories.
 func (s *bucketSource) List(ctx context.Context, scope source.Scope, yield func([]sheaf.Entry) error) error {
@@ -39,7 +39,7 @@ func (s *bucketSource) List(ctx context.Context, scope source.Scope, yield func(
 	return l.run()
 }
 
-// isDir reports whether objects lie below a key taken as a directory.
+// isDir reports whether objects are under a key taken as a directory.
 func (s *bucketSource) isDir(ctx context.Context, key string) (bool, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -83,7 +83,7 @@ func (l *listing) run() error {
 		return err
 	}
 	if below := l.scope.Below; below != "" && l.lastPath == "" {
-		return sheaf.NotFound.Errorf("no object lies below %q", below).WithField("source")
+		return sheaf.NotFound.Errorf("there is no object under %q", below).WithField("source")
 	}
 	return l.ctx.Err()
 }
@@ -204,7 +204,7 @@ func (l *listing) emit(n int) error {
 		entries = l.appendParents(entries, path, marker && !skip)
 		if !marker && !skip {
 			if o.etag == "" {
-				return sheaf.Invalid.New("in s3://" + l.s.bucket + ", " + o.key + " has no ETag, which is needed to notice changes").
+				return sheaf.Invalid.New("in s3://" + l.s.bucket + ", " + o.key + " has no ETag, which is needed to detect changes").
 					WithField("source").WithHint("upload it again through the service, which adds one")
 			}
 			e := fileEntry(path, o.etag, o.size)
@@ -237,7 +237,7 @@ func (l *listing) emit(n int) error {
 	return nil
 }
 
-// appendParents adds the parent directories of path that are not listed yet, and path itself if itself is true.
+// appendParents adds the parent directories of path that are not listed yet, and path itself if includeSelf is set.
 func (l *listing) appendParents(entries []sheaf.Entry, path string, includeSelf bool) []sheaf.Entry {
 	for i := len(l.scope.Below) + 1; i <= len(path); i++ {
 		if i < len(path) && path[i] != '/' || i == len(path) && !includeSelf {

@@ -11,7 +11,7 @@ import (
 // after a pause.
 const listConcurrency = 32
 
-// listConcurrently lists the keys after those taken so far, several ranges at once.
+// listConcurrently lists the keys after those listed so far, in concurrent ranges.
 func (l *listing) listConcurrently() error {
 	ctx, cancel := context.WithCancel(l.ctx)
 	var requests sync.WaitGroup

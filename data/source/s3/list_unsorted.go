@@ -11,7 +11,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// maxSortedObjects is the most objects sorted in memory, where they take some 200 MB.
+// maxSortedObjects is the maximum number of objects sorted in memory, where they take some 200 MB.
 const maxSortedObjects = 1_000_000
 
 // errUnsorted marks services that do not list keys in bytewise order as S3 does, such as Storj, NAVER Cloud and
@@ -73,8 +73,7 @@ func (l *listing) objects() iter.Seq2[objectInfo, error] {
 	}
 }
 
-// isDir reports whether objects lie below a key taken as a directory. It asks the service only if the objects that
-// follow do not say.
+// isDir reports whether objects are under a key taken as a directory. It sends a request only if the buffered objects leave that open.
 func (l *listing) isDir(key string) (bool, error) {
 	i, _ := slices.BinarySearchFunc(l.page, key+"/", func(o objectInfo, dir string) int { return strings.Compare(o.key, dir) })
 	if i < len(l.page) || l.complete {

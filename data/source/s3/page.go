@@ -25,7 +25,7 @@ type objectInfo struct {
 	key, etag string
 	size      int64
 	archived  bool
-	isPrefix  bool // stands for all objects whose keys begin with the key, which ends in a slash
+	isPrefix  bool // a common prefix: all objects whose keys begin with the key, which ends in a slash
 }
 
 // page is a response to a request for a listing.
@@ -35,7 +35,7 @@ type page struct {
 }
 
 // pages requests a listing page by page, until the caller has enough. Its options are those of the library, which
-// signs and repeats the requests. The library's own decoder needs ten times as long as [page.read], so the transport
+// signs and repeats the requests. The library's own decoder needs ten times as long as [page.decode], so the transport
 // decodes pages and leaves only the position of the next one for the library.
 func (s *bucketSource) pages(ctx context.Context, o minio.ListObjectsOptions) iter.Seq2[page, error] {
 	o.MaxKeys = pageKeys
@@ -63,7 +63,7 @@ type pageReader struct{ http.RoundTripper }
 func (t pageReader) RoundTrip(r *http.Request) (*http.Response, error) {
 	resp, err := t.RoundTripper.RoundTrip(r)
 	dst, wanted := r.Context().Value(pageKey{}).(*page)
-	if err != nil || !wanted || resp.StatusCode != http.StatusOK || !r.URL.Query().Has("prefix") { // else it asks for the region
+	if err != nil || !wanted || resp.StatusCode != http.StatusOK || !r.URL.Query().Has("prefix") { // else it queries the region
 		return resp, err
 	}
 	body := bodyPool.Get().(*bytes.Buffer)

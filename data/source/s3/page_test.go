@@ -48,7 +48,7 @@ func TestPages(t *testing.T) {
 		quick++
 		slow := &pageXML{}
 		if err := xml.Unmarshal([]byte(changed), slow); err != nil {
-			continue // the mistake is in a field that nobody needs
+			continue // the error is in a field that nobody needs
 		}
 		var a, b page
 		if a.fill(fast) != b.fill(slow) || !reflect.DeepEqual(a, b) {

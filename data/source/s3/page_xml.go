@@ -30,7 +30,7 @@ type objectXML struct {
 
 type prefixXML struct{ Prefix string }
 
-// decode decodes a page. It returns a page without most objects, which tells the library how to continue. If the body is
+// decode decodes a page. It returns a page without most objects, from which the library continues. If the body is
 // no page, read returns it unchanged, and the library explains the error.
 func (p *page) decode(body []byte) (rest []byte) {
 	*p = page{}
@@ -44,7 +44,7 @@ func (p *page) decode(body []byte) (rest []byte) {
 	if !p.fill(x) {
 		return bytes.Clone(body)
 	}
-	if len(p.objects) > 0 { // the library passes on one object for each page
+	if len(p.objects) > 0 { // the library emits one object for each page
 		last := ""
 		if n := len(x.Contents); n > 0 { // some old services continue after it
 			last = x.Contents[n-1].Key

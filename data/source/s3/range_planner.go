@@ -8,11 +8,11 @@ import (
 )
 
 const (
-	// maxPagesAhead is the most pages that are requested or in memory before their turn: some 10 MB.
+	// maxPagesAhead is the maximum number of pages that are requested or in memory before their turn: some 10 MB.
 	maxPagesAhead = 64
 	// maxUndividedPages is how many pages a range may have before it is divided: dividing costs a request for each level.
 	maxUndividedPages = 2
-	// maxLevels is the most directory levels at which a range is divided at once.
+	// maxLevels is the maximum number of directory levels at which a range is divided at once.
 	maxLevels = 3
 	// targetRangeKeys is the number of objects that a range of several directories is meant to have. It is less than a page
 	// holds, since directories differ in size.
@@ -28,7 +28,7 @@ type keyRange struct {
 	prefix, from, until string
 
 	after     string      // a key before from with nothing, or next to nothing, between them; the service lists the keys after it
-	delimited bool        // the service is asked to group the keys below each directory of prefix
+	delimited bool        // the request has a delimiter, which groups the keys below each directory of prefix
 	pages     int         // pages that were listed before this one without dividing the range
 	dirs      int         // number of directories in a range that is a part of a level; 0 for another
 	level     *levelStats // of such a range
@@ -40,13 +40,12 @@ type levelStats struct{ keys float64 } // objects of a directory, on average
 // observe updates the average with a range of the level.
 func (l *levelStats) observe(keys, dirs int) { l.keys = (l.keys + float64(keys)/float64(dirs)) / 2 }
 
-// rangeTask is a range of a plan, in one of four states: waiting, requested, ready, or known. The directories of a known part
-// have been found, but not divided into ranges yet.
+// rangeTask is a key range and its state. The directories of an unexpanded task have been found, but not divided into ranges yet.
 type rangeTask struct {
 	keyRange
 	state      taskState
-	page       []objectInfo // of a ready part
-	err        error        // of a ready part
+	page       []objectInfo // of a ready task
+	err        error        // of a ready task
 	unexpanded []objectInfo // objects and groups
 }
 
@@ -59,7 +58,7 @@ const (
 	stateUnexpanded
 )
 
-// rangePlanner divides a listing into ranges that can be requested at the same time. Its parts are in the order of their keys
+// rangePlanner divides a listing into ranges that can be requested at the same time. Its tasks are in the order of their keys
 // and do not overlap, so their pages give the same listing as one request after another, whatever the ranges are. It
 // finds the ranges with requests that group the keys of each directory: small directories share a range, and large ones
 // are divided again.
@@ -76,7 +75,7 @@ func newRangePlanner(prefix string, page []objectInfo, full int, excluded func(k
 	return p
 }
 
-// next returns the first part to request; nil if there is none, or if enough pages are ahead.
+// next returns the first task to request; nil if there is none, or if enough pages are ahead.
 func (p *rangePlanner) next() *rangeTask {
 	buffered := 0
 	for i := 0; i < len(p.tasks) && buffered < maxPagesAhead; i++ {
@@ -92,7 +91,7 @@ func (p *rangePlanner) next() *rangeTask {
 	return nil
 }
 
-// popReady removes the first part and returns it if it is ready. done is true if the plan has no parts.
+// popReady removes the first task and returns it if it is ready. done is true if no task is left.
 func (p *rangePlanner) popReady() (first *rangeTask, done bool) {
 	if len(p.tasks) == 0 {
 		return nil, true
@@ -104,10 +103,10 @@ func (p *rangePlanner) popReady() (first *rangeTask, done bool) {
 	return first, false
 }
 
-// fail records that a part could not be listed.
+// fail records that a task could not be listed.
 func (p *rangePlanner) fail(x *rangeTask, err error) { x.state, x.err = stateReady, err }
 
-// complete records the page of a part.
+// complete records the page of a task.
 func (p *rangePlanner) complete(x *rangeTask, got page) {
 	var last objectInfo
 	for i, o := range got.objects {
@@ -121,7 +120,7 @@ func (p *rangePlanner) complete(x *rangeTask, got page) {
 		}
 		last = o
 	}
-	if got.truncated && last.key <= x.after { // asking again would give the same page
+	if got.truncated && last.key <= x.after { // a retry would return the same page
 		p.fail(x, errNoStartAfter)
 		return
 	}
@@ -143,7 +142,7 @@ func (p *rangePlanner) complete(x *rangeTask, got page) {
 	}
 	if slices.ContainsFunc(all, func(o objectInfo) bool { return o.isPrefix }) {
 		x.state, x.unexpanded = stateUnexpanded, all
-		if len(rest) > 0 { // the known part ends where the next begins
+		if len(rest) > 0 { // the unexpanded task ends where the next begins
 			x.until = rest[0].from
 		}
 		if x.level == nil {
@@ -155,7 +154,7 @@ func (p *rangePlanner) complete(x *rangeTask, got page) {
 	p.tasks = slices.Insert(p.tasks, pos+1, rest...)
 }
 
-// remainder returns the parts that follow a page of x, which ends with last.
+// remainder returns the tasks that follow a page of x, which ends with last.
 func (p *rangePlanner) remainder(x *rangeTask, last objectInfo, page []objectInfo) []*rangeTask {
 	after, from := last.key, last.key+"\x00"
 	dir, skip := p.excluded(last.key)
@@ -199,7 +198,7 @@ func (p *rangePlanner) remainder(x *rangeTask, last objectInfo, page []objectInf
 	return parts
 }
 
-// boundsAfter returns the bounds of a range that begins behind a directory.
+// boundsAfter returns the bounds of a range that begins after a directory.
 func boundsAfter(dir string) (after, from string) {
 	return dir + lastRune, dir[:max(len(dir)-1, 0)] + "0"
 }
@@ -218,7 +217,7 @@ func averageKeys(page []objectInfo, prefix string) float64 {
 	return float64(keys) / float64(max(dirs, 1))
 }
 
-// expand replaces known part i by its first range, and the rest of it.
+// expand replaces unexpanded task i by its first range, and the rest of it.
 func (p *rangePlanner) expand(i int) {
 	x := p.tasks[i]
 	var objects []objectInfo // objects, and excluded directories without their content

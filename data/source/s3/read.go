@@ -42,7 +42,7 @@ func (s *bucketSource) Open(ctx context.Context, rel, identity string) (source.F
 	return nil, replacedError(fmt.Sprintf("open %q: it was %s and is %s", rel, identity, e.Tag))
 }
 
-// object is an open object. It resumes broken transfers.
+// object is an open object. It resumes interrupted transfers.
 type object struct {
 	*httpio.Reader
 	s     *bucketSource
@@ -127,7 +127,7 @@ func (o *object) WrapError(offset int64, err error) error {
 	return o.s.wrapError(fmt.Sprintf("read %q at byte %d", o.entry.Path, offset), readPermission, err)
 }
 
-// Check asks the service whether the object is unchanged. Object versions never change.
+// Check verifies with the service that the object is unchanged. Object versions never change.
 func (o *object) Check() error {
 	o.mu.Lock()
 	version := o.version

@@ -1,8 +1,8 @@
 // Package s3 reads inputs from S3 and compatible services. A source is a bucket, a prefix that ends in a slash, or
 // one object.
 //
-// Credentials come from the places in the agent's configuration; a metadata address is used only if listed there.
-// Objects are identified by ETag and size. Every read requests the ETag, so a replaced object is noticed and never
+// Credentials come from the providers in the agent's configuration; a metadata address is used only if listed there.
+// Objects are identified by ETag and size. Every read requests the ETag, so a replaced object is detected and never
 // mixed with the old one. If the bucket keeps versions, reads continue with the version that was listed.
 package s3
 
@@ -30,7 +30,7 @@ import (
 type Bucket struct {
 	Pattern   string // matches names, as in path.Match; "*" is every bucket
 	Endpoint  string // URL of the service; default https://s3.amazonaws.com
-	Region    string // default: ask the service
+	Region    string // default: queried from the service
 	PathStyle bool   // put the bucket in the path instead of the host name
 	Anonymous bool   // do not sign requests
 
@@ -40,13 +40,13 @@ type Bucket struct {
 
 	Credentials *credentials.Credentials // for signing, unless Anonymous
 	Transport   http.RoundTripper        // nil uses the library's default
-	Throttle    *httpio.Throttle         // tracks services that ask for fewer requests; nil retries without it
+	Throttle    *httpio.Throttle         // tracks rate-limited services; nil retries without it
 	Writable    bool                     // runs may publish results there
 }
 
 const defaultEndpoint = "https://s3.amazonaws.com"
 
-// maxRetries is how many times a request is tried if it fails temporarily, with growing pauses between.
+// maxRetries is how many times a request is tried if it fails temporarily, with exponential backoff.
 const maxRetries = 10
 
 // Provide is the [source.Provider] of s3://. Its settings are a []Bucket.
@@ -110,7 +110,7 @@ func parse(rawURL string) (bucket, key, version string, err error) {
 	return bucket, key, version, nil
 }
 
-// checkKey refuses keys that are not valid paths.
+// checkKey rejects keys that are not valid paths.
 func checkKey(key string) error {
 	for name := range strings.SplitSeq(key, "/") {
 		if name == "" || name == "." || name == ".." || strings.IndexByte(name, 0) >= 0 {
@@ -137,7 +137,7 @@ type bucketSource struct {
 // Permissions for reading.
 const (
 	listPermission = "s3:ListBucket"
-	readPermission = "s3:GetObject and s3:ListBucket" // without the second, S3 answers 403 for a missing object
+	readPermission = "s3:GetObject and s3:ListBucket" // without the second, S3 responds with 403 for a missing object
 )
 
 // options returns the options of every request for an object. Google Cloud Storage decompresses objects stored with
@@ -186,7 +186,7 @@ func open(b Bucket, s *bucketSource, key string) (source.Source, error) {
 	return s, nil
 }
 
-// wrapError adds a class, the failed step and a remedy to a service's error. right is the permission that the request
+// wrapError adds a class, the failed step and a remedy to a service's error. permission is the S3 action that the request
 // needs.
 func (s *bucketSource) wrapError(step, permission string, err error) error {
 	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
@@ -213,7 +213,7 @@ func (s *bucketSource) key(rel string) (string, error) {
 	return s.prefix + rel, nil
 }
 
-// Stat returns the entry of an object, or of a directory if objects lie below the path.
+// Stat returns the entry of an object, or of a directory if objects are under the path.
 func (s *bucketSource) Stat(ctx context.Context, rel string) (sheaf.Entry, error) {
 	key, err := s.key(rel)
 	if err != nil {
@@ -225,7 +225,7 @@ func (s *bucketSource) Stat(ctx context.Context, rel string) (sheaf.Entry, error
 		e.Archived = isArchived(info.Metadata.Get("X-Amz-Storage-Class")) && (info.Restore == nil || info.Restore.OngoingRestore)
 		return e, nil
 	}
-	wrapped := s.wrapError(fmt.Sprintf("look at %q", rel), readPermission, err)
+	wrapped := s.wrapError(fmt.Sprintf("stat %q", rel), readPermission, err)
 	if sheaf.ClassOf(wrapped) != sheaf.NotFound || s.version != "" {
 		return sheaf.Entry{}, wrapped
 	}
@@ -244,7 +244,7 @@ func fileEntry(rel, etag string, size int64) sheaf.Entry {
 // isArchived reports whether objects of a storage class must be restored before they can be read.
 func isArchived(class string) bool { return class == "GLACIER" || class == "DEEP_ARCHIVE" }
 
-// parseETag returns the ETag in an identity made by fileEntry.
+// parseETag returns the ETag in an identity from fileEntry.
 func parseETag(identity string) (string, bool) {
 	rest, ok := strings.CutPrefix(identity, "etag:")
 	if !ok {

@@ -202,7 +202,7 @@ func TestInvalidURLs(t *testing.T) {
 	}
 }
 
-// TestInterruptedTransfers checks that a broken transfer resumes where it stopped, and only from the same object.
+// TestInterruptedTransfers checks that an interrupted transfer resumes where it stopped, and only from the same object.
 func TestInterruptedTransfers(t *testing.T) {
 	s := startService(t)
 	content := strings.Repeat("0123456789abcdef", 64<<10)

@@ -10,7 +10,7 @@ import (
 	"github.com/minio/minio-go/v7"
 )
 
-// maxSignatureAge is the maximum age of a signature when its request is sent. S3 refuses it after 15 minutes.
+// maxSignatureAge is the maximum age of a signature when its request is sent. S3 rejects it after 15 minutes.
 const maxSignatureAge = 5 * time.Minute
 
 // maxIdleConns is the number of unused connections to a host that stay open: as many as a run's partitions use while they
@@ -42,7 +42,7 @@ func (b Bucket) transport() (http.RoundTripper, error) {
 	return b.Throttle.Transport(signatureGuard{base}), nil
 }
 
-// signatureGuard refuses requests whose signature got too old while they waited. The library then signs them again.
+// signatureGuard rejects requests whose signature got too old while they waited. The library then signs them again.
 type signatureGuard struct{ http.RoundTripper }
 
 // RoundTrip sends a request.

@@ -24,7 +24,7 @@ type quotaTransport struct {
 	mu    sync.Mutex
 	n     int
 	until time.Time
-	stale int // requests whose signature S3 would refuse
+	stale int // requests whose signature S3 would reject
 }
 
 func (q *quotaTransport) RoundTrip(r *http.Request) (*http.Response, error) {

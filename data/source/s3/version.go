@@ -20,7 +20,7 @@ const (
 	versionQuery = "?versionId="
 	// maxVersionID is the length limit of S3 version IDs in bytes.
 	maxVersionID = 1024
-	// maxVersions is the most versions of an object to search, newest first: more than two hours of one write per
+	// maxVersions is the maximum number of versions of an object to search, newest first: more than two hours of one write per
 	// second.
 	maxVersions = 10_000
 	// versionSearchTimeout limits the duration of the search, since a service may ignore the query and return the same page
@@ -40,7 +40,7 @@ func cutVersion(key string) (rest, version string, ok bool) {
 
 // findVersion finds the version of an object that has the given identity, if the bucket keeps versions and the credentials
 // may list them. Among equal ETags and sizes it returns the newest. Listings do not contain versions, since they
-// would then contain all old ones too; so listed runs only when an object has changed since it was listed.
+// would then contain all old ones too; so findVersion runs only when an object has changed since it was listed.
 func (s *bucketSource) findVersion(ctx context.Context, rel, key, identity string) (e sheaf.Entry, version string, err error) {
 	if s.version != "" {
 		return e, "", nil // the URL names the version

@@ -42,7 +42,7 @@ func Parse(s string) (cid.Cid, error) {
 	return c, checkCID(c)
 }
 
-// checkCID refuses CIDs that cannot identify files, or not securely.
+// checkCID rejects CIDs that cannot identify files, or not securely.
 func checkCID(c cid.Cid) error {
 	p := c.Prefix()
 	switch {
@@ -65,7 +65,7 @@ func Verify(c cid.Cid, block []byte) error {
 		return fmt.Errorf("verify block %s: %w", c, err)
 	}
 	if !got.Equals(c) {
-		return sheaf.Unavailable.Errorf("block %s is damaged: the received data has the CID %s", c, got).WithField("source").
+		return sheaf.Unavailable.Errorf("block %s is corrupt: the received data has the CID %s", c, got).WithField("source").
 			WithHint("get it from somewhere else")
 	}
 	return nil
@@ -153,7 +153,7 @@ func (n *node) setSizes(c cid.Cid, fs data.UnixFSData) error {
 		return malformedError(c, "has %d parts and %d sizes of parts", len(n.links), len(n.sizes))
 	}
 	if fs.FileSize.Exists() && fs.FileSize.Must().Int() != n.size {
-		return malformedError(c, "says it has %d bytes, and its parts have %d", fs.FileSize.Must().Int(), n.size)
+		return malformedError(c, "declares %d bytes, but its parts have %d", fs.FileSize.Must().Int(), n.size)
 	}
 	return nil
 }

@@ -18,7 +18,7 @@ import (
 const (
 	// fetchConcurrency is the number of concurrent block requests.
 	fetchConcurrency = 16
-	// maxChildren is the most names in one directory, which are in memory while it is listed.
+	// maxChildren is the maximum number of names in one directory, which are in memory while it is listed.
 	maxChildren = 5_000_000
 	// maxShardDepth is the deepest nesting of a directory's shards: a hash of 64 bits has no more parts.
 	maxShardDepth = 16
@@ -79,7 +79,7 @@ func (s *Source) readShards(ctx context.Context, root cid.Cid, n *node) ([]child
 			for _, l := range m.links {
 				switch {
 				case len(l.name) < width:
-					return nil, malformedError(root, "is a directory with a shard that has no place")
+					return nil, malformedError(root, "is a directory with a shard that has no slot")
 				case len(l.name) == width:
 					next = append(next, l.cid)
 				default:

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// readAheadBlocks is how many blocks a sequential read requests at once.
+	// readAheadBlocks is how many blocks a sequential read requests concurrently.
 	readAheadBlocks = 4
 	// maxFileDepth is the deepest nesting of a file's parts: two links per node make 2^64 leaves.
 	maxFileDepth = 64
@@ -136,7 +136,7 @@ func (f *file) part(n *node, i, window int) (*node, error) {
 	}
 	for j, part := range parts {
 		if part.size != n.sizes[i+j] {
-			return nil, malformedError(cids[j], "has %d bytes, and the file says %d", part.size, n.sizes[i+j])
+			return nil, malformedError(cids[j], "has %d bytes, but its parent declares %d", part.size, n.sizes[i+j])
 		}
 		f.cache[cids[j]] = part
 	}

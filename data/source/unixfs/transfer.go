@@ -9,7 +9,7 @@ import (
 )
 
 // Transfer returns a reader of the file at path with the given identity, its CID. No block is requested before the
-// first read. The size is -1: the identity does not say it.
+// first read. The size is -1: the identity does not include it.
 func (s *Source) Transfer(ctx context.Context, path, identity string) (body io.ReadCloser, size int64, ok bool) {
 	if !strings.HasPrefix(identity, "cid:") || source.CheckPath(path) != nil {
 		return nil, 0, false

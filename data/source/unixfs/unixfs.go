@@ -143,7 +143,7 @@ func (s *Source) stat(ctx context.Context, rel string) (sheaf.Entry, *inode, err
 		return s.entry(ctx, rel, f)
 	}
 	if f, err = s.lookup(ctx, rel); err != nil {
-		return sheaf.Entry{}, nil, fmt.Errorf("look at %q: %w", rel, err)
+		return sheaf.Entry{}, nil, fmt.Errorf("stat %q: %w", rel, err)
 	}
 	if f == nil {
 		return sheaf.Entry{}, nil, s.notFoundError(rel)
@@ -152,7 +152,7 @@ func (s *Source) stat(ctx context.Context, rel string) (sheaf.Entry, *inode, err
 }
 
 func (s *Source) notFoundError(rel string) error {
-	return sheaf.NotFound.Errorf("the source holds no %q", rel).WithField("source")
+	return sheaf.NotFound.Errorf("the source has no %q", rel).WithField("source")
 }
 
 // Stat returns the entry at a path.

@@ -19,8 +19,8 @@ const (
 	bufferSize = 4 * windowSize
 )
 
-// ErrFormat is returned for a damaged stream, or one that is not Deflate64.
-var ErrFormat = errors.New("deflate64: the stream is damaged")
+// ErrFormat is returned for a corrupt stream, or one that is not Deflate64.
+var ErrFormat = errors.New("deflate64: the stream is corrupt")
 
 // A length or distance is a base plus the value of its extra bits.
 var (
@@ -66,8 +66,8 @@ var fixedLiterals, fixedDistances = func() (l, d table) {
 type reader struct {
 	src    io.Reader
 	in     []byte // input not consumed yet
-	inBuf  []byte // the buffer behind in
-	srcErr error  // the last error of from
+	inBuf  []byte // backs in
+	srcErr error  // the last error of src
 	bits   uint64 // bits taken from in but not used yet; the lowest comes first
 	n      uint   // number of bits in bits
 
@@ -131,7 +131,7 @@ func (r *reader) fill() {
 	for r.n <= 56 {
 		if len(r.in) == 0 {
 			if r.srcErr != nil {
-				return // short reports the error where it matters
+				return // eofError reports the error where it matters
 			}
 			var n int
 			n, r.srcErr = r.src.Read(r.inBuf)
