@@ -56,7 +56,7 @@ func TestDigestFollowsTheSplit(t *testing.T) {
 			before, _ := poll()
 			write("model/m.bin", "another model")
 			if after, _ := poll(); !bytes.Equal(before, after) {
-				t.Error("another input changed the digest")
+				t.Error("got another digest after another input changed, want the same")
 			}
 			write("photos/notes.txt", "not a photo")
 			after, matched := poll()
@@ -65,13 +65,13 @@ func TestDigestFollowsTheSplit(t *testing.T) {
 			}
 			if name == "nothing fits" {
 				if matched != 0 {
-					t.Errorf("%d files match", matched)
+					t.Errorf("got %d matches, want 0", matched)
 				}
 				return
 			}
 			write("photos/a.jpg", "another")
 			if last, matched := poll(); bytes.Equal(after, last) || matched != 1 {
-				t.Errorf("a changed photo leaves the digest as it is; %d match", matched)
+				t.Errorf("after a photo changed: got %d matches, want 1 and another digest", matched)
 			}
 		})
 	}

@@ -189,12 +189,12 @@ func TestPiecesOfEverySource(t *testing.T) {
 						t.Fatal(err)
 					}
 					if stats.Partitions != len(all) || len(all) < 4 || stats.Largest > 60_000 {
-						t.Errorf("%d partitions, %+v", len(all), stats)
+						t.Errorf("got %d partitions and %+v, want at least 4 of at most 60,000 bytes", len(all), stats)
 					}
 					got := pieceHeader
 					for i, sh := range all {
 						if a := sh.Atoms()[0]; a.Path != fmt.Sprintf("/in/big table.%06d.csv", i) {
-							t.Errorf("piece %d is %q", i, a.Path)
+							t.Errorf("piece %d: got the path %q, want it numbered", i, a.Path)
 						}
 						piece, err := stageAndRead(t, job, p.sources, sh)
 						if err != nil {
@@ -202,20 +202,20 @@ func TestPiecesOfEverySource(t *testing.T) {
 						}
 						records, ok := strings.CutPrefix(piece, pieceHeader)
 						if !ok || i+1 < len(all) && !strings.HasSuffix(records, "\"\"\n") && job.Split.Records == sheaf.RecordsCSV {
-							t.Errorf("piece %d begins with %.20q and ends with %q", i, piece, piece[len(piece)-20:])
+							t.Errorf("piece %d: got %.20q…%q, want the header and whole records", i, piece, piece[len(piece)-20:])
 						}
 						got += records
 					}
 					if got != text {
-						t.Error("the pieces together differ from the file")
+						t.Error("got pieces that do not add up to the file, want its content")
 					}
 					// The file once to find the records, and each piece once with the beginning for the header.
 					if limit := int64(2*len(content) + len(all)*(64<<10+2000)); p.sent.Load() > limit {
-						t.Errorf("%d bytes were sent for a file of %d", p.sent.Load(), len(content))
+						t.Errorf("got %d bytes sent for a file of %d, want at most %d", p.sent.Load(), len(content), limit)
 					}
 					p.replace(content[:len(content)/2] + "x" + content[len(content)/2:])
 					if _, err := stageAndRead(t, job, p.sources, all[1]); sheaf.ClassOf(err) != sheaf.Conflict {
-						t.Errorf("after the file changed: %v", err)
+						t.Errorf("after the file changed: got %v, want Conflict", err)
 					}
 				})
 			}
@@ -252,7 +252,7 @@ func TestGrownFile(t *testing.T) {
 	p.replace(content + strings.Repeat("another line\n", 1000))
 	after := prints()
 	if n := len(before) - 1; len(after) <= len(before) || !slices.Equal(before[:n], after[:n]) || before[n] == after[n] {
-		t.Errorf("fingerprints were %x and are %x", before, after)
+		t.Errorf("before the file grew: %x; got %x, want the complete pieces unchanged", before, after)
 	}
 }
 
@@ -271,8 +271,8 @@ func TestNamesOfPieces(t *testing.T) {
 		"no extension": {map[string]string{".profile": long, "d.x/y": long}, 1,
 			".profile.000000|.profile.000001|d.x/y.000000|d.x/y.000001"},
 		"empty":                 {map[string]string{"a.csv": "", "b.csv.gz": ""}, 1, "a.csv|b.000000.csv"},
-		"a numbered file":       {map[string]string{"a.csv": long, "a.000001.csv": "1\n"}, 1, `would both give "/in/a.000000.csv"`},
-		"the file, also packed": {map[string]string{"a.csv": long, "a.csv.gz": ""}, 1, `would both give "/in/a.000000.csv"`},
+		"a numbered file":       {map[string]string{"a.csv": long, "a.000001.csv": "1\n"}, 1, `would both produce "/in/a.000000.csv"`},
+		"the file, also packed": {map[string]string{"a.csv": long, "a.csv.gz": ""}, 1, `would both produce "/in/a.000000.csv"`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := diskSource(t, "x", "")

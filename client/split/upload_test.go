@@ -128,7 +128,7 @@ func upload(t *testing.T, s *fakeServers, files int, change ...func(*sheaf.Job))
 	}
 	err := u.Do(t.Context())
 	if left, _ := os.ReadDir(u.Dir); len(left) != 0 {
-		t.Errorf("the spool leaves %v", left)
+		t.Errorf("got the files %v, want none left by the spool", left)
 	}
 	return err
 }
@@ -139,19 +139,19 @@ func TestUpload(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(s.chunks) < 2 {
-		t.Fatalf("%d chunks: too few for this test", len(s.chunks))
+		t.Fatalf("got %d chunks, want at least 2", len(s.chunks))
 	}
 	root := sha256.New()
 	for i, c := range s.chunks {
 		if c.Run != "r" || c.SplitAttempt != 4 || c.Node != "n" || c.Session != 9 || int(c.Sequence) != i {
-			t.Errorf("chunk %d is %s/%d/%s/%d/%d", i, c.Run, c.SplitAttempt, c.Node, c.Session, c.Sequence)
+			t.Errorf("chunk %d: got %s/%d/%s/%d/%d, want r/4/n/9 and its number", i, c.Run, c.SplitAttempt, c.Node, c.Session, c.Sequence)
 		}
 		sum := sha256.Sum256(c.Data)
 		root.Write(sum[:])
 	}
 	if s.seal.Partitions != 2000 || s.seal.Bytes != 2000 || int(s.seal.Chunks) != len(s.chunks) ||
 		string(s.seal.Root) != string(root.Sum(nil)) || s.seal.Session != 9 {
-		t.Errorf("seal is %v", s.seal)
+		t.Errorf("got the seal %v, want one that matches the chunks", s.seal)
 	}
 }
 
@@ -168,10 +168,10 @@ func TestUploadResumes(t *testing.T) {
 		t.Fatal(err)
 	}
 	if s.streams != 3 || s.seal == nil || int(s.seal.Chunks) != len(s.chunks) {
-		t.Errorf("%d streams, seal %v for %d chunks", s.streams, s.seal, len(s.chunks))
+		t.Errorf("got %d streams and the seal %v, want 3 and a seal of %d chunks", s.streams, s.seal, len(s.chunks))
 	}
 	if s.resent > s.streams {
-		t.Errorf("%d chunks were sent again", s.resent)
+		t.Errorf("got %d resent chunks, want at most one per stream", s.resent)
 	}
 }
 
@@ -184,10 +184,10 @@ func TestUploadForReuse(t *testing.T) {
 		}
 		_, prints, err := shard.Fingerprints(s.chunks[0].Data)
 		if want := map[bool]int{true: 30, false: 0}[reuse]; err != nil || len(prints) != want {
-			t.Errorf("reuse %v: %d fingerprints, %v", reuse, len(prints), err)
+			t.Errorf("reuse %v: got %d fingerprints, %v, want %d", reuse, len(prints), err, want)
 		}
 		if s.seal.ImageDigest != "sha256:image" {
-			t.Errorf("the seal says %q of the image", s.seal.ImageDigest)
+			t.Errorf("got the image digest %q, want sha256:image", s.seal.ImageDigest)
 		}
 	}
 }
@@ -202,7 +202,7 @@ func TestUploadEnds(t *testing.T) {
 	} {
 		s := &fakeServers{fail: func(int, int) error { return status.Error(tc.code, "no") }}
 		if err := upload(t, s, 3); err == nil || tc.want != nil && !errors.Is(err, tc.want) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: got %v, want an error like %v", name, err, tc.want)
 		}
 	}
 }
@@ -211,10 +211,10 @@ func TestUploadEnds(t *testing.T) {
 func TestUserErrorEndsUpload(t *testing.T) {
 	err := upload(t, &fakeServers{}, 3, func(j *sheaf.Job) { j.Split.Glob = "/*.nothing" })
 	if sheaf.ClassOf(err) != sheaf.Invalid || !strings.Contains(err.Error(), "*.nothing") {
-		t.Errorf("%v", err)
+		t.Errorf("got %v, want Invalid with %q", err, "*.nothing")
 	}
 	err = upload(t, &fakeServers{}, 3, func(j *sheaf.Job) { j.Inputs[0].Source = "file:///nonexistent-for-certain" })
 	if sheaf.ClassOf(err) != sheaf.NotFound {
-		t.Errorf("a missing input: %v", err)
+		t.Errorf("a missing input: got %v, want NotFound", err)
 	}
 }

@@ -42,12 +42,12 @@ func TestWalkAhead(t *testing.T) {
 	rejected, calls := errors.New("refused"), 0
 	err = walkAhead(t.Context(), tree, nil, func([]sheaf.Entry) error { calls++; return rejected })
 	if !errors.Is(err, rejected) || calls != 1 {
-		t.Errorf("after a refused batch: %v and %d calls", err, calls)
+		t.Errorf("after a rejected batch: got %v and %d calls, want its error and 1", err, calls)
 	}
 
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	if err := walkAhead(ctx, tree, nil, func([]sheaf.Entry) error { cancel(); return nil }); !errors.Is(err, context.Canceled) {
-		t.Errorf("a canceled listing ended with %v", err)
+		t.Errorf("got %v, want context.Canceled", err)
 	}
 }

@@ -74,17 +74,17 @@ func TestRowsAreReused(t *testing.T) {
 	after := fingerprintsByKey(t, tableJob(dir, []string{"lr", "seed"}, []string{"0.5", "1"}, []string{"0.1", "2"}, []string{"0.1", "1"}))
 	for key, p := range before {
 		if after[key] != p {
-			t.Errorf("row %q has another fingerprint after it moved", key)
+			t.Errorf("row %q moved: got another fingerprint, want the same", key)
 		}
 	}
 	if p := after["0.5\t1"]; p == before["0.1\t1"] || p == before["0.1\t2"] {
-		t.Error("a new row has the fingerprint of another one")
+		t.Error("new row: got the fingerprint of another row, want its own")
 	}
 	if moved := fingerprintsByKey(t, tableJob(dir, []string{"seed", "lr"}, []string{"1", "0.1"})); moved["1\t0.1"] != before["0.1\t1"] {
-		t.Error("moved columns change the fingerprint")
+		t.Error("moved columns: got another fingerprint, want the same")
 	}
 	if other := fingerprintsByKey(t, tableJob(dir, []string{"lr", "size"}, []string{"0.1", "1"})); other["0.1\t1"] == before["0.1\t1"] {
-		t.Error("a renamed column keeps the fingerprint")
+		t.Error("renamed column: got the same fingerprint, want another")
 	}
 	counted := func(rows ...[]string) map[string]shard.Fingerprint {
 		job := tableJob(dir, []string{"lr"}, rows...)
@@ -92,13 +92,13 @@ func TestRowsAreReused(t *testing.T) {
 		return fingerprintsByKey(t, job)
 	}
 	if counted([]string{"1"})["1"] == counted([]string{"0"}, []string{"1"})["1"] {
-		t.Error("a task that knows the number of its row keeps the fingerprint when the row moves")
+		t.Error("moved row whose number the task reads: got the same fingerprint, want another")
 	}
 	if err := os.WriteFile(filepath.Join(dir, "a"), []byte("longer"), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	if changed := fingerprintsByKey(t, tableJob(dir, []string{"lr", "seed"}, []string{"0.1", "1"})); changed["0.1\t1"] == before["0.1\t1"] {
-		t.Error("a changed input keeps the fingerprint")
+		t.Error("changed input: got the same fingerprint, want another")
 	}
 }
 
@@ -118,10 +118,10 @@ func TestUploadRows(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := sheaf.RowValues(shards[1].Key); !slices.Equal(got, []string{"new\nline", "caf\xe9"}) || s.seal.Partitions != 2 {
-			t.Errorf("%d inputs: the second of %d partitions has values %q", inputs, s.seal.Partitions, got)
+			t.Errorf("%d inputs: got %d partitions and the values %q, want 2 and the second row", inputs, s.seal.Partitions, got)
 		}
 		if want := []string{"/", "/in"}[inputs]; shards[1].Data[0].Atoms[0].Path != want {
-			t.Errorf("%d inputs: it reads %s", inputs, shards[1].Data[0].Atoms[0].Path)
+			t.Errorf("%d inputs: got the atom %s, want %s", inputs, shards[1].Data[0].Atoms[0].Path, want)
 		}
 	}
 }

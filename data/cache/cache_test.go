@@ -32,7 +32,7 @@ func (c *Cache) mustGet(t *testing.T, k Key, f Fetch) (string, func()) {
 		t.Fatal(err)
 	}
 	if info, err := os.Stat(path); err != nil || info.Size() != k.Size || info.Mode().Perm() != 0o444 {
-		t.Errorf("%v: %v, %v", k, info, err)
+		t.Errorf("%v: got %v, %v, want a read-only file of the key's size", k, info, err)
 	}
 	return path, release
 }
@@ -52,12 +52,12 @@ func TestEvictsLeastRecentlyUsed(t *testing.T) {
 	_, release := c.mustGet(t, key("a", 10), failFetch)
 	release()
 	if _, _, err := c.Get(t.Context(), key("b", 10), failFetch); err == nil {
-		t.Error("b is still there")
+		t.Error("got b in the cache, want it evicted")
 	}
 	_, release = c.mustGet(t, key("used", 10), failFetch)
 	release()
 	if s := c.Stats(); s.Files != 3 || s.Bytes != 30 || s.Evicted != 1 {
-		t.Errorf("%+v", s)
+		t.Errorf("got %+v, want 3 files, 30 bytes and 1 eviction", s)
 	}
 	// Files in use may exceed the limit; they are evicted after their release.
 	_, big := c.mustGet(t, key("big", 100), fetchBytes(100))
@@ -66,7 +66,7 @@ func TestEvictsLeastRecentlyUsed(t *testing.T) {
 	again()
 	big()
 	if s := c.Stats(); s.Bytes > 30 {
-		t.Errorf("%+v over its limit with nothing in use", s)
+		t.Errorf("got %+v with nothing in use, want at most 30 bytes", s)
 	}
 }
 
@@ -113,7 +113,7 @@ func TestConcurrentGetsShareFetch(t *testing.T) {
 	}
 	all.Wait()
 	if n := fetches.Load(); n != 1 {
-		t.Errorf("%d fetches", n)
+		t.Errorf("got %d fetches, want 1", n)
 	}
 }
 
@@ -145,7 +145,7 @@ func TestWaiterContinuesCanceledFetch(t *testing.T) {
 	}()
 	cancel()
 	if err := <-failed; !errors.Is(err, context.Canceled) {
-		t.Errorf("the first: %v", err)
+		t.Errorf("the first: got %v, want context.Canceled", err)
 	}
 	if err := <-second; err != nil {
 		t.Errorf("the second: %v", err)
@@ -159,13 +159,13 @@ func TestSizeMismatchIsNotCached(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, _, err := c.Get(t.Context(), key("short", 10), fetchBytes(9)); !errors.Is(err, io.ErrUnexpectedEOF) {
-		t.Errorf("too short: %v", err)
+		t.Errorf("too short: got %v, want io.ErrUnexpectedEOF", err)
 	}
 	if _, _, err := c.Get(t.Context(), key("long", 10), fetchBytes(11)); !errors.Is(err, errTooLong) {
-		t.Errorf("too long: %v", err)
+		t.Errorf("too long: got %v, want errTooLong", err)
 	}
 	if left, _ := os.ReadDir(dir); len(left) > 0 {
-		t.Errorf("left: %v", left)
+		t.Errorf("got the files %v, want none", left)
 	}
 }
 
@@ -196,10 +196,10 @@ func TestOpenKeepsCompleteFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	if s := c.Stats(); s.Files != 3 || s.Bytes != 30 {
-		t.Errorf("%+v", s)
+		t.Errorf("got %+v, want 3 files and 30 bytes", s)
 	}
 	if left, _ := os.ReadDir(dir); len(left) != 3 {
-		t.Errorf("left: %v", left)
+		t.Errorf("got the files %v, want 3", left)
 	}
 }
 
@@ -222,11 +222,11 @@ func TestFilesKeepTimeAndMode(t *testing.T) {
 		paths[path] = true
 		info, err := os.Stat(path)
 		if err != nil || info.Mode()&0o111 != 0 != k.Exec || k.Modified != 0 && info.ModTime().UnixNano() != k.Modified {
-			t.Errorf("%+v: %v, %v", k, info, err)
+			t.Errorf("%+v: got %v, %v, want the key's mode and time", k, info, err)
 		}
 	}
 	if len(paths) != 3 {
-		t.Errorf("they lie in %v", paths)
+		t.Errorf("got the paths %v, want 3", paths)
 	}
 }
 
@@ -244,21 +244,21 @@ func TestBytesByOrigin(t *testing.T) {
 		release()
 	}
 	if got := fmt.Sprint(c.Held()); got != "map[aa:40 bb:20]" {
-		t.Errorf("held %s", got)
+		t.Errorf("got %s, want map[aa:40 bb:20]", got)
 	}
 	if _, err := c.Shrink(1); err != nil { // the oldest, of 10 bytes
 		t.Fatal(err)
 	}
 	for range 2 {
 		if got := fmt.Sprint(c.Held()); got != "map[aa:30 bb:20]" {
-			t.Errorf("held %s", got)
+			t.Errorf("got %s, want map[aa:30 bb:20]", got)
 		}
 		if c, err = Open(dir, 100); err != nil {
 			t.Fatal(err)
 		}
 	}
 	if _, err := c.Shrink(100); err != nil || len(c.Held()) != 0 {
-		t.Errorf("%v, %v", c.Held(), err)
+		t.Errorf("got %v, %v, want an empty cache", c.Held(), err)
 	}
 }
 
@@ -280,7 +280,7 @@ func TestSizes(t *testing.T) {
 				t.Fatal(err)
 			}
 			if got, err := os.ReadFile(path); err != nil || string(got) != want {
-				t.Errorf("%d bytes: %d are in the cache: %v", size, len(got), err)
+				t.Errorf("%d bytes: got %d in the cache, %v, want all", size, len(got), err)
 			}
 			release()
 		}
@@ -288,10 +288,10 @@ func TestSizes(t *testing.T) {
 		if _, _, err := c.Get(t.Context(), key("broken", size+1), func(_ context.Context, w io.Writer) error {
 			return errors.Join(failed, fetchBytes(size)(t.Context(), w))
 		}); !errors.Is(err, failed) {
-			t.Errorf("%d bytes and a failure: %v", size, err)
+			t.Errorf("%d bytes and a failure: got %v, want %v", size, err, failed)
 		}
 	}
 	if left, err := os.ReadDir(dir); err != nil || len(left) != 12 {
-		t.Errorf("%d files are left: %v", len(left), err)
+		t.Errorf("got %d files, %v, want 12", len(left), err)
 	}
 }

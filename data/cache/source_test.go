@@ -73,7 +73,8 @@ func TestFetchConcurrency(t *testing.T) {
 		all.Wait()
 		if s.peak != maxConcurrentFetches || elapsed[0] != time.Second || elapsed[maxConcurrentFetches] != 2*time.Second ||
 			elapsed[len(elapsed)-1] != 3*time.Second {
-			t.Errorf("%d at once; the first took %v, the last %v", s.peak, elapsed[0], elapsed[len(elapsed)-1])
+			t.Errorf("got %d concurrent fetches that took %v to %v, want maxConcurrentFetches and 1s to 3s",
+				s.peak, elapsed[0], elapsed[len(elapsed)-1])
 		}
 	})
 }

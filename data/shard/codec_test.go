@@ -32,7 +32,8 @@ func writeManifest(t interface {
 	started := 0
 	w := NewWriter(func(c Chunk) error {
 		if c.Seq != len(out.chunks) || c.First != started || len(c.Data) > MaxChunk || len(c.Data) == 0 {
-			t.Fatalf("chunk %d: seq %d, first %d, %d bytes; %d partitions begun", len(out.chunks), c.Seq, c.First, len(c.Data), started)
+			t.Fatalf("chunk %d: got seq %d, first %d, %d bytes, want first %d and at most MaxChunk bytes",
+				len(out.chunks), c.Seq, c.First, len(c.Data), started)
 		}
 		started += c.Count
 		out.chunks, out.index = append(out.chunks, c.Data), append(out.index, Extent{c.First, c.Count})
@@ -47,7 +48,7 @@ func writeManifest(t interface {
 	}
 	n, sum, err := w.Close()
 	if err != nil || n != len(out.chunks) || !bytes.Equal(sum[:], root.Sum(nil)) || started != len(views) {
-		t.Fatalf("%d chunks, %d partitions of %d, root %x: %v", n, started, len(views), sum, err)
+		t.Fatalf("got %d chunks, %d of %d partitions, root %x, %v, want all that was written", n, started, len(views), sum, err)
 	}
 	return out
 }
@@ -126,7 +127,7 @@ func TestManifestRoundTrip(t *testing.T) {
 			t.Fatalf("partitions %d+%d:\n got %v\nwant %v", first, count, got, want[first:first+count])
 		}
 		if _, err := w.read(first, len(views)-first+1); !errors.Is(err, errCorrupt) {
-			t.Fatalf("one partition too many: %v", err)
+			t.Fatalf("one partition too many: got %v, want errCorrupt", err)
 		}
 	})
 }
@@ -145,7 +146,7 @@ func TestLargeShards(t *testing.T) {
 	}
 	want, w := toShards(views), writeManifest(t, views)
 	if len(w.chunks) < 10 {
-		t.Fatalf("only %d chunks: nothing was cut", len(w.chunks))
+		t.Fatalf("got %d chunks, want at least 10", len(w.chunks))
 	}
 	for first := range views {
 		for count := 1; first+count <= len(views); count++ {
@@ -154,16 +155,16 @@ func TestLargeShards(t *testing.T) {
 				t.Fatalf("partitions %d+%d: %v", first, count, err)
 			}
 			if !reflect.DeepEqual(got, want[first:first+count]) {
-				t.Fatalf("partitions %d+%d differ", first, count)
+				t.Fatalf("partitions %d+%d: got other shards, want those written", first, count)
 			}
 		}
 	}
 	from, to := Select(w.index, 1, 1)
 	if _, err := Decode(w.chunks[from:to-1], 1, 1); !errors.Is(err, errCorrupt) {
-		t.Fatalf("the last chunk of a shard is missing: %v", err)
+		t.Fatalf("the last chunk of a shard is missing: got %v, want errCorrupt", err)
 	}
 	if _, err := Decode(append(w.chunks[from:to-2:to-2], w.chunks[to-1]), 1, 1); !errors.Is(err, errCorrupt) {
-		t.Fatalf("a chunk in the middle of a shard is missing: %v", err)
+		t.Fatalf("a chunk in the middle of a shard is missing: got %v, want errCorrupt", err)
 	}
 }
 
@@ -180,7 +181,7 @@ func TestManifestIsSmall(t *testing.T) {
 		size += len(c)
 	}
 	if per := float64(size) / float64(len(views)); per > 8 {
-		t.Fatalf("%.1f bytes a file", per)
+		t.Fatalf("got %.1f bytes per file, want at most 8", per)
 	}
 }
 
@@ -191,7 +192,7 @@ func TestTooLongNames(t *testing.T) {
 		{Key: strings.Repeat("a", maxPath+1), Atoms: []Atom{{Path: "/a"}}},
 	} {
 		if err := NewWriter(func(Chunk) error { return nil }).Add(&v); sheaf.ClassOf(err) != sheaf.Invalid {
-			t.Errorf("%v", err)
+			t.Errorf("got %v, want Invalid", err)
 		}
 	}
 }
@@ -203,7 +204,7 @@ func TestExpansionIsBounded(t *testing.T) {
 	}
 	w := writeManifest(t, views)
 	if len(w.chunks) < 2 {
-		t.Fatal("48 MB of paths in one chunk")
+		t.Fatal("got one chunk for 48 MB of paths, want several")
 	}
 	if got, err := w.read(1234, 1); err != nil || got[0].Data[0].Atoms[0].Path != views[1234].Atoms[0].Path {
 		t.Fatal(err)
@@ -218,7 +219,7 @@ func TestBitFlipsAreDetected(t *testing.T) {
 		bad := bytes.Clone(chunk)
 		bad[i] ^= 0x10
 		if got, err := Decode([][]byte{bad}, 0, 1); err == nil && !reflect.DeepEqual(got, mustDecode(t, chunk)) {
-			t.Errorf("byte %d of %d flipped: %+v", i, len(chunk), got)
+			t.Errorf("byte %d of %d flipped: got %+v, want an error or the original", i, len(chunk), got)
 		}
 	}
 }
@@ -266,7 +267,7 @@ func FuzzDecode(f *testing.F) {
 		}
 		got, err := writeManifest(t, views).read(0, len(views))
 		if err != nil || !reflect.DeepEqual(got, toShards(views)) {
-			t.Fatalf("%v: what was read does not survive writing:\n%v\n%v", err, got, toShards(views))
+			t.Fatalf("after a round trip: got %v,\n%v\nwant\n%v", err, got, toShards(views))
 		}
 	})
 }
@@ -295,13 +296,13 @@ func TestFingerprints(t *testing.T) {
 		}
 		got, err := Decode(chunks, 0, len(views))
 		if err != nil || !reflect.DeepEqual(got, toShards(views)) {
-			t.Fatalf("with fingerprints the shards are %v (%v), not %v", got, err, toShards(views))
+			t.Fatalf("with fingerprints: got %v, %v, want %v", got, err, toShards(views))
 		}
 		var all []Fingerprint
 		for i, c := range chunks {
 			first, some, err := Fingerprints(c)
 			if err != nil || len(some) != index[i].Count || len(some) > 0 && first != len(all) {
-				t.Fatalf("chunk %d: %d fingerprints from %d on, %v", i, len(some), first, err)
+				t.Fatalf("chunk %d: got %d fingerprints from %d on, %v, want those of its partitions", i, len(some), first, err)
 			}
 			all = append(all, some...)
 		}
@@ -318,7 +319,7 @@ func TestFingerprints(t *testing.T) {
 				a, b := views[i], views[j]
 				a.Index, b.Index, a.Bytes, b.Bytes = 0, 0, 0, 0
 				if (all[i] == all[j]) != reflect.DeepEqual(a, b) {
-					t.Fatalf("fingerprints %x and %x of %+v and %+v", all[i], all[j], a, b)
+					t.Fatalf("got the fingerprints %x and %x for %+v and %+v, want them equal only for equal shards", all[i], all[j], a, b)
 				}
 			}
 		}
@@ -332,7 +333,7 @@ func TestFingerprintsAreStable(t *testing.T) {
 	job := &sheaf.Job{Split: &sheaf.Split{}, Inputs: []sheaf.Input{{Name: "in", Source: "file:///a"}}}
 	first := NewFingerprinter(job).Of(v)
 	if got := fmt.Sprintf("%x", first); got != "b9451701755b9b0ce754d6b42100d477" {
-		t.Errorf("the fingerprint is %s", got)
+		t.Errorf("got the fingerprint %s, want that of earlier releases", got)
 	}
 	for name, change := range map[string]func(v *View, j *sheaf.Job){
 		"size":         func(v *View, _ *sheaf.Job) { v.Atoms[0].Size++ },
@@ -352,18 +353,18 @@ func TestFingerprintsAreStable(t *testing.T) {
 		j.Inputs = slices.Clone(job.Inputs)
 		change(&w, &j)
 		if NewFingerprinter(&j).Of(&w) == first {
-			t.Errorf("another %s, the same fingerprint", name)
+			t.Errorf("another %s: got the same fingerprint, want another", name)
 		}
 	}
 	v.Index = 4
 	if NewFingerprinter(job).Of(v) != first {
-		t.Error("the index counts although the task is not told it")
+		t.Error("another index that the task does not read: got another fingerprint, want the same")
 	}
 	reported := &sheaf.Job{Split: job.Split, Inputs: job.Inputs, Task: sheaf.Task{Env: map[string]string{"I": "${partition.index}"}}}
 	at4 := NewFingerprinter(reported).Of(v)
 	v.Index = 3
 	if NewFingerprinter(reported).Of(v) == at4 {
-		t.Error("the index does not count although the task is told it")
+		t.Error("another index that the task reads: got the same fingerprint, want another")
 	}
 }
 
@@ -374,16 +375,16 @@ func TestFingerprintsOfCounts(t *testing.T) {
 	job := &sheaf.Job{Count: 9, Inputs: []sheaf.Input{{Name: "in", Source: "file:///a"}}}
 	first := NewFingerprinter(job).Of(v)
 	if got := fmt.Sprintf("%x", first); got != "55a25b998e1f114f92fe4347c33ffe7d" {
-		t.Errorf("the fingerprint is %s", got)
+		t.Errorf("got the fingerprint %s, want that of earlier releases", got)
 	}
 	more := *job
 	more.Count = 10
 	if NewFingerprinter(&more).Of(v) == first {
-		t.Error("another count, the same fingerprint")
+		t.Error("another count: got the same fingerprint, want another")
 	}
 	v.Index = 4
 	if NewFingerprinter(job).Of(v) == first {
-		t.Error("another index, the same fingerprint")
+		t.Error("another index: got the same fingerprint, want another")
 	}
 }
 
@@ -395,12 +396,12 @@ func TestFingerprintsOfResults(t *testing.T) {
 	}
 	first := of("job://run-1/out", "sha256:00")
 	if of("job://run-2/out", "sha256:00") != first {
-		t.Error("the same files of another run have another fingerprint")
+		t.Error("the same files from another run: got another fingerprint, want the same")
 	}
 	for _, other := range []Fingerprint{of("job://run-1/out", "sha256:01"), of("job://run-1/other", "sha256:00"),
 		of("file:///out", "sha256:00")} {
 		if other == first {
-			t.Error("other files have the same fingerprint")
+			t.Error("other files: got the same fingerprint, want another")
 		}
 	}
 }

@@ -85,7 +85,7 @@ func TestCombinations(t *testing.T) {
 			t.Errorf("%s:\n got %s\nwant %s", c.name, got, c.want)
 		}
 		if stats.Partitions != len(shards) || stats.Listed != int64(len(list)) {
-			t.Errorf("%s: %+v", c.name, stats)
+			t.Errorf("%s: got %+v, want %d partitions and %d entries", c.name, stats, len(shards), len(list))
 		}
 	}
 }
@@ -149,7 +149,7 @@ func TestEmptyCombination(t *testing.T) {
 		}
 		shards, _, err := split(twoInputs, sheaf.Split{Combine: &c.combine, BatchSize: 1, AllowEmpty: true}, list, 9)
 		if strings.HasSuffix(c.field, "key") != (err != nil) || len(shards) > 0 {
-			t.Errorf("allowed to be empty: %v, %v", shards, err)
+			t.Errorf("with allow_empty: got %v, %v, want no shards, and an error only about a key", shards, err)
 		}
 	}
 }
@@ -176,11 +176,11 @@ func TestSharedAtomsCountOnce(t *testing.T) {
 	cross := combine("cross", leaf("a", "/*", ""), leaf("b", "/*", ""))
 	shards, _, err := split(twoInputs, sheaf.Split{Combine: &cross, MaxBytes: 1002}, list, 9)
 	if got := formatTuples(shards); err != nil || got != "(/a/model /b/1) (/a/model /b/2) | (/a/model /b/3)" || shards[0].Bytes() != 1002 {
-		t.Errorf("%s, %v", got, err)
+		t.Errorf("got %s, %v, want two shards, the first of 1002 bytes", got, err)
 	}
 	shards, stats, err := split(twoInputs, sheaf.Split{Combine: &cross, Partitions: 3}, list, 9)
 	if err != nil || len(shards) != 3 || stats.Largest != 1001 {
-		t.Errorf("%s, %+v, %v", formatTuples(shards), stats, err)
+		t.Errorf("got %s, %+v, %v, want 3 shards of at most 1001 bytes", formatTuples(shards), stats, err)
 	}
 }
 
@@ -367,7 +367,7 @@ func TestCombinationsFollowTheModel(t *testing.T) {
 		var got []sheaf.Datum
 		for _, s := range shards {
 			if !rule.Stable && len(s.Data) != rule.BatchSize && s.Index != len(shards)-1 {
-				t.Fatalf("shard %d has %d data", s.Index, len(s.Data))
+				t.Fatalf("shard %d: got %d data, want %d", s.Index, len(s.Data), rule.BatchSize)
 			}
 			got = append(got, s.Data...)
 		}
@@ -391,7 +391,7 @@ func TestCombinationsFollowTheModel(t *testing.T) {
 		w := writeManifest(t, toViews(shards))
 		suffix, err := w.read(0, len(shards))
 		if err != nil || fmt.Sprint(suffix) != fmt.Sprint(shards) {
-			t.Fatalf("read back %v, %v\nwritten %v", suffix, err, shards)
+			t.Fatalf("after a round trip: got %v, %v\nwant %v", suffix, err, shards)
 		}
 	})
 }

@@ -59,12 +59,12 @@ func TestGlobLanguage(t *testing.T) {
 	} {
 		for _, p := range c.matches {
 			if !globMatches(t, c.glob, p) {
-				t.Errorf("glob %q does not match %q", c.glob, p)
+				t.Errorf("glob %q, path %q: got no match, want one", c.glob, p)
 			}
 		}
 		for _, p := range c.not {
 			if globMatches(t, c.glob, p) {
-				t.Errorf("glob %q matches %q", c.glob, p)
+				t.Errorf("glob %q, path %q: got a match, want none", c.glob, p)
 			}
 		}
 	}
@@ -110,7 +110,7 @@ func TestMalformedGlobs(t *testing.T) {
 			continue // checks only that parsing is fast and does not panic
 		}
 		if !errors.As(err, &e) {
-			t.Errorf("glob %.40q: no error of ours: %v", c.glob, err)
+			t.Errorf("glob %.40q: got %v, want a *sheaf.Error", c.glob, err)
 			continue
 		}
 		if e.Class != sheaf.Invalid || e.Field != "split.glob" || e.Hint == "" || !strings.Contains(err.Error(), c.says) {
@@ -162,7 +162,7 @@ func TestGlobIsDoublestar(t *testing.T) {
 			t.Fatal(text, err)
 		}
 		if got := globMatches(t, text, path); got != want {
-			t.Fatalf("glob %q and path %q: %v, doublestar says %v", text, path, got, want)
+			t.Fatalf("glob %q, path %q: got %v, want %v as in doublestar", text, path, got, want)
 		}
 	})
 }
@@ -176,17 +176,17 @@ func FuzzGlob(f *testing.F) {
 		r, err := Compile(&sheaf.Job{Inputs: []sheaf.Input{{Name: "in", Mount: "/b"}}, Split: &sheaf.Split{Glob: text}})
 		if err != nil {
 			if sheaf.ClassOf(err) != sheaf.Invalid {
-				t.Fatalf("glob %q: class %s: %v", text, sheaf.ClassOf(err), err)
+				t.Fatalf("glob %q: got class %s, %v, want Invalid", text, sheaf.ClassOf(err), err)
 			}
 			return
 		}
 		if !doublestar.ValidatePattern(text) {
-			t.Fatalf("glob %q is malformed and was taken", text)
+			t.Fatalf("malformed glob %q: got no error, want one", text)
 		}
 		p := "/b/" + strings.Trim(path, "/")
 		matched, _ := newMatcher(r).match(p)
 		if matched && p != "/b/" && !r.Descend(p[:strings.LastIndexByte(p, '/')]) {
-			t.Fatalf("glob %q matches %q, whose directory is not descended", text, p)
+			t.Fatalf("glob %q matches %q: got its directory skipped, want it descended", text, p)
 		}
 	})
 }

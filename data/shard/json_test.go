@@ -24,7 +24,7 @@ func TestJSONForms(t *testing.T) {
 		t.Errorf("preview:\n got %s\nwant %s", line, want)
 	}
 	if !json.Valid(line) {
-		t.Errorf("not JSON: %s", line)
+		t.Errorf("got %s, want valid JSON", line)
 	}
 	v := View{Index: 3, Key: "k", Bytes: 8, Atoms: []Atom{{Path: "/a", Size: 5}, {Path: "/b", Size: 2}, {Path: "/c", Input: "in", Size: 1}}}
 	want = `{"index":3,"key":"k","bytes":8,"count":3,"atoms":[{"path":"/a","size":5,"dir":false,"input":""},{"path":"/c","size":1,"dir":false,"input":"in"}]}`
@@ -40,6 +40,6 @@ func TestJSONForms(t *testing.T) {
 		t.Errorf("shard file:\n got %s\nwant %s", file, want)
 	}
 	if got := AppendJSON(nil, &sheaf.Shard{}); string(got) != `{"index":0,"key":"","bytes":0,"atoms":[]}` {
-		t.Errorf("an empty shard: %s", got)
+		t.Errorf("empty shard: got %s, want zero values and no atoms", got)
 	}
 }

@@ -141,14 +141,14 @@ func TestSplitFollowsTheModel(t *testing.T) {
 			var own []sheaf.Shard
 			for n := 0; n < len(g); {
 				if len(shards) == 0 || shards[0].Key != keys[i] {
-					t.Fatalf("group %q has %d more atoms, next is %v", keys[i], len(g)-n, shards)
+					t.Fatalf("group %q has %d more atoms: got %v, want a shard of the group next", keys[i], len(g)-n, shards)
 				}
 				s := shards[0]
 				for _, d := range s.Data {
 					a := d.Atoms[0]
 					if n == len(g) || a.Path != g[n].Path || a.Size != g[n].Size || a.Dir != g[n].Dir || len(d.Atoms) != 1 ||
 						d.Key != s.Key {
-						t.Fatalf("shard %d of group %q holds %+v behind %v", s.Index, keys[i], a, g[:n])
+						t.Fatalf("shard %d of group %q: got %+v after %v, want the model's next atom", s.Index, keys[i], a, g[:n])
 					}
 					n++
 				}
@@ -158,13 +158,13 @@ func TestSplitFollowsTheModel(t *testing.T) {
 			all = append(all, g...)
 		}
 		if len(shards) > 0 {
-			t.Fatalf("left over: %v", shards)
+			t.Fatalf("got the extra shards %v, want none", shards)
 		}
 		if stats.Atoms != int64(len(all)) || stats.Listed != int64(len(list)) {
-			t.Fatalf("%+v of %d atoms, %d listed", stats, len(all), len(list))
+			t.Fatalf("got %+v, want %d atoms and %d entries", stats, len(all), len(list))
 		}
 		if rule.Partitions > 0 && stats.Partitions != min(rule.Partitions, len(all)) {
-			t.Fatalf("%d partitions of %d atoms, %d asked for", stats.Partitions, len(all), rule.Partitions)
+			t.Fatalf("got %d partitions of %d atoms, want %d", stats.Partitions, len(all), rule.Partitions)
 		}
 	})
 }
@@ -179,7 +179,7 @@ func checkBatches(t *rapid.T, rule sheaf.Split, shards []sheaf.Shard, atoms []At
 	for i, s := range shards {
 		n := len(s.Data)
 		if n == 0 {
-			t.Fatalf("shard %d is empty", s.Index)
+			t.Fatalf("shard %d: got no atoms, want some", s.Index)
 		}
 		at += n
 		if rule.Partitions > 0 {
@@ -190,7 +190,7 @@ func checkBatches(t *rapid.T, rule sheaf.Split, shards []sheaf.Shard, atoms []At
 			continue
 		}
 		if rule.BatchSize > 0 && n > rule.BatchSize || rule.MaxBytes > 0 && n > 1 && s.Bytes() > int64(rule.MaxBytes) {
-			t.Fatalf("shard %d has %d atoms and %d bytes", s.Index, n, s.Bytes())
+			t.Fatalf("shard %d: got %d atoms and %d bytes, want it within the limits", s.Index, n, s.Bytes())
 		}
 		if i == len(shards)-1 {
 			continue
@@ -198,7 +198,8 @@ func checkBatches(t *rapid.T, rule sheaf.Split, shards []sheaf.Shard, atoms []At
 		fullByCount := rule.BatchSize > 0 && n == rule.BatchSize
 		fullByBytes := rule.MaxBytes > 0 && s.Bytes()+atoms[at].Size > int64(rule.MaxBytes)
 		if !fullByCount && !fullByBytes {
-			t.Fatalf("shard %d ended early: %d atoms, %d bytes, next has %d", s.Index, n, s.Bytes(), atoms[at].Size)
+			t.Fatalf("shard %d: got %d atoms and %d bytes, want it to include the next atom of %d bytes",
+				s.Index, n, s.Bytes(), atoms[at].Size)
 		}
 	}
 }

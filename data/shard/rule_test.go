@@ -48,7 +48,7 @@ func TestCompileRejects(t *testing.T) {
 		_, err := Compile(&sheaf.Job{Inputs: c.inputs, Split: c.split})
 		var e *sheaf.Error
 		if !errors.As(err, &e) {
-			t.Errorf("%+v: %v", c.split, err)
+			t.Errorf("%+v: got %v, want a *sheaf.Error", c.split, err)
 			continue
 		}
 		if e.Class != c.class || e.Field != c.field || e.Hint == "" || !strings.Contains(e.Error(), c.says) {
@@ -82,12 +82,12 @@ func TestDescend(t *testing.T) {
 		}
 		for _, d := range c.yes {
 			if !r.Descend(d) {
-				t.Errorf("%+v: %s is not descended", c.split, d)
+				t.Errorf("%+v: got %s skipped, want it descended", c.split, d)
 			}
 		}
 		for _, d := range c.no {
 			if r.Descend(d) {
-				t.Errorf("%+v: %s is descended", c.split, d)
+				t.Errorf("%+v: got %s descended, want it skipped", c.split, d)
 			}
 		}
 	}

@@ -136,7 +136,7 @@ func TestSplitRules(t *testing.T) {
 		{"** and a name", oneInput, sheaf.Split{Glob: "**/y*", BatchSize: 9}, plain, "/in/d/e/y.txt", ""},
 		{"** and any: the outer match wins", oneInput, sheaf.Split{Glob: "/**", Match: "any", BatchSize: 1}, plain,
 			"/in/a.txt | /in/b.txt | /in/d/ | /in/empty/",
-			`3 matches lie inside matched directories and go with them: "/in/d/e", "/in/d/e/y.txt", "/in/d/x.txt" in "/in/d"`},
+			`3 matches are inside matched directories and included with them: "/in/d/e", "/in/d/e/y.txt", "/in/d/x.txt" in "/in/d"`},
 		{"** and directories", oneInput, sheaf.Split{Glob: "/**", Match: "dirs", BatchSize: 1}, plain, "/in/d/ | /in/empty/",
 			"1 match lies inside"},
 		{"nested alternatives", oneInput, sheaf.Split{Glob: "/{d,d/e}/*.txt", BatchSize: 9}, plain, "/in/d/e/y.txt /in/d/x.txt", ""},
@@ -223,7 +223,7 @@ func TestSplitRules(t *testing.T) {
 				t.Errorf("%s: warnings %q, want %q", c.name, warned, c.warns)
 			}
 			if stats.Partitions != len(shards) || stats.Listed != int64(len(c.list)) {
-				t.Errorf("%s: stats %+v of %d shards, %d entries", c.name, stats, len(shards), len(c.list))
+				t.Errorf("%s: got %+v, want %d partitions and %d entries", c.name, stats, len(shards), len(c.list))
 			}
 		}
 	}
@@ -267,15 +267,15 @@ func TestSplitRejects(t *testing.T) {
 		_, _, err := split(oneInput, c.rule, c.list, 7)
 		var e *sheaf.Error
 		if !errors.As(err, &e) {
-			t.Errorf("%s: %v", c.name, err)
+			t.Errorf("%s: got %v, want a *sheaf.Error", c.name, err)
 			continue
 		}
 		if e.Class != sheaf.Invalid || e.Field != c.field || e.Hint == "" {
-			t.Errorf("%s: %s error at %q with hint %q", c.name, e.Class, e.Field, e.Hint)
+			t.Errorf("%s: got a %s error at %q with the hint %q, want Invalid at %q with a hint", c.name, e.Class, e.Field, e.Hint, c.field)
 		}
 		for _, s := range c.says {
 			if !strings.Contains(e.Error(), s) {
-				t.Errorf("%s: %q does not say %q", c.name, e, s)
+				t.Errorf("%s: got %q, want it to contain %q", c.name, e, s)
 			}
 		}
 	}
@@ -292,10 +292,10 @@ func TestPartitionLimit(t *testing.T) {
 	err = s.Add(tree(0, "/in/1", "/in/2", "/in/3", "/in/4", "/in/5"))
 	var e *sheaf.Error
 	if !errors.As(err, &e) || e.Class != sheaf.Invalid || e.Limit != "10000000 partitions" || created != 3 {
-		t.Fatalf("made %d partitions, then %v", created, err)
+		t.Fatalf("got %d partitions, then %v, want 3 and the limit", created, err)
 	}
 	if _, again := s.Finish(); !errors.Is(again, err) {
-		t.Fatalf("Finish after an error gives %v", again)
+		t.Fatalf("Finish after an error: got %v, want %v", again, err)
 	}
 }
 
@@ -334,13 +334,13 @@ func TestDirectoryAtoms(t *testing.T) {
 	}
 	d := shards[0].Data[0].Atoms[0]
 	if d.Path != "/in/d" || d.Size != 7 || !d.Dir || d.Input != "in" || !strings.HasPrefix(d.Identity, "tree:") {
-		t.Fatalf("%+v", d)
+		t.Fatalf("got %+v, want the directory /in/d with 7 bytes", d)
 	}
 	if f := shards[1].Data[0].Atoms[0]; f.Identity != "stat:5:7" || f.Size != 5 || f.Dir {
-		t.Fatalf("%+v", f)
+		t.Fatalf("got %+v, want a file with the identity stat:5:7", f)
 	}
 	if stats.Bytes != 12 || stats.Smallest != 5 || stats.Largest != 7 || stats.Atoms != 2 {
-		t.Fatalf("%+v", stats)
+		t.Fatalf("got %+v, want 2 atoms of 5 and 7 bytes", stats)
 	}
 	h := NewTreeHash("/in/d")
 	for i := range list {
@@ -349,7 +349,7 @@ func TestDirectoryAtoms(t *testing.T) {
 		}
 	}
 	if id, size := h.Identity(); id != d.Identity || size != 7 {
-		t.Fatalf("TreeHash gives %s and %d, the split %s", id, size, d.Identity)
+		t.Fatalf("TreeHash: got %s and %d bytes, want %s and 7", id, size, d.Identity)
 	}
 	for name, other := range map[string][]sheaf.Entry{
 		"size":      tree(0, "/in/d/a=4", "/in/d/e/b=3", "/in/d.txt=5"),
@@ -361,7 +361,7 @@ func TestDirectoryAtoms(t *testing.T) {
 			t.Fatal(err)
 		}
 		if shards[0].Data[0].Atoms[0].Identity == d.Identity {
-			t.Errorf("another %s gives the same identity", name)
+			t.Errorf("another %s: got the same identity, want another", name)
 		}
 	}
 }

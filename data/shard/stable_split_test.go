@@ -33,7 +33,7 @@ func TestStableBatchesStay(t *testing.T) {
 	rule := sheaf.Split{Glob: "/*", BatchSize: 100, Stable: true}
 	before := formatPartitions(t, paths, rule)
 	if n := len(before); n < 80 || n > 120 {
-		t.Errorf("%d batches of 100 in average", n)
+		t.Errorf("got %d batches, want 80 to 120", n)
 	}
 	rapid.Check(t, func(t *rapid.T) {
 		at := rapid.IntRange(0, len(paths)-1).Draw(t, "at")
@@ -46,7 +46,7 @@ func TestStableBatchesStay(t *testing.T) {
 		after := formatPartitions(t, changed, rule)
 		fresh := slices.DeleteFunc(slices.Clone(after), func(s string) bool { return slices.Contains(before, s) })
 		if len(fresh) > 2 {
-			t.Fatalf("%d batches are new", len(fresh))
+			t.Fatalf("got %d new batches, want at most 2", len(fresh))
 		}
 	})
 }
@@ -54,6 +54,6 @@ func TestStableBatchesStay(t *testing.T) {
 // TestStableCutsAreFixed checks fixed values: the cuts must stay the same as in earlier runs.
 func TestStableCutsAreFixed(t *testing.T) {
 	if got := pathHash(pathHash(0, "/in/a.jpg"), "/in/b"); got != 0xf8b3fae2d7c35ed2 {
-		t.Errorf("the hash of a pair of paths is %#x", got)
+		t.Errorf("got the hash %#x, want that of earlier releases", got)
 	}
 }

@@ -42,7 +42,7 @@ func TestStampsReadBack(t *testing.T) {
 		got = append(got, ids...)
 	}
 	if !slices.Equal(got, want) {
-		t.Errorf("got %d IDs that differ from the %d written", len(got), len(want))
+		t.Errorf("got %d IDs, want the %d that were written", len(got), len(want))
 	}
 	if got := ProgramsModifiedMs(chunks[0]); got != 7 {
 		t.Errorf("got the programs' time %d, want 7", got)

@@ -58,7 +58,7 @@ func TestInvalidSweeps(t *testing.T) {
 		}
 	}
 	if _, err := NewSweep([]sheaf.Parameter{{Name: "a"}}); err == nil || !strings.Contains(err.Error(), "no values") {
-		t.Errorf("no values: %v", err)
+		t.Errorf("no values: got %v, want an error with %q", err, "no values")
 	}
 }
 
@@ -76,7 +76,7 @@ func TestItemsExclude(t *testing.T) {
 		"split.each":       {Rows: &sheaf.Rows{Columns: []string{"a"}}, Each: true},
 	} {
 		if found := Check(&sheaf.Job{Inputs: inputs, Split: &s}); len(found) == 0 || found[0].Field != field {
-			t.Errorf("%s: %v", field, found)
+			t.Errorf("got %[2]v, want an error at %[1]s", field, found)
 		}
 	}
 	for _, s := range []sheaf.Split{
@@ -84,7 +84,7 @@ func TestItemsExclude(t *testing.T) {
 		{Rows: &sheaf.Rows{File: "runs.csv"}},
 	} {
 		if found := Check(&sheaf.Job{Inputs: inputs, Split: &s}); len(found) > 0 {
-			t.Errorf("%+v: %v", s, found[0])
+			t.Errorf("%+v: got %v, want no error", s, found[0])
 		}
 	}
 }

@@ -60,7 +60,8 @@ func TestTenMillionFiles(t *testing.T) {
 			t.Errorf("batches of %d: %d partitions, want %d", c.batch, created, c.partitions)
 		}
 		if after > before+4<<20 {
-			t.Errorf("batches of %d: %d KiB after a tenth, %d KiB at the end", c.batch, before>>10, after>>10)
+			t.Errorf("batches of %d: got %d KiB after a tenth and %d KiB at the end, want at most 4 MiB more",
+				c.batch, before>>10, after>>10)
 		}
 		var e *sheaf.Error
 		if c.batch > 1 {
@@ -68,7 +69,7 @@ func TestTenMillionFiles(t *testing.T) {
 				t.Error(err)
 			}
 		} else if !errors.As(err, &e) || e.Class != sheaf.Invalid || e.Limit != "10000000 partitions" || e.Field == "" || e.Hint == "" {
-			t.Errorf("one file each: %#v", err)
+			t.Errorf("one file each: got %#v, want the limit of partitions with a field and a hint", err)
 		}
 	}
 }

@@ -45,7 +45,7 @@ func withBothRoots(t *testing.T, dir string, test func(*testing.T, Source)) {
 			if portable {
 				usePortable(t, s)
 			} else if _, plain := s.(*fileSource).dir.(portableRoot); plain {
-				t.Fatal("the kernel of this machine cannot do what the test is about")
+				t.Fatal("got the portable root, want the kernel's: this test needs openat2")
 			}
 			test(t, s)
 		})
@@ -124,34 +124,34 @@ func TestLinks(t *testing.T) {
 			if kind != sheaf.EntryFile {
 				if err == nil {
 					f.Close()
-					t.Errorf("%s was opened", path)
+					t.Errorf("open %s: got no error, want one", path)
 				}
 				continue
 			}
 			must(t, err)
 			b, err := io.ReadAll(f)
 			if f.Close(); err != nil || string(b) != "content" {
-				t.Errorf("%s holds %q, %v", path, b, err)
+				t.Errorf("%s: got %q, %v, want content", path, b, err)
 			}
 			if host, ok := s.Local(path); !ok || host != filepath.Join(s.(*fileSource).realPath, "d/file") {
-				t.Errorf("%s lies at %q", path, host)
+				t.Errorf("%s: got the local path %q, want that of d/file", path, host)
 			}
 		}
 		if len(got) != len(want) {
 			t.Errorf("%d entries, want %d", len(got), len(want))
 		}
 		if host, ok := s.Local(""); !ok || host != s.(*fileSource).realPath {
-			t.Errorf("the root lies at %q, %v", host, ok)
+			t.Errorf("root: got the local path %q, %v, want the source's directory", host, ok)
 		}
 		link, err := s.Stat(t.Context(), "through")
 		must(t, err)
 		file, err := s.Stat(t.Context(), "d/file")
 		must(t, err)
 		if link.Identity() != file.Identity() {
-			t.Errorf("the link is %s, its target %s", link.Identity(), file.Identity())
+			t.Errorf("link: got the identity %s, want that of its target, %s", link.Identity(), file.Identity())
 		}
 		if _, ok := s.Local("escape"); ok {
-			t.Error("a link out of the source has a path")
+			t.Error("link out of the source: got a local path, want none")
 		}
 	})
 }
@@ -176,7 +176,7 @@ func TestSpecialFiles(t *testing.T) {
 		// Opening a FIFO without a writer must not block.
 		for _, path := range []string{"fifo", "socket", "to-fifo"} {
 			if _, err := s.Open(t.Context(), path, ""); err == nil {
-				t.Errorf("%s was opened", path)
+				t.Errorf("open %s: got no error, want one", path)
 			}
 		}
 	})
@@ -184,7 +184,7 @@ func TestSpecialFiles(t *testing.T) {
 	must(t, err)
 	defer dev.Close()
 	if e, err := dev.Stat(t.Context(), "null"); err != nil || e.Kind != sheaf.EntryDevice {
-		t.Errorf("/dev/null is %+v, %v", e, err)
+		t.Errorf("/dev/null: got %+v, %v, want a device", e, err)
 	}
 }
 
@@ -200,19 +200,19 @@ func TestOneFile(t *testing.T) {
 		var got []sheaf.Entry
 		must(t, s.List(t.Context(), Scope{}, func(b []sheaf.Entry) error { got = append(got, b...); return nil }))
 		if len(got) != 1 || got[0].Path != name || got[0].Size != 7 || got[0].Kind != sheaf.EntryFile {
-			t.Errorf("%s lists %+v", name, got)
+			t.Errorf("%s: got %+v, want one file of 7 bytes", name, got)
 		}
 		f, err := s.Open(t.Context(), name, got[0].Identity())
 		must(t, err)
 		b, err := io.ReadAll(f)
 		if f.Close(); string(b) != "content" {
-			t.Errorf("%s holds %q, %v", name, b, err)
+			t.Errorf("%s: got %q, %v, want content", name, b, err)
 		}
 		if host, ok := s.Local(name); !ok || filepath.Base(host) != "a.txt" {
-			t.Errorf("%s lies at %q", name, host)
+			t.Errorf("%s: got the local path %q, want that of a.txt", name, host)
 		}
 		if _, err := s.Open(t.Context(), "b.txt", ""); sheaf.ClassOf(err) != sheaf.NotFound {
-			t.Errorf("the neighbour of %s: %v", name, err)
+			t.Errorf("the neighbour of %s: got %v, want NotFound", name, err)
 		}
 	}
 }
@@ -225,7 +225,7 @@ func TestUnicodeNormalization(t *testing.T) {
 		s, err := Open("file://"+filepath.Join(dir, written), allowAll)
 		must(t, err)
 		if all := listKinds(t, s); all["a"] != sheaf.EntryFile {
-			t.Errorf("%+q: %v", written, all)
+			t.Errorf("%+q: got %v, want the file a", written, all)
 		}
 		s.Close()
 	}
@@ -290,10 +290,10 @@ func TestOpenRejects(t *testing.T) {
 			continue
 		}
 		if e.Hint == "" {
-			t.Errorf("%q: %v names no way out", c.url, e)
+			t.Errorf("%q: got %v, want a hint", c.url, e)
 		}
 		if e.Class == sheaf.Denied && !strings.Contains(e.Hint, "file_root") {
-			t.Errorf("%q: the hint %q names no configuration", c.url, e.Hint)
+			t.Errorf("%q: got the hint %q, want it to name file_root", c.url, e.Hint)
 		}
 	}
 }
@@ -310,16 +310,16 @@ func TestChangeIsDetected(t *testing.T) {
 	defer f.Close()
 	must(t, f.Check())
 	if f.Host() == nil {
-		t.Error("a file of this machine has no handle")
+		t.Error("local file: got no handle, want one")
 	}
 	writeFile(t, path, "longer than before")
 	if err := f.Check(); !errors.Is(err, ErrChanged) || !strings.Contains(err.Error(), "stat:6:") {
-		t.Errorf("another size: %v", err)
+		t.Errorf("another size: got %v, want ErrChanged with %q", err, "stat:6:")
 	}
 	writeFile(t, path, "before")
 	must(t, os.Chtimes(path, time.Time{}, time.Unix(0, f.Entry().MTime+1)))
 	if err := f.Check(); !errors.Is(err, ErrChanged) {
-		t.Errorf("another time: %v", err)
+		t.Errorf("another time: got %v, want ErrChanged", err)
 	}
 	must(t, os.Chtimes(path, time.Time{}, time.Unix(0, f.Entry().MTime)))
 	if err := f.Check(); err != nil {
@@ -338,12 +338,12 @@ func TestUnreadableDirectoryIsAnError(t *testing.T) {
 	// runs as root.
 	w := s.(*fileSource)
 	if _, err := w.readDir("a", make([]byte, direntBufferSize)); !errors.Is(err, unix.ENOTDIR) {
-		t.Errorf("a file as a directory: %v", err)
+		t.Errorf("a file as a directory: got %v, want ENOTDIR", err)
 	}
 	must(t, os.Rename(filepath.Join(dir, "d"), filepath.Join(dir, "e")))
 	must(t, os.Symlink("e", filepath.Join(dir, "d")))
 	if _, err := w.readDir("d", make([]byte, direntBufferSize)); err == nil {
-		t.Error("a link was descended")
+		t.Error("list under a link: got no error, want one")
 	}
 }
 
@@ -370,7 +370,7 @@ func TestReadAheadLimit(t *testing.T) {
 	must(t, w.emit(t.Context(), w.root))
 	must(t, w.flush(t.Context()))
 	if len(got) != 120 || !slices.IsSorted(got) {
-		t.Fatalf("%d entries", len(got))
+		t.Fatalf("got %d entries, want 120 in order", len(got))
 	}
 }
 
@@ -406,7 +406,7 @@ func TestPortableListing(t *testing.T) {
 		}
 		for _, path := range []string{"d/tree", "d/a"} {
 			if _, err := f.readPortableDir(path); !errors.Is(err, unix.ENOTDIR) {
-				t.Errorf("%s was read as a directory: %v", path, err)
+				t.Errorf("read %s as a directory: got %v, want ENOTDIR", path, err)
 			}
 		}
 	})

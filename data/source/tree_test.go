@@ -86,11 +86,11 @@ func TestTreeIsInOrder(t *testing.T) {
 		switch {
 		case e.Path == "/in":
 			if name != "" {
-				t.Errorf("/in is of input %q alone", name)
+				t.Errorf("/in: got the input %q, want none", name)
 			}
 		case e.Path == "/in/a.c" && name == "/in/a.c/d":
 		case e.Path != name && !strings.HasPrefix(e.Path, name+"/"):
-			t.Errorf("%s is of input %q", e.Path, name)
+			t.Errorf("%s: got the input at %q, want the one that contains it", e.Path, name)
 		}
 	}
 	f, err := tree.Open(t.Context(), "/in/a/b/c", "")
@@ -99,17 +99,17 @@ func TestTreeIsInOrder(t *testing.T) {
 	}
 	defer f.Close()
 	if b, err := io.ReadAll(f); err != nil || string(b) != "b/c" {
-		t.Errorf("/in/a/b/c holds %q, %v", b, err)
+		t.Errorf("/in/a/b/c: got %q, %v, want b/c", b, err)
 	}
 	if _, err := tree.Open(t.Context(), "/elsewhere/c", ""); sheaf.ClassOf(err) != sheaf.NotFound {
-		t.Errorf("outside all mounts: %v", err)
+		t.Errorf("outside all mounts: got %v, want NotFound", err)
 	}
 }
 
 func TestTreeNamesTheInput(t *testing.T) {
 	_, err := source.OpenTree([]sheaf.Input{{Name: "images", Source: "/nowhere", Mount: "/in"}}, allowAll)
 	if sheaf.ClassOf(err) != sheaf.NotFound || !strings.Contains(err.Error(), `input "images"`) {
-		t.Errorf("%v", err)
+		t.Errorf("got %v, want NotFound with %q", err, `input "images"`)
 	}
 	for _, mounts := range [][]string{{"/a", "/a"}, {"/a", "/a/b"}, {"/a/b", "/a"}, {"/", "/a"}, {"a"}} {
 		var inputs []sheaf.Input
@@ -118,7 +118,7 @@ func TestTreeNamesTheInput(t *testing.T) {
 		}
 		tree, err := source.OpenTree(inputs, allowAll)
 		if sheaf.ClassOf(err) != sheaf.Invalid {
-			t.Errorf("mounts %q: %v", mounts, err)
+			t.Errorf("mounts %q: got %v, want Invalid", mounts, err)
 		}
 		if err == nil {
 			tree.Close()
@@ -174,7 +174,7 @@ func TestSplitOfTheTwoVolumes(t *testing.T) {
 	}
 	want := []string{"/input_images/volume1/image1.jpg /input_images/volume1/image2.jpg", "/input_images/volume2/image1.jpg"}
 	if !slices.Equal(lines, want) || stats.Atoms != 3 || stats.Bytes != 30 {
-		t.Errorf("%q, %+v", lines, stats)
+		t.Errorf("got %q, %+v, want %q with 3 atoms and 30 bytes", lines, stats, want)
 	}
 }
 
@@ -213,7 +213,7 @@ func TestPrunedWalkGivesTheSameShards(t *testing.T) {
 		whole, listed := run(nil)
 		pruned, fewer := run(r.Descend)
 		if fmt.Sprint(whole) != fmt.Sprint(pruned) || fewer > listed {
-			t.Fatalf("%+v:\nwhole  %v\npruned %v", rule, whole, pruned)
+			t.Fatalf("%+v: want the pruned walk to match\n%v\ngot\n%v", rule, whole, pruned)
 		}
 	})
 }
@@ -242,7 +242,7 @@ func TestHostileTree(t *testing.T) {
 		_, _, err := splitInputs(t.Context(), inputs, sheaf.Split{Glob: c.glob, BatchSize: 1})
 		var e *sheaf.Error
 		if !errors.As(err, &e) || e.Class != sheaf.Invalid || !strings.Contains(err.Error(), c.names) {
-			t.Errorf("glob %q: %v", c.glob, err)
+			t.Errorf("glob %q: got %v, want Invalid with %q", c.glob, err, c.names)
 		}
 	}
 	shards, stats, err := splitInputs(t.Context(), inputs, sheaf.Split{Glob: "/**/*.txt", BatchSize: 9})
@@ -255,11 +255,11 @@ func TestHostileTree(t *testing.T) {
 	}
 	want := []string{"/in/d/x.txt", "/in/good.txt", "/in/link.txt", "/in/new\nline.txt", "/in/quo\"te'.txt", "/in/\xff\xfe.txt"}
 	if !slices.Equal(got, want) || shards[0].Data[2].Atoms[0].Identity != shards[0].Data[0].Atoms[0].Identity {
-		t.Errorf("%q, %+v", got, stats)
+		t.Errorf("got %q, %+v, want %q, and the link with its target's identity", got, stats, want)
 	}
 	shards, stats, err = splitInputs(t.Context(), inputs, sheaf.Split{Glob: "/*/", BatchSize: 9})
 	if err != nil || len(shards) != 1 || len(stats.Warnings) != 1 || !strings.Contains(stats.Warnings[0], `"/in/d/round"`) {
-		t.Errorf("%v, %+v: %v", shards, stats, err)
+		t.Errorf("got %v, %+v, %v, want one shard and a warning about /in/d/round", shards, stats, err)
 	}
 }
 
@@ -282,13 +282,13 @@ func TestAtomIdentityMatches(t *testing.T) {
 		return id
 	}
 	if id := identity(); id != atom.Identity {
-		t.Fatalf("split says %s, the walk %s", atom.Identity, id)
+		t.Fatalf("want the split's identity %s, got %s from the walk", atom.Identity, id)
 	}
 	host := strings.TrimPrefix(inputs[0].Source, "file://") + "/d/e/b"
 	if err := os.WriteFile(host, []byte("longer than it was"), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	if id := identity(); id == atom.Identity {
-		t.Fatal("a changed file leaves the identity as it was")
+		t.Fatal("after a file changed: got the same identity, want another")
 	}
 }

@@ -27,7 +27,7 @@ func TestFetchErrors(t *testing.T) {
 	} {
 		err := fetchError("/in/a", c.identity, c.err)
 		if c.class != "" && sheaf.ClassOf(err) != c.class || !strings.HasPrefix(err.Error(), c.want) {
-			t.Errorf("%s, %v: %v", c.identity, c.err, err)
+			t.Errorf("%s, %v: got %v, want %q of class %q", c.identity, c.err, err, c.want, c.class)
 		}
 	}
 }

@@ -95,7 +95,7 @@ func visibleFiles(t testing.TB, tree *Tree) string {
 	var all []string
 	for _, m := range tree.Mounts {
 		if !m.ReadOnly {
-			t.Errorf("%s is writable", m.Target)
+			t.Errorf("%s: got a writable mount, want it read-only", m.Target)
 		}
 		must(t, filepath.WalkDir(m.Host, func(p string, d fs.DirEntry, err error) error {
 			if err != nil || d.IsDir() {
@@ -106,7 +106,7 @@ func visibleFiles(t testing.TB, tree *Tree) string {
 				return nil
 			}
 			if !d.Type().IsRegular() {
-				t.Errorf("%s is no file", p)
+				t.Errorf("%s: got another kind of entry, want a regular file", p)
 			}
 			b, err := os.ReadFile(p)
 			all = append(all, fmt.Sprintf("%s=%s", filepath.Join(m.Target, strings.TrimPrefix(p, m.Host)), b))
@@ -164,12 +164,12 @@ func TestATaskSeesItsAtomsAndNoOthers(t *testing.T) {
 						t.Errorf("%s links=%v shard %d: got %q, want %q", c.split.Glob, links, i, got, c.want[i])
 					}
 					if len(tree.Mounts) != 2 {
-						t.Errorf("mounts: %v", tree.Mounts)
+						t.Errorf("got the mounts %v, want 2", tree.Mounts)
 					}
 					must(t, tree.Verify())
 					must(t, tree.Remove())
 					if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
-						t.Errorf("left behind: %v", err)
+						t.Errorf("after Remove: got %v, want fs.ErrNotExist", err)
 					}
 				}
 			}
@@ -204,10 +204,10 @@ func TestLinkedDirectoriesOfAWholeInput(t *testing.T) {
 		must(t, err)
 		host := tree.Mounts[0].Host
 		if b, err := os.ReadFile(host + "/by/latest/a"); err != nil || string(b) != "may" {
-			t.Errorf("%s: %q, %v", name, b, err)
+			t.Errorf("%s: got %q, %v, want may", name, b, err)
 		}
 		if realPath, err := filepath.EvalSymlinks(host + "/by/latest"); err != nil || !strings.HasPrefix(realPath, host) {
-			t.Errorf("%s: it leads to %s, %v", name, realPath, err)
+			t.Errorf("%s: got the target %s, %v, want one in the tree", name, realPath, err)
 		}
 		must(t, tree.Verify())
 		must(t, tree.Remove())
@@ -224,17 +224,17 @@ func TestWholeTreeIsOneMount(t *testing.T) {
 	tree, err := (&Stager{Links: true}).Stage(context.Background(), dir, all[0], inputs)
 	must(t, err)
 	if got := fmt.Sprint(tree.Mounts); got != fmt.Sprintf("[{%s /in/one true} {%s /in/two true}]", one, two) {
-		t.Errorf("mounts: %s", got)
+		t.Errorf("got the mounts %s, want the originals, read-only", got)
 	}
 	must(t, tree.Verify())
 	writeFile(t, one+"/a/new", "x")
 	if err := tree.Verify(); sheaf.ClassOf(err) != sheaf.Conflict ||
 		!strings.Contains(err.Error(), `directory "/" changed since the split`) {
-		t.Errorf("verify: %v", err)
+		t.Errorf("verify: got %v, want Conflict with %q", err, `directory "/" changed since the split`)
 	}
 	must(t, tree.Remove())
 	if _, err := (&Stager{Links: true}).Stage(context.Background(), dir, all[0], inputs); sheaf.ClassOf(err) != sheaf.Conflict {
-		t.Errorf("stage: %v", err)
+		t.Errorf("stage: got %v, want Conflict", err)
 	}
 	if _, err := os.Stat(one + "/a/b"); err != nil {
 		t.Errorf("the original went with the tree: %v", err)
@@ -245,19 +245,19 @@ func TestWholeTreeIsOneMount(t *testing.T) {
 	tree, err = (&Stager{}).Stage(context.Background(), dir, whole, inputs)
 	must(t, err)
 	if got := visibleFiles(t, tree); got != "/in/one/a/b=1 /in/one/a/new=x /in/two/c=2" {
-		t.Errorf("copied: %s", got)
+		t.Errorf("got the copies %s, want all three files", got)
 	}
 	for _, m := range tree.Mounts {
 		if !strings.HasPrefix(m.Host, dir) {
-			t.Errorf("%s is an original", m.Host)
+			t.Errorf("got the original %s mounted, want a copy", m.Host)
 		}
 	}
 	must(t, tree.Remove())
 	if _, err := (&Stager{}).Whole(inputs); sheaf.ClassOf(err) != sheaf.Unsupported {
-		t.Errorf("whole without links: %v", err)
+		t.Errorf("whole without links: got %v, want Unsupported", err)
 	}
 	if tree, err = (&Stager{Links: true}).Whole(inputs); err != nil || len(tree.Mounts) != 2 || tree.Remove() != nil {
-		t.Errorf("whole: %v %v", tree, err)
+		t.Errorf("Whole: got %v, %v, want 2 mounts", tree, err)
 	}
 }
 
@@ -274,7 +274,7 @@ func TestSingleFileInput(t *testing.T) {
 			tree, err := (&Stager{Links: links}).Stage(context.Background(), filepath.Join(t.TempDir(), "t"), sh, []Input{in})
 			must(t, err)
 			if got := visibleFiles(t, tree); got != "/in/list.txt=lines" {
-				t.Errorf("saw %q", got)
+				t.Errorf("got %q, want /in/list.txt=lines", got)
 			}
 			must(t, tree.Verify())
 			must(t, tree.Remove())
@@ -289,7 +289,7 @@ func TestEmptyShardCreatesNothing(t *testing.T) {
 	must(t, tree.Verify())
 	must(t, tree.Remove())
 	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("made %s", dir)
+		t.Errorf("got the directory %s, want nothing created", dir)
 	}
 }
 
@@ -327,16 +327,16 @@ func TestChangesAreNamed(t *testing.T) {
 				// A copy is still valid, as is a link whose original was deleted.
 				err = tree.Verify()
 				if want := links && !strings.Contains(name, "gone"); want != (sheaf.ClassOf(err) == sheaf.Conflict && err != nil) {
-					t.Errorf("verify: %v", err)
+					t.Errorf("Verify: got %v, want a conflict: %v", err, want)
 				}
 				must(t, tree.Remove())
 				_, err = (&Stager{Links: links}).Stage(context.Background(), dir, all[0], inputs)
 				if sheaf.ClassOf(err) != sheaf.Conflict || !strings.Contains(err.Error(), `"/in/sub/f" changed since the split`) ||
 					!strings.Contains(err.Error(), c.says) {
-					t.Errorf("stage: %v", err)
+					t.Errorf("Stage: got %v, want a conflict about /in/sub/f with %q", err, c.says)
 				}
 				if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
-					t.Error("left behind after an error")
+					t.Error("after an error: got the directory, want it removed")
 				}
 			})
 		}
@@ -368,7 +368,7 @@ func TestUnstageableEntries(t *testing.T) {
 		for _, links := range []bool{true, false} {
 			_, err := (&Stager{Links: links}).Stage(context.Background(), filepath.Join(t.TempDir(), "t"), atoms(path), inputs)
 			if err == nil || !strings.Contains(err.Error(), wantText) || !strings.Contains(err.Error(), path) {
-				t.Errorf("%s links=%v: %v", path, links, err)
+				t.Errorf("%s, links %v: got %v, want an error with the path and %q", path, links, err, wantText)
 			}
 		}
 	}
@@ -379,7 +379,7 @@ func TestUnstageableEntries(t *testing.T) {
 			sh := sheaf.Shard{Data: []sheaf.Datum{{Atoms: []sheaf.Atom{{Path: "/in/y", Dir: true}}}}}
 			_, err := (&Stager{Links: links}).Stage(context.Background(), filepath.Join(t.TempDir(), "t"), sh, inputs)
 			if err == nil || !strings.Contains(err.Error(), "/in/y/"+name) {
-				t.Errorf("directory with %s: %v", name, err)
+				t.Errorf("directory with %s: got %v, want an error that names it", name, err)
 			}
 		}
 		must(t, os.Remove(in+"/y/"+name))
@@ -398,12 +398,12 @@ func TestAcrossFileSystems(t *testing.T) {
 	tree, err := (&Stager{Links: true}).Stage(context.Background(), dst+"/t", atoms("/in/d/f", "/in/link", "/in/d/f"), inputs)
 	must(t, err)
 	if got := visibleFiles(t, tree); got != "/in/d/f=content /in/link=content" || tree.Bytes != 14 {
-		t.Errorf("saw %q, copied %d", got, tree.Bytes)
+		t.Errorf("got %q and %d copied bytes, want both files and 14", got, tree.Bytes)
 	}
 	st, err := os.Stat(tree.Mounts[0].Host + "/d/f")
 	must(t, err)
 	if !st.ModTime().Equal(time.Unix(1000, 7)) {
-		t.Errorf("time is %v", st.ModTime())
+		t.Errorf("got the time %v, want that of the original", st.ModTime())
 	}
 	must(t, tree.Verify())
 	must(t, tree.Remove())
@@ -421,13 +421,13 @@ func TestShardFile(t *testing.T) {
 	tree, err := st.Stage(context.Background(), filepath.Join(t.TempDir(), "t"), sh, []Input{{"i", "/in", openRooted(t, d)}})
 	must(t, err)
 	if got := visibleFiles(t, tree); got != "/in/f=x /sheaf/shard.jsonl=shard 4" {
-		t.Errorf("saw %q", got)
+		t.Errorf("got %q, want the file and the shard file", got)
 	}
 	st.ShardFile = func(io.Writer, sheaf.Shard) error { return errors.New("no luck") }
 	dir := filepath.Join(t.TempDir(), "t")
 	if _, err := st.Stage(context.Background(), dir, sh, []Input{{"i", "/in", openRooted(t, d)}}); err == nil ||
 		!strings.Contains(err.Error(), "no luck") {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want the error of ShardFile", err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
@@ -438,7 +438,7 @@ func TestShardFile(t *testing.T) {
 	}
 	if _, err := (&Stager{Links: true}).Stage(ctx, dir, atoms(many...), []Input{{"i", "/in", openRooted(t, d)}}); !errors.Is(err,
 		context.Canceled) {
-		t.Errorf("cancelled: %v", err)
+		t.Errorf("cancelled: got %v, want context.Canceled", err)
 	}
 }
 

@@ -31,6 +31,6 @@ func TestResolve(t *testing.T) {
 	}
 	failed := errors.New("cannot be read")
 	if _, err := symlink.Resolve("f", func(string) (string, error) { return "", failed }); !errors.Is(err, failed) {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want the error of read", err)
 	}
 }

@@ -121,7 +121,7 @@ func packAndOpen(t *testing.T, content []byte, limits Limits) (*Files, error) {
 	defer f.Close()
 	err = Pack(t.Context(), bytes.NewReader(content), f, limits)
 	if left, _ := os.ReadDir(limits.Dir); len(left) > 0 {
-		t.Errorf("left behind: %v", left)
+		t.Errorf("got the temporary files %v, want none", left)
 	}
 	if err != nil {
 		return nil, err
@@ -190,12 +190,12 @@ func TestLinks(t *testing.T) {
 			t.Fatal(err)
 		}
 		if b, err := io.ReadAll(f); err != nil || string(b) != "content" {
-			t.Errorf("%s holds %q, %v", e.Path, b, err)
+			t.Errorf("%s: got %q, %v, want content", e.Path, b, err)
 		}
 		f.Close()
 	}
 	for path := range want {
-		t.Errorf("%s is not listed", path)
+		t.Errorf("got no entry for %s, want one", path)
 	}
 }
 
@@ -221,7 +221,7 @@ func TestHostile(t *testing.T) {
 		"climbs":             {content: reg("a/../../etc/passwd"), class: sheaf.Invalid, says: "leads out of the archive"},
 		"climbs in a zip":    {content: formats["zip"](t, map[string]string{"../../x": ""}), class: sheaf.Invalid, says: `"../../x"`},
 		"long name":          {content: reg(strings.Repeat("x/", 3000) + "x"), class: sheaf.TooLarge, says: "6001 bytes"},
-		"file and directory": {content: reg("a", "a/b"), class: sheaf.Invalid, says: "lies below it"},
+		"file and directory": {content: reg("a", "a/b"), class: sheaf.Invalid, says: "but it contains"},
 		"hard link out": {content: link(tar.Header{Name: "x", Typeflag: tar.TypeLink, Linkname: "/etc/shadow"}),
 			class: sheaf.Invalid, says: "hard link"},
 		"hard link to no file": {content: link(tar.Header{Name: "x", Typeflag: tar.TypeLink, Linkname: "a"}), class: sheaf.Invalid,
@@ -230,10 +230,10 @@ func TestHostile(t *testing.T) {
 			says: "twice"},
 		"empty":           {class: sheaf.Invalid, says: "not an archive"},
 		"a program":       {content: []byte("\x7fELF" + strings.Repeat("x", 600)), class: sheaf.Invalid, says: "not an archive"},
-		"cut tar":         {content: formats["tar"](t, zeros)[:4<<20], class: sheaf.Invalid, says: "damaged"},
-		"cut gzip":        {content: truncate(formats["tar.gz"](t, zeros)), class: sheaf.Invalid, says: "damaged"},
-		"cut zstd":        {content: truncate(formats["tar.zst"](t, zeros)), class: sheaf.Invalid, says: "damaged"},
-		"cut zip":         {content: truncate(formats["zip"](t, zeros)), class: sheaf.Invalid, says: "damaged"},
+		"cut tar":         {content: formats["tar"](t, zeros)[:4<<20], class: sheaf.Invalid, says: "corrupt"},
+		"cut gzip":        {content: truncate(formats["tar.gz"](t, zeros)), class: sheaf.Invalid, says: "corrupt"},
+		"cut zstd":        {content: truncate(formats["tar.zst"](t, zeros)), class: sheaf.Invalid, says: "corrupt"},
+		"cut zip":         {content: truncate(formats["zip"](t, zeros)), class: sheaf.Invalid, says: "corrupt"},
 		"no tar, no name": {content: gz(t, "no tar"), class: sheaf.Invalid, says: "without a name"},
 		"more members":    {content: reg("a", "b", "c"), limits: Limits{Members: 2}, class: sheaf.TooLarge, says: "too many members"},
 		"more bytes": {content: formats["tar.zst"](t, zeros), limits: Limits{Bytes: 1 << 20}, class: sheaf.TooLarge,
@@ -250,7 +250,7 @@ func TestHostile(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := sourcetest.Paths(sourcetest.List(t, x, source.Scope{})); !slices.Equal(got, []string{"42.zip"}) {
-		t.Errorf("lists %q", got)
+		t.Errorf("got %q, want only 42.zip", got)
 	}
 }
 
@@ -279,10 +279,10 @@ func TestBomb(t *testing.T) {
 	err := Pack(t.Context(), r, &out, Limits{Ratio: 10, Free: 16 << 20})
 	r.CloseWithError(errors.New("enough"))
 	if sheaf.ClassOf(err) != sheaf.TooLarge || !strings.Contains(err.Error(), `"bomb"`) {
-		t.Errorf("%v", err)
+		t.Errorf("got %v, want TooLarge with %q", err, `"bomb"`)
 	}
 	if out > 64<<20 {
-		t.Errorf("%d bytes came out", out)
+		t.Errorf("got %d bytes of output, want at most 64 MiB", out)
 	}
 }
 
@@ -299,12 +299,12 @@ func TestBrokenInput(t *testing.T) {
 	broken := errors.New("the line is cut")
 	r := io.MultiReader(bytes.NewReader(content[:len(content)/2]), failingReader{broken})
 	if err := Pack(t.Context(), r, io.Discard, Limits{}); !errors.Is(err, broken) {
-		t.Errorf("%v", err)
+		t.Errorf("got %v, want %v", err, broken)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := Pack(ctx, bytes.NewReader(content), io.Discard, Limits{}); !errors.Is(err, context.Canceled) {
-		t.Errorf("%v", err)
+		t.Errorf("got %v, want context.Canceled", err)
 	}
 }
 
@@ -342,7 +342,7 @@ func TestCorruptPack(t *testing.T) {
 		}
 		x.Close()
 		if detected != 1 {
-			t.Errorf("byte %d: %d members are damaged", i, detected)
+			t.Errorf("byte %d: got %d corrupt members, want 1", i, detected)
 		}
 	}
 }

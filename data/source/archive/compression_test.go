@@ -79,7 +79,7 @@ func TestOneFile(t *testing.T) {
 			continue
 		}
 		if got := contents(t, x); !maps.Equal(got, map[string]string{c.file: c.want}) {
-			t.Errorf("%s holds %q", name, got)
+			t.Errorf("%s: got %q, want %q in %s", name, got, c.want, c.file)
 		}
 	}
 	for name, c := range map[string]struct {
@@ -87,7 +87,7 @@ func TestOneFile(t *testing.T) {
 		says    string
 	}{
 		"/":            {gz(t, text), "#unpack&name="},
-		"cut.gz":       {gz(t, text)[:20], "damaged"},
+		"cut.gz":       {gz(t, text)[:20], "corrupt"},
 		"more.gz":      {append(gz(t, text), "more"...), "after the end"},
 		"padded.gz":    {append(append(gz(t, text), make([]byte, 99)...), 'x'), "after the end"},
 		"zeros.tar.gz": {gz(t, zeros+text), "begins with zeros"},
@@ -115,7 +115,7 @@ func TestPartsOfZstd(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := contents(t, x); !maps.Equal(got, map[string]string{"a": "content"}) {
-		t.Errorf("it holds %q", got)
+		t.Errorf("got %q, want one file a", got)
 	}
 }
 
@@ -145,8 +145,8 @@ func TestUnsupportedFormatsAreNamed(t *testing.T) {
 		"070701": "cpio", "id,v\n": "not an archive",
 	} {
 		err := Pack(t.Context(), strings.NewReader(begin+strings.Repeat("x", 999)), io.Discard, Limits{Name: "x"})
-		if sheaf.ClassOf(err) != sheaf.Invalid || !strings.Contains(err.Error(), wantText) || strings.Contains(err.Error(), "damaged") {
-			t.Errorf("%q: %v", begin, err)
+		if sheaf.ClassOf(err) != sheaf.Invalid || !strings.Contains(err.Error(), wantText) || strings.Contains(err.Error(), "corrupt") {
+			t.Errorf("%q: got %v, want Invalid with %q, and no report of corruption", begin, err, wantText)
 		}
 	}
 }

@@ -139,7 +139,7 @@ func TestKindsOfTar(t *testing.T) {
 	} {
 		if _, err := packAndOpen(t, bytes.Join(c.content, nil), Limits{}); sheaf.ClassOf(err) != sheaf.Invalid ||
 			!strings.Contains(err.Error(), c.says) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: got %v, want Invalid with %q", name, err, c.says)
 		}
 	}
 }
@@ -155,7 +155,7 @@ func TestLongNames(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := contents(t, x); got[long] != "x" || got["l"] != "x" {
-			t.Errorf("%v holds %q", format, slices.Sorted(maps.Keys(got)))
+			t.Errorf("%v: got %q, want the long name and its link", format, slices.Sorted(maps.Keys(got)))
 		}
 	}
 }

@@ -66,17 +66,17 @@ func TestMethodsOfZip(t *testing.T) {
 			continue
 		}
 		if got := contents(t, x); !maps.Equal(got, map[string]string{"a.csv": text}) {
-			t.Errorf("method %d gives %q", method, got)
+			t.Errorf("method %d: got %q, want a.csv with its content", method, got)
 		}
 		if _, err := packAndOpen(t, zipWith(t, text+"x", raw, zip.FileHeader{Name: "a.csv", Method: method}), Limits{}); err == nil ||
-			!strings.Contains(err.Error(), "damaged") {
-			t.Errorf("method %d with another checksum: %v", method, err)
+			!strings.Contains(err.Error(), "corrupt") {
+			t.Errorf("method %d with another checksum: got %v, want an error with %q", method, err, "corrupt")
 		}
 	}
 	for method, wantText := range map[uint16]string{98: "method 98 (PPMd), which is not supported", 77: "method 77, which"} {
 		if _, err := packAndOpen(t, zipWith(t, text, "xx", zip.FileHeader{Name: "a.csv", Method: method}),
 			Limits{}); sheaf.ClassOf(err) != sheaf.Invalid || !strings.Contains(err.Error(), wantText) {
-			t.Errorf("method %d: %v", method, err)
+			t.Errorf("method %d: got %v, want Invalid with %q", method, err, wantText)
 		}
 	}
 }
@@ -122,7 +122,7 @@ func TestNamesOfZip(t *testing.T) {
 	}
 	if got := contents(t, x); !maps.Equal(got,
 		map[string]string{"data": "(directory)", "data/a": "x", "__MACOSX": "(directory)", "__MACOSX/._b": "x", "b": "x"}) {
-		t.Errorf("it holds %q", got)
+		t.Errorf("got %q, want data/a, b and their macOS metadata", got)
 	}
 }
 

@@ -73,17 +73,17 @@ func TestSuite(t *testing.T) {
 // TestKnownCIDs compares CIDs with the output of ipfs add --cid-version=1.
 func TestKnownCIDs(t *testing.T) {
 	if _, root := writeCAR(t, nil); root.String() != "bafybeiczsscdsbs7ffqz55asqdf3smv6klcw3gofszvwlyarci47bgf354" {
-		t.Errorf("an empty directory is %s", root)
+		t.Errorf("empty directory: got %s, want the CID that kubo computes", root)
 	}
 	url, root := writeCAR(t, map[string]string{"d/hello": "hello world\n"})
 	e, err := open(t, url).Stat(t.Context(), "d/hello")
 	if err != nil || e.Tag != "cid:bafkreifjjcie6lypi6ny7amxnfftagclbuxndqonfipmb64f2km2devei4" {
-		t.Errorf("hello world is %+v, %v", e, err)
+		t.Errorf("hello world: got %+v, %v, want the CID that kubo computes", e, err)
 	}
 	// The same files give the same bytes in any order.
 	second, root2 := writeCAR(t, map[string]string{"d/hello": "hello world\n"})
 	if root != root2 || !bytes.Equal(readCAR(t, url), readCAR(t, second)) {
-		t.Errorf("%s and %s", root, root2)
+		t.Errorf("got the roots %s and %s, want equal CAR files", root, root2)
 	}
 }
 
@@ -128,7 +128,7 @@ func TestParts(t *testing.T) {
 	}
 	s.Close()
 	if b, err := io.ReadAll(f); err != nil || string(b) != "x" {
-		t.Errorf("a file that stays open gives %q, %v", b, err)
+		t.Errorf("file that stays open: got %q, %v, want x", b, err)
 	}
 	f.Close()
 }
@@ -155,13 +155,13 @@ func TestBitFlips(t *testing.T) {
 			if err != nil {
 				detected++
 			} else if got != want {
-				t.Errorf("byte %d: %s holds %q", i, name, got)
+				t.Errorf("byte %d flipped: got %s with %q, want %q", i, name, got, want)
 			}
 		}
 		s.Close()
 	}
 	if detected < len(good) {
-		t.Errorf("%d flips of %d were noticed", detected, len(good))
+		t.Errorf("got %d flips detected, want %d", detected, len(good))
 	}
 }
 
@@ -226,18 +226,18 @@ func TestLarge(t *testing.T) {
 		if e.Kind == sheaf.EntryFile {
 			names = append(names, e.Path)
 			if e.Size != int64(len(files[e.Path])) {
-				t.Fatalf("%s has %d bytes", e.Path, e.Size)
+				t.Fatalf("%s: got %d bytes, want %d", e.Path, e.Size, len(files[e.Path]))
 			}
 		}
 	}
 	if len(names) != len(files) || !slices.IsSorted(names) {
-		t.Errorf("%d files of %d", len(names), len(files))
+		t.Errorf("got %d files, want %d in order", len(names), len(files))
 	}
 	if got, err := readFile(t, s, "big"); err != nil || got != files["big"] {
-		t.Errorf("%d bytes, %v", len(got), err)
+		t.Errorf("got %d bytes, %v, want the whole file", len(got), err)
 	}
 	if n := len(readCAR(t, url)); n > len(files["big"])+2<<20 {
-		t.Errorf("the file has %d bytes", n)
+		t.Errorf("got a CAR file of %d bytes, want at most 2 MiB of overhead", n)
 	}
 }
 
@@ -248,26 +248,26 @@ func TestWriteRejects(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := Write(t.Context(), dir, io.Discard); sheaf.ClassOf(err) != sheaf.Invalid || !strings.Contains(err.Error(), `"link"`) {
-		t.Errorf("a link to a directory: %v", err)
+		t.Errorf("a link to a directory: got %v, want Invalid with %q", err, `"link"`)
 	}
 	if err := os.Remove(filepath.Join(dir, "link")); err != nil {
 		t.Fatal(err)
 	}
 	full := errors.New("the disk is full")
 	if _, err := Write(t.Context(), dir, errWriter{full}); !errors.Is(err, full) {
-		t.Errorf("a full disk: %v", err)
+		t.Errorf("a full disk: got %v, want %v", err, full)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := Write(ctx, dir, io.Discard); !errors.Is(err, context.Canceled) {
-		t.Errorf("cancelled: %v", err)
+		t.Errorf("cancelled: got %v, want context.Canceled", err)
 	}
 	if _, err := Write(t.Context(), filepath.Join(dir, "nothing"), io.Discard); sheaf.ClassOf(err) != sheaf.NotFound {
-		t.Errorf("nothing there: %v", err)
+		t.Errorf("nothing there: got %v, want NotFound", err)
 	}
 	changes := &changingSource{Source: open(t, urlOnly(writeCAR(t, map[string]string{"a": "x"})))}
 	if _, err := WriteFiles(t.Context(), changes, io.Discard); !errors.Is(err, source.ErrChanged) {
-		t.Errorf("files that change: %v", err)
+		t.Errorf("files that change: got %v, want source.ErrChanged", err)
 	}
 }
 

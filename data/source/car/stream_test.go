@@ -133,7 +133,7 @@ func TestStreamMatchesWrite(t *testing.T) {
 			}
 			url, root := streamCAR(t, files)
 			if want, err := WriteFiles(t.Context(), memoryFiles(files), io.Discard); err != nil || root != want {
-				t.Errorf("the root is %s, not %s, %v", root, want, err)
+				t.Errorf("got the root %s, want %s (%v)", root, want, err)
 			}
 			s := open(t, url)
 			n := 0
@@ -145,11 +145,11 @@ func TestStreamMatchesWrite(t *testing.T) {
 					continue
 				}
 				if got, err := readFile(t, s, e.Path); err != nil || got != files[e.Path] {
-					t.Fatalf("%q holds %q, %v", e.Path, got, err)
+					t.Fatalf("%q: got %q, %v, want %q", e.Path, got, err, files[e.Path])
 				}
 			}
 			if n != len(files) {
-				t.Errorf("%d files of %d", n, len(files))
+				t.Errorf("got %d files, want %d", n, len(files))
 			}
 		})
 	}
@@ -167,7 +167,7 @@ func TestStreamRetry(t *testing.T) {
 	for range 2 {
 		half := io.MultiReader(strings.NewReader(strings.Repeat("c", 2<<20)), iotest.ErrReader(broken))
 		if _, err := w.Add("d/big", half); !errors.Is(err, broken) {
-			t.Fatalf("a reader that fails: %v", err)
+			t.Fatalf("a reader that fails: got %v, want %v", err, broken)
 		}
 	}
 	if _, err := w.Add("d/big", strings.NewReader(strings.Repeat("b", 3<<20))); err != nil {
@@ -178,7 +178,7 @@ func TestStreamRetry(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := s.Stat(t.Context(), "a"); sheaf.ClassOf(err) != sheaf.Invalid {
-		t.Errorf("half a CAR file is read: %v", err)
+		t.Errorf("half a CAR file is read: got %v, want Invalid", err)
 	}
 	s.Close()
 	root, err := w.Finish()
@@ -186,7 +186,7 @@ func TestStreamRetry(t *testing.T) {
 		t.Fatal(err)
 	}
 	if root != wantRoot || !bytes.Equal(readCAR(t, "car://"+path), readCAR(t, want)) {
-		t.Errorf("the root is %s, not %s, or the bytes differ", root, wantRoot)
+		t.Errorf("got the root %s, want %s and equal bytes", root, wantRoot)
 	}
 }
 
@@ -208,10 +208,10 @@ func TestStreamLinks(t *testing.T) {
 	}
 	s := open(t, "car://"+path)
 	if got, err := readFile(t, s, "link"); err != nil || got != "x" {
-		t.Errorf("the link leads to %q, %v", got, err)
+		t.Errorf("through the link: got %q, %v, want x", got, err)
 	}
 	if e, err := s.Stat(t.Context(), "away"); err != nil || e.Kind != sheaf.EntryEscape {
-		t.Errorf("a link that leads out is %+v, %v", e, err)
+		t.Errorf("link out of the source: got %+v, %v, want EntryEscape", e, err)
 	}
 }
 
@@ -240,7 +240,7 @@ func TestStreamRejects(t *testing.T) {
 			_, err = w.Finish()
 		}
 		if sheaf.ClassOf(err) != sheaf.Invalid || !strings.Contains(fmt.Sprint(err), "repeated") {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: got %v, want Invalid for a repeated name", name, err)
 		}
 	}
 }

@@ -36,7 +36,7 @@ func TestExtractRange(t *testing.T) {
 		r, err := ExtractRange(io.NopCloser(strings.NewReader(c.body)), header, c.length, 3, 6, int64(len(file)))
 		if c.want == "" {
 			if sheaf.ClassOf(err) != sheaf.Unavailable {
-				t.Errorf("%+v: %v", c, err)
+				t.Errorf("%+v: got %v, want Unavailable", c, err)
 			}
 			continue
 		}
@@ -45,7 +45,7 @@ func TestExtractRange(t *testing.T) {
 			continue
 		}
 		if got, err := io.ReadAll(r); err != nil || string(got) != c.want {
-			t.Errorf("%+v gives %q, %v", c, got, err)
+			t.Errorf("%+v: got %q, %v, want %q", c, got, err, c.want)
 		}
 	}
 }

@@ -100,16 +100,17 @@ func TestQuota(t *testing.T) {
 				for range 60 {
 					all.Go(func() {
 						if resp, err := get(t.Context(), hosts, s); err != nil || resp.StatusCode != http.StatusOK {
-							t.Errorf("%v, %v", resp, err)
+							t.Errorf("got %v, %v, want 200", resp, err)
 						}
 					})
 				}
 				all.Wait()
 				if elapsed := time.Since(begin); s.accepted != 60 || s.early > 0 || elapsed > time.Minute {
-					t.Errorf("%d of 60 were answered in %v, %d requests came early", s.accepted, elapsed, s.early)
+					t.Errorf("got %d requests accepted in %v and %d early ones, want 60 within a minute and none early",
+						s.accepted, elapsed, s.early)
 				}
 				if s.rejected > 60 { // 40 are sent before the first rejection arrives
-					t.Errorf("%d requests were refused", s.rejected)
+					t.Errorf("got %d rejections, want at most 60", s.rejected)
 				}
 			})
 		})
@@ -122,11 +123,11 @@ func TestSlowStart(t *testing.T) {
 		hosts := &Throttle{}
 		permit, _ := hosts.Acquire(t.Context(), "h")
 		if !permit.Release(newResponse(http.StatusServiceUnavailable, "30")) {
-			t.Fatal("a pause is not waited for")
+			t.Fatal("got no retry after a pause, want one")
 		}
 		if p := hosts.Paused(); len(p) != 1 || p[0].Host != "h" || time.Until(p[0].Until) != 30*time.Second ||
 			p[0].Why != "503 Service Unavailable" {
-			t.Errorf("paused: %+v", p)
+			t.Errorf("got the pauses %+v, want h for 30s", p)
 		}
 		permits := make(chan *Permit, 10)
 		for range 10 {
@@ -141,7 +142,7 @@ func TestSlowStart(t *testing.T) {
 		time.Sleep(30*time.Second - 1)
 		synctest.Wait()
 		if n := len(permits); n != 0 {
-			t.Errorf("%d went before the pause was over", n)
+			t.Errorf("got %d requests during the pause, want 0", n)
 		}
 		for i, want := range []int{1, 2, 4} {
 			time.Sleep(time.Second)
@@ -154,7 +155,7 @@ func TestSlowStart(t *testing.T) {
 			}
 		}
 		if other, err := hosts.Acquire(t.Context(), "other"); err != nil || other == nil {
-			t.Errorf("another host: %v", err)
+			t.Errorf("another host: got %v, want a permit", err)
 		}
 		time.Sleep(time.Second)
 		synctest.Wait()
@@ -162,7 +163,7 @@ func TestSlowStart(t *testing.T) {
 			(<-permits).Release(nil)
 		}
 		if p := hosts.Paused(); len(p) != 0 {
-			t.Errorf("still paused: %+v", p)
+			t.Errorf("got the pauses %+v, want none", p)
 		}
 	})
 }
@@ -186,7 +187,7 @@ func TestStopsRetrying(t *testing.T) {
 				begin := time.Now()
 				resp, err := get(t.Context(), &Throttle{}, fixedTransport{c.answer})
 				if elapsed := time.Since(begin); err != nil || resp != c.answer || elapsed > c.within || elapsed < c.within/2 {
-					t.Errorf("%v, %v after %v", resp, err, elapsed)
+					t.Errorf("got %v, %v after %v, want the rejection within %v", resp, err, elapsed, c.within)
 				}
 			})
 		})
@@ -203,7 +204,7 @@ func TestCancel(t *testing.T) {
 		defer cancel()
 		if _, err := get(ctx, &Throttle{}, fixedTransport{newResponse(http.StatusTooManyRequests, "3600")}); !errors.Is(err,
 			context.DeadlineExceeded) {
-			t.Errorf("%v", err)
+			t.Errorf("got %v, want context.DeadlineExceeded", err)
 		}
 	})
 }
@@ -222,7 +223,7 @@ func TestTransport(t *testing.T) {
 			}
 			resp.Body.Close()
 			if elapsed := time.Since(begin); resp.StatusCode != want || (elapsed > 9*time.Second) != (want == 429) {
-				t.Errorf("request %d: %s after %v", i, resp.Status, elapsed)
+				t.Errorf("request %d: got %s after %v, want %d, and a delay only for 429", i, resp.Status, elapsed, want)
 			}
 		}
 	})

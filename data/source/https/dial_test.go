@@ -41,7 +41,7 @@ func TestAddresses(t *testing.T) {
 func TestNeverDialed(t *testing.T) {
 	for _, p := range blockedRanges {
 		if err := checkAddress(p.Addr(), true); sheaf.ClassOf(err) != sheaf.Denied {
-			t.Errorf("%s: %v", p, err)
+			t.Errorf("%s: got %v, want Denied", p, err)
 		}
 	}
 }
@@ -55,7 +55,7 @@ func TestNonStandardAddresses(t *testing.T) {
 		"https://a.0x7f/x", "https://%31%36%39.254.7.7.1/x",
 	} {
 		if _, err := open(url); sheaf.ClassOf(err) != sheaf.Invalid {
-			t.Errorf("%s: %v", url, err)
+			t.Errorf("%s: got %v, want Invalid", url, err)
 		}
 	}
 }
@@ -73,11 +73,11 @@ func TestResolvedOnce(t *testing.T) {
 	}
 	_, err := d.dial(t.Context(), "tcp", "rebind.example:443")
 	if sheaf.ClassOf(err) != sheaf.Denied || requests != 1 {
-		t.Errorf("asked %d times: %v", requests, err)
+		t.Errorf("got %d lookups and %v, want 1 and Denied", requests, err)
 	}
 	for _, wantText := range []string{"169.254.7.7", "127.0.0.1", "::1", "rebind.example"} {
 		if !strings.Contains(err.Error(), wantText) {
-			t.Errorf("%v does not name %s", err, wantText)
+			t.Errorf("got %v, want it to name %s", err, wantText)
 		}
 	}
 }

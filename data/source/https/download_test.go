@@ -70,7 +70,7 @@ func readAll(t *testing.T, src source.Source) (map[string]string, error) {
 				return err
 			}
 			if int64(len(data)) != e.Size {
-				t.Errorf("%s has %d bytes and was listed with %d", e.Path, len(data), e.Size)
+				t.Errorf("%s: got %d bytes, want the %d that were listed", e.Path, len(data), e.Size)
 			}
 			all[e.Path] = data
 		}
@@ -85,7 +85,7 @@ func TestContentEncoding(t *testing.T) {
 	s := startServer(t)
 	s.intercept = func(w http.ResponseWriter, r *http.Request) bool {
 		if got := r.Header.Get("Accept-Encoding"); got != "identity" {
-			t.Errorf("asked for encoding %q", got)
+			t.Errorf("got Accept-Encoding %q, want identity", got)
 		}
 		w.Header().Set("Content-Type", "text/csv")
 		if coding, _, ok := strings.Cut(r.URL.Path[1:], "/"); ok && coding != "raw" {
@@ -124,18 +124,18 @@ func TestContentEncoding(t *testing.T) {
 			name = path[strings.LastIndexByte(path, '/')+1:]
 		}
 		if err != nil || !maps.Equal(got, map[string]string{name: c.want}) {
-			t.Errorf("%s%s gives %q, %v", path, c.fragment, got, err)
+			t.Errorf("%s%s: got %q, %v, want %q", path, c.fragment, got, err, c.want)
 		}
 	}
 	for path, c := range map[string]struct{ sent, fragment, says string }{
 		"br/a.csv":         {"x", "", `Content-Encoding "br", which is not supported`},
 		"gzip, gzip/a.csv": {"x", "", `"gzip,gzip"`},
-		"gzip/damaged.csv": {gz[:len(gz)-5], "", "is damaged"},
+		"gzip/damaged.csv": {gz[:len(gz)-5], "", "is corrupt"},
 		"gzip/other.csv":   {gz, "#" + digest("other"), "has the digest"},
 	} {
 		if _, err := readAll(t, s.open(t, s.put(path, c.sent)+c.fragment)); sheaf.ClassOf(err) != sheaf.Invalid ||
 			!strings.Contains(err.Error(), c.says) {
-			t.Errorf("%s: %v", path, err)
+			t.Errorf("%s: got %v, want Invalid with %q", path, err, c.says)
 		}
 	}
 }
@@ -174,23 +174,23 @@ func TestWithoutLength(t *testing.T) {
 			}
 			data, err := readFile(t, src, e.Path, e.Identity())
 			if err != nil || e.Size != int64(len(data)) {
-				t.Errorf("%s: %s has %d bytes of %d: %v", u, e.Path, len(data), e.Size, err)
+				t.Errorf("%s, %s: got %d of %d bytes, %v, want all", u, e.Path, len(data), e.Size, err)
 			}
 			got[e.Path] = data
 		}
 		if !maps.Equal(got, files) {
-			t.Errorf("%s gives %q", u, got)
+			t.Errorf("%s: got %q, want %q", u, got, files)
 		}
 	}
 	if _, err := readAll(t, s.open(t, s.URL+"/a.csv#"+digest("other"))); sheaf.ClassOf(err) != sheaf.Invalid {
-		t.Errorf("another digest: %v", err)
+		t.Errorf("another digest: got %v, want Invalid", err)
 	}
 	// A file that changed after it was listed.
 	src := s.open(t, s.URL+"/a.csv")
 	listed := sourcetest.List(t, src, source.Scope{})[0]
 	s.put("a.csv", strings.ToUpper(table))
 	if _, err := readFile(t, src, "a.csv", listed.Identity()); !errors.Is(err, source.ErrChanged) {
-		t.Errorf("a file that was replaced: %v", err)
+		t.Errorf("a file that was replaced: got %v, want source.ErrChanged", err)
 	}
 	// A response that ends with its connection.
 	s.intercept = func(w http.ResponseWriter, _ *http.Request) bool {
@@ -205,10 +205,10 @@ func TestWithoutLength(t *testing.T) {
 	}
 	if _, err := readAll(t, s.open(t, s.URL+"/a.csv")); sheaf.ClassOf(err) != sheaf.Invalid ||
 		!strings.Contains(err.Error(), "a truncated transfer would go unnoticed") {
-		t.Errorf("%v", err)
+		t.Errorf("got %v, want Invalid with %q", err, "a truncated transfer would go unnoticed")
 	}
 	if got, err := readAll(t, s.open(t, s.URL+"/a.csv#"+digest(table))); err != nil || !maps.Equal(got, want) {
-		t.Errorf("with its digest: %q, %v", got, err)
+		t.Errorf("with its digest: got %q, %v, want %q", got, err, want)
 	}
 }
 
@@ -229,7 +229,7 @@ func TestLists(t *testing.T) {
 	} {
 		if got, err := readAll(t, s.open(t, s.put("list", data)+"#list&"+digest(data))); err != nil ||
 			!maps.Equal(got, map[string]string{"a.csv": table}) {
-			t.Errorf("%s: %q, %v", name, got, err)
+			t.Errorf("%s: got %q, %v, want a.csv", name, got, err)
 		}
 	}
 	for data, wantText := range map[string]string{utf(binary.LittleEndian, u): "not text"} {
@@ -240,7 +240,7 @@ func TestLists(t *testing.T) {
 	}
 	if _, err := readAll(t, s.open(t, s.put("list", u)+"#list&"+digest("other"))); sheaf.ClassOf(err) != sheaf.Invalid ||
 		!strings.Contains(err.Error(), digest(u)[len("sha256="):]) {
-		t.Errorf("a list with another digest is read: %v", err)
+		t.Errorf("list with another digest: got %v, want Invalid with the real digest", err)
 	}
 }
 
@@ -261,12 +261,12 @@ func TestReplicas(t *testing.T) {
 	}
 	for range 3 {
 		if got, err := readAll(t, s.open(t, u+"#"+digest(table))); err != nil || got["a.csv"] != table {
-			t.Errorf("%q, %v", got, err)
+			t.Errorf("got %q, %v, want a.csv", got, err)
 		}
 		n.Add(1)
 	}
 	if _, err := readAll(t, s.open(t, u)); !errors.Is(err, source.ErrChanged) {
-		t.Errorf("without a digest: %v", err)
+		t.Errorf("without a digest: got %v, want source.ErrChanged", err)
 	}
 }
 
@@ -289,6 +289,6 @@ func TestConfiguredHeaders(t *testing.T) {
 		sourcetest.List(t, src, source.Scope{})
 	}
 	if !slices.Equal(agents, []string{"sheaf", "crawler (me@example.org)"}) {
-		t.Errorf("the server was told %q", agents)
+		t.Errorf("got the user agents %q, want the default, then the configured one", agents)
 	}
 }

@@ -243,7 +243,7 @@ func TestOneFile(t *testing.T) {
 		src, err := opener(t, s.host())(u + fragment)
 		if want == "" {
 			if sheaf.ClassOf(err) != sheaf.Invalid {
-				t.Errorf("%s: %v", fragment, err)
+				t.Errorf("%s: got %v, want Invalid", fragment, err)
 			}
 			continue
 		}
@@ -253,19 +253,19 @@ func TestOneFile(t *testing.T) {
 		all := sourcetest.List(t, src, source.Scope{})
 		if len(all) != 1 || all[0].Path != want || all[0].Size != 10 ||
 			strings.HasPrefix(all[0].Tag, "sha256:") != strings.Contains(fragment, "sha256") {
-			t.Errorf("%s lists %+v", fragment, all)
+			t.Errorf("%s: got %+v, want %s with 10 bytes", fragment, all, want)
 		}
 		if got, err := readFile(t, src, want, all[0].Identity()); err != nil || got != data {
-			t.Errorf("%s holds %q, %v", fragment, got, err)
+			t.Errorf("%s: got %q, %v, want %q", fragment, got, err, data)
 		}
 		if _, err := readFile(t, src, "other", ""); sheaf.ClassOf(err) != sheaf.NotFound {
-			t.Errorf("another file: %v", err)
+			t.Errorf("another file: got %v, want NotFound", err)
 		}
 	}
 	src := s.open(t, u+"#sha256="+strings.Repeat("ab", 32))
 	if _, err := readFile(t, src, "a b.txt", ""); sheaf.ClassOf(err) != sheaf.Invalid ||
 		!strings.Contains(err.Error(), hex.EncodeToString(sum[:])) {
-		t.Errorf("another digest: %v", err)
+		t.Errorf("another digest: got %v, want Invalid with the real digest", err)
 	}
 }
 
@@ -311,14 +311,14 @@ func TestInvalidURLs(t *testing.T) {
 			t.Errorf("%s: %v, want it %s and to say %q", url, err, want.class, want.says)
 		}
 		if err != nil && strings.Contains(err.Error(), "pw") {
-			t.Errorf("%s: the password is told", url)
+			t.Errorf("%s: got the password in the error, want it redacted", url)
 		}
 	}
 	s.unsupported = "etag modified"
 	if err := s.open(t, s.URL+"/a").List(t.Context(), source.Scope{}, func([]sheaf.Entry) error {
 		return nil
 	}); sheaf.ClassOf(err) != sheaf.Invalid {
-		t.Errorf("without %s: %v", s.unsupported, err)
+		t.Errorf("without %s: got %v, want Invalid", s.unsupported, err)
 	}
 	s.unsupported = ""
 	other := s.host()
@@ -328,7 +328,7 @@ func TestInvalidURLs(t *testing.T) {
 		err = src.List(t.Context(), source.Scope{}, func([]sheaf.Entry) error { return nil })
 	}
 	if err == nil || !strings.Contains(err.Error(), "certificate") {
-		t.Errorf("a certificate that nobody vouches for: %v", err)
+		t.Errorf("a certificate that nobody vouches for: got %v, want an error with %q", err, "certificate")
 	}
 }
 
@@ -360,21 +360,21 @@ func TestInterruptedTransfers(t *testing.T) {
 		}
 		s.mu.Unlock()
 		if got, err := io.ReadAll(f); err != nil || string(got) != data {
-			t.Errorf("without %s: read %d bytes of %d: %v", unsupported, len(got), len(data), err)
+			t.Errorf("without %s: got %d of %d bytes, %v, want all", unsupported, len(got), len(data), err)
 		}
 		part := make([]byte, 300_000)
 		if n, err := f.ReadAt(part, 5); err != nil || string(part[:n]) != data[5:300_005] {
-			t.Errorf("without %s: read %d bytes at 5: %v", unsupported, n, err)
+			t.Errorf("without %s: got %d bytes at offset 5, %v, want 300,000", unsupported, n, err)
 		}
 		s.mu.Lock()
 		s.intercept = nil
 		s.mu.Unlock()
 		s.put("big", strings.ToUpper(data)+"!")
 		if err := f.Check(); !errors.Is(err, source.ErrChanged) {
-			t.Errorf("without %s: a file that was replaced: %v", unsupported, err)
+			t.Errorf("without %s: a file that was replaced: got %v, want source.ErrChanged", unsupported, err)
 		}
 		if _, err := f.ReadAt(part, 5); !errors.Is(err, source.ErrChanged) {
-			t.Errorf("without %s: the bytes of another file were read: %v", unsupported, err)
+			t.Errorf("without %s, reading a replaced file: got %v, want source.ErrChanged", unsupported, err)
 		}
 	}
 }
@@ -415,10 +415,10 @@ func TestCancel(t *testing.T) {
 	}
 	cancel()
 	if _, err := io.ReadAll(f); !errors.Is(err, context.Canceled) {
-		t.Errorf("read: %v", err)
+		t.Errorf("read: got %v, want context.Canceled", err)
 	}
 	if err := src.List(ctx, source.Scope{}, func([]sheaf.Entry) error { return nil }); !errors.Is(err, context.Canceled) {
-		t.Errorf("list: %v", err)
+		t.Errorf("list: got %v, want context.Canceled", err)
 	}
 }
 
@@ -479,7 +479,7 @@ func TestRedirects(t *testing.T) {
 	}
 	err = src.List(t.Context(), source.Scope{}, func([]sheaf.Entry) error { return nil })
 	if err == nil || strings.Contains(err.Error(), "signature=secret") {
-		t.Errorf("a certificate for another name: %v", err)
+		t.Errorf("certificate for another name: got %v, want an error without the signature", err)
 	}
 	to["/there"] = storage.URL + "/a"
 	src, err = opener(t, Host{Pattern: "127.0.0.1", Private: true, CAs: primary.CAs, Headers: primary.Headers})(s.URL + "/there")
@@ -487,10 +487,10 @@ func TestRedirects(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got, err := readFile(t, src, "there", ""); err != nil || got != "content" {
-		t.Errorf("a redirect gives %q, %v", got, err)
+		t.Errorf("after a redirect: got %q, %v, want content", got, err)
 	}
 	if v, _ := authHeaders.Load("server"); v != "Bearer secret" {
-		t.Errorf("the server was told %q", v)
+		t.Errorf("got Authorization %q, want the configured one", v)
 	}
 }
 
@@ -505,10 +505,10 @@ func TestPrivateAddressesNeedOptIn(t *testing.T) {
 	}
 	if err := src.List(t.Context(), source.Scope{}, func([]sheaf.Entry) error { return nil }); sheaf.ClassOf(err) != sheaf.Denied ||
 		!strings.Contains(err.Error(), "private") {
-		t.Errorf("%v", err)
+		t.Errorf("got %v, want Denied with %q", err, "private")
 	}
 	if n := s.requests.Load(); n != 0 {
-		t.Errorf("%d requests came", n)
+		t.Errorf("got %d requests, want 0", n)
 	}
 }
 
@@ -529,7 +529,7 @@ func TestUnpackedOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := sourcetest.Paths(sourcetest.List(t, src, source.Scope{})); !slices.Equal(got, []string{"a", "d/", "d/b"}) {
-			t.Errorf("lists %q", got)
+			t.Errorf("got %q, want a, d/ and d/b", got)
 		}
 		f, err := src.Open(t.Context(), "d/b", "")
 		if err != nil {
@@ -537,11 +537,11 @@ func TestUnpackedOnce(t *testing.T) {
 		}
 		src.Close()
 		if b, err := io.ReadAll(f); err != nil || string(b) != "y" {
-			t.Errorf("a file that stays open gives %q, %v", b, err)
+			t.Errorf("file that stays open: got %q, %v, want y", b, err)
 		}
 		f.Close()
 	}
 	if n := bodies.Load(); n != 1 {
-		t.Errorf("it was fetched %d times", n)
+		t.Errorf("got %d downloads, want 1", n)
 	}
 }

@@ -100,11 +100,11 @@ func TestQuota(t *testing.T) {
 		}
 		src := &listSource{baseSource: &baseSource{client: w, resource: requests}}
 		if all := sourcetest.List(t, src, source.Scope{}); len(all) != 60 {
-			t.Errorf("lists %d files", len(all))
+			t.Errorf("got %d files, want 60", len(all))
 		}
 		mu.Lock()
 		if early > 0 {
-			t.Errorf("%d requests came before they were told to", early)
+			t.Errorf("got %d requests before Retry-After, want 0", early)
 		}
 		mu.Unlock()
 		// A canceled run does not wait for the host.
@@ -114,7 +114,7 @@ func TestQuota(t *testing.T) {
 			err = src.List(ctx, source.Scope{}, func([]sheaf.Entry) error { return nil })
 		}
 		if !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("%v", err)
+			t.Errorf("got %v, want context.DeadlineExceeded", err)
 		}
 	})
 }

@@ -49,10 +49,10 @@ func TestOneRequest(t *testing.T) {
 			listed = sourcetest.List(t, src, source.Scope{})[0]
 			s.put("big.gz", strings.ToUpper(data)+"!")
 			if _, err := fetch(listed.Path, "etag:other:5"); !errors.Is(err, source.ErrChanged) {
-				t.Errorf("another version: %v", err)
+				t.Errorf("another version: got %v, want source.ErrChanged", err)
 			}
 			if got, err := fetch(listed.Path, listed.Identity()); err != nil || got != data {
-				t.Errorf("the cached version: %d bytes, %v", len(got), err)
+				t.Errorf("cached version: got %d bytes, %v, want the original", len(got), err)
 			}
 
 			// A transfer that breaks resumes with the same version only.
@@ -69,7 +69,7 @@ func TestOneRequest(t *testing.T) {
 			}
 			s.mu.Unlock()
 			if got, err := fetch(listed.Path, listed.Identity()); err != nil || got != strings.ToUpper(data)+"!" {
-				t.Errorf("after a break: %d bytes, %v", len(got), err)
+				t.Errorf("after an interruption: got %d bytes, %v, want the new version", len(got), err)
 			}
 		})
 	}

@@ -138,7 +138,7 @@ func TestGateways(t *testing.T) {
 		}
 	})
 	elsewhere := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-		t.Errorf("another host was asked for %s", r.URL)
+		t.Errorf("got a request for %s at another host, want none", r.URL)
 	}))
 	defer elsewhere.Close()
 	location, _ := startGateway(t, files, func(w http.ResponseWriter, _ []byte) bool {
@@ -151,25 +151,25 @@ func TestGateways(t *testing.T) {
 		s := open(t, "ipfs://"+root.String()+"/d/", gateways...)
 		for _, name := range []string{"big", "small"} {
 			if got, err := readFile(t, s, name); err != nil || got != files["d/"+name] {
-				t.Errorf("%v: %s holds %d bytes, %v", gateways, name, len(got), err)
+				t.Errorf("%v, %s: got %d bytes, %v, want the original", gateways, name, len(got), err)
 			}
 		}
 	}
 	if _, err := readFile(t, open(t, "ipfs://"+root.String(), corrupt), "d/small"); sheaf.ClassOf(err) != sheaf.Unavailable ||
-		!strings.Contains(err.Error(), "is damaged") {
-		t.Errorf("a gateway that lies: %v", err)
+		!strings.Contains(err.Error(), "is corrupt") {
+		t.Errorf("gateway with corrupt blocks: got %v, want Unavailable", err)
 	}
 	if _, err := readFile(t, open(t, "ipfs://"+root.String(), empty, empty), "d/small"); sheaf.ClassOf(err) != sheaf.NotFound {
-		t.Errorf("gateways that have nothing: %v", err)
+		t.Errorf("gateways that have nothing: got %v, want NotFound", err)
 	}
 	if _, err := readFile(t, open(t, "ipfs://"+root.String(), location), "d/small"); sheaf.ClassOf(err) != sheaf.Unavailable ||
 		!strings.Contains(err.Error(), "302") {
-		t.Errorf("a gateway that leads on: %v", err)
+		t.Errorf("redirecting gateway: got %v, want Unavailable with the status", err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := open(t, "ipfs://"+root.String(), good).Stat(ctx, "d"); !errors.Is(err, context.Canceled) {
-		t.Errorf("cancelled: %v", err)
+		t.Errorf("cancelled: got %v, want context.Canceled", err)
 	}
 }
 
@@ -202,11 +202,11 @@ func TestSubdomainGateway(t *testing.T) {
 	s := open(t, "ipfs://"+root.String(), gateway)
 	for name, want := range files {
 		if got, err := readFile(t, s, name); err != nil || got != want {
-			t.Errorf("%s holds %d bytes, %v", name, len(got), err)
+			t.Errorf("%s: got %d bytes, %v, want %d", name, len(got), err, len(want))
 		}
 	}
 	if requests.Load() < 4 {
-		t.Errorf("subdomains were asked %d times", requests.Load())
+		t.Errorf("got %d requests to subdomains, want at least 4", requests.Load())
 	}
 }
 
@@ -227,7 +227,7 @@ func TestRedirects(t *testing.T) {
 	} {
 		next, via := httptest.NewRequest(http.MethodGet, c.to, nil), httptest.NewRequest(http.MethodGet, c.from, nil)
 		if got := followSubdomainRedirect(next, []*http.Request{via}) == nil; got != c.follow {
-			t.Errorf("%s to %s: followed %v", c.from, c.to, got)
+			t.Errorf("redirect from %s to %s: got followed %v, want %v", c.from, c.to, got, c.follow)
 		}
 	}
 }
@@ -251,7 +251,7 @@ func TestRetryAfter(t *testing.T) {
 	})
 	if got, err := readFile(t, open(t, "ipfs://"+root.String(), busy), "a"); err != nil || got != "1" || rejected.Load() != 1 ||
 		early.Load() != 0 {
-		t.Errorf("%q, %v; %d refusals, %d requests too early", got, err, rejected.Load(), early.Load())
+		t.Errorf("got %q, %v, %d rejections and %d early requests, want 1, nil, 1 and 0", got, err, rejected.Load(), early.Load())
 	}
 
 	hour, root := startGateway(t, map[string]string{"a": "1"}, func(w http.ResponseWriter, _ []byte) bool {
@@ -280,7 +280,7 @@ func TestRetryAfter(t *testing.T) {
 	}
 	defer s.Close()
 	if got, err := readFile(t, s, "a"); err != nil || got != "1" {
-		t.Errorf("beside a paused gateway: %q, %v", got, err)
+		t.Errorf("with one gateway paused: got %q, %v, want 1", got, err)
 	}
 }
 
@@ -294,7 +294,7 @@ func TestInvalidURLs(t *testing.T) {
 		"ipfs://" + good + "/a%zz",
 		"ipfs://" + good + "?format=car", "ipfs://" + good + "#x", "ipfs://bafyreigh2akiscaildcqabsyg3dfr6chu3fgpregiymsck7e7aqa4s52zy"} {
 		if _, err := with(u); sheaf.ClassOf(err) != sheaf.Invalid {
-			t.Errorf("%s: %v", u, err)
+			t.Errorf("%s: got %v, want Invalid", u, err)
 		}
 	}
 	without, err := Opener(nil, nil)
@@ -302,12 +302,12 @@ func TestInvalidURLs(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := without("ipfs://" + good); sheaf.ClassOf(err) != sheaf.Denied {
-		t.Errorf("no gateway: %v", err)
+		t.Errorf("no gateway: got %v, want Denied", err)
 	}
 	for _, g := range []string{"", "127.0.0.1:8080", "ftp://x", (&url.URL{Scheme: "https", User: url.User("me"), Host: "x"}).String(),
 		"https://x/?a"} {
 		if _, err := Opener([]string{g}, nil); sheaf.ClassOf(err) != sheaf.Invalid {
-			t.Errorf("gateway %q: %v", g, err)
+			t.Errorf("gateway %q: got %v, want Invalid", g, err)
 		}
 	}
 }

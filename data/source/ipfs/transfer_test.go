@@ -32,7 +32,7 @@ func TestOneRequest(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got, err := os.ReadFile(host); err != nil || string(got) != "second" {
-			t.Errorf("fetched %q, %v", got, err)
+			t.Errorf("got %q, %v, want second", got, err)
 		}
 		release()
 		if n := requests.Load(); n != want {

@@ -75,7 +75,7 @@ func (r *fakeResult) open(t *testing.T, output string) *Source {
 	})
 	t.Cleanup(func() {
 		if err := s.Close(); err != nil || released > 1 {
-			t.Errorf("close: %v, released %d times", err, released)
+			t.Errorf("close: got %v and %d releases, want at most 1", err, released)
 		}
 	})
 	return s
@@ -109,7 +109,7 @@ func TestIdentities(t *testing.T) {
 		t.Errorf("a file of one part is %s, want %s", tags["one"], want)
 	}
 	if tags["two"] != tags["same"] || tags["two"] == tags["other"] || !strings.HasPrefix(tags["two"], "etag:") {
-		t.Errorf("files of several parts are %v", tags)
+		t.Errorf("got the identities %v, want equal ETags only for equal parts", tags)
 	}
 }
 
@@ -150,7 +150,7 @@ func TestLinks(t *testing.T) {
 	for _, e := range sourcetest.List(t, s, source.Scope{}) {
 		got[e.Path] = e.Kind
 		if (e.Link == "d") != (e.Path == "dir") {
-			t.Errorf("%s leads to the directory %q", e.Path, e.Link)
+			t.Errorf("%s: got the link target %q, want d only for dir", e.Path, e.Link)
 		}
 	}
 	if !maps.Equal(got, want) {
@@ -162,7 +162,7 @@ func TestLinks(t *testing.T) {
 	}
 	defer f.Close()
 	if b, err := io.ReadAll(f); err != nil || string(b) != "content" {
-		t.Errorf("the link leads to %q, %v", b, err)
+		t.Errorf("through the link: got %q, %v, want content", b, err)
 	}
 }
 
@@ -181,7 +181,7 @@ func TestCorruptParts(t *testing.T) {
 			t.Fatal(err)
 		}
 		if b, err := io.ReadAll(f); err == nil || !strings.Contains(err.Error(), "partition 1") {
-			t.Errorf("%s: read %q, %v", name, b, err)
+			t.Errorf("%s: got %q, %v, want an error that names partition 1", name, b, err)
 		}
 		f.Close()
 	}
@@ -201,7 +201,7 @@ func TestReadAtAcrossParts(t *testing.T) {
 			got, err := f.ReadAt(b, off)
 			want := []byte("0123456789")[off:min(10, off+int64(n))]
 			if !bytes.Equal(b[:got], want) || (err == nil) != (got == n) {
-				t.Errorf("%d bytes at %d: %q, %v", n, off, b[:got], err)
+				t.Errorf("%d bytes at %d: got %q, %v, want %q", n, off, b[:got], err, want)
 			}
 		}
 	}
@@ -219,7 +219,7 @@ func TestInvalidManifests(t *testing.T) {
 		}
 		s := New(Config{Output: "o", Manifest: func(context.Context) (string, func(), error) { return file, func() {}, nil }})
 		if _, err := s.Stat(t.Context(), "a"); err == nil {
-			t.Errorf("%s: no error", name)
+			t.Errorf("%s: got no error, want one", name)
 		}
 	}
 }

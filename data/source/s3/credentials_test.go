@@ -58,7 +58,7 @@ func TestCredentialsChange(t *testing.T) {
 			list("k")
 			writeFile(t, secret, "another")
 			if v, err := creds.GetWithContext(nil); err != nil || v.SecretAccessKey != "another" {
-				t.Errorf("the secret key is %q: %v", v.SecretAccessKey, err)
+				t.Errorf("got the secret key %q, %v, want another", v.SecretAccessKey, err)
 			}
 			continue
 		}

@@ -143,7 +143,7 @@ func TestChangesWhileListed(t *testing.T) {
 			}
 		}
 		if err != nil || files != want {
-			t.Fatalf("seed %d: %d of %d objects that stay are listed: %v", seed, files, want, err)
+			t.Fatalf("seed %d: got %d of the %d unchanged objects, %v, want all", seed, files, want, err)
 		}
 	}
 }

@@ -19,17 +19,17 @@ func TestPages(t *testing.T) {
 </ListBucketResult>`
 	x, ok := scanPage([]byte(body))
 	if !ok || len(x.Contents) != 2 || len(x.CommonPrefixes) != 2 {
-		t.Fatalf("a common page: %+v, %t", x, ok)
+		t.Fatalf("typical page: got %+v, %t, want 2 objects and 2 prefixes", x, ok)
 	}
 	var p page
 	rest := string(p.decode([]byte(body)))
 	if want := (objectInfo{key: "a/+ b", etag: "e", size: 1}); !p.truncated || len(p.objects) != 4 || p.objects[0].key != "A/" ||
 		p.objects[1] != want ||
 		!p.objects[2].isPrefix {
-		t.Errorf("it has %+v", p)
+		t.Errorf("got %+v, want a truncated page with 4 entries in order", p)
 	}
 	if strings.Count(rest, "<Key>") != 1 || !strings.Contains(rest, "<NextContinuationToken>1&amp;2==</NextContinuationToken>") {
-		t.Errorf("the library sees %s", rest)
+		t.Errorf("got the remainder %s, want one key and the continuation token", rest)
 	}
 	quick := 0
 	r := rand.New(rand.NewPCG(1, 2))
@@ -56,6 +56,6 @@ func TestPages(t *testing.T) {
 		}
 	}
 	if quick < 500 {
-		t.Errorf("the quick decoder read only %d pages", quick)
+		t.Errorf("got %d pages through the scanner, want at least 500", quick)
 	}
 }

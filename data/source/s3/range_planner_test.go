@@ -105,7 +105,8 @@ func TestRanges(t *testing.T) {
 					inFlight = append(inFlight, x)
 				}
 				if requests++; requests > 20*len(keys)+100 {
-					t.Fatalf("seed %d, %+v: %d requests for %d keys, and %d parts left", seed, q, requests, len(keys), len(p.tasks))
+					t.Fatalf("seed %d, %+v: got %d requests for %d keys with %d tasks left, want at most 20 per key",
+						seed, q, requests, len(keys), len(p.tasks))
 				}
 				var x *rangeTask
 				if x, done = p.popReady(); x != nil {
@@ -113,7 +114,7 @@ func TestRanges(t *testing.T) {
 						break // the listing goes on page by page
 					}
 					if x.err != nil {
-						t.Fatalf("seed %d: %v", seed, x.err)
+						t.Fatalf("seed %d: got %v, want no error", seed, x.err)
 					}
 					got = append(got, x.page...)
 					ranges++
@@ -148,10 +149,10 @@ func TestRanges(t *testing.T) {
 			t.Fatalf("seed %d, %+v: listed %q, want %q", seed, q, listed, want)
 		}
 		if !slices.IsSortedFunc(got, func(a, b objectInfo) int { return strings.Compare(a.key, b.key) }) {
-			t.Fatalf("seed %d: not in order", seed)
+			t.Fatalf("seed %d: got unsorted keys, want them sorted", seed)
 		}
 	}
 	if ranges < 5000 {
-		t.Errorf("only %d ranges were listed", ranges)
+		t.Errorf("got %d ranges, want at least 5000", ranges)
 	}
 }

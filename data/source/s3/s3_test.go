@@ -127,12 +127,12 @@ func TestDirectoriesAcrossPages(t *testing.T) {
 		}
 	}
 	if n := requests.Load(); n > 8 {
-		t.Errorf("%d requests for 2,701 objects", n)
+		t.Errorf("got %d requests for 2,701 objects, want at most 8", n)
 	}
 	requests.Store(0)
 	got = sourcetest.Paths(sourcetest.List(t, src, source.Scope{Descend: func(dir string) bool { return dir != "img" }}))
 	if len(got) != 1502 || got[0] != "img/" || got[1501] != "img0" {
-		t.Errorf("%d entries where img is not wanted", len(got))
+		t.Errorf("with img excluded: got %d entries, want 1502", len(got))
 	}
 }
 
@@ -189,7 +189,7 @@ func TestInvalidURLs(t *testing.T) {
 		err = src.List(t.Context(), source.Scope{}, func([]sheaf.Entry) error { return nil })
 	}
 	if sheaf.ClassOf(err) != sheaf.NotFound {
-		t.Errorf("a bucket that is not there: %v", err)
+		t.Errorf("a bucket that is not there: got %v, want NotFound", err)
 	}
 	forbid := func(w http.ResponseWriter, _ *http.Request) bool { w.WriteHeader(http.StatusForbidden); return true }
 	s.fail.Store(&forbid)
@@ -198,7 +198,7 @@ func TestInvalidURLs(t *testing.T) {
 		err = src.List(t.Context(), source.Scope{}, func([]sheaf.Entry) error { return nil })
 	}
 	if sheaf.ClassOf(err) != sheaf.Denied {
-		t.Errorf("forbidden: %v", err)
+		t.Errorf("forbidden: got %v, want Denied", err)
 	}
 }
 
@@ -238,19 +238,19 @@ func TestInterruptedTransfers(t *testing.T) {
 	}
 	defer f.Close()
 	if got, err := io.ReadAll(f); err != nil || string(got) != content {
-		t.Errorf("read %d bytes of %d: %v", len(got), len(content), err)
+		t.Errorf("got %d of %d bytes, %v, want all", len(got), len(content), err)
 	}
 	part := make([]byte, 300_000)
 	if n, err := f.ReadAt(part, 5); err != nil || string(part[:n]) != content[5:300_005] {
-		t.Errorf("read %d bytes at 5: %v", n, err)
+		t.Errorf("got %d bytes at offset 5, %v, want 300,000", n, err)
 	}
 	s.fail.Store(nil)
 	s.put(t, "big", strings.ToUpper(content))
 	if err := f.Check(); !errors.Is(err, source.ErrChanged) {
-		t.Errorf("an object that was replaced: %v", err)
+		t.Errorf("an object that was replaced: got %v, want source.ErrChanged", err)
 	}
 	if _, err := f.ReadAt(part, 5); err == nil {
-		t.Error("the bytes of another object were read")
+		t.Error("reading a replaced object: got no error, want one")
 	}
 }
 
@@ -263,12 +263,12 @@ func TestRequestIdentity(t *testing.T) {
 		{StatusCode: http.StatusBadRequest, Code: "ExpiredToken"}, {StatusCode: http.StatusBadRequest, Code: "TokenRefreshRequired"},
 	} {
 		if err := s.wrapError("list it", listPermission, r); sheaf.ClassOf(err) != sheaf.Denied {
-			t.Errorf("%+v is %s: %v", r, sheaf.ClassOf(err), err)
+			t.Errorf("%+v: got class %s, %v, want Denied", r, sheaf.ClassOf(err), err)
 		}
 	}
 	if err := s.wrapError("list it", listPermission,
 		minio.ErrorResponse{StatusCode: http.StatusBadRequest, Code: "SlowDown"}); sheaf.ClassOf(err) != sheaf.Unavailable {
-		t.Errorf("a busy service is %v", err)
+		t.Errorf("busy service: got %v, want Unavailable", err)
 	}
 }
 
@@ -287,6 +287,6 @@ func TestNoETag(t *testing.T) {
 	}
 	err = src.List(t.Context(), source.Scope{}, func([]sheaf.Entry) error { return nil })
 	if sheaf.ClassOf(err) != sheaf.Invalid || !strings.Contains(err.Error(), "in/a has no ETag") {
-		t.Errorf("listed with %v", err)
+		t.Errorf("got %v, want Invalid for the missing ETag", err)
 	}
 }

@@ -119,14 +119,14 @@ func TestLateUnsorted(t *testing.T) {
 	}
 	if err := src.List(t.Context(), source.Scope{}, func([]sheaf.Entry) error { return nil }); sheaf.ClassOf(err) != sheaf.Unavailable ||
 		!strings.Contains(err.Error(), `"1200" follows "2499"`) {
-		t.Errorf("it lists with %v", err)
+		t.Errorf("got %v, want Unavailable with the unsorted keys", err)
 	}
 	if src, err = open("s3://data/"); err != nil {
 		t.Fatal(err)
 	}
 	all := sourcetest.Paths(sourcetest.List(t, src, source.Scope{}))
 	if len(all) != 2500 || !slices.IsSorted(all) {
-		t.Errorf("it lists %d objects, in order: %t", len(all), slices.IsSorted(all))
+		t.Errorf("got %d objects, sorted %t, want 2500 in order", len(all), slices.IsSorted(all))
 	}
 }
 
@@ -142,10 +142,10 @@ func TestStartAfterIgnored(t *testing.T) {
 	wanted := source.Scope{Descend: func(dir string) bool { return dir == "b" }}
 	all := sourcetest.Paths(sourcetest.List(t, mustOpen(t, l.service, "s3://data/"), wanted))
 	if len(all) != 1103 || all[0] != "a/" || all[1102] != "c" {
-		t.Errorf("it lists %d entries, from %q to %q", len(all), all[0], all[len(all)-1])
+		t.Errorf("got %d entries from %q to %q, want 1103 from a/ to c", len(all), all[0], all[len(all)-1])
 	}
 	if n := l.requests.Load(); n > 6 {
-		t.Errorf("%d requests for three pages", n)
+		t.Errorf("got %d requests for three pages, want at most 6", n)
 	}
 }
 
@@ -159,7 +159,7 @@ func TestRepeatedPage(t *testing.T) {
 	}
 	err := mustOpen(t, l.service, "s3://data/").List(t.Context(), source.Scope{}, func([]sheaf.Entry) error { return nil })
 	if sheaf.ClassOf(err) != sheaf.Invalid || !strings.Contains(err.Error(), "repeats") {
-		t.Errorf("it lists with %v", err)
+		t.Errorf("got %v, want Invalid for a repeated listing", err)
 	}
 }
 
@@ -251,7 +251,7 @@ func TestErrorHints(t *testing.T) {
 		s.fail.Store(&reject)
 		_, err := s.open("s3://data/in/a")
 		if sheafErr, ok := errors.AsType[*sheaf.Error](err); !ok || sheafErr.Class != c.class || !strings.Contains(sheafErr.Hint, c.hint) {
-			t.Errorf("%s: %v (%+v)", c.body, err, sheafErr)
+			t.Errorf("%s: got %v (%+v), want %s with the hint %q", c.body, err, sheafErr, c.class, c.hint)
 		}
 	}
 	archived := func(w http.ResponseWriter, r *http.Request) bool {
@@ -270,7 +270,7 @@ func TestErrorHints(t *testing.T) {
 	_, err = io.ReadAll(f)
 	if sheafErr, ok := errors.AsType[*sheaf.Error](err); !ok || sheafErr.Class != sheaf.Invalid ||
 		!strings.Contains(err.Error(), "must be restored") {
-		t.Errorf("an archived object: %v (%+v)", err, sheafErr)
+		t.Errorf("archived object: got %v (%+v), want Invalid with the need to restore it", err, sheafErr)
 	}
 }
 
@@ -301,7 +301,7 @@ func TestDotsInNames(t *testing.T) {
 			t.Error(err)
 		}
 		if !strings.Contains(a.url, c.want) {
-			t.Errorf("%s at %s is asked for as %s", bucket, c.endpoint, a.url)
+			t.Errorf("%s at %s: got the URL %s, want %s", bucket, c.endpoint, a.url, c.want)
 		}
 	}
 }

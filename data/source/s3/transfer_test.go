@@ -37,7 +37,7 @@ func TestOneRequest(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got, err := os.ReadFile(host); err != nil || string(got) != "first" {
-			t.Errorf("fetched %q, %v", got, err)
+			t.Errorf("got %q, %v, want first", got, err)
 		}
 		release()
 		if n := requests.Load(); n != want {
@@ -46,6 +46,6 @@ func TestOneRequest(t *testing.T) {
 	}
 	s.put(t, "in/b", "other!")
 	if _, _, err := src.Fetch(t.Context(), "b", listed[1].Identity()); !errors.Is(err, source.ErrChanged) {
-		t.Errorf("an object that was replaced: %v", err)
+		t.Errorf("an object that was replaced: got %v, want source.ErrChanged", err)
 	}
 }

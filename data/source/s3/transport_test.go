@@ -71,7 +71,7 @@ func TestRetryAfter(t *testing.T) {
 			}
 			all.Wait()
 			if service.stale > 0 {
-				t.Errorf("with a pause of %v: %d requests came with an old signature", pause, service.stale)
+				t.Errorf("pause of %v: got %d requests with a stale signature, want 0", pause, service.stale)
 			}
 		})
 	}

@@ -72,7 +72,7 @@ func checkContent(t *testing.T, src source.Source, path, identity, want string) 
 		t.Errorf("%s as %q: %v", path, identity, err)
 	}
 	if e := f.Entry(); e.Size != int64(len(want)) || identity != "" && e.Tag != identity {
-		t.Errorf("%s as %q is %+v", path, identity, e)
+		t.Errorf("%s as %q: got %+v, want that identity and %d bytes", path, identity, e, len(want))
 	}
 }
 
@@ -105,7 +105,7 @@ func TestListedVersion(t *testing.T) {
 	s.put(t, "in/b", "stays")
 	listed := listIdentities(t, src)
 	if listed["a"] != before["a"] || listed["old"] != before["old"] || len(listed) != 4 {
-		t.Fatalf("identities were %v and are %v", before, listed)
+		t.Fatalf("identities were %v: got %v, want those of a and old unchanged", before, listed)
 	}
 	s.put(t, "in/a", "second")
 	s.put(t, "in/a", "third!")
@@ -119,7 +119,7 @@ func TestListedVersion(t *testing.T) {
 	for path, identity := range map[string]string{"a": "etag:0123456789abcdef0123456789abcdef:5",
 		"b": "etag:0123456789abcdef0123456789abcdef:5"} {
 		if _, err := src.Open(t.Context(), path, identity); !errors.Is(err, source.ErrChanged) {
-			t.Errorf("%s as what it never was: %v", path, err)
+			t.Errorf("%s with an identity that it never had: got %v, want source.ErrChanged", path, err)
 		}
 	}
 }
@@ -147,7 +147,7 @@ func TestReplacedWhileRead(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 		if got, err := io.ReadAll(f); err != nil || string(got) != content[name] {
-			t.Errorf("%s reads as %q: %v", name, got, err)
+			t.Errorf("%s: got %q, %v, want %q", name, got, err, content[name])
 		}
 		if err := f.Check(); err != nil {
 			t.Errorf("%s: %v", name, err)
@@ -174,7 +174,7 @@ func TestVersionsNotListable(t *testing.T) {
 	s.fail.Store(&fail)
 	for _, status = range []int{http.StatusForbidden, http.StatusNotImplemented, http.StatusMethodNotAllowed} {
 		if _, err := src.Open(t.Context(), "a", listed["a"]); !errors.Is(err, source.ErrChanged) || sheaf.ClassOf(err) != sheaf.Conflict {
-			t.Errorf("with status %d: %v", status, err)
+			t.Errorf("with status %d: got %v, want source.ErrChanged and Conflict", status, err)
 		}
 	}
 	other := func(w http.ResponseWriter, r *http.Request) bool { // a service without versions
@@ -186,7 +186,7 @@ func TestVersionsNotListable(t *testing.T) {
 	}
 	s.fail.Store(&other)
 	if _, err := src.Open(t.Context(), "a", listed["a"]); !errors.Is(err, source.ErrChanged) {
-		t.Errorf("without versions: %v", err)
+		t.Errorf("without versions: got %v, want source.ErrChanged", err)
 	}
 }
 
@@ -204,7 +204,7 @@ func TestTemporary(t *testing.T) {
 		{errors.New("unrecognized option:Contents"), false},
 	} {
 		if got := isTemporary(c.err); got != c.want {
-			t.Errorf("%v: %t", c.err, got)
+			t.Errorf("%v: got %t, want %t", c.err, got, c.want)
 		}
 	}
 }
@@ -216,7 +216,7 @@ func TestOneVersion(t *testing.T) {
 	versions, err := s.backend.(gofakes3.VersionedBackend).ListBucketVersions("data", &gofakes3.Prefix{HasPrefix: true, Prefix: "in/a"},
 		&gofakes3.ListBucketVersionsPage{})
 	if err != nil || len(versions.Versions) != 1 {
-		t.Fatalf("%+v: %v", versions, err)
+		t.Fatalf("got %+v, %v, want one version", versions, err)
 	}
 	id := string(versions.Versions[0].GetVersionID())
 	pinned := "s3://data/in/a?versionId=" + id
@@ -226,12 +226,12 @@ func TestOneVersion(t *testing.T) {
 		one := mustOpen(t, s, pinned)
 		list := listIdentities(t, one)
 		if len(list) != 1 || list["a"] == "" {
-			t.Fatalf("it lists %v", list)
+			t.Fatalf("got %v, want only a", list)
 		}
 		checkContent(t, one, "a", list["a"], "first")
 		checkContent(t, one, "a", "", "first")
 		if _, err := one.Open(t.Context(), "a", "etag:0123456789abcdef0123456789abcdef:5"); !errors.Is(err, source.ErrChanged) {
-			t.Errorf("as what it is not: %v", err)
+			t.Errorf("with another identity: got %v, want source.ErrChanged", err)
 		}
 	}
 	check()
@@ -249,11 +249,11 @@ func TestOneVersion(t *testing.T) {
 	s.fail.Store(&deleted)
 	src := mustOpen(t, s, "s3://data/in/a")
 	if err := src.List(t.Context(), source.Scope{}, func([]sheaf.Entry) error { return nil }); sheaf.ClassOf(err) != sheaf.NotFound {
-		t.Errorf("a deleted object lists with %v", err)
+		t.Errorf("deleted object: got %v, want NotFound", err)
 	}
 	s.put(t, "in/a/b", "below")
 	if got := listIdentities(t, mustOpen(t, s, "s3://data/in/a")); len(got) != 1 || got["b"] == "" {
-		t.Errorf("what was put below where an object was: %v", got)
+		t.Errorf("under a deleted object: got %v, want only b", got)
 	}
 	s.fail.Store(nil)
 	for url, class := range map[string]sheaf.Class{
@@ -266,13 +266,13 @@ func TestOneVersion(t *testing.T) {
 		"s3://data/in/a?versionId=" + strings.Repeat("x", 1025): sheaf.Invalid,
 	} {
 		if _, err := s.open(url); sheaf.ClassOf(err) != class {
-			t.Errorf("%s: %v", url, err)
+			t.Errorf("%s: got %v, want %s", url, err, class)
 		}
 	}
 	s.put(t, "in/a?versionId=x", "a name like another")
 	src = mustOpen(t, s, "s3://data/in/a%3FversionId=x")
 	checkContent(t, src, "a?versionId=x", "", "a name like another")
 	if _, _, err := Writable([]Bucket{{Pattern: "data", Endpoint: s.URL, Writable: true}}, pinned); sheaf.ClassOf(err) != sheaf.Invalid {
-		t.Errorf("a version to be written: %v", err)
+		t.Errorf("writing to a version: got %v, want Invalid", err)
 	}
 }

@@ -48,7 +48,7 @@ func List(t *testing.T, s source.Source, scope source.Scope) []sheaf.Entry {
 	var all []sheaf.Entry
 	err := s.List(t.Context(), scope, func(batch []sheaf.Entry) error {
 		if len(batch) == 0 || len(batch) > source.BatchEntries {
-			t.Errorf("a batch of %d entries", len(batch))
+			t.Errorf("got a batch of %d entries, want 1 to BatchEntries", len(batch))
 		}
 		all = append(all, batch...)
 		clear(batch) // the source may reuse the slice, but must not need its content
@@ -89,18 +89,18 @@ func (h Harness) testListing(t *testing.T) {
 			t.Errorf("%s: size %d, want %d", e.Path, e.Size, want)
 		}
 		if e.Kind == sheaf.EntryFile && e.Tag == "" && e.MTime == 0 {
-			t.Errorf("%s has neither a tag nor a time", e.Path)
+			t.Errorf("%s: got neither a tag nor a time, want one", e.Path)
 		}
 		if e.Kind != sheaf.EntryFile && e.Kind != sheaf.EntryDir {
-			t.Errorf("%s is a %s", e.Path, e.Kind)
+			t.Errorf("%s: got a %s, want a file or directory", e.Path, e.Kind)
 		}
 		st, err := s.Stat(t.Context(), e.Path)
 		if err != nil || st.Kind != e.Kind || st.Size != e.Size || st.Identity() != e.Identity() || st.Path != e.Path {
-			t.Errorf("Stat %s gives %+v (%v), the listing %+v", e.Path, st, err, e)
+			t.Errorf("Stat %s: got %+v, %v, want %+v as listed", e.Path, st, err, e)
 		}
 	}
 	if all := List(t, h.New(t, nil), source.Scope{}); len(all) != 0 {
-		t.Errorf("an empty source lists %q", Paths(all))
+		t.Errorf("empty source: got %q, want no entries", Paths(all))
 	}
 }
 
@@ -133,7 +133,7 @@ func (h Harness) testOrder(t *testing.T) {
 	checkEqual(t, "order", got, want)
 	for n := range files {
 		if got := readFile(t, s, n, ""); got != n {
-			t.Errorf("%q holds %q", n, got)
+			t.Errorf("%q: got %q, want its name", n, got)
 		}
 	}
 }
@@ -165,17 +165,17 @@ func (h Harness) testLargeListing(t *testing.T) {
 	n := 0
 	for i, e := range all {
 		if i > 0 && e.Path <= all[i-1].Path {
-			t.Fatalf("%q stands behind %q", e.Path, all[i-1].Path)
+			t.Fatalf("got %q after %q, want ascending order", e.Path, all[i-1].Path)
 		}
 		if e.Kind == sheaf.EntryFile {
 			if _, ok := files[e.Path]; !ok {
-				t.Fatalf("%q was never made", e.Path)
+				t.Fatalf("got %q, want only files that were created", e.Path)
 			}
 			n++
 		}
 	}
 	if n != len(files) {
-		t.Fatalf("listed %d files of %d", n, len(files))
+		t.Fatalf("got %d files, want %d", n, len(files))
 	}
 }
 
@@ -188,13 +188,13 @@ func (h Harness) testEarlyStop(t *testing.T) {
 	errStop, calls := errors.New("enough"), 0
 	err := s.List(t.Context(), source.Scope{}, func([]sheaf.Entry) error { calls++; return errStop })
 	if !errors.Is(err, errStop) || calls != 1 {
-		t.Errorf("yield failed: %d calls, %v", calls, err)
+		t.Errorf("after yield failed: got %d calls, %v, want 1 and its error", calls, err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	calls = 0
 	err = s.List(ctx, source.Scope{}, func([]sheaf.Entry) error { cancel(); calls++; return nil })
 	if !errors.Is(err, context.Canceled) || calls != 1 {
-		t.Errorf("cancelled: %d calls, %v", calls, err)
+		t.Errorf("after cancellation: got %d calls, %v, want 1 and context.Canceled", calls, err)
 	}
 }
 
@@ -233,10 +233,10 @@ func (h Harness) testRead(t *testing.T) {
 	defer f.Close()
 	part := make([]byte, 3)
 	if _, err := f.ReadAt(part, 4); err != nil || string(part) != "456" {
-		t.Errorf("ReadAt gives %q, %v", part, err)
+		t.Errorf("ReadAt: got %q, %v, want 456", part, err)
 	}
 	if e := f.Entry(); e.Path != "d/a" || e.Size != 10 || e.Kind != sheaf.EntryFile {
-		t.Errorf("Entry is %+v", e)
+		t.Errorf("Entry: got %+v, want the file d/a with 10 bytes", e)
 	}
 }
 
@@ -247,17 +247,17 @@ func (h Harness) testChange(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := s.Open(t.Context(), "a", "stat:1:1"); !errors.Is(err, source.ErrChanged) || sheaf.ClassOf(err) != sheaf.Conflict {
-		t.Errorf("another identity: %v", err)
+		t.Errorf("another identity: got %v, want source.ErrChanged and Conflict", err)
 	}
 	if h.Replace == nil {
 		return
 	}
 	h.Replace(t, "a", "behind")
 	if _, err := s.Open(t.Context(), "a", e.Identity()); !errors.Is(err, source.ErrChanged) || !strings.Contains(err.Error(), `"a"`) {
-		t.Errorf("a changed file: %v", err)
+		t.Errorf("a changed file: got %v, want source.ErrChanged with %q", err, `"a"`)
 	}
 	if got := readFile(t, s, "a", ""); got != "behind" {
-		t.Errorf("holds %q", got)
+		t.Errorf("got %q, want the new content", got)
 	}
 }
 
@@ -265,34 +265,34 @@ func (h Harness) testInvalidPaths(t *testing.T) {
 	s := h.New(t, map[string]string{"d/a": "x"})
 	for _, path := range []string{"", "/", "/d/a", "../d/a", "d/../d/a", "d//a", "./d/a", "d/a/", ".", "..", "d/\x00"} {
 		if _, err := s.Open(t.Context(), path, ""); sheaf.ClassOf(err) != sheaf.Invalid {
-			t.Errorf("open %q: %v", path, err)
+			t.Errorf("open %q: got %v, want Invalid", path, err)
 		}
 		if _, err := s.Stat(t.Context(), path); sheaf.ClassOf(err) != sheaf.Invalid {
-			t.Errorf("stat %q: %v", path, err)
+			t.Errorf("stat %q: got %v, want Invalid", path, err)
 		}
 		// The empty path is the root, which may be a local directory.
 		if host, ok := s.Local(path); ok && path != "" {
-			t.Errorf("%q lies at %q", path, host)
+			t.Errorf("%q: got the local path %q, want none", path, host)
 		}
 	}
 	for _, path := range []string{"b", "d/b", "d/a/b"} {
 		if _, err := s.Open(t.Context(), path, ""); err == nil || errors.Is(err, source.ErrChanged) {
-			t.Errorf("open %q: %v", path, err)
+			t.Errorf("open %q: got %v, want an error other than ErrChanged", path, err)
 		}
 		if _, err := s.Stat(t.Context(), path); err == nil {
-			t.Errorf("stat %q: no error", path)
+			t.Errorf("stat %q: got no error, want one", path)
 		}
 	}
 	if _, err := s.Open(t.Context(), "b", ""); sheaf.ClassOf(err) != sheaf.NotFound {
-		t.Errorf("what is not there: %v", err)
+		t.Errorf("open a missing file: got %v, want NotFound", err)
 	}
 	if _, err := s.Open(t.Context(), "d", ""); sheaf.ClassOf(err) != sheaf.Invalid {
-		t.Errorf("open a directory: %v", err)
+		t.Errorf("open a directory: got %v, want Invalid", err)
 	}
 	if err := s.List(t.Context(), source.Scope{Below: "nowhere"}, func([]sheaf.Entry) error {
 		return nil
 	}); sheaf.ClassOf(err) != sheaf.NotFound {
-		t.Errorf("list what is not there: %v", err)
+		t.Errorf("list a missing directory: got %v, want NotFound", err)
 	}
 }
 

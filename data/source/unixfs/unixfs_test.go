@@ -115,11 +115,11 @@ func TestKnownCIDs(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got, err := readFile(t, s, text); err != nil || got != "hello world\n" {
-			t.Errorf("%s holds %q, %v", text, got, err)
+			t.Errorf("%s: got %q, %v, want hello world", text, got, err)
 		}
 		if all := sourcetest.List(t, s, source.Scope{}); len(all) != 1 || all[0].Path != text || all[0].Tag != "cid:"+text ||
 			all[0].Size != 12 {
-			t.Errorf("%s lists %+v", text, all)
+			t.Errorf("%s: got %+v, want one file of 12 bytes", text, all)
 		}
 	}
 	empty, err := Parse("QmUNLLsPACCz1vLxQVkXqqLX5R1X345qqfHbsf67hvA3Nn")
@@ -132,7 +132,7 @@ func TestKnownCIDs(t *testing.T) {
 		t.Fatal(err)
 	}
 	if all := sourcetest.List(t, s, source.Scope{}); len(all) != 0 {
-		t.Errorf("the empty directory lists %+v", all)
+		t.Errorf("empty directory: got %+v, want no entries", all)
 	}
 }
 
@@ -149,7 +149,7 @@ func TestShards(t *testing.T) {
 	}
 	root := buildDirectory(t, links, names)
 	if n, err := decode(root, blocks[root]); err != nil || n.kind != data.Data_HAMTShard {
-		t.Fatalf("%+v, %v", n, err)
+		t.Fatalf("got %+v, %v, want a sharded directory", n, err)
 	}
 	s, err := New(blocks, root, "")
 	if err != nil {
@@ -158,16 +158,16 @@ func TestShards(t *testing.T) {
 	last := ""
 	for _, e := range sourcetest.List(t, s, source.Scope{}) {
 		if e.Path <= last || e.Size != int64(len(want[e.Path])) {
-			t.Fatalf("%+v stands behind %q", e, last)
+			t.Fatalf("got %+v after %q, want ascending order and the original size", e, last)
 		}
 		last = e.Path
 		delete(want, e.Path)
 	}
 	if len(want) > 0 {
-		t.Errorf("%d names are missing", len(want))
+		t.Errorf("got %d names missing, want 0", len(want))
 	}
 	if got, err := readFile(t, s, "name-4711"); err != nil || got != "name-4711" {
-		t.Errorf("%q, %v", got, err)
+		t.Errorf("got %q, %v, want name-4711", got, err)
 	}
 }
 
@@ -214,16 +214,16 @@ func TestRanges(t *testing.T) {
 	}
 	defer f.Close()
 	if b, err := io.ReadAll(f); err != nil || string(b) != content {
-		t.Errorf("read %d bytes of %d, %v", len(b), len(content), err)
+		t.Errorf("got %d of %d bytes, %v, want all", len(b), len(content), err)
 	}
 	for _, r := range [][2]int{{0, 1}, {999, 2}, {173_999, 2}, {174_000, 1000}, {5, 200_000}, {len(content) - 1, 1}} {
 		p := make([]byte, r[1])
 		if n, err := f.ReadAt(p, int64(r[0])); err != nil || string(p[:n]) != content[r[0]:r[0]+r[1]] {
-			t.Errorf("at %d: %d bytes, %v", r[0], n, err)
+			t.Errorf("at offset %d: got %d bytes, %v, want %d of the content", r[0], n, err, r[1])
 		}
 	}
 	if n, err := f.ReadAt(make([]byte, 10), int64(len(content)-3)); n != 3 || !errors.Is(err, io.EOF) {
-		t.Errorf("at the end: %d, %v", n, err)
+		t.Errorf("at the end: got %d, %v, want 3, EOF", n, err)
 	}
 	// A flipped bit in any block is detected by its CID, and no content of the block is read.
 	for c, block := range blocks {
@@ -236,7 +236,7 @@ func TestRanges(t *testing.T) {
 		}
 		got, err := readFile(t, s, link.String())
 		if sheaf.ClassOf(err) != sheaf.Unavailable || !strings.Contains(err.Error(), c.String()) || !strings.HasPrefix(content, got) {
-			t.Fatalf("block %s was flipped: %d bytes, %v", c, len(got), err)
+			t.Fatalf("block %s flipped: got %d bytes, %v, want only intact bytes, and Unavailable with the CID", c, len(got), err)
 		}
 		blocks[c] = block
 	}
@@ -270,10 +270,10 @@ func TestLinks(t *testing.T) {
 		delete(want, e.Path)
 	}
 	if len(want) > 0 {
-		t.Errorf("not listed: %v", want)
+		t.Errorf("got no entries for %v, want them listed", want)
 	}
 	if got, err := readFile(t, s, "d/up"); err != nil || got != "content" {
-		t.Errorf("d/up holds %q, %v", got, err)
+		t.Errorf("d/up: got %q, %v, want content", got, err)
 	}
 	// A directory and a single file as the source.
 	for subPath, path := range map[string]string{"d": "file", "d/file": "file", "dir": "file", "top": "top"} {
@@ -282,7 +282,7 @@ func TestLinks(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got, err := readFile(t, s, path); err != nil || got != "content" {
-			t.Errorf("%s: %s holds %q, %v", subPath, path, got, err)
+			t.Errorf("%s, %s: got %q, %v, want content", subPath, path, got, err)
 		}
 	}
 	for _, subPath := range []string{"nothing", "d/file/x", "out"} {
@@ -291,7 +291,7 @@ func TestLinks(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := s.List(t.Context(), source.Scope{}, func([]sheaf.Entry) error { return nil }); sheaf.ClassOf(err) != sheaf.NotFound {
-			t.Errorf("%s: %v", subPath, err)
+			t.Errorf("%s: got %v, want NotFound", subPath, err)
 		}
 	}
 }
@@ -336,13 +336,13 @@ func TestHostileBlocks(t *testing.T) {
 			})
 		}
 		if sheaf.ClassOf(err) != sheaf.Invalid {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: got %v, want Invalid", name, err)
 		}
 	}
 	for _, s := range []string{"", "x", "bafy", "Qm", "QmT78zSuBmuS4z925WZfrqQ1qHaJ56DQaTfyMUF7F8ff5",
 		"bafyreigh2akiscaildcqabsyg3dfr6chu3fgpregiymsck7e7aqa4s52zy" /* dag-cbor */, insecureCID(t)} {
 		if _, err := Parse(s); sheaf.ClassOf(err) != sheaf.Invalid {
-			t.Errorf("CID %q: %v", s, err)
+			t.Errorf("CID %q: got %v, want Invalid", s, err)
 		}
 	}
 	// A CID with embedded content.
@@ -355,7 +355,7 @@ func TestHostileBlocks(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got, err := readFile(t, s, inline.String()); err != nil || got != "inline" {
-		t.Errorf("an inline CID holds %q, %v", got, err)
+		t.Errorf("inline CID: got %q, %v, want inline", got, err)
 	}
 }
 
@@ -376,7 +376,7 @@ func FuzzDecode(f *testing.F) {
 		blocks := blockStore{}
 		c := blocks.put(t, cid.DagProtobuf, block)
 		if n, err := decode(c, block); err == nil && n.size < 0 {
-			t.Errorf("a size of %d", n.size)
+			t.Errorf("got the size %d, want it non-negative", n.size)
 		}
 	})
 }
@@ -394,14 +394,14 @@ func TestIncorrectSizes(t *testing.T) {
 			t.Fatal(err)
 		}
 		if all := sourcetest.List(t, s, source.Scope{}); len(all) != 1 || all[0].Size != listed {
-			t.Errorf("with %d in the directory: listed as %+v", size, all)
+			t.Errorf("declared size %d: got %+v, want one file of %d bytes", size, all, listed)
 		}
 		f, err := s.Open(t.Context(), "a", "cid:"+file.String())
 		if err != nil {
 			t.Fatal(err)
 		}
 		if got, err := io.ReadAll(f); err != nil || string(got) != content || f.Entry().Size != 100 {
-			t.Errorf("with %d in the directory: %d bytes, %v, %+v", size, len(got), err, f.Entry())
+			t.Errorf("declared size %d: got %d bytes, %v, %+v, want 100", size, len(got), err, f.Entry())
 		}
 	}
 }

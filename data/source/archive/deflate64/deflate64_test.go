@@ -48,14 +48,14 @@ func TestBlocks(t *testing.T) {
 			stream := deflate(t, level, want)
 			got, err := io.ReadAll(NewReader(iotest.HalfReader(bytes.NewReader(stream))))
 			if err != nil || !bytes.Equal(got, want) {
-				t.Errorf("%d bytes at level %d: %d came out: %v", size, level, len(got), err)
+				t.Errorf("%d bytes at level %d: got %d, %v, want the original", size, level, len(got), err)
 			}
 			for _, cut := range []int{1, 2, len(stream) / 2, len(stream) - 1} {
 				if cut >= len(stream) || cut < 1 {
 					continue
 				}
 				if _, err := io.ReadAll(NewReader(bytes.NewReader(stream[:cut]))); !errors.Is(err, io.ErrUnexpectedEOF) {
-					t.Errorf("%d bytes at level %d, cut at %d of %d: %v", size, level, cut, len(stream), err)
+					t.Errorf("%d bytes at level %d, cut at %d of %d: got %v, want io.ErrUnexpectedEOF", size, level, cut, len(stream), err)
 				}
 			}
 		}
@@ -127,7 +127,7 @@ func TestBeyondDeflate(t *testing.T) {
 	w.write(0, 7)
 	got, err := io.ReadAll(NewReader(bytes.NewReader(w.Bytes())))
 	if err != nil || !bytes.Equal(got, want) {
-		t.Errorf("%d bytes of %d: %v", len(got), len(want), err)
+		t.Errorf("got %d of %d bytes, %v, want the original", len(got), len(want), err)
 	}
 }
 
@@ -140,12 +140,12 @@ func TestCorrupt(t *testing.T) {
 		"too many codes of length": "\x05\x00\x92\x24\x49\x92\x24\x49\x92\x24",
 	} {
 		if _, err := io.ReadAll(NewReader(strings.NewReader(stream + strings.Repeat("\x00", 99)))); !errors.Is(err, ErrFormat) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: got %v, want ErrFormat", name, err)
 		}
 	}
 	broken := errors.New("the disk is gone")
 	if _, err := io.ReadAll(NewReader(iotest.ErrReader(broken))); !errors.Is(err, broken) {
-		t.Errorf("%v", err)
+		t.Errorf("got %v, want %v", err, broken)
 	}
 }
 
