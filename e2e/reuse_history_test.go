@@ -16,6 +16,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/minio/minio-go/v7"
+
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/e2e/harness"
 )
@@ -31,7 +33,9 @@ func TestReuseEqualsRerun(t *testing.T) {
 	root := t.TempDir()
 	write(t, filepath.Join(root, "ca.pem"), string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.Certificate().Raw})))
 	const sources = "file_root %q {}\nhttps \"127.0.0.1\" {\nprivate = true\nca_file = %q\n}"
-	a := startCombined(t, execOnly, fmt.Sprintf(sources, root, filepath.Join(root, "ca.pem")))
+	s3 := startS3Gateway(t, historyBucket)
+	a := startCombined(t, `drivers = ["exec", "wasm", "containerd"]`, s3Block(t, s3.url.String()),
+		fmt.Sprintf(sources, root, filepath.Join(root, "ca.pem")))
 	for n, c := range []struct {
 		name, split string
 		edits       [][]edit
@@ -42,16 +46,17 @@ func TestReuseEqualsRerun(t *testing.T) {
 		{"whole", "count = 2", [][]edit{fileEdits, linkEdits}},
 		{"rows", `split { sweep = { x = ["1", "CELL"] } }`, [][]edit{fileEdits[:2], rowEdits}},
 		{"web", `split { glob = "/*.txt" }`, [][]edit{webEdits}},
+		{"bucket", `split { glob = "/*.txt" }`, [][]edit{bucketEdits}},
+		{"module", "", [][]edit{moduleEdits}},
+		{"image", "", [][]edit{imageEdits}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			own := *a
 			own.T = t
 			h := newHistory(&own, c.name, filepath.Join(root, c.name), c.split)
-			h.web, h.url = web, s.URL
-			if c.name == "web" {
-				webEdits[0].apply(h)
-			}
+			h.web, h.url, h.s3 = web, s.URL, s3.client(t)
+			c.edits[0][0].apply(h) // the first edit of a kind also sets it up
 			var edits []edit
 			for _, group := range c.edits {
 				edits = append(edits, group...)
@@ -68,7 +73,10 @@ func TestReuseEqualsRerun(t *testing.T) {
 				}
 			}
 			// Staging has changed the files' change times, and the task appends to a file that it names.
-			h.run(h.name)
+			stderr := h.a.Run(h.arguments(h.name)...).Stderr
+			if got, want := strings.Contains(stderr, "-rerun"), h.template == historyJob; got != want {
+				t.Errorf("got a hint at -rerun: %v, want one only for exec\n%s", got, stderr)
+			}
 			if p := own.Status(h.lastRun()).Partitions; p.Reused != p.Total {
 				t.Errorf("without a change: got %+v, want all reused", p)
 			}
@@ -102,6 +110,11 @@ var fileEdits = []edit{
 	}},
 	{"add a first file", func(h *history) { h.put("current/0"+h.next()+".txt", h.next()) }},
 	{"overwrite the end of a large file", func(h *history) { h.put("current/large.txt", padding+h.next()) }},
+	{"overwrite the middle of a large file", func(h *history) {
+		content := []byte(read(h.a.T, h.path("current/large.txt")))
+		copy(content[len(content)/3:], h.next())
+		h.put("current/large.txt", string(content))
+	}},
 	{"replace a large file", func(h *history) {
 		content := []byte(read(h.a.T, h.path("current/large.txt")))
 		copy(content[len(content)/4:], h.next())
@@ -179,12 +192,14 @@ type history struct {
 	values                   map[string]string // of the placeholders in the job
 	versions, runs           int
 
+	template    string // of the job
+	s3          *minio.Client
 	web         *etagSite
-	url, served string // the site's, and the content of the file that the job reads there
+	url, served string // the site's, and the version that the job must read there, or in a bucket, module or image
 }
 
 func newHistory(a *harness.Agent, name, dir, split string) *history {
-	h := &history{a: a, name: name, dir: dir, split: split, source: filepath.Join(dir, "current")}
+	h := &history{a: a, name: name, dir: dir, split: split, template: historyJob, source: filepath.Join(dir, "current")}
 	h.values = map[string]string{"CELL": "2", "VARIABLE": "", "PARAMETER": "p", "SENT": "", "SUMMARY": "", "EXTRA": ""}
 	h.release(h.next())
 	h.command()
@@ -313,7 +328,7 @@ func (h *history) arguments(job string) []string {
 	for placeholder, value := range h.values {
 		pairs = append(pairs, placeholder, value)
 	}
-	content := strings.NewReplacer(pairs...).Replace(strings.NewReplacer("SPLIT", h.split, "REDUCE", reduce).Replace(historyJob))
+	content := strings.NewReplacer(pairs...).Replace(strings.NewReplacer("SPLIT", h.split, "REDUCE", reduce).Replace(h.template))
 	h.runs++
 	return []string{"job", "run", "-id", h.lastRun(), "-param", "day=" + h.values["PARAMETER"], jobspec(h.a.T, content)}
 }
