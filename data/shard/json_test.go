@@ -27,12 +27,14 @@ func TestJSONForms(t *testing.T) {
 		t.Errorf("got %s, want valid JSON", line)
 	}
 	v := View{Index: 3, Key: "k", Bytes: 8, Atoms: []Atom{{Path: "/a", Size: 5}, {Path: "/b", Size: 2}, {Path: "/c", Input: "in", Size: 1}}}
-	want = `{"index":3,"key":"k","bytes":8,"count":3,"atoms":[{"path":"/a","size":5,"dir":false,"input":""},{"path":"/c","size":1,"dir":false,"input":"in"}]}`
+	want = `{"index":3,"key":"k","bytes":8,"count":3,"atoms":[{"path":"/a","size":5,"dir":false,"input":""},` +
+		`{"path":"/c","size":1,"dir":false,"input":"in"}]}`
 	if got := AppendBrief(nil, &v); string(got) != want {
 		t.Errorf("brief:\n got %s\nwant %s", got, want)
 	}
 	file := AppendShardFile(nil, &s)
-	want = `{"key":"20\"22","atoms":[{"path":"/in/a b.txt","size":5,"dir":false,"digest":"stat:5:7","input":"in"},{"path":"/in/d","size":2,"dir":true,"digest":"tree:00","input":""}]}` +
+	want = `{"key":"20\"22","atoms":[{"path":"/in/a b.txt","size":5,"dir":false,"digest":"stat:5:7","input":"in"},` +
+		`{"path":"/in/d","size":2,"dir":true,"digest":"tree:00","input":""}]}` +
 		"\n" +
 		`{"key":"20\"22","atoms":[{"path_b64":"L2luL/8K","size":1,"dir":false,"digest":"stat:1:7","input":"in"}]}` + "\n" +
 		`{"key":"20\"22","atoms":[{"path":"/in/é\n` + "\x7f" + `","size":0,"dir":false,"digest":"","input":"in"}]}` + "\n"

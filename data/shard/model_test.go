@@ -184,7 +184,7 @@ func checkBatches(t *rapid.T, rule sheaf.Split, shards []sheaf.Shard, atoms []At
 		at += n
 		if rule.Partitions > 0 {
 			if fair := total/int64(len(shards)) + largest; s.Bytes() > fair {
-				t.Fatalf("shard %d has %d bytes of %d, in %d shards, the largest atom having %d",
+				t.Fatalf("shard %d: got %d of %d bytes in %d shards, want at most an even share and the largest atom, %d",
 					s.Index, s.Bytes(), total, len(shards), largest)
 			}
 			continue

@@ -143,7 +143,8 @@ func TestATaskSeesItsAtomsAndNoOthers(t *testing.T) {
 		{split("/in/two", "/bad*", 1), []string{"/in/two/bad\xff\nname=b"}},
 		{split("/in/one", "/", 1),
 			[]string{
-				"/in/one/d0/f0=one0 /in/one/d0/f1=one1 /in/one/d1/dirlink->../d0 /in/one/d1/f2=one2 /in/one/d1/f3=one3 /in/one/d1/link=one0",
+				"/in/one/d0/f0=one0 /in/one/d0/f1=one1 /in/one/d1/dirlink->../d0 " +
+					"/in/one/d1/f2=one2 /in/one/d1/f3=one3 /in/one/d1/link=one0",
 			}},
 	} {
 		for _, links := range []bool{true, false} {

@@ -127,7 +127,7 @@ func TestKindsOfTar(t *testing.T) {
 			continue
 		}
 		if got := contents(t, x); !maps.Equal(got, c.want) {
-			t.Errorf("%s holds %q, want %q", name, got, c.want)
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
 	}
 	for name, c := range map[string]struct {

@@ -11,9 +11,11 @@ import (
 
 // TestPages checks that the quick decoder of pages reads what a general one reads, or leaves the page to it.
 func TestPages(t *testing.T) {
-	object := `<Contents><Key>a/%sb</Key><LastModified>2026-01-01T00:00:00.000Z</LastModified><ETag>&quot;e&quot;</ETag><Owner><ID>Key</ID><Key>not this</Key></Owner><Size>%d</Size></Contents>`
+	object := `<Contents><Key>a/%sb</Key><LastModified>2026-01-01T00:00:00.000Z</LastModified><ETag>&quot;e&quot;</ETag>` +
+		`<Owner><ID>Key</ID><Key>not this</Key></Owner><Size>%d</Size></Contents>`
 	body := `<?xml version="1.0" encoding="UTF-8"?>
-<ListBucketResult xmlns="http://s3.amazonaws.com/doc/2006-03-01/"><Name>x</Name><Prefix/><EncodingType>url</EncodingType><IsTruncated>true</IsTruncated>
+<ListBucketResult xmlns="http://s3.amazonaws.com/doc/2006-03-01/"><Name>x</Name><Prefix/>
+ <EncodingType>url</EncodingType><IsTruncated>true</IsTruncated>
  <NextContinuationToken>1&amp;2==</NextContinuationToken>` + fmt.Sprintf(object, "%2B+", 1) + fmt.Sprintf(object, "%C3%A9",
 		12) + `<CommonPrefixes><Prefix>A/</Prefix></CommonPrefixes><CommonPrefixes><Prefix>a/c/</Prefix></CommonPrefixes>
 </ListBucketResult>`

@@ -277,7 +277,8 @@ func TestNoETag(t *testing.T) {
 	s := startService(t)
 	answer := func(w http.ResponseWriter, r *http.Request) bool {
 		_, _ = io.WriteString(w,
-			`<ListBucketResult><Name>data</Name><Contents><Key>in/a</Key><Size>3</Size><LastModified>2026-01-02T03:04:05Z</LastModified></Contents></ListBucketResult>`)
+			`<ListBucketResult><Name>data</Name><Contents><Key>in/a</Key><Size>3</Size>`+
+				`<LastModified>2026-01-02T03:04:05Z</LastModified></Contents></ListBucketResult>`)
 		return true
 	}
 	s.fail.Store(&answer)

@@ -223,7 +223,7 @@ func (h Harness) testRead(t *testing.T) {
 		}
 		want := map[string]string{"d/a": "0123456789"}[e.Path]
 		if got := readFile(t, s, e.Path, e.Identity()); got != want {
-			t.Errorf("%s holds %q, want %q", e.Path, got, want)
+			t.Errorf("%s: got %q, want %q", e.Path, got, want)
 		}
 	}
 	f, err := s.Open(t.Context(), "d/a", "")
