@@ -156,8 +156,8 @@ func (c *Core) Withdraw(node sheaf.NodeID, run sheaf.RunID, session uint64, limi
 		if e.Run != string(run) || e.Kind != wire.Kind_KIND_PARTITION {
 			continue
 		}
-		keep, taken := splitAt(e, max(count(e)-limit, 0))
-		if taken == nil {
+		keep, withdrawn := splitAt(e, max(count(e)-limit, 0))
+		if withdrawn == nil {
 			continue
 		}
 		if count(keep) == 0 {
@@ -165,9 +165,9 @@ func (c *Core) Withdraw(node sheaf.NodeID, run sheaf.RunID, session uint64, limi
 		} else {
 			b.queue[i] = keep
 		}
-		limit -= count(taken)
-		b.queued -= count(taken)
-		free = append(free, taken)
+		limit -= count(withdrawn)
+		b.queued -= count(withdrawn)
+		free = append(free, withdrawn)
 	}
 	return buildReleases(node, session, free, nil, false)
 }

@@ -114,20 +114,20 @@ func (c *Core) Hello(h *wire.Hello, snap *state.Snapshot) (Reconciliation, error
 // classify divides the executions that the client lists into valid and invalid ones, and counts the valid ones as delivered.
 func (b *nodeState) classify(e *wire.Executions, n *state.Node, snap *state.Snapshot, valid, invalid *[]*wire.Executions) {
 	r := snap.Run(sheaf.RunID(e.Run))
-	good, bad := emptyLike(e), emptyLike(e)
+	validItems, invalidItems := emptyLike(e), emptyLike(e)
 	each(e, func(x item) {
 		if r != nil && snap.Valid(r, x.kind, int(x.partition), x.attempt, n.Number) {
 			b.addSent(e.Run, x)
-			state.AppendExecution(good, int(x.partition), x.attempt)
+			state.AppendExecution(validItems, int(x.partition), x.attempt)
 		} else {
-			state.AppendExecution(bad, int(x.partition), x.attempt)
+			state.AppendExecution(invalidItems, int(x.partition), x.attempt)
 		}
 	})
-	if valid != nil && len(good.First) > 0 {
-		*valid = append(*valid, good)
+	if valid != nil && len(validItems.First) > 0 {
+		*valid = append(*valid, validItems)
 	}
-	if len(bad.First) > 0 {
-		*invalid = append(*invalid, bad)
+	if len(invalidItems.First) > 0 {
+		*invalid = append(*invalid, invalidItems)
 	}
 }
 

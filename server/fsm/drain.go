@@ -77,7 +77,7 @@ func (s *step) outputsOn(node uint32) int {
 	return n
 }
 
-// purge forgets a node. Rows still refer to its number, which reads as a node that is down permanently.
+// purge forgets a node. Rows still refer to its number, which reads as a node that is permanently down.
 func (s *step) purge(n *state.Node, c *ChangeNode_Purge) error {
 	if n.Status != sheaf.NodeDown {
 		return sheaf.Conflict.Errorf("node %s is %s", n.ID, n.Status).

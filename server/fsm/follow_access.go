@@ -169,7 +169,7 @@ func (s *step) closeNamespace(n *state.Namespace) {
 	}
 }
 
-// checkLocalWrite rejects to write a policy or namespace that this cluster replicates from another one. from is the cluster that the
+// checkLocalWrite rejects a write of a policy or namespace that this cluster replicates from another one. from is the cluster that the
 // existing one is from.
 func (s *step) checkLocalWrite(field, name, from string, deletes bool) error {
 	if s.Authority() == "" || deletes && from != s.Authority() {

@@ -127,7 +127,7 @@ func (s *step) sealManifest(c *SealManifest) error {
 	if r == nil {
 		return s.runNotFound(k.Run)
 	}
-	if m := r.Manifest; m.Sealed && m.Attempt == k.SplitAttempt && string(m.Root[:]) == string(k.Root) || listedBy(r.Run, k.SplitAttempt) {
+	if m := r.Manifest; m.Sealed && m.Attempt == k.SplitAttempt && string(m.Root[:]) == string(k.Root) || hasListed(r.Run, k.SplitAttempt) {
 		s.reply.Sealed, s.reply.Verdict = true, wire.Verdict_VERDICT_ALREADY
 		s.reply.Contiguous = k.Chunks
 		return nil
@@ -220,8 +220,8 @@ func (s *step) finishListing(r *state.RunTxn, k *wire.ManifestSeal) bool {
 	return last
 }
 
-// listedBy reports whether a split attempt has listed a group of inputs.
-func listedBy(r *state.Run, attempt uint32) bool {
+// hasListed reports whether a split attempt has listed a group of inputs.
+func hasListed(r *state.Run, attempt uint32) bool {
 	x := r.Spread
 	return x != nil && x.Listed > 0 && x.Writer == attempt && int(x.Chunks) == len(r.Manifest.Chunks)
 }

@@ -36,7 +36,7 @@ func (s *step) retryRun(c *RetryRun) error {
 	if r.Partitions == nil {
 		return s.retrySplit(r, c)
 	}
-	wanted, err := selection(r.Run, c)
+	wanted, err := selectedPartitions(r.Run, c)
 	if err != nil {
 		return err
 	}
@@ -121,8 +121,8 @@ func nothingToRetry(r *state.RunTxn, c *RetryRun) error {
 	return e
 }
 
-// selection returns the partitions that a retry names.
-func selection(r *state.Run, c *RetryRun) (sheaf.Ranges, error) {
+// selectedPartitions returns the partitions that a retry names.
+func selectedPartitions(r *state.Run, c *RetryRun) (sheaf.Ranges, error) {
 	n := r.Partitions.Len()
 	if c.Which == RetryRun_WHICH_FAILED && n > 0 {
 		return sheaf.Ranges{{First: 0, Last: n - 1}}, nil
@@ -156,7 +156,7 @@ func selection(r *state.Run, c *RetryRun) (sheaf.Ranges, error) {
 }
 
 // remainingFailures returns how many failed and cancelled partitions remain after a retry. If the run had finished, masked partitions that
-// the retry does not name become cancelled permanently.
+// the retry does not name are cancelled permanently.
 func (s *step) remainingFailures(r *state.RunTxn, wanted sheaf.Ranges, finished bool) int {
 	t := r.Table()
 	if finished {
@@ -211,8 +211,8 @@ func (s *step) retryLost(r *state.RunTxn) int {
 	return count
 }
 
-// uncommitted returns the row of a partition whose committed or reused output must be produced again.
-func uncommitted(row table.Row) table.Row {
+// invalidatedRow returns the row of a partition whose committed or reused output must be produced again.
+func invalidatedRow(row table.Row) table.Row {
 	row.State, row.StartedMs, row.Attempt, row.Node = sheaf.PartitionPending, 0, 0, 0
 	row.Generation++
 	row.Failures, row.Losses, row.Failure = 0, 0, sheaf.FailNone

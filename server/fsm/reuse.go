@@ -10,8 +10,8 @@ import (
 
 var pending = table.Set(sheaf.PartitionPending)
 
-// adoptOutputs reuses outputs that earlier runs produced from equal shards. The leader has compared the manifests and is trusted that the
-// shards are equal. Everything else is checked here. The reply reports how many outputs were reused.
+// adoptOutputs reuses outputs that earlier runs produced from equal shards. The leader has compared the manifests and found the shards
+// equal. Everything else is checked here. The reply reports how many outputs were reused.
 func (s *step) adoptOutputs(c *AdoptOutputs) error {
 	r := s.Run(sheaf.RunID(c.Run))
 	switch {
@@ -130,7 +130,7 @@ func (a *adoption) adopt(source *state.Run, first, count, sourceFirst uint32) {
 // invalidate makes this run produce an output again, whichever run produced it before. Merges and reduces of other runs that use this run's
 // outputs start again, since they may have read the lost output. A merge whose result is sealed continues.
 func (s *step) invalidate(r *state.RunTxn, i int, row table.Row) {
-	r.Table().Set(i, uncommitted(row))
+	r.Table().Set(i, invalidatedRow(row))
 	if !r.Job.Reuse {
 		return
 	}

@@ -193,20 +193,20 @@ func (s *step) setImageDigest(c *SetImageDigest) error {
 
 // stop ends all partitions of a run and fails the run. If why is empty, it is derived from the failures. Committed outputs are still
 // merged.
-func (s *step) stop(r *state.RunTxn, reason state.StopReason, why string) {
+func (s *step) stop(r *state.RunTxn, reason state.StopReason, message string) {
 	if r.Stop != state.StopNone || r.Status.Terminal() || r.Result.Publishing {
 		return
 	}
 	row := r.Change()
 	row.Stop = reason
 	row.Split.Drop()
-	if why == "" {
-		why = r.FailureSummary(r.Counts(), true)
+	if message == "" {
+		message = r.FailureSummary(r.Counts(), true)
 	}
-	row.Error = why
+	row.Error = message
 	s.dropBackups(r)
 	if r.Partitions == nil || r.Share != nil || r.Status == sheaf.RunMerging || r.Status == sheaf.RunReducing {
-		s.finish(r, sheaf.RunFailed, why)
+		s.finish(r, sheaf.RunFailed, message)
 		return
 	}
 	s.advance(r)

@@ -96,7 +96,7 @@ func (s *step) putStanding(old *state.Standing, c *WriteStanding) error {
 			x.NextMs = 0
 		}
 	}
-	if s.Level() >= level.Starts && stillDue(old, job, x.NextMs) {
+	if s.Level() >= level.Starts && keepsNextStart(old, job, x.NextMs) {
 		x.NextMs = old.NextMs
 	}
 	if old != nil && s.Level() >= level.Recovery {
@@ -131,9 +131,9 @@ func (s *step) carryOver(old, x *state.Standing, job *sheaf.Job, nextMs int64) {
 	}
 }
 
-// stillDue reports whether a job that changes keeps its next start: the schedule is the same, and the start is due but has not happened
-// yet. nextMs is the one after it.
-func stillDue(old *state.Standing, job *sheaf.Job, nextMs int64) bool {
+// keepsNextStart reports whether a job that changes keeps its next start: the schedule is the same, and the start is due but has not
+// happened yet. nextMs is the one after it.
+func keepsNextStart(old *state.Standing, job *sheaf.Job, nextMs int64) bool {
 	if old == nil || old.NextMs == 0 || old.NextMs >= nextMs {
 		return false
 	}

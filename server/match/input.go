@@ -18,14 +18,14 @@ type Input struct {
 // Inputs returns the inputs of a job, in order. The input of a reduce has no source: any client gets it from the
 // others.
 func Inputs(j *sheaf.Job) []Input {
-	var in []Input
+	var inputs []Input
 	for _, i := range j.Inputs {
 		if i.Source == "" {
 			continue
 		}
-		in = append(in, newRead(fmt.Sprintf("input %q", i.Name), i.Source))
+		inputs = append(inputs, newRead(fmt.Sprintf("input %q", i.Name), i.Source))
 	}
-	return in
+	return inputs
 }
 
 // newRead returns the requirement for reading a URL. A node that may read a file may also read it as a CAR file.

@@ -195,8 +195,8 @@ func TestRemoteInputs(t *testing.T) {
 		"https://example.org/x":    false, "https://127.0.0.1:1234/x": true, "https://127.0.0.2/x": false, "ipfs://logs-1/x": false,
 		"car:///data/x.car#/d": true, "car:///other/x.car": false,
 	} {
-		in := match.Inputs(&sheaf.Job{Inputs: []sheaf.Input{{Name: "in", Source: url}}})
-		if _, got := in[0].Source(n); got != want {
+		inputs := match.Inputs(&sheaf.Job{Inputs: []sheaf.Input{{Name: "in", Source: url}}})
+		if _, got := inputs[0].Source(n); got != want {
 			t.Errorf("%s: got %v, want %v", url, got, want)
 		}
 	}

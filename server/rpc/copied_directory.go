@@ -39,7 +39,7 @@ func (h *Hub) markCopied(node sheaf.NodeID) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if s := h.sessions[node]; s != nil {
-		s.copied = true
+		s.dirCopied = true
 	}
 }
 
@@ -48,8 +48,8 @@ func (h *Hub) markCopied(node sheaf.NodeID) {
 func (s *session) fenceCopy(ctx context.Context) error {
 	h := s.hub
 	h.mu.Lock()
-	copied := s.copied
-	s.copied = false
+	copied := s.dirCopied
+	s.dirCopied = false
 	h.mu.Unlock()
 	n := h.Snapshot().Node(s.node)
 	if !copied || n == nil {

@@ -42,9 +42,9 @@ type session struct {
 	cancel context.CancelCauseFunc
 	done   chan struct{} // closed by Hub.removeSession
 
-	open   bool   // guarded by Hub.mu: reconciled, so messages may be sent
-	stream uint64 // guarded by Hub.mu: its number in the core; 0 before Hello
-	copied bool   // guarded by Hub.mu: see Hub.markCopied
+	open      bool   // guarded by Hub.mu: reconciled, so messages may be sent
+	stream    uint64 // guarded by Hub.mu: its number in the core; 0 before Hello
+	dirCopied bool   // guarded by Hub.mu: see Hub.markCopied
 
 	mu           sync.Mutex
 	outbox       []*wire.FromServer // unsent messages, in order

@@ -116,14 +116,14 @@ func totalAtLevel(candidates []candidate, level float64) int {
 // failed them. If all other nodes are full they wait, since running work ends and frees capacity. The rest is cut in order, so that each
 // node gets few, long ranges. It returns the partitions that no node gets.
 func assignRanges(candidates []candidate, ready sheaf.Ranges, retries []Retry, otherNode bool) (rest sheaf.Ranges) {
-	var assigned, held sheaf.Ranges // retries that a node gets, and retries that wait
+	var assigned, delayed sheaf.Ranges // retries that a node gets, and retries that wait
 	if otherNode && len(candidates) > 1 {
 		next := 0
 		for _, x := range retries {
 			for first := x.Range.First; first <= x.Range.Last; {
 				c := nextOther(candidates, &next, x.Node)
 				if c == nil {
-					held = held.AddRange(first, x.Range.Last)
+					delayed = delayed.AddRange(first, x.Range.Last)
 					break
 				}
 				n := c.assign(first, x.Range.Last)
@@ -145,11 +145,11 @@ func assignRanges(candidates []candidate, ready sheaf.Ranges, retries []Retry, o
 			x.First += candidates[i].assign(x.First, x.Last)
 		}
 	}
-	subtract(ready, assigned, func(x sheaf.Range) { subtract(sheaf.Ranges{x}, held, assign) })
+	subtract(ready, assigned, func(x sheaf.Range) { subtract(sheaf.Ranges{x}, delayed, assign) })
 	for i := range candidates {
 		candidates[i].ranges = coalesce(candidates[i].ranges)
 	}
-	return coalesce(append(rest, held...))
+	return coalesce(append(rest, delayed...))
 }
 
 // coalesce sorts disjoint ranges and joins adjacent ones.

@@ -47,7 +47,7 @@ func (c *reasonSet) reasons() []Reason {
 
 // filter returns the nodes that can do the work, by ID, with their slots.
 func filter(r *Request) ([]candidate, Explanation) {
-	in, required := match.Inputs(r.Job), match.Of(r.Job)
+	inputs, required := match.Inputs(r.Job), match.Of(r.Job)
 	var rejected reasonSet
 	var candidates []candidate
 	for i := range r.Nodes {
@@ -60,7 +60,7 @@ func filter(r *Request) ([]candidate, Explanation) {
 		c.slots, c.limit = slots(n, r.Job)
 		candidates = append(candidates, c)
 	}
-	candidates = applyPin(r, candidates, in, &rejected)
+	candidates = applyPin(r, candidates, inputs, &rejected)
 	slices.SortFunc(candidates, func(a, b candidate) int { return cmp.Compare(a.ID, b.ID) })
 	return candidates, Explanation{Nodes: len(r.Nodes), Feasible: len(candidates), Reasons: rejected.reasons(),
 		Preferred: slices.Concat(penalizeFailing(candidates), penalizeBusyDevices(r, candidates), preferLocal(r, candidates))}
@@ -151,8 +151,8 @@ func rejectPublisher(r *Request, n *Node) (Code, string) {
 }
 
 // readsPrivateFiles reports whether the node reads an input from files that may look different on other nodes.
-func readsPrivateFiles(n *Node, in []match.Input) bool {
-	return slices.ContainsFunc(in, func(x match.Input) bool {
+func readsPrivateFiles(n *Node, inputs []match.Input) bool {
+	return slices.ContainsFunc(inputs, func(x match.Input) bool {
 		s, ok := x.Source(n.Node)
 		return ok && s.Scheme == "file" && !s.Shared
 	})
@@ -160,9 +160,9 @@ func readsPrivateFiles(n *Node, in []match.Input) bool {
 
 // applyPin keeps a run on one view of its files. After a node has listed them (the pin), only that node may work on the
 // run. If it read only shared directories, all nodes that share them may.
-func applyPin(r *Request, candidates []candidate, in []match.Input, rejected *reasonSet) []candidate {
+func applyPin(r *Request, candidates []candidate, inputs []match.Input, rejected *reasonSet) []candidate {
 	if r.Kind == Merge || r.Kind == Reduce || r.Bound != nil ||
-		!slices.ContainsFunc(in, func(x match.Input) bool { return x.Scheme == "file" }) {
+		!slices.ContainsFunc(inputs, func(x match.Input) bool { return x.Scheme == "file" }) {
 		return candidates
 	}
 	var regions []candidate // each region pins its own files
@@ -172,16 +172,16 @@ func applyPin(r *Request, candidates []candidate, in []match.Input, rejected *re
 		}
 		return c.Region
 	})
-	return append(applyLocalPin(r, candidates, in, rejected), regions...)
+	return append(applyLocalPin(r, candidates, inputs, rejected), regions...)
 }
 
 // applyLocalPin is applyPin for the nodes of this region.
-func applyLocalPin(r *Request, candidates []candidate, in []match.Input, rejected *reasonSet) []candidate {
+func applyLocalPin(r *Request, candidates []candidate, inputs []match.Input, rejected *reasonSet) []candidate {
 	pinIndex := slices.IndexFunc(r.Nodes, func(n Node) bool { return n.ID == r.Pin })
-	exclusive := pinIndex >= 0 && readsPrivateFiles(&r.Nodes[pinIndex], in)
+	exclusive := pinIndex >= 0 && readsPrivateFiles(&r.Nodes[pinIndex], inputs)
 	if r.Pin == "" && r.Kind == Partitions {
 		// No node has listed the files yet: the first node to work becomes the pin, unless the files are shared.
-		shared := slices.IndexFunc(candidates, func(c candidate) bool { return !readsPrivateFiles(c.Node, in) })
+		shared := slices.IndexFunc(candidates, func(c candidate) bool { return !readsPrivateFiles(c.Node, inputs) })
 		if shared < 0 && len(candidates) > 1 {
 			first := pick(Split, candidates).ID
 			return slices.DeleteFunc(candidates, func(c candidate) bool {
@@ -202,7 +202,7 @@ func applyLocalPin(r *Request, candidates []candidate, in []match.Input, rejecte
 		case exclusive || pinIndex < 0 && r.Pin != "":
 			rejected.add(Pinned, fmt.Sprintf("the run's files were listed by node %s and are not shared", r.Pin), c.ID)
 			return true
-		case readsPrivateFiles(c.Node, in) && len(candidates) > 1:
+		case readsPrivateFiles(c.Node, inputs) && len(candidates) > 1:
 			rejected.add(Pinned, "its directories are not shared, and the run uses shared ones", c.ID)
 			return true
 		}

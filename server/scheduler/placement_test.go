@@ -127,11 +127,11 @@ func writes(sources ...sheaf.NodeSource) func(*scheduler.Node) {
 // TestMergePublishesWhereItMayWrite: a merge that publishes goes to a node that may write there. If the result is in a directory that is
 // not shared, only the node that wrote it can finish.
 func TestMergePublishesWhereItMayWrite(t *testing.T) {
-	own, shared := sheaf.NodeSource{Scheme: "file", Root: "/out"}, sheaf.NodeSource{Scheme: "file", Root: "/mnt", Shared: true}
+	private, shared := sheaf.NodeSource{Scheme: "file", Root: "/out"}, sheaf.NodeSource{Scheme: "file", Root: "/mnt", Shared: true}
 	bucket := sheaf.NodeSource{Scheme: "s3", Root: "results-*", Shared: true}
 	nodes := []scheduler.Node{
-		node("a", func(n *scheduler.Node) { n.Sources = []sheaf.NodeSource{bucket, own, shared} }), // reads only
-		node("b", writes(own)), node("c", writes(own, shared)), node("d", writes(bucket)),
+		node("a", func(n *scheduler.Node) { n.Sources = []sheaf.NodeSource{bucket, private, shared} }), // reads only
+		node("b", writes(private)), node("c", writes(private, shared)), node("d", writes(bucket)),
 		node("e", writes(sheaf.NodeSource{Scheme: "car", Root: "/mnt/cars"})), // c may write there too, but no CAR files
 	}
 	for _, c := range []struct {

@@ -103,7 +103,7 @@ func count(p scheduler.Plan) map[sheaf.NodeID]int {
 
 func TestSpread(t *testing.T) {
 	busy := func(load float64) func(*scheduler.Node) { return func(n *scheduler.Node) { n.Load = load } }
-	held := func(bytes int64) func(*scheduler.Node) { return func(n *scheduler.Node) { n.CachedBytes = bytes } }
+	cached := func(bytes int64) func(*scheduler.Node) { return func(n *scheduler.Node) { n.CachedBytes = bytes } }
 	for _, c := range []struct {
 		name  string
 		ready int
@@ -112,7 +112,7 @@ func TestSpread(t *testing.T) {
 	}{
 		{"small runs are spread", 4, []scheduler.Node{node("a"), node("b")}, "map[a:2 b:2]"},
 		{"one partition", 1, []scheduler.Node{node("a"), node("b")}, "map[a:1]"},
-		{"the idle node first", 5, []scheduler.Node{node("a", busy(1)), node("b")}, "map[b:5]"},
+		{"idle node first", 5, []scheduler.Node{node("a", busy(1)), node("b")}, "map[b:5]"},
 		{"then both", 15, []scheduler.Node{node("a", busy(1)), node("b")}, "map[a:3 b:12]"},
 		{"many fill slots and lookahead", 1000, []scheduler.Node{node("a"), node("b")}, "map[a:20 b:20]"},
 		{"a fast node gets a second's work", 1000, []scheduler.Node{node("a", func(n *scheduler.Node) { n.Rate = 300 })}, "map[a:310]"},
@@ -120,10 +120,10 @@ func TestSpread(t *testing.T) {
 			"map[b:20]"},
 		{"a node that fails everything is throttled", 1000,
 			[]scheduler.Node{node("a", func(n *scheduler.Node) { n.Failed = 40 }), node("b")}, "map[a:1 b:20]"},
-		{"the node with the data first", 2, []scheduler.Node{node("a"), node("b", held(1<<30))}, "map[b:2]"},
-		{"locality is only a preference", 5, []scheduler.Node{node("a"), node("b", held(1<<30))}, "map[a:1 b:4]"},
-		{"less of the data, less of the work", 10, []scheduler.Node{node("a", held(1<<20)), node("b", held(1<<30))}, "map[a:4 b:6]"},
-		{"data does not make up for a busy node", 5, []scheduler.Node{node("a"), node("b", held(1<<30), busy(1))}, "map[a:5]"},
+		{"the node with the data first", 2, []scheduler.Node{node("a"), node("b", cached(1<<30))}, "map[b:2]"},
+		{"locality is only a preference", 5, []scheduler.Node{node("a"), node("b", cached(1<<30))}, "map[a:1 b:4]"},
+		{"less of the data, less of the work", 10, []scheduler.Node{node("a", cached(1<<20)), node("b", cached(1<<30))}, "map[a:4 b:6]"},
+		{"data does not make up for a busy node", 5, []scheduler.Node{node("a"), node("b", cached(1<<30), busy(1))}, "map[a:5]"},
 		{"a failing node comes last", 3, []scheduler.Node{node("a", penalizeFailing(0.2, 0)), node("b")}, "map[b:3]"},
 		{"a failing node gets the overflow", 13, []scheduler.Node{node("a", penalizeFailing(0.2, 0)), node("b")}, "map[a:1 b:12]"},
 		{"a failing node gets no lookahead", 1000, []scheduler.Node{node("a", penalizeFailing(0.2, 0)), node("b")}, "map[a:8 b:20]"},

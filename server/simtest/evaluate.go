@@ -97,8 +97,8 @@ func (l *leader) plan(r *state.Run) []*fsm.Placement {
 		return nil
 	}
 	for n := range snap.Nodes() {
-		why, _ := r.PrepareBlocked(n.Number, snap.TimeMs())
-		x := scheduler.Node{Node: &n.Node, Joined: n.Joined, Blocked: why, Assigned: snap.AssignedOn(r, n.Number), Slots: 2}
+		reason, _ := r.PrepareBlocked(n.Number, snap.TimeMs())
+		x := scheduler.Node{Node: &n.Node, Joined: n.Joined, Blocked: reason, Assigned: snap.AssignedOn(r, n.Number), Slots: 2}
 		for other := range snap.LiveRuns() {
 			x.Load += float64(snap.AssignedOn(other, n.Number)) / 4
 		}

@@ -60,19 +60,19 @@ func (l *ErrorLog) groupKey(e ErrorItem, byCause bool) (key string, mixed bool) 
 	if byCause {
 		prefix := key + generalize(e.Message) + causeMark
 		key = prefix + ">" + generalize(CauseLine(e.Stderr))
-		if l.index(key) < 0 && l.countPrefix(prefix) >= maxCauses {
+		if l.groupIndex(key) < 0 && l.countPrefix(prefix) >= maxCauses {
 			key, mixed = prefix+otherCauses, true
 		}
 	} else {
 		key += maskNumbers(e.Message)
 	}
-	if l.index(key) < 0 && len(l.Groups) >= MaxErrorGroups-1 {
+	if l.groupIndex(key) < 0 && len(l.Groups) >= MaxErrorGroups-1 {
 		return otherCauses, true
 	}
 	return key, mixed
 }
 
-func (l *ErrorLog) index(key string) int {
+func (l *ErrorLog) groupIndex(key string) int {
 	return slices.IndexFunc(l.Groups, func(g ErrorEntry) bool { return g.Key == key })
 }
 
@@ -97,7 +97,7 @@ func (r *RunTxn) Failed(i int, e ErrorItem) {
 	if mixed {
 		message = mixedPrefix + message
 	}
-	index := log.index(key)
+	index := log.groupIndex(key)
 	if index < 0 {
 		g := sheaf.ErrorGroup{Message: message}
 		if key != otherCauses && e.ExitCode >= 0 {
@@ -108,7 +108,7 @@ func (r *RunTxn) Failed(i int, e ErrorItem) {
 	}
 	entry := &log.Groups[index]
 	g := &entry.Group
-	g.Partitions = include(g.Partitions, i)
+	g.Partitions = addToRanges(g.Partitions, i)
 	if !byCause {
 		g.Count++
 		g.Example = cmp.Or(g.Example, e.Stderr)
@@ -137,7 +137,7 @@ func (r *RunTxn) Succeeded(i int) {
 	entry := &log.Groups[index]
 	g := &entry.Group
 	var dropped sheaf.Range
-	g.Partitions, dropped = exclude(g.Partitions, i)
+	g.Partitions, dropped = removeFromRanges(g.Partitions, i)
 	entry.remove(i)
 	for p := dropped.First; p <= dropped.Last && r.level >= level.Recovery; p++ {
 		if r.Table().Row(p).State != sheaf.PartitionFailed {
@@ -226,8 +226,8 @@ func (r *RunTxn) writableErrors() *ErrorLog {
 	return r.Errors
 }
 
-// include adds i to r, in place. A full list does not change.
-func include(r sheaf.Ranges, i int) sheaf.Ranges {
+// addToRanges adds i to r, in place. A full list does not change.
+func addToRanges(r sheaf.Ranges, i int) sheaf.Ranges {
 	pos, found := slices.BinarySearchFunc(r, i, func(x sheaf.Range, i int) int {
 		switch {
 		case x.Last < i:
@@ -258,8 +258,8 @@ func include(r sheaf.Ranges, i int) sheaf.Ranges {
 	return slices.Insert(r, pos, sheaf.Range{First: i, Last: i})
 }
 
-// exclude removes i from r, in place. A full list cannot split a range, and drops the part after i.
-func exclude(r sheaf.Ranges, i int) (rest sheaf.Ranges, dropped sheaf.Range) {
+// removeFromRanges removes i from r, in place. A full list cannot split a range, and drops the part after i.
+func removeFromRanges(r sheaf.Ranges, i int) (rest sheaf.Ranges, dropped sheaf.Range) {
 	none := sheaf.Range{First: 0, Last: -1}
 	pos := slices.IndexFunc(r, func(x sheaf.Range) bool { return i >= x.First && i <= x.Last })
 	if pos < 0 {

@@ -47,8 +47,8 @@ type Run struct {
 	// Rerun is set if the run reuses nothing although its job has reuse.
 	Rerun bool  `json:"rerun,omitempty"`
 	Reuse Reuse `json:"reuse,omitzero"`
-	// Invalidated counts the committed outputs that a run of a job with reuse has invalidated. While it is 0, everything that others reused
-	// from this run is still committed.
+	// Invalidated counts the invalidated outputs of a run whose job has reuse. While it is 0, everything that others reused from this run
+	// is still committed.
 	Invalidated int `json:"remade,omitempty"`
 	// Spread assigns partitions to regions; nil for a run of one region.
 	Spread *Spread `json:"spread,omitempty"`

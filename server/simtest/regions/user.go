@@ -193,8 +193,8 @@ func (u *user) final() {
 				c.Succeeded += c.Cancelled
 			}
 			choice := r.Job.Multiregion.Unreachable
-			whole := r.Status == sheaf.RunSucceeded && c.Succeeded == c.Total
-			if whole || hasIDClash(r) || len(r.Spread.Removed) > 0 ||
+			complete := r.Status == sheaf.RunSucceeded && c.Succeeded == c.Total
+			if complete || hasIDClash(r) || len(r.Spread.Removed) > 0 ||
 				choice == sheaf.UnreachableSkip && r.Status == sheaf.RunSucceeded && c.Succeeded+c.Failed == c.Total ||
 				choice == sheaf.UnreachableFail && r.Status == sheaf.RunFailed && r.Stop == state.StopRegion {
 				continue
