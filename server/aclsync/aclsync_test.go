@@ -26,8 +26,8 @@ type cluster struct {
 
 func newCluster(t *testing.T, id string) *cluster {
 	c := &cluster{t: t, m: fsm.New(state.New(&state.MemoryChunks{}))}
-	c.apply(&fsm.Command{Body: &fsm.Command_Bootstrap{Bootstrap: &fsm.Bootstrap{ClusterId: id}}})
-	c.apply(&fsm.Command{Body: &fsm.Command_RaiseLevel{RaiseLevel: &fsm.RaiseLevel{Level: level.Newest}}})
+	c.apply(fsm.NewCommand(&fsm.Bootstrap{ClusterId: id}))
+	c.apply(fsm.NewCommand(&fsm.RaiseLevel{Level: level.Newest}))
 	return c
 }
 
@@ -47,7 +47,7 @@ func (c *cluster) apply(x *fsm.Command) {
 
 func (c *cluster) write(w *fsm.WriteACL) {
 	c.t.Helper()
-	c.apply(&fsm.Command{Body: &fsm.Command_WriteAcl{WriteAcl: w}})
+	c.apply(fsm.NewCommand(w))
 }
 
 func (c *cluster) token(accessor string, global bool) {
@@ -72,7 +72,7 @@ func TestChangesFitIntoTheLog(t *testing.T) {
 	}
 	follow := func(changes *wire.AccessChanges) {
 		t.Helper()
-		local.apply(&fsm.Command{Body: &fsm.Command_FollowAccess{FollowAccess: &fsm.FollowAccess{Cluster: "there", Changes: changes}}})
+		local.apply(fsm.NewCommand(&fsm.FollowAccess{Cluster: "there", Changes: changes}))
 	}
 	follow(nil)
 	known, err := parseHello(followerHello(local.snap()))
@@ -117,12 +117,12 @@ func TestChangesFitIntoTheLog(t *testing.T) {
 func TestClosedNamespaces(t *testing.T) {
 	c := newCluster(t, "here")
 	f := &Follower{Snapshot: c.snap, Apply: func(_ context.Context, x *fsm.FollowAccess) error {
-		c.apply(&fsm.Command{Body: &fsm.Command_FollowAccess{FollowAccess: x}})
+		c.apply(fsm.NewCommand(x))
 		return nil
 	}}
 	secret := func(op fsm.WriteSecret_What) {
-		c.apply(&fsm.Command{Body: &fsm.Command_WriteSecret{WriteSecret: &fsm.WriteSecret{What: op, Namespace: "lab", Name: "key",
-			Sealed: []byte("x")}}})
+		c.apply(fsm.NewCommand(&fsm.WriteSecret{What: op, Namespace: "lab", Name: "key",
+			Sealed: []byte("x")}))
 	}
 	for _, x := range []*fsm.FollowAccess{
 		{Cluster: "there"},
@@ -151,7 +151,7 @@ func TestClosedNamespaces(t *testing.T) {
 func TestLaterVersions(t *testing.T) {
 	c := newCluster(t, "here")
 	follow := func(changes *wire.AccessChanges) {
-		c.apply(&fsm.Command{Body: &fsm.Command_FollowAccess{FollowAccess: &fsm.FollowAccess{Cluster: "there", Changes: changes}}})
+		c.apply(fsm.NewCommand(&fsm.FollowAccess{Cluster: "there", Changes: changes}))
 	}
 	follow(nil)
 	later := protowire.AppendVarint(protowire.AppendTag(nil, 99, protowire.VarintType), 1)

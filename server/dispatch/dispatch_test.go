@@ -22,10 +22,10 @@ type fixture struct {
 func newFixture(t *testing.T) *fixture {
 	b := &fixture{t: t, m: fsm.New(state.New(&state.MemoryChunks{})), core: dispatch.New()}
 	b.register("boot1")
-	b.apply(&fsm.Command{Body: &fsm.Command_RegisterJob{RegisterJob: &fsm.RegisterJob{Run: "r",
+	b.apply(fsm.NewCommand(&fsm.RegisterJob{Run: "r",
 		JobJson: []byte(
 			`{"name":"j","count":20,"retry":{"attempts":1,"delay":"0s","max_delay":"0s"},` +
-				`"task":{"kill_timeout":"0s"},"failure":{"tolerate":0}}`)}}})
+				`"task":{"kill_timeout":"0s"},"failure":{"tolerate":0}}`)}))
 	return b
 }
 
@@ -46,15 +46,15 @@ func (b *fixture) apply(c *fsm.Command) fsm.Reply {
 }
 
 func (b *fixture) register(boot string) uint64 {
-	return b.apply(&fsm.Command{Body: &fsm.Command_RegisterNode{RegisterNode: &fsm.RegisterNode{NodeJson: []byte(`{"id":"n"}`),
-		BootId: boot}}}).Session
+	return b.apply(fsm.NewCommand(&fsm.RegisterNode{NodeJson: []byte(`{"id":"n"}`),
+		BootId: boot})).Session
 }
 
 // place puts partitions first..first+count-1 on the node. It queues them only if known is set.
 func (b *fixture) place(first, count uint32, known bool) {
 	b.t.Helper()
-	p := b.apply(&fsm.Command{Body: &fsm.Command_ApplyPlan{ApplyPlan: &fsm.ApplyPlan{Placements: []*fsm.Placement{
-		{Run: "r", Node: "n", Session: b.snap().Node("n").Session, First: []uint32{first}, Count: []uint32{count}}}}}}).Placed[0]
+	p := b.apply(fsm.NewCommand(&fsm.ApplyPlan{Placements: []*fsm.Placement{
+		{Run: "r", Node: "n", Session: b.snap().Node("n").Session, First: []uint32{first}, Count: []uint32{count}}}})).Placed[0]
 	if p.Executions == nil {
 		b.t.Fatal(p.Reason)
 	}
@@ -66,7 +66,7 @@ func (b *fixture) place(first, count uint32, known bool) {
 func (b *fixture) release(all []*fsm.Release) {
 	b.t.Helper()
 	for _, r := range all {
-		b.core.Ended("n", b.apply(&fsm.Command{Body: &fsm.Command_Release{Release: r}}).Ended)
+		b.core.Ended("n", b.apply(fsm.NewCommand(r)).Ended)
 	}
 }
 
@@ -191,7 +191,7 @@ func TestInvalidExecutionsAreKilled(t *testing.T) {
 	b.want("start", rec.Start, "0-1@1")
 	b.want("sent", b.core.Next("n", 9, b.snap()), "")
 	b.want("kills before", b.core.Kills("n", b.snap()), "")
-	b.apply(&fsm.Command{Body: &fsm.Command_CancelRun{CancelRun: &fsm.CancelRun{Run: "r"}}})
+	b.apply(fsm.NewCommand(&fsm.CancelRun{Run: "r"}))
 	b.want("kills of a cancelled run", b.core.Kills("n", b.snap()), "0-1@1")
 	b.want("once", b.core.Kills("n", b.snap()), "")
 }
@@ -202,13 +202,13 @@ func TestRecordedResultsAreNotKilled(t *testing.T) {
 	b.hello("boot1", nil, nil, nil)
 	b.place(0, 3, true)
 	b.core.Next("n", 10, b.snap())
-	b.apply(&fsm.Command{Body: &fsm.Command_CommitPartitions{CommitPartitions: &fsm.CommitPartitions{Results: []*wire.Results{{
+	b.apply(fsm.NewCommand(&fsm.CommitPartitions{Results: []*wire.Results{{
 		Run: "r", Generation: 1, Node: "n", Session: b.snap().Node("n").Session, Partition: []uint32{0, 1}, Attempt: []uint32{1, 1},
 		Outcome: []byte{byte(sheaf.OutcomeSucceeded), byte(sheaf.OutcomeSucceeded)}, Failure: []byte{0, 0}, ExitCode: []int32{0, 0},
 		StartedMs: []int64{1, 1}, DurationMs: []uint32{1, 1}, CpuMs: []uint32{1, 1}, PeakMemoryKib: []uint32{1, 1},
 		Digest: make([]byte, 64),
-	}}}}})
-	b.apply(&fsm.Command{Body: &fsm.Command_CancelRun{CancelRun: &fsm.CancelRun{Run: "r"}}})
+	}}}))
+	b.apply(fsm.NewCommand(&fsm.CancelRun{Run: "r"}))
 	b.want("kills", b.core.Kills("n", b.snap()), "2@1")
 }
 
@@ -259,7 +259,7 @@ func TestHelloOfAnOldSession(t *testing.T) {
 			t.Errorf("%v: got %v, want Conflict", h, err)
 		}
 	}
-	b.apply(&fsm.Command{Body: &fsm.Command_NodeLost{NodeLost: &fsm.NodeLost{Node: "n", Session: 2}}})
+	b.apply(fsm.NewCommand(&fsm.NodeLost{Node: "n", Session: 2}))
 	if _, err := b.core.Hello(&wire.Hello{Node: "n", Session: 2, BootId: "boot1"}, b.snap()); err == nil {
 		t.Error("Hello of a lost node: got no error, want one")
 	}
@@ -270,15 +270,15 @@ func TestHelloOfAnOldSession(t *testing.T) {
 func TestReleasesFitCommands(t *testing.T) {
 	b := newFixture(t)
 	const n = 5000
-	b.apply(&fsm.Command{Body: &fsm.Command_RegisterJob{RegisterJob: &fsm.RegisterJob{Run: "wide",
+	b.apply(fsm.NewCommand(&fsm.RegisterJob{Run: "wide",
 		JobJson: []byte(
 			`{"name":"j","count":20000,"retry":{"attempts":1,"delay":"0s","max_delay":"0s"},` +
-				`"task":{"kill_timeout":"0s"},"failure":{"tolerate":0}}`)}}})
+				`"task":{"kill_timeout":"0s"},"failure":{"tolerate":0}}`)}))
 	p := &fsm.Placement{Run: "wide", Node: "n", Session: 1}
 	for i := range uint32(n) {
 		p.First, p.Count = append(p.First, 2*i), append(p.Count, 1)
 	}
-	b.apply(&fsm.Command{Body: &fsm.Command_ApplyPlan{ApplyPlan: &fsm.ApplyPlan{Placements: []*fsm.Placement{p}}}})
+	b.apply(fsm.NewCommand(&fsm.ApplyPlan{Placements: []*fsm.Placement{p}}))
 	b.register("boot2")
 	rec := b.hello("boot2", nil, nil, nil)
 	if len(rec.Release) < 2 {

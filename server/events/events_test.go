@@ -48,20 +48,18 @@ func (c *cluster) do(cmd *fsm.Command) fsm.Reply {
 
 func (c *cluster) node(id string) {
 	b, _ := json.Marshal(sheaf.Node{ID: sheaf.NodeID(id), Name: "host-" + id})
-	c.do(&fsm.Command{Body: &fsm.Command_RegisterNode{RegisterNode: &fsm.RegisterNode{NodeJson: b, BootId: "1"}}})
+	c.do(fsm.NewCommand(&fsm.RegisterNode{NodeJson: b, BootId: "1"}))
 }
 
 func (c *cluster) run(id string, count int) {
 	b, _ := json.Marshal(sheaf.Job{Name: "job", Namespace: "default", Count: count, Retry: sheaf.Retry{Attempts: 3}})
-	c.do(&fsm.Command{Body: &fsm.Command_RegisterJob{RegisterJob: &fsm.RegisterJob{Run: id, JobJson: b}}})
+	c.do(fsm.NewCommand(&fsm.RegisterJob{Run: id, JobJson: b}))
 }
 
 func (c *cluster) place(run, node string, first, count uint32) {
 	c.do(
-		&fsm.Command{
-			Body: &fsm.Command_ApplyPlan{ApplyPlan: &fsm.ApplyPlan{Placements: []*fsm.Placement{{Run: run, Node: node, Session: 1,
-				First: []uint32{first}, Count: []uint32{count}}}}},
-		})
+		fsm.NewCommand(&fsm.ApplyPlan{Placements: []*fsm.Placement{{Run: run, Node: node, Session: 1,
+			First: []uint32{first}, Count: []uint32{count}}}}))
 }
 
 // results commits one outcome for each partition.
@@ -81,7 +79,7 @@ func (c *cluster) results(run, node string, outcomes map[uint32]sheaf.Outcome) {
 			r.Text = append(r.Text, &wire.Text{Item: uint32(len(r.Partition) - 1), Message: "it broke"})
 		}
 	}
-	c.do(&fsm.Command{Body: &fsm.Command_CommitPartitions{CommitPartitions: &fsm.CommitPartitions{Results: []*wire.Results{r}}}})
+	c.do(fsm.NewCommand(&fsm.CommitPartitions{Results: []*wire.Results{r}}))
 }
 
 func outcomeMap(ok, failed []uint32) map[uint32]sheaf.Outcome {
@@ -122,14 +120,14 @@ func runLifecycle(c *cluster) {
 	c.place("r", "n1", 0, 4)
 	c.place("r", "n2", 4, 2)
 	c.results("r", "n1", outcomeMap([]uint32{0, 1, 3}, []uint32{2}))
-	c.do(&fsm.Command{Body: &fsm.Command_SetNodeEligibility{SetNodeEligibility: &fsm.SetNodeEligibility{Node: "n1"}}})
+	c.do(fsm.NewCommand(&fsm.SetNodeEligibility{Node: "n1"}))
 	c.results("r", "n1", outcomeMap([]uint32{0}, nil)) // reported before
-	c.do(&fsm.Command{Body: &fsm.Command_NodeLost{NodeLost: &fsm.NodeLost{Node: "n2", Session: 1}}})
-	c.do(&fsm.Command{Body: &fsm.Command_CancelRun{CancelRun: &fsm.CancelRun{Run: "r"}}})
-	c.do(&fsm.Command{Body: &fsm.Command_CancelRun{CancelRun: &fsm.CancelRun{Run: "nope"}}}) // rejected
-	c.do(&fsm.Command{Body: &fsm.Command_RetryRun{RetryRun: &fsm.RetryRun{Run: "r"}}})
-	c.do(&fsm.Command{Body: &fsm.Command_CancelRun{CancelRun: &fsm.CancelRun{Run: "r"}}})
-	c.do(&fsm.Command{Body: &fsm.Command_DeleteRun{DeleteRun: &fsm.DeleteRun{Run: "r"}}})
+	c.do(fsm.NewCommand(&fsm.NodeLost{Node: "n2", Session: 1}))
+	c.do(fsm.NewCommand(&fsm.CancelRun{Run: "r"}))
+	c.do(fsm.NewCommand(&fsm.CancelRun{Run: "nope"})) // rejected
+	c.do(fsm.NewCommand(&fsm.RetryRun{Run: "r"}))
+	c.do(fsm.NewCommand(&fsm.CancelRun{Run: "r"}))
+	c.do(fsm.NewCommand(&fsm.DeleteRun{Run: "r"}))
 }
 
 func TestLifecycle(t *testing.T) {
@@ -168,7 +166,7 @@ func TestDrainedNode(t *testing.T) {
 	c := newCluster(t)
 	change := func(n *fsm.ChangeNode) {
 		n.Node = "n1"
-		c.do(&fsm.Command{Body: &fsm.Command_ChangeNode{ChangeNode: n}})
+		c.do(fsm.NewCommand(n))
 	}
 	c.node("n1")
 	c.node("n2")
@@ -181,8 +179,8 @@ func TestDrainedNode(t *testing.T) {
 	change(&fsm.ChangeNode{Change: &fsm.ChangeNode_EndDrain_{EndDrain: &fsm.ChangeNode_EndDrain{Cancel: true}}})
 	change(&fsm.ChangeNode{Change: &fsm.ChangeNode_Drain_{Drain: &fsm.ChangeNode_Drain{}}})
 	move := &wire.Executions{Run: "r", Generation: 1, First: []uint32{0}, Count: []uint32{2}, Attempt: []uint32{1}}
-	c.do(&fsm.Command{Body: &fsm.Command_MoveOutputs{MoveOutputs: &fsm.MoveOutputs{From: "n1", To: "n2", Outputs: move}}})
-	c.do(&fsm.Command{Body: &fsm.Command_MoveOutputs{MoveOutputs: &fsm.MoveOutputs{From: "n1", To: "n2", Outputs: move}}}) // moves none
+	c.do(fsm.NewCommand(&fsm.MoveOutputs{From: "n1", To: "n2", Outputs: move}))
+	c.do(fsm.NewCommand(&fsm.MoveOutputs{From: "n1", To: "n2", Outputs: move})) // moves none
 	change(&fsm.ChangeNode{Change: &fsm.ChangeNode_EndDrain_{EndDrain: &fsm.ChangeNode_EndDrain{}}})
 	change(&fsm.ChangeNode{Change: &fsm.ChangeNode_Tell_{Tell: &fsm.ChangeNode_Tell{Avoided: true, Reason: "too much fails there"}}})
 	change(&fsm.ChangeNode{Change: &fsm.ChangeNode_Tell_{Tell: &fsm.ChangeNode_Tell{}}})

@@ -11,22 +11,22 @@ import (
 // TestNotifications: a notification that cannot be delivered makes events, so that alerts notice it; others make none.
 func TestNotifications(t *testing.T) {
 	c := newCluster(t)
-	c.do(&fsm.Command{Body: &fsm.Command_RaiseLevel{RaiseLevel: &fsm.RaiseLevel{Level: 3}}})
-	c.do(&fsm.Command{Body: &fsm.Command_WriteSecret{WriteSecret: &fsm.WriteSecret{Namespace: "default", Name: "hook",
-		Sealed: []byte("x")}}})
+	c.do(fsm.NewCommand(&fsm.RaiseLevel{Level: 3}))
+	c.do(fsm.NewCommand(&fsm.WriteSecret{Namespace: "default", Name: "hook",
+		Sealed: []byte("x")}))
 	const job = `{"name":"daily","namespace":"default","periodic":{"cron":"@daily"},"notify":[{"url_secret":"hook","on":["late"]}]}`
-	c.do(&fsm.Command{Body: &fsm.Command_WriteStanding{WriteStanding: &fsm.WriteStanding{Namespace: "default", Name: "daily",
-		JobJson: []byte(job), NextMs: 100}}})
+	c.do(fsm.NewCommand(&fsm.WriteStanding{Namespace: "default", Name: "daily",
+		JobJson: []byte(job), NextMs: 100}))
 	version := c.m.Store().Snapshot().Standing("default", "daily").Version
-	c.do(&fsm.Command{Body: &fsm.Command_StartStanding{StartStanding: &fsm.StartStanding{Namespace: "default", Name: "daily",
-		Version: version, DueMs: 100, NextMs: 200, Skip: "missed"}}})
+	c.do(fsm.NewCommand(&fsm.StartStanding{Namespace: "default", Name: "daily",
+		Version: version, DueMs: 100, NextMs: 200, Skip: "missed"}))
 	problem := func(p *fsm.NoticeProblem) {
-		c.do(&fsm.Command{Body: &fsm.Command_ConfirmNotices{ConfirmNotices: &fsm.ConfirmNotices{Problems: []*fsm.NoticeProblem{p}}}})
+		c.do(fsm.NewCommand(&fsm.ConfirmNotices{Problems: []*fsm.NoticeProblem{p}}))
 	}
 	problem(&fsm.NoticeProblem{Notice: 1, Problem: "status 503"})
 	problem(&fsm.NoticeProblem{Notice: 1, Problem: "status 503"})
 	problem(&fsm.NoticeProblem{Notice: 1, Problem: "status 503", GaveUp: true})
-	c.do(&fsm.Command{Body: &fsm.Command_ConfirmNotices{ConfirmNotices: &fsm.ConfirmNotices{Delivered: []uint64{1}}}})
+	c.do(fsm.NewCommand(&fsm.ConfirmNotices{Delivered: []uint64{1}}))
 	events, _, _ := c.log.Since(3, []sheaf.Topic{sheaf.TopicRun}, 100)
 	want := strings.TrimLeft(`
 4 run StandingStartSkipped daily reason=missed

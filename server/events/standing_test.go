@@ -11,17 +11,17 @@ import (
 // TestStandingJobs: each change of a standing job makes an event, and so does a start that is skipped.
 func TestStandingJobs(t *testing.T) {
 	c := newCluster(t)
-	c.do(&fsm.Command{Body: &fsm.Command_RaiseLevel{RaiseLevel: &fsm.RaiseLevel{Level: 2}}})
+	c.do(fsm.NewCommand(&fsm.RaiseLevel{Level: 2}))
 	write := func(eventType fsm.WriteStanding_What, job string) {
-		c.do(&fsm.Command{Body: &fsm.Command_WriteStanding{WriteStanding: &fsm.WriteStanding{What: eventType, Namespace: "default",
-			Name: "daily", JobJson: []byte(job), NextMs: 100}}})
+		c.do(fsm.NewCommand(&fsm.WriteStanding{What: eventType, Namespace: "default",
+			Name: "daily", JobJson: []byte(job), NextMs: 100}))
 	}
 	const job = `{"name":"daily","namespace":"default","periodic":{"cron":"@daily"}}`
 	write(fsm.WriteStanding_WHAT_PUT, job)
 	write(fsm.WriteStanding_WHAT_PUT, `{"name":"daily","namespace":"default","priority":60,"periodic":{"cron":"@daily"}}`)
 	version := c.m.Store().Snapshot().Standing("default", "daily").Version
-	c.do(&fsm.Command{Body: &fsm.Command_StartStanding{StartStanding: &fsm.StartStanding{Namespace: "default", Name: "daily",
-		Version: version, DueMs: 100, NextMs: 200, Skip: "missed"}}})
+	c.do(fsm.NewCommand(&fsm.StartStanding{Namespace: "default", Name: "daily",
+		Version: version, DueMs: 100, NextMs: 200, Skip: "missed"}))
 	write(fsm.WriteStanding_WHAT_PAUSE, "")
 	write(fsm.WriteStanding_WHAT_RESUME, "")
 	write(fsm.WriteStanding_WHAT_DELETE, "")

@@ -61,8 +61,7 @@ func (s *session) fenceCopy(ctx context.Context) error {
 	}
 	h.Logger.Warn("rejecting a copy of a node's data directory that is in use elsewhere", "node", n.ID, "name", n.Name,
 		"address", n.Address)
-	if _, err := h.propose(ctx,
-		&fsm.Command{Body: &fsm.Command_RegisterNode{RegisterNode: &fsm.RegisterNode{NodeJson: data, BootId: s.boot}}}); err != nil {
+	if _, err := h.propose(ctx, fsm.NewCommand(&fsm.RegisterNode{NodeJson: data, BootId: s.boot})); err != nil {
 		return fmt.Errorf("register node %s again: %w", s.node, err)
 	}
 	h.CloseOutdated(s.node)

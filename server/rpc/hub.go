@@ -263,7 +263,7 @@ func (h *Hub) GiveUp(ctx context.Context, run sheaf.RunID, node sheaf.NodeID, ba
 func (h *Hub) free(ctx context.Context, n *state.Node, free []*wire.Executions) error {
 	node := n.ID
 	for _, c := range dispatch.Free(node, n.Session, free) {
-		reply, err := h.propose(ctx, &fsm.Command{Body: &fsm.Command_Release{Release: c}})
+		reply, err := h.propose(ctx, fsm.NewCommand(c))
 		if err != nil {
 			return fmt.Errorf("end the executions on node %s: %w", node, err)
 		}

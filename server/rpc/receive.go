@@ -81,7 +81,7 @@ func (s *session) handleRetracted(ctx context.Context, t *wire.TakenBack) error 
 	releases := s.hub.core.Retracted(s.node, t)
 	s.hub.mu.Unlock()
 	for _, r := range releases {
-		if _, err := s.hub.propose(ctx, &fsm.Command{Body: &fsm.Command_Release{Release: r}}); err != nil {
+		if _, err := s.hub.propose(ctx, fsm.NewCommand(r)); err != nil {
 			return fmt.Errorf("release the executions that node %s returned: %w", s.node, err)
 		}
 	}

@@ -23,8 +23,7 @@ func (h *Hub) RegisterRegion(ctx context.Context, region string, req *wire.Regis
 		return nil, fmt.Errorf("describe region %s: %w", region, err)
 	}
 	now := time.Now()
-	reply, err := h.propose(ctx,
-		&fsm.Command{Body: &fsm.Command_RegisterNode{RegisterNode: &fsm.RegisterNode{NodeJson: b, BootId: req.BootId, Region: region}}})
+	reply, err := h.propose(ctx, fsm.NewCommand(&fsm.RegisterNode{NodeJson: b, BootId: req.BootId, Region: region}))
 	if err != nil {
 		return nil, fmt.Errorf("register region %s: %w", region, err)
 	}
@@ -91,9 +90,9 @@ func (s *session) invalidateOutputs(ctx context.Context, lost []*wire.Executions
 			}
 			part := &wire.Executions{Run: e.Run, Generation: e.Generation, First: e.First[lo:hi], Count: e.Count[lo:hi],
 				Attempt: e.Attempt[lo:hi]}
-			_, err := s.hub.propose(ctx, &fsm.Command{Body: &fsm.Command_InvalidateOutput{InvalidateOutput: &fsm.InvalidateOutput{
+			_, err := s.hub.propose(ctx, fsm.NewCommand(&fsm.InvalidateOutput{
 				Outputs: part, Reason: fmt.Sprintf("region %s no longer has it", s.region), Note: true,
-			}}})
+			}))
 			if class := sheaf.ClassOf(err); err != nil && class != sheaf.Conflict && class != sheaf.NotFound {
 				return fmt.Errorf("invalidate lost outputs of run %s: %w", e.Run, err)
 			}

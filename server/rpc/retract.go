@@ -37,7 +37,7 @@ func (h *Hub) TakeBack(ctx context.Context, node sheaf.NodeID, run sheaf.RunID, 
 	}
 	h.mu.Unlock()
 	for _, c := range free {
-		if _, err := h.propose(ctx, &fsm.Command{Body: &fsm.Command_Release{Release: c}}); err != nil {
+		if _, err := h.propose(ctx, fsm.NewCommand(c)); err != nil {
 			var rejection *sheaf.Error
 			if errors.As(err, &rejection) && (rejection.Class == sheaf.NotFound || rejection.Class == sheaf.Conflict) {
 				return nil // the session has ended: the next one reconciles

@@ -85,8 +85,7 @@ func (s *Service) register(ctx context.Context, req *wire.RegisterRequest) (*wir
 		return nil, err
 	}
 	now := time.Now()
-	reply, err := h.propose(ctx,
-		&fsm.Command{Body: &fsm.Command_RegisterNode{RegisterNode: &fsm.RegisterNode{NodeJson: req.NodeJson, BootId: req.BootId}}})
+	reply, err := h.propose(ctx, fsm.NewCommand(&fsm.RegisterNode{NodeJson: req.NodeJson, BootId: req.BootId}))
 	if err != nil {
 		return nil, fmt.Errorf("register node %s: %w", n.ID, err)
 	}
@@ -216,7 +215,7 @@ func (s *Service) SealResult(ctx context.Context, req *wire.SealResultRequest) (
 	if err := authorizeNode(ctx, h.Snapshot(), sheaf.NodeID(req.Node)); err != nil {
 		return nil, unaryStatus(ctx, err)
 	}
-	reply, err := h.propose(ctx, &fsm.Command{Body: &fsm.Command_SealResult{SealResult: &fsm.SealResult{Request: req}}})
+	reply, err := h.propose(ctx, fsm.NewCommand(&fsm.SealResult{Request: req}))
 	if reply.Verdict != wire.Verdict_VERDICT_UNKNOWN {
 		return &wire.SealResultResponse{Verdict: reply.Verdict}, nil
 	}

@@ -184,7 +184,7 @@ func (s *session) serve(ctx context.Context, st stream, hello *wire.Hello) error
 		return err
 	}
 	for _, r := range slices.Concat(s.freeUnstarted(rec.Release), rec.Release) {
-		if _, err := h.propose(ctx, &fsm.Command{Body: &fsm.Command_Release{Release: r}}); err != nil {
+		if _, err := h.propose(ctx, fsm.NewCommand(r)); err != nil {
 			return fmt.Errorf("reconcile with node %s: %w", s.node, err)
 		}
 	}

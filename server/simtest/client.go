@@ -101,7 +101,7 @@ func (c *client) register() {
 	}
 	boot := c.bootID()
 	c.w.call(c, func(l *leader) {
-		l.propose(&fsm.Command{Body: &fsm.Command_RegisterNode{RegisterNode: &fsm.RegisterNode{NodeJson: node, BootId: boot}}},
+		l.propose(fsm.NewCommand(&fsm.RegisterNode{NodeJson: node, BootId: boot}),
 			func(r fsm.Reply) {
 				c.w.respond(c, func() {
 					if c.registration == registration && c.stream == nil && r.Session > c.session {
@@ -204,7 +204,7 @@ func (c *client) retract(t *wire.TakeBack) {
 	s := c.stream
 	s.up(func(l *leader) {
 		for _, r := range l.core.Retracted(s.node, &wire.TakenBack{Id: t.Id, Dropped: list}) {
-			l.propose(&fsm.Command{Body: &fsm.Command_Release{Release: r}}, nil)
+			l.propose(fsm.NewCommand(r), nil)
 		}
 	})
 }

@@ -37,7 +37,7 @@ func (l *leader) evaluate() {
 
 // place proposes a plan and queues the executions that were placed.
 func (l *leader) place(plan []*fsm.Placement, done func(placed int)) {
-	l.propose(&fsm.Command{Body: &fsm.Command_ApplyPlan{ApplyPlan: &fsm.ApplyPlan{Placements: plan}}}, func(r fsm.Reply) {
+	l.propose(fsm.NewCommand(&fsm.ApplyPlan{Placements: plan}), func(r fsm.Reply) {
 		n := 0
 		for i, p := range r.Placed {
 			if p.Executions != nil {
@@ -135,7 +135,7 @@ func (l *leader) retract(run sheaf.RunID) {
 	}
 	for _, s := range l.streams {
 		for _, x := range l.core.Withdraw(s.node, run, s.session, r.UnderWay()) {
-			l.propose(&fsm.Command{Body: &fsm.Command_Release{Release: x}}, nil)
+			l.propose(fsm.NewCommand(x), nil)
 		}
 		if t := l.core.Retract(s.node, run, r.Generation, uint32(r.UnderWay())); t != nil {
 			s.down(func(c *client) { c.retract(t) })
@@ -156,8 +156,8 @@ func (l *leader) mergeable(r *state.Run) bool {
 		}
 	}
 	if len(lost.First) > 0 {
-		l.propose(&fsm.Command{Body: &fsm.Command_InvalidateOutput{InvalidateOutput: &fsm.InvalidateOutput{Outputs: lost,
-			Reason: "whoever made it lacks it"}}}, nil)
+		l.propose(fsm.NewCommand(&fsm.InvalidateOutput{Outputs: lost,
+			Reason: "whoever made it lacks it"}), nil)
 		return false
 	}
 	for _, c := range r.NodeCounts() {
@@ -173,8 +173,8 @@ func (l *leader) mergeable(r *state.Run) bool {
 		for i, row := range r.Partitions.RowsOn(sheaf.PartitionSucceeded, c.Node) {
 			state.AppendExecution(lost, i, row.Attempt)
 		}
-		l.propose(&fsm.Command{Body: &fsm.Command_InvalidateOutput{InvalidateOutput: &fsm.InvalidateOutput{Outputs: lost,
-			Reason: "its node is gone"}}}, nil)
+		l.propose(fsm.NewCommand(&fsm.InvalidateOutput{Outputs: lost,
+			Reason: "its node is gone"}), nil)
 	}
 	if e := r.Reduce; e.Done {
 		if n := snap.NodeByNumber(e.Node); n.Status != sheaf.NodeReady {
@@ -182,8 +182,8 @@ func (l *leader) mergeable(r *state.Run) bool {
 			if snap.TimeMs()-n.LostMs >= graceMs {
 				lost := &wire.Executions{Run: string(r.ID), Generation: r.Generation}
 				state.AppendExecution(lost, r.Partitions.Len(), e.Attempt)
-				l.propose(&fsm.Command{Body: &fsm.Command_InvalidateOutput{InvalidateOutput: &fsm.InvalidateOutput{Outputs: lost,
-					Reason: "its node is gone"}}}, nil)
+				l.propose(fsm.NewCommand(&fsm.InvalidateOutput{Outputs: lost,
+					Reason: "its node is gone"}), nil)
 			}
 		}
 	}
@@ -214,7 +214,7 @@ func (l *leader) mitigate(snap *state.Snapshot) {
 		if s := l.streams; len(s) > 0 && w.chance(3) {
 			from := s[w.rng.IntN(len(s))]
 			for _, x := range l.core.Withdraw(from.node, r.ID, from.session, 2) {
-				l.propose(&fsm.Command{Body: &fsm.Command_Release{Release: x}}, nil)
+				l.propose(fsm.NewCommand(x), nil)
 			}
 			if t := l.core.Retract(from.node, r.ID, r.Generation, uint32(w.between(1, 4))); t != nil {
 				from.down(func(c *client) { c.retract(t) })

@@ -49,11 +49,11 @@ func (w *world) elect() {
 		l.lastContact[n.ID] = w.now // one full period forevery known node
 	}
 	if w.snap().Cluster().ID == "" {
-		l.propose(&fsm.Command{Body: &fsm.Command_Bootstrap{Bootstrap: &fsm.Bootstrap{ClusterId: "c1", Region: "here"}}}, nil)
+		l.propose(fsm.NewCommand(&fsm.Bootstrap{ClusterId: "c1", Region: "here"}), nil)
 	}
 	for _, name := range namespaces {
 		if w.snap().Namespace(name) == nil {
-			l.propose(&fsm.Command{Body: &fsm.Command_WriteNamespace{WriteNamespace: &fsm.WriteNamespace{Name: name}}}, nil)
+			l.propose(fsm.NewCommand(&fsm.WriteNamespace{Name: name}), nil)
 		}
 	}
 	l.tick()
@@ -227,13 +227,13 @@ func (l *leader) tick() {
 	snap := w.snap()
 	now := l.baseTimeMs + w.now - l.startMs
 	if d := snap.NextDeadlineMs(); d > 0 && d <= now || now-snap.TimeMs() > 500 {
-		l.propose(&fsm.Command{Body: &fsm.Command_AdvanceTime{AdvanceTime: &fsm.AdvanceTime{}}}, nil)
+		l.propose(fsm.NewCommand(&fsm.AdvanceTime{}), nil)
 	}
 	for n := range snap.Nodes() {
 		if n.Status == sheaf.NodeReady && w.now-l.lastContact[n.ID] > leaseMs {
 			l.lastContact[n.ID] = w.now
-			l.propose(&fsm.Command{Body: &fsm.Command_NodeLost{NodeLost: &fsm.NodeLost{Node: string(n.ID), Session: n.Session,
-				Reason: "silent"}}}, func(r fsm.Reply) {
+			l.propose(fsm.NewCommand(&fsm.NodeLost{Node: string(n.ID), Session: n.Session,
+				Reason: "silent"}), func(r fsm.Reply) {
 				if current := w.snap().Node(n.ID); current.Status == sheaf.NodeDown {
 					l.core.Lost(n.ID)
 					if s := l.streamOf(n.ID); s != nil {
@@ -266,7 +266,7 @@ func (l *leader) commit(x *wire.Results, from *stream) {
 		}
 		results, streams := l.results, l.resultStreams
 		l.results, l.resultStreams, l.flushing = nil, nil, false
-		l.propose(&fsm.Command{Body: &fsm.Command_CommitPartitions{CommitPartitions: &fsm.CommitPartitions{Results: results}}},
+		l.propose(fsm.NewCommand(&fsm.CommitPartitions{Results: results}),
 			func(r fsm.Reply) {
 				for i, a := range r.Answers {
 					if s := streams[i]; s != nil {
@@ -301,6 +301,6 @@ func (l *leader) hello(s *stream, h *wire.Hello) {
 	l.streams = append(l.streams, s)
 	s.down(func(c *client) { c.welcome(rec.Kill, rec.Start) })
 	for _, x := range rec.Release {
-		l.propose(&fsm.Command{Body: &fsm.Command_Release{Release: x}}, nil)
+		l.propose(fsm.NewCommand(x), nil)
 	}
 }

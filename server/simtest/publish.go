@@ -108,7 +108,7 @@ func (c *client) seal(x execution, req *wire.SealResultRequest, sealed, supersed
 		k := &wire.SealResultRequest{Run: req.Run, Generation: req.Generation, MergeAttempt: req.MergeAttempt, Digest: req.Digest,
 			Published: req.Published, Node: string(c.id), Session: c.session}
 		w.call(c, func(l *leader) {
-			l.propose(&fsm.Command{Body: &fsm.Command_SealResult{SealResult: &fsm.SealResult{Request: k}}}, func(r fsm.Reply) {
+			l.propose(fsm.NewCommand(&fsm.SealResult{Request: k}), func(r fsm.Reply) {
 				w.respond(c, func() {
 					if answered || !c.isRunning(x) || r.Verdict == wire.Verdict_VERDICT_RESEND {
 						return

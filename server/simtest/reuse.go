@@ -54,7 +54,7 @@ func (l *leader) compareRuns() {
 			}
 			c.Sources = append(c.Sources, x)
 		}
-		l.propose(&fsm.Command{Body: &fsm.Command_AdoptOutputs{AdoptOutputs: c}}, nil)
+		l.propose(fsm.NewCommand(c), nil)
 	}
 }
 

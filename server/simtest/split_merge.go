@@ -142,8 +142,8 @@ func (c *client) merge(x execution) {
 			}
 		}
 		if len(lost.First) > 0 { // a node reports missing outputs
-			l.propose(&fsm.Command{Body: &fsm.Command_InvalidateOutput{InvalidateOutput: &fsm.InvalidateOutput{Outputs: lost,
-				Reason: "gone"}}}, nil)
+			l.propose(fsm.NewCommand(&fsm.InvalidateOutput{Outputs: lost,
+				Reason: "gone"}), nil)
 			return
 		}
 		digest := resultDigest(snap, r)
@@ -158,7 +158,7 @@ func (c *client) merge(x execution) {
 		req := &wire.SealResultRequest{Run: x.run, MergeAttempt: x.attempt, Digest: digest[:], Node: string(c.id), Session: c.session}
 		w.after(w.between(1, 200), func() {
 			w.call(c, func(l *leader) {
-				l.propose(&fsm.Command{Body: &fsm.Command_SealResult{SealResult: &fsm.SealResult{Request: req}}}, func(rep fsm.Reply) {
+				l.propose(fsm.NewCommand(&fsm.SealResult{Request: req}), func(rep fsm.Reply) {
 					w.respond(c, func() {
 						if rep.Verdict == wire.Verdict_VERDICT_RESEND || !c.isRunning(x) {
 							return

@@ -62,43 +62,43 @@ func (u *user) act() {
 	case 6: // submit the same job again, or another one with the same ID
 		u.put(r, r.acked && w.chance(3))
 	case 7:
-		u.propose(&fsm.Command{Body: &fsm.Command_CancelRun{CancelRun: &fsm.CancelRun{Run: r.id}}})
+		u.propose(fsm.NewCommand(&fsm.CancelRun{Run: r.id}))
 	case 8, 9, 10, 11:
 		c := &fsm.RetryRun{Run: r.id, Which: fsm.RetryRun_Which(w.rng.IntN(3))}
 		if c.Which == fsm.RetryRun_WHICH_PARTITIONS {
 			c.First, c.Count = []uint32{uint32(w.rng.IntN(6))}, []uint32{uint32(w.rng.IntN(5))}
 		}
 		w.out.Retries++
-		u.propose(&fsm.Command{Body: &fsm.Command_RetryRun{RetryRun: c}})
+		u.propose(fsm.NewCommand(c))
 	case 12:
 		node := w.clients[w.rng.IntN(len(w.clients))].id
 		c := eligible(node)
 		c.GetSetNodeEligibility().Eligible = w.chance(2)
 		u.propose(c)
 	case 13:
-		u.propose(&fsm.Command{Body: &fsm.Command_SetImageDigest{SetImageDigest: &fsm.SetImageDigest{Run: r.id,
-			Digest: fmt.Sprintf("sha256:%d", w.rng.IntN(2))}}})
+		u.propose(fsm.NewCommand(&fsm.SetImageDigest{Run: r.id,
+			Digest: fmt.Sprintf("sha256:%d", w.rng.IntN(2))}))
 	case 14:
 		node := w.clients[w.rng.IntN(len(w.clients))]
 		c := &fsm.NodePrepareFailed{Run: r.id, Node: string(node.id), Session: node.session, Error: "no such image", Invalid: w.chance(8)}
 		if s := w.snap().Run(sheaf.RunID(r.id)); s != nil && s.Status == sheaf.RunReducing {
 			c.Kind = wire.Kind_KIND_REDUCE
 		}
-		u.propose(&fsm.Command{Body: &fsm.Command_NodePrepareFailed{NodePrepareFailed: c}})
+		u.propose(fsm.NewCommand(c))
 	case 16, 17, 18:
 		u.propose(u.adjust(r.id))
 	case 15:
 		if s := w.snap().Run(sheaf.RunID(r.id)); s != nil && s.Status.Terminal() && w.chance(2) {
 			if free, _ := w.snap().Deletable([]sheaf.RunID{s.ID}); len(free) == 0 { // rejected, unless nobody needs it by then
-				u.propose(&fsm.Command{Body: &fsm.Command_DeleteRun{DeleteRun: &fsm.DeleteRun{Run: r.id}}})
+				u.propose(fsm.NewCommand(&fsm.DeleteRun{Run: r.id}))
 				r.deleted = true
 				return
 			}
 			r.deleted = true
-			u.propose(&fsm.Command{Body: &fsm.Command_DeleteRun{DeleteRun: &fsm.DeleteRun{Run: r.id}}})
+			u.propose(fsm.NewCommand(&fsm.DeleteRun{Run: r.id}))
 			id := r.id
 			w.after(w.between(100, 3000), func() { // by then no submission of it is in transit
-				u.propose(&fsm.Command{Body: &fsm.Command_ReapRuns{ReapRuns: &fsm.ReapRuns{Runs: []string{id}}}})
+				u.propose(fsm.NewCommand(&fsm.ReapRuns{Runs: []string{id}}))
 			})
 		}
 	}
@@ -121,7 +121,7 @@ func (u *user) adjust(run string) *fsm.Command {
 		c.Parallelism = &n
 	}
 	w.out.Changes++
-	return &fsm.Command{Body: &fsm.Command_ChangeRun{ChangeRun: c}}
+	return fsm.NewCommand(c)
 }
 
 // resumeAll releases all paused runs after the faults have ended.
@@ -129,7 +129,7 @@ func (u *user) resumeAll() {
 	held := false
 	for r := range u.w.snap().LiveRuns() {
 		if r.Paused() {
-			u.propose(&fsm.Command{Body: &fsm.Command_ChangeRun{ChangeRun: &fsm.ChangeRun{Run: string(r.ID), Held: &held}}})
+			u.propose(fsm.NewCommand(&fsm.ChangeRun{Run: string(r.ID), Held: &held}))
 		}
 	}
 	u.w.after(500, u.resumeAll)
@@ -244,8 +244,8 @@ func (u *user) put(r *submission, other bool) {
 		return
 	}
 	answered := false
-	l.propose(&fsm.Command{Body: &fsm.Command_RegisterJob{RegisterJob: &fsm.RegisterJob{Run: id, JobJson: body, Held: r.held,
-		Rerun: r.rerun}}}, func(rep fsm.Reply) {
+	l.propose(fsm.NewCommand(&fsm.RegisterJob{Run: id, JobJson: body, Held: r.held,
+		Rerun: r.rerun}), func(rep fsm.Reply) {
 		answered = true
 		r := u.find(id)
 		if other && r.acked && rep.Err == nil {
@@ -277,6 +277,6 @@ func (u *user) find(id string) *submission {
 }
 
 func eligible(node sheaf.NodeID) *fsm.Command {
-	return &fsm.Command{Body: &fsm.Command_SetNodeEligibility{SetNodeEligibility: &fsm.SetNodeEligibility{Node: string(node),
-		Eligible: true}}}
+	return fsm.NewCommand(&fsm.SetNodeEligibility{Node: string(node),
+		Eligible: true})
 }

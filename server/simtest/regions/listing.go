@@ -47,7 +47,7 @@ func (l *leader) list(r *state.Run) {
 	}
 	l.sendTo(other, func() {
 		if other.leader != nil {
-			other.leader.propose(&fsm.Command{Body: &fsm.Command_RegisterJob{RegisterJob: c}}, func(reply fsm.Reply) {
+			other.leader.propose(fsm.NewCommand(c), func(reply fsm.Reply) {
 				other.replyListing(l, string(r.ID), c.Run, attempt, reply.Err)
 			})
 		}
@@ -78,12 +78,12 @@ func (r *region) replyListing(home *leader, run, listing string, attempt uint32,
 		r.sendTo(home.region, func() {
 			if home.alive {
 				home.propose(
-					&fsm.Command{Body: &fsm.Command_CommitPartitions{CommitPartitions: &fsm.CommitPartitions{Results: []*wire.Results{{
+					fsm.NewCommand(&fsm.CommitPartitions{Results: []*wire.Results{{
 						Run: run, Kind: wire.Kind_KIND_SPLIT, Node: string(node), Session: home.snap().Node(node).Session,
 						Partition: []uint32{0}, Attempt: []uint32{attempt},
 						Outcome: []byte{byte(sheaf.OutcomeLost)}, Failure: []byte{0}, ExitCode: []int32{0}, StartedMs: []int64{0},
 						DurationMs: []uint32{0}, CpuMs: []uint32{0}, PeakMemoryKib: []uint32{0}, Digest: make([]byte, 32),
-					}}}}}, nil)
+					}}}), nil)
 			}
 		})
 		return
@@ -94,9 +94,9 @@ func (r *region) replyListing(home *leader, run, listing string, attempt uint32,
 	}
 	var all []*fsm.Command
 	for i, k := range x.Manifest.Chunks {
-		all = append(all, &fsm.Command{Body: &fsm.Command_PutChunk{PutChunk: &fsm.PutChunk{Chunk: r.chunk(x, i, k, run, attempt)}}})
+		all = append(all, fsm.NewCommand(&fsm.PutChunk{Chunk: r.chunk(x, i, k, run, attempt)}))
 	}
-	all = append(all, &fsm.Command{Body: &fsm.Command_SealManifest{SealManifest: &fsm.SealManifest{Seal: manifestSeal(x, run, attempt)}}})
+	all = append(all, fsm.NewCommand(&fsm.SealManifest{Seal: manifestSeal(x, run, attempt)}))
 	r.sendTo(home.region, func() { home.store(node, all) })
 }
 
@@ -148,10 +148,10 @@ func (n *node) split(run string, attempt uint32) {
 		total += k.Count
 		sum := sha256.Sum256(k.Data)
 		root.Write(sum[:])
-		all = append(all, &fsm.Command{Body: &fsm.Command_PutChunk{PutChunk: &fsm.PutChunk{Chunk: k}}})
+		all = append(all, fsm.NewCommand(&fsm.PutChunk{Chunk: k}))
 	}
 	seal := &wire.ManifestSeal{Run: run, SplitAttempt: attempt, Chunks: uint32(len(all)), Partitions: total, Root: root.Sum(nil)}
-	n.region.leader.store(n.id, append(all, &fsm.Command{Body: &fsm.Command_SealManifest{SealManifest: &fsm.SealManifest{Seal: seal}}}))
+	n.region.leader.store(n.id, append(all, fsm.NewCommand(&fsm.SealManifest{Seal: seal})))
 }
 
 // copyFiles copies the list of files of a run from its home to its share, and begins again if the session ends.

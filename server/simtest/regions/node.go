@@ -35,10 +35,10 @@ type execution struct {
 // have are placed again. Splits and merges do not survive a change of the leader.
 func (n *node) register() {
 	l := n.region.leader
-	l.propose(&fsm.Command{Body: &fsm.Command_RegisterNode{RegisterNode: &fsm.RegisterNode{
+	l.propose(fsm.NewCommand(&fsm.RegisterNode{
 		BootId:   fmt.Sprint(n.boot),
 		NodeJson: fmt.Appendf(nil, `{"id":%q,"name":%q,"drivers":[{"name":"mock","healthy":true}]}`, n.id, n.id),
-	}}}, func(r fsm.Reply) {
+	}), func(r fsm.Reply) {
 		if n.gone {
 			return
 		}
@@ -71,7 +71,7 @@ func (n *node) register() {
 				}
 			}
 		}
-		l.propose(&fsm.Command{Body: &fsm.Command_Release{Release: free}}, nil)
+		l.propose(fsm.NewCommand(free), nil)
 		n.send()
 	})
 }
@@ -85,8 +85,8 @@ func (r *region) loseNode() {
 	n.boot++
 	n.results = nil
 	clear(n.running)
-	r.leader.propose(&fsm.Command{Body: &fsm.Command_NodeLost{NodeLost: &fsm.NodeLost{Node: string(n.id), Session: n.session,
-		Reason: "silent"}}}, nil)
+	r.leader.propose(fsm.NewCommand(&fsm.NodeLost{Node: string(n.id), Session: n.session,
+		Reason: "silent"}), nil)
 	r.w.after(r.w.between(200, 1000), func() {
 		if r.leader != nil && !n.gone {
 			n.register()
@@ -146,7 +146,7 @@ func (n *node) send() {
 		if n.region.leader != l || len(sent) == 0 {
 			return
 		}
-		l.propose(&fsm.Command{Body: &fsm.Command_CommitPartitions{CommitPartitions: &fsm.CommitPartitions{Results: sent}}},
+		l.propose(fsm.NewCommand(&fsm.CommitPartitions{Results: sent}),
 			func(r fsm.Reply) {
 				for i, a := range r.Answers {
 					if wire.Verdict(a.Verdict[0]) != wire.Verdict_VERDICT_RESEND {
@@ -196,9 +196,9 @@ func (n *node) merge(run string, generation, attempt uint32, attempts int) {
 			}
 		}
 	}
-	l.propose(&fsm.Command{Body: &fsm.Command_SealResult{SealResult: &fsm.SealResult{Request: &wire.SealResultRequest{
+	l.propose(fsm.NewCommand(&fsm.SealResult{Request: &wire.SealResultRequest{
 		Run: run, Generation: generation, MergeAttempt: attempt, Digest: make([]byte, 32), Node: string(n.id), Session: n.session,
-	}}}}, func(r fsm.Reply) {
+	}}), func(r fsm.Reply) {
 		if r.Verdict == wire.Verdict_VERDICT_RESEND {
 			n.mergeLater(run, generation, attempt, attempts)
 		}

@@ -33,7 +33,7 @@ func (r *region) replaceNode() {
 		r.w.after(r.w.between(500, 2*outputGraceMs), func() {
 			if r.leader != nil {
 				purge := &fsm.ChangeNode{Node: string(old.id), Change: &fsm.ChangeNode_Purge_{Purge: &fsm.ChangeNode_Purge{Force: true}}}
-				r.leader.propose(&fsm.Command{Body: &fsm.Command_ChangeNode{ChangeNode: purge}}, nil)
+				r.leader.propose(fsm.NewCommand(purge), nil)
 			}
 		})
 	}
@@ -48,7 +48,7 @@ func (r *region) exists(id sheaf.NodeID) bool {
 func (l *leader) expireLeases() {
 	for n := range l.snap().Nodes() {
 		if n.Status == sheaf.NodeReady && !l.exists(n.ID) {
-			l.propose(&fsm.Command{Body: &fsm.Command_NodeLost{NodeLost: &fsm.NodeLost{Node: string(n.ID), Session: n.Session}}}, nil)
+			l.propose(fsm.NewCommand(&fsm.NodeLost{Node: string(n.ID), Session: n.Session}), nil)
 		}
 	}
 }
@@ -107,7 +107,7 @@ func (l *leader) invalidateLost(r *state.Run, graceMs int64) {
 	invalidate := func(e *wire.Executions) {
 		if len(e.First) > 0 {
 			c := &fsm.InvalidateOutput{Outputs: e, Note: true}
-			l.propose(&fsm.Command{Body: &fsm.Command_InvalidateOutput{InvalidateOutput: c}}, nil)
+			l.propose(fsm.NewCommand(c), nil)
 		}
 	}
 	for _, region := range slices.Sorted(maps.Keys(l.outages)) {
@@ -140,7 +140,7 @@ func (l *leader) retry(id sheaf.RunID, which fsm.RetryRun_Which) {
 		if !l.alive || before == nil || before.Share != nil {
 			return
 		}
-		l.propose(&fsm.Command{Body: &fsm.Command_RetryRun{RetryRun: &fsm.RetryRun{Run: string(id), Which: which}}}, func(reply fsm.Reply) {
+		l.propose(fsm.NewCommand(&fsm.RetryRun{Run: string(id), Which: which}), func(reply fsm.Reply) {
 			if reply.Err != nil {
 				return
 			}
@@ -187,7 +187,7 @@ func (r *region) destroy() {
 func (r *region) remove(lost *region) {
 	isHome := slices.ContainsFunc(r.snap().Homes(), func(h state.Home) bool { return h.Region == lost.name })
 	if r.leader != nil && (isHome || r.snap().Node(sheaf.RegionNode(lost.name)) != nil) {
-		r.leader.propose(&fsm.Command{Body: &fsm.Command_RemoveRegion{RemoveRegion: &fsm.RemoveRegion{Region: lost.name}}}, nil)
+		r.leader.propose(fsm.NewCommand(&fsm.RemoveRegion{Region: lost.name}), nil)
 	}
 	r.w.after(1000, func() { r.remove(lost) })
 }

@@ -48,8 +48,8 @@ type proposal struct {
 
 func newRegion(w *world, name string) *region {
 	r := &region{w: w, name: name, m: fsm.New(state.New(&state.MemoryChunks{}))}
-	r.apply(&fsm.Command{Body: &fsm.Command_Bootstrap{Bootstrap: &fsm.Bootstrap{ClusterId: "cluster-" + name, Region: "global"}}})
-	r.apply(&fsm.Command{Body: &fsm.Command_RaiseLevel{RaiseLevel: &fsm.RaiseLevel{Level: level.Newest}}})
+	r.apply(fsm.NewCommand(&fsm.Bootstrap{ClusterId: "cluster-" + name, Region: "global"}))
+	r.apply(fsm.NewCommand(&fsm.RaiseLevel{Level: level.Newest}))
 	for i := range 2 {
 		r.nodes = append(r.nodes, &node{region: r, id: sheaf.NodeID(fmt.Sprint(name, i+1)), running: map[execution]bool{}})
 	}
@@ -159,8 +159,8 @@ func (r *region) accept(home *region) {
 		return
 	}
 	if r.leader != nil {
-		r.leader.propose(&fsm.Command{Body: &fsm.Command_AcceptRegion{AcceptRegion: &fsm.AcceptRegion{Region: homeState.Region,
-			Cluster: homeState.Cluster, Epoch: homeState.Epoch}}}, nil)
+		r.leader.propose(fsm.NewCommand(&fsm.AcceptRegion{Region: homeState.Region,
+			Cluster: homeState.Cluster, Epoch: homeState.Epoch}), nil)
 	}
 	r.w.after(500, func() { r.accept(home) })
 }
@@ -217,7 +217,7 @@ func (l *leader) tick() {
 		}
 	}
 	if len(plan.Placements) > 0 {
-		l.propose(&fsm.Command{Body: &fsm.Command_ApplyPlan{ApplyPlan: plan}}, func(reply fsm.Reply) {
+		l.propose(fsm.NewCommand(plan), func(reply fsm.Reply) {
 			for i, p := range plan.Placements {
 				l.placed(sheaf.NodeID(p.Node), reply.Placed[i].Executions)
 			}
@@ -225,7 +225,7 @@ func (l *leader) tick() {
 	}
 	for x := range snap.Tombstones() {
 		if l.canReap(x) {
-			l.propose(&fsm.Command{Body: &fsm.Command_ReapRuns{ReapRuns: &fsm.ReapRuns{Runs: []string{string(x.Run)}}}}, nil)
+			l.propose(fsm.NewCommand(&fsm.ReapRuns{Runs: []string{string(x.Run)}}), nil)
 		}
 	}
 }
@@ -338,6 +338,6 @@ func (l *leader) checkSilentRegions(r *state.Run) {
 		} else if !r.WasRemoved(l.snap(), x.Name) && l.w.now-max(l.since, r.SubmittedMs) < graceMs {
 			continue
 		}
-		l.propose(&fsm.Command{Body: &fsm.Command_RegionSilent{RegionSilent: c}}, nil)
+		l.propose(fsm.NewCommand(c), nil)
 	}
 }

@@ -55,9 +55,9 @@ func (l *leader) connect(home *region) {
 			return
 		}
 		l.w.touch(s)
-		s.home.propose(&fsm.Command{Body: &fsm.Command_RegisterNode{RegisterNode: &fsm.RegisterNode{
+		s.home.propose(fsm.NewCommand(&fsm.RegisterNode{
 			Region: l.name, BootId: l.snap().Cluster().ID, NodeJson: fmt.Appendf(nil, `{"id":%q,"name":%q}`, s.node, s.node),
-		}}}, func(r fsm.Reply) {
+		}), func(r fsm.Reply) {
 			homeState := state.Home{Region: home.name, Cluster: home.snap().Cluster().ID, Epoch: home.snap().Epoch()}
 			s.down(func() { s.hello(r.Session, homeState) })
 		})
@@ -96,11 +96,11 @@ func (l *leader) welcome(s *session, h *wire.Hello) {
 		s.report()
 	})
 	for _, x := range rec.Release {
-		l.propose(&fsm.Command{Body: &fsm.Command_Release{Release: x}}, nil)
+		l.propose(fsm.NewCommand(x), nil)
 	}
 	for _, e := range rec.Lost {
-		l.propose(&fsm.Command{Body: &fsm.Command_InvalidateOutput{InvalidateOutput: &fsm.InvalidateOutput{Outputs: e,
-			Reason: "region " + s.worker.name + " no longer has them", Note: true}}}, nil)
+		l.propose(fsm.NewCommand(&fsm.InvalidateOutput{Outputs: e,
+			Reason: "region " + s.worker.name + " no longer has them", Note: true}), nil)
 	}
 	for i, run := range h.Kept {
 		s.stored[sheaf.RunID(run)] = true
@@ -177,8 +177,8 @@ func (s *session) unprepared(p *wire.PrepareResult) {
 	s.up(func() {
 		delete(s.specs, sheaf.RunID(p.Run)) // it gets the job again with the next attempt
 		n := s.home.snap().Node(s.node)
-		s.home.propose(&fsm.Command{Body: &fsm.Command_NodePrepareFailed{NodePrepareFailed: &fsm.NodePrepareFailed{Run: p.Run,
-			Node: string(s.node), Session: n.Session, Error: p.Error}}}, func(r fsm.Reply) {
+		s.home.propose(fsm.NewCommand(&fsm.NodePrepareFailed{Run: p.Run,
+			Node: string(s.node), Session: n.Session, Error: p.Error}), func(r fsm.Reply) {
 			for _, e := range s.home.core.Ended(s.node, r.Ended) {
 				s.down(func() { s.handle(s.book.Drop(s.worker.snap(), e)) })
 			}
@@ -251,7 +251,7 @@ func (s *session) report() {
 }
 
 func (s *session) commit(x *wire.Results) {
-	s.home.propose(&fsm.Command{Body: &fsm.Command_CommitPartitions{CommitPartitions: &fsm.CommitPartitions{Results: []*wire.Results{x}}}},
+	s.home.propose(fsm.NewCommand(&fsm.CommitPartitions{Results: []*wire.Results{x}}),
 		func(r fsm.Reply) {
 			a := r.Answers[0]
 			s.home.core.Answered(s.node, a)

@@ -70,8 +70,8 @@ func (u *user) submit(id string) {
 			w.after(200, register)
 			return
 		}
-		home.leader.propose(&fsm.Command{Body: &fsm.Command_RegisterJob{RegisterJob: &fsm.RegisterJob{Run: id, JobJson: b,
-			Home: home.name}}}, nil)
+		home.leader.propose(fsm.NewCommand(&fsm.RegisterJob{Run: id, JobJson: b,
+			Home: home.name}), nil)
 		w.after(700, func() {
 			switch r := home.snap().Run(sheaf.RunID(id)); {
 			case (r == nil || r.Share != nil) && !w.faultsStopped:
@@ -101,7 +101,7 @@ func (u *user) watch(home *region, id string) {
 				u.watch(home, id)
 			})
 		case w.chance(2):
-			home.leader.propose(&fsm.Command{Body: &fsm.Command_DeleteRun{DeleteRun: &fsm.DeleteRun{Run: id}}}, nil)
+			home.leader.propose(fsm.NewCommand(&fsm.DeleteRun{Run: id}), nil)
 			w.after(w.between(100, 4000), func() {
 				if !w.faultsStopped {
 					w.out.ReusedIDs++
