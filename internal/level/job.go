@@ -2,16 +2,16 @@ package level
 
 import "github.com/sheaf-run/agent/sheaf"
 
-// OfJob returns the level that a job needs, and what in it needs that level. Earlier versions would ignore the setting.
-func OfJob(j *sheaf.Job) (needs int, what string) {
-	if what = settingOfRecovery(j); what != "" {
-		return Recovery, what
+// ForJob returns the level that a job requires, and the feature that requires it. Older versions would ignore that feature.
+func OfJob(j *sheaf.Job) (required int, feature string) {
+	if feature = recoveryFeature(j); feature != "" {
+		return Recovery, feature
 	}
-	if what = settingOfStarts(j); what != "" {
-		return Starts, what
+	if feature = startsFeature(j); feature != "" {
+		return Starts, feature
 	}
-	if what = laterSetting(j); what != "" {
-		return Items, what
+	if feature = itemsFeature(j); feature != "" {
+		return Items, feature
 	}
 	if j.Multiregion != nil {
 		return Regions, "runs over several regions"
@@ -19,8 +19,8 @@ func OfJob(j *sheaf.Job) (needs int, what string) {
 	return First, ""
 }
 
-// settingOfRecovery names a setting that needs [Recovery], or returns "".
-func settingOfRecovery(j *sheaf.Job) string {
+// recoveryFeature names a feature of the job that requires [Recovery], or returns "".
+func recoveryFeature(j *sheaf.Job) string {
 	if j.Trigger != nil && j.Trigger.When != "" {
 		return "triggers with a marker file"
 	}
@@ -33,8 +33,8 @@ func settingOfRecovery(j *sheaf.Job) string {
 	return ""
 }
 
-// settingOfStarts names a setting that needs [Starts], or returns "".
-func settingOfStarts(j *sheaf.Job) string {
+// startsFeature names a feature of the job that requires [Starts], or returns "".
+func startsFeature(j *sheaf.Job) string {
 	switch {
 	case j.Trigger != nil:
 		return "jobs with a trigger"
@@ -50,8 +50,8 @@ func settingOfStarts(j *sheaf.Job) string {
 	return ""
 }
 
-// laterSetting names a setting that needs [Items], or returns "".
-func laterSetting(j *sheaf.Job) string {
+// itemsFeature names a feature of the job that requires [Items], or returns "".
+func itemsFeature(j *sheaf.Job) string {
 	if s := j.Split; s != nil {
 		switch {
 		case s.Each:

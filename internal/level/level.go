@@ -5,11 +5,11 @@ package level
 
 // The levels. A level includes those before it.
 const (
-	First    = 0 // the first release
+	First    = 0 // the format of 0.1.0
 	Regions  = 1 // runs over several regions, and access rules that regions share
-	Items    = 2 // jobs with items, records, files, devices or kept outputs of failed tries
+	Items    = 2 // jobs with items, records, files, devices or kept outputs of failed attempts
 	Starts   = 3 // jobs with triggers, parameters, their own retention or notifications
-	Recovery = 4 // failure groups by cause, recovery of lost outputs in other regions, and the job settings that [OfJob] lists
+	Recovery = 4 // failure groups by cause, recovery of lost outputs in other regions, and the job settings that [ForJob] lists
 )
 
 // Newest is the highest level that this version supports.
