@@ -11,7 +11,7 @@ import (
 )
 
 // DecodeConfig reads a task's config into a struct. Unknown arguments and
-// wrong types are errors of class sheaf.Invalid that name driver and argument.
+// type mismatches are errors of class sheaf.Invalid that name driver and argument.
 // Bytes of a string that are not UTF-8 stay as they are.
 func DecodeConfig(driver string, config []byte, into any) error {
 	if len(bytes.TrimSpace(config)) == 0 {

@@ -7,9 +7,8 @@ import (
 	"unicode/utf8"
 )
 
-// The strings of a config may have bytes that are not UTF-8, such as the name of a file. They stand in its JSON as they
-// are, and encoding/json would replace them. So each is decoded as a character from a private-use plane of Unicode, and
-// then put back.
+// The strings of a config may have bytes that are not UTF-8, such as the name of a file. They appear unescaped in its JSON, and
+// encoding/json would replace them. So each is decoded as a character from a private-use plane of Unicode, and then put back.
 
 const (
 	firstPrivate = 0xf0000

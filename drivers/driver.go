@@ -23,13 +23,13 @@ type Driver interface {
 	Release(ctx context.Context, handle string) error
 
 	// Recover is called once, before Execute. The driver re-attaches to the known executions that still run,
-	// ends all other executions of this client that it finds, and returns the running ones.
+	// terminates all other executions of this client that it finds, and returns the running ones.
 	Recover(ctx context.Context, req *driverpb.RecoverRequest) (*driverpb.RecoverResponse, error)
 
-	// Execute runs executions until commands is closed or ctx is done. Then it ends the running executions that
+	// Execute runs executions until commands is closed or ctx is done. Then it terminates the running executions that
 	// cannot be recovered, and returns when they are gone. For each Start it sends exactly one Exited, after
 	// all logs of the execution, and at most one Started before them. After commands is closed it still sends
-	// events: an Exited for each execution that it ended, and none for recoverable executions, which run on.
+	// events: an Exited for each execution that it exited, and none for recoverable executions, which keep running.
 	// After ctx is done the caller may stop receiving events. At most one Execute runs at a time.
 	Execute(ctx context.Context, commands <-chan *driverpb.Command, events chan<- *driverpb.Event) error
 }

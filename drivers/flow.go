@@ -18,7 +18,7 @@ type Window struct {
 	mu     sync.Mutex
 	used   int64
 	opened bool
-	wake   chan struct{} // closed and dropped when room is free again; nil if nobody waits
+	wake   chan struct{} // closed and dropped when there is capacity again; nil without waiters
 }
 
 // Take waits until n bytes fit and takes them. An empty window accepts any n. If ctx is done first, Take returns
@@ -52,7 +52,7 @@ func (w *Window) Ack(n int64) {
 	w.wakeWaiters()
 }
 
-// Open lets everything through from now on: the program has ended, and the rest of its output is at most the
+// Open lets everything through from now on: the program has exited, and the rest of its output is at most the
 // content of its pipes.
 func (w *Window) Open() {
 	w.mu.Lock()

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// RetryError is an error of Prepare that will not pass soon, such as a registry's rate limit. The run's next attempt on
+// RetryError is an error of Prepare that will not clear soon, such as a registry's rate limit. The run's next attempt on
 // this node waits at least After.
 type RetryError struct {
 	Err   error
@@ -16,7 +16,7 @@ func (e *RetryError) Error() string { return e.Err.Error() }
 
 func (e *RetryError) Unwrap() error { return e.Err }
 
-// maxRetryAfter bounds the delay that a driver may ask for, so that a run ends.
+// maxRetryAfter bounds the delay that a driver may request, so that a run finishes.
 const maxRetryAfter = 24 * time.Hour
 
 // RetryAfterMs returns the delay of a [RetryError] in err's chain, in milliseconds, or 0.

@@ -27,7 +27,7 @@ func SignalName(s syscall.Signal) string {
 	return unnamedSignalPrefix + strconv.Itoa(int(s))
 }
 
-// ExitCode returns the exit code of an execution. If a signal ended it and the driver reports no code, the
+// ExitCode returns the exit code of an execution. If a signal terminated it and the driver reports no code, the
 // result is the code that a shell would report, so that a job's on_exit means the same with every driver. A
 // trap counts as SIGABRT: abort() compiles to a trap.
 func ExitCode(x *driverpb.Exited) int32 {

@@ -12,7 +12,7 @@ import (
 // WorkingDir describes the mounts in an execution's working directory.
 type WorkingDir struct {
 	Output string            // directory of the host that is the working directory; "" lets the driver choose
-	Files  []*driverpb.Mount // files that travel with the job; their targets are relative
+	Files  []*driverpb.Mount // the job's own files; their targets are relative
 }
 
 // CutWorkingDir separates the mounts in the working directory from those at absolute paths.

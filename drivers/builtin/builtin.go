@@ -22,8 +22,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// constructors make the drivers in package schema. They start nothing: the agent also calls them in its own process, to
-// ask for a driver's fingerprint.
+// constructors create the drivers in package schema. They start nothing: the agent also calls them in its own process, to
+// get a driver's fingerprint.
 var constructors = map[string]func() drivers.Driver{
 	"containerd": func() drivers.Driver { return containerd.New() },
 	"exec":       func() drivers.Driver { return exec.New() },
@@ -71,7 +71,7 @@ func PluginMain(args []string) (handled bool, exitCode int) {
 	}
 	plugin.Serve(args[1], d)
 	if c, ok := d.(io.Closer); ok {
-		_ = c.Close() // the process ends anyway
+		_ = c.Close() // the process exits anyway
 	}
 	return true, 0
 }

@@ -116,7 +116,7 @@ func (t *Tree) dirs(path string) []string {
 }
 
 // enableControllers lets the groups directly below each of these groups of v2 use the controllers. A group has a
-// controller's files only if its parents hand the controller down.
+// controller's files only if its parents enable it in cgroup.subtree_control.
 func (t *Tree) enableControllers(groups ...string) error {
 	if !t.v2 {
 		return nil
@@ -125,7 +125,7 @@ func (t *Tree) enableControllers(groups ...string) error {
 		dir := filepath.Join(t.unified, group)
 		for c := range t.mounts {
 			if err := os.WriteFile(filepath.Join(dir, "cgroup.subtree_control"), []byte("+"+c), 0); err != nil {
-				return fmt.Errorf("hand down cgroup controller %s in %s: %w", c, dir, err)
+				return fmt.Errorf("enable cgroup controller %s in %s: %w", c, dir, err)
 			}
 		}
 	}
@@ -152,7 +152,7 @@ func (t *Tree) Area(owner string) (*Area, error) {
 	a := &Area{tree: t, path: filepath.Join(t.unit, treeName, owner)}
 	for _, dir := range t.dirs(a.path) {
 		if err := createAreaDir(dir); err != nil {
-			return nil, fmt.Errorf("make cgroup %s: %w", dir, err)
+			return nil, fmt.Errorf("create cgroup %s: %w", dir, err)
 		}
 	}
 	if err := t.enableControllers(filepath.Dir(a.path), a.path); err != nil {

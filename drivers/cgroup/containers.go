@@ -18,8 +18,8 @@ const containersGroup = "sheaf-containers"
 // Containers creates the parent group of containers and returns its path, absolute within each hierarchy, as
 // runc expects it.
 //
-// Containers outlive the agent, so they are beside its unit: systemd could not start a unit again in whose group
-// others still run, and would end them with the unit. The parent group gets the limits of the unit.
+// Containers outlive the agent, so they are siblings of its unit: systemd could not start a unit again in whose group
+// others still run, and would kill them with the unit. The parent group gets the limits of the unit.
 func (t *Tree) Containers() (string, error) {
 	group := path.Join("/", path.Dir(t.unit), containersGroup)
 	for _, dir := range t.dirs(group) {
@@ -28,7 +28,7 @@ func (t *Tree) Containers() (string, error) {
 			return group, nil // the container runtime creates it, without the unit's limits
 		}
 		if err != nil && !errors.Is(err, fs.ErrExist) {
-			return "", fmt.Errorf("make the cgroup of containers: %w", err)
+			return "", fmt.Errorf("create the cgroup of containers: %w", err)
 		}
 	}
 	if err := t.enableControllers(group); err != nil {

@@ -51,7 +51,7 @@ func (a *Area) Group(name string) (*Group, error) {
 	for _, dir := range a.tree.dirs(g.path) {
 		if err := os.Mkdir(dir, 0o755); err != nil && !errors.Is(err, fs.ErrExist) {
 			_ = g.Remove() // best effort: the first error counts
-			return nil, fmt.Errorf("make cgroup: %w", err)
+			return nil, fmt.Errorf("create cgroup: %w", err)
 		}
 	}
 	if err := g.open(); err != nil {
@@ -119,11 +119,11 @@ func (g *Group) Limit(l Limits) error {
 		return nil
 	}
 	g.limitsApplied = false
-	write := g.limitV1
+	apply := g.limitV1
 	if g.tree.v2 {
-		write = g.limitV2
+		apply = g.limitV2
 	}
-	if err := write(l); err != nil {
+	if err := apply(l); err != nil {
 		return fmt.Errorf("limit cgroup %s: %w", g.path, err)
 	}
 	g.limits, g.limitsApplied = l, true
@@ -205,7 +205,7 @@ func writeControl(path, value, optional string) error {
 	return nil
 }
 
-// callingThread stands for the ID of the thread that writes it. The kernel then moves the thread without stopping all
+// callingThread is an alias for the ID of the thread that writes it. The kernel then moves the thread without stopping all
 // forks of the machine, which can take 20 ms.
 const callingThread = 0
 

@@ -67,7 +67,7 @@ func killProcs(dir string) (killed int, own, empty bool) {
 				seen[pid] = true
 				killed++
 			}
-			_ = syscall.Kill(pid, syscall.SIGKILL) // an error means that it has already ended
+			_ = syscall.Kill(pid, syscall.SIGKILL) // an error means that it has already exited
 		}
 		if len(others) == 0 {
 			return killed, own, true
@@ -159,7 +159,7 @@ func (g *Group) Remove() error {
 	return errors.Join(errs...)
 }
 
-// removeDir removes a cgroup. It stays busy for a moment after its last process has ended.
+// removeDir removes a cgroup. It stays busy for a moment after its last process has exited.
 func removeDir(dir string) error {
 	for deadline := time.Now().Add(removeTimeout); ; time.Sleep(pollInterval) {
 		err := syscall.Rmdir(dir)

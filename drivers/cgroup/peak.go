@@ -14,7 +14,7 @@ const peakAccuracy = 16 << 20
 type baseline struct {
 	floor        int64 // bytes in use: pages of files that earlier programs left
 	stickyPeak   bool  // the kernel cannot reset the peak: v2 before Linux 6.12
-	previousPeak int64 // if it stays: a lower peak is unknown
+	previousPeak int64 // with stickyPeak: a lower peak is unknown
 }
 
 // Reset starts a new measurement.

@@ -17,7 +17,7 @@ const (
 	settleRounds = 100
 )
 
-// Settle makes room for the groups of tasks, and returns an error if tasks cannot be limited. The agent calls it
+// Settle prepares the hierarchy for the groups of tasks, and returns an error if tasks cannot be limited. The agent calls it
 // before it starts a driver.
 //
 // In v2 a group cannot have both processes and limited groups, except the machine's root. A unit or a container
@@ -42,21 +42,21 @@ func (t *Tree) moveToLeaf() error {
 	for range settleRounds {
 		list, err := os.ReadFile(filepath.Join(group, "cgroup.procs"))
 		if err != nil {
-			return fmt.Errorf("list the processes beside the agent: %w", err)
+			return fmt.Errorf("list the processes in the agent's cgroup: %w", err)
 		}
 		pids := strings.Fields(string(list))
 		if len(pids) == 0 {
 			return nil
 		}
 		if err := os.MkdirAll(own, 0o755); err != nil {
-			return fmt.Errorf("make the agent's cgroup: %w", err)
+			return fmt.Errorf("create the agent's cgroup: %w", err)
 		}
 		for _, pid := range pids {
 			if pid == "0" {
 				return fmt.Errorf("cgroup %s has processes of another container", group)
 			}
 			err := writeControl(filepath.Join(own, "cgroup.procs"), pid, "")
-			if err != nil && !errors.Is(err, unix.ESRCH) { // it has ended
+			if err != nil && !errors.Is(err, unix.ESRCH) { // it has exited
 				return fmt.Errorf("move process %s to the agent's cgroup: %w", pid, err)
 			}
 		}

@@ -45,7 +45,7 @@ func needsForeignABI(ctx context.Context, architecture string, files []mount.Mou
 		found = hasLoader(root)
 		return nil
 	}); err != nil {
-		return false, fmt.Errorf("look at its files: %w", err)
+		return false, fmt.Errorf("inspect its files: %w", err)
 	}
 	return found, nil
 }

@@ -23,7 +23,7 @@ import (
 )
 
 const (
-	archiveHint = "make it with `docker save` or `skopeo copy … oci-archive:`"
+	archiveHint = "create it with `docker save` or `skopeo copy … oci-archive:`"
 	// maxNames bounds the images that a message lists.
 	maxNames = 5
 	// maxNesting bounds the depth of indexes within indexes. Tools write two levels.

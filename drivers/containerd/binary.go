@@ -21,7 +21,7 @@ func (d *daemon) binary(dir string) (string, error) {
 	}
 	sees, err := d.seesFile(executable)
 	if err != nil {
-		return "", fmt.Errorf("look for the agent's program as containerd: %w", err)
+		return "", fmt.Errorf("check whether containerd sees the agent's binary: %w", err)
 	}
 	if sees {
 		return executable, nil
@@ -71,14 +71,19 @@ func copyProgram(to string) error {
 		return err
 	}
 	defer from.Close()
-	f, err := os.CreateTemp(filepath.Dir(to), "new-")
+	return writeAtomic(to, from, 0o755)
+}
+
+// writeAtomic creates a file that is never visible with partial content.
+func writeAtomic(path string, content io.Reader, mode os.FileMode) error {
+	f, err := os.CreateTemp(filepath.Dir(path), "new-")
 	if err != nil {
 		return err
 	}
-	_, err = io.Copy(f, from)
-	err = errors.Join(err, f.Chmod(0o755), f.Close())
+	_, err = io.Copy(f, content)
+	err = errors.Join(err, f.Chmod(mode), f.Close())
 	if err == nil {
-		err = os.Rename(f.Name(), to)
+		err = os.Rename(f.Name(), path)
 	}
 	if err != nil {
 		_ = os.Remove(f.Name())

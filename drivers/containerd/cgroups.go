@@ -69,14 +69,14 @@ func withCgroups(_ context.Context, _ oci.Client, _ *containers.Container, s *oc
 	return nil
 }
 
-// cgroupFeatures tells which limits the kernel has. runc fails to set others.
+// cgroupFeatures records which limits the kernel supports. runc fails to set others.
 type cgroupFeatures struct {
 	unified bool // the machine has only cgroup v2
 	swap    bool // the kernel can limit swap
 	weight  bool // v2: groups can have weights
 }
 
-// kernelFeatures asks the kernel at the first container, when the parent group of all containers exists.
+// kernelFeatures probes the kernel at the first container, when the parent group of all containers exists.
 var kernelFeatures = sync.OnceValue(func() cgroupFeatures {
 	// In v2 the machine's root lacks the files of its groups, and the root of a container has them.
 	has := func(patterns ...string) bool {

@@ -5,14 +5,13 @@
 //
 // Executions that may share a container (pool.go) run in pooled containers, one after another. PID 1 of a
 // pooled container is a supervisor (package drivers/supervisor). A thread in the container's mount namespace
-// puts each execution's files in place from outside (worker.go, scratch.go). After each execution a kept
-// container must be as the first one found it, or it is not used again. It ends with this process, and so do
-// the executions in it.
+// puts each execution's files in place from outside (worker.go, scratch.go). After each execution a pooled container must be as the first
+// one found it, or it is not used again. It exits with this process, and so do the executions in it.
 //
 // Other containers outlive this process and the daemon. Each has a label with its owner, one for each state
-// directory. Recover takes over the containers that the client knows and ends the owner's others. Output
+// directory. Recover re-attaches to the containers that the client knows and removes the owner's others. Output
 // flows through named pipes that the container's shim holds open: a program that prints more than they hold
-// waits until the driver reads again. If a container ends without a reader, the content of its pipes is lost,
+// waits until the driver reads again. If a container exits without a reader, the content of its pipes is lost,
 // but not its exit code.
 package containerd
 
@@ -39,10 +38,10 @@ const Name = "containerd"
 const (
 	// namespace separates this driver's images and containers from others.
 	namespace = "sheaf"
-	// slotsPerCPU is how many containers are created or removed at once for each CPU. Measured on two: four
+	// slotsPerCPU is how many containers are created or removed concurrently for each CPU. Measured on two: four
 	// containers leave them idle at times when other programs run, and eight are slower when none do.
 	slotsPerCPU = 3
-	// fingerprintTimeout bounds the daemon's answer to a fingerprint. It is long, because a daemon that is slow on a
+	// fingerprintTimeout bounds the requests of a fingerprint. It is long, because a daemon that is slow on a
 	// busy machine can still run containers.
 	fingerprintTimeout = 20 * time.Second
 
@@ -71,7 +70,7 @@ type Driver struct {
 	imageTTL time.Duration // how long unused images are kept
 	idleTTL  time.Duration // how long a container is kept for the next execution
 
-	sweepMu   sync.Mutex   // locked while the first Prepare ends the containers that Recover could not
+	sweepMu   sync.Mutex   // locked while the first Prepare removes the containers that Recover could not
 	prepareMu sync.RWMutex // read-locked while an image is being prepared
 
 	mu                sync.Mutex
@@ -79,7 +78,7 @@ type Driver struct {
 	pipeDir           string // directory of the output pipes; set by Recover
 	cgroupParent      string // parent of new containers' cgroups; set by Recover
 	activeSnapshotter string // the snapshotter that works
-	sweepPending      bool   // Recover found no daemon: leftover containers are ended later
+	sweepPending      bool   // Recover found no daemon: leftover containers are removed later
 	recovered         []*execution
 	prepared          map[string]*preparedImage // by handle, which is the image's digest
 	lastImageGC       time.Time                 // last search for unused images
@@ -91,14 +90,14 @@ var _ drivers.Driver = (*Driver)(nil)
 func New() *Driver {
 	return &Driver{
 		daemon: daemon{address: schema.ContainerdSocket()}, configuredSnapshotter: os.Getenv(SnapshotterVariable),
-		registries: registries{hostsDir: os.Getenv(HostsVariable), dockerConfig: os.Getenv(DockerConfigVariable), wait: pullRetryBudget},
-		slots:      make(chan struct{}, concurrencyLimit(runtime.NumCPU())), imageTTL: imageTTL(), idleTTL: defaultIdleTTL,
+		registries: registries{hostsDir: os.Getenv(HostsVariable), dockerConfig: os.Getenv(DockerConfigVariable),
+			retryBudget: pullRetryBudget},
+		slots: make(chan struct{}, concurrencyLimit(runtime.NumCPU())), imageTTL: imageTTL(), idleTTL: defaultIdleTTL,
 		prepared: map[string]*preparedImage{},
 	}
 }
 
-// Fingerprint asks containerd for its version, and searches for a snapshotter that works. It reports a missing daemon at
-// once.
+// Fingerprint queries containerd for its version, and searches for a snapshotter that works. It reports a missing daemon immediately.
 func (d *Driver) Fingerprint(ctx context.Context) (*driverpb.FingerprintResponse, error) {
 	out := &driverpb.FingerprintResponse{Name: Name}
 	ctx, stop := context.WithTimeout(ctx, fingerprintTimeout)
@@ -110,7 +109,7 @@ func (d *Driver) Fingerprint(ctx context.Context) (*driverpb.FingerprintResponse
 	}
 	v, err := conn.Version(ctx)
 	if err != nil {
-		out.Reason = fmt.Sprintf("containerd at %s does not answer: %v", d.daemon.address, err)
+		out.Reason = fmt.Sprintf("containerd at %s is not responding: %v", d.daemon.address, err)
 		return out, nil
 	}
 	snapshotter, err := d.selectSnapshotter(ctx, conn)
@@ -123,7 +122,7 @@ func (d *Driver) Fingerprint(ctx context.Context) (*driverpb.FingerprintResponse
 	return out, nil
 }
 
-// concurrencyLimit is how many containers are created or removed at once.
+// concurrencyLimit is how many containers are created or removed concurrently.
 func concurrencyLimit(cpus int) int { return slotsPerCPU * cpus }
 
 // init sets the owner of the driver's containers, the directory of their pipes and the parent of their cgroups.
@@ -133,7 +132,7 @@ func (d *Driver) init(stateDir string) error {
 		err = os.MkdirAll(pipes, 0o700)
 	}
 	if err != nil {
-		return fmt.Errorf("make the directory of output pipes: %w", err)
+		return fmt.Errorf("create the directory of output pipes: %w", err)
 	}
 	parent, err := parentGroup()
 	if err != nil {
@@ -144,6 +143,13 @@ func (d *Driver) init(stateDir string) error {
 	defer d.mu.Unlock()
 	d.owner, d.pipeDir, d.cgroupParent = hex.EncodeToString(sum[:8]), pipes, parent
 	return nil
+}
+
+// ownerAndPipeDir returns the values that Recover has set.
+func (d *Driver) ownerAndPipeDir() (owner, dir string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.owner, d.pipeDir
 }
 
 // cgroupPath returns the cgroup of a new container.
@@ -162,7 +168,7 @@ func (d *Driver) containerID(execution string) string {
 	return "sheaf-" + hex.EncodeToString(sum[:16])
 }
 
-// acquireSlot waits for permission to create or remove a container. It returns false if ctx is done first.
+// acquireSlot waits for a free slot to create or remove a container. It returns false if ctx is done first.
 func (d *Driver) acquireSlot(ctx context.Context) bool {
 	select {
 	case d.slots <- struct{}{}:

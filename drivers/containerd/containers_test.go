@@ -168,7 +168,7 @@ func TestNothingIsLeft(t *testing.T) {
 	}
 }
 
-// TestTwoDrivers: a restarted driver ends the leftover containers of its own state directory and of no other,
+// TestTwoDrivers: a restarted driver terminates the leftover containers of its own state directory and of no other,
 // even if the executions have the same names.
 func TestTwoDrivers(t *testing.T) {
 	image := busybox(t, "")

@@ -25,10 +25,10 @@ const (
 	AddressVariable = schema.ContainerdVariable
 
 	// daemonDialTimeout bounds the connection to a socket on this machine. The daemon may be waiting for a CPU.
-	// A socket without a listener fails at once.
+	// A socket without a listener fails immediately.
 	daemonDialTimeout = 20 * time.Second
-	// reconnectDelay is the pause before another attempt to reach a missing daemon. slowest is the upper limit for
-	// the growing pauses of the transport's own attempts.
+	// reconnectDelay is the delay between attempts to reach a missing daemon. maxReconnectDelay caps the transport's own exponential
+	// backoff.
 	reconnectDelay    = 100 * time.Millisecond
 	maxReconnectDelay = 500 * time.Millisecond
 	// daemonRestartTimeout is how long the creation of a container waits for a restarting daemon.
@@ -46,7 +46,7 @@ type daemon struct {
 }
 
 // connect returns the connection. It is created once, and the transport keeps it up through restarts of the
-// daemon. If nothing listens on the socket, connect fails at once with class sheaf.Unavailable. The returned
+// daemon. If nothing listens on the socket, connect fails immediately with class sheaf.Unavailable. The returned
 // context has the driver's namespace.
 func (d *daemon) connect(ctx context.Context) (*client.Client, context.Context, error) {
 	d.mu.Lock()
@@ -56,7 +56,7 @@ func (d *daemon) connect(ctx context.Context) (*client.Client, context.Context, 
 		probe, err := dial.DialContext(ctx, "unix", d.address)
 		if err != nil {
 			return nil, ctx, sheaf.Unavailable.New("cannot connect to containerd").WithCause(err).
-				WithHint("start containerd, or say where its socket is: client.containerd.address, or " + AddressVariable)
+				WithHint("start containerd, or set its socket in client.containerd.address, or " + AddressVariable)
 		}
 		_ = probe.Close() // nothing was written
 		conn, err := client.New(d.address, client.WithDialOpts([]grpc.DialOption{
@@ -78,16 +78,4 @@ func (d *daemon) connect(ctx context.Context) (*client.Client, context.Context, 
 // isDaemonDown reports whether an error means that the daemon is not running at present.
 func isDaemonDown(err error) bool {
 	return err != nil && (errdefs.IsUnavailable(err) || errdefs.IsUnavailable(errgrpc.ToNative(err)))
-}
-
-// pause waits a moment for the daemon. It returns false if ctx is done first.
-func pause(ctx context.Context) bool {
-	t := time.NewTimer(reconnectDelay)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

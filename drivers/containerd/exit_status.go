@@ -9,7 +9,7 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// pinExitStatus keeps the exit code of a container that ends while containerd restarts. From 1.7 on, a starting daemon
+// pinExitStatus keeps the exit code of a container that exits while containerd restarts. From 1.7 on, a starting daemon
 // takes a shim without processes for a leftover and deletes it with its exit code, unless a sandbox has the same name.
 // Earlier versions keep the shim and have no sandboxes.
 func pinExitStatus(ctx context.Context, conn *client.Client, container string) error {

@@ -49,11 +49,11 @@ func WithHost(hosts []byte, name, address string) ([]byte, bool) {
 	return withHost(hosts, name, address)
 }
 
-// ConcurrencyLimit returns how many containers are created or removed at once on a machine.
+// ConcurrencyLimit returns how many containers are created or removed concurrently on a machine.
 func ConcurrencyLimit(cpus int) int { return concurrencyLimit(cpus) }
 
 // SetPullRetryBudget sets how long one Prepare waits for a registry.
-func SetPullRetryBudget(d *Driver, wait time.Duration) { d.registries.wait = wait }
+func SetPullRetryBudget(d *Driver, wait time.Duration) { d.registries.retryBudget = wait }
 
 // Entrypoint returns the entrypoint of a prepared image.
 func Entrypoint(d *Driver, handle string) ([]string, error) {

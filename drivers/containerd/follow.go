@@ -11,19 +11,20 @@ import (
 	"github.com/containerd/errdefs/pkg/errgrpc"
 
 	"github.com/sheaf-run/agent/drivers/driverpb"
+	"github.com/sheaf-run/agent/internal/wait"
 )
 
-// lastOutputTimeout is how long the pipes of an ended container may stay open.
+// lastOutputTimeout is how long the pipes of an exited container may stay open.
 const lastOutputTimeout = 30 * time.Second
 
-// exitStatus describes how a container ended; err means that this is unknown.
+// exitStatus describes how a container exited; err means that this is unknown.
 type exitStatus struct {
 	code     uint32 // from the shim: 128 plus the number for a signal
 	exitedAt time.Time
 	err      error
 }
 
-// follow forwards a container's output and delivers its signals until it ends. It returns nil if the client
+// follow forwards a container's output and delivers its signals until it exits. It returns nil if the client
 // closes the stream first.
 func (s *session) follow(e *execution, p pipes) *driverpb.Exited {
 	conn, ctx, err := s.driver.daemon.connect(s.ctx)
@@ -66,8 +67,7 @@ func (s *session) follow(e *execution, p pipes) *driverpb.Exited {
 	}
 }
 
-// waitForExit waits for a container's end. If the daemon goes away meanwhile, it waits for the daemon: the shims go
-// on.
+// waitForExit waits for a container's exit. If the daemon goes down meanwhile, it waits for the daemon: the shims keep running.
 func waitForExit(ctx context.Context, conn *client.Client, container string) exitStatus {
 	var since time.Time // first of the consecutive errors that do not mean a missing daemon
 	for {
@@ -86,7 +86,7 @@ func waitForExit(ctx context.Context, conn *client.Client, container string) exi
 		case time.Since(since) > daemonRestartTimeout:
 			return exitStatus{exitedAt: time.Now(), err: err}
 		}
-		if !pause(ctx) {
+		if wait.Sleep(ctx, reconnectDelay) != nil {
 			return exitStatus{err: ctx.Err()}
 		}
 	}

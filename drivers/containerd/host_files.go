@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"net"
 	"os"
 	"slices"
@@ -29,7 +30,7 @@ type hostFiles struct {
 	files    map[string]hostFile
 }
 
-// hostFile is a file of the machine, or the text of a generated file.
+// hostFile is a file of the machine, or the content of a generated file.
 type hostFile struct {
 	path    string
 	content []byte
@@ -51,7 +52,7 @@ func newHostFiles(start *driverpb.Start) (hostFiles, error) {
 			"/etc/hostname": {content: []byte(hostname + "\n")},
 			"/etc/hosts":    {content: loopbackHosts()},
 			// Some resolvers fail without the file. This content is the default of the others, and its server
-			// refuses at once.
+			// refuses connections immediately.
 			"/etc/resolv.conf": {content: []byte("nameserver 127.0.0.1\n")},
 		}}, nil
 	}
@@ -78,7 +79,7 @@ func newHostFiles(start *driverpb.Start) (hostFiles, error) {
 	return n, nil
 }
 
-// withHost adds an address for a name to the text of a hosts file; same means that the file already had one.
+// withHost adds an address for a name to the content of a hosts file; unchanged means that the file already had one.
 func withHost(hosts []byte, name, address string) (data []byte, unchanged bool) {
 	for line := range bytes.Lines(hosts) {
 		line, _, _ = bytes.Cut(line, []byte("#"))
@@ -116,14 +117,7 @@ func (n hostFiles) key() string {
 	return hex.EncodeToString(sum.Sum(nil)[:8])
 }
 
-func (n hostFiles) paths() []string {
-	paths := make([]string, 0, len(n.files))
-	for path := range n.files {
-		paths = append(paths, path)
-	}
-	slices.Sort(paths)
-	return paths
-}
+func (n hostFiles) paths() []string { return slices.Sorted(maps.Keys(n.files)) }
 
 // mounts returns the mounts of the name files. Generated files stay in dir, which belongs to the driver, for
 // the next container.

@@ -20,7 +20,7 @@ const (
 	ImagesVariable = "SHEAF_CONTAINERD_IMAGES"
 	// DefaultImages keeps the images of a nightly run until the next night.
 	DefaultImages = 36 * time.Hour
-	// gcRunsPerTTL is how often in that time the driver searches for unused images.
+	// gcRunsPerTTL is how often the driver searches for unused images within their TTL.
 	gcRunsPerTTL = 24
 
 	// labelUsed is the time at which this driver last used an image, in Unix seconds. Images without it

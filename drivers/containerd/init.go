@@ -1,6 +1,7 @@
 package containerd
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
@@ -38,7 +39,7 @@ func addReaper(spec *specs.Spec, dir string) error {
 	}
 	source, err := writeByDigest(dir, program, 0o755)
 	if err != nil {
-		return fmt.Errorf("write the container's process 1: %w", err)
+		return fmt.Errorf("write the container's init: %w", err)
 	}
 	spec.Mounts = append(spec.Mounts, bind(source, initPath, true))
 	p.Args = reaper.Args(initPath, supervisor.Candidates(p.Args[0], p.Env), p.Args)
@@ -53,7 +54,7 @@ func addReaper(spec *specs.Spec, dir string) error {
 func checkCommand(pid uint32, process *specs.Process, command string) error {
 	root, err := unix.Open(fmt.Sprintf("/proc/%d/root", pid), unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
-		return nil //nolint:nilerr // it has ended, and the start reports a better error
+		return nil //nolint:nilerr // it has exited, and the start reports a better error
 	}
 	defer unix.Close(root)
 	err = errors.New("executable file not found in $PATH")
@@ -95,18 +96,5 @@ func writeByDigest(dir string, data []byte, mode fs.FileMode) (string, error) {
 	if _, err := os.Stat(path); err == nil {
 		return path, nil
 	}
-	f, err := os.CreateTemp(dir, "new-")
-	if err != nil {
-		return "", err
-	}
-	_, err = f.Write(data)
-	err = errors.Join(err, f.Chmod(mode), f.Close())
-	if err == nil {
-		err = os.Rename(f.Name(), path)
-	}
-	if err != nil {
-		_ = os.Remove(f.Name())
-		return "", err
-	}
-	return path, nil
+	return path, writeAtomic(path, bytes.NewReader(data), mode)
 }

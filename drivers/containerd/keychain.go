@@ -23,7 +23,7 @@ const (
 	DockerConfigVariable = "SHEAF_CONTAINERD_DOCKER_CONFIG"
 
 	helperPrefix = "docker-credential-"
-	// helperTimeout bounds a credential helper, which may ask a cloud's API for a token.
+	// helperTimeout bounds a credential helper, which may query a cloud's API for a token.
 	helperTimeout = time.Minute
 	// maxHelperMessage bounds the quote of a helper's failure, in characters.
 	maxHelperMessage = 300

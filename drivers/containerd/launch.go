@@ -21,6 +21,7 @@ import (
 
 	"github.com/sheaf-run/agent/drivers"
 	"github.com/sheaf-run/agent/drivers/driverpb"
+	"github.com/sheaf-run/agent/internal/wait"
 )
 
 const (
@@ -32,8 +33,8 @@ const (
 	createTimeout = 2 * time.Minute
 )
 
-// errStopped: the client stopped the execution before it began.
-var errStopped = errors.New("it was stopped before it began")
+// errStopped: the client stopped the execution before it started.
+var errStopped = errors.New("it was stopped before it started")
 
 // launch creates the container, starts it, and follows it to its end. Once the creation has begun it is
 // completed, so that no partial container is left.
@@ -81,7 +82,7 @@ func (s *session) create(ctx context.Context, e *execution) (pipes, error) {
 		}
 		if !isDaemonDown(err) && !errdefs.IsAlreadyExists(err) || s.ctx.Err() != nil || time.Now().After(deadline) ||
 			e.stop.requestedSignal() != 0 ||
-			!pause(ctx) {
+			wait.Sleep(ctx, reconnectDelay) != nil {
 			return pipes{}, err
 		}
 		if err := s.driver.remove(ctx, conn, e.container); err != nil {
@@ -101,9 +102,7 @@ func (s *session) createOnce(ctx context.Context, conn *client.Client, e *execut
 	if err != nil {
 		return pipes{}, err
 	}
-	s.driver.mu.Lock()
-	owner, dir := s.driver.owner, s.driver.pipeDir
-	s.driver.mu.Unlock()
+	owner, dir := s.driver.ownerAndPipeDir()
 	spec, err := t.newSpec(conf, e, dir)
 	if err != nil {
 		return pipes{}, err
@@ -136,7 +135,7 @@ func (s *session) createOnce(ctx context.Context, conn *client.Client, e *execut
 		err = errStopped
 	}
 	if err != nil {
-		// Otherwise its deletion would wait two seconds for the output of a program that never began.
+		// Otherwise its deletion would wait two seconds for the output of a program that never started.
 		_, _ = conn.TaskService().Kill(ctx, &tasks.KillRequest{ContainerID: e.container, Signal: uint32(unix.SIGKILL)})
 		return pipes{}, err
 	}
@@ -159,11 +158,11 @@ func createRecord(ctx context.Context, conn *client.Client, t *template, spec *s
 		Runtime: containers.RuntimeInfo{Name: shim}, Spec: &anypb.Any{TypeUrl: specType, Value: data},
 		Snapshotter: t.snapshotter, SnapshotKey: id,
 	}); err != nil {
-		return nil, fmt.Errorf("make the container: %w", err)
+		return nil, fmt.Errorf("create the container: %w", err)
 	}
 	created, err := conn.SnapshotService(t.snapshotter).Prepare(ctx, id, t.layers)
 	if err != nil {
-		return nil, fmt.Errorf("make the container's root: %w", err)
+		return nil, fmt.Errorf("create the container's root: %w", err)
 	}
 	var root []*types.Mount
 	for _, m := range created {
@@ -172,11 +171,9 @@ func createRecord(ctx context.Context, conn *client.Client, t *template, spec *s
 	return root, nil
 }
 
-// resume takes over a container that an earlier process started.
+// resume re-attaches to a container that an earlier process started.
 func (s *session) resume(e *execution) *driverpb.Exited {
-	s.driver.mu.Lock()
-	dir := s.driver.pipeDir
-	s.driver.mu.Unlock()
+	_, dir := s.driver.ownerAndPipeDir()
 	p, err := findPipes(dir, e.container)
 	if err != nil {
 		slog.Warn("output of a container cannot be read", "execution", e.id, "error", err)
@@ -190,7 +187,7 @@ func (s *session) resume(e *execution) *driverpb.Exited {
 	return s.follow(e, p)
 }
 
-// exitedWithoutReader reports whether a container had ended before its pipes were opened again. If it ends at that
+// exitedWithoutReader reports whether a container had exited before its pipes were opened again. If it exits at that
 // very moment, the mark may be unnecessary, but it is never missing.
 func (s *session) exitedWithoutReader(e *execution) bool {
 	conn, ctx, err := s.driver.daemon.connect(s.ctx)
@@ -201,6 +198,6 @@ func (s *session) exitedWithoutReader(e *execution) bool {
 	return err != nil || got.GetProcess().GetStatus() == task.Status_STOPPED
 }
 
-// lostOutputNotice is added to the log of a container that ended without a reader of its pipes: their last content
+// lostOutputNotice is added to the log of a container that exited without a reader of its pipes: their last content
 // is lost.
 const lostOutputNotice = "\n[… it ended while no driver was reading its output: its last output may be missing here and in stdout …]\n"

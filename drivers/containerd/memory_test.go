@@ -40,7 +40,7 @@ func TestSameLimits(t *testing.T) {
 }
 
 // TestEarlierCgroup: the driver takes over a container whose cgroup is elsewhere, as an earlier version or an agent
-// outside a systemd unit placed it, measures it and ends it.
+// outside a systemd unit placed it, measures it and terminates it.
 func TestEarlierCgroup(t *testing.T) {
 	const elsewhere = "sheaf-test-elsewhere"
 	t.Cleanup(func() {

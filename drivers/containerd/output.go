@@ -46,7 +46,7 @@ func createPipes(dir, container string) (p pipes, opened func(), err error) {
 		if err != nil {
 			opened()
 			p.close()
-			return pipes{}, nil, fmt.Errorf("make an output pipe: %w", err)
+			return pipes{}, nil, fmt.Errorf("create an output pipe: %w", err)
 		}
 	}
 	return p, opened, nil
@@ -70,7 +70,7 @@ func openPipe(path string) (*os.File, error) {
 func (p pipes) close() {
 	for _, f := range p {
 		if f != nil {
-			_ = f.Close() // reading ends
+			_ = f.Close() // read ends
 		}
 	}
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/sheaf-run/agent/drivers/driverpb"
 )
 
-// Executions that may share a container run in pooled ones, one after another. An execution takes an idle kept
-// container. If there is none, it waits for the first that another execution returns or that is created.
+// Executions that may share a container run in pooled ones, one after another. An execution takes an idle pooled container. If there is
+// none, it waits for the first that another execution returns or that is created.
 
 const (
 	// defaultIdleTTL is how long a container is kept for the next execution.
@@ -103,7 +103,7 @@ func (s *session) pool(key string) *pool {
 	return p
 }
 
-// createWorker creates a container, if an execution is still waiting when its turn comes.
+// createWorker creates a container, if an execution is still waiting once a slot is free.
 func (s *session) createWorker(p *pool, start *driverpb.Start, mounts []detachedMount) {
 	ticket := s.driver.acquireSlot(s.ctx)
 	s.mu.Lock()
@@ -158,7 +158,7 @@ func (s *session) release(w *worker) {
 	}
 }
 
-// expire ends a container that has been idle for long.
+// expire terminates a container that has been idle for long.
 func (s *session) expire(w *worker) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -170,7 +170,7 @@ func (s *session) expire(w *worker) {
 	s.prunePool(p)
 }
 
-// retireAll ends all idle containers. Containers in use are ended when they are returned.
+// retireAll terminates all idle containers. Containers in use are terminated when they are returned.
 func (s *session) retireAll() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -185,7 +185,7 @@ func (s *session) retireAll() {
 	}
 }
 
-// retire ends an idle container that is in no list. The caller holds s.mu.
+// retire terminates an idle container that is in no list. The caller holds s.mu.
 func (s *session) retire(w *worker) {
 	s.wg.Go(func() {
 		w.close()

@@ -245,7 +245,7 @@ func TestPooledHostilePrograms(t *testing.T) {
 	}
 }
 
-// TestPooledContainerIsKilled: if a container ends while its program runs, the error says so, and the container
+// TestPooledContainerIsKilled: if a container exits while its program runs, the error says so, and the container
 // is replaced.
 func TestPooledContainerIsKilled(t *testing.T) {
 	n, _ := open(t, containerd.New(), t.TempDir(), busybox(t, ""))
@@ -296,7 +296,7 @@ func TestPooledContainerExitsWithDriver(t *testing.T) {
 	if err := killPid(n.driver.(interface{ Pid() int }).Pid()); err != nil {
 		t.Fatal(err)
 	}
-	_ = n.session.Cancel() // its process has ended
+	_ = n.session.Cancel() // its process has exited
 	await(t, "the container's end", func() bool { return isDead(pid) })
 	known := &driverpb.Known{Execution: start.GetExecution()}
 	second, running := open(t, containerd.New(), n.stateDir, n.image, known)

@@ -17,7 +17,7 @@ import (
 const (
 	// readLen bounds one read of a program's output: a whole pipe.
 	readLen = drivers.MaxLog
-	// pipeDrainTimeout is how long a pipe may stay open after all processes of the program have ended: a program
+	// pipeDrainTimeout is how long a pipe may stay open after all processes of the program have exited: a program
 	// in the host's network may have passed it to a process outside.
 	pipeDrainTimeout = time.Second
 	// maxLateBytes bounds the bytes read from the pipes after that time. The program's own output in them, which
@@ -31,14 +31,14 @@ func (w *worker) execute(j *job) {
 	if err == nil {
 		w.runProgram(j)
 	} else {
-		j.exited, j.reusable, j.exitedCleanly = notStarted(err), true, true
+		j.failStart(err)
 	}
 	if !j.reusable {
 		return
 	}
 	if err := w.reset(j.mounts[:placed]); err != nil {
 		j.reusable = false
-		slog.Debug("container not kept", "container", w.container, "execution", j.e.id, "error", err)
+		slog.Debug("container not reused", "container", w.container, "execution", j.e.id, "error", err)
 	}
 }
 
@@ -47,24 +47,24 @@ func (w *worker) runProgram(j *job) {
 	e := j.e
 	var conf config
 	if err := drivers.DecodeConfig(Name, e.start.GetConfigJson(), &conf); err != nil {
-		j.exited, j.reusable, j.exitedCleanly = notStarted(err), true, true
+		j.failStart(err)
 		return
 	}
 	var out, errs [2]int
 	if err := unix.Pipe2(out[:], unix.O_CLOEXEC); err != nil {
-		j.exited, j.reusable, j.exitedCleanly = notStarted(fmt.Errorf("make a pipe: %w", err)), true, true
+		j.failStart(fmt.Errorf("create a pipe: %w", err))
 		return
 	}
 	if err := unix.Pipe2(errs[:], unix.O_CLOEXEC); err != nil {
-		closeAll(out[:])
-		j.exited, j.reusable, j.exitedCleanly = notStarted(fmt.Errorf("make a pipe: %w", err)), true, true
+		closeAll(out[:]...)
+		j.failStart(fmt.Errorf("create a pipe: %w", err))
 		return
 	}
 	user := w.user
 	for _, fd := range []int{out[1], errs[1]} { // lets a user other than root open /dev/stdout
 		if err := unix.Fchown(fd, int(user.UID), int(user.GID)); err != nil {
-			closeAll([]int{out[0], out[1], errs[0], errs[1]})
-			j.exited, j.reusable, j.exitedCleanly = notStarted(fmt.Errorf("give its pipes to the image's user: %w", err)), true, true
+			closeAll(out[0], out[1], errs[0], errs[1])
+			j.failStart(fmt.Errorf("give its pipes to the image's user: %w", err))
 			return
 		}
 	}
@@ -74,10 +74,10 @@ func (w *worker) runProgram(j *job) {
 		Args: w.template.args(conf), Env: w.template.env(w.hostname, e.start.GetEnv()), Dir: e.dir,
 		UID: user.UID, GID: user.GID, Groups: user.AdditionalGids,
 	}, out[1], errs[1])
-	closeAll([]int{out[1], errs[1]})
+	closeAll(out[1], errs[1])
 	if _, rejected := errors.AsType[*supervisor.RefusedError](err); rejected {
-		closeAll([]int{out[0], errs[0]})
-		j.exited, j.reusable, j.exitedCleanly = notStarted(err), true, true
+		closeAll(out[0], errs[0])
+		j.failStart(err)
 		return
 	}
 	f := &runningProgram{w: w, e: e, pipes: [2]int{out[0], errs[0]}}
@@ -87,19 +87,19 @@ func (w *worker) runProgram(j *job) {
 	f.close()
 	switch {
 	case f.startErr != nil:
-		j.exited, j.reusable, j.exitedCleanly = notStarted(f.startErr), true, true
+		j.failStart(f.startErr)
 	case errors.Is(err, supervisor.ErrUnread) && !f.started:
 	default:
 		j.exited = f.report(err)
 		j.exitedCleanly = err == nil
 		j.reusable = err == nil && f.clean()
 		if !j.reusable {
-			slog.Debug("container not kept", "container", w.container, "execution", e.id, "left", f.residue(), "error", err)
+			slog.Debug("container not reused", "container", w.container, "execution", e.id, "left", f.residue(), "error", err)
 		}
 	}
 }
 
-func closeAll(fds []int) {
+func closeAll(fds ...int) {
 	for _, fd := range fds {
 		_ = unix.Close(fd)
 	}
@@ -115,7 +115,7 @@ type runningProgram struct {
 	startErr  error
 	end       *supervisor.End
 	endTime   time.Time
-	pipesOpen bool // its pipes were still open after all its processes had ended
+	pipesOpen bool // its pipes were still open after all its processes had exited
 	limitHit  struct{ memory, pids bool }
 }
 
@@ -163,8 +163,8 @@ func (f *runningProgram) follow() error {
 	return nil
 }
 
-// poll waits for output or news, at most ms milliseconds; -1 waits forever. It reads output first, so that
-// none comes after the news of the program's end. It returns the number of output bytes, or -1 if there was
+// poll waits for output or supervisor events, at most ms milliseconds; -1 waits forever. It reads output first, so that
+// none comes after the event of the program's exit. It returns the number of output bytes, or -1 if there was
 // neither output nor its end.
 func (f *runningProgram) poll(ms int) (news supervisor.News, bytes int, err error) {
 	fds := [3]unix.PollFd{
@@ -174,7 +174,7 @@ func (f *runningProgram) poll(ms int) (news supervisor.News, bytes int, err erro
 	}
 	switch {
 	case f.end != nil:
-		fds[2].Fd = -1 // there is no more news
+		fds[2].Fd = -1 // no more events follow
 	case !f.started:
 		fds[0].Fd, fds[1].Fd = -1, -1 // send Started before any output
 	}
@@ -225,7 +225,7 @@ func (f *runningProgram) close() {
 	}
 }
 
-// forwardSignals delivers the signals of Stop until done. If the supervisor cannot end a killed program, it ends the
+// forwardSignals delivers the signals of Stop until done. If the supervisor cannot terminate a killed program, it terminates the
 // container.
 func (w *worker) forwardSignals(e *execution, done <-chan struct{}) {
 	var sent syscall.Signal
@@ -262,7 +262,7 @@ func (w *worker) forwardSignals(e *execution, done <-chan struct{}) {
 	}
 }
 
-// report returns the Exited of an ended program; err is the reason why its result is unknown.
+// report returns the Exited of an exited program; err is the reason why its result is unknown.
 func (f *runningProgram) report(err error) *driverpb.Exited {
 	x := &driverpb.Exited{ExitCode: -1, StartedUnixMs: f.e.startTime.UnixMilli(), DurationMs: f.endTime.Sub(f.e.startTime).Milliseconds()}
 	failed := true
@@ -293,22 +293,27 @@ func (f *runningProgram) report(err error) *driverpb.Exited {
 	return x
 }
 
-// clean reports whether an ended program left the container as it found it.
+// clean reports whether an exited program left the container as it found it.
 func (f *runningProgram) clean() bool { return f.residue() == "" }
 
 // residue returns the program's traces in the container, "" if there are none.
 func (f *runningProgram) residue() string {
 	switch {
 	case f.end == nil:
-		return "nothing that is known"
+		return "unknown state"
 	case f.limitHit.memory:
-		return "no memory"
+		return "memory limit hit"
 	case f.limitHit.pids:
-		return "no room for processes"
+		return "pids limit hit"
 	case f.pipesOpen:
 		return "open pipes"
 	case f.end.Left == supervisor.LeftConnections && f.w.hostNetwork:
 		return "" // the connections are the machine's
 	}
 	return f.end.Left
+}
+
+// failStart records that the program did not start, which leaves the container unchanged.
+func (j *job) failStart(err error) {
+	j.exited, j.reusable, j.exitedCleanly = notStarted(err), true, true
 }

@@ -26,6 +26,7 @@ import (
 
 	"github.com/sheaf-run/agent/drivers"
 	"github.com/sheaf-run/agent/drivers/driverpb"
+	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -104,14 +105,12 @@ func (d *Driver) fromRegistry(
 		if outageErr.permanent {
 			return resolvedImage{}, failure
 		}
-		if waited += delay; waited > d.registries.wait {
+		if waited += delay; waited > d.registries.retryBudget {
 			return resolvedImage{}, &drivers.RetryError{Err: failure, After: max(delay, outageDelay)}
 		}
 		slog.Warn("waiting for a registry", "image", name, "delay", delay, "error", outageErr)
-		select {
-		case <-time.After(delay):
-		case <-ctx.Done():
-			return resolvedImage{}, ctx.Err()
+		if err := wait.Sleep(ctx, delay); err != nil {
+			return resolvedImage{}, err
 		}
 	}
 }
@@ -134,7 +133,7 @@ func accessLabel(target digest.Digest, secret []byte) string {
 	return target.String() + " " + accessID(secret)
 }
 
-// pull makes one attempt. Its error is an *outage if the registry gave no answer about the image.
+// pull makes one attempt. Its error is an *outage if the registry did not respond about the image.
 func (d *Driver) pull(ctx context.Context, conn *client.Client, snapshotter, name, domain string, secret []byte) (client.Image, error) {
 	route, err := d.registries.route(ctx, domain, secret)
 	if err != nil {
@@ -202,7 +201,7 @@ func (r *resolver) classify(err error, route *route) error {
 		return invalid("the registry has no such image, or denies access to it",
 			"check the name and the tag; for an image that is not public "+giveSecret+route.keys.hint())
 	case status.StatusCode == http.StatusUnauthorized, status.StatusCode == http.StatusForbidden:
-		return invalid("the registry refuses the credentials for it", giveSecret+" a secret that may read it"+route.keys.hint())
+		return invalid("the registry rejects the credentials for it", giveSecret+" a secret that may read it"+route.keys.hint())
 	}
 	return sheaf.Unavailable.New("pull it").WithCause(err)
 }

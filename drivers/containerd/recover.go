@@ -19,9 +19,10 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/sheaf-run/agent/drivers/driverpb"
+	"github.com/sheaf-run/agent/internal/wait"
 )
 
-// Recover takes over the containers that the client knows and whose program was started, even if it has ended
+// Recover re-attaches to the containers that the client knows and whose program was started, even if it has exited
 // since, and removes all others of this driver. Without a daemon it fails if the client knows of any.
 // Otherwise the first Prepare removes the leftovers.
 func (d *Driver) Recover(ctx context.Context, req *driverpb.RecoverRequest) (*driverpb.RecoverResponse, error) {
@@ -63,11 +64,9 @@ func (d *Driver) sweepOnce(ctx context.Context, conn *client.Client) error {
 	return d.sweep(ctx, conn, nil)
 }
 
-// sweep takes over the known containers and removes the others, with their pipes.
+// sweep re-attaches to the known containers and removes the others, with their pipes.
 func (d *Driver) sweep(ctx context.Context, conn *client.Client, known []*driverpb.Known) error {
-	d.mu.Lock()
-	owner, dir := d.owner, d.pipeDir
-	d.mu.Unlock()
+	owner, dir := d.ownerAndPipeDir()
 	owned, err := conn.ContainerService().List(ctx, fmt.Sprintf("labels.%q==%s", labelOwner, owner))
 	if err != nil {
 		return fmt.Errorf("list containers: %w", err)
@@ -111,9 +110,8 @@ func (d *Driver) sweep(ctx context.Context, conn *client.Client, known []*driver
 	return removePipes(dir, found)
 }
 
-// startedTasks returns the programs that were started, by container. containerd gives a shim little time to
-// answer. If the shim of a known container does not answer in time, it is asked again: a running program must
-// not be errorn for one that never began.
+// startedTasks returns the programs that were started, by container. containerd gives a shim little time to respond. If the shim of a known
+// container times out, the query is retried: a running program must not be mistaken for one that never started.
 func startedTasks(ctx context.Context, conn *client.Client, known map[string]*driverpb.Known) (map[string]*task.Process, error) {
 	var list []*task.Process
 	for deadline := time.Now().Add(daemonRestartTimeout); ; {
@@ -123,7 +121,7 @@ func startedTasks(ctx context.Context, conn *client.Client, known map[string]*dr
 		}
 		list = resp.GetTasks()
 		unresponsive := func(p *task.Process) bool { return known[p.GetID()] != nil && p.GetStatus() == task.Status_UNKNOWN }
-		if !slices.ContainsFunc(list, unresponsive) || time.Now().After(deadline) || !pause(ctx) {
+		if !slices.ContainsFunc(list, unresponsive) || time.Now().After(deadline) || wait.Sleep(ctx, reconnectDelay) != nil {
 			break
 		}
 	}
@@ -136,7 +134,7 @@ func startedTasks(ctx context.Context, conn *client.Client, known map[string]*dr
 	return m, nil
 }
 
-// programStartTime returns when a container's program began: the time in Started, or else roughly the time of the
+// programStartTime returns when a container's program started: the time in Started, or else roughly the time of the
 // container's creation.
 func programStartTime(k *driverpb.Known, c containers.Container) time.Time {
 	var st recoveryState

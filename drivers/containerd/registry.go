@@ -52,14 +52,14 @@ func checkAddress(address string) error {
 	return nil
 }
 
-// metadataIPv6 is the IPv6 address of one cloud's metadata service, beside 169.254.169.254.
+// metadataIPv6 is the IPv6 address of one cloud's metadata service, in addition to 169.254.169.254.
 var metadataIPv6 = netip.MustParseAddr("fd00:ec2::254")
 
-// registries has the node's settings for registries, and the pauses that they have asked for.
+// registries has the node's settings for registries, and the state of their rate limits.
 type registries struct {
 	hostsDir     string        // "" for the default
 	dockerConfig string        // file with the node's credentials; "" for none
-	wait         time.Duration // pullWait
+	retryBudget  time.Duration // pullWait
 	throttle     httpio.Throttle
 	beforeDial   func(address string) error // for tests: sees the addresses that pass the guard; may be nil
 }
@@ -145,7 +145,7 @@ func (l *loggedError) Fire(entry *logrus.Entry) error {
 type outage struct {
 	host      string
 	cause     string
-	until     time.Time // the host asked for no requests before; may be zero
+	until     time.Time // from Retry-After; may be zero
 	permanent bool      // waiting does not help
 }
 
@@ -167,7 +167,7 @@ func (o *outage) hint() string {
 	return "check its name and the node's network"
 }
 
-// transport turns the failures of hosts into outages, and sends nothing to a host that has asked for a pause.
+// transport turns the failures of hosts into outages, and sends nothing to a host that is rate limiting us.
 type transport struct {
 	route *route
 	base  http.RoundTripper
@@ -192,7 +192,7 @@ func (t *transport) send(req *http.Request) (*http.Response, error) {
 	}
 	var permit *httpio.Permit
 	if !throttle.Until(account).After(time.Now()) {
-		waiting, stop := context.WithTimeout(ctx, headerTimeout) // a concurrent request may start a long pause
+		waiting, stop := context.WithTimeout(ctx, headerTimeout) // a concurrent request may get a long Retry-After
 		permit, _ = throttle.Acquire(waiting, account)
 		stop()
 	}
@@ -220,7 +220,7 @@ func (t *transport) send(req *http.Request) (*http.Response, error) {
 	return nil, &outage{host: host, cause: resp.Status}
 }
 
-// misconfigured reports whether a connection failed for a wrong name, protocol or certificate.
+// misconfigured reports whether a connection failed for an invalid name, protocol or certificate.
 func misconfigured(err error) bool {
 	dns, ok := errors.AsType[*net.DNSError](err)
 	_, certificate := errors.AsType[*tls.CertificateVerificationError](err)

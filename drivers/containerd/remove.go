@@ -11,13 +11,15 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/containerd/errdefs/pkg/errgrpc"
 	"golang.org/x/sys/unix"
+
+	"github.com/sheaf-run/agent/internal/wait"
 )
 
 // removeTimeout bounds the attempts to remove a container; the next Recover removes the rest. It is as long as the
 // creation of a container may take.
 const removeTimeout = 2 * time.Minute
 
-// cleanup removes all parts of a container when its turn comes, even after ctx is done.
+// cleanup removes all parts of a container once a slot is free, even after ctx is done.
 func (d *Driver) cleanup(ctx context.Context, container string) {
 	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), removeTimeout)
 	defer stop()
@@ -31,12 +33,9 @@ func (d *Driver) cleanup(ctx context.Context, container string) {
 	}
 }
 
-// remove ends a container's program and removes all parts of the container, its record last. If the daemon is
-// away, it waits.
+// remove terminates a container's program and removes all parts of the container, its record last. It waits for a daemon that is down.
 func (d *Driver) remove(ctx context.Context, conn *client.Client, container string) error {
-	d.mu.Lock()
-	dir := d.pipeDir
-	d.mu.Unlock()
+	_, dir := d.ownerAndPipeDir()
 	for {
 		err := removeOnce(ctx, conn, container)
 		if err == nil {
@@ -45,7 +44,7 @@ func (d *Driver) remove(ctx context.Context, conn *client.Client, container stri
 			}
 			return nil
 		}
-		if !isDaemonDown(err) || !pause(ctx) {
+		if !isDaemonDown(err) || wait.Sleep(ctx, reconnectDelay) != nil {
 			return err
 		}
 	}

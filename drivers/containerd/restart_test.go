@@ -89,7 +89,7 @@ func TestKilledDaemon(t *testing.T) {
 }
 
 // TestKilledDriver: another driver process takes over the same containers with their output, even if one has
-// ended since. It ends containers that the client does not know.
+// ended since. It exits containers that the client does not know.
 func TestKilledDriver(t *testing.T) {
 	hosted := func() *node {
 		n, _ := open(t, drivertest.Hosted(t, containerd.Name, containerd.AddressVariable+"="+daemon.Address), t.TempDir(), busybox(t, ""))
@@ -140,7 +140,7 @@ func TestKilledDriver(t *testing.T) {
 	}
 }
 
-// TestNoDaemon: without a daemon the driver fails at once. Recover succeeds if there is nothing to recover,
+// TestNoDaemon: without a daemon the driver fails immediately. Recover succeeds if there is nothing to recover,
 // and does not report known executions as gone.
 func TestNoDaemon(t *testing.T) {
 	stale := t.TempDir() + "/stale.sock"
@@ -173,7 +173,7 @@ func TestNoDaemon(t *testing.T) {
 	}
 }
 
-// isDead reports whether a process has ended. A zombie counts as ended, unless other threads of it are alive.
+// isDead reports whether a process has exited. A zombie counts as ended, unless other threads of it are alive.
 func isDead(pid int) bool {
 	threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", pid))
 	for _, path := range threads {

@@ -98,7 +98,7 @@ func (w *worker) attachMounts(all []detachedMount, dir string) (int, error) {
 	}
 	// The programs' working directory may be in a scratch file system or in an output.
 	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return len(all), fmt.Errorf("make the working directory: %w", err)
+		return len(all), fmt.Errorf("create the working directory: %w", err)
 	}
 	return len(all), nil
 }
@@ -187,7 +187,7 @@ func (s *scratchFS) remount() error {
 		err = unix.Fstat(dir, &s.cleanStat)
 	}
 	if err != nil {
-		return fmt.Errorf("look at %s: %w", s.path, err)
+		return fmt.Errorf("stat %s: %w", s.path, err)
 	}
 	return nil
 }

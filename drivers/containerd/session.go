@@ -43,7 +43,7 @@ type recoveryState struct {
 }
 
 // Execute follows each execution in its own goroutine. Executions that still run when it returns continue, and
-// Recover takes them over.
+// Recover re-attaches to them.
 func (d *Driver) Execute(ctx context.Context, commands <-chan *driverpb.Command, events chan<- *driverpb.Event) error {
 	open, cancel := context.WithCancel(ctx)
 	s := &session{driver: d, ctx: open, clientCtx: ctx, events: events, running: map[string]*execution{}, pools: map[string]*pool{}}
@@ -99,7 +99,7 @@ func (s *session) find(id string) *execution {
 }
 
 // run runs an execution's work. The result is its Exited, or nil if the execution continues without this
-// process. The container is removed only after the client was told: if this process ends between the two, the
+// process. The container is removed only after the client was notified: if this process exits between the two, the
 // container still has the result.
 func (s *session) run(e *execution, work func(*execution) *driverpb.Exited) {
 	s.mu.Lock()

@@ -147,7 +147,7 @@ func createTmp(start *driverpb.Start) error {
 		err = os.Chmod(tmpDir(start), 0o777|os.ModeSticky)
 	}
 	if err != nil {
-		return fmt.Errorf("make /tmp: %w", err)
+		return fmt.Errorf("create /tmp: %w", err)
 	}
 	return nil
 }

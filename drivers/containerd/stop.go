@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/sheaf-run/agent/drivers/driverpb"
+	"github.com/sheaf-run/agent/internal/wait"
 )
 
 // killTimeout bounds one attempt to send a signal, for which runc starts a process.
@@ -24,7 +25,7 @@ const killTimeout = 30 * time.Second
 
 // stopRequest holds the client's Stop requests for an execution.
 type stopRequest struct {
-	wake chan struct{} // has room for one: a Stop came
+	wake chan struct{} // capacity 1; notified on Stop
 
 	mu     sync.Mutex
 	signal syscall.Signal // 0 is none
@@ -52,10 +53,7 @@ func (s *stopRequest) record(req *driverpb.Stop, now time.Time) {
 	if s.killAt.IsZero() || killAt.Before(s.killAt) {
 		s.killAt = killAt
 	}
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
+	wait.Notify(s.wake)
 }
 
 // requestedSignal returns the first requested signal, 0 if there was none.
@@ -79,7 +77,7 @@ func (s *stopRequest) due(now time.Time) (syscall.Signal, time.Time) {
 type signalState struct {
 	requested       syscall.Signal                    // the last delivered signal, as the client named it; 0 is none
 	sent            syscall.Signal                    // the signal actually sent for it
-	requestedBySent map[syscall.Signal]syscall.Signal // sent signal to requested signal: an earlier one may end the program
+	requestedBySent map[syscall.Signal]syscall.Signal // sent signal to requested signal: an earlier one may terminate the program
 }
 
 // deliver sends the due signal, once, and returns when to call it again; 0 is never.
@@ -111,7 +109,7 @@ func (d *signalState) deliver(ctx context.Context, conn *client.Client, e *execu
 	return max(time.Until(killAt), time.Millisecond)
 }
 
-// signalName names the signal that ended a program. The shim reports it as 128 plus its number, but programs
+// signalName names the signal that terminated a program. The shim reports it as 128 plus its number, but programs
 // also exit with such codes. The code counts as a signal if the signal was sent, or if programs seldom use
 // the code.
 func (d *signalState) signalName(code uint32) string {
@@ -129,7 +127,7 @@ func (d *signalState) signalName(code uint32) string {
 	return ""
 }
 
-// isFatal reports whether a signal ends a program that does not handle it.
+// isFatal reports whether a signal terminates a program that does not handle it.
 func isFatal(s syscall.Signal) bool {
 	switch s {
 	case syscall.SIGCHLD, syscall.SIGCONT, syscall.SIGURG, syscall.SIGWINCH, syscall.SIGSTOP, syscall.SIGTSTP, syscall.SIGTTIN,
@@ -139,9 +137,9 @@ func isFatal(s syscall.Signal) bool {
 	return true
 }
 
-// isUnhandled reports whether a process neither catches, ignores nor blocks a signal. The kernel does not end a
-// container's PID 1 with such a signal. Outside a container the signal would end the program, so the
-// driver ends it. The driver's own PID 1 blocks all signals and waits for them.
+// isUnhandled reports whether a process neither catches, ignores nor blocks a signal. The kernel does not terminate a
+// container's PID 1 with such a signal. Outside a container the signal would terminate the program, so the
+// driver terminates it. The driver's own PID 1 blocks all signals and waits for them.
 func isUnhandled(pid uint32, s syscall.Signal) bool {
 	data, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {

@@ -52,7 +52,7 @@ func newTemplate(ctx context.Context, conn *client.Client, img client.Image, sna
 	snapshots := conn.SnapshotService(snapshotter)
 	files, err := snapshots.View(ctx, view, t.layers)
 	if err != nil {
-		return nil, fmt.Errorf("look at its files: %w", err)
+		return nil, fmt.Errorf("inspect its files: %w", err)
 	}
 	defer func() { _ = snapshots.Remove(context.WithoutCancel(ctx), view) }() // otherwise it is removed with the lease
 	foreign, err := needsForeignABI(ctx, image.Architecture, files)
@@ -101,7 +101,7 @@ func withFileLimit(limits []specs.POSIXRlimit) []specs.POSIXRlimit {
 // checkRunnable rejects a config without a command.
 func (t *template) checkRunnable(conf config) error {
 	if len(t.args(conf)) == 0 {
-		return invalid("the image "+conf.Image+" does not say what to run", "give entrypoint or args")
+		return invalid("the image "+conf.Image+" has no entrypoint or command", "give entrypoint or args")
 	}
 	return nil
 }

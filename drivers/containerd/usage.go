@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// usage holds the counters of a container's cgroup. They are read after the program's end and before the
+// usage holds the counters of a container's cgroup. They are read after the program's exit and before the
 // container is removed.
 type usage struct {
 	cpu      time.Duration

@@ -56,14 +56,14 @@ type worker struct {
 
 	work   chan *job // closed by end
 	done   chan struct{}
-	expiry *time.Timer // ends its idle time; guarded by the session's mu
+	expiry *time.Timer // fires when its idle TTL expires; guarded by the session's mu
 }
 
 // job is an execution for a worker's thread, with its result.
 type job struct {
 	e             *execution
 	mounts        []detachedMount
-	exited        *driverpb.Exited // nil if it did not begin, so that another container may run it
+	exited        *driverpb.Exited // nil if it did not start, so that another container may run it
 	reusable      bool             // the container is as good as new
 	exitedCleanly bool             // no process of the program is left in the container
 	done          chan struct{}
@@ -85,9 +85,7 @@ func (s *session) newWorker(pool string, start *driverpb.Start, mounts []detache
 		session: s, pool: pool, container: s.driver.containerID("kept " + rand.Text()), user: t.spec.Process.User, template: t,
 		hostNetwork: start.GetNetwork() == sheaf.NetworkHost, buf: make([]byte, readLen), work: make(chan *job), done: make(chan struct{}),
 	}
-	s.driver.mu.Lock()
-	owner, dir := s.driver.owner, s.driver.pipeDir
-	s.driver.mu.Unlock()
+	owner, dir := s.driver.ownerAndPipeDir()
 	socket := filepath.Join(dir, w.container+".socket")
 	l, err := supervisor.Listen(socket)
 	if err != nil {
@@ -175,7 +173,7 @@ func launchPooled(ctx context.Context, conn *client.Client, t *template, spec *s
 	return int(created.GetPid()), nil
 }
 
-// supervisorOutput returns what a supervisor printed before it ended.
+// supervisorOutput returns what a supervisor printed before it exited.
 func supervisorOutput(dir, container string) string {
 	data, err := os.ReadFile(pipePaths(dir, container)[1])
 	if err != nil || len(data) == 0 {
@@ -244,7 +242,7 @@ func (t *template) pooledSpec(start *driverpb.Start, detached []detachedMount,
 			// files.
 			spec.Mounts[i].Options = append(slices.Clone(m.Options), "hidepid=2", fmt.Sprintf("gid=%d", supervisorUID(t)))
 		case m.Destination == "/dev":
-			// A program's files in it could not be told apart from its original ones.
+			// A program's files in it could not be distinguished from its original ones.
 			spec.Mounts[i].Options = append(slices.Clone(m.Options), "ro")
 		case m.Type == "tmpfs":
 			tmpfs = append(tmpfs, m)
@@ -272,11 +270,11 @@ func supervisorUID(t *template) uint32 {
 func createPlaceholders(dir string) (emptyDir, emptyFile string, err error) {
 	emptyDir, emptyFile = filepath.Join(dir, "empty.dir"), filepath.Join(dir, "empty.file")
 	if err := os.MkdirAll(emptyDir, 0o755); err != nil {
-		return "", "", fmt.Errorf("make an empty directory: %w", err)
+		return "", "", fmt.Errorf("create an empty directory: %w", err)
 	}
 	f, err := os.OpenFile(emptyFile, os.O_CREATE, 0o444)
 	if err != nil {
-		return "", "", fmt.Errorf("make an empty file: %w", err)
+		return "", "", fmt.Errorf("create an empty file: %w", err)
 	}
 	return emptyDir, emptyFile, f.Close()
 }
@@ -311,7 +309,7 @@ func (s *session) runPooled(e *execution) *driverpb.Exited {
 			s.mu.Lock()
 			s.retire(w)
 			s.mu.Unlock()
-		default: // the program may still run: report its end to the client only when it has ended
+		default: // the program may still run: report its end to the client only when it has exited
 			w.close()
 			s.driver.cleanup(s.clientCtx, w.container)
 		}
@@ -319,7 +317,7 @@ func (s *session) runPooled(e *execution) *driverpb.Exited {
 			return j.exited
 		}
 	}
-	return notStarted(errors.New("its container ended before it began, each time"))
+	return notStarted(errors.New("the container exited before the program started, on every attempt"))
 }
 
 // imageUser returns the user who owns an execution's files.
@@ -331,7 +329,7 @@ func (s *session) imageUser(start *driverpb.Start) specs.User {
 	return t.spec.Process.User
 }
 
-// close disconnects the supervisor, which ends the container, and waits for the thread.
+// close disconnects the supervisor, which terminates the container, and waits for the thread.
 func (w *worker) close() {
 	w.conn.Close()
 	close(w.work)

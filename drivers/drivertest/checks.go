@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -25,35 +26,35 @@ func needsPeak(c Capabilities) bool             { return c.Program && c.Peak }
 
 func checks() []check {
 	return []check{
-		{"preparing again is the same", nil, testPrepareTwice},
-		{"a bad config is refused as invalid", nil, testInvalidConfigs},
+		{"prepare is idempotent", nil, testPrepareTwice},
+		{"a bad config is rejected as invalid", nil, testInvalidConfigs},
 		{"a config that cannot be read does not start", nil, testUnreadableConfig},
 		{"exit codes", nil, testExitCodes},
 		{"a killed task has the exit code of its signal", nil, testKilled},
-		{"stdout and stderr apart", nil, testSeparateStreams},
+		{"stdout and stderr are separate", nil, testSeparateStreams},
 		{"many short executions", nil, testManyShort},
-		{"stopping what is unknown or over is nothing", nil, testStopUnknown},
+		{"stopping an unknown or finished execution is a no-op", nil, testStopUnknown},
 		{"logs are whole and in order", needsProgram, testLogOrder},
 		{"a long line is whole", needsProgram, testLongLine},
 		{"environment as given", needsProgram, testEnvironment},
 		{"arguments as given", needsProgram, testArguments},
 		{"arguments that are not UTF-8", needsProgram, testNonUTF8Arguments},
 		{"stdin is empty", needsProgram, testEmptyStdin},
-		{"endless output waits for its reader", needsProgram, testBackpressure},
+		{"endless output gets backpressure", needsProgram, testBackpressure},
 		{"a busy loop can be stopped", needsProgram, testStopBusyLoop},
 		{"a crash has the exit code of its signal", needsSignals, testCrash},
 		{"a signal can be caught", needsSignals, testCatchSignal},
-		{"what ignores its signal is killed", needsSignals, testIgnoreSignal},
-		{"what a task leaves behind is ended", needsSignals, testOrphans},
+		{"a task that ignores its signal is killed", needsSignals, testIgnoreSignal},
+		{"orphans are killed", needsSignals, testOrphans},
 		{"temporary files are its own", needsSignals, testTempFiles},
 		{"inputs are read-only and its own", needsMounts, testInputs},
 		{"hostile file names", needsMounts, testHostileNames},
 		{"outputs can be written", needsMounts, testOutputs},
 		{"files of the job are in its working directory", needsWorkDir, testJobFiles},
 		{"its working directory can be an output", needsWorkDir, testWorkingDirOutput},
-		{"over its memory", needsMemory, testMemoryLimit},
-		{"a step over its memory is told though the task succeeds", needsMemoryAndSignals, testChildOOMKill},
-		{"over its pids", needsPids, testPidsLimit},
+		{"memory limit", needsMemory, testMemoryLimit},
+		{"an OOM kill of a child is reported although the task succeeds", needsMemoryAndSignals, testChildOOMKill},
+		{"pids limit", needsPids, testPidsLimit},
 		{"memory and cpu time are measured", needsPeak, testUsage},
 	}
 }
@@ -61,7 +62,7 @@ func checks() []check {
 func testPrepareTwice(t *testing.T, b *fixture) {
 	first, second := b.prepare(t), b.prepare(t)
 	if first.GetDigest() != second.GetDigest() {
-		t.Errorf("digests %q and %q of the same config", first.GetDigest(), second.GetDigest())
+		t.Errorf("got digests %q and %q for the same config, want equal ones", first.GetDigest(), second.GetDigest())
 	}
 	b.handle = second.GetHandle()
 	// Another run that prepared the same task releases its handle. The second handle stays valid.
@@ -76,13 +77,11 @@ func testPrepareTwice(t *testing.T, b *fixture) {
 
 func testInvalidConfigs(t *testing.T, b *fixture) {
 	bad := map[string][]byte{"no JSON": []byte(`{`), "an unknown argument": []byte(`{"no_such_argument": 1}`)}
-	for name, config := range b.Bad {
-		bad[name] = config
-	}
+	maps.Copy(bad, b.Bad)
 	for name, config := range bad {
 		_, err := b.driver.Prepare(context.Background(), &driverpb.PrepareRequest{Run: b.run, ConfigJson: config, StateDir: b.stateDir})
 		if sheaf.ClassOf(err) != sheaf.Invalid {
-			t.Errorf("%s: prepare says %v (class %s), want class invalid", name, err, sheaf.ClassOf(err))
+			t.Errorf("%s: got %v (class %s), want class invalid", name, err, sheaf.ClassOf(err))
 		}
 	}
 }
@@ -112,11 +111,11 @@ func testSeparateStreams(t *testing.T, b *fixture) {
 	r := b.succeed(t, b.start(t, "print", "to out \x1b[31m\aé\n", "to err"))
 	wantOut(t, r, "to out \x1b[31m\aé\n")
 	if string(r.Stderr) != "to err" {
-		t.Errorf("stderr = %q", r.Stderr)
+		t.Errorf("got stderr %q, want %q", r.Stderr, "to err")
 	}
 }
 
-// testManyShort starts many executions, always 8 at once, with different exit codes.
+// testManyShort starts many executions, 8 concurrently, with different exit codes.
 func testManyShort(t *testing.T, b *fixture) {
 	starts := make(chan *driverpb.Start, b.Short)
 	want := map[string]int32{}
@@ -144,7 +143,7 @@ func testManyShort(t *testing.T, b *fixture) {
 	}
 	workers.Wait()
 	if ended != b.Short {
-		t.Errorf("%d of %d executions ended", ended, b.Short)
+		t.Errorf("got %d finished executions, want %d", ended, b.Short)
 	}
 }
 
@@ -195,7 +194,7 @@ func testEnvironment(t *testing.T, b *fixture) {
 	for line := range strings.Lines(got) {
 		name, _, _ := strings.Cut(strings.TrimSpace(line), "=")
 		if name != "" && !slices.Contains(append(b.Env, "PATH"), name) {
-			t.Errorf("sees %q, which it was not given", line)
+			t.Errorf("got variable %q, want only the task's own", line)
 		}
 	}
 }
@@ -211,7 +210,7 @@ func testArguments(t *testing.T, b *fixture) {
 	wantOut(t, r, want.String())
 }
 
-// testNonUTF8Arguments: names of files are bytes, and need not be UTF-8. A driver that cannot pass them on says so.
+// testNonUTF8Arguments: names of files are bytes, and need not be UTF-8. A driver that cannot pass them on reports that.
 func testNonUTF8Arguments(t *testing.T, b *fixture) {
 	start := b.start(t, "args", "caf?", "\U000f0041")
 	start.ConfigJson = bytes.Replace(start.ConfigJson, []byte("caf?"), []byte("caf\xe9"), 1)

@@ -125,7 +125,7 @@ func testPidsLimit(t *testing.T, b *fixture) {
 	wantNeighborAlive(t, b, next)
 }
 
-// startNeighbor starts a task that runs until it is stopped, beside another that exceeds a limit.
+// startNeighbor starts a task that runs until it is stopped, alongside another that exceeds a limit.
 func startNeighbor(t *testing.T, b *fixture) (id string) {
 	t.Helper()
 	start := b.start(t, "sleep", "3600")
@@ -172,6 +172,6 @@ func testUsage(t *testing.T, b *fixture) {
 	b.succeed(t, b.start(t, "lines", "20000")) // takes a while
 	b.session.Stop(spin.GetExecution(), "", 0)
 	if x := b.session.Wait(spin.GetExecution()).Exited; x.GetCpuMs() <= 0 {
-		t.Errorf("cpu time of a busy loop = %d ms", x.GetCpuMs())
+		t.Errorf("got %d ms of CPU time for a busy loop, want more than 0", x.GetCpuMs())
 	}
 }

@@ -1,16 +1,15 @@
 package drivertest
 
 import (
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
-	"sort"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/sheaf-run/agent/drivers/driverpb"
-
-	"fmt"
 )
 
 // writeTree writes files into a new directory that every user may read.
@@ -53,7 +52,7 @@ func readTree(t *testing.T, root string) map[string]string {
 }
 
 func listing(names ...string) string {
-	sort.Strings(names)
+	slices.Sort(names)
 	var b strings.Builder
 	for _, n := range names {
 		fmt.Fprintf(&b, "%q\n", n)
@@ -87,7 +86,7 @@ func testInputs(t *testing.T, b *fixture) {
 		}
 	}
 	if _, err := os.Lstat("/sheaf-suite"); err == nil {
-		t.Error("a mount point was made on the host")
+		t.Error("a mount point was created on the host")
 	}
 }
 
@@ -129,6 +128,6 @@ func testOutputs(t *testing.T, b *fixture) {
 	b.succeed(t, start)
 	data, err := os.ReadFile(filepath.Join(out, "deep/er/file"))
 	if err != nil || string(data) != "made by the task" {
-		t.Errorf("the output holds %q, %v", data, err)
+		t.Errorf("got output %q, %v, want the task's file", data, err)
 	}
 }

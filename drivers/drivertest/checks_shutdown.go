@@ -12,7 +12,7 @@ import (
 	"github.com/sheaf-run/agent/drivers/driverpb"
 )
 
-// startHeartbeat starts a task that runs until it is ended. If mounts work, the task keeps appending to a file to
+// startHeartbeat starts a task that runs until it is terminated. If mounts work, the task keeps appending to a file to
 // show that it runs, and size returns the file's size.
 func startHeartbeat(t *testing.T, b *fixture) (id string, size func() int64) {
 	t.Helper()

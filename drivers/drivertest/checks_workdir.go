@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/sheaf-run/agent/drivers/driverpb"
@@ -58,7 +59,7 @@ func testWorkingDirOutput(t *testing.T, b *fixture) {
 			t.Errorf("the working directory has %q, %v, want %q", data, err, content)
 		}
 		read := b.start(t, "cat", "words.txt")
-		read.Mounts = append(mounts[:len(mounts)-1:len(mounts)-1], &driverpb.Mount{Source: writeTree(t, nil), Target: "."})
+		read.Mounts = append(slices.Clip(mounts[:len(mounts)-1]), &driverpb.Mount{Source: writeTree(t, nil), Target: "."})
 		wantOut(t, b.succeed(t, read), "of the job")
 	}
 }

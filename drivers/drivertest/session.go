@@ -11,7 +11,7 @@ import (
 	"github.com/sheaf-run/agent/drivers/driverpb"
 )
 
-// waitTimeout is how long a test waits for a driver's answer before it fails: far longer than any answer takes,
+// waitTimeout is how long a test waits for a driver's response before it fails: far longer than any response takes,
 // even on a busy machine.
 const waitTimeout = 60 * time.Second
 
@@ -49,7 +49,7 @@ type executionState struct {
 	unacked      int64
 }
 
-// Open begins an Execute stream of d. It ends with the test at the latest. Executions that Recover
+// Open begins an Execute stream of d. It exits with the test at the latest. Executions that Recover
 // re-attached to are adopted: their events may come before Open returns.
 func Open(t testing.TB, d drivers.Driver, adopted ...string) *Session {
 	t.Helper()
@@ -131,7 +131,7 @@ func (s *Session) start(start *driverpb.Start, withholdAcks bool) {
 	s.send(&driverpb.Command{Body: &driverpb.Command_Start{Start: start}})
 }
 
-// Stop ends an execution.
+// Stop terminates an execution.
 func (s *Session) Stop(id, signal string, grace time.Duration) {
 	s.send(&driverpb.Command{Body: &driverpb.Command_Stop{Stop: &driverpb.Stop{Execution: id, Signal: signal,
 		GraceMs: grace.Milliseconds()}}})
@@ -201,7 +201,7 @@ func (s *Session) waitUntil(id, desc string, cond func(*executionState) bool) {
 		select {
 		case <-change:
 		case <-deadline:
-			s.tb().Fatalf("%s does not come to where it %s; stdout %q stderr %q", id, desc, truncate(r.Stdout), truncate(r.Stderr))
+			s.tb().Fatalf("timed out waiting until %s %s; stdout %q stderr %q", id, desc, truncate(r.Stdout), truncate(r.Stderr))
 		}
 	}
 }

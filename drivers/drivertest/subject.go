@@ -17,7 +17,7 @@ import (
 type Subject struct {
 	// New returns a driver that has not run anything yet, if possible through its real plugin process, and
 	// cleans up after it with t.Cleanup. The suite calls Fingerprint, Recover, Prepare and Execute. Several
-	// drivers may exist at once.
+	// drivers may exist concurrently.
 	New func(t *testing.T) drivers.Driver
 
 	// Config returns the task config (JSON) that runs the suite's program with args. args[0] is the verb.
@@ -39,7 +39,7 @@ type Subject struct {
 	// Share is the Share of all executions; "" gives each its own sandbox.
 	Share string
 
-	// Env lists variables that a program may see beside the given ones, such as a container's HOME.
+	// Env lists variables that a program may see in addition to the given ones, such as a container's HOME.
 	Env []string
 }
 

@@ -57,15 +57,15 @@ func Run(t *testing.T, s Subject) {
 		})
 	}
 	b.session.On(t)
-	// These end the session, so each gets its own driver.
+	// These terminate the session, so each gets its own driver.
 	for name, run := range map[string]func(*testing.T, *fixture){
-		"closing the commands ends what runs": testCloseCommands,
-		"cancelling ends what runs":           testCancel,
+		"closing the commands stops running tasks": testCloseCommands,
+		"cancelling stops running tasks":           testCancel,
 	} {
 		t.Run(name, func(t *testing.T) { run(t, open(t, s, t.TempDir())) })
 	}
 	if s.Can.Survive {
-		t.Run("recover re-attaches to the known and ends the rest", func(t *testing.T) { testRecover(t, s) })
+		t.Run("recover re-attaches to known executions and stops the rest", func(t *testing.T) { testRecover(t, s) })
 	}
 }
 

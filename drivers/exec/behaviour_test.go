@@ -181,7 +181,7 @@ func TestStopImmediately(t *testing.T) {
 
 // The rest of a program's output in its pipes is forwarded however late that is: the receiver may be slow.
 func TestOutputIsNotLostWithTime(t *testing.T) {
-	t.Cleanup(exec.SetPipeDrainTimeout(0)) // the time is over as soon as the program ends
+	t.Cleanup(exec.SetPipeDrainTimeout(0)) // the time is over as soon as the program exits
 	s := open(t)
 	const n = 60000 // less than the capacity of a pipe
 	for i := range 50 {
@@ -248,7 +248,7 @@ func TestMountPointsInAHostsDirectory(t *testing.T) {
 	}
 }
 
-// The programs of a killed driver end with it, and the next driver ends those that escaped.
+// The programs of a killed driver end with it, and the next driver exits those that escaped.
 func TestKilledDriver(t *testing.T) {
 	state := t.TempDir()
 	first := drivertest.Hosted(t, "exec")
@@ -309,7 +309,7 @@ func recoverAt(t *testing.T, h *plugin.Host, state string) {
 	}
 }
 
-// waitGone expects that a process has ended or is ending. It leaves its cgroup a moment before its end is
+// waitGone expects that a process has exited or is ending. It leaves its cgroup a moment before its end is
 // visible; a process that was not killed would stay.
 func waitGone(t *testing.T, pid int) {
 	t.Helper()

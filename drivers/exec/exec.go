@@ -68,7 +68,7 @@ type Driver struct {
 
 var _ drivers.Driver = (*Driver)(nil)
 
-// New makes the driver. It starts nothing.
+// New creates the driver. It starts nothing.
 func New() *Driver { return &Driver{views: newViewCache(), areaOwner: cgroup.Owner("exec", "")} }
 
 // cgroups returns the driver's area, and creates it at the first use.
@@ -119,7 +119,7 @@ func (d *Driver) cleanup() {
 	d.area = nil
 }
 
-// Fingerprint always reports a healthy driver; its attributes say which limits are enforced.
+// Fingerprint always reports a healthy driver; its attributes list which limits are enforced.
 func (d *Driver) Fingerprint(context.Context) (*driverpb.FingerprintResponse, error) {
 	attrs := map[string]string{"driver.exec.cgroup": "none", "driver.exec.mounts": "none"}
 	if tree, err := cgroup.Find(); err == nil {
@@ -139,13 +139,13 @@ func (d *Driver) Prepare(_ context.Context, req *driverpb.PrepareRequest) (*driv
 	return &driverpb.PrepareResponse{Handle: req.GetRun()}, nil
 }
 
-// Release ends the views that were kept for a run.
+// Release closes the views that were cached for a run.
 func (d *Driver) Release(_ context.Context, handle string) error {
 	d.views.release(handle)
 	return nil
 }
 
-// Recover ends all leftovers of an earlier driver with the same state directory, and those of this user's
+// Recover terminates all leftovers of an earlier driver with the same state directory, and those of this user's
 // killed drivers in TempDir. No execution outlives its driver.
 func (d *Driver) Recover(_ context.Context, req *driverpb.RecoverRequest) (*driverpb.RecoverResponse, error) {
 	d.mu.Lock()
@@ -158,7 +158,7 @@ func (d *Driver) Recover(_ context.Context, req *driverpb.RecoverRequest) (*driv
 	// processes.
 	if area, err := d.cgroups(); err == nil {
 		if _, err := area.KillAll(); err != nil {
-			return nil, fmt.Errorf("end what an earlier agent left: %w", err)
+			return nil, fmt.Errorf("kill the processes of an earlier agent: %w", err)
 		}
 	}
 	d.cleanup()

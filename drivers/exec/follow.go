@@ -10,7 +10,7 @@ import (
 	"github.com/sheaf-run/agent/drivers/driverpb"
 )
 
-// pipeDrainTimeout is how long a pipe may stay open after the program and all its known descendants have ended.
+// pipeDrainTimeout is how long a pipe may stay open after the program and all its known descendants have exited.
 // Only if the driver is unprivileged can another process still hold it. A test sets it.
 var pipeDrainTimeout = time.Second
 
@@ -18,7 +18,7 @@ var pipeDrainTimeout = time.Second
 // wait for a slow client, is less. Orphans may print forever.
 const maxLateBytes = 8 << 20
 
-// follow forwards a program's output until it ends, ends its leftover processes, and fills in its result.
+// follow forwards a program's output until it exits, terminates its leftover processes, and fills in its result.
 func (t *slot) follow(e *execution, c *child, x *driverpb.Exited) {
 	ended := t.followInline(e, c)
 	if !ended {
@@ -81,9 +81,9 @@ func (t *slot) followInline(e *execution, c *child) (ended bool) {
 	return ended
 }
 
-// poll waits for output or the program's end, at most ms milliseconds; -1 waits forever. It reads the
+// poll waits for output or the program's exit, at most ms milliseconds; -1 waits forever. It reads the
 // available output. It returns the number of bytes, or -1 if there was neither output nor its end, and
-// whether the program has ended.
+// whether the program has exited.
 func (t *slot) poll(e *execution, c *child, ms int) (bytes int, ended bool) {
 	fds := [3]unix.PollFd{
 		{Fd: int32(c.pipes[0]), Events: unix.POLLIN}, // poll ignores -1

@@ -22,7 +22,7 @@ type child struct {
 	pid         int
 	pidfd       int
 	pipes       [2]int  // stdout, stderr; -1 at their end
-	writers     [2]int  // their other ends, open until the program has ended: that then wakes the slot once, not three times
+	writers     [2]int  // their other ends, open until the program has exited: that then wakes the slot once, not three times
 	waiter      *waiter // watches them; nil before
 	startTime   time.Time
 	orphansLeft bool // the slot's group could not be cleared
@@ -122,12 +122,12 @@ func (t *slot) start(e *execution) (*child, error) {
 
 	var out, errs [2]int
 	if err := unix.Pipe2(out[:], unix.O_CLOEXEC); err != nil {
-		return nil, fmt.Errorf("make pipe: %w", err)
+		return nil, fmt.Errorf("create pipe: %w", err)
 	}
 	if err := unix.Pipe2(errs[:], unix.O_CLOEXEC); err != nil {
 		closeFD(out[0])
 		closeFD(out[1])
-		return nil, fmt.Errorf("make pipe: %w", err)
+		return nil, fmt.Errorf("create pipe: %w", err)
 	}
 	c := &child{pidfd: -1, pipes: [2]int{out[0], errs[0]}, writers: [2]int{out[1], errs[1]}, dir: dir, workDir: in}
 	sys := &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGKILL, PidFD: &c.pidfd}
@@ -169,7 +169,7 @@ func (t *slot) config(configJSON []byte) (_ *config, err error) {
 // have started others before, which inherited the driver's score.
 func (t *slot) raiseOOMScores(pid int) {
 	const rounds = 10       // a program that forks all the time stays in the lead
-	_ = oomscore.Raise(pid) // fails if it has ended
+	_ = oomscore.Raise(pid) // fails if it has exited
 	if t.group == nil || t.group.Threads() <= 1 {
 		return
 	}

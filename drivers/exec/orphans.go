@@ -19,10 +19,10 @@ import (
 	"github.com/sheaf-run/agent/drivers/proctree"
 )
 
-// orphanReaper ends leftover processes of programs on machines without cgroups. The kernel makes this process the
+// orphanReaper terminates leftover processes of programs on machines without cgroups. The kernel makes this process the
 // parent of all orphans below it. An orphan belongs to an execution if it is in the execution's session, if
 // its environment names the execution, or if it works in the execution's directory. An orphan without any of
-// these belongs to an ended execution if all running programs are younger than the orphan.
+// these belongs to a finished execution if all running programs are younger than the orphan.
 type orphanReaper struct {
 	mu      sync.Mutex // locked while processes are reaped or killed, so that their pids are not reused
 	signals chan os.Signal
@@ -33,7 +33,7 @@ type orphanReaper struct {
 // killTimeout bounds the wait for a killed process: it may be waiting for a disk or a network.
 const killTimeout = 10 * time.Second
 
-// reapInterval is the least time between two searches for ended orphans: zombies may stay that long while programs run.
+// reapInterval is the minimum time between two searches for exited orphans: zombies may stay that long while programs run.
 const reapInterval = 100 * time.Millisecond
 
 func newOrphanReaper() (*orphanReaper, error) {
@@ -48,7 +48,7 @@ func newOrphanReaper() (*orphanReaper, error) {
 			s.mu.Lock()
 			s.reap() // long programs may start thousands of short helpers
 			s.mu.Unlock()
-			select { // each program's end is a signal too
+			select { // each program's exit is a signal too
 			case <-time.After(reapInterval):
 			case <-s.closing:
 			}
@@ -57,7 +57,7 @@ func newOrphanReaper() (*orphanReaper, error) {
 	return s, nil
 }
 
-// close ends all remaining orphans.
+// close terminates all remaining orphans.
 func (s *orphanReaper) close() {
 	s.killAndWait(orphanMatcher{})
 	signal.Stop(s.signals)
@@ -66,7 +66,7 @@ func (s *orphanReaper) close() {
 	<-s.done
 }
 
-// reap reaps the ended orphans and returns the others.
+// reap reaps the exited orphans and returns the others.
 func (s *orphanReaper) reap() []int {
 	self := os.Getpid()
 	ownSession, _ := unix.Getsid(0)
@@ -157,8 +157,7 @@ func (m orphanMatcher) matches(orphan int) bool {
 	return true
 }
 
-// hasEnv reports whether a process was started with a variable, or, with begins, with one that starts
-// like that.
+// hasEnv reports whether a process was started with a variable, or, if prefix is set, with one that has that prefix.
 func hasEnv(pid int, variable string, prefix bool) bool {
 	env, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/environ")
 	if err != nil {

@@ -75,7 +75,7 @@ until [ "$(cat ids 2>/dev/null | wc -w)" = 5 ]; do sleep 0.01; done; cat ids; ec
 	}
 }
 
-// The next driver ends the leftover processes of a killed driver's programs.
+// The next driver terminates the leftover processes of a killed driver's programs.
 func TestOrphansOfKilledDriver(t *testing.T) {
 	state := t.TempDir()
 	first := drivertest.Hosted(t, "exec")
@@ -86,7 +86,7 @@ func TestOrphansOfKilledDriver(t *testing.T) {
 	if err := syscall.Kill(first.Pid(), syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	_ = s.Cancel() // its process has ended
+	_ = s.Cancel() // its process has exited
 	recoverAt(t, drivertest.Hosted(t, "exec"), state)
 	for _, pid := range left {
 		waitGone(t, pid)

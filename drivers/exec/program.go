@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// lookPath finds the program in the calling thread's view of the file system. A file that travels with the job is in dir,
+// lookPath finds the program in the calling thread's view of the file system. The job's own files are in dir,
 // the working directory. The result may be relative to it.
 func lookPath(command, dir, path string) (string, error) {
 	if strings.HasPrefix(command, "/") {

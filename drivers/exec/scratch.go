@@ -42,11 +42,11 @@ func createRoots(state, temp string) (_ *scratchRoots, err error) {
 		return nil, errors.New("the driver has no state directory: Recover was not called")
 	}
 	if err := os.MkdirAll(state, 0o711); err != nil {
-		return nil, fmt.Errorf("make the state directory: %w", err)
+		return nil, fmt.Errorf("create the state directory: %w", err)
 	}
 	work, err := os.MkdirTemp(state, workPrefix)
 	if err != nil {
-		return nil, fmt.Errorf("make the working directories: %w", err)
+		return nil, fmt.Errorf("create the working directories: %w", err)
 	}
 	r := &scratchRoots{work: work, lock: -1}
 	defer func() {
@@ -100,7 +100,7 @@ func (r *scratchRoots) remove() error {
 	return errors.Join(err, rmtree.Tree(r.work+linkSuffix), rmtree.Tree(r.work))
 }
 
-// removeStaleRoots deletes the roots of killed drivers with this state directory, and ends the processes that still
+// removeStaleRoots deletes the roots of killed drivers with this state directory, and terminates the processes that still
 // use them.
 func removeStaleRoots(state string) error {
 	entries, err := os.ReadDir(state)
@@ -163,7 +163,7 @@ func (s *scratchDir) pathMatches(stat *unix.Stat_t) bool {
 	return unix.Lstat(s.path, &pathStat) == nil && pathStat.Ino == stat.Ino && pathStat.Dev == stat.Dev
 }
 
-// checkClean reports whether the directory is still as new after an execution that began at the given time.
+// checkClean reports whether the directory is still as new after an execution that started at the given time.
 func (s *scratchDir) checkClean(startTime time.Time) bool {
 	s.clean = s.isClean(startTime)
 	return s.clean
@@ -195,7 +195,7 @@ func (s *scratchDir) recreate() error {
 		return err
 	}
 	if err := unix.Mkdir(s.path, s.mode); err != nil {
-		return fmt.Errorf("make %s: %w", s.path, err)
+		return fmt.Errorf("create %s: %w", s.path, err)
 	}
 	dir, err := unix.Open(s.path, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err == nil {

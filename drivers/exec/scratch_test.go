@@ -111,7 +111,7 @@ func TestFilesOfAKilledDriver(t *testing.T) {
 	if err := syscall.Kill(first.Pid(), syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	_ = s.Cancel() // its process has ended
+	_ = s.Cancel() // its process has exited
 	recoverAt(t, drivertest.Hosted(t, "exec"), state)
 	for dir := range strings.FieldsSeq(strings.TrimSuffix(s.Stdout("r.0.1"), "ready\n")) {
 		if _, err := os.Lstat(dir); !errors.Is(err, fs.ErrNotExist) {

@@ -134,7 +134,7 @@ func (s *session) oversubscribed() bool {
 	return 2*len(s.running) > runtime.GOMAXPROCS(0)
 }
 
-// remove removes an ended execution.
+// remove removes a finished execution.
 func (s *session) remove(e *execution) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -172,7 +172,7 @@ func (s *session) stop(stop *driverpb.Stop) {
 	}
 }
 
-// sendSignal signals the program and its process group, now or as soon as it has started: a shell that ends alone
+// sendSignal signals the program and its process group, now or as soon as it has started: a shell that exits alone
 // would leave its children running.
 func (e *execution) sendSignal(signal syscall.Signal) {
 	e.mu.Lock()

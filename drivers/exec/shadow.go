@@ -30,7 +30,7 @@ func createTemplate(points []mountPoint) (ns int, err error) {
 		// Later mounts and unmounts of the host are visible here, but mounts here are not visible to the
 		// host.
 		if err = unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, ""); err != nil {
-			err = fmt.Errorf("keep mounts to ourselves: %w", err)
+			err = fmt.Errorf("disable mount propagation to the host: %w", err)
 			return
 		}
 		if err = shadowRoot(points); err != nil {
@@ -125,7 +125,7 @@ func shadowRoot(points []mountPoint) error {
 	syscall.Umask(0) // affects only this thread: the entries get the host's modes
 	for _, p := range entries {
 		if err := p.create(stage); err != nil {
-			return fmt.Errorf("place %s: %w", p.path, err)
+			return fmt.Errorf("create %s: %w", p.path, err)
 		}
 	}
 	// Read-only, so that one execution cannot add files that the next one would see.
@@ -204,7 +204,7 @@ func collectEntries(n *pathNode, path string, parts *[]rootEntry) error {
 				continue
 			}
 			if err != nil {
-				return fmt.Errorf("hold %s: %w", entryPath, err)
+				return fmt.Errorf("open tree %s: %w", entryPath, err)
 			}
 		}
 		*parts = append(*parts, p)

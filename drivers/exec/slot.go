@@ -20,7 +20,7 @@ import (
 const readLen = 64 << 10
 
 // slot is a thread that runs one execution after another. In cgroup v1 the thread itself is in the slot's
-// group, so that its children start there. It has its own working directory and root. It ends with the slot,
+// group, so that its children start there. It has its own working directory and root. It exits with the slot,
 // so other goroutines never use it.
 type slot struct {
 	session    *session
@@ -30,7 +30,7 @@ type slot struct {
 	orphans    *orphanReaper   // nil with cgroups
 	lastEvents cgroup.Events   // after the previous execution
 	hostNS     int             // the host's mount namespace; -1 without views
-	view       *cachedView     // of the running execution, if it can be kept
+	view       *cachedView     // of the running execution, if it can be cached
 	waiter     *waiter         // nil if there is none, and the thread blocks instead
 	mayBlock   bool            // the runtime is tuned so that blocking in poll is cheap
 	buf        []byte
@@ -121,7 +121,7 @@ func (t *slot) tearDown() {
 	}
 }
 
-// killLeftovers ends the execution's leftover processes and reports whether the slot can run another.
+// killLeftovers terminates the execution's leftover processes and reports whether the slot can run another.
 func (t *slot) killLeftovers(e *execution, c *child) bool {
 	if t.group != nil {
 		return t.group.Kill()
@@ -165,7 +165,7 @@ func (t *slot) resolveInView(dir string) (string, []string) {
 	return dir, defaultEnv("")
 }
 
-// dirsClean reports whether an execution that began at the given time left nothing in its directories.
+// dirsClean reports whether an execution that started at the given time left nothing in its directories.
 func (t *slot) dirsClean(startTime time.Time) bool {
 	if t.tmp == nil {
 		return true

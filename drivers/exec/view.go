@@ -113,7 +113,7 @@ func attach(tree int, target string) error {
 // returnToHost moves the calling thread to the host's mount namespace.
 func returnToHost(host int) {
 	if err := unix.Setns(host, unix.CLONE_NEWNS); err != nil {
-		panic("back to the host's mount namespace: " + err.Error())
+		panic("return to the host's mount namespace: " + err.Error())
 	}
 }
 
@@ -134,7 +134,7 @@ func (v *viewCache) template(points []mountPoint) (int, error) {
 	if !ok {
 		var err error
 		if fd, err = createTemplate(points); err != nil {
-			return -1, fmt.Errorf("make mount points: %w", err)
+			return -1, fmt.Errorf("create mount points: %w", err)
 		}
 		v.templates[key.String()] = fd
 	}

@@ -22,10 +22,10 @@ type cachedView struct {
 	run        string // handle of the executions that may use it; "" for any
 	ns         int
 	mountinfo  int // reports changes
-	generation int // that of views when it was made
+	generation int // of the cache when the view was created
 }
 
-// enterView moves the slot's thread into the view of an execution, to which the caller may add mounts if it says more.
+// enterView moves the slot's thread into the view of an execution, to which the caller may add mounts if extraMounts is set.
 // leave moves it back, and is never nil.
 func (t *slot) enterView(run string, mounts []*driverpb.Mount, extraMounts bool) (leave func(), err error) {
 	views := t.session.driver.views
@@ -51,7 +51,7 @@ func (t *slot) enterView(run string, mounts []*driverpb.Mount, extraMounts bool)
 	return leave, err
 }
 
-// leaveView keeps the view of an ended execution for the next one. cleared means that no process is left in it.
+// leaveView keeps the view of a finished execution for the next one. cleared means that no process is left in it.
 func (t *slot) leaveView(cleared bool) {
 	if t.view == nil {
 		return
@@ -82,7 +82,7 @@ func viewKey(mounts []*driverpb.Mount) (string, bool) {
 	return string(key), true
 }
 
-// captureView returns the view of the calling thread, or nil if it cannot be kept.
+// captureView returns the view of the calling thread, or nil if it cannot be cached.
 func captureView(run, key string, state int) *cachedView {
 	ns, err := mount.Namespace()
 	if err != nil {
@@ -145,7 +145,7 @@ func (v *viewCache) take(run, key string) (*cachedView, int) {
 	return nil, v.generation
 }
 
-// put keeps a view for the next execution, unless the host's mounts may have changed since it was made. It keeps no more
+// put caches a view for the next execution, unless the host's mounts may have changed since it was created. It caches no more
 // of them than idle slots.
 func (v *viewCache) put(k *cachedView) bool {
 	v.mu.Lock()
@@ -161,7 +161,7 @@ func (v *viewCache) put(k *cachedView) bool {
 	return true
 }
 
-// release ends the idle views of a run. They hold its files, also deleted secrets.
+// release closes the idle views of a run. They hold its files, also deleted secrets.
 func (v *viewCache) release(run string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()

@@ -10,7 +10,7 @@ import (
 )
 
 // waiter waits for a program's output and its end through Go's poller, which holds the descriptor of an epoll set. A
-// thread that blocks in poll instead keeps Go's monitor thread awake, and that looks at it every 20 µs: for a short
+// thread that blocks in poll instead keeps Go's monitor thread awake, and that polls it every 20 µs: for a short
 // program this costs more CPU time than starting it.
 type waiter struct {
 	set   *os.File
@@ -21,7 +21,7 @@ type waiter struct {
 func newWaiter() (*waiter, error) {
 	fd, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
 	if err != nil {
-		return nil, fmt.Errorf("make an epoll set: %w", err)
+		return nil, fmt.Errorf("create an epoll set: %w", err)
 	}
 	err = unix.SetNonblock(fd, true) // only such files go to Go's poller
 	w := &waiter{set: os.NewFile(uintptr(fd), "epoll"), epoll: fd}
@@ -37,7 +37,7 @@ func newWaiter() (*waiter, error) {
 
 func (w *waiter) close() { _ = w.set.Close() }
 
-// watch adds the descriptors of a started program. It reports false if the kernel has no room for them.
+// watch adds the descriptors of a started program. It reports false if the kernel cannot add them.
 func (w *waiter) watch(c *child) bool {
 	c.waiter = w
 	for _, fd := range []int{c.pidfd, c.pipes[0], c.pipes[1]} {
@@ -63,7 +63,7 @@ func (w *waiter) wait() bool {
 		var first [1]unix.EpollEvent
 		n, err := unix.EpollWait(w.epoll, first[:], 0)
 		if errors.Is(err, unix.EINTR) {
-			return true // the caller looks and waits again
+			return true // the caller polls and waits again
 		}
 		failed = err
 		return n > 0 || err != nil

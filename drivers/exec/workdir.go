@@ -15,11 +15,11 @@ import (
 	"github.com/sheaf-run/agent/drivers/mount"
 )
 
-// The files that travel with a job are the same files for all executions. With mounts, each of them is mounted
+// A job's own files are the same files for all executions. With mounts, each of them is mounted
 // read-only on an empty file in the working directory. Without, a program could change them whatever their mode is, so
 // it gets copies.
 
-// detachedMount is a detached mount of a travelling file.
+// detachedMount is a detached mount of a job's file.
 type detachedMount struct {
 	target string // relative to the working directory
 	fd     int
@@ -103,7 +103,7 @@ func createFile(path string, mode os.FileMode) (*os.File, error) {
 	return os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, mode)
 }
 
-// hasExtraFiles reports whether a working directory has other files than those that travelled with the job.
+// hasExtraFiles reports whether a working directory has other files than the job's own.
 func hasExtraFiles(dir string, files []*driverpb.Mount) bool {
 	fd, err := unix.Open(dir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {

@@ -32,12 +32,12 @@ type execution struct {
 	stop   context.CancelCauseFunc
 }
 
-// stopSignal is the signal that ended an execution.
+// stopSignal is the signal that terminated an execution.
 type stopSignal string
 
 func (s stopSignal) Error() string { return "stopped by " + string(s) }
 
-// Execute finishes instant executions at once, without a goroutine. The others have one each.
+// Execute finishes instant executions immediately, without a goroutine. The others have one each.
 func (d *Driver) Execute(ctx context.Context, commands <-chan *driverpb.Command, events chan<- *driverpb.Event) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -142,7 +142,7 @@ func (s *session) print(e *execution, id, data string, stderr bool) {
 	}
 }
 
-// finish writes an execution's outputs and reports its end. If began is zero, the execution took no time.
+// finish writes an execution's outputs and reports its end. If startTime is zero, the execution took no time.
 func (s *session) finish(start *driverpb.Start, c *config, signal string, startTime time.Time) {
 	x := &exitedEvent{exited: driverpb.Exited{Execution: start.GetExecution(), ExitCode: int32(c.ExitCode), Signal: signal}}
 	now := time.Now()

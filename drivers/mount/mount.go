@@ -58,14 +58,14 @@ func Namespace() (int, error) {
 	return unix.Open("/proc/thread-self/ns/mnt", unix.O_RDONLY|unix.O_CLOEXEC, 0)
 }
 
-// OffMainThread runs f on a thread that ends after it, so that f may change the state of the thread. It never
+// OffMainThread runs f on a thread that exits after it, so that f may change the state of the thread. It never
 // uses the process's first thread: others see the process through it, and cgroup v1 charges the process's
 // memory to it.
 func OffMainThread(f func()) {
 	done := make(chan struct{})
 	var attempt func()
 	attempt = func() {
-		runtime.LockOSThread() // without an unlock the thread ends with its goroutine
+		runtime.LockOSThread() // without an unlock the thread exits with its goroutine
 		if unix.Gettid() != unix.Getpid() {
 			defer close(done)
 			f()

@@ -15,7 +15,7 @@ import (
 
 const (
 	// taskOffset is how far tasks score above the agent. In the kernel's count it weighs as much as half of the
-	// machine's memory, so that a small task ends before a large agent.
+	// machine's memory, so that a small task exits before a large agent.
 	taskOffset = 500
 	// maxScore is the kernel's maximum.
 	maxScore = 1000
@@ -28,7 +28,7 @@ const selfScorePath = "/proc/self/oom_score_adj"
 // container runtime without the capability CAP_SYS_RESOURCE can only raise scores.
 func Task() int { return min(max(selfScore(), 0)+taskOffset, maxScore) }
 
-// Raise gives a task that this process has started its score. It fails if the task has ended, or became another user's.
+// Raise gives a task that this process has started its score. It fails if the task has exited, or became another user's.
 func Raise(pid int) error {
 	// An os.File would take six more system calls, for each task.
 	fd, err := syscall.Open("/proc/"+strconv.Itoa(pid)+"/oom_score_adj", syscall.O_WRONLY|syscall.O_CLOEXEC, 0)

@@ -18,7 +18,7 @@ const (
 	// maxMessage is the largest message that either side accepts. Batches stay below it, and a single Start
 	// with its config and environment fits.
 	maxMessage = 16 << 20
-	// shutdownTimeout is how long a guest without a host waits for its Execute to end the running executions.
+	// shutdownTimeout is how long a guest without a host waits for its Execute to terminate the running executions.
 	shutdownTimeout = 5 * time.Second
 )
 

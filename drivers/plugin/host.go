@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// DefaultStartTimeout bounds the time from the start of a process to its first answer. On a busy machine
+	// DefaultStartTimeout bounds the time from the start of a process to its first response. On a busy machine
 	// this can take thousands of times as long as on an idle one.
 	DefaultStartTimeout = time.Minute
 	// RestartPause is how long a failed start is remembered, so that a plugin that cannot start is not forked
@@ -32,7 +32,7 @@ type Config struct {
 	Checksum     []byte        // sha256 of the program, checked at every start; nil is unchecked
 	MTLS         bool          // certificates on both sides, new for each process; else the kernel identifies the peer
 
-	probeTimeout time.Duration // of the first answer alone; 0 is StartTimeout
+	probeTimeout time.Duration // of the first response alone; 0 is StartTimeout
 }
 
 // Host is a driver whose process is started at the first call, and again at the first call after it died. It
@@ -67,7 +67,7 @@ func NewHost(cfg Config) *Host {
 	return &Host{cfg: cfg, running: make(chan struct{})}
 }
 
-// Run allows processes to start until ctx is done. Then it ends the current process with its whole tree, waits
+// Run allows processes to start until ctx is done. Then it terminates the current process with its whole tree, waits
 // until this and earlier ones are gone, and returns ctx's error. It may be called once.
 func (h *Host) Run(ctx context.Context) error {
 	close(h.running)
@@ -83,7 +83,7 @@ func (h *Host) Run(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// Rest ends the process if there is one, so that an idle driver takes no memory. The caller must have no open
+// Rest terminates the process if there is one, so that an idle driver takes no memory. The caller must have no open
 // calls. The next call starts another process, in which earlier handles are invalid.
 func (h *Host) Rest() {
 	h.mu.Lock()
@@ -106,7 +106,7 @@ func (h *Host) Pid() int {
 	return h.current.runner.pid()
 }
 
-// process returns a process that has answered, and starts one if needed.
+// process returns a process that has responded, and starts one if needed.
 func (h *Host) process(ctx context.Context) (*process, error) {
 	select {
 	case <-h.running:

@@ -5,6 +5,7 @@ import (
 	"io"
 	"log"
 	"log/slog"
+	"slices"
 
 	"github.com/hashicorp/go-hclog"
 )
@@ -89,7 +90,7 @@ func (a *hclogAdapter) IsError() bool { return a.enabled(hclog.Error) }
 
 func (a *hclogAdapter) ImpliedArgs() []any { return a.implied }
 func (a *hclogAdapter) With(args ...any) hclog.Logger {
-	return &hclogAdapter{slog: a.slog.With(args...), name: a.name, implied: append(a.implied[:len(a.implied):len(a.implied)], args...)}
+	return &hclogAdapter{slog: a.slog.With(args...), name: a.name, implied: slices.Concat(a.implied, args)}
 }
 func (a *hclogAdapter) Name() string { return a.name }
 

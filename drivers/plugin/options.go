@@ -13,7 +13,7 @@ const optionsVariable = "SHEAF_PLUGIN_CONFIG"
 func Setting(options map[string]string) string {
 	b, err := json.Marshal(options)
 	if err != nil {
-		panic(fmt.Sprintf("plugin: texts have no JSON form: %v", err))
+		panic(fmt.Sprintf("plugin: encode options: %v", err))
 	}
 	return optionsVariable + "=" + string(b)
 }

@@ -2,6 +2,7 @@ package plugin
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 
@@ -54,11 +55,8 @@ func (p peerCredentials) check(conn net.Conn) error {
 	var sockErr error
 	if err := raw.Control(func(fd uintptr) {
 		cred, sockErr = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED)
-	}); err != nil {
-		return fmt.Errorf("identify the peer of the socket: %w", err)
-	}
-	if sockErr != nil {
-		return fmt.Errorf("identify the peer of the socket: %w", sockErr)
+	}); err != nil || sockErr != nil {
+		return fmt.Errorf("identify the peer of the socket: %w", errors.Join(err, sockErr))
 	}
 	if want := p.pid(); int(cred.Pid) != want {
 		return fmt.Errorf("the peer of the socket is process %d, not %d", cred.Pid, want)

@@ -1,6 +1,6 @@
 // Package plugin runs a task driver in a process of its own, and calls it over go-plugin and gRPC. [Host] is
 // the client's side: a drivers.Driver that starts its process at the first call and reports its death
-// ([ErrCrashed]). The next call may start it again. When the host's Run ends, it ends the process with its
+// ([ErrCrashed]). The next call may start it again. When the host's Run ends, it terminates the process with its
 // whole tree. [Serve] is the process's side.
 //
 // A message on the Execute stream carries all commands or events that are waiting, up to a limit. Queues are
@@ -20,7 +20,7 @@ import (
 
 // The errors of a [Host]'s methods.
 var (
-	// ErrCrashed: the process ended during the call. Its executions are lost unless Recover finds them.
+	// ErrCrashed: the process exited during the call. Its executions are lost unless Recover finds them.
 	ErrCrashed = errors.New("driver process ended unexpectedly")
 	// ErrStart: no process that speaks this protocol could be started. For [RestartPause] further calls fail
 	// in the same way without another attempt.

@@ -378,7 +378,7 @@ func inState(t *testing.T, pid int, state string) {
 	}
 }
 
-// forever waits for a signal that ends the process. If nothing else runs, the runtime would report a bare
+// forever waits for a signal that terminates the process. If nothing else runs, the runtime would report a bare
 // select as a deadlock.
 func forever() {
 	never := make(chan os.Signal, 1)

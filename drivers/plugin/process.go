@@ -27,7 +27,7 @@ const (
 	// maxSocketDir bounds the path of a directory for sockets: a socket's path has at most 107 bytes, and
 	// go-plugin uses about 40.
 	maxSocketDir = 64
-	// stopGrace is how long a process may take to end when asked: enough to kill its executions.
+	// stopGrace is how long a process may take to exit on request: enough to kill its executions.
 	stopGrace = 3 * time.Second
 	// exitTimeout is how long a process may outlive its broken connection.
 	exitTimeout = time.Second
@@ -39,11 +39,11 @@ type process struct {
 	runner *procRunner
 	client driverpb.DriverClient // set before started is closed without error
 
-	started       chan struct{} // closed when it has answered or failed to start
+	started       chan struct{} // closed when it has responded or failed to start
 	startErr      error         // read after started
 	startedAt     time.Time     // when the start failed or succeeded; read after started
 	done          chan struct{} // closed when the process is gone and its files are removed
-	stopRequested atomic.Bool   // it was asked to end
+	stopRequested atomic.Bool   // stop was called
 	stopOnce      sync.Once
 	plugin        *goplugin.Client
 	socketDir     string // created by go-plugin, removed by its Kill
@@ -55,7 +55,7 @@ func newProcess(cfg Config) *process {
 }
 
 // run starts the process and returns when it is gone. Until then its goroutine keeps its thread: the kernel
-// kills the child when the thread that forked it ends.
+// kills the child when the thread that forked it exits.
 func (p *process) run() {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -69,7 +69,7 @@ func (p *process) run() {
 		if p.runner.pid() != 0 {
 			<-p.runner.drained // the error quotes stderr
 		}
-		// Not go-plugin's Kill: it would connect to a process that never answered, and leak that connection.
+		// Not go-plugin's Kill: it would connect to a process that never responded, and leak that connection.
 		_ = os.RemoveAll(p.socketDir)
 		p.startErr = fmt.Errorf("driver %q: %w: %w%s", p.cfg.Name, ErrStart, err, p.stderr.quoted())
 		close(p.started)
@@ -110,7 +110,7 @@ func (p *process) clientConfig() *goplugin.ClientConfig {
 	return cfg
 }
 
-// start starts the process and waits until it has answered a call.
+// start starts the process and waits until it has responded a call.
 func (p *process) start(cfg *goplugin.ClientConfig) error {
 	if err := p.verify(); err != nil {
 		return err
@@ -122,7 +122,7 @@ func (p *process) start(cfg *goplugin.ClientConfig) error {
 	// go-plugin's own connection waits without a limit for a process that completes the handshake and then
 	// hangs, so probe it first.
 	if err := p.probe(addr, cfg); err != nil {
-		return fmt.Errorf("it does not answer within %v: %w", p.cfg.probeTimeout, err)
+		return fmt.Errorf("no response within %v: %w", p.cfg.probeTimeout, err)
 	}
 	protocol, err := p.plugin.Client()
 	if err != nil {
@@ -195,7 +195,7 @@ func (p *process) needsRestart(now time.Time) bool {
 	return !p.alive()
 }
 
-// stop asks the process to end, and kills it with its tree if it does not. It returns at once.
+// stop requests the process to exit, and kills it with its tree if it does not. It returns immediately.
 func (p *process) stop() {
 	p.stopRequested.Store(true)
 	go func() {
@@ -206,8 +206,8 @@ func (p *process) stop() {
 	}()
 }
 
-// stopPlugin has go-plugin end the process. go-plugin asks first and waits for the answer without a limit, so
-// a process that cannot answer is killed meanwhile.
+// stopPlugin has go-plugin terminate the process. go-plugin first requests a shutdown and waits for the response without a timeout, so an
+// unresponsive process is killed meanwhile.
 func (p *process) stopPlugin() {
 	p.stopOnce.Do(func() {
 		t := time.AfterFunc(stopGrace, func() { _ = p.runner.Kill(context.Background()) })
@@ -216,7 +216,7 @@ func (p *process) stopPlugin() {
 	})
 }
 
-// crashError returns the error of a call whose connection broke with err. It ends a process that still runs behind
+// crashError returns the error of a call whose connection broke with err. It terminates a process that still runs behind
 // a broken connection.
 func (p *process) crashError(err error) error {
 	select {

@@ -17,7 +17,7 @@ import (
 	"github.com/sheaf-run/agent/drivers/proctree"
 )
 
-// outputGrace is how long output of an ended process may still arrive. After it only orphans can hold its
+// outputGrace is how long output of an exited process may still arrive. After it only orphans can hold its
 // pipes.
 const outputGrace = time.Second
 
@@ -30,8 +30,8 @@ var inheritedEnv = []string{
 }
 
 // procRunner runs the process for go-plugin. Unlike go-plugin's own runner, it gives the process no terminal
-// and no inherited environment, ends it with the thread that started it, kills it with its tree, and reports
-// its end at once.
+// and no inherited environment, terminates it with the thread that started it, kills it with its tree, and reports
+// its exit immediately.
 type procRunner struct {
 	cfg    Config
 	env    []string
@@ -39,9 +39,9 @@ type procRunner struct {
 	out    *os.File
 	err    *drainReader
 	id     atomic.Int64
-	exited chan struct{} // closed when the process has ended or could not be started
+	exited chan struct{} // closed when the process has exited or could not be started
 
-	exitStatus string        // how it ended; read after gone
+	exitStatus string        // how it exited; read after exited
 	drained    chan struct{} // closed when go-plugin has read stderr to its end
 }
 
@@ -144,7 +144,7 @@ func (r *procRunner) Wait(context.Context) error {
 	return nil
 }
 
-// Kill ends the process and all its descendants. It may be called again.
+// Kill terminates the process and all its descendants. It may be called again.
 func (r *procRunner) Kill(context.Context) error {
 	if r.pid() == 0 {
 		return nil

@@ -17,7 +17,7 @@ func firstLineError(err error) error {
 	return errors.New(strings.ToLower(first[:1]) + first[1:])
 }
 
-// tailBuffer keeps the end of the text written to it.
+// tailBuffer keeps the end of the bytes written to it.
 type tailBuffer struct {
 	mu  sync.Mutex
 	buf []byte

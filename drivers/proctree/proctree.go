@@ -23,7 +23,7 @@ func stop(pid int, tree []int) []int {
 		return tree
 	}
 	tree = append(tree, pid)
-	threads, _ := os.ReadDir("/proc/" + strconv.Itoa(pid) + "/task") // an ended process has no descendants
+	threads, _ := os.ReadDir("/proc/" + strconv.Itoa(pid) + "/task") // an exited process has no descendants
 	for _, t := range threads {
 		tid, _ := strconv.Atoi(t.Name())
 		for _, child := range Children(pid, tid) {

@@ -1,7 +1,7 @@
 // Package reaper builds the program that is PID 1 of a container with one task. PID 1 becomes the
 // parent of every orphan and has to wait for it. Few programs do, and zombies count against the container's
 // limit of processes. The reaper passes signals on and ends with the task. Its exit code is the task's, or
-// 128 plus the number of the signal that ended the task.
+// 128 plus the number of the signal that terminated the task.
 //
 // It is some 300 bytes of machine code without a runtime, since each container starts one: the agent's own
 // binary would cost more than the container does. Its source is the assembly of this package.

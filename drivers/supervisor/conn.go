@@ -28,18 +28,18 @@ func Listen(path string) (*Listener, error) {
 	// A socket's path is at most 107 bytes long, and a state directory's may be longer.
 	dir, err := os.Open(filepath.Dir(path))
 	if err != nil {
-		return nil, fmt.Errorf("make a supervisor's socket: %w", err)
+		return nil, fmt.Errorf("create a supervisor's socket: %w", err)
 	}
 	defer dir.Close()
 	shortPath := fmt.Sprintf("/proc/self/fd/%d/%s", dir.Fd(), filepath.Base(path))
 	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: shortPath, Net: "unix"})
 	if err != nil {
-		return nil, fmt.Errorf("make a supervisor's socket: %w", err)
+		return nil, fmt.Errorf("create a supervisor's socket: %w", err)
 	}
 	l.SetUnlinkOnClose(false)
 	if err := os.Chmod(path, 0o666); err != nil {
 		_ = l.Close()
-		return nil, fmt.Errorf("make a supervisor's socket: %w", err)
+		return nil, fmt.Errorf("create a supervisor's socket: %w", err)
 	}
 	return &Listener{path: path, l: l}, nil
 }
@@ -50,14 +50,14 @@ func (l *Listener) Close() {
 	_ = os.Remove(l.path)
 }
 
-// ErrNoSupervisor is returned if the supervisor ended before it connected.
+// ErrNoSupervisor is returned if the supervisor exited before it connected.
 var ErrNoSupervisor = errors.New("the container's supervisor ended at its start")
 
-// livenessInterval is how often Accept looks whether the supervisor still runs.
+// livenessInterval is how often Accept checks whether the supervisor still runs.
 const livenessInterval = 100 * time.Millisecond
 
 // Accept waits until the process pid, in this process's pid namespace, reports that it is a supervisor of the
-// same version. It returns ErrNoSupervisor if the process ends first.
+// same version. It returns ErrNoSupervisor if the process exits first.
 func (l *Listener) Accept(pid int, timeout time.Duration) (*Conn, error) {
 	deadline := time.Now().Add(timeout)
 	for {
@@ -166,12 +166,12 @@ func (c *Conn) write(b []byte, files ...int) error {
 	return err
 }
 
-// RefusedError says why a program could not be started. The supervisor can start others.
+// RefusedError reports why a program could not be started. The supervisor can start others.
 type RefusedError struct{ Msg string }
 
 func (e *RefusedError) Error() string { return e.Msg }
 
-// ErrUnread is returned if the supervisor ended before it had read everything. If it has not reported the
+// ErrUnread is returned if the supervisor exited before it had read everything. If it has not reported the
 // start of a program by then, the program never started.
 var ErrUnread = errors.New("the container ended before it had read all commands")
 
@@ -182,7 +182,7 @@ type News struct {
 	End     *End
 }
 
-// Read reads the waiting events, and blocks if there are none. An error means that the supervisor has ended,
+// Read reads the waiting events, and blocks if there are none. An error means that the supervisor has exited,
 // and that the state of its program is unknown.
 func (c *Conn) Read() (News, error) {
 	var n News
@@ -216,7 +216,7 @@ func (c *Conn) Read() (News, error) {
 	}
 }
 
-// Close ends the supervisor and its container. It may be called twice.
+// Close terminates the supervisor and its container. It may be called twice.
 func (c *Conn) Close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

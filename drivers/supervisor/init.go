@@ -26,9 +26,9 @@ type initProcess struct {
 }
 
 // Main runs the supervisor as PID 1 of a container. Its one argument is the path of the socket. It
-// returns when the driver closes the connection, and the container ends with it. It must be started as
+// returns when the driver closes the connection, and the container exits with it. It must be started as
 // another user than the programs. It rejects to run as any process but 1, since it kills every process that
-// it can when a program ends.
+// it can when a program exits.
 func Main(args []string) int {
 	if len(args) != 1 || os.Getpid() != 1 {
 		fmt.Fprintln(os.Stderr, "the supervisor runs only in containers: the containerd driver starts it")
@@ -61,7 +61,7 @@ func (s *initProcess) serve(path string) error {
 		return err
 	}
 	if s.socket, err = unix.Socket(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0); err != nil {
-		return fmt.Errorf("make a socket: %w", err)
+		return fmt.Errorf("create a socket: %w", err)
 	}
 	if err := unix.Connect(s.socket, &unix.SockaddrUnix{Name: path}); err != nil {
 		return fmt.Errorf("connect to the driver: %w", err)
@@ -78,7 +78,7 @@ func (s *initProcess) serve(path string) error {
 			err = s.reader.fill(s.socket)
 		case kind == frameProgram:
 			err = s.run(body)
-		case kind == frameSignal: // the program has already ended
+		case kind == frameSignal: // the program has already exited
 		default:
 			err = errFrame
 		}
@@ -125,7 +125,7 @@ func confine() error {
 	return nil
 }
 
-// run runs one program until all its processes have ended.
+// run runs one program until all its processes have exited.
 func (s *initProcess) run(body []byte) error {
 	var p Program
 	files := s.reader.files
@@ -170,7 +170,7 @@ func (s *initProcess) run(body []byte) error {
 func newSignalFD() (int, error) {
 	fd, err := unix.Eventfd(0, unix.EFD_CLOEXEC|unix.EFD_NONBLOCK)
 	if err != nil {
-		return -1, fmt.Errorf("make an eventfd: %w", err)
+		return -1, fmt.Errorf("create an eventfd: %w", err)
 	}
 	signals := make(chan os.Signal, 1) // one waiting signal is enough
 	signal.Notify(signals)
@@ -182,7 +182,7 @@ func newSignalFD() (int, error) {
 	return fd, nil
 }
 
-// watch passes signals on until the program has ended. Meanwhile it reaps the program's orphans: zombies
+// watch passes signals on until the program has exited. Meanwhile it reaps the program's orphans: zombies
 // count against its limit of processes.
 func (s *initProcess) watch(pidfd int, f *processTree) error {
 	for {
@@ -206,7 +206,7 @@ func (s *initProcess) watch(pidfd int, f *processTree) error {
 				if kind != frameSignal || len(body) != 1 {
 					return errFrame
 				}
-				_ = unix.PidfdSendSignal(pidfd, syscall.Signal(body[0]), nil, 0) // an ended program needs none
+				_ = unix.PidfdSendSignal(pidfd, syscall.Signal(body[0]), nil, 0) // an exited program needs none
 			}
 		}
 		if fds[0].Revents != 0 || f.reaped {
@@ -230,7 +230,7 @@ type processTree struct {
 	end     End
 }
 
-// wait waits for one child, with the options of wait4(2). It returns 0 if none has ended.
+// wait waits for one child, with the options of wait4(2). It returns 0 if none has exited.
 func (f *processTree) wait(options int) (int, error) {
 	for {
 		var status unix.WaitStatus
@@ -251,7 +251,7 @@ func (f *processTree) wait(options int) (int, error) {
 	}
 }
 
-// reap waits for all ended children.
+// reap waits for all exited children.
 func (f *processTree) reap() error {
 	for {
 		pid, err := f.wait(unix.WNOHANG)

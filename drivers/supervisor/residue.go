@@ -64,7 +64,7 @@ func (t *residueChecker) find() string {
 }
 
 // countTCPConnections returns how many TCP connections of this network namespace are open or in TIME-WAIT: a program
-// cannot listen on their addresses at once. It is -1 if the count cannot be read. The format is "TCP: inuse N
+// cannot listen on their addresses immediately. It is -1 if the count cannot be read. The format is "TCP: inuse N
 // orphan N tw N alloc N mem N"; orphans counts the whole machine's.
 func countTCPConnections(sockstat []byte) int {
 	for line := range bytes.Lines(sockstat) {

@@ -31,7 +31,7 @@ func inheritedSettings() (string, error) {
 	}
 	var cpus unix.CPUSet
 	if err := unix.SchedGetaffinity(0, &cpus); err != nil {
-		return "", fmt.Errorf("read the processors: %w", err)
+		return "", fmt.Errorf("read the CPU affinity: %w", err)
 	}
 	ioprio, _, _ := unix.Syscall(unix.SYS_IOPRIO_GET, ioprioWhoProcess, 0, 0) // constant without kernel support
 	fmt.Fprintln(&b, *scheduling, cpus, ioprio)

@@ -4,11 +4,11 @@
 // the container's system call filter, and a session of its own.
 //
 // The supervisor runs as a user that no image may name. Of root's powers it uses only those to become the
-// program's user and to kill. No program can trace or end it. A program that runs as root may become the
+// program's user and to kill. No program can trace or terminate it. A program that runs as root may become the
 // supervisor's user and limit it: the supervisor notices that, and the container is not used again. The
-// supervisor mounts nothing: the driver sets up the program's files from outside. When a program has ended,
+// supervisor mounts nothing: the driver sets up the program's files from outside. When a program has exited,
 // the supervisor kills and reaps all its descendants, and the [End] reports other traces of the program. When
-// the socket closes, the container ends.
+// the socket closes, the container exits.
 package supervisor
 
 import (

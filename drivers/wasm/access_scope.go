@@ -8,7 +8,7 @@ import (
 )
 
 // accessScope is the part of the file system that workers may access under Landlock. A process can never widen its
-// own area, so an area covers more than one execution needs: the directories above the mounts seen so far.
+// own scope, so a scope covers more than one execution needs: the directories above the mounts seen so far.
 // After the first few executions it contains the client's staging directories and stays the same, and workers
 // are reused.
 type accessScope struct {
@@ -16,7 +16,7 @@ type accessScope struct {
 	writable []string
 }
 
-// maxScopeDirs bounds each list of an area. Beyond it the oldest directory is dropped, and workers are replaced
+// maxScopeDirs bounds each list of a scope. Beyond it the oldest directory is dropped, and workers are replaced
 // when an execution needs it again.
 const maxScopeDirs = 16
 
@@ -26,7 +26,7 @@ var systemDirs = []string{"/", "/bin", "/boot", "/dev", "/etc", "/home", "/lib",
 	"/sbin",
 	"/srv", "/sys", "/tmp", "/usr", "/var", "/var/lib", "/var/tmp"}
 
-// covers reports whether the area contains every mount.
+// covers reports whether the scope contains every mount.
 func (a *accessScope) covers(mounts []mount) bool {
 	if a == nil {
 		return true
@@ -43,7 +43,7 @@ func (a *accessScope) covers(mounts []mount) bool {
 	return true
 }
 
-// extend returns an area that also covers the mounts.
+// extend returns a scope that also covers the mounts.
 func (a *accessScope) extend(mounts []mount) *accessScope {
 	extended := &accessScope{readOnly: slices.Clone(a.readOnly), writable: slices.Clone(a.writable)}
 	for _, m := range mounts {

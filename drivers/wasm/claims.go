@@ -9,9 +9,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// claimTable are memory that a driver and a worker share. They decide who has an execution that was sent to the busy worker:
-// the worker when it begins the execution, or the driver when it takes the execution back. Whoever changes the slot
-// first has it. A slot holds the execution's number until then. Numbers begin at 1.
+// claimTable is memory that a driver and a worker share. It decides who owns an execution that was sent to the busy worker:
+// the worker when it starts the execution, or the driver when it retracts it. Whoever changes the slot first owns it. A slot holds the
+// execution's number until then. Numbers begin at 1.
 type claimTable struct {
 	memory []byte
 	last   uint64 // the driver's last number

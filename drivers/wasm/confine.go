@@ -18,7 +18,7 @@ import (
 const (
 	// workerFiles bounds a worker's descriptors, including its guest's open files.
 	workerFiles = 1024
-	// workerData bounds a worker's writable mappings beside its guest's memory and its mappings at the start:
+	// workerData bounds a worker's writable mappings other than its guest's memory and its mappings at the start:
 	// Go's heap (mapped 64 MiB at a time), the guest's call stack and tables.
 	workerData = 256 << 20
 	// compilerData is the same bound during the compilation of a module. Go's own distribution, compiled to a
@@ -39,7 +39,7 @@ func tieToDriver(fd uintptr) error {
 			return fmt.Errorf("tie worker to its driver: %w", err)
 		}
 	}
-	// The driver may have ended before the signal was set up.
+	// The driver may have exited before the signal was set up.
 	gone := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}
 	if n, _ := unix.Poll(gone, 0); n > 0 {
 		return fmt.Errorf("tie worker to its driver: it has ended")

@@ -59,7 +59,7 @@ func (s *cgroupManager) remove(g *cgroup.Group) {
 }
 
 func warnNoCPUShare(err error) {
-	slog.Warn("a module runs without its share of the processors", "error", err)
+	slog.Warn("module runs without its CPU share", "error", err)
 }
 
 func cgroupArea(stateDir string) (*cgroup.Area, error) {
@@ -95,7 +95,7 @@ type cpuShare struct {
 	released bool
 }
 
-// startCPUShare gives an execution its share if it takes long. The caller must end the share.
+// startCPUShare gives an execution its share if it takes long. The caller must release the share.
 func (s *spawner) startCPUShare(pid int, mhz int64) *cpuShare {
 	h := &cpuShare{groups: &s.groups, pid: pid}
 	h.timer = time.AfterFunc(longAfter, func() {
@@ -124,7 +124,7 @@ func (h *cpuShare) release() {
 	defer h.mu.Unlock()
 	h.released = true
 	if h.group != nil {
-		_ = h.group.Release(h.pid) // fails if the worker has ended
+		_ = h.group.Release(h.pid) // fails if the worker has exited
 		h.groups.remove(h.group)
 	}
 }

@@ -37,10 +37,10 @@ type outcome int
 const (
 	workerAlive outcome = iota
 	workerDead
-	workerDiedEarly // the worker died before the execution began: another can run it
+	workerDiedEarly // the worker died before the execution started: another can run it
 )
 
-// stop ends the execution after the grace. Modules receive no signals, so the execution may only end by
+// stop terminates the execution after the grace. Modules receive no signals, so the execution may only end by
 // itself during the grace.
 func (e *execution) stop(grace time.Duration) {
 	if e.session.driver.pool.dequeue(e) {
@@ -62,7 +62,7 @@ func (e *execution) stop(grace time.Duration) {
 	}
 }
 
-// kill ends the execution's worker, or prevents its start. The caller holds mu.
+// kill terminates the execution's worker, or prevents its start. The caller holds mu.
 func (e *execution) kill() {
 	if e.stopped {
 		return
@@ -79,7 +79,7 @@ func (e *execution) kill() {
 	e.window.Open()
 }
 
-// runOn runs the execution on a worker and reports its end, unless it did not begin.
+// runOn runs the execution on a worker and reports its end, unless it did not start.
 func (e *execution) runOn(c *workerProcess) outcome {
 	e.mu.Lock()
 	sent := e.run.number != 0 // by fillPipeline
@@ -155,7 +155,7 @@ func (e *execution) detach() (stopped bool) {
 	return e.stopped
 }
 
-// follow passes logs on until the execution ends. An error means that its worker has ended.
+// follow passes logs on until the execution ends. An error means that its worker has exited.
 func (e *execution) follow(c *workerProcess) (exitMessage, error) {
 	for {
 		k, body, err := c.frames.next()
@@ -191,7 +191,7 @@ func (e *execution) forwardLogs(c *workerProcess, body []byte) error {
 		data = append(data, more[1:]...)
 	}
 	if err := e.window.Take(e.session.ctx, int64(len(data))); err != nil {
-		return nil // there is no receiver; the session ends the execution
+		return nil // there is no receiver; the session terminates the execution
 	}
 	e.session.emit(&driverpb.Event{Body: &driverpb.Event_Log{Log: &driverpb.Log{
 		Execution: e.id, Stderr: stream == logStderr, Data: data,
@@ -212,11 +212,11 @@ func (e *execution) finish(x *driverpb.Exited) {
 	e.session.pending.Done()
 }
 
-// reject reports an execution that cannot begin.
+// reject reports an execution that cannot start.
 func (e *execution) reject(err error) { e.finish(e.rejectedExit(err)) }
 
 // rejectAsync is reject in a goroutine, so that the reader of commands does not wait for the reader of events.
 func (e *execution) rejectAsync(err error) { go e.reject(err) }
 
-// finishStopped reports an execution that was stopped before it began.
+// finishStopped reports an execution that was stopped before it started.
 func (e *execution) finishStopped() { go e.finish(e.killedExit()) }

@@ -9,12 +9,12 @@ import (
 // noExitCode is the exit code of an execution without one.
 const noExitCode = -1
 
-// rejectedExit returns the Exited of an execution that did not begin.
+// rejectedExit returns the Exited of an execution that did not start.
 func (e *execution) rejectedExit(err error) *driverpb.Exited {
 	return &driverpb.Exited{ExitCode: noExitCode, NotStarted: true, Error: err.Error()}
 }
 
-// killedExit returns the Exited of an execution that was stopped before it began.
+// killedExit returns the Exited of an execution that was stopped before it started.
 func (e *execution) killedExit() *driverpb.Exited {
 	return &driverpb.Exited{ExitCode: noExitCode, Signal: "SIGKILL"}
 }

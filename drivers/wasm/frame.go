@@ -9,8 +9,8 @@ import (
 
 // The protocol between driver and worker consists of frames over two pipes. A frame has a length (uvarint), a
 // kind (one byte) and a body of uvarints and strings. The driver sends setup first, then load or run. Further
-// short runs may wait in the pipe behind the present one (see sendAhead). The worker sends ready once, answers a
-// load with loaded, and answers a run with logs and then one exit. A run that the driver took back gets no answer.
+// short runs may wait in the pipe behind the present one (see fillPipeline). The worker sends ready once, responds to a load with loaded,
+// and to a run with logs and then one exit. A run that the driver retracted gets no response.
 
 // maxFrame bounds a frame. A job has at most 1 MiB, and one frame carries its expanded env and args.
 const maxFrame = 4 << 20

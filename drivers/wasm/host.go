@@ -39,7 +39,7 @@ type host struct {
 	cpu      uint64    // cpuTime then
 }
 
-// cpuClockReuse is the longest pause between two executions that counts as CPU time of the second. Times are
+// cpuClockReuse is the longest gap between two executions that counts as CPU time of the second. Times are
 // reported in milliseconds, and reading the clock takes a tenth of a short execution.
 const cpuClockReuse = 100 * time.Microsecond
 
@@ -145,7 +145,7 @@ func callStart(ctx context.Context, instance api.Module) error {
 // to 0, which means success.
 const maxExitCode = 255
 
-// exitFromError describes how a guest ended, from the error of its last call.
+// exitFromError describes how a guest exited, from the error of its last call.
 func exitFromError(err error) exitMessage {
 	if err == nil {
 		return exitMessage{}

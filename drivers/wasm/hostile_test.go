@@ -33,8 +33,8 @@ func TestPrepareRejectsInvalidModules(t *testing.T) {
 	}{
 		"empty":               {nil, "the module is empty", "GOOS=wasip1"},
 		"cut in its header":   {noop[:6], "truncated", "GOOS=wasip1"},
-		"cut in a section":    {noop[:len(noop)-5], "truncated or damaged", "GOOS=wasip1"},
-		"cut after a section": {noop[:14], "truncated or damaged", "GOOS=wasip1"},
+		"cut in a section":    {noop[:len(noop)-5], "truncated or corrupt", "GOOS=wasip1"},
+		"cut after a section": {noop[:14], "truncated or corrupt", "GOOS=wasip1"},
 		"an ELF":              {self[:4096], "an ELF program", "GOOS=wasip1"},
 		"text form":           {[]byte("(module)"), "WebAssembly's text form", "wasi-sdk"},
 		"a component":         {[]byte("\x00asm\x0d\x00\x01\x00"), "component", "wasm32-wasip1"},
@@ -131,7 +131,7 @@ func TestPrepareChecksTheRun(t *testing.T) {
 	}
 }
 
-// A module whose compilation takes all memory, or never ends, ends its compiler and not the driver. Here
+// A module whose compilation takes all memory, or never ends, terminates its compiler and not the driver. Here
 // another program replaces the compiler.
 func TestPrepareOutlivesItsCompiler(t *testing.T) {
 	module := writeFile(t, "m.wasm", noop)

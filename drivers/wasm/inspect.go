@@ -15,7 +15,8 @@ import (
 )
 
 // buildHint helps with most errors in modules.
-const buildHint = "build a command for WASI preview 1: with Go, GOOS=wasip1 GOARCH=wasm go build; with C or C++, wasi-sdk; with Rust, --target wasm32-wasip1"
+const buildHint = "build a command for WASI preview 1: with Go, GOOS=wasip1 GOARCH=wasm go build; " +
+	"with C or C++, wasi-sdk; with Rust, --target wasm32-wasip1"
 
 // invalidModule returns a fault of the module itself.
 func invalidModule(format string, args ...any) *fault {
@@ -69,7 +70,7 @@ func describeFileType(head []byte) string {
 	return fmt.Sprintf("something that begins with % x", head[:min(len(head), 8)])
 }
 
-// validateModule says why a compiled module cannot run as a program.
+// validateModule reports why a compiled module cannot run as a program.
 func validateModule(c wazero.CompiledModule, host map[string]api.FunctionDefinition) *fault {
 	for _, m := range c.ImportedMemories() {
 		module, name, _ := m.Import()
@@ -123,7 +124,7 @@ func missingImport(module, name string) *fault {
 func compileFault(err error) *fault {
 	msg := firstLines(err.Error(), 1)
 	if strings.Contains(msg, "EOF") || strings.Contains(msg, "unexpected end") {
-		return invalidModule("the module is truncated or damaged: %s", msg)
+		return invalidModule("the module is truncated or corrupt: %s", msg)
 	}
 	if strings.Contains(msg, "feature") && strings.Contains(msg, "disabled") {
 		return invalidModule("the module uses a WebAssembly feature that is not supported: %s", msg)
@@ -140,9 +141,6 @@ const (
 // firstLines returns the first n lines of s.
 func firstLines(s string, n int) string {
 	lines := strings.SplitN(strings.TrimSpace(s), "\n", n+1)
-	if len(lines) > n {
-		lines = lines[:n]
-	}
-	s = strings.Join(lines, "\n")
+	s = strings.Join(lines[:min(len(lines), n)], "\n")
 	return strings.ToValidUTF8(s[:min(len(s), trapBytes)], "")
 }

@@ -5,12 +5,12 @@ import "time"
 const (
 	// slowAfter is the age from which a running execution is checked while others wait, and the interval
 	// between checks. If the execution is mostly waiting, another worker takes its lane. The time equals some
-	// hundred short executions, and is little beside the start of a process.
+	// hundred short executions, and is small compared with the start of a process.
 	slowAfter = 5 * time.Millisecond
 	// minCPUFraction defines a waiting execution: it uses or awaits a CPU for less than one part in this
 	// many of the time.
 	minCPUFraction = 2
-	// longAfter is when an execution gives up its lane in any case. Before that, more workers than CPUs
+	// longAfter is when an execution leaves its lane in any case. Before that, more workers than CPUs
 	// would only slow all of them down.
 	longAfter = 250 * time.Millisecond
 )

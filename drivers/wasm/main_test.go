@@ -23,7 +23,7 @@ func TestMain(m *testing.M) {
 	drivertest.Main(m, Name, func() drivers.Driver { return New(Options{}) })
 }
 
-// newDriver returns a driver in this process that ends with the test.
+// newDriver returns a driver in this process that exits with the test.
 func newDriver(t testing.TB, o Options) *Driver {
 	t.Helper()
 	if o.IdleAfter == 0 {

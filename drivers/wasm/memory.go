@@ -23,14 +23,14 @@ const (
 )
 
 // guestMemory is the linear memory of the one running guest. It is outside Go's heap: it is free as soon as
-// the guest ends, and the garbage collector neither copies nor scans it. It rejects to grow beyond limit.
+// the guest exits, and the garbage collector neither copies nor scans it. It does not grow beyond limit.
 type guestMemory struct {
 	region     []byte // reserved bytes
 	mapped     uint64 // accessible prefix of region
 	size       uint64
 	limit      uint64
 	peak       uint64
-	growFailed bool // a growth was rejected since begin
+	growFailed bool // a growth was rejected since reset
 }
 
 var (
@@ -81,7 +81,7 @@ func (m *guestMemory) Free() {
 	clear(m.region[:min(m.size, retainedBytes)])
 	if m.size > retainedBytes {
 		if err := unix.Madvise(m.region[retainedBytes:m.size], unix.MADV_DONTNEED); err != nil {
-			panic(fmt.Sprintf("give back %d bytes of guest memory: %v", m.size-retainedBytes, err))
+			panic(fmt.Sprintf("release %d bytes of guest memory: %v", m.size-retainedBytes, err))
 		}
 	}
 	m.size = 0

@@ -57,7 +57,7 @@ func (h *host) module(ref moduleRef) (*module, *fault) {
 		return nil, internalFault(fmt.Errorf("read the prepared module: %w", err))
 	}
 	if sum := sha256.Sum256(code); hex.EncodeToString(sum[:]) != ref.digest {
-		return nil, internalFault(fmt.Errorf("the prepared module %s is damaged: its bytes have another digest", ref.dir))
+		return nil, internalFault(fmt.Errorf("the prepared module %s is corrupt: digest mismatch", ref.dir))
 	}
 	m, f := h.compile(ref, code, true)
 	if f != nil && !h.compiler {
@@ -111,7 +111,7 @@ func (m *module) build(ctx context.Context, code []byte) (f *fault) {
 		return compileFault(err)
 	}
 	if _, err := wasi_snapshot_preview1.Instantiate(ctx, m.runtime); err != nil {
-		return internalFault(fmt.Errorf("make the WASI functions: %w", err))
+		return internalFault(fmt.Errorf("create the WASI functions: %w", err))
 	}
 	return validateModule(m.compiled, m.runtime.Module(wasi_snapshot_preview1.ModuleName).ExportedFunctionDefinitions())
 }

@@ -125,7 +125,7 @@ func (m *moduleCache) acquire(ctx context.Context, ref moduleRef) (*preparedModu
 		case first || sheaf.ClassOf(p.err) == sheaf.Invalid:
 			return nil, p.err
 		}
-		// The other caller's compilation was abandoned, so this caller tries.
+		// The other caller's compilation was abandoned, so this caller retries.
 	}
 }
 

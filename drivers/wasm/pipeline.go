@@ -14,7 +14,7 @@ const (
 	maxPipelineTime = time.Millisecond
 )
 
-// fillPipeline sends further executions to a worker that has just begun one. A short execution takes less time than the
+// fillPipeline sends further executions to a worker that has just started one. A short execution takes less time than the
 // switch to the driver and back, and on a busy machine the worker would wait for the driver most of the time.
 func (p *pool) fillPipeline(c *workerProcess) {
 	if c.lastDuration <= 0 || c.lastDuration > maxPipelineTime {
@@ -44,12 +44,12 @@ func (p *pool) fillPipeline(c *workerProcess) {
 		c.pipelined = append(c.pipelined, e)
 	}
 	if len(c.buf) > 0 {
-		_, _ = c.commands.Write(c.buf) // if the worker is dead, its present execution shows it, and these are taken back
+		_, _ = c.commands.Write(c.buf) // if the worker is dead, its present execution shows it, and these are retracted
 	}
 	p.scheduleCheck()
 }
 
-// retract returns to the queue what a worker has not begun. The caller holds mu.
+// retract returns to the queue what a worker has not started. The caller holds mu.
 func (p *pool) retract(c *workerProcess) {
 	if len(c.pipelined) == 0 {
 		return
@@ -80,8 +80,8 @@ func (p *pool) hasPipelined() bool {
 	return false
 }
 
-// isolate takes back what waits behind an execution, so that the end of its worker ends nothing else. It returns the
-// worker if the execution was sent to one. over says that the execution has ended: its worker has begun another. The
+// isolate retracts the executions pipelined behind e, so that killing its worker affects no others. It returns the
+// worker if the execution was sent to one. finished means that its worker has already started another execution. The
 // caller holds e.mu.
 func (p *pool) isolate(e *execution) (c *workerProcess, finished bool) {
 	p.mu.Lock()

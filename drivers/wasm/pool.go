@@ -18,7 +18,7 @@ const (
 
 // pool assigns executions to workers. It has Options.Lanes lanes for short executions. A worker whose
 // execution waits or takes long leaves its lane, and another worker is started if executions wait. So a
-// thousand short executions at once need two processes, and ten long ones get ten.
+// thousand concurrent short executions need two processes, and ten long ones get ten.
 type pool struct {
 	spawner   *spawner
 	lanes     int
@@ -74,7 +74,7 @@ func (p *pool) dispatchToIdle(e *execution) bool {
 	return true
 }
 
-// retire ends the idle workers for which useless reports true. The caller holds mu.
+// retire terminates the idle workers for which shouldRetire reports true. The caller holds mu.
 func (p *pool) retire(shouldRetire func(*workerProcess) bool) {
 	p.idle = slices.DeleteFunc(p.idle, func(c *workerProcess) bool {
 		if shouldRetire(c) {
@@ -127,7 +127,7 @@ func (p *pool) reapAfter(d time.Duration) {
 	}
 }
 
-// reap ends the workers that have been idle for too long.
+// reap terminates the workers that have been idle for too long.
 func (p *pool) reap() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -146,7 +146,7 @@ func (p *pool) reap() {
 	}
 }
 
-// close ends the idle workers and waits for all. No execution may be submitted afterwards.
+// close terminates the idle workers and waits for all. No execution may be submitted afterwards.
 func (p *pool) close() {
 	p.mu.Lock()
 	p.closed = true

@@ -94,7 +94,7 @@ func (p *pool) newWorker() (*workerProcess, error) {
 // none, it takes the first.
 const maxQueueScan = 16
 
-// next waits for the worker's next execution; nil ends the worker.
+// next waits for the worker's next execution; nil terminates the worker.
 func (p *pool) next(c *workerProcess) *execution {
 	p.mu.Lock()
 	if len(c.pipelined) > 0 {

@@ -3,9 +3,11 @@ package wasm
 import (
 	"bytes"
 	"context"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
@@ -103,9 +105,9 @@ func (s *session) start(start *driverpb.Start) {
 	if dir.Output != "" { // a guest's working directory is the root
 		e.run.mounts = append(e.run.mounts, mount{source: dir.Output, target: "/"})
 	}
-	e.requiredMounts = append(e.run.mounts[:len(e.run.mounts):len(e.run.mounts)], mount{source: filepath.Dir(ref.dir), readOnly: true})
+	e.requiredMounts = append(slices.Clip(e.run.mounts), mount{source: filepath.Dir(ref.dir), readOnly: true})
 	for _, m := range dir.Files {
-		if sub := path.Dir(m.Target); sub != "." && dir.Output != "" { // the guest may write beside the file
+		if sub := path.Dir(m.Target); sub != "." && dir.Output != "" { // the guest may write next to the file
 			if err := os.MkdirAll(filepath.Join(dir.Output, sub), 0o755); err != nil {
 				e.rejectAsync(err)
 				return
@@ -154,10 +156,7 @@ func (s *session) remove(e *execution) {
 
 func (s *session) stopAll() {
 	s.mu.Lock()
-	all := make([]*execution, 0, len(s.running))
-	for _, e := range s.running {
-		all = append(all, e)
-	}
+	all := slices.Collect(maps.Values(s.running))
 	s.mu.Unlock()
 	for _, e := range all {
 		e.stop(0)

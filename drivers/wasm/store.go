@@ -24,7 +24,7 @@ const (
 
 	storeName  = "wasm"        // below the state directory
 	moduleFile = "module.wasm" // a module's copy, in a directory named by its digest
-	cacheDir   = "compiled"    // beside it
+	cacheDir   = "compiled"    // next to it
 )
 
 // store is a directory with a subdirectory for each module. It holds the module as it was when the run was
@@ -36,7 +36,7 @@ func newStore(stateDir string) store { return store{filepath.Join(stateDir, stor
 // add copies the module at path into the store and returns its reference.
 func (s store) add(path string) (moduleRef, error) {
 	if err := os.MkdirAll(s.dir, 0o700); err != nil {
-		return moduleRef{}, fmt.Errorf("make the module store: %w", err)
+		return moduleRef{}, fmt.Errorf("create the module store: %w", err)
 	}
 	source, err := openModule(path)
 	if err != nil {

@@ -37,7 +37,7 @@ type Options struct {
 	IdleAfter time.Duration
 }
 
-// defaultIdleAfter keeps workers during the pauses between the waves of a run, and not much longer: each
+// defaultIdleAfter keeps workers during the gaps between the waves of a run, and not much longer: each
 // holds some megabytes.
 const defaultIdleAfter = 5 * time.Second
 
@@ -117,7 +117,7 @@ func (d *Driver) Execute(ctx context.Context, commands <-chan *driverpb.Command,
 	return newSession(ctx, d, events).run(commands)
 }
 
-// Close ends the idle workers and waits for all. No Execute may be running.
+// Close terminates the idle workers and waits for all. No Execute may be running.
 func (d *Driver) Close() error {
 	d.pool.close()
 	return nil

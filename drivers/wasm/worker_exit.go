@@ -9,7 +9,7 @@ import (
 	"github.com/sheaf-run/agent/drivers"
 )
 
-// workerExit describes how the process of a child ended.
+// workerExit describes how a worker process exited.
 type workerExit struct {
 	message  string
 	signal   string
@@ -59,7 +59,7 @@ func captureOutput(r *os.File) *outputBuffer {
 	return t
 }
 
-// wait waits until the output is closed, which happens when the process ends.
+// wait waits until the output is closed, which happens when the process exits.
 func (t *outputBuffer) wait() { <-t.done }
 
 func (t *outputBuffer) String() string {

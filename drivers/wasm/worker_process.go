@@ -55,12 +55,12 @@ type workerProcess struct {
 	wake chan *execution // capacity 1; closed to end an idle worker
 }
 
-// workerEnv is a worker's whole environment. Two threads may run Go code: one for the guest, and one beside
-// it for the garbage collector. GOGC lets more garbage accumulate than the default: a worker holds little,
-// and would otherwise collect at every 4 MB, which some hundred short executions leave behind.
+// workerEnv is a worker's whole environment. Two threads may run Go code: one for the guest, and one for the garbage collector. GOGC lets
+// more garbage accumulate than the default: a worker holds little, and would otherwise collect at every 4 MB, which some hundred short
+// executions leave behind.
 var workerEnv = []string{"GOMAXPROCS=2", "GOGC=200"}
 
-// spawn starts a worker. The caller must end it with end.
+// spawn starts a worker. The caller must close it.
 func (s *spawner) spawn(setup setupMessage) (c *workerProcess, err error) {
 	c = &workerProcess{wake: make(chan *execution, 1), oomKillsAtStart: oomKills()}
 	var childFiles []*os.File
@@ -108,7 +108,7 @@ func (s *spawner) spawn(setup setupMessage) (c *workerProcess, err error) {
 	c.cmd = &exec.Cmd{
 		Path: line[0], Args: line, Env: workerEnv, Dir: "/",
 		Stdout: childFiles[3], Stderr: childFiles[3], ExtraFiles: []*os.File{childFiles[0], childFiles[1], childFiles[2], file},
-		// A process group of its own: the driver decides when a worker ends, not the terminal.
+		// A process group of its own: the driver decides when a worker exits, not the terminal.
 		SysProcAttr: &syscall.SysProcAttr{Setpgid: true},
 	}
 	if err = c.cmd.Start(); err != nil {
@@ -157,12 +157,12 @@ func (c *workerProcess) load(ref moduleRef) (loadResult, error) {
 		return loadResult{}, err
 	}
 	if k != kindLoaded {
-		return loadResult{}, fmt.Errorf("the worker answers a load with a frame of kind %d", k)
+		return loadResult{}, fmt.Errorf("unexpected response to a load: frame of kind %d", k)
 	}
 	return decodeLoadResult(body)
 }
 
-// kill ends the process in any state. The events that it has written stay readable.
+// kill terminates the process in any state. The events that it has written stay readable.
 func (c *workerProcess) kill() { _ = c.cmd.Process.Kill() }
 
 // close kills the process if it is running, waits for it and frees its resources.

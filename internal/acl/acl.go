@@ -89,7 +89,7 @@ func (a *ACL) AllowsSomewhere(c Capability) bool {
 	return slices.ContainsFunc(a.rules, func(r rule) bool { return !r.deny && r.grants[c] })
 }
 
-// Sees reports whether the caller may know that a namespace exists, because it has some capability there.
+// CanSee reports whether the caller may know that a namespace exists, because it has some capability there.
 func (a *ACL) Sees(namespace string) bool {
 	return slices.ContainsFunc(Namespaced, func(c Capability) bool { return a.Allows(c, namespace) })
 }
@@ -97,7 +97,7 @@ func (a *ACL) Sees(namespace string) bool {
 // IsManagement reports whether the ACL allows everything.
 func (a *ACL) IsManagement() bool { return a != nil && a.management }
 
-// match reports whether a name matches a pattern, in which * stands for any text.
+// match reports whether a name matches a pattern, in which * matches any string.
 func match(pattern, name string) bool {
 	head, rest, glob := strings.Cut(pattern, "*")
 	if !glob {

@@ -3,6 +3,7 @@ package acl
 import (
 	"bytes"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -17,7 +18,7 @@ import (
 // Limits on a policy, because servers parse policies written by users.
 const (
 	MaxRules   = 48 << 10 // bytes; with its name it fits into a log entry
-	maxNesting = 4        // nested brackets: a block, a list in it, and room for errors
+	maxNesting = 4        // nested brackets: a block, a list in it, and slack for typos
 	maxBlocks  = 256      // every request to a namespace may check all of them
 )
 
@@ -82,9 +83,8 @@ func checkLiterals(name string, src []byte) error {
 		switch {
 		case t.Type == hclsyntax.TokenOBrace || t.Type == hclsyntax.TokenOBrack:
 			if depth++; depth > maxNesting {
-				e := errorAt(&t.Range, name, "brackets are nested too deeply", "a policy has blocks, and lists in them")
-				e.Limit = fmt.Sprint(maxNesting)
-				return e
+				return errorAt(&t.Range, name, "brackets are nested too deeply", "a policy has blocks, and lists in them").
+					WithLimit(fmt.Sprint(maxNesting))
 			}
 		case t.Type == hclsyntax.TokenCBrace || t.Type == hclsyntax.TokenCBrack:
 			depth--
@@ -110,9 +110,8 @@ func decodePolicy(name string, body *hclsyntax.Body) (*Policy, error) {
 		return nil, errorAt(&a.NameRange, name, fmt.Sprintf("%q is not a block", a.Name), suggest(a.Name, blockTypes))
 	}
 	if len(body.Blocks) > maxBlocks {
-		e := errorAt(&body.Blocks[maxBlocks].TypeRange, name, "too many blocks", "split it into several policies")
-		e.Limit = fmt.Sprint(maxBlocks)
-		return nil, e
+		return nil, errorAt(&body.Blocks[maxBlocks].TypeRange, name, "too many blocks", "split it into several policies").
+			WithLimit(fmt.Sprint(maxBlocks))
 	}
 	if len(body.Blocks) == 0 {
 		return nil, errorAt(nil, name, "the policy is empty", `write blocks, as in: namespace "default" { policy = "read" }`)
@@ -151,9 +150,7 @@ func decodePolicy(name string, body *hclsyntax.Body) (*Policy, error) {
 			p.namespaces = append(p.namespaces, r)
 			continue
 		}
-		for c := range r.grants {
-			p.global[c] = true
-		}
+		maps.Copy(p.global, r.grants)
 		if r.deny {
 			for _, c := range known["write"] {
 				p.denied[c] = true
@@ -169,10 +166,7 @@ func decodeBlock(name string, b *hclsyntax.Block, known map[string][]Capability)
 	for _, inner := range b.Body.Blocks {
 		return r, errorAt(&inner.TypeRange, name, fmt.Sprintf("block %q is not allowed here", inner.Type), "")
 	}
-	attributes := make([]*hclsyntax.Attribute, 0, len(b.Body.Attributes))
-	for _, a := range b.Body.Attributes {
-		attributes = append(attributes, a)
-	}
+	attributes := slices.Collect(maps.Values(b.Body.Attributes))
 	slices.SortFunc(attributes, func(x, y *hclsyntax.Attribute) int { return x.NameRange.Start.Byte - y.NameRange.Start.Byte })
 	if len(attributes) == 0 {
 		return r, errorAt(&b.TypeRange, name, "the block grants nothing", `give policy = "read", "write" or "deny", or capabilities = […]`)
@@ -281,12 +275,8 @@ func Join(policies ...*Policy) *ACL {
 	byPattern := map[string]*rule{}
 	denied := map[Capability]bool{}
 	for _, p := range policies {
-		for c := range p.global {
-			a.global[c] = true
-		}
-		for c := range p.denied {
-			denied[c] = true
-		}
+		maps.Copy(a.global, p.global)
+		maps.Copy(denied, p.denied)
 		for _, r := range p.namespaces {
 			m := byPattern[r.pattern]
 			if m == nil {
@@ -294,9 +284,7 @@ func Join(policies ...*Policy) *ACL {
 				byPattern[r.pattern] = m
 			}
 			m.deny = m.deny || r.deny
-			for c := range r.grants {
-				m.grants[c] = true
-			}
+			maps.Copy(m.grants, r.grants)
 		}
 	}
 	for c := range denied {

@@ -68,7 +68,7 @@ type Keys struct {
 	clockTime time.Time           // the same moment, on the monotonic clock
 }
 
-// Learn adds the key of a leader and sets the leader's cluster time.
+// Add adds the key of a leader and sets the leader's cluster time.
 func (k *Keys) Learn(public []byte, clusterMs int64) {
 	if len(public) != ed25519.PublicKeySize {
 		return // the leader does not sign tokens
@@ -93,23 +93,23 @@ func (k *Keys) Check(token []byte) (*wire.DataClaims, error) {
 	now := k.clockMs + time.Since(k.clockTime).Milliseconds()
 	k.mu.Unlock()
 	if !known {
-		return nil, denied("it was not signed by a leader that this node knows", "ask the servers for another: they may have a new leader")
+		return nil, denied("it was not signed by a leader that this node knows", "request a new token: the servers may have a new leader")
 	}
 	c := &wire.DataClaims{}
 	if err := proto.Unmarshal(claims, c); err != nil {
 		return nil, denied("it cannot be read", "")
 	}
 	if c.ExpiresMs <= now {
-		return nil, denied("it has expired", "ask the servers for another")
+		return nil, denied("it has expired", "request a new token")
 	}
 	return c, nil
 }
 
 func denied(reason, hint string) error {
-	return sheaf.Denied.New("the data token is refused: " + reason).WithField("data token").WithHint(hint)
+	return sheaf.Denied.New("the data token is rejected: " + reason).WithField("data token").WithHint(hint)
 }
 
-// Allows returns an error if the claims do not cover a request for outputs of a run. nil outputs stand for all outputs
+// Allows returns an error if the claims do not cover a request for outputs of a run. nil outputs mean all outputs
 // of the run.
 func Allows(c *wire.DataClaims, run sheaf.RunID, outputs *wire.Executions) error {
 	if c.Run != string(run) {
@@ -141,7 +141,7 @@ func containsAttempt(e *wire.Executions, p, attempt uint32) bool {
 	return false
 }
 
-// With returns a context whose calls send the token.
+// NewContext returns a context whose calls send the token.
 func With(ctx context.Context, token []byte) context.Context {
 	if len(token) == 0 {
 		return ctx
@@ -149,7 +149,7 @@ func With(ctx context.Context, token []byte) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, header, string(token))
 }
 
-// Shown returns the token sent with the call of ctx, or nil.
+// FromContext returns the token sent with the call of ctx, or nil.
 func Shown(ctx context.Context) []byte {
 	if v := metadata.ValueFromIncomingContext(ctx, header); len(v) > 0 {
 		return []byte(v[0])

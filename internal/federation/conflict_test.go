@@ -24,7 +24,7 @@ func (m *member) awaitErr(region string, messages ...string) {
 	})
 }
 
-// TestRejectedServers: servers that do not go together say why, on both sides, and regions that were there before continue.
+// TestRejectedServers: servers that are incompatible say why, on both sides, and regions that were there before continue.
 func TestRejectedServers(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -48,7 +48,7 @@ func TestRejectedServers(t *testing.T) {
 		}, []string{"with no key"}},
 		"a shared authority": {func(w *testNetwork, c *federation.Config) {
 			c.Trust = w.trust(w.authorities["eu"], "global", "s1")
-		}, []string{"share an authority"}},
+		}, []string{"share a CA"}},
 		"a certificate of another server": {func(w *testNetwork, c *federation.Config) {
 			c.Trust = w.trust(w.authorities["us"], "global", "s2")
 		}, []string{"s2.server.global.sheaf"}},
@@ -97,8 +97,8 @@ func TestForeignServer(t *testing.T) {
 		c := w.config("us", eu.Address())
 		c.Server, c.Region, c.Trust = "s2", region, trust
 		foreign := w.start(c)
-		foreign.awaitErr("us", "another authority or region")
-		eu.awaitErr("us", "another authority or region")
+		foreign.awaitErr("us", "another CA or region")
+		eu.awaitErr("us", "another CA or region")
 		foreign.stop()
 	}
 	if r := eu.region("us"); !r.Reachable || len(r.Servers) != 1 || r.Servers[0].Address != us.Address() {

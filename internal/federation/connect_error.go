@@ -18,7 +18,7 @@ import (
 var errTimeout = errors.New("it does not answer")
 
 // connectError describes why the server at an address could not be reached, with a remedy that fits the cause. Conflicts
-// have one already. The text stays the same as long as the cause does, because callers of Changed wait for it.
+// have one already. The message stays the same as long as the cause does, because callers of Changed wait for it.
 func connectError(address string, err error) error {
 	if sheaf.ClassOf(err) == sheaf.Conflict {
 		return err
@@ -34,7 +34,7 @@ func connectError(address string, err error) error {
 	)
 	switch {
 	case errors.As(err, &unknown):
-		e.Err, e.Hint = errors.New("its certificate comes from an unknown authority"),
+		e.Err, e.Hint = errors.New("its certificate comes from an unknown CA"),
 			"add the ca.pem of its region to the file that federation { ca } names here"
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
 		c := invalid.Cert
@@ -42,7 +42,7 @@ func connectError(address string, err error) error {
 			c.NotBefore.UTC().Format(time.RFC3339), c.NotAfter.UTC().Format(time.RFC3339))
 		e.Hint = "check the clocks of both servers, and renew the certificate if it has expired"
 	case errors.As(err, &opErr) && opErr.Op == "remote error": // an alert of TLS
-		e.Hint = "it refuses the certificate of this server: its log says why"
+		e.Hint = "it rejects the certificate of this server: its log has the reason"
 	case errors.As(err, &plain), errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET):
 		e.Err, e.Hint = errors.New("it closes the connection"),
 			"check that this is its federation port, 7613 by default, and use TLS in all regions or in none"
@@ -55,7 +55,7 @@ func connectError(address string, err error) error {
 	return e
 }
 
-// withHint returns an error's text and hint in one line.
+// withHint returns an error's message and hint in one line.
 func withHint(err error) string {
 	if err == nil {
 		return ""

@@ -25,7 +25,7 @@ func TestConnectErrors(t *testing.T) {
 	}{
 		{"no server", "start a server with a federation block there", nil},
 		{"no TLS", "use TLS in all regions or in none", func(_ *testNetwork, c *federation.Config) { c.Trust = nil }},
-		{"unknown authority", "add the ca.pem of its region", func(w *testNetwork, c *federation.Config) {
+		{"unknown CA", "add the ca.pem of its region", func(w *testNetwork, c *federation.Config) {
 			foreigners := newTestNetwork(t, "us")
 			trust, err := pki.LoadTrust(foreigners.authorities["us"].Keys(pki.Server, "global", "s1"), w.ca)
 			if err != nil {

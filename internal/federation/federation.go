@@ -1,8 +1,8 @@
-// Package federation connects the servers of all regions. They meet in a gossip pool of their own, and check each other
+// Package federation connects the servers of all regions. They discover each other in a gossip pool of their own, and probe each other
 // every few seconds. One port carries the pool, the HTTP API for other regions and gRPC services between regions.
 //
-// Gossip only supplies addresses. A server belongs to a region once it has answered over a connection that its
-// certificate secures, and its answer does not contradict what is known about that region.
+// Gossip only supplies addresses. A server belongs to a region once it has responded over a connection that its
+// certificate secures, and its response does not contradict what is known about that region.
 package federation
 
 import (
@@ -24,6 +24,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/sheaf-run/agent/internal/pki"
+	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -63,12 +64,12 @@ type Federation struct {
 
 	port      *wire.Port
 	pool      *pool
-	api       http.Handler // answers requests of other regions; nil before Serve
+	api       http.Handler // handles requests of other regions; nil before Serve
 	services  *grpc.Server
 	transport *http.Transport // to the HTTP APIs of other regions
 
 	watchers sync.WaitGroup // the loops that watch servers
-	wake     chan struct{}  // of size 1: there may be new servers to meet
+	wake     chan struct{}  // of size 1: there may be new servers to discover
 	dirty    chan struct{}  // of size 1: this server's entry in gossip has changed
 
 	mu        sync.Mutex
@@ -78,7 +79,7 @@ type Federation struct {
 	callbacks map[string]bool // addresses of servers that have called this one
 	changed   chan struct{}   // closed and replaced when List changes
 	logged    map[string]bool // conflicts
-	joinErr   error           // why a server could not be met at the last attempt
+	joinErr   error           // why a server could not be contacted at the last attempt
 }
 
 // New checks the configuration. It takes ownership of the sockets if it succeeds.
@@ -150,7 +151,7 @@ func (f *Federation) Run(ctx context.Context) error {
 		for _, s := range r.servers {
 			if !s.self {
 				f.startWatch(ctx, r, s)
-				signal(s.recheck)
+				wait.Notify(s.recheck)
 			}
 		}
 	}
@@ -190,7 +191,7 @@ func (f *Federation) Changed() <-chan struct{} {
 	return f.changed
 }
 
-// Lead says whether this server leads its region.
+// Lead records whether this server leads its region.
 func (f *Federation) Lead(isLeader bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -200,7 +201,7 @@ func (f *Federation) Lead(isLeader bool) {
 	f.isLeader = isLeader
 	f.regions[f.conf.Name].servers[f.conf.Server].setLeader(isLeader)
 	f.refresh()
-	signal(f.dirty)
+	wait.Notify(f.dirty)
 }
 
 // Forget removes a region that cannot be reached. Another cluster may then use its name.
@@ -241,14 +242,6 @@ func (f *Federation) unknownRegion(name string) error {
 		err.Err = problem
 	}
 	return err
-}
-
-// signal wakes the receiver of a channel of size 1.
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }
 
 // announceLoop sends changes of this server to the gossip pool, and stores changes of the regions. Its cluster may get

@@ -14,22 +14,23 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/internal/pki"
+	"github.com/sheaf-run/agent/internal/wait"
 )
 
 const (
 	// helloPath is where servers introduce themselves to each other. It is outside of the API.
 	helloPath = "/federation/hello"
-	// maxHelloBytes limits the size of a card in JSON.
+	// maxHelloBytes limits the size of a serverInfo in JSON.
 	maxHelloBytes = 16 << 10
-	// helloTimeout is how long a server may take to answer. With checkEvery it bounds the time until a region that
+	// helloTimeout is how long a server may take to respond. With probeInterval it bounds the time until a region that
 	// became silent counts as lost, which must stay below 5 s.
 	helloTimeout = 2500 * time.Millisecond
 	// maxCallbacks limits the number of servers to call back.
 	maxCallbacks = 256
 )
 
-// hello introduces this server to the one at address, and returns the answer with the holder of its certificate. by
-// keeps the connection for the next time.
+// hello introduces this server to the one at address, and returns the response with the holder of its certificate. transport keeps the
+// connection for the next time.
 func (f *Federation) hello(ctx context.Context, transport *http.Transport,
 	address string) (c serverInfo, h pki.Holder, rtt time.Duration, err error) {
 	ctx, cancel := context.WithTimeout(ctx, helloTimeout)
@@ -38,7 +39,7 @@ func (f *Federation) hello(ctx context.Context, transport *http.Transport,
 	own, err := json.Marshal(f.localInfo())
 	f.mu.Unlock()
 	if err != nil {
-		return c, h, 0, fmt.Errorf("encode this server's card: %w", err)
+		return c, h, 0, fmt.Errorf("encode this server's info: %w", err)
 	}
 	var sent, received time.Time
 	r, err := http.NewRequestWithContext(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
@@ -55,10 +56,10 @@ func (f *Federation) hello(ctx context.Context, transport *http.Transport,
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		return c, h, 0, fmt.Errorf("the server at %s answers %s", address, resp.Status)
+		return c, h, 0, fmt.Errorf("the server at %s responded with %s", address, resp.Status)
 	}
 	if err := json.NewDecoder(io.LimitReader(resp.Body, maxHelloBytes)).Decode(&c); err != nil {
-		return c, h, 0, fmt.Errorf("read the answer of %s: %w", address, err)
+		return c, h, 0, fmt.Errorf("read the response of %s: %w", address, err)
 	}
 	if f.conf.Trust != nil {
 		h, err = f.conf.Trust.Verify(resp.TLS.PeerCertificates, x509.ExtKeyUsageServerAuth)
@@ -66,11 +67,11 @@ func (f *Federation) hello(ctx context.Context, transport *http.Transport,
 	return c, h, received.Sub(sent), err
 }
 
-// handleHello answers another server's hello with this server's card, and calls it back if it is new.
+// handleHello responds to another server's hello with this server's info, and calls it back if it is new.
 func (f *Federation) handleHello(w http.ResponseWriter, r *http.Request) {
 	var c serverInfo
 	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxHelloBytes)).Decode(&c); err != nil {
-		http.Error(w, "this is not the card of a server", http.StatusBadRequest)
+		http.Error(w, "invalid server info", http.StatusBadRequest)
 		return
 	}
 	h, err := f.peerHolder(r.Context())
@@ -86,16 +87,16 @@ func (f *Federation) handleHello(w http.ResponseWriter, r *http.Request) {
 	} else {
 		if s := other.servers[c.Server]; (s == nil || s.address != c.Address) && len(f.callbacks) < maxCallbacks && dialable(c.Address) {
 			f.callbacks[c.Address] = true
-			signal(f.wake)
+			wait.Notify(f.wake)
 		} else if s != nil && !s.reachable {
-			signal(s.recheck)
+			wait.Notify(s.recheck)
 		}
 		f.refresh()
 	}
 	f.mu.Unlock()
 	w.Header().Set("Content-Type", "application/json")
 	if err := json.NewEncoder(w).Encode(own); err != nil {
-		f.log.Debug("answer a server of another region", "error", err)
+		f.log.Debug("respond to a server of another region", "error", err)
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/sheaf-run/agent/internal/gossip"
+	"github.com/sheaf-run/agent/internal/wait"
 )
 
 const (
@@ -20,7 +21,7 @@ const (
 	poolLabel = "sheaf-federation"
 	// leftPrefix begins the message of a server that leaves. Its name in the pool follows.
 	leftPrefix = "left "
-	// rejoinInterval is how long to wait before a server that answers but is missing in the pool is asked to join it again.
+	// rejoinInterval is how long to wait before a server that responds but is missing in the pool is joined again.
 	rejoinInterval = 10 * time.Second
 	// leaveTimeout is how long a leaving server waits until its message is sent.
 	leaveTimeout = 500 * time.Millisecond
@@ -29,11 +30,11 @@ const (
 	poolTCPTimeout    = 5 * time.Second
 	// nameReclaimTime is how long a dead server keeps its address, before another one may use its name.
 	nameReclaimTime = 5 * time.Second
-	// maxJoins limits the servers that wait to be asked to join.
+	// maxJoins limits the servers that wait to be joined.
 	maxJoins = 64
 )
 
-// pool is the gossip pool of the servers of all regions. It tells the addresses of servers, and when one of them dies or
+// pool is the gossip pool of the servers of all regions. It reports the addresses of servers, and when one of them dies or
 // changes.
 type pool struct {
 	f         *Federation
@@ -48,8 +49,7 @@ type pool struct {
 // errRejected keeps a server out of the pool.
 var errRejected = errors.New("it cannot be in this federation")
 
-// nodeMeta is the metadata of a server in the pool. Servers that do not know each other yet can tell from it whether they
-// go together.
+// nodeMeta is the metadata of a server in the pool. Servers that do not know each other yet can tell from it whether they are compatible.
 type nodeMeta struct {
 	Cluster       string `json:"c,omitempty"`
 	Authoritative string `json:"a"`
@@ -103,7 +103,7 @@ func (p *pool) addresses() map[string]bool {
 	return list
 }
 
-// requestJoin has a server that answers join the pool if it is missing there. The caller must hold f.mu.
+// requestJoin has a server that responds join the pool if it is missing there. The caller must hold f.mu.
 func (p *pool) requestJoin(s *server, name string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -117,7 +117,7 @@ func (p *pool) requestJoin(s *server, name string) {
 	}
 }
 
-// joinLoop unites this server's pool with those of the servers that answer. After a long network cut, each side
+// joinLoop unites this server's pool with those of the servers that respond. After a long network cut, each side
 // considers the other dead, and only this reconnects them.
 func (p *pool) joinLoop(ctx context.Context, list *memberlist.Memberlist) error {
 	logged := map[string]bool{} // failures that were logged, by address
@@ -131,7 +131,7 @@ func (p *pool) joinLoop(ctx context.Context, list *memberlist.Memberlist) error 
 				delete(logged, address)
 			} else if ctx.Err() == nil && !logged[address] && len(logged) < maxLogged {
 				logged[address] = true
-				p.f.log.Warn("a server answers, but cannot join the gossip pool of the federation", "address", address, "error", err)
+				p.f.log.Warn("a server is reachable, but cannot join the gossip pool of the federation", "address", address, "error", err)
 			}
 		}
 	}
@@ -237,14 +237,14 @@ func (p *pool) NotifyLeave(n *memberlist.Node) {
 	p.probeNow(n.Name)
 }
 
-// probeNow has a server checked at once, or met if it is new.
+// probeNow has a server probed immediately, or discovered if it is new.
 func (p *pool) probeNow(name string) {
 	region, server, _ := strings.Cut(name, "/")
 	p.f.mu.Lock()
 	defer p.f.mu.Unlock()
 	if r := p.f.regions[region]; r != nil && r.servers[server] != nil {
-		signal(r.servers[server].recheck)
+		wait.Notify(r.servers[server].recheck)
 		return
 	}
-	signal(p.f.wake)
+	wait.Notify(p.f.wake)
 }

@@ -51,11 +51,11 @@ func (f *Federation) newPort(l net.Listener) *wire.Port {
 		return err
 	}, names...)
 	epoch := time.Now().Add(-rejectLogInterval)
-	var last atomic.Int64 // when the last rejection was logged, since began
+	var last atomic.Int64 // when the last rejection was logged, since epoch
 	return wire.NewPort(l, secured, func(from net.Addr, err error) {
 		now := int64(time.Since(epoch))
 		if before := last.Load(); now-before >= int64(rejectLogInterval) && last.CompareAndSwap(before, now) {
-			f.log.Warn("refused a connection to the federation port", "from", from, "error", err)
+			f.log.Warn("rejected a connection to the federation port", "from", from, "error", err)
 		}
 	}, protocols...)
 }
@@ -69,7 +69,7 @@ func (f *Federation) verifyServer(s tls.ConnectionState, usage x509.ExtKeyUsage)
 	return h, err
 }
 
-// dial connects to the federation port at address. If want is set, it must accept the holder of the certificate there.
+// dial connects to the federation port at address. If verify is set, it must accept the holder of the certificate there.
 func (f *Federation) dial(ctx context.Context, address string, protocol int, verify func(pki.Holder) error) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()

@@ -15,7 +15,7 @@ import (
 const (
 	// conflictTTL is how long a conflict is reported after it was last seen. Rejected servers try again more often.
 	conflictTTL = time.Minute
-	// deadServerTTL is how long a server that does not answer is remembered while others of its region do. Without them, it
+	// deadServerTTL is how long a server that does not respond is remembered while others of its region do. Without them, it
 	// is remembered permanently: it may be the only way to find its region again.
 	deadServerTTL = 24 * time.Hour
 )
@@ -53,10 +53,10 @@ type region struct {
 	servers         map[string]*server // by name
 	reachable       bool
 	lastContact     time.Time
-	conflict        error // see trouble
+	conflict        error // see recentConflict
 	conflictTime    time.Time
 	conflictAddress string // address of the server that caused it
-	lastSummary     string // see describe
+	lastSummary     string // see summary
 	services        serviceConn
 }
 
@@ -71,15 +71,15 @@ type server struct {
 	reachable   bool
 	left        bool // it has left the gossip pool
 	rtt         time.Duration
-	since       time.Time     // when it began to answer, or no longer answered
-	down        chan struct{} // closed while it does not answer
-	recheck     chan struct{} // of size 1: check it at once
-	lastJoin    time.Time     // when it was last asked to join the gossip pools
-	failure     error         // of the last check; nil if it answered
-	stop        func()        // ends the loop that watches it
+	since       time.Time     // when reachable last changed
+	down        chan struct{} // closed while it does not respond
+	recheck     chan struct{} // of size 1: probe it immediately
+	lastJoin    time.Time     // last attempt to join its gossip pool
+	failure     error         // of the last check; nil if it responded
+	stop        func()        // stops the loop that watches it
 }
 
-// newServer returns a server that has not answered yet.
+// newServer returns a server that has not responded yet.
 func newServer(name, address string) *server {
 	s := &server{name: name, address: address, since: time.Now(), down: make(chan struct{}), recheck: make(chan struct{}, 1),
 		stop: func() {}}
@@ -94,7 +94,7 @@ func (s *server) setLeader(isLeader bool) {
 	s.leader = isLeader
 }
 
-// setReachable records whether a server answers.
+// setReachable records whether a server responds.
 func (s *server) setReachable(reachable bool) {
 	if s.reachable == reachable {
 		return
@@ -108,7 +108,7 @@ func (s *server) setReachable(reachable bool) {
 	}
 }
 
-// best returns the server for requests to the region: the leader if it answers, or else the nearest server that does.
+// best returns the server for requests to the region: the leader if it responds, or else the nearest server that does.
 // It returns nil if none does. Two servers may both claim to lead for a moment; the newer claim counts.
 func (r *region) best(tried ...*server) *server {
 	var best *server
@@ -198,8 +198,8 @@ func (f *Federation) List() []Region {
 	return list
 }
 
-// refresh draws the conclusions from a change of regions or servers: it logs lost and found regions, forgets servers
-// that were replaced, and wakes those who wait for changes. The caller must hold f.mu.
+// refresh reconciles after a change of regions or servers: it logs lost and found regions, forgets servers
+// that were replaced, and notifies the waiters of Changed. The caller must hold f.mu.
 func (f *Federation) refresh() {
 	f.regions[f.conf.Name].cluster = f.conf.Cluster()
 	changed := false
@@ -213,7 +213,7 @@ func (f *Federation) refresh() {
 			if r.reachable = reachable; reachable {
 				f.log.Info("found a region", "region", r.name, "cluster", r.cluster)
 			} else {
-				f.log.Warn("lost a region: none of its servers answers", "region", r.name, "cluster", r.cluster, "heard", r.lastContact,
+				f.log.Warn("lost a region: none of its servers responds", "region", r.name, "cluster", r.cluster, "heard", r.lastContact,
 					"error", withHint(r.lastError()))
 			}
 		}
@@ -255,7 +255,7 @@ func (f *Federation) pickServer(name string, tried ...*server) (*region, *server
 	if s := r.best(tried...); s != nil {
 		return r, s, nil
 	}
-	lastContact := "it has not answered since this server started"
+	lastContact := "it has not responded since this server started"
 	if !r.lastContact.IsZero() {
 		lastContact = fmt.Sprintf("last heard of %s ago, at %s",
 			time.Since(r.lastContact).Round(time.Second), r.lastContact.UTC().Format(time.RFC3339))

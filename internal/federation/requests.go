@@ -58,7 +58,7 @@ func (f *Federation) verifyPeer(address string, h pki.Holder) error {
 }
 
 // To returns a transport to the HTTP API of a region. It sends each request to the region's leader or, if that does not
-// answer, to another server. Of a request's URL, it uses only the path and the query. The region checks the token of the
+// respond, to another server. Of a request's URL, it uses only the path and the query. The region checks the token of the
 // request.
 func (f *Federation) To(region string) (http.RoundTripper, error) {
 	f.mu.Lock()
@@ -75,8 +75,8 @@ type regionTransport struct {
 	region string
 }
 
-// errUnresponsive is the reason for giving up a request to a server that does not answer hellos any more.
-var errUnresponsive = errors.New("the server no longer answers")
+// errUnresponsive is the reason for cancelling a request to a server that stopped responding to hellos.
+var errUnresponsive = errors.New("the server stopped responding")
 
 // RoundTrip implements http.RoundTripper.
 func (t *regionTransport) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -106,7 +106,7 @@ func (t *regionTransport) send(r *http.Request) (*http.Response, error) {
 		if !retryable || r.Context().Err() != nil {
 			hint := "try again"
 			if sent {
-				hint = "it may have been done: asking again is safe"
+				hint = "it may have been done: retrying is safe"
 			}
 			return nil, sheaf.Unavailable.Errorf("send the request to region %q", t.region).WithCause(err).WithField("region").
 				WithHint(hint)
@@ -115,7 +115,7 @@ func (t *regionTransport) send(r *http.Request) (*http.Response, error) {
 	}
 }
 
-// sendTo sends the request to one server. It gives up if that server no longer answers hellos before it has responded. sent
+// sendTo sends the request to one server. It cancels the request if that server stops responding to hellos before it has responded. sent
 // reports whether the server may have received anything.
 func (t *regionTransport) sendTo(r *http.Request, s *server) (resp *http.Response, sent bool, err error) {
 	t.f.mu.Lock()
@@ -214,7 +214,7 @@ func (f *Federation) verifyCaller(name string, h pki.Holder) error {
 	return nil
 }
 
-// ServeHTTP answers requests of other regions.
+// ServeHTTP handles requests of other regions.
 func (f *Federation) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.URL.Path == helloPath {
 		f.handleHello(w, r)
@@ -232,7 +232,7 @@ func (f *Federation) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if rest, ok := strings.CutPrefix(r.URL.Path, regionPaths); ok {
 		if to, _, _ := strings.Cut(rest, "/"); to != f.conf.Name {
 			writeError(w, http.StatusBadRequest, sheaf.Invalid.Errorf("region %q does not forward requests of region %q to region %q",
-				f.conf.Name, name, to).WithField("region").WithHint("ask that region directly"))
+				f.conf.Name, name, to).WithField("region").WithHint("send the request to that region directly"))
 			return
 		}
 	}
@@ -243,7 +243,7 @@ func (f *Federation) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	f.api.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), callerKey{}, name)))
 }
 
-// writeError answers with an error in the format of the API.
+// writeError responds with an error in the format of the API.
 func writeError(w http.ResponseWriter, code int, err error) {
 	var e *sheaf.Error
 	if !errors.As(err, &e) {

@@ -40,7 +40,7 @@ func hint(err error) string {
 	return ""
 }
 
-// echo answers each line of the body at once, after the name of the calling region.
+// echo responds each line of the body at once, after the name of the calling region.
 func echo(w http.ResponseWriter, r *http.Request) {
 	c := http.NewResponseController(w)
 	_ = c.EnableFullDuplex()
@@ -182,11 +182,11 @@ func TestLeaderFirst(t *testing.T) {
 	requester("")
 }
 
-// health is a service that answers with its server's name and the caller's region.
+// health is a service that responds with its server's name and the caller's region.
 type health struct {
 	grpc_health_v1.UnimplementedHealthServer
 	name  string
-	hangs <-chan struct{} // if set, answers wait until it is closed
+	hangs <-chan struct{} // if set, responds wait until it is closed
 }
 
 func (h *health) Check(ctx context.Context, _ *grpc_health_v1.HealthCheckRequest) (*grpc_health_v1.HealthCheckResponse, error) {

@@ -24,10 +24,10 @@ type serverInfo struct {
 	Authoritative string   `json:"authoritative"`
 	Keys          []string `json:"keys,omitempty"`        // IDs of its gossip keys; the first one encrypts
 	Authorities   []string `json:"authorities,omitempty"` // IDs of the CAs that sign its region's certificates
-	Refused       string   `json:"refused,omitempty"`     // in an answer: why it does not accept the other server
+	Refused       string   `json:"refused,omitempty"`     // in a response: why it does not accept the other server
 }
 
-// localInfo returns this server's card. The caller must hold f.mu.
+// localInfo returns this server's info. The caller must hold f.mu.
 func (f *Federation) localInfo() serverInfo {
 	c := serverInfo{
 		Name: f.conf.Name, Region: f.conf.Region, Cluster: f.conf.Cluster(), Server: f.conf.Server, Address: f.address,
@@ -43,8 +43,8 @@ func (f *Federation) localInfo() serverInfo {
 	return c
 }
 
-// accept checks another server's card against its certificate and everything known about the regions. If the card
-// contradicts nothing, accept records its region. The caller must hold f.mu.
+// accept checks another server's info against its certificate and everything known about the regions. If the info contradicts nothing,
+// accept records its region. The caller must hold f.mu.
 func (f *Federation) accept(c serverInfo, h pki.Holder) (*region, error) {
 	if err := errors.Join(sheaf.CheckName("region", c.Name), sheaf.CheckName("server", c.Server)); err != nil {
 		return nil, err
@@ -63,7 +63,7 @@ func (f *Federation) accept(c serverInfo, h pki.Holder) (*region, error) {
 	if r != nil && r.cluster != "" && c.Cluster != "" && r.cluster != c.Cluster {
 		hint := "give one of them another name in its federation block"
 		if !r.self && !r.reachable {
-			hint += " or, if the first one is gone for good, run `agent region remove " + c.Name + "` in the other regions"
+			hint += " or, if the first one is gone permanently, run `agent region remove " + c.Name + "` in the other regions"
 		}
 		return nil, conflict(hint, "two clusters use the federation name %q: it belongs to cluster %s, and server %s is in cluster %s",
 			c.Name, r.cluster, c.Server, c.Cluster)
@@ -79,8 +79,8 @@ func (f *Federation) accept(c serverInfo, h pki.Holder) (*region, error) {
 				c.Cluster, other.name, c.Name)
 		}
 		if other != r && f.conf.Trust != nil && other.sharesCA(h) {
-			return nil, conflict("create an authority for each region: agent tls init",
-				"regions %q and %q share an authority and the region %s in their certificates, so each could enter the other's cluster",
+			return nil, conflict("create a CA for each region: agent tls init",
+				"regions %q and %q share a CA and the region %s in their certificates, so each could enter the other's cluster",
 				other.name, c.Name, h.Region)
 		}
 	}
@@ -90,8 +90,8 @@ func (f *Federation) accept(c serverInfo, h pki.Holder) (*region, error) {
 				c.Server, c.Region, h)
 		}
 		if r != nil && r.region != "" && !r.ownsCertificate(h) {
-			return nil, conflict("create one with the authority of that region",
-				"the certificate of server %s, %s, comes from another authority or region than those of the other servers of %q",
+			return nil, conflict("create one with the CA of that region",
+				"the certificate of server %s, %s, comes from another CA or region than those of the other servers of %q",
 				c.Server, h, c.Name)
 		}
 	}
@@ -114,7 +114,7 @@ func (f *Federation) accept(c serverInfo, h pki.Holder) (*region, error) {
 	return r, nil
 }
 
-// isRenamed reports whether a card comes from a region that was known by another name: no server uses the old name any
+// isRenamed reports whether c comes from a region that was known by another name: no server uses the old name any
 // more.
 func (f *Federation) isRenamed(r *region, c serverInfo, h pki.Holder) bool {
 	return !r.self && !r.reachable && c.Cluster != "" && r.cluster == c.Cluster && (f.conf.Trust == nil || r.ownsCertificate(h))

@@ -31,7 +31,7 @@ type serviceConn struct {
 	target *server              // the server that they should lead to
 }
 
-// outdated reports whether a connection to the server from should lead to best instead: because from no longer answers,
+// outdated reports whether a connection to the server from should lead to best instead: because from no longer responds,
 // or because best is the leader.
 func outdated(from, best *server) bool {
 	return from != best && (!from.reachable || best != nil && best.leader)
@@ -42,7 +42,7 @@ func (s *serviceConn) follow(best *server) {
 	for link, to := range s.links {
 		if outdated(to, best) {
 			delete(s.links, link)
-			go link.Close() // says goodbye, which may take a moment
+			go link.Close() // sends a TLS alert, which may take a moment
 		}
 	}
 	if s.target != best && best != nil && s.conn != nil {
@@ -52,7 +52,7 @@ func (s *serviceConn) follow(best *server) {
 }
 
 // Connect returns the connection to the gRPC services that a region's leader offers to regions. It follows the leader:
-// when another server takes over, calls in progress fail, and new ones go there. All callers share the connection, so
+// when another server becomes leader, calls in progress fail, and new ones go there. All callers share the connection, so
 // they must not close it. The called service learns the name of this region from Caller.
 func (f *Federation) Connect(region string) (*grpc.ClientConn, error) {
 	f.mu.Lock()

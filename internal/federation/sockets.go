@@ -12,7 +12,7 @@ type Sockets struct {
 	Packets net.PacketConn // UDP
 }
 
-// maxPortAttempts is how often to look for a port that is free for both TCP and UDP.
+// maxPortAttempts is how often to search for a port that is free for both TCP and UDP.
 const maxPortAttempts = 32
 
 // Listen opens a port for TCP and UDP. Port 0 takes any.

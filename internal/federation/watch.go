@@ -12,20 +12,21 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/sheaf-run/agent/internal/pki"
+	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 const (
 	// probeInterval is how often each known server is checked.
 	probeInterval = 1500 * time.Millisecond
-	// maxProbeInterval is the longest pause between checks of a server that has been silent for long.
+	// maxProbeInterval is the longest interval between probes of a server that has been silent for long.
 	maxProbeInterval = 15 * time.Second
 	// probesPerConn is how many checks use the same connection. New ones show that the server still accepts connections.
 	probesPerConn = 15
-	// minDiscoveryBackoff and maxDiscoveryBackoff are the shortest and longest pause between attempts to meet new servers.
+	// minDiscoveryBackoff and maxDiscoveryBackoff bound the backoff between attempts to contact new servers.
 	minDiscoveryBackoff = 200 * time.Millisecond
 	maxDiscoveryBackoff = 15 * time.Second
-	// discoveryConcurrency is how many new servers are met at once.
+	// discoveryConcurrency is how many new servers are contacted concurrently.
 	discoveryConcurrency = 16
 	// lookupTimeout limits the DNS lookup of an address to join.
 	lookupTimeout = 2 * time.Second
@@ -34,7 +35,7 @@ const (
 // discoveryLoop introduces this server to others that it does not know yet: those in the configuration, those in gossip,
 // and those that have called this one.
 func (f *Federation) discoveryLoop(ctx context.Context) error {
-	delay := minDiscoveryBackoff
+	retry := 0
 	logged := map[string]string{} // the last failure at each address, to log it only once
 	for {
 		addresses := f.unknownAddresses(ctx)
@@ -73,23 +74,21 @@ func (f *Federation) discoveryLoop(ctx context.Context) error {
 			f.notifyChanged()
 		}
 		f.mu.Unlock()
-		wait := delay + rand.N(delay/4)
-		if delay = min(2*delay, maxDiscoveryBackoff); len(logged) == 0 {
-			delay, wait = minDiscoveryBackoff, maxDiscoveryBackoff
+		delay := wait.Backoff(minDiscoveryBackoff, maxDiscoveryBackoff, retry)
+		delay += rand.N(delay / 4)
+		if retry++; len(logged) == 0 {
+			retry, delay = 0, maxDiscoveryBackoff
 		}
-		timer := time.NewTimer(wait)
 		select {
 		case <-ctx.Done():
-			timer.Stop()
 			return ctx.Err()
 		case <-f.wake:
-			timer.Stop()
-		case <-timer.C:
+		case <-time.After(delay):
 		}
 	}
 }
 
-// unknownAddresses returns the addresses of servers to meet.
+// unknownAddresses returns the addresses of servers to contact.
 func (f *Federation) unknownAddresses(ctx context.Context) []string {
 	found := map[string]bool{}
 	for _, address := range f.conf.Join {
@@ -101,7 +100,7 @@ func (f *Federation) unknownAddresses(ctx context.Context) []string {
 		ips, err := net.DefaultResolver.LookupHost(lookup, host)
 		cancel()
 		if err != nil {
-			found[address] = true // meeting it fails with the reason
+			found[address] = true // contacting it fails with the reason
 			continue
 		}
 		for _, ip := range ips {
@@ -122,7 +121,7 @@ func (f *Federation) unknownAddresses(ctx context.Context) []string {
 }
 
 // discover introduces this server to the one at an address and begins to watch it. The other server may be known by another
-// address, which it says itself.
+// address, which it reports itself.
 func (f *Federation) discover(ctx context.Context, address string) error {
 	transport := f.newProbeTransport()
 	defer transport.CloseIdleConnections()
@@ -132,7 +131,7 @@ func (f *Federation) discover(ctx context.Context, address string) error {
 	}
 	if c.Address != address && c.Address != f.address {
 		if !dialable(c.Address) {
-			return conflict("correct advertise in its configuration", "server %s at %s asks others to dial %q",
+			return conflict("correct advertise in its configuration", "server %s at %s advertises the address %q",
 				c.Server, address, c.Address)
 		}
 		if c, h, rtt, err = f.hello(ctx, transport, c.Address); err != nil {
@@ -192,7 +191,7 @@ func (f *Federation) dropByAddress(address string) {
 	}
 }
 
-// acceptResponse accepts the answer to a hello, or records why the two servers do not go together. The caller must hold f.mu.
+// acceptResponse accepts the response to a hello, or records why the two servers are incompatible. The caller must hold f.mu.
 func (f *Federation) acceptResponse(c serverInfo, h pki.Holder) (*region, error) {
 	r, err := f.accept(c, h)
 	if err != nil {
@@ -200,7 +199,7 @@ func (f *Federation) acceptResponse(c serverInfo, h pki.Holder) (*region, error)
 		return nil, err
 	}
 	if c.Refused != "" {
-		err := conflict("", "server %s of region %q refuses this one: %s", c.Server, c.Name, c.Refused)
+		err := conflict("", "server %s of region %q rejects this one: %s", c.Server, c.Name, c.Refused)
 		r.conflict, r.conflictTime, r.conflictAddress = err, time.Now(), c.Address
 		f.recordConflict(f.conf.Name, c.Address, err)
 		return nil, err
@@ -224,14 +223,11 @@ func (f *Federation) watch(ctx context.Context, r *region, s *server) {
 			delay = min(max(delay, time.Since(s.since)/10), maxProbeInterval)
 		}
 		f.mu.Unlock()
-		timer := time.NewTimer(delay)
 		select {
 		case <-ctx.Done():
-			timer.Stop()
 			return
 		case <-s.recheck:
-			timer.Stop()
-		case <-timer.C:
+		case <-time.After(delay):
 		}
 		if n%probesPerConn == 0 {
 			transport.CloseIdleConnections()
@@ -248,10 +244,10 @@ func (f *Federation) probe(ctx context.Context, transport *http.Transport, r *re
 		return
 	}
 	if err == nil && (c.Name != r.name || c.Server != s.name) {
-		f.callbacks[s.address] = true // another server has taken over the address
+		f.callbacks[s.address] = true // another server has the address now
 		f.drop(r, s)
 		f.refresh()
-		signal(f.wake)
+		wait.Notify(f.wake)
 		return
 	}
 	if err == nil {
@@ -259,7 +255,7 @@ func (f *Federation) probe(ctx context.Context, transport *http.Transport, r *re
 	}
 	if err != nil {
 		if s.reachable {
-			f.log.Debug("a server of the federation does not answer", "region", r.name, "server", s.name, "address", s.address,
+			f.log.Debug("a server of the federation is not responding", "region", r.name, "server", s.name, "address", s.address,
 				"error", err)
 		}
 		s.failure = connectError(s.address, err)

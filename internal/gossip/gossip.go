@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/memberlist"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -25,7 +26,7 @@ const (
 	leaveTimeout = 500 * time.Millisecond
 	// updateTimeout limits the time to send a change of this agent.
 	updateTimeout = time.Second
-	// minJoinBackoff and maxJoinBackoff are the shortest and longest pause between attempts to join. An agent that starts before
+	// minJoinBackoff and maxJoinBackoff bound the backoff between attempts to join. An agent that starts before
 	// its servers joins within a few seconds of their start.
 	minJoinBackoff = 100 * time.Millisecond
 	maxJoinBackoff = 15 * time.Second
@@ -66,12 +67,12 @@ type Pool struct {
 	members   map[string]Member        // alive, by name, this agent included
 	lost      map[string]lostMember    // gone, by name
 	claims    map[string]string        // by name of a live member: another address that has claimed the name
-	responded map[string]bool          // addresses to join that have answered
+	responded map[string]bool          // addresses to join that have responded
 	foreign   map[string]foreignMember // rejected agents of other clusters, by name
-	responses map[string]joinResponse  // last answers to joining, by address
+	responses map[string]joinResponse  // last responses to joining, by address
 
 	joining   bool   // an attempt to join is in progress
-	responder string // the member that answered it
+	responder string // the member that responded it
 
 	changed chan struct{} // closed and replaced when members change
 	dirty   chan struct{} // of size 1: self has changed
@@ -142,7 +143,7 @@ func (p *Pool) Run(ctx context.Context) error {
 	<-gctx.Done()
 	err = g.Wait()
 	if leaveErr := list.Leave(leaveTimeout); leaveErr != nil {
-		p.log.Debug("gossip farewell", "error", leaveErr)
+		p.log.Debug("leave the gossip pool", "error", leaveErr)
 	}
 	if stopErr := list.Shutdown(); stopErr != nil && err == nil {
 		err = fmt.Errorf("stop gossip: %w", stopErr)
@@ -191,12 +192,8 @@ func (p *Pool) Update(change func(*Member)) {
 	p.self.Name, p.self.Region = before.Name, before.Region
 	same := p.self == before
 	p.mu.Unlock()
-	if same {
-		return
-	}
-	select {
-	case p.dirty <- struct{}{}:
-	default:
+	if !same {
+		wait.Notify(p.dirty)
 	}
 }
 

@@ -12,13 +12,15 @@ import (
 
 	"github.com/cenkalti/backoff/v5"
 	"github.com/hashicorp/memberlist"
+
+	"github.com/sheaf-run/agent/internal/wait"
 )
 
 const (
 	// rejoinInterval is the interval of attempts to find lost members. After a network partition, both sides consider
 	// each other dead, and only these attempts reconnect them.
 	rejoinInterval = 5 * time.Second
-	// rejoinTTL is how long to try to find a lost member. Machines that are away for longer join by themselves when
+	// rejoinTTL is how long to try to find a lost member. Machines that are down for longer join by themselves when
 	// they return.
 	rejoinTTL = 24 * time.Hour
 )
@@ -30,7 +32,7 @@ type lostMember struct {
 	since   time.Time
 }
 
-// trackLost records that a member is gone, or back. Members that left are missed, too: a restarted server without addresses to
+// trackLost records that a member is gone, or back. Members that left are tracked, too: a restarted server without addresses to
 // join is found only by the others.
 func (p *Pool) trackLost(name, address string, alive bool) {
 	p.mu.Lock()
@@ -53,7 +55,7 @@ func (d delegate) NotifyConflict(member, other *memberlist.Node) {
 	}
 }
 
-// joinLoop tries to join, with increasing pauses, until another member answers. After that it continues to look for
+// joinLoop tries to join, with exponential backoff, until another member responds. After that it continues to search for
 // missing members.
 func (p *Pool) joinLoop(ctx context.Context, list *memberlist.Memberlist) error {
 	if len(p.join) == 0 {
@@ -74,7 +76,7 @@ func (p *Pool) joinLoop(ctx context.Context, list *memberlist.Memberlist) error 
 			if n > 0 {
 				p.log.Info("found a member of the gossip pool again", "address", address)
 			} else {
-				p.log.Debug("look for a member of the gossip pool", "address", address, "error", err)
+				p.log.Debug("search for a member of the gossip pool", "address", address, "error", err)
 			}
 			if ctx.Err() != nil {
 				return ctx.Err()
@@ -83,17 +85,17 @@ func (p *Pool) joinLoop(ctx context.Context, list *memberlist.Memberlist) error 
 	}
 }
 
-// joinAny returns once there is another member. The addresses to join may include this agent's own, whose answer does
+// joinAny returns once there is another member. The addresses to join may include this agent's own, whose response does
 // not count.
 func (p *Pool) joinAny(ctx context.Context, list *memberlist.Memberlist) error {
-	var once sync.Once
+	markTried := sync.OnceFunc(func() { close(p.tried) })
 	delay := backoff.NewExponentialBackOff()
 	delay.InitialInterval, delay.MaxInterval = minJoinBackoff, maxJoinBackoff
 	own := p.Address()
 	for {
 		others := slices.DeleteFunc(slices.Clone(p.join), func(address string) bool { return address == own })
 		if len(others) == 0 {
-			once.Do(func() { close(p.tried) })
+			markTried()
 			return nil
 		}
 		n := 0
@@ -105,7 +107,7 @@ func (p *Pool) joinAny(ctx context.Context, list *memberlist.Memberlist) error {
 		if n > 0 {
 			err = nil
 		}
-		once.Do(func() { close(p.tried) })
+		markTried()
 		if n > 0 && list.NumMembers() > 1 {
 			p.log.Info("joined the gossip pool", "contacted", n, "members", list.NumMembers())
 			return nil
@@ -114,15 +116,13 @@ func (p *Pool) joinAny(ctx context.Context, list *memberlist.Memberlist) error {
 		p.log.Warn("could not join the gossip pool: "+joinFailureReason(list.LocalNode().Name, err)+
 			"; compare addresses, region and gossip key",
 			"join", p.join, "retry", next, "error", err)
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(next):
+		if err := wait.Sleep(ctx, next); err != nil {
+			return err
 		}
 	}
 }
 
-// joinOne joins at one address, and records the answer. Only one attempt may be in progress.
+// joinOne joins at one address, and records the response. Only one attempt may be in progress.
 func (p *Pool) joinOne(list *memberlist.Memberlist, address string) (int, error) {
 	p.mu.Lock()
 	p.joining, p.responder = true, ""
@@ -140,7 +140,7 @@ func (p *Pool) joinOne(list *memberlist.Memberlist, address string) (int, error)
 	return n, err
 }
 
-// Silent returns the join addresses that have not answered since this agent started and do not belong to a live
+// UnresponsiveAddresses returns the join addresses that have not responded since this agent started and do not belong to a live
 // member.
 func (p *Pool) Silent(ctx context.Context) []string {
 	p.mu.Lock()
@@ -166,7 +166,7 @@ func (p *Pool) coveredAddresses(own string) map[string]bool {
 	return covered
 }
 
-// rejoinAddresses returns the addresses to try: the join addresses where no live member is or answers, the address of one lost
+// rejoinAddresses returns the addresses to try: the join addresses where no live member is or responds, the address of one lost
 // member, and those that have claimed the name of one.
 func (p *Pool) rejoinAddresses(ctx context.Context, own string) []string {
 	p.mu.Lock()

@@ -54,7 +54,7 @@ func KeyID(key []byte) string {
 	return hex.EncodeToString(sum[:idLen])
 }
 
-// IsKeyID reports whether a text has the format of a key ID.
+// IsKeyID reports whether s has the format of a key ID.
 func IsKeyID(s string) bool {
 	b, err := hex.DecodeString(s)
 	return err == nil && len(b) == idLen
@@ -169,10 +169,10 @@ func (p *Pool) saveKeys() error {
 	}
 	dir := filepath.Dir(p.keyringFile)
 	if err := durable.MkdirAll(dir, 0o700); err != nil {
-		return fmt.Errorf("keep the gossip keyring: %w", err)
+		return fmt.Errorf("save the gossip keyring: %w", err)
 	}
 	if err := durable.WriteFile(p.keyringFile, append(b, '\n')); err != nil {
-		return fmt.Errorf("keep the gossip keyring: %w", err)
+		return fmt.Errorf("save the gossip keyring: %w", err)
 	}
 	return nil
 }
@@ -185,7 +185,7 @@ func loadKeys(c Config) (*memberlist.Keyring, error) {
 	}
 	if err := memberlist.ValidateKey(c.Key); err != nil {
 		return nil, sheaf.Invalid.Errorf("the gossip key is %d bytes long", len(c.Key)).WithField("gossip.key").
-			WithLimit("16, 24 or 32 bytes").WithHint("make one with `agent gossip keygen`")
+			WithLimit("16, 24 or 32 bytes").WithHint("create one with `agent gossip keygen`")
 	}
 	keys := [][]byte{c.Key}
 	if c.KeyringFile != "" {
@@ -204,7 +204,7 @@ func loadKeys(c Config) (*memberlist.Keyring, error) {
 	}
 	ring, err := memberlist.NewKeyring(keys[1:], keys[0])
 	if err != nil {
-		return nil, fmt.Errorf("make the gossip keyring: %w", err)
+		return nil, fmt.Errorf("create the gossip keyring: %w", err)
 	}
 	return ring, nil
 }
@@ -237,7 +237,7 @@ func readKeys(path string) ([][]byte, error) {
 
 // joinFailureReason explains memberlist's error in plain words, if it is about keys or names.
 func joinFailureReason(name string, err error) string {
-	if err == nil { // there was an answer, but still no other member
+	if err == nil { // there was a response, but still no other member
 		return "the agent there is this one, or has the same name, " + name + ": each agent needs its own name"
 	}
 	s := strings.ToLower(err.Error())

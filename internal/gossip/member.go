@@ -21,7 +21,7 @@ type Member struct {
 	HTTPS   bool         `json:"t,omitempty"` // HTTP is served over TLS
 	Server  string       `json:"s,omitempty"` // its server ID; empty if it is not a server
 	Node    sheaf.NodeID `json:"n,omitempty"` // its node ID; empty if it is not a client
-	Expect  int          `json:"e,omitempty"` // of a server: number of servers that found a cluster together
+	Expect  int          `json:"e,omitempty"` // of a server: number of servers that bootstrap a cluster together
 	Cluster string       `json:"c,omitempty"` // ID of the agent's cluster; empty if it has none yet
 	Leaving bool         `json:"l,omitempty"` // of a server: it is leaving its cluster
 	Version string       `json:"v,omitempty"` // of the program

@@ -13,14 +13,14 @@ import (
 )
 
 const (
-	// foreignRetryDelay is the pause before another attempt to join at the address of another cluster's agent: each attempt
+	// foreignRetryDelay is the delay before another attempt to join at the address of another cluster's agent: each attempt
 	// transfers the list of all members.
 	foreignRetryDelay = time.Minute
 	// maxForeignMembers is the number of agents of other clusters that are remembered.
 	maxForeignMembers = 64
 )
 
-// errOtherCluster is the reason for rejecting agents of another cluster. memberlist preserves only the text of errors.
+// errOtherCluster is the reason for rejecting agents of another cluster. memberlist preserves only the message of errors.
 var errOtherCluster = errors.New("the agents there belong to another cluster")
 
 // foreignMember is an agent of another cluster, with the time of its last contact.
@@ -41,8 +41,8 @@ func (p *Pool) cluster() string {
 	return p.self.Cluster
 }
 
-// Strangers returns the rejected servers of other clusters, sorted by name. The gossip of two clusters must not mix:
-// their agents may have the same names, and each cluster would look for the lost agents of the other.
+// ForeignServers returns the rejected servers of other clusters, sorted by name. The gossip of two clusters must not mix:
+// their agents may have the same names, and each cluster would search for the lost agents of the other.
 func (p *Pool) Strangers() []Member {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -62,7 +62,7 @@ func (p *Pool) rejectForeign(m Member) {
 		known = known || o.Cluster == m.Cluster
 	}
 	if !known {
-		p.log.Warn("turning away the agents of another cluster; compare join in the configurations", "agent", m.Name, "address", m.Gossip,
+		p.log.Warn("rejecting the agents of another cluster; compare join in the configurations", "agent", m.Name, "address", m.Gossip,
 			"cluster", m.Cluster, "ours", p.self.Cluster)
 	}
 	if _, covered := p.foreign[m.Name]; covered || len(p.foreign) < maxForeignMembers {

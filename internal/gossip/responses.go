@@ -6,10 +6,10 @@ import (
 )
 
 // An address to join may be a virtual IP, a load balancer or NAT, so that no member has it. Joining there again and
-// again would exchange the list of all members each time. So agents say their name when they are joined, and an address
-// counts as present while the member that answered there is alive.
+// again would exchange the list of all members each time. So agents send their name when they are joined, and an address
+// counts as present while the member that responded there is alive.
 
-// maxRejoinBackoff is the longest pause before another attempt at an address where this agent itself answers. Others may be
+// maxRejoinBackoff is the longest backoff before another attempt at an address where this agent itself responds. Others may be
 // behind the same address, and two halves of a pool must find each other.
 const maxRejoinBackoff = 10 * time.Minute
 
@@ -20,9 +20,9 @@ const (
 	stateJoiner    = 'j' // the sender joins, or has been joined while it joins elsewhere
 )
 
-// joinResponse is the last answer at an address.
+// joinResponse is the last response at an address.
 type joinResponse struct {
-	name    string // of the member that answered; "" if it did not say
+	name    string // of the member that responded; "" if it sent none
 	retryAt time.Time
 	backoff time.Duration
 }
@@ -41,9 +41,9 @@ func (d delegate) LocalState(join bool) []byte {
 	return append([]byte{kind}, d.p.self.Name...)
 }
 
-// MergeRemoteState learns who answers at the address that this agent joins at. Only agents that are joined send
-// stateResponder, so this is the answer to the attempt in progress, even if others join here meanwhile. This agent itself
-// answers with stateJoiner.
+// MergeRemoteState learns who responds at the address that this agent joins at. Only agents that are joined send
+// stateResponder, so this is the response to the attempt in progress, even if others join here meanwhile. This agent itself
+// responds with stateJoiner.
 func (d delegate) MergeRemoteState(state []byte, join bool) {
 	if !join || len(state) < 2 {
 		return
@@ -56,13 +56,13 @@ func (d delegate) MergeRemoteState(state []byte, join bool) {
 	}
 }
 
-// recordResponse records an answer at an address, by a member or by one that did not say its name. The caller must hold p.mu.
+// recordResponse records a response at an address, by a member or by one that did not send its name. The caller must hold p.mu.
 func (p *Pool) recordResponse(address, name string, now time.Time) {
 	delay := min(max(2*p.responses[address].backoff, rejoinInterval), maxRejoinBackoff)
 	p.responses[address] = joinResponse{name: name, retryAt: now.Add(delay), backoff: delay}
 }
 
-// isCovered reports whether an address needs no attempt to join because of the last answer there. The caller must hold
+// isCovered reports whether an address needs no attempt to join because of the last response there. The caller must hold
 // p.mu.
 func (p *Pool) isCovered(address string, now time.Time) bool {
 	a, ok := p.responses[address]
@@ -76,7 +76,7 @@ func (p *Pool) isCovered(address string, now time.Time) bool {
 	return len(p.members) > 1 && now.Before(a.retryAt)
 }
 
-// pruneResponses removes the answers at addresses that nobody searches for. The caller must hold p.mu.
+// pruneResponses removes the responses at addresses that nobody searches for. The caller must hold p.mu.
 func (p *Pool) pruneResponses() {
 	inUse := map[string]bool{}
 	for _, address := range p.join {

@@ -94,7 +94,7 @@ func member(t *testing.T, name string, join ...string) (*Pool, *memberlist.Membe
 }
 
 // TestJoiningThroughLoadBalancer: no member has the address to join, and still it is tried again only when the member
-// that answered there is gone.
+// that responded there is gone.
 func TestJoiningThroughLoadBalancer(t *testing.T) {
 	vip := newForwarder(t)
 	address := vip.Addr().String()

@@ -21,18 +21,18 @@ const (
 // anyCookie makes the kernel find a socket by its addresses alone.
 const anyCookie = 1<<32 - 1
 
-// queryNetlink asks the kernel for one socket by netlink (sock_diag). It returns ErrUnknown if there is none, or if the kernel
+// queryNetlink queries the kernel for one socket by netlink (sock_diag). It returns ErrUnknown if there is none, or if the kernel
 // lacks this interface.
 func queryNetlink(p addrPair) (socket, error) {
 	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, unix.NETLINK_SOCK_DIAG)
 	if err != nil {
-		return socket{}, fmt.Errorf("ask the kernel for the owner of a connection: %w", err)
+		return socket{}, fmt.Errorf("query the kernel for the owner of a connection: %w", err)
 	}
 	defer unix.Close(fd)
 	if err := unix.Sendto(fd, encodeRequest(p), 0, &unix.SockaddrNetlink{Family: unix.AF_NETLINK}); err != nil {
-		return socket{}, fmt.Errorf("ask the kernel for the owner of a connection: %w", err)
+		return socket{}, fmt.Errorf("query the kernel for the owner of a connection: %w", err)
 	}
-	// The kernel has answered before Sendto returns.
+	// The kernel has responded before Sendto returns.
 	buf := make([]byte, 4096)
 	n, _, err := unix.Recvfrom(fd, buf, unix.MSG_DONTWAIT)
 	if err != nil {
@@ -41,7 +41,7 @@ func queryNetlink(p addrPair) (socket, error) {
 	return decodeResponse(buf[:n], p)
 }
 
-// encodeRequest encodes the question for one socket.
+// encodeRequest encodes the query for one socket.
 func encodeRequest(p addrPair) []byte {
 	family := byte(unix.AF_INET6)
 	if p.local.Addr().Is4() {
@@ -67,12 +67,12 @@ func encodeRequest(p addrPair) []byte {
 	return order.AppendUint32(b, anyCookie)
 }
 
-// decodeResponse decodes the answer. Without a connection, the kernel may describe a program that listens at the address; that
+// decodeResponse decodes the response. Without a connection, the kernel may describe a program that listens at the address; that
 // does not count.
 func decodeResponse(b []byte, p addrPair) (socket, error) {
 	order := binary.NativeEndian
 	if len(b) < unix.SizeofNlMsghdr+4 {
-		return socket{}, errors.New("the kernel's answer about a connection is too short")
+		return socket{}, errors.New("the kernel's response about a connection is too short")
 	}
 	kind, b := order.Uint16(b[4:]), b[unix.SizeofNlMsghdr:]
 	if kind == unix.NLMSG_ERROR {
@@ -83,7 +83,7 @@ func decodeResponse(b []byte, p addrPair) (socket, error) {
 		return socket{}, fmt.Errorf("get the owner of a connection from the kernel: %w", errno)
 	}
 	if kind != unix.SOCK_DIAG_BY_FAMILY || len(b) < responseLen {
-		return socket{}, errors.New("the kernel's answer about a connection cannot be read")
+		return socket{}, errors.New("the kernel's response about a connection cannot be read")
 	}
 	addrLen := 4
 	if b[0] == unix.AF_INET6 {

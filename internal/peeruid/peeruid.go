@@ -1,7 +1,7 @@
 // Package peeruid finds the user at the other end of a TCP connection within this machine. The kernel knows the owner of
 // each socket, so a program needs no token to show who runs it.
 //
-// The answer is about the process that opened the connection. A proxy or a port forward opens connections of its own,
+// The result is about the process that opened the connection. A proxy or a port forward opens connections of its own,
 // and so lends its user's permissions to everyone it serves.
 package peeruid
 

@@ -33,7 +33,7 @@ type socket struct {
 	inode uint32 // 0 if no process has the socket open; uid then means nothing
 }
 
-// Of returns the ID of the user whose process opened the connection c. It must be called before the first read, when the
+// Lookup returns the ID of the user whose process opened the connection c. It must be called before the first read, when the
 // caller most likely still holds its end.
 func Of(c net.Conn) (uid int, err error) {
 	raw, ok := c.(syscall.Conn)
@@ -78,14 +78,14 @@ func toAddrPort(a net.Addr) (netip.AddrPort, error) {
 	return netip.AddrPortFrom(addr.Addr().Unmap().WithZone(""), addr.Port()), nil
 }
 
-// findSocket returns the socket with these addresses. Where the kernel does not answer by netlink, it searches the list in
+// findSocket returns the socket with these addresses. Where the kernel does not respond by netlink, it searches the list in
 // /proc, which takes longer on machines with many connections.
 func findSocket(p addrPair) (socket, error) {
 	s, err := queryNetlink(p)
 	if err == nil {
 		return s, nil
 	}
-	if _, local := queryNetlink(addrPair{local: p.peer, peer: p.local}); local == nil { // it answers for our end
+	if _, local := queryNetlink(addrPair{local: p.peer, peer: p.local}); local == nil { // it responds for our end
 		return socket{}, err
 	}
 	return searchProc(p)
@@ -106,11 +106,11 @@ func tcpState(c syscall.Conn) (uint8, error) {
 	return info.State, nil
 }
 
-// noUID is the ID that stands for no user.
+// noUID is the ID that means no user.
 const noUID = -1
 
-// overflowUID returns the user ID that stands for all users outside of this process's user namespace, as in a rootless
-// container, or nobody if it contains all users.
+// overflowUID returns the user ID that represents all users outside of this process's user namespace, as in a rootless
+// container, or noUID if it contains all users.
 var overflowUID = sync.OnceValues(func() (int, error) {
 	users, err := os.ReadFile("/proc/self/uid_map")
 	if err != nil {

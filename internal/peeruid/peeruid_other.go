@@ -7,7 +7,7 @@ import (
 	"net"
 )
 
-// Of needs Linux.
+// Lookup needs Linux.
 func Of(net.Conn) (uid int, err error) {
-	return 0, errors.New("only Linux tells the owner of a connection")
+	return 0, errors.New("only Linux reports the owner of a connection")
 }

@@ -54,7 +54,7 @@ func searchProcOnce(p addrPair) (socket, error) {
 func searchFile(path string, p addrPair) (socket, error) {
 	f, err := os.Open(path)
 	if err != nil {
-		return socket{}, fmt.Errorf("look for the owner of a connection: %w", err)
+		return socket{}, fmt.Errorf("search for the owner of a connection: %w", err)
 	}
 	defer f.Close()
 	local, peer := formatProcAddr(p.local), formatProcAddr(p.peer)

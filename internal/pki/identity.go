@@ -59,7 +59,7 @@ func (id Identity) Check() error {
 var errNoIdentity = errors.New(
 	"the certificate names no agent: it needs exactly the two DNS names ROLE.REGION.sheaf and NAME.ROLE.REGION.sheaf")
 
-// IdentityOf reads the identity from a certificate. [Keys.Verify] checks whether the certificate can be trusted.
+// ParseIdentity reads the identity from a certificate. [Keys.Verify] checks whether the certificate can be trusted.
 // Exactly two of its DNS names must end in ".sheaf", and the longer one must be the shorter one with a name in front.
 func IdentityOf(cert *x509.Certificate) (Identity, error) {
 	var identityNames []string

@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	// backdate makes a certificate valid at once on machines whose clocks are slightly behind.
+	// backdate makes a certificate valid immediately on machines whose clocks are slightly behind.
 	backdate = time.Hour
 	// serialBits is the length of serial numbers. RFC 5280 allows this length.
 	serialBits = 127
@@ -31,7 +31,7 @@ const (
 // Pair is a certificate with its private key, both in PEM.
 type Pair struct{ Cert, Key []byte }
 
-// NewAuthority creates a CA that is valid from now, for the given duration. It can sign
+// NewCA creates a CA that is valid from now, for the given duration. It can sign
 // certificates of agents and people, but not of other CAs.
 func NewAuthority(now time.Time, validity time.Duration) (Pair, error) {
 	return issue(&x509.Certificate{
@@ -73,11 +73,11 @@ func Issue(issuer Pair, r Request, now time.Time) (Pair, error) {
 		return Pair{}, sheaf.Invalid.Errorf("the certificate has %d additional names", n).WithField("dns, ip").
 			WithLimit(fmt.Sprint(maxNames))
 	}
-	// A certificate with as many days as its CA was asked for a moment later: it ends with the CA.
+	// A certificate with as many days as its CA was requested a moment later: it expires with the CA.
 	excess := max(0, now.Add(r.Lasts).Sub(ca.NotAfter))
 	if excess > 0 && excess >= min(24*time.Hour, r.Lasts) {
-		return Pair{}, sheaf.Invalid.New("the certificate would outlive its authority, which ends on " + ca.NotAfter.Format(time.DateOnly)).
-			WithField("days").WithHint("ask for fewer days")
+		return Pair{}, sheaf.Invalid.New("the certificate would outlive its CA, which expires on " + ca.NotAfter.Format(time.DateOnly)).
+			WithField("days").WithHint("request fewer days")
 	}
 	usages := []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
 	if r.Role != CLI {
@@ -113,10 +113,10 @@ func issue(template *x509.Certificate, now time.Time, validity time.Duration, pa
 	}
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return Pair{}, fmt.Errorf("make a key: %w", err)
+		return Pair{}, fmt.Errorf("create a key: %w", err)
 	}
 	if template.SerialNumber, err = rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), serialBits)); err != nil {
-		return Pair{}, fmt.Errorf("make a serial number: %w", err)
+		return Pair{}, fmt.Errorf("create a serial number: %w", err)
 	}
 	template.NotBefore, template.NotAfter = now.Add(-backdate), now.Add(validity)
 	if parent == nil {
@@ -144,16 +144,16 @@ const (
 func parseCA(p Pair) (*x509.Certificate, crypto.Signer, error) {
 	certs, err := ReadCertificates(p.Cert)
 	if err != nil {
-		return nil, nil, fmt.Errorf("read the authority's certificate: %w", err)
+		return nil, nil, fmt.Errorf("read the CA's certificate: %w", err)
 	}
 	ca := certs[0]
 	if !ca.IsCA {
-		return nil, nil, sheaf.Invalid.New("the certificate is not an authority's").WithField("ca").
-			WithHint("make one with `agent tls init`")
+		return nil, nil, sheaf.Invalid.New("the certificate is not a CA's").WithField("ca").
+			WithHint("create one with `agent tls init`")
 	}
 	block, _ := pem.Decode(p.Key)
 	if block == nil {
-		return nil, nil, sheaf.Invalid.New("the authority's key is not in PEM").WithField("ca key")
+		return nil, nil, sheaf.Invalid.New("the CA's key is not in PEM").WithField("ca key")
 	}
 	var key any
 	switch block.Type {
@@ -165,14 +165,14 @@ func parseCA(p Pair) (*x509.Certificate, crypto.Signer, error) {
 		err = fmt.Errorf("a %s is not a private key", block.Type)
 	}
 	if err != nil {
-		return nil, nil, sheaf.Invalid.New("the authority's key cannot be read").WithCause(err).WithField("ca key")
+		return nil, nil, sheaf.Invalid.New("the CA's key cannot be read").WithCause(err).WithField("ca key")
 	}
 	signer, ok := key.(crypto.Signer)
 	if !ok {
-		return nil, nil, sheaf.Invalid.New("the authority's key cannot sign").WithField("ca key")
+		return nil, nil, sheaf.Invalid.New("the CA's key cannot sign").WithField("ca key")
 	}
 	if public, ok := signer.Public().(interface{ Equal(crypto.PublicKey) bool }); !ok || !public.Equal(ca.PublicKey) {
-		return nil, nil, sheaf.Invalid.New("the key does not match the authority's certificate").WithField("ca key")
+		return nil, nil, sheaf.Invalid.New("the key does not match the CA's certificate").WithField("ca key")
 	}
 	return ca, signer, nil
 }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -59,12 +60,11 @@ func (k *Keys) Reload() (changed bool, err error) {
 	for i, path := range []string{k.files.CA, k.files.Cert, k.files.Key} {
 		if h.pems[i], err = readFile(path); err != nil {
 			return false, sheaf.Invalid.New("read TLS keys").WithCause(err).WithField("tls").
-				WithHint("make them with `agent tls init` and `agent tls cert`")
+				WithHint("create them with `agent tls init` and `agent tls cert`")
 		}
 	}
 	old := k.material.Load()
-	if old != nil && bytes.Equal(old.pems[0], h.pems[0]) && bytes.Equal(old.pems[1], h.pems[1]) &&
-		bytes.Equal(old.pems[2], h.pems[2]) {
+	if old != nil && slices.EqualFunc(old.pems[:], h.pems[:], bytes.Equal) {
 		return false, nil
 	}
 	if err := h.parse(k.files, k.now()); err != nil {
@@ -91,16 +91,16 @@ func readFile(path string) ([]byte, error) {
 
 func (h *keyMaterial) parse(files Files, now time.Time) error {
 	invalidErr := func(path, msg string, err error) error {
-		return sheaf.Invalid.New(path + ": " + msg).WithCause(err).WithField("tls").WithHint("make one with `agent tls cert`")
+		return sheaf.Invalid.New(path + ": " + msg).WithCause(err).WithField("tls").WithHint("create one with `agent tls cert`")
 	}
 	cas, err := ReadCertificates(h.pems[0])
 	if err != nil {
-		return invalidErr(files.CA, "read the authority's certificate", err)
+		return invalidErr(files.CA, "read the CA's certificate", err)
 	}
 	h.cas, h.roots = cas, x509.NewCertPool()
 	for _, ca := range cas {
 		if !ca.IsCA {
-			return invalidErr(files.CA, "this is not an authority's certificate", nil)
+			return invalidErr(files.CA, "this is not a CA certificate", nil)
 		}
 		h.roots.AddCert(ca)
 	}
@@ -120,9 +120,9 @@ func (h *keyMaterial) parse(files Files, now time.Time) error {
 	if _, err := verify(chain, h.roots, now, x509.ExtKeyUsageClientAuth); errors.As(err, &invalid) && invalid.Reason == x509.Expired {
 		// This is not a configuration error: the files may be valid once the clock is correct.
 		return sheaf.Unavailable.New(files.Cert + " is not valid now").WithCause(err).WithField("tls").
-			WithHint("set the clock of this machine, or make a new certificate with `agent tls cert`")
+			WithHint("set the clock of this machine, or create a new certificate with `agent tls cert`")
 	} else if err != nil {
-		return invalidErr(files.Cert, "not valid for the authority in "+files.CA, err)
+		return invalidErr(files.Cert, "not valid for the CA in "+files.CA, err)
 	}
 	return nil
 }
@@ -136,7 +136,7 @@ func (k *Keys) Certificate() *tls.Certificate { return k.material.Load().cert }
 // Expires returns the expiry of the certificate.
 func (k *Keys) Expires() time.Time { return k.material.Load().cert.Leaf.NotAfter }
 
-// AuthorityExpires returns when the first of the trusted CAs expires.
+// CAExpires returns when the first of the trusted CAs expires.
 func (k *Keys) AuthorityExpires() time.Time { return firstExpiry(k.material.Load().cas) }
 
 // firstExpiry returns when the first of some certificates expires, or zero without any.

@@ -6,7 +6,7 @@ import (
 )
 
 // privateValidity is the validity of private keys before and after their creation. They protect by their secrecy alone, so
-// a clock that is set to another time must not end them.
+// a clock that is set to another time must not expire them.
 const privateValidity = 20 * 365 * 24 * time.Hour
 
 // Private issues keys that exist only in the memory of this process. They connect the agents within it and keep
@@ -20,7 +20,7 @@ type Private struct {
 func NewPrivate(region string) (*Private, error) {
 	ca, err := NewAuthority(time.Now().Add(-privateValidity), 3*privateValidity)
 	if err != nil {
-		return nil, fmt.Errorf("create the agent's own authority: %w", err)
+		return nil, fmt.Errorf("create the agent's own CA: %w", err)
 	}
 	return &Private{region: region, ca: ca}, nil
 }

@@ -55,21 +55,21 @@ func (t *Trust) Reload() (changed bool, err error) {
 	}
 	invalidErr := func(msg string, err error) error {
 		return sheaf.Invalid.New(msg).WithCause(err).WithField("ca").
-			WithHint("put the certificates of the regions' authorities into it, in PEM")
+			WithHint("put the certificates of the regions' CAs into it, in PEM")
 	}
 	data, err := readFile(t.path)
 	if err != nil {
-		return false, invalidErr("read the authorities of other regions", err)
+		return false, invalidErr("read the CAs of other regions", err)
 	}
 	if bytes.Equal(data, t.foreign.Load().pem) {
 		return false, nil
 	}
 	certs, err := ReadCertificates(data)
 	if err != nil {
-		return false, invalidErr(t.path+": read the authorities of other regions", err)
+		return false, invalidErr(t.path+": read the CAs of other regions", err)
 	}
 	if slices.ContainsFunc(certs, func(c *x509.Certificate) bool { return !c.IsCA }) {
-		return false, invalidErr(t.path+": this is not an authority's certificate", nil)
+		return false, invalidErr(t.path+": this is not a CA certificate", nil)
 	}
 	t.foreign.Store(&caBundle{pem: data, certs: certs})
 	return true, nil
@@ -106,7 +106,7 @@ func (t *Trust) Verify(chain []*x509.Certificate, usage x509.ExtKeyUsage) (Holde
 	return Holder{Identity: id, CAID: caID(verified[0][len(verified[0])-1])}, err
 }
 
-// OthersExpire returns when the first CA of the other clusters expires, or zero if there is none.
+// ForeignCAExpires returns when the first CA of the other clusters expires, or zero if there is none.
 func (t *Trust) OthersExpire() time.Time { return firstExpiry(t.foreign.Load().certs) }
 
 // Keys returns this agent's own keys.

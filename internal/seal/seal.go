@@ -42,7 +42,7 @@ const Overhead = 1 + idSize + 12 + 16
 var ErrNoKey = errors.New("this server does not have the key that sealed it")
 
 // ErrCorrupt is wrapped by Open if the key is known, but the data was changed or sealed for another label.
-var ErrCorrupt = errors.New("it is damaged, or was sealed for another secret")
+var ErrCorrupt = errors.New("it is corrupt, or was sealed for another secret")
 
 // Keys holds the keys of a server, at least one.
 type Keys struct{ keys []key }
@@ -104,7 +104,7 @@ func Parse(data []byte) (*Keys, error) {
 func Load(path string) (*Keys, error) {
 	invalid := func(err error) error {
 		return sheaf.Invalid.New("read the key file for secrets, " + path).WithCause(err).WithField("server.secrets_key_file").
-			WithHint("make the file with: agent secret keygen > " + path + " && chmod 600 " + path)
+			WithHint("create the file with: agent secret keygen > " + path + " && chmod 600 " + path)
 	}
 	info, err := os.Stat(path)
 	if err != nil {
@@ -127,11 +127,11 @@ func Load(path string) (*Keys, error) {
 	return k, nil
 }
 
-// LoadOrMake loads a key file. If it does not exist, it first creates it with a new key.
+// LoadOrCreate loads a key file. If it does not exist, it first creates it with a new key.
 func LoadOrMake(path string) (*Keys, error) {
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 		if err := createKeyFile(path, []byte(NewKey()+"\n")); err != nil {
-			return nil, fmt.Errorf("make a key for secrets: %w", err)
+			return nil, fmt.Errorf("create a key for secrets: %w", err)
 		}
 	}
 	return Load(path)
@@ -172,7 +172,7 @@ func (k *Keys) find(id []byte) *key {
 // Newest returns the ID of the key that seals new values.
 func (k *Keys) Newest() string { return hex.EncodeToString(k.keys[0].id[:]) }
 
-// KeyOf returns the ID of the key of a sealed value, or "" if the value has a different format.
+// KeyID returns the ID of the key of a sealed value, or "" if the value has a different format.
 func KeyOf(sealed []byte) string {
 	if len(sealed) < Overhead || sealed[0] != version {
 		return ""

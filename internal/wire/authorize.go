@@ -2,6 +2,7 @@ package wire
 
 import (
 	"context"
+	"slices"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -58,13 +59,8 @@ func authorize(ctx context.Context, method string) error {
 		return status.Errorf(codes.PermissionDenied, "nobody may call %s: it has no row in the table of methods", method)
 	}
 	caller, secured := PeerOf(ctx)
-	if !secured {
+	if !secured || slices.Contains(allowed, caller.Role) {
 		return nil
-	}
-	for _, role := range allowed {
-		if caller.Role == role {
-			return nil
-		}
 	}
 	return status.Errorf(codes.PermissionDenied, "%s may not call %s: its certificate has the role %s", caller, method, caller.Role)
 }

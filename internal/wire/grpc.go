@@ -35,7 +35,7 @@ const (
 )
 
 // ServerOptions returns the settings of every gRPC server. The server is behind a [Mux], which does the TLS
-// handshakes. [PeerOf] returns the caller's identity, and the table of methods lists who may call which method.
+// handshakes. [PeerIdentity] returns the caller's identity, and the table of methods lists who may call which method.
 func ServerOptions() []grpc.ServerOption {
 	return append(ServerLimits(),
 		grpc.Creds(muxCredentials{insecure.NewCredentials()}),
@@ -64,12 +64,12 @@ func dial(address string, creds credentials.TransportCredentials) (*grpc.ClientC
 	return newClient(address, grpc.WithTransportCredentials(creds))
 }
 
-// reconnectMax is the longest pause between attempts to connect through a function: it knows where to connect, so an
+// reconnectMax is the longest backoff between attempts to connect through a function: it knows where to connect, so an
 // attempt is cheap.
 const reconnectMax = 5 * time.Second
 
-// DialThrough returns a connection that the first call opens, and that opens again after it broke. The function makes
-// the connection, and secures it. The name stands in errors.
+// DialThrough returns a connection that the first call opens, and that opens again after it broke. The function opens the connection, and
+// secures it. The name appears in errors.
 func DialThrough(name string, connect func(context.Context) (net.Conn, error), options ...grpc.DialOption) (*grpc.ClientConn, error) {
 	backoffConfig := backoff.DefaultConfig
 	backoffConfig.BaseDelay, backoffConfig.MaxDelay = reconnectMax/50, reconnectMax

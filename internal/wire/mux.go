@@ -21,8 +21,8 @@ var muxProtocols = []Protocol{{Name: raftProtocol, First: RaftByte}, {Name: grpc
 // NewMux returns a mux that takes ownership of l. It accepts connections once Run is called.
 func NewMux(l net.Listener) *Mux { return &Mux{NewPort(l, nil, nil, muxProtocols...)} }
 
-// NewTLSMux returns a mux like NewMux, but accepts only callers with a certificate of this agent's region. It calls
-// rejected for all others; rejected must not block.
+// NewTLSMux returns a mux like NewMux, but accepts only callers with a certificate of this agent's region. It calls onReject for all
+// others; onReject must not block.
 func NewTLSMux(l net.Listener, keys *pki.Keys, onReject func(from net.Addr, err error)) *Mux {
 	return &Mux{NewPort(l, acceptTLS(keys), onReject, muxProtocols...)}
 }

@@ -10,18 +10,20 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/sheaf-run/agent/internal/wait"
 )
 
 const (
-	// firstByteTimeout is how long a new connection may stay silent before it is closed. Both protocols send data at
-	// once, but a loaded machine may be slower.
+	// firstByteTimeout is how long a new connection may stay silent before it is closed. Both protocols send data immediately, but a loaded
+	// machine may be slower.
 	firstByteTimeout = 5 * time.Second
 	// maxUnrouted limits the number of connections that have not sent a byte, so that silent clients cannot use up
-	// file descriptors. Further ones are closed at once.
+	// file descriptors. Further ones are closed immediately.
 	maxUnrouted = 256
 	// acceptBacklog is the number of connections that wait for Accept, for each protocol.
 	acceptBacklog = 64
-	// acceptBackoff is the pause after a failed accept, for example when there are no free file descriptors.
+	// acceptBackoff is the delay after a failed accept, for example when there are no free file descriptors.
 	acceptBackoff = 20 * time.Millisecond
 )
 
@@ -29,7 +31,7 @@ const (
 type Protocol struct {
 	Name  string // in the TLS handshake (ALPN)
 	First byte   // first byte of its connections without TLS
-	// KeepFirst says that the first byte belongs to the protocol. Otherwise, the dialing side adds it, and the port removes
+	// KeepFirst means that the first byte belongs to the protocol. Otherwise, the dialing side adds it, and the port removes
 	// it.
 	KeepFirst bool
 }
@@ -46,7 +48,7 @@ type Port struct {
 }
 
 // NewPort returns a port that takes ownership of l. It accepts connections once Run is called. If secured is set, it
-// must check the callers' certificates; the port calls rejected for each failed handshake, which must not block.
+// must check the callers' certificates; the port calls onReject for each failed handshake, which must not block.
 func NewPort(l net.Listener, secured *tls.Config, onReject func(from net.Addr, err error), protocols ...Protocol) *Port {
 	p := &Port{base: l, tls: secured, onReject: onReject, protocols: protocols, firstByteTimeout: firstByteTimeout}
 	for range protocols {
@@ -96,10 +98,7 @@ func (p *Port) accept(ctx context.Context) error {
 			return fmt.Errorf("accept on %s: %w", p.base.Addr(), err)
 		}
 		if err != nil {
-			select {
-			case <-ctx.Done():
-			case <-time.After(acceptBackoff):
-			}
+			_ = wait.Sleep(ctx, acceptBackoff) // the next iteration checks ctx
 			continue
 		}
 		select {

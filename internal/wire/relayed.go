@@ -6,7 +6,7 @@ import (
 	"google.golang.org/grpc"
 )
 
-// RegionOutputs reads outputs that lie in another region, through a server of this one. It has only the methods that a
+// RegionOutputs reads outputs that are stored in another region, through a server of this one. It has only the methods that a
 // merge needs.
 type RegionOutputs struct {
 	NodesClient // nil

@@ -23,17 +23,11 @@ const (
 // accepts only servers.
 func acceptTLS(keys *pki.Keys) *tls.Config {
 	return AcceptTLS(keys, func(s tls.ConnectionState) error {
-		id, err := keys.Verify(s.PeerCertificates, x509.ExtKeyUsageClientAuth)
-		if err != nil {
-			return err
-		}
-		if region := keys.Identity().Region; id.Region != region {
-			return fmt.Errorf("%s does not belong to region %s", id, region)
-		}
-		if s.NegotiatedProtocol == raftProtocol && id.Role != pki.Server {
+		id, err := verifyRegion(keys, s)
+		if err == nil && s.NegotiatedProtocol == raftProtocol && id.Role != pki.Server {
 			return fmt.Errorf("%s is not a server, and only servers may use raft", id)
 		}
-		return nil
+		return err
 	}, grpcProtocol, raftProtocol)
 }
 
@@ -61,24 +55,24 @@ func AcceptHTTPS(keys *pki.Keys, verified bool) *tls.Config {
 	}
 	if verified {
 		conf.ClientAuth = tls.RequireAnyClientCert
-		conf.VerifyConnection = func(s tls.ConnectionState) error { return verifyRegion(keys, s) }
+		conf.VerifyConnection = func(s tls.ConnectionState) error {
+			_, err := verifyRegion(keys, s)
+			return err
+		}
 	}
 	return conf
 }
 
 // verifyRegion requires a certificate of an agent or person of this region.
-func verifyRegion(keys *pki.Keys, s tls.ConnectionState) error {
+func verifyRegion(keys *pki.Keys, s tls.ConnectionState) (pki.Identity, error) {
 	id, err := keys.Verify(s.PeerCertificates, x509.ExtKeyUsageClientAuth)
-	if err != nil {
-		return err
+	if region := keys.Identity().Region; err == nil && id.Region != region {
+		err = fmt.Errorf("%s does not belong to region %s", id, region)
 	}
-	if region := keys.Identity().Region; id.Region != region {
-		return fmt.Errorf("%s does not belong to region %s", id, region)
-	}
-	return nil
+	return id, err
 }
 
-// dialTLS returns the client configuration for connections between agents. The identity of the peer must satisfy want.
+// dialTLS returns the client configuration for connections between agents. The identity of the peer must satisfy verify.
 func dialTLS(keys *pki.Keys, verify func(pki.Identity) error) *tls.Config {
 	return DialTLS(keys, func(s tls.ConnectionState) error {
 		id, err := keys.Verify(s.PeerCertificates, x509.ExtKeyUsageServerAuth)
@@ -103,7 +97,7 @@ func DialTLS(keys *pki.Keys, verify func(tls.ConnectionState) error, protocols .
 	}
 }
 
-// PeerOf returns the identity of the caller of ctx, from its certificate. ok is false without TLS, which is possible
+// PeerIdentity returns the identity of the caller of ctx, from its certificate. ok is false without TLS, which is possible
 // on loopback in dev mode, and with "insecure".
 func PeerOf(ctx context.Context) (pki.Identity, bool) {
 	p, ok := peer.FromContext(ctx)

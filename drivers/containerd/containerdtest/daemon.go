@@ -18,11 +18,13 @@ import (
 	"time"
 
 	client "github.com/containerd/containerd/v2/client"
+
+	"github.com/sheaf-run/agent/internal/wait"
 )
 
 const (
-	startTimeout = time.Minute           // how long the daemon may take to answer
-	pollInterval = 20 * time.Millisecond // a new daemon may refuse connections, or say that it is not ready
+	startTimeout = time.Minute           // how long the daemon may take to respond
+	pollInterval = 20 * time.Millisecond // a new daemon may refuse connections, or report that it is not ready
 )
 
 // Daemon is a containerd with its own socket, images and state.
@@ -41,9 +43,17 @@ func Start() (*Daemon, error) {
 		return nil, err
 	}
 	d := &Daemon{Address: filepath.Join(dir, "c.sock"), dir: dir}
-	conf := fmt.Sprintf(
-		"version = 2\nroot = %q\nstate = %q\ndisabled_plugins = [\"io.containerd.grpc.v1.cri\", \"io.containerd.snapshotter.v1.aufs\", \"io.containerd.snapshotter.v1.btrfs\", \"io.containerd.snapshotter.v1.zfs\", \"io.containerd.snapshotter.v1.devmapper\", \"io.containerd.internal.v1.opt\"]\n[grpc]\n  address = %q\n[timeouts]\n",
-		filepath.Join(dir, "root"), filepath.Join(dir, "state"), d.Address)
+	conf := fmt.Sprintf(`version = 2
+root = %q
+state = %q
+disabled_plugins = [
+  "io.containerd.grpc.v1.cri", "io.containerd.internal.v1.opt", "io.containerd.snapshotter.v1.aufs",
+  "io.containerd.snapshotter.v1.btrfs", "io.containerd.snapshotter.v1.zfs", "io.containerd.snapshotter.v1.devmapper",
+]
+[grpc]
+  address = %q
+[timeouts]
+`, filepath.Join(dir, "root"), filepath.Join(dir, "state"), d.Address)
 	// The default timeouts for shims suit idle machines: on a busy one containerd would kill a slow shim, or
 	// report its state as unknown.
 	for _, name := range []string{"shim.cleanup", "shim.load", "shim.shutdown", "task.state"} {
@@ -74,17 +84,14 @@ func (d *Daemon) Run() error {
 		if err == nil {
 			return nil
 		}
-		select {
-		case <-time.After(pollInterval):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, pollInterval) != nil {
 			d.Kill()
 			return fmt.Errorf("containerd: %w\n%s", err, d.log)
 		}
 	}
 }
 
-// checkServing checks that the daemon answers. If its socket exists but is not listening yet, the connection is
-// rejected.
+// checkServing checks that the daemon responds. If its socket exists but is not listening yet, the connection is refused.
 func (d *Daemon) checkServing(ctx context.Context) error {
 	probe, err := net.Dial("unix", d.Address) // the client would wait a second before its next attempt
 	if err != nil {
@@ -109,7 +116,7 @@ func (d *Daemon) Kill() {
 	_ = d.cmd.Wait()
 }
 
-// Stop removes every container of every namespace, ends the daemon, and removes its directory. If the daemon was
+// Stop removes every container of every namespace, terminates the daemon, and removes its directory. If the daemon was
 // killed, Stop kills its shims and their containers.
 func (d *Daemon) Stop() error {
 	if d.cmd.ProcessState == nil {

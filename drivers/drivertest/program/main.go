@@ -63,7 +63,7 @@ var verbs = map[string]func(args []string){
 	},
 	// exit N exits with code N.
 	"exit": func(args []string) { os.Exit(mustAtoi(args[0])) },
-	// sleep SECONDS says "ready", then sleeps.
+	// sleep SECONDS prints "ready", then sleeps.
 	"sleep": func(args []string) {
 		fmt.Println("ready")
 		time.Sleep(time.Duration(mustAtoi(args[0])) * time.Second)
@@ -81,7 +81,7 @@ var verbs = map[string]func(args []string){
 			time.Sleep(time.Millisecond)
 		}
 	},
-	// spin says "ready" and keeps a core busy forever.
+	// spin prints "ready" and keeps a core busy forever.
 	"spin": func([]string) {
 		fmt.Println("ready")
 		for i := 0; ; i++ {

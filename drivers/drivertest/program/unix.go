@@ -56,7 +56,7 @@ func errnoToError(errno syscall.Errno) error {
 }
 
 func init() {
-	// catch NAME says "ready" and exits with 5 when the signal comes.
+	// catch NAME prints "ready" and exits with 5 when the signal comes.
 	verbs["catch"] = func([]string) {
 		ch := make(chan os.Signal, 1)
 		signal.Notify(ch, syscall.SIGTERM, syscall.SIGINT, syscall.SIGUSR1)
@@ -64,7 +64,7 @@ func init() {
 		fmt.Println("caught", <-ch)
 		os.Exit(5)
 	}
-	// ignore says "ready" and survives every signal except SIGKILL.
+	// ignore prints "ready" and survives every signal except SIGKILL.
 	verbs["ignore"] = func([]string) {
 		signal.Ignore(syscall.SIGTERM, syscall.SIGINT, syscall.SIGUSR1, syscall.SIGHUP)
 		fmt.Println("ready")
@@ -72,7 +72,7 @@ func init() {
 	}
 	// orphan starts a program in its own session that holds stdout open, prints its pid and exits before it.
 	verbs["orphan"] = func([]string) {
-		// If nothing can end it, it ends by itself.
+		// If nothing can terminate it, it exits by itself.
 		child := exec.Command("/proc/self/exe", "sleep", "30")
 		child.Stdout = os.Stdout
 		child.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
@@ -92,7 +92,7 @@ func init() {
 		fmt.Println("forked all")
 	}
 	// crash reads an invalid address with the signal's default action restored: Go's runtime would exit with
-	// 2. With the default action the kernel ends even a container's PID 1.
+	// 2. With the default action the kernel terminates even a container's PID 1.
 	verbs["crash"] = func([]string) {
 		var action [64]byte // longer than any kernel's
 		_, _, errno := unix.Syscall6(unix.SYS_RT_SIGACTION, uintptr(unix.SIGSEGV), uintptr(unsafe.Pointer(&action)), 0, 8, 0, 0)
@@ -100,7 +100,7 @@ func init() {
 		var nowhere *int
 		fmt.Println(*nowhere)
 	}
-	// spill MIB runs a growing child and ignores how it ends.
+	// spill MIB runs a growing child and ignores how it exits.
 	verbs["spill"] = func(args []string) {
 		child := exec.Command("/proc/self/exe", "grow", args[0])
 		fmt.Println("the child:", child.Run())

@@ -1,4 +1,4 @@
-// Example is a task driver in a program of its own, as a starting point for other drivers. It prints a text, waits,
+// Example is a task driver in a program of its own, as a starting point for other drivers. It prints a message, waits,
 // and ends with an exit code. It imports only packages that are open to all programs: the contract (drivers,
 // drivers/driverpb), its server (drivers/plugin) and the domain (sheaf).
 //
@@ -103,27 +103,23 @@ func (d *driver) Execute(ctx context.Context, commands <-chan *driverpb.Command,
 	finished := make(chan string)
 	var wg sync.WaitGroup
 	defer wg.Wait()
+	defer func() { // stop the running executions, which report their exits
+		for _, e := range running {
+			e.stop(errStopped)
+		}
+		for range running {
+			<-finished
+		}
+	}()
 	for {
 		select {
 		case <-ctx.Done():
-			for _, e := range running {
-				e.stop(errStopped)
-			}
-			for range running {
-				<-finished
-			}
 			return ctx.Err()
 		case id := <-finished:
 			delete(running, id)
 		case c, ok := <-commands:
 			switch {
-			case !ok: // end the running executions and report their ends
-				for _, e := range running {
-					e.stop(errStopped)
-				}
-				for range running {
-					<-finished
-				}
+			case !ok:
 				return nil
 			case c.GetStart() != nil:
 				start := c.GetStart()
@@ -150,7 +146,7 @@ func (d *driver) Execute(ctx context.Context, commands <-chan *driverpb.Command,
 	}
 }
 
-// send gives up once ctx is done: then the event stream is closed.
+// send drops the event once ctx is done: the event stream is closed then.
 func send(ctx context.Context, events chan<- *driverpb.Event, ev *driverpb.Event) {
 	select {
 	case events <- ev:

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// dirBuffer is how much of a directory is read at once: some hundred entries.
+// dirBuffer is how much of a directory is read per call: a few hundred entries.
 const dirBuffer = 16 << 10
 
 // dir is an open directory of a mount, of the tree, or of both if a mount is within another.
@@ -134,7 +134,7 @@ func (d *dir) fill() error {
 	return nil
 }
 
-// entryType asks the file system for the type if the directory entry lacks it.
+// entryType queries the file system for the type if the directory entry lacks it.
 func entryType(fd int, name string, typ byte) fs.FileMode {
 	if typ == unix.DT_UNKNOWN {
 		var st unix.Stat_t

@@ -15,7 +15,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"sort"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -93,7 +93,7 @@ func (f *FS) mount(m Mount, parents map[string]*os.Root) error {
 		if next == nil {
 			next = f.newNode(name)
 			n.children = append(n.children, next)
-			sort.Slice(n.children, func(i, j int) bool { return n.children[i].name < n.children[j].name })
+			slices.SortFunc(n.children, func(a, b *node) int { return strings.Compare(a.name, b.name) })
 		}
 		n = next
 	}
