@@ -30,7 +30,7 @@ func TestWindowEnforcesLimit(t *testing.T) {
 		synctest.Wait()
 		select {
 		case <-taken:
-			t.Fatal("100 bytes went into room for 99")
+			t.Fatal("Take(100) succeeded with 99 bytes free, want it to block")
 		default:
 		}
 		w.Ack(1)
@@ -41,7 +41,7 @@ func TestWindowEnforcesLimit(t *testing.T) {
 		synctest.Wait()
 		cancel()
 		if err := <-taken; !errors.Is(err, context.Canceled) {
-			t.Errorf("Take = %v when its context ends", err)
+			t.Errorf("Take after cancel: got %v, want context.Canceled", err)
 		}
 		ctx = t.Context()
 		go take()
@@ -88,12 +88,13 @@ func TestDecodeConfigKeepsBytes(t *testing.T) {
 		Labels  map[string]string `json:"labels"`
 		Any     any               `json:"any"`
 	}
-	config := "{\"command\":\"caf\xe9\\n\",\"args\":[\"\U000f00e9\",\"\xff\xfe\ufffd\",\"plain\"],\"labels\":{\"k\xe9\":\"v\xe8\"},\"any\":\"\xe7\"}"
+	config := "{\"command\":\"caf\xe9\\n\",\"args\":[\"\U000f00e9\",\"\xff\xfe\ufffd\",\"plain\"]," +
+		"\"labels\":{\"k\xe9\":\"v\xe8\"},\"any\":\"\xe7\"}"
 	if err := drivers.DecodeConfig("exec", []byte(config), &c); err != nil {
 		t.Fatal(err)
 	}
 	if c.Command != "caf\xe9\n" || !slices.Equal(c.Args, []string{"\U000f00e9", "\xff\xfe\ufffd", "plain"}) ||
 		c.Labels["k\xe9"] != "v\xe8" || c.Any != "\xe7" {
-		t.Errorf("got %q", c)
+		t.Errorf("got %q, want all bytes unchanged", c)
 	}
 }

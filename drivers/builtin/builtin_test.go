@@ -32,14 +32,14 @@ func TestEveryDriver(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			block := schemas[name]
 			if block.Driver != name || len(block.Attributes) == 0 {
-				t.Errorf("schema = %+v", block)
+				t.Errorf("got schema %+v, want the driver's name and attributes", block)
 			}
 			for i, a := range block.Attributes {
 				if a.Name == "" || a.Kind == "" || a.Doc == "" {
-					t.Errorf("attribute %+v is not described", a)
+					t.Errorf("got attribute %+v, want a name, a kind and a doc", a)
 				}
 				if slices.ContainsFunc(block.Attributes[:i], func(b sheaf.ConfigAttribute) bool { return a.Name == b.Name }) {
-					t.Errorf("attribute %q stands twice", a.Name)
+					t.Errorf("got attribute %q twice, want once", a.Name)
 				}
 			}
 			d, err := builtin.New(name)
@@ -47,7 +47,7 @@ func TestEveryDriver(t *testing.T) {
 				t.Fatal(err)
 			}
 			if fp, err := d.Fingerprint(t.Context()); err != nil || fp.GetName() != name {
-				t.Errorf("fingerprint in this process: %v, %v", fp, err)
+				t.Errorf("in-process fingerprint: got %v, %v, want name %q", fp, err, name)
 			}
 
 			h := plugin.NewHost(plugin.Config{Name: name, Command: []string{self, "plugin", name}, SocketDir: t.TempDir()})
@@ -55,7 +55,7 @@ func TestEveryDriver(t *testing.T) {
 			ended := make(chan error, 1)
 			go func() { ended <- h.Run(ctx) }()
 			if fp, err := h.Fingerprint(t.Context()); err != nil || fp.GetName() != name {
-				t.Errorf("fingerprint by its plugin: %v, %v", fp, err)
+				t.Errorf("plugin fingerprint: got %v, %v, want name %q", fp, err, name)
 			}
 			cancel()
 			<-ended
@@ -67,11 +67,11 @@ func TestUnknownDriverListsKnownDrivers(t *testing.T) {
 	_, err := builtin.New("qemu")
 	e, ok := errors.AsType[*sheaf.Error](err)
 	if !ok || e.Class != sheaf.Invalid || !strings.Contains(e.Msg, `"qemu"`) {
-		t.Fatalf("error = %#v", err)
+		t.Fatalf("got error %#v, want class invalid with the driver's name", err)
 	}
 	for _, name := range schema.Names() {
 		if !strings.Contains(e.Hint, name) {
-			t.Errorf("hint %q does not list %q", e.Hint, name)
+			t.Errorf("got hint %q, want it to list %q", e.Hint, name)
 		}
 	}
 }
@@ -79,10 +79,10 @@ func TestUnknownDriverListsKnownDrivers(t *testing.T) {
 func TestPluginMainIgnoresOtherCommands(t *testing.T) {
 	for _, args := range [][]string{nil, {"plugin"}, {"job", "run"}, {"exec", "plugin"}} {
 		if handled, _ := builtin.PluginMain(args); handled {
-			t.Errorf("%q is taken for a plugin", args)
+			t.Errorf("%q: got handled, want it ignored", args)
 		}
 	}
 	if handled, code := builtin.PluginMain([]string{"plugin", "no-such-driver"}); !handled || code == 0 {
-		t.Errorf("an unknown plugin: handled %v with code %d", handled, code)
+		t.Errorf("unknown plugin: got handled %v with code %d, want handled with a failure", handled, code)
 	}
 }

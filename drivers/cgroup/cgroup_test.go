@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// TestMain makes room for groups beside the test's own process, as an agent does.
+// TestMain moves the test's process to a leaf cgroup, as an agent does.
 func TestMain(m *testing.M) {
 	if err := Settle(); err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -52,7 +52,7 @@ func TestV2Files(t *testing.T) {
 	}
 	tree, err := hierarchies{unified: {mount: mount, ownGroup: "/"}}.tree()
 	if err != nil || tree.Version() != 2 || len(tree.mounts) != 3 {
-		t.Fatalf("tree = %+v, %v", tree, err)
+		t.Fatalf("got tree %+v, %v, want v2 with 3 controllers", tree, err)
 	}
 	a, err := tree.Area("me")
 	if err != nil {
@@ -67,15 +67,15 @@ func TestV2Files(t *testing.T) {
 	}
 	g.Reset()
 	if got := g.Events(); got != (Events{OOMKills: 3, PidsMax: 4}) {
-		t.Errorf("events = %+v", got)
+		t.Errorf("got events %+v, want 3 OOM kills and 4 pids hits", got)
 	}
 	if !g.Alone() || !g.Kill() {
-		t.Error("an empty group is not alone")
+		t.Error("empty group: got Alone or Kill false, want true")
 	}
 	var attr syscall.SysProcAttr
 	g.Attach(&attr)
 	if !attr.UseCgroupFD || attr.CgroupFD != g.dirFD || g.dirFD < 0 {
-		t.Errorf("attach gives %+v", attr)
+		t.Errorf("got attributes %+v, want the group's descriptor", attr)
 	}
 	want := map[string]string{"memory.max": "67108864", "memory.swap.max": "0", "pids.max": "10", "cpu.weight": "39"}
 	for name, prefix := range want {
@@ -217,11 +217,11 @@ func TestKillAll(t *testing.T) {
 	}
 	n, err := a.KillAll()
 	if err != nil || n < 1 {
-		t.Errorf("killed %d, %v", n, err)
+		t.Errorf("got %d killed, %v, want at least 1", n, err)
 	}
 	<-ended
 	if n, err := a.KillAll(); n != 0 || err != nil {
-		t.Errorf("killed %d more, %v", n, err)
+		t.Errorf("second KillAll: got %d killed, %v, want 0", n, err)
 	}
 }
 

@@ -42,7 +42,7 @@ func TestPeak(t *testing.T) {
 			t.Errorf("%s: peak is %d MiB, want %d", tc.name, got>>20, tc.want>>20)
 		}
 		if got := g.Measures(); got != tc.measuresNext {
-			t.Errorf("%s: the next peak can be measured: %v", tc.name, got)
+			t.Errorf("%s: got Measures %v, want %v", tc.name, got, tc.measuresNext)
 		}
 	}
 }

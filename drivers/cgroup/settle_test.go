@@ -40,14 +40,14 @@ func TestSettle(t *testing.T) {
 			t.Fatal(err)
 		}
 		if rest := readFile(t, dir, "cgroup.procs"); rest != "" {
-			t.Errorf("processes %s are still in the unit's group", rest)
+			t.Errorf("got processes %s in the unit's group, want none", rest)
 		}
 		if got := readFile(t, own, "cgroup.procs"); got != strings.Join(pids, "\n") {
 			t.Errorf("the agent's group has the processes %q, want %q", got, pids)
 		}
 	}
 	if killed, _, _ := killProcs(own); killed != len(pids) {
-		t.Errorf("killed %d processes of %d", killed, len(pids))
+		t.Errorf("got %d killed processes, want %d", killed, len(pids))
 	}
 	for _, d := range []string{own, dir} {
 		if err := removeDir(d); err != nil {

@@ -113,11 +113,11 @@ func TestContainersAreBesideTheUnit(t *testing.T) {
 		}
 	}
 	if got, err := on(t, mount, "/").Containers(); err != nil || got != "/sheaf-containers" {
-		t.Errorf("without a unit containers are in %q, %v", got, err)
+		t.Errorf("without a unit: got %q, %v, want /sheaf-containers", got, err)
 	}
 }
 
-// TestUnit uses the cgroups of this machine, with a unit as systemd makes it.
+// TestUnit uses the cgroups of this machine, with a unit as systemd creates it.
 func TestUnit(t *testing.T) {
 	found, err := findTree()
 	if err != nil {
@@ -155,7 +155,7 @@ func TestUnit(t *testing.T) {
 	}
 	tree, err := all.tree()
 	if err != nil || tree.unit != unit {
-		t.Fatalf("tree = %+v, %v", tree, err)
+		t.Fatalf("got tree %+v, %v, want unit %s", tree, err, unit)
 	}
 	if err := tree.enableControllers(unit); err != nil {
 		t.Fatal(err)
@@ -170,7 +170,7 @@ func TestUnit(t *testing.T) {
 	}
 	path, err := tree.Containers()
 	if err != nil || path != slice+"/sheaf-containers" {
-		t.Fatalf("containers are in %q, %v", path, err)
+		t.Fatalf("got containers in %q, %v, want them under %s", path, err, slice)
 	}
 	t.Cleanup(func() {
 		for _, dir := range tree.dirs(path) {
@@ -217,7 +217,7 @@ func TestUnit(t *testing.T) {
 	}
 	<-ended
 	if _, err := os.Stat(legacy.dirs(old.path)[0]); err == nil {
-		t.Error("the former area still exists")
+		t.Error("the legacy area still exists, want it removed")
 	}
 	if err := a.Remove(); err != nil {
 		t.Error(err)
@@ -242,7 +242,7 @@ func TestHierarchies(t *testing.T) {
 		t.Errorf("hierarchies are\n%v, want\n%v", got, want)
 	}
 	if got := parseHierarchies("160 158 0:26 /../.. /sys/fs/cgroup rw - cgroup2 cgroup2 rw\n", "0::/\n"); len(got) != 0 {
-		t.Errorf("a tree outside the cgroup namespace gives %v", got)
+		t.Errorf("tree outside the cgroup namespace: got %v, want none", got)
 	}
 }
 

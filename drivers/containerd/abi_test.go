@@ -46,7 +46,7 @@ func Test32BitPrograms(t *testing.T) {
 			n, _ := open(t, d, t.TempDir(), "docker-archive:"+containerdtest.DockerArchive(t, image))
 			allowed, err := containerd.SeccompArchitectures(d, n.handle)
 			if err != nil || slices.Contains(allowed, specs.ArchX86) != (c.signal == "") || !slices.Contains(allowed, specs.ArchX86_64) {
-				t.Errorf("system calls of %v are allowed, %v", allowed, err)
+				t.Errorf("got architectures %v, %v, want x86-64, and x86 only for 32-bit images", allowed, err)
 			}
 			r := n.session.Run(n.start("/bin/program", "exit", "7"))
 			x := r.Exited
@@ -56,7 +56,7 @@ func Test32BitPrograms(t *testing.T) {
 					t.Errorf("it ended with %v; stderr %q; want an exec format error", x, r.Stderr)
 				}
 			case x.GetSignal() != c.signal || c.signal == "" && x.GetExitCode() != 7:
-				t.Errorf("it ended with %v; stderr %q", x, r.Stderr)
+				t.Errorf("got %v with stderr %q, want signal %q, or else exit code 7", x, r.Stderr, c.signal)
 			}
 		})
 	}

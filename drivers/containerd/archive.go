@@ -139,12 +139,12 @@ func selectImage(ctx context.Context, store content.Provider, index v1.Descripto
 	if err != nil {
 		return v1.Descriptor{}, "", unreadableArchive(err)
 	}
-	local := platforms.Default()
+	matcher := platforms.Default()
 	byPlatform := func(a, b candidate) int {
 		switch {
-		case local.Less(a.platform, b.platform):
+		case matcher.Less(a.platform, b.platform):
 			return -1
-		case local.Less(b.platform, a.platform):
+		case matcher.Less(b.platform, a.platform):
 			return 1
 		}
 		return 0
@@ -157,7 +157,7 @@ func selectImage(ctx context.Context, store content.Provider, index v1.Descripto
 			return v1.Descriptor{}, "", unreadableArchive(err)
 		}
 		all = append(all, found...)
-		if found = slices.DeleteFunc(found, func(c candidate) bool { return !local.Match(c.platform) }); len(found) > 0 {
+		if found = slices.DeleteFunc(found, func(c candidate) bool { return !matcher.Match(c.platform) }); len(found) > 0 {
 			runnable = append(runnable, slices.MinFunc(found, byPlatform))
 		}
 	}
@@ -178,12 +178,12 @@ func selectImage(ctx context.Context, store content.Provider, index v1.Descripto
 	for _, c := range all {
 		names[c.name] = names[c.name] || c.config == best.config
 	}
-	foreign := distinct(slices.DeleteFunc(all, func(c candidate) bool { return names[c.name] }))
-	if len(foreign) == 0 {
+	others := distinct(slices.DeleteFunc(all, func(c candidate) bool { return names[c.name] }))
+	if len(others) == 0 {
 		return best.manifest, "", nil
 	}
 	return best.manifest, fmt.Sprintf("the archive has several images: %s runs on %s, and not %s",
-		listImages([]candidate{best}), platforms.Format(best.platform), listImages(foreign)), nil
+		listImages([]candidate{best}), platforms.Format(best.platform), listImages(others)), nil
 }
 
 // candidates lists the images below a descriptor, without signatures, attestations and missing manifests.
@@ -229,9 +229,9 @@ func candidates(ctx context.Context, store content.Provider, desc v1.Descriptor,
 func distinct(list []candidate) []candidate {
 	seen := map[string]bool{}
 	return slices.DeleteFunc(list, func(c candidate) bool {
-		retry := seen[c.config]
+		duplicate := seen[c.config]
 		seen[c.config] = true
-		return retry
+		return duplicate
 	})
 }
 

@@ -24,7 +24,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// tinyImage returns an image whose entrypoint tells it from others. It can be prepared, but not run.
+// tinyImage returns an image whose entrypoint distinguishes it from others. It can be prepared, but not run.
 func tinyImage(t *testing.T, entrypoint, arch string) v1.Image {
 	return containerdtest.Build(t, containerdtest.Image{Entrypoint: []string{entrypoint}, Arch: arch})
 }

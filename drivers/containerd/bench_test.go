@@ -19,7 +19,7 @@ import (
 	"github.com/sheaf-run/agent/drivers/driverpb"
 )
 
-// slots is how many executions a client gives the driver at once: more than the driver creates at once.
+// slots is how many executions a client runs concurrently: more than the driver creates concurrently.
 const slots = 8
 
 // BenchmarkCold runs containers that do nothing, from start to removal. It compares the driver with a loop
@@ -66,7 +66,7 @@ func BenchmarkCold(b *testing.B) {
 	b.Logf("%.1f containers/s, the raw loop %.1f/s with %d at once: ratio %.2f", driverRate, rawRate, bestAt, driverRate/rawRate)
 }
 
-// BenchmarkKept runs programs that do nothing in pooled containers, from start to end, as many at once as there
+// BenchmarkKept runs programs that do nothing in pooled containers, from start to end, as many concurrently as there
 // are CPUs. It compares them with a shell in one of the containers that forks and executes the same
 // program again and again. Their rounds alternate.
 func BenchmarkKept(b *testing.B) {
@@ -100,7 +100,7 @@ func BenchmarkKept(b *testing.B) {
 	b.ReportMetric(driverRate/rawRate, "ratio")
 }
 
-// runConcurrently calls do count times, atOnce of them concurrently.
+// runConcurrently calls do count times, with the given concurrency.
 func runConcurrently(concurrency, count int, do func()) {
 	var left atomic.Int64
 	left.Store(int64(count))

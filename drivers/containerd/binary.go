@@ -41,7 +41,7 @@ func (d *daemon) binary(dir string) (string, error) {
 // seesFile reports whether the daemon finds the same file at a path. A daemon whose process is hidden from this one is in
 // another container, or this process is.
 func (d *daemon) seesFile(path string) (bool, error) {
-	local, err := os.Stat(path)
+	ownView, err := os.Stat(path)
 	if err != nil {
 		return false, err
 	}
@@ -61,8 +61,8 @@ func (d *daemon) seesFile(path string) (bool, error) {
 	}); err != nil || sockErr != nil {
 		return false, errors.Join(err, sockErr)
 	}
-	remote, err := os.Stat(fmt.Sprintf("/proc/%d/root%s", peer.Pid, path))
-	return err == nil && os.SameFile(local, remote), nil
+	daemonView, err := os.Stat(fmt.Sprintf("/proc/%d/root%s", peer.Pid, path))
+	return err == nil && os.SameFile(ownView, daemonView), nil
 }
 
 func copyProgram(to string) error {

@@ -57,7 +57,7 @@ func TestDecompress(t *testing.T) {
 			continue
 		}
 		if got, err := io.ReadAll(r); err != nil || string(got) != want {
-			t.Errorf("%q: %q, %v", suffix, got, err)
+			t.Errorf("%q: got %q, %v, want %q", suffix, got, err, want)
 		}
 		r.Close()
 	}
@@ -88,7 +88,7 @@ func TestCompressedArchive(t *testing.T) {
 			t.Errorf("%s: %v, %v; want %v", complete, got, err, want)
 		}
 		if got, err := prepare(t, "docker-archive:"+truncated); err == nil {
-			t.Errorf("%s: %v", truncated, got)
+			t.Errorf("%s: got %v, want an error", truncated, got)
 		}
 	}
 }

@@ -18,13 +18,13 @@ import (
 	"github.com/sheaf-run/agent/drivers/driverpb"
 )
 
-// daemonRestartTimeout is how long a test waits for other processes.
-const daemonRestartTimeout = time.Minute
+// waitTimeout is how long a test waits for other processes.
+const waitTimeout = time.Minute
 
 // dial connects to a daemon and returns a context with the driver's namespace.
 func dial(t testing.TB, d *containerdtest.Daemon) (*client.Client, context.Context) {
 	t.Helper()
-	conn, err := client.New(d.Address, client.WithTimeout(daemonRestartTimeout))
+	conn, err := client.New(d.Address, client.WithTimeout(waitTimeout))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -60,17 +60,17 @@ func await(t testing.TB, desc string, cond func() bool) {
 	t.Helper()
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
-	deadline := time.After(daemonRestartTimeout)
+	deadline := time.After(waitTimeout)
 	for !cond() {
 		select {
 		case <-tick.C:
 		case <-deadline:
-			t.Fatalf("%s: not after %v", desc, daemonRestartTimeout)
+			t.Fatalf("timed out waiting for %s after %v", desc, waitTimeout)
 		}
 	}
 }
 
-// containerCgroups lists the cgroups of a container, or of all with "*", in v1 or v2, beside a systemd unit or not.
+// containerCgroups lists the cgroups of a container, or of all with "*", in v1 or v2, with or without a systemd unit.
 func containerCgroups(t *testing.T, container string) []string {
 	t.Helper()
 	var all []string
@@ -84,7 +84,7 @@ func containerCgroups(t *testing.T, container string) []string {
 	return all
 }
 
-// TestNothingIsLeft runs forty containers, eight at once, and searches for leftovers.
+// TestNothingIsLeft runs forty containers, eight concurrently, and searches for leftovers.
 func TestNothingIsLeft(t *testing.T) {
 	n, _ := open(t, containerd.New(), t.TempDir(), busybox(t, ""))
 	const count, concurrency = 40, 8
@@ -103,7 +103,7 @@ func TestNothingIsLeft(t *testing.T) {
 				r := n.session.Run(start)
 				wantExit(t, r, 3)
 				if string(r.Stdout) != "out\n" || string(r.Stderr) != "err\n" {
-					t.Errorf("stdout %q, stderr %q", r.Stdout, r.Stderr)
+					t.Errorf("got stdout %q and stderr %q, want out and err", r.Stdout, r.Stderr)
 				}
 			}
 		})
@@ -123,7 +123,7 @@ func TestNothingIsLeft(t *testing.T) {
 	}
 	left := func(desc, name string) {
 		if isOurs(name) {
-			t.Errorf("%s is left: %s", desc, name)
+			t.Errorf("got leftover %s %s, want none", desc, name)
 		}
 	}
 	conn, ctx := dial(t, daemon)
@@ -160,7 +160,7 @@ func TestNothingIsLeft(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, path := range shims {
-		// A shim may need a moment to end after it has said so.
+		// A shim may need a moment to exit after it has reported that.
 		await(t, "the end of the shims", func() bool {
 			data, err := os.ReadFile(path)
 			return err != nil || !strings.Contains(string(data), "shim") || !isOurs(string(data))
@@ -176,7 +176,7 @@ func TestTwoDrivers(t *testing.T) {
 	two, _ := open(t, containerd.New(), t.TempDir(), image)
 	first, second := one.sh(tickScript), two.sh(tickScript)
 	if first.GetExecution() != second.GetExecution() {
-		t.Fatal("the executions have different names")
+		t.Fatal("got different execution IDs, want equal ones")
 	}
 	one.session.Start(first)
 	two.session.Start(second)
@@ -185,11 +185,11 @@ func TestTwoDrivers(t *testing.T) {
 	pid := containerPid(t, daemon, containerID(two, second))
 	_ = two.session.Cancel() // always the error of the context
 	if isDead(pid) {
-		t.Error("the container ended with its session")
+		t.Error("the container exited with its session, want it running")
 	}
 	open(t, containerd.New(), two.stateDir, image)
 	if !isDead(pid) {
-		t.Error("what nobody knows of still runs")
+		t.Error("the unknown container still runs, want it removed")
 	}
 	one.session.Stop(first.GetExecution(), "SIGUSR1", longGrace)
 	wantExit(t, one.session.Wait(first.GetExecution()), 7)

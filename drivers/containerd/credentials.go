@@ -34,8 +34,8 @@ func errCredentials(msg string) error {
 }
 
 // parseCredentials returns the credentials in a secret for the registry of a domain.
-func parseCredentials(data []byte, domain string) (credentials, error) {
-	s := strings.TrimSpace(string(data))
+func parseCredentials(secret []byte, domain string) (credentials, error) {
+	s := strings.TrimSpace(string(secret))
 	if s == "" {
 		return credentials{}, nil
 	}

@@ -18,14 +18,14 @@ func TestCredentials(t *testing.T) {
 	} {
 		got, err := parseCredentials([]byte(c.text), c.domain)
 		if err != nil || got != (credentials{c.user, c.password}) {
-			t.Errorf("%q for %s is %+v, %v", c.text, c.domain, got, err)
+			t.Errorf("%q for %s: got %+v, %v, want %s:%s", c.text, c.domain, got, err, c.user, c.password)
 		}
 	}
 	for _, data := range []string{"hunter2hunter2", ":hunter2", `{"auths":{"other":{"auth":"aHVudGVyMg=="}}}`, `{"auths": hunter2`,
 		`{"auths":{"r.example":{"auth":"hunter2!"}}}`, `{"auths":{"r.example":{"auth":"aHVudGVyMg=="}}}`} {
 		_, err := parseCredentials([]byte(data), "r.example")
 		if sheaf.ClassOf(err) != sheaf.Invalid || strings.Contains(err.Error(), "hunter2") || strings.Contains(err.Error(), "aHVud") {
-			t.Errorf("%q: %v", data, err)
+			t.Errorf("%q: got %v, want class invalid without the secret", data, err)
 		}
 	}
 }

@@ -34,6 +34,6 @@ func TestDevices(t *testing.T) {
 	r = n.session.Run(n.sh(script))
 	wantExit(t, r, 0)
 	if got := string(r.Stdout); got != "\n" {
-		t.Errorf("a container without devices finds\n%s", got)
+		t.Errorf("container without devices: got %q, want an empty line", got)
 	}
 }

@@ -30,9 +30,8 @@ func TestExitStatus(t *testing.T) {
 	}
 }
 
-// TestStop: a program that does not handle its signal ends at once, although it is its container's process
-// 1. A program that handles it may end in its own way. An execution that is stopped before it begins does not
-// begin.
+// TestStop: a program that does not handle its signal exits immediately, although it is its container's PID 1. A program that handles it
+// may end in its own way. An execution that is stopped before it begins does not begin.
 func TestStop(t *testing.T) {
 	n, _ := open(t, containerd.New(), t.TempDir(), busybox(t, ""))
 	plain, trapping := n.sh("echo ready; while :; do sleep 0.01; done"),
@@ -44,17 +43,17 @@ func TestStop(t *testing.T) {
 		n.session.Stop(start, "", longGrace)
 	}
 	if x := n.session.Wait(plain.GetExecution()).Exited; x.GetSignal() != "SIGTERM" {
-		t.Errorf("unhandled: %v", x)
+		t.Errorf("unhandled signal: got %v, want SIGTERM", x)
 	}
 	// If a program exits with the code that a shell reports for a signal, it counts as killed.
 	if x := n.session.Wait(trapping.GetExecution()).Exited; x.GetSignal() != "SIGTERM" {
-		t.Errorf("handled: %v", x)
+		t.Errorf("handled signal: got %v, want SIGTERM", x)
 	}
 	early := n.sh("while :; do sleep 1; done")
 	n.session.Start(early)
 	n.session.Stop(early.GetExecution(), "SIGTERM", 0)
 	if x := n.session.Wait(early.GetExecution()).Exited; !x.GetNotStarted() && x.GetSignal() != "SIGKILL" {
-		t.Errorf("stopped early: %v", x)
+		t.Errorf("stopped early: got %v, want not started or SIGKILL", x)
 	}
 }
 
@@ -64,13 +63,13 @@ func TestCannotStart(t *testing.T) {
 	for command, want := range map[string]string{"/no/such": "no such file", "nosuch": "not found in $PATH", "/etc": "permission denied"} {
 		x := n.session.Run(n.start(command)).Exited
 		if !x.GetNotStarted() || !strings.HasPrefix(x.GetError(), `exec: "`+command) || !strings.Contains(x.GetError(), want) {
-			t.Errorf("%s: %v", command, x)
+			t.Errorf("%s: got %v, want not started with %q", command, x, want)
 		}
 	}
 	start := n.sh("true")
 	start.Handle = "none"
 	if x := n.session.Run(start).Exited; !x.GetNotStarted() {
-		t.Errorf("without an image: %v", x)
+		t.Errorf("without an image: got %v, want not started", x)
 	}
 }
 

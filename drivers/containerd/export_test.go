@@ -44,7 +44,7 @@ func SeccompArchitectures(d *Driver, handle string) ([]specs.Arch, error) {
 	return t.spec.Linux.Seccomp.Architectures, nil
 }
 
-// WithHost returns the text of a hosts file, extended by an address for a name if necessary.
+// WithHost returns the content of a hosts file, extended by an address for a name if necessary.
 func WithHost(hosts []byte, name, address string) ([]byte, bool) {
 	return withHost(hosts, name, address)
 }

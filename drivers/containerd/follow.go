@@ -46,9 +46,9 @@ func (s *session) follow(e *execution, p pipes) *driverpb.Exited {
 				continue // the session has ended; handled below
 			}
 			e.window.Open()
-			lateBytes := time.AfterFunc(lastOutputTimeout, detach)
+			drainTimer := time.AfterFunc(lastOutputTimeout, detach)
 			readers.Wait()
-			lateBytes.Stop()
+			drainTimer.Stop()
 			if s.clientCtx.Err() != nil {
 				return nil
 			}

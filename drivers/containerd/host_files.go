@@ -38,11 +38,11 @@ type hostFile struct {
 
 // loopbackHosts returns /etc/hosts for a container with its own network, which only has a loopback interface.
 func loopbackHosts() []byte {
-	data := "127.0.0.1\tlocalhost\n"
+	content := "127.0.0.1\tlocalhost\n"
 	if _, err := os.Stat("/proc/net/if_inet6"); err == nil {
-		data += "::1\tlocalhost ip6-localhost ip6-loopback\n"
+		content += "::1\tlocalhost ip6-localhost ip6-loopback\n"
 	}
-	return []byte(data + "127.0.0.1\t" + hostname + "\n")
+	return []byte(content + "127.0.0.1\t" + hostname + "\n")
 }
 
 // newHostFiles returns the name files for an execution's container.
@@ -65,10 +65,10 @@ func newHostFiles(start *driverpb.Start) (hostFiles, error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return hostFiles{}, err
 	}
-	if data, unchanged := withHost(hosts, name, hostAddress()); unchanged {
-		n.files["/etc/hosts"] = hostFile{path: "/etc/hosts", content: data}
+	if content, unchanged := withHost(hosts, name, hostAddress()); unchanged {
+		n.files["/etc/hosts"] = hostFile{path: "/etc/hosts", content: content}
 	} else { // the machine resolves its name in another way, which the image may lack
-		n.files["/etc/hosts"] = hostFile{content: data}
+		n.files["/etc/hosts"] = hostFile{content: content}
 	}
 	resolv, err := os.ReadFile("/etc/resolv.conf")
 	if err == nil {
@@ -80,7 +80,7 @@ func newHostFiles(start *driverpb.Start) (hostFiles, error) {
 }
 
 // withHost adds an address for a name to the content of a hosts file; unchanged means that the file already had one.
-func withHost(hosts []byte, name, address string) (data []byte, unchanged bool) {
+func withHost(hosts []byte, name, address string) (content []byte, unchanged bool) {
 	for line := range bytes.Lines(hosts) {
 		line, _, _ = bytes.Cut(line, []byte("#"))
 		if f := strings.Fields(string(line)); len(f) > 1 &&

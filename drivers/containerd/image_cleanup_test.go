@@ -18,7 +18,7 @@ import (
 // images, images of running containers, and images of others stay. A removed image is fetched again when
 // needed.
 func TestUnusedImages(t *testing.T) {
-	conn, err := client.New(daemon.Address, client.WithTimeout(daemonRestartTimeout))
+	conn, err := client.New(daemon.Address, client.WithTimeout(waitTimeout))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -55,12 +55,12 @@ func TestUnusedImages(t *testing.T) {
 		}
 		return got.GetHandle(), name
 	}
-	runs, idle, mounts, next := busybox(t, "11"), busybox(t, "12"), busybox(t, "13"), busybox(t, "14")
+	runs, idle, held, next := busybox(t, "11"), busybox(t, "12"), busybox(t, "13"), busybox(t, "14")
 	runsHandle, runsName := prepare(runs)
 	idleHandle, idleName := prepare(idle)
-	heldHandle, heldName := prepare(mounts)
-	if _, _ = prepare(mounts); slices.Contains([]string{runsName, idleName, heldName}, "") {
-		t.Fatalf("the images are called %q, %q and %q", runsName, idleName, heldName)
+	heldHandle, heldName := prepare(held)
+	if _, _ = prepare(held); slices.Contains([]string{runsName, idleName, heldName}, "") {
+		t.Fatalf("got image names %q, %q and %q, want none empty", runsName, idleName, heldName)
 	}
 	img, err := conn.ImageService().Get(ctx, idleName)
 	if err != nil {
@@ -83,24 +83,24 @@ func TestUnusedImages(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !slices.Contains(names(), idleName) {
-		t.Error("an image that was used just now is gone")
+		t.Error("a recently used image was removed, want it retained")
 	}
 	containerd.SetImageTTL(d, time.Nanosecond)
 	_, nextName := prepare(next)
 	left := names()
 	if slices.Contains(left, idleName) {
-		t.Errorf("the unused image is there still")
+		t.Errorf("the unused image still exists, want it removed")
 	}
 	for desc, name := range map[string]string{"that a container runs from": runsName, "that is prepared still": heldName,
 		"that was just prepared": nextName, "that is not ours": "somebody.test/else:1"} {
 		if !slices.Contains(left, name) {
-			t.Errorf("the image %s is gone", desc)
+			t.Errorf("the image %s was removed, want it retained", desc)
 		}
 	}
 	n.session.Stop(sleeping.GetExecution(), "SIGKILL", 0)
 	n.session.Wait(sleeping.GetExecution())
 	if _, name := prepare(idle); name != idleName {
-		t.Errorf("brought again it is called %q, and was %q", name, idleName)
+		t.Errorf("imported again: got name %q, want %q", name, idleName)
 	}
 	for _, name := range names() {
 		if !slices.Contains(before, name) {

@@ -67,8 +67,8 @@ func TestImages(t *testing.T) {
 			t.Errorf("%s: %v", image, err)
 			continue
 		}
-		if retry, err := prepare(t, image); err != nil || retry.GetDigest() != got.GetDigest() || got.GetDigest() == "" {
-			t.Errorf("%s: digest %q, then %q, %v", image, got.GetDigest(), retry.GetDigest(), err)
+		if second, err := prepare(t, image); err != nil || second.GetDigest() != got.GetDigest() || got.GetDigest() == "" {
+			t.Errorf("%s: got digest %q, then %q, %v, want the same twice", image, got.GetDigest(), second.GetDigest(), err)
 		}
 	}
 	if got, err := prepare(t, ref); err != nil || got.Digest != want.String() {
@@ -116,7 +116,7 @@ func TestHostileImages(t *testing.T) {
 		var sheafErr *sheaf.Error
 		if !errors.As(err, &sheafErr) || sheafErr.Class != sheaf.Invalid || sheafErr.Field != "config.image" || sheafErr.Hint == "" ||
 			!strings.Contains(err.Error(), image) && !strings.Contains(err.Error(), "archive") {
-			t.Errorf("%s: %v, %v", desc, got, err)
+			t.Errorf("%s: got %v, %v, want an invalid config.image with a hint", desc, got, err)
 		}
 	}
 }
@@ -149,12 +149,12 @@ func TestSchema1(t *testing.T) {
 	defer server.Close()
 	_, err := prepare(t, strings.TrimPrefix(server.URL, "http://")+"/old:1")
 	if sheaf.ClassOf(err) != sheaf.Invalid || !strings.Contains(err.Error(), "schema 1") {
-		t.Errorf("prepare = %s, %v", sheaf.ClassOf(err), err)
+		t.Errorf("got %s, %v, want class invalid with schema 1", sheaf.ClassOf(err), err)
 	}
 }
 
 // TestRegistryCredentials: a registry that requires credentials gets those of the run. A run with missing or
-// wrong credentials is rejected, and the error does not quote them.
+// invalid credentials is rejected, and the error does not quote them.
 func TestRegistryCredentials(t *testing.T) {
 	img := containerdtest.Build(t, containerdtest.Busybox(t))
 	inner := registry.New(registry.Logger(log.New(io.Discard, "", 0)))
@@ -183,7 +183,7 @@ func TestRegistryCredentials(t *testing.T) {
 	}
 	for _, bad := range []string{"", "ann:hunter2", "bob:hunter2hunter2", `{"auths":{"elsewhere":{"auth":"YW5uOmh1bnRlcjJodW50ZXIy"}}}`} {
 		if err := prepareAs(bad); sheaf.ClassOf(err) != sheaf.Invalid || strings.Contains(err.Error(), "hunter2") {
-			t.Errorf("with %q: %s, %v", bad, sheaf.ClassOf(err), err)
+			t.Errorf("with %q: got %s, %v, want class invalid without the password", bad, sheaf.ClassOf(err), err)
 		}
 	}
 	for _, good := range []string{"ann:hunter2hunter2", `{"auths":{"` + host + `":{"auth":"YW5uOmh1bnRlcjJodW50ZXIy"}}}`} {

@@ -35,11 +35,11 @@ func TestSameLimits(t *testing.T) {
 	dedicated, pooled := n.sh(weight), n.pooled(weight)
 	dedicated.CpuMhz, pooled.CpuMhz = 3000, 3000
 	if one, other := n.session.Run(dedicated), n.session.Run(pooled); len(one.Stdout) == 0 || string(one.Stdout) != string(other.Stdout) {
-		t.Errorf("a container weighs %q, and a kept one %q", one.Stdout, other.Stdout)
+		t.Errorf("got CPU weight %q in a dedicated container and %q in a pooled one, want equal ones", one.Stdout, other.Stdout)
 	}
 }
 
-// TestEarlierCgroup: the driver takes over a container whose cgroup is elsewhere, as an earlier version or an agent
+// TestEarlierCgroup: the driver re-attaches to a container whose cgroup is elsewhere, as an earlier version or an agent
 // outside a systemd unit placed it, measures it and terminates it.
 func TestEarlierCgroup(t *testing.T) {
 	const elsewhere = "sheaf-test-elsewhere"
@@ -62,13 +62,13 @@ func TestEarlierCgroup(t *testing.T) {
 	_ = n.session.Cancel() // always the error of the context
 	second, running := open(t, containerd.New(), n.stateDir, n.image, &driverpb.Known{Execution: start.GetExecution()})
 	if len(running) != 1 {
-		t.Fatalf("running = %q", running)
+		t.Fatalf("got running %q, want one", running)
 	}
 	second.session.Stop(start.GetExecution(), "SIGUSR1", longGrace)
 	r := second.session.Wait(start.GetExecution())
 	wantExit(t, r, 7)
 	if r.Exited.GetPeakMemoryBytes() == 0 || r.Exited.GetCpuMs() == 0 {
-		t.Errorf("its use is not measured: %v", r.Exited)
+		t.Errorf("got %v, want CPU time and peak memory", r.Exited)
 	}
 }
 
@@ -101,16 +101,16 @@ func TestKilledBeforeTheAgent(t *testing.T) {
 		score(agent)
 		start := n.sh("cat /proc/self/oom_score_adj /proc/1/oom_score_adj")
 		if r := n.session.Run(start); string(r.Stdout) != strings.Repeat(strconv.Itoa(agent+500)+"\n", 2) {
-			t.Errorf("beside an agent with %d it and its process 1 score %q", agent, r.Stdout)
+			t.Errorf("agent score %d: got %q for the task and its PID 1, want 500 more", agent, r.Stdout)
 		}
 		shared := n.pooled("cat /proc/self/oom_score_adj")
 		shared.Share = strconv.Itoa(agent)
 		if r := n.session.Run(shared); string(r.Stdout) != strconv.Itoa(agent+500)+"\n" {
-			t.Errorf("in a kept container, beside an agent with %d, it scores %q", agent, r.Stdout)
+			t.Errorf("agent score %d: got %q in a pooled container, want 500 more", agent, r.Stdout)
 		}
 		for _, id := range pooledContainers(n) {
 			if got := oomScore(t, strconv.Itoa(containerPid(t, daemon, id))); got <= agent {
-				t.Errorf("a supervisor scores %d beside an agent with %d", got, agent)
+				t.Errorf("got supervisor score %d, want more than the agent's %d", got, agent)
 			}
 		}
 	}
@@ -126,14 +126,14 @@ func TestLimitsAreVisible(t *testing.T) {
 		start := n.sh(printMemoryLimit)
 		start.MemoryBytes = memory
 		if r := n.session.Run(start); string(r.Stdout) != strconv.FormatInt(memory, 10)+"\n" {
-			t.Errorf("with %d bytes it finds %q, stderr %q", memory, r.Stdout, r.Stderr)
+			t.Errorf("limit %d: got %q with stderr %q, want the limit", memory, r.Stdout, r.Stderr)
 		}
 		shared := n.pooled(printMemoryLimit)
 		shared.MemoryBytes = memory
 		r := n.session.Run(shared)
 		got, err := strconv.ParseInt(strings.TrimSpace(string(r.Stdout)), 10, 64)
 		if supervisor := got - memory; err != nil || supervisor < 0 || supervisor > 32<<20 {
-			t.Errorf("with %d bytes in a kept container it finds %q, stderr %q", memory, r.Stdout, r.Stderr)
+			t.Errorf("limit %d in a pooled container: got %q with stderr %q, want at most 32 MiB more", memory, r.Stdout, r.Stderr)
 		}
 	}
 }

@@ -65,15 +65,15 @@ func (s *session) acquire(e *execution, mounts []detachedMount) (*worker, error)
 		s.mu.Unlock()
 		return w, nil
 	}
-	ticket := make(chan acquireResult, 1)
-	p.waiting = append(p.waiting, ticket)
+	result := make(chan acquireResult, 1)
+	p.waiting = append(p.waiting, result)
 	if p.creating < len(p.waiting) {
 		p.creating++
 		s.wg.Go(func() { s.createWorker(p, e.start, mounts) })
 	}
 	s.mu.Unlock()
 	select {
-	case g := <-ticket:
+	case g := <-result:
 		return g.w, g.err
 	case <-e.stop.wake:
 		err = errStopped
@@ -81,13 +81,13 @@ func (s *session) acquire(e *execution, mounts []detachedMount) (*worker, error)
 		err = errors.New("the driver was closed")
 	}
 	s.mu.Lock()
-	if i := slices.Index(p.waiting, ticket); i >= 0 {
+	if i := slices.Index(p.waiting, result); i >= 0 {
 		p.waiting = slices.Delete(p.waiting, i, i+1)
 		s.mu.Unlock()
 		return nil, err
 	}
 	s.mu.Unlock()
-	if g := <-ticket; g.w != nil { // it arrived at the same moment
+	if g := <-result; g.w != nil { // it arrived at the same moment
 		s.release(g.w)
 	}
 	return nil, err
@@ -105,13 +105,13 @@ func (s *session) pool(key string) *pool {
 
 // createWorker creates a container, if an execution is still waiting once a slot is free.
 func (s *session) createWorker(p *pool, start *driverpb.Start, mounts []detachedMount) {
-	ticket := s.driver.acquireSlot(s.ctx)
+	result := s.driver.acquireSlot(s.ctx)
 	s.mu.Lock()
-	if !ticket || len(p.waiting) == 0 {
+	if !result || len(p.waiting) == 0 {
 		p.creating--
 		s.prunePool(p)
 		s.mu.Unlock()
-		if ticket {
+		if result {
 			s.driver.releaseSlot()
 		}
 		return

@@ -68,36 +68,36 @@ func TestPooledContainer(t *testing.T) {
 		r := n.session.Run(n.pooled(fmt.Sprintf("readlink /proc/self/ns/pid; echo $$ >&2; exit %d", i)))
 		wantExit(t, r, int32(i))
 		if string(r.Stderr) == "1\n" {
-			t.Error("it is process 1")
+			t.Error("got PID 1, want a child of the supervisor")
 		}
 		if i == 0 {
 			before = pooledContainers(n)
 		}
 	}
 	if now := pooledContainers(n); len(before) != 1 || !slices.Equal(now, before) {
-		t.Errorf("kept are %q, at first %q", now, before)
+		t.Errorf("got pooled containers %q, want only the first: %q", now, before)
 	}
 	other := n.pooled("true")
 	other.Share = "another task"
 	wantExit(t, n.session.Run(other), 0)
 	if now := pooledContainers(n); len(now) != 2 || !slices.Contains(now, before[0]) {
-		t.Errorf("with another task %q are kept, before it %q", now, before)
+		t.Errorf("with another task: got pooled containers %q, want one more than %q", now, before)
 	}
 	if err := n.session.Close(); err != nil {
 		t.Fatal(err)
 	}
 	if left := pooledContainers(n); len(left) != 0 {
-		t.Errorf("left are %q", left)
+		t.Errorf("got leftover containers %q, want none", left)
 	}
 	if left := containerCgroups(t, before[0]); len(left) > 0 {
-		t.Errorf("a cgroup is left: %q", left)
+		t.Errorf("got leftover cgroups %q, want none", left)
 	}
 	if left, _ := filepath.Glob(filepath.Join(n.stateDir, "containerd", before[0]+"*")); len(left) > 0 {
-		t.Errorf("a socket is left: %q", left)
+		t.Errorf("got leftover sockets %q, want none", left)
 	}
 }
 
-// TestPooledConfinement looks around in a pooled container: a program is denied everything that is denied in a
+// TestPooledConfinement probes a pooled container: a program is denied everything that is denied in a
 // separate container, and also access to its supervisor.
 func TestPooledConfinement(t *testing.T) {
 	for _, user := range []string{"", "1234", "2147483647"} {
@@ -107,14 +107,19 @@ func TestPooledConfinement(t *testing.T) {
 				grep -E '^(Cap|NoNewPrivs|Seccomp:)' /proc/self/status
 				echo user $(id -u) of groups $(id -G)
 				echo interfaces: $(tail -n +3 /proc/net/dev | cut -d: -f1)
-				for f in /x /bin/x /etc/x /sys/x /sys/fs/cgroup/x /sys/fs/cgroup/cgroup.procs /sys/fs/cgroup/memory/cgroup.procs /dev/x /proc/sys/kernel/hostname /proc/1/oom_score_adj; do (echo 900 > $f) 2>/dev/null && echo wrote $f; done
+				for f in /x /bin/x /etc/x /sys/x /sys/fs/cgroup/x /sys/fs/cgroup/cgroup.procs \
+					/sys/fs/cgroup/memory/cgroup.procs /dev/x /proc/sys/kernel/hostname /proc/1/oom_score_adj; do
+					(echo 900 > $f) 2>/dev/null && echo wrote $f
+				done
 				mkdir -p /mnt 2>/dev/null && echo made /mnt
 				mount -t tmpfs none /tmp 2>/dev/null && echo mounted
 				busybox umount /tmp 2>/dev/null && echo unmounted
 				mknod /tmp/null c 1 3 2>/dev/null && { cat /tmp/null 2>/dev/null && echo read a device; rm /tmp/null; }
 				unshare -U true 2>/dev/null && echo made a user namespace
 				busybox nsenter -t 1 -m true 2>/dev/null && echo entered
-				for f in environ maps mem root/etc/passwd fd/3 exe cwd/bin; do head -c 1 /proc/1/$f >/dev/null 2>&1 && echo read /proc/1/$f; done
+				for f in environ maps mem root/etc/passwd fd/3 exe cwd/bin; do
+					head -c 1 /proc/1/$f >/dev/null 2>&1 && echo read /proc/1/$f
+				done
 				ls /proc/1/fd 2>/dev/null | grep -q . && echo read its files
 				busybox renice 19 -p 1 >/dev/null 2>&1 && echo changed its priority
 				busybox chrt -b -p 0 1 >/dev/null 2>&1 && echo changed its scheduling
@@ -134,15 +139,15 @@ func TestPooledConfinement(t *testing.T) {
 				`(?m)^/run:\n\n/tmp:$|(?m)^/dev/shm:\n\n/run:\n\n/tmp:$`,
 			} {
 				if !regexp.MustCompile(want).MatchString(out) {
-					t.Errorf("%s is missing in\n%s", want, out)
+					t.Errorf("want a match of %s, got\n%s", want, out)
 				}
 			}
 			if found := regexp.MustCompile(`(?m)^(wrote|made|mounted|unmounted|changed|entered|read|signalled|/.*(agent|sheaf)) ?.*$`).
 				FindAllString(out, -1); found != nil {
-				t.Errorf("it could do what it must not: %q", found)
+				t.Errorf("got forbidden operations %q, want none", found)
 			}
 			if !regexp.MustCompile(`processes: [1-9]\n`).MatchString(out) {
-				t.Errorf("it sees the processes of others:\n%s", out)
+				t.Errorf("want only its own processes, got\n%s", out)
 			}
 			wantExit(t, r, 0)
 			// The supervisor can run the next program.
@@ -187,7 +192,7 @@ func TestPooledSupervisorUser(t *testing.T) {
 	r := n.session.Run(n.pooled(`program attack 2147483647`))
 	wantExit(t, r, 0)
 	if found := regexp.MustCompile("trace|memory|root|files").FindAll(r.Stdout, -1); found != nil || len(r.Stdout) == 0 {
-		t.Errorf("it could do what it must not: %s", r.Stdout)
+		t.Errorf("got %s, want no access to the supervisor", r.Stdout)
 	}
 	wantExit(t, n.session.Run(n.pooled("exit 5")), 5)
 }
@@ -213,7 +218,8 @@ func TestPooledHostilePrograms(t *testing.T) {
 	inspectScript := `ls -lnd /tmp /run /dev/shm | cut -c 1-10
 		ls -A /tmp /run /dev/shm /out
 		cat /in/a; echo; ulimit -n; ulimit -f; umask; pwd; tail -n +2 /proc/sysvipc/shm
-		set -- /proc/[0-9]*; echo $#; cat /proc/self/oom_score_adj /proc/self/coredump_filter; echo y > /out/y && echo z > /tmp/z && cat /out/y`
+		set -- /proc/[0-9]*; echo $#; cat /proc/self/oom_score_adj /proc/self/coredump_filter
+		echo y > /out/y && echo z > /tmp/z && cat /out/y`
 	first := n.session.Run(withMounts(inspectScript))
 	wantExit(t, first, 0)
 	for _, h := range hostilePrograms {
@@ -223,13 +229,13 @@ func TestPooledHostilePrograms(t *testing.T) {
 			before := pooledContainers(n)
 			r := n.session.Run(withMounts(h.script))
 			if x := r.Exited; x.GetNotStarted() || h.reused && x.GetExitCode() != 0 {
-				t.Errorf("exited = %v, stdout %q, stderr %q", x, r.Stdout, r.Stderr)
+				t.Errorf("got %v, stdout %q, stderr %q, want it to start, and to succeed if the container is reused", x, r.Stdout, r.Stderr)
 			}
 			after := n.session.Run(withMounts(inspectScript))
 			now := pooledContainers(n)
 			wantExit(t, after, 0)
 			if string(after.Stdout) != string(first.Stdout) {
-				t.Errorf("the next one finds\n%s\nthe first found\n%s", after.Stdout, first.Stdout)
+				t.Errorf("next program: got\n%s\nwant\n%s", after.Stdout, first.Stdout)
 			}
 			if created := slices.ContainsFunc(now, func(id string) bool { return !slices.Contains(before, id) }); created == h.reused {
 				t.Errorf("another container: %v, want %v; it exited %v, stderr %q", created, !h.reused, r.Exited, r.Stderr)
@@ -238,10 +244,10 @@ func TestPooledHostilePrograms(t *testing.T) {
 	}
 	n.session.On(t)
 	if got, err := os.ReadFile(filepath.Join(in, "a")); err != nil || string(got) != "input" {
-		t.Errorf("the input holds %q, %v", got, err)
+		t.Errorf("got input %q, %v, want it unchanged", got, err)
 	}
 	if files, err := os.ReadDir(in); err != nil || len(files) != 1 {
-		t.Errorf("the input's directory holds %v, %v", files, err)
+		t.Errorf("got input files %v, %v, want one", files, err)
 	}
 }
 
@@ -255,7 +261,7 @@ func TestPooledContainerIsKilled(t *testing.T) {
 	kill := func() {
 		ids := pooledContainers(n)
 		if len(ids) != 1 {
-			t.Fatalf("kept are %q", ids)
+			t.Fatalf("got pooled containers %q, want one", ids)
 		}
 		pid := containerPid(t, daemon, ids[0])
 		if err := killPid(pid); err != nil {
@@ -290,7 +296,7 @@ func TestPooledContainerExitsWithDriver(t *testing.T) {
 	byOwner := &node{t: t, driver: d, stateDir: n.stateDir}
 	ids := pooledContainers(byOwner)
 	if len(ids) != 1 {
-		t.Fatalf("kept are %q", ids)
+		t.Fatalf("got pooled containers %q, want one", ids)
 	}
 	pid := containerPid(t, daemon, ids[0])
 	if err := killPid(n.driver.(interface{ Pid() int }).Pid()); err != nil {
@@ -301,10 +307,10 @@ func TestPooledContainerExitsWithDriver(t *testing.T) {
 	known := &driverpb.Known{Execution: start.GetExecution()}
 	second, running := open(t, containerd.New(), n.stateDir, n.image, known)
 	if len(running) != 0 {
-		t.Errorf("recovered %q: what shares a container cannot be", running)
+		t.Errorf("got recovered %q, want none from a pooled container", running)
 	}
 	if left := pooledContainers(second); len(left) != 0 {
-		t.Errorf("left are %q", left)
+		t.Errorf("got leftover containers %q, want none", left)
 	}
 	wantExit(t, second.session.Run(second.pooled("exit 6")), 6)
 }
@@ -337,17 +343,17 @@ func TestPooledUser(t *testing.T) {
 		r := n.session.Run(start)
 		wantExit(t, r, 0)
 		if string(r.Stdout) != "1234\n2345\n/\ns\n" || strings.Count(string(r.Stderr), "Read-only file system") != 2 {
-			t.Errorf("stdout %q, stderr %q", r.Stdout, r.Stderr)
+			t.Errorf("got stdout %q and stderr %q, want the image's user and two read-only errors", r.Stdout, r.Stderr)
 		}
 		if got, err := os.ReadFile(filepath.Join(out, "a")); err != nil || string(got) != content+content+content {
-			t.Errorf("the output holds %q, %v", got, err)
+			t.Errorf("got output %q, %v, want %q three times", got, err, content)
 		}
 		if got, err := os.ReadFile(filepath.Join(scratch, "tmp", "x")); i > 0 && (err != nil || string(got) != "x\n") {
-			t.Errorf("the scratch directory holds %q, %v", got, err)
+			t.Errorf("got scratch file %q, %v, want x", got, err)
 		}
 	}
 	if now := pooledContainers(n); len(now) != 1 {
-		t.Errorf("kept are %q", now)
+		t.Errorf("got pooled containers %q, want one", now)
 	}
 }
 
@@ -362,11 +368,11 @@ func TestPooledHostNetwork(t *testing.T) {
 		start := n.pooled("readlink /proc/self/ns/net")
 		start.Network = "host"
 		if r := n.session.Run(start); string(r.Stdout) != hostNet+"\n" {
-			t.Errorf("it has %q, the host %s", r.Stdout, hostNet)
+			t.Errorf("got network namespace %q, want %s", r.Stdout, hostNet)
 		}
 	}
 	if now := pooledContainers(n); len(now) != 1 {
-		t.Errorf("kept are %q", now)
+		t.Errorf("got pooled containers %q, want one", now)
 	}
 }
 
@@ -378,13 +384,13 @@ func TestPooledCannotStart(t *testing.T) {
 		start.Share = "a task"
 		x := n.session.Run(start).Exited
 		if !x.GetNotStarted() || !strings.HasPrefix(x.GetError(), `exec: "`+command) || !strings.Contains(x.GetError(), want) {
-			t.Errorf("%s: %v", command, x)
+			t.Errorf("%s: got %v, want not started with %q", command, x, want)
 		}
 	}
 	start := n.pooled("true")
 	start.Mounts = []*driverpb.Mount{{Source: "/nonexistent", Target: "/in"}}
 	if x := n.session.Run(start).Exited; !x.GetNotStarted() || !strings.Contains(x.GetError(), "/nonexistent") {
-		t.Errorf("without its input: %v", x)
+		t.Errorf("missing input: got %v, want not started with its path", x)
 	}
 	wantExit(t, n.session.Run(n.pooled("exit 3")), 3)
 }

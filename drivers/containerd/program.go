@@ -92,7 +92,7 @@ func (w *worker) runProgram(j *job) {
 	default:
 		j.exited = f.report(err)
 		j.exitedCleanly = err == nil
-		j.reusable = err == nil && f.clean()
+		j.reusable = err == nil && f.residue() == ""
 		if !j.reusable {
 			slog.Debug("container not reused", "container", w.container, "execution", e.id, "left", f.residue(), "error", err)
 		}
@@ -235,7 +235,7 @@ func (w *worker) forwardSignals(e *execution, done <-chan struct{}) {
 		if closing == nil {
 			signal = syscall.SIGKILL
 		}
-		var retry <-chan time.Time
+		var timeout <-chan time.Time
 		if signal != 0 && signal != sent {
 			_ = w.conn.Signal(signal) // a supervisor that has gone is noticed by its reader
 			sent = signal
@@ -243,15 +243,15 @@ func (w *worker) forwardSignals(e *execution, done <-chan struct{}) {
 		switch {
 		case sent == syscall.SIGKILL:
 			e.window.Open()
-			retry = time.After(killTimeout)
+			timeout = time.After(killTimeout)
 		case sent != 0:
-			retry = time.After(max(time.Until(killAt), time.Millisecond))
+			timeout = time.After(max(time.Until(killAt), time.Millisecond))
 		}
 		select {
 		case <-e.stop.wake:
 		case <-closing:
 			closing = nil
-		case <-retry:
+		case <-timeout:
 			if sent == syscall.SIGKILL {
 				w.session.driver.cleanup(w.session.clientCtx, w.container)
 				return
@@ -266,10 +266,9 @@ func (w *worker) forwardSignals(e *execution, done <-chan struct{}) {
 func (f *runningProgram) report(err error) *driverpb.Exited {
 	x := &driverpb.Exited{ExitCode: -1, StartedUnixMs: f.e.startTime.UnixMilli(), DurationMs: f.endTime.Sub(f.e.startTime).Milliseconds()}
 	failed := true
-	switch {
-	case err != nil:
+	if err != nil {
 		x.Signal, x.Error = unix.SignalName(unix.SIGKILL), err.Error()
-	default:
+	} else {
 		status := syscall.WaitStatus(f.end.Status)
 		if status.Signaled() {
 			x.Signal = drivers.SignalName(status.Signal())
@@ -292,9 +291,6 @@ func (f *runningProgram) report(err error) *driverpb.Exited {
 	}
 	return x
 }
-
-// clean reports whether an exited program left the container as it found it.
-func (f *runningProgram) clean() bool { return f.residue() == "" }
 
 // residue returns the program's traces in the container, "" if there are none.
 func (f *runningProgram) residue() string {

@@ -59,7 +59,7 @@ var metadataIPv6 = netip.MustParseAddr("fd00:ec2::254")
 type registries struct {
 	hostsDir     string        // "" for the default
 	dockerConfig string        // file with the node's credentials; "" for none
-	retryBudget  time.Duration // pullWait
+	retryBudget  time.Duration // total wait of one Prepare; see pullRetryBudget
 	throttle     httpio.Throttle
 	beforeDial   func(address string) error // for tests: sees the addresses that pass the guard; may be nil
 }

@@ -200,7 +200,7 @@ func TestRegistryOutage(t *testing.T) {
 	}
 }
 
-// TestRegistryRetryAfter: a short pause is waited out, and during a long one the registry gets no requests of that account.
+// TestRegistryRetryAfter: a short delay is waited out, and during a long one the registry gets no requests of that account.
 func TestRegistryRetryAfter(t *testing.T) {
 	m, d := newRegistry(t, httptest.NewServer), containerd.New()
 	ref := pushUniqueImage(t, m, "app")
@@ -232,7 +232,7 @@ func TestRegistryRetryAfter(t *testing.T) {
 	}
 }
 
-// TestTagIsResolved: the registry's answer counts whenever there is one, and an archive cannot supply the node's copy.
+// TestTagIsResolved: the registry's response counts whenever there is one, and an archive cannot supply the node's copy.
 func TestTagIsResolved(t *testing.T) {
 	m, d := newRegistry(t, httptest.NewServer), driverWithoutRetries()
 	var ref string
@@ -306,7 +306,7 @@ func TestHostsFile(t *testing.T) {
 	}
 }
 
-// TestCredentialHelpers: the node's helper is asked at each pull, and only for the registries that the node's config names.
+// TestCredentialHelpers: the node's helper runs at each pull, and only for the registries that the node's config names.
 // A job cannot name a helper, and its secret does not go to a mirror.
 func TestCredentialHelpers(t *testing.T) {
 	dir := t.TempDir()

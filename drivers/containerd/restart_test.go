@@ -33,7 +33,7 @@ func tickRange(t *testing.T, stdout string) (first, last int) {
 		}
 		n, err := strconv.Atoi(data)
 		if err != nil || first >= 0 && n != last+1 {
-			t.Fatalf("%q after tick %d: %v", line, last, err)
+			t.Fatalf("got %q after tick %d, %v, want the next tick", line, last, err)
 		}
 		if first < 0 {
 			first = n
@@ -73,22 +73,22 @@ func TestKilledDaemon(t *testing.T) {
 	_, last := tickRange(t, n.session.Stdout(survivor.GetExecution()))
 	n.session.Printed(survivor.GetExecution(), fmt.Sprintf("tick %d\n", last+10))
 	n.session.Stop(survivor.GetExecution(), "SIGUSR1", longGrace)
-	lateBytes := n.sh("exit 4")
-	n.session.Start(lateBytes)
+	delayed := n.sh("exit 4")
+	n.session.Start(delayed)
 
 	if err := private.Run(); err != nil {
 		t.Fatal(err)
 	}
 	wantExit(t, n.session.Wait(exiting.GetExecution()), 9)
-	wantExit(t, n.session.Wait(lateBytes.GetExecution()), 4)
+	wantExit(t, n.session.Wait(delayed.GetExecution()), 4)
 	r := n.session.Wait(survivor.GetExecution())
 	wantExit(t, r, 7)
 	if first, _ := tickRange(t, string(r.Stdout)); first != 0 || !strings.HasSuffix(string(r.Stdout), "bye\n") {
-		t.Errorf("it printed %q", r.Stdout)
+		t.Errorf("got stdout %q, want all ticks from 0 and bye", r.Stdout)
 	}
 }
 
-// TestKilledDriver: another driver process takes over the same containers with their output, even if one has
+// TestKilledDriver: another driver process re-attaches to the same containers with their output, even if one has
 // ended since. It exits containers that the client does not know.
 func TestKilledDriver(t *testing.T) {
 	hosted := func() *node {
@@ -108,7 +108,7 @@ func TestKilledDriver(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := n.session.Cancel(); err == nil {
-		t.Error("Execute ended well with its process killed")
+		t.Error("got no error from Execute after its process was killed, want one")
 	}
 	_, last := tickRange(t, n.session.Stdout(survivor.GetExecution()))
 	if err := syscall.Kill(pids[1], syscall.SIGUSR1); err != nil {
@@ -125,18 +125,18 @@ func TestKilledDriver(t *testing.T) {
 		t.Fatalf("running = %q, want %q", running, want)
 	}
 	if !isDead(pids[2]) {
-		t.Error("the unknown one still runs")
+		t.Error("the unknown container still runs, want it removed")
 	}
 	wantExit(t, second.session.Wait(ended.GetExecution()), 7)
 	second.session.Printed(survivor.GetExecution(), "tick")
 	if isDead(pids[0]) {
-		t.Error("the known one is another process")
+		t.Error("the known container's process exited, want it running")
 	}
 	second.session.Stop(survivor.GetExecution(), "SIGUSR1", longGrace)
 	r := second.session.Wait(survivor.GetExecution())
 	wantExit(t, r, 7)
 	if first, to := tickRange(t, string(r.Stdout)); first <= last-1 || to < first {
-		t.Errorf("ticks %d to %d after %d", first, to, last)
+		t.Errorf("got ticks %d to %d, want them to continue from %d", first, to, last)
 	}
 }
 
@@ -157,18 +157,18 @@ func TestNoDaemon(t *testing.T) {
 		var d drivers.Driver = containerd.New()
 		fp, err := d.Fingerprint(t.Context())
 		if err != nil || fp.GetHealthy() || !strings.Contains(fp.GetReason(), address) {
-			t.Errorf("%s: fingerprint = %v, %v", address, fp, err)
+			t.Errorf("%s: got fingerprint %v, %v, want unhealthy with the address", address, fp, err)
 		}
 		if _, err := d.Recover(t.Context(), &driverpb.RecoverRequest{StateDir: t.TempDir(),
 			Known: []*driverpb.Known{{Execution: "x.0.1"}}}); sheaf.ClassOf(err) != sheaf.Unavailable {
-			t.Errorf("%s: recover of something = %v", address, err)
+			t.Errorf("%s: recover with known executions: got %v, want class unavailable", address, err)
 		}
 		if _, err := d.Recover(t.Context(), &driverpb.RecoverRequest{StateDir: t.TempDir()}); err != nil {
 			t.Errorf("%s: recover of nothing = %v", address, err)
 		}
 		if _, err := d.Prepare(t.Context(),
 			&driverpb.PrepareRequest{ConfigJson: config(t, "docker.io/library/x")}); sheaf.ClassOf(err) != sheaf.Unavailable {
-			t.Errorf("%s: prepare = %v", address, err)
+			t.Errorf("%s: prepare: got %v, want class unavailable", address, err)
 		}
 	}
 }

@@ -14,13 +14,16 @@ import (
 	"github.com/sheaf-run/agent/drivers/driverpb"
 )
 
-// TestConfinement looks around from inside a container.
+// TestConfinement probes a container from inside.
 func TestConfinement(t *testing.T) {
 	n, _ := open(t, containerd.New(), t.TempDir(), busybox(t, ""))
 	r := n.session.Run(n.sh(`
 		grep -E '^(Cap|NoNewPrivs|Seccomp:)' /proc/self/status
 		echo interfaces: $(tail -n +3 /proc/net/dev | cut -d: -f1)
-		for f in /x /bin/x /etc/x /sys/x $(ls /sys/fs/cgroup/cgroup.procs /sys/fs/cgroup/memory/cgroup.procs 2>/dev/null) /proc/sys/kernel/hostname; do (echo x > $f) 2>/dev/null && echo wrote $f; done
+		for f in /x /bin/x /etc/x /sys/x $(ls /sys/fs/cgroup/cgroup.procs /sys/fs/cgroup/memory/cgroup.procs 2>/dev/null) \
+			/proc/sys/kernel/hostname; do
+			(echo x > $f) 2>/dev/null && echo wrote $f
+		done
 		mkdir -p /mnt 2>/dev/null && echo made /mnt
 		mount -t tmpfs none /tmp 2>/dev/null && echo mounted
 		mknod /tmp/null c 1 3 && cat /tmp/null 2>/dev/null && echo read a device
@@ -37,26 +40,26 @@ func TestConfinement(t *testing.T) {
 		`(?m)^NoNewPrivs:\s1$`, `(?m)^Seccomp:\s2$`, `(?m)^interfaces: lo$`, `(?m)^x$`,
 	} {
 		if !regexp.MustCompile(want).MatchString(out) {
-			t.Errorf("%s is missing in\n%s", want, out)
+			t.Errorf("want a match of %s, got\n%s", want, out)
 		}
 	}
 	if found := regexp.MustCompile(`(?m)^(wrote|made|mounted|changed|read) ?.*$`).FindAllString(out, -1); found != nil {
-		t.Errorf("it could do what it must not: %q", found)
+		t.Errorf("got forbidden operations %q, want none", found)
 	}
 	if !regexp.MustCompile(`processes: [1-9]\n`).MatchString(out) {
-		t.Errorf("it sees the processes of others:\n%s", out)
+		t.Errorf("want only its own processes, got\n%s", out)
 	}
 	var rlimit unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &rlimit); err != nil {
 		t.Fatal(err)
 	}
 	if files := min(rlimit.Max, 1<<20); !strings.Contains(out, fmt.Sprintf("files: %d %d\n", files, files)) {
-		t.Errorf("it may not open %d files:\n%s", files, out)
+		t.Errorf("want a limit of %d open files, got\n%s", files, out)
 	}
 	wantExit(t, r, 0)
 }
 
-// TestHostNetwork: a job has the host's network only if it asks for it.
+// TestHostNetwork: a job has the host's network only if it requests it.
 func TestHostNetwork(t *testing.T) {
 	n, _ := open(t, containerd.New(), t.TempDir(), busybox(t, ""))
 	start := n.sh("readlink /proc/self/ns/net; cat /etc/hosts")
@@ -72,7 +75,7 @@ func TestHostNetwork(t *testing.T) {
 	r := n.session.Run(start)
 	wantExit(t, r, 0)
 	if got := string(r.Stdout); got != hostNet+"\n"+string(hosts) {
-		t.Errorf("it has %q, the host %s and %q", got, hostNet, hosts)
+		t.Errorf("got %q, want the host's %s and %q", got, hostNet, hosts)
 	}
 }
 
@@ -93,16 +96,16 @@ func TestUser(t *testing.T) {
 			r := n.session.Run(start)
 			wantExit(t, r, 0)
 			if string(r.Stdout) != "1234\n" || strings.Count(string(r.Stderr), "Read-only file system") != 2 {
-				t.Errorf("stdout %q, stderr %q", r.Stdout, r.Stderr)
+				t.Errorf("got stdout %q and stderr %q, want user 1234 and two read-only errors", r.Stdout, r.Stderr)
 			}
 			for path, want := range map[string]string{filepath.Join(out, "a"): "input", filepath.Join(scratch, "tmp", "x"): "x\n"} {
 				if got, err := os.ReadFile(path); err != nil || string(got) != want {
-					t.Errorf("%s holds %q, %v", path, got, err)
+					t.Errorf("%s: got %q, %v, want %q", path, got, err, want)
 				}
 			}
 		})
 	}
 	if _, err := prepare(t, busyboxWithUsers(t, "nobody-of-that-name")); err == nil || !strings.Contains(err.Error(), "user") {
-		t.Errorf("prepare with an unknown user = %v", err)
+		t.Errorf("unknown user: got %v, want an error about the user", err)
 	}
 }

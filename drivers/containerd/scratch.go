@@ -84,10 +84,13 @@ func (w *worker) enter(namespace int, tmpfs []specs.Mount) error {
 // directory.
 func (w *worker) attachMounts(all []detachedMount, dir string) (int, error) {
 	for i, h := range all {
-		err := unix.MoveMount(h.fd, "", unix.AT_FDCWD, h.target, unix.MOVE_MOUNT_F_EMPTY_PATH|unix.MOVE_MOUNT_T_SYMLINKS)
+		move := func() error {
+			return unix.MoveMount(h.fd, "", unix.AT_FDCWD, h.target, unix.MOVE_MOUNT_F_EMPTY_PATH|unix.MOVE_MOUNT_T_SYMLINKS)
+		}
+		err := move()
 		if errors.Is(err, unix.ENOENT) { // in a scratch file system, or in a mount placed before
 			if err = createMountPoint(h); err == nil {
-				err = unix.MoveMount(h.fd, "", unix.AT_FDCWD, h.target, unix.MOVE_MOUNT_F_EMPTY_PATH|unix.MOVE_MOUNT_T_SYMLINKS)
+				err = move()
 			}
 		}
 		if err != nil {

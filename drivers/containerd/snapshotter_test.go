@@ -25,7 +25,7 @@ func fingerprintSnapshotter(t *testing.T) (name, reason string) {
 }
 
 // TestSnapshotter: after a change of the snapshotter, images that were unpacked with the former one run, and containers
-// that run with it are taken over and removed.
+// that run with it are recovered and removed.
 func TestSnapshotter(t *testing.T) {
 	n, _ := open(t, containerd.New(), t.TempDir(), busybox(t, ""))
 	start := n.sh(tickScript)
@@ -35,14 +35,14 @@ func TestSnapshotter(t *testing.T) {
 
 	t.Setenv(containerd.SnapshotterVariable, "native")
 	if name, reason := fingerprintSnapshotter(t); name != "native" {
-		t.Fatalf("the fingerprint has %q, %s", name, reason)
+		t.Fatalf("got snapshotter %q, %s, want native", name, reason)
 	}
 	second, running := open(t, containerd.New(), n.stateDir, n.image, &driverpb.Known{Execution: start.GetExecution()})
 	if len(running) != 1 {
-		t.Fatalf("running = %q", running)
+		t.Fatalf("got running %q, want one", running)
 	}
 	if second.handle != n.handle {
-		t.Errorf("the image is %s, it was %s", second.handle, n.handle)
+		t.Errorf("got handle %s, want %s", second.handle, n.handle)
 	}
 	second.session.Stop(start.GetExecution(), "SIGUSR1", longGrace)
 	wantExit(t, second.session.Wait(start.GetExecution()), 7)
@@ -51,20 +51,20 @@ func TestSnapshotter(t *testing.T) {
 	conn, ctx := dial(t, daemon)
 	for _, id := range pooledContainers(second) {
 		if c, err := conn.ContainerService().Get(ctx, id); err != nil || c.Snapshotter != "native" {
-			t.Errorf("a new container uses %q, %v", c.Snapshotter, err)
+			t.Errorf("new container: got snapshotter %q, %v, want native", c.Snapshotter, err)
 		}
 	}
 	if err := second.session.Close(); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := conn.SnapshotService("overlayfs").Stat(ctx, containerID(n, start)); err == nil {
-		t.Error("the files of the earlier container are left")
+		t.Error("the earlier container's snapshot still exists, want it removed")
 	}
 
 	t.Setenv(containerd.SnapshotterVariable, "nosuch")
 	if name, reason := fingerprintSnapshotter(t); name != "" || !strings.Contains(reason, `"nosuch": containerd has none of this name`) ||
 		!strings.Contains(reason, "native, overlayfs") {
-		t.Errorf("with an unknown snapshotter the fingerprint has %q, %s", name, reason)
+		t.Errorf("unknown snapshotter: got %q, %s, want none and a list of the loaded ones", name, reason)
 	}
 }
 
@@ -104,12 +104,12 @@ func TestSnapshotterFallback(t *testing.T) {
 	})
 	t.Setenv(containerd.AddressVariable, private.Address)
 	if name, reason := fingerprintSnapshotter(t); name != "native" {
-		t.Errorf("the fingerprint has %q, %s", name, reason)
+		t.Errorf("got snapshotter %q, %s, want native", name, reason)
 	}
 	n, _ := open(t, containerd.New(), t.TempDir(), busybox(t, ""))
 	wantExit(t, n.session.Run(n.sh("exit 4")), 4)
 	t.Setenv(containerd.SnapshotterVariable, "overlayfs")
 	if name, reason := fingerprintSnapshotter(t); name != "" || !strings.Contains(reason, `"overlayfs": `) {
-		t.Errorf("with overlayfs configured the fingerprint has %q, %s", name, reason)
+		t.Errorf("overlayfs configured: got %q, %s, want none and the reason", name, reason)
 	}
 }

@@ -66,12 +66,12 @@ func (t *template) baseSpec(start *driverpb.Start, group, dir string, mounts []s
 	if err != nil {
 		return nil, err
 	}
-	ref, err := names.mounts(dir)
+	nameMounts, err := names.mounts(dir)
 	if err != nil {
 		return nil, err
 	}
 	spec.Hostname = names.hostname
-	spec.Mounts = slices.Concat(spec.Mounts, ref, mounts) // the task's mounts may hide the name files
+	spec.Mounts = slices.Concat(spec.Mounts, nameMounts, mounts) // the task's mounts may hide the name files
 	if start.GetNetwork() == sheaf.NetworkHost {
 		linux.Namespaces = slices.DeleteFunc(slices.Clone(linux.Namespaces), func(n specs.LinuxNamespace) bool {
 			return n.Type == specs.NetworkNamespace

@@ -94,8 +94,8 @@ func withFileLimit(limits []specs.POSIXRlimit) []specs.POSIXRlimit {
 	if unix.Getrlimit(unix.RLIMIT_NOFILE, &owned) == nil {
 		n = min(n, owned.Max)
 	}
-	others := slices.DeleteFunc(slices.Clone(limits), func(l specs.POSIXRlimit) bool { return l.Type == "RLIMIT_NOFILE" })
-	return append(others, specs.POSIXRlimit{Type: "RLIMIT_NOFILE", Soft: n, Hard: n})
+	remaining := slices.DeleteFunc(slices.Clone(limits), func(l specs.POSIXRlimit) bool { return l.Type == "RLIMIT_NOFILE" })
+	return append(remaining, specs.POSIXRlimit{Type: "RLIMIT_NOFILE", Soft: n, Hard: n})
 }
 
 // checkRunnable rejects a config without a command.

@@ -16,12 +16,12 @@ import (
 )
 
 // removeAbandoned deletes the temporary directories of this user's killed drivers and kills the processes that their tasks
-// left. A driver with a temporary state directory has no successor that would find them with clearRoots.
+// left. A driver with a temporary state directory has no successor that would find them with removeStaleRoots.
 func removeAbandoned(tempDir string) error {
 	tempDir = cmp.Or(tempDir, os.TempDir())
 	dir, err := os.Open(tempDir)
 	if err != nil {
-		return nil // makeRoots falls back to the state directory
+		return nil // createRoots falls back to the state directory
 	}
 	defer dir.Close()
 	names, _ := dir.Readdirnames(0) // a shared directory may be unlistable

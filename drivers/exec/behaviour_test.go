@@ -77,7 +77,7 @@ func TestStartErrors(t *testing.T) {
 	}
 	long := &driverpb.Start{Execution: "r.2.1", ConfigJson: config(t, "true"), Env: []string{"A=" + strings.Repeat("x", 200_000)}}
 	if x := s.Run(long).Exited; !x.GetNotStarted() || !strings.Contains(x.GetError(), "longer than this machine passes to a program") {
-		t.Errorf("a long variable gives %v", x)
+		t.Errorf("long variable: got %v, want not started with the reason", x)
 	}
 	if x := s.Run(shell(t, "r.1.1", "exit 7")).Exited; x.GetExitCode() != 7 {
 		t.Errorf("after all those: %v, want exit code 7", x)
@@ -89,7 +89,7 @@ func TestNothingIsLeftBehind(t *testing.T) {
 	s := open(t)
 	r := s.Run(shell(t, "r.0.1", `setsid sleep 1000 >/dev/null 2>&1 </dev/null & echo $!; sleep 1000 & echo $!`))
 	if r.Exited.GetExitCode() != 0 {
-		t.Fatalf("%v, stderr %q", r.Exited, r.Stderr)
+		t.Fatalf("got %v with stderr %q, want exit code 0", r.Exited, r.Stderr)
 	}
 	for _, pid := range pids(t, string(r.Stdout)) {
 		waitGone(t, pid)
@@ -126,7 +126,7 @@ func TestKilledBeforeTheAgent(t *testing.T) {
 		}
 		return strings.TrimSpace(string(b))
 	}
-	defaults, err := strconv.Atoi(score("self"))
+	agentScore, err := strconv.Atoi(score("self"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -134,17 +134,17 @@ func TestKilledBeforeTheAgent(t *testing.T) {
 	s.Start(shell(t, "r.0.1", `sleep 1000 & echo $$ $! ready; wait`))
 	s.Printed("r.0.1", "ready")
 	for _, pid := range strings.Fields(s.Stdout("r.0.1"))[:2] {
-		if got := score(pid); got != strconv.Itoa(defaults+500) {
-			t.Errorf("beside an agent with %d a process of the program scores %s", defaults, got)
+		if got := score(pid); got != strconv.Itoa(agentScore+500) {
+			t.Errorf("agent score %d: got %s for a task's process, want 500 more", agentScore, got)
 		}
 	}
 	s.Stop("r.0.1", "SIGKILL", 0)
 	s.Wait("r.0.1")
 }
 
-func pids(t *testing.T, configJSON string) (list []int) {
+func pids(t *testing.T, data string) (list []int) {
 	t.Helper()
-	for field := range strings.FieldsSeq(configJSON) {
+	for field := range strings.FieldsSeq(data) {
 		n, err := strconv.Atoi(field)
 		if err != nil {
 			t.Fatal(err)
@@ -187,7 +187,7 @@ func TestOutputIsNotLostWithTime(t *testing.T) {
 	for i := range 50 {
 		r := s.Run(shell(t, fmt.Sprint("r.", i, ".1"), fmt.Sprintf("exec head -c %d /dev/zero", n)))
 		if len(r.Stdout) != n {
-			t.Fatalf("%d bytes of %d came; %v", len(r.Stdout), n, r.Exited)
+			t.Fatalf("got %d bytes, want %d; %v", len(r.Stdout), n, r.Exited)
 		}
 	}
 }
@@ -200,10 +200,10 @@ func TestOwnPathAndWorkDir(t *testing.T) {
 	s := open(t)
 	start := &driverpb.Start{Execution: "r.0.1", ConfigJson: config(t, "mine"), Env: []string{"PATH=" + bin + ":/bin"}, WorkDir: dir}
 	if r := s.Run(start); string(r.Stdout) != dir+"\n"+bin+":/bin\n" {
-		t.Errorf("stdout %q, %v", r.Stdout, r.Exited)
+		t.Errorf("got stdout %q, %v, want the given directory and PATH", r.Stdout, r.Exited)
 	}
 	if r := s.Run(shell(t, "r.1.1", "echo $PATH")); !strings.HasPrefix(string(r.Stdout), "/usr/local/sbin:") {
-		t.Errorf("stdout %q, %v", r.Stdout, r.Exited)
+		t.Errorf("got stdout %q, %v, want the default PATH", r.Stdout, r.Exited)
 	}
 }
 
@@ -228,14 +228,14 @@ func TestMountPointsInAHostsDirectory(t *testing.T) {
 			{Source: filepath.Join(in, "a"), Target: "/in.txt", ReadOnly: true},
 		}
 		if r := s.Run(start); string(r.Stdout) != "host'sinputinput" {
-			t.Errorf("stdout %q stderr %q, %v", r.Stdout, r.Stderr, r.Exited)
+			t.Errorf("got stdout %q, stderr %q, %v, want the host's file and both inputs", r.Stdout, r.Stderr, r.Exited)
 		}
 	}
 	if r := s.Run(shell(t, "r.9.1", "ls -d /in.txt "+parent+"/new")); r.Exited.GetExitCode() == 0 {
-		t.Errorf("an execution without mounts sees another's: %q", r.Stdout)
+		t.Errorf("execution without mounts: got %q, want no access to another's mounts", r.Stdout)
 	}
 	if _, err := os.Lstat(parent + "/new"); err == nil {
-		t.Error("the mount point is on the host")
+		t.Error("the mount point exists on the host, want it only in the view")
 	}
 	mounts, err := os.ReadFile("/proc/self/mountinfo")
 	if err != nil {
@@ -243,7 +243,7 @@ func TestMountPointsInAHostsDirectory(t *testing.T) {
 	}
 	for line := range strings.Lines(string(mounts)) { // others may mount meanwhile
 		if strings.Contains(line, parent) || strings.Contains(line, in) || strings.Contains(line, "/in.txt") {
-			t.Errorf("the host has the mount %s", line)
+			t.Errorf("got mount %s on the host, want none", line)
 		}
 	}
 }
@@ -262,13 +262,13 @@ func TestKilledDriver(t *testing.T) {
 	}
 	groups := driverCgroups(t, main)
 	if len(groups) == 0 {
-		t.Fatalf("process %d is in no cgroup of the driver", main)
+		t.Fatalf("process %d: got no cgroup of the driver, want one", main)
 	}
 	if err := syscall.Kill(first.Pid(), syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.Cancel(); err == nil {
-		t.Error("Execute returned nil though its process was killed")
+		t.Error("got no error from Execute after its process was killed, want one")
 	}
 	second := drivertest.Hosted(t, "exec")
 	recoverAt(t, second, state)
@@ -277,7 +277,7 @@ func TestKilledDriver(t *testing.T) {
 	}
 	for _, dir := range groups {
 		if _, err := os.Stat(dir); err == nil {
-			t.Errorf("cgroup %s is left", dir)
+			t.Errorf("got leftover cgroup %s, want none", dir)
 		}
 	}
 }
@@ -285,11 +285,11 @@ func TestKilledDriver(t *testing.T) {
 // driverCgroups returns the directories of the driver's cgroups that contain a process.
 func driverCgroups(t *testing.T, pid int) (dirs []string) {
 	t.Helper()
-	configJSON, err := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", pid))
+	data, err := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", pid))
 	if err != nil {
 		t.Fatal(err)
 	}
-	for line := range strings.Lines(string(configJSON)) {
+	for line := range strings.Lines(string(data)) {
 		_, path, _ := strings.Cut(strings.TrimSpace(line), "/") // after the hierarchy's number and controllers
 		if !strings.Contains(path, "sheaf/exec-") {
 			continue
@@ -320,7 +320,7 @@ func waitGone(t *testing.T, pid int) {
 			return
 		}
 		if time.Now().After(deadline) {
-			t.Errorf("process %d is left: %s", pid, stat)
+			t.Errorf("process %d: got %s, want it gone", pid, stat)
 			return
 		}
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/sheaf-run/agent/drivers/exec"
 )
 
-// BenchmarkTrue runs /bin/true, two at once, and compares it with xargs.
+// BenchmarkTrue runs /bin/true, two concurrently, and compares it with xargs.
 func BenchmarkTrue(b *testing.B) {
 	b.Run("xargs -n1 -P2", func(b *testing.B) {
 		cmd := osexec.Command("xargs", "-n1", "-P2", "/bin/true")

@@ -37,11 +37,11 @@ func withDevices(taskEnv, devices []string) []string {
 	if len(devices) == 0 {
 		return taskEnv
 	}
-	cached := slices.DeleteFunc(slices.Clone(taskEnv), func(v string) bool {
+	remaining := slices.DeleteFunc(slices.Clone(taskEnv), func(v string) bool {
 		name := v[:strings.IndexByte(v, '=')+1]
 		return slices.ContainsFunc(devices, func(d string) bool { return strings.HasPrefix(d, name) })
 	})
-	return append(cached, devices...)
+	return append(remaining, devices...)
 }
 
 // defaultEnv returns the variables that programs expect from a shell or a container. LANG is not among

@@ -125,7 +125,7 @@ func (d *Driver) Fingerprint(context.Context) (*driverpb.FingerprintResponse, er
 	if tree, err := cgroup.Find(); err == nil {
 		attrs["driver.exec.cgroup"] = fmt.Sprintf("v%d", tree.Version())
 	}
-	if d.views.usable() {
+	if d.views.canMount() {
 		attrs["driver.exec.mounts"] = "private"
 	}
 	return &driverpb.FingerprintResponse{Name: "exec", Healthy: true, Attributes: attrs}, nil

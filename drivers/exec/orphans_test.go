@@ -22,7 +22,7 @@ done
 until [ "$(cat ids 2>/dev/null | wc -w)" = 6 ]; do sleep 0.01; done
 cat ids; echo ready; `
 
-// Processes of an attempt that was killed at its timeout must not continue beside the next attempt.
+// Processes of an attempt that was killed at its timeout must not keep running during the next attempt.
 func TestOrphansExitWithExecution(t *testing.T) {
 	s := open(t)
 	const others = "r.1.1"
@@ -69,7 +69,7 @@ until [ "$(cat ids 2>/dev/null | wc -w)" = 5 ]; do sleep 0.01; done; cat ids; ec
 	for _, pid := range waitForPids(t, s, "r.0.1") {
 		for deadline := time.Now().Add(time.Minute); syscall.Kill(pid, 0) == nil; time.Sleep(time.Millisecond) { // polls another process
 			if time.Now().After(deadline) {
-				t.Fatalf("process %d is left", pid)
+				t.Fatalf("process %d still exists, want it reaped", pid)
 			}
 		}
 	}

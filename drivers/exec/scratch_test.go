@@ -20,18 +20,18 @@ func TestOwnWorkingDirectory(t *testing.T) {
 	const claim = `pwd; set -e; [ -z "$(ls -A)$(ls -A "$TMPDIR")" ]; set -C; echo mine > scratch; mkdir sub; chmod 0 sub`
 	used := map[string]bool{}
 	for round := range 3 {
-		var entryPath []string
+		var ids []string
 		for i := range 3 {
 			start := shell(t, fmt.Sprintf("r%d.%d.1", round, i), claim+"; echo ready; exec sleep 1000")
 			s.Start(start)
 			s.Printed(start.GetExecution(), "ready")
-			entryPath = append(entryPath, start.GetExecution())
+			ids = append(ids, start.GetExecution())
 		}
 		existing := map[string]bool{}
-		for _, id := range entryPath {
+		for _, id := range ids {
 			dir, _, _ := strings.Cut(s.Stdout(id), "\n")
 			if existing[dir] || !filepath.IsAbs(dir) || dir == "/" {
-				t.Errorf("%s began in %q, as others do", id, dir)
+				t.Errorf("%s: got working directory %q, want a private one", id, dir)
 			}
 			existing[dir], used[dir] = true, true
 			s.Stop(id, "SIGKILL", 0)
@@ -43,24 +43,24 @@ func TestOwnWorkingDirectory(t *testing.T) {
 	}
 	for dir := range used {
 		if _, err := os.Lstat(dir); !errors.Is(err, fs.ErrNotExist) {
-			t.Errorf("%s is left: %v", dir, err)
+			t.Errorf("%s: got %v, want it removed", dir, err)
 		}
 	}
 }
 
 // A program may delete, move or replace its directories: the next one finds its own.
 func TestRemovedScratchDirectories(t *testing.T) {
-	s, cached := open(t), t.TempDir()
+	s, saved := open(t), t.TempDir()
 	for i, script := range []string{
-		`cd /; rmdir "$OLDPWD" "$TMPDIR"`, `mv "$PWD" ` + cached + `/moved`, `cd /; rmdir "$OLDPWD"; ln -s ` + cached + ` "$OLDPWD"`,
+		`cd /; rmdir "$OLDPWD" "$TMPDIR"`, `mv "$PWD" ` + saved + `/moved`, `cd /; rmdir "$OLDPWD"; ln -s ` + saved + ` "$OLDPWD"`,
 		`chmod 500 . "$TMPDIR"`, `cd "$TMPDIR"; touch -- -rf "a b" "$(printf '\377\n')"`, "true",
 	} {
 		if r := s.Run(shell(t, fmt.Sprintf("r.%d.1", i),
 			`[ -z "$(ls -A . "$TMPDIR" | grep -v :)" ] && [ -w . ] && [ -k "$TMPDIR" ] && `+script)); r.Exited.GetExitCode() != 0 {
-			t.Errorf("before %s: %v, stderr %q", script, r.Exited, r.Stderr)
+			t.Errorf("before %s: got %v with stderr %q, want clean directories", script, r.Exited, r.Stderr)
 		}
 	}
-	if _, err := os.Stat(filepath.Join(cached, "moved")); err != nil {
+	if _, err := os.Stat(filepath.Join(saved, "moved")); err != nil {
 		t.Errorf("what a program kept is gone: %v", err)
 	}
 }
@@ -79,7 +79,7 @@ func TestMountsOverTheDirectories(t *testing.T) {
 			start := shell(t, fmt.Sprintf("r%d.%s.1", i, part), `set -e; cat `+target+`/a; [ -z "$TMPDIR" ] || touch "$TMPDIR/file"; cd ~`)
 			start.Mounts = []*driverpb.Mount{{Source: in, Target: target, ReadOnly: true}}
 			if r := s.Run(start); r.Exited.GetExitCode() != 0 || string(r.Stdout) != "input" {
-				t.Errorf("an input at %s: %v, stdout %q, stderr %q", target, r.Exited, r.Stdout, r.Stderr)
+				t.Errorf("input at %s: got %v, stdout %q, stderr %q, want the input", target, r.Exited, r.Stdout, r.Stderr)
 			}
 		}
 	}
@@ -91,12 +91,12 @@ func TestDefaultEnvironment(t *testing.T) {
 	r := s.Run(shell(t, "r.0.1",
 		`cd ~ && [ "$PWD" = "$HOME" ] && [ "$(id -un)" = "$USER$LANG" ] && [ "$USER" = "$LOGNAME" ] && cd "$TMPDIR" && mktemp -p .`))
 	if r.Exited.GetExitCode() != 0 {
-		t.Errorf("%v, stderr %q", r.Exited, r.Stderr)
+		t.Errorf("got %v with stderr %q, want exit code 0", r.Exited, r.Stderr)
 	}
 	start := shell(t, "r.1.1", "echo $HOME $TMPDIR $USER")
 	start.Env = []string{"HOME=/given", "TMPDIR=/too", "USER="}
 	if r := s.Run(start); string(r.Stdout) != "/given /too\n" {
-		t.Errorf("stdout %q: a job's own variables come first", r.Stdout)
+		t.Errorf("got stdout %q, want the job's own variables", r.Stdout)
 	}
 }
 
@@ -115,7 +115,7 @@ func TestFilesOfAKilledDriver(t *testing.T) {
 	recoverAt(t, drivertest.Hosted(t, "exec"), state)
 	for dir := range strings.FieldsSeq(strings.TrimSuffix(s.Stdout("r.0.1"), "ready\n")) {
 		if _, err := os.Lstat(dir); !errors.Is(err, fs.ErrNotExist) {
-			t.Errorf("%s is left: %v", dir, err)
+			t.Errorf("%s: got %v, want it removed", dir, err)
 		}
 	}
 }

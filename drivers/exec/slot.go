@@ -74,7 +74,7 @@ func (t *slot) setUp() {
 	if t.group == nil {
 		t.orphans = t.session.orphanReaper()
 	}
-	if t.session.driver.views.usable() {
+	if t.session.driver.views.canMount() {
 		fd, err := mount.Namespace()
 		if err == nil {
 			err = unix.Unshare(unix.CLONE_FS)

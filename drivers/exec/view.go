@@ -18,7 +18,7 @@ import (
 // their paths. It is a mount namespace, created in two steps. The common part of a run's executions, a root
 // in which every mount point exists, is a template (shadow.go). An execution's thread enters the template,
 // makes a copy of it, moves the mounts into the copy, forks, and returns to the host's namespace. The child
-// keeps the copy alive, and the next execution may use it again (kept_view.go).
+// keeps the copy alive, and the next execution may use it again (view_cache.go).
 
 // templateTTL is how long an unused namespace is kept: it holds the host's mounts, and the host could not
 // fully unmount them.
@@ -26,7 +26,7 @@ const templateTTL = 10 * time.Second
 
 // viewCache creates views. Its methods may be called concurrently.
 type viewCache struct {
-	canMount func() bool
+	canMount func() bool // whether this process may mount
 
 	mu         sync.Mutex
 	mountinfo  int            // reports changes of the host's mounts; -1 before the first template
@@ -51,9 +51,6 @@ func newViewCache() *viewCache {
 	})
 	return v
 }
-
-// usable reports whether this process may mount.
-func (v *viewCache) usable() bool { return v.canMount() }
 
 // mountPoint is a mount point.
 type mountPoint struct {

@@ -13,7 +13,7 @@ import (
 	"github.com/sheaf-run/agent/drivers/driverpb"
 )
 
-// TestMountsStayInTheTask runs in mount namespaces whose root is shared, as systemd makes it, and private, as in
+// TestMountsStayInTheTask runs in mount namespaces whose root is shared, as under systemd, and private, as in
 // containers. Mounts of a task never appear on the host, and those of the host appear in later tasks.
 func TestMountsStayInTheTask(t *testing.T) {
 	if os.Geteuid() != 0 {
@@ -41,7 +41,7 @@ func TestMountsStayInTheTask(t *testing.T) {
 	const plain = "! grep by-the-task /proc/self/mountinfo && mount -t tmpfs by-the-task /mnt"
 	for _, start := range []*driverpb.Start{full, shell(t, "r.1.1", plain), shell(t, "r.2.1", plain), shell(t, "r.3.1", "true")} {
 		if r := s.Run(start); r.Exited.GetExitCode() != 0 {
-			t.Errorf("%v, stdout %q, stderr %q", r.Exited, r.Stdout, r.Stderr)
+			t.Errorf("got %v, stdout %q, stderr %q, want exit code 0", r.Exited, r.Stdout, r.Stderr)
 		}
 	}
 	mounts, err := os.ReadFile("/proc/self/mountinfo")
@@ -49,7 +49,7 @@ func TestMountsStayInTheTask(t *testing.T) {
 		t.Fatal(err)
 	}
 	if bytes.Contains(mounts, []byte("by-the-task")) {
-		t.Errorf("the task has changed the machine's mounts:\n%s", mounts)
+		t.Errorf("want the host's mounts unchanged, got\n%s", mounts)
 	}
 	s.Start(shell(t, "r.5.1", "echo ready; exec sleep 1000"))
 	s.Printed("r.5.1", "ready")
@@ -63,7 +63,7 @@ func TestMountsStayInTheTask(t *testing.T) {
 	}()
 	for _, id := range []string{"r.6.1", "r.7.1"} {
 		if x := s.Run(shell(t, id, "grep by-the-host /proc/self/mountinfo")).Exited; x.GetExitCode() != 0 {
-			t.Errorf("a task does not see a new mount of the host: %v", x)
+			t.Errorf("got %v, want the task to see the host's new mount", x)
 		}
 		s.Stop("r.5.1", "SIGKILL", 0) // the next one might get its view, which is older than the mount
 		s.Wait("r.5.1")
@@ -88,7 +88,7 @@ func TestCachedViews(t *testing.T) {
 		start.Env = append(start.Env, "IN="+in, "OUT="+out)
 		start.Mounts = []*driverpb.Mount{{Source: in, Target: "/in", ReadOnly: true}, {Source: out, Target: "/out"}}
 		if r := s.Run(start); r.Exited.GetExitCode() != 0 {
-			t.Errorf("execution %d: %v, stderr %q", i, r.Exited, r.Stderr)
+			t.Errorf("execution %d: got %v with stderr %q, want exit code 0", i, r.Exited, r.Stderr)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package mock
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -62,10 +63,7 @@ func (s *session) handleCommand(c *driverpb.Command) {
 	case *driverpb.Command_Start:
 		s.start(body.Start)
 	case *driverpb.Command_Stop:
-		signal := body.Stop.GetSignal()
-		if signal == "" {
-			signal = "SIGKILL"
-		}
+		signal := cmp.Or(body.Stop.GetSignal(), "SIGKILL")
 		s.withExecution(body.Stop.GetExecution(), func(e *execution) { e.stop(stopSignal(signal)) })
 	case *driverpb.Command_Flow:
 		s.withExecution(body.Flow.GetExecution(), func(e *execution) { e.window.Ack(body.Flow.GetBytes()) })

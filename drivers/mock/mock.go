@@ -74,22 +74,22 @@ func (c *config) fails(execution string) bool {
 	if c.FailTimes == 0 && c.failing == nil {
 		return c.Crash
 	}
-	rest, attempt, _ := cutLast(execution)
+	rest, attempt := cutLast(execution)
 	if c.FailTimes > 0 {
 		if n, err := strconv.Atoi(attempt); err != nil || float64(n) > c.FailTimes {
 			return false
 		}
 	}
-	_, partition, _ := cutLast(rest)
+	_, partition := cutLast(rest)
 	return c.failing == nil || c.failing[partition]
 }
 
-func cutLast(s string) (before, after string, found bool) {
+func cutLast(s string) (before, after string) {
 	i := strings.LastIndexByte(s, '.')
 	if i < 0 {
-		return s, "", false
+		return s, ""
 	}
-	return s[:i], s[i+1:], true
+	return s[:i], s[i+1:]
 }
 
 func (c *config) duration() time.Duration {

@@ -93,10 +93,10 @@ func TestOutputsAreWrittenIntoTheirMounts(t *testing.T) {
 		Mounts: []*driverpb.Mount{{Source: dir, Target: "/out"}},
 	}
 	if x := s.Run(start).Exited; x.GetExitCode() != 0 {
-		t.Fatalf("exited = %v", x)
+		t.Fatalf("got %v, want exit code 0", x)
 	}
 	if got, err := os.ReadFile(filepath.Join(dir, "a/b.txt")); string(got) != "made" {
-		t.Errorf("the output holds %q, %v", got, err)
+		t.Errorf("got output %q, %v, want the configured content", got, err)
 	}
 	start = &driverpb.Start{Execution: "r.1.1", ConfigJson: start.ConfigJson}
 	if x := s.Run(start).Exited; x.GetExitCode() != 1 || x.GetError() == "" {

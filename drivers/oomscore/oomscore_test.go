@@ -15,11 +15,11 @@ const self = "/proc/self/oom_score_adj"
 
 func own(t *testing.T) int {
 	t.Helper()
-	buf, err := os.ReadFile(self)
+	data, err := os.ReadFile(self)
 	if err != nil {
 		t.Fatal(err)
 	}
-	n, err := strconv.Atoi(strings.TrimSpace(string(buf)))
+	n, err := strconv.Atoi(strings.TrimSpace(string(data)))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -2,6 +2,8 @@ package plugin
 
 import (
 	"context"
+	"errors"
+	"io"
 	"log/slog"
 	"os"
 	"sync"
@@ -97,7 +99,7 @@ func (g *guest) Execute(stream grpc.BidiStreamingServer[driverpb.Commands, drive
 		for {
 			msg, err := stream.Recv()
 			if err != nil || msg.GetCancel() {
-				if !isEOF(err) {
+				if !errors.Is(err, io.EOF) {
 					cancel()
 				}
 				return

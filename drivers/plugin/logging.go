@@ -3,9 +3,7 @@ package plugin
 import (
 	"context"
 	"io"
-	"log"
 	"log/slog"
-	"slices"
 
 	"github.com/hashicorp/go-hclog"
 )
@@ -32,15 +30,13 @@ func guestLogger(name string, w io.Writer) *slog.Logger {
 }
 
 // newHclog has go-plugin log to slog. It logs go-plugin's own messages about the start at debug level.
-func newHclog(l *slog.Logger) hclog.Logger { return &hclogAdapter{slog: l} }
+func newHclog(l *slog.Logger) hclog.Logger { return &hclogAdapter{hclog.NewNullLogger(), l} }
 
+// hclogAdapter implements the methods that go-plugin calls; the embedded null logger has the rest.
 type hclogAdapter struct {
-	slog    *slog.Logger
-	name    string
-	implied []any
+	hclog.Logger
+	slog *slog.Logger
 }
-
-var _ hclog.Logger = (*hclogAdapter)(nil)
 
 func slogLevel(l hclog.Level) slog.Level {
 	switch {
@@ -79,41 +75,18 @@ func (a *hclogAdapter) Info(msg string, args ...any)  { a.Log(hclog.Info, msg, a
 func (a *hclogAdapter) Warn(msg string, args ...any)  { a.Log(hclog.Warn, msg, args...) }
 func (a *hclogAdapter) Error(msg string, args ...any) { a.Log(hclog.Error, msg, args...) }
 
-func (a *hclogAdapter) enabled(l hclog.Level) bool {
-	return a.slog.Enabled(context.Background(), slogLevel(l))
-}
-func (a *hclogAdapter) IsTrace() bool { return a.enabled(hclog.Trace) }
-func (a *hclogAdapter) IsDebug() bool { return a.enabled(hclog.Debug) }
-func (a *hclogAdapter) IsInfo() bool  { return a.enabled(hclog.Info) }
-func (a *hclogAdapter) IsWarn() bool  { return a.enabled(hclog.Warn) }
-func (a *hclogAdapter) IsError() bool { return a.enabled(hclog.Error) }
-
-func (a *hclogAdapter) ImpliedArgs() []any { return a.implied }
-func (a *hclogAdapter) With(args ...any) hclog.Logger {
-	return &hclogAdapter{slog: a.slog.With(args...), name: a.name, implied: slices.Concat(a.implied, args)}
-}
-func (a *hclogAdapter) Name() string { return a.name }
-
 // Named drops the name: the host's logger already names the driver.
-func (a *hclogAdapter) Named(name string) hclog.Logger {
-	return &hclogAdapter{slog: a.slog, name: name, implied: a.implied}
-}
-func (a *hclogAdapter) ResetNamed(name string) hclog.Logger { return a.Named(name) }
+func (a *hclogAdapter) Named(string) hclog.Logger { return a }
 
-func (a *hclogAdapter) SetLevel(hclog.Level) {}
+func (a *hclogAdapter) With(args ...any) hclog.Logger { return newHclog(a.slog.With(args...)) }
+
 func (a *hclogAdapter) GetLevel() hclog.Level {
 	for l := hclog.Trace; l <= hclog.Error; l++ {
-		if a.enabled(l) {
+		if a.slog.Enabled(context.Background(), slogLevel(l)) {
 			return l
 		}
 	}
 	return hclog.Off
 }
 
-func (a *hclogAdapter) StandardLogger(opts *hclog.StandardLoggerOptions) *log.Logger {
-	return log.New(a.StandardWriter(opts), "", 0)
-}
-
-func (a *hclogAdapter) StandardWriter(*hclog.StandardLoggerOptions) io.Writer {
-	return slog.NewLogLogger(a.slog.Handler(), slog.LevelDebug).Writer()
-}
+func (a *hclogAdapter) IsTrace() bool { return a.GetLevel() == hclog.Trace }

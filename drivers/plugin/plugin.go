@@ -10,7 +10,6 @@ package plugin
 import (
 	"context"
 	"errors"
-	"io"
 
 	goplugin "github.com/hashicorp/go-plugin"
 	"google.golang.org/grpc"
@@ -98,5 +97,3 @@ func commandBytes(c *driverpb.Command) int {
 	}
 	return n + 64*len(start.GetMounts())
 }
-
-func isEOF(err error) bool { return errors.Is(err, io.EOF) }

@@ -41,7 +41,7 @@ var guests = map[string]func(){
 	"http":   func() { fmt.Println("HTTP/1.1 400 Bad Request"); forever() },
 	"future": func() { fmt.Println("1|99|unix|/nowhere|grpc|"); forever() },
 	"netrpc": func() { fmt.Println("1|1|unix|/nowhere|netrpc|"); forever() },
-	// mute completes the handshake, accepts connections and never answers.
+	// mute completes the handshake, accepts connections and never responds.
 	"mute": func() {
 		path := filepath.Join(os.Getenv("PLUGIN_UNIX_SOCKET_DIR"), "mute")
 		l, err := net.Listen("unix", path)
@@ -170,10 +170,10 @@ func TestNonPluginProcesses(t *testing.T) {
 				t.Fatalf("fingerprint: %v, want ErrStart that names %q and says %q", err, tt.guest, tt.says)
 			}
 			if strings.Contains(err.Error(), "recompiled") {
-				t.Errorf("%v: speaks to the plugin's author", err)
+				t.Errorf("got %v, want no advice for plugin authors", err)
 			}
 			if h.Pid() != 0 {
-				t.Errorf("process %d is left", h.Pid())
+				t.Errorf("got process %d, want none", h.Pid())
 			}
 			_, again := h.Fingerprint(t.Context())
 			if again == nil || again.Error() != err.Error() {
@@ -193,12 +193,12 @@ func TestErrorsKeepTheirClass(t *testing.T) {
 	}
 	if _, err = h.Prepare(t.Context(), &driverpb.PrepareRequest{Run: "plain"}); sheaf.ClassOf(err) != sheaf.Internal ||
 		!strings.Contains(err.Error(), "something broke") {
-		t.Errorf("prepare: %v of class %s", err, sheaf.ClassOf(err))
+		t.Errorf("prepare: got %v of class %s, want the driver's error of class internal", err, sheaf.ClassOf(err))
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := h.Prepare(ctx, &driverpb.PrepareRequest{}); !errors.Is(err, context.Canceled) {
-		t.Errorf("prepare in a cancelled context: %v", err)
+		t.Errorf("prepare after cancel: got %v, want context.Canceled", err)
 	}
 }
 
@@ -221,7 +221,7 @@ func TestCrashDuringExecute(t *testing.T) {
 	commands <- &driverpb.Command{Body: &driverpb.Command_Start{Start: &driverpb.Start{Execution: "r.0.1",
 		ConfigJson: []byte(`{"duration":"1h"}`)}}}
 	if ev := <-events; ev.GetStarted() == nil {
-		t.Fatalf("first event is %v", ev)
+		t.Fatalf("got first event %v, want Started", ev)
 	}
 	first := h.Pid()
 	if err := syscall.Kill(first, syscall.SIGKILL); err != nil {
@@ -231,10 +231,10 @@ func TestCrashDuringExecute(t *testing.T) {
 		t.Fatalf("Execute = %v, want ErrCrashed and that it was killed", err)
 	}
 	if fp, err := h.Fingerprint(t.Context()); err != nil || fp.GetName() != "mock" {
-		t.Fatalf("fingerprint after the crash: %v, %v", fp, err)
+		t.Fatalf("fingerprint after the crash: got %v, %v, want mock", fp, err)
 	}
 	if h.Pid() == first || h.Pid() == 0 {
-		t.Errorf("process is %d, was %d", h.Pid(), first)
+		t.Errorf("got process %d, want another than %d", h.Pid(), first)
 	}
 }
 
@@ -269,7 +269,7 @@ func TestRestEndsTheProcessUntilTheNextCall(t *testing.T) {
 	h.Rest()
 	waitGone(t, first)
 	if h.Pid() != 0 {
-		t.Errorf("process %d is there at rest", h.Pid())
+		t.Errorf("after Rest: got process %d, want none", h.Pid())
 	}
 	if err := h.Release(t.Context(), "old handle"); err != nil || h.Pid() != 0 {
 		t.Errorf("release at rest: %v, process %d, want nothing started", err, h.Pid())
@@ -330,14 +330,14 @@ func TestForeignPeersAreRejected(t *testing.T) {
 	}
 	defer conn.Close()
 	if fp, err := driverpb.NewDriverClient(conn).Fingerprint(t.Context(), &driverpb.FingerprintRequest{}); err == nil {
-		t.Errorf("a stranger is told %v", fp)
+		t.Errorf("foreign peer: got %v, want an error", fp)
 	}
 }
 
 func TestCertificatesOnBothSides(t *testing.T) {
 	h, _ := host(t, "mock", func(c *plugin.Config) { c.MTLS = true })
 	if fp, err := h.Fingerprint(t.Context()); err != nil || !fp.GetHealthy() {
-		t.Errorf("fingerprint: %v, %v", fp, err)
+		t.Errorf("got fingerprint %v, %v, want healthy", fp, err)
 	}
 }
 
@@ -352,7 +352,7 @@ func TestNoInheritedEnvironment(t *testing.T) {
 		t.Fatal(err)
 	}
 	if strings.Contains(string(env), "hunter2") || !strings.Contains(string(env), "GIVEN=1\x00") {
-		t.Errorf("the plugin's environment is %q", env)
+		t.Errorf("got environment %q, want the given variable and no inherited secret", env)
 	}
 }
 
@@ -372,7 +372,7 @@ func inState(t *testing.T, pid int, state string) {
 			return
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("process %d is still there, and not in state %s: %s", pid, state, stat)
+			t.Fatalf("process %d: want it gone or in state %s, got %s", pid, state, stat)
 		}
 		time.Sleep(time.Millisecond) // polls another process
 	}

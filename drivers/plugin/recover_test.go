@@ -10,7 +10,7 @@ import (
 )
 
 // TestExecuteNeedsTheProcessThatRecovered: if a driver dies between the two calls, Execute must not go to a
-// new process that was never told which executions run.
+// new process that does not know which executions run.
 func TestExecuteNeedsTheProcessThatRecovered(t *testing.T) {
 	h, _ := host(t, "mock")
 	if _, err := h.Recover(t.Context(), &driverpb.RecoverRequest{StateDir: t.TempDir()}); err != nil {

@@ -9,7 +9,7 @@ import (
 )
 
 // TestOutputIsReadLate: a reader that was delayed longer than the grace still gets the output of an ended
-// process, even while a stray holds the pipe open.
+// process, even while an orphan holds the pipe open.
 func TestOutputIsReadLate(t *testing.T) {
 	r, w, err := os.Pipe()
 	if err != nil {
@@ -26,7 +26,7 @@ func TestOutputIsReadLate(t *testing.T) {
 	d := &drainReader{File: r, drained: make(chan struct{})}
 	defer d.Close()
 	if got, err := io.ReadAll(d); err != nil || !bytes.Equal(got, output) {
-		t.Errorf("%d of %d bytes were read, %v", len(got), len(output), err)
+		t.Errorf("got %d bytes, want %d; %v", len(got), len(output), err)
 	}
 	<-d.drained
 }

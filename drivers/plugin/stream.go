@@ -2,6 +2,8 @@ package plugin
 
 import (
 	"context"
+	"errors"
+	"io"
 	"time"
 
 	"google.golang.org/grpc"
@@ -63,7 +65,7 @@ func (h *Host) Execute(ctx context.Context, commands <-chan *driverpb.Command, e
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	if isEOF(err) {
+	if errors.Is(err, io.EOF) {
 		return nil
 	}
 	return h.convertError(ctx, p, err)

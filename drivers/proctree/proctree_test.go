@@ -43,11 +43,11 @@ func TestKill(t *testing.T) {
 	}
 	pid := cmd.Process.Pid
 	if len(fds) != 2 || len(proctree.Children(pid, pid)) != 1 || slices.Contains(proctree.Children(pid, pid), pid) {
-		t.Errorf("%q, children %v", line, proctree.Children(pid, pid))
+		t.Errorf("got line %q and children %v, want two pids and one child", line, proctree.Children(pid, pid))
 	}
 	proctree.Kill(pid)
 	if err := cmd.Wait(); cmd.ProcessState.Sys().(syscall.WaitStatus).Signal() != syscall.SIGKILL {
-		t.Errorf("the first process: %v", err)
+		t.Errorf("first process: got %v, want SIGKILL", err)
 	}
 	for _, fd := range fds {
 		for {

@@ -29,11 +29,11 @@ func command(path string, candidates []string, args ...string) *exec.Cmd {
 
 func TestReaper(t *testing.T) {
 	path := write(t)
-	machineCode := filepath.Join(t.TempDir(), "text")
-	if err := os.WriteFile(machineCode, []byte("a text"), 0o755); err != nil {
+	textFile := filepath.Join(t.TempDir(), "text")
+	if err := os.WriteFile(textFile, []byte("a text"), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	sh := []string{"/nonexistent/sh", machineCode + "/sh", "/bin/sh"}
+	sh := []string{"/nonexistent/sh", textFile + "/sh", "/bin/sh"}
 	for _, c := range []struct {
 		candidates     []string
 		args           []string
@@ -44,7 +44,7 @@ func TestReaper(t *testing.T) {
 		{sh, []string{"sh", "-c", "exit 255"}, 255, "", ""},
 		{sh, []string{"sh", "-c", "kill -TERM $$"}, 143, "", ""},
 		{sh, []string{"sh", "-c", "kill -KILL $$"}, 137, "", ""},
-		{[]string{machineCode}, []string{"text"}, 126, "", "exec text: exec format error\n"},
+		{[]string{textFile}, []string{"text"}, 126, "", "exec text: exec format error\n"},
 		{[]string{"/nonexistent/x"}, []string{"x"}, 126, "", "exec x: it cannot be run"},
 	} {
 		cmd := command(path, c.candidates, c.args...)

@@ -69,10 +69,10 @@ func (l *Listener) Accept(pid int, timeout time.Duration) (*Conn, error) {
 			}
 			continue
 		}
-		if err != nil {
-			return nil, fmt.Errorf("wait for the container's supervisor: %w", err)
+		var fd int
+		if err == nil {
+			fd, err = detachFD(peer)
 		}
-		fd, err := detachFD(peer)
 		if err != nil {
 			return nil, fmt.Errorf("wait for the container's supervisor: %w", err)
 		}

@@ -85,14 +85,14 @@ func TestAcceptNoSupervisor(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := l.Accept(ended.Process.Pid, time.Hour); !errors.Is(err, ErrNoSupervisor) {
-		t.Errorf("accept = %v", err)
+		t.Errorf("accept: got %v, want ErrNoSupervisor", err)
 	}
 }
 
 func TestFrameTooLong(t *testing.T) {
 	in := frameReader{buf: []byte{frameProgram, 0xff, 0, 0, 0}}
 	if _, _, _, err := in.next(); !errors.Is(err, errFrame) {
-		t.Errorf("a frame of 4 GB: %v", err)
+		t.Errorf("frame of 4 GB: got %v, want errFrame", err)
 	}
 }
 
@@ -142,7 +142,7 @@ func TestForeignPeersAreRejected(t *testing.T) {
 		l.Close()
 		_, _ = unix.Close(fd), dir.Close()
 		if _, err := os.Lstat(filepath.Join(path, "socket")); err == nil {
-			t.Error("the socket is left")
+			t.Error("the socket still exists, want it removed")
 		}
 	}
 }
@@ -165,6 +165,6 @@ func TestConnections(t *testing.T) {
 // process that it can.
 func TestMainIsForContainers(t *testing.T) {
 	if code := Main([]string{filepath.Join(t.TempDir(), "socket")}); code != 2 {
-		t.Errorf("outside of a container it ends with %d", code)
+		t.Errorf("outside a container: got exit code %d, want 2", code)
 	}
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/sheaf-run/agent/drivers/drivertest"
 )
 
-// inFlight is how many executions of 100 MHz each a client runs at once on two CPUs of 2,500 MHz.
+// inFlight is how many executions of 100 MHz each a client runs concurrently on two CPUs of 2,500 MHz.
 const inFlight = 50
 
 func BenchmarkNoop(b *testing.B)      { benchmark(b, noop) }
@@ -104,7 +104,7 @@ func benchDriver(b *testing.B, d drivers.Driver, code []byte, args []string) flo
 			continue
 		}
 		if x.ExitCode != 0 {
-			b.Fatalf("exited = %v", x)
+			b.Fatalf("got %v, want exit code 0", x)
 		}
 		ended++
 		if started < b.N {

@@ -17,7 +17,7 @@ type claimTable struct {
 	last   uint64 // the driver's last number
 }
 
-// claimSlots is more than maxAhead, so that no slot is used again before it was decided.
+// claimSlots is more than maxPipelined, so that no slot is used again before it was decided.
 const claimSlots = 64
 
 const claimBytes = claimSlots * 8

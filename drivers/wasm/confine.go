@@ -3,8 +3,6 @@ package wasm
 import (
 	"fmt"
 	"os"
-	"strconv"
-	"strings"
 
 	"github.com/landlock-lsm/go-landlock/landlock"
 	"golang.org/x/sys/unix"
@@ -78,19 +76,7 @@ type dataLimit struct {
 	current uint64
 }
 
-func newDataLimit() dataLimit {
-	stat, err := os.ReadFile("/proc/self/statm")
-	if err != nil {
-		return dataLimit{}
-	}
-	const data = 5 // the sixth field of proc_pid_statm(5), in pages
-	fields := strings.Fields(string(stat))
-	if len(fields) <= data {
-		return dataLimit{}
-	}
-	pages, _ := strconv.ParseUint(fields[data], 10, 64)
-	return dataLimit{start: pages * uint64(os.Getpagesize())}
-}
+func newDataLimit() dataLimit { return dataLimit{start: statmBytes("self", statmData)} }
 
 // set allows the given bytes beyond the mappings at the start.
 func (l *dataLimit) set(bytes uint64) error {

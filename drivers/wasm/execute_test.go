@@ -84,7 +84,7 @@ func TestExitStatus(t *testing.T) {
 		}},
 	} {
 		if x := s.Run(c.start).Exited; !c.ok(x) {
-			t.Errorf("%s: exited = %v", name, x)
+			t.Errorf("%s: got unexpected exit %v", name, x)
 		}
 	}
 }
@@ -97,14 +97,14 @@ func TestStop(t *testing.T) {
 	s.Printed(other.Execution, "\x00\x00")
 	s.Stop(loop.Execution, "SIGTERM", 10*time.Millisecond)
 	if x := s.Wait(loop.Execution).Exited; x.Signal != "SIGKILL" || x.ExitCode != -1 || x.OutOfMemory || x.NotStarted {
-		t.Errorf("the loop exited = %v", x)
+		t.Errorf("loop: got %v, want SIGKILL", x)
 	}
 	if x := s.Run(s.start(exits)).Exited; x.ExitCode != 7 {
-		t.Errorf("after a kill: exited = %v", x)
+		t.Errorf("after a kill: got %v, want exit code 7", x)
 	}
 	s.Stop(other.Execution, "", 0)
 	if x := s.Wait(other.Execution).Exited; x.Signal != "SIGKILL" {
-		t.Errorf("the printer exited = %v", x)
+		t.Errorf("printer: got %v, want SIGKILL", x)
 	}
 	// An unused grace costs the worker nothing.
 	done := s.start(noop)
@@ -137,7 +137,7 @@ func TestWorkerDies(t *testing.T) {
 	}
 	s.driver.pool.mu.Unlock()
 	if x := s.Run(s.start(exits)).Exited; x.ExitCode != 7 {
-		t.Errorf("after an idle worker died: exited = %v", x)
+		t.Errorf("after an idle worker died: got %v, want exit code 7", x)
 	}
 }
 
@@ -189,7 +189,7 @@ func TestIdleWorkersEnd(t *testing.T) {
 		return s.driver.pool.live == 0
 	})
 	if x := s.Run(s.start(exits)).Exited; x.ExitCode != 7 {
-		t.Errorf("exited = %v", x)
+		t.Errorf("got %v, want exit code 7", x)
 	}
 }
 
@@ -254,7 +254,7 @@ func waitFor(t testing.TB, desc string, cond func() bool) {
 		select {
 		case <-tick.C:
 		case <-deadline:
-			t.Fatalf("not after a minute: %s", desc)
+			t.Fatalf("timed out after a minute: %s", desc)
 		}
 	}
 }

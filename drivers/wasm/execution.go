@@ -2,6 +2,7 @@ package wasm
 
 import (
 	"errors"
+	"strconv"
 	"sync"
 	"time"
 
@@ -73,7 +74,7 @@ func (e *execution) kill() {
 	}
 	e.stopped = true
 	if c != nil {
-		e.peak = residentBytes(c.cmd.Process.Pid)
+		e.peak = statmBytes(strconv.Itoa(c.cmd.Process.Pid), statmResident)
 		c.kill()
 	}
 	e.window.Open()

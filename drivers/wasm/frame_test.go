@@ -34,7 +34,7 @@ func TestFrameRoundTrip(t *testing.T) {
 		}
 	}
 	if _, _, err := f.next(); !errors.Is(err, io.EOF) {
-		t.Errorf("at the end: %v", err)
+		t.Errorf("after the last frame: got %v, want EOF", err)
 	}
 }
 
@@ -63,19 +63,19 @@ func TestPeekLogNeedsWholeFrame(t *testing.T) {
 	b := log(log(log(nil, logStdout, "one"), logStdout, "two"), logStderr, "three")
 	f := newFrameReader(bytes.NewReader(b), 1024)
 	if f.peekLog(logStdout, 100) {
-		t.Error("a frame is seen in an empty buffer")
+		t.Error("got a frame in an empty buffer, want none")
 	}
 	if _, _, err := f.next(); err != nil {
 		t.Fatal(err)
 	}
 	if !f.peekLog(logStdout, 3) || f.peekLog(logStdout, 2) || f.peekLog(logStderr, 100) {
-		t.Error("the second frame is 3 bytes of stdout")
+		t.Error("second frame: want a match only for 3 bytes of stdout")
 	}
 	if _, _, err := f.next(); err != nil {
 		t.Fatal(err)
 	}
 	if f.peekLog(logStdout, 100) || !f.peekLog(logStderr, 5) {
-		t.Error("the third frame is 5 bytes of stderr")
+		t.Error("third frame: want a match only for 5 bytes of stderr")
 	}
 }
 
@@ -98,7 +98,7 @@ func FuzzFrames(f *testing.F) {
 				return
 			}
 			if len(body) > len(b) {
-				t.Fatalf("%d bytes of body from %d", len(body), len(b))
+				t.Fatalf("got a body of %d bytes, want at most the input's %d", len(body), len(b))
 			}
 			v, err := decodeAny(k, body)
 			if err != nil {
@@ -120,7 +120,7 @@ func FuzzFrames(f *testing.F) {
 				again, err = decodeExit(v.append(nil))
 			}
 			if err != nil || !reflect.DeepEqual(v, again) {
-				t.Fatalf("%+v became %+v, %v", v, again, err)
+				t.Fatalf("round trip of %+v: got %+v, %v, want the same", v, again, err)
 			}
 		}
 	})

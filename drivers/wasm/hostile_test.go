@@ -99,7 +99,7 @@ func TestPrepareRejectsLocations(t *testing.T) {
 			t.Errorf("%s: %v (class %s), want %q of class %s", location, err, sheaf.ClassOf(err), want.says, want.class)
 		}
 		if e, ok := errors.AsType[*sheaf.Error](err); !ok || e.Field != "config.module" || e.Hint == "" {
-			t.Errorf("%s: %#v names no field or no way out", location, err)
+			t.Errorf("%s: got %#v, want field config.module and a hint", location, err)
 		}
 	}
 }
@@ -155,6 +155,6 @@ func TestPrepareOutlivesItsCompiler(t *testing.T) {
 	}()
 	cancel()
 	if err := <-got; !errors.Is(err, context.Canceled) {
-		t.Errorf("a cancelled prepare says %v", err)
+		t.Errorf("prepare after cancel: got %v, want context.Canceled", err)
 	}
 }

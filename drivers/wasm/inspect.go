@@ -81,11 +81,11 @@ func validateModule(c wazero.CompiledModule, host map[string]api.FunctionDefinit
 		if module != wasi_snapshot_preview1.ModuleName {
 			return missingImport(module, name)
 		}
-		existing, ok := host[name]
+		hostFunc, ok := host[name]
 		if !ok {
 			return missingImport(module, name)
 		}
-		if !slices.Equal(existing.ParamTypes(), f.ParamTypes()) || !slices.Equal(existing.ResultTypes(), f.ResultTypes()) {
+		if !slices.Equal(hostFunc.ParamTypes(), f.ParamTypes()) || !slices.Equal(hostFunc.ResultTypes(), f.ResultTypes()) {
 			return invalidModule("the module imports the function %s.%s with another signature than it has here", module, name)
 		}
 	}

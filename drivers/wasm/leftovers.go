@@ -26,17 +26,20 @@ func oomKills() uint64 {
 	return 0
 }
 
-// residentBytes returns a process's resident memory, 0 if the process is gone.
-func residentBytes(pid int) uint64 {
-	stat, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/statm")
-	if err != nil {
-		return 0
-	}
+// Fields of proc_pid_statm(5).
+const (
+	statmResident = 1
+	statmData     = 5
+)
+
+// statmBytes returns a memory figure of a process, 0 if the process is gone.
+func statmBytes(pid string, field int) uint64 {
+	stat, _ := os.ReadFile("/proc/" + pid + "/statm")
 	fields := strings.Fields(string(stat))
-	if len(fields) < 2 {
+	if len(fields) <= field {
 		return 0
 	}
-	pages, _ := strconv.ParseUint(fields[1], 10, 64)
+	pages, _ := strconv.ParseUint(fields[field], 10, 64)
 	return pages * uint64(os.Getpagesize())
 }
 

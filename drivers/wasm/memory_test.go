@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -29,7 +30,7 @@ func TestMemoryStaysFlat(t *testing.T) {
 			if len(wait) == 50 {
 				for _, id := range wait {
 					if x := s.Wait(id).Exited; x.ExitCode != 0 || x.PeakMemoryBytes != 64*wasmPage {
-						t.Fatalf("exited = %v", x)
+						t.Fatalf("got %v, want exit code 0 and a peak of 64 pages", x)
 					}
 				}
 				wait = wait[:0]
@@ -40,7 +41,7 @@ func TestMemoryStaysFlat(t *testing.T) {
 			s.driver.pool.mu.Lock()
 			defer s.driver.pool.mu.Unlock()
 			for _, c := range s.driver.pool.idle {
-				limit = max(limit, residentBytes(c.cmd.Process.Pid))
+				limit = max(limit, statmBytes(strconv.Itoa(c.cmd.Process.Pid), statmResident))
 			}
 			return limit > 0
 		})
@@ -48,7 +49,7 @@ func TestMemoryStaysFlat(t *testing.T) {
 	}
 	warm := batch(5000)
 	if after := batch(15000); after > warm+4<<20 {
-		t.Errorf("a worker has %d KiB after 20,000 executions, %d KiB after 5,000", after>>10, warm>>10)
+		t.Errorf("got %d KiB after 20,000 executions, want at most 4 MiB more than the %d KiB after 5,000", after>>10, warm>>10)
 	}
 }
 
@@ -61,7 +62,7 @@ func TestGuestMemory(t *testing.T) {
 	for range 3 {
 		m.reset(limit + 1)
 		if b := m.Reallocate(limit + wasmPage); b != nil || !m.growFailed {
-			t.Errorf("a growth past the limit gives %d bytes, refused %v", len(b), m.growFailed)
+			t.Errorf("growth past the limit: got %d bytes and growFailed %v, want none and true", len(b), m.growFailed)
 		}
 		b := m.Reallocate(wasmPage)
 		for _, size := range []uint64{wasmPage, retainedBytes, retainedBytes + wasmPage, limit} {
@@ -71,7 +72,7 @@ func TestGuestMemory(t *testing.T) {
 			}
 			for _, i := range []uint64{size - wasmPage, size - 1} {
 				if grown[i] != 0 {
-					t.Fatalf("byte %d is left from the guest before", i)
+					t.Fatalf("byte %d: got the previous guest's data, want 0", i)
 				}
 				grown[i] = 0xff
 			}
@@ -81,12 +82,12 @@ func TestGuestMemory(t *testing.T) {
 		}
 		m.Free()
 		if m.peak != limit || m.mapped > retainedMapping {
-			t.Errorf("peak %d, still open %d", m.peak, m.mapped)
+			t.Errorf("got peak %d with %d bytes mapped, want the limit and at most retainedMapping", m.peak, m.mapped)
 		}
 	}
 }
 
-// A module is compiled once for the node, even if many runs prepare it at once.
+// A module is compiled once for the node, even if many runs prepare it concurrently.
 func TestCompiledOnce(t *testing.T) {
 	d, state := newDriver(t, Options{}), newState(t)
 	module := writeFile(t, "m.wasm", noop)
@@ -94,7 +95,7 @@ func TestCompiledOnce(t *testing.T) {
 	for range 8 {
 		wait.Go(func() {
 			if p, err := prepare(t, d, state, module); err != nil || "sha256:"+p.Handle != p.Digest {
-				t.Errorf("prepare = %v, %v", p, err)
+				t.Errorf("prepare: got %v, %v, want the digest as the handle", p, err)
 			}
 		})
 	}
@@ -107,7 +108,7 @@ func TestCompiledOnce(t *testing.T) {
 		t.Errorf("the cache holds %v, %v; want one file", compiled, err)
 	}
 	if left, _ := filepath.Glob(state + "/wasm/new-*"); len(left) > 0 {
-		t.Errorf("temporary files are left: %v", left)
+		t.Errorf("got leftover temporary files %v, want none", left)
 	}
 }
 
@@ -185,13 +186,13 @@ func TestUnusedModulesStayCompiled(t *testing.T) {
 	release := func() { _ = d.Release(context.Background(), handle) }
 	use(1)
 	if removed() {
-		t.Error("a module in use was removed")
+		t.Error("a module in use was removed, want it retained")
 	}
 	release()
 	use(1)
 	release()
 	if !removed() {
-		t.Error("a module that nobody uses could not be removed")
+		t.Error("an unused module was retained, want it removed")
 	}
 	use(2)
 	state = newState(t)
@@ -216,10 +217,10 @@ func TestUnusedModulesStayCompiled(t *testing.T) {
 func TestConfigIsReadStrictly(t *testing.T) {
 	_, err := parseConfig([]byte(`{"module": "/m", "argz": []}`))
 	if e, ok := errors.AsType[*sheaf.Error](err); !ok || e.Class != sheaf.Invalid {
-		t.Errorf("an unknown argument: %v", err)
+		t.Errorf("unknown argument: got %v, want class invalid", err)
 	}
 	c, err := parseConfig([]byte(`{"module": "file:///a%20b/prog.wasm", "args": ["x", "y"]}`))
 	if err != nil || fmt.Sprint(c.argv()) != "[prog.wasm x y]" {
-		t.Errorf("argv = %q, %v", c.argv(), err)
+		t.Errorf("got argv %q, %v, want [prog.wasm x y]", c.argv(), err)
 	}
 }

@@ -4,7 +4,7 @@ import "encoding/binary"
 
 // setupMessage configures a worker for its whole life.
 type setupMessage struct {
-	compiler bool     // may write to the first directory of readWrite, and runs no guests
+	compiler bool     // may write to the first writable directory, and runs no guests
 	confine  bool     // restrict access to the listed directories
 	readOnly []string // directories
 	writable []string
@@ -45,7 +45,7 @@ type mount struct {
 	readOnly       bool
 }
 
-// logHeader precedes the bytes of a log frame.
+// The first byte of a log frame names its stream.
 const (
 	logStdout byte = 1
 	logStderr byte = 2

@@ -61,7 +61,7 @@ func testMounts(t *testing.T, s *fixture) {
 		start.ConfigJson, start.Mounts = moduleConfig(t, "/probe.wasm", args...), mounts
 		r := s.Run(start)
 		if r.Exited.ExitCode != 0 || r.Exited.Signal != "" {
-			t.Fatalf("%v: exited = %v, stderr %q", args, r.Exited, r.Stderr)
+			t.Fatalf("%v: got %v with stderr %q, want exit code 0", args, r.Exited, r.Stderr)
 		}
 		return string(r.Stdout)
 	}
@@ -78,10 +78,10 @@ func testMounts(t *testing.T, s *fixture) {
 		t.Errorf("the tree is\n%swant\n%s", got, tree)
 	}
 	if got := run(nil, "names", "/"); got != "" {
-		t.Errorf("without mounts the tree is\n%s", got)
+		t.Errorf("without mounts: got tree %q, want an empty one", got)
 	}
 	if got := run(all, "links", "/sheaf"); got != "shard.jsonl \"of the host\" false\n" {
-		t.Errorf("a mounted file reads as %q", got)
+		t.Errorf("mounted file: got %q, want the host's content", got)
 	}
 	nested := []*driverpb.Mount{{Source: in, Target: "/", ReadOnly: true}, {Source: out, Target: "/made/out"},
 		{Source: in2, Target: "/made"}}
@@ -90,15 +90,15 @@ func testMounts(t *testing.T, s *fixture) {
 		t.Errorf("nested mounts are\n%swant\n%s", got, want)
 	}
 	if got := run(all, "files", "/output_images"); got != "" {
-		t.Errorf("file calls: %s", got)
+		t.Errorf("file calls: got %s, want no failures", got)
 	}
 
 	got := run(all, "escape", "/output_images", "/input_images/volume1/a.txt", "/etc/shadow", secret)
 	if got != "" {
-		t.Errorf("a way out: %s", got)
+		t.Errorf("got an escape %s, want none", got)
 	}
 	if b, _ := os.ReadFile(secret); string(b) != "of the host" {
-		t.Errorf("the host's file is now %q", b)
+		t.Errorf("got %q in the host's file, want it unchanged", b)
 	}
 }
 
@@ -144,7 +144,7 @@ func TestConfinedWorkersAreReused(t *testing.T) {
 			{Source: base + "/runs/" + name + "/out", Target: "/out"},
 		}
 		if x := s.Run(next).Exited; x.ExitCode != 0 || x.NotStarted {
-			t.Fatalf("exited = %v", x)
+			t.Fatalf("got %v, want exit code 0", x)
 		}
 		waitFor(t, "the worker idles", func() bool {
 			s.driver.pool.mu.Lock()
@@ -191,14 +191,14 @@ func TestInputsAreReadOnly(t *testing.T) {
 	start := s.start(goModule(t), "tamper", "/in", "a")
 	start.Mounts = []*driverpb.Mount{{Source: in, Target: "/in", ReadOnly: true}}
 	if got := string(s.Run(start).Stdout); got != "" {
-		t.Errorf("the guest could %s", got)
+		t.Errorf("got forbidden operations %s, want none", got)
 	}
 	after, err := os.Stat(in + "/a")
 	if err != nil || after.Mode() != before.Mode() || !after.ModTime().Equal(before.ModTime()) || after.Size() != before.Size() {
-		t.Errorf("the input is now %v, %v", after, err)
+		t.Errorf("got input %v, %v, want it unchanged", after, err)
 	}
 	if entries, _ := os.ReadDir(in); len(entries) != 1 {
-		t.Errorf("the input directory holds %v", entries)
+		t.Errorf("got input files %v, want one", entries)
 	}
 }
 
@@ -215,6 +215,6 @@ func TestMemoryOfNeighbours(t *testing.T) {
 	}
 	s.Stop(neighbor.Execution, "", 0)
 	if x := s.Wait(neighbor.Execution).Exited; x.OutOfMemory || x.Signal != "SIGKILL" {
-		t.Errorf("the neighbour exited = %v", x)
+		t.Errorf("neighbor: got %v, want SIGKILL without OOM", x)
 	}
 }

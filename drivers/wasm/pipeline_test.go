@@ -28,13 +28,13 @@ func TestNothingWaitsBehindASlowExecution(t *testing.T) {
 	}
 	for _, id := range ids {
 		if x := s.Wait(id).Exited; x.ExitCode != 0 || x.Signal != "" || x.NotStarted {
-			t.Fatalf("%s exited = %v", id, x)
+			t.Fatalf("%s: got %v, want exit code 0", id, x)
 		}
 	}
 	for _, id := range loops {
 		s.Stop(id, "", 0)
 		if x := s.Wait(id).Exited; x.Signal != "SIGKILL" || x.OutOfMemory {
-			t.Errorf("the loop %s exited = %v", id, x)
+			t.Errorf("loop %s: got %v, want SIGKILL", id, x)
 		}
 	}
 }
@@ -59,7 +59,7 @@ func TestStopPipelinedExecution(t *testing.T) {
 	for _, id := range ids {
 		x := s.Wait(id).Exited
 		if x.ExitCode != 0 && (!stopped[id] || x.Signal != "SIGKILL") {
-			t.Fatalf("%s exited = %v, stopped %t", id, x, stopped[id])
+			t.Fatalf("%s: got %v with stopped %t, want exit code 0, or SIGKILL if stopped", id, x, stopped[id])
 		}
 	}
 }
@@ -77,7 +77,7 @@ func TestClaims(t *testing.T) {
 	}
 	defer worker.close()
 	if err := file.Truncate(0); err == nil {
-		t.Error("a worker can shrink the memory, which would crash its driver")
+		t.Error("truncating the shared memory succeeded, want an error: a worker could crash its driver")
 	}
 	file.Close()
 	numbers, taken := make(chan uint64), make(chan int)
@@ -91,16 +91,16 @@ func TestClaims(t *testing.T) {
 		taken <- n
 	}()
 	const all = 100_000
-	driverRate := 0
+	byDriver := 0
 	for range all {
 		number := driver.offer()
 		numbers <- number
 		if driver.take(number) {
-			driverRate++
+			byDriver++
 		}
 	}
 	close(numbers)
-	if childFiles := <-taken; driverRate+childFiles != all {
-		t.Errorf("of %d executions the driver has %d and the worker %d", all, driverRate, childFiles)
+	if byWorker := <-taken; byDriver+byWorker != all {
+		t.Errorf("want %d claims in total, got %d by the driver and %d by the worker", all, byDriver, byWorker)
 	}
 }

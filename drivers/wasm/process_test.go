@@ -158,16 +158,16 @@ func TestRecoverKillsLeftovers(t *testing.T) {
 		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 		return err == nil && !strings.Contains(string(stat), ") Z ")
 	}
-	driverRate, other := leave(state), leave(filepath.Dir(state))
-	waitFor(t, "both are shells", func() bool { return len(commandLine(driverRate)) == 5 && len(commandLine(other)) == 5 })
+	ownWorker, other := leave(state), leave(filepath.Dir(state))
+	waitFor(t, "both are shells", func() bool { return len(commandLine(ownWorker)) == 5 && len(commandLine(other)) == 5 })
 	d := newDriver(t, Options{Worker: script})
 	r, err := d.Recover(context.Background(), &driverpb.RecoverRequest{StateDir: state, Known: []*driverpb.Known{{Execution: "a"}}})
 	if err != nil || len(r.Running) > 0 {
 		t.Errorf("recover = %v, %v, want nothing running", r, err)
 	}
-	waitFor(t, "the leftover is gone", func() bool { return !runs(driverRate) })
+	waitFor(t, "the leftover is gone", func() bool { return !runs(ownWorker) })
 	if !runs(other) {
-		t.Error("another agent's worker was ended")
+		t.Error("another agent's worker was killed, want it running")
 	}
 }
 

@@ -64,21 +64,21 @@ node { policy = "read" }`
 			caps = append(caps, parse(t, src))
 		}
 		if got := acl.Join(caps...).Allows(c.cap, c.ns); got != c.want {
-			t.Errorf("%q in %q: %v with %s", c.cap, c.ns, got, c.policies)
+			t.Errorf("%q in %q: got %v with %s, want %v", c.cap, c.ns, got, c.policies, c.want)
 		}
 	}
 	var nobody *acl.ACL
 	if nobody.Allows(acl.ReadJobs, "default") || nobody.AllowsSomewhere(acl.ReadJobs) || nobody.Sees("default") ||
 		!nobody.Allows(acl.Anyone, "") {
-		t.Error("no ACL is not one that allows nothing")
+		t.Error("nil ACL: want it to allow only Anyone")
 	}
 	a := acl.Join(parse(t, team))
 	if !a.AllowsSomewhere(acl.SubmitJobs) || a.AllowsSomewhere(acl.ReadAgent) || a.Sees("team-secret") || !a.Sees("x") || a.IsManagement() {
-		t.Error("somewhere and sees are wrong")
+		t.Error("got unexpected results from AllowsSomewhere, CanSee or IsManagement")
 	}
 	for _, c := range append(acl.Global, acl.Namespaced...) {
 		if !acl.Management.Allows(c, "any") {
-			t.Errorf("management lacks %s", c)
+			t.Errorf("management: got %s denied, want it allowed", c)
 		}
 	}
 }
@@ -129,7 +129,7 @@ func TestParseErrors(t *testing.T) {
 		_, err := acl.Parse("p", []byte(c.src))
 		var sheafErr *sheaf.Error
 		if !errors.As(err, &sheafErr) || sheafErr.Field != "rules" {
-			t.Errorf("%.60q: %v", c.src, err)
+			t.Errorf("%.60q: got %v, want an error for field rules", c.src, err)
 			continue
 		}
 		if hint := strings.Replace(c.hint, "literal", "a policy consists of", 1); !strings.Contains(sheafErr.Error(), c.says) ||
@@ -150,12 +150,12 @@ func FuzzParse(f *testing.F) {
 		p, err := acl.Parse("p", []byte(src))
 		if err != nil {
 			if sheaf.ClassOf(err) == sheaf.Internal {
-				t.Errorf("an error without a class: %v", err)
+				t.Errorf("got %v, want an error with a class", err)
 			}
 			return
 		}
 		if acl.Join(p).Allows(acl.ManageACL, "") {
-			t.Error("a policy grants what management tokens have alone")
+			t.Error("a policy granted ManageACL, want it only for management tokens")
 		}
 	})
 }

@@ -23,17 +23,17 @@ func TestTamperedTokensAreRejected(t *testing.T) {
 	var k datatoken.Keys
 	good := s.Sign(claims())
 	if _, err := k.Check(good); sheaf.ClassOf(err) != sheaf.Denied {
-		t.Errorf("a node that knows no leader gives %v", err)
+		t.Errorf("node without keys: got %v, want class denied", err)
 	}
 	k.Learn(s.Public(), now)
 	if c, err := k.Check(good); err != nil || c.Run != "r" || c.HolderName != "two" {
-		t.Fatalf("a good token gives %v, %v", c, err)
+		t.Fatalf("valid token: got %v, %v, want its claims", c, err)
 	}
 	for i := range good {
 		bad := bytes.Clone(good)
 		bad[i] ^= 1
 		if _, err := k.Check(bad); sheaf.ClassOf(err) != sheaf.Denied {
-			t.Errorf("with byte %d changed: %v", i, err)
+			t.Errorf("byte %d changed: got %v, want class denied", i, err)
 		}
 	}
 	for desc, bad := range map[string][]byte{
@@ -41,7 +41,7 @@ func TestTamperedTokensAreRejected(t *testing.T) {
 		"longer": append(bytes.Clone(good), 0), "huge": make([]byte, 1<<20), "another leader's": datatoken.NewSigner().Sign(claims()),
 	} {
 		if _, err := k.Check(bad); sheaf.ClassOf(err) != sheaf.Denied {
-			t.Errorf("%s: %v", desc, err)
+			t.Errorf("%s: got %v, want class denied", desc, err)
 		}
 	}
 }
@@ -58,7 +58,7 @@ func TestTokensExpireInClusterTime(t *testing.T) {
 		}
 		time.Sleep(time.Millisecond)
 		if _, err := k.Check(token); sheaf.ClassOf(err) != sheaf.Denied {
-			t.Errorf("at its end: %v", err)
+			t.Errorf("at expiry: got %v, want class denied", err)
 		}
 	})
 }
@@ -77,7 +77,7 @@ func TestKeysOfEarlierLeadersStayValid(t *testing.T) {
 	}
 	k.Learn(datatoken.NewSigner().Public(), now)
 	if _, err := k.Check(token); sheaf.ClassOf(err) != sheaf.Denied {
-		t.Errorf("after eight leaders: %v", err)
+		t.Errorf("after eight leaders: got %v, want class denied", err)
 	}
 	k.Learn([]byte("short"), now) // is ignored
 }
@@ -109,7 +109,7 @@ func TestTokenScope(t *testing.T) {
 		{"all of another run", all, "s", nil, false},
 	} {
 		if err := datatoken.Allows(c.claims, c.run, c.outputs); (err == nil) != c.ok {
-			t.Errorf("%s: %v", c.what, err)
+			t.Errorf("%s: got %v, want allowed %t", c.what, err, c.ok)
 		}
 	}
 }

@@ -21,10 +21,10 @@ func TestNames(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got, err := os.ReadFile(to); err != nil || string(got) != "x" {
-		t.Errorf("%q, %v", got, err)
+		t.Errorf("got %q, %v, want x", got, err)
 	}
 	if err := SyncDir(filepath.Join(dir, "missing")); err == nil {
-		t.Error("a missing directory was synced")
+		t.Error("sync of a missing directory: got no error, want one")
 	}
 }
 

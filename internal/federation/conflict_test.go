@@ -10,7 +10,7 @@ import (
 	"github.com/sheaf-run/agent/internal/pki/pkitest"
 )
 
-// awaitErr waits until the member lists a conflict about a region that contains all texts.
+// awaitErr waits until the member lists a conflict about a region that contains all messages.
 func (m *member) awaitErr(region string, messages ...string) {
 	m.t.Helper()
 	m.await(strings.Join(messages, " and "), func() bool {
@@ -24,11 +24,11 @@ func (m *member) awaitErr(region string, messages ...string) {
 	})
 }
 
-// TestRejectedServers: servers that are incompatible say why, on both sides, and regions that were there before continue.
+// TestRejectedServers: servers that are incompatible report why, on both sides, and regions that were there before continue.
 func TestRejectedServers(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		change func(*testNetwork, *federation.Config) // makes the configuration of region "us" wrong
+		change func(*testNetwork, *federation.Config) // breaks the configuration of region "us"
 		says   []string
 	}{
 		"a name taken twice": {func(_ *testNetwork, c *federation.Config) {
@@ -73,12 +73,12 @@ func TestRejectedServers(t *testing.T) {
 			})
 			for _, m := range []*member{eu, ap} {
 				if r := m.region("eu"); !r.Reachable || r.Cluster != "cluster-of-eu" || len(r.Servers) != 1 || len(m.List()) != 2 {
-					t.Errorf("%s now sees %+v", m.Name(), m.List())
+					t.Errorf("%s: got regions %+v, want eu unchanged", m.Name(), m.List())
 				}
 			}
 			for _, r := range us.List() {
 				if _, err := us.To(r.Name); !r.Self && (r.Reachable || err == nil) {
-					t.Errorf("the refused server can reach %+v", r)
+					t.Errorf("rejected server: got %+v, want it unreachable", r)
 				}
 			}
 		})
@@ -102,7 +102,7 @@ func TestForeignServer(t *testing.T) {
 		foreign.stop()
 	}
 	if r := eu.region("us"); !r.Reachable || len(r.Servers) != 1 || r.Servers[0].Address != us.Address() {
-		t.Errorf("the region is now %+v", r)
+		t.Errorf("got region %+v, want it reachable with its original server", r)
 	}
 }
 
@@ -124,12 +124,12 @@ func TestUnknownCA(t *testing.T) {
 		c.Trust = trust
 		foreigner := w.start(c)
 		us := w.start(w.config("us", eu.Address()))
-		eu.awaitReachable("us") // by then, the stranger has tried
+		eu.awaitReachable("us") // by then, the foreign server has tried
 		if r := eu.region("us"); len(r.Servers) != 1 || r.Servers[0].Address != us.Address() {
-			t.Errorf("%s got in: %+v", name, r)
+			t.Errorf("%s: got %+v, want only the original server", name, r)
 		}
 		if list := foreigner.List(); len(list) != 1 {
-			t.Errorf("%s found %+v", name, list)
+			t.Errorf("%s: got regions %+v, want only its own", name, list)
 		}
 		foreigner.stop()
 		us.stop()

@@ -60,8 +60,7 @@ func withHint(err error) string {
 	if err == nil {
 		return ""
 	}
-	var e *sheaf.Error
-	if errors.As(err, &e) && e.Hint != "" {
+	if e, ok := errors.AsType[*sheaf.Error](err); ok && e.Hint != "" {
 		return err.Error() + "; " + e.Hint
 	}
 	return err.Error()

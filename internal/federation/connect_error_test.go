@@ -21,7 +21,7 @@ func TestConnectErrors(t *testing.T) {
 	address := net.JoinHostPort("127.0.0.1", strconv.Itoa(number))
 	for _, c := range []struct {
 		name, says string
-		there      func(*testNetwork, *federation.Config) // makes the server there wrong; nil if there is none
+		there      func(*testNetwork, *federation.Config) // misconfigures the server there; nil if there is none
 	}{
 		{"no server", "start a server with a federation block there", nil},
 		{"no TLS", "use TLS in all regions or in none", func(_ *testNetwork, c *federation.Config) { c.Trust = nil }},
@@ -52,8 +52,8 @@ func TestConnectErrors(t *testing.T) {
 			}
 			eu := w.start(w.config("eu", address))
 			eu.await("the problem", func() bool {
-				logged := eu.region("eu").Problem()
-				return strings.Contains(logged, address) && strings.Contains(logged, c.says)
+				problem := eu.region("eu").Problem()
+				return strings.Contains(problem, address) && strings.Contains(problem, c.says)
 			})
 			stop()
 			w.start(config())

@@ -163,7 +163,7 @@ func (m *member) await(desc string, cond func() bool) {
 		select {
 		case <-changed:
 		case <-late:
-			m.t.Fatalf("%s never sees %s: %+v", m.Name(), desc, m.List())
+			m.t.Fatalf("%s: timed out waiting for %s; got %+v", m.Name(), desc, m.List())
 		}
 	}
 }
@@ -192,7 +192,7 @@ func TestRegionsFindEachOther(t *testing.T) {
 				r := m.region("us")
 				if r.Cluster != "cluster-of-us" || r.Region != "global" || len(r.Servers) != 1 || r.Servers[0].Address != us.Address() ||
 					r.Err != nil || r.Self != (m == us) || r.Heard.IsZero() {
-					t.Errorf("%s sees %+v", m.Name(), r)
+					t.Errorf("%s: got %+v, want the server of us without an error", m.Name(), r)
 				}
 			}
 			us.Lead(true)
@@ -210,12 +210,12 @@ func TestRenamedRegion(t *testing.T) {
 	eu.awaitReachable("us")
 	c := w.config("us", eu.Address())
 	c.Name = "texas"
-	retryable := w.start(c)
-	retryable.awaitErr("texas", `"us"`, `"texas"`)
+	restarted := w.start(c)
+	restarted.awaitErr("texas", `"us"`, `"texas"`)
 	us.stop()
 	eu.awaitReachable("texas")
 	if list := eu.List(); len(list) != 2 {
-		t.Errorf("eu sees %+v", list)
+		t.Errorf("eu: got %+v, want two regions", list)
 	}
 }
 
@@ -246,7 +246,7 @@ func TestCARotation(t *testing.T) {
 		})
 	}
 	if r := eu.region("us"); len(r.Servers) != 2 || !r.Servers[0].Reachable || r.Err != nil {
-		t.Errorf("eu sees %+v", r)
+		t.Errorf("eu: got %+v, want two servers and no error", r)
 	}
 }
 
@@ -271,12 +271,12 @@ func TestMetrics(t *testing.T) {
 	}
 	eu.awaitReachable("us")
 	if got := read(); len(got) != 2 || got["sheaf_region_reachable us"] != 1 || got["sheaf_region_round_trip_seconds us"] <= 0 {
-		t.Errorf("metrics of a region: %v", got)
+		t.Errorf("got metrics %v, want reachable with a round trip", got)
 	}
 	us.stop()
 	eu.await("that us is lost", func() bool { return !eu.region("us").Reachable })
 	if got, lost := read(), map[string]float64{"sheaf_region_reachable us": 0}; !maps.Equal(got, lost) {
-		t.Errorf("metrics of a lost region: %v", got)
+		t.Errorf("lost region: got metrics %v, want %v", got, lost)
 	}
 }
 

@@ -45,7 +45,7 @@ func (f *Federation) hello(ctx context.Context, transport *http.Transport,
 	r, err := http.NewRequestWithContext(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
 		WroteRequest:         func(httptrace.WroteRequestInfo) { sent = time.Now() },
 		GotFirstResponseByte: func() { received = time.Now() },
-	}), http.MethodPost, f.baseURL(address)+helloPath, bytes.NewReader(own))
+	}), http.MethodPost, f.scheme()+"://"+address+helloPath, bytes.NewReader(own))
 	if err != nil {
 		return c, h, 0, err
 	}
@@ -106,11 +106,11 @@ func dialable(address string) bool {
 	return err == nil && a.Port() != 0 && !a.Addr().IsUnspecified()
 }
 
-func (f *Federation) baseURL(address string) string {
+func (f *Federation) scheme() string {
 	if f.conf.Trust != nil {
-		return "https://" + address
+		return "https"
 	}
-	return "http://" + address
+	return "http"
 }
 
 // newProbeTransport returns a transport for hellos to one server.

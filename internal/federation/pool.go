@@ -173,13 +173,21 @@ func (p *pool) NotifyMsg(message []byte) {
 	}
 }
 
+// server returns the server with a name in the pool, or nil. The caller must hold f.mu.
+func (p *pool) server(name string) *server {
+	regionName, serverName, _ := strings.Cut(name, "/")
+	if r := p.f.regions[regionName]; r != nil {
+		return r.servers[serverName]
+	}
+	return nil
+}
+
 // setLeft records whether a server has left. It is forgotten once it stops responding.
 func (p *pool) setLeft(name string, left bool) {
-	region, server, _ := strings.Cut(name, "/")
 	p.f.mu.Lock()
 	defer p.f.mu.Unlock()
-	if r := p.f.regions[region]; r != nil && r.servers[server] != nil {
-		r.servers[server].left = left
+	if s := p.server(name); s != nil {
+		s.left = left
 	}
 }
 
@@ -239,11 +247,10 @@ func (p *pool) NotifyLeave(n *memberlist.Node) {
 
 // probeNow has a server probed immediately, or discovered if it is new.
 func (p *pool) probeNow(name string) {
-	region, server, _ := strings.Cut(name, "/")
 	p.f.mu.Lock()
 	defer p.f.mu.Unlock()
-	if r := p.f.regions[region]; r != nil && r.servers[server] != nil {
-		wait.Notify(r.servers[server].recheck)
+	if s := p.server(name); s != nil {
+		wait.Notify(s.recheck)
 		return
 	}
 	wait.Notify(p.f.wake)

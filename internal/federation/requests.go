@@ -26,6 +26,9 @@ const (
 	// regionPaths is the beginning of the paths that lead to other regions, followed by a region's name.
 	regionPaths = "/v1/region/"
 
+	// retryHint marks a request that was not sent. Commands of 0.1.0 and 0.2.0 retry on exactly these words.
+	retryHint = "try again"
+
 	headerTimeout  = 10 * time.Second
 	idleTimeout    = 2 * time.Minute
 	maxHeaderBytes = 32 << 10
@@ -104,7 +107,7 @@ func (t *regionTransport) send(r *http.Request) (*http.Response, error) {
 		}
 		retryable := !sent || (r.Method == http.MethodGet || r.Method == http.MethodHead) && (r.Body == nil || r.Body == http.NoBody)
 		if !retryable || r.Context().Err() != nil {
-			hint := "try again"
+			hint := retryHint
 			if sent {
 				hint = "it may have been done: retrying is safe"
 			}
@@ -124,10 +127,7 @@ func (t *regionTransport) sendTo(r *http.Request, s *server) (resp *http.Respons
 	ctx, cancel := context.WithCancelCause(r.Context())
 	var connected atomic.Bool
 	out := r.Clone(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}))
-	out.URL.Scheme, out.URL.Host, out.Host = "http", s.address, ""
-	if t.f.conf.Trust != nil {
-		out.URL.Scheme = "https"
-	}
+	out.URL.Scheme, out.URL.Host, out.Host = t.f.scheme(), s.address, ""
 	out.Header.Set(callerHeader, t.f.conf.Name)
 	if r.Body != nil && r.Body != http.NoBody {
 		out.Body = &requestBody{r.Body, &connected}

@@ -40,7 +40,7 @@ func hint(err error) string {
 	return ""
 }
 
-// echo responds each line of the body at once, after the name of the calling region.
+// echo returns each line of the body immediately, after the name of the calling region.
 func echo(w http.ResponseWriter, r *http.Request) {
 	c := http.NewResponseController(w)
 	_ = c.EnableFullDuplex()
@@ -74,24 +74,24 @@ func TestRequests(t *testing.T) {
 				}
 				lines := bufio.NewReader(resp.Body)
 				if line, err := lines.ReadString('\n'); line != "eu PUT /v1/jobs?stale=true secret\n" {
-					t.Errorf("%s got %q, %v", to, line, err)
+					t.Errorf("%s: got %q, %v, want the caller, request line and token", to, line, err)
 				}
 				for _, line := range []string{"one\n", "two\n"} { // each one arrives before the next is sent
 					if _, err := io.WriteString(out, line); err != nil {
 						t.Fatal(err)
 					}
 					if got, err := lines.ReadString('\n'); got != line {
-						t.Errorf("%s echoed %q, %v", to, got, err)
+						t.Errorf("%s: got echo %q, %v, want %q", to, got, err, line)
 					}
 				}
 				out.Close()
 				if rest, err := io.ReadAll(lines); len(rest) > 0 || err != nil {
-					t.Errorf("%s ends with %q, %v", to, rest, err)
+					t.Errorf("%s: got trailing %q, %v, want none", to, rest, err)
 				}
 				resp.Body.Close()
 			}
 			if _, err := eu.To("nowhere"); sheaf.ClassOf(err) != sheaf.NotFound || hint(err) != "known: eu, us" {
-				t.Errorf("To an unknown region: %v, %s", err, hint(err))
+				t.Errorf("To an unknown region: got %v with hint %s, want class not found with the known ones", err, hint(err))
 			}
 		})
 	}
@@ -108,15 +108,15 @@ func TestNoThirdRegion(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for path, verify := range map[string]int{"/v1/region/ap/jobs": http.StatusBadRequest, "/v1/region/us/jobs": http.StatusOK} {
+	for path, want := range map[string]int{"/v1/region/ap/jobs": http.StatusBadRequest, "/v1/region/us/jobs": http.StatusOK} {
 		resp, err := transport.RoundTrip(request(t, http.MethodGet, path, nil))
 		if err != nil {
 			t.Fatal(err)
 		}
 		data, _ := io.ReadAll(resp.Body)
 		resp.Body.Close()
-		if resp.StatusCode != verify || verify != http.StatusOK && !strings.Contains(string(data), `"code":"invalid"`) {
-			t.Errorf("%s: %s %s", path, resp.Status, data)
+		if resp.StatusCode != want || want != http.StatusOK && !strings.Contains(string(data), `"code":"invalid"`) {
+			t.Errorf("%s: got %s %s, want status %d", path, resp.Status, data, want)
 		}
 	}
 }
@@ -144,7 +144,7 @@ func TestLeaderFirst(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	requester := func(verify string) {
+	requester := func(want string) {
 		t.Helper()
 		transport, err := eu.To("us")
 		if err != nil {
@@ -155,12 +155,12 @@ func TestLeaderFirst(t *testing.T) {
 			t.Fatal(err)
 		}
 		resp.Body.Close()
-		if got := received.Load(); verify != "" && got != verify {
-			t.Errorf("server %v answered the request, not %s", got, verify)
+		if got := received.Load(); want != "" && got != want {
+			t.Errorf("request: got server %v, want %s", got, want)
 		}
 		_, err = grpc_health_v1.NewHealthClient(conn).Check(t.Context(), &grpc_health_v1.HealthCheckRequest{}, grpc.WaitForReady(true))
-		if status.Code(err) != codes.Unknown || verify != "" && status.Convert(err).Message() != verify+" for eu" {
-			t.Errorf("a call was answered with %v, not by %s", err, verify)
+		if status.Code(err) != codes.Unknown || want != "" && status.Convert(err).Message() != want+" for eu" {
+			t.Errorf("call: got %v, want a response from %s", err, want)
 		}
 	}
 	for i, name := range []string{"s2", "s3"} {

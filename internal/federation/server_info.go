@@ -156,8 +156,8 @@ func (f *Federation) recordConflict(name, address string, err error) {
 	if len(f.logged) >= maxLogged {
 		clear(f.logged)
 	}
-	if data := err.Error(); !f.logged[data] {
-		f.logged[data] = true
+	if msg := err.Error(); !f.logged[msg] {
+		f.logged[msg] = true
 		f.log.Error("two servers cannot be in one federation", "region", name, "error", withHint(err))
 	}
 	r.conflict, r.conflictTime, r.conflictAddress = err, time.Now(), address

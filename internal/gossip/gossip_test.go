@@ -49,7 +49,7 @@ func startLogged(t *testing.T, c gossip.Config) testPool {
 	select {
 	case <-p.Ready():
 	case err := <-done:
-		t.Fatalf("the pool of %s ended at once: %v", c.Self.Name, err)
+		t.Fatalf("the pool of %s stopped early: %v", c.Self.Name, err)
 	}
 	stopped := false
 	stop := func() {
@@ -79,7 +79,7 @@ func await(t *testing.T, p testPool, desc string, ok func([]gossip.Member) bool)
 		select {
 		case <-changed:
 		case <-deadline:
-			t.Fatalf("%s: members stayed %+v", desc, members)
+			t.Fatalf("timed out waiting for %s; got members %+v", desc, members)
 		}
 	}
 }
@@ -99,7 +99,7 @@ func TestClientFindsItsServer(t *testing.T) {
 	}
 	await(t, client, "client sees the server", func([]gossip.Member) bool { return sees() })
 	if got.Server != "s" || got.Address != "127.0.0.1:7611" || got.Expect != 1 || got.Gossip != server.Address() {
-		t.Errorf("the server is known as %+v", got)
+		t.Errorf("got server %+v, want its announced metadata", got)
 	}
 
 	// A change reaches the other agent.
@@ -116,7 +116,7 @@ func TestClientFindsItsServer(t *testing.T) {
 func TestBothRolesShareAMember(t *testing.T) {
 	both := start(t, gossip.Config{Self: gossip.Member{Name: "a", Region: "eu", Server: "s", Node: "n", Address: "127.0.0.1:1"}})
 	if got := both.Servers(); len(got) != 1 || got[0].Node != sheaf.NodeID("n") {
-		t.Errorf("servers of a lone agent: %+v", got)
+		t.Errorf("lone agent: got servers %+v, want itself", got)
 	}
 }
 
@@ -129,7 +129,7 @@ func TestPoolsAreIsolated(t *testing.T) {
 	same := start(t, gossip.Config{Self: gossip.Member{Name: "z", Region: "eu"}, Key: key, Join: []string{server.Address()}})
 	await(t, same, "the right key joins", func(m []gossip.Member) bool { return len(m) == 2 })
 	if n := len(other.Members()) + len(wrongKey.Members()); n != 2 {
-		t.Errorf("another region or a wrong key joined: %v %v", other.Members(), wrongKey.Members())
+		t.Errorf("got members %v and %v, want no joins from another region or with another key", other.Members(), wrongKey.Members())
 	}
 }
 
@@ -167,8 +167,8 @@ func TestMembersAreJoinedAgain(t *testing.T) {
 	await(t, stays, "both are there", func(m []gossip.Member) bool { return len(m) == 2 })
 	gone.stop()
 	await(t, stays, "one is gone", func(m []gossip.Member) bool { return len(m) == 1 })
-	alive := start(t, gossip.Config{Self: gossip.Member{Name: "a", Region: "eu"}, Bind: address})
-	await(t, alive, "it is found again", func(m []gossip.Member) bool { return len(m) == 2 })
+	restarted := start(t, gossip.Config{Self: gossip.Member{Name: "a", Region: "eu"}, Bind: address})
+	await(t, restarted, "it is found again", func(m []gossip.Member) bool { return len(m) == 2 })
 }
 
 func freeAddress(t *testing.T) string {

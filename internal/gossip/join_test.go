@@ -34,6 +34,6 @@ func TestRejoinAddresses(t *testing.T) {
 	p.lost["old"] = lostMember{address: "127.0.0.1:5", since: time.Now().Add(-2 * rejoinTTL)}
 	check("one was lost long ago", "127.0.0.1:3")
 	if len(p.lost) != 0 {
-		t.Errorf("%v are still looked for", p.lost)
+		t.Errorf("got lost members %v, want none", p.lost)
 	}
 }

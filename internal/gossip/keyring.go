@@ -68,11 +68,15 @@ func (p *Pool) KeyIDs() (ids []string, primary string) {
 	if p.conf.Keyring == nil {
 		return nil, ""
 	}
+	return slices.Sorted(slices.Values(p.keyIDs())), KeyID(p.conf.Keyring.GetPrimaryKey())
+}
+
+// keyIDs returns the IDs of the installed keys, the primary one first. The caller must hold p.keyringMu.
+func (p *Pool) keyIDs() (ids []string) {
 	for _, key := range p.conf.Keyring.GetKeys() {
 		ids = append(ids, KeyID(key))
 	}
-	slices.Sort(ids)
-	return ids, KeyID(p.conf.Keyring.GetPrimaryKey())
+	return ids
 }
 
 // InstallKey adds a key for decryption. Adding an existing key is not an error.
@@ -110,7 +114,7 @@ func (p *Pool) RemoveKey(id string) error {
 	})
 }
 
-// key returns the installed key with an ID. The caller must hold p.keyring.
+// key returns the installed key with an ID. The caller must hold p.keyringMu.
 func (p *Pool) key(id string) []byte {
 	for _, key := range p.conf.Keyring.GetKeys() {
 		if KeyID(key) == id {
@@ -146,11 +150,7 @@ func (p *Pool) changeKeys(change func(*memberlist.Keyring) error) error {
 		}
 		return err
 	}
-	ids := make([]string, 0, maxKeys)
-	for _, key := range ring.GetKeys() {
-		ids = append(ids, KeyID(key))
-	}
-	p.log.Info("gossip keys changed", "keys", ids, "primary", KeyID(ring.GetPrimaryKey()))
+	p.log.Info("gossip keys changed", "keys", p.keyIDs(), "primary", KeyID(ring.GetPrimaryKey()))
 	return nil
 }
 
@@ -167,11 +167,10 @@ func (p *Pool) saveKeys() error {
 	if err != nil {
 		return fmt.Errorf("encode the gossip keyring: %w", err)
 	}
-	dir := filepath.Dir(p.keyringFile)
-	if err := durable.MkdirAll(dir, 0o700); err != nil {
-		return fmt.Errorf("save the gossip keyring: %w", err)
+	if err = durable.MkdirAll(filepath.Dir(p.keyringFile), 0o700); err == nil {
+		err = durable.WriteFile(p.keyringFile, append(b, '\n'))
 	}
-	if err := durable.WriteFile(p.keyringFile, append(b, '\n')); err != nil {
+	if err != nil {
 		return fmt.Errorf("save the gossip keyring: %w", err)
 	}
 	return nil

@@ -53,14 +53,14 @@ func TestRotation(t *testing.T) {
 		must(t, "install", p.InstallKey(newer))
 		must(t, "install again", p.InstallKey(newer))
 		if sheaf.ClassOf(p.RemoveKey(oldID)) != sheaf.Conflict {
-			t.Error("the key in use was removed")
+			t.Error("removing the primary key: want class conflict")
 		}
 		if sheaf.ClassOf(p.UseKey("ffffffffffff")) != sheaf.NotFound {
-			t.Error("a key that nobody has was used")
+			t.Error("using an unknown key: want class not found")
 		}
 		must(t, "use", p.UseKey(newID))
 		if got := keys(p.Pool); got != newID+" "+oldID {
-			t.Errorf("keys after use: %s", got)
+			t.Errorf("after UseKey: got keys %s, want the new and the old one", got)
 		}
 	}
 
@@ -73,7 +73,7 @@ func TestRotation(t *testing.T) {
 	await(t, b, "b joins with the new key", func(m []gossip.Member) bool { return len(m) == 2 })
 	must(t, "remove", b.RemoveKey(oldID))
 	if got := keys(b.Pool); got != newID {
-		t.Errorf("keys at the end: %s", got)
+		t.Errorf("after rotation: got keys %s, want %s", got, newID)
 	}
 	info, err := os.Stat(file)
 	must(t, "stat", err)
@@ -81,7 +81,7 @@ func TestRotation(t *testing.T) {
 	must(t, "read", err)
 	if info.Mode().Perm() != 0o600 || !strings.Contains(string(s), base64.StdEncoding.EncodeToString(newer)) ||
 		strings.Contains(string(s), base64.StdEncoding.EncodeToString(older)) {
-		t.Errorf("the keyring is kept as %v\n%s", info.Mode(), s)
+		t.Errorf("want a private file with only the new key, got %v\n%s", info.Mode(), s)
 	}
 }
 
@@ -105,7 +105,7 @@ func TestKeyringSaveFailure(t *testing.T) {
 		"remove":  func() error { return p.RemoveKey(gossip.KeyID(second)) },
 	} {
 		if err := change(); err == nil || keys(p) != before {
-			t.Errorf("%s: %v; the keys are %s, and were %s", desc, err, keys(p), before)
+			t.Errorf("%s: got %v and keys %s, want an error and %s", desc, err, keys(p), before)
 		}
 	}
 }
@@ -122,13 +122,13 @@ func TestKeyringRejectsInvalidChanges(t *testing.T) {
 		_, err := gossip.New(gossip.Config{Self: gossip.Member{Name: "a"}, Bind: "127.0.0.1:0", Key: newKey(t), KeyringFile: file,
 			Logger: quiet})
 		if sheaf.ClassOf(err) != sheaf.Invalid || !strings.Contains(err.Error(), file) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: got %v, want class invalid with the path", name, err)
 		}
 	}
 	open, err := gossip.New(gossip.Config{Self: gossip.Member{Name: "a"}, Bind: "127.0.0.1:0", Logger: quiet})
 	must(t, "new", err)
 	if sheaf.ClassOf(open.InstallKey(newKey(t))) != sheaf.Conflict {
-		t.Error("a key was installed where nothing is encrypted")
+		t.Error("installing a key without encryption: want class conflict")
 	}
 	full, err := gossip.New(gossip.Config{Self: gossip.Member{Name: "a"}, Bind: "127.0.0.1:0", Key: newKey(t), Logger: quiet})
 	must(t, "new", err)
@@ -136,11 +136,11 @@ func TestKeyringRejectsInvalidChanges(t *testing.T) {
 		err = full.InstallKey(newKey(t))
 	}
 	if ids, _ := full.KeyIDs(); len(ids) != 8 {
-		t.Errorf("%d keys fit: %v", len(ids), err)
+		t.Errorf("got %d keys, %v, want 8", len(ids), err)
 	}
 	for _, s := range []string{"", "short", "c2hvcnQ=", strings.Repeat("A", 48), "%%%%"} {
 		if _, err := gossip.ParseKey(s); err == nil {
-			t.Errorf("%q passed for a key", s)
+			t.Errorf("%q: got a key, want an error", s)
 		}
 	}
 }
@@ -190,7 +190,7 @@ func TestJoinLogsFailureReason(t *testing.T) {
 			select {
 			case <-log.more:
 			case <-deadline:
-				t.Fatalf("%s: the join says %s", c.name, log.text.String())
+				t.Fatalf("%s: want the reason in the log, got %s", c.name, log.text.String())
 			}
 		}
 	}

@@ -33,10 +33,10 @@ func TestClustersAreIsolated(t *testing.T) {
 	await(t, client, "the client is in its own cluster", func(m []gossip.Member) bool { return len(m) == 2 })
 	<-client.Tried()
 	if got := names(client.Servers()); !slices.Equal(got, []string{"s@A"}) {
-		t.Errorf("the client of A knows the servers %v", got)
+		t.Errorf("client of A: got servers %v, want s@A", got)
 	}
 	if got := names(servers[1].Members()); !slices.Equal(got, []string{"s@B"}) {
-		t.Errorf("B has the members %v", got)
+		t.Errorf("B: got members %v, want s@B", got)
 	}
 
 	// A new agent has no cluster yet. It sees both clusters, but does not connect them.
@@ -52,7 +52,7 @@ func TestClustersAreIsolated(t *testing.T) {
 	})
 	for _, m := range servers[1].Members() {
 		if m.Name == "client" {
-			t.Error("B has got to know A's client")
+			t.Error("B: got A's client as a member, want it rejected")
 		}
 	}
 }
@@ -64,7 +64,7 @@ func TestOnlyForeignServersRespond(t *testing.T) {
 	p := start(t, gossip.Config{Self: gossip.Member{Name: "c", Region: "eu", Cluster: "A"}, Join: []string{other.Address(), nobody}})
 	<-p.Tried()
 	if got := names(p.Strangers()); len(p.Servers()) != 0 || !slices.Equal(got, []string{"s@B"}) {
-		t.Errorf("servers %v, strangers %v", p.Servers(), got)
+		t.Errorf("got servers %v and foreign servers %v, want none and s@B", p.Servers(), got)
 	}
 	if got := p.Silent(t.Context()); !slices.Equal(got, []string{nobody}) {
 		t.Errorf("%v are silent, want %s", got, nobody)
@@ -72,6 +72,6 @@ func TestOnlyForeignServersRespond(t *testing.T) {
 	start(t, gossip.Config{Self: gossip.Member{Name: "t", Region: "eu", Server: "t", Cluster: "A"}, Bind: nobody})
 	await(t, p, "the late server is found", func(m []gossip.Member) bool { return len(m) == 2 })
 	if got := p.Silent(t.Context()); len(got) != 0 {
-		t.Errorf("%v are silent, though all have answered", got)
+		t.Errorf("got unresponsive addresses %v, want none", got)
 	}
 }

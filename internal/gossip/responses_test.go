@@ -103,13 +103,13 @@ func TestJoiningThroughLoadBalancer(t *testing.T) {
 		server, serverList := member(t, name)
 		vip.lead(server.Address())
 		if got := client.rejoinAddresses(t.Context(), client.address); !slices.Contains(got, address) {
-			t.Fatalf("before %s answers, %v are absent", name, got)
+			t.Fatalf("before %s responds: got rejoin addresses %v, want the load balancer", name, got)
 		}
 		if _, err := client.joinOne(list, address); err != nil {
 			t.Fatal(err)
 		}
 		if got := client.rejoinAddresses(t.Context(), client.address); slices.Contains(got, address) {
-			t.Errorf("%s answered and is alive, and still %v are joined again", name, got)
+			t.Errorf("%s responded and is alive: got rejoin addresses %v, want them without the load balancer", name, got)
 		}
 		if err := serverList.Leave(time.Minute); err != nil {
 			t.Fatal(err)
@@ -130,7 +130,7 @@ func awaitGone(t *testing.T, p *Pool, name string) {
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			t.Fatalf("%s is still there", name)
+			t.Fatalf("timed out waiting for %s to leave", name)
 		}
 	}
 }
@@ -146,10 +146,10 @@ func TestJoiningItselfThroughLoadBalancer(t *testing.T) {
 		t.Fatal(err)
 	}
 	if p.responder != "server" {
-		t.Errorf("%q answered", p.responder)
+		t.Errorf("got responder %q, want server", p.responder)
 	}
 	if got := p.rejoinAddresses(t.Context(), p.address); !slices.Equal(got, []string{address}) {
-		t.Errorf("while it is alone, %v are absent", got)
+		t.Errorf("while alone: got rejoin addresses %v, want the load balancer", got)
 	}
 	p.setMember("client", Member{Gossip: "127.0.0.1:1"}, true)
 	now := time.Now()
@@ -157,11 +157,11 @@ func TestJoiningItselfThroughLoadBalancer(t *testing.T) {
 	for range 9 {
 		p.recordResponse(address, "server", now)
 		if !p.isCovered(address, now) || p.isCovered(address, now.Add(maxRejoinBackoff)) {
-			t.Errorf("after %v: it is tried at once or never", delays)
+			t.Errorf("after %v: want a retry only after the backoff", delays)
 		}
 		delays = append(delays, p.responses[address].backoff)
 	}
 	if delays[0] < rejoinInterval || !slices.IsSorted(delays) || delays[8] != maxRejoinBackoff {
-		t.Errorf("the pauses are %v", delays)
+		t.Errorf("got delays %v, want them to grow from rejoinInterval to maxRejoinBackoff", delays)
 	}
 }

@@ -13,7 +13,7 @@ func TestFindLeaks(t *testing.T) {
 		<-end
 	}()
 	if err := findLeaks(0); err == nil {
-		t.Error("a goroutine that waits for ever was not found")
+		t.Error("got no leak, want the blocked goroutine")
 	}
 	time.AfterFunc(2*time.Second, func() { close(end) }) // longer than goleak waits
 	if err := findLeaks(exitTimeout); err != nil {

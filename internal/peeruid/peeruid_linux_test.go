@@ -177,12 +177,12 @@ func TestClosed(t *testing.T) {
 			defer l.Close()
 		}
 		if uid, err := Of(conn); !errors.Is(err, ErrUnknown) {
-			t.Errorf("closed, by a reset %v: user %d, %v", reset, uid, err)
+			t.Errorf("closed (reset %v): got user %d, %v, want ErrUnknown", reset, uid, err)
 		}
 		local, _ := toAddrPort(conn.LocalAddr())
 		peer, _ := toAddrPort(conn.RemoteAddr())
 		if s, err := searchProc(addrPair{local: peer, peer: local}); err == nil && s.inode != 0 {
-			t.Errorf("closed, by a reset %v: /proc has %+v", reset, s)
+			t.Errorf("closed (reset %v): got %+v from /proc, want no inode", reset, s)
 		}
 	}
 }
@@ -191,7 +191,7 @@ func TestClosed(t *testing.T) {
 func TestFromAnotherNetwork(t *testing.T) {
 	p := addrPair{local: netip.MustParseAddrPort("192.0.2.1:1000"), peer: netip.MustParseAddrPort("127.0.0.1:7610")}
 	if s, err := findSocket(p); !errors.Is(err, ErrUnknown) {
-		t.Errorf("%+v, %v", s, err)
+		t.Errorf("got %+v, %v, want ErrUnknown", s, err)
 	}
 }
 
@@ -211,7 +211,7 @@ func printOwners() error {
 	}
 }
 
-// TestInUserNamespace: in a container with users of its own, a program tells its own root from all users outside, which
+// TestInUserNamespace: in a container with users of its own, a program distinguishes its own root from all users outside, which
 // have no ID there.
 func TestInUserNamespace(t *testing.T) {
 	cmd := exec.Command("/proc/self/exe")
@@ -232,7 +232,7 @@ func TestInUserNamespace(t *testing.T) {
 	}()
 	lines := bufio.NewScanner(out)
 	if !lines.Scan() {
-		t.Fatal("it does not listen")
+		t.Fatal("got no address from the listener, want one")
 	}
 	addr, err := net.ResolveTCPAddr("tcp", lines.Text())
 	if err != nil {

@@ -159,9 +159,6 @@ func (k *Keys) Verify(chain []*x509.Certificate, usage x509.ExtKeyUsage) (Identi
 }
 
 func verify(chain []*x509.Certificate, roots *x509.CertPool, now time.Time, usage x509.ExtKeyUsage) (Identity, error) {
-	if len(chain) == 0 {
-		return Identity{}, errors.New("no certificate was presented")
-	}
 	if _, err := verifyChains(chain, roots, now, usage); err != nil {
 		return Identity{}, err
 	}

@@ -63,22 +63,22 @@ func TestCertificates(t *testing.T) {
 	a := pkitest.New(t)
 	ca := parse(t, a.Pair())
 	if !ca.IsCA || !ca.MaxPathLenZero || ca.MaxPathLen != 0 || ca.KeyUsage&x509.KeyUsageCertSign == 0 {
-		t.Errorf("the authority is not constrained: %+v", ca)
+		t.Errorf("got %+v, want a CA that can sign only leaves", ca)
 	}
 	for role, serves := range map[pki.Role]bool{pki.Server: true, pki.Client: true, pki.CLI: false} {
 		id := pki.Identity{Role: role, Region: "eu", Name: "n1"}
 		cert := parse(t, a.Issue(id, time.Now()))
 		if got, err := pki.IdentityOf(cert); err != nil || got != id {
-			t.Errorf("%s: identity %v, %v", role, got, err)
+			t.Errorf("%s: got identity %v, %v, want %v", role, got, err, id)
 		}
 		if cert.IsCA || cert.KeyUsage != x509.KeyUsageDigitalSignature {
-			t.Errorf("%s: its certificate can sign others", role)
+			t.Errorf("%s: got a certificate that can sign, want a leaf", role)
 		}
 		roots := x509.NewCertPool()
 		roots.AddCert(ca)
 		_, err := cert.Verify(x509.VerifyOptions{Roots: roots, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}})
 		if (err == nil) != serves {
-			t.Errorf("%s: good for serving: %v", role, err)
+			t.Errorf("%s: verify for serving: got %v, want valid %t", role, err, serves)
 		}
 		if err := cert.VerifyHostname("127.0.0.1"); err != nil {
 			t.Errorf("%s: HTTPS on loopback: %v", role, err)
@@ -122,15 +122,15 @@ func TestIssueRejects(t *testing.T) {
 		r := good
 		change(&r)
 		if _, err := pki.Issue(a.Pair(), r, time.Now()); sheaf.ClassOf(err) != sheaf.Invalid {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: got %v, want class invalid", name, err)
 		}
 	}
 	if _, err := pki.Issue(a.Issue(good.Identity, time.Now()), good, time.Now()); sheaf.ClassOf(err) != sheaf.Invalid {
-		t.Errorf("signed by one who is no authority: %v", err)
+		t.Errorf("issuer is not a CA: got %v, want class invalid", err)
 	}
 	mixed := pki.Pair{Cert: a.Pair().Cert, Key: pkitest.New(t).Pair().Key}
 	if _, err := pki.Issue(mixed, good, time.Now()); sheaf.ClassOf(err) != sheaf.Invalid {
-		t.Errorf("signed with another's key: %v", err)
+		t.Errorf("mismatched key: got %v, want class invalid", err)
 	}
 }
 
@@ -159,7 +159,7 @@ func TestVerify(t *testing.T) {
 	}
 	cli := parse(t, a.Issue(pki.Identity{Role: pki.CLI, Region: "eu", Name: "jane"}, now))
 	if _, err := keys.Verify([]*x509.Certificate{cli}, x509.ExtKeyUsageServerAuth); err == nil {
-		t.Error("a person's certificate passed for a server's")
+		t.Error("CLI certificate as a server's: got no error, want one")
 	}
 }
 
@@ -184,7 +184,7 @@ func TestLoadKeysErrors(t *testing.T) {
 		change(&f)
 		_, err := pki.LoadKeys(f)
 		if sheaf.ClassOf(err) != sheaf.Invalid {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: got %v, want class invalid", name, err)
 		}
 	}
 }
@@ -198,7 +198,7 @@ func TestCertificateNotValidNow(t *testing.T) {
 		f := a.Files(id)
 		overwrite(t, &f, a.Issue(id, from))
 		if _, err := pki.LoadKeys(f); sheaf.ClassOf(err) != sheaf.Unavailable || !strings.Contains(err.Error(), f.Cert) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: got %v, want class unavailable with the path", name, err)
 		}
 	}
 }
@@ -226,38 +226,38 @@ func TestReload(t *testing.T) {
 		t.Fatal(err)
 	}
 	if changed, err := keys.Reload(); changed || err != nil {
-		t.Errorf("reload of the same: %v, %v", changed, err)
+		t.Errorf("reload of unchanged files: got %v, %v, want no change", changed, err)
 	}
 	first := keys.Certificate()
 
 	put(t, f.Cert, []byte("half written"))
 	if changed, err := keys.Reload(); changed || err == nil || keys.Certificate() != first {
-		t.Errorf("reload of a broken file: %v, %v", changed, err)
+		t.Errorf("reload of a corrupt file: got %v, %v, want an error and the old certificate", changed, err)
 	}
 	overwrite(t, &f, a.Issue(pki.Identity{Role: pki.Server, Region: "eu", Name: "s2"}, time.Now()))
 	if _, err := keys.Reload(); sheaf.ClassOf(err) != sheaf.Conflict || keys.Certificate() != first {
-		t.Errorf("reload as another: %v", err)
+		t.Errorf("reload with another identity: got %v, want class conflict and the old certificate", err)
 	}
 	overwrite(t, &f, a.Issue(id, time.Now()))
 	if changed, err := keys.Reload(); !changed || err != nil || keys.Certificate() == first {
-		t.Errorf("reload of a new certificate: %v, %v", changed, err)
+		t.Errorf("reload of a new certificate: got %v, %v, want a change", changed, err)
 	}
 
 	// Both CAs are trusted while the certificates are replaced one by one.
 	foreign := []*x509.Certificate{parse(t, next.Issue(id, time.Now()))}
 	if _, err := keys.Verify(foreign, x509.ExtKeyUsageClientAuth); err == nil {
-		t.Error("the next authority is trusted already")
+		t.Error("the next CA is trusted before the reload, want an error")
 	}
 	put(t, f.CA, append(a.Pair().Cert, next.Pair().Cert...))
 	if changed, err := keys.Reload(); !changed || err != nil {
-		t.Errorf("reload with two authorities: %v, %v", changed, err)
+		t.Errorf("reload with two CAs: got %v, %v, want a change", changed, err)
 	}
 	if _, err := keys.Verify(foreign, x509.ExtKeyUsageClientAuth); err != nil {
 		t.Errorf("the next authority: %v", err)
 	}
 }
 
-// TestTrust: the CAs of other clusters are told apart, and replaced while agents run.
+// TestTrust: the CAs of other clusters are distinguished, and replaced while agents run.
 func TestTrust(t *testing.T) {
 	own, other, next := pkitest.New(t), pkitest.New(t), pkitest.New(t)
 	file := t.TempDir() + "/regions.pem"
@@ -272,38 +272,38 @@ func TestTrust(t *testing.T) {
 	}
 	local, err := verify(own)
 	if err != nil || local.Identity != id || len(trust.OwnCAIDs()) != 1 || local.CAID != trust.OwnCAIDs()[0] {
-		t.Errorf("a server of the own cluster: %+v, %v", local, err)
+		t.Errorf("server of this cluster: got %+v, %v, want its identity and CA", local, err)
 	}
 	remote, err := verify(other)
 	if err != nil || remote.Identity != id || remote.CAID == local.CAID {
-		t.Errorf("a server of another cluster: %+v, %v", remote, err)
+		t.Errorf("server of another cluster: got %+v, %v, want its identity and another CA", remote, err)
 	}
 	if _, err := verify(next); err == nil {
-		t.Error("an authority that is not in the file is trusted")
+		t.Error("CA that is not in the file: got no error, want one")
 	}
 	if _, err := trust.Verify(nil, x509.ExtKeyUsageClientAuth); err == nil {
-		t.Error("no certificate is trusted")
+		t.Error("empty chain: got no error, want one")
 	}
 	put(t, file, []byte("half written"))
 	if changed, err := trust.Reload(); changed || sheaf.ClassOf(err) != sheaf.Invalid {
-		t.Errorf("reload of a broken file: %v, %v", changed, err)
+		t.Errorf("reload of a corrupt file: got %v, %v, want class invalid", changed, err)
 	}
 	put(t, file, next.Issue(id, time.Now()).Cert)
 	if changed, err := trust.Reload(); changed || sheaf.ClassOf(err) != sheaf.Invalid {
-		t.Errorf("reload of a server's certificate: %v, %v", changed, err)
+		t.Errorf("reload of a leaf certificate: got %v, %v, want class invalid", changed, err)
 	}
 	if _, err := verify(other); err != nil {
 		t.Errorf("after a failed reload: %v", err)
 	}
 	put(t, file, next.Pair().Cert)
 	if changed, err := trust.Reload(); !changed || err != nil {
-		t.Errorf("reload of another authority: %v, %v", changed, err)
+		t.Errorf("reload of another CA: got %v, %v, want a change", changed, err)
 	}
 	if _, err := verify(next); err != nil {
 		t.Errorf("the new authority: %v", err)
 	}
 	if _, err := verify(other); err == nil {
-		t.Error("the old authority is still trusted")
+		t.Error("old CA: got no error, want one")
 	}
 }
 
@@ -321,7 +321,7 @@ func TestPrivateKeys(t *testing.T) {
 				t.Fatal(err)
 			}
 			if changed, err := k.Reload(); changed || err != nil {
-				t.Errorf("reloaded: %v, %v", changed, err)
+				t.Errorf("reload: got %v, %v, want no change", changed, err)
 			}
 			keys = append(keys, k)
 		}
@@ -330,13 +330,13 @@ func TestPrivateKeys(t *testing.T) {
 		for j, other := range keys {
 			id, err := k.Verify([]*x509.Certificate{other.Certificate().Leaf}, x509.ExtKeyUsageServerAuth)
 			if own := i/2 == j/2; own != (err == nil) || own && id != other.Identity() {
-				t.Errorf("%d takes %d for %s, %v", i, j, id, err)
+				t.Errorf("%d verifies %d: got %s, %v, want trusted %t", i, j, id, err, own)
 			}
 		}
 		for _, years := range []int{-10, 10} {
 			if when, leaf := time.Now().AddDate(years, 0, 0), k.Certificate().Leaf; when.Before(leaf.NotBefore) ||
 				when.After(leaf.NotAfter) {
-				t.Errorf("valid from %s to %s", leaf.NotBefore, leaf.NotAfter)
+				t.Errorf("got validity %s to %s, want it to include %s", leaf.NotBefore, leaf.NotAfter, when)
 			}
 		}
 	}

@@ -88,13 +88,7 @@ func (t *Trust) OwnCAIDs() []string {
 // Verify checks another party's certificate chain, leaf first, and returns its holder. The certificate must allow the
 // given usage.
 func (t *Trust) Verify(chain []*x509.Certificate, usage x509.ExtKeyUsage) (Holder, error) {
-	if len(chain) == 0 {
-		return Holder{}, errors.New("no certificate was presented")
-	}
-	roots := x509.NewCertPool()
-	for _, c := range t.own.material.Load().cas {
-		roots.AddCert(c)
-	}
+	roots := t.own.material.Load().roots.Clone()
 	for _, c := range t.foreign.Load().certs {
 		roots.AddCert(c)
 	}
@@ -119,6 +113,9 @@ func caID(c *x509.Certificate) string {
 
 // verifyChains returns the chains from a certificate, the first of a list, to the trusted CAs.
 func verifyChains(list []*x509.Certificate, roots *x509.CertPool, now time.Time, usage x509.ExtKeyUsage) ([][]*x509.Certificate, error) {
+	if len(list) == 0 {
+		return nil, errors.New("no certificate was presented")
+	}
 	intermediates := x509.NewCertPool()
 	for _, c := range list[1:] {
 		intermediates.AddCert(c)

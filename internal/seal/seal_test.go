@@ -24,36 +24,36 @@ func TestSeal(t *testing.T) {
 	value := []byte("correct horse battery staple")
 	sealed := old.Seal("ns/name", value)
 	if len(sealed) != len(value)+Overhead || bytes.Contains(sealed, value[:8]) {
-		t.Fatalf("sealed is %d bytes: %q", len(sealed), sealed)
+		t.Fatalf("got %d sealed bytes %q, want the overhead and no plaintext", len(sealed), sealed)
 	}
 	if again := old.Seal("ns/name", value); bytes.Equal(again, sealed) {
-		t.Error("two sealings are the same")
+		t.Error("got the same ciphertext twice, want different nonces")
 	}
 	for _, k := range []*Keys{old, both} {
 		if got, err := k.Open("ns/name", sealed); err != nil || !bytes.Equal(got, value) {
-			t.Errorf("opened is %q, %v", got, err)
+			t.Errorf("got %q, %v, want %q", got, err, value)
 		}
 	}
 	if _, err := other.Open("ns/name", sealed); !errors.Is(err, ErrNoKey) {
-		t.Errorf("without its key: %v", err)
+		t.Errorf("without its key: got %v, want ErrNoKey", err)
 	}
 	if _, err := old.Open("ns/other", sealed); !errors.Is(err, ErrCorrupt) {
-		t.Errorf("under another name: %v", err)
+		t.Errorf("with another label: got %v, want ErrCorrupt", err)
 	}
 	for i := range sealed {
 		bad := bytes.Clone(sealed)
 		bad[i] ^= 1
 		if _, err := old.Open("ns/name", bad); err == nil {
-			t.Errorf("byte %d may be flipped", i)
+			t.Errorf("byte %d flipped: got no error, want one", i)
 		}
 	}
 	for n := range len(sealed) {
 		if _, err := old.Open("ns/name", sealed[:n]); err == nil {
-			t.Errorf("%d bytes of it open", n)
+			t.Errorf("truncated to %d bytes: got no error, want one", n)
 		}
 	}
 	if KeyOf(sealed) != old.Newest() || KeyOf(both.Seal("x", value)) != other.Newest() || KeyOf([]byte("x")) != "" {
-		t.Error("keys are named otherwise")
+		t.Error("got unexpected key IDs, want that of the sealing key")
 	}
 }
 
@@ -65,20 +65,20 @@ func TestKeyFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
-		t.Errorf("the file made is %v, %v", info.Mode(), err)
+		t.Errorf("got a key file with mode %v, %v, want 0600", info.Mode(), err)
 	}
 	again, err := LoadOrMake(path)
 	if err != nil || again.Newest() != created.Newest() {
-		t.Errorf("a second start has another key: %v", err)
+		t.Errorf("second start: got another key, %v, want the same", err)
 	}
 	if left, err := filepath.Glob(filepath.Join(dir, "server", ".key-*")); err != nil || len(left) > 0 {
-		t.Errorf("left behind: %v %v", left, err)
+		t.Errorf("got leftover files %v, %v, want none", left, err)
 	}
 	if err := os.Chmod(path, 0o640); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := LoadOrMake(path); err == nil || !strings.Contains(err.Error(), "other users can read it") {
-		t.Errorf("a key that the group can read: %v", err)
+		t.Errorf("group-readable key: got %v, want an error about its mode", err)
 	}
 	good := NewKey()
 	for name, data := range map[string]string{
@@ -95,13 +95,13 @@ func TestKeyFiles(t *testing.T) {
 		}
 		_, err := Load(path)
 		if err == nil {
-			t.Errorf("%s: it is taken", name)
+			t.Errorf("%s: got no error, want one", name)
 		} else if strings.Contains(err.Error(), good[:16]) {
-			t.Errorf("%s: the error shows the key: %v", name, err)
+			t.Errorf("%s: got %v, want an error without the key", name, err)
 		}
 	}
 	if _, err := Load(filepath.Join(dir, "nowhere")); err == nil || !strings.Contains(err.Error(), "nowhere") {
-		t.Errorf("no file: %v", err)
+		t.Errorf("missing file: got %v, want an error with its path", err)
 	}
 }
 
@@ -114,7 +114,7 @@ func FuzzOpen(f *testing.F) {
 	f.Add([]byte{})
 	f.Fuzz(func(t *testing.T, sealed []byte) {
 		if got, err := k.Open("b", sealed); err == nil {
-			t.Errorf("%x opens to %q", sealed, got)
+			t.Errorf("%x: got %q, want an error", sealed, got)
 		}
 	})
 }

@@ -79,7 +79,7 @@ func TestMuxRoutesByProtocol(t *testing.T) {
 	defer accepted.Close()
 	got := make([]byte, 2)
 	if _, err := io.ReadFull(accepted, got); err != nil || string(got) != "xy" {
-		t.Errorf("raft side read %q, %v: the first byte must be consumed and no other", got, err)
+		t.Errorf("raft side: got %q, %v, want xy without the protocol byte", got, err)
 	}
 }
 
@@ -90,7 +90,7 @@ func TestMuxClosesUnknownProtocols(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := c.Read(make([]byte, 1)); err == nil {
-		t.Error("a connection of no known protocol was answered")
+		t.Error("unknown protocol: got a response, want the connection closed")
 	}
 }
 
@@ -127,6 +127,6 @@ func TestMuxListenerCloses(t *testing.T) {
 	c := dial(t, mux)
 	c.Write([]byte{wire.RaftByte})
 	if _, err := c.Read(make([]byte, 1)); err == nil {
-		t.Error("a connection for a closed listener was kept")
+		t.Error("closed listener: got an open connection, want it closed")
 	}
 }

@@ -30,10 +30,10 @@ func startSecure(t *testing.T, keys *pki.Keys) (*wire.Mux, <-chan error) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	onReject := make(chan error, 1024)
+	rejections := make(chan error, 1024)
 	mux := wire.NewTLSMux(l, keys, func(_ net.Addr, err error) {
 		select {
-		case onReject <- err:
+		case rejections <- err:
 		default:
 		}
 	})
@@ -46,7 +46,7 @@ func startSecure(t *testing.T, keys *pki.Keys) (*wire.Mux, <-chan error) {
 			t.Errorf("Run: %v", err)
 		}
 	})
-	return mux, onReject
+	return mux, rejections
 }
 
 // serveAll serves every service without implementing it: accepted callers get Unimplemented.
@@ -146,21 +146,21 @@ func TestEveryMethodRejectsUnauthorizedRoles(t *testing.T) {
 			for j := range s.Methods().Len() {
 				seen++
 				method := "/" + string(s.FullName()) + "/" + string(s.Methods().Get(j).Name())
-				verify := codes.Unimplemented
+				want := codes.Unimplemented
 				switch {
 				case c.refusal == codes.OK && ofRegions(s):
-					verify = codes.PermissionDenied
+					want = codes.PermissionDenied
 				case !c.may(method):
-					verify = c.refusal
+					want = c.refusal
 				}
-				if err := call(t, conn, method); status.Code(err) != verify {
-					t.Errorf("%s calls %s: %v; want %v", c.name, method, err, verify)
+				if err := call(t, conn, method); status.Code(err) != want {
+					t.Errorf("%s calls %s: %v; want %v", c.name, method, err, want)
 				}
 			}
 		}
 		conn.Close()
 		if seen < 14 {
-			t.Fatalf("saw only %d methods", seen)
+			t.Fatalf("got %d methods, want at least 14", seen)
 		}
 	}
 }
@@ -178,12 +178,12 @@ func TestPlainTextLetsEverybodyCall(t *testing.T) {
 	for i := range services.Len() {
 		for j := range services.Get(i).Methods().Len() {
 			method := "/" + string(services.Get(i).FullName()) + "/" + string(services.Get(i).Methods().Get(j).Name())
-			verify := codes.Unimplemented
+			want := codes.Unimplemented
 			if ofRegions(services.Get(i)) {
-				verify = codes.PermissionDenied
+				want = codes.PermissionDenied
 			}
-			if err := call(t, conn, method); status.Code(err) != verify {
-				t.Errorf("%s: %v", method, err)
+			if err := call(t, conn, method); status.Code(err) != want {
+				t.Errorf("%s: got %v, want %v", method, err, want)
 			}
 		}
 	}
@@ -206,7 +206,7 @@ func TestMethodWithoutRow(t *testing.T) {
 	}
 	defer conn.Close()
 	if err := call(t, conn, "/new.Service/Do"); status.Code(err) != codes.PermissionDenied || handled {
-		t.Errorf("a method without a row: %v, handled: %v", err, handled)
+		t.Errorf("method without a row: got %v and handled %v, want permission denied", err, handled)
 	}
 }
 
@@ -232,11 +232,11 @@ func TestPeerIdentity(t *testing.T) {
 	if _, err := wire.NewServersClient(conn).Register(t.Context(), &wire.RegisterRequest{}); err != nil {
 		t.Fatal(err)
 	}
-	if verify := (pki.Identity{Role: pki.Client, Region: "eu", Name: "c1"}); !known || caller != verify {
-		t.Errorf("the caller is %v, %v; want %v", caller, known, verify)
+	if want := (pki.Identity{Role: pki.Client, Region: "eu", Name: "c1"}); !known || caller != want {
+		t.Errorf("the caller is %v, %v; want %v", caller, known, want)
 	}
 	if _, known := wire.PeerOf(t.Context()); known {
-		t.Error("somebody is known where there is no call")
+		t.Error("got an identity outside a call, want none")
 	}
 }
 
@@ -266,12 +266,12 @@ func TestDialersVerifyPeer(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		verify := codes.Unavailable
+		want := codes.Unavailable
 		if c.good {
-			verify = codes.Unimplemented
+			want = codes.Unimplemented
 		}
-		if err := call(t, conn, wire.Servers_Register_FullMethodName); status.Code(err) != verify {
-			t.Errorf("%s: %v; want %v", c.name, err, verify)
+		if err := call(t, conn, wire.Servers_Register_FullMethodName); status.Code(err) != want {
+			t.Errorf("%s: %v; want %v", c.name, err, want)
 		}
 		conn.Close()
 	}
@@ -282,7 +282,7 @@ func TestServerTLSRequiresServer(t *testing.T) {
 	a := pkitest.New(t)
 	dialer := wire.Dialer{Keys: a.Keys(pki.Client, "eu", "c1")}
 	if (wire.Dialer{}).ServerTLS() != nil {
-		t.Error("plain text has TLS")
+		t.Error("dialer without keys: got a TLS config, want nil")
 	}
 	for _, c := range []struct {
 		keys *pki.Keys
@@ -305,7 +305,7 @@ func TestServerTLSRequiresServer(t *testing.T) {
 		}()
 		conn, err := tls.Dial("tcp", l.Addr().String(), dialer.ServerTLS())
 		if (err == nil) != c.good {
-			t.Errorf("HTTPS to %s: %v", c.keys.Identity(), err)
+			t.Errorf("HTTPS to %s: got %v, want accepted %t", c.keys.Identity(), err, c.good)
 		}
 		if err == nil {
 			conn.Close()
@@ -317,7 +317,7 @@ func TestServerTLSRequiresServer(t *testing.T) {
 
 func TestOnlyServersSpeakRaft(t *testing.T) {
 	a := pkitest.New(t)
-	mux, onReject := startSecure(t, a.Keys(pki.Server, "eu", "s1"))
+	mux, rejections := startSecure(t, a.Keys(pki.Server, "eu", "s1"))
 	address := mux.Addr().String()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -325,20 +325,20 @@ func TestOnlyServersSpeakRaft(t *testing.T) {
 	// In TLS 1.3 the dialer's handshake ends before the server has checked the certificate.
 	if conn, err := (wire.Dialer{Keys: a.Keys(pki.Client, "eu", "c1")}).Raft(ctx, address); err == nil {
 		if _, err := conn.Read(make([]byte, 1)); err == nil {
-			t.Error("a client was answered by raft")
+			t.Error("client on raft: got a response, want an error")
 		}
 		conn.Close()
 	}
 	select {
-	case err := <-onReject:
+	case err := <-rejections:
 		if !strings.Contains(err.Error(), "only servers may use raft") {
-			t.Errorf("refused with %v", err)
+			t.Errorf("got rejection %v, want one about the role", err)
 		}
 	case <-ctx.Done():
-		t.Fatal("the client was not refused")
+		t.Fatal("timed out waiting for the client's rejection")
 	}
 	if _, err := (wire.Dialer{Keys: a.Keys(pki.Server, "us", "s9")}).Raft(ctx, address); err == nil {
-		t.Error("a server dialled the raft of another region")
+		t.Error("raft of another region: got a connection, want an error")
 	}
 
 	conn, err := wire.Dialer{Keys: a.Keys(pki.Server, "eu", "s2")}.Raft(ctx, address)
@@ -356,7 +356,7 @@ func TestOnlyServersSpeakRaft(t *testing.T) {
 	defer accepted.Close()
 	got := make([]byte, 2)
 	if _, err := io.ReadFull(accepted, got); err != nil || string(got) != "xy" {
-		t.Errorf("raft read %q, %v", got, err)
+		t.Errorf("raft: got %q, %v, want xy", got, err)
 	}
 }
 
@@ -377,7 +377,7 @@ func TestSecureMuxRejectsForeignCertificates(t *testing.T) {
 		}
 		// There may be an alert before the end.
 		if _, err := io.Copy(io.Discard, c); err != nil && !isReset(err) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: got %v, want the connection closed", name, err)
 		}
 	}
 	old := &tls.Config{InsecureSkipVerify: true, MaxVersion: tls.VersionTLS12,
@@ -385,7 +385,7 @@ func TestSecureMuxRejectsForeignCertificates(t *testing.T) {
 		NextProtos:   []string{"h2"}}
 	if c, err := tls.Dial("tcp", mux.Addr().String(), old); err == nil {
 		c.Close()
-		t.Error("TLS 1.2 was spoken")
+		t.Error("TLS 1.2: got a connection, want an error")
 	}
 
 	c := dial(t, mux)
@@ -404,7 +404,7 @@ func TestSecureMuxRejectsForeignCertificates(t *testing.T) {
 		case <-closed:
 			return
 		case <-deadline:
-			t.Fatal("a handshake that is dribbled goes on for ever")
+			t.Fatal("slow handshake: still open, want a timeout")
 		case <-drip.C:
 			_, _ = c.Write(next) // fails once the connection is closed
 			next = []byte{1}
@@ -439,9 +439,9 @@ func TestReloadedKeysApply(t *testing.T) {
 	before := serial()
 	a.Files(id) // writes new ones
 	if changed, err := keys.Reload(); !changed || err != nil {
-		t.Fatalf("reload: %v, %v", changed, err)
+		t.Fatalf("reload: got %v, %v, want a change", changed, err)
 	}
 	if serial() == before {
-		t.Error("the old certificate is shown")
+		t.Error("got the old certificate, want the reloaded one")
 	}
 }
