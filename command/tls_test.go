@@ -79,7 +79,7 @@ func TestTLSMistakes(t *testing.T) {
 		{"tls cert -client -name c1 -days 10", "already exists"},
 		{"tls cert -name x", "one of -server, -client and -cli"},
 		{"tls cert -server -client -name x", "one of -server, -client and -cli"},
-		{"tls cert -server -name x", "outlive its authority"},
+		{"tls cert -server -name x", "outlive its CA"},
 		{"tls cert -server -name ../x -days 1", "may not hold"},
 		{"tls cert -server -name x -days 1 -ip example.com", "use -dns for names"},
 		{"tls cert -server -name x -days 1 -dns server.eu.sheaf", "ends in .sheaf"},
