@@ -126,7 +126,7 @@ func (c *Client) inRegion(ctx context.Context, method, path string, q url.Values
 // unknownPath reports whether an agent of an earlier version answered, which lacks the paths below /v1/region/.
 func unknownPath(err error) bool {
 	var e *sheaf.Error
-	return errors.As(err, &e) && e.Class == sheaf.NotFound && strings.HasPrefix(e.Msg, "there is nothing at ") &&
+	return errors.As(err, &e) && e.Class == sheaf.NotFound && strings.HasPrefix(e.Msg, sheaf.MsgUnknownRoute) &&
 		strings.Contains(e.Msg, " /v1/region/")
 }
 

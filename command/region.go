@@ -1,6 +1,7 @@
 package command
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -23,7 +24,7 @@ func (e *env) regionList() *cobra.Command {
 				return err
 			}
 			regions, err := client.RegionStatus(c.Context())
-			if sheaf.ClassOf(err) == sheaf.NotFound && strings.Contains(err.Error(), "there is nothing at") {
+			if e, ok := errors.AsType[*sheaf.Error](err); ok && e.Class == sheaf.NotFound && e.Field != "region" {
 				return sheaf.Unsupported.New("the servers are of an earlier version, which knows no other regions").WithHint("upgrade them")
 			}
 			if err != nil {

@@ -107,7 +107,7 @@ func (r regionService) FollowAccess(stream grpc.BidiStreamingServer[wire.AccessF
 		if p := r.server.regions.publisher.Load(); p != nil {
 			err = p.Serve(region, stream)
 		} else {
-			err = sheaf.Unavailable.New("this server does not lead the authoritative region").WithHint("try again")
+			err = sheaf.Unavailable.New("this server does not lead the authoritative region").WithHint(sheaf.HintTryAgain)
 		}
 	}
 	return rpc.Status(ctx, err)

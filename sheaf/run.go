@@ -100,5 +100,5 @@ type FailedInput struct {
 // InputChanged reports whether the partitions failed because an input changed after the split. A retry fails too,
 // because it expects the files that the split listed.
 func (g ErrorGroup) InputChanged() bool {
-	return strings.Contains(g.Message, "changed since the split") || strings.Contains(g.Message, "changed since it was listed")
+	return strings.Contains(g.Message, MsgChangedSinceSplit) || strings.Contains(g.Message, MsgChangedSinceListing)
 }

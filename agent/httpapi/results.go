@@ -102,9 +102,8 @@ func (a *API) results(w http.ResponseWriter, r *http.Request, in *struct {
 
 // lostResult adds a hint to the error of a node that has lost a run's merged manifest.
 func lostResult(run *state.Run, err error) error {
-	var said *sheaf.Error
-	if errors.As(err, &said) && said.Class == sheaf.NotFound && said.Hint == "" {
-		said.Hint = run.LossError(said.Class, said.Msg).Hint
+	if sheaf.ClassOf(err) == sheaf.NotFound {
+		return run.LossError(sheaf.NotFound, err.Error())
 	}
 	return err
 }

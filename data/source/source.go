@@ -19,7 +19,7 @@ import (
 
 // ErrChanged is returned, wrapped, by Open if a file no longer has its identity, and by [File.Check] if it changed
 // while open.
-var ErrChanged = errors.New("changed since it was listed")
+var ErrChanged = errors.New(sheaf.MsgChangedSinceListing)
 
 // BatchEntries is the maximum number of entries in one call of a listing's callback: large enough to make the cost of calls
 // negligible, small enough to notice cancellation soon.

@@ -27,7 +27,7 @@ const (
 	regionPaths = "/v1/region/"
 
 	// retryHint marks a request that was not sent. Commands of 0.1.0 and 0.2.0 retry on exactly these words.
-	retryHint = "try again"
+	retryHint = sheaf.HintTryAgain
 
 	headerTimeout  = 10 * time.Second
 	idleTimeout    = 2 * time.Minute

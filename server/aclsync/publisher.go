@@ -108,7 +108,7 @@ func (p *Publisher) Serve(region string, stream grpc.BidiStreamingServer[wire.Ac
 		case err := <-recvErr:
 			return err
 		case <-p.termCtx.Done():
-			return sheaf.Unavailable.New("this server no longer leads the authoritative region").WithHint("try again")
+			return sheaf.Unavailable.New("this server no longer leads the authoritative region").WithHint(sheaf.HintTryAgain)
 		}
 	}
 }

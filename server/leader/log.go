@@ -34,7 +34,7 @@ func (t *Term) Apply(ctx context.Context, c *fsm.Command) (fsm.Reply, error) {
 		return fsm.Reply{}, gone(err)
 	}
 	if t.over.Load() { // the next term may have started, on this very server
-		return fsm.Reply{}, sheaf.Unavailable.New("the leader is changing").WithHint("try again")
+		return fsm.Reply{}, sheaf.Unavailable.New("the leader is changing").WithHint(sheaf.HintTryAgain)
 	}
 	type answer struct {
 		reply fsm.Reply

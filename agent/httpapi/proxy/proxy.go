@@ -98,7 +98,7 @@ func (p *Proxy) ToLeader(next http.Handler) http.Handler {
 		case local:
 			next.ServeHTTP(w, r)
 		case len(r.Header.Values(HeaderForwardedBy)) >= maxHops:
-			p.conf.WriteError(w, sheaf.Unavailable.New("the leader is changing").WithHint("try again"))
+			p.conf.WriteError(w, sheaf.Unavailable.New("the leader is changing").WithHint(sheaf.HintTryAgain))
 		default:
 			p.Forward(w, r, p.ServerTransport())
 		}

@@ -40,7 +40,7 @@ const (
 
 // NoEndpointError returns the error for a request that matches no endpoint. Commands of 0.2.0 match the wording of its message.
 func NoEndpointError(r *http.Request, hint string) error {
-	return sheaf.NotFound.Errorf("there is nothing at %s %s", r.Method, r.URL.Path).WithHint(hint)
+	return sheaf.NotFound.New(sheaf.MsgUnknownRoute + r.Method + " " + r.URL.Path).WithHint(hint)
 }
 
 // SplitRegion splits the URL of a request for a region, /v1/region/eu/jobs, into the region and the URL of the endpoint there,
@@ -211,7 +211,7 @@ func (r Response) Decode(out any) error {
 	if r.status >= http.StatusBadRequest {
 		remote := new(sheaf.Error)
 		if json.Unmarshal(r.body, remote) != nil || remote.Class == "" {
-			return sheaf.Unavailable.Errorf("region %q answered %s", r.region, http.StatusText(r.status)).WithHint("try again")
+			return sheaf.Unavailable.Errorf("region %q answered %s", r.region, http.StatusText(r.status)).WithHint(sheaf.HintTryAgain)
 		}
 		remote.Msg = fmt.Sprintf("region %q: %s", r.region, remote.Msg)
 		return remote

@@ -84,7 +84,7 @@ func (u *upstream) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 func forwardError(m gossip.Member, sent bool, err error) error {
-	hint := "try again"
+	hint := sheaf.HintTryAgain
 	if sent {
 		hint = "it may have been done: asking again is safe"
 	}
@@ -159,7 +159,7 @@ func (p *Proxy) awaitLeader(ctx context.Context, timeout <-chan time.Time, faile
 				err = sheaf.Unavailable.New("the servers have no leader at present").
 					WithHint("wait for an election, or read with ?stale=true (-stale)")
 			case address == failed:
-				err = sheaf.Unavailable.Errorf("the leader at %s does not answer", address).WithHint("try again")
+				err = sheaf.Unavailable.Errorf("the leader at %s does not answer", address).WithHint(sheaf.HintTryAgain)
 			default:
 				err = sheaf.Unavailable.Errorf("the leader at %s is not in the gossip pool", address).
 					WithHint("check `join` in the configuration")
