@@ -152,7 +152,7 @@ func TestNonPluginProcesses(t *testing.T) {
 		{"http", nil, "400 Bad Request"},
 		{"future", nil, "version"},
 		{"netrpc", nil, "netrpc"},
-		{"mute", func(c *plugin.Config) { plugin.SetProbeTimeout(c, 300*time.Millisecond) }, "does not answer"},
+		{"mute", func(c *plugin.Config) { plugin.SetProbeTimeout(c, 300*time.Millisecond) }, "no response"},
 		{"missing", func(c *plugin.Config) { c.Command = []string{"/no/such/program"} }, "/no/such/program"},
 		{"a directory", func(c *plugin.Config) { c.Command = []string{"/tmp"} }, "permission denied"},
 		{"mock", func(c *plugin.Config) { c.Checksum = make([]byte, 32) }, "sha256"},
