@@ -116,7 +116,7 @@ func (s *Server) makeToken(ctx context.Context, w *fsm.WriteACL, t *fsm.ACLToken
 	d := sha256.Sum256([]byte(secret))
 	t.Accessor, t.SecretSha256 = newAccessor(), d[:]
 	w.PutTokens = []*fsm.ACLToken{t}
-	if _, err := s.write(ctx, &fsm.Command{Body: &fsm.Command_WriteAcl{WriteAcl: w}}); err != nil {
+	if _, err := s.write(ctx, w); err != nil {
 		return sheaf.Token{}, err
 	}
 	got := s.store.Snapshot().Token(t.Accessor)
@@ -144,7 +144,7 @@ func (s *Server) CreateToken(ctx context.Context, t sheaf.Token,
 	}
 	c := &fsm.ACLToken{Name: t.Name, Management: t.Type == sheaf.TokenManagement, Policies: t.Policies, Global: t.Global}
 	if ttl > 0 {
-		c.ExpiresMs = max(s.pace.Now(), s.store.Snapshot().TimeMs()) + ttl.Milliseconds()
+		c.ExpiresMs = max(s.AccessMs(), s.store.Snapshot().TimeMs()) + ttl.Milliseconds()
 	}
 	secret = newSecret()
 	if made, err = s.makeToken(ctx, &fsm.WriteACL{}, c, secret); err != nil {
@@ -165,7 +165,7 @@ func (s *Server) DeleteToken(ctx context.Context, accessor string) (uint64, erro
 	if t := s.store.Snapshot().Token(accessor); t != nil && t.Global {
 		write = s.writeRules
 	}
-	return write(ctx, &fsm.Command{Body: &fsm.Command_WriteAcl{WriteAcl: &fsm.WriteACL{DeleteTokens: []string{accessor}}}})
+	return write(ctx, &fsm.WriteACL{DeleteTokens: []string{accessor}})
 }
 
 // PutPolicy creates or replaces a policy. Its rules must parse.
@@ -174,28 +174,27 @@ func (s *Server) PutPolicy(ctx context.Context, p sheaf.Policy) (uint64, error) 
 		return 0, err
 	}
 	c := &fsm.ACLPolicy{Name: p.Name, Description: p.Description, Rules: p.Rules}
-	return s.writeRules(ctx, &fsm.Command{Body: &fsm.Command_WriteAcl{WriteAcl: &fsm.WriteACL{PutPolicies: []*fsm.ACLPolicy{c}}}})
+	return s.writeRules(ctx, &fsm.WriteACL{PutPolicies: []*fsm.ACLPolicy{c}})
 }
 
 // DeletePolicy deletes a policy. Tokens that name it lose its rights.
 func (s *Server) DeletePolicy(ctx context.Context, name string) (uint64, error) {
-	return s.writeRules(ctx, &fsm.Command{Body: &fsm.Command_WriteAcl{WriteAcl: &fsm.WriteACL{DeletePolicies: []string{name}}}})
+	return s.writeRules(ctx, &fsm.WriteACL{DeletePolicies: []string{name}})
 }
 
 // PutNamespace creates or replaces a namespace.
 func (s *Server) PutNamespace(ctx context.Context, n sheaf.Namespace) (uint64, error) {
-	return s.writeRules(ctx,
-		&fsm.Command{Body: &fsm.Command_WriteNamespace{WriteNamespace: &fsm.WriteNamespace{Name: n.Name, Description: n.Description}}})
+	return s.writeRules(ctx, &fsm.WriteNamespace{Name: n.Name, Description: n.Description})
 }
 
 // DeleteNamespace deletes a namespace with its secrets and finished runs. If a run is still active, it returns a
 // Conflict that names the run.
 func (s *Server) DeleteNamespace(ctx context.Context, name string) (uint64, error) {
-	return s.writeRules(ctx, &fsm.Command{Body: &fsm.Command_WriteNamespace{WriteNamespace: &fsm.WriteNamespace{Name: name, Delete: true}}})
+	return s.writeRules(ctx, &fsm.WriteNamespace{Name: name, Delete: true})
 }
 
 // writeRules writes rules that regions share, and waits a moment until the other regions have them.
-func (s *Server) writeRules(ctx context.Context, c *fsm.Command) (uint64, error) {
+func (s *Server) writeRules(ctx context.Context, c fsm.Body) (uint64, error) {
 	index, err := s.write(ctx, c)
 	if err == nil {
 		s.awaitRegions(ctx)
@@ -204,7 +203,7 @@ func (s *Server) writeRules(ctx context.Context, c *fsm.Command) (uint64, error)
 }
 
 // write applies a command that does not concern a run.
-func (s *Server) write(ctx context.Context, c *fsm.Command) (uint64, error) {
+func (s *Server) write(ctx context.Context, c fsm.Body) (uint64, error) {
 	_, done, err := s.change(ctx, "", c)
 	return done.Index, err
 }

@@ -58,7 +58,7 @@ func (p *peers) clock(ctx context.Context, address string) (ahead time.Duration,
 // StartsWait returns why no job starts on schedule, or "". Only the leader knows.
 func (s *Server) StartsWait() string {
 	if t := s.term.Load(); t != nil {
-		return t.StartsWait()
+		return t.Schedules.Skew.Problem()
 	}
 	return ""
 }
@@ -66,7 +66,7 @@ func (s *Server) StartsWait() string {
 // scheduleTime returns the time from which the next start of a schedule is computed.
 func (s *Server) scheduleTime(ctx context.Context) time.Time {
 	if t := s.term.Load(); t != nil {
-		return t.ScheduleTime(ctx)
+		return t.Schedules.Now(ctx)
 	}
 	return time.UnixMilli(s.AccessMs()) // the write will name the leader
 }

@@ -13,7 +13,7 @@ import (
 func (s *Server) Unreached(snap *state.Snapshot, r *state.Run) int {
 	var count int
 	if t := s.term.Load(); t != nil {
-		count = t.Unreached(snap, r)
+		count = t.Regions.UnavailableOutputs(snap, r)
 	} else {
 		count = snap.Unreached(r)
 	}
@@ -26,7 +26,7 @@ func (s *Server) Unreached(snap *state.Snapshot, r *state.Run) int {
 // OutputLoss is like [state.Snapshot.OutputLoss], including the nodes of other regions.
 func (s *Server) OutputLoss(snap *state.Snapshot, r *state.Run, partition int) *sheaf.Error {
 	if t := s.term.Load(); t != nil {
-		if x, ok := t.OutageOf(snap, r, partition); ok {
+		if x, ok := t.Regions.FindOutage(snap, r, partition); ok {
 			return r.LossError(sheaf.Unavailable, fmt.Sprintf("the output of partition %d is unavailable: node %s of region %s is down",
 				partition, x.Node, x.Region))
 		}

@@ -92,8 +92,8 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 		return
 	}
 	gauge(metricLeader, 1)
-	gauge(metricAvoided, len(t.Avoided()))
-	gauge(metricAside, len(t.Dead()))
+	gauge(metricAvoided, len(t.Health.Avoided()))
+	gauge(metricAside, len(t.Broker.Dead()))
 	if tolerance := c.s.Tolerance(); tolerance >= 0 {
 		gauge(metricFails, tolerance)
 	}
@@ -104,7 +104,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 		}
 	}
 	gauge(metricVoters, voters)
-	committed, failed := t.Results()
+	committed, failed := t.Tracker.Results()
 	out <- prometheus.MustNewConstMetric(metricResults, prometheus.CounterValue, float64(committed), "committed")
 	out <- prometheus.MustNewConstMetric(metricResults, prometheus.CounterValue, float64(failed), "failed")
 }

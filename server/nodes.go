@@ -5,17 +5,15 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/server/fsm"
-	"github.com/sheaf-run/agent/server/leader"
+	"github.com/sheaf-run/agent/server/leader/drain"
+	"github.com/sheaf-run/agent/server/leader/placement"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 // SetEligible sets whether a node gets new work.
 func (s *Server) SetEligible(ctx context.Context, id sheaf.NodeID, eligible bool) (uint64, error) {
-	_, done, err := s.change(ctx, "",
-		&fsm.Command{Body: &fsm.Command_SetNodeEligibility{SetNodeEligibility: &fsm.SetNodeEligibility{Node: string(id),
-			Eligible: eligible}}})
-	return done.Index, err
+	return s.write(ctx, &fsm.SetNodeEligibility{Node: string(id), Eligible: eligible})
 }
 
 // Drain drains a node, or changes the deadline of a drain. Executions that still run at the deadline are ended and
@@ -27,47 +25,44 @@ func (s *Server) Drain(ctx context.Context, id sheaf.NodeID, deadline time.Durat
 	}
 	c := &fsm.ChangeNode_Drain{}
 	if deadline >= 0 {
-		c.DeadlineMs = t.NowMs() + max(deadline.Milliseconds(), 1)
+		c.DeadlineMs = t.Clock.NowMs() + max(deadline.Milliseconds(), 1)
 	}
-	return s.changeNode(ctx, &fsm.ChangeNode{Node: string(id), Change: &fsm.ChangeNode_Drain_{Drain: c}})
+	return s.write(ctx, &fsm.ChangeNode{Node: string(id), Change: &fsm.ChangeNode_Drain_{Drain: c}})
 }
 
 // CancelDrain makes a drained or draining node eligible again.
 func (s *Server) CancelDrain(ctx context.Context, id sheaf.NodeID) (uint64, error) {
-	return s.changeNode(ctx,
+	return s.write(ctx,
 		&fsm.ChangeNode{Node: string(id), Change: &fsm.ChangeNode_EndDrain_{EndDrain: &fsm.ChangeNode_EndDrain{Cancel: true}}})
 }
 
 // Purge removes a node that is down. force removes it even if it has the only copy of some outputs.
 func (s *Server) Purge(ctx context.Context, id sheaf.NodeID, force bool) (uint64, error) {
-	return s.changeNode(ctx, &fsm.ChangeNode{Node: string(id), Change: &fsm.ChangeNode_Purge_{Purge: &fsm.ChangeNode_Purge{Force: force}}})
-}
-
-func (s *Server) changeNode(ctx context.Context, c *fsm.ChangeNode) (uint64, error) {
-	_, done, err := s.change(ctx, "", &fsm.Command{Body: &fsm.Command_ChangeNode{ChangeNode: c}})
-	return done.Index, err
+	return s.write(ctx, &fsm.ChangeNode{Node: string(id), Change: &fsm.ChangeNode_Purge_{Purge: &fsm.ChangeNode_Purge{Force: force}}})
 }
 
 // Avoided returns the nodes that the scheduler avoids because too many executions fail there, with the reasons;
 // none on followers.
 func (s *Server) Avoided() map[sheaf.NodeID]string {
+	reasons := map[sheaf.NodeID]string{}
 	if t := s.term.Load(); t != nil {
-		return t.Avoided()
+		for id, x := range t.Health.Avoided() {
+			reasons[id] = x.Why
+		}
 	}
-	return nil
+	return reasons
 }
 
 // DescribeNodes returns a function that describes a node with its present load, and with the leader's reasons to give it
 // less work.
 func (s *Server) DescribeNodes(snap *state.Snapshot) func(*state.Node) sheaf.Node {
-	var refuses map[sheaf.NodeID]string
-	if t := s.term.Load(); t != nil {
-		refuses = t.Refusals()
-	}
-	avoided, loads := s.Avoided(), leader.Loads(snap)
+	t, avoided, loads := s.term.Load(), s.Avoided(), placement.Loads(snap)
 	return func(n *state.Node) sheaf.Node {
 		node := n.Node
-		node.Avoided, node.Refuses, node.Load = avoided[n.ID], refuses[n.ID], loads[n.Number]
+		node.Avoided, node.Refuses, node.Load = avoided[n.ID], "", loads[n.Number]
+		if t != nil {
+			node.Refuses = t.Tracker.Rejection(n.ID)
+		}
 		return node
 	}
 }
@@ -81,14 +76,9 @@ func (s *Server) DrainProgress(id sheaf.NodeID) (sheaf.DrainProgress, error) {
 		return sheaf.DrainProgress{}, sheaf.NotFound.Errorf("there is no node %s", id)
 	}
 	p := sheaf.DrainProgress{Node: n.Node, Waiting: []string{}}
-	for r := range snap.LiveRuns() {
-		p.Running += snap.AssignedOn(r, n.Number)
-	}
-	for r := range snap.Runs() {
-		p.Outputs += r.OutputsOn(n.Number)
-	}
-	if t := s.term.Load(); t != nil && n.Drain != nil && n.Drain.Done == nil {
-		p.Waiting = append(p.Waiting, t.DrainWaits(id)...)
+	p.Running, p.Outputs = drain.Remaining(snap, n)
+	if t := s.term.Load(); t != nil {
+		p.Waiting = append(p.Waiting, t.Drainer.WaitReasons(n, p.Running)...)
 	}
 	return p, nil
 }

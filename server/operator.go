@@ -50,8 +50,7 @@ func (s *Server) SetAutopilot(ctx context.Context, a sheaf.Autopilot, index uint
 	if err := a.Check(); err != nil {
 		return 0, err
 	}
-	_, done, err := s.change(ctx, "", fsm.NewSetOperator(a, index))
-	return done.Index, err
+	return s.write(ctx, fsm.NewSetOperator(a, index).GetSetOperator())
 }
 
 // Tolerance returns the number of servers that may fail without losing the quorum; -1 on followers.

@@ -23,9 +23,9 @@ func (s *Server) Progress(id sheaf.RunID) Progress {
 }
 
 func progress(t *leader.Term, snap *state.Snapshot, r *state.Run) Progress {
-	m := t.Measures(r.ID)
+	m := t.Tracker.Progress(r.ID, time.Now())
 	p := Progress{Rate: m.Rate, Running: m.Running}
-	_, p.Waiting = t.Explain(snap, r)
+	_, p.Waiting = t.Evaluator.Explain(snap, r)
 	for _, x := range m.Slowest {
 		if r.Partitions == nil || x.Partition >= r.Partitions.Len() {
 			continue
@@ -37,10 +37,10 @@ func progress(t *leader.Term, snap *state.Snapshot, r *state.Run) Progress {
 	}
 	p.Backups = r.Backups
 	p.Regions = regionsOf(t, snap, r, m.Running)
-	if t.LeftToMerge(r.ID) {
+	if t.Conflicts.Incomplete(r.ID) {
 		p.Warnings = append(p.Warnings, leftToMerge)
 	}
-	if low, high, ok := t.ETA(snap, r); ok {
+	if low, high, ok := t.Tracker.ETA(snap, r); ok {
 		p.ETA, p.ETALow, p.ETAHigh = true, seconds(low), seconds(high)
 	}
 	return p
@@ -73,7 +73,7 @@ func (s *Server) Explain(id sheaf.RunID, partition int) (Explanation, error) {
 			e.Summary = append(e.Summary, lost.Msg+"; "+lost.Hint)
 		}
 		if t := s.term.Load(); t != nil {
-			if why := t.WhyBackedUp(id, partition); why != "" {
+			if why := t.Tracker.BackupReason(id, partition); why != "" {
 				e.Summary = append(e.Summary, "it got a second attempt since "+why)
 			}
 		}
@@ -89,10 +89,11 @@ func (s *Server) Explain(id sheaf.RunID, partition int) (Explanation, error) {
 	}
 	if t := s.term.Load(); t != nil {
 		var waits []string
-		e.Placement, waits = t.Explain(snap, r)
+		e.Placement, waits = t.Evaluator.Explain(snap, r)
 		e.Summary = append(e.Summary, waits...)
-		if partition < 0 {
-			e.Summary = append(e.Summary, t.AboutTail(id)...)
+		if started, won := t.Tracker.Backups(id); partition < 0 && started > 0 {
+			e.Summary = append(e.Summary, fmt.Sprintf("%d backups were started for slow partitions, and %d of them finished first",
+				started, won))
 		}
 	}
 	if len(e.Summary) == 0 {

@@ -13,8 +13,8 @@ import (
 // RegionRefused returns why this region takes no work of another one: an operator must accept its state. It returns nil
 // if there is no such reason. Only the leader knows it.
 func (s *Server) RegionRefused(region string) error {
-	if l := s.regions.links.Load(); l != nil {
-		return l.Refused(region)
+	if t := s.term.Load(); t != nil && t.Links != nil {
+		return t.Links.Refused(region)
 	}
 	return nil
 }
@@ -29,7 +29,7 @@ func (s *Server) AcceptRegion(ctx context.Context, region string) error {
 	}
 	is := refusal.Home
 	c := &fsm.AcceptRegion{Region: is.Region, Cluster: is.Cluster, Epoch: is.Epoch}
-	_, _, err := s.change(ctx, "", &fsm.Command{Body: &fsm.Command_AcceptRegion{AcceptRegion: c}})
+	_, _, err := s.change(ctx, "", c)
 	if err == nil {
 		s.config.Logger.Info("accepted the state of a region", "region", is.Region, "cluster", is.Cluster, "epoch", is.Epoch)
 	}
@@ -83,7 +83,7 @@ func (s *Server) RemoveRegion(ctx context.Context, region string) error {
 	if _, known := s.RegionClaims(region); !known {
 		return nil
 	}
-	_, _, err := s.change(ctx, "", &fsm.Command{Body: &fsm.Command_RemoveRegion{RemoveRegion: &fsm.RemoveRegion{Region: region}}})
+	_, _, err := s.change(ctx, "", &fsm.RemoveRegion{Region: region})
 	if err == nil {
 		s.config.Logger.Warn("removed a region, and ended its claims", "region", region)
 	}

@@ -10,15 +10,6 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// surveyIn has another region survey inputs that only it can read.
-func (s *Server) surveyIn(ctx context.Context, region string, req *wire.SurveyRequest) (*wire.SurveyReply, error) {
-	conn, err := s.regions.federation.Connect(region)
-	if err != nil {
-		return nil, err
-	}
-	return wire.NewRegionsClient(conn).SurveyInputs(ctx, req)
-}
-
 // SurveyInputs returns the digests of inputs for a trigger of the calling region, if this region would work for its runs.
 func (r regionService) SurveyInputs(ctx context.Context, req *wire.SurveyRequest) (*wire.SurveyReply, error) {
 	region, _ := federation.Caller(ctx)
@@ -41,5 +32,5 @@ func (s *Server) surveyFor(ctx context.Context, region string, req *wire.SurveyR
 	if n := s.store.Snapshot().Namespace(job.Namespace); n == nil || n.Closed {
 		return nil, sheaf.Invalid.Errorf("there is no namespace %q", job.Namespace).WithField("namespace")
 	}
-	return t.SurveyFor(ctx, job, req)
+	return t.Triggers.SurveyForRegion(ctx, job, req)
 }

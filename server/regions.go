@@ -2,16 +2,16 @@ package server
 
 import (
 	"context"
-	"errors"
-	"io"
 	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
 
 	"github.com/sheaf-run/agent/internal/federation"
+	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/aclsync"
+	"github.com/sheaf-run/agent/server/control"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/leader"
 	"github.com/sheaf-run/agent/server/multiregion/link"
@@ -27,16 +27,16 @@ const regionsWait = 3 * time.Second
 // regions is the server's part in a federation.
 type regions struct {
 	federation *federation.Federation // nil without one
+	peers      link.Federation        // the same; an untyped nil without one
 
 	// One of these is set while this server leads a region of a federation.
 	publisher atomic.Pointer[aclsync.Publisher]
 	follower  atomic.Pointer[aclsync.Follower]
-	links     atomic.Pointer[link.Links]
 }
 
 // Federate makes the server part of a federation, and offers its services to the other regions. Call it before Run.
 func (s *Server) Federate(f *federation.Federation) {
-	s.regions.federation = f
+	s.regions.federation, s.regions.peers = f, f
 	wire.RegisterRegionsServer(f, regionService{server: s})
 	wire.RegisterNodesServer(f, &relay.Region{Snapshot: s.store.Snapshot, Node: s.Node})
 }
@@ -52,44 +52,6 @@ func (s *Server) outputsOf(region string) (wire.NodesClient, error) {
 		return nil, err
 	}
 	return wire.NewNodesClient(conn), nil
-}
-
-// links returns the links of a term to the homes of other regions' runs, or nil outside of a federation.
-func (s *Server) links(t *leader.Term) *link.Links {
-	if s.regions.federation == nil {
-		return nil
-	}
-	l := link.New(link.Config{Federation: s.regions.federation, Log: t, Store: s.store, Capacity: t.Capacity, Unable: t.Unable,
-		Waits: t.Waits, Logger: s.config.Logger})
-	t.Shares = l
-	t.ListIn, t.SurveyIn, t.Home = s.listIn, s.surveyIn, s.home()
-	return l
-}
-
-// listIn has another region list inputs that only it can read, and passes on the parts of the manifest.
-func (s *Server) listIn(ctx context.Context, region string, req *wire.ListInputsRequest, store func(*wire.PutManifestRequest) error) error {
-	conn, err := s.regions.federation.Connect(region)
-	if err != nil {
-		return err
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel() // ends the stream if a part cannot be stored
-	stream, err := wire.NewRegionsClient(conn).ListInputs(ctx, req)
-	if err != nil {
-		return err
-	}
-	for {
-		m, err := stream.Recv()
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
-		if err == nil {
-			err = store(m)
-		}
-		if err != nil {
-			return err
-		}
-	}
 }
 
 // regionService answers calls of other regions.
@@ -151,10 +113,9 @@ func (r regionService) CopyManifest(req *wire.CopyManifestRequest, st grpc.Serve
 // ListInputs lists inputs for a run of the calling region.
 func (r regionService) ListInputs(req *wire.ListInputsRequest, st grpc.ServerStreamingServer[wire.PutManifestRequest]) error {
 	region, _ := federation.Caller(st.Context())
-	links := r.server.regions.links.Load()
-	err := r.server.node.NotLeader()
-	if links != nil {
-		err = links.List(st.Context(), region, req, st.Send)
+	t, err := r.server.leads()
+	if err == nil {
+		err = t.Links.List(st.Context(), region, req, st.Send)
 	}
 	return rpc.Status(st.Context(), err)
 }
@@ -162,10 +123,7 @@ func (r regionService) ListInputs(req *wire.ListInputsRequest, st grpc.ServerStr
 // shareRules keeps the access rules of all regions the same, while this server leads its region.
 func (s *Server) shareRules(ctx context.Context, t *leader.Term) {
 	apply := func(ctx context.Context, c *fsm.FollowAccess) error {
-		reply, err := t.Apply(ctx, &fsm.Command{Body: &fsm.Command_FollowAccess{FollowAccess: c}})
-		if err == nil && reply.Err != nil {
-			err = reply.Err
-		}
+		_, err := t.Propose(ctx, c)
 		return err
 	}
 	f := s.regions.federation
@@ -189,10 +147,8 @@ func (s *Server) shareRules(ctx context.Context, t *leader.Term) {
 			break
 		}
 		s.config.Logger.Warn("cannot take over the access rules", "error", err)
-		select {
-		case <-ctx.Done():
+		if wait.Sleep(ctx, control.RetryDelay) != nil {
 			return
-		case <-time.After(time.Second):
 		}
 	}
 	if f != nil {

@@ -20,10 +20,10 @@ func (s *Server) storeRows(ctx context.Context, id sheaf.RunID, table *rows.Enco
 	}
 	for i := len(r.Rows); i < len(table.Chunks); {
 		k := table.Chunks[i]
-		reply, _, err := s.change(ctx, id, &fsm.Command{Body: &fsm.Command_PutChunk{PutChunk: &fsm.PutChunk{Chunk: &wire.ManifestChunk{
+		reply, _, err := s.change(ctx, id, &fsm.PutChunk{Chunk: &wire.ManifestChunk{
 			Run: string(id), SplitAttempt: state.RowsAttempt, Sequence: uint32(i), First: uint32(k.First), Count: uint32(k.Count),
 			Data: k.Data,
-		}}}})
+		}})
 		switch {
 		case err != nil:
 			return fmt.Errorf("store the rows of run %s: %w", id, err)

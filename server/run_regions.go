@@ -1,12 +1,12 @@
 package server
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/server/leader"
+	"github.com/sheaf-run/agent/server/multiregion"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -27,125 +27,14 @@ func regionsOf(t *leader.Term, snap *state.Snapshot, r *state.Run, running sheaf
 	if r.Spread == nil {
 		return nil
 	}
+	if t == nil {
+		return multiregion.Describe(nil, snap, r, running, nil)
+	}
 	var slots map[string]int
-	if t != nil && !r.Status.Terminal() {
-		slots = t.Slots(snap, r.Job, r)
+	if !r.Status.Terminal() {
+		slots = t.Evaluator.RegionSlots(snap, r.Job, r)
 	}
-	count := newRegionCount(snap, r, running)
-	out := make([]sheaf.RunRegion, 0, len(r.Job.Multiregion.Regions))
-	for _, m := range r.Job.Multiregion.Regions {
-		x := sheaf.RunRegion{Name: m.Name, Home: m.Name == r.Spread.Home, Partitions: *count.of(m.Name)}
-		if x.Home {
-			x.Answers, x.Slots = true, slots[""]
-			out = append(out, x)
-			continue
-		}
-		x.Slots = slots[m.Name]
-		n := snap.Node(sheaf.RegionNode(m.Name))
-		if n == nil {
-			x.Problem = "it has not taken part in runs of this region yet"
-			out = append(out, x)
-			continue
-		}
-		x.Answers = true
-		if t != nil {
-			if since := t.SilentSince(m.Name); !since.IsZero() {
-				since = since.UTC()
-				x.Answers, x.SilentSince = false, &since
-			}
-		}
-		if why, blocked := r.PrepareBlocked(n.Number, snap.TimeMs()); blocked {
-			x.Problem, x.GivenUp = why, r.GaveUp(n.Number)
-		}
-		if slices.Contains(r.Spread.Silent, n.Number) {
-			x.GivenUp, x.Problem = true, fmt.Sprintf("it was silent for longer than %s", r.Job.Multiregion.Grace)
-		}
-		out = append(out, x)
-	}
-	return out
-}
-
-// regionCount counts the partitions of a run by region.
-type regionCount struct {
-	snap    *state.Snapshot
-	run     *state.Run
-	regions map[string]*sheaf.PartitionCounts
-	nodes   map[uint32]*sheaf.PartitionCounts // of the region of each node, by the node's number
-}
-
-func newRegionCount(snap *state.Snapshot, r *state.Run, running sheaf.Ranges) *regionCount {
-	c := &regionCount{snap: snap, run: r, regions: map[string]*sheaf.PartitionCounts{}, nodes: map[uint32]*sheaf.PartitionCounts{}}
-	if r.Partitions == nil {
-		return c
-	}
-	for _, n := range r.NodeCounts() {
-		of := c.at(n.Node)
-		of.Succeeded += int(n.Committed)
-		if !r.Stopping() {
-			of.Assigned += int(n.Assigned)
-		}
-	}
-	for i, row := range r.Partitions.In(sheaf.PartitionFailed) {
-		if row.Node != 0 {
-			c.at(row.Node).Failed++
-		} else {
-			c.of(r.Spread.PartOf(i).Region).Failed++
-		}
-	}
-	c.waiting(sheaf.PartitionPending, func(of *sheaf.PartitionCounts, n int) { of.Pending += n })
-	c.waiting(sheaf.PartitionCancelled, func(of *sheaf.PartitionCounts, n int) { of.Cancelled += n })
-	for _, x := range running {
-		for i := x.First; i <= x.Last && i < r.Partitions.Len(); i++ {
-			if row := r.Row(i); row.State == sheaf.PartitionAssigned {
-				of := c.at(row.Node)
-				of.Assigned--
-				of.Running++
-			}
-		}
-	}
-	for _, x := range c.regions {
-		x.Total = x.Pending + x.Assigned + x.Running + x.Succeeded + x.Failed + x.Cancelled
-	}
-	return c
-}
-
-// of returns the counts of a region.
-func (c *regionCount) of(region string) *sheaf.PartitionCounts {
-	if c.regions[region] == nil {
-		c.regions[region] = &sheaf.PartitionCounts{}
-	}
-	return c.regions[region]
-}
-
-// at returns the counts of a node's region. A node that is gone belonged to this region.
-func (c *regionCount) at(number uint32) *sheaf.PartitionCounts {
-	of := c.nodes[number]
-	if of == nil {
-		region := c.run.Spread.Home
-		if n := c.snap.NodeByNumber(number); n != nil {
-			region = c.run.Spread.RegionOf(n)
-		}
-		of = c.of(region)
-		c.nodes[number] = of
-	}
-	return of
-}
-
-// waiting adds the partitions in a state to the regions that are to run them.
-func (c *regionCount) waiting(is sheaf.PartitionState, add func(of *sheaf.PartitionCounts, n int)) {
-	parts := c.run.Spread.Parts
-	for _, x := range c.run.Ranges(is) {
-		for len(parts) > 0 && int(parts[0].First+parts[0].Count) <= x.First {
-			parts = parts[1:]
-		}
-		for _, p := range parts {
-			first, last := max(x.First, int(p.First)), min(x.Last, int(p.First+p.Count)-1)
-			if first > last {
-				break
-			}
-			add(c.of(p.Region), last-first+1)
-		}
-	}
+	return multiregion.Describe(t.Regions, snap, r, running, slots)
 }
 
 // Room returns how many partitions of a job the nodes of this region run at once. Only the leader knows it.
@@ -154,7 +43,7 @@ func (s *Server) Room(job sheaf.Job) int {
 	if t == nil {
 		return 0
 	}
-	return t.Slots(s.store.Snapshot(), &job, nil)[""]
+	return t.Evaluator.RegionSlots(s.store.Snapshot(), &job, nil)[""]
 }
 
 // SpansRegions returns an error if this region cannot take part in runs over several regions, because the level of its

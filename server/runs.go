@@ -8,6 +8,7 @@ import (
 
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/server/clock"
 	"github.com/sheaf-run/agent/server/events"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/leader"
@@ -32,7 +33,7 @@ func (s *Server) LastContact() time.Duration { return s.node.LastContact() }
 func (s *Server) Snapshot() *state.Snapshot { return s.store.Snapshot() }
 
 // AccessMs returns the time by which tokens expire, in Unix milliseconds.
-func (s *Server) AccessMs() int64 { return s.pace.Now() }
+func (s *Server) AccessMs() int64 { return s.anchor.WallMs(clock.Now()) }
 
 // Events returns the log of recent events that this server has applied.
 func (s *Server) Events() *events.Log { return s.events }
@@ -78,8 +79,8 @@ func (s *Server) Members() []Member {
 const writeTimeout = 15 * time.Second
 
 // change applies a command and returns the resulting state of the run.
-func (s *Server) change(ctx context.Context, id sheaf.RunID, c *fsm.Command) (fsm.Reply, Submitted, error) {
-	return s.changeWith(ctx, id, func(ctx context.Context, t *leader.Term) (fsm.Reply, error) { return t.Apply(ctx, c) })
+func (s *Server) change(ctx context.Context, id sheaf.RunID, body fsm.Body) (fsm.Reply, Submitted, error) {
+	return s.changeWith(ctx, id, func(ctx context.Context, t *leader.Term) (fsm.Reply, error) { return t.Propose(ctx, body) })
 }
 
 // changeWith is like change, for a function that applies the commands.
@@ -93,9 +94,6 @@ func (s *Server) changeWith(
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
 	reply, err := apply(ctx, t)
-	if err == nil && reply.Err != nil {
-		err = reply.Err
-	}
 	if err != nil {
 		return reply, Submitted{}, err
 	}
@@ -136,7 +134,7 @@ func (s *Server) SubmitWith(ctx context.Context, id sheaf.RunID, job sheaf.Job, 
 	if job.Multiregion != nil {
 		c.Home = s.home()
 	}
-	reply, done, err := s.change(ctx, id, &fsm.Command{Body: &fsm.Command_RegisterJob{RegisterJob: c}})
+	reply, done, err := s.change(ctx, id, c)
 	done.Created = err == nil && !reply.Existing
 	if err == nil && with.Rows != nil {
 		err = s.storeRows(ctx, id, with.Rows)
@@ -154,13 +152,18 @@ func (s *Server) Grant(node sheaf.NodeID, run sheaf.RunID) ([]byte, error) {
 	if n == nil {
 		return nil, sheaf.NotFound.Errorf("there is no node %s", node)
 	}
-	return t.Hub().Grant(&n.Node, run), nil
+	return t.Hub.Grant(&n.Node, run), nil
 }
 
 // Diff reports for each partition of a job whether it would run, and why. manifest is the split of the job.
 func (s *Server) Diff(ctx context.Context, job sheaf.Job, manifest [][]byte, each func(reuse.Line) error) error {
 	snap := s.store.Snapshot()
-	return reuse.Diff(ctx, s.store, snap, (&outputs.GapFinder{Snapshot: snap, Node: s.Node}).StdoutComplete(ctx), &job, manifest, each)
+	return reuse.Diff(ctx, s.store, snap, s.stdoutComplete(ctx, snap), &job, manifest, each)
+}
+
+// stdoutComplete returns a function that reports whether an output has all of its stdout, and so can be reused.
+func (s *Server) stdoutComplete(ctx context.Context, snap *state.Snapshot) reuse.StdoutCheck {
+	return (&outputs.GapFinder{Snapshot: snap, Node: s.Node}).StdoutComplete(ctx)
 }
 
 // Shards calls each for count partitions of a run, starting at first, with the data that they read. It lists at
@@ -172,12 +175,12 @@ func (s *Server) Shards(ctx context.Context, run *state.Run, first, count, atoms
 // WhyRan returns the reasons why a partition of a run with reuse did not reuse the output of an earlier run.
 func (s *Server) WhyRan(ctx context.Context, r *state.Run, partition int) ([]string, error) {
 	snap := s.store.Snapshot()
-	return reuse.Why(ctx, s.store, snap, (&outputs.GapFinder{Snapshot: snap, Node: s.Node}).StdoutComplete(ctx), r, partition)
+	return reuse.Why(ctx, s.store, snap, s.stdoutComplete(ctx, snap), r, partition)
 }
 
 // Cancel cancels a run. If it has finished, Cancel does nothing and returns no error.
 func (s *Server) Cancel(ctx context.Context, id sheaf.RunID) (Submitted, error) {
-	_, done, err := s.change(ctx, id, &fsm.Command{Body: &fsm.Command_CancelRun{CancelRun: &fsm.CancelRun{Run: string(id)}}})
+	_, done, err := s.change(ctx, id, &fsm.CancelRun{Run: string(id)})
 	return done, err
 }
 
@@ -198,7 +201,7 @@ func (s *Server) Change(ctx context.Context, id sheaf.RunID, change RunChange) (
 		n := uint32(*x.is)
 		*x.to = &n
 	}
-	_, done, err := s.change(ctx, id, &fsm.Command{Body: &fsm.Command_ChangeRun{ChangeRun: c}})
+	_, done, err := s.change(ctx, id, c)
 	return done, err
 }
 
@@ -220,14 +223,13 @@ func (s *Server) Retry(ctx context.Context, id sheaf.RunID, kind RetryKind, part
 		return Submitted{}, sheaf.Invalid.Errorf("unknown kind of retry %q", kind).WithField("retry").
 			WithHint("failed, lost, or a list of partitions")
 	}
-	_, done, err := s.changeWith(ctx, id, func(ctx context.Context, t *leader.Term) (fsm.Reply, error) { return t.Retry(ctx, c) })
+	_, done, err := s.changeWith(ctx, id, func(ctx context.Context, t *leader.Term) (fsm.Reply, error) { return t.Recovery.Retry(ctx, c) })
 	return done, err
 }
 
 // Delete deletes a finished run and its outputs.
 func (s *Server) Delete(ctx context.Context, id sheaf.RunID) (uint64, error) {
-	_, done, err := s.change(ctx, id, &fsm.Command{Body: &fsm.Command_DeleteRun{DeleteRun: &fsm.DeleteRun{Run: string(id)}}})
-	return done.Index, err
+	return s.write(ctx, &fsm.DeleteRun{Run: string(id)})
 }
 
 // Node returns a connection to a node's own service, or to that of a region, which answers for its nodes. It is shared, so callers must not
@@ -249,7 +251,7 @@ func (s *Server) Evaluations() []sheaf.Evaluation {
 	if t == nil {
 		return nil
 	}
-	return t.Evaluations()
+	return t.Broker.Evaluations()
 }
 
 // Reader returns a node that can read all inputs of a job. Only the leader knows one.
@@ -258,7 +260,7 @@ func (s *Server) Reader(job *sheaf.Job) (sheaf.NodeID, error) {
 	if err != nil {
 		return "", err
 	}
-	return t.Reader(job, level.First)
+	return t.Evaluator.FindReader(job, level.First)
 }
 
 // Obstacles reports what would prevent the nodes from running the job now.
@@ -269,5 +271,5 @@ func (s *Server) Obstacles(job sheaf.Job) scheduler.Explanation {
 	if t == nil {
 		return scheduler.Explanation{}
 	}
-	return t.Obstacles(&job)
+	return t.Evaluator.DryRun(&job)
 }

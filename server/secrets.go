@@ -51,7 +51,7 @@ func (s *Server) DeleteSecret(ctx context.Context, namespace, name string) (uint
 }
 
 func (s *Server) writeSecret(ctx context.Context, c *fsm.WriteSecret) (sheaf.SecretStub, uint64, error) {
-	_, done, err := s.change(ctx, "", &fsm.Command{Body: &fsm.Command_WriteSecret{WriteSecret: c}})
+	_, done, err := s.change(ctx, "", c)
 	if err != nil {
 		return sheaf.SecretStub{}, 0, err
 	}

@@ -19,12 +19,15 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/sheaf-run/agent/internal/gossip"
+	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/server/clock"
 	"github.com/sheaf-run/agent/server/consensus"
 	"github.com/sheaf-run/agent/server/events"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/leader"
 	"github.com/sheaf-run/agent/server/leader/liveness"
+	"github.com/sheaf-run/agent/server/leader/retention"
 	"github.com/sheaf-run/agent/server/multiregion/relay"
 	"github.com/sheaf-run/agent/server/notify"
 	"github.com/sheaf-run/agent/server/rpc"
@@ -107,7 +110,7 @@ type Server struct {
 
 	poster *notify.Poster
 
-	pace    leader.Pace
+	anchor  clock.Anchor
 	term    atomic.Pointer[leader.Term] // set while this server leads and accepts work
 	levels  *levels
 	regions regions
@@ -247,33 +250,27 @@ func (s *Server) tellCluster(id string) {
 
 // lead does the work of a term.
 func (s *Server) lead(ctx context.Context, number uint64) error {
+	c := &s.config
 	t := leader.New(leader.Config{
-		Number: number, Region: s.config.Region, Log: attributed{s.node, s.asked}, Store: s.store, Gossip: s.config.Gossip,
-		Logger:     s.config.Logger,
-		NewCluster: consensus.NewID, Node: s.Node, KeepRuns: s.config.Retention.Runs, KeepFor: s.config.Retention.Age,
-		KeepLeast: s.config.Retention.Least,
-		Lease:     s.config.Heartbeat.Lease, Grace: s.config.Heartbeat.Grace, OutputsGrace: s.config.Heartbeat.Outputs, Pace: &s.pace,
-		Supported: s.supported, TooLow: s.tooLow, Clocks: s.clocks, Restored: s.restored.Swap(false),
-		Post: s.postNotice,
+		Number: number, Region: c.Region, Log: attributed{s.node, s.asked}, Store: s.store, Gossip: c.Gossip, Logger: c.Logger,
+		Anchor: &s.anchor, Federation: s.regions.peers, NewClusterID: consensus.NewID, Node: s.Node, Post: s.postNotice,
+		Retention: retention.Policy{MaxRuns: c.Retention.Runs, MaxAge: c.Retention.Age, MinAge: c.Retention.Least},
+		Lease:     c.Heartbeat.Lease, Grace: c.Heartbeat.Grace, OutputsGrace: c.Heartbeat.Outputs,
+		SupportedLevel: s.supported, LevelError: s.tooLow, PeerClocks: s.clocks, Restored: s.restored.Swap(false),
+		StdoutComplete: s.stdoutComplete,
 	})
-	links := s.links(t)
-	ctx, stop := context.WithCancel(ctx)
-	var shares sync.WaitGroup
+	ctx, cancel := context.WithCancel(ctx)
+	var wg sync.WaitGroup
 	defer func() {
 		s.term.Store(nil)
-		s.regions.links.Store(nil)
 		s.node.Announce()
-		stop()
-		shares.Wait()
+		cancel()
+		wg.Wait()
 	}()
 	return t.Run(ctx, func() {
 		s.term.Store(t)
 		s.node.Announce()
-		shares.Go(func() { s.shareRules(ctx, t) })
-		if links != nil {
-			s.regions.links.Store(links)
-			shares.Go(func() { _ = links.Run(ctx) }) // ends only with ctx
-		}
+		wg.Go(func() { s.shareRules(ctx, t) })
 	})
 }
 
@@ -290,7 +287,7 @@ func (s *Server) leading() (*rpc.Hub, error) {
 	if err != nil {
 		return nil, err
 	}
-	return t.Hub(), nil
+	return t.Hub, nil
 }
 
 // machine adapts package fsm's state machine to consensus. It also tells the server when the log names the cluster or
@@ -330,7 +327,7 @@ func (m *machine) Apply(index uint64, command []byte) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	m.server.pace.Applied(m.fsm.Store().Snapshot().TimeMs())
+	m.server.anchor.Observe(m.fsm.Store().Snapshot().TimeMs(), clock.Now())
 	m.tell()
 	return reply, nil
 }
@@ -352,8 +349,5 @@ func (m *machine) tell() {
 		return
 	}
 	m.known, m.level = snap.Cluster(), snap.Level()
-	select {
-	case m.server.renamed <- struct{}{}:
-	default: // the last signal was not received yet
-	}
+	wait.Notify(m.server.renamed)
 }

@@ -40,7 +40,7 @@ func (s *Server) PutStanding(ctx context.Context, job sheaf.Job) (sheaf.Standing
 // Watch describes the leader's latest look at the data of a standing job; nil on followers, and without a trigger.
 func (s *Server) Watch(namespace, name string) *sheaf.Watch {
 	if t := s.term.Load(); t != nil {
-		return t.Watch(namespace, name)
+		return t.Triggers.Status(namespace, name)
 	}
 	return nil
 }
@@ -74,7 +74,7 @@ func (s *Server) DeleteStanding(ctx context.Context, namespace, name string) err
 }
 
 func (s *Server) writeStanding(ctx context.Context, c *fsm.WriteStanding) (sheaf.Standing, error) {
-	if _, _, err := s.change(ctx, "", &fsm.Command{Body: &fsm.Command_WriteStanding{WriteStanding: c}}); err != nil {
+	if _, _, err := s.change(ctx, "", c); err != nil {
 		return sheaf.Standing{}, err
 	}
 	snap := s.store.Snapshot()
@@ -126,12 +126,12 @@ func (s *Server) StartStanding(ctx context.Context, namespace, name string, with
 	}
 	var data []*fsm.InputDigest
 	if t := s.term.Load(); t != nil {
-		data = t.DataOf(ctx, x, run)
+		data = t.Triggers.InputDigests(ctx, x, run)
 	}
-	reply, done, err := s.change(ctx, id, &fsm.Command{Body: &fsm.Command_StartStanding{StartStanding: &fsm.StartStanding{
+	reply, done, err := s.change(ctx, id, &fsm.StartStanding{
 		Namespace: namespace, Name: name, Version: x.Version, Run: string(id), JobJson: b, Home: s.home(), Data: data,
 		Held: with.Hold, Rerun: with.Rerun,
-	}}})
+	})
 	done.Created = err == nil && !reply.Existing
 	return done, err
 }

@@ -69,7 +69,7 @@ var kinds = [...]kind{
 }
 
 // newKind returns the row for commands with a body of type T.
-func newKind[T proto.Message](
+func newKind[T Body](
 	number protoreflect.FieldNumber, apply func(*step, T) error, level func(T) (uint32, string), effects func(T, *Effects),
 ) kind {
 	return kind{
@@ -84,13 +84,57 @@ func newKind[T proto.Message](
 	}
 }
 
+// Body is the body of a command. Its marker method lets the compiler reject other messages, such as a whole [Command].
+type Body interface {
+	proto.Message
+	isBody()
+}
+
+func (*AcceptRegion) isBody()       {}
+func (*AdoptOutputs) isBody()       {}
+func (*AdvanceTime) isBody()        {}
+func (*ApplyPlan) isBody()          {}
+func (*Bootstrap) isBody()          {}
+func (*CancelRun) isBody()          {}
+func (*ChangeNode) isBody()         {}
+func (*ChangeRun) isBody()          {}
+func (*ChangeShare) isBody()        {}
+func (*CommitPartitions) isBody()   {}
+func (*ConfirmNotices) isBody()     {}
+func (*DeleteRun) isBody()          {}
+func (*FollowAccess) isBody()       {}
+func (*InvalidateOutput) isBody()   {}
+func (*MoveOutputs) isBody()        {}
+func (*NodeLost) isBody()           {}
+func (*NodePrepareFailed) isBody()  {}
+func (*NoteConflict) isBody()       {}
+func (*PutChunk) isBody()           {}
+func (*RaiseLevel) isBody()         {}
+func (*ReapRuns) isBody()           {}
+func (*RegionSilent) isBody()       {}
+func (*RegisterJob) isBody()        {}
+func (*RegisterNode) isBody()       {}
+func (*Release) isBody()            {}
+func (*RemoveRegion) isBody()       {}
+func (*RetryRun) isBody()           {}
+func (*SealManifest) isBody()       {}
+func (*SealResult) isBody()         {}
+func (*SetImageDigest) isBody()     {}
+func (*SetNodeEligibility) isBody() {}
+func (*SetOperator) isBody()        {}
+func (*StartStanding) isBody()      {}
+func (*WriteACL) isBody()           {}
+func (*WriteNamespace) isBody()     {}
+func (*WriteSecret) isBody()        {}
+func (*WriteStanding) isBody()      {}
+
 // bodyOneof describes Command.body. Descriptors are not available yet while package variables are initialized.
 var bodyOneof = sync.OnceValue(func() protoreflect.OneofDescriptor {
 	return new(Command).ProtoReflect().Descriptor().Oneofs().ByName("body")
 })
 
-// NewCommand returns the command with a body, such as a [*CancelRun]. It panics if no kind of command has a body of that type.
-func NewCommand(body proto.Message) *Command {
+// NewCommand returns the command with a body, such as a [*CancelRun].
+func NewCommand(body Body) *Command {
 	c, m, fields := new(Command), body.ProtoReflect(), bodyOneof().Fields()
 	for i := range fields.Len() {
 		if f := fields.Get(i); f.Message() == m.Descriptor() {
@@ -98,7 +142,7 @@ func NewCommand(body proto.Message) *Command {
 			return c
 		}
 	}
-	panic(fmt.Sprintf("fsm: %T is not the body of a command", body))
+	panic(fmt.Sprintf("fsm: Command.body has no field of type %T", body))
 }
 
 // body returns the body of c and its field number, or 0 and nil.

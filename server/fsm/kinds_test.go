@@ -5,18 +5,12 @@ import (
 	"testing"
 
 	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
-
-// emptyBody returns a zero message for a field of Command.body.
-func emptyBody(f protoreflect.FieldDescriptor) proto.Message {
-	return new(Command).ProtoReflect().NewField(f).Message().Interface()
-}
 
 // TestKindsAreComplete fails for a new command until it has a row in kinds, and so a level and effects.
 func TestKindsAreComplete(t *testing.T) {
@@ -28,7 +22,8 @@ func TestKindsAreComplete(t *testing.T) {
 	}
 	for i := range fields.Len() {
 		f := fields.Get(i)
-		name, c := string(f.Message().Name()), NewCommand(emptyBody(f))
+		name, c := string(f.Message().Name()), new(Command)
+		c.ProtoReflect().Mutable(f) // an empty body
 		k, _ := lookupKind(c)
 		if k == nil || k.name != name || k.number != f.Number() {
 			t.Errorf("%s: got no row with number %d in kinds, want one that decides its level and its effects", name, f.Number())
@@ -51,7 +46,7 @@ func TestKindsAreComplete(t *testing.T) {
 
 func TestRequiredLevel(t *testing.T) {
 	for _, tt := range []struct {
-		body proto.Message
+		body Body
 		want uint32
 	}{
 		{&RegisterNode{}, level.First},
@@ -97,7 +92,7 @@ func TestRequiredLevel(t *testing.T) {
 func TestEffects(t *testing.T) {
 	a, ab := []sheaf.RunID{"a"}, []sheaf.RunID{"a", "b"}
 	for _, tt := range []struct {
-		body proto.Message
+		body Body
 		want Effects
 	}{
 		{&CancelRun{Run: "a"}, Effects{Runs: a}},

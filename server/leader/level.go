@@ -2,32 +2,34 @@ package leader
 
 import (
 	"context"
+	"time"
 
+	"github.com/sheaf-run/agent/server/control"
 	"github.com/sheaf-run/agent/server/fsm"
 )
 
-// keepLevel raises the level of the log as soon as all servers support a higher one.
-func (t *Term) keepLevel(ctx context.Context) error {
+// levelRaiser raises the level of the log as soon as all servers support a higher one.
+type levelRaiser struct {
+	control.Env
+	supported func(context.Context) (uint32, <-chan struct{})
+}
+
+// Run implements component.
+func (l levelRaiser) Run(ctx context.Context) error {
 	for {
-		most, changed := t.Supported(ctx)
-		if is := t.Store.Snapshot().Level(); most > is {
-			if _, err := t.propose(ctx, &fsm.Command{Body: &fsm.Command_RaiseLevel{RaiseLevel: &fsm.RaiseLevel{Level: most}}}); err != nil {
-				if ctx.Err() != nil {
-					return ctx.Err()
-				}
-				t.Logger.Warn("cannot raise the level of the log", "level", most, "error", err)
-				if !pause(ctx, retryPause) {
-					return ctx.Err()
-				}
-				continue
+		supported, changed := l.supported(ctx)
+		var retry time.Duration
+		if current := l.Snapshot().Level(); supported > current {
+			if _, err := l.Propose(ctx, &fsm.RaiseLevel{Level: supported}); err == nil {
+				l.Logger.Info("raised the level of the log: all servers support it, and older versions can no longer join",
+					"from", current, "to", supported)
+			} else if ctx.Err() == nil {
+				l.Logger.Warn("cannot raise the level of the log", "level", supported, "error", err)
+				retry = control.RetryDelay
 			}
-			t.Logger.Info("raised the level of the log: all servers support it, and older versions can no longer join", "from", is,
-				"to", most)
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-changed:
+		if err := control.Await(ctx, retry, changed, nil); err != nil {
+			return err
 		}
 	}
 }

@@ -3,8 +3,11 @@ package leader
 import (
 	"context"
 	"fmt"
+	"slices"
 
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/server/fsm"
+	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -15,72 +18,53 @@ type Consensus interface {
 	Barrier(ctx context.Context) error
 }
 
-// NowMs returns the current cluster time.
-func (t *Term) NowMs() int64 { return t.clock.nowMs() }
-
-// Apply stamps a command with cluster time, applies it, and triggers the work that follows from it. The reply says
-// why a command was refused; the error is the log's. If the caller stops waiting, a command that is applied later is
-// still followed up.
+// Apply stamps a command with cluster time, applies it, and triggers the work that follows from it. The reply says why a command was
+// rejected; the error is the log's. If the caller stops waiting, a command that is applied later is still followed up.
 func (t *Term) Apply(ctx context.Context, c *fsm.Command) (fsm.Reply, error) {
-	if err := t.checkLevel(c); err != nil {
-		return fsm.Reply{}, err
+	snap := t.Snapshot()
+	if snap.Level() < level.Newest { // finding the required level decodes the job
+		if required, feature := c.RequiredLevel(); required > snap.Level() {
+			return fsm.Reply{}, t.config.LevelError(feature, required)
+		}
 	}
-	c.TimeMs = t.clock.nowMs()
-	b, err := fsm.Encode(c)
+	c.TimeMs = t.Clock.NowMs()
+	entry, err := fsm.Encode(c)
 	if err != nil {
 		return fsm.Reply{}, fmt.Errorf("encode a command: %w", err)
 	}
 	if err := ctx.Err(); err != nil {
-		return fsm.Reply{}, gone(err)
+		return fsm.Reply{}, timeoutError(err)
 	}
-	if t.over.Load() { // the next term may have started, on this very server
+	if t.stopped.Load() { // the next term may have started on this very server
 		return fsm.Reply{}, sheaf.Unavailable.New("the leader is changing").WithHint(sheaf.HintTryAgain)
 	}
-	type answer struct {
-		reply fsm.Reply
-		err   error
+	effects := c.Effects()
+	var mayEnd []*state.Run
+	if effects.EndsAnyRun {
+		mayEnd = slices.Collect(snap.LiveRuns())
 	}
-	answered := make(chan answer, 1)
-	live := t.mayEndAny(c)
+	var reply fsm.Reply
+	done := make(chan error, 1)
 	go func() {
-		reply, err := t.append(context.WithoutCancel(ctx), b)
+		// Raft always responds, at the latest when this server stops leading.
+		result, _, err := t.config.Log.Apply(context.WithoutCancel(ctx), entry)
 		if err == nil {
-			t.follow(c, reply, live)
+			if reply = result.(fsm.Reply); reply.Err == nil {
+				t.retention.JobSubmitted(c.JobJSON())
+				t.followUp(&effects, &reply, mayEnd)
+			}
 		}
-		answered <- answer{reply, err}
+		done <- err
 	}()
 	select {
-	case a := <-answered:
-		return a.reply, a.err
+	case err := <-done:
+		return reply, err
 	case <-ctx.Done():
-		return fsm.Reply{}, gone(ctx.Err())
+		return fsm.Reply{}, timeoutError(ctx.Err())
 	}
 }
 
-// append writes a command to the log and returns the state machine's reply. Raft always answers, at the latest when
-// this server stops leading.
-func (t *Term) append(ctx context.Context, command []byte) (fsm.Reply, error) {
-	got, _, err := t.Log.Apply(ctx, command)
-	if err != nil {
-		return fsm.Reply{}, err
-	}
-	reply, ok := got.(fsm.Reply)
-	if !ok {
-		panic(fmt.Sprintf("leader: the state machine replied with a %T", got))
-	}
-	return reply, nil
-}
-
-// gone is the error for a caller that stopped waiting for the answer.
-func gone(cause error) error {
+// timeoutError is the error for a caller that stopped waiting for the reply.
+func timeoutError(cause error) error {
 	return sheaf.TimedOut.New("the servers did not answer in time").WithCause(cause).WithHint("it may have been done: asking again is safe")
-}
-
-// propose is like Apply, but returns a refusal as an error too.
-func (t *Term) propose(ctx context.Context, c *fsm.Command) (fsm.Reply, error) {
-	reply, err := t.Apply(ctx, c)
-	if err == nil && reply.Err != nil {
-		err = reply.Err
-	}
-	return reply, err
 }

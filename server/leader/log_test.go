@@ -3,27 +3,67 @@ package leader
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"testing"
 	"time"
 
+	"github.com/sheaf-run/agent/server/clock"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// slowLog applies a command when the test lets it. As with raft, an accepted command is applied even if the caller
-// stops waiting.
-type slowLog struct {
-	machine    *fsm.Machine
-	taken, let chan struct{}
+// memoryLog applies commands directly. It is not safe for concurrent use.
+type memoryLog struct {
+	machine *fsm.Machine
+	index   uint64
 }
 
-func (l *slowLog) Apply(ctx context.Context, command []byte) (reply any, index uint64, err error) {
-	l.taken <- struct{}{}
+func (l *memoryLog) Apply(_ context.Context, command []byte) (any, uint64, error) {
+	l.index++
+	reply, err := l.machine.Apply(l.index, command)
+	return reply, l.index, err
+}
+
+func (*memoryLog) VerifyLeader(context.Context) error { return nil }
+func (*memoryLog) Barrier(context.Context) error      { return nil }
+
+// newTerm fills in the settings that every term needs.
+func newTerm(c Config) *Term {
+	c.Logger, c.Anchor = slog.New(slog.DiscardHandler), new(clock.Anchor)
+	c.LevelError = func(feature string, _ uint32) error { return sheaf.Conflict.New(feature) }
+	return New(c)
+}
+
+func newMemoryTerm() *Term {
+	store := state.New(new(state.MemoryChunks))
+	return newTerm(Config{Log: &memoryLog{machine: fsm.New(store)}, Store: store})
+}
+
+func mustPropose(t *testing.T, term *Term, body fsm.Body) {
+	t.Helper()
+	if _, err := term.Propose(t.Context(), body); err != nil {
+		t.Fatalf("%T %v: %v", body, body, err)
+	}
+}
+
+func registerJob(run string) *fsm.RegisterJob {
+	return &fsm.RegisterJob{Run: run, JobJson: []byte(`{"name":"j","count":9,"retry":{"attempts":1}}`)}
+}
+
+// blockingLog applies a command when the test unblocks it. As with raft, an accepted command is applied even if the caller stops
+// waiting.
+type blockingLog struct {
+	memoryLog
+	accepted, unblock chan struct{}
+}
+
+func (l *blockingLog) Apply(ctx context.Context, command []byte) (reply any, index uint64, err error) {
+	l.accepted <- struct{}{}
 	applied := make(chan struct{})
 	go func() {
 		defer close(applied)
-		<-l.let
+		<-l.unblock
 		reply, err = l.machine.Apply(1, command)
 	}()
 	select {
@@ -34,32 +74,35 @@ func (l *slowLog) Apply(ctx context.Context, command []byte) (reply any, index u
 	}
 }
 
-func (*slowLog) VerifyLeader(context.Context) error { return nil }
-func (*slowLog) Barrier(context.Context) error      { return nil }
-
-// TestAppliedForNobody guards against a run that is never placed because its submitter stopped waiting before the
-// command was applied.
-func TestAppliedForNobody(t *testing.T) {
+// TestFollowUpAfterCancel guards against a run that is never placed because its submitter stopped waiting before the command was
+// applied.
+func TestFollowUpAfterCancel(t *testing.T) {
 	store := state.New(new(state.MemoryChunks))
-	log := &slowLog{machine: fsm.New(store), taken: make(chan struct{}), let: make(chan struct{})}
-	term := New(Config{Log: log, Store: store})
-	ctx, leave := context.WithCancel(t.Context())
-	told := make(chan error, 1)
+	log := &blockingLog{memoryLog{machine: fsm.New(store)}, make(chan struct{}), make(chan struct{})}
+	term := newTerm(Config{Log: log, Store: store})
+	ctx, cancel := context.WithCancel(t.Context())
+	done := make(chan error, 1)
 	go func() {
-		_, err := term.Apply(ctx, &fsm.Command{Body: &fsm.Command_RegisterJob{RegisterJob: &fsm.RegisterJob{
-			Run: "r", JobJson: []byte(`{"name":"j","count":1,"retry":{"attempts":1}}`),
-		}}})
-		told <- err
+		_, err := term.Propose(ctx, registerJob("r"))
+		done <- err
 	}()
-	<-log.taken
-	leave()
-	if err := <-told; !errors.Is(err, context.Canceled) || sheaf.ClassOf(err) != sheaf.TimedOut {
-		t.Errorf("who left is told %v", err)
+	<-log.accepted
+	cancel()
+	if err := <-done; !errors.Is(err, context.Canceled) || sheaf.ClassOf(err) != sheaf.TimedOut {
+		t.Errorf("got %v, want a timeout caused by the cancellation", err)
 	}
-	close(log.let)
-	patient, stop := context.WithTimeout(t.Context(), time.Minute)
-	defer stop()
-	if lease, err := term.broker.Next(patient); err != nil || lease.Run != "r" {
-		t.Errorf("the evaluation of the run is %+v, %v; the run is %+v", lease, err, store.Snapshot().Run("r"))
+	close(log.unblock)
+	ctx, cancel = context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	if lease, err := term.Broker.Next(ctx); err != nil || lease.Run != "r" {
+		t.Errorf("got evaluation %+v, %v; want one for run r", lease, err)
+	}
+}
+
+// TestLevelIsCheckedBeforeLogging guards against entries at which older servers would halt.
+func TestLevelIsCheckedBeforeLogging(t *testing.T) {
+	term := newMemoryTerm()
+	if _, err := term.Propose(t.Context(), &fsm.FollowAccess{}); sheaf.ClassOf(err) != sheaf.Conflict || term.Snapshot().Index() != 0 {
+		t.Errorf("got %v and index %d, want a conflict and no entry", err, term.Snapshot().Index())
 	}
 }

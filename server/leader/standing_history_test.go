@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"log/slog"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -33,7 +32,8 @@ const tickEvery = 10 * time.Minute
 // follows the results of "up", "watch" polls a directory, and "tick" has a schedule.
 type standingWorld struct {
 	wire.NodesClient
-	lockedLog // its mutex guards the fields below
+	mu sync.Mutex // guards the fields below
+	memoryLog
 
 	t     *testing.T
 	rand  *rand.Rand
@@ -58,7 +58,7 @@ type standingWorld struct {
 func (w *standingWorld) Apply(ctx context.Context, command []byte) (any, uint64, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	reply, index, err := w.plainLog.Apply(ctx, command)
+	reply, index, err := w.memoryLog.Apply(ctx, command)
 	snap := w.store.Snapshot()
 	for x := range snap.AllStanding() {
 		for _, k := range x.Skipped {
@@ -115,14 +115,14 @@ func (w *standingWorld) set(change func()) {
 
 // lead begins a term.
 func (w *standingWorld) lead() {
-	w.term = New(Config{
-		Log: w, Store: w.store, Logger: slog.New(slog.DiscardHandler), Post: w.post,
+	w.term = newTerm(Config{
+		Log: w, Store: w.store, Post: w.post,
 		Node: func(sheaf.NodeID) (wire.NodesClient, error) { return w, nil },
 	})
 	ctx, cancel := context.WithCancel(w.t.Context())
 	var loops sync.WaitGroup
-	for _, loop := range []func(context.Context) error{w.term.keepTriggers, w.term.keepStanding, w.term.keepNotices} {
-		loops.Go(func() { _ = loop(ctx) }) // ends only with ctx
+	for _, loop := range []component{w.term.Triggers, w.term.Schedules, notify.NewDispatcher(w.term.Env, w.post)} {
+		loops.Go(func() { _ = loop.Run(ctx) }) // ends only with ctx
 	}
 	w.stop = func() {
 		cancel()
@@ -130,11 +130,9 @@ func (w *standingWorld) lead() {
 	}
 }
 
-func (w *standingWorld) apply(c *fsm.Command) {
+func (w *standingWorld) apply(body fsm.Body) {
 	w.t.Helper()
-	if _, err := w.term.propose(w.t.Context(), c); err != nil {
-		w.t.Fatalf("%v: %v", c, err)
-	}
+	mustPropose(w.t, w.term, body)
 }
 
 func (w *standingWorld) encode(job sheaf.Job) []byte {
@@ -158,32 +156,32 @@ func (w *standingWorld) write(what fsm.WriteStanding_What, job sheaf.Job) {
 		}
 		c.NextMs = next.UnixMilli()
 	}
-	w.apply(&fsm.Command{Body: &fsm.Command_WriteStanding{WriteStanding: c}})
+	w.apply(c)
 }
 
 // finish runs the only partition of a run, and its merge.
 func (w *standingWorld) finish(r *state.Run, succeed bool) {
 	place := func(p *fsm.Placement) {
 		p.Run, p.Node, p.Session = string(r.ID), "n", 1
-		w.apply(&fsm.Command{Body: &fsm.Command_ApplyPlan{ApplyPlan: &fsm.ApplyPlan{Placements: []*fsm.Placement{p}}}})
+		w.apply(&fsm.ApplyPlan{Placements: []*fsm.Placement{p}})
 	}
 	if !succeed {
 		failed := &fsm.NodePrepareFailed{Run: string(r.ID), Node: "n", Session: 1, Invalid: true, Error: "no such image"}
-		w.apply(&fsm.Command{Body: &fsm.Command_NodePrepareFailed{NodePrepareFailed: failed}})
+		w.apply(failed)
 		return
 	}
 	digest := sha256.Sum256([]byte(r.ID))
 	place(&fsm.Placement{First: []uint32{0}, Count: []uint32{1}})
-	w.apply(&fsm.Command{Body: &fsm.Command_CommitPartitions{CommitPartitions: &fsm.CommitPartitions{Results: []*wire.Results{{
+	w.apply(&fsm.CommitPartitions{Results: []*wire.Results{{
 		Run: string(r.ID), Node: "n", Session: 1, Partition: []uint32{0}, Attempt: []uint32{1},
 		Outcome: []byte{byte(sheaf.OutcomeSucceeded)},
 		Failure: []byte{0}, ExitCode: []int32{0}, StartedMs: []int64{1}, DurationMs: []uint32{1}, CpuMs: []uint32{0},
 		PeakMemoryKib: []uint32{0}, Digest: digest[:],
-	}}}}})
+	}}})
 	if len(r.Job.Outputs) > 0 {
 		place(&fsm.Placement{Kind: wire.Kind_KIND_MERGE})
 		seal := &wire.SealResultRequest{Run: string(r.ID), Node: "n", Session: 1, MergeAttempt: 1, Digest: digest[:], Files: 1, Bytes: 1}
-		w.apply(&fsm.Command{Body: &fsm.Command_SealResult{SealResult: &fsm.SealResult{Request: seal}}})
+		w.apply(&fsm.SealResult{Request: seal})
 	}
 	if got := w.store.Snapshot().Run(r.ID).Status; got != sheaf.RunSucceeded {
 		w.t.Fatalf("run %s: got %s, want succeeded", r.ID, got)
@@ -205,7 +203,7 @@ func (w *standingWorld) step(jobs []sheaf.Job) string {
 		w.set(func() { w.content[id] = fmt.Sprint(day, " ", w.rand.IntN(4)) })
 		up := sheaf.Job{Name: "up", Outputs: []sheaf.Output{{Name: "o", Path: "/o"}}}
 		up.Parameters = []sheaf.JobParameter{{Name: "day", Value: &day}}
-		w.apply(&fsm.Command{Body: &fsm.Command_RegisterJob{RegisterJob: &fsm.RegisterJob{Run: string(id), JobJson: w.encode(up)}}})
+		w.apply(&fsm.RegisterJob{Run: string(id), JobJson: w.encode(up)})
 		return fmt.Sprintf("submit %s for day %s", id, day)
 	case n < 23:
 		if live := slices.Collect(snap.LiveRuns()); len(live) > 0 {
@@ -253,7 +251,7 @@ func (w *standingWorld) step(jobs []sheaf.Job) string {
 		return "lose the result of " + string(id)
 	default:
 		id := results[w.rand.IntN(len(results))].ID
-		_, err := w.term.propose(w.t.Context(), &fsm.Command{Body: &fsm.Command_DeleteRun{DeleteRun: &fsm.DeleteRun{Run: string(id)}}})
+		_, err := w.term.Propose(w.t.Context(), &fsm.DeleteRun{Run: string(id)})
 		return fmt.Sprint("delete ", id, ": ", err) // a run may read it
 	}
 	return "nothing"
@@ -289,11 +287,11 @@ func standingHistory(t *testing.T, seed uint64) {
 	defer func() { w.stop() }()
 	node := fmt.Appendf(nil, `{"id":"n","name":"n","attributes":{%q:"%d"},"drivers":[{"name":"mock","healthy":true}],
 		"sources":[{"scheme":"job"},{"scheme":"s3","root":"*"}]}`, level.Attribute, level.Newest)
-	w.apply(&fsm.Command{Body: &fsm.Command_Bootstrap{Bootstrap: &fsm.Bootstrap{ClusterId: "c"}}})
-	w.apply(&fsm.Command{Body: &fsm.Command_RaiseLevel{RaiseLevel: &fsm.RaiseLevel{Level: level.Newest}}})
+	w.apply(&fsm.Bootstrap{ClusterId: "c"})
+	w.apply(&fsm.RaiseLevel{Level: level.Newest})
 	hook := &fsm.WriteSecret{Namespace: "default", Name: "hook", Sealed: []byte("x")}
-	w.apply(&fsm.Command{Body: &fsm.Command_WriteSecret{WriteSecret: hook}})
-	w.apply(&fsm.Command{Body: &fsm.Command_RegisterNode{RegisterNode: &fsm.RegisterNode{NodeJson: node, BootId: "1"}}})
+	w.apply(hook)
+	w.apply(&fsm.RegisterNode{NodeJson: node, BootId: "1"})
 	trigger := &sheaf.Trigger{OnChange: []string{"in"}, Poll: sheaf.Duration(time.Minute)}
 	schedule := &sheaf.Periodic{Cron: "*/10 * * * *", Overlap: []string{"allow", "skip"}[seed%2]}
 	schedule.CatchUp = []string{"none", "last", "all"}[seed%3]
@@ -316,7 +314,7 @@ func standingHistory(t *testing.T, seed uint64) {
 	// Everything works again, and the last result is intact.
 	w.set(func() { w.receiverDown, w.content["up-last"] = false, "last" })
 	last := w.encode(sheaf.Job{Name: "up", Outputs: []sheaf.Output{{Name: "o", Path: "/o"}}})
-	w.apply(&fsm.Command{Body: &fsm.Command_RegisterJob{RegisterJob: &fsm.RegisterJob{Run: "up-last", JobJson: last}}})
+	w.apply(&fsm.RegisterJob{Run: "up-last", JobJson: last})
 	for _, job := range jobs {
 		w.write(fsm.WriteStanding_WHAT_RESUME, job)
 	}

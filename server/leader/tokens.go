@@ -5,70 +5,61 @@ import (
 	"iter"
 	"time"
 
+	"github.com/sheaf-run/agent/server/clock"
+	"github.com/sheaf-run/agent/server/control"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/state"
 )
 
-// tokensLinger is how long an expired token stays. Until then its user is told that it has expired, and tokens that
-// expire together are deleted with one entry.
-const tokensLinger = time.Minute
+const (
+	// expiredTokenTTL is how long an expired token is kept. Until then its user learns that it has expired, and tokens that expire
+	// together are deleted with one entry.
+	expiredTokenTTL = time.Minute
+	// maxTokenCheckInterval bounds the wait for the next expiry: the wall clock may be corrected meanwhile.
+	maxTokenCheckInterval = time.Hour
+)
 
-// tokensLookedAt is how long to wait at most before looking again: the wall clock may be corrected meanwhile.
-const tokensLookedAt = time.Hour
+// tokenReaper deletes expired tokens.
+type tokenReaper struct{ control.Env }
 
-// keepTokens deletes expired tokens.
-func (t *Term) keepTokens(ctx context.Context) error {
+// Run implements component.
+func (r tokenReaper) Run(ctx context.Context) error {
 	for {
-		snap := t.Store.Snapshot()
+		snap := r.Snapshot()
 		changed := snap.WatchTokens()
-		var due <-chan time.Time
-		if wait, some := t.tokensDue(snap.Tokens(), t.accessMs()); some {
-			if wait > 0 {
-				due = time.After(min(wait, tokensLookedAt))
-			} else if _, err := t.propose(ctx,
-				&fsm.Command{Body: &fsm.Command_WriteAcl{WriteAcl: &fsm.WriteACL{ReapExpired: true}}}); ctx.Err() != nil {
-				return ctx.Err()
-			} else if err != nil {
-				t.Logger.Warn("cannot delete expired tokens", "error", err)
-				due = time.After(retryPause)
-			} else {
+		delay, expiring := nextTokenReap(r.Clock, snap.Tokens(), r.Clock.Wall().UnixMilli())
+		if expiring && delay <= 0 {
+			_, err := r.Propose(ctx, &fsm.WriteACL{ReapExpired: true})
+			if err == nil {
 				continue
 			}
+			if ctx.Err() == nil {
+				r.Logger.Warn("cannot delete expired tokens", "error", err)
+			}
+			delay = control.RetryDelay
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-changed:
-		case <-snap.Abandoned():
-		case <-due:
+		if err := control.Await(ctx, min(delay, maxTokenCheckInterval), changed, snap.Abandoned()); err != nil {
+			return err
 		}
 	}
 }
 
-// accessMs returns the time by which tokens expire.
-func (t *Term) accessMs() int64 {
-	if t.Pace == nil {
-		return t.clock.nowMs()
-	}
-	return t.Pace.Now()
-}
-
-// tokensDue returns how long to wait before expired tokens are deleted, if any token expires. The state machine deletes
-// all that have expired in cluster time. That may be ahead, so it has to wait for tokens that may still be valid.
-func (t *Term) tokensDue(tokens iter.Seq[*state.Token], nowMs int64) (wait time.Duration, some bool) {
-	var valid time.Duration
-	for x := range tokens {
-		if x.ExpiresMs == 0 {
+// nextTokenReap returns how long to wait before expired tokens are deleted, if any token expires. The state machine deletes all that
+// have expired in cluster time. That may be ahead of wallMs, so the deletion has to wait for tokens that may still be valid.
+func nextTokenReap(c *clock.Clock, tokens iter.Seq[*state.Token], wallMs int64) (delay time.Duration, expiring bool) {
+	var stillValid time.Duration
+	for token := range tokens {
+		if token.ExpiresMs == 0 {
 			continue
 		}
-		left := t.clock.until(x.ExpiresMs)
+		left := c.Until(token.ExpiresMs)
 		if left == 0 {
-			left = -t.clock.gap.age(nowMs, x.ExpiresMs)
-			valid = max(valid, left)
+			left = -c.Gap.Age(wallMs, token.ExpiresMs)
+			stillValid = max(stillValid, left)
 		}
-		if !some || left+tokensLinger < wait {
-			wait, some = left+tokensLinger, true
+		if !expiring || left+expiredTokenTTL < delay {
+			delay, expiring = left+expiredTokenTTL, true
 		}
 	}
-	return max(wait, valid), some
+	return max(delay, stillValid), expiring
 }

@@ -135,7 +135,7 @@ func (p *Planner) commit(ctx context.Context, pieces []piece) []piece {
 		command.Placements = append(command.Placements, pieces[n].placement)
 		n++
 	}
-	reply, err := p.log.Apply(ctx, &fsm.Command{Body: &fsm.Command_ApplyPlan{ApplyPlan: command}})
+	reply, err := p.log.Apply(ctx, fsm.NewCommand(command))
 	if err == nil && reply.Err != nil {
 		err = reply.Err
 	}

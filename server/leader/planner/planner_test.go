@@ -56,8 +56,8 @@ func (l *log) must(c *fsm.Command) fsm.Reply {
 }
 
 func (l *log) node(id string) uint64 {
-	return l.must(&fsm.Command{Body: &fsm.Command_RegisterNode{RegisterNode: &fsm.RegisterNode{NodeJson: []byte(`{"id":"` + id + `"}`),
-		BootId: "b"}}}).Session
+	return l.must(fsm.NewCommand(&fsm.RegisterNode{NodeJson: []byte(`{"id":"` + id + `"}`),
+		BootId: "b"})).Session
 }
 
 func (l *log) run(id string, partitions int) {
@@ -65,7 +65,7 @@ func (l *log) run(id string, partitions int) {
 	if err != nil {
 		l.t.Fatal(err)
 	}
-	l.must(&fsm.Command{Body: &fsm.Command_RegisterJob{RegisterJob: &fsm.RegisterJob{Run: id, JobJson: b}}})
+	l.must(fsm.NewCommand(&fsm.RegisterJob{Run: id, JobJson: b}))
 }
 
 // start runs a planner over l until the test ends. The returned function counts the placed executions by node.
@@ -119,7 +119,7 @@ func TestStalePlacementsAreRefused(t *testing.T) {
 	a := l.node("a")
 	l.run("r", 10)
 	l.run("over", 10)
-	l.must(&fsm.Command{Body: &fsm.Command_CancelRun{CancelRun: &fsm.CancelRun{Run: "over"}}})
+	l.must(fsm.NewCommand(&fsm.CancelRun{Run: "over"}))
 	p, placed := start(t, l)
 	all := sheaf.Ranges{{First: 0, Last: 9}}
 	for _, c := range []struct {

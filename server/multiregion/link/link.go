@@ -17,8 +17,10 @@ import (
 
 	"github.com/sheaf-run/agent/internal/federation"
 	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/server/control"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/multiregion/share"
+	"github.com/sheaf-run/agent/server/scheduler"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -37,23 +39,23 @@ type Federation interface {
 	Connect(region string) (*grpc.ClientConn, error)
 }
 
-// Applier appends a command to this region's log.
-type Applier interface {
-	Apply(ctx context.Context, c *fsm.Command) (fsm.Reply, error)
-}
-
 // Config configures the links of a term.
 type Config struct {
 	Federation Federation
-	Log        Applier
+	Log        control.Applier
 	Store      *state.Store
-	// Capacity returns how many executions of a share the nodes of this region run at once, and how many end per second.
-	Capacity func(run sheaf.RunID) (slots int, rate float64)
-	// Unable returns why no node of this region can run a share, or "".
-	Unable func(run sheaf.RunID) string
-	// Waits returns why a run of this region waits, if it does.
-	Waits  func(run sheaf.RunID) []string
-	Logger *slog.Logger
+	Placement  Placement
+	Logger     *slog.Logger
+}
+
+// Placement describes how the nodes of this region suit a share.
+type Placement interface {
+	// Capacity returns how many executions of a share the nodes run concurrently, and how many end per second.
+	Capacity(run sheaf.RunID) (slots int, rate float64)
+	// Infeasible returns why no node can run a share, or "".
+	Infeasible(run sheaf.RunID) string
+	// Explain lists the reasons why a run waits, if it does.
+	Explain(snap *state.Snapshot, r *state.Run) (scheduler.Explanation, []string)
 }
 
 // Links are the sessions with all home regions.
@@ -141,8 +143,8 @@ func (l *Links) Refused(region string) error {
 	return l.refused[region]
 }
 
-// Changed reports a command in this region's log that may concern shares.
-func (l *Links) Changed() {
+// StateChanged reports a command in this region's log that may concern shares.
+func (l *Links) StateChanged() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, s := range l.sessions {

@@ -76,7 +76,7 @@ func (s *session) copyManifest(ctx context.Context, home wire.RegionsClient, r *
 			return err
 		}
 		c := &fsm.ChangeShare{Run: string(r.ID), Created: r.Share.Created, Chunk: m.GetChunk(), Seal: m.GetSeal()}
-		err = s.apply(ctx, &fsm.Command{Body: &fsm.Command_ChangeShare{ChangeShare: c}})
+		err = s.apply(ctx, fsm.NewCommand(c))
 		if sheaf.ClassOf(err) == sheaf.NotFound && err != nil {
 			return nil // the run was deleted meanwhile
 		}
@@ -105,7 +105,7 @@ func (l *Links) List(ctx context.Context, home string, req *wire.ListInputsReque
 	id := listingID(home, req)
 	of := &fsm.Share{Home: home, Cluster: req.Cluster, Epoch: req.Epoch, Created: req.Created, Lists: req.Run, First: req.FirstPartition}
 	if err := l.apply(ctx,
-		&fsm.Command{Body: &fsm.Command_RegisterJob{RegisterJob: &fsm.RegisterJob{Run: id, JobJson: req.JobJson, Share: of}}}); err != nil {
+		fsm.NewCommand(&fsm.RegisterJob{Run: id, JobJson: req.JobJson, Share: of})); err != nil {
 		if l.Store.Snapshot().Tombstone(sheaf.RunID(id)) != nil {
 			return errListingGone
 		}
@@ -131,7 +131,7 @@ func (l *Links) List(ctx context.Context, home string, req *wire.ListInputsReque
 		case <-changed:
 		case <-waits.C:
 			l.ask(r.ID)
-			if why := l.Waits(r.ID); !r.Split.Active && len(why) > 0 { // the home shows it, and asks again
+			if _, why := l.Placement.Explain(snap, r); !r.Split.Active && len(why) > 0 { // the home shows it, and asks again
 				return sheaf.Unavailable.New(strings.Join(why, "; "))
 			}
 		}

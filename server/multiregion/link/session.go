@@ -331,13 +331,13 @@ func (s *session) pulse(ctx context.Context, sequence uint64) error {
 	}
 	for r := range snap.LiveRuns() {
 		if r.Share != nil && r.Share.Home == s.home && r.Share.Lists == "" {
-			slots, rate := s.Capacity(r.ID)
+			slots, rate := s.Placement.Capacity(r.ID)
 			p.Runs = append(p.Runs, &wire.RunRate{Run: string(r.ID), Rate: rate, Slots: uint32(slots)})
 			p.Rate += rate
 			if slots > 0 {
 				continue
 			}
-			if why := s.Unable(r.ID); why != "" {
+			if why := s.Placement.Infeasible(r.ID); why != "" {
 				s.mu.Lock()
 				s.book.Refuse(r.ID, why)
 				s.mu.Unlock()

@@ -30,13 +30,13 @@ func TestAbandonedListing(t *testing.T) {
 	store := state.New(&state.MemoryChunks{})
 	l := New(Config{Store: store, Log: &log{Machine: fsm.New(store)}})
 	for _, c := range []*fsm.Command{
-		{Body: &fsm.Command_RaiseLevel{RaiseLevel: &fsm.RaiseLevel{Level: level.Newest}}},
-		{Body: &fsm.Command_RegisterJob{RegisterJob: &fsm.RegisterJob{
+		fsm.NewCommand(&fsm.RaiseLevel{Level: level.Newest}),
+		fsm.NewCommand(&fsm.RegisterJob{
 			Run: "listing",
 			JobJson: []byte(
 				`{"name":"j","type":"batch","namespace":"default","split":{"glob":"/*"},"retry":{"attempts":1,"delay":"0s","max_delay":"0s"}}`),
 			Share: &fsm.Share{Home: "us", Cluster: "c", Created: 5, Lists: "r"},
-		}}},
+		}),
 	} {
 		if err := l.apply(t.Context(), c); err != nil {
 			t.Fatal(err)

@@ -144,7 +144,7 @@ func (b *Book) Welcome(snap *state.Snapshot, w *wire.Welcome) []*fsm.Command {
 // Open returns the command that makes a run of the home a share. Call Opened with its reply.
 func (b *Book) Open(spec *wire.RunSpec, s *fsm.Share) *fsm.Command {
 	delete(b.shares, sheaf.RunID(spec.Run))
-	return &fsm.Command{Body: &fsm.Command_RegisterJob{RegisterJob: &fsm.RegisterJob{Run: spec.Run, JobJson: spec.JobJson, Share: s}}}
+	return fsm.NewCommand(&fsm.RegisterJob{Run: spec.Run, JobJson: spec.JobJson, Share: s})
 }
 
 // Opened records the reply to Open. If it was refused, the home learns the reason by Unprepared.
@@ -168,7 +168,7 @@ func (b *Book) Adjust(snap *state.Snapshot, run sheaf.RunID) []*fsm.Command {
 	}
 	priority := uint32(want.Priority)
 	return []*fsm.Command{
-		{Body: &fsm.Command_ChangeRun{ChangeRun: &fsm.ChangeRun{Run: string(run), Priority: &priority, Held: &want.Paused}}},
+		fsm.NewCommand(&fsm.ChangeRun{Run: string(run), Priority: &priority, Held: &want.Paused}),
 	}
 }
 
@@ -215,7 +215,7 @@ func changes(r *state.Run, e *wire.Executions, set func(*fsm.ChangeShare, *wire.
 		c := &fsm.ChangeShare{Run: e.Run, Created: r.Share.Created}
 		set(c,
 			&wire.Executions{Run: e.Run, Generation: e.Generation, First: e.First[lo:hi], Count: e.Count[lo:hi], Attempt: e.Attempt[lo:hi]})
-		all = append(all, &fsm.Command{Body: &fsm.Command_ChangeShare{ChangeShare: c}})
+		all = append(all, fsm.NewCommand(c))
 	}
 	return all
 }
@@ -265,11 +265,11 @@ func Finish(r *state.Run, status sheaf.RunStatus, remove bool) []*fsm.Command {
 	var all []*fsm.Command
 	if !r.Status.Terminal() {
 		all = append(all,
-			&fsm.Command{Body: &fsm.Command_ChangeShare{ChangeShare: &fsm.ChangeShare{Run: string(r.ID), Created: r.Share.Created,
-				Status: string(status)}}})
+			fsm.NewCommand(&fsm.ChangeShare{Run: string(r.ID), Created: r.Share.Created,
+				Status: string(status)}))
 	}
 	if remove {
-		all = append(all, &fsm.Command{Body: &fsm.Command_DeleteRun{DeleteRun: &fsm.DeleteRun{Run: string(r.ID)}}})
+		all = append(all, fsm.NewCommand(&fsm.DeleteRun{Run: string(r.ID)}))
 	}
 	return all
 }

@@ -22,9 +22,9 @@ type region struct {
 
 func newRegion(t *testing.T) *region {
 	r := &region{t: t, m: fsm.New(state.New(&state.MemoryChunks{})), book: share.NewBook("us", "region.eu", 7)}
-	r.apply(&fsm.Command{Body: &fsm.Command_RaiseLevel{RaiseLevel: &fsm.RaiseLevel{Level: level.Newest}}})
-	r.apply(&fsm.Command{Body: &fsm.Command_RegisterNode{RegisterNode: &fsm.RegisterNode{NodeJson: []byte(`{"id":"n"}`), BootId: "b"}}})
-	r.apply(&fsm.Command{Body: &fsm.Command_Release{Release: &fsm.Release{Node: "n", Session: 1, Reconciled: true}}})
+	r.apply(fsm.NewCommand(&fsm.RaiseLevel{Level: level.Newest}))
+	r.apply(fsm.NewCommand(&fsm.RegisterNode{NodeJson: []byte(`{"id":"n"}`), BootId: "b"}))
+	r.apply(fsm.NewCommand(&fsm.Release{Node: "n", Session: 1, Reconciled: true}))
 	return r
 }
 
@@ -87,7 +87,7 @@ func TestResultsGoInBatches(t *testing.T) {
 			x.ExitCode, x.StartedMs, x.DurationMs = append(x.ExitCode, 0), append(x.StartedMs, 1), append(x.DurationMs, 1)
 			x.CpuMs, x.PeakMemoryKib, x.Digest = append(x.CpuMs, 1), append(x.PeakMemoryKib, 1), append(x.Digest, make([]byte, 32)...)
 		}
-		r.apply(&fsm.Command{Body: &fsm.Command_CommitPartitions{CommitPartitions: &fsm.CommitPartitions{Results: []*wire.Results{x}}}})
+		r.apply(fsm.NewCommand(&fsm.CommitPartitions{Results: []*wire.Results{x}}))
 	}
 	messages, results := 0, 0
 	for x := r.book.Ended(r.snap(), "r"); x != nil; x = r.book.Ended(r.snap(), "r") {
@@ -106,9 +106,9 @@ func TestResultsGoInBatches(t *testing.T) {
 func TestRefusedShare(t *testing.T) {
 	r := newRegion(t)
 	r.apply(
-		&fsm.Command{Body: &fsm.Command_RegisterJob{RegisterJob: &fsm.RegisterJob{Run: "r",
+		fsm.NewCommand(&fsm.RegisterJob{Run: "r",
 			JobJson: []byte(
-				`{"name":"j","type":"batch","namespace":"default","count":1,"retry":{"attempts":1,"delay":"0s","max_delay":"0s"}}`)}}})
+				`{"name":"j","type":"batch","namespace":"default","count":1,"retry":{"attempts":1,"delay":"0s","max_delay":"0s"}}`)}))
 	if err := r.open("r", 3); sheaf.ClassOf(err) != sheaf.Conflict {
 		t.Fatalf("another run has this ID, and the share is %v", err)
 	}

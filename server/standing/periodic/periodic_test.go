@@ -26,8 +26,8 @@ type cluster struct {
 
 func newCluster(t *testing.T, now time.Time) *cluster {
 	c := &cluster{t: t, m: fsm.New(state.New(&state.MemoryChunks{})), now: now}
-	c.apply(&fsm.Command{Body: &fsm.Command_Bootstrap{Bootstrap: &fsm.Bootstrap{ClusterId: "c", Region: "here"}}})
-	c.apply(&fsm.Command{Body: &fsm.Command_RaiseLevel{RaiseLevel: &fsm.RaiseLevel{Level: 2}}})
+	c.apply(fsm.NewCommand(&fsm.Bootstrap{ClusterId: "c", Region: "here"}))
+	c.apply(fsm.NewCommand(&fsm.RaiseLevel{Level: 2}))
 	return c
 }
 
@@ -60,8 +60,8 @@ func (c *cluster) put(name string, p sheaf.Periodic) {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	if err := c.apply(&fsm.Command{Body: &fsm.Command_WriteStanding{WriteStanding: &fsm.WriteStanding{Namespace: job.Namespace, Name: name,
-		JobJson: b, NextMs: next.UnixMilli()}}}); err != nil {
+	if err := c.apply(fsm.NewCommand(&fsm.WriteStanding{Namespace: job.Namespace, Name: name,
+		JobJson: b, NextMs: next.UnixMilli()})); err != nil {
 		c.t.Fatal(err)
 	}
 }
@@ -84,7 +84,7 @@ func (c *cluster) lead(snap *state.Snapshot) bool {
 		if len(cmd.JobJson) > 0 {
 			cmd.Run = string(sheaf.NewRunID(x.Name))
 		}
-		some = c.apply(&fsm.Command{Body: &fsm.Command_StartStanding{StartStanding: cmd}}) == nil || some
+		some = c.apply(fsm.NewCommand(cmd)) == nil || some
 	}
 	return some
 }
@@ -92,7 +92,7 @@ func (c *cluster) lead(snap *state.Snapshot) bool {
 // end ends all runs.
 func (c *cluster) end() {
 	for r := range c.snap().LiveRuns() {
-		if err := c.apply(&fsm.Command{Body: &fsm.Command_CancelRun{CancelRun: &fsm.CancelRun{Run: string(r.ID)}}}); err != nil {
+		if err := c.apply(fsm.NewCommand(&fsm.CancelRun{Run: string(r.ID)})); err != nil {
 			c.t.Error(err)
 		}
 	}
@@ -133,7 +133,7 @@ func TestEachStartOnce(t *testing.T) {
 		for r := range c.snap().Runs() {
 			made[r.Job.Name] = append(made[r.Job.Name], r.Standing.DueMs)
 			n++
-			if err := c.apply(&fsm.Command{Body: &fsm.Command_DeleteRun{DeleteRun: &fsm.DeleteRun{Run: string(r.ID)}}}); err != nil {
+			if err := c.apply(fsm.NewCommand(&fsm.DeleteRun{Run: string(r.ID)})); err != nil {
 				t.Fatal(err)
 			}
 		}

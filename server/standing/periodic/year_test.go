@@ -126,7 +126,7 @@ func (c *cluster) take(made map[string][]int64) {
 	c.end()
 	for r := range c.snap().Runs() {
 		made[r.Job.Name] = append(made[r.Job.Name], r.Standing.DueMs)
-		if err := c.apply(&fsm.Command{Body: &fsm.Command_DeleteRun{DeleteRun: &fsm.DeleteRun{Run: string(r.ID)}}}); err != nil {
+		if err := c.apply(fsm.NewCommand(&fsm.DeleteRun{Run: string(r.ID)})); err != nil {
 			c.t.Fatal(err)
 		}
 	}

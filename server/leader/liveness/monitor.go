@@ -1,0 +1,170 @@
+package liveness
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/sheaf-run/agent/internal/gossip"
+	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/server/control"
+	"github.com/sheaf-run/agent/server/dispatch"
+	"github.com/sheaf-run/agent/server/fsm"
+	"github.com/sheaf-run/agent/server/state"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// Hub is the part of the clients' sessions that a Monitor uses.
+type Hub interface {
+	Ping(node sheaf.NodeID)
+	TakeBack(ctx context.Context, node sheaf.NodeID, run sheaf.RunID, limit int) error
+}
+
+// Config configures a Monitor.
+type Config struct {
+	Timeout time.Duration // lease and grace together
+	Hub     Hub
+	Gossip  *gossip.Pool // may be nil
+	// Unstarted returns the executions in e that a node cannot have started.
+	Unstarted func(node sheaf.NodeID, e *wire.Executions) *wire.Executions
+	// OnLost is called after a node was declared lost.
+	OnLost func(sheaf.NodeID)
+	// OnBack is called after gossip has seen a suspected node again.
+	OnBack func()
+}
+
+// Monitor declares nodes lost when their leases expire. It also tracks the nodes that gossip considers dead. That is only a hint:
+// they get no placements and are pinged, and their lease decides.
+type Monitor struct {
+	control.Env
+	config Config
+	leases *Watch
+
+	mu       sync.Mutex
+	suspects map[sheaf.NodeID]bool
+}
+
+// NewMonitor returns a monitor that grants a full lease to every node that is ready.
+func NewMonitor(env control.Env, c Config) *Monitor {
+	var ready []sheaf.NodeID
+	for n := range env.Snapshot().Nodes() {
+		if n.Status == sheaf.NodeReady {
+			ready = append(ready, n.ID)
+		}
+	}
+	return &Monitor{Env: env, config: c, leases: NewWatch(ready, c.Timeout), suspects: map[sheaf.NodeID]bool{}}
+}
+
+// Renew is [Watch.Renew].
+func (m *Monitor) Renew(node sheaf.NodeID, from time.Time) { m.leases.Renew(node, from) }
+
+// Run watches leases and gossip until ctx is done.
+func (m *Monitor) Run(ctx context.Context) error {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	if m.config.Gossip != nil {
+		wg.Go(func() { m.watchGossip(ctx) })
+	}
+	return m.leases.Run(ctx, m.declareLost)
+}
+
+// declareLost logs the loss of a node, so that its work goes elsewhere.
+func (m *Monitor) declareLost(ctx context.Context, id sheaf.NodeID) error {
+	n := m.Snapshot().Node(id)
+	if n == nil || n.Status == sheaf.NodeDown {
+		return nil
+	}
+	m.Logger.Warn("node is lost: no message from it", "node", id, "for", m.config.Timeout)
+	m.suspect(id) // so that it gets none of the freed partitions
+	if err := m.freeUnstarted(ctx, n); err != nil {
+		m.Logger.Warn("cannot free the queue of a lost node", "node", id, "error", err)
+	}
+	reason := fmt.Sprintf("not heard from for %v", m.config.Timeout)
+	if _, err := m.Propose(ctx, &fsm.NodeLost{Node: string(id), Session: n.Session, Reason: reason}); err != nil {
+		m.Logger.Warn("cannot declare a node lost", "node", id, "error", err)
+		return err
+	}
+	if n = m.Snapshot().Node(id); n != nil && n.Status == sheaf.NodeDown {
+		m.config.OnLost(id)
+		m.ClearSuspicion(id)
+	}
+	return nil
+}
+
+// freeUnstarted frees the partitions that were only queued on a node that is about to be declared lost, so that the loss does not
+// count against them. Those are the ones behind running partitions of the same run that fill all its slots. If a slot may have been
+// free, any of them may have started and taken the node down, so all count as lost.
+func (m *Monitor) freeUnstarted(ctx context.Context, n *state.Node) error {
+	snap := m.Snapshot()
+	for r := range snap.LiveRuns() { // those that were never sent
+		if err := m.config.Hub.TakeBack(ctx, n.ID, r.ID, snap.AssignedOn(r, n.Number)); err != nil {
+			return err
+		}
+	}
+	snap = m.Snapshot()
+	var free []*wire.Executions
+	for r := range snap.LiveRuns() {
+		for _, e := range snap.ValidOn(r, n.Number) {
+			if queued := m.config.Unstarted(n.ID, e); len(queued.First) > 0 {
+				free = append(free, queued)
+			}
+		}
+	}
+	for _, c := range dispatch.Free(n.ID, n.Session, free) {
+		if _, err := m.Propose(ctx, c); err != nil && sheaf.ClassOf(err) != sheaf.Conflict {
+			return err
+		}
+	}
+	return nil
+}
+
+// Suspected reports whether gossip considers a node dead, or the node is being declared lost.
+func (m *Monitor) Suspected(node sheaf.NodeID) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.suspects[node]
+}
+
+func (m *Monitor) suspect(node sheaf.NodeID) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.suspects[node] = true
+}
+
+// ClearSuspicion records a sign of life from a node, and reports whether the node was suspected.
+func (m *Monitor) ClearSuspicion(node sheaf.NodeID) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	defer delete(m.suspects, node)
+	return m.suspects[node]
+}
+
+// watchGossip suspects nodes that vanish from the pool after they were seen in it during this term.
+func (m *Monitor) watchGossip(ctx context.Context) {
+	var previous map[sheaf.NodeID]bool
+	for {
+		changed := m.config.Gossip.Changed()
+		present, back := map[sheaf.NodeID]bool{}, false
+		for _, member := range m.config.Gossip.Members() {
+			if member.Node != "" {
+				present[member.Node] = true
+				back = m.ClearSuspicion(member.Node) || back
+			}
+		}
+		for node := range previous {
+			if !present[node] {
+				m.suspect(node)
+				m.config.Hub.Ping(node)
+				m.Logger.Info("gossip considers a node dead", "node", node)
+			}
+		}
+		previous = present
+		if back {
+			m.config.OnBack()
+		}
+		if control.Await(ctx, 0, changed, nil) != nil {
+			return
+		}
+	}
+}

@@ -1,0 +1,296 @@
+// Package placement places the work of runs. An Evaluator takes runs from the broker, describes them and the nodes to the scheduler,
+// and submits the resulting plans. From the same descriptions it explains why a run waits. A Retractor takes placed work back.
+package placement
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/server/control"
+	"github.com/sheaf-run/agent/server/leader/broker"
+	"github.com/sheaf-run/agent/server/leader/nodehealth"
+	"github.com/sheaf-run/agent/server/leader/planner"
+	"github.com/sheaf-run/agent/server/leader/tracker"
+	"github.com/sheaf-run/agent/server/match"
+	"github.com/sheaf-run/agent/server/multiregion"
+	"github.com/sheaf-run/agent/server/scheduler"
+	"github.com/sheaf-run/agent/server/state"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+const (
+	// workers is how many evaluations run concurrently. They are short, and mostly wait milliseconds for the log. The plans of all
+	// waiting evaluations share one write, so that each write places many small runs.
+	workers = 64
+	// maxReady is how many pending partitions one evaluation considers: more than the nodes take at a time. If they take all of them,
+	// another evaluation follows immediately.
+	maxReady = 1 << 18
+	// maxRetries is how many partitions that failed before are kept off the node that failed them. Any further ones may go there again.
+	maxRetries = 4096
+	// rejectedDelay is the wait after a plan that was rejected in part or as a whole.
+	rejectedDelay = 250 * time.Millisecond
+)
+
+// Evaluator evaluates the runs of one term. Set its fields before use.
+type Evaluator struct {
+	control.Env
+	Broker  *broker.Broker
+	Planner *planner.Planner
+	Tracker *tracker.Tracker
+	Health  *nodehealth.Monitor
+	Regions *multiregion.Monitor
+	Lister  *multiregion.Lister
+	// Suspected reports whether a node may be dead, so that it gets no work.
+	Suspected func(sheaf.NodeID) bool
+	// OutputsGrace is how long a merge waits for nodes that are down. It only appears in explanations.
+	OutputsGrace time.Duration
+
+	loads loadCache
+}
+
+// Enqueue requests an evaluation of a run if it needs work placed, now or at a known time.
+func (e *Evaluator) Enqueue(r *state.Run, need state.Need) {
+	if need.Split || need.Merge || need.Reduce || need.Ready > 0 {
+		e.Broker.Enqueue(r.ID, account(r))
+	} else if need.NextMs > 0 {
+		e.Broker.EnqueueAfter(r.ID, account(r), e.Clock.Until(need.NextMs))
+	}
+}
+
+func account(r *state.Run) broker.Share {
+	return broker.Share{Namespace: r.Job.Namespace, Priority: r.Priority()}
+}
+
+// Run processes evaluations until ctx is done.
+func (e *Evaluator) Run(ctx context.Context) error {
+	var g errgroup.Group
+	for range workers {
+		g.Go(func() error { return e.runWorker(ctx) })
+	}
+	return g.Wait()
+}
+
+func (e *Evaluator) runWorker(ctx context.Context) error {
+	for {
+		lease, err := e.Broker.Next(ctx)
+		if err != nil {
+			return err
+		}
+		switch placed, err := e.evaluate(ctx, lease.Run); {
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case err != nil:
+			e.Logger.Warn("cannot evaluate a run", "run", lease.Run, "error", err)
+			e.Broker.Nack(lease, err.Error())
+		default:
+			e.Broker.Ack(lease, placed)
+		}
+	}
+}
+
+// evaluate places the work that a run needs. It queues the run again if more can be placed now or at a known time.
+func (e *Evaluator) evaluate(ctx context.Context, id sheaf.RunID) (placed int, err error) {
+	snap := e.Snapshot()
+	r := snap.Run(id)
+	if r == nil || r.Status.Terminal() {
+		return 0, nil
+	}
+	nowMs := e.Clock.NowMs()
+	need := r.Need(nowMs)
+	nextMs := need.NextMs
+	defer func() {
+		if nextMs > 0 && err == nil {
+			e.Broker.EnqueueAfter(id, account(r), e.Clock.Until(nextMs))
+		}
+	}()
+	for _, p := range r.Prepare {
+		if !p.Exhausted && p.NotBeforeMs > nowMs && (nextMs == 0 || p.NotBeforeMs < nextMs) {
+			nextMs = p.NotBeforeMs
+		}
+	}
+	req, kind, ok := e.request(snap, r, need, nowMs)
+	if !ok {
+		return 0, nil
+	}
+	plan := multiregion.Schedule(snap, r, req)
+	if retryMs := nowMs + plan.Again.Milliseconds() + 1; plan.Again > 0 && (nextMs == 0 || retryMs < nextMs) {
+		nextMs = retryMs
+	}
+	result, err := e.Planner.Submit(ctx, planner.Plan{Run: id, Kind: kind, Placements: plan.Placements})
+	if err != nil {
+		return result.Placed, err
+	}
+	if result.Refused > 0 {
+		e.Logger.Debug("part of a plan was rejected", "run", id, "partitions", result.Refused, "reason", result.Reason)
+		e.Broker.EnqueueAfter(id, account(r), rejectedDelay)
+	}
+	if requested := req.Ready.Len(); kind == wire.Kind_KIND_PARTITION && requested > 0 && plan.Left == 0 && need.Ready > requested &&
+		(requested == maxReady || requested < headroom(snap, r) && r.Nodes == nil) {
+		// More partitions are ready than one evaluation considers, or these were only the largest ones.
+		e.Broker.Enqueue(id, account(r))
+	}
+	return result.Placed, nil
+}
+
+// request builds the request to the scheduler, and reports whether the run needs anything placed.
+func (e *Evaluator) request(snap *state.Snapshot, r *state.Run, need state.Need, nowMs int64) (scheduler.Request, wire.Kind, bool) {
+	req := scheduler.Request{Job: r.JobHere(), Pin: pinnedNode(snap, r)}
+	kind := wire.Kind_KIND_PARTITION
+	// A merge or reduce waits until the nodes and regions are back, or package recovery has the outputs recomputed.
+	outputsUnavailable := func() bool {
+		return e.Regions.UnavailableOutputs(snap, r) > 0 || len(e.Regions.Disconnected(snap, r)) > 0
+	}
+	switch {
+	case need.Split:
+		req.Kind, kind = scheduler.Split, wire.Kind_KIND_SPLIT
+	case need.Merge:
+		req.Kind, kind = scheduler.Merge, wire.Kind_KIND_MERGE
+		if r.Publishes() || r.Result.Publishing {
+			req.Publish = r.Job.Publish.To
+		}
+		if r.Result.Publishing {
+			req.Wrote = nodeID(snap, r.Result.Node)
+		} else if outputsUnavailable() {
+			return req, kind, false
+		}
+	case need.Reduce:
+		req.Job, req.Kind, kind = r.Job.Reducing(), scheduler.Reduce, wire.Kind_KIND_REDUCE
+		if outputsUnavailable() {
+			return req, kind, false
+		}
+	case need.Ready > 0:
+		limit := headroom(snap, r)
+		if limit == 0 {
+			return req, kind, false // the end of an execution triggers another evaluation
+		}
+		if r.Nodes != nil {
+			return e.opsRequest(snap, r, limit, nowMs), kind, true
+		}
+		if req.Ready = largestUnplaced(r, limit); req.Ready == nil {
+			req.Ready = r.Ready(nowMs, 0, min(limit, maxReady))
+		}
+		req.Retries = retries(snap, r, req.Ready)
+	default:
+		return req, kind, false
+	}
+	req.Nodes = e.describeNodes(snap, req.Job, r, nowMs)
+	return req, kind, true
+}
+
+// opsRequest builds the request for a run whose partitions are each bound to one node. It leaves out all other nodes.
+func (e *Evaluator) opsRequest(snap *state.Snapshot, r *state.Run, limit int, nowMs int64) scheduler.Request {
+	req := scheduler.Request{Job: r.Job, Bound: []sheaf.NodeID{}}
+	wanted := map[sheaf.NodeID]bool{}
+	for _, x := range r.Ready(nowMs, 0, maxReady) {
+		for p := x.First; p <= x.Last; p++ {
+			n := snap.NodeByNumber(r.Nodes[p])
+			if n == nil || len(req.Bound) == limit && n.Placeable() {
+				continue
+			}
+			wanted[n.ID] = true
+			if n.Placeable() { // a partition whose node is unavailable must not displace another
+				req.Ready = req.Ready.Add(p)
+				req.Bound = append(req.Bound, n.ID)
+			}
+		}
+	}
+	req.Nodes = slices.DeleteFunc(e.describeNodes(snap, r.Job, r, nowMs), func(n scheduler.Node) bool { return !wanted[n.ID] })
+	return req
+}
+
+// headroom returns how many more executions of a run may be placed. The state machine enforces the limit; this check only avoids plans
+// that it would reject.
+func headroom(snap *state.Snapshot, r *state.Run) int {
+	if limit := parallelism(snap, r); limit > 0 {
+		return max(0, limit-r.UnderWay())
+	}
+	return sheaf.MaxPartitions
+}
+
+// parallelism returns how many executions of a run may be assigned at a time; 0 means no limit.
+func parallelism(snap *state.Snapshot, r *state.Run) int {
+	if !r.BoundByNodes() {
+		return r.Bound(0)
+	}
+	var nodes []*sheaf.Node
+	for n := range snap.Nodes() {
+		nodes = append(nodes, &n.Node)
+	}
+	return r.Bound(len(match.Of(r.Job).Able(nodes, snap.Level())))
+}
+
+// largestUnplaced returns up to limit partitions of r that were never placed and have far more bytes than the others, or nil.
+func largestUnplaced(r *state.Run, limit int) sheaf.Ranges {
+	return scheduler.Largest(r.Manifest.Largest, limit, func(p int) bool {
+		row := r.Partitions.Row(p)
+		return row.State == sheaf.PartitionPending && row.Fence == 0
+	})
+}
+
+// nodeID returns the ID of the node with a number. For a purged node it returns an ID that no node has, so that work pinned to it is
+// not placed anywhere else.
+func nodeID(snap *state.Snapshot, number uint32) sheaf.NodeID {
+	if n := snap.NodeByNumber(number); n != nil {
+		return n.ID
+	}
+	return "(forgotten)"
+}
+
+// pinnedNode returns the node whose listing a run follows: the node of its split, or else any node that already has work of it.
+func pinnedNode(snap *state.Snapshot, r *state.Run) sheaf.NodeID {
+	var number uint32
+	switch {
+	case r.Share != nil && r.Share.Lister != 0:
+		number = r.Share.Lister
+	case r.Spread != nil && r.Job.Split != nil:
+		if r.Partitions != nil {
+			number = r.Spread.Lister
+		}
+	case r.Split.Done:
+		number = r.Split.Node
+	case !r.Job.Splits() && len(r.Job.Inputs) > 0:
+		for _, c := range r.NodeCounts() {
+			if c.Assigned+c.Committed > 0 {
+				number = c.Node
+				break
+			}
+		}
+	}
+	if number == 0 {
+		return ""
+	}
+	return nodeID(snap, number)
+}
+
+// retries returns the partitions in ready that failed before, according to the run's failure groups.
+func retries(snap *state.Snapshot, r *state.Run, ready sheaf.Ranges) []scheduler.Retry {
+	if r.Errors == nil || !r.Job.Retry.OtherNode {
+		return nil
+	}
+	var list []scheduler.Retry
+	checked := 0
+	for _, g := range r.Errors.Groups {
+		for x := range scheduler.Intersect(ready, g.Group.Partitions) {
+			for p := x.First; p <= x.Last && checked < maxRetries; p++ {
+				checked++
+				row := r.Partitions.Row(p)
+				if row.Failures == 0 || row.Node == 0 {
+					continue
+				}
+				if n := snap.NodeByNumber(row.Node); n != nil {
+					list = append(list, scheduler.Retry{Range: sheaf.Range{First: p, Last: p}, Node: n.ID})
+				}
+			}
+			if checked == maxRetries {
+				break
+			}
+		}
+	}
+	slices.SortFunc(list, func(a, b scheduler.Retry) int { return cmp.Compare(a.Range.First, b.Range.First) })
+	return slices.CompactFunc(list, func(a, b scheduler.Retry) bool { return a.Range == b.Range })
+}

@@ -1,0 +1,152 @@
+package placement
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/sheaf-run/agent/server/multiregion"
+	"github.com/sheaf-run/agent/server/scheduler"
+	"github.com/sheaf-run/agent/server/state"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+const (
+	// startupMs is how long a run must have been active before Explain points out that none of its executions is seen running.
+	startupMs = 2000
+	// maxListed is how many runs, partitions or hosts an explanation lists.
+	maxListed = 5
+)
+
+// Explain describes how the nodes suit a run now, and lists the reasons why it waits, if it does.
+func (e *Evaluator) Explain(snap *state.Snapshot, r *state.Run) (explanation scheduler.Explanation, waits []string) {
+	if r.Status.Terminal() {
+		return explanation, nil
+	}
+	addf := func(format string, args ...any) { waits = append(waits, fmt.Sprintf(format, args...)) }
+	if r.Paused() {
+		addf("it is held: `agent job release %s` resumes it", r.ID)
+	}
+	if len(r.Waits) > 0 {
+		addf("it comes after runs that have not succeeded yet: %s", describeDependencies(snap, r))
+	}
+	nowMs := e.Clock.NowMs()
+	need := r.Need(nowMs)
+	if cause := e.Broker.Failing(r.ID); cause != "" {
+		addf("placing it failed, and is tried again: %s", cause)
+	}
+	if need.NextMs > nowMs {
+		addf("a failed execution waits %v before it is tried again", e.Clock.Until(need.NextMs).Round(time.Second))
+	}
+	if r.Status == sheaf.RunMerging && !r.Merge.Active || r.Status == sheaf.RunReducing && !r.Reduce.Active {
+		if n := e.Regions.UnavailableOutputs(snap, r); n > 0 && !r.Result.Publishing {
+			addf("%d outputs are on nodes that are down: the run waits for these nodes, and recomputes the outputs after %v",
+				n, e.OutputsGrace)
+		}
+	}
+	if limit := parallelism(snap, r); limit > 0 && need.Ready > 0 && r.UnderWay() >= limit {
+		addf("%d of its executions are under way, and its parallelism allows %d", r.UnderWay(), limit)
+	}
+	waits = slices.Concat(waits, e.throttleWaits(snap, r), e.Lister.WaitReasons(snap, r), e.Regions.WaitReasons(snap, r))
+	if req, _, ok := e.request(snap, r, need, nowMs); ok {
+		plan := multiregion.Schedule(snap, r, req)
+		explanation = plan.Explanation
+		switch {
+		case req.Bound != nil:
+			waits = append(waits, boundNodeWaits(snap, r)...)
+		case explanation.Nodes == 0:
+			if len(multiregion.Unregistered(snap, r)) == 0 { // else the regions' wait reasons explain it
+				addf("there is no node yet")
+			}
+		case !explanation.Placeable():
+			addf("none of %d nodes can take it: %s", explanation.Nodes, explanation.Text())
+		case req.Kind == scheduler.Partitions && len(plan.Placements) == 0:
+			addf("the nodes that can take it (%d of %d) are full: %s", explanation.Feasible, explanation.Nodes, explanation.Text())
+		}
+	} else if r.Status == sheaf.RunRunning { // everything is placed: at least explain why these nodes were preferred
+		req := scheduler.Request{Job: r.JobHere(), Nodes: e.describeNodes(snap, r.JobHere(), r, nowMs)}
+		explanation.Preferred = scheduler.Schedule(req).Explanation.Preferred
+	}
+	if n := r.UnderWay(); n > 0 && nowMs-r.StartedMs > startupMs && !e.Tracker.HasRunning(r.ID) {
+		addf("%d executions are on nodes but not reported as running: they are queued, being prepared, or very short", n)
+	}
+	return explanation, waits
+}
+
+// describeDependencies lists the runs that r waits for, with their statuses.
+func describeDependencies(snap *state.Snapshot, r *state.Run) string {
+	var names []string
+	for _, id := range r.Waits[:min(len(r.Waits), maxListed)] {
+		status := "gone"
+		if dependency := snap.Run(id); dependency != nil {
+			status = string(dependency.Status)
+		}
+		names = append(names, fmt.Sprintf("%s (%s)", id, status))
+	}
+	if more := len(r.Waits) - len(names); more > 0 {
+		names = append(names, fmt.Sprintf("%d more", more))
+	}
+	return strings.Join(names, ", ")
+}
+
+// boundNodeWaits lists the partitions of an ops run that wait for their node to come back.
+func boundNodeWaits(snap *state.Snapshot, r *state.Run) (waits []string) {
+	for _, x := range r.Ranges(sheaf.PartitionPending) {
+		for p := x.First; p <= x.Last; p++ {
+			n := snap.NodeByNumber(r.Nodes[p])
+			condition := "gone"
+			switch {
+			case n == nil:
+			case n.Placeable():
+				continue
+			case n.Status == sheaf.NodeDown:
+				condition = "down"
+			case !n.Eligible:
+				condition = "ineligible for new work"
+			default:
+				condition = "not connected yet"
+			}
+			if len(waits) == maxListed {
+				return append(waits, "and more of its partitions wait for their nodes")
+			}
+			name := fmt.Sprint(r.Nodes[p])
+			if n != nil {
+				name = string(n.ID)
+			}
+			waits = append(waits, fmt.Sprintf("partition %d can run only on node %s, which is %s", p, name, condition))
+		}
+	}
+	return waits
+}
+
+// throttleWaits lists the hosts that a run's nodes wait for, if the run reads remote inputs or files.
+func (e *Evaluator) throttleWaits(snap *state.Snapshot, r *state.Run) (waits []string) {
+	if len(inputOrigins(r.Job)) == 0 && len(sheaf.TaskFiles(&r.Job.Task)) == 0 {
+		return nil
+	}
+	var numbers []uint32
+	if r.Split.Active {
+		numbers = append(numbers, r.Split.Node)
+	}
+	for _, c := range r.NodeCounts() {
+		if c.Assigned > 0 {
+			numbers = append(numbers, c.Node)
+		}
+	}
+	for _, number := range numbers {
+		node := nodeID(snap, number)
+		for _, x := range e.Tracker.Throttles(node) {
+			left := time.Until(x.Until)
+			if left <= 0 {
+				continue
+			}
+			if len(waits) == maxListed {
+				return append(waits, "and it waits for more hosts")
+			}
+			waits = append(waits, fmt.Sprintf("node %s waits %v for %s, which answered %q: the host asks for fewer requests",
+				node, left.Round(time.Second), x.Host, x.Reason))
+		}
+	}
+	return waits
+}

@@ -1,0 +1,102 @@
+package placement
+
+import (
+	"slices"
+
+	"github.com/sheaf-run/agent/internal/level"
+	"github.com/sheaf-run/agent/server/scheduler"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// DryRun explains whether the nodes could take a job that has no run yet.
+func (e *Evaluator) DryRun(job *sheaf.Job) scheduler.Explanation {
+	snap := e.Snapshot()
+	explain := func(req scheduler.Request) scheduler.Explanation {
+		req.Nodes = e.describeNodes(snap, req.Job, nil, e.Clock.NowMs())
+		return scheduler.Schedule(req).Explanation
+	}
+	kind := scheduler.Partitions
+	if job.Splits() {
+		kind = scheduler.Split
+	}
+	first := explain(scheduler.Request{Job: job, Kind: kind, Ready: sheaf.Ranges{{First: 0, Last: 0}}})
+	if job.Reduce != nil && first.Placeable() {
+		if reduce := explain(scheduler.Request{Job: job.Reducing(), Kind: scheduler.Reduce}); !reduce.Placeable() {
+			for i := range reduce.Reasons {
+				reduce.Reasons[i].Text = "for the reduce: " + reduce.Reasons[i].Text
+			}
+			return reduce
+		}
+	}
+	if job.Publish == nil {
+		return first
+	}
+	// A job that can never be published is no better than one that can never run.
+	if merge := explain(scheduler.Request{Job: job, Kind: scheduler.Merge, Publish: job.Publish.To}); !merge.Placeable() {
+		first.Feasible = 0
+		for _, reason := range merge.Reasons {
+			if reason.Code == scheduler.NoPlace {
+				first.Reasons = append(first.Reasons, reason)
+			}
+		}
+	}
+	return first
+}
+
+// FindReader returns a node that can read all inputs of a job and supports a level. If the nodes that are up may not read them, the
+// configuration denies the job its inputs.
+func (e *Evaluator) FindReader(job *sheaf.Job, required int) (sheaf.NodeID, error) {
+	rejected := map[sheaf.NodeID]string{}
+	for _, reason := range e.DryRun(job).Reasons {
+		if reason.Code == scheduler.NoSource || reason.Code == scheduler.Down {
+			for _, id := range reason.Nodes {
+				rejected[id] = reason.Text
+			}
+		}
+	}
+	denied := ""
+	for n := range e.Snapshot().Nodes() {
+		if n.Status != sheaf.NodeReady || level.OfNode(n.Attributes) < required {
+			continue
+		}
+		reason, ok := rejected[n.ID]
+		if !ok {
+			return n.ID, nil
+		}
+		denied = reason
+	}
+	if denied == "" {
+		return "", sheaf.Unavailable.New("no node can read the inputs: no node is up").WithHint("`agent node list` lists the nodes")
+	}
+	return "", sheaf.Denied.New("no node can read the inputs: " + denied).WithField("input.source").
+		WithHint("list the directory as a file_root in the client block of a node's configuration")
+}
+
+// transientCodes are the reasons against a node that may soon no longer apply.
+var transientCodes = []scheduler.Code{
+	scheduler.Down, scheduler.Ineligible, scheduler.Joining, scheduler.Outdated, scheduler.Unhealthy, scheduler.Refusing,
+	scheduler.Prepare, scheduler.Full, scheduler.Pinned,
+}
+
+// Infeasible returns why no node of this region can run the pending partitions of a share, or "" if one can or soon may.
+func (e *Evaluator) Infeasible(run sheaf.RunID) string {
+	snap := e.Snapshot()
+	r := snap.Run(run)
+	if r == nil {
+		return ""
+	}
+	nowMs := e.Clock.NowMs()
+	need := r.Need(nowMs)
+	req, _, ok := e.request(snap, r, need, nowMs)
+	if !ok || need.Ready == 0 {
+		return ""
+	}
+	x := scheduler.Schedule(req).Explanation
+	switch {
+	case x.Nodes == 0:
+		return "it has no clients"
+	case x.Placeable() || slices.ContainsFunc(x.Reasons, func(r scheduler.Reason) bool { return slices.Contains(transientCodes, r.Code) }):
+		return ""
+	}
+	return x.Text()
+}

@@ -1,0 +1,163 @@
+package placement
+
+import (
+	"slices"
+	"time"
+
+	"github.com/sheaf-run/agent/internal/level"
+	"github.com/sheaf-run/agent/server/match"
+	"github.com/sheaf-run/agent/server/scheduler"
+	"github.com/sheaf-run/agent/server/state"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// describeNodes describes the nodes for an evaluation of r, a run of job. r is nil for a job that has no run.
+func (e *Evaluator) describeNodes(snap *state.Snapshot, job *sheaf.Job, r *state.Run, nowMs int64) []scheduler.Node {
+	var nodes []scheduler.Node
+	index := map[uint32]int{} // into nodes, by node number
+	required := clientLevel(snap, job, r)
+	for n := range snap.Nodes() {
+		index[n.Number] = len(nodes)
+		nodes = append(nodes, scheduler.Node{
+			Node: &n.Node, Joined: n.Joined, Suspected: e.Suspected(n.ID), Outdated: level.OfNode(n.Attributes) < required,
+			LogLevel: snap.Level(),
+		})
+	}
+	if len(nodes) > 1 {
+		e.loads.fill(snap, nodes, index)
+	}
+	countDevices(snap, job, r, nodes, index)
+	var run sheaf.RunID
+	if r != nil {
+		run = r.ID
+		for _, n := range e.Regions.Nodes(snap, r) {
+			index[snap.Node(n.ID).Number] = len(nodes)
+			nodes = append(nodes, n)
+		}
+		for _, c := range r.NodeCounts() {
+			if i, ok := index[c.Node]; ok {
+				nodes[i].Committed = int(c.Committed)
+			}
+		}
+	}
+	e.Tracker.Annotate(nodes, run, inputOrigins(job))
+	avoided := e.Health.Avoided()
+	for number, i := range index {
+		n := &nodes[i]
+		if x, ok := avoided[n.ID]; ok {
+			n.Avoid, n.AvoidWhy, n.Rests = x.Share, x.Why, max(time.Until(x.Until), 0)
+		}
+		if r == nil {
+			continue
+		}
+		n.Assigned = snap.AssignedOn(r, number)
+		if reason, blocked := r.PrepareBlocked(number, nowMs); blocked {
+			n.Blocked = reason
+		}
+	}
+	return nodes
+}
+
+// clientLevel returns the level that a client must support to work on r, a run of job. r is nil for a job that has no run. Clients of
+// 0.1.0 do not find outputs in other regions, and would number the partitions and attempts of such runs incorrectly.
+func clientLevel(snap *state.Snapshot, job *sheaf.Job, r *state.Run) int {
+	if required, _ := level.OfJob(job); required > level.First {
+		return required
+	}
+	if r != nil && (r.Spread != nil || r.Share != nil || slices.ContainsFunc(r.Reads, func(id sheaf.RunID) bool {
+		input := snap.Run(id)
+		return input != nil && input.Spread != nil
+	})) {
+		return level.Regions
+	}
+	return level.First
+}
+
+// inputOrigins lists the origins of a job's inputs, without duplicates.
+func inputOrigins(job *sheaf.Job) (origins []string) {
+	for _, in := range job.Inputs {
+		if o := sheaf.Origin(in.Source); o != "" && !slices.Contains(origins, o) {
+			origins = append(origins, o)
+		}
+	}
+	return origins
+}
+
+// countDevices counts, for a job that needs devices, the devices that other runs use on each node. r is the job's run, if it has one.
+func countDevices(snap *state.Snapshot, job *sheaf.Job, r *state.Run, nodes []scheduler.Node, index map[uint32]int) {
+	if len(job.Task.Resources.Devices) == 0 {
+		return
+	}
+	add := func(number uint32, task *sheaf.Task, executions int) {
+		i, ok := index[number]
+		if !ok || executions <= 0 {
+			return
+		}
+		n := &nodes[i]
+		if n.DevicesInUse == nil {
+			n.DevicesInUse = map[string]int{}
+		}
+		executions = min(executions, slotCount(n.Node, task.Resources)) // the others are queued
+		for _, d := range task.Resources.Devices {
+			n.DevicesInUse[d.Kind()] += executions * d.Count
+		}
+	}
+	for other := range snap.LiveRuns() {
+		if r != nil && other.ID == r.ID || other.Stopping() {
+			continue
+		}
+		if len(other.Job.Task.Resources.Devices) > 0 {
+			for _, c := range other.NodeCounts() {
+				add(c.Node, &other.Job.Task, int(c.Assigned))
+			}
+		}
+		if other.Reduce.Active && other.Job.Reduce != nil {
+			add(other.Reduce.Node, &other.Job.Reduce.Task, 1)
+		}
+	}
+}
+
+// slotCount returns how many executions a node runs concurrently. It is at least 1, since the node was assigned one even if it can run
+// none.
+func slotCount(n *sheaf.Node, need sheaf.Resources) int {
+	fit, _ := match.Slots(n, need)
+	return max(1, fit)
+}
+
+// FeasibleSlots describes the nodes for a run, and returns the slots of those that can run its partitions.
+func (e *Evaluator) FeasibleSlots(snap *state.Snapshot, r *state.Run) ([]scheduler.Node, map[sheaf.NodeID]int) {
+	nodes := e.describeNodes(snap, r.Job, r, e.Clock.NowMs())
+	return nodes, scheduler.Able(scheduler.Request{Job: r.Job, Pin: pinnedNode(snap, r), Nodes: nodes})
+}
+
+// Capacity returns how many executions of a run the nodes run concurrently, and how many end per second.
+func (e *Evaluator) Capacity(run sheaf.RunID) (slots int, rate float64) {
+	snap := e.Snapshot()
+	r := snap.Run(run)
+	if r == nil || r.Status.Terminal() {
+		return 0, 0
+	}
+	_, feasible := e.FeasibleSlots(snap, r)
+	for _, n := range feasible {
+		slots += n
+	}
+	return slots, e.Tracker.Progress(run, time.Now()).RecentRate
+}
+
+// RegionSlots returns how many partitions of a job each region runs concurrently: this one under "", and others by name, as far as they
+// have reported it. r is nil for a job that has no run.
+func (e *Evaluator) RegionSlots(snap *state.Snapshot, job *sheaf.Job, r *state.Run) map[string]int {
+	nodes := e.describeNodes(snap, job, r, e.Clock.NowMs())
+	slots := map[string]int{}
+	for id, n := range scheduler.Able(scheduler.Request{Job: job, Nodes: nodes}) {
+		if !sheaf.IsRegionNode(id) {
+			slots[""] += n
+		}
+	}
+	for _, n := range nodes {
+		if region, ok := sheaf.RegionOfNode(n.ID); ok && n.Slots > 0 {
+			slots[region] = n.Slots
+		}
+	}
+	return slots
+}

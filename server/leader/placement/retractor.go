@@ -1,0 +1,106 @@
+package placement
+
+import (
+	"context"
+	"sync"
+
+	"github.com/sheaf-run/agent/server/control"
+	"github.com/sheaf-run/agent/server/match"
+	"github.com/sheaf-run/agent/server/state"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// Hub is the part of the clients' sessions that a Retractor uses.
+type Hub interface {
+	TakeBack(ctx context.Context, node sheaf.NodeID, run sheaf.RunID, limit int) error
+}
+
+// Retractor takes back work that has not started: all of a paused run, the excess of other runs over their parallelism, and work on
+// nodes that have lost its devices. Retracting more than necessary is harmless, since the work is placed again.
+type Retractor struct {
+	control.Loop
+	hub Hub
+
+	mu      sync.Mutex
+	pending map[sheaf.RunID]bool
+}
+
+// NewRetractor returns the retractor of a term.
+func NewRetractor(env control.Env, hub Hub) *Retractor {
+	return &Retractor{Loop: control.NewLoop(env), hub: hub, pending: map[sheaf.RunID]bool{}}
+}
+
+// Check requests a check of a run.
+func (t *Retractor) Check(run sheaf.RunID) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.pending[run] = true
+	t.Wake()
+}
+
+// Placed checks a run after a plan. If the run was paused, or its parallelism lowered, while the plan was being applied, the first
+// check found nothing on the node.
+func (t *Retractor) Placed(r *state.Run) {
+	if excess(r) > 0 {
+		t.Check(r.ID)
+	}
+}
+
+// CheckAll checks the runs that may have work to retract after a node has connected, perhaps without its devices, or after the previous
+// leader stopped before it had retracted the work.
+func (t *Retractor) CheckAll() {
+	for r := range t.Snapshot().LiveRuns() {
+		if excess(r) > 0 || len(r.Job.Task.Resources.Devices) > 0 {
+			t.Check(r.ID)
+		}
+	}
+}
+
+// Run retracts work until ctx is done.
+func (t *Retractor) Run(ctx context.Context) error {
+	for control.Await(ctx, 0, t.Woken(), nil) == nil {
+		t.mu.Lock()
+		runs := t.pending
+		t.pending = map[sheaf.RunID]bool{}
+		t.mu.Unlock()
+		for id := range runs {
+			t.retract(ctx, id)
+		}
+	}
+	return ctx.Err()
+}
+
+func (t *Retractor) retract(ctx context.Context, id sheaf.RunID) {
+	snap := t.Snapshot()
+	r := snap.Run(id)
+	if r == nil || r.Status.Terminal() {
+		return
+	}
+	for _, c := range r.NodeCounts() {
+		n := snap.NodeByNumber(c.Node)
+		if n == nil || c.Assigned == 0 {
+			continue
+		}
+		limit := min(excess(r), int(c.Assigned))
+		if code, _ := match.LacksDevices(&n.Node, r.Job.Task.Resources.Devices, snap.Level()); code != "" && n.Remote == "" {
+			limit = int(c.Assigned)
+		}
+		if limit <= 0 {
+			continue
+		}
+		if err := t.hub.TakeBack(ctx, n.ID, id, limit); err != nil && ctx.Err() == nil {
+			t.Logger.Warn("cannot retract work", "run", id, "node", n.ID, "error", err)
+		}
+	}
+}
+
+// excess returns how many executions exceed the run's parallelism, which is 0 for a paused run.
+func excess(r *state.Run) int {
+	if r.Paused() {
+		return r.UnderWay()
+	}
+	if limit := r.Bound(0); limit > 0 && !r.BoundByNodes() {
+		return r.UnderWay() - limit
+	}
+	return 0
+}

@@ -1,0 +1,117 @@
+package leader
+
+import (
+	"time"
+
+	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/server/state"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// The methods in this file route the reports of clients and regions to the components.
+
+// Started implements rpc.Observer.
+func (t *Term) Started(node sheaf.NodeID, e *wire.Executions) {
+	t.Tracker.Started(node, e, time.Now())
+	if r := t.liveRun(sheaf.RunID(e.Run)); r != nil && e.Kind == wire.Kind_KIND_PARTITION {
+		t.tails.Check(r) // so that a slow partition is noticed in time
+		if r.Share != nil && t.Links != nil {
+			t.Links.Started(r.Share.Home, e)
+		}
+	}
+}
+
+// Ended implements rpc.Observer.
+func (t *Term) Ended(r *wire.Results, a *wire.Answers) {
+	if r.Kind == wire.Kind_KIND_PARTITION {
+		now := time.Now()
+		t.Tracker.Ended(r, a, now)
+		t.Health.Ended(r, a, now)
+	}
+	t.liveRun(sheaf.RunID(r.Run))
+}
+
+// Pulse implements rpc.Observer. A change of a node's capacity triggers evaluations.
+func (t *Term) Pulse(node sheaf.NodeID, p *wire.Pulse) {
+	changed, grown := t.Tracker.Heartbeat(node, p, time.Now())
+	for _, x := range p.Runs {
+		t.liveRun(sheaf.RunID(x.Run))
+	}
+	if region, ok := sheaf.RegionOfNode(node); ok && p.Outages != nil {
+		t.Regions.SetOutages(region, p.Outages)
+		changed = true
+	}
+	if t.liveness.ClearSuspicion(node) || changed {
+		t.nodesChanged()
+		return
+	}
+	for _, id := range grown {
+		if r := t.liveRun(id); r != nil {
+			t.reconcileRun(r)
+		}
+	}
+}
+
+// Connected implements rpc.Observer.
+func (t *Term) Connected(node sheaf.NodeID, connected bool) {
+	t.Logger.Debug("node session changed", "node", node, "open", connected)
+	if region, ok := sheaf.RegionOfNode(node); ok {
+		t.Regions.SetConnected(region, connected)
+		t.nodesChanged()
+		if connected {
+			t.retractor.CheckAll()
+			t.retention.ResendDeletions(node)
+		}
+		return
+	}
+	if connected {
+		if t.liveness.ClearSuspicion(node) {
+			t.nodesChanged()
+		}
+		t.retractor.CheckAll()
+	} else {
+		t.retention.Disconnected(node)
+	}
+	if t.Drainer.Active() {
+		t.Drainer.Wake()
+	}
+}
+
+// Fetched implements rpc.Observer.
+func (t *Term) Fetched(node sheaf.NodeID, f *wire.Fetched) { t.Drainer.Fetched(node, f) }
+
+// Lacking implements rpc.Observer.
+func (t *Term) Lacking(node sheaf.NodeID, l *wire.Lacking) { t.Recovery.ReportMissing(node, l) }
+
+// Deleted implements rpc.Observer.
+func (t *Term) Deleted(node sheaf.NodeID, runs []string) { t.retention.AckDeletions(node, runs) }
+
+// Crowded implements rpc.Observer.
+func (t *Term) Crowded(node sheaf.NodeID, c *wire.Crowded) { t.retention.ReportDiskPressure(node, c) }
+
+// renew extends the lease of a client. A region needs none: it is never declared lost.
+func (t *Term) renew(node sheaf.NodeID, from time.Time) {
+	if region, ok := sheaf.RegionOfNode(node); ok {
+		t.Regions.Registered(region)
+		return
+	}
+	t.liveness.Renew(node, from)
+}
+
+// liveRun returns a run after a report about it was recorded, or nil if the run has ended. A report may arrive after the components
+// have forgotten the run; liveRun then has them forget it again.
+func (t *Term) liveRun(id sheaf.RunID) *state.Run {
+	r := t.Snapshot().Run(id)
+	if r == nil || r.Status.Terminal() {
+		t.forgetReports(id)
+		return nil
+	}
+	return r
+}
+
+// forgetReports drops what the components have learned about a run from clients.
+func (t *Term) forgetReports(id sheaf.RunID) {
+	t.tails.Forget(id)
+	t.Tracker.Forget(id)
+	t.Health.Forget(id)
+}

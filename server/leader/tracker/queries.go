@@ -1,0 +1,190 @@
+package tracker
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/server/leader/straggler"
+	"github.com/sheaf-run/agent/server/match"
+	"github.com/sheaf-run/agent/server/scheduler"
+	"github.com/sheaf-run/agent/server/state"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// Results returns how many results got a verdict in this term: committed ones, and failed or lost ones.
+func (t *Tracker) Results() (committed, failed uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.committed, t.failed
+}
+
+// Rejection returns why a node takes no work at present, or "".
+func (t *Tracker) Rejection(node sheaf.NodeID) string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.nodes[node].rejection
+}
+
+// Throttles returns the hosts that a node last reported waiting for. Some waits may be over by now.
+func (t *Tracker) Throttles(node sheaf.NodeID) []Throttle {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.nodes[node].throttles
+}
+
+// HasRunning reports whether a client has reported a running execution of a run. Short ones are reported only when they end.
+func (t *Tracker) HasRunning(run sheaf.RunID) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	r := t.runs[run]
+	return r != nil && len(r.running) > 0
+}
+
+// Annotate adds the nodes' reports to their descriptions for the scheduler. run is "" for a job that has no run. origins lists the
+// origins of the job's inputs.
+func (t *Tracker) Annotate(nodes []scheduler.Node, run sheaf.RunID, origins []string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	r, now := t.runs[run], time.Now()
+	for i := range nodes {
+		n := &nodes[i]
+		report := t.nodes[n.ID]
+		if !n.Region {
+			n.Refuses = report.rejection
+		}
+		for _, origin := range origins {
+			n.CachedBytes += report.cachedBytes[origin]
+		}
+		if r == nil {
+			continue
+		}
+		if x := r.nodes[n.ID]; x != nil {
+			n.Slots, n.Succeeded, n.Failed = x.slots, x.succeeded, x.failed
+			n.Rate = max(x.reportedRate, x.rate.perSecond(now, 2))
+		}
+	}
+}
+
+// Progress holds the measurements of a run at one moment.
+type Progress struct {
+	Rate       float64 // partitions ended per second, over the last ten seconds
+	RecentRate float64 // the same over the last three seconds
+	Running    sheaf.Ranges
+	Slowest    []Attempt // those that have been running the longest
+}
+
+// Attempt is a running attempt at a partition.
+type Attempt struct {
+	Partition int
+	Attempt   uint32
+	Node      sheaf.NodeID
+	Since     time.Time
+}
+
+// Progress returns the measurements of a run.
+func (t *Tracker) Progress(run sheaf.RunID, now time.Time) Progress {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	r := t.runs[run]
+	if r == nil {
+		return Progress{}
+	}
+	progress := Progress{Rate: r.rate.perSecond(now, windowSeconds), RecentRate: r.rate.perSecond(now, 3)}
+	partitions := make([]uint32, 0, len(r.running))
+	for p, x := range r.running {
+		partitions = append(partitions, p)
+		attempt := Attempt{int(p), x.attempt, x.node, x.since}
+		i, _ := slices.BinarySearchFunc(progress.Slowest, attempt, func(a, b Attempt) int {
+			return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(a.Partition, b.Partition))
+		})
+		if i < maxSlowest {
+			progress.Slowest = slices.Insert(progress.Slowest, i, attempt)
+			progress.Slowest = progress.Slowest[:min(len(progress.Slowest), maxSlowest)]
+		}
+	}
+	slices.Sort(partitions)
+	for _, p := range partitions {
+		progress.Running = progress.Running.Add(int(p))
+	}
+	return progress
+}
+
+// ETA estimates the range in which a run will end, from the durations of its partitions. ok is false if there is nothing to estimate
+// from.
+func (t *Tracker) ETA(snap *state.Snapshot, run *state.Run) (low, high time.Duration, ok bool) {
+	counts := run.Counts()
+	if run.Partitions == nil || run.Stopping() || run.Paused() || counts.Pending+counts.Assigned == 0 {
+		return 0, 0, false
+	}
+	now := time.Now()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	r := t.runs[run.ID]
+	if r == nil {
+		return 0, 0, false
+	}
+	work := straggler.Ahead{Backups: run.Job.Backups, Durations: &r.durations, Running: r.oldest(run, now)}
+	work.Waiting = max(counts.Pending+counts.Assigned-len(r.running), 0)
+	work.Ends, work.Within = r.rate.count(now, windowSeconds)
+	for _, c := range run.NodeCounts() {
+		if c.Assigned == 0 {
+			continue
+		}
+		slots := int(c.Assigned)
+		if node := snap.NodeByNumber(c.Node); node != nil {
+			if x := r.nodes[node.ID]; x != nil && x.slots > 0 {
+				slots = min(slots, x.slots)
+			} else {
+				fit, _ := match.Slots(&node.Node, run.Job.Task.Resources)
+				slots = min(slots, max(fit, 1))
+			}
+		}
+		work.Slots += slots
+	}
+	return straggler.ETA(work)
+}
+
+// Unstarted returns the partitions in e that a node cannot have started, because others of their run fill its slots.
+func (t *Tracker) Unstarted(node sheaf.NodeID, e *wire.Executions) *wire.Executions {
+	queued := &wire.Executions{Run: e.Run, Generation: e.Generation}
+	snap := t.snapshot()
+	run, n := snap.Run(sheaf.RunID(e.Run)), snap.Node(node)
+	if run == nil || n == nil || e.Kind != wire.Kind_KIND_PARTITION {
+		return queued
+	}
+	running, slots := t.runningOn(run.ID, node)
+	maps.DeleteFunc(running, func(p, attempt uint32) bool { return !snap.Valid(run, e.Kind, int(p), attempt, n.Number) })
+	if slots == 0 || len(running) < slots {
+		return queued
+	}
+	for i, first := range e.First {
+		for p := first; p < first+e.Count[i]; p++ {
+			if running[p] != e.Attempt[i] {
+				state.AppendExecution(queued, int(p), e.Attempt[i])
+			}
+		}
+	}
+	return queued
+}
+
+// runningOn returns the attempts that a node has reported as running, by partition, and its slots for the run; 0 if unknown.
+func (t *Tracker) runningOn(run sheaf.RunID, node sheaf.NodeID) (attempts map[uint32]uint32, slots int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	r := t.runs[run]
+	if r == nil || r.nodes[node] == nil {
+		return nil, 0
+	}
+	attempts = map[uint32]uint32{}
+	for _, executions := range []map[uint32]execution{r.running, r.backups} {
+		for p, x := range executions {
+			if x.node == node && !x.since.IsZero() {
+				attempts[p] = x.attempt
+			}
+		}
+	}
+	return attempts, r.nodes[node].slots
+}

@@ -1,0 +1,111 @@
+package reuse
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/sheaf-run/agent/internal/wait"
+	"github.com/sheaf-run/agent/server/control"
+	"github.com/sheaf-run/agent/server/fsm"
+	"github.com/sheaf-run/agent/server/state"
+)
+
+// maxAdopted is how many partitions one command adopts. The state machine checks each of them, and the log's only writer waits for it.
+const maxAdopted = 1 << 17
+
+// Adopter is the leader's loop that compares newly split runs with earlier runs of their job, and has them adopt the outputs of
+// identical partitions. Call Wake when a run waits for that.
+type Adopter struct {
+	control.Loop
+	chunks         Chunks
+	stdoutComplete func(context.Context, *state.Snapshot) StdoutCheck
+}
+
+// NewAdopter returns the adopter of a term. stdoutComplete asks the nodes which outputs have all of their stdout.
+func NewAdopter(env control.Env, chunks Chunks, stdoutComplete func(context.Context, *state.Snapshot) StdoutCheck) *Adopter {
+	return &Adopter{control.NewLoop(env), chunks, stdoutComplete}
+}
+
+// Run compares runs until ctx is done.
+func (a *Adopter) Run(ctx context.Context) error {
+	return a.Reconcile(ctx, "cannot reuse outputs of earlier runs", func(ctx context.Context) (_ time.Duration, err error) {
+		for r := range a.Snapshot().LiveRuns() {
+			if r.Reuse.Waits && !r.Stopping() && ctx.Err() == nil {
+				if runErr := a.adopt(ctx, r); runErr != nil {
+					err = errors.Join(err, fmt.Errorf("run %s: %w", r.ID, runErr), wait.Sleep(ctx, control.RetryDelay))
+				}
+			}
+		}
+		return 0, err
+	})
+}
+
+// adopt compares one run with earlier ones. Partitions that cannot be compared are executed. A returned error is the log's.
+func (a *Adopter) adopt(ctx context.Context, r *state.Run) error {
+	batch := &adoptionBatch{Env: a.Env, run: r}
+	var logErr error
+	snap := a.Snapshot()
+	err := Compare(ctx, a.chunks, snap, a.stdoutComplete(ctx, snap), r, func(matches []Match) error {
+		for _, m := range matches {
+			if logErr = batch.add(ctx, m); logErr != nil {
+				return logErr
+			}
+		}
+		return nil
+	})
+	if fatal := cmp.Or(logErr, ctx.Err()); fatal != nil {
+		return fatal
+	}
+	if err != nil {
+		a.Logger.Warn("cannot compare a run with earlier ones; executing the rest of it", "run", r.ID, "error", err)
+	}
+	if err := batch.flush(ctx, true); err != nil {
+		return err
+	}
+	a.Logger.Info("run compared with earlier ones", "run", r.ID, "partitions", r.Manifest.Partitions, "reused", batch.adopted)
+	return nil
+}
+
+// adoptionBatch collects the matches of a run into commands.
+type adoptionBatch struct {
+	control.Env
+	run        *state.Run
+	sources    []*fsm.AdoptOutputs_Source
+	ranges     int
+	partitions uint32
+	adopted    int // by all commands so far
+}
+
+func (b *adoptionBatch) add(ctx context.Context, m Match) error {
+	for m.Count > 0 {
+		n := min(m.Count, maxAdopted-b.partitions)
+		i := slices.IndexFunc(b.sources, func(s *fsm.AdoptOutputs_Source) bool { return s.Run == string(m.Source.ID) })
+		if i < 0 {
+			i = len(b.sources)
+			b.sources = append(b.sources, &fsm.AdoptOutputs_Source{Run: string(m.Source.ID)})
+		}
+		s := b.sources[i]
+		s.First, s.Count, s.MadeAs = append(s.First, m.First), append(s.Count, n), append(s.MadeAs, m.MadeAs)
+		b.ranges++
+		b.partitions += n
+		m.First, m.MadeAs, m.Count = m.First+n, m.MadeAs+n, m.Count-n
+		if b.ranges >= control.MaxRanges || b.partitions >= maxAdopted {
+			if err := b.flush(ctx, false); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (b *adoptionBatch) flush(ctx context.Context, done bool) error {
+	reply, err := b.Propose(ctx,
+		&fsm.AdoptOutputs{Run: string(b.run.ID), SplitAttempt: b.run.Manifest.Attempt, Sources: b.sources, Done: done})
+	b.sources, b.ranges, b.partitions = nil, 0, 0
+	b.adopted += reply.Adopted
+	return control.IgnoreStale(err) // deleted or split again meanwhile
+}

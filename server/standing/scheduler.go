@@ -1,0 +1,110 @@
+// Package standing starts the runs of standing jobs while this server leads. A Scheduler starts them on schedule, and a Poller when
+// their inputs change. Packages periodic and trigger make the decisions; the log ensures that each start happens once.
+package standing
+
+import (
+	"context"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/sheaf-run/agent/server/clock"
+	"github.com/sheaf-run/agent/server/control"
+	"github.com/sheaf-run/agent/server/standing/periodic"
+	"github.com/sheaf-run/agent/server/state"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+const (
+	// maxConcurrentStarts is how many starts are proposed together, so that the log writes them as one batch.
+	maxConcurrentStarts = 64
+	// maxCheckInterval bounds the wait for the next start: the wall clock may be corrected meanwhile.
+	maxCheckInterval = time.Minute
+)
+
+// Scheduler starts the runs of jobs with a schedule.
+type Scheduler struct {
+	control.Env
+	// Skew suspends all starts while this server's clock disagrees with the others.
+	Skew clock.SkewDetector
+
+	poller     *Poller
+	hasRunning func(sheaf.RunID) bool
+}
+
+// NewScheduler returns the scheduler of a term. peerClocks is for [clock.SkewDetector]. hasRunning reports whether a client is known to
+// execute a run.
+func NewScheduler(
+	env control.Env, poller *Poller, peerClocks func(context.Context) ([]time.Duration, int), hasRunning func(sheaf.RunID) bool,
+) *Scheduler {
+	return &Scheduler{env, clock.SkewDetector{Peers: peerClocks, Logger: env.Logger}, poller, hasRunning}
+}
+
+// Now returns the time from which the next start of a schedule is computed: this server's clock, or the servers' median if that clock is
+// skewed.
+func (s *Scheduler) Now(ctx context.Context) time.Time {
+	if skew := s.Skew.Check(ctx); skew != 0 {
+		return time.Now().Add(-skew)
+	}
+	return s.Clock.Wall()
+}
+
+// Run starts runs when they are due, until ctx is done.
+func (s *Scheduler) Run(ctx context.Context) error {
+	for {
+		snap := s.Snapshot()
+		changed := snap.WatchStanding()
+		if err := control.Await(ctx, min(s.startDue(ctx, snap), maxCheckInterval), changed, snap.Abandoned()); err != nil {
+			return err
+		}
+	}
+}
+
+// startDue starts all jobs that are due, and returns the time until the next check; 0 if no job has a schedule.
+func (s *Scheduler) startDue(ctx context.Context, snap *state.Snapshot) (next time.Duration) {
+	now := s.Clock.Wall()
+	limiter := &startLimiter{snapshot: s.Snapshot, hasRunning: s.hasRunning}
+	var starts errgroup.Group
+	starts.SetLimit(maxConcurrentStarts)
+	defer func() { _ = starts.Wait() }()
+	for x := range snap.Due() {
+		if next == 0 && s.Skew.Check(ctx) != 0 {
+			return clock.SkewRecheck
+		}
+		if delay := time.UnixMilli(x.NextMs).Sub(now); delay > 0 || ctx.Err() != nil {
+			return delay
+		}
+		next = control.RetryDelay // the start may fail, or wait for an earlier run
+		limiter.wait(ctx)
+		starts.Go(func() error {
+			if err := s.start(ctx, snap, x, now, limiter); err != nil && ctx.Err() == nil {
+				s.Logger.Warn("cannot start a standing job", "namespace", x.Namespace, "job", x.Name, "error", err)
+			}
+			return nil
+		})
+	}
+	return next
+}
+
+func (s *Scheduler) start(ctx context.Context, snap *state.Snapshot, x *state.Standing, now time.Time, limiter *startLimiter) error {
+	c, err := periodic.Due(snap, x, now)
+	if c == nil || err != nil {
+		return err
+	}
+	if len(c.JobJson) > 0 {
+		c.Run, c.Home = string(sheaf.NewRunID(x.Name)), s.poller.home
+		if s.poller.Status(x.Namespace, x.Name) != nil {
+			if job, err := periodic.RunOf(x.Job(), now); err == nil {
+				c.Data = s.poller.InputDigests(ctx, x, job)
+			}
+		}
+	}
+	reply, err := s.Propose(ctx, c)
+	if err == nil && c.Run != "" {
+		limiter.add(sheaf.RunID(c.Run))
+	}
+	if sheaf.ClassOf(reply.Err) == sheaf.Conflict {
+		return nil // the start waits, or the job was changed meanwhile
+	}
+	return err
+}
