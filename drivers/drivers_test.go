@@ -61,7 +61,7 @@ func TestDecodeConfigNamesTheArgument(t *testing.T) {
 	var c struct {
 		Args []string `json:"args"`
 	}
-	tests := []struct{ config, field, says string }{
+	tests := []struct{ config, field, wantMsg string }{
 		{`{"args":"one"}`, "config.args", "string"},
 		{`{"argv":["one"]}`, "config", "argv"},
 		{`{`, "config", "EOF"},
@@ -70,9 +70,9 @@ func TestDecodeConfigNamesTheArgument(t *testing.T) {
 	for _, tt := range tests {
 		err := drivers.DecodeConfig("exec", []byte(tt.config), &c)
 		e, ok := errors.AsType[*sheaf.Error](err)
-		if !ok || e.Class != sheaf.Invalid || e.Field != tt.field || !strings.Contains(e.Error(), tt.says) ||
+		if !ok || e.Class != sheaf.Invalid || e.Field != tt.field || !strings.Contains(e.Error(), tt.wantMsg) ||
 			!strings.Contains(e.Error(), `"exec"`) {
-			t.Errorf("%s: %#v (%v), want field %s and %q", tt.config, err, err, tt.field, tt.says)
+			t.Errorf("%s: %#v (%v), want field %s and %q", tt.config, err, err, tt.field, tt.wantMsg)
 		}
 	}
 	if err := drivers.DecodeConfig("exec", nil, &c); err != nil {

@@ -149,7 +149,7 @@ func TestChildStartsInV2Group(t *testing.T) {
 }
 
 func TestLimitsCanGrowAndShrink(t *testing.T) {
-	g := group(t)
+	g := newTestGroup(t)
 	for _, l := range []Limits{
 		{Memory: 64 << 20, Pids: 10, CPUMHz: 100},
 		{Memory: 128 << 20, Pids: 5, CPUMHz: 1 << 30},
@@ -162,8 +162,8 @@ func TestLimitsCanGrowAndShrink(t *testing.T) {
 	}
 }
 
-// group returns a group on this machine. The test removes it at its end.
-func group(t *testing.T) *Group {
+// newTestGroup returns a group on this machine. The test removes it at its end.
+func newTestGroup(t *testing.T) *Group {
 	t.Helper()
 	tree, err := Find()
 	if err != nil {
@@ -189,7 +189,7 @@ func group(t *testing.T) *Group {
 }
 
 func TestKillAll(t *testing.T) {
-	g := group(t)
+	g := newTestGroup(t)
 	// It waits for a line: only children that it starts after it was added are in the group.
 	cmd := exec.Command("sh", "-c", "read go; sleep 1000 & sleep 1000 & wait")
 	begin, err := cmd.StdinPipe()

@@ -57,8 +57,8 @@ func delegate(t *testing.T, dir string) {
 	}
 }
 
-// on returns the tree that a process in a group of a v2 hierarchy finds.
-func on(t *testing.T, mount, group string) *Tree {
+// newV2Tree returns the tree that a process in a group of a v2 hierarchy finds.
+func newV2Tree(t *testing.T, mount, group string) *Tree {
 	t.Helper()
 	tree, err := parseHierarchies("30 23 0:26 / "+mount+" rw - cgroup2 cgroup2 rw\n", "0::"+group+"\n").tree()
 	if err != nil {
@@ -79,11 +79,11 @@ func TestTreeBelongsToTheUnit(t *testing.T) {
 		{"a unit of a delegated manager", manager + "/other.service", ""},
 		{"no unit", "/", ""},
 	} {
-		if got := on(t, mount, tc.own); got.unit != tc.want {
+		if got := newV2Tree(t, mount, tc.own); got.unit != tc.want {
 			t.Errorf("%s: the tree belongs to %q, want %q", tc.name, got.unit, tc.want)
 		}
 	}
-	a, err := on(t, mount, unit).Area("exec")
+	a, err := newV2Tree(t, mount, unit).Area("exec")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -103,7 +103,7 @@ func TestContainersAreBesideTheUnit(t *testing.T) {
 		writeFile(t, mount+unit, name, value+"\n")
 		writeFile(t, mount+"/batch.slice/"+containersGroup, name, "")
 	}
-	got, err := on(t, mount, unit).Containers()
+	got, err := newV2Tree(t, mount, unit).Containers()
 	if want := "/batch.slice/sheaf-containers"; err != nil || got != want {
 		t.Fatalf("containers are in %q, %v, want %q", got, err, want)
 	}
@@ -112,7 +112,7 @@ func TestContainersAreBesideTheUnit(t *testing.T) {
 			t.Errorf("%s of the containers is %q, want %q", name, has, want)
 		}
 	}
-	if got, err := on(t, mount, "/").Containers(); err != nil || got != "/sheaf-containers" {
+	if got, err := newV2Tree(t, mount, "/").Containers(); err != nil || got != "/sheaf-containers" {
 		t.Errorf("without a unit: got %q, %v, want /sheaf-containers", got, err)
 	}
 }

@@ -63,7 +63,7 @@ func BenchmarkCold(b *testing.B) {
 	b.ReportMetric(driverRate, "containers/s")
 	b.ReportMetric(rawRate, "raw/s")
 	b.ReportMetric(driverRate/rawRate, "ratio")
-	b.Logf("%.1f containers/s, the raw loop %.1f/s with %d at once: ratio %.2f", driverRate, rawRate, bestAt, driverRate/rawRate)
+	b.Logf("%.1f containers/s, the raw loop %.1f/s at concurrency %d: ratio %.2f", driverRate, rawRate, bestAt, driverRate/rawRate)
 }
 
 // BenchmarkKept runs programs that do nothing in pooled containers, from start to end, as many concurrently as there

@@ -125,8 +125,8 @@ func (d *Driver) Fingerprint(ctx context.Context) (*driverpb.FingerprintResponse
 // concurrencyLimit is how many containers are created or removed concurrently.
 func concurrencyLimit(cpus int) int { return slotsPerCPU * cpus }
 
-// init sets the owner of the driver's containers, the directory of their pipes and the parent of their cgroups.
-func (d *Driver) init(stateDir string) error {
+// setStateDir sets the owner of the driver's containers, the directory of their pipes and the parent of their cgroups.
+func (d *Driver) setStateDir(stateDir string) error {
 	pipes, err := filepath.Abs(filepath.Join(stateDir, "containerd"))
 	if err == nil {
 		err = os.MkdirAll(pipes, 0o700)

@@ -26,7 +26,7 @@ func TestDevices(t *testing.T) {
 	r := n.session.Run(start)
 	wantExit(t, r, 0)
 	if got, want := string(r.Stdout), "a card\nfrom the host\n0\n"; got != want {
-		t.Errorf("it finds\n%s, want\n%s", got, want)
+		t.Errorf("got\n%s, want\n%s", got, want)
 	}
 	if _, err := os.Stat(marker); err != nil {
 		t.Errorf("the hook did not run: %v", err)

@@ -57,7 +57,7 @@ func TestEnvironment(t *testing.T) {
 				r := n.session.Run(start)
 				wantExit(t, r, 0)
 				if got := string(r.Stdout); got != c.want {
-					t.Errorf("shared %q: it finds\n%s, want\n%s", share, got, c.want)
+					t.Errorf("shared %q: got\n%s, want\n%s", share, got, c.want)
 				}
 			}
 		})

@@ -13,7 +13,7 @@ import (
 func (d *Driver) ContainerID(execution string) string { return d.containerID(execution) }
 
 // Init sets the owner of d's containers.
-func Init(d *Driver, stateDir string) error { return d.init(stateDir) }
+func Init(d *Driver, stateDir string) error { return d.setStateDir(stateDir) }
 
 // SetCgroupParent sets the parent of the cgroups of d's new containers.
 func SetCgroupParent(d *Driver, parent string) { d.cgroupParent = parent }

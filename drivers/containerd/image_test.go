@@ -108,7 +108,7 @@ func TestHostileImages(t *testing.T) {
 		"wrong architecture":   "docker-archive:" + containerdtest.DockerArchive(t, arm),
 		"user 4294967297":      "docker-archive:" + containerdtest.DockerArchive(t, giant),
 		"garbage":              "docker-archive:" + garbage,
-		"a folder":             "oci-archive:" + t.TempDir(),
+		"a directory":          "oci-archive:" + t.TempDir(),
 		"a relative path":      "oci-archive:x.tar",
 		"a reference with ://": "https://example.org/x",
 	} {

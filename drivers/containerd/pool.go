@@ -57,7 +57,7 @@ func (s *session) acquire(e *execution, mounts []detachedMount) (*worker, error)
 	}
 	key := poolKey(e.start, names, mounts)
 	s.mu.Lock()
-	p := s.pool(key)
+	p := s.getPool(key)
 	if n := len(p.idle); n > 0 {
 		w := p.idle[n-1]
 		p.idle, s.idle = p.idle[:n-1], s.idle-1
@@ -93,8 +93,8 @@ func (s *session) acquire(e *execution, mounts []detachedMount) (*worker, error)
 	return nil, err
 }
 
-// pool returns the pool with that key. The caller holds s.mu.
-func (s *session) pool(key string) *pool {
+// getPool returns the pool with that key. The caller holds s.mu.
+func (s *session) getPool(key string) *pool {
 	p := s.pools[key]
 	if p == nil {
 		p = &pool{key: key}
@@ -139,7 +139,7 @@ func (s *session) createWorker(p *pool, start *driverpb.Start, mounts []detached
 func (s *session) release(w *worker) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	p := s.pool(w.pool)
+	p := s.getPool(w.pool)
 	if len(p.waiting) > 0 {
 		p.waiting[0] <- acquireResult{w: w}
 		p.waiting = p.waiting[1:]
@@ -162,7 +162,7 @@ func (s *session) release(w *worker) {
 func (s *session) expire(w *worker) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	p := s.pool(w.pool)
+	p := s.getPool(w.pool)
 	if i := slices.Index(p.idle, w); i >= 0 { // otherwise it was taken at the last moment
 		p.idle, s.idle = slices.Delete(p.idle, i, i+1), s.idle-1
 		s.retire(w)

@@ -164,7 +164,7 @@ var hostilePrograms = []struct {
 }{
 	{"files in memory", `for d in /tmp /run /dev/shm; do echo x > $d/x; mkdir $d/d; busybox chmod 700 $d/d; done; ln -s /etc /tmp/etc`,
 		true},
-	{"rights of its directories", `busybox chmod 700 /tmp /run /dev/shm`, true},
+	{"permissions of its directories", `busybox chmod 700 /tmp /run /dev/shm`, true},
 	{"a process", `sleep 1000 &`, false},
 	{"a process that got away", `busybox setsid sh -c 'trap "" TERM HUP; sleep 1000' >/dev/null 2>&1 &`, false},
 	{"a process that holds its files", `cd /out; busybox setsid sleep 1000 > /out/held &`, false},

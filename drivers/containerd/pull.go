@@ -135,7 +135,7 @@ func accessLabel(target digest.Digest, secret []byte) string {
 
 // pull makes one attempt. Its error is an *outage if the registry did not respond about the image.
 func (d *Driver) pull(ctx context.Context, conn *client.Client, snapshotter, name, domain string, secret []byte) (client.Image, error) {
-	route, err := d.registries.route(ctx, domain, secret)
+	route, err := d.registries.newRoute(ctx, domain, secret)
 	if err != nil {
 		return nil, err
 	}

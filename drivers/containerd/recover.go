@@ -26,7 +26,7 @@ import (
 // since, and removes all others of this driver. Without a daemon it fails if the client knows of any.
 // Otherwise the first Prepare removes the leftovers.
 func (d *Driver) Recover(ctx context.Context, req *driverpb.RecoverRequest) (*driverpb.RecoverResponse, error) {
-	if err := d.init(req.GetStateDir()); err != nil {
+	if err := d.setStateDir(req.GetStateDir()); err != nil {
 		return nil, err
 	}
 	d.mu.Lock()

@@ -82,8 +82,8 @@ type route struct {
 	outage   atomic.Pointer[outage] // of a host other than a mirror
 }
 
-// route reads the node's settings for a registry. They may change between pulls.
-func (r *registries) route(ctx context.Context, domain string, secret []byte) (*route, error) {
+// newRoute reads the node's settings for a registry. They may change between pulls.
+func (r *registries) newRoute(ctx context.Context, domain string, secret []byte) (*route, error) {
 	keys, err := newKeychain(domain, secret, r.dockerConfig)
 	if err != nil {
 		return nil, err

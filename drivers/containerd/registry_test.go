@@ -213,7 +213,7 @@ func TestRegistryRetryAfter(t *testing.T) {
 	})
 	first := prepareWith(t, d, ref, &driverpb.PrepareRequest{})
 	if first.entrypoint != "app" {
-		t.Fatalf("after a pause of a second: got %v, want the image", first.err)
+		t.Fatalf("after a Retry-After of a second: got %v, want the image", first.err)
 	}
 	byDigest := m.host + "/app@" + first.GetDigest()
 	prepareWith(t, d, byDigest, &driverpb.PrepareRequest{})

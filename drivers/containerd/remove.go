@@ -60,14 +60,15 @@ func removeOnce(ctx context.Context, conn *client.Client, container string) erro
 		return err
 	}
 	service := conn.TaskService()
-	if _, err := service.Delete(ctx, &tasks.DeleteTaskRequest{ContainerID: container}); isError(err) {
-		if _, err := service.Kill(ctx, &tasks.KillRequest{ContainerID: container, Signal: uint32(unix.SIGKILL), All: true}); isError(err) {
+	if _, err := service.Delete(ctx, &tasks.DeleteTaskRequest{ContainerID: container}); isRealError(err) {
+		if _, err := service.Kill(ctx,
+			&tasks.KillRequest{ContainerID: container, Signal: uint32(unix.SIGKILL), All: true}); isRealError(err) {
 			return errgrpc.ToNative(err)
 		}
-		if _, err := service.Wait(ctx, &tasks.WaitRequest{ContainerID: container}); isError(err) {
+		if _, err := service.Wait(ctx, &tasks.WaitRequest{ContainerID: container}); isRealError(err) {
 			return errgrpc.ToNative(err)
 		}
-		if _, err := service.Delete(ctx, &tasks.DeleteTaskRequest{ContainerID: container}); isError(err) {
+		if _, err := service.Delete(ctx, &tasks.DeleteTaskRequest{ContainerID: container}); isRealError(err) {
 			return errgrpc.ToNative(err)
 		}
 	}
@@ -85,7 +86,7 @@ func removeOnce(ctx context.Context, conn *client.Client, container string) erro
 	return nil
 }
 
-// isError returns false if err means that nothing of that name exists.
-func isError(err error) bool {
+// isRealError returns false if err means that nothing of that name exists.
+func isRealError(err error) bool {
 	return err != nil && !errdefs.IsNotFound(errgrpc.ToNative(err))
 }

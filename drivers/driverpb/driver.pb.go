@@ -521,7 +521,7 @@ func (x *RecoverResponse) GetRunning() []string {
 type Mount struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Source string                 `protobuf:"bytes,1,opt,name=source,proto3" json:"source,omitempty"` // on the host
-	// In the task's tree. A relative path is below the task's working directory: a file that travels with the job, which
+	// In the task's tree. A relative path is below the task's working directory: one of the job's own files, which
 	// other executions share. "." is the working directory itself, whose content is an output.
 	Target   string `protobuf:"bytes,2,opt,name=target,proto3" json:"target,omitempty"`
 	ReadOnly bool   `protobuf:"varint,3,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`
@@ -1127,8 +1127,8 @@ type Exited struct {
 	ExitCode        int32                  `protobuf:"varint,2,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`            // -1 if there is none; for a signal the client sets it to 128 plus the signal's number
 	Signal          string                 `protobuf:"bytes,3,opt,name=signal,proto3" json:"signal,omitempty"`                                 // such as "SIGKILL", if a signal or a trap ended it
 	OutOfMemory     bool                   `protobuf:"varint,4,opt,name=out_of_memory,json=outOfMemory,proto3" json:"out_of_memory,omitempty"` // one of its processes was killed for memory, whatever the exit code
-	OutOfPids       bool                   `protobuf:"varint,5,opt,name=out_of_pids,json=outOfPids,proto3" json:"out_of_pids,omitempty"`       // it failed, and a fork was refused
-	NotStarted      bool                   `protobuf:"varint,6,opt,name=not_started,json=notStarted,proto3" json:"not_started,omitempty"`      // the driver could not start it; error says why
+	OutOfPids       bool                   `protobuf:"varint,5,opt,name=out_of_pids,json=outOfPids,proto3" json:"out_of_pids,omitempty"`       // it failed, and a fork was rejected
+	NotStarted      bool                   `protobuf:"varint,6,opt,name=not_started,json=notStarted,proto3" json:"not_started,omitempty"`      // the driver could not start it; error has the reason
 	Error           string                 `protobuf:"bytes,7,opt,name=error,proto3" json:"error,omitempty"`
 	CpuMs           int64                  `protobuf:"varint,8,opt,name=cpu_ms,json=cpuMs,proto3" json:"cpu_ms,omitempty"`
 	PeakMemoryBytes int64                  `protobuf:"varint,9,opt,name=peak_memory_bytes,json=peakMemoryBytes,proto3" json:"peak_memory_bytes,omitempty"`

@@ -28,7 +28,7 @@ func testBackpressure(t *testing.T, b *fixture) {
 		t.Errorf("%d bytes came unacknowledged, at most %d may", n, drivers.MaxUnacknowledged)
 	}
 	n := seen()
-	b.session.send(flow(id, n))
+	b.session.send(flowCommand(id, n))
 	b.session.waitUntil(id, "prints on after an acknowledgement", func(r *executionState) bool { return r.bytes > n })
 	b.session.Stop(id, "SIGKILL", 0)
 	if x := b.session.Wait(id).Exited; x.GetSignal() == "" && x.GetExitCode() == 0 {

@@ -38,7 +38,7 @@ func (s *Session) recordEvent(ev *driverpb.Event) (ack *driverpb.Command) {
 		r.bytes += int64(len(data))
 		r.unacked += int64(len(data))
 		if !r.withholdAcks {
-			ack = flow(id, r.unacked)
+			ack = flowCommand(id, r.unacked)
 			r.unacked = 0
 		}
 	case *driverpb.Event_Exited:
@@ -62,6 +62,6 @@ func executionID(ev *driverpb.Event) string {
 	return ""
 }
 
-func flow(id string, n int64) *driverpb.Command {
+func flowCommand(id string, n int64) *driverpb.Command {
 	return &driverpb.Command{Body: &driverpb.Command_Flow{Flow: &driverpb.Flow{Execution: id, Bytes: n}}}
 }

@@ -48,20 +48,21 @@ func TestStartErrors(t *testing.T) {
 	tests := []struct {
 		command, workDir string
 		mounts           []*driverpb.Mount
-		says             []string
+		wantMsg          []string
 	}{
-		{command: "no-such-command", says: []string{`"no-such-command"`, "PATH"}},
-		{command: "/no/such/command", says: []string{`"/no/such/command"`, "does not exist"}},
-		{command: dir + "/plain", says: []string{"plain", "not an executable"}},
-		{command: dir, says: []string{"not an executable"}},
-		{command: dir + "/garbage", says: []string{"garbage", "neither a program for this machine"}},
-		{command: dir + "/script", says: []string{"script", "interpreter"}},
-		{command: "true", workDir: "/no/such/directory", says: []string{"/no/such/directory"}},
-		{command: "true", mounts: []*driverpb.Mount{{Source: "/no/such/source", Target: "/in"}}, says: []string{"/no/such/source", "/in"}},
-		{command: "true", mounts: []*driverpb.Mount{{Source: dir, Target: "../out"}}, says: []string{"../out", "clean"}},
-		{command: "true", mounts: []*driverpb.Mount{{Source: dir, Target: "/a/../etc"}}, says: []string{"/a/../etc", "clean"}},
-		{command: "true", mounts: []*driverpb.Mount{{Source: dir, Target: "/"}}, says: []string{"root"}},
-		{command: "true", mounts: []*driverpb.Mount{{Source: dir, Target: "/etc/hostname/x"}}, says: []string{"/etc/hostname"}},
+		{command: "no-such-command", wantMsg: []string{`"no-such-command"`, "PATH"}},
+		{command: "/no/such/command", wantMsg: []string{`"/no/such/command"`, "does not exist"}},
+		{command: dir + "/plain", wantMsg: []string{"plain", "not an executable"}},
+		{command: dir, wantMsg: []string{"not an executable"}},
+		{command: dir + "/garbage", wantMsg: []string{"garbage", "neither a program for this machine"}},
+		{command: dir + "/script", wantMsg: []string{"script", "interpreter"}},
+		{command: "true", workDir: "/no/such/directory", wantMsg: []string{"/no/such/directory"}},
+		{command: "true", mounts: []*driverpb.Mount{{Source: "/no/such/source", Target: "/in"}},
+			wantMsg: []string{"/no/such/source", "/in"}},
+		{command: "true", mounts: []*driverpb.Mount{{Source: dir, Target: "../out"}}, wantMsg: []string{"../out", "clean"}},
+		{command: "true", mounts: []*driverpb.Mount{{Source: dir, Target: "/a/../etc"}}, wantMsg: []string{"/a/../etc", "clean"}},
+		{command: "true", mounts: []*driverpb.Mount{{Source: dir, Target: "/"}}, wantMsg: []string{"root"}},
+		{command: "true", mounts: []*driverpb.Mount{{Source: dir, Target: "/etc/hostname/x"}}, wantMsg: []string{"/etc/hostname"}},
 	}
 	for i, tt := range tests {
 		x := s.Run(&driverpb.Start{Execution: fmt.Sprint("r.0.", i), ConfigJson: config(t, tt.command), WorkDir: tt.workDir,
@@ -69,9 +70,9 @@ func TestStartErrors(t *testing.T) {
 		if !x.GetNotStarted() || x.GetExitCode() != -1 {
 			t.Errorf("%v: %v, want not started", tt, x)
 		}
-		for _, part := range tt.says {
+		for _, part := range tt.wantMsg {
 			if !strings.Contains(x.GetError(), part) {
-				t.Errorf("%q %v: error %q, want it to say %q", tt.command, tt.mounts, x.GetError(), part)
+				t.Errorf("%q %v: error %q, want it to contain %q", tt.command, tt.mounts, x.GetError(), part)
 			}
 		}
 	}
@@ -106,7 +107,7 @@ func TestPeakIsTheProgramsOwn(t *testing.T) {
 	}{
 		{"head -c 40M /dev/zero >" + file, 36, 64},
 		{"head -c 32M /dev/zero | tail -c 32M >/dev/null", 30, 64},
-		{"true", -1, 16}, // 0 if it is lost beside the pages
+		{"true", -1, 16}, // 0 if it is hidden by the pages
 	} {
 		start := shell(t, fmt.Sprint("r.", i, ".1"), tt.script)
 		start.CpuMhz = 1000

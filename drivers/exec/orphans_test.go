@@ -93,7 +93,7 @@ func TestOrphansOfKilledDriver(t *testing.T) {
 	}
 }
 
-// After kill -9 of an agent with a temporary data directory, its tasks' files and children stayed for ever.
+// After kill -9 of an agent with a temporary data directory, its tasks' files and children stayed forever.
 func TestOrphansOfOtherStateDirectory(t *testing.T) {
 	tmp := t.TempDir()
 	start := func(state string) (*plugin.Host, *drivertest.Session, []int) {

@@ -61,7 +61,7 @@ func TestRemovedScratchDirectories(t *testing.T) {
 		}
 	}
 	if _, err := os.Stat(filepath.Join(saved, "moved")); err != nil {
-		t.Errorf("what a program kept is gone: %v", err)
+		t.Errorf("file that a program moved away: got %v, want it to exist", err)
 	}
 }
 

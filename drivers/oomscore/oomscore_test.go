@@ -11,11 +11,11 @@ import (
 	"github.com/sheaf-run/agent/drivers/oomscore"
 )
 
-const self = "/proc/self/oom_score_adj"
+const scorePath = "/proc/self/oom_score_adj"
 
-func own(t *testing.T) int {
+func readScore(t *testing.T) int {
 	t.Helper()
-	data, err := os.ReadFile(self)
+	data, err := os.ReadFile(scorePath)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -28,7 +28,7 @@ func own(t *testing.T) int {
 
 // TestTasksScoreAboveTheAgent: whatever score an agent was started with, its tasks score at least 500 above it.
 func TestTasksScoreAboveTheAgent(t *testing.T) {
-	before := own(t)
+	before := readScore(t)
 	task := exec.Command("/bin/sleep", "1000")
 	if err := task.Start(); err != nil {
 		t.Fatal(err)
@@ -45,20 +45,20 @@ func TestTasksScoreAboveTheAgent(t *testing.T) {
 		t.Errorf("a task scores %q, %v; want %d", got, err, oomscore.Task())
 	}
 	t.Cleanup(func() {
-		if err := os.WriteFile(self, []byte(strconv.Itoa(before)), 0); err != nil {
+		if err := os.WriteFile(scorePath, []byte(strconv.Itoa(before)), 0); err != nil {
 			t.Error(err)
 		}
 	})
 	for _, c := range []struct{ started, agent, task int }{
 		{0, 0, 500}, {200, 200, 700}, {500, 500, 1000}, {501, 500, 1000}, {1000, 500, 1000},
 	} {
-		if err := os.WriteFile(self, []byte(strconv.Itoa(c.started)), 0); err != nil {
+		if err := os.WriteFile(scorePath, []byte(strconv.Itoa(c.started)), 0); err != nil {
 			t.Fatal(err)
 		}
 		if err := oomscore.MakeRoom(); err != nil {
 			t.Error(err)
 		}
-		if agent, task := own(t), oomscore.Task(); agent != c.agent || task != c.task {
+		if agent, task := readScore(t), oomscore.Task(); agent != c.agent || task != c.task {
 			t.Errorf("started with %d: the agent scores %d and its tasks %d, want %d and %d", c.started, agent, task, c.agent, c.task)
 		}
 	}

@@ -143,9 +143,9 @@ func self(t *testing.T) string {
 func TestNonPluginProcesses(t *testing.T) {
 	quick := func(c *plugin.Config) { c.StartTimeout = 300 * time.Millisecond }
 	tests := []struct {
-		guest  string
-		change func(*plugin.Config)
-		says   string
+		guest   string
+		change  func(*plugin.Config)
+		wantMsg string
 	}{
 		{"crash", nil, "the disk is on fire"},
 		{"silent", quick, "timeout"},
@@ -166,8 +166,8 @@ func TestNonPluginProcesses(t *testing.T) {
 			}
 			h, _ := host(t, tt.guest, change)
 			_, err := h.Fingerprint(t.Context())
-			if !errors.Is(err, plugin.ErrStart) || !strings.Contains(err.Error(), tt.says) || !strings.Contains(err.Error(), tt.guest) {
-				t.Fatalf("fingerprint: %v, want ErrStart that names %q and says %q", err, tt.guest, tt.says)
+			if !errors.Is(err, plugin.ErrStart) || !strings.Contains(err.Error(), tt.wantMsg) || !strings.Contains(err.Error(), tt.guest) {
+				t.Fatalf("fingerprint: %v, want ErrStart that names %q and contains %q", err, tt.guest, tt.wantMsg)
 			}
 			if strings.Contains(err.Error(), "recompiled") {
 				t.Errorf("got %v, want no advice for plugin authors", err)
@@ -177,7 +177,7 @@ func TestNonPluginProcesses(t *testing.T) {
 			}
 			_, again := h.Fingerprint(t.Context())
 			if again == nil || again.Error() != err.Error() {
-				t.Errorf("called again at once: %v, want the same error without another start", again)
+				t.Errorf("called again immediately: %v, want the same error without another start", again)
 			}
 		})
 	}
@@ -209,7 +209,7 @@ func TestCrashInACall(t *testing.T) {
 		t.Errorf("fingerprint: %v, want ErrCrashed with how it ended", err)
 	}
 	if _, err := h.Prepare(t.Context(), &driverpb.PrepareRequest{Run: "plain"}); err == nil || errors.Is(err, plugin.ErrCrashed) {
-		t.Errorf("the next call: %v, want the answer of a new process", err)
+		t.Errorf("the next call: %v, want the response of a new process", err)
 	}
 }
 

@@ -17,7 +17,7 @@ import (
 // inFlight is how many executions of 100 MHz each a client runs concurrently on two CPUs of 2,500 MHz.
 const inFlight = 50
 
-func BenchmarkNoop(b *testing.B)      { benchmark(b, noop) }
+func BenchmarkNoop(b *testing.B)      { benchmark(b, noopModule) }
 func BenchmarkGoProgram(b *testing.B) { benchmark(b, goModule(b), "exit", "0") }
 
 // benchmark runs a module with the driver, and for comparison in this process with wazero alone, on as many

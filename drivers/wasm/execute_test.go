@@ -34,11 +34,11 @@ func (s *fixture) start(code []byte, args ...string) *driverpb.Start {
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	return s.again(&driverpb.Start{Handle: p.Handle, ConfigJson: moduleConfig(s.t, module, args...), MemoryBytes: 32 << 20})
+	return s.cloneStart(&driverpb.Start{Handle: p.Handle, ConfigJson: moduleConfig(s.t, module, args...), MemoryBytes: 32 << 20})
 }
 
-// again returns the same Start for another execution.
-func (s *fixture) again(start *driverpb.Start) *driverpb.Start {
+// cloneStart returns the same Start for another execution.
+func (s *fixture) cloneStart(start *driverpb.Start) *driverpb.Start {
 	s.n++
 	return &driverpb.Start{
 		Execution: fmt.Sprintf("run.%d.1", s.n), Handle: start.Handle, ConfigJson: start.ConfigJson,
@@ -48,23 +48,23 @@ func (s *fixture) again(start *driverpb.Start) *driverpb.Start {
 
 func TestExitStatus(t *testing.T) {
 	s := newFixture(t, Options{})
-	deep := s.start(recurses)
+	deep := s.start(recurseModule)
 	for name, c := range map[string]struct {
 		start *driverpb.Start
 		ok    func(*driverpb.Exited) bool
 	}{
-		"a return is success": {s.start(noop), func(x *driverpb.Exited) bool {
+		"a return is success": {s.start(noopModule), func(x *driverpb.Exited) bool {
 			return x.ExitCode == 0 && x.Signal == "" && x.Error == "" && x.PeakMemoryBytes == wasmPage
 		}},
-		"proc_exit": {s.start(exits), func(x *driverpb.Exited) bool { return x.ExitCode == 7 && x.Signal == "" && x.Error == "" }},
+		"proc_exit": {s.start(exitModule), func(x *driverpb.Exited) bool { return x.ExitCode == 7 && x.Signal == "" && x.Error == "" }},
 		"a large code is no success": {s.start(guest{exit: true, body: []byte{0x41, 0x80, 2, 0x10, 0}}.bytes()),
 			func(x *driverpb.Exited) bool {
 				return x.ExitCode == 255
 			}},
-		"a trap": {s.start(traps), func(x *driverpb.Exited) bool {
+		"a trap": {s.start(trapModule), func(x *driverpb.Exited) bool {
 			return x.ExitCode == -1 && x.Signal == "trap" && strings.Contains(x.Error, "unreachable") && !x.OutOfMemory
 		}},
-		"memory that cannot grow": {s.start(grows), func(x *driverpb.Exited) bool {
+		"memory that cannot grow": {s.start(growModule), func(x *driverpb.Exited) bool {
 			return x.Signal == "trap" && x.OutOfMemory && x.PeakMemoryBytes > 30<<20 && x.PeakMemoryBytes <= 32<<20
 		}},
 		"endless recursion": {deep, func(x *driverpb.Exited) bool {
@@ -76,10 +76,10 @@ func TestExitStatus(t *testing.T) {
 		"a mount of nothing": {&driverpb.Start{Execution: "b", Handle: deep.Handle, ConfigJson: deep.ConfigJson, Mounts: []*driverpb.Mount{
 			{Source: s.state + "/none", Target: "/in"},
 		}}, func(x *driverpb.Exited) bool { return x.NotStarted && strings.Contains(x.Error, "/none") }},
-		"a NUL in an argument": {s.start(noop, "a\x00b"), func(x *driverpb.Exited) bool {
+		"a NUL in an argument": {s.start(noopModule, "a\x00b"), func(x *driverpb.Exited) bool {
 			return x.NotStarted && strings.Contains(x.Error, "NUL")
 		}},
-		"a frame over its bound": {s.start(noop, strings.Repeat("x", maxFrame)), func(x *driverpb.Exited) bool {
+		"a frame over its bound": {s.start(noopModule, strings.Repeat("x", maxFrame)), func(x *driverpb.Exited) bool {
 			return x.NotStarted && strings.Contains(x.Error, "limit 4194304")
 		}},
 	} {
@@ -91,7 +91,7 @@ func TestExitStatus(t *testing.T) {
 
 func TestStop(t *testing.T) {
 	s := newFixture(t, Options{Lanes: 2})
-	loop, other := s.start(loops), s.start(prints)
+	loop, other := s.start(loopModule), s.start(printModule)
 	s.Start(loop)
 	s.Start(other)
 	s.Printed(other.Execution, "\x00\x00")
@@ -99,7 +99,7 @@ func TestStop(t *testing.T) {
 	if x := s.Wait(loop.Execution).Exited; x.Signal != "SIGKILL" || x.ExitCode != -1 || x.OutOfMemory || x.NotStarted {
 		t.Errorf("loop: got %v, want SIGKILL", x)
 	}
-	if x := s.Run(s.start(exits)).Exited; x.ExitCode != 7 {
+	if x := s.Run(s.start(exitModule)).Exited; x.ExitCode != 7 {
 		t.Errorf("after a kill: got %v, want exit code 7", x)
 	}
 	s.Stop(other.Execution, "", 0)
@@ -107,7 +107,7 @@ func TestStop(t *testing.T) {
 		t.Errorf("printer: got %v, want SIGKILL", x)
 	}
 	// An unused grace costs the worker nothing.
-	done := s.start(noop)
+	done := s.start(noopModule)
 	s.Start(done)
 	s.Stop(done.Execution, "", time.Hour)
 	s.Wait(done.Execution)
@@ -116,7 +116,7 @@ func TestStop(t *testing.T) {
 // A worker that dies ends only its own execution.
 func TestWorkerDies(t *testing.T) {
 	s := newFixture(t, Options{Lanes: 1})
-	start := s.start(prints)
+	start := s.start(printModule)
 	s.Start(start)
 	s.Printed(start.Execution, "\x00")
 	s.driver.pool.mu.Lock()
@@ -129,14 +129,14 @@ func TestWorkerDies(t *testing.T) {
 	}
 
 	// The driver notices the death of an idle worker before it runs anything on it.
-	s.Run(s.start(noop))
+	s.Run(s.start(noopModule))
 	s.driver.pool.mu.Lock()
 	for _, c := range s.driver.pool.idle {
 		c.kill()
 		<-c.output.done
 	}
 	s.driver.pool.mu.Unlock()
-	if x := s.Run(s.start(exits)).Exited; x.ExitCode != 7 {
+	if x := s.Run(s.start(exitModule)).Exited; x.ExitCode != 7 {
 		t.Errorf("after an idle worker died: got %v, want exit code 7", x)
 	}
 }
@@ -145,9 +145,9 @@ func TestWorkerDies(t *testing.T) {
 func TestWorkersScaleOnDemand(t *testing.T) {
 	s := newFixture(t, Options{Lanes: 2})
 	s.driver.pool.slowAfter = time.Hour // a busy machine may delay a short one for long
-	short := s.start(noop)
+	short := s.start(noopModule)
 	for range 200 {
-		s.Start(s.again(short))
+		s.Start(s.cloneStart(short))
 	}
 	for i := range 200 {
 		s.Wait(fmt.Sprintf("run.%d.1", i+2))
@@ -161,7 +161,7 @@ func TestWorkersScaleOnDemand(t *testing.T) {
 	sleep := s.start(goModule(t), "sleep", "3600")
 	var ids []string
 	for range 6 {
-		start := s.again(sleep)
+		start := s.cloneStart(sleep)
 		ids = append(ids, start.Execution)
 		s.Start(start)
 	}
@@ -176,9 +176,9 @@ func TestWorkersScaleOnDemand(t *testing.T) {
 
 func TestIdleWorkersEnd(t *testing.T) {
 	s := newFixture(t, Options{Lanes: 2, IdleAfter: 20 * time.Millisecond})
-	short := s.start(noop)
+	short := s.start(noopModule)
 	for range 50 {
-		s.Start(s.again(short))
+		s.Start(s.cloneStart(short))
 	}
 	for i := range 50 {
 		s.Wait(fmt.Sprintf("run.%d.1", i+2))
@@ -188,7 +188,7 @@ func TestIdleWorkersEnd(t *testing.T) {
 		defer s.driver.pool.mu.Unlock()
 		return s.driver.pool.live == 0
 	})
-	if x := s.Run(s.start(exits)).Exited; x.ExitCode != 7 {
+	if x := s.Run(s.start(exitModule)).Exited; x.ExitCode != 7 {
 		t.Errorf("got %v, want exit code 7", x)
 	}
 }
@@ -200,10 +200,10 @@ func TestCPUShareOfLongExecutions(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := newFixture(t, Options{})
-	endless := s.start(loops)
+	endless := s.start(loopModule)
 	missing := map[string]bool{}
 	for _, mhz := range []int64{1000, 4000} {
-		start := s.again(endless)
+		start := s.cloneStart(endless)
 		start.CpuMhz = mhz
 		s.Start(start)
 		missing[fmt.Sprintf("shares %d", cgroup.Shares(mhz))] = true

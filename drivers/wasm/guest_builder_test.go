@@ -23,7 +23,7 @@ type guest struct {
 	memory  [2]byte      // initial and maximum pages; {0, 0} is no memory, a maximum of 0 no bound
 	data    string       // at 0
 	export  string       // "_start" unless set
-	takes   bool         // the function takes an i32
+	params  bool         // the function takes an i32
 	body    []byte
 }
 
@@ -50,7 +50,7 @@ func (g guest) bytes() []byte {
 		functions++
 	}
 	start := byte(0)
-	if g.takes {
+	if g.params {
 		start = 2
 	}
 	name := g.export
@@ -100,21 +100,21 @@ func section(b []byte, id byte, items ...[]byte) []byte {
 }
 
 var (
-	noop = guest{memory: [2]byte{1, 1}}.bytes()
-	// exits with 7
-	exits = guest{exit: true, body: []byte{0x41, 7, 0x10, 0}}.bytes()
+	noopModule = guest{memory: [2]byte{1, 1}}.bytes()
+	// exitModule with 7
+	exitModule = guest{exit: true, body: []byte{0x41, 7, 0x10, 0}}.bytes()
 	// loop br 0 end
-	loops = guest{body: []byte{0x03, 0x40, 0x0c, 0, 0x0b}}.bytes()
+	loopModule = guest{body: []byte{0x03, 0x40, 0x0c, 0, 0x0b}}.bytes()
 	// unreachable
-	traps = guest{body: []byte{0x00}}.bytes()
+	trapModule = guest{body: []byte{0x00}}.bytes()
 	// loop: memory.grow(16); if it is -1, unreachable; br 0
-	grows = guest{memory: [2]byte{1, 0}, body: []byte{
+	growModule = guest{memory: [2]byte{1, 0}, body: []byte{
 		0x03, 0x40, 0x41, 16, 0x40, 0, 0x41, 0x7f, 0x46, 0x04, 0x40, 0x00, 0x0b, 0x0c, 0, 0x0b,
 	}}.bytes()
 	// calls itself forever
-	recurses = guest{body: []byte{0x10, 0}}.bytes()
+	recurseModule = guest{body: []byte{0x10, 0}}.bytes()
 	// loop: fd_write(1, iovec at 0, 1, result at 12); br 0. The iovec names the 4096 bytes from 16 on.
-	prints = guest{write: true, memory: [2]byte{1, 1}, data: "\x10\x00\x00\x00\x00\x10\x00\x00", body: []byte{
+	printModule = guest{write: true, memory: [2]byte{1, 1}, data: "\x10\x00\x00\x00\x00\x10\x00\x00", body: []byte{
 		0x03, 0x40, 0x41, 1, 0x41, 0, 0x41, 1, 0x41, 12, 0x10, 0, 0x1a, 0x0c, 0, 0x0b,
 	}}.bytes()
 )

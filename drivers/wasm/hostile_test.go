@@ -28,20 +28,20 @@ func TestPrepareRejectsInvalidModules(t *testing.T) {
 	}
 	wasi := func(name string) []wasmImport { return []wasmImport{{"wasi_snapshot_preview1", name, 0}} }
 	for name, c := range map[string]struct {
-		module     []byte
-		says, hint string
+		module        []byte
+		wantMsg, hint string
 	}{
 		"empty":               {nil, "the module is empty", "GOOS=wasip1"},
-		"cut in its header":   {noop[:6], "truncated", "GOOS=wasip1"},
-		"cut in a section":    {noop[:len(noop)-5], "truncated or corrupt", "GOOS=wasip1"},
-		"cut after a section": {noop[:14], "truncated or corrupt", "GOOS=wasip1"},
+		"cut in its header":   {noopModule[:6], "truncated", "GOOS=wasip1"},
+		"cut in a section":    {noopModule[:len(noopModule)-5], "truncated or corrupt", "GOOS=wasip1"},
+		"cut after a section": {noopModule[:14], "truncated or corrupt", "GOOS=wasip1"},
 		"an ELF":              {self[:4096], "an ELF program", "GOOS=wasip1"},
 		"text form":           {[]byte("(module)"), "WebAssembly's text form", "wasi-sdk"},
 		"a component":         {[]byte("\x00asm\x0d\x00\x01\x00"), "component", "wasm32-wasip1"},
 		"another version":     {[]byte("\x00asm\x02\x00\x00\x00"), "version 0x2", "GOOS=wasip1"},
 		"no _start":           {guest{export: "main"}.bytes(), "no function _start", "GOOS=wasip1"},
 		"a library":           {guest{export: "_initialize"}.bytes(), "a library", "c-shared"},
-		"_start with a value": {guest{takes: true}.bytes(), "takes or returns", "GOOS=wasip1"},
+		"_start with a value": {guest{params: true}.bytes(), "takes or returns", "GOOS=wasip1"},
 		"an import of nobody": {guest{imports: []wasmImport{{"env", "no_such", 0}}}.bytes(), "env.no_such", "GOOS=wasip1"},
 		"an unknown of WASI":  {guest{imports: wasi("fd_teleport")}.bytes(), "wasi_snapshot_preview1.fd_teleport", "GOOS=wasip1"},
 		"another signature":   {guest{imports: wasi("proc_exit")}.bytes(), "proc_exit with another signature", "GOOS=wasip1"},
@@ -55,8 +55,8 @@ func TestPrepareRejectsInvalidModules(t *testing.T) {
 			if !ok || e.Class != sheaf.Invalid || e.Field != "config.module" {
 				t.Fatalf("prepare = %v, want a sheaf.Error of class invalid", err)
 			}
-			if !strings.Contains(e.Msg, c.says) || !strings.Contains(e.Hint, c.hint) {
-				t.Errorf("says %q, hint %q; want %q and %q in them", e.Msg, e.Hint, c.says, c.hint)
+			if !strings.Contains(e.Msg, c.wantMsg) || !strings.Contains(e.Hint, c.hint) {
+				t.Errorf("got message %q, hint %q; want %q and %q in them", e.Msg, e.Hint, c.wantMsg, c.hint)
 			}
 		})
 	}
@@ -69,7 +69,7 @@ func TestPrepareRejectsLocations(t *testing.T) {
 		t.Fatal(err)
 	}
 	huge := filepath.Join(dir, "huge")
-	if err := os.WriteFile(huge, noop, 0o600); err != nil {
+	if err := os.WriteFile(huge, noopModule, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.Truncate(huge, maxModuleBytes+1); err != nil {
@@ -77,8 +77,8 @@ func TestPrepareRejectsLocations(t *testing.T) {
 	}
 	d, state := newDriver(t, Options{}), newState(t)
 	for location, want := range map[string]struct {
-		class sheaf.Class
-		says  string
+		class   sheaf.Class
+		wantMsg string
 	}{
 		"s3://bucket/program.wasm":  {sheaf.Unsupported, "s3://"},
 		"https://host/program.wasm": {sheaf.Unsupported, "https://"},
@@ -95,8 +95,8 @@ func TestPrepareRejectsLocations(t *testing.T) {
 	} {
 		config := []byte(`{"module": "` + location + `"}`)
 		_, err := d.Prepare(context.Background(), &driverpb.PrepareRequest{ConfigJson: config, StateDir: state})
-		if sheaf.ClassOf(err) != want.class || !strings.Contains(err.Error(), want.says) {
-			t.Errorf("%s: %v (class %s), want %q of class %s", location, err, sheaf.ClassOf(err), want.says, want.class)
+		if sheaf.ClassOf(err) != want.class || !strings.Contains(err.Error(), want.wantMsg) {
+			t.Errorf("%s: %v (class %s), want %q of class %s", location, err, sheaf.ClassOf(err), want.wantMsg, want.class)
 		}
 		if e, ok := errors.AsType[*sheaf.Error](err); !ok || e.Field != "config.module" || e.Hint == "" {
 			t.Errorf("%s: got %#v, want field config.module and a hint", location, err)
@@ -108,16 +108,17 @@ func TestPrepareChecksTheRun(t *testing.T) {
 	d, state := newDriver(t, Options{}), newState(t)
 	big := writeFile(t, "big.wasm", guest{memory: [2]byte{100, 0}}.bytes())
 	for name, c := range map[string]struct {
-		req  *driverpb.PrepareRequest
-		says string
+		req     *driverpb.PrepareRequest
+		wantMsg string
 	}{
 		"another digest": {&driverpb.PrepareRequest{PinnedDigest: "sha256:00"}, "was submitted with sha256:00"},
 		"a network":      {&driverpb.PrepareRequest{Network: "host"}, "have none"},
 		"little memory":  {&driverpb.PrepareRequest{MemoryBytes: 1 << 20}, "needs 6553600 bytes"},
 	} {
 		c.req.ConfigJson, c.req.StateDir = moduleConfig(t, big), state
-		if _, err := d.Prepare(context.Background(), c.req); sheaf.ClassOf(err) != sheaf.Invalid || !strings.Contains(err.Error(), c.says) {
-			t.Errorf("%s: %v, want %q of class invalid", name, err, c.says)
+		if _, err := d.Prepare(context.Background(), c.req); sheaf.ClassOf(err) != sheaf.Invalid ||
+			!strings.Contains(err.Error(), c.wantMsg) {
+			t.Errorf("%s: %v, want %q of class invalid", name, err, c.wantMsg)
 		}
 	}
 	p, err := prepare(t, d, state, big)
@@ -134,7 +135,7 @@ func TestPrepareChecksTheRun(t *testing.T) {
 // A module whose compilation takes all memory, or never ends, terminates its compiler and not the driver. Here
 // another program replaces the compiler.
 func TestPrepareOutlivesItsCompiler(t *testing.T) {
-	module := writeFile(t, "m.wasm", noop)
+	module := writeFile(t, "m.wasm", noopModule)
 	for script, wantMsg := range map[string]string{
 		"exit 3":                                "crashed its compiler",
 		"echo 'fatal error: out of memory' >&2": "too much memory",

@@ -18,7 +18,7 @@ func TestMain(m *testing.M) {
 		tryConfined(os.Args[2])
 	}
 	if len(os.Args) == 4 && os.Args[1] == "die-busy" {
-		dieBusy(os.Args[2], os.Args[3])
+		dieWhileBusy(os.Args[2], os.Args[3])
 	}
 	drivertest.Main(m, Name, func() drivers.Driver { return New(Options{}) })
 }

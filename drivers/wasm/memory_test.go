@@ -24,7 +24,7 @@ func TestMemoryStaysFlat(t *testing.T) {
 	batch := func(n int) uint64 {
 		var wait []string
 		for range n {
-			start := s.again(touch)
+			start := s.cloneStart(touch)
 			wait = append(wait, start.Execution)
 			s.Start(start)
 			if len(wait) == 50 {
@@ -90,7 +90,7 @@ func TestGuestMemory(t *testing.T) {
 // A module is compiled once for the node, even if many runs prepare it concurrently.
 func TestCompiledOnce(t *testing.T) {
 	d, state := newDriver(t, Options{}), newState(t)
-	module := writeFile(t, "m.wasm", noop)
+	module := writeFile(t, "m.wasm", noopModule)
 	var wait sync.WaitGroup
 	for range 8 {
 		wait.Go(func() {
@@ -115,12 +115,12 @@ func TestCompiledOnce(t *testing.T) {
 // A run uses the copy of the module from its preparation, and a corrupt copy is reported.
 func TestStoreKeepsTheModule(t *testing.T) {
 	s := newFixture(t, Options{Lanes: 1})
-	start := s.start(exits)
+	start := s.start(exitModule)
 	var config struct{ Module string }
 	if c, err := parseConfig(start.ConfigJson); err == nil {
 		config.Module = strings.TrimPrefix(c.Module, "file://")
 	}
-	if err := os.WriteFile(config.Module, traps, 0o644); err != nil {
+	if err := os.WriteFile(config.Module, trapModule, 0o644); err != nil {
 		t.Fatal(err)
 	}
 	if x := s.Run(start).Exited; x.ExitCode != 7 {
@@ -132,11 +132,11 @@ func TestStoreKeepsTheModule(t *testing.T) {
 	s.driver.pool.mu.Lock()
 	s.driver.pool.retire(func(*workerProcess) bool { return true })
 	s.driver.pool.mu.Unlock()
-	if x := s.Run(s.again(start)).Exited; x.ExitCode != 7 {
+	if x := s.Run(s.cloneStart(start)).Exited; x.ExitCode != 7 {
 		t.Errorf("without the compile cache: exited = %v, want 7", x)
 	}
 
-	corrupt := s.start(noop)
+	corrupt := s.start(noopModule)
 	copied := filepath.Join(s.state, storeName, corrupt.Handle, moduleFile)
 	b, err := os.ReadFile(copied)
 	if err != nil {
@@ -146,15 +146,15 @@ func TestStoreKeepsTheModule(t *testing.T) {
 	if err := os.WriteFile(copied, b, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if x := s.Run(corrupt).Exited; !x.NotStarted || !strings.Contains(x.Error, "damaged") {
-		t.Errorf("with a flipped bit: exited = %v, want not started and damaged", x)
+	if x := s.Run(corrupt).Exited; !x.NotStarted || !strings.Contains(x.Error, "corrupt") {
+		t.Errorf("with a flipped bit: exited = %v, want not started and corrupt", x)
 	}
 }
 
 // A released module stays on disk, and its handle becomes invalid.
 func TestRelease(t *testing.T) {
 	s := newFixture(t, Options{})
-	start := s.start(noop)
+	start := s.start(noopModule)
 	if err := s.driver.Release(context.Background(), start.Handle); err != nil {
 		t.Fatal(err)
 	}
@@ -169,7 +169,7 @@ func TestRelease(t *testing.T) {
 // The next run of a module starts no compiler, unless the module was removed from the store.
 func TestUnusedModulesStayCompiled(t *testing.T) {
 	d, state := newDriver(t, Options{}), newState(t)
-	module := writeFile(t, "m.wasm", noop)
+	module := writeFile(t, "m.wasm", noopModule)
 	var handle string
 	use := func(compilations int) {
 		t.Helper()

@@ -57,7 +57,7 @@ func testMounts(t *testing.T, s *fixture) {
 	probe := s.start(probeModule(t))
 	run := func(mounts []*driverpb.Mount, args ...string) string {
 		t.Helper()
-		start := s.again(probe)
+		start := s.cloneStart(probe)
 		start.ConfigJson, start.Mounts = moduleConfig(t, "/probe.wasm", args...), mounts
 		r := s.Run(start)
 		if r.Exited.ExitCode != 0 || r.Exited.Signal != "" {
@@ -133,12 +133,12 @@ func TestLinksOfTheHost(t *testing.T) {
 func TestConfinedWorkersAreReused(t *testing.T) {
 	s := newFixture(t, Options{Lanes: 1})
 	base := filepath.Dir(s.state)
-	start := s.start(noop)
+	start := s.start(noopModule)
 	pids := map[int]bool{}
 	for _, name := range []string{"one", "two", "three", "four", "five", "six"} {
 		mustWrite(t, base+"/stage/"+name+"/in/a", "")
 		mustWrite(t, base+"/runs/"+name+"/out/b", "")
-		next := s.again(start)
+		next := s.cloneStart(start)
 		next.Mounts = []*driverpb.Mount{
 			{Source: base + "/stage/" + name + "/in", Target: "/in", ReadOnly: true},
 			{Source: base + "/runs/" + name + "/out", Target: "/out"},
@@ -208,7 +208,7 @@ func TestMemoryOfNeighbours(t *testing.T) {
 	neighbor := s.start(goModule(t), "sleep", "3600")
 	s.Start(neighbor)
 	s.Printed(neighbor.Execution, "ready")
-	grow := s.again(neighbor)
+	grow := s.cloneStart(neighbor)
 	grow.ConfigJson = moduleConfig(t, "/program.wasm", "grow", "256")
 	if x := s.Run(grow).Exited; !x.OutOfMemory || x.ExitCode != 2 || x.PeakMemoryBytes > 32<<20 {
 		t.Errorf("exited = %v, want Go's own exit code 2 and out of memory", x)

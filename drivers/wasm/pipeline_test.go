@@ -9,13 +9,13 @@ import (
 // They must not wait there if that one takes long, and its end must not cost them anything.
 func TestNothingWaitsBehindASlowExecution(t *testing.T) {
 	s := newFixture(t, Options{Lanes: 1})
-	short, endless := s.start(noop), s.start(loops)
+	short, endless := s.start(noopModule), s.start(loopModule)
 	var loops, ids []string
 	for round := range 5 {
 		for i := range 200 {
-			start := s.again(short)
+			start := s.cloneStart(short)
 			if i == 100 {
-				start = s.again(endless)
+				start = s.cloneStart(endless)
 				loops = append(loops, start.Execution)
 			} else {
 				ids = append(ids, start.Execution)
@@ -43,11 +43,11 @@ func TestNothingWaitsBehindASlowExecution(t *testing.T) {
 // the others must not notice.
 func TestStopPipelinedExecution(t *testing.T) {
 	s := newFixture(t, Options{Lanes: 2})
-	short := s.start(noop)
+	short := s.start(noopModule)
 	stopped := map[string]bool{}
 	var ids []string
 	for i := range 2000 {
-		start := s.again(short)
+		start := s.cloneStart(short)
 		s.Start(start)
 		ids = append(ids, start.Execution)
 		if i%7 == 0 {

@@ -65,9 +65,9 @@ func TestConfinement(t *testing.T) {
 	}
 }
 
-// dieBusy is the body of a driver process that runs an endless module, prints the worker's process ID, and
+// dieWhileBusy is the body of a driver process that runs an endless module, prints the worker's process ID, and
 // waits to be killed.
-func dieBusy(state, module string) {
+func dieWhileBusy(state, module string) {
 	d := New(Options{}).(*Driver)
 	config := []byte(`{"module": "` + module + `"}`)
 	p, err := d.Prepare(context.Background(), &driverpb.PrepareRequest{ConfigJson: config, StateDir: state})
@@ -98,7 +98,7 @@ func TestNoWorkerOutlivesItsDriver(t *testing.T) {
 	state := newState(t)
 	defer removeStaleCgroups(state) // a worker gets one after a while
 	cmd := exec.Command("sh", "-c", `echo 300 >/proc/self/oom_score_adj && exec "$@"`, "sh", self, "die-busy", state,
-		writeFile(t, "m.wasm", loops))
+		writeFile(t, "m.wasm", loopModule))
 	out, err := cmd.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)

@@ -85,7 +85,7 @@ node { policy = "read" }`
 
 // TestParseErrors: each error is rejected with its position and a remedy.
 func TestParseErrors(t *testing.T) {
-	for _, c := range []struct{ src, says, hint string }{
+	for _, c := range []struct{ src, wantMsg, hint string }{
 		{``, "is empty", "write blocks"},
 		{`namespace "a" {`, "p:1:", ""},
 		{`namespcae "a" { policy = "read" }`, `p:1:1: unknown block "namespcae"`, `did you mean "namespace"?`},
@@ -132,9 +132,9 @@ func TestParseErrors(t *testing.T) {
 			t.Errorf("%.60q: got %v, want an error for field rules", c.src, err)
 			continue
 		}
-		if hint := strings.Replace(c.hint, "literal", "a policy consists of", 1); !strings.Contains(sheafErr.Error(), c.says) ||
+		if hint := strings.Replace(c.hint, "literal", "a policy consists of", 1); !strings.Contains(sheafErr.Error(), c.wantMsg) ||
 			!strings.Contains(sheafErr.Hint, hint) {
-			t.Errorf("%.60q:\n got %.300s\n   %s\nwant %s\n   %s", c.src, sheafErr.Error(), sheafErr.Hint, c.says, hint)
+			t.Errorf("%.60q:\n got %.300s\n   %s\nwant %s\n   %s", c.src, sheafErr.Error(), sheafErr.Hint, c.wantMsg, hint)
 		}
 	}
 }

@@ -89,7 +89,7 @@ func TestTokenScope(t *testing.T) {
 	all := claims()
 	all.Outputs = nil
 	for _, c := range []struct {
-		what    string
+		name    string
 		claims  *wire.DataClaims
 		run     sheaf.RunID
 		outputs *wire.Executions
@@ -109,7 +109,7 @@ func TestTokenScope(t *testing.T) {
 		{"all of another run", all, "s", nil, false},
 	} {
 		if err := datatoken.Allows(c.claims, c.run, c.outputs); (err == nil) != c.ok {
-			t.Errorf("%s: got %v, want allowed %t", c.what, err, c.ok)
+			t.Errorf("%s: got %v, want allowed %t", c.name, err, c.ok)
 		}
 	}
 }

@@ -28,8 +28,8 @@ func (m *member) awaitErr(region string, messages ...string) {
 func TestRejectedServers(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		change func(*testNetwork, *federation.Config) // breaks the configuration of region "us"
-		says   []string
+		change  func(*testNetwork, *federation.Config) // breaks the configuration of region "us"
+		wantMsg []string
 	}{
 		"a name taken twice": {func(_ *testNetwork, c *federation.Config) {
 			c.Name = "eu"
@@ -46,14 +46,14 @@ func TestRejectedServers(t *testing.T) {
 		"no gossip key": {func(_ *testNetwork, c *federation.Config) {
 			c.Keys = nil
 		}, []string{"with no key"}},
-		"a shared authority": {func(w *testNetwork, c *federation.Config) {
-			c.Trust = w.trust(w.authorities["eu"], "global", "s1")
+		"a shared CA": {func(w *testNetwork, c *federation.Config) {
+			c.Trust = w.trust(w.cas["eu"], "global", "s1")
 		}, []string{"share a CA"}},
 		"a certificate of another server": {func(w *testNetwork, c *federation.Config) {
-			c.Trust = w.trust(w.authorities["us"], "global", "s2")
+			c.Trust = w.trust(w.cas["us"], "global", "s2")
 		}, []string{"s2.server.global.sheaf"}},
 		"a certificate of another region": {func(w *testNetwork, c *federation.Config) {
-			c.Trust = w.trust(w.authorities["us"], "elsewhere", "s1")
+			c.Trust = w.trust(w.cas["us"], "elsewhere", "s1")
 		}, []string{"s1.server.elsewhere.sheaf"}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -66,9 +66,9 @@ func TestRejectedServers(t *testing.T) {
 			invalid := w.config("us", eu.Address(), ap.Address())
 			c.change(w, &invalid)
 			us := w.start(invalid)
-			us.awaitErr(us.Name(), c.says...)
-			eu.awaitErr("eu", c.says...)
-			ap.await("the refused cluster", func() bool {
+			us.awaitErr(us.Name(), c.wantMsg...)
+			eu.awaitErr("eu", c.wantMsg...)
+			ap.await("the rejected cluster", func() bool {
 				return ap.region("eu").Err != nil || ap.region("ap").Err != nil
 			})
 			for _, m := range []*member{eu, ap} {
@@ -92,8 +92,8 @@ func TestForeignServer(t *testing.T) {
 	eu := w.start(w.config("eu"))
 	us := w.start(w.config("us", eu.Address()))
 	eu.awaitReachable("us")
-	for region, trust := range map[string]*pki.Trust{"global": w.trust(w.authorities["ap"], "global", "s2"),
-		"other": w.trust(w.authorities["us"], "other", "s2")} {
+	for region, trust := range map[string]*pki.Trust{"global": w.trust(w.cas["ap"], "global", "s2"),
+		"other": w.trust(w.cas["us"], "other", "s2")} {
 		c := w.config("us", eu.Address())
 		c.Server, c.Region, c.Trust = "s2", region, trust
 		foreign := w.start(c)
@@ -118,8 +118,8 @@ func TestUnknownCA(t *testing.T) {
 		}
 		return trust
 	}
-	for name, trust := range map[string]*pki.Trust{"another authority": keys(pkitest.New(t), pki.Server),
-		"a client": keys(w.authorities["us"], pki.Client)} {
+	for name, trust := range map[string]*pki.Trust{"another CA": keys(pkitest.New(t), pki.Server),
+		"a client": keys(w.cas["us"], pki.Client)} {
 		c := w.config("us", eu.Address())
 		c.Trust = trust
 		foreigner := w.start(c)

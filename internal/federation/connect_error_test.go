@@ -20,14 +20,14 @@ func TestConnectErrors(t *testing.T) {
 	}
 	address := net.JoinHostPort("127.0.0.1", strconv.Itoa(number))
 	for _, c := range []struct {
-		name, says string
-		there      func(*testNetwork, *federation.Config) // misconfigures the server there; nil if there is none
+		name, wantMsg string
+		there         func(*testNetwork, *federation.Config) // misconfigures the server there; nil if there is none
 	}{
 		{"no server", "start a server with a federation block there", nil},
 		{"no TLS", "use TLS in all regions or in none", func(_ *testNetwork, c *federation.Config) { c.Trust = nil }},
 		{"unknown CA", "add the ca.pem of its region", func(w *testNetwork, c *federation.Config) {
 			foreigners := newTestNetwork(t, "us")
-			trust, err := pki.LoadTrust(foreigners.authorities["us"].Keys(pki.Server, "global", "s1"), w.ca)
+			trust, err := pki.LoadTrust(foreigners.cas["us"].Keys(pki.Server, "global", "s1"), w.ca)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -53,7 +53,7 @@ func TestConnectErrors(t *testing.T) {
 			eu := w.start(w.config("eu", address))
 			eu.await("the problem", func() bool {
 				problem := eu.region("eu").Problem()
-				return strings.Contains(problem, address) && strings.Contains(problem, c.says)
+				return strings.Contains(problem, address) && strings.Contains(problem, c.wantMsg)
 			})
 			stop()
 			w.start(config())

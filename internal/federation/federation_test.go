@@ -25,11 +25,11 @@ func TestMain(m *testing.M) { leaktest.Main(m) }
 
 // testNetwork has the CAs of some regions, which trust each other.
 type testNetwork struct {
-	t           *testing.T
-	key         []byte
-	authorities map[string]*pkitest.Authority // by federation name
-	ca          string                        // file with all CAs; empty without TLS
-	log         *output
+	t   *testing.T
+	key []byte
+	cas map[string]*pkitest.Authority // by federation name
+	ca  string                        // file with all CAs; empty without TLS
+	log *output
 }
 
 // output is the output of a test. It ignores later lines, because memberlist's last probe outlives Shutdown.
@@ -57,13 +57,13 @@ func (o *output) close() {
 // newTestNetwork creates a CA for each region, and without names a world without TLS.
 func newTestNetwork(t *testing.T, names ...string) *testNetwork {
 	t.Helper()
-	w := &testNetwork{t: t, key: make([]byte, 32), authorities: map[string]*pkitest.Authority{}, log: &output{to: t.Output()}}
+	w := &testNetwork{t: t, key: make([]byte, 32), cas: map[string]*pkitest.Authority{}, log: &output{to: t.Output()}}
 	t.Cleanup(w.log.close)
 	rand.Read(w.key)
 	var all []byte
 	for _, name := range names {
-		w.authorities[name] = pkitest.New(t)
-		all = append(all, w.authorities[name].Pair().Cert...)
+		w.cas[name] = pkitest.New(t)
+		all = append(all, w.cas[name].Pair().Cert...)
 	}
 	if len(names) > 0 {
 		w.ca = t.TempDir() + "/regions.pem"
@@ -95,7 +95,7 @@ func (w *testNetwork) config(name string, join ...string) federation.Config {
 		Join: join, Keys: [][]byte{w.key}, Sockets: sockets,
 		Logger: slog.New(slog.NewTextHandler(w.log, &slog.HandlerOptions{Level: slog.LevelInfo})),
 	}
-	if a := w.authorities[name]; a != nil {
+	if a := w.cas[name]; a != nil {
 		c.Trust = w.trust(a, "global", "s1")
 	}
 	return c
@@ -224,9 +224,9 @@ func TestCARotation(t *testing.T) {
 	t.Parallel()
 	w := newTestNetwork(t, "eu", "old", "new")
 	eu := w.start(w.config("eu"))
-	both := append(w.authorities["old"].Pair().Cert, w.authorities["new"].Pair().Cert...)
+	both := append(w.cas["old"].Pair().Cert, w.cas["new"].Pair().Cert...)
 	for _, server := range []struct{ name, authority string }{{"s1", "old"}, {"s2", "new"}} {
-		files := w.authorities[server.authority].Files(pki.Identity{Role: pki.Server, Region: "global", Name: server.name})
+		files := w.cas[server.authority].Files(pki.Identity{Role: pki.Server, Region: "global", Name: server.name})
 		if err := os.WriteFile(files.CA, both, 0o600); err != nil {
 			t.Fatal(err)
 		}

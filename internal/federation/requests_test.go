@@ -132,7 +132,7 @@ func TestLeaderFirst(t *testing.T) {
 		if len(servers) > 0 {
 			c.Join = []string{servers[0].Address()}
 		}
-		c.Server, c.Trust = name, w.trust(w.authorities["us"], "global", name)
+		c.Server, c.Trust = name, w.trust(w.cas["us"], "global", name)
 		servers = append(servers,
 			w.start(c, serving(func(http.ResponseWriter, *http.Request) { received.Store(name) }), func(f *federation.Federation) {
 				grpc_health_v1.RegisterHealthServer(f, &health{name: name})

@@ -172,8 +172,8 @@ func TestJoinLogsFailureReason(t *testing.T) {
 	secured := start(t, gossip.Config{Self: gossip.Member{Name: "s", Region: "eu"}, Key: newKey(t)})
 	open := start(t, gossip.Config{Self: gossip.Member{Name: "o", Region: "eu"}})
 	for _, c := range []struct {
-		name, address, says string
-		key                 []byte
+		name, address, wantMsg string
+		key                    []byte
 	}{
 		{"wrong", secured.Address(), "the pool uses another gossip key", newKey(t)},
 		{"none", secured.Address(), "the pool is encrypted, and this agent has no gossip key", nil},
@@ -186,7 +186,7 @@ func TestJoinLogsFailureReason(t *testing.T) {
 			Logger: slog.New(slog.NewTextHandler(log, nil)),
 		})
 		deadline := time.After(waitTimeout)
-		for !log.has(c.says) {
+		for !log.has(c.wantMsg) {
 			select {
 			case <-log.more:
 			case <-deadline:

@@ -35,7 +35,7 @@ func newForwarder(t *testing.T) *forwarder {
 			if err != nil {
 				return
 			}
-			all.Go(func() { f.pass(c) })
+			all.Go(func() { f.forward(c) })
 		}
 	})
 	t.Cleanup(func() {
@@ -45,13 +45,13 @@ func newForwarder(t *testing.T) *forwarder {
 	return f
 }
 
-func (f *forwarder) lead(to string) {
+func (f *forwarder) setTarget(to string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.to = to
 }
 
-func (f *forwarder) pass(c net.Conn) {
+func (f *forwarder) forward(c net.Conn) {
 	defer c.Close()
 	f.mu.Lock()
 	to := f.to
@@ -101,7 +101,7 @@ func TestJoiningThroughLoadBalancer(t *testing.T) {
 	client, list := member(t, "client", address)
 	for _, name := range []string{"first", "second"} {
 		server, serverList := member(t, name)
-		vip.lead(server.Address())
+		vip.setTarget(server.Address())
 		if got := client.rejoinAddresses(t.Context(), client.address); !slices.Contains(got, address) {
 			t.Fatalf("before %s responds: got rejoin addresses %v, want the load balancer", name, got)
 		}
@@ -141,7 +141,7 @@ func TestJoiningItselfThroughLoadBalancer(t *testing.T) {
 	vip := newForwarder(t)
 	address := vip.Addr().String()
 	p, list := member(t, "server", address)
-	vip.lead(p.Address())
+	vip.setTarget(p.Address())
 	if _, err := p.joinOne(list, address); err != nil {
 		t.Fatal(err)
 	}

@@ -239,15 +239,15 @@ func TestInUserNamespace(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, c := range []struct {
-		name, says string
-		dial       func(*net.TCPAddr)
+		name, wantMsg string
+		dial          func(*net.TCPAddr)
 	}{
 		{"its root", "0 <nil>", direct(t)},
 		{"a user outside", "does not exist in this user namespace", dialAs(t, otherUID)},
 	} {
 		c.dial(addr)
-		if lines.Scan(); !strings.Contains(lines.Text(), c.says) {
-			t.Errorf("%s: %s; want %s", c.name, lines.Text(), c.says)
+		if lines.Scan(); !strings.Contains(lines.Text(), c.wantMsg) {
+			t.Errorf("%s: %s; want %s", c.name, lines.Text(), c.wantMsg)
 		}
 	}
 }

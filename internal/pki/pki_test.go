@@ -99,7 +99,7 @@ func TestSameDays(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got, want := parse(t, cert).NotAfter, parse(t, issuer).NotAfter; !got.Equal(want) {
-		t.Errorf("the certificate ends at %v, want the end of its authority, %v", got, want)
+		t.Errorf("the certificate expires at %v, want the expiry of its CA, %v", got, want)
 	}
 }
 
@@ -107,17 +107,17 @@ func TestIssueRejects(t *testing.T) {
 	a := pkitest.New(t)
 	good := pki.Request{Identity: pki.Identity{Role: pki.Client, Region: "eu", Name: "n"}, Lasts: time.Hour}
 	for name, change := range map[string]func(*pki.Request){
-		"unknown role":           func(r *pki.Request) { r.Role = "root" },
-		"no name":                func(r *pki.Request) { r.Name = "" },
-		"name with a slash":      func(r *pki.Request) { r.Name = "../x" },
-		"region with a space":    func(r *pki.Request) { r.Region = "a b" },
-		"no time":                func(r *pki.Request) { r.Lasts = 0 },
-		"outlives its authority": func(r *pki.Request) { r.Lasts = 20 * year },
-		"another identity":       func(r *pki.Request) { r.DNS = []string{"server.eu.sheaf"} },
-		"the same in capitals":   func(r *pki.Request) { r.DNS = []string{"server.eu.SHEAF"} },
-		"no DNS name":            func(r *pki.Request) { r.DNS = []string{"a b"} },
-		"an empty DNS name":      func(r *pki.Request) { r.DNS = []string{""} },
-		"too many names":         func(r *pki.Request) { r.IPs = make([]net.IP, 100) },
+		"unknown role":         func(r *pki.Request) { r.Role = "root" },
+		"no name":              func(r *pki.Request) { r.Name = "" },
+		"name with a slash":    func(r *pki.Request) { r.Name = "../x" },
+		"region with a space":  func(r *pki.Request) { r.Region = "a b" },
+		"no time":              func(r *pki.Request) { r.Lasts = 0 },
+		"outlives its CA":      func(r *pki.Request) { r.Lasts = 20 * year },
+		"another identity":     func(r *pki.Request) { r.DNS = []string{"server.eu.sheaf"} },
+		"the same in capitals": func(r *pki.Request) { r.DNS = []string{"server.eu.SHEAF"} },
+		"no DNS name":          func(r *pki.Request) { r.DNS = []string{"a b"} },
+		"an empty DNS name":    func(r *pki.Request) { r.DNS = []string{""} },
+		"too many names":       func(r *pki.Request) { r.IPs = make([]net.IP, 100) },
 	} {
 		r := good
 		change(&r)
@@ -140,21 +140,21 @@ func TestVerify(t *testing.T) {
 	id := pki.Identity{Role: pki.Client, Region: "eu", Name: "c1"}
 	now := time.Now()
 	for _, c := range []struct {
-		name  string
-		chain []*x509.Certificate
-		says  string
+		name    string
+		chain   []*x509.Certificate
+		wantMsg string
 	}{
 		{"good", []*x509.Certificate{parse(t, a.Issue(id, now))}, ""},
 		{"expired", []*x509.Certificate{parse(t, a.Issue(id, now.Add(-2*year)))}, "expired"},
 		{"not yet good", []*x509.Certificate{parse(t, a.Issue(id, now.Add(year)))}, "expired or is not yet valid"},
-		{"another authority", []*x509.Certificate{parse(t, other.Issue(id, now))}, "unknown authority"},
-		{"another authority, with it", []*x509.Certificate{parse(t, other.Issue(id, now)), parse(t, other.Pair())}, "unknown authority"},
-		{"the authority itself", []*x509.Certificate{parse(t, a.Pair())}, "names no agent"},
+		{"another CA", []*x509.Certificate{parse(t, other.Issue(id, now))}, "unknown authority"},
+		{"another CA, with it", []*x509.Certificate{parse(t, other.Issue(id, now)), parse(t, other.Pair())}, "unknown authority"},
+		{"the CA itself", []*x509.Certificate{parse(t, a.Pair())}, "names no agent"},
 		{"none", nil, "no certificate"},
 	} {
 		got, err := keys.Verify(c.chain, x509.ExtKeyUsageClientAuth)
-		if c.says == "" && (err != nil || got != id) || c.says != "" && (err == nil || !strings.Contains(err.Error(), c.says)) {
-			t.Errorf("%s: %v, %v; want %q", c.name, got, err, c.says)
+		if c.wantMsg == "" && (err != nil || got != id) || c.wantMsg != "" && (err == nil || !strings.Contains(err.Error(), c.wantMsg)) {
+			t.Errorf("%s: %v, %v; want %q", c.name, got, err, c.wantMsg)
 		}
 	}
 	cli := parse(t, a.Issue(pki.Identity{Role: pki.CLI, Region: "eu", Name: "jane"}, now))
@@ -168,15 +168,15 @@ func TestLoadKeysErrors(t *testing.T) {
 	id := pki.Identity{Role: pki.Server, Region: "eu", Name: "s1"}
 	for name, change := range map[string]func(*pki.Files){
 		"no such file":          func(f *pki.Files) { f.Key = "/nowhere/key.pem" },
-		"another authority":     func(f *pki.Files) { f.CA = other.CA() },
-		"no authority":          func(f *pki.Files) { f.CA = f.Cert },
+		"another CA":            func(f *pki.Files) { f.CA = other.CA() },
+		"no CA":                 func(f *pki.Files) { f.CA = f.Cert },
 		"key and cert exchange": func(f *pki.Files) { f.Cert, f.Key = f.Key, f.Cert },
 		"another's key":         func(f *pki.Files) { f.Key = a.Files(pki.Identity{Role: pki.Server, Region: "eu", Name: "s2"}).Key },
-		"no PEM":                func(f *pki.Files) { put(t, f.CA+".txt", []byte("hello")); f.CA += ".txt" },
-		"trailing text":         func(f *pki.Files) { put(t, f.CA+".txt", append(a.Pair().Cert, "more"...)); f.CA += ".txt" },
-		"a huge file":           func(f *pki.Files) { put(t, f.CA+".txt", make([]byte, 2<<20)); f.CA += ".txt" },
+		"no PEM":                func(f *pki.Files) { writeFile(t, f.CA+".txt", []byte("hello")); f.CA += ".txt" },
+		"trailing text":         func(f *pki.Files) { writeFile(t, f.CA+".txt", append(a.Pair().Cert, "more"...)); f.CA += ".txt" },
+		"a huge file":           func(f *pki.Files) { writeFile(t, f.CA+".txt", make([]byte, 2<<20)); f.CA += ".txt" },
 		"a key among the certificates": func(f *pki.Files) {
-			put(t, f.CA+".txt", append(a.Pair().Cert, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: []byte("x")})...))
+			writeFile(t, f.CA+".txt", append(a.Pair().Cert, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: []byte("x")})...))
 			f.CA += ".txt"
 		},
 	} {
@@ -203,7 +203,7 @@ func TestCertificateNotValidNow(t *testing.T) {
 	}
 }
 
-func put(t *testing.T, path string, data []byte) {
+func writeFile(t *testing.T, path string, data []byte) {
 	t.Helper()
 	if err := os.WriteFile(path, data, 0o600); err != nil {
 		t.Fatal(err)
@@ -212,8 +212,8 @@ func put(t *testing.T, path string, data []byte) {
 
 func overwrite(t *testing.T, f *pki.Files, p pki.Pair) {
 	t.Helper()
-	put(t, f.Cert, p.Cert)
-	put(t, f.Key, p.Key)
+	writeFile(t, f.Cert, p.Cert)
+	writeFile(t, f.Key, p.Key)
 }
 
 // Certificates expire, and CAs are replaced, while agents run.
@@ -230,7 +230,7 @@ func TestReload(t *testing.T) {
 	}
 	first := keys.Certificate()
 
-	put(t, f.Cert, []byte("half written"))
+	writeFile(t, f.Cert, []byte("half written"))
 	if changed, err := keys.Reload(); changed || err == nil || keys.Certificate() != first {
 		t.Errorf("reload of a corrupt file: got %v, %v, want an error and the old certificate", changed, err)
 	}
@@ -248,12 +248,12 @@ func TestReload(t *testing.T) {
 	if _, err := keys.Verify(foreign, x509.ExtKeyUsageClientAuth); err == nil {
 		t.Error("the next CA is trusted before the reload, want an error")
 	}
-	put(t, f.CA, append(a.Pair().Cert, next.Pair().Cert...))
+	writeFile(t, f.CA, append(a.Pair().Cert, next.Pair().Cert...))
 	if changed, err := keys.Reload(); !changed || err != nil {
 		t.Errorf("reload with two CAs: got %v, %v, want a change", changed, err)
 	}
 	if _, err := keys.Verify(foreign, x509.ExtKeyUsageClientAuth); err != nil {
-		t.Errorf("the next authority: %v", err)
+		t.Errorf("the next CA: %v", err)
 	}
 }
 
@@ -261,7 +261,7 @@ func TestReload(t *testing.T) {
 func TestTrust(t *testing.T) {
 	own, other, next := pkitest.New(t), pkitest.New(t), pkitest.New(t)
 	file := t.TempDir() + "/regions.pem"
-	put(t, file, other.Pair().Cert)
+	writeFile(t, file, other.Pair().Cert)
 	trust, err := pki.LoadTrust(own.Keys(pki.Server, "global", "s1"), file)
 	if err != nil {
 		t.Fatal(err)
@@ -284,23 +284,23 @@ func TestTrust(t *testing.T) {
 	if _, err := trust.Verify(nil, x509.ExtKeyUsageClientAuth); err == nil {
 		t.Error("empty chain: got no error, want one")
 	}
-	put(t, file, []byte("half written"))
+	writeFile(t, file, []byte("half written"))
 	if changed, err := trust.Reload(); changed || sheaf.ClassOf(err) != sheaf.Invalid {
 		t.Errorf("reload of a corrupt file: got %v, %v, want class invalid", changed, err)
 	}
-	put(t, file, next.Issue(id, time.Now()).Cert)
+	writeFile(t, file, next.Issue(id, time.Now()).Cert)
 	if changed, err := trust.Reload(); changed || sheaf.ClassOf(err) != sheaf.Invalid {
 		t.Errorf("reload of a leaf certificate: got %v, %v, want class invalid", changed, err)
 	}
 	if _, err := verify(other); err != nil {
 		t.Errorf("after a failed reload: %v", err)
 	}
-	put(t, file, next.Pair().Cert)
+	writeFile(t, file, next.Pair().Cert)
 	if changed, err := trust.Reload(); !changed || err != nil {
 		t.Errorf("reload of another CA: got %v, %v, want a change", changed, err)
 	}
 	if _, err := verify(next); err != nil {
-		t.Errorf("the new authority: %v", err)
+		t.Errorf("the new CA: %v", err)
 	}
 	if _, err := verify(other); err == nil {
 		t.Error("old CA: got no error, want one")

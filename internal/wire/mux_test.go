@@ -65,7 +65,7 @@ func TestMuxRoutesByProtocol(t *testing.T) {
 	defer conn.Close()
 	_, err = wire.NewServersClient(conn).Register(t.Context(), &wire.RegisterRequest{})
 	if status.Code(err) != codes.Unimplemented {
-		t.Errorf("call through the mux: got %v, want the server's own answer", err)
+		t.Errorf("call through the mux: got %v, want the server's own response", err)
 	}
 
 	raft := dial(t, mux)

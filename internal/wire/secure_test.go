@@ -83,16 +83,16 @@ func call(t *testing.T, conn *grpc.ClientConn, method string) error {
 	return st.RecvMsg(&emptypb.Empty{})
 }
 
-// with presents certificates that a Dialer would not use, and accepts any server.
-func with(certs ...tls.Certificate) func(string) (*grpc.ClientConn, error) {
+// dialerWith presents certificates that a Dialer would not use, and accepts any server.
+func dialerWith(certs ...tls.Certificate) func(string) (*grpc.ClientConn, error) {
 	return func(address string) (*grpc.ClientConn, error) {
 		conf := &tls.Config{MinVersion: tls.VersionTLS13, InsecureSkipVerify: true, Certificates: certs}
 		return grpc.NewClient("passthrough:///"+address, grpc.WithTransportCredentials(credentials.NewTLS(conf)))
 	}
 }
 
-// ofRegions reports whether a service is only for other regions. Nobody may call it on the port of the cluster.
-func ofRegions(s protoreflect.ServiceDescriptor) bool { return s.Name() == "Regions" }
+// isRegionService reports whether a service is only for other regions. Nobody may call it on the port of the cluster.
+func isRegionService(s protoreflect.ServiceDescriptor) bool { return s.Name() == "Regions" }
 
 // TestEveryMethodRejectsUnauthorizedRoles takes the methods from the services' descriptions.
 func TestEveryMethodRejectsUnauthorizedRoles(t *testing.T) {
@@ -123,14 +123,15 @@ func TestEveryMethodRejectsUnauthorizedRoles(t *testing.T) {
 		{"a client", wire.Dialer{Keys: a.Keys(pki.Client, "eu", "c1")}.Server, func(m string) bool {
 			return clients[m]
 		}, codes.PermissionDenied},
-		{"a person", with(a.Certificate(pki.Identity{Role: pki.CLI, Region: "eu", Name: "jane"}, now)), never, codes.PermissionDenied},
-		{"nobody", with(), never, codes.Unavailable},
+		{"a person", dialerWith(a.Certificate(pki.Identity{Role: pki.CLI, Region: "eu", Name: "jane"}, now)), never,
+			codes.PermissionDenied},
+		{"nobody", dialerWith(), never, codes.Unavailable},
 		{"plain text", wire.Dialer{}.Server, never, codes.Unavailable},
-		{"a server of another region", with(a.Certificate(pki.Identity{Role: pki.Server, Region: "us", Name: "s2"}, now)), never,
+		{"a server of another region", dialerWith(a.Certificate(pki.Identity{Role: pki.Server, Region: "us", Name: "s2"}, now)), never,
 			codes.Unavailable},
-		{"a server of another cluster", with(foreign.Certificate(server, now)), never, codes.Unavailable},
-		{"a server that has expired", with(a.Certificate(server, now.AddDate(-2, 0, 0))), never, codes.Unavailable},
-		{"a client that has expired", with(a.Certificate(client, now.AddDate(-2, 0, 0))), never, codes.Unavailable},
+		{"a server of another cluster", dialerWith(foreign.Certificate(server, now)), never, codes.Unavailable},
+		{"a server that has expired", dialerWith(a.Certificate(server, now.AddDate(-2, 0, 0))), never, codes.Unavailable},
+		{"a client that has expired", dialerWith(a.Certificate(client, now.AddDate(-2, 0, 0))), never, codes.Unavailable},
 	} {
 		conn, err := c.dial(mux.Addr().String())
 		if err != nil {
@@ -148,7 +149,7 @@ func TestEveryMethodRejectsUnauthorizedRoles(t *testing.T) {
 				method := "/" + string(s.FullName()) + "/" + string(s.Methods().Get(j).Name())
 				want := codes.Unimplemented
 				switch {
-				case c.refusal == codes.OK && ofRegions(s):
+				case c.refusal == codes.OK && isRegionService(s):
 					want = codes.PermissionDenied
 				case !c.may(method):
 					want = c.refusal
@@ -179,7 +180,7 @@ func TestPlainTextLetsEverybodyCall(t *testing.T) {
 		for j := range services.Get(i).Methods().Len() {
 			method := "/" + string(services.Get(i).FullName()) + "/" + string(services.Get(i).Methods().Get(j).Name())
 			want := codes.Unimplemented
-			if ofRegions(services.Get(i)) {
+			if isRegionService(services.Get(i)) {
 				want = codes.PermissionDenied
 			}
 			if err := call(t, conn, method); status.Code(err) != want {

@@ -79,7 +79,7 @@ func (Kind) EnumDescriptor() ([]byte, []int) {
 	return file_wire_proto_rawDescGZIP(), []int{0}
 }
 
-// Verdict is the state machine's answer to a result.
+// Verdict is the state machine's response to a result.
 type Verdict int32
 
 const (
@@ -896,7 +896,7 @@ func (*FromClient_Deleted) isFromClient_Body() {}
 
 func (*FromClient_Crowded) isFromClient_Body() {}
 
-// Lacking reports committed outputs that are missing or damaged on this node. A node can report only its own outputs.
+// Lacking reports committed outputs that are missing or corrupt on this node. A node can report only its own outputs.
 type Lacking struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Outputs       *Executions            `protobuf:"bytes,1,opt,name=outputs,proto3" json:"outputs,omitempty"`
@@ -957,7 +957,7 @@ func (x *Lacking) GetMergeAttempt() uint32 {
 	return 0
 }
 
-// Fetched answers Fetch. It lists the outputs that are now stored durably on this node, and the reason for missing
+// Fetched responds to Fetch. It lists the outputs that are now stored durably on this node, and the reason for missing
 // ones.
 type Fetched struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1203,8 +1203,8 @@ type Hello struct {
 	BootId        string                 `protobuf:"bytes,3,opt,name=boot_id,json=bootId,proto3" json:"boot_id,omitempty"`
 	Queued        []*Executions          `protobuf:"bytes,4,rep,name=queued,proto3" json:"queued,omitempty"`
 	Executing     []*Executions          `protobuf:"bytes,5,rep,name=executing,proto3" json:"executing,omitempty"`
-	Finished      []*Executions          `protobuf:"bytes,6,rep,name=finished,proto3" json:"finished,omitempty"`       // ended and durable, but not answered
-	Kept          []string               `protobuf:"bytes,7,rep,name=kept,proto3" json:"kept,omitempty"`               // runs with stored data; the server answers with RunEnd for deleted ones
+	Finished      []*Executions          `protobuf:"bytes,6,rep,name=finished,proto3" json:"finished,omitempty"`       // ended and durable, but not acknowledged
+	Kept          []string               `protobuf:"bytes,7,rep,name=kept,proto3" json:"kept,omitempty"`               // runs with stored data; the server responds with RunEnd for deleted ones
 	Created       []uint64               `protobuf:"varint,8,rep,packed,name=created,proto3" json:"created,omitempty"` // for a region: the index at which the home registered each of kept
 	Manifest      [][]byte               `protobuf:"bytes,9,rep,name=manifest,proto3" json:"manifest,omitempty"`       // for a region: the root of the manifest of each of kept, if it has one
 	Level         uint32                 `protobuf:"varint,10,opt,name=level,proto3" json:"level,omitempty"`           // for a region: the highest level that its leader supports; 0 before level 4
@@ -1371,7 +1371,7 @@ type Pulse struct {
 	Sequence      uint64                 `protobuf:"varint,1,opt,name=sequence,proto3" json:"sequence,omitempty"`
 	Rate          float64                `protobuf:"fixed64,2,opt,name=rate,proto3" json:"rate,omitempty"`     // partitions ended per second, recently
 	Runs          []*RunRate             `protobuf:"bytes,3,rep,name=runs,proto3" json:"runs,omitempty"`       // the same for each active run on this node
-	Error         string                 `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`     // why the client currently refuses work ("disk is full: …"), or empty
+	Error         string                 `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`     // why the client currently rejects work ("disk is full: …"), or empty
 	Held          []*Held                `protobuf:"bytes,5,rep,name=held,proto3" json:"held,omitempty"`       // fetched data that it keeps; the origins with the most bytes
 	Pauses        []*Pause               `protobuf:"bytes,6,rep,name=pauses,proto3" json:"pauses,omitempty"`   // hosts that asked the client to retry later
 	Outages       *Outages               `protobuf:"bytes,7,opt,name=outages,proto3" json:"outages,omitempty"` // from a region, only when they have changed: replaces the previous list
@@ -1561,7 +1561,7 @@ type Pause struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Host          string                 `protobuf:"bytes,1,opt,name=host,proto3" json:"host,omitempty"`
 	WaitMs        uint64                 `protobuf:"varint,2,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"` // from the time of this message
-	Reason        string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`                // the status in the host's answer
+	Reason        string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`                // the status in the host's response
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1674,7 +1674,7 @@ type RunRate struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Run           string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
 	Rate          float64                `protobuf:"fixed64,2,opt,name=rate,proto3" json:"rate,omitempty"`
-	Slots         uint32                 `protobuf:"varint,3,opt,name=slots,proto3" json:"slots,omitempty"` // number of its executions that fit at once, measured or computed
+	Slots         uint32                 `protobuf:"varint,3,opt,name=slots,proto3" json:"slots,omitempty"` // number of its executions that fit concurrently, measured or computed
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2034,8 +2034,8 @@ func (*FromServer_Fetch) isFromServer_Body() {}
 
 func (*FromServer_Expected) isFromServer_Body() {}
 
-// Expected lists committed outputs that are on this node according to the log. The node checks them and answers with
-// Lacking for those that are missing, damaged or different.
+// Expected lists committed outputs that are on this node according to the log. The node checks them and responds with
+// Lacking for those that are missing, corrupt or different.
 type Expected struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Outputs       *Executions            `protobuf:"bytes,1,opt,name=outputs,proto3" json:"outputs,omitempty"`
@@ -2105,7 +2105,7 @@ func (x *Expected) GetMergedDigest() []byte {
 }
 
 // Fetch makes a node copy committed outputs, with their records and logs, from a node that is being drained. The
-// answer is Fetched; the log records the new location.
+// response is Fetched; the log records the new location.
 type Fetch struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -2206,7 +2206,7 @@ func (x *Fetch) GetMergedDigest() []byte {
 	return nil
 }
 
-// Welcome answers Hello. Executions that it does not list stay as they are.
+// Welcome responds to Hello. Executions that it does not list stay as they are.
 type Welcome struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Term    uint64                 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`
@@ -2304,7 +2304,7 @@ func (x *Welcome) GetReport() []*Executions {
 // client starts nothing new, but running executions continue.
 type Lease struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
-	Sequence uint64                 `protobuf:"varint,1,opt,name=sequence,proto3" json:"sequence,omitempty"` // of the Pulse that it answers
+	Sequence uint64                 `protobuf:"varint,1,opt,name=sequence,proto3" json:"sequence,omitempty"` // of the Pulse that it acknowledges
 	LeaseMs  uint32                 `protobuf:"varint,2,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"`
 	// How long a client gathers results while more executions of the run are queued there. It increases with the number
 	// of clients. 0 changes nothing.
@@ -4097,7 +4097,7 @@ func (x *PreviewTotal) GetWarnings() []string {
 	return nil
 }
 
-// SurveyRequest asks for the digests of a job's inputs: of the files that its split would match.
+// SurveyRequest requests the digests of a job's inputs: of the files that its split would match.
 type SurveyRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	JobJson       []byte                 `protobuf:"bytes,1,opt,name=job_json,json=jobJson,proto3" json:"job_json,omitempty"`
@@ -6059,7 +6059,7 @@ func (x *AccessChanges) GetDeleteNamespaces() []string {
 }
 
 // AccessFollower is a message of a region that follows the authoritative one. The first message lists the rules that
-// it has. Each later one says how far it has come.
+// it has. Each later one reports its progress.
 type AccessFollower struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Names   []string               `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"`     // KIND/NAME; kinds are policy, namespace and token
@@ -6137,7 +6137,7 @@ type AccessUpdate struct {
 	Acl           bool                   `protobuf:"varint,2,opt,name=acl,proto3" json:"acl,omitempty"`        // it checks tokens
 	Changes       *AccessChanges         `protobuf:"bytes,3,opt,name=changes,proto3" json:"changes,omitempty"`
 	Index         uint64                 `protobuf:"varint,4,opt,name=index,proto3" json:"index,omitempty"`            // not 0: everything up to this index has been sent
-	Predecessor   string                 `protobuf:"bytes,5,opt,name=predecessor,proto3" json:"predecessor,omitempty"` // ID of the cluster that was authoritative before and whose rules this one has taken over
+	Predecessor   string                 `protobuf:"bytes,5,opt,name=predecessor,proto3" json:"predecessor,omitempty"` // ID of the cluster that was authoritative before and whose rules this one has adopted
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6359,7 +6359,7 @@ func (x *ListInputsRequest) GetFirstPartition() uint32 {
 	return 0
 }
 
-// RelayedRecords and RelayedFile request outputs that lie in another region.
+// RelayedRecords and RelayedFile request outputs that are stored in another region.
 type RelayedRecords struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Region        string                 `protobuf:"bytes,1,opt,name=region,proto3" json:"region,omitempty"`

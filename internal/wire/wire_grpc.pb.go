@@ -35,7 +35,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Servers is the service of servers for clients. A follower answers with FAILED_PRECONDITION, and with the leader's
+// Servers is the service of servers for clients. A follower responds with FAILED_PRECONDITION, and with the leader's
 // address in the trailer "sheaf-leader".
 type ServersClient interface {
 	Register(ctx context.Context, in *RegisterRequest, opts ...grpc.CallOption) (*RegisterResponse, error)
@@ -153,7 +153,7 @@ func (c *serversClient) ReadSecrets(ctx context.Context, in *ReadSecretsRequest,
 // All implementations must embed UnimplementedServersServer
 // for forward compatibility.
 //
-// Servers is the service of servers for clients. A follower answers with FAILED_PRECONDITION, and with the leader's
+// Servers is the service of servers for clients. A follower responds with FAILED_PRECONDITION, and with the leader's
 // address in the trailer "sheaf-leader".
 type ServersServer interface {
 	Register(context.Context, *RegisterRequest) (*RegisterResponse, error)

@@ -133,13 +133,13 @@ func files(dir string) {
 	}
 	entries, err := os.ReadDir(dir)
 	want("read a large directory", err == nil && len(entries) == 1001)
-	want("exclusive", !can(os.OpenFile(dir+"/hard", os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o644)))
+	want("exclusive", !opened(os.OpenFile(dir+"/hard", os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o644)))
 	want("no mkdir at the top", os.Mkdir("/new", 0o755) != nil)
 	want("no file at the top", os.WriteFile("/new", nil, 0o644) != nil)
 	want("mounts stay", os.Remove(dir) != nil && os.Rename(dir, dir+"2") != nil)
 }
 
-func can(f *os.File, err error) bool {
+func opened(f *os.File, err error) bool {
 	if err == nil {
 		f.Close()
 	}
