@@ -12,7 +12,7 @@ import (
 // time.
 func BenchmarkOnePartition(b *testing.B) {
 	h := startHost(b, tempDir(b), "")
-	newFake(b, h, "a", succeed).connect(nil)
+	newFakeClient(b, h, "a", succeed).connect(nil)
 	n := 0
 	for b.Loop() {
 		n++
@@ -29,7 +29,7 @@ func BenchmarkPartitions(b *testing.B) {
 		b.Run(fmt.Sprintf("clients=%d", clients), func(b *testing.B) {
 			h := startHost(b, tempDir(b), "")
 			for i := range clients {
-				newFake(b, h, fmt.Sprint("c", i), succeed).connect(nil)
+				newFakeClient(b, h, fmt.Sprint("c", i), succeed).connect(nil)
 			}
 			n := 0
 			const size = 300_000

@@ -24,8 +24,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// seat is the place of a server in a test.
-type seat struct {
+// serverSpec is the place of a server in a test.
+type serverSpec struct {
 	name, id string
 	expect   int
 	join     []string
@@ -34,44 +34,44 @@ type seat struct {
 	limit    *int   // see server.Config.MaxLevel
 }
 
-// founding starts one of three servers that find each other by gossip.
-func founding(t *testing.T, i int, join []string) (*host, *gossip.Pool) {
+// bootstrapDecision starts one of three servers that find each other by gossip.
+func bootstrapDecision(t *testing.T, i int, join []string) (*host, *gossip.Pool) {
 	t.Helper()
 	id := fmt.Sprint("s", i)
-	return sit(t, seat{name: id, id: id, expect: 3, join: join})
+	return startMember(t, serverSpec{name: id, id: id, expect: 3, join: join})
 }
 
-// steady is longer than a loaded machine stalls, so that the leader changes only when a test causes it.
-const steady = 3 * time.Second
+// electionTimeout is longer than a loaded machine stalls, so that the leader changes only when a test causes it.
+const electionTimeout = 3 * time.Second
 
-// sit starts a server that finds the others by gossip.
-func sit(t *testing.T, at seat) (*host, *gossip.Pool) {
+// startMember starts a server that finds the others by gossip.
+func startMember(t *testing.T, index serverSpec) (*host, *gossip.Pool) {
 	t.Helper()
-	if at.address == "" {
-		at.address = freeAddress(t)
+	if index.address == "" {
+		index.address = freeAddress(t)
 	}
-	if at.dir == "" {
-		at.dir = tempDir(t)
+	if index.dir == "" {
+		index.dir = tempDir(t)
 	}
-	l, err := net.Listen("tcp", at.address)
+	l, err := net.Listen("tcp", index.address)
 	if err != nil {
 		t.Fatal(err)
 	}
 	mux := wire.NewMux(l)
 	logger := slog.New(slog.DiscardHandler)
 	if os.Getenv("SHEAF_TEST_LOG") != "" {
-		logger = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug})).With("server", at.id)
+		logger = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug})).With("server", index.id)
 	}
 	pool, err := gossip.New(gossip.Config{
-		Self: gossip.Member{Name: at.name, Region: "test", Server: at.id, Address: l.Addr().String(), Expect: at.expect},
-		Bind: "127.0.0.1:0", Join: at.join, Logger: logger,
+		Self: gossip.Member{Name: index.name, Region: "test", Server: index.id, Address: l.Addr().String(), Expect: index.expect},
+		Bind: "127.0.0.1:0", Join: index.join, Logger: logger,
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := server.New(server.Config{ID: at.id, Region: "test", DataDir: at.dir, Address: l.Addr().String(), Expect: at.expect,
-		Raft: mux.Raft(), Gossip: pool, Logger: logger, Election: steady,
-		MaxLevel: at.limit, Heartbeat: server.Heartbeat{Lease: patience}})
+	s, err := server.New(server.Config{ID: index.id, Region: "test", DataDir: index.dir, Address: l.Addr().String(), Expect: index.expect,
+		Raft: mux.Raft(), Gossip: pool, Logger: logger, Election: electionTimeout,
+		MaxLevel: index.limit, Heartbeat: server.Heartbeat{Lease: waitTimeout}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -95,10 +95,10 @@ func sit(t *testing.T, at seat) (*host, *gossip.Pool) {
 	return h, pool
 }
 
-// leaderOf waits until one of the hosts leads and accepts work.
-func leaderOf(t *testing.T, hosts []*host) *host {
+// awaitLeader waits until one of the hosts leads and accepts work.
+func awaitLeader(t *testing.T, hosts []*host) *host {
 	t.Helper()
-	for deadline := time.Now().Add(patience); time.Now().Before(deadline); {
+	for deadline := time.Now().Add(waitTimeout); time.Now().Before(deadline); {
 		for _, h := range hosts {
 			if h.VerifyRead(t.Context()) == nil {
 				return h
@@ -116,11 +116,11 @@ func TestThreeServersLoseTheirLeader(t *testing.T) {
 	var hosts []*host
 	var join []string
 	for i := range 3 {
-		h, pool := founding(t, i, join)
+		h, pool := bootstrapDecision(t, i, join)
 		hosts = append(hosts, h)
 		join = []string{pool.Address()}
 	}
-	first := leaderOf(t, hosts)
+	first := awaitLeader(t, hosts)
 	cluster := first.Snapshot().Cluster().ID
 	if cluster == "" || len(first.Members()) != 3 {
 		t.Fatalf("cluster %q with %+v", cluster, first.Members())
@@ -148,8 +148,8 @@ func TestThreeServersLoseTheirLeader(t *testing.T) {
 		t.Errorf("submitted to a follower: %v", err)
 	}
 
-	held := func(w work) bool { return w.partition < 4 }
-	f := newFake(t, first, "a", func(w work) sheaf.Outcome {
+	held := func(w execution) bool { return w.partition < 4 }
+	f := newFakeClient(t, first, "a", func(w execution) sheaf.Outcome {
 		if held(w) {
 			return 0
 		}
@@ -160,22 +160,22 @@ func TestThreeServersLoseTheirLeader(t *testing.T) {
 	if err := first.stop(); err != nil {
 		t.Fatal(err)
 	}
-	<-f.gone
+	<-f.closed
 
-	next := leaderOf(t, rest)
+	next := awaitLeader(t, rest)
 	if got := next.Snapshot().Cluster().ID; got != cluster {
 		t.Errorf("the new leader's cluster is %s, it was %s", got, cluster)
 	}
-	back := newFake(t, next, "a", succeed)
+	back := newFakeClient(t, next, "a", succeed)
 	back.connect(&wire.Hello{Queued: []*wire.Executions{{Run: "r", Generation: 1, First: []uint32{0}, Count: []uint32{4},
 		Attempt: []uint32{1}}}})
 	r := &wire.Results{Run: "r", Generation: 1, Node: "a", Session: back.session}
 	for p := range uint32(4) {
-		add(r, work{"r", 0, 1, p, 1}, sheaf.OutcomeSucceeded)
+		addResult(r, execution{"r", 0, 1, p, 1}, sheaf.OutcomeSucceeded)
 	}
 	back.out <- &wire.FromClient{Body: &wire.FromClient_Results{Results: r}}
 	run := next.awaitStatus(t, "r", sheaf.RunSucceeded)
-	sameEvents(t, rest)
+	checkSameEvents(t, rest)
 	for p := range 300 {
 		if row := run.Row(p); row.Attempt != 1 || row.Losses != 0 {
 			t.Fatalf("partition %d was touched by the change of leader: %+v", p, row)
@@ -183,8 +183,8 @@ func TestThreeServersLoseTheirLeader(t *testing.T) {
 	}
 }
 
-// sameEvents fails unless both servers have the same events for the entries that both have applied.
-func sameEvents(t *testing.T, hosts []*host) {
+// checkSameEvents fails unless both servers have the same events for the entries that both have applied.
+func checkSameEvents(t *testing.T, hosts []*host) {
 	t.Helper()
 	upTo := min(hosts[0].Events().Index(), hosts[1].Events().Index())
 	var all [2][]sheaf.Event

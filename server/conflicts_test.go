@@ -16,13 +16,13 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// keeper is the service of a node that has these manifests, by run and partition.
-type keeper struct {
+// recordServer is the service of a node that has these manifests, by run and partition.
+type recordServer struct {
 	wire.UnimplementedNodesServer
 	runs map[string]map[uint32][]byte
 }
 
-func (k *keeper) ReadRecords(req *wire.ReadRecordsRequest, stream grpc.ServerStreamingServer[wire.ReadRecordsReply]) error {
+func (k *recordServer) ReadRecords(req *wire.ReadRecordsRequest, stream grpc.ServerStreamingServer[wire.ReadRecordsReply]) error {
 	for i, first := range req.First {
 		for p := first; p < first+req.Count[i]; p++ {
 			m, ok := k.runs[req.Run][p]
@@ -37,7 +37,7 @@ func (k *keeper) ReadRecords(req *wire.ReadRecordsRequest, stream grpc.ServerStr
 	return nil
 }
 
-func (k *keeper) listen(t *testing.T) (address string) {
+func (k *recordServer) listen(t *testing.T) (address string) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -70,24 +70,24 @@ func manifest(paths ...string) []byte {
 func TestOutputsAreComparedAsTheyAreCommitted(t *testing.T) {
 	h := startHost(t, tempDir(t), "")
 	left := map[uint32][]byte{0: manifest("x"), 1: manifest("y"), 2: manifest("x", "z"), 3: manifest("d/e"), 4: manifest()}
-	k := &keeper{runs: map[string]map[uint32][]byte{
+	k := &recordServer{runs: map[string]map[uint32][]byte{
 		"apart": {0: left[0], 1: manifest("x"), 3: left[3]}, // the second differs, the third is missing
 		"meet":  left,
 	}}
-	f := newFake(t, h, "a", func(w work) sheaf.Outcome {
+	f := newFakeClient(t, h, "a", func(w execution) sheaf.Outcome {
 		if w.partition > 4 {
 			return 0 // keeps running
 		}
 		return sheaf.OutcomeSucceeded
 	})
-	f.manifests, f.serves = left, k.listen(t)
+	f.manifests, f.serviceAddress = left, k.listen(t)
 	f.connect(nil)
 	six := job(count(6), func(j *sheaf.Job) {
 		j.Outputs = []sheaf.Output{{Name: "out", Path: "/out", Merge: sheaf.MergeUnion, OnConflict: sheaf.ConflictError}}
 	})
 
 	h.submit(t, "apart", six)
-	deadline := time.After(patience)
+	deadline := time.After(waitTimeout)
 	for len(h.Progress("apart").Warnings) == 0 {
 		select {
 		case <-time.After(time.Millisecond):
@@ -109,7 +109,7 @@ func TestOutputsAreComparedAsTheyAreCommitted(t *testing.T) {
 	if r := snap.Run("meet"); r.Status != sheaf.RunRunning {
 		t.Errorf("the run is %+v", r.Stub())
 	}
-	if why, err := h.Explain("meet", -1); err != nil || len(why.Summary) == 0 || !strings.Contains(why.Summary[0], c.Message) {
-		t.Errorf("it is explained by %+v, %v", why, err)
+	if reason, err := h.Explain("meet", -1); err != nil || len(reason.Summary) == 0 || !strings.Contains(reason.Summary[0], c.Message) {
+		t.Errorf("it is explained by %+v, %v", reason, err)
 	}
 }

@@ -18,7 +18,7 @@ import (
 // disk restored from a backup.
 func TestCopiedNode(t *testing.T) {
 	h := startHost(t, "", "")
-	f := newFake(t, h, "a", succeed).connect(nil)
+	f := newFakeClient(t, h, "a", succeed).connect(nil)
 	h.submit(t, "r", job(count(3)))
 	h.awaitStatus(t, "r", sheaf.RunSucceeded)
 	conn, err := wire.Dialer{}.Server(h.address)
@@ -39,7 +39,7 @@ func TestCopiedNode(t *testing.T) {
 	if hint, err := copied("clone", session(), false); status.Code(err) != codes.AlreadyExists || hint == "" {
 		t.Errorf("beside the original: %v, hint %q", err, hint)
 	}
-	<-f.gone // the node registers again, so the copy is now older
+	<-f.closed // the node registers again, so the copy is now older
 	if got := session(); got != 2 {
 		t.Errorf("the session is %d, want 2", got)
 	}
@@ -50,16 +50,16 @@ func TestCopiedNode(t *testing.T) {
 	if len(f.expected) != 0 {
 		t.Errorf("the original is asked for %v", f.expected)
 	}
-	f.vanish()
+	f.disconnect()
 
-	f.boot, f.last = "restored", 1
+	f.boot, f.lastSession = "restored", 1
 	f.connect(nil)
 	f.await("it is asked for its outputs", func() bool { return len(f.expected) == 1 })
 	if o := f.expected[0]; o.Outputs.Run != "r" || len(o.Outputs.First) != 1 || o.Outputs.Count[0] != 3 || len(o.Digests) != 3*32 ||
 		o.MergeAttempt != 0 {
 		t.Errorf("it is asked for %v", o)
 	}
-	f.vanish()
+	f.disconnect()
 
 	await(t, "the copy is adopted", func() bool { _, err := copied("clone", 1, true); return err == nil })
 	if n := h.Snapshot().Node("a"); n.Name != "clone" {

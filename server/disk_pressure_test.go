@@ -9,36 +9,36 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// TestCrowdedNode: the leader relieves a node with a full disk by deleting its oldest finished run. The node cannot
+// TestDiskPressure: the leader relieves a node with a full disk by deleting its oldest finished run. The node cannot
 // cause the deletion of active runs, or of runs on other nodes. Data of runs that were already deleted goes too, and
 // counts.
-func TestCrowdedNode(t *testing.T) {
+func TestDiskPressure(t *testing.T) {
 	h := startHost(t, "", "", func(c *server.Config) {
 		c.Retention = server.Retention{Least: time.Millisecond}
 	})
-	newFake(t, h, "b", succeed).connect(nil)
+	newFakeClient(t, h, "b", succeed).connect(nil)
 	h.submit(t, "elsewhere", job())
 	h.awaitStatus(t, "elsewhere", sheaf.RunSucceeded)
 	if _, err := h.SetEligible(t.Context(), "b", false); err != nil {
 		t.Fatal(err)
 	}
-	f := newFake(t, h, "a", func(w work) sheaf.Outcome {
+	f := newFakeClient(t, h, "a", func(w execution) sheaf.Outcome {
 		if w.run == "live" && w.partition == 1 {
 			return 0
 		}
 		return sheaf.OutcomeSucceeded
 	}).connect(nil)
 	h.submit(t, "live", job(count(2)))
-	f.await("work of the live run", func() bool { return len(f.begun) == 2 })
+	f.await("work of the live run", func() bool { return len(f.assigned) == 2 })
 	for _, id := range []sheaf.RunID{"first", "second"} {
 		h.submit(t, id, job())
 		h.awaitStatus(t, id, sheaf.RunSucceeded)
 	}
-	ask := &wire.Crowded{Bytes: 2} // the deleted run accounts for one of them
+	request := &wire.Crowded{Bytes: 2} // the deleted run accounts for one of them
 	for _, run := range []string{"elsewhere", "live", "second", "first", "unheard-of"} {
-		ask.Runs = append(ask.Runs, &wire.Kept{Run: run, Bytes: 1, Files: 1})
+		request.Runs = append(request.Runs, &wire.Kept{Run: run, Bytes: 1, Files: 1})
 	}
-	f.out <- &wire.FromClient{Body: &wire.FromClient_Crowded{Crowded: ask}}
+	f.out <- &wire.FromClient{Body: &wire.FromClient_Crowded{Crowded: request}}
 	f.await("the deletion", func() bool { return f.ended["first"] && f.ended["unheard-of"] })
 	snap := h.Snapshot()
 	if snap.Run("first") != nil || snap.Tombstone("first") == nil {
@@ -50,8 +50,8 @@ func TestCrowdedNode(t *testing.T) {
 		}
 	}
 	// If the node asks for everything, only its other finished run is deleted.
-	ask.Bytes = 1 << 60
-	f.out <- &wire.FromClient{Body: &wire.FromClient_Crowded{Crowded: ask}}
+	request.Bytes = 1 << 60
+	f.out <- &wire.FromClient{Body: &wire.FromClient_Crowded{Crowded: request}}
 	f.await("the second deletion", func() bool { return f.ended["second"] })
 	for _, id := range []sheaf.RunID{"elsewhere", "live"} {
 		if h.Snapshot().Run(id) == nil {

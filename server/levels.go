@@ -15,19 +15,19 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// levels holds the highest level of the log that each server supports, as it last reported. A server that is down
+// levelTracker holds the highest level of the log that each server supports, as it last reported. A server that is down
 // counts with its last report, and one that never reported supports only the first level.
-type levels struct {
+type levelTracker struct {
 	own uint32 // of this server: its newest, unless the operator limits it
 
 	mu      sync.Mutex
-	of      map[string]uint32 // by RPC address
+	reports map[string]uint32 // by RPC address
 	changed chan struct{}     // closed and replaced when a report or the list of servers changes
 }
 
-// newLevels returns the levels with only this server's own.
-func newLevels(own uint32) *levels {
-	return &levels{own: own, of: map[string]uint32{}, changed: make(chan struct{})}
+// newLevelTracker returns the levels with only this server's own.
+func newLevelTracker(own uint32) *levelTracker {
+	return &levelTracker{own: own, reports: map[string]uint32{}, changed: make(chan struct{})}
 }
 
 // ownLevel returns the highest level that this server supports, within its operator's limit.
@@ -42,96 +42,96 @@ func ownLevel(limit *int) (uint32, error) {
 	return uint32(*limit), nil
 }
 
-// heard records the report of the server at an address.
-func (l *levels) heard(address string, supports uint32) {
+// record records the report of the server at an address.
+func (l *levelTracker) record(address string, supported uint32) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if was, known := l.of[address]; !known || was != supports {
-		l.of[address] = supports
-		l.announce()
+	if previous, known := l.reports[address]; !known || previous != supported {
+		l.reports[address] = supported
+		l.broadcast()
 	}
 }
 
 // serversChanged wakes the leader: a server that held the level back may have been removed.
-func (l *levels) serversChanged() {
+func (l *levelTracker) serversChanged() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.announce()
+	l.broadcast()
 }
 
-// announce closes changed. l.mu is held.
-func (l *levels) announce() {
+// broadcast closes changed. l.mu is held.
+func (l *levelTracker) broadcast() {
 	close(l.changed)
 	l.changed = make(chan struct{})
 }
 
-// stats asks a server for the state of its log, and records which level it supports.
-func (s *Server) stats(ctx context.Context, address string) (consensus.Stats, error) {
-	is, supports, err := s.peers.stats(ctx, address)
+// peerStats asks a server for the state of its log, and records which level it supports.
+func (s *Server) peerStats(ctx context.Context, address string) (consensus.Stats, error) {
+	is, supported, err := s.peers.stats(ctx, address)
 	if err == nil {
-		s.levels.heard(address, supports)
+		s.levels.record(address, supported)
 	}
 	return is, err
 }
 
-// unfit returns why a new server cannot join the cluster, or "".
-func (s *Server) unfit(ctx context.Context, m consensus.Member) string {
+// joinRejection returns why a new server cannot join the cluster, or "".
+func (s *Server) joinRejection(ctx context.Context, m consensus.Member) string {
 	is := s.store.Snapshot().Level()
 	if is == level.First {
 		return ""
 	}
-	_, supports, err := s.peers.stats(ctx, m.Address)
-	if err != nil || supports >= is {
+	_, supported, err := s.peers.stats(ctx, m.Address)
+	if err != nil || supported >= is {
 		return "" // a server that does not answer refuses the log by itself, if it has to
 	}
-	return fmt.Sprintf("the log is at level %d, and version %s supports levels up to %d", is, m.Version, supports)
+	return fmt.Sprintf("the log is at level %d, and version %s supports levels up to %d", is, m.Version, supported)
 }
 
-// supported returns the highest level that all servers of the cluster support, and a channel that is closed when it may
+// supportedLevel returns the highest level that all servers of the cluster support, and a channel that is closed when it may
 // have changed.
-func (s *Server) supported(ctx context.Context) (uint32, <-chan struct{}) {
+func (s *Server) supportedLevel(ctx context.Context) (uint32, <-chan struct{}) {
 	var others []string
 	for _, p := range s.node.Peers() {
 		if p.ID != s.config.ID {
 			others = append(others, p.Address)
 		}
 	}
-	return s.levels.confirmed(ctx, s.store.Snapshot().Level(), others, func(ctx context.Context, address string) {
-		_, _ = s.stats(ctx, address) // a server that is down counts with its last report
+	return s.levels.confirmedLevel(ctx, s.store.Snapshot().Level(), others, func(ctx context.Context, address string) {
+		_, _ = s.peerStats(ctx, address) // a server that is down counts with its last report
 	})
 }
 
-// confirmLevel bounds the time in which servers confirm their levels.
-const confirmLevel = 2 * time.Second
+// confirmTimeout bounds the time in which servers confirm their levels.
+const confirmTimeout = 2 * time.Second
 
-// confirmed returns the highest level that this server and the others support. If that is higher than the level of the
+// confirmedLevel returns the highest level that this server and the others support. If that is higher than the level of the
 // log, it asks them again first: since its last report, a server may have gone back to an earlier version.
-func (l *levels) confirmed(ctx context.Context, is uint32, others []string,
-	ask func(ctx context.Context, address string)) (uint32, <-chan struct{}) {
-	most, changed := l.reported(others)
-	if most <= is {
-		return most, changed
+func (l *levelTracker) confirmedLevel(ctx context.Context, is uint32, others []string,
+	request func(ctx context.Context, address string)) (uint32, <-chan struct{}) {
+	limit, changed := l.reportedLevel(others)
+	if limit <= is {
+		return limit, changed
 	}
-	ctx, cancel := context.WithTimeout(ctx, confirmLevel)
+	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
-	var asking sync.WaitGroup
+	var wg sync.WaitGroup
 	for _, address := range others {
-		asking.Go(func() { ask(ctx, address) })
+		wg.Go(func() { request(ctx, address) })
 	}
-	asking.Wait()
-	return l.reported(others)
+	wg.Wait()
+	return l.reportedLevel(others)
 }
 
-// reported returns the highest level that this server and the others support by their last reports, and a channel that
+// reportedLevel returns the highest level that this server and the others support by their last reports, and a channel that
 // is closed when it may have changed.
-func (l *levels) reported(others []string) (uint32, <-chan struct{}) {
+func (l *levelTracker) reportedLevel(others []string) (uint32, <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	most := l.own
+	limit := l.own
 	for _, address := range others {
-		most = min(most, l.of[address])
+		limit = min(limit, l.reports[address])
 	}
-	return most, l.changed
+	return limit, l.changed
 }
 
 // Levels says at which level the log is, and what keeps it from the newest one.
@@ -158,11 +158,11 @@ func (s *Server) Levels() Levels {
 		return l
 	}
 	s.levels.mu.Lock()
-	of := maps.Clone(s.levels.of)
+	reports := maps.Clone(s.levels.reports)
 	s.levels.mu.Unlock()
 	for _, m := range s.Members() {
 		w := LevelWait{Member: m}
-		w.Supports, w.Reported = of[m.Address]
+		w.Supports, w.Reported = reports[m.Address]
 		if m.ID == s.config.ID {
 			w.Supports, w.Reported, w.Limited = s.levels.own, true, s.levels.own < level.Newest
 		}
@@ -174,17 +174,17 @@ func (s *Server) Levels() Levels {
 	return l
 }
 
-// tooLow returns the error if something needs a higher level of the log than it has. It names the servers that hold the
+// levelError returns the error if something needs a higher level of the log than it has. It names the servers that hold the
 // level back.
-func (s *Server) tooLow(what string, needs uint32) error {
+func (s *Server) levelError(name string, required uint32) error {
 	is := s.Levels()
 	var names []string
 	for _, w := range is.Waits {
-		if w.Supports < needs {
+		if w.Supports < required {
 			names = append(names, cmp.Or(w.Name, w.ID))
 		}
 	}
-	e := sheaf.Conflict.Errorf("%s need level %d of the log, and it is at level %d", what, needs, is.Level).
+	e := sheaf.Conflict.Errorf("%s need level %d of the log, and it is at level %d", name, required, is.Level).
 		WithHint("all servers support that level, and it rises in a moment: try again")
 	if len(names) > 0 {
 		e.Msg += ", held back by " + strings.Join(names, ", ")

@@ -13,19 +13,19 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// TestLevelRises: the log stays at the level that all servers support, also while one of them is down. Then it rises,
+// TestLevelIsRaised: the log stays at the level that all servers support, also while one of them is down. Then it rises,
 // and earlier versions refuse the data directory. A server that does not support the level cannot join.
-func TestLevelRises(t *testing.T) {
+func TestLevelIsRaised(t *testing.T) {
 	t.Parallel()
-	first, pool := sit(t, seat{name: "a", id: "a", expect: 1, dir: tempDir(t)})
+	first, pool := startMember(t, serverSpec{name: "a", id: "a", expect: 1, dir: tempDir(t)})
 	<-first.Ready()
 	await(t, "the newest level", func() bool { return first.Snapshot().Level() == level.Newest })
 	if l := first.Levels(); l.Level != level.Newest || len(l.Waits) != 0 {
 		t.Errorf("levels %+v", l)
 	}
-	old, _ := sit(t, seat{name: "old", id: "old", join: []string{pool.Address()}, limit: new(int)})
-	hasten(t, first)
-	fresh, _ := sit(t, seat{name: "fresh", id: "fresh", join: []string{pool.Address()}})
+	old, _ := startMember(t, serverSpec{name: "old", id: "old", join: []string{pool.Address()}, limit: new(int)})
+	skipStabilization(t, first)
+	fresh, _ := startMember(t, serverSpec{name: "fresh", id: "fresh", join: []string{pool.Address()}})
 	await(t, "the fresh server voting", func() bool { return voters(first)["fresh"] })
 	await(t, "its level", func() bool { return fresh.Snapshot().Level() == level.Newest })
 	if v := voters(first); len(v) != 2 || old.Snapshot().Index() != 0 {
@@ -36,11 +36,11 @@ func TestLevelRises(t *testing.T) {
 func TestLevelWaitsForAllServers(t *testing.T) {
 	t.Parallel()
 	dir, limitedDir := tempDir(t), tempDir(t)
-	first, pool := sit(t, seat{name: "a", id: "a", expect: 1, dir: dir, limit: new(int)})
+	first, pool := startMember(t, serverSpec{name: "a", id: "a", expect: 1, dir: dir, limit: new(int)})
 	<-first.Ready()
-	hasten(t, first)
-	limited, _ := sit(t, seat{name: "b", id: "b", join: []string{pool.Address()}, dir: limitedDir, limit: new(int)})
-	third, thirds := sit(t, seat{name: "c", id: "c", join: []string{pool.Address()}})
+	skipStabilization(t, first)
+	limited, _ := startMember(t, serverSpec{name: "b", id: "b", join: []string{pool.Address()}, dir: limitedDir, limit: new(int)})
+	third, thirds := startMember(t, serverSpec{name: "c", id: "c", join: []string{pool.Address()}})
 	await(t, "three voters", func() bool { return len(voters(first)) == 3 })
 	await(t, "the reports of all", func() bool {
 		waits := map[string]server.LevelWait{}
@@ -49,7 +49,7 @@ func TestLevelWaitsForAllServers(t *testing.T) {
 		}
 		return len(waits) == 2 && waits["a"].Limited && waits["b"].Reported && waits["b"].Supports == 0
 	})
-	if format := formatIn(t, dir); format != `"format":1` || first.Snapshot().Level() != 0 {
+	if format := dataDirFormat(t, dir); format != `"format":1` || first.Snapshot().Level() != 0 {
 		t.Errorf("%s at level %d", format, first.Snapshot().Level())
 	}
 
@@ -60,8 +60,8 @@ func TestLevelWaitsForAllServers(t *testing.T) {
 	if err := first.stop(); err != nil {
 		t.Fatal(err)
 	}
-	again, _ := sit(t, seat{name: "a", id: "a", dir: dir, address: first.address, join: []string{thirds.Address()}})
-	leader := leaderOf(t, []*host{again, third})
+	repeated, _ := startMember(t, serverSpec{name: "a", id: "a", dir: dir, address: first.address, join: []string{thirds.Address()}})
+	leader := awaitLeader(t, []*host{repeated, third})
 	await(t, "word of the server that is down", func() bool {
 		w := leader.Levels().Waits
 		return len(w) == 1 && w[0].ID == "b"
@@ -69,23 +69,23 @@ func TestLevelWaitsForAllServers(t *testing.T) {
 	if l := leader.Snapshot().Level(); l != 0 {
 		t.Fatalf("level %d without the server that is down", l)
 	}
-	back, _ := sit(t, seat{name: "b", id: "b", dir: limitedDir, address: limited.address, join: []string{thirds.Address()}})
-	for _, h := range []*host{again, third, back} {
+	back, _ := startMember(t, serverSpec{name: "b", id: "b", dir: limitedDir, address: limited.address, join: []string{thirds.Address()}})
+	for _, h := range []*host{repeated, third, back} {
 		await(t, "the newest level on all", func() bool { return h.Snapshot().Level() == level.Newest })
 	}
 	newest := fmt.Sprintf(`"format":%d`, 1+level.Newest)
-	await(t, "the new format", func() bool { return formatIn(t, dir) == newest && formatIn(t, limitedDir) == newest })
+	await(t, "the new format", func() bool { return dataDirFormat(t, dir) == newest && dataDirFormat(t, limitedDir) == newest })
 }
 
-// formatIn returns the format that a data directory names.
-func formatIn(t *testing.T, dir string) string {
+// dataDirFormat returns the format that a data directory names.
+func dataDirFormat(t *testing.T, dir string) string {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join(dir, "raft", "identity.json"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	text, _, _ := strings.Cut(strings.TrimPrefix(string(b), "{"), ",")
-	return text
+	content, _, _ := strings.Cut(strings.TrimPrefix(string(b), "{"), ",")
+	return content
 }
 
 func TestDirectoryOfANewerLevel(t *testing.T) {
@@ -93,8 +93,8 @@ func TestDirectoryOfANewerLevel(t *testing.T) {
 	if err := os.MkdirAll(filepath.Join(dir, "raft"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	text := `{"format":99,"server":"a","region":"test","opened":true,"sum":"00000000"}`
-	if err := os.WriteFile(filepath.Join(dir, "raft", "identity.json"), []byte(text), 0o600); err != nil {
+	content := `{"format":99,"server":"a","region":"test","opened":true,"sum":"00000000"}`
+	if err := os.WriteFile(filepath.Join(dir, "raft", "identity.json"), []byte(content), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	_, err := consensus.ReadIdentity(dir, "a", "test")

@@ -15,7 +15,7 @@ import (
 func TestLostMergedManifest(t *testing.T) {
 	t.Parallel() // waits for a lease to expire
 	h := startHost(t, "", "", func(c *server.Config) { c.Heartbeat = server.Heartbeat{} })
-	merge := func(f *fake, w work) {
+	merge := func(f *fakeClient, w execution) {
 		sum := sha256.Sum256([]byte("merged"))
 		if _, err := f.servers.SealResult(t.Context(), &wire.SealResultRequest{Run: string(w.run), Generation: w.generation,
 			MergeAttempt: w.attempt, Digest: sum[:], Node: f.id, Session: f.session}); err != nil {
@@ -38,13 +38,13 @@ func TestLostMergedManifest(t *testing.T) {
 		}
 	}
 
-	a := newFake(t, h, "a", func(w work) sheaf.Outcome {
+	a := newFakeClient(t, h, "a", func(w execution) sheaf.Outcome {
 		if w.run == "elsewhere" && w.partition == 2 && w.generation == 1 {
 			eligible(false) // so that the merge runs on the other node
 		}
 		return sheaf.OutcomeSucceeded
 	})
-	a.conduct = merge
+	a.runPhase = merge
 	a.connect(nil)
 	h.submit(t, "r", job(count(3), outputs))
 	h.awaitStatus(t, "r", sheaf.RunSucceeded)
@@ -57,15 +57,15 @@ func TestLostMergedManifest(t *testing.T) {
 	retry("r")
 
 	h.submit(t, "elsewhere", job(count(3), outputs))
-	a.await("the partitions", func() bool { return a.begun[work{"elsewhere", wire.Kind_KIND_PARTITION, 1, 2, 1}] == 1 })
-	b := newFake(t, h, "b", succeed)
-	b.conduct = merge
+	a.await("the partitions", func() bool { return a.assigned[execution{"elsewhere", wire.Kind_KIND_PARTITION, 1, 2, 1}] == 1 })
+	b := newFakeClient(t, h, "b", succeed)
+	b.runPhase = merge
 	b.connect(nil)
 	h.awaitStatus(t, "elsewhere", sheaf.RunSucceeded)
-	b.conducting.Wait()
-	b.vanish()
+	b.phases.Wait()
+	b.disconnect()
 	await(t, "the node with the merged manifest is down", func() bool { return h.Snapshot().Node("b").Status == sheaf.NodeDown })
 	eligible(true)
 	retry("elsewhere")
-	a.conducting.Wait()
+	a.phases.Wait()
 }

@@ -18,16 +18,16 @@ import (
 )
 
 // await waits for the effect of an election, or of autopilot.
-func await(t *testing.T, what string, cond func() bool) {
+func await(t *testing.T, name string, cond func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); time.Now().Before(deadline); {
+	for deadline := time.Now().Add(waitTimeout); time.Now().Before(deadline); {
 		if cond() {
 			return
 		}
 		timer := time.NewTimer(20 * time.Millisecond) // the event comes from outside
 		<-timer.C
 	}
-	t.Fatal("in vain: ", what)
+	t.Fatal("in vain: ", name)
 }
 
 // voters returns the IDs of the voters, as h knows them.
@@ -41,8 +41,8 @@ func voters(h *host) map[string]bool {
 	return v
 }
 
-// hasten makes servers voters as soon as they are healthy.
-func hasten(t *testing.T, h *host) {
+// skipStabilization makes servers voters as soon as they are healthy.
+func skipStabilization(t *testing.T, h *host) {
 	t.Helper()
 	a := sheaf.DefaultAutopilot()
 	a.ServerStabilizationTime = 0
@@ -51,7 +51,7 @@ func hasten(t *testing.T, h *host) {
 	}
 }
 
-func same(a, b *host) bool {
+func sameState(a, b *host) bool {
 	x, y := a.Snapshot(), b.Snapshot()
 	return x.Index() == y.Index() && x.Digest() == y.Digest()
 }
@@ -60,19 +60,19 @@ func same(a, b *host) bool {
 // comes back, and the leader transfers leadership when it stops. Nothing is lost.
 func TestOneServerGrowsToThreeAndBack(t *testing.T) {
 	t.Parallel()
-	first, pool := sit(t, seat{name: "a", id: "a", expect: 1})
+	first, pool := startMember(t, serverSpec{name: "a", id: "a", expect: 1})
 	<-first.Ready()
-	hasten(t, first)
+	skipStabilization(t, first)
 	first.submit(t, "r", job(count(3)))
 	if err := first.Leave(t.Context()); sheaf.ClassOf(err) != sheaf.Conflict {
 		t.Errorf("the only server left: %v", err)
 	}
 	join := []string{pool.Address()}
-	second, _ := sit(t, seat{name: "b", id: "b", expect: 1, join: join}) // may found a cluster, but finds one
-	third, _ := sit(t, seat{name: "c", id: "c", join: join})
+	second, _ := startMember(t, serverSpec{name: "b", id: "b", expect: 1, join: join}) // may found a cluster, but finds one
+	third, _ := startMember(t, serverSpec{name: "c", id: "c", join: join})
 	hosts := []*host{first, second, third}
 	await(t, "three voters", func() bool { return len(voters(first)) == 3 })
-	await(t, "one state", func() bool { return same(first, second) && same(first, third) })
+	await(t, "one state", func() bool { return sameState(first, second) && sameState(first, third) })
 	if first.Snapshot().Run("r") == nil || first.Tolerance() < 0 {
 		t.Errorf("run %v, tolerance %d", first.Snapshot().Run("r"), first.Tolerance())
 	}
@@ -100,7 +100,7 @@ func TestOneServerGrowsToThreeAndBack(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if leaderOf(t, hosts) != second {
+	if awaitLeader(t, hosts) != second {
 		t.Error("another leads than was asked to")
 	}
 	for err := error(&sheaf.Error{Class: sheaf.Unavailable}); err != nil; {
@@ -109,7 +109,7 @@ func TestOneServerGrowsToThreeAndBack(t *testing.T) {
 		}
 	}
 	rest := []*host{first, third}
-	leader := leaderOf(t, rest)
+	leader := awaitLeader(t, rest)
 	if v := voters(leader); len(v) != 2 || v["b"] {
 		t.Errorf("after b left, %v vote", v)
 	}
@@ -130,12 +130,12 @@ func TestReplacedServers(t *testing.T) {
 	var pools []*gossip.Pool
 	var join []string
 	for i := range 3 {
-		h, pool := founding(t, i, join)
+		h, pool := bootstrapDecision(t, i, join)
 		hosts, pools = append(hosts, h), append(pools, pool)
 		join = []string{pools[0].Address()}
 	}
-	leader := leaderOf(t, hosts)
-	hasten(t, leader)
+	leader := awaitLeader(t, hosts)
+	skipStabilization(t, leader)
 	leader.submit(t, "r", job(count(3)))
 	var lost, other *host
 	for _, h := range hosts {
@@ -151,12 +151,12 @@ func TestReplacedServers(t *testing.T) {
 	if err := lost.stop(); err != nil {
 		t.Fatal(err)
 	}
-	anew, _ := sit(t, seat{name: "s9", id: "anew", expect: 3, join: join, address: lost.address})
+	replacement, _ := startMember(t, serverSpec{name: "s9", id: "anew", expect: 3, join: join, address: lost.address})
 	await(t, "the new server votes in the place of the old", func() bool {
 		v := voters(leader)
 		return len(v) == 3 && v["anew"]
 	})
-	await(t, "one state", func() bool { return same(leader, anew) })
+	await(t, "one state", func() bool { return sameState(leader, replacement) })
 
 	// A server that is gone for good, and whose address is not reused, is removed after the configured time.
 	a := leader.Snapshot().Operator().Autopilot
@@ -181,11 +181,11 @@ func index(hosts []*host, h *host) int {
 }
 
 // zeros is an endless stream of zeros that counts the bytes read.
-type zeros struct{ taken int }
+type zeros struct{ read int }
 
 func (z *zeros) Read(p []byte) (int, error) {
 	clear(p)
-	z.taken += len(p)
+	z.read += len(p)
 	return len(p), nil
 }
 
@@ -194,25 +194,25 @@ func (z *zeros) Read(p []byte) (int, error) {
 func TestDirectoryOfAnotherCluster(t *testing.T) {
 	t.Parallel()
 	dir := tempDir(t)
-	stray, _ := sit(t, seat{name: "x", id: "x", expect: 1, dir: dir})
+	stray, _ := startMember(t, serverSpec{name: "x", id: "x", expect: 1, dir: dir})
 	<-stray.Ready()
 	stray.submit(t, "its-own", job(count(1)))
 	cluster := stray.Snapshot().Cluster()
 	if err := stray.stop(); err != nil {
 		t.Fatal(err)
 	}
-	first, pool := sit(t, seat{name: "a", id: "a", expect: 1})
+	first, pool := startMember(t, serverSpec{name: "a", id: "a", expect: 1})
 	<-first.Ready()
-	hasten(t, first)
-	second, _ := sit(t, seat{name: "b", id: "b", join: []string{pool.Address()}})
+	skipStabilization(t, first)
+	second, _ := startMember(t, serverSpec{name: "b", id: "b", join: []string{pool.Address()}})
 	await(t, "two voters", func() bool { return len(voters(first)) == 2 })
-	stray, strays := sit(t, seat{name: "x", id: "x", expect: 1, dir: dir, join: []string{pool.Address()}})
+	stray, strays := startMember(t, serverSpec{name: "x", id: "x", expect: 1, dir: dir, join: []string{pool.Address()}})
 	<-stray.Ready()
 	<-strays.Tried()
 	if n := len(strays.Strangers()); n == 0 || len(strays.Members()) != 1 {
 		t.Errorf("the stray has turned away %d servers and knows %+v", n, strays.Members())
 	}
-	third, _ := sit(t, seat{name: "c", id: "c", join: []string{pool.Address()}}) // it comes later, and is added
+	third, _ := startMember(t, serverSpec{name: "c", id: "c", join: []string{pool.Address()}}) // it comes later, and is added
 	await(t, "three voters", func() bool { return len(voters(first)) == 3 })
 	if v := voters(first); !v["a"] || !v["b"] || !v["c"] {
 		t.Errorf("%v vote", v)
@@ -227,15 +227,15 @@ func TestDirectoryOfAnotherCluster(t *testing.T) {
 	}
 }
 
-// TestSnapshotsGoBack: a restored state replaces the state of all servers, which can restart from it. A damaged or
+// TestSnapshotRestore: a restored state replaces the state of all servers, which can restart from it. A damaged or
 // foreign snapshot changes nothing.
-func TestSnapshotsGoBack(t *testing.T) {
+func TestSnapshotRestore(t *testing.T) {
 	t.Parallel()
 	dir := tempDir(t)
-	first, pool := sit(t, seat{name: "a", id: "a", expect: 1, dir: dir})
+	first, pool := startMember(t, serverSpec{name: "a", id: "a", expect: 1, dir: dir})
 	<-first.Ready()
-	hasten(t, first)
-	second, _ := sit(t, seat{name: "b", id: "b", join: []string{pool.Address()}})
+	skipStabilization(t, first)
+	second, _ := startMember(t, serverSpec{name: "b", id: "b", join: []string{pool.Address()}})
 	await(t, "two voters", func() bool { return len(voters(first)) == 2 })
 	first.submit(t, "before", job(count(3)))
 	var saved bytes.Buffer
@@ -254,8 +254,8 @@ func TestSnapshotsGoBack(t *testing.T) {
 	}
 	endless := &zeros{}
 	if _, err := first.RestoreSnapshot(t.Context(), io.LimitReader(endless, 1<<30), true); sheaf.ClassOf(err) != sheaf.Invalid ||
-		endless.taken > 1<<20 {
-		t.Errorf("%d bytes of no snapshot were taken: %v", endless.taken, err)
+		endless.read > 1<<20 {
+		t.Errorf("%d bytes of no snapshot were taken: %v", endless.read, err)
 	}
 	newer := bytes.Replace(saved.Bytes(), []byte("sheaf-raft-snapshot 1"), []byte("sheaf-raft-snapshot 9"), 1)
 	if _, err := first.RestoreSnapshot(t.Context(), bytes.NewReader(newer), true); sheaf.ClassOf(err) != sheaf.Invalid ||
@@ -271,7 +271,7 @@ func TestSnapshotsGoBack(t *testing.T) {
 	}
 	await(t, "the state of before, on both", func() bool {
 		return first.VerifyRead(t.Context()) == nil && first.Snapshot().Run("after") == nil && first.Snapshot().Run("before") != nil &&
-			same(first, second)
+			sameState(first, second)
 	})
 	first.submit(t, "later", job(count(1)))
 	await(t, "what came later, on both", func() bool { return second.Snapshot().Run("later") != nil })
@@ -284,14 +284,14 @@ func TestSnapshotsGoBack(t *testing.T) {
 		slog.New(slog.DiscardHandler)); err != nil {
 		t.Fatal(err)
 	}
-	again, _ := sit(t, seat{name: "a", id: "a", expect: 1, dir: dir, address: first.address})
-	<-again.Ready()
-	if again.Snapshot().Run("later") == nil || len(voters(again)) != 1 {
-		t.Errorf("run %v, voters %v", again.Snapshot().Run("later"), voters(again))
+	repeated, _ := startMember(t, serverSpec{name: "a", id: "a", expect: 1, dir: dir, address: first.address})
+	<-repeated.Ready()
+	if repeated.Snapshot().Run("later") == nil || len(voters(repeated)) != 1 {
+		t.Errorf("run %v, voters %v", repeated.Snapshot().Run("later"), voters(repeated))
 	}
 
 	// Another cluster accepts the state only with force, and keeps its own identity.
-	other, _ := sit(t, seat{name: "x", id: "x", expect: 1})
+	other, _ := startMember(t, serverSpec{name: "x", id: "x", expect: 1})
 	<-other.Ready()
 	own := other.Snapshot().Cluster()
 	if _, err := other.RestoreSnapshot(t.Context(), bytes.NewReader(saved.Bytes()), false); sheaf.ClassOf(err) != sheaf.Conflict {
@@ -305,20 +305,20 @@ func TestSnapshotsGoBack(t *testing.T) {
 	}
 }
 
-// TestDamagedServerBeginsAnew: a voter with a damaged log reports the command to reset it. After the reset it is one
+// TestCorruptServerIsReset: a voter with a damaged log reports the command to reset it. After the reset it is one
 // of three servers again, with the same state.
-func TestDamagedServerBeginsAnew(t *testing.T) {
+func TestCorruptServerIsReset(t *testing.T) {
 	t.Parallel()
-	leader, pool := sit(t, seat{name: "a", id: "a", expect: 1})
+	leader, pool := startMember(t, serverSpec{name: "a", id: "a", expect: 1})
 	<-leader.Ready()
-	hasten(t, leader)
+	skipStabilization(t, leader)
 	join := []string{pool.Address()}
 	dir := tempDir(t)
-	hurt, _ := sit(t, seat{name: "b", id: "b", join: join, dir: dir})
-	sit(t, seat{name: "c", id: "c", join: join})
+	hurt, _ := startMember(t, serverSpec{name: "b", id: "b", join: join, dir: dir})
+	startMember(t, serverSpec{name: "c", id: "c", join: join})
 	await(t, "three voters", func() bool { return len(voters(leader)) == 3 })
 	leader.submit(t, "r", job(count(3)))
-	await(t, "one state", func() bool { return same(leader, hurt) })
+	await(t, "one state", func() bool { return sameState(leader, hurt) })
 	if err := hurt.stop(); err != nil {
 		t.Fatal(err)
 	}
@@ -331,23 +331,23 @@ func TestDamagedServerBeginsAnew(t *testing.T) {
 	if err := os.WriteFile(path, b, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	broken, _ := sit(t, seat{name: "b", id: "b", join: join, dir: dir, address: hurt.address})
+	broken, _ := startMember(t, serverSpec{name: "b", id: "b", join: join, dir: dir, address: hurt.address})
 	err = <-broken.done
 	broken.done <- err
-	var named *sheaf.Error
-	if !errors.As(err, &named) || !strings.Contains(named.Hint, "agent operator raft reset -data-dir") ||
-		!strings.Contains(named.Msg, path) {
+	var withField *sheaf.Error
+	if !errors.As(err, &withField) || !strings.Contains(withField.Hint, "agent operator raft reset -data-dir") ||
+		!strings.Contains(withField.Msg, path) {
 		t.Fatalf("the damage is told as %v", err)
 	}
 	if _, err := consensus.Reset(dir, "b2", false); err != nil {
 		t.Fatal(err)
 	}
-	anew, _ := sit(t, seat{name: "b", id: "b2", join: join, dir: dir, address: hurt.address})
+	replacement, _ := startMember(t, serverSpec{name: "b", id: "b2", join: join, dir: dir, address: hurt.address})
 	await(t, "it votes again, and the old one does not", func() bool { v := voters(leader); return len(v) == 3 && v["b2"] })
-	await(t, "one state", func() bool { return same(leader, anew) })
+	await(t, "one state", func() bool { return sameState(leader, replacement) })
 
 	alone := tempDir(t)
-	x, _ := sit(t, seat{name: "x", id: "x", expect: 1, dir: alone})
+	x, _ := startMember(t, serverSpec{name: "x", id: "x", expect: 1, dir: alone})
 	<-x.Ready()
 	if err := x.stop(); err != nil {
 		t.Fatal(err)

@@ -17,15 +17,17 @@ var (
 	metricRuns    = prometheus.NewDesc("sheaf_server_live_runs", "Runs that have not ended.", nil, nil)
 	metricAvoided = prometheus.NewDesc("sheaf_server_nodes_avoided",
 		"Nodes that the scheduler avoids because too many executions fail there; on the leader.", nil, nil)
-	metricAside = prometheus.NewDesc("sheaf_server_evaluations_laid_aside", "Evaluations that failed too often; on the leader.", nil, nil)
-	metricFails = prometheus.NewDesc("sheaf_server_failure_tolerance",
+	metricDeadEvaluations = prometheus.NewDesc("sheaf_server_evaluations_laid_aside", "Evaluations that failed too often; on the leader.",
+		nil, nil)
+	metricTolerance = prometheus.NewDesc("sheaf_server_failure_tolerance",
 		"How many servers may fail before the others lose the quorum; on the leader.", nil, nil)
 	metricVoters  = prometheus.NewDesc("sheaf_server_voters", "Servers that vote in the raft cluster; on the leader.", nil, nil)
 	metricContact = prometheus.NewDesc("sheaf_server_last_contact_seconds",
 		"Time since this server last heard from the leader; 0 on the leader.", nil, nil)
 	metricDrivers = prometheus.NewDesc("sheaf_server_node_drivers", "Drivers of the nodes that are ready, by name and health.",
 		[]string{"driver", "healthy"}, nil)
-	metricNotices = prometheus.NewDesc("sheaf_server_notifications_waiting", "Notifications of jobs that their receivers have not taken.",
+	metricNotifications = prometheus.NewDesc("sheaf_server_notifications_waiting",
+		"Notifications of jobs that their receivers have not taken.",
 		nil, nil)
 	metricDropped = prometheus.NewDesc("sheaf_server_notifications_dropped_total",
 		"Notifications that were never delivered: after a day, or because too many waited.", nil, nil)
@@ -41,8 +43,9 @@ type collector struct{ s *Server }
 // Describe implements prometheus.Collector.
 func (c collector) Describe(out chan<- *prometheus.Desc) {
 	c.s.timings.Describe(out)
-	for _, d := range []*prometheus.Desc{metricLeader, metricIndex, metricLevel, metricNodes, metricRuns, metricAvoided, metricAside,
-		metricResults, metricFails, metricVoters, metricContact, metricDrivers, metricNotices, metricDropped} {
+	for _, d := range []*prometheus.Desc{metricLeader, metricIndex, metricLevel, metricNodes, metricRuns, metricAvoided,
+		metricDeadEvaluations,
+		metricResults, metricTolerance, metricVoters, metricContact, metricDrivers, metricNotifications, metricDropped} {
 		out <- d
 	}
 }
@@ -81,7 +84,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	out <- prometheus.MustNewConstMetric(metricIndex, prometheus.GaugeValue, float64(snap.Index()))
 	gauge(metricRuns, runs)
 	gauge(metricLevel, int(snap.Level()))
-	gauge(metricNotices, snap.WaitingNotices())
+	gauge(metricNotifications, snap.WaitingNotices())
 	out <- prometheus.MustNewConstMetric(metricDropped, prometheus.CounterValue, float64(snap.DroppedNotices()))
 	for _, status := range []sheaf.NodeStatus{sheaf.NodeReady, sheaf.NodeDown} {
 		gauge(metricNodes, nodes[status], string(status))
@@ -93,9 +96,9 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	}
 	gauge(metricLeader, 1)
 	gauge(metricAvoided, len(t.Health.Avoided()))
-	gauge(metricAside, len(t.Broker.Dead()))
+	gauge(metricDeadEvaluations, len(t.Broker.Dead()))
 	if tolerance := c.s.Tolerance(); tolerance >= 0 {
-		gauge(metricFails, tolerance)
+		gauge(metricTolerance, tolerance)
 	}
 	voters := 0
 	for _, p := range c.s.node.Peers() {

@@ -19,7 +19,7 @@ func (s *Server) SetEligible(ctx context.Context, id sheaf.NodeID, eligible bool
 // Drain drains a node, or changes the deadline of a drain. Executions that still run at the deadline are ended and
 // placed elsewhere. A deadline of 0 means at once, a negative one never.
 func (s *Server) Drain(ctx context.Context, id sheaf.NodeID, deadline time.Duration) (uint64, error) {
-	t, err := s.leads()
+	t, err := s.currentTerm()
 	if err != nil {
 		return 0, err
 	}
@@ -47,7 +47,7 @@ func (s *Server) Avoided() map[sheaf.NodeID]string {
 	reasons := map[sheaf.NodeID]string{}
 	if t := s.term.Load(); t != nil {
 		for id, x := range t.Health.Avoided() {
-			reasons[id] = x.Why
+			reasons[id] = x.Reason
 		}
 	}
 	return reasons

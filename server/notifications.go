@@ -12,12 +12,12 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// mayNotify checks that this server, if it leads, may post to the receivers of a job. The log checks that their secrets exist.
-func (s *Server) mayNotify(job *sheaf.Job) error {
+// checkReceivers checks that this server, if it leads, may post to the receivers of a job. The log checks that their secrets exist.
+func (s *Server) checkReceivers(job *sheaf.Job) error {
 	if len(job.Notify) == 0 {
 		return nil
 	}
-	if _, err := s.leads(); err != nil { // only the leader posts
+	if _, err := s.currentTerm(); err != nil { // only the leader posts
 		return err
 	}
 	snap := s.store.Snapshot()
@@ -25,41 +25,41 @@ func (s *Server) mayNotify(job *sheaf.Job) error {
 		if snap.Secret(job.Namespace, n.URLSecret) == nil {
 			continue
 		}
-		value, err := s.secretFor(snap, job.Namespace, job.Name, n.URLSecret)
+		value, err := s.openSecret(snap, job.Namespace, job.Name, n.URLSecret)
 		if err != nil {
 			return err
 		}
-		var wrong *sheaf.Error
-		if err := s.poster.Check(value); errors.As(err, &wrong) {
-			named := *wrong
-			named.Field, named.Msg = fmt.Sprintf("notify[%d].url_secret", i), fmt.Sprintf("secret %q: %s", n.URLSecret, wrong.Msg)
-			return &named
+		var apiErr *sheaf.Error
+		if err := s.poster.Check(value); errors.As(err, &apiErr) {
+			withField := *apiErr
+			withField.Field, withField.Msg = fmt.Sprintf("notify[%d].url_secret", i), fmt.Sprintf("secret %q: %s", n.URLSecret, apiErr.Msg)
+			return &withField
 		}
 	}
 	return nil
 }
 
-// postNotice delivers a notice to its receiver. Errors show neither the URL nor the key.
-func (s *Server) postNotice(ctx context.Context, n *state.Notice) error {
+// postNotification delivers a notice to its receiver. Errors show neither the URL nor the key.
+func (s *Server) postNotification(ctx context.Context, n *state.Notice) error {
 	snap := s.store.Snapshot()
-	receiver, err := s.secretFor(snap, n.Namespace, n.Job, n.URLSecret)
+	receiver, err := s.openSecret(snap, n.Namespace, n.Job, n.URLSecret)
 	if err != nil {
 		return err
 	}
 	var key sheaf.Secret
 	if n.KeySecret != "" {
-		if key, err = s.secretFor(snap, n.Namespace, n.Job, n.KeySecret); err != nil {
+		if key, err = s.openSecret(snap, n.Namespace, n.Job, n.KeySecret); err != nil {
 			return err
 		}
 	}
-	if err := s.poster.Post(ctx, receiver, key, notify.Message(snap.Cluster(), s.home(), n), time.Now()); err != nil {
+	if err := s.poster.Post(ctx, receiver, key, notify.Message(snap.Cluster(), s.federationName(), n), time.Now()); err != nil {
 		return fmt.Errorf("the receiver in secret %q: %w", n.URLSecret, err)
 	}
 	return nil
 }
 
-// secretFor opens a secret that a job may use.
-func (s *Server) secretFor(snap *state.Snapshot, namespace, job, name string) (sheaf.Secret, error) {
+// openSecret opens a secret that a job may use.
+func (s *Server) openSecret(snap *state.Snapshot, namespace, job, name string) (sheaf.Secret, error) {
 	x := snap.Secret(namespace, name)
 	if x == nil || !sheaf.GrantedTo(x.Jobs, job) {
 		return sheaf.Secret{}, sheaf.NotFound.Errorf("namespace %q has no secret %q for job %q", namespace, name, job).WithField("notify")

@@ -18,7 +18,8 @@ func Recover(dataDir string, peers []consensus.Peer, log *slog.Logger) (consensu
 	if err != nil {
 		return consensus.Archive{}, fmt.Errorf("open the shard manifests: %w", err)
 	}
-	m := newMachine(&Server{store: state.New(chunks), events: events.New(), asked: newAsked(), levels: newLevels(level.Newest),
-		renamed: make(chan struct{}, 1)})
+	m := newMachine(&Server{store: state.New(chunks), events: events.New(), requesters: newRequesters(),
+		levels:          newLevelTracker(level.Newest),
+		identityChanged: make(chan struct{}, 1)})
 	return consensus.Recover(dataDir, peers, m, log)
 }

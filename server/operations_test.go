@@ -18,10 +18,10 @@ import (
 
 // site is a region with one client, and the home of the runs whose partitions that client gets. Both may be the same.
 type site struct {
-	t          *testing.T
-	home, work *region
-	client     *fake
-	outcome    atomic.Uint32 // of executions; 0 means that they never end
+	t            *testing.T
+	home, worker *region
+	client       *fakeClient
+	outcome      atomic.Uint32 // of executions; 0 means that they never end
 }
 
 // shortLeases lets a test lose clients. Fake clients send a pulse every two seconds.
@@ -29,36 +29,36 @@ func shortLeases(c *server.Config) {
 	c.Heartbeat = server.Heartbeat{Lease: 4 * time.Second, Grace: time.Second, Outputs: 100 * time.Millisecond}
 }
 
-func newSite(t *testing.T, remote bool, with ...func(*server.Config)) *site {
-	s := &site{t: t, home: &region{t: t, name: "eu", dir: tempDir(t), authority: "eu", with: with}}
+func newSite(t *testing.T, remote bool, opts ...func(*server.Config)) *site {
+	s := &site{t: t, home: &region{t: t, name: "eu", dir: tempDir(t), authority: "eu", opts: opts}}
 	s.home.start()
-	s.work = s.home
+	s.worker = s.home
 	if remote {
-		s.work = &region{t: t, name: "us", dir: tempDir(t), authority: "eu", with: with}
-		s.work.start(s.home)
+		s.worker = &region{t: t, name: "us", dir: tempDir(t), authority: "eu", opts: opts}
+		s.worker.start(s.home)
 		await(t, "us takes part", func() bool { return s.home.Snapshot().Node(sheaf.RegionNode("us")) != nil })
 	}
 	s.outcome.Store(uint32(sheaf.OutcomeSucceeded))
-	s.client = s.connect(s.work, "first")
+	s.client = s.connect(s.worker, "first")
 	return s
 }
 
 // connect starts a client that merges, too. Its executions that never end count as queued.
-func (s *site) connect(r *region, id string) *fake {
-	f := newFake(s.t, r.host, id, func(work) sheaf.Outcome { return sheaf.Outcome(s.outcome.Load()) })
-	f.region, f.queues = "global", func(work) bool { return true }
-	f.conduct = func(f *fake, w work) {
+func (s *site) connect(r *region, id string) *fakeClient {
+	f := newFakeClient(s.t, r.host, id, func(execution) sheaf.Outcome { return sheaf.Outcome(s.outcome.Load()) })
+	f.region, f.isQueued = "global", func(execution) bool { return true }
+	f.runPhase = func(f *fakeClient, w execution) {
 		sum := sha256.Sum256([]byte("merged"))
 		_, _ = f.servers.SealResult(s.t.Context(), &wire.SealResultRequest{ // the status of the run shows a failure
 			Run: string(w.run), Generation: w.generation, MergeAttempt: w.attempt, Digest: sum[:], Node: f.id, Session: f.session,
 		})
 	}
-	s.t.Cleanup(f.conducting.Wait)
+	s.t.Cleanup(f.phases.Wait)
 	return f.connect(nil)
 }
 
 func (s *site) job(change ...func(*sheaf.Job)) sheaf.Job {
-	return job(append(change, over(sheaf.UnreachableFail, time.Minute, map[string]int{s.work.name: 4}))...)
+	return job(append(change, acrossRegions(sheaf.UnreachableFail, time.Minute, map[string]int{s.worker.name: 4}))...)
 }
 
 // run submits the run "r", and waits until it has a status.
@@ -73,12 +73,12 @@ func (s *site) await(status sheaf.RunStatus) {
 	s.home.awaitRun(s.t, "r", "it is "+string(status), func(r *state.Run) bool { return r.Status == status })
 }
 
-// hang submits the run "r", and waits until the client has partitions of it that never end.
-func (s *site) hang() {
+// submitHanging submits the run "r", and waits until the client has partitions of it that never end.
+func (s *site) submitHanging() {
 	s.t.Helper()
 	s.outcome.Store(0)
 	s.run(sheaf.RunRunning)
-	s.client.await("it has all partitions", func() bool { return len(s.client.begun) == 4 })
+	s.client.await("it has all partitions", func() bool { return len(s.client.assigned) == 4 })
 }
 
 func (s *site) must(_ any, err error) {
@@ -89,8 +89,8 @@ func (s *site) must(_ any, err error) {
 }
 
 func (s *site) loseClient() {
-	s.client.vanish()
-	await(s.t, "the client is down", func() bool { return s.work.Snapshot().Node("first").Status == sheaf.NodeDown })
+	s.client.disconnect()
+	await(s.t, "the client is down", func() bool { return s.worker.Snapshot().Node("first").Status == sheaf.NodeDown })
 }
 
 // retry expects that a retry makes the run succeed with all outputs.
@@ -103,13 +103,13 @@ func (s *site) retry(kind server.RetryKind, partitions sheaf.Ranges) {
 }
 
 // awaitLost waits until the status, the readers of the result and the jobs that read it agree on what is lost.
-func (s *site) awaitLost(want int, why string) {
+func (s *site) awaitLost(want int, reason string) {
 	s.t.Helper()
-	await(s.t, "the home knows what is lost: "+why, func() bool {
+	await(s.t, "the home knows what is lost: "+reason, func() bool {
 		snap := s.home.Snapshot()
 		r, got := snap.Run("r"), 0
 		for i := range 4 {
-			if err := s.home.OutputLoss(snap, r, i); err != nil && strings.Contains(err.Msg, why) &&
+			if err := s.home.OutputLoss(snap, r, i); err != nil && strings.Contains(err.Msg, reason) &&
 				strings.Contains(err.Hint, "retry -lost r") {
 				got++
 			}
@@ -125,40 +125,40 @@ func withOutputs(j *sheaf.Job) {
 // runOperations has a test for everything that users or faults do to a run. Fields of server.RunChange have their names.
 var runOperations = map[string]func(*site){
 	"Priority": func(s *site) {
-		s.hang()
-		s.must(s.home.Change(s.t.Context(), "r", server.RunChange{Priority: is(90)}))
+		s.submitHanging()
+		s.must(s.home.Change(s.t.Context(), "r", server.RunChange{Priority: ptr(90)}))
 		s.client.await("it has the priority", func() bool { return s.client.specs["r"].Priority == 90 })
 	},
 	"Paused": func(s *site) {
-		s.hang()
-		s.must(s.home.Change(s.t.Context(), "r", server.RunChange{Paused: is(true)}))
-		s.work.awaitRun(s.t, "r", "the queue is back", func(r *state.Run) bool { return r.Paused() && r.Counts().Assigned == 0 })
+		s.submitHanging()
+		s.must(s.home.Change(s.t.Context(), "r", server.RunChange{Paused: ptr(true)}))
+		s.worker.awaitRun(s.t, "r", "the queue is back", func(r *state.Run) bool { return r.Paused() && r.Counts().Assigned == 0 })
 		s.outcome.Store(uint32(sheaf.OutcomeSucceeded))
-		s.must(s.home.Change(s.t.Context(), "r", server.RunChange{Paused: is(false)}))
+		s.must(s.home.Change(s.t.Context(), "r", server.RunChange{Paused: ptr(false)}))
 		s.home.awaitStatus(s.t, "r", sheaf.RunSucceeded)
 	},
 	"Parallelism": func(s *site) {
 		s.outcome.Store(0)
 		s.must(s.home.SubmitWith(s.t.Context(), "r", s.job(), server.SubmitOptions{Paused: true}))
-		s.must(s.home.Change(s.t.Context(), "r", server.RunChange{Parallelism: is(1), Paused: is(false)}))
-		s.client.await("it has a partition", func() bool { return len(s.client.begun) > 0 })
+		s.must(s.home.Change(s.t.Context(), "r", server.RunChange{Parallelism: ptr(1), Paused: ptr(false)}))
+		s.client.await("it has a partition", func() bool { return len(s.client.assigned) > 0 })
 		if got := s.home.Snapshot().Run("r").UnderWay(); got != 1 {
 			s.t.Errorf("got %d executions, want 1", got)
 		}
 	},
 	"pause, cancel, retry and release": func(s *site) {
-		s.hang()
-		s.must(s.home.Change(s.t.Context(), "r", server.RunChange{Paused: is(true)}))
-		s.work.awaitRun(s.t, "r", "it is paused", (*state.Run).Paused)
+		s.submitHanging()
+		s.must(s.home.Change(s.t.Context(), "r", server.RunChange{Paused: ptr(true)}))
+		s.worker.awaitRun(s.t, "r", "it is paused", (*state.Run).Paused)
 		s.must(s.home.Cancel(s.t.Context(), "r"))
-		s.work.awaitStatus(s.t, "r", sheaf.RunCancelled)
+		s.worker.awaitStatus(s.t, "r", sheaf.RunCancelled)
 		s.outcome.Store(uint32(sheaf.OutcomeSucceeded))
 		s.must(s.home.Retry(s.t.Context(), "r", server.RetryFailed, nil))
-		s.must(s.home.Change(s.t.Context(), "r", server.RunChange{Paused: is(false)}))
+		s.must(s.home.Change(s.t.Context(), "r", server.RunChange{Paused: ptr(false)}))
 		s.await(sheaf.RunSucceeded)
 	},
 	"cancel and retry": func(s *site) {
-		s.hang()
+		s.submitHanging()
 		s.must(s.home.Cancel(s.t.Context(), "r"))
 		s.client.await("it is told to kill them", func() bool { return len(s.client.kills) == 4 })
 		s.retry(server.RetryFailed, nil)
@@ -175,8 +175,8 @@ var runOperations = map[string]func(*site){
 	},
 	"outputs missing on a client": func(s *site) {
 		s.run(sheaf.RunSucceeded)
-		s.client.lacks = true
-		row := s.work.Snapshot().Run("r").Row(0)
+		s.client.reportsMissing = true
+		row := s.worker.Snapshot().Run("r").Row(0)
 		one := &wire.Executions{Run: "r", First: []uint32{0}, Count: []uint32{1}, Attempt: []uint32{row.Attempt}}
 		s.client.out <- &wire.FromClient{Body: &wire.FromClient_Lacking{Lacking: &wire.Lacking{Outputs: one}}}
 		s.awaitLost(4, "no longer has it")
@@ -186,27 +186,27 @@ var runOperations = map[string]func(*site){
 		s.run(sheaf.RunSucceeded)
 		s.loseClient()
 		s.awaitLost(4, "first")
-		s.client = s.connect(s.work, "first")
+		s.client = s.connect(s.worker, "first")
 		s.awaitLost(0, "")
 		s.loseClient()
 		s.awaitLost(4, "is down")
-		s.connect(s.work, "second")
+		s.connect(s.worker, "second")
 		s.retry(server.RetryLost, nil)
 	},
 	"client purged after the run": func(s *site) {
 		s.run(sheaf.RunSucceeded)
 		s.loseClient()
-		s.must(s.work.Purge(s.t.Context(), "first", true))
+		s.must(s.worker.Purge(s.t.Context(), "first", true))
 		s.awaitLost(4, "is lost")
-		s.connect(s.work, "second")
+		s.connect(s.worker, "second")
 		s.retry(server.RetryLost, nil)
 	},
 	"client down before the merge": func(s *site) {
-		s.client.conduct = nil
+		s.client.runPhase = nil
 		s.run(sheaf.RunMerging, withOutputs)
 		s.loseClient()
 		s.await(sheaf.RunRunning)
-		s.connect(s.work, "second")
+		s.connect(s.worker, "second")
 		s.connect(s.home, "merger")
 		s.home.awaitStatus(s.t, "r", sheaf.RunSucceeded)
 		s.awaitLost(0, "")
@@ -214,27 +214,27 @@ var runOperations = map[string]func(*site){
 	"client down with a queue": func(s *site) {
 		s.interruptQueue(func() {
 			s.loseClient()
-			s.connect(s.work, "second")
+			s.connect(s.worker, "second")
 		})
 	},
 	"restart of a client with a queue": func(s *site) {
 		s.interruptQueue(func() {
-			s.client.vanish()
-			again := newFake(s.t, s.work.host, "first", succeed)
-			again.region, again.boot = "global", "second boot"
-			again.connect(nil)
+			s.client.disconnect()
+			repeated := newFakeClient(s.t, s.worker.host, "first", succeed)
+			repeated.region, repeated.boot = "global", "second boot"
+			repeated.connect(nil)
 		})
 	},
 }
 
 // interruptQueue interrupts a client on which one partition runs and three wait. Only that one must count a loss.
 func (s *site) interruptQueue(interrupt func()) {
-	s.hang()
+	s.submitHanging()
 	running := &wire.Executions{Run: "r"}
-	state.AppendExecution(running, 0, s.work.Snapshot().Run("r").Row(0).Attempt)
+	state.AppendExecution(running, 0, s.worker.Snapshot().Run("r").Row(0).Attempt)
 	s.client.out <- &wire.FromClient{Body: &wire.FromClient_Pulse{Pulse: &wire.Pulse{Runs: []*wire.RunRate{{Run: "r", Slots: 1}}}}}
 	s.client.out <- &wire.FromClient{Body: &wire.FromClient_Running{Running: running}}
-	await(s.t, "one runs", func() bool { return s.work.Progress("r").Running.Len() == 1 })
+	await(s.t, "one runs", func() bool { return s.worker.Progress("r").Running.Len() == 1 })
 	s.outcome.Store(uint32(sheaf.OutcomeSucceeded))
 	interrupt()
 	r := s.home.awaitStatus(s.t, "r", sheaf.RunSucceeded)
@@ -256,12 +256,12 @@ func TestOperationsInEveryRegion(t *testing.T) {
 	// Most of their time is spent waiting for leases, so they all run concurrently, whatever -parallel says.
 	var all sync.WaitGroup
 	for name, test := range runOperations {
-		var with []func(*server.Config)
+		var opts []func(*server.Config)
 		if strings.HasPrefix(name, "client ") {
-			with = append(with, shortLeases)
+			opts = append(opts, shortLeases)
 		}
-		all.Go(func() { t.Run(name+" at home", func(t *testing.T) { test(newSite(t, false, with...)) }) })
-		all.Go(func() { t.Run(name+" in another region", func(t *testing.T) { test(newSite(t, true, with...)) }) })
+		all.Go(func() { t.Run(name+" at home", func(t *testing.T) { test(newSite(t, false, opts...)) }) })
+		all.Go(func() { t.Run(name+" in another region", func(t *testing.T) { test(newSite(t, true, opts...)) }) })
 	}
 	all.Wait()
 }
@@ -274,10 +274,10 @@ func TestRunsEndWithoutTheirRegion(t *testing.T) {
 	ap := &region{t: t, name: "ap", dir: tempDir(t), authority: "eu", limit: &first}
 	ap.start(s.home)
 	await(t, "eu knows ap", func() bool { return len(s.home.federation.List()) == 3 })
-	s.work.end()
+	s.worker.shutdown()
 	for _, region := range []string{"us", "ap"} {
 		id := sheaf.RunID("in-" + region)
-		s.home.submit(t, id, job(over(sheaf.UnreachableFail, 50*time.Millisecond, map[string]int{region: 2})))
+		s.home.submit(t, id, job(acrossRegions(sheaf.UnreachableFail, 50*time.Millisecond, map[string]int{region: 2})))
 		for range 2 {
 			if r := s.home.awaitStatus(t, id, sheaf.RunFailed); !strings.Contains(r.Error, "region "+region+" did not answer") {
 				t.Errorf("got error %q, want one about region %s", r.Error, region)
@@ -290,13 +290,13 @@ func TestRunsEndWithoutTheirRegion(t *testing.T) {
 // A region whose level was too low for a job ended its session again and again, which also stalled all other runs.
 func TestShareNeedsAHigherLevel(t *testing.T) {
 	t.Parallel()
-	eu := join(t, "eu")
-	us := &region{t: t, name: "us", dir: tempDir(t), authority: "eu", limit: is(level.Regions)}
+	eu := startRegion(t, "eu")
+	us := &region{t: t, name: "us", dir: tempDir(t), authority: "eu", limit: ptr(level.Regions)}
 	us.start(eu)
 	await(t, "us takes part", func() bool { return eu.Snapshot().Node(sheaf.RegionNode("us")) != nil })
 	us.client("a")
 	keepOutput := func(j *sheaf.Job) { j.Failure.KeepOutput = true }
-	eu.submit(t, "r", job(over(sheaf.UnreachableWait, time.Minute, map[string]int{"us": 2}), keepOutput))
+	eu.submit(t, "r", job(acrossRegions(sheaf.UnreachableWait, time.Minute, map[string]int{"us": 2}), keepOutput))
 	if r := eu.awaitStatus(t, "r", sheaf.RunFailed); !strings.Contains(r.Error, "jobs with keep_output need level 2") {
 		t.Errorf("got error %q, want one about the level", r.Error)
 	}
@@ -306,7 +306,7 @@ func TestShareNeedsAHigherLevel(t *testing.T) {
 func TestIncompleteInputIsReported(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, false)
-	s.client.decide = func(w work) sheaf.Outcome {
+	s.client.decide = func(w execution) sheaf.Outcome {
 		if w.partition == 1 && w.generation == 1 {
 			return sheaf.OutcomeFailed
 		}

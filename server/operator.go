@@ -22,7 +22,7 @@ func (s *Server) Cluster() string { return s.node.Cluster() }
 
 // Transfer transfers leadership to the voter id, or to the most up-to-date one if id is "".
 func (s *Server) Transfer(ctx context.Context, id string) error {
-	if _, err := s.leads(); err != nil {
+	if _, err := s.currentTerm(); err != nil {
 		return err
 	}
 	return s.node.Transfer(ctx, id)
@@ -31,7 +31,7 @@ func (s *Server) Transfer(ctx context.Context, id string) error {
 // RemovePeer removes a server from the configuration. It refuses a live server unless force is set, because the
 // leader would add it again.
 func (s *Server) RemovePeer(ctx context.Context, id string, force bool) error {
-	if _, err := s.leads(); err != nil {
+	if _, err := s.currentTerm(); err != nil {
 		return err
 	}
 	if s.config.Gossip != nil && !force && id != s.config.ID {

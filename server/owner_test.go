@@ -18,14 +18,14 @@ import (
 
 // A valid certificate allows a client to act only for the node that it names: the client cannot commit results of
 // another node's executions in any way.
-func TestCertificatesSpeakForTheirOwnNode(t *testing.T) {
+func TestCertificateIsBoundToItsNode(t *testing.T) {
 	authority := pkitest.New(t)
 	h := startHostAs(t, authority.Keys(pki.Server, "test", "s1"), "", "")
-	f := newFake(t, h, "a", func(work) sheaf.Outcome { return 0 })
+	f := newFakeClient(t, h, "a", func(execution) sheaf.Outcome { return 0 })
 	f.keys = authority.Keys(pki.Client, "test", "a")
 	f.connect(nil)
 	h.submit(t, "r", job(count(2)))
-	f.await("work", func() bool { return len(f.begun) == 2 })
+	f.await("work", func() bool { return len(f.assigned) == 2 })
 
 	conn, err := wire.Dialer{Keys: authority.Keys(pki.Client, "test", "thief")}.Server(h.address)
 	if err != nil {
@@ -33,10 +33,10 @@ func TestCertificatesSpeakForTheirOwnNode(t *testing.T) {
 	}
 	defer conn.Close()
 	c := wire.NewServersClient(conn)
-	refused := func(what string, err error) {
+	refused := func(name string, err error) {
 		t.Helper()
 		if status.Code(err) != codes.PermissionDenied {
-			t.Errorf("%s: %v", what, err)
+			t.Errorf("%s: %v", name, err)
 		}
 	}
 	register := func(id, name string) (*wire.RegisterResponse, error) {
@@ -90,7 +90,7 @@ func TestCertificatesSpeakForTheirOwnNode(t *testing.T) {
 		t.Fatalf("register oneself: %v", err)
 	}
 	done := &wire.Results{Run: "r", Generation: 1, Node: "a", Session: f.session}
-	add(done, work{"r", 0, 1, 0, 1}, sheaf.OutcomeSucceeded)
+	addResult(done, execution{"r", 0, 1, 0, 1}, sheaf.OutcomeSucceeded)
 	refused("report its results in one's own session", hello("thief", own.Session, done))
 	refused("put a chunk of its manifest",
 		put(&wire.PutManifestRequest{Body: &wire.PutManifestRequest_Chunk{Chunk: &wire.ManifestChunk{Run: "r", Node: "a",
@@ -110,14 +110,14 @@ func TestCertificatesSpeakForTheirOwnNode(t *testing.T) {
 	}
 	// The node's own certificate is accepted.
 	mine := &wire.Results{Run: "r", Generation: 1, Node: "a", Session: f.session}
-	add(mine, work{"r", 0, 1, 0, 1}, sheaf.OutcomeSucceeded)
+	addResult(mine, execution{"r", 0, 1, 0, 1}, sheaf.OutcomeSucceeded)
 	f.out <- &wire.FromClient{Body: &wire.FromClient_Results{Results: mine}}
 	h.awaitRun(t, "r", "its own result is committed", func(r *state.Run) bool { return r.Counts().Succeeded == 1 })
 }
 
 // Only the nodes that work on a run may read its job and its outputs: the list of outputs comes with a token to read
 // them all.
-func TestRunsAreForWhoWorksOnThem(t *testing.T) {
+func TestOnlyWorkersReadARun(t *testing.T) {
 	authority := pkitest.New(t)
 	h := startHostAs(t, authority.Keys(pki.Server, "test", "s1"), "", "")
 	conn, err := wire.Dialer{Keys: authority.Keys(pki.Client, "test", "thief")}.Server(h.address)
@@ -127,22 +127,22 @@ func TestRunsAreForWhoWorksOnThem(t *testing.T) {
 	defer conn.Close()
 	thief := wire.NewServersClient(conn)
 	tried := 0
-	outputs := func(what, node string, attempt uint32) {
+	outputs := func(name, node string, attempt uint32) {
 		st, err := thief.ReadOutputs(t.Context(), &wire.ReadOutputsRequest{Run: "r", Generation: 1, MergeAttempt: attempt, Node: node})
 		if err == nil {
 			_, err = st.Recv()
 		}
 		if tried++; status.Code(err) != codes.PermissionDenied {
-			t.Errorf("%s: %v", what, err)
+			t.Errorf("%s: %v", name, err)
 		}
 	}
-	manifest := func(what, run string) {
+	manifest := func(name, run string) {
 		st, err := thief.ReadManifest(t.Context(), &wire.ReadManifestRequest{Run: run, SplitAttempt: 1, First: 0, Count: 1})
 		if err == nil {
 			_, err = st.Recv()
 		}
 		if tried++; status.Code(err) != codes.PermissionDenied {
-			t.Errorf("%s: %v", what, err)
+			t.Errorf("%s: %v", name, err)
 		}
 	}
 	outputs("outputs, before it is registered", "thief", 1)
@@ -151,16 +151,16 @@ func TestRunsAreForWhoWorksOnThem(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	result := func(what string, who wire.ServersClient, node string, grant []byte, want codes.Code) {
+	result := func(name string, who wire.ServersClient, node string, grant []byte, want codes.Code) {
 		st, err := who.ReadOutputs(datatoken.With(t.Context(), grant), &wire.ReadOutputsRequest{Run: "r", Result: true, Node: node})
 		if err == nil {
 			var out *wire.Outputs
 			if out, err = st.Recv(); err == nil && (out.SealedNode != "a" || len(out.SealedDigest) != 32 || len(out.Token) == 0) {
-				t.Errorf("%s: %v", what, out)
+				t.Errorf("%s: %v", name, out)
 			}
 		}
 		if tried++; status.Code(err) != want {
-			t.Errorf("%s: %v", what, err)
+			t.Errorf("%s: %v", name, err)
 		}
 	}
 	grant := func(node sheaf.NodeID, run sheaf.RunID) []byte {
@@ -171,9 +171,9 @@ func TestRunsAreForWhoWorksOnThem(t *testing.T) {
 		return token
 	}
 
-	f := newFake(t, h, "a", succeed)
+	f := newFakeClient(t, h, "a", succeed)
 	f.keys = authority.Keys(pki.Client, "test", "a")
-	f.conduct = func(f *fake, w work) {
+	f.runPhase = func(f *fakeClient, w execution) {
 		switch w.kind {
 		case wire.Kind_KIND_SPLIT:
 			if w.run == "reader" {
@@ -205,7 +205,7 @@ func TestRunsAreForWhoWorksOnThem(t *testing.T) {
 		j.Outputs = []sheaf.Output{{Name: "out", Path: "/out", Merge: sheaf.MergeUnion}}
 	}))
 	h.awaitStatus(t, "r", sheaf.RunSucceeded)
-	f.conducting.Wait()
+	f.phases.Wait()
 	result("the result, which nobody reads", f.servers, "a", nil, codes.PermissionDenied)
 	result("the result with a grant", thief, "thief", grant("thief", "r"), codes.OK)
 	result("the result with another's grant", thief, "thief", grant("a", "r"), codes.PermissionDenied)
@@ -215,7 +215,7 @@ func TestRunsAreForWhoWorksOnThem(t *testing.T) {
 		j.Inputs = []sheaf.Input{{Name: "in", Source: "job://r/out", Mount: "/in"}}
 	}))
 	h.awaitStatus(t, "reader", sheaf.RunSucceeded)
-	f.conducting.Wait()
+	f.phases.Wait()
 	result("the result, when who read it is over", f.servers, "a", nil, codes.PermissionDenied)
 	if tried != 14 {
 		t.Errorf("tried %d times", tried)

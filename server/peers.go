@@ -16,8 +16,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// members returns the servers that gossip knows, for consensus.
-func (s *Server) members() ([]consensus.Member, <-chan struct{}) {
+// gossipMembers returns the servers that gossip knows, for consensus.
+func (s *Server) gossipMembers() ([]consensus.Member, <-chan struct{}) {
 	changed := s.config.Gossip.Changed()
 	var list []consensus.Member
 	for _, m := range s.config.Gossip.Members() {
@@ -72,7 +72,7 @@ func (p *peers) run(ctx context.Context) error {
 }
 
 // stats asks the server at address for the state of its log, and for the highest level of the log that it supports.
-func (p *peers) stats(ctx context.Context, address string) (is consensus.Stats, supports uint32, err error) {
+func (p *peers) stats(ctx context.Context, address string) (is consensus.Stats, supported uint32, err error) {
 	c, err := p.client(address)
 	if err != nil {
 		return is, 0, err
@@ -101,7 +101,7 @@ func (p peerService) Stats(context.Context, *wire.StatsRequest) (*wire.StatsResp
 
 // Leave removes the server that calls it.
 func (p peerService) Leave(ctx context.Context, req *wire.LeaveRequest) (*wire.LeaveResponse, error) {
-	_, err := p.server.leads()
+	_, err := p.server.currentTerm()
 	if err == nil {
 		err = p.server.node.Remove(ctx, req.Server)
 	}
@@ -114,8 +114,8 @@ func (p peerService) Leave(ctx context.Context, req *wire.LeaveRequest) (*wire.L
 const (
 	// leaveTimeout limits the time to leave: an election and a configuration change.
 	leaveTimeout = 15 * time.Second
-	// leaveRetry is the pause between tries.
-	leaveRetry = 200 * time.Millisecond
+	// leaveRetryDelay is the pause between tries.
+	leaveRetryDelay = 200 * time.Millisecond
 )
 
 // Leave transfers leadership and removes this server from the cluster. The process should then exit. The only
@@ -134,7 +134,7 @@ func (s *Server) Leave(ctx context.Context) error {
 		return sheaf.Conflict.New("this server is the only voter: the state would be lost").
 			WithHint("stop it instead: it keeps the state for its next start")
 	}
-	s.tellLeaving(true)
+	s.announceLeaving(true)
 	for {
 		err := s.leaveOnce(ctx)
 		if err == nil {
@@ -142,17 +142,17 @@ func (s *Server) Leave(ctx context.Context) error {
 			return nil
 		}
 		select {
-		case <-time.After(leaveRetry):
+		case <-time.After(leaveRetryDelay):
 		case <-ctx.Done():
-			s.tellLeaving(false)
+			s.announceLeaving(false)
 			return sheaf.Unavailable.New("this server could not leave").WithCause(err).
 				WithHint("it is still a member: try again when the servers have a leader")
 		}
 	}
 }
 
-// tellLeaving announces in gossip whether this server is leaving, so that the leader does not add it again.
-func (s *Server) tellLeaving(leaving bool) {
+// announceLeaving announces in gossip whether this server is leaving, so that the leader does not add it again.
+func (s *Server) announceLeaving(leaving bool) {
 	if s.config.Gossip != nil {
 		s.config.Gossip.Update(func(m *gossip.Member) { m.Leaving = leaving })
 	}

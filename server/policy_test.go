@@ -14,7 +14,7 @@ import (
 
 func TestRunTimesOut(t *testing.T) {
 	h := startHost(t, "", "")
-	f := newFake(t, h, "a", func(work) sheaf.Outcome { return 0 }).connect(nil)
+	f := newFakeClient(t, h, "a", func(execution) sheaf.Outcome { return 0 }).connect(nil)
 	begun := 0
 	for timeout := 50 * time.Millisecond; begun < 3; timeout *= 2 { // a busy machine may be too slow
 		id := sheaf.RunID(fmt.Sprint("r", timeout.Milliseconds()))
@@ -26,7 +26,7 @@ func TestRunTimesOut(t *testing.T) {
 		f.await("what it had being killed", func() bool {
 			begun = 0
 			killed := 0
-			for w := range f.begun {
+			for w := range f.assigned {
 				if w.generation = 0; w.run == id { // kills have no generation
 					begun++
 					if f.kills[w] {
@@ -41,7 +41,7 @@ func TestRunTimesOut(t *testing.T) {
 
 func TestRetryWaitsForItsDelay(t *testing.T) {
 	h := startHost(t, "", "")
-	newFake(t, h, "a", func(w work) sheaf.Outcome {
+	newFakeClient(t, h, "a", func(w execution) sheaf.Outcome {
 		if w.attempt < 3 {
 			return sheaf.OutcomeFailed
 		}
@@ -58,10 +58,10 @@ func TestRetryWaitsForItsDelay(t *testing.T) {
 
 func TestPrepareFails(t *testing.T) {
 	h := startHost(t, "", "")
-	f := newFake(t, h, "a", func(work) sheaf.Outcome { return 0 })
+	f := newFakeClient(t, h, "a", func(execution) sheaf.Outcome { return 0 })
 	f.connect(nil)
 	h.submit(t, "r", job(count(4)))
-	f.await("work", func() bool { return len(f.begun) == 4 })
+	f.await("work", func() bool { return len(f.assigned) == 4 })
 	f.out <- &wire.FromClient{Body: &wire.FromClient_Prepared{Prepared: &wire.PrepareResult{Run: "r", Error: "no such image",
 		Invalid: true}}}
 	r := h.awaitStatus(t, "r", sheaf.RunFailed)
@@ -77,29 +77,29 @@ func TestPrepareFails(t *testing.T) {
 
 func TestIneligibleNodeGetsNothingNew(t *testing.T) {
 	h := startHost(t, "", "")
-	a := newFake(t, h, "a", succeed).connect(nil)
+	a := newFakeClient(t, h, "a", succeed).connect(nil)
 	if _, err := h.SetEligible(t.Context(), "a", false); err != nil {
 		t.Fatal(err)
 	}
 	h.submit(t, "r", job(count(5)))
-	b := newFake(t, h, "b", succeed).connect(nil)
+	b := newFakeClient(t, h, "b", succeed).connect(nil)
 	h.awaitStatus(t, "r", sheaf.RunSucceeded)
-	if len(a.begun) != 0 || len(b.begun) != 5 {
-		t.Errorf("a got %d, b %d", len(a.begun), len(b.begun))
+	if len(a.assigned) != 0 || len(b.assigned) != 5 {
+		t.Errorf("a got %d, b %d", len(a.assigned), len(b.assigned))
 	}
 }
 
 // A small run after a large one does not have to wait for it.
 func TestSmallRunStartsBehindALargeOne(t *testing.T) {
 	h := startHost(t, "", "")
-	f := newFake(t, h, "a", func(w work) sheaf.Outcome {
+	f := newFakeClient(t, h, "a", func(w execution) sheaf.Outcome {
 		if w.run == "large" {
 			return 0
 		}
 		return sheaf.OutcomeSucceeded
 	}).connect(nil)
 	h.submit(t, "large", job(count(1_000_000)))
-	f.await("work of the large run", func() bool { return len(f.begun) >= 10 })
+	f.await("work of the large run", func() bool { return len(f.assigned) >= 10 })
 	h.submit(t, "small", job(count(10)))
 	h.awaitStatus(t, "small", sheaf.RunSucceeded)
 }
@@ -108,7 +108,7 @@ func TestOldRunsAreDeleted(t *testing.T) {
 	h := startHost(t, "", "", func(c *server.Config) {
 		c.Retention = server.Retention{Runs: 100, Least: time.Millisecond}
 	})
-	f := newFake(t, h, "a", succeed).connect(nil)
+	f := newFakeClient(t, h, "a", succeed).connect(nil)
 	var ids []sheaf.RunID
 	for i := range 103 {
 		id := sheaf.RunID("r" + string(rune('a'+i/26)) + string(rune('a'+i%26)))
@@ -117,12 +117,12 @@ func TestOldRunsAreDeleted(t *testing.T) {
 		h.awaitStatus(t, id, sheaf.RunSucceeded)
 	}
 	f.await("the oldest's deletion", func() bool { return f.ended[ids[0]] && f.ended[ids[1]] && f.ended[ids[2]] })
-	kept := 0
+	retained := 0
 	for range h.Snapshot().Runs() {
-		kept++
+		retained++
 	}
-	if kept != 100 || h.Snapshot().Run(ids[0]) != nil || h.Snapshot().Tombstone(ids[0]) == nil {
-		t.Errorf("%d runs are kept, the oldest is %v", kept, h.Snapshot().Run(ids[0]))
+	if retained != 100 || h.Snapshot().Run(ids[0]) != nil || h.Snapshot().Tombstone(ids[0]) == nil {
+		t.Errorf("%d runs are kept, the oldest is %v", retained, h.Snapshot().Run(ids[0]))
 	}
 	if _, err := h.Submit(t.Context(), ids[0], job()); sheaf.ClassOf(err) != sheaf.Conflict {
 		t.Errorf("the ID of a deleted run was given again: %v", err)
@@ -134,7 +134,7 @@ func TestOldRunsAreDeletedInTime(t *testing.T) {
 	h := startHost(t, "", "", func(c *server.Config) {
 		c.Retention = server.Retention{Runs: 1, Least: 2 * time.Second}
 	})
-	f := newFake(t, h, "a", succeed).connect(nil)
+	f := newFakeClient(t, h, "a", succeed).connect(nil)
 	for _, id := range []sheaf.RunID{"first", "second"} {
 		h.submit(t, id, job())
 		h.awaitStatus(t, id, sheaf.RunSucceeded)
@@ -145,7 +145,7 @@ func TestOldRunsAreDeletedInTime(t *testing.T) {
 // A run whose executions are lost repeatedly fails because of its losses, not because of its tries.
 func TestLostFiveTimes(t *testing.T) {
 	h := startHost(t, "", "")
-	newFake(t, h, "a", func(work) sheaf.Outcome { return sheaf.OutcomeLost }).connect(nil)
+	newFakeClient(t, h, "a", func(execution) sheaf.Outcome { return sheaf.OutcomeLost }).connect(nil)
 	h.submit(t, "r", job())
 	r := h.awaitRun(t, "r", "the end", func(r *state.Run) bool { return r.Status.Terminal() })
 	if row := r.Row(0); r.Status != sheaf.RunFailed || row.Losses != 5 || row.Failures != 0 || row.Failure != sheaf.FailLosses {

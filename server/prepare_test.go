@@ -12,7 +12,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-func (f *fake) prepared(p *wire.PrepareResult) {
+func (f *fakeClient) reportPrepared(p *wire.PrepareResult) {
 	f.out <- &wire.FromClient{Body: &wire.FromClient_Prepared{Prepared: p}}
 }
 
@@ -21,14 +21,14 @@ func (f *fake) prepared(p *wire.PrepareResult) {
 func TestPrepareWarningAndDelay(t *testing.T) {
 	for _, limit := range []int{level.Starts, level.Recovery} {
 		h := startHost(t, "", "", func(c *server.Config) { c.MaxLevel = &limit })
-		f := newFake(t, h, "a", never).connect(nil)
+		f := newFakeClient(t, h, "a", never).connect(nil)
 		h.submit(t, "first", job(count(1)))
 		h.awaitRun(t, "first", "the level is raised", func(*state.Run) bool { return int(h.Snapshot().Level()) == limit })
 		h.submit(t, "r", job(count(1)))
 		f.await("the run with the level", func() bool { return int(f.specs["r"].GetLevel()) == limit })
-		f.prepared(&wire.PrepareResult{Run: "r", Digest: "sha256:1"})
-		f.prepared(&wire.PrepareResult{Run: "r", Digest: "sha256:1", Warning: "it may be out of date"})
-		f.prepared(&wire.PrepareResult{Run: "r", Error: "it limits requests", RetryAfterMs: uint32(time.Hour.Milliseconds())})
+		f.reportPrepared(&wire.PrepareResult{Run: "r", Digest: "sha256:1"})
+		f.reportPrepared(&wire.PrepareResult{Run: "r", Digest: "sha256:1", Warning: "it may be out of date"})
+		f.reportPrepared(&wire.PrepareResult{Run: "r", Error: "it limits requests", RetryAfterMs: uint32(time.Hour.Milliseconds())})
 		r := h.awaitRun(t, "r", "the failure is recorded", func(r *state.Run) bool { return len(r.Prepare) > 0 })
 		want := limit == level.Recovery
 		if got := slices.Contains(r.Warnings(), "it may be out of date"); got != want {
@@ -43,14 +43,14 @@ func TestPrepareWarningAndDelay(t *testing.T) {
 // TestOneImageForARun: two nodes resolved a tag differently at the same time, and the run mixed the results of both images.
 func TestOneImageForARun(t *testing.T) {
 	h := startHost(t, "", "")
-	f := newFake(t, h, "a", never).connect(nil)
+	f := newFakeClient(t, h, "a", never).connect(nil)
 	h.submit(t, "r", job(func(j *sheaf.Job) {
 		j.Retry = sheaf.Retry{Attempts: 3, Delay: sheaf.Duration(time.Millisecond), Backoff: sheaf.BackoffConstant,
 			MaxDelay: sheaf.Duration(time.Second)}
 	}))
-	f.await("work", func() bool { return len(f.begun) == 1 })
-	newFake(t, h, "b", never).connect(nil).prepared(&wire.PrepareResult{Run: "r", Digest: "sha256:new"})
+	f.await("work", func() bool { return len(f.assigned) == 1 })
+	newFakeClient(t, h, "b", never).connect(nil).reportPrepared(&wire.PrepareResult{Run: "r", Digest: "sha256:new"})
 	h.awaitRun(t, "r", "it is pinned", func(r *state.Run) bool { return r.Image != "" })
-	f.prepared(&wire.PrepareResult{Run: "r", Digest: "sha256:old"})
+	f.reportPrepared(&wire.PrepareResult{Run: "r", Digest: "sha256:old"})
 	f.await("the end of the execution with the other image", func() bool { return len(f.kills) == 1 })
 }

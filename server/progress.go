@@ -19,10 +19,10 @@ func (s *Server) Progress(id sheaf.RunID) Progress {
 	if t == nil || r == nil || r.Status.Terminal() {
 		return Progress{}
 	}
-	return s.told.ask(id, standingOf(t, r), func() Progress { return progress(t, snap, r) })
+	return s.progress.get(id, newRunVersion(t, r), func() Progress { return computeProgress(t, snap, r) })
 }
 
-func progress(t *leader.Term, snap *state.Snapshot, r *state.Run) Progress {
+func computeProgress(t *leader.Term, snap *state.Snapshot, r *state.Run) Progress {
 	m := t.Tracker.Progress(r.ID, time.Now())
 	p := Progress{Rate: m.Rate, Running: m.Running}
 	_, p.Waiting = t.Evaluator.Explain(snap, r)
@@ -36,23 +36,23 @@ func progress(t *leader.Term, snap *state.Snapshot, r *state.Run) Progress {
 		p.Slowest = append(p.Slowest, q)
 	}
 	p.Backups = r.Backups
-	p.Regions = regionsOf(t, snap, r, m.Running)
+	p.Regions = describeRegions(t, snap, r, m.Running)
 	if t.Conflicts.Incomplete(r.ID) {
-		p.Warnings = append(p.Warnings, leftToMerge)
+		p.Warnings = append(p.Warnings, incompleteConflictsWarning)
 	}
 	if low, high, ok := t.Tracker.ETA(snap, r); ok {
-		p.ETA, p.ETALow, p.ETAHigh = true, seconds(low), seconds(high)
+		p.ETA, p.ETALow, p.ETAHigh = true, roundETA(low), roundETA(high)
 	}
 	return p
 }
 
-// leftToMerge is the warning for a run with more outputs than the leader compares during the run.
-const leftToMerge = "the outputs are too many or too large to compare all of them during the run: the merge finds the remaining conflicts"
+// incompleteConflictsWarning is the warning for a run with more outputs than the leader compares during the run.
+const incompleteConflictsWarning = "the outputs are too many or too large to compare all of them during the run: the merge finds the remaining conflicts"
 
 // maxETA replaces larger ETAs, which are of no use.
 const maxETA = 365 * 24 * time.Hour
 
-func seconds(d time.Duration) time.Duration { return min(d, maxETA).Round(time.Second) }
+func roundETA(d time.Duration) time.Duration { return min(d, maxETA).Round(time.Second) }
 
 // Explain returns the reasons for the state of a run, or of one of its partitions (partition >= 0).
 func (s *Server) Explain(id sheaf.RunID, partition int) (Explanation, error) {
@@ -68,13 +68,13 @@ func (s *Server) Explain(id sheaf.RunID, partition int) (Explanation, error) {
 		}
 		p := snap.Partition(r, partition)
 		e.Partition = &p
-		e.Summary = append(e.Summary, aboutPartition(snap, r, p)...)
+		e.Summary = append(e.Summary, summarizePartition(snap, r, p)...)
 		if lost := s.OutputLoss(snap, r, partition); lost != nil {
 			e.Summary = append(e.Summary, lost.Msg+"; "+lost.Hint)
 		}
 		if t := s.term.Load(); t != nil {
-			if why := t.Tracker.BackupReason(id, partition); why != "" {
-				e.Summary = append(e.Summary, "it got a second attempt since "+why)
+			if reason := t.Tracker.BackupReason(id, partition); reason != "" {
+				e.Summary = append(e.Summary, "it got a second attempt since "+reason)
 			}
 		}
 		if p.State.Terminal() && p.State != sheaf.PartitionCancelled {
@@ -97,7 +97,7 @@ func (s *Server) Explain(id sheaf.RunID, partition int) (Explanation, error) {
 		}
 	}
 	if len(e.Summary) == 0 {
-		e.Summary = append(e.Summary, aboutRun(snap, r))
+		e.Summary = append(e.Summary, summarizeRun(snap, r))
 	}
 	if n := len(r.Manifest.Largest); n > 0 && partition < 0 && !r.Status.Terminal() {
 		e.Summary = append(e.Summary, fmt.Sprintf("partitions that are much larger than the others are placed first: there are %d", n))
@@ -105,7 +105,7 @@ func (s *Server) Explain(id sheaf.RunID, partition int) (Explanation, error) {
 	return e, nil
 }
 
-func aboutRun(snap *state.Snapshot, r *state.Run) string {
+func summarizeRun(snap *state.Snapshot, r *state.Run) string {
 	c := r.Counts()
 	where := func(number uint32) string {
 		if n := snap.NodeByNumber(number); n != nil {
@@ -131,49 +131,49 @@ func aboutRun(snap *state.Snapshot, r *state.Run) string {
 		c.Pending, c.Assigned, c.Succeeded+c.Failed+c.Cancelled+c.Reused)
 }
 
-// aboutPartition explains the state of a partition, and why it was retried.
-func aboutPartition(snap *state.Snapshot, r *state.Run, p sheaf.Partition) []string {
-	var say []string
+// summarizePartition explains the state of a partition, and why it was retried.
+func summarizePartition(snap *state.Snapshot, r *state.Run, p sheaf.Partition) []string {
+	var lines []string
 	switch p.State {
 	case sheaf.PartitionPending:
 		if p.Reason != "" {
-			say = append(say, "it "+p.Reason)
+			lines = append(lines, "it "+p.Reason)
 		} else if p.Attempt == 0 {
-			say = append(say, "it has not been placed yet")
+			lines = append(lines, "it has not been placed yet")
 		}
 	case sheaf.PartitionAssigned:
-		say = append(say, fmt.Sprintf("attempt %d is on %s", p.Attempt, sheaf.OnNode(p.Node)))
+		lines = append(lines, fmt.Sprintf("attempt %d is on %s", p.Attempt, sheaf.OnNode(p.Node)))
 		if b := snap.Backup(r.ID, p.Index); b != nil {
 			if n := snap.NodeByNumber(b.Node); n != nil {
-				say = append(say, fmt.Sprintf("attempt %d is a backup on %s: the first to end counts", b.Attempt, sheaf.OnNode(n.ID)))
+				lines = append(lines, fmt.Sprintf("attempt %d is a backup on %s: the first to end counts", b.Attempt, sheaf.OnNode(n.ID)))
 			}
 		}
 	case sheaf.PartitionSucceeded:
 		if p.Node != "" {
-			say = append(say, fmt.Sprintf("attempt %d on %s was committed", p.Attempt, sheaf.OnNode(p.Node)))
+			lines = append(lines, fmt.Sprintf("attempt %d on %s was committed", p.Attempt, sheaf.OnNode(p.Node)))
 		}
 	case sheaf.PartitionFailed:
 		if p.Reason == sheaf.FailExit.String() && p.ExitCode != nil {
-			say = append(say, fmt.Sprintf("attempt %d exited with code %d, and is not retried", p.Attempt, *p.ExitCode))
+			lines = append(lines, fmt.Sprintf("attempt %d exited with code %d, and is not retried", p.Attempt, *p.ExitCode))
 		} else {
-			say = append(say, fmt.Sprintf("it failed permanently (%s)", p.Reason))
+			lines = append(lines, fmt.Sprintf("it failed permanently (%s)", p.Reason))
 		}
 	case sheaf.PartitionCancelled:
-		say = append(say, "it was cancelled with the run")
+		lines = append(lines, "it was cancelled with the run")
 	}
 	if _, large := slices.BinarySearch(r.Manifest.Largest, uint32(p.Index)); large {
-		say = append(say, "it is much larger than the others, so it is placed first")
+		lines = append(lines, "it is much larger than the others, so it is placed first")
 	}
 	if c := snap.Conflict(r); c != nil && slices.Contains(c.Partitions[:], p.Index) {
-		say = append(say, c.Message)
+		lines = append(lines, c.Message)
 	}
 	if p.Failures > 0 && p.State != sheaf.PartitionFailed {
-		say = append(say, fmt.Sprintf("%d of %d tries have failed", p.Failures, r.Job.Retry.Attempts))
+		lines = append(lines, fmt.Sprintf("%d of %d tries have failed", p.Failures, r.Job.Retry.Attempts))
 	}
 	if p.Losses == 1 {
-		say = append(say, "1 execution was lost with its node or driver")
+		lines = append(lines, "1 execution was lost with its node or driver")
 	} else if p.Losses > 1 {
-		say = append(say, fmt.Sprintf("%d executions were lost with their node or driver", p.Losses))
+		lines = append(lines, fmt.Sprintf("%d executions were lost with their node or driver", p.Losses))
 	}
-	return say
+	return lines
 }

@@ -10,65 +10,65 @@ import (
 )
 
 const (
-	// dear is the duration from which a progress calculation is cached. With a thousand nodes it takes milliseconds,
+	// minCostToCache is the duration from which a progress calculation is cached. With a thousand nodes it takes milliseconds,
 	// and everybody who watches a run asks for it.
-	dear = time.Millisecond
-	// toldFor is the lifetime of a cached answer as a multiple of its duration, longestTold the maximum lifetime.
-	toldFor     = 9
-	longestTold = 250 * time.Millisecond
-	// maxTold is the maximum number of cached answers.
-	maxTold = 1024
+	minCostToCache = time.Millisecond
+	// ttlFactor is the lifetime of a cached answer as a multiple of its duration, maxTTL the maximum lifetime.
+	ttlFactor = 9
+	maxTTL    = 250 * time.Millisecond
+	// maxEntries is the maximum number of cached answers.
+	maxEntries = 1024
 )
 
-// told caches the progress of runs whose calculation took long.
-type told struct {
+// progressCache caches the progress of runs whose calculation took long.
+type progressCache struct {
 	mu   sync.Mutex
-	runs map[sheaf.RunID]answer
+	runs map[sheaf.RunID]progressEntry
 }
 
-// answer is a run's progress. It is valid until a point in time, as long as stands has not changed.
-type answer struct {
+// progressEntry is a run's progress. It is valid until a point in time, as long as stands has not changed.
+type progressEntry struct {
 	Progress
-	stands standing
-	until  time.Time
+	version runVersion
+	expires time.Time
 }
 
-// standing has the properties of a run that invalidate its cached progress at once when they change.
-type standing struct {
-	term       *leader.Term
-	status     sheaf.RunStatus
-	generation uint32
-	priority   int
-	held       bool
-	waits      int
-	backups    int
+// runVersion has the properties of a run that invalidate its cached progress at once when they change.
+type runVersion struct {
+	term         *leader.Term
+	status       sheaf.RunStatus
+	generation   uint32
+	priority     int
+	paused       bool
+	dependencies int
+	backups      int
 }
 
-func standingOf(term *leader.Term, r *state.Run) standing {
-	return standing{term, r.Status, r.Generation, r.Priority(), r.Paused(), len(r.Waits), r.Backups}
+func newRunVersion(term *leader.Term, r *state.Run) runVersion {
+	return runVersion{term, r.Status, r.Generation, r.Priority(), r.Paused(), len(r.Waits), r.Backups}
 }
 
-// ask returns the cached progress of a run, or calculates it.
-func (t *told) ask(id sheaf.RunID, stands standing, find func() Progress) Progress {
-	began := time.Now()
+// get returns the cached progress of a run, or calculates it.
+func (t *progressCache) get(id sheaf.RunID, version runVersion, compute func() Progress) Progress {
+	start := time.Now()
 	t.mu.Lock()
 	a, ok := t.runs[id]
 	t.mu.Unlock()
-	if ok && a.stands == stands && began.Before(a.until) {
+	if ok && a.version == version && start.Before(a.expires) {
 		return a.Progress
 	}
-	p := find()
+	p := compute()
 	now := time.Now()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	took := now.Sub(began)
-	if took < dear {
+	elapsed := now.Sub(start)
+	if elapsed < minCostToCache {
 		delete(t.runs, id)
 		return p
 	}
-	if t.runs == nil || len(t.runs) >= maxTold {
-		t.runs = map[sheaf.RunID]answer{}
+	if t.runs == nil || len(t.runs) >= maxEntries {
+		t.runs = map[sheaf.RunID]progressEntry{}
 	}
-	t.runs[id] = answer{p, stands, now.Add(min(toldFor*took, longestTold))}
+	t.runs[id] = progressEntry{p, version, now.Add(min(ttlFactor*elapsed, maxTTL))}
 	return p
 }

@@ -14,7 +14,7 @@ import (
 // if there is no such reason. Only the leader knows it.
 func (s *Server) RegionRefused(region string) error {
 	if t := s.term.Load(); t != nil && t.Links != nil {
-		return t.Links.Refused(region)
+		return t.Links.Rejection(region)
 	}
 	return nil
 }
@@ -22,12 +22,12 @@ func (s *Server) RegionRefused(region string) error {
 // AcceptRegion accepts the present state of a region, so that this one takes its work again. The region must have asked
 // for it in this term.
 func (s *Server) AcceptRegion(ctx context.Context, region string) error {
-	var refusal *link.NotAccepted
-	if !errors.As(s.RegionRefused(region), &refusal) {
+	var rejection *link.NotAcceptedError
+	if !errors.As(s.RegionRefused(region), &rejection) {
 		return sheaf.Conflict.Errorf("region %q waits for no operator to accept its state", region).WithField("region").
 			WithHint("`agent region list` shows which regions do")
 	}
-	is := refusal.Home
+	is := rejection.Home
 	c := &fsm.AcceptRegion{Region: is.Region, Cluster: is.Cluster, Epoch: is.Epoch}
 	_, _, err := s.change(ctx, "", c)
 	if err == nil {

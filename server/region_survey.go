@@ -13,12 +13,12 @@ import (
 // SurveyInputs returns the digests of inputs for a trigger of the calling region, if this region would work for its runs.
 func (r regionService) SurveyInputs(ctx context.Context, req *wire.SurveyRequest) (*wire.SurveyReply, error) {
 	region, _ := federation.Caller(ctx)
-	reply, err := r.server.surveyFor(ctx, region, req)
+	reply, err := r.server.surveyForRegion(ctx, region, req)
 	return reply, rpc.Status(ctx, err)
 }
 
-func (s *Server) surveyFor(ctx context.Context, region string, req *wire.SurveyRequest) (*wire.SurveyReply, error) {
-	t, err := s.leads()
+func (s *Server) surveyForRegion(ctx context.Context, region string, req *wire.SurveyRequest) (*wire.SurveyReply, error) {
+	t, err := s.currentTerm()
 	if err != nil {
 		return nil, err
 	}

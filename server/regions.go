@@ -20,12 +20,12 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// regionsWait limits how long a change of shared rules waits until all regions have it. Together with the write it stays
+// replicationTimeout limits how long a change of shared rules waits until all regions have it. Together with the write it stays
 // below five seconds.
-const regionsWait = 3 * time.Second
+const replicationTimeout = 3 * time.Second
 
-// regions is the server's part in a federation.
-type regions struct {
+// federationState is the server's part in a federation.
+type federationState struct {
 	federation *federation.Federation // nil without one
 	peers      link.Federation        // the same; an untyped nil without one
 
@@ -41,8 +41,8 @@ func (s *Server) Federate(f *federation.Federation) {
 	wire.RegisterNodesServer(f, &relay.Region{Snapshot: s.store.Snapshot, Node: s.Node})
 }
 
-// outputsOf returns the connection to the outputs of another region.
-func (s *Server) outputsOf(region string) (wire.NodesClient, error) {
+// connectRegion returns the connection to the outputs of another region.
+func (s *Server) connectRegion(region string) (wire.NodesClient, error) {
 	if s.regions.federation == nil {
 		return nil, sheaf.Unavailable.Errorf("outputs lie in region %q, and this server belongs to no federation", region).
 			WithHint("add the federation block to its configuration again")
@@ -78,7 +78,7 @@ func (r regionService) FollowAccess(stream grpc.BidiStreamingServer[wire.AccessF
 // Register registers a region that runs partitions for this one.
 func (r regionService) Register(ctx context.Context, req *wire.RegisterRequest) (*wire.RegisterResponse, error) {
 	region, _ := federation.Caller(ctx)
-	hub, err := r.server.leading()
+	hub, err := r.server.currentHub()
 	if err != nil {
 		return nil, rpc.Status(ctx, err)
 	}
@@ -89,7 +89,7 @@ func (r regionService) Register(ctx context.Context, req *wire.RegisterRequest) 
 // Session carries the work of such a region until the stream or the term ends.
 func (r regionService) Session(st grpc.BidiStreamingServer[wire.FromClient, wire.FromServer]) error {
 	region, _ := federation.Caller(st.Context())
-	hub, err := r.server.leading()
+	hub, err := r.server.currentHub()
 	if err == nil {
 		err = hub.ServeRegion(st, region)
 	}
@@ -113,15 +113,15 @@ func (r regionService) CopyManifest(req *wire.CopyManifestRequest, st grpc.Serve
 // ListInputs lists inputs for a run of the calling region.
 func (r regionService) ListInputs(req *wire.ListInputsRequest, st grpc.ServerStreamingServer[wire.PutManifestRequest]) error {
 	region, _ := federation.Caller(st.Context())
-	t, err := r.server.leads()
+	t, err := r.server.currentTerm()
 	if err == nil {
 		err = t.Links.List(st.Context(), region, req, st.Send)
 	}
 	return rpc.Status(st.Context(), err)
 }
 
-// shareRules keeps the access rules of all regions the same, while this server leads its region.
-func (s *Server) shareRules(ctx context.Context, t *leader.Term) {
+// replicateACLs keeps the access rules of all regions the same, while this server leads its region.
+func (s *Server) replicateACLs(ctx context.Context, t *leader.Term) {
 	apply := func(ctx context.Context, c *fsm.FollowAccess) error {
 		_, err := t.Propose(ctx, c)
 		return err
@@ -158,15 +158,15 @@ func (s *Server) shareRules(ctx context.Context, t *leader.Term) {
 	}
 }
 
-// awaitRegions waits until all shared rules are in force in every region that can be reached, and returns the names of
+// awaitReplication waits until all shared rules are in force in every region that can be reached, and returns the names of
 // the regions that do not have them yet. It does nothing outside of the authoritative region.
-func (s *Server) awaitRegions(ctx context.Context) (behind []string) {
+func (s *Server) awaitReplication(ctx context.Context) (behind []string) {
 	p := s.regions.publisher.Load()
 	if p == nil {
 		return nil
 	}
 	index := s.store.Snapshot().Index()
-	late := time.NewTimer(regionsWait)
+	late := time.NewTimer(replicationTimeout)
 	defer late.Stop()
 	for {
 		applied, known := p.Changed(), s.regions.federation.Changed()

@@ -19,19 +19,19 @@ import (
 // region is a lone server in a federation. The authoritative region is eu, unless a test says otherwise.
 type region struct {
 	*host
-	t          *testing.T
-	name       string
-	dir        string
-	authority  string
-	open       bool // without ACLs
-	limit      *int // see server.Config.MaxLevel
-	with       []func(*server.Config)
-	federation *federation.Federation
-	leave      func()
+	t            *testing.T
+	name         string
+	dir          string
+	authority    string
+	aclsDisabled bool // without ACLs
+	limit        *int // see server.Config.MaxLevel
+	opts         []func(*server.Config)
+	federation   *federation.Federation
+	leave        func()
 }
 
-// join starts the server of a region that knows others.
-func join(t *testing.T, name string, others ...*region) *region {
+// startRegion starts the server of a region that knows others.
+func startRegion(t *testing.T, name string, others ...*region) *region {
 	t.Helper()
 	r := &region{t: t, name: name, dir: tempDir(t), authority: "eu"}
 	r.start(others...)
@@ -40,9 +40,9 @@ func join(t *testing.T, name string, others ...*region) *region {
 
 func (r *region) start(others ...*region) {
 	r.t.Helper()
-	r.host = startPrepared(r.t, nil, r.dir, "", func(s *server.Server) { r.enter(s, others...) }, func(c *server.Config) {
-		c.Region, c.ACL, c.MaxLevel = "global", !r.open, r.limit
-		for _, change := range r.with {
+	r.host = startPrepared(r.t, nil, r.dir, "", func(s *server.Server) { r.federate(s, others...) }, func(c *server.Config) {
+		c.Region, c.ACL, c.MaxLevel = "global", !r.aclsDisabled, r.limit
+		for _, change := range r.opts {
 			change(c)
 		}
 	})
@@ -51,8 +51,8 @@ func (r *region) start(others ...*region) {
 	}
 }
 
-// enter makes a server part of the federation.
-func (r *region) enter(s *server.Server, others ...*region) {
+// federate makes a server part of the federation.
+func (r *region) federate(s *server.Server, others ...*region) {
 	sockets, err := federation.Listen("127.0.0.1", 0)
 	if err != nil {
 		r.t.Fatal(err)
@@ -83,8 +83,8 @@ func (r *region) enter(s *server.Server, others ...*region) {
 	r.t.Cleanup(func() { r.leave() })
 }
 
-// end stops the server, and then its part in the federation, as an agent does.
-func (r *region) end() {
+// shutdown stops the server, and then its part in the federation, as an agent does.
+func (r *region) shutdown() {
 	r.t.Helper()
 	if err := r.stop(); err != nil {
 		r.t.Error(err)
@@ -117,7 +117,7 @@ func (r *region) awaitRules(want string) {
 	await(r.t, fmt.Sprintf("%s has %q", r.name, want), func() bool { return r.rules() == want })
 }
 
-func (r *region) follows() bool { return r.Snapshot().Authority() != "" }
+func (r *region) isFollower() bool { return r.Snapshot().Authority() != "" }
 
 func (r *region) policy(name, rules string) {
 	r.t.Helper()
@@ -136,41 +136,41 @@ func (r *region) namespace(name, description string) {
 // token creates a management token and returns its accessor.
 func (r *region) token(name string, global bool) string {
 	r.t.Helper()
-	made, _, _, err := r.CreateToken(r.t.Context(), sheaf.Token{Name: name, Type: sheaf.TokenManagement, Global: global}, 0)
+	token, _, _, err := r.CreateToken(r.t.Context(), sheaf.Token{Name: name, Type: sheaf.TokenManagement, Global: global}, 0)
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	return made.Accessor
+	return token.Accessor
 }
 
 const (
-	reads  = `node { policy = "read" }`
-	writes = `node { policy = "write" }`
+	readRules  = `node { policy = "read" }`
+	writeRules = `node { policy = "write" }`
 )
 
 // TestRunningClustersJoin: two clusters with their own first tokens and rules share them without losing any.
 func TestRunningClustersJoin(t *testing.T) {
-	eu := join(t, "eu")
+	eu := startRegion(t, "eu")
 	if _, _, err := eu.BootstrapACL(t.Context(), ""); err != nil {
 		t.Fatal(err)
 	}
-	eu.policy("same", reads)
-	eu.policy("there", reads)
+	eu.policy("same", readRules)
+	eu.policy("there", readRules)
 	eu.namespace("team", "the team")
 	us := &region{t: t, name: "us", dir: tempDir(t), authority: "eu"}
 	us.host = startHost(t, us.dir, "", func(c *server.Config) { c.Region, c.ACL = "global", true })
 	if _, _, err := us.BootstrapACL(t.Context(), ""); err != nil {
 		t.Fatal(err)
 	}
-	us.policy("here", reads)
-	us.policy("same", reads)
+	us.policy("here", readRules)
+	us.policy("same", readRules)
 	us.namespace("team", "")
 	us.token("local", false)
 	us.stop()
 	us.start(eu)
-	us.awaitRules("here=" + reads + " same=" + reads + " there=" + reads + " team local the first token")
-	if !us.follows() || us.Snapshot().Policy("here").From != "" {
-		t.Errorf("us follows: %v, and has %+v", us.follows(), us.Snapshot().Policy("here"))
+	us.awaitRules("here=" + readRules + " same=" + readRules + " there=" + readRules + " team local the first token")
+	if !us.isFollower() || us.Snapshot().Policy("here").From != "" {
+		t.Errorf("us follows: %v, and has %+v", us.isFollower(), us.Snapshot().Policy("here"))
 	}
 
 	// A global token is everywhere when it is there, and a local one nowhere else.
@@ -179,12 +179,12 @@ func TestRunningClustersJoin(t *testing.T) {
 		t.Errorf("%v; the token is not in us yet", err)
 	}
 	eu.token("of eu", false)
-	eu.policy("same", writes)
-	await(t, "us has the new rules", func() bool { return us.Snapshot().Policy("same").Rules == writes })
+	eu.policy("same", writeRules)
+	await(t, "us has the new rules", func() bool { return us.Snapshot().Policy("same").Rules == writeRules })
 	if strings.Contains(us.rules(), "of eu") {
 		t.Errorf("us has a local token of eu: %s", us.rules())
 	}
-	if _, err := us.PutPolicy(t.Context(), sheaf.Policy{Name: "x", Rules: reads}); sheaf.ClassOf(err) != sheaf.Conflict {
+	if _, err := us.PutPolicy(t.Context(), sheaf.Policy{Name: "x", Rules: readRules}); sheaf.ClassOf(err) != sheaf.Conflict {
 		t.Errorf("us writes a policy: %v", err)
 	}
 	us.token("local too", false)
@@ -194,8 +194,8 @@ func TestRunningClustersJoin(t *testing.T) {
 	await(t, "us has no such token", func() bool { return us.Snapshot().Token(global.Accessor) == nil })
 
 	// A region that was away, with another leader's term, catches up and copies only what has changed.
-	was := us.Snapshot().Policy("same").Modified
-	us.end()
+	previous := us.Snapshot().Policy("same").Modified
+	us.shutdown()
 	if _, err := eu.DeletePolicy(t.Context(), "there"); err != nil {
 		t.Fatal(err)
 	}
@@ -205,57 +205,57 @@ func TestRunningClustersJoin(t *testing.T) {
 	}
 	us.start(eu)
 	await(t, "us has caught up", func() bool { return strings.Contains(us.rules(), "missed") && !strings.Contains(us.rules(), "there") })
-	if is := us.Snapshot().Policy("same").Modified; is != was {
-		t.Errorf("an unchanged policy was copied again, at %d after %d", is, was)
+	if is := us.Snapshot().Policy("same").Modified; is != previous {
+		t.Errorf("an unchanged policy was copied again, at %d after %d", is, previous)
 	}
 
 	// Without a federation, the region keeps what it has, and writes its own rules.
-	us.end()
+	us.shutdown()
 	had := us.rules()
 	us.host = startHost(t, us.dir, "", func(c *server.Config) { c.Region, c.ACL = "global", true })
-	await(t, "us is on its own", func() bool { return !us.follows() })
+	await(t, "us is on its own", func() bool { return !us.isFollower() })
 	if us.rules() != had {
 		t.Errorf("us has %s, and had %s", us.rules(), had)
 	}
-	us.policy("same", reads)
+	us.policy("same", readRules)
 }
 
 // TestRegionsWithoutACLs: a region that checks tokens does not take rights from one where anybody may write them. The
 // other way round, it does no harm.
 func TestRegionsWithoutACLs(t *testing.T) {
-	eu := &region{t: t, name: "eu", dir: tempDir(t), authority: "eu", open: true}
+	eu := &region{t: t, name: "eu", dir: tempDir(t), authority: "eu", aclsDisabled: true}
 	eu.start()
-	eu.policy("p", reads)
-	us := join(t, "us", eu)
+	eu.policy("p", readRules)
+	us := startRegion(t, "us", eu)
 	await(t, "us refuses", func() bool { return strings.Contains(fmt.Sprint(us.RulesProblem().Err), "has ACLs disabled") })
-	if us.follows() || us.rules() != "" {
-		t.Errorf("us follows: %v, and has %s", us.follows(), us.rules())
+	if us.isFollower() || us.rules() != "" {
+		t.Errorf("us follows: %v, and has %s", us.isFollower(), us.rules())
 	}
-	ap := &region{t: t, name: "ap", dir: tempDir(t), authority: "eu", open: true}
+	ap := &region{t: t, name: "ap", dir: tempDir(t), authority: "eu", aclsDisabled: true}
 	ap.start(eu)
-	ap.awaitRules("p=" + reads)
+	ap.awaitRules("p=" + readRules)
 }
 
 // TestRegionOfAnEarlierLevel: a region that still has servers of the first release writes its own rules, and follows
 // once it is upgraded.
 func TestRegionOfAnEarlierLevel(t *testing.T) {
-	eu := join(t, "eu")
-	eu.policy("p", reads)
+	eu := startRegion(t, "eu")
+	eu.policy("p", readRules)
 	first := level.First
 	us := &region{t: t, name: "us", dir: tempDir(t), authority: "eu", limit: &first}
 	us.start(eu)
 	await(t, "us waits", func() bool { return strings.Contains(fmt.Sprint(us.RulesProblem().Err), "it is at level 0") })
-	us.policy("own", reads)
-	us.end()
+	us.policy("own", readRules)
+	us.shutdown()
 	us.limit = nil
 	us.start(eu)
-	us.awaitRules("own=" + reads + " p=" + reads)
+	us.awaitRules("own=" + readRules + " p=" + readRules)
 }
 
 // TestRunOfAbsentRegions: a run that names an unknown region is refused. One that names a region of an earlier level waits
 // for it, and says so.
 func TestRunOfAbsentRegions(t *testing.T) {
-	eu := join(t, "eu")
+	eu := startRegion(t, "eu")
 	first := level.First
 	us := &region{t: t, name: "us", dir: tempDir(t), authority: "eu", limit: &first}
 	us.start(eu)
@@ -265,27 +265,27 @@ func TestRunOfAbsentRegions(t *testing.T) {
 			j.Multiregion = &sheaf.Multiregion{Regions: []sheaf.RegionCount{{Name: name, Count: 2}}, Unreachable: sheaf.UnreachableWait}
 		})
 	}
-	var wrong *sheaf.Error
-	if _, err := eu.Submit(t.Context(), "typo", in("usa")); !errors.As(err, &wrong) || wrong.Class != sheaf.Invalid ||
-		!strings.Contains(wrong.Msg, `"usa"`) || wrong.Hint != "known: eu, us" {
+	var apiErr *sheaf.Error
+	if _, err := eu.Submit(t.Context(), "typo", in("usa")); !errors.As(err, &apiErr) || apiErr.Class != sheaf.Invalid ||
+		!strings.Contains(apiErr.Msg, `"usa"`) || apiErr.Hint != "known: eu, us" {
 		t.Errorf("a run in an unknown region: %+v", err)
 	}
 	eu.submit(t, "early", in("us"))
-	eu.explains(t, "early", "region us has not taken part in runs of this region yet")
+	eu.checkExplanation(t, "early", "region us has not taken part in runs of this region yet")
 	if e, _ := eu.Explain("early", -1); len(e.Summary) != 1 {
 		t.Errorf("it gives more reasons: %q", e.Summary)
 	}
 }
 
-// TestDifferencesRefuseToJoin: a region keeps its own rules until nothing differs.
-func TestDifferencesRefuseToJoin(t *testing.T) {
-	eu := join(t, "eu")
-	eu.policy("team", reads)
-	eu.policy("anonymous", reads)
+// TestDifferencesBlockReplication: a region keeps its own rules until nothing differs.
+func TestDifferencesBlockReplication(t *testing.T) {
+	eu := startRegion(t, "eu")
+	eu.policy("team", readRules)
+	eu.policy("anonymous", readRules)
 	eu.namespace("lab", "physics")
 	us := &region{t: t, name: "us", dir: tempDir(t), authority: "eu"}
 	us.host = startHost(t, us.dir, "", func(c *server.Config) { c.Region = "global" })
-	us.policy("team", writes)
+	us.policy("team", writeRules)
 	us.namespace("lab", "chemistry")
 	us.stop()
 	us.start(eu)
@@ -296,16 +296,16 @@ func TestDifferencesRefuseToJoin(t *testing.T) {
 		return list
 	}
 	await(t, "us lists the differences", func() bool { return slices.Equal(names(), []string{"anonymous", "team", "lab"}) })
-	if us.follows() || us.rules() != "team="+writes+" lab" {
-		t.Errorf("us follows: %v, and has %s", us.follows(), us.rules())
+	if us.isFollower() || us.rules() != "team="+writeRules+" lab" {
+		t.Errorf("us follows: %v, and has %s", us.isFollower(), us.rules())
 	}
-	us.policy("team", reads) // its own writes go on
-	us.policy("anonymous", reads)
+	us.policy("team", readRules) // its own writes go on
+	us.policy("anonymous", readRules)
 	if _, err := eu.DeleteNamespace(t.Context(), "lab"); err != nil {
 		t.Fatal(err)
 	}
-	await(t, "us follows", us.follows)
-	us.awaitRules("anonymous=" + reads + " team=" + reads + " lab")
+	await(t, "us follows", us.isFollower)
+	us.awaitRules("anonymous=" + readRules + " team=" + readRules + " lab")
 	if p := us.RulesProblem(); p.Err != nil || len(p.Differences) > 0 {
 		await(t, "the problem is over", func() bool { return us.RulesProblem().Err == nil })
 	}
@@ -314,11 +314,11 @@ func TestDifferencesRefuseToJoin(t *testing.T) {
 // TestRestoredAuthority: after an older snapshot is restored in the authoritative region, others have what it has, but
 // no token that was deleted.
 func TestRestoredAuthority(t *testing.T) {
-	eu := join(t, "eu")
+	eu := startRegion(t, "eu")
 	revoked := eu.token("revoked", true)
-	eu.policy("old", reads)
-	us := join(t, "us", eu)
-	us.awaitRules("old=" + reads + " revoked")
+	eu.policy("old", readRules)
+	us := startRegion(t, "us", eu)
+	us.awaitRules("old=" + readRules + " revoked")
 	var saved bytes.Buffer
 	if err := eu.SaveSnapshot(t.Context(), &saved); err != nil {
 		t.Fatal(err)
@@ -326,17 +326,17 @@ func TestRestoredAuthority(t *testing.T) {
 	if _, err := eu.DeleteToken(t.Context(), revoked); err != nil {
 		t.Fatal(err)
 	}
-	eu.policy("new", reads)
-	eu.policy("old", writes)
+	eu.policy("new", readRules)
+	eu.policy("old", writeRules)
 	eu.namespace("busy", "")
-	us.awaitRules("new=" + reads + " old=" + writes + " busy")
+	us.awaitRules("new=" + readRules + " old=" + writeRules + " busy")
 	if _, err := us.Submit(t.Context(), "r", job(count(1), func(j *sheaf.Job) { j.Namespace = "busy" })); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := eu.RestoreSnapshot(t.Context(), &saved, false); err != nil {
 		t.Fatal(err)
 	}
-	us.awaitRules("old=" + reads + " busy")
+	us.awaitRules("old=" + readRules + " busy")
 	if n := us.Snapshot().Namespace("busy"); !n.Closed || us.Snapshot().Run("r").Status.Terminal() {
 		t.Errorf("the namespace of an unfinished run is %+v", n)
 	}
@@ -349,21 +349,21 @@ func TestRestoredAuthority(t *testing.T) {
 // TestAuthorityMoves: the region that becomes authoritative continues with the rules that it has copied. Others follow it
 // at once, also if it has changed them meanwhile. The former one compares them with its own first.
 func TestAuthorityMoves(t *testing.T) {
-	eu := join(t, "eu")
-	eu.policy("p", reads)
-	eu.policy("old", reads)
+	eu := startRegion(t, "eu")
+	eu.policy("p", readRules)
+	eu.policy("old", readRules)
 	global := eu.token("global", true)
-	us, ap := join(t, "us", eu), join(t, "ap", eu)
+	us, ap := startRegion(t, "us", eu), startRegion(t, "ap", eu)
 	for _, r := range []*region{us, ap} {
-		r.awaitRules("old=" + reads + " p=" + reads + " global")
+		r.awaitRules("old=" + readRules + " p=" + readRules + " global")
 	}
 	for _, r := range []*region{eu, us, ap} {
-		r.end()
+		r.shutdown()
 		r.authority = "us"
 	}
 	us.start()
-	await(t, "us writes its own rules", func() bool { return !us.follows() })
-	us.policy("p", writes)
+	await(t, "us writes its own rules", func() bool { return !us.isFollower() })
+	us.policy("p", writeRules)
 	if _, err := us.DeletePolicy(t.Context(), "old"); err != nil {
 		t.Fatal(err)
 	}
@@ -371,36 +371,36 @@ func TestAuthorityMoves(t *testing.T) {
 		t.Fatal(err)
 	}
 	ap.start(us)
-	ap.awaitRules("p=" + writes)
+	ap.awaitRules("p=" + writeRules)
 	eu.start(us)
 	await(t, "eu lists what differs", func() bool { return len(eu.RulesProblem().Differences) == 1 })
-	eu.policy("p", writes)
-	eu.awaitRules("old=" + reads + " p=" + writes)
-	us.policy("new", reads)
-	eu.awaitRules("new=" + reads + " old=" + reads + " p=" + writes)
+	eu.policy("p", writeRules)
+	eu.awaitRules("old=" + readRules + " p=" + writeRules)
+	us.policy("new", readRules)
+	eu.awaitRules("new=" + readRules + " old=" + readRules + " p=" + writeRules)
 }
 
 // TestRebuiltAuthority: if the authoritative region is lost, and a new cluster takes over its backup, the others go back to
 // the rules of the backup.
 func TestRebuiltAuthority(t *testing.T) {
-	eu := join(t, "eu")
-	eu.policy("p", reads)
-	us := join(t, "us", eu)
-	us.awaitRules("p=" + reads)
+	eu := startRegion(t, "eu")
+	eu.policy("p", readRules)
+	us := startRegion(t, "us", eu)
+	us.awaitRules("p=" + readRules)
 	var saved bytes.Buffer
 	if err := eu.SaveSnapshot(t.Context(), &saved); err != nil {
 		t.Fatal(err)
 	}
-	eu.policy("p", writes)
-	eu.policy("q", writes)
-	us.awaitRules("p=" + writes + " q=" + writes)
-	eu.end()
-	anew := join(t, "eu")
-	if _, err := anew.RestoreSnapshot(t.Context(), &saved, true); err != nil {
+	eu.policy("p", writeRules)
+	eu.policy("q", writeRules)
+	us.awaitRules("p=" + writeRules + " q=" + writeRules)
+	eu.shutdown()
+	replacement := startRegion(t, "eu")
+	if _, err := replacement.RestoreSnapshot(t.Context(), &saved, true); err != nil {
 		t.Fatal(err)
 	}
 	await(t, "us has lost the former eu", func() bool { return us.federation.Forget("eu") == nil })
-	us.end()
-	us.start(anew)
-	us.awaitRules("p=" + reads)
+	us.shutdown()
+	us.start(replacement)
+	us.awaitRules("p=" + readRules)
 }

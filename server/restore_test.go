@@ -17,7 +17,7 @@ import (
 func TestRestoreOfWrongSnapshot(t *testing.T) {
 	dir := tempDir(t)
 	h := startHost(t, dir, "")
-	f := newFake(t, h, "a", succeed).connect(nil)
+	f := newFakeClient(t, h, "a", succeed).connect(nil)
 	save := func() []byte {
 		var b bytes.Buffer
 		if err := h.SaveSnapshot(t.Context(), &b); err != nil {
@@ -30,21 +30,21 @@ func TestRestoreOfWrongSnapshot(t *testing.T) {
 		if _, err := h.RestoreSnapshot(t.Context(), bytes.NewReader(snapshot), false); err != nil {
 			t.Fatal(err)
 		}
-		<-f.gone
+		<-f.closed
 		await(t, "the server leads again", func() bool { return h.VerifyRead(t.Context()) == nil })
 		f.connect(&wire.Hello{Kept: []string{"r"}})
 	}
-	wrong := save()
+	apiErr := save()
 	h.submit(t, "r", job(count(3)))
 	h.awaitStatus(t, "r", sheaf.RunSucceeded)
 	right := save()
 
-	restore(wrong)
+	restore(apiErr)
 	f.await("it hears that the run is unknown", func() bool { _, told := f.ended["r"]; return told })
 	if f.ended["r"] {
 		t.Error("the node is told to delete results of a run that the restored snapshot does not know")
 	}
-	f.lacks = true
+	f.reportsMissing = true
 	restore(right)
 	h.awaitRun(t, "r", "all outputs count as lost", func(r *state.Run) bool { return r.Lost.Len() == 3 })
 	if _, err := h.Retry(t.Context(), "r", server.RetryLost, nil); err != nil {
@@ -56,11 +56,11 @@ func TestRestoreOfWrongSnapshot(t *testing.T) {
 			t.Errorf("partition %d is %+v, want its second attempt", p, row)
 		}
 	}
-	kept, err := filepath.Glob(filepath.Join(dir, "replaced", "*.snap"))
-	if err != nil || len(kept) != 2 {
-		t.Fatalf("of two restores %v are kept, %v", kept, err)
+	retained, err := filepath.Glob(filepath.Join(dir, "replaced", "*.snap"))
+	if err != nil || len(retained) != 2 {
+		t.Fatalf("of two restores %v are kept, %v", retained, err)
 	}
-	if got, err := server.Inspect(kept[0]); err != nil || got.State.Runs != 1 {
+	if got, err := server.Inspect(retained[0]); err != nil || got.State.Runs != 1 {
 		t.Errorf("the first replaced state has %d runs, %v", got.State.Runs, err)
 	}
 }

@@ -19,11 +19,11 @@ func (s *Server) RunRegions(snap *state.Snapshot, r *state.Run) []sheaf.RunRegio
 	if p := s.Progress(r.ID); p.Regions != nil {
 		return p.Regions
 	}
-	return regionsOf(s.term.Load(), snap, r, nil)
+	return describeRegions(s.term.Load(), snap, r, nil)
 }
 
-// regionsOf does the work of RunRegions. running lists the partitions that have started. t is nil on followers.
-func regionsOf(t *leader.Term, snap *state.Snapshot, r *state.Run, running sheaf.Ranges) []sheaf.RunRegion {
+// describeRegions does the work of RunRegions. running lists the partitions that have started. t is nil on followers.
+func describeRegions(t *leader.Term, snap *state.Snapshot, r *state.Run, running sheaf.Ranges) []sheaf.RunRegion {
 	if r.Spread == nil {
 		return nil
 	}
@@ -52,19 +52,19 @@ func (s *Server) SpansRegions() error {
 	if !s.Leads() || s.store.Snapshot().Level() >= level.Regions {
 		return nil
 	}
-	return s.tooLow("runs over several regions", level.Regions)
+	return s.levelError("runs over several regions", level.Regions)
 }
 
-// home returns the name of this region in its federation, or "".
-func (s *Server) home() string {
+// federationName returns the name of this region in its federation, or "".
+func (s *Server) federationName() string {
 	if s.regions.federation == nil {
 		return ""
 	}
 	return s.regions.federation.Name()
 }
 
-// knowsRegions refuses a new run with a region that nobody has heard of, since it would wait for that region for ever.
-func (s *Server) knowsRegions(id sheaf.RunID, m *sheaf.Multiregion) error {
+// checkRegionsKnown refuses a new run with a region that nobody has heard of, since it would wait for that region for ever.
+func (s *Server) checkRegionsKnown(id sheaf.RunID, m *sheaf.Multiregion) error {
 	snap := s.store.Snapshot()
 	if s.regions.federation == nil || !s.Leads() || snap.Run(id) != nil {
 		return nil

@@ -42,7 +42,7 @@ func (s *Server) Events() *events.Log { return s.events }
 // A leader has applied everything that it acknowledged, so it only has to verify that it
 // still leads.
 func (s *Server) VerifyRead(ctx context.Context) error {
-	if _, err := s.leads(); err != nil {
+	if _, err := s.currentTerm(); err != nil {
 		return err
 	}
 	return s.node.VerifyLeader(ctx)
@@ -56,14 +56,14 @@ func (s *Server) VerifyStale(ctx context.Context) error { return s.node.AwaitCat
 func (s *Server) Members() []Member {
 	leader, _ := s.node.Leader()
 	var list []Member
-	at := map[string]int{}
+	index := map[string]int{}
 	for _, p := range s.node.Peers() {
-		at[p.ID] = len(list)
+		index[p.ID] = len(list)
 		list = append(list, Member{ID: p.ID, Address: p.Address, Voter: p.Voter, Leader: p.Address == leader, Alive: p.ID == s.config.ID})
 	}
 	if s.config.Gossip != nil {
 		for _, m := range s.config.Gossip.Servers() {
-			i, ok := at[m.Server]
+			i, ok := index[m.Server]
 			if !ok {
 				i = len(list)
 				list = append(list, Member{ID: m.Server, Address: m.Address})
@@ -87,7 +87,7 @@ func (s *Server) change(ctx context.Context, id sheaf.RunID, body fsm.Body) (fsm
 func (s *Server) changeWith(
 	ctx context.Context, id sheaf.RunID, apply func(context.Context, *leader.Term) (fsm.Reply, error),
 ) (fsm.Reply, Submitted, error) {
-	t, err := s.leads()
+	t, err := s.currentTerm()
 	if err != nil {
 		return fsm.Reply{}, Submitted{}, err
 	}
@@ -111,7 +111,7 @@ func (s *Server) Submit(ctx context.Context, id sheaf.RunID, job sheaf.Job) (Sub
 }
 
 // SubmitWith is Submit with options.
-func (s *Server) SubmitWith(ctx context.Context, id sheaf.RunID, job sheaf.Job, with SubmitOptions) (Submitted, error) {
+func (s *Server) SubmitWith(ctx context.Context, id sheaf.RunID, job sheaf.Job, opts SubmitOptions) (Submitted, error) {
 	if err := sheaf.CheckName("run", string(id)); err != nil {
 		return Submitted{}, err
 	}
@@ -119,32 +119,32 @@ func (s *Server) SubmitWith(ctx context.Context, id sheaf.RunID, job sheaf.Job, 
 		if err := s.SpansRegions(); err != nil { // earlier versions would ignore the block
 			return Submitted{}, err
 		}
-		if err := s.knowsRegions(id, job.Multiregion); err != nil {
+		if err := s.checkRegionsKnown(id, job.Multiregion); err != nil {
 			return Submitted{}, err
 		}
 	}
-	if err := s.mayNotify(&job); err != nil {
+	if err := s.checkReceivers(&job); err != nil {
 		return Submitted{}, err
 	}
 	b, err := json.Marshal(job)
 	if err != nil {
 		return Submitted{}, fmt.Errorf("encode the job: %w", err)
 	}
-	c := &fsm.RegisterJob{Run: string(id), JobJson: b, Held: with.Paused, Rerun: with.Rerun}
+	c := &fsm.RegisterJob{Run: string(id), JobJson: b, Held: opts.Paused, Rerun: opts.Rerun}
 	if job.Multiregion != nil {
-		c.Home = s.home()
+		c.Home = s.federationName()
 	}
 	reply, done, err := s.change(ctx, id, c)
 	done.Created = err == nil && !reply.Existing
-	if err == nil && with.Rows != nil {
-		err = s.storeRows(ctx, id, with.Rows)
+	if err == nil && opts.Rows != nil {
+		err = s.storeRows(ctx, id, opts.Rows)
 	}
 	return done, err
 }
 
 // Grant returns a token that allows a node to read the result of a run, for a preview. Only the leader issues it.
 func (s *Server) Grant(node sheaf.NodeID, run sheaf.RunID) ([]byte, error) {
-	t, err := s.leads()
+	t, err := s.currentTerm()
 	if err != nil {
 		return nil, err
 	}
@@ -236,7 +236,7 @@ func (s *Server) Delete(ctx context.Context, id sheaf.RunID) (uint64, error) {
 // close it.
 func (s *Server) Node(id sheaf.NodeID) (wire.NodesClient, error) {
 	if region, ok := sheaf.RegionOfNode(id); ok {
-		return s.outputsOf(region)
+		return s.connectRegion(region)
 	}
 	n := s.store.Snapshot().Node(id)
 	if n == nil {
@@ -256,7 +256,7 @@ func (s *Server) Evaluations() []sheaf.Evaluation {
 
 // Reader returns a node that can read all inputs of a job. Only the leader knows one.
 func (s *Server) Reader(job *sheaf.Job) (sheaf.NodeID, error) {
-	t, err := s.leads()
+	t, err := s.currentTerm()
 	if err != nil {
 		return "", err
 	}

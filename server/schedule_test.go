@@ -12,7 +12,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-func never(work) sheaf.Outcome { return 0 }
+func never(execution) sheaf.Outcome { return 0 }
 
 func (h *host) adjust(t *testing.T, id sheaf.RunID, c server.RunChange) {
 	t.Helper()
@@ -21,64 +21,64 @@ func (h *host) adjust(t *testing.T, id sheaf.RunID, c server.RunChange) {
 	}
 }
 
-// explains fails unless a run's explanation contains a text.
-func (h *host) explains(t *testing.T, id sheaf.RunID, what string) {
+// checkExplanation fails unless a run's explanation contains a text.
+func (h *host) checkExplanation(t *testing.T, id sheaf.RunID, name string) {
 	t.Helper()
 	e, err := h.Explain(id, -1)
-	if err != nil || !strings.Contains(strings.Join(e.Summary, "\n"), what) {
-		t.Errorf("the explanation of %s does not say %q: %+v, %v", id, what, e, err)
+	if err != nil || !strings.Contains(strings.Join(e.Summary, "\n"), name) {
+		t.Errorf("the explanation of %s does not say %q: %+v, %v", id, name, e, err)
 	}
 }
 
-func is[T any](v T) *T { return &v }
+func ptr[T any](v T) *T { return &v }
 
-// TestHoldTakesBackWhatHasNotBegun: running executions continue, queued ones come back from the node, and nothing more
+// TestHoldRetractsQueuedWork: running executions continue, queued ones come back from the node, and nothing more
 // is placed before the release.
-func TestHoldTakesBackWhatHasNotBegun(t *testing.T) {
+func TestHoldRetractsQueuedWork(t *testing.T) {
 	h := startHost(t, "", "")
-	f := newFake(t, h, "a", never)
-	f.queues = func(w work) bool { return w.partition >= 4 }
+	f := newFakeClient(t, h, "a", never)
+	f.isQueued = func(w execution) bool { return w.partition >= 4 }
 	f.connect(nil)
 	h.submit(t, "r", job(count(1000)))
-	f.await("work", func() bool { return len(f.begun) > 10 })
-	h.adjust(t, "r", server.RunChange{Paused: is(true)})
+	f.await("work", func() bool { return len(f.assigned) > 10 })
+	h.adjust(t, "r", server.RunChange{Paused: ptr(true)})
 	r := h.awaitRun(t, "r", "what waits is back", func(r *state.Run) bool { return r.Counts().Assigned == 4 })
 	if c := r.Counts(); c.Pending != 996 || !r.Stub().Held {
 		t.Errorf("counts %+v, held %v", c, r.Stub().Held)
 	}
-	h.explains(t, "r", "it is held")
-	was := 0
-	f.await("", func() bool { was = len(f.begun); return true })
-	h.adjust(t, "r", server.RunChange{Paused: is(false)})
-	f.await("more work", func() bool { return len(f.begun) > was })
+	h.checkExplanation(t, "r", "it is held")
+	previous := 0
+	f.await("", func() bool { previous = len(f.assigned); return true })
+	h.adjust(t, "r", server.RunChange{Paused: ptr(false)})
+	f.await("more work", func() bool { return len(f.assigned) > previous })
 
 	got, err := h.SubmitWith(t.Context(), "s", job(), server.SubmitOptions{Paused: true})
 	if err != nil || !got.Run.Held {
 		t.Errorf("submitted held: %+v, %v", got, err)
 	}
-	h.explains(t, "s", "agent job release s")
-	h.adjust(t, "s", server.RunChange{Paused: is(false)})
-	f.await("the other", func() bool { return f.begun[work{run: "s", generation: 1, attempt: 1}] == 1 })
+	h.checkExplanation(t, "s", "agent job release s")
+	h.adjust(t, "s", server.RunChange{Paused: ptr(false)})
+	f.await("the other", func() bool { return f.assigned[execution{run: "s", generation: 1, attempt: 1}] == 1 })
 }
 
 // TestChangesReachClients: the clients that work on a run learn its new priority, and its evaluations use it.
 func TestChangesReachClients(t *testing.T) {
 	h := startHost(t, "", "")
-	f := newFake(t, h, "a", never).connect(nil)
+	f := newFakeClient(t, h, "a", never).connect(nil)
 	h.submit(t, "r", job(count(1000)))
-	f.await("work", func() bool { return len(f.begun) > 0 && f.specs["r"].Priority == 50 })
-	h.adjust(t, "r", server.RunChange{Priority: is(90)})
+	f.await("work", func() bool { return len(f.assigned) > 0 && f.specs["r"].Priority == 50 })
+	h.adjust(t, "r", server.RunChange{Priority: ptr(90)})
 	f.await("the newer priority", func() bool { return f.specs["r"].Priority == 90 })
 	if got := h.Snapshot().Run("r").Stub().Priority; got != 90 {
 		t.Errorf("the priority is %d", got)
 	}
-	for _, c := range []server.RunChange{{Priority: is(0)}, {Priority: is(101)}, {Parallelism: is(-1)},
-		{Parallelism: is(sheaf.MaxPartitions + 1)}} {
+	for _, c := range []server.RunChange{{Priority: ptr(0)}, {Priority: ptr(101)}, {Parallelism: ptr(-1)},
+		{Parallelism: ptr(sheaf.MaxPartitions + 1)}} {
 		if _, err := h.Change(t.Context(), "r", c); sheaf.ClassOf(err) != sheaf.Invalid {
 			t.Errorf("%+v is taken: %v", c, err)
 		}
 	}
-	if _, err := h.Change(t.Context(), "nope", server.RunChange{Priority: is(1)}); sheaf.ClassOf(err) != sheaf.NotFound {
+	if _, err := h.Change(t.Context(), "nope", server.RunChange{Priority: ptr(1)}); sheaf.ClassOf(err) != sheaf.NotFound {
 		t.Error(err)
 	}
 }
@@ -87,36 +87,36 @@ func TestChangesReachClients(t *testing.T) {
 // retried, and when the limit is lowered.
 func TestParallelismIsNeverExceeded(t *testing.T) {
 	h := startHost(t, "", "")
-	most := 0
-	decide := func(w work) sheaf.Outcome {
+	limit := 0
+	decide := func(w execution) sheaf.Outcome {
 		r := h.Snapshot().Run(w.run)
-		most = max(most, r.UnderWay())
+		limit = max(limit, r.UnderWay())
 		if w.partition%3 == 0 && w.attempt == 1 {
 			return sheaf.OutcomeFailed
 		}
 		return sheaf.OutcomeSucceeded
 	}
-	newFake(t, h, "a", decide).connect(nil)
+	newFakeClient(t, h, "a", decide).connect(nil)
 	h.submit(t, "r", job(count(60), func(j *sheaf.Job) { j.Parallelism = &sheaf.Parallelism{Constant: 3} }))
 	h.awaitStatus(t, "r", sheaf.RunSucceeded)
-	if most < 1 || most > 3 {
-		t.Errorf("%d were under way at once", most)
+	if limit < 1 || limit > 3 {
+		t.Errorf("%d were under way at once", limit)
 	}
-	b := newFake(t, h, "b", never)
-	b.queues = func(w work) bool { return w.partition > 0 }
+	b := newFakeClient(t, h, "b", never)
+	b.isQueued = func(w execution) bool { return w.partition > 0 }
 	b.connect(nil)
-	c := newFake(t, h, "c", never)
-	c.queues = b.queues
+	c := newFakeClient(t, h, "c", never)
+	c.isQueued = b.isQueued
 	c.connect(nil)
 	if _, err := h.SetEligible(t.Context(), "a", false); err != nil {
 		t.Fatal(err)
 	}
 	h.submit(t, "s", job(count(60), func(j *sheaf.Job) { j.Parallelism = &sheaf.Parallelism{Coefficient: 2.6} }))
 	h.awaitRun(t, "s", "five are under way, twice and a half of two nodes", func(r *state.Run) bool { return r.Counts().Assigned == 5 })
-	h.explains(t, "s", "its parallelism allows 5")
-	h.adjust(t, "s", server.RunChange{Parallelism: is(1)})
+	h.checkExplanation(t, "s", "its parallelism allows 5")
+	h.adjust(t, "s", server.RunChange{Parallelism: ptr(1)})
 	h.awaitRun(t, "s", "what has not begun is back", func(r *state.Run) bool { return r.Counts().Assigned == 1 })
-	h.adjust(t, "s", server.RunChange{Parallelism: is(0)})
+	h.adjust(t, "s", server.RunChange{Parallelism: ptr(0)})
 	h.awaitRun(t, "s", "there is no bound any more", func(r *state.Run) bool { return r.Counts().Assigned > 20 })
 }
 
@@ -127,18 +127,18 @@ func TestOpsRunsOnceOnEveryNode(t *testing.T) {
 	if _, err := h.Submit(t.Context(), "none", job(ops)); sheaf.ClassOf(err) != sheaf.Conflict {
 		t.Errorf("without a node: %v", err)
 	}
-	fakes := []*fake{newFake(t, h, "a", never).connect(nil), newFake(t, h, "b", succeed).connect(nil)}
+	fakes := []*fakeClient{newFakeClient(t, h, "a", never).connect(nil), newFakeClient(t, h, "b", succeed).connect(nil)}
 	h.submit(t, "r", job(ops))
 	for _, f := range fakes {
-		f.await("its one partition", func() bool { return len(f.begun) == 1 })
+		f.await("its one partition", func() bool { return len(f.assigned) == 1 })
 	}
-	late := newFake(t, h, "late", succeed).connect(nil)
+	late := newFakeClient(t, h, "late", succeed).connect(nil)
 	h.submit(t, "after", job(count(1), func(j *sheaf.Job) {
 		j.Constraints = []sheaf.Constraint{{Attribute: "${node.name}", Operator: "=", Value: "late"}}
 	}))
 	h.awaitStatus(t, "after", sheaf.RunSucceeded)
 	late.await("", func() bool {
-		for w := range late.begun {
+		for w := range late.assigned {
 			if w.run == "r" {
 				t.Errorf("a node that came later has %+v", w)
 			}
@@ -146,7 +146,7 @@ func TestOpsRunsOnceOnEveryNode(t *testing.T) {
 		return true
 	})
 	fakes[0].await("", func() bool {
-		for w := range fakes[0].begun {
+		for w := range fakes[0].assigned {
 			if w.partition != 0 {
 				t.Errorf("the first node by ID has %+v", w)
 			}
@@ -160,11 +160,11 @@ func TestOpsRunsOnceOnEveryNode(t *testing.T) {
 func TestAfterWaitsForSuccess(t *testing.T) {
 	h := startHost(t, "", "")
 	go1 := make(chan struct{})
-	f := newFake(t, h, "a", func(w work) sheaf.Outcome {
+	f := newFakeClient(t, h, "a", func(w execution) sheaf.Outcome {
 		if w.run == "first" {
 			select {
 			case <-go1:
-			case <-time.After(patience):
+			case <-time.After(waitTimeout):
 			}
 		}
 		if w.run == "bad" {
@@ -176,7 +176,7 @@ func TestAfterWaitsForSuccess(t *testing.T) {
 	after := func(names ...string) func(*sheaf.Job) { return func(j *sheaf.Job) { j.After = names } }
 	h.submit(t, "first", job(func(j *sheaf.Job) { j.Name = "one" }))
 	h.submit(t, "second", job(after("one")))
-	h.explains(t, "second", "first (")
+	h.checkExplanation(t, "second", "first (")
 	if c := h.Snapshot().Run("second").Counts(); c.Pending != 1 {
 		t.Errorf("it has begun: %+v", c)
 	}
@@ -198,13 +198,13 @@ func TestAfterWaitsForSuccess(t *testing.T) {
 // have their maximum share of the million. The tests of client/execution cover the order in which a node starts them.
 func TestSmallBehindLarge(t *testing.T) {
 	h := startHost(t, "", "")
-	f := newFake(t, h, "a", never).connect(nil)
+	f := newFakeClient(t, h, "a", never).connect(nil)
 	h.submit(t, "million", job(count(1_000_000)))
-	f.await("its share", func() bool { return len(f.begun) >= 20 })
+	f.await("its share", func() bool { return len(f.assigned) >= 20 })
 	h.submit(t, "ten", job(count(10)))
 	f.await("the ten", func() bool {
 		n := 0
-		for w := range f.begun {
+		for w := range f.assigned {
 			if w.run == "ten" {
 				n++
 			}
@@ -213,13 +213,13 @@ func TestSmallBehindLarge(t *testing.T) {
 	})
 }
 
-// TestPendingRunsSayWhy: the explanation has the number of nodes for each reason.
-func TestPendingRunsSayWhy(t *testing.T) {
+// TestPendingRunsAreExplained: the explanation has the number of nodes for each reason.
+func TestPendingRunsAreExplained(t *testing.T) {
 	h := startHost(t, "", "")
 	h.submit(t, "r", job())
-	h.explains(t, "r", "there is no node yet")
+	h.checkExplanation(t, "r", "there is no node yet")
 	for i := range 3 {
-		newFake(t, h, fmt.Sprint("n", i), succeed).connect(nil)
+		newFakeClient(t, h, fmt.Sprint("n", i), succeed).connect(nil)
 	}
 	for id, c := range map[sheaf.RunID]struct {
 		job  func(*sheaf.Job)
@@ -238,22 +238,22 @@ func TestPendingRunsSayWhy(t *testing.T) {
 		}, "3 nodes: cannot read s3://"},
 	} {
 		h.submit(t, id, job(c.job))
-		h.explains(t, id, c.says)
+		h.checkExplanation(t, id, c.says)
 	}
 	h.submit(t, "slow", job(func(j *sheaf.Job) {
 		j.Retry.Delay, j.Retry.MaxDelay = sheaf.Duration(time.Hour), sheaf.Duration(time.Hour)
 	}))
 	h.awaitStatus(t, "slow", sheaf.RunSucceeded)
-	f := newFake(t, h, "z", func(work) sheaf.Outcome { return sheaf.OutcomeFailed })
+	f := newFakeClient(t, h, "z", func(execution) sheaf.Outcome { return sheaf.OutcomeFailed })
 	f.connect(nil)
 	h.submit(t, "later", job(func(j *sheaf.Job) {
 		j.Retry.Delay, j.Retry.MaxDelay = sheaf.Duration(time.Hour), sheaf.Duration(time.Hour)
 		j.Constraints = []sheaf.Constraint{{Attribute: "${node.id}", Operator: "=", Value: "z"}}
 	}))
 	h.awaitRun(t, "later", "a failure", func(r *state.Run) bool { return r.Row(0).Failures == 1 })
-	h.explains(t, "later", "before it is tried again")
+	h.checkExplanation(t, "later", "before it is tried again")
 	found := false
-	for deadline := time.Now().Add(patience); !found && time.Now().Before(deadline); {
+	for deadline := time.Now().Add(waitTimeout); !found && time.Now().Before(deadline); {
 		for _, e := range h.Evaluations() {
 			found = found || e.Run == "later" && e.Status == sheaf.EvaluationWaiting && e.Due != nil
 		}
@@ -263,11 +263,11 @@ func TestPendingRunsSayWhy(t *testing.T) {
 	}
 }
 
-// TestPausesAreExplained: a run that waits because a web server asked for fewer requests must not look stuck.
-func TestPausesAreExplained(t *testing.T) {
+// TestThrottlingIsExplained: a run that waits because a web server asked for fewer requests must not look stuck.
+func TestThrottlingIsExplained(t *testing.T) {
 	h := startHost(t, "", "")
-	f := newFake(t, h, "a", never)
-	f.pauses = []*wire.Pause{{Host: "data.example.org", WaitMs: 600_000, Reason: "429 Too Many Requests"}}
+	f := newFakeClient(t, h, "a", never)
+	f.throttles = []*wire.Pause{{Host: "data.example.org", WaitMs: 600_000, Reason: "429 Too Many Requests"}}
 	f.connect(nil)
 	reads := func(source string) func(*sheaf.Job) {
 		return func(j *sheaf.Job) { j.Inputs = []sheaf.Input{{Name: "in", Source: source, Mount: "/in"}} }
@@ -276,7 +276,7 @@ func TestPausesAreExplained(t *testing.T) {
 	h.submit(t, "near", job(reads("file:///srv")))
 	f.await("both are at the node, and its pulse came", func() bool {
 		e, err := h.Explain("far", -1)
-		return err == nil && len(f.begun) == 2 &&
+		return err == nil && len(f.assigned) == 2 &&
 			strings.Contains(strings.Join(e.Summary, "\n"), `for data.example.org, which answered "429 Too Many Requests"`)
 	})
 	if e, err := h.Explain("near", -1); err != nil || strings.Contains(strings.Join(e.Summary, "\n"), "data.example.org") {

@@ -27,7 +27,7 @@ func (s *Server) PutSecret(ctx context.Context, namespace, name string, jobs []s
 			WithLimitf("1 to %d bytes", sheaf.MaxSecret).
 			WithHint("store large data where the task can fetch it, and only the credentials for it here")
 	}
-	if _, err := s.leads(); err != nil { // only the leader's key matters
+	if _, err := s.currentTerm(); err != nil { // only the leader's key matters
 		return sheaf.SecretStub{}, 0, err
 	}
 	keys, err := s.keys()
@@ -65,7 +65,7 @@ func (s *Server) writeSecret(ctx context.Context, c *fsm.WriteSecret) (sheaf.Sec
 // ResealSecrets seals all secrets with the newest key, unless they already are.
 // Once it has succeeded, only old snapshots and logs need the older keys.
 func (s *Server) ResealSecrets(ctx context.Context) (resealed int, err error) {
-	if _, err := s.leads(); err != nil {
+	if _, err := s.currentTerm(); err != nil {
 		return 0, err
 	}
 	keys, err := s.keys()

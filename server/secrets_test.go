@@ -18,13 +18,13 @@ import (
 )
 
 // withKeys configures the keys that *text lists at the time of each use.
-func withKeys(text *string) func(*server.Config) {
+func withKeys(content *string) func(*server.Config) {
 	return func(c *server.Config) {
-		c.Keys = func() (*seal.Keys, error) { return seal.Parse([]byte(*text)) }
+		c.Keys = func() (*seal.Keys, error) { return seal.Parse([]byte(*content)) }
 	}
 }
 
-func using(name string) func(*sheaf.Job) {
+func withSecret(name string) func(*sheaf.Job) {
 	return func(j *sheaf.Job) { j.Task.Secrets = []sheaf.TaskSecret{{Name: name, Env: "TOKEN"}} }
 }
 
@@ -33,27 +33,27 @@ func using(name string) func(*sheaf.Job) {
 func TestSecretsReachOnlyTheirNodes(t *testing.T) {
 	keys, dir := seal.NewKey(), tempDir(t)
 	h := startHost(t, dir, "", withKeys(&keys))
-	holds := newFake(t, h, "holds", func(work) sheaf.Outcome { return 0 }).connect(nil)
+	holds := newFakeClient(t, h, "holds", func(execution) sheaf.Outcome { return 0 }).connect(nil)
 	value := []byte("a value that must not lie open anywhere")
 	stub, _, err := h.PutSecret(t.Context(), "default", "token", []string{"te*"}, sheaf.NewSecret(value))
 	if err != nil || stub.Version == 0 {
 		t.Fatalf("put: %+v, %v", stub, err)
 	}
-	if _, err := h.Submit(t.Context(), "no", job(count(1), using("other"))); sheaf.ClassOf(err) != sheaf.NotFound {
+	if _, err := h.Submit(t.Context(), "no", job(count(1), withSecret("other"))); sheaf.ClassOf(err) != sheaf.NotFound {
 		t.Errorf("a job with a secret that is not there: %v", err)
 	}
-	h.submit(t, "r", job(count(1), using("token")))
-	holds.await("work", func() bool { return len(holds.begun) == 1 })
-	idle := newFake(t, h, "idle", succeed).connect(nil)
-	ask := func(run, node string, session uint64) (*wire.ReadSecretsResponse, error) {
+	h.submit(t, "r", job(count(1), withSecret("token")))
+	holds.await("work", func() bool { return len(holds.assigned) == 1 })
+	idle := newFakeClient(t, h, "idle", succeed).connect(nil)
+	request := func(run, node string, session uint64) (*wire.ReadSecretsResponse, error) {
 		return holds.servers.ReadSecrets(t.Context(), &wire.ReadSecretsRequest{Run: run, Node: node, Session: session})
 	}
-	got, err := ask("r", "holds", holds.session)
+	got, err := request("r", "holds", holds.session)
 	if err != nil || len(got.Secrets) != 1 || !bytes.Equal(got.Secrets[0].Value, value) || got.Secrets[0].Name != "token" ||
 		got.Secrets[0].Version != stub.Version {
 		t.Fatalf("the node that runs it gets %v, %v", got, err)
 	}
-	for what, refused := range map[string]struct {
+	for name, refused := range map[string]struct {
 		run, node string
 		session   uint64
 	}{
@@ -65,14 +65,15 @@ func TestSecretsReachOnlyTheirNodes(t *testing.T) {
 		"a run that was refused":  {"no", "holds", holds.session},
 		"nothing that has a name": {},
 	} {
-		if got, err := ask(refused.run, refused.node, refused.session); status.Code(err) != codes.Unavailable || len(got.GetSecrets()) > 0 {
-			t.Errorf("%s: %v, %v", what, got, err)
+		if got, err := request(refused.run, refused.node, refused.session); status.Code(err) != codes.Unavailable ||
+			len(got.GetSecrets()) > 0 {
+			t.Errorf("%s: %v, %v", name, got, err)
 		}
 	}
 	// Keys can change without a restart. After resealing, the old key is no longer needed.
 	old := keys
 	keys = seal.NewKey()
-	if _, err := ask("r", "holds", holds.session); status.Code(err) != codes.Unavailable ||
+	if _, err := request("r", "holds", holds.session); status.Code(err) != codes.Unavailable ||
 		!strings.Contains(err.Error(), "cannot open secret") {
 		t.Errorf("with another key: %v", err)
 	}
@@ -85,7 +86,7 @@ func TestSecretsReachOnlyTheirNodes(t *testing.T) {
 		t.Errorf("resealed %d, %v", n, err)
 	}
 	keys = only
-	if got, err := ask("r", "holds", holds.session); err != nil || !bytes.Equal(got.Secrets[0].Value, value) ||
+	if got, err := request("r", "holds", holds.session); err != nil || !bytes.Equal(got.Secrets[0].Value, value) ||
 		got.Secrets[0].Version != stub.Version {
 		t.Errorf("after resealing: %v, %v", got, err)
 	}
@@ -96,7 +97,7 @@ func TestSecretsReachOnlyTheirNodes(t *testing.T) {
 	if _, _, err := h.GrantSecret(t.Context(), "default", "token", []string{"others"}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := ask("r", "holds", holds.session); status.Code(err) != codes.NotFound {
+	if _, err := request("r", "holds", holds.session); status.Code(err) != codes.NotFound {
 		t.Errorf("after the grant was withdrawn: %v", err)
 	}
 	if err := h.stop(); err != nil {
@@ -122,31 +123,31 @@ func TestSecretsReachOnlyTheirNodes(t *testing.T) {
 func TestSecretsAreBounded(t *testing.T) {
 	keys := seal.NewKey()
 	h := startHost(t, "", "", withKeys(&keys))
-	most := make([]byte, sheaf.MaxSecret)
+	limit := make([]byte, sheaf.MaxSecret)
 	grants := make([]string, sheaf.MaxSecretGrants)
 	for i := range grants {
 		grants[i] = strings.Repeat("x", sheaf.MaxNameLen)
 	}
 	name := strings.Repeat("n", sheaf.MaxNameLen)
-	if _, _, err := h.PutSecret(t.Context(), name, name, grants, sheaf.NewSecret(most)); err != nil {
+	if _, _, err := h.PutSecret(t.Context(), name, name, grants, sheaf.NewSecret(limit)); err != nil {
 		t.Errorf("the largest secret: %v", err)
 	}
-	for what, err := range map[string]error{
-		"a byte more":  second(h.PutSecret(t.Context(), "default", "x", nil, sheaf.NewSecret(append(most, 0)))),
-		"no byte":      second(h.PutSecret(t.Context(), "default", "x", nil, sheaf.Secret{})),
-		"a grant more": second(h.PutSecret(t.Context(), "default", "x", append(grants, "y"), sheaf.NewSecret(most))),
-		"a bad grant":  second(h.PutSecret(t.Context(), "default", "x", []string{"[a"}, sheaf.NewSecret(most))),
-		"a bad name":   second(h.PutSecret(t.Context(), "default", "../x", nil, sheaf.NewSecret(most))),
+	for name, err := range map[string]error{
+		"a byte more":  thirdResult(h.PutSecret(t.Context(), "default", "x", nil, sheaf.NewSecret(append(limit, 0)))),
+		"no byte":      thirdResult(h.PutSecret(t.Context(), "default", "x", nil, sheaf.Secret{})),
+		"a grant more": thirdResult(h.PutSecret(t.Context(), "default", "x", append(grants, "y"), sheaf.NewSecret(limit))),
+		"a bad grant":  thirdResult(h.PutSecret(t.Context(), "default", "x", []string{"[a"}, sheaf.NewSecret(limit))),
+		"a bad name":   thirdResult(h.PutSecret(t.Context(), "default", "../x", nil, sheaf.NewSecret(limit))),
 	} {
 		if sheaf.ClassOf(err) != sheaf.Invalid {
-			t.Errorf("%s: %v", what, err)
+			t.Errorf("%s: %v", name, err)
 		}
 	}
 	keyless := startHost(t, "", "")
-	if _, _, err := keyless.PutSecret(t.Context(), "default", "x", nil, sheaf.NewSecret(most)); sheaf.ClassOf(err) != sheaf.Unavailable ||
+	if _, _, err := keyless.PutSecret(t.Context(), "default", "x", nil, sheaf.NewSecret(limit)); sheaf.ClassOf(err) != sheaf.Unavailable ||
 		!strings.Contains(err.Error(), "no key for secrets") {
 		t.Errorf("without a key: %v", err)
 	}
 }
 
-func second[A, B any](_ A, _ B, err error) error { return err }
+func thirdResult[A, B any](_ A, _ B, err error) error { return err }

@@ -79,47 +79,47 @@ type Retention struct {
 
 // Defaults of Retention.
 const (
-	keepRuns  = 1000
-	keepFor   = 7 * 24 * time.Hour
-	keepLeast = time.Minute
-	// outputsGrace is long enough for a machine to restart.
-	outputsGrace = 5 * time.Minute
+	defaultMaxRuns = 1000
+	defaultMaxAge  = 7 * 24 * time.Hour
+	defaultMinAge  = time.Minute
+	// defaultOutputsGrace is long enough for a machine to restart.
+	defaultOutputsGrace = 5 * time.Minute
 )
 
-func (h *Heartbeat) fill() {
-	for field, usual := range map[*time.Duration]time.Duration{&h.Lease: liveness.Lease, &h.Grace: liveness.Grace,
-		&h.Outputs: outputsGrace} {
+func (h *Heartbeat) setDefaults() {
+	for field, fallback := range map[*time.Duration]time.Duration{&h.Lease: liveness.Lease, &h.Grace: liveness.Grace,
+		&h.Outputs: defaultOutputsGrace} {
 		if *field == 0 {
-			*field = usual
+			*field = fallback
 		}
 	}
 }
 
 // Server is a server of the region. Its methods may be called concurrently, also before Run.
 type Server struct {
-	config  Config
-	store   *state.Store
-	node    *consensus.Node
-	service *rpc.Service
-	events  *events.Log
-	timings *timings
-	asked   *asked
-	nodes   *rpc.Nodes
-	peers   *peers
-	told    told
+	config     Config
+	store      *state.Store
+	node       *consensus.Node
+	service    *rpc.Service
+	events     *events.Log
+	timings    *timings
+	requesters *requesters
+	nodes      *rpc.Nodes
+	peers      *peers
+	progress   progressCache
 
 	poster *notify.Poster
 
-	anchor  clock.Anchor
-	term    atomic.Pointer[leader.Term] // set while this server leads and accepts work
-	levels  *levels
-	regions regions
-	renamed chan struct{} // of size 1: the cluster's ID or the level in the log has changed
+	anchor          clock.Anchor
+	term            atomic.Pointer[leader.Term] // set while this server leads and accepts work
+	levels          *levelTracker
+	regions         federationState
+	identityChanged chan struct{} // of size 1: the cluster's ID or the level in the log has changed
 
 	restored atomic.Bool // an operator is restoring a snapshot; the next term begins with it
 
-	waiting atomic.Pointer[string] // why the server does not belong to a cluster yet
-	moved   string                 // the address at which the data directory was last used, if it differs
+	waitReason      atomic.Pointer[string] // why the server does not belong to a cluster yet
+	previousAddress string                 // the address at which the data directory was last used, if it differs
 
 	ready     chan struct{}
 	readyOnce sync.Once
@@ -131,26 +131,27 @@ func New(c Config) (*Server, error) {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
 	if c.Retention.Runs == 0 {
-		c.Retention.Runs = keepRuns
+		c.Retention.Runs = defaultMaxRuns
 	}
 	if c.Retention.Age == 0 {
-		c.Retention.Age = keepFor
+		c.Retention.Age = defaultMaxAge
 	}
 	if c.Retention.Least == 0 {
-		c.Retention.Least = keepLeast
+		c.Retention.Least = defaultMinAge
 	}
-	c.Heartbeat.fill()
+	c.Heartbeat.setDefaults()
 	if c.DataDir != "" && !filepath.IsAbs(c.DataDir) {
 		return nil, sheaf.Invalid.Errorf("data directory %q is not absolute", c.DataDir).WithField("data_dir").
 			WithHint("write an absolute path, such as /var/lib/sheaf")
 	}
 	s := &Server{config: c, nodes: rpc.NewNodes(c.Dialer), peers: newPeers(c.Dialer), events: events.New(), timings: newTimings(),
-		asked: newAsked(), poster: notify.NewPoster(c.Notify), renamed: make(chan struct{}, 1), ready: make(chan struct{})}
+		requesters: newRequesters(), poster: notify.NewPoster(c.Notify), identityChanged: make(chan struct{}, 1),
+		ready: make(chan struct{})}
 	own, err := ownLevel(c.MaxLevel)
 	if err != nil {
 		return nil, err
 	}
-	s.levels = newLevels(own)
+	s.levels = newLevelTracker(own)
 	identity := consensus.Identity{Server: c.ID, Region: c.Region}
 	var chunks state.ChunkStore = new(state.MemoryChunks)
 	if c.DataDir != "" {
@@ -167,28 +168,28 @@ func New(c Config) (*Server, error) {
 	s.store = state.New(chunks)
 	conf := consensus.Config{
 		Identity: identity, DataDir: c.DataDir, Temporary: c.Temporary, Address: c.Address, Listener: c.Raft,
-		Machine: newMachine(s), Logger: c.Logger, Election: c.Election, Lead: s.lead, Dial: c.Dialer.Raft,
+		Machine: newMachine(s), Logger: c.Logger, Election: c.Election, Lead: s.runTerm, Dial: c.Dialer.Raft,
 	}
 	if c.Expect != 1 || c.Gossip != nil && c.Gossip.Joins() {
 		if c.Gossip == nil {
 			return nil, errors.New("server: servers find each other by gossip, and there is none")
 		}
-		conf.Founders = s.founders
+		conf.Founders = s.awaitBootstrapPeers
 	}
 	if c.Gossip != nil {
-		conf.Members, conf.Stats, conf.Unfit, conf.Autopilot = s.members, s.stats, s.unfit, func() sheaf.Autopilot {
+		conf.Members, conf.Stats, conf.Unfit, conf.Autopilot = s.gossipMembers, s.peerStats, s.joinRejection, func() sheaf.Autopilot {
 			return s.store.Snapshot().Operator().Autopilot
 		}
-		s.tellCluster(identity.Cluster)
+		s.announceCluster(identity.Cluster)
 		if last := consensus.LastAddress(c.DataDir, identity.Server); last != "" && last != c.Address {
-			s.moved = last
+			s.previousAddress = last
 			c.Gossip.Update(func(m *gossip.Member) { m.Server = "" })
 		}
 	}
 	if s.node, err = consensus.New(conf); err != nil {
 		return nil, err
 	}
-	s.service = rpc.NewService(c.Region, s.leading, s.store, s.keys)
+	s.service = rpc.NewService(c.Region, s.currentHub, s.store, s.keys)
 	return s, nil
 }
 
@@ -196,7 +197,7 @@ func New(c Config) (*Server, error) {
 func (s *Server) Register(r grpc.ServiceRegistrar) {
 	wire.RegisterServersServer(r, s.service)
 	wire.RegisterPeersServer(r, peerService{server: s})
-	wire.RegisterRelaysServer(r, &relay.Clients{Snapshot: s.store.Snapshot, Region: s.outputsOf})
+	wire.RegisterRelaysServer(r, &relay.Clients{Snapshot: s.store.Snapshot, Region: s.connectRegion})
 }
 
 // Run takes part in the cluster until ctx ends. An error is fatal for the process.
@@ -211,16 +212,16 @@ func (s *Server) Run(ctx context.Context) error {
 	})
 	g.Go(func() error { return s.nodes.Run(ctx) })
 	g.Go(func() error { return s.peers.run(ctx) })
-	g.Go(func() error { return s.follow(ctx) })
-	g.Go(func() error { return s.watchTwin(ctx) })
+	g.Go(func() error { return s.watchCluster(ctx) })
+	g.Go(func() error { return s.watchDuplicates(ctx) })
 	return g.Wait()
 }
 
-// follow records the cluster and the level of the log in the data directory, and when the server is ready.
-func (s *Server) follow(ctx context.Context) error {
+// watchCluster records the cluster and the level of the log in the data directory, and when the server is ready.
+func (s *Server) watchCluster(ctx context.Context) error {
 	for {
 		changed := s.node.Changed()
-		s.tellCluster(s.node.Cluster())
+		s.announceCluster(s.node.Cluster())
 		if address, self := s.node.Leader(); address != "" && (!self || s.term.Load() != nil) {
 			s.readyOnce.Do(func() { close(s.ready) })
 		}
@@ -228,7 +229,7 @@ func (s *Server) follow(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-changed:
-		case <-s.renamed:
+		case <-s.identityChanged:
 			snap := s.store.Snapshot()
 			if err := s.node.SetCluster(snap.Cluster().ID); err != nil {
 				return err
@@ -241,22 +242,22 @@ func (s *Server) follow(ctx context.Context) error {
 	}
 }
 
-// tellCluster announces this server's cluster in gossip.
-func (s *Server) tellCluster(id string) {
+// announceCluster announces this server's cluster in gossip.
+func (s *Server) announceCluster(id string) {
 	if s.config.Gossip != nil && id != "" {
 		s.config.Gossip.Update(func(m *gossip.Member) { m.Cluster = id })
 	}
 }
 
-// lead does the work of a term.
-func (s *Server) lead(ctx context.Context, number uint64) error {
+// runTerm does the work of a term.
+func (s *Server) runTerm(ctx context.Context, number uint64) error {
 	c := &s.config
 	t := leader.New(leader.Config{
-		Number: number, Region: c.Region, Log: attributed{s.node, s.asked}, Store: s.store, Gossip: c.Gossip, Logger: c.Logger,
-		Anchor: &s.anchor, Federation: s.regions.peers, NewClusterID: consensus.NewID, Node: s.Node, Post: s.postNotice,
+		Number: number, Region: c.Region, Log: attributedLog{s.node, s.requesters}, Store: s.store, Gossip: c.Gossip, Logger: c.Logger,
+		Anchor: &s.anchor, Federation: s.regions.peers, NewClusterID: consensus.NewID, Node: s.Node, Post: s.postNotification,
 		Retention: retention.Policy{MaxRuns: c.Retention.Runs, MaxAge: c.Retention.Age, MinAge: c.Retention.Least},
 		Lease:     c.Heartbeat.Lease, Grace: c.Heartbeat.Grace, OutputsGrace: c.Heartbeat.Outputs,
-		SupportedLevel: s.supported, LevelError: s.tooLow, PeerClocks: s.clocks, Restored: s.restored.Swap(false),
+		SupportedLevel: s.supportedLevel, LevelError: s.levelError, PeerClocks: s.peerClocks, Restored: s.restored.Swap(false),
 		StdoutComplete: s.stdoutComplete,
 	})
 	ctx, cancel := context.WithCancel(ctx)
@@ -270,20 +271,20 @@ func (s *Server) lead(ctx context.Context, number uint64) error {
 	return t.Run(ctx, func() {
 		s.term.Store(t)
 		s.node.Announce()
-		wg.Go(func() { s.shareRules(ctx, t) })
+		wg.Go(func() { s.replicateACLs(ctx, t) })
 	})
 }
 
-// leads returns the current term, or an error that names the leader.
-func (s *Server) leads() (*leader.Term, error) {
+// currentTerm returns the current term, or an error that names the leader.
+func (s *Server) currentTerm() (*leader.Term, error) {
 	if t := s.term.Load(); t != nil {
 		return t, nil
 	}
 	return nil, s.node.NotLeader()
 }
 
-func (s *Server) leading() (*rpc.Hub, error) {
-	t, err := s.leads()
+func (s *Server) currentHub() (*rpc.Hub, error) {
+	t, err := s.currentTerm()
 	if err != nil {
 		return nil, err
 	}
@@ -293,19 +294,19 @@ func (s *Server) leading() (*rpc.Hub, error) {
 // machine adapts package fsm's state machine to consensus. It also tells the server when the log names the cluster or
 // changes its level.
 type machine struct {
-	fsm    *fsm.Machine
-	server *Server
-	asked  string // who asked for the command that is being applied
-	known  state.Cluster
-	level  uint32
+	fsm       *fsm.Machine
+	server    *Server
+	requester string // who asked for the command that is being applied
+	cluster   state.Cluster
+	level     uint32
 }
 
 func newMachine(s *Server) *machine {
 	m := &machine{fsm: fsm.New(s.store), server: s}
 	m.fsm.Observe(func(a fsm.Applied) {
-		s.events.AppliedFor(m.asked, a)
+		s.events.AppliedFor(m.requester, a)
 		if s.Leads() {
-			s.timings.applied(a)
+			s.timings.observe(a)
 		}
 	})
 	return m
@@ -322,13 +323,13 @@ func (m *machine) Configured(index uint64, servers []consensus.Peer) {
 }
 
 func (m *machine) Apply(index uint64, command []byte) (any, error) {
-	m.asked = m.server.asked.who(command)
+	m.requester = m.server.requesters.lookup(command)
 	reply, err := m.fsm.Apply(index, command)
 	if err != nil {
 		return nil, err
 	}
 	m.server.anchor.Observe(m.fsm.Store().Snapshot().TimeMs(), clock.Now())
-	m.tell()
+	m.notifyIdentity()
 	return reply, nil
 }
 
@@ -339,15 +340,15 @@ func (m *machine) Restore(r io.Reader) error {
 		return err
 	}
 	m.server.events.Restored(m.fsm.Store().Snapshot())
-	m.tell()
+	m.notifyIdentity()
 	return nil
 }
 
-func (m *machine) tell() {
+func (m *machine) notifyIdentity() {
 	snap := m.fsm.Store().Snapshot()
-	if is := snap.Cluster(); is.ID == "" || is == m.known && snap.Level() == m.level {
+	if is := snap.Cluster(); is.ID == "" || is == m.cluster && snap.Level() == m.level {
 		return
 	}
-	m.known, m.level = snap.Cluster(), snap.Level()
-	wait.Notify(m.server.renamed)
+	m.cluster, m.level = snap.Cluster(), snap.Level()
+	wait.Notify(m.server.identityChanged)
 }

@@ -28,28 +28,28 @@ func TestMain(m *testing.M) {
 
 func TestTenThousandPartitions(t *testing.T) {
 	h := startHost(t, tempDir(t), "")
-	a := newFake(t, h, "a", succeed).connect(nil)
-	b := newFake(t, h, "b", succeed).connect(nil)
+	a := newFakeClient(t, h, "a", succeed).connect(nil)
+	b := newFakeClient(t, h, "b", succeed).connect(nil)
 	h.submit(t, "big", job(count(10_000)))
 	r := h.awaitStatus(t, "big", sheaf.RunSucceeded)
 	if c := r.Counts(); c.Succeeded != 10_000 {
 		t.Errorf("counts %+v", c)
 	}
-	for _, f := range []*fake{a, b} {
+	for _, f := range []*fakeClient{a, b} {
 		f.await("the end of the run", func() bool { _, over := f.ended["big"]; return over })
-		for w, n := range f.begun {
+		for w, n := range f.assigned {
 			if n != 1 || w.attempt != 1 {
 				t.Fatalf("%s got %+v %d times", f.id, w, n)
 			}
 		}
-		if len(f.begun) < 100 { // far more than it gets before the first one ends
-			t.Errorf("%s got %d of 10,000: the work was not shared", f.id, len(f.begun))
+		if len(f.assigned) < 100 { // far more than it gets before the first one ends
+			t.Errorf("%s got %d of 10,000: the work was not shared", f.id, len(f.assigned))
 		}
 	}
 	// Submitting the same run again returns it; another job with its ID is refused.
-	again, err := h.Submit(t.Context(), "big", job(count(10_000)))
-	if err != nil || again.Created || again.Run.Status != sheaf.RunSucceeded {
-		t.Errorf("submitted again: %+v, %v", again, err)
+	repeated, err := h.Submit(t.Context(), "big", job(count(10_000)))
+	if err != nil || repeated.Created || repeated.Run.Status != sheaf.RunSucceeded {
+		t.Errorf("submitted again: %+v, %v", repeated, err)
 	}
 	if _, err := h.Submit(t.Context(), "big", job(count(9))); sheaf.ClassOf(err) != sheaf.Conflict {
 		t.Errorf("another job under the same ID: %v", err)
@@ -58,15 +58,15 @@ func TestTenThousandPartitions(t *testing.T) {
 
 func TestFailuresRetryElsewhere(t *testing.T) {
 	h := startHost(t, "", "")
-	newFake(t, h, "bad", func(work) sheaf.Outcome { return sheaf.OutcomeFailed }).connect(nil)
-	good := newFake(t, h, "good", succeed).connect(nil)
+	newFakeClient(t, h, "bad", func(execution) sheaf.Outcome { return sheaf.OutcomeFailed }).connect(nil)
+	good := newFakeClient(t, h, "good", succeed).connect(nil)
 	h.submit(t, "r", job(count(40)))
 	r := h.awaitStatus(t, "r", sheaf.RunSucceeded)
 	if c := r.Counts(); c.Succeeded != 40 {
 		t.Errorf("counts %+v", c)
 	}
 	retried := 0
-	for w := range good.begun {
+	for w := range good.assigned {
 		if w.attempt > 1 {
 			retried++
 		}
@@ -78,7 +78,7 @@ func TestFailuresRetryElsewhere(t *testing.T) {
 
 func TestPoisonEndsTheRunWithItsCause(t *testing.T) {
 	h := startHost(t, "", "")
-	newFake(t, h, "a", func(w work) sheaf.Outcome {
+	newFakeClient(t, h, "a", func(w execution) sheaf.Outcome {
 		if w.partition == 4 {
 			return sheaf.OutcomeFailed
 		}
@@ -103,15 +103,15 @@ func TestPoisonEndsTheRunWithItsCause(t *testing.T) {
 	}
 }
 
-func TestCancelEndsWhatRuns(t *testing.T) {
+func TestCancelKillsExecutions(t *testing.T) {
 	h := startHost(t, "", "")
-	f := newFake(t, h, "a", func(work) sheaf.Outcome { return 0 }).connect(nil)
+	f := newFakeClient(t, h, "a", func(execution) sheaf.Outcome { return 0 }).connect(nil)
 	h.submit(t, "r", job(count(1_000_000)))
-	f.await("work", func() bool { return len(f.begun) >= 10 })
+	f.await("work", func() bool { return len(f.assigned) >= 10 })
 	if _, err := h.Cancel(t.Context(), "r"); err != nil {
 		t.Fatal(err)
 	}
-	f.await("all it has being killed", func() bool { return len(f.kills) == len(f.begun) })
+	f.await("all it has being killed", func() bool { return len(f.kills) == len(f.assigned) })
 	f.await("the end", func() bool { _, over := f.ended["r"]; return over })
 	if c := h.awaitStatus(t, "r", sheaf.RunCancelled).Counts(); c.Cancelled != 1_000_000 {
 		t.Errorf("counts %+v", c)
@@ -130,29 +130,29 @@ func TestCancelEndsWhatRuns(t *testing.T) {
 
 func TestReconnectLosesNothing(t *testing.T) {
 	h := startHost(t, "", "")
-	hold := newFake(t, h, "a", func(work) sheaf.Outcome { return 0 }).connect(nil)
+	hold := newFakeClient(t, h, "a", func(execution) sheaf.Outcome { return 0 }).connect(nil)
 	h.submit(t, "r", job(count(8)))
-	hold.await("work", func() bool { return len(hold.begun) == 8 })
-	hold.vanish()
+	hold.await("work", func() bool { return len(hold.assigned) == 8 })
+	hold.disconnect()
 
 	// The same start of the agent lists its executions: two are still running. The others never reached it, and are
 	// sent again without counting as losses.
-	again := newFake(t, h, "a", succeed)
-	again.connect(&wire.Hello{Executing: []*wire.Executions{{Run: "r", Generation: 1, First: []uint32{0}, Count: []uint32{2},
+	repeated := newFakeClient(t, h, "a", succeed)
+	repeated.connect(&wire.Hello{Executing: []*wire.Executions{{Run: "r", Generation: 1, First: []uint32{0}, Count: []uint32{2},
 		Attempt: []uint32{1}}}})
-	again.await("the six others", func() bool { return len(again.begun) >= 6 })
+	repeated.await("the six others", func() bool { return len(repeated.assigned) >= 6 })
 	r := h.awaitRun(t, "r", "the six others", func(r *state.Run) bool { return r.Counts().Succeeded == 6 })
 	for p := range 8 {
 		if row := r.Row(p); row.Losses != 0 || p >= 2 && row.Attempt != 2 || p < 2 && row.Attempt != 1 {
 			t.Errorf("partition %d: %+v", p, row)
 		}
 	}
-	again.vanish()
+	repeated.disconnect()
 
 	// A new start that lists nothing has lost the executions that were delivered.
-	anew := newFake(t, h, "a", succeed)
-	anew.boot = "another"
-	anew.connect(nil)
+	replacement := newFakeClient(t, h, "a", succeed)
+	replacement.boot = "another"
+	replacement.connect(nil)
 	r = h.awaitStatus(t, "r", sheaf.RunSucceeded)
 	if a, b := r.Row(0), r.Row(1); a.Losses != 1 || b.Losses != 1 || a.Attempt != 2 {
 		t.Errorf("lost with the agent: %+v %+v, want one loss each and a second attempt", a, b)
@@ -164,7 +164,7 @@ func TestRestartOnTheSameDirectory(t *testing.T) {
 	h := startHost(t, dir, "")
 	address := h.address
 	held := func(p uint32) bool { return p >= 500 && p < 505 }
-	f := newFake(t, h, "a", func(w work) sheaf.Outcome {
+	f := newFakeClient(t, h, "a", func(w execution) sheaf.Outcome {
 		if held(w.partition) {
 			return 0
 		}
@@ -175,20 +175,20 @@ func TestRestartOnTheSameDirectory(t *testing.T) {
 	if err := h.stop(); err != nil {
 		t.Fatal(err)
 	}
-	<-f.gone
+	<-f.closed
 
 	h = startHost(t, dir, address)
 	if c := h.Snapshot().Run("r").Counts(); c.Succeeded != 995 || c.Assigned != 5 {
 		t.Fatalf("after the restart: %+v", c)
 	}
-	back := newFake(t, h, "a", succeed)
+	back := newFakeClient(t, h, "a", succeed)
 	back.connect(&wire.Hello{Executing: []*wire.Executions{{Run: "r", Generation: 1, First: []uint32{500}, Count: []uint32{5},
 		Attempt: []uint32{1}}}})
 	// Repeated results have no effect.
 	for range 2 {
 		r := &wire.Results{Run: "r", Generation: 1, Node: "a", Session: back.session}
 		for p := range uint32(5) {
-			add(r, work{"r", 0, 1, 500 + p, 1}, sheaf.OutcomeSucceeded)
+			addResult(r, execution{"r", 0, 1, 500 + p, 1}, sheaf.OutcomeSucceeded)
 		}
 		back.out <- &wire.FromClient{Body: &wire.FromClient_Results{Results: r}}
 	}
@@ -199,22 +199,22 @@ func TestRestartOnTheSameDirectory(t *testing.T) {
 		}
 	}
 	back.await("answers", func() bool {
-		return back.answered[wire.Verdict_VERDICT_COMMITTED] == 5 && back.answered[wire.Verdict_VERDICT_ALREADY] == 5
+		return back.verdicts[wire.Verdict_VERDICT_COMMITTED] == 5 && back.verdicts[wire.Verdict_VERDICT_ALREADY] == 5
 	})
-	if len(back.begun) != 0 {
-		t.Errorf("it was sent %v", back.begun)
+	if len(back.assigned) != 0 {
+		t.Errorf("it was sent %v", back.assigned)
 	}
 }
 
 func TestSplitAndMerge(t *testing.T) {
 	h := startHost(t, tempDir(t), "")
 	var begun []uint32
-	f := newFake(t, h, "a", func(w work) sheaf.Outcome {
+	f := newFakeClient(t, h, "a", func(w execution) sheaf.Outcome {
 		begun = append(begun, w.partition)
 		return succeed(w)
 	})
 	chunks := [][]byte{[]byte("first chunk"), []byte("second chunk")}
-	f.conduct = func(f *fake, w work) {
+	f.runPhase = func(f *fakeClient, w execution) {
 		switch w.kind {
 		case wire.Kind_KIND_SPLIT:
 			putManifest(t, f, w, chunks)
@@ -232,11 +232,11 @@ func TestSplitAndMerge(t *testing.T) {
 		j.Outputs = []sheaf.Output{{Name: "out", Path: "/out", Merge: sheaf.MergeUnion}}
 	}))
 	r := h.awaitStatus(t, "r", sheaf.RunSucceeded)
-	f.conducting.Wait()
+	f.phases.Wait()
 	if r.Counts().Succeeded != 5 || !r.Result.Sealed || r.Manifest.Partitions != 5 {
 		t.Errorf("run %+v", r.Stub())
 	}
-	f.note(func() {
+	f.update(func() {
 		if want := []uint32{3, 0, 1, 2, 4}; !slices.Equal(begun, want) {
 			t.Errorf("begun were %v, and with the large one first it is %v", begun, want)
 		}
@@ -263,7 +263,7 @@ func TestSplitAndMerge(t *testing.T) {
 }
 
 // putManifest uploads a manifest of two chunks, the first with two partitions and the second with three.
-func putManifest(t *testing.T, f *fake, w work, chunks [][]byte) {
+func putManifest(t *testing.T, f *fakeClient, w execution, chunks [][]byte) {
 	st, err := f.servers.PutManifest(t.Context())
 	if err != nil {
 		t.Error(err)
@@ -304,10 +304,12 @@ func putManifest(t *testing.T, f *fake, w work, chunks [][]byte) {
 	}
 }
 
-func explainsLarge(why string) bool { return strings.Contains(why, "much larger than the others") }
+func explainsLarge(reason string) bool {
+	return strings.Contains(reason, "much larger than the others")
+}
 
 // mergeAll reads the outputs to merge, and seals the result.
-func mergeAll(t *testing.T, f *fake, w work) {
+func mergeAll(t *testing.T, f *fakeClient, w execution) {
 	read := func(attempt uint32) (n int, err error) {
 		st, err := f.servers.ReadOutputs(t.Context(),
 			&wire.ReadOutputsRequest{Run: string(w.run), Generation: w.generation, MergeAttempt: attempt, Node: f.id})
@@ -344,22 +346,22 @@ func mergeAll(t *testing.T, f *fake, w work) {
 	}
 }
 
-func TestExplainSaysWhatIsMissing(t *testing.T) {
+func TestExplainNamesMissingRequirements(t *testing.T) {
 	h := startHost(t, "", "")
 	h.submit(t, "r", job(func(j *sheaf.Job) { j.Task.Driver = "containerd" }))
-	say := func() string {
+	lines := func() string {
 		e, err := h.Explain("r", -1)
 		if err != nil {
 			t.Fatal(err)
 		}
 		return strings.Join(e.Summary, "; ")
 	}
-	if got := say(); !strings.Contains(got, "no node yet") {
+	if got := lines(); !strings.Contains(got, "no node yet") {
 		t.Errorf("without nodes: %q", got)
 	}
-	f := newFake(t, h, "a", succeed).connect(nil)
+	f := newFakeClient(t, h, "a", succeed).connect(nil)
 	f.await("its lease", func() bool { return true })
-	if got := say(); !strings.Contains(got, `no driver "containerd"`) {
+	if got := lines(); !strings.Contains(got, `no driver "containerd"`) {
 		t.Errorf("without the driver: %q", got)
 	}
 	if p := h.Progress("r"); len(p.Waiting) != 1 {
@@ -379,11 +381,11 @@ func TestExplainSaysWhatIsMissing(t *testing.T) {
 	}
 }
 
-func TestSessionsKeepToThemselves(t *testing.T) {
+func TestSessionsAreIsolated(t *testing.T) {
 	h := startHost(t, "", "")
-	f := newFake(t, h, "a", func(work) sheaf.Outcome { return 0 }).connect(nil)
+	f := newFakeClient(t, h, "a", func(execution) sheaf.Outcome { return 0 }).connect(nil)
 	h.submit(t, "r", job(count(2)))
-	f.await("work", func() bool { return len(f.begun) == 2 })
+	f.await("work", func() bool { return len(f.assigned) == 2 })
 
 	// Another node reports a result for a's partition: its stream ends, and nothing is committed.
 	conn, err := wire.Dialer{}.Server(h.address)
@@ -407,7 +409,7 @@ func TestSessionsKeepToThemselves(t *testing.T) {
 	}
 	send(&wire.FromClient{Body: &wire.FromClient_Hello{Hello: &wire.Hello{Node: "thief", Session: resp.Session, BootId: "b"}}})
 	r := &wire.Results{Run: "r", Generation: 1, Node: "a", Session: f.session}
-	add(r, work{"r", 0, 1, 0, 1}, sheaf.OutcomeSucceeded)
+	addResult(r, execution{"r", 0, 1, 0, 1}, sheaf.OutcomeSucceeded)
 	send(&wire.FromClient{Body: &wire.FromClient_Results{Results: r}})
 	for err == nil {
 		_, err = st.Recv()
@@ -435,14 +437,14 @@ func TestSessionsKeepToThemselves(t *testing.T) {
 func TestNodeLostMovesItsWork(t *testing.T) {
 	t.Parallel() // waits for a lease to expire
 	h := startHost(t, "", "", func(c *server.Config) { c.Heartbeat = server.Heartbeat{} })
-	dead := newFake(t, h, "dead", func(work) sheaf.Outcome { return 0 }).connect(nil)
+	dead := newFakeClient(t, h, "dead", func(execution) sheaf.Outcome { return 0 }).connect(nil)
 	h.submit(t, "r", job(count(6)))
-	dead.await("work", func() bool { return len(dead.begun) == 6 })
-	began := time.Now()
-	dead.vanish()
-	newFake(t, h, "alive", succeed).connect(nil)
+	dead.await("work", func() bool { return len(dead.assigned) == 6 })
+	start := time.Now()
+	dead.disconnect()
+	newFakeClient(t, h, "alive", succeed).connect(nil)
 	r := h.awaitStatus(t, "r", sheaf.RunSucceeded)
-	t.Logf("moved after %v", time.Since(began).Round(time.Millisecond))
+	t.Logf("moved after %v", time.Since(start).Round(time.Millisecond))
 	for p := range 6 {
 		if row := r.Row(p); row.Losses != 1 || row.Attempt != 2 {
 			t.Errorf("partition %d: %+v", p, row)

@@ -9,9 +9,9 @@ import (
 	"github.com/sheaf-run/agent/internal/wire"
 )
 
-// TestRegisteredOverEndsTheStream: a repeated or late registration starts a new session. The open stream must end,
+// TestNewRegistrationClosesStream: a repeated or late registration starts a new session. The open stream must end,
 // because all its results would be answered "resend" forever.
-func TestRegisteredOverEndsTheStream(t *testing.T) {
+func TestNewRegistrationClosesStream(t *testing.T) {
 	h := startHost(t, "", "")
 	conn, err := wire.Dialer{}.Server(h.address)
 	if err != nil {

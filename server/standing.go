@@ -14,15 +14,15 @@ import (
 // PutStanding creates a standing job or changes it. Runs that it has started go on as they are.
 func (s *Server) PutStanding(ctx context.Context, job sheaf.Job) (sheaf.Standing, error) {
 	if job.Multiregion != nil {
-		if s.home() == "" {
+		if s.federationName() == "" {
 			return sheaf.Standing{}, sheaf.Invalid.New("this region belongs to no federation").WithField("multiregion").
 				WithHint("remove the multiregion block, or submit the job to a region of a federation")
 		}
-		if err := s.knowsRegions("", job.Multiregion); err != nil {
+		if err := s.checkRegionsKnown("", job.Multiregion); err != nil {
 			return sheaf.Standing{}, err
 		}
 	}
-	if err := s.mayNotify(&job); err != nil {
+	if err := s.checkReceivers(&job); err != nil {
 		return sheaf.Standing{}, err
 	}
 	next, err := s.nextStart(ctx, &job)
@@ -95,11 +95,11 @@ type StandingStart struct {
 
 // StartStanding starts a run of a standing job now, whatever its schedule says. Repeating it with the same ID and values
 // yields the same run.
-func (s *Server) StartStanding(ctx context.Context, namespace, name string, with StandingStart) (Submitted, error) {
-	id := with.ID
+func (s *Server) StartStanding(ctx context.Context, namespace, name string, opts StandingStart) (Submitted, error) {
+	id := opts.ID
 	snap := s.store.Snapshot()
 	if r := snap.Run(id); r != nil { // the job may have been changed or deleted since
-		if !r.Standing.Repeats(r.Job, namespace, name, with.Params) {
+		if !r.Standing.Repeats(r.Job, namespace, name, opts.Params) {
 			return Submitted{}, sheaf.AnotherStart(id)
 		}
 		return Submitted{Run: r.Stub(), Index: r.Modified}, nil
@@ -109,13 +109,13 @@ func (s *Server) StartStanding(ctx context.Context, namespace, name string, with
 		return Submitted{}, sheaf.NotFound.Errorf("namespace %q has no standing job %q", namespace, name).WithField("name").
 			WithHint("`agent standing list` lists them")
 	}
-	job, err := x.Job().SetParameters(with.Params)
+	job, err := x.Job().SetParameters(opts.Params)
 	if err != nil {
 		return Submitted{}, err
 	}
-	run, err := periodic.RunOf(job, time.UnixMilli(s.AccessMs()))
-	if err == nil && with.Check != nil && len(with.Params) > 0 { // the defaults were checked with the job
-		err = with.Check(run)
+	run, err := periodic.JobForRun(job, time.UnixMilli(s.AccessMs()))
+	if err == nil && opts.Check != nil && len(opts.Params) > 0 { // the defaults were checked with the job
+		err = opts.Check(run)
 	}
 	if err != nil {
 		return Submitted{}, err
@@ -129,8 +129,8 @@ func (s *Server) StartStanding(ctx context.Context, namespace, name string, with
 		data = t.Triggers.InputDigests(ctx, x, run)
 	}
 	reply, done, err := s.change(ctx, id, &fsm.StartStanding{
-		Namespace: namespace, Name: name, Version: x.Version, Run: string(id), JobJson: b, Home: s.home(), Data: data,
-		Held: with.Hold, Rerun: with.Rerun,
+		Namespace: namespace, Name: name, Version: x.Version, Run: string(id), JobJson: b, Home: s.federationName(), Data: data,
+		Held: opts.Hold, Rerun: opts.Rerun,
 	})
 	done.Created = err == nil && !reply.Existing
 	return done, err

@@ -11,7 +11,7 @@ import (
 // TestStandingOverRegions: a schedule whose runs would wait for regions for ever is refused at once.
 func TestStandingOverRegions(t *testing.T) {
 	t.Parallel()
-	s, _ := sit(t, seat{name: "a", id: "a", expect: 1, dir: tempDir(t)})
+	s, _ := startMember(t, serverSpec{name: "a", id: "a", expect: 1, dir: tempDir(t)})
 	<-s.Ready()
 	await(t, "the newest level", func() bool { return s.Snapshot().Level() == level.Newest })
 	job := sheaf.Job{Name: "j", Namespace: "default", Count: 1, Periodic: &sheaf.Periodic{Cron: "@yearly"}, Retry: sheaf.Retry{Attempts: 1}}

@@ -26,8 +26,8 @@ var (
 		"Ended attempts at partitions by the outcome that clients reported. Counted by the leader.", []string{"outcome"}, nil)
 )
 
-// outcomes names the outcomes of attempts in metrics.
-var outcomes = map[sheaf.Outcome]string{sheaf.OutcomeSucceeded: "succeeded", sheaf.OutcomeFailed: "failed", sheaf.OutcomeLost: "lost"}
+// outcomeLabels names the outcomes of attempts in metrics.
+var outcomeLabels = map[sheaf.Outcome]string{sheaf.OutcomeSucceeded: "succeeded", sheaf.OutcomeFailed: "failed", sheaf.OutcomeLost: "lost"}
 
 // timingBuckets are the upper bounds of waits and durations in seconds: from a short task to a day.
 var timingBuckets = [...]float64{0.1, 0.5, 1, 5, 15, 60, 300, 900, 3600, 4 * 3600, 24 * 3600}
@@ -43,8 +43,8 @@ func (h *histogram) add(d time.Duration, n uint64) {
 	s := max(d.Seconds(), 0)
 	h.total += n
 	h.sum += s * float64(n)
-	for i, most := range timingBuckets {
-		if s <= most {
+	for i, limit := range timingBuckets {
+		if s <= limit {
 			h.counts[i] += n
 			return
 		}
@@ -53,9 +53,9 @@ func (h *histogram) add(d time.Duration, n uint64) {
 
 func (h *histogram) metric(d *prometheus.Desc, labels ...string) prometheus.Metric {
 	buckets, below := make(map[float64]uint64, len(timingBuckets)), uint64(0)
-	for i, most := range timingBuckets {
+	for i, limit := range timingBuckets {
 		below += h.counts[i]
-		buckets[most] = below
+		buckets[limit] = below
 	}
 	return prometheus.MustNewConstHistogram(d, h.total, h.sum, buckets, labels...)
 }
@@ -63,19 +63,19 @@ func (h *histogram) metric(d *prometheus.Desc, labels ...string) prometheus.Metr
 // timings measures the runs of this region from the entries of the log that this server applies as leader. So the sum
 // over all servers counts everything once. An entry costs as much as it has ranges of partitions or results.
 type timings struct {
-	mu                   sync.Mutex
-	waits                histogram
-	runs                 map[sheaf.RunStatus]*histogram
-	first, again, backup uint64 // placed partitions
-	ended                [int(sheaf.OutcomeLost) + 1]uint64
+	mu                     sync.Mutex
+	waits                  histogram
+	runs                   map[sheaf.RunStatus]*histogram
+	first, retries, backup uint64 // placed partitions
+	ended                  [int(sheaf.OutcomeLost) + 1]uint64
 }
 
 func newTimings() *timings {
 	return &timings{runs: map[sheaf.RunStatus]*histogram{sheaf.RunSucceeded: {}, sheaf.RunFailed: {}, sheaf.RunCancelled: {}}}
 }
 
-// applied counts an entry. Shares of other regions' runs count there.
-func (t *timings) applied(a fsm.Applied) {
+// observe counts an entry. Shares of other regions' runs count there.
+func (t *timings) observe(a fsm.Applied) {
 	if a.Reply.Err != nil {
 		return
 	}
@@ -84,11 +84,11 @@ func (t *timings) applied(a fsm.Applied) {
 	switch c := a.Command.Body.(type) {
 	case *fsm.Command_ApplyPlan:
 		for i, p := range c.ApplyPlan.Placements {
-			t.placed(a.After, p.Backup, a.Reply.Placed[i].Executions)
+			t.countPlacements(a.After, p.Backup, a.Reply.Placed[i].Executions)
 		}
 	case *fsm.Command_CommitPartitions:
 		for i, r := range c.CommitPartitions.Results {
-			t.results(a.After, r, a.Reply.Answers[i])
+			t.countResults(a.After, r, a.Reply.Answers[i])
 		}
 	}
 	for _, c := range a.Changes {
@@ -99,12 +99,12 @@ func (t *timings) applied(a fsm.Applied) {
 			continue
 		}
 		if h := t.runs[after.Status]; h != nil {
-			h.add(time.Duration(after.EndedMs-able(a.After, after))*time.Millisecond, 1)
+			h.add(time.Duration(after.EndedMs-runnableMs(a.After, after))*time.Millisecond, 1)
 		}
 	}
 }
 
-func (t *timings) placed(snap *state.Snapshot, backup bool, e *wire.Executions) {
+func (t *timings) countPlacements(snap *state.Snapshot, backup bool, e *wire.Executions) {
 	if e == nil || e.Kind != wire.Kind_KIND_PARTITION {
 		return
 	}
@@ -118,14 +118,14 @@ func (t *timings) placed(snap *state.Snapshot, backup bool, e *wire.Executions) 
 			t.backup += uint64(n)
 		case e.Attempt[i] == 1:
 			t.first += uint64(n)
-			t.waits.add(time.Duration(snap.TimeMs()-able(snap, r))*time.Millisecond, uint64(n))
+			t.waits.add(time.Duration(snap.TimeMs()-runnableMs(snap, r))*time.Millisecond, uint64(n))
 		default:
-			t.again += uint64(n)
+			t.retries += uint64(n)
 		}
 	}
 }
 
-func (t *timings) results(snap *state.Snapshot, x *wire.Results, a *wire.Answers) {
+func (t *timings) countResults(snap *state.Snapshot, x *wire.Results, a *wire.Answers) {
 	r := snap.Run(sheaf.RunID(x.Run))
 	if r == nil || r.Share != nil || x.Kind != wire.Kind_KIND_PARTITION || len(a.Verdict) != len(x.Outcome) {
 		return
@@ -138,16 +138,16 @@ func (t *timings) results(snap *state.Snapshot, x *wire.Results, a *wire.Answers
 	}
 }
 
-// able returns the cluster time in ms from which a run could start: its submission, or the end of the last run that it
+// runnableMs returns the cluster time in ms from which a run could start: its submission, or the end of the last run that it
 // comes after.
-func able(snap *state.Snapshot, r *state.Run) int64 {
-	at := r.SubmittedMs
+func runnableMs(snap *state.Snapshot, r *state.Run) int64 {
+	index := r.SubmittedMs
 	for _, id := range r.After {
 		if before := snap.Run(id); before != nil {
-			at = max(at, before.EndedMs)
+			index = max(index, before.EndedMs)
 		}
 	}
-	return at
+	return index
 }
 
 func (*timings) Describe(out chan<- *prometheus.Desc) {
@@ -163,10 +163,10 @@ func (t *timings) Collect(out chan<- prometheus.Metric) {
 	for status, h := range t.runs {
 		out <- h.metric(metricDuration, string(status))
 	}
-	for kind, n := range map[string]uint64{"new": t.first, "again": t.again, "backup": t.backup} {
+	for kind, n := range map[string]uint64{"new": t.first, "again": t.retries, "backup": t.backup} {
 		out <- prometheus.MustNewConstMetric(metricPlaced, prometheus.CounterValue, float64(n), kind)
 	}
-	for outcome, name := range outcomes {
+	for outcome, name := range outcomeLabels {
 		out <- prometheus.MustNewConstMetric(metricAttempts, prometheus.CounterValue, float64(t.ended[outcome]), name)
 	}
 }

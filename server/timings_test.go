@@ -8,8 +8,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// metricsOf returns the values of a server's metrics by name and labels; of a histogram, the number of its values.
-func metricsOf(t *testing.T, c prometheus.Collector) map[string]float64 {
+// gatherMetrics returns the values of a server's metrics by name and labels; of a histogram, the number of its values.
+func gatherMetrics(t *testing.T, c prometheus.Collector) map[string]float64 {
 	t.Helper()
 	r := prometheus.NewPedanticRegistry()
 	r.MustRegister(c)
@@ -40,7 +40,7 @@ func metricsOf(t *testing.T, c prometheus.Collector) map[string]float64 {
 // TestTimings: the leader counts each partition that waited once, however often it is placed again, and each run.
 func TestTimings(t *testing.T) {
 	h := startHost(t, "", "")
-	newFake(t, h, "a", func(w work) sheaf.Outcome {
+	newFakeClient(t, h, "a", func(w execution) sheaf.Outcome {
 		if w.attempt == 1 && w.partition%4 == 0 {
 			return sheaf.OutcomeFailed
 		}
@@ -50,7 +50,7 @@ func TestTimings(t *testing.T) {
 	h.awaitStatus(t, "r", sheaf.RunSucceeded)
 	h.submit(t, "one", job(count(1)))
 	h.awaitStatus(t, "one", sheaf.RunSucceeded)
-	got := metricsOf(t, h.Metrics())
+	got := gatherMetrics(t, h.Metrics())
 	for name, want := range map[string]float64{
 		"sheaf_partition_wait_seconds": 41, "sheaf_partition_placements_total new": 41, "sheaf_partition_placements_total again": 11,
 		"sheaf_partition_placements_total backup": 0, "sheaf_partition_attempts_total succeeded": 41,

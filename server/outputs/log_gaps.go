@@ -34,24 +34,24 @@ type GapFinder struct {
 	Snapshot *state.Snapshot
 	Node     func(sheaf.NodeID) (wire.NodesClient, error)
 
-	runs map[*state.Run]*answers
+	runs map[*state.Run]*gapReports
 }
 
 type execution struct{ partition, attempt uint32 }
 
-// answers holds the answers of a run's nodes, by node number.
-type answers struct {
-	mu     sync.Mutex
-	gaps   map[uint32]map[execution]Gap
-	silent map[uint32]error
-	left   bool // tasks left files that are not kept
+// gapReports holds the answers of a run's nodes, by node number.
+type gapReports struct {
+	mu        sync.Mutex
+	gaps      map[uint32]map[execution]Gap
+	errs      map[uint32]error
+	leftFiles bool // tasks left files that are not kept
 }
 
 // Lookup returns how many bytes are missing from the logs of a committed output. It fails if the output's node does not
 // answer. A node of an earlier version cannot tell, and counts as one that misses nothing.
 func (f *GapFinder) Lookup(ctx context.Context, m state.Made) (Gap, error) {
-	a := f.ask(ctx, m.Run)
-	return a.gaps[m.Row.Node][execution{uint32(m.Partition), m.Row.Attempt}], a.silent[m.Row.Node]
+	a := f.queryNodes(ctx, m.Run)
+	return a.gaps[m.Row.Node][execution{uint32(m.Partition), m.Row.Attempt}], a.errs[m.Row.Node]
 }
 
 // StdoutComplete reports whether the stdout of a committed output is complete. It is not if the output's node does not answer.
@@ -64,12 +64,12 @@ func (f *GapFinder) StdoutComplete(ctx context.Context) func(state.Made) bool {
 
 // RunGaps sums up the bytes that are missing from the logs of a run's committed partitions and its reduce. The error
 // says why there may be more.
-func (f *GapFinder) RunGaps(ctx context.Context, r *state.Run) (list []sheaf.LogGap, unknown error) {
+func (f *GapFinder) RunGaps(ctx context.Context, r *state.Run) (list []sheaf.LogGap, queryErr error) {
 	stdout, stderr := sheaf.LogGap{Log: "stdout"}, sheaf.LogGap{Log: "stderr"}
 	add := func(partition int, m state.Made) {
 		gap, err := f.Lookup(ctx, m)
-		if unknown == nil {
-			unknown = err
+		if queryErr == nil {
+			queryErr = err
 		}
 		if gap.Stdout > 0 {
 			stdout.Missing, stdout.Partitions = stdout.Missing+gap.Stdout, stdout.Partitions.Add(partition)
@@ -78,7 +78,7 @@ func (f *GapFinder) RunGaps(ctx context.Context, r *state.Run) (list []sheaf.Log
 			stderr.Missing, stderr.Partitions = stderr.Missing+gap.Stderr, stderr.Partitions.Add(partition)
 		}
 	}
-	if r.Partitions == nil || !f.any(ctx, r) {
+	if r.Partitions == nil || !f.mayHaveGaps(ctx, r) {
 		return nil, nil
 	}
 	origins := f.Snapshot.Origins()
@@ -95,35 +95,35 @@ func (f *GapFinder) RunGaps(ctx context.Context, r *state.Run) (list []sheaf.Log
 			list = append(list, log)
 		}
 	}
-	return list, unknown
+	return list, queryErr
 }
 
 // LeftFiles reports whether tasks of a run that succeeded left files that are not kept.
 func (f *GapFinder) LeftFiles(ctx context.Context, r *state.Run) bool {
-	return r.Partitions != nil && f.ask(ctx, r).left
+	return r.Partitions != nil && f.queryNodes(ctx, r).leftFiles
 }
 
-// any reports whether logs may lack bytes, of the run or of a run whose outputs it took over.
-func (f *GapFinder) any(ctx context.Context, r *state.Run) bool {
-	a := f.ask(ctx, r)
-	found := len(a.gaps)+len(a.silent) > 0
+// mayHaveGaps reports whether logs may lack bytes, of the run or of a run whose outputs it took over.
+func (f *GapFinder) mayHaveGaps(ctx context.Context, r *state.Run) bool {
+	a := f.queryNodes(ctx, r)
+	found := len(a.gaps)+len(a.errs) > 0
 	for _, id := range r.Reuse.Makers {
-		if maker := f.Snapshot.Run(id); maker != nil && !found {
-			a = f.ask(ctx, maker)
-			found = len(a.gaps)+len(a.silent) > 0
+		if producer := f.Snapshot.Run(id); producer != nil && !found {
+			a = f.queryNodes(ctx, producer)
+			found = len(a.gaps)+len(a.errs) > 0
 		}
 	}
 	return found
 }
 
-// ask asks all nodes that have outputs of the run, unless it has asked them already.
-func (f *GapFinder) ask(ctx context.Context, r *state.Run) *answers {
+// queryNodes asks all nodes that have outputs of the run, unless it has asked them already.
+func (f *GapFinder) queryNodes(ctx context.Context, r *state.Run) *gapReports {
 	if a := f.runs[r]; a != nil {
 		return a
 	}
-	a := &answers{gaps: map[uint32]map[execution]Gap{}, silent: map[uint32]error{}}
+	a := &gapReports{gaps: map[uint32]map[execution]Gap{}, errs: map[uint32]error{}}
 	if f.runs == nil {
-		f.runs = map[*state.Run]*answers{}
+		f.runs = map[*state.Run]*gapReports{}
 	}
 	f.runs[r] = a
 	nodes := map[uint32]struct{}{}
@@ -139,15 +139,15 @@ func (f *GapFinder) ask(ctx context.Context, r *state.Run) *answers {
 	g.SetLimit(maxGapQueries)
 	for number := range nodes {
 		g.Go(func() error {
-			found, left, err := f.read(ctx, number, r.ID)
+			found, leftFiles, err := f.queryNode(ctx, number, r.ID)
 			a.mu.Lock()
 			defer a.mu.Unlock()
-			a.left = a.left || left
+			a.leftFiles = a.leftFiles || leftFiles
 			if len(found) > 0 {
 				a.gaps[number] = found
 			}
 			if err != nil {
-				a.silent[number] = err
+				a.errs[number] = err
 			}
 			return nil
 		})
@@ -156,7 +156,7 @@ func (f *GapFinder) ask(ctx context.Context, r *state.Run) *answers {
 	return a
 }
 
-func (f *GapFinder) read(ctx context.Context, number uint32, run sheaf.RunID) (found map[execution]Gap, left bool, err error) {
+func (f *GapFinder) queryNode(ctx context.Context, number uint32, run sheaf.RunID) (found map[execution]Gap, leftFiles bool, err error) {
 	n := f.Snapshot.NodeByNumber(number)
 	if n == nil || n.Status == sheaf.NodeDown {
 		return nil, false, fmt.Errorf("the node that keeps records of run %s is gone", run)
@@ -176,13 +176,13 @@ func (f *GapFinder) read(ctx context.Context, number uint32, run sheaf.RunID) (f
 		m, err := stream.Recv()
 		switch {
 		case errors.Is(err, io.EOF), status.Code(err) == codes.Unimplemented:
-			return found, left, nil
+			return found, leftFiles, nil
 		case err != nil:
 			return nil, false, fmt.Errorf("ask node %s: %w", n.ID, err)
 		case len(m.Partition) != len(m.Attempt) || len(m.Partition) != len(m.Stdout) || len(m.Partition) != len(m.Stderr):
 			return nil, false, fmt.Errorf("ask node %s: its answer has columns of different lengths", n.ID)
 		}
-		left = left || m.LeftFiles
+		leftFiles = leftFiles || m.LeftFiles
 		for i, p := range m.Partition {
 			found[execution{p, m.Attempt[i]}] = Gap{int64(m.Stdout[i]), int64(m.Stderr[i])}
 		}

@@ -20,13 +20,13 @@ import (
 // gapNode answers like a client, or with an error.
 type gapNode struct {
 	wire.NodesClient
-	gaps  []*wire.Gaps
-	err   error
-	asked int
+	gaps    []*wire.Gaps
+	err     error
+	queries int
 }
 
 func (n *gapNode) ReadGaps(context.Context, *wire.ReadGapsRequest, ...grpc.CallOption) (grpc.ServerStreamingClient[wire.Gaps], error) {
-	n.asked++
+	n.queries++
 	return &gapStream{rest: n.gaps, err: n.err}, nil
 }
 
@@ -77,7 +77,7 @@ func TestGapFinder(t *testing.T) {
 		"one is silent":      {&gapNode{err: errors.New("connection refused")}, "nynn", 0, "connection refused"},
 		"nonsense":           {&gapNode{gaps: []*wire.Gaps{{Partition: []uint32{2}}}}, "nynn", 0, "different lengths"},
 	} {
-		a.asked = 0
+		a.queries = 0
 		f := &GapFinder{Snapshot: snap, Node: func(id sheaf.NodeID) (wire.NodesClient, error) {
 			return map[sheaf.NodeID]*gapNode{"a": a, "b": c.b}[id], nil
 		}}
@@ -94,8 +94,8 @@ func TestGapFinder(t *testing.T) {
 			(len(list) == 2) != (c.stderr > 0) || len(list) == 2 && (list[1].Missing != c.stderr || list[1].Partitions.String() != "2") {
 			t.Errorf("%s: %+v", name, list)
 		}
-		if a.asked != 1 {
-			t.Errorf("%s: a node was asked %d times", name, a.asked)
+		if a.queries != 1 {
+			t.Errorf("%s: a node was asked %d times", name, a.queries)
 		}
 	}
 }

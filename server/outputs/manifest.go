@@ -11,9 +11,9 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// window is how much of a line is searched for its path. It exceeds the JSON form of the longest path, which takes up
+// maxLinePrefix is how much of a line is searched for its path. It exceeds the JSON form of the longest path, which takes up
 // to six bytes for each of its 4096.
-const window = 64 << 10
+const maxLinePrefix = 64 << 10
 
 // FileVisitor receives the results, in the order of the manifest.
 type FileVisitor struct {
@@ -26,9 +26,9 @@ type FileVisitor struct {
 // FindFiles searches a merged manifest for a path of an output. It reports the file there, or all files below the
 // directory there. The path "" stands for the whole output.
 func FindFiles(manifest io.Reader, output, path string, found FileVisitor) error {
-	in := bufio.NewReaderSize(manifest, window)
-	file, below := prefixes(output, path)
-	encoded := append(head(output), `,"path_b64":`...)
+	in := bufio.NewReaderSize(manifest, maxLinePrefix)
+	file, below := linePrefixes(output, path)
+	encoded := append(outputPrefix(output), `,"path_b64":`...)
 	for {
 		begin, err := in.ReadSlice('\n')
 		whole := err == nil
@@ -38,20 +38,20 @@ func FindFiles(manifest io.Reader, output, path string, found FileVisitor) error
 		case err != nil && !errors.Is(err, bufio.ErrBufferFull) && !errors.Is(err, io.EOF):
 			return fmt.Errorf("read the merged manifest: %w", err)
 		}
-		one := bytes.HasPrefix(begin, file)
-		if !one && !bytes.HasPrefix(begin, below) && !bytes.HasPrefix(begin, encoded) {
+		exact := bytes.HasPrefix(begin, file)
+		if !exact && !bytes.HasPrefix(begin, below) && !bytes.HasPrefix(begin, encoded) {
 			if !whole {
 				err = skipLine(in)
 			}
 		} else {
-			rest := &line{in: in, ended: whole}
-			err = read(io.MultiReader(bytes.NewReader(bytes.Clone(begin)), rest), func(p string) bool {
-				return one || isBelow(p, path)
+			rest := &lineReader{in: in, ended: whole}
+			err = decodeLine(io.MultiReader(bytes.NewReader(bytes.Clone(begin)), rest), func(p string) bool {
+				return exact || isBelow(p, path)
 			}, found)
 			if err == nil {
 				err = rest.skip()
 			}
-			if one && err == nil {
+			if exact && err == nil {
 				return nil
 			}
 		}
@@ -66,37 +66,37 @@ func isBelow(file, path string) bool {
 	return path == "" || file == path || len(file) > len(path) && file[len(path)] == '/' && file[:len(path)] == path
 }
 
-// head returns the beginning of an output's lines.
-func head(output string) []byte {
+// outputPrefix returns the beginning of an output's lines.
+func outputPrefix(output string) []byte {
 	b := sheaf.File{Output: output}.AppendJSON(nil)
 	return b[:bytes.Index(b, []byte(`,"path":`))]
 }
 
-// prefixes returns the beginning of the line for a file at path, and of the lines for files below it. Quotes within
+// linePrefixes returns the beginning of the line for a file at path, and of the lines for files below it. Quotes within
 // names are escaped, so that the next key shows where to cut.
-func prefixes(output, path string) (file, below []byte) {
+func linePrefixes(output, path string) (file, below []byte) {
 	cut := func(p string) []byte {
 		b := sheaf.File{Output: output, Path: p}.AppendJSON(nil)
 		return b[:bytes.Index(b, []byte(`,"size":`))]
 	}
 	if path == "" {
-		return []byte("\n"), head(output) // no line begins with a newline
+		return []byte("\n"), outputPrefix(output) // no line begins with a newline
 	}
 	below = cut(path + "/")
 	return cut(path), below[:len(below)-1]
 }
 
-// read decodes one line piece by piece.
-func read(in io.Reader, wanted func(path string) bool, found FileVisitor) error {
+// decodeLine decodes one line piece by piece.
+func decodeLine(in io.Reader, wanted func(path string) bool, found FileVisitor) error {
 	dec := json.NewDecoder(in)
 	var f sheaf.File
 	var b64 struct{ path, link, header []byte }
-	begun := false
+	started := false
 	begin := func() error {
-		if begun {
+		if started {
 			return nil
 		}
-		begun = true
+		started = true
 		if b64.path != nil {
 			f.Path = string(b64.path)
 		}
@@ -107,11 +107,11 @@ func read(in io.Reader, wanted func(path string) bool, found FileVisitor) error 
 			f.Header = string(b64.header)
 		}
 		if !wanted(f.Path) {
-			return errOther
+			return errSkipLine
 		}
 		return found.File(f)
 	}
-	err := object(dec, func(key string) error {
+	err := decodeObject(dec, func(key string) error {
 		switch key {
 		case "output":
 			return dec.Decode(&f.Output)
@@ -137,7 +137,7 @@ func read(in io.Reader, wanted func(path string) bool, found FileVisitor) error 
 			if err := begin(); err != nil {
 				return err
 			}
-			return parts(dec, found.Part)
+			return decodeParts(dec, found.Part)
 		}
 		var other json.RawMessage
 		return dec.Decode(&other)
@@ -146,22 +146,22 @@ func read(in io.Reader, wanted func(path string) bool, found FileVisitor) error 
 		err = begin() // a link has no parts
 	}
 	switch {
-	case errors.Is(err, errOther):
+	case errors.Is(err, errSkipLine):
 		return nil
 	case errors.Is(err, io.EOF):
-		return errCut
+		return errTruncated
 	}
 	return err
 }
 
-// errCut says that the manifest ends within a line.
-var errCut = fmt.Errorf("read the merged manifest: %w", io.ErrUnexpectedEOF)
+// errTruncated says that the manifest ends within a line.
+var errTruncated = fmt.Errorf("read the merged manifest: %w", io.ErrUnexpectedEOF)
 
-// errOther stops the reading of a line that belongs to another file.
-var errOther = errors.New("another file")
+// errSkipLine stops the reading of a line that belongs to another file.
+var errSkipLine = errors.New("another file")
 
-// object reads the braces and keys of an object, and calls value to read each value.
-func object(dec *json.Decoder, value func(key string) error) error {
+// decodeObject reads the braces and keys of an object, and calls value to read each value.
+func decodeObject(dec *json.Decoder, value func(key string) error) error {
 	if _, err := dec.Token(); err != nil {
 		return fmt.Errorf("read the merged manifest: %w", err)
 	}
@@ -179,7 +179,7 @@ func object(dec *json.Decoder, value func(key string) error) error {
 	return err
 }
 
-func parts(dec *json.Decoder, each func(sheaf.Part) error) error {
+func decodeParts(dec *json.Decoder, each func(sheaf.Part) error) error {
 	if _, err := dec.Token(); err != nil {
 		return fmt.Errorf("read the merged manifest: %w", err)
 	}
@@ -196,15 +196,15 @@ func parts(dec *json.Decoder, each func(sheaf.Part) error) error {
 	return err
 }
 
-// line reads the rest of a line.
-type line struct {
+// lineReader reads the rest of a line.
+type lineReader struct {
 	in    *bufio.Reader
 	rest  []byte // read, but not passed on yet
 	ended bool
 }
 
 // Read implements io.Reader. It returns io.EOF at the end of the line.
-func (l *line) Read(b []byte) (int, error) {
+func (l *lineReader) Read(b []byte) (int, error) {
 	for len(l.rest) == 0 {
 		if l.ended {
 			return 0, io.EOF
@@ -224,7 +224,7 @@ func (l *line) Read(b []byte) (int, error) {
 	return n, nil
 }
 
-func (l *line) skip() error {
+func (l *lineReader) skip() error {
 	if l.ended {
 		return nil
 	}

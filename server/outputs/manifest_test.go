@@ -29,15 +29,15 @@ func manifest() []byte {
 	for i := range 5000 {
 		many = append(many, sheaf.Part{Partition: i, Attempt: 1, Node: "n", Size: 2, SHA256: strings.Repeat("a", 64)})
 	}
-	one := func(p int) sheaf.Part { return sheaf.Part{Partition: p, Attempt: 3, Size: int64(p), Path: "own"} }
-	add("out", "a", one(1))
-	add("out", "ab", one(2))
-	add("out", "b/\xff/x", one(3))
+	exact := func(p int) sheaf.Part { return sheaf.Part{Partition: p, Attempt: 3, Size: int64(p), Path: "own"} }
+	add("out", "a", exact(1))
+	add("out", "ab", exact(2))
+	add("out", "b/\xff/x", exact(3))
 	add("out", "b/link")
-	add("out", `b/q","size":1/"y`, one(4))
+	add("out", `b/q","size":1/"y`, exact(4))
 	add("out", "c", many...)
-	add("out", "d\xff", one(5))
-	add("out2", "a", one(6))
+	add("out", "d\xff", exact(5))
+	add("out2", "a", exact(6))
 	return b
 }
 
@@ -97,10 +97,10 @@ func TestFind(t *testing.T) {
 
 func TestFindBroken(t *testing.T) {
 	found := FileVisitor{File: func(sheaf.File) error { return nil }, Part: func(sheaf.Part) error { return nil }}
-	for _, text := range []string{`{"output":"out","path":"c","size":`, `{"output":"out","path":"c","size":1,"parts":[{]}`,
+	for _, input := range []string{`{"output":"out","path":"c","size":`, `{"output":"out","path":"c","size":1,"parts":[{]}`,
 		`{"output":"out","path":"c","parts":[{"partition":"x"}]}`} {
-		if err := FindFiles(strings.NewReader(text), "out", "c", found); err == nil {
-			t.Errorf("%s is read as a manifest", text)
+		if err := FindFiles(strings.NewReader(input), "out", "c", found); err == nil {
+			t.Errorf("%s is read as a manifest", input)
 		}
 	}
 	if err := FindFiles(iotest.TimeoutReader(iotest.OneByteReader(bytes.NewReader(manifest()))), "out", "c", found); err == nil {

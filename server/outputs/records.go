@@ -35,12 +35,12 @@ type RecordReader struct {
 	// Lost receives, in place of Each, an optional item that could not be read.
 	Lost func(RecordRef) error
 
-	order []RecordRef
-	asks  map[source]*wire.ReadRecordsRequest
+	order    []RecordRef
+	requests map[streamKey]*wire.ReadRecordsRequest
 }
 
-// source is one stream of records.
-type source struct {
+// streamKey is one stream of records.
+type streamKey struct {
 	node     sheaf.NodeID
 	run      sheaf.RunID
 	optional bool // a stream ends at its first missing record
@@ -51,19 +51,19 @@ var ErrRecordMissing = errors.New("the node no longer has the record")
 
 // Add reads another record, and everything before it if enough was added.
 func (r *RecordReader) Add(ctx context.Context, i RecordRef) error {
-	if r.asks == nil {
-		r.asks = map[source]*wire.ReadRecordsRequest{}
+	if r.requests == nil {
+		r.requests = map[streamKey]*wire.ReadRecordsRequest{}
 	}
-	from := source{i.Node, i.Run, i.Optional}
-	ask := r.asks[from]
-	if ask == nil {
-		ask = &wire.ReadRecordsRequest{Run: string(i.Run), Logs: r.Logs, Pieces: true}
-		r.asks[from] = ask
+	from := streamKey{i.Node, i.Run, i.Optional}
+	req := r.requests[from]
+	if req == nil {
+		req = &wire.ReadRecordsRequest{Run: string(i.Run), Logs: r.Logs, Pieces: true}
+		r.requests[from] = req
 	}
-	if n := len(ask.First) - 1; n >= 0 && ask.First[n]+ask.Count[n] == uint32(i.Partition) && ask.Attempt[n] == i.Attempt {
-		ask.Count[n]++
+	if n := len(req.First) - 1; n >= 0 && req.First[n]+req.Count[n] == uint32(i.Partition) && req.Attempt[n] == i.Attempt {
+		req.Count[n]++
 	} else {
-		ask.First, ask.Count, ask.Attempt = append(ask.First, uint32(i.Partition)), append(ask.Count, 1), append(ask.Attempt, i.Attempt)
+		req.First, req.Count, req.Attempt = append(req.First, uint32(i.Partition)), append(req.Count, 1), append(req.Attempt, i.Attempt)
 	}
 	r.order = append(r.order, i)
 	if len(r.order) >= recordBatchSize {
@@ -76,17 +76,17 @@ func (r *RecordReader) Add(ctx context.Context, i RecordRef) error {
 func (r *RecordReader) Flush(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	streams := map[source]receiver{}
-	for from, ask := range r.asks {
-		recv, err := r.open(ctx, from.node, ask)
+	streams := map[streamKey]recvFunc{}
+	for from, req := range r.requests {
+		recv, err := r.open(ctx, from.node, req)
 		if err != nil && !from.optional {
 			return err
 		}
 		streams[from] = recv
 	}
 	for _, i := range r.order {
-		from := source{i.Node, i.Run, i.Optional}
-		for more, begun := true, false; more; begun = true {
+		from := streamKey{i.Node, i.Run, i.Optional}
+		for more, started := true, false; more; started = true {
 			var reply *wire.ReadRecordsReply
 			err := ErrRecordMissing
 			if recv := streams[from]; recv != nil {
@@ -95,7 +95,7 @@ func (r *RecordReader) Flush(ctx context.Context) error {
 			if errors.Is(err, io.EOF) {
 				err = ErrRecordMissing
 			}
-			if err != nil && i.Optional && !begun && ctx.Err() == nil {
+			if err != nil && i.Optional && !started && ctx.Err() == nil {
 				streams[from] = nil
 				if err := r.Lost(i); err != nil {
 					return err
@@ -111,14 +111,14 @@ func (r *RecordReader) Flush(ctx context.Context) error {
 			}
 		}
 	}
-	r.order, r.asks = r.order[:0], nil
+	r.order, r.requests = r.order[:0], nil
 	return nil
 }
 
-// receiver returns the next message of a stream.
-type receiver func() (*wire.ReadRecordsReply, error)
+// recvFunc returns the next message of a stream.
+type recvFunc func() (*wire.ReadRecordsReply, error)
 
-func (r *RecordReader) open(ctx context.Context, node sheaf.NodeID, req *wire.ReadRecordsRequest) (receiver, error) {
+func (r *RecordReader) open(ctx context.Context, node sheaf.NodeID, req *wire.ReadRecordsRequest) (recvFunc, error) {
 	conn, err := r.Node(node)
 	if err != nil {
 		return nil, err

@@ -24,11 +24,11 @@ type ShardInfo struct {
 
 // ScanShards calls yield for each of the run's partitions first to first+count-1, in order, with at most `most` of its
 // atoms. It holds the chunks of these partitions in memory.
-func ScanShards(ctx context.Context, chunks Chunks, r *state.Run, first, count, most int, yield func(ShardInfo) error) error {
+func ScanShards(ctx context.Context, chunks Chunks, r *state.Run, first, count, maxAtoms int, yield func(ShardInfo) error) error {
 	if !r.Job.Splits() || len(r.Job.Inputs) == 0 && r.Job.Split.Columns() == nil {
-		atoms := atomsOf(shard.Whole(r.Job.Inputs))
+		atoms := shardAtoms(shard.Whole(r.Job.Inputs))
 		for i := range count {
-			if err := yield(ShardInfo{Partition: first + i, Atoms: atoms[:min(len(atoms), most)], Total: len(atoms)}); err != nil {
+			if err := yield(ShardInfo{Partition: first + i, Atoms: atoms[:min(len(atoms), maxAtoms)], Total: len(atoms)}); err != nil {
 				return err
 			}
 		}
@@ -59,7 +59,7 @@ func ScanShards(ctx context.Context, chunks Chunks, r *state.Run, first, count, 
 			read.Total = 0
 			return yield(read)
 		}
-		for i := range v.Atoms[:min(len(v.Atoms), most)] {
+		for i := range v.Atoms[:min(len(v.Atoms), maxAtoms)] {
 			a := &v.Atoms[i]
 			read.Atoms = append(read.Atoms, sheaf.Atom{Path: a.Path, Input: a.Input, Size: a.Size, Dir: a.Dir, Identity: a.Identity()})
 		}
@@ -67,7 +67,7 @@ func ScanShards(ctx context.Context, chunks Chunks, r *state.Run, first, count, 
 	})
 }
 
-func atomsOf(s sheaf.Shard) []sheaf.Atom {
+func shardAtoms(s sheaf.Shard) []sheaf.Atom {
 	var all []sheaf.Atom
 	for _, a := range s.Atoms() {
 		all = append(all, *a)

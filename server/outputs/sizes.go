@@ -14,25 +14,26 @@ import (
 // ScanSizes calls each with the output, path, size and link of every file of a merged manifest, in order, until it returns
 // false. The other fields may be missing: it reads only the beginning of most lines.
 func ScanSizes(manifest io.Reader, each func(sheaf.File) bool) error {
-	in := bufio.NewReaderSize(manifest, window)
+	in := bufio.NewReaderSize(manifest, maxLinePrefix)
 	for more := true; more; {
 		begin, err := in.ReadSlice('\n')
 		switch {
 		case errors.Is(err, io.EOF) && len(begin) == 0:
 			return nil
 		case errors.Is(err, io.EOF):
-			return errCut
+			return errTruncated
 		case err != nil && !errors.Is(err, bufio.ErrBufferFull):
 			return fmt.Errorf("read the merged manifest: %w", err)
 		}
 		whole := err == nil
-		if f, ok := plainSize(begin); ok && whole {
+		if f, ok := parsePlainLine(begin); ok && whole {
 			more = each(f)
 			continue
 		}
-		rest := &line{in: in, ended: whole}
-		found := FileVisitor{File: func(f sheaf.File) error { more = each(f); return errOther }}
-		if err := read(io.MultiReader(bytes.NewReader(bytes.Clone(begin)), rest), func(string) bool { return true }, found); err != nil {
+		rest := &lineReader{in: in, ended: whole}
+		found := FileVisitor{File: func(f sheaf.File) error { more = each(f); return errSkipLine }}
+		if err := decodeLine(io.MultiReader(bytes.NewReader(bytes.Clone(begin)), rest), func(string) bool { return true },
+			found); err != nil {
 			return err
 		}
 		if err := rest.skip(); err != nil {
@@ -42,8 +43,8 @@ func ScanSizes(manifest io.Reader, each func(sheaf.File) bool) error {
 	return nil
 }
 
-// plainSize reads the line of a regular file whose names need no escapes, twenty times as fast as a JSON decoder.
-func plainSize(line []byte) (sheaf.File, bool) {
+// parsePlainLine reads the line of a regular file whose names need no escapes, twenty times as fast as a JSON decoder.
+func parsePlainLine(line []byte) (sheaf.File, bool) {
 	rest, ok := bytes.CutPrefix(line, []byte(`{"output":"`))
 	output, rest, _ := bytes.Cut(rest, []byte(`"`))
 	rest, named := bytes.CutPrefix(rest, []byte(`,"path":"`))

@@ -92,7 +92,7 @@ func (p *Poller) put(x *state.Standing, submitted bool) {
 	if j == nil {
 		j = &polledJob{Job: trigger.New(x, job, submitted, time.Now())}
 	} else {
-		j.Change(x, job)
+		j.Update(x, job)
 		j.node = ""
 	}
 	p.jobs[key], j.follows = j, job.Follows()
@@ -131,7 +131,7 @@ func (p *Poller) JobChanged(namespace, name string) {
 		p.put(x, true)
 	}
 	if j := p.jobs[key]; j != nil {
-		p.pollAfter(j, trigger.FirstLook)
+		p.pollAfter(j, trigger.InitialDelay)
 	}
 }
 
@@ -162,7 +162,7 @@ func (p *Poller) Status(namespace, name string) *sheaf.Watch {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if j := p.jobs[jobKey{namespace, name}]; j != nil {
-		return j.Watch()
+		return j.Status()
 	}
 	return nil
 }
@@ -232,7 +232,7 @@ func (p *Poller) poll(ctx context.Context, key jobKey, j *polledJob) {
 	if x.Paused || x.Job().Trigger == nil {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		j.Rest()
+		j.Suspend()
 		return
 	}
 	c, err := p.decide(ctx, snap, x, j)
@@ -265,7 +265,7 @@ func (p *Poller) poll(ctx context.Context, key jobKey, j *polledJob) {
 // nothing to log.
 func (p *Poller) decide(ctx context.Context, snap *state.Snapshot, x *state.Standing, j *polledJob) (*fsm.StartStanding, error) {
 	c := &fsm.StartStanding{Namespace: x.Namespace, Name: x.Name, Version: x.Version, Changed: true}
-	newest, err := periodic.RunOf(x.Job(), p.Clock.Wall())
+	newest, err := periodic.JobForRun(x.Job(), p.Clock.Wall())
 	if err != nil {
 		return p.pollFailed(x, j, err, c), nil
 	}
@@ -293,12 +293,12 @@ func (p *Poller) decide(ctx context.Context, snap *state.Snapshot, x *state.Stan
 	defer p.mu.Unlock()
 	switch {
 	case result.notReady != "":
-		j.Waits(result.notReady, time.Now())
+		j.NotReady(result.notReady, time.Now())
 		if unread && result.empty && !sameResults(snap, job, newest) { // nor must an empty one
 			c.Reads, c.Skip = reads, "no file matches the split"
 			return c, nil
 		}
-	case j.Saw(x, result.digests, busy, time.Now()):
+	case j.Observe(x, result.digests, busy, time.Now()):
 		c.Run, c.Home, c.Data = string(sheaf.NewRunID(x.Name)), p.home, result.encode()
 		if c.JobJson, err = json.Marshal(job); err != nil {
 			return nil, fmt.Errorf("encode the job: %w", err)

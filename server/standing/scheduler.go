@@ -94,7 +94,7 @@ func (s *Scheduler) start(ctx context.Context, snap *state.Snapshot, x *state.St
 	if len(c.JobJson) > 0 {
 		c.Run, c.Home = string(sheaf.NewRunID(x.Name)), s.poller.home
 		if s.poller.Status(x.Namespace, x.Name) != nil {
-			if job, err := periodic.RunOf(x.Job(), now); err == nil {
+			if job, err := periodic.JobForRun(x.Job(), now); err == nil {
 				c.Data = s.poller.InputDigests(ctx, x, job)
 			}
 		}

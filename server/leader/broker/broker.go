@@ -23,17 +23,17 @@ type Broker struct {
 func New() *Broker { return &Broker{queue: NewQueue(), wake: make(chan struct{}, 1)} }
 
 // Enqueue requests an evaluation of a run now.
-func (b *Broker) Enqueue(run sheaf.RunID, share Share) {
+func (b *Broker) Enqueue(run sheaf.RunID, weight Share) {
 	b.mu.Lock()
-	b.queue.Enqueue(run, share)
+	b.queue.Enqueue(run, weight)
 	b.mu.Unlock()
 	b.poke()
 }
 
 // EnqueueAfter requests an evaluation of a run once d has passed.
-func (b *Broker) EnqueueAfter(run sheaf.RunID, share Share, d time.Duration) {
+func (b *Broker) EnqueueAfter(run sheaf.RunID, weight Share, d time.Duration) {
 	b.mu.Lock()
-	b.queue.EnqueueAt(run, share, time.Now().Add(d))
+	b.queue.EnqueueAt(run, weight, time.Now().Add(d))
 	b.mu.Unlock()
 	b.poke()
 }
@@ -49,15 +49,15 @@ func (b *Broker) Forget(run sheaf.RunID) {
 func (b *Broker) Next(ctx context.Context) (Lease, error) {
 	for {
 		b.mu.Lock()
-		l, ok, at := b.queue.Next(time.Now())
+		l, ok, notBefore := b.queue.Next(time.Now())
 		b.mu.Unlock()
 		if ok {
 			b.poke() // there may be another one for the next caller
 			return l, nil
 		}
 		var timer <-chan time.Time
-		if !at.IsZero() {
-			timer = time.After(time.Until(at))
+		if !notBefore.IsZero() {
+			timer = time.After(time.Until(notBefore))
 		}
 		select {
 		case <-ctx.Done():
@@ -92,7 +92,7 @@ func (b *Broker) Nack(l Lease, cause string) {
 }
 
 // Dead returns the evaluations that were set aside because they failed too often.
-func (b *Broker) Dead() []Failed {
+func (b *Broker) Dead() []DeadEvaluation {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.queue.Dead()
@@ -105,11 +105,11 @@ func (b *Broker) Evaluations() []sheaf.Evaluation {
 	return b.queue.Evaluations()
 }
 
-// Failing returns why the last evaluation of a run failed, or "" if it did not.
-func (b *Broker) Failing(run sheaf.RunID) string {
+// LastError returns why the last evaluation of a run failed, or "" if it did not.
+func (b *Broker) LastError(run sheaf.RunID) string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.queue.Failing(run)
+	return b.queue.LastError(run)
 }
 
 func (b *Broker) poke() {

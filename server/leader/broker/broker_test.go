@@ -15,7 +15,7 @@ import (
 
 var t0 = time.Unix(1000, 0)
 
-func share(ns string, priority int) broker.Share {
+func newWeight(ns string, priority int) broker.Share {
 	return broker.Share{Namespace: ns, Priority: priority}
 }
 
@@ -29,15 +29,15 @@ func next(t *testing.T, q *broker.Queue, now time.Time) broker.Lease {
 	return l
 }
 
-func TestOneEvaluationARun(t *testing.T) {
+func TestOneEvaluationPerRun(t *testing.T) {
 	q := broker.NewQueue()
-	q.Enqueue("a", share("x", 50))
-	q.Enqueue("a", share("x", 50))
+	q.Enqueue("a", newWeight("x", 50))
+	q.Enqueue("a", newWeight("x", 50))
 	l := next(t, q, t0)
 	if _, ok, _ := q.Next(t0); ok {
 		t.Fatal("a run was evaluated twice at once")
 	}
-	q.Enqueue("a", share("x", 50)) // it changed meanwhile
+	q.Enqueue("a", newWeight("x", 50)) // it changed meanwhile
 	q.Ack(l, 1)
 	l = next(t, q, t0)
 	q.Ack(l, 1)
@@ -46,15 +46,15 @@ func TestOneEvaluationARun(t *testing.T) {
 	}
 }
 
-// TestLaterIsNotNow: a run that requests a later evaluation during its evaluation must not come back at once. That
+// TestDelayedRequeue: a run that requests a later evaluation during its evaluation must not come back at once. That
 // would be a busy loop.
-func TestLaterIsNotNow(t *testing.T) {
+func TestDelayedRequeue(t *testing.T) {
 	q := broker.NewQueue()
-	q.Enqueue("a", share("x", 50))
+	q.Enqueue("a", newWeight("x", 50))
 	l := next(t, q, t0)
-	q.EnqueueAt("a", share("x", 50), t0.Add(time.Minute))
-	q.EnqueueAt("a", share("x", 50), t0.Add(time.Second))
-	q.EnqueueAt("a", share("x", 50), t0.Add(time.Hour))
+	q.EnqueueAt("a", newWeight("x", 50), t0.Add(time.Minute))
+	q.EnqueueAt("a", newWeight("x", 50), t0.Add(time.Second))
+	q.EnqueueAt("a", newWeight("x", 50), t0.Add(time.Hour))
 	q.Ack(l, 0)
 	if _, ok, wake := q.Next(t0); ok || !wake.Equal(t0.Add(time.Second)) {
 		t.Fatalf("handed out now: %t, else at %v, want the earliest time asked for", ok, wake)
@@ -64,7 +64,7 @@ func TestLaterIsNotNow(t *testing.T) {
 
 func TestLeaseExpiresUnlessExtended(t *testing.T) {
 	q := broker.NewQueue()
-	q.Enqueue("a", share("x", 50))
+	q.Enqueue("a", newWeight("x", 50))
 	l := next(t, q, t0)
 	if !q.Extend(l, t0.Add(20*time.Second)) {
 		t.Fatal("a valid lease was not extended")
@@ -75,7 +75,7 @@ func TestLeaseExpiresUnlessExtended(t *testing.T) {
 	if _, ok, _ := q.Next(t0.Add(51 * time.Second)); ok {
 		t.Fatal("an evaluation whose evaluator vanished came back without a pause")
 	}
-	again := next(t, q, t0.Add(52*time.Second))
+	renewed := next(t, q, t0.Add(52*time.Second))
 	if q.Extend(l, t0) {
 		t.Error("the expired lease still holds")
 	}
@@ -83,18 +83,18 @@ func TestLeaseExpiresUnlessExtended(t *testing.T) {
 	if _, ok, _ := q.Next(t0.Add(53 * time.Second)); ok {
 		t.Error("a void ack ended another's lease")
 	}
-	q.Ack(again, 0)
+	q.Ack(renewed, 0)
 }
 
-func TestNacksBackOffAndAreLaidAside(t *testing.T) {
+func TestNackBackoff(t *testing.T) {
 	q := broker.NewQueue()
-	q.Enqueue("a", share("x", 50))
+	q.Enqueue("a", newWeight("x", 50))
 	now := t0
-	var pauses []time.Duration
+	var delays []time.Duration
 	for range 8 {
 		l := next(t, q, now)
 		q.Nack(l, now, "no quorum")
-		q.Enqueue("a", share("x", 50)) // news does not shorten the pause
+		q.Enqueue("a", newWeight("x", 50)) // news does not shorten the pause
 		_, ok, wake := q.Next(now)
 		if ok {
 			if len(q.Dead()) != 0 {
@@ -102,27 +102,27 @@ func TestNacksBackOffAndAreLaidAside(t *testing.T) {
 			}
 			break
 		}
-		pauses = append(pauses, wake.Sub(now))
+		delays = append(delays, wake.Sub(now))
 		now = wake
 	}
-	if got := fmt.Sprint(pauses); got != "[250ms 500ms 1s 2s 4s 8s 16s]" {
+	if got := fmt.Sprint(delays); got != "[250ms 500ms 1s 2s 4s 8s 16s]" {
 		t.Errorf("pauses %s", got)
 	}
 }
 
-func TestLaidAsideComesBackWithNews(t *testing.T) {
+func TestEnqueueRevivesDeadEvaluation(t *testing.T) {
 	q := broker.NewQueue()
-	q.Enqueue("a", share("x", 50))
+	q.Enqueue("a", newWeight("x", 50))
 	now := t0
 	for len(q.Dead()) == 0 {
 		l := next(t, q, now)
 		q.Nack(l, now, "no quorum")
 		_, _, now = q.Next(now)
 	}
-	if d := q.Dead(); d[0].Run != "a" || d[0].Nacks != 8 || d[0].Cause != "no quorum" || q.Failing("a") != "no quorum" {
+	if d := q.Dead(); d[0].Run != "a" || d[0].Nacks != 8 || d[0].Cause != "no quorum" || q.LastError("a") != "no quorum" {
 		t.Errorf("laid aside: %+v", d)
 	}
-	q.Enqueue("a", share("x", 50))
+	q.Enqueue("a", newWeight("x", 50))
 	next(t, q, t0)
 }
 
@@ -135,7 +135,7 @@ func rounds(q *broker.Queue, n int) map[sheaf.RunID]int {
 			break
 		}
 		turns[l.Run]++
-		q.Enqueue(l.Run, share("", 0)) // it has more to place
+		q.Enqueue(l.Run, newWeight("", 0)) // it has more to place
 		q.Ack(l, 10)
 	}
 	return turns
@@ -144,29 +144,29 @@ func rounds(q *broker.Queue, n int) map[sheaf.RunID]int {
 func TestFairByNamespaceThenRun(t *testing.T) {
 	q := broker.NewQueue()
 	for _, r := range []sheaf.RunID{"a1", "a2", "a3"} {
-		q.Enqueue(r, share("a", 0))
+		q.Enqueue(r, newWeight("a", 0))
 	}
-	q.Enqueue("b1", share("b", 0))
+	q.Enqueue("b1", newWeight("b", 0))
 	turns := rounds(q, 600)
 	if got := fmt.Sprint(turns); got != "map[a1:100 a2:100 a3:100 b1:300]" {
 		t.Errorf("turns %s: namespaces share equally, whatever their runs", got)
 	}
 	// A newcomer gets its share from now on, and nothing for the time before.
-	q.Enqueue("c1", share("c", 0))
+	q.Enqueue("c1", newWeight("c", 0))
 	if got := rounds(q, 300)["c1"]; got < 99 || got > 101 {
 		t.Errorf("the newcomer got %d of 300 turns, want a third", got)
 	}
 }
 
-func TestPriorityWeighs(t *testing.T) {
+func TestPriorityWeights(t *testing.T) {
 	q := broker.NewQueue()
-	q.Enqueue("low", share("a", 1))
-	q.Enqueue("high", share("a", 100))
+	q.Enqueue("low", newWeight("a", 1))
+	q.Enqueue("high", newWeight("a", 100))
 	turns := map[sheaf.RunID]int{}
 	for range 1210 {
 		l := next(t, q, t0)
 		turns[l.Run]++
-		q.Enqueue(l.Run, share("a", map[sheaf.RunID]int{"low": 1, "high": 100}[l.Run]))
+		q.Enqueue(l.Run, newWeight("a", map[sheaf.RunID]int{"low": 1, "high": 100}[l.Run]))
 		q.Ack(l, 10)
 	}
 	if turns["low"] < 100 || turns["low"] > 120 {
@@ -187,7 +187,7 @@ func TestQueueProperties(t *testing.T) {
 			switch rapid.IntRange(0, 5).Draw(t, "step") {
 			case 0, 1:
 				r := run.Draw(t, "run")
-				q.Enqueue(r, share(string(r[0]&1), 10))
+				q.Enqueue(r, newWeight(string(r[0]&1), 10))
 				wanted[r] = true
 			case 2:
 				l, ok, _ := q.Next(now)
@@ -253,8 +253,8 @@ func TestBrokerWaits(t *testing.T) {
 		}
 		synctest.Wait()
 		start := time.Now()
-		b.EnqueueAfter("later", share("a", 1), time.Minute)
-		b.Enqueue("now", share("a", 1))
+		b.EnqueueAfter("later", newWeight("a", 1), time.Minute)
+		b.Enqueue("now", newWeight("a", 1))
 		if r := <-got; r != "now" || time.Since(start) != 0 {
 			t.Errorf("first came %s after %v", r, time.Since(start))
 		}
@@ -269,14 +269,14 @@ func TestBrokerWaits(t *testing.T) {
 func BenchmarkTenThousandRuns(b *testing.B) {
 	q := broker.NewQueue()
 	for i := range 10_000 {
-		q.Enqueue(sheaf.RunID(fmt.Sprint("run", i)), share(fmt.Sprint("ns", i%10), i%100+1))
+		q.Enqueue(sheaf.RunID(fmt.Sprint("run", i)), newWeight(fmt.Sprint("ns", i%10), i%100+1))
 	}
 	for b.Loop() {
 		l, ok, _ := q.Next(t0)
 		if !ok {
 			b.Fatal("empty")
 		}
-		q.Enqueue(l.Run, share("", 50))
+		q.Enqueue(l.Run, newWeight("", 50))
 		q.Ack(l, 100)
 	}
 }

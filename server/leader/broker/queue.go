@@ -9,16 +9,16 @@ import (
 )
 
 const (
-	// leaseTime is how long an evaluator may work without a sign of life. An evaluation takes milliseconds; a stalled
+	// leaseTimeout is how long an evaluator may work without a sign of life. An evaluation takes milliseconds; a stalled
 	// disk may hold up its plan for seconds.
-	leaseTime = 30 * time.Second
-	// retryFirst and retryMost limit the pauses after a failed evaluation.
-	retryFirst = 250 * time.Millisecond
-	retryMost  = 30 * time.Second
-	// maxNacks is how many failures in a row set an evaluation aside, until something happens to its run or deadTime
+	leaseTimeout = 30 * time.Second
+	// minBackoff and maxBackoff limit the pauses after a failed evaluation.
+	minBackoff = 250 * time.Millisecond
+	maxBackoff = 30 * time.Second
+	// maxNacks is how many failures in a row set an evaluation aside, until something happens to its run or deadRetryDelay
 	// has passed.
-	maxNacks = 8
-	deadTime = 5 * time.Minute
+	maxNacks       = 8
+	deadRetryDelay = 5 * time.Minute
 	// weightFloor is added to a priority to get its weight, so that priority 100 gets about ten times as much as
 	// priority 1, not a hundred times.
 	weightFloor = 10
@@ -36,38 +36,38 @@ type Lease struct {
 	number uint64
 }
 
-// Failed is an evaluation that was set aside.
-type Failed struct {
+// DeadEvaluation is an evaluation that was set aside.
+type DeadEvaluation struct {
 	Run   sheaf.RunID
 	Nacks int
 	Cause string
 }
 
-// task is the only evaluation of a run. It is idle, queued or leased. A queued task first waits for its time, then
+// evaluation is the only evaluation of a run. It is idle, queued or leased. A queued task first waits for its time, then
 // for its turn.
-type task struct {
-	run       sheaf.RunID
-	share     Share
-	queued    bool
-	again     bool      // something happened while it was leased
-	later     time.Time // the earliest later evaluation that was requested while it was leased; zero if there is none
-	lease     uint64    // 0 if not leased
-	deadline  time.Time // of the lease
-	notBefore time.Time // for a queued task; zero means at once
-	nacks     int
-	cause     string // of the last nack
-	dead      bool
-	pass      float64 // the run's virtual time within its namespace
-	stamp     uint64  // of its newest entry in a heap; older ones are void
+type evaluation struct {
+	run         sheaf.RunID
+	weight      Share
+	queued      bool
+	requeue     bool      // something happened while it was leased
+	requeueAt   time.Time // the earliest later evaluation that was requested while it was leased; zero if there is none
+	lease       uint64    // 0 if not leased
+	deadline    time.Time // of the lease
+	notBefore   time.Time // for a queued task; zero means at once
+	nacks       int
+	cause       string // of the last nack
+	dead        bool
+	virtualTime float64 // the run's virtual time within its namespace
+	version     uint64  // of its newest entry in a heap; older ones are void
 }
 
-// space is a namespace with its virtual time: the work that it was given, divided by weight.
-type space struct {
-	name  string
-	pass  float64
-	floor float64 // pass of the run last handed out: other runs start there, not at 0
-	tasks int
-	turn  entries // of queued tasks whose time has come, by pass
+// namespace is a namespace with its virtual time: the work that it was given, divided by weight.
+type namespace struct {
+	name        string
+	virtualTime float64
+	floor       float64 // pass of the run last handed out: other runs start there, not at 0
+	evaluations int
+	ready       entryHeap // of queued tasks whose time has come, by pass
 }
 
 // Queue is the pure core. It holds at most one evaluation per run, and hands them out fairly. Each namespace, and
@@ -75,96 +75,98 @@ type space struct {
 // has no clock and no lock. The cost of a step grows with the logarithm of the number of runs, plus the number of
 // namespaces.
 type Queue struct {
-	tasks  map[sheaf.RunID]*task
-	spaces map[string]*space
-	timed  entries // leases, and queued tasks whose time has not come, by time
-	floor  float64 // pass of the namespace last handed out
-	count  uint64  // number of leases and stamps so far
+	evaluations map[sheaf.RunID]*evaluation
+	namespaces  map[string]*namespace
+	timers      entryHeap // leases, and queued tasks whose time has not come, by time
+	floor       float64   // pass of the namespace last handed out
+	sequence    uint64    // number of leases and stamps so far
 }
 
 // NewQueue makes an empty queue.
 func NewQueue() *Queue {
-	return &Queue{tasks: map[sheaf.RunID]*task{}, spaces: map[string]*space{}}
+	return &Queue{evaluations: map[sheaf.RunID]*evaluation{}, namespaces: map[string]*namespace{}}
 }
 
 // Enqueue requests an evaluation of a run. If one is queued already, that is enough; if one is under way, another
 // follows. An evaluation that was set aside is queued again.
-func (q *Queue) Enqueue(run sheaf.RunID, share Share) { q.enqueue(run, share, time.Time{}) }
+func (q *Queue) Enqueue(run sheaf.RunID, weight Share) { q.enqueue(run, weight, time.Time{}) }
 
 // EnqueueAt is like Enqueue, but for a later time. An evaluation that is already queued for an earlier time stays.
-func (q *Queue) EnqueueAt(run sheaf.RunID, share Share, at time.Time) { q.enqueue(run, share, at) }
+func (q *Queue) EnqueueAt(run sheaf.RunID, weight Share, notBefore time.Time) {
+	q.enqueue(run, weight, notBefore)
+}
 
-func (q *Queue) enqueue(run sheaf.RunID, share Share, at time.Time) {
-	t := q.tasks[run]
+func (q *Queue) enqueue(run sheaf.RunID, weight Share, notBefore time.Time) {
+	t := q.evaluations[run]
 	if t == nil {
-		s := q.spaces[share.Namespace]
+		s := q.namespaces[weight.Namespace]
 		if s == nil {
-			s = &space{name: share.Namespace, pass: q.floor}
-			q.spaces[share.Namespace] = s
+			s = &namespace{name: weight.Namespace, virtualTime: q.floor}
+			q.namespaces[weight.Namespace] = s
 		}
-		s.tasks++
-		t = &task{run: run, share: share}
-		q.tasks[run] = t
+		s.evaluations++
+		t = &evaluation{run: run, weight: weight}
+		q.evaluations[run] = t
 	}
-	t.share.Priority = share.Priority
+	t.weight.Priority = weight.Priority
 	switch {
-	case t.lease != 0 && at.IsZero():
-		t.again = true
+	case t.lease != 0 && notBefore.IsZero():
+		t.requeue = true
 		return
 	case t.lease != 0:
-		if t.later.IsZero() || at.Before(t.later) {
-			t.later = at
+		if t.requeueAt.IsZero() || notBefore.Before(t.requeueAt) {
+			t.requeueAt = notBefore
 		}
 		return
 	case t.nacks > 0 && !t.dead: // the pause after its failure still holds
 		return
-	case t.queued && !t.dead && !t.notBefore.After(at):
+	case t.queued && !t.dead && !t.notBefore.After(notBefore):
 		return
 	}
 	if t.dead {
 		t.dead, t.nacks = false, 0
 	}
-	q.wait(t, at)
+	q.push(t, notBefore)
 }
 
-// wait queues a task for a time; zero means now.
-func (q *Queue) wait(t *task, at time.Time) {
-	t.queued, t.notBefore = true, at
-	q.count++
-	t.stamp = q.count
-	if !at.IsZero() {
-		q.timed.push(entry{at: at, run: t.run, stamp: t.stamp})
+// push queues a task for a time; zero means now.
+func (q *Queue) push(t *evaluation, notBefore time.Time) {
+	t.queued, t.notBefore = true, notBefore
+	q.sequence++
+	t.version = q.sequence
+	if !notBefore.IsZero() {
+		q.timers.push(entry{due: notBefore, run: t.run, version: t.version})
 		return
 	}
-	s := q.spaces[t.share.Namespace]
-	if len(s.turn) == 0 {
-		s.pass = max(s.pass, q.floor)
+	s := q.namespaces[t.weight.Namespace]
+	if len(s.ready) == 0 {
+		s.virtualTime = max(s.virtualTime, q.floor)
 	}
-	t.pass = max(t.pass, s.floor)
-	s.turn.push(entry{pass: t.pass, run: t.run, stamp: t.stamp})
+	t.virtualTime = max(t.virtualTime, s.floor)
+	s.ready.push(entry{virtualTime: t.virtualTime, run: t.run, version: t.version})
 }
 
 // Forget drops a run's evaluation. A lease on it becomes void.
 func (q *Queue) Forget(run sheaf.RunID) {
-	t := q.tasks[run]
+	t := q.evaluations[run]
 	if t == nil {
 		return
 	}
-	delete(q.tasks, run)
-	s := q.spaces[t.share.Namespace]
-	if s.tasks--; s.tasks == 0 {
-		delete(q.spaces, s.name)
+	delete(q.evaluations, run)
+	s := q.namespaces[t.weight.Namespace]
+	if s.evaluations--; s.evaluations == 0 {
+		delete(q.namespaces, s.name)
 	}
 }
 
 // Next leases the evaluation whose turn it is. If there is none, wake is when the next one becomes due by itself;
 // zero means never.
 func (q *Queue) Next(now time.Time) (l Lease, ok bool, wake time.Time) {
-	for len(q.timed) > 0 {
-		e := q.timed[0]
-		t := q.tasks[e.run]
-		if t == nil || t.stamp != e.stamp {
-			q.timed.pop()
+	for len(q.timers) > 0 {
+		e := q.timers[0]
+		t := q.evaluations[e.run]
+		if t == nil || t.version != e.version {
+			q.timers.pop()
 			continue
 		}
 		due := t.notBefore
@@ -172,105 +174,105 @@ func (q *Queue) Next(now time.Time) (l Lease, ok bool, wake time.Time) {
 			due = t.deadline // may have been extended since the entry was made
 		}
 		if due.After(now) {
-			if due.Equal(e.at) {
+			if due.Equal(e.due) {
 				wake = due
 				break
 			}
-			q.timed.pop()
-			q.timed.push(entry{at: due, run: e.run, stamp: e.stamp})
+			q.timers.pop()
+			q.timers.push(entry{due: due, run: e.run, version: e.version})
 			continue
 		}
-		q.timed.pop()
+		q.timers.pop()
 		if t.lease != 0 {
 			q.fail(t, now, "the evaluator did not respond")
 		} else {
 			t.dead = false
-			q.wait(t, time.Time{})
+			q.push(t, time.Time{})
 		}
 	}
-	var best *space
-	for _, s := range q.spaces {
-		for len(s.turn) > 0 {
-			if t := q.tasks[s.turn[0].run]; t != nil && t.stamp == s.turn[0].stamp {
+	var best *namespace
+	for _, s := range q.namespaces {
+		for len(s.ready) > 0 {
+			if t := q.evaluations[s.ready[0].run]; t != nil && t.version == s.ready[0].version {
 				break
 			}
-			s.turn.pop()
+			s.ready.pop()
 		}
-		if len(s.turn) > 0 && (best == nil || cmp.Or(cmp.Compare(s.pass, best.pass), cmp.Compare(s.name, best.name)) < 0) {
+		if len(s.ready) > 0 && (best == nil || cmp.Or(cmp.Compare(s.virtualTime, best.virtualTime), cmp.Compare(s.name, best.name)) < 0) {
 			best = s
 		}
 	}
 	if best == nil {
 		return Lease{}, false, wake
 	}
-	t := q.tasks[best.turn.pop().run]
-	q.floor, best.floor = max(q.floor, best.pass), max(best.floor, t.pass)
-	q.count++
-	t.lease, t.stamp = q.count, q.count
-	t.queued, t.again, t.later = false, false, time.Time{}
-	t.deadline = now.Add(leaseTime)
-	q.timed.push(entry{at: t.deadline, run: t.run, stamp: t.stamp})
+	t := q.evaluations[best.ready.pop().run]
+	q.floor, best.floor = max(q.floor, best.virtualTime), max(best.floor, t.virtualTime)
+	q.sequence++
+	t.lease, t.version = q.sequence, q.sequence
+	t.queued, t.requeue, t.requeueAt = false, false, time.Time{}
+	t.deadline = now.Add(leaseTimeout)
+	q.timers.push(entry{due: t.deadline, run: t.run, version: t.version})
 	return Lease{t.run, t.lease}, true, time.Time{}
 }
 
 // Extend gives a busy evaluator more time. It reports whether the lease holds.
 func (q *Queue) Extend(l Lease, now time.Time) bool {
-	t := q.leased(l)
+	t := q.lookupLease(l)
 	if t != nil {
-		t.deadline = now.Add(leaseTime)
+		t.deadline = now.Add(leaseTimeout)
 	}
 	return t != nil
 }
 
 // Ack ends an evaluation that placed that many executions. It charges them to the run and its namespace.
 func (q *Queue) Ack(l Lease, placed int) {
-	t := q.leased(l)
+	t := q.lookupLease(l)
 	if t == nil {
 		return
 	}
 	// An evaluation costs something too, so that a run that can place nothing does not stay first for ever.
-	cost := float64(placed+1) / float64(weightFloor+t.share.Priority)
-	t.pass += cost
-	q.spaces[t.share.Namespace].pass += cost
-	t.lease, t.stamp, t.nacks, t.cause = 0, 0, 0, ""
-	if t.again || !t.later.IsZero() {
-		if t.again {
-			t.later = time.Time{}
+	cost := float64(placed+1) / float64(weightFloor+t.weight.Priority)
+	t.virtualTime += cost
+	q.namespaces[t.weight.Namespace].virtualTime += cost
+	t.lease, t.version, t.nacks, t.cause = 0, 0, 0, ""
+	if t.requeue || !t.requeueAt.IsZero() {
+		if t.requeue {
+			t.requeueAt = time.Time{}
 		}
-		q.wait(t, t.later)
+		q.push(t, t.requeueAt)
 	}
 }
 
 // Nack ends a failed evaluation. The run is evaluated again after a pause.
 func (q *Queue) Nack(l Lease, now time.Time, cause string) {
-	if t := q.leased(l); t != nil {
+	if t := q.lookupLease(l); t != nil {
 		q.fail(t, now, cause)
 	}
 }
 
-func (q *Queue) fail(t *task, now time.Time, cause string) {
+func (q *Queue) fail(t *evaluation, now time.Time, cause string) {
 	t.lease, t.cause = 0, cause
 	t.nacks++
-	pause := min(retryMost, retryFirst<<min(t.nacks-1, 16))
+	backoff := min(maxBackoff, minBackoff<<min(t.nacks-1, 16))
 	if t.nacks >= maxNacks {
-		t.dead, pause = true, deadTime
+		t.dead, backoff = true, deadRetryDelay
 	}
-	q.wait(t, now.Add(pause))
+	q.push(t, now.Add(backoff))
 }
 
-func (q *Queue) leased(l Lease) *task {
-	if t := q.tasks[l.Run]; t != nil && l.number != 0 && t.lease == l.number {
+func (q *Queue) lookupLease(l Lease) *evaluation {
+	if t := q.evaluations[l.Run]; t != nil && l.number != 0 && t.lease == l.number {
 		return t
 	}
 	return nil
 }
 
 // Dead returns the evaluations that were set aside.
-func (q *Queue) Dead() []Failed {
-	var f []Failed
-	for _, t := range q.tasks {
+func (q *Queue) Dead() []DeadEvaluation {
+	var f []DeadEvaluation
+	for _, t := range q.evaluations {
 		if t.dead {
-			f = append(f, Failed{t.run, t.nacks, t.cause})
+			f = append(f, DeadEvaluation{t.run, t.nacks, t.cause})
 		}
 	}
 	return f
@@ -278,9 +280,9 @@ func (q *Queue) Dead() []Failed {
 
 // Evaluations returns all evaluations by run, except for runs that need nothing.
 func (q *Queue) Evaluations() []sheaf.Evaluation {
-	all := make([]sheaf.Evaluation, 0, len(q.tasks))
-	for _, t := range q.tasks {
-		e := sheaf.Evaluation{Run: t.run, Namespace: t.share.Namespace, Priority: t.share.Priority, Failures: t.nacks, Cause: t.cause}
+	all := make([]sheaf.Evaluation, 0, len(q.evaluations))
+	for _, t := range q.evaluations {
+		e := sheaf.Evaluation{Run: t.run, Namespace: t.weight.Namespace, Priority: t.weight.Priority, Failures: t.nacks, Cause: t.cause}
 		switch {
 		case t.lease != 0:
 			e.Status = sheaf.EvaluationRunning
@@ -296,8 +298,8 @@ func (q *Queue) Evaluations() []sheaf.Evaluation {
 			e.Status = sheaf.EvaluationQueued
 		}
 		if t.queued && !t.notBefore.IsZero() {
-			at := t.notBefore.UTC()
-			e.Due = &at
+			notBefore := t.notBefore.UTC()
+			e.Due = &notBefore
 		}
 		all = append(all, e)
 	}
@@ -305,9 +307,9 @@ func (q *Queue) Evaluations() []sheaf.Evaluation {
 	return all
 }
 
-// Failing returns why the last evaluation of a run failed, or "" if it did not.
-func (q *Queue) Failing(run sheaf.RunID) string {
-	if t := q.tasks[run]; t != nil {
+// LastError returns why the last evaluation of a run failed, or "" if it did not.
+func (q *Queue) LastError(run sheaf.RunID) string {
+	if t := q.evaluations[run]; t != nil {
 		return t.cause
 	}
 	return ""

@@ -15,21 +15,21 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// Room is how many more paths several indexes may hold together.
-type Room struct{ Left int }
+// Budget is how many more paths several indexes may hold together.
+type Budget struct{ Left int }
 
 // Index holds the paths of a run's outputs. It is for one goroutine.
 type Index struct {
-	rules map[string]bool // by watched output; true if two files with the same path conflict
-	room  *Room
-	seen  map[uint64]entry
-	full  bool
+	rules  map[string]bool // by watched output; true if two files with the same path conflict
+	budget *Budget
+	seen   map[uint64]entry
+	full   bool
 }
 
 // entry is the partition that first had a path, and whether the path was a directory.
 type entry uint32
 
-func entryOf(partition int, dir bool) entry {
+func newEntry(partition int, dir bool) entry {
 	e := entry(partition) << 1
 	if dir {
 		e |= 1
@@ -43,10 +43,10 @@ func (e entry) dir() bool      { return e&1 != 0 }
 // seed makes hashes that nobody can predict.
 var seed = maphash.MakeSeed()
 
-// Watches reports whether outputs of the job can conflict, as far as this package knows.
-func Watches(job *sheaf.Job) bool { return len(rulesOf(job)) > 0 }
+// CanConflict reports whether outputs of the job can conflict, as far as this package knows.
+func CanConflict(job *sheaf.Job) bool { return len(outputRules(job)) > 0 }
 
-func rulesOf(job *sheaf.Job) map[string]bool {
+func outputRules(job *sheaf.Job) map[string]bool {
 	var rules map[string]bool
 	for _, o := range job.Outputs {
 		union := o.Merge == sheaf.MergeUnion || o.Merge == ""
@@ -62,8 +62,8 @@ func rulesOf(job *sheaf.Job) map[string]bool {
 }
 
 // New makes an index for a run of the job. It shares the room with others.
-func New(job *sheaf.Job, room *Room) *Index {
-	return &Index{rules: rulesOf(job), room: room, seen: map[uint64]entry{}}
+func New(job *sheaf.Job, budget *Budget) *Index {
+	return &Index{rules: outputRules(job), budget: budget, seen: map[uint64]entry{}}
 }
 
 // Full reports whether there was no room for a path. The index does not find conflicts with that path.
@@ -71,16 +71,16 @@ func (x *Index) Full() bool { return x.full }
 
 // Close returns the index's room.
 func (x *Index) Close() {
-	x.room.Left += len(x.seen)
+	x.budget.Left += len(x.seen)
 	x.seen = nil
 }
 
-// maxMeets is how many partitions Add returns: one is usually enough.
-const maxMeets = 8
+// maxCandidates is how many partitions Add returns: one is usually enough.
+const maxCandidates = 8
 
 // Add adds the files of a partition, in the order of their manifest. It returns earlier partitions that may conflict
-// with it, at most maxMeets.
-func (x *Index) Add(partition int, files []sheaf.File) (meets []int) {
+// with it, at most maxCandidates.
+func (x *Index) Add(partition int, files []sheaf.File) (candidates []int) {
 	var last sheaf.File
 	for i := range files {
 		f := &files[i]
@@ -92,12 +92,12 @@ func (x *Index) Add(partition int, files []sheaf.File) (meets []int) {
 			if last.Output == f.Output && len(last.Path) > len(dir) && last.Path[len(dir)] == '/' && last.Path[:len(dir)] == dir {
 				continue // also a directory of the previous file
 			}
-			meets = x.look(f.Output, dir, partition, true, strict, meets)
+			candidates = x.insert(f.Output, dir, partition, true, strict, candidates)
 		}
-		meets = x.look(f.Output, f.Path, partition, false, strict, meets)
+		candidates = x.insert(f.Output, f.Path, partition, false, strict, candidates)
 		last = *f
 	}
-	return meets
+	return candidates
 }
 
 // parents yields the directories above a path, outermost first.
@@ -111,25 +111,25 @@ func parents(path string) iter.Seq[string] {
 	}
 }
 
-func (x *Index) look(output, path string, partition int, dir, strict bool, meets []int) []int {
+func (x *Index) insert(output, path string, partition int, dir, strict bool, candidates []int) []int {
 	var h maphash.Hash
 	h.SetSeed(seed)
 	_, _ = h.WriteString(output) // these writes cannot fail
 	_ = h.WriteByte(0)
 	_, _ = h.WriteString(path)
 	key := h.Sum64()
-	was, known := x.seen[key]
+	first, known := x.seen[key]
 	switch {
-	case !known && x.room.Left <= 0:
+	case !known && x.budget.Left <= 0:
 		x.full = true
 	case !known:
-		x.room.Left--
-		x.seen[key] = entryOf(partition, dir)
-	case was.partition() == partition || dir && was.dir() || !dir && !was.dir() && !strict:
-	case len(meets) < maxMeets && (len(meets) == 0 || meets[len(meets)-1] != was.partition()):
-		return append(meets, was.partition())
+		x.budget.Left--
+		x.seen[key] = newEntry(partition, dir)
+	case first.partition() == partition || dir && first.dir() || !dir && !first.dir() && !strict:
+	case len(candidates) < maxCandidates && (len(candidates) == 0 || candidates[len(candidates)-1] != first.partition()):
+		return append(candidates, first.partition())
 	}
-	return meets
+	return candidates
 }
 
 // Between returns the conflict that keeps the outputs of two partitions from being merged: the first one, bytewise by
@@ -138,27 +138,27 @@ func Between(job *sheaf.Job, a, b int, filesA, filesB []sheaf.File) (sheaf.Outpu
 	if a > b {
 		a, b, filesA, filesB = b, a, filesB, filesA
 	}
-	rules := rulesOf(job)
+	rules := outputRules(job)
 	var found *sheaf.OutputConflict
-	note := func(n name, dir bool) {
+	consider := func(n outputPath, dir bool) {
 		if found == nil || n.output < found.Output || n.output == found.Output && n.path < found.Path {
 			found = &sheaf.OutputConflict{Output: n.output, Path: n.path, Partitions: [2]int{a, b}, Directory: dir}
 		}
 	}
-	of, in := pathsOf(filesA), pathsOf(filesB)
-	for n := range of.files {
+	pathsA, pathsB := newPathSet(filesA), newPathSet(filesB)
+	for n := range pathsA.files {
 		strict, watched := rules[n.output]
 		switch {
 		case !watched:
-		case strict && in.files[n]:
-			note(n, false)
-		case in.dirs[n]:
-			note(n, true)
+		case strict && pathsB.files[n]:
+			consider(n, false)
+		case pathsB.dirs[n]:
+			consider(n, true)
 		}
 	}
-	for n := range in.files {
-		if _, watched := rules[n.output]; watched && of.dirs[n] {
-			note(n, true)
+	for n := range pathsB.files {
+		if _, watched := rules[n.output]; watched && pathsA.dirs[n] {
+			consider(n, true)
 		}
 	}
 	if found == nil {
@@ -167,18 +167,18 @@ func Between(job *sheaf.Job, a, b int, filesA, filesB []sheaf.File) (sheaf.Outpu
 	return *found, true
 }
 
-type name struct{ output, path string }
+type outputPath struct{ output, path string }
 
-// paths holds the paths of one partition.
-type paths struct{ files, dirs map[name]bool }
+// pathSet holds the paths of one partition.
+type pathSet struct{ files, dirs map[outputPath]bool }
 
-func pathsOf(files []sheaf.File) paths {
-	p := paths{make(map[name]bool, len(files)), map[name]bool{}}
+func newPathSet(files []sheaf.File) pathSet {
+	p := pathSet{make(map[outputPath]bool, len(files)), map[outputPath]bool{}}
 	for i := range files {
 		f := &files[i]
-		p.files[name{f.Output, f.Path}] = true
+		p.files[outputPath{f.Output, f.Path}] = true
 		for dir := range parents(f.Path) {
-			p.dirs[name{f.Output, dir}] = true
+			p.dirs[outputPath{f.Output, dir}] = true
 		}
 	}
 	return p

@@ -25,18 +25,18 @@ func files(list ...string) []sheaf.File {
 	return all
 }
 
-func jobOf(outputs ...sheaf.Output) *sheaf.Job { return &sheaf.Job{Outputs: outputs} }
+func jobWith(outputs ...sheaf.Output) *sheaf.Job { return &sheaf.Job{Outputs: outputs} }
 
 var (
-	strict = sheaf.Output{Name: "u"}
-	concat = sheaf.Output{Name: "c", Merge: sheaf.MergeConcat, OnConflict: sheaf.ConflictError}
-	rename = sheaf.Output{Name: "r", Merge: sheaf.MergeUnion, OnConflict: sheaf.ConflictRename}
-	last   = sheaf.Output{Name: "l", Merge: sheaf.MergeUnion, OnConflict: sheaf.ConflictLast}
-	apart  = sheaf.Output{Name: "n", Merge: sheaf.MergeNone}
+	strict   = sheaf.Output{Name: "u"}
+	concat   = sheaf.Output{Name: "c", Merge: sheaf.MergeConcat, OnConflict: sheaf.ConflictError}
+	rename   = sheaf.Output{Name: "r", Merge: sheaf.MergeUnion, OnConflict: sheaf.ConflictRename}
+	last     = sheaf.Output{Name: "l", Merge: sheaf.MergeUnion, OnConflict: sheaf.ConflictLast}
+	separate = sheaf.Output{Name: "n", Merge: sheaf.MergeNone}
 )
 
 func TestBetween(t *testing.T) {
-	all := jobOf(strict, concat, rename, last, apart)
+	all := jobWith(strict, concat, rename, last, separate)
 	for _, c := range []struct {
 		name string
 		a, b []sheaf.File // of partitions 7 and 3
@@ -66,15 +66,15 @@ func TestBetween(t *testing.T) {
 	}
 }
 
-// TestWatches: a job whose outputs cannot conflict is not watched.
-func TestWatches(t *testing.T) {
+// TestCanConflict: a job whose outputs cannot conflict is not watched.
+func TestCanConflict(t *testing.T) {
 	for _, c := range []struct {
 		job  *sheaf.Job
 		want bool
 	}{
-		{jobOf(), false}, {jobOf(rename, last, apart), false}, {jobOf(rename, strict), true}, {jobOf(concat), true},
+		{jobWith(), false}, {jobWith(rename, last, separate), false}, {jobWith(rename, strict), true}, {jobWith(concat), true},
 	} {
-		if got := conflict.Watches(c.job); got != c.want {
+		if got := conflict.CanConflict(c.job); got != c.want {
 			t.Errorf("%v: %v", c.job.Outputs, got)
 		}
 	}
@@ -84,7 +84,7 @@ func TestWatches(t *testing.T) {
 // whenever it fails.
 func TestAgreesWithTheMerge(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		job := jobOf(strict, concat, rename, last, apart)
+		job := jobWith(strict, concat, rename, last, separate)
 		name := rapid.SampledFrom([]string{"a", "b", "c", "a-", "ä", "\xfe"})
 		var parts []merge.Partition
 		for p := range rapid.IntRange(1, 6).Draw(t, "partitions") {
@@ -93,10 +93,10 @@ func TestAgreesWithTheMerge(t *testing.T) {
 				path := strings.Join(rapid.SliceOfN(name, 1, 3).Draw(t, "path"), "/")
 				list = append(list, rapid.SampledFrom([]string{"u", "u", "u", "c", "r", "l", "n"}).Draw(t, "output")+":"+path)
 			}
-			parts = append(parts, merge.Partition{Index: p, Attempt: 1, Files: sound(files(list...))})
+			parts = append(parts, merge.Partition{Index: p, Attempt: 1, Files: validFiles(files(list...))})
 		}
-		room := &conflict.Room{Left: 1000}
-		x := conflict.New(job, room)
+		budget := &conflict.Budget{Left: 1000}
+		x := conflict.New(job, budget)
 		found := map[string]bool{}
 		for _, i := range rapid.Permutation(indexes(len(parts))).Draw(t, "order") {
 			for _, before := range x.Add(i, parts[i].Files) {
@@ -109,7 +109,7 @@ func TestAgreesWithTheMerge(t *testing.T) {
 		}
 		// The merge of the watched outputs fails if a conflict was found, and so does the merge of each pair that was
 		// named.
-		_, err := merge.Merge(t.Context(), job.Outputs, each(parts), &bytes.Buffer{}, merge.Options{})
+		_, err := merge.Merge(t.Context(), job.Outputs, sortedSeq(parts), &bytes.Buffer{}, merge.Options{})
 		if err != nil && sheaf.ClassOf(err) != sheaf.Conflict {
 			t.Fatal(err)
 		}
@@ -117,28 +117,28 @@ func TestAgreesWithTheMerge(t *testing.T) {
 		if (err != nil) != (len(found) > 0) && !(renamed && len(found) == 0) {
 			t.Fatalf("the merge says %v, and found was %v", err, found)
 		}
-		for text := range found {
+		for message := range found {
 			var a, b int
-			if _, err := fmt.Sscanf(text[strings.LastIndex(text, "partitions "):], "partitions %d and %d", &a, &b); err != nil {
+			if _, err := fmt.Sscanf(message[strings.LastIndex(message, "partitions "):], "partitions %d and %d", &a, &b); err != nil {
 				t.Fatal(err)
 			}
-			_, err := merge.Merge(t.Context(), []sheaf.Output{strict, concat, last, apart, {Name: "r", Merge: sheaf.MergeNone}},
-				each([]merge.Partition{parts[a], parts[b]}), &bytes.Buffer{}, merge.Options{})
+			_, err := merge.Merge(t.Context(), []sheaf.Output{strict, concat, last, separate, {Name: "r", Merge: sheaf.MergeNone}},
+				sortedSeq([]merge.Partition{parts[a], parts[b]}), &bytes.Buffer{}, merge.Options{})
 			if sheaf.ClassOf(err) != sheaf.Conflict {
-				t.Fatalf("%s: the merge of these two says %v", text, err)
+				t.Fatalf("%s: the merge of these two says %v", message, err)
 			}
 		}
 		x.Close()
-		if room.Left != 1000 {
-			t.Fatalf("%d of 1000 are left", room.Left)
+		if budget.Left != 1000 {
+			t.Fatalf("%d of 1000 are left", budget.Left)
 		}
 	})
 }
 
-// TestAddsInItsRoom: a full index ignores new paths, and still compares known ones.
-func TestAddsInItsRoom(t *testing.T) {
-	room := &conflict.Room{Left: 2}
-	x, y := conflict.New(jobOf(strict), room), conflict.New(jobOf(strict), room)
+// TestBudget: a full index ignores new paths, and still compares known ones.
+func TestBudget(t *testing.T) {
+	budget := &conflict.Budget{Left: 2}
+	x, y := conflict.New(jobWith(strict), budget), conflict.New(jobWith(strict), budget)
 	if got := x.Add(0, files("u:a", "u:b")); got != nil || x.Full() {
 		t.Fatal(got, x.Full())
 	}
@@ -152,14 +152,14 @@ func TestAddsInItsRoom(t *testing.T) {
 		t.Fatal("two share a room, and the second had some left", got)
 	}
 	x.Close()
-	if got := y.Add(1, files("u:z")); got != nil || room.Left != 1 {
-		t.Fatal(got, room.Left)
+	if got := y.Add(1, files("u:z")); got != nil || budget.Left != 1 {
+		t.Fatal(got, budget.Left)
 	}
 }
 
-// TestTheSameAgainIsNoConflict: an output that is made again conflicts only with others.
-func TestTheSameAgainIsNoConflict(t *testing.T) {
-	x := conflict.New(jobOf(strict), &conflict.Room{Left: 10})
+// TestRecomputedOutputDoesNotConflict: an output that is made again conflicts only with others.
+func TestRecomputedOutputDoesNotConflict(t *testing.T) {
+	x := conflict.New(jobWith(strict), &conflict.Budget{Left: 10})
 	x.Add(4, files("u:a/b"))
 	if got := x.Add(4, files("u:a/b", "u:a/c")); got != nil {
 		t.Fatal(got)
@@ -177,7 +177,7 @@ func indexes(n int) []int {
 	return all
 }
 
-func each(parts []merge.Partition) func(func(merge.Partition, error) bool) {
+func sortedSeq(parts []merge.Partition) func(func(merge.Partition, error) bool) {
 	return func(yield func(merge.Partition, error) bool) {
 		for _, p := range slices.SortedFunc(slices.Values(parts), func(a, b merge.Partition) int { return a.Index - b.Index }) {
 			if !yield(p, nil) {
@@ -187,8 +187,8 @@ func each(parts []merge.Partition) func(func(merge.Partition, error) bool) {
 	}
 }
 
-// sound leaves out files that cannot exist in one directory: a path twice, and a file with something below it.
-func sound(list []sheaf.File) []sheaf.File {
+// validFiles leaves out files that cannot exist in one directory: a path twice, and a file with something below it.
+func validFiles(list []sheaf.File) []sheaf.File {
 	list = slices.CompactFunc(list, func(a, b sheaf.File) bool { return output.Compare(a, b) == 0 })
 	return slices.DeleteFunc(slices.Clone(list), func(f sheaf.File) bool {
 		return slices.ContainsFunc(list, func(g sheaf.File) bool { return g.Output == f.Output && strings.HasPrefix(g.Path, f.Path+"/") })

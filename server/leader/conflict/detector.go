@@ -36,7 +36,7 @@ type Detector struct {
 	connect func(sheaf.NodeID) (wire.NodesClient, error)
 
 	// Only Run uses these.
-	budget  Room
+	budget  Budget
 	indexes map[sheaf.RunID]*runIndex
 
 	mu         sync.Mutex
@@ -55,14 +55,14 @@ type runIndex struct {
 // NewDetector returns the detector of a term. connect returns the service of a node.
 func NewDetector(env control.Env, connect func(sheaf.NodeID) (wire.NodesClient, error)) *Detector {
 	return &Detector{
-		Loop: control.NewLoop(env), connect: connect, budget: Room{Left: maxPaths}, indexes: map[sheaf.RunID]*runIndex{},
+		Loop: control.NewLoop(env), connect: connect, budget: Budget{Left: maxPaths}, indexes: map[sheaf.RunID]*runIndex{},
 		queued: map[sheaf.RunID]bool{}, stale: map[sheaf.RunID]bool{}, incomplete: map[sheaf.RunID]bool{},
 	}
 }
 
 // RunChanged queues a run whose outputs may have changed, or that has ended.
 func (d *Detector) RunChanged(r *state.Run) {
-	if len(r.Job.Outputs) == 0 || !Watches(r.Job) {
+	if len(r.Job.Outputs) == 0 || !CanConflict(r.Job) {
 		return
 	}
 	if n := r.Counts(); n.Succeeded+n.Reused < 2 && !r.Status.Terminal() {

@@ -23,13 +23,13 @@ const (
 // Table records until when each node counts as alive. It has no clock of its own.
 type Table struct {
 	period time.Duration // lease and grace together
-	until  map[sheaf.NodeID]time.Time
+	expiry map[sheaf.NodeID]time.Time
 }
 
 // NewTable returns the table of a new term. Every known node gets one full period, because the previous leader may
 // have heard from it just now.
 func NewTable(nodes []sheaf.NodeID, period time.Duration, now time.Time) *Table {
-	t := &Table{period: period, until: map[sheaf.NodeID]time.Time{}}
+	t := &Table{period: period, expiry: map[sheaf.NodeID]time.Time{}}
 	for _, n := range nodes {
 		t.Renew(n, now)
 	}
@@ -37,44 +37,44 @@ func NewTable(nodes []sheaf.NodeID, period time.Duration, now time.Time) *Table 
 }
 
 // Renew grants a node a full lease.
-func (t *Table) Renew(node sheaf.NodeID, now time.Time) { t.until[node] = now.Add(t.period) }
+func (t *Table) Renew(node sheaf.NodeID, now time.Time) { t.expiry[node] = now.Add(t.period) }
 
 // Remove forgets a node that is down or gone.
-func (t *Table) Remove(node sheaf.NodeID) { delete(t.until, node) }
+func (t *Table) Remove(node sheaf.NodeID) { delete(t.expiry, node) }
 
 // Expired returns the nodes whose period has ended, and the time of the next check (zero means none). The nodes stay
 // in the table until they are removed or renewed.
 func (t *Table) Expired(now time.Time) (lost []sheaf.NodeID, next time.Time) {
-	for n, at := range t.until {
-		if !at.After(now) {
+	for n, t := range t.expiry {
+		if !t.After(now) {
 			lost = append(lost, n)
-		} else if next.IsZero() || at.Before(next) {
-			next = at
+		} else if next.IsZero() || t.Before(next) {
+			next = t
 		}
 	}
 	return lost, next
 }
 
-// retry is the pause after a loss that could not be written to the log.
-const retry = time.Second
+// retryDelay is the pause after a loss that could not be written to the log.
+const retryDelay = time.Second
 
-// Watch is a Table with a lock and a clock. It lives for one term.
-type Watch struct {
+// LeaseTimer is a Table with a lock and a clock. It lives for one term.
+type LeaseTimer struct {
 	mu    sync.Mutex
 	table *Table
 	added chan struct{} // of size 1: the table was empty and has a node again
 }
 
-// NewWatch returns a Watch that grants each node one full period, lease and grace, from now.
-func NewWatch(nodes []sheaf.NodeID, period time.Duration) *Watch {
-	return &Watch{table: NewTable(nodes, period, time.Now()), added: make(chan struct{}, 1)}
+// NewLeaseTimer returns a Watch that grants each node one full period, lease and grace, from now.
+func NewLeaseTimer(nodes []sheaf.NodeID, period time.Duration) *LeaseTimer {
+	return &LeaseTimer{table: NewTable(nodes, period, time.Now()), added: make(chan struct{}, 1)}
 }
 
 // Renew grants a node a full lease from at, which must be before the leader last confirmed its leadership.
-func (w *Watch) Renew(node sheaf.NodeID, at time.Time) {
+func (w *LeaseTimer) Renew(node sheaf.NodeID, t time.Time) {
 	w.mu.Lock()
-	first := len(w.table.until) == 0
-	w.table.Renew(node, at)
+	first := len(w.table.expiry) == 0
+	w.table.Renew(node, t)
 	w.mu.Unlock()
 	if first {
 		select {
@@ -85,16 +85,16 @@ func (w *Watch) Renew(node sheaf.NodeID, at time.Time) {
 }
 
 // Remaining returns the time until the node is declared lost.
-func (w *Watch) Remaining(node sheaf.NodeID) (time.Duration, bool) {
+func (w *LeaseTimer) Remaining(node sheaf.NodeID) (time.Duration, bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	at, ok := w.table.until[node]
-	return time.Until(at), ok
+	t, ok := w.table.expiry[node]
+	return time.Until(t), ok
 }
 
 // Run calls lost for each expired node, until ctx ends. If lost fails, it retries, unless the node has renewed its
 // lease.
-func (w *Watch) Run(ctx context.Context, lost func(context.Context, sheaf.NodeID) error) error {
+func (w *LeaseTimer) Run(ctx context.Context, lost func(context.Context, sheaf.NodeID) error) error {
 	for {
 		w.mu.Lock()
 		expired, next := w.table.Expired(time.Now())
@@ -104,11 +104,11 @@ func (w *Watch) Run(ctx context.Context, lost func(context.Context, sheaf.NodeID
 				if ctx.Err() != nil {
 					return ctx.Err()
 				}
-				next = time.Now().Add(retry)
+				next = time.Now().Add(retryDelay)
 				continue
 			}
 			w.mu.Lock()
-			if at, ok := w.table.until[n]; ok && !at.After(time.Now()) {
+			if t, ok := w.table.expiry[n]; ok && !t.After(time.Now()) {
 				w.table.Remove(n)
 			}
 			w.mu.Unlock()

@@ -21,12 +21,12 @@ func TestPeriodLeavesTimeToRunAgain(t *testing.T) {
 
 // loss is a node that was declared lost, and the time since the start.
 type loss struct {
-	node sheaf.NodeID
-	at   time.Duration
+	node  sheaf.NodeID
+	after time.Duration
 }
 
 // watch runs w until the test ends and returns the losses.
-func watch(t *testing.T, w *liveness.Watch, refuse int) <-chan loss {
+func watch(t *testing.T, w *liveness.LeaseTimer, failures int) <-chan loss {
 	start := time.Now()
 	losses := make(chan loss, 16)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -34,7 +34,7 @@ func watch(t *testing.T, w *liveness.Watch, refuse int) <-chan loss {
 	go func() {
 		defer close(done)
 		_ = w.Run(ctx, func(_ context.Context, n sheaf.NodeID) error {
-			if refuse--; refuse >= 0 {
+			if failures--; failures >= 0 {
 				return errors.New("no quorum")
 			}
 			losses <- loss{n, time.Since(start)}
@@ -47,7 +47,7 @@ func watch(t *testing.T, w *liveness.Watch, refuse int) <-chan loss {
 
 func TestNewLeaderGrantsAFullPeriod(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		losses := watch(t, liveness.NewWatch([]sheaf.NodeID{"a"}, liveness.Lease+liveness.Grace), 0)
+		losses := watch(t, liveness.NewLeaseTimer([]sheaf.NodeID{"a"}, liveness.Lease+liveness.Grace), 0)
 		if l := <-losses; l != (loss{"a", period}) {
 			t.Errorf("lost %+v, want a after %v", l, period)
 		}
@@ -56,7 +56,7 @@ func TestNewLeaderGrantsAFullPeriod(t *testing.T) {
 
 func TestRenewedNodesStay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := liveness.NewWatch([]sheaf.NodeID{"a", "b"}, liveness.Lease+liveness.Grace)
+		w := liveness.NewLeaseTimer([]sheaf.NodeID{"a", "b"}, liveness.Lease+liveness.Grace)
 		losses := watch(t, w, 0)
 		for range 20 {
 			time.Sleep(liveness.Lease / 3)
@@ -78,9 +78,9 @@ func TestRenewedNodesStay(t *testing.T) {
 	})
 }
 
-func TestLossIsTriedAgain(t *testing.T) {
+func TestLossIsRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		losses := watch(t, liveness.NewWatch([]sheaf.NodeID{"a"}, liveness.Lease+liveness.Grace), 3)
+		losses := watch(t, liveness.NewLeaseTimer([]sheaf.NodeID{"a"}, liveness.Lease+liveness.Grace), 3)
 		if l := <-losses; l != (loss{"a", period + 3*time.Second}) {
 			t.Errorf("lost %+v, want a after three refusals", l)
 		}

@@ -39,7 +39,7 @@ type Config struct {
 type Monitor struct {
 	control.Env
 	config Config
-	leases *Watch
+	leases *LeaseTimer
 
 	mu       sync.Mutex
 	suspects map[sheaf.NodeID]bool
@@ -53,7 +53,7 @@ func NewMonitor(env control.Env, c Config) *Monitor {
 			ready = append(ready, n.ID)
 		}
 	}
-	return &Monitor{Env: env, config: c, leases: NewWatch(ready, c.Timeout), suspects: map[sheaf.NodeID]bool{}}
+	return &Monitor{Env: env, config: c, leases: NewLeaseTimer(ready, c.Timeout), suspects: map[sheaf.NodeID]bool{}}
 }
 
 // Renew is [Watch.Renew].

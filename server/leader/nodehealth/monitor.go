@@ -36,15 +36,15 @@ func NewMonitor(env control.Env, onRecovery func()) *Monitor {
 func (m *Monitor) Ended(results *wire.Results, answers *wire.Answers, now time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	before := m.ledger.Counted()
+	before := m.ledger.Charges()
 	run, node := sheaf.RunID(results.Run), sheaf.NodeID(results.Node)
 	m.ledger.Succeeded(run, node, bytes.Count(answers.Verdict, []byte{byte(wire.Verdict_VERDICT_COMMITTED)}), now)
-	pending, prepareFailed := m.ledger.Waits(run), false
+	pending, prepareFailed := m.ledger.HasPending(run), false
 	for i, verdict := range answers.Verdict {
 		switch wire.Verdict(verdict) {
 		case wire.Verdict_VERDICT_COMMITTED:
 			if pending {
-				m.ledger.SucceededAt(run, results.Partition[i], node, now)
+				m.ledger.PartitionSucceeded(run, results.Partition[i], node, now)
 			}
 		case wire.Verdict_VERDICT_RECORDED:
 			if len(results.Failure) <= i {
@@ -60,7 +60,7 @@ func (m *Monitor) Ended(results *wire.Results, answers *wire.Answers, now time.T
 			m.ledger.Failed(run, results.Partition[i], node, kind, now)
 		}
 	}
-	if m.ledger.Counted() != before {
+	if m.ledger.Charges() != before {
 		m.Wake()
 	}
 }
@@ -69,7 +69,7 @@ func (m *Monitor) Ended(results *wire.Results, answers *wire.Answers, now time.T
 func (m *Monitor) PrepareFailed(run sheaf.RunID, node sheaf.NodeID) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.ledger.Unprepared(run, node, time.Now())
+	m.ledger.PrepareFailed(run, node, time.Now())
 	m.Wake()
 }
 
@@ -106,7 +106,7 @@ func (m *Monitor) reportChanges(ctx context.Context) (time.Duration, error) {
 		if m.reported[id] || snap.Node(id) == nil {
 			continue
 		}
-		reason := avoided[id].Why
+		reason := avoided[id].Reason
 		if err := m.raiseEvent(ctx, id, &fsm.ChangeNode_Tell{Avoided: true, Reason: reason}); err != nil {
 			return 0, err
 		}

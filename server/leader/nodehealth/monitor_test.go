@@ -51,7 +51,8 @@ func TestFailuresOutlastTheirRun(t *testing.T) {
 		t.Error("failures of partitions that succeeded elsewhere: got counted false, want true")
 	}
 	m.Forget("r")
-	if got := m.Avoided(); len(got) != 2 || !strings.Contains(got["a"].Why, "15 failed") || !strings.Contains(got["b"].Why, "15 failed") {
+	if got := m.Avoided(); len(got) != 2 || !strings.Contains(got["a"].Reason, "15 failed") ||
+		!strings.Contains(got["b"].Reason, "15 failed") {
 		t.Errorf("got %+v, want a and b with 15 failures each", got)
 	}
 	m.NodeLost("a")
@@ -60,7 +61,7 @@ func TestFailuresOutlastTheirRun(t *testing.T) {
 		m.Forget("s")
 	}
 	got := m.Avoided()
-	if len(got) != 3 || !strings.Contains(got["a"].Why, "was lost") || !strings.Contains(got["d"].Why, "could not be prepared") {
+	if len(got) != 3 || !strings.Contains(got["a"].Reason, "was lost") || !strings.Contains(got["d"].Reason, "could not be prepared") {
 		t.Errorf("got %+v, want a as lost, b, and d for failing to prepare", got)
 	}
 }

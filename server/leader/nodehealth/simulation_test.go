@@ -18,18 +18,18 @@ const (
 	simBad   = 3
 )
 
-// history simulates a cluster in which one node quickly fails everything that it gets, until it is repaired. It uses
+// simulation simulates a cluster in which one node quickly fails everything that it gets, until it is repaired. It uses
 // the agent's own scheduler.
-type history struct {
+type simulation struct {
 	ledger     *nodehealth.Ledger // nil remembers nothing beyond each run
 	kind       sheaf.FailureKind
 	partitions int
-	mended     int // first run in which the bad node is as good as any
+	repairedAt int // first run in which the bad node is as good as any
 
-	now      time.Time
-	failures []int // by run
-	bad      []int // partitions that the bad node completed, by run
-	took     []time.Duration
+	now       time.Time
+	failures  []int // by run
+	bad       []int // partitions that the bad node completed, by run
+	durations []time.Duration
 }
 
 type attempt struct {
@@ -38,12 +38,12 @@ type attempt struct {
 }
 
 // play lets the cluster work through runs, one after the other.
-func (h *history) play(t *testing.T, runs int) {
+func (h *simulation) play(t *testing.T, runs int) {
 	h.now = t0
-	h.failures, h.bad, h.took = make([]int, runs), make([]int, runs), make([]time.Duration, runs)
+	h.failures, h.bad, h.durations = make([]int, runs), make([]int, runs), make([]time.Duration, runs)
 	job := &sheaf.Job{Type: sheaf.JobBatch, Task: sheaf.Task{Driver: "mock"}, Retry: sheaf.Retry{OtherNode: true}}
 	for run := range runs {
-		began := h.now
+		start := h.now
 		id := sheaf.RunID(fmt.Sprint("run", run))
 		list := make([]scheduler.Node, simNodes)
 		for i := range list {
@@ -55,21 +55,21 @@ func (h *history) play(t *testing.T, runs int) {
 		failedOn := map[int]sheaf.NodeID{}
 		var queues [simNodes][]attempt // the first simSlots of each run
 		for done := 0; done < h.partitions; h.now = h.now.Add(simTick) {
-			if h.now.Sub(began) > time.Hour {
+			if h.now.Sub(start) > time.Hour {
 				t.Fatalf("run %d does not end: %d of %d are done", run, done, h.partitions)
 			}
-			var again []int
+			var retry []int
 			for i := range queues {
 				queues[i] = slices.DeleteFunc(queues[i], func(a attempt) bool {
 					if a.ends.IsZero() || a.ends.After(h.now) {
 						return false
 					}
 					list[i].Assigned--
-					if i == simBad && run < h.mended {
+					if i == simBad && run < h.repairedAt {
 						list[i].Failed++
 						h.failures[run]++
 						failedOn[a.partition] = list[i].ID
-						again = append(again, a.partition)
+						retry = append(retry, a.partition)
 						if h.ledger != nil {
 							h.ledger.Failed(id, uint32(a.partition), list[i].ID, h.kind, h.now)
 						}
@@ -82,20 +82,20 @@ func (h *history) play(t *testing.T, runs int) {
 					}
 					if h.ledger != nil {
 						h.ledger.Succeeded(id, list[i].ID, 1, h.now)
-						h.ledger.SucceededAt(id, uint32(a.partition), list[i].ID, h.now)
+						h.ledger.PartitionSucceeded(id, uint32(a.partition), list[i].ID, h.now)
 					}
 					return true
 				})
 			}
-			slices.Sort(again)
-			for _, p := range again {
+			slices.Sort(retry)
+			for _, p := range retry {
 				ready = ready.Union(sheaf.Ranges{{First: p, Last: p}})
 			}
 			if h.ledger != nil {
 				avoided := h.ledger.Avoided(h.now)
 				for i := range list {
 					r := avoided[list[i].ID]
-					list[i].Avoid, list[i].AvoidWhy, list[i].Rests = r.Share, r.Why, max(r.Until.Sub(h.now), 0)
+					list[i].Avoid, list[i].AvoidWhy, list[i].Rests = r.FailureRate, r.Reason, max(r.Until.Sub(h.now), 0)
 				}
 			}
 			var retries []scheduler.Retry
@@ -108,11 +108,11 @@ func (h *history) play(t *testing.T, runs int) {
 			}
 			plan := scheduler.Schedule(scheduler.Request{Job: job, Ready: ready, Retries: retries, Nodes: list})
 			for _, x := range plan.Placements {
-				at := slices.IndexFunc(list, func(n scheduler.Node) bool { return n.ID == x.Node })
+				index := slices.IndexFunc(list, func(n scheduler.Node) bool { return n.ID == x.Node })
 				for _, r := range x.Partitions {
 					for p := r.First; p <= r.Last; p++ {
-						queues[at] = append(queues[at], attempt{partition: p, node: at})
-						list[at].Assigned++
+						queues[index] = append(queues[index], attempt{partition: p, node: index})
+						list[index].Assigned++
 						ready = without(ready, p)
 					}
 				}
@@ -121,14 +121,14 @@ func (h *history) play(t *testing.T, runs int) {
 				for k := range min(simSlots, len(queues[i])) {
 					if a := &queues[i][k]; a.ends.IsZero() {
 						a.ends = h.now.Add(time.Second)
-						if i == simBad && run < h.mended {
+						if i == simBad && run < h.repairedAt {
 							a.ends = h.now.Add(simTick)
 						}
 					}
 				}
 			}
 		}
-		h.took[run] = h.now.Sub(began)
+		h.durations[run] = h.now.Sub(start)
 		if h.ledger != nil {
 			h.ledger.Forget(id)
 		}
@@ -136,20 +136,20 @@ func (h *history) play(t *testing.T, runs int) {
 	}
 }
 
-func without(ranges sheaf.Ranges, p int) (out sheaf.Ranges) {
+func without(ranges sheaf.Ranges, p int) (outlier sheaf.Ranges) {
 	for _, r := range ranges {
 		if !(r.First <= p && p <= r.Last) {
-			out = append(out, r)
+			outlier = append(outlier, r)
 			continue
 		}
 		if r.First < p {
-			out = append(out, sheaf.Range{First: r.First, Last: p - 1})
+			outlier = append(outlier, sheaf.Range{First: r.First, Last: p - 1})
 		}
 		if p < r.Last {
-			out = append(out, sheaf.Range{First: p + 1, Last: r.Last})
+			outlier = append(outlier, sheaf.Range{First: p + 1, Last: r.Last})
 		}
 	}
-	return out
+	return outlier
 }
 
 func sum[T int | time.Duration](list []T) (n T) {
@@ -159,22 +159,22 @@ func sum[T int | time.Duration](list []T) (n T) {
 	return n
 }
 
-// TestFewerFailuresWithAMemory: one of ten nodes fails everything that it gets, through its own fault or, as it
+// TestLedgerReducesFailures: one of ten nodes fails everything that it gets, through its own fault or, as it
 // seems, the task's. The memory of other runs keeps new runs away from it, and no run takes longer. After its repair
 // the node gets its share again.
-func TestFewerFailuresWithAMemory(t *testing.T) {
+func TestLedgerReducesFailures(t *testing.T) {
 	for _, c := range []struct {
 		kind       sheaf.FailureKind
 		partitions int
 	}{{sheaf.FailStage, 20}, {sheaf.FailStage, 400}, {sheaf.FailExit, 20}, {sheaf.FailExit, 400}} {
 		t.Run(fmt.Sprint(c.kind, c.partitions), func(t *testing.T) {
 			const bad, runs = 20, 60
-			without := history{kind: c.kind, partitions: c.partitions, mended: bad}
+			without := simulation{kind: c.kind, partitions: c.partitions, repairedAt: bad}
 			without.play(t, bad)
-			with := history{kind: c.kind, partitions: c.partitions, mended: bad, ledger: nodehealth.New()}
+			with := simulation{kind: c.kind, partitions: c.partitions, repairedAt: bad, ledger: nodehealth.New()}
 			with.play(t, runs)
 			before, after := sum(without.failures), sum(with.failures[:bad])
-			slow, fast := sum(with.took[:bad]), sum(without.took)
+			slow, fast := sum(with.durations[:bad]), sum(without.durations)
 			t.Logf("%d executions failed with a memory and %d without; the runs took %v and %v; mended, the node did %v of each run",
 				after, before, slow, fast, with.bad[bad:])
 			if after*3 > before || slow > fast+fast/10 {

@@ -125,8 +125,8 @@ func (e *Evaluator) evaluate(ctx context.Context, id sheaf.RunID) (placed int, e
 	if err != nil {
 		return result.Placed, err
 	}
-	if result.Refused > 0 {
-		e.Logger.Debug("part of a plan was rejected", "run", id, "partitions", result.Refused, "reason", result.Reason)
+	if result.Rejected > 0 {
+		e.Logger.Debug("part of a plan was rejected", "run", id, "partitions", result.Rejected, "reason", result.Reason)
 		e.Broker.EnqueueAfter(id, account(r), rejectedDelay)
 	}
 	if requested := req.Ready.Len(); kind == wire.Kind_KIND_PARTITION && requested > 0 && plan.Left == 0 && need.Ready > requested &&

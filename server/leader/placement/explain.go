@@ -33,7 +33,7 @@ func (e *Evaluator) Explain(snap *state.Snapshot, r *state.Run) (explanation sch
 	}
 	nowMs := e.Clock.NowMs()
 	need := r.Need(nowMs)
-	if cause := e.Broker.Failing(r.ID); cause != "" {
+	if cause := e.Broker.LastError(r.ID); cause != "" {
 		addf("placing it failed, and is tried again: %s", cause)
 	}
 	if need.NextMs > nowMs {

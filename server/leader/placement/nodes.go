@@ -45,7 +45,7 @@ func (e *Evaluator) describeNodes(snap *state.Snapshot, job *sheaf.Job, r *state
 	for number, i := range index {
 		n := &nodes[i]
 		if x, ok := avoided[n.ID]; ok {
-			n.Avoid, n.AvoidWhy, n.Rests = x.Share, x.Why, max(time.Until(x.Until), 0)
+			n.Avoid, n.AvoidWhy, n.Rests = x.FailureRate, x.Reason, max(time.Until(x.Until), 0)
 		}
 		if r == nil {
 			continue

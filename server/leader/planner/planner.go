@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	// queued is how many plans may wait to be folded. Further evaluators block.
-	queued = 64
+	// queueSize is how many plans may wait to be folded. Further evaluators block.
+	queueSize = 64
 	// maxRanges limits the ranges of one placement in a command, so that placements fill commands well: a range takes
 	// at most about 9 bytes.
 	maxRanges = 2048
@@ -44,37 +44,37 @@ type Plan struct {
 
 // Result is the outcome of a plan.
 type Result struct {
-	Placed  int    // executions
-	Refused int    // partitions that could no longer be placed
-	Reason  string // why the first of them was refused
+	Placed   int    // executions
+	Rejected int    // partitions that could no longer be placed
+	Reason   string // why the first of them was refused
 }
 
 // Planner serialises plans. Submit may be called concurrently while Run runs.
 type Planner struct {
 	log      Applier
 	snapshot func() *state.Snapshot
-	placed   func(node sheaf.NodeID, e *wire.Executions)
-	plans    chan *pending
+	onPlaced func(node sheaf.NodeID, e *wire.Executions)
+	plans    chan *submission
 }
 
 // New makes a planner that applies plans to log. Run calls placed for everything that was placed, in the order of the
 // log.
 func New(log Applier, snapshot func() *state.Snapshot, placed func(sheaf.NodeID, *wire.Executions)) *Planner {
-	return &Planner{log: log, snapshot: snapshot, placed: placed, plans: make(chan *pending, queued)}
+	return &Planner{log: log, snapshot: snapshot, onPlaced: placed, plans: make(chan *submission, queueSize)}
 }
 
-// pending is a plan that is being applied.
-type pending struct {
-	plan   Plan
-	left   int // pieces not answered yet
-	result Result
-	err    error
-	done   chan struct{}
+// submission is a plan that is being applied.
+type submission struct {
+	plan      Plan
+	remaining int // pieces not answered yet
+	result    Result
+	err       error
+	done      chan struct{}
 }
 
-// piece is a placement that fits into a command.
-type piece struct {
-	of         *pending
+// fragment is a placement that fits into a command.
+type fragment struct {
+	submission *submission
 	placement  *fsm.Placement
 	partitions int
 	bytes      int
@@ -85,15 +85,15 @@ func (p *Planner) Submit(ctx context.Context, plan Plan) (Result, error) {
 	if len(plan.Placements) == 0 {
 		return Result{}, nil
 	}
-	w := &pending{plan: plan, done: make(chan struct{})}
+	s := &submission{plan: plan, done: make(chan struct{})}
 	select {
-	case p.plans <- w:
+	case p.plans <- s:
 	case <-ctx.Done():
 		return Result{}, ctx.Err()
 	}
 	select {
-	case <-w.done:
-		return w.result, w.err
+	case <-s.done:
+		return s.result, s.err
 	case <-ctx.Done():
 		return Result{}, ctx.Err()
 	}
@@ -101,38 +101,38 @@ func (p *Planner) Submit(ctx context.Context, plan Plan) (Result, error) {
 
 // Run applies plans until ctx ends.
 func (p *Planner) Run(ctx context.Context) error {
-	var pieces []piece
+	var fragments []fragment
 	for {
-		if len(pieces) == 0 {
+		if len(fragments) == 0 {
 			select {
 			case <-ctx.Done():
 				return ctx.Err()
-			case w := <-p.plans:
-				pieces = p.cut(pieces, w)
+			case s := <-p.plans:
+				fragments = p.split(fragments, s)
 			}
 		}
-		for more := true; more && len(pieces) < queued; {
+		for more := true; more && len(fragments) < queueSize; {
 			select {
-			case w := <-p.plans:
-				pieces = p.cut(pieces, w)
+			case s := <-p.plans:
+				fragments = p.split(fragments, s)
 			default:
 				more = false
 			}
 		}
-		if len(pieces) > 0 {
-			pieces = p.commit(ctx, pieces)
+		if len(fragments) > 0 {
+			fragments = p.commit(ctx, fragments)
 		}
 	}
 }
 
 // commit applies as many pieces as fit in one command, and returns the others.
-func (p *Planner) commit(ctx context.Context, pieces []piece) []piece {
+func (p *Planner) commit(ctx context.Context, fragments []fragment) []fragment {
 	n, bytes, partitions := 0, 0, 0
 	command := &fsm.ApplyPlan{}
-	for n < len(pieces) && (n == 0 || bytes+pieces[n].bytes <= maxBytes && partitions+pieces[n].partitions <= maxPartitions) {
-		bytes += pieces[n].bytes
-		partitions += pieces[n].partitions
-		command.Placements = append(command.Placements, pieces[n].placement)
+	for n < len(fragments) && (n == 0 || bytes+fragments[n].bytes <= maxBytes && partitions+fragments[n].partitions <= maxPartitions) {
+		bytes += fragments[n].bytes
+		partitions += fragments[n].partitions
+		command.Placements = append(command.Placements, fragments[n].placement)
 		n++
 	}
 	reply, err := p.log.Apply(ctx, fsm.NewCommand(command))
@@ -142,74 +142,74 @@ func (p *Planner) commit(ctx context.Context, pieces []piece) []piece {
 	if err == nil && len(reply.Placed) != n {
 		panic(fmt.Sprintf("planner: %d placements were applied and %d answered", n, len(reply.Placed)))
 	}
-	for i, x := range pieces[:n] {
+	for i, x := range fragments[:n] {
 		if err != nil {
-			x.of.err = fmt.Errorf("apply the plan: %w", err)
+			x.submission.err = fmt.Errorf("apply the plan: %w", err)
 		} else {
-			x.of.note(reply.Placed[i])
+			x.submission.record(reply.Placed[i])
 			if e := reply.Placed[i].Executions; e != nil {
-				p.placed(sheaf.NodeID(x.placement.Node), e)
+				p.onPlaced(sheaf.NodeID(x.placement.Node), e)
 			}
 		}
-		x.of.answer()
+		x.submission.fragmentDone()
 	}
-	return pieces[n:]
+	return fragments[n:]
 }
 
-func (w *pending) note(placed fsm.Placed) {
-	w.result.Refused += placed.Refused
-	if w.result.Reason == "" {
-		w.result.Reason = placed.Reason
+func (s *submission) record(placed fsm.Placed) {
+	s.result.Rejected += placed.Refused
+	if s.result.Reason == "" {
+		s.result.Reason = placed.Reason
 	}
 	if e := placed.Executions; e != nil {
 		for _, n := range e.Count {
-			w.result.Placed += int(n)
+			s.result.Placed += int(n)
 		}
 	}
 }
 
-// answer counts a piece of the plan as done.
-func (w *pending) answer() {
-	if w.left--; w.left <= 0 {
-		close(w.done)
+// fragmentDone counts a piece of the plan as done.
+func (s *submission) fragmentDone() {
+	if s.remaining--; s.remaining <= 0 {
+		close(s.done)
 	}
 }
 
-// cut appends the pieces of a plan, without placements that the newest state rules out.
-func (p *Planner) cut(pieces []piece, w *pending) []piece {
+// split appends the pieces of a plan, without placements that the newest state rules out.
+func (p *Planner) split(fragments []fragment, s *submission) []fragment {
 	snap := p.snapshot()
-	before := len(pieces)
-	run := snap.Run(w.plan.Run)
-	for _, x := range w.plan.Placements {
-		why := ""
+	before := len(fragments)
+	run := snap.Run(s.plan.Run)
+	for _, x := range s.plan.Placements {
+		reason := ""
 		node := snap.Node(x.Node)
 		switch {
-		case run == nil || run.Status.Terminal() || run.Stopping() && w.plan.Kind != wire.Kind_KIND_MERGE:
-			why = "the run is over"
+		case run == nil || run.Status.Terminal() || run.Stopping() && s.plan.Kind != wire.Kind_KIND_MERGE:
+			reason = "the run is over"
 		case node == nil || !node.Placeable() || node.Session != x.Session:
-			why = fmt.Sprintf("node %s no longer takes placements", x.Node)
+			reason = fmt.Sprintf("node %s no longer takes placements", x.Node)
 		}
-		if why != "" {
-			w.result.Refused += max(1, x.Partitions.Len())
-			w.result.Reason = why
+		if reason != "" {
+			s.result.Rejected += max(1, x.Partitions.Len())
+			s.result.Reason = reason
 			continue
 		}
-		if w.plan.Kind != wire.Kind_KIND_PARTITION {
-			pieces = append(pieces, w.piece(x, nil))
+		if s.plan.Kind != wire.Kind_KIND_PARTITION {
+			fragments = append(fragments, s.newFragment(x, nil))
 			continue
 		}
-		for ranges := range slices.Chunk(narrow(x.Partitions), maxRanges) {
-			pieces = append(pieces, w.piece(x, ranges))
+		for ranges := range slices.Chunk(splitLongRanges(x.Partitions), maxRanges) {
+			fragments = append(fragments, s.newFragment(x, ranges))
 		}
 	}
-	if w.left = len(pieces) - before; w.left == 0 {
-		close(w.done)
+	if s.remaining = len(fragments) - before; s.remaining == 0 {
+		close(s.done)
 	}
-	return pieces
+	return fragments
 }
 
-// narrow splits ranges that are too long for one command.
-func narrow(ranges sheaf.Ranges) []sheaf.Range {
+// splitLongRanges splits ranges that are too long for one command.
+func splitLongRanges(ranges sheaf.Ranges) []sheaf.Range {
 	var out []sheaf.Range
 	for _, r := range ranges {
 		for r.Last-r.First >= maxPartitions {
@@ -221,13 +221,13 @@ func narrow(ranges sheaf.Ranges) []sheaf.Range {
 	return out
 }
 
-func (w *pending) piece(x scheduler.Placement, ranges []sheaf.Range) piece {
-	f := &fsm.Placement{Run: string(w.plan.Run), Kind: w.plan.Kind, Node: string(x.Node), Session: x.Session, Backup: w.plan.Backup}
+func (s *submission) newFragment(x scheduler.Placement, ranges []sheaf.Range) fragment {
+	f := &fsm.Placement{Run: string(s.plan.Run), Kind: s.plan.Kind, Node: string(x.Node), Session: x.Session, Backup: s.plan.Backup}
 	n := 0
 	for _, r := range ranges {
 		f.First = append(f.First, uint32(r.First))
 		f.Count = append(f.Count, uint32(r.Last-r.First+1))
 		n += r.Last - r.First + 1
 	}
-	return piece{of: w, placement: f, partitions: max(1, n), bytes: proto.Size(f) + 8}
+	return fragment{submission: s, placement: f, partitions: max(1, n), bytes: proto.Size(f) + 8}
 }

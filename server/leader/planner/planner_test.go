@@ -18,8 +18,8 @@ import (
 
 func TestMain(m *testing.M) { leaktest.Main(m) }
 
-// log is a state machine without a cluster.
-type log struct {
+// memoryLog is a state machine without a cluster.
+type memoryLog struct {
 	t       testing.TB
 	mu      sync.Mutex
 	machine *fsm.Machine
@@ -27,11 +27,11 @@ type log struct {
 	plans   int
 }
 
-func newLog(t testing.TB) *log {
-	return &log{t: t, machine: fsm.New(state.New(new(state.MemoryChunks)))}
+func newLog(t testing.TB) *memoryLog {
+	return &memoryLog{t: t, machine: fsm.New(state.New(new(state.MemoryChunks)))}
 }
 
-func (l *log) Apply(_ context.Context, c *fsm.Command) (fsm.Reply, error) {
+func (l *memoryLog) Apply(_ context.Context, c *fsm.Command) (fsm.Reply, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.index++
@@ -46,7 +46,7 @@ func (l *log) Apply(_ context.Context, c *fsm.Command) (fsm.Reply, error) {
 	return l.machine.Apply(l.index, b)
 }
 
-func (l *log) must(c *fsm.Command) fsm.Reply {
+func (l *memoryLog) must(c *fsm.Command) fsm.Reply {
 	l.t.Helper()
 	r, err := l.Apply(l.t.Context(), c)
 	if err != nil || r.Err != nil {
@@ -55,12 +55,12 @@ func (l *log) must(c *fsm.Command) fsm.Reply {
 	return r
 }
 
-func (l *log) node(id string) uint64 {
+func (l *memoryLog) node(id string) uint64 {
 	return l.must(fsm.NewCommand(&fsm.RegisterNode{NodeJson: []byte(`{"id":"` + id + `"}`),
 		BootId: "b"})).Session
 }
 
-func (l *log) run(id string, partitions int) {
+func (l *memoryLog) run(id string, partitions int) {
 	b, err := json.Marshal(sheaf.Job{Name: "j", Count: partitions, Retry: sheaf.Retry{Attempts: 3}})
 	if err != nil {
 		l.t.Fatal(err)
@@ -69,7 +69,7 @@ func (l *log) run(id string, partitions int) {
 }
 
 // start runs a planner over l until the test ends. The returned function counts the placed executions by node.
-func start(t testing.TB, l *log) (*planner.Planner, func() map[sheaf.NodeID]int) {
+func start(t testing.TB, l *memoryLog) (*planner.Planner, func() map[sheaf.NodeID]int) {
 	var mu sync.Mutex
 	placed := map[sheaf.NodeID]int{}
 	p := planner.New(l, l.machine.Store().Snapshot, func(n sheaf.NodeID, e *wire.Executions) {
@@ -103,7 +103,7 @@ func TestPlanLargerThanACommand(t *testing.T) {
 		{Node: "a", Session: a, Partitions: sheaf.Ranges{{First: 0, Last: 499_999}}},
 		{Node: "b", Session: b, Partitions: odd},
 	}})
-	if err != nil || got.Placed != 530_000 || got.Refused != 0 {
+	if err != nil || got.Placed != 530_000 || got.Rejected != 0 {
 		t.Fatalf("result %+v, %v", got, err)
 	}
 	if s := fmt.Sprint(placed()); s != "map[a:500000 b:30000]" {
@@ -114,7 +114,7 @@ func TestPlanLargerThanACommand(t *testing.T) {
 	}
 }
 
-func TestStalePlacementsAreRefused(t *testing.T) {
+func TestStalePlacementsAreRejected(t *testing.T) {
 	l := newLog(t)
 	a := l.node("a")
 	l.run("r", 10)
@@ -137,7 +137,7 @@ func TestStalePlacementsAreRefused(t *testing.T) {
 	} {
 		got, err := p.Submit(t.Context(),
 			planner.Plan{Run: c.run, Placements: []scheduler.Placement{{Node: c.node, Session: c.n, Partitions: all}}})
-		if err != nil || got.Placed != c.want || got.Placed+got.Refused != 10 || c.want == 0 && got.Reason == "" {
+		if err != nil || got.Placed != c.want || got.Placed+got.Rejected != 10 || c.want == 0 && got.Reason == "" {
 			t.Errorf("%+v: %+v, %v", c, got, err)
 		}
 	}
@@ -146,8 +146,8 @@ func TestStalePlacementsAreRefused(t *testing.T) {
 	}
 }
 
-// TestPlansAreFolded: many plans at once share commands.
-func TestPlansAreFolded(t *testing.T) {
+// TestPlansAreBatched: many plans at once share commands.
+func TestPlansAreBatched(t *testing.T) {
 	l := newLog(t)
 	a := l.node("a")
 	for i := range 200 {

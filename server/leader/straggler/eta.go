@@ -18,18 +18,18 @@ type Ahead struct {
 }
 
 const (
-	// unsure is the relative error of a rate that was measured well: nodes come and go, and similar partitions are
+	// baseError is the relative error of a rate that was measured well: nodes come and go, and similar partitions are
 	// not equal.
-	unsure = 0.05
+	baseError = 0.05
 	// deviations is how many standard deviations of the estimate for waiting partitions the range extends to either
 	// side.
 	deviations = 1.5
-	// fewEnds is how many partitions must end in a window for their rate to tell more than the slots and the mean
+	// minEnds is how many partitions must end in a window for their rate to tell more than the slots and the mean
 	// duration.
-	fewEnds = 32
-	// early and late are the probabilities that the last partition has ended when the tail's part of the range
+	minEnds = 32
+	// lowQuantile and late are the probabilities that the last partition has ended when the tail's part of the range
 	// begins, and when it ends.
-	early, late = 0.1, 0.93
+	lowQuantile, highQuantile = 0.1, 0.93
 )
 
 // ETA returns a range in which the run will end, with a probability of about nine in ten. ok is false if there is
@@ -44,8 +44,8 @@ func ETA(a Ahead) (low, high time.Duration, ok bool) {
 	var from, to float64 // ms
 	if a.Waiting > 0 {
 		middle := float64(a.Waiting) / rate
-		off := unsure + deviations*math.Hypot(relative, d.variation()/math.Sqrt(float64(a.Waiting)))
-		from, to = middle*max(1-off, 0), middle*(1+off)
+		margin := baseError + deviations*math.Hypot(relative, d.variation()/math.Sqrt(float64(a.Waiting)))
+		from, to = middle*max(1-margin, 0), middle*(1+margin)
 	}
 	runs := max(a.Slots, len(a.Running))
 	if a.Waiting > 0 {
@@ -64,9 +64,9 @@ func ETA(a Ahead) (low, high time.Duration, ok bool) {
 			continue
 		}
 		age := float64(x.Age.Milliseconds())
-		from = max(from, e.residual(age, early))
-		if most := e.residual(age, late); !a.Backups || x.Doubled {
-			to = max(to, most)
+		from = max(from, e.residual(age, lowQuantile))
+		if longest := e.residual(age, highQuantile); !a.Backups || x.Doubled {
+			to = max(to, longest)
 		}
 	}
 	if to <= 0 {
@@ -77,7 +77,7 @@ func ETA(a Ahead) (low, high time.Duration, ok bool) {
 
 // rate returns the partitions that end per millisecond, and the relative error of that rate.
 func (a *Ahead) rate(mean float64) (perMs, relative float64) {
-	if a.Ends >= fewEnds || a.Ends > 0 && (a.Slots == 0 || mean == 0) {
+	if a.Ends >= minEnds || a.Ends > 0 && (a.Slots == 0 || mean == 0) {
 		return float64(a.Ends) / max(float64(a.Within.Milliseconds()), 1), 1 / math.Sqrt(float64(a.Ends))
 	}
 	if a.Slots > 0 && mean > 0 {
@@ -89,16 +89,16 @@ func (a *Ahead) rate(mean float64) (perMs, relative float64) {
 // tail returns how long the last of that many simultaneous executions will still take once no more wait. With
 // backups, a partition is slow only if both attempts are.
 func (a *Ahead) tail(runs int) (low, high float64) {
-	at := func(p float64) float64 {
+	index := func(p float64) float64 {
 		longer := 1 - math.Pow(p, 1/float64(runs))
 		e := a.Durations.whole()
 		if !a.Backups {
 			return e.quantile(1 - longer)
 		}
 		typical := e.quantile(0.5)
-		return min(e.quantile(1-longer), max(timesTypical*typical, float64(leastAge.Milliseconds()))+e.quantile(1-math.Sqrt(longer)))
+		return min(e.quantile(1-longer), max(medianFactor*typical, float64(minAge.Milliseconds()))+e.quantile(1-math.Sqrt(longer)))
 	}
-	return at(early), at(late)
+	return index(lowQuantile), index(highQuantile)
 }
 
 // whole returns the durations of all classes together.
@@ -124,7 +124,7 @@ func (s *Sketch) variation() float64 {
 		return 0
 	}
 	for i, n := range s.whole().counts {
-		d := middles[i] - mean
+		d := midpoints[i] - mean
 		square += d * d * float64(n)
 	}
 	return math.Sqrt(square/float64(s.n)) / mean
@@ -132,7 +132,7 @@ func (s *Sketch) variation() float64 {
 
 // residual returns the time within which a share q of the executions that have run for ms will end.
 func (e estimate) residual(ms, q float64) float64 {
-	if beyond := e.longer(ms); beyond >= fewLonger {
+	if beyond := e.longer(ms); beyond >= minLongerSamples {
 		return max(e.above(ms, beyond, q)-ms, 0)
 	}
 	return ms * (math.Pow(1-q, -1/paretoShape) - 1)

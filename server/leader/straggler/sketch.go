@@ -42,11 +42,11 @@ func Class(bytes int64) uint8 {
 
 // Add records the duration of a partition of a class.
 func (s *Sketch) Add(class uint8, ms uint32) {
-	at := min(class, classes-1)
-	c := s.byClass[at]
+	index := min(class, classes-1)
+	c := s.byClass[index]
 	if c == nil {
 		c = &shape{}
-		s.byClass[at] = c
+		s.byClass[index] = c
 	}
 	c.n++
 	c.sumMs += float64(ms)
@@ -82,8 +82,8 @@ func bucket(ms uint32) int {
 	return perOctave*n + int(ms>>(n-2))&3
 }
 
-// middles holds the duration in the middle of each bucket, in ms.
-var middles = func() (all [buckets]float64) {
+// midpoints holds the duration in the middle of each bucket, in ms.
+var midpoints = func() (all [buckets]float64) {
 	for i := range all {
 		low := float64(uint64(1) << (i / perOctave))
 		all[i] = low * (1 + (float64(i%perOctave)+0.5)/perOctave)
@@ -95,15 +95,15 @@ var middles = func() (all [buckets]float64) {
 // of the nearest class with enough, or else of any class. If those shards are smaller, it assumes that the duration
 // grows with the size.
 func (s *Sketch) of(class uint8) estimate {
-	at := int(min(class, classes-1))
+	index := int(min(class, classes-1))
 	for _, need := range []int{enough, 1} {
 		for away := range classes {
-			for _, i := range []int{at - away, at + away} {
+			for _, i := range []int{index - away, index + away} {
 				if i < 0 || i >= classes || s.byClass[i] == nil || s.byClass[i].n < need {
 					continue
 				}
 				scale := 1.0
-				if 0 < i && i < at {
+				if 0 < i && i < index {
 					scale = float64(uint64(1) << (2 * away))
 				}
 				return estimate{s.byClass[i], scale}
@@ -135,12 +135,12 @@ func (e estimate) above(ms float64, beyond int, q float64) float64 {
 	}
 	left := q * float64(beyond)
 	for i, n := range e.counts {
-		at := middles[i] * e.scale
-		if at < ms || n == 0 {
+		index := midpoints[i] * e.scale
+		if index < ms || n == 0 {
 			continue
 		}
 		if left -= float64(n); left <= 0 {
-			return at
+			return index
 		}
 	}
 	return ms
@@ -150,7 +150,7 @@ func (e estimate) above(ms float64, beyond int, q float64) float64 {
 func (e estimate) longer(ms float64) int {
 	n := 0
 	for i, c := range e.counts {
-		if middles[i]*e.scale > ms {
+		if midpoints[i]*e.scale > ms {
 			n += int(c)
 		}
 	}
@@ -158,8 +158,8 @@ func (e estimate) longer(ms float64) int {
 }
 
 const (
-	// fewLonger is how many recorded durations must exceed the age of an execution for them to predict its end.
-	fewLonger = 5
+	// minLongerSamples is how many recorded durations must exceed the age of an execution for them to predict its end.
+	minLongerSamples = 5
 	// paretoShape is the shape of the Pareto distribution that predicts the end of older executions: the longer one
 	// has been running, the longer it will still take.
 	paretoShape = 1.5

@@ -14,8 +14,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// took returns a sketch of durations in ms, all of class 0.
-func took(ms ...uint32) *straggler.Sketch {
+// newSketch returns a sketch of durations in ms, all of class 0.
+func newSketch(ms ...uint32) *straggler.Sketch {
 	s := &straggler.Sketch{}
 	for _, d := range ms {
 		s.Add(0, d)
@@ -29,9 +29,9 @@ func running(node string, partition int, age time.Duration) straggler.Running {
 	return straggler.Running{Partition: partition, Attempt: 1, Node: sheaf.NodeID(node), Age: age}
 }
 
-// paired returns an attempt that has run on node a for first. Its second attempt has run on b for second, after
+// withBackup returns an attempt that has run on node a for first. Its second attempt has run on b for second, after
 // others were given up.
-func paired(first, second time.Duration, tried int) straggler.Running {
+func withBackup(first, second time.Duration, tried int) straggler.Running {
 	x := running("a", 1, first)
 	x.Doubled, x.Second = true, straggler.Second{Node: "b", Age: second, Tried: tried}
 	return x
@@ -52,9 +52,9 @@ func busy(names ...string) (list []straggler.Node) {
 	return list
 }
 
-func TestWhatIsSlowGetsABackup(t *testing.T) {
-	tenSeconds := took(times(200, 10_000)...)
-	longTail := took(append(times(190, 1000), times(10, 60_000)...)...)
+func TestBackups(t *testing.T) {
+	tenSeconds := newSketch(times(200, 10_000)...)
+	longTail := newSketch(append(times(190, 1000), times(10, 60_000)...)...)
 	for _, c := range []struct {
 		name  string
 		r     straggler.Request
@@ -68,17 +68,18 @@ func TestWhatIsSlowGetsABackup(t *testing.T) {
 		{"not on its own node", straggler.Request{Durations: tenSeconds, Running: []straggler.Running{running("a", 1, 50*time.Second)}},
 			idle("a"), ""},
 		{"its second is slow too", straggler.Request{Durations: tenSeconds,
-			Running: []straggler.Running{paired(20*time.Minute, 2*time.Minute, 0)}, Doubles: 1}, idle("a", "b", "c"), "1@c instead"},
+			Running: []straggler.Running{withBackup(20*time.Minute, 2*time.Minute, 0)}, Doubles: 1}, idle("a", "b", "c"), "1@c instead"},
 		{"its second is not slow yet", straggler.Request{Durations: tenSeconds,
-			Running: []straggler.Running{paired(20*time.Minute, 15*time.Second, 0)}, Doubles: 1}, idle("c"), ""},
+			Running: []straggler.Running{withBackup(20*time.Minute, 15*time.Second, 0)}, Doubles: 1}, idle("c"), ""},
 		{"its second is not known to run", straggler.Request{Durations: tenSeconds,
-			Running: []straggler.Running{paired(20*time.Minute, 0, 0)}, Doubles: 1}, idle("c"), ""},
+			Running: []straggler.Running{withBackup(20*time.Minute, 0, 0)}, Doubles: 1}, idle("c"), ""},
 		{"three nodes were slow with it", straggler.Request{Durations: tenSeconds,
-			Running: []straggler.Running{paired(20*time.Minute, 2*time.Minute, 2)}, Doubles: 1}, idle("c"), ""},
-		{"no third node", straggler.Request{Durations: tenSeconds, Running: []straggler.Running{paired(20*time.Minute, 2*time.Minute, 0)},
-			Doubles: 1}, idle("a", "b"), ""},
-		{"a second is given up within the bound only", straggler.Request{Durations: took(times(20, 10_000)...),
-			Running: []straggler.Running{paired(3*time.Minute, 2*time.Minute, 0)}, Doubles: 1, Extra: 2 * time.Minute}, idle("c"), ""},
+			Running: []straggler.Running{withBackup(20*time.Minute, 2*time.Minute, 2)}, Doubles: 1}, idle("c"), ""},
+		{"no third node",
+			straggler.Request{Durations: tenSeconds, Running: []straggler.Running{withBackup(20*time.Minute, 2*time.Minute, 0)},
+				Doubles: 1}, idle("a", "b"), ""},
+		{"a second is given up within the bound only", straggler.Request{Durations: newSketch(times(20, 10_000)...),
+			Running: []straggler.Running{withBackup(3*time.Minute, 2*time.Minute, 0)}, Doubles: 1, Extra: 2 * time.Minute}, idle("c"), ""},
 		{"it has one", straggler.Request{Durations: tenSeconds,
 			Running: []straggler.Running{{Partition: 1, Node: "a", Age: time.Minute, Doubled: true}}, Doubles: 1}, idle("b"), ""},
 		{"no slot is free", straggler.Request{Durations: tenSeconds, Running: []straggler.Running{running("a", 1, time.Minute)}}, busy("b"),
@@ -93,15 +94,16 @@ func TestWhatIsSlowGetsABackup(t *testing.T) {
 			straggler.Request{Durations: longTail, Running: []straggler.Running{running("a", 1, 3*time.Second)}}, idle("b"), "1@b"},
 		{"the slowest first", straggler.Request{Durations: tenSeconds,
 			Running: []straggler.Running{running("a", 1, time.Minute), running("b", 2, 2*time.Minute)}}, idle("c"), "2@c"},
-		{"most of the run still runs", straggler.Request{Durations: took(times(4, 1000)...), Under: 4,
+		{"most of the run still runs", straggler.Request{Durations: newSketch(times(4, 1000)...), Under: 4,
 			Running: []straggler.Running{running("a", 1, time.Minute)}}, idle("b"), ""},
 		{"a larger shard takes longer",
 			straggler.Request{Durations: tenSeconds,
 				Running: []straggler.Running{{Partition: 1, Node: "a", Age: 50 * time.Second, Class: straggler.Class(1 << 20)}}}, idle("b"),
 			"1@b"},
-		{"nothing ended yet", straggler.Request{Durations: took(), Running: []straggler.Running{running("a", 1, time.Hour)}}, idle("b"),
+		{"nothing ended yet", straggler.Request{Durations: newSketch(), Running: []straggler.Running{running("a", 1, time.Hour)}},
+			idle("b"),
 			""},
-		{"too short to matter", straggler.Request{Durations: took(times(100, 3)...),
+		{"too short to matter", straggler.Request{Durations: newSketch(times(100, 3)...),
 			Running: []straggler.Running{running("a", 1, 600*time.Millisecond)}}, idle("b"), ""},
 		{"a node that failed is the last choice",
 			straggler.Request{Durations: tenSeconds, Running: []straggler.Running{running("a", 1, time.Minute)}},
@@ -114,13 +116,13 @@ func TestWhatIsSlowGetsABackup(t *testing.T) {
 		p := straggler.Decide(c.r)
 		var got []string
 		for _, b := range p.Backups {
-			at, why := fmt.Sprintf("%d@%s", b.Partition, b.Node), "it had been running for"
+			index, reason := fmt.Sprintf("%d@%s", b.Partition, b.Node), "it had been running for"
 			if b.Instead {
-				at, why = at+" instead", "the previous backup had been running for 2m0s on node b"
+				index, reason = index+" instead", "the previous backup had been running for 2m0s on node b"
 			}
-			got = append(got, at)
-			if !strings.Contains(b.Why, why) {
-				t.Errorf("%s: why: %q", c.name, b.Why)
+			got = append(got, index)
+			if !strings.Contains(b.Reason, reason) {
+				t.Errorf("%s: why: %q", c.name, b.Reason)
 			}
 		}
 		if strings.Join(got, " ") != c.want {
@@ -154,8 +156,8 @@ func TestSizeIsHeeded(t *testing.T) {
 	}
 }
 
-func TestWaitingWorkGoesToIdleNodes(t *testing.T) {
-	durations := took(times(50, 2000)...)
+func TestRetractions(t *testing.T) {
+	durations := newSketch(times(50, 2000)...)
 	slower := busy("slow", "quick")
 	slower[0].Slowness, slower[0].Assigned, slower[1].Assigned = 4, 5, 5
 	for _, c := range []struct {
@@ -171,7 +173,7 @@ func TestWaitingWorkGoesToIdleNodes(t *testing.T) {
 		{"the run has work that is not placed", 1, durations, append(busy("a"), idle("b")...), "[]"},
 		{"from the slow one first", 0, durations, append(slower, idle("b", "c", "d")...), "[{slow 3}]"},
 		{"from both", 0, durations, append(slower, idle("b", "c", "d", "e", "f")...), "[{slow 4} {quick 1}]"},
-		{"it is short", 0, took(times(50, 5)...), append(busy("a"), idle("b")...), "[]"},
+		{"it is short", 0, newSketch(times(50, 5)...), append(busy("a"), idle("b")...), "[]"},
 		{"an idle node that may not", 0, durations, append(busy("a"), straggler.Node{ID: "b", Slots: 4}), "[]"},
 		{"an idle node with work of other runs", 0, durations, append(busy("a"), straggler.Node{ID: "b", Able: true, Slots: 4, Load: 1}),
 			"[]"},
@@ -185,8 +187,8 @@ func TestWaitingWorkGoesToIdleNodes(t *testing.T) {
 	}
 }
 
-// TestDecisionsKeepTheirBounds: decisions stay within their limits for every run.
-func TestDecisionsKeepTheirBounds(t *testing.T) {
+// TestDecisionInvariants: decisions stay within their limits for every run.
+func TestDecisionInvariants(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var nodes []straggler.Node
 		free := 0
@@ -200,7 +202,7 @@ func TestDecisionsKeepTheirBounds(t *testing.T) {
 			}
 			nodes = append(nodes, n)
 		}
-		s := took(rapid.SliceOfN(rapid.Uint32Range(0, 1<<20), 0, 200).Draw(t, "durations")...)
+		s := newSketch(rapid.SliceOfN(rapid.Uint32Range(0, 1<<20), 0, 200).Draw(t, "durations")...)
 		r := straggler.Request{Backups: true, Pending: rapid.IntRange(0, 2).Draw(t, "pending"), Durations: s,
 			Nodes: func() []straggler.Node { return nodes },
 			Extra: time.Duration(rapid.IntRange(0, 1<<20).Draw(t, "extra")) * time.Millisecond}
@@ -223,13 +225,13 @@ func TestDecisionsKeepTheirBounds(t *testing.T) {
 		if again := straggler.Decide(r); !reflect.DeepEqual(p, again) {
 			t.Fatalf("twice the same request, two plans:\n%+v\n%+v", p, again)
 		}
-		if len(p.Backups)+r.Doubles > 1 && float64(r.Extra.Milliseconds()) > straggler.MaxExtra*work && len(p.Backups) > 0 {
+		if len(p.Backups)+r.Doubles > 1 && float64(r.Extra.Milliseconds()) > straggler.MaxOverlap*work && len(p.Backups) > 0 {
 			t.Fatalf("%v of %v ms were done twice, and there are %d backups more", r.Extra, work, len(p.Backups))
 		}
 		seen := map[int]bool{}
 		for _, b := range p.Backups {
-			at := slices.IndexFunc(r.Running, func(x straggler.Running) bool { return x.Partition == b.Partition })
-			x := r.Running[at]
+			index := slices.IndexFunc(r.Running, func(x straggler.Running) bool { return x.Partition == b.Partition })
+			x := r.Running[index]
 			to := nodes[slices.IndexFunc(nodes, func(n straggler.Node) bool { return n.ID == b.Node })]
 			if seen[b.Partition] || x.Doubled != b.Instead || b.Node == x.Node || !to.Able || x.Age < time.Second ||
 				b.Instead && (b.Node == x.Second.Node || x.Second.Age < time.Second || x.Second.Tried > 1) {
@@ -237,32 +239,32 @@ func TestDecisionsKeepTheirBounds(t *testing.T) {
 			}
 			seen[b.Partition] = true
 		}
-		taken := 0
+		retracted := 0
 		for _, x := range p.TakeBack {
 			n := nodes[slices.IndexFunc(nodes, func(n straggler.Node) bool { return n.ID == x.Node })]
-			taken += x.Most
+			retracted += x.Most
 			if x.Most <= 0 || x.Most > n.Assigned-n.Slots {
 				t.Fatalf("%+v from %+v", x, n)
 			}
 		}
-		if taken > free || taken > 0 && r.Pending > 0 {
-			t.Fatalf("%d are taken back for %d slots, with %d pending", taken, free, r.Pending)
+		if retracted > free || retracted > 0 && r.Pending > 0 {
+			t.Fatalf("%d are taken back for %d slots, with %d pending", retracted, free, r.Pending)
 		}
 	})
 }
 
 func TestETA(t *testing.T) {
-	even := took(times(100, 10_000)...)
+	even := newSketch(times(100, 10_000)...)
 	for _, c := range []struct {
 		name      string
 		a         straggler.Ahead
 		low, high time.Duration // around the range
 		none      bool
 	}{
-		{"nothing is known", straggler.Ahead{Durations: took(), Waiting: 5}, 0, 0, true},
+		{"nothing is known", straggler.Ahead{Durations: newSketch(), Waiting: 5}, 0, 0, true},
 		{"a thousand of ten seconds on ten slots", straggler.Ahead{Durations: even, Waiting: 1000, Slots: 10, Ends: 9,
 			Within: 10 * time.Second}, 900 * time.Second, 1200 * time.Second, false},
-		{"a thousand a second", straggler.Ahead{Durations: took(times(5000, 1)...), Waiting: 10_000, Ends: 10_000,
+		{"a thousand a second", straggler.Ahead{Durations: newSketch(times(5000, 1)...), Waiting: 10_000, Ends: 10_000,
 			Within: 10 * time.Second}, 9 * time.Second, 11 * time.Second, false},
 		{"the last one runs", straggler.Ahead{Durations: even, Running: []straggler.Running{running("a", 1, 2*time.Second)}}, time.Second,
 			13 * time.Second, false},

@@ -283,8 +283,9 @@ func (c *Controller) placeBackups(ctx context.Context, snap *state.Snapshot, run
 	snap = c.Snapshot()
 	for _, b := range backups {
 		if placed := snap.Backup(run, b.Partition); placed != nil {
-			c.tracker.BackupPlaced(run, placed, b.Node, b.Why)
-			c.Logger.Info("starting a backup for a slow partition", "run", run, "partition", b.Partition, "node", b.Node, "because", b.Why)
+			c.tracker.BackupPlaced(run, placed, b.Node, b.Reason)
+			c.Logger.Info("starting a backup for a slow partition", "run", run, "partition", b.Partition, "node", b.Node,
+				"because", b.Reason)
 		}
 	}
 	c.hub.Paired(run)

@@ -26,9 +26,9 @@ import (
 )
 
 const (
-	// firstPause and maxPause are the shortest and longest pause between attempts to open a session.
-	firstPause = 500 * time.Millisecond
-	maxPause   = 10 * time.Second
+	// minBackoff and maxBackoff are the shortest and longest pause between attempts to open a session.
+	minBackoff = 500 * time.Millisecond
+	maxBackoff = 10 * time.Second
 )
 
 // Federation is the part of the federation that links use.
@@ -61,28 +61,28 @@ type Placement interface {
 // Links are the sessions with all home regions.
 type Links struct {
 	Config
-	mu       sync.Mutex
-	sessions map[string]*session       // by region
-	asked    map[sheaf.RunID]time.Time // when a home last asked for a listing
-	refused  map[string]error          // why this region takes no work of a home, by region
+	mu            sync.Mutex
+	sessions      map[string]*session       // by region
+	lastRequested map[sheaf.RunID]time.Time // when a home last asked for a listing
+	rejections    map[string]error          // why this region takes no work of a home, by region
 }
 
 // New returns the links of a new term. Nothing runs yet.
 func New(c Config) *Links {
-	return &Links{Config: c, sessions: map[string]*session{}, refused: map[string]error{}, asked: map[sheaf.RunID]time.Time{}}
+	return &Links{Config: c, sessions: map[string]*session{}, rejections: map[string]error{}, lastRequested: map[sheaf.RunID]time.Time{}}
 }
 
 // Run keeps a session open with every other region until ctx ends.
 func (l *Links) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return l.sweep(ctx) })
-	kept := map[string]bool{}
+	linked := map[string]bool{}
 	for {
 		changed := l.Federation.Changed()
 		for _, r := range l.Federation.List() {
-			if !r.Self && !kept[r.Name] {
-				kept[r.Name] = true
-				g.Go(func() error { return l.keep(ctx, r.Name) })
+			if !r.Self && !linked[r.Name] {
+				linked[r.Name] = true
+				g.Go(func() error { return l.runSessions(ctx, r.Name) })
 			}
 		}
 		select {
@@ -93,54 +93,54 @@ func (l *Links) Run(ctx context.Context) error {
 	}
 }
 
-// keep opens one session with a region after the other.
-func (l *Links) keep(ctx context.Context, region string) error {
-	pause := firstPause
+// runSessions opens one session with a region after the other.
+func (l *Links) runSessions(ctx context.Context, region string) error {
+	backoff := minBackoff
 	for {
 		changed := l.Federation.Changed()
-		began := time.Now()
+		start := time.Now()
 		err := l.serve(ctx, region)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		l.note(region, err)
-		if time.Since(began) > maxPause || errors.Is(err, errResync) {
-			pause = firstPause
+		l.recordFailure(region, err)
+		if time.Since(start) > maxBackoff || errors.Is(err, errResync) {
+			backoff = minBackoff
 		}
-		timer := time.NewTimer(pause)
-		pause = min(2*pause, maxPause)
+		timer := time.NewTimer(backoff)
+		backoff = min(2*backoff, maxBackoff)
 		select {
 		case <-ctx.Done():
 		case <-changed:
 			// The region may be back, or have its next leader. It must hear from here within the grace of its runs.
-			pause = firstPause
+			backoff = minBackoff
 		case <-timer.C:
 		}
 		timer.Stop()
 	}
 }
 
-// note records why a region gets no session. It logs a decision that an operator has to make, once.
-func (l *Links) note(region string, err error) {
+// recordFailure records why a region gets no session. It logs a decision that an operator has to make, once.
+func (l *Links) recordFailure(region string, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	var refusal *NotAccepted
-	if !errors.As(err, &refusal) {
-		delete(l.refused, region)
+	var rejection *NotAcceptedError
+	if !errors.As(err, &rejection) {
+		delete(l.rejections, region)
 		l.Logger.Debug("session with another region", "region", region, "error", err)
 		return
 	}
-	if l.refused[region] == nil {
+	if l.rejections[region] == nil {
 		l.Logger.Error("taking no work of a region: an operator must accept its state", "region", region, "error", err)
 	}
-	l.refused[region] = err
+	l.rejections[region] = err
 }
 
-// Refused returns why this region takes no work of another one, or nil. The error wraps a [NotAccepted].
-func (l *Links) Refused(region string) error {
+// Rejection returns why this region takes no work of another one, or nil. The error wraps a [NotAcceptedError].
+func (l *Links) Rejection(region string) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.refused[region]
+	return l.rejections[region]
 }
 
 // StateChanged reports a command in this region's log that may concern shares.
@@ -157,7 +157,7 @@ func (l *Links) NodesChanged() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, s := range l.sessions {
-		poke(s.urgent)
+		poke(s.heartbeatDue)
 	}
 }
 
@@ -177,7 +177,7 @@ func (l *Links) resync(home string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if s := l.sessions[home]; s != nil {
-		s.end(errResync)
+		s.cancel(errResync)
 	}
 }
 
@@ -195,7 +195,7 @@ func (l *Links) add(region string, s *session) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.sessions[region] = s
-	delete(l.refused, region)
+	delete(l.rejections, region)
 }
 
 func (l *Links) remove(region string) {
@@ -204,11 +204,11 @@ func (l *Links) remove(region string) {
 	delete(l.sessions, region)
 }
 
-// NotAccepted is the error if this region takes no work of a home in its present state.
-type NotAccepted struct{ Home state.Home }
+// NotAcceptedError is the error if this region takes no work of a home in its present state.
+type NotAcceptedError struct{ Home state.Home }
 
 // Error implements error.
-func (*NotAccepted) Error() string { return "its state is not accepted here" }
+func (*NotAcceptedError) Error() string { return "its state is not accepted here" }
 
 // apply applies a command and returns a refusal as an error.
 func (l *Links) apply(ctx context.Context, c *fsm.Command) error {

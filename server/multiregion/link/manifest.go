@@ -56,7 +56,7 @@ func (s *session) copyManifests(ctx context.Context, home wire.RegionsClient) er
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-s.opened:
+		case <-s.shareOpened:
 		}
 	}
 }
@@ -84,7 +84,7 @@ func (s *session) copyManifest(ctx context.Context, home wire.RegionsClient, r *
 			return err
 		}
 	}
-	poke(s.urgent)
+	poke(s.heartbeatDue)
 	return nil
 }
 
@@ -94,8 +94,8 @@ func listingID(home string, req *wire.ListInputsRequest) string {
 	return "listing-" + hex.EncodeToString(sum[:10])
 }
 
-// waitsAfter is how long a listing may wait before its home learns the reason.
-const waitsAfter = 3 * time.Second
+// reportWaitAfter is how long a listing may wait before its home learns the reason.
+const reportWaitAfter = 3 * time.Second
 
 // errListingGone is returned for a listing that was ended or deleted here. Its home has to begin another one.
 var errListingGone = status.Error(codes.Aborted, "the region has ended the listing")
@@ -103,16 +103,17 @@ var errListingGone = status.Error(codes.Aborted, "the region has ended the listi
 // List has the nodes of this region list inputs for a run of another region, and sends the manifest.
 func (l *Links) List(ctx context.Context, home string, req *wire.ListInputsRequest, send func(*wire.PutManifestRequest) error) error {
 	id := listingID(home, req)
-	of := &fsm.Share{Home: home, Cluster: req.Cluster, Epoch: req.Epoch, Created: req.Created, Lists: req.Run, First: req.FirstPartition}
+	origin := &fsm.Share{Home: home, Cluster: req.Cluster, Epoch: req.Epoch, Created: req.Created, Lists: req.Run,
+		First: req.FirstPartition}
 	if err := l.apply(ctx,
-		fsm.NewCommand(&fsm.RegisterJob{Run: id, JobJson: req.JobJson, Share: of})); err != nil {
+		fsm.NewCommand(&fsm.RegisterJob{Run: id, JobJson: req.JobJson, Share: origin})); err != nil {
 		if l.Store.Snapshot().Tombstone(sheaf.RunID(id)) != nil {
 			return errListingGone
 		}
 		return err
 	}
-	waits := time.NewTicker(waitsAfter)
-	defer waits.Stop()
+	ticker := time.NewTicker(reportWaitAfter)
+	defer ticker.Stop()
 	for {
 		snap := l.Store.Snapshot()
 		_, changed := snap.WatchRunsOf(state.AllNamespaces)
@@ -129,10 +130,10 @@ func (l *Links) List(ctx context.Context, home string, req *wire.ListInputsReque
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-changed:
-		case <-waits.C:
-			l.ask(r.ID)
-			if _, why := l.Placement.Explain(snap, r); !r.Split.Active && len(why) > 0 { // the home shows it, and asks again
-				return sheaf.Unavailable.New(strings.Join(why, "; "))
+		case <-ticker.C:
+			l.touchListing(r.ID)
+			if _, reason := l.Placement.Explain(snap, r); !r.Split.Active && len(reason) > 0 { // the home shows it, and asks again
+				return sheaf.Unavailable.New(strings.Join(reason, "; "))
 			}
 		}
 	}

@@ -20,13 +20,13 @@ import (
 )
 
 const (
-	// gather is how long results are gathered before they are sent. Between regions, a message costs more than its
+	// batchDelay is how long results are gathered before they are sent. Between regions, a message costs more than its
 	// contents.
-	gather = 100 * time.Millisecond
+	batchDelay = 100 * time.Millisecond
 	// registerTimeout limits the registration. It is far below any sensible grace of a job.
 	registerTimeout = 10 * time.Second
-	// pulseEvery is the interval of reports about capacity. The home hears from this region at least that often.
-	pulseEvery = 2 * time.Second
+	// heartbeatInterval is the interval of reports about capacity. The home hears from this region at least that often.
+	heartbeatInterval = 2 * time.Second
 )
 
 // errResync ends a session so that the next one tells the home which outputs are left.
@@ -35,19 +35,19 @@ var errResync = errors.New("outputs were lost")
 // session is one session with a home region.
 type session struct {
 	*Links
-	home   string
-	end    context.CancelCauseFunc
-	stream grpc.BidiStreamingClient[wire.FromClient, wire.FromServer]
-	woken  chan struct{} // of size 1: something may have to be reported
-	urgent chan struct{} // of size 1: the home should learn the capacity at once
-	opened chan struct{} // of size 1: a new share may lack its list of files
+	home         string
+	cancel       context.CancelCauseFunc
+	stream       grpc.BidiStreamingClient[wire.FromClient, wire.FromServer]
+	reportDue    chan struct{} // of size 1: something may have to be reported
+	heartbeatDue chan struct{} // of size 1: the home should learn the capacity at once
+	shareOpened  chan struct{} // of size 1: a new share may lack its list of files
 
 	outages *wire.Outages // as last reported; used by report alone
 
-	sending sync.Mutex // a stream has one sender at a time
+	sendMu sync.Mutex // a stream has one sender at a time
 
 	mu      sync.Mutex // guards the fields below
-	book    *share.Book
+	ledger  *share.Book
 	running []*wire.Executions
 	deleted map[sheaf.RunID]bool // runs whose deletion is to be confirmed
 }
@@ -64,30 +64,30 @@ func (l *Links) serve(ctx context.Context, region string) error {
 	}
 	home := wire.NewRegionsClient(conn)
 	node := sheaf.RegionNode(l.Federation.Name())
-	short, cancel := context.WithTimeout(ctx, registerTimeout)
+	registerCtx, cancel := context.WithTimeout(ctx, registerTimeout)
 	defer cancel()
-	resp, err := home.Register(short, &wire.RegisterRequest{BootId: snap.Cluster().ID})
+	resp, err := home.Register(registerCtx, &wire.RegisterRequest{BootId: snap.Cluster().ID})
 	if err != nil {
 		return fmt.Errorf("register with region %s: %w", region, err)
 	}
-	is := state.Home{Region: region, Cluster: resp.ClusterId, Epoch: resp.Epoch}
-	if snap = l.Store.Snapshot(); !share.Accepted(snap, is) {
+	current := state.Home{Region: region, Cluster: resp.ClusterId, Epoch: resp.Epoch}
+	if snap = l.Store.Snapshot(); !share.Accepted(snap, current) {
 		return fmt.Errorf(
 			"region %s continues from a restored snapshot, or is another cluster than before: %w; if that is intended, run `agent region accept %s` here",
-			region, &NotAccepted{is}, region)
+			region, &NotAcceptedError{current}, region)
 	}
-	ctx, end := context.WithCancelCause(ctx)
-	defer end(nil)
-	err = l.attend(ctx, end, home, is, share.NewBook(region, node, resp.Session))
+	ctx, cancelSession := context.WithCancelCause(ctx)
+	defer cancelSession(nil)
+	err = l.runStream(ctx, cancelSession, home, current, share.NewBook(region, node, resp.Session))
 	if errors.Is(context.Cause(ctx), errResync) {
 		return errResync
 	}
 	return err
 }
 
-// attend opens the stream of a session, and serves it until it ends.
-func (l *Links) attend(
-	ctx context.Context, end context.CancelCauseFunc, home wire.RegionsClient, accepted state.Home, book *share.Book,
+// runStream opens the stream of a session, and serves it until it ends.
+func (l *Links) runStream(
+	ctx context.Context, cancelSession context.CancelCauseFunc, home wire.RegionsClient, accepted state.Home, ledger *share.Book,
 ) error {
 	region := accepted.Region
 	g, ctx := errgroup.WithContext(ctx)
@@ -96,14 +96,14 @@ func (l *Links) attend(
 		return fmt.Errorf("open a session with region %s: %w", region, err)
 	}
 	s := &session{
-		Links: l, home: region, end: end, stream: stream,
-		woken: make(chan struct{}, 1), urgent: make(chan struct{}, 1), opened: make(chan struct{}, 1),
-		book: book, deleted: map[sheaf.RunID]bool{},
+		Links: l, home: region, cancel: cancelSession, stream: stream,
+		reportDue: make(chan struct{}, 1), heartbeatDue: make(chan struct{}, 1), shareOpened: make(chan struct{}, 1),
+		ledger: ledger, deleted: map[sheaf.RunID]bool{},
 	}
 	l.add(region, s) // before the state is read, so that no change is missed
 	defer l.remove(region)
 	snap := l.Store.Snapshot()
-	if err := s.send(&wire.FromClient{Body: &wire.FromClient_Hello{Hello: s.book.Hello(snap, snap.Cluster().ID)}}); err != nil {
+	if err := s.send(&wire.FromClient{Body: &wire.FromClient_Hello{Hello: s.ledger.Hello(snap, snap.Cluster().ID)}}); err != nil {
 		return err
 	}
 	first, err := stream.Recv()
@@ -114,28 +114,28 @@ func (l *Links) attend(
 	if w == nil {
 		return fmt.Errorf("region %s did not begin its session with a welcome", region)
 	}
-	if err := s.do(ctx, func(snap *state.Snapshot) []*fsm.Command { return s.book.Welcome(snap, w) }); err != nil {
+	if err := s.applyAll(ctx, func(snap *state.Snapshot) []*fsm.Command { return s.ledger.Welcome(snap, w) }); err != nil {
 		return err
 	}
 	l.Logger.Info("taking part in the runs of another region", "region", region)
 	s.wake()
-	poke(s.urgent)
+	poke(s.heartbeatDue)
 	g.Go(func() error { return s.receive(ctx, accepted) })
-	g.Go(func() error { return s.report(ctx) })
+	g.Go(func() error { return s.runReports(ctx) })
 	g.Go(func() error { return s.copyManifests(ctx, home) })
 	return g.Wait()
 }
 
-func (s *session) wake() { poke(s.woken) }
+func (s *session) wake() { poke(s.reportDue) }
 
 func (s *session) send(m *wire.FromClient) error {
-	s.sending.Lock()
-	defer s.sending.Unlock()
+	s.sendMu.Lock()
+	defer s.sendMu.Unlock()
 	return s.stream.Send(m)
 }
 
-// do applies the commands that the book returns for the present state.
-func (s *session) do(ctx context.Context, decide func(*state.Snapshot) []*fsm.Command) error {
+// applyAll applies the commands that the book returns for the present state.
+func (s *session) applyAll(ctx context.Context, decide func(*state.Snapshot) []*fsm.Command) error {
 	s.mu.Lock()
 	commands := decide(s.Store.Snapshot())
 	s.mu.Unlock()
@@ -167,26 +167,26 @@ func (s *session) handle(ctx context.Context, home state.Home, m *wire.FromServe
 		return s.open(ctx, home, b.Run)
 	case *wire.FromServer_Assign:
 		defer s.wake()
-		if err := s.do(ctx, func(snap *state.Snapshot) []*fsm.Command { return s.book.Assign(snap, b.Assign) }); err != nil {
+		if err := s.applyAll(ctx, func(snap *state.Snapshot) []*fsm.Command { return s.ledger.Assign(snap, b.Assign) }); err != nil {
 			return err
 		}
 		return s.adjust(ctx, b.Assign.Run)
 	case *wire.FromServer_Kill:
-		return s.do(ctx, func(snap *state.Snapshot) []*fsm.Command { return s.book.Drop(snap, b.Kill) })
+		return s.applyAll(ctx, func(snap *state.Snapshot) []*fsm.Command { return s.ledger.Drop(snap, b.Kill) })
 	case *wire.FromServer_Answers:
-		return s.do(ctx, func(snap *state.Snapshot) []*fsm.Command { return s.book.Answered(snap, b.Answers) })
+		return s.applyAll(ctx, func(snap *state.Snapshot) []*fsm.Command { return s.ledger.Answered(snap, b.Answers) })
 	case *wire.FromServer_TakeBack:
-		var back *wire.TakenBack
-		if err := s.do(ctx, func(snap *state.Snapshot) (all []*fsm.Command) {
-			back, all = s.book.TakeBack(snap, b.TakeBack)
+		var retracted *wire.TakenBack
+		if err := s.applyAll(ctx, func(snap *state.Snapshot) (all []*fsm.Command) {
+			retracted, all = s.ledger.Retract(snap, b.TakeBack)
 			return all
 		}); err != nil {
 			return err
 		}
-		return s.send(&wire.FromClient{Body: &wire.FromClient_TakenBack{TakenBack: back}})
+		return s.send(&wire.FromClient{Body: &wire.FromClient_TakenBack{TakenBack: retracted}})
 	case *wire.FromServer_End:
-		if err := s.do(ctx, func(snap *state.Snapshot) []*fsm.Command {
-			return s.book.End(snap, b.End, sheaf.RunStatus(b.End.Status))
+		if err := s.applyAll(ctx, func(snap *state.Snapshot) []*fsm.Command {
+			return s.ledger.End(snap, b.End, sheaf.RunStatus(b.End.Status))
 		}); err != nil {
 			return err
 		}
@@ -202,12 +202,12 @@ func (s *session) handle(ctx context.Context, home state.Home, m *wire.FromServe
 
 // open makes a run of the home a share.
 func (s *session) open(ctx context.Context, home state.Home, spec *wire.RunSpec) error {
-	of := &fsm.Share{Home: home.Region, Cluster: home.Cluster, Epoch: home.Epoch, Created: spec.Created}
+	origin := &fsm.Share{Home: home.Region, Cluster: home.Cluster, Epoch: home.Epoch, Created: spec.Created}
 	if spec.SplitAttempt > 0 {
-		of.Partitions, of.Manifest = spec.Partitions, spec.ManifestDigest
+		origin.Partitions, origin.Manifest = spec.Partitions, spec.ManifestDigest
 	}
 	s.mu.Lock()
-	c := s.book.Open(spec, of)
+	c := s.ledger.Open(spec, origin)
 	s.mu.Unlock()
 	reply, err := s.Log.Apply(ctx, c)
 	if class := sheaf.ClassOf(err); err != nil && (class == sheaf.Conflict || class == sheaf.TooLarge) {
@@ -217,55 +217,55 @@ func (s *session) open(ctx context.Context, home state.Home, spec *wire.RunSpec)
 		return fmt.Errorf("begin a share of run %s: %w", spec.Run, err)
 	}
 	s.mu.Lock()
-	s.book.Opened(spec, of, reply.Err)
+	s.ledger.Opened(spec, origin, reply.Err)
 	s.mu.Unlock()
 	s.wake()
-	poke(s.urgent)
-	poke(s.opened)
+	poke(s.heartbeatDue)
+	poke(s.shareOpened)
 	return s.adjust(ctx, spec.Run)
 }
 
 // adjust gives a share the priority of its run, and pauses or continues it.
 func (s *session) adjust(ctx context.Context, run string) error {
-	return s.do(ctx, func(snap *state.Snapshot) []*fsm.Command { return s.book.Adjust(snap, sheaf.RunID(run)) })
+	return s.applyAll(ctx, func(snap *state.Snapshot) []*fsm.Command { return s.ledger.Adjust(snap, sheaf.RunID(run)) })
 }
 
 // started queues a report about executions that have started, with the attempts of the home.
 func (s *session) started(e *wire.Executions) {
-	at := &wire.Executions{Run: e.Run, Generation: e.Generation}
+	translated := &wire.Executions{Run: e.Run, Generation: e.Generation}
 	for i, first := range e.First {
-		at.First, at.Count, at.Attempt = append(at.First, first), append(at.Count, e.Count[i]),
-			append(at.Attempt, wire.AtHome(e.Attempt[i]))
+		translated.First, translated.Count, translated.Attempt = append(translated.First, first), append(translated.Count, e.Count[i]),
+			append(translated.Attempt, wire.AtHome(e.Attempt[i]))
 	}
 	s.mu.Lock()
-	s.running = append(s.running, at)
+	s.running = append(s.running, translated)
 	s.mu.Unlock()
 	s.wake()
 }
 
-// report sends what has ended, and regularly how much this region can take.
-func (s *session) report(ctx context.Context) error {
-	tick := time.NewTicker(pulseEvery)
+// runReports sends what has ended, and regularly how much this region can take.
+func (s *session) runReports(ctx context.Context) error {
+	tick := time.NewTicker(heartbeatInterval)
 	defer tick.Stop()
 	for sequence := uint64(1); ; {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-tick.C:
-			if err := s.pulse(ctx, sequence); err != nil {
+			if err := s.heartbeat(ctx, sequence); err != nil {
 				return err
 			}
 			sequence++
-		case <-s.urgent:
-			if err := s.pulse(ctx, sequence); err != nil {
+		case <-s.heartbeatDue:
+			if err := s.heartbeat(ctx, sequence); err != nil {
 				return err
 			}
 			sequence++
-		case <-s.woken:
+		case <-s.reportDue:
 			if err := s.reportEnded(); err != nil {
 				return err
 			}
-			timer := time.NewTimer(gather)
+			timer := time.NewTimer(batchDelay)
 			select {
 			case <-ctx.Done():
 				timer.Stop()
@@ -285,27 +285,27 @@ func (s *session) reportEnded() error {
 		out = append(out, &wire.FromClient{Body: &wire.FromClient_Running{Running: e}})
 	}
 	s.running = nil
-	for _, p := range s.book.Unprepared(snap) {
+	for _, p := range s.ledger.Unprepared(snap) {
 		out = append(out, &wire.FromClient{Body: &wire.FromClient_Prepared{Prepared: p}})
 	}
-	for _, run := range s.book.Runs() {
-		if x := s.book.Ended(snap, run); x != nil {
+	for _, run := range s.ledger.Runs() {
+		if x := s.ledger.Ended(snap, run); x != nil {
 			out = append(out, &wire.FromClient{Body: &wire.FromClient_Results{Results: x}})
-			if len(x.Partition) == share.ResultsAtOnce {
+			if len(x.Partition) == share.MaxResults {
 				s.wake() // there may be more
 			}
 		}
 	}
-	var gone []string
+	var deleted []string
 	for run := range s.deleted {
 		if snap.Run(run) == nil && snap.Tombstone(run) == nil {
-			gone = append(gone, string(run))
+			deleted = append(deleted, string(run))
 			delete(s.deleted, run)
 		}
 	}
 	s.mu.Unlock()
-	if len(gone) > 0 {
-		out = append(out, &wire.FromClient{Body: &wire.FromClient_Deleted{Deleted: &wire.Deleted{Runs: gone}}})
+	if len(deleted) > 0 {
+		out = append(out, &wire.FromClient{Body: &wire.FromClient_Deleted{Deleted: &wire.Deleted{Runs: deleted}}})
 	}
 	for _, m := range out {
 		if err := s.send(m); err != nil {
@@ -315,18 +315,18 @@ func (s *session) reportEnded() error {
 	return nil
 }
 
-// pulse reports how much of each share this region can run, and which outputs it cannot reach.
-func (s *session) pulse(ctx context.Context, sequence uint64) error {
+// heartbeat reports how much of each share this region can run, and which outputs it cannot reach.
+func (s *session) heartbeat(ctx context.Context, sequence uint64) error {
 	snap := s.Store.Snapshot()
-	if lost := s.book.Lost(snap); len(lost) > 0 {
-		if err := s.do(ctx, func(*state.Snapshot) []*fsm.Command { return lost }); err != nil {
+	if lost := s.ledger.Lost(snap); len(lost) > 0 {
+		if err := s.applyAll(ctx, func(*state.Snapshot) []*fsm.Command { return lost }); err != nil {
 			return err
 		}
-		s.end(errResync)
+		s.cancel(errResync)
 		return errResync
 	}
 	p := &wire.Pulse{Sequence: sequence}
-	if outages := s.book.Outages(snap); s.outages == nil || !proto.Equal(outages, s.outages) {
+	if outages := s.ledger.Outages(snap); s.outages == nil || !proto.Equal(outages, s.outages) {
 		p.Outages, s.outages = outages, outages
 	}
 	for r := range snap.LiveRuns() {
@@ -337,9 +337,9 @@ func (s *session) pulse(ctx context.Context, sequence uint64) error {
 			if slots > 0 {
 				continue
 			}
-			if why := s.Placement.Infeasible(r.ID); why != "" {
+			if reason := s.Placement.Infeasible(r.ID); reason != "" {
 				s.mu.Lock()
-				s.book.Refuse(r.ID, why)
+				s.ledger.Reject(r.ID, reason)
 				s.mu.Unlock()
 				s.wake()
 			}

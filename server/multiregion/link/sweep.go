@@ -9,15 +9,15 @@ import (
 )
 
 const (
-	// sweepEvery is the interval of the search for abandoned listings.
-	sweepEvery = 5 * time.Minute
-	// abandonedAfter is how long a listing stays after its home last asked for it.
-	abandonedAfter = time.Hour
+	// sweepInterval is the interval of the search for abandoned listings.
+	sweepInterval = 5 * time.Minute
+	// listingTTL is how long a listing stays after its home last asked for it.
+	listingTTL = time.Hour
 )
 
 // sweep deletes listings that no home asks for any more. The request for one may arrive after the end of its run.
 func (l *Links) sweep(ctx context.Context) error {
-	tick := time.NewTicker(sweepEvery)
+	tick := time.NewTicker(sweepInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -49,21 +49,21 @@ func (l *Links) deleteAbandoned(ctx context.Context, now time.Time) error {
 func (l *Links) abandoned(listing sheaf.RunID, now time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	last, known := l.asked[listing]
+	last, known := l.lastRequested[listing]
 	if !known {
-		l.asked[listing] = now
+		l.lastRequested[listing] = now
 		return false
 	}
-	if now.Sub(last) < abandonedAfter {
+	if now.Sub(last) < listingTTL {
 		return false
 	}
-	delete(l.asked, listing)
+	delete(l.lastRequested, listing)
 	return true
 }
 
-// ask records that a home asks for a listing now.
-func (l *Links) ask(listing sheaf.RunID) {
+// touchListing records that a home asks for a listing now.
+func (l *Links) touchListing(listing sheaf.RunID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.asked[listing] = time.Now()
+	l.lastRequested[listing] = time.Now()
 }

@@ -10,13 +10,13 @@ import (
 	"github.com/sheaf-run/agent/server/state"
 )
 
-// log is a region's log.
-type log struct {
+// memoryLog is a region's log.
+type memoryLog struct {
 	*fsm.Machine
 	index uint64
 }
 
-func (l *log) Apply(_ context.Context, c *fsm.Command) (fsm.Reply, error) {
+func (l *memoryLog) Apply(_ context.Context, c *fsm.Command) (fsm.Reply, error) {
 	b, err := fsm.Encode(c)
 	if err != nil {
 		return fsm.Reply{}, err
@@ -28,7 +28,7 @@ func (l *log) Apply(_ context.Context, c *fsm.Command) (fsm.Reply, error) {
 // TestAbandonedListing: a listing ends some time after its home has last asked for it.
 func TestAbandonedListing(t *testing.T) {
 	store := state.New(&state.MemoryChunks{})
-	l := New(Config{Store: store, Log: &log{Machine: fsm.New(store)}})
+	l := New(Config{Store: store, Log: &memoryLog{Machine: fsm.New(store)}})
 	for _, c := range []*fsm.Command{
 		fsm.NewCommand(&fsm.RaiseLevel{Level: level.Newest}),
 		fsm.NewCommand(&fsm.RegisterJob{
@@ -43,16 +43,16 @@ func TestAbandonedListing(t *testing.T) {
 		}
 	}
 	now := time.Now()
-	l.ask("listing")
+	l.touchListing("listing")
 	for _, x := range []struct {
 		after time.Duration
 		there bool
-	}{{abandonedAfter / 2, true}, {2 * abandonedAfter, false}, {3 * abandonedAfter, false}} {
+	}{{listingTTL / 2, true}, {2 * listingTTL, false}, {3 * listingTTL, false}} {
 		if err := l.deleteAbandoned(t.Context(), now.Add(x.after)); err != nil {
 			t.Fatal(err)
 		}
-		if there := store.Snapshot().Run("listing") != nil; there != x.there {
-			t.Errorf("after %s, the listing is there: %v", x.after, there)
+		if exists := store.Snapshot().Run("listing") != nil; exists != x.there {
+			t.Errorf("after %s, the listing is there: %v", x.after, exists)
 		}
 	}
 }

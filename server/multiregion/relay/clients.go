@@ -23,20 +23,21 @@ type Clients struct {
 
 // ReadRecords implements wire.RelaysServer.
 func (c *Clients) ReadRecords(req *wire.RelayedRecords, st grpc.ServerStreamingServer[wire.ReadRecordsReply]) error {
-	if err := mayRead(st.Context(), c.Snapshot(), req.GetRequest().GetRun()); err != nil {
+	if err := authorizeRead(st.Context(), c.Snapshot(), req.GetRequest().GetRun()); err != nil {
 		return err
 	}
-	return pass(sheaf.RegionNode(req.Region), st, func(conn wire.NodesClient) (grpc.ServerStreamingClient[wire.ReadRecordsReply], error) {
-		return conn.ReadRecords(st.Context(), req.Request)
-	}, c.connect)
+	return proxyStream(sheaf.RegionNode(req.Region), st,
+		func(conn wire.NodesClient) (grpc.ServerStreamingClient[wire.ReadRecordsReply], error) {
+			return conn.ReadRecords(st.Context(), req.Request)
+		}, c.connect)
 }
 
 // ReadFile implements wire.RelaysServer.
 func (c *Clients) ReadFile(req *wire.RelayedFile, st grpc.ServerStreamingServer[wire.FilePiece]) error {
-	if err := mayRead(st.Context(), c.Snapshot(), req.GetRequest().GetRun()); err != nil {
+	if err := authorizeRead(st.Context(), c.Snapshot(), req.GetRequest().GetRun()); err != nil {
 		return err
 	}
-	return pass(sheaf.RegionNode(req.Region), st, func(conn wire.NodesClient) (grpc.ServerStreamingClient[wire.FilePiece], error) {
+	return proxyStream(sheaf.RegionNode(req.Region), st, func(conn wire.NodesClient) (grpc.ServerStreamingClient[wire.FilePiece], error) {
 		return conn.ReadFile(st.Context(), req.Request)
 	}, c.connect)
 }
@@ -46,8 +47,8 @@ func (c *Clients) connect(id sheaf.NodeID) (wire.NodesClient, error) {
 	return c.Region(region)
 }
 
-// mayRead refuses a client unless it merges or reduces the run, or executes a run that reads its result.
-func mayRead(ctx context.Context, snap *state.Snapshot, run string) error {
+// authorizeRead refuses a client unless it merges or reduces the run, or executes a run that reads its result.
+func authorizeRead(ctx context.Context, snap *state.Snapshot, run string) error {
 	caller, secured := wire.PeerOf(ctx)
 	if !secured || caller.Role == pki.Server {
 		return nil

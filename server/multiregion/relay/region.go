@@ -22,9 +22,9 @@ import (
 )
 
 const (
-	// nodesAtOnce and nodePatience limit the search for earlier attempts on all nodes.
-	nodesAtOnce  = 32
-	nodePatience = 3 * time.Second
+	// maxConcurrentNodes and nodeTimeout limit the search for earlier attempts on all nodes.
+	maxConcurrentNodes = 32
+	nodeTimeout        = 3 * time.Second
 )
 
 // Region serves the outputs and logs of this region's shares to the home regions of their runs, as if the region were a
@@ -35,8 +35,8 @@ type Region struct {
 	Node     func(sheaf.NodeID) (wire.NodesClient, error)
 }
 
-// share returns the share of a run that belongs to the calling region.
-func (r *Region) share(ctx context.Context, run string) (*state.Snapshot, *state.Run, error) {
+// lookupShare returns the share of a run that belongs to the calling region.
+func (r *Region) lookupShare(ctx context.Context, run string) (*state.Snapshot, *state.Run, error) {
 	snap := r.Snapshot()
 	x := snap.Run(sheaf.RunID(run))
 	if caller, _ := federation.Caller(ctx); x == nil || x.Share == nil || x.Share.Home != caller {
@@ -45,8 +45,8 @@ func (r *Region) share(ctx context.Context, run string) (*state.Snapshot, *state
 	return snap, x, nil
 }
 
-// place returns the node that has an attempt of the home, and the attempt there. Attempt 0 is the latest.
-func place(snap *state.Snapshot, r *state.Run, partition, attempt uint32) (sheaf.NodeID, uint32, error) {
+// locate returns the node that has an attempt of the home, and the attempt there. Attempt 0 is the latest.
+func locate(snap *state.Snapshot, r *state.Run, partition, attempt uint32) (sheaf.NodeID, uint32, error) {
 	if int(partition) >= r.Partitions.Len() {
 		return "", 0, status.Errorf(codes.InvalidArgument, "run %s has no partition %d", r.ID, partition)
 	}
@@ -60,7 +60,7 @@ func place(snap *state.Snapshot, r *state.Run, partition, attempt uint32) (sheaf
 
 // ReadRecords implements wire.NodesServer.
 func (r *Region) ReadRecords(req *wire.ReadRecordsRequest, st grpc.ServerStreamingServer[wire.ReadRecordsReply]) error {
-	snap, run, err := r.share(st.Context(), req.Run)
+	snap, run, err := r.lookupShare(st.Context(), req.Run)
 	if err != nil {
 		return err
 	}
@@ -68,7 +68,7 @@ func (r *Region) ReadRecords(req *wire.ReadRecordsRequest, st grpc.ServerStreami
 		return status.Error(codes.InvalidArgument, "the ranges' columns have different lengths")
 	}
 	read := outputs.RecordReader{
-		Node: r.Node, Logs: req.Logs, Failed: failed,
+		Node: r.Node, Logs: req.Logs, Failed: nodeError,
 		Each: func(_ outputs.RecordRef, reply *wire.ReadRecordsReply) error {
 			reply.Attempt = wire.AtHome(reply.Attempt)
 			return st.Send(reply)
@@ -76,7 +76,7 @@ func (r *Region) ReadRecords(req *wire.ReadRecordsRequest, st grpc.ServerStreami
 	}
 	for i, first := range req.First {
 		for k := range min(req.Count[i], sheaf.MaxPartitions) {
-			node, attempt, err := place(snap, run, first+k, req.Attempt[i])
+			node, attempt, err := locate(snap, run, first+k, req.Attempt[i])
 			if err == nil {
 				err = read.Add(st.Context(), outputs.RecordRef{Node: node, Run: run.ID, Partition: int(first + k), Attempt: attempt})
 			}
@@ -88,8 +88,8 @@ func (r *Region) ReadRecords(req *wire.ReadRecordsRequest, st grpc.ServerStreami
 	return read.Flush(st.Context())
 }
 
-// failed passes on the error of a node, with its code.
-func failed(node sheaf.NodeID, err error) error {
+// nodeError passes on the error of a node, with its code.
+func nodeError(node sheaf.NodeID, err error) error {
 	if errors.Is(err, outputs.ErrRecordMissing) {
 		return status.Errorf(codes.NotFound, "node %s: %v", node, err)
 	}
@@ -107,7 +107,7 @@ func (r *Region) ReadFile(req *wire.ReadFileRequest, st grpc.ServerStreamingServ
 		return err
 	}
 	req.Attempt = attempt
-	return pass(node, st, func(conn wire.NodesClient) (grpc.ServerStreamingClient[wire.FilePiece], error) {
+	return proxyStream(node, st, func(conn wire.NodesClient) (grpc.ServerStreamingClient[wire.FilePiece], error) {
 		return conn.ReadFile(st.Context(), req)
 	}, r.Node)
 }
@@ -119,21 +119,22 @@ func (r *Region) ReadLog(req *wire.ReadLogRequest, st grpc.ServerStreamingServer
 		return err
 	}
 	req.Attempt = attempt
-	return pass(node, st, func(conn wire.NodesClient) (grpc.ServerStreamingClient[wire.LogPiece], error) {
+	return proxyStream(node, st, func(conn wire.NodesClient) (grpc.ServerStreamingClient[wire.LogPiece], error) {
 		return conn.ReadLog(st.Context(), req)
 	}, r.Node)
 }
 
 func (r *Region) find(ctx context.Context, run string, partition, attempt uint32) (sheaf.NodeID, uint32, error) {
-	snap, x, err := r.share(ctx, run)
+	snap, x, err := r.lookupShare(ctx, run)
 	if err != nil {
 		return "", 0, err
 	}
-	return place(snap, x, partition, attempt)
+	return locate(snap, x, partition, attempt)
 }
 
-// pass copies the stream of a node.
-func pass[T any](node sheaf.NodeID, to grpc.ServerStreamingServer[T], open func(wire.NodesClient) (grpc.ServerStreamingClient[T], error),
+// proxyStream copies the stream of a node.
+func proxyStream[T any](node sheaf.NodeID, to grpc.ServerStreamingServer[T],
+	open func(wire.NodesClient) (grpc.ServerStreamingClient[T], error),
 	connect func(sheaf.NodeID) (wire.NodesClient, error)) error {
 	conn, err := connect(node)
 	if err != nil {
@@ -141,7 +142,7 @@ func pass[T any](node sheaf.NodeID, to grpc.ServerStreamingServer[T], open func(
 	}
 	from, err := open(conn)
 	if err != nil {
-		return failed(node, err)
+		return nodeError(node, err)
 	}
 	return forward(node, from, to)
 }
@@ -154,7 +155,7 @@ func forward[T any](node sheaf.NodeID, from grpc.ServerStreamingClient[T], to gr
 			return nil
 		}
 		if err != nil {
-			return failed(node, err)
+			return nodeError(node, err)
 		}
 		if err := to.Send(m); err != nil {
 			return err
@@ -164,17 +165,17 @@ func forward[T any](node sheaf.NodeID, from grpc.ServerStreamingClient[T], to gr
 
 // ReadTries implements wire.NodesServer. It asks all nodes, because the log has only the latest attempt.
 func (r *Region) ReadTries(ctx context.Context, req *wire.ReadTriesRequest) (*wire.ReadTriesReply, error) {
-	snap, _, err := r.share(ctx, req.Run)
+	snap, _, err := r.lookupShare(ctx, req.Run)
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, nodePatience)
+	ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
 	defer cancel()
 	var mu sync.Mutex
 	latest := map[uint32]*wire.Try{} // by attempt of the home
-	placed := map[uint32]uint32{}
+	localAttempts := map[uint32]uint32{}
 	var g errgroup.Group
-	g.SetLimit(nodesAtOnce)
+	g.SetLimit(maxConcurrentNodes)
 	for n := range snap.Nodes() {
 		g.Go(func() error {
 			conn, err := r.Node(n.ID)
@@ -188,8 +189,8 @@ func (r *Region) ReadTries(ctx context.Context, req *wire.ReadTriesRequest) (*wi
 			mu.Lock()
 			defer mu.Unlock()
 			for _, t := range reply.Tries {
-				if home := wire.AtHome(t.Attempt); t.Attempt > placed[home] {
-					placed[home] = t.Attempt
+				if home := wire.AtHome(t.Attempt); t.Attempt > localAttempts[home] {
+					localAttempts[home] = t.Attempt
 					t.Attempt = home
 					latest[home] = t
 				}
@@ -207,7 +208,7 @@ func (r *Region) ReadTries(ctx context.Context, req *wire.ReadTriesRequest) (*wi
 
 // ReadGaps implements wire.NodesServer.
 func (r *Region) ReadGaps(req *wire.ReadGapsRequest, st grpc.ServerStreamingServer[wire.Gaps]) error {
-	snap, run, err := r.share(st.Context(), req.Run)
+	snap, run, err := r.lookupShare(st.Context(), req.Run)
 	if err != nil {
 		return err
 	}
@@ -223,7 +224,7 @@ func (r *Region) ReadGaps(req *wire.ReadGapsRequest, st grpc.ServerStreamingServ
 		}
 		out.Partition, out.Attempt = append(out.Partition, uint32(i)), append(out.Attempt, wire.AtHome(row.Attempt))
 		out.Stdout, out.Stderr = append(out.Stdout, uint64(gap.Stdout)), append(out.Stderr, uint64(gap.Stderr))
-		if len(out.Partition) == gapsAtOnce {
+		if len(out.Partition) == maxGapsPerMessage {
 			if err := st.Send(out); err != nil {
 				return err
 			}
@@ -236,5 +237,5 @@ func (r *Region) ReadGaps(req *wire.ReadGapsRequest, st grpc.ServerStreamingServ
 	return st.Send(out)
 }
 
-// gapsAtOnce limits the executions in one message.
-const gapsAtOnce = 4096
+// maxGapsPerMessage limits the executions in one message.
+const maxGapsPerMessage = 4096

@@ -13,7 +13,7 @@ const maxOutageRanges = 1 << 16
 
 // Outages lists the outputs of the home's runs that are on nodes that are down. The home decides how long to wait for them.
 func (b *Book) Outages(snap *state.Snapshot) *wire.Outages {
-	all, ranges := &wire.Outages{}, 0
+	commands, ranges := &wire.Outages{}, 0
 	for r := range snap.Runs() {
 		if r.Share == nil || r.Share.Home != b.home {
 			continue
@@ -24,28 +24,28 @@ func (b *Book) Outages(snap *state.Snapshot) *wire.Outages {
 				continue
 			}
 			e := &wire.Executions{Run: string(r.ID)}
-			all.List = append(all.List, &wire.Outage{Node: n.Name, Outputs: e})
+			commands.List = append(commands.List, &wire.Outage{Node: n.Name, Outputs: e})
 			for i, row := range r.Partitions.RowsOn(sheaf.PartitionSucceeded, c.Node) {
 				state.AppendExecution(e, i, wire.AtHome(row.Attempt))
 				if ranges+len(e.First) == maxOutageRanges {
-					return all
+					return commands
 				}
 			}
 			ranges += len(e.First)
 		}
 	}
-	return all
+	return commands
 }
 
 // Lost returns the commands that drop outputs that are permanently lost: their node was purged, or reported them missing
 // to an earlier version. If there are any, the session must end once they are applied; see [DropLost].
 func (b *Book) Lost(snap *state.Snapshot) []*fsm.Command {
-	var all []*fsm.Command
+	var commands []*fsm.Command
 	for r := range snap.Runs() {
 		if r.Share == nil || r.Share.Home != b.home {
 			continue
 		}
-		e := like(r)
+		e := newExecutions(r)
 		for _, c := range r.NodeCounts() {
 			if c.Committed == 0 || snap.NodeByNumber(c.Node) != nil {
 				continue
@@ -61,9 +61,9 @@ func (b *Book) Lost(snap *state.Snapshot) []*fsm.Command {
 				}
 			}
 		}
-		all = append(all, DropLost(r, e)...)
+		commands = append(commands, DropLost(r, e)...)
 	}
-	return all
+	return commands
 }
 
 // DropLost returns the commands that drop lost outputs of a share. lost has the attempts of this region. A share must not
@@ -74,5 +74,5 @@ func DropLost(r *state.Run, lost *wire.Executions) []*fsm.Command {
 	for _, attempt := range lost.Attempt {
 		e.Attempt = append(e.Attempt, wire.AtHome(attempt))
 	}
-	return changes(r, e, func(c *fsm.ChangeShare, part *wire.Executions) { c.Drop = part })
+	return changeCommands(r, e, func(c *fsm.ChangeShare, part *wire.Executions) { c.Drop = part })
 }

@@ -16,30 +16,30 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// ResultsAtOnce is the most results in one message, at about 72 bytes each.
-const ResultsAtOnce = 8192
+// MaxResults is the most results in one message, at about 72 bytes each.
+const MaxResults = 8192
 
-// rangesAtOnce is how many ranges of partitions one command or message names: three varints each.
-const rangesAtOnce = 4096
+// maxRanges is how many ranges of partitions one command or message names: three varints each.
+const maxRanges = 4096
 
 // Book holds the executions of one session with a home region that have not been reported.
 type Book struct {
-	home    string // name of the home region
-	node    sheaf.NodeID
-	session uint64
-	due     map[sheaf.RunID]map[uint32]uint32 // attempt of the home, by partition
-	shares  map[sheaf.RunID]uint64            // runs that the home has introduced, with their index there
-	refused map[sheaf.RunID]string            // runs that this region cannot run, and why
-	tell    map[sheaf.RunID]bool              // refused runs of which the home has to learn it, perhaps again
+	home             string // name of the home region
+	node             sheaf.NodeID
+	session          uint64
+	unreported       map[sheaf.RunID]map[uint32]uint32 // attempt of the home, by partition
+	shares           map[sheaf.RunID]uint64            // runs that the home has introduced, with their index there
+	rejections       map[sheaf.RunID]string            // runs that this region cannot run, and why
+	unsentRejections map[sheaf.RunID]bool              // refused runs of which the home has to learn it, perhaps again
 
-	adjusted map[sheaf.RunID]state.Adjusted // how the home schedules the runs in shares
+	adjustments map[sheaf.RunID]state.Adjusted // how the home schedules the runs in shares
 }
 
 // NewBook starts a session with a home region. node is the row of this region there.
 func NewBook(home string, node sheaf.NodeID, session uint64) *Book {
 	return &Book{
-		home: home, node: node, session: session, due: map[sheaf.RunID]map[uint32]uint32{}, shares: map[sheaf.RunID]uint64{},
-		refused: map[sheaf.RunID]string{}, tell: map[sheaf.RunID]bool{}, adjusted: map[sheaf.RunID]state.Adjusted{},
+		home: home, node: node, session: session, unreported: map[sheaf.RunID]map[uint32]uint32{}, shares: map[sheaf.RunID]uint64{},
+		rejections: map[sheaf.RunID]string{}, unsentRejections: map[sheaf.RunID]bool{}, adjustments: map[sheaf.RunID]state.Adjusted{},
 	}
 }
 
@@ -73,7 +73,7 @@ func (b *Book) Hello(snap *state.Snapshot, boot string) *wire.Hello {
 		if r.Share.Lists != "" {
 			continue
 		}
-		queued, executing, finished := like(r), like(r), like(r)
+		queued, executing, finished := newExecutions(r), newExecutions(r), newExecutions(r)
 		for _, x := range r.Partitions.Ranges(table.Set(sheaf.PartitionPending, sheaf.PartitionAssigned, sheaf.PartitionSucceeded,
 			sheaf.PartitionFailed), 0, 0) {
 			for i := x.First; i <= x.Last; i++ {
@@ -89,10 +89,11 @@ func (b *Book) Hello(snap *state.Snapshot, boot string) *wire.Hello {
 				default:
 					continue
 				}
-				b.note(r.ID, i, wire.AtHome(row.Fence))
+				b.track(r.ID, i, wire.AtHome(row.Fence))
 			}
 		}
-		h.Queued, h.Executing, h.Finished = add(h.Queued, queued), add(h.Executing, executing), add(h.Finished, finished)
+		h.Queued, h.Executing, h.Finished = appendNonEmpty(h.Queued, queued), appendNonEmpty(h.Executing, executing),
+			appendNonEmpty(h.Finished, finished)
 	}
 	return h
 }
@@ -105,40 +106,40 @@ func (b *Book) share(snap *state.Snapshot, run sheaf.RunID) *state.Run {
 	return nil
 }
 
-func like(r *state.Run) *wire.Executions {
+func newExecutions(r *state.Run) *wire.Executions {
 	return &wire.Executions{Run: string(r.ID), Generation: r.Generation}
 }
 
-func add(list []*wire.Executions, e *wire.Executions) []*wire.Executions {
+func appendNonEmpty(list []*wire.Executions, e *wire.Executions) []*wire.Executions {
 	if len(e.First) == 0 {
 		return list
 	}
 	return append(list, e)
 }
 
-func (b *Book) note(run sheaf.RunID, partition int, attempt uint32) {
-	if b.due[run] == nil {
-		b.due[run] = map[uint32]uint32{}
+func (b *Book) track(run sheaf.RunID, partition int, attempt uint32) {
+	if b.unreported[run] == nil {
+		b.unreported[run] = map[uint32]uint32{}
 	}
-	b.due[run][uint32(partition)] = attempt
+	b.unreported[run][uint32(partition)] = attempt
 }
 
-func (b *Book) drop(run sheaf.RunID, partition, attempt uint32) {
-	if b.due[run][partition] == attempt {
-		delete(b.due[run], partition)
+func (b *Book) untrack(run sheaf.RunID, partition, attempt uint32) {
+	if b.unreported[run][partition] == attempt {
+		delete(b.unreported[run], partition)
 	}
 }
 
 // Welcome returns the commands for the home's answer to Hello.
 func (b *Book) Welcome(snap *state.Snapshot, w *wire.Welcome) []*fsm.Command {
 	for _, e := range w.Report {
-		each(e, func(i, attempt uint32) { b.note(sheaf.RunID(e.Run), int(i), attempt) })
+		forEachExecution(e, func(i, attempt uint32) { b.track(sheaf.RunID(e.Run), int(i), attempt) })
 	}
-	var all []*fsm.Command
+	var commands []*fsm.Command
 	for _, e := range w.Kill {
-		all = append(all, b.Drop(snap, e)...)
+		commands = append(commands, b.Drop(snap, e)...)
 	}
-	return all
+	return commands
 }
 
 // Open returns the command that makes a run of the home a share. Call Opened with its reply.
@@ -151,18 +152,18 @@ func (b *Book) Open(spec *wire.RunSpec, s *fsm.Share) *fsm.Command {
 func (b *Book) Opened(spec *wire.RunSpec, s *fsm.Share, err error) {
 	run := sheaf.RunID(spec.Run)
 	if err != nil {
-		b.refused[run], b.tell[run] = err.Error(), true
+		b.rejections[run], b.unsentRejections[run] = err.Error(), true
 		return
 	}
-	b.shares[run], b.adjusted[run] = s.Created, state.Adjusted{Priority: int(spec.Priority), Paused: spec.Paused}
-	delete(b.refused, run)
-	delete(b.tell, run)
+	b.shares[run], b.adjustments[run] = s.Created, state.Adjusted{Priority: int(spec.Priority), Paused: spec.Paused}
+	delete(b.rejections, run)
+	delete(b.unsentRejections, run)
 }
 
 // Adjust returns the command that schedules a share as the home schedules its run, if they differ. Call it after Opened, and
 // after the commands of Assign, which may continue a share that had ended.
 func (b *Book) Adjust(snap *state.Snapshot, run sheaf.RunID) []*fsm.Command {
-	r, want := b.share(snap, run), b.adjusted[run]
+	r, want := b.share(snap, run), b.adjustments[run]
 	if r == nil || r.Status.Terminal() || want.Priority == 0 || want.Priority == r.Priority() && want.Paused == r.Paused() {
 		return nil
 	}
@@ -176,15 +177,15 @@ func (b *Book) Adjust(snap *state.Snapshot, run sheaf.RunID) []*fsm.Command {
 func (b *Book) Assign(snap *state.Snapshot, e *wire.Executions) []*fsm.Command {
 	run := sheaf.RunID(e.Run)
 	if r := b.share(snap, run); r == nil || r.Share.Created != b.shares[run] {
-		if b.refused[run] == "" {
-			b.refused[run] = "the region no longer has the run"
+		if b.rejections[run] == "" {
+			b.rejections[run] = "the region no longer has the run"
 		}
-		b.tell[run] = true
+		b.unsentRejections[run] = true
 		return nil
 	}
 	return b.change(snap, e, func(c *fsm.ChangeShare, part *wire.Executions) {
 		c.Assign = part
-		each(part, func(i, attempt uint32) { b.note(sheaf.RunID(e.Run), int(i), attempt) })
+		forEachExecution(part, func(i, attempt uint32) { b.track(sheaf.RunID(e.Run), int(i), attempt) })
 	})
 }
 
@@ -192,11 +193,11 @@ func (b *Book) Assign(snap *state.Snapshot, e *wire.Executions) []*fsm.Command {
 func (b *Book) Drop(snap *state.Snapshot, e *wire.Executions) []*fsm.Command {
 	return b.change(snap, e, func(c *fsm.ChangeShare, part *wire.Executions) {
 		c.Drop = part
-		each(part, func(i, attempt uint32) { b.drop(sheaf.RunID(e.Run), i, attempt) })
+		forEachExecution(part, func(i, attempt uint32) { b.untrack(sheaf.RunID(e.Run), i, attempt) })
 	})
 }
 
-// change returns commands for the partitions in e, with at most rangesAtOnce ranges each.
+// change returns commands for the partitions in e, with at most maxRanges ranges each.
 func (b *Book) change(snap *state.Snapshot, e *wire.Executions, set func(*fsm.ChangeShare, *wire.Executions)) []*fsm.Command {
 	r := b.share(snap, sheaf.RunID(e.Run))
 	if r == nil || e.Kind != wire.Kind_KIND_PARTITION {
@@ -205,25 +206,25 @@ func (b *Book) change(snap *state.Snapshot, e *wire.Executions, set func(*fsm.Ch
 	if len(e.First) != len(e.Count) || len(e.First) != len(e.Attempt) {
 		return nil
 	}
-	return changes(r, e, set)
+	return changeCommands(r, e, set)
 }
 
-func changes(r *state.Run, e *wire.Executions, set func(*fsm.ChangeShare, *wire.Executions)) []*fsm.Command {
-	var all []*fsm.Command
-	for lo := 0; lo < len(e.First); lo += rangesAtOnce {
-		hi := min(lo+rangesAtOnce, len(e.First))
+func changeCommands(r *state.Run, e *wire.Executions, set func(*fsm.ChangeShare, *wire.Executions)) []*fsm.Command {
+	var commands []*fsm.Command
+	for lo := 0; lo < len(e.First); lo += maxRanges {
+		hi := min(lo+maxRanges, len(e.First))
 		c := &fsm.ChangeShare{Run: e.Run, Created: r.Share.Created}
 		set(c,
 			&wire.Executions{Run: e.Run, Generation: e.Generation, First: e.First[lo:hi], Count: e.Count[lo:hi], Attempt: e.Attempt[lo:hi]})
-		all = append(all, fsm.NewCommand(c))
+		commands = append(commands, fsm.NewCommand(c))
 	}
-	return all
+	return commands
 }
 
-// TakeBack chooses partitions that no node of this region has yet, the last ones first. The reply may be sent once the
+// Retract chooses partitions that no node of this region has yet, the last ones first. The reply may be sent once the
 // commands are applied.
-func (b *Book) TakeBack(snap *state.Snapshot, t *wire.TakeBack) (*wire.TakenBack, []*fsm.Command) {
-	back := &wire.Executions{Run: t.Run, Generation: t.Generation}
+func (b *Book) Retract(snap *state.Snapshot, t *wire.TakeBack) (*wire.TakenBack, []*fsm.Command) {
+	retracted := &wire.Executions{Run: t.Run, Generation: t.Generation}
 	if r := b.share(snap, sheaf.RunID(t.Run)); r != nil {
 		left := int(t.Most)
 		var chosen []int
@@ -236,65 +237,65 @@ func (b *Book) TakeBack(snap *state.Snapshot, t *wire.TakeBack) (*wire.TakenBack
 		}
 		slices.Reverse(chosen)
 		for _, i := range chosen {
-			state.AppendExecution(back, i, wire.AtHome(r.Row(i).Fence))
+			state.AppendExecution(retracted, i, wire.AtHome(r.Row(i).Fence))
 		}
 	}
-	return &wire.TakenBack{Id: t.Id, Dropped: back}, b.Drop(snap, back)
+	return &wire.TakenBack{Id: t.Id, Dropped: retracted}, b.Drop(snap, retracted)
 }
 
 // End returns the commands for the end of a run, or for its deletion. A run that the home does not know is deleted too:
 // an operator has accepted the state of the home.
 func (b *Book) End(snap *state.Snapshot, end *wire.RunEnd, status sheaf.RunStatus) []*fsm.Command {
-	var all []*fsm.Command
+	var commands []*fsm.Command
 	for r := range snap.Runs() {
 		if r.Share != nil && r.Share.Home == b.home && string(r.Share.Lists) == end.Run {
-			all = append(all, Finish(r, sheaf.RunCancelled, true)...)
+			commands = append(commands, Finish(r, sheaf.RunCancelled, true)...)
 		}
 	}
 	if r := b.share(snap, sheaf.RunID(end.Run)); r != nil && r.Share.Lists == "" {
 		delete(b.shares, r.ID)
-		delete(b.adjusted, r.ID)
-		delete(b.due, r.ID)
-		all = append(all, Finish(r, status, end.Delete || end.Unknown)...)
+		delete(b.adjustments, r.ID)
+		delete(b.unreported, r.ID)
+		commands = append(commands, Finish(r, status, end.Delete || end.Unknown)...)
 	}
-	return all
+	return commands
 }
 
 // Finish returns the commands that end a share, and delete it if remove is set.
 func Finish(r *state.Run, status sheaf.RunStatus, remove bool) []*fsm.Command {
-	var all []*fsm.Command
+	var commands []*fsm.Command
 	if !r.Status.Terminal() {
-		all = append(all,
+		commands = append(commands,
 			fsm.NewCommand(&fsm.ChangeShare{Run: string(r.ID), Created: r.Share.Created,
 				Status: string(status)}))
 	}
 	if remove {
-		all = append(all, fsm.NewCommand(&fsm.DeleteRun{Run: string(r.ID)}))
+		commands = append(commands, fsm.NewCommand(&fsm.DeleteRun{Run: string(r.ID)}))
 	}
-	return all
+	return commands
 }
 
 // Runs returns the runs with unreported executions, by ID.
-func (b *Book) Runs() []sheaf.RunID { return slices.Sorted(maps.Keys(b.due)) }
+func (b *Book) Runs() []sheaf.RunID { return slices.Sorted(maps.Keys(b.unreported)) }
 
-// Ended returns results of a run that have not been reported, at most ResultsAtOnce, and counts them as reported.
+// Ended returns results of a run that have not been reported, at most MaxResults, and counts them as reported.
 func (b *Book) Ended(snap *state.Snapshot, run sheaf.RunID) *wire.Results {
-	r, due := b.share(snap, run), b.due[run]
-	if r == nil || len(due) == 0 {
+	r, unreported := b.share(snap, run), b.unreported[run]
+	if r == nil || len(unreported) == 0 {
 		return nil
 	}
 	res := &wire.Results{Run: string(run), Generation: r.Generation, Node: string(b.node), Session: b.session}
-	for _, i := range slices.Sorted(maps.Keys(due)) {
+	for _, i := range slices.Sorted(maps.Keys(unreported)) {
 		if int(i) >= r.Partitions.Len() {
 			continue // the home has other files than this region
 		}
 		row := r.Partitions.Row(int(i))
-		if wire.AtHome(row.Fence) != due[i] || row.State != sheaf.PartitionSucceeded && row.State != sheaf.PartitionFailed {
+		if wire.AtHome(row.Fence) != unreported[i] || row.State != sheaf.PartitionSucceeded && row.State != sheaf.PartitionFailed {
 			continue
 		}
-		report(res, r, i, row)
-		delete(due, i)
-		if len(res.Partition) == ResultsAtOnce {
+		appendResult(res, r, i, row)
+		delete(unreported, i)
+		if len(res.Partition) == MaxResults {
 			break
 		}
 	}
@@ -304,28 +305,30 @@ func (b *Book) Ended(snap *state.Snapshot, run sheaf.RunID) *wire.Results {
 	return res
 }
 
-// Refuse records that this region cannot run its share of a run. The home learns it by Unprepared, and takes back what it
+// Reject records that this region cannot run its share of a run. The home learns it by Unprepared, and takes back what it
 // has assigned.
-func (b *Book) Refuse(run sheaf.RunID, why string) { b.refused[run], b.tell[run] = why, true }
+func (b *Book) Reject(run sheaf.RunID, reason string) {
+	b.rejections[run], b.unsentRejections[run] = reason, true
+}
 
 // Unprepared returns a report for each run that this region cannot run, by ID.
 func (b *Book) Unprepared(snap *state.Snapshot) []*wire.PrepareResult {
-	for run := range b.due {
-		if r := b.share(snap, run); r != nil && r.Stop == state.StopPrepare && len(b.due[run]) > 0 {
-			delete(b.due, run)
-			b.refused[run], b.tell[run] = r.Error, true
+	for run := range b.unreported {
+		if r := b.share(snap, run); r != nil && r.Stop == state.StopPrepare && len(b.unreported[run]) > 0 {
+			delete(b.unreported, run)
+			b.rejections[run], b.unsentRejections[run] = r.Error, true
 		}
 	}
-	var all []*wire.PrepareResult
-	for _, run := range slices.Sorted(maps.Keys(b.tell)) {
-		all = append(all, &wire.PrepareResult{Run: string(run), Error: b.refused[run]})
+	var commands []*wire.PrepareResult
+	for _, run := range slices.Sorted(maps.Keys(b.unsentRejections)) {
+		commands = append(commands, &wire.PrepareResult{Run: string(run), Error: b.rejections[run]})
 	}
-	clear(b.tell)
-	return all
+	clear(b.unsentRejections)
+	return commands
 }
 
-// report adds the result of an ended partition.
-func report(res *wire.Results, r *state.Run, i uint32, row table.Row) {
+// appendResult adds the result of an ended partition.
+func appendResult(res *wire.Results, r *state.Run, i uint32, row table.Row) {
 	outcome := sheaf.OutcomeSucceeded
 	if row.State == sheaf.PartitionFailed {
 		outcome = sheaf.OutcomeFailed
@@ -350,21 +353,21 @@ func report(res *wire.Results, r *state.Run, i uint32, row table.Row) {
 
 // Answered returns the commands for the home's answers: outputs that do not count are forgotten.
 func (b *Book) Answered(snap *state.Snapshot, a *wire.Answers) []*fsm.Command {
-	not := &wire.Executions{Run: a.Run, Generation: a.Generation}
+	invalid := &wire.Executions{Run: a.Run, Generation: a.Generation}
 	for k, v := range a.Verdict {
 		if v == byte(wire.Verdict_VERDICT_SUPERSEDED) || v == byte(wire.Verdict_VERDICT_CANCELLED) {
-			state.AppendExecution(not, int(a.Partition[k]), a.Attempt[k])
+			state.AppendExecution(invalid, int(a.Partition[k]), a.Attempt[k])
 		}
 	}
-	return b.Drop(snap, not)
+	return b.Drop(snap, invalid)
 }
 
-// each calls do for each execution in e. The columns come from another region: if their lengths differ, it stops at
+// forEachExecution calls do for each execution in e. The columns come from another region: if their lengths differ, it stops at
 // the end of the shortest.
-func each(e *wire.Executions, do func(partition, attempt uint32)) {
+func forEachExecution(e *wire.Executions, visit func(partition, attempt uint32)) {
 	for k, first := range e.First[:min(len(e.First), len(e.Count), len(e.Attempt))] {
 		for i := range min(e.Count[k], sheaf.MaxPartitions) {
-			do(first+i, e.Attempt[k])
+			visit(first+i, e.Attempt[k])
 		}
 	}
 }

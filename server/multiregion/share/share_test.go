@@ -59,18 +59,18 @@ func (r *region) open(run string, partitions int) error {
 	return reply.Err
 }
 
-func all(run string, partitions int) *wire.Executions {
+func allPartitions(run string, partitions int) *wire.Executions {
 	return &wire.Executions{Run: run, First: []uint32{0}, Count: []uint32{uint32(partitions)}, Attempt: []uint32{1}}
 }
 
-// TestResultsGoInBatches: many results share one message to the home.
-func TestResultsGoInBatches(t *testing.T) {
-	const partitions = 2*share.ResultsAtOnce + 100
+// TestResultsAreBatched: many results share one message to the home.
+func TestResultsAreBatched(t *testing.T) {
+	const partitions = 2*share.MaxResults + 100
 	r := newRegion(t)
 	if err := r.open("r", partitions); err != nil {
 		t.Fatal(err)
 	}
-	r.apply(r.book.Assign(r.snap(), all("r", partitions))...)
+	r.apply(r.book.Assign(r.snap(), allPartitions("r", partitions))...)
 	placed := r.apply(
 		&fsm.Command{
 			Body: &fsm.Command_ApplyPlan{ApplyPlan: &fsm.ApplyPlan{Placements: []*fsm.Placement{{Run: "r", Node: "n", Session: 1,
@@ -102,8 +102,8 @@ func TestResultsGoInBatches(t *testing.T) {
 	}
 }
 
-// TestRefusedShare: the home learns why a region cannot run its share, and again if it assigns more.
-func TestRefusedShare(t *testing.T) {
+// TestRejectedShare: the home learns why a region cannot run its share, and again if it assigns more.
+func TestRejectedShare(t *testing.T) {
 	r := newRegion(t)
 	r.apply(
 		fsm.NewCommand(&fsm.RegisterJob{Run: "r",
@@ -113,14 +113,14 @@ func TestRefusedShare(t *testing.T) {
 		t.Fatalf("another run has this ID, and the share is %v", err)
 	}
 	for range 2 {
-		told := r.book.Unprepared(r.snap())
-		if len(told) != 1 || told[0].Run != "r" || told[0].Error != "run r exists in this region as another run" {
-			t.Fatalf("the home hears %v", told)
+		rejections := r.book.Unprepared(r.snap())
+		if len(rejections) != 1 || rejections[0].Run != "r" || rejections[0].Error != "run r exists in this region as another run" {
+			t.Fatalf("the home hears %v", rejections)
 		}
 		if again := r.book.Unprepared(r.snap()); len(again) > 0 {
 			t.Fatalf("it hears it twice: %v", again)
 		}
-		if c := r.book.Assign(r.snap(), all("r", 3)); len(c) > 0 {
+		if c := r.book.Assign(r.snap(), allPartitions("r", 3)); len(c) > 0 {
 			t.Fatalf("%d commands for a run that is not a share", len(c))
 		}
 	}

@@ -15,10 +15,10 @@ import (
 )
 
 const (
-	// onTime is how late a start may be and still count as on time: an election takes seconds.
-	onTime = time.Minute
-	// maxLate is how many missed starts are made up for at most.
-	maxLate = 100
+	// lateThreshold is how late a start may be and still count as on time: an election takes seconds.
+	lateThreshold = time.Minute
+	// maxCatchUp is how many missed starts are made up for at most.
+	maxCatchUp = 100
 )
 
 // Next returns the first start of a job on schedule after t.
@@ -46,7 +46,7 @@ func Due(snap *state.Snapshot, x *state.Standing, now time.Time) (*fsm.StartStan
 	due := time.UnixMilli(x.NextMs)
 	c := &fsm.StartStanding{Namespace: x.Namespace, Name: x.Name, Version: x.Version, DueMs: x.NextMs}
 	start := due
-	if now.Sub(due) > onTime {
+	if now.Sub(due) > lateThreshold {
 		start = catchUp(job.Periodic.CatchUp, s, due, now, c)
 	}
 	if c.LateMs > 0 && snap.GoesOn(x) {
@@ -62,7 +62,7 @@ func Due(snap *state.Snapshot, x *state.Standing, now time.Time) (*fsm.StartStan
 	if start.IsZero() {
 		return c, nil
 	}
-	run, err := RunOf(job, start)
+	run, err := JobForRun(job, start)
 	if err != nil { // the job was checked with other values when it was submitted
 		if c.Skip != "" {
 			c.Skip += "; "
@@ -81,7 +81,7 @@ func catchUp(rule string, s *cron.Schedule, due, now time.Time, c *fsm.StartStan
 	case sheaf.CatchUpNone:
 		keep = 0
 	case sheaf.CatchUpAll:
-		keep = maxLate
+		keep = maxCatchUp
 	}
 	missed, first := 0, []time.Time{} // the latest keep starts
 	for t := due; !t.After(now) && !t.IsZero(); t = s.Next(t) {

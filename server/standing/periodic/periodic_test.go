@@ -69,7 +69,7 @@ func (c *cluster) put(name string, p sheaf.Periodic) {
 // lead acts as a leader that sees snap at the present time, and reports whether it started or skipped anything.
 func (c *cluster) lead(snap *state.Snapshot) bool {
 	c.t.Helper()
-	some := false
+	acted := false
 	for x := range snap.Due() {
 		if x.NextMs > c.now.UnixMilli() {
 			break
@@ -84,13 +84,13 @@ func (c *cluster) lead(snap *state.Snapshot) bool {
 		if len(cmd.JobJson) > 0 {
 			cmd.Run = string(sheaf.NewRunID(x.Name))
 		}
-		some = c.apply(fsm.NewCommand(cmd)) == nil || some
+		acted = c.apply(fsm.NewCommand(cmd)) == nil || acted
 	}
-	return some
+	return acted
 }
 
-// end ends all runs.
-func (c *cluster) end() {
+// cancelAll ends all runs.
+func (c *cluster) cancelAll() {
 	for r := range c.snap().LiveRuns() {
 		if err := c.apply(fsm.NewCommand(&fsm.CancelRun{Run: string(r.ID)})); err != nil {
 			c.t.Error(err)
@@ -113,7 +113,7 @@ func TestEachStartOnce(t *testing.T) {
 	for name, p := range jobs {
 		c.put(name, p)
 	}
-	made := map[string][]int64{}
+	started := map[string][]int64{}
 	old := c.snap()
 	for n := 0; n < *starts; {
 		step := time.Duration(random.IntN(90)) * time.Second
@@ -122,16 +122,16 @@ func TestEachStartOnce(t *testing.T) {
 		}
 		c.now = c.now.Add(step)
 		c.lead(old) // a leader that does not know yet that it was replaced
-		c.end()
+		c.cancelAll()
 		for c.lead(c.snap()) {
-			c.end()
+			c.cancelAll()
 		}
-		c.end()
+		c.cancelAll()
 		if random.IntN(3) == 0 {
 			old = c.snap()
 		}
 		for r := range c.snap().Runs() {
-			made[r.Job.Name] = append(made[r.Job.Name], r.Standing.DueMs)
+			started[r.Job.Name] = append(started[r.Job.Name], r.Standing.DueMs)
 			n++
 			if err := c.apply(fsm.NewCommand(&fsm.DeleteRun{Run: string(r.ID)})); err != nil {
 				t.Fatal(err)
@@ -144,12 +144,12 @@ func TestEachStartOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 		var want []int64
-		for at := s.Next(begin); !at.After(c.now); at = s.Next(at) {
-			want = append(want, at.UnixMilli())
+		for t := s.Next(begin); !t.After(c.now); t = s.Next(t) {
+			want = append(want, t.UnixMilli())
 		}
-		slices.Sort(made[name])
-		if !slices.Equal(made[name], want) {
-			t.Errorf("%s: %d starts, want %d", name, len(made[name]), len(want))
+		slices.Sort(started[name])
+		if !slices.Equal(started[name], want) {
+			t.Errorf("%s: %d starts, want %d", name, len(started[name]), len(want))
 		}
 	}
 }
@@ -169,7 +169,7 @@ func TestCatchUp(t *testing.T) {
 		c.put("daily", sheaf.Periodic{Cron: "@daily", CatchUp: tt.rule})
 		c.now = begin.AddDate(0, 0, 3)
 		for c.lead(c.snap()) {
-			c.end()
+			c.cancelAll()
 		}
 		var days []int
 		for r := range c.snap().Runs() {
@@ -196,7 +196,7 @@ func TestLateStartsWait(t *testing.T) {
 	if c.lead(c.snap()) || c.index != written {
 		t.Errorf("%d entries were written while the first run went on", c.index-written)
 	}
-	if c.end(); !c.lead(c.snap()) {
+	if c.cancelAll(); !c.lead(c.snap()) {
 		t.Error("the second late start does not follow the first")
 	}
 }

@@ -53,7 +53,7 @@ func TestYearInAllZones(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if like := changes(zone, begin); zones[like] && !*wholeYear {
+		if like := zoneTransitions(zone, begin); zones[like] && !*wholeYear {
 			continue
 		} else {
 			zones[like] = true
@@ -64,14 +64,14 @@ func TestYearInAllZones(t *testing.T) {
 				c.put(y.name, sheaf.Periodic{Cron: y.cron, TimeZone: name, CatchUp: sheaf.CatchUpAll})
 			}
 		}
-		made := c.pass(begin.AddDate(1, 0, 0), rand.New(rand.NewPCG(uint64(i), 0)))
-		want := shown(zone, begin, c.now)
+		started := c.runUntil(begin.AddDate(1, 0, 0), rand.New(rand.NewPCG(uint64(i), 0)))
+		want := expectedStarts(zone, begin, c.now)
 		for _, y := range yearly {
 			if y.long && !*wholeYear {
 				continue
 			}
-			if slices.Sort(made[y.name]); !slices.Equal(made[y.name], want[y.name]) {
-				t.Errorf("%s in %s: %s", y.cron, name, difference(made[y.name], want[y.name]))
+			if slices.Sort(started[y.name]); !slices.Equal(started[y.name], want[y.name]) {
+				t.Errorf("%s in %s: %s", y.cron, name, difference(started[y.name], want[y.name]))
 			}
 			starts += len(want[y.name])
 		}
@@ -79,21 +79,21 @@ func TestYearInAllZones(t *testing.T) {
 	t.Logf("%d starts; the clocks of all zones go in %d ways", starts, len(zones))
 }
 
-// changes describes the clocks of a zone in the year after a time.
-func changes(zone *time.Location, from time.Time) string {
+// zoneTransitions describes the clocks of a zone in the year after a time.
+func zoneTransitions(zone *time.Location, from time.Time) string {
 	var b strings.Builder
-	for at, end := from.In(zone), from.AddDate(1, 0, 7); !at.IsZero() && at.Before(end); _, at = at.ZoneBounds() {
-		_, offset := at.Zone()
-		fmt.Fprintln(&b, at.Unix(), offset)
+	for t, end := from.In(zone), from.AddDate(1, 0, 7); !t.IsZero() && t.Before(end); _, t = t.ZoneBounds() {
+		_, offset := t.Zone()
+		fmt.Fprintln(&b, t.Unix(), offset)
 	}
 	return b.String()
 }
 
-// pass leads until a time: on time, late, after days, and with leaders that do not know of the newest starts. It returns the
+// runUntil leads until a time: on time, late, after days, and with leaders that do not know of the newest starts. It returns the
 // scheduled times of the runs by job.
-func (c *cluster) pass(until time.Time, random *rand.Rand) map[string][]int64 {
+func (c *cluster) runUntil(until time.Time, random *rand.Rand) map[string][]int64 {
 	c.t.Helper()
-	made := map[string][]int64{}
+	started := map[string][]int64{}
 	old := c.snap()
 	for c.now.Before(until) {
 		for x := range c.snap().Due() {
@@ -108,41 +108,41 @@ func (c *cluster) pass(until time.Time, random *rand.Rand) map[string][]int64 {
 		}
 		if random.IntN(4) == 0 {
 			c.lead(old) // it does not know yet that it was replaced
-			c.take(made)
+			c.collectRuns(started)
 		}
 		for c.lead(c.snap()) {
-			c.take(made)
+			c.collectRuns(started)
 		}
 		if random.IntN(3) == 0 {
 			old = c.snap()
 		}
 	}
-	return made
+	return started
 }
 
-// take notes the scheduled times of all runs, and deletes them.
-func (c *cluster) take(made map[string][]int64) {
+// collectRuns notes the scheduled times of all runs, and deletes them.
+func (c *cluster) collectRuns(started map[string][]int64) {
 	c.t.Helper()
-	c.end()
+	c.cancelAll()
 	for r := range c.snap().Runs() {
-		made[r.Job.Name] = append(made[r.Job.Name], r.Standing.DueMs)
+		started[r.Job.Name] = append(started[r.Job.Name], r.Standing.DueMs)
 		if err := c.apply(fsm.NewCommand(&fsm.DeleteRun{Run: string(r.ID)})); err != nil {
 			c.t.Fatal(err)
 		}
 	}
 }
 
-// shown returns the starts of yearly after one time until another, by following the clock of a zone.
-func shown(zone *time.Location, from, to time.Time) map[string][]int64 {
+// expectedStarts returns the starts of yearly after one time until another, by following the clock of a zone.
+func expectedStarts(zone *time.Location, from, to time.Time) map[string][]int64 {
 	clockAt := func(t time.Time) time.Time {
 		_, offset := t.In(zone).Zone()
 		return t.Add(time.Duration(offset) * time.Second).UTC()
 	}
 	starts := map[string][]int64{}
-	at := from.Truncate(quarter)
-	latest := clockAt(at) // that the clock has shown so far
-	for at = at.Add(quarter); !at.After(to); at = at.Add(quarter) {
-		clock := clockAt(at)
+	t := from.Truncate(quarter)
+	latest := clockAt(t) // that the clock has shown so far
+	for t = t.Add(quarter); !t.After(to); t = t.Add(quarter) {
+		clock := clockAt(t)
 		for _, y := range yearly {
 			due := !y.fixed && y.shows(clock)
 			for first := latest; y.fixed && first.Before(clock); {
@@ -150,7 +150,7 @@ func shown(zone *time.Location, from, to time.Time) map[string][]int64 {
 				due = due || y.shows(first)
 			}
 			if due {
-				starts[y.name] = append(starts[y.name], at.UnixMilli())
+				starts[y.name] = append(starts[y.name], t.UnixMilli())
 			}
 		}
 		if clock.After(latest) {
@@ -161,16 +161,16 @@ func shown(zone *time.Location, from, to time.Time) map[string][]int64 {
 }
 
 // difference names the first start that is missing or too many.
-func difference(made, want []int64) string {
-	for i, at := range want {
+func difference(started, want []int64) string {
+	for i, t := range want {
 		switch {
-		case i >= len(made) || made[i] > at:
-			return "no run for " + time.UnixMilli(at).UTC().Format(time.DateTime)
-		case made[i] < at:
-			return "a run too many for " + time.UnixMilli(made[i]).UTC().Format(time.DateTime)
+		case i >= len(started) || started[i] > t:
+			return "no run for " + time.UnixMilli(t).UTC().Format(time.DateTime)
+		case started[i] < t:
+			return "a run too many for " + time.UnixMilli(started[i]).UTC().Format(time.DateTime)
 		}
 	}
-	return "a run too many for " + time.UnixMilli(made[len(want)]).UTC().Format(time.DateTime)
+	return "a run too many for " + time.UnixMilli(started[len(want)]).UTC().Format(time.DateTime)
 }
 
 // allZones returns the names of the time zones that Go embeds.

@@ -25,7 +25,7 @@ func TestStamps(t *testing.T) {
 		{"changed files during a downgrade", a + "1", a + "1", b, 1},
 	} {
 		x := &state.Standing{Data: digest(c.started)}
-		started, _ := starts(watching("file:///in", 10*time.Second, 0), x, 100, func(second int) string {
+		started, _ := simulate(triggeredJob("file:///in", 10*time.Second, 0), x, 100, func(second int) string {
 			if second < 50 {
 				return c.first
 			}

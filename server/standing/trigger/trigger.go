@@ -12,38 +12,38 @@ import (
 )
 
 const (
-	// patience is how much longer than settle a start waits at most while the data keep changing.
-	patience = 10
-	// FirstLook is the delay after a submission: a run that its user starts together with the job comes first.
-	FirstLook = 2 * time.Second
-	// newLeader is the time in which a new leader looks at all jobs, since it does not know when the previous one did.
-	newLeader = time.Minute
-	// newResults is the same for jobs that only wait for results of other jobs: these lie in the cluster.
-	newResults = 5 * time.Second
-	// firstRetry is the pause after a look that failed. It doubles each time, up to longestRetry or the job's own interval.
-	firstRetry   = time.Second
-	longestRetry = 10 * time.Minute
-	// toRecord is how long all looks must have failed before the log records it: a restarted node or server is no news.
-	toRecord = time.Minute
+	// maxSettleFactor is how much longer than settle a start waits at most while the data keep changing.
+	maxSettleFactor = 10
+	// InitialDelay is the delay after a submission: a run that its user starts together with the job comes first.
+	InitialDelay = 2 * time.Second
+	// leaderPollWindow is the time in which a new leader looks at all jobs, since it does not know when the previous one did.
+	leaderPollWindow = time.Minute
+	// resultsPollWindow is the same for jobs that only wait for results of other jobs: these lie in the cluster.
+	resultsPollWindow = 5 * time.Second
+	// minBackoff is the pause after a look that failed. It doubles each time, up to maxBackoff or the job's own interval.
+	minBackoff = time.Second
+	maxBackoff = 10 * time.Minute
+	// failureThreshold is how long all looks must have failed before the log records it: a restarted node or server is no news.
+	failureThreshold = time.Minute
 )
 
 // Job is a leader's memory of a standing job with a trigger.
 type Job struct {
-	Version uint64 // of the standing job, to which the settings belong
-	poll    time.Duration
-	settle  time.Duration
-	results bool   // every input that starts the job is the result of another job
-	phase   uint64 // spreads the looks at jobs with the same interval
+	Version     uint64 // of the standing job, to which the settings belong
+	poll        time.Duration
+	settle      time.Duration
+	resultsOnly bool   // every input that starts the job is the result of another job
+	phase       uint64 // spreads the looks at jobs with the same interval
 
-	next    time.Time // when to look; the zero time waits for an event
-	looked  time.Time
-	data    []state.InputDigest // seen by the latest look, if they differ from those of the latest start
-	since   time.Time           // how long they are the same
-	changed time.Time           // when they first differed
-	problem string              // why the latest look was in vain
-	failed  time.Time           // when the looks began to fail
-	retry   time.Duration
-	told    string // the reason that the log has recorded since then
+	next          time.Time // when to look; the zero time waits for an event
+	lastPoll      time.Time
+	data          []state.InputDigest // seen by the latest look, if they differ from those of the latest start
+	stableSince   time.Time           // how long they are the same
+	changedAt     time.Time           // when they first differed
+	problem       string              // why the latest look was in vain
+	failingSince  time.Time           // when the looks began to fail
+	backoff       time.Duration
+	loggedProblem string // the reason that the log has recorded since then
 
 	firstStamped map[string][]byte // by input: see differs
 }
@@ -53,33 +53,33 @@ func New(x *state.Standing, job *sheaf.Job, submitted bool, now time.Time) *Job 
 	h := fnv.New64a()
 	_, _ = h.Write([]byte(x.Namespace + "\x00" + x.Name)) // never fails
 	j := &Job{phase: h.Sum64(), firstStamped: map[string][]byte{}}
-	j.Change(x, job)
+	j.Update(x, job)
 	switch {
 	case submitted:
-		j.next = now.Add(FirstLook)
-	case j.results:
-		j.next = j.slot(now, newResults)
+		j.next = now.Add(InitialDelay)
+	case j.resultsOnly:
+		j.next = j.nextSlot(now, resultsPollWindow)
 	default:
-		j.next = j.slot(now, min(j.poll, newLeader))
+		j.next = j.nextSlot(now, min(j.poll, leaderPollWindow))
 	}
 	return j
 }
 
-// Change takes over the settings of a changed job.
-func (j *Job) Change(x *state.Standing, job *sheaf.Job) {
+// Update takes over the settings of a changed job.
+func (j *Job) Update(x *state.Standing, job *sheaf.Job) {
 	j.Version, j.poll, j.settle = x.Version, max(time.Duration(job.Trigger.Poll), time.Second), time.Duration(job.Trigger.Settle)
-	j.results = !slices.ContainsFunc(job.Inputs, func(in sheaf.Input) bool {
+	j.resultsOnly = !slices.ContainsFunc(job.Inputs, func(in sheaf.Input) bool {
 		_, _, result := sheaf.CutResult(in.Source)
 		return !result && slices.Contains(job.Trigger.OnChange, in.Name)
 	})
 }
 
-// slot returns the next of the job's own times to look, which are every apart. Jobs with the same interval are spread over it in
+// nextSlot returns the next of the job's own times to look, which are every apart. Jobs with the same interval are spread over it in
 // the same way under each leader.
-func (j *Job) slot(now time.Time, every time.Duration) time.Time {
-	offset := time.Duration(j.phase % uint64(every))
-	since := (time.Duration(now.UnixNano()) - offset) % every
-	return now.Add(every - since)
+func (j *Job) nextSlot(now time.Time, interval time.Duration) time.Time {
+	offset := time.Duration(j.phase % uint64(interval))
+	since := (time.Duration(now.UnixNano()) - offset) % interval
+	return now.Add(interval - since)
 }
 
 // Next returns when to look; the zero time if only an event can change anything.
@@ -93,37 +93,37 @@ func (j *Job) Wake(at time.Time) {
 }
 
 // Delay makes the job due soon, but not before a start by its user has reached the log.
-func (j *Job) Delay(now time.Time) { j.next = now.Add(FirstLook) }
+func (j *Job) Delay(now time.Time) { j.next = now.Add(InitialDelay) }
 
-// Rest waits for an event: the job is paused.
-func (j *Job) Rest() { j.next, j.problem = time.Time{}, "" }
+// Suspend waits for an event: the job is paused.
+func (j *Job) Suspend() { j.next, j.problem = time.Time{}, "" }
 
-// regularly plans the next look without a reason to look earlier.
-func (j *Job) regularly(now time.Time) {
+// scheduleNext plans the next look without a reason to look earlier.
+func (j *Job) scheduleNext(now time.Time) {
 	j.next = time.Time{}
-	if !j.results {
-		j.next = j.slot(now, j.poll)
+	if !j.resultsOnly {
+		j.next = j.nextSlot(now, j.poll)
 	}
 }
 
-// Saw takes the data that a look found, and reports whether to start a run on them. busy says that a run of the job is
+// Observe takes the data that a look found, and reports whether to start a run on them. busy says that a run of the job is
 // unfinished: the next one follows it.
-func (j *Job) Saw(x *state.Standing, data []state.InputDigest, busy bool, now time.Time) (start bool) {
-	j.looked = now
-	j.regularly(now)
+func (j *Job) Observe(x *state.Standing, data []state.InputDigest, busy bool, now time.Time) (start bool) {
+	j.lastPoll = now
+	j.scheduleNext(now)
 	if !j.differs(x, data) {
 		j.Started()
 		return false
 	}
-	if j.changed.IsZero() {
-		j.changed = now
+	if j.changedAt.IsZero() {
+		j.changedAt = now
 	}
 	if !slices.EqualFunc(j.data, data, sameDigest) {
-		j.data, j.since = data, now
+		j.data, j.stableSince = data, now
 	}
-	if settled := j.settled(); now.Before(settled) {
+	if settled := j.settleTime(); now.Before(settled) {
 		j.Wake(settled)
-		j.calm()
+		j.clearFailures()
 		return false
 	}
 	return !busy
@@ -131,19 +131,21 @@ func (j *Job) Saw(x *state.Standing, data []state.InputDigest, busy bool, now ti
 
 // Started notes that a run was started on the data.
 func (j *Job) Started() {
-	j.data, j.changed = nil, time.Time{}
-	j.calm()
+	j.data, j.changedAt = nil, time.Time{}
+	j.clearFailures()
 }
 
-// calm forgets failures.
-func (j *Job) calm() { j.problem, j.failed, j.retry, j.told = "", time.Time{}, 0, "" }
+// clearFailures forgets failures.
+func (j *Job) clearFailures() {
+	j.problem, j.failingSince, j.backoff, j.loggedProblem = "", time.Time{}, 0, ""
+}
 
 // Pending reports whether the data changed since the latest start.
-func (j *Job) Pending() bool { return !j.changed.IsZero() }
+func (j *Job) Pending() bool { return !j.changedAt.IsZero() }
 
-// settled returns when the changed data may start a run.
-func (j *Job) settled() time.Time {
-	quiet, last := j.since.Add(j.settle), j.changed.Add(patience*j.settle)
+// settleTime returns when the changed data may start a run.
+func (j *Job) settleTime() time.Time {
+	quiet, last := j.stableSince.Add(j.settle), j.changedAt.Add(maxSettleFactor*j.settle)
 	if last.Before(quiet) {
 		return last
 	}
@@ -154,41 +156,43 @@ func sameDigest(a, b state.InputDigest) bool {
 	return a.Input == b.Input && string(a.Digest) == string(b.Digest)
 }
 
-// Waits notes that there is nothing to start on yet: a result of another job is missing, or no file matches.
-func (j *Job) Waits(why string, now time.Time) {
-	j.calm()
-	j.looked, j.problem = now, why
-	j.regularly(now)
+// NotReady notes that there is nothing to start on yet: a result of another job is missing, or no file matches.
+func (j *Job) NotReady(reason string, now time.Time) {
+	j.clearFailures()
+	j.lastPoll, j.problem = now, reason
+	j.scheduleNext(now)
 }
 
 // Failed notes that a look or a start failed. It reports whether the log should record the reason.
-func (j *Job) Failed(why string, now time.Time) (record bool) {
-	if j.failed.IsZero() {
-		j.failed = now
+func (j *Job) Failed(reason string, now time.Time) (record bool) {
+	if j.failingSince.IsZero() {
+		j.failingSince = now
 	}
-	j.looked, j.problem = now, why
-	j.retry = min(max(2*j.retry, firstRetry), max(j.poll, longestRetry))
-	j.next = now.Add(j.retry)
-	if !j.Failing(now) || j.told == why {
+	j.lastPoll, j.problem = now, reason
+	j.backoff = min(max(2*j.backoff, minBackoff), max(j.poll, maxBackoff))
+	j.next = now.Add(j.backoff)
+	if !j.Failing(now) || j.loggedProblem == reason {
 		return false
 	}
-	j.told = why
+	j.loggedProblem = reason
 	return true
 }
 
 // Failing reports whether the looks have failed for so long that it is no passing outage.
-func (j *Job) Failing(now time.Time) bool { return !j.failed.IsZero() && now.Sub(j.failed) >= toRecord }
+func (j *Job) Failing(now time.Time) bool {
+	return !j.failingSince.IsZero() && now.Sub(j.failingSince) >= failureThreshold
+}
 
-// Watch describes the memory for people.
-func (j *Job) Watch() *sheaf.Watch {
-	w := &sheaf.Watch{Problem: j.problem, Looked: shown(j.looked), Next: shown(j.next)}
-	if !j.changed.IsZero() && j.problem == "" {
-		w.Changed = shown(j.changed)
+// Status describes the memory for people.
+func (j *Job) Status() *sheaf.Watch {
+	w := &sheaf.Watch{Problem: j.problem, Looked: optionalTime(j.lastPoll), Next: optionalTime(j.next)}
+	if !j.changedAt.IsZero() && j.problem == "" {
+		w.Changed = optionalTime(j.changedAt)
 	}
 	return w
 }
 
-func shown(t time.Time) *time.Time {
+func optionalTime(t time.Time) *time.Time {
 	if t.IsZero() {
 		return nil
 	}

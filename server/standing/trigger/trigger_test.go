@@ -12,20 +12,20 @@ import (
 
 var begin = time.Date(2026, 12, 1, 12, 0, 0, 0, time.UTC)
 
-func watching(source string, poll, settle time.Duration) *sheaf.Job {
+func triggeredJob(source string, poll, settle time.Duration) *sheaf.Job {
 	return &sheaf.Job{
 		Inputs:  []sheaf.Input{{Name: "in", Source: source}},
 		Trigger: &sheaf.Trigger{OnChange: []string{"in"}, Poll: sheaf.Duration(poll), Settle: sheaf.Duration(settle)},
 	}
 }
 
-func digest(text string) []state.InputDigest {
-	return []state.InputDigest{{Input: "in", Digest: []byte(text)}}
+func digest(s string) []state.InputDigest {
+	return []state.InputDigest{{Input: "in", Digest: []byte(s)}}
 }
 
-// starts has a leader look at data whenever a job is due, and returns when runs start, in seconds. at returns the data of a
+// simulate has a leader look at data whenever a job is due, and returns when runs start, in seconds. at returns the data of a
 // second, and each run takes 5 seconds.
-func starts(job *sheaf.Job, x *state.Standing, until int, at func(second int) string) (started, looks []int) {
+func simulate(job *sheaf.Job, x *state.Standing, until int, at func(second int) string) (started, polls []int) {
 	j := New(x, job, true, begin)
 	ends := begin
 	for now := begin; now.Before(begin.Add(time.Duration(until) * time.Second)); now = now.Add(time.Second) {
@@ -36,15 +36,15 @@ func starts(job *sheaf.Job, x *state.Standing, until int, at func(second int) st
 			continue
 		}
 		second := int(now.Sub(begin) / time.Second)
-		looks = append(looks, second)
+		polls = append(polls, second)
 		data := digest(at(second))
-		if j.Saw(x, data, now.Before(ends), now) {
+		if j.Observe(x, data, now.Before(ends), now) {
 			started = append(started, second)
 			x.Data, ends = data, now.Add(5*time.Second)
 			j.Started()
 		}
 	}
-	return started, looks
+	return started, polls
 }
 
 // TestStartsWhenDataSettle: a run starts once the data stay the same, or after ten times as long, and once for each change.
@@ -68,13 +68,13 @@ func TestStartsWhenDataSettle(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			x := &state.Standing{Namespace: "default", Name: "job", Data: digest("old")}
-			got, looks := starts(watching("s3://a/", 20*time.Second, c.settle), x, 110, c.at)
+			got, polls := simulate(triggeredJob("s3://a/", 20*time.Second, c.settle), x, 110, c.at)
 			if len(got) != len(c.want) {
-				t.Fatalf("starts at %v, want about %v; looks at %v", got, c.want, looks)
+				t.Fatalf("starts at %v, want about %v; looks at %v", got, c.want, polls)
 			}
 			for i := range got {
 				if d := got[i] - c.want[i]; d < -10 || d > 20 { // the job's own times to look
-					t.Errorf("starts at %v, want about %v; looks at %v", got, c.want, looks)
+					t.Errorf("starts at %v, want about %v; looks at %v", got, c.want, polls)
 				}
 			}
 		})
@@ -83,24 +83,24 @@ func TestStartsWhenDataSettle(t *testing.T) {
 
 // TestRunsFollowEachOther: a change during a run starts the next one when it ends, not at the next look.
 func TestRunsFollowEachOther(t *testing.T) {
-	job, x := watching("s3://a/", time.Second, 0), &state.Standing{Name: "job"}
-	got, _ := starts(job, x, 30, func(s int) string { return fmt.Sprint(min(s, 12)) })
+	job, x := triggeredJob("s3://a/", time.Second, 0), &state.Standing{Name: "job"}
+	got, _ := simulate(job, x, 30, func(s int) string { return fmt.Sprint(min(s, 12)) })
 	if !slices.Equal(got, []int{2, 7, 12}) {
 		t.Errorf("starts at %v", got)
 	}
 }
 
-// TestLooksAreSpread: thousands of jobs do not look at the same time, neither after a new leader nor later, and a job that waits
+// TestPollsAreSpread: thousands of jobs do not look at the same time, neither after a new leader nor later, and a job that waits
 // for a result does not look without one.
-func TestLooksAreSpread(t *testing.T) {
+func TestPollsAreSpread(t *testing.T) {
 	const jobs = 6000
-	job := watching("s3://a/", time.Minute, 0)
+	job := triggeredJob("s3://a/", time.Minute, 0)
 	first, second := map[int]int{}, map[int]int{}
 	for i := range jobs {
 		x := &state.Standing{Name: fmt.Sprint(i), Data: digest("old")}
 		j := New(x, job, false, begin)
 		first[int(j.Next().Sub(begin)/time.Second)]++
-		j.Saw(x, digest("old"), false, j.Next())
+		j.Observe(x, digest("old"), false, j.Next())
 		second[int(j.Next().Sub(begin)/time.Second)-60]++
 	}
 	for s := range 60 {
@@ -109,11 +109,11 @@ func TestLooksAreSpread(t *testing.T) {
 		}
 	}
 	x := &state.Standing{Name: "next", Data: digest("old")}
-	j := New(x, watching("job://first/out", time.Minute, 0), false, begin)
-	if wait := j.Next().Sub(begin); wait > newResults {
+	j := New(x, triggeredJob("job://first/out", time.Minute, 0), false, begin)
+	if wait := j.Next().Sub(begin); wait > resultsPollWindow {
 		t.Errorf("a new leader looks after %v", wait)
 	}
-	if j.Saw(x, digest("old"), false, begin); !j.Next().IsZero() {
+	if j.Observe(x, digest("old"), false, begin); !j.Next().IsZero() {
 		t.Errorf("it looks again at %v", j.Next())
 	}
 }
@@ -121,22 +121,22 @@ func TestLooksAreSpread(t *testing.T) {
 // TestFailuresAreRecordedOnce: retries pause longer and longer, and only a reason that lasts reaches the log, once.
 func TestFailuresAreRecordedOnce(t *testing.T) {
 	x := &state.Standing{Name: "job"}
-	j := New(x, watching("s3://a/", time.Minute, 0), true, begin)
-	recorded, looks := 0, 0
+	j := New(x, triggeredJob("s3://a/", time.Minute, 0), true, begin)
+	recorded, polls := 0, 0
 	now := begin
 	for ; now.Before(begin.Add(6 * time.Hour)); now = j.Next() {
-		looks++
+		polls++
 		if j.Failed("no such bucket", now) {
 			recorded++
-			if now.Sub(begin) < toRecord {
+			if now.Sub(begin) < failureThreshold {
 				t.Errorf("recorded after %v", now.Sub(begin))
 			}
 		}
 	}
-	if recorded != 1 || looks > 50 {
-		t.Errorf("%d looks, %d records", looks, recorded)
+	if recorded != 1 || polls > 50 {
+		t.Errorf("%d looks, %d records", polls, recorded)
 	}
-	if !j.Saw(x, digest("new"), false, now) {
+	if !j.Observe(x, digest("new"), false, now) {
 		t.Error("the job does not recover")
 	}
 }

@@ -19,7 +19,7 @@ import (
 
 // SaveSnapshot writes a snapshot of everything acknowledged to w, in the format that consensus.OpenArchive reads.
 func (s *Server) SaveSnapshot(ctx context.Context, w io.Writer) error {
-	if _, err := s.leads(); err != nil {
+	if _, err := s.currentTerm(); err != nil {
 		return err
 	}
 	if err := s.node.Barrier(ctx); err != nil {
@@ -32,7 +32,7 @@ func (s *Server) SaveSnapshot(ctx context.Context, w io.Writer) error {
 // RestoreSnapshot reads and verifies such a snapshot and replaces the state of all servers with it. It refuses a
 // snapshot of another cluster (Conflict) unless force is set, and changes nothing in this case.
 func (s *Server) RestoreSnapshot(ctx context.Context, r io.Reader, force bool) (state.Summary, error) {
-	if _, err := s.leads(); err != nil {
+	if _, err := s.currentTerm(); err != nil {
 		return state.Summary{}, err
 	}
 	dir, err := os.MkdirTemp(s.node.Scratch(), "restore-")
@@ -41,21 +41,21 @@ func (s *Server) RestoreSnapshot(ctx context.Context, r io.Reader, force bool) (
 	}
 	defer os.RemoveAll(dir)
 	path := filepath.Join(dir, "snapshot")
-	if err := receive(path, r); err != nil {
+	if err := receiveSnapshot(path, r); err != nil {
 		return state.Summary{}, err
 	}
 	got, err := Inspect(path)
 	if err != nil {
-		var said *sheaf.Error
-		if errors.As(err, &said) && said.Field == path { // the sender does not know this path
-			said.Field, said.Msg = "snapshot", strings.ReplaceAll(said.Msg, path, "the file sent")
+		var apiErr *sheaf.Error
+		if errors.As(err, &apiErr) && apiErr.Field == path { // the sender does not know this path
+			apiErr.Field, apiErr.Msg = "snapshot", strings.ReplaceAll(apiErr.Msg, path, "the file sent")
 		}
 		return got.State, err
 	}
 	archive := got.Archive
-	if most, _ := s.supported(ctx); got.State.Level > max(most, s.store.Snapshot().Level()) {
+	if limit, _ := s.supportedLevel(ctx); got.State.Level > max(limit, s.store.Snapshot().Level()) {
 		return got.State, sheaf.Conflict.Errorf("the snapshot is at level %d, but not all servers support more than level %d",
-			got.State.Level, most).WithField("snapshot").WithHint("`agent operator level` shows which servers to upgrade first")
+			got.State.Level, limit).WithField("snapshot").WithHint("`agent operator level` shows which servers to upgrade first")
 	}
 	now := s.store.Snapshot()
 	own := now.Cluster()
@@ -63,7 +63,7 @@ func (s *Server) RestoreSnapshot(ctx context.Context, r io.Reader, force bool) (
 		return got.State, sheaf.Conflict.Errorf("the snapshot is from cluster %s, but this is cluster %s", got.State.Cluster.ID, own.ID).
 			WithField("snapshot").WithHint("use -force to restore it in this cluster")
 	}
-	if path, archive.Size, err = adopt(dir, path, own, now.Epoch()); err != nil {
+	if path, archive.Size, err = rewriteSnapshot(dir, path, own, now.Epoch()); err != nil {
 		return got.State, err
 	}
 	body, err := os.Open(path)
@@ -71,7 +71,7 @@ func (s *Server) RestoreSnapshot(ctx context.Context, r io.Reader, force bool) (
 		return got.State, fmt.Errorf("read the snapshot: %w", err)
 	}
 	defer body.Close()
-	replaced, err := s.keepReplaced(ctx)
+	replaced, err := s.backUpState(ctx)
 	if err != nil { // a full or broken disk must not prevent a restore, which may be the remedy
 		s.config.Logger.Warn("cannot save the state that a restore replaces", "error", err)
 	}
@@ -84,12 +84,12 @@ func (s *Server) RestoreSnapshot(ctx context.Context, r io.Reader, force bool) (
 	return got.State, nil
 }
 
-// replacedStates is the number of replaced states that a server keeps.
-const replacedStates = 3
+// maxReplacedStates is the number of replaced states that a server keeps.
+const maxReplacedStates = 3
 
-// keepReplaced saves the state that a restore is about to replace, so that an operator can undo the restore of a wrong
+// backUpState saves the state that a restore is about to replace, so that an operator can undo the restore of a wrong
 // snapshot. It returns the file's path, or "" for a server without a data directory.
-func (s *Server) keepReplaced(ctx context.Context) (path string, err error) {
+func (s *Server) backUpState(ctx context.Context) (path string, err error) {
 	if s.config.DataDir == "" {
 		return "", nil
 	}
@@ -113,10 +113,10 @@ func (s *Server) keepReplaced(ctx context.Context) (path string, err error) {
 	if err := durable.Rename(f.Name(), path); err != nil {
 		return "", fmt.Errorf("write the replaced state: %w", err)
 	}
-	kept, err := filepath.Glob(filepath.Join(dir, "*.snap")) // sorted by name, and so by age
-	for i := 0; err == nil && i < len(kept)-replacedStates; i++ {
-		if kept[i] != path {
-			err = os.Remove(kept[i])
+	retained, err := filepath.Glob(filepath.Join(dir, "*.snap")) // sorted by name, and so by age
+	for i := 0; err == nil && i < len(retained)-maxReplacedStates; i++ {
+		if retained[i] != path {
+			err = os.Remove(retained[i])
 		}
 	}
 	if err != nil {
@@ -125,28 +125,28 @@ func (s *Server) keepReplaced(ctx context.Context) (path string, err error) {
 	return path, nil
 }
 
-// Inspected describes a saved snapshot.
-type Inspected struct {
+// SnapshotInfo describes a saved snapshot.
+type SnapshotInfo struct {
 	Archive consensus.Archive
 	State   state.Summary
 }
 
 // Inspect verifies a saved snapshot and returns its description.
-func Inspect(path string) (Inspected, error) {
+func Inspect(path string) (SnapshotInfo, error) {
 	a, body, err := consensus.OpenArchive(path)
 	if err != nil {
-		return Inspected{}, err
+		return SnapshotInfo{}, err
 	}
 	defer body.Close()
 	s, err := state.Inspect(body)
 	if err != nil {
 		err = sheaf.Invalid.Errorf("%s contains no state", path).WithCause(err).WithField(path)
 	}
-	return Inspected{a, s}, err
+	return SnapshotInfo{a, s}, err
 }
 
-// receive writes a snapshot from r to a file. It stops early if the data does not begin like a snapshot.
-func receive(path string, r io.Reader) error {
+// receiveSnapshot writes a snapshot from r to a file. It stops early if the data does not begin like a snapshot.
+func receiveSnapshot(path string, r io.Reader) error {
 	head := make([]byte, len(consensus.ArchivePrefix))
 	switch _, err := io.ReadFull(r, head); {
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), err == nil && string(head) != consensus.ArchivePrefix:
@@ -169,8 +169,8 @@ func receive(path string, r io.Reader) error {
 	return nil
 }
 
-// adopt writes the state of a saved snapshot to a file without a header, as the next state of cluster c after an epoch.
-func adopt(dir, path string, c state.Cluster, epoch uint32) (adopted string, size int64, err error) {
+// rewriteSnapshot writes the state of a saved snapshot to a file without a header, as the next state of cluster c after an epoch.
+func rewriteSnapshot(dir, path string, c state.Cluster, epoch uint32) (adopted string, size int64, err error) {
 	_, body, err := consensus.OpenArchive(path)
 	if err != nil {
 		return "", 0, err

@@ -11,19 +11,19 @@ import (
 // TestScheduledTime: a task learns the time for which it runs. With reuse, it must name the variable: otherwise no partition
 // would ever be the same as before.
 func TestScheduledTime(t *testing.T) {
-	at := time.Date(2026, 12, 1, 2, 30, 0, 0, time.UTC)
+	scheduled := time.Date(2026, 12, 1, 2, 30, 0, 0, time.UTC)
 	job := &sheaf.Job{Periodic: &sheaf.Periodic{Cron: "@daily"}, Task: sheaf.Task{Env: map[string]string{"A": "b"}}}
-	run, err := RunOf(job, at)
+	run, err := JobForRun(job, scheduled)
 	if err != nil || run.Periodic != nil || run.Task.Env[sheaf.ScheduledAtVariable] != "2026-12-01T02:30:00Z" || run.Task.Env["A"] != "b" ||
 		len(job.Task.Env) != 1 {
 		t.Errorf("the run's job is %+v, %v, and the standing job's variables are %v", run, err, job.Task.Env)
 	}
 	job.Reuse = true
-	if run, err := RunOf(job, at); err != nil || len(run.Task.Env) != 1 {
+	if run, err := JobForRun(job, scheduled); err != nil || len(run.Task.Env) != 1 {
 		t.Errorf("with reuse, the variables are %v, %v", run.Task.Env, err)
 	}
 	job.Task.Config = map[string]any{"args": []any{"-c", "echo $SHEAF_SCHEDULED_AT"}}
-	if run, err := RunOf(job, at); err != nil || len(run.Task.Env) != 2 {
+	if run, err := JobForRun(job, scheduled); err != nil || len(run.Task.Env) != 2 {
 		t.Errorf("with reuse and the variable in its arguments, the variables are %v, %v", run.Task.Env, err)
 	}
 }
@@ -46,7 +46,7 @@ func TestPreviousStart(t *testing.T) {
 		{"0 0 29 2 *", "", "2028-02-29T00:00:00Z", "2024-02-29T00:00:00Z"},
 		{"* * 1 1 *", "", "2026-12-22T10:00:00Z", "2026-01-01T23:59:00Z"},
 	} {
-		at, err := time.Parse(time.RFC3339, tt.at)
+		scheduled, err := time.Parse(time.RFC3339, tt.at)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -54,7 +54,7 @@ func TestPreviousStart(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := sheaf.FormatScheduled(previousStart(s, at)); got != tt.want {
+		if got := sheaf.FormatScheduled(previousStart(s, scheduled)); got != tt.want {
 			t.Errorf("%s, before %s: got %s, want %s", tt.cron, tt.at, got, tt.want)
 		}
 	}
@@ -64,7 +64,7 @@ func TestPreviousStart(t *testing.T) {
 func TestLocalDate(t *testing.T) {
 	job := &sheaf.Job{Templated: true, Meta: map[string]string{"day": "${schedule.date} ${schedule.previous_date}"},
 		Periodic: &sheaf.Periodic{Cron: "30 0 * * *", TimeZone: "Europe/Berlin"}}
-	run, err := RunOf(job, time.Date(2026, 12, 21, 23, 30, 0, 0, time.UTC))
+	run, err := JobForRun(job, time.Date(2026, 12, 21, 23, 30, 0, 0, time.UTC))
 	if err != nil || run.Meta["day"] != "2026-12-22 2026-12-21" {
 		t.Errorf("the run is for %q, %v", run.Meta["day"], err)
 	}

@@ -7,39 +7,39 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// RunOf returns the job of a run that a standing job starts for a scheduled time. With reuse, the time reaches only a task
+// JobForRun returns the job of a run that a standing job starts for a scheduled time. With reuse, the time reaches only a task
 // that names it, so that unchanged partitions are not run again.
-func RunOf(job *sheaf.Job, at time.Time) (*sheaf.Job, error) {
-	filled, err := Fill(job, at)
+func JobForRun(job *sheaf.Job, t time.Time) (*sheaf.Job, error) {
+	filled, err := Fill(job, t)
 	if err != nil {
 		return nil, err
 	}
 	run := *filled
 	run.Periodic, run.Trigger = nil, nil
-	run.AddVariable(job, sheaf.ScheduledAtVariable, sheaf.FormatScheduled(at))
+	run.AddVariable(job, sheaf.ScheduledAtVariable, sheaf.FormatScheduled(t))
 	return &run, nil
 }
 
 // Fill returns a job with the values of a start at a time.
-func Fill(job *sheaf.Job, at time.Time) (*sheaf.Job, error) {
-	start := sheaf.StartTime{At: at.UTC().Truncate(time.Second)}
+func Fill(job *sheaf.Job, t time.Time) (*sheaf.Job, error) {
+	start := sheaf.StartTime{At: t.UTC().Truncate(time.Second)}
 	if p := job.Periodic; p != nil && (job.Templated || len(job.Parameters) > 0) {
 		s, err := cron.Parse(p.Cron, p.TimeZone)
 		if err != nil {
 			return nil, err
 		}
-		start.At, start.Previous = start.At.In(s.Zone()), previousStart(s, at).In(s.Zone())
+		start.At, start.Previous = start.At.In(s.Zone()), previousStart(s, t).In(s.Zone())
 	}
 	return job.Fill(start)
 }
 
 // previousStart returns the scheduled time before a start at a time. A start by request that follows the only scheduled start of
 // its date repeats that start, and has the same previous one: "the day before" must not become today.
-func previousStart(s *cron.Schedule, at time.Time) time.Time {
+func previousStart(s *cron.Schedule, scheduled time.Time) time.Time {
 	sameDate := func(t time.Time) bool {
-		return t.In(s.Zone()).Format(time.DateOnly) == at.In(s.Zone()).Format(time.DateOnly)
+		return t.In(s.Zone()).Format(time.DateOnly) == scheduled.In(s.Zone()).Format(time.DateOnly)
 	}
-	last := startBefore(s, at)
+	last := startBefore(s, scheduled)
 	if sameDate(last) && !sameDate(s.Next(last)) {
 		if before := startBefore(s, last); !sameDate(before) {
 			return before
@@ -49,18 +49,18 @@ func previousStart(s *cron.Schedule, at time.Time) time.Time {
 }
 
 // startBefore returns the last scheduled time before at.
-func startBefore(s *cron.Schedule, at time.Time) time.Time {
+func startBefore(s *cron.Schedule, scheduled time.Time) time.Time {
 	// The steps back double, so that both a start each minute and one in a leap year are found soon.
 	const longest = 40 * 366 * 24 * time.Hour
 	for back := time.Minute; back < longest; back *= 2 {
-		t := s.Next(at.Add(-back))
-		if t.IsZero() || !t.Before(at) {
+		t := s.Next(scheduled.Add(-back))
+		if t.IsZero() || !t.Before(scheduled) {
 			continue
 		}
-		for next := s.Next(t); !next.IsZero() && next.Before(at); next = s.Next(t) {
+		for next := s.Next(t); !next.IsZero() && next.Before(scheduled); next = s.Next(t) {
 			t = next
 		}
 		return t
 	}
-	return at // only a schedule that Parse refuses has none
+	return scheduled // only a schedule that Parse refuses has none
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// runs reports an execution as started.
-func (f *fake) runs(w work) {
+// reportRunning reports an execution as started.
+func (f *fakeClient) reportRunning(w execution) {
 	f.out <- &wire.FromClient{Body: &wire.FromClient_Running{Running: &wire.Executions{
 		Run: string(w.run), Generation: w.generation, First: []uint32{w.partition}, Count: []uint32{1}, Attempt: []uint32{w.attempt}}}}
 }
@@ -22,7 +22,7 @@ func TestASlowPartitionGetsABackup(t *testing.T) {
 		"the second fails": sheaf.OutcomeFailed} {
 		t.Run(name, func(t *testing.T) {
 			h := startHost(t, "", "")
-			decide := func(w work) sheaf.Outcome {
+			decide := func(w execution) sheaf.Outcome {
 				switch {
 				case w.partition == 9 || w.partition == 7 && w.attempt == 1:
 					return 0
@@ -31,20 +31,21 @@ func TestASlowPartitionGetsABackup(t *testing.T) {
 				}
 				return sheaf.OutcomeSucceeded
 			}
-			fakes := map[sheaf.NodeID]*fake{"a": newFake(t, h, "a", decide).connect(nil), "b": newFake(t, h, "b", decide).connect(nil)}
+			fakes := map[sheaf.NodeID]*fakeClient{"a": newFakeClient(t, h, "a", decide).connect(nil),
+				"b": newFakeClient(t, h, "b", decide).connect(nil)}
 			h.submit(t, "r", job(count(40), func(j *sheaf.Job) { j.Backups = true }))
 			r := h.awaitRun(t, "r", "two are left", func(r *state.Run) bool { return r.Counts().Succeeded == 38 })
-			first := work{run: "r", generation: 1, partition: 7, attempt: 1}
-			at := h.Snapshot().NodeByNumber(r.Row(7).Node).ID
-			slow := fakes[at]
-			slow.runs(first)
-			other := fakes[map[sheaf.NodeID]sheaf.NodeID{"a": "b", "b": "a"}[at]]
+			first := execution{run: "r", generation: 1, partition: 7, attempt: 1}
+			index := h.Snapshot().NodeByNumber(r.Row(7).Node).ID
+			slow := fakes[index]
+			slow.reportRunning(first)
+			other := fakes[map[sheaf.NodeID]sheaf.NodeID{"a": "b", "b": "a"}[index]]
 			backup := first
 			backup.attempt = 2
-			other.await("the second attempt", func() bool { return other.begun[backup] == 1 })
-			finish := func(f *fake, w work) {
+			other.await("the second attempt", func() bool { return other.assigned[backup] == 1 })
+			finish := func(f *fakeClient, w execution) {
 				res := &wire.Results{Run: "r", Generation: 1, Node: f.id, Session: f.session}
-				add(res, w, sheaf.OutcomeSucceeded)
+				addResult(res, w, sheaf.OutcomeSucceeded)
 				f.out <- &wire.FromClient{Body: &wire.FromClient_Results{Results: res}}
 			}
 			last := func() *state.Run {
@@ -75,7 +76,7 @@ func TestASlowPartitionGetsABackup(t *testing.T) {
 			loser.await("the end of the loser", func() bool { return loser.kills[lost] })
 			if loser == slow {
 				finish(slow, first)
-				slow.await("its answer", func() bool { return slow.answered[wire.Verdict_VERDICT_SUPERSEDED] == 1 })
+				slow.await("its answer", func() bool { return slow.verdicts[wire.Verdict_VERDICT_SUPERSEDED] == 1 })
 			}
 			r = last()
 			if row := r.Row(7); row.Attempt == lost.attempt || r.Backups != 0 || row.Failures+row.Losses != 0 {
@@ -85,23 +86,25 @@ func TestASlowPartitionGetsABackup(t *testing.T) {
 	}
 }
 
-// TestNoBackupWithoutLeave: there are no backups unless the job allows them.
-func TestNoBackupWithoutLeave(t *testing.T) {
+// TestNoBackupUnlessAllowed: there are no backups unless the job allows them.
+func TestNoBackupUnlessAllowed(t *testing.T) {
 	h := startHost(t, "", "")
-	decide := func(w work) sheaf.Outcome {
+	decide := func(w execution) sheaf.Outcome {
 		if w.run == "r" && w.partition == 7 || w.partition == 8 && w.attempt == 1 {
 			return 0
 		}
 		return sheaf.OutcomeSucceeded
 	}
-	fakes := map[sheaf.NodeID]*fake{"a": newFake(t, h, "a", decide).connect(nil), "b": newFake(t, h, "b", decide).connect(nil)}
+	fakes := map[sheaf.NodeID]*fakeClient{"a": newFakeClient(t, h, "a", decide).connect(nil),
+		"b": newFakeClient(t, h, "b", decide).connect(nil)}
 	for _, id := range []sheaf.RunID{"r", "s"} { // s shows that enough time has passed for a backup
 		h.submit(t, id, job(count(40), func(j *sheaf.Job) { j.Backups = id == "s" }))
 		p := map[sheaf.RunID]int{"r": 7, "s": 8}[id]
 		r := h.awaitRun(t, id, "few are left", func(r *state.Run) bool {
 			return r.Counts().Succeeded >= 38 && r.Row(p).State == sheaf.PartitionAssigned
 		})
-		fakes[h.Snapshot().NodeByNumber(r.Row(p).Node).ID].runs(work{run: id, generation: 1, partition: uint32(p), attempt: 1})
+		fakes[h.Snapshot().NodeByNumber(r.Row(p).Node).ID].reportRunning(execution{run: id, generation: 1, partition: uint32(p),
+			attempt: 1})
 	}
 	h.awaitStatus(t, "s", sheaf.RunSucceeded)
 	if r := h.Snapshot().Run("r"); r.Backups != 0 || r.Row(7).Fence != 1 {
@@ -109,21 +112,21 @@ func TestNoBackupWithoutLeave(t *testing.T) {
 	}
 }
 
-// TestWhatWaitsGoesToAnIdleNode: at the end of a run, executions queued on a busy node move to a new, idle node.
-func TestWhatWaitsGoesToAnIdleNode(t *testing.T) {
+// TestQueuedWorkMovesToIdleNode: at the end of a run, executions queued on a busy node move to a new, idle node.
+func TestQueuedWorkMovesToIdleNode(t *testing.T) {
 	h := startHost(t, "", "")
-	a := newFake(t, h, "a", func(w work) sheaf.Outcome {
+	a := newFakeClient(t, h, "a", func(w execution) sheaf.Outcome {
 		if w.partition < 10 {
 			return sheaf.OutcomeSucceeded
 		}
 		return 0
 	})
-	a.took = 60_000
-	a.queues = func(w work) bool { return w.partition >= 20 }
+	a.durationMs = 60_000
+	a.isQueued = func(w execution) bool { return w.partition >= 20 }
 	a.connect(nil)
 	h.submit(t, "r", job(count(30)))
 	h.awaitRun(t, "r", "all is placed", func(r *state.Run) bool { return r.Counts().Succeeded == 10 && r.Counts().Assigned == 20 })
-	b := newFake(t, h, "b", succeed).connect(nil)
-	b.await("the half that waited", func() bool { return len(b.begun) == 10 })
+	b := newFakeClient(t, h, "b", succeed).connect(nil)
+	b.await("the half that waited", func() bool { return len(b.assigned) == 10 })
 	h.awaitRun(t, "r", "they are done", func(r *state.Run) bool { return r.Counts().Succeeded == 20 && r.Counts().Assigned == 10 })
 }

@@ -32,13 +32,13 @@ var kinds = map[string]sheaf.FailureKind{
 
 func (s *script) run(steps string) {
 	for line := range strings.Lines(steps) {
-		var what, run, arg string
+		var op, run, arg string
 		var n uint32
 		f := strings.Fields(line)
 		if len(f) == 0 {
 			continue
 		}
-		what = f[0]
+		op = f[0]
 		var node sheaf.NodeID
 		if len(f) > 1 {
 			run = f[1]
@@ -52,12 +52,12 @@ func (s *script) run(steps string) {
 				s.t.Fatalf("%s: %v", line, err)
 			}
 		}
-		switch what {
+		switch op {
 		case "ok":
 			if strings.HasPrefix(arg, "@") {
 				s.l.Succeeded(sheaf.RunID(run), node, 1, s.now)
-				if s.l.Waits(sheaf.RunID(run)) {
-					s.l.SucceededAt(sheaf.RunID(run), n, node, s.now)
+				if s.l.HasPending(sheaf.RunID(run)) {
+					s.l.PartitionSucceeded(sheaf.RunID(run), n, node, s.now)
 				}
 				continue
 			}
@@ -79,7 +79,7 @@ func (s *script) run(steps string) {
 			}
 			s.now = s.now.Add(d)
 		default:
-			s.t.Fatalf("no step %q", what)
+			s.t.Fatalf("no step %q", op)
 		}
 	}
 }
@@ -90,7 +90,7 @@ func (s *script) avoided() string {
 	found := s.l.Avoided(s.now)
 	for _, id := range []sheaf.NodeID{"a", "b", "c", "d"} {
 		if r, ok := found[id]; ok {
-			list = append(list, fmt.Sprintf("%s %.0f", id, 10*float64(int(10*r.Share+0.5))))
+			list = append(list, fmt.Sprintf("%s %.0f", id, 10*float64(int(10*r.FailureRate+0.5))))
 		}
 	}
 	return strings.Join(list, ", ")
@@ -112,28 +112,29 @@ func succeed(run, node string, first, n int) (steps string) {
 	return steps
 }
 
-const all = "ok r a 20\nok r b 20\nok r c 20\nok r d 20\n"
+const allHealthy = "ok r a 20\nok r b 20\nok r c 20\nok r d 20\n"
 
-func TestWhoStandsOut(t *testing.T) {
+func TestOutliers(t *testing.T) {
 	for _, c := range []struct{ name, steps, want string }{
 		{"nobody at first", "", ""},
-		{"nobody where all goes well", all, ""},
-		{"a node that cannot stage", all + fails("r", "a", 0, 30, "stage"), "a 60"},
+		{"nobody where all goes well", allHealthy, ""},
+		{"a node that cannot stage", allHealthy + fails("r", "a", 0, 30, "stage"), "a 60"},
 		{"one that does nothing else", "ok r b 20\nok r c 20\nok r d 20\n" + fails("r", "a", 0, 30, "driver"), "a 100"},
-		{"two or three failures are chance", all + fails("r", "a", 0, 2, "stage"), ""},
-		{"a tenth is not", "ok r a 60\n" + all + fails("r", "a", 0, 9, "driver"), "a 10"},
-		{"exit codes where the same succeeds elsewhere", all + fails("r", "a", 0, 12, "exit") + succeed("r", "b", 0, 12), "a 40"},
-		{"exit codes where it succeeds there too", all + fails("r", "a", 0, 12, "exit") + succeed("r", "a", 0, 12), ""},
-		{"exit codes of which nothing is known", all + fails("r", "a", 0, 200, "exit"), ""},
-		{"nor is when the run is over", all + fails("r", "a", 0, 12, "memory") + "over r\n" + succeed("r", "b", 0, 12), ""},
+		{"two or three failures are chance", allHealthy + fails("r", "a", 0, 2, "stage"), ""},
+		{"a tenth is not", "ok r a 60\n" + allHealthy + fails("r", "a", 0, 9, "driver"), "a 10"},
+		{"exit codes where the same succeeds elsewhere", allHealthy + fails("r", "a", 0, 12, "exit") + succeed("r", "b", 0, 12), "a 40"},
+		{"exit codes where it succeeds there too", allHealthy + fails("r", "a", 0, 12, "exit") + succeed("r", "a", 0, 12), ""},
+		{"exit codes of which nothing is known", allHealthy + fails("r", "a", 0, 200, "exit"), ""},
+		{"nor is when the run is over", allHealthy + fails("r", "a", 0, 12, "memory") + "over r\n" + succeed("r", "b", 0, 12), ""},
 		{"a run that fails everywhere",
 			fails("x", "a", 0, 50, "stage") + fails("x", "b", 50, 50, "stage") + fails("x", "c", 100, 50, "stage"), ""},
-		{"a run that was on one node alone", all + fails("x", "a", 0, 50, "driver"), ""},
-		{"four such runs", all + fails("v", "a", 0, 9, "driver") + fails("w", "a", 0, 9, "driver") + fails("x", "a", 0, 9, "driver") +
-			fails("y", "a", 0, 9, "driver"), "a 20"},
-		{"a run that turns out to do well elsewhere", all + fails("x", "a", 0, 50, "driver") + "ok x b 1\n", "a 70"},
-		{"and before that on the same node alone", all + fails("x", "a", 0, 50, "driver") + "ok x a 1\n", ""},
-		{"a task that fails by chance, everywhere", all + fails("r", "a", 0, 6, "exit") + fails("r", "b", 6, 5, "exit") +
+		{"a run that was on one node alone", allHealthy + fails("x", "a", 0, 50, "driver"), ""},
+		{"four such runs",
+			allHealthy + fails("v", "a", 0, 9, "driver") + fails("w", "a", 0, 9, "driver") + fails("x", "a", 0, 9, "driver") +
+				fails("y", "a", 0, 9, "driver"), "a 20"},
+		{"a run that turns out to do well elsewhere", allHealthy + fails("x", "a", 0, 50, "driver") + "ok x b 1\n", "a 70"},
+		{"and before that on the same node alone", allHealthy + fails("x", "a", 0, 50, "driver") + "ok x a 1\n", ""},
+		{"a task that fails by chance, everywhere", allHealthy + fails("r", "a", 0, 6, "exit") + fails("r", "b", 6, 5, "exit") +
 			fails("r", "c", 11, 7, "exit") + fails("r", "d", 18, 6, "exit") +
 			succeed("r", "d", 0, 18) + succeed("r", "a", 18, 6), ""},
 		{"one of two nodes", "ok r b 20\n" + fails("r", "a", 0, 20, "stage"), "a 100"},
@@ -142,12 +143,12 @@ func TestWhoStandsOut(t *testing.T) {
 			"ok r d 20\n" + fails("r", "a", 0, 20, "stage") + fails("r", "b", 0, 20, "stage") + fails("r", "c", 0, 20, "stage"), ""},
 		{"half of them at most", "ok r c 20\nok r d 20\n" + fails("r", "a", 0, 20, "stage") + fails("r", "b", 0, 20, "stage"),
 			"a 100, b 100"},
-		{"a restart", all + "lost a\n", ""},
-		{"three restarts in a row", all + "lost a\nlost a\nlost a\n", "a 20"},
-		{"restarts that are hours apart", all + "lost a\nwait 2h\nlost a\nwait 2h\nlost a\n", ""},
-		{"it fades", all + fails("r", "a", 0, 30, "stage") + "wait 30m\n", ""},
-		{"but not in a minute", all + fails("r", "a", 0, 30, "stage") + "wait 1m\n", "a 60"},
-		{"and is outweighed", all + fails("r", "a", 0, 30, "stage") + "ok r a 5000\n", ""},
+		{"a restart", allHealthy + "lost a\n", ""},
+		{"three restarts in a row", allHealthy + "lost a\nlost a\nlost a\n", "a 20"},
+		{"restarts that are hours apart", allHealthy + "lost a\nwait 2h\nlost a\nwait 2h\nlost a\n", ""},
+		{"it fades", allHealthy + fails("r", "a", 0, 30, "stage") + "wait 30m\n", ""},
+		{"but not in a minute", allHealthy + fails("r", "a", 0, 30, "stage") + "wait 1m\n", "a 60"},
+		{"and is outweighed", allHealthy + fails("r", "a", 0, 30, "stage") + "ok r a 5000\n", ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := script{t, nodehealth.New(), t0}
@@ -159,27 +160,27 @@ func TestWhoStandsOut(t *testing.T) {
 	}
 }
 
-// TestOneThatStoodOutDoesNotGoToAndFro: a node near the limits is forgiven later than it is blamed.
-func TestOneThatStoodOutDoesNotGoToAndFro(t *testing.T) {
+// TestHysteresis: a node near the limits is forgiven later than it is blamed.
+func TestHysteresis(t *testing.T) {
 	s := script{t, nodehealth.New(), t0}
-	s.run(all + fails("r", "a", 0, 4, "stage"))
+	s.run(allHealthy + fails("r", "a", 0, 4, "stage"))
 	if s.avoided() == "" {
 		t.Fatal("it does not stand out")
 	}
-	changes, was := 0, true
+	changes, previous := 0, true
 	for range 120 {
 		s.run("wait 15s\nok r a 1\nok r b 1\nok r c 1\nok r d 1\n")
-		if is := s.avoided() != ""; is != was {
-			was = is
+		if current := s.avoided() != ""; current != previous {
+			previous = current
 			changes++
 		}
 	}
-	if was || changes != 1 {
-		t.Errorf("it changed %d times, and stands out: %t", changes, was)
+	if previous || changes != 1 {
+		t.Errorf("it changed %d times, and stands out: %t", changes, previous)
 	}
 }
 
-func TestRecordSaysWhy(t *testing.T) {
+func TestReason(t *testing.T) {
 	for _, c := range []struct{ steps, want string }{
 		{fails("r", "a", 0, 30, "stage"),
 			"of about 50 recent executions there, 30 failed through its fault, against 0 % on most nodes; the last time, inputs could not be staged there"},
@@ -188,39 +189,39 @@ func TestRecordSaysWhy(t *testing.T) {
 		{"lost a\nlost a\n", "it was lost, or came back without its executions"},
 	} {
 		s := script{t, nodehealth.New(), t0}
-		s.run(all + c.steps)
-		if got := s.l.Avoided(s.now)["a"].Why; !strings.HasSuffix(got, c.want) {
+		s.run(allHealthy + c.steps)
+		if got := s.l.Avoided(s.now)["a"].Reason; !strings.HasSuffix(got, c.want) {
 			t.Errorf("%q does not end with %q", got, c.want)
 		}
 	}
 }
 
-// TestRestEndsAfterTheLastFailure: a node on which most executions fail rests, starting at its last failure.
-func TestRestEndsAfterTheLastFailure(t *testing.T) {
+// TestCooldownStartsAtLastFailure: a node on which most executions fail rests, starting at its last failure.
+func TestCooldownStartsAtLastFailure(t *testing.T) {
 	s := script{t, nodehealth.New(), t0}
-	s.run(all + fails("r", "a", 0, 40, "stage") + "wait 3s\nfail r a 41 stage\nwait 1s\n")
-	if got := s.l.Avoided(s.now)["a"].Until.Sub(t0); got != 3*time.Second+nodehealth.Rest {
+	s.run(allHealthy + fails("r", "a", 0, 40, "stage") + "wait 3s\nfail r a 41 stage\nwait 1s\n")
+	if got := s.l.Avoided(s.now)["a"].Until.Sub(t0); got != 3*time.Second+nodehealth.Cooldown {
 		t.Errorf("it rests until %v", got)
 	}
 	s = script{t, nodehealth.New(), t0}
-	s.run("ok r a 60\n" + all + fails("r", "a", 0, 9, "driver"))
-	if r := s.l.Avoided(s.now)["a"]; r.Share == 0 || !r.Until.IsZero() {
+	s.run("ok r a 60\n" + allHealthy + fails("r", "a", 0, 9, "driver"))
+	if r := s.l.Avoided(s.now)["a"]; r.FailureRate == 0 || !r.Until.IsZero() {
 		t.Errorf("one that fails a little rests: %+v", r)
 	}
 }
 
-// TestWhatIsRememberedIsBounded: the memory stays limited, however much ends and fails.
-func TestWhatIsRememberedIsBounded(t *testing.T) {
+// TestMemoryIsBounded: the memory stays limited, however much ends and fails.
+func TestMemoryIsBounded(t *testing.T) {
 	s := script{t, nodehealth.New(), t0}
-	s.run(all)
+	s.run(allHealthy)
 	for p := range uint32(200_000) {
 		s.l.Failed("r", p, "a", sheaf.FailExit, s.now)
 	}
 	for p := range uint32(200_000) {
-		s.l.SucceededAt("r", p, "b", s.now)
+		s.l.PartitionSucceeded("r", p, "b", s.now)
 	}
-	if r := s.l.Avoided(s.now)["a"]; r.Failed > 300 || r.Failed < 200 || s.l.Waits("r") {
-		t.Errorf("%+v, and failures wait: %t", r, s.l.Waits("r"))
+	if r := s.l.Avoided(s.now)["a"]; r.Failed > 300 || r.Failed < 200 || s.l.HasPending("r") {
+		t.Errorf("%+v, and failures wait: %t", r, s.l.HasPending("r"))
 	}
 }
 

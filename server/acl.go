@@ -30,8 +30,8 @@ const (
 	// MaxTokenTTL is the maximum lifetime of a token that expires.
 	MaxTokenTTL = 10 * 365 * 24 * time.Hour
 	// resetFile is a file in the server's data directory. It contains the index that allows another bootstrap.
-	resetFile = "acl-bootstrap-reset"
-	resetMost = 64 // maximum number of bytes read from it
+	resetFile        = "acl-bootstrap-reset"
+	maxResetFileSize = 64 // maximum number of bytes read from it
 )
 
 func newSecret() string {
@@ -59,7 +59,7 @@ func (s *Server) BootstrapACL(ctx context.Context, secret string) (sheaf.Token, 
 		return sheaf.Token{}, "", err
 	}
 	w := &fsm.WriteACL{Bootstrap: true, ResetIndex: reset}
-	t, err := s.makeToken(ctx, w, &fsm.ACLToken{Name: "the first token", Management: true}, secret)
+	t, err := s.putToken(ctx, w, &fsm.ACLToken{Name: "the first token", Management: true}, secret)
 	if err != nil {
 		return sheaf.Token{}, "", err
 	}
@@ -99,7 +99,7 @@ func (s *Server) resetIndex() (uint64, error) {
 		return 0, fmt.Errorf("read the reset index: %w", err)
 	}
 	defer f.Close()
-	b, err := io.ReadAll(io.LimitReader(f, resetMost))
+	b, err := io.ReadAll(io.LimitReader(f, maxResetFileSize))
 	if err != nil {
 		return 0, fmt.Errorf("read the reset index: %w", err)
 	}
@@ -111,8 +111,8 @@ func (s *Server) resetIndex() (uint64, error) {
 	return n, nil
 }
 
-// makeToken adds a token to a change, applies the change, and returns the token.
-func (s *Server) makeToken(ctx context.Context, w *fsm.WriteACL, t *fsm.ACLToken, secret string) (sheaf.Token, error) {
+// putToken adds a token to a change, applies the change, and returns the token.
+func (s *Server) putToken(ctx context.Context, w *fsm.WriteACL, t *fsm.ACLToken, secret string) (sheaf.Token, error) {
 	d := sha256.Sum256([]byte(secret))
 	t.Accessor, t.SecretSha256 = newAccessor(), d[:]
 	w.PutTokens = []*fsm.ACLToken{t}
@@ -130,16 +130,16 @@ func (s *Server) makeToken(ctx context.Context, w *fsm.WriteACL, t *fsm.ACLToken
 // returns the secret, which cannot be read again, and for a global token the regions that do not have it yet: those that
 // cannot be reached or are slow.
 func (s *Server) CreateToken(ctx context.Context, t sheaf.Token,
-	ttl time.Duration) (made sheaf.Token, secret string, behind []string, err error) {
+	ttl time.Duration) (token sheaf.Token, secret string, behind []string, err error) {
 	if t.Type != sheaf.TokenClient && t.Type != sheaf.TokenManagement {
-		return made, "", nil, sheaf.Invalid.Errorf("unknown token type %q", t.Type).WithField("type").WithLimit("client or management")
+		return token, "", nil, sheaf.Invalid.Errorf("unknown token type %q", t.Type).WithField("type").WithLimit("client or management")
 	}
 	if ttl < 0 || ttl > MaxTokenTTL || ttl > 0 && ttl < time.Second {
-		return made, "", nil, sheaf.Invalid.Errorf("the token's TTL is %v", ttl).WithField("ttl").WithLimitf("1s to %v", MaxTokenTTL).
+		return token, "", nil, sheaf.Invalid.Errorf("the token's TTL is %v", ttl).WithField("ttl").WithLimitf("1s to %v", MaxTokenTTL).
 			WithHint("leave it out for a token that does not expire")
 	}
 	if t.Global && s.regions.federation == nil {
-		return made, "", nil, sheaf.Invalid.New("this region is not in a federation, so no token is valid in others").WithField("global").
+		return token, "", nil, sheaf.Invalid.New("this region is not in a federation, so no token is valid in others").WithField("global").
 			WithHint("leave out -global, or add a federation block to the configuration of its servers")
 	}
 	c := &fsm.ACLToken{Name: t.Name, Management: t.Type == sheaf.TokenManagement, Policies: t.Policies, Global: t.Global}
@@ -147,15 +147,15 @@ func (s *Server) CreateToken(ctx context.Context, t sheaf.Token,
 		c.ExpiresMs = max(s.AccessMs(), s.store.Snapshot().TimeMs()) + ttl.Milliseconds()
 	}
 	secret = newSecret()
-	if made, err = s.makeToken(ctx, &fsm.WriteACL{}, c, secret); err != nil {
-		return made, "", nil, err
+	if token, err = s.putToken(ctx, &fsm.WriteACL{}, c, secret); err != nil {
+		return token, "", nil, err
 	}
-	s.config.Logger.Info("made a token", "accessor", made.Accessor, "name", made.Name, "type", made.Type, "policies", made.Policies,
-		"global", made.Global)
-	if made.Global {
-		behind = s.awaitRegions(ctx)
+	s.config.Logger.Info("made a token", "accessor", token.Accessor, "name", token.Name, "type", token.Type, "policies", token.Policies,
+		"global", token.Global)
+	if token.Global {
+		behind = s.awaitReplication(ctx)
 	}
-	return made, secret, behind, nil
+	return token, secret, behind, nil
 }
 
 // DeleteToken revokes a token. In the authoritative region it revokes a global token everywhere, and in others only
@@ -163,7 +163,7 @@ func (s *Server) CreateToken(ctx context.Context, t sheaf.Token,
 func (s *Server) DeleteToken(ctx context.Context, accessor string) (uint64, error) {
 	write := s.write
 	if t := s.store.Snapshot().Token(accessor); t != nil && t.Global {
-		write = s.writeRules
+		write = s.writeReplicated
 	}
 	return write(ctx, &fsm.WriteACL{DeleteTokens: []string{accessor}})
 }
@@ -174,30 +174,30 @@ func (s *Server) PutPolicy(ctx context.Context, p sheaf.Policy) (uint64, error) 
 		return 0, err
 	}
 	c := &fsm.ACLPolicy{Name: p.Name, Description: p.Description, Rules: p.Rules}
-	return s.writeRules(ctx, &fsm.WriteACL{PutPolicies: []*fsm.ACLPolicy{c}})
+	return s.writeReplicated(ctx, &fsm.WriteACL{PutPolicies: []*fsm.ACLPolicy{c}})
 }
 
 // DeletePolicy deletes a policy. Tokens that name it lose its rights.
 func (s *Server) DeletePolicy(ctx context.Context, name string) (uint64, error) {
-	return s.writeRules(ctx, &fsm.WriteACL{DeletePolicies: []string{name}})
+	return s.writeReplicated(ctx, &fsm.WriteACL{DeletePolicies: []string{name}})
 }
 
 // PutNamespace creates or replaces a namespace.
 func (s *Server) PutNamespace(ctx context.Context, n sheaf.Namespace) (uint64, error) {
-	return s.writeRules(ctx, &fsm.WriteNamespace{Name: n.Name, Description: n.Description})
+	return s.writeReplicated(ctx, &fsm.WriteNamespace{Name: n.Name, Description: n.Description})
 }
 
 // DeleteNamespace deletes a namespace with its secrets and finished runs. If a run is still active, it returns a
 // Conflict that names the run.
 func (s *Server) DeleteNamespace(ctx context.Context, name string) (uint64, error) {
-	return s.writeRules(ctx, &fsm.WriteNamespace{Name: name, Delete: true})
+	return s.writeReplicated(ctx, &fsm.WriteNamespace{Name: name, Delete: true})
 }
 
-// writeRules writes rules that regions share, and waits a moment until the other regions have them.
-func (s *Server) writeRules(ctx context.Context, c fsm.Body) (uint64, error) {
+// writeReplicated writes rules that regions share, and waits a moment until the other regions have them.
+func (s *Server) writeReplicated(ctx context.Context, c fsm.Body) (uint64, error) {
 	index, err := s.write(ctx, c)
 	if err == nil {
-		s.awaitRegions(ctx)
+		s.awaitReplication(ctx)
 	}
 	return index, err
 }

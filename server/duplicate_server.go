@@ -12,18 +12,18 @@ import (
 )
 
 const (
-	// askTwin is the timeout for asking whether another server with this one's identity is alive.
-	askTwin = 2 * time.Second
-	// lookForTwin is the pause between two checks. aloneFor is how long this server may know no leader while its twin
+	// duplicateTimeout is the timeout for asking whether another server with this one's identity is alive.
+	duplicateTimeout = 2 * time.Second
+	// duplicateCheckInterval is the pause between two checks. leaderlessTimeout is how long this server may know no leader while its twin
 	// is alive.
-	lookForTwin = 2 * time.Second
-	aloneFor    = 10 * time.Second
+	duplicateCheckInterval = 2 * time.Second
+	leaderlessTimeout      = 10 * time.Second
 )
 
 // checkMoved makes sure, before raft starts, that this server's directory was moved to its address and not copied.
 // Until then the server does not announce its ID in gossip: a leader would update the server's address.
 func (s *Server) checkMoved(ctx context.Context) error {
-	if s.moved == "" {
+	if s.previousAddress == "" {
 		return nil
 	}
 	for {
@@ -40,26 +40,26 @@ func (s *Server) checkMoved(ctx context.Context) error {
 		}
 		break
 	}
-	if m, _, ok := s.twin(ctx); ok {
+	if m, _, ok := s.findDuplicate(ctx); ok {
 		return consensus.MarkCopy(s.config.DataDir, fmt.Sprintf("%s at %s", m.Name, m.Address))
 	}
 	s.config.Gossip.Update(func(m *gossip.Member) { m.Server = s.config.ID })
 	return nil
 }
 
-// twin returns another live server with this one's identity, and the state of its log. It asks the servers that gossip
+// findDuplicate returns another live server with this one's identity, and the state of its log. It asks the servers that gossip
 // knows, and the address at which this server's directory was last used.
-func (s *Server) twin(ctx context.Context) (at gossip.Member, is consensus.Stats, ok bool) {
+func (s *Server) findDuplicate(ctx context.Context) (index gossip.Member, is consensus.Stats, ok bool) {
 	candidates := slices.DeleteFunc(s.config.Gossip.Members(), func(m gossip.Member) bool { return m.Server != s.config.ID })
-	if s.moved != "" {
-		candidates = append(candidates, gossip.Member{Name: s.config.ID, Address: s.moved})
+	if s.previousAddress != "" {
+		candidates = append(candidates, gossip.Member{Name: s.config.ID, Address: s.previousAddress})
 	}
 	for _, m := range candidates {
 		if m.Address == s.config.Address {
 			continue
 		}
 		// Gossip lists a dead agent for some more seconds, and another one may have taken its address.
-		ctx, cancel := context.WithTimeout(ctx, askTwin)
+		ctx, cancel := context.WithTimeout(ctx, duplicateTimeout)
 		is, _, err := s.peers.stats(ctx, m.Address)
 		cancel()
 		if err == nil && (is.Server == s.config.ID || is.Server == "" && m.Server != "") {
@@ -69,13 +69,13 @@ func (s *Server) twin(ctx context.Context) (at gossip.Member, is consensus.Stats
 	return gossip.Member{}, consensus.Stats{}, false
 }
 
-// watchTwin ends this server if another one has taken its place: a copy may have been started while this server was
+// watchDuplicates ends this server if another one has taken its place: a copy may have been started while this server was
 // away. The cluster follows one of the two, and the other would stand for election in its name.
-func (s *Server) watchTwin(ctx context.Context) error {
+func (s *Server) watchDuplicates(ctx context.Context) error {
 	if s.config.Gossip == nil {
 		return nil
 	}
-	tick := time.NewTicker(lookForTwin)
+	tick := time.NewTicker(duplicateCheckInterval)
 	defer tick.Stop()
 	led := time.Now()
 	for {
@@ -88,10 +88,10 @@ func (s *Server) watchTwin(ctx context.Context) error {
 			led = time.Now()
 			continue
 		}
-		if time.Since(led) < aloneFor {
+		if time.Since(led) < leaderlessTimeout {
 			continue
 		}
-		if m, is, ok := s.twin(ctx); ok && is.LastContact >= 0 && is.LastContact < aloneFor {
+		if m, is, ok := s.findDuplicate(ctx); ok && is.LastContact >= 0 && is.LastContact < leaderlessTimeout {
 			return sheaf.Conflict.Errorf("server %s at %s has this server's identity, %s, and the cluster uses that one",
 				m.Name, m.Address, s.config.ID).WithField("data_dir").
 				WithHint(

@@ -9,8 +9,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// over returns a job over regions, each with a number of partitions or all with 0.
-func over(unreachable string, grace time.Duration, counts map[string]int) func(*sheaf.Job) {
+// acrossRegions returns a job over regions, each with a number of partitions or all with 0.
+func acrossRegions(unreachable string, grace time.Duration, counts map[string]int) func(*sheaf.Job) {
 	return func(j *sheaf.Job) {
 		j.Multiregion = &sheaf.Multiregion{Unreachable: unreachable, Grace: sheaf.Duration(grace)}
 		total := 0
@@ -27,18 +27,18 @@ func over(unreachable string, grace time.Duration, counts map[string]int) func(*
 }
 
 // client starts a fake client of a region.
-func (r *region) client(id string) *fake {
-	f := newFake(r.t, r.host, id, succeed)
+func (r *region) client(id string) *fakeClient {
+	f := newFakeClient(r.t, r.host, id, succeed)
 	f.region = "global"
 	return f.connect(nil)
 }
 
-// begun returns how many partitions of a run began at a fake client.
-func begun(f *fake, run sheaf.RunID) int {
+// assignedCount returns how many partitions of a run began at a fake client.
+func assignedCount(f *fakeClient, run sheaf.RunID) int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	n := 0
-	for w := range f.begun {
+	for w := range f.assigned {
 		if w.run == run {
 			n++
 		}
@@ -46,24 +46,24 @@ func begun(f *fake, run sheaf.RunID) int {
 	return n
 }
 
-// TestClientsOfTheFirstRelease: they get no work of runs over several regions, neither at home nor elsewhere, and go on
+// TestLegacyClientsGetNoMultiregionWork: they get no work of runs over several regions, neither at home nor elsewhere, and go on
 // with all other runs.
-func TestClientsOfTheFirstRelease(t *testing.T) {
+func TestLegacyClientsGetNoMultiregionWork(t *testing.T) {
 	t.Parallel()
-	eu := join(t, "eu")
-	us := join(t, "us", eu)
-	var former []*fake
+	eu := startRegion(t, "eu")
+	us := startRegion(t, "us", eu)
+	var former []*fakeClient
 	for _, r := range []*region{eu, us} {
-		f := newFake(t, r.host, "former", succeed)
-		f.region, f.former = "global", true
+		f := newFakeClient(t, r.host, "former", succeed)
+		f.region, f.legacy = "global", true
 		former = append(former, f.connect(nil))
 		r.submit(t, "alone", job(count(10)))
 		r.awaitStatus(t, "alone", sheaf.RunSucceeded)
-		if n := begun(f, "alone"); n < 10 {
+		if n := assignedCount(f, "alone"); n < 10 {
 			t.Errorf("%d partitions of a run in one region began", n)
 		}
 	}
-	us.submit(t, "both", job(over(sheaf.UnreachableWait, time.Minute, map[string]int{"eu": 100, "us": 100})))
+	us.submit(t, "both", job(acrossRegions(sheaf.UnreachableWait, time.Minute, map[string]int{"eu": 100, "us": 100})))
 	for _, r := range []*region{us, eu} {
 		await(t, "the run waits for newer clients", func() bool {
 			e, err := r.Explain("both", -1)
@@ -74,7 +74,7 @@ func TestClientsOfTheFirstRelease(t *testing.T) {
 	us.client("newer")
 	us.awaitStatus(t, "both", sheaf.RunSucceeded)
 	for _, f := range former {
-		if n := begun(f, "both"); n > 0 {
+		if n := assignedCount(f, "both"); n > 0 {
 			t.Errorf("%d executions of a run over regions began", n)
 		}
 	}
@@ -82,22 +82,22 @@ func TestClientsOfTheFirstRelease(t *testing.T) {
 
 func TestRunOverRegions(t *testing.T) {
 	t.Parallel()
-	eu := join(t, "eu")
-	us := join(t, "us", eu)
+	eu := startRegion(t, "eu")
+	us := startRegion(t, "us", eu)
 	inEU, inUS := eu.client("a"), us.client("b")
-	us.submit(t, "fixed", job(over(sheaf.UnreachableWait, time.Minute, map[string]int{"eu": 300, "us": 200})))
+	us.submit(t, "fixed", job(acrossRegions(sheaf.UnreachableWait, time.Minute, map[string]int{"eu": 300, "us": 200})))
 	r := us.awaitStatus(t, "fixed", sheaf.RunSucceeded)
-	if c := r.Counts(); c.Succeeded != 500 || begun(inEU, "fixed") != 300 || begun(inUS, "fixed") != 200 {
-		t.Errorf("counts %+v; %d began in eu and %d in us", c, begun(inEU, "fixed"), begun(inUS, "fixed"))
+	if c := r.Counts(); c.Succeeded != 500 || assignedCount(inEU, "fixed") != 300 || assignedCount(inUS, "fixed") != 200 {
+		t.Errorf("counts %+v; %d began in eu and %d in us", c, assignedCount(inEU, "fixed"), assignedCount(inUS, "fixed"))
 	}
 	share := eu.awaitStatus(t, "fixed", sheaf.RunSucceeded)
 	if share.Share == nil || share.Share.Home != "us" {
 		t.Errorf("the share in eu is %+v", share.Share)
 	}
 
-	us.submit(t, "free", job(count(2000), over(sheaf.UnreachableWait, time.Minute, map[string]int{"eu": 0, "us": 0})))
+	us.submit(t, "free", job(count(2000), acrossRegions(sheaf.UnreachableWait, time.Minute, map[string]int{"eu": 0, "us": 0})))
 	us.awaitStatus(t, "free", sheaf.RunSucceeded)
-	if a, b := begun(inEU, "free"), begun(inUS, "free"); a+b != 2000 || a == 0 || b == 0 {
+	if a, b := assignedCount(inEU, "free"), assignedCount(inUS, "free"); a+b != 2000 || a == 0 || b == 0 {
 		t.Errorf("%d partitions began in eu and %d in us", a, b)
 	}
 }
@@ -111,7 +111,7 @@ func TestRegionsNeedTheLevel(t *testing.T) {
 	eu.start()
 	const says = "need level 1 of the log, and it is at level 0, held back by "
 	before := eu.Snapshot().Index()
-	_, err := eu.Submit(t.Context(), "r", job(over(sheaf.UnreachableWait, time.Minute, map[string]int{"eu": 1, "us": 1})))
+	_, err := eu.Submit(t.Context(), "r", job(acrossRegions(sheaf.UnreachableWait, time.Minute, map[string]int{"eu": 1, "us": 1})))
 	if sheaf.ClassOf(err) != sheaf.Conflict || !strings.Contains(err.Error(), "runs over several regions "+says) {
 		t.Errorf("a run: %v", err)
 	}
@@ -124,13 +124,13 @@ func TestRegionsNeedTheLevel(t *testing.T) {
 	}
 }
 
-// TestRegionThatCannot: a region without a node for the task gives its share back, and others run it.
-func TestRegionThatCannot(t *testing.T) {
+// TestInfeasibleShareIsReturned: a region without a node for the task gives its share back, and others run it.
+func TestInfeasibleShareIsReturned(t *testing.T) {
 	t.Parallel()
-	eu := join(t, "eu")
-	us := join(t, "us", eu)
+	eu := startRegion(t, "eu")
+	us := startRegion(t, "us", eu)
 	us.client("able")
-	us.submit(t, "r", job(over(sheaf.UnreachableWait, time.Minute, map[string]int{"eu": 30, "us": 20})))
+	us.submit(t, "r", job(acrossRegions(sheaf.UnreachableWait, time.Minute, map[string]int{"eu": 30, "us": 20})))
 	r := us.awaitStatus(t, "r", sheaf.RunSucceeded)
 	if c := r.Counts(); c.Succeeded != 50 {
 		t.Errorf("%+v", c)

@@ -29,8 +29,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// patience limits the wait for events that take milliseconds.
-const patience = 60 * time.Second
+// waitTimeout limits the wait for events that take milliseconds.
+const waitTimeout = 60 * time.Second
 
 // host is a server with its listeners, as an agent would wire it.
 type host struct {
@@ -50,27 +50,27 @@ func (h *host) stop() error {
 // freeAddress returns an address at which a server can listen, also after a restart.
 func freeAddress(t testing.TB) string {
 	t.Helper()
-	at, err := port.Free()
+	index, err := port.Free()
 	if err != nil {
 		t.Fatal(err)
 	}
-	return fmt.Sprintf("127.0.0.1:%d", at)
+	return fmt.Sprintf("127.0.0.1:%d", index)
 }
 
 // startHost runs a lone server. dir may be empty; address is where it listens, or "" for any.
-func startHost(t testing.TB, dir, address string, with ...func(*server.Config)) *host {
+func startHost(t testing.TB, dir, address string, opts ...func(*server.Config)) *host {
 	t.Helper()
-	return startHostAs(t, nil, dir, address, with...)
+	return startHostAs(t, nil, dir, address, opts...)
 }
 
 // startHostAs is startHost with the given TLS keys; nil means no TLS.
-func startHostAs(t testing.TB, keys *pki.Keys, dir, address string, with ...func(*server.Config)) *host {
+func startHostAs(t testing.TB, keys *pki.Keys, dir, address string, opts ...func(*server.Config)) *host {
 	t.Helper()
-	return startPrepared(t, keys, dir, address, func(*server.Server) {}, with...)
+	return startPrepared(t, keys, dir, address, func(*server.Server) {}, opts...)
 }
 
 // startPrepared is startHostAs with a function that prepares the server before it runs.
-func startPrepared(t testing.TB, keys *pki.Keys, dir, address string, prepare func(*server.Server), with ...func(*server.Config)) *host {
+func startPrepared(t testing.TB, keys *pki.Keys, dir, address string, prepare func(*server.Server), opts ...func(*server.Config)) *host {
 	t.Helper()
 	if address == "" {
 		address = freeAddress(t)
@@ -88,8 +88,8 @@ func startPrepared(t testing.TB, keys *pki.Keys, dir, address string, prepare fu
 		logger = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	}
 	conf := server.Config{ID: "s1", Region: "test", DataDir: dir, Address: l.Addr().String(), Expect: 1, Raft: mux.Raft(), Logger: logger,
-		Heartbeat: server.Heartbeat{Lease: patience}} // a stalled machine does not lose its nodes
-	for _, f := range with {
+		Heartbeat: server.Heartbeat{Lease: waitTimeout}} // a stalled machine does not lose its nodes
+	for _, f := range opts {
 		f(&conf)
 	}
 	s, err := server.New(conf)
@@ -117,92 +117,93 @@ func startPrepared(t testing.TB, keys *pki.Keys, dir, address string, prepare fu
 	case <-s.Ready():
 	case err := <-h.done:
 		t.Fatalf("the server ended: %v", err)
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		t.Fatal("the server did not become ready")
 	}
 	return h
 }
 
-// work is one execution at a fake client.
-type work struct {
+// execution is one execution at a fake client.
+type execution struct {
 	run                sheaf.RunID
 	kind               wire.Kind
 	generation         uint32
 	partition, attempt uint32
 }
 
-// fake is a client that speaks the real protocol but runs nothing: decide determines the outcome of each execution, at
+// fakeClient is a client that speaks the real protocol but runs nothing: decide determines the outcome of each execution, at
 // once.
-type fake struct {
+type fakeClient struct {
 	t       testing.TB
 	id      string
 	boot    string
 	address string
 	region  string    // of its cluster; default "test"
-	former  bool      // of the first release, which does not name its level
+	legacy  bool      // of the first release, which does not name its level
 	keys    *pki.Keys // nil without TLS
 	// decide returns the outcome; 0 means that the execution never ends.
-	decide func(work) sheaf.Outcome
-	took   uint32 // duration in ms that it reports for each execution; 0 means 1
-	last   uint64 // session in its data directory, as it reports it; 0 means none, like earlier versions
-	// lacks makes it report every requested output as missing.
-	lacks bool
-	// serves is the address of its own service; empty if it has none.
-	serves string
+	decide      func(execution) sheaf.Outcome
+	durationMs  uint32 // duration in ms that it reports for each execution; 0 means 1
+	lastSession uint64 // session in its data directory, as it reports it; 0 means none, like earlier versions
+	// reportsMissing makes it report every requested output as missing.
+	reportsMissing bool
+	// serviceAddress is the address of its own service; empty if it has none.
+	serviceAddress string
 	// manifests are the manifests of its outputs, by partition. Partitions without one report an arbitrary digest.
 	manifests map[uint32][]byte
-	// conduct handles a split or merge.
-	conduct func(f *fake, w work)
-	// queues reports whether an execution stays queued and is returned on request; nil queues none.
-	queues func(work) bool
-	// pauses are the hosts for which it claims to wait.
-	pauses []*wire.Pause
-	// conducting counts running calls of conduct. A run may finish before the client has received the answer, so a
+	// runPhase handles a split or merge.
+	runPhase func(f *fakeClient, w execution)
+	// isQueued reports whether an execution stays queued and is returned on request; nil queues none.
+	isQueued func(execution) bool
+	// throttles are the hosts for which it claims to wait.
+	throttles []*wire.Pause
+	// phases counts running calls of conduct. A run may finish before the client has received the answer, so a
 	// test waits for these calls before it ends.
-	conducting sync.WaitGroup
+	phases sync.WaitGroup
 
-	mu       sync.Mutex
-	begun    map[work]int // number of times each was assigned
-	kills    map[work]bool
-	given    map[work]bool // returned to the leader
-	answered map[wire.Verdict]int
-	ended    map[sheaf.RunID]bool // true: deleted
-	specs    map[sheaf.RunID]*wire.RunSpec
-	expected []*wire.Expected
-	session  uint64
-	servers  wire.ServersClient
+	mu        sync.Mutex
+	assigned  map[execution]int // number of times each was assigned
+	kills     map[execution]bool
+	retracted map[execution]bool // returned to the leader
+	verdicts  map[wire.Verdict]int
+	ended     map[sheaf.RunID]bool // true: deleted
+	specs     map[sheaf.RunID]*wire.RunSpec
+	expected  []*wire.Expected
+	session   uint64
+	servers   wire.ServersClient
 
 	cancel context.CancelFunc
-	gone   chan struct{}
+	closed chan struct{}
 	out    chan<- *wire.FromClient
 	events chan struct{} // of size 1
 }
 
-func succeed(work) sheaf.Outcome { return sheaf.OutcomeSucceeded }
+func succeed(execution) sheaf.Outcome { return sheaf.OutcomeSucceeded }
 
-func newFake(t testing.TB, h *host, id string, decide func(work) sheaf.Outcome) *fake {
-	return &fake{t: t, id: id, boot: "boot-" + id, address: h.address, decide: decide, begun: map[work]int{}, kills: map[work]bool{},
-		given:    map[work]bool{},
-		answered: map[wire.Verdict]int{}, ended: map[sheaf.RunID]bool{}, specs: map[sheaf.RunID]*wire.RunSpec{},
+func newFakeClient(t testing.TB, h *host, id string, decide func(execution) sheaf.Outcome) *fakeClient {
+	return &fakeClient{t: t, id: id, boot: "boot-" + id, address: h.address, decide: decide, assigned: map[execution]int{},
+		kills:     map[execution]bool{},
+		retracted: map[execution]bool{},
+		verdicts:  map[wire.Verdict]int{}, ended: map[sheaf.RunID]bool{}, specs: map[sheaf.RunID]*wire.RunSpec{},
 		events: make(chan struct{}, 1)}
 }
 
 // connect registers and opens a session that lists hello's executions.
-func (f *fake) connect(hello *wire.Hello) *fake {
+func (f *fakeClient) connect(hello *wire.Hello) *fakeClient {
 	f.t.Helper()
 	conn, err := wire.Dialer{Keys: f.keys}.Server(f.address)
 	if err != nil {
 		f.t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	f.cancel, f.gone = cancel, make(chan struct{})
+	f.cancel, f.closed = cancel, make(chan struct{})
 	f.servers = wire.NewServersClient(conn)
-	node := f.describe(f.id, cmp.Or(f.serves, "127.0.0.1:1"))
+	node := f.describe(f.id, cmp.Or(f.serviceAddress, "127.0.0.1:1"))
 	// Until the server notices the end of an earlier stream, it refuses another start of the agent as a copy.
 	var resp *wire.RegisterResponse
 	err = status.Error(codes.AlreadyExists, "not asked yet")
-	for until := time.Now().Add(patience); status.Code(err) == codes.AlreadyExists && time.Now().Before(until); {
-		resp, err = f.servers.Register(ctx, &wire.RegisterRequest{NodeJson: node, BootId: f.boot, LastSession: f.last})
+	for until := time.Now().Add(waitTimeout); status.Code(err) == codes.AlreadyExists && time.Now().Before(until); {
+		resp, err = f.servers.Register(ctx, &wire.RegisterRequest{NodeJson: node, BootId: f.boot, LastSession: f.lastSession})
 	}
 	if err != nil {
 		f.t.Fatalf("register %s: %v", f.id, err)
@@ -223,9 +224,9 @@ func (f *fake) connect(hello *wire.Hello) *fake {
 	if err != nil || first.GetWelcome() == nil {
 		f.t.Fatalf("want a welcome first, got %v, %v", first, err)
 	}
-	f.note(func() {
+	f.update(func() {
 		for _, e := range first.GetWelcome().Kill {
-			f.each(e, func(w work) { f.kills[w] = true })
+			f.each(e, func(w execution) { f.kills[w] = true })
 		}
 	})
 	out := make(chan *wire.FromClient, 4096)
@@ -234,7 +235,7 @@ func (f *fake) connect(hello *wire.Hello) *fake {
 		pulse := time.NewTicker(2 * time.Second)
 		defer pulse.Stop()
 		for open := true; open; {
-			m := &wire.FromClient{Body: &wire.FromClient_Pulse{Pulse: &wire.Pulse{Pauses: f.pauses}}}
+			m := &wire.FromClient{Body: &wire.FromClient_Pulse{Pulse: &wire.Pulse{Pauses: f.throttles}}}
 			select {
 			case m, open = <-out:
 			case <-pulse.C:
@@ -244,10 +245,10 @@ func (f *fake) connect(hello *wire.Hello) *fake {
 			}
 		}
 	})
-	out <- &wire.FromClient{Body: &wire.FromClient_Pulse{Pulse: &wire.Pulse{Sequence: 1, Pauses: f.pauses}}}
+	out <- &wire.FromClient{Body: &wire.FromClient_Pulse{Pulse: &wire.Pulse{Sequence: 1, Pauses: f.throttles}}}
 	f.out = out
 	go func() {
-		defer close(f.gone)
+		defer close(f.closed)
 		defer conn.Close()
 		defer senders.Wait()
 		defer close(out)
@@ -259,15 +260,15 @@ func (f *fake) connect(hello *wire.Hello) *fake {
 			f.receive(m, out)
 		}
 	}()
-	f.t.Cleanup(f.vanish)
+	f.t.Cleanup(f.disconnect)
 	return f
 }
 
 // describe returns the JSON of its node with the given name and address.
-func (f *fake) describe(name, address string) []byte {
+func (f *fakeClient) describe(name, address string) []byte {
 	f.t.Helper()
 	attributes := map[string]string{level.Attribute: strconv.Itoa(level.Newest)}
-	if f.former {
+	if f.legacy {
 		attributes = nil
 	}
 	b, err := json.Marshal(sheaf.Node{
@@ -282,13 +283,13 @@ func (f *fake) describe(name, address string) []byte {
 	return b
 }
 
-// vanish ends the client without notice.
-func (f *fake) vanish() {
+// disconnect ends the client without notice.
+func (f *fakeClient) disconnect() {
 	f.cancel()
-	<-f.gone
+	<-f.closed
 }
 
-func (f *fake) note(change func()) {
+func (f *fakeClient) update(change func()) {
 	f.mu.Lock()
 	change()
 	f.mu.Unlock()
@@ -298,35 +299,35 @@ func (f *fake) note(change func()) {
 	}
 }
 
-func (f *fake) each(e *wire.Executions, do func(work)) {
+func (f *fakeClient) each(e *wire.Executions, do func(execution)) {
 	for i, first := range e.First {
 		for p := range e.Count[i] {
-			do(work{sheaf.RunID(e.Run), e.Kind, e.Generation, first + p, e.Attempt[i]})
+			do(execution{sheaf.RunID(e.Run), e.Kind, e.Generation, first + p, e.Attempt[i]})
 		}
 	}
 }
 
-func (f *fake) receive(m *wire.FromServer, out chan<- *wire.FromClient) {
+func (f *fakeClient) receive(m *wire.FromServer, out chan<- *wire.FromClient) {
 	switch b := m.Body.(type) {
 	case *wire.FromServer_Run:
-		f.note(func() { f.specs[sheaf.RunID(b.Run.Run)] = b.Run })
+		f.update(func() { f.specs[sheaf.RunID(b.Run.Run)] = b.Run })
 	case *wire.FromServer_Assign:
 		r := &wire.Results{Run: b.Assign.Run, Generation: b.Assign.Generation, Kind: b.Assign.Kind, Node: f.id, Session: f.session}
-		f.note(func() {
+		f.update(func() {
 			if f.specs[sheaf.RunID(b.Assign.Run)] == nil {
 				f.t.Errorf("%s was assigned work of a run it knows nothing of", f.id)
 			}
-			f.each(b.Assign, func(w work) {
-				f.begun[w]++
+			f.each(b.Assign, func(w execution) {
+				f.assigned[w]++
 				if w.kind != wire.Kind_KIND_PARTITION {
-					if f.conduct != nil {
-						f.conducting.Go(func() { f.conduct(f, w) })
+					if f.runPhase != nil {
+						f.phases.Go(func() { f.runPhase(f, w) })
 					}
 					return
 				}
 				if o := f.decide(w); o != 0 {
-					add(r, w, o)
-					r.DurationMs[len(r.DurationMs)-1] = max(f.took, 1)
+					addResult(r, w, o)
+					r.DurationMs[len(r.DurationMs)-1] = max(f.durationMs, 1)
 					if m, ok := f.manifests[w.partition]; ok {
 						digest := sha256.Sum256(m)
 						copy(r.Digest[len(r.Digest)-len(digest):], digest[:])
@@ -338,14 +339,14 @@ func (f *fake) receive(m *wire.FromServer, out chan<- *wire.FromClient) {
 			out <- &wire.FromClient{Body: &wire.FromClient_Results{Results: r}}
 		}
 	case *wire.FromServer_Kill:
-		f.note(func() { f.each(b.Kill, func(w work) { f.kills[w] = true }) })
+		f.update(func() { f.each(b.Kill, func(w execution) { f.kills[w] = true }) })
 	case *wire.FromServer_TakeBack:
 		back := &wire.Executions{Run: b.TakeBack.Run, Generation: b.TakeBack.Generation}
-		f.note(func() {
-			for w := range f.begun {
-				if f.queues != nil && f.queues(w) && string(w.run) == b.TakeBack.Run && !f.given[w] &&
+		f.update(func() {
+			for w := range f.assigned {
+				if f.isQueued != nil && f.isQueued(w) && string(w.run) == b.TakeBack.Run && !f.retracted[w] &&
 					len(back.First) < int(b.TakeBack.Most) {
-					f.given[w] = true
+					f.retracted[w] = true
 					back.First, back.Count, back.Attempt = append(back.First, w.partition), append(back.Count, 1),
 						append(back.Attempt, w.attempt)
 				}
@@ -353,26 +354,26 @@ func (f *fake) receive(m *wire.FromServer, out chan<- *wire.FromClient) {
 		})
 		out <- &wire.FromClient{Body: &wire.FromClient_TakenBack{TakenBack: &wire.TakenBack{Id: b.TakeBack.Id, Dropped: back}}}
 	case *wire.FromServer_Answers:
-		f.note(func() {
+		f.update(func() {
 			for _, v := range b.Answers.Verdict {
-				f.answered[wire.Verdict(v)]++
+				f.verdicts[wire.Verdict(v)]++
 			}
 		})
 	case *wire.FromServer_Expected:
-		f.note(func() { f.expected = append(f.expected, b.Expected) })
-		if f.lacks {
+		f.update(func() { f.expected = append(f.expected, b.Expected) })
+		if f.reportsMissing {
 			out <- &wire.FromClient{Body: &wire.FromClient_Lacking{Lacking: &wire.Lacking{Outputs: b.Expected.Outputs,
 				MergeAttempt: b.Expected.MergeAttempt, Reason: "the disk is empty"}}}
 		}
 	case *wire.FromServer_End:
-		f.note(func() { f.ended[sheaf.RunID(b.End.Run)] = b.End.Delete })
+		f.update(func() { f.ended[sheaf.RunID(b.End.Run)] = b.End.Delete })
 	case *wire.FromServer_Lease:
-		f.note(func() {})
+		f.update(func() {})
 	}
 }
 
-// add appends a result to the columns.
-func add(r *wire.Results, w work, o sheaf.Outcome) {
+// addResult appends a result to the columns.
+func addResult(r *wire.Results, w execution, o sheaf.Outcome) {
 	r.Partition = append(r.Partition, w.partition)
 	r.Attempt = append(r.Attempt, w.attempt)
 	r.Outcome = append(r.Outcome, byte(o))
@@ -392,9 +393,9 @@ func add(r *wire.Results, w work, o sheaf.Outcome) {
 }
 
 // await waits until ok returns true.
-func (f *fake) await(what string, ok func() bool) {
+func (f *fakeClient) await(name string, ok func() bool) {
 	f.t.Helper()
-	deadline := time.After(patience)
+	deadline := time.After(waitTimeout)
 	for {
 		f.mu.Lock()
 		good := ok()
@@ -405,7 +406,7 @@ func (f *fake) await(what string, ok func() bool) {
 		select {
 		case <-f.events:
 		case <-deadline:
-			f.t.Fatalf("%s: %s did not come to it; answers %v", what, f.id, f.answered)
+			f.t.Fatalf("%s: %s did not come to it; answers %v", name, f.id, f.verdicts)
 		}
 	}
 }
@@ -434,9 +435,9 @@ func (h *host) submit(t testing.TB, id sheaf.RunID, j sheaf.Job) {
 }
 
 // awaitRun waits until ok returns true for a run.
-func (h *host) awaitRun(t testing.TB, id sheaf.RunID, what string, ok func(*state.Run) bool) *state.Run {
+func (h *host) awaitRun(t testing.TB, id sheaf.RunID, name string, ok func(*state.Run) bool) *state.Run {
 	t.Helper()
-	deadline := time.After(patience)
+	deadline := time.After(waitTimeout)
 	for {
 		r, changed := h.Snapshot().WatchRun(id)
 		if r != nil && ok(r) {
@@ -445,8 +446,8 @@ func (h *host) awaitRun(t testing.TB, id sheaf.RunID, what string, ok func(*stat
 		select {
 		case <-changed:
 		case <-deadline:
-			why, _ := h.Explain(id, -1)
-			t.Fatalf("%s: run %s is %+v\n%+v", what, id, r.Stub(), why)
+			reason, _ := h.Explain(id, -1)
+			t.Fatalf("%s: run %s is %+v\n%+v", name, id, r.Stub(), reason)
 		}
 	}
 }

@@ -17,15 +17,15 @@ import (
 // both count as one voter in turn. A server whose directory was only moved continues at its new address.
 func TestCopiedServer(t *testing.T) {
 	t.Parallel()
-	leader, pool := sit(t, seat{name: "a", id: "a", expect: 1})
+	leader, pool := startMember(t, serverSpec{name: "a", id: "a", expect: 1})
 	<-leader.Ready()
-	hasten(t, leader)
+	skipStabilization(t, leader)
 	join := []string{pool.Address()}
 	dir, copied := tempDir(t), tempDir(t)
-	second, _ := sit(t, seat{name: "b", id: "b", join: join, dir: dir})
-	third, _ := sit(t, seat{name: "c", id: "c", join: join})
+	second, _ := startMember(t, serverSpec{name: "b", id: "b", join: join, dir: dir})
+	third, _ := startMember(t, serverSpec{name: "c", id: "c", join: join})
 	await(t, "three voters", func() bool { return len(voters(leader)) == 3 })
-	at := func(address string) func() bool {
+	index := func(address string) func() bool {
 		return func() bool {
 			for _, m := range leader.Members() {
 				if m.ID == "b" {
@@ -39,8 +39,8 @@ func TestCopiedServer(t *testing.T) {
 	if err := second.stop(); err != nil {
 		t.Fatal(err)
 	}
-	second, _ = sit(t, seat{name: "moved", id: "b", join: join, dir: dir})
-	await(t, "the server is followed to its new address", at(second.address))
+	second, _ = startMember(t, serverSpec{name: "moved", id: "b", join: join, dir: dir})
+	await(t, "the server is followed to its new address", index(second.address))
 
 	if err := second.stop(); err != nil {
 		t.Fatal(err)
@@ -49,28 +49,28 @@ func TestCopiedServer(t *testing.T) {
 	if err := errors.Join(os.CopyFS(copied, os.DirFS(dir)), os.CopyFS(another, os.DirFS(dir))); err != nil {
 		t.Fatal(err)
 	}
-	second, _ = sit(t, seat{name: "moved", id: "b", join: join, dir: dir, address: second.address})
-	await(t, "the server is back", at(second.address))
-	again, _ := sit(t, seat{name: "again", id: "b", join: join, dir: dir})
-	err := <-again.done
-	again.done <- err
+	second, _ = startMember(t, serverSpec{name: "moved", id: "b", join: join, dir: dir, address: second.address})
+	await(t, "the server is back", index(second.address))
+	repeated, _ := startMember(t, serverSpec{name: "again", id: "b", join: join, dir: dir})
+	err := <-repeated.done
+	repeated.done <- err
 	if err == nil || !strings.Contains(err.Error(), "in use by another agent") {
 		t.Errorf("a second agent with the same directory ended with %v", err)
 	}
 	if _, err := consensus.ReadIdentity(dir, "b", "test"); err != nil {
 		t.Errorf("the second agent has spoiled the directory: %v", err)
 	}
-	clone, _ := sit(t, seat{name: "clone", id: "b", join: join, dir: copied})
+	clone, _ := startMember(t, serverSpec{name: "clone", id: "b", join: join, dir: copied})
 	err = <-clone.done
 	clone.done <- err
-	var said *sheaf.Error
+	var apiErr *sheaf.Error
 	// Until gossip has told the original's name, the copy knows only its ID.
 	original := regexp.MustCompile("is a copy of that of server (moved|b) at " + regexp.QuoteMeta(second.address))
-	if !errors.As(err, &said) || !original.MatchString(said.Msg) || !strings.Contains(said.Hint, "agent operator raft reset") {
+	if !errors.As(err, &apiErr) || !original.MatchString(apiErr.Msg) || !strings.Contains(apiErr.Hint, "agent operator raft reset") {
 		t.Fatalf("the copy ended with %v", err)
 	}
 	leader.submit(t, "r", job(count(1)))
-	if !at(second.address)() || len(voters(leader)) != 3 {
+	if !index(second.address)() || len(voters(leader)) != 3 {
 		t.Errorf("the servers are %+v", leader.Members())
 	}
 
@@ -86,22 +86,22 @@ func TestCopiedServer(t *testing.T) {
 	if _, err := consensus.ReadIdentity(copied, "b", "test"); !errors.Is(err, consensus.ErrForeign) {
 		t.Errorf("the copy is accepted while the original is away: %v", err)
 	}
-	older, _ := sit(t, seat{name: "older", id: "b", join: join, dir: another})
+	older, _ := startMember(t, serverSpec{name: "older", id: "b", join: join, dir: another})
 	await(t, "an older copy is seen", func() bool {
 		return slices.ContainsFunc(leader.Members(), func(m server.Member) bool { return m.Name == "older" })
 	})
 	leader.submit(t, "s", job(count(1)))
-	if at(older.address)() {
+	if index(older.address)() {
 		t.Error("an older copy that was never seen beside the original takes its place")
 	}
 	if err := older.stop(); err != nil {
 		t.Fatal(err)
 	}
-	second, _ = sit(t, seat{name: "moved", id: "b", join: join, dir: dir, address: second.address})
+	second, _ = startMember(t, serverSpec{name: "moved", id: "b", join: join, dir: dir, address: second.address})
 	if _, err := consensus.Reset(copied, "d", false); err != nil {
 		t.Fatal(err)
 	}
-	clone, _ = sit(t, seat{name: "clone", id: "d", join: join, dir: copied})
+	clone, _ = startMember(t, serverSpec{name: "clone", id: "d", join: join, dir: copied})
 	await(t, "the copy is a server of its own", func() bool { v := voters(leader); return len(v) == 4 && v["b"] && v["d"] })
-	await(t, "one state", func() bool { return same(leader, second) && same(leader, third) && same(leader, clone) })
+	await(t, "one state", func() bool { return sameState(leader, second) && sameState(leader, third) && sameState(leader, clone) })
 }

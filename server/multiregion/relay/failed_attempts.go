@@ -22,7 +22,7 @@ func (r *Region) ReadFailed(req *wire.ReadFailedRequest, st grpc.ServerStreaming
 }
 
 func (r *Region) eachFailed(ctx context.Context, req *wire.ReadFailedRequest, each func(sheaf.NodeID, *wire.FailedOutput) error) error {
-	snap, _, err := r.share(ctx, req.Run)
+	snap, _, err := r.lookupShare(ctx, req.Run)
 	if err != nil {
 		return err
 	}
@@ -39,7 +39,7 @@ func (r *Region) eachFailed(ctx context.Context, req *wire.ReadFailedRequest, ea
 			}
 		}
 		if !errors.Is(err, io.EOF) && status.Code(err) != codes.NotFound {
-			return failed(n.ID, err)
+			return nodeError(n.ID, err)
 		}
 	}
 	return nil
@@ -49,15 +49,16 @@ func (r *Region) eachFailed(ctx context.Context, req *wire.ReadFailedRequest, ea
 var errFound = errors.New("found")
 
 // findFailed finds the node that keeps the output of a failed attempt of the home.
-func (r *Region) findFailed(ctx context.Context, run string, partition, attempt uint32) (node sheaf.NodeID, own uint32, err error) {
-	ctx, cancel := context.WithTimeout(ctx, nodePatience)
+func (r *Region) findFailed(ctx context.Context, run string,
+	partition, attempt uint32) (node sheaf.NodeID, localAttempt uint32, err error) {
+	ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
 	defer cancel()
 	req := &wire.ReadFailedRequest{Run: run, First: []uint32{partition}, Count: []uint32{1}}
 	err = r.eachFailed(ctx, req, func(n sheaf.NodeID, m *wire.FailedOutput) error {
 		if wire.AtHome(m.Attempt) != attempt {
 			return nil
 		}
-		node, own = n, m.Attempt
+		node, localAttempt = n, m.Attempt
 		return errFound
 	})
 	if node == "" && err == nil {
@@ -66,5 +67,5 @@ func (r *Region) findFailed(ctx context.Context, run string, partition, attempt 
 	if node != "" {
 		err = nil
 	}
-	return node, own, err
+	return node, localAttempt, err
 }

@@ -1,0 +1,67 @@
+package server
+
+import (
+	"context"
+	"hash/maphash"
+	"sync"
+
+	"github.com/sheaf-run/agent/server/consensus"
+)
+
+// requesters knows who asked for the commands that this server is writing to the log. The log itself does not say it, so
+// only the events of this server do.
+type requesters struct {
+	seed  maphash.Seed
+	mu    sync.Mutex
+	names map[uint64]string // by hash of the command
+}
+
+func newRequesters() *requesters {
+	return &requesters{seed: maphash.MakeSeed(), names: map[uint64]string{}}
+}
+
+type requesterKey struct{}
+
+// AskedBy returns a context for changes that somebody asks for. The name appears in the events of this server.
+func AskedBy(ctx context.Context, name string) context.Context {
+	return context.WithValue(ctx, requesterKey{}, name)
+}
+
+// track remembers who asks for a command until forget is called.
+func (x *requesters) track(ctx context.Context, command []byte) (forget func()) {
+	name, _ := ctx.Value(requesterKey{}).(string)
+	if name == "" {
+		return func() {}
+	}
+	key := maphash.Bytes(x.seed, command)
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.names[key] = name
+	return func() {
+		x.mu.Lock()
+		defer x.mu.Unlock()
+		delete(x.names, key)
+	}
+}
+
+// lookup returns who asked for a command, or "".
+func (x *requesters) lookup(command []byte) string {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if len(x.names) == 0 { // most commands are the leader's own
+		return ""
+	}
+	return x.names[maphash.Bytes(x.seed, command)]
+}
+
+// attributedLog is the log, with a note of who asks for each command.
+type attributedLog struct {
+	*consensus.Node
+	requesters *requesters
+}
+
+// Apply writes a command to the log.
+func (l attributedLog) Apply(ctx context.Context, command []byte) (reply any, index uint64, err error) {
+	defer l.requesters.track(ctx, command)()
+	return l.Node.Apply(ctx, command)
+}
