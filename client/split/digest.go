@@ -30,7 +30,7 @@ func Digest(ctx context.Context, job *sheaf.Job, input string, sources source.Co
 		singleJob := &sheaf.Job{Inputs: job.Inputs[i : i+1], Split: &rule, Reuse: true}
 		prints := shard.NewFingerprinter(singleJob)
 		stats, err := listForTrigger(ctx, job, singleJob, sources, func(v *shard.View) error {
-			print := prints.Of(v)
+			print := prints.Fingerprint(v)
 			_, _ = sum.Write(print[:]) // never fails
 			_, _ = stamps.Write(binary.BigEndian.AppendUint64(nil, prints.Stamp(v)))
 			return nil

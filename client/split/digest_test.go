@@ -25,7 +25,7 @@ func TestDigestFollowsTheSplit(t *testing.T) {
 		{Name: "model", Source: "file://" + dir + "/model", Mount: "/model"}}
 	cross := &sheaf.Combine{Kind: "cross", Of: []sheaf.Combine{{Kind: "over", Over: &sheaf.Over{Input: "photos", Glob: "/*.jpg"}},
 		{Kind: "over", Over: &sheaf.Over{Input: "model", Glob: "/*.bin"}}}}
-	for name, x := range map[string]struct {
+	for name, tc := range map[string]struct {
 		split *sheaf.Split
 		every bool // each file of photos counts
 	}{
@@ -44,7 +44,7 @@ func TestDigestFollowsTheSplit(t *testing.T) {
 			}
 			write("photos/a.jpg", "one")
 			write("model/m.bin", "model")
-			job := &sheaf.Job{Inputs: inputs, Split: x.split}
+			job := &sheaf.Job{Inputs: inputs, Split: tc.split}
 			poll := func() ([]byte, int64) {
 				t.Helper()
 				digest, matched, err := Digest(t.Context(), job, "photos", source.Config{Files: []source.Root{{Path: dir}}})
@@ -60,8 +60,8 @@ func TestDigestFollowsTheSplit(t *testing.T) {
 			}
 			write("photos/notes.txt", "not a photo")
 			after, matched := poll()
-			if changed := !bytes.Equal(before, after); changed != x.every {
-				t.Errorf("a file that the glob leaves out: changed is %v, want %v", changed, x.every)
+			if changed := !bytes.Equal(before, after); changed != tc.every {
+				t.Errorf("a file that the glob leaves out: changed is %v, want %v", changed, tc.every)
 			}
 			if name == "nothing fits" {
 				if matched != 0 {

@@ -118,10 +118,10 @@ func (p *programScanner) find(ctx context.Context) error {
 			return err
 		}
 	}
-	var contents []string // variables first: they may name the directories of the arguments
+	var scripts []string // variables first: they may name the directories of the arguments
 	for _, name := range slices.Sorted(maps.Keys(t.Env)) {
 		if name != "PATH" {
-			contents, p.mayWrite[t.Env[name]] = append(contents, t.Env[name]), true
+			scripts, p.mayWrite[t.Env[name]] = append(scripts, t.Env[name]), true
 		}
 	}
 	args := stringList(t.Config["args"])
@@ -130,14 +130,14 @@ func (p *programScanner) find(ctx context.Context) error {
 			p.mayWrite[parameter] = true
 		}
 	}
-	contents = append(append(contents, command), args...)
+	scripts = append(append(scripts, command), args...)
 	for _, f := range t.Files {
 		if isScript(f.Data) && (f.Executable || hasScriptExt(f.Path)) {
-			contents = append(contents, string(f.Data))
+			scripts = append(scripts, string(f.Data))
 		}
 	}
 	var jobScript script
-	for _, content := range contents {
+	for _, content := range scripts {
 		if path.IsAbs(content) && strings.Contains(content, " ") {
 			jobScript.words = append(jobScript.words, content)
 		} else if m := attachedPath.FindStringSubmatch(content); m != nil && strings.Contains(content, " ") {
@@ -194,22 +194,22 @@ func (p *programScanner) search(ctx context.Context, s script) error {
 		}
 	}
 	for i, word := range s.words {
-		previous, usage := "", roleUnknown
+		previous, fileRole := "", roleUnknown
 		if i > 0 {
 			previous = s.words[i-1]
 		}
 		switch {
 		case s.path == "" && path.IsAbs(word) && p.mayWrite[word]:
-			usage = roleMayWrite
+			fileRole = roleMayWrite
 		case previous != "" && interpreter.MatchString(path.Base(previous)):
-			usage = roleProgram
+			fileRole = roleProgram
 		case s.path == "" && path.IsAbs(word):
-			usage = roleData
+			fileRole = roleData
 		case path.IsAbs(word) && readCall.MatchString(previous) &&
 			!slices.ContainsFunc(s.words[i+1:min(i+3, len(s.words))], writeMode.MatchString):
-			usage = roleData
+			fileRole = roleData
 		case path.IsAbs(word):
-			usage = roleMayWrite
+			fileRole = roleMayWrite
 		}
 		switch {
 		case previous == "cd" && path.IsAbs(word):
@@ -243,17 +243,18 @@ func (p *programScanner) search(ctx context.Context, s script) error {
 			if isSystemPath(name) {
 				continue
 			}
-			if err := p.add(ctx, name, usage); err != nil {
+			if err := p.add(ctx, name, fileRole); err != nil {
 				return err
 			}
-			if previous != ">" && (usage == roleData || usage == roleMayWrite || usage == roleProgram && s.path == "" && path.IsAbs(word)) {
+			if previous != ">" &&
+				(fileRole == roleData || fileRole == roleMayWrite || fileRole == roleProgram && s.path == "" && path.IsAbs(word)) {
 				p.warnPattern(name)
 			}
 			if p.checked[name] && path.IsAbs(word) && name != "/" && len(dirs) < maxSearchDirs && !slices.Contains(dirs, name) {
 				dirs = append(dirs, name)
 			}
 		}
-		if s.path == "" && workDir != "" && usage == roleUnknown && previous != ">" {
+		if s.path == "" && workDir != "" && fileRole == roleUnknown && previous != ">" {
 			p.warnRelative(path.Join(workDir, word))
 		}
 	}
@@ -334,7 +335,7 @@ const (
 )
 
 // add hashes the file at a path, if it counts.
-func (p *programScanner) add(ctx context.Context, name string, usage role) error {
+func (p *programScanner) add(ctx context.Context, name string, fileRole role) error {
 	if _, done := p.checked[name]; done || name == "" || len(p.checked) >= maxLookups {
 		return ctx.Err()
 	}
@@ -343,11 +344,11 @@ func (p *programScanner) add(ctx context.Context, name string, usage role) error
 		return nil //nolint:nilerr // most words name no file
 	}
 	if hasScriptExt(name) {
-		usage = roleProgram
+		fileRole = roleProgram
 	}
 	executable := info.Mode()&0o111 != 0
-	if usage < roleData && !executable {
-		if usage == roleMayWrite {
+	if fileRole < roleData && !executable {
+		if fileRole == roleMayWrite {
 			p.warn(untrackedWarning, name)
 		}
 		return nil
@@ -355,7 +356,7 @@ func (p *programScanner) add(ctx context.Context, name string, usage role) error
 	_, _ = fmt.Fprintf(p.sum, "%q %d %t\n", name, info.Size(), executable) // never fails
 	p.hashed[name] = true
 	p.modifiedMs = max(p.modifiedMs, info.ModTime().UnixMilli())
-	if err := p.hash(ctx, name, usage, info.ModTime()); err != nil {
+	if err := p.hash(ctx, name, fileRole, info.ModTime()); err != nil {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
@@ -365,7 +366,7 @@ func (p *programScanner) add(ctx context.Context, name string, usage role) error
 	return nil
 }
 
-func (p *programScanner) hash(ctx context.Context, name string, usage role, modified time.Time) error {
+func (p *programScanner) hash(ctx context.Context, name string, fileRole role, modified time.Time) error {
 	f, err := os.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {
 		return err
@@ -375,7 +376,7 @@ func (p *programScanner) hash(ctx context.Context, name string, usage role, modi
 	if err != nil {
 		return err
 	}
-	program := usage == roleProgram || bytes.HasPrefix(head, []byte("\x7fELF")) || bytes.HasPrefix(head, []byte("#!"))
+	program := fileRole == roleProgram || bytes.HasPrefix(head, []byte("\x7fELF")) || bytes.HasPrefix(head, []byte("#!"))
 	if !program && len(head) == maxScriptBytes { // it may have any size, so it is identified like a file of an input
 		stamp, err := p.sources.StampFile(ctx, f)
 		_, _ = fmt.Fprintln(p.sum, stamp, modified.UnixNano()) // never fails
@@ -404,8 +405,8 @@ func (p *programScanner) variables(name string, content []byte) {
 	p.readIndex = p.readIndex || bytes.Contains(content, []byte("SHEAF_PARTITION_INDEX"))
 	for _, found := range hiddenVariable.FindAll(content, -1) {
 		v := string(found)
-		isParameter := slices.ContainsFunc(p.job.Parameters, func(x sheaf.JobParameter) bool {
-			return sheaf.ParameterVariable(x.Name) == v
+		isParameter := slices.ContainsFunc(p.job.Parameters, func(param sheaf.JobParameter) bool {
+			return sheaf.ParameterVariable(param.Name) == v
 		})
 		switch _, set := p.job.Task.Env[v]; {
 		case set || p.job.Task.Mentions(v):

@@ -165,16 +165,16 @@ func (p *recordSplitter) emitNext() error {
 	}
 	stem, ext := pieceName(f.atom.Path)
 	i, largest := 0, int64(0) // of compressed pieces
-	err := f.pieces.Each(func(x *sheaf.Piece) error {
+	err := f.pieces.Each(func(piece *sheaf.Piece) error {
 		if len(p.view.Atoms) >= maxBatchPieces && len(p.view.Atoms) < p.batch {
 			return sheaf.TooLarge.New("a partition has too many pieces").WithField("split.batch_size").
 				WithLimitf("%d pieces", maxBatchPieces).WithHint("lower batch_size, and raise max_bytes")
 		}
-		if x.Compression != "" {
-			largest = max(largest, x.Size())
+		if piece.Compression != "" {
+			largest = max(largest, piece.Size())
 		}
-		x.File, x.Identity = path.Base(f.atom.Path), f.atom.Identity()
-		a := shard.Atom{Path: fmt.Sprintf("%s.%06d%s", stem, i, ext), Input: f.atom.Input, Size: x.Size(), Tag: x.String()}
+		piece.File, piece.Identity = path.Base(f.atom.Path), f.atom.Identity()
+		a := shard.Atom{Path: fmt.Sprintf("%s.%06d%s", stem, i, ext), Input: f.atom.Input, Size: piece.Size(), Tag: piece.String()}
 		i++
 		return p.addAtom(f.key, a)
 	})
@@ -259,7 +259,7 @@ func (p *recordSplitter) cutBySeeking(f *queuedFile, in io.ReaderAt) (err error)
 		return records.ErrIrregular
 	}
 	f.pieces, err = records.Collect(p.rule, func(yield func(*sheaf.Piece) error) error {
-		return records.Near(in, f.atom.Size, p.rule, func(x *sheaf.Piece) error { return cmp.Or(p.ctx.Err(), yield(x)) })
+		return records.Near(in, f.atom.Size, p.rule, func(piece *sheaf.Piece) error { return cmp.Or(p.ctx.Err(), yield(piece)) })
 	})
 	return err
 }

@@ -42,7 +42,7 @@ func bigTable() string {
 	return b.String()
 }
 
-// compressInParts compresses a text as several members or frames.
+// compressInParts compresses content as several members or frames.
 func compressInParts(t *testing.T, content string, useZstd bool) string {
 	t.Helper()
 	var out bytes.Buffer
@@ -174,11 +174,11 @@ func stageAndRead(t *testing.T, job *sheaf.Job, from source.Config, sh sheaf.Sha
 
 // TestPiecesOfEverySource cuts a table in every kind of source and compression, and reads the pieces.
 func TestPiecesOfEverySource(t *testing.T) {
-	text := bigTable()
+	table := bigTable()
 	for kind, serve := range map[string]func(*testing.T, string, string) *testSource{"disk": diskSource, "S3": bucketSource,
 		"HTTPS": webSource} {
-		for suffix, content := range map[string]string{"": text, ".gz": compressInParts(t, text, false),
-			".zst": compressInParts(t, text, true)} {
+		for suffix, content := range map[string]string{"": table, ".gz": compressInParts(t, table, false),
+			".zst": compressInParts(t, table, true)} {
 			for _, records := range []string{sheaf.RecordsCSV, sheaf.RecordsLines} {
 				t.Run(kind+suffix+" "+records, func(t *testing.T) {
 					p := serve(t, "big table.csv"+suffix, content)
@@ -206,7 +206,7 @@ func TestPiecesOfEverySource(t *testing.T) {
 						}
 						got += records
 					}
-					if got != text {
+					if got != table {
 						t.Error("got pieces that do not add up to the file, want its content")
 					}
 					// The file once to find the records, and each piece once with the beginning for the header.
@@ -241,7 +241,7 @@ func TestGrownFile(t *testing.T) {
 	prints := func() (all []shard.Fingerprint) {
 		f := shard.NewFingerprinter(job)
 		if _, err := List(t.Context(), job, nil, p.sources, func(v *shard.View) error {
-			all = append(all, f.Of(v))
+			all = append(all, f.Fingerprint(v))
 			return nil
 		}); err != nil {
 			t.Fatal(err)
@@ -256,10 +256,10 @@ func TestGrownFile(t *testing.T) {
 	}
 }
 
-// TestNamesOfPieces checks which names files with others beside them get.
+// TestNamesOfPieces checks the names of pieces, and their collisions with other files.
 func TestNamesOfPieces(t *testing.T) {
 	long := strings.Repeat("12345678\n", 3)
-	for name, x := range map[string]struct {
+	for name, tc := range map[string]struct {
 		files map[string]string
 		batch int
 		want  string // partitions, or the error
@@ -278,16 +278,16 @@ func TestNamesOfPieces(t *testing.T) {
 			p := diskSource(t, "x", "")
 			dir := strings.TrimPrefix(p.url, "file://")
 			_ = os.Remove(filepath.Join(dir, "x"))
-			for file, content := range x.files {
+			for file, content := range tc.files {
 				if err := errors.Join(os.MkdirAll(filepath.Dir(filepath.Join(dir, file)), 0o755),
 					os.WriteFile(filepath.Join(dir, file), []byte(content), 0o644)); err != nil {
 					t.Fatal(err)
 				}
 			}
-			all, _, err := shards(t, recordsJob(p.url, sheaf.Split{Records: sheaf.RecordsLines, MaxBytes: 20, BatchSize: x.batch}),
+			all, _, err := shards(t, recordsJob(p.url, sheaf.Split{Records: sheaf.RecordsLines, MaxBytes: 20, BatchSize: tc.batch}),
 				p.sources)
 			if err != nil {
-				if !strings.Contains(err.Error(), x.want) {
+				if !strings.Contains(err.Error(), tc.want) {
 					t.Error(err)
 				}
 				return
@@ -300,8 +300,8 @@ func TestNamesOfPieces(t *testing.T) {
 				}
 				got = append(got, strings.Join(names, " "))
 			}
-			if content := strings.Join(got, "|"); content != x.want {
-				t.Errorf("got %s, want %s", content, x.want)
+			if content := strings.Join(got, "|"); content != tc.want {
+				t.Errorf("got %s, want %s", content, tc.want)
 			}
 		})
 	}

@@ -27,7 +27,7 @@ func fingerprintsByKey(t *testing.T, job *sheaf.Job) map[string]shard.Fingerprin
 	t.Helper()
 	f, found := shard.NewFingerprinter(job), map[string]shard.Fingerprint{}
 	_, err := List(t.Context(), job, nil, source.Config{Files: []source.Root{{Path: "/"}}}, func(v *shard.View) error {
-		found[v.Key] = f.Of(v)
+		found[v.Key] = f.Fingerprint(v)
 		return nil
 	})
 	if err != nil {
@@ -64,7 +64,7 @@ func TestRowNamesFile(t *testing.T) {
 }
 
 // TestRowsAreReused: a partition has the same fingerprint as before if its row and the inputs are the same, wherever
-// the row and the columns stand.
+// the row and the columns are.
 func TestRowsAreReused(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "a"), []byte("x"), 0o644); err != nil {

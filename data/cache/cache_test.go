@@ -61,9 +61,9 @@ func TestEvictsLeastRecentlyUsed(t *testing.T) {
 	}
 	// Files in use may exceed the limit; they are evicted after their release.
 	_, big := c.mustGet(t, key("big", 100), fetchBytes(100))
-	_, again := c.mustGet(t, key("used", 10), failFetch)
+	_, second := c.mustGet(t, key("used", 10), failFetch)
 	used()
-	again()
+	second()
 	big()
 	if s := c.Stats(); s.Bytes > 30 {
 		t.Errorf("got %+v with nothing in use, want at most 30 bytes", s)
@@ -117,7 +117,7 @@ func TestConcurrentGetsShareFetch(t *testing.T) {
 	}
 }
 
-// TestWaiterContinuesCanceledFetch checks that a waiter takes over a canceled fetch.
+// TestWaiterContinuesCanceledFetch checks that a waiter repeats a canceled fetch.
 func TestWaiterContinuesCanceledFetch(t *testing.T) {
 	c, err := Open(t.TempDir(), 1000)
 	if err != nil {

@@ -45,8 +45,7 @@ func (s *slowSource) count(n int) {
 	s.peak = max(s.peak, s.inFlight)
 }
 
-// TestFetchConcurrency checks that a source fetches many files at once, but no more than its limit, in the order in which
-// they were asked for.
+// TestFetchConcurrency checks that a source fetches files concurrently, within its limit and in FIFO order.
 func TestFetchConcurrency(t *testing.T) {
 	c, err := Open(t.TempDir(), 1<<20)
 	if err != nil {

@@ -179,7 +179,7 @@ func (h *TreeHash) Identity() (identity string, size int64) {
 	h.sum.Write(h.buf)
 	h.buf = h.buf[:0]
 	var sum [sha256.Size]byte
-	var text [len(treePrefix) + 2*sha256.Size]byte
-	hex.Encode(text[copy(text[:], treePrefix):], h.sum.Sum(sum[:0]))
-	return string(text[:]), h.size
+	var formatted [len(treePrefix) + 2*sha256.Size]byte
+	hex.Encode(formatted[copy(formatted[:], treePrefix):], h.sum.Sum(sum[:0]))
+	return string(formatted[:]), h.size
 }

@@ -300,15 +300,16 @@ func TestFingerprints(t *testing.T) {
 		}
 		var all []Fingerprint
 		for i, c := range chunks {
-			first, some, err := Fingerprints(c)
-			if err != nil || len(some) != index[i].Count || len(some) > 0 && first != len(all) {
-				t.Fatalf("chunk %d: got %d fingerprints from %d on, %v, want those of its partitions", i, len(some), first, err)
+			first, prints, err := Fingerprints(c)
+			if err != nil || len(prints) != index[i].Count || len(prints) > 0 && first != len(all) {
+				t.Fatalf("chunk %d: got %d fingerprints from %d on, %v, want those of its partitions", i, len(prints), first, err)
 			}
-			all = append(all, some...)
+			all = append(all, prints...)
 		}
 		if err := Scan(chunks, 0, len(views), func(v *View) error {
-			if v.Print != all[v.Index] || v.Print != prints.Of(v) {
-				return fmt.Errorf("partition %d reads as %x, written was %x, made again %x", v.Index, v.Print, all[v.Index], prints.Of(v))
+			if v.Print != all[v.Index] || v.Print != prints.Fingerprint(v) {
+				return fmt.Errorf("partition %d reads as %x, written was %x, made again %x",
+					v.Index, v.Print, all[v.Index], prints.Fingerprint(v))
 			}
 			return nil
 		}); err != nil {
@@ -331,7 +332,7 @@ func TestFingerprintsAreStable(t *testing.T) {
 	v := &View{Index: 3,
 		Atoms: []Atom{{Path: "/in/a", Input: "in", Size: 5, MTime: 7}, {Path: "/in/b", Input: "in", Size: 5, Tag: "sha256:00"}}}
 	job := &sheaf.Job{Split: &sheaf.Split{}, Inputs: []sheaf.Input{{Name: "in", Source: "file:///a"}}}
-	first := NewFingerprinter(job).Of(v)
+	first := NewFingerprinter(job).Fingerprint(v)
 	if got := fmt.Sprintf("%x", first); got != "b9451701755b9b0ce754d6b42100d477" {
 		t.Errorf("got the fingerprint %s, want that of earlier releases", got)
 	}
@@ -352,18 +353,18 @@ func TestFingerprintsAreStable(t *testing.T) {
 		j := *job
 		j.Inputs = slices.Clone(job.Inputs)
 		change(&w, &j)
-		if NewFingerprinter(&j).Of(&w) == first {
+		if NewFingerprinter(&j).Fingerprint(&w) == first {
 			t.Errorf("another %s: got the same fingerprint, want another", name)
 		}
 	}
 	v.Index = 4
-	if NewFingerprinter(job).Of(v) != first {
+	if NewFingerprinter(job).Fingerprint(v) != first {
 		t.Error("another index that the task does not read: got another fingerprint, want the same")
 	}
 	reported := &sheaf.Job{Split: job.Split, Inputs: job.Inputs, Task: sheaf.Task{Env: map[string]string{"I": "${partition.index}"}}}
-	at4 := NewFingerprinter(reported).Of(v)
+	fourth := NewFingerprinter(reported).Fingerprint(v)
 	v.Index = 3
-	if NewFingerprinter(reported).Of(v) == at4 {
+	if NewFingerprinter(reported).Fingerprint(v) == fourth {
 		t.Error("another index that the task reads: got the same fingerprint, want another")
 	}
 }
@@ -373,33 +374,33 @@ func TestFingerprintsAreStable(t *testing.T) {
 func TestFingerprintsOfCounts(t *testing.T) {
 	v := &View{Index: 3, Atoms: []Atom{{Path: "/in", Input: "in", Dir: true, Size: 5, Tag: "sha256:00"}}}
 	job := &sheaf.Job{Count: 9, Inputs: []sheaf.Input{{Name: "in", Source: "file:///a"}}}
-	first := NewFingerprinter(job).Of(v)
+	first := NewFingerprinter(job).Fingerprint(v)
 	if got := fmt.Sprintf("%x", first); got != "55a25b998e1f114f92fe4347c33ffe7d" {
 		t.Errorf("got the fingerprint %s, want that of earlier releases", got)
 	}
 	more := *job
 	more.Count = 10
-	if NewFingerprinter(&more).Of(v) == first {
+	if NewFingerprinter(&more).Fingerprint(v) == first {
 		t.Error("another count: got the same fingerprint, want another")
 	}
 	v.Index = 4
-	if NewFingerprinter(job).Of(v) == first {
+	if NewFingerprinter(job).Fingerprint(v) == first {
 		t.Error("another index: got the same fingerprint, want another")
 	}
 }
 
 // TestFingerprintsOfResults checks that results of two runs of a job count as equal if their digests are equal.
 func TestFingerprintsOfResults(t *testing.T) {
-	of := func(source, tag string) Fingerprint {
+	fingerprint := func(source, tag string) Fingerprint {
 		job := &sheaf.Job{Split: &sheaf.Split{}, Inputs: []sheaf.Input{{Name: "in", Source: source}}}
-		return NewFingerprinter(job).Of(&View{Atoms: []Atom{{Path: "/in/d", Input: "in", Dir: true, Size: 5, Tag: tag}}})
+		return NewFingerprinter(job).Fingerprint(&View{Atoms: []Atom{{Path: "/in/d", Input: "in", Dir: true, Size: 5, Tag: tag}}})
 	}
-	first := of("job://run-1/out", "sha256:00")
-	if of("job://run-2/out", "sha256:00") != first {
+	first := fingerprint("job://run-1/out", "sha256:00")
+	if fingerprint("job://run-2/out", "sha256:00") != first {
 		t.Error("the same files from another run: got another fingerprint, want the same")
 	}
-	for _, other := range []Fingerprint{of("job://run-1/out", "sha256:01"), of("job://run-1/other", "sha256:00"),
-		of("file:///out", "sha256:00")} {
+	for _, other := range []Fingerprint{fingerprint("job://run-1/out", "sha256:01"), fingerprint("job://run-1/other", "sha256:00"),
+		fingerprint("file:///out", "sha256:00")} {
 		if other == first {
 			t.Error("other files: got the same fingerprint, want another")
 		}

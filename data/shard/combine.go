@@ -29,7 +29,7 @@ type combination struct {
 type expr struct {
 	kind      string
 	operands  []*expr
-	leafIndex int // for a leaf, its index in combination.over
+	leafIndex int // for a leaf, its index in combination.leaves
 	// byKey is set if data are looked up by key: the block is part of a join or group, or the keyed part of such a
 	// cross.
 	byKey bool

@@ -135,17 +135,17 @@ func TestCombineRejects(t *testing.T) {
 func TestEmptyCombination(t *testing.T) {
 	list := slices.Concat(tree(0, "/a/", "/a/1"), tree(1, "/b/", "/b/2", "/b/x"))
 	for _, c := range []struct {
-		combine sheaf.Combine
-		field   string
-		says    string
+		combine  sheaf.Combine
+		field    string
+		wantText string
 	}{
 		{combine("cross", leaf("a", "/*", ""), leaf("b", "/z*", "")), "split.combine.of[1].over.glob", "/z*"},
 		{combine("join", leaf("a", "/*", "(.)$"), leaf("b", "/[0-9]", "(.)$")), "split.combine", `input "a" has 1 key such as "1"`},
 		{combine("join", leaf("a", "/*", "([0-9])"), leaf("b", "/*", "([0-9])")), "split.combine.of[1].over.key", "/b/x"},
 	} {
 		_, _, err := split(twoInputs, sheaf.Split{Combine: &c.combine, BatchSize: 1}, list, 9)
-		if e := userError(err); e == nil || e.Field != c.field || !strings.Contains(e.Error(), c.says) {
-			t.Errorf("%#v, want %q at %s", err, c.says, c.field)
+		if e := userError(err); e == nil || e.Field != c.field || !strings.Contains(e.Error(), c.wantText) {
+			t.Errorf("%#v, want %q at %s", err, c.wantText, c.field)
 		}
 		shards, _, err := split(twoInputs, sheaf.Split{Combine: &c.combine, BatchSize: 1, AllowEmpty: true}, list, 9)
 		if strings.HasSuffix(c.field, "key") != (err != nil) || len(shards) > 0 {
@@ -154,7 +154,7 @@ func TestEmptyCombination(t *testing.T) {
 	}
 }
 
-// TestLargeProductsAreRejectedEarly checks that 10^16 tuples are rejected at once.
+// TestLargeProductsAreRejectedEarly checks that 10^16 tuples are rejected immediately.
 func TestLargeProductsAreRejectedEarly(t *testing.T) {
 	var paths []string
 	for i := range 10_000 {
@@ -389,9 +389,9 @@ func TestCombinationsFollowTheModel(t *testing.T) {
 			t.Fatalf("%+v, want %d atoms", stats, atoms)
 		}
 		w := writeManifest(t, toViews(shards))
-		suffix, err := w.read(0, len(shards))
-		if err != nil || fmt.Sprint(suffix) != fmt.Sprint(shards) {
-			t.Fatalf("after a round trip: got %v, %v\nwant %v", suffix, err, shards)
+		decoded, err := w.read(0, len(shards))
+		if err != nil || fmt.Sprint(decoded) != fmt.Sprint(shards) {
+			t.Fatalf("after a round trip: got %v, %v\nwant %v", decoded, err, shards)
 		}
 	})
 }

@@ -19,7 +19,7 @@ const maxData = 100_000_000
 // product, which it generates tuple by tuple.
 type combiner struct {
 	*combination
-	cut        *cutter
+	cutter     *cutter
 	inputs     inputNames
 	leafSets   []*leafSet
 	collectors []*collector
@@ -39,7 +39,7 @@ type leafSet struct {
 }
 
 func newCombiner(c *combination, cut *cutter) *combiner {
-	t := &combiner{combination: c, cut: cut, sorted: map[*expr][]string{}}
+	t := &combiner{combination: c, cutter: cut, sorted: map[*expr][]string{}}
 	for _, o := range c.leaves {
 		s := &leafSet{key: o.key, rule: o.rule, byKey: map[string]*atomBuffer{}, inputs: &t.inputs}
 		t.leafSets = append(t.leafSets, s)
@@ -69,7 +69,7 @@ func (s *leafSet) put(a *Atom) error {
 }
 
 // finish creates all tuples.
-func (t *combiner) finish() (dropped int64, err error) {
+func (t *combiner) finish() (numDropped int64, err error) {
 	for _, s := range t.leafSets {
 		if s.unmatched.n > 0 {
 			return 0, sheaf.Invalid.Errorf("key %q does not match: %s of %s",
@@ -82,7 +82,7 @@ func (t *combiner) finish() (dropped int64, err error) {
 	if err := t.checkSize(n); err != nil {
 		return 0, err
 	}
-	if parts := t.cut.rule.partitions; parts > 0 {
+	if parts := t.cutter.rule.partitions; parts > 0 {
 		sum := int64(0)
 		if err := t.each(t.root, "", func(string) error {
 			for i := range t.stack {
@@ -92,20 +92,20 @@ func (t *combiner) finish() (dropped int64, err error) {
 		}); err != nil {
 			return 0, err
 		}
-		t.cut.balancer = balancer{parts: parts, atoms: int64(n), bytes: sum}
+		t.cutter.balancer = balancer{parts: parts, atoms: int64(n), bytes: sum}
 	}
 	if err := t.each(t.root, "", func(key string) error {
-		return t.cut.tuple(strings.ReplaceAll(key, "\x00", keySeparator), t.stack)
+		return t.cutter.tuple(strings.ReplaceAll(key, "\x00", keySeparator), t.stack)
 	}); err != nil {
 		return 0, err
 	}
-	return 0, t.cut.close()
+	return 0, t.cutter.flush()
 }
 
 // checkSize rejects a product that is too large, before generating it.
 func (t *combiner) checkSize(n uint64) error {
 	kind := t.root.kind
-	if batch := uint64(max(t.cut.rule.batch, 0)); batch > 0 && !t.cut.rule.stable && (n-1)/batch >= sheaf.MaxPartitions && n > 0 {
+	if batch := uint64(max(t.cutter.rule.batch, 0)); batch > 0 && !t.cutter.rule.stable && (n-1)/batch >= sheaf.MaxPartitions && n > 0 {
 		return tooManyPartitions("split.combine", fmt.Sprintf("%s makes %s, %d per partition", kind, formatDataCount(n), batch))
 	}
 	if n > maxData {
@@ -315,7 +315,7 @@ func (t *combiner) emptyError() error {
 	for i, s := range t.leafSets {
 		if len(s.byKey) > 0 {
 			first := slices.Min(slices.Collect(maps.Keys(s.byKey)))
-			seen = append(seen, fmt.Sprintf("input %q has %s such as %q", t.cut.rule.inputs[t.leaves[i].rule.onlyInput].Name,
+			seen = append(seen, fmt.Sprintf("input %q has %s such as %q", t.cutter.rule.inputs[t.leaves[i].rule.onlyInput].Name,
 				pluralize(int64(len(s.byKey)), "key", "keys"), strings.ReplaceAll(first, "\x00", keySeparator)))
 		}
 	}

@@ -24,7 +24,7 @@ type cutter struct {
 // put adds the next atom to the current shard, or to a new one.
 func (c *cutter) put(a *Atom) error {
 	if c.dataCount > 0 && c.isFull(a.Size, a.Size) {
-		if err := c.close(); err != nil {
+		if err := c.flush(); err != nil {
 			return err
 		}
 	}
@@ -44,7 +44,7 @@ func (c *cutter) tuple(key string, atoms []Atom) error {
 		size += atoms[i].Size
 	}
 	if c.dataCount > 0 && c.isFull(size, newBytes) {
-		if err := c.close(); err != nil {
+		if err := c.flush(); err != nil {
 			return err
 		}
 		newBytes = c.newBytes(atoms)
@@ -87,7 +87,7 @@ func (c *cutter) recordDatum(size int64) {
 }
 
 // isFull reports whether a partition with data must be closed before the next datum. The datum has size bytes, of which
-// fresh are not in the shard yet.
+// newBytes are not in the shard yet.
 func (c *cutter) isFull(size, newBytes int64) bool {
 	switch r := c.rule; {
 	case r.partitions > 0:
@@ -105,15 +105,15 @@ func (c *cutter) isFull(size, newBytes int64) bool {
 
 // startGroup closes the current group and begins the next.
 func (c *cutter) startGroup(key string) error {
-	if err := c.close(); err != nil {
+	if err := c.flush(); err != nil {
 		return err
 	}
 	c.view.Key = key
 	return nil
 }
 
-// close emits the current shard, if it has atoms.
-func (c *cutter) close() error {
+// flush emits the current shard, if it has atoms.
+func (c *cutter) flush() error {
 	if c.dataCount == 0 {
 		return nil
 	}

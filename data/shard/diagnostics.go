@@ -95,7 +95,7 @@ func (s *diagnostics) pattern() string {
 }
 
 // warnings returns the warnings for a successful split.
-func (s *diagnostics) warnings(dropped int64) []string {
+func (s *diagnostics) warnings(numDropped int64) []string {
 	var w []string
 	add := func(n int64, format string, args ...any) {
 		if n > 0 {
@@ -115,12 +115,12 @@ func (s *diagnostics) warnings(dropped int64) []string {
 		pluralize(s.macOS.n, "matched file is", "matched files are"), &s.macOS)
 	add(s.archived.n, "%s archived and cannot be read unless restored: %s; use aws s3api restore-object, or a glob that excludes them",
 		pluralize(s.archived.n, "object is", "objects are"), &s.archived)
-	add(dropped, "%s no group and dropped", pluralize(dropped, "matched path was in", "matched paths were in"))
+	add(numDropped, "%s no group and dropped", pluralize(numDropped, "matched path was in", "matched paths were in"))
 	return w
 }
 
 // emptyError returns the error for a split without atoms.
-func (s *diagnostics) emptyError(dropped int64) error {
+func (s *diagnostics) emptyError(numDropped int64) error {
 	e := &sheaf.Error{Class: sheaf.Invalid, Field: s.rule.field + ".glob", Hint: "correct glob or base_path, or set allow_empty = true"}
 	listed := fmt.Sprintf("%s and %s were listed", pluralize(s.files.n, "file", "files"), pluralize(s.dirs.n, "directory", "directories"))
 	var examples []string
@@ -134,10 +134,10 @@ func (s *diagnostics) emptyError(dropped int64) error {
 		listed += " (" + strings.Join(examples, "; ") + ")"
 	}
 	switch {
-	case dropped > 0:
+	case numDropped > 0:
 		e.Field = "split.group_by"
 		e.Msg = fmt.Sprintf("%s matched %s, and group_by %q put none of them into a group",
-			s.pattern(), pluralize(dropped, "path", "paths"), s.rule.groupBy)
+			s.pattern(), pluralize(numDropped, "path", "paths"), s.rule.groupBy)
 		e.Hint = `correct group_by, which sees paths below the base as in "/2022/a.jpg", or set group_rest = "keep"`
 	case s.otherKind.n > 0:
 		kind, other := "files", "directories"

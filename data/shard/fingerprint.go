@@ -64,9 +64,9 @@ func (f *Fingerprinter) setColumns(names []string) {
 	}
 }
 
-// Of returns the fingerprint of a shard. Later runs compare theirs with it, so any change to the hashed data would
+// Fingerprint returns the fingerprint of a shard. Later runs compare theirs with it, so any change to the hashed data would
 // make all outputs be computed again.
-func (f *Fingerprinter) Of(v *View) Fingerprint {
+func (f *Fingerprinter) Fingerprint(v *View) Fingerprint {
 	f.sum.Reset()
 	f.buf = append(f.buf[:0], 1) // version of this format
 	if f.items {

@@ -12,8 +12,9 @@ import (
 )
 
 // globMatches matches a path below the base with a parsed glob, like doublestar.Match.
-func globMatches(t interface{ Fatal(...any) }, text, path string) bool {
-	r, err := Compile(&sheaf.Job{Inputs: []sheaf.Input{{Name: "in", Mount: "/b"}}, Split: &sheaf.Split{Glob: text, Match: sheaf.MatchAny}})
+func globMatches(t interface{ Fatal(...any) }, formatted, path string) bool {
+	r, err := Compile(&sheaf.Job{Inputs: []sheaf.Input{{Name: "in", Mount: "/b"}},
+		Split: &sheaf.Split{Glob: formatted, Match: sheaf.MatchAny}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -71,7 +72,7 @@ func TestGlobLanguage(t *testing.T) {
 }
 
 func TestMalformedGlobs(t *testing.T) {
-	for _, c := range []struct{ glob, says string }{
+	for _, c := range []struct{ glob, wantText string }{
 		{"", "is empty"},
 		{"/[a", "[ that is not closed"},
 		{"/[a-", "[ that is not closed"},
@@ -106,15 +107,15 @@ func TestMalformedGlobs(t *testing.T) {
 	} {
 		_, err := parseGlob(c.glob)
 		var e *sheaf.Error
-		if c.says == "" {
+		if c.wantText == "" {
 			continue // checks only that parsing is fast and does not panic
 		}
 		if !errors.As(err, &e) {
 			t.Errorf("glob %.40q: got %v, want a *sheaf.Error", c.glob, err)
 			continue
 		}
-		if e.Class != sheaf.Invalid || e.Field != "split.glob" || e.Hint == "" || !strings.Contains(err.Error(), c.says) {
-			t.Errorf("glob %.40q: %s error %q at %q, hint %q; want one that says %q", c.glob, e.Class, e, e.Field, e.Hint, c.says)
+		if e.Class != sheaf.Invalid || e.Field != "split.glob" || e.Hint == "" || !strings.Contains(err.Error(), c.wantText) {
+			t.Errorf("glob %.40q: %s error %q at %q, hint %q; want one that says %q", c.glob, e.Class, e, e.Field, e.Hint, c.wantText)
 		}
 	}
 }
@@ -131,15 +132,15 @@ func drawGlob(t *rapid.T) string {
 			segs = append(segs, "**")
 			continue
 		}
-		text := ""
+		pattern := ""
 		for range rapid.IntRange(1, 3).Draw(t, "pieces") {
 			p := piece.Draw(t, "piece")
-			if strings.HasSuffix(text, "*") && !strings.HasSuffix(text, `\*`) && strings.HasPrefix(p, "*") {
+			if strings.HasSuffix(pattern, "*") && !strings.HasSuffix(pattern, `\*`) && strings.HasPrefix(p, "*") {
 				continue
 			}
-			text += p
+			pattern += p
 		}
-		segs = append(segs, text)
+		segs = append(segs, pattern)
 	}
 	if len(segs) == 0 || segs[len(segs)-1] == "**" {
 		segs = append(segs, "*") // after a wildcard, the library's last ** does not match zero names
@@ -155,14 +156,14 @@ func drawPath(t *rapid.T) string {
 // TestGlobIsDoublestar compares the matcher with the doublestar library, whose syntax it uses.
 func TestGlobIsDoublestar(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		text, path := drawGlob(t), drawPath(t)
+		pattern, path := drawGlob(t), drawPath(t)
 		// In the library, a negated class can match a slash; ours cannot.
-		want, err := doublestar.Match(strings.ReplaceAll(text, "[^a]", "[^a/]"), path)
+		want, err := doublestar.Match(strings.ReplaceAll(pattern, "[^a]", "[^a/]"), path)
 		if err != nil {
-			t.Fatal(text, err)
+			t.Fatal(pattern, err)
 		}
-		if got := globMatches(t, text, path); got != want {
-			t.Fatalf("glob %q, path %q: got %v, want %v as in doublestar", text, path, got, want)
+		if got := globMatches(t, pattern, path); got != want {
+			t.Fatalf("glob %q, path %q: got %v, want %v as in doublestar", pattern, path, got, want)
 		}
 	})
 }
@@ -172,21 +173,21 @@ func FuzzGlob(f *testing.F) {
 		strings.Repeat("{a,", 50)} {
 		f.Add(s, "a/b.jpg")
 	}
-	f.Fuzz(func(t *testing.T, text, path string) {
-		r, err := Compile(&sheaf.Job{Inputs: []sheaf.Input{{Name: "in", Mount: "/b"}}, Split: &sheaf.Split{Glob: text}})
+	f.Fuzz(func(t *testing.T, formatted, path string) {
+		r, err := Compile(&sheaf.Job{Inputs: []sheaf.Input{{Name: "in", Mount: "/b"}}, Split: &sheaf.Split{Glob: formatted}})
 		if err != nil {
 			if sheaf.ClassOf(err) != sheaf.Invalid {
-				t.Fatalf("glob %q: got class %s, %v, want Invalid", text, sheaf.ClassOf(err), err)
+				t.Fatalf("glob %q: got class %s, %v, want Invalid", formatted, sheaf.ClassOf(err), err)
 			}
 			return
 		}
-		if !doublestar.ValidatePattern(text) {
-			t.Fatalf("malformed glob %q: got no error, want one", text)
+		if !doublestar.ValidatePattern(formatted) {
+			t.Fatalf("malformed glob %q: got no error, want one", formatted)
 		}
 		p := "/b/" + strings.Trim(path, "/")
 		matched, _ := newMatcher(r).match(p)
 		if matched && p != "/b/" && !r.Descend(p[:strings.LastIndexByte(p, '/')]) {
-			t.Fatalf("glob %q matches %q: got its directory skipped, want it descended", text, p)
+			t.Fatalf("glob %q matches %q: got its directory skipped, want it descended", formatted, p)
 		}
 	})
 }

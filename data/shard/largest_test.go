@@ -11,7 +11,7 @@ import (
 )
 
 func TestLargest(t *testing.T) {
-	of := func(sizes ...int64) []uint32 {
+	outliers := func(sizes ...int64) []uint32 {
 		var l Largest
 		for i, b := range sizes {
 			l.Add(i, b)
@@ -29,7 +29,7 @@ func TestLargest(t *testing.T) {
 		{"one alone", []int64{1 << 40}, nil},
 		{"two of many", append(slices.Repeat([]int64{10}, 50), 1000, 10, 2000), []uint32{50, 52}},
 	} {
-		if got := of(c.sizes...); !slices.Equal(got, c.want) {
+		if got := outliers(c.sizes...); !slices.Equal(got, c.want) {
 			t.Errorf("%s: %v, want %v", c.name, got, c.want)
 		}
 	}

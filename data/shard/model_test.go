@@ -100,7 +100,7 @@ func modelGroups(rule sheaf.Split, atoms []Atom) (keys []string, groups [][]Atom
 		return []string{""}, [][]Atom{atoms}
 	}
 	re := regexp.MustCompile(rule.GroupBy)
-	by := map[string][]Atom{}
+	byKey := map[string][]Atom{}
 	var rest []Atom
 	for _, a := range atoms {
 		m := re.FindStringSubmatch(strings.TrimPrefix(a.Path, "/in"))
@@ -109,14 +109,14 @@ func modelGroups(rule sheaf.Split, atoms []Atom) (keys []string, groups [][]Atom
 			continue
 		}
 		k := strings.Join(m[1:], "\x00")
-		if by[k] == nil {
+		if byKey[k] == nil {
 			keys = append(keys, k)
 		}
-		by[k] = append(by[k], a)
+		byKey[k] = append(byKey[k], a)
 	}
 	slices.Sort(keys)
 	for i, k := range keys {
-		groups = append(groups, by[k])
+		groups = append(groups, byKey[k])
 		keys[i] = strings.ReplaceAll(k, "\x00", "/")
 	}
 	if rule.GroupRest == "keep" && rest != nil {
@@ -175,15 +175,15 @@ func checkBatches(t *rapid.T, rule sheaf.Split, shards []sheaf.Shard, atoms []At
 	for _, a := range atoms {
 		total, largest = total+a.Size, max(largest, a.Size)
 	}
-	at := 0
+	pos := 0
 	for i, s := range shards {
 		n := len(s.Data)
 		if n == 0 {
 			t.Fatalf("shard %d: got no atoms, want some", s.Index)
 		}
-		at += n
+		pos += n
 		if rule.Partitions > 0 {
-			if fair := total/int64(len(shards)) + largest; s.Bytes() > fair {
+			if evenShare := total/int64(len(shards)) + largest; s.Bytes() > evenShare {
 				t.Fatalf("shard %d: got %d of %d bytes in %d shards, want at most an even share and the largest atom, %d",
 					s.Index, s.Bytes(), total, len(shards), largest)
 			}
@@ -196,10 +196,10 @@ func checkBatches(t *rapid.T, rule sheaf.Split, shards []sheaf.Shard, atoms []At
 			continue
 		}
 		fullByCount := rule.BatchSize > 0 && n == rule.BatchSize
-		fullByBytes := rule.MaxBytes > 0 && s.Bytes()+atoms[at].Size > int64(rule.MaxBytes)
+		fullByBytes := rule.MaxBytes > 0 && s.Bytes()+atoms[pos].Size > int64(rule.MaxBytes)
 		if !fullByCount && !fullByBytes {
 			t.Fatalf("shard %d: got %d atoms and %d bytes, want it to include the next atom of %d bytes",
-				s.Index, n, s.Bytes(), atoms[at].Size)
+				s.Index, n, s.Bytes(), atoms[pos].Size)
 		}
 	}
 }

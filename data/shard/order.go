@@ -20,23 +20,23 @@ type orderer interface {
 func newOrderer(r *Rule, c *cutter) orderer {
 	switch {
 	case r.groupBy != nil:
-		return &groupOrderer{rule: r, cut: c, groups: map[string]*atomBuffer{}}
+		return &groupOrderer{rule: r, cutter: c, groups: map[string]*atomBuffer{}}
 	case r.partitions > 0:
-		return &countOrderer{rule: r, cut: c}
+		return &countOrderer{rule: r, cutter: c}
 	}
 	return &streamOrderer{c}
 }
 
 // streamOrderer passes atoms on immediately.
-type streamOrderer struct{ cut *cutter }
+type streamOrderer struct{ cutter *cutter }
 
-func (o *streamOrderer) put(a *Atom) error      { return o.cut.put(a) }
-func (o *streamOrderer) finish() (int64, error) { return 0, o.cut.close() }
+func (o *streamOrderer) put(a *Atom) error      { return o.cutter.put(a) }
+func (o *streamOrderer) finish() (int64, error) { return 0, o.cutter.flush() }
 
 // countOrderer holds all atoms, since the size of a partition is known only at the end.
 type countOrderer struct {
 	rule   *Rule
-	cut    *cutter
+	cutter *cutter
 	inputs inputNames
 	atoms  atomBuffer
 }
@@ -47,17 +47,17 @@ func (o *countOrderer) put(a *Atom) error {
 }
 
 func (o *countOrderer) finish() (int64, error) {
-	o.cut.balancer = balancer{parts: o.rule.partitions, atoms: o.atoms.n, bytes: o.atoms.bytes}
-	if err := o.atoms.replay(&o.inputs, o.cut.put); err != nil {
+	o.cutter.balancer = balancer{parts: o.rule.partitions, atoms: o.atoms.n, bytes: o.atoms.bytes}
+	if err := o.atoms.replay(&o.inputs, o.cutter.put); err != nil {
 		return 0, err
 	}
-	return 0, o.cut.close()
+	return 0, o.cutter.flush()
 }
 
 // groupOrderer holds all atoms by key, since the last atom may belong to the first group.
 type groupOrderer struct {
 	rule      *Rule
-	cut       *cutter
+	cutter    *cutter
 	inputs    inputNames
 	groups    map[string]*atomBuffer // by captures, joined by NUL, which names cannot contain
 	key       []byte
@@ -102,7 +102,7 @@ func capture(re *regexp.Regexp, path string, dst []byte) (key []byte, ok bool) {
 	return dst, true
 }
 
-func (o *groupOrderer) finish() (dropped int64, err error) {
+func (o *groupOrderer) finish() (numDropped int64, err error) {
 	if o.unmatched.n > 0 && o.rule.groupRest == sheaf.GroupRestError {
 		return 0, sheaf.Invalid.Errorf("group_by %q puts %s into no group: %s",
 			o.rule.groupBy, pluralize(o.unmatched.n, "matched path", "matched paths"), &o.unmatched).WithField("split.group_by").
@@ -118,7 +118,7 @@ func (o *groupOrderer) finish() (dropped int64, err error) {
 		keys, all = append(keys, ""), append(all, &o.rest)
 	}
 	if o.unmatched.n > o.rest.n {
-		dropped = o.unmatched.n
+		numDropped = o.unmatched.n
 	}
 	var parts []int
 	if o.rule.partitions > 0 {
@@ -127,19 +127,19 @@ func (o *groupOrderer) finish() (dropped int64, err error) {
 		}
 	}
 	for i, g := range all {
-		if err := o.cut.startGroup(strings.ReplaceAll(keys[i], "\x00", keySeparator)); err != nil {
+		if err := o.cutter.startGroup(strings.ReplaceAll(keys[i], "\x00", keySeparator)); err != nil {
 			return 0, err
 		}
 		if parts != nil {
-			o.cut.balancer = balancer{parts: parts[i], atoms: g.n, bytes: g.bytes}
+			o.cutter.balancer = balancer{parts: parts[i], atoms: g.n, bytes: g.bytes}
 		}
-		if err := g.replay(&o.inputs, o.cut.put); err != nil {
+		if err := g.replay(&o.inputs, o.cutter.put); err != nil {
 			return 0, err
 		}
 		delete(o.groups, keys[i])
 		all[i] = nil // allows the group to be freed
 	}
-	return dropped, o.cut.close()
+	return numDropped, o.cutter.flush()
 }
 
 // keySeparator separates the captures of a key in output for users and tasks.

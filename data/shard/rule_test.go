@@ -12,11 +12,11 @@ func TestCompileRejects(t *testing.T) {
 	one := []sheaf.Input{{Name: "in", Mount: "/in"}}
 	two := []sheaf.Input{{Name: "a", Mount: "/in/a"}, {Name: "b", Mount: "/in/b"}}
 	for _, c := range []struct {
-		inputs []sheaf.Input
-		split  *sheaf.Split
-		class  sheaf.Class
-		field  string
-		says   string
+		inputs   []sheaf.Input
+		split    *sheaf.Split
+		class    sheaf.Class
+		field    string
+		wantText string
 	}{
 		{one, nil, sheaf.Invalid, "split", "no split"},
 		{nil, &sheaf.Split{Glob: "/*"}, sheaf.Invalid, "split", "no input"},
@@ -51,9 +51,9 @@ func TestCompileRejects(t *testing.T) {
 			t.Errorf("%+v: got %v, want a *sheaf.Error", c.split, err)
 			continue
 		}
-		if e.Class != c.class || e.Field != c.field || e.Hint == "" || !strings.Contains(e.Error(), c.says) {
+		if e.Class != c.class || e.Field != c.field || e.Hint == "" || !strings.Contains(e.Error(), c.wantText) {
 			t.Errorf("%+v: %s error %q at %q, hint %q; want %s at %q saying %q",
-				c.split, e.Class, e, e.Field, e.Hint, c.class, c.field, c.says)
+				c.split, e.Class, e, e.Field, e.Hint, c.class, c.field, c.wantText)
 		}
 	}
 }

@@ -138,7 +138,7 @@ func TestSplitRules(t *testing.T) {
 			"/in/a.txt | /in/b.txt | /in/d/ | /in/empty/",
 			`3 matches are inside matched directories and included with them: "/in/d/e", "/in/d/e/y.txt", "/in/d/x.txt" in "/in/d"`},
 		{"** and directories", oneInput, sheaf.Split{Glob: "/**", Match: "dirs", BatchSize: 1}, plain, "/in/d/ | /in/empty/",
-			"1 match lies inside"},
+			"1 match is inside"},
 		{"nested alternatives", oneInput, sheaf.Split{Glob: "/{d,d/e}/*.txt", BatchSize: 9}, plain, "/in/d/e/y.txt /in/d/x.txt", ""},
 		{"cleaned", oneInput, sheaf.Split{Glob: "//./d//*.txt", BatchSize: 9}, plain, "/in/d/x.txt", ""},
 		{"dots and case", oneInput, sheaf.Split{Glob: "/*", BatchSize: 9}, tree(0, "/in/.a", "/in/A", "/in/a"), "/in/.a /in/A /in/a", ""},
@@ -232,11 +232,11 @@ func TestSplitRules(t *testing.T) {
 func TestSplitRejects(t *testing.T) {
 	plain := tree(0, "/in/a.txt", "/in/b.txt", "/in/d/x.txt")
 	for _, c := range []struct {
-		name  string
-		rule  sheaf.Split
-		list  []sheaf.Entry
-		field string
-		says  []string
+		name     string
+		rule     sheaf.Split
+		list     []sheaf.Entry
+		field    string
+		wantText []string
 	}{
 		{"nothing matched", sheaf.Split{Glob: "/*.jpg"}, plain, "split.glob",
 			[]string{`glob "/*.jpg" below "/in"`, "matched nothing", "3 files and 2 directories were listed", `"/in/a.txt"`, `"/in/d"`}},
@@ -273,7 +273,7 @@ func TestSplitRejects(t *testing.T) {
 		if e.Class != sheaf.Invalid || e.Field != c.field || e.Hint == "" {
 			t.Errorf("%s: got a %s error at %q with the hint %q, want Invalid at %q with a hint", c.name, e.Class, e.Field, e.Hint, c.field)
 		}
-		for _, s := range c.says {
+		for _, s := range c.wantText {
 			if !strings.Contains(e.Error(), s) {
 				t.Errorf("%s: got %q, want it to contain %q", c.name, e, s)
 			}
@@ -288,7 +288,7 @@ func TestPartitionLimit(t *testing.T) {
 	}
 	created := 0
 	s := NewSplitter(r, func(*View) error { created++; return nil })
-	s.out.(*streamOrderer).cut.maxPartitions = 3
+	s.out.(*streamOrderer).cutter.maxPartitions = 3
 	err = s.Add(tree(0, "/in/1", "/in/2", "/in/3", "/in/4", "/in/5"))
 	var e *sheaf.Error
 	if !errors.As(err, &e) || e.Class != sheaf.Invalid || e.Limit != "10000000 partitions" || created != 3 {

@@ -23,7 +23,7 @@ type Splitter struct {
 // finisher is the last step, which turns atoms into shards.
 type finisher interface {
 	// finish emits all buffered atoms and returns how many were dropped.
-	finish() (dropped int64, err error)
+	finish() (numDropped int64, err error)
 }
 
 // NewSplitter returns a splitter that passes shards to sink, in order. An error of sink ends the split and is
@@ -85,26 +85,26 @@ func (s *Splitter) Finish() (Stats, error) {
 	if s.err != nil {
 		return Stats{}, s.err
 	}
-	dropped, err := s.out.finish()
+	numDropped, err := s.out.finish()
 	if err != nil {
 		s.err = err
 		return Stats{}, err
 	}
 	if s.totals.Partitions == 0 && !s.rule.allowEmpty {
-		s.err = s.emptyError(dropped)
+		s.err = s.emptyError(numDropped)
 		return Stats{}, s.err
 	}
 	for _, c := range s.collectors {
-		s.totals.Warnings = append(s.totals.Warnings, c.diag.warnings(dropped)...)
+		s.totals.Warnings = append(s.totals.Warnings, c.diag.warnings(numDropped)...)
 	}
 	return s.totals, nil
 }
 
 // emptyError returns the error for a split without partitions.
-func (s *Splitter) emptyError(dropped int64) error {
+func (s *Splitter) emptyError(numDropped int64) error {
 	for _, c := range s.collectors {
 		if c.matched == 0 || s.rule.combination == nil {
-			return c.diag.emptyError(dropped)
+			return c.diag.emptyError(numDropped)
 		}
 	}
 	return s.out.(*combiner).emptyError()

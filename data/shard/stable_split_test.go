@@ -10,7 +10,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// formatPartitions returns the partitions of a tree as text.
+// formatPartitions returns the partitions of a tree as strings.
 func formatPartitions(t interface{ Fatal(...any) }, paths []string, rule sheaf.Split) []string {
 	shards, _, err := split(oneInput, rule, tree(0, append(paths, "/in/")...), 1000)
 	if err != nil {
@@ -36,17 +36,17 @@ func TestStableBatchesStay(t *testing.T) {
 		t.Errorf("got %d batches, want 80 to 120", n)
 	}
 	rapid.Check(t, func(t *rapid.T) {
-		at := rapid.IntRange(0, len(paths)-1).Draw(t, "at")
+		pos := rapid.IntRange(0, len(paths)-1).Draw(t, "at")
 		changed := slices.Clone(paths)
 		if rapid.Bool().Draw(t, "remove") {
-			changed = slices.Delete(changed, at, at+1)
+			changed = slices.Delete(changed, pos, pos+1)
 		} else {
-			changed = append(changed, fmt.Sprintf("/in/%05d.jpg", at*7+rapid.IntRange(1, 6).Draw(t, "new")))
+			changed = append(changed, fmt.Sprintf("/in/%05d.jpg", pos*7+rapid.IntRange(1, 6).Draw(t, "new")))
 		}
 		after := formatPartitions(t, changed, rule)
-		fresh := slices.DeleteFunc(slices.Clone(after), func(s string) bool { return slices.Contains(before, s) })
-		if len(fresh) > 2 {
-			t.Fatalf("got %d new batches, want at most 2", len(fresh))
+		added := slices.DeleteFunc(slices.Clone(after), func(s string) bool { return slices.Contains(before, s) })
+		if len(added) > 2 {
+			t.Fatalf("got %d new batches, want at most 2", len(added))
 		}
 	})
 }

@@ -18,7 +18,7 @@ func writeStamped(t testing.TB, sizes ...int) (chunks [][]byte, want []ID) {
 		for j := range n {
 			v.Atoms = append(v.Atoms, Atom{Path: fmt.Sprintf("/%d/%d", i, j), Stamp: uint64(i + j)})
 		}
-		want = append(want, ID{w.Prints.Of(v), w.Prints.Stamp(v)})
+		want = append(want, ID{w.Prints.Fingerprint(v), w.Prints.Stamp(v)})
 		if err := w.Add(v); err != nil {
 			t.Fatal(err)
 		}

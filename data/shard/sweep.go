@@ -23,16 +23,16 @@ type paramValues struct {
 
 // valueRun is a literal, or the integers from first on, each with at least width characters.
 type valueRun struct {
-	text  string
-	count int
-	first int64
-	step  int64 // 0 for a literal, else 1 or -1
-	width int
+	literal string
+	count   int
+	first   int64
+	step    int64 // 0 for a literal, else 1 or -1
+	width   int
 }
 
 func (r *valueRun) at(i int) string {
 	if r.step == 0 {
-		return r.text
+		return r.literal
 	}
 	n := r.first + int64(i)*r.step
 	if r.width == 0 {
@@ -107,7 +107,7 @@ func parseRun(name, value string) (valueRun, error) {
 	}
 	m := rangePattern.FindStringSubmatch(value)
 	if m == nil || value == ".." {
-		return valueRun{text: value, count: 1}, nil
+		return valueRun{literal: value, count: 1}, nil
 	}
 	first, err := strconv.ParseInt(m[1], 10, 64)
 	last, err2 := strconv.ParseInt(m[2], 10, 64)

@@ -8,8 +8,8 @@ import (
 )
 
 // parameters reads "lr=0.1,0.01 seed=1..3".
-func parameters(text string) (list []sheaf.Parameter) {
-	for _, p := range strings.Fields(text) {
+func parameters(formatted string) (list []sheaf.Parameter) {
+	for _, p := range strings.Fields(formatted) {
 		name, values, _ := strings.Cut(p, "=")
 		list = append(list, sheaf.Parameter{Name: name, Values: strings.Split(values, ",")})
 	}

@@ -52,20 +52,20 @@ type Writer struct {
 	seq  int
 	next int // index of the next partition
 
-	col        [numColumns]column
-	started    int // partitions that begin in this chunk; 0 if it continues one
-	atoms      int // atoms of the current partition in this chunk
-	priorAtoms int // atoms of the current partition in earlier chunks
-	inputs     inputNames
-	path       []byte // of the last atom
-	mtime      int64
-	key        string
-	name       string // the last key of a datum
-	expanded   int    // total size of paths and keys
-	checkpoint checkpoint
-	print      Fingerprint // of the current shard
-	stamp      uint64
-	stamps     []byte // of the partitions that begin in this chunk
+	col         [numColumns]column
+	started     int // partitions that begin in this chunk; 0 if it continues one
+	atoms       int // atoms of the current partition in this chunk
+	priorAtoms  int // atoms of the current partition in earlier chunks
+	inputs      inputNames
+	path        []byte // of the last atom
+	mtime       int64
+	key         string
+	name        string // the last key of a datum
+	expanded    int    // total size of paths and keys
+	checkpoint  checkpoint
+	fingerprint Fingerprint // of the current shard
+	stamp       uint64
+	stamps      []byte // of the partitions that begin in this chunk
 }
 
 // checkpoint is the end of the last whole shard in each column.
@@ -88,7 +88,7 @@ func (w *Writer) Add(v *View) error {
 		panic(fmt.Sprintf("shard: partition %d with %d atoms written where %d was expected", v.Index, len(v.Atoms), w.next))
 	}
 	if w.Prints != nil {
-		w.print, w.stamp = w.Prints.Of(v), w.Prints.Stamp(v)
+		w.fingerprint, w.stamp = w.Prints.Fingerprint(v), w.Prints.Stamp(v)
 	}
 	if err := w.beginShard(v); err != nil {
 		return err
@@ -171,7 +171,7 @@ func (w *Writer) beginShard(v *View) error {
 	w.key = v.Key
 	w.expanded += len(v.Key)
 	if w.Prints != nil {
-		w.col[colPrints] = append(w.col[colPrints], w.print[:]...)
+		w.col[colPrints] = append(w.col[colPrints], w.fingerprint[:]...)
 		w.stamps = binary.BigEndian.AppendUint64(w.stamps, w.stamp)
 	}
 	return nil

@@ -44,7 +44,7 @@ func withBothRoots(t *testing.T, dir string, test func(*testing.T, Source)) {
 			defer s.Close()
 			if portable {
 				usePortable(t, s)
-			} else if _, plain := s.(*fileSource).dir.(portableRoot); plain {
+			} else if _, isPortable := s.(*fileSource).dir.(portableRoot); isPortable {
 				t.Fatal("got the portable root, want the kernel's: this test needs openat2")
 			}
 			test(t, s)
@@ -334,7 +334,7 @@ func TestUnreadableDirectoryIsAnError(t *testing.T) {
 	s, err := Open(dir, allowAll)
 	must(t, err)
 	defer s.Close()
-	// A link in its place stands for any reason why a directory is unreadable. File modes do not stop a test that
+	// Replacing it with a link simulates an unreadable directory. File modes do not stop a test that
 	// runs as root.
 	w := s.(*fileSource)
 	if _, err := w.readDir("a", make([]byte, direntBufferSize)); !errors.Is(err, unix.ENOTDIR) {
@@ -395,12 +395,12 @@ func TestPortableListing(t *testing.T) {
 				t.Fatalf("%q has %d entries, want %d", path, len(got.items), len(want.items))
 			}
 			for i := range want.items {
-				is, should := got.items[i].fileStat, want.items[i].fileStat
-				if is.kind != sheaf.EntryFile && is.kind == should.kind {
-					is, should = fileStat{}, fileStat{} // only files have a size and a time
+				is, wantEntry := got.items[i].fileStat, want.items[i].fileStat
+				if is.kind != sheaf.EntryFile && is.kind == wantEntry.kind {
+					is, wantEntry = fileStat{}, fileStat{} // only files have a size and a time
 				}
-				if got.name(i) != want.name(i) || is != should {
-					t.Errorf("%q: %s %+v, want %s %+v", path, got.name(i), is, want.name(i), should)
+				if got.name(i) != want.name(i) || is != wantEntry {
+					t.Errorf("%q: %s %+v, want %s %+v", path, got.name(i), is, want.name(i), wantEntry)
 				}
 			}
 		}

@@ -16,11 +16,11 @@ func TreePath(in sheaf.Input, location string) (string, bool) {
 		location = "file://" + rest
 	}
 	store, dir := parseLocation(in.Source)
-	other, at := parseLocation(location)
-	if store != other || !sheaf.PathWithin(at, dir) {
+	targetStore, target := parseLocation(location)
+	if store != targetStore || !sheaf.PathWithin(target, dir) {
 		return "", false
 	}
-	return path.Join(in.Mount, strings.TrimPrefix(at, dir)), true
+	return path.Join(in.Mount, strings.TrimPrefix(target, dir)), true
 }
 
 // parseLocation returns the scheme and host of a URL, "" for local files, and its clean path.

@@ -40,8 +40,8 @@ func TestFileSource(t *testing.T) {
 		Replace: func(t *testing.T, path, content string) {
 			put(t, path, content)
 			// File system clocks may be too coarse to tell two writes apart.
-			later := time.Now().Add(time.Second)
-			if err := os.Chtimes(filepath.Join(dir, path), later, later); err != nil {
+			newTime := time.Now().Add(time.Second)
+			if err := os.Chtimes(filepath.Join(dir, path), newTime, newTime); err != nil {
 				t.Fatal(err)
 			}
 		},

@@ -211,8 +211,8 @@ func TestPrunedWalkGivesTheSameShards(t *testing.T) {
 			return all, stats.Listed
 		}
 		whole, listed := run(nil)
-		pruned, fewer := run(r.Descend)
-		if fmt.Sprint(whole) != fmt.Sprint(pruned) || fewer > listed {
+		pruned, prunedCount := run(r.Descend)
+		if fmt.Sprint(whole) != fmt.Sprint(pruned) || prunedCount > listed {
 			t.Fatalf("%+v: want the pruned walk to match\n%v\ngot\n%v", rule, whole, pruned)
 		}
 	})

@@ -23,14 +23,14 @@ const (
 )
 
 // stageDir stages a directory of a source with its whole content.
-func (l *layout) stageDir(p *inputDir, rel string, h *hasher) error {
-	fd, err := p.open(rel)
+func (l *layout) stageDir(input *inputDir, rel string, h *hasher) error {
+	fd, err := input.open(rel)
 	if err != nil {
-		return stageError(p.treePath(rel), err)
+		return stageError(input.treePath(rel), err)
 	}
 	return walk(fd, rel, 0, func(_ int, dir string, e os.DirEntry) error {
-		return l.stageEntry(p, joinPath(dir, e.Name()), e, h)
-	}, p.createDir)
+		return l.stageEntry(input, joinPath(dir, e.Name()), e, h)
+	}, input.createDir)
 }
 
 func joinPath(dir, name string) string {
@@ -41,21 +41,21 @@ func joinPath(dir, name string) string {
 }
 
 // stageEntry stages an entry of a directory, unless it is a directory itself.
-func (l *layout) stageEntry(p *inputDir, rel string, e os.DirEntry, h *hasher) error {
-	path := p.treePath(rel)
+func (l *layout) stageEntry(input *inputDir, rel string, e os.DirEntry, h *hasher) error {
+	path := input.treePath(rel)
 	switch e.Type() {
 	case os.ModeDir:
 		h.addDir(path)
 		return nil
 	case os.ModeSymlink:
-		kind, _, err := linkTarget(p, rel)
+		kind, _, err := linkTarget(input, rel)
 		if err != nil {
 			return err
 		}
 		if kind == sheaf.EntryDir {
-			host, _ := p.in.Source.Local(rel)
-			if to, inside := strings.CutPrefix(host+"/", strings.TrimSuffix(p.root, "/")+"/"); inside && p.root != "" {
-				return p.linkDir(rel, filepath.Clean(to), h)
+			host, _ := input.in.Source.Local(rel)
+			if to, inside := strings.CutPrefix(host+"/", strings.TrimSuffix(input.root, "/")+"/"); inside && input.root != "" {
+				return input.linkDir(rel, filepath.Clean(to), h)
 			}
 			return nil
 		}
@@ -63,7 +63,7 @@ func (l *layout) stageEntry(p *inputDir, rel string, e os.DirEntry, h *hasher) e
 	default:
 		return unstageableError(path, typeName(e.Type()))
 	}
-	st, err := l.stageFile(p, rel, path, "")
+	st, err := l.stageFile(input, rel, path, "")
 	if err != nil {
 		return err
 	}
@@ -82,9 +82,9 @@ func typeName(m os.FileMode) string {
 }
 
 // linkTarget returns the kind and state of a link's target.
-func linkTarget(p *inputDir, rel string) (sheaf.EntryKind, fileState, error) {
-	path := p.treePath(rel)
-	host, ok := p.in.Source.Local(rel)
+func linkTarget(input *inputDir, rel string) (sheaf.EntryKind, fileState, error) {
+	path := input.treePath(rel)
+	host, ok := input.in.Source.Local(rel)
 	if !ok {
 		return 0, fileState{}, unstageableError(path, "link that leads out of the source or to a missing file")
 	}
@@ -191,25 +191,25 @@ func (h *hasher) addParents(mount string) {
 }
 
 // addTree adds the content of a source's directory without staging it.
-func (h *hasher) addTree(ctx context.Context, p *inputDir, rel string) error {
+func (h *hasher) addTree(ctx context.Context, input *inputDir, rel string) error {
 	if !h.enabled() {
 		return nil
 	}
-	fd, err := p.open(rel)
+	fd, err := input.open(rel)
 	if err != nil {
-		return stageError(p.treePath(rel), err)
+		return stageError(input.treePath(rel), err)
 	}
 	n := 0
 	return walk(fd, rel, 0, func(dirFD int, dir string, e os.DirEntry) error {
 		if n++; n%contextCheckInterval == 0 && ctx.Err() != nil {
 			return ctx.Err()
 		}
-		path := p.treePath(joinPath(dir, e.Name()))
+		path := input.treePath(joinPath(dir, e.Name()))
 		switch e.Type() {
 		case os.ModeDir:
 			h.addDir(path)
 		case os.ModeSymlink:
-			kind, st, err := linkTarget(p, joinPath(dir, e.Name()))
+			kind, st, err := linkTarget(input, joinPath(dir, e.Name()))
 			if err != nil {
 				return err
 			}

@@ -43,14 +43,14 @@ type fetchedFile struct {
 }
 
 // fetcher returns the input's source if its files are remote, else nil.
-func (p *inputDir) fetcher() Fetcher {
-	f, _ := p.in.Source.(Fetcher)
+func (input *inputDir) fetcher() Fetcher {
+	f, _ := input.in.Source.(Fetcher)
 	return f
 }
 
 // fetchRequest is a file to fetch.
 type fetchRequest struct {
-	p                   *inputDir
+	input               *inputDir
 	rel, path, identity string
 }
 
@@ -67,14 +67,14 @@ func (l *layout) fetchAtoms(inputs []sheaf.Input, atoms []*sheaf.Atom) error {
 }
 
 // fetchEntries fetches the files among the entries, if their source is remote.
-func (l *layout) fetchEntries(p *inputDir, entries []sheaf.Entry) error {
-	if p.fetcher() == nil {
+func (l *layout) fetchEntries(input *inputDir, entries []sheaf.Entry) error {
+	if input.fetcher() == nil {
 		return nil
 	}
 	var all []fetchRequest
 	for i := range entries {
 		if e := &entries[i]; e.Kind == sheaf.EntryFile {
-			all = append(all, fetchRequest{p, e.Path, p.treePath(e.Path), e.Identity()})
+			all = append(all, fetchRequest{input, e.Path, input.treePath(e.Path), e.Identity()})
 		}
 	}
 	return l.fetch(all)
@@ -84,35 +84,35 @@ func (l *layout) fetch(all []fetchRequest) error {
 	got := make([]fetchedFile, len(all))
 	g, ctx := errgroup.WithContext(l.ctx)
 	g.SetLimit(fetchConcurrency)
-	for i, x := range all {
+	for i, req := range all {
 		g.Go(func() error {
-			host, release, err := x.p.fetcher().Fetch(ctx, x.rel, x.identity)
+			host, release, err := req.input.fetcher().Fetch(ctx, req.rel, req.identity)
 			if err != nil {
-				return fetchError(x.path, x.identity, err)
+				return fetchError(req.path, req.identity, err)
 			}
 			got[i] = fetchedFile{host, release}
 			return nil
 		})
 	}
 	err := g.Wait()
-	for i, x := range all {
+	for i, req := range all {
 		if got[i].release != nil {
-			l.fetched[x.path] = got[i]
+			l.fetched[req.path] = got[i]
 		}
 	}
 	return err
 }
 
 // stageFetched stages a fetched file.
-func (l *layout) stageFetched(p *inputDir, rel, path, identity string) (fileState, error) {
+func (l *layout) stageFetched(input *inputDir, rel, path, identity string) (fileState, error) {
 	f, ok := l.fetched[path]
 	if !ok {
-		if err := l.fetch([]fetchRequest{{p, rel, path, identity}}); err != nil {
+		if err := l.fetch([]fetchRequest{{input, rel, path, identity}}); err != nil {
 			return fileState{}, err
 		}
 		f = l.fetched[path]
 	}
 	delete(l.fetched, path)
 	defer f.release()
-	return l.stageHostFile(p, f.host, rel, path, "")
+	return l.stageHostFile(input, f.host, rel, path, "")
 }

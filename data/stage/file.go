@@ -36,102 +36,103 @@ type linkedFile struct {
 }
 
 // stageFile stages the file at rel. It checks the identity if that can be checked on a local file.
-func (l *layout) stageFile(p *inputDir, rel, path, identity string) (fileState, error) {
+func (l *layout) stageFile(input *inputDir, rel, path, identity string) (fileState, error) {
 	if err := l.checkContext(); err != nil {
 		return fileState{}, err
 	}
 	dir, name := splitPath(rel)
-	if err := p.enterDir(dir); err != nil {
+	if err := input.enterDir(dir); err != nil {
 		return fileState{}, stageError(path, err)
 	}
-	if p.fetcher() != nil {
-		return l.stageFetched(p, rel, path, identity)
+	if input.fetcher() != nil {
+		return l.stageFetched(input, rel, path, identity)
 	}
-	if p.srcFD == noDir {
-		return l.stageLinkTarget(p, rel, path, identity)
+	if input.srcFD == noDir {
+		return l.stageLinkTarget(input, rel, path, identity)
 	}
-	if !l.links || !p.canLink {
-		return l.copy(p, p.srcFD, name, rel, path, identity)
+	if !l.links || !input.canLink {
+		return l.copy(input, input.srcFD, name, rel, path, identity)
 	}
-	err := unix.Linkat(p.srcFD, name, p.dstFD, name, 0)
+	err := unix.Linkat(input.srcFD, name, input.dstFD, name, 0)
 	switch {
 	case err == nil:
 	case errors.Is(err, unix.EEXIST):
-		return l.statStaged(p, name, path)
+		return l.statStaged(input, name, path)
 	case canCopyInstead(err):
 		// EMLINK concerns only this file, and EPERM only some owners; other errors concern the whole file system.
-		p.canLink = errors.Is(err, unix.EMLINK) || errors.Is(err, unix.EPERM)
-		return l.copy(p, p.srcFD, name, rel, path, identity)
+		input.canLink = errors.Is(err, unix.EMLINK) || errors.Is(err, unix.EPERM)
+		return l.copy(input, input.srcFD, name, rel, path, identity)
 	default:
 		return fileState{}, stageError(path, err)
 	}
 	// Check the file after linking it: the link cannot be replaced any more.
 	var st unix.Stat_t
-	if err := unix.Fstatat(p.dstFD, name, &st, unix.AT_SYMLINK_NOFOLLOW); err != nil {
+	if err := unix.Fstatat(input.dstFD, name, &st, unix.AT_SYMLINK_NOFOLLOW); err != nil {
 		return fileState{}, stageError(path, err)
 	}
 	if st.Mode&unix.S_IFMT == unix.S_IFLNK {
-		if err := unix.Unlinkat(p.dstFD, name, 0); err != nil {
+		if err := unix.Unlinkat(input.dstFD, name, 0); err != nil {
 			return fileState{}, stageError(path, err)
 		}
-		return l.stageLinkTarget(p, rel, path, identity)
+		return l.stageLinkTarget(input, rel, path, identity)
 	}
-	return l.recordLink(p, name, path, identity, &st)
+	return l.recordLink(input, name, path, identity, &st)
 }
 
 // recordLink checks a new link and records it for Verify.
-func (l *layout) recordLink(p *inputDir, name, path, identity string, st *unix.Stat_t) (fileState, error) {
+func (l *layout) recordLink(input *inputDir, name, path, identity string, st *unix.Stat_t) (fileState, error) {
 	got, err := checkIdentity(path, identity, st)
 	if err != nil {
 		return got, err
 	}
-	l.tree.linked = append(l.tree.linked, linkedFile{dir: filepath.Base(p.host) + "/" + p.currentDir, name: name, path: path, stat: got})
+	l.tree.linked = append(l.tree.linked,
+		linkedFile{dir: filepath.Base(input.host) + "/" + input.currentDir, name: name, path: path, stat: got})
 	return got, nil
 }
 
 // statStaged returns the state of a file that was staged before.
-func (l *layout) statStaged(p *inputDir, name, path string) (fileState, error) {
+func (l *layout) statStaged(input *inputDir, name, path string) (fileState, error) {
 	var st unix.Stat_t
-	if err := unix.Fstatat(p.dstFD, name, &st, unix.AT_SYMLINK_NOFOLLOW); err != nil {
+	if err := unix.Fstatat(input.dstFD, name, &st, unix.AT_SYMLINK_NOFOLLOW); err != nil {
 		return fileState{}, stageError(path, err)
 	}
 	return newFileState(&st), nil
 }
 
 // stageLinkTarget stages the target of the link at rel, in the directory entered last.
-func (l *layout) stageLinkTarget(p *inputDir, rel, path, identity string) (fileState, error) {
-	host, ok := p.in.Source.Local(rel)
+func (l *layout) stageLinkTarget(input *inputDir, rel, path, identity string) (fileState, error) {
+	host, ok := input.in.Source.Local(rel)
 	if !ok {
 		return fileState{}, unstageableError(path, "link that leads out of the source or to a missing file")
 	}
-	return l.stageHostFile(p, host, rel, path, identity)
+	return l.stageHostFile(input, host, rel, path, identity)
 }
 
 // stageHostFile stages a file of this host as rel, in the directory entered last.
-func (l *layout) stageHostFile(p *inputDir, host, rel, path, identity string) (fileState, error) {
+func (l *layout) stageHostFile(input *inputDir, host, rel, path, identity string) (fileState, error) {
 	dirFD, err := l.openHostDir(filepath.Dir(host))
 	if err != nil {
 		return fileState{}, stageError(path, err)
 	}
 	name := filepath.Base(host)
 	_, dstName := splitPath(rel)
-	if l.links && p.canLink {
-		err := unix.Linkat(dirFD, name, p.dstFD, dstName, 0)
+	if l.links && input.canLink {
+		err := unix.Linkat(dirFD, name, input.dstFD, dstName, 0)
 		if errors.Is(err, unix.EEXIST) {
-			return l.statStaged(p, dstName, path)
+			return l.statStaged(input, dstName, path)
 		}
 		if err == nil {
 			var st unix.Stat_t
-			if err := unix.Fstatat(p.dstFD, dstName, &st, unix.AT_SYMLINK_NOFOLLOW); err != nil {
+			if err := unix.Fstatat(input.dstFD, dstName, &st, unix.AT_SYMLINK_NOFOLLOW); err != nil {
 				return fileState{}, stageError(path, err)
 			}
-			return l.recordLink(p, dstName, path, identity, &st)
+			return l.recordLink(input, dstName, path, identity, &st)
 		}
 		if !canCopyInstead(err) {
 			return fileState{}, stageError(path, err)
 		}
 	}
-	return l.copyAs(p, dirFD, name, dstName, path, identity)
+	return l.copyAs(input, dirFD, name, dstName, path, identity)
 }
 
 // openHostDir opens a directory of this host. It stays open until another is needed: fetched files are in the same one.
@@ -148,16 +149,16 @@ func (l *layout) openHostDir(dir string) (int, error) {
 	return fd, nil
 }
 
-func (l *layout) copy(p *inputDir, dirFD int, name, rel, path, identity string) (fileState, error) {
-	got, err := l.copyAs(p, dirFD, name, name, path, identity)
+func (l *layout) copy(input *inputDir, dirFD int, name, rel, path, identity string) (fileState, error) {
+	got, err := l.copyAs(input, dirFD, name, name, path, identity)
 	if errors.Is(err, unix.ELOOP) {
-		return l.stageLinkTarget(p, rel, path, identity)
+		return l.stageLinkTarget(input, rel, path, identity)
 	}
 	return got, err
 }
 
 // copyAs reflinks or copies a file, and checks that it does not change meanwhile.
-func (l *layout) copyAs(p *inputDir, dirFD int, name, dstName, path, identity string) (fileState, error) {
+func (l *layout) copyAs(input *inputDir, dirFD int, name, dstName, path, identity string) (fileState, error) {
 	fd, err := unix.Openat(dirFD, name, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
 	if errors.Is(err, unix.ELOOP) {
 		return fileState{}, err
@@ -178,7 +179,7 @@ func (l *layout) copyAs(p *inputDir, dirFD int, name, dstName, path, identity st
 	if err != nil {
 		return got, err
 	}
-	out, err := unix.Openat(p.dstFD, dstName, unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL|unix.O_CLOEXEC, st.Mode&0o777)
+	out, err := unix.Openat(input.dstFD, dstName, unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL|unix.O_CLOEXEC, st.Mode&0o777)
 	if errors.Is(err, unix.EEXIST) {
 		return got, nil
 	}

@@ -35,56 +35,56 @@ type inputDir struct {
 }
 
 func newInputDir(in Input, host string) (*inputDir, error) {
-	p := &inputDir{in: in, host: host, canLink: true, rootFD: noDir, hostFD: noDir, srcFD: noDir, dstFD: noDir,
+	input := &inputDir{in: in, host: host, canLink: true, rootFD: noDir, hostFD: noDir, srcFD: noDir, dstFD: noDir,
 		created: map[string]bool{"": true}}
 	var err error
 	if root, ok := in.Source.Local(""); ok {
-		p.root = root
-		if p.rootFD, err = unix.Open(root, unix.O_PATH|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0); err != nil {
+		input.root = root
+		if input.rootFD, err = unix.Open(root, unix.O_PATH|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0); err != nil {
 			return nil, fmt.Errorf("open input %q: %w", in.Name, &os.PathError{Op: "open", Path: root, Err: err})
 		}
 	}
 	const flags = unix.O_PATH | unix.O_DIRECTORY | unix.O_NOFOLLOW | unix.O_CLOEXEC
-	if p.hostFD, err = unix.Open(host, flags, 0); errors.Is(err, unix.ENOENT) {
+	if input.hostFD, err = unix.Open(host, flags, 0); errors.Is(err, unix.ENOENT) {
 		if err = os.Mkdir(host, 0o755); err == nil {
-			p.hostFD, err = unix.Open(host, flags, 0)
+			input.hostFD, err = unix.Open(host, flags, 0)
 		}
 	}
 	if err != nil {
-		p.close()
+		input.close()
 		return nil, fmt.Errorf("create directory of input %q: %w", in.Name, err)
 	}
-	return p, nil
+	return input, nil
 }
 
-func (p *inputDir) close() {
-	for _, fd := range []int{p.rootFD, p.hostFD, p.srcFD, p.dstFD} {
+func (input *inputDir) close() {
+	for _, fd := range []int{input.rootFD, input.hostFD, input.srcFD, input.dstFD} {
 		closeDir(fd)
 	}
 }
 
 // enterDir opens a directory, relative to the source's root, in the source and in the tree, where it creates it if
 // needed. srcFD stays closed if the source's root is unknown.
-func (p *inputDir) enterDir(dir string) error {
-	if p.dstFD != noDir && p.currentDir == dir {
+func (input *inputDir) enterDir(dir string) error {
+	if input.dstFD != noDir && input.currentDir == dir {
 		return nil
 	}
-	src, err := p.open(dir)
+	src, err := input.open(dir)
 	if err != nil && !errors.Is(err, errNoRoot) {
 		return err
 	}
-	if err := p.createDir(dir); err != nil {
+	if err := input.createDir(dir); err != nil {
 		closeDir(src)
 		return err
 	}
-	dst, err := unix.Openat(p.hostFD, path.Clean(dir), unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	dst, err := unix.Openat(input.hostFD, path.Clean(dir), unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		closeDir(src)
-		return &os.PathError{Op: "open", Path: filepath.Join(p.host, dir), Err: err}
+		return &os.PathError{Op: "open", Path: filepath.Join(input.host, dir), Err: err}
 	}
-	closeDir(p.srcFD)
-	closeDir(p.dstFD)
-	p.srcFD, p.dstFD, p.currentDir = src, dst, dir
+	closeDir(input.srcFD)
+	closeDir(input.dstFD)
+	input.srcFD, input.dstFD, input.currentDir = src, dst, dir
 	return nil
 }
 
@@ -97,14 +97,14 @@ func closeDir(fd int) {
 var errNoRoot = errors.New("the source has no known root")
 
 // open opens a directory of the source.
-func (p *inputDir) open(dir string) (int, error) {
-	if p.rootFD != noDir {
-		return openBelow(p.rootFD, dir)
+func (input *inputDir) open(dir string) (int, error) {
+	if input.rootFD != noDir {
+		return openBelow(input.rootFD, dir)
 	}
-	if dir == "" || p.fetcher() != nil {
+	if dir == "" || input.fetcher() != nil {
 		return noDir, errNoRoot
 	}
-	host, ok := p.in.Source.Local(dir)
+	host, ok := input.in.Source.Local(dir)
 	if !ok {
 		return noDir, unix.ENOENT
 	}
@@ -145,14 +145,14 @@ func openBelow(root int, dir string) (int, error) {
 
 // createDir creates a directory below host, and its parents. It creates each in its open parent: whole paths would take time
 // by the square of the depth.
-func (p *inputDir) createDir(dir string) error {
+func (input *inputDir) createDir(dir string) error {
 	var missing []string
-	for at := dir; !p.created[at]; at, _ = splitPath(at) {
-		missing = append(missing, at)
+	for current := dir; !input.created[current]; current, _ = splitPath(current) {
+		missing = append(missing, current)
 	}
-	parent, parentPath := p.hostFD, ""
-	for i, at := range slices.Backward(missing) {
-		name, next := strings.TrimPrefix(at[len(parentPath):], "/"), noDir
+	parent, parentPath := input.hostFD, ""
+	for i, current := range slices.Backward(missing) {
+		name, next := strings.TrimPrefix(current[len(parentPath):], "/"), noDir
 		err := unix.Mkdirat(parent, name, 0o755)
 		if errors.Is(err, unix.EEXIST) {
 			err = nil
@@ -160,28 +160,28 @@ func (p *inputDir) createDir(dir string) error {
 		if err == nil && i > 0 {
 			next, err = unix.Openat(parent, name, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 		}
-		if parent != p.hostFD {
+		if parent != input.hostFD {
 			closeDir(parent)
 		}
 		if err != nil {
-			return &os.PathError{Op: "create directory", Path: filepath.Join(p.host, at), Err: err}
+			return &os.PathError{Op: "create directory", Path: filepath.Join(input.host, current), Err: err}
 		}
-		parent, parentPath, p.created[at] = next, at, true
+		parent, parentPath, input.created[current] = next, current, true
 	}
 	return nil
 }
 
 // linkDir creates a link to a directory of the input, if that is within the same atom. The split warns about other links.
-func (p *inputDir) linkDir(rel, to string, h *hasher) error {
-	if to == "" || !sheaf.PathWithin(p.treePath(to), h.atom.Path) {
+func (input *inputDir) linkDir(rel, to string, h *hasher) error {
+	if to == "" || !sheaf.PathWithin(input.treePath(to), h.atom.Path) {
 		return nil
 	}
 	relTarget, err := filepath.Rel(path.Dir("/"+rel), path.Join("/", to))
 	if err == nil {
-		err = unix.Symlinkat(relTarget, p.hostFD, rel)
+		err = unix.Symlinkat(relTarget, input.hostFD, rel)
 	}
 	if err != nil && !errors.Is(err, unix.EEXIST) { // an atom may be in several tuples of a shard
-		return &os.PathError{Op: "create link", Path: filepath.Join(p.host, rel), Err: err}
+		return &os.PathError{Op: "create link", Path: filepath.Join(input.host, rel), Err: err}
 	}
 	return nil
 }
@@ -195,7 +195,7 @@ func splitPath(rel string) (dir, name string) {
 }
 
 // treePath converts a path in the source to the path in the tree.
-func (p *inputDir) treePath(rel string) string { return path.Join(p.in.Mount, rel) }
+func (input *inputDir) treePath(rel string) string { return path.Join(input.in.Mount, rel) }
 
 // lister is a source that lists its own files.
 type lister interface {
@@ -203,45 +203,45 @@ type lister interface {
 }
 
 // stageListing stages a directory of an input according to the source's listing.
-func (l *layout) stageListing(p *inputDir, rel string, h *hasher) error {
-	src, ok := p.in.Source.(lister)
+func (l *layout) stageListing(input *inputDir, rel string, h *hasher) error {
+	src, ok := input.in.Source.(lister)
 	if !ok {
-		return sheaf.Unavailable.Errorf("the files of input %q are not on this host", p.in.Name).WithField("input." + p.in.Name)
+		return sheaf.Unavailable.Errorf("the files of input %q are not on this host", input.in.Name).WithField("input." + input.in.Name)
 	}
 	if rel != "" {
-		if err := p.createDir(rel); err != nil {
+		if err := input.createDir(rel); err != nil {
 			return err
 		}
 	}
 	return src.List(l.ctx, source.Scope{Below: rel}, func(entries []sheaf.Entry) error {
-		if err := l.fetchEntries(p, entries); err != nil {
+		if err := l.fetchEntries(input, entries); err != nil {
 			return err
 		}
 		for i := range entries {
 			e := &entries[i]
-			at := p.treePath(e.Path)
+			treePath := input.treePath(e.Path)
 			switch e.Kind {
 			case sheaf.EntryDirLink:
-				if err := p.linkDir(e.Path, e.Link, h); err != nil {
+				if err := input.linkDir(e.Path, e.Link, h); err != nil {
 					return err
 				}
 			case sheaf.EntryDir:
-				h.addDir(at)
-				if err := p.createDir(e.Path); err != nil {
+				h.addDir(treePath)
+				if err := input.createDir(e.Path); err != nil {
 					return err
 				}
 			case sheaf.EntryFile:
-				st, err := l.stageFile(p, e.Path, at, "")
+				st, err := l.stageFile(input, e.Path, treePath, "")
 				if err != nil {
 					return err
 				}
 				if e.Tag == "" {
-					h.addFile(at, st)
+					h.addFile(treePath, st)
 				} else {
-					h.addTagged(at, e)
+					h.addTagged(treePath, e)
 				}
 			default:
-				return unstageableError(at, e.Kind.String())
+				return unstageableError(treePath, e.Kind.String())
 			}
 		}
 		return nil

@@ -20,56 +20,56 @@ type opener interface {
 }
 
 // stagePiece writes a piece of a file, and reads only that part of the file.
-func (l *layout) stagePiece(p *inputDir, rel string, a *sheaf.Atom) error {
-	x, err := sheaf.ParsePiece(a.Identity)
+func (l *layout) stagePiece(input *inputDir, rel string, a *sheaf.Atom) error {
+	piece, err := sheaf.ParsePiece(a.Identity)
 	if err != nil {
 		return err
 	}
-	src, ok := p.in.Source.(opener)
+	src, ok := input.in.Source.(opener)
 	if !ok {
-		return sheaf.Unavailable.Errorf("the files of input %q cannot be read in part", p.in.Name).WithField("input." + p.in.Name)
+		return sheaf.Unavailable.Errorf("the files of input %q cannot be read in part", input.in.Name).WithField("input." + input.in.Name)
 	}
 	dir, name := splitPath(rel)
-	if err := p.enterDir(dir); err != nil {
+	if err := input.enterDir(dir); err != nil {
 		return stageError(a.Path, err)
 	}
-	f, err := src.Open(l.ctx, joinPath(dir, x.File), x.Identity)
+	f, err := src.Open(l.ctx, joinPath(dir, piece.File), piece.Identity)
 	if err != nil {
-		return fetchError(p.treePath(joinPath(dir, x.File)), x.Identity, err)
+		return fetchError(input.treePath(joinPath(dir, piece.File)), piece.Identity, err)
 	}
 	defer func() { _ = f.Close() }() // only read
-	out, err := unix.Openat(p.dstFD, name, unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL|unix.O_CLOEXEC, 0o644)
+	out, err := unix.Openat(input.dstFD, name, unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL|unix.O_CLOEXEC, 0o644)
 	if err != nil {
 		return &os.PathError{Op: "create", Path: a.Path, Err: err}
 	}
 	dst := os.NewFile(uintptr(out), a.Path)
-	err = l.writePiece(dst, f, &x)
+	err = l.writePiece(dst, f, &piece)
 	if err = errors.Join(err, f.Check(), dst.Close()); err != nil {
 		return fmt.Errorf("read %q: %w", a.Path, err)
 	}
-	l.tree.Bytes += x.Size()
+	l.tree.Bytes += piece.Size()
 	return nil
 }
 
 // writePiece writes the header and the records of a piece.
-func (l *layout) writePiece(dst *os.File, f source.File, x *sheaf.Piece) error {
-	first := x.Offset == x.Header // in the file, too, its records follow the header
+func (l *layout) writePiece(dst *os.File, f source.File, piece *sheaf.Piece) error {
+	first := piece.Offset == piece.Header // in the file, too, its records follow the header
 	switch {
-	case first && x.Compression == "":
-		return l.copyRange(dst, f, 0, x.Size())
+	case first && piece.Compression == "":
+		return l.copyRange(dst, f, 0, piece.Size())
 	case first:
-		return l.copyDecompressed(dst, source.Range(l.ctx, f, 0, x.To), x.Compression, 0, x.Size())
-	case x.Compression == "":
-		return errors.Join(l.copyRange(dst, f, 0, x.Header), l.copyRange(dst, f, x.Offset, x.Length))
+		return l.copyDecompressed(dst, source.Range(l.ctx, f, 0, piece.To), piece.Compression, 0, piece.Size())
+	case piece.Compression == "":
+		return errors.Join(l.copyRange(dst, f, 0, piece.Header), l.copyRange(dst, f, piece.Offset, piece.Length))
 	}
-	if x.Header > 0 {
+	if piece.Header > 0 {
 		// The compressed size of the header is unknown, so the file is read in small steps.
 		head := io.NopCloser(io.NewSectionReader(f, 0, f.Entry().Size))
-		if err := l.copyDecompressed(dst, head, x.Compression, 0, x.Header); err != nil {
+		if err := l.copyDecompressed(dst, head, piece.Compression, 0, piece.Header); err != nil {
 			return err
 		}
 	}
-	return l.copyDecompressed(dst, source.Range(l.ctx, f, x.From, x.To), x.Compression, x.Skip, x.Length)
+	return l.copyDecompressed(dst, source.Range(l.ctx, f, piece.From, piece.To), piece.Compression, piece.Skip, piece.Length)
 }
 
 // copyRange copies length bytes of a file.

@@ -189,12 +189,12 @@ func (l *layout) stage(sh sheaf.Shard, inputs []Input) error {
 	}
 	mounts := jobInputs(inputs)
 	for i, in := range inputs {
-		p, err := newInputDir(in, filepath.Join(l.tree.dir, "in"+strconv.Itoa(i)))
+		input, err := newInputDir(in, filepath.Join(l.tree.dir, "in"+strconv.Itoa(i)))
 		if err != nil {
 			return err
 		}
-		l.inputs[i] = p
-		l.tree.Skeleton = append(l.tree.Skeleton, filepath.Base(p.host))
+		l.inputs[i] = input
+		l.tree.Skeleton = append(l.tree.Skeleton, filepath.Base(input.host))
 	}
 	atoms := outermost(sh.Atoms())
 	if err := l.fetchAtoms(mounts, atoms); err != nil {
@@ -205,12 +205,12 @@ func (l *layout) stage(sh sheaf.Shard, inputs []Input) error {
 			return err
 		}
 	}
-	for _, p := range l.inputs {
-		host := p.host
-		if p.mountRoot {
-			host = p.root
+	for _, input := range l.inputs {
+		host := input.host
+		if input.mountRoot {
+			host = input.root
 		}
-		l.tree.Mounts = append(l.tree.Mounts, Mount{Host: host, Target: p.in.Mount, ReadOnly: true})
+		l.tree.Mounts = append(l.tree.Mounts, Mount{Host: host, Target: input.in.Mount, ReadOnly: true})
 	}
 	return nil
 }
@@ -247,9 +247,9 @@ func (l *layout) close() {
 	for _, f := range l.fetched {
 		f.release()
 	}
-	for _, p := range l.inputs {
-		if p != nil {
-			p.close()
+	for _, input := range l.inputs {
+		if input != nil {
+			input.close()
 		}
 	}
 }
@@ -269,21 +269,21 @@ func (l *layout) stageAtom(inputs []sheaf.Input, a *sheaf.Atom) error {
 	h := newHasher(a)
 	var whole []*inputDir
 	for _, loc := range locations {
-		p := l.inputs[loc.Input]
+		input := l.inputs[loc.Input]
 		h.addParents(loc.Path)
 		switch {
-		case loc.Rel == "" && p.root == "" || p.fetcher() != nil:
-			if err := l.stageListing(p, loc.Rel, h); err != nil {
+		case loc.Rel == "" && input.root == "" || input.fetcher() != nil:
+			if err := l.stageListing(input, loc.Rel, h); err != nil {
 				return err
 			}
 		case loc.Rel == "" && l.links:
-			p.mountRoot = true
-			if err := h.addTree(l.ctx, p, ""); err != nil {
+			input.mountRoot = true
+			if err := h.addTree(l.ctx, input, ""); err != nil {
 				return err
 			}
-			whole = append(whole, p)
+			whole = append(whole, input)
 		default:
-			if err := l.stageDir(p, loc.Rel, h); err != nil {
+			if err := l.stageDir(input, loc.Rel, h); err != nil {
 				return err
 			}
 		}

@@ -97,19 +97,19 @@ func visibleFiles(t testing.TB, tree *Tree) string {
 		if !m.ReadOnly {
 			t.Errorf("%s: got a writable mount, want it read-only", m.Target)
 		}
-		must(t, filepath.WalkDir(m.Host, func(p string, d fs.DirEntry, err error) error {
+		must(t, filepath.WalkDir(m.Host, func(input string, d fs.DirEntry, err error) error {
 			if err != nil || d.IsDir() {
 				return err
 			}
-			if target, err := os.Readlink(p); err == nil {
-				all = append(all, filepath.Join(m.Target, strings.TrimPrefix(p, m.Host))+"->"+target)
+			if target, err := os.Readlink(input); err == nil {
+				all = append(all, filepath.Join(m.Target, strings.TrimPrefix(input, m.Host))+"->"+target)
 				return nil
 			}
 			if !d.Type().IsRegular() {
-				t.Errorf("%s: got another kind of entry, want a regular file", p)
+				t.Errorf("%s: got another kind of entry, want a regular file", input)
 			}
-			b, err := os.ReadFile(p)
-			all = append(all, fmt.Sprintf("%s=%s", filepath.Join(m.Target, strings.TrimPrefix(p, m.Host)), b))
+			b, err := os.ReadFile(input)
+			all = append(all, fmt.Sprintf("%s=%s", filepath.Join(m.Target, strings.TrimPrefix(input, m.Host)), b))
 			return err
 		}))
 	}
@@ -296,16 +296,16 @@ func TestEmptyShardCreatesNothing(t *testing.T) {
 
 func atoms(paths ...string) sheaf.Shard {
 	var sh sheaf.Shard
-	for _, p := range paths {
-		sh.Data = append(sh.Data, sheaf.Datum{Atoms: []sheaf.Atom{{Path: p, Input: "i"}}})
+	for _, input := range paths {
+		sh.Data = append(sh.Data, sheaf.Datum{Atoms: []sheaf.Atom{{Path: input, Input: "i"}}})
 	}
 	return sh
 }
 
 func TestChangesAreNamed(t *testing.T) {
 	for name, c := range map[string]struct {
-		change func(t *testing.T, file string)
-		says   string
+		change   func(t *testing.T, file string)
+		wantText string
 	}{
 		"longer": {func(t *testing.T, f string) { writeFile(t, f, "longer") }, "it had 3 bytes"},
 		"touched": {func(t *testing.T, f string) {
@@ -333,8 +333,8 @@ func TestChangesAreNamed(t *testing.T) {
 				must(t, tree.Remove())
 				_, err = (&Stager{Links: links}).Stage(context.Background(), dir, all[0], inputs)
 				if sheaf.ClassOf(err) != sheaf.Conflict || !strings.Contains(err.Error(), `"/in/sub/f" changed since the split`) ||
-					!strings.Contains(err.Error(), c.says) {
-					t.Errorf("Stage: got %v, want a conflict about /in/sub/f with %q", err, c.says)
+					!strings.Contains(err.Error(), c.wantText) {
+					t.Errorf("Stage: got %v, want a conflict about /in/sub/f with %q", err, c.wantText)
 				}
 				if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
 					t.Error("after an error: got the directory, want it removed")

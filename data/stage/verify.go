@@ -20,8 +20,8 @@ type wholeAtom struct {
 
 func newWholeAtom(a sheaf.Atom, locations []*inputDir) wholeAtom {
 	w := wholeAtom{atom: a}
-	for _, p := range locations {
-		w.inputs = append(w.inputs, p.in)
+	for _, input := range locations {
+		w.inputs = append(w.inputs, input.in)
 	}
 	return w
 }

@@ -126,24 +126,24 @@ func packAndOpen(t *testing.T, content []byte, limits Limits) (*Files, error) {
 	if err != nil {
 		return nil, err
 	}
-	x, err := Open(path, nil)
+	files, err := Open(path, nil)
 	if err != nil {
 		return nil, err
 	}
-	t.Cleanup(func() { x.Close() })
-	return x, nil
+	t.Cleanup(func() { files.Close() })
+	return files, nil
 }
 
 func TestSuite(t *testing.T) {
-	for name, make := range formats {
+	for name, create := range formats {
 		t.Run(name, func(t *testing.T) {
 			sourcetest.Run(t, sourcetest.Harness{
 				New: func(t *testing.T, files map[string]string) source.Source {
-					x, err := packAndOpen(t, make(t, files), Limits{})
+					members, err := packAndOpen(t, create(t, files), Limits{})
 					if err != nil {
 						t.Fatal(err)
 					}
-					return x
+					return members
 				},
 				AnyBytes: name != "tar.gz" && name != "zip",
 			})
@@ -152,7 +152,7 @@ func TestSuite(t *testing.T) {
 }
 
 func TestLinks(t *testing.T) {
-	x, err := packAndOpen(t, buildTar(t, map[string]string{"d/file": "content"},
+	files, err := packAndOpen(t, buildTar(t, map[string]string{"d/file": "content"},
 		tar.Header{Name: "./", Typeflag: tar.TypeDir}, tar.Header{Name: "d/", Typeflag: tar.TypeDir},
 		tar.Header{Name: "before", Typeflag: tar.TypeSymlink, Linkname: "d/file"},
 		tar.Header{Name: "d/file", Typeflag: tar.TypeReg},
@@ -177,7 +177,7 @@ func TestLinks(t *testing.T) {
 		"loop": sheaf.EntryDangling,
 		"fifo": sheaf.EntryFIFO, "dev": sheaf.EntryDevice,
 	}
-	for _, e := range sourcetest.List(t, x, source.Scope{}) {
+	for _, e := range sourcetest.List(t, files, source.Scope{}) {
 		if want[e.Path] != e.Kind || (e.Link == "d") != (e.Path == "dir") {
 			t.Errorf("%s is a %s to %q, want a %s", e.Path, e.Kind, e.Link, want[e.Path])
 		}
@@ -185,7 +185,7 @@ func TestLinks(t *testing.T) {
 		if e.Kind != sheaf.EntryFile {
 			continue
 		}
-		f, err := x.Open(t.Context(), e.Path, e.Identity())
+		f, err := files.Open(t.Context(), e.Path, e.Identity())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -213,43 +213,43 @@ func TestHostile(t *testing.T) {
 	zeros := map[string]string{"zeros": strings.Repeat("\x00", 8<<20)}
 	nested := formats["zip"](t, zeros)
 	for name, c := range map[string]struct {
-		content []byte
-		limits  Limits
-		class   sheaf.Class
-		says    string
+		content  []byte
+		limits   Limits
+		class    sheaf.Class
+		wantText string
 	}{
-		"climbs":             {content: reg("a/../../etc/passwd"), class: sheaf.Invalid, says: "leads out of the archive"},
-		"climbs in a zip":    {content: formats["zip"](t, map[string]string{"../../x": ""}), class: sheaf.Invalid, says: `"../../x"`},
-		"long name":          {content: reg(strings.Repeat("x/", 3000) + "x"), class: sheaf.TooLarge, says: "6001 bytes"},
-		"file and directory": {content: reg("a", "a/b"), class: sheaf.Invalid, says: "but it contains"},
+		"climbs":             {content: reg("a/../../etc/passwd"), class: sheaf.Invalid, wantText: "leads out of the archive"},
+		"climbs in a zip":    {content: formats["zip"](t, map[string]string{"../../x": ""}), class: sheaf.Invalid, wantText: `"../../x"`},
+		"long name":          {content: reg(strings.Repeat("x/", 3000) + "x"), class: sheaf.TooLarge, wantText: "6001 bytes"},
+		"file and directory": {content: reg("a", "a/b"), class: sheaf.Invalid, wantText: "but it contains"},
 		"hard link out": {content: link(tar.Header{Name: "x", Typeflag: tar.TypeLink, Linkname: "/etc/shadow"}),
-			class: sheaf.Invalid, says: "hard link"},
+			class: sheaf.Invalid, wantText: "hard link"},
 		"hard link to no file": {content: link(tar.Header{Name: "x", Typeflag: tar.TypeLink, Linkname: "a"}), class: sheaf.Invalid,
-			says: "hard link"},
+			wantText: "hard link"},
 		"link under a file": {content: link(tar.Header{Name: "a", Typeflag: tar.TypeSymlink, Linkname: "/tmp"}), class: sheaf.Invalid,
-			says: "twice"},
-		"empty":           {class: sheaf.Invalid, says: "not an archive"},
-		"a program":       {content: []byte("\x7fELF" + strings.Repeat("x", 600)), class: sheaf.Invalid, says: "not an archive"},
-		"cut tar":         {content: formats["tar"](t, zeros)[:4<<20], class: sheaf.Invalid, says: "corrupt"},
-		"cut gzip":        {content: truncate(formats["tar.gz"](t, zeros)), class: sheaf.Invalid, says: "corrupt"},
-		"cut zstd":        {content: truncate(formats["tar.zst"](t, zeros)), class: sheaf.Invalid, says: "corrupt"},
-		"cut zip":         {content: truncate(formats["zip"](t, zeros)), class: sheaf.Invalid, says: "corrupt"},
-		"no tar, no name": {content: gz(t, "no tar"), class: sheaf.Invalid, says: "without a name"},
-		"more members":    {content: reg("a", "b", "c"), limits: Limits{Members: 2}, class: sheaf.TooLarge, says: "too many members"},
+			wantText: "twice"},
+		"empty":           {class: sheaf.Invalid, wantText: "not an archive"},
+		"a program":       {content: []byte("\x7fELF" + strings.Repeat("x", 600)), class: sheaf.Invalid, wantText: "not an archive"},
+		"cut tar":         {content: formats["tar"](t, zeros)[:4<<20], class: sheaf.Invalid, wantText: "corrupt"},
+		"cut gzip":        {content: truncate(formats["tar.gz"](t, zeros)), class: sheaf.Invalid, wantText: "truncated"},
+		"cut zstd":        {content: truncate(formats["tar.zst"](t, zeros)), class: sheaf.Invalid, wantText: "truncated"},
+		"cut zip":         {content: truncate(formats["zip"](t, zeros)), class: sheaf.Invalid, wantText: "corrupt"},
+		"no tar, no name": {content: gz(t, "no tar"), class: sheaf.Invalid, wantText: "without a name"},
+		"more members":    {content: reg("a", "b", "c"), limits: Limits{Members: 2}, class: sheaf.TooLarge, wantText: "too many members"},
 		"more bytes": {content: formats["tar.zst"](t, zeros), limits: Limits{Bytes: 1 << 20}, class: sheaf.TooLarge,
-			says: `member "zeros"`},
-		"a zip of more bytes": {content: nested, limits: Limits{Bytes: 1 << 20}, class: sheaf.TooLarge, says: `member "zeros"`},
+			wantText: `member "zeros"`},
+		"a zip of more bytes": {content: nested, limits: Limits{Bytes: 1 << 20}, class: sheaf.TooLarge, wantText: `member "zeros"`},
 	} {
-		if _, err := packAndOpen(t, c.content, c.limits); sheaf.ClassOf(err) != c.class || !strings.Contains(err.Error(), c.says) {
-			t.Errorf("%s: %v, want it %s and to say %q", name, err, c.class, c.says)
+		if _, err := packAndOpen(t, c.content, c.limits); sheaf.ClassOf(err) != c.class || !strings.Contains(err.Error(), c.wantText) {
+			t.Errorf("%s: %v, want it %s and to contain %q", name, err, c.class, c.wantText)
 		}
 	}
 	// An archive inside an archive is an ordinary file.
-	x, err := packAndOpen(t, formats["zip"](t, map[string]string{"42.zip": string(nested)}), Limits{Bytes: 1 << 20})
+	files, err := packAndOpen(t, formats["zip"](t, map[string]string{"42.zip": string(nested)}), Limits{Bytes: 1 << 20})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := sourcetest.Paths(sourcetest.List(t, x, source.Scope{})); !slices.Equal(got, []string{"42.zip"}) {
+	if got := sourcetest.Paths(sourcetest.List(t, files, source.Scope{})); !slices.Equal(got, []string{"42.zip"}) {
 		t.Errorf("got %q, want only 42.zip", got)
 	}
 }
@@ -325,13 +325,13 @@ func TestCorruptPack(t *testing.T) {
 		if err := os.WriteFile(path, bad, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		x, err := Open(path, nil)
+		files, err := Open(path, nil)
 		if err != nil {
 			continue
 		}
 		detected := 0
 		for _, name := range []string{"a", "b"} {
-			f, err := x.Open(t.Context(), name, "")
+			f, err := files.Open(t.Context(), name, "")
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -340,7 +340,7 @@ func TestCorruptPack(t *testing.T) {
 			}
 			f.Close()
 		}
-		x.Close()
+		files.Close()
 		if detected != 1 {
 			t.Errorf("byte %d: got %d corrupt members, want 1", i, detected)
 		}

@@ -36,9 +36,9 @@ func zst(t *testing.T, content string) []byte {
 }
 
 // fromBase64 decodes a compressed stream from base64, for formats that Go cannot write.
-func fromBase64(t *testing.T, text string) []byte {
+func fromBase64(t *testing.T, content string) []byte {
 	t.Helper()
-	b, err := base64.StdEncoding.DecodeString(text)
+	b, err := base64.StdEncoding.DecodeString(content)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -53,49 +53,49 @@ const (
 
 // TestOneFile checks that a single compressed file is unpacked, not reported as a corrupt archive.
 func TestOneFile(t *testing.T) {
-	const text = "a,b\n1,2\n"
+	const content = "a,b\n1,2\n"
 	zeros := strings.Repeat("\x00", 4096)
 	for name, c := range map[string]struct {
 		content    []byte
 		file, want string
 	}{
-		"a.csv.gz":      {gz(t, text), "a.csv", text},
-		"A.CSV.GZ":      {gz(t, text), "A.CSV", text},
-		"a.csv":         {gz(t, text), "a.csv", text},
-		"a.csv.zst":     {zst(t, text), "a.csv", text},
-		"a.csv.bz2":     {fromBase64(t, bzipSample), "a.csv", text},
-		"a.csv.xz":      {fromBase64(t, xzSample), "a.csv", text},
+		"a.csv.gz":      {gz(t, content), "a.csv", content},
+		"A.CSV.GZ":      {gz(t, content), "A.CSV", content},
+		"a.csv":         {gz(t, content), "a.csv", content},
+		"a.csv.zst":     {zst(t, content), "a.csv", content},
+		"a.csv.bz2":     {fromBase64(t, bzipSample), "a.csv", content},
+		"a.csv.xz":      {fromBase64(t, xzSample), "a.csv", content},
 		"empty.gz":      {gz(t, ""), "empty", ""},
-		"a.tgz":         {gz(t, text), "a.tar", text},
-		"disk.img.gz":   {gz(t, zeros+text), "disk.img", zeros + text},
-		"parts.gz":      {append(gz(t, "a,b\n"), gz(t, "1,2\n")...), "parts", text},
-		"padded.gz":     {append(gz(t, text), make([]byte, 512)...), "padded", text},
-		"two.tar.gz.gz": {gz(t, string(gz(t, text))), "two.tar.gz", string(gz(t, text))},
+		"a.tgz":         {gz(t, content), "a.tar", content},
+		"disk.img.gz":   {gz(t, zeros+content), "disk.img", zeros + content},
+		"parts.gz":      {append(gz(t, "a,b\n"), gz(t, "1,2\n")...), "parts", content},
+		"padded.gz":     {append(gz(t, content), make([]byte, 512)...), "padded", content},
+		"two.tar.gz.gz": {gz(t, string(gz(t, content))), "two.tar.gz", string(gz(t, content))},
 		"zip.gz":        {gz(t, string(buildZip(t, map[string]string{"a": "b"}))), "zip", string(buildZip(t, map[string]string{"a": "b"}))},
 	} {
-		x, err := packAndOpen(t, c.content, Limits{Name: name})
+		files, err := packAndOpen(t, c.content, Limits{Name: name})
 		if err != nil {
 			t.Errorf("%s: %v", name, err)
 			continue
 		}
-		if got := contents(t, x); !maps.Equal(got, map[string]string{c.file: c.want}) {
+		if got := contents(t, files); !maps.Equal(got, map[string]string{c.file: c.want}) {
 			t.Errorf("%s: got %q, want %q in %s", name, got, c.want, c.file)
 		}
 	}
 	for name, c := range map[string]struct {
-		content []byte
-		says    string
+		content  []byte
+		wantText string
 	}{
-		"/":            {gz(t, text), "#unpack&name="},
-		"cut.gz":       {gz(t, text)[:20], "corrupt"},
-		"more.gz":      {append(gz(t, text), "more"...), "after the end"},
-		"padded.gz":    {append(append(gz(t, text), make([]byte, 99)...), 'x'), "after the end"},
-		"zeros.tar.gz": {gz(t, zeros+text), "begins with zeros"},
+		"/":            {gz(t, content), "#unpack&name="},
+		"cut.gz":       {gz(t, content)[:20], "truncated"},
+		"more.gz":      {append(gz(t, content), "more"...), "after the end"},
+		"padded.gz":    {append(append(gz(t, content), make([]byte, 99)...), 'x'), "after the end"},
+		"zeros.tar.gz": {gz(t, zeros+content), "begins with zeros"},
 	} {
 		_, err := packAndOpen(t, c.content, Limits{Name: name})
 		var sheafErr *sheaf.Error
-		if !errors.As(err, &sheafErr) || sheafErr.Class != sheaf.Invalid || !strings.Contains(err.Error()+sheafErr.Hint, c.says) {
-			t.Errorf("%s: %v, want it to say %q", name, err, c.says)
+		if !errors.As(err, &sheafErr) || sheafErr.Class != sheaf.Invalid || !strings.Contains(err.Error()+sheafErr.Hint, c.wantText) {
+			t.Errorf("%s: %v, want it to contain %q", name, err, c.wantText)
 		}
 	}
 }
@@ -110,22 +110,22 @@ func TestPartsOfZstd(t *testing.T) {
 		b = binary.LittleEndian.AppendUint32(b, uint32(len(packed)))
 		b = append(b, packed...)
 	}
-	x, err := packAndOpen(t, b, Limits{Name: "x.tar.zst"})
+	files, err := packAndOpen(t, b, Limits{Name: "x.tar.zst"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := contents(t, x); !maps.Equal(got, map[string]string{"a": "content"}) {
+	if got := contents(t, files); !maps.Equal(got, map[string]string{"a": "content"}) {
 		t.Errorf("got %q, want one file a", got)
 	}
 }
 
 // TestWindow checks that a stream that needs too much memory is not reported as corrupt.
 func TestWindow(t *testing.T) {
-	x := fromBase64(t, xzSample)
-	x[12+4] = 37 // a dictionary of 1.5 GiB
-	binary.LittleEndian.PutUint32(x[12+8:], crc32.ChecksumIEEE(x[12:12+8]))
+	files := fromBase64(t, xzSample)
+	files[12+4] = 37 // a dictionary of 1.5 GiB
+	binary.LittleEndian.PutUint32(files[12+8:], crc32.ChecksumIEEE(files[12:12+8]))
 	for limit, content := range map[string][]byte{
-		"128 MiB": x, "2 GiB": {0x28, 0xb5, 0x2f, 0xfd, 0, 22 << 3, 1, 0, 0}, // 4 GiB
+		"128 MiB": files, "2 GiB": {0x28, 0xb5, 0x2f, 0xfd, 0, 22 << 3, 1, 0, 0}, // 4 GiB
 	} {
 		if _, err := packAndOpen(t, content, Limits{Name: "x"}); sheaf.ClassOf(err) != sheaf.TooLarge ||
 			!strings.Contains(err.Error(), limit) {
@@ -140,13 +140,13 @@ func TestWindow(t *testing.T) {
 
 // TestUnsupportedFormatsAreNamed checks that the error for an unsupported format names the format.
 func TestUnsupportedFormatsAreNamed(t *testing.T) {
-	for begin, wantText := range map[string]string{
+	for prefix, wantText := range map[string]string{
 		"7z\xbc\xaf\x27\x1c": "7-Zip", "Rar!\x1a\x07\x01\x00": "RAR", "\x1f\x9d\x90": "(.Z)", "LZIP\x01": "lzip", "\x04\x22\x4d\x18": "lz4",
 		"070701": "cpio", "id,v\n": "not an archive",
 	} {
-		err := Pack(t.Context(), strings.NewReader(begin+strings.Repeat("x", 999)), io.Discard, Limits{Name: "x"})
+		err := Pack(t.Context(), strings.NewReader(prefix+strings.Repeat("x", 999)), io.Discard, Limits{Name: "x"})
 		if sheaf.ClassOf(err) != sheaf.Invalid || !strings.Contains(err.Error(), wantText) || strings.Contains(err.Error(), "corrupt") {
-			t.Errorf("%q: got %v, want Invalid with %q, and no report of corruption", begin, err, wantText)
+			t.Errorf("%q: got %v, want Invalid with %q, and no report of corruption", prefix, err, wantText)
 		}
 	}
 }

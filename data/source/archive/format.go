@@ -31,24 +31,24 @@ var unsupportedFormats = []struct{ begin, name string }{
 // read detects the format by the first bytes and reads the archive.
 func (p *packer) read() error {
 	head := bufio.NewReaderSize(p.in, 64<<10)
-	begin, err := head.Peek(blockSize)
+	prefix, err := head.Peek(blockSize)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return err
 	}
-	if isZip(begin) {
+	if isZip(prefix) {
 		return p.readZip(head)
 	}
-	if c := detectCompression(begin); c != nil {
+	if c := detectCompression(prefix); c != nil {
 		return p.readCompressed(c, head)
 	}
 	switch {
-	case isTar(begin):
+	case isTar(prefix):
 		return p.readTar(head)
-	case isZero(begin):
+	case isZero(prefix):
 		return p.readEmptyTar(head)
 	}
 	for _, o := range unsupportedFormats {
-		if bytes.HasPrefix(begin, []byte(o.begin)) {
+		if bytes.HasPrefix(prefix, []byte(o.begin)) {
 			return invalid(supportedFormats, "it is %s, which is not supported", o.name)
 		}
 	}
@@ -63,16 +63,16 @@ func (p *packer) readCompressed(c *compression, head io.Reader) error {
 	}
 	defer r.Close()
 	inner := bufio.NewReaderSize(r, 64<<10)
-	begin, err := inner.Peek(blockSize)
+	prefix, err := inner.Peek(blockSize)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return corruptError(err)
 	}
 	name, isTarName := c.trimSuffix(p.limits.Name)
 	isTarName = isTarName || name == "" // without a name, the content decides
 	switch {
-	case isTar(begin):
+	case isTar(prefix):
 		return p.readTar(inner)
-	case isZero(begin) && isTarName:
+	case isZero(prefix) && isTarName:
 		return p.readEmptyTar(inner)
 	}
 	if name, err = p.cleanName(name); err != nil || name == "" || strings.Contains(name, "/") {

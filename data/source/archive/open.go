@@ -54,23 +54,23 @@ func Open(path string, release func()) (*Files, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open the pack: %w", err)
 	}
-	x := &Files{pack: &pack{File: f, release: release}, extents: map[string]extent{}}
-	x.pack.refs.Store(1)
-	entries, err := x.readIndex()
+	files := &Files{pack: &pack{File: f, release: release}, extents: map[string]extent{}}
+	files.pack.refs.Store(1)
+	entries, err := files.readIndex()
 	if err == nil {
-		x.Index, err = source.NewIndex(entries)
+		files.Index, err = source.NewIndex(entries)
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("open the pack: %w", err), f.Close())
 	}
-	return x, nil
+	return files, nil
 }
 
 var errCorrupt = errors.New("it is corrupt")
 
 // readIndex reads the index at the end of the pack.
-func (x *Files) readIndex() ([]sheaf.Entry, error) {
-	info, err := x.pack.Stat()
+func (files *Files) readIndex() ([]sheaf.Entry, error) {
+	info, err := files.pack.Stat()
 	if err != nil {
 		return nil, err
 	}
@@ -78,7 +78,7 @@ func (x *Files) readIndex() ([]sheaf.Entry, error) {
 	if info.Size() < int64(footerSize) {
 		return nil, errCorrupt
 	}
-	if _, err := x.pack.ReadAt(footer, info.Size()-int64(footerSize)); err != nil {
+	if _, err := files.pack.ReadAt(footer, info.Size()-int64(footerSize)); err != nil {
 		return nil, err
 	}
 	indexOffset := int64(binary.BigEndian.Uint64(footer))
@@ -86,7 +86,7 @@ func (x *Files) readIndex() ([]sheaf.Entry, error) {
 		return nil, errCorrupt
 	}
 	index := make([]byte, info.Size()-int64(footerSize)-indexOffset)
-	if _, err := x.pack.ReadAt(index, indexOffset); err != nil {
+	if _, err := files.pack.ReadAt(index, indexOffset); err != nil {
 		return nil, err
 	}
 	if sum := sha256.Sum256(index); string(sum[:]) != string(footer[8:8+sha256.Size]) {
@@ -104,7 +104,7 @@ func (x *Files) readIndex() ([]sheaf.Entry, error) {
 			index = index[k+l:]
 			e.Size, e.Tag = int64(size), digestIdentity(index[:sha256.Size])
 			index = index[sha256.Size:]
-			x.extents[e.Path] = extent{int64(offset), int64(size)}
+			files.extents[e.Path] = extent{int64(offset), int64(size)}
 		}
 		if e.Kind == sheaf.EntryDirLink {
 			n, k := binary.Uvarint(index)
@@ -117,25 +117,27 @@ func (x *Files) readIndex() ([]sheaf.Entry, error) {
 }
 
 // Stat returns the entry of a member.
-func (x *Files) Stat(_ context.Context, path string) (sheaf.Entry, error) { return x.Index.Stat(path) }
+func (files *Files) Stat(_ context.Context, path string) (sheaf.Entry, error) {
+	return files.Index.Stat(path)
+}
 
 // Open opens a member that is a file.
-func (x *Files) Open(_ context.Context, path, identity string) (source.File, error) {
-	e, err := x.Index.Stat(path)
+func (files *Files) Open(_ context.Context, path, identity string) (source.File, error) {
+	e, err := files.Index.Stat(path)
 	if err == nil {
 		err = source.CheckFile(e, identity, "run the job again on an archive that does not change")
 	}
 	if err != nil {
 		return nil, err
 	}
-	ext := x.extents[path]
-	x.pack.refs.Add(1)
-	return &file{SectionReader: io.NewSectionReader(x.pack, ext.offset, ext.size), entry: e, hash: sha256.New(),
-		close: sync.OnceValue(x.pack.unref)}, nil
+	ext := files.extents[path]
+	files.pack.refs.Add(1)
+	return &file{SectionReader: io.NewSectionReader(files.pack, ext.offset, ext.size), entry: e, hash: sha256.New(),
+		close: sync.OnceValue(files.pack.unref)}, nil
 }
 
 // Close releases the pack.
-func (x *Files) Close() error { return x.pack.unref() }
+func (files *Files) Close() error { return files.pack.unref() }
 
 // file is an open member.
 type file struct {

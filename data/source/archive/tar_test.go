@@ -43,15 +43,15 @@ func padBlocks(content string) []byte {
 }
 
 // contents returns the contents of a source's files, and the kinds of its other entries.
-func contents(t *testing.T, x source.Source) map[string]string {
+func contents(t *testing.T, files source.Source) map[string]string {
 	t.Helper()
 	all := map[string]string{}
-	for _, e := range sourcetest.List(t, x, source.Scope{}) {
+	for _, e := range sourcetest.List(t, files, source.Scope{}) {
 		if e.Kind != sheaf.EntryFile {
 			all[e.Path] = "(" + e.Kind.String() + ")"
 			continue
 		}
-		f, err := x.Open(t.Context(), e.Path, e.Identity())
+		f, err := files.Open(t.Context(), e.Path, e.Identity())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -75,16 +75,16 @@ func TestKindsOfTar(t *testing.T) {
 	copy(sparse[386:], fmt.Sprintf("%011o\x00%011o\x00", 4, 3)) // three bytes at offset 4
 	copy(sparse[483:], fmt.Sprintf("%011o\x00", 9))
 	pax := func(records ...string) []byte {
-		text := ""
+		content := ""
 		for _, r := range records {
 			n := len(r) + 2
 			for n != len(fmt.Sprintf("%d %s\n", n, r)) {
 				n++
 			}
-			text += fmt.Sprintf("%d %s\n", n, r)
+			content += fmt.Sprintf("%d %s\n", n, r)
 		}
-		return append(setChecksum(append(oldTarHeader("PaxHeaders/x", 'x', len(text), "")[:257],
-			append([]byte("ustar\x0000"), make([]byte, blockSize-265)...)...)), padBlocks(text)...)
+		return append(setChecksum(append(oldTarHeader("PaxHeaders/x", 'x', len(content), "")[:257],
+			append([]byte("ustar\x0000"), make([]byte, blockSize-265)...)...)), padBlocks(content)...)
 	}
 	marked := func(h []byte) []byte {
 		copy(h[257:], "ustar\x0000")
@@ -121,25 +121,25 @@ func TestKindsOfTar(t *testing.T) {
 			map[string]string{"d": "(directory)", "d/" + strings.Repeat("ü", 200): "x"}},
 		"without members": {[][]byte{end, make([]byte, 18*blockSize)}, map[string]string{}},
 	} {
-		x, err := packAndOpen(t, bytes.Join(c.content, nil), Limits{})
+		files, err := packAndOpen(t, bytes.Join(c.content, nil), Limits{})
 		if err != nil {
 			t.Errorf("%s: %v", name, err)
 			continue
 		}
-		if got := contents(t, x); !maps.Equal(got, c.want) {
+		if got := contents(t, files); !maps.Equal(got, c.want) {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
 	}
 	for name, c := range map[string]struct {
-		content [][]byte
-		says    string
+		content  [][]byte
+		wantText string
 	}{
 		"of which another part is needed": {[][]byte{oldTarHeader("a", 'M', 1, ""), padBlocks("x")}, "another volume"},
 		"that begins with zeros":          {[][]byte{end, padBlocks("data")}, "begins with zeros"},
 	} {
 		if _, err := packAndOpen(t, bytes.Join(c.content, nil), Limits{}); sheaf.ClassOf(err) != sheaf.Invalid ||
-			!strings.Contains(err.Error(), c.says) {
-			t.Errorf("%s: got %v, want Invalid with %q", name, err, c.says)
+			!strings.Contains(err.Error(), c.wantText) {
+			t.Errorf("%s: got %v, want Invalid with %q", name, err, c.wantText)
 		}
 	}
 }
@@ -148,13 +148,13 @@ func TestKindsOfTar(t *testing.T) {
 func TestLongNames(t *testing.T) {
 	long := strings.Repeat("long/", 60) + "name"
 	for _, format := range []tar.Format{tar.FormatGNU, tar.FormatPAX} {
-		x, err := packAndOpen(t, buildTar(t, map[string]string{long: "x"},
+		files, err := packAndOpen(t, buildTar(t, map[string]string{long: "x"},
 			tar.Header{Name: long, Typeflag: tar.TypeReg, Format: format},
 			tar.Header{Name: "l", Typeflag: tar.TypeSymlink, Linkname: long, Format: format}), Limits{})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := contents(t, x); got[long] != "x" || got["l"] != "x" {
+		if got := contents(t, files); got[long] != "x" || got["l"] != "x" {
 			t.Errorf("%v: got %q, want the long name and its link", format, slices.Sorted(maps.Keys(got)))
 		}
 	}

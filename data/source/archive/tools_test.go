@@ -53,13 +53,13 @@ func TestReadsLikeTheTools(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		x, err := packAndOpen(t, content, Limits{})
+		files, err := packAndOpen(t, content, Limits{})
 		if err != nil {
 			t.Errorf("%s: got %v, want it read", c.create, err)
 			continue
 		}
-		got, want := contents(t, x), describeDir(t, filepath.Join(dir, "out"))
-		for _, e := range sourcetest.List(t, x, source.Scope{}) {
+		got, want := contents(t, files), describeDir(t, filepath.Join(dir, "out"))
+		for _, e := range sourcetest.List(t, files, source.Scope{}) {
 			if e.Exec {
 				got[e.Path] += "(executable)"
 			}

@@ -40,41 +40,41 @@ func zipWith(t *testing.T, content, raw string, headers ...zip.FileHeader) []byt
 
 // TestMethodsOfZip checks compression methods other than Deflate. Windows Explorer uses Deflate64 for large files.
 func TestMethodsOfZip(t *testing.T) {
-	const text = "a,b\n1,2\n"
+	const content = "a,b\n1,2\n"
 	pack := func(w io.WriteCloser, err error, b *bytes.Buffer) string {
 		if err != nil {
 			t.Fatal(err)
 		}
-		writeAndClose(t, w, []byte(text))
+		writeAndClose(t, w, []byte(content))
 		return b.String()
 	}
-	var deflated, zstded bytes.Buffer
+	var deflated, zstdData bytes.Buffer
 	f, err := flate.NewWriter(&deflated, flate.DefaultCompression)
 	short := pack(f, err, &deflated) // without a long match, Deflate and Deflate64 are the same
-	z, err := zstd.NewWriter(&zstded)
-	var lzmaed bytes.Buffer
-	l, lerr := lzma.WriterConfig{Size: int64(len(text))}.NewWriter(&lzmaed)
-	raw := pack(l, lerr, &lzmaed)
+	z, err := zstd.NewWriter(&zstdData)
+	var lzmaData bytes.Buffer
+	l, lerr := lzma.WriterConfig{Size: int64(len(content))}.NewWriter(&lzmaData)
+	raw := pack(l, lerr, &lzmaData)
 	raw = "\x09\x14\x05\x00" + raw[:5] + raw[13:] // 7-Zip writes no length there
 	for method, raw := range map[uint16]string{
-		zip.Store: text, zip.Deflate: short, 9: short, 12: string(fromBase64(t, bzipSample)), 14: raw, 93: pack(z, err, &zstded),
+		zip.Store: content, zip.Deflate: short, 9: short, 12: string(fromBase64(t, bzipSample)), 14: raw, 93: pack(z, err, &zstdData),
 		95: string(fromBase64(t, xzSample)),
 	} {
-		x, err := packAndOpen(t, zipWith(t, text, raw, zip.FileHeader{Name: "a.csv", Method: method}), Limits{})
+		files, err := packAndOpen(t, zipWith(t, content, raw, zip.FileHeader{Name: "a.csv", Method: method}), Limits{})
 		if err != nil {
 			t.Errorf("method %d: %v", method, err)
 			continue
 		}
-		if got := contents(t, x); !maps.Equal(got, map[string]string{"a.csv": text}) {
+		if got := contents(t, files); !maps.Equal(got, map[string]string{"a.csv": content}) {
 			t.Errorf("method %d: got %q, want a.csv with its content", method, got)
 		}
-		if _, err := packAndOpen(t, zipWith(t, text+"x", raw, zip.FileHeader{Name: "a.csv", Method: method}), Limits{}); err == nil ||
+		if _, err := packAndOpen(t, zipWith(t, content+"x", raw, zip.FileHeader{Name: "a.csv", Method: method}), Limits{}); err == nil ||
 			!strings.Contains(err.Error(), "corrupt") {
 			t.Errorf("method %d with another checksum: got %v, want an error with %q", method, err, "corrupt")
 		}
 	}
 	for method, wantText := range map[uint16]string{98: "method 98 (PPMd), which is not supported", 77: "method 77, which"} {
-		if _, err := packAndOpen(t, zipWith(t, text, "xx", zip.FileHeader{Name: "a.csv", Method: method}),
+		if _, err := packAndOpen(t, zipWith(t, content, "xx", zip.FileHeader{Name: "a.csv", Method: method}),
 			Limits{}); sheaf.ClassOf(err) != sheaf.Invalid || !strings.Contains(err.Error(), wantText) {
 			t.Errorf("method %d: got %v, want Invalid with %q", method, err, wantText)
 		}
@@ -84,7 +84,7 @@ func TestMethodsOfZip(t *testing.T) {
 // TestNamesOfZip checks names as Windows tools write them: with \ for /, and in the DOS code page.
 func TestNamesOfZip(t *testing.T) {
 	const dos, unix, ntfs = madeByDOS << 8, 3 << 8, madeByNTFS << 8
-	unicodeOf := func(name, path string) []byte {
+	unicodeExtra := func(name, path string) []byte {
 		field := binary.LittleEndian.AppendUint32([]byte{1}, crc32.ChecksumIEEE([]byte(name)))
 		field = append(field, path...)
 		b := binary.LittleEndian.AppendUint16(nil, unicodePath)
@@ -105,9 +105,9 @@ func TestNamesOfZip(t *testing.T) {
 		{name: "Z\x81rich.csv", made: unix, want: "Z\x81rich.csv"},
 		{name: "Zürich.csv", made: dos, want: "Zürich.csv"},
 		{name: "Zürich.csv", made: dos, flags: flagUTF8, want: "Zürich.csv"},
-		{name: "Z_rich.csv", made: dos, extra: append([]byte{1, 0, 1, 0, 'x'}, unicodeOf("Z_rich.csv", "Zürich.csv")...),
+		{name: "Z_rich.csv", made: dos, extra: append([]byte{1, 0, 1, 0, 'x'}, unicodeExtra("Z_rich.csv", "Zürich.csv")...),
 			want: "Zürich.csv"},
-		{name: "renamed.csv", made: unix, extra: unicodeOf("Z_rich.csv", "Zürich.csv"), want: "renamed.csv"},
+		{name: "renamed.csv", made: unix, extra: unicodeExtra("Z_rich.csv", "Zürich.csv"), want: "renamed.csv"},
 		{name: "a.csv", made: unix, extra: []byte{0x75, 0x70, 99, 0, 1}, want: "a.csv"},
 	} {
 		if got := zipName(&zip.FileHeader{Name: c.name, CreatorVersion: c.made, Flags: c.flags, Extra: c.extra}); got != c.want {
@@ -115,12 +115,12 @@ func TestNamesOfZip(t *testing.T) {
 		}
 	}
 	// A directory from such a tool, a file that macOS adds, and a repeated member.
-	x, err := packAndOpen(t, zipWith(t, "x", "x", zip.FileHeader{Name: `data\a`}, zip.FileHeader{Name: "__MACOSX/._b"},
+	files, err := packAndOpen(t, zipWith(t, "x", "x", zip.FileHeader{Name: `data\a`}, zip.FileHeader{Name: "__MACOSX/._b"},
 		zip.FileHeader{Name: "b"}, zip.FileHeader{Name: "b"}), Limits{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := contents(t, x); !maps.Equal(got,
+	if got := contents(t, files); !maps.Equal(got,
 		map[string]string{"data": "(directory)", "data/a": "x", "__MACOSX": "(directory)", "__MACOSX/._b": "x", "b": "x"}) {
 		t.Errorf("got %q, want data/a, b and their macOS metadata", got)
 	}

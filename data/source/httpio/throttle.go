@@ -65,12 +65,12 @@ func (h *Throttle) Acquire(ctx context.Context, name string) (*Permit, error) {
 		}
 		now := time.Now()
 		h.mu.Lock()
-		x := h.hosts[name]
-		if x == nil || x.tryAcquire(now) {
+		state := h.hosts[name]
+		if state == nil || state.tryAcquire(now) {
 			h.mu.Unlock()
-			return &Permit{throttle: h, name: name, host: x, sentAt: now}, nil
+			return &Permit{throttle: h, name: name, host: state, sentAt: now}, nil
 		}
-		delay, changed := x.until.Sub(now), x.changed
+		delay, changed := state.until.Sub(now), state.changed
 		h.mu.Unlock()
 		var expired <-chan time.Time
 		if delay > 0 {
@@ -102,24 +102,26 @@ func (t *Permit) Release(resp *http.Response) (retry bool) {
 		}
 		return false
 	}
-	x := h.hosts[t.name]
-	if x == nil {
-		maps.DeleteFunc(h.hosts, func(_ string, x *hostState) bool { return x.inFlight == 0 && now.Sub(x.until) > idleHostTTL })
+	state := h.hosts[t.name]
+	if state == nil {
+		maps.DeleteFunc(h.hosts, func(_ string, state *hostState) bool {
+			return state.inFlight == 0 && now.Sub(state.until) > idleHostTTL
+		})
 		if h.hosts == nil {
 			h.hosts = map[string]*hostState{}
 		}
-		x = &hostState{firstRejection: now, changed: make(chan struct{})}
-		h.hosts[t.name] = x
+		state = &hostState{firstRejection: now, changed: make(chan struct{})}
+		h.hosts[t.name] = state
 	}
-	return x.recordRejection(now, t.sentAt, pause, resp.Status)
+	return state.recordRejection(now, t.sentAt, pause, resp.Status)
 }
 
 // Until returns the end of the host's pause. A zero or past time means that the host accepts requests now.
 func (h *Throttle) Until(name string) time.Time {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if x := h.hosts[name]; x != nil {
-		return x.until
+	if state := h.hosts[name]; state != nil {
+		return state.until
 	}
 	return time.Time{}
 }
@@ -143,9 +145,9 @@ func (h *Throttle) Paused() []Pause {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	var all []Pause
-	for name, x := range h.hosts {
-		if x.until.After(now) {
-			all = append(all, Pause{Host: name, Until: x.until, Why: x.reason})
+	for name, state := range h.hosts {
+		if state.until.After(now) {
+			all = append(all, Pause{Host: name, Until: state.until, Why: state.reason})
 		}
 	}
 	slices.SortFunc(all, func(a, b Pause) int { return cmp.Compare(a.Host, b.Host) })

@@ -19,48 +19,48 @@ type hostState struct {
 }
 
 // tryAcquire takes a slot if one is free.
-func (x *hostState) tryAcquire(now time.Time) bool {
-	if now.Before(x.until) || x.inFlight >= x.slots {
+func (state *hostState) tryAcquire(now time.Time) bool {
+	if now.Before(state.until) || state.inFlight >= state.slots {
 		return false
 	}
-	x.inFlight++
+	state.inFlight++
 	return true
 }
 
 // recordSuccess records a response that is not a rejection. It reports whether the host keeps up, so that it can be
 // forgotten.
-func (x *hostState) recordSuccess() bool {
-	x.slots++
-	x.backoffs, x.firstRejection = 0, time.Time{}
-	return x.slots > slowStartEnd
+func (state *hostState) recordSuccess() bool {
+	state.slots++
+	state.backoffs, state.firstRejection = 0, time.Time{}
+	return state.slots > slowStartEnd
 }
 
 // recordRejection records a rejection of a request that was sent at sentAt. pause is the host's Retry-After, or 0. It
 // reports whether to retry.
-func (x *hostState) recordRejection(now, sentAt time.Time, pause time.Duration, reason string) bool {
-	if x.firstRejection.IsZero() || now.Sub(x.until) > idleHostTTL {
-		x.firstRejection, x.backoffs = now, 0
+func (state *hostState) recordRejection(now, sentAt time.Time, pause time.Duration, reason string) bool {
+	if state.firstRejection.IsZero() || now.Sub(state.until) > idleHostTTL {
+		state.firstRejection, state.backoffs = now, 0
 	}
 	if pause == 0 {
-		if x.backoffs == 0 || !sentAt.Before(x.lastRejection) { // concurrent requests that are rejected together count once
-			x.backoffs++
+		if state.backoffs == 0 || !sentAt.Before(state.lastRejection) { // concurrent requests that are rejected together count once
+			state.backoffs++
 		}
-		pause = wait.Backoff(baseBackoff, maxBackoff, x.backoffs-1)
+		pause = wait.Backoff(baseBackoff, maxBackoff, state.backoffs-1)
 	} else {
-		x.backoffs = 0
+		state.backoffs = 0
 	}
-	x.lastRejection, x.reason, x.slots = now, reason, 1
-	if x.backoffs > maxBackoffs || now.Add(pause).Sub(x.firstRejection) > maxPause {
+	state.lastRejection, state.reason, state.slots = now, reason, 1
+	if state.backoffs > maxBackoffs || now.Add(pause).Sub(state.firstRejection) > maxPause {
 		return false
 	}
-	if until := now.Add(pause); until.After(x.until) {
-		x.until = until
+	if until := now.Add(pause); until.After(state.until) {
+		state.until = until
 	}
 	return true
 }
 
 // wake wakes all waiting requests.
-func (x *hostState) wake() {
-	close(x.changed)
-	x.changed = make(chan struct{})
+func (state *hostState) wake() {
+	close(state.changed)
+	state.changed = make(chan struct{})
 }

@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// quotaService answers a limited number of requests in each window and rejects the others, like services with quotas. It
+// quotaService accepts a limited number of requests in each window and rejects the others, like services with quotas. It
 // uses the clock of synctest.
 type quotaService struct {
 	limit      int
@@ -57,7 +57,7 @@ func (s *quotaService) RoundTrip(*http.Request) (*http.Response, error) {
 	}
 	s.mu.Unlock()
 	time.Sleep(10 * time.Millisecond)
-	if deadline := resp.Header.Get("Retry-After"); deadline != "" {
+	if header := resp.Header.Get("Retry-After"); header != "" {
 		s.mu.Lock()
 		s.notBefore = s.windowStart.Add(s.window)
 		s.mu.Unlock()
@@ -172,8 +172,8 @@ func TestSlowStart(t *testing.T) {
 // throttled.
 func TestStopsRetrying(t *testing.T) {
 	for name, c := range map[string]struct {
-		answer *http.Response
-		within time.Duration
+		response *http.Response
+		within   time.Duration
 	}{
 		"a quota without end":  {newResponse(http.StatusTooManyRequests, ""), 6 * time.Minute},
 		"a day of refusals":    {newResponse(http.StatusTooManyRequests, "3600"), 24 * time.Hour},
@@ -185,8 +185,8 @@ func TestStopsRetrying(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				begin := time.Now()
-				resp, err := get(t.Context(), &Throttle{}, fixedTransport{c.answer})
-				if elapsed := time.Since(begin); err != nil || resp != c.answer || elapsed > c.within || elapsed < c.within/2 {
+				resp, err := get(t.Context(), &Throttle{}, fixedTransport{c.response})
+				if elapsed := time.Since(begin); err != nil || resp != c.response || elapsed > c.within || elapsed < c.within/2 {
 					t.Errorf("got %v, %v after %v, want the rejection within %v", resp, err, elapsed, c.within)
 				}
 			})

@@ -40,15 +40,15 @@ func (s *archiveSource) open(ctx context.Context) (*archive.Files, error) {
 	limits.Name = s.resource.name
 	name := []string{"unpacked", archive.Version, s.resource.url.String(), cmp.Or(s.resource.digest, v.tag()), limits.Name}
 	s.files, err = s.pack(ctx, v, name, func(ctx context.Context, w io.Writer) error {
-		c, err := s.download(ctx, s.resource, v)
+		dl, err := s.download(ctx, s.resource, v)
 		if err != nil {
 			return err
 		}
-		defer func() { _ = c.Close() }() // only read
-		if err := archive.Pack(ctx, c, w, limits); err != nil {
+		defer func() { _ = dl.Close() }() // only read
+		if err := archive.Pack(ctx, dl, w, limits); err != nil {
 			return fmt.Errorf("unpack %s: %w", redact(s.resource.url), err)
 		}
-		_, err = io.Copy(io.Discard, c) // the digest is compared at the end
+		_, err = io.Copy(io.Discard, dl) // the digest is compared at the end
 		return err
 	})
 	return s.files, err

@@ -54,7 +54,7 @@ func newClient(o Options) (*client, error) {
 	if o.connect == nil {
 		o.connect = (&net.Dialer{Timeout: dialTimeout, KeepAlive: keepAlive}).DialContext
 	}
-	w := &client{throttle: cmp.Or(o.Throttle, &httpio.Throttle{})}
+	c := &client{throttle: cmp.Or(o.Throttle, &httpio.Throttle{})}
 	for _, h := range o.Hosts {
 		if _, err := path.Match(h.Pattern, "x"); err != nil || h.Pattern == "" {
 			return nil, sheaf.Invalid.New("the pattern of hosts is malformed").WithField(fmt.Sprintf("client.https %q", h.Pattern)).
@@ -70,18 +70,18 @@ func newClient(o Options) (*client, error) {
 		}
 		d := dialer{allowPrivate: h.Private, connect: o.connect,
 			resolve: net.DefaultResolver.LookupNetIP}
-		w.hosts = append(w.hosts, &hostClient{h, &http.Transport{
+		c.hosts = append(c.hosts, &hostClient{h, &http.Transport{
 			DialContext: d.dial, TLSClientConfig: conf, TLSHandshakeTimeout: dialTimeout, ForceAttemptHTTP2: true, DisableCompression: true,
 			ResponseHeaderTimeout: headerTimeout, IdleConnTimeout: 30 * time.Second, MaxConnsPerHost: maxHostConns,
 			MaxIdleConnsPerHost:    maxHostConns,
 			MaxResponseHeaderBytes: maxHeaderBytes,
 		}})
 	}
-	return w, nil
+	return c, nil
 }
 
 // findHost returns the configuration block for a URL, or an error that explains why there is none.
-func (w *client) findHost(u *url.URL) (*hostClient, error) {
+func (c *client) findHost(u *url.URL) (*hostClient, error) {
 	if u.Scheme != "https" {
 		return nil, sheaf.Denied.New(redact(u) + " is not https").WithField("source").WithHint("use an https URL of the same file")
 	}
@@ -89,7 +89,7 @@ func (w *client) findHost(u *url.URL) (*hostClient, error) {
 	if err := checkHost(name); err != nil {
 		return nil, err
 	}
-	for _, h := range w.hosts {
+	for _, h := range c.hosts {
 		if ok, err := path.Match(strings.ToLower(h.Pattern), name); ok && err == nil {
 			return h, nil
 		}
@@ -105,9 +105,9 @@ func isRetryableStatus(status int) bool {
 }
 
 // get retries a request until it gets a final response: 200, 206, 412 or 416. The caller closes the body.
-func (w *client) get(ctx context.Context, u *url.URL, header http.Header) (*http.Response, error) {
+func (c *client) get(ctx context.Context, u *url.URL, header http.Header) (*http.Response, error) {
 	for attempt := 1; ; attempt++ {
-		resp, err := w.followRedirects(ctx, u, header)
+		resp, err := c.followRedirects(ctx, u, header)
 		switch {
 		case err == nil && !isRetryableStatus(resp.StatusCode):
 			switch resp.StatusCode {
@@ -147,22 +147,22 @@ func wrapError(u *url.URL, err error) error {
 	if errors.As(err, &sheafErr) || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
 		return fmt.Errorf("read %s: %w", redact(u), err)
 	}
-	var byPath *url.Error // its message contains the query, which may be secret
-	if errors.As(err, &byPath) {
-		err = byPath.Err
+	var urlErr *url.Error // its message contains the query, which may be secret
+	if errors.As(err, &urlErr) {
+		err = urlErr.Err
 	}
 	return sheaf.Unavailable.New("read " + redact(u)).WithCause(err).WithField("source").
 		WithHint("check the host's name, and that it can be reached from the client")
 }
 
 // followRedirects sends a request and follows redirects. If a host is throttling, it waits and retries.
-func (w *client) followRedirects(ctx context.Context, u *url.URL, header http.Header) (*http.Response, error) {
+func (c *client) followRedirects(ctx context.Context, u *url.URL, header http.Header) (*http.Response, error) {
 	for hop := 0; ; {
-		h, err := w.findHost(u)
+		h, err := c.findHost(u)
 		if err != nil {
 			return nil, err
 		}
-		resp, retry, err := w.send(ctx, h, u, header)
+		resp, retry, err := c.send(ctx, h, u, header)
 		if err != nil {
 			return nil, err
 		}
@@ -189,8 +189,8 @@ func (w *client) followRedirects(ctx context.Context, u *url.URL, header http.He
 }
 
 // send sends one request when its host allows it. retry reports whether the host throttled it.
-func (w *client) send(ctx context.Context, h *hostClient, u *url.URL, header http.Header) (resp *http.Response, retry bool, err error) {
-	permit, err := w.throttle.Acquire(ctx, u.Host)
+func (c *client) send(ctx context.Context, h *hostClient, u *url.URL, header http.Header) (resp *http.Response, retry bool, err error) {
+	permit, err := c.throttle.Acquire(ctx, u.Host)
 	if err != nil {
 		return nil, false, err
 	}

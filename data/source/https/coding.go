@@ -48,21 +48,21 @@ func contentEncoding(h http.Header) string {
 
 // codingToDecode returns the coding to decode. Many servers send x.gz with Content-Encoding: gzip; such a file stays as it
 // is.
-func (w *client) codingToDecode(ctx context.Context, u *url.URL, encoding string) (string, error) {
+func (c *client) codingToDecode(ctx context.Context, u *url.URL, encoding string) (string, error) {
 	if encoding == "" {
 		return "", nil
 	}
-	c := codings[encoding]
-	byPath := slices.Contains(c.suffixes, strings.ToLower(path.Ext(u.Path)))
+	spec := codings[encoding]
+	hasSuffix := slices.Contains(spec.suffixes, strings.ToLower(path.Ext(u.Path)))
 	switch {
-	case byPath && c.magic == "":
+	case hasSuffix && spec.magic == "":
 		return "", nil
-	case byPath:
-		twice, err := w.isDoubleCompressed(ctx, u, encoding, c.magic)
+	case hasSuffix:
+		twice, err := c.isDoubleCompressed(ctx, u, encoding, spec.magic)
 		if err != nil || !twice {
 			return "", err
 		}
-	case c.magic == "":
+	case spec.magic == "":
 		return "", sheaf.Invalid.Errorf("%s is sent with Content-Encoding %q, which is not supported", redact(u), encoding).
 			WithField("source").WithHint("store the file without it, or with gzip")
 	}
@@ -70,8 +70,8 @@ func (w *client) codingToDecode(ctx context.Context, u *url.URL, encoding string
 }
 
 // isDoubleCompressed reports whether the server compressed an already compressed file once more.
-func (w *client) isDoubleCompressed(ctx context.Context, u *url.URL, encoding, magic string) (bool, error) {
-	resp, err := w.get(ctx, u, http.Header{"Range": {fmt.Sprintf("bytes=0-%d", sniffBytes-1)}})
+func (spec *client) isDoubleCompressed(ctx context.Context, u *url.URL, encoding, magic string) (bool, error) {
+	resp, err := spec.get(ctx, u, http.Header{"Range": {fmt.Sprintf("bytes=0-%d", sniffBytes-1)}})
 	if err != nil {
 		return false, err
 	}

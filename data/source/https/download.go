@@ -33,7 +33,7 @@ type download struct {
 
 // download starts reading a resource.
 func (s *baseSource) download(ctx context.Context, r resource, v version) (*download, error) {
-	c := &download{url: r.url, wantDigest: r.digest, sums: [2]hash.Hash{sha256.New(), sha256.New()}}
+	dl := &download{url: r.url, wantDigest: r.digest, sums: [2]hash.Hash{sha256.New(), sha256.New()}}
 	var body io.ReadCloser
 	if v.size >= 0 {
 		body = s.client.newFile(ctx, r.url, v.forResource(r), sheaf.Entry{Path: r.name, Size: v.size})
@@ -43,49 +43,49 @@ func (s *baseSource) download(ctx context.Context, r resource, v version) (*down
 			return nil, err
 		}
 	}
-	c.body, c.raw = body, body
-	if c.wantDigest != "" {
-		c.raw = io.TeeReader(body, c.sums[0])
+	dl.body, dl.raw = body, body
+	if dl.wantDigest != "" {
+		dl.raw = io.TeeReader(body, dl.sums[0])
 	}
-	c.decoded = io.NopCloser(c.raw)
+	dl.decoded = io.NopCloser(dl.raw)
 	if v.coding != "" {
 		var err error
-		if c.decoded, err = archive.Decompress(ctx, v.coding, c.raw, s.limits); err != nil {
+		if dl.decoded, err = archive.Decompress(ctx, v.coding, dl.raw, s.limits); err != nil {
 			return nil, errors.Join(fmt.Errorf("read %s: %w", redact(r.url), err), body.Close())
 		}
 	}
-	return c, nil
+	return dl, nil
 }
 
-func (c *download) Read(p []byte) (int, error) {
-	n, err := c.decoded.Read(p)
-	if c.wantDigest != "" {
-		c.sums[1].Write(p[:n])
+func (dl *download) Read(p []byte) (int, error) {
+	n, err := dl.decoded.Read(p)
+	if dl.wantDigest != "" {
+		dl.sums[1].Write(p[:n])
 	}
 	if errors.Is(err, io.EOF) {
-		return n, c.verify()
+		return n, dl.verify()
 	}
 	return n, err
 }
 
 // verify compares the digests. It first reads the bytes that the decoder left unread.
-func (c *download) verify() error {
-	if _, err := io.Copy(io.Discard, c.raw); err != nil {
+func (dl *download) verify() error {
+	if _, err := io.Copy(io.Discard, dl.raw); err != nil {
 		return err
 	}
-	if c.wantDigest == "" {
+	if dl.wantDigest == "" {
 		return io.EOF
 	}
-	rawSum, file := hashIdentity(c.sums[0]), hashIdentity(c.sums[1])
-	if c.wantDigest != rawSum && c.wantDigest != file {
-		return digestMismatchError(c.url, file, c.wantDigest)
+	rawSum, file := hashIdentity(dl.sums[0]), hashIdentity(dl.sums[1])
+	if dl.wantDigest != rawSum && dl.wantDigest != file {
+		return digestMismatchError(dl.url, file, dl.wantDigest)
 	}
-	c.rawMatches = c.wantDigest != file
+	dl.rawMatches = dl.wantDigest != file
 	return io.EOF
 }
 
 // Close aborts the transfer.
-func (c *download) Close() error { return errors.Join(c.decoded.Close(), c.body.Close()) }
+func (dl *download) Close() error { return errors.Join(dl.decoded.Close(), dl.body.Close()) }
 
 func hashIdentity(h hash.Hash) string { return "sha256:" + hex.EncodeToString(h.Sum(nil)) }
 
@@ -124,24 +124,24 @@ func (s *baseSource) fetchToPack(ctx context.Context, r resource, v version) (*a
 	name := []string{"fetched", r.url.String(), cmp.Or(r.digest, v.tag()), v.coding}
 	return s.pack(ctx, v, name, func(ctx context.Context, w io.Writer) error {
 		if r.digest != "" && v.coding != "" { // find out which of the two the digest is for
-			c, err := s.download(ctx, r, v)
+			dl, err := s.download(ctx, r, v)
 			if err != nil {
 				return err
 			}
-			_, err = io.Copy(io.Discard, c)
-			if err = errors.Join(err, c.Close()); err != nil {
+			_, err = io.Copy(io.Discard, dl)
+			if err = errors.Join(err, dl.Close()); err != nil {
 				return err
 			}
-			if c.rawMatches {
+			if dl.rawMatches {
 				v.coding = ""
 			}
 		}
-		c, err := s.download(ctx, r, v)
+		dl, err := s.download(ctx, r, v)
 		if err != nil {
 			return err
 		}
-		defer func() { _ = c.Close() }() // only read
-		if err := archive.PackFile(ctx, singleMember, c, w, s.limits); err != nil {
+		defer func() { _ = dl.Close() }() // only read
+		if err := archive.PackFile(ctx, singleMember, dl, w, s.limits); err != nil {
 			return fmt.Errorf("fetch %s: %w", redact(r.url), err)
 		}
 		return nil

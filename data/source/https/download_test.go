@@ -32,7 +32,7 @@ func digest(data string) string {
 	return "sha256=" + hex.EncodeToString(sum[:])
 }
 
-// compress compresses text with a content coding.
+// compress compresses data with a content coding.
 func compress(t *testing.T, coding, data string) string {
 	t.Helper()
 	var b bytes.Buffer
@@ -127,15 +127,15 @@ func TestContentEncoding(t *testing.T) {
 			t.Errorf("%s%s: got %q, %v, want %q", path, c.fragment, got, err, c.want)
 		}
 	}
-	for path, c := range map[string]struct{ sent, fragment, says string }{
-		"br/a.csv":         {"x", "", `Content-Encoding "br", which is not supported`},
-		"gzip, gzip/a.csv": {"x", "", `"gzip,gzip"`},
-		"gzip/damaged.csv": {gz[:len(gz)-5], "", "is corrupt"},
-		"gzip/other.csv":   {gz, "#" + digest("other"), "has the digest"},
+	for path, c := range map[string]struct{ sent, fragment, wantText string }{
+		"br/a.csv":           {"x", "", `Content-Encoding "br", which is not supported`},
+		"gzip, gzip/a.csv":   {"x", "", `"gzip,gzip"`},
+		"gzip/truncated.csv": {gz[:len(gz)-5], "", "truncated"},
+		"gzip/other.csv":     {gz, "#" + digest("other"), "has the digest"},
 	} {
 		if _, err := readAll(t, s.open(t, s.put(path, c.sent)+c.fragment)); sheaf.ClassOf(err) != sheaf.Invalid ||
-			!strings.Contains(err.Error(), c.says) {
-			t.Errorf("%s: got %v, want Invalid with %q", path, err, c.says)
+			!strings.Contains(err.Error(), c.wantText) {
+			t.Errorf("%s: got %v, want Invalid with %q", path, err, c.wantText)
 		}
 	}
 }
@@ -235,7 +235,7 @@ func TestLists(t *testing.T) {
 	for data, wantText := range map[string]string{utf(binary.LittleEndian, u): "not text"} {
 		if _, err := readAll(t, s.open(t, s.put("list", data)+"#list")); sheaf.ClassOf(err) != sheaf.Invalid ||
 			!strings.Contains(err.Error(), wantText) {
-			t.Errorf("%v, want it to say %q", err, wantText)
+			t.Errorf("%v, want it to contain %q", err, wantText)
 		}
 	}
 	if _, err := readAll(t, s.open(t, s.put("list", u)+"#list&"+digest("other"))); sheaf.ClassOf(err) != sheaf.Invalid ||

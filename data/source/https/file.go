@@ -112,8 +112,8 @@ type file struct {
 	verified bool      // the whole file was read and has the right digest
 }
 
-func (w *client) newFile(ctx context.Context, u *url.URL, v version, e sheaf.Entry) *file {
-	f := &file{client: w, ctx: ctx, url: u, version: v, entry: e}
+func (c *client) newFile(ctx context.Context, u *url.URL, v version, e sheaf.Entry) *file {
+	f := &file{client: c, ctx: ctx, url: u, version: v, entry: e}
 	f.Reader = httpio.NewReader(ctx, f, e.Size)
 	return f
 }

@@ -71,7 +71,7 @@ func Provide(env source.Env) (source.Opener, []sheaf.NodeSource, error) {
 //
 // Hosts that match no pattern are Denied.
 func Opener(o Options) (source.Opener, error) {
-	w, err := newClient(o)
+	c, err := newClient(o)
 	if err != nil {
 		return nil, err
 	}
@@ -80,10 +80,10 @@ func Opener(o Options) (source.Opener, error) {
 		if err != nil {
 			return nil, err
 		}
-		if _, err := w.findHost(r.url); err != nil {
+		if _, err := c.findHost(r.url); err != nil {
 			return nil, err
 		}
-		s := &baseSource{client: w, cache: o.Keep, limits: o.Limits, resource: r}
+		s := &baseSource{client: c, cache: o.Keep, limits: o.Limits, resource: r}
 		switch {
 		case r.list:
 			return &listSource{baseSource: s}, nil

@@ -167,10 +167,10 @@ func TestSuiteOfLists(t *testing.T) {
 	for _, unsupported := range []string{"", "etag", "range"} {
 		t.Run("without "+unsupported, func(t *testing.T) {
 			var last *server
-			var at map[string]string
+			var contentByPath map[string]string
 			sourcetest.Run(t, sourcetest.Harness{
 				New: func(t *testing.T, files map[string]string) source.Source {
-					last, at = startServer(t), files
+					last, contentByPath = startServer(t), files
 					last.unsupported = unsupported
 					return last.open(t, last.list(files))
 				},
@@ -178,7 +178,7 @@ func TestSuiteOfLists(t *testing.T) {
 					last.mu.Lock()
 					defer last.mu.Unlock()
 					for p, c := range last.files {
-						if c == at[path] {
+						if c == contentByPath[path] {
 							last.files[p] = content
 						}
 					}
@@ -281,8 +281,8 @@ func TestInvalidURLs(t *testing.T) {
 	s.put("lists/long", strings.Repeat("#", maxListBytes+1))
 	s.put("climbs.tar", buildTar(t, map[string]string{"../../x": "y"}))
 	for url, want := range map[string]struct {
-		class sheaf.Class
-		says  string
+		class    sheaf.Class
+		wantText string
 	}{
 		s.URL + "/nothing":              {sheaf.NotFound, "404"},
 		s.URL + "/":                     {sheaf.Invalid, "#name="},
@@ -307,8 +307,8 @@ func TestInvalidURLs(t *testing.T) {
 			err = src.List(t.Context(), source.Scope{}, func([]sheaf.Entry) error { return nil })
 		}
 		var sheafErr *sheaf.Error
-		if !errors.As(err, &sheafErr) || sheafErr.Class != want.class || !strings.Contains(err.Error()+sheafErr.Hint, want.says) {
-			t.Errorf("%s: %v, want it %s and to say %q", url, err, want.class, want.says)
+		if !errors.As(err, &sheafErr) || sheafErr.Class != want.class || !strings.Contains(err.Error()+sheafErr.Hint, want.wantText) {
+			t.Errorf("%s: %v, want it %s and to contain %q", url, err, want.class, want.wantText)
 		}
 		if err != nil && strings.Contains(err.Error(), "pw") {
 			t.Errorf("%s: got the password in the error, want it redacted", url)
@@ -454,21 +454,21 @@ func TestRedirects(t *testing.T) {
 	primary.Headers = map[string]string{"Authorization": "Bearer secret"}
 	secondary.Pattern = "localhost"
 	secondary.CAs = append(secondary.CAs, primary.CAs...)
-	anywhere := Host{Pattern: "*", Private: true}
+	anyHost := Host{Pattern: "*", Private: true}
 	for path, want := range map[string]struct {
-		class sheaf.Class
-		says  string
+		class    sheaf.Class
+		wantText string
 	}{
 		"/loop": {sheaf.Invalid, "too often"}, "/plain": {sheaf.Denied, "not https"}, "/file": {sheaf.Denied, "not https"},
 		"/link-local": {sheaf.Denied, "169.254.7.7"}, "/mapped": {sheaf.Denied, "169.254.7.7"}, "/nowhere": {sheaf.Invalid, "302"},
 	} {
-		src, err := opener(t, primary, secondary, anywhere)(s.URL + path)
+		src, err := opener(t, primary, secondary, anyHost)(s.URL + path)
 		if err != nil {
 			t.Fatal(err)
 		}
 		err = src.List(t.Context(), source.Scope{}, func([]sheaf.Entry) error { return nil })
-		if sheaf.ClassOf(err) != want.class || !strings.Contains(err.Error(), want.says) {
-			t.Errorf("%s: %v, want it %s and to say %q", path, err, want.class, want.says)
+		if sheaf.ClassOf(err) != want.class || !strings.Contains(err.Error(), want.wantText) {
+			t.Errorf("%s: %v, want it %s and to contain %q", path, err, want.class, want.wantText)
 		}
 	}
 	// The storage's certificate is for example.com and 127.0.0.1, so the name does not match. The error must not show

@@ -66,18 +66,18 @@ func (s *listSource) load(ctx context.Context) (map[string]resource, *source.Ind
 
 // fetchList returns the list. The server may generate it per request, so only its digest is checked, if the URL has one.
 func (s *listSource) fetchList(ctx context.Context) (string, error) {
-	c, err := s.download(ctx, s.resource, version{size: -1})
+	dl, err := s.download(ctx, s.resource, version{size: -1})
 	if errors.Is(err, source.ErrChanged) { // it has a content coding
 		var v version
 		if v, err = s.client.probe(ctx, s.resource.url); err == nil {
-			c, err = s.download(ctx, s.resource, version{size: -1, encoding: v.encoding, coding: v.coding})
+			dl, err = s.download(ctx, s.resource, version{size: -1, encoding: v.encoding, coding: v.coding})
 		}
 	}
 	if err != nil {
 		return "", err
 	}
-	defer func() { _ = c.Close() }() // only read
-	data, err := io.ReadAll(io.LimitReader(c, maxListBytes+1))
+	defer func() { _ = dl.Close() }() // only read
+	data, err := io.ReadAll(io.LimitReader(dl, maxListBytes+1))
 	if err != nil {
 		return "", err
 	}

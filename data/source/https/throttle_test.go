@@ -39,10 +39,10 @@ func (m *memoryListener) Close() error   { m.once.Do(func() { close(m.done) }); 
 func (m *memoryListener) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 443} }
 
 func (m *memoryListener) dial(ctx context.Context, _, _ string) (net.Conn, error) {
-	ours, secondary := net.Pipe()
+	sheafErr, secondary := net.Pipe()
 	select {
 	case m.conns <- secondary:
-		return ours, nil
+		return sheafErr, nil
 	case <-m.done:
 		return nil, net.ErrClosed
 	case <-ctx.Done():
@@ -55,23 +55,23 @@ func (m *memoryListener) dial(ctx context.Context, _, _ string) (net.Conn, error
 func TestQuota(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex
-		var head, authHeaders, until time.Time
+		var windowStart, rejectedAt, until time.Time
 		n, early := 0, 0
 		s := &server{files: map[string]string{}}
 		s.intercept = func(w http.ResponseWriter, _ *http.Request) bool {
 			mu.Lock()
 			defer mu.Unlock()
-			current := time.Now()
-			if current.After(authHeaders) && current.Before(until) { // earlier requests were already in flight
+			now := time.Now()
+			if now.After(rejectedAt) && now.Before(until) { // earlier requests were already in flight
 				early++
 			}
-			if current.Sub(head) >= 10*time.Second {
-				head, n = current, 0
+			if now.Sub(windowStart) >= 10*time.Second {
+				windowStart, n = now, 0
 			}
 			if n++; n <= 20 {
 				return false
 			}
-			authHeaders, until = current, head.Add(10*time.Second)
+			rejectedAt, until = now, windowStart.Add(10*time.Second)
 			w.Header().Set("Retry-After", strconv.Itoa(int(time.Until(until).Seconds()+1)))
 			w.WriteHeader(http.StatusTooManyRequests)
 			return true
@@ -87,18 +87,18 @@ func TestQuota(t *testing.T) {
 			s.put(fmt.Sprintf("f%d", i), "content")
 			fmt.Fprintf(&list, "f%d\n", i)
 		}
-		w, err := newClient(Options{connect: loopbackOnly(t), Hosts: []Host{s.host()}})
+		c, err := newClient(Options{connect: loopbackOnly(t), Hosts: []Host{s.host()}})
 		if err != nil {
 			t.Fatal(err)
 		}
-		transport := w.hosts[0].transport
+		transport := c.hosts[0].transport
 		transport.DialContext = network.dial
 		defer transport.CloseIdleConnections()
-		requests, err := parse(s.put("list.txt", list.String()) + "#list")
+		listResource, err := parse(s.put("list.txt", list.String()) + "#list")
 		if err != nil {
 			t.Fatal(err)
 		}
-		src := &listSource{baseSource: &baseSource{client: w, resource: requests}}
+		src := &listSource{baseSource: &baseSource{client: c, resource: listResource}}
 		if all := sourcetest.List(t, src, source.Scope{}); len(all) != 60 {
 			t.Errorf("got %d files, want 60", len(all))
 		}

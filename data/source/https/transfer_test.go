@@ -15,7 +15,7 @@ import (
 // TestOneRequest checks how many requests it takes to fetch a listed file into the cache, and that only the listed
 // version gets there.
 func TestOneRequest(t *testing.T) {
-	for unsupported, want := range map[string]int64{"": 1, "range": 1, "etag": 2} { // without an ETag, a second one looks for changes
+	for unsupported, want := range map[string]int64{"": 1, "range": 1, "etag": 2} { // without an ETag, a second one checks for changes
 		t.Run("without "+unsupported, func(t *testing.T) {
 			s := startServer(t)
 			s.unsupported = unsupported

@@ -84,14 +84,14 @@ func (v version) matches(current version) bool {
 }
 
 // probe requests the first byte to learn the version, since some servers do not support HEAD.
-func (w *client) probe(ctx context.Context, u *url.URL) (version, error) {
-	resp, err := w.get(ctx, u, http.Header{"Range": {"bytes=0-0"}})
+func (c *client) probe(ctx context.Context, u *url.URL) (version, error) {
+	resp, err := c.get(ctx, u, http.Header{"Range": {"bytes=0-0"}})
 	if err != nil {
 		return version{}, err
 	}
 	_ = resp.Body.Close()
 	if resp.StatusCode == http.StatusRequestedRangeNotSatisfiable { // an empty file has no first byte
-		if resp, err = w.get(ctx, u, nil); err != nil {
+		if resp, err = c.get(ctx, u, nil); err != nil {
 			return version{}, err
 		}
 		_ = resp.Body.Close()
@@ -100,23 +100,23 @@ func (w *client) probe(ctx context.Context, u *url.URL) (version, error) {
 		return version{}, statusError(u, resp)
 	}
 	v := responseVersion(resp)
-	v.coding, err = w.codingToDecode(ctx, u, v.encoding)
+	v.coding, err = c.codingToDecode(ctx, u, v.encoding)
 	return v, err
 }
 
 // getRange requests the bytes from..to-1 of the version v. It also returns v completed from the response.
-func (w *client) getRange(ctx context.Context, u *url.URL, v version, from, to int64) (io.ReadCloser, version, error) {
+func (c *client) getRange(ctx context.Context, u *url.URL, v version, from, to int64) (io.ReadCloser, version, error) {
 	header := http.Header{"Range": {fmt.Sprintf("bytes=%d-%d", from, to-1)}}
 	if v.etag != "" {
 		header.Set("If-Match", v.etag)
 	}
-	resp, err := w.get(ctx, u, header)
+	resp, err := c.get(ctx, u, header)
 	if err != nil {
 		return nil, v, err
 	}
 	current := responseVersion(resp)
 	if v.fromIdentity && current.encoding != "" { // files to decode have another identity
-		if current.coding, err = w.codingToDecode(ctx, u, current.encoding); err != nil {
+		if current.coding, err = c.codingToDecode(ctx, u, current.encoding); err != nil {
 			_ = resp.Body.Close()
 			return nil, v, err
 		}
@@ -136,8 +136,8 @@ func (w *client) getRange(ctx context.Context, u *url.URL, v version, from, to i
 }
 
 // getAll requests a whole resource of unknown size.
-func (w *client) getAll(ctx context.Context, u *url.URL, v version) (io.ReadCloser, error) {
-	resp, err := w.get(ctx, u, nil)
+func (c *client) getAll(ctx context.Context, u *url.URL, v version) (io.ReadCloser, error) {
+	resp, err := c.get(ctx, u, nil)
 	if err != nil {
 		return nil, err
 	}

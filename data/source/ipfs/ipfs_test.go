@@ -26,7 +26,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// startGateway starts a gateway that has the blocks of the files. answer, if not nil, handles the requests instead.
+// startGateway starts a gateway that has the blocks of the files. intercept, if not nil, handles the requests instead.
 func startGateway(t *testing.T, files map[string]string, intercept func(w http.ResponseWriter, block []byte) bool) (string, cid.Cid) {
 	t.Helper()
 	dir := t.TempDir()
@@ -107,12 +107,12 @@ func readFile(t *testing.T, s source.Source, path string) (string, error) {
 	return string(b), err
 }
 
-// TestGateways checks that a gateway that lies, fails, breaks off or lacks the block is skipped, and the content is
+// TestGateways checks that a gateway that corrupts, fails, truncates or lacks the block is skipped, and the content is
 // correct.
 func TestGateways(t *testing.T) {
 	files := map[string]string{"d/big": strings.Repeat("0123456789abcdef", 300_000), "d/small": "x"}
 	var n atomic.Int64
-	good, root := startGateway(t, files, func(w http.ResponseWriter, _ []byte) bool {
+	healthy, root := startGateway(t, files, func(w http.ResponseWriter, _ []byte) bool {
 		switch n.Add(1) % 4 {
 		case 1:
 			w.WriteHeader(http.StatusServiceUnavailable)
@@ -137,17 +137,18 @@ func TestGateways(t *testing.T) {
 			}
 		}
 	})
-	elsewhere := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+	otherHost := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		t.Errorf("got a request for %s at another host, want none", r.URL)
 	}))
-	defer elsewhere.Close()
+	defer otherHost.Close()
 	location, _ := startGateway(t, files, func(w http.ResponseWriter, _ []byte) bool {
-		w.Header().Set("Location", elsewhere.URL)
+		w.Header().Set("Location", otherHost.URL)
 		w.WriteHeader(http.StatusFound)
 		return true
 	})
 	empty, _ := startGateway(t, nil, nil)
-	for _, gateways := range [][]string{{good}, {corrupt, good}, {endless, empty, good}, {"http://127.0.0.1:1", location, good + "/"}} {
+	for _, gateways := range [][]string{{healthy}, {corrupt, healthy}, {endless, empty, healthy},
+		{"http://127.0.0.1:1", location, healthy + "/"}} {
 		s := open(t, "ipfs://"+root.String()+"/d/", gateways...)
 		for _, name := range []string{"big", "small"} {
 			if got, err := readFile(t, s, name); err != nil || got != files["d/"+name] {
@@ -168,7 +169,7 @@ func TestGateways(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := open(t, "ipfs://"+root.String(), good).Stat(ctx, "d"); !errors.Is(err, context.Canceled) {
+	if _, err := open(t, "ipfs://"+root.String(), healthy).Stat(ctx, "d"); !errors.Is(err, context.Canceled) {
 		t.Errorf("cancelled: got %v, want context.Canceled", err)
 	}
 }
@@ -232,7 +233,7 @@ func TestRedirects(t *testing.T) {
 	}
 }
 
-// TestRetryAfter checks that a gateway gets the pause it asks for, while other gateways are used.
+// TestRetryAfter checks that a gateway's Retry-After is honored, while other gateways are used.
 func TestRetryAfter(t *testing.T) {
 	var rejected, early atomic.Int64
 	var until atomic.Int64
@@ -259,9 +260,9 @@ func TestRetryAfter(t *testing.T) {
 		w.WriteHeader(http.StatusTooManyRequests)
 		return true
 	})
-	good, _ := startGateway(t, map[string]string{"a": "1"}, nil)
+	healthy, _ := startGateway(t, map[string]string{"a": "1"}, nil)
 	throttle := &httpio.Throttle{}
-	opener, err := Opener([]string{hour, good}, throttle)
+	opener, err := Opener([]string{hour, healthy}, throttle)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -285,23 +286,25 @@ func TestRetryAfter(t *testing.T) {
 }
 
 func TestInvalidURLs(t *testing.T) {
-	const good = "bafkreifjjcie6lypi6ny7amxnfftagclbuxndqonfipmb64f2km2devei4"
-	with, err := Opener([]string{"http://127.0.0.1:1"}, nil)
+	const healthy = "bafkreifjjcie6lypi6ny7amxnfftagclbuxndqonfipmb64f2km2devei4"
+	withBlocks, err := Opener([]string{"http://127.0.0.1:1"}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, u := range []string{"ipfs://", "ipfs://example.org/x", "ipfs://not-a-cid", "ipfs://" + good[:40], "ipfs://" + good + "/../x",
-		"ipfs://" + good + "/a%zz",
-		"ipfs://" + good + "?format=car", "ipfs://" + good + "#x", "ipfs://bafyreigh2akiscaildcqabsyg3dfr6chu3fgpregiymsck7e7aqa4s52zy"} {
-		if _, err := with(u); sheaf.ClassOf(err) != sheaf.Invalid {
+	for _, u := range []string{"ipfs://", "ipfs://example.org/x", "ipfs://not-a-cid", "ipfs://" + healthy[:40],
+		"ipfs://" + healthy + "/../x",
+		"ipfs://" + healthy + "/a%zz",
+		"ipfs://" + healthy + "?format=car", "ipfs://" + healthy + "#x",
+		"ipfs://bafyreigh2akiscaildcqabsyg3dfr6chu3fgpregiymsck7e7aqa4s52zy"} {
+		if _, err := withBlocks(u); sheaf.ClassOf(err) != sheaf.Invalid {
 			t.Errorf("%s: got %v, want Invalid", u, err)
 		}
 	}
-	without, err := Opener(nil, nil)
+	withoutBlocks, err := Opener(nil, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := without("ipfs://" + good); sheaf.ClassOf(err) != sheaf.Denied {
+	if _, err := withoutBlocks("ipfs://" + healthy); sheaf.ClassOf(err) != sheaf.Denied {
 		t.Errorf("no gateway: got %v, want Denied", err)
 	}
 	for _, g := range []string{"", "127.0.0.1:8080", "ftp://x", (&url.URL{Scheme: "https", User: url.User("me"), Host: "x"}).String(),

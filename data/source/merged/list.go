@@ -22,19 +22,19 @@ func (s *Source) Stat(ctx context.Context, rel string) (sheaf.Entry, error) {
 	if err := source.CheckPath(rel); err != nil {
 		return sheaf.Entry{}, err
 	}
-	f, x, err := s.open(ctx)
+	f, idx, err := s.open(ctx)
 	if err != nil {
 		return sheaf.Entry{}, err
 	}
-	v, err := x.find(f, rel)
+	meta, err := idx.find(f, rel)
 	if err != nil {
 		return sheaf.Entry{}, err
 	}
-	if v != nil {
-		_, e, err := x.entry(f, v)
+	if meta != nil {
+		_, e, err := idx.entry(f, meta)
 		return e, err
 	}
-	dir, err := x.isDir(f, rel)
+	dir, err := idx.isDir(f, rel)
 	if err == nil && !dir {
 		err = notFoundError(rel)
 	}
@@ -49,11 +49,11 @@ func notFoundError(rel string) error {
 }
 
 // entry returns the listing entry of v and the file that holds its content: for a link, the target.
-func (x *index) entry(f *os.File, v *sheaf.File) (*sheaf.File, sheaf.Entry, error) {
-	e := sheaf.Entry{Path: v.Path, Kind: sheaf.EntryFile}
-	if v.Link != "" {
-		target, err := symlink.Resolve(v.Path, func(p string) (string, error) {
-			link, err := x.find(f, p)
+func (idx *index) entry(f *os.File, meta *sheaf.File) (*sheaf.File, sheaf.Entry, error) {
+	e := sheaf.Entry{Path: meta.Path, Kind: sheaf.EntryFile}
+	if meta.Link != "" {
+		target, err := symlink.Resolve(meta.Path, func(p string) (string, error) {
+			link, err := idx.find(f, p)
 			if link == nil {
 				return "", err
 			}
@@ -69,20 +69,20 @@ func (x *index) entry(f *os.File, v *sheaf.File) (*sheaf.File, sheaf.Entry, erro
 		case err != nil:
 			return nil, e, err
 		}
-		if v, err = x.find(f, target); err != nil {
+		if meta, err = idx.find(f, target); err != nil {
 			return nil, e, err
 		}
-		if v == nil {
+		if meta == nil {
 			e.Kind = sheaf.EntryDangling
-			if dir, err := x.isDir(f, target); err != nil || dir || target == "." {
+			if dir, err := idx.isDir(f, target); err != nil || dir || target == "." {
 				e.Kind, e.Link = sheaf.EntryDirLink, target
 				return nil, e, err
 			}
 			return nil, e, nil
 		}
 	}
-	e.Size, e.Tag, e.Exec, e.MTime = v.Size, fileIdentity(v), v.Mode&0o111 != 0, entryMTime(v.Modified)
-	return v, e, nil
+	e.Size, e.Tag, e.Exec, e.MTime = meta.Size, fileIdentity(meta), meta.Mode&0o111 != 0, entryMTime(meta.Modified)
+	return meta, e, nil
 }
 
 // entryMTime converts a modification time to the format of entries.
@@ -95,18 +95,18 @@ func entryMTime(t time.Time) int64 {
 
 // fileIdentity returns the identity of a file: its digest or, for a file of several parts, a hash of the parts' digests. The
 // digest of the joined file is unknown before it is joined.
-func fileIdentity(v *sheaf.File) string {
-	if v.SHA256 != "" {
-		return "sha256:" + v.SHA256
+func fileIdentity(meta *sheaf.File) string {
+	if meta.SHA256 != "" {
+		return "sha256:" + meta.SHA256
 	}
 	h := sha256.New()
-	for _, p := range v.Parts {
+	for _, p := range meta.Parts {
 		_, _ = fmt.Fprintf(h, "%d %s\n", p.Size, p.SHA256)
 		if p.Offset > 0 || p.Newline {
 			_, _ = fmt.Fprintf(h, "%d %v\n", p.Offset, p.Newline)
 		}
 	}
-	return fmt.Sprintf("etag:%s:%d", hex.EncodeToString(h.Sum(nil)), v.Size)
+	return fmt.Sprintf("etag:%s:%d", hex.EncodeToString(h.Sum(nil)), meta.Size)
 }
 
 // List lists the files of the manifest.
@@ -118,12 +118,12 @@ func (s *Source) List(ctx context.Context, scope source.Scope, yield func([]shea
 		}
 		prefix = scope.Below + "/"
 	}
-	f, x, err := s.open(ctx)
+	f, idx, err := s.open(ctx)
 	if err != nil {
 		return err
 	}
 	if prefix != "" {
-		dir, err := x.isDir(f, scope.Below)
+		dir, err := idx.isDir(f, scope.Below)
 		if err == nil && !dir {
 			err = notFoundError(prefix)
 		}
@@ -131,14 +131,14 @@ func (s *Source) List(ctx context.Context, scope source.Scope, yield func([]shea
 			return err
 		}
 	}
-	l := &listing{ctx: ctx, index: x, prefixLen: len(prefix), scope: scope, batch: source.Batcher{Yield: yield},
+	l := &listing{ctx: ctx, index: idx, prefixLen: len(prefix), scope: scope, batch: source.Batcher{Yield: yield},
 		scopeCache: map[string]bool{}}
-	l.nextLateDir, _ = slices.BinarySearch(x.lateDirs, prefix)
-	err = x.scanFrom(f, prefix, func(v *sheaf.File) (bool, error) {
-		if !strings.HasPrefix(v.Path, prefix) {
+	l.nextLateDir, _ = slices.BinarySearch(idx.lateDirs, prefix)
+	err = idx.scanFrom(f, prefix, func(meta *sheaf.File) (bool, error) {
+		if !strings.HasPrefix(meta.Path, prefix) {
 			return false, nil
 		}
-		return true, l.file(f, v)
+		return true, l.file(f, meta)
 	})
 	if err != nil {
 		return err
@@ -161,28 +161,28 @@ type listing struct {
 // maxScopeCache is the maximum number of entries in listing.scopeCache.
 const maxScopeCache = 4096
 
-func (l *listing) file(f *os.File, v *sheaf.File) error {
-	for ; l.nextLateDir < len(l.index.lateDirs) && l.index.lateDirs[l.nextLateDir] < v.Path; l.nextLateDir++ {
+func (l *listing) file(f *os.File, meta *sheaf.File) error {
+	for ; l.nextLateDir < len(l.index.lateDirs) && l.index.lateDirs[l.nextLateDir] < meta.Path; l.nextLateDir++ {
 		if err := l.dir(l.index.lateDirs[l.nextLateDir]); err != nil {
 			return err
 		}
 	}
-	for i := l.prefixLen; i < len(v.Path); i++ {
-		if v.Path[i] != '/' || strings.HasPrefix(l.last, v.Path[:i+1]) {
+	for i := l.prefixLen; i < len(meta.Path); i++ {
+		if meta.Path[i] != '/' || strings.HasPrefix(l.last, meta.Path[:i+1]) {
 			continue
 		}
-		if _, late := slices.BinarySearch(l.index.lateDirs, v.Path[:i]); late {
+		if _, late := slices.BinarySearch(l.index.lateDirs, meta.Path[:i]); late {
 			continue
 		}
-		if err := l.dir(v.Path[:i]); err != nil {
+		if err := l.dir(meta.Path[:i]); err != nil {
 			return err
 		}
 	}
-	l.last = v.Path
-	if !l.inScope(v.Path) {
+	l.last = meta.Path
+	if !l.inScope(meta.Path) {
 		return l.ctx.Err()
 	}
-	_, e, err := l.index.entry(f, v)
+	_, e, err := l.index.entry(f, meta)
 	if err != nil {
 		return err
 	}

@@ -102,10 +102,10 @@ type pathFields struct {
 
 // buildIndex indexes a manifest, which is sorted by output, then path.
 func buildIndex(ctx context.Context, f *os.File, output string) (index, error) {
-	var x index
+	var idx index
 	head, err := json.Marshal(output)
 	if err != nil {
-		return x, err
+		return idx, err
 	}
 	head = append(append([]byte(`{"output":`), head...), ',')
 	lines := newLineScanner(f)
@@ -120,35 +120,35 @@ func buildIndex(ctx context.Context, f *os.File, output string) (index, error) {
 			}
 			continue
 		}
-		var v pathFields
-		if err := json.Unmarshal(line, &v); err != nil {
-			return x, fmt.Errorf("the line at byte %d: %w", start, err)
+		var meta pathFields
+		if err := json.Unmarshal(line, &meta); err != nil {
+			return idx, fmt.Errorf("the line at byte %d: %w", start, err)
 		}
-		path := v.Path
-		if v.PathB64 != nil {
-			path = string(v.PathB64)
+		path := meta.Path
+		if meta.PathB64 != nil {
+			path = string(meta.PathB64)
 		}
 		if err := source.CheckPath(path); err != nil {
-			return x, err
+			return idx, err
 		}
 		if n > 0 && path <= last {
-			return x, fmt.Errorf("%q is out of order", path)
+			return idx, fmt.Errorf("%q is out of order", path)
 		}
 		if n%blockLines == 0 {
-			x.blocks = append(x.blocks, block{path, start})
+			idx.blocks = append(idx.blocks, block{path, start})
 			if err := ctx.Err(); err != nil {
-				return x, err
+				return idx, err
 			}
 		}
 		for i := range len(path) {
 			if path[i] == '/' && len(last) > i && last[i] < '/' && last[:i] == path[:i] {
-				x.lateDirs = append(x.lateDirs, path[:i])
+				idx.lateDirs = append(idx.lateDirs, path[:i])
 			}
 		}
-		last, n, x.end = path, n+1, offset
+		last, n, idx.end = path, n+1, offset
 	}
-	slices.Sort(x.lateDirs)
-	return x, lines.Err()
+	slices.Sort(idx.lateDirs)
+	return idx, lines.Err()
 }
 
 func newLineScanner(r io.Reader) *bufio.Scanner {
@@ -158,25 +158,25 @@ func newLineScanner(r io.Reader) *bufio.Scanner {
 }
 
 // scanFrom passes files to next, starting at path or the first file after it, until next returns false.
-func (x *index) scanFrom(f *os.File, path string, next func(*sheaf.File) (more bool, err error)) error {
-	i, found := slices.BinarySearchFunc(x.blocks, path, func(b block, p string) int { return strings.Compare(b.path, p) })
+func (idx *index) scanFrom(f *os.File, path string, next func(*sheaf.File) (more bool, err error)) error {
+	i, found := slices.BinarySearchFunc(idx.blocks, path, func(b block, p string) int { return strings.Compare(b.path, p) })
 	if !found && i > 0 {
 		i--
 	}
-	if i >= len(x.blocks) {
+	if i >= len(idx.blocks) {
 		return nil
 	}
-	offset := x.blocks[i].offset
-	lines := newLineScanner(io.NewSectionReader(f, offset, x.end-offset))
+	offset := idx.blocks[i].offset
+	lines := newLineScanner(io.NewSectionReader(f, offset, idx.end-offset))
 	for lines.Scan() {
-		var v sheaf.File
-		if err := json.Unmarshal(lines.Bytes(), &v); err != nil {
+		var meta sheaf.File
+		if err := json.Unmarshal(lines.Bytes(), &meta); err != nil {
 			return fmt.Errorf("read the merged manifest: %w", err)
 		}
-		if v.Path < path {
+		if meta.Path < path {
 			continue
 		}
-		if more, err := next(&v); err != nil || !more {
+		if more, err := next(&meta); err != nil || !more {
 			return err
 		}
 	}
@@ -184,10 +184,10 @@ func (x *index) scanFrom(f *os.File, path string, next func(*sheaf.File) (more b
 }
 
 // find returns the file at a path, or nil.
-func (x *index) find(f *os.File, path string) (found *sheaf.File, err error) {
-	err = x.scanFrom(f, path, func(v *sheaf.File) (bool, error) {
-		if v.Path == path {
-			found = v
+func (idx *index) find(f *os.File, path string) (found *sheaf.File, err error) {
+	err = idx.scanFrom(f, path, func(meta *sheaf.File) (bool, error) {
+		if meta.Path == path {
+			found = meta
 		}
 		return false, nil
 	})
@@ -195,9 +195,9 @@ func (x *index) find(f *os.File, path string) (found *sheaf.File, err error) {
 }
 
 // isDir reports whether files are under a path.
-func (x *index) isDir(f *os.File, path string) (found bool, err error) {
-	err = x.scanFrom(f, path+"/", func(v *sheaf.File) (bool, error) {
-		found = strings.HasPrefix(v.Path, path+"/")
+func (idx *index) isDir(f *os.File, path string) (found bool, err error) {
+	err = idx.scanFrom(f, path+"/", func(meta *sheaf.File) (bool, error) {
+		found = strings.HasPrefix(meta.Path, path+"/")
 		return false, nil
 	})
 	return found, err

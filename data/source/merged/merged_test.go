@@ -168,12 +168,12 @@ func TestLinks(t *testing.T) {
 
 // TestCorruptParts checks that a file with a wrong digest is never read to its end without an error.
 func TestCorruptParts(t *testing.T) {
-	for name, become := range map[string]string{"flipped": "12X", "longer": "1234", "shorter": "12", "empty": ""} {
+	for name, want := range map[string]string{"flipped": "12X", "longer": "1234", "shorter": "12", "empty": ""} {
 		r := &fakeResult{parts: map[string]string{}}
 		r.add("o", "a", "abc", "123")
-		for k, v := range r.parts {
-			if v == "123" {
-				r.parts[k] = become
+		for k, meta := range r.parts {
+			if meta == "123" {
+				r.parts[k] = want
 			}
 		}
 		f, err := r.open(t, "o").Open(t.Context(), "a", "")

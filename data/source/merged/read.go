@@ -22,18 +22,18 @@ func (s *Source) Open(ctx context.Context, rel, identity string) (source.File, e
 	if err != nil {
 		return nil, err
 	}
-	f, x, err := s.open(ctx)
+	f, idx, err := s.open(ctx)
 	if err != nil {
 		return nil, err
 	}
-	v, err := x.find(f, rel)
+	meta, err := idx.find(f, rel)
 	if err == nil {
-		v, _, err = x.entry(f, v)
+		meta, _, err = idx.entry(f, meta)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return &file{ctx: ctx, open: s.cfg.Open, meta: v, entry: e}, nil
+	return &file{ctx: ctx, open: s.cfg.Open, meta: meta, entry: e}, nil
 }
 
 // file is an open file of a result.

@@ -62,16 +62,16 @@ func FindCredentials(providers []string, profile string) (*credentials.Credentia
 				WithHint("known: " + strings.Join(known, ", "))
 		}
 	}
-	return (&credentialChain{providers: providers, profile: sharedProfile(profile)}).credentials(), nil
+	return (&credentialChain{providers: providers, profile: sharedProfile(profile)}).newCredentials(), nil
 }
 
 // CredentialsFile reads a profile from a file in the format of ~/.aws/credentials or ~/.aws/config.
 func CredentialsFile(path, name string) *credentials.Credentials {
 	p := profile{name: cmp.Or(name, os.Getenv("AWS_PROFILE"), "default"), required: true, config: path, credentials: path}
-	return (&credentialChain{providers: []string{Profile}, profile: p}).credentials()
+	return (&credentialChain{providers: []string{Profile}, profile: p}).newCredentials()
 }
 
-func (c *credentialChain) credentials() *credentials.Credentials {
+func (c *credentialChain) newCredentials() *credentials.Credentials {
 	k := &reloadingProvider{read: c.read}
 	if slices.Contains(c.providers, Profile) {
 		k.files = []string{c.profile.config, c.profile.credentials}

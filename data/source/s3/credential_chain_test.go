@@ -99,19 +99,19 @@ func isolate(t *testing.T) (home string, mock *mockAWS) {
 	return home, mock
 }
 
-// TestCredentialProviders: a profile with a role was skipped, and requests were signed by the next place's identity. A
-// place provides its own identity, or is not configured, or is an error.
+// TestCredentialProviders: a profile with a role was skipped, and requests were signed by the next provider's identity. A provider has its
+// own identity, or is not configured, or is an error.
 func TestCredentialProviders(t *testing.T) {
 	const (
 		keys = "aws_access_key_id = keys\naws_secret_access_key = s\n"
 		base = "[profile base]\n" + keys
 		sso  = "[default]\nsso_session = work\nsso_account_id = 1\nsso_role_name = r\n" +
 			"[sso-session work]\nsso_region = eu-west-1\nsso_start_url = u\n"
-		envKeys = "AWS_ACCESS_KEY_ID=environment AWS_SECRET_ACCESS_KEY=s "
-		token   = "AWS_WEB_IDENTITY_TOKEN_FILE=~/token "
-		pod     = "AWS_CONTAINER_CREDENTIALS_FULL_URI=MOCK/container AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE=~/token "
-		fall    = "profile environment"
-		all     = "environment profile web_identity instance_role"
+		envKeys  = "AWS_ACCESS_KEY_ID=environment AWS_SECRET_ACCESS_KEY=s "
+		token    = "AWS_WEB_IDENTITY_TOKEN_FILE=~/token "
+		pod      = "AWS_CONTAINER_CREDENTIALS_FULL_URI=MOCK/container AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE=~/token "
+		fallback = "profile environment"
+		all      = "environment profile web_identity instance_role"
 	)
 	for name, c := range map[string]struct {
 		places, env, config, credentials string
@@ -130,47 +130,49 @@ func TestCredentialProviders(t *testing.T) {
 			places: "instance_role", env: envKeys + token + "AWS_ROLE_ARN=arn:web AWS_PROFILE=none", want: "web-by-token",
 		},
 		"environment first": {places: all, env: envKeys, credentials: "[default]\n" + keys, want: "environment"},
-		"profile first":     {places: fall, env: envKeys, credentials: "[default]\n" + keys, want: "keys"},
+		"profile first":     {places: fallback, env: envKeys, credentials: "[default]\n" + keys, want: "keys"},
 		"byte order mark": {
-			places: fall, env: envKeys, config: "[default]", credentials: "\ufeff[default]\n" + keys, want: "keys",
+			places: fallback, env: envKeys, config: "[default]", credentials: "\ufeff[default]\n" + keys, want: "keys",
 		},
-		"only a region": {places: fall, env: envKeys + pod, config: "[default]\nregion = eu-west-1", want: "environment"},
-		"AWS_PROFILE":   {places: fall, env: envKeys + "AWS_PROFILE=base", config: base, want: "keys"},
+		"only a region": {places: fallback, env: envKeys + pod, config: "[default]\nregion = eu-west-1", want: "environment"},
+		"AWS_PROFILE":   {places: fallback, env: envKeys + "AWS_PROFILE=base", config: base, want: "keys"},
 		"role": {
-			places: fall, env: envKeys, config: base + "[default]\nrole_arn = arn:a\nsource_profile = base", want: "a-by-keys",
+			places: fallback, env: envKeys, config: base + "[default]\nrole_arn = arn:a\nsource_profile = base", want: "a-by-keys",
 		},
 		"defaults_mode auto": {
-			places: fall, env: "AWS_DEFAULTS_MODE=auto", config: base + "[default]\nrole_arn = arn:a\nsource_profile = base",
+			places: fallback, env: "AWS_DEFAULTS_MODE=auto", config: base + "[default]\nrole_arn = arn:a\nsource_profile = base",
 			want: "a-by-keys",
 		},
 		"role by environment": {
-			places: fall, env: envKeys, config: "[default]\nrole_arn = arn:a\ncredential_source = Environment", want: "a-by-environment",
+			places: fallback, env: envKeys, config: "[default]\nrole_arn = arn:a\ncredential_source = Environment",
+			want: "a-by-environment",
 		},
 		"role by machine": {
 			places: all, config: "[default]\nrole_arn = arn:a\ncredential_source = Ec2InstanceMetadata", want: "a-by-machine",
 		},
 		"role by token": {
-			places: fall, config: "[default]\nrole_arn = arn:a\nweb_identity_token_file = ~/token", want: "a-by-token",
+			places: fallback, config: "[default]\nrole_arn = arn:a\nweb_identity_token_file = ~/token", want: "a-by-token",
 		},
-		"SSO":                    {places: fall, env: envKeys, config: sso, refresh: "valid", want: "sso"},
-		"process":                {places: fall, config: "[default]\ncredential_process = ~/helper", want: "process"},
-		"process in quotes":      {places: fall, config: "[default]\ncredential_process = \"~/a helper\"", want: "process"},
-		"process with arguments": {places: fall, config: "[default]\ncredential_process = \"~/a helper\" \"-a b\"", want: "process-a b"},
+		"SSO":               {places: fallback, env: envKeys, config: sso, refresh: "valid", want: "sso"},
+		"process":           {places: fallback, config: "[default]\ncredential_process = ~/helper", want: "process"},
+		"process in quotes": {places: fallback, config: "[default]\ncredential_process = \"~/a helper\"", want: "process"},
+		"process with arguments": {places: fallback, config: "[default]\ncredential_process = \"~/a helper\" \"-a b\"",
+			want: "process-a b"},
 		"process without shell": {
-			places: fall, env: "PATH=~", config: "[default]\ncredential_process = ~/helper -a", want: "process-a",
+			places: fallback, env: "PATH=~", config: "[default]\ncredential_process = ~/helper -a", want: "process-a",
 		},
 		"role by process": {
-			places: fall, config: "[profile p]\ncredential_process = ~/helper\n[default]\nrole_arn = arn:a\nsource_profile = p",
+			places: fallback, config: "[profile p]\ncredential_process = ~/helper\n[default]\nrole_arn = arn:a\nsource_profile = p",
 			want: "a-by-process",
 		},
 
 		"half a pair of variables": {places: all, env: "AWS_SECRET_ACCESS_KEY=s", wantErr: "must both be set"},
 		"half a pair of keys":      {places: all, credentials: "[default]\naws_access_key_id = k", wantErr: "partial credentials"},
 		"half a pair in config":    {places: all, config: "[default]\naws_secret_access_key = s", wantErr: "partial credentials"},
-		"unknown profile":          {places: fall, env: envKeys + "AWS_PROFILE=typo", config: base, wantErr: `no profile "typo"`},
-		"unreadable file":          {places: fall, env: envKeys + "AWS_CONFIG_FILE=~", wantErr: "is a directory"},
+		"unknown profile":          {places: fallback, env: envKeys + "AWS_PROFILE=typo", config: base, wantErr: `no profile "typo"`},
+		"unreadable file":          {places: fallback, env: envKeys + "AWS_CONFIG_FILE=~", wantErr: "is a directory"},
 		"unknown source": {
-			places: fall, env: envKeys, config: "[default]\nrole_arn = arn:a\nsource_profile = typo", wantErr: "typo",
+			places: fallback, env: envKeys, config: "[default]\nrole_arn = arn:a\nsource_profile = typo", wantErr: "typo",
 		},
 		"no source": {places: all, config: "[default]\nrole_arn = arn:a", wantErr: "neither source_profile"},
 		"denied role": {
@@ -178,18 +180,18 @@ func TestCredentialProviders(t *testing.T) {
 		},
 		"denied token":      {places: all, env: token + "AWS_ROLE_ARN=other", wantErr: "web_identity"},
 		"missing token":     {places: all, env: "AWS_WEB_IDENTITY_TOKEN_FILE=~/none AWS_ROLE_ARN=arn:a", wantErr: "no such file"},
-		"ended SSO session": {places: fall, env: envKeys, config: sso, refresh: "revoked", wantErr: "SSO token"},
+		"ended SSO session": {places: fallback, env: envKeys, config: sso, refresh: "revoked", wantErr: "SSO token"},
 		"failing process": {
-			places: fall, env: envKeys, config: "[default]\ncredential_process = false", wantErr: "exit status 1",
+			places: fallback, env: envKeys, config: "[default]\ncredential_process = false", wantErr: "exit status 1",
 		},
 		"garbled process": {
-			places: fall, env: envKeys, config: "[default]\ncredential_process = echo top-secret", wantErr: "did not print JSON",
+			places: fallback, env: envKeys, config: "[default]\ncredential_process = echo top-secret", wantErr: "did not print JSON",
 		},
 		"machine without opt-in": {
-			places: fall, config: "[default]\nrole_arn = arn:a\ncredential_source = Ec2InstanceMetadata", wantErr: InstanceRole,
+			places: fallback, config: "[default]\nrole_arn = arn:a\ncredential_source = Ec2InstanceMetadata", wantErr: InstanceRole,
 		},
 		"container without opt-in": {
-			places: fall, env: pod, config: "[default]\nrole_arn = arn:a\ncredential_source = EcsContainer", wantErr: InstanceRole,
+			places: fallback, env: pod, config: "[default]\nrole_arn = arn:a\ncredential_source = EcsContainer", wantErr: InstanceRole,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -220,7 +222,7 @@ func TestCredentialProviders(t *testing.T) {
 				}
 				return new(net.Dialer).DialContext(ctx, network, address)
 			}
-			got, err := found.credentials().GetWithContext(nil)
+			got, err := found.newCredentials().GetWithContext(nil)
 			denied := sheaf.ClassOf(err) == sheaf.Denied && strings.Contains(fmt.Sprint(err), c.wantErr)
 			if got.AccessKeyID != c.want || c.wantErr != "" && !denied {
 				t.Errorf("got key %q and error %v, want key %q and error %q", got.AccessKeyID, err, c.want, c.wantErr)

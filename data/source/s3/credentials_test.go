@@ -30,13 +30,13 @@ func writeFile(t *testing.T, path, data string) string {
 func TestCredentialsChange(t *testing.T) {
 	s := startService(t)
 	var signed atomic.Value
-	note := func(_ http.ResponseWriter, r *http.Request) bool {
+	record := func(_ http.ResponseWriter, r *http.Request) bool {
 		_, key, _ := strings.Cut(r.Header.Get("Authorization"), "Credential=")
 		key, _, _ = strings.Cut(key, "/")
 		signed.Store(key + r.Header.Get("X-Amz-Security-Token"))
 		return false
 	}
-	s.fail.Store(&note)
+	s.fail.Store(&record)
 	file, secret := filepath.Join(t.TempDir(), "credentials"), writeFile(t, filepath.Join(t.TempDir(), "secret"), "s\n")
 	profile := func(key string) {
 		writeFile(t, file, fmt.Sprintf("[p]\naws_access_key_id = %s\naws_secret_access_key = secret\naws_session_token = -token\n", key))

@@ -109,7 +109,7 @@ func (s *bucketSource) statObject(ctx context.Context, key, version string) (min
 		_ = body.Close()
 		return info, err
 	}
-	if match := (minio.ErrorResponse{}); errors.As(getErr, &match) {
+	if response := (minio.ErrorResponse{}); errors.As(getErr, &response) {
 		return info, getErr
 	}
 	return info, err

@@ -18,24 +18,24 @@ func (l *listing) listConcurrently() error {
 	defer requests.Wait()
 	defer cancel()
 
-	type answer struct {
+	type respond struct {
 		part *rangeTask
 		page page
 		err  error
 	}
-	results := make(chan answer, listConcurrency)
+	results := make(chan respond, listConcurrency)
 	p := newRangePlanner(l.root, l.page, targetRangeKeys, l.excludedPrefix)
 	for inFlight := 0; ; {
 		for inFlight < listConcurrency {
-			x := p.next()
-			if x == nil {
+			task := p.next()
+			if task == nil {
 				break
 			}
 			inFlight++
-			r := x.keyRange
+			r := task.keyRange
 			requests.Go(func() {
 				got, err := l.request(ctx, &r)
-				results <- answer{x, got, err}
+				results <- respond{task, got, err}
 			})
 		}
 		first, done := p.popReady()

@@ -35,18 +35,18 @@ func (c *fakeTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	q := r.URL.Query()
 	p := c.list(c.keys, q.Get("prefix"), q.Get("delimiter"), q.Get("start-after"),
 		strings.TrimPrefix(q.Get("continuation-token"), "after "))
-	x := pageXML{IsTruncated: fmt.Sprint(p.truncated)}
+	doc := pageXML{IsTruncated: fmt.Sprint(p.truncated)}
 	for _, o := range p.objects {
 		if o.isPrefix {
-			x.CommonPrefixes = append(x.CommonPrefixes, prefixXML{o.key})
+			doc.CommonPrefixes = append(doc.CommonPrefixes, prefixXML{o.key})
 		} else {
-			x.Contents = append(x.Contents, objectXML{Key: o.key, ETag: `"e"`, Size: "1"})
+			doc.Contents = append(doc.Contents, objectXML{Key: o.key, ETag: `"e"`, Size: "1"})
 		}
 		if p.truncated {
-			x.NextContinuationToken = "after " + o.key
+			doc.NextContinuationToken = "after " + o.key
 		}
 	}
-	body, err := xml.Marshal(x)
+	body, err := xml.Marshal(doc)
 	return &http.Response{StatusCode: http.StatusOK, Header: http.Header{}, Body: io.NopCloser(bytes.NewReader(body)), Request: r}, err
 }
 
@@ -116,13 +116,13 @@ func TestChangesWhileListed(t *testing.T) {
 	for seed := range uint64(30) {
 		r := rand.New(rand.NewPCG(seed, 2))
 		all := dropConflicts(randomKeys(r, 4000))
-		stays := map[string]bool{}
+		isStable := map[string]bool{}
 		for _, k := range all {
-			stays[k] = r.IntN(3) > 0 && !strings.HasSuffix(k, "/")
+			isStable[k] = r.IntN(3) > 0 && !strings.HasSuffix(k, "/")
 		}
 		c := &fakeTransport{quirks: quirks{maxKeys: 2 + r.IntN(100)}, keys: all}
 		c.change = func() {
-			c.keys = slices.DeleteFunc(slices.Clone(all), func(k string) bool { return !stays[k] && r.IntN(2) == 0 })
+			c.keys = slices.DeleteFunc(slices.Clone(all), func(k string) bool { return !isStable[k] && r.IntN(2) == 0 })
 		}
 		last, files := "", 0
 		err := c.open(t, "s3://data/").List(t.Context(), source.Scope{}, func(entries []sheaf.Entry) error {
@@ -130,15 +130,15 @@ func TestChangesWhileListed(t *testing.T) {
 				if e.Path <= last {
 					return fmt.Errorf("%q follows %q", e.Path, last)
 				}
-				if last = e.Path; e.Kind == sheaf.EntryFile && stays[e.Path] {
+				if last = e.Path; e.Kind == sheaf.EntryFile && isStable[e.Path] {
 					files++
 				}
 			}
 			return nil
 		})
 		want := 0
-		for _, stay := range stays {
-			if stay {
+		for _, stable := range isStable {
+			if stable {
 				want++
 			}
 		}

@@ -62,8 +62,8 @@ type pageReader struct{ http.RoundTripper }
 // RoundTrip sends a request.
 func (t pageReader) RoundTrip(r *http.Request) (*http.Response, error) {
 	resp, err := t.RoundTripper.RoundTrip(r)
-	dst, wanted := r.Context().Value(pageKey{}).(*page)
-	if err != nil || !wanted || resp.StatusCode != http.StatusOK || !r.URL.Query().Has("prefix") { // else it queries the region
+	dst, ok := r.Context().Value(pageKey{}).(*page)
+	if err != nil || !ok || resp.StatusCode != http.StatusOK || !r.URL.Query().Has("prefix") { // else it queries the region
 		return resp, err
 	}
 	body := bodyPool.Get().(*bytes.Buffer)

@@ -19,9 +19,9 @@ func TestPages(t *testing.T) {
  <NextContinuationToken>1&amp;2==</NextContinuationToken>` + fmt.Sprintf(object, "%2B+", 1) + fmt.Sprintf(object, "%C3%A9",
 		12) + `<CommonPrefixes><Prefix>A/</Prefix></CommonPrefixes><CommonPrefixes><Prefix>a/c/</Prefix></CommonPrefixes>
 </ListBucketResult>`
-	x, ok := scanPage([]byte(body))
-	if !ok || len(x.Contents) != 2 || len(x.CommonPrefixes) != 2 {
-		t.Fatalf("typical page: got %+v, %t, want 2 objects and 2 prefixes", x, ok)
+	doc, ok := scanPage([]byte(body))
+	if !ok || len(doc.Contents) != 2 || len(doc.CommonPrefixes) != 2 {
+		t.Fatalf("typical page: got %+v, %t, want 2 objects and 2 prefixes", doc, ok)
 	}
 	var p page
 	rest := string(p.decode([]byte(body)))

@@ -34,24 +34,24 @@ type prefixXML struct{ Prefix string }
 // no page, read returns it unchanged, and the library explains the error.
 func (p *page) decode(body []byte) (rest []byte) {
 	*p = page{}
-	x, ok := scanPage(body)
+	doc, ok := scanPage(body)
 	if !ok {
-		x = &pageXML{}
-		if xml.Unmarshal(body, x) != nil {
+		doc = &pageXML{}
+		if xml.Unmarshal(body, doc) != nil {
 			return bytes.Clone(body)
 		}
 	}
-	if !p.fill(x) {
+	if !p.fill(doc) {
 		return bytes.Clone(body)
 	}
 	if len(p.objects) > 0 { // the library emits one object for each page
 		last := ""
-		if n := len(x.Contents); n > 0 { // some old services continue after it
-			last = x.Contents[n-1].Key
+		if n := len(doc.Contents); n > 0 { // some old services continue after it
+			last = doc.Contents[n-1].Key
 		}
-		x.Contents, x.CommonPrefixes = []objectXML{{Key: last}}, nil
+		doc.Contents, doc.CommonPrefixes = []objectXML{{Key: last}}, nil
 	}
-	rest, err := xml.Marshal(x)
+	rest, err := xml.Marshal(doc)
 	if err != nil {
 		return bytes.Clone(body)
 	}
@@ -59,24 +59,24 @@ func (p *page) decode(body []byte) (rest []byte) {
 }
 
 // fill sets the objects and groups of a page, merged by key. It reports whether all fields were valid.
-func (p *page) fill(x *pageXML) bool {
+func (p *page) fill(doc *pageXML) bool {
 	name := func(s string) (string, bool) {
-		if x.EncodingType != "url" || !strings.ContainsAny(s, "%+") {
+		if doc.EncodingType != "url" || !strings.ContainsAny(s, "%+") {
 			return s, true
 		}
 		s, err := url.QueryUnescape(s)
 		return s, err == nil
 	}
-	groups := make([]objectInfo, 0, len(x.CommonPrefixes)+1)
-	for _, g := range x.CommonPrefixes {
+	groups := make([]objectInfo, 0, len(doc.CommonPrefixes)+1)
+	for _, g := range doc.CommonPrefixes {
 		key, ok := name(g.Prefix)
 		if !ok {
 			return false
 		}
 		groups = append(groups, objectInfo{key: key, isPrefix: true})
 	}
-	objects := make([]objectInfo, 0, len(x.Contents)+len(groups))
-	for _, o := range x.Contents {
+	objects := make([]objectInfo, 0, len(doc.Contents)+len(groups))
+	for _, o := range doc.Contents {
 		key, ok := name(o.Key)
 		size, err := strconv.ParseInt(strings.TrimSpace(o.Size), 10, 64)
 		if !ok || err != nil && o.Size != "" {
@@ -89,25 +89,25 @@ func (p *page) fill(x *pageXML) bool {
 		objects = append(objects, objectInfo{key: key, etag: etag, size: size, archived: isArchived(o.StorageClass)})
 	}
 	objects = append(objects, groups...)
-	more, err := strconv.ParseBool(strings.TrimSpace(x.IsTruncated))
+	more, err := strconv.ParseBool(strings.TrimSpace(doc.IsTruncated))
 	p.objects, p.truncated = objects, more
-	return err == nil || x.IsTruncated == ""
+	return err == nil || doc.IsTruncated == ""
 }
 
 // scanPage decodes a page in the form in which services write it. ok is false for any other XML, which may still be
 // valid: a general decoder has to read it.
-func scanPage(body []byte) (x *pageXML, ok bool) {
+func scanPage(body []byte) (doc *pageXML, ok bool) {
 	if !isPlainText(body) {
 		return nil, false
 	}
-	x = &pageXML{}
-	x.Contents = make([]objectXML, 0, pageKeys)
+	doc = &pageXML{}
+	doc.Contents = make([]objectXML, 0, pageKeys)
 	var names [3][]byte // of the open elements
 	depth, leaf, begin := 0, false, 0
 	for i := 0; ; {
 		open := bytes.IndexByte(body[i:], '<')
 		if open < 0 {
-			return x, depth == 0 && len(names[0]) > 0
+			return doc, depth == 0 && len(names[0]) > 0
 		}
 		open += i
 		size := bytes.IndexByte(body[open:], '>')
@@ -126,7 +126,7 @@ func scanPage(body []byte) (x *pageXML, ok bool) {
 			if depth == 0 && (len(names[0]) > 0 || string(name) != "ListBucketResult") {
 				return nil, false
 			}
-			if (depth == 2 || depth == 3) && x.field(names[1], names[2], depth-1) != nil { // an element in a text
+			if (depth == 2 || depth == 3) && doc.field(names[1], names[2], depth-1) != nil { // an element in a text
 				return nil, false
 			}
 			if depth < len(names) {
@@ -135,9 +135,9 @@ func scanPage(body []byte) (x *pageXML, ok bool) {
 			if depth == 1 {
 				switch string(name) {
 				case "Contents":
-					x.Contents = append(x.Contents, objectXML{})
+					doc.Contents = append(doc.Contents, objectXML{})
 				case "CommonPrefixes":
-					x.CommonPrefixes = append(x.CommonPrefixes, prefixXML{})
+					doc.CommonPrefixes = append(doc.CommonPrefixes, prefixXML{})
 				}
 			}
 			if tag[len(tag)-1] == '/' {
@@ -151,7 +151,7 @@ func scanPage(body []byte) (x *pageXML, ok bool) {
 			return nil, false
 		}
 		if leaf && (depth == 1 || depth == 2) {
-			if to := x.field(names[1], names[2], depth); to != nil {
+			if to := doc.field(names[1], names[2], depth); to != nil {
 				if *to, ok = unescape(body[begin:open]); !ok {
 					return nil, false
 				}
@@ -162,23 +162,23 @@ func scanPage(body []byte) (x *pageXML, ok bool) {
 }
 
 // field returns the field for the text of an element, or nil if it is not used.
-func (x *pageXML) field(outer, inner []byte, depth int) *string {
+func (doc *pageXML) field(outer, inner []byte, depth int) *string {
 	if depth == 1 {
 		switch string(outer) {
 		case "EncodingType":
-			return &x.EncodingType
+			return &doc.EncodingType
 		case "IsTruncated":
-			return &x.IsTruncated
+			return &doc.IsTruncated
 		case "NextContinuationToken":
-			return &x.NextContinuationToken
+			return &doc.NextContinuationToken
 		case "NextMarker":
-			return &x.NextMarker
+			return &doc.NextMarker
 		}
 		return nil
 	}
 	switch string(outer) {
 	case "Contents":
-		o := &x.Contents[len(x.Contents)-1]
+		o := &doc.Contents[len(doc.Contents)-1]
 		switch string(inner) {
 		case "Key":
 			return &o.Key
@@ -191,7 +191,7 @@ func (x *pageXML) field(outer, inner []byte, depth int) *string {
 		}
 	case "CommonPrefixes":
 		if string(inner) == "Prefix" {
-			return &x.CommonPrefixes[len(x.CommonPrefixes)-1].Prefix
+			return &doc.CommonPrefixes[len(doc.CommonPrefixes)-1].Prefix
 		}
 	}
 	return nil

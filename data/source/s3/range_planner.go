@@ -68,7 +68,7 @@ type rangePlanner struct {
 	excluded   func(key string) (dir string, ok bool) // returns the highest excluded directory above a key, with its slash
 }
 
-// newRangePlanner returns a plan for the keys with a prefix that follow a page.
+// newRangePlanner returns a planner for the keys with a prefix that follow a page.
 func newRangePlanner(prefix string, page []objectInfo, full int, excluded func(key string) (dir string, ok bool)) *rangePlanner {
 	p := &rangePlanner{targetKeys: float64(full), excluded: excluded}
 	p.tasks = p.remainder(&rangeTask{keyRange: keyRange{prefix: prefix, pages: maxUndividedPages}}, page[len(page)-1], page)
@@ -104,58 +104,58 @@ func (p *rangePlanner) popReady() (first *rangeTask, done bool) {
 }
 
 // fail records that a task could not be listed.
-func (p *rangePlanner) fail(x *rangeTask, err error) { x.state, x.err = stateReady, err }
+func (p *rangePlanner) fail(task *rangeTask, err error) { task.state, task.err = stateReady, err }
 
 // complete records the page of a task.
-func (p *rangePlanner) complete(x *rangeTask, got page) {
+func (p *rangePlanner) complete(task *rangeTask, got page) {
 	var last objectInfo
 	for i, o := range got.objects {
 		switch {
 		case i > 0 && o.key <= got.objects[i-1].key:
-			p.fail(x, fmt.Errorf("%w: %q follows %q", errUnsorted, o.key, got.objects[i-1].key))
+			p.fail(task, fmt.Errorf("%w: %q follows %q", errUnsorted, o.key, got.objects[i-1].key))
 			return
-		case o.key <= x.after && !o.isPrefix:
-			p.fail(x, errNoStartAfter)
+		case o.key <= task.after && !o.isPrefix:
+			p.fail(task, errNoStartAfter)
 			return
 		}
 		last = o
 	}
-	if got.truncated && last.key <= x.after { // a retry would return the same page
-		p.fail(x, errNoStartAfter)
+	if got.truncated && last.key <= task.after { // a retry would return the same page
+		p.fail(task, errNoStartAfter)
 		return
 	}
 	all := got.objects
-	for len(all) > 0 && all[0].key < x.from {
+	for len(all) > 0 && all[0].key < task.from {
 		all = all[1:]
 	}
-	for len(all) > 0 && x.until != "" && all[len(all)-1].key >= x.until {
+	for len(all) > 0 && task.until != "" && all[len(all)-1].key >= task.until {
 		all, got.truncated = all[:len(all)-1], false
 	}
-	x.state = stateReady
-	pos := slices.Index(p.tasks, x)
+	task.state = stateReady
+	pos := slices.Index(p.tasks, task)
 	var rest []*rangeTask
 	if got.truncated {
-		rest = p.remainder(x, last, all)
+		rest = p.remainder(task, last, all)
 	}
-	if x.dirs > 0 {
-		x.level.observe(x.pages*pageKeys+len(all), x.dirs)
+	if task.dirs > 0 {
+		task.level.observe(task.pages*pageKeys+len(all), task.dirs)
 	}
 	if slices.ContainsFunc(all, func(o objectInfo) bool { return o.isPrefix }) {
-		x.state, x.unexpanded = stateUnexpanded, all
+		task.state, task.unexpanded = stateUnexpanded, all
 		if len(rest) > 0 { // the unexpanded task ends where the next begins
-			x.until = rest[0].from
+			task.until = rest[0].from
 		}
-		if x.level == nil {
-			x.level = &levelStats{keys: pageKeys}
+		if task.level == nil {
+			task.level = &levelStats{keys: pageKeys}
 		}
 	} else {
-		x.page = all
+		task.page = all
 	}
 	p.tasks = slices.Insert(p.tasks, pos+1, rest...)
 }
 
-// remainder returns the tasks that follow a page of x, which ends with last.
-func (p *rangePlanner) remainder(x *rangeTask, last objectInfo, page []objectInfo) []*rangeTask {
+// remainder returns the tasks that follow a page of task, which ends with last.
+func (p *rangePlanner) remainder(task *rangeTask, last objectInfo, page []objectInfo) []*rangeTask {
 	after, from := last.key, last.key+"\x00"
 	dir, skip := p.excluded(last.key)
 	switch {
@@ -164,29 +164,29 @@ func (p *rangePlanner) remainder(x *rangeTask, last objectInfo, page []objectInf
 	case last.isPrefix:
 		after, from = boundsAfter(last.key)
 	}
-	after, from = max(after, last.key), max(from, x.from) // the page may have only keys before the range
-	if x.delimited || x.pages+1 < maxUndividedPages {
-		next := x.keyRange
+	after, from = max(after, last.key), max(from, task.from) // the page may have only keys before the range
+	if task.delimited || task.pages+1 < maxUndividedPages {
+		next := task.keyRange
 		next.after, next.from = after, from
-		if !x.delimited {
+		if !task.delimited {
 			next.pages++
 		}
 		return []*rangeTask{{keyRange: next}}
 	}
 	// The directories above the last key, from the prefix down.
-	parents := []string{x.prefix}
+	parents := []string{task.prefix}
 	below := last.key
 	if skip {
 		below = strings.TrimSuffix(dir, "/")
 	}
-	for i := len(x.prefix); i < len(below) && len(parents) <= maxLevels; i++ {
+	for i := len(task.prefix); i < len(below) && len(parents) <= maxLevels; i++ {
 		if below[i] == '/' {
 			parents = append(parents, below[:i+1])
 		}
 	}
 	var parts []*rangeTask
 	for i := len(parents) - 1; i >= 0; i-- {
-		r := keyRange{prefix: parents[i], after: after, from: from, until: x.until, delimited: true}
+		r := keyRange{prefix: parents[i], after: after, from: from, until: task.until, delimited: true}
 		if i == maxLevels {
 			r.delimited = false // it may be deeper than that
 		} else {
@@ -219,9 +219,9 @@ func averageKeys(page []objectInfo, prefix string) float64 {
 
 // expand replaces unexpanded task i by its first range, and the rest of it.
 func (p *rangePlanner) expand(i int) {
-	x := p.tasks[i]
+	task := p.tasks[i]
 	var objects []objectInfo // objects, and excluded directories without their content
-	all := x.unexpanded
+	all := task.unexpanded
 	for len(all) > 0 {
 		if all[0].isPrefix {
 			if _, skip := p.excluded(all[0].key); !skip {
@@ -234,20 +234,20 @@ func (p *rangePlanner) expand(i int) {
 		p.tasks[i] = &rangeTask{state: stateReady, page: objects}
 	} else {
 		n, keys, dirs := 0, 0.0, 0
-		for n < len(all) && (dirs == 0 || keys+x.level.keys < p.targetKeys) {
+		for n < len(all) && (dirs == 0 || keys+task.level.keys < p.targetKeys) {
 			if all[n].isPrefix {
 				if _, skip := p.excluded(all[n].key); skip {
 					break
 				}
-				keys, dirs = keys+x.level.keys, dirs+1
+				keys, dirs = keys+task.level.keys, dirs+1
 			} else {
 				keys++
 			}
 			n++
 		}
-		r := keyRange{prefix: all[0].key, dirs: dirs, level: x.level}
+		r := keyRange{prefix: all[0].key, dirs: dirs, level: task.level}
 		if n > 1 {
-			r.prefix, r.from, r.until = x.prefix, all[0].key, x.until
+			r.prefix, r.from, r.until = task.prefix, all[0].key, task.until
 			r.after = strings.TrimSuffix(r.from, "/") + "." + lastRune // "." comes before "/"
 			if n < len(all) {
 				r.until = all[n].key
@@ -256,7 +256,7 @@ func (p *rangePlanner) expand(i int) {
 		p.tasks[i], all = &rangeTask{keyRange: r}, all[n:]
 	}
 	if len(all) > 0 {
-		x.unexpanded = all
-		p.tasks = slices.Insert(p.tasks, i+1, x)
+		task.unexpanded = all
+		p.tasks = slices.Insert(p.tasks, i+1, task)
 	}
 }

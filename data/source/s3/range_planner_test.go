@@ -42,7 +42,7 @@ func randomQuirks(r *rand.Rand) quirks {
 	return quirks{maxKeys: 2 + r.IntN(40), noDelimiter: r.IntN(5) == 0, noStartAfter: r.IntN(8) == 0, partial: r.IntN(2) == 0}
 }
 
-// list answers a request for some sorted keys, as S3 does.
+// list responds to a request for some sorted keys, as S3 does.
 func (q quirks) list(keys []string, prefix, delimiter, after, token string) page {
 	var p page
 	if q.noStartAfter {
@@ -98,37 +98,37 @@ func TestRanges(t *testing.T) {
 			requests := 0
 			for done := false; !done; {
 				for len(inFlight) < 8 {
-					x := p.next()
-					if x == nil {
+					task := p.next()
+					if task == nil {
 						break
 					}
-					inFlight = append(inFlight, x)
+					inFlight = append(inFlight, task)
 				}
 				if requests++; requests > 20*len(keys)+100 {
 					t.Fatalf("seed %d, %+v: got %d requests for %d keys with %d tasks left, want at most 20 per key",
 						seed, q, requests, len(keys), len(p.tasks))
 				}
-				var x *rangeTask
-				if x, done = p.popReady(); x != nil {
-					if errors.Is(x.err, errNoStartAfter) && q.noStartAfter {
-						break // the listing goes on page by page
+				var task *rangeTask
+				if task, done = p.popReady(); task != nil {
+					if errors.Is(task.err, errNoStartAfter) && q.noStartAfter {
+						break // the listing continues page by page
 					}
-					if x.err != nil {
-						t.Fatalf("seed %d: got %v, want no error", seed, x.err)
+					if task.err != nil {
+						t.Fatalf("seed %d: got %v, want no error", seed, task.err)
 					}
-					got = append(got, x.page...)
+					got = append(got, task.page...)
 					ranges++
 					continue
 				}
 				if len(inFlight) > 0 {
 					i := r.IntN(len(inFlight))
-					x := inFlight[i]
+					task := inFlight[i]
 					inFlight = slices.Delete(inFlight, i, i+1)
 					delimiter := ""
-					if x.delimited {
+					if task.delimited {
 						delimiter = "/"
 					}
-					p.complete(x, q.list(keys, x.prefix, delimiter, x.after, ""))
+					p.complete(task, q.list(keys, task.prefix, delimiter, task.after, ""))
 				}
 			}
 			if q.noStartAfter {
@@ -138,10 +138,10 @@ func TestRanges(t *testing.T) {
 				}
 			}
 		}
-		want := slices.DeleteFunc(slices.Clone(keys), func(k string) bool { _, no := excluded(k); return no })
+		want := slices.DeleteFunc(slices.Clone(keys), func(k string) bool { _, skip := excluded(k); return skip })
 		var listed []string
 		for _, o := range got {
-			if _, no := excluded(o.key); !no {
+			if _, skip := excluded(o.key); !skip {
 				listed = append(listed, o.key)
 			}
 		}

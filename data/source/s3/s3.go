@@ -70,8 +70,8 @@ func Opener(buckets []Bucket) source.Opener {
 		}
 		for _, b := range buckets {
 			if ok, err := path.Match(b.Pattern, bucket); err == nil && ok {
-				current, _ := unsorted.LoadOrStore(bucket, new(atomic.Bool))
-				return open(b, &bucketSource{bucket: bucket, version: version, unsorted: current.(*atomic.Bool)}, key)
+				flag, _ := unsorted.LoadOrStore(bucket, new(atomic.Bool))
+				return open(b, &bucketSource{bucket: bucket, version: version, unsorted: flag.(*atomic.Bool)}, key)
 			}
 		}
 		return nil, sheaf.Denied.Errorf("the configuration of this client gives no access to bucket %q", bucket).WithField("source").

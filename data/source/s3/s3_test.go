@@ -275,13 +275,13 @@ func TestRequestIdentity(t *testing.T) {
 // TestNoETag checks that listing an object without an ETag fails and names its key.
 func TestNoETag(t *testing.T) {
 	s := startService(t)
-	answer := func(w http.ResponseWriter, r *http.Request) bool {
+	respond := func(w http.ResponseWriter, r *http.Request) bool {
 		_, _ = io.WriteString(w,
 			`<ListBucketResult><Name>data</Name><Contents><Key>in/a</Key><Size>3</Size>`+
 				`<LastModified>2026-01-02T03:04:05Z</LastModified></Contents></ListBucketResult>`)
 		return true
 	}
-	s.fail.Store(&answer)
+	s.fail.Store(&respond)
 	src, err := s.open("s3://data/in/")
 	if err != nil {
 		t.Fatal(err)

@@ -36,7 +36,7 @@ type quirkyService struct {
 func newQuirkyService(t *testing.T) *quirkyService {
 	t.Helper()
 	l := &quirkyService{service: startService(t), order: strings.Compare}
-	answer := func(w http.ResponseWriter, r *http.Request) bool {
+	respond := func(w http.ResponseWriter, r *http.Request) bool {
 		if !r.URL.Query().Has("list-type") {
 			return false
 		}
@@ -46,7 +46,7 @@ func newQuirkyService(t *testing.T) *quirkyService {
 		}
 		return true
 	}
-	l.fail.Store(&answer)
+	l.fail.Store(&respond)
 	return l
 }
 
@@ -69,7 +69,7 @@ func (l *quirkyService) list(w io.Writer, q url.Values) error {
 		Key, LastModified, ETag string
 		Size                    int64
 	}
-	answer := struct {
+	result := struct {
 		XMLName                             xml.Name `xml:"ListBucketResult"`
 		Name, Prefix, NextContinuationToken string
 		IsTruncated                         bool
@@ -77,12 +77,12 @@ func (l *quirkyService) list(w io.Writer, q url.Values) error {
 	}{Name: "data", Prefix: q.Get("prefix")}
 	to := min(from+limit, len(all))
 	for _, c := range all[from:to] {
-		answer.Contents = append(answer.Contents, object{c.Key, "2026-01-02T03:04:05Z", c.ETag, c.Size})
+		result.Contents = append(result.Contents, object{c.Key, "2026-01-02T03:04:05Z", c.ETag, c.Size})
 	}
 	if to < len(all) {
-		answer.IsTruncated, answer.NextContinuationToken = true, strconv.Itoa(to)
+		result.IsTruncated, result.NextContinuationToken = true, strconv.Itoa(to)
 	}
-	return xml.NewEncoder(w).Encode(answer)
+	return xml.NewEncoder(w).Encode(result)
 }
 
 // nonBytewiseOrder returns an order of keys other than bytewise.
@@ -139,8 +139,8 @@ func TestStartAfterIgnored(t *testing.T) {
 		l.put(t, fmt.Sprintf("b/%04d", i), "")
 	}
 	l.put(t, "c", "")
-	wanted := source.Scope{Descend: func(dir string) bool { return dir == "b" }}
-	all := sourcetest.Paths(sourcetest.List(t, mustOpen(t, l.service, "s3://data/"), wanted))
+	scope := source.Scope{Descend: func(dir string) bool { return dir == "b" }}
+	all := sourcetest.Paths(sourcetest.List(t, mustOpen(t, l.service, "s3://data/"), scope))
 	if len(all) != 1103 || all[0] != "a/" || all[1102] != "c" {
 		t.Errorf("got %d entries from %q to %q, want 1103 from a/ to c", len(all), all[0], all[len(all)-1])
 	}
@@ -165,7 +165,7 @@ func TestRepeatedPage(t *testing.T) {
 
 // TestRangesIgnored checks responses that contain more than the requested range.
 func TestRangesIgnored(t *testing.T) {
-	for name, answer := range map[string]func(w http.ResponseWriter, r *http.Request) bool{
+	for name, respond := range map[string]func(w http.ResponseWriter, r *http.Request) bool{
 		"whole": func(_ http.ResponseWriter, r *http.Request) bool { r.Header.Del("Range"); return false },
 		"more": func(_ http.ResponseWriter, r *http.Request) bool { // as proxies do that fetch whole blocks
 			from, to := 0, 0
@@ -181,7 +181,7 @@ func TestRangesIgnored(t *testing.T) {
 				for name, content := range files {
 					s.put(t, "in/"+name, content)
 				}
-				s.fail.Store(&answer)
+				s.fail.Store(&respond)
 				return mustOpen(t, s, "s3://data/in/")
 			}})
 		})
@@ -217,7 +217,7 @@ func TestStoredCompressed(t *testing.T) {
 	checkContent(t, src, "a.csv", listed["a.csv"], "\x1f\x8b packed")
 }
 
-// TestErrorHints checks that errors tell an archived object, a wrong clock and a wrong region from wrong credentials,
+// TestErrorHints checks that errors distinguish an archived object, a wrong clock and a wrong region from wrong credentials,
 // although responses to HEAD requests contain no reason.
 func TestErrorHints(t *testing.T) {
 	s := startService(t)

@@ -15,7 +15,7 @@ import (
 	"github.com/sheaf-run/agent/data/source/httpio"
 )
 
-// quotaTransport answers a limited number of requests and asks the others to come back after a pause. It uses the clock of
+// quotaTransport accepts a limited number of requests and rejects the others with Retry-After. It uses the clock of
 // synctest.
 type quotaTransport struct {
 	limit int
@@ -49,7 +49,7 @@ func (q *quotaTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	return resp, nil
 }
 
-// TestRetryAfter checks that the library waits as long as the service asks.
+// TestRetryAfter checks that the library honors Retry-After.
 func TestRetryAfter(t *testing.T) {
 	for _, pause := range []time.Duration{20 * time.Second, time.Hour} {
 		synctest.Test(t, func(t *testing.T) {

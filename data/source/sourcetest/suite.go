@@ -34,12 +34,12 @@ func Run(t *testing.T, h Harness) {
 	t.Run("listing", h.testListing)
 	t.Run("order", h.testOrder)
 	t.Run("scope", h.testScope)
-	t.Run("many", h.testLargeListing)
-	t.Run("stop", h.testEarlyStop)
+	t.Run("large listing", h.testLargeListing)
+	t.Run("early stop", h.testEarlyStop)
 	t.Run("read", h.testRead)
 	t.Run("change", h.testChange)
-	t.Run("refuse", h.testInvalidPaths)
-	t.Run("together", h.testConcurrency)
+	t.Run("invalid paths", h.testInvalidPaths)
+	t.Run("concurrency", h.testConcurrency)
 }
 
 // List returns a whole listing. It fails the test if a batch is too large.

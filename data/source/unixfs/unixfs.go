@@ -30,13 +30,13 @@ type Source struct {
 	dirs    *dirCache
 
 	mu         sync.Mutex
-	start      *inode // the directory or file at below; nil until first used
+	start      *inode // the directory or file at subPath; nil until first used
 	singleName string // name of a single file
 }
 
 var _ source.Source = (*Source)(nil)
 
-// New returns a source of the files at the relative clean path below in a CID. It reads nothing yet.
+// New returns a source of the files at subPath, which is relative and clean, in a CID. It reads nothing yet.
 func New(blocks Blocks, root cid.Cid, subPath string) (*Source, error) {
 	if err := checkCID(root); err != nil {
 		return nil, err
@@ -83,18 +83,18 @@ func (s *Source) rootInode(ctx context.Context) (*inode, error) {
 	if s.start != nil {
 		return s.start, nil
 	}
-	from := &Source{blocks: s.blocks, dirs: s.dirs}
+	parent := &Source{blocks: s.blocks, dirs: s.dirs}
 	var err error
-	if from.start, err = s.resolveLink(ctx, link{cid: s.root, size: -1}); err != nil {
+	if parent.start, err = s.resolveLink(ctx, link{cid: s.root, size: -1}); err != nil {
 		return nil, err
 	}
-	start, singleName := from.start, s.root.String()
+	start, singleName := parent.start, s.root.String()
 	if s.subPath != "" {
 		singleName = path.Base(s.subPath)
-		if start, err = from.lookup(ctx, s.subPath); err == nil && start != nil && start.kind == 0 {
-			start, err = from.followSymlink(ctx, s.subPath)
+		if start, err = parent.lookup(ctx, s.subPath); err == nil && start != nil && start.kind == 0 {
+			start, err = parent.followSymlink(ctx, s.subPath)
 			if err == nil && start.kind == sheaf.EntryDirLink {
-				start, err = from.lookup(ctx, strings.TrimPrefix(start.target, "."))
+				start, err = parent.lookup(ctx, strings.TrimPrefix(start.target, "."))
 			}
 		}
 		if err != nil {

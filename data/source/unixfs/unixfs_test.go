@@ -101,11 +101,11 @@ func readFile(t *testing.T, s *Source, path string) (string, error) {
 func TestKnownCIDs(t *testing.T) {
 	blocks := blockStore{}
 	v0 := encodeNode(encodeUnixFS(data.Data_File, "hello world\n", 12))
-	for text, block := range map[string][]byte{
+	for encoded, block := range map[string][]byte{
 		"bafkreifjjcie6lypi6ny7amxnfftagclbuxndqonfipmb64f2km2devei4": []byte("hello world\n"),
 		"QmT78zSuBmuS4z925WZfrqQ1qHaJ56DQaTfyMUF7F8ff5o":              v0,
 	} {
-		c, err := Parse(text)
+		c, err := Parse(encoded)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -114,12 +114,12 @@ func TestKnownCIDs(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got, err := readFile(t, s, text); err != nil || got != "hello world\n" {
-			t.Errorf("%s: got %q, %v, want hello world", text, got, err)
+		if got, err := readFile(t, s, encoded); err != nil || got != "hello world\n" {
+			t.Errorf("%s: got %q, %v, want hello world", encoded, got, err)
 		}
-		if all := sourcetest.List(t, s, source.Scope{}); len(all) != 1 || all[0].Path != text || all[0].Tag != "cid:"+text ||
+		if all := sourcetest.List(t, s, source.Scope{}); len(all) != 1 || all[0].Path != encoded || all[0].Tag != "cid:"+encoded ||
 			all[0].Size != 12 {
-			t.Errorf("%s: got %+v, want one file of 12 bytes", text, all)
+			t.Errorf("%s: got %+v, want one file of 12 bytes", encoded, all)
 		}
 	}
 	empty, err := Parse("QmUNLLsPACCz1vLxQVkXqqLX5R1X345qqfHbsf67hvA3Nn")
@@ -195,11 +195,11 @@ func buildDirectory(t *testing.T, links *ipld.LinkSystem, entries []entry) cid.C
 
 func TestRanges(t *testing.T) {
 	blocks := blockStore{}
-	var text strings.Builder
+	var encoded strings.Builder
 	for i := range 40_000 {
-		fmt.Fprintf(&text, "%07d\n", i)
+		fmt.Fprintf(&encoded, "%07d\n", i)
 	}
-	content := text.String()
+	content := encoded.String()
 	link, _, err := builder.BuildUnixFSFile(strings.NewReader(content), "size-1000", blocks.links()) // 320 leaves: two levels
 	if err != nil {
 		t.Fatal(err)
