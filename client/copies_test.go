@@ -8,22 +8,22 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// TestRegistrationTellsCopies: a client tells the servers the last session that its data directory records,
-// unless an agent of an earlier version has used the directory since. An adopted directory says so once.
-func TestRegistrationTellsCopies(t *testing.T) {
-	l := newLeader(t)
+// TestRegistrationDetectsCopies: a client reports the last session that its data directory records,
+// unless an agent of an earlier version has used the directory since. An adopted directory is reported once.
+func TestRegistrationDetectsCopies(t *testing.T) {
+	l := newFakeLeader(t)
 	cfg := l.config()
-	registered := func(what string, last uint64, adopted bool) {
+	registered := func(desc string, last uint64, adopted bool) {
 		t.Helper()
 		c, stop := l.start(cfg)
 		stop()
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		if r := l.registered; r.GetLastSession() != last || r.GetAdopted() != adopted {
-			t.Errorf("%s: registers with last session %d, adopted %v; want %d, %v", what, r.GetLastSession(), r.GetAdopted(), last, adopted)
+			t.Errorf("%s: got last session %d, adopted %v; want %d, %v", desc, r.GetLastSession(), r.GetAdopted(), last, adopted)
 		}
 		if c.ID() == "" {
-			t.Errorf("%s: no ID", what)
+			t.Errorf("%s: got no node ID, want one", desc)
 		}
 	}
 	registered("an empty directory", 0, false)
@@ -38,6 +38,6 @@ func TestRegistrationTellsCopies(t *testing.T) {
 	registered("adopted", 3, true)
 	registered("after that", 4, false)
 	if _, err := Adopt(t.TempDir()); sheaf.ClassOf(err) != sheaf.NotFound {
-		t.Errorf("adopt an empty directory: %v", err)
+		t.Errorf("adopt an empty directory: got %v, want not found", err)
 	}
 }

@@ -21,8 +21,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// nodes serves a client's own service, as its agent does.
-func nodes(t *testing.T, c *Client) wire.NodesClient {
+// serveNodes serves a client's own service, as its agent does.
+func serveNodes(t *testing.T, c *Client) wire.NodesClient {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -58,10 +58,10 @@ func spyJob(config map[string]any, change ...func(*sheaf.Job)) *sheaf.Job {
 	return mockJob(config, append([]func(*sheaf.Job){func(j *sheaf.Job) { j.Task.Driver = "spy" }}, change...)...)
 }
 
-// logOf reads an execution's log.
-func logOf(t *testing.T, n wire.NodesClient, req *wire.ReadLogRequest) string {
+// readLog reads an execution's log.
+func readLog(t *testing.T, n wire.NodesClient, req *wire.ReadLogRequest) string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	stream, err := n.ReadLog(ctx, req)
 	if err != nil {
@@ -96,25 +96,25 @@ func TestSplitRunMerge(t *testing.T) {
 		j.Outputs = []sheaf.Output{{Name: "res", Path: "/out", Merge: sheaf.MergeConcat, OnConflict: sheaf.ConflictError}}
 		j.Task.Env = map[string]string{"WHO": "${job.name} on ${node.name}, $${not}"}
 	})
-	l := newLeader(t)
+	l := newFakeLeader(t)
 	c, _ := l.start(l.config(withSpy))
 	l.run("r", job, 0)
 	l.assignKind("r", wire.Kind_KIND_SPLIT, 0, 1, 1)
-	l.until("the manifest is sealed", func() bool { return l.seal != nil })
+	l.waitFor("the manifest is sealed", func() bool { return l.seal != nil })
 	if l.seal.GetPartitions() != 3 || l.seal.GetBytes() != 45 || int(l.seal.GetChunks()) != len(l.chunks) {
-		t.Fatalf("sealed as %v with %d chunks", l.seal, len(l.chunks))
+		t.Fatalf("got seal %v with %d chunks, want 3 partitions and 45 bytes", l.seal, len(l.chunks))
 	}
 
 	l.run("r", job, 3)
 	l.assign("r", 0, 3, 1)
-	n := nodes(t, c)
+	n := serveNodes(t, c)
 	for p := range 3 {
 		r := l.result(fmt.Sprintf("r.%d.1", p))
 		if r.outcome != sheaf.OutcomeSucceeded {
-			t.Fatalf("partition %d: %v %v", p, r.failure, r.text)
+			t.Fatalf("partition %d: got %v %v, want success", p, r.failure, r.text)
 		}
 	}
-	log := logOf(t, n, &wire.ReadLogRequest{Run: "r", Partition: 1, Attempt: 1})
+	log := readLog(t, n, &wire.ReadLogRequest{Run: "r", Partition: 1, Attempt: 1})
 	for _, want := range []string{
 		"env SHEAF_ATTEMPT=1\n", "env SHEAF_EXECUTION_ID=r.1.1\n", "env SHEAF_INPUT_IN_1=/in\n", "env SHEAF_OUTPUT_RES=/out\n",
 		"env SHEAF_PARTITION_COUNT=3\n", "env SHEAF_PARTITION_INDEX=1\n", "env SHEAF_SHARD_FILE=/run/sheaf/shard.jsonl\n",
@@ -137,18 +137,18 @@ func TestSplitRunMerge(t *testing.T) {
 		}
 	}
 	if !slices.IsSorted(env) {
-		t.Errorf("the environment is not sorted: %q", env)
+		t.Errorf("got environment %q, want it sorted", env)
 	}
-	onlySpares(t, c.dir)
+	checkOnlySpares(t, c.dir)
 
 	l.assignKind("r", wire.Kind_KIND_MERGE, 0, 1, 1)
-	l.until("the result is sealed", func() bool { return l.sealed != nil })
+	l.waitFor("the result is sealed", func() bool { return l.sealed != nil })
 	if l.sealed.GetFiles() != 1 || l.sealed.GetBytes() != 3*17 {
-		t.Errorf("sealed as %v", l.sealed)
+		t.Errorf("got seal %v, want 1 file of 51 bytes", l.sealed)
 	}
 	file := mergedFile(t, n)
 	if len(file.Parts) != 3 || file.Path != "out.txt" || file.Parts[2].Node != c.ID() {
-		t.Fatalf("merged as %+v", file)
+		t.Fatalf("got merged file %+v, want out.txt with 3 parts", file)
 	}
 	stream, err := n.ReadFile(t.Context(),
 		&wire.ReadFileRequest{Run: "r", Partition: 2, Attempt: 1, Output: "res", Path: []byte("out.txt")})
@@ -157,7 +157,7 @@ func TestSplitRunMerge(t *testing.T) {
 	}
 	piece, err := stream.Recv()
 	if err != nil || string(piece.GetData()) != "partition 2 of 3\n" {
-		t.Errorf("part of partition 2: %q, %v", piece.GetData(), err)
+		t.Errorf("part of partition 2: got %q, %v, want its text", piece.GetData(), err)
 	}
 	records, err := n.ReadRecords(t.Context(),
 		&wire.ReadRecordsRequest{Run: "r", First: []uint32{0}, Count: []uint32{3}, Attempt: []uint32{0}, Logs: true})
@@ -168,19 +168,19 @@ func TestSplitRunMerge(t *testing.T) {
 		r, err := records.Recv()
 		if err != nil || r.GetPartition() != p || r.GetAttempt() != 1 ||
 			!strings.Contains(string(r.GetStdout()), fmt.Sprintf("SHEAF_PARTITION_INDEX=%d\n", p)) || len(r.GetManifestJson()) == 0 {
-			t.Errorf("record %d: %v, %v", p, r, err)
+			t.Errorf("record %d: got %v, %v, want attempt 1 with its log and manifest", p, r, err)
 		}
 	}
 
 	l.send(&wire.FromServer{Body: &wire.FromServer_End{End: &wire.RunEnd{Run: "r", Delete: true}}})
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(waitTimeout)
 	for {
 		left, _ := filepath.Glob(filepath.Join(c.dir, "store", "runs", "*"))
 		if len(left) == 0 {
 			break
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("the deleted run is still there: %v", left)
+			t.Fatalf("got %v, want the run deleted", left)
 		}
 		l.disconnect() // a round trip through the client
 	}
@@ -203,7 +203,7 @@ func mergedFile(t *testing.T, n wire.NodesClient) sheaf.File {
 	return f
 }
 
-// TestSplitFails: the user's mistake reaches the servers in the user's words.
+// TestSplitFails: a user error reaches the servers in the user's words.
 func TestSplitFails(t *testing.T) {
 	in := t.TempDir()
 	if err := os.WriteFile(filepath.Join(in, "a.csv"), nil, 0o644); err != nil {
@@ -214,25 +214,25 @@ func TestSplitFails(t *testing.T) {
 		j.Inputs = []sheaf.Input{{Name: "in", Source: "file://" + in, Mount: "/in"}}
 		j.Split = &sheaf.Split{Glob: "/*.txt", BatchSize: 1}
 	})
-	l := newLeader(t)
+	l := newFakeLeader(t)
 	c, _ := l.start(l.config())
 	l.run("r", job, 0)
 	l.assignKind("r", wire.Kind_KIND_SPLIT, 0, 1, 3)
 	r := l.result(fmt.Sprint("r", wire.Kind_KIND_SPLIT, 3))
 	if r.outcome != sheaf.OutcomeFailed || r.failure != sheaf.FailStage || !strings.Contains(r.text.GetMessage(), "/*.txt") {
-		t.Errorf("split failed as %v %v: %q", r.outcome, r.failure, r.text.GetMessage())
+		t.Errorf("got %v %v: %q, want a staging failure that names the glob", r.outcome, r.failure, r.text.GetMessage())
 	}
 
 	b, err := json.Marshal(job)
 	if err != nil {
 		t.Fatal(err)
 	}
-	stream, err := nodes(t, c).Preview(t.Context(), &wire.PreviewRequest{JobJson: b})
+	stream, err := serveNodes(t, c).Preview(t.Context(), &wire.PreviewRequest{JobJson: b})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if _, err := stream.Recv(); err == nil || !strings.Contains(err.Error(), "/*.txt") {
-		t.Errorf("preview: %v", err)
+		t.Errorf("preview: got %v, want an error that names the glob", err)
 	}
 }
 
@@ -240,39 +240,39 @@ func TestSplitFails(t *testing.T) {
 // driver, with their logs, and end once.
 func TestReattach(t *testing.T) {
 	hold := filepath.Join(t.TempDir(), "go")
-	l := newLeader(t)
+	l := newFakeLeader(t)
 	cfg := l.config(withSpy)
 	first, stop := l.start(cfg)
 	l.run("r", spyJob(map[string]any{"hold": hold, "write": "kept"}, func(j *sheaf.Job) {
 		j.Outputs = []sheaf.Output{{Name: "res", Path: "/out", Merge: sheaf.MergeUnion, OnConflict: sheaf.ConflictError}}
 	}), 4)
 	l.assign("r", 0, 4, 1)
-	l.until("four run", func() bool { return l.running == 4 })
+	l.waitFor("four run", func() bool { return l.running == 4 })
 	stop()
 
 	second, _ := l.start(cfg)
 	if first.ID() != second.ID() {
-		t.Errorf("the node was %s and is %s", first.ID(), second.ID())
+		t.Errorf("node ID changed from %s to %s", first.ID(), second.ID())
 	}
 	l.mu.Lock()
 	hello := l.hello
 	l.mu.Unlock()
 	if e := hello.GetExecuting(); len(e) != 1 || len(e[0].First) != 1 || e[0].Count[0] != 4 ||
 		len(hello.GetFinished())+len(hello.GetQueued()) != 0 {
-		t.Fatalf("after the restart it lists %v, want four executing", hello)
+		t.Fatalf("after the restart: got hello %v, want four executing", hello)
 	}
 
-	n := nodes(t, second)
-	for deadline := time.Now().Add(patience); !strings.Contains(logOf(t, n, &wire.ReadLogRequest{Run: "r", Partition: 2, Attempt: 1}),
+	n := serveNodes(t, second)
+	for deadline := time.Now().Add(waitTimeout); !strings.Contains(readLog(t, n, &wire.ReadLogRequest{Run: "r", Partition: 2, Attempt: 1}),
 		"found again\n"); {
 		if time.Now().After(deadline) {
-			t.Fatal("nothing is heard of what was re-attached")
+			t.Fatal("timed out waiting for the log of a re-attached execution")
 		}
 	}
 	killed := killDriver(t, second, "spy")
 	logs := make(chan string, 1)
 	go func() {
-		logs <- logOf(t, n, &wire.ReadLogRequest{Run: "r", Partition: 2, Attempt: 1, Follow: true})
+		logs <- readLog(t, n, &wire.ReadLogRequest{Run: "r", Partition: 2, Attempt: 1, Follow: true})
 	}()
 	waitForNewDriver(t, second, "spy", killed)
 	if err := os.WriteFile(hold, nil, 0o600); err != nil {
@@ -281,16 +281,16 @@ func TestReattach(t *testing.T) {
 	for p := range 4 {
 		r := l.result(fmt.Sprintf("r.%d.1", p))
 		if r.outcome != sheaf.OutcomeSucceeded {
-			t.Errorf("partition %d: %v %v", p, r.failure, r.text)
+			t.Errorf("partition %d: got %v %v, want success", p, r.failure, r.text)
 		}
 	}
 	if log := <-logs; strings.Count(log, "found again\n") != 2 || !strings.Contains(log, "SHEAF_PARTITION_INDEX=2\n") {
-		t.Errorf("the followed log is %q", log)
+		t.Errorf("got log %q, want its start and two re-attachments", log)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.repeats != 0 || len(l.results) != 4 {
-		t.Errorf("%d results, %d came twice", len(l.results), l.repeats)
+	if l.duplicates != 0 || len(l.results) != 4 {
+		t.Errorf("got %d results and %d duplicates, want 4 and none", len(l.results), l.duplicates)
 	}
 }
 
@@ -335,12 +335,12 @@ func killDriver(t *testing.T, c *Client, name string) int {
 // waitForNewDriver waits for the process that replaces a killed one.
 func waitForNewDriver(t *testing.T, c *Client, name string, old int) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); ; {
+	for deadline := time.Now().Add(waitTimeout); ; {
 		if pid := driverPid(c, name); pid != 0 && pid != old {
 			return
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("driver %s is not started again", name)
+			t.Fatalf("timed out waiting for driver %s to restart", name)
 		}
 		select {
 		case <-time.After(10 * time.Millisecond):
@@ -351,7 +351,7 @@ func waitForNewDriver(t *testing.T, c *Client, name string, old int) {
 
 // TestOverDisk: a running task that writes more than its disk is stopped.
 func TestOverDisk(t *testing.T) {
-	l := newLeader(t)
+	l := newFakeLeader(t)
 	l.start(l.config(withSpy))
 	l.run("r", spyJob(map[string]any{"hold": "/nonexistent", "write": strings.Repeat("x", 1<<20)}, func(j *sheaf.Job) {
 		j.Task.Resources.Disk = 64 << 10
@@ -360,7 +360,7 @@ func TestOverDisk(t *testing.T) {
 	l.assign("r", 0, 1, 1)
 	if r := l.result("r.0.1"); r.failure != sheaf.FailDisk ||
 		r.text.GetMessage() != "killed: over its disk limit of 64KiB (raise resources.disk)" {
-		t.Errorf("%v: %v", r.failure, r.text)
+		t.Errorf("got %v: %v, want a disk failure", r.failure, r.text)
 	}
 }
 
@@ -370,20 +370,20 @@ func TestWholeTree(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(in, "a.txt"), []byte("A"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	l := newLeader(t)
+	l := newFakeLeader(t)
 	c, _ := l.start(l.config(withSpy))
 	l.run("r", spyJob(nil, func(j *sheaf.Job) {
 		j.Inputs = []sheaf.Input{{Name: "in", Source: "file://" + in, Mount: "/in"}}
 	}), 2)
 	l.assign("r", 0, 2, 1)
-	n := nodes(t, c)
+	n := serveNodes(t, c)
 	for p := range 2 {
 		if r := l.result(fmt.Sprintf("r.%d.1", p)); r.outcome != sheaf.OutcomeSucceeded {
-			t.Fatalf("%v %v", r.failure, r.text)
+			t.Fatalf("got %v %v, want success", r.failure, r.text)
 		}
-		log := logOf(t, n, &wire.ReadLogRequest{Run: "r", Partition: uint32(p), Attempt: 1})
+		log := readLog(t, n, &wire.ReadLogRequest{Run: "r", Partition: uint32(p), Attempt: 1})
 		if !strings.Contains(log, "mount /in ro=true\nfile /in/a.txt \"A\"\n") || strings.Contains(log, "SHEAF_SHARD_FILE") {
-			t.Errorf("partition %d sees %q", p, log)
+			t.Errorf("partition %d: got log %q, want all inputs and no shard file", p, log)
 		}
 	}
 }
@@ -397,7 +397,7 @@ func TestMissingInputFailsThePartition(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	l := newLeader(t)
+	l := newFakeLeader(t)
 	c, _ := l.start(l.config(withSpy))
 	job := spyJob(nil, func(j *sheaf.Job) {
 		j.Count = 0
@@ -406,29 +406,29 @@ func TestMissingInputFailsThePartition(t *testing.T) {
 	})
 	l.run("r", job, 0)
 	l.assignKind("r", wire.Kind_KIND_SPLIT, 0, 1, 1)
-	l.until("the manifest is sealed", func() bool { return l.seal != nil })
+	l.waitFor("the manifest is sealed", func() bool { return l.seal != nil })
 	if err := os.Remove(filepath.Join(in, "b")); err != nil {
 		t.Fatal(err)
 	}
 	l.run("r", job, 2)
 	l.assign("r", 0, 2, 1)
 	if r := l.result("r.0.1"); r.outcome != sheaf.OutcomeSucceeded {
-		t.Errorf("a: %v %v", r.failure, r.text)
+		t.Errorf("a: got %v %v, want success", r.failure, r.text)
 	}
 	if r := l.result("r.1.1"); r.failure != sheaf.FailStage || !strings.Contains(r.text.GetMessage(), "b") {
-		t.Errorf("b: %v %v", r.failure, r.text)
+		t.Errorf("b: got %v %v, want a staging failure", r.failure, r.text)
 	}
-	onlySpares(t, c.dir)
+	checkOnlySpares(t, c.dir)
 	l.send(&wire.FromServer{Body: &wire.FromServer_End{End: &wire.RunEnd{Run: "r"}}})
-	untilGone(t, filepath.Join(c.dir, "work", "r"))
+	waitForRemoval(t, filepath.Join(c.dir, "work", "r"))
 }
 
-// onlySpares checks that the executions of run r have left nothing but emptied directories for the next ones.
-func onlySpares(t *testing.T, dir string) {
+// checkOnlySpares checks that the executions of run r have left nothing but emptied directories for the next ones.
+func checkOnlySpares(t *testing.T, dir string) {
 	t.Helper()
 	for _, pattern := range []string{"[^s]*", "*/in*/*", "*/scratch/*"} {
 		if left, _ := filepath.Glob(filepath.Join(dir, "work", "r", pattern)); len(left) != 0 {
-			t.Errorf("left: %v", left)
+			t.Errorf("got leftovers %v, want none", left)
 		}
 	}
 }

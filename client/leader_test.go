@@ -35,45 +35,44 @@ func TestMain(m *testing.M) {
 	leaktest.Main(m)
 }
 
-// patience is how long a test waits for something that must happen before it fails: far longer than it takes,
+// waitTimeout is how long a test waits for something that must happen before it fails: far longer than it takes,
 // even if every removal of a directory waits for a disk.
-const patience = 4 * time.Minute
+const waitTimeout = 4 * time.Minute
 
-// leader is a server that leads, as far as a client can tell: it stores the client's messages and answers
-// results itself.
-type leader struct {
+// fakeLeader plays the leader for one client: it stores the client's messages and acks results itself.
+type fakeLeader struct {
 	wire.UnimplementedServersServer
 	t       testing.TB
 	address string
 
-	mu         sync.Mutex
-	change     chan struct{} // closed and renewed at every change
-	session    uint64
-	streams    int
-	stream     wire.Servers_SessionServer
-	cut        context.CancelFunc
-	hello      *wire.Hello
-	registered *wire.RegisterRequest // the last
-	results    map[string]*result    // by ExecutionID, or run.kind.attempt
-	repeats    int                   // results that came more than once
-	taken      []*wire.TakenBack
-	lacking    []*wire.Lacking
-	running    int
-	prepared   []*wire.PrepareResult
-	pulse      *wire.Pulse
+	mu           sync.Mutex
+	changed      chan struct{} // closed and renewed at every change
+	session      uint64
+	streams      int
+	stream       wire.Servers_SessionServer
+	cancelStream context.CancelFunc
+	hello        *wire.Hello
+	registered   *wire.RegisterRequest // the last
+	results      map[string]*result    // by ExecutionID, or run.kind.attempt
+	duplicates   int                   // results that came more than once
+	retracted    []*wire.TakenBack
+	missing      []*wire.Lacking
+	running      int
+	prepared     []*wire.PrepareResult
+	heartbeat    *wire.Pulse
 	// Settings.
-	leaseMs    uint32
-	silent     bool // results and heartbeats are not acked
-	verdict    wire.Verdict
-	verdicts   map[string]wire.Verdict // by ExecutionID, before verdict
-	count      bool                    // results are counted and not kept
-	counted    int
-	chunks     []*wire.ManifestChunk
-	seal       *wire.ManifestSeal
-	sealed     *wire.SealResultRequest
-	sent       map[string]bool // runs described on this stream
-	specs      map[string]*wire.RunSpec
-	manifested int // ReadManifest calls
+	leaseMs       uint32
+	silent        bool // results and heartbeats are not acked
+	verdict       wire.Verdict
+	verdicts      map[string]wire.Verdict // by ExecutionID, before verdict
+	countOnly     bool                    // results are counted and not kept
+	counted       int
+	chunks        []*wire.ManifestChunk
+	seal          *wire.ManifestSeal
+	sealed        *wire.SealResultRequest
+	sent          map[string]bool // runs described on this stream
+	specs         map[string]*wire.RunSpec
+	manifestReads int // ReadManifest calls
 }
 
 // result is one item of Results.
@@ -87,10 +86,11 @@ type result struct {
 	session            uint64
 }
 
-func newLeader(t testing.TB) *leader {
+func newFakeLeader(t testing.TB) *fakeLeader {
 	t.Helper()
-	l := &leader{t: t, change: make(chan struct{}), results: map[string]*result{}, leaseMs: 60_000, verdict: wire.Verdict_VERDICT_COMMITTED,
-		specs: map[string]*wire.RunSpec{}}
+	l := &fakeLeader{t: t, changed: make(chan struct{}), results: map[string]*result{}, leaseMs: 60_000,
+		verdict: wire.Verdict_VERDICT_COMMITTED,
+		specs:   map[string]*wire.RunSpec{}}
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -110,18 +110,18 @@ func newLeader(t testing.TB) *leader {
 	return l
 }
 
-func (l *leader) changed() {
-	close(l.change)
-	l.change = make(chan struct{})
+func (l *fakeLeader) notify() {
+	close(l.changed)
+	l.changed = make(chan struct{})
 }
 
-func (l *leader) Servers() []string                       { return []string{l.address} }
-func (l *leader) NodeAddress(sheaf.NodeID) (string, bool) { return "", false }
+func (l *fakeLeader) Servers() []string                       { return []string{l.address} }
+func (l *fakeLeader) NodeAddress(sheaf.NodeID) (string, bool) { return "", false }
 
-func (l *leader) Register(_ context.Context, req *wire.RegisterRequest) (*wire.RegisterResponse, error) {
+func (l *fakeLeader) Register(_ context.Context, req *wire.RegisterRequest) (*wire.RegisterResponse, error) {
 	var n sheaf.Node
 	if err := json.Unmarshal(req.GetNodeJson(), &n); err != nil || n.ID == "" {
-		l.t.Errorf("registers as %s: %v", req.GetNodeJson(), err)
+		l.t.Errorf("got registration %s (%v), want a node with an ID", req.GetNodeJson(), err)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -130,7 +130,7 @@ func (l *leader) Register(_ context.Context, req *wire.RegisterRequest) (*wire.R
 	return &wire.RegisterResponse{Session: l.session, ClusterId: "c1"}, nil
 }
 
-func (l *leader) Session(stream wire.Servers_SessionServer) error {
+func (l *fakeLeader) Session(stream wire.Servers_SessionServer) error {
 	ctx, cancel := context.WithCancel(stream.Context())
 	defer cancel()
 	first, err := stream.Recv()
@@ -139,16 +139,16 @@ func (l *leader) Session(stream wire.Servers_SessionServer) error {
 	}
 	hello := first.GetHello()
 	if hello == nil {
-		l.t.Errorf("the first message is %T", first.GetBody())
+		l.t.Errorf("got %T first, want hello", first.GetBody())
 		return nil
 	}
 	l.mu.Lock()
 	l.streams++
-	l.hello, l.stream, l.cut = hello, stream, cancel
+	l.hello, l.stream, l.cancelStream = hello, stream, cancel
 	l.sent = map[string]bool{}
 	err = stream.Send(&wire.FromServer{Body: &wire.FromServer_Welcome{Welcome: &wire.Welcome{Term: 1, LeaseMs: l.leaseMs,
 		Start: hello.GetQueued()}}})
-	l.changed()
+	l.notify()
 	l.mu.Unlock()
 	if err != nil {
 		return err
@@ -174,35 +174,35 @@ func (l *leader) Session(stream wire.Servers_SessionServer) error {
 	if l.stream == stream {
 		l.stream = nil
 	}
-	l.changed()
+	l.notify()
 	return err
 }
 
-func (l *leader) receive(stream wire.Servers_SessionServer, m *wire.FromClient) {
+func (l *fakeLeader) receive(stream wire.Servers_SessionServer, m *wire.FromClient) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch b := m.GetBody().(type) {
 	case *wire.FromClient_Results:
-		l.take(stream, b.Results)
+		l.recordResults(stream, b.Results)
 	case *wire.FromClient_TakenBack:
-		l.taken = append(l.taken, b.TakenBack)
+		l.retracted = append(l.retracted, b.TakenBack)
 	case *wire.FromClient_Lacking:
-		l.lacking = append(l.lacking, b.Lacking)
+		l.missing = append(l.missing, b.Lacking)
 	case *wire.FromClient_Running:
 		l.running += len(b.Running.GetFirst())
 	case *wire.FromClient_Prepared:
 		l.prepared = append(l.prepared, b.Prepared)
 	case *wire.FromClient_Pulse:
-		l.pulse = b.Pulse
+		l.heartbeat = b.Pulse
 		if !l.silent {
 			_ = stream.Send(&wire.FromServer{Body: &wire.FromServer_Lease{Lease: &wire.Lease{Sequence: b.Pulse.GetSequence(),
 				LeaseMs: l.leaseMs}}})
 		}
 	}
-	l.changed()
+	l.notify()
 }
 
-func (l *leader) take(stream wire.Servers_SessionServer, r *wire.Results) {
+func (l *fakeLeader) recordResults(stream wire.Servers_SessionServer, r *wire.Results) {
 	n := len(r.Partition)
 	if len(r.Attempt) != n || len(r.Outcome) != n || len(r.Failure) != n || len(r.ExitCode) != n || len(r.StartedMs) != n ||
 		len(r.DurationMs) != n || len(r.CpuMs) != n || len(r.PeakMemoryKib) != n || len(r.Digest) != 32*n {
@@ -218,14 +218,14 @@ func (l *leader) take(stream wire.Servers_SessionServer, r *wire.Results) {
 		a.Verdict = append(a.Verdict, byte(v))
 	}
 	l.counted += n
-	if !l.count {
+	if !l.countOnly {
 		for i := range n {
 			id := string(sheaf.NewExecutionID(sheaf.RunID(r.Run), int(r.Partition[i]), r.Attempt[i]))
 			if r.Kind != wire.Kind_KIND_PARTITION {
 				id = fmt.Sprint(r.Run, r.Kind, r.Attempt[i])
 			}
 			if l.results[id] != nil {
-				l.repeats++
+				l.duplicates++
 			}
 			x := &result{partition: r.Partition[i], attempt: r.Attempt[i], outcome: sheaf.Outcome(r.Outcome[i]),
 				failure: sheaf.FailureKind(r.Failure[i]), exit: r.ExitCode[i], digest: [32]byte(r.Digest[32*i:]), session: r.Session}
@@ -242,13 +242,13 @@ func (l *leader) take(stream wire.Servers_SessionServer, r *wire.Results) {
 	}
 }
 
-// until waits until the condition holds; it calls it with the lock held.
-func (l *leader) until(what string, holds func() bool) {
+// waitFor waits until the condition holds; it calls it with the lock held.
+func (l *fakeLeader) waitFor(desc string, cond func() bool) {
 	l.t.Helper()
-	deadline := time.After(patience)
+	deadline := time.After(waitTimeout)
 	for {
 		l.mu.Lock()
-		ok, change := holds(), l.change
+		ok, change := cond(), l.changed
 		l.mu.Unlock()
 		if ok {
 			return
@@ -258,15 +258,15 @@ func (l *leader) until(what string, holds func() bool) {
 		case <-deadline:
 			l.mu.Lock()
 			defer l.mu.Unlock()
-			l.t.Fatalf("%s: not so after %v; %d results, %d streams", what, patience, len(l.results), l.streams)
+			l.t.Fatalf("%s: timed out after %v with %d results, %d streams", desc, waitTimeout, len(l.results), l.streams)
 		}
 	}
 }
 
 // send waits for an open stream and sends on it.
-func (l *leader) send(m *wire.FromServer) {
+func (l *fakeLeader) send(m *wire.FromServer) {
 	l.t.Helper()
-	l.until("a stream is open", func() bool { return l.stream != nil })
+	l.waitFor("a stream is open", func() bool { return l.stream != nil })
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.stream != nil {
@@ -275,7 +275,7 @@ func (l *leader) send(m *wire.FromServer) {
 }
 
 // run describes a run and keeps its spec for later streams.
-func (l *leader) run(id string, job *sheaf.Job, partitions int) {
+func (l *fakeLeader) run(id string, job *sheaf.Job, partitions int) {
 	l.t.Helper()
 	b, err := json.Marshal(job)
 	if err != nil {
@@ -291,12 +291,12 @@ func (l *leader) run(id string, job *sheaf.Job, partitions int) {
 	l.send(&wire.FromServer{Body: &wire.FromServer_Run{Run: spec}})
 }
 
-func (l *leader) assign(run string, first, count, attempt uint32) {
+func (l *fakeLeader) assign(run string, first, count, attempt uint32) {
 	l.t.Helper()
 	l.assignKind(run, wire.Kind_KIND_PARTITION, first, count, attempt)
 }
 
-func (l *leader) assignKind(run string, kind wire.Kind, first, count, attempt uint32) {
+func (l *fakeLeader) assignKind(run string, kind wire.Kind, first, count, attempt uint32) {
 	l.t.Helper()
 	l.send(&wire.FromServer{Body: &wire.FromServer_Assign{Assign: executions(run, kind, first, count, attempt)}})
 }
@@ -306,33 +306,33 @@ func executions(run string, kind wire.Kind, first, count, attempt uint32) *wire.
 }
 
 // disconnect breaks the open stream and waits for the next Hello.
-func (l *leader) disconnect() *wire.Hello {
+func (l *fakeLeader) disconnect() *wire.Hello {
 	l.t.Helper()
 	l.mu.Lock()
 	before := l.streams
-	l.cut()
+	l.cancelStream()
 	l.mu.Unlock()
 	return l.helloAfter(before)
 }
 
-func (l *leader) helloAfter(streams int) *wire.Hello {
+func (l *fakeLeader) helloAfter(streams int) *wire.Hello {
 	l.t.Helper()
-	l.until("the client says hello", func() bool { return l.streams > streams })
+	l.waitFor("the client sends hello", func() bool { return l.streams > streams })
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.hello
 }
 
 // result waits for an execution's result.
-func (l *leader) result(id string) *result {
+func (l *fakeLeader) result(id string) *result {
 	l.t.Helper()
-	l.until("result of "+id, func() bool { return l.results[id] != nil })
+	l.waitFor("result of "+id, func() bool { return l.results[id] != nil })
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.results[id]
 }
 
-func (l *leader) PutManifest(stream wire.Servers_PutManifestServer) error {
+func (l *fakeLeader) PutManifest(stream wire.Servers_PutManifestServer) error {
 	for {
 		m, err := stream.Recv()
 		if errors.Is(err, io.EOF) {
@@ -350,7 +350,7 @@ func (l *leader) PutManifest(stream wire.Servers_PutManifestServer) error {
 			l.seal = m.GetSeal()
 		}
 		reply := &wire.PutManifestResponse{Contiguous: uint32(len(l.chunks)), Sealed: l.seal != nil}
-		l.changed()
+		l.notify()
 		l.mu.Unlock()
 		if err := stream.Send(reply); err != nil {
 			return err
@@ -358,10 +358,10 @@ func (l *leader) PutManifest(stream wire.Servers_PutManifestServer) error {
 	}
 }
 
-func (l *leader) ReadManifest(_ *wire.ReadManifestRequest, stream wire.Servers_ReadManifestServer) error {
+func (l *fakeLeader) ReadManifest(_ *wire.ReadManifestRequest, stream wire.Servers_ReadManifestServer) error {
 	l.mu.Lock()
 	chunks := l.chunks
-	l.manifested++
+	l.manifestReads++
 	l.mu.Unlock()
 	for _, c := range chunks {
 		if err := stream.Send(c); err != nil {
@@ -371,7 +371,7 @@ func (l *leader) ReadManifest(_ *wire.ReadManifestRequest, stream wire.Servers_R
 	return nil
 }
 
-func (l *leader) ReadOutputs(req *wire.ReadOutputsRequest, stream wire.Servers_ReadOutputsServer) error {
+func (l *fakeLeader) ReadOutputs(req *wire.ReadOutputsRequest, stream wire.Servers_ReadOutputsServer) error {
 	l.mu.Lock()
 	out := &wire.Outputs{Nodes: []string{l.hello.GetNode()}}
 	for p := req.GetFrom(); ; p++ {
@@ -386,11 +386,11 @@ func (l *leader) ReadOutputs(req *wire.ReadOutputsRequest, stream wire.Servers_R
 	return stream.Send(out)
 }
 
-func (l *leader) SealResult(_ context.Context, req *wire.SealResultRequest) (*wire.SealResultResponse, error) {
+func (l *fakeLeader) SealResult(_ context.Context, req *wire.SealResultRequest) (*wire.SealResultResponse, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.sealed = req
-	l.changed()
+	l.notify()
 	return &wire.SealResultResponse{Verdict: wire.Verdict_VERDICT_COMMITTED}, nil
 }
 
@@ -418,7 +418,7 @@ func (w logWriter) Write(b []byte) (int, error) {
 }
 
 // config configures a client of l with the mock driver in a process of its own.
-func (l *leader) config(change ...func(*Config)) Config {
+func (l *fakeLeader) config(change ...func(*Config)) Config {
 	exe, err := os.Executable()
 	if err != nil {
 		l.t.Fatal(err)
@@ -437,7 +437,7 @@ func (l *leader) config(change ...func(*Config)) Config {
 }
 
 // start runs a client until the test ends, or until stop is called.
-func (l *leader) start(cfg Config) (c *Client, stop func()) {
+func (l *fakeLeader) start(cfg Config) (c *Client, stop func()) {
 	l.t.Helper()
 	l.mu.Lock()
 	before := l.streams
@@ -456,10 +456,10 @@ func (l *leader) start(cfg Config) (c *Client, stop func()) {
 			select {
 			case err := <-done:
 				if err != nil {
-					l.t.Errorf("client ended with %v", err)
+					l.t.Errorf("Run: got %v, want no error", err)
 				}
-			case <-time.After(patience):
-				l.t.Error("client does not end")
+			case <-time.After(waitTimeout):
+				l.t.Error("timed out waiting for Run to return")
 			}
 		})
 	}

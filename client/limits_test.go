@@ -20,10 +20,10 @@ func TestLimitsOfTasks(t *testing.T) {
 	var log bytes.Buffer
 	c := &Client{cfg: Config{Logger: slog.New(slog.NewTextHandler(&log, nil))}}
 	if got := c.enforceLimits(t.Context()); got == hidden {
-		t.Errorf("limits are enforced: %v, want %v", got, !hidden)
+		t.Errorf("got enforced = %v, want %v", got, !hidden)
 	}
 	if warned := strings.Contains(log.String(), "level=WARN") && strings.Contains(log.String(), "Delegate=yes"); warned != hidden {
-		t.Errorf("the log is %q", log.String())
+		t.Errorf("got log %q, want a warning only without cgroups", log.String())
 	}
 	if hidden {
 		return

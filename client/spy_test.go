@@ -26,7 +26,7 @@ type spy struct {
 }
 
 type spyConfig struct {
-	Hold  string `json:"hold"`  // ends when this file exists; "" ends at once
+	Hold  string `json:"hold"`  // ends when this file exists; "" ends immediately
 	Exit  int32  `json:"exit"`  // its exit code
 	Write string `json:"write"` // bytes to write to the first writable mount
 }
@@ -72,11 +72,11 @@ func (s *spy) Recover(_ context.Context, req *driverpb.RecoverRequest) (*driverp
 	for _, k := range req.GetKnown() {
 		known[k.GetExecution()] = string(k.GetState()) == k.GetExecution()
 	}
-	there, err := os.ReadDir(s.dir)
+	entries, err := os.ReadDir(s.dir)
 	if err != nil {
 		return nil, err
 	}
-	for _, e := range there {
+	for _, e := range entries {
 		if known[e.Name()] {
 			s.found = append(s.found, e.Name())
 			continue
@@ -105,7 +105,7 @@ func (s *spy) Execute(ctx context.Context, commands <-chan *driverpb.Command, ev
 		stops[id] = stop
 		all.Go(func() {
 			defer stop()
-			s.live(ctx, x, id, c, send)
+			s.await(ctx, x, id, c, send)
 		})
 	}
 	for _, id := range s.found {
@@ -145,8 +145,8 @@ func (s *spy) Execute(ctx context.Context, commands <-chan *driverpb.Command, ev
 	}
 }
 
-// live waits for the end of one execution: the file, a stop, or the driver's own end.
-func (s *spy) live(ctx, x context.Context, id string, c spyConfig, send func(*driverpb.Event)) {
+// await waits for the end of one execution: the file, a stop, or the driver's own end.
+func (s *spy) await(ctx, x context.Context, id string, c spyConfig, send func(*driverpb.Event)) {
 	exited := &driverpb.Exited{Execution: id, ExitCode: c.Exit}
 	for c.Hold != "" {
 		if _, err := os.Stat(c.Hold); err == nil {

@@ -8,11 +8,11 @@ import (
 // TestSyncsOfClients: a client with a data directory syncs each result before it reports it. One without, as local runs
 // have it, deletes its data when it ends, and each sync would only delay the run.
 func TestSyncsOfClients(t *testing.T) {
-	for name, each := range map[string]int64{"kept": 1, "temporary": 0} {
+	for name, syncsPerPartition := range map[string]int64{"kept": 1, "temporary": 0} {
 		t.Run(name, func(t *testing.T) {
-			l := newLeader(t)
+			l := newFakeLeader(t)
 			c, stop := l.start(l.config(func(c *Config) {
-				if each == 0 {
+				if syncsPerPartition == 0 {
 					c.DataDir = ""
 				}
 			}))
@@ -26,12 +26,12 @@ func TestSyncsOfClients(t *testing.T) {
 					before = c.disk.Syncs()
 				}
 			}
-			if got := c.disk.Syncs() - before; got != each*(partitions-1) {
-				t.Errorf("%d partitions took %d syncs, want %d each", partitions-1, got, each)
+			if got := c.disk.Syncs() - before; got != syncsPerPartition*(partitions-1) {
+				t.Errorf("%d partitions: got %d syncs, want %d each", partitions-1, got, syncsPerPartition)
 			}
 			stop()
-			if got := c.disk.Syncs(); each == 0 && got != 0 {
-				t.Errorf("the temporary client made %d syncs", got)
+			if got := c.disk.Syncs(); syncsPerPartition == 0 && got != 0 {
+				t.Errorf("temporary client: got %d syncs, want none", got)
 			}
 		})
 	}

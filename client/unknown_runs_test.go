@@ -8,10 +8,10 @@ import (
 	"github.com/sheaf-run/agent/internal/wire"
 )
 
-// TestUnknownRunsStay: a client keeps the results of a run that the servers do not know, and deletes those of
+// TestUnknownRunsAreKept: a client keeps the results of a run that the servers do not know, and deletes those of
 // a run that the servers report as deleted.
-func TestUnknownRunsStay(t *testing.T) {
-	l := newLeader(t)
+func TestUnknownRunsAreKept(t *testing.T) {
+	l := newFakeLeader(t)
 	cfg := l.config(withSpy)
 	l.start(cfg)
 	for _, id := range []string{"r", "gone"} {
@@ -20,12 +20,12 @@ func TestUnknownRunsStay(t *testing.T) {
 		l.result(id + ".0.1")
 	}
 	if hello := l.disconnect(); len(hello.GetKept()) != 2 {
-		t.Fatalf("keeps %v", hello.GetKept())
+		t.Fatalf("got runs %v, want two", hello.GetKept())
 	}
 	l.send(&wire.FromServer{Body: &wire.FromServer_End{End: &wire.RunEnd{Run: "r", Unknown: true}}})
 	l.send(&wire.FromServer{Body: &wire.FromServer_End{End: &wire.RunEnd{Run: "gone", Delete: true}}})
-	untilGone(t, filepath.Join(cfg.DataDir, "store", "runs", "gone"))
+	waitForRemoval(t, filepath.Join(cfg.DataDir, "store", "runs", "gone"))
 	if b, err := os.ReadFile(outputFile(cfg, "0.1")); err != nil || string(b) != "precious" {
-		t.Errorf("of the run that the servers do not know there is %q, %v", b, err)
+		t.Errorf("unknown run: got output %q, %v, want it kept", b, err)
 	}
 }

@@ -56,21 +56,21 @@ func TestSurvivesReopening(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(list) != 1 || !reflect.DeepEqual(list[0], one) {
-		t.Errorf("loaded %+v, saved %+v", list, one)
+		t.Errorf("got %+v, want only %+v", list, one)
 	}
 	if len(specs) != 1 || string(specs["r"]) != "spec" {
-		t.Errorf("specs are %q", specs)
+		t.Errorf("got specs %q, want only that of r", specs)
 	}
 	if v, err := f.Value("node_id"); v != "n1" || err != nil {
-		t.Errorf("node_id is %q, %v", v, err)
+		t.Errorf("got node_id %q, %v, want n1", v, err)
 	}
 	if v, err := f.Value("none"); v != "" || err != nil {
-		t.Errorf("a setting that was never made is %q, %v", v, err)
+		t.Errorf("unset value: got %q, %v, want none", v, err)
 	}
 }
 
-// TestDamagedIsSetAside: a client starts despite a corrupt checkpoint, and keeps the file for inspection.
-func TestDamagedIsSetAside(t *testing.T) {
+// TestCorruptFileIsMovedAside: a client starts despite a corrupt checkpoint, and keeps the file for inspection.
+func TestCorruptFileIsMovedAside(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "client.db")
 	f := mustOpen(t, path)
 	if err := f.Close(); err != nil {
@@ -88,7 +88,7 @@ func TestDamagedIsSetAside(t *testing.T) {
 	}
 	corruption, f, err := Open(path)
 	if err != nil || corruption == nil {
-		t.Fatalf("opened with %v, damage %v", err, corruption)
+		t.Fatalf("got error %v and corruption %v, want only corruption", err, corruption)
 	}
 	defer f.Close()
 	if _, err := os.Stat(path + ".damaged"); err != nil {
@@ -96,11 +96,11 @@ func TestDamagedIsSetAside(t *testing.T) {
 	}
 }
 
-func TestSecondProcessIsRefused(t *testing.T) {
+func TestSecondProcessIsRejected(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "client.db")
 	defer mustOpen(t, path).Close()
 	if _, _, err := Open(path); sheaf.ClassOf(err) != sheaf.Conflict {
-		t.Errorf("opened a second time with %v", err)
+		t.Errorf("second Open: got %v, want a conflict", err)
 	}
 }
 
@@ -123,10 +123,10 @@ func TestNewerVersion(t *testing.T) {
 	}
 	corruption, _, err := Open(path)
 	if corruption != nil || sheaf.ClassOf(err) != sheaf.Conflict || !strings.Contains(err.Error(), "newer version") {
-		t.Errorf("opened: %v, %v", corruption, err)
+		t.Errorf("got corruption %v and error %v, want a conflict about the version", corruption, err)
 	}
 	if after, err := os.ReadFile(path); err != nil || !bytes.Equal(before, after) {
-		t.Errorf("it was touched: %v", err)
+		t.Errorf("got a changed file (%v), want it untouched", err)
 	}
 }
 
@@ -145,6 +145,6 @@ func TestTemporary(t *testing.T) {
 	}
 	list, specs, err := f.Load()
 	if err != nil || len(list) != 3 || len(specs) != 3 || !bytes.Equal(specs["t"], spec) {
-		t.Errorf("loaded %d executions and %d runs: %v", len(list), len(specs), err)
+		t.Errorf("got %d executions and %d runs (%v), want 3 of each", len(list), len(specs), err)
 	}
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// working returns the short names of the devices that work.
-func working(v *Inventory) string {
+// healthyNames returns the short names of the devices that work.
+func healthyNames(v *Inventory) string {
 	var names []string
 	for _, d := range v.Healthy() {
 		names = append(names, shortName(d.Names[0]))
@@ -24,15 +24,15 @@ func working(v *Inventory) string {
 // TestSpecificationVersions: every version of CDI is read, and the node's description names a file that is not.
 func TestSpecificationVersions(t *testing.T) {
 	for _, version := range []string{"0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "1.0.0", "1.1.0", "9.0.0"} {
-		r, dir, _ := reader(t)
+		r, dir, _ := newTestReader(t)
 		write(t, filepath.Join(dir, "x.yaml"),
 			fmt.Sprintf(`{cdiVersion: %q, kind: example.com/gpu, devices: [{name: a, containerEdits: {env: [A=b]}}]}`, version))
 		v := r.Read(t.Context())
 		reason := v.Attributes()[sheaf.UnhealthyDevicesAttribute]
 		if version == "9.0.0" && (!strings.Contains(reason, "x.yaml") || !strings.Contains(reason, version)) {
 			t.Errorf("%s: got the reason %q, want the file and its version", version, reason)
-		} else if version != "9.0.0" && working(v) != "a" {
-			t.Errorf("%s: got devices %q (%s), want a", version, working(v), reason)
+		} else if version != "9.0.0" && healthyNames(v) != "a" {
+			t.Errorf("%s: got devices %q (%s), want a", version, healthyNames(v), reason)
 		}
 	}
 }
@@ -51,27 +51,27 @@ func TestMissingFiles(t *testing.T) {
 		{`mounts: [{hostPath: FILE, containerPath: /scratch, type: tmpfs}]`, false},
 		{`hooks: [{hookName: startContainer, path: FILE}]`, false},
 	} {
-		for _, place := range []string{
+		for _, layout := range []string{
 			`containerEdits: {EDIT}, devices: [{name: a, containerEdits: {env: [A=b]}}]`, `devices: [{name: a, containerEdits: {EDIT}}]`,
 		} {
-			r, dir, _ := reader(t)
+			r, dir, _ := newTestReader(t)
 			file := filepath.Join(t.TempDir(), "file")
-			data := strings.ReplaceAll(strings.ReplaceAll(place, "EDIT", c.edit), "FILE", file)
+			data := strings.ReplaceAll(strings.ReplaceAll(layout, "EDIT", c.edit), "FILE", file)
 			write(t, filepath.Join(dir, "x.yaml"), `{cdiVersion: "0.6.0", kind: example.com/gpu, `+data+`}`)
 			write(t, file, "")
-			if got := working(r.Read(t.Context())); got != "a" {
+			if got := healthyNames(r.Read(t.Context())); got != "a" {
 				t.Fatalf("%s: got devices %q, want a", data, got)
 			}
 			if err := os.Remove(file); err != nil {
 				t.Fatal(err)
 			}
 			v := r.Poll(t.Context())
-			if got := v != nil && working(v) == "" &&
+			if got := v != nil && healthyNames(v) == "" &&
 				strings.Contains(v.Attributes()[sheaf.UnhealthyDevicesAttribute], file); got != c.needed {
 				t.Errorf("%s without the file: got unhealthy = %v, want %v", data, got, c.needed)
 			}
 			write(t, file, "")
-			if v := r.Poll(t.Context()); c.needed && (v == nil || working(v) != "a") {
+			if v := r.Poll(t.Context()); c.needed && (v == nil || healthyNames(v) != "a") {
 				t.Errorf("%s with the file again: got no device, want a", data)
 			}
 		}
@@ -93,7 +93,7 @@ func fakeSMI(t *testing.T, r *Reader, memory string) func(list string, code int)
 
 // TestLostCard: a card that breaks while no file changes gets no more tasks, and returns when it works again.
 func TestLostCard(t *testing.T) {
-	r, dir, _ := reader(t)
+	r, dir, _ := newTestReader(t)
 	var devices, lines []string
 	for i, host := range []string{"null", "zero", "full"} {
 		devices = append(devices,
@@ -131,7 +131,7 @@ func TestLostCard(t *testing.T) {
 	} {
 		check(c.list, c.code)
 		reason := v.Attributes()[sheaf.UnhealthyDevicesAttribute]
-		if got := working(v); got != c.want || (reason == "") != (got == "0 1 2") {
+		if got := healthyNames(v); got != c.want || (reason == "") != (got == "0 1 2") {
 			t.Errorf("%q with exit code %d: got devices %q (%s), want %q", c.list, c.code, got, reason, c.want)
 		}
 		check(healthy, 0)
@@ -143,7 +143,7 @@ func TestLostCard(t *testing.T) {
 
 // TestOnlyAll: on WSL 2 NVIDIA's tool writes one device, "all", and CUDA knows no GPU of that name.
 func TestOnlyAll(t *testing.T) {
-	r, dir, _ := reader(t)
+	r, dir, _ := newTestReader(t)
 	write(t, filepath.Join(dir, "nvidia.yaml"),
 		`{cdiVersion: "0.5.0", kind: nvidia.com/gpu, devices: [
 {name: all, containerEdits: {deviceNodes: [{path: /dev/dxg, hostPath: /dev/null}]}}]}`)
@@ -170,7 +170,7 @@ func TestAMD(t *testing.T) {
 		{"partitions of one card", []uint64{7, 7}, "1,0"},
 		{"no topology", nil, "0,1"},
 	} {
-		r, dir, _ := reader(t)
+		r, dir, _ := newTestReader(t)
 		write(t, filepath.Join(dir, "amd.yaml"), `{cdiVersion: "0.6.0", kind: amd.com/gpu, devices: [
 {name: "0", containerEdits: {deviceNodes: [{path: /dev/dri/renderD128, hostPath: /dev/null}, {path: /dev/kfd, hostPath: /dev/full}]}},
 {name: "1", containerEdits: {deviceNodes: [{path: /dev/dri/renderD129, hostPath: /dev/zero}, {path: /dev/kfd, hostPath: /dev/full}]}}]}`)

@@ -10,9 +10,9 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// TestLook checks the actions on a disk of 1,000 bytes and 100 inodes with a limit of 80 percent.
-func TestLook(t *testing.T) {
-	kept := func(sizes ...int64) (list []RunUsage) {
+// TestCollect checks the actions on a disk of 1,000 bytes and 100 inodes with a limit of 80 percent.
+func TestCollect(t *testing.T) {
+	usages := func(sizes ...int64) (list []RunUsage) {
 		for i, s := range sizes {
 			list = append(list, RunUsage{sheaf.RunID(fmt.Sprint("r", i)), s, s / 10})
 		}
@@ -24,28 +24,28 @@ func TestLook(t *testing.T) {
 		runs        []RunUsage
 		want        string
 	}{
-		"room":                        {used: 800, files: 80, cached: 500, runs: kept(100), want: ""},
-		"fetched files are enough":    {used: 850, cached: 60, runs: kept(700), want: "shrink 50"},
-		"runs too":                    {used: 900, cached: 60, runs: kept(300, 500), want: "shrink 100 ask 40 0 r1 r0"},
-		"exactly all":                 {used: 900, runs: kept(50, 50), want: "shrink 100 ask 100 0 r0 r1"},
-		"all of it would not help":    {used: 900, runs: kept(50, 49), want: "shrink 100"},
+		"under the limit":             {used: 800, files: 80, cached: 500, runs: usages(100), want: ""},
+		"fetched files are enough":    {used: 850, cached: 60, runs: usages(700), want: "shrink 50"},
+		"runs too":                    {used: 900, cached: 60, runs: usages(300, 500), want: "shrink 100 ask 40 0 r1 r0"},
+		"exactly all":                 {used: 900, runs: usages(50, 50), want: "shrink 100 ask 100 0 r0 r1"},
+		"all of it would not help":    {used: 900, runs: usages(50, 49), want: "shrink 100"},
 		"nothing is here":             {used: 1000, want: "shrink 200"},
-		"inodes":                      {used: 100, files: 85, runs: kept(100), want: "ask 0 5 r0"},
-		"bytes help and inodes don't": {used: 900, files: 99, runs: kept(100), want: "shrink 100 ask 100 0 r0"},
+		"inodes":                      {used: 100, files: 85, runs: usages(100), want: "ask 0 5 r0"},
+		"bytes help and inodes don't": {used: 900, files: 99, runs: usages(100), want: "shrink 100 ask 100 0 r0"},
 	} {
-		var did []string
+		var calls []string
 		k := &Collector{
 			Limits:  Limits{Disk: 80, Inodes: 80},
 			Measure: func() (Usage, error) { return Usage{c.used, 1000 - c.used, c.files, 100 - c.files}, nil },
 			Shrink: func(_ context.Context, n int64) (int64, error) {
-				did = append(did, "shrink", fmt.Sprint(n))
+				calls = append(calls, "shrink", fmt.Sprint(n))
 				return min(n, c.cached), nil
 			},
 			Sizes: func(context.Context) ([]RunUsage, error) { return c.runs, nil },
 			RequestDeletion: func(bytes, files int64, runs []RunUsage) {
-				did = append(did, "ask", fmt.Sprint(bytes), fmt.Sprint(files))
+				calls = append(calls, "ask", fmt.Sprint(bytes), fmt.Sprint(files))
 				for _, r := range runs {
-					did = append(did, string(r.Run))
+					calls = append(calls, string(r.Run))
 				}
 			},
 			Logger: slog.New(slog.DiscardHandler),
@@ -53,24 +53,24 @@ func TestLook(t *testing.T) {
 		if err := k.collect(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if got := strings.Join(did, " "); got != c.want {
-			t.Errorf("%s: %q, want %q", name, got, c.want)
+		if got := strings.Join(calls, " "); got != c.want {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
 	}
 }
 
 func TestNoLimit(t *testing.T) {
 	if bytes, files := (Limits{100, 100}).excess(Usage{Bytes: 1000, Files: 10}); bytes != 0 || files != 0 {
-		t.Errorf("of a full disk %d bytes and %d files must go, with no limit", bytes, files)
+		t.Errorf("no limit: got an excess of %d bytes and %d files, want none", bytes, files)
 	}
 	if bytes, files := (Limits{80, 80}).excess(Usage{Bytes: 10, FreeBytes: 90}); bytes != 0 || files != 0 {
-		t.Errorf("without inodes: %d, %d", bytes, files)
+		t.Errorf("without inodes: got %d, %d, want no excess", bytes, files)
 	}
 }
 
 func TestMeasure(t *testing.T) {
 	u, err := Measure(t.TempDir())
 	if err != nil || u.Bytes < 0 || u.FreeBytes <= 0 || u.Files < 0 {
-		t.Errorf("%+v, %v", u, err)
+		t.Errorf("got %+v, %v, want free space", u, err)
 	}
 }

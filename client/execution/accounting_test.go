@@ -10,20 +10,20 @@ import (
 )
 
 // TestExactAccounting plays a client against a model of its assignments. Under random assignments,
-// take-backs, kills, ends, answers and listings, each attempt is in one place, begins at most once, and is
+// retractions, kills, exits, acks and listings, each attempt is in one place, begins at most once, and is
 // sent until it is acked.
 func TestExactAccounting(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		c := node(5)
+		c := newTestCore(5)
 		one := func(s *Spec) { s.Need = Need{CPU: 1} }
 		r := c.AddRun(spec("r", one), false)
-		assigned, gone, began := map[uint32]bool{}, map[uint32]bool{}, map[uint32]bool{}
-		answered := map[uint32]bool{}
+		assigned, dropped, started := map[uint32]bool{}, map[uint32]bool{}, map[uint32]bool{}
+		acked := map[uint32]bool{}
 		var running, storing []*Execution
 		var sent []*Result
 		next := uint32(0)
 		now := t0
-		settle := func() {
+		drain := func() {
 			for {
 				fx := effects(c, now)
 				if fx.Empty() {
@@ -36,10 +36,10 @@ func TestExactAccounting(t *testing.T) {
 					c.Prepared(r, now)
 				}
 				for _, x := range fx.Start {
-					if began[x.Partition] || gone[x.Partition] {
-						t.Fatalf("partition %d begins again or after it was given back", x.Partition)
+					if started[x.Partition] || dropped[x.Partition] {
+						t.Fatalf("partition %d started twice, or after it was retracted", x.Partition)
 					}
-					began[x.Partition] = true
+					started[x.Partition] = true
 					running = append(running, x)
 				}
 				for _, x := range fx.Stop {
@@ -68,26 +68,26 @@ func TestExactAccounting(t *testing.T) {
 			"assign again": func(t *rapid.T) {
 				if next > 0 {
 					p := rapid.Uint32Range(0, next-1).Draw(t, "partition")
-					if assigned[p] && !gone[p] && !answered[p] && began[p] {
+					if assigned[p] && !dropped[p] && !acked[p] && started[p] {
 						c.Assign(assign("r", p, 1), now)
 					}
 				}
 			},
-			"take back": func(t *rapid.T) {
-				each(c.TakeBack("r", 1, rapid.Uint32Range(0, 8).Draw(t, "most")), func(p uint32) {
-					if began[p] {
+			"retract": func(t *rapid.T) {
+				each(c.TakeBack("r", 1, rapid.Uint32Range(0, 8).Draw(t, "limit")), func(p uint32) {
+					if started[p] {
 						return // the assignment came twice
 					}
-					if gone[p] || !assigned[p] {
-						t.Fatalf("partition %d was given back twice, or never assigned", p)
+					if dropped[p] || !assigned[p] {
+						t.Fatalf("partition %d was retracted twice, or never assigned", p)
 					}
-					gone[p] = true
+					dropped[p] = true
 				})
 			},
 			"kill": func(t *rapid.T) {
 				x := assign("r", rapid.Uint32Range(0, next).Draw(t, "first"), rapid.Uint32Range(1, 4).Draw(t, "count"))
 				c.Kill(x, now)
-				each(x, func(p uint32) { gone[p] = gone[p] || assigned[p] })
+				each(x, func(p uint32) { dropped[p] = dropped[p] || assigned[p] })
 			},
 			"exit": func(t *rapid.T) {
 				if len(running) > 0 {
@@ -101,12 +101,12 @@ func TestExactAccounting(t *testing.T) {
 				}
 				storing = nil
 			},
-			"answer": func(t *rapid.T) {
+			"ack": func(t *rapid.T) {
 				for _, res := range sent {
 					if res.Unwanted {
 						t.Fatalf("result of killed partition %d was sent", res.Partition)
 					}
-					answered[res.Partition] = true
+					acked[res.Partition] = true
 					c.Answered(&wire.Answers{Run: "r", Partition: []uint32{res.Partition}, Attempt: []uint32{1},
 						Verdict: []byte{byte(wire.Verdict_VERDICT_COMMITTED)}})
 				}
@@ -119,28 +119,28 @@ func TestExactAccounting(t *testing.T) {
 					"finished": l.Finished} {
 					for _, x := range xs {
 						each(x, func(p uint32) {
-							if was := listed[p]; was != "" && !(began[p] && (was == "queued" || kindName == "queued")) {
-								t.Fatalf("partition %d is listed as %s and %s", p, was, kindName)
+							if previous := listed[p]; previous != "" && !(started[p] && (previous == "queued" || kindName == "queued")) {
+								t.Fatalf("partition %d is listed as %s and %s", p, previous, kindName)
 							}
 							listed[p] = kindName
 						})
 					}
 				}
 				for p := range assigned {
-					if want := !gone[p] && !answered[p]; want && listed[p] == "" {
-						t.Fatalf("partition %d is assigned, unanswered and not listed", p)
+					if want := !dropped[p] && !acked[p]; want && listed[p] == "" {
+						t.Fatalf("partition %d is assigned, unacked and not listed", p)
 					}
 				}
 				sent = nil
 				c.Welcome(&wire.Welcome{LeaseMs: 60_000}, now)
 			},
 			"": func(t *rapid.T) {
-				settle()
+				drain()
 				if c.account.reservations > 5 {
-					t.Fatalf("%d executions hold capacity for 5", c.account.reservations)
+					t.Fatalf("got %d reservations, want at most 5", c.account.reservations)
 				}
 				if len(c.live) == 0 && c.account.reservations != 0 {
-					t.Fatalf("nothing is live and %d hold capacity", c.account.reservations)
+					t.Fatalf("got %d reservations without live executions, want none", c.account.reservations)
 				}
 			},
 		})

@@ -13,8 +13,8 @@ import (
 
 var t0 = time.Unix(1_800_000_000, 0)
 
-// node returns a welcomed core with capacity for slots executions and a minute's lease.
-func node(slots int) *Core {
+// newTestCore returns a welcomed core with capacity for slots executions and a minute's lease.
+func newTestCore(slots int) *Core {
 	c := New(NewAccountant(Need{}, slots))
 	c.Welcome(&wire.Welcome{LeaseMs: 60_000}, t0)
 	return c
@@ -33,8 +33,8 @@ func assign(run string, first, count uint32) *wire.Executions {
 	return &wire.Executions{Run: run, Generation: 1, First: []uint32{first}, Count: []uint32{count}, Attempt: []uint32{1}}
 }
 
-// opened adds a prepared run with queued partitions.
-func opened(c *Core, s Spec, count uint32, now time.Time) *Run {
+// addPreparedRun adds a prepared run with queued partitions.
+func addPreparedRun(c *Core, s Spec, count uint32, now time.Time) *Run {
 	r := c.AddRun(s, false)
 	c.Assign(assign(string(s.ID), 0, count), now)
 	var fx Effects
@@ -53,25 +53,25 @@ func exit(c *Core, x *Execution) { c.Exited(&driverpb.Exited{Execution: x.ID}) }
 
 func TestNothingBegins(t *testing.T) {
 	for name, change := range map[string]func(*Core){
-		"before it is prepared":        func(*Core) {},
-		"between hello and welcome":    func(c *Core) { c.Prepared(c.Run("r"), t0); c.Hello() },
-		"after the lease":              func(c *Core) { c.Prepared(c.Run("r"), t0); c.Lease(t0.Add(-time.Second)) },
-		"while the node takes no work": func(c *Core) { c.Prepared(c.Run("r"), t0); c.SetRejecting(true) },
-		"when preparing failed":        func(c *Core) { c.PrepareFailed(c.Run("r")) },
-		"when all is taken back":       func(c *Core) { c.TakeBack("r", 1, 10); c.Prepared(c.Run("r"), t0) },
-		"when all is killed":           func(c *Core) { c.Kill(assign("r", 0, 10), t0); c.Prepared(c.Run("r"), t0) },
-		"when the run is over":         func(c *Core) { c.RunEnd("r", false, t0) },
+		"before it is prepared":       func(*Core) {},
+		"between hello and welcome":   func(c *Core) { c.Prepared(c.Run("r"), t0); c.Hello() },
+		"after the lease":             func(c *Core) { c.Prepared(c.Run("r"), t0); c.Lease(t0.Add(-time.Second)) },
+		"while the node rejects work": func(c *Core) { c.Prepared(c.Run("r"), t0); c.SetRejecting(true) },
+		"when preparing failed":       func(c *Core) { c.PrepareFailed(c.Run("r")) },
+		"when all is retracted":       func(c *Core) { c.TakeBack("r", 1, 10); c.Prepared(c.Run("r"), t0) },
+		"when all is killed":          func(c *Core) { c.Kill(assign("r", 0, 10), t0); c.Prepared(c.Run("r"), t0) },
+		"when the run is over":        func(c *Core) { c.RunEnd("r", false, t0) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := node(4)
+			c := newTestCore(4)
 			c.AddRun(spec("r"), false)
 			c.Assign(assign("r", 0, 10), t0)
 			if fx := effects(c, t0); len(fx.Prepare) != 1 || len(fx.Start) != 0 {
-				t.Fatalf("%d prepares and %d starts before the driver was asked", len(fx.Prepare), len(fx.Start))
+				t.Fatalf("got %d prepares and %d starts, want 1 and 0", len(fx.Prepare), len(fx.Start))
 			}
 			change(c)
 			if fx := effects(c, t0); len(fx.Start) != 0 {
-				t.Fatalf("%d executions began", len(fx.Start))
+				t.Fatalf("got %d starts, want none", len(fx.Start))
 			}
 		})
 	}
@@ -79,84 +79,84 @@ func TestNothingBegins(t *testing.T) {
 
 // While a disk hangs, nothing more begins: ended executions must not pile up.
 func TestNothingBeginsWhileTooMuchWaitsForTheDisk(t *testing.T) {
-	c := node(64)
-	opened(c, spec("r"), 3*maxStoring, t0)
+	c := newTestCore(64)
+	addPreparedRun(c, spec("r"), 3*maxStoring, t0)
 	var storing []*Execution
-	began := 0
+	started := 0
 	for {
 		fx := effects(c, t0)
 		storing = append(storing, fx.Store...)
 		if len(fx.Start) == 0 {
 			break
 		}
-		began += len(fx.Start)
+		started += len(fx.Start)
 		for _, x := range fx.Start {
 			exit(c, x)
 		}
 	}
-	if began < maxStoring || began > maxStoring+64 {
-		t.Fatalf("%d executions began while none was durable, want %d and at most a slotful more", began, maxStoring)
+	if started < maxStoring || started > maxStoring+64 {
+		t.Fatalf("got %d starts while none was durable, want %d and at most 64 more", started, maxStoring)
 	}
 	for _, x := range storing {
 		c.Stored(x)
 	}
 	if fx := effects(c, t0); len(fx.Start) == 0 {
-		t.Error("nothing begins once all is durable")
+		t.Error("got no starts once all are durable, want some")
 	}
 }
 
 func TestLeaseStopsStartingOnly(t *testing.T) {
-	c := node(2)
-	opened(c, spec("r"), 10, t0)
+	c := newTestCore(2)
+	addPreparedRun(c, spec("r"), 10, t0)
 	running := effects(c, t0).Start
 	if len(running) != 2 {
-		t.Fatalf("%d began, want 2", len(running))
+		t.Fatalf("got %d starts, want 2", len(running))
 	}
 	late := t0.Add(2 * time.Minute)
 	exit(c, running[0])
 	fx := effects(c, late)
 	if len(fx.Start) != 0 || len(fx.Stop) != 0 || len(fx.Store) != 1 {
-		t.Fatalf("without a lease: %d began, %d ended, %d stored; want 0, 0, 1", len(fx.Start), len(fx.Stop), len(fx.Store))
+		t.Fatalf("without a lease: got %d starts, %d stops, %d stores; want 0, 0, 1", len(fx.Start), len(fx.Stop), len(fx.Store))
 	}
 	c.Lease(late.Add(time.Minute))
 	if fx := effects(c, late); len(fx.Start) != 1 {
-		t.Fatalf("%d began with the new lease, want 1", len(fx.Start))
+		t.Fatalf("got %d starts, want 1", len(fx.Start))
 	}
 }
 
 func TestFairBetweenRuns(t *testing.T) {
-	c := node(12)
-	opened(c, spec("a", func(s *Spec) { s.Weight = 100 }), 1000, t0)
-	opened(c, spec("b", func(s *Spec) { s.Weight = 50 }), 1000, t0)
+	c := newTestCore(12)
+	addPreparedRun(c, spec("a", func(s *Spec) { s.Weight = 100 }), 1000, t0)
+	addPreparedRun(c, spec("b", func(s *Spec) { s.Weight = 50 }), 1000, t0)
 	c.account = NewAccountant(Need{CPU: 1200}, 0)
 	for _, r := range c.runs {
 		r.Need = Need{CPU: 100}
 	}
-	began := map[sheaf.RunID]int{}
+	started := map[sheaf.RunID]int{}
 	for _, x := range effects(c, t0).Start {
-		began[x.Run.ID]++
+		started[x.Run.ID]++
 	}
-	if began["a"] != 8 || began["b"] != 4 {
-		t.Fatalf("weights 100 and 50 share 12 slots as %v, want 8 and 4", began)
+	if started["a"] != 8 || started["b"] != 4 {
+		t.Fatalf("weights 100 and 50: got slots %v, want 8 and 4", started)
 	}
 }
 
 // TestLateRunStartsAtNextFreedSlots guards that a small run does not wait for a large one before it.
 func TestLateRunStartsAtNextFreedSlots(t *testing.T) {
-	c := node(0)
+	c := newTestCore(0)
 	c.account = NewAccountant(Need{CPU: 400}, 0)
 	big := func(s *Spec) { s.Need = Need{CPU: 100} }
-	opened(c, spec("million", big), 1_000_000, t0)
+	addPreparedRun(c, spec("million", big), 1_000_000, t0)
 	running := effects(c, t0).Start
-	opened(c, spec("ten", big), 10, t0)
+	addPreparedRun(c, spec("ten", big), 10, t0)
 	if len(running) != 4 {
-		t.Fatalf("%d run, want 4", len(running))
+		t.Fatalf("got %d starts, want 4", len(running))
 	}
 	exit(c, running[0])
 	exit(c, running[1])
 	for _, x := range effects(c, t0).Start {
 		if x.Run.ID != "ten" {
-			t.Errorf("a freed slot went to %s", x.ID)
+			t.Errorf("got %s in a freed slot, want the small run", x.ID)
 		}
 	}
 }
@@ -164,13 +164,13 @@ func TestLateRunStartsAtNextFreedSlots(t *testing.T) {
 // TestPriorityCountsAtTheNextFreedSlots: a run's new spec changes its share of the capacity that becomes
 // free, and ends nothing.
 func TestPriorityCountsAtTheNextFreedSlots(t *testing.T) {
-	c := node(0)
+	c := newTestCore(0)
 	c.account = NewAccountant(Need{CPU: 1200}, 0)
-	of := func(weight int) func(*Spec) {
+	withWeight := func(weight int) func(*Spec) {
 		return func(s *Spec) { s.Need, s.Weight = Need{CPU: 100}, weight }
 	}
-	opened(c, spec("a", of(60)), 1000, t0)
-	opened(c, spec("b", of(60)), 1000, t0)
+	addPreparedRun(c, spec("a", withWeight(60)), 1000, t0)
+	addPreparedRun(c, spec("b", withWeight(60)), 1000, t0)
 	endAll := func(run sheaf.RunID) {
 		for x := range c.live {
 			if x.Run.ID == run && x.Phase == Running {
@@ -188,12 +188,12 @@ func TestPriorityCountsAtTheNextFreedSlots(t *testing.T) {
 			}
 		}
 		if got["a"] != wantA || got["b"] != wantB {
-			t.Fatalf("12 slots are shared as %v, want a: %d and b: %d", got, wantA, wantB)
+			t.Fatalf("got slots %v, want a: %d and b: %d", got, wantA, wantB)
 		}
 	}
 	endAll("a") // it had all before b came
 	shares(6, 6)
-	c.AddRun(spec("b", of(180)), false)
+	c.AddRun(spec("b", withWeight(180)), false)
 	shares(6, 6)
 	endAll("a")
 	shares(3, 9)
@@ -201,11 +201,11 @@ func TestPriorityCountsAtTheNextFreedSlots(t *testing.T) {
 
 // TestLargeIsNotStarved guards that small partitions stop passing a large one once it has waited long enough.
 func TestLargeIsNotStarved(t *testing.T) {
-	c := node(0)
+	c := newTestCore(0)
 	c.account = NewAccountant(Need{CPU: 400}, 0)
-	opened(c, spec("small", func(s *Spec) { s.Need = Need{CPU: 100} }), 1000, t0)
+	addPreparedRun(c, spec("small", func(s *Spec) { s.Need = Need{CPU: 100} }), 1000, t0)
 	running := effects(c, t0).Start
-	opened(c, spec("large", func(s *Spec) { s.Need = Need{CPU: 400} }), 1, t0)
+	addPreparedRun(c, spec("large", func(s *Spec) { s.Need = Need{CPU: 400} }), 1, t0)
 	effects(c, t0)
 	now := t0
 	for i := 0; ; i++ {
@@ -228,14 +228,14 @@ func TestLargeIsNotStarved(t *testing.T) {
 }
 
 func TestShardBytesCount(t *testing.T) {
-	c := node(0)
+	c := newTestCore(0)
 	c.account = NewAccountant(Need{Disk: 1000}, 0)
 	r := c.AddRun(spec("r", func(s *Spec) { s.Shards, s.Stages, s.Need = true, true, Need{Disk: 100} }), false)
 	c.Assign(assign("r", 0, 3), t0)
 	fx := effects(c, t0)
 	c.Prepared(r, t0)
 	if len(fx.Fetch) != 1 || fx.Fetch[0].First != 0 || fx.Fetch[0].Count != 3 {
-		t.Fatalf("asked for shards %+v, want 0 to 2", fx.Fetch)
+		t.Fatalf("got fetches %+v, want shards 0 to 2", fx.Fetch)
 	}
 	sized := func(n int64) *sheaf.Shard {
 		return &sheaf.Shard{Data: []sheaf.Datum{{Atoms: []sheaf.Atom{{Size: n}}}}}
@@ -243,7 +243,7 @@ func TestShardBytesCount(t *testing.T) {
 	c.Fetched(r, Shards{First: 0, Shards: []*sheaf.Shard{sized(500), sized(500), sized(5000)}})
 	staged := effects(c, t0).Stage
 	if len(staged) != 1 {
-		t.Fatalf("%d of 600 bytes each begin in 1000, want 1", len(staged))
+		t.Fatalf("got %d starts, want 1", len(staged))
 	}
 	c.Staged(staged[0], t0)
 	effects(c, t0)
@@ -253,17 +253,17 @@ func TestShardBytesCount(t *testing.T) {
 	c.Stored(stored[0])
 	fx = effects(c, t0)
 	if len(fx.Stage) != 1 {
-		t.Fatalf("%d begin after the disk was given back, want 1", len(fx.Stage))
+		t.Fatalf("after the disk was released: got %d starts, want 1", len(fx.Stage))
 	}
 	if len(fx.Store) != 1 || fx.Store[0].Result.Failure != sheaf.FailDisk ||
 		!strings.Contains(fx.Store[0].Result.Text.Message, "more than this node has") {
-		t.Fatalf("a shard larger than the node is not refused: %+v", fx.Store)
+		t.Fatalf("shard larger than the node: got %+v, want a disk failure", fx.Store)
 	}
 }
 
 func TestTimeoutThenKill(t *testing.T) {
-	c := node(1)
-	opened(c, spec("r", func(s *Spec) { s.Timeout = time.Second }), 1, t0)
+	c := newTestCore(1)
+	addPreparedRun(c, spec("r", func(s *Spec) { s.Timeout = time.Second }), 1, t0)
 	x := effects(c, t0).Start[0]
 	grace := func(*Run) time.Duration { return time.Second }
 	c.Tick(t0.Add(900*time.Millisecond), grace)
@@ -280,13 +280,13 @@ func TestTimeoutThenKill(t *testing.T) {
 	}
 	c.Tick(t0.Add(33*time.Second), grace)
 	if fx := effects(c, t0); len(fx.Hung) != 1 {
-		t.Fatal("a driver that does not end it is not noticed")
+		t.Fatal("got no hung execution, want one")
 	}
 	x.Run.OnExit, x.Run.Ignore = []int{143}, []int{143} // on_exit covers only exits of the program itself
 	c.Exited(&driverpb.Exited{Execution: x.ID, ExitCode: 143, Signal: "SIGTERM"})
 	if r := effects(c, t0).Store[0].Result; r.Failure != sheaf.FailTimeout || r.Ignored ||
 		r.Text.Message != "killed: over its timeout of 1s" {
-		t.Fatalf("reported as %v: %q", r.Failure, r.Text.Message)
+		t.Fatalf("got %v: %q, want a timeout", r.Failure, r.Text.Message)
 	}
 }
 
@@ -311,8 +311,8 @@ func TestOutcomes(t *testing.T) {
 			"could not be started: no such program"},
 		{&driverpb.Exited{ExitCode: -1, Error: "lost its pipe"}, sheaf.FailDriver, "lost its pipe"},
 	} {
-		c := node(1)
-		opened(c, spec("r", func(s *Spec) { s.OnExit, s.Ignore = []int{7, 134}, []int{7} }), 1, t0)
+		c := newTestCore(1)
+		addPreparedRun(c, spec("r", func(s *Spec) { s.OnExit, s.Ignore = []int{7, 134}, []int{7} }), 1, t0)
 		tc.exit.Execution = effects(c, t0).Start[0].ID
 		c.Exited(tc.exit)
 		r := effects(c, t0).Store[0].Result
@@ -326,10 +326,10 @@ func TestOutcomes(t *testing.T) {
 		}
 		if ignored := tc.exit.ExitCode == 7; r.Ignored != ignored ||
 			(r.Digest != [32]byte{}) != (ignored || want == sheaf.OutcomeSucceeded) {
-			t.Errorf("%v: ignored %v, digest %x", tc.exit, r.Ignored, r.Digest)
+			t.Errorf("%v: got ignored %v, digest %x, want a digest only for successes and ignored failures", tc.exit, r.Ignored, r.Digest)
 		}
 		if r.Outcome != want || r.Failure != tc.kind || msg != tc.msg {
-			t.Errorf("%v: outcome %v, %v, %q; want %v, %v, %q", tc.exit, r.Outcome, r.Failure, msg, want, tc.kind, tc.msg)
+			t.Errorf("%v: got %v, %v, %q; want %v, %v, %q", tc.exit, r.Outcome, r.Failure, msg, want, tc.kind, tc.msg)
 		}
 	}
 }
@@ -337,8 +337,8 @@ func TestOutcomes(t *testing.T) {
 // TestDriverDiesWhileStaging: if the driver dies during staging, the execution waits until the run is
 // prepared again, and can be killed meanwhile.
 func TestDriverDiesWhileStaging(t *testing.T) {
-	c := node(4)
-	r := opened(c, spec("r", func(s *Spec) { s.Stages = true }), 3, t0)
+	c := newTestCore(4)
+	r := addPreparedRun(c, spec("r", func(s *Spec) { s.Stages = true }), 3, t0)
 	staged := effects(c, t0).Stage
 	c.Unprepare("mock")
 	for _, x := range staged {
@@ -346,33 +346,33 @@ func TestDriverDiesWhileStaging(t *testing.T) {
 	}
 	fx := effects(c, t0)
 	if len(fx.Start) != 0 || len(fx.Prepare) != 1 {
-		t.Fatalf("%d started and %d prepared while the driver is gone", len(fx.Start), len(fx.Prepare))
+		t.Fatalf("without a driver: got %d starts and %d prepares, want 0 and 1", len(fx.Start), len(fx.Prepare))
 	}
 	c.Kill(assign("r", staged[0].Partition, 1), t0)
 	if fx := effects(c, t0); len(fx.Harvest) != 1 || len(fx.Stop) != 0 {
-		t.Fatalf("killed while it waits: %d cleaned up, %d stopped", len(fx.Harvest), len(fx.Stop))
+		t.Fatalf("killed while waiting: got %d harvests and %d stops, want 1 and 0", len(fx.Harvest), len(fx.Stop))
 	}
 	c.Prepared(r, t0)
 	if fx := effects(c, t0); len(fx.Start) != 2 {
-		t.Fatalf("%d started when the driver was back, want 2", len(fx.Start))
+		t.Fatalf("got %d starts, want 2", len(fx.Start))
 	}
 }
 
 // TestLostWithItsDriver: the executions of a dead driver count as lost, not as failed.
 func TestLostWithItsDriver(t *testing.T) {
-	c := node(2)
-	opened(c, spec("r"), 2, t0)
+	c := newTestCore(2)
+	addPreparedRun(c, spec("r"), 2, t0)
 	running := effects(c, t0).Start
 	c.Started(running[0].ID, []byte("state"))
 	if !running[0].Recoverable() || running[1].Recoverable() {
-		t.Fatal("what outlives its driver is mistaken")
+		t.Fatal("want only the execution with a state to be recoverable")
 	}
 	c.Lost(running[1], "gone", t0.Add(3*time.Second))
 	c.Lost(running[1], "gone", t0.Add(3*time.Second))
 	c.Exited(&driverpb.Exited{Execution: running[1].ID}) // too late
 	stored := effects(c, t0).Store
 	if len(stored) != 1 || stored[0].Result.Outcome != sheaf.OutcomeLost || stored[0].Result.DurationMs != 3000 {
-		t.Fatalf("stored %+v", stored)
+		t.Fatalf("got %+v, want one loss after 3s", stored)
 	}
 }
 
@@ -386,8 +386,8 @@ func TestVerdicts(t *testing.T) {
 		wire.Verdict_VERDICT_RESEND:     "send",
 		wire.Verdict_VERDICT_UNKNOWN:    "",
 	} {
-		c := node(1)
-		r := opened(c, spec("r"), 1, t0)
+		c := newTestCore(1)
+		r := addPreparedRun(c, spec("r"), 1, t0)
 		exit(c, effects(c, t0).Start[0])
 		c.Stored(effects(c, t0).Store[0])
 		if fx := effects(c, t0); len(fx.Send) != 1 {
@@ -407,10 +407,10 @@ func TestVerdicts(t *testing.T) {
 			got = "send"
 		}
 		if got != want {
-			t.Errorf("%v: %q, want %q", verdict, got, want)
+			t.Errorf("%v: got %q, want %q", verdict, got, want)
 		}
-		if answered := len(r.unacked) == 0; answered != (want == "keep" || want == "drop") {
-			t.Errorf("%v: result is kept: %v", verdict, !answered)
+		if acked := len(r.unacked) == 0; acked != (want == "keep" || want == "drop") {
+			t.Errorf("%v: got unacked = %v, want the opposite", verdict, !acked)
 		}
 	}
 }
@@ -419,12 +419,12 @@ func TestParseID(t *testing.T) {
 	for _, run := range []sheaf.RunID{"r", "a.b.c", "thumbs-1f3a"} {
 		gotRun, p, a, ok := ParseID(string(sheaf.NewExecutionID(run, 17, 2)))
 		if !ok || gotRun != run || p != 17 || a != 2 {
-			t.Errorf("%s comes back as %s %d %d %v", run, gotRun, p, a, ok)
+			t.Errorf("%s: got %s %d %d %v, want the same run, 17 and 2", run, gotRun, p, a, ok)
 		}
 	}
 	for _, bad := range []string{"", "r", "r.1", ".1.2", "r.x.1", "r.1.x", "r.1.-1", "r.1.4294967296"} {
 		if _, _, _, ok := ParseID(bad); ok {
-			t.Errorf("%q is read as an ID", bad)
+			t.Errorf("%q: got an ID, want none", bad)
 		}
 	}
 }
@@ -433,20 +433,20 @@ func TestLastLines(t *testing.T) {
 	long := strings.Repeat("0123456789\n", 400)
 	got := LastLines([]byte(long))
 	if len(got) > MaxStderr || !strings.HasPrefix(got, "0123456789\n") || !strings.HasSuffix(long, got) {
-		t.Errorf("of %d bytes %d are kept, beginning %q", len(long), len(got), got[:12])
+		t.Errorf("%d bytes: got %d starting with %q, want whole lines within the limit", len(long), len(got), got[:12])
 	}
 	if got := LastLines([]byte("bad \xff byte")); got != "bad \uFFFD byte" {
-		t.Errorf("invalid bytes come as %q", got)
+		t.Errorf("got %q, want valid UTF-8", got)
 	}
 	if got := Clip(strings.Repeat("é", 1000), MaxMessage); len(got) > MaxMessage || !strings.HasSuffix(got, "é…") {
-		t.Errorf("clipped to %d bytes ending %q", len(got), got[len(got)-6:])
+		t.Errorf("got %d bytes ending in %q, want whole runes within the limit", len(got), got[len(got)-6:])
 	}
 }
 
-// BenchmarkCore is the core's own cost of one execution, from assignment to answer.
+// BenchmarkCore is the core's own cost of one execution, from assignment to ack.
 func BenchmarkCore(b *testing.B) {
-	c := node(50)
-	opened(c, spec("r"), uint32(b.N), t0)
+	c := newTestCore(50)
+	addPreparedRun(c, spec("r"), uint32(b.N), t0)
 	var fx Effects
 	a := &wire.Answers{Run: "r", Partition: []uint32{0}, Attempt: []uint32{1}, Verdict: []byte{byte(wire.Verdict_VERDICT_COMMITTED)}}
 	b.ReportAllocs()
@@ -469,22 +469,22 @@ func BenchmarkCore(b *testing.B) {
 	}
 }
 
-// TestResultsGoTogether: while more of a run waits here, or earlier results are unacked, its results are
-// sent at intervals. The first result and the last waiting one go at once.
-func TestResultsGoTogether(t *testing.T) {
+// TestResultsAreBatched: while more of a run waits here, or earlier results are unacked, its results are
+// sent at intervals. The first result and the last waiting one are sent immediately.
+func TestResultsAreBatched(t *testing.T) {
 	for name, x := range map[string]struct {
 		answers bool
-		gather  time.Duration // 0: the servers did not say
+		gather  time.Duration // 0: the servers set none
 		want    string
 	}{
-		"each is answered before the next ends":   {answers: true, want: "[1 0 0 2 2 1]"},
-		"none is answered":                        {want: "[1 0 0 2 0 0]"},
+		"each is acked before the next ends":      {answers: true, want: "[1 0 0 2 2 1]"},
+		"none is acked":                           {want: "[1 0 0 2 0 0]"},
 		"the servers ask for larger messages":     {answers: true, gather: 2 * defaultBatchDelay, want: "[1 0 0 0 4 1]"},
 		"the servers ask for more than is useful": {gather: time.Hour, want: "[1 0 0 0 0 0]"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := node(1)
-			opened(c, spec("r"), 6, t0)
+			c := newTestCore(1)
+			addPreparedRun(c, spec("r"), 6, t0)
 			c.Gather(x.gather)
 			now := t0
 			running := effects(c, now).Start[0]
@@ -498,7 +498,7 @@ func TestResultsGoTogether(t *testing.T) {
 					running = fx.Start[0]
 				}
 				n := 0
-				told := func(list []*Result) {
+				record := func(list []*Result) {
 					n += len(list)
 					for _, r := range list {
 						if x.answers {
@@ -507,14 +507,14 @@ func TestResultsGoTogether(t *testing.T) {
 						}
 					}
 				}
-				told(fx.Send)
+				record(fx.Send)
 				c.Stored(ended)
-				told(effects(c, now).Send)
+				record(effects(c, now).Send)
 				sent = append(sent, n)
 				now = now.Add(defaultBatchDelay * 2 / 5)
 			}
 			if got := fmt.Sprint(sent); got != x.want {
-				t.Errorf("results were sent %v, want %s", got, x.want)
+				t.Errorf("got batches %v, want %s", got, x.want)
 			}
 			c.Tick(now.Add(maxBatchDelay), func(*Run) time.Duration { return 0 })
 			last := 0
@@ -522,44 +522,44 @@ func TestResultsGoTogether(t *testing.T) {
 				last = 1
 			}
 			if got := len(effects(c, now.Add(maxBatchDelay)).Send); min(got, 1) != last {
-				t.Errorf("%d are sent in the end; want all that are left", got)
+				t.Errorf("got %d results in the last batch, want all that are left", got)
 			}
 		})
 	}
 }
 
-// TestReportsGoWithResults: reports of running executions go in the same packet as results, or alone if there
+// TestReportsAreSentWithResults: reports of running executions go in the same packet as results, or alone if there
 // are none.
-func TestReportsGoWithResults(t *testing.T) {
-	c := node(2)
-	opened(c, spec("r"), 6, t0)
-	index := func(d time.Duration) (fx *Effects) {
+func TestReportsAreSentWithResults(t *testing.T) {
+	c := newTestCore(2)
+	addPreparedRun(c, spec("r"), 6, t0)
+	tickAt := func(d time.Duration) (fx *Effects) {
 		c.Tick(t0.Add(d), func(*Run) time.Duration { return 0 })
 		return effects(c, t0.Add(d))
 	}
-	fx := index(0)
+	fx := tickAt(0)
 	first := fx.Start[0]
-	if n := len(index(reportAge - 1).Reports); n != 0 {
-		t.Errorf("%d young ones are reported", n)
+	if n := len(tickAt(reportAge - 1).Reports); n != 0 {
+		t.Errorf("got %d reports of young executions, want none", n)
 	}
-	if n := len(index(reportAge + defaultBatchDelay).Reports); n != 2 {
-		t.Errorf("%d are reported, want both that run", n)
+	if n := len(tickAt(reportAge + defaultBatchDelay).Reports); n != 2 {
+		t.Errorf("got %d reports, want 2", n)
 	}
 	exit(c, first)
-	fx = index(2 * time.Second)
+	fx = tickAt(2 * time.Second)
 	if len(fx.Start) != 1 {
-		t.Fatalf("%d begin", len(fx.Start))
+		t.Fatalf("got %d starts, want 1", len(fx.Start))
 	}
 	c.Stored(fx.Store[0])
 	if fx := effects(c, t0.Add(2*time.Second+reportAge)); len(fx.Send) != 1 || len(fx.Reports) != 1 {
-		t.Errorf("%d results and %d reports are sent, want one of each", len(fx.Send), len(fx.Reports))
+		t.Errorf("got %d results and %d reports, want one of each", len(fx.Send), len(fx.Reports))
 	}
 }
 
 // TestWelcomeSendsOnce: results that waited when the stream broke are sent once on the next stream.
 func TestWelcomeSendsOnce(t *testing.T) {
-	c := node(1)
-	opened(c, spec("r"), 9, t0)
+	c := newTestCore(1)
+	addPreparedRun(c, spec("r"), 9, t0)
 	fx := effects(c, t0)
 	exit(c, fx.Start[0])
 	fx = effects(c, t0) // the next begins
@@ -570,6 +570,6 @@ func TestWelcomeSendsOnce(t *testing.T) {
 	c.Hello()
 	c.Welcome(&wire.Welcome{LeaseMs: 60_000}, t0)
 	if n := len(effects(c, t0).Send) + len(effects(c, t0.Add(defaultBatchDelay)).Send); n != 2 {
-		t.Errorf("%d results were sent of 2", n)
+		t.Errorf("got %d results, want 2", n)
 	}
 }

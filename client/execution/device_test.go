@@ -22,7 +22,7 @@ func gpus(models ...string) []Device {
 	return list
 }
 
-func wants(count int) func(*Spec) {
+func withDevices(count int) func(*Spec) {
 	return func(s *Spec) { s.Limits.Devices = []sheaf.Device{{Name: "x/gpu", Count: count}} }
 }
 
@@ -53,7 +53,7 @@ func TestPickDevices(t *testing.T) {
 			}
 		}
 		if strings.Join(got, " ") != c.picked {
-			t.Errorf("%s: picked %v, want %s", c.name, got, c.picked)
+			t.Errorf("%s: got %v, want %s", c.name, got, c.picked)
 		}
 	}
 }
@@ -62,12 +62,12 @@ func TestPickDevices(t *testing.T) {
 // change their order.
 func TestExclusiveDevices(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		c := node(100)
+		c := newTestCore(100)
 		all := gpus("a", "a", "b", "b", "b")
 		c.SetDevices(all)
-		c.Adopt(c.AddRun(spec("old", wants(1)), false), 7, 1, 1, t0, []byte("state"), all[1].Names)
+		c.Adopt(c.AddRun(spec("old", withDevices(1)), false), 7, 1, 1, t0, []byte("state"), all[1].Names)
 		for i, n := range []int{1, 2, 3} {
-			opened(c, spec(fmt.Sprint("r", i), wants(n)), 30, t0)
+			addPreparedRun(c, spec(fmt.Sprint("r", i), withDevices(n)), 30, t0)
 		}
 		now := t0
 		t.Repeat(map[string]func(*rapid.T){
@@ -98,7 +98,7 @@ func TestExclusiveDevices(t *testing.T) {
 						continue
 					}
 					if len(x.Devices) != 2*x.Run.Limits.Devices[0].Count {
-						t.Fatalf("%s has %v", x.ID, x.Devices)
+						t.Fatalf("%s: got devices %v, want as many as it requested", x.ID, x.Devices)
 					}
 					for _, name := range x.Devices {
 						if users[name] != "" {
@@ -108,24 +108,24 @@ func TestExclusiveDevices(t *testing.T) {
 					}
 				}
 				if len(users) != len(c.devices.held) {
-					t.Fatalf("%d names are held, and executions have %d", len(c.devices.held), len(users))
+					t.Fatalf("got %d reserved names, want the %d of the executions", len(c.devices.held), len(users))
 				}
 			},
 		})
 	})
 }
 
-// TestManyDevicesGetTheirTurn: a task that needs all devices gets them, although small tasks continue and on. Tasks without
+// TestLargeDeviceRequestIsNotStarved: a task that needs all devices gets them, although small tasks keep arriving. Tasks without
 // devices do not wait for it.
-func TestManyDevicesGetTheirTurn(t *testing.T) {
-	c := node(100)
+func TestLargeDeviceRequestIsNotStarved(t *testing.T) {
+	c := newTestCore(100)
 	c.SetDevices(gpus("a", "a"))
-	opened(c, spec("small", wants(1)), 100, t0)
+	addPreparedRun(c, spec("small", withDevices(1)), 100, t0)
 	running := slices.Clone(effects(c, t0).Start)
 	if len(running) != 2 {
-		t.Fatalf("%d began on 2 devices", len(running))
+		t.Fatalf("got %d starts, want 2", len(running))
 	}
-	opened(c, spec("large", wants(2)), 1, t0)
+	addPreparedRun(c, spec("large", withDevices(2)), 1, t0)
 	effects(c, t0)
 	now := t0.Add(starvationTimeout + 1)
 	exit(c, running[0])
@@ -137,36 +137,36 @@ func TestManyDevicesGetTheirTurn(t *testing.T) {
 	if fx := effects(c, now); len(fx.Start) != 0 {
 		t.Fatalf("%s took a device for which another has waited", fx.Start[0].ID)
 	}
-	opened(c, spec("none"), 1, now)
+	addPreparedRun(c, spec("none"), 1, now)
 	if fx := effects(c, now); len(fx.Start) != 1 || fx.Start[0].Run.ID != "none" {
-		t.Fatalf("%d began without devices", len(fx.Start))
+		t.Fatalf("got %d starts, want only the task without devices", len(fx.Start))
 	}
 	exit(c, running[1])
 	if fx := effects(c, now); len(fx.Start) != 1 || fx.Start[0].Run.ID != "large" {
-		t.Fatalf("%d began, not the one that waited", len(fx.Start))
+		t.Fatalf("got %d starts, want only the task that waited", len(fx.Start))
 	}
 }
 
 // TestVanishedDevices: work waits for devices that have vanished, without blocking the rest, and can be retracted.
 func TestVanishedDevices(t *testing.T) {
-	c := node(100)
-	r := opened(c, spec("r", wants(1)), 3, t0)
+	c := newTestCore(100)
+	r := addPreparedRun(c, spec("r", withDevices(1)), 3, t0)
 	c.SetDevices(gpus("a"))
 	if n := c.Slots(r); n != 1 {
-		t.Errorf("%d fit on one device", n)
+		t.Errorf("got %d slots, want 1", n)
 	}
 	x := effects(c, t0).Start[0]
 	c.SetDevices(nil)
 	exit(c, x)
-	opened(c, spec("other", wants(1)), 1, t0)
+	addPreparedRun(c, spec("other", withDevices(1)), 1, t0)
 	if fx := effects(c, t0.Add(time.Second)); len(fx.Start) != 0 {
 		t.Fatal("a task began without its device")
 	}
-	if back := c.TakeBack("r", 1, 10); back.Count[0] != 2 {
-		t.Errorf("took back %v", back)
+	if retracted := c.TakeBack("r", 1, 10); retracted.Count[0] != 2 {
+		t.Errorf("got retracted %v, want 2 partitions", retracted)
 	}
 	c.SetDevices(gpus("a"))
 	if fx := effects(c, t0.Add(time.Second)); len(fx.Start) != 1 || fx.Start[0].Run.ID != "other" {
-		t.Errorf("%d began on the device that returned", len(fx.Start))
+		t.Errorf("got %d starts, want 1 on the device that returned", len(fx.Start))
 	}
 }

@@ -9,16 +9,16 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// remote returns a core with one slot and a run whose shards have ten bytes each.
-func remote(limit int64, count uint32) (*Core, *Run) {
-	c := node(1)
+// newRemoteCore returns a core with one slot and a run whose shards have ten bytes each.
+func newRemoteCore(limit int64, count uint32) (*Core, *Run) {
+	c := newTestCore(1)
 	c.SetPrefetchLimit(limit)
-	r := opened(c, spec("r", func(s *Spec) { s.Shards, s.Stages, s.Remote = true, true, true }), count, t0)
-	c.Fetched(r, shardsOf(int(count), 10))
+	r := addPreparedRun(c, spec("r", func(s *Spec) { s.Shards, s.Stages, s.Remote = true, true, true }), count, t0)
+	c.Fetched(r, testShards(int(count), 10))
 	return c, r
 }
 
-func shardsOf(count int, size int64) Shards {
+func testShards(count int, size int64) Shards {
 	shards := make([]*sheaf.Shard, count)
 	for i := range shards {
 		shards[i] = &sheaf.Shard{Index: i, Data: []sheaf.Datum{{Atoms: []sheaf.Atom{{Path: "/in/a", Size: size}}}}}
@@ -34,37 +34,38 @@ func indexes(all []*Prefetch) (out []int) {
 }
 
 func TestInputsAreFetchedAhead(t *testing.T) {
-	c, _ := remote(30, 6)
+	c, _ := newRemoteCore(30, 6)
 	fx := effects(c, t0)
 	if len(fx.Stage) != 1 || fx.Stage[0].Prefetch != nil || !slices.Equal(indexes(fx.Prefetch), []int{1, 2, 3}) {
-		t.Fatalf("%d staged, ahead %v; want one, and the 30 bytes of the next three", len(fx.Stage), indexes(fx.Prefetch))
+		t.Fatalf("got %d staged and prefetches %v; want one, and the 30 bytes of the next three", len(fx.Stage), indexes(fx.Prefetch))
 	}
 	first, next := fx.Stage[0], fx.Prefetch[0]
 	if fx := effects(c, t0); len(fx.Prefetch) != 0 {
-		t.Errorf("fetched twice: %v", indexes(fx.Prefetch))
+		t.Errorf("got prefetches %v again, want none", indexes(fx.Prefetch))
 	}
 	c.Staged(first, t0)
 	exit(c, first)
 	fx = effects(c, t0)
 	if len(fx.Stage) != 1 || fx.Stage[0].Prefetch != next || !slices.Equal(indexes(fx.Prefetch), []int{4}) || len(fx.CancelPrefetch) != 0 {
-		t.Errorf("when one has begun: %d staged, ahead %v, left %v", len(fx.Stage), indexes(fx.Prefetch), indexes(fx.CancelPrefetch))
+		t.Errorf("got %d staged, prefetches %v, cancelled %v; want 1, [4] and none",
+			len(fx.Stage), indexes(fx.Prefetch), indexes(fx.CancelPrefetch))
 	}
 }
 
-// Partitions that are retracted, killed or of an ended run make room for others.
-func TestFetchesAheadEnd(t *testing.T) {
-	for name, leave := range map[string]func(*Core){
-		"taken back": func(c *Core) { c.TakeBack("r", 1, 5) },
-		"killed":     func(c *Core) { c.Kill(assign("r", 0, 6), t0) },
-		"ended":      func(c *Core) { c.RunEnd("r", false, t0) },
+// Partitions that are retracted, killed or of an ended run free their budget for others.
+func TestPrefetchesAreCancelled(t *testing.T) {
+	for name, cancel := range map[string]func(*Core){
+		"retracted": func(c *Core) { c.TakeBack("r", 1, 5) },
+		"killed":    func(c *Core) { c.Kill(assign("r", 0, 6), t0) },
+		"ended":     func(c *Core) { c.RunEnd("r", false, t0) },
 	} {
-		c, _ := remote(30, 6)
+		c, _ := newRemoteCore(30, 6)
 		effects(c, t0)
-		leave(c)
-		left := indexes(effects(c, t0).CancelPrefetch)
-		slices.Sort(left)
-		if !slices.Equal(left, []int{1, 2, 3}) || c.prefetchBytes != 0 {
-			t.Errorf("%s: left %v with %d bytes, want 1 to 3 and none", name, left, c.prefetchBytes)
+		cancel(c)
+		cancelled := indexes(effects(c, t0).CancelPrefetch)
+		slices.Sort(cancelled)
+		if !slices.Equal(cancelled, []int{1, 2, 3}) || c.prefetchBytes != 0 {
+			t.Errorf("%s: got cancelled %v with %d bytes, want 1 to 3 and none", name, cancelled, c.prefetchBytes)
 		}
 	}
 }
@@ -82,38 +83,40 @@ func TestStagingAhead(t *testing.T) {
 		"many slots":        {10, true, time.Millisecond, 10, []int{11, 12, 13, 14, 15, 16, 17, 18}},
 		"long tasks":        {2, true, briefTask, 10, nil},
 		"large shards":      {2, true, time.Millisecond, maxStagedAheadBytes + 1, nil},
-		"pieces from afar":  {2, false, time.Millisecond, 10, nil},
+		"remote pieces":     {2, false, time.Millisecond, 10, nil},
 	} {
-		c := node(tc.slots)
+		c := newTestCore(tc.slots)
 		c.SetPrefetchLimit(1 << 30)
-		r := opened(c, spec("r", func(s *Spec) { s.Shards, s.Stages, s.Local = true, true, tc.local }), 30, t0)
-		c.Fetched(r, shardsOf(30, tc.size))
+		r := addPreparedRun(c, spec("r", func(s *Spec) { s.Shards, s.Stages, s.Local = true, true, tc.local }), 30, t0)
+		c.Fetched(r, testShards(30, tc.size))
 		fx := effects(c, t0)
 		if len(fx.StageAhead) > 0 {
-			t.Errorf("%s: %v staged before any task has ended", name, indexes(fx.StageAhead))
+			t.Errorf("%s: got %v staged before any task has ended, want none", name, indexes(fx.StageAhead))
 		}
 		c.Staged(fx.Stage[0], t0)
 		c.Exited(&driverpb.Exited{Execution: fx.Stage[0].ID, DurationMs: tc.took.Milliseconds()})
 		if got := indexes(effects(c, t0).StageAhead); !slices.Equal(got, tc.want) {
-			t.Errorf("%s: %v staged ahead, want %v", name, got, tc.want)
+			t.Errorf("%s: got %v staged ahead, want %v", name, got, tc.want)
 		}
-		back := c.TakeBack("r", 1, 30)
-		left := indexes(effects(c, t0).CancelPrefetch)
-		slices.Sort(left)
-		if int(back.GetCount()[0]) != 30-tc.slots-1 || !slices.Equal(left, tc.want) || c.prefetchBytes != 0 {
-			t.Errorf("%s: gave back %v, left %v with %d bytes", name, back, left, c.prefetchBytes)
+		retracted := c.TakeBack("r", 1, 30)
+		cancelled := indexes(effects(c, t0).CancelPrefetch)
+		slices.Sort(cancelled)
+		if int(retracted.GetCount()[0]) != 30-tc.slots-1 || !slices.Equal(cancelled, tc.want) || c.prefetchBytes != 0 {
+			t.Errorf("%s: got retracted %v, cancelled %v with %d bytes; want all that wait, and none",
+				name, retracted, cancelled, c.prefetchBytes)
 		}
 	}
 }
 
 // A partition that is too large for the node fails without a staging, so the work that was done for it must be undone.
-func TestWorkAheadOfTooLargePartitionEnds(t *testing.T) {
-	c, r := remote(30, 2)
+func TestPrefetchOfTooLargePartitionIsCancelled(t *testing.T) {
+	c, r := newRemoteCore(30, 2)
 	first := effects(c, t0).Stage[0]
 	c.Staged(first, t0)
 	exit(c, first)
 	c.account.slots, c.account.total = 0, r.Need
 	if fx := effects(c, t0); len(fx.Store) != 1 || !slices.Equal(indexes(fx.CancelPrefetch), []int{1}) || c.prefetchBytes != 0 {
-		t.Errorf("%d failed, left %v with %d bytes", len(fx.Store), indexes(fx.CancelPrefetch), c.prefetchBytes)
+		t.Errorf("got %d failures, cancelled %v with %d bytes; want 1, [1] and none",
+			len(fx.Store), indexes(fx.CancelPrefetch), c.prefetchBytes)
 	}
 }

@@ -72,13 +72,13 @@ func (q *queue) popBack(limit uint32) span {
 	if q.head == n || limit == 0 {
 		return span{}
 	}
-	back := &q.spans[n-1]
-	out := *back
+	retracted := &q.spans[n-1]
+	out := *retracted
 	out.count = min(out.count, limit)
-	out.first = back.end() - out.count
-	back.count -= out.count
+	out.first = retracted.end() - out.count
+	retracted.count -= out.count
 	q.count -= int(out.count)
-	if back.count == 0 {
+	if retracted.count == 0 {
 		q.spans = q.spans[:n-1]
 		if q.head == n-1 {
 			q.spans, q.head = q.spans[:0], 0

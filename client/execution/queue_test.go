@@ -26,20 +26,20 @@ func TestQueueAgainstList(t *testing.T) {
 				next += n
 			},
 			"pop": func(t *rapid.T) {
-				s := q.pop(rapid.Uint32Range(0, 4).Draw(t, "most"))
+				s := q.pop(rapid.Uint32Range(0, 4).Draw(t, "limit"))
 				for i := range s.count {
 					if list[0] != (item{s.first + i, s.attempt}) {
-						t.Fatalf("popped %d.%d, want %v", s.first+i, s.attempt, list[0])
+						t.Fatalf("pop: got %d.%d, want %v", s.first+i, s.attempt, list[0])
 					}
 					list = list[1:]
 				}
 			},
-			"unpush": func(t *rapid.T) {
-				s := q.popBack(rapid.Uint32Range(0, 4).Draw(t, "most"))
+			"popBack": func(t *rapid.T) {
+				s := q.popBack(rapid.Uint32Range(0, 4).Draw(t, "limit"))
 				for i := s.count; i > 0; i-- {
 					last := list[len(list)-1]
 					if last != (item{s.first + i - 1, s.attempt}) {
-						t.Fatalf("took back %d.%d, want %v", s.first+i-1, s.attempt, last)
+						t.Fatalf("popBack: got %d.%d, want %v", s.first+i-1, s.attempt, last)
 					}
 					list = list[:len(list)-1]
 				}
@@ -54,13 +54,13 @@ func TestQueueAgainstList(t *testing.T) {
 					}
 				}
 				if got, want := q.remove(s), len(list)-len(keep); got != want {
-					t.Fatalf("removed %d, want %d", got, want)
+					t.Fatalf("got %d removed, want %d", got, want)
 				}
 				list = keep
 			},
 			"": func(t *rapid.T) {
 				if q.count != len(list) {
-					t.Fatalf("queue counts %d, list has %d", q.count, len(list))
+					t.Fatalf("got count %d, want %d", q.count, len(list))
 				}
 				i := 0
 				for _, s := range q.spans[q.head:] {
@@ -69,7 +69,7 @@ func TestQueueAgainstList(t *testing.T) {
 					}
 					for p := range s.count {
 						if list[i] != (item{s.first + p, s.attempt}) {
-							t.Fatalf("place %d holds %d.%d, want %v", i, s.first+p, s.attempt, list[i])
+							t.Fatalf("index %d: got %d.%d, want %v", i, s.first+p, s.attempt, list[i])
 						}
 						i++
 					}
@@ -87,12 +87,12 @@ func TestQueueCostsRanges(t *testing.T) {
 		q.push(span{first: i, count: 1000, attempt: 1})
 	}
 	if len(q.spans) != 1 || q.count != 1_000_000 {
-		t.Fatalf("%d spans hold %d partitions, want 1 with 1000000", len(q.spans), q.count)
+		t.Fatalf("got %d spans with %d partitions, want 1 with 1000000", len(q.spans), q.count)
 	}
 	for range 400_000 {
 		q.pop(1)
 	}
 	if len(q.spans) != 1 || q.count != 600_000 {
-		t.Fatalf("%d spans hold %d partitions after taking 400000", len(q.spans), q.count)
+		t.Fatalf("got %d spans with %d partitions, want 1 with 600000", len(q.spans), q.count)
 	}
 }

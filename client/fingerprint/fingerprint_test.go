@@ -20,14 +20,14 @@ func TestCPU(t *testing.T) {
 		maxKHz  []byte
 		n, want int
 	}{
-		{"the most it can do", two, []byte("3000000\n"), 2, 6000},
-		{"what it does", two, nil, 2, 4801},
+		{"maximum frequency", two, []byte("3000000\n"), 2, 6000},
+		{"current frequency", two, nil, 2, 4801},
 		{"fewer processors than the machine has", two, nil, 1, 2400},
-		{"one that tells nothing", two, nil, 3, 4801 + fallbackMHz},
-		{"none that tells", nil, []byte("nonsense"), 2, 2 * fallbackMHz},
+		{"one without a frequency", two, nil, 3, 4801 + fallbackMHz},
+		{"no frequencies", nil, []byte("nonsense"), 2, 2 * fallbackMHz},
 	} {
 		if got := cpuMHz(tc.cpuinfo, tc.maxKHz, tc.n); got != tc.want {
-			t.Errorf("%s: %d MHz, want %d", tc.name, got, tc.want)
+			t.Errorf("%s: got %d MHz, want %d", tc.name, got, tc.want)
 		}
 	}
 }
@@ -37,23 +37,23 @@ func TestPick(t *testing.T) {
 		{0, 100, 30, 70}, {0, 100, 200, 0}, {50, 100, 30, 50}, {500, 100, 0, 500},
 	} {
 		if got := pick(tc.override, tc.measured, tc.reserve); got != tc.want {
-			t.Errorf("%+v: %d", tc, got)
+			t.Errorf("%+v: got %d, want the last field", tc, got)
 		}
 	}
 }
 
 func TestParts(t *testing.T) {
 	if got := memoryBytes([]byte("MemFree: 5 kB\nMemTotal:       16384 kB\n")); got != 16<<20 {
-		t.Errorf("memory is %v", got)
+		t.Errorf("got memory %v, want 16MiB", got)
 	}
 	if got := pids([]byte("4194304\n"), []byte("1000\n"), 0); got != 750 {
-		t.Errorf("%d processes of 1000", got)
+		t.Errorf("got %d processes, want 750", got)
 	}
 	if got := pids([]byte("4194304\n"), nil, 400); got != 300 {
-		t.Errorf("%d processes of 400 allowed ones", got)
+		t.Errorf("got %d processes, want 300", got)
 	}
 	if got := pids(nil, nil, 0); got != fallbackPids/4*3 {
-		t.Errorf("%d processes where nothing is told", got)
+		t.Errorf("got %d processes, want three quarters of the fallback", got)
 	}
 }
 
@@ -67,7 +67,7 @@ func TestLimitedMachine(t *testing.T) {
 		}
 		all := cpuMHz(readFile("/proc/cpuinfo"), readFile("/sys/devices/system/cpu/cpu0/cpufreq/cpuinfo_max_freq"), runtime.NumCPU())
 		if r := fp.Resources; r.CPU > all/runtime.NumCPU()/2+1 || r.Memory != 1<<30 || fp.Attributes["cpu.cores"] != "1" {
-			t.Errorf("half a processor and 1 GiB are %+v, %v", r, fp.Attributes)
+			t.Errorf("got %+v, %v, want half a CPU and 1 GiB", r, fp.Attributes)
 		}
 		return
 	}
@@ -116,13 +116,13 @@ func TestThisMachine(t *testing.T) {
 	}
 	r := fp.Resources
 	if r.CPU <= 0 || r.Memory <= 1<<20 || r.Disk <= 0 || r.Pids != 77 {
-		t.Errorf("resources are %+v", r)
+		t.Errorf("got resources %+v, want all measured, and 77 processes", r)
 	}
 	if fp.Attributes["cpu.arch"] != runtime.GOARCH || fp.Attributes["rack"] != "r1" || fp.Attributes["kernel.version"] == "" ||
 		fp.Attributes["cgroup.version"] == "" || fp.Attributes["cgroup.limits"] != "none" {
-		t.Errorf("attributes are %v", fp.Attributes)
+		t.Errorf("got attributes %v, want those of this machine and the rack", fp.Attributes)
 	}
 	if _, err := Measure(Options{DataDir: "/nonexistent"}); err == nil {
-		t.Error("the disk of a directory that is not there was measured")
+		t.Error("missing directory: got no error, want one")
 	}
 }

@@ -13,9 +13,9 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// servers answers ReadManifest from chunks, as the servers do: it sends the chunks that contain the requested
+// fakeServers answers ReadManifest from chunks, as the servers do: it sends the chunks that contain the requested
 // partitions, and nothing beyond the run's count.
-type servers struct {
+type fakeServers struct {
 	wire.ServersClient
 	t      *testing.T
 	chunks []shard.Chunk
@@ -37,11 +37,11 @@ func (s *stream) Recv() (*wire.ManifestChunk, error) {
 	return &wire.ManifestChunk{First: uint32(c.First), Count: uint32(c.Count), Data: c.Data}, nil
 }
 
-func (s *servers) ReadManifest(_ context.Context, req *wire.ReadManifestRequest,
+func (s *fakeServers) ReadManifest(_ context.Context, req *wire.ReadManifestRequest,
 	_ ...grpc.CallOption) (grpc.ServerStreamingClient[wire.ManifestChunk], error) {
 	s.calls++
 	if req.Count == 0 || int(req.First)+int(req.Count) > s.total {
-		s.t.Errorf("asked for %d+%d of %d partitions", req.First, req.Count, s.total)
+		s.t.Errorf("got a request for %d+%d, want it within %d partitions", req.First, req.Count, s.total)
 	}
 	from, to := shard.SelectFunc(len(s.chunks), func(i int) shard.Extent {
 		return shard.Extent{First: s.chunks[i].First, Count: s.chunks[i].Count}
@@ -50,14 +50,14 @@ func (s *servers) ReadManifest(_ context.Context, req *wire.ReadManifestRequest,
 }
 
 // manifest returns servers with a manifest of n partitions with atoms each.
-func manifest(t *testing.T, n, atoms int) *servers {
+func manifest(t *testing.T, n, atoms int) *fakeServers {
 	t.Helper()
-	s := &servers{t: t, total: n}
+	s := &fakeServers{t: t, total: n}
 	w := shard.NewWriter(func(c shard.Chunk) error { s.chunks = append(s.chunks, c); return nil })
 	for i := range n {
 		v := &shard.View{Index: i}
 		for k := range atoms {
-			v.Atoms = append(v.Atoms, shard.Atom{Path: pathOf(i, k), Input: "in", Size: int64(i), MTime: int64(i*7919 + k*104729)})
+			v.Atoms = append(v.Atoms, shard.Atom{Path: atomPath(i, k), Input: "in", Size: int64(i), MTime: int64(i*7919 + k*104729)})
 		}
 		if err := w.Add(v); err != nil {
 			t.Fatal(err)
@@ -69,17 +69,17 @@ func manifest(t *testing.T, n, atoms int) *servers {
 	return s
 }
 
-func pathOf(i, k int) string { return fmt.Sprintf("/in/%08d/%06d-%x", i, k, i*2654435761+k*40503) }
+func atomPath(i, k int) string { return fmt.Sprintf("/in/%08d/%06d-%x", i, k, i*2654435761+k*40503) }
 
-func (s *servers) reader() *Reader {
+func (s *fakeServers) reader() *Reader {
 	return New(func(context.Context) (wire.ServersClient, error) { return s, nil })
 }
 
 func check(t *testing.T, list []*sheaf.Shard, first, atoms int) {
 	t.Helper()
 	for i, sh := range list {
-		if sh.Index != first+i || len(sh.Data) != atoms || sh.Data[atoms-1].Atoms[0].Path != pathOf(first+i, atoms-1) {
-			t.Fatalf("shard %d is %d with %d data", first+i, sh.Index, len(sh.Data))
+		if sh.Index != first+i || len(sh.Data) != atoms || sh.Data[atoms-1].Atoms[0].Path != atomPath(first+i, atoms-1) {
+			t.Fatalf("shard %d: got index %d with %d data, want that shard, complete", first+i, sh.Index, len(sh.Data))
 		}
 	}
 }
@@ -93,12 +93,12 @@ func TestReadsAhead(t *testing.T) {
 		count := min(window, n-first)
 		list, err := r.Shards(t.Context(), "r", 1, n, uint32(first), uint32(count))
 		if err != nil || len(list) != count {
-			t.Fatalf("shards %d+%d: %d, %v", first, count, len(list), err)
+			t.Fatalf("shards %d+%d: got %d, %v, want all of them", first, count, len(list), err)
 		}
 		check(t, list, first, 1)
 	}
 	if s.calls > 20 || s.calls < 2 {
-		t.Errorf("%d partitions in %d chunks cost %d calls", n, len(s.chunks), s.calls)
+		t.Errorf("%d partitions in %d chunks: got %d calls, want 2 to 20", n, len(s.chunks), s.calls)
 	}
 }
 
@@ -107,24 +107,24 @@ func TestShardsOverChunks(t *testing.T) {
 	const n, atoms = 5, 8000
 	s := manifest(t, n, atoms)
 	if len(s.chunks) < 2*n {
-		t.Fatalf("%d chunks: the shards are not split", len(s.chunks))
+		t.Fatalf("got %d chunks, want several per shard", len(s.chunks))
 	}
 	r := s.reader()
-	for _, at := range [][2]int{{0, 1}, {0, 5}, {4, 1}, {2, 2}, {3, 2}} {
-		list, err := r.Shards(t.Context(), "r", 1, n, uint32(at[0]), uint32(at[1]))
-		if err != nil || len(list) != at[1] {
-			t.Fatalf("shards %v: %d, %v", at, len(list), err)
+	for _, span := range [][2]int{{0, 1}, {0, 5}, {4, 1}, {2, 2}, {3, 2}} {
+		list, err := r.Shards(t.Context(), "r", 1, n, uint32(span[0]), uint32(span[1]))
+		if err != nil || len(list) != span[1] {
+			t.Fatalf("shards %v: got %d, %v, want all of them", span, len(list), err)
 		}
-		check(t, list, at[0], atoms)
+		check(t, list, span[0], atoms)
 	}
 }
 
 func TestBounds(t *testing.T) {
 	s := manifest(t, 10, 1)
 	r := s.reader()
-	for _, at := range [][2]uint32{{0, 0}, {9, 2}, {10, 1}, {1 << 31, 1 << 31}} {
-		if _, err := r.Shards(t.Context(), "r", 1, 10, at[0], at[1]); err == nil {
-			t.Errorf("shards %v of 10 were read", at)
+	for _, span := range [][2]uint32{{0, 0}, {9, 2}, {10, 1}, {1 << 31, 1 << 31}} {
+		if _, err := r.Shards(t.Context(), "r", 1, 10, span[0], span[1]); err == nil {
+			t.Errorf("shards %v of 10: got no error, want one", span)
 		}
 	}
 	for i := range 3 * maxCached {
@@ -133,10 +133,10 @@ func TestBounds(t *testing.T) {
 		}
 	}
 	if len(r.cache) != maxCached {
-		t.Errorf("pieces of %d runs are kept, want %d", len(r.cache), maxCached)
+		t.Errorf("got %d cached runs, want %d", len(r.cache), maxCached)
 	}
 	r.Forget(sheaf.RunID(fmt.Sprint("r", 3*maxCached-1)))
 	if len(r.cache) != maxCached-1 {
-		t.Error("a run that is over is not forgotten")
+		t.Error("Forget did not evict the run")
 	}
 }

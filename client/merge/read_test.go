@@ -15,45 +15,45 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// replies is a stream of prepared messages.
-type replies[T any] struct {
+// fakeStream is a stream of prepared messages.
+type fakeStream[T any] struct {
 	grpc.ClientStream
-	left []*T
+	pending []*T
 }
 
-func (r *replies[T]) Recv() (*T, error) {
-	if len(r.left) == 0 {
+func (r *fakeStream[T]) Recv() (*T, error) {
+	if len(r.pending) == 0 {
 		return nil, io.EOF
 	}
-	first := r.left[0]
-	r.left = r.left[1:]
+	first := r.pending[0]
+	r.pending = r.pending[1:]
 	return first, nil
 }
 
-// committed are servers that know one output, of partition 0.
-type committed struct {
+// fakeServers are servers that know one output, of partition 0.
+type fakeServers struct {
 	wire.ServersClient
 	node   string
 	digest [32]byte
 }
 
-func (c *committed) ReadOutputs(context.Context, *wire.ReadOutputsRequest,
+func (c *fakeServers) ReadOutputs(context.Context, *wire.ReadOutputsRequest,
 	...grpc.CallOption) (grpc.ServerStreamingClient[wire.Outputs], error) {
-	return &replies[wire.Outputs]{left: []*wire.Outputs{{
+	return &fakeStream[wire.Outputs]{pending: []*wire.Outputs{{
 		Partition: []uint32{0}, Attempt: []uint32{1}, Node: []uint32{0}, Nodes: []string{c.node}, Digest: c.digest[:],
 	}}}, nil
 }
 
-// keeper is another node, with a manifest of partition 0 and a merged manifest.
-type keeper struct {
+// fakeNode is another node, with a manifest of partition 0 and a merged manifest.
+type fakeNode struct {
 	wire.NodesClient
 	manifest []byte
 	merged   []byte
 }
 
-func (k *keeper) ReadRecords(context.Context, *wire.ReadRecordsRequest,
+func (k *fakeNode) ReadRecords(context.Context, *wire.ReadRecordsRequest,
 	...grpc.CallOption) (grpc.ServerStreamingClient[wire.ReadRecordsReply], error) {
-	return &replies[wire.ReadRecordsReply]{left: []*wire.ReadRecordsReply{{Partition: 0, Attempt: 1, ManifestJson: k.manifest}}}, nil
+	return &fakeStream[wire.ReadRecordsReply]{pending: []*wire.ReadRecordsReply{{Partition: 0, Attempt: 1, ManifestJson: k.manifest}}}, nil
 }
 
 // oneFile returns a manifest of one file.
@@ -63,9 +63,9 @@ func oneFile() []byte {
 	return m.Encode()
 }
 
-// TestCommittedDigestIsHeldAgainstTheOutput: a node committed a digest that its output does not have. Nothing
+// TestOutputIsVerifiedAgainstCommittedDigest: a node committed a digest that its output does not have. Nothing
 // of the output is merged, and the error names the partition, attempt and node.
-func TestCommittedDigestIsHeldAgainstTheOutput(t *testing.T) {
+func TestOutputIsVerifiedAgainstCommittedDigest(t *testing.T) {
 	manifest := oneFile()
 	for name, c := range map[string]struct {
 		digest [32]byte
@@ -78,33 +78,35 @@ func TestCommittedDigestIsHeldAgainstTheOutput(t *testing.T) {
 		m := &Merge{
 			Run: "r", Job: &sheaf.Job{}, Node: "here", Logger: slog.New(slog.DiscardHandler),
 			Leader: func(context.Context) (wire.ServersClient, uint64, error) {
-				return &committed{node: "other", digest: c.digest}, 1, nil
+				return &fakeServers{node: "other", digest: c.digest}, 1, nil
 			},
 			Peer: func(sheaf.NodeID) (wire.NodesClient, func(), error) {
-				return &keeper{manifest: manifest}, func() {}, nil
+				return &fakeNode{manifest: manifest}, func() {}, nil
 			},
-			ReportMissing: func(sheaf.RunID, int, uint32, string) { t.Errorf("%s: said that it lacks what lies elsewhere", name) },
+			ReportMissing: func(sheaf.RunID, int, uint32, string) {
+				t.Errorf("%s: reported another node's output as missing", name)
+			},
 		}
 		var files []string
-		said := ""
+		message := ""
 		for p, err := range m.partitions(t.Context()) {
 			if err != nil {
-				said = err.Error()
+				message = err.Error()
 				break
 			}
 			for _, f := range p.Files {
 				files = append(files, f.Path)
 			}
 		}
-		if c.wants == "" && (said != "" || len(files) != 1) || c.wants != "" && (!strings.Contains(said, c.wants) || len(files) > 0) {
-			t.Errorf("%s: files %v, error %q", name, files, said)
+		if c.wants == "" && (message != "" || len(files) != 1) || c.wants != "" && (!strings.Contains(message, c.wants) || len(files) > 0) {
+			t.Errorf("%s: got files %v, error %q, want the files or the error", name, files, message)
 		}
 	}
 }
 
-// TestOwnOutputThatDiffersIsMadeAgain: the merging node finds that its own output differs from its committed
-// digest, and reports it, so that the servers have it made again.
-func TestOwnOutputThatDiffersIsMadeAgain(t *testing.T) {
+// TestCorruptLocalOutputIsReported: the merging node finds that its own output differs from its committed
+// digest, and reports it, so that the servers schedule it again.
+func TestCorruptLocalOutputIsReported(t *testing.T) {
 	s, err := store.Open(t.TempDir(), store.Options{})
 	if err != nil {
 		t.Fatal(err)
@@ -123,25 +125,25 @@ func TestOwnOutputThatDiffersIsMadeAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
-	said := ""
+	message := ""
 	m := &Merge{
 		Run: "r", Job: &sheaf.Job{}, Node: "here", Store: st, Logger: slog.New(slog.DiscardHandler),
 		Leader: func(context.Context) (wire.ServersClient, uint64, error) {
-			return &committed{node: "here", digest: output.Digest([]byte("made up\n"))}, 1, nil
+			return &fakeServers{node: "here", digest: output.Digest([]byte("made up\n"))}, 1, nil
 		},
 		ReportMissing: func(run sheaf.RunID, partition int, attempt uint32, reason string) {
 			if run == "r" && partition == 0 && attempt == 1 {
-				said = reason
+				message = reason
 			}
-			cancel() // the servers cancel a merge like this when its outputs are made again
+			cancel() // the servers cancel a merge like this when its outputs are scheduled again
 		},
 	}
 	for p, err := range m.partitions(ctx) {
 		if err == nil {
-			t.Errorf("merged %+v", p)
+			t.Errorf("got partition %+v, want an error", p)
 		}
 	}
-	if said != "its manifest is not the one that was committed" {
-		t.Errorf("said %q", said)
+	if message != "its manifest is not the one that was committed" {
+		t.Errorf("got reason %q, want a mismatch of the manifest", message)
 	}
 }

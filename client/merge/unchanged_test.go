@@ -16,54 +16,54 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// knowing are servers that know one output of run "r", of partition 0. They say that its merge would make the
+// reuseServers are servers that know one output of run "r", of partition 0. They report that its merge would produce the
 // same result as the sealed one of run "before".
-type knowing struct {
-	committed
+type reuseServers struct {
+	fakeServers
 	before *wire.Outputs
 	sealed *wire.SealResultRequest
 }
 
-func (k *knowing) ReadOutputs(ctx context.Context, req *wire.ReadOutputsRequest,
+func (k *reuseServers) ReadOutputs(ctx context.Context, req *wire.ReadOutputsRequest,
 	opts ...grpc.CallOption) (grpc.ServerStreamingClient[wire.Outputs], error) {
-	st, err := k.committed.ReadOutputs(ctx, req, opts...)
-	r := st.(*replies[wire.Outputs])
-	r.left = append([]*wire.Outputs{k.before}, r.left...)
+	st, err := k.fakeServers.ReadOutputs(ctx, req, opts...)
+	r := st.(*fakeStream[wire.Outputs])
+	r.pending = append([]*wire.Outputs{k.before}, r.pending...)
 	return r, err
 }
 
-func (k *knowing) SealResult(_ context.Context, req *wire.SealResultRequest, _ ...grpc.CallOption) (*wire.SealResultResponse, error) {
+func (k *reuseServers) SealResult(_ context.Context, req *wire.SealResultRequest, _ ...grpc.CallOption) (*wire.SealResultResponse, error) {
 	k.sealed = req
 	return &wire.SealResultResponse{Verdict: wire.Verdict_VERDICT_COMMITTED}, nil
 }
 
 // ReadResult returns the merged manifest of the other node.
-func (k *keeper) ReadResult(context.Context, *wire.ReadResultRequest,
+func (k *fakeNode) ReadResult(context.Context, *wire.ReadResultRequest,
 	...grpc.CallOption) (grpc.ServerStreamingClient[wire.ResultPiece], error) {
 	half := len(k.merged) / 2
-	return &replies[wire.ResultPiece]{left: []*wire.ResultPiece{{Data: k.merged[:half]}, {Data: k.merged[half:]}}}, nil
+	return &fakeStream[wire.ResultPiece]{pending: []*wire.ResultPiece{{Data: k.merged[:half]}, {Data: k.merged[half:]}}}, nil
 }
 
-// TestUnchangedResultIsTakenOver: the merged manifest of an earlier run is taken over, whichever node has it.
+// TestUnchangedResultIsReused: the merged manifest of an earlier run is reused, whichever node has it.
 // If it is missing or corrupt, the outputs are merged.
-func TestUnchangedResultIsTakenOver(t *testing.T) {
+func TestUnchangedResultIsReused(t *testing.T) {
 	merged := []byte(`{"output":"out","path":"as it was merged before"}` + "\n")
 	digest := sha256.Sum256(merged)
 	for name, c := range map[string]struct {
 		node   string // the node that has it according to the servers
-		here   []byte // the local copy; nil for none
-		there  []byte // the other node's copy
-		taken  bool
+		local  []byte // the local copy; nil for none
+		remote []byte // the other node's copy
+		reused bool
 		header int
 	}{
-		"here":               {node: "here", here: merged, taken: true},
-		"elsewhere":          {node: "other", there: merged, taken: true},
-		"with a header":      {node: "here", here: merged, header: 1},
-		"gone here":          {node: "here"},
-		"damaged here":       {node: "here", here: []byte("damaged")},
-		"damaged elsewhere":  {node: "other", there: []byte("damaged")},
-		"cut short there":    {node: "other", there: merged[:10]},
-		"of nobody, in fact": {},
+		"here":                {node: "here", local: merged, reused: true},
+		"elsewhere":           {node: "other", remote: merged, reused: true},
+		"with a header":       {node: "here", local: merged, header: 1},
+		"gone here":           {node: "here"},
+		"corrupt here":        {node: "here", local: []byte("corrupt")},
+		"corrupt elsewhere":   {node: "other", remote: []byte("corrupt")},
+		"truncated elsewhere": {node: "other", remote: merged[:10]},
+		"no earlier run":      {},
 	} {
 		s, err := store.Open(t.TempDir(), store.Options{})
 		if err != nil {
@@ -74,8 +74,8 @@ func TestUnchangedResultIsTakenOver(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if c.here != nil {
-			put(t, before, 3, c.here)
+		if c.local != nil {
+			put(t, before, 3, c.local)
 		}
 		merging, err := s.Run("r")
 		if err != nil {
@@ -83,7 +83,7 @@ func TestUnchangedResultIsTakenOver(t *testing.T) {
 		}
 		put(t, merging, 2, []byte("left by an earlier start of the client"))
 		manifest := oneFile()
-		servers := &knowing{committed: committed{node: "other", digest: output.Digest(manifest)}, before: &wire.Outputs{
+		servers := &reuseServers{fakeServers: fakeServers{node: "other", digest: output.Digest(manifest)}, before: &wire.Outputs{
 			Unchanged: "before", SealedNode: c.node, SealedAttempt: 3, SealedDigest: digest[:], Files: 7, Bytes: 70,
 		}}
 		if c.node == "" {
@@ -96,7 +96,7 @@ func TestUnchangedResultIsTakenOver(t *testing.T) {
 				Outputs: []sheaf.Output{{Name: "out", Path: "/out"}, {Name: "t", Path: "/t", Header: c.header}}},
 			Leader: func(context.Context) (wire.ServersClient, uint64, error) { return servers, 1, nil },
 			Peer: func(sheaf.NodeID) (wire.NodesClient, func(), error) {
-				return &keeper{manifest: manifest, merged: c.there}, func() {}, nil
+				return &fakeNode{manifest: manifest, merged: c.remote}, func() {}, nil
 			},
 		}
 		if err := m.Do(t.Context()); err != nil {
@@ -111,9 +111,10 @@ func TestUnchangedResultIsTakenOver(t *testing.T) {
 		got, err := io.ReadAll(f)
 		f.Close()
 		sum := sha256.Sum256(got)
-		if err != nil || !bytes.Equal(servers.sealed.GetDigest(), sum[:]) || bytes.Equal(got, merged) != c.taken ||
-			!c.taken && servers.sealed.GetFiles() != 1 || c.taken && servers.sealed.GetBytes() != 70 {
-			t.Errorf("%s: %q stands, and sealed is %v; %v", name, got, servers.sealed, err)
+		if err != nil || !bytes.Equal(servers.sealed.GetDigest(), sum[:]) || bytes.Equal(got, merged) != c.reused ||
+			!c.reused && servers.sealed.GetFiles() != 1 || c.reused && servers.sealed.GetBytes() != 70 {
+			t.Errorf("%s: got manifest %q, seal %v, error %v; want a matching seal, and reuse only of a valid manifest",
+				name, got, servers.sealed, err)
 		}
 	}
 }

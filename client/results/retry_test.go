@@ -14,47 +14,47 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-const text = "all that the output holds"
+const content = "all that the output holds"
 
-// servers says that node n has partition 0.
-type servers struct{ wire.ServersClient }
+// fakeServers reports that node n has partition 0.
+type fakeServers struct{ wire.ServersClient }
 
-type located struct {
+type outputsStream struct {
 	grpc.ServerStreamingClient[wire.Outputs]
 }
 
-func (servers) ReadOutputs(context.Context, *wire.ReadOutputsRequest,
+func (fakeServers) ReadOutputs(context.Context, *wire.ReadOutputsRequest,
 	...grpc.CallOption) (grpc.ServerStreamingClient[wire.Outputs], error) {
-	return located{}, nil
+	return outputsStream{}, nil
 }
 
-func (located) Recv() (*wire.Outputs, error) {
+func (outputsStream) Recv() (*wire.Outputs, error) {
 	return &wire.Outputs{Partition: []uint32{0}, Attempt: []uint32{1}, Node: []uint32{0}, Nodes: []string{"n"}}, nil
 }
 
-// node sends the output in pieces of 4 bytes, and fails with the next of its errors after every second piece.
-type node struct {
+// fakeNode sends the output in pieces of 4 bytes, and fails with the next of its errors after every second piece.
+type fakeNode struct {
 	wire.NodesClient
 	errs []error
 }
 
-type pieces struct {
+type fileStream struct {
 	grpc.ServerStreamingClient[wire.FilePiece]
-	n    *node
+	n    *fakeNode
 	rest string
 	sent int
 }
 
-func (n *node) ReadFile(_ context.Context, req *wire.ReadFileRequest,
+func (n *fakeNode) ReadFile(_ context.Context, req *wire.ReadFileRequest,
 	_ ...grpc.CallOption) (grpc.ServerStreamingClient[wire.FilePiece], error) {
-	rest := text[req.Offset:]
+	rest := content[req.Offset:]
 	if req.Length > 0 {
 		rest = rest[:req.Length]
 	}
-	return &pieces{n: n, rest: rest}, nil
+	return &fileStream{n: n, rest: rest}, nil
 }
 
-func (p *pieces) Recv() (*wire.FilePiece, error) {
+func (p *fileStream) Recv() (*wire.FilePiece, error) {
 	if p.sent == 2 && len(p.n.errs) > 0 {
 		err := p.n.errs[0]
 		p.n.errs = p.n.errs[1:]
@@ -71,7 +71,7 @@ func (p *pieces) Recv() (*wire.FilePiece, error) {
 
 // TestNodeRestarts: a read waits for a node that restarts, and continues where it was. Other errors end it.
 func TestNodeRestarts(t *testing.T) {
-	stops, damaged := status.Error(codes.Unavailable, "the client is not running"), status.Error(codes.DataLoss, "damaged")
+	stopped, corrupt := status.Error(codes.Unavailable, "the client is not running"), status.Error(codes.DataLoss, "corrupt")
 	for _, c := range []struct {
 		name           string
 		away           int // number of times that the node has no address
@@ -80,18 +80,18 @@ func TestNodeRestarts(t *testing.T) {
 		want           string
 		fails          bool
 	}{
-		{name: "there", want: text},
-		{name: "away at first", away: 3, want: text},
-		{name: "stops while it sends", errs: []error{stops, stops}, want: text},
-		{name: "stops while it sends a range", errs: []error{stops}, offset: 4, length: 9, want: text[4:13]},
-		{name: "stops after all bytes of a range", errs: []error{stops}, offset: 4, length: 8, want: text[4:12]},
-		{name: "damaged", errs: []error{damaged}, want: text[:8], fails: true},
+		{name: "there", want: content},
+		{name: "unreachable at first", away: 3, want: content},
+		{name: "stops while it sends", errs: []error{stopped, stopped}, want: content},
+		{name: "stops while it sends a range", errs: []error{stopped}, offset: 4, length: 9, want: content[4:13]},
+		{name: "stops after all bytes of a range", errs: []error{stopped}, offset: 4, length: 8, want: content[4:12]},
+		{name: "corrupt", errs: []error{corrupt}, want: content[:8], fails: true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			n, left := &node{errs: c.errs}, c.away
+			n, left := &fakeNode{errs: c.errs}, c.away
 			x := &result{run: "r", reader: &Reader{
-				Leader: func(context.Context) (wire.ServersClient, uint64, error) { return servers{}, 1, nil },
+				Leader: func(context.Context) (wire.ServersClient, uint64, error) { return fakeServers{}, 1, nil },
 				Peer: func(sheaf.NodeID) (wire.NodesClient, func(), error) {
 					if left > 0 {
 						left--
@@ -106,22 +106,22 @@ func TestNodeRestarts(t *testing.T) {
 			}
 			got, err := io.ReadAll(r)
 			if err := errors.Join(err, r.Close()); string(got) != c.want || (err != nil) != c.fails {
-				t.Errorf("read %q, %v", got, err)
+				t.Errorf("got %q, %v, want the content of the case", got, err)
 			}
 		})
 	}
 }
 
-func TestNodeStaysAway(t *testing.T) {
+func TestNodeStaysUnreachable(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
-	tries := 0
+	attempts := 0
 	_, err := withRetry(ctx, func(bool) (any, error) {
-		if tries++; tries == 3 {
+		if attempts++; attempts == 3 {
 			cancel()
 		}
 		return nil, unreachableError{errors.New("no address")}
 	})
-	if tries != 3 || !isUnreachable(err) {
-		t.Errorf("%d tries, %v", tries, err)
+	if attempts != 3 || !isUnreachable(err) {
+		t.Errorf("got %d attempts and %v, want 3 and an unreachable node", attempts, err)
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// TestWritesToCopiedInputs guards against files that a task wrote beside its input, and that vanished without a word.
+// TestWritesToCopiedInputs guards against files that a task wrote next to its input, and that vanished silently.
 func TestWritesToCopiedInputs(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.WriteFile(dir+"/a.txt", []byte("text"), 0o644); err != nil {

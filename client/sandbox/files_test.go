@@ -17,11 +17,11 @@ func TestWriteFiles(t *testing.T) {
 	files := []sheaf.JobFile{{Path: "a/run", Data: []byte("1"), Executable: true}, {Path: "b", Data: []byte{}}}
 	mounts, err := root.WriteFiles("r.1", files)
 	if err != nil || len(mounts) != 2 || mounts[0].GetTarget() != "a/run" || !mounts[1].GetReadOnly() {
-		t.Fatalf("%v, %v", mounts, err)
+		t.Fatalf("got %v, %v, want two read-only mounts", mounts, err)
 	}
 	first, err := os.Stat(mounts[0].GetSource())
 	if err != nil || first.Mode() != 0o555 {
-		t.Fatalf("%v, %v", first, err)
+		t.Fatalf("got %v, %v, want mode 0555", first, err)
 	}
 	files[1].Data = []byte("new")
 	if _, err := root.WriteFiles("r.1", files); err != nil {
@@ -31,7 +31,7 @@ func TestWriteFiles(t *testing.T) {
 		t.Errorf("an equal file was written again: %v", err)
 	}
 	if data, err := os.ReadFile(mounts[1].GetSource()); err != nil || string(data) != "new" {
-		t.Errorf("%q, %v", data, err)
+		t.Errorf("got %q, %v, want the new content", data, err)
 	}
 	if _, err := root.WriteFiles("r.1", []sheaf.JobFile{{Path: "../x"}}); err == nil {
 		t.Error("a file outside of the directory was written")
@@ -40,7 +40,7 @@ func TestWriteFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	if left, err := os.ReadDir(root.dir); err != nil || len(left) > 0 {
-		t.Errorf("%v are left, %v", left, err)
+		t.Errorf("got leftovers %v, %v, want none", left, err)
 	}
 }
 
@@ -68,7 +68,7 @@ func TestDropFiles(t *testing.T) {
 	for path, want := range map[string]bool{dir + "/copied": false, dir + "/changed": true, dir + "/mounted": false, dir + "/made": true,
 		filepath.Join(outside, "victim"): true} {
 		if _, err := os.Lstat(path); (err == nil) != want {
-			t.Errorf("%s is there: %t, want %t", path, err == nil, want)
+			t.Errorf("%s: got exists = %t, want %t", path, err == nil, want)
 		}
 	}
 }

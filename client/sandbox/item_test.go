@@ -13,7 +13,7 @@ import (
 // expand compiles a job and returns its arguments and variables for a shard.
 func expand(t *testing.T, j *sheaf.Job, s *sheaf.Shard, mounts ...*driverpb.Mount) (args, env []string) {
 	t.Helper()
-	task, err := Compile("r", j, 9, place)
+	task, err := Compile("r", j, 9, testNode)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -51,7 +51,7 @@ func TestFileReferences(t *testing.T) {
 	} {
 		args, env := expand(t, j, fileShard(tt.path), tt.mounts...)
 		if !slices.Equal(args, tt.want) {
-			t.Errorf("%q gives %q, want %q", tt.path, args, tt.want)
+			t.Errorf("%q: got %q, want %q", tt.path, args, tt.want)
 		}
 		if !slices.Contains(env, "SHEAF_ITEM="+tt.want[0]) {
 			t.Errorf("%q is not in SHEAF_ITEM: %q", tt.path, env)
@@ -72,7 +72,7 @@ func TestRowReferences(t *testing.T) {
 	row := []string{"x\ty\\", "", "007\n"}
 	args, env := expand(t, j, &sheaf.Shard{Key: sheaf.RowKey(row)})
 	if want := []string{"<x\ty\\>", "<>", "<007\n>"}; !slices.Equal(args, want) {
-		t.Errorf("arguments are %q, want %q", args, want)
+		t.Errorf("got arguments %q, want %q", args, want)
 	}
 	for _, want := range []string{"SHEAF_ROW_NAME=x\ty\\", "SHEAF_ROW_A__B___=", "SHEAF_ROW_TEMP__C_=007\n"} {
 		if !slices.Contains(env, want) {
@@ -80,7 +80,7 @@ func TestRowReferences(t *testing.T) {
 		}
 	}
 	if strings.Contains(strings.Join(env, "\n"), "SHEAF_SHARD_FILE") {
-		t.Error("a partition that reads whole inputs is told of a shard file")
+		t.Error("got a shard file for a partition that reads whole inputs, want none")
 	}
 }
 
@@ -97,7 +97,7 @@ func TestSingleValueIsItem(t *testing.T) {
 		"":                   {"", "", ".", ""},
 	} {
 		if args, _ := expand(t, j, &sheaf.Shard{Key: sheaf.RowKey([]string{value})}); !slices.Equal(args, want) {
-			t.Errorf("%q gives %q, want %q", value, args, want)
+			t.Errorf("%q: got %q, want %q", value, args, want)
 		}
 	}
 }
@@ -112,12 +112,12 @@ func TestTupleReferences(t *testing.T) {
 	s := &sheaf.Shard{Key: "k", Data: []sheaf.Datum{{Atoms: []sheaf.Atom{{Path: "/l/a", Input: "left"}, {Path: "/r/a", Input: "right-1"}}}}}
 	args, env := expand(t, j, s, &driverpb.Mount{Source: "/host", Target: "/r"})
 	if !slices.Equal(args, []string{"/l/a", "/host/a", "k"}) || !slices.Contains(env, "SHEAF_ITEM_RIGHT_1=/host/a") {
-		t.Errorf("arguments are %q, variables %q", args, env)
+		t.Errorf("got arguments %q and variables %q, want the paths of both inputs", args, env)
 	}
 	for kind, want := range map[string]int{"cross": 1, "group": 0} { // left occurs twice in the cross, and any number of times in the group
 		s := &sheaf.Split{Each: true, Combine: &sheaf.Combine{Kind: kind, Of: []sheaf.Combine{over("left"), over("left"), over("right")}}}
 		if got := s.TupleInputs(); len(got) != want {
-			t.Errorf("a %s has references to %q", kind, got)
+			t.Errorf("%s: got references to %q, want only inputs that occur once", kind, got)
 		}
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-var place = Node{NodeID: "n1", NodeName: "box", Region: "global", Datacenter: "dc1", Attributes: map[string]string{"quoted": `a "b"`}}
+var testNode = Node{NodeID: "n1", NodeName: "box", Region: "global", Datacenter: "dc1", Attributes: map[string]string{"quoted": `a "b"`}}
 
 func job(change ...func(*sheaf.Job)) *sheaf.Job {
 	j := &sheaf.Job{Name: "thumbs", Type: sheaf.JobBatch, Namespace: "default", Task: sheaf.Task{Name: "t"}}
@@ -30,7 +30,7 @@ func TestEveryVariable(t *testing.T) {
 		j.Outputs = []sheaf.Output{{Name: "res", Path: "/out"}}
 		j.Task.Env = map[string]string{"MINE": "${partition.index}/${partition.count} $${x}", "SHEAF_ATTEMPT": "9"}
 	})
-	task, err := Compile("run.1", j, 12, place)
+	task, err := Compile("run.1", j, 12, testNode)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -54,7 +54,7 @@ func TestEveryVariable(t *testing.T) {
 		"SHEAF_SHARD_FILE=/run/sheaf/shard.jsonl",
 	}
 	if !slices.Equal(env, want) {
-		t.Errorf("environment is\n%s\nwant\n%s", strings.Join(env, "\n"), strings.Join(want, "\n"))
+		t.Errorf("got environment\n%s\nwant\n%s", strings.Join(env, "\n"), strings.Join(want, "\n"))
 	}
 	HostPaths(env,
 		[]*driverpb.Mount{{Source: "/h/a", Target: "/in/a"}, {Source: "/h/s", Target: "/run/sheaf"}, {Source: "/h/o", Target: "/out"}})
@@ -72,7 +72,7 @@ func TestCompatibleVariables(t *testing.T) {
 		j.Compat = []string{"bacalhau"}
 		j.Task.Env = map[string]string{"BACALHAU_NODE_ID": "mine"}
 	})
-	task, err := Compile("run.1", j, 12, place)
+	task, err := Compile("run.1", j, 12, testNode)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -105,7 +105,7 @@ func TestConfigIsExpanded(t *testing.T) {
 			"other": map[string]any{"k": "${execution.id}.${attempt}.${job.id}"},
 		}
 	})
-	task, err := Compile("r", j, 1, place)
+	task, err := Compile("r", j, 1, testNode)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -118,42 +118,42 @@ func TestConfigIsExpanded(t *testing.T) {
 		t.Fatalf("%s: %v", raw, err)
 	}
 	if !slices.Equal(got.Args, []string{"0", `<a "b">`, "${HOME}", "plain"}) || got.Other["k"] != "r.0.1.1.r" {
-		t.Errorf("config is %s", raw)
+		t.Errorf("got config %s, want its references expanded", raw)
 	}
 	if !strings.Contains(string(task.Raw()), "${partition.index}") {
-		t.Errorf("the raw config is %s", task.Raw())
+		t.Errorf("got raw config %s, want its references unexpanded", task.Raw())
 	}
 }
 
 // TestSameConfigIsShared guards that a config without references costs an execution nothing.
 func TestSameConfigIsShared(t *testing.T) {
-	task, err := Compile("r", job(func(j *sheaf.Job) { j.Task.Config = map[string]any{"args": []any{"$${x} ${job.name}"}} }), 1, place)
+	task, err := Compile("r", job(func(j *sheaf.Job) { j.Task.Config = map[string]any{"args": []any{"$${x} ${job.name}"}} }), 1, testNode)
 	if err != nil {
 		t.Fatal(err)
 	}
 	a, _ := task.Expand(0, 1, "r.0.1", Item{})
 	b, _ := task.Expand(1, 1, "r.1.1", Item{})
 	if &a[0] != &b[0] || string(a) != `{"args":["${x} thumbs"]}` {
-		t.Errorf("configs are %s and %s", a, b)
+		t.Errorf("got configs %s and %s, want one shared slice", a, b)
 	}
 }
 
-func TestMistakes(t *testing.T) {
+func TestCompileRejects(t *testing.T) {
 	for name, j := range map[string]*sheaf.Job{
 		"two names, one variable": job(func(j *sheaf.Job) { j.Inputs = []sheaf.Input{{Name: "a-b"}, {Name: "a.b"}} }),
 		"unknown reference":       job(func(j *sheaf.Job) { j.Task.Env = map[string]string{"A": "${nosuch}"} }),
 		"name of a variable":      job(func(j *sheaf.Job) { j.Task.Env = map[string]string{"A=B": "x"} }),
 		"NUL":                     job(func(j *sheaf.Job) { j.Task.Env = map[string]string{"A": "x\x00y"} }),
 	} {
-		if _, err := Compile("r", j, 1, place); sheaf.ClassOf(err) != sheaf.Invalid {
-			t.Errorf("%s: %v", name, err)
+		if _, err := Compile("r", j, 1, testNode); sheaf.ClassOf(err) != sheaf.Invalid {
+			t.Errorf("%s: got %v, want invalid", name, err)
 		}
 	}
 }
 
-// TestCleanRemovesStrangers: only continuing executions keep their directories, even if a task removed its
+// TestCleanRemovesOrphans: only continuing executions keep their directories, even if a task removed its
 // own permissions.
-func TestCleanRemovesStrangers(t *testing.T) {
+func TestCleanRemovesOrphans(t *testing.T) {
 	dir := t.TempDir()
 	root, err := OpenRoot(dir)
 	if err != nil {
@@ -172,15 +172,15 @@ func TestCleanRemovesStrangers(t *testing.T) {
 	}
 	left, _ := filepath.Glob(filepath.Join(dir, "*", "*"))
 	if len(left) != 1 || left[0] != filepath.Join(dir, "r/1.1") {
-		t.Errorf("left are %v", left)
+		t.Errorf("got %v, want only r/1.1", left)
 	}
 	if _, err := os.Stat(filepath.Join(dir, "s")); !os.IsNotExist(err) {
-		t.Error("the directory of a run of which nothing is left stays")
+		t.Error("the empty directory of a run was not removed")
 	}
 }
 
 func BenchmarkExpand(b *testing.B) {
-	task, err := Compile("r", job(), 1000, place)
+	task, err := Compile("r", job(), 1000, testNode)
 	if err != nil {
 		b.Fatal(err)
 	}

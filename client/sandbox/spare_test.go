@@ -12,9 +12,9 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-type folderSource string
+type dirSource string
 
-func (s folderSource) Local(rel string) (string, bool) { return filepath.Join(string(s), rel), true }
+func (s dirSource) Local(rel string) (string, bool) { return filepath.Join(string(s), rel), true }
 
 // TestSpareSpacesAreAsNew: no act of a task shows in the space of the next one, and no file outside is touched.
 func TestSpareSpacesAreAsNew(t *testing.T) {
@@ -47,7 +47,7 @@ func TestSpareSpacesAreAsNew(t *testing.T) {
 		space := func(partition uint32, path string) *Space {
 			s, err := root.Create(t.Context(), Request{
 				Run: "r", Partition: partition, Attempt: 1, Reusable: true, Stager: stager,
-				Inputs: []stage.Input{{Name: "in", Mount: "/in", Source: folderSource(src)}},
+				Inputs: []stage.Input{{Name: "in", Mount: "/in", Source: dirSource(src)}},
 				Shard:  sheaf.Shard{Data: []sheaf.Datum{{Atoms: []sheaf.Atom{{Input: "in", Path: path}}}}},
 			})
 			if err != nil {
@@ -55,15 +55,15 @@ func TestSpareSpacesAreAsNew(t *testing.T) {
 			}
 			return s
 		}
-		const look = `find . -printf '%p %y %m\n' | sort; find . -type f | sort | xargs cat`
+		const listFiles = `find . -printf '%p %y %m\n' | sort; find . -type f | sort | xargs cat`
 		fresh, used := space(0, "/in/b"), space(1, "/in/deep/a")
 		sh(used.dir, script)
-		outside := sh(src, look)
+		outside := sh(src, listFiles)
 		if err := root.Release(used, true); err != nil || reused != (len(root.spares) == 1) {
-			t.Errorf("%s: %d spare spaces, %v", script, len(root.spares), err)
+			t.Errorf("%s: got %d spare spaces, %v, want one only if the skeleton is unchanged", script, len(root.spares), err)
 		}
 		next := space(2, "/in/b")
-		if got, want := sh(next.dir, look)+sh(src, look), sh(fresh.dir, look)+outside; got != want {
+		if got, want := sh(next.dir, listFiles)+sh(src, listFiles), sh(fresh.dir, listFiles)+outside; got != want {
 			t.Errorf("%s:\n%s\nwant\n%s", script, got, want)
 		}
 		if root.Release(next, false) != nil || len(root.spares) > 0 || root.Release(fresh, true) != nil || root.DropSpares("r") != nil {
@@ -71,7 +71,7 @@ func TestSpareSpacesAreAsNew(t *testing.T) {
 		}
 		root.ForgetRun("r")
 		if left, err := os.ReadDir(work); err != nil || len(left) > 0 {
-			t.Errorf("%s: %v is left, %v", script, left, err)
+			t.Errorf("%s: got leftovers %v, %v, want none", script, left, err)
 		}
 	}
 }

@@ -12,12 +12,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// made is the environment variable that makes the test binary create a directory and end without removing it, like a
+// createEnv is the environment variable that makes the test binary create a directory and end without removing it, like a
 // killed agent.
-const made = "SCRATCH_MAKE"
+const createEnv = "SCRATCH_MAKE"
 
 func TestMain(m *testing.M) {
-	if os.Getenv(made) != "" {
+	if os.Getenv(createEnv) != "" {
 		d, err := New()
 		if err != nil {
 			panic(err)
@@ -28,7 +28,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-func TestRanked(t *testing.T) {
+func TestRankLocations(t *testing.T) {
 	disk := func(gib int64) location { return location{free: gib << 30} }
 	ram := func(gib int64) location { return location{free: gib << 30, inRAM: true} }
 	for _, c := range []struct {
@@ -58,7 +58,7 @@ func TestRanked(t *testing.T) {
 			got = append(got, p.path)
 		}
 		if !slices.Equal(got, c.want) {
-			t.Errorf("%s: %v, want %v", c.name, got, c.want)
+			t.Errorf("%s: got %v, want %v", c.name, got, c.want)
 		}
 	}
 }
@@ -85,7 +85,7 @@ func TestOnDisk(t *testing.T) {
 			t.Fatal(err)
 		}
 		if filepath.Dir(d.Path) != c.in || d.InRAM != c.inRAM {
-			t.Errorf("of %v, %s was taken, in RAM %v", c.places, d.Path, d.InRAM)
+			t.Errorf("%v: got %s, in RAM %v, want a disk if there is one", c.places, d.Path, d.InRAM)
 		}
 		if err := d.Remove(); err != nil {
 			t.Error(err)
@@ -101,7 +101,7 @@ func TestClear(t *testing.T) {
 		t.Fatal(err)
 	}
 	cmd := exec.Command(os.Args[0])
-	cmd.Env = []string{made + "=1", "TMPDIR=" + os.Getenv("TMPDIR")}
+	cmd.Env = []string{createEnv + "=1", "TMPDIR=" + os.Getenv("TMPDIR")}
 	left, err := cmd.Output()
 	if err != nil {
 		t.Fatal(err)
@@ -119,13 +119,13 @@ func TestClear(t *testing.T) {
 	}
 	for path, want := range map[string]bool{running.Path: true, string(left): false, foreign: true, link: true} {
 		if _, err := os.Lstat(path); (err == nil) != want {
-			t.Errorf("%s is there: %v, want %v", path, err == nil, want)
+			t.Errorf("%s: got exists = %v, want %v", path, err == nil, want)
 		}
 	}
 	if err := running.Remove(); err != nil {
 		t.Error(err)
 	}
 	if _, err := os.Stat(running.Path); !errors.Is(err, syscall.ENOENT) {
-		t.Errorf("after Remove: %v", err)
+		t.Errorf("after Remove: got %v, want ENOENT", err)
 	}
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-func set(t *testing.T, values ...string) *Set {
+func newTestSet(t *testing.T, values ...string) *Set {
 	t.Helper()
 	job := &sheaf.Job{}
 	var received []*wire.SecretValue
@@ -53,9 +53,9 @@ func TestMask(t *testing.T) {
 		{[]string{key}, key, "***\n"},
 		{[]string{key}, "abcdefghijkl short mnopqrstuvwx", "*** short ***"},
 	} {
-		s := set(t, c.values...)
+		s := newTestSet(t, c.values...)
 		if got := s.Mask(c.text); got != c.want {
-			t.Errorf("%q of %q is %q, want %q", c.text, c.values, got, c.want)
+			t.Errorf("%q with secrets %q: got %q, want %q", c.text, c.values, got, c.want)
 		}
 		for n := 1; n <= 5; n++ { // the same in pieces
 			k := s.Masker()
@@ -64,20 +64,20 @@ func TestMask(t *testing.T) {
 				got = append(got, k.Write(piece)...)
 			}
 			if got = append(got, k.Flush()...); string(got) != c.want {
-				t.Errorf("%q of %q by %d is %q, want %q", c.text, c.values, n, got, c.want)
+				t.Errorf("%q with secrets %q in pieces of %d: got %q, want %q", c.text, c.values, n, got, c.want)
 			}
 		}
 	}
 }
 
-// TestMaskHoldsLittle: masking an endless stream takes no more memory than its secrets, whatever the content.
-func TestMaskHoldsLittle(t *testing.T) {
+// TestMaskerMemoryIsBounded: masking an endless stream takes no more memory than its secrets, whatever the content.
+func TestMaskerMemoryIsBounded(t *testing.T) {
 	for _, text := range []string{"a", "ab", "aaaaaaab"} {
-		k := set(t, "aaaaaaaa", "abababababab", "aaaaaaab").Masker()
+		k := newTestSet(t, "aaaaaaaa", "abababababab", "aaaaaaab").Masker()
 		for range 100_000 {
 			k.Write([]byte(text))
 			if len(k.held) > 32 || len(k.hidden) > 32 {
-				t.Fatalf("%q: %d bytes and %d spans are held", text, len(k.held), len(k.hidden))
+				t.Fatalf("%q: got %d bytes and %d spans buffered, want at most 32", text, len(k.held), len(k.hidden))
 			}
 		}
 	}
@@ -127,7 +127,7 @@ func FuzzMask(f *testing.F) {
 		got = append(got, k.Flush()...)
 		// Adjacent secrets have a mark each.
 		if got = marks.ReplaceAll(got, []byte(replacement)); !bytes.Equal(got, want) {
-			t.Errorf("%q of %q is %q, want %q", text, values, got, want)
+			t.Errorf("%q with secrets %q: got %q, want %q", text, values, got, want)
 		}
 	})
 }
@@ -139,27 +139,27 @@ func TestSetIsChecked(t *testing.T) {
 		Config: map[string]any{sheaf.RegistrySecret: "r"}}}
 	value := func(name, v string) *wire.SecretValue { return &wire.SecretValue{Name: name, Value: []byte(v)} }
 	if _, err := NewSet(job, []*wire.SecretValue{value("a", "x"), value("b", "y")}); err == nil {
-		t.Error("a set without one of its secrets")
+		t.Error("missing secret: got no error, want one")
 	}
 	if _, err := NewSet(job, []*wire.SecretValue{value("a", "x\x00y"), value("b", "y"),
 		value("r", "u:p")}); sheaf.ClassOf(err) != sheaf.Invalid || strings.Contains(err.Error(), "y\"") {
-		t.Errorf("a NUL in a variable: %v", err)
+		t.Errorf("a NUL in a variable: got %v, want invalid, without the value", err)
 	}
 	s, err := NewSet(job, []*wire.SecretValue{value("a", "${x}"), value("b", "y=z"), value("r", "u:p")})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if got := s.Env([]string{"B=1", "Y=2"}); !slices.Equal(got, []string{"A=y=z", "B=1", "Y=2", "Z=${x}"}) {
-		t.Errorf("the environment is %q", got)
+		t.Errorf("got environment %q, want the secrets added in order", got)
 	}
 	if got := s.Registry(&job.Task); string(got) != "u:p" {
-		t.Errorf("the registry gets %q", got)
+		t.Errorf("got credentials %q, want u:p", got)
 	}
 }
 
 func TestFiles(t *testing.T) {
-	of := t.TempDir() // unique, also among runs of this test
-	f := NewFiles(of)
+	owner := t.TempDir() // unique, also among runs of this test
+	f := NewFiles(owner)
 	if f.dir == "" {
 		t.Fatal("this machine has no tmpfs at /run or /dev/shm")
 	}
@@ -173,66 +173,66 @@ func TestFiles(t *testing.T) {
 	for range 2 { // the second call changes nothing
 		mounts, err := f.Write("run", task, s)
 		if err != nil || len(mounts) != 2 || mounts[0].Target != "/etc2/x" || mounts[1].Target != "/secrets" {
-			t.Fatalf("mounts %v, %v", mounts, err)
+			t.Fatalf("got mounts %v, %v, want /etc2/x and /secrets", mounts, err)
 		}
 		for path, want := range map[string]string{mounts[0].Source + "/a.pem": "one", mounts[1].Source + "/a": "one",
 			mounts[1].Source + "/b": "two"} {
 			b, err := os.ReadFile(path)
 			if err != nil || string(b) != want {
-				t.Errorf("%s holds %q, %v", path, b, err)
+				t.Errorf("%s: got %q, %v, want the secret", path, b, err)
 			}
 			if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o400 {
-				t.Errorf("%s: %v, %v", path, info.Mode(), err)
+				t.Errorf("%s: got %v, %v, want mode 0400", path, info.Mode(), err)
 			}
 		}
 		for _, m := range mounts {
 			if !m.ReadOnly || !m.Secret || inMemory(m.Source) != nil {
-				t.Errorf("mount %v", m)
+				t.Errorf("got mount %v, want a read-only secret in memory", m)
 			}
 		}
 	}
 	if info, err := os.Stat(f.dir); err != nil || info.Mode().Perm() != 0o700 {
-		t.Errorf("others enter it: %v, %v", info.Mode(), err)
+		t.Errorf("got mode %v, %v, want 0700", info.Mode(), err)
 	}
 	if _, err := f.Write("other", task, s); err != nil {
 		t.Fatal(err)
 	}
-	if err := NewFiles(of).Clean(func(run sheaf.RunID) bool { return run == "other" }); err != nil {
+	if err := NewFiles(owner).Clean(func(run sheaf.RunID) bool { return run == "other" }); err != nil {
 		t.Fatal(err)
 	}
 	if left, err := os.ReadDir(f.dir); err != nil || len(left) != 1 || left[0].Name() != "other" {
-		t.Errorf("after a restart there are %v, %v", left, err)
+		t.Errorf("after a restart: got %v, %v, want only the kept run", left, err)
 	}
 	if err := f.Remove("other"); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat(f.dir); !os.IsNotExist(err) {
-		t.Errorf("its directory is left: %v", err)
+		t.Errorf("got %v, want the directory removed", err)
 	}
 }
 
-// TestFilesAreNotOthers: if everybody may write to the parent, a directory or link that somebody else created
+// TestForeignDirectoryIsRejected: if everybody may write to the parent, a directory or link that somebody else created
 // first is not used.
-func TestFilesAreNotOthers(t *testing.T) {
+func TestForeignDirectoryIsRejected(t *testing.T) {
 	dir, err := os.MkdirTemp("/dev/shm", "sheaf-test-*")
 	if err != nil || inMemory(dir) != nil {
 		t.Fatal("this machine has no tmpfs at /dev/shm", err)
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	task := &sheaf.Task{Secrets: []sheaf.TaskSecret{{Name: "a", File: "/secrets/a"}}}
-	s := set(t, "value of a")
-	for what, make := range map[string]func(path string) error{
+	s := newTestSet(t, "value of a")
+	for desc, create := range map[string]func(path string) error{
 		"a link":                    func(path string) error { return os.Symlink(t.TempDir(), path) },
 		"a directory open to all":   func(path string) error { return os.Mkdir(path, 0o755) },
 		"a file":                    func(path string) error { return os.WriteFile(path, nil, 0o600) },
 		"a mount point of no tmpfs": func(path string) error { return os.Symlink("/proc", path) },
 	} {
 		f := &Files{dir: filepath.Join(dir, "x")}
-		if err := make(f.dir); err != nil {
+		if err := create(f.dir); err != nil {
 			t.Fatal(err)
 		}
 		if mounts, err := f.Write("r", task, s); err == nil {
-			t.Errorf("%s is used: %v", what, mounts)
+			t.Errorf("%s: got mounts %v, want an error", desc, mounts)
 		}
 		if err := os.RemoveAll(f.dir); err != nil {
 			t.Fatal(err)
@@ -242,10 +242,10 @@ func TestFilesAreNotOthers(t *testing.T) {
 	if err := unix.Statfs(t.TempDir(), &st); err == nil && st.Type != unix.TMPFS_MAGIC {
 		f := &Files{dir: filepath.Join(t.TempDir(), "x")}
 		if mounts, err := f.Write("r", task, s); err == nil {
-			t.Errorf("a disk is used: %v", mounts)
+			t.Errorf("directory on a disk: got mounts %v, want an error", mounts)
 		}
 	}
 	if _, err := (&Files{}).Write("r", task, s); sheaf.ClassOf(err) != sheaf.Unavailable {
-		t.Errorf("no memory file system: %v", err)
+		t.Errorf("no memory file system: got %v, want unavailable", err)
 	}
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// TestLookUp: a file is found at any place in its manifest, whatever its name and its neighbours.
-func TestLookUp(t *testing.T) {
+// TestSearchManifest: a file is found at any position in its manifest, whatever its name and its neighbours.
+func TestSearchManifest(t *testing.T) {
 	names := []string{"a", "a\nb", "a.b", "a/b", "b\xff", "b\xffc", "ü"}
 	for n := range 64 {
 		names = append(names, fmt.Sprintf("z%0*d", 1+n*n%50, n))
@@ -29,12 +29,12 @@ func TestLookUp(t *testing.T) {
 			continue
 		}
 		if got := searchManifest(encoded, want.Output, want.Path); got == nil || !reflect.DeepEqual(*got, want) {
-			t.Errorf("%s/%q: %+v, want %+v", want.Output, want.Path, got, want)
+			t.Errorf("%s/%q: got %+v, want %+v", want.Output, want.Path, got, want)
 		}
 	}
 	for _, missing := range [][2]string{{"out", ""}, {"out", "a\n"}, {"out", "link"}, {"out", "zz"}, {"nut", "a"}, {"zut", "a"}} {
 		if got := searchManifest(encoded, missing[0], missing[1]); got != nil {
-			t.Errorf("%q: found %+v", missing, got)
+			t.Errorf("%q: got %+v, want none", missing, got)
 		}
 	}
 }

@@ -42,15 +42,15 @@ func TestLongManifests(t *testing.T) {
 	}
 	long := m.Encode()
 	if len(long) <= wire.MaxMessage {
-		t.Fatalf("the manifest has %d bytes, which one message holds", len(long))
+		t.Fatalf("got a manifest of %d bytes, want more than one message holds", len(long))
 	}
 	short := output.Manifest{Files: m.Files[:1]}.Encode()
 	for i, manifest := range [][]byte{short, long, long, short} {
 		logs, err := run.Logs(store.Key{Partition: i, Attempt: 1})
 		if err == nil && i != 1 {
 			_, out := logs.Write(false, []byte("printed"))
-			_, said := logs.Write(true, []byte("said"))
-			err = errors.Join(out, said)
+			_, stderr := logs.Write(true, []byte("said"))
+			err = errors.Join(out, stderr)
 		}
 		if err == nil {
 			err = run.Append(store.Record{Partition: i, Attempt: 1, Outcome: sheaf.OutcomeSucceeded, ExitCode: int32(i),
@@ -63,12 +63,12 @@ func TestLongManifests(t *testing.T) {
 	if err := st.Sync(); err != nil {
 		t.Fatal(err)
 	}
-	node := served(t, st)
-	ask := func(first, count uint32) *wire.ReadRecordsRequest {
+	node := serveStore(t, st)
+	request := func(first, count uint32) *wire.ReadRecordsRequest {
 		return &wire.ReadRecordsRequest{Run: "r", First: []uint32{first}, Count: []uint32{count}, Attempt: []uint32{1}, Logs: true}
 	}
 
-	recv, err := wire.Records(t.Context(), node, ask(0, 4), wire.MaxManifest)
+	recv, err := wire.Records(t.Context(), node, request(0, 4), wire.MaxManifest)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -78,41 +78,41 @@ func TestLongManifests(t *testing.T) {
 			t.Fatal(err)
 		}
 		if rec.Partition != uint32(i) || rec.ExitCode != int32(i) || rec.StartedMs != 1 || !bytes.Equal(rec.ManifestJson, want) {
-			t.Errorf("the record of partition %d came as one of %d, with %d bytes of manifest", i, rec.Partition, len(rec.ManifestJson))
+			t.Errorf("partition %d: got the record of %d with %d bytes of manifest, want its own", i, rec.Partition, len(rec.ManifestJson))
 		}
-		out, said := rec.Stdout, rec.Stderr
+		out, stderr := rec.Stdout, rec.Stderr
 		for rec.More {
 			if rec, err = recv(); err != nil {
 				t.Fatal(err)
 			}
-			out, said = append(out, rec.Stdout...), append(said, rec.Stderr...)
+			out, stderr = append(out, rec.Stdout...), append(stderr, rec.Stderr...)
 		}
-		if i != 1 && (string(out) != "printed" || string(said) != "said") {
-			t.Errorf("partition %d printed %q and %q", i, out, said)
+		if i != 1 && (string(out) != "printed" || string(stderr) != "said") {
+			t.Errorf("partition %d: got logs %q and %q, want both", i, out, stderr)
 		}
 	}
 	if _, err := recv(); !errors.Is(err, io.EOF) {
-		t.Errorf("behind the last record: %v", err)
+		t.Errorf("after the last record: got %v, want EOF", err)
 	}
 
-	if recv, err = wire.Records(t.Context(), node, ask(1, 1), len(long)-1); err == nil {
+	if recv, err = wire.Records(t.Context(), node, request(1, 1), len(long)-1); err == nil {
 		_, err = recv()
 	}
 	if sheaf.ClassOf(err) != sheaf.TooLarge {
-		t.Errorf("a manifest over the limit: %v", err)
+		t.Errorf("a manifest over the limit: got %v, want too large", err)
 	}
 
 	// An agent of an earlier version asks for whole manifests.
-	if err := drain(node.ReadRecords(t.Context(), ask(0, 1))); err != nil {
-		t.Errorf("a short manifest for an earlier version: %v", err)
+	if err := drain(node.ReadRecords(t.Context(), request(0, 1))); err != nil {
+		t.Errorf("a short manifest for an earlier version: got %v, want no error", err)
 	}
-	if err := drain(node.ReadRecords(t.Context(), ask(1, 1))); status.Code(err) != codes.OutOfRange {
-		t.Errorf("a long manifest for an earlier version: %v", err)
+	if err := drain(node.ReadRecords(t.Context(), request(1, 1))); status.Code(err) != codes.OutOfRange {
+		t.Errorf("a long manifest for an earlier version: got %v, want OutOfRange", err)
 	}
 }
 
-// served serves a store as a node does, in plain text.
-func served(t *testing.T, st *store.Store) wire.NodesClient {
+// serveStore serves a store as a node does, in plain text.
+func serveStore(t *testing.T, st *store.Store) wire.NodesClient {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -23,8 +23,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// filled returns a store with a file of attempt 7 at partition 3 of run r, and a merged result.
-func filled(t *testing.T) *store.Store {
+// newTestStore returns a store with a file of attempt 7 at partition 3 of run r, and a merged result.
+func newTestStore(t *testing.T) *store.Store {
 	t.Helper()
 	st, err := store.Open(t.TempDir(), store.Options{})
 	if err != nil {
@@ -71,12 +71,12 @@ func drain[T any](s grpc.ServerStreamingClient[T], err error) error {
 // tokens are for servers only.
 func TestTokens(t *testing.T) {
 	const now = 1_700_000_000_000
-	authority := pkitest.New(t)
+	ca := pkitest.New(t)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	mux := wire.NewTLSMux(l, authority.Keys(pki.Client, "eu", "here"), func(net.Addr, error) {})
+	mux := wire.NewTLSMux(l, ca.Keys(pki.Client, "eu", "here"), func(net.Addr, error) {})
 	ctx, cancel := context.WithCancel(context.Background())
 	muxed := make(chan error, 1)
 	go func() { muxed <- mux.Run(ctx) }()
@@ -87,11 +87,11 @@ func TestTokens(t *testing.T) {
 	go func() { served <- g.Serve(mux.GRPC()) }()
 	t.Cleanup(func() { g.Stop(); <-served; cancel(); <-muxed })
 
-	signer, stranger := datatoken.NewSigner(), datatoken.NewSigner()
+	signer, foreignSigner := datatoken.NewSigner(), datatoken.NewSigner()
 	var keys datatoken.Keys
 	keys.Learn(signer.Public(), now)
 	nodes.Open(serve.Source{
-		Store: filled(t), Keys: &keys,
+		Store: newTestStore(t), Keys: &keys,
 		Follow:              func(context.Context, sheaf.RunID, uint32, uint32) bool { return false },
 		ReportMissing:       func(sheaf.RunID, int, uint32, string) {},
 		ReportMissingResult: func(sheaf.RunID, uint32) {},
@@ -110,7 +110,7 @@ func TestTokens(t *testing.T) {
 	tampered := append([]byte(nil), good...)
 	tampered[len(tampered)-1] ^= 1
 	dial := func(role pki.Role, name string) wire.NodesClient {
-		conn, err := wire.Dialer{Keys: authority.Keys(role, "eu", name)}.Node(mux.Addr().String(), "")
+		conn, err := wire.Dialer{Keys: ca.Keys(role, "eu", name)}.Node(mux.Addr().String(), "")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -143,39 +143,39 @@ func TestTokens(t *testing.T) {
 		{"another's token", thief, good, true},
 		{"a token with a bit changed", reader, tampered, true},
 		{"half a token", reader, good[:len(good)/2], true},
-		{"a stranger's signature", reader, stranger.Sign(claims(nil)), true},
+		{"a foreign signature", reader, foreignSigner.Sign(claims(nil)), true},
 		{"a token that has expired", reader, signer.Sign(claims(func(c *wire.DataClaims) { c.ExpiresMs = now - 1 })), true},
 		{"a token of another run", reader, signer.Sign(claims(func(c *wire.DataClaims) { c.Run = "s" })), true},
 	} {
 		for name, call := range calls {
 			err := call(datatoken.With(t.Context(), c.token), c.who)
 			if c.denied && status.Code(err) != codes.PermissionDenied || !c.denied && err != nil {
-				t.Errorf("%s with %s: %v", name, c.what, err)
+				t.Errorf("%s with %s: got %v, want a denial only without a valid token", name, c.what, err)
 			}
 		}
 	}
 
-	with := datatoken.With(t.Context(), good)
-	for what, err := range map[string]error{
-		"another partition's file": drain(reader.ReadFile(with,
+	tokenCtx := datatoken.With(t.Context(), good)
+	for desc, err := range map[string]error{
+		"another partition's file": drain(reader.ReadFile(tokenCtx,
 			&wire.ReadFileRequest{Run: "r", Partition: 4, Attempt: 7, Output: "out", Path: []byte("f")})),
-		"another attempt's file": drain(reader.ReadFile(with,
+		"another attempt's file": drain(reader.ReadFile(tokenCtx,
 			&wire.ReadFileRequest{Run: "r", Partition: 3, Attempt: 8, Output: "out", Path: []byte("f")})),
-		"the last partition there is": drain(reader.ReadFile(with,
+		"the last partition there is": drain(reader.ReadFile(tokenCtx,
 			&wire.ReadFileRequest{Run: "r", Partition: 1<<32 - 1, Attempt: 7, Output: "out", Path: []byte("f")})),
-		"more records": drain(reader.ReadRecords(with,
+		"more records": drain(reader.ReadRecords(tokenCtx,
 			&wire.ReadRecordsRequest{Run: "r", First: []uint32{3}, Count: []uint32{2}, Attempt: []uint32{7}})),
-		"records beyond all": drain(reader.ReadRecords(with,
+		"records beyond all": drain(reader.ReadRecords(tokenCtx,
 			&wire.ReadRecordsRequest{Run: "r", First: []uint32{1<<32 - 2}, Count: []uint32{2}, Attempt: []uint32{7}})),
-		"a log":                        drain(reader.ReadLog(with, &wire.ReadLogRequest{Run: "r", Partition: 3})),
-		"a preview of any job's input": drain(reader.Preview(with, &wire.PreviewRequest{JobJson: []byte("{}")})),
+		"a log":                        drain(reader.ReadLog(tokenCtx, &wire.ReadLogRequest{Run: "r", Partition: 3})),
+		"a preview of any job's input": drain(reader.Preview(tokenCtx, &wire.PreviewRequest{JobJson: []byte("{}")})),
 	} {
 		if status.Code(err) != codes.PermissionDenied {
-			t.Errorf("%s: %v", what, err)
+			t.Errorf("%s: got %v, want a denial", desc, err)
 		}
 	}
-	if err := drain(reader.ReadRecords(with, &wire.ReadRecordsRequest{Run: "r", First: []uint32{3, 4}, Count: []uint32{1},
+	if err := drain(reader.ReadRecords(tokenCtx, &wire.ReadRecordsRequest{Run: "r", First: []uint32{3, 4}, Count: []uint32{1},
 		Attempt: []uint32{7}})); status.Code(err) != codes.InvalidArgument {
-		t.Errorf("columns of different lengths: %v", err)
+		t.Errorf("columns of different lengths: got %v, want InvalidArgument", err)
 	}
 }

@@ -6,12 +6,12 @@ import (
 	"github.com/sheaf-run/agent/internal/wire"
 )
 
-// TestNothingOfAnOlderStream: messages on a stream that the client has given up are ignored, even if they are
+// TestOldStreamIsIgnored: messages on a stream that the client has abandoned are ignored, even if they are
 // already on the way.
-func TestNothingOfAnOlderStream(t *testing.T) {
+func TestOldStreamIsIgnored(t *testing.T) {
 	sessions := make(chan struct{}, 100)
 	s := &server{
-		register: registered(0),
+		register: registerFrom(0),
 		session: func(st wire.Servers_SessionServer) error {
 			sessions <- struct{}{}
 			if _, err := st.Recv(); err != nil {
@@ -41,6 +41,6 @@ func TestNothingOfAnOlderStream(t *testing.T) {
 		}
 	}
 	if len(sessions) < 3 {
-		t.Errorf("%d streams, want at least 3", len(sessions))
+		t.Errorf("got %d streams, want at least 3", len(sessions))
 	}
 }

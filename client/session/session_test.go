@@ -21,7 +21,7 @@ import (
 
 func TestMain(m *testing.M) { leaktest.Main(m) }
 
-// server answers with the given handlers; a nil handler rejects.
+// server responds with the given handlers; a nil handler rejects.
 type server struct {
 	wire.UnimplementedServersServer
 	register func(ctx context.Context, req *wire.RegisterRequest) (*wire.RegisterResponse, error)
@@ -56,19 +56,19 @@ func serve(t *testing.T, s *server) string {
 
 // recorder is a handler that records its calls.
 type recorder struct {
-	mu     sync.Mutex
-	events []string
-	heard  chan string
-	out    *Outbox
+	mu       sync.Mutex
+	events   []string
+	received chan string
+	out      *Outbox
 }
 
-func newRecorder() *recorder { return &recorder{heard: make(chan string, 100)} }
+func newRecorder() *recorder { return &recorder{received: make(chan string, 100)} }
 
-func (r *recorder) note(e string) {
+func (r *recorder) record(e string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.events = append(r.events, e)
-	r.heard <- e
+	r.received <- e
 }
 
 func (r *recorder) Registration() (*wire.RegisterRequest, error) {
@@ -79,32 +79,32 @@ func (r *recorder) Hello(_ context.Context, _ uint64, out *Outbox) (*wire.Hello,
 	r.mu.Lock()
 	r.out = out
 	r.mu.Unlock()
-	r.note("hello")
+	r.record("hello")
 	return &wire.Hello{Node: "n"}, nil
 }
 func (r *recorder) Receive(_ context.Context, m *wire.FromServer) error {
 	switch m.GetBody().(type) {
 	case *wire.FromServer_Welcome:
-		r.note("welcome")
+		r.record("welcome")
 	case *wire.FromServer_Lease:
-		r.note("lease")
+		r.record("lease")
 	case *wire.FromServer_End:
-		r.note("end")
-		return errors.New("cannot bear it")
+		r.record("end")
+		return errors.New("handler failed")
 	}
 	return nil
 }
-func (r *recorder) Closed(context.Context, *Outbox) { r.note("closed") }
+func (r *recorder) Closed(context.Context, *Outbox) { r.record("closed") }
 
 func (r *recorder) await(t *testing.T, want string) {
 	t.Helper()
 	select {
-	case got := <-r.heard:
+	case got := <-r.received:
 		if got != want {
-			t.Fatalf("%s came where %s was expected", got, want)
+			t.Fatalf("got %s, want %s", got, want)
 		}
 	case <-time.After(time.Minute):
-		t.Fatalf("no %s", want)
+		t.Fatalf("timed out waiting for %s", want)
 	}
 }
 
@@ -128,18 +128,18 @@ func run(t *testing.T, r *recorder, addresses ...string) (s *Session, result <-c
 	return s, done
 }
 
-func registered(n uint64) func(context.Context, *wire.RegisterRequest) (*wire.RegisterResponse, error) {
+func registerFrom(n uint64) func(context.Context, *wire.RegisterRequest) (*wire.RegisterResponse, error) {
 	return func(context.Context, *wire.RegisterRequest) (*wire.RegisterResponse, error) {
 		n++
 		return &wire.RegisterResponse{Session: n, ClusterId: "c"}, nil
 	}
 }
 
-// TestFollowsTheLeader: a follower's hint is followed at once. The stream's messages arrive in order, and
+// TestFollowsTheLeader: a follower's hint is followed immediately. The stream's messages arrive in order, and
 // queued messages are sent after Hello.
 func TestFollowsTheLeader(t *testing.T) {
 	got := make(chan *wire.FromClient, 10)
-	leader := serve(t, &server{register: registered(6), session: func(st wire.Servers_SessionServer) error {
+	leader := serve(t, &server{register: registerFrom(6), session: func(st wire.Servers_SessionServer) error {
 		for i := 0; ; i++ {
 			m, err := st.Recv()
 			if err != nil {
@@ -166,28 +166,28 @@ func TestFollowsTheLeader(t *testing.T) {
 	r.await(t, "lease")
 	_, number, err := s.Leader(t.Context())
 	if err != nil || number != 7 {
-		t.Errorf("session %d, %v; want 7", number, err)
+		t.Errorf("got session %d, %v; want 7", number, err)
 	}
 	if h := (<-got).GetHello(); h.GetSession() != 7 || h.GetBootId() != "b" {
-		t.Errorf("hello is %v", h)
+		t.Errorf("got hello %v, want session 7 and boot b", h)
 	}
 	if p := (<-got).GetPulse(); p.GetSequence() != 1 {
-		t.Errorf("behind hello came %v", p)
+		t.Errorf("got %v after hello, want heartbeat 1", p)
 	}
 }
 
-// TestRegistersAnew: every stream has its own session, whatever ended the stream before: the server, the
+// TestRegistersForEachStream: every stream has its own session, whatever ended the stream before: the server, the
 // handler, or a first message that is not a welcome.
-func TestRegistersAnew(t *testing.T) {
+func TestRegistersForEachStream(t *testing.T) {
 	streams := 0
-	address := serve(t, &server{register: registered(0), session: func(st wire.Servers_SessionServer) error {
+	address := serve(t, &server{register: registerFrom(0), session: func(st wire.Servers_SessionServer) error {
 		m, err := st.Recv()
 		if err != nil {
 			return err
 		}
 		streams++
 		if got := m.GetHello().GetSession(); got != uint64(streams) {
-			t.Errorf("stream %d has session %d", streams, got)
+			t.Errorf("stream %d: got session %d, want the same number", streams, got)
 		}
 		if streams == 3 {
 			return st.Send(&wire.FromServer{Body: &wire.FromServer_Lease{Lease: &wire.Lease{}}})
@@ -210,7 +210,7 @@ func TestRegistersAnew(t *testing.T) {
 	}
 }
 
-func TestRefusedForGood(t *testing.T) {
+func TestRejectedPermanently(t *testing.T) {
 	address := serve(t, &server{register: func(ctx context.Context, _ *wire.RegisterRequest) (*wire.RegisterResponse, error) {
 		if err := grpc.SetTrailer(ctx, metadata.Pairs("sheaf-hint-bin", "use an empty directory – or adopt it")); err != nil {
 			t.Error(err)
@@ -221,13 +221,13 @@ func TestRefusedForGood(t *testing.T) {
 	select {
 	case err := <-done:
 		if !errors.Is(err, errRejected) {
-			t.Errorf("ended with %v", err)
+			t.Errorf("got %v, want a rejection", err)
 		}
-		var said *sheaf.Error
-		if !errors.As(err, &said) || said.Hint != "use an empty directory – or adopt it" {
-			t.Errorf("the server's hint is lost: %+v", said)
+		var sheafErr *sheaf.Error
+		if !errors.As(err, &sheafErr) || sheafErr.Hint != "use an empty directory – or adopt it" {
+			t.Errorf("got %+v, want the server's hint", sheafErr)
 		}
 	case <-time.After(time.Minute):
-		t.Fatal("goes on trying")
+		t.Fatal("Run keeps retrying, want it to return")
 	}
 }

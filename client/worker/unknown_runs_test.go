@@ -21,24 +21,24 @@ func TestUnknownRunsExpire(t *testing.T) {
 		return u.reconcile()
 	}
 	if added, changed := list("a", "b"); added != 2 || !changed {
-		t.Errorf("%d were added, changed %v", added, changed)
+		t.Errorf("got %d added, changed %v; want 2, true", added, changed)
 	}
 	now = now.Add(unknownRunTTL - time.Hour)
-	if over := u.advance(now); over != nil {
-		t.Errorf("%v are deleted too early", over)
+	if expired := u.advance(now); expired != nil {
+		t.Errorf("got %v expired, want none", expired)
 	}
 	if added, changed := list("a", "b"); added != 0 || changed {
-		t.Errorf("a list that repeats itself adds %d, changed %v", added, changed)
+		t.Errorf("same list: got %d added, changed %v; want 0, false", added, changed)
 	}
 	if added, changed := list("a"); added != 0 || !changed {
-		t.Errorf("a run that is known again adds %d, changed %v", added, changed)
+		t.Errorf("run known again: got %d added, changed %v; want 0, true", added, changed)
 	}
 	list("a", "b")
 	now = now.Add(time.Hour)
-	if over := u.advance(now); len(over) != 1 || over[0] != "a" {
-		t.Errorf("%v are deleted, want a", over)
+	if expired := u.advance(now); len(expired) != 1 || expired[0] != "a" {
+		t.Errorf("got %v expired, want a", expired)
 	}
 	if want := map[sheaf.RunID]time.Duration{"b": unknownRunTTL - time.Hour}; !maps.Equal(u.remaining, want) {
-		t.Errorf("left are %v, want %v", u.remaining, want)
+		t.Errorf("got %v remaining, want %v", u.remaining, want)
 	}
 }

@@ -34,25 +34,25 @@ func TestTablesReadBack(t *testing.T) {
 		r := rand.New(rand.NewPCG(seed, 27))
 		s := randomStyle(r)
 		table := randomTable(r, s)
-		fail := func(way, problem string) {
+		fail := func(mode, problem string) {
 			t.Helper()
 			plain := s
 			plain.encoding = "UTF-8"
-			t.Fatalf("seed %d, %s, %+v:\n%q\n%s", seed, way, s, plain.text(table), problem)
+			t.Fatalf("seed %d, %s, %+v:\n%q\n%s", seed, mode, s, plain.text(table), problem)
 		}
-		for way, read := range map[string]func(*testing.T, style, [][]string, dialect.Settings) (string, string){
+		for mode, read := range map[string]func(*testing.T, style, [][]string, dialect.Settings) (string, string){
 			"rows": asRows, "records": asRecords,
 		} {
 			problem, message := read(t, s, table, dialect.Settings{})
 			standard := s.quotes == sheaf.QuotesDouble && s.separator == "," && !slices.Contains(table[0], "a;b")
 			if problem != "" && (standard || !namesSetting.MatchString(message)) {
-				fail(way, problem+"\n"+message)
+				fail(mode, problem+"\n"+message)
 			}
 			if problem != "" {
 				named++
 			}
 			if problem, message := read(t, s, table, dialect.Settings{Separator: s.separator, Quotes: s.quotes}); problem != "" {
-				fail(way+" with settings", problem+"\n"+message)
+				fail(mode+" with settings", problem+"\n"+message)
 			}
 		}
 		if problem := asOutput(t, s, table); problem != "" {
@@ -64,8 +64,8 @@ func TestTablesReadBack(t *testing.T) {
 	}
 }
 
-// explained returns an error with its hint.
-func explained(err error) string {
+// withHint returns an error with its hint.
+func withHint(err error) string {
 	var e *sheaf.Error
 	if errors.As(err, &e) {
 		return err.Error() + "\n" + e.Hint
@@ -77,7 +77,7 @@ func explained(err error) string {
 func asRows(t *testing.T, s style, table [][]string, settings dialect.Settings) (problem, message string) {
 	got, warnings, err := rows.Read(t.Context(), s.name(), bytes.NewReader(s.compress(s.text(table))), rows.Options{Settings: settings})
 	if err != nil {
-		return "got an error, want the table", explained(err)
+		return "got an error, want the table", withHint(err)
 	}
 	if all := slices.AppendSeq([][]string{got.Columns}, got.All()); !reflect.DeepEqual(all, table) {
 		problem = fmt.Sprintf("got  %q\nwant %q", all, table)
@@ -88,7 +88,7 @@ func asRows(t *testing.T, s style, table [][]string, settings dialect.Settings) 
 // asRecords returns a piece that is not the header with whole records, and what was reported.
 func asRecords(t *testing.T, s style, table [][]string, settings dialect.Settings) (problem, message string) {
 	text, complete := s.text(table), s
-	complete.unended = false
+	complete.noFinalNewline = false
 	ends := []int64{int64(len(text))}
 	for i := range table {
 		ends = append(ends, int64(len(complete.text(table[:i+1]))))
@@ -96,25 +96,25 @@ func asRecords(t *testing.T, s style, table [][]string, settings dialect.Setting
 	data := s.compress(text)
 	file := records.File{Name: s.name(), Size: int64(len(data)), Open: func() io.ReadCloser { return io.NopCloser(bytes.NewReader(data)) }}
 	rule := records.Rule{Kind: sheaf.RecordsCSV, Header: 1, MaxBytes: ends[1] + 1, Settings: settings}
-	pieces, doubts, err := records.Cut(t.Context(), file, rule)
+	pieces, warnings, err := records.Cut(t.Context(), file, rule)
 	if !strings.HasPrefix(s.encoding, "UTF-8") {
-		if err == nil || !strings.Contains(explained(err), "iconv -f "+s.encoding[:6]) {
+		if err == nil || !strings.Contains(withHint(err), "iconv -f "+s.encoding[:6]) {
 			return fmt.Sprintf("got %v, want the encoding with a remedy", err), ""
 		}
 		return "", ""
 	}
 	if err != nil {
-		return "got an error, want pieces", explained(err)
+		return "got an error, want pieces", withHint(err)
 	}
-	at := ends[1]
+	offset := ends[1]
 	for _, p := range pieces.Buffered {
-		if at += p.Length; p.Header != ends[1] || p.Offset+p.Length != at || !slices.Contains(ends, at) {
+		if offset += p.Length; p.Header != ends[1] || p.Offset+p.Length != offset || !slices.Contains(ends, offset) {
 			return fmt.Sprintf("got the piece %q after the header %q, want whole records", text[p.Offset:][:p.Length], text[:p.Header]),
-				strings.Join(doubts, "\n")
+				strings.Join(warnings, "\n")
 		}
 	}
-	if at != int64(len(text)) {
-		return fmt.Sprintf("got pieces up to byte %d, want %d", at, len(text)), ""
+	if offset != int64(len(text)) {
+		return fmt.Sprintf("got pieces up to byte %d, want %d", offset, len(text)), ""
 	}
 	return "", ""
 }
@@ -138,7 +138,7 @@ func asOutput(t *testing.T, s style, table [][]string) string {
 	switch {
 	case s.compression != "":
 		rejection = "is compressed by"
-	case s.unended && (s.lineEnd == "\r" || !strings.HasPrefix(s.encoding, "UTF-8")):
+	case s.noFinalNewline && (s.lineEnd == "\r" || !strings.HasPrefix(s.encoding, "UTF-8")):
 		rejection = "does not end"
 	}
 	if rejection != "" && (err == nil || !strings.Contains(err.Error(), rejection)) || rejection == "" && err != nil {

@@ -16,9 +16,9 @@ import (
 
 // style is how a program writes tables. It shares no code with the package.
 type style struct {
-	separator, quotes, lineEnd string
-	quoteAll, padded, unended  bool
-	encoding, compression      string
+	separator, quotes, lineEnd       string
+	quoteAll, padded, noFinalNewline bool
+	encoding, compression            string
 }
 
 func pick[T any](r *rand.Rand, list ...T) T { return list[r.IntN(len(list))] }
@@ -27,14 +27,14 @@ func randomStyle(r *rand.Rand) style {
 	s := style{
 		separator: pick(r, ",", ",", ";", "\t", "\t", "|"), lineEnd: pick(r, "\n", "\n", "\r\n", "\r"),
 		quotes:   pick(r, sheaf.QuotesDouble, sheaf.QuotesDouble, sheaf.QuotesBackslash, sheaf.QuotesEscape),
-		quoteAll: r.IntN(4) == 0, unended: r.IntN(5) == 0,
+		quoteAll: r.IntN(4) == 0, noFinalNewline: r.IntN(5) == 0,
 		encoding:    pick(r, "UTF-8", "UTF-8", "UTF-8", "UTF-8", "UTF-8 BOM", "UTF-16LE BOM", "UTF-16BE BOM", "UTF-16LE", "UTF-32LE BOM"),
 		compression: pick(r, "", "", "", "", "gzip", "bgzip", "zstd"),
 	}
 	if s.separator == "\t" && r.IntN(2) == 0 {
 		s.quotes, s.quoteAll = sheaf.QuotesNone, false
 	}
-	s.unended = s.unended && s.quotes != sheaf.QuotesEscape // an escaped newline would look like the last line end
+	s.noFinalNewline = s.noFinalNewline && s.quotes != sheaf.QuotesEscape // an escaped newline would look like the last line end
 	s.padded = s.separator != "\t" && s.quoteAll && r.IntN(2) == 0
 	return s
 }
@@ -102,7 +102,7 @@ func (s style) text(table [][]string) []byte {
 		b.WriteString(s.record(row))
 	}
 	text := b.String()
-	if s.unended {
+	if s.noFinalNewline {
 		text = strings.TrimSuffix(text, s.lineEnd)
 	}
 	var out []byte

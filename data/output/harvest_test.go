@@ -53,12 +53,12 @@ func TestHarvestListsEverythingInOrder(t *testing.T) {
 	write(t, b, "only", "b")
 	times := map[string]time.Time{"z": time.Unix(0, 0), "d/x": time.Unix(1_700_000_000, 123_456_789), "d.txt": time.Unix(-1, 0),
 		"bad\xff\n": time.Unix(1_700_000_001, 0), "only": time.Unix(5, 0)}
-	for name, offset := range times {
+	for name, mtime := range times {
 		dir := a
 		if name == "only" {
 			dir = b
 		}
-		if err := os.Chtimes(dir+"/"+name, offset, offset); err != nil {
+		if err := os.Chtimes(dir+"/"+name, mtime, mtime); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -71,7 +71,7 @@ func TestHarvestListsEverythingInOrder(t *testing.T) {
 	for _, f := range m.Files {
 		got = append(got, fmt.Sprintf("%s %q %d %s %s", f.Output, f.Path, f.Size, f.Link, f.SHA256))
 		if want := times[f.Path]; f.Link == "" && !f.Modified.Equal(want) {
-			t.Errorf("%q is from %s, want %s", f.Path, f.Modified, want)
+			t.Errorf("%q: got time %s, want %s", f.Path, f.Modified, want)
 		}
 	}
 	want := []string{
@@ -88,9 +88,9 @@ func TestHarvestListsEverythingInOrder(t *testing.T) {
 		t.Errorf("got\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
 	enc := m.Encode()
-	back, err := Decode(enc)
-	if err != nil || !bytes.Equal(back.Encode(), enc) || back.Bytes != m.Bytes {
-		t.Errorf("decoded: %v, %d bytes of %d", err, back.Bytes, m.Bytes)
+	decoded, err := Decode(enc)
+	if err != nil || !bytes.Equal(decoded.Encode(), enc) || decoded.Bytes != m.Bytes {
+		t.Errorf("decode: got %v and %d bytes, want %d", err, decoded.Bytes, m.Bytes)
 	}
 }
 
@@ -98,27 +98,27 @@ func TestHarvestListsEverythingInOrder(t *testing.T) {
 func TestModifiedCanBeWritten(t *testing.T) {
 	st := unix.Stat_t{}
 	st.Mtim.Sec = 1 << 41
-	if offset := modTime(&st); !offset.IsZero() {
-		t.Errorf("a time in the year %d is listed", offset.Year())
+	if got := modTime(&st); !got.IsZero() {
+		t.Errorf("got a time in the year %d, want zero", got.Year())
 	}
 }
 
-func TestHarvestRefuses(t *testing.T) {
+func TestHarvestRejects(t *testing.T) {
 	outside := t.TempDir()
 	write(t, outside, "secret", "s")
-	symlink := func(target, offset string) func(*testing.T, string) {
+	symlink := func(target, name string) func(*testing.T, string) {
 		return func(t *testing.T, d string) {
 			write(t, d, "in/file", "x")
-			if err := os.Symlink(target, d+"/"+offset); err != nil {
+			if err := os.Symlink(target, d+"/"+name); err != nil {
 				t.Fatal(err)
 			}
 		}
 	}
 	for name, c := range map[string]struct {
-		make   func(*testing.T, string)
-		limits Limits
-		class  sheaf.Class
-		says   string
+		setup   func(*testing.T, string)
+		limits  Limits
+		class   sheaf.Class
+		wantErr string
 	}{
 		"link to the host":        {symlink(outside+"/secret", "l"), Limits{}, sheaf.Invalid, `link "l" leads to`},
 		"link up":                 {symlink("../../etc/passwd", "in/l"), Limits{}, sheaf.Invalid, "outside"},
@@ -161,21 +161,21 @@ func TestHarvestRefuses(t *testing.T) {
 			}
 		}, Limits{Files: 3}, sheaf.TooLarge, "more than 3 files"},
 		"a long path": {func(t *testing.T, d string) {
-			offset, err := unix.Open(d, unix.O_RDONLY, 0)
+			fd, err := unix.Open(d, unix.O_RDONLY, 0)
 			if err != nil {
 				t.Fatal(err)
 			}
 			long := strings.Repeat("n", 250)
 			for range MaxPath/len(long) + 1 { // longer than the kernel accepts in one call
-				err := unix.Mkdirat(offset, long, 0o755)
-				next, open := unix.Openat(offset, long, unix.O_RDONLY, 0)
-				_ = unix.Close(offset)
+				err := unix.Mkdirat(fd, long, 0o755)
+				next, open := unix.Openat(fd, long, unix.O_RDONLY, 0)
+				_ = unix.Close(fd)
 				if err != nil || open != nil {
 					t.Fatal(err, open)
 				}
-				offset = next
+				fd = next
 			}
-			_ = unix.Close(offset)
+			_ = unix.Close(fd)
 		}, Limits{}, sheaf.TooLarge, fmt.Sprintf("limit %d bytes", MaxPath)},
 		"too deep": {func(t *testing.T, d string) {
 			if err := os.MkdirAll(d+strings.Repeat("/d", MaxDepth+2), 0o755); err != nil {
@@ -185,14 +185,14 @@ func TestHarvestRefuses(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := t.TempDir()
-			c.make(t, d)
+			c.setup(t, d)
 			_, err := Harvest(context.Background(), []Dir{{Name: "o", Host: d, Target: "/out"}}, c.limits)
-			if err == nil || sheaf.ClassOf(err) != c.class || !strings.Contains(err.Error(), c.says) {
-				t.Errorf("got %q (%s), want %s saying %q", err, sheaf.ClassOf(err), c.class, c.says)
+			if err == nil || sheaf.ClassOf(err) != c.class || !strings.Contains(err.Error(), c.wantErr) {
+				t.Errorf("got %q (%s), want %s saying %q", err, sheaf.ClassOf(err), c.class, c.wantErr)
 			}
 			var e *sheaf.Error
 			if errors.As(err, &e) && (e.Hint == "" || c.class == sheaf.TooLarge && e.Limit == "") {
-				t.Errorf("%q names the limit %q and the way out %q", err, e.Limit, e.Hint)
+				t.Errorf("%q: got limit %q and hint %q, want both", err, e.Limit, e.Hint)
 			}
 			if err != nil && !strings.Contains(err.Error(), `"o"`) {
 				t.Errorf("%q does not name the output", err)
@@ -208,7 +208,7 @@ func TestHarvestOutputThatIsALink(t *testing.T) {
 	}
 	m, err := Harvest(context.Background(), []Dir{{Name: "o", Host: d + "/o", Target: "/out"}}, Limits{})
 	if err == nil {
-		t.Fatalf("listed %d files of the host", len(m.Files))
+		t.Fatalf("got %d files of the host, want an error", len(m.Files))
 	}
 	if sheaf.ClassOf(err) != sheaf.Invalid || !strings.Contains(err.Error(), `"o"`) || !strings.Contains(err.Error(), "cannot be opened") {
 		t.Errorf("got %q (%s)", err, sheaf.ClassOf(err))
@@ -225,7 +225,7 @@ func TestHarvestEndsWithItsContext(t *testing.T) {
 	}
 }
 
-func TestDecodeRefuses(t *testing.T) {
+func TestDecodeRejects(t *testing.T) {
 	line := func(p string) string { return string(sheaf.File{Output: "o", Path: p}.AppendJSON(nil)) + "\n" }
 	for name, s := range map[string]string{
 		"up": line("../x"), "absolute": line("/x"), "empty": line(""), "unclean": line("a//b"), "inner up": line("a/../../b"),
@@ -233,7 +233,7 @@ func TestDecodeRefuses(t *testing.T) {
 		"long": line(strings.Repeat("x", MaxPath+1)), "negative": `{"output":"o","path":"a","size":-1}` + "\n",
 	} {
 		if _, err := Decode([]byte(s)); err == nil {
-			t.Errorf("%s: accepted %q", name, s)
+			t.Errorf("%s: got no error for %q, want one", name, s)
 		}
 	}
 }
@@ -245,9 +245,9 @@ func FuzzDecode(f *testing.F) {
 		if err != nil {
 			return
 		}
-		again, err := Decode(m.Encode())
-		if err != nil || len(again.Files) != len(m.Files) {
-			t.Fatalf("%q decoded, its encoding does not: %v", b, err)
+		reparsed, err := Decode(m.Encode())
+		if err != nil || len(reparsed.Files) != len(m.Files) {
+			t.Fatalf("%q does not round-trip: %v", b, err)
 		}
 	})
 }

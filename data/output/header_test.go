@@ -31,7 +31,7 @@ func TestHeader(t *testing.T) {
 		{"t.txt", long, 1, long},
 	} {
 		if got := Header([]byte(c.text), int64(len(c.text)), c.lines, c.name); got != c.want {
-			t.Errorf("%d lines of %.20q in %s: %.20q, want %.20q", c.lines, c.text, c.name, got, c.want)
+			t.Errorf("%d lines of %.20q in %s: got %.20q, want %.20q", c.lines, c.text, c.name, got, c.want)
 		}
 	}
 }
@@ -51,11 +51,11 @@ func TestHarvestRecordsHeaders(t *testing.T) {
 		"short": {Header: "h", NoNewline: true}}
 	for _, f := range m.Files {
 		if w := want[f.Path]; f.Header != w.Header || f.NoNewline != w.NoNewline {
-			t.Errorf("%s: header %q, no newline: %t", f.Path, f.Header, f.NoNewline)
+			t.Errorf("%s: got header %q, no newline %t, want those of the table", f.Path, f.Header, f.NoNewline)
 		}
 	}
-	if back, err := Decode(m.Encode()); err != nil || back.Files[0].Header != "h\n" || len(back.Files) != len(want) {
-		t.Errorf("decoded: %+v, %v", back, err)
+	if decoded, err := Decode(m.Encode()); err != nil || decoded.Files[0].Header != "h\n" || len(decoded.Files) != len(want) {
+		t.Errorf("decoded: got %+v, %v, want the same headers", decoded, err)
 	}
 }
 
@@ -65,14 +65,14 @@ func FuzzHeader(f *testing.F) {
 		lines = 1 + (lines&0xff)%4
 		head := Header(data, int64(len(data)), lines, "t.csv")
 		if !strings.HasPrefix(string(data), head) || head == "" && 0 < len(data) && len(data) <= MaxHeader {
-			t.Fatalf("the header of %q is %q", data, head)
+			t.Fatalf("%q: got header %q, want a prefix", data, head)
 		}
 		if head == "" {
 			return
 		}
-		again := sheaf.File{Path: "t.csv", Size: int64(len(data)), Header: head}
-		if TrimHeader(&again, lines); again.Header != head {
-			t.Fatalf("a recorded header %q became %q", head, again.Header)
+		reparsed := sheaf.File{Path: "t.csv", Size: int64(len(data)), Header: head}
+		if TrimHeader(&reparsed, lines); reparsed.Header != head {
+			t.Fatalf("header %q: got %q after trimming, want it unchanged", head, reparsed.Header)
 		}
 	})
 }

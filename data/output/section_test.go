@@ -44,17 +44,17 @@ func TestSection(t *testing.T) {
 			t.Fatalf("round %d: %v", round, err)
 		}
 		if got, _ := io.ReadAll(section); !bytes.Equal(got, want) {
-			t.Fatalf("round %d, %s from %q before %q: %d bytes, want %d", round, wanted, from, before, len(got), len(want))
+			t.Fatalf("round %d, %s from %q before %q: got %d bytes, want %d", round, wanted, from, before, len(got), len(want))
 		}
 	}
 }
 
-type countedReader struct {
+type countingReader struct {
 	io.ReaderAt
 	bytes int
 }
 
-func (c *countedReader) ReadAt(b []byte, offset int64) (int, error) {
+func (c *countingReader) ReadAt(b []byte, offset int64) (int, error) {
 	c.bytes += len(b)
 	return c.ReaderAt.ReadAt(b, offset)
 }
@@ -65,10 +65,10 @@ func TestSectionReadsLittle(t *testing.T) {
 	for i := range 200_000 {
 		all = append(sheaf.File{Output: "out", Path: fmt.Sprintf("%07d", i)}.AppendJSON(all), '\n')
 	}
-	in := &countedReader{ReaderAt: bytes.NewReader(all)}
+	in := &countingReader{ReaderAt: bytes.NewReader(all)}
 	section, err := Section(in, int64(len(all)), "out", "0150000", "0150001")
 	if err != nil || section.Size() != int64(len(all)/200_000) || in.bytes > len(all)/20 {
-		t.Errorf("%v; read %d of %d bytes", err, in.bytes, len(all))
+		t.Errorf("got %v after reading %d of %d bytes, want one line for a twentieth", err, in.bytes, len(all))
 	}
 }
 
@@ -79,7 +79,7 @@ func FuzzSection(f *testing.F) {
 	f.Fuzz(func(t *testing.T, manifest []byte, output, from, before string) {
 		section, err := Section(bytes.NewReader(manifest), int64(len(manifest)), output, from, before)
 		if err == nil && (section.Size() < 0 || section.Size() > int64(len(manifest))) {
-			t.Errorf("%d of %d bytes", section.Size(), len(manifest))
+			t.Errorf("got %d bytes, want at most %d", section.Size(), len(manifest))
 		}
 	})
 }

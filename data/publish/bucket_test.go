@@ -23,15 +23,15 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// strict returns a place in a bucket of a service that rejects requests for which reject returns an S3 error code. If
+// strictBucket returns a destination in a bucket of a service that rejects requests for which reject returns an S3 error code. If
 // google is true, the service has the host name of Google's.
-func strict(t *testing.T, prefix string, google bool, refuse func(*http.Request) string) (publish.Place, *minio.Client) {
+func strictBucket(t *testing.T, prefix string, google bool, reject func(*http.Request) string) (publish.Place, *minio.Client) {
 	t.Helper()
 	backend := s3mem.New()
 	must(t, backend.CreateBucket("out"))
 	inner := gofakes3.New(backend).Server()
 	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		code := refuse(r)
+		code := reject(r)
 		switch {
 		case code == "":
 			inner.ServeHTTP(w, r)
@@ -63,13 +63,13 @@ func strict(t *testing.T, prefix string, google bool, refuse func(*http.Request)
 	return p, client.Client
 }
 
-// counted counts the bytes read.
-type counted struct {
+// countingReader counts the bytes read.
+type countingReader struct {
 	io.Reader
 	n *atomic.Int64
 }
 
-func (c counted) Read(p []byte) (int, error) {
+func (c countingReader) Read(p []byte) (int, error) {
 	n, err := c.Reader.Read(p)
 	c.n.Add(int64(n))
 	return n, err
@@ -79,19 +79,19 @@ func (c counted) Read(p []byte) (int, error) {
 func TestLargeObjectAtGoogle(t *testing.T) {
 	const size, part = 40 << 20, 16 << 20
 	var read, sent, held atomic.Int64
-	p, client := strict(t, "", true, func(r *http.Request) string {
+	p, client := strictBucket(t, "", true, func(r *http.Request) string {
 		held.Store(max(held.Load(), read.Load()-sent.Load()))
 		sent.Add(max(r.ContentLength, 0))
 		return ""
 	})
 	must(t, p.Put(t.Context(), publish.Object{Name: "large", Size: size}, func() (io.ReadCloser, error) {
-		return io.NopCloser(counted{io.LimitReader(zeros{}, size), &read}), nil
+		return io.NopCloser(countingReader{io.LimitReader(zeros{}, size), &read}), nil
 	}))
 	if held.Load() > part {
-		t.Errorf("%d bytes were held", held.Load())
+		t.Errorf("got %d bytes buffered, want at most one part", held.Load())
 	}
 	if o, err := client.StatObject(t.Context(), "out", "large", minio.StatObjectOptions{}); err != nil || o.Size != size {
-		t.Errorf("it has %d bytes: %v", o.Size, err)
+		t.Errorf("got %d bytes (%v), want the whole object", o.Size, err)
 	}
 }
 
@@ -101,13 +101,13 @@ func (zeros) Read(p []byte) (int, error) { clear(p); return len(p), nil }
 
 // TestObjectLock checks that uploads have checksums, which a bucket with Object Lock requires.
 func TestObjectLock(t *testing.T) {
-	p, client := strict(t, "", false, func(r *http.Request) string {
+	p, client := strictBucket(t, "", false, func(r *http.Request) string {
 		if r.Method == http.MethodPut && r.Header.Get("Content-Md5") == "" {
 			return "InvalidRequest"
 		}
 		return ""
 	})
-	r := whole()
+	r := fullResult()
 	must(t, put(t.Context(), p, r.input(t, 1)))
 	must(t, publish.Finish(t.Context(), p, "r", 1, "digest1"))
 	r.check(t, objects(t, client, ""), 1)
@@ -136,15 +136,15 @@ func action(r *http.Request) string {
 func TestPermissions(t *testing.T) {
 	docs, err := os.ReadFile("../../docs/agent.md")
 	must(t, err)
-	rights := []string{"s3:GetObject", "s3:PutObject", "s3:ListBucket", "s3:DeleteObject", "s3:ListBucketMultipartUploads",
+	permissions := []string{"s3:GetObject", "s3:PutObject", "s3:ListBucket", "s3:DeleteObject", "s3:ListBucketMultipartUploads",
 		"s3:AbortMultipartUpload"}
-	for _, lacks := range append(rights, "") {
-		if !strings.Contains(string(docs), "`"+lacks) {
-			t.Errorf("docs/agent.md does not name %s", lacks)
+	for _, missing := range append(permissions, "") {
+		if !strings.Contains(string(docs), "`"+missing) {
+			t.Errorf("docs/agent.md does not name %s", missing)
 		}
 		denied := false
-		p, client := strict(t, "", false, func(r *http.Request) string {
-			if got := action(r); denied && got == lacks {
+		p, client := strictBucket(t, "", false, func(r *http.Request) string {
+			if got := action(r); denied && got == missing {
 				return minio.AccessDenied
 			}
 			return ""
@@ -164,10 +164,10 @@ func TestPermissions(t *testing.T) {
 		}
 		var sheafErr *sheaf.Error
 		switch {
-		case lacks == "":
+		case missing == "":
 			must(t, err)
-		case sheaf.ClassOf(err) != sheaf.Denied || !errors.As(err, &sheafErr) || !strings.Contains(sheafErr.Hint, lacks+" "):
-			t.Errorf("without %s: %v (%+v)", lacks, err, sheafErr)
+		case sheaf.ClassOf(err) != sheaf.Denied || !errors.As(err, &sheafErr) || !strings.Contains(sheafErr.Hint, missing+" "):
+			t.Errorf("without %s: got %v (%+v), want a denial that names it", missing, err, sheafErr)
 		}
 	}
 }
@@ -175,7 +175,7 @@ func TestPermissions(t *testing.T) {
 // TestLongNames checks that the prefix counts towards the service's limit for object names.
 func TestLongNames(t *testing.T) {
 	prefix := strings.Repeat("p", 700) + "/"
-	p, client := strict(t, prefix, false, func(r *http.Request) string {
+	p, client := strictBucket(t, prefix, false, func(r *http.Request) string {
 		if len(strings.TrimPrefix(r.URL.Path, "/out/")) > 1024 {
 			return "KeyTooLongError"
 		}

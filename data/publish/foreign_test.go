@@ -16,8 +16,8 @@ import (
 // second run with that ID that mixed its files with the first one's.
 func TestOnlyOwnFilesAreDeleted(t *testing.T) {
 	dir := t.TempDir()
-	staged := map[string]string{"r/README": "1", "r/photos/a.jpg": "2", "r/1/notes": "3", "r/2024/a.jpg": "4", "r/01/outputs/x": "5"}
-	for name, content := range staged {
+	userFiles := map[string]string{"r/README": "1", "r/photos/a.jpg": "2", "r/1/notes": "3", "r/2024/a.jpg": "4", "r/01/outputs/x": "5"}
+	for name, content := range userFiles {
 		must(t, os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o755))
 		must(t, os.WriteFile(filepath.Join(dir, name), []byte(content), 0o644))
 	}
@@ -38,7 +38,7 @@ func TestOnlyOwnFilesAreDeleted(t *testing.T) {
 		must(t, publish.Discard(t.Context(), p, "r", 2024))
 		must(t, publish.Sweep(t.Context(), p, "r"))
 		found := tree(t, dir)
-		for name, content := range staged {
+		for name, content := range userFiles {
 			if found[name] != content {
 				t.Errorf("%s: got %q in %s, want %q", step.file, found[name], name, content)
 			}

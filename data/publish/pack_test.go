@@ -18,8 +18,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// packing returns a place that writes results as CAR files, and its directory.
-func packing(t *testing.T) (publish.Place, string) {
+// carDestination returns a destination that writes results as CAR files, and its directory.
+func carDestination(t *testing.T) (publish.Place, string) {
 	t.Helper()
 	dir := t.TempDir()
 	p, err := publish.Config{Dirs: []string{dir}}.Open("car://" + dir)
@@ -49,13 +49,13 @@ func TestRootIsThatOfTheFiles(t *testing.T) {
 	}
 	want, err := car.Write(t.Context(), files, io.Discard)
 	must(t, err)
-	p, dir := packing(t)
+	p, dir := carDestination(t)
 	for attempt := uint32(1); attempt < 3; attempt++ {
 		in := r.input(t, attempt)
 		if attempt == 2 { // all first reads fail, that of the large file half-way
-			complete, opened := in.Open, new(atomic.Int64)
+			open, opened := in.Open, new(atomic.Int64)
 			in.Open = func(ctx context.Context, f *sheaf.File, p sheaf.Part) (io.ReadCloser, error) {
-				body, err := complete(ctx, f, p)
+				body, err := open(ctx, f, p)
 				switch n := opened.Add(1); {
 				case n < 3:
 					return nil, errors.New("the node is away")
@@ -71,7 +71,7 @@ func TestRootIsThatOfTheFiles(t *testing.T) {
 		root, err := publish.Write(t.Context(), p, in)
 		must(t, err)
 		if root != want.String() {
-			t.Errorf("attempt %d: the root is %s, not %s", attempt, root, want)
+			t.Errorf("attempt %d: got root %s, want %s", attempt, root, want)
 		}
 		must(t, publish.Finish(t.Context(), p, "r", attempt, fmt.Sprint("digest", attempt)))
 		r.check(t, unpacked(t, dir), attempt)
@@ -80,47 +80,47 @@ func TestRootIsThatOfTheFiles(t *testing.T) {
 
 // TestNothingToPack checks that a result without files is an empty directory.
 func TestNothingToPack(t *testing.T) {
-	p, dir := packing(t)
+	p, dir := carDestination(t)
 	root, err := publish.Write(t.Context(), p, (&result{}).input(t, 1))
 	must(t, err)
 	if root != "bafybeiczsscdsbs7ffqz55asqdf3smv6klcw3gofszvwlyarci47bgf354" {
-		t.Errorf("the root is %s", root)
+		t.Errorf("got root %s, want the empty directory", root)
 	}
 	must(t, publish.Finish(t.Context(), p, "r", 1, "digest1"))
 	if got, want := names(tree(t, dir)),
 		[]string{"r/1/files.jsonl", "r/1/result.car", "r/1/result.json", "r/manifest.json"}; !slices.Equal(got, want) {
-		t.Errorf("there is %q", got)
+		t.Errorf("got %q, want the list, the CAR file and the manifests", got)
 	}
 }
 
-// TestHalfACar checks that an unfinished CAR file never has its final name, and that the next attempt deletes the
+// TestUnfinishedCar checks that an unfinished CAR file never has its final name, and that the next attempt deletes the
 // leftovers of a killed one.
-func TestHalfACar(t *testing.T) {
-	p, dir := packing(t)
+func TestUnfinishedCar(t *testing.T) {
+	p, dir := carDestination(t)
 	r := &result{}
 	r.add(sheaf.File{Path: "a"}, strings.Repeat("a", 2<<20))
 	r.add(sheaf.File{Path: "b"}, strings.Repeat("b", 2<<20))
 	in := r.input(t, 1)
 	ctx, kill := context.WithCancel(t.Context())
 	defer kill()
-	complete := in.Open
+	open := in.Open
 	in.Open = func(ctx context.Context, f *sheaf.File, p sheaf.Part) (io.ReadCloser, error) {
 		if f.Path == "b" {
 			kill()
 		}
-		return complete(ctx, f, p)
+		return open(ctx, f, p)
 	}
 	if _, err := publish.Write(ctx, p, in); !errors.Is(err, context.Canceled) {
-		t.Fatalf("a killed attempt: %v", err)
+		t.Fatalf("a killed attempt: got %v, want context.Canceled", err)
 	}
 	remaining := tree(t, dir)
-	if _, there := remaining["r/1/.result.car.part"]; !there || len(remaining) != 1 {
-		t.Errorf("half-way there is %q", names(remaining))
+	if _, exists := remaining["r/1/.result.car.part"]; !exists || len(remaining) != 1 {
+		t.Errorf("got %q, want only the unfinished CAR file", names(remaining))
 	}
 	must(t, put(t.Context(), p, r.input(t, 2)))
 	must(t, publish.Finish(t.Context(), p, "r", 2, "digest2"))
 	r.check(t, unpacked(t, dir), 2)
 	if info, err := os.Stat(filepath.Join(dir, "r/2/result.car")); err != nil || info.Mode() != fs.FileMode(0o644) {
-		t.Errorf("the CAR file: %v, %v", info, err)
+		t.Errorf("the CAR file: got %v, %v, want mode 0644", info, err)
 	}
 }

@@ -34,14 +34,14 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// world is a place with independent access to its content.
-type world struct {
+// testDestination is a destination with independent access to its content.
+type testDestination struct {
 	publish.Place
 	read func(t *testing.T) map[string]string // name to content; "→" and the target for a link
 }
 
-// worlds returns a place of each kind. Every seventh request to the service fails.
-func worlds(t *testing.T) map[string]world {
+// testDestinations returns a destination of each kind. Every seventh request to the service fails.
+func testDestinations(t *testing.T) map[string]testDestination {
 	dir := filepath.Join(t.TempDir(), "allowed")
 	must(t, os.Mkdir(dir, 0o755))
 	conf := publish.Config{Dirs: []string{dir}}
@@ -56,14 +56,14 @@ func worlds(t *testing.T) map[string]world {
 	}
 	t.Cleanup(func() { asCars.Close() })
 	inBucket, client := bucket(t, 7)
-	return map[string]world{
+	return map[string]testDestination{
 		"car":  {asCars, func(t *testing.T) map[string]string { return unpacked(t, dir+"/cars") }},
 		"file": {onDisk, func(t *testing.T) map[string]string { return tree(t, dir+"/results/here") }},
 		"s3":   {inBucket, func(t *testing.T) map[string]string { return objects(t, client, "results/here/") }},
 	}
 }
 
-// bucket returns a place in a bucket where every n-th request fails.
+// bucket returns a destination in a bucket where every n-th request fails.
 func bucket(t *testing.T, n int64) (publish.Place, *minio.Client) {
 	backend := s3mem.New()
 	if err := backend.CreateBucket("out"); err != nil {
@@ -149,7 +149,7 @@ func unpacked(t *testing.T, dir string) map[string]string {
 
 // put writes a result for tests that do not check the root of a CAR file.
 func put(ctx context.Context, p publish.Place, in publish.Input) error {
-	if w, ok := p.(world); ok {
+	if w, ok := p.(testDestination); ok {
 		p = w.Place
 	}
 	_, err := publish.Write(ctx, p, in)
@@ -219,9 +219,9 @@ func (r *result) input(t *testing.T, attempt uint32) publish.Input {
 	}
 }
 
-// whole returns a result with all kinds of files: empty, joined from parts, a link, a name that is not UTF-8, and one
+// fullResult returns a result with all kinds of files: empty, joined from parts, a link, a name that is not UTF-8, and one
 // large enough for a multipart upload.
-func whole() *result {
+func fullResult() *result {
 	r := &result{}
 	r.add(sheaf.File{Path: "empty"}, "")
 	r.add(sheaf.File{Path: "joined.txt"}, "one\n", "", "three\n")
@@ -244,12 +244,12 @@ func (r *result) check(t *testing.T, found map[string]string, attempt uint32) {
 	list := found["r/"+m.List]
 	if sum := sha256.Sum256([]byte(list)); m.ListSHA256 != hex.EncodeToString(sum[:]) || m.Attempt != attempt ||
 		int(m.Files) != len(r.files) {
-		t.Errorf("the manifest is %+v", m)
+		t.Errorf("got manifest %+v, want that of this attempt and list", m)
 	}
 	named := map[string]bool{"r/manifest.json": true, "r/" + m.List: true, fmt.Sprintf("r/%d/result.json", attempt): true}
 	lines := strings.Split(strings.TrimSuffix(list, "\n"), "\n")
 	if len(lines) != len(r.files) {
-		t.Fatalf("%d lines for %d files", len(lines), len(r.files))
+		t.Fatalf("got %d lines, want %d", len(lines), len(r.files))
 	}
 	for i, f := range r.files {
 		var x publish.File
@@ -262,7 +262,7 @@ func (r *result) check(t *testing.T, found map[string]string, attempt uint32) {
 		}
 		if x.Path != f.Path || x.Output != "o" || x.Size != f.Size || x.Mode != f.Mode || !x.Modified.Equal(f.Modified) ||
 			x.Link != f.Link {
-			t.Errorf("line %d is %+v for %q", i, x, f.Path)
+			t.Errorf("line %d: got %+v, want the entry of %q", i, x, f.Path)
 		}
 		if m.Car != "" {
 			x.Name = m.Car + "!o/" + f.Path
@@ -276,8 +276,8 @@ func (r *result) check(t *testing.T, found map[string]string, attempt uint32) {
 			want.WriteString(r.parts[fmt.Sprint(p.Partition, f.Path)])
 		}
 		sum := sha256.Sum256([]byte(want.String()))
-		if got, there := found["r/"+x.Name]; !there || got != want.String() || x.SHA256 != hex.EncodeToString(sum[:]) {
-			t.Errorf("%q is published as %d bytes of digest %s, not %d", f.Path, len(got), x.SHA256, want.Len())
+		if got, exists := found["r/"+x.Name]; !exists || got != want.String() || x.SHA256 != hex.EncodeToString(sum[:]) {
+			t.Errorf("%q: got %d bytes with digest %s, want %d", f.Path, len(got), x.SHA256, want.Len())
 		}
 		named["r/"+x.Name] = true
 	}
@@ -306,9 +306,9 @@ func must(t *testing.T, err error) {
 // TestPublish checks that a result is invisible before its manifest exists, that nothing else is left after, and that
 // the manifest can be written again.
 func TestPublish(t *testing.T) {
-	for kind, w := range worlds(t) {
+	for kind, w := range testDestinations(t) {
 		t.Run(kind, func(t *testing.T) {
-			r, ctx := whole(), t.Context()
+			r, ctx := fullResult(), t.Context()
 			// A killed attempt, with an unfinished upload and some objects.
 			must(t, w.Put(ctx, publish.Object{Name: "r/1/outputs/o/half", Size: 1}, func() (io.ReadCloser, error) {
 				return io.NopCloser(strings.NewReader("x")), nil
@@ -316,13 +316,13 @@ func TestPublish(t *testing.T) {
 			must(t, put(ctx, w, r.input(t, 2)))
 			found := w.read(t)
 			if found["r/manifest.json"] != "" {
-				t.Error("a manifest is there before it is sealed")
+				t.Error("got a manifest before the seal, want none")
 			}
-			if _, there := found["r/1/outputs/o/half"]; there {
-				t.Error("what the killed attempt left is still there")
+			if _, exists := found["r/1/outputs/o/half"]; exists {
+				t.Error("the files of the killed attempt were not deleted")
 			}
 			if err := publish.Finish(ctx, w, "r", 2, "another"); sheaf.ClassOf(err) != sheaf.Conflict {
-				t.Errorf("a result that is not the sealed one: %v", err)
+				t.Errorf("a result that is not the sealed one: got %v, want a conflict", err)
 			}
 			for range 2 {
 				must(t, publish.Finish(ctx, w, "r", 2, "digest2"))
@@ -343,7 +343,7 @@ func TestPublish(t *testing.T) {
 			late.check(t, w.read(t), 3)
 			must(t, put(ctx, w, late.input(t, 2)))
 			if err := publish.Finish(ctx, w, "r", 2, "digest2"); !errors.Is(err, publish.ErrStale) {
-				t.Errorf("an earlier generation's result: %v", err)
+				t.Errorf("an earlier generation's result: got %v, want ErrStale", err)
 			}
 			must(t, publish.Sweep(ctx, w, "r"))
 			late.check(t, w.read(t), 3)
@@ -358,12 +358,12 @@ func TestPublishedFilesKeepTheirTimes(t *testing.T) {
 	p, err := publish.Config{Dirs: []string{dir}}.Open("file://" + dir)
 	must(t, err)
 	defer p.Close()
-	r := whole()
+	r := fullResult()
 	must(t, put(t.Context(), p, r.input(t, 1)))
 	for _, name := range []string{"empty", "joined.txt", "sub/000.txt"} {
 		i := slices.IndexFunc(r.files, func(f sheaf.File) bool { return f.Path == name })
 		if st, err := os.Stat(filepath.Join(dir, "r/1/outputs/o", name)); err != nil || !st.ModTime().Equal(r.files[i].Modified) {
-			t.Errorf("%s: %v, %v, want %v", name, st, err, r.files[i].Modified)
+			t.Errorf("%s: got %v, %v, want %v", name, st, err, r.files[i].Modified)
 		}
 	}
 }
@@ -371,7 +371,7 @@ func TestPublishedFilesKeepTheirTimes(t *testing.T) {
 // TestSweepWithoutManifest checks that a run without a published result leaves nothing, and that other runs keep
 // their files.
 func TestSweepWithoutManifest(t *testing.T) {
-	for kind, w := range worlds(t) {
+	for kind, w := range testDestinations(t) {
 		t.Run(kind, func(t *testing.T) {
 			r := &result{}
 			r.add(sheaf.File{Path: "a"}, "a")
@@ -381,7 +381,7 @@ func TestSweepWithoutManifest(t *testing.T) {
 			}))
 			must(t, publish.Sweep(t.Context(), w, "r"))
 			if got := names(w.read(t)); !slices.Equal(got, []string{"r2/x"}) {
-				t.Errorf("left: %q", got)
+				t.Errorf("got leftovers %q, want none", got)
 			}
 			must(t, publish.Sweep(t.Context(), w, "r"))
 		})
@@ -407,8 +407,8 @@ func TestUnfinishedUploads(t *testing.T) {
 	r.check(t, objects(t, client, "results/here/"), 2)
 }
 
-// TestUploadOfThePublished checks that an unfinished upload in the published attempt is aborted too.
-func TestUploadOfThePublished(t *testing.T) {
+// TestUnfinishedUploadOfPublishedAttempt checks that an unfinished upload in the published attempt is aborted too.
+func TestUnfinishedUploadOfPublishedAttempt(t *testing.T) {
 	p, client := bucket(t, 1<<40)
 	r := &result{}
 	r.add(sheaf.File{Path: "a"}, "a")
@@ -419,13 +419,13 @@ func TestUploadOfThePublished(t *testing.T) {
 	r.check(t, objects(t, client, "results/here/"), 1)
 }
 
-// standing pauses before it writes a manifest, to simulate a stalled process.
-type standing struct {
+// stallingDestination pauses before it writes a manifest, to simulate a stalled process.
+type stallingDestination struct {
 	publish.Place
 	meanwhile func()
 }
 
-func (s *standing) Replace(ctx context.Context, name string, data []byte, version string) error {
+func (s *stallingDestination) Replace(ctx context.Context, name string, data []byte, version string) error {
 	s.meanwhile()
 	return s.Place.Replace(ctx, name, data, version)
 }
@@ -433,13 +433,13 @@ func (s *standing) Replace(ctx context.Context, name string, data []byte, versio
 // TestLateFinish stalls Finish for a sealed attempt while the run fails, is retried, and the next generation's merge
 // writes. Whichever manifest ends up there, all files in it must exist.
 func TestLateFinish(t *testing.T) {
-	for kind, w := range worlds(t) {
+	for kind, w := range testDestinations(t) {
 		t.Run(kind, func(t *testing.T) {
 			ctx, first, second := t.Context(), &result{}, &result{}
 			first.add(sheaf.File{Path: "a"}, "of the first generation")
 			second.add(sheaf.File{Path: "a"}, "of the second")
 			must(t, put(ctx, w, first.input(t, 1)))
-			late := &standing{w, sync.OnceFunc(func() {
+			late := &stallingDestination{w, sync.OnceFunc(func() {
 				next := second.input(t, 2)
 				next.Generation = 2
 				must(t, put(ctx, w, next))
@@ -460,32 +460,32 @@ func TestLateFinish(t *testing.T) {
 
 // TestReplace checks that one of two concurrent writers wins and the other gets ErrVersionMismatch.
 func TestReplace(t *testing.T) {
-	for kind, w := range worlds(t) {
+	for kind, w := range testDestinations(t) {
 		t.Run(kind, func(t *testing.T) {
 			ctx := t.Context()
 			if _, _, err := w.Get(ctx, "m"); sheaf.ClassOf(err) != sheaf.NotFound {
-				t.Fatalf("nothing is there: %v", err)
+				t.Fatalf("nothing is there: got %v, want not found", err)
 			}
 			must(t, w.Replace(ctx, "m", []byte("one"), ""))
 			if err := w.Replace(ctx, "m", []byte("two"), ""); !errors.Is(err, publish.ErrStands) {
-				t.Errorf("over what stands there: %v", err)
+				t.Errorf("over an existing object: got %v, want a version mismatch", err)
 			}
 			_, version, err := w.Get(ctx, "m")
 			must(t, err)
 			must(t, w.Replace(ctx, "m", []byte("three"), version))
 			if err := w.Replace(ctx, "m", []byte("four"), version); !errors.Is(err, publish.ErrStands) {
-				t.Errorf("by an old version: %v", err)
+				t.Errorf("with an old version: got %v, want a version mismatch", err)
 			}
 			if data, _, err := w.Get(ctx, "m"); err != nil || string(data) != "three" {
-				t.Errorf("%q, %v", data, err)
+				t.Errorf("got %q, %v, want three", data, err)
 			}
 		})
 	}
 }
 
-// TestDamagedPart checks that content with a wrong digest is never published.
-func TestDamagedPart(t *testing.T) {
-	for kind, w := range worlds(t) {
+// TestCorruptPart checks that content with a wrong digest is never published.
+func TestCorruptPart(t *testing.T) {
+	for kind, w := range testDestinations(t) {
 		t.Run(kind, func(t *testing.T) {
 			r := &result{}
 			r.add(sheaf.File{Path: "a"}, "good")
@@ -494,27 +494,27 @@ func TestDamagedPart(t *testing.T) {
 				return io.NopCloser(strings.NewReader("evil")), nil
 			}
 			ctx, cancel := context.WithCancel(t.Context())
-			told := ""
+			reported := ""
 			in.Damaged = func(p sheaf.Part, reason string) {
-				told = reason
+				reported = reason
 				cancel() // as the servers do when they schedule the output again
 			}
 			if err := put(ctx, w, in); err == nil {
-				t.Error("it was written")
+				t.Error("got no error, want one")
 			}
-			if !strings.Contains(told, "digest") {
-				t.Errorf("told: %q", told)
+			if !strings.Contains(reported, "digest") {
+				t.Errorf("got reason %q, want a digest mismatch", reported)
 			}
 			must(t, publish.Discard(t.Context(), w, "r", 1))
 			if remaining := names(w.read(t)); len(remaining) > 0 {
-				t.Errorf("left: %q", remaining)
+				t.Errorf("got leftovers %q, want none", remaining)
 			}
 		})
 	}
 }
 
-// TestOpenRefuses checks that only configured places are writable, even through links.
-func TestOpenRefuses(t *testing.T) {
+// TestOpenRejects checks that only configured destinations are writable, even through links.
+func TestOpenRejects(t *testing.T) {
 	dir := t.TempDir()
 	must(t, os.Mkdir(filepath.Join(dir, "in"), 0o755))
 	must(t, os.Symlink("/etc", filepath.Join(dir, "in", "out")))
@@ -531,7 +531,7 @@ func TestOpenRefuses(t *testing.T) {
 		"car://elsewhere/x":           sheaf.Invalid,
 	} {
 		if p, err := conf.Open(url); err == nil || sheaf.ClassOf(err) != class {
-			t.Errorf("%s: %v, %v", url, p, err)
+			t.Errorf("%s: got %v, %v, want an error of its class", url, p, err)
 		}
 	}
 }

@@ -11,15 +11,15 @@ import (
 	"testing"
 )
 
-// counting is the environment variable that makes TestWithoutLocks count in a directory.
-const counting = "SHEAF_TEST_COUNTS_IN"
+// counterEnv is the environment variable that makes TestWithoutLocks count in a directory.
+const counterEnv = "SHEAF_TEST_COUNTS_IN"
 
 // TestWithoutLocks: several processes replace an object again and again, on a file system where their locks have no
 // effect on each other, like those of two clients of a file server. None overwrites a version that it has not read.
 func TestWithoutLocks(t *testing.T) {
 	const each, processes = 10, 3
-	if dir := os.Getenv(counting); dir != "" {
-		p := openPlace(t, dir)
+	if dir := os.Getenv(counterEnv); dir != "" {
+		p := openDestination(t, dir)
 		for range each {
 			count(t, p)
 		}
@@ -31,7 +31,7 @@ func TestWithoutLocks(t *testing.T) {
 		all.Go(func() {
 			cmd := exec.Command("strace", "-f", "--seccomp-bpf", "-qq", "-o", os.DevNull, "-e", "trace=flock", "-e",
 				"inject=flock:retval=0", os.Args[0], "-test.run=^TestWithoutLocks$")
-			cmd.Env = append(os.Environ(), counting+"="+dir)
+			cmd.Env = append(os.Environ(), counterEnv+"="+dir)
 			if out, err := cmd.CombinedOutput(); err != nil {
 				t.Errorf("%v\n%s", err, out)
 			}
@@ -40,11 +40,11 @@ func TestWithoutLocks(t *testing.T) {
 	all.Wait()
 	got, err := os.ReadFile(filepath.Join(dir, "run", "m"))
 	if err != nil || string(got) != strconv.Itoa(each*processes) {
-		t.Errorf("%d processes counted %d times each, and reached %s (%v)", processes, each, got, err)
+		t.Errorf("%d processes with %d increments each: got %s (%v), want their product", processes, each, got, err)
 	}
 }
 
-func openPlace(t *testing.T, dir string) *dirDestination {
+func openDestination(t *testing.T, dir string) *dirDestination {
 	t.Helper()
 	p, err := Config{Dirs: []string{dir}}.Open("file://" + dir)
 	if err != nil {
@@ -82,7 +82,7 @@ func count(t *testing.T, p *dirDestination) {
 // visible. The next writer makes it visible. When the first one continues, it changes nothing.
 func TestWriterThatStops(t *testing.T) {
 	dir := t.TempDir()
-	stopped, other := openPlace(t, dir), openPlace(t, dir)
+	stopped, other := openDestination(t, dir), openDestination(t, dir)
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -96,11 +96,11 @@ func TestWriterThatStops(t *testing.T) {
 	must(stopped.root.Rename(".m.new-x", ".m"+successionInfix+one))
 
 	if err := other.Replace(t.Context(), "m", []byte("three"), one); !errors.Is(err, ErrStands) {
-		t.Fatalf("a second version after the first: %v", err)
+		t.Fatalf("a second version after the first: got %v, want a version mismatch", err)
 	}
 	data, two, err := other.Get(t.Context(), "m")
 	if must(err); string(data) != "two" {
-		t.Fatalf("the version that was decided is not visible, but %q", data)
+		t.Fatalf("got %q, want the version that was decided", data)
 	}
 	must(other.Replace(t.Context(), "m", []byte("three"), two))
 
@@ -110,9 +110,9 @@ func TestWriterThatStops(t *testing.T) {
 		}
 	}
 	if data, _, err := other.Get(t.Context(), "m"); err != nil || string(data) != "three" {
-		t.Errorf("%q, %v", data, err)
+		t.Errorf("got %q, %v, want three", data, err)
 	}
 	if _, err := os.Stat(filepath.Join(dir, fmt.Sprintf(".m%s%s", successionInfix, two), takenName)); err != nil {
-		t.Errorf("the decision does not stay: %v", err)
+		t.Errorf("the decision was deleted: %v", err)
 	}
 }

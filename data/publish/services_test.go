@@ -48,7 +48,7 @@ func newCloud(t *testing.T, policy func(http.ResponseWriter, *http.Request) int)
 		mu.Lock()
 		defer mu.Unlock()
 		status, code := http.StatusForbidden, "SignatureDoesNotMatch"
-		if signed(r) {
+		if verifySignature(r) {
 			status = policy(w, r)
 			code = map[int]string{400: "InvalidArgument", 403: "AccessDenied", 412: "PreconditionFailed"}[status]
 		}
@@ -72,8 +72,8 @@ func newCloud(t *testing.T, policy func(http.ResponseWriter, *http.Request) int)
 
 var authorization = regexp.MustCompile(`^(AWS4|GOOG4)-HMAC-SHA256 Credential=([^/]+)/([^,]+), ?SignedHeaders=([^,]+), ?Signature=(\w+)$`)
 
-// signed verifies a signature of version 4, in Amazon's or Google's variant. The secret of KEY is KEY-secret.
-func signed(r *http.Request) bool {
+// verifySignature verifies a signature of version 4, in Amazon's or Google's variant. The secret of KEY is KEY-secret.
+func verifySignature(r *http.Request) bool {
 	m := authorization.FindStringSubmatch(r.Header.Get("Authorization"))
 	if m == nil {
 		return false
@@ -118,7 +118,7 @@ func upload(t *testing.T, b s3.Bucket, bucket string, size int64) error {
 	if err := p.Put(t.Context(), publish.Object{Name: "in/a b", Size: size}, open); err != nil {
 		return err
 	}
-	if err := put(t.Context(), p, whole().input(t, 1)); err != nil {
+	if err := put(t.Context(), p, fullResult().input(t, 1)); err != nil {
 		return err
 	}
 	return publish.Finish(t.Context(), p, "r", 1, "digest1")
@@ -150,8 +150,8 @@ func wantDenied(t *testing.T, err error, hint string) {
 	}
 }
 
-// inParts is a size that needs a multipart upload.
-const inParts = 16<<20 + 1
+// multipartSize is a size that needs a multipart upload.
+const multipartSize = 16<<20 + 1
 
 func TestRequesterPays(t *testing.T) {
 	b := newCloud(t, func(_ http.ResponseWriter, r *http.Request) int {
@@ -163,7 +163,7 @@ func TestRequesterPays(t *testing.T) {
 	wantDenied(t, download(t, b, "out"), "requester_pays = true")
 	wantDenied(t, upload(t, b, "out", 1), "requester_pays = true")
 	b.RequesterPays, b.Credentials = true, credentials.NewStaticV4("key", "key-secret", "token")
-	must(t, upload(t, b, "out", inParts))
+	must(t, upload(t, b, "out", multipartSize))
 	must(t, download(t, b, "out"))
 }
 
@@ -185,7 +185,7 @@ func TestEncryptionPolicy(t *testing.T) {
 		b.Encryption = "aws:kms:dsse"
 		wantDenied(t, upload(t, b, "out", 1), "kms_key_id")
 		b.Encryption, b.KMSKey = algorithm, key
-		must(t, upload(t, b, "out", inParts))
+		must(t, upload(t, b, "out", multipartSize))
 		must(t, download(t, b, "out"))
 	}
 }

@@ -51,7 +51,7 @@ func TestTreeOfAllKinds(t *testing.T) {
 
 // BenchmarkTree deletes the directories of an execution with ten input files, which costs part of each partition.
 func BenchmarkTree(b *testing.B) {
-	for name, remove := range map[string]func(string) error{"discard": rmtree.Tree, "os": os.RemoveAll} {
+	for name, remove := range map[string]func(string) error{"rmtree": rmtree.Tree, "os": os.RemoveAll} {
 		b.Run(name, func(b *testing.B) {
 			top := b.TempDir()
 			b.ReportAllocs()

@@ -17,7 +17,7 @@ const nobody = 65534
 
 // TestMain also runs as the process that deletes files as nobody.
 func TestMain(m *testing.M) {
-	if dir := os.Getenv("DISCARD_TREE"); dir != "" {
+	if dir := os.Getenv("RMTREE_TEST_PATH"); dir != "" {
 		if err := rmtree.Tree(dir); err != nil {
 			_, _ = os.Stderr.WriteString(err.Error())
 			os.Exit(1)
@@ -27,9 +27,9 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// TestTreeOfReadOnlyFolders checks that an agent without root permissions deletes the read-only directories of its tasks.
-func TestTreeOfReadOnlyFolders(t *testing.T) {
-	top, err := os.MkdirTemp("", "discard-")
+// TestTreeOfReadOnlyDirectories checks that an agent without root permissions deletes the read-only directories of its tasks.
+func TestTreeOfReadOnlyDirectories(t *testing.T) {
+	top, err := os.MkdirTemp("", "rmtree-")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,10 +49,10 @@ func TestTreeOfReadOnlyFolders(t *testing.T) {
 	cmd := exec.Command(os.Args[0])
 	if os.Getuid() == 0 {
 		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
-		own := func(path string, _ fs.DirEntry, err error) error {
+		chown := func(path string, _ fs.DirEntry, err error) error {
 			return errors.Join(err, os.Lchown(path, nobody, nobody))
 		}
-		if err := filepath.WalkDir(top, own); err != nil {
+		if err := filepath.WalkDir(top, chown); err != nil {
 			t.Fatal(err)
 		}
 		program := filepath.Join(top, "test")
@@ -73,7 +73,7 @@ func TestTreeOfReadOnlyFolders(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	cmd.Dir, cmd.Env = top, []string{"DISCARD_TREE=" + tree}
+	cmd.Dir, cmd.Env = top, []string{"RMTREE_TEST_PATH=" + tree}
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("%v: %s", err, out)
 	}
@@ -81,9 +81,9 @@ func TestTreeOfReadOnlyFolders(t *testing.T) {
 		t.Errorf("the tree is still there: %v", err)
 	}
 	if st, err := os.Stat(outside); err != nil || st.Mode().Perm() != 0o555 {
-		t.Errorf("the folder that a link leads to was touched: %v, %v", st, err)
+		t.Errorf("the target of a link was changed: %v, %v", st, err)
 	}
 	if err := rmtree.Tree(tree); err != nil {
-		t.Errorf("a tree that is gone: %v", err)
+		t.Errorf("missing tree: got %v, want no error", err)
 	}
 }

@@ -20,15 +20,15 @@ func TestEncode(t *testing.T) {
 		t.Fatal(err)
 	}
 	if e.Count != len(table.Values) || len(e.Chunks) < 3 {
-		t.Fatalf("%d rows in %d chunks", e.Count, len(e.Chunks))
+		t.Fatalf("got %d rows in %d chunks, want all rows in at least 3", e.Count, len(e.Chunks))
 	}
-	is := &sheaf.Rows{Count: e.Count, Digest: e.Digest}
+	want := &sheaf.Rows{Count: e.Count, Digest: e.Digest}
 	c := NewChecker()
 	n := 0
 	for _, k := range slices.Concat(e.Chunks[:2], e.Chunks[1:]) { // a stream that broke repeats a chunk
 		if err := c.Chunk(k.Data, k.First, k.Count, func(row []string) error {
 			if !slices.Equal(row, table.Values[n]) {
-				t.Fatalf("row %d is %q, want %q", n, row, table.Values[n])
+				t.Fatalf("row %d: got %q, want %q", n, row, table.Values[n])
 			}
 			n++
 			return nil
@@ -36,23 +36,23 @@ func TestEncode(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := c.End(is); err != nil || n != e.Count {
-		t.Errorf("%d rows, %v", n, err)
+	if err := c.End(want); err != nil || n != e.Count {
+		t.Errorf("got %d rows, %v, want all rows", n, err)
 	}
 	if err := c.End(&sheaf.Rows{Count: e.Count, Digest: strings.Repeat("0", 64)}); err == nil {
-		t.Error("another digest is accepted")
+		t.Error("wrong digest: got no error, want one")
 	}
 	if err := NewChecker().Chunk(e.Chunks[1].Data, e.Chunks[1].First, e.Chunks[1].Count, nil); err == nil {
-		t.Error("a table without its beginning is accepted")
+		t.Error("missing first chunk: got no error, want one")
 	}
 }
 
-func TestEncodeRefuses(t *testing.T) {
+func TestEncodeRejects(t *testing.T) {
 	for name, row := range map[string][]string{"fewer values": {"x"}, "more values": {"x", "y", "z"}, "no values": {},
 		"a long row": {"x", strings.Repeat("y", sheaf.MaxRowKey)}} {
 		_, err := Encode(&sheaf.Rows{Columns: []string{"a", "b"}, Values: [][]string{{"1", "2"}, row}})
 		if err == nil || !strings.Contains(err.Error(), "row 2") {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: got %v, want an error that names row 2", name, err)
 		}
 	}
 }

@@ -92,8 +92,8 @@ func TestRead(t *testing.T) {
 	}
 }
 
-// TestDoubtsAreNamed: a table that can be read in two ways gets a warning, and an ordinary one gets none.
-func TestDoubtsAreNamed(t *testing.T) {
+// TestAmbiguitiesAreReported: a table that can be read in two ways gets a warning, and an ordinary one gets none.
+func TestAmbiguitiesAreReported(t *testing.T) {
 	for _, tc := range []struct{ file, text, want string }{
 		{"t.tsv", "a\tb\n1\t\"x\n2\ty\"\n", "-quotes double"},
 		{"t.tsv", "a\tb\n1\t\"x\"\n", "-quotes none"},
@@ -118,13 +118,13 @@ func TestDoubtsAreNamed(t *testing.T) {
 	}
 }
 
-// endless repeats a text, and counts the bytes that are read.
-type endless struct {
+// endlessReader repeats a text, and counts the bytes that are read.
+type endlessReader struct {
 	text string
 	read int
 }
 
-func (e *endless) Read(b []byte) (int, error) {
+func (e *endlessReader) Read(b []byte) (int, error) {
 	for n := 0; n < len(b); {
 		n += copy(b[n:], e.text[(e.read+n)%len(e.text):])
 	}
@@ -143,7 +143,7 @@ func TestLimitsApplyWhileReading(t *testing.T) {
 		{"t.jsonl", "{", strings.Repeat(`"a":1,`, 999), "t.jsonl:1: the row is too long", 2 * maxLine},
 		{"t.csv", "", strings.Repeat("1,0\n", 9999), "t.csv is too large", MaxTable + maxLine},
 	} {
-		in := &endless{text: tc.repeated}
+		in := &endlessReader{text: tc.repeated}
 		_, _, err := Read(t.Context(), tc.file, io.MultiReader(strings.NewReader(tc.begin), in), Options{})
 		if sheaf.ClassOf(err) != sheaf.TooLarge || !strings.Contains(err.Error(), tc.want) || in.read > tc.maxRead {
 			t.Errorf("got %v after %d bytes, want %q after at most %d", err, in.read, tc.want, tc.maxRead)
@@ -155,8 +155,8 @@ func TestLimitsApplyWhileReading(t *testing.T) {
 	}
 }
 
-// TestReadRefuses: each mistake names the file and the line.
-func TestReadRefuses(t *testing.T) {
+// TestReadRejects: each error names the file and the line.
+func TestReadRejects(t *testing.T) {
 	for name, tc := range map[string]struct{ file, text, want string }{
 		"fewer values":       {"r.csv", "a,b\n\"x\ny\",2\n1\n", "r.csv:4: the table has 2 columns, and this row has 1"},
 		"more values":        {"r.csv", "a,b\n1,2,3\n", "r.csv:2: the table has 2 columns, and this row has 3"},
@@ -185,7 +185,7 @@ func TestReadRefuses(t *testing.T) {
 	} {
 		got, _, err := Read(t.Context(), tc.file, strings.NewReader(tc.text), Options{})
 		if err == nil || !strings.Contains(err.Error(), tc.want) {
-			t.Errorf("%s: %v, %v, want %q", name, got, err, tc.want)
+			t.Errorf("%s: got %v, %v, want %q", name, got, err, tc.want)
 		}
 	}
 }
@@ -206,11 +206,11 @@ func FuzzRead(f *testing.F) {
 		got.Values = slices.Collect(got.All())
 		for i, row := range got.Values {
 			if len(row) != len(got.Columns) {
-				t.Fatalf("row %d has %d values for %d columns", i, len(row), len(got.Columns))
+				t.Fatalf("row %d: got %d values, want %d", i, len(row), len(got.Columns))
 			}
 			for _, v := range row {
 				if !utf8.ValidString(v) || strings.Contains(v, "\x00") {
-					t.Fatalf("row %d has %q", i, v)
+					t.Fatalf("row %d: got %q, want UTF-8 without NUL", i, v)
 				}
 			}
 		}

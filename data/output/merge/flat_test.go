@@ -15,7 +15,7 @@ import (
 // heapWriter discards its input and regularly measures the live heap.
 type heapWriter struct {
 	writes, lines int
-	most          uint64
+	maxHeap       uint64
 }
 
 func (w *heapWriter) Write(b []byte) (int, error) {
@@ -23,14 +23,14 @@ func (w *heapWriter) Write(b []byte) (int, error) {
 		var m runtime.MemStats
 		runtime.GC()
 		runtime.ReadMemStats(&m)
-		w.most = max(w.most, m.HeapAlloc)
+		w.maxHeap = max(w.maxHeap, m.HeapAlloc)
 	}
 	w.lines += bytes.Count(b, []byte{'\n'})
 	return len(b), nil
 }
 
-// onTheWay generates partitions on demand, each with one file. name returns its name.
-func onTheWay(n int, name func(i int) string) iter.Seq2[Partition, error] {
+// generatePartitions generates partitions on demand, each with one file. name returns its name.
+func generatePartitions(n int, name func(i int) string) iter.Seq2[Partition, error] {
 	return func(yield func(Partition, error) bool) {
 		for i := range n {
 			f := sheaf.File{Output: "o", Path: name(i), Size: 1, SHA256: strings.Repeat("0", 64), Mode: 0o644}
@@ -41,9 +41,9 @@ func onTheWay(n int, name func(i int) string) iter.Seq2[Partition, error] {
 	}
 }
 
-// TestMergeIsFlat checks that ten times the parts or ten times the files do not need more memory.
-func TestMergeIsFlat(t *testing.T) {
-	const small, more = 10_000, 2 << 20 // parts; allowed difference of the live heap in bytes
+// TestMergeMemoryIsBounded checks that ten times the parts or ten times the files do not need more memory.
+func TestMergeMemoryIsBounded(t *testing.T) {
+	const small, tolerance = 10_000, 2 << 20 // parts; allowed difference of the live heap in bytes
 	for _, c := range []struct {
 		rule  string
 		name  func(i int) string
@@ -54,15 +54,16 @@ func TestMergeIsFlat(t *testing.T) {
 	} {
 		live := func(n int) uint64 {
 			w := &heapWriter{}
-			_, err := Merge(context.Background(), []sheaf.Output{{Name: "o", Merge: c.rule}}, onTheWay(n, c.name), w,
+			_, err := Merge(context.Background(), []sheaf.Output{{Name: "o", Merge: c.rule}}, generatePartitions(n, c.name), w,
 				Options{Dir: t.TempDir(), Memory: 128 << 10})
 			if err != nil || w.lines != c.lines(n) {
-				t.Fatalf("%s of %d: %d lines, %v", c.rule, n, w.lines, err)
+				t.Fatalf("%s of %d: got %d lines, %v, want one per file", c.rule, n, w.lines, err)
 			}
-			return w.most
+			return w.maxHeap
 		}
-		if few, many := live(small), live(10*small); many > few+more {
-			t.Errorf("%s: %d bytes are live with %d parts, %d with ten times as many", c.rule, few, small, many)
+		if few, many := live(small), live(10*small); many > few+tolerance {
+			t.Errorf("%s: got a heap of %d bytes with %d parts and %d with ten times as many, want about the same",
+				c.rule, few, small, many)
 		}
 	}
 }

@@ -17,8 +17,8 @@ import (
 
 var tables = []sheaf.Output{{Name: "o", Merge: sheaf.MergeConcat, Header: 1}}
 
-// written returns partitions that wrote these texts to t.csv, with headers as a client records them.
-func written(texts ...string) []Partition {
+// tablePartitions returns partitions that wrote these texts to t.csv, with headers as a client records them.
+func tablePartitions(texts ...string) []Partition {
 	var list []Partition
 	for i, text := range texts {
 		f := sheaf.File{Output: "o", Path: "t.csv", Size: int64(len(text)), SHA256: digest(text), Mode: 0o644}
@@ -56,7 +56,7 @@ func read(t *rapid.T, f *sheaf.File, p sheaf.Part, text string, offset, length i
 			rest = rest[n:]
 		}
 		if sum := hex.EncodeToString(h.Sum(nil)); sum != p.SHA256 {
-			t.Fatalf("part %+v has the digest %s", p, sum)
+			t.Fatalf("part %+v: got digest %s, want its own", p, sum)
 		}
 	}
 	return string(got)
@@ -66,15 +66,15 @@ func read(t *rapid.T, f *sheaf.File, p sheaf.Part, text string, offset, length i
 func TestHeaderOnce(t *testing.T) {
 	texts := []string{"", "a,b", "a,b\n", "a,b\n1,2", "a,b\n3,4\n", "a,b\n5,6\n\n", "a,b\n\n", "a,b\n\"7\n\",8"}
 	rapid.Check(t, func(t *rapid.T) {
-		of := rapid.SliceOfN(rapid.SampledFrom(texts), 1, 6).Draw(t, "texts")
+		contents := rapid.SliceOfN(rapid.SampledFrom(texts), 1, 6).Draw(t, "texts")
 		memory := rapid.SampledFrom([]int64{0, 1}).Draw(t, "memory") // with 1, every item goes to a file
-		files, sum, err := merged(t, tables, written(of...), memory)
+		files, sum, err := runMerge(t, tables, tablePartitions(contents...), memory)
 		if err != nil {
 			t.Fatal(err)
 		}
-		want := of[0]
-		started := of[0] != ""
-		for _, text := range of[1:] {
+		want := contents[0]
+		started := contents[0] != ""
+		for _, text := range contents[1:] {
 			if want != "" && !strings.HasSuffix(want, "\n") {
 				want += "\n"
 			}
@@ -87,27 +87,27 @@ func TestHeaderOnce(t *testing.T) {
 		f := files[0]
 		var got bytes.Buffer
 		for i, p := range f.Parts {
-			whole := read(t, &f, p, of[i], 0, 0)
+			whole := read(t, &f, p, contents[i], 0, 0)
 			if int64(len(whole)) != p.Size || p.Partition != 2*i {
-				t.Fatalf("part %d is %+v, and %q was read", i, p, whole)
+				t.Fatalf("part %d is %+v: got %q, want its size", i, p, whole)
 			}
 			got.WriteString(whole)
 			if p.Size > 0 {
 				from := rapid.Int64Range(0, p.Size-1).Draw(t, "from")
 				n := rapid.Int64Range(1, p.Size-from).Draw(t, "length")
-				if piece := read(t, &f, p, of[i], from, n); piece != whole[from:from+n] {
-					t.Fatalf("bytes %d to %d of %q are %q", from, from+n, whole, piece)
+				if piece := read(t, &f, p, contents[i], from, n); piece != whole[from:from+n] {
+					t.Fatalf("bytes %d to %d of %q: got %q, want that range", from, from+n, whole, piece)
 				}
-				if rest := read(t, &f, p, of[i], from, 0); rest != whole[from:] {
-					t.Fatalf("from byte %d on, %q is %q", from, whole, rest)
+				if rest := read(t, &f, p, contents[i], from, 0); rest != whole[from:] {
+					t.Fatalf("from byte %d of %q: got %q, want the rest", from, whole, rest)
 				}
 			}
 		}
 		if got.String() != want || f.Size != int64(len(want)) || sum.Bytes != f.Size {
-			t.Fatalf("%q became %q (%d bytes), want %q", of, got.String(), f.Size, want)
+			t.Fatalf("%q: got %q (%d bytes), want %q", contents, got.String(), f.Size, want)
 		}
-		if len(of) == 1 && f.SHA256 != digest(want) {
-			t.Fatalf("a file that is not joined has the digest %q", f.SHA256)
+		if len(contents) == 1 && f.SHA256 != digest(want) {
+			t.Fatalf("single file: got digest %q, want that of its content", f.SHA256)
 		}
 	})
 }
@@ -127,10 +127,10 @@ func TestDifferentHeaders(t *testing.T) {
 		{[]string{long}, ""},
 		{[]string{"\uFEFF\"a\nb\",c\n1\n", "\uFEFF\"a\nb\",c\n2\n"}, ""},
 	} {
-		_, _, err := merged(t, tables, written(c.texts...), 0)
+		_, _, err := runMerge(t, tables, tablePartitions(c.texts...), 0)
 		if got := fmt.Sprint(err); c.want == "" && err != nil || !strings.Contains(got, c.want) ||
 			err != nil && sheaf.ClassOf(err) != sheaf.Conflict {
-			t.Errorf("%.40q: %s, want %s", c.texts, got, c.want)
+			t.Errorf("%.40q: got %s, want %s", c.texts, got, c.want)
 		}
 	}
 }

@@ -29,14 +29,14 @@ func partitions(list []Partition) iter.Seq2[Partition, error] {
 	}
 }
 
-func merged(t interface{ Fatalf(string, ...any) }, outs []sheaf.Output, list []Partition, memory int64) ([]sheaf.File, Summary, error) {
+func runMerge(t interface{ Fatalf(string, ...any) }, outs []sheaf.Output, list []Partition, memory int64) ([]sheaf.File, Summary, error) {
 	var b bytes.Buffer
 	sum, err := Merge(context.Background(), outs, partitions(list), &b, Options{Memory: memory})
 	if err != nil {
 		return nil, sum, err
 	}
 	if sum.SHA256 != sha256.Sum256(b.Bytes()) {
-		t.Fatalf("the digest is not that of what was written")
+		t.Fatalf("the digest does not match the written manifest")
 	}
 	var files []sheaf.File
 	for line := range bytes.Lines(b.Bytes()) {
@@ -50,7 +50,7 @@ func merged(t interface{ Fatalf(string, ...any) }, outs []sheaf.Output, list []P
 		t.Fatalf("not sorted: %s", b.String())
 	}
 	if sum.Files != int64(len(files)) {
-		t.Fatalf("%d files counted, %d written", sum.Files, len(files))
+		t.Fatalf("got a count of %d, want the %d files written", sum.Files, len(files))
 	}
 	return files, sum, nil
 }
@@ -59,7 +59,7 @@ func file(p int, path string) sheaf.File {
 	return sheaf.File{Output: "o", Path: path, Size: int64(p + 1), SHA256: fmt.Sprintf("%d:%s", p, path), Mode: 0o644}
 }
 
-func made(index int, paths ...string) Partition {
+func newPartition(index int, paths ...string) Partition {
 	p := Partition{Index: index, Attempt: 7, Node: sheaf.NodeID(fmt.Sprint("n", index%2))}
 	slices.Sort(paths)
 	for _, path := range paths {
@@ -72,7 +72,7 @@ func made(index int, paths ...string) Partition {
 	return p
 }
 
-func show(files []sheaf.File) string {
+func formatFiles(files []sheaf.File) string {
 	var b strings.Builder
 	for _, f := range files {
 		fmt.Fprintf(&b, "%s", f.Path)
@@ -96,34 +96,41 @@ func TestMerge(t *testing.T) {
 		in              []Partition
 		want            string // or a part of the error
 	}{
-		{"union", "error", []Partition{made(0, "a", "d/x"), made(3, "b", "d/y")}, "a 0; b 3; d/x 0; d/y 3"},
-		{"union", "error", []Partition{made(0, "a"), made(2, "b"), made(5, "a")}, `! "a" was written by both partitions 0 and 5`},
-		{"union", "error", []Partition{made(0, "a", "a!"), made(1, "a-/x"), made(2, "a/b/c")},
+		{"union", "error", []Partition{newPartition(0, "a", "d/x"), newPartition(3, "b", "d/y")}, "a 0; b 3; d/x 0; d/y 3"},
+		{"union", "error", []Partition{newPartition(0, "a"), newPartition(2, "b"), newPartition(5, "a")},
+			`! "a" was written by both partitions 0 and 5`},
+		{"union", "error", []Partition{newPartition(0, "a", "a!"), newPartition(1, "a-/x"), newPartition(2, "a/b/c")},
 			`! "a" is a file in one and a directory in the other of partitions 0 and 2`},
-		{"union", "error", []Partition{made(1, "a/b/c"), made(4, "a")}, `partitions 1 and 4`},
-		{"union", "error", []Partition{made(0, "l->x"), made(1, "l->x")}, `! "l" was written by both partitions 0 and 1`},
-		{"union", "rename", []Partition{made(0, "a"), made(2, "a", "b"), made(3, "a")}, "a 0; a.p2 2:a; a.p3 3:a; b 2"},
-		{"union", "rename", []Partition{made(0, "a/b"), made(1, "a"), made(2, "a/c")}, "a.p1 1:a; a/b 0; a/c 2"},
-		{"union", "rename", []Partition{made(0, "a"), made(1, "a/b"), made(2, "a")}, "a.p0 0:a; a.p2 2:a; a/b 1"},
-		{"union", "rename", []Partition{made(0, "a", "a.p1"), made(1, "a")}, `! "a.p1" was written by both partitions 0 and 1`},
-		{"union", "rename", []Partition{made(0, "a"), made(1, "a", "a.p1")}, `! "a.p1" is the new name for a file of partition 1`},
-		{"union", "rename", []Partition{made(0, "a"), made(1, "a"), made(2, "a.p1/x")}, `is a file in one and a directory`},
-		{"union", "last", []Partition{made(0, "a", "b"), made(2, "a"), made(3, "c")}, "a 2; b 0; c 3"},
-		{"union", "last", []Partition{made(0, "a"), made(1, "a/b"), made(2, "a/b/c")}, "a/b/c 2"},
-		{"union", "last", []Partition{made(0, "a/b", "a/c"), made(1, "a"), made(2, "a/d")}, "a/d 2"},
-		{"union", "last", []Partition{made(0, "a/b", "a/c", "z"), made(1, "a")}, "a 1; z 0"},
-		{"concat", "error", []Partition{made(0, "a", "b"), made(1, "a"), made(9, "a", "c")}, "a 0 1 9; b 0; c 9"},
-		{"concat", "rename", []Partition{made(0, "a"), made(1, "a/b")}, "partitions 0 and 1"},
-		{"concat", "error", []Partition{made(0, "l->x", "x"), made(1, "l->x", "x")}, "l->x; x 0 1"},
-		{"concat", "error", []Partition{made(0, "l->x"), made(1, "l->y")}, `! "l" is a link, and not the same one, in partitions 0 and 1`},
-		{"none", "error", []Partition{made(0, "a"), made(9, "a"), made(10, "a/b", "c")}, "0/a 0:a; 10/a/b 10:a/b; 10/c 10:c; 9/a 9:a"},
+		{"union", "error", []Partition{newPartition(1, "a/b/c"), newPartition(4, "a")}, `partitions 1 and 4`},
+		{"union", "error", []Partition{newPartition(0, "l->x"), newPartition(1, "l->x")}, `! "l" was written by both partitions 0 and 1`},
+		{"union", "rename", []Partition{newPartition(0, "a"), newPartition(2, "a", "b"), newPartition(3, "a")},
+			"a 0; a.p2 2:a; a.p3 3:a; b 2"},
+		{"union", "rename", []Partition{newPartition(0, "a/b"), newPartition(1, "a"), newPartition(2, "a/c")}, "a.p1 1:a; a/b 0; a/c 2"},
+		{"union", "rename", []Partition{newPartition(0, "a"), newPartition(1, "a/b"), newPartition(2, "a")}, "a.p0 0:a; a.p2 2:a; a/b 1"},
+		{"union", "rename", []Partition{newPartition(0, "a", "a.p1"), newPartition(1, "a")},
+			`! "a.p1" was written by both partitions 0 and 1`},
+		{"union", "rename", []Partition{newPartition(0, "a"), newPartition(1, "a", "a.p1")},
+			`! "a.p1" is the new name for a file of partition 1`},
+		{"union", "rename", []Partition{newPartition(0, "a"), newPartition(1, "a"), newPartition(2, "a.p1/x")},
+			`is a file in one and a directory`},
+		{"union", "last", []Partition{newPartition(0, "a", "b"), newPartition(2, "a"), newPartition(3, "c")}, "a 2; b 0; c 3"},
+		{"union", "last", []Partition{newPartition(0, "a"), newPartition(1, "a/b"), newPartition(2, "a/b/c")}, "a/b/c 2"},
+		{"union", "last", []Partition{newPartition(0, "a/b", "a/c"), newPartition(1, "a"), newPartition(2, "a/d")}, "a/d 2"},
+		{"union", "last", []Partition{newPartition(0, "a/b", "a/c", "z"), newPartition(1, "a")}, "a 1; z 0"},
+		{"concat", "error", []Partition{newPartition(0, "a", "b"), newPartition(1, "a"), newPartition(9, "a", "c")}, "a 0 1 9; b 0; c 9"},
+		{"concat", "rename", []Partition{newPartition(0, "a"), newPartition(1, "a/b")}, "partitions 0 and 1"},
+		{"concat", "error", []Partition{newPartition(0, "l->x", "x"), newPartition(1, "l->x", "x")}, "l->x; x 0 1"},
+		{"concat", "error", []Partition{newPartition(0, "l->x"), newPartition(1, "l->y")},
+			`! "l" is a link, and not the same one, in partitions 0 and 1`},
+		{"none", "error", []Partition{newPartition(0, "a"), newPartition(9, "a"), newPartition(10, "a/b", "c")},
+			"0/a 0:a; 10/a/b 10:a/b; 10/c 10:c; 9/a 9:a"},
 	} {
-		got, _, err := merged(t, []sheaf.Output{{Name: "o", Merge: c.merge, OnConflict: c.conflict}}, c.in, 0)
-		text := show(got)
+		got, _, err := runMerge(t, []sheaf.Output{{Name: "o", Merge: c.merge, OnConflict: c.conflict}}, c.in, 0)
+		text := formatFiles(got)
 		if err != nil {
 			text = "! " + strings.TrimPrefix(err.Error(), `merge output "o": `)
 			if sheaf.ClassOf(err) != sheaf.Conflict {
-				t.Errorf("%v is %s", err, sheaf.ClassOf(err))
+				t.Errorf("%v: got class %s, want conflict", err, sheaf.ClassOf(err))
 			}
 		}
 		if text != c.want && (err == nil || !strings.Contains(text, c.want)) {
@@ -133,20 +140,21 @@ func TestMerge(t *testing.T) {
 }
 
 func TestMergedFilesCarryTheirParts(t *testing.T) {
-	got, sum, err := merged(t, []sheaf.Output{{Name: "o", Merge: "concat"}}, []Partition{made(0, "a", "b"), made(1, "a")}, 0)
+	got, sum, err := runMerge(t, []sheaf.Output{{Name: "o", Merge: "concat"}}, []Partition{newPartition(0, "a", "b"), newPartition(1, "a")},
+		0)
 	if err != nil {
 		t.Fatal(err)
 	}
 	a, b := got[0], got[1]
 	if a.SHA256 != "" || a.Size != 3 || a.Parts[1] != (sheaf.Part{Partition: 1, Attempt: 7, Node: "n1", Size: 2, SHA256: "1:a"}) {
-		t.Errorf("a is %+v", a)
+		t.Errorf("got a = %+v, want two parts and no digest", a)
 	}
 	if b.SHA256 != "0:b" || len(b.Parts) != 1 || sum.Bytes != 4 {
-		t.Errorf("b is %+v, %d bytes in all", b, sum.Bytes)
+		t.Errorf("got b = %+v and %d bytes, want one part and 4", b, sum.Bytes)
 	}
 }
 
-func TestMergeRefuses(t *testing.T) {
+func TestMergeRejects(t *testing.T) {
 	o := sheaf.Output{Name: "o", Merge: "union"}
 	for name, c := range map[string]struct {
 		out sheaf.Output
@@ -159,7 +167,7 @@ func TestMergeRefuses(t *testing.T) {
 	} {
 		if _, err := Merge(context.Background(), []sheaf.Output{c.out}, partitions([]Partition{c.in}), io.Discard,
 			Options{}); sheaf.ClassOf(err) != sheaf.Invalid {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: got %v, want invalid", name, err)
 		}
 	}
 }
@@ -234,21 +242,21 @@ func TestAgainstModel(t *testing.T) {
 		})
 		var in []Partition
 		for i := range rapid.IntRange(0, 4).Draw(t, "partitions") {
-			var own []string
+			var ownFiles []string
 			for _, p := range rapid.SliceOfN(path, 0, 5).Draw(t, "paths") {
-				if !slices.ContainsFunc(own, func(q string) bool {
+				if !slices.ContainsFunc(ownFiles, func(q string) bool {
 					return p == q || strings.HasPrefix(p, q+"/") || strings.HasPrefix(q, p+"/")
 				}) {
-					own = append(own, p)
+					ownFiles = append(ownFiles, p)
 				}
 			}
-			in = append(in, made(i, own...))
+			in = append(in, newPartition(i, ownFiles...))
 		}
 		want, ok := model(merge, conflict, in)
 		for _, memory := range []int64{0, 2000, 1} {
-			files, sum, err := merged(t, []sheaf.Output{{Name: "o", Merge: merge, OnConflict: conflict}}, in, memory)
+			files, sum, err := runMerge(t, []sheaf.Output{{Name: "o", Merge: merge, OnConflict: conflict}}, in, memory)
 			if (err == nil) != ok {
-				t.Fatalf("memory %d: error %v, the model says %v", memory, err, ok)
+				t.Fatalf("memory %d: got error %v, want success = %v", memory, err, ok)
 			}
 			if err != nil {
 				continue
@@ -280,7 +288,7 @@ func FuzzSpilledItem(f *testing.F) {
 		got := decodeItem(in.encode(nil))
 		if got.file.Path != path || got.origin != origin || got.file.Link != link || got.file.SHA256 != sum || got.file.Size != size ||
 			got.partition != part || got.output != out {
-			t.Fatalf("%+v came back as %+v", in, got)
+			t.Fatalf("%+v: got %+v after a round trip, want it unchanged", in, got)
 		}
 	})
 }

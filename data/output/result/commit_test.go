@@ -33,14 +33,14 @@ func (constantTable) End() error                { return nil }
 // modelRun is a run, with the files that its result must have.
 type modelRun struct {
 	id         sheaf.RunID
-	world      *world
+	files      *fakeRun
 	layout     Layout
 	incomplete bool
 	want       map[string]string
 }
 
 func drawRun(t *rapid.T, n int) *modelRun {
-	r := &modelRun{id: sheaf.RunID(fmt.Sprint("run-", n)), world: &world{}, incomplete: rapid.Bool().Draw(t, "failed")}
+	r := &modelRun{id: sheaf.RunID(fmt.Sprint("run-", n)), files: &fakeRun{}, incomplete: rapid.Bool().Draw(t, "failed")}
 	r.layout = Layout{Outputs: true, Logs: true, Flat: rapid.Bool().Draw(t, "flat"), Table: rapid.Bool().Draw(t, "table")}
 	r.want = map[string]string{"stdout": string(r.id), "stderr": ""}
 	// "a" and "d/e" are files in some runs, and directories in others.
@@ -50,15 +50,15 @@ func drawRun(t *rapid.T, n int) *modelRun {
 			continue
 		}
 		content := rapid.SampledFrom([]string{string(r.id), "constant"}).Draw(t, "content") + " " + name
-		r.world.file(name, content)
+		r.files.file(name, content)
 		r.want["outputs/o/"+name] = content
 		if name == "b" && rapid.Bool().Draw(t, "link") {
-			r.world.link("l", "b")
+			r.files.link("l", "b")
 			r.want["outputs/o/l"] = "-> b"
 		}
 	}
 	index := rapid.IntRange(0, 1).Draw(t, "partition")
-	r.world.parts = []Partition{{Index: index, Attempt: uint32(n)}}
+	r.files.parts = []Partition{{Index: index, Attempt: uint32(n)}}
 	if r.layout.Flat {
 		r.want[tableName] = fmt.Sprintf(`{"partition":%d,"attempt":%d,"exit_code":0,"stdout_offset":0,"stdout_size":%d,`,
 			index, n, len(r.id)) +
@@ -74,8 +74,8 @@ func drawRun(t *rapid.T, n int) *modelRun {
 }
 
 func (r *modelRun) source() Source {
-	r.world.parts[0].Stdout = strings.NewReader(string(r.id))
-	src := r.world.source()
+	r.files.parts[0].Stdout = strings.NewReader(string(r.id))
+	src := r.files.source()
 	src.Run, src.Incomplete = r.id, r.incomplete
 	if r.layout.Flat {
 		src.Flat = func(string) bool { return false }
@@ -88,27 +88,27 @@ func (r *modelRun) source() Source {
 
 // snapshot returns the content of all files in a directory by path; that of a link is "-> target".
 func snapshot(t rapid.TB, dir string) map[string]string {
-	combined := map[string]string{}
+	all := map[string]string{}
 	err := filepath.WalkDir(dir, func(p string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
 			return err
 		}
 		if target, err := os.Readlink(p); err == nil {
-			combined[p[len(dir)+1:]] = "-> " + target
+			all[p[len(dir)+1:]] = "-> " + target
 			return nil
 		}
 		b, err := os.ReadFile(p)
-		combined[p[len(dir)+1:]] = string(b)
+		all[p[len(dir)+1:]] = string(b)
 		return err
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	return combined
+	return all
 }
 
-// folderModel predicts the content of the directory after any history.
-type folderModel struct {
+// dirModel predicts the content of the directory after any history.
+type dirModel struct {
 	dir      string
 	runs     []*modelRun
 	user     []string        // the contents of the user's files; each is unique, and begins with "user"
@@ -117,33 +117,33 @@ type folderModel struct {
 }
 
 // resultFiles returns the visible files that the user did not write, without lists.
-func resultFiles(combined map[string]string) map[string]string {
-	files := maps.Clone(combined)
+func resultFiles(all map[string]string) map[string]string {
+	files := maps.Clone(all)
 	maps.DeleteFunc(files, func(name, content string) bool {
 		return name == listName || strings.HasPrefix(name, ".sheaf-") || strings.HasPrefix(content, "user")
 	})
 	return files
 }
 
-// hasAll reports whether a directory of the directory has all files of a run that the user left alone.
-func (m *folderModel) hasAll(combined map[string]string, r *modelRun, dirs ...string) bool {
+// hasAll reports whether one of dirs has all files of a run that the user left alone.
+func (m *dirModel) hasAll(all map[string]string, r *modelRun, dirs ...string) bool {
 	for name, content := range r.want {
 		if !m.touched[name] &&
-			!slices.ContainsFunc(dirs, func(dir string) bool { got, ok := combined[dir+name]; return ok && got == content }) {
+			!slices.ContainsFunc(dirs, func(dir string) bool { got, ok := all[dir+name]; return ok && got == content }) {
 			return false
 		}
 	}
 	return true
 }
 
-func (m *folderModel) check(t *rapid.T) {
-	combined := snapshot(t, m.dir)
+func (m *dirModel) check(t *rapid.T) {
+	all := snapshot(t, m.dir)
 	for _, content := range m.user {
-		if !slices.Contains(slices.Collect(maps.Values(combined)), content) {
-			t.Fatalf("the user's %q is lost: got %q", content, combined)
+		if !slices.Contains(slices.Collect(maps.Values(all)), content) {
+			t.Fatalf("the user's %q is lost: got %q", content, all)
 		}
 	}
-	visible := resultFiles(combined)
+	visible := resultFiles(all)
 	covers := func(r *modelRun) bool {
 		for name, content := range visible {
 			if want, ok := r.want[name]; !ok || want != content {
@@ -156,10 +156,10 @@ func (m *folderModel) check(t *rapid.T) {
 		t.Fatalf("got %q, want the files of one run", visible)
 	}
 	for _, r := range m.runs {
-		if !strings.HasPrefix(combined[listName], `{"run":"`+string(r.id)+`"`) {
+		if !strings.HasPrefix(all[listName], `{"run":"`+string(r.id)+`"`) {
 			continue
 		}
-		if !covers(r) || !m.hasAll(combined, r, "") {
+		if !covers(r) || !m.hasAll(all, r, "") {
 			t.Fatalf("manifest.json names %s: got %q, want %q", r.id, visible, r.want)
 		}
 		if !r.incomplete {
@@ -171,13 +171,13 @@ func (m *folderModel) check(t *rapid.T) {
 	}
 	// A complete result is only ever replaced by another complete one, which may still be staged.
 	if !slices.ContainsFunc(m.runs, func(r *modelRun) bool {
-		return !r.incomplete && m.hasAll(combined, r, "", PreviousDir+"/", stagingDir+"/")
+		return !r.incomplete && m.hasAll(all, r, "", PreviousDir+"/", stagingDir+"/")
 	}) {
-		t.Fatalf("the result of %s is lost, and there is no other complete one: got %q", m.lastGood.id, combined)
+		t.Fatalf("the result of %s is lost, and there is no other complete one: got %q", m.lastGood.id, all)
 	}
 }
 
-func (m *folderModel) write(t *rapid.T, r *modelRun) {
+func (m *dirModel) write(t *rapid.T, r *modelRun) {
 	before := snapshot(t, m.dir)
 	if err := Check(m.dir, r.layout); err != nil {
 		isUsers := func(name string) bool { return strings.HasPrefix(before[name], "user") }
@@ -231,7 +231,7 @@ func (m *folderModel) write(t *rapid.T, r *modelRun) {
 }
 
 // edit creates, overwrites or replaces a file. An overwritten file keeps its time and, if it is long enough, its size.
-func (m *folderModel) edit(t *rapid.T) {
+func (m *dirModel) edit(t *rapid.T) {
 	name := rapid.SampledFrom([]string{
 		"stdout", outcomesName, tableName, "notes", ".partial/x", "kept-1", "outputs/o/a", "outputs/o/a/x", "outputs/o/b", "outputs/o/l",
 		"outputs/o/d/e", "outputs/o/d/mine", "partitions/0/stderr", PreviousDir + "/outputs/o/b", listName,
@@ -257,9 +257,9 @@ func (m *folderModel) edit(t *rapid.T) {
 	m.touched[strings.TrimPrefix(name, PreviousDir+"/")] = true
 }
 
-// TestFolderHistory guards against results that replaced the user's files, failed runs that erased a result, and interrupted
+// TestDirectoryHistory guards against results that replaced the user's files, failed runs that erased a result, and interrupted
 // downloads that mixed two runs.
-func TestFolderHistory(t *testing.T) {
+func TestDirectoryHistory(t *testing.T) {
 	if seed := flag.Lookup("rapid.seed"); seed.Value.String() == "0" {
 		seed.Value.Set("1")
 		defer seed.Value.Set("0")
@@ -267,7 +267,7 @@ func TestFolderHistory(t *testing.T) {
 	base, n := t.TempDir(), 0
 	rapid.Check(t, func(t *rapid.T) {
 		n++
-		m := &folderModel{dir: filepath.Join(base, fmt.Sprint(n)), touched: map[string]bool{}}
+		m := &dirModel{dir: filepath.Join(base, fmt.Sprint(n)), touched: map[string]bool{}}
 		if err := os.Mkdir(m.dir, 0o755); err != nil {
 			t.Fatal(err)
 		}
@@ -287,17 +287,17 @@ func TestFolderHistory(t *testing.T) {
 }
 
 func TestCheckRejectsForeignFiles(t *testing.T) {
-	combined, flat := Layout{Outputs: true, Logs: true, Table: true}, Layout{Logs: true, Flat: true}
+	all, flat := Layout{Outputs: true, Logs: true, Table: true}, Layout{Logs: true, Flat: true}
 	for _, c := range []struct {
 		file     string
 		layout   Layout
 		rejected bool
 	}{
-		{listName, Layout{}, true}, {"stdout", combined, true}, {"stdout/x", combined, true}, {"stderr", Layout{}, false},
-		{outcomesName, combined, true}, {outcomesName, flat, false}, {tableName, flat, true}, {tableName, combined, false},
-		{"outputs", combined, true}, {"outputs", flat, false}, {"outputs/mine", combined, false}, {"partitions", combined, true},
+		{listName, Layout{}, true}, {"stdout", all, true}, {"stdout/x", all, true}, {"stderr", Layout{}, false},
+		{outcomesName, all, true}, {outcomesName, flat, false}, {tableName, flat, true}, {tableName, all, false},
+		{"outputs", all, true}, {"outputs", flat, false}, {"outputs/mine", all, false}, {"partitions", all, true},
 		{"partitions", flat, false},
-		{".partial/x", combined, false}, {legacyList, combined, false}, {stagingDir, combined, true},
+		{".partial/x", all, false}, {legacyList, all, false}, {stagingDir, all, true},
 	} {
 		dir := t.TempDir()
 		put(t, filepath.Join(dir, c.file), `{"run":"mine","files":[]}`+"\n")
@@ -307,8 +307,8 @@ func TestCheckRejectsForeignFiles(t *testing.T) {
 	}
 }
 
-// TestFoldersOfEarlierVersions has the files as 0.2 leaves them, when it has finished and when it was interrupted.
-func TestFoldersOfEarlierVersions(t *testing.T) {
+// TestDirectoriesOfEarlierVersions has the files as 0.2 leaves them, when it has finished and when it was interrupted.
+func TestDirectoriesOfEarlierVersions(t *testing.T) {
 	list := `{"run":"old","files":[
 {"path":"outputs/o/gone","size":3,"sha256":"` + sum("old") + `","parts":[{"partition":0,"attempt":1,"size":3,"sha256":"` +
 		sum("old") + `"}]},
@@ -336,7 +336,7 @@ func TestFoldersOfEarlierVersions(t *testing.T) {
 		if err := Check(dir, Layout{Outputs: true, Logs: true, Table: true}); err != nil {
 			t.Errorf("%s: got %v, want no error", name, err)
 		}
-		w := &world{}
+		w := &fakeRun{}
 		w.file("f", "new")
 		write(t, dir, w.source())
 		want := []string{"outputs/o/f=new", "stderr=", "stdout="}
@@ -351,7 +351,7 @@ func TestFoldersOfEarlierVersions(t *testing.T) {
 
 // TestAbandonedDownloadFreesItsSpace guards against the rest of a result that did not fit, which kept a smaller one from being written.
 func TestAbandonedDownloadFreesItsSpace(t *testing.T) {
-	dir, w := t.TempDir(), &world{}
+	dir, w := t.TempDir(), &fakeRun{}
 	w.file("small", "x")
 	put(t, filepath.Join(dir, stagingDir, tagName), "other-run digest flat=false\n")
 	rest := filepath.Join(dir, stagingDir, strings.Repeat("0", 32))
@@ -369,7 +369,7 @@ func TestConcurrentWritersTakeTurns(t *testing.T) {
 	dir := t.TempDir()
 	var writers sync.WaitGroup
 	for i := range 4 {
-		w := &world{}
+		w := &fakeRun{}
 		for j := range 20 {
 			w.file(fmt.Sprint(i, "/", j), "x")
 		}
@@ -396,11 +396,11 @@ func FuzzParseEntry(f *testing.F) {
 	})
 }
 
-func put(t *testing.T, path, linkTarget string) {
+func put(t *testing.T, path, content string) {
 	t.Helper()
 	err := os.MkdirAll(filepath.Dir(path), 0o755)
 	if err == nil {
-		err = os.WriteFile(path, []byte(linkTarget), 0o644)
+		err = os.WriteFile(path, []byte(content), 0o644)
 	}
 	if err != nil {
 		t.Fatal(err)

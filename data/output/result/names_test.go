@@ -40,8 +40,8 @@ func TestNames(t *testing.T) {
 				t.Errorf("%q is stored as %q, but found as %q", p, got[len(got)-1], found)
 			}
 		}
-		if linkTarget := strings.Join(got, " "); linkTarget != c.want {
-			t.Errorf("%+v:\n got %q\nwant %q", c.rules, linkTarget, c.want)
+		if names := strings.Join(got, " "); names != c.want {
+			t.Errorf("%+v:\n got %q\nwant %q", c.rules, names, c.want)
 		}
 	}
 }
@@ -64,13 +64,13 @@ func TestNoNameIsLost(t *testing.T) {
 				t.Skip("a file cannot be a directory")
 			}
 			name := n.fold(n.file(p))
-			if was := inUse[name]; was != "" {
-				t.Fatalf("%q gets the name %q of another %s", p, name, was)
+			if previous := inUse[name]; previous != "" {
+				t.Fatalf("%q gets the name %q of another %s", p, name, previous)
 			}
 			inUse[name] = "file"
 			for dir := path.Dir(name); dir != "."; dir = path.Dir(dir) {
 				if inUse[dir] == "file" {
-					t.Fatalf("%q lies below the file %q", p, dir)
+					t.Fatalf("%q is under the file %q", p, dir)
 				}
 				inUse[dir] = "dir"
 			}
@@ -78,8 +78,8 @@ func TestNoNameIsLost(t *testing.T) {
 	})
 }
 
-func TestFolderOnWindows(t *testing.T) {
-	w := &world{}
+func TestDirectoryOnWindows(t *testing.T) {
+	w := &fakeRun{}
 	w.file("a:b", "1")
 	w.file("Same", "2")
 	w.file("same", "3")
@@ -88,7 +88,7 @@ func TestFolderOnWindows(t *testing.T) {
 	for range 2 { // the names are the same again
 		s, err := writeWithRules(t.Context(), dir, w.source(), &windows, nil)
 		if err != nil || s.Renamed != 2 {
-			t.Fatalf("%+v, %v", s, err)
+			t.Fatalf("got %+v, %v, want 2 renamed files", s, err)
 		}
 		want := []string{"outputs/o/%73ame=3", "outputs/o/Same=2", "outputs/o/a%3Ab=1", "outputs/o/to->%73ame", "stderr=", "stdout="}
 		if got := tree(t, dir); !slices.Equal(got, want) {
@@ -96,12 +96,12 @@ func TestFolderOnWindows(t *testing.T) {
 		}
 	}
 	var list struct{ Files []entry }
-	linkTarget, err := os.ReadFile(filepath.Join(dir, listName))
+	data, err := os.ReadFile(filepath.Join(dir, listName))
 	if err == nil {
-		err = json.Unmarshal(linkTarget, &list)
+		err = json.Unmarshal(data, &list)
 	}
 	if err != nil || list.Files[0].Path != "outputs/o/a%3Ab" || list.Files[0].Original != "outputs/o/a:b" || list.Files[1].Original != "" {
-		t.Errorf("%s, %v", linkTarget, err)
+		t.Errorf("got %s, %v, want the original path of the renamed file", data, err)
 	}
 }
 
@@ -111,7 +111,7 @@ func TestFlat(t *testing.T) {
 		"top": "top",
 	} {
 		if got := flatten(p); got != want {
-			t.Errorf("%s becomes %s, want %s", p, got, want)
+			t.Errorf("%s: got %s, want %s", p, got, want)
 		}
 	}
 	rapid.Check(t, func(t *rapid.T) {
@@ -120,8 +120,8 @@ func TestFlat(t *testing.T) {
 		for _, parts := range rapid.SliceOf(rapid.SliceOfN(component, 1, 3)).Draw(t, "paths") {
 			p := "1/" + path.Join(parts...)
 			name := flatten(p)
-			if was, used := from[name]; used && was != p {
-				t.Fatalf("%q and %q become %q", was, p, name)
+			if previous, used := from[name]; used && previous != p {
+				t.Fatalf("%q and %q become %q", previous, p, name)
 			}
 			if from[name] = p; hasNumberPrefix(path.Dir(name)) && path.Dir(name)[0] != '-' {
 				t.Fatalf("%q becomes %q, in a directory with the name of a file", p, name)
@@ -130,8 +130,8 @@ func TestFlat(t *testing.T) {
 	})
 }
 
-func TestFlatFolder(t *testing.T) {
-	w := &world{parts: []Partition{
+func TestFlatLayout(t *testing.T) {
+	w := &fakeRun{parts: []Partition{
 		{Index: 0, Attempt: 1, Stdout: strings.NewReader("zero\n"), Stderr: strings.NewReader("0!")},
 		{Index: 5, Attempt: 2, ExitCode: 3, Stdout: strings.NewReader("five\n"), Missing: [2]int64{9, 0}},
 	}}

@@ -15,21 +15,21 @@ import (
 
 // TestSmallPartsAreFetchedTogether: a file that was joined from many small parts does not wait for one after the other.
 func TestSmallPartsAreFetchedTogether(t *testing.T) {
-	w := &world{}
+	w := &fakeRun{}
 	var parts []string
 	for i := range maxPrefetches {
 		parts = append(parts, fmt.Sprintf("part %d\n", i))
 	}
 	w.file("joined", append(parts, strings.Repeat("a long part ", smallPart))...)
 	src := w.source()
-	fetch, open, combined := src.Fetch, atomic.Int32{}, make(chan struct{})
+	fetch, open, allOpen := src.Fetch, atomic.Int32{}, make(chan struct{})
 	src.Fetch = func(ctx context.Context, f sheaf.File, p sheaf.Part, offset int64) (io.ReadCloser, error) {
 		if p.Size <= smallPart {
 			if open.Add(1) == maxPrefetches {
-				close(combined)
+				close(allOpen)
 			}
 			select {
-			case <-combined:
+			case <-allOpen:
 			case <-time.After(10 * time.Second):
 				return nil, errors.New("the other parts are not fetched at the same time")
 			}
@@ -42,6 +42,6 @@ func TestSmallPartsAreFetchedTogether(t *testing.T) {
 	}
 	w.check(t, dir)
 	if n := int(w.fetched.Load()); n != len(parts)+1 {
-		t.Errorf("%d parts were fetched %d times", len(parts)+1, n)
+		t.Errorf("%d parts: got %d fetches, want one each", len(parts)+1, n)
 	}
 }

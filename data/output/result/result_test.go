@@ -27,15 +27,15 @@ func sum(s string) string {
 	return hex.EncodeToString(h[:])
 }
 
-// world is a run with its files in memory, by partition and path.
-type world struct {
+// fakeRun is a run with its files in memory, by partition and path.
+type fakeRun struct {
 	files   []sheaf.File
 	content map[string]string // by "partition/path"
 	fetched atomic.Int64
 	parts   []Partition
 }
 
-func (w *world) file(path string, from ...string) {
+func (w *fakeRun) file(path string, from ...string) {
 	f := sheaf.File{Output: "o", Path: path, Mode: 0o644}
 	for i, c := range from {
 		p := sheaf.Part{Partition: i, Attempt: uint32(i + 1), Size: int64(len(c)), SHA256: sum(c)}
@@ -52,11 +52,11 @@ func (w *world) file(path string, from ...string) {
 	w.files = append(w.files, f)
 }
 
-func (w *world) link(path, target string) {
+func (w *fakeRun) link(path, target string) {
 	w.files = append(w.files, sheaf.File{Output: "o", Path: path, Link: target, Mode: 0o777})
 }
 
-func (w *world) source() Source {
+func (w *fakeRun) source() Source {
 	var m []byte
 	for _, f := range w.files {
 		m = append(f.AppendJSON(m), '\n')
@@ -81,7 +81,7 @@ func (w *world) source() Source {
 // tree lists the files in a directory with their content.
 func tree(t *testing.T, dir string) []string {
 	t.Helper()
-	var combined []string
+	var all []string
 	err := filepath.WalkDir(dir, func(p string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
 			return err
@@ -92,17 +92,17 @@ func tree(t *testing.T, dir string) []string {
 		}
 		if d.Type()&fs.ModeSymlink != 0 {
 			target, err := os.Readlink(p)
-			combined = append(combined, rel+"->"+target)
+			all = append(all, rel+"->"+target)
 			return err
 		}
 		b, err := os.ReadFile(p)
-		combined = append(combined, rel+"="+string(b))
+		all = append(all, rel+"="+string(b))
 		return err
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	return combined
+	return all
 }
 
 func write(t *testing.T, dir string, src Source) Summary {
@@ -120,8 +120,8 @@ type listedEntry struct {
 	Parts []partEntry `json:"parts"`
 }
 
-func TestFolder(t *testing.T) {
-	w := &world{}
+func TestWrite(t *testing.T) {
+	w := &fakeRun{}
 	w.file("a/b.txt", "one")
 	w.file("all.txt", "first\n", "second\n")
 	w.file("bad\xff", "x")
@@ -135,7 +135,7 @@ func TestFolder(t *testing.T) {
 	dir := t.TempDir() + "/new/folder"
 	s := write(t, dir, w.source())
 	if s != (Summary{Files: 5, Bytes: 17, Fetched: 17}) {
-		t.Errorf("summary %+v", s)
+		t.Errorf("got summary %+v, want 5 files and 17 bytes", s)
 	}
 	want := []string{
 		"outputs/o/a/b.txt=one", "outputs/o/a/link->../all.txt", "outputs/o/all.txt=first\nsecond\n", "outputs/o/bad\xff=x",
@@ -168,32 +168,32 @@ func TestFolder(t *testing.T) {
 		}
 		c, err := os.ReadFile(dir + "/" + name)
 		if err != nil || int64(len(c)) != e.Size || sum(string(c)) != e.SHA256 {
-			t.Errorf("%q is listed with %d bytes, %s (%v)", name, e.Size, e.SHA256, err)
+			t.Errorf("%q: got %d bytes, %s (%v) in the list, want those of the file", name, e.Size, e.SHA256, err)
 		}
 	}
 	if len(listed) != len(want) {
-		t.Errorf("%d files are listed, %d there", len(listed), len(want))
+		t.Errorf("got %d listed files, want %d", len(listed), len(want))
 	}
 	if e := listed["partitions/2/stdout"]; *e.Partition != 2 || *e.Attempt != 3 {
-		t.Errorf("stdout of 2: %+v", e)
+		t.Errorf("stdout of 2: got %+v, want partition 2, attempt 3", e)
 	}
 	if e := listed["outputs/o/all.txt"]; len(e.Parts) != 2 ||
 		e.Parts[1] != (partEntry{Partition: 1, Attempt: 2, Size: 7, SHA256: sum("second\n")}) {
-		t.Errorf("joined: %+v", e)
+		t.Errorf("joined: got %+v, want two parts", e)
 	}
 	if e := listed["outputs/o/a/b.txt"]; *e.Partition != 0 || *e.Attempt != 1 {
-		t.Errorf("single: %+v", e)
+		t.Errorf("single: got %+v, want partition 0, attempt 1", e)
 	}
 }
 
 // TestTimesAndModes checks that files keep their modification times and modes, not the time of the download.
 func TestTimesAndModes(t *testing.T) {
-	w := &world{}
-	at := time.Date(2001, 2, 3, 4, 5, 6, 123_456_789, time.UTC)
+	w := &fakeRun{}
+	modTime := time.Date(2001, 2, 3, 4, 5, 6, 123_456_789, time.UTC)
 	for i, name := range []string{"data", "data.index", "tool", "unknown"} {
 		w.file(name, name)
 		if name != "unknown" {
-			w.files[i].Modified = at.Add(-time.Duration(i) * time.Hour)
+			w.files[i].Modified = modTime.Add(-time.Duration(i) * time.Hour)
 		}
 	}
 	w.files[2].Mode = 0o755
@@ -202,7 +202,7 @@ func TestTimesAndModes(t *testing.T) {
 		for _, f := range w.files {
 			st, err := os.Stat(dir + "/outputs/o/" + f.Path)
 			if err != nil || !f.Modified.IsZero() && !st.ModTime().Equal(f.Modified) || st.Mode()&0o111 != 0 != (f.Mode&0o111 != 0) {
-				t.Errorf("%s is from %v with the mode %v, want %v and %o", f.Path, st.ModTime(), st.Mode(), f.Modified, f.Mode)
+				t.Errorf("%s: got time %v and mode %v, want %v and %o", f.Path, st.ModTime(), st.Mode(), f.Modified, f.Mode)
 			}
 		}
 	}
@@ -210,15 +210,15 @@ func TestTimesAndModes(t *testing.T) {
 	write(t, dir, w.source())
 	check(dir)
 	// Existing files may have the time and mode of an earlier run.
-	w.files[0].Modified, w.files[0].Mode, w.files[2].Mode = at.Add(time.Hour), 0o700, 0o644
+	w.files[0].Modified, w.files[0].Mode, w.files[2].Mode = modTime.Add(time.Hour), 0o700, 0o644
 	if s := write(t, dir, w.source()); s.Kept != 4 {
-		t.Errorf("%+v", s)
+		t.Errorf("got %+v, want 4 reused files", s)
 	}
 	check(dir)
 }
 
 func TestWritingAgainFetchesWhatIsMissing(t *testing.T) {
-	w := &world{}
+	w := &fakeRun{}
 	for i := range 20 {
 		w.file(fmt.Sprintf("d%d/f", i), fmt.Sprint("content", i))
 	}
@@ -237,7 +237,7 @@ func TestWritingAgainFetchesWhatIsMissing(t *testing.T) {
 		t.Fatalf("got %v", err)
 	}
 	if _, err := os.Stat(dir + "/manifest.json"); !errors.Is(err, fs.ErrNotExist) {
-		t.Fatal("half a result has a manifest.json")
+		t.Fatal("got a manifest.json for an incomplete result, want none")
 	}
 	write(t, dir, w.source())
 	// One file is corrupt, one missing, one truncated.
@@ -247,15 +247,15 @@ func TestWritingAgainFetchesWhatIsMissing(t *testing.T) {
 	w.fetched.Store(0)
 	s := write(t, dir, w.source())
 	if n := w.fetched.Load(); n != 4 || s.Kept != 18 || s.Files != 21 {
-		t.Errorf("fetched %d parts, %+v", n, s)
+		t.Errorf("got %d fetches and %+v, want 4, and 18 reused files", n, s)
 	}
 	if b, _ := os.ReadFile(dir + "/outputs/o/d3/f"); string(b) != "content3" {
-		t.Errorf("d3 is %q", b)
+		t.Errorf("got %q in d3, want content3", b)
 	}
 }
 
 func TestAnotherResultLeavesNothingOfTheFirst(t *testing.T) {
-	a := &world{}
+	a := &fakeRun{}
 	a.file("keep", "k")
 	a.file("gone/deep/f", "x")
 	a.file("becomes/dir", "was in a directory")
@@ -264,7 +264,7 @@ func TestAnotherResultLeavesNothingOfTheFirst(t *testing.T) {
 	a.parts = []Partition{{Index: 5, Stdout: strings.NewReader("5")}}
 	dir := t.TempDir()
 	write(t, dir, a.source())
-	b := &world{}
+	b := &fakeRun{}
 	b.file("keep", "k")
 	b.file("becomes", "a file")
 	b.file("turns/inner", "in a directory")
@@ -282,51 +282,51 @@ func TestAnotherResultLeavesNothingOfTheFirst(t *testing.T) {
 
 func TestHostileManifests(t *testing.T) {
 	for name, c := range map[string]struct {
-		make func(*world)
-		says string
+		setup   func(*fakeRun)
+		wantErr string
 	}{
-		"path up":        {func(w *world) { w.file("../../x", "x") }, "not clean"},
-		"absolute":       {func(w *world) { w.file("/etc/x", "x") }, "absolute"},
-		"output up":      {func(w *world) { w.file("x", "x"); w.files[0].Output = "../.." }, "name"},
-		"link out":       {func(w *world) { w.link("l", "../../../etc") }, "outside of the output"},
-		"link absolute":  {func(w *world) { w.link("l", "/etc/passwd") }, "outside of the output"},
-		"link to output": {func(w *world) { w.link("l", "../p/x") }, "outside of the output"},
-		"links in turn": {func(w *world) {
+		"path up":        {func(w *fakeRun) { w.file("../../x", "x") }, "not clean"},
+		"absolute":       {func(w *fakeRun) { w.file("/etc/x", "x") }, "absolute"},
+		"output up":      {func(w *fakeRun) { w.file("x", "x"); w.files[0].Output = "../.." }, "name"},
+		"link out":       {func(w *fakeRun) { w.link("l", "../../../etc") }, "outside of the output"},
+		"link absolute":  {func(w *fakeRun) { w.link("l", "/etc/passwd") }, "outside of the output"},
+		"link to output": {func(w *fakeRun) { w.link("l", "../p/x") }, "outside of the output"},
+		"links in turn": {func(w *fakeRun) {
 			w.file("d/e/f", "x")
 			w.link("in", "d/e")
 			w.link("out", "in/../../..")
 		}, "outside of the output"},
-		"wrong digest": {func(w *world) { w.file("x", "x"); w.content["0/x"] = "y" }, "digest"},
-		"too short":    {func(w *world) { w.file("x", "long"); w.content["0/x"] = "lo" }, "2 bytes early"},
-		"sizes":        {func(w *world) { w.file("x", "long"); w.files[0].Size = 1 << 60 }, "parts of"},
-		"negative":     {func(w *world) { w.file("x", "long"); w.files[0].Parts[0].Size = -1 }, "parts of"},
+		"wrong digest": {func(w *fakeRun) { w.file("x", "x"); w.content["0/x"] = "y" }, "digest"},
+		"too short":    {func(w *fakeRun) { w.file("x", "long"); w.content["0/x"] = "lo" }, "2 bytes early"},
+		"sizes":        {func(w *fakeRun) { w.file("x", "long"); w.files[0].Size = 1 << 60 }, "parts of"},
+		"negative":     {func(w *fakeRun) { w.file("x", "long"); w.files[0].Parts[0].Size = -1 }, "parts of"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := &world{}
-			c.make(w)
+			w := &fakeRun{}
+			c.setup(w)
 			base := t.TempDir()
 			_, err := Write(context.Background(), base+"/dir", w.source())
-			if err == nil || !strings.Contains(err.Error(), c.says) {
-				t.Errorf("got %v, want %q", err, c.says)
+			if err == nil || !strings.Contains(err.Error(), c.wantErr) {
+				t.Errorf("got %v, want %q", err, c.wantErr)
 			}
 			if list, _ := os.ReadDir(base); len(list) != 1 {
-				t.Errorf("written beside the folder: %v", list)
+				t.Errorf("written outside the directory: %v", list)
 			}
 			if _, err := os.Stat(base + "/dir/manifest.json"); err == nil {
-				t.Error("it counts as whole")
+				t.Error("got a manifest.json for an incomplete result, want none")
 			}
 		})
 	}
 }
 
-func TestFolderWithPlantedLinks(t *testing.T) {
+func TestPlantedLinks(t *testing.T) {
 	outside := t.TempDir()
 	dir := t.TempDir()
 	os.MkdirAll(dir+"/outputs", 0o755)
 	os.Symlink(outside, dir+"/outputs/o")
 	os.Symlink(outside, dir+"/partitions")
 	os.Symlink(outside+"/out", dir+"/stdout")
-	w := &world{parts: []Partition{{Index: 0, Stdout: strings.NewReader("x")}}}
+	w := &fakeRun{parts: []Partition{{Index: 0, Stdout: strings.NewReader("x")}}}
 	w.file("f", "f")
 	write(t, dir, w.source())
 	if list, _ := os.ReadDir(outside); len(list) != 0 {
@@ -338,7 +338,7 @@ func TestFolderWithPlantedLinks(t *testing.T) {
 }
 
 func TestManifestOfAnotherRun(t *testing.T) {
-	w := &world{}
+	w := &fakeRun{}
 	w.file("f", "f")
 	src := w.source()
 	src.SHA256 = sum("another")
@@ -348,7 +348,7 @@ func TestManifestOfAnotherRun(t *testing.T) {
 }
 
 func TestRecordsThatFail(t *testing.T) {
-	w := &world{}
+	w := &fakeRun{}
 	dir := t.TempDir()
 	for name, seq := range map[string]iter.Seq2[Partition, error]{
 		"an error": func(yield func(Partition, error) bool) { yield(Partition{}, errors.New("node is gone")) },
@@ -359,10 +359,10 @@ func TestRecordsThatFail(t *testing.T) {
 		src := w.source()
 		src.Partitions = seq
 		if _, err := Write(context.Background(), dir, src); err == nil {
-			t.Errorf("%s: accepted", name)
+			t.Errorf("%s: got no error, want one", name)
 		}
 		if _, err := os.Stat(dir + "/manifest.json"); err == nil {
-			t.Errorf("%s: it counts as whole", name)
+			t.Errorf("%s: got a manifest.json, want none", name)
 		}
 	}
 }
@@ -370,7 +370,7 @@ func TestRecordsThatFail(t *testing.T) {
 func BenchmarkWrite(b *testing.B) {
 	const n = 10_000
 	from := b.TempDir()
-	w := &world{}
+	w := &fakeRun{}
 	for i := range n {
 		name := fmt.Sprintf("%02d/f%06d", i/100, i) // sorted, like a merged manifest
 		os.MkdirAll(from+"/"+filepath.Dir(name), 0o755)

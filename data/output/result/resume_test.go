@@ -14,47 +14,47 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// cutting serves files with transfers that fail after a number of bytes, and counts the bytes sent.
-type cutting struct {
-	*world
-	after int
+// flakyRun serves files with transfers that fail after a number of bytes, and counts the bytes sent.
+type flakyRun struct {
+	*fakeRun
+	failAfter int
 
-	mu    sync.Mutex
-	given map[string]int // bytes, by partition and path
+	mu   sync.Mutex
+	sent map[string]int // bytes, by partition and path
 }
 
-func (c *cutting) source() Source {
-	src := c.world.source()
+func (c *flakyRun) source() Source {
+	src := c.fakeRun.source()
 	src.Fetch = func(_ context.Context, f sheaf.File, p sheaf.Part, offset int64) (io.ReadCloser, error) {
-		at := fmt.Sprintf("%d/%s", p.Partition, f.Path)
-		rest := c.content[at][offset:]
-		if c.after < len(rest) {
-			rest = rest[:c.after]
+		key := fmt.Sprintf("%d/%s", p.Partition, f.Path)
+		rest := c.content[key][offset:]
+		if c.failAfter < len(rest) {
+			rest = rest[:c.failAfter]
 		}
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		if c.given == nil {
-			c.given = map[string]int{}
+		if c.sent == nil {
+			c.sent = map[string]int{}
 		}
-		c.given[at] += len(rest)
-		return io.NopCloser(io.MultiReader(strings.NewReader(rest), broke{})), nil
+		c.sent[key] += len(rest)
+		return io.NopCloser(io.MultiReader(strings.NewReader(rest), failingReader{})), nil
 	}
 	return src
 }
 
-type broke struct{}
+type failingReader struct{}
 
-func (broke) Read([]byte) (int, error) { return 0, errors.New("connection reset") }
+func (failingReader) Read([]byte) (int, error) { return 0, errors.New("connection reset") }
 
-// joinedWorld has a file with one part and one with three.
-func joinedWorld() *world {
-	w := &world{}
+// joinedRun has a file with one part and one with three.
+func joinedRun() *fakeRun {
+	w := &fakeRun{}
 	w.file("joined", strings.Repeat("one ", 1000), strings.Repeat("two ", 1000), strings.Repeat("three ", 1000))
 	w.file("single", strings.Repeat("lonely ", 1000))
 	return w
 }
 
-func (w *world) check(t *testing.T, dir string) {
+func (w *fakeRun) check(t *testing.T, dir string) {
 	t.Helper()
 	for _, f := range w.files {
 		want := ""
@@ -62,31 +62,31 @@ func (w *world) check(t *testing.T, dir string) {
 			want += w.content[fmt.Sprintf("%d/%s", i, f.Path)]
 		}
 		if got, err := os.ReadFile(filepath.Join(dir, "outputs/o", f.Path)); err != nil || string(got) != want {
-			t.Errorf("%s has %d bytes, not %d, or others; %v", f.Path, len(got), len(want), err)
+			t.Errorf("%s: got %d bytes, want %d with the right content; %v", f.Path, len(got), len(want), err)
 		}
 	}
 }
 
-// TestCutTransfersGoOn checks that no byte is fetched twice if every transfer breaks after a thousand bytes.
-func TestCutTransfersGoOn(t *testing.T) {
-	c := &cutting{world: joinedWorld(), after: 1000}
+// TestInterruptedTransfersResume checks that no byte is fetched twice if every transfer breaks after a thousand bytes.
+func TestInterruptedTransfersResume(t *testing.T) {
+	c := &flakyRun{fakeRun: joinedRun(), failAfter: 1000}
 	dir := t.TempDir()
 	s := write(t, dir, c.source())
 	c.check(t, dir)
-	for at, n := range c.given {
-		if n != len(c.content[at]) {
-			t.Errorf("of %s %d bytes were fetched, and it has %d", at, n, len(c.content[at]))
+	for key, n := range c.sent {
+		if n != len(c.content[key]) {
+			t.Errorf("%s: got %d bytes fetched, want %d", key, n, len(c.content[key]))
 		}
 	}
 	if s.Fetched != s.Bytes || s.Kept != 0 {
-		t.Errorf("%+v", s)
+		t.Errorf("got %+v, want each byte fetched once", s)
 	}
 }
 
-// TestStubbornlyCut checks that a transfer without progress is not retried forever, and that the next attempt resumes
+// TestStalledTransferFails checks that a transfer without progress is not retried forever, and that the next attempt resumes
 // where it stopped.
-func TestStubbornlyCut(t *testing.T) {
-	w := joinedWorld()
+func TestStalledTransferFails(t *testing.T) {
+	w := joinedRun()
 	dir := t.TempDir()
 	src := w.source()
 	fetch := src.Fetch
@@ -94,29 +94,29 @@ func TestStubbornlyCut(t *testing.T) {
 		if f.Path != "joined" || p.Partition == 0 {
 			return fetch(ctx, f, p, offset)
 		}
-		const there = 1500 // nothing after this offset arrives
-		return io.NopCloser(io.MultiReader(strings.NewReader(w.content["1/joined"][offset:there]), broke{})), nil
+		const available = 1500 // nothing after this offset arrives
+		return io.NopCloser(io.MultiReader(strings.NewReader(w.content["1/joined"][offset:available]), failingReader{})), nil
 	}
 	if _, err := Write(context.Background(), dir, src); err == nil || !strings.Contains(err.Error(), "connection reset") {
 		t.Fatalf("got %v", err)
 	}
-	c := &cutting{world: w, after: 1 << 20}
+	c := &flakyRun{fakeRun: w, failAfter: 1 << 20}
 	s := write(t, dir, c.source())
 	w.check(t, dir)
-	if c.given["0/joined"] != 0 || c.given["1/joined"] != 4000-1500 || c.given["2/joined"] != 6000 {
-		t.Errorf("the next try fetched %v", c.given)
+	if c.sent["0/joined"] != 0 || c.sent["1/joined"] != 4000-1500 || c.sent["2/joined"] != 6000 {
+		t.Errorf("next attempt: got fetches %v, want only the missing bytes", c.sent)
 	}
 	if s.Fetched > s.Bytes-4000-1500 {
-		t.Errorf("%+v", s)
+		t.Errorf("got %+v, want only the missing bytes fetched", s)
 	}
 	if list, err := os.ReadDir(filepath.Join(dir, stagingDir)); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("%v is left; %v", list, err)
+		t.Errorf("got leftovers %v, %v, want none", list, err)
 	}
 }
 
-// TestDamagedLeftovers checks that corrupt data from a killed attempt is fetched again.
-func TestDamagedLeftovers(t *testing.T) {
-	joined := func(w *world) string { return w.content["0/joined"] + w.content["1/joined"] + w.content["2/joined"] }
+// TestCorruptLeftovers checks that corrupt data from a killed attempt is fetched again.
+func TestCorruptLeftovers(t *testing.T) {
+	joined := func(w *fakeRun) string { return w.content["0/joined"] + w.content["1/joined"] + w.content["2/joined"] }
 	for name, c := range map[string]struct {
 		left    func(string) string
 		fetched int
@@ -130,17 +130,17 @@ func TestDamagedLeftovers(t *testing.T) {
 		"the last part is others' bytes": {func(s string) string { return s[:8000] + strings.Repeat("x", 6000) }, 6000},
 		"nothing":                        {func(string) string { return "" }, 14000},
 	} {
-		w := joinedWorld()
+		w := joinedRun()
 		dir := t.TempDir()
 		// An attempt that receives nothing leaves an empty file, which the next one must find.
 		none := w.source()
 		none.Fetch = func(context.Context, sheaf.File, sheaf.Part, int64) (io.ReadCloser, error) {
-			return io.NopCloser(broke{}), nil
+			return io.NopCloser(failingReader{}), nil
 		}
 		w.files = w.files[:1]
 		none.Manifest, none.SHA256 = w.source().Manifest, ""
 		if _, err := Write(context.Background(), dir, none); err == nil {
-			t.Fatal("written of nothing")
+			t.Fatal("got no error without any data, want one")
 		}
 		list, err := os.ReadDir(filepath.Join(dir, stagingDir))
 		left := ""
@@ -150,16 +150,16 @@ func TestDamagedLeftovers(t *testing.T) {
 			}
 		}
 		if err != nil || left == "" {
-			t.Fatalf("%s: nothing is left in %v; %v", name, list, err)
+			t.Fatalf("%s: got %v, %v, want an incomplete file", name, list, err)
 		}
 		if err := os.WriteFile(left, []byte(c.left(joined(w))), 0o400); err != nil {
 			t.Fatal(err)
 		}
-		combined := &cutting{world: w, after: 1 << 20}
-		s := write(t, dir, combined.source())
+		flaky := &flakyRun{fakeRun: w, failAfter: 1 << 20}
+		s := write(t, dir, flaky.source())
 		w.check(t, dir)
 		if int(s.Fetched) != c.fetched {
-			t.Errorf("%s: %d bytes were fetched, not %d: %v", name, s.Fetched, c.fetched, combined.given)
+			t.Errorf("%s: got %d bytes fetched, want %d: %v", name, s.Fetched, c.fetched, flaky.sent)
 		}
 	}
 }

@@ -12,7 +12,7 @@ import (
 
 const benchBatch = 200 // results per sync on a busy client
 
-// BenchmarkAppend appends records without outputs in batches. Each batch is synced and marked as answered. For
+// BenchmarkAppend appends records without outputs in batches. Each batch is synced and acked. For
 // comparison it also measures only the sync of as many bytes.
 func BenchmarkAppend(b *testing.B) {
 	for _, stdout := range []int{0, 100} {
@@ -89,7 +89,7 @@ func BenchmarkMillion(b *testing.B) {
 			count++
 		}
 		if count != 2*n {
-			b.Fatalf("%d records of %d", count, 2*n)
+			b.Fatalf("got %d records, want %d", count, 2*n)
 		}
 		must(b, s.Close())
 	}

@@ -14,8 +14,8 @@ import (
 
 func TestMain(m *testing.M) { leaktest.Main(m) }
 
-// TestAllAtOnce appends, syncs, answers, reads, follows and deletes concurrently.
-func TestAllAtOnce(t *testing.T) {
+// TestConcurrentUse appends, syncs, acks, reads, follows and deletes concurrently.
+func TestConcurrentUse(t *testing.T) {
 	const writers, each = 6, 150
 	dir := t.TempDir()
 	s := open(t, dir)
@@ -61,7 +61,7 @@ func TestAllAtOnce(t *testing.T) {
 					continue
 				}
 				if p, err := lr.Next(); err == nil && string(p.Data) != "out 5" || err != nil && !errors.Is(err, io.EOF) {
-					t.Errorf("log: %q %v", p.Data, err)
+					t.Errorf("log: got %q %v, want its text", p.Data, err)
 				}
 				lr.Close()
 			}
@@ -99,11 +99,11 @@ func TestAllAtOnce(t *testing.T) {
 	must(t, s.Unacked(func(id sheaf.RunID, rec Record) error { n[id]++; return nil }))
 	for i := range 3 {
 		if got, want := n[sheaf.RunID(fmt.Sprintf("r%d", i))], 2*each*8/10; got != want {
-			t.Errorf("run %d has %d unanswered, want %d", i, got, want)
+			t.Errorf("run %d: got %d unacked, want %d", i, got, want)
 		}
 	}
 	if len(n) != 3 {
-		t.Errorf("runs: %v", n)
+		t.Errorf("runs: got %v, want 3", n)
 	}
 	must(t, s.Close())
 }

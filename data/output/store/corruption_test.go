@@ -11,9 +11,9 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// small creates a store with two batches of three records each, one of them with a log in a separate file. It returns
+// newSmallStore creates a store with two batches of three records each, one of them with a log in a separate file. It returns
 // the run's directory.
-func small(t *testing.T, clean bool) (dir string) {
+func newSmallStore(t *testing.T, clean bool) (dir string) {
 	t.Helper()
 	dir, err := os.MkdirTemp("/dev/shm", "store-small")
 	must(t, err)
@@ -48,8 +48,8 @@ func copyTree(t *testing.T, from string) string {
 	return to
 }
 
-// intact counts the records that are read without an error. It fails if one of them has wrong content.
-func intact(t *testing.T, s *Store, detail string) (n int) {
+// countIntact counts the records that are read without an error. It fails if one of them has wrong content.
+func countIntact(t *testing.T, s *Store, detail string) (n int) {
 	t.Helper()
 	r := run(t, s)
 	for p := range 3 {
@@ -64,7 +64,7 @@ func intact(t *testing.T, s *Store, detail string) (n int) {
 			}
 			if got.Message != record(p, attempt).Message || got.Digest != record(p, attempt).Digest ||
 				string(got.Manifest) != "not empty\n" {
-				t.Fatalf("%s: record %d.%d came back as %+v", detail, p, attempt, got)
+				t.Fatalf("%s: record %d.%d: got %+v, want it unchanged", detail, p, attempt, got)
 			}
 			lr, err := r.OpenLog(nil, p, attempt, false, false) //nolint:staticcheck // nothing waits without follow
 			if err != nil {
@@ -92,9 +92,9 @@ func files(t *testing.T, dir string) (names []string) {
 	return names
 }
 
-// TestEveryFlippedByteIsNamed flips each byte of each file in a closed store.
-func TestEveryFlippedByteIsNamed(t *testing.T) {
-	dir := small(t, true)
+// TestEveryFlippedByteIsReported flips each byte of each file in a closed store.
+func TestEveryFlippedByteIsReported(t *testing.T) {
+	dir := newSmallStore(t, true)
 	for _, name := range files(t, dir) {
 		orig, err := os.ReadFile(filepath.Join(dir, name))
 		must(t, err)
@@ -115,17 +115,17 @@ func TestEveryFlippedByteIsNamed(t *testing.T) {
 			must(t, err)
 			f.Close()
 			s := open(t, fresh)
-			n := intact(t, s, detail)
+			n := countIntact(t, s, detail)
 			must(t, s.Unacked(func(sheaf.RunID, Record) error { return nil }))
-			named := false
+			reported := false
 			for _, d := range s.Corruptions() {
-				named = named || d.File == path
+				reported = reported || d.File == path
 			}
-			if !named {
-				t.Errorf("%s: not named: %v", detail, s.Corruptions())
+			if !reported {
+				t.Errorf("%s: got corruption %v, want this file", detail, s.Corruptions())
 			}
 			if min := 3; n < min && !strings.Contains(name, "seg-") || n < 0 {
-				t.Errorf("%s: only %d records are left", detail, n)
+				t.Errorf("%s: got %d records, want at least 3", detail, n)
 			}
 			must(t, s.Close())
 			os.RemoveAll(fresh)
@@ -135,7 +135,7 @@ func TestEveryFlippedByteIsNamed(t *testing.T) {
 
 // TestTornTail truncates the last segment at every byte, as a crash may.
 func TestTornTail(t *testing.T) {
-	dir := small(t, false)
+	dir := newSmallStore(t, false)
 	seg := filepath.Join("runs", "run-1", "seg-00000001")
 	st, err := os.Stat(filepath.Join(dir, seg))
 	must(t, err)
@@ -148,13 +148,13 @@ func TestTornTail(t *testing.T) {
 			os.Remove(filepath.Join(fresh, "runs", "run-1", "index"))
 		}
 		s := open(t, fresh)
-		n := intact(t, s, fmt.Sprintf("cut at %d", cut))
+		n := countIntact(t, s, fmt.Sprintf("cut at %d", cut))
 		if n < before {
-			t.Fatalf("cut at %d leaves %d records, a byte less left %d", cut, n, before)
+			t.Fatalf("cut at %d: got %d records, want at least the %d of a byte less", cut, n, before)
 		}
 		before = n
 		if cut%2 == 0 && len(s.Corruptions()) > 0 {
-			t.Fatalf("cut at %d counts as damage: %v", cut, s.Corruptions())
+			t.Fatalf("cut at %d: got corruption %v, want none", cut, s.Corruptions())
 		}
 		// The store still accepts records.
 		add(t, run(t, s), record(0, 9), "", "")
@@ -162,23 +162,23 @@ func TestTornTail(t *testing.T) {
 		must(t, s.Close())
 		s = open(t, fresh)
 		if got, err := run(t, s).Record(0, 0); err != nil || got.Attempt != 9 {
-			t.Fatalf("cut at %d: what came after is %+v (%v)", cut, got, err)
+			t.Fatalf("cut at %d: got %+v (%v), want the next record", cut, got, err)
 		}
-		if again := intact(t, s, "reopened"); again != n {
-			t.Fatalf("cut at %d: %d records, after a restart %d", cut, n, again)
+		if again := countIntact(t, s, "reopened"); again != n {
+			t.Fatalf("cut at %d: had %d records, got %d after a restart, want the same", cut, n, again)
 		}
 		must(t, s.Close())
 		os.RemoveAll(fresh)
 	}
 	if before != 6 {
-		t.Errorf("the whole file has %d records", before)
+		t.Errorf("whole file: got %d records, want 6", before)
 	}
 }
 
-// TestDamageBeforeTheTail checks corruption before the last batch. That data was synced, so it cannot be a torn write:
+// TestCorruptionBeforeTheTail checks corruption before the last batch. That data was synced, so it cannot be a torn write:
 // the store reports it and keeps the records that follow.
-func TestDamageBeforeTheTail(t *testing.T) {
-	dir := small(t, false)
+func TestCorruptionBeforeTheTail(t *testing.T) {
+	dir := newSmallStore(t, false)
 	path := filepath.Join(dir, "runs", "run-1", "seg-00000001")
 	b, err := os.ReadFile(path)
 	must(t, err)
@@ -186,18 +186,18 @@ func TestDamageBeforeTheTail(t *testing.T) {
 	b[pos+4] ^= 0xff                                                                   // its length
 	must(t, os.WriteFile(path, b, 0o600))
 	s := open(t, dir)
-	if n := intact(t, s, "damaged"); n != 5 {
-		t.Errorf("%d records are left of 6", n)
+	if n := countIntact(t, s, "damaged"); n != 5 {
+		t.Errorf("got %d records, want 5", n)
 	}
 	d := s.Corruptions()
 	if len(d) == 0 || d[0].File != path || d[0].Offset != int64(pos) {
-		t.Errorf("damage: %v, want %s at %d", d, path, pos)
+		t.Errorf("got corruption %v, want %s at %d", d, path, pos)
 	}
 	must(t, s.Close())
 }
 
-func TestCutFilesAreNamed(t *testing.T) {
-	dir := small(t, true)
+func TestTruncatedFilesAreReported(t *testing.T) {
+	dir := newSmallStore(t, true)
 	for _, name := range files(t, dir) {
 		fresh := copyTree(t, dir)
 		path := filepath.Join(fresh, name)
@@ -205,13 +205,13 @@ func TestCutFilesAreNamed(t *testing.T) {
 		must(t, err)
 		must(t, os.Truncate(path, st.Size()/2))
 		s := open(t, fresh)
-		intact(t, s, name)
-		named := false
+		countIntact(t, s, name)
+		reported := false
 		for _, d := range s.Corruptions() {
-			named = named || d.File == path
+			reported = reported || d.File == path
 		}
-		if !named {
-			t.Errorf("%s: not named: %v", name, s.Corruptions())
+		if !reported {
+			t.Errorf("%s: got corruption %v, want this file", name, s.Corruptions())
 		}
 		must(t, s.Close())
 	}
@@ -231,10 +231,10 @@ func FuzzDecodePayload(f *testing.F) {
 		again := appendRecord(nil, &d.rec, &d.stdout, &d.stderr)
 		e, err := decodePayload(again[headerLen:])
 		if err != nil {
-			t.Fatalf("%x decoded, and does not after encoding: %v", b, err)
+			t.Fatalf("%x does not round-trip: %v", b, err)
 		}
 		if fmt.Sprint(e) != fmt.Sprint(d) {
-			t.Fatalf("%+v came back as %+v", d, e)
+			t.Fatalf("%+v: got %+v after a round trip, want it unchanged", d, e)
 		}
 	})
 }
@@ -261,7 +261,7 @@ func FuzzOpenSegment(f *testing.F) {
 		s = open(t, dir)
 		r := run(t, s)
 		if rec, err := r.Record(1, 1); err == nil && rec.Message != record(1, 1).Message {
-			t.Fatalf("a wrong record: %+v", rec)
+			t.Fatalf("got %+v, want the original record or an error", rec)
 		}
 		add(t, r, record(2, 1), "", "")
 		must(t, s.Sync())
@@ -274,7 +274,7 @@ func FuzzOpenSegment(f *testing.F) {
 
 // A power failure left the space of a new index without its header, and that was logged as corruption.
 func TestUnsyncedIndexIsRebuilt(t *testing.T) {
-	dir := small(t, false)
+	dir := newSmallStore(t, false)
 	for _, name := range files(t, dir) {
 		if strings.HasSuffix(name, "/index") {
 			must(t, os.WriteFile(filepath.Join(dir, name), make([]byte, reserveLen), 0o600))
@@ -282,7 +282,7 @@ func TestUnsyncedIndexIsRebuilt(t *testing.T) {
 	}
 	s := open(t, dir)
 	defer s.Close()
-	if n := intact(t, s, "without a header"); n != 6 || len(s.Corruptions()) > 0 {
+	if n := countIntact(t, s, "without a header"); n != 6 || len(s.Corruptions()) > 0 {
 		t.Errorf("got %d records and the corruption %v, want 6 and none", n, s.Corruptions())
 	}
 }

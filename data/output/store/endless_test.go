@@ -31,16 +31,17 @@ func TestOneEndlessLine(t *testing.T) {
 		info, err := os.Stat(r.logName(key, 0))
 		must(t, err)
 		if info.Size() > limit+ringSlack+ringHeaderLen {
-			t.Errorf("%s the file has %d bytes, with a limit of %d", when, info.Size(), limit)
+			t.Errorf("%s: got a file of %d bytes, want about the limit of %d", when, info.Size(), limit)
 		}
 		lr, err := r.OpenLog(context.Background(), 3, 1, false, false)
 		must(t, err)
 		defer lr.Close()
-		off, data, dropped := keptOf(t, lr)
+		off, data, dropped := readPieces(t, lr)
 		all := bytes.Join(data, nil)
 		if dropped != total-limit || len(all) != limit || !bytes.HasPrefix(all, []byte("firstx")) ||
 			!bytes.HasSuffix(all, []byte("xlast")) {
-			t.Errorf("%s %d bytes are kept and %d dropped, from %.8q to %q", when, len(all), dropped, all, all[max(0, len(all)-8):])
+			t.Errorf("%s: got %d bytes kept and %d dropped, from %.8q to %q; want head and tail",
+				when, len(all), dropped, all, all[max(0, len(all)-8):])
 		}
 		cuts, pos := 0, int64(0)
 		for i := range off {
@@ -50,19 +51,19 @@ func TestOneEndlessLine(t *testing.T) {
 			pos = off[i] + int64(len(data[i]))
 		}
 		if cuts != 1 || pos != total {
-			t.Errorf("%s there are %d gaps up to %d", when, cuts, pos)
+			t.Errorf("%s: got %d gaps up to %d, want one", when, cuts, pos)
 		}
 		lines, err := r.OpenLog(context.Background(), 3, 1, false, false)
 		must(t, err)
 		defer lines.Close()
 		must(t, lines.SeekLines(1))
-		if _, data, _ := keptOf(t, lines); !bytes.HasSuffix(bytes.Join(data, nil), []byte("xlast")) {
+		if _, data, _ := readPieces(t, lines); !bytes.HasSuffix(bytes.Join(data, nil), []byte("xlast")) {
 			t.Errorf("%s the last line does not end as the log does", when)
 		}
 	}
 	check("while it runs")
 	if tail := l.Tail(false, 100); len(tail) > 100 || !bytes.HasSuffix(tail, []byte("last")) {
-		t.Errorf("the tail is %d bytes, %q", len(tail), tail)
+		t.Errorf("got a tail of %d bytes, %q, want the last 100", len(tail), tail)
 	}
 	must(t, r.Append(record(3, 1), l))
 	must(t, s.Sync())
@@ -70,7 +71,7 @@ func TestOneEndlessLine(t *testing.T) {
 	rec, err := r.Record(3, 1)
 	must(t, err)
 	if rec.Stdout.Size != total || rec.Stdout.Dropped != total-limit {
-		t.Errorf("the record says %+v", rec.Stdout)
+		t.Errorf("got %+v, want all but the limit dropped", rec.Stdout)
 	}
 	must(t, s.Close())
 }

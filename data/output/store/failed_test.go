@@ -14,8 +14,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// failing makes the output of an attempt that fails, and keeps it.
-func failing(t *testing.T, r *Run, k Key, data string) {
+// keepFailedOutput creates the output of an attempt that fails, and keeps it.
+func keepFailedOutput(t *testing.T, r *Run, k Key, data string) {
 	t.Helper()
 	dirs, err := r.OutputDirs(k, []string{"o"})
 	if err != nil {
@@ -29,7 +29,7 @@ func failing(t *testing.T, r *Run, k Key, data string) {
 	}
 	m, err := output.Harvest(t.Context(), dirs, output.Limits{Lenient: true})
 	if err != nil || len(m.Files) != 1 {
-		t.Fatalf("%+v, %v", m, err)
+		t.Fatalf("got %+v, %v, want one file", m, err)
 	}
 	if err := r.KeepFailed(k, m); err != nil {
 		t.Fatal(err)
@@ -48,9 +48,9 @@ func TestOutputsOfFailedAttempts(t *testing.T) {
 	}
 	old, next, dropped := Key{10, 1}, Key{10, 2}, Key{9, 1}
 	for _, k := range []Key{old, next, dropped} {
-		failing(t, r, k, "text")
+		keepFailedOutput(t, r, k, "text")
 	}
-	if err := r.Orphans(func(k Key) error { t.Errorf("%v is a stray", k); return nil }); err != nil {
+	if err := r.Orphans(func(k Key) error { t.Errorf("got orphan %v, want none", k); return nil }); err != nil {
 		t.Error(err)
 	}
 	f, err := r.OpenFile(next, "o", "f", 1, 2)
@@ -58,47 +58,47 @@ func TestOutputsOfFailedAttempts(t *testing.T) {
 		t.Fatal(err)
 	}
 	if data, err := io.ReadAll(f); string(data) != "ex" || f.Close() != nil {
-		t.Errorf("read %q, %v", data, err)
+		t.Errorf("got %q, %v, want ex", data, err)
 	}
-	is := func(step string, want ...Key) {
+	checkKept := func(step string, want ...Key) {
 		t.Helper()
 		keys, err := r.Failed()
 		if err != nil || len(keys) != len(want) {
-			t.Fatalf("%s: %v are kept, not %v (%v)", step, keys, want, err)
+			t.Fatalf("%s: got %v, want %v (%v)", step, keys, want, err)
 		}
 		for i, k := range keys {
 			if k != want[i] {
-				t.Errorf("%s: %v are kept, not %v", step, keys, want)
+				t.Errorf("%s: got %v, want %v", step, keys, want)
 			}
 		}
 	}
-	is("at first", dropped, old, next)
+	checkKept("at first", dropped, old, next)
 	if err := r.DeleteOutput(dropped); err != nil {
 		t.Fatal(err)
 	}
-	is("after the servers have cancelled one", old, next)
+	checkKept("after the servers have cancelled one", old, next)
 
 	day := time.Now().Add(-24 * time.Hour)
 	if err := os.Chtimes(r.attemptDir(failedDir, old)+manifestSuffix, day, day); err != nil {
 		t.Fatal(err)
 	}
 	if freed, err := s.DropFailed(t.Context(), day.Add(time.Minute), 0); freed != 4 || err != nil {
-		t.Errorf("freed %d bytes, %v", freed, err)
+		t.Errorf("got %d bytes freed, %v, want 4", freed, err)
 	}
-	is("after a day", next)
+	checkKept("after a day", next)
 	if _, err := r.FailedManifest(old); sheaf.ClassOf(err) != sheaf.NotFound {
-		t.Errorf("the manifest of a deleted output: %v", err)
+		t.Errorf("the manifest of a deleted output: got %v, want not found", err)
 	}
 	if _, _, err := r.OpenWithSize(old, "o", "f"); sheaf.ClassOf(err) != sheaf.NotFound {
-		t.Errorf("a file of a deleted output: %v", err)
+		t.Errorf("a file of a deleted output: got %v, want not found", err)
 	}
 	if freed, err := s.DropFailed(context.Background(), time.Time{}, 1); freed != 4 || err != nil {
-		t.Errorf("freed %d bytes of a full disk, %v", freed, err)
+		t.Errorf("got %d bytes freed, %v, want 4", freed, err)
 	}
-	is("when the disk is full")
+	checkKept("when the disk is full")
 }
 
-func TestLeftFilesAreNoted(t *testing.T) {
+func TestLeftoversAreMarked(t *testing.T) {
 	dir := t.TempDir()
 	for i := range 2 { // the second process finds it
 		s, err := Open(dir, Options{})
@@ -110,10 +110,10 @@ func TestLeftFilesAreNoted(t *testing.T) {
 			t.Fatal(err)
 		}
 		if r.HasLeftovers() != (i > 0) {
-			t.Errorf("process %d: left is %t", i, r.HasLeftovers())
+			t.Errorf("process %d: got leftovers = %t, want the opposite", i, r.HasLeftovers())
 		}
 		if err := r.MarkLeftovers(); err != nil || !r.HasLeftovers() {
-			t.Errorf("not noted: %v", err)
+			t.Errorf("got no leftovers after marking them: %v", err)
 		}
 		if err := s.Close(); err != nil {
 			t.Fatal(err)

@@ -31,7 +31,7 @@ func fullDisk(t *testing.T, size string) string {
 }
 
 // fill fills the disk except for a number of bytes. free releases the space.
-func fill(t *testing.T, dir string, but int64) (free func()) {
+func fill(t *testing.T, dir string, spare int64) (free func()) {
 	t.Helper()
 	name := filepath.Join(dir, "ballast")
 	var st unix.Statfs_t
@@ -39,7 +39,7 @@ func fill(t *testing.T, dir string, but int64) (free func()) {
 	f, err := os.Create(name)
 	must(t, err)
 	defer f.Close()
-	if n := int64(st.Bavail)*st.Bsize - but; n > 0 {
+	if n := int64(st.Bavail)*st.Bsize - spare; n > 0 {
 		must(t, unix.Fallocate(int(f.Fd()), 0, 0, n))
 	}
 	return func() { must(t, os.Remove(name)) }
@@ -60,17 +60,17 @@ func TestFullDisk(t *testing.T) {
 	for range 3 {
 		err := s.Sync()
 		if sheaf.ClassOf(err) != sheaf.Unavailable || !errors.Is(err, unix.ENOSPC) || !strings.Contains(err.Error(), dir) {
-			t.Fatalf("sync on a full disk: %v", err)
+			t.Fatalf("sync on a full disk: got %v, want unavailable, naming the directory", err)
 		}
 	}
 	if _, err := r.Record(9000, 2); sheaf.ClassOf(err) != sheaf.NotFound {
-		t.Errorf("a record that is not durable: %v", err)
+		t.Errorf("a record that is not durable: got %v, want not found", err)
 	}
 	if got := readLog(t, r, 7, 2, false); !strings.HasPrefix(got, "yyy") {
-		t.Errorf("the log of an attempt that waits: %q", got)
+		t.Errorf("the log of an attempt that waits: got %q, want its text", got)
 	}
 	if _, err := r.OutputDirs(Key{1, 3}, []string{"o"}); err != nil && sheaf.ClassOf(err) != sheaf.Unavailable {
-		t.Errorf("output directories: %v", err)
+		t.Errorf("output directories: got %v, want no error or unavailable", err)
 	}
 	free()
 	must(t, s.Sync())
@@ -87,7 +87,7 @@ func TestFullDisk(t *testing.T) {
 			}
 		}
 		if d := s.Corruptions(); len(d) > 0 {
-			t.Errorf("damage: %v", d)
+			t.Errorf("got corruption %v, want none", d)
 		}
 	}
 	check()
@@ -124,7 +124,7 @@ func TestLogsOnAFullDisk(t *testing.T) {
 		must(t, s.Sync())
 		lr, err := r.OpenLog(context.Background(), k.Partition, 1, true, false)
 		must(t, err)
-		off, data, dropped := keptOf(t, lr)
+		off, data, dropped := readPieces(t, lr)
 		have := int64(0)
 		for i := range off {
 			if string(data[i]) != string(stream(int(off[i]), len(data[i]))) {
@@ -133,7 +133,7 @@ func TestLogsOnAFullDisk(t *testing.T) {
 			have += int64(len(data[i]))
 		}
 		if have+dropped != total || have < 4096 || dropped == 0 || off[0] != 0 {
-			t.Errorf("%s: %d bytes kept, %d dropped of %d", c.name, have, dropped, total)
+			t.Errorf("%s: got %d bytes kept and %d dropped, want head and tail of %d", c.name, have, dropped, total)
 		}
 		must(t, lr.Close())
 	}
@@ -162,7 +162,7 @@ func TestStdoutOnAFullDisk(t *testing.T) {
 				n, err = l.Write(false, stream(pos, min(9000, total-pos)))
 			}
 			if sheaf.ClassOf(err) != sheaf.Unavailable || !strings.Contains(err.Error(), dir) {
-				t.Fatalf("at %d: %v", pos, err)
+				t.Fatalf("at %d: got %v, want unavailable, naming the directory", pos, err)
 			}
 		}
 		free()
@@ -170,7 +170,7 @@ func TestStdoutOnAFullDisk(t *testing.T) {
 		must(t, r.Append(record(k.Partition, 1), l))
 		must(t, s.Sync())
 		if got := readLog(t, r, k.Partition, 1, false); got != string(stream(0, total)) {
-			t.Errorf("%d bytes of %d came back, or others", len(got), total)
+			t.Errorf("got %d bytes, want the %d that were written", len(got), total)
 		}
 	}
 	must(t, s.Close())
@@ -188,7 +188,7 @@ func TestMergedManifestOnAFullDisk(t *testing.T) {
 		_, err = w.Write(line)
 	}
 	if sheaf.ClassOf(err) != sheaf.Unavailable || !strings.Contains(err.Error(), dir) {
-		t.Errorf("write: %v", err)
+		t.Errorf("write: got %v, want unavailable, naming the directory", err)
 	}
 	must(t, w.Close())
 	add(t, r, record(1, 1), "", "")

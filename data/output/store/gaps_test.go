@@ -45,10 +45,10 @@ func TestGaps(t *testing.T) {
 			got += fmt.Sprintf("%d.%d:%d,%d ", rec.Partition, rec.Attempt, rec.Stdout.Dropped, rec.Stderr.Dropped)
 		}
 		if got != want {
-			t.Errorf("%s: %q, want %q", when, got, want)
+			t.Errorf("%s: got %q, want %q", when, got, want)
 		}
 		if e, err := r.entry(0); err != nil || e.flags&flagComplete == 0 {
-			t.Errorf("%s: a record is read each time (%v)", when, err)
+			t.Errorf("%s: got no flagComplete (%v), want it set", when, err)
 		}
 	}
 	must(t, s.Close())

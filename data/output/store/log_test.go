@@ -28,8 +28,8 @@ func stream(from, n int) []byte {
 	return b
 }
 
-// keptOf reads a whole log and returns its pieces and their offsets.
-func keptOf(t fataler, r *LogReader) (off []int64, data [][]byte, dropped int64) {
+// readPieces reads a whole log and returns its pieces and their offsets.
+func readPieces(t fataler, r *LogReader) (off []int64, data [][]byte, dropped int64) {
 	t.Helper()
 	for {
 		p, err := r.Next()
@@ -63,23 +63,23 @@ func TestLogModel(t *testing.T) {
 		check := func(lr *LogReader) {
 			t.Helper()
 			defer lr.Close()
-			off, data, dropped := keptOf(t, lr)
+			off, data, dropped := readPieces(t, lr)
 			pos, have := int64(0), int64(0)
 			for i := range off {
 				if !bytes.Equal(data[i], stream(int(off[i]), len(data[i]))) {
 					t.Fatalf("wrong bytes at %d", off[i])
 				}
 				if off[i] < pos {
-					t.Fatalf("a piece at %d after %d", off[i], pos)
+					t.Fatalf("got a piece at %d, want it after %d", off[i], pos)
 				}
 				pos = off[i] + int64(len(data[i]))
 				have += int64(len(data[i]))
 			}
 			if pos != int64(written) || have+dropped != pos {
-				t.Fatalf("read to %d of %d, %d bytes and %d dropped", pos, written, have, dropped)
+				t.Fatalf("got end %d, want %d; %d bytes and %d dropped", pos, written, have, dropped)
 			}
 			if want := min(int64(written), limit); have < want || have > max(want, InlineLog) {
-				t.Fatalf("%d bytes are kept of %d with a limit of %d", have, written, limit)
+				t.Fatalf("got %d bytes of %d, want the limit of %d", have, written, limit)
 			}
 		}
 		for range rapid.IntRange(0, 12).Draw(t, "writes") {
@@ -97,7 +97,7 @@ func TestLogModel(t *testing.T) {
 				check(lr)
 			}
 			if tail := l.Tail(true, 100); !bytes.HasSuffix(stream(0, written), tail) || written > 100 && len(tail) < 30 {
-				t.Fatalf("the tail is %q", tail)
+				t.Fatalf("got tail %q, want the last lines", tail)
 			}
 		}
 		must(t, r.Append(record(1, 1), l))
@@ -107,7 +107,7 @@ func TestLogModel(t *testing.T) {
 			must(t, err)
 			check(lr)
 			if rec, err := r.Record(1, 1); err != nil || rec.Stderr.Size != int64(written) || rec.Stdout.Size != 0 {
-				t.Fatalf("record %+v (%v)", rec, err)
+				t.Fatalf("got record %+v (%v), want the written sizes", rec, err)
 			}
 			// Read from any offset, and any number of lines.
 			lr, err = r.OpenLog(context.Background(), 1, 1, true, false)
@@ -116,19 +116,19 @@ func TestLogModel(t *testing.T) {
 			lr.SeekTo(from)
 			if p, err := lr.Next(); err == nil &&
 				(p.Offset < from || p.Dropped != p.Offset-from || !bytes.Equal(p.Data, stream(int(p.Offset), len(p.Data)))) {
-				t.Fatalf("from %d: a piece at %d, dropped %d", from, p.Offset, p.Dropped)
+				t.Fatalf("from %d: got a piece at %d with %d dropped, want the next stored bytes", from, p.Offset, p.Dropped)
 			}
 			lr.SeekTo(0)
-			_, data, _ := keptOf(t, lr)
+			_, data, _ := readPieces(t, lr)
 			all := bytes.SplitAfter(bytes.Join(data, nil), []byte{'\n'})
 			if len(all[len(all)-1]) == 0 {
 				all = all[:len(all)-1]
 			}
 			lines := rapid.SampledFrom([]int{1, 2, 20, 3000}).Draw(t, "lines")
 			must(t, lr.SeekLines(lines))
-			_, data, _ = keptOf(t, lr)
+			_, data, _ = readPieces(t, lr)
 			if got, want := bytes.Join(data, nil), bytes.Join(all[max(0, len(all)-lines):], nil); !bytes.Equal(got, want) {
-				t.Fatalf("the last %d lines are %d bytes, want %d", lines, len(got), len(want))
+				t.Fatalf("last %d lines: got %d bytes, want %d", lines, len(got), len(want))
 			}
 			lr.Close()
 			must(t, s.Close())
@@ -163,7 +163,7 @@ func TestLongStdout(t *testing.T) {
 	rec, err := r.Record(0, 1)
 	must(t, err)
 	if want := (LogInfo{Size: total}); rec.Stdout != want || rec.Stderr.Dropped != total-MaxStderr {
-		t.Errorf("stdout %+v, stderr %+v", rec.Stdout, rec.Stderr)
+		t.Errorf("got stdout %+v, stderr %+v, want only stderr truncated", rec.Stdout, rec.Stderr)
 	}
 	read := func() (n int, err error) {
 		lr, err := r.OpenLog(context.Background(), 0, 1, false, false)
@@ -185,7 +185,7 @@ func TestLongStdout(t *testing.T) {
 		}
 	}
 	if n, err := read(); n != total || !errors.Is(err, io.EOF) {
-		t.Errorf("%d bytes of %d come back: %v", n, total, err)
+		t.Errorf("got %d bytes, want %d: %v", n, total, err)
 	}
 	f, err := os.OpenFile(r.logName(Key{0, 1}, 0), os.O_RDWR, 0)
 	must(t, err)
@@ -202,7 +202,7 @@ func TestLongStdout(t *testing.T) {
 	}
 	var corruption *Corruption
 	if !errors.As(err, &corruption) {
-		t.Errorf("one byte has changed: %v", err)
+		t.Errorf("one byte has changed: got %v, want corruption", err)
 	}
 	must(t, s.Close())
 }
@@ -215,32 +215,32 @@ func TestNothingOnDiskForShortLogs(t *testing.T) {
 	must(t, err)
 	write(t, l, false, stream(0, InlineLog))
 	if _, err := os.Stat(r.dir); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("the run is on disk: %v", err)
+		t.Errorf("got %v, want no directory for the run yet", err)
 	}
 	if again, _ := r.Logs(Key{0, 1}); again != l {
-		t.Error("a second writer")
+		t.Error("got a second writer, want the first")
 	}
 	must(t, l.Sync())
 	if _, err := os.Stat(r.logName(Key{0, 1}, 0)); err != nil {
-		t.Errorf("synced, and not there: %v", err)
+		t.Errorf("after Sync: got %v, want a file", err)
 	}
 	must(t, r.Append(record(0, 1), l))
 	must(t, s.Sync())
 	if _, err := os.Stat(r.logName(Key{0, 1}, 0)); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("a short log still has a file: %v", err)
+		t.Errorf("short log: got %v, want no file", err)
 	}
 	if got := readLog(t, r, 0, 1, false); got != string(stream(0, InlineLog)) {
-		t.Errorf("read %d bytes", len(got))
+		t.Errorf("got %d bytes, want the whole log", len(got))
 	}
 	if _, err := l.Write(false, []byte("late")); err == nil {
-		t.Error("written after its end")
+		t.Error("write after the end: got no error, want one")
 	}
 	l, err = r.Logs(Key{1, 1})
 	must(t, err)
 	write(t, l, true, stream(0, InlineLog+1))
 	l.Discard()
 	if _, err := os.Stat(r.logName(Key{1, 1}, 1)); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("discarded, and there: %v", err)
+		t.Errorf("after Discard: got %v, want no file", err)
 	}
 }
 
@@ -271,12 +271,12 @@ func TestFollowing(t *testing.T) {
 			want += line
 			synctest.Wait()
 			if got.String() != want {
-				t.Fatalf("after line %d the follower has %d bytes of %d", i, got.Len(), len(want))
+				t.Fatalf("after line %d: got %d bytes, want %d", i, got.Len(), len(want))
 			}
 		}
 		must(t, r.Append(record(4, 2), l))
 		if err := <-done; !errors.Is(err, io.EOF) {
-			t.Errorf("the end: %v", err)
+			t.Errorf("at the end: got %v, want EOF", err)
 		}
 		must(t, lr.Close())
 
@@ -292,13 +292,13 @@ func TestFollowing(t *testing.T) {
 		synctest.Wait()
 		cancel()
 		if err := <-done; !errors.Is(err, context.Canceled) {
-			t.Errorf("cancelled: %v", err)
+			t.Errorf("cancelled: got %v, want context.Canceled", err)
 		}
 		must(t, lr.Close())
 		l.Discard()
 	})
 	if _, err := r.OpenLog(context.Background(), 77, 0, false, true); sheaf.ClassOf(err) != sheaf.NotFound {
-		t.Errorf("nothing there: %v", err)
+		t.Errorf("nothing there: got %v, want not found", err)
 	}
 	must(t, s.Close())
 }
@@ -316,9 +316,9 @@ func TestReaderOutlivesTheRecord(t *testing.T) {
 	must(t, err)
 	must(t, r.Append(record(0, 1), l))
 	must(t, s.Sync())
-	_, data, _ := keptOf(t, lr)
+	_, data, _ := readPieces(t, lr)
 	if string(bytes.Join(data, nil)) != "short" {
-		t.Errorf("read %q", data)
+		t.Errorf("got %q, want short", data)
 	}
 	must(t, lr.Close())
 	if l.rings[0].f != nil {

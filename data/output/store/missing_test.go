@@ -37,10 +37,10 @@ func TestMissing(t *testing.T) {
 	must(t, r.Missing([]Span{{First: 0, Count: 2, Attempt: 1}, {First: 2, Count: 3, Attempt: 1}}, digests, note))
 	want := []string{"{1 1} its record is gone", "{3 1} its output files are gone", "{4 1} its record is of another output"}
 	if fmt.Sprint(got) != fmt.Sprint(want) {
-		t.Errorf("missing are %q, want %q", got, want)
+		t.Errorf("got missing %q, want %q", got, want)
 	}
 	if err := r.Missing([]Span{{First: 0, Count: 2, Attempt: 1}}, digests[:32], note); err == nil {
-		t.Error("too few digests are accepted")
+		t.Error("too few digests: got no error, want one")
 	}
 
 	got = nil
@@ -48,6 +48,6 @@ func TestMissing(t *testing.T) {
 	must(t, err)
 	must(t, other.Missing([]Span{{First: 0, Count: 1, Attempt: 1}}, digests, note))
 	if len(got) != 1 {
-		t.Errorf("of a run that is gone %q is missing", got)
+		t.Errorf("deleted run: got missing %q, want one", got)
 	}
 }

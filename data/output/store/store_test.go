@@ -80,7 +80,7 @@ func write(t fataler, l *Logs, stderr bool, data []byte) {
 	t.Helper()
 	n, err := l.Write(stderr, data)
 	if err != nil || n != len(data) {
-		t.Fatalf("%d of %d bytes were taken: %v", n, len(data), err)
+		t.Fatalf("got %d bytes written, want %d: %v", n, len(data), err)
 	}
 }
 
@@ -102,12 +102,12 @@ func readLog(t fataler, r *Run, p int, attempt uint32, stderr bool) string {
 	}
 }
 
-func TestRecordsComeBack(t *testing.T) {
+func TestRecordsRoundTrip(t *testing.T) {
 	dir := t.TempDir()
 	s := open(t, dir)
 	r := run(t, s)
 	if _, err := os.Stat(r.dir); !errors.Is(err, os.ErrNotExist) {
-		t.Fatalf("the run is on disk before its first write: %v", err)
+		t.Fatalf("got %v, want no directory for the run yet", err)
 	}
 	want := map[Key]Record{}
 	for _, k := range []Key{{0, 1}, {300, 1}, {300, 3}, {300, 2}, {7, 1}, {5_000, 4}} {
@@ -120,7 +120,7 @@ func TestRecordsComeBack(t *testing.T) {
 	must(t, r.Append(ok, nil))
 	want[Key{8, 1}] = ok
 	if _, err := r.Record(7, 1); sheaf.ClassOf(err) != sheaf.NotFound {
-		t.Errorf("a record is read before it is durable: %v", err)
+		t.Errorf("a record is read before it is durable: got %v, want not found", err)
 	}
 	must(t, s.Sync())
 	add(t, r, record(300, 2), "another", "") // repeating an attempt has no effect
@@ -134,17 +134,17 @@ func TestRecordsComeBack(t *testing.T) {
 			}
 		}
 		if got, err := r.Record(300, 0); err != nil || got.Attempt != 3 {
-			t.Errorf("the latest of 300 is %d (%v)", got.Attempt, err)
+			t.Errorf("latest attempt of 300: got %d (%v), want 3", got.Attempt, err)
 		}
 		if got := readLog(t, r, 300, 2, false); got != "out" {
-			t.Errorf("stdout is %q", got)
+			t.Errorf("got stdout %q, want out", got)
 		}
 		var seen []string
 		for rec, err := range r.Records([]Span{{6, 3, 0}, {300, 1, 2}}) {
 			seen = append(seen, fmt.Sprint(rec.Partition, ".", rec.Attempt, " ", err == nil))
 		}
 		if fmt.Sprint(seen) != "[6.0 false 7.1 true 8.1 true 300.2 true]" {
-			t.Errorf("records: %v", seen)
+			t.Errorf("records: got %v, want three of four found", seen)
 		}
 	}
 	check()
@@ -158,31 +158,31 @@ func TestRecordsComeBack(t *testing.T) {
 	r = run(t, s)
 	check()
 	if d := s.Corruptions(); len(d) > 0 {
-		t.Errorf("damage: %v", d)
+		t.Errorf("got corruption %v, want none", d)
 	}
 	if ids, err := s.Runs(); err != nil || fmt.Sprint(ids) != "[run-1]" {
-		t.Errorf("runs: %v %v", ids, err)
+		t.Errorf("runs: got %v %v, want run-1", ids, err)
 	}
 	must(t, s.DeleteRun("run-1"))
 	if ids, _ := s.Runs(); len(ids) != 0 {
-		t.Errorf("runs after deletion: %v", ids)
+		t.Errorf("runs after deletion: got %v, want none", ids)
 	}
 	if err := r.Append(record(1, 1), nil); sheaf.ClassOf(err) != sheaf.NotFound {
-		t.Errorf("append to a deleted run: %v", err)
+		t.Errorf("append to a deleted run: got %v, want not found", err)
 	}
 	must(t, s.Close())
 }
 
-func TestStoreIsHeldByOne(t *testing.T) {
+func TestStoreIsLocked(t *testing.T) {
 	dir := t.TempDir()
 	s := open(t, dir)
 	if _, err := Open(dir, Options{}); sheaf.ClassOf(err) != sheaf.Conflict {
-		t.Errorf("opened twice: %v", err)
+		t.Errorf("opened twice: got %v, want a conflict", err)
 	}
 	must(t, s.Close())
 	must(t, os.WriteFile(filepath.Join(dir, "FORMAT"), []byte("sheaf client store 9\n"), 0o600))
 	if _, err := Open(dir, Options{}); sheaf.ClassOf(err) != sheaf.Conflict || !strings.Contains(err.Error(), "store 9") {
-		t.Errorf("another format: %v", err)
+		t.Errorf("another format: got %v, want a conflict", err)
 	}
 }
 
@@ -201,16 +201,16 @@ func TestManyRunsShareDescriptors(t *testing.T) {
 		must(t, s.Sync())
 	}
 	if n := len(s.open); n > hardMaxOpenRuns+1 {
-		t.Errorf("%d runs are open", n)
+		t.Errorf("got %d open runs, want at most the hard limit", n)
 	}
 	s.CloseIdle()
 	if n := len(s.open); n != maxOpenRuns {
-		t.Errorf("%d runs are open after Tidy, want %d", n, maxOpenRuns)
+		t.Errorf("got %d open runs after CloseIdle, want %d", n, maxOpenRuns)
 	}
 	n := 0
 	must(t, s.Unacked(func(sheaf.RunID, Record) error { n++; return nil }))
 	if n != hardMaxOpenRuns*4 {
-		t.Errorf("%d records of %d", n, hardMaxOpenRuns*4)
+		t.Errorf("got %d records, want %d", n, hardMaxOpenRuns*4)
 	}
 }
 
@@ -294,31 +294,31 @@ func TestModel(t *testing.T) {
 					got, err := r.Record(k.Partition, k.Attempt)
 					if !it.durable {
 						if err == nil {
-							t.Fatalf("%v is there before it is durable", k)
+							t.Fatalf("%v is readable before it is durable", k)
 						}
 						continue
 					}
 					latest[k.Partition] = max(latest[k.Partition], k.Attempt)
 					if err != nil || got.Message != record(k.Partition, k.Attempt).Message {
-						t.Fatalf("%v: %+v %v", k, got, err)
+						t.Fatalf("%v: got %+v %v, want the appended record", k, got, err)
 					}
 					if it.acked && !got.Acked {
-						t.Fatalf("%v: the answer is gone", k)
+						t.Fatalf("%v: the ack is lost", k)
 					}
 					if log := readLog(t, r, k.Partition, k.Attempt, false); len(log) != k.Partition {
-						t.Fatalf("%v: a log of %d bytes", k, len(log))
+						t.Fatalf("%v: got a log of %d bytes, want its partition's number", k, len(log))
 					}
 				}
 				for p, a := range latest {
 					if got, err := r.Record(p, 0); err != nil || got.Attempt != a {
-						t.Fatalf("latest of %d: %d, want %d (%v)", p, got.Attempt, a, err)
+						t.Fatalf("latest of %d: got %d, want %d (%v)", p, got.Attempt, a, err)
 					}
 				}
 				open := map[Key]bool{}
 				must(t, s.Unacked(func(_ sheaf.RunID, rec Record) error {
 					k := Key{rec.Partition, rec.Attempt}
 					if open[k] {
-						t.Fatalf("%v comes twice", k)
+						t.Fatalf("%v is listed twice", k)
 					}
 					open[k] = true
 					return nil
@@ -327,15 +327,15 @@ func TestModel(t *testing.T) {
 					if it.durable && !it.acked && !open[k] {
 						// Marks that were lost with the index appear only here.
 						if got, _ := r.Record(k.Partition, k.Attempt); !got.Acked {
-							t.Fatalf("%v is neither answered nor listed", k)
+							t.Fatalf("%v is neither acked nor listed", k)
 						}
 					}
 					if it.acked && open[k] {
-						t.Fatalf("%v was answered and is listed", k)
+						t.Fatalf("%v was acked and is listed", k)
 					}
 				}
 				if d := s.Corruptions(); len(d) > 0 {
-					t.Fatalf("damage: %v", d)
+					t.Fatalf("got corruption %v, want none", d)
 				}
 			},
 		})
@@ -361,20 +361,20 @@ func TestSyncThatFailsEndsTheStore(t *testing.T) {
 			s.fsync, s.syncer.syncfs = failing, failing
 			add(t, r, record(2, 1), "", "")
 			if err := s.Sync(); !errors.Is(err, ErrBroken) || !errors.Is(err, fail) {
-				t.Fatalf("sync: %v", err)
+				t.Fatalf("sync: got %v, want ErrBroken", err)
 			}
 			s.fsync, s.syncer.syncfs = dataSync, syncFileSystem
 			if err := s.Sync(); !errors.Is(err, ErrBroken) {
-				t.Errorf("the next sync: %v", err)
+				t.Errorf("the next sync: got %v, want ErrBroken", err)
 			}
 			if err := r.Append(record(3, 1), nil); !errors.Is(err, ErrBroken) {
-				t.Errorf("append: %v", err)
+				t.Errorf("append: got %v, want ErrBroken", err)
 			}
 			if _, err := r.Record(2, 1); sheaf.ClassOf(err) != sheaf.NotFound {
-				t.Errorf("the record that was not synced is read: %v", err)
+				t.Errorf("the record that was not synced is read: got %v, want not found", err)
 			}
 			if _, err := r.Record(1, 1); err != nil {
-				t.Errorf("the record before it: %v", err)
+				t.Errorf("the record before it: got %v, want no error", err)
 			}
 			must(t, s.Close())
 		})
@@ -432,26 +432,26 @@ func TestOutputFiles(t *testing.T) {
 		{"..", "x", 0, 0, "invalid"}, {"c", "passwd", 0, 0, "invalid"}, {"a", "sub/f/x", 0, 0, "invalid"}, {"a", "sub/f", -1, 0, "invalid"},
 	} {
 		if got := read(Key{0, 1}, c.name, c.path, c.off, c.n); got != c.want {
-			t.Errorf("%s/%s at %d: %q, want %q", c.name, c.path, c.off, got, c.want)
+			t.Errorf("%s/%s at %d: got %q, want %q", c.name, c.path, c.off, got, c.want)
 		}
 	}
-	var strays []Key
-	must(t, r.Orphans(func(k Key) error { strays = append(strays, k); return nil }))
-	if fmt.Sprint(strays) != "[{39 1}]" {
-		t.Errorf("strays: %v", strays)
+	var orphans []Key
+	must(t, r.Orphans(func(k Key) error { orphans = append(orphans, k); return nil }))
+	if fmt.Sprint(orphans) != "[{39 1}]" {
+		t.Errorf("got orphans %v, want partition 39", orphans)
 	}
 	must(t, r.DeleteOutput(Key{0, 1}))
 	must(t, r.DeleteOutput(Key{0, 1}))
 	if got := read(Key{0, 1}, "a", "sub/f", 0, 0); got != "not_found" {
-		t.Errorf("after deletion: %q", got)
+		t.Errorf("after deletion: got %q, want not_found", got)
 	}
 	if _, err := r.Record(0, 1); err != nil {
-		t.Errorf("the record went with the output: %v", err)
+		t.Errorf("the record was deleted with the output: %v", err)
 	}
 	dirs, err := r.OutputDirs(Key{1, 1}, []string{"a"})
 	must(t, err)
 	if list, _ := os.ReadDir(dirs[0].Host); len(list) != 0 {
-		t.Errorf("a second start finds %v", list)
+		t.Errorf("second start: got %v, want an empty directory", list)
 	}
 }
 
@@ -460,7 +460,7 @@ func TestMergedManifest(t *testing.T) {
 	defer s.Close()
 	r := run(t, s)
 	if _, err := r.OpenMerged(1); sheaf.ClassOf(err) != sheaf.NotFound {
-		t.Errorf("before: %v", err)
+		t.Errorf("before: got %v, want not found", err)
 	}
 	for _, commit := range []bool{false, true} {
 		w, err := r.CreateMerged(1)
@@ -473,14 +473,14 @@ func TestMergedManifest(t *testing.T) {
 		must(t, w.Close())
 		f, err := r.OpenMerged(1)
 		if commit != (err == nil) {
-			t.Fatalf("commit %v: %v", commit, err)
+			t.Fatalf("commit %v: got %v, want the manifest only after Commit", commit, err)
 		}
 		if err == nil {
 			var b bytes.Buffer
 			b.ReadFrom(f)
 			f.Close()
 			if b.String() != "lines\n" {
-				t.Errorf("read %q", b.String())
+				t.Errorf("got %q, want the written lines", b.String())
 			}
 		}
 	}

@@ -12,17 +12,17 @@ import (
 // TestFileSystemSyncThatHidesFailures: where syncfs succeeds although the disk rejected a write, the store must not use
 // it, however many files there are.
 func TestFileSystemSyncThatHidesFailures(t *testing.T) {
-	dir, refused := t.TempDir(), errors.New("input/output error")
+	dir, ioErr := t.TempDir(), errors.New("input/output error")
 	s := open(t, dir)
 	var err error
 	if s.syncer, err = newSyncer(dir, "4.18.0-553.el8_10.x86_64", nil); err != nil {
 		t.Fatal(err)
 	}
 	s.syncer.perFile, s.syncer.perFileSystem = time.Hour, time.Nanosecond
-	s.fsync = func(*os.File) error { return refused }
+	s.fsync = func(*os.File) error { return ioErr }
 	add(t, run(t, s), record(1, 1), "", "")
-	if err := s.Sync(); !errors.Is(err, refused) {
-		t.Errorf("a result that the disk refused is acknowledged: %v", err)
+	if err := s.Sync(); !errors.Is(err, ioErr) {
+		t.Errorf("got %v, want the disk's error", err)
 	}
 	must(t, s.Close())
 }
@@ -45,7 +45,7 @@ func TestReportsFailures(t *testing.T) {
 		{"unknown", unix.EXT4_SUPER_MAGIC, false},
 	} {
 		if got := reportsFailures(c.release, c.fileSystem); got != c.want {
-			t.Errorf("%q on %#x: %v", c.release, c.fileSystem, got)
+			t.Errorf("%q on %#x: got %v, want the opposite", c.release, c.fileSystem, got)
 		}
 	}
 }

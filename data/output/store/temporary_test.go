@@ -37,7 +37,7 @@ func TestSyncsPerPartition(t *testing.T) {
 			add(t, r, rec, strings.Repeat("x", InlineLog+1), "")
 			must(t, s.Sync())
 			if got := c.disk.Syncs() - before; got != c.want && p > 0 { // the first also syncs new directories
-				t.Errorf("partition %d took %d syncs, want %d", p, got, c.want)
+				t.Errorf("partition %d: got %d syncs, want %d", p, got, c.want)
 			}
 			f, err := r.OpenFile(Key{p, 1}, "a", "f", 0, 1)
 			must(t, err)
@@ -50,7 +50,7 @@ func TestSyncsPerPartition(t *testing.T) {
 		s.SetUnsettled(nil)
 		must(t, s.Close())
 		if got := c.disk.Syncs(); (got == 0) != (c.want == 0) {
-			t.Errorf("the store took %d syncs", got)
+			t.Errorf("got %d syncs, want none only for a temporary store", got)
 		}
 	}
 }

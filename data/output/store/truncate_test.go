@@ -9,9 +9,9 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestCutLogs copies logs with gaps, with restarts in between, and limits long ones with Yield. The missing bytes are
+// TestLogsWithGaps copies logs with gaps, with restarts in between, and limits long ones with TruncateStdout. The missing bytes are
 // counted exactly, and all others are at their original offsets.
-func TestCutLogs(t *testing.T) {
+func TestLogsWithGaps(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		dir, err := os.MkdirTemp("/dev/shm", "store-cut")
 		must(t, err)
@@ -59,11 +59,11 @@ func TestCutLogs(t *testing.T) {
 		rec, err := r.Record(1, 1)
 		must(t, err)
 		if want := (LogInfo{int64(total), int64(total - kept)}); rec.Stdout != want {
-			t.Fatalf("the record says %+v, want %+v", rec.Stdout, want)
+			t.Fatalf("got %+v, want %+v", rec.Stdout, want)
 		}
 		lr, err := r.OpenLog(context.Background(), 1, 1, false, false)
 		must(t, err)
-		off, data, dropped := keptOf(t, lr)
+		off, data, dropped := readPieces(t, lr)
 		have := 0
 		for i := range off {
 			if !bytes.Equal(data[i], stream(int(off[i]), len(data[i]))) {
@@ -72,16 +72,16 @@ func TestCutLogs(t *testing.T) {
 			have += len(data[i])
 		}
 		if have != kept || tail > 0 && int(dropped) != total-kept {
-			t.Fatalf("%d bytes are read and %d were dropped, want %d and %d", have, dropped, kept, total-kept)
+			t.Fatalf("got %d bytes and %d dropped, want %d and %d", have, dropped, kept, total-kept)
 		}
 		must(t, lr.Close())
 		must(t, s.Close())
 	})
 }
 
-// TestOlderStdoutGoesOn checks containers started by an earlier agent, which limited stdout like stderr. The next
+// TestOlderStdoutLimitIsLifted checks containers started by an earlier agent, which limited stdout like stderr. The next
 // agent keeps all output from then on.
-func TestOlderStdoutGoesOn(t *testing.T) {
+func TestOlderStdoutLimitIsLifted(t *testing.T) {
 	const limit, total = 40 << 10, 300 << 10
 	dir := t.TempDir()
 	s, err := Open(dir, Options{Stdout: limit, Stderr: limit})
@@ -101,6 +101,6 @@ func TestOlderStdoutGoesOn(t *testing.T) {
 	must(t, r.Append(record(1, 1), l))
 	must(t, s.Sync())
 	if got := readLog(t, r, 1, 1, false); got != string(stream(0, total)) {
-		t.Errorf("%d bytes of %d came back, or others", len(got), total)
+		t.Errorf("got %d bytes, want the %d that were written", len(got), total)
 	}
 }

@@ -17,7 +17,7 @@ func TestUnsettled(t *testing.T) {
 		s, err := Open(dir, Options{})
 		must(t, err)
 		if ids, err := s.Unsettled(); err != nil || fmt.Sprint(ids) != want {
-			t.Errorf("to look at: %v, %v; want %s", ids, err, want)
+			t.Errorf("got unsettled runs %v, %v; want %s", ids, err, want)
 		}
 		return s
 	}
@@ -39,9 +39,9 @@ func TestUnsettled(t *testing.T) {
 	n := 0
 	must(t, s.Unacked(func(id sheaf.RunID, _ Record) error { n++; return nil }))
 	if n != 1 {
-		t.Errorf("%d results without an answer", n)
+		t.Errorf("got %d unacked results, want 1", n)
 	}
-	must(t, s.Close()) // without Leave, as after a crash
+	must(t, s.Close()) // without SetUnsettled, as after a crash
 
 	s = open("[a b c]")
 	s.SetUnsettled(nil)
@@ -67,13 +67,13 @@ func TestManyRunsNeedOneSync(t *testing.T) {
 		must(t, s.Sync())
 		crash(s)
 		s = open(t, dir)
-		each, complete, found := 0, 0, 0
-		s.fsync = func(*os.File) error { each++; return nil }
-		s.syncer.syncfs = func(*os.File) error { complete++; return nil }
+		fileSyncs, fsSyncs, found := 0, 0, 0
+		s.fsync = func(*os.File) error { fileSyncs++; return nil }
+		s.syncer.syncfs = func(*os.File) error { fsSyncs++; return nil }
 		must(t, s.Unacked(func(sheaf.RunID, Record) error { found++; return nil }))
-		if each != c.each || complete != c.whole || found != c.runs {
-			t.Errorf("%d runs: %d syncs of files and %d of the file system; want %d and %d; %d records",
-				c.runs, each, complete, c.each, c.whole, found)
+		if fileSyncs != c.each || fsSyncs != c.whole || found != c.runs {
+			t.Errorf("%d runs: got %d syncs of files and %d of the file system; want %d and %d; %d records",
+				c.runs, fileSyncs, fsSyncs, c.each, c.whole, found)
 		}
 	}
 }
