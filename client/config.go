@@ -68,7 +68,7 @@ type Config struct {
 	Resources sheaf.Resources
 	// Reserve is kept for the rest of the machine and not given to executions.
 	Reserve sheaf.Resources
-	// Slots, if positive, is the number of executions that the node runs at once, regardless of their
+	// Slots, if positive, is the number of executions that the node runs concurrently, regardless of their
 	// resources. It is for benchmarks with drivers that use nothing.
 	Slots int
 	// MaxConcurrent, if positive, limits the number of concurrent executions besides their resources.

@@ -63,14 +63,14 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 		const mega = 1e6
 		for _, x := range []struct {
 			offered, reserved *prometheus.Desc
-			of                func(execution.Need) float64
+			value             func(execution.Need) float64
 		}{
 			{metricCPU, metricCPUReserved, func(n execution.Need) float64 { return float64(n.CPU) * mega }},
 			{metricMemory, metricMemoryReserved, func(n execution.Need) float64 { return float64(n.Memory) }},
 			{metricDisk, metricDiskReserved, func(n execution.Need) float64 { return float64(n.Disk) }},
 		} {
-			value(x.offered, prometheus.GaugeValue, x.of(u.Total))
-			value(x.reserved, prometheus.GaugeValue, x.of(u.Reserved))
+			value(x.offered, prometheus.GaugeValue, x.value(u.Total))
+			value(x.reserved, prometheus.GaugeValue, x.value(u.Reserved))
 		}
 		value(metricExecutions, prometheus.GaugeValue, float64(u.Running), "running")
 		value(metricExecutions, prometheus.GaugeValue, float64(u.Waiting), "waiting")

@@ -61,7 +61,7 @@ func (p *peers) node(id sheaf.NodeID) (wire.NodesClient, func(), error) {
 	}
 	address, ok := p.cfg.Discovery.NodeAddress(id)
 	if !ok {
-		return nil, nil, sheaf.Unavailable.Errorf("node %s is not reachable: no member of the region answers for it", id)
+		return nil, nil, sheaf.Unavailable.Errorf("node %s is not reachable: the region has no member with that ID", id)
 	}
 	client, err := p.atAddress(address)
 	return client, func() {}, err

@@ -18,7 +18,7 @@ import (
 )
 
 // sources configures the sources that jobs may read on this node, and sets c.nodeSources. Data from other machines goes through
-// the cache. results opens the results of other runs. hosts records hosts that ask for fewer requests.
+// the cache. results opens the results of other runs. throttle records the hosts that throttle this node.
 func (c *Client) sources(results *results.Reader, throttle *httpio.Throttle) (source.Config, *cache.Cache, error) {
 	s := source.Config{StagingDir: c.dir}
 	for _, r := range c.cfg.FileRoots {
@@ -53,7 +53,7 @@ func (c *Client) sources(results *results.Reader, throttle *httpio.Throttle) (so
 	return s, fileCache, nil
 }
 
-// buckets returns the configured buckets. They record in hosts the services that ask for fewer requests.
+// buckets returns the configured buckets. They record in throttle the services that throttle this node.
 func (c *Client) buckets(throttle *httpio.Throttle) []s3.Bucket {
 	all := slices.Clone(c.cfg.Buckets)
 	for i := range all {

@@ -165,7 +165,7 @@ func (r *Reader) nvidiaCards(ctx context.Context) []card {
 	}
 	addList(r.lastList.output, cardByUUID)
 	if err != nil && !os.IsNotExist(err) {
-		r.warn("nvidia-smi does not answer: the memory of GPUs may be unknown", "error", err)
+		r.warn("nvidia-smi failed: the memory of GPUs may be unknown", "error", err)
 	}
 	for i := range cards {
 		c := &cards[i]

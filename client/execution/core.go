@@ -86,7 +86,7 @@ func (c *Core) Runs(yield func(*Run) bool) {
 // Live returns how many executions have begun and are not durable.
 func (c *Core) Live() int { return len(c.live) }
 
-// Slots returns how many executions of r fit at once.
+// Slots returns how many executions of r can run concurrently.
 func (c *Core) Slots(r *Run) int {
 	return c.devices.slots(r.Limits.Devices, r.DeviceRule, c.account.Slots(r.Need))
 }
@@ -169,7 +169,7 @@ func (c *Core) Lease(until time.Time) { c.lease = until }
 // SetRejecting sets whether the node rejects work, for example because its disk is full.
 func (c *Core) SetRejecting(rejecting bool) { c.rejecting = rejecting }
 
-// Ready reports whether the driver has made the run ready.
+// Ready reports whether the driver has prepared the run.
 func (c *Core) Ready(r *Run) bool { return r.gate == gateOpen }
 
 // MarkPreparing marks a run as being prepared although none of its executions wait. It reports false if the
@@ -182,7 +182,7 @@ func (c *Core) MarkPreparing(r *Run) bool {
 	return true
 }
 
-// Prepared reports that the driver has made the run ready.
+// Prepared reports that the driver has prepared the run.
 func (c *Core) Prepared(r *Run, now time.Time) {
 	if r.gate != gatePreparing {
 		return

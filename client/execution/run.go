@@ -54,7 +54,7 @@ type Run struct {
 	unacked         map[uint64]*Result        // durable, not acked
 	unsent          []*Result                 // results of ended that were not sent yet
 	lastSent        time.Time                 // when results were last sent
-	builtins        map[builtinKey]*Execution // splits and merges, from assignment to answer
+	builtins        map[builtinKey]*Execution // splits and merges, from assignment to ack
 
 	used           float64   // the sum of its live executions' dominant shares
 	pass           float64   // executions begun, divided by the weight: breaks ties between runs of equal use

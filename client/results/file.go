@@ -85,7 +85,7 @@ func (x *result) locate(ctx context.Context, partition int, refresh bool) (locat
 
 func (x *result) lostError(partition int) error {
 	return sheaf.Unavailable.Errorf("run %s no longer has the output of partition %d", x.run, partition).
-		WithHintf("`agent job retry -lost %s` makes it again", x.run)
+		WithHintf("`agent job retry -lost %s` recomputes it", x.run)
 }
 
 // locateInPage returns the location of a partition from a list that may contain it.

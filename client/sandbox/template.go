@@ -69,8 +69,8 @@ func (r *resolver) find(name string) (part, bool) {
 		return part{ref: ref}, true
 	}
 	if column, ok := sheaf.ReferredColumn(name); ok {
-		at := slices.Index(r.columns, column)
-		return part{ref: refColumn, column: at}, at >= 0
+		index := slices.Index(r.columns, column)
+		return part{ref: refColumn, column: index}, index >= 0
 	}
 	if ref, ok := itemReferences[name]; ok {
 		return part{ref: ref}, slices.Contains(r.known, name)

@@ -34,19 +34,19 @@ type edge struct {
 func newMatcher(patterns [][]byte) *matcher {
 	m := &matcher{nodes: make([]state, 1)}
 	for _, t := range patterns {
-		at := int32(0)
+		node := int32(0)
 		for _, b := range t {
-			next := m.step(at, b)
+			next := m.step(node, b)
 			if next < 0 {
 				next = int32(len(m.nodes))
-				m.nodes = append(m.nodes, state{depth: m.nodes[at].depth + 1})
-				n := &m.nodes[at]
+				m.nodes = append(m.nodes, state{depth: m.nodes[node].depth + 1})
+				n := &m.nodes[node]
 				i := sort.Search(len(n.edges), func(i int) bool { return n.edges[i].b >= b })
 				n.edges = slices.Insert(n.edges, i, edge{b, next})
 			}
-			at = next
+			node = next
 		}
-		m.nodes[at].matchLen = m.nodes[at].depth
+		m.nodes[node].matchLen = m.nodes[node].depth
 	}
 	if len(m.nodes) == 1 {
 		return nil
@@ -54,12 +54,12 @@ func newMatcher(patterns [][]byte) *matcher {
 	// Breadth first, so that the state of a suffix, which is shorter, is finished before.
 	queue := []int32{0}
 	for i := 0; i < len(queue); i++ {
-		at := queue[i]
-		for _, e := range m.nodes[at].edges {
+		node := queue[i]
+		for _, e := range m.nodes[node].edges {
 			queue = append(queue, e.to)
 			n := &m.nodes[e.to]
-			if at != 0 {
-				n.fail = m.next(m.nodes[at].fail, e.b)
+			if node != 0 {
+				n.fail = m.next(m.nodes[node].fail, e.b)
 			}
 			n.matchLen = max(n.matchLen, m.nodes[n.fail].matchLen)
 		}
@@ -68,8 +68,8 @@ func newMatcher(patterns [][]byte) *matcher {
 }
 
 // step returns the state after b, -1 if no pattern continues with b.
-func (m *matcher) step(at int32, b byte) int32 {
-	edges := m.nodes[at].edges
+func (m *matcher) step(node int32, b byte) int32 {
+	edges := m.nodes[node].edges
 	if len(edges) == 1 { // nearly always
 		if edges[0].b == b {
 			return edges[0].to
@@ -84,15 +84,15 @@ func (m *matcher) step(at int32, b byte) int32 {
 }
 
 // next returns the state after b, following suffixes as needed.
-func (m *matcher) next(at int32, b byte) int32 {
+func (m *matcher) next(node int32, b byte) int32 {
 	for {
-		if to := m.step(at, b); to >= 0 {
+		if to := m.step(node, b); to >= 0 {
 			return to
 		}
-		if at == 0 {
+		if node == 0 {
 			return 0
 		}
-		at = m.nodes[at].fail
+		node = m.nodes[node].fail
 	}
 }
 
@@ -144,21 +144,21 @@ func (k *Masker) hide(s span) {
 // emit removes the first n bytes from held and returns them masked.
 func (k *Masker) emit(n int) []byte {
 	var out []byte
-	at := 0
+	pos := 0
 	for len(k.hidden) > 0 && k.hidden[0].first < n {
 		s := k.hidden[0]
-		out = append(out, k.held[at:s.first]...)
+		out = append(out, k.held[pos:s.first]...)
 		if !s.replaced {
 			out = append(out, replacement...)
 		}
-		at = min(s.last, n)
+		pos = min(s.last, n)
 		if s.last > n { // its rest follows without another replacement
 			k.hidden[0] = span{first: n, last: s.last, replaced: true}
 			break
 		}
 		k.hidden = k.hidden[1:]
 	}
-	out = append(out, k.held[at:n]...)
+	out = append(out, k.held[pos:n]...)
 	k.held = append(k.held[:0], k.held[n:]...)
 	for i := range k.hidden {
 		k.hidden[i].first -= n

@@ -157,7 +157,7 @@ func (n *Nodes) ReadFile(req *wire.ReadFileRequest, stream grpc.ServerStreamingS
 	}
 	if listed != nil && listed.SHA256 != "" && listed.SHA256 != hex.EncodeToString(sum.Sum(nil)) {
 		s.ReportMissing(run, k.Partition, k.Attempt, "a file of its output is damaged")
-		return status.Errorf(codes.DataLoss, "file %q of output %q of %s is damaged: it differs from the committed file",
+		return status.Errorf(codes.DataLoss, "file %q of output %q of %s is corrupt: it differs from the committed file",
 			output.Clip(listed.Path), listed.Output, sheaf.NewExecutionID(run, k.Partition, k.Attempt))
 	}
 	return nil

@@ -187,7 +187,8 @@ func (s *Session) Run(ctx context.Context) error {
 	}
 }
 
-// isTLSError reports whether a TLS handshake failed. gRPC flattens that error into the message of a status, so only its text tells.
+// isTLSError reports whether a TLS handshake failed. gRPC flattens that error into the message of a status, so there is only its text to go
+// by.
 func isTLSError(err error) bool {
 	return strings.Contains(err.Error(), "handshake failed") || strings.Contains(err.Error(), "tls: ")
 }

@@ -70,7 +70,7 @@ func (t *Transfer) do(ctx context.Context, reply *wire.Fetched) error {
 	if len(stored) == 0 {
 		return err
 	}
-	// Sync before reporting the copies. After a restart the client asks about unreported copies like any
+	// Sync before reporting the copies. After a restart the client queries unreported copies like any
 	// result, and keeps or deletes them as the log says.
 	if serr := t.Store.Sync(); serr != nil {
 		return errors.Join(err, serr)

@@ -19,7 +19,7 @@ type task struct {
 
 	logs      *store.Logs
 	printed   int               // bytes that the loop has written to its logs
-	masks     [2]*secret.Masker // of stdout and stderr, in runs with secrets; used by the printer if there is one
+	masks     [2]*secret.Masker // of stdout and stderr, in runs with secrets; used by the log writer if there is one
 	logWriter *logWriter        // nil unless the execution prints much
 
 	unmasked      []logPiece // output that cannot be masked yet

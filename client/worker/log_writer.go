@@ -229,5 +229,5 @@ func (p *logWriter) fail(err error) {
 	}
 }
 
-// postAsync has the loop run f. It does not wait, since the loop may be waiting for the printer.
+// postAsync has the loop run f. It does not wait, since the loop may be waiting for the log writer.
 func (p *logWriter) postAsync(f func()) { p.w.jobs.Go(func() { p.w.post(f) }) }

@@ -56,7 +56,7 @@ func (w *Worker) findOrphans() error {
 		w.log.Info("found outputs without a record; asking the servers which are committed", "attempts", n)
 	}
 	if corruptions := w.cfg.Store.Corruptions(); len(corruptions) > 0 {
-		w.log.Error("the store is damaged: unreadable results are lost, committed outputs are kept", "places", len(corruptions),
+		w.log.Error("the store is corrupt: unreadable results are lost, committed outputs are kept", "positions", len(corruptions),
 			"first", corruptions[0].Error())
 	}
 	return w.queryOrphans()

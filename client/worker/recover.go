@@ -45,11 +45,11 @@ func (w *Worker) recover(ctx context.Context) error {
 		}
 		byDriver[e.Driver] = append(byDriver[e.Driver], e)
 	}
-	adopted, gone := w.recoverDrivers(ctx, byDriver, specs)
+	adopted, lost := w.recoverDrivers(ctx, byDriver, specs)
 	if ctx.Err() != nil {
 		return nil
 	}
-	stale = append(stale, gone...)
+	stale = append(stale, lost...)
 	if err := w.cfg.Spaces.Clean(func(run sheaf.RunID, attempt string) bool { return adopted[string(run)+"."+attempt] }); err != nil {
 		w.log.Warn("cannot remove the directories of earlier executions", "error", err)
 	}
@@ -80,7 +80,7 @@ func (w *Worker) hasRecord(e checkpoint.Execution) bool {
 
 // recoverDrivers fingerprints every driver and has it re-attach to its executions.
 func (w *Worker) recoverDrivers(ctx context.Context, saved map[string][]checkpoint.Execution,
-	specs map[sheaf.RunID][]byte) (adopted map[string]bool, gone []string) {
+	specs map[sheaf.RunID][]byte) (adopted map[string]bool, lost []string) {
 	type reply struct {
 		engine  *driverState
 		running []string
@@ -126,12 +126,12 @@ func (w *Worker) recoverDrivers(ctx context.Context, saved map[string][]checkpoi
 			id := string(sheaf.NewExecutionID(x.Run, int(x.Partition), x.Attempt))
 			// A driver that could not check may still have it running.
 			if a.err == nil && !running[id] {
-				gone = append(gone, id)
+				lost = append(lost, id)
 				continue
 			}
 			if err := w.adopt(x, specs[x.Run]); err != nil {
 				w.log.Warn("cannot re-attach to execution", "execution", id, "error", err)
-				gone = append(gone, id)
+				lost = append(lost, id)
 				continue
 			}
 			adopted[string(x.Run)+"."+sandbox.AttemptName(x.Partition, x.Attempt)] = true
@@ -141,7 +141,7 @@ func (w *Worker) recoverDrivers(ctx context.Context, saved map[string][]checkpoi
 			w.open(a.engine)
 		}
 	}
-	return adopted, gone
+	return adopted, lost
 }
 
 // adopt re-attaches one execution that is still running.

@@ -189,7 +189,7 @@ func (w *Worker) watchDisk(list []*execution.Execution) {
 	type watched struct {
 		id    string
 		space *sandbox.Space
-		most  int64
+		limit int64
 	}
 	var all []watched
 	for _, x := range list {
@@ -203,7 +203,7 @@ func (w *Worker) watchDisk(list []*execution.Execution) {
 	w.jobs.Go(func() {
 		var exceeded []string
 		for _, a := range all {
-			if a.space.Used(a.most) > a.most {
+			if a.space.Used(a.limit) > a.limit {
 				exceeded = append(exceeded, a.id)
 			}
 		}

@@ -149,7 +149,7 @@ func (z *Reader) wrapError(err error) error {
 	case errors.Is(err, io.ErrUnexpectedEOF):
 		err = errors.New("the file is truncated")
 	}
-	return sheaf.Invalid.Errorf("its compressed data is damaged near byte %d, in the part that begins at byte %d",
+	return sheaf.Invalid.Errorf("its compressed data is corrupt near byte %d, in the part that begins at byte %d",
 		z.in.pos(), z.memberStart).
 		WithCause(err).WithHint("copy or compress the file again")
 }

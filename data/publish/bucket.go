@@ -35,7 +35,7 @@ func (b *bucketDestination) MaxName() int { return sheaf.MaxKeyLen - len(b.prefi
 
 // Permissions for publishing.
 const (
-	permRead        = "s3:GetObject and s3:ListBucket" // without the second, S3 answers 403 for a missing object
+	permRead        = "s3:GetObject and s3:ListBucket" // without the second, S3 returns 403 for a missing object
 	permWrite       = "s3:PutObject"
 	permList        = "s3:ListBucket"
 	permDelete      = "s3:DeleteObject"

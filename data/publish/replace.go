@@ -20,8 +20,8 @@ import (
 //   - The first version is a hard link to a complete file. It fails if the name exists.
 //   - A later version begins as a directory with the complete file and a second one. Renaming this directory to the name
 //     that belongs to the replaced version decides which writer succeeds that version, because a directory cannot
-//     replace one that is not empty. Then the file moves from there to its final name. Any process can make this second
-//     step, so a writer that dies in between stops nobody, and nobody can make it twice, so one that was paused in
+//     replace one that is not empty. Then the file moves from there to its final name. Any process can take this second
+//     step, so a writer that dies in between blocks nobody, and nobody can take it twice, so one that was paused in
 //     between overwrites no later version.
 //
 // The decision stays, with the second file in it: without it, a writer that has paused for long could succeed the same

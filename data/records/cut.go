@@ -12,10 +12,10 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// cutBuffer is how much is read at once from a file that is read whole.
+// cutBuffer is the size of the reads from a file that is read whole.
 const cutBuffer = 1 << 20
 
-// ErrIrregular says that a file is not written as most are, so that [Cut] must detect its dialect.
+// ErrIrregular is returned for a file in an unusual dialect, which [Cut] must detect.
 var ErrIrregular = errors.New("the file's dialect must be detected")
 
 // File is a file to cut, plain or compressed.
@@ -29,7 +29,7 @@ type File struct {
 //
 // It reads a regular file once: one whose lines end with a newline, and whose quotes follow RFC 4180. At the first sign of
 // another dialect it starts over, and reads the file once to detect the dialect and once to cut it.
-func Cut(ctx context.Context, f File, rule Rule) (pieces Pieces, doubts []string, err error) {
+func Cut(ctx context.Context, f File, rule Rule) (pieces Pieces, warnings []string, err error) {
 	cut := func(yield func(*sheaf.Piece) error) error { return f.cut(ctx, rule, yield) }
 	if rule.Settings == (dialect.Settings{}) {
 		if pieces, err = Collect(rule, cut); !errors.Is(err, ErrIrregular) {
@@ -40,12 +40,12 @@ func Cut(ctx context.Context, f File, rule Rule) (pieces Pieces, doubts []string
 	var hasSeparatorLine bool
 	if err := f.read(ctx, func(text io.Reader, _ *decompress.Reader, _ string) (err error) {
 		in := bufio.NewReaderSize(text, nearCut)
-		begin, _ := in.Peek(nearCut) // reading reports the error again
-		hasSeparatorLine = dialect.HasSeparatorLine(begin)
+		prefix, _ := in.Peek(nearCut) // reading reports the error again
+		hasSeparatorLine = dialect.HasSeparatorLine(prefix)
 		if rule.Kind == sheaf.RecordsCSV {
 			found, err = dialect.Detect(decompress.TrimSuffix(f.Name), in, rule.Settings)
 		} else {
-			found.LineEnd, err = lineEnd(in)
+			found.LineEnd, err = detectLineEnd(in)
 		}
 		return err
 	}); err != nil {
@@ -53,20 +53,20 @@ func Cut(ctx context.Context, f File, rule Rule) (pieces Pieces, doubts []string
 	}
 	for _, d := range found.Ambiguities {
 		if d.Ends {
-			doubts = append(doubts, d.Text)
+			warnings = append(warnings, d.Text)
 		}
 	}
 	rule.detected = &found.Dialect
 	pieces, err = Collect(rule, cut)
 	if rule.Header == 1 && hasSeparatorLine && pieces.Count > 1 {
-		doubts = append(doubts, `the "sep=" line is taken as the header, so only the first piece has the column names`+
+		warnings = append(warnings, `the "sep=" line is taken as the header, so only the first piece has the column names`+
 			"\nset header = 2, or -header 2, to repeat both lines")
 	}
-	return pieces, doubts, err
+	return pieces, warnings, err
 }
 
-// lineEnd returns the line end of a text that begins with carriage returns: a progress bar does so too.
-func lineEnd(in *bufio.Reader) (byte, error) {
+// detectLineEnd returns the line end of a text that begins with carriage returns: a progress bar does so too.
+func detectLineEnd(in *bufio.Reader) (byte, error) {
 	for {
 		switch _, err := in.ReadSlice('\n'); {
 		case errors.Is(err, io.EOF):
@@ -78,24 +78,24 @@ func lineEnd(in *bufio.Reader) (byte, error) {
 }
 
 // read passes on the file's content. z is nil unless the file is compressed.
-func (f File) read(ctx context.Context, use func(text io.Reader, z *decompress.Reader, compression string) error) error {
+func (f File) read(ctx context.Context, fn func(text io.Reader, z *decompress.Reader, compression string) error) error {
 	file := f.Open()
 	defer func() { _ = file.Close() }() // only read
 	in := bufio.NewReader(file)
-	begin, err := in.Peek(4)
+	prefix, err := in.Peek(4)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return err
 	}
-	compression := decompress.Detect(begin)
+	compression := decompress.Detect(prefix)
 	if compression == "" {
-		return use(in, nil, "")
+		return fn(in, nil, "")
 	}
 	z, err := decompress.NewReader(ctx, in, compression, 0)
 	if err != nil {
 		return err
 	}
 	defer z.Close()
-	return use(z, z, compression)
+	return fn(z, z, compression)
 }
 
 // cut reads the file once.
@@ -105,7 +105,7 @@ func (f File) cut(ctx context.Context, rule Rule, yield func(*sheaf.Piece) error
 			p.Compression = compression
 			return yield(p)
 		})
-		w := watcher{cutter: c}
+		w := irregularityCheck{cutter: c}
 		buf := make([]byte, min(cutBuffer, 2*f.Size+nearCut))
 		for ctx.Err() == nil {
 			n, readErr := text.Read(buf)
@@ -134,26 +134,26 @@ func (f File) cut(ctx context.Context, rule Rule, yield func(*sheaf.Piece) error
 	})
 }
 
-// watcher watches a cutter for signs that its file is not regular text.
-type watcher struct {
+// irregularityCheck watches a cutter for signs that its file is not regular text.
+type irregularityCheck struct {
 	cutter  *Cutter
-	begin   []byte // the first block may be a few bytes
+	prefix  []byte // the first block may be a few bytes
 	checked bool   // begin was checked
 	last    byte
 }
 
-// check takes the next block, after the cutter. final is set if the cutter gets no other.
-func (w *watcher) check(b []byte, final bool) error {
+// check inspects the next block, after the cutter. final is set if it is the last.
+func (w *irregularityCheck) check(b []byte, final bool) error {
 	rule := &w.cutter.rule
 	csv, irregular := rule.Kind == sheaf.RecordsCSV, false
 	if !w.checked {
-		w.begin = append(w.begin, b[:min(len(b), nearCut-len(w.begin))]...)
-		if w.checked = final || len(w.begin) == nearCut; w.checked {
-			if err := checkBegin(w.begin); err != nil {
+		w.prefix = append(w.prefix, b[:min(len(b), nearCut-len(w.prefix))]...)
+		if w.checked = final || len(w.prefix) == nearCut; w.checked {
+			if err := checkPrefix(w.prefix); err != nil {
 				return err
 			}
-			irregular = dialect.LineEnd(w.begin) != '\n' || rule.Header == 1 && dialect.HasSeparatorLine(w.begin) ||
-				csv && dialect.PlainLines(w.begin, max(rule.Header, 1)) < 0 && bytes.ContainsAny(w.begin, "\"\r")
+			irregular = dialect.LineEnd(w.prefix) != '\n' || rule.Header == 1 && dialect.HasSeparatorLine(w.prefix) ||
+				csv && dialect.PlainLines(w.prefix, max(rule.Header, 1)) < 0 && bytes.ContainsAny(w.prefix, "\"\r")
 		}
 	}
 	if q := w.cutter.quotes; csv && len(b) > 0 {

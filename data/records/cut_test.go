@@ -28,18 +28,18 @@ func TestCut(t *testing.T) {
 		"a progress bar":     {sheaf.RecordsLines, []string{bar, "done\n"}, 3, ""},
 	} {
 		text, reads := strings.Join(tc.records, ""), 0
-		pieces, doubts, err := Cut(t.Context(), File{Name: "t.csv", Size: int64(len(text)), Open: func() io.ReadCloser {
+		pieces, warnings, err := Cut(t.Context(), File{Name: "t.csv", Size: int64(len(text)), Open: func() io.ReadCloser {
 			reads++
 			return io.NopCloser(strings.NewReader(text))
 		}}, Rule{Kind: tc.kind, MaxBytes: 1})
 		if got := contents(t, text, pieces.Buffered, false); err != nil || !slices.Equal(got, tc.records) || reads != tc.reads {
 			t.Errorf("%s: got %.30q and %v after %d reads, want %.30q after %d", name, got, err, reads, tc.records, tc.reads)
 		}
-		if got := strings.Join(doubts, "\n"); !strings.Contains(got, tc.warning) || tc.warning == "" && got != "" {
+		if got := strings.Join(warnings, "\n"); !strings.Contains(got, tc.warning) || tc.warning == "" && got != "" {
 			t.Errorf("%s: got the warning %q, want %q", name, got, tc.warning)
 		}
 	}
-	if err := checkBegin([]byte("PAR1\x15\x04")); err == nil || !strings.Contains(err.Error(), "Parquet") {
+	if err := checkPrefix([]byte("PAR1\x15\x04")); err == nil || !strings.Contains(err.Error(), "Parquet") {
 		t.Errorf("got %v, want it to name Parquet", err)
 	}
 }

@@ -15,40 +15,40 @@ type Cutter struct {
 	rule  Rule
 	yield func(*sheaf.Piece) error
 
-	pos     int64 // end of the content so far
-	marked  int64 // length of the byte order mark that the file begins with
-	newline byte
-	quotes  quotes
-	scanner *dialect.Scanner // replaces quotes in a detected dialect
-	headers int              // records of the header that are still to come
-	header  int64            // length of the header
-	room    int64            // most bytes of records in a piece
-	start   mark             // of the current piece
-	last    mark             // the last place where the current piece can end
-	pieces  int
+	pos      int64 // end of the content so far
+	bomLen   int64 // length of the byte order mark that the file begins with
+	newline  byte
+	quotes   quotes
+	scanner  *dialect.Scanner // replaces quotes in a detected dialect
+	headers  int              // records of the header that are still to come
+	header   int64            // length of the header
+	capacity int64            // maximum bytes of records in a piece
+	start    boundary         // of the current piece
+	last     boundary         // the last boundary at which the current piece can end
+	pieces   int
 
-	// For a compressed file: where the current member begins, and whether no place to cut was found in it yet.
-	packed  bool
-	member  mark
-	seeking bool
+	// For a compressed file: where the current member begins, and whether no boundary was found in it yet.
+	compressed bool
+	member     boundary
+	seeking    bool
 
 	// To find lines for messages.
-	lines   int64 // newlines before pos
-	since   int64 // end of the last record that was found
-	line    int64 // the line that begins there
-	digests *digests
+	lines     int64 // newlines before pos
+	recordEnd int64 // end of the last record that was found
+	line      int64 // the line that begins there
+	digests   *digests
 }
 
-// mark is a place between two records.
-type mark struct {
-	at         int64 // in the content
-	from, skip int64 // in a compressed file: where its member begins, and the content from there to at
-	read       int64 // how much of the compressed file gives the content before at
+// boundary is a position between two records.
+type boundary struct {
+	offset     int64 // in the content
+	from, skip int64 // in a compressed file: where its member begins, and the content from there to offset
+	read       int64 // compressed bytes needed for the content before offset
 }
 
 // NewCutter returns a cutter that passes pieces to yield. It does not set their File, Identity and Compression.
 func NewCutter(rule Rule, yield func(*sheaf.Piece) error) *Cutter {
-	c := &Cutter{rule: rule, yield: yield, headers: rule.Header, line: 1, newline: '\n', quotes: quotes{before: '\n'}}
+	c := &Cutter{rule: rule, yield: yield, headers: rule.Header, line: 1, newline: '\n', quotes: quotes{prev: '\n'}}
 	if d := rule.detected; d != nil {
 		if c.newline = d.LineEnd; rule.Kind == sheaf.RecordsCSV {
 			c.scanner = dialect.NewScanner(*d)
@@ -60,16 +60,16 @@ func NewCutter(rule Rule, yield func(*sheaf.Piece) error) *Cutter {
 	return c
 }
 
-// Member adds content of a compressed file. The content belongs to the member that begins at from, and to give it,
-// read bytes of the file are needed. Where members begin, the file can be cut.
+// Member adds content of a compressed file. The content belongs to the member that begins at from, and needs the first read bytes
+// of the file. The file can be cut where members begin.
 func (c *Cutter) Member(b []byte, from, read int64) error {
-	if !c.packed || c.member.from != from {
-		c.packed, c.seeking = true, c.headers == 0 && c.pos > c.start.at
-		c.member = mark{at: c.pos, from: from, read: from}
-		if c.seeking && c.since == c.pos {
+	if !c.compressed || c.member.from != from {
+		c.compressed, c.seeking = true, c.headers == 0 && c.pos > c.start.offset
+		c.member = boundary{offset: c.pos, from: from, read: from}
+		if c.seeking && c.recordEnd == c.pos {
 			c.seeking = false
 			c.digests.block(b, c.pos)
-			if err := c.candidate(c.here(c.pos)); err != nil {
+			if err := c.candidate(c.boundaryAt(c.pos)); err != nil {
 				return err
 			}
 		}
@@ -81,7 +81,7 @@ func (c *Cutter) Member(b []byte, from, read int64) error {
 // Add adds the next bytes.
 func (c *Cutter) Add(b []byte) error {
 	if c.pos == 0 && len(b) > 0 {
-		if err := checkBegin(b); err != nil {
+		if err := checkPrefix(b); err != nil {
 			return err
 		}
 		if c.headers == 0 {
@@ -90,13 +90,13 @@ func (c *Cutter) Add(b []byte) error {
 			}
 		}
 	}
-	for len(b) > 0 && c.pos < int64(len(byteOrderMark)) && c.marked == c.pos && b[0] == byteOrderMark[c.pos] {
-		c.marked++
+	for len(b) > 0 && c.pos < int64(len(byteOrderMark)) && c.bomLen == c.pos && b[0] == byteOrderMark[c.pos] {
+		c.bomLen++
 		if err := c.add(b[:1]); err != nil {
 			return err
 		}
-		if b = b[1:]; c.marked == int64(len(byteOrderMark)) {
-			c.quotes.before = '\n'
+		if b = b[1:]; c.bomLen == int64(len(byteOrderMark)) {
+			c.quotes.prev = '\n'
 		}
 	}
 	if len(b) == 0 {
@@ -112,46 +112,46 @@ func (c *Cutter) add(b []byte) error {
 	}
 	begin := c.pos
 	c.pos += int64(len(b))
-	c.digests.end(c.last.at, c.headers > 0)
-	if c.since > begin {
-		c.line = c.lines + int64(bytes.Count(b[:c.since-begin], []byte{c.newline})) + 1
+	c.digests.end(c.last.offset, c.headers > 0)
+	if c.recordEnd > begin {
+		c.line = c.lines + int64(bytes.Count(b[:c.recordEnd-begin], []byte{c.newline})) + 1
 	}
 	c.lines += int64(bytes.Count(b, []byte{c.newline}))
 	switch {
 	case c.headers > 0 && c.pos > MaxHeader:
 		return c.rule.longHeader()
-	case c.pos-c.since > MaxRecord:
+	case c.pos-c.recordEnd > MaxRecord:
 		return c.rule.longRecord(fmt.Sprint("line ", c.line))
 	}
 	return nil
 }
 
-// scan looks for ends of records in b.
+// scan finds the ends of records in b.
 func (c *Cutter) scan(b []byte) error {
 	if c.rule.Kind != sheaf.RecordsCSV {
-		return c.outside(b, 0, len(b))
+		return c.scanUnquoted(b, 0, len(b))
 	}
 	if c.scanner != nil {
-		return c.records(b)
+		return c.scanDialect(b)
 	}
 	// If the piece cannot end in b, only the last record in b matters.
-	if n := len(b) - nearCut; n > 0 && c.headers == 0 && !c.seeking && (c.packed || c.pos+int64(len(b)) <= c.start.at+c.room) {
-		before, since := c.quotes, c.since
+	if n := len(b) - nearCut; n > 0 && c.headers == 0 && !c.seeking && (c.compressed || c.pos+int64(len(b)) <= c.start.offset+c.capacity) {
+		before, recordEnd := c.quotes, c.recordEnd
 		c.quotes.skip(b[:n])
-		if err := c.fields(b, n); err != nil || c.since > since {
+		if err := c.scanFields(b, n); err != nil || c.recordEnd > recordEnd {
 			return err
 		}
 		c.quotes = before
 	}
-	return c.fields(b, 0)
+	return c.scanFields(b, 0)
 }
 
-// records looks for ends of records in b, in a detected dialect.
-func (c *Cutter) records(b []byte) error {
-	for i := int(max(c.marked-c.pos, 0)); i < len(b); {
+// scanDialect finds the ends of records in b, in a detected dialect.
+func (c *Cutter) scanDialect(b []byte) error {
+	for i := int(max(c.bomLen-c.pos, 0)); i < len(b); {
 		n, ended := c.scanner.Scan(b[i:])
 		if i += n; ended {
-			if err := c.outside(b, i-1, i); err != nil {
+			if err := c.scanUnquoted(b, i-1, i); err != nil {
 				return err
 			}
 		}
@@ -159,83 +159,83 @@ func (c *Cutter) records(b []byte) error {
 	return nil
 }
 
-// fields looks for ends of records in b[i:], between quoted fields.
-func (c *Cutter) fields(b []byte, i int) error {
+// scanFields finds the ends of records in b[i:], between quoted fields.
+func (c *Cutter) scanFields(b []byte, i int) error {
 	for i < len(b) {
 		var from, to int
 		from, to, i = c.quotes.next(b, i)
 		if from < to {
-			if err := c.outside(b, from, to); err != nil {
+			if err := c.scanUnquoted(b, from, to); err != nil {
 				return err
 			}
 		}
 	}
-	c.quotes.before = b[len(b)-1]
+	c.quotes.prev = b[len(b)-1]
 	return nil
 }
 
-// outside looks for ends of records in b[from:to], which is outside quotes.
-func (c *Cutter) outside(b []byte, from, to int) error {
+// scanUnquoted finds the ends of records in b[from:to], which is outside quotes.
+func (c *Cutter) scanUnquoted(b []byte, from, to int) error {
 	for c.headers > 0 {
 		n := bytes.IndexByte(b[from:to], c.newline)
 		if n < 0 {
 			return nil
 		}
 		from += n + 1
-		c.since = c.pos + int64(from)
+		c.recordEnd = c.pos + int64(from)
 		if c.headers--; c.headers == 0 {
-			if err := c.begin(c.since); err != nil {
+			if err := c.begin(c.recordEnd); err != nil {
 				return err
 			}
 		}
 	}
 	if n := bytes.LastIndexByte(b[from:to], c.newline); n >= 0 {
-		c.since = c.pos + int64(from+n+1)
+		c.recordEnd = c.pos + int64(from+n+1)
 	} else {
 		return nil
 	}
-	if !c.packed {
+	if !c.compressed {
 		return c.greedy(b, from, to)
 	}
 	if c.seeking {
 		c.seeking = false
-		return c.candidate(c.here(c.pos + int64(from+bytes.IndexByte(b[from:to], c.newline)+1)))
+		return c.candidate(c.boundaryAt(c.pos + int64(from+bytes.IndexByte(b[from:to], c.newline)+1)))
 	}
 	return nil
 }
 
-// begin starts the first piece behind the header.
-func (c *Cutter) begin(at int64) (err error) {
-	c.header, c.start = at, mark{at: at, skip: at}
-	c.last, c.since = c.start, at
-	c.digests.begin(at)
-	c.room, err = c.rule.room(at)
+// begin starts the first piece after the header.
+func (c *Cutter) begin(offset int64) (err error) {
+	c.header, c.start = offset, boundary{offset: offset, skip: offset}
+	c.last, c.recordEnd = c.start, offset
+	c.digests.begin(offset)
+	c.capacity, err = c.rule.capacity(offset)
 	return err
 }
 
-// greedy makes pieces of as many records as fit.
+// greedy cuts pieces of as many records as fit.
 func (c *Cutter) greedy(b []byte, from, to int) error {
 	for {
-		limit := c.start.at + c.room - c.pos // in b
+		limit := c.start.offset + c.capacity - c.pos // in b
 		if int64(to) <= limit {
-			if c.since > c.last.at {
-				c.last.at = c.since
+			if c.recordEnd > c.last.offset {
+				c.last.offset = c.recordEnd
 			}
 			return nil
 		}
 		if int64(from) < limit {
 			if n := bytes.LastIndexByte(b[from:limit], c.newline); n >= 0 {
-				c.last.at = max(c.last.at, c.pos+int64(from+n+1))
+				c.last.offset = max(c.last.offset, c.pos+int64(from+n+1))
 			}
 		}
-		if c.last.at == c.start.at { // a record that is longer than the room
+		if c.last.offset == c.start.offset { // a record that is longer than the capacity
 			from = max(from, int(limit))
 			n := bytes.IndexByte(b[from:to], c.newline)
 			if n < 0 {
 				return nil
 			}
 			from += n + 1
-			c.last.at = c.pos + int64(from)
+			c.last.offset = c.pos + int64(from)
 		}
 		if err := c.cut(c.last, b); err != nil {
 			return err
@@ -243,38 +243,38 @@ func (c *Cutter) greedy(b []byte, from, to int) error {
 	}
 }
 
-// here returns the mark at a place in the current member.
-func (c *Cutter) here(at int64) mark {
-	return mark{at: at, from: c.member.from, skip: at - c.member.at, read: c.member.read}
+// boundaryAt returns the boundary at an offset in the current member.
+func (c *Cutter) boundaryAt(offset int64) boundary {
+	return boundary{offset: offset, from: c.member.from, skip: offset - c.member.offset, read: c.member.read}
 }
 
-// candidate adds a place where a compressed file can be cut.
-func (c *Cutter) candidate(m mark) error {
-	if m.at-c.start.at > c.room && c.last.at > c.start.at {
+// candidate adds a boundary at which a compressed file can be cut.
+func (c *Cutter) candidate(m boundary) error {
+	if m.offset-c.start.offset > c.capacity && c.last.offset > c.start.offset {
 		if err := c.cut(c.last, nil); err != nil {
 			return err
 		}
 	}
 	c.last = m
-	if m.at-c.start.at > c.room {
+	if m.offset-c.start.offset > c.capacity {
 		return c.cut(m, nil)
 	}
 	return nil
 }
 
 // cut ends the current piece. If its end is in the current block b, the last line is checked.
-func (c *Cutter) cut(m mark, b []byte) error {
-	p := sheaf.Piece{Header: c.header, Offset: c.start.at, Length: m.at - c.start.at, SHA256: c.digests.cut(m.at)}
-	if c.packed {
+func (c *Cutter) cut(m boundary, b []byte) error {
+	p := sheaf.Piece{Header: c.header, Offset: c.start.offset, Length: m.offset - c.start.offset, SHA256: c.digests.cut(m.offset)}
+	if c.compressed {
 		p.From, p.Skip, p.To = c.start.from, c.start.skip, m.read
 	}
-	if end := m.at - c.pos; end > 0 && end <= int64(len(b)) {
-		if err := c.rule.checkLine(b[:end], m.at); err != nil {
+	if end := m.offset - c.pos; end > 0 && end <= int64(len(b)) {
+		if err := c.rule.checkLine(b[:end], m.offset); err != nil {
 			return err
 		}
 	}
 	c.start = m
-	if c.last.at < m.at {
+	if c.last.offset < m.offset {
 		c.last = m
 	}
 	c.pieces++
@@ -293,13 +293,13 @@ func (c *Cutter) Close(read int64) error {
 			return err
 		}
 	}
-	if c.last.at > c.start.at && c.pos-c.start.at > c.room {
+	if c.last.offset > c.start.offset && c.pos-c.start.offset > c.capacity {
 		if err := c.cut(c.last, nil); err != nil {
 			return err
 		}
 	}
-	if c.pos > c.start.at || c.pieces == 0 {
-		return c.cut(mark{at: c.pos, read: read}, nil)
+	if c.pos > c.start.offset || c.pieces == 0 {
+		return c.cut(boundary{offset: c.pos, read: read}, nil)
 	}
 	return nil
 }

@@ -6,18 +6,18 @@ import (
 	"hash"
 )
 
-// digests computes the digest of each piece in one pass. The current piece ends at one of the places found so far, so
-// the bytes behind the last of them are hashed twice: for this piece and for the next.
+// digests computes the digest of each piece in one pass. The current piece ends at one of the boundaries found so far, so the
+// bytes after the last of them are hashed twice: for this piece and for the next.
 type digests struct {
-	header hash.Hash // the header
-	whole  hash.Hash // the current piece with all bytes up to at
-	sure   hash.Hash // the current piece if it ends at end
-	next   hash.Hash // the header and the bytes from end to at
-	at     int64
-	ends   int64 // the last place where the piece can end
+	header       hash.Hash // the header
+	whole        hash.Hash // the current piece with all bytes up to offset
+	upToBoundary hash.Hash // the current piece if it ends at boundary
+	next         hash.Hash // the header and the bytes from boundary to offset
+	offset       int64
+	boundary     int64 // the last offset at which the piece can end
 
-	data  []byte // the current block
-	begun int64  // where it begins
+	data       []byte // the current block
+	blockStart int64  // where it begins
 }
 
 func newDigests() *digests { return &digests{header: sha256.New()} }
@@ -31,61 +31,61 @@ func clone(h hash.Hash) hash.Hash {
 }
 
 // block sets the current block. All bytes before it were hashed.
-func (d *digests) block(b []byte, at int64) {
+func (d *digests) block(b []byte, offset int64) {
 	if d != nil {
-		d.data, d.begun = b, at
+		d.data, d.blockStart = b, offset
 	}
 }
 
-// take returns the bytes that were not hashed yet, up to a place in the block.
+// take returns the bytes that were not hashed yet, up to an offset in the block.
 func (d *digests) take(to int64) []byte {
-	b := d.data[d.at-d.begun : to-d.begun]
-	d.at = to
+	b := d.data[d.offset-d.blockStart : to-d.blockStart]
+	d.offset = to
 	return b
 }
 
 // begin ends the header.
-func (d *digests) begin(at int64) {
+func (d *digests) begin(offset int64) {
 	if d == nil {
 		return
 	}
-	if at > d.at {
-		d.header.Write(d.take(at))
+	if offset > d.offset {
+		d.header.Write(d.take(offset))
 	}
-	d.whole, d.sure, d.next, d.ends = clone(d.header), clone(d.header), clone(d.header), at
+	d.whole, d.upToBoundary, d.next, d.boundary = clone(d.header), clone(d.header), clone(d.header), offset
 }
 
-// mark notes that the piece can end at a place in the block.
-func (d *digests) mark(at int64) {
-	d.whole.Write(d.take(at))
-	d.sure, d.next, d.ends = clone(d.whole), clone(d.header), at
+// mark notes that the piece can end at an offset in the block.
+func (d *digests) mark(offset int64) {
+	d.whole.Write(d.take(offset))
+	d.upToBoundary, d.next, d.boundary = clone(d.whole), clone(d.header), offset
 }
 
-// cut returns the digest of the piece that ends at a place.
-func (d *digests) cut(at int64) string {
+// cut returns the digest of the piece that ends at an offset.
+func (d *digests) cut(offset int64) string {
 	if d == nil {
 		return ""
 	}
-	if at > d.ends {
-		d.mark(at)
+	if offset > d.boundary {
+		d.mark(offset)
 	}
-	sum := hex.EncodeToString(d.sure.Sum(nil))
+	sum := hex.EncodeToString(d.upToBoundary.Sum(nil))
 	d.whole = clone(d.next)
 	return sum
 }
 
-// end hashes the rest of the block. last is the last place where the piece can end.
+// end hashes the rest of the block. last is the last offset at which the piece can end.
 func (d *digests) end(last int64, inHeader bool) {
 	switch {
 	case d == nil:
 		return
 	case inHeader:
-		d.header.Write(d.take(d.begun + int64(len(d.data))))
+		d.header.Write(d.take(d.blockStart + int64(len(d.data))))
 		return
-	case last > d.ends:
+	case last > d.boundary:
 		d.mark(last)
 	}
-	b := d.take(d.begun + int64(len(d.data)))
+	b := d.take(d.blockStart + int64(len(d.data)))
 	d.whole.Write(b)
 	d.next.Write(b)
 }

@@ -15,9 +15,9 @@ import (
 const (
 	// nearCut is how many bytes before a cut are read first: enough for most lines, and a quick request.
 	nearCut = 64 << 10
-	// farFromCut is the most bytes read at once if a line is longer.
-	farFromCut = 4 << 20
-	// cutsAhead is how many cuts are read at once: requests to remote files take much longer than their transfer.
+	// maxNearRead is the size of the largest read if a line is longer.
+	maxNearRead = 4 << 20
+	// cutsAhead is how many cuts are read concurrently: requests to remote files take much longer than their transfer.
 	cutsAhead = 16
 	// maxCounted is how much of a file is read to find the number of a line for a message.
 	maxCounted = 1 << 30
@@ -26,37 +26,37 @@ const (
 // Near cuts a file of lines into pieces. It reads only the header and the bytes near the cuts. It returns
 // [ErrIrregular], before any piece, if the lines may end with carriage returns.
 func Near(file io.ReaderAt, size int64, rule Rule, yield func(*sheaf.Piece) error) error {
-	n := &near{file: file, size: size, rule: rule}
+	n := &nearCutter{file: file, size: size, rule: rule}
 	header, err := n.header()
 	if err != nil {
 		return err
 	}
-	room, err := rule.room(header)
+	capacity, err := rule.capacity(header)
 	if err != nil {
 		return err
 	}
-	n.room = room
-	for at := header; ; {
+	n.capacity = capacity
+	for offset := header; ; {
 		end := size
-		if size-at > room {
-			if end, err = n.end(at, at+room); err != nil {
+		if size-offset > capacity {
+			if end, err = n.end(offset, offset+capacity); err != nil {
 				return err
 			}
 		}
-		if err := yield(&sheaf.Piece{Header: header, Offset: at, Length: end - at}); err != nil || end == size {
+		if err := yield(&sheaf.Piece{Header: header, Offset: offset, Length: end - offset}); err != nil || end == size {
 			return err
 		}
-		at = end
+		offset = end
 	}
 }
 
-type near struct {
-	file  io.ReaderAt
-	size  int64
-	rule  Rule
-	room  int64
-	buf   []byte
-	ahead []window // read for the next cuts
+type nearCutter struct {
+	file     io.ReaderAt
+	size     int64
+	rule     Rule
+	capacity int64
+	buf      []byte
+	ahead    []window // read for the next cuts
 }
 
 // window is a part of the file.
@@ -65,15 +65,15 @@ type window struct {
 	data     []byte
 }
 
-// before returns the bytes before limit, where a piece ends at the latest. It also reads the bytes before the next
-// limits: each is less than the room away from the last, by a part of a record.
-func (n *near) before(limit int64) ([]byte, error) {
+// readBefore returns the bytes before limit, where a piece ends at the latest. It also reads the bytes before the next
+// limits: each is less than the capacity away from the last, by a part of a record.
+func (n *nearCutter) readBefore(limit int64) ([]byte, error) {
 	for len(n.ahead) > 0 && n.ahead[0].to < limit {
 		n.ahead = n.ahead[1:]
 	}
 	if len(n.ahead) == 0 || n.ahead[0].from >= limit {
 		n.ahead = nil
-		for to := limit; len(n.ahead) < cutsAhead && to < n.size; to += n.room {
+		for to := limit; len(n.ahead) < cutsAhead && to < n.size; to += n.capacity {
 			from := max(to-nearCut, 0)
 			n.ahead = append(n.ahead, window{from, to, make([]byte, to-from)})
 		}
@@ -90,7 +90,7 @@ func (n *near) before(limit int64) ([]byte, error) {
 }
 
 // read reads the bytes from..to-1.
-func (n *near) read(from, to int64) ([]byte, error) {
+func (n *nearCutter) read(from, to int64) ([]byte, error) {
 	if int64(cap(n.buf)) < to-from {
 		n.buf = make([]byte, to-from)
 	}
@@ -98,8 +98,8 @@ func (n *near) read(from, to int64) ([]byte, error) {
 	return b, n.fill(b, from)
 }
 
-// fill reads all of b from a place in the file.
-func (n *near) fill(b []byte, from int64) error {
+// fill reads all of b from an offset in the file.
+func (n *nearCutter) fill(b []byte, from int64) error {
 	m, err := n.file.ReadAt(b, from)
 	if m == len(b) {
 		return nil
@@ -111,29 +111,29 @@ func (n *near) fill(b []byte, from int64) error {
 }
 
 // header returns the length of the header.
-func (n *near) header() (int64, error) {
-	left := n.rule.Header
-	for at := int64(0); at < n.size; {
-		b, err := n.read(at, min(at+nearCut, n.size))
-		if err == nil && at == 0 {
-			if err = checkBegin(b); err == nil && (dialect.LineEnd(b) != '\n' || left == 1 && dialect.HasSeparatorLine(b)) {
+func (n *nearCutter) header() (int64, error) {
+	remaining := n.rule.Header
+	for offset := int64(0); offset < n.size; {
+		b, err := n.read(offset, min(offset+nearCut, n.size))
+		if err == nil && offset == 0 {
+			if err = checkPrefix(b); err == nil && (dialect.LineEnd(b) != '\n' || remaining == 1 && dialect.HasSeparatorLine(b)) {
 				err = ErrIrregular
 			}
 		}
 		if err != nil {
 			return 0, err
 		}
-		for ; left > 0; left-- {
+		for ; remaining > 0; remaining-- {
 			i := bytes.IndexByte(b, '\n')
 			if i < 0 {
 				break
 			}
-			at, b = at+int64(i)+1, b[i+1:]
+			offset, b = offset+int64(i)+1, b[i+1:]
 		}
-		if left == 0 {
-			return at, nil
+		if remaining == 0 {
+			return offset, nil
 		}
-		if at += int64(len(b)); at > MaxHeader {
+		if offset += int64(len(b)); offset > MaxHeader {
 			return 0, n.rule.longHeader()
 		}
 	}
@@ -142,13 +142,13 @@ func (n *near) header() (int64, error) {
 
 // end returns the last end of a line after begin and up to limit. If there is none, it returns the first one after
 // limit.
-func (n *near) end(begin, limit int64) (int64, error) {
+func (n *nearCutter) end(begin, limit int64) (int64, error) {
 	step := int64(nearCut)
-	for to := limit; to > begin; step = min(4*step, farFromCut) {
+	for to := limit; to > begin; step = min(4*step, maxNearRead) {
 		var b []byte
 		var err error
 		if to == limit {
-			b, err = n.before(limit)
+			b, err = n.readBefore(limit)
 			b = b[max(0, int64(len(b))-(limit-begin)):]
 		} else {
 			b, err = n.read(max(to-step, begin), to)
@@ -163,7 +163,7 @@ func (n *near) end(begin, limit int64) (int64, error) {
 		}
 		to = from
 	}
-	for from := limit; from < n.size; step = min(4*step, farFromCut) {
+	for from := limit; from < n.size; step = min(4*step, maxNearRead) {
 		to := min(from+step, n.size)
 		b, err := n.read(from, to)
 		if err != nil {
@@ -173,19 +173,19 @@ func (n *near) end(begin, limit int64) (int64, error) {
 			return from + int64(i) + 1, nil
 		}
 		if from = to; from-begin > MaxRecord {
-			return 0, n.rule.longRecord(n.place(begin))
+			return 0, n.rule.longRecord(n.describePosition(begin))
 		}
 	}
 	return n.size, nil
 }
 
-// place names the line that begins at a byte, or the byte if the line is far from the beginning of the file.
-func (n *near) place(at int64) string {
+// describePosition names the line that begins at an offset, or the offset if the line is far from the beginning of the file.
+func (n *nearCutter) describePosition(offset int64) string {
 	line := 1
-	for from := int64(0); from < at; from += farFromCut {
-		b, err := n.read(from, min(from+farFromCut, at))
-		if err != nil || at > maxCounted {
-			return fmt.Sprint("byte ", at)
+	for from := int64(0); from < offset; from += maxNearRead {
+		b, err := n.read(from, min(from+maxNearRead, offset))
+		if err != nil || offset > maxCounted {
+			return fmt.Sprint("byte ", offset)
 		}
 		line += bytes.Count(b, []byte{'\n'})
 	}

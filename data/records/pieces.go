@@ -2,7 +2,7 @@ package records
 
 import "github.com/sheaf-run/agent/sheaf"
 
-// maxBuffered bounds the pieces of a file in memory to some 13 MB. At the default size they make 4 TiB.
+// maxBuffered bounds the pieces of a file in memory to about 13 MB. At the default size they cover 4 TiB.
 const maxBuffered = 1 << 16
 
 // Pieces are the pieces of a file. If there are too many to hold in memory, [Pieces.Each] cuts the file again.

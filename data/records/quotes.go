@@ -6,7 +6,7 @@ import (
 	"math/bits"
 )
 
-// quotes tells which bytes of a CSV file are outside quoted fields. As in RFC 4180, a quote begins a quoted field only
+// quotes tracks which bytes of a CSV file are outside quoted fields. As in RFC 4180, a quote begins a quoted field only
 // at the beginning of the field, and two quotes in it stand for one: the first closes the field, and the second opens
 // it again. Fields may be separated by commas, semicolons, tabs or vertical bars.
 //
@@ -15,11 +15,11 @@ type quotes struct {
 	inside    bool
 	closed    bool // the last byte was a quote that closed a field
 	irregular bool // a quote was in the middle of an unquoted field
-	before    byte // the last byte
+	prev      byte // the last byte
 }
 
-// opens has the bytes after which a quote begins a quoted field.
-var opens = [256]bool{',': true, ';': true, '\t': true, '|': true, '\n': true, '\r': true}
+// opensQuote has the bytes after which a quote begins a quoted field.
+var opensQuote = [256]bool{',': true, ';': true, '\t': true, '|': true, '\n': true, '\r': true}
 
 // next returns the first bytes of b[i:] outside quoted fields, b[from:to], and where to continue.
 func (q *quotes) next(b []byte, i int) (from, to, more int) {
@@ -39,7 +39,7 @@ func (q *quotes) next(b []byte, i int) (from, to, more int) {
 			break
 		}
 		i += n
-		if q.closed && i == from || i > 0 && opens[b[i-1]] || i == 0 && opens[q.before] {
+		if q.closed && i == from || i > 0 && opensQuote[b[i-1]] || i == 0 && opensQuote[q.prev] {
 			q.inside, q.closed = true, false
 			return from, i, i + 1
 		}
@@ -61,7 +61,7 @@ func (q *quotes) skip(b []byte) {
 	if q.closed {
 		closed = -1
 	}
-	before := q.before
+	before := q.prev
 	var rest [64]byte
 	for i := 0; i < len(b); i += 64 {
 		block := b[i:]
@@ -76,12 +76,12 @@ func (q *quotes) skip(b []byte) {
 			}
 			if inside {
 				inside, closed = false, p
-			} else if inside = opens[before] || p == closed+1; !inside {
+			} else if inside = opensQuote[before] || p == closed+1; !inside {
 				q.irregular = true
 			}
 		}
 	}
-	q.inside, q.closed, q.before = inside, closed == len(b)-1, b[len(b)-1]
+	q.inside, q.closed, q.prev = inside, closed == len(b)-1, b[len(b)-1]
 }
 
 // quoteBits returns a bit for each byte of b that is a quote.

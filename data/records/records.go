@@ -1,4 +1,4 @@
-// Package records finds the places where a table or log can be cut between two records.
+// Package records finds the offsets at which a table or log can be cut between two records.
 //
 // Each piece begins with the file's header and takes as many whole records as fit into [Rule.MaxBytes]; a longer
 // record is a piece of its own. The cuts depend only on the bytes before them, so a file that grows keeps its pieces,
@@ -21,13 +21,13 @@ import (
 const (
 	// DefaultMaxBytes is the size of pieces if the job does not set one.
 	DefaultMaxBytes = 64 << 20
-	// MaxRecord is the longest record in bytes. A longer one is probably a mistake: an open quote, or no text file.
+	// MaxRecord is the longest record in bytes. A longer one is probably an error: an open quote, or no text file.
 	MaxRecord = 256 << 20
 	// MaxHeader is the longest header in bytes: every piece contains it.
 	MaxHeader = 16 << 20
 )
 
-// Rule says how to cut files.
+// Rule describes how to cut files.
 type Rule struct {
 	Kind      string // sheaf.RecordsCSV, RecordsLines or RecordsJSONL
 	Header    int    // number of records that each piece begins with
@@ -41,12 +41,12 @@ type Rule struct {
 	detected *dialect.Dialect
 }
 
-// room returns how many bytes of records fit behind a header.
-func (r *Rule) room(header int64) (int64, error) {
+// capacity returns how many bytes of records fit after a header.
+func (r *Rule) capacity(header int64) (int64, error) {
 	if header < r.MaxBytes {
 		return r.MaxBytes - header, nil
 	}
-	return 0, sheaf.Invalid.Errorf("its header of %d bytes leaves no room for records", header).WithField("split.max_bytes").
+	return 0, sheaf.Invalid.Errorf("its header of %d bytes leaves no space for records", header).WithField("split.max_bytes").
 		WithLimitf("max_bytes of %d bytes", r.MaxBytes).
 		WithHint("raise max_bytes, or correct header, the number of lines that each piece begins with")
 }
@@ -56,23 +56,23 @@ func (r *Rule) longHeader() error {
 		WithLimitf("%d MiB", MaxHeader>>20).WithHint("correct header, the number of lines that each piece begins with")
 }
 
-// longRecord returns the error for a record that begins at a place such as "line 7".
-func (r *Rule) longRecord(place string) error {
+// longRecord returns the error for a record that begins at a position such as "line 7".
+func (r *Rule) longRecord(position string) error {
 	hint := "exclude files that are not text with the glob"
 	if r.Kind == sheaf.RecordsCSV {
 		hint = `close the quoted field in it; or write records = "lines" if quotes have no meaning in this file`
 	}
-	return sheaf.Invalid.New("the record at "+place+" is too long").WithField("split.records").WithLimitf("%d MiB", MaxRecord>>20).
+	return sheaf.Invalid.New("the record at "+position+" is too long").WithField("split.records").WithLimitf("%d MiB", MaxRecord>>20).
 		WithHint(hint)
 }
 
-// checkBegin returns an error if a file begins like one whose newlines do not end records.
-func checkBegin(b []byte) error {
-	unreadable := func(what, hint string) error {
-		return sheaf.Invalid.New("it is " + what + ", which cannot be cut between records").WithField("split.records").WithHint(hint)
+// checkPrefix returns an error if a file begins like one whose newlines do not end records.
+func checkPrefix(b []byte) error {
+	unreadable := func(format, hint string) error {
+		return sheaf.Invalid.New("it is " + format + ", which cannot be cut between records").WithField("split.records").WithHint(hint)
 	}
-	if what := dialect.BinaryFormat(b); what != "" {
-		return unreadable(what, "convert it to text, plain or compressed by bgzip; or leave records out, so that each file is read whole")
+	if format := dialect.BinaryFormat(b); format != "" {
+		return unreadable(format, "convert it to text, plain or compressed by bgzip; or leave records out, so that each file is read whole")
 	}
 	if e := dialect.DetectEncoding(b); e.Width > 1 {
 		return unreadable(e.String()+" text", fmt.Sprintf("convert it with iconv -f %s -t UTF-8", e))

@@ -10,6 +10,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
@@ -20,8 +21,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// ends returns the end of each record, found byte by byte.
-func ends(kind, text string) (all []int) {
+// recordEnds returns the end of each record, found byte by byte.
+func recordEnds(kind, text string) (all []int) {
 	const (
 		begin = iota // of a field
 		plain
@@ -53,12 +54,12 @@ func ends(kind, text string) (all []int) {
 	return all
 }
 
-// plainly cuts a text whose pieces can end at the given places.
-func plainly(text string, header int, places []int, room int) (pieces []string) {
+// referenceCut cuts a text whose pieces can end at the given boundaries.
+func referenceCut(text string, header int, boundaries []int, capacity int) (pieces []string) {
 	for begin := header; ; {
 		end := begin
-		for _, p := range places {
-			if p > begin && (end == begin || p-begin <= room) {
+		for _, p := range boundaries {
+			if p > begin && (end == begin || p-begin <= capacity) {
 				end = p
 			}
 		}
@@ -108,7 +109,7 @@ func contents(t *testing.T, text string, pieces []sheaf.Piece, digests bool) (al
 		s := text[:p.Header] + text[p.Offset:p.Offset+p.Length]
 		all = append(all, s)
 		if sum := sha256.Sum256([]byte(s)); digests && p.SHA256 != hex.EncodeToString(sum[:]) {
-			t.Errorf("a piece %q has another digest", s)
+			t.Errorf("piece %q: got another digest, want its own", s)
 		}
 	}
 	return all
@@ -120,14 +121,14 @@ func TestLikePlainSplitter(t *testing.T) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		text := table(r)
 		rule := Rule{Kind: []string{sheaf.RecordsCSV, sheaf.RecordsLines}[r.IntN(2)], Header: r.IntN(3), Digests: r.IntN(2) == 0}
-		all := ends(rule.Kind, text)
+		all := recordEnds(rule.Kind, text)
 		header := 0
 		if rule.Header > 0 && len(all) > 0 {
 			header = all[min(rule.Header, len(all))-1]
 		}
 		rule.MaxBytes = int64(header + 1 + r.IntN(1+r.IntN(300)))
-		room := int(rule.MaxBytes) - header
-		want := plainly(text, header, all, room)
+		capacity := int(rule.MaxBytes) - header
+		want := referenceCut(text, header, all, capacity)
 
 		var got []sheaf.Piece
 		collect := func(p *sheaf.Piece) error {
@@ -146,7 +147,7 @@ func TestLikePlainSplitter(t *testing.T) {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
 		if have := contents(t, text, got, rule.Digests); !reflect.DeepEqual(have, want) {
-			t.Fatalf("seed %d, %+v: cut %q into\n%q, want\n%q", seed, rule, text, have, want)
+			t.Fatalf("seed %d, %+v: %q: got\n%q, want\n%q", seed, rule, text, have, want)
 		}
 		if rule.Kind == sheaf.RecordsLines {
 			got = nil
@@ -154,36 +155,36 @@ func TestLikePlainSplitter(t *testing.T) {
 				t.Fatalf("seed %d: %v", seed, err)
 			}
 			if have := contents(t, text, got, false); !reflect.DeepEqual(have, want) {
-				t.Fatalf("seed %d, %+v: near the cuts, cut %q into\n%q, want\n%q", seed, rule, text, have, want)
+				t.Fatalf("seed %d, %+v: near the cuts, %q: got\n%q, want\n%q", seed, rule, text, have, want)
 			}
 		}
-		compressed(t, seed, r, rule, text, header, all, room)
+		checkCompressed(t, seed, r, rule, text, header, all, capacity)
 	}
 }
 
-// compressed compresses the text in parts of any length, and cuts and reads it.
-func compressed(t *testing.T, seed uint64, r *rand.Rand, rule Rule, text string, header int, all []int, room int) {
+// checkCompressed compresses the text in parts of any length, and cuts and reads it.
+func checkCompressed(t *testing.T, seed uint64, r *rand.Rand, rule Rule, text string, header int, all []int, capacity int) {
 	t.Helper()
 	compression := []string{sheaf.Gzip, sheaf.Zstd}[r.IntN(2)]
 	var file bytes.Buffer
-	var places []int // the first end of a record at or after the beginning of each member
-	most := 20 + r.IntN(400)
-	for at := 0; at < len(text) || file.Len() == 0; {
-		n := min(len(text)-at, r.IntN(most+1))
-		if n > 0 && at > header {
+	var boundaries []int // the first end of a record at or after the beginning of each member
+	maxLen := 20 + r.IntN(400)
+	for offset := 0; offset < len(text) || file.Len() == 0; {
+		n := min(len(text)-offset, r.IntN(maxLen+1))
+		if n > 0 && offset > header {
 			for _, end := range all {
-				if end >= at {
-					if end < at+n || end == at+n { // otherwise the member has no end of a record
-						places = append(places, end)
+				if end >= offset {
+					if end < offset+n || end == offset+n { // otherwise the member has no end of a record
+						boundaries = append(boundaries, end)
 					}
 					break
 				}
 			}
 		}
-		file.Write(packed(t, compression, text[at:at+n], r.IntN(4) == 0))
-		at += n
+		file.Write(compress(t, compression, text[offset:offset+n], r.IntN(4) == 0))
+		offset += n
 	}
-	want := plainly(text, header, append(places, len(text)), room)
+	want := referenceCut(text, header, append(boundaries, len(text)), capacity)
 	var got []sheaf.Piece
 	c := NewCutter(rule, func(p *sheaf.Piece) error {
 		got = append(got, *p)
@@ -214,7 +215,7 @@ func compressed(t *testing.T, seed uint64, r *rand.Rand, rule Rule, text string,
 		t.Fatalf("seed %d: %v", seed, err)
 	}
 	if have := contents(t, text, got, rule.Digests); !reflect.DeepEqual(have, want) {
-		t.Fatalf("seed %d, %+v: cut %s of %q into\n%q, want\n%q", seed, rule, compression, text, have, want)
+		t.Fatalf("seed %d, %+v: %s of %q: got\n%q, want\n%q", seed, rule, compression, text, have, want)
 	}
 	for _, p := range got {
 		z, err := decompress.NewReader(t.Context(), bytes.NewReader(file.Bytes()[p.From:p.To]), compression, p.From)
@@ -227,7 +228,7 @@ func compressed(t *testing.T, seed uint64, r *rand.Rand, rule Rule, text string,
 		}
 		z.Close()
 		if have := string(have[p.Skip:]); have != text[p.Offset:p.Offset+p.Length] {
-			t.Fatalf("seed %d: %+v has %q, want %q", seed, p, have, text[p.Offset:p.Offset+p.Length])
+			t.Fatalf("seed %d: %+v: got %q, want %q", seed, p, have, text[p.Offset:p.Offset+p.Length])
 		}
 	}
 }
@@ -236,8 +237,8 @@ var encoder, _ = zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithZe
 
 var deflater = gzip.NewWriter(nil)
 
-// packed compresses a text as one member, sometimes with a frame to skip before it.
-func packed(t *testing.T, compression, text string, skip bool) []byte {
+// compress compresses a text as one member, sometimes with a frame to skip before it.
+func compress(t *testing.T, compression, text string, skip bool) []byte {
 	t.Helper()
 	if compression == sheaf.Zstd {
 		var before []byte
@@ -264,7 +265,7 @@ func FuzzCSV(f *testing.F) {
 		f.Add(table(rand.New(rand.NewPCG(seed, 2))), uint8(seed))
 	}
 	f.Fuzz(func(t *testing.T, text string, step uint8) {
-		if checkBegin([]byte(text)) != nil {
+		if checkPrefix([]byte(text)) != nil {
 			return
 		}
 		var got []int
@@ -285,12 +286,12 @@ func FuzzCSV(f *testing.F) {
 		if c.Close(0) != nil {
 			return // an open quote
 		}
-		want := ends(sheaf.RecordsCSV, text)
+		want := recordEnds(sheaf.RecordsCSV, text)
 		if text == "" {
 			want = []int{0}
 		}
 		if !reflect.DeepEqual(got, want) {
-			t.Fatalf("%q: records end at %d, want %d", text, got, want)
+			t.Fatalf("%q: got record ends %d, want %d", text, got, want)
 		}
 		if strings.ContainsAny(text, ";\t|\r") || strings.HasPrefix(text, byteOrderMark) {
 			return
@@ -299,40 +300,31 @@ func FuzzCSV(f *testing.F) {
 		in.FieldsPerRecord = -1
 		for {
 			if _, err := in.Read(); err != nil {
-				return // its end, or a mistake that encoding/csv refuses
+				return // its end, or an error that encoding/csv rejects
 			}
-			if at := int(in.InputOffset()); at != len(text) && !contains(got, at) {
-				t.Fatalf("%q: a record ends at %d, cuts are %d", text, at, got)
+			if offset := int(in.InputOffset()); offset != len(text) && !slices.Contains(got, offset) {
+				t.Fatalf("%q: want a cut at %d, got %d", text, offset, got)
 			}
 		}
 	})
 }
 
-func contains(all []int, x int) bool {
-	for _, y := range all {
-		if x == y {
-			return true
-		}
-	}
-	return false
-}
-
-// counting counts the bytes that are read of a file.
-type counting struct {
+// countingReader counts the bytes that are read of a file.
+type countingReader struct {
 	io.ReaderAt
 	bytes int64
 }
 
-func (c *counting) ReadAt(p []byte, at int64) (int, error) {
+func (c *countingReader) ReadAt(p []byte, offset int64) (int, error) {
 	c.bytes += int64(len(p))
-	return c.ReaderAt.ReadAt(p, at)
+	return c.ReaderAt.ReadAt(p, offset)
 }
 
-// TestNearReadsLittle checks that lines are looked for only near the cuts, also if one is longer than a piece.
+// TestNearReadsLittle checks that lines are read only near the cuts, also if one is longer than a piece.
 func TestNearReadsLittle(t *testing.T) {
 	line := strings.Repeat("x", 99) + "\n"
 	text := strings.Repeat(line, 100_000) + strings.Repeat("y", 3<<20) + "\n" + strings.Repeat(line, 50_000)
-	file := &counting{ReaderAt: strings.NewReader(text)}
+	file := &countingReader{ReaderAt: strings.NewReader(text)}
 	var got []sheaf.Piece
 	rule := Rule{Kind: sheaf.RecordsLines, Header: 1, MaxBytes: 2 << 20}
 	if err := Near(file, int64(len(text)), rule, func(p *sheaf.Piece) error { got = append(got, *p); return nil }); err != nil {
@@ -344,29 +336,29 @@ func TestNearReadsLittle(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !reflect.DeepEqual(got, want) || len(got) < 8 {
-		t.Errorf("near the cuts %+v, want %+v", got, want)
+		t.Errorf("got %+v, want %+v", got, want)
 	}
 	if file.bytes > 9<<20 {
-		t.Errorf("read %d of %d bytes", file.bytes, len(text))
+		t.Errorf("got %d of %d bytes read, want at most 9 MiB", file.bytes, len(text))
 	}
 }
 
-func TestMistakes(t *testing.T) {
+func TestInvalidFiles(t *testing.T) {
 	for name, x := range map[string]struct {
 		rule       Rule
 		text, want string
 	}{
 		"open quote": {Rule{Kind: sheaf.RecordsCSV, MaxBytes: 9}, "a,b\n1,2\n\"3,4\n5,6\n", "in the record at line 3"},
 		"header": {Rule{Kind: sheaf.RecordsLines, MaxBytes: 9, Header: 2}, "12345\n12345\n1\n",
-			"its header of 12 bytes leaves no room"},
+			"its header of 12 bytes leaves no space"},
 		"UTF-16":      {Rule{Kind: sheaf.RecordsLines, MaxBytes: 9}, "\xff\xfea\x00\n\x00a\x00\n\x00", "UTF-16"},
 		"xz":          {Rule{Kind: sheaf.RecordsLines, MaxBytes: 9}, "\xfd7zXZ\x00 and so on", "compressed by xz"},
 		"pretty JSON": {Rule{Kind: sheaf.RecordsJSONL, MaxBytes: 9}, "{}\n{\n \"a\":\n  1\n}\n", "is not a JSON value"},
 	} {
-		for _, way := range []string{"streamed", "near the cuts"} {
+		for _, mode := range []string{"streamed", "near the cuts"} {
 			yield := func(*sheaf.Piece) error { return nil }
 			var err error
-			if way == "streamed" {
+			if mode == "streamed" {
 				c := NewCutter(x.rule, yield)
 				if err = c.Add([]byte(x.text)); err == nil {
 					err = c.Close(0)
@@ -377,19 +369,19 @@ func TestMistakes(t *testing.T) {
 				continue
 			}
 			if sheaf.ClassOf(err) != sheaf.Invalid || !strings.Contains(err.Error(), x.want) {
-				t.Errorf("%s, %s: %v, want %q", name, way, err, x.want)
+				t.Errorf("%s, %s: got %v, want %q", name, mode, err, x.want)
 			}
 		}
 	}
 }
 
-// endless is a file with ten short lines and one that never ends.
-type endless struct{}
+// endlessFile is a file with ten short lines and one that never ends.
+type endlessFile struct{}
 
-func (endless) ReadAt(p []byte, at int64) (int, error) {
+func (endlessFile) ReadAt(p []byte, offset int64) (int, error) {
 	for i := range p {
 		p[i] = 'x'
-		if at+int64(i) < 20 && (at+int64(i))%2 == 1 {
+		if offset+int64(i) < 20 && (offset+int64(i))%2 == 1 {
 			p[i] = '\n'
 		}
 	}
@@ -398,9 +390,9 @@ func (endless) ReadAt(p []byte, at int64) (int, error) {
 
 func TestLongRecord(t *testing.T) {
 	yield := func(*sheaf.Piece) error { return nil }
-	near := Near(endless{}, 1<<40, Rule{Kind: sheaf.RecordsLines, MaxBytes: 9}, yield)
+	near := Near(endlessFile{}, 1<<40, Rule{Kind: sheaf.RecordsLines, MaxBytes: 9}, yield)
 	c := NewCutter(Rule{Kind: sheaf.RecordsCSV, MaxBytes: 9}, yield)
-	buf, in := make([]byte, 1<<20), io.NewSectionReader(endless{}, 0, 1<<40)
+	buf, in := make([]byte, 1<<20), io.NewSectionReader(endlessFile{}, 0, 1<<40)
 	var streamed error
 	for streamed == nil {
 		n, _ := in.Read(buf)
@@ -413,26 +405,26 @@ func TestLongRecord(t *testing.T) {
 	}
 }
 
-// TestDamaged checks that errors name the position of damage in a compressed file.
-func TestDamaged(t *testing.T) {
+// TestCorruptFile checks that errors name the position of corruption in a compressed file.
+func TestCorruptFile(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 1))
 	var text strings.Builder
 	for i := range 10_000 {
 		fmt.Fprintln(&text, i, r.Uint64())
 	}
 	for _, compression := range []string{sheaf.Gzip, sheaf.Zstd} {
-		one := packed(t, compression, text.String(), false)
+		one := compress(t, compression, text.String(), false)
 		whole := bytes.Repeat(one, 3)
-		damaged := bytes.Clone(whole)
+		corrupt := bytes.Clone(whole)
 		for i := range 300 {
-			damaged[len(one)*3/2+i] ^= 0x55
+			corrupt[len(one)*3/2+i] ^= 0x55
 		}
 		for name, x := range map[string]struct {
 			data []byte
 			want string
 		}{
 			"truncated": {whole[:len(one)*5/2], fmt.Sprintf("in the part that begins at byte %d: the file is truncated", 2*len(one))},
-			"damaged":   {damaged, fmt.Sprintf("in the part that begins at byte %d: ", len(one))},
+			"corrupt":   {corrupt, fmt.Sprintf("in the part that begins at byte %d: ", len(one))},
 			"garbage":   {append(bytes.Clone(whole), "some garbage"...), fmt.Sprintf("in the part that begins at byte %d: ", len(whole))},
 		} {
 			z, err := decompress.NewReader(t.Context(), bytes.NewReader(x.data), compression, 0)
@@ -442,7 +434,7 @@ func TestDamaged(t *testing.T) {
 			_, err = io.Copy(io.Discard, z)
 			z.Close()
 			if sheaf.ClassOf(err) != sheaf.Invalid || !strings.Contains(err.Error(), x.want) {
-				t.Errorf("%s %s: %v, want %q", name, compression, err, x.want)
+				t.Errorf("%s %s: got %v, want %q", name, compression, err, x.want)
 			}
 		}
 	}

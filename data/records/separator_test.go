@@ -16,17 +16,17 @@ func TestSeparatorLine(t *testing.T) {
 		f := File{Name: "t.csv", Size: int64(len(text)), Open: func() io.ReadCloser { return io.NopCloser(strings.NewReader(text)) }}
 		for _, rule := range []Rule{{Kind: sheaf.RecordsCSV, Header: 1, MaxBytes: 26},
 			{Kind: sheaf.RecordsLines, Header: 1, MaxBytes: 26}} {
-			_, doubts, err := Cut(t.Context(), f, rule)
-			if err != nil || len(doubts) != 1 || !strings.Contains(doubts[0], "header = 2") {
-				t.Errorf("%q as %s, header 1: got the warnings %q, %v, want one that names header = 2", header, rule.Kind, doubts, err)
+			_, warnings, err := Cut(t.Context(), f, rule)
+			if err != nil || len(warnings) != 1 || !strings.Contains(warnings[0], "header = 2") {
+				t.Errorf("%q as %s, header 1: got the warnings %q, %v, want one that names header = 2", header, rule.Kind, warnings, err)
 			}
 			if err := Near(strings.NewReader(text), f.Size, rule, nil); !errors.Is(err, ErrIrregular) {
 				t.Errorf("%q, near the cuts: got %v, want %v", header, err, ErrIrregular)
 			}
 		}
-		pieces, doubts, err := Cut(t.Context(), f, Rule{Kind: sheaf.RecordsCSV, Header: 2, MaxBytes: 26})
-		if err != nil || len(doubts) != 0 || pieces.Count < 2 || pieces.Buffered[1].Header != int64(len(header)) {
-			t.Errorf("%q, header 2: got %v, %q, %v, want pieces with both lines and no warning", header, pieces.Buffered, doubts, err)
+		pieces, warnings, err := Cut(t.Context(), f, Rule{Kind: sheaf.RecordsCSV, Header: 2, MaxBytes: 26})
+		if err != nil || len(warnings) != 0 || pieces.Count < 2 || pieces.Buffered[1].Header != int64(len(header)) {
+			t.Errorf("%q, header 2: got %v, %q, %v, want pieces with both lines and no warning", header, pieces.Buffered, warnings, err)
 		}
 	}
 }

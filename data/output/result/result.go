@@ -302,7 +302,7 @@ func ensureDir(root *os.Root, name string) error {
 
 func wrapNoSpace(dir string, err error) error {
 	if errors.Is(err, errFull) || errors.Is(err, errQuota) {
-		return sheaf.Unavailable.New("no room in " + dir).WithCause(err).
+		return sheaf.Unavailable.New("no space left in " + dir).WithCause(err).
 			WithHint("free space there and write the result again; complete files are kept")
 	}
 	return err

@@ -23,7 +23,7 @@ type Corruption struct {
 
 // Error returns the kind of corruption and its position.
 func (d *Corruption) Error() string {
-	return fmt.Sprintf("%s is damaged at byte %d: %s", d.File, d.Offset, d.Reason)
+	return fmt.Sprintf("%s is corrupt at byte %d: %s", d.File, d.Offset, d.Reason)
 }
 
 // Corruptions returns the corruption found since the store was opened, at most the first 100 positions.
@@ -67,7 +67,7 @@ func wrapIOError(step, dir string, err error) error {
 	switch {
 	case errors.As(err, &syncErr):
 	case errors.Is(err, unix.ENOSPC), errors.Is(err, unix.EDQUOT):
-		return sheaf.Unavailable.New(step + ": no room in " + dir).WithCause(err).WithHint("free space on the file system of " + dir)
+		return sheaf.Unavailable.New(step + ": no space left in " + dir).WithCause(err).WithHint("free space on the file system of " + dir)
 	case errors.Is(err, unix.EMFILE), errors.Is(err, unix.ENFILE), errors.Is(err, unix.ENOMEM):
 		return sheaf.Unavailable.New(step).WithCause(err)
 	}

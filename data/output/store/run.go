@@ -90,7 +90,7 @@ func (r *Run) notFound(k Key) error {
 	if k.Attempt > 0 {
 		detail = fmt.Sprintf("attempt %d at partition %d", k.Attempt, k.Partition)
 	}
-	return sheaf.NotFound.Errorf("nothing is kept here of %s of run %s", detail, r.id)
+	return sheaf.NotFound.Errorf("this node has no data for %s of run %s", detail, r.id)
 }
 
 // lock opens the run's files if needed and locks r.mu. If the run has no files and create is false, it returns
