@@ -186,7 +186,7 @@ func TestCorruptionBeforeTheTail(t *testing.T) {
 	b[pos+4] ^= 0xff                                                                   // its length
 	must(t, os.WriteFile(path, b, 0o600))
 	s := open(t, dir)
-	if n := countIntact(t, s, "damaged"); n != 5 {
+	if n := countIntact(t, s, "corrupt"); n != 5 {
 		t.Errorf("got %d records, want 5", n)
 	}
 	d := s.Corruptions()

@@ -1,9 +1,8 @@
 package store
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
+
 	"iter"
 )
 
@@ -18,14 +17,7 @@ func (r *Run) Gaps() iter.Seq2[Record, error] {
 }
 
 func (r *Run) gaps(yield func(Record) bool) error {
-	if err := r.lock(false); err != nil {
-		if errors.Is(err, fs.ErrNotExist) {
-			return nil
-		}
-		return err
-	}
-	end, err := r.ix.end()
-	r.mu.Unlock()
+	end, err := r.indexEnd()
 	if err != nil {
 		return err
 	}

@@ -194,16 +194,21 @@ func (r *Run) entries(list []entry, first, n int) ([]entry, error) {
 	return list, err
 }
 
-// unacked calls fn for the records that are not acked.
-func (r *Run) unacked(fn func(Record) error) error {
+// indexEnd returns the number of partitions for which the index has space; 0 if the run has no files.
+func (r *Run) indexEnd() (int, error) {
 	if err := r.lock(false); err != nil {
 		if errors.Is(err, fs.ErrNotExist) {
-			return nil
+			err = nil
 		}
-		return err
+		return 0, err
 	}
-	end, err := r.ix.end()
-	r.mu.Unlock()
+	defer r.mu.Unlock()
+	return r.ix.end()
+}
+
+// unacked calls fn for the records that are not acked.
+func (r *Run) unacked(fn func(Record) error) error {
+	end, err := r.indexEnd()
 	if err != nil {
 		return err
 	}
