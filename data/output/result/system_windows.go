@@ -24,8 +24,8 @@ const errNoLinks = windows.ERROR_INVALID_FUNCTION
 const noPoll = 0
 
 // move renames a file of d to a name in another directory.
-func (d *directory) move(name string, to *directory, as string) error {
-	return d.top.Rename(filepath.Join(d.name, name), filepath.Join(to.name, as))
+func (d *directory) move(name string, to *directory, newName string) error {
+	return d.top.Rename(filepath.Join(d.name, name), filepath.Join(to.name, newName))
 }
 
 // tryLock locks a directory until unlock is called or the process ends. It returns errBusy if another writer has the lock.
