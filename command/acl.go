@@ -1,125 +1,86 @@
 package command
 
 import (
-	"errors"
-	"fmt"
+	"context"
 	"io"
-	"io/fs"
-	"os"
-	"path/filepath"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/userfile"
 )
 
-// aclCommand groups the commands for policies and tokens.
-func (e *env) aclCommand() *cobra.Command {
-	return grouped("acl", "Manage tokens and policies", e.aclBootstrap(), e.aclAuthority(),
-		grouped("policy", "Manage what tokens may do", e.policyApply(), e.policyList(), e.policyShow(), e.policyDelete()),
-		grouped("token", "Manage tokens", e.tokenCreate(), e.tokenList(), e.tokenShow(), e.tokenDelete(), e.tokenSelf()))
-}
+// maxBootstrapFile limits the file with the secret of the first token, in bytes.
+const maxBootstrapFile = 1024
 
-// readSmall reads a file, or stdin for "-". It refuses more than limit bytes.
-func (e *env) readSmall(file string, limit int) ([]byte, error) {
-	in := e.in
-	if file != "-" {
-		f, err := os.Open(file)
-		if err != nil {
-			return nil, usage("read %s: %v", file, err)
-		}
-		defer f.Close()
-		in = f
-	}
-	b, err := io.ReadAll(io.LimitReader(in, int64(limit)+1))
+// readText reads a text file, or stdin for "-". It rejects more than limit bytes.
+func readText(file string, stdin io.Reader, limit int64) (string, error) {
+	data, err := userfile.Read(file, stdin, limit+1)
 	if err != nil {
-		return nil, fmt.Errorf("read %s: %w", file, err)
+		return "", exit.Usagef("read %s: %v", file, err)
 	}
-	if len(b) > limit {
-		return nil, usage("%s has more than %d bytes", file, limit)
+	if int64(len(data)) > limit {
+		return "", exit.Usagef("%s has more than %d bytes", file, limit)
 	}
-	return inUTF8(b), nil
+	return string(userfile.ToUTF8(data)), nil
 }
 
 func (e *env) aclBootstrap() *cobra.Command {
-	return &cobra.Command{
-		Use: "bootstrap [FILE]", Short: "Create the first management token", Args: atMostOne("a file with the secret"),
-		Long: "Creates the cluster's first token, which has all rights, and prints its secret: keep it safe. With FILE (- is stdin), the file's content " +
-			"becomes the secret, 36 to 128 characters.\n\nThis works once. If the token is lost, run the command again: it prints the number to write to the file " +
-			"server/acl-bootstrap-reset in the leader's data directory. Then it works once more.\n\n" + exitHelp,
-		RunE: func(c *cobra.Command, given []string) error {
+	return e.apiCommand("bootstrap [FILE]", "Create the first management token",
+		"Creates the cluster's first token, which has all permissions, and prints its secret: keep it safe. With FILE (- is stdin), "+
+			"the file's content becomes the secret, 36 to 128 characters.\n\n"+
+			"This works once. If the token is lost, run the command again: it prints the number to write to the file "+
+			"server/acl-bootstrap-reset in the leader's data directory. Then it works once more.",
+		func(ctx context.Context, client *api.Client, file string) error {
 			secret := ""
-			if len(given) == 1 {
-				b, err := e.readSmall(given[0], 1024)
+			if file != "" {
+				content, err := readText(file, e.ui.Stdin, maxBootstrapFile)
 				if err != nil {
 					return err
 				}
-				if secret = strings.TrimSpace(string(b)); secret == "" {
-					return usage("%s is empty", given[0])
+				if secret = strings.TrimSpace(content); secret == "" {
+					return exit.Usagef("%s is empty", file)
 				}
 			}
-			client, err := e.client()
+			token, err := client.BootstrapACL(ctx, secret)
 			if err != nil {
 				return err
 			}
-			made, err := client.BootstrapACL(c.Context(), secret)
+			return printNewToken(e.ui, token)
+		})
+}
+
+func (e *env) aclAuthority() *cobra.Command {
+	return e.apiCommand("authority", "Show in which region access rules are written",
+		"Shows the authoritative region of the federation, where policies, namespaces and global tokens are written. If this region "+
+			"keeps its own rules, it lists the policies and namespaces that differ.",
+		func(ctx context.Context, client *api.Client, _ string) error {
+			authority, err := client.ACLAuthority(ctx)
 			if err != nil {
 				return err
 			}
-			return e.newToken(made)
-		},
-	}
-}
-
-// deletes returns a command that deletes one thing by name.
-func (e *env) deletes(use, short, long, what string, do func(*cobra.Command, *api.Client, string) error) *cobra.Command {
-	return &cobra.Command{
-		Use: use, Short: short, Long: long + "\n\n" + exitHelp, Args: args(1, what),
-		RunE: func(c *cobra.Command, given []string) error {
-			client, err := e.client()
-			if err != nil {
+			location := "there"
+			if authority.Here || !authority.Follows {
+				location = "in this region"
+			}
+			rows := appendField([][]string{{"authoritative region", authority.Region}, {"rules are written", location}}, "problem",
+				authority.Problem)
+			if err := e.ui.ResultTable(authority, rows, authority.Region); err != nil || e.ui.Structured() {
 				return err
 			}
-			return do(c, client, given[0])
-		},
-	}
-}
-
-// tokenFile returns the path of the user's token file, the fallback for commands without another token.
-func tokenFile() string {
-	dir, err := os.UserConfigDir()
-	if err != nil {
-		return ""
-	}
-	return filepath.Join(dir, "sheaf", "token")
-}
-
-// maxTokenFile bounds the size of the token file.
-const maxTokenFile = 1024
-
-// ownToken returns the token in the user's configuration directory, or "". It refuses a file that others can read:
-// anyone who has read it has the token.
-func ownToken() (string, error) {
-	path := tokenFile()
-	f, err := os.Open(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return "", nil // most people have none
-	}
-	if err != nil {
-		return "", fmt.Errorf("read the token: %w", err)
-	}
-	defer f.Close()
-	info, err := f.Stat()
-	if err != nil {
-		return "", fmt.Errorf("read %s: %w", path, err)
-	}
-	if !private(uint32(info.Mode().Perm())) {
-		return "", usage("others can read %s (mode %o): create another token, and run `chmod 600` on the file", path, info.Mode().Perm())
-	}
-	b, err := io.ReadAll(io.LimitReader(f, maxTokenFile))
-	if err != nil {
-		return "", fmt.Errorf("read %s: %w", path, err)
-	}
-	return strings.TrimSpace(string(inUTF8(b))), nil
+			if len(authority.Differences) > 0 {
+				e.ui.Println()
+				rows := [][]string{{"KIND", "NAME", "DIFFERENCE"}}
+				for _, d := range authority.Differences {
+					rows = append(rows, []string{d.Kind, d.Name, d.Why})
+				}
+				err = e.ui.Table(rows)
+			}
+			if authority.Hint != "" {
+				e.ui.Hintf("%s", authority.Hint)
+			}
+			return err
+		})
 }

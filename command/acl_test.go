@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/sheaf-run/agent/command/connection"
 )
 
 // TestWhoMayDoWhat walks through an operator's work with policies, tokens and namespaces, and checks the rights of the
@@ -18,17 +20,17 @@ func TestWhoMayDoWhat(t *testing.T) {
 		t.Setenv(name, "")
 	}
 	first := "first-secret-1234567890-1234567890-1234567890"
-	secret := write(t, filepath.Join(dir, "secret"), first+"\n")
-	short := write(t, filepath.Join(dir, "short"), "abc\n")
-	empty := write(t, filepath.Join(dir, "empty"), "\n")
-	large := write(t, filepath.Join(dir, "large"), strings.Repeat("x", 2000))
-	rules := write(t, filepath.Join(dir, "team.hcl"), "namespace \"team-*\" { policy = \"write\" }\nnode { policy = \"read\" }\n")
-	wrong := write(t, filepath.Join(dir, "wrong.hcl"), "namespace \"team-*\" {\n  policy = \"reed\"\n}\n")
-	hugeRules := write(t, filepath.Join(dir, "huge.hcl"), strings.Repeat("# rules\n", 10_000))
-	job := write(t, filepath.Join(dir, "job.hcl"),
+	secret := writeFile(t, filepath.Join(dir, "secret"), first+"\n")
+	short := writeFile(t, filepath.Join(dir, "short"), "abc\n")
+	empty := writeFile(t, filepath.Join(dir, "empty"), "\n")
+	large := writeFile(t, filepath.Join(dir, "large"), strings.Repeat("x", 2000))
+	rules := writeFile(t, filepath.Join(dir, "team.hcl"), "namespace \"team-*\" { policy = \"write\" }\nnode { policy = \"read\" }\n")
+	wrong := writeFile(t, filepath.Join(dir, "wrong.hcl"), "namespace \"team-*\" {\n  policy = \"reed\"\n}\n")
+	hugeRules := writeFile(t, filepath.Join(dir, "huge.hcl"), strings.Repeat("# rules\n", 10_000))
+	job := writeFile(t, filepath.Join(dir, "job.hcl"),
 		"job \"there\" {\n  count = 1\n  task \"t\" {\n    driver = \"mock\"\n    config {}\n  }\n}\n")
 
-	belongs := write(t, filepath.Join(dir, "belongs.hcl"),
+	belongs := writeFile(t, filepath.Join(dir, "belongs.hcl"),
 		"job \"there\" {\n  namespace = \"team-a\"\n  count     = 1\n  task \"t\" {\n    driver = \"mock\"\n    config {}\n  }\n}\n")
 
 	type step struct {
@@ -44,7 +46,7 @@ func TestWhoMayDoWhat(t *testing.T) {
 			if c.token != "" {
 				args = append([]string{"-token", c.token}, args...)
 			}
-			got := command(ctx, args...)
+			got := runCLI(ctx, args...)
 			if got.code != c.code || !strings.Contains(got.out, c.out) || !strings.Contains(got.err, c.err) {
 				t.Errorf("%s: exit %d, want %d\nstdout: %s\n  want: %s\nstderr: %s\n  want: %s",
 					c.name, got.code, c.code, got.out, c.out, got.err, c.err)
@@ -74,7 +76,7 @@ func TestWhoMayDoWhat(t *testing.T) {
 		step{"namespaces", first, []string{"namespace", "list", "-q"}, 0, "default\nteam-a\n", ""},
 		step{"a name that is none", first, []string{"namespace", "apply", "../x"}, 2, "", "name"},
 	)
-	made := command(ctx, "-token", first, "acl", "token", "create", "-name", "ci", "-policy", "team", "-ttl", "1h", "-t",
+	made := runCLI(ctx, "-token", first, "acl", "token", "create", "-name", "ci", "-policy", "team", "-ttl", "1h", "-t",
 		"{{.accessor}} {{.secret}}")
 	accessor, ours, ok := strings.Cut(strings.TrimSpace(made.out), " ")
 	if made.code != 0 || !ok {
@@ -97,16 +99,16 @@ func TestWhoMayDoWhat(t *testing.T) {
 		step{"tokens", first, []string{"acl", "token", "list"}, 0, accessor + "  ci ", ""},
 		step{"one token", first, []string{"acl", "token", "show", accessor}, 0, "policies  team\n", ""},
 	)
-	if all := command(ctx, "-token", first, "acl", "token", "list", "-json"); strings.Contains(all.out, ours) ||
+	if all := runCLI(ctx, "-token", first, "acl", "token", "list", "-json"); strings.Contains(all.out, ours) ||
 		strings.Contains(all.out, first) {
 		t.Errorf("the list of tokens has secrets: %s", all.out)
 	}
 	// The environment takes precedence over the user's token file.
-	file := tokenFile()
+	file := connection.TokenFile()
 	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	write(t, file, ours+"\n")
+	writeFile(t, file, ours+"\n")
 	steps(step{"a file that others may read", "", []string{"acl", "token", "self"}, 2, "", "others can read " + file})
 	if err := os.Chmod(file, 0o600); err != nil {
 		t.Fatal(err)

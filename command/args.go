@@ -5,34 +5,36 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/sheaf-run/agent/command/userfile"
 )
 
 // normalizeArgs rewrites -flag as --flag, because both mean the same here, while pflag would read -output=x as -o with the
 // value "utput=x". It leaves -h, the values of flags, and everything after "--" unchanged.
 func normalizeArgs(c *cobra.Command, args []string) []string {
-	out := make([]string, 0, len(args))
+	normalized := make([]string, 0, len(args))
 	for i := 0; i < len(args); i++ {
 		arg := args[i]
 		if arg == "--" {
-			return append(out, args[i:]...)
+			return append(normalized, args[i:]...)
 		}
 		name, hasValue := flagName(arg)
 		if name == "" {
 			c = subcommand(c, arg)
-			out = append(out, arg)
+			normalized = append(normalized, arg)
 			continue
 		}
-		out = append(out, "--"+strings.TrimLeft(arg, "-"))
+		normalized = append(normalized, "--"+strings.TrimLeft(arg, "-"))
 		if f := c.Flag(name); hasValue || f == nil || f.NoOptDefVal != "" || i+1 == len(args) {
 			continue
 		}
 		i++
 		if next, _ := flagName(args[i]); c.Flag(next) != nil {
-			return out // the value was forgotten, as in -o -flat: pflag reports that
+			return normalized // the value was forgotten, as in -o -flat: pflag reports that
 		}
-		out = append(out, args[i])
+		normalized = append(normalized, args[i])
 	}
-	return out
+	return normalized
 }
 
 // flagName returns the name in -name, --name or -name=value, or "" for any other argument and for -h.
@@ -57,21 +59,21 @@ func subcommand(c *cobra.Command, name string) *cobra.Command {
 }
 
 // expandHome replaces ~ in the flags of a command that name a FILE or a DIR. Shells do not, after a = or in quotes.
-func expandHome(c *cobra.Command, _ []string) (err error) {
+func expandHome(c *cobra.Command) (err error) {
 	c.Flags().Visit(func(f *pflag.Flag) {
 		if kind, _ := pflag.UnquoteUsage(f); kind != "FILE" && kind != "DIR" || err != nil {
 			return
 		}
 		list, repeated := f.Value.(pflag.SliceValue)
 		if !repeated {
-			if path := inHome(f.Value.String()); path != f.Value.String() {
+			if path := userfile.ExpandHome(f.Value.String()); path != f.Value.String() {
 				err = f.Value.Set(path)
 			}
 			return
 		}
 		paths := list.GetSlice()
 		for i := range paths {
-			paths[i] = inHome(paths[i])
+			paths[i] = userfile.ExpandHome(paths[i])
 		}
 		err = list.Replace(paths)
 	})

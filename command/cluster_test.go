@@ -1,7 +1,6 @@
 package command
 
 import (
-	"bufio"
 	"bytes"
 	"context"
 	"encoding/json"
@@ -12,93 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"go.uber.org/goleak"
-
-	"github.com/sheaf-run/agent/drivers/builtin"
-	"github.com/sheaf-run/agent/internal/leaktest"
-	"github.com/sheaf-run/agent/jobspec"
+	"github.com/sheaf-run/agent/command/exit"
 )
-
-// TestMain lets the test binary also run as a driver plugin and as the jobspec parser, like the agent's, and checks
-// that the tests leave nothing running.
-func TestMain(m *testing.M) {
-	if jobspec.IsChild(os.Args) {
-		os.Exit(jobspec.ChildMain(os.Args, os.Stdin, os.Stdout))
-	}
-	if handled, code := builtin.PluginMain(os.Args[1:]); handled {
-		os.Exit(code)
-	}
-	// memberlist's last probe over TCP outlives Shutdown.
-	leaktest.Main(m, goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode"))
-}
-
-// startDev runs `agent dev` with these flags until the test ends, and points the environment at it.
-func startDev(t *testing.T, flags ...string) {
-	t.Helper()
-	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
-	t.Setenv("SHEAF_ADDR",
-		started(t, append([]string{"dev", "-http-port", "0", "-rpc-port", "0", "-gossip-port", "0", "-log-level", "error"}, flags...)...))
-}
-
-// started runs an agent with this command line until the test ends, and returns its address.
-func started(t *testing.T, args ...string) string {
-	t.Helper()
-	ctx, stop := context.WithCancel(context.Background())
-	said, says := io.Pipe()
-	e := &env{version: "test", in: strings.NewReader(""), out: io.Discard, err: says, noColor: true}
-	root := e.root()
-	root.SetArgs(normalizeArgs(root, args))
-	done := make(chan error, 1)
-	go func() {
-		done <- root.ExecuteContext(ctx)
-		says.Close()
-	}()
-	t.Cleanup(func() {
-		stop()
-		if err := <-done; err != nil {
-			t.Errorf("agent %s ended with %v", args[0], err)
-		}
-	})
-	lines := bufio.NewScanner(said)
-	for lines.Scan() {
-		if address, ok := strings.CutPrefix(lines.Text(), "ready at "); ok {
-			go io.Copy(io.Discard, said)
-			return address
-		}
-	}
-	t.Fatalf("agent %s never became ready", args[0])
-	return ""
-}
-
-// ended is the result of a command line.
-type ended struct {
-	out, err string
-	code     int
-}
-
-// command runs a command line as Main does.
-func command(ctx context.Context, args ...string) ended {
-	var out, errs bytes.Buffer
-	e := &env{version: "test", in: strings.NewReader(""), out: &out, err: &errs, noColor: true}
-	root := e.root()
-	root.SetArgs(normalizeArgs(root, args))
-	root.SetOut(&out)
-	root.SetErr(&errs)
-	code := 0
-	if err := root.ExecuteContext(ctx); err != nil {
-		code = exitCode(err)
-		errs.WriteString(e.describe(err))
-	}
-	return ended{out.String(), errs.String(), code}
-}
-
-func write(t *testing.T, path, text string) string {
-	t.Helper()
-	if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	return path
-}
 
 // TestACluster walks through a user's work with one agent.
 func TestACluster(t *testing.T) {
@@ -106,13 +20,14 @@ func TestACluster(t *testing.T) {
 	ctx := context.Background()
 	dir := t.TempDir()
 	for name, text := range map[string]string{"a.txt": "one\n", "b.txt": "two\n", "c.md": "three\n"} {
-		write(t, filepath.Join(dir, name), text)
+		writeFile(t, filepath.Join(dir, name), text)
 	}
 	texts := "  input \"texts\" {\n    source = \"file://" + dir + "\"\n    mount  = \"/texts\"\n  }\n"
-	task := "  task \"t\" {\n    driver = \"exec\"\n    config {\n      command = \"sh\"\n      args = [\"-c\", \"cat $SHEAF_INPUT_TEXTS/*.txt > $SHEAF_OUTPUT_ALL/all.txt\"]\n    }\n  }\n"
-	job := write(t, filepath.Join(dir, "job.hcl"), "job \"words\" {\n"+texts+"  split {\n    glob = \"/*.txt\"\n  }\n"+task+
+	task := "  task \"t\" {\n    driver = \"exec\"\n    config {\n      command = \"sh\"\n" +
+		"      args = [\"-c\", \"cat $SHEAF_INPUT_TEXTS/*.txt > $SHEAF_OUTPUT_ALL/all.txt\"]\n    }\n  }\n"
+	job := writeFile(t, filepath.Join(dir, "job.hcl"), "job \"words\" {\n"+texts+"  split {\n    glob = \"/*.txt\"\n  }\n"+task+
 		"  output \"all\" {\n    path  = \"/all\"\n    merge = \"concat\"\n  }\n}\n")
-	none := write(t, filepath.Join(dir, "none.hcl"), "job \"none\" {\n"+texts+"  split {\n    glob = \"/*.nope\"\n  }\n"+
+	none := writeFile(t, filepath.Join(dir, "none.hcl"), "job \"none\" {\n"+texts+"  split {\n    glob = \"/*.nope\"\n  }\n"+
 		strings.Replace(task, "> $SHEAF_OUTPUT_ALL/all.txt", "", 1)+"}\n")
 	folder := filepath.Join(dir, "result")
 	t.Chdir(filepath.Dir(dir))
@@ -184,7 +99,7 @@ func TestACluster(t *testing.T) {
 		{"members", []string{"server", "members", "-q"}, 0, "dev\n", ""},
 		{"version", []string{"version", "-t", "{{.client}} {{.agent}}"}, 0, "test test\n", ""},
 	} {
-		got := command(ctx, c.args...)
+		got := runCLI(ctx, c.args...)
 		if got.code != c.code || !strings.Contains(got.out, c.out) || !strings.Contains(got.err, c.err) {
 			t.Errorf("%s: exit %d, want %d\nstdout: %s\n  want: %s\nstderr: %s\n  want: %s",
 				c.name, got.code, c.code, got.out, c.out, got.err, c.err)
@@ -202,8 +117,8 @@ func TestACluster(t *testing.T) {
 
 // testInspected: the output of `agent job inspect` is a valid job file.
 func testInspected(t *testing.T) {
-	file := write(t, filepath.Join(t.TempDir(), "run.json"), command(context.Background(), "job", "inspect", "first").out)
-	if got := command(context.Background(), "job", "run", "-id", "again", file); got.code != 0 ||
+	file := writeFile(t, filepath.Join(t.TempDir(), "run.json"), runCLI(context.Background(), "job", "inspect", "first").out)
+	if got := runCLI(context.Background(), "job", "run", "-id", "again", file); got.code != 0 ||
 		!strings.Contains(got.err, "again succeeded") {
 		t.Errorf("exit %d: %s", got.code, got.err)
 	}
@@ -211,11 +126,11 @@ func testInspected(t *testing.T) {
 
 // testNewestFirst: people see the newest run first, programs get the order of the API's pages.
 func testNewestFirst(t *testing.T) {
-	if _, older, ok := strings.Cut(command(context.Background(), "job", "list").out, "\nagain "); !ok ||
+	if _, older, ok := strings.Cut(runCLI(context.Background(), "job", "list").out, "\nagain "); !ok ||
 		!strings.Contains(older, "\nfirst ") {
 		t.Errorf("the older run does not stand behind the newer one:\n%s", older)
 	}
-	if got := command(context.Background(), "job", "list", "-q").out; !strings.HasPrefix(got, "again\nfirst\n") {
+	if got := runCLI(context.Background(), "job", "list", "-q").out; !strings.HasPrefix(got, "again\nfirst\n") {
 		t.Errorf("the IDs are\n%s", got)
 	}
 }
@@ -223,8 +138,8 @@ func testNewestFirst(t *testing.T) {
 // testResume: a second download completes a partial result.
 func testResume(t *testing.T, folder string) {
 	all := filepath.Join(folder, "outputs/all/all.txt")
-	write(t, all, "on")
-	if got := command(context.Background(), "job", "results", "first", "-o", folder); got.code != 0 {
+	writeFile(t, all, "on")
+	if got := runCLI(context.Background(), "job", "results", "first", "-o", folder); got.code != 0 {
 		t.Fatalf("exit %d: %s", got.code, got.err)
 	}
 	if b, err := os.ReadFile(all); err != nil || string(b) != "one\ntwo\n" {
@@ -234,7 +149,7 @@ func testResume(t *testing.T, folder string) {
 
 // testStatusShape checks the JSON of a status, which programs rely on.
 func testStatusShape(t *testing.T) {
-	got := command(context.Background(), "job", "status", "-json", "flaky")
+	got := runCLI(context.Background(), "job", "status", "-json", "flaky")
 	var s struct {
 		ID, Name, Status, Error string
 		Partitions              map[string]int
@@ -261,14 +176,14 @@ func TestDevTakesUpItsDataDir(t *testing.T) {
 		t.Run(fmt.Sprint("life ", life+1), func(t *testing.T) {
 			startDev(t, "-data-dir", "state")
 			if life == 0 {
-				if got := command(context.Background(), "job", "run", "-id", "kept", "-exec", "--", "echo", "said"); got.code != 0 {
+				if got := runCLI(context.Background(), "job", "run", "-id", "kept", "-exec", "--", "echo", "said"); got.code != 0 {
 					t.Fatalf("exit %d: %s", got.code, got.err)
 				}
 			}
-			if got := command(context.Background(), "job", "status", "kept"); !strings.HasPrefix(got.out, "kept succeeded") {
+			if got := runCLI(context.Background(), "job", "status", "kept"); !strings.HasPrefix(got.out, "kept succeeded") {
 				t.Errorf("got %s%s", got.out, got.err)
 			}
-			if got := command(context.Background(), "job", "logs", "kept"); !strings.HasSuffix(got.out, "| said\n") {
+			if got := runCLI(context.Background(), "job", "logs", "kept"); !strings.HasSuffix(got.out, "| said\n") {
 				t.Errorf("got %s%s", got.out, got.err)
 			}
 		})
@@ -281,8 +196,8 @@ func TestDetachAndInterrupt(t *testing.T) {
 		local bool
 		code  int
 		says  string
-	}{"a cluster's": {false, exitInterrupts, "follow it:  agent job status -watch gone"},
-		"a local": {true, ExitCancelled, "the run was stopped"}} {
+	}{"a cluster's": {false, exit.Interrupted, "follow it:  agent job status -watch gone"},
+		"a local": {true, exit.Cancelled, "the run was stopped"}} {
 		t.Run(name, func(t *testing.T) {
 			args := []string{"job", "run", "-exec", "-id", "gone", "--", "sleep", "60"}
 			if c.local {
@@ -293,23 +208,21 @@ func TestDetachAndInterrupt(t *testing.T) {
 			}
 			ctx, interrupt := context.WithCancel(context.Background())
 			defer interrupt()
-			e := &env{in: strings.NewReader(""), out: io.Discard, noColor: true}
 			var errs bytes.Buffer
-			e.err = writes(func(p []byte) {
+			stderr := writerFunc(func(p []byte) {
 				if errs.Write(p); strings.Contains(string(p), "gone  ") {
 					interrupt()
 				}
 			})
-			root := e.root()
-			root.SetArgs(normalizeArgs(root, args))
+			root, _ := newRoot(strings.NewReader(""), io.Discard, stderr, args...)
 			err := root.ExecuteContext(ctx)
-			if err == nil || exitCode(err) != c.code {
+			if err == nil || exit.Code(err) != c.code {
 				t.Errorf("ended with %v, want exit %d", err, c.code)
 			} else if text := errs.String() + err.Error(); !strings.Contains(text, c.says) {
 				t.Errorf("said %s, want %s", text, c.says)
 			}
 			if !c.local {
-				if got := command(context.Background(), "job", "stop", "gone"); got.code != 0 ||
+				if got := runCLI(context.Background(), "job", "stop", "gone"); got.code != 0 ||
 					!strings.Contains(got.out, "gone cancelled") {
 					t.Errorf("it did not go on: %+v", got)
 				}
@@ -318,21 +231,22 @@ func TestDetachAndInterrupt(t *testing.T) {
 	}
 }
 
-type writes func(p []byte)
+type writerFunc func(p []byte)
 
-func (w writes) Write(p []byte) (int, error) { w(p); return len(p), nil }
+func (w writerFunc) Write(p []byte) (int, error) { w(p); return len(p), nil }
 
 // TestLocal: one command runs a job without a cluster, and explains why an impossible one cannot be placed.
 func TestLocal(t *testing.T) {
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
-	got := command(context.Background(), "job", "run", "-local", "-exec", "-count", "3", "--", "sh", "-c",
+	got := runCLI(context.Background(), "job", "run", "-local", "-exec", "-count", "3", "--", "sh", "-c",
 		"echo Partition=$SHEAF_PARTITION_INDEX")
 	if got.code != 0 || got.out != "Partition=0\nPartition=1\nPartition=2\n" {
 		t.Errorf("exit %d, stdout %q, stderr %s", got.code, got.out, got.err)
 	}
-	huge := write(t, filepath.Join(t.TempDir(), "huge.hcl"),
-		"job \"huge\" {\n  task \"t\" {\n    driver = \"exec\"\n    config {\n      command = \"true\"\n    }\n    resources {\n      memory = \"60TiB\"\n    }\n  }\n}\n")
-	if got := command(context.Background(), "job", "run", "-local", huge); got.code != ExitUnplaced ||
+	huge := writeFile(t, filepath.Join(t.TempDir(), "huge.hcl"),
+		"job \"huge\" {\n  task \"t\" {\n    driver = \"exec\"\n    config {\n      command = \"true\"\n    }\n    resources {\n"+
+			"      memory = \"60TiB\"\n    }\n  }\n}\n")
+	if got := runCLI(context.Background(), "job", "run", "-local", huge); got.code != exit.Unplaced ||
 		!strings.Contains(got.err, "memory") {
 		t.Errorf("exit %d, stderr %s", got.code, got.err)
 	}

@@ -2,6 +2,7 @@ package command
 
 import (
 	"bytes"
+	"io"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -10,11 +11,11 @@ import (
 
 // TestBashCompletesWithoutItsPackage runs the script in a shell without the package bash-completion.
 func TestBashCompletesWithoutItsPackage(t *testing.T) {
-	script, _, err := run(t, "completion", "bash")
+	script, _, err := execute(t, "completion", "bash")
 	if err != nil {
 		t.Fatal(err)
 	}
-	file := write(t, filepath.Join(t.TempDir(), "completion"), script)
+	file := writeFile(t, filepath.Join(t.TempDir(), "completion"), script)
 	for typed, want := range map[string]string{
 		`agent job ru`:             "__complete job ru|run\n",
 		`agent job run -env A = b`: "__complete job run -env A=b|\n",
@@ -40,10 +41,7 @@ func TestCompletionsHaveTheDashesTyped(t *testing.T) {
 	for typed, want := range map[string]string{"-inp": "-input\tSOURCE:MOUNT, ", "--inp": "--input\tSOURCE:MOUNT, ", "-": "-address\t"} {
 		args := []string{"__complete", "job", "run", typed}
 		var out bytes.Buffer
-		root := (&env{}).root()
-		root.SetArgs(normalizeArgs(root, args))
-		root.SetOut(completions(args, &out))
-		root.SetErr(&bytes.Buffer{})
+		root, _ := newRoot(nil, &out, io.Discard, args...)
 		if err := root.Execute(); err != nil || !strings.Contains("\n"+out.String(), "\n"+want) {
 			t.Errorf("%s gives %s (%v), want %q", typed, out.String(), err, want)
 		}

@@ -2,7 +2,6 @@ package command
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -12,45 +11,41 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// reconnectPause is the wait before reconnecting a broken stream.
-const reconnectPause = time.Second
+// reconnectDelay is the delay before a broken stream is reopened.
+const reconnectDelay = time.Second
 
-func (e *env) eventsCommand() *cobra.Command {
+func (e *env) events() *cobra.Command {
+	var opts api.EventOptions
 	var topics []string
-	var filter, namespace string
 	var since int64
-	c := &cobra.Command{
-		Use: "events", Short: "Follow the cluster's events", Args: args(0, "no arguments"),
-		Long: "Prints the cluster's events, one per line, until interrupted.\n" +
-			"With -json, each line is an event as JSON, whose fields can be used in a filter.\n" +
-			"Topics: " + topicNames() + ".\n\n" + exitHelp,
-		Example: "  agent events -topic run,node\n  agent events -filter 'status == \"failed\"' -since 0",
-		RunE: func(c *cobra.Command, _ []string) error {
-			o := api.EventOptions{Filter: filter, Namespace: namespace}
+	c := e.apiCommand("events", "Follow the cluster's events",
+		"Prints the cluster's events, one per line, until interrupted.\n"+
+			"With -json, each line is an event as JSON, whose fields can be used in a filter.\n"+
+			"Topics: "+topicNames()+".",
+		func(ctx context.Context, client *api.Client, _ string) error {
 			for _, t := range topics {
 				if !slices.Contains(sheaf.Topics, sheaf.Topic(t)) {
-					return usage("-topic %q is unknown: use %s", t, topicNames())
+					return exit.Usagef("-topic %q is unknown: use %s", t, topicNames())
 				}
-				o.Topics = append(o.Topics, sheaf.Topic(t))
+				opts.Topics = append(opts.Topics, sheaf.Topic(t))
 			}
 			if since >= 0 {
-				after := uint64(since)
-				o.After = &after
+				opts.After = new(uint64(since))
 			}
-			client, err := e.client()
-			if err != nil {
-				return err
-			}
-			return e.followEvents(c.Context(), client, o)
-		},
-	}
-	c.Flags().StringSliceVar(&topics, "topic", nil, "only these `TOPICS`, separated by commas")
-	c.Flags().StringVar(&filter, "filter", "", "only events that match this `EXPRESSION` over their fields")
-	c.Flags().Int64Var(&since, "since", -1, "start after this `INDEX`; 0 includes all events kept; default: only new events")
-	c.Flags().StringVar(&namespace, "namespace", "", "only events in this `NAMESPACE`, and those without a namespace")
+			return followEvents(ctx, e.ui, client, opts)
+		})
+	c.Example = "  agent events -topic run,node\n  agent events -filter 'status == \"failed\"' -since 0"
+	f := c.Flags()
+	f.StringSliceVar(&topics, "topic", nil, "only these `TOPICS`, separated by commas")
+	f.StringVar(&opts.Filter, "filter", "", "only events that match this `EXPRESSION` over their fields")
+	f.Int64Var(&since, "since", -1, "start after this `INDEX`; 0 includes all retained events; default: only new events")
+	f.StringVar(&opts.Namespace, "namespace", "", "only events in this `NAMESPACE`, and those without a namespace")
 	return c
 }
 
@@ -62,23 +57,23 @@ func topicNames() string {
 	return strings.Join(names, ", ")
 }
 
-// followEvents prints events until ctx ends. After a connection was established, it reconnects broken ones and resumes
+// followEvents prints events until ctx is done. After a connection was established, it reconnects broken ones and resumes
 // after the last index, so that no event is missed.
-func (e *env) followEvents(ctx context.Context, client *api.Client, o api.EventOptions) error {
+func followEvents(ctx context.Context, ui *output.UI, client *api.Client, opts api.EventOptions) error {
 	for connected := false; ; {
-		var broke error
-		for line, err := range client.Events(ctx, o) {
+		var streamErr error
+		for line, err := range client.Events(ctx, opts) {
 			if err != nil {
-				broke = err
+				streamErr = err
 				break
 			}
 			connected = true
-			o.After = &line.Index
+			opts.After = &line.Index
 			if line.Gap != nil {
-				e.hint("the events of entries %d to %d are missing: the server no longer has them", line.Gap.After+1, line.Gap.Until)
+				ui.Hintf("the events of entries %d to %d are missing: the server no longer has them", line.Gap.After+1, line.Gap.Until)
 			}
 			for _, event := range line.Events {
-				if err := e.event(event); err != nil {
+				if err := printEvent(ui, event); err != nil {
 					return err
 				}
 			}
@@ -86,57 +81,46 @@ func (e *env) followEvents(ctx context.Context, client *api.Client, o api.EventO
 		if ctx.Err() != nil {
 			return nil
 		}
-		if !connected || broke != nil && sheaf.ClassOf(broke) != sheaf.Unavailable && !broken(broke) {
-			return broke
+		// Errors of other types come from the connection, not from the agent.
+		if apiErr, ok := errors.AsType[*sheaf.Error](streamErr); !connected || ok && apiErr.Class != sheaf.Unavailable {
+			return streamErr
 		}
-		e.hint("the connection broke; resuming after entry %d", *o.After)
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-time.After(reconnectPause):
+		ui.Hintf("the connection broke; resuming after entry %d", *opts.After)
+		if wait.Sleep(ctx, reconnectDelay) != nil {
+			return nil // Ctrl-C is the normal way to stop
 		}
 	}
 }
 
-// broken reports whether an error comes from the connection rather than from the agent.
-func broken(err error) bool {
-	var ours *sheaf.Error
-	return !errors.As(err, &ours)
-}
-
-// event prints an event.
-func (e *env) event(x sheaf.Event) error {
-	if e.json {
-		return json.NewEncoder(e.out).Encode(x)
-	}
-	if ok, err := e.shaped(x, x.Key); ok {
+func printEvent(ui *output.UI, event sheaf.Event) error {
+	if ok, err := ui.EncodeLine(event, event.Key); ok {
 		return err
 	}
-	text := fmt.Sprintf("%s  %d  %s  %s", x.Time.Local().Format(time.TimeOnly), x.Index, x.Type, printable(x.Key))
+	line := fmt.Sprintf("%s  %d  %s  %s", event.Time.Local().Format(time.TimeOnly), event.Index, event.Type, output.Escape(event.Key))
 	switch {
-	case x.Was != "" && x.Was != x.Status:
-		text += fmt.Sprintf("  %s -> %s", x.Was, x.Status)
-	case x.Topic == sheaf.TopicNode || x.Topic == sheaf.TopicServer:
-		text += "  " + x.Status
+	case event.Was != "" && event.Was != event.Status:
+		line += fmt.Sprintf("  %s -> %s", event.Was, event.Status)
+	case event.Topic == sheaf.TopicNode || event.Topic == sheaf.TopicServer:
+		line += "  " + event.Status
 	}
-	if x.Count > 0 {
-		text += "  " + counted(x.Count, "partition")
-		if len(x.Partitions) > 0 {
-			text += ": " + x.Partitions.String()
+	if event.Count > 0 {
+		line += "  " + output.Count(event.Count, "partition")
+		if len(event.Partitions) > 0 {
+			line += ": " + event.Partitions.String()
 		}
-		if x.More {
-			text += ", …"
+		if event.More {
+			line += ", …"
 		}
 	}
-	if x.Node != "" && string(x.Node) != x.Key {
-		text += "  on " + shortNode(x.Node)
+	if event.Node != "" && string(event.Node) != event.Key {
+		line += "  on " + output.NodeID(event.Node)
 	}
-	if x.Reason != "" {
-		text += "  " + printable(x.Reason)
+	if event.Reason != "" {
+		line += "  " + output.Escape(event.Reason)
 	}
-	if x.By != "" {
-		text += "  by " + printable(x.By)
+	if event.By != "" {
+		line += "  by " + output.Escape(event.By)
 	}
-	_, err := fmt.Fprintln(e.out, text)
+	_, err := fmt.Fprintln(ui.Stdout, line)
 	return err
 }

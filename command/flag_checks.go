@@ -1,18 +1,13 @@
 package command
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
-)
 
-var (
-	tlsFlags = []string{"ca-cert", "client-cert", "client-key", "tls-server-name"}
-	// agentFlags select an agent and the credentials for it.
-	agentFlags = append([]string{"address", "token", "region", "stale"}, tlsFlags...)
+	"github.com/sheaf-run/agent/command/connection"
 )
 
 // streamFormats has the format flags of the commands that print a stream, which may be empty.
@@ -21,61 +16,47 @@ var streamFormats = map[string][]string{
 	"agent input preview": {"json"}, "agent job logs": {"json", "t"},
 }
 
-// reportIdleFlags makes every command warn about flags that have no effect for a reason that all commands share.
-func (e *env) reportIdleFlags(root *cobra.Command) {
-	recordValues(root)
-	next := root.PersistentPreRunE
-	root.PersistentPreRunE = func(c *cobra.Command, args []string) error {
-		c.Flags().Visit(func(f *pflag.Flag) { e.checkValues(c, f) })
-		if formats, ok := streamFormats[c.CommandPath()]; ok {
-			e.usedFormat = true
-			for _, name := range []string{"json", "t", "q"} {
-				if !slices.Contains(formats, name) {
-					e.idle(c, "with `"+c.CommandPath()+"`", name)
-				}
+// prepareFlags runs before every command. It warns about values that a later one replaces and about empty ones, which usually are
+// unset shell variables, and it expands ~.
+func (e *env) prepareFlags(c *cobra.Command, _ []string) error {
+	c.Flags().Visit(func(f *pflag.Flag) {
+		v, ok := f.Value.(*recordedValue)
+		if !ok {
+			return
+		}
+		last := v.values[len(v.values)-1]
+		if slices.ContainsFunc(v.values, func(s string) bool { return s != last }) {
+			e.ui.Warnf("-%s is set %d times, and only the last value counts", f.Name, len(v.values))
+		}
+		if last == "" && f.DefValue == "" {
+			e.ui.WarnIgnored(c, "with an empty value", f.Name)
+		}
+	})
+	if formats, ok := streamFormats[c.CommandPath()]; ok {
+		e.ui.FormatUsed = true
+		for _, name := range []string{"json", "t", "q"} {
+			if !slices.Contains(formats, name) {
+				e.ui.WarnIgnored(c, "with `"+c.CommandPath()+"`", name)
 			}
 		}
-		return next(c, args)
 	}
-	root.PersistentPostRun = func(c *cobra.Command, _ []string) {
-		if !e.usedFormat {
-			e.idle(c, "here: the command has no JSON form", "json", "t")
-		}
-		switch {
-		case !e.usedCluster:
-			const why = "here: the command contacts no cluster"
-			e.idle(c, why, agentFlags...)
-			if !e.usedNamespace {
-				e.idle(c, why, "namespace")
-			}
-		case strings.HasPrefix(e.apiConfig().Address, "http://") && !strings.Contains(e.apiConfig().Address, "https://"):
-			e.idle(c, "with an http:// address", tlsFlags...)
-		}
-	}
+	return expandHome(c)
 }
 
-// idle warns about each of these flags that is set, once.
-func (e *env) idle(c *cobra.Command, where string, names ...string) {
-	for _, name := range names {
-		if c.Flags().Changed(name) && !slices.Contains(e.idleFlags, name) {
-			e.idleFlags = append(e.idleFlags, name)
-			e.warn(fmt.Sprintf("-%s has no effect %s", name, where))
+// warnUnusedFlags runs after every command that succeeded, and warns about global flags that had no effect.
+func (e *env) warnUnusedFlags(c *cobra.Command, _ []string) {
+	if !e.ui.FormatUsed {
+		e.ui.WarnIgnored(c, "here: the command has no JSON form", "json", "t")
+	}
+	switch address := e.conn.Config().Address; {
+	case !e.conn.Used.Load():
+		const condition = "here: the command contacts no cluster"
+		e.ui.WarnIgnored(c, condition, connection.AgentFlags...)
+		if !e.namespaceUsed {
+			e.ui.WarnIgnored(c, condition, "namespace")
 		}
-	}
-}
-
-// checkValues warns about an empty value, which usually is an unset shell variable, and about values that a later one replaces.
-func (e *env) checkValues(c *cobra.Command, f *pflag.Flag) {
-	v, ok := f.Value.(*recordedValue)
-	if !ok {
-		return
-	}
-	last := v.values[len(v.values)-1]
-	if slices.ContainsFunc(v.values, func(s string) bool { return s != last }) {
-		e.warn(fmt.Sprintf("-%s is set %d times, and only the last value counts", f.Name, len(v.values)))
-	}
-	if last == "" && f.DefValue == "" {
-		e.idle(c, "with an empty value", f.Name)
+	case strings.HasPrefix(address, "http://") && !strings.Contains(address, "https://"):
+		e.ui.WarnIgnored(c, "with an http:// address", connection.TLSFlags...)
 	}
 }
 
@@ -110,22 +91,4 @@ func recordValues(c *cobra.Command) {
 	for _, sub := range c.Commands() {
 		recordValues(sub)
 	}
-}
-
-// warnOverridden warns about values of a repeatable flag that a later value with the same key replaces.
-func (e *env) warnOverridden(flag string, values []string, key func(string) string) {
-	seen := map[string]string{}
-	for _, v := range values {
-		k := key(v)
-		if earlier, ok := seen[k]; ok && earlier != v {
-			e.warn(fmt.Sprintf("-%s sets %s more than once, and only the last value counts", flag, printable(k)))
-		}
-		seen[k] = v
-	}
-}
-
-// assignedName returns the NAME of NAME=VALUE.
-func assignedName(s string) string {
-	name, _, _ := strings.Cut(s, "=")
-	return name
 }

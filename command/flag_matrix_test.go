@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -15,6 +16,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/flagjob"
+	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/drivers/schema"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
@@ -135,7 +139,7 @@ func TestEveryFlagTakesEffectOrIsReported(t *testing.T) {
 		modes[name] = list
 	}
 	for name, list := range modes {
-		c, _, err := (&env{}).root().Find(strings.Fields(name))
+		c, _, err := commandTree().Find(strings.Fields(name))
 		if err != nil || c.CommandPath() != "agent "+name {
 			t.Fatalf("got %v, want the command %s", err, name)
 		}
@@ -185,7 +189,7 @@ func (r *recorder) checkCell(t *testing.T, name, mode string, f *pflag.Flag, bas
 	named := regexp.MustCompile(`(^|[^a-z])` + strings.ReplaceAll(f.Name, "-", "[- ]") + `(\b|eter|ificate)`).MatchString(text)
 	switch {
 	case strings.Contains(text, "-"+f.Name+" has no effect"):
-	case got.code == ExitUsage && !named && (value == "" || !strings.Contains(text, value)) && f.Name != "client-key":
+	case got.code == exit.Usage && !named && (value == "" || !strings.Contains(text, value)) && f.Name != "client-key":
 		t.Errorf("%s: got %q, want an error that names the flag or its value", line, got.diagnostics())
 	case !changed && !named && !satisfied.MatchString(line):
 		t.Errorf("%s: got no effect and no warning, want one of them", line)
@@ -198,7 +202,7 @@ func (r *recorder) checkCell(t *testing.T, name, mode string, f *pflag.Flag, bas
 // checkPrinted checks that the jobspec of -print is the job that the same command line submits.
 func (r *recorder) checkPrinted(t *testing.T, args []string, want *sheaf.Job) {
 	t.Helper()
-	printed := commandWithInput(t.Context(), strings.NewReader("x\ny\n"), slices.Concat(args[:2], []string{"-print"}, args[2:])...)
+	printed := runCLIWithInput(t.Context(), strings.NewReader("x\ny\n"), slices.Concat(args[:2], []string{"-print"}, args[2:])...)
 	got, err := readBack(printed.out)
 	if err != nil {
 		t.Errorf("%q with -print: got %v, want a valid jobspec\n%s%s", args, err, printed.out, printed.err)
@@ -209,17 +213,19 @@ func (r *recorder) checkPrinted(t *testing.T, args []string, want *sheaf.Job) {
 	}
 }
 
-// readBack reads a printed jobspec as if it were saved in the current directory.
-func readBack(text string) (*sheaf.Job, error) {
+// readBack loads a printed jobspec as if it were saved in the current directory.
+func readBack(spec string) (*sheaf.Job, error) {
 	dir, err := os.Getwd()
 	if err != nil {
 		return nil, err
 	}
-	job, _, err := jobspec.Eval(jobspec.Source{Name: "printed", Dir: dir, Data: []byte(text)}, jobspec.Options{Drivers: schema.BuiltIn()})
-	if err != nil {
-		return nil, err
+	job, _, err := jobspec.Eval(jobspec.Source{Name: "printed", Dir: dir, Data: []byte(spec)}, jobspec.Options{Drivers: schema.BuiltIn()})
+	if err != nil || job.Split == nil || job.Split.Rows == nil || job.Split.Rows.File == "" {
+		return job, err
 	}
-	return job, commandEnv().addTable(context.Background(), job, dir, schema.BuiltIn())
+	// Only Load reads the table. It is slower, because it starts a process.
+	b := flagjob.Builder{UI: &output.UI{Stdin: strings.NewReader(spec), Stderr: io.Discard}}
+	return b.Load(context.Background(), "-")
 }
 
 // comparableJob returns a job without the difference between a parameter's value and its default, and without its table's name.
@@ -244,9 +250,9 @@ func comparableJob(job *sheaf.Job) string {
 // TestFlagsMeanTheSameBesideAJobspec: -max-bytes and -group-by were defeated by the jobspec's default batch size, and -collect
 // turned backups on.
 func TestFlagsMeanTheSameBesideAJobspec(t *testing.T) {
-	t.Chdir(folder(t, matrixFiles()))
+	t.Chdir(writeTree(t, matrixFiles()))
 	printed := func(args string) *sheaf.Job {
-		got := command(t.Context(), strings.Fields("job run -print "+args)...)
+		got := runCLI(t.Context(), strings.Fields("job run -print "+args)...)
 		job, err := readBack(got.out)
 		if err != nil {
 			t.Fatalf("%s: got %v, %s, want a job", args, err, got.err)
@@ -277,15 +283,13 @@ func TestEveryCommandRejectsSurplusArguments(t *testing.T) {
 			t.Errorf("%s: got no error for five arguments, want one", c.CommandPath())
 		}
 	}
-	visit((&env{}).root())
+	visit(commandTree())
 	for _, args := range []string{"job run a.hcl b.hcl", "job run a.hcl -- x", "job run -exec a.hcl", "help job run more"} {
-		if got := command(t.Context(), strings.Fields(args)...); got.code != ExitUsage {
-			t.Errorf("%s: got exit code %d, want %d", args, got.code, ExitUsage)
+		if got := runCLI(t.Context(), strings.Fields(args)...); got.code != exit.Usage {
+			t.Errorf("%s: got exit code %d, want %d", args, got.code, exit.Usage)
 		}
 	}
 }
-
-func commandEnv() *env { return &env{err: &lockedBuffer{}} }
 
 // TestExplicitDefaults: a jobspec's setting that equals its default silently yielded to flags, as if it were not set.
 func TestExplicitDefaults(t *testing.T) {
@@ -297,7 +301,7 @@ func TestExplicitDefaults(t *testing.T) {
 	files["explicit.hcl"] = strings.NewReplacer("batch_size = 10", "batch_size = 1", "  split {", "namespace = \"default\"\nsplit {").
 		Replace(changedJob)
 	files["implicit.hcl"] = strings.Replace(changedJob, "batch_size = 10", "", 1)
-	t.Chdir(folder(t, files))
+	t.Chdir(writeTree(t, files))
 	for file, set := range map[string]bool{
 		"explicit.hcl": true, "explicit.json": true, "run.json": true, "implicit.hcl": false, "glob.json": false,
 	} {
@@ -305,7 +309,7 @@ func TestExplicitDefaults(t *testing.T) {
 			"-namespace team": `namespace = "default"`, "-max-bytes 1KiB": "batch_size = 1", "-group-by (.)": "batch_size = 1",
 			"-namespace default": "", "-max-bytes 1KiB -batch-size 5": "", "-each -group-by (.)": "", "-records csv -max-bytes 1KiB": "",
 		} {
-			got := command(t.Context(), strings.Fields("job run -print "+flags+" "+file)...)
+			got := runCLI(t.Context(), strings.Fields("job run -print "+flags+" "+file)...)
 			job, err := readBack(got.out)
 			if err != nil {
 				t.Fatalf("%s %s: got %v, %s, want a job", flags, file, err, got.err)

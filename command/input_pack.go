@@ -3,14 +3,12 @@ package command
 import (
 	"bytes"
 	"context"
-	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/sheaf-run/agent/command/userfile"
 	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/data/source/car"
 	"github.com/sheaf-run/agent/sheaf"
@@ -18,26 +16,19 @@ import (
 
 func (e *env) inputPack() *cobra.Command {
 	var out string
-	c := &cobra.Command{
-		Use: "pack DIR", Short: "Pack a directory into a CAR file",
-		Long: "Packs the files below a directory into a CAR file, which jobs can read as car:///PATH, and prints its CID.\n" +
-			"The CID is the same as that of ipfs add --cid-version=1 --chunker=size-1048576. This needs no agent.\n\n" + exitHelp,
-		Args: args(1, "one directory"),
-		RunE: func(c *cobra.Command, given []string) error {
+	c := newCommand("pack DIR", "Pack a directory into a CAR file",
+		"Packs the files below a directory into a CAR file, which jobs can read as car:///PATH, and prints its CID.\n"+
+			"The CID is the same as that of ipfs add --cid-version=1 --chunker=size-1048576. This needs no agent.",
+		func(c *cobra.Command, args []string) error {
 			if out == "" {
 				return sheaf.Invalid.New("no output file is set").WithField("-o").WithHint("add -o FILE.car")
 			}
-			cid, err := pack(c.Context(), given[0], out)
+			cid, err := pack(c.Context(), args[0], out)
 			if err != nil {
 				return err
 			}
-			if ok, err := e.shaped(map[string]string{"cid": cid, "file": out}, cid); ok {
-				return err
-			}
-			_, err = fmt.Fprintln(e.out, cid)
-			return err
-		},
-	}
+			return e.ui.Resultf(map[string]string{"cid": cid, "file": out}, cid, "%s", cid)
+		})
 	c.Flags().StringVar(&out, "o", "", "the `FILE` to write")
 	return c
 }
@@ -52,37 +43,29 @@ func pack(ctx context.Context, dir, out string) (cid string, err error) {
 		return "", err
 	}
 	defer func() { _ = files.Close() }() // only read
-	err = replaceFile(out, 0o644, "CAR file", isCAR, func(f *os.File) error {
-		rest := sourceWithout{Source: files}
+	err = userfile.Replace(out, 0o644, "CAR file", isCAR, func(f *os.File) error {
+		filtered := filteredSource{Source: files}
 		for _, name := range []string{out, f.Name()} {
-			if rel, ok := pathBelow(dir, name); ok {
-				rest.names = append(rest.names, rel)
+			if rel, ok := userfile.RelativePath(dir, name); ok {
+				filtered.excluded = append(filtered.excluded, rel)
 			}
 		}
-		root, err := car.WriteFiles(ctx, rest, f)
+		root, err := car.WriteFiles(ctx, filtered, f)
 		cid = root.String()
 		return err
 	})
 	return cid, err
 }
 
-// pathBelow returns the slash-separated path of a file in a directory, if it is in there.
-func pathBelow(dir, file string) (string, bool) {
-	dir, _ = filepath.Abs(dir) // without a working directory, only absolute paths can be compared
-	file, _ = filepath.Abs(file)
-	at, ok := source.TreePath(sheaf.Input{Source: dir, Mount: "/"}, file)
-	return strings.TrimPrefix(at, "/"), ok
-}
-
-// sourceWithout is a source that does not list some files.
-type sourceWithout struct {
+// filteredSource is a source that omits some files from its listing.
+type filteredSource struct {
 	source.Source
-	names []string
+	excluded []string
 }
 
 // List implements source.Source.
-func (s sourceWithout) List(ctx context.Context, scope source.Scope, yield func([]sheaf.Entry) error) error {
+func (s filteredSource) List(ctx context.Context, scope source.Scope, yield func([]sheaf.Entry) error) error {
 	return s.Source.List(ctx, scope, func(entries []sheaf.Entry) error {
-		return yield(slices.DeleteFunc(slices.Clone(entries), func(e sheaf.Entry) bool { return slices.Contains(s.names, e.Path) }))
+		return yield(slices.DeleteFunc(slices.Clone(entries), func(e sheaf.Entry) bool { return slices.Contains(s.excluded, e.Path) }))
 	})
 }

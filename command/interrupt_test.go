@@ -2,11 +2,11 @@ package command
 
 import (
 	"context"
-	"errors"
 	"io"
 	"testing"
 	"testing/synctest"
-	"time"
+
+	"github.com/sheaf-run/agent/command/exit"
 )
 
 // TestInterruptEndsBlockedCommands: Ctrl-C did nothing while a command read stdin, a FIFO or a terminal.
@@ -17,31 +17,16 @@ func TestInterruptEndsBlockedCommands(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			in, keyboard := io.Pipe()
 			defer keyboard.CloseWithError(io.ErrClosedPipe)
-			e := &env{in: in, out: io.Discard, err: io.Discard}
-			root := e.root()
-			root.SetArgs(args)
+			root, _ := newRoot(in, io.Discard, io.Discard, args...)
 			ctx, interrupt := context.WithCancel(t.Context())
 			go func() {
 				synctest.Wait()
 				interrupt()
 			}()
-			if got := exitCode(e.execute(ctx, root)); got != exitInterrupts {
-				t.Errorf("%q: got exit code %d, want %d", args, got, exitInterrupts)
+			err := exit.WithGrace(ctx, interruptGrace, nil, func() error { return root.ExecuteContext(ctx) })
+			if got := exit.Code(err); got != exit.Interrupted {
+				t.Errorf("%q: got exit code %d, want %d", args, got, exit.Interrupted)
 			}
 		})
 	}
-}
-
-func TestInterruptWaitsForAgents(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		ctx, interrupt := context.WithCancel(t.Context())
-		interrupt()
-		want := errors.New("stopped in order")
-		if got := untilInterrupted(ctx, interruptGrace, func() bool { return true }, func() error {
-			<-time.After(time.Minute)
-			return want
-		}); !errors.Is(got, want) {
-			t.Errorf("got %v, want %v", got, want)
-		}
-	})
 }

@@ -46,7 +46,7 @@ func TestLogGoesOnAtAnotherAgent(t *testing.T) {
 	defer one.Close()
 	defer two.Close()
 	t.Setenv("SHEAF_TOKEN", "none")
-	out, _, err := run(t, "job", "logs", "-f", "-address", one.URL+","+two.URL, "r")
+	out, _, err := execute(t, "job", "logs", "-f", "-address", one.URL+","+two.URL, "r")
 	if err != nil || out != "0@n| one\n0@n| two\n0@n| three\n0@n| four\n" {
 		t.Errorf("printed %q, %v", out, err)
 	}
@@ -93,12 +93,13 @@ func TestLogsOfManyPartitions(t *testing.T) {
 	defer agent.Close()
 	t.Setenv("SHEAF_TOKEN", "none")
 	for _, c := range []struct{ args, want string }{
-		{"", "7@n| a 7\n7@n| b\n7@n| \n7@n| last 7\n107@n| a 107\n107@n| b\n107@n| \n107@n| last 107\n207@n| a 207\n207@n| b\n207@n| \n207@n| last 207\n" +
+		{"", "7@n| a 7\n7@n| b\n7@n| \n7@n| last 7\n107@n| a 107\n107@n| b\n107@n| \n107@n| last 107\n207@n| a 207\n207@n| b\n" +
+			"207@n| \n207@n| last 207\n" +
 			"250@n| long\n307@n| a 307\n307@n| b\n307@n| \n307@n| last 307\n407@n| a 407\n407@n| b\n407@n| \n407@n| last 407\n"},
 		{"-tail=1", "7@n| last 7\n107@n| last 107\n207@n| last 207\n250@n| long\n307@n| last 307\n407@n| last 407\n"},
 	} {
 		requests.Store(0)
-		out, _, err := run(t, append([]string{"job", "logs", "-address", agent.URL, "r"}, strings.Fields(c.args)...)...)
+		out, _, err := execute(t, append([]string{"job", "logs", "-address", agent.URL, "r"}, strings.Fields(c.args)...)...)
 		if err != nil || out != c.want {
 			t.Errorf("%s printed %q, %v", c.args, out, err)
 		}

@@ -26,7 +26,7 @@ func TestDialectSettings(t *testing.T) {
 		"j.hcl":                                            "does not end properly",
 		"j.hcl -quotes none -var-file empty.vars":          `quotes = "none"`,
 	} {
-		got, _, err := run(t, strings.Fields("job run -print "+args)...)
+		got, _, err := execute(t, strings.Fields("job run -print "+args)...)
 		if err != nil {
 			got = err.Error()
 		}

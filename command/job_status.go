@@ -1,120 +1,108 @@
 package command
 
 import (
+	"context"
 	"errors"
-	"fmt"
-	"io"
-	"slices"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/progress"
 )
 
 func (e *env) jobStatus() *cobra.Command {
 	var watch bool
-	c := &cobra.Command{
-		Use: "status [JOB]", Short: "Show a run's progress",
-		Long: "Shows a run's progress. JOB is an ID, a unique prefix of one, a job's name (its latest run), or last (default): the run that you submitted last.\n\n" +
-			exitHelp,
-		Args: atMostOne("one run"),
-		RunE: func(c *cobra.Command, args []string) error {
-			ref := "last"
-			if len(args) == 1 {
-				ref = args[0]
-			}
-			run, err := e.runRef(ref)
-			if err != nil {
-				return err
-			}
-			client, err := e.client()
-			if err != nil {
-				return err
-			}
-			s, _, err := client.Summary(c.Context(), run, api.Read{})
+	c := e.runCommand("status [JOB]", "Show a run's progress",
+		"Shows a run's progress. JOB is an ID, a unique prefix of one, a job's name (its latest run), or last (default): the run "+
+			"that you submitted last.",
+		func(ctx context.Context, client *api.Client, run string) error {
+			s, _, err := client.Summary(ctx, run, api.Read{})
 			if err != nil {
 				return err
 			}
 			var outcome error
 			if watch {
 				if !s.Status.Terminal() {
-					if s, err = e.watch(c.Context(), client, string(s.ID)); err != nil {
-						return interrupted(c.Context(), err)
+					if s, err = progress.Watch(ctx, e.ui, client, string(s.ID)); err != nil {
+						return silenceInterrupt(ctx, err)
 					}
 				}
-				outcome = exitOf(s.RunStub)
+				outcome = exit.ForRun(s.RunStub)
 			}
-			findGaps(c.Context(), client, &s)
-			if ok, err := e.shaped(s, string(s.ID)); ok {
-				return errors.Join(err, outcome)
+			progress.FetchLogGaps(ctx, client, &s)
+			ok, err := e.ui.Encode(s, string(s.ID))
+			if !ok {
+				progress.PrintStatus(e.ui, s, e.conn.RunArgs(s.ID))
 			}
-			if s.Status.Terminal() {
-				e.conclude(e.out, s)
-				e.parameters(s)
-				return outcome
-			}
-			fmt.Fprintf(e.out, "%s  %s\n", s.ID, progressLine(s))
-			fmt.Fprintf(e.out, "submitted %s ago, priority %d, %s\n",
-				roundDuration(time.Since(s.Submitted)), s.Priority, countsText(s.Partitions))
-			e.parameters(s)
-			for _, line := range regionLines(s, len(s.Regions), time.Now()) {
-				fmt.Fprintln(e.out, line)
-			}
-			for _, p := range s.Slowest {
-				if p.Started != nil {
-					fmt.Fprintf(e.out, "slow: %s/%d running for %s on %s\n",
-						s.ID, p.Index, roundDuration(time.Since(*p.Started)), sheaf.NameOfNode(p.Node))
-				}
-			}
-			if r := s.Reduce; r != nil {
-				fmt.Fprintf(e.out, "reduce: %s, attempt %d", r.State, r.Attempt)
-				if r.Node != "" {
-					fmt.Fprintf(e.out, " on %s", sheaf.NameOfNode(r.Node))
-				}
-				fmt.Fprintln(e.out)
-			}
-			if s.Backups > 0 {
-				fmt.Fprintf(e.out, "%d slow partitions have a second attempt\n", s.Backups)
-			}
-			for _, w := range s.Waiting {
-				fmt.Fprintln(e.out, "waiting:", printable(w))
-			}
-			if s.Conflict != nil {
-				fmt.Fprintln(e.out, "conflict:", printable(s.Conflict.Message))
-				fmt.Fprintln(e.out,
-					e.next(fmt.Sprintf("the run will fail when its outputs are merged; `agent job stop %s` ends it now", e.named(s.ID))))
-			}
-			if s.Unreached > 0 && s.Status == sheaf.RunRunning { // while it merges, it says that it waits for them
-				fmt.Fprintf(e.out, "%s on nodes that are down: the run waits for them before it merges, or makes them again\n",
-					counted(s.Unreached, "output"))
-			}
-			e.gaps(e.out, s)
-			e.failures(e.out, s)
-			for _, w := range s.Warnings {
-				fmt.Fprintln(e.out, "warning:", printable(w))
-			}
-			return nil
-		},
-	}
+			return errors.Join(err, outcome)
+		})
 	c.Flags().BoolVar(&watch, "watch", false, "follow the run until it ends, and exit with its outcome")
 	return c
 }
 
-// lostOutputs prints how many outputs of a finished run cannot be read, and the remedy.
-func (e *env) lostOutputs(w io.Writer, s sheaf.RunSummary) {
-	if s.Unreached == 0 {
-		return
-	}
-	fmt.Fprintf(w, "warning: the result is incomplete: %s lost or on nodes that are down\n", counted(s.Unreached, "output"))
-	fmt.Fprintf(w, "  start those nodes, or make the outputs again: agent job retry -lost %s\n", e.named(s.ID))
+func (e *env) jobWait() *cobra.Command {
+	r := e.newRunner()
+	c := e.runCommand("wait JOB", "Wait until a run ends", "Waits until a run ends, and exits with its outcome.",
+		func(ctx context.Context, client *api.Client, run string) error {
+			ctx, cancel := r.withTimeout(ctx)
+			defer cancel()
+			s, err := r.watch(ctx, client, run)
+			if timedOut(ctx) {
+				return exit.Errorf(exit.TimedOut, "%s has not ended within %s", run, r.timeout)
+			}
+			if err != nil {
+				return silenceInterrupt(ctx, err)
+			}
+			return r.finish(ctx, client, s)
+		})
+	c.Flags().DurationVar(&r.timeout, "timeout", 0, "stop waiting after this time")
+	return c
 }
 
-// readsResults reports whether a job reads the result of another run.
-func readsResults(job *sheaf.Job) bool {
-	return slices.ContainsFunc(job.Inputs, func(in sheaf.Input) bool {
-		_, _, ok := sheaf.CutResult(in.Source)
-		return ok
-	})
+// silenceInterrupt returns a silent error if Ctrl-C has cancelled ctx, and otherwise err.
+func silenceInterrupt(ctx context.Context, err error) error {
+	if errors.Is(ctx.Err(), context.Canceled) {
+		return &exit.Error{Code: exit.Interrupted}
+	}
+	return err
+}
+
+func (e *env) jobInspect() *cobra.Command {
+	return e.runCommand("inspect JOB", "Show a run and its job as JSON", "Prints a run and its complete job as JSON.",
+		func(ctx context.Context, client *api.Client, id string) error {
+			run, _, err := client.Run(ctx, id, api.Read{})
+			if err != nil {
+				return err
+			}
+			if !e.ui.Structured() {
+				e.ui.JSON = true
+			}
+			_, err = e.ui.Encode(run, string(run.ID))
+			return err
+		})
+}
+
+func (e *env) jobExplain() *cobra.Command {
+	return e.partitionCommand("explain JOB[/PARTITION]", "Explain the state of a run or partition",
+		"Explains why a run waits, and why a partition ran on its node, ran again, or has not run.",
+		func(ctx context.Context, client *api.Client, run string, index int) error {
+			explanation, err := client.Explain(ctx, run, index)
+			if err != nil {
+				return err
+			}
+			if ok, err := e.ui.Encode(explanation); ok {
+				return err
+			}
+			e.ui.Printf("%s is %s\n", explanation.Subject, explanation.State)
+			for _, reason := range explanation.Reasons {
+				node := ""
+				if reason.Node != "" {
+					node = output.NodeLabel(reason.Name, reason.Node) + ": "
+				}
+				e.ui.Printf("  %s%s\n", node, output.Escape(reason.What))
+			}
+			return nil
+		})
 }

@@ -1,8 +1,8 @@
 package command
 
 import (
+	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -11,89 +11,81 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/command/output"
 )
 
 // timelineWidth is the width of a lane in characters.
 const timelineWidth = 60
 
 func (e *env) jobTimeline() *cobra.Command {
-	return &cobra.Command{
-		Use: "timeline JOB", Short: "Show when partitions ran on each node",
-		Long: "Draws a line for each node: the taller a bar, the more partitions ran there at that time. It includes\n" +
-			"the latest attempt of each ended partition, and uses the nodes' clocks.\n\n" + exitHelp, Args: args(1, "one run"),
-		RunE: e.withRun(func(ctx context.Context, client *api.Client, run string) error {
-			got, _, err := client.Timeline(ctx, run, 0, api.Read{})
+	return e.runCommand("timeline JOB", "Show when partitions ran on each node",
+		"Draws a line for each node: the taller a bar, the more partitions ran there at that time. It includes\n"+
+			"the latest attempt of each ended partition, and uses the nodes' clocks.",
+		func(ctx context.Context, client *api.Client, run string) error {
+			timeline, _, err := client.Timeline(ctx, run, 0, api.Read{})
 			if err != nil {
 				return err
 			}
-			if ok, err := e.shaped(got); ok {
+			if ok, err := e.ui.Encode(timeline); ok {
 				return err
 			}
-			if got.Start == nil {
-				e.hint("no partition has ended yet")
+			if timeline.Start == nil {
+				e.ui.Hintf("no partition has ended yet")
 				return nil
 			}
-			span := got.End.Sub(*got.Start)
-			most := 1
-			drawn := make([][]int, len(got.Lanes))
-			for i, l := range got.Lanes {
-				drawn[i] = busy(got, l)
-				most = max(most, slices.Max(drawn[i]))
+			span := timeline.End.Sub(*timeline.Start)
+			peak := 1
+			counts := make([][]int, len(timeline.Lanes))
+			for i, lane := range timeline.Lanes {
+				counts[i] = concurrency(timeline, lane)
+				peak = max(peak, slices.Max(counts[i]))
 			}
-			fmt.Fprintf(e.out, "%s to %s, %s; a full bar means %s at once\n", got.Start.Local().Format(time.DateTime),
-				got.End.Local().Format(time.TimeOnly), roundDuration(span), counted(most, "partition"))
+			e.ui.Printf("%s to %s, %s; a full bar means %s at once\n", timeline.Start.Local().Format(time.DateTime),
+				timeline.End.Local().Format(time.TimeOnly), output.RoundDuration(span), output.Count(peak, "partition"))
 			rows := [][]string{{"NODE", "ENDED", "FAILED", "NOW", ""}}
-			for i, l := range got.Lanes {
-				rows = append(rows, []string{orID(l.Name, l.Node), strconv.Itoa(l.Ended), strconv.Itoa(l.Failed), strconv.Itoa(l.Now),
-					"|" + heights(drawn[i], most) + "|"})
+			for i, lane := range timeline.Lanes {
+				rows = append(rows, []string{cmp.Or(lane.Name, output.NodeID(lane.Node)), strconv.Itoa(lane.Ended),
+					strconv.Itoa(lane.Failed), strconv.Itoa(lane.Now),
+					"|" + sparkline(counts[i], peak) + "|"})
 			}
-			if err := e.table(rows); err != nil {
+			if err := e.ui.Table(rows); err != nil {
 				return err
 			}
-			if got.Others > 0 {
-				e.hint("%s ran on other nodes", counted(got.Others, "partition"))
+			if timeline.Others > 0 {
+				e.ui.Hintf("%s ran on other nodes", output.Count(timeline.Others, "partition"))
 			}
 			return nil
-		}),
-	}
+		})
 }
 
-func orID(name string, id sheaf.NodeID) string {
-	if name == "" {
-		return shortNode(id)
-	}
-	return name
-}
-
-// busy returns how many attempts ran in each of a lane's timelineWidth time slots.
-func busy(t api.Timeline, l api.TimelineLane) []int {
-	out := make([]int, timelineWidth)
+// concurrency returns how many attempts ran in each of a lane's timelineWidth time slots.
+func concurrency(t api.Timeline, lane api.TimelineLane) []int {
+	counts := make([]int, timelineWidth)
 	if t.BucketMs > 0 {
-		for i, n := range l.Busy {
-			at := i * timelineWidth / len(l.Busy)
-			out[at] = max(out[at], n)
+		for i, n := range lane.Busy {
+			slot := i * timelineWidth / len(lane.Busy)
+			counts[slot] = max(counts[slot], n)
 		}
-		return out
+		return counts
 	}
 	span := max(t.End.Sub(*t.Start).Milliseconds(), 1)
-	for _, x := range l.Tries {
-		first := int(x.StartMs * timelineWidth / (span + 1))
-		last := int((x.StartMs + x.DurationMs) * timelineWidth / (span + 1))
+	for _, attempt := range lane.Tries {
+		first := int(attempt.StartMs * timelineWidth / (span + 1))
+		last := int((attempt.StartMs + attempt.DurationMs) * timelineWidth / (span + 1))
 		for i := first; i <= min(last, timelineWidth-1); i++ {
-			out[i]++
+			counts[i]++
 		}
 	}
-	return out
+	return counts
 }
 
-// heights draws numbers from 0 to most as characters of different heights.
-func heights(n []int, most int) string {
+// sparkline draws numbers from 0 to peak as characters of different heights.
+func sparkline(counts []int, peak int) string {
 	const levels = " ▁▂▃▄▅▆▇█"
 	runes := []rune(levels)
 	var b strings.Builder
-	for _, x := range n {
-		b.WriteRune(runes[(x*(len(runes)-1)+most-1)/most])
+	for _, count := range counts {
+		b.WriteRune(runes[(count*(len(runes)-1)+peak-1)/peak])
 	}
 	return b.String()
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -44,11 +45,9 @@ func warningFiles() map[string]string {
 
 // TestEveryPlaceholderIsReplacedOrReported: placeholders that a split does not have reached the program as text.
 func TestEveryPlaceholderIsReplacedOrReported(t *testing.T) {
-	t.Chdir(folder(t, warningFiles()))
-	everywhere := []string{"{}", "{#}", "${item.path}", "${row.name}", "${partition.index}", "${param.p}"}
-	for modifier := range itemPlaceholders {
-		everywhere = append(everywhere, "{"+modifier+"}")
-	}
+	t.Chdir(writeTree(t, warningFiles()))
+	everywhere := []string{"{}", "{#}", "{/}", "{//}", "{.}", "{/.}", "${item.path}", "${row.name}", "${partition.index}", "${param.p}"}
+
 	withItems := []string{"{1}", "{3}", "{key}", "{%}", "{1/.}", "{2/}", "{1//}", "{name.}", "{+/}", "{= s/a/b/ =}"}
 	withColumns := []string{"{name}", "{city}", "{nme}", "{sample}", "{sample/.}"}
 	for split, flags := range splitFlags {
@@ -62,7 +61,7 @@ func TestEveryPlaceholderIsReplacedOrReported(t *testing.T) {
 		for _, text := range texts {
 			for _, place := range [][]string{{"--", "echo", text}, {"--", "echo", "--x=" + text}, {"-env", "X=" + text, "--", "echo"}} {
 				args := slices.Concat(strings.Fields("job run -print "+flags), place)
-				got := command(t.Context(), args...)
+				got := runCLI(t.Context(), args...)
 				if got.code != 0 {
 					t.Fatalf("%q: got %s, want a job", args, got.err)
 				}
@@ -77,9 +76,9 @@ func TestEveryPlaceholderIsReplacedOrReported(t *testing.T) {
 
 // TestEveryReferenceIsFilledOrRejected: a reference is valid exactly for the splits that have a value for it.
 func TestEveryReferenceIsFilledOrRejected(t *testing.T) {
-	t.Chdir(folder(t, warningFiles()))
+	t.Chdir(writeTree(t, warningFiles()))
 	for split, flags := range splitFlags {
-		template := command(t.Context(), strings.Fields("job run -print "+flags+" -env X=ENV -output o:/PATH -- echo ARG")...).out
+		template := runCLI(t.Context(), strings.Fields("job run -print "+flags+" -env X=ENV -output o:/PATH -- echo ARG")...).out
 		job, err := readBack(template)
 		if err != nil {
 			t.Fatal(err)
@@ -177,18 +176,18 @@ func TestWarnings(t *testing.T) {
 		}
 	}
 
-	if got := command(t.Context(), "job", "run", "-print", "caf\xe9/j.hcl"); !strings.Contains(got.out, "/caf%E9") {
+	if got := runCLI(t.Context(), "job", "run", "-print", "caf\xe9/j.hcl"); !strings.Contains(got.out, "/caf%E9") {
 		t.Errorf("got %+v, want a source in the jobspec's directory", got)
 	}
 	t.Setenv("SHEAF_ADDR", r.agent.String())
-	if got := command(t.Context(), "job", "run", "-detach", "attribute.json").diagnostics(); strings.Count(got, "is empty on node") != 1 {
+	if got := runCLI(t.Context(), "job", "run", "-detach", "attribute.json").diagnostics(); strings.Count(got, "is empty on node") != 1 {
 		t.Errorf("got %q, want a warning about ${node.attr.rack} alone", got)
 	}
 
 	t.Chdir("here")
 	for _, args := range []string{"-file ../a/conf -file ../b/conf -- true", "-file ../a/run -- ./run", "-file run -- ../a/run"} {
-		if got := r.observe(t, "", strings.Fields("job run "+args)...); got.code != ExitUsage || !strings.Contains(got.err, "rename one") {
-			t.Errorf("%s: got %+v, want an error about two files of one name", args, got.ended)
+		if got := r.observe(t, "", strings.Fields("job run "+args)...); got.code != exit.Usage || !strings.Contains(got.err, "rename one") {
+			t.Errorf("%s: got %+v, want an error about two files of one name", args, got.cliResult)
 		}
 	}
 	in, err := os.Open("../t.csv")
@@ -197,31 +196,10 @@ func TestWarnings(t *testing.T) {
 	}
 	defer in.Close()
 	t.Setenv("SHEAF_ADDR", r.agent.String())
-	got := commandWithInput(t.Context(), in, "job", "run", "-detach", "--", "true")
+	got := runCLIWithInput(t.Context(), in, "job", "run", "-detach", "--", "true")
 	if !strings.Contains(got.err, "standard input has data") {
 		t.Errorf("got %q, want a warning about standard input", got.err)
 	}
-}
-
-func TestSweepValues(t *testing.T) {
-	for text, want := range map[string][]string{
-		"1..2, 5..6": {"1..2", "5..6"}, `"a" b,c`: {`"a" b`, "c"}, `"a,b","c""d",`: {"a,b", `c"d`, ""},
-		"\"a\r\nb\"": {"a\r\nb"}, "a\n": {"a"},
-	} {
-		if got, _, err := sweepValues("n", text); err != nil || !slices.Equal(got, want) {
-			t.Errorf("%q: got %q, %v, want %q", text, got, err, want)
-		}
-	}
-}
-
-func FuzzSweepValues(f *testing.F) {
-	f.Add(`a"b`, "c,\n")
-	f.Fuzz(func(t *testing.T, a, b string) {
-		_, _, _ = sweepValues("n", a+b)
-		if got, _, err := sweepValues("n", csvQuote(a)+","+csvQuote(b)); err != nil || !slices.Equal(got, []string{a, b}) {
-			t.Errorf("got %q, %v, want %q and %q", got, err, a, b)
-		}
-	})
 }
 
 func csvQuote(s string) string { return `"` + strings.ReplaceAll(s, `"`, `""`) + `"` }
@@ -230,18 +208,18 @@ func csvQuote(s string) string { return `"` + strings.ReplaceAll(s, `"`, `""`) +
 // an environment's interpreter, which then lost its packages.
 func TestLocalRunsTheShellsPrograms(t *testing.T) {
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
-	dir := folder(t, map[string]string{
+	dir := writeTree(t, map[string]string{
 		"bin/uname*": "#!/bin/sh\necho mine\n", "interpreter*": "#!/bin/sh\necho $0\n",
 		".venv/pyvenv.cfg": "", ".venv/bin/python": "-> ../../interpreter",
 	})
 	t.Chdir(dir)
 	t.Setenv("PATH", filepath.Join(dir, "bin")+":"+os.Getenv("PATH"))
 	for args, want := range map[string]string{"uname": "mine\n", "sh -c uname": "mine\n", ".venv/bin/python": dir + "/.venv/bin/python\n"} {
-		if got := command(t.Context(), strings.Fields("job run -local -- "+args)...); got.out != want {
+		if got := runCLI(t.Context(), strings.Fields("job run -local -- "+args)...); got.out != want {
 			t.Errorf("%s: got %q, %s, want %q", args, got.out, got.err, want)
 		}
 	}
-	if got := command(t.Context(), "job", "run", "-region", "*", "--", "uname"); !strings.Contains(got.err, dir+"/bin/uname") {
+	if got := runCLI(t.Context(), "job", "run", "-region", "*", "--", "uname"); !strings.Contains(got.err, dir+"/bin/uname") {
 		t.Errorf("on a cluster: got %q, want a warning that names the shell's program", got.err)
 	}
 }
@@ -253,13 +231,13 @@ func TestLocalPrintsTheReduce(t *testing.T) {
 	task := func(script string) string {
 		return fmt.Sprintf(`{"name": "t", "driver": "exec", "config": {"command": "sh", "args": ["-c", %q]}}`, script)
 	}
-	write(t, "job.json", `{"name": "j", "task": `+task("echo part; echo 1 > f")+`, "outputs": [{"name": "o", "path": "."}],
+	writeFile(t, "job.json", `{"name": "j", "task": `+task("echo part; echo 1 > f")+`, "outputs": [{"name": "o", "path": "."}],
 		"reduce": {"name": "r", "task": `+task("echo sum; echo note >&2")+`}}`)
-	if got := command(t.Context(), "job", "run", "-local", "job.json"); got.out != "part\nsum\n" || !strings.Contains(got.err, "note\n") {
+	if got := runCLI(t.Context(), "job", "run", "-local", "job.json"); got.out != "part\nsum\n" || !strings.Contains(got.err, "note\n") {
 		t.Errorf("got %q and %q, want the output of the partition and of the reduce", got.out, got.err)
 	}
 	for range 2 { // the second result replaces the first
-		got := command(t.Context(), "job", "run", "-local", "job.json", "-o", "result")
+		got := runCLI(t.Context(), "job", "run", "-local", "job.json", "-o", "result")
 		for name, want := range map[string]string{"stdout": "part\n", "reduce.stdout": "sum\n", "reduce.stderr": "note\n"} {
 			if text, err := os.ReadFile("result/" + name); string(text) != want || got.code != 0 {
 				t.Errorf("%s: got %q, %v, want %q\n%s", name, text, err, want, got.err)

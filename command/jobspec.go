@@ -1,151 +1,210 @@
 package command
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/connection"
+	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/flagjob"
+	"github.com/sheaf-run/agent/command/userfile"
 	"github.com/sheaf-run/agent/drivers/schema"
 	"github.com/sheaf-run/agent/jobspec"
+	"github.com/sheaf-run/agent/jobspec/bacalhau"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// variables are the flags that set a jobspec's variables.
-type variables struct {
-	vars  []string
-	files []string
+func (e *env) newBuilder() *flagjob.Builder {
+	return &flagjob.Builder{UI: e.ui, Drivers: e.driverSchemas}
 }
 
-func (v *variables) bind(c *cobra.Command) {
-	c.Flags().StringArrayVar(&v.vars, "var", nil, "set a variable, `NAME=VALUE`")
-	c.Flags().StringArrayVar(&v.files, "var-file", nil, "set variables from a `FILE`")
-}
-
-// maxSource bounds how much of a file is read. Package jobspec enforces the documented limit.
-const maxSource = 8 << 20
-
-// load reads the jobspec in a file, or from stdin for "-".
-func (e *env) load(ctx context.Context, path string, v variables) (*sheaf.Job, error) {
-	src, err := e.read(path)
-	if err != nil {
-		return nil, err
-	}
-	opts := jobspec.Options{Drivers: schema.BuiltIn(), Vars: map[string]string{}, Env: os.Environ()}
-	for _, set := range v.vars {
-		name, value, ok := strings.Cut(set, "=")
-		if !ok {
-			return nil, usage("-var %q has no value: write it as NAME=VALUE", set)
-		}
-		opts.Vars[name] = value
-	}
-	e.warnOverridden("var", v.vars, assignedName)
-	for _, f := range v.files {
-		if f == "-" && path == "-" {
-			return nil, usage("both the jobspec and -var-file are to be read from stdin\nwrite one of them to a file")
-		}
-		file, err := e.read(f)
-		if err != nil {
-			return nil, err
-		}
-		opts.VarFiles = append(opts.VarFiles, file)
-	}
-	job, warnings, err := jobspec.Parse(ctx, src, opts)
-	if unknownDriver(err) {
-		opts.Drivers = e.schemas(ctx)
-		job, warnings, err = jobspec.Parse(ctx, src, opts)
-	}
-	for _, w := range warnings {
-		e.warn(strings.TrimRight(w.Text(), "\n"))
-	}
-	if err == nil {
-		err = e.sendBeside(job, src.Dir)
-	}
-	if err == nil {
-		err = jobspec.Check(job, opts.Drivers)
-	}
-	if err != nil {
-		return nil, mistakes(err)
-	}
-	e.jobspec = &src
-	return job, e.addTable(ctx, job, src.Dir, opts.Drivers)
-}
-
-// unknownDriver reports whether parsing failed because the driver is not built in.
-func unknownDriver(err error) bool {
-	var ds jobspec.Diagnostics
-	return errors.As(err, &ds) && slices.ContainsFunc(ds, func(d jobspec.Diagnostic) bool { return d.Problem.Field == "task.driver" })
-}
-
-// schemas returns the drivers that jobs may name: the built-in ones and, if a cluster answers soon, the plugins on its
+// driverSchemas returns the drivers that jobs may name: the built-in ones and, if a cluster responds in time, the plugins on its
 // nodes.
-func (e *env) schemas(ctx context.Context) map[string]sheaf.ConfigSchema {
-	all := schema.BuiltIn()
-	client, err := e.client()
+func (e *env) driverSchemas(ctx context.Context) map[string]sheaf.ConfigSchema {
+	schemas := schema.BuiltIn()
+	client, err := e.conn.Client()
 	if err != nil {
-		return all
+		return schemas
 	}
-	ctx, cancel := context.WithTimeout(ctx, schemaPatience)
+	ctx, cancel := context.WithTimeout(ctx, driverListTimeout)
 	defer cancel()
 	nodes, _, err := client.Nodes(ctx, api.Read{Stale: true})
 	if err != nil {
-		return all // files can be checked without a cluster
+		return schemas // files can be checked without a cluster
 	}
 	for _, n := range nodes {
 		for _, d := range n.Drivers {
-			if _, known := all[d.Name]; !known {
-				all[d.Name] = sheaf.ConfigSchema{Driver: d.Name, Open: true}
+			if _, known := schemas[d.Name]; !known {
+				schemas[d.Name] = sheaf.ConfigSchema{Driver: d.Name, Open: true}
 			}
 		}
 	}
-	return all
+	return schemas
 }
 
-// schemaPatience bounds how long to wait for the cluster's list of drivers.
-const schemaPatience = 10 * time.Second
+// driverListTimeout bounds how long to wait for the cluster's list of drivers.
+const driverListTimeout = 10 * time.Second
 
-// mistakes formats each mistake in a jobspec with its source line.
-func mistakes(err error) error {
-	var ds jobspec.Diagnostics
-	if !errors.As(err, &ds) {
-		return err
+// applyNamespace moves a job from the default namespace to the selected one, as the API does.
+func (e *env) applyNamespace(b *flagjob.Builder, job *sheaf.Job) {
+	e.namespaceUsed = true
+	ns := e.conn.Config().Namespace
+	if ns == "" || ns == connection.All || ns == job.Namespace || job.Namespace != sheaf.DefaultNamespace {
+		return
 	}
-	var b strings.Builder
-	for i, d := range ds {
-		if i > 0 {
-			b.WriteString("\n\n")
-		}
-		b.WriteString(strings.TrimRight(d.Text(), "\n"))
+	if b.SetsNamespace() {
+		e.ui.Warnf("namespace = \"default\" in the jobspec has no effect: the job goes to the selected namespace %q\n"+
+			"remove it from the jobspec, or add -namespace default", ns)
 	}
-	return &outcome{code: ExitUsage, text: b.String()}
+	job.Namespace = ns
 }
 
-func (e *env) read(path string) (jobspec.Source, error) {
-	if path == "-" {
-		b, err := io.ReadAll(io.LimitReader(e.in, maxSource))
-		if err != nil {
-			return jobspec.Source{}, fmt.Errorf("read stdin: %w", err)
-		}
-		dir, err := os.Getwd()
-		return jobspec.Source{Name: "stdin", Dir: dir, Home: homeDir(), Data: inUTF8(b)}, err
+// warnNamespaceFlag warns if the jobspec overrides -namespace.
+func (e *env) warnNamespaceFlag(c *cobra.Command, job *sheaf.Job) {
+	if ns := e.conn.Flags.Namespace; ns != "" && job.Namespace != sheaf.DefaultNamespace && job.Namespace != ns {
+		e.ui.WarnIgnored(c, fmt.Sprintf("on this job: its jobspec sets namespace = %q", job.Namespace), "namespace")
 	}
-	f, err := os.Open(path)
-	if err != nil {
-		return jobspec.Source{}, usage("read jobspec: %v", err)
-	}
-	defer f.Close()
-	b, err := io.ReadAll(io.LimitReader(f, maxSource))
-	if err != nil {
-		return jobspec.Source{}, usage("read jobspec: %v", err)
-	}
-	dir, err := filepath.Abs(filepath.Dir(path))
-	return jobspec.Source{Name: path, Dir: dir, Home: homeDir(), Data: inUTF8(b)}, err
+}
+
+func (e *env) jobValidate() *cobra.Command {
+	b := e.newBuilder()
+	c := newCommand("validate FILE", "Check a jobspec offline", "Checks a jobspec without an agent; - reads stdin.",
+		func(c *cobra.Command, args []string) error {
+			job, err := b.Load(c.Context(), args[0])
+			if err != nil {
+				return err
+			}
+			b.WarnJob(job)
+			return e.ui.Resultf(job, job.Name, "%s: job %q is valid", args[0], job.Name)
+		})
+	b.BindVariables(c)
+	return c
+}
+
+func (e *env) format() *cobra.Command {
+	var check bool
+	c := newCommand("fmt FILE...", "Format jobspecs",
+		"Formats jobspecs in place and prints the names of changed files; - formats stdin to stdout.",
+		func(c *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return exit.Usagef("`agent fmt` takes files\nusage: %s", c.UseLine())
+			}
+			changed := 0
+			for _, path := range args {
+				src, err := flagjob.ReadSource(path, e.ui.Stdin)
+				if err != nil {
+					return err
+				}
+				formatted, err := jobspec.Format(src.Name, src.Data)
+				if err != nil {
+					return flagjob.FormatDiagnostics(err)
+				}
+				if path == "-" && !check {
+					if _, err := e.ui.Stdout.Write(formatted); err != nil {
+						return err
+					}
+					continue
+				}
+				if bytes.Equal(formatted, src.Data) {
+					continue
+				}
+				changed++
+				e.ui.Println(path)
+				if check {
+					continue
+				}
+				if err := userfile.Rewrite(path, formatted); err != nil {
+					return fmt.Errorf("write formatted file: %w", err)
+				}
+			}
+			if check && changed > 0 {
+				return exit.Usagef("%d files are not formatted: run `agent fmt` on them", changed)
+			}
+			return nil
+		})
+	c.Args = nil
+	c.Flags().BoolVar(&check, "check", false, "change no files; exit with code 2 if one is not formatted")
+	return c
+}
+
+func (e *env) jobInit() *cobra.Command {
+	var template string
+	c := newCommand("init [FILE]", "Write an example jobspec",
+		"Writes a commented example of a jobspec to FILE (default: job.hcl), which must not exist; - is stdout.",
+		func(_ *cobra.Command, args []string) error {
+			path := append(args, "job.hcl")[0]
+			example, err := jobspec.Template(template)
+			if err != nil {
+				return err
+			}
+			if path == "-" {
+				_, err := e.ui.Stdout.Write(example)
+				return err
+			}
+			if err := userfile.Create(path, example, 0o644, "name another file"); err != nil {
+				return err
+			}
+			e.ui.Println(path)
+			e.ui.Hintf("see what it would run: agent job plan %s", path)
+			return nil
+		})
+	c.Flags().StringVar(&template, "template", "glob", "the `KIND` of example: "+strings.Join(jobspec.TemplateNames(), ", "))
+	return c
+}
+
+// conversion is the JSON output of `agent job convert`.
+type conversion struct {
+	Job   *sheaf.Job      `json:"job"`
+	Notes []bacalhau.Note `json:"notes"`
+}
+
+func (e *env) jobConvert() *cobra.Command {
+	return newCommand("convert FILE", "Convert a Bacalhau job file",
+		"Converts a Bacalhau job file, YAML or JSON, to HCL on stdout; - reads stdin. Comments at the top list settings that have "+
+			"no equivalent.\n\n"+
+			"  agent job convert job.yaml > job.hcl",
+		func(c *cobra.Command, args []string) error {
+			src, err := flagjob.ReadSource(args[0], e.ui.Stdin)
+			if err != nil {
+				return err
+			}
+			job, notes, err := bacalhau.Convert(src.Data, strings.TrimSuffix(filepath.Base(src.Name), filepath.Ext(src.Name)))
+			if err != nil {
+				return fmt.Errorf("%s: %w", src.Name, err)
+			}
+			if ok, err := e.ui.Encode(conversion{job, append([]bacalhau.Note{}, notes...)}, job.Name); ok {
+				return err
+			}
+			for _, note := range notes {
+				e.ui.Printf("# %s\n", note)
+			}
+			if len(notes) > 0 {
+				e.ui.Println()
+
+			}
+			spec := jobspec.Write(job)
+			if _, err := e.ui.Stdout.Write(spec); err != nil {
+				return err
+			}
+			if len(notes) > 0 {
+				e.ui.Hintf("read the notes at the top: they list settings that work differently here, or not at all")
+			}
+			_, _, err = jobspec.Parse(c.Context(), jobspec.Source{Name: "job.hcl", Data: spec}, jobspec.Options{Drivers: schema.BuiltIn()})
+			diagnostics, ok := errors.AsType[jobspec.Diagnostics](err)
+			if !ok {
+				return err
+			}
+			for _, d := range diagnostics {
+				e.ui.Hintf("before it can run: %v", d.Problem)
+			}
+			return nil
+		})
 }

@@ -7,26 +7,33 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 
+	"github.com/spf13/cobra"
+
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/connection"
+	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// allRegions is the value of -region for a list over all regions.
-const allRegions = "*"
-
-// list is a command that lists items of one region, or of all.
+// list describes a command that lists the items of one region, or of all.
 type list[T any] struct {
-	namespaced bool       // the items belong to the selected namespace
-	page       *pageFlags // nil if the list has no pages
-	heading    []string
-	read       func(context.Context, *api.Client) ([]T, error)
-	id         func(T) string // for -q
-	row        func(T) []string
-	order      func(a, b T) int // of the table's rows; nil keeps the order of the API
-	empty      string           // hint instead of an empty table; "" prints the heading
+	fetch  func(*api.Client, context.Context, api.Read) ([]T, api.Meta, error)
+	header []string
+	row    func(T) []string
+	id     func(T) string // for -q
+
+	unpaged    bool
+	namespaced bool             // the items belong to the selected namespace
+	namespace  func(T) string   // if set, -namespace '*' adds this column
+	order      func(a, b T) int // if set, it sorts a table that has all pages
+	emptyHint  string           // if set, it replaces an empty table
+
+	page pageFlags
+	ui   *output.UI
+	conn *connection.Settings
 }
 
 // regional is an item of a list over all regions.
@@ -47,17 +54,17 @@ func (r regional[T]) MarshalJSON() ([]byte, error) {
 		return nil, err
 	}
 	out := append([]byte(`{"region":`), region...)
-	in := json.NewDecoder(bytes.NewReader(b))
-	if _, err := in.Token(); err != nil { // the opening brace
+	dec := json.NewDecoder(bytes.NewReader(b))
+	if _, err := dec.Token(); err != nil { // the opening brace
 		return nil, err
 	}
-	for in.More() {
-		name, err := in.Token()
+	for dec.More() {
+		name, err := dec.Token()
 		if err != nil {
 			return nil, err
 		}
 		var value json.RawMessage
-		if err := in.Decode(&value); err != nil {
+		if err := dec.Decode(&value); err != nil {
 			return nil, err
 		}
 		if name != "region" {
@@ -67,12 +74,27 @@ func (r regional[T]) MarshalJSON() ([]byte, error) {
 	return append(out, '}'), nil
 }
 
-// run reads the list and prints it.
-func (l list[T]) run(ctx context.Context, e *env) error {
-	if e.apiConfig().Region == allRegions {
-		return l.everywhere(ctx, e)
+// command returns the command that prints the list.
+func (l list[T]) command(e *env, use, short, long string) *cobra.Command {
+	l.ui, l.conn = e.ui, e.conn
+	c := newCommand(use, short, long, func(c *cobra.Command, _ []string) error {
+		if l.conn.Config().Region == connection.All {
+			return l.printAllRegions(c.Context())
+		}
+		return l.printRegion(c.Context())
+	})
+	if !l.unpaged {
+		l.page.bind(c)
 	}
-	client, err := e.client()
+	return c
+}
+
+func (l list[T]) read(ctx context.Context, client *api.Client) ([]T, error) {
+	return pager[T]{l.page, nil, func(r api.Read) ([]T, api.Meta, error) { return l.fetch(client, ctx, r) }}.all(l.ui)
+}
+
+func (l list[T]) printRegion(ctx context.Context) error {
+	client, err := l.conn.Client()
 	if err != nil {
 		return err
 	}
@@ -80,130 +102,114 @@ func (l list[T]) run(ctx context.Context, e *env) error {
 	if err != nil {
 		return err
 	}
-	if len(items) == 0 && l.namespaced && e.warnUnknownNamespace(ctx, client) {
-		l.empty = ""
+	var rows []regional[T]
+	for _, item := range items {
+		rows = append(rows, regional[T]{item: item})
 	}
-	ids := make([]string, len(items))
-	for i, x := range items {
-		ids[i] = l.id(x)
-	}
-	if ok, err := e.shaped(items, ids...); ok {
-		return err
-	}
-	if l.order != nil {
-		slices.SortStableFunc(items, l.order)
-	}
-	rows := [][]string{l.heading}
-	for _, x := range items {
-		rows = append(rows, l.row(x))
-	}
-	return l.print(e, rows)
+	return l.print(ctx, client, items, rows)
 }
 
-// print prints the table, or the hint if it has no rows.
-func (l list[T]) print(e *env, rows [][]string) error {
-	if len(rows) == 1 && l.empty != "" {
-		e.hint("%s", l.empty)
-		return nil
+// printAllRegions prints one list of the items of all regions. It names the regions that did not respond, and fails if there are
+// any.
+func (l list[T]) printAllRegions(ctx context.Context) error {
+	if l.page.perPage != 0 || l.page.token != "" {
+		return exit.Usagef("-per-page and -page-token cannot be combined with -region '*': each region has its own pages")
 	}
-	return e.table(rows)
-}
-
-// everywhere prints one list of the items of all regions. It names the regions that did not answer, and fails if there
-// are any.
-func (l list[T]) everywhere(ctx context.Context, e *env) error {
-	if l.page != nil && (l.page.perPage != 0 || l.page.token != "") {
-		return usage("-per-page and -page-token cannot be combined with -region '*': the pages of each region are its own")
-	}
-	here, err := e.clientIn("")
+	local, err := l.conn.RegionClient("")
 	if err != nil {
 		return err
 	}
-	defer here.Close()
-	names, err := here.Regions(ctx)
+	defer local.Close()
+	regions, err := local.Regions(ctx)
 	if err != nil {
 		return err
 	}
-	found, failed := make([][]T, len(names)), make([]error, len(names))
-	var all sync.WaitGroup
-	for i, name := range names {
-		all.Go(func() {
-			client, err := e.clientIn(name)
+	results, errs := make([][]T, len(regions)), make([]error, len(regions))
+	var wg sync.WaitGroup
+	for i, region := range regions {
+		wg.Go(func() {
+			client, err := l.conn.RegionClient(region)
 			if err == nil {
 				defer client.Close()
-				found[i], err = l.read(ctx, client)
+				results[i], err = l.read(ctx, client)
 			}
-			failed[i] = err
+			errs[i] = err
 		})
 	}
-	all.Wait()
-	items, ids := []regional[T]{}, []string{}
-	silent := false
-	for i, name := range names {
-		if class := sheaf.ClassOf(failed[i]); ctx.Err() != nil || failed[i] != nil && class == sheaf.Invalid {
-			return failed[i] // every region would refuse the request
+	wg.Wait()
+
+	items := []regional[T]{}
+	for i, region := range regions {
+		if ctx.Err() != nil || sheaf.ClassOf(errs[i]) == sheaf.Invalid { // every region would reject the request
+			return errs[i]
 		}
-		silent = silent || failed[i] != nil
-		for _, x := range found[i] {
-			items, ids = append(items, regional[T]{name, x}), append(ids, l.id(x))
+		for _, item := range results[i] {
+			items = append(items, regional[T]{region, item})
 		}
 	}
-	if len(items) == 0 && l.namespaced && e.warnUnknownNamespace(ctx, here) {
-		l.empty = ""
+	incomplete := errors.Join(errs...) != nil
+	if len(items) > 0 || !incomplete || l.ui.Structured() {
+		if err := l.print(ctx, local, items, items); err != nil || !incomplete {
+			return err
+		}
 	}
-	ok, err := e.shaped(items, ids...)
-	if !ok && (len(items) > 0 || !silent) {
-		err = l.table(e, items)
+	for i, err := range errs {
+		if e, ok := errors.AsType[*sheaf.Error](err); ok && e.Field == "region" { // it names the region
+			l.ui.Error("missing: ", err)
+		} else if err != nil {
+			l.ui.Error(fmt.Sprintf("missing: region %q: ", regions[i]), err)
+		}
 	}
-	if err != nil {
+	return &exit.Error{Code: exit.Failure}
+}
+
+// print prints value in a structured format, or else the items as a table.
+func (l list[T]) print(ctx context.Context, client *api.Client, value any, items []regional[T]) error {
+	conf := l.conn.Config()
+	if len(items) == 0 && l.namespaced && conf.Namespace != "" && conf.Namespace != connection.All {
+		// Agents return an empty list for a namespace that does not exist.
+		if _, err := client.Namespace(ctx, conf.Namespace); sheaf.ClassOf(err) == sheaf.NotFound {
+			l.ui.Warnf("namespace %q does not exist\n`agent namespace list` lists the namespaces", conf.Namespace)
+			l.emptyHint = ""
+		}
+	}
+	var ids []string
+	for _, x := range items {
+		ids = append(ids, l.id(x.item))
+	}
+	if ok, err := l.ui.Encode(value, ids...); ok {
 		return err
 	}
-	for i, err := range failed {
-		if err != nil {
-			fmt.Fprintln(e.err, e.colour(e.err, e.noAnswer(names[i], err), red))
-		}
+	if len(items) == 0 && l.emptyHint != "" {
+		l.ui.Hintf("%s", l.emptyHint)
+		return nil
 	}
-	if silent {
-		return &outcome{code: ExitAgent}
-	}
-	return nil
-}
-
-// table prints the items of all regions as one table.
-func (l list[T]) table(e *env, items []regional[T]) error {
-	if l.order != nil {
+	if l.order != nil && l.page.perPage == 0 {
 		slices.SortStableFunc(items, func(a, b regional[T]) int { return l.order(a.item, b.item) })
 	}
-	rows := [][]string{append([]string{"REGION"}, l.heading...)}
+	rows := [][]string{l.header}
 	for _, x := range items {
-		rows = append(rows, append([]string{x.region}, l.row(x.item)...))
+		rows = append(rows, l.row(x.item))
 	}
-	return l.print(e, rows)
+	prependColumn := func(name string, cell func(regional[T]) string) {
+		rows[0] = append([]string{name}, rows[0]...)
+		for i, x := range items {
+			rows[i+1] = append([]string{cell(x)}, rows[i+1]...)
+		}
+	}
+	if l.namespace != nil && conf.Namespace == connection.All {
+		prependColumn("NAMESPACE", func(x regional[T]) string { return l.namespace(x.item) })
+	}
+	if conf.Region == connection.All {
+		prependColumn("REGION", func(x regional[T]) string { return x.region })
+	}
+	return l.ui.Table(rows)
 }
 
-// noAnswer says why a region is missing in a list.
-func (e *env) noAnswer(region string, err error) string {
-	text := err.Error()
-	if !strings.Contains(text, region) {
-		text = fmt.Sprintf("region %q: %s", region, text)
+// appendField adds a name and its value to a table of fields, unless the value is empty.
+func appendField(rows [][]string, name, value string) [][]string {
+	if value == "" {
+		return rows
 	}
-	var ours *sheaf.Error
-	if errors.As(err, &ours) && ours.Hint != "" {
-		text += "\n  " + e.next(ours.Hint)
-	}
-	return "missing: " + text
-}
-
-// warnUnknownNamespace warns if the selected namespace does not exist, and reports whether it did. Agents list no items for it.
-func (e *env) warnUnknownNamespace(ctx context.Context, client *api.Client) bool {
-	namespace := e.apiConfig().Namespace
-	if namespace == "" || namespace == "*" {
-		return false
-	}
-	_, err := client.Namespace(ctx, namespace)
-	unknown := sheaf.ClassOf(err) == sheaf.NotFound
-	if unknown {
-		e.warn(fmt.Sprintf("namespace %q does not exist\n`agent namespace list` lists the namespaces", namespace))
-	}
-	return unknown
+	return append(rows, []string{name, value})
 }

@@ -1,63 +1,41 @@
-// Package command implements the command line, with one file per command. Commands use the cluster only through the
-// HTTP API; start.go starts agents.
+// Package command implements the command line. It defines the commands and their flags; the packages below it implement the
+// features that they use. Commands reach a cluster only through the HTTP API. Only start.go and package localagent start agents.
 //
-// Results go to stdout, progress and hints to stderr. Exit codes are defined in exit.go.
+// Results go to stdout, progress and hints to stderr. Package exit defines the exit codes.
 package command
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/signal"
 	"runtime/debug"
 	"strings"
 	"sync/atomic"
 	"syscall"
+	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
-	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/data/dialect"
-	"github.com/sheaf-run/agent/jobspec"
-	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/command/connection"
+	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/output"
 )
 
-// env is shared by all commands: the streams, the output format, and the agent to connect to.
+// interruptGrace is how long a command may take to exit after Ctrl-C. One that needs longer is blocked on a terminal, a pipe or a
+// FIFO, which no context interrupts.
+const interruptGrace = time.Second
+
+// env holds what all commands share. Its methods construct the commands.
 type env struct {
 	version string
-	in      io.Reader
-	out     io.Writer // results
-	err     io.Writer // progress and hints
+	ui      *output.UI
+	conn    *connection.Settings
 
-	json     bool
-	quiet    bool
-	template string
-	noColor  bool
-	connect  api.Config // set by flags, which override the environment
-
-	commands  *cobra.Command // the root
-	ephemeral bool           // the agent ends with this command, so later commands cannot reach its runs
-	// local opens an output file that an agent in this process keeps, and that nobody needs after this command; nil if
-	// there is no such agent.
-	local func(run sheaf.RunID, partition int, attempt uint32, output, path string) (*os.File, error)
-	// untune, if not nil, undoes the tuning of this process for short programs. Call it before moving much data.
-	untune func()
-
-	hostsAgent atomic.Bool      // an agent runs in this process
-	dialect    dialect.Settings // of -separator and -quotes, for the table that a jobspec names
-
-	jobspec *jobspec.Source // that was loaded; nil for a job from flags
-
-	printsOutput bool // of the run's tasks
-
-	// These record which kinds of global flags had an effect.
-	usedCluster, usedNamespace, usedFormat bool
-	idleFlags                              []string // already reported
-
-	lying  []string // files on this machine that the job's arguments name, but that do not travel with it
-	advice []string // for a failed job, about its command
+	hostsAgent    atomic.Bool // an agent runs in this process
+	namespaceUsed bool        // -namespace had an effect, even without a cluster
 }
 
 // Main runs the command in args and returns its exit code. The version may be empty if the linker set none.
@@ -65,142 +43,99 @@ func Main(version string, args []string) int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	info, _ := debug.ReadBuildInfo()
-	e := &env{version: programVersion(version, info), in: os.Stdin, out: os.Stdout, err: os.Stderr}
+	ui := &output.UI{Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr}
+	e := newEnv(programVersion(version, info), ui)
 	root := e.root()
+	setArgs(root, ui, args)
+	// An agent in this process takes as long as it needs to stop its tasks.
+	return report(ui, exit.WithGrace(ctx, interruptGrace, e.hostsAgent.Load, func() error { return root.ExecuteContext(ctx) }))
+}
+
+func newEnv(version string, ui *output.UI) *env {
+	return &env{version: version, ui: ui, conn: &connection.Settings{}}
+}
+
+// setArgs connects the root command to its arguments and streams.
+func setArgs(root *cobra.Command, ui *output.UI, args []string) {
 	root.SetArgs(normalizeArgs(root, args))
-	root.SetOut(completions(args, e.out))
-	root.SetErr(e.err)
-	err := e.execute(ctx, root)
-	if err == nil {
-		return ExitDone
+	root.SetOut(completionOutput(args, ui.Stdout))
+	root.SetErr(ui.Stderr)
+}
+
+// report prints the error of a command, unless it is silent, and returns the exit code.
+func report(ui *output.UI, err error) int {
+	if e, ok := errors.AsType[*exit.Error](err); err != nil && (!ok || e.Error() != "") {
+		ui.Error("error: ", err)
 	}
-	code := exitCode(err)
-	var silent *outcome
-	if !errors.As(err, &silent) || silent.Error() != "" {
-		fmt.Fprintln(e.err, e.describe(err))
-	}
-	return code
+	return exit.Code(err)
 }
 
 func (e *env) root() *cobra.Command {
-	root := &cobra.Command{
-		Use: "agent", Short: "Run data-parallel batch work on many machines",
-		Long:          "Sheaf splits files into partitions, runs a program on each, and merges the outputs.\n\n" + exitHelp,
-		SilenceErrors: true, SilenceUsage: true, Args: noArgs,
-		SuggestionsMinimumDistance: 2, PersistentPreRunE: expandHome,
-	}
-	version := root.Flags().Bool("version", false, "show the version of this program")
-	root.RunE = func(c *cobra.Command, given []string) error {
-		if *version {
-			return e.showVersion()
-		}
-		return group(c, given)
-	}
-	e.commands = root
-	root.CompletionOptions.DisableDefaultCmd = true
-	root.SetHelpCommand(e.helpCommand())
-	root.SetUsageTemplate(oneDashUsage(root.UsageTemplate()))
-	flags := root.PersistentFlags()
-	flags.BoolVar(&e.json, "json", false, "print JSON")
-	flags.BoolVar(&e.quiet, "q", false, "print IDs only")
-	flags.StringVar(&e.template, "t", "", "print through a Go `TEMPLATE` over the JSON form")
-	flags.BoolVar(&e.noColor, "no-color", os.Getenv("NO_COLOR") != "", "disable colours")
-	e.connection(flags)
-	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
-		if given := c.Flags().Args(); !c.HasParent() && len(given) > 0 {
-			return noArgs(c, given) // the flag belongs to the mistyped command
-		}
-		return usage("%s\nsee `%s -help`", flagError(err), c.CommandPath())
-	})
-	root.AddCommand(
-		e.devCommand(), e.startCommand(), e.fmtCommand(), e.versionCommand(), e.completionCommand(), e.manualCommand(), e.eventsCommand(),
-		e.monitorCommand(), e.topCommand(),
-		grouped("job", "Manage jobs and their runs", e.jobInit(), e.jobValidate(), e.jobPlan(), e.jobRun(), e.jobStatus(), e.jobList(),
-			e.jobInspect(),
-			e.jobStop(), e.jobHold(), e.jobRelease(), e.jobUpdate(), e.jobDelete(), e.jobRetry(), e.jobWait(), e.jobResults(), e.jobLogs(),
-			e.jobExplain(), e.jobHistory(), e.jobTimeline(), e.jobGraph(), e.jobConvert()),
-		grouped("partition", "Inspect the partitions of a run", e.partitionList(), e.partitionStatus()),
-		grouped("eval", "Inspect evaluations", e.evalList()),
-		grouped("input", "Preview and pack inputs", e.inputPreview(), e.inputPack()),
-		grouped("node", "Manage clients", e.nodeList(), e.nodeStatus(), e.nodeDrain(), e.nodeEligibility(), e.nodePurge(), e.nodeAdopt()),
-		grouped("region", "Manage the regions of the federation", e.regionList(), e.regionAccept(), e.regionRemove()),
-		grouped("server", "Manage servers", e.serverMembers(), e.serverLeave()),
-		grouped("standing", "Manage jobs that the cluster runs on a schedule or when data change", e.standingList(), e.standingStatus(),
-			e.standingStart(), e.standingPause(), e.standingResume(), e.standingDelete()),
-		grouped("secret", "Manage the secrets that tasks use", e.secretPut(), e.secretList(), e.secretDelete(), e.secretKeygen(),
-			e.secretReseal()),
-		grouped("namespace", "Manage namespaces", e.namespaceList(), e.namespaceApply(), e.namespaceDelete()),
-		e.aclCommand(),
-		grouped("tls", "Create and inspect certificates", e.tlsInit(), e.tlsCert(), e.tlsShow()),
-		grouped("gossip", "Create gossip encryption keys", e.gossipKeygen()),
-		grouped("operator", "Maintain the cluster", e.operatorRaft(), e.operatorAutopilot(), e.operatorLevel(), e.operatorSnapshot(),
-			e.operatorKeyring(), e.operatorDebug()),
+	root := newGroup("agent", "Run data-parallel batch work on many machines",
+		e.dev(), e.start(), e.format(), e.showVersion(), completionCommand(e.ui), manualCommand(e.version),
+		e.events(), e.monitor(), e.top(),
+		newGroup("job", "Manage jobs and their runs",
+			e.jobInit(), e.jobValidate(), e.jobPlan(), e.jobRun(), e.jobStatus(), e.jobList(), e.jobInspect(),
+			e.jobStop(), e.jobHold(), e.jobRelease(), e.jobUpdate(), e.jobDelete(), e.jobRetry(), e.jobWait(),
+			e.jobResults(), e.jobLogs(), e.jobExplain(), e.jobHistory(), e.jobTimeline(), e.jobGraph(), e.jobConvert()),
+		newGroup("partition", "Inspect the partitions of a run", e.partitionList(), e.partitionStatus()),
+		newGroup("eval", "Inspect evaluations", e.evalList()),
+		newGroup("input", "Preview and pack inputs", e.inputPreview(), e.inputPack()),
+		newGroup("node", "Manage clients",
+			e.nodeList(), e.nodeStatus(), e.nodeDrain(), e.nodeEligibility(), e.nodePurge(), e.nodeAdopt()),
+		newGroup("region", "Manage the regions of the federation", e.regionList(), e.regionAccept(), e.regionRemove()),
+		newGroup("server", "Manage servers", e.serverMembers(), e.serverLeave()),
+		newGroup("standing", "Manage jobs that the cluster runs on a schedule or when data change",
+			e.standingList(), e.standingStatus(), e.standingStart(), e.standingPause(), e.standingResume(), e.standingDelete()),
+		newGroup("secret", "Manage the secrets that tasks use",
+			e.secretPut(), e.secretList(), e.secretDelete(), e.secretKeygen(), e.secretReseal()),
+		newGroup("namespace", "Manage namespaces", e.namespaceList(), e.namespaceApply(), e.namespaceDelete()),
+		newGroup("acl", "Manage tokens and policies", e.aclBootstrap(), e.aclAuthority(),
+			newGroup("policy", "Manage the permissions of tokens", e.policyApply(), e.policyList(), e.policyShow(), e.policyDelete()),
+			newGroup("token", "Manage tokens", e.tokenCreate(), e.tokenList(), e.tokenShow(), e.tokenDelete(), e.tokenSelf())),
+		newGroup("tls", "Create and inspect certificates", e.tlsInit(), e.tlsCert(), e.tlsShow()),
+		newGroup("gossip", "Create gossip encryption keys", e.gossipKeygen()),
+		newGroup("operator", "Maintain the cluster", e.operatorLevel(), e.operatorDebug(), e.operatorKeyring(),
+			newGroup("raft", "Manage the servers of the raft configuration",
+				e.raftListPeers(), e.raftRemovePeer(), e.raftTransfer(), e.raftReset(), e.raftRecover()),
+			newGroup("autopilot", "Configure how servers become voters and are removed",
+				e.autopilotGet(), e.autopilotSet(), e.autopilotState()),
+			newGroup("snapshot", "Back up and restore the cluster's state", e.snapshotSave(), e.snapshotInspect(), e.snapshotRestore())),
 	)
-	e.reportIdleFlags(root)
+	root.Long = "Sheaf splits files into partitions, runs a program on each, and merges the outputs.\n\n" + exit.Help
+	root.SilenceErrors, root.SilenceUsage = true, true
+	root.PersistentPreRunE, root.PersistentPostRun = e.prepareFlags, e.warnUnusedFlags
+	root.CompletionOptions.DisableDefaultCmd = true
+	root.SetHelpCommand(helpCommand())
+	root.SetUsageTemplate(oneDashUsage(root.UsageTemplate()))
+	root.SetFlagErrorFunc(flagError)
+
+	version := root.Flags().Bool("version", false, "show the version of this program")
+	root.RunE = func(c *cobra.Command, args []string) error {
+		if *version {
+			return e.ui.Resultf(map[string]string{"client": e.version}, e.version, "client %s", e.version)
+		}
+		return missingCommand(c, args)
+	}
+	flags := root.PersistentFlags()
+	flags.BoolVar(&e.ui.JSON, "json", false, "print JSON")
+	flags.BoolVar(&e.ui.Quiet, "q", false, "print IDs only")
+	flags.StringVar(&e.ui.Template, "t", "", "print through a Go `TEMPLATE` over the JSON form")
+	flags.BoolVar(&e.ui.NoColor, "no-color", os.Getenv("NO_COLOR") != "", "disable colours")
+	e.conn.Bind(flags)
+	recordValues(root)
+	e.ui.Rewriter = func(message string) string { return addRegionFlag(root, e.conn.Flags.Region, message) }
 	return root
 }
 
-func grouped(name, short string, commands ...*cobra.Command) *cobra.Command {
-	c := &cobra.Command{Use: name, Short: short, Args: noArgs, RunE: group, SuggestionsMinimumDistance: 2}
-	c.AddCommand(commands...)
-	return c
-}
-
-// noArgs reports an unknown command and suggests the one that was probably meant.
-func noArgs(c *cobra.Command, args []string) error {
-	if len(args) == 0 {
-		return nil
+// flagError rewrites an error of pflag with one dash per flag.
+func flagError(c *cobra.Command, err error) error {
+	if args := c.Flags().Args(); !c.HasParent() && len(args) > 0 {
+		return unknownCommand(c, args) // the flag belongs to the mistyped command
 	}
-	if sub := inGroup(c, args[0]); sub != nil {
-		return usage("unknown command %q for %q: did you mean `%s`?", args[0], c.CommandPath(), sub.CommandPath())
+	message := strings.ReplaceAll(err.Error(), ": --", ": -")
+	if invalid, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
+		message = fmt.Sprintf("invalid value %q for -%s", invalid.GetValue(), invalid.GetFlag().Name)
 	}
-	if near := c.SuggestionsFor(args[0]); len(near) > 0 {
-		return usage("unknown command %q for %q: did you mean `%s %s`?", args[0], c.CommandPath(), c.CommandPath(), near[0])
-	}
-	return usage("unknown command %q for %q: see `%s -help`", args[0], c.CommandPath(), c.CommandPath())
-}
-
-// inGroup finds a command whose group is missing, as in `agent run` and `agent logs`. Commands about jobs take
-// precedence.
-func inGroup(root *cobra.Command, name string) *cobra.Command {
-	var found *cobra.Command
-	for _, group := range root.Commands() {
-		for _, sub := range group.Commands() {
-			if sub.Name() == name && (found == nil || group.Name() == "job") {
-				found = sub
-			}
-		}
-	}
-	return found
-}
-
-// group runs when a group is called without a command: it lists the group's commands and fails.
-func group(c *cobra.Command, _ []string) error {
-	var names []string
-	for _, sub := range c.Commands() {
-		if sub.IsAvailableCommand() {
-			names = append(names, sub.Name())
-		}
-	}
-	return usage("`%s` needs a command: %s\nsee `%s -help`", c.CommandPath(), strings.Join(names, ", "), c.CommandPath())
-}
-
-// args requires exactly n arguments.
-func args(n int, what string) cobra.PositionalArgs {
-	return func(c *cobra.Command, given []string) error {
-		if len(given) != n {
-			return usage("`%s` takes %s, %d given\nusage: %s", c.CommandPath(), what, len(given), c.UseLine())
-		}
-		return nil
-	}
-}
-
-// atMostOne accepts one argument or none.
-func atMostOne(what string) cobra.PositionalArgs {
-	return func(c *cobra.Command, given []string) error {
-		if len(given) > 1 {
-			return usage("`%s` takes at most %s, %d given\nusage: %s", c.CommandPath(), what, len(given), c.UseLine())
-		}
-		return nil
-	}
+	return exit.Usagef("%s\nsee `%s -help`", message, c.CommandPath())
 }

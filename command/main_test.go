@@ -1,14 +1,12 @@
 package command
 
 import (
-	"bytes"
-	"context"
 	"strings"
 	"testing"
 
 	"github.com/spf13/cobra"
 
-	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/command/exit"
 )
 
 func TestOneDashIsTwo(t *testing.T) {
@@ -24,26 +22,10 @@ func TestOneDashIsTwo(t *testing.T) {
 		"job run -o=-local -o -- f":     "job run --o=-local --o -- f",
 		"job run -o -local f.hcl":       "job run --o", // so that the missing value is reported
 	} {
-		if got := strings.Join(normalizeArgs(new(env).root(), strings.Fields(in)), " "); got != want {
+		if got := strings.Join(normalizeArgs(commandTree(), strings.Fields(in)), " "); got != want {
 			t.Errorf("%q became %q, want %q", in, got, want)
 		}
 	}
-}
-
-// run runs a command line that needs no agent.
-func run(t *testing.T, args ...string) (stdout string, code int, err error) {
-	t.Helper()
-	var out, errs bytes.Buffer
-	e := &env{version: "test", in: strings.NewReader(""), out: &out, err: &errs, noColor: true}
-	root := e.root()
-	root.SetArgs(normalizeArgs(root, args))
-	root.SetOut(&out)
-	root.SetErr(&errs)
-	err = root.ExecuteContext(context.Background())
-	if err != nil {
-		code = exitCode(err)
-	}
-	return out.String(), code, err
 }
 
 func TestMistakesOfUsage(t *testing.T) {
@@ -75,8 +57,8 @@ func TestMistakesOfUsage(t *testing.T) {
 		{"acl bootstrap a b", "takes at most"},
 		{"start", "has no data directory"},
 	} {
-		_, code, err := run(t, strings.Fields(c.args)...)
-		if code != ExitUsage || err == nil || !strings.Contains(err.Error(), c.says) {
+		_, code, err := execute(t, strings.Fields(c.args)...)
+		if code != exit.Usage || err == nil || !strings.Contains(err.Error(), c.says) {
 			t.Errorf("agent %s: exit %d, %v; want exit 2 and %q", c.args, code, err, c.says)
 		}
 	}
@@ -97,38 +79,9 @@ func TestEveryCommandNamesTheExitCodes(t *testing.T) {
 			t.Errorf("%s: its help does not name the exit codes", c.CommandPath())
 		}
 	}
-	look((&env{}).root())
+	look(commandTree())
 	if seen < 50 {
 		t.Errorf("saw %d commands", seen)
-	}
-}
-
-func TestExitCodes(t *testing.T) {
-	for class, want := range map[sheaf.Class]int{
-		sheaf.Invalid: 2, sheaf.NotFound: 2, sheaf.Conflict: 2, sheaf.Unavailable: 1, sheaf.Internal: 1, sheaf.Denied: 1,
-		sheaf.TimedOut: 124, sheaf.Unsupported: 2,
-	} {
-		if got := exitCode(&sheaf.Error{Class: class}); got != want {
-			t.Errorf("%s: exit %d, want %d", class, got, want)
-		}
-	}
-	for status, want := range map[sheaf.RunStatus]int{sheaf.RunFailed: 3, sheaf.RunCancelled: 4} {
-		if got := exitCode(exitOf(sheaf.RunStub{Status: status})); got != want {
-			t.Errorf("%s: exit %d, want %d", status, got, want)
-		}
-	}
-	if err := exitOf(sheaf.RunStub{Status: sheaf.RunSucceeded}); err != nil {
-		t.Errorf("a run that succeeded ends with %v", err)
-	}
-}
-
-func TestPrintable(t *testing.T) {
-	for in, want := range map[string]string{
-		"a\x1b[2Jb\rc\x07é\td": "a\\x1b[2Jb\\x0dc\\x07é\td", "caf\xe9 \xff": `caf\xe9 \xff`, "\ufffd\x00": "\ufffd\\x00", "\u009b": `\x9b`,
-	} {
-		if got := printable(in); got != want {
-			t.Errorf("%q: got %q, want %q", in, got, want)
-		}
 	}
 }
 
@@ -138,9 +91,27 @@ func TestHelpAligns(t *testing.T) {
 		"job wait": "\n  -h, -help           help for wait\n  -timeout duration   stop waiting after this time\n",
 		"fmt":      "\n  -check      change no files; exit with code 2 if one is not formatted\n  -h, -help   help for fmt\n",
 	} {
-		out, _, err := run(t, append(strings.Fields(command), "-help")...)
+		out, _, err := execute(t, append(strings.Fields(command), "-help")...)
 		if err != nil || !strings.Contains(out, want) {
 			t.Errorf("the help is\n%s%v", out, err)
+		}
+	}
+}
+
+// TestHelpHasOneDash: help shows flags with one dash.
+func TestHelpHasOneDash(t *testing.T) {
+	out, _, err := execute(t, "job", "run", "-help")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, line := range strings.Split(out, "\n") {
+		if strings.HasPrefix(strings.TrimSpace(line), "--") || strings.Contains(line, ", --") {
+			t.Errorf("two dashes: %s", line)
+		}
+	}
+	for _, want := range []string{"  -base-path PATH ", "  -h, -help ", "  -o DIR ", "  -json "} {
+		if !strings.Contains(out, want) {
+			t.Errorf("%q is not in\n%s", want, out)
 		}
 	}
 }

@@ -8,30 +8,31 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/sheaf-run/agent/command/exit"
 )
 
-func (e *env) manualCommand() *cobra.Command {
-	return &cobra.Command{
-		Use: "manual DIR", Short: "Write the manual pages into a folder", Args: args(1, "a folder"),
-		Long:    "Writes a manual page for each command, made from its help. Packages contain these pages.\n\n" + exitHelp,
-		Example: "  agent manual ~/.local/share/man/man1 && man agent-job-run",
-		RunE: func(c *cobra.Command, given []string) error {
-			if err := os.MkdirAll(given[0], 0o755); err != nil {
-				return usage("create folder %q: %v", given[0], err)
+func manualCommand(version string) *cobra.Command {
+	c := newCommand("manual DIR", "Write the manual pages into a folder",
+		"Writes a manual page for each command, generated from its help. Packages contain these pages.",
+		func(c *cobra.Command, args []string) error {
+			if err := os.MkdirAll(args[0], 0o755); err != nil {
+				return exit.Usagef("create folder %q: %v", args[0], err)
 			}
-			return e.writeManual(c.Root(), given[0])
-		},
-	}
+			return writeManual(c.Root(), args[0], version)
+		})
+	c.Example = "  agent manual ~/.local/share/man/man1 && man agent-job-run"
+	return c
 }
 
-func (e *env) writeManual(c *cobra.Command, dir string) error {
+func writeManual(c *cobra.Command, dir, version string) error {
 	name := manualName(c) + ".1"
-	if err := os.WriteFile(filepath.Join(dir, name), []byte(manualPage(c, e.version)), 0o644); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, name), []byte(manualPage(c, version)), 0o644); err != nil {
 		return fmt.Errorf("write manual page: %w", err)
 	}
 	for _, sub := range c.Commands() {
 		if sub.IsAvailableCommand() {
-			if err := e.writeManual(sub, dir); err != nil {
+			if err := writeManual(sub, dir, version); err != nil {
 				return err
 			}
 		}
@@ -52,8 +53,8 @@ func manualPage(c *cobra.Command, version string) string {
 		synopsis = c.CommandPath() + " COMMAND"
 	}
 	fmt.Fprintf(&b, ".SH SYNOPSIS\n.B %s\n", roff(synopsis))
-	if text := strings.TrimSpace(strings.ReplaceAll(c.Long, exitHelp, "")); text != "" {
-		b.WriteString(".SH DESCRIPTION\n" + roffText(text))
+	if text := strings.TrimSpace(strings.ReplaceAll(c.Long, exit.Help, "")); text != "" {
+		b.WriteString(".SH DESCRIPTION\n" + roffParagraphs(text))
 	}
 	if c.HasAvailableSubCommands() {
 		b.WriteString(".SH COMMANDS\n")
@@ -67,9 +68,9 @@ func manualPage(c *cobra.Command, version string) string {
 		b.WriteString(".SH OPTIONS\n" + roffFlags(c.LocalFlags()))
 	}
 	if c.Example != "" {
-		b.WriteString(".SH EXAMPLES\n" + roffText(strings.TrimRight(c.Example, "\n")))
+		b.WriteString(".SH EXAMPLES\n" + roffParagraphs(strings.TrimRight(c.Example, "\n")))
 	}
-	b.WriteString(".SH EXIT STATUS\n" + roffText(strings.TrimPrefix(exitHelp, "Exit codes: ")))
+	b.WriteString(".SH EXIT STATUS\n" + roffParagraphs(strings.TrimPrefix(exit.Help, "Exit codes: ")))
 	if c.HasParent() {
 		fmt.Fprintf(&b, ".SH SEE ALSO\n.BR %s (1)\n", roff(manualName(c.Parent())))
 	}
@@ -82,17 +83,17 @@ func roffFlags(flags *pflag.FlagSet) string {
 		if f.Hidden {
 			return
 		}
-		value, says := pflag.UnquoteUsage(f)
+		value, description := pflag.UnquoteUsage(f)
 		if value != "" {
 			value = " \\fI" + roff(strings.TrimSuffix(value, "Array")) + "\\fR"
 		}
-		fmt.Fprintf(&b, ".TP\n\\fB%s\\fR%s\n%s\n", roff("-"+f.Name), value, roff(says))
+		fmt.Fprintf(&b, ".TP\n\\fB%s\\fR%s\n%s\n", roff("-"+f.Name), value, roff(description))
 	})
 	return b.String()
 }
 
-// roffText converts paragraphs. Indented ones keep their lines, as in the help.
-func roffText(text string) string {
+// roffParagraphs converts paragraphs. Indented ones keep their lines, as in the help.
+func roffParagraphs(text string) string {
 	var b strings.Builder
 	for i, paragraph := range strings.Split(text, "\n\n") {
 		if i > 0 {

@@ -9,7 +9,7 @@ import (
 
 func TestManual(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "man1")
-	if _, _, err := run(t, "manual", dir); err != nil {
+	if _, _, err := execute(t, "manual", dir); err != nil {
 		t.Fatal(err)
 	}
 	for page, has := range map[string][]string{

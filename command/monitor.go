@@ -1,7 +1,7 @@
 package command
 
 import (
-	"encoding/json"
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -11,81 +11,72 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-func (e *env) monitorCommand() *cobra.Command {
-	var o api.MonitorOptions
-	var node, server string
-	c := &cobra.Command{
-		Use: "monitor", Short: "Follow an agent's log", Args: args(0, "no arguments"),
-		Long: "Follows the log of the connected agent, or of another one, until interrupted.\n" +
-			"The level is independent of the agent's own: -level debug also shows records that the agent does not write to its log.\n\n" +
-			exitHelp,
-		Example: "  agent monitor -level debug\n  agent monitor -node worker-3",
-		RunE: func(c *cobra.Command, _ []string) error {
-			if node != "" && server != "" {
-				return usage("set -node or -server, not both")
-			}
-			client, err := e.client()
-			if err != nil {
-				return err
-			}
-			o.Agent = server
+func (e *env) monitor() *cobra.Command {
+	var opts api.MonitorOptions
+	var node string
+	c := e.apiCommand("monitor", "Follow an agent's log",
+		"Follows the log of the connected agent, or of another one, until interrupted.\n"+
+			"The level is independent of the agent's own: -level debug also shows records that the agent does not write to its log.",
+		func(ctx context.Context, client *api.Client, _ string) error {
 			if node != "" {
-				n, _, err := client.Node(c.Context(), node, api.Read{})
+				if opts.Agent != "" {
+					return exit.Usagef("set -node or -server, not both")
+				}
+				n, _, err := client.Node(ctx, node, api.Read{})
 				if err != nil {
 					return err
 				}
-				o.Agent = string(n.ID)
+				opts.Agent = string(n.ID)
 			}
-			for line, err := range client.Monitor(c.Context(), o) {
-				if c.Context().Err() != nil {
-					return nil
+			for line, err := range client.Monitor(ctx, opts) {
+				if ctx.Err() != nil {
+					break
+				}
+				if err == nil {
+					err = printLogRecord(e.ui, line)
 				}
 				if err != nil {
 					return err
 				}
-				if err := e.logLine(line); err != nil {
-					return err
-				}
 			}
-			if c.Context().Err() != nil {
+			if ctx.Err() != nil {
 				return nil
 			}
 			return sheaf.Unavailable.New("the agent ended the stream").
 				WithHint("it may have stopped: `agent server members` lists the running agents")
-		},
-	}
-	c.Flags().StringVar(&o.Level, "level", "info", "show records of this `LEVEL` and above: debug, info, warn or error")
+		})
+	c.Example = "  agent monitor -level debug\n  agent monitor -node worker-3"
+	c.Flags().StringVar(&opts.Level, "level", "info", "show records of this `LEVEL` and above: debug, info, warn or error")
 	c.Flags().StringVar(&node, "node", "", "follow the client with this `NAME`, ID or unique ID prefix")
-	c.Flags().StringVar(&server, "server", "", "follow the server with this `NAME`")
+	c.Flags().StringVar(&opts.Agent, "server", "", "follow the server with this `NAME`")
 	return c
 }
 
-// logLine prints a log record and ignores heartbeats.
-func (e *env) logLine(x api.LogLine) error {
-	if x.Dropped > 0 {
-		e.hint("%s are missing: the connection was too slow", counted(int(x.Dropped), "record"))
+// printLogRecord prints a log record and ignores heartbeats.
+func printLogRecord(ui *output.UI, record api.LogLine) error {
+	if record.Dropped > 0 {
+		ui.Hintf("%s are missing: the connection was too slow", output.Count(record.Dropped, "record"))
 	}
-	if x.Message == "" && x.Level == "" {
+	if record.Message == "" && record.Level == "" {
 		return nil
 	}
-	if e.json {
-		return json.NewEncoder(e.out).Encode(x)
-	}
-	if ok, err := e.shaped(x); ok {
+	if ok, err := ui.EncodeLine(record); ok {
 		return err
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s %-5s %s", x.Time, x.Level, printable(x.Message))
-	for _, k := range slices.Sorted(maps.Keys(x.Attrs)) {
-		v := x.Attrs[k]
+	fmt.Fprintf(&b, "%s %-5s %s", record.Time, record.Level, output.Escape(record.Message))
+	for _, k := range slices.Sorted(maps.Keys(record.Attrs)) {
+		v := record.Attrs[k]
 		if strings.ContainsAny(v, " \t\n\"") || v == "" {
 			v = strconv.Quote(v)
 		}
-		fmt.Fprintf(&b, " %s=%s", k, printable(v))
+		fmt.Fprintf(&b, " %s=%s", k, output.Escape(v))
 	}
-	_, err := fmt.Fprintln(e.out, b.String())
+	_, err := fmt.Fprintln(ui.Stdout, b.String())
 	return err
 }

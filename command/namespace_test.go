@@ -25,8 +25,9 @@ func TestListNamespaces(t *testing.T) {
 	wantOutput(t, "", "job", "run", "-namespace", "team", "-detach", "-id", "theirs", "--", "true")
 	wantOutput(t, "NAMESPACE  ID ", "job", "list", "-namespace", "*")
 	wantOutput(t, "\nteam       theirs ", "job", "list", "-namespace", "*")
+	wantOutput(t, "global []", "job", "list", "-namespace", "*", "-region", "*", "-t", "{{range .}}{{.region}} [{{.error}}]{{end}}")
 	for _, args := range []string{"job list", "job list -json", "job list -region *", "secret list", "standing list"} {
-		got := command(t.Context(), strings.Fields(args+" -namespace taem")...)
+		got := runCLI(t.Context(), strings.Fields(args+" -namespace taem")...)
 		if got.code != 0 || !strings.Contains(got.err, `namespace "taem" does not exist`) || strings.Contains(got.err, "no runs yet") {
 			t.Errorf("%s: got %+v, want only a warning about the namespace", args, got)
 		}

@@ -11,52 +11,25 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 func (e *env) nodeList() *cobra.Command {
-	var p pageFlags
-	c := &cobra.Command{
-		Use: "list", Short: "List nodes", Long: "Lists the clients of the cluster.\n\n" + exitHelp, Args: args(0, "no arguments"),
-		RunE: func(c *cobra.Command, _ []string) error {
-			return list[sheaf.Node]{
-				page: &p, heading: []string{"ID", "NAME", "STATUS", "CPU", "MEMORY", "DRIVERS"},
-				read: func(ctx context.Context, client *api.Client) ([]sheaf.Node, error) {
-					return pages(e, p, nil, func(r api.Read) ([]sheaf.Node, api.Meta, error) { return client.Nodes(ctx, r) })
-				},
-				id: func(n sheaf.Node) string { return string(n.ID) },
-				row: func(n sheaf.Node) []string {
-					return []string{fmt.Sprintf("%.8s", n.ID), n.Name, nodeStatus(n), fmt.Sprintf("%d MHz", n.Resources.CPU),
-						mib(n.Resources.Memory), healthy(n)}
-				},
-			}.run(c.Context(), e)
+	return list[sheaf.Node]{
+		fetch:  (*api.Client).Nodes,
+		header: []string{"ID", "NAME", "STATUS", "CPU", "MEMORY", "DRIVERS"},
+		row: func(n sheaf.Node) []string {
+			return []string{fmt.Sprintf("%.8s", n.ID), n.Name, output.NodeStatus(n), fmt.Sprintf("%d MHz", n.Resources.CPU),
+				formatMiB(n.Resources.Memory), healthyDrivers(n)}
 		},
-	}
-	p.bind(c)
-	return c
+		id: func(n sheaf.Node) string { return string(n.ID) },
+	}.command(e, "list", "List nodes", "Lists the clients of the cluster.")
 }
 
-// nodeStatus returns a node's status, and why it gets no new work or less.
-func nodeStatus(n sheaf.Node) string {
-	status := string(n.Status)
-	switch {
-	case n.Drain != nil && n.Drain.Done == nil:
-		status += ", draining"
-	case n.Drain != nil:
-		status += ", empty"
-	case !n.Eligible:
-		status += ", ineligible"
-	case n.Refuses != "":
-		status += ", refusing"
-	case n.Avoided != "":
-		status += ", avoided"
-	}
-	return status
-}
+func formatMiB(s sheaf.Size) string { return fmt.Sprintf("%d MiB", int64(s)>>20) }
 
-func mib(s sheaf.Size) string { return fmt.Sprintf("%d MiB", int64(s)>>20) }
-
-func healthy(n sheaf.Node) string {
+func healthyDrivers(n sheaf.Node) string {
 	var names []string
 	for _, d := range n.Drivers {
 		if d.Healthy {
@@ -67,39 +40,33 @@ func healthy(n sheaf.Node) string {
 }
 
 func (e *env) nodeStatus() *cobra.Command {
-	return &cobra.Command{
-		Use: "status NODE", Short: "Show a node", Long: "Shows a client. NODE is an ID, a unique prefix of one, or a name.\n\n" + exitHelp,
-		Args: args(1, "one node"),
-		RunE: func(c *cobra.Command, given []string) error {
-			client, err := e.client()
+	return e.apiCommand("status NODE", "Show a node",
+		"Shows a client. NODE is an ID, a unique prefix of one, or a name.",
+		func(ctx context.Context, client *api.Client, node string) error {
+			n, _, err := client.Node(ctx, node, api.Read{})
 			if err != nil {
 				return err
 			}
-			n, _, err := client.Node(c.Context(), given[0], api.Read{})
-			if err != nil {
-				return err
-			}
-			if ok, err := e.shaped(n, string(n.ID)); ok {
+			if ok, err := e.ui.Encode(n, string(n.ID)); ok {
 				return err
 			}
 			rows := [][]string{
 				{"id", string(n.ID)}, {"name", n.Name}, {"status", string(n.Status)}, {"eligible", fmt.Sprint(n.Eligible)},
 				{"datacenter", n.Datacenter}, {"class", n.Class}, {"address", n.Address}, {"session", fmt.Sprint(n.Session)},
-				{"cpu", fmt.Sprintf("%d MHz", n.Resources.CPU)}, {"memory", mib(n.Resources.Memory)}, {"disk", mib(n.Resources.Disk)},
+				{"cpu", fmt.Sprintf("%d MHz", n.Resources.CPU)}, {"memory", formatMiB(n.Resources.Memory)},
+				{"disk", formatMiB(n.Resources.Disk)},
 				{"pids", fmt.Sprint(n.Resources.Pids)},
 			}
-			if n.Refuses != "" {
-				rows = append(rows, []string{"refusing", n.Refuses})
-			}
+			rows = appendField(rows, "refusing", n.Refuses)
 			if n.Avoided != "" {
 				rows = append(rows, []string{"avoided", "others are preferred: " + n.Avoided})
 			}
 			if n.Drain != nil {
-				p, _, err := client.DrainProgress(c.Context(), string(n.ID), api.Read{})
+				p, _, err := client.DrainProgress(ctx, string(n.ID), api.Read{})
 				if err != nil {
 					return err
 				}
-				rows = append(rows, []string{"drain", drainText(p)}, []string{"drain began", n.Drain.Began.Format(time.RFC3339)})
+				rows = append(rows, []string{"drain", describeDrain(p)}, []string{"drain began", n.Drain.Began.Format(time.RFC3339)})
 				if n.Drain.Deadline != nil {
 					rows = append(rows, []string{"drain deadline", n.Drain.Deadline.Format(time.RFC3339)})
 				}
@@ -107,8 +74,8 @@ func (e *env) nodeStatus() *cobra.Command {
 			for _, d := range n.Devices() {
 				rows = append(rows, []string{"device", d.String()})
 			}
-			if why := n.Attributes[sheaf.UnhealthyDevicesAttribute]; why != "" {
-				rows = append(rows, []string{"device", "not healthy: " + why})
+			if reason := n.Attributes[sheaf.UnhealthyDevicesAttribute]; reason != "" {
+				rows = append(rows, []string{"device", "not healthy: " + reason})
 			}
 			for _, d := range n.Drivers {
 				state := "healthy"
@@ -122,11 +89,10 @@ func (e *env) nodeStatus() *cobra.Command {
 			}
 			for _, k := range slices.Sorted(maps.Keys(n.Attributes)) {
 				if k == sheaf.DevicesAttribute || k == sheaf.UnhealthyDevicesAttribute {
-					continue // see above
+					continue // shown as devices
 				}
 				rows = append(rows, []string{"attr." + k, n.Attributes[k]})
 			}
-			return e.table(rows)
-		},
-	}
+			return e.ui.Table(rows)
+		})
 }

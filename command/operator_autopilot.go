@@ -1,124 +1,108 @@
 package command
 
 import (
+	"context"
 	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-func (e *env) operatorAutopilot() *cobra.Command {
-	return grouped("autopilot", "Configure how servers become voters and are removed", e.autopilotGet(), e.autopilotSet(),
-		e.autopilotState())
-}
-
-func (e *env) printAutopilot(a api.AutopilotConfig) error {
-	if ok, err := e.shaped(a, fmt.Sprint(a.ModifyIndex)); ok {
-		return err
-	}
-	return e.table([][]string{
+func printAutopilot(ui *output.UI, conf api.AutopilotConfig) error {
+	return ui.ResultTable(conf, [][]string{
 		{"SETTING", "VALUE"},
-		{"cleanup-dead-servers", fmt.Sprint(a.CleanupDeadServers)},
-		{"dead-server-after", a.DeadServerAfter.String()},
-		{"last-contact-threshold", a.LastContactThreshold.String()},
-		{"max-trailing-logs", fmt.Sprint(a.MaxTrailingLogs)},
-		{"min-quorum", fmt.Sprint(a.MinQuorum)},
-		{"server-stabilization-time", a.ServerStabilizationTime.String()},
-	})
+		{"cleanup-dead-servers", fmt.Sprint(conf.CleanupDeadServers)},
+		{"dead-server-after", conf.DeadServerAfter.String()},
+		{"last-contact-threshold", conf.LastContactThreshold.String()},
+		{"max-trailing-logs", fmt.Sprint(conf.MaxTrailingLogs)},
+		{"min-quorum", fmt.Sprint(conf.MinQuorum)},
+		{"server-stabilization-time", conf.ServerStabilizationTime.String()},
+	}, fmt.Sprint(conf.ModifyIndex))
 }
 
 func (e *env) autopilotGet() *cobra.Command {
-	return &cobra.Command{
-		Use: "get-config", Short: "Show autopilot's settings", Args: args(0, "no arguments"),
-		Long: "Prints the settings that control when servers become voters and when they are removed.\n\n" + exitHelp,
-		RunE: func(c *cobra.Command, _ []string) error {
-			client, err := e.client()
+	return e.apiCommand("get-config", "Show autopilot's settings",
+		"Prints the settings that control when servers become voters and when they are removed.",
+		func(ctx context.Context, client *api.Client, _ string) error {
+			conf, err := client.AutopilotConfig(ctx)
 			if err != nil {
 				return err
 			}
-			a, err := client.AutopilotConfig(c.Context())
-			if err != nil {
-				return err
-			}
-			return e.printAutopilot(a)
-		},
-	}
+			return printAutopilot(e.ui, conf)
+		})
 }
 
 func (e *env) autopilotSet() *cobra.Command {
-	var given sheaf.Autopilot
-	var after, contact, stable time.Duration
-	c := &cobra.Command{
-		Use: "set-config", Short: "Change autopilot's settings", Args: args(0, "no arguments"),
-		Long: "Changes the given settings and keeps the others.\n\n" + exitHelp,
-		RunE: func(c *cobra.Command, _ []string) error {
-			client, err := e.client()
+	var flags sheaf.Autopilot
+
+	c := newCommand("set-config", "Change autopilot's settings",
+		"Changes the given settings and keeps the others.",
+		func(c *cobra.Command, _ []string) error {
+			client, err := e.conn.Client()
 			if err != nil {
 				return err
 			}
-			a, err := client.AutopilotConfig(c.Context())
+			conf, err := client.AutopilotConfig(c.Context())
 			if err != nil {
 				return err
 			}
 			changed := false
-			for flag, take := range map[string]func(){
-				"cleanup-dead-servers":      func() { a.CleanupDeadServers = given.CleanupDeadServers },
-				"dead-server-after":         func() { a.DeadServerAfter = sheaf.Duration(after) },
-				"last-contact-threshold":    func() { a.LastContactThreshold = sheaf.Duration(contact) },
-				"max-trailing-logs":         func() { a.MaxTrailingLogs = given.MaxTrailingLogs },
-				"min-quorum":                func() { a.MinQuorum = given.MinQuorum },
-				"server-stabilization-time": func() { a.ServerStabilizationTime = sheaf.Duration(stable) },
+			for flag, apply := range map[string]func(){
+				"cleanup-dead-servers":      func() { conf.CleanupDeadServers = flags.CleanupDeadServers },
+				"dead-server-after":         func() { conf.DeadServerAfter = flags.DeadServerAfter },
+				"last-contact-threshold":    func() { conf.LastContactThreshold = flags.LastContactThreshold },
+				"max-trailing-logs":         func() { conf.MaxTrailingLogs = flags.MaxTrailingLogs },
+				"min-quorum":                func() { conf.MinQuorum = flags.MinQuorum },
+				"server-stabilization-time": func() { conf.ServerStabilizationTime = flags.ServerStabilizationTime },
 			} {
 				if c.Flags().Changed(flag) {
-					take()
+					apply()
 					changed = true
 				}
 			}
 			if !changed {
-				return usage("no change is given: see `%s -help`", c.CommandPath())
+				return exit.Usagef("no change is given: see `%s -help`", c.CommandPath())
 			}
-			if a, err = client.SetAutopilotConfig(c.Context(), a); err != nil {
+			if conf, err = client.SetAutopilotConfig(c.Context(), conf); err != nil {
 				return err
 			}
-			return e.printAutopilot(a)
-		},
-	}
+			return printAutopilot(e.ui, conf)
+		})
 	f := c.Flags()
-	f.BoolVar(&given.CleanupDeadServers, "cleanup-dead-servers", true, "remove dead servers, as long as a quorum remains")
-	f.DurationVar(&after, "dead-server-after", 0, "how long a server must be unreachable to count as dead")
-	f.DurationVar(&contact, "last-contact-threshold", 0, "maximum time since a healthy server's last contact with the leader")
-	f.Uint64Var(&given.MaxTrailingLogs, "max-trailing-logs", 0, "maximum number of log entries that a healthy server is behind")
-	f.Uint32Var(&given.MinQuorum, "min-quorum", 0, "minimum number of voters to keep, even dead ones; 0 keeps only a quorum")
-	f.DurationVar(&stable, "server-stabilization-time", 0, "how long a new server must be healthy before it becomes a voter")
+	f.BoolVar(&flags.CleanupDeadServers, "cleanup-dead-servers", true, "remove dead servers, as long as a quorum remains")
+	f.DurationVar((*time.Duration)(&flags.DeadServerAfter), "dead-server-after", 0,
+		"how long a server must be unreachable to count as dead")
+	f.DurationVar((*time.Duration)(&flags.LastContactThreshold), "last-contact-threshold", 0,
+		"maximum time since a healthy server's last contact with the leader")
+	f.Uint64Var(&flags.MaxTrailingLogs, "max-trailing-logs", 0, "maximum number of log entries that a healthy server is behind")
+	f.Uint32Var(&flags.MinQuorum, "min-quorum", 0, "minimum number of voters to keep, even dead ones; 0 keeps only a quorum")
+	f.DurationVar((*time.Duration)(&flags.ServerStabilizationTime), "server-stabilization-time", 0,
+		"how long a new server must be healthy before it becomes a voter")
 	return c
 }
 
 func (e *env) autopilotState() *cobra.Command {
-	return &cobra.Command{
-		Use: "state", Short: "Show whether the servers are healthy", Args: args(0, "no arguments"),
-		Long: "Prints each server's health as the leader sees it, and how many servers can fail without losing the quorum.\n\n" + exitHelp,
-		RunE: func(c *cobra.Command, _ []string) error {
-			client, err := e.client()
+	return e.apiCommand("state", "Show whether the servers are healthy",
+		"Prints each server's health as the leader sees it, and how many servers can fail without losing the quorum.",
+		func(ctx context.Context, client *api.Client, _ string) error {
+			s, err := client.AutopilotState(ctx)
 			if err != nil {
 				return err
 			}
-			s, err := client.AutopilotState(c.Context())
-			if err != nil {
+			if ok, err := e.ui.Encode(s, s.Leader); ok {
 				return err
 			}
-			if ok, err := e.shaped(s, s.Leader); ok {
-				return err
-			}
-			fmt.Fprintf(e.out, "healthy            %v\nfailure tolerance  %d\nleader             %s\n\n",
+			e.ui.Printf("healthy            %v\nfailure tolerance  %d\nleader             %s\n\n",
 				s.Healthy, s.FailureTolerance, s.Leader)
-			rows := [][]string{serverHeading}
-			for _, x := range s.Servers {
-				rows = append(rows, serverRow(x))
+			rows := [][]string{serverHeader}
+			for _, server := range s.Servers {
+				rows = append(rows, serverRow(server))
 			}
-			return e.table(rows)
-		},
-	}
+			return e.ui.Table(rows)
+		})
 }

@@ -1,43 +1,38 @@
 package command
 
 import (
+	"cmp"
+	"context"
 	"fmt"
 
 	"github.com/spf13/cobra"
+
+	"github.com/sheaf-run/agent/api"
 )
 
 func (e *env) operatorLevel() *cobra.Command {
-	return &cobra.Command{
-		Use: "level", Short: "Show the level of the log's format, and the servers that hold it back", Args: args(0, "no arguments"),
-		Long: "Prints the level of the log's format. New features need a higher level, which the leader sets as soon as all servers support it.\n" +
-			"Until then every server can go back to its earlier version; afterwards earlier versions refuse its data directory.\n\n" +
-			exitHelp,
-		RunE: func(c *cobra.Command, _ []string) error {
-			client, err := e.client()
+	return e.apiCommand("level", "Show the level of the log's format, and the servers that hold it back",
+		"Prints the level of the log's format. New features need a higher level, which the leader sets as soon as all servers "+
+			"support it.\n"+
+			"Until then every server can be rolled back to its earlier version; afterwards earlier versions reject its data directory.",
+		func(ctx context.Context, client *api.Client, _ string) error {
+			levels, err := client.Levels(ctx)
 			if err != nil {
 				return err
 			}
-			l, err := client.Levels(c.Context())
-			if err != nil {
+			if ok, err := e.ui.Encode(levels, fmt.Sprint(levels.Level)); ok {
 				return err
 			}
-			if ok, err := e.shaped(l, fmt.Sprint(l.Level)); ok {
-				return err
-			}
-			fmt.Fprintf(e.out, "level   %d\nnewest  %d\n", l.Level, l.Newest)
-			if len(l.Waits) == 0 {
+			e.ui.Printf("level   %d\nnewest  %d\n", levels.Level, levels.Newest)
+			if len(levels.Waits) == 0 {
 				return nil
 			}
 			rows := [][]string{{"SERVER", "VERSION", "SUPPORTS", "REASON"}}
-			for _, w := range l.Waits {
-				name := w.Name
-				if name == "" {
-					name = w.ID
-				}
-				rows = append(rows, []string{name, w.Version, fmt.Sprint(w.Supports), w.Reason})
+			for _, server := range levels.Waits {
+
+				rows = append(rows, []string{cmp.Or(server.Name, server.ID), server.Version, fmt.Sprint(server.Supports), server.Reason})
 			}
-			fmt.Fprintln(e.out)
-			return e.table(rows)
-		},
-	}
+			e.ui.Println()
+			return e.ui.Table(rows)
+		})
 }

@@ -29,8 +29,8 @@ const parameterTask = `  parameter "day" {
 func TestParameters(t *testing.T) {
 	startDev(t)
 	dir := t.TempDir()
-	single := write(t, filepath.Join(dir, "single.hcl"), "job \"single\" {\n"+parameterTask)
-	standing := write(t, filepath.Join(dir, "standing.hcl"), "job \"standing\" {\n  periodic {\n    cron = \"@yearly\"\n  }\n"+
+	single := writeFile(t, filepath.Join(dir, "single.hcl"), "job \"single\" {\n"+parameterTask)
+	standing := writeFile(t, filepath.Join(dir, "standing.hcl"), "job \"standing\" {\n  periodic {\n    cron = \"@yearly\"\n  }\n"+
 		strings.Replace(parameterTask, "\"unit\" {\n", "\"unit\" {\n    default = \"EUR\"\n", 1))
 	for _, c := range []struct {
 		name string
@@ -58,7 +58,7 @@ func TestParameters(t *testing.T) {
 		{"a start with an unknown parameter", []string{"standing", "start", "standing", "-param", "dya=3"}, 2, "",
 			"its parameters: day, unit"},
 	} {
-		if got := command(t.Context(), c.args...); got.code != c.code || !strings.Contains(got.out, c.out) ||
+		if got := runCLI(t.Context(), c.args...); got.code != c.code || !strings.Contains(got.out, c.out) ||
 			!strings.Contains(got.err, c.err) {
 			t.Errorf("%s: code %d\n%s\n%s", c.name, got.code, got.out, got.err)
 		}

@@ -18,6 +18,7 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/localagent"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -33,7 +34,7 @@ type recorder struct {
 
 // observation is everything that a command line did.
 type observation struct {
-	ended
+	cliResult
 	requests []string   // sorted, without repetitions
 	job      *sheaf.Job // that was submitted
 }
@@ -44,26 +45,26 @@ type localAddressKey struct{}
 func startRecorder(t *testing.T, files map[string]string) *recorder {
 	t.Helper()
 	startDev(t)
-	t.Chdir(folder(t, files))
-	got := command(t.Context(), "job", "run", "-json", "-id", finishedRun, write(t, "finished.json", `{"name": "finished", "count": 2,
+	t.Chdir(writeTree(t, files))
+	got := runCLI(t.Context(), "job", "run", "-json", "-id", finishedRun, writeFile(t, "finished.json", `{"name": "finished", "count": 2,
 		"task": {"name": "t", "driver": "exec", "config": {"command": "sh", "args": ["-c", "echo a; echo b; echo c >&2; echo d > f"]}},
 		"outputs": [{"name": "o", "path": ".", "merge": "none"}]}`))
 	r := &recorder{}
 	if err := json.Unmarshal([]byte(got.out), &r.run); err != nil || got.code != 0 {
 		t.Fatalf("got %+v, %v, want a finished run", got, err)
 	}
-	standing := write(t, "kept.json", `{"name": "standing", "periodic": {"cron": "0 3 29 2 *"},
+	standing := writeFile(t, "kept.json", `{"name": "standing", "periodic": {"cron": "0 3 29 2 *"},
 		"task": {"name": "t", "driver": "exec", "config": {"command": "true"}}}`)
-	if got := command(t.Context(), "job", "run", standing); got.code != 0 {
+	if got := runCLI(t.Context(), "job", "run", standing); got.code != 0 {
 		t.Fatalf("got %+v, want a standing job", got)
 	}
 	var err error
 	if r.agent, err = url.Parse(os.Getenv("SHEAF_ADDR")); err != nil {
 		t.Fatal(err)
 	}
-	original := runWithLocal
-	t.Cleanup(func() { runWithLocal = original })
-	runWithLocal = func(_ *env, ctx context.Context, job *sheaf.Job, do func(context.Context, *api.Client) error) error {
+	original := runLocalAgent
+	t.Cleanup(func() { runLocalAgent = original })
+	runLocalAgent = func(ctx context.Context, job *sheaf.Job, _ localagent.Options, use func(*localagent.Agent) error) error {
 		address := ctx.Value(localAddressKey{}).(string) + "/local"
 		if job.Parallelism != nil { // the agent keeps this limit, and the submission has none
 			address += fmt.Sprint(job.Parallelism.Constant)
@@ -73,7 +74,7 @@ func startRecorder(t *testing.T, files map[string]string) *recorder {
 			return err
 		}
 		defer c.Close()
-		return do(ctx, c)
+		return use(&localagent.Agent{Client: c})
 	}
 	return r
 }
@@ -124,7 +125,7 @@ func (r *recorder) observe(t *testing.T, stdin string, args ...string) observati
 		args[i] = strings.ReplaceAll(args[i], "$ADDR", server.URL)
 	}
 	t.Setenv("SHEAF_ADDR", server.URL)
-	o.ended = commandWithInput(context.WithValue(t.Context(), localAddressKey{}, server.URL), strings.NewReader(stdin), args...)
+	o.cliResult = runCLIWithInput(context.WithValue(t.Context(), localAddressKey{}, server.URL), strings.NewReader(stdin), args...)
 	server.CloseClientConnections()
 	server.Close()
 	slices.Sort(o.requests)
@@ -147,40 +148,4 @@ func (r *recorder) reply(method, path string) any {
 		return api.SubmitReply{Run: r.run, Created: true}
 	}
 	return r.run
-}
-
-// commandWithInput runs a command line with a standard input.
-func commandWithInput(ctx context.Context, in io.Reader, args ...string) ended {
-	var out, errs lockedBuffer
-	e := &env{version: "test", in: in, out: &out, err: &errs, noColor: true}
-	root := e.root()
-	root.SetArgs(normalizeArgs(root, args))
-	root.SetOut(&out)
-	root.SetErr(&errs)
-	code := 0
-	if err := root.ExecuteContext(ctx); err != nil {
-		code = exitCode(err)
-		fmt.Fprint(&errs, e.describe(err))
-	}
-	return ended{out.buf.String(), errs.buf.String(), code}
-}
-
-// lockedBuffer takes the progress and the output of tasks, which two goroutines write.
-type lockedBuffer struct {
-	mu  sync.Mutex
-	buf bytes.Buffer
-}
-
-func (b *lockedBuffer) Write(p []byte) (int, error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.buf.Write(p)
-}
-
-// diagnostics returns the warnings and the error of a command, without the progress before them.
-func (e ended) diagnostics() string {
-	if at := regexp.MustCompile(`(?m)^(warning|error): `).FindStringIndex(e.err); at != nil {
-		return e.err[at[0]:]
-	}
-	return ""
 }

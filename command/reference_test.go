@@ -11,6 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/sheaf-run/agent/command/exit"
 )
 
 var update = flag.Bool("update", false, "write docs/commands.md anew")
@@ -32,7 +34,7 @@ func TestReference(t *testing.T) {
 		t.Fatalf("%s lacks the line %s", referencePage, generated)
 	}
 	t.Setenv("NO_COLOR", "")
-	want := intro + generated + reference((&env{}).root())
+	want := intro + generated + reference(commandTree())
 	if *update {
 		if err := os.WriteFile(referencePage, []byte(want), 0o644); err != nil {
 			t.Fatal(err)
@@ -77,7 +79,7 @@ func describeAll(b *strings.Builder, group *cobra.Command) {
 // describe writes a command's usage, description, flags and examples.
 func describe(b *strings.Builder, c *cobra.Command) {
 	fmt.Fprintf(b, "\n### %s\n\n`%s %s`\n", c.CommandPath(), c.Parent().CommandPath(), c.Use)
-	for _, paragraph := range strings.Split(strings.ReplaceAll(c.Long, exitHelp, ""), "\n\n") {
+	for _, paragraph := range strings.Split(strings.ReplaceAll(c.Long, exit.Help, ""), "\n\n") {
 		paragraph = strings.Trim(paragraph, "\n")
 		switch {
 		case strings.HasPrefix(paragraph, "  ") && strings.Contains(paragraph, "agent "):

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -10,21 +11,18 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 func (e *env) regionList() *cobra.Command {
-	return &cobra.Command{
-		Use: "list", Short: "List the regions of the federation", Args: args(0, "no arguments"),
-		Long: "Lists the regions, their servers, and whether requests get through to them from the region that answers.\n" +
-			"To see the regions from another one, add -region.\n\n" + exitHelp,
-		RunE: func(c *cobra.Command, _ []string) error {
-			client, err := e.client()
-			if err != nil {
-				return err
-			}
-			regions, err := client.RegionStatus(c.Context())
-			if e, ok := errors.AsType[*sheaf.Error](err); ok && e.Class == sheaf.NotFound && e.Field != "region" {
+	return e.apiCommand("list", "List the regions of the federation",
+		"Lists the regions, their servers, and whether requests get through to them from the responding region.\n"+
+			"To see the regions from another one, add -region.",
+		func(ctx context.Context, client *api.Client, _ string) error {
+			regions, err := client.RegionStatus(ctx)
+			// Unless the selected region is unknown, the route is missing.
+			if apiErr, ok := errors.AsType[*sheaf.Error](err); ok && apiErr.Class == sheaf.NotFound && apiErr.Field != "region" {
 				return sheaf.Unsupported.New("the servers are of an earlier version, which knows no other regions").WithHint("upgrade them")
 			}
 			if err != nil {
@@ -32,33 +30,27 @@ func (e *env) regionList() *cobra.Command {
 			}
 			rows := [][]string{{"NAME", "SERVERS", "LEADER", "REACHABLE", "ROUND TRIP", "VERSION"}}
 			var names []string
-			for _, x := range regions {
-				names = append(names, x.Name)
-				rows = append(rows, regionRow(x))
+			for _, r := range regions {
+				names = append(names, r.Name)
+				rows = append(rows, regionRow(r))
 			}
-			if ok, err := e.shaped(regions, names...); ok {
+			if err := e.ui.ResultTable(regions, rows, names...); err != nil || e.ui.Structured() {
 				return err
 			}
-			if err := e.table(rows); err != nil {
-				return err
-			}
-			for _, x := range regions {
-				if x.Problem != "" {
-					e.warn(fmt.Sprintf("region %s: %s", x.Name, printable(x.Problem)))
+			for _, r := range regions {
+				if r.Problem != "" {
+					e.ui.Warnf("region %s: %s", r.Name, output.Escape(r.Problem))
 				}
-				if x.NotAccepted != "" {
-					e.warn(printable(x.NotAccepted))
-				}
+				e.ui.WarnEscaped(r.NotAccepted)
 			}
 			return nil
-		},
-	}
+		})
 }
 
-func regionRow(x api.Region) []string {
-	leader, reachable, trip := "-", "yes", "-"
+func regionRow(r api.Region) []string {
+	leader, reachable, roundTrip := "-", "yes", "-"
 	var versions []string
-	for _, s := range x.Servers {
+	for _, s := range r.Servers {
 		if s.Leader {
 			leader = s.Name
 		}
@@ -67,18 +59,18 @@ func regionRow(x api.Region) []string {
 		}
 	}
 	switch {
-	case x.Here:
+	case r.Here:
 		reachable = "here"
-	case x.Reachable:
-		trip = (time.Duration(x.RoundTripMs*1000) * time.Microsecond).Round(100 * time.Microsecond).String()
-	case x.Heard == nil || len(x.Servers) == 0: // it may call this region, and not the other way round
+	case r.Reachable:
+		roundTrip = (time.Duration(r.RoundTripMs*1000) * time.Microsecond).Round(100 * time.Microsecond).String()
+	case r.Heard == nil || len(r.Servers) == 0: // the connection may work only in the other direction
 		reachable = "no"
 	default:
-		reachable = "no, for " + roundDuration(time.Since(*x.Heard)).Round(time.Second).String()
+		reachable = "no, for " + output.RoundDuration(time.Since(*r.Heard)).Round(time.Second).String()
 	}
-	if x.NotAccepted != "" {
+	if r.NotAccepted != "" {
 		reachable += ", not accepted"
 	}
 	slices.Sort(versions)
-	return []string{x.Name, fmt.Sprint(len(x.Servers)), leader, reachable, trip, strings.Join(versions, ", ")}
+	return []string{r.Name, fmt.Sprint(len(r.Servers)), leader, reachable, roundTrip, strings.Join(versions, ", ")}
 }

@@ -42,8 +42,8 @@ func startRegionsWith(t *testing.T, config map[string]string) (stopEU func()) {
 			append([]any{region, dir}, ports[:]...)...) +
 			"server {\n  enabled = true\n}\nclient {\n  enabled = true\n  drivers = [\"exec\"]\n}\nfederation {\n  name = \"" + region +
 			"\"\n" + more + "}\n"
-		extra := write(t, filepath.Join(dir, "extra.hcl"), config[region])
-		return started(t, "start", "-config", write(t, filepath.Join(dir, "agent.hcl"), text), "-config", extra)
+		extra := writeFile(t, filepath.Join(dir, "extra.hcl"), config[region])
+		return startAgent(t, "start", "-config", writeFile(t, filepath.Join(dir, "agent.hcl"), text), "-config", extra)
 	}
 	us := start(t, "us", "")
 	t.Setenv("SHEAF_ADDR", us)
@@ -63,7 +63,7 @@ func startRegionsWith(t *testing.T, config map[string]string) (stopEU func()) {
 		t.FailNow()
 	}
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) { // polls: the regions meet over the network
-		if got := command(t.Context(), "region", "list", "-t",
+		if got := runCLI(t.Context(), "region", "list", "-t",
 			"{{range .}}{{.name}}={{.reachable}} {{end}}"); got.out == "eu=true us=true \n" {
 			break
 		} else if time.Now().After(deadline) {
@@ -80,11 +80,13 @@ func TestRegions(t *testing.T) {
 	stopEU := startRegions(t)
 	ctx := context.Background()
 	dir := t.TempDir()
-	job := write(t, filepath.Join(dir, "job.hcl"),
-		"job \"words\" {\n  count = 2\n  task \"t\" {\n    driver = \"exec\"\n    config {\n      command = \"sh\"\n      args = [\"-c\", \"echo $SHEAF_REGION > $SHEAF_OUTPUT_ALL/$SHEAF_PARTITION_INDEX\"]\n    }\n  }\n  output \"all\" {\n    path = \"/all\"\n  }\n}\n")
+	job := writeFile(t, filepath.Join(dir, "job.hcl"),
+		"job \"words\" {\n  count = 2\n  task \"t\" {\n    driver = \"exec\"\n    config {\n      command = \"sh\"\n"+
+			"      args = [\"-c\", \"echo $SHEAF_REGION > $SHEAF_OUTPUT_ALL/$SHEAF_PARTITION_INDEX\"]\n    }\n  }\n"+
+			"  output \"all\" {\n    path = \"/all\"\n  }\n}\n")
 	check := func(args string, code int, out, says string) {
 		t.Helper()
-		got := command(ctx, strings.Fields(args)...)
+		got := runCLI(ctx, strings.Fields(args)...)
 		if got.code != code || !strings.Contains(got.out, out) || !strings.Contains(got.err, says) {
 			t.Errorf("agent %s: exit %d\n%s%s\nwant exit %d, %q and %q", args, got.code, got.out, got.err, code, out, says)
 		}
@@ -110,15 +112,16 @@ func TestRegions(t *testing.T) {
 	check("server leave -region eu", 2, "", "the connected agent, us1, is not in region eu")
 	check("tls show -region eu nowhere", 2, "", "")
 	check("region list", 0, "eu    1        eu1     yes", "")
-	for line := range strings.Lines(command(ctx, "region", "list").out) {
+	for line := range strings.Lines(runCLI(ctx, "region", "list").out) {
 		if len(line) > 80 {
 			t.Errorf("wider than a terminal: %s", line)
 		}
 	}
 	over := func(name, region, regions string) string {
-		return write(t, filepath.Join(dir, name+".hcl"),
+		return writeFile(t, filepath.Join(dir, name+".hcl"),
 			"job \""+name+"\" {\n"+region+
-				"  task \"t\" {\n    driver = \"exec\"\n    config {\n      command = \"sh\"\n      args = [\"-c\", \"echo ran\"]\n    }\n  }\n"+
+				"  task \"t\" {\n    driver = \"exec\"\n    config {\n      command = \"sh\"\n      args = [\"-c\", \"echo ran\"]\n"+
+				"    }\n  }\n"+
 				regions+"}\n")
 	}
 	both := over("both", "",
@@ -144,7 +147,7 @@ func TestRegions(t *testing.T) {
 	}
 
 	var rows []map[string]any
-	if got := command(ctx, "job", "list", "-region", "*", "-json"); json.Unmarshal([]byte(got.out), &rows) != nil || len(rows) != 3 ||
+	if got := runCLI(ctx, "job", "list", "-region", "*", "-json"); json.Unmarshal([]byte(got.out), &rows) != nil || len(rows) != 3 ||
 		rows[0]["region"] != "eu" || rows[2]["region"] != "us" || rows[2]["id"] != "here" {
 		t.Errorf("as JSON: %s", got.out)
 	}
@@ -169,9 +172,7 @@ func TestRegions(t *testing.T) {
 
 // TestNextCommands: the command lines in hints name the region that the user chose.
 func TestNextCommands(t *testing.T) {
-	e := &env{}
-	e.root()
-	e.connect.Region = "eu"
+	root := commandTree()
 	for text, want := range map[string]string{
 		"see it: agent job status -watch r":                  "see it: agent job status -region eu -watch r",
 		"`agent acl token self` shows it, `agent events`":    "`agent acl token self -region eu` shows it, `agent events -region eu`",
@@ -180,12 +181,12 @@ func TestNextCommands(t *testing.T) {
 		"start one with `agent dev`, or `agent tls cert -x`": "start one with `agent dev`, or `agent tls cert -x`",
 		"agent secret keygen":                                "agent secret keygen",
 	} {
-		if got := e.next(text); got != want {
+		if got := addRegionFlag(root, "eu", text); got != want {
 			t.Errorf("%q became %q, want %q", text, got, want)
 		}
 	}
 	t.Setenv("SHEAF_REGION", "eu")
-	if got := e.next("agent job list"); got != "agent job list" {
+	if got := addRegionFlag(root, "eu", "agent job list"); got != "agent job list" {
 		t.Errorf("with the region in the environment: %s", got)
 	}
 }

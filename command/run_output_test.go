@@ -2,7 +2,6 @@ package command
 
 import (
 	"bufio"
-	"context"
 	"fmt"
 	"io"
 	"net/http"
@@ -12,18 +11,9 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-)
 
-// printing runs a command line with this standard output, and returns its exit code.
-func printing(out io.Writer, args ...string) int {
-	e := &env{version: "test", in: strings.NewReader(""), out: out, err: io.Discard, noColor: true}
-	root := e.root()
-	root.SetArgs(normalizeArgs(root, args))
-	if err := root.ExecuteContext(context.Background()); err != nil {
-		return exitCode(err)
-	}
-	return ExitDone
-}
+	"github.com/sheaf-run/agent/command/exit"
+)
 
 // TestOutputOfEndedPartitions: a partition's output appears while another one runs, which here waits until the output
 // was read.
@@ -45,7 +35,7 @@ func TestOutputOfEndedPartitions(t *testing.T) {
 			out, in := io.Pipe()
 			code := make(chan int, 1)
 			go func() {
-				code <- printing(in, append(append([]string{"job", "run", "-count", "2"}, c.flags...), "--", "sh", "-c", script)...)
+				code <- runCLIWithStdout(in, append(append([]string{"job", "run", "-count", "2"}, c.flags...), "--", "sh", "-c", script)...)
 				in.Close()
 			}()
 			lines := bufio.NewScanner(out)
@@ -53,9 +43,9 @@ func TestOutputOfEndedPartitions(t *testing.T) {
 				if !lines.Scan() || lines.Text() != fmt.Sprint("of ", want) {
 					t.Errorf("printed %q, want that of partition %d", lines.Text(), want)
 				}
-				write(t, read, "")
+				writeFile(t, read, "")
 			}
-			if lines.Scan() || <-code != ExitDone {
+			if lines.Scan() || <-code != exit.OK {
 				t.Errorf("more is printed, or the command failed: %q", lines.Text())
 			}
 		})
@@ -69,9 +59,9 @@ func (closedPipe) Write([]byte) (int, error) { return 0, syscall.EPIPE }
 
 // TestClosedOutput: a local run whose output nobody reads is stopped, as with `| head`.
 func TestClosedOutput(t *testing.T) {
-	if code := printing(closedPipe{}, "job", "run", "-local", "-count", "2", "--", "sh", "-c",
-		"echo $SHEAF_PARTITION_INDEX; [ $SHEAF_PARTITION_INDEX = 0 ] || sleep 1000"); code != ExitCancelled {
-		t.Errorf("exit %d, want %d", code, ExitCancelled)
+	if code := runCLIWithStdout(closedPipe{}, "job", "run", "-local", "-count", "2", "--", "sh", "-c",
+		"echo $SHEAF_PARTITION_INDEX; [ $SHEAF_PARTITION_INDEX = 0 ] || sleep 1000"); code != exit.Cancelled {
+		t.Errorf("exit %d, want %d", code, exit.Cancelled)
 	}
 }
 
@@ -114,7 +104,7 @@ func TestLongOutputGoesOn(t *testing.T) {
 	defer agent.Close()
 	t.Setenv("SHEAF_TOKEN", "none")
 	var out strings.Builder
-	if code := printing(&out, "job", "run", "-unordered", "-address", agent.URL, "--", "true"); code != ExitDone ||
+	if code := runCLIWithStdout(&out, "job", "run", "-unordered", "-address", agent.URL, "--", "true"); code != exit.OK ||
 		out.String() != "one\n"+log {
 		t.Errorf("exit %d, printed %q", code, out.String())
 	}

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/sheaf"
@@ -19,27 +18,7 @@ import (
 func scriptJob(t *testing.T, name, blocks, script string) string {
 	t.Helper()
 	const text = "job %q {\n%s\ntask \"t\" {\ndriver = \"exec\"\nconfig {\ncommand = \"sh\"\nargs = [\"-c\", %q]\n}\n}\n}\n"
-	return write(t, filepath.Join(t.TempDir(), name+".hcl"), fmt.Sprintf(text, name, blocks, script))
-}
-
-// wantOutput runs a command, which must succeed and print want on stdout or stderr.
-func wantOutput(t *testing.T, want string, args ...string) {
-	t.Helper()
-	if got := command(t.Context(), args...); got.code != 0 || !strings.Contains(got.out+got.err, want) {
-		t.Fatalf("%v: got %+v, want %q", args, got, want)
-	}
-}
-
-// awaitOutput repeats a command until it prints want.
-func awaitOutput(t *testing.T, want string, args ...string) {
-	t.Helper()
-	poll, deadline := time.NewTicker(50*time.Millisecond), time.Now().Add(time.Minute)
-	defer poll.Stop()
-	for got := command(t.Context(), args...); !strings.Contains(got.out, want); got = command(t.Context(), args...) {
-		if now := <-poll.C; now.After(deadline) {
-			t.Fatalf("%v: got %+v, want %q", args, got, want)
-		}
-	}
+	return writeFile(t, filepath.Join(t.TempDir(), name+".hcl"), fmt.Sprintf(text, name, blocks, script))
 }
 
 // TestStandingSettings: what is given with a standing job takes effect or is reported, also in another namespace.
@@ -47,7 +26,7 @@ func TestStandingSettings(t *testing.T) {
 	startDev(t)
 	wantOutput(t, "", "namespace", "apply", "team")
 	const leapDay = "namespace = \"team\"\nreuse = true\nperiodic {\ncron = \"0 3 29 2 *\"\n}"
-	text := write(t, filepath.Join(t.TempDir(), "text"), "old")
+	text := writeFile(t, filepath.Join(t.TempDir(), "text"), "old")
 	job := scriptJob(t, "leap", leapDay, "cat "+text)
 
 	wantOutput(t, "agent standing start -namespace team leap", "job", "run", job)
@@ -55,7 +34,7 @@ func TestStandingSettings(t *testing.T) {
 	wantOutput(t, "a succeeded", "job", "run", "-now", "-id", "a", job)
 	wantOutput(t, "run a exists", "job", "run", "-now", "-id", "a", job)
 	for id, start := range map[string][]string{"b": {"job", "run", "-now", job}, "c": {"standing", "start", "-namespace", "team", "leap"}} {
-		write(t, text, "new "+id)
+		writeFile(t, text, "new "+id)
 		wantOutput(t, id+" succeeded", append(start, "-rerun", "-id", id)...)
 		wantOutput(t, "new "+id, "job", "logs", "-namespace", "team", id)
 		wantOutput(t, "held=true", append(start, "-hold", "-id", "held-"+id, "-t", "held={{.held}}")...)
@@ -82,14 +61,14 @@ func TestMarkerFile(t *testing.T) {
 			dir, more)
 		return scriptJob(t, "marked", blocks, "cat $SHEAF_INPUT_IN/data")
 	}
-	write(t, filepath.Join(dir, "data"), "ha")
+	writeFile(t, filepath.Join(dir, "data"), "ha")
 	for more, want := range map[string]bool{"": true, `settle = "1s"`: false, `when = "_SUCCESS"`: false} {
-		if got := command(t.Context(), "job", "plan", job(more)); got.code != 0 || strings.Contains(got.err, "half-written") != want {
+		if got := runCLI(t.Context(), "job", "plan", job(more)); got.code != 0 || strings.Contains(got.err, "half-written") != want {
 			t.Errorf("plan with %q: got %+v, want a warning: %v", more, got, want)
 		}
 	}
 	for _, marker := range []string{"../x", "/x", "*.done", "."} {
-		got := command(t.Context(), "job", "run", job(fmt.Sprintf("when = %q", marker)))
+		got := runCLI(t.Context(), "job", "run", job(fmt.Sprintf("when = %q", marker)))
 		if got.code == 0 || !strings.Contains(got.err, "plain path") {
 			t.Errorf("marker %q: got %+v, want it rejected", marker, got)
 		}
@@ -97,10 +76,10 @@ func TestMarkerFile(t *testing.T) {
 	wantOutput(t, `"_SUCCESS"`, "job", "run", "-print", job(`when = "_SUCCESS"`))
 	wantOutput(t, "when _SUCCESS is written", "job", "run", job(`when = "_SUCCESS"`))
 	awaitOutput(t, `has no marker file "_SUCCESS" yet`, "standing", "status", "marked")
-	write(t, filepath.Join(dir, "data"), "half and half")
-	write(t, filepath.Join(dir, "_SUCCESS"), "")
+	writeFile(t, filepath.Join(dir, "data"), "half and half")
+	writeFile(t, filepath.Join(dir, "_SUCCESS"), "")
 	awaitOutput(t, "half and half", "job", "logs", "marked")
-	if got := command(t.Context(), "job", "list", "-q"); strings.Count(got.out, "\n") != 1 {
+	if got := runCLI(t.Context(), "job", "list", "-q"); strings.Count(got.out, "\n") != 1 {
 		t.Errorf("got runs %q, want one", got.out)
 	}
 }
@@ -133,7 +112,7 @@ func TestStandingAcrossRegions(t *testing.T) {
 	if _, err := client.PutSecret(t.Context(), "team", "hook", api.SecretPut{Value: []byte(receiver.URL)}); err != nil {
 		t.Fatal(err)
 	}
-	write(t, filepath.Join(dir, "log"), "first")
+	writeFile(t, filepath.Join(dir, "log"), "first")
 	blocks := fmt.Sprintf(`namespace = "team"
 keep = 5
 parameter "file" {
@@ -170,11 +149,11 @@ multiregion {
 	for _, want := range []string{"changes the job that the cluster keeps", `parameter file is "log"`, "half-written", "1 partition"} {
 		wantOutput(t, want, "job", "plan", scriptJob(t, "count", blocks, "true"))
 	}
-	if got := command(t.Context(), "job", "plan", "-param", "file=none", scriptJob(t, "count", blocks, "true")); got.code != 2 {
+	if got := runCLI(t.Context(), "job", "plan", "-param", "file=none", scriptJob(t, "count", blocks, "true")); got.code != 2 {
 		t.Errorf("plan without a matching file: got %+v, want exit code 2", got)
 	}
 	awaitOutput(t, "first", "job", "logs", "-namespace", "team", "count")
-	write(t, filepath.Join(dir, "log"), "the second")
+	writeFile(t, filepath.Join(dir, "log"), "the second")
 	awaitOutput(t, "the second", "job", "logs", "-namespace", "team", "count")
 
 	path := <-paths

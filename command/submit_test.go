@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 // A submission whose reply was lost with the leader was not repeated, and typing it again ran the job twice.
@@ -44,10 +46,10 @@ func TestLostSubmissionIsRepeatedOnce(t *testing.T) {
 			w.WriteHeader(resp.StatusCode)
 			io.Copy(w, resp.Body)
 		}))
-		job := write(t, t.TempDir()+"/job.hcl", "job \""+name+"\" {\ncount = 1\ntask \"t\" {\ndriver = \"mock\"\n}\n}\n")
-		got := command(t.Context(), "job", "run", "-address", proxy.URL, "-detach", job)
+		job := writeFile(t, t.TempDir()+"/job.hcl", "job \""+name+"\" {\ncount = 1\ntask \"t\" {\ndriver = \"mock\"\n}\n}\n")
+		got := runCLI(t.Context(), "job", "run", "-address", proxy.URL, "-detach", job)
 		proxy.Close()
-		if runs := command(t.Context(), "job", "list", "-q").out; got.code != 0 || strings.Count(runs, name) != 1 {
+		if runs := runCLI(t.Context(), "job", "list", "-q").out; got.code != 0 || strings.Count(runs, name) != 1 {
 			t.Errorf("%s: got %+v and the runs %q, want success and one run", name, got, runs)
 		}
 	}
@@ -62,8 +64,8 @@ func TestSubmissionToNoAgentIsNotRepeated(t *testing.T) {
 	}
 	defer client.Close()
 	var stderr bytes.Buffer
-	e := &env{err: &stderr, noColor: true}
-	if _, err := e.submit(t.Context(), client, api.SubmitRequest{ID: "r"}); err == nil || stderr.Len() > 0 {
+	r := &runner{ui: &output.UI{Stderr: &stderr}}
+	if _, err := r.submit(t.Context(), client, &sheaf.Job{Name: "j"}); err == nil || stderr.Len() > 0 {
 		t.Errorf("got %v and %q, want an error and no second attempt", err, stderr.String())
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"unicode/utf8"
 
+	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -37,7 +38,7 @@ func hostileTexts(seed uint64, n int) []string {
 // TestTextSurvivesPrinting: each text arrives in the job byte for byte, also after -print and back, or is rejected. Arguments
 // that were not UTF-8 arrived with U+FFFD.
 func TestTextSurvivesPrinting(t *testing.T) {
-	t.Chdir(folder(t, map[string]string{
+	t.Chdir(writeTree(t, map[string]string{
 		"p.json": `{"name": "j", "parameters": [{"name": "p"}], "task": {"name": "t", "driver": "exec", "config": {"command": "true"}}}`,
 	}))
 	literal := func(template any) string {
@@ -64,8 +65,8 @@ func TestTextSurvivesPrinting(t *testing.T) {
 				return *run.Parameters[0].Value
 			}},
 		} {
-			got := commandWithInput(t.Context(), strings.NewReader(text+"\x00"), append([]string{"job", "run", "-print"}, route.args...)...)
-			if got.code == ExitUsage && !utf8.ValidString(text) {
+			got := runCLIWithInput(t.Context(), strings.NewReader(text+"\x00"), append([]string{"job", "run", "-print"}, route.args...)...)
+			if got.code == exit.Usage && !utf8.ValidString(text) {
 				continue
 			}
 			if job, err := readBack(got.out); err != nil {
@@ -94,7 +95,7 @@ func TestTextReachesTheTask(t *testing.T) {
 		quoted = append(quoted, csvQuote(text))
 	}
 	spec := func(name string, before, blocks, refs []string) string {
-		return write(t, name, fmt.Sprintf("%sjob \"j\" {\n%stask \"t\" {\ndriver = \"exec\"\n"+
+		return writeFile(t, name, fmt.Sprintf("%sjob \"j\" {\n%stask \"t\" {\ndriver = \"exec\"\n"+
 			"config {\ncommand = \"printf\"\nargs = [\"%%s\\\\0\", %s]\n}\n}\n}\n",
 			strings.Join(before, ""), strings.Join(blocks, ""), strings.Join(refs, ", ")))
 	}
@@ -109,7 +110,7 @@ func TestTextReachesTheTask(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, name := range fileNames {
-		write(t, "files/"+name, "")
+		writeFile(t, "files/"+name, "")
 	}
 	printf := []string{"--", "printf", `%s\0`}
 	for route, tt := range map[string]struct{ args, want []string }{
@@ -118,11 +119,11 @@ func TestTextReachesTheTask(t *testing.T) {
 		"-var":       {append(vars, spec("vars.hcl", declarations, nil, varRefs)), texts},
 		"-param":     {append(params, spec("params.hcl", nil, blocks, paramRefs)), texts},
 		"-sweep":     {slices.Concat([]string{"-sweep", "x=" + strings.Join(quoted, ",")}, printf), texts},
-		"JSON Lines": {slices.Concat([]string{"-rows", write(t, "t.jsonl", strings.Join(lines, "\n"))}, printf), texts},
-		"-null":      {slices.Concat([]string{"-null", "-rows", write(t, "list", strings.Join(texts, "\x00"))}, printf), texts},
+		"JSON Lines": {slices.Concat([]string{"-rows", writeFile(t, "t.jsonl", strings.Join(lines, "\n"))}, printf), texts},
+		"-null":      {slices.Concat([]string{"-null", "-rows", writeFile(t, "list", strings.Join(texts, "\x00"))}, printf), texts},
 		"-each":      {slices.Concat([]string{"-each", "-input", "files:/in"}, printf, []string{"{/}"}), fileNames},
 	} {
-		got := command(t.Context(), slices.Concat([]string{"job", "run", "-o", "result" + route}, tt.args)...)
+		got := runCLI(t.Context(), slices.Concat([]string{"job", "run", "-o", "result" + route}, tt.args)...)
 		stdout, _ := os.ReadFile("result" + route + "/stdout")
 		if want := strings.Join(tt.want, "\x00") + "\x00"; string(stdout) != want {
 			t.Errorf("%s: got %q, want %q\n%s", route, stdout, want, got.err)

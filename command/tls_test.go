@@ -8,14 +8,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/internal/gossip"
 	"github.com/sheaf-run/agent/internal/pki"
 )
 
-// made runs a command that creates files in dir, and returns their names.
-func made(t *testing.T, dir string, args ...string) []string {
+// createFiles runs a command that creates files in dir, and returns their names.
+func createFiles(t *testing.T, dir string, args ...string) []string {
 	t.Helper()
-	out, _, err := run(t, append(args, "-dir", dir)...)
+	out, _, err := execute(t, append(args, "-dir", dir)...)
 	if err != nil {
 		t.Fatalf("agent %s: %v", strings.Join(args, " "), err)
 	}
@@ -24,7 +25,7 @@ func made(t *testing.T, dir string, args ...string) []string {
 
 func TestTLSFilesOfACluster(t *testing.T) {
 	dir := t.TempDir()
-	ca := made(t, dir, "tls", "init")
+	ca := createFiles(t, dir, "tls", "init")
 	if len(ca) != 2 || filepath.Base(ca[0]) != "ca.pem" || filepath.Base(ca[1]) != "ca-key.pem" {
 		t.Fatalf("tls init made %q", ca)
 	}
@@ -38,7 +39,7 @@ func TestTLSFilesOfACluster(t *testing.T) {
 		{"-client -region eu -name c1 -days 30", pki.Identity{Role: pki.Client, Region: "eu", Name: "c1"}, "eu-client-c1"},
 		{"-cli", pki.Identity{Role: pki.CLI, Region: "global", Name: "operator"}, "global-cli-operator"},
 	} {
-		files := made(t, dir, append([]string{"tls", "cert"}, strings.Fields(c.args)...)...)
+		files := createFiles(t, dir, append([]string{"tls", "cert"}, strings.Fields(c.args)...)...)
 		if len(files) != 2 || files[0] != filepath.Join(dir, c.base+".pem") || files[1] != filepath.Join(dir, c.base+"-key.pem") {
 			t.Fatalf("tls cert %s made %q", c.args, files)
 		}
@@ -50,8 +51,8 @@ func TestTLSFilesOfACluster(t *testing.T) {
 			t.Errorf("tls cert %s: %v; want %v", c.args, err, c.want)
 		}
 	}
-	out, _, err := run(t, "tls", "show", filepath.Join(dir, "global-server-s1.pem"), "-json")
-	var shown []shownCertificate
+	out, _, err := execute(t, "tls", "show", filepath.Join(dir, "global-server-s1.pem"), "-json")
+	var shown []certificateInfo
 	if err != nil || json.Unmarshal([]byte(out), &shown) != nil || len(shown) != 1 {
 		t.Fatalf("tls show: %s, %v", out, err)
 	}
@@ -67,8 +68,8 @@ func TestTLSFilesOfACluster(t *testing.T) {
 
 func TestTLSMistakes(t *testing.T) {
 	dir, empty := t.TempDir(), t.TempDir()
-	made(t, dir, "tls", "init", "-days", "100")
-	made(t, dir, "tls", "cert", "-client", "-name", "c1", "-days", "10")
+	createFiles(t, dir, "tls", "init", "-days", "100")
+	createFiles(t, dir, "tls", "cert", "-client", "-name", "c1", "-days", "10")
 	before, err := os.ReadFile(filepath.Join(dir, "ca-key.pem"))
 	if err != nil {
 		t.Fatal(err)
@@ -94,8 +95,8 @@ func TestTLSMistakes(t *testing.T) {
 		if len(args) > 2 && args[0] == "tls" && args[1] != "show" && !strings.Contains(c.args, "-dir") || c.args == "tls init" {
 			args = append(args, "-dir", dir)
 		}
-		_, code, err := run(t, args...)
-		if code != ExitUsage || err == nil || !strings.Contains(err.Error(), c.says) {
+		_, code, err := execute(t, args...)
+		if code != exit.Usage || err == nil || !strings.Contains(err.Error(), c.says) {
 			t.Errorf("agent %s: exit %d, %v; want exit 2 and %q", c.args, code, err, c.says)
 		}
 	}
@@ -109,11 +110,11 @@ func TestTLSMistakes(t *testing.T) {
 }
 
 func TestGossipKeygen(t *testing.T) {
-	one, _, err := run(t, "gossip", "keygen")
+	one, _, err := execute(t, "gossip", "keygen")
 	if err != nil {
 		t.Fatal(err)
 	}
-	two, _, _ := run(t, "gossip", "keygen")
+	two, _, _ := execute(t, "gossip", "keygen")
 	key, err := gossip.ParseKey(strings.TrimSpace(one))
 	if err != nil || len(key) != 32 || one == two {
 		t.Errorf("keys %q and %q: %v", one, two, err)
@@ -123,8 +124,8 @@ func TestGossipKeygen(t *testing.T) {
 // TestKeyringOfADevAgent: an open dev agent has no keys to rotate, and says so.
 func TestKeyringOfADevAgent(t *testing.T) {
 	startDev(t, "-open")
-	_, code, err := run(t, "operator", "keyring", "list")
-	if code != ExitUsage || err == nil || !strings.Contains(err.Error(), "gossip is not encrypted") {
+	_, code, err := execute(t, "operator", "keyring", "list")
+	if code != exit.Usage || err == nil || !strings.Contains(err.Error(), "gossip is not encrypted") {
 		t.Errorf("exit %d, %v", code, err)
 	}
 }

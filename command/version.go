@@ -1,10 +1,12 @@
 package command
 
 import (
-	"fmt"
+	"context"
 	"runtime/debug"
 
 	"github.com/spf13/cobra"
+
+	"github.com/sheaf-run/agent/api"
 )
 
 // programVersion returns the version that the linker set. Otherwise it returns the module's, which `go install` records.
@@ -19,38 +21,24 @@ func programVersion(linked string, info *debug.BuildInfo) string {
 	}
 }
 
-// showVersion prints the version of this program alone, in the form of versionCommand.
-func (e *env) showVersion() error {
-	if ok, err := e.shaped(map[string]string{"client": e.version}, e.version); ok {
-		return err
-	}
-	_, err := fmt.Fprintln(e.out, "client", e.version)
-	return err
-}
-
-func (e *env) versionCommand() *cobra.Command {
-	return &cobra.Command{
-		Use: "version", Short: "Show the versions of this program and of the agent",
-		Long: "Prints the version of this program and, if an agent answers, of that agent.\n\n" + exitHelp, Args: args(0, "no arguments"),
-		RunE: func(c *cobra.Command, _ []string) error {
-			got := map[string]string{"client": e.version}
-			client, err := e.client()
-			if err != nil {
+func (e *env) showVersion() *cobra.Command {
+	return e.apiCommand("version", "Show the versions of this program and of the agent",
+		"Prints the version of this program and, if an agent responds, of that agent.",
+		func(ctx context.Context, client *api.Client, _ string) error {
+			versions := map[string]string{"client": e.version}
+			self, selfErr := client.Self(ctx)
+			if selfErr == nil {
+				versions["agent"] = self.Version
+			}
+			if ok, err := e.ui.Encode(versions, e.version); ok {
 				return err
 			}
-			if self, err := client.Self(c.Context()); err == nil {
-				got["agent"] = self.Version
-			}
-			if ok, err := e.shaped(got, e.version); ok {
-				return err
-			}
-			fmt.Fprintln(e.out, "client", got["client"])
-			if v, ok := got["agent"]; ok {
-				fmt.Fprintln(e.out, "agent ", v)
+			e.ui.Println("client", e.version)
+			if selfErr == nil {
+				e.ui.Println("agent ", self.Version)
 			} else {
-				e.hint("no agent answers at %s", client.Address())
+				e.ui.Hintf("no agent answers at %s", client.Address())
 			}
 			return nil
-		},
-	}
+		})
 }

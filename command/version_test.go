@@ -33,7 +33,7 @@ func TestVersionFlag(t *testing.T) {
 		"-version": "client test\n", "--version": "client test\n", "-version -q": "test\n",
 		"-version -json": "{\n  \"client\": \"test\"\n}\n",
 	} {
-		if out, _, err := run(t, strings.Fields(args)...); err != nil || out != want {
+		if out, _, err := execute(t, strings.Fields(args)...); err != nil || out != want {
 			t.Errorf("agent %s printed %q (%v), want %q", args, out, err, want)
 		}
 	}

@@ -144,8 +144,8 @@ func TestImportsPointDownwards(t *testing.T) {
 	}
 }
 
-// TestOneFileStartsAgents: only one file of the command line starts agents; everything else uses the API.
-func TestOneFileStartsAgents(t *testing.T) {
+// TestFewFilesStartAgents: only two files of the command line start agents; everything else uses the API.
+func TestFewFilesStartAgents(t *testing.T) {
 	root, files := tracked(t)
 	found := 0
 	for _, f := range files {
@@ -161,8 +161,8 @@ func TestOneFileStartsAgents(t *testing.T) {
 				continue
 			}
 			found++
-			if f != "command/start.go" {
-				t.Errorf("%s imports the agent: only command/start.go starts one", f)
+			if f != "command/start.go" && f != "command/localagent/localagent.go" {
+				t.Errorf("%s imports the agent: only command/start.go and command/localagent start one", f)
 			}
 		}
 	}

@@ -1,0 +1,73 @@
+package connection
+
+import (
+	"cmp"
+	"os"
+	"strconv"
+	"strings"
+
+	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// These files describe the last submitted run. The first holds its ID, the others the ID and its region or namespace. They are
+// separate, because 0.1.0 and 0.2.0 read their files whole, and they repeat the ID, because those versions do not update all of them.
+const (
+	lastRunFile       = "last"
+	lastRegionFile    = "last-region"
+	lastNamespaceFile = "last-namespace"
+)
+
+// SaveLastRun records the run that `last` refers to, with its namespace and the selected region. It ignores errors, because they
+// must not fail a submission.
+func (s *Settings) SaveLastRun(run sheaf.RunStub) {
+	id := string(run.ID)
+	_ = os.MkdirAll(configFile(""), 0o700)
+	for name, content := range map[string]string{
+		lastRunFile: id, lastRegionFile: id + " " + s.Config().Region, lastNamespaceFile: id + " " + run.Namespace,
+	} {
+		_ = os.WriteFile(configFile(name), []byte(content), 0o600)
+	}
+}
+
+// readLastScope returns the region or namespace that a file holds for a run, or "".
+func readLastScope(name, run string) string {
+	b, _ := os.ReadFile(configFile(name)) // the file is optional
+	if id, value, _ := strings.Cut(string(b), " "); id == run {
+		return value
+	}
+	return ""
+}
+
+// ResolveRun resolves `last`, and selects its region and namespace unless flags do. The API resolves all other names.
+func (s *Settings) ResolveRun(name string) (string, error) {
+	if name != "last" {
+		if err := sheaf.CheckName("run", name); err != nil {
+			return "", err
+		}
+		return name, nil
+	}
+	b, err := os.ReadFile(configFile(lastRunFile))
+	run := strings.TrimSpace(string(b))
+	if err != nil || run == "" {
+		return "", exit.Usagef("you have not submitted a run yet: `agent job list` lists all runs")
+	}
+	s.Flags.Region = cmp.Or(s.Flags.Region, readLastScope(lastRegionFile, run))
+	if namespace := readLastScope(lastNamespaceFile, run); namespace != cmp.Or(s.Config().Namespace, sheaf.DefaultNamespace) {
+		s.Flags.Namespace = cmp.Or(s.Flags.Namespace, namespace)
+	}
+	return run, nil
+}
+
+// ResolvePartition resolves JOB/17. Without a partition, index is -1.
+func (s *Settings) ResolvePartition(ref string) (run string, index int, err error) {
+	name, number, found := strings.Cut(ref, "/")
+	index = -1
+	if found {
+		if index, err = strconv.Atoi(number); err != nil || index < 0 {
+			return "", 0, exit.Usagef("invalid partition %q: write it as %s/17", number, name)
+		}
+	}
+	run, err = s.ResolveRun(name)
+	return run, index, err
+}

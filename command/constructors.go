@@ -1,0 +1,136 @@
+package command
+
+import (
+	"cmp"
+	"context"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/exit"
+)
+
+// apiFunc is the body of a command that calls the API. arg is the command's first argument, or "".
+type apiFunc func(ctx context.Context, client *api.Client, arg string) error
+
+// newCommand returns a command. use has its name and a word for each argument, in brackets if the argument is optional.
+func newCommand(use, short, long string, run func(c *cobra.Command, args []string) error) *cobra.Command {
+	_, placeholders, _ := strings.Cut(use, " ")
+	return &cobra.Command{Use: use, Short: short, Long: long + "\n\n" + exit.Help, Args: expectArgs(placeholders), RunE: run}
+}
+
+// apiCommand returns a command that calls the API of the selected region.
+func (e *env) apiCommand(use, short, long string, run apiFunc) *cobra.Command {
+	return newCommand(use, short, long, func(c *cobra.Command, _ []string) error {
+		client, err := e.conn.Client()
+		if err != nil {
+			return err
+		}
+		return run(c.Context(), client, c.Flags().Arg(0))
+	})
+}
+
+// partitionCommand returns a command whose argument is JOB/PARTITION, or JOB: then index is -1. It resolves `last`.
+func (e *env) partitionCommand(use, short, long string,
+	run func(ctx context.Context, client *api.Client, run string, index int) error,
+) *cobra.Command {
+	return newCommand(use, short, long, func(c *cobra.Command, args []string) error {
+		id, index, err := e.conn.ResolvePartition(args[0])
+		if err != nil {
+			return err
+		}
+		client, err := e.conn.Client()
+		if err != nil {
+			return err
+		}
+		return run(c.Context(), client, id, index)
+	})
+}
+
+// runCommand returns a command whose argument names a run. It resolves `last`, which is also the default of an optional argument.
+func (e *env) runCommand(use, short, long string, run apiFunc) *cobra.Command {
+	return newCommand(use, short, long, func(c *cobra.Command, args []string) error {
+		id, err := e.conn.ResolveRun(append(args, "last")[0])
+		if err != nil {
+			return err
+		}
+		client, err := e.conn.Client()
+		if err != nil {
+			return err
+		}
+		return run(c.Context(), client, id)
+	})
+}
+
+// argumentNames describes arguments in errors, unless "one" and the lower-case placeholder will do.
+var argumentNames = map[string]string{
+	"": "no arguments", "JOB": "one run", "JOB/PARTITION": "one partition", "JOB[/PARTITION]": "one run or partition",
+	"DIR": "one directory", "ID": "one ID", "KEY|ID": "one key", "NAME FILE": "a name and a file",
+	"JOB | -filter EXPRESSION": "one run, or -filter", shellNames: "one shell: bash, zsh, fish or powershell",
+}
+
+// expectArgs checks the number of arguments against the placeholders of a usage line. It ignores alternatives after " | ".
+func expectArgs(placeholders string) cobra.PositionalArgs {
+	first, _, _ := strings.Cut(placeholders, " | ")
+	limit, optional := len(strings.Fields(first)), strings.HasPrefix(first, "[")
+	if optional {
+		placeholders = strings.Trim(placeholders, "[]")
+	}
+	expected := cmp.Or(argumentNames[placeholders], "one "+strings.ToLower(placeholders))
+	if optional {
+		expected = "at most " + expected
+	}
+	return func(c *cobra.Command, args []string) error {
+		if len(args) > limit || len(args) < limit && !optional {
+			return exit.Usagef("`%s` takes %s, %d given\nusage: %s", c.CommandPath(), expected, len(args), c.UseLine())
+		}
+		return nil
+	}
+}
+
+// newGroup returns a command that only has subcommands.
+func newGroup(name, short string, commands ...*cobra.Command) *cobra.Command {
+	c := &cobra.Command{Use: name, Short: short, Args: unknownCommand, RunE: missingCommand, SuggestionsMinimumDistance: 2}
+	c.AddCommand(commands...)
+	return c
+}
+
+// unknownCommand reports an unknown command and suggests the one that was probably meant.
+func unknownCommand(c *cobra.Command, args []string) error {
+	if len(args) == 0 {
+		return nil
+	}
+	if sub := findInGroups(c, args[0]); sub != nil {
+		return exit.Usagef("unknown command %q for %q: did you mean `%s`?", args[0], c.CommandPath(), sub.CommandPath())
+	}
+	if similar := c.SuggestionsFor(args[0]); len(similar) > 0 {
+		return exit.Usagef("unknown command %q for %q: did you mean `%s %s`?", args[0], c.CommandPath(), c.CommandPath(), similar[0])
+	}
+	return exit.Usagef("unknown command %q for %q: see `%s -help`", args[0], c.CommandPath(), c.CommandPath())
+}
+
+// findInGroups finds a command whose group is missing, as in `agent run` and `agent logs`. Commands about jobs take
+// precedence.
+func findInGroups(root *cobra.Command, name string) *cobra.Command {
+	var found *cobra.Command
+	for _, group := range root.Commands() {
+		for _, sub := range group.Commands() {
+			if sub.Name() == name && (found == nil || group.Name() == "job") {
+				found = sub
+			}
+		}
+	}
+	return found
+}
+
+// missingCommand runs when a group is called without a command: it lists the group's commands and fails.
+func missingCommand(c *cobra.Command, _ []string) error {
+	var names []string
+	for _, sub := range c.Commands() {
+		if sub.IsAvailableCommand() {
+			names = append(names, sub.Name())
+		}
+	}
+	return exit.Usagef("`%s` needs a command: %s\nsee `%s -help`", c.CommandPath(), strings.Join(names, ", "), c.CommandPath())
+}

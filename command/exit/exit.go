@@ -1,0 +1,82 @@
+// Package exit defines the exit codes of the command line, and how a command ends on Ctrl-C.
+package exit
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// Exit codes.
+const (
+	OK          = 0
+	Failure     = 1   // the agent or the API failed
+	Usage       = 2   // invalid usage or input
+	RunFailed   = 3   // the run failed
+	Cancelled   = 4   // the run was cancelled
+	Unplaced    = 5   // the job cannot be placed
+	TimedOut    = 124 // the timeout expired
+	Interrupted = 130 // Ctrl-C before the command had an outcome
+)
+
+// Help ends the help of every command.
+const Help = `Exit codes: 0 done · 1 the agent or API failed · 2 invalid usage or input ·
+3 the run failed · 4 it was cancelled · 5 it cannot be placed · 124 timed out · 130 interrupted`
+
+// Error is an error with an exit code. Without Msg and Err it is silent: the command has already reported it.
+type Error struct {
+	Code int
+	Msg  string
+	Err  error
+}
+
+func (e *Error) Error() string {
+	if e.Err != nil {
+		return e.Err.Error()
+	}
+	return e.Msg
+}
+
+func (e *Error) Unwrap() error { return e.Err }
+
+// Errorf returns an error with an exit code and a formatted message.
+func Errorf(code int, format string, args ...any) error {
+	return &Error{Code: code, Msg: fmt.Sprintf(format, args...)}
+}
+
+// Usagef returns an error about invalid usage or input.
+func Usagef(format string, args ...any) error { return Errorf(Usage, format, args...) }
+
+// Code returns the exit code for an error. No other function maps errors to exit codes.
+func Code(err error) int {
+	switch e, ok := errors.AsType[*Error](err); {
+	case err == nil:
+		return OK
+	case ok:
+		return e.Code
+	case errors.Is(err, context.Canceled):
+		return Interrupted
+	case errors.Is(err, context.DeadlineExceeded):
+		return TimedOut
+	}
+	switch sheaf.ClassOf(err) {
+	case sheaf.Invalid, sheaf.NotFound, sheaf.Conflict, sheaf.TooLarge, sheaf.Unsupported:
+		return Usage
+	case sheaf.TimedOut:
+		return TimedOut
+	}
+	return Failure
+}
+
+// ForRun returns the silent error of a command that waited for a run, or nil if the run succeeded.
+func ForRun(run sheaf.RunStub) error {
+	switch run.Status {
+	case sheaf.RunFailed:
+		return &Error{Code: RunFailed}
+	case sheaf.RunCancelled:
+		return &Error{Code: Cancelled}
+	}
+	return nil
+}

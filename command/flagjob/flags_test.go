@@ -1,0 +1,85 @@
+package flagjob
+
+import (
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"testing"
+
+	"github.com/spf13/pflag"
+
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// TestRecordFlags: a table becomes pieces by flags alone, or by flags that change a jobspec, and {} is the piece.
+func TestRecordFlags(t *testing.T) {
+	want := sheaf.Split{Glob: "/**", BatchSize: 1, Records: sheaf.RecordsCSV, MaxBytes: 1 << 20, Header: 1}
+	f := jobFlags{exec: true, inputs: []string{"/srv:/in"}, records: recordFlags{kind: "csv", maxBytes: "1MiB", header: 1}}
+	job, err := f.newJob([]string{"wc", "{}"}, &pflag.FlagSet{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if args := job.Task.Config["args"]; !reflect.DeepEqual(*job.Split, want) || !reflect.DeepEqual(args, []any{"${item.path}"}) {
+		t.Errorf("got split %+v and args %q, want %+v and the item", *job.Split, args, want)
+	}
+	job.Split, job.Count = nil, 1
+	job.Task.Config["args"] = []any{}
+	if err := (&jobFlags{records: f.records}).override(job, &pflag.FlagSet{}); err != nil || !reflect.DeepEqual(*job.Split, want) {
+		t.Errorf("overridden jobspec: got %+v, %v, want %+v", job.Split, err, want)
+	}
+	f.records.maxBytes = "5q"
+	if _, err := f.newJob([]string{"wc"}, &pflag.FlagSet{}); err == nil {
+		t.Error("-max-bytes 5q: got no error, want one")
+	}
+}
+
+// TestQuickJobReadsThePathsGiven: a path with an escape sequence, as in './run%20a', means exactly that directory.
+func TestQuickJobReadsThePathsGiven(t *testing.T) {
+	here, err := os.Getwd()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for location, want := range map[string]string{
+		"./run%20a":          sheaf.FileURL(filepath.Join(here, "run%20a")),
+		"/data/100%/a?b#c d": "file:///data/100%25/a%3Fb%23c%20d",
+		"/data/$${x}/${y}":   "file:///data/$$%7Bx%7D/$%7By%7D",
+		"file:///run%20a":    "file:///run%20a",
+		"s3://bucket/a%20b/": "s3://bucket/a%20b/",
+	} {
+		f := jobFlags{wasm: location, inputs: []string{location + ":/in"}}
+		job, err := f.newJob(nil, &pflag.FlagSet{})
+		if err != nil {
+			t.Errorf("%q: %v", location, err)
+			continue
+		}
+		if module := job.Task.Config["module"]; job.Inputs[0].Source != want || module != want {
+			t.Errorf("%q: got source %q and module %q, want %q", location, job.Inputs[0].Source, module, want)
+		}
+	}
+}
+
+func TestSweepFlag(t *testing.T) {
+	f := jobFlags{exec: true, items: itemFlags{sweeps: []string{"lr=0.10,1e-3", `city="New York, NY",Paris`, "seed=1..3"}}}
+	job, err := f.newJob([]string{"train", "--lr", "{lr}"}, &pflag.FlagSet{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := []sheaf.Parameter{{Name: "lr", Values: []string{"0.10", "1e-3"}}, {Name: "city", Values: []string{"New York, NY", "Paris"}},
+		{Name: "seed", Values: []string{"1..3"}}}
+	if !slices.EqualFunc(job.Split.Sweep, want, func(a, b sheaf.Parameter) bool {
+		return a.Name == b.Name && slices.Equal(a.Values, b.Values)
+	}) {
+		t.Errorf("got sweep %q, want %q", job.Split.Sweep, want)
+	}
+	for _, invalid := range []string{"lr", "=1", "lr=", "lr=1\n2", "lr=0.1..0.5", "lr=1..99999999"} {
+		f := jobFlags{exec: true, items: itemFlags{sweeps: []string{invalid}}}
+		if _, err := f.newJob([]string{"train"}, &pflag.FlagSet{}); err == nil {
+			t.Errorf("-sweep %q: got no error, want one", invalid)
+		}
+	}
+	twice := itemFlags{sweeps: []string{"x=1", "x=2"}}
+	if _, err := twice.parameters(); err == nil {
+		t.Error("duplicate parameter: got no error, want one")
+	}
+}

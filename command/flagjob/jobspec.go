@@ -1,0 +1,120 @@
+package flagjob
+
+import (
+	"context"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/userfile"
+	"github.com/sheaf-run/agent/drivers/schema"
+	"github.com/sheaf-run/agent/jobspec"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// variableFlags are the flags that set a jobspec's variables.
+type variableFlags struct {
+	vars  []string
+	files []string
+}
+
+// BindVariables adds -var and -var-file.
+func (b *Builder) BindVariables(c *cobra.Command) {
+	v := &b.vars
+	c.Flags().StringArrayVar(&v.vars, "var", nil, "set a variable, `NAME=VALUE`")
+	c.Flags().StringArrayVar(&v.files, "var-file", nil, "set variables from a `FILE`")
+}
+
+// maxSourceBytes bounds how much of a file is read. Package jobspec enforces the documented limit.
+const maxSourceBytes = 8 << 20
+
+// Load reads the jobspec in a file, or from stdin for "-".
+func (b *Builder) Load(ctx context.Context, path string) (*sheaf.Job, error) {
+	v := b.vars
+	src, err := ReadSource(path, b.UI.Stdin)
+	if err != nil {
+		return nil, err
+	}
+	opts := jobspec.Options{Drivers: schema.BuiltIn(), Vars: map[string]string{}, Env: os.Environ()}
+	for _, assignment := range v.vars {
+		name, value, ok := strings.Cut(assignment, "=")
+		if !ok {
+			return nil, exit.Usagef("-var %q has no value: write it as NAME=VALUE", assignment)
+		}
+		opts.Vars[name] = value
+	}
+	b.warnOverridden("var", v.vars, assignedName)
+	for _, f := range v.files {
+		if f == "-" && path == "-" {
+			return nil, exit.Usagef("both the jobspec and -var-file are to be read from stdin\nwrite one of them to a file")
+		}
+		file, err := ReadSource(f, b.UI.Stdin)
+		if err != nil {
+			return nil, err
+		}
+		opts.VarFiles = append(opts.VarFiles, file)
+	}
+	job, warnings, err := jobspec.Parse(ctx, src, opts)
+	if b.Drivers != nil && isUnknownDriver(err) {
+		opts.Drivers = b.Drivers(ctx)
+		job, warnings, err = jobspec.Parse(ctx, src, opts)
+	}
+	for _, w := range warnings {
+		b.UI.Warn(strings.TrimRight(w.Text(), "\n"))
+	}
+	if err == nil {
+		err = b.attachNamedFiles(job, src.Dir)
+	}
+	if err == nil {
+		err = jobspec.Check(job, opts.Drivers)
+	}
+	if err != nil {
+		return nil, FormatDiagnostics(err)
+	}
+	b.flags.jobspec = &src
+	return job, b.loadTable(ctx, job, src.Dir, opts.Drivers)
+}
+
+// isUnknownDriver reports whether parsing failed because the driver is not built in.
+func isUnknownDriver(err error) bool {
+	var ds jobspec.Diagnostics
+	return errors.As(err, &ds) && slices.ContainsFunc(ds, func(d jobspec.Diagnostic) bool { return d.Problem.Field == "task.driver" })
+}
+
+// FormatDiagnostics turns the diagnostics of a jobspec into a usage error that shows each with its source line. It returns other errors
+// unchanged.
+func FormatDiagnostics(err error) error {
+	var ds jobspec.Diagnostics
+	if !errors.As(err, &ds) {
+		return err
+	}
+	var messages []string
+	for _, d := range ds {
+		messages = append(messages, strings.TrimRight(d.Text(), "\n"))
+	}
+	return exit.Usagef("%s", strings.Join(messages, "\n\n"))
+}
+
+// ReadSource reads a jobspec or a file of variables, or stdin for "-".
+func ReadSource(path string, stdin io.Reader) (jobspec.Source, error) {
+	data, err := userfile.Read(path, stdin, maxSourceBytes)
+	if err != nil {
+		return jobspec.Source{}, exit.Usagef("read jobspec: %v", err)
+	}
+	dir, err := filepath.Abs(filepath.Dir(path))
+	if path == "-" {
+		path = "stdin"
+	}
+	return jobspec.Source{Name: path, Dir: dir, Home: userfile.HomeDir(), Data: userfile.ToUTF8(data)}, err
+}
+
+// SetsNamespace reports whether the job comes from a jobspec that sets its namespace.
+func (b *Builder) SetsNamespace() bool {
+	return b.flags.jobspec != nil && jobspec.Sets(*b.flags.jobspec, "namespace")
+}

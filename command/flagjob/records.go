@@ -1,0 +1,43 @@
+package flagjob
+
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// recordFlags cut large files between their records.
+type recordFlags struct {
+	kind     string
+	maxBytes string
+	header   int
+}
+
+func (f *recordFlags) bind(c *cobra.Command) {
+	c.Flags().StringVar(&f.kind, "records", "", "cut large files between records of this `KIND`: csv, lines or jsonl")
+	c.Flags().StringVar(&f.maxBytes, "max-bytes", "",
+		"`SIZE` of a partition's files, or with -records, of a piece; default for pieces: 64MiB")
+	c.Flags().IntVar(&f.header, "header", 0, "with -records, begin each piece with the first `N` lines of its file")
+}
+
+// isSet reports whether a flag is set.
+func (f *recordFlags) isSet() bool { return f.kind != "" || f.maxBytes != "" || f.header != 0 }
+
+// apply applies the flags that are set. The caller checks the job.
+func (f *recordFlags) apply(s *sheaf.Split) error {
+	if f.kind != "" {
+		s.Records, s.BatchSize = f.kind, max(s.BatchSize, 1)
+	}
+	if f.maxBytes != "" {
+		size, err := sheaf.ParseSize(f.maxBytes)
+		if err != nil {
+			return exit.Usagef("-max-bytes %q: write a size such as 64MiB", f.maxBytes)
+		}
+		s.MaxBytes = size
+	}
+	if f.header != 0 {
+		s.Header = f.header
+	}
+	return nil
+}

@@ -1,0 +1,199 @@
+package flagjob
+
+import (
+	"fmt"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/sheaf-run/agent/command/resultdir"
+	"github.com/sheaf-run/agent/jobspec"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// interpreter describes programs that take code as an argument.
+type interpreter struct {
+	program *regexp.Regexp
+	option  *regexp.Regexp // precedes the code; nil if the code is the first operand
+	shell   bool
+}
+
+var interpreters = []interpreter{
+	{regexp.MustCompile(`^(a|ba|da|z|k|mk|c|tc|fi)?sh$`), regexp.MustCompile(`^-[A-Za-z]*c[A-Za-z]*$`), true},
+	{regexp.MustCompile(`^(su|runuser|flock|script)$`), regexp.MustCompile(`^(-[a-z]*c|--command)$`), false},
+	{regexp.MustCompile(`^(python|pypy)[0-9.]*$`), regexp.MustCompile(`^-[A-Za-z]*c$`), false},
+	{regexp.MustCompile(`^(perl|ruby|node|Rscript|R|julia|lua)[0-9.]*$`), regexp.MustCompile(`^(-[A-Za-z]*[eE]|--eval)$`), false},
+	{regexp.MustCompile(`^php[0-9.]*$`), regexp.MustCompile(`^-r$`), false},
+	{regexp.MustCompile(`^[gmn]?awk$`), nil, false},
+}
+
+// optionsWithValue are the options of shells and awk whose value is the next argument.
+var optionsWithValue = regexp.MustCompile(`^([-+][A-Za-z]*[oO]|-F|--rcfile|--init-file)$`)
+
+// script is an argument that a program runs as code.
+type script struct {
+	program string
+	index   int
+	shell   bool
+}
+
+// findScripts finds the code in a command line, also behind wrappers such as env and timeout.
+func findScripts(argv []string) (found []script) {
+	for i, arg := range argv {
+		name := path.Base(arg)
+		for _, interp := range interpreters {
+			if !interp.program.MatchString(name) {
+				continue
+			}
+			if index := interp.codeIndex(argv[i+1:]); index >= 0 {
+				found = append(found, script{name, i + 1 + index, interp.shell})
+			}
+		}
+	}
+	return found
+}
+
+// codeIndex returns the index of the code in the interpreter's arguments, or -1.
+func (interp interpreter) codeIndex(args []string) int {
+	inline := interp.option == nil
+	for i := 0; i < len(args); i++ {
+		switch arg := args[i]; {
+		case interp.option == nil && arg == "-f":
+			return -1
+		case interp.option == nil && arg == "-v":
+			i++
+		case inline && !strings.HasPrefix(arg, "-") && !optionsWithValue.MatchString(arg):
+			return i
+		case interp.shell && !strings.HasPrefix(arg, "-") && !strings.HasPrefix(arg, "+"):
+			return -1 // a script file: the rest are its arguments
+		default:
+			inline = inline || interp.option.MatchString(arg)
+			if (interp.shell || interp.option == nil) && optionsWithValue.MatchString(arg) {
+				i++
+			}
+		}
+	}
+	return -1
+}
+
+// taskArgv returns the program and arguments of a task, as templates.
+func taskArgv(t *sheaf.Task) (argv []string) {
+	for _, name := range []string{"command", "entrypoint", "args"} {
+		switch v := t.Config[name].(type) {
+		case string:
+			argv = append(argv, v)
+		case []any:
+			for _, x := range v {
+				argv = append(argv, fmt.Sprint(x))
+			}
+		}
+	}
+	if t.Driver == "containerd" && len(argv) > 0 && argv[0] == "-c" { // the image's entrypoint is a shell
+		return append([]string{"sh"}, argv...)
+	}
+	return argv
+}
+
+// plainWord matches values that no shell splits, expands or runs.
+var plainWord = regexp.MustCompile(`^[A-Za-z0-9_.,:/+=@%-]+$`)
+
+// mayBeCode reports whether a reference can have a value that changes the script around it. params has the values of -param.
+func mayBeCode(job *sheaf.Job, ref string, params map[string]string) bool {
+	risky := func(v string) bool { return !plainWord.MatchString(v) }
+	for _, p := range job.Parameters {
+		if ref != sheaf.ParameterReference(p.Name) {
+			continue
+		}
+		if v, ok := params[p.Name]; ok && !job.Stands() {
+			return risky(v)
+		}
+		return job.Stands() || p.Default == nil || risky(scheduleReference.ReplaceAllString(*p.Default, "0"))
+	}
+	columns := job.Split.Columns()
+	column, isColumn := sheaf.ReferredColumn(ref)
+	switch {
+	case !isColumn && (!strings.HasPrefix(ref, "item.") || ref == "item.number"):
+		return false
+	case columns == nil || ref == "item.key":
+		return true
+	}
+	i := max(0, slices.Index(columns, column)) // an item is the only column
+	if job.Split.Rows == nil {
+		return slices.ContainsFunc(job.Split.Sweep[i].Values, risky)
+	}
+	for row := range job.Split.Rows.All() {
+		if risky(row[i]) {
+			return true
+		}
+	}
+	return false
+}
+
+var (
+	scheduleReference = regexp.MustCompile(`\$\{schedule\.[a-z_.]+\}`)
+	// readsItem matches a shell script that can find its item without $1.
+	readsItem = regexp.MustCompile(`\$\{?0|SHEAF_(ITEM|ROW|INPUT|SHARD|PARTITION)`)
+	readsArgs = regexp.MustCompile(`\$\{?[1-9@*]`)
+)
+
+// scriptWarnings warns about values that become code, and about an item that a shell script never sees. displayName returns a reference as
+// the user wrote it.
+func scriptWarnings(job *sheaf.Job, t *sheaf.Task, params map[string]string, displayName func(ref string) string) (warnings []string) {
+	argv := taskArgv(t)
+	for _, s := range findScripts(argv) {
+		code := argv[s.index]
+		refs, _ := sheaf.TemplateReferences(code) // the job was checked
+		commandList := len(refs) == 1 && code == "${"+refs[0]+"}"
+		slices.Sort(refs)
+		refs = slices.Compact(refs) // each may cost a pass over the table
+		if i := slices.IndexFunc(refs, func(ref string) bool { return !commandList && mayBeCode(job, ref, params) }); i >= 0 {
+			name := displayName(refs[i])
+			if s.shell {
+				warnings = append(warnings, fmt.Sprintf("%s becomes a part of the shell's script, "+
+					"where spaces, quotes and $ in its value are code\n"+
+					"pass it as an argument instead: sh -c '… \"$1\" …' sh %s", name, name))
+			} else {
+				warnings = append(warnings, fmt.Sprintf("%s becomes a part of the script of %s, where quotes in its value are code\n"+
+					"pass it as an argument or a variable instead", name, s.program))
+			}
+		}
+		if !s.shell || s.index+1 == len(argv) {
+			continue
+		}
+		next, _ := sheaf.TemplateReferences(argv[s.index+1])
+		item := slices.IndexFunc(next, isItemReference)
+		usesMount := len(jobspec.NamedMounts(job)) > 0
+		if item >= 0 && !strings.Contains(code, "$0") && !strings.Contains(code, "${0") &&
+			(readsArgs.MatchString(code) || !readsItem.MatchString(code) && !usesMount) {
+			name := displayName(next[item])
+			warnings = append(warnings, fmt.Sprintf("%s becomes $0 of the shell's script, which does not use it; standard input is empty\n"+
+				"pass it as $1: sh -c '… \"$1\" …' sh %s", name, name))
+		}
+	}
+	return warnings
+}
+
+func isItemReference(ref string) bool {
+	return strings.HasPrefix(ref, "item.") || strings.HasPrefix(ref, "row.")
+}
+
+// WarnJob warns about parts of a complete job that are probably unintended.
+func (b *Builder) WarnJob(job *sheaf.Job) {
+	resultdir.WarnPublishedInput(b.UI, job)
+	warnings := sweepWarnings(job.Split)
+	values, _ := b.Params.Values() // errors are reported when the values are set
+	displayName := func(ref string) string { return "${" + ref + "}" }
+	if b.FromFlags() {
+		displayName = newPlaceholders(job.Split).displayName
+	} else {
+		warnings = append(warnings, newPlaceholders(job.Split).jobspecWarnings(taskArgv(&job.Task))...)
+	}
+	if s := job.Split; s != nil && s.Columns() == nil && s.GroupBy == "" && s.Combine == nil && sheaf.RefersTo(&job.Task, "item.key") {
+		warnings = append(warnings, "${item.key} is empty: the split has no group_by")
+	}
+	for _, t := range jobTasks(job) {
+		warnings = append(warnings, scriptWarnings(job, t, values, displayName)...)
+	}
+	b.UI.Warn(warnings...)
+}

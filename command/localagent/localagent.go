@@ -1,0 +1,75 @@
+// Package localagent runs a temporary agent in this process, for commands that work without a cluster.
+package localagent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"time"
+
+	"github.com/sheaf-run/agent/agent"
+	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// interruptGrace is how long the caller may take after Ctrl-C. It has to cancel its partitions first.
+const interruptGrace = 3 * time.Second
+
+// Options configure the agent.
+type Options struct {
+	Version      string
+	Log          io.Writer // receives the agent's errors
+	ServerOnDisk bool      // keep the server's state in a temporary directory instead of memory
+}
+
+// Agent is a running temporary agent.
+type Agent struct {
+	Client *api.Client
+	// OpenOutput opens a file of a committed output directly.
+	OpenOutput func(run sheaf.RunID, partition int, attempt uint32, output, path string) (*os.File, error)
+}
+
+// Run starts an agent for a job, calls use, and stops the agent. The agent outlives ctx, so that use can stop its run cleanly.
+func Run(ctx context.Context, job *sheaf.Job, opts Options, use func(*Agent) error) error {
+	serverDir := ""
+	if opts.ServerOnDisk {
+		dir, remove, err := agent.TempDir()
+		if err != nil {
+			return fmt.Errorf("start the local agent: %w", err)
+		}
+		defer func() { _ = remove() }() // otherwise the next local run removes it
+		serverDir = dir
+	}
+	log := slog.New(slog.NewTextHandler(opts.Log, &slog.HandlerOptions{Level: slog.LevelError}))
+	a, err := agent.New(agent.DevConfig("", agent.Ports{}),
+		agent.Options{Version: opts.Version, Dev: true, Clients: 1, Logger: log, Job: job, ServerDir: serverDir})
+	if err != nil {
+		return err
+	}
+	agentCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
+	defer stop()
+	stopped := make(chan error, 1)
+	go func() { stopped <- a.Run(agentCtx) }()
+	select {
+	case <-a.Ready():
+	case <-ctx.Done():
+		stop()
+		return errors.Join(ctx.Err(), <-stopped)
+	case err := <-stopped:
+		return fmt.Errorf("start the local agent: %w", err)
+	}
+	client, err := api.New(api.Config{Address: a.HTTPAddress()})
+	if err == nil {
+		err = exit.WithGrace(ctx, interruptGrace, nil, func() error { return use(&Agent{client, a.OpenOutput}) })
+		client.Close()
+	}
+	stop()
+	if agentErr := <-stopped; agentErr != nil && err == nil {
+		return sheaf.Internal.New("the local agent failed").WithCause(agentErr)
+	}
+	return err
+}

@@ -1,0 +1,279 @@
+// Package logs prints the logs of a run's partitions for `agent job logs`.
+package logs
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net/url"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/connection"
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/progress"
+	"github.com/sheaf-run/agent/internal/wait"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+const (
+	// maxStreams limits the logs that are followed concurrently.
+	maxStreams = 32
+	// pollInterval is how often a followed run is checked for partitions that have started.
+	pollInterval = time.Second
+)
+
+// Printer prints the logs of one run. It can be used once.
+type Printer struct {
+	UI         *output.UI
+	Conn       *connection.Settings // for suggested commands
+	Client     *api.Client
+	Run        string
+	Partitions sheaf.Ranges // nil means all
+	FailedOnly bool
+	Options    api.LogOptions
+
+	mu      sync.Mutex     // guards the fields below, and keeps lines from interleaving
+	claimed map[int]uint32 // by partition: the latest attempt whose log is or was printed
+	lost    map[int]bool   // partitions that have an output, but whose logs no node has
+	printed bool
+}
+
+// logLine is a log line in the output of -json.
+type logLine struct {
+	Partition int          `json:"partition"`
+	Attempt   uint32       `json:"attempt"`
+	Node      sheaf.NodeID `json:"node"`
+	Line      string       `json:"line"`
+}
+
+// PrintReduce prints the log of the run's reduce.
+func (r *Printer) PrintReduce(ctx context.Context) error {
+	r.lost = map[int]bool{}
+	s, _, err := r.Client.Summary(ctx, r.Run, api.Read{})
+	if err != nil {
+		return err
+	}
+	if s.Reduce == nil || s.Reduce.Node == "" && s.Reduce.State != sheaf.PartitionSucceeded {
+		return sheaf.NotFound.Errorf("the reduce of run %s has not started: the run is %s", s.ID, s.Status).WithField("job")
+	}
+	r.Run = string(s.ID)
+	return errors.Join(r.printLog(ctx, *s.Reduce), r.lostError())
+}
+
+// setLost records whether the log of a partition is missing although it has an output.
+func (r *Printer) setLost(p sheaf.Partition, missing bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if missing && r.Options.Attempt == 0 && (p.State == sheaf.PartitionSucceeded || p.State == sheaf.PartitionReused) {
+		r.lost[p.Index] = true
+	} else {
+		delete(r.lost, p.Index)
+	}
+}
+
+// lostError returns an error if logs were skipped because they are lost.
+func (r *Printer) lostError() error {
+	if len(r.lost) == 0 {
+		return nil
+	}
+	var lost sheaf.Ranges
+	for _, i := range slices.Sorted(maps.Keys(r.lost)) {
+		lost = lost.Add(i)
+	}
+	return sheaf.Unavailable.Errorf("the logs of partition %s are lost with their outputs", output.Shorten(lost.String(), 60)).
+		WithHintf("`agent job retry -lost %s` makes them again", r.Conn.RunArgs(sheaf.RunID(r.Run)))
+}
+
+// Print prints the logs of all selected partitions that have one, in order. With Options.Follow, it follows them concurrently and adds
+// partitions that start in the meantime.
+func (r *Printer) Print(ctx context.Context) error {
+	r.claimed, r.lost = map[int]uint32{}, map[int]bool{}
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(1)
+	if r.Options.Follow {
+		g.SetLimit(maxStreams)
+	}
+	for {
+		s, _, err := r.Client.Summary(ctx, r.Run, api.Read{})
+		if err == nil {
+			r.Run = string(s.ID) // a job's name may later refer to a newer run
+			err = r.startNew(ctx, g)
+		}
+		if err != nil {
+			return errors.Join(err, g.Wait())
+		}
+		if !r.Options.Follow || s.Status.Terminal() {
+			break
+		}
+		if err := wait.Sleep(ctx, pollInterval); err != nil {
+			return errors.Join(err, g.Wait())
+		}
+	}
+	if err := g.Wait(); err != nil {
+		return err
+	}
+	if err := r.lostError(); err != nil || r.printed {
+		return err
+	}
+	if r.Options.Stderr {
+		r.UI.Hintf("nothing on stderr; stdout: agent job logs %s", r.Run)
+	} else {
+		r.UI.Hintf("nothing on stdout; stderr: agent job logs -stderr %s", r.Run)
+	}
+	return nil
+}
+
+// startNew starts printing the logs of attempts not seen before.
+func (r *Printer) startNew(ctx context.Context, g *errgroup.Group) error {
+	params := url.Values{"per_page": {"1000"}}
+	if r.FailedOnly {
+		params.Set("state", sheaf.PartitionFailed.String())
+	}
+	if r.Partitions != nil {
+		params.Set("partitions", r.Partitions.String())
+	}
+	for {
+		page, meta, err := r.Client.Partitions(ctx, r.Run, api.Read{Params: params})
+		if err != nil {
+			return err
+		}
+		for _, p := range page {
+			r.setLost(p, p.Node == "")
+		}
+		page = slices.DeleteFunc(page, func(p sheaf.Partition) bool { return p.Node == "" || r.Options.Attempt > p.Attempt || !r.claim(p) })
+		var ended, streamed []sheaf.Partition
+		for _, p := range page {
+			if r.Options.Attempt == 0 && (p.State.Terminal() || !r.Options.Follow) {
+				ended = append(ended, p)
+			} else {
+				streamed = append(streamed, p)
+			}
+		}
+		if len(ended) > 0 {
+			g.Go(func() error { return r.printInOrder(ctx, ended) })
+		}
+		for _, p := range streamed {
+			g.Go(func() error { return r.printLog(ctx, p) })
+		}
+		if meta.NextToken == "" {
+			return nil
+		}
+		params.Set("next_token", meta.NextToken)
+	}
+}
+
+// claim reports whether an attempt's log has yet to be printed, and marks it as claimed.
+func (r *Printer) claim(p sheaf.Partition) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.claimed[p.Index] == p.Attempt {
+		return false
+	}
+	r.claimed[p.Index] = p.Attempt
+	return true
+}
+
+// unclaim releases an attempt that its node has not started yet.
+func (r *Printer) unclaim(p sheaf.Partition) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.claimed[p.Index] == p.Attempt {
+		delete(r.claimed, p.Index)
+	}
+}
+
+// printLog prints one partition's log, line by line.
+func (r *Printer) printLog(ctx context.Context, p sheaf.Partition) error {
+	o := r.Options
+	if o.Attempt == 0 {
+		o.Attempt = p.Attempt
+	} else if o.Attempt != p.Attempt {
+		if err := r.selectAttempt(ctx, &p, o.Attempt); err != nil {
+			return err
+		}
+	}
+	var failingSince time.Time
+	for {
+		offset := o.Offset
+		resume, err := r.readLog(ctx, p, &o)
+		if o.Offset > offset || failingSince.IsZero() {
+			failingSince = time.Now()
+		}
+		if !resume || !o.Follow || o.Tail > 0 || ctx.Err() != nil || time.Since(failingSince) > progress.RetryTimeout {
+			return err
+		}
+		_ = wait.Sleep(ctx, progress.RetryDelay) // the next read reports the cancellation
+	}
+}
+
+// readLog prints a log from o.Offset on, and advances the offset past the printed lines. After an error, resume reports whether another
+// request can read the rest.
+func (r *Printer) readLog(ctx context.Context, p sheaf.Partition, o *api.LogOptions) (resume bool, err error) {
+	body, err := r.Client.Log(ctx, r.Run, p.Index, *o)
+	if sheaf.ClassOf(err) == sheaf.NotFound {
+		r.unclaim(p)
+		r.setLost(p, true)
+		return false, nil
+	}
+	if err != nil {
+		return sheaf.ClassOf(err) == sheaf.Unavailable, err
+	}
+	defer body.Close()
+	lines := bufio.NewReaderSize(body, progress.MaxLineBytes)
+	for {
+		line, err := lines.ReadSlice('\n')
+		if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, bufio.ErrBufferFull) {
+			return true, fmt.Errorf("read log of partition %d: %w", p.Index, err)
+		}
+		if len(line) > 0 {
+			if err := r.printLine(p, strings.TrimSuffix(string(line), "\n")); err != nil {
+				return false, err
+			}
+			o.Offset += int64(len(line))
+		}
+		if errors.Is(err, io.EOF) {
+			return false, nil
+		}
+	}
+}
+
+// selectAttempt sets p to the requested attempt instead of the latest.
+func (r *Printer) selectAttempt(ctx context.Context, p *sheaf.Partition, attempt uint32) error {
+	attempts, err := r.Client.Tries(ctx, r.Run, p.Index)
+	if sheaf.ClassOf(err) == sheaf.NotFound { // 0.1.0 reads the log on the node where the latest attempt ran
+		p.Attempt = attempt
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	p.Attempt, p.Node = attempt, ""
+	for _, t := range attempts.Tries {
+		if t.Attempt == attempt {
+			p.Node = t.Node
+		}
+	}
+	return nil
+}
+
+func (r *Printer) printLine(p sheaf.Partition, line string) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.printed = true
+	record := logLine{p.Index, p.Attempt, p.Node, line}
+	if r.UI.JSON || r.UI.Template != "" {
+		_, err := r.UI.EncodeLine(record)
+		return err
+	}
+	_, err := fmt.Fprintf(r.UI.Stdout, "%d@%s| %s\n", p.Index, output.NodeID(p.Node), output.Escape(line))
+	return err
+}

@@ -1,0 +1,84 @@
+package output
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// StartFormat is the layout for the start times of standing jobs.
+const StartFormat = "Mon 2006-01-02 15:04 MST"
+
+// RunStatus returns a run's status, marked if the run is held.
+func RunStatus(s sheaf.RunStub) string {
+	if s.Held && !s.Status.Terminal() {
+		return string(s.Status) + " (held)"
+	}
+	return string(s.Status)
+}
+
+// Done returns the number of partitions that have a result. Failed and cancelled ones have ended, but are not done.
+func Done(p sheaf.PartitionCounts) int { return p.Succeeded + p.Reused }
+
+// PartitionCounts formats the number of partitions in each state: "2 running, 5 succeeded".
+func PartitionCounts(p sheaf.PartitionCounts) string {
+	return cmp.Or(strings.Join(StateCounts(p), ", "), "no partitions")
+}
+
+// StateCounts formats the count of each state that has partitions.
+func StateCounts(p sheaf.PartitionCounts) (counts []string) {
+	states := []string{"pending", "assigned", "running", "succeeded", "reused", "failed", "cancelled"}
+	for i, n := range []int{p.Pending, p.Assigned, p.Running, p.Succeeded, p.Reused, p.Failed, p.Cancelled} {
+		if n > 0 {
+			counts = append(counts, Comma(n)+" "+states[i])
+		}
+	}
+	return counts
+}
+
+// NodeID formats a node's ID for tables: its first 8 characters, or the name of a region.
+func NodeID(id sheaf.NodeID) string {
+	if sheaf.IsRegionNode(id) {
+		return sheaf.NameOfNode(id)
+	}
+	return fmt.Sprintf("%.8s", id)
+}
+
+// NodeLabel formats a node's name and ID for sentences. Regions have only a name.
+func NodeLabel(name string, id sheaf.NodeID) string {
+	if sheaf.IsRegionNode(id) {
+		return sheaf.NameOfNode(id)
+	}
+	return fmt.Sprintf("node %s (%.8s)", Escape(name), id)
+}
+
+// NodeStatus returns a node's status, and why it gets no new work or less.
+func NodeStatus(n sheaf.Node) string {
+	status := string(n.Status)
+	switch {
+	case n.Drain != nil && n.Drain.Done == nil:
+		status += ", draining"
+	case n.Drain != nil:
+		status += ", empty"
+	case !n.Eligible:
+		status += ", ineligible"
+	case n.Refuses != "":
+		status += ", refusing"
+	case n.Avoided != "":
+		status += ", avoided"
+	}
+	return status
+}
+
+// Trigger describes the data changes that start a standing job, or returns "".
+func Trigger(job sheaf.Standing) string {
+	if len(job.OnChange) == 0 {
+		return ""
+	}
+	if job.When != "" {
+		return "when " + Escape(job.When) + " is written in " + strings.Join(job.OnChange, ", ")
+	}
+	return "on change of " + strings.Join(job.OnChange, ", ")
+}

@@ -1,0 +1,105 @@
+package output
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/dustin/go-humanize"
+
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// MaxRowBytes limits how much of a partition's row or sweep values is shown.
+const MaxRowBytes = 120
+
+// Escape escapes control characters and invalid UTF-8, so that task output and file names cannot control the terminal.
+func Escape(s string) string {
+	if !strings.ContainsFunc(s, unicode.IsControl) && utf8.ValidString(s) {
+		return s
+	}
+	var b strings.Builder
+	for i, r := range s {
+		switch {
+		case r == utf8.RuneError && !strings.HasPrefix(s[i:], string(r)):
+			fmt.Fprintf(&b, `\x%02x`, s[i])
+		case r != '\t' && unicode.IsControl(r):
+			fmt.Fprintf(&b, `\x%02x`, r)
+		default:
+			b.WriteRune(r)
+		}
+	}
+	return b.String()
+}
+
+// Indent escapes and indents each line of s.
+func Indent(s, indent string) string {
+	lines := strings.Split(strings.TrimRight(s, "\n"), "\n")
+	for i := range lines {
+		lines[i] = indent + Escape(lines[i])
+	}
+	return strings.Join(lines, "\n")
+}
+
+// Shorten cuts s after at most n bytes, and appends an ellipsis if it did.
+func Shorten(s string, n int) string {
+	if len(s) <= n {
+		return s
+	}
+	for n > 0 && !utf8.RuneStart(s[n]) {
+		n--
+	}
+	return s[:n] + "…"
+}
+
+// Truncate cuts s to n columns, including an ellipsis.
+func Truncate(s string, n int) string {
+	if utf8.RuneCountInString(s) <= n {
+		return s
+	}
+	return string([]rune(s)[:max(n-1, 0)]) + "…"
+}
+
+// RoundDuration rounds to milliseconds below ten seconds, and to seconds above.
+func RoundDuration(d time.Duration) time.Duration {
+	if d < 10*time.Second {
+		return d.Round(time.Millisecond)
+	}
+	return d.Round(time.Second)
+}
+
+// Comma formats a number with thousands separators.
+func Comma[T int | int64 | uint64](n T) string { return humanize.Comma(int64(n)) }
+
+// Bytes formats a size in binary units.
+func Bytes[T int64 | float64](n T) string { return humanize.IBytes(uint64(n)) }
+
+// Count formats a number with a regular noun: "1 file", "2,000 files".
+func Count[T int | int64 | uint64](n T, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return Comma(n) + " " + noun + "s"
+}
+
+var shellSpecial = regexp.MustCompile(`[^\w./+=:,@%-]`)
+
+// ShellQuote quotes a word for a shell, if necessary.
+func ShellQuote(s string) string {
+	if !shellSpecial.MatchString(s) {
+		return s
+	}
+	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+}
+
+// WithHint returns the message of an error, followed by its hint.
+func WithHint(err error) string {
+	if e, ok := errors.AsType[*sheaf.Error](err); ok && e.Hint != "" {
+		return err.Error() + "\n" + e.Hint
+	}
+	return err.Error()
+}

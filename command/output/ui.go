@@ -1,0 +1,146 @@
+// Package output prints the results of commands as tables, JSON (-json), templates (-t) or IDs (-q), and prints hints, warnings
+// and errors. Results go to stdout, everything else to stderr.
+package output
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/signal"
+	"slices"
+	"strings"
+	"syscall"
+
+	"charm.land/lipgloss/v2"
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+
+	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// Styles for [UI.Color].
+var (
+	Plain  = lipgloss.NewStyle()
+	Red    = Plain.Foreground(lipgloss.Red)
+	Green  = Plain.Foreground(lipgloss.Green)
+	Yellow = Plain.Foreground(lipgloss.Yellow)
+	Dim    = Plain.Faint(true)
+)
+
+// UI holds the streams and the output format of a command.
+type UI struct {
+	Stdin  io.Reader
+	Stdout io.Writer // results
+	Stderr io.Writer // progress, hints and warnings
+
+	JSON     bool   // -json
+	Template string // -t
+	Quiet    bool   // -q
+	NoColor  bool
+
+	// Rewriter, if set, adapts the command lines in hints, warnings and errors, so that they work when pasted.
+	Rewriter func(string) string
+	// FormatUsed records that the command supports -json and -t.
+	FormatUsed bool
+
+	ignoredFlags []string // already reported
+}
+
+// Printf prints to stdout.
+func (ui *UI) Printf(format string, args ...any) { fmt.Fprintf(ui.Stdout, format, args...) }
+
+// Println prints a line to stdout.
+func (ui *UI) Println(args ...any) { fmt.Fprintln(ui.Stdout, args...) }
+
+// Color styles the first line of s if w is a terminal.
+func (ui *UI) Color(w io.Writer, s string, style lipgloss.Style) string {
+	if ui.NoColor || !IsTerminal(w) {
+		return s
+	}
+	first, _, _ := strings.Cut(s, "\n")
+	return style.Render(first) + s[len(first):]
+}
+
+// Rewrite applies the Rewriter to a message.
+func (ui *UI) Rewrite(message string) string {
+	if ui.Rewriter == nil {
+		return message
+	}
+	return ui.Rewriter(message)
+}
+
+// Hintf prints a suggestion or a progress message to stderr, unless -q is set.
+func (ui *UI) Hintf(format string, args ...any) {
+	if !ui.Quiet {
+		fmt.Fprintln(ui.Stderr, ui.Color(ui.Stderr, ui.Rewrite(fmt.Sprintf(format, args...)), Dim))
+	}
+}
+
+// Warn prints each warning to stderr.
+func (ui *UI) Warn(warnings ...string) {
+	for _, w := range warnings {
+		fmt.Fprintln(ui.Stderr, ui.Color(ui.Stderr, "warning: "+ui.Rewrite(w), Yellow))
+	}
+}
+
+// Warnf prints a formatted warning.
+func (ui *UI) Warnf(format string, args ...any) { ui.Warn(fmt.Sprintf(format, args...)) }
+
+// WarnEscaped prints warnings that come from an agent. It skips empty ones.
+func (ui *UI) WarnEscaped(warnings ...string) {
+	for _, w := range warnings {
+		if w != "" {
+			ui.Warn(Escape(w))
+		}
+	}
+}
+
+// WarnIgnored warns that each of the flags, if it is set, has no effect under a condition such as "with -local". It reports a
+// flag only once.
+func (ui *UI) WarnIgnored(c *cobra.Command, condition string, flags ...string) {
+	for _, name := range flags {
+		if c.Flags().Changed(name) && !slices.Contains(ui.ignoredFlags, name) {
+			ui.ignoredFlags = append(ui.ignoredFlags, name)
+			ui.Warnf("-%s has no effect %s", name, condition)
+		}
+	}
+}
+
+// Error prints an error and its hint to stderr, after a prefix.
+func (ui *UI) Error(prefix string, err error) {
+	message := prefix + err.Error()
+	if e, ok := errors.AsType[*sheaf.Error](err); ok && e.Hint != "" {
+		message += "\n  " + ui.Rewrite(e.Hint)
+	}
+	fmt.Fprintln(ui.Stderr, ui.Color(ui.Stderr, message, Red))
+}
+
+// Confirm prompts the user, and returns an error unless the answer is yes. Without a terminal, the error suggests -yes.
+func (ui *UI) Confirm(question string) error {
+	in, ok := ui.Stdin.(*os.File)
+	if !ok || !term.IsTerminal(int(in.Fd())) {
+		return exit.Usagef("%s nothing was changed\nto do it, add -yes", question)
+	}
+	fmt.Fprint(ui.Stderr, question+" [y/N] ")
+	answer, err := bufio.NewReader(in).ReadString('\n')
+	if err != nil && !errors.Is(err, io.EOF) {
+		return fmt.Errorf("read the answer: %w", err)
+	}
+	if answer = strings.ToLower(strings.TrimSpace(answer)); answer != "y" && answer != "yes" {
+		return exit.Usagef("nothing was changed")
+	}
+	return nil
+}
+
+// IsTerminal reports whether a stream is an interactive terminal.
+func IsTerminal(stream any) bool {
+	f, ok := stream.(*os.File)
+	return ok && term.IsTerminal(int(f.Fd())) && os.Getenv("TERM") != "dumb"
+}
+
+// IgnoreSIGPIPE makes writes to a closed stdout or stderr fail instead of killing the process. It catches the signal, because
+// tasks would inherit an ignored one.
+func IgnoreSIGPIPE() { signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) }

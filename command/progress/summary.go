@@ -1,0 +1,210 @@
+package progress
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// maxRangesBytes limits how much of a list of partitions is shown.
+const maxRangesBytes = 60
+
+// PrintOutcome prints how a run ended, with the root cause first. runArgs names the run in suggested commands; it is "" if the run
+// ends with this command, and nothing is suggested then.
+func PrintOutcome(ui *output.UI, w io.Writer, s sheaf.RunSummary, runArgs string) {
+	style := output.Green
+	if s.Status != sheaf.RunSucceeded {
+		style = output.Red
+	}
+	elapsed := ""
+	if s.Ended != nil {
+		elapsed = " in " + output.RoundDuration(s.Ended.Sub(s.Submitted)).String()
+	}
+	fmt.Fprintf(w, "%s %s%s: %s\n", s.ID, ui.Color(w, string(s.Status), style), elapsed, output.PartitionCounts(s.Partitions))
+	if s.Error != "" {
+		fmt.Fprintln(w, output.Indent(s.Error, "  "))
+	}
+	printEach(w, " ", regionLines(s, len(s.Regions), time.Now())...)
+	printEach(w, "published:", s.Published)
+	printEach(w, "cid:", s.PublishedCID)
+	printEach(w, "warning:", s.Warnings...)
+	if s.Unreached > 0 {
+		fmt.Fprintf(w, "warning: the result is incomplete: %s lost or on nodes that are down\n", output.Count(s.Unreached, "output"))
+		fmt.Fprintf(w, "  start those nodes, or make the outputs again: agent job retry -lost %s\n", cmp.Or(runArgs, string(s.ID)))
+	}
+	PrintLogGaps(w, s)
+	if s.LeftFiles && s.Status == sheaf.RunSucceeded {
+		ui.Hintf("files that tasks leave in their working directory are not kept, nor those that they write to their inputs: " +
+			"write to an output, or to the working directory with -collect")
+	}
+	printFailures(w, s)
+	if len(s.Failures) == 0 || runArgs == "" {
+		return
+	}
+	retry := "run them again:  agent job retry " + runArgs + " -failed"
+	if !slices.ContainsFunc(s.Failures, func(g sheaf.ErrorGroup) bool { return !g.InputChanged() }) {
+		retry = "to read the current files, submit the job again with agent job run"
+	}
+	ui.Hintf("their stderr:    agent job logs %s -failed\nthe reason:      agent job explain %s/%d\n%s",
+		runArgs, runArgs, exampleFailure(s.Failures), retry)
+	if s.KeepOutput {
+		ui.Hintf("their outputs:   agent job results %s -failed -o DIR", runArgs)
+	}
+}
+
+// PrintStatus prints the state of a run to stdout. runArgs is as for PrintOutcome.
+func PrintStatus(ui *output.UI, s sheaf.RunSummary, runArgs string) {
+	w := ui.Stdout
+	if s.Status.Terminal() {
+		PrintOutcome(ui, w, s, runArgs)
+		printEach(w, "parameters:", FormatParameters(s.Parameters))
+		return
+	}
+	ui.Printf("%s  %s\n", s.ID, progressLine(s))
+	ui.Printf("submitted %s ago, priority %d, %s\n",
+		output.RoundDuration(time.Since(s.Submitted)), s.Priority, output.PartitionCounts(s.Partitions))
+	printEach(w, "parameters:", FormatParameters(s.Parameters))
+	for _, line := range regionLines(s, len(s.Regions), time.Now()) {
+		ui.Println(line)
+	}
+	for _, p := range s.Slowest {
+		if p.Started != nil {
+			ui.Printf("slow: %s/%d running for %s on %s\n",
+				s.ID, p.Index, output.RoundDuration(time.Since(*p.Started)), sheaf.NameOfNode(p.Node))
+		}
+	}
+	if r := s.Reduce; r != nil {
+		ui.Printf("reduce: %s, attempt %d", r.State, r.Attempt)
+		if r.Node != "" {
+			ui.Printf(" on %s", sheaf.NameOfNode(r.Node))
+		}
+		ui.Println()
+	}
+	if s.Backups > 0 {
+		ui.Printf("%d slow partitions have a second attempt\n", s.Backups)
+	}
+	printEach(w, "waiting:", s.Waiting...)
+	if s.Conflict != nil {
+		printEach(w, "conflict:", s.Conflict.Message)
+		ui.Println(ui.Rewrite("the run will fail when its outputs are merged; `agent job stop " + runArgs + "` ends it now"))
+	}
+	if s.Unreached > 0 && s.Status == sheaf.RunRunning { // during the merge, s.Waiting reports them
+		ui.Printf("%s on nodes that are down: the run waits for them before it merges, or makes them again\n",
+			output.Count(s.Unreached, "output"))
+	}
+	PrintLogGaps(w, s)
+	printFailures(w, s)
+	printEach(w, "warning:", s.Warnings...)
+}
+
+// printEach prints a line with the label for each value that is not empty.
+func printEach(w io.Writer, label string, values ...string) {
+	for _, v := range values {
+		if v != "" {
+			fmt.Fprintln(w, label, output.Escape(v))
+		}
+	}
+}
+
+// FormatParameters returns the parameters of a run with their values on one line, or "".
+func FormatParameters(list []sheaf.JobParameter) string {
+	var values sheaf.NamedValues
+	for _, p := range list {
+		if p.Value != nil {
+			values = append(values, sheaf.NamedValue{Name: p.Name, Value: *p.Value})
+		}
+	}
+	return output.Escape(values.String())
+}
+
+// printFailures prints the groups of failures, each with its items and the stderr of one partition.
+func printFailures(w io.Writer, s sheaf.RunSummary) {
+	for _, g := range s.Failures {
+		row := ""
+		if g.Row != nil {
+			row = " (" + output.Shorten(output.Escape(g.Row.String()), output.MaxRowBytes) + ")"
+			if g.Count > 1 {
+				row = " (the first: " + row[2:]
+			}
+		}
+		partitions := output.Shorten(g.Partitions.String(), maxRangesBytes)
+		fmt.Fprintf(w, "  %s × partition %s%s: %s\n", output.Comma(g.Count), partitions, row, output.Escape(g.Message))
+		if len(g.Inputs) > 0 {
+			fmt.Fprintln(w, "    input:", failedInputs(g))
+		}
+		if g.Example == "" {
+			continue
+		}
+		if g.ExamplePartition != nil && g.Count > 1 {
+			fmt.Fprintf(w, "    stderr of partition %d:\n", *g.ExamplePartition)
+		}
+		fmt.Fprintln(w, output.Indent(g.Example, "    | "))
+	}
+}
+
+// failedInputs lists the files of a group's first partitions.
+func failedInputs(g sheaf.ErrorGroup) string {
+	var names []string
+	for _, in := range g.Inputs {
+		name := output.Escape(strings.TrimPrefix(in.Path, "/"))
+		if in.More > 0 {
+			name += fmt.Sprintf(" (and %s more)", output.Comma(in.More))
+		}
+		names = append(names, name)
+	}
+	if g.Count > len(g.Inputs) {
+		names = append(names, "…")
+	}
+	return strings.Join(names, ", ")
+}
+
+// exampleFailure returns the index of a failed partition to show to the user. A group that is too scattered may list none.
+func exampleFailure(groups []sheaf.ErrorGroup) int {
+	for _, g := range groups {
+		if g.ExamplePartition != nil {
+			return *g.ExamplePartition
+		}
+		if len(g.Partitions) > 0 {
+			return g.Partitions[0].First
+		}
+	}
+	return 0
+}
+
+// FetchLogGaps adds to a summary how many bytes are missing from the partitions' logs.
+func FetchLogGaps(ctx context.Context, c *api.Client, s *sheaf.RunSummary) {
+	withGaps, _, err := c.Summary(ctx, string(s.ID), api.Read{Params: url.Values{"gaps": {"true"}}})
+	switch {
+	case sheaf.ClassOf(err) == sheaf.Invalid: // older agents reject the parameter
+	case err != nil:
+		s.GapsUnknown = err.Error()
+	default:
+		s.Gaps, s.GapsUnknown, s.LeftFiles = withGaps.Gaps, withGaps.GapsUnknown, withGaps.LeftFiles
+	}
+}
+
+// PrintLogGaps warns about truncated logs.
+func PrintLogGaps(w io.Writer, s sheaf.RunSummary) {
+	for _, g := range s.Gaps {
+		noun := "partition"
+		if g.Partitions.Len() > 1 {
+			noun = "partitions"
+		}
+		warning := fmt.Sprintf("%s bytes are missing in the %s of %s %s: the output exceeded the limit",
+			output.Comma(g.Missing), g.Log, noun, output.Shorten(g.Partitions.String(), maxRangesBytes))
+		if g.Log == "stdout" {
+			warning += "; write large data to an output instead"
+		}
+		fmt.Fprintln(w, "warning:", warning)
+	}
+	printEach(w, "warning: cannot check whether the logs are complete:", s.GapsUnknown)
+}

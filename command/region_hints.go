@@ -1,0 +1,47 @@
+package command
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/connection"
+)
+
+// commandLine matches possible command lines in a message, up to their flags and arguments.
+var commandLine = regexp.MustCompile(`\bagent( [a-z][a-z-]*)+`)
+
+// regionlessCommands are the commands and groups that use no agent, or always the connected one.
+var regionlessCommands = []string{
+	"completion", "dev", "fmt", "gossip", "help", "manual", "start", "tls", "job convert", "job init", "node adopt",
+	"operator raft recover", "operator raft reset",
+	"operator snapshot inspect", "secret keygen", "server leave",
+}
+
+// addRegionFlag adds -region to the command lines in a message, unless region is empty or the environment selects it. So suggested commands
+// work when pasted, including those in the hints of agents.
+func addRegionFlag(root *cobra.Command, region, message string) string {
+	if region == "" || region == connection.All || region == api.FromEnvironment().Region {
+		return message
+	}
+	return commandLine.ReplaceAllStringFunc(message, func(line string) string {
+		words, command := strings.Fields(line)[1:], root
+		n := 0
+		for ; n < len(words); n++ { // arguments follow the command's name, or the sentence continues
+			sub := slices.IndexFunc(command.Commands(), func(c *cobra.Command) bool { return c.Name() == words[n] })
+			if sub < 0 {
+				break
+			}
+			command = command.Commands()[sub]
+		}
+		name := strings.Join(words[:n], " ")
+		if n == 0 || command.HasSubCommands() ||
+			slices.ContainsFunc(regionlessCommands, func(c string) bool { return c == name || strings.HasPrefix(name, c+" ") }) {
+			return line
+		}
+		return strings.Join(append([]string{"agent", name, "-region", region}, words[n:]...), " ")
+	})
+}

@@ -1,0 +1,163 @@
+package command
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/cenkalti/backoff/v5"
+	"github.com/spf13/cobra"
+
+	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/progress"
+	"github.com/sheaf-run/agent/internal/wait"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// resubmitTimeout is how long a submission is retried after its first failure. An election takes at most 3 s.
+const resubmitTimeout = 10 * time.Second
+
+// submit sends a job until an agent accepts or rejects it.
+func (r *runner) submit(ctx context.Context, client *api.Client, job *sheaf.Job) (api.SubmitReply, error) {
+	req := api.SubmitRequest{ID: r.runID(job.Name), Hold: r.hold, Rerun: r.rerun, Job: *job}
+	return r.createRun(ctx, req.ID, func() (api.SubmitReply, error) { return client.Submit(ctx, req) })
+}
+
+// runID returns the value of -id, or a new ID for a run of the job.
+func (r *runner) runID(job string) sheaf.RunID { return cmp.Or(sheaf.RunID(r.id), sheaf.NewRunID(job)) }
+
+// createRun sends a request that creates the run id, and repeats it while its outcome is unknown, for example because the
+// leader was lost. The ID makes the request idempotent.
+func (r *runner) createRun(ctx context.Context, id sheaf.RunID, send func() (api.SubmitReply, error)) (api.SubmitReply, error) {
+	delays := backoff.NewExponentialBackOff()
+	var deadline time.Time
+	for {
+		reply, err := send()
+		var apiErr *sheaf.Error
+		errors.As(err, &apiErr)
+		transient := apiErr != nil && (apiErr.Class == sheaf.Unavailable || apiErr.Class == sheaf.TimedOut)
+		switch {
+		case err == nil:
+			reply.Created = reply.Created || !deadline.IsZero() // by an earlier attempt
+			return reply, nil
+		case ctx.Err() != nil:
+			return reply, r.warnMaybeCreated(id, err)
+		case !transient, apiErr.Unsent && deadline.IsZero():
+			return reply, err
+		case deadline.IsZero():
+			deadline = time.Now().Add(resubmitTimeout)
+			r.ui.Hintf("%v; submitting again", err)
+		case time.Now().After(deadline):
+			return reply, r.warnMaybeCreated(id, err)
+		}
+		if err := wait.Sleep(ctx, delays.NextBackOff()); err != nil {
+			return reply, r.warnMaybeCreated(id, err)
+		}
+	}
+}
+
+// warnMaybeCreated warns that a failed submission may have created its run, and returns err.
+func (r *runner) warnMaybeCreated(id sheaf.RunID, err error) error {
+	if !r.local {
+		r.ui.Warnf("run %s may have been created; to submit the job again without running it twice, add -id %s", id, id)
+	}
+	return err
+}
+
+// submitStanding stores a job with a schedule or trigger in the cluster. With -now it also starts a run and follows it.
+func (r *runner) submitStanding(c *cobra.Command, job *sheaf.Job) error {
+	if r.local {
+		return exit.Usagef("-local ends with its run, so nobody could keep the job's schedule\n" +
+			"submit it to a cluster, or leave periodic and trigger out")
+	}
+	if len(r.builder.Params.Assignments) > 0 {
+		if !r.now {
+			return exit.Usagef("-param sets values for one run, and only -now starts one\nadd -now, or change the default of the parameter")
+		}
+		if _, err := r.builder.Params.Apply(job); err != nil {
+			return err
+		}
+	}
+	if r.now {
+		if err := r.checkResultDir(job); err != nil {
+			return err
+		}
+	}
+	selectedRegion := r.conn.Config().Region
+	client, err := r.conn.HomeClient(c.Context(), job)
+	if err != nil {
+		return err
+	}
+	standing, err := client.PutStanding(c.Context(), *job)
+	if err != nil {
+		return err
+	}
+	if r.conn.Config().Region != selectedRegion {
+		r.warnDuplicateStanding(c.Context(), job)
+	}
+	if r.now {
+		return r.startStanding(c.Context(), client, standing)
+	}
+	r.ui.WarnIgnored(c, "for a standing job without -now", "detach", "o", "flat", "id", "timeout", "hold", "rerun", "unordered")
+	if ok, err := r.ui.Encode(standing, standing.Name); ok {
+		return err
+	}
+	_, err = fmt.Fprintf(r.ui.Stdout, "%s version %d: %s\n", standing.Name, standing.Version, describeNextStart(standing))
+	scope := r.conn.NamespaceFlag()
+	r.ui.Hintf("start a run now: agent standing start %s%s · its runs: agent job list %s-filter 'name == %q'",
+		scope, standing.Name, scope, standing.Name)
+	return err
+}
+
+// warnDuplicateStanding warns if the agent's own region also has a standing job that was just submitted to another region.
+func (r *runner) warnDuplicateStanding(ctx context.Context, job *sheaf.Job) {
+	local, err := r.conn.RegionClient("")
+	if err != nil {
+		return
+	}
+	health, err := local.Health(ctx)
+	if err != nil || health.Region == job.Region {
+		return
+	}
+	if _, err := local.Standing(ctx, job.Namespace, job.Name); err == nil {
+		r.ui.Warnf("region %s also keeps a standing job %q, and both start runs\nagent standing delete -region %s -namespace %s %s",
+			health.Region, job.Name, health.Region, job.Namespace, job.Name)
+	}
+}
+
+// startStanding starts a run of a standing job, and follows it.
+func (r *runner) startStanding(ctx context.Context, client *api.Client, standing sheaf.Standing) error {
+	params, err := r.builder.Params.Values()
+	if err != nil {
+		return err
+	}
+	id := r.runID(standing.Name)
+	reply, err := r.createRun(ctx, id, func() (api.SubmitReply, error) {
+		return client.StartStanding(ctx, standing.Namespace, standing.Name,
+			api.StandingStart{ID: id, Params: params, Hold: r.hold, Rerun: r.rerun})
+	})
+	if err != nil {
+		return err
+	}
+	if !reply.Created {
+		r.ui.Hintf("run %s exists, so nothing new starts; for a new run, choose another -id", id)
+	}
+	if run, _, err := client.Run(ctx, string(id), api.Read{}); err == nil { // following the run reports errors
+		r.hintStartValues(&run.Job)
+	}
+	return r.follow(ctx, client, reply)
+}
+
+// hintStartValues shows the values of a start that its user has not typed.
+func (r *runner) hintStartValues(job *sheaf.Job) {
+	if slices.ContainsFunc(job.Parameters, func(p sheaf.JobParameter) bool { return p.SetBy == sheaf.SetByDefault }) {
+		r.ui.Hintf("parameters: %s", progress.FormatParameters(job.Parameters))
+	}
+	if job.ScheduledAt != nil {
+		r.ui.Hintf("${schedule.…} refer to this start, at %s", sheaf.FormatScheduled(*job.ScheduledAt))
+	}
+}

@@ -1,0 +1,36 @@
+package userfile
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/sheaf-run/agent/data/source"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// ExpandHome replaces a leading ~ with the user's home directory. Shells do not expand it after a = or in quotes.
+func ExpandHome(p string) string {
+	rest, ok := strings.CutPrefix(p, "~")
+	if home := HomeDir(); ok && home != "" && (rest == "" || os.IsPathSeparator(rest[0])) {
+		return home + rest
+	}
+	return p
+}
+
+// HomeDir returns the user's home directory, or "" if it is unknown.
+func HomeDir() string {
+	home, err := os.UserHomeDir()
+	if err != nil || !filepath.IsAbs(home) {
+		return ""
+	}
+	return home
+}
+
+// RelativePath returns the slash-separated path of a file relative to dir, and whether the file is under dir.
+func RelativePath(dir, file string) (string, bool) {
+	dir, _ = filepath.Abs(dir) // without a working directory, only absolute paths can be compared
+	file, _ = filepath.Abs(file)
+	treePath, ok := source.TreePath(sheaf.Input{Source: dir, Mount: "/"}, file)
+	return strings.TrimPrefix(treePath, "/"), ok
+}
