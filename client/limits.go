@@ -20,7 +20,7 @@ func (c *Client) enforceLimits(ctx context.Context) bool {
 		level = slog.LevelInfo // as on any laptop
 	}
 	c.cfg.Logger.Log(ctx, level,
-		"programs run without limits of memory and processes: start the agent by a systemd unit with Delegate=yes, or in a privileged container",
+		"programs run without limits of memory and processes: use a systemd unit with Delegate=yes, or a privileged container",
 		"error", err)
 	return false
 }
