@@ -109,7 +109,7 @@ func (t *regionTransport) send(r *http.Request) (*http.Response, error) {
 		if !retryable || r.Context().Err() != nil {
 			hint := retryHint
 			if sent {
-				hint = "it may have been done: retrying is safe"
+				hint = "it may have been done: asking again is safe"
 			}
 			return nil, sheaf.Unavailable.Errorf("send the request to region %q", t.region).WithCause(err).WithField("region").
 				WithHint(hint)
