@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/sheaf-run/agent/data/shard"
+	"github.com/sheaf-run/agent/data/source"
 )
 
 // spool holds the chunks of a manifest under construction, for one writer and one reader, in an unlinked
@@ -28,12 +29,8 @@ type spoolEntry struct {
 }
 
 func newSpool(dir string) (*spool, error) {
-	f, err := os.CreateTemp(dir, "manifest-*")
+	f, err := source.CreateUnlinked(dir)
 	if err != nil {
-		return nil, fmt.Errorf("spool the shard manifest: %w", err)
-	}
-	if err := os.Remove(f.Name()); err != nil {
-		f.Close()
 		return nil, fmt.Errorf("spool the shard manifest: %w", err)
 	}
 	return &spool{file: f, changed: make(chan struct{})}, nil

@@ -58,9 +58,10 @@ func Scan(chunks [][]byte, first, count int, yield func(*View) error) error {
 	var v partialShard
 	next, open := first, false // the next wanted partition; whether v has its beginning
 	for i, data := range chunks {
+		wrap := func(err error) error { return fmt.Errorf("chunk %d of %d: %w", i, len(chunks), err) }
 		c, err := openChunk(data)
 		if err != nil {
-			return fmt.Errorf("chunk %d of %d: %w", i, len(chunks), err)
+			return wrap(err)
 		}
 		if open != (c.started == 0) || open && (c.first != next+1 || c.priorAtoms != uint64(len(v.Atoms))) || !open && c.priorAtoms != 0 {
 			return fmt.Errorf("chunk %d of %d: %w: it does not follow the one before", i, len(chunks), errCorrupt)
@@ -72,7 +73,7 @@ func Scan(chunks [][]byte, first, count int, yield func(*View) error) error {
 			}
 			wanted := index == next && index < first+count
 			if err := c.readShard(&v, wanted, open); err != nil {
-				return fmt.Errorf("chunk %d of %d: %w", i, len(chunks), err)
+				return wrap(err)
 			}
 			if !wanted {
 				continue
@@ -83,7 +84,7 @@ func Scan(chunks [][]byte, first, count int, yield func(*View) error) error {
 			}
 			open = false
 			if err := v.complete(); err != nil {
-				return fmt.Errorf("chunk %d of %d: %w", i, len(chunks), err)
+				return wrap(err)
 			}
 			if err := yield(&v.View); err != nil {
 				return err
@@ -91,7 +92,7 @@ func Scan(chunks [][]byte, first, count int, yield func(*View) error) error {
 			next++
 		}
 		if err := c.checkEnd(); err != nil {
-			return fmt.Errorf("chunk %d of %d: %w", i, len(chunks), err)
+			return wrap(err)
 		}
 	}
 	if next < first+count || open {

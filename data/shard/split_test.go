@@ -187,7 +187,7 @@ func TestSplitRules(t *testing.T) {
 			"/in/2@escape", "/in/3@escape"), "/in/1/a.csv", `2 links out of the source were not followed: "/in/2", "/in/3"`},
 		{"links that can hold none", oneInput, sheaf.Split{Glob: "/1/*.csv", BatchSize: 9},
 			tree(0, "/in/1/a.csv", "/in/2@escape", "/in/3@dirlink"), "/in/1/a.csv", ""},
-		{"what is not matched may be anything", oneInput, sheaf.Split{Glob: "/*.txt", BatchSize: 9},
+		{"unmatched entries may be of any kind", oneInput, sheaf.Split{Glob: "/*.txt", BatchSize: 9},
 			tree(0, "/in/a.txt", "/in/f@fifo", "/in/e@escape", "/in/d@dangling", "/in/s@socket", "/in/v@device"), "/in/a.txt", ""},
 		{"directories only, beside a FIFO", oneInput, sheaf.Split{Glob: "/*/", BatchSize: 9}, tree(0, "/in/a/", "/in/f@fifo"), "/in/a/",
 			""},

@@ -14,6 +14,7 @@ import (
 
 	"github.com/ulikunitz/xz/lzma"
 
+	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/data/source/archive/deflate64"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -70,14 +71,11 @@ func (f errReader) Read([]byte) (int, error) { return 0, f.err }
 
 // readZip copies the archive to a temporary file first, since its directory is at the end.
 func (p *packer) readZip(r io.Reader) error {
-	f, err := os.CreateTemp(p.limits.Dir, "archive-*")
+	f, err := source.CreateUnlinked(p.limits.Dir)
 	if err != nil {
-		return fmt.Errorf("copy the archive to a temporary file: %w", err)
+		return err
 	}
 	defer f.Close()
-	if err := os.Remove(f.Name()); err != nil { // the descriptor keeps the content
-		return fmt.Errorf("copy the archive to a temporary file: %w", err)
-	}
 	size, err := io.Copy(f, io.LimitReader(r, p.limits.Bytes+1))
 	if err != nil {
 		return fmt.Errorf("copy the archive to a temporary file: %w", err)

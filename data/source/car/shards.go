@@ -15,10 +15,12 @@ import (
 	"github.com/ipfs/go-unixfsnode/data/builder"
 	dagpb "github.com/ipld/go-codec-dagpb"
 	"github.com/ipld/go-ipld-prime"
+	"github.com/ipld/go-ipld-prime/fluent/qp"
 	cidlink "github.com/ipld/go-ipld-prime/linking/cid"
 	"github.com/multiformats/go-multihash"
 	"github.com/spaolacci/murmur3"
 
+	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -45,7 +47,7 @@ func (p hashedEntry) slot(level int) int { return int(byte(p.hash >> (56 - 8*lev
 
 // writeSharded writes a directory in shards. It holds the names of one slot of the root shard in memory at a time.
 func (w *Writer) writeSharded(dir dirFrame) (ipld.Link, uint64, error) {
-	f, err := createUnlinked(w.names.dir)
+	f, err := source.CreateUnlinked(w.names.dir)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -216,32 +218,16 @@ func (w *Writer) writeShard(children []entry) (ipld.Link, uint64, error) {
 
 // encode encodes a block with data and links.
 func encode(data []byte, links []dagpb.PBLink) ([]byte, error) {
-	b := dagpb.Type.PBNode.NewBuilder()
-	m, err := b.BeginMap(2)
+	node, err := qp.BuildMap(dagpb.Type.PBNode, 2, func(m ipld.MapAssembler) {
+		qp.MapEntry(m, "Data", qp.Bytes(data))
+		qp.MapEntry(m, "Links", qp.List(int64(len(links)), func(list ipld.ListAssembler) {
+			for _, l := range links {
+				qp.ListEntry(list, qp.Node(l))
+			}
+		}))
+	})
 	if err != nil {
 		return nil, err
 	}
-	list, err := m.AssembleEntry("Data")
-	if err == nil {
-		err = list.AssignBytes(data)
-	}
-	if err != nil {
-		return nil, err
-	}
-	if list, err = m.AssembleEntry("Links"); err != nil {
-		return nil, err
-	}
-	in, err := list.BeginList(int64(len(links)))
-	if err != nil {
-		return nil, err
-	}
-	for _, l := range links {
-		if err := in.AssembleValue().AssignNode(l); err != nil {
-			return nil, err
-		}
-	}
-	if err := errors.Join(in.Finish(), m.Finish()); err != nil {
-		return nil, err
-	}
-	return dagpb.AppendEncode(nil, b.Build())
+	return dagpb.AppendEncode(nil, node)
 }

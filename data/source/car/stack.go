@@ -10,6 +10,8 @@ import (
 	"os"
 
 	"github.com/ipfs/go-cid"
+
+	"github.com/sheaf-run/agent/data/source"
 )
 
 const (
@@ -77,19 +79,8 @@ type stack struct {
 
 // newStack returns a stack that spills to an unlinked file in dir.
 func newStack(dir string) (*stack, error) {
-	f, err := createUnlinked(dir)
+	f, err := source.CreateUnlinked(dir)
 	return &stack{dir: dir, file: f}, err
-}
-
-func createUnlinked(dir string) (*os.File, error) {
-	f, err := os.CreateTemp(dir, "car-*")
-	if err != nil {
-		return nil, fmt.Errorf("spool names for a CAR: %w", err)
-	}
-	if err := os.Remove(f.Name()); err != nil {
-		return nil, errors.Join(fmt.Errorf("spool names for a CAR: %w", err), f.Close())
-	}
-	return f, nil
 }
 
 func (s *stack) end() int64 { return s.spilled + int64(len(s.mem)) }

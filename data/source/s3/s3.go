@@ -189,11 +189,7 @@ func open(b Bucket, s *bucketSource, key string) (source.Source, error) {
 // wrapError adds a class, the failed step and a remedy to a service's error. permission is the S3 action that the request
 // needs.
 func (s *bucketSource) wrapError(step, permission string, err error) error {
-	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
-		return fmt.Errorf("%s: %w", step, err)
-	}
-	var sheafErr *sheaf.Error
-	if errors.As(err, &sheafErr) {
+	if _, ok := errors.AsType[*sheaf.Error](err); ok || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
 		return fmt.Errorf("%s: %w", step, err)
 	}
 	if minio.ToErrorResponse(err).StatusCode == http.StatusPreconditionFailed {
