@@ -5,14 +5,11 @@ import (
 	"encoding/json"
 	"io"
 	"net/http"
-	"net/url"
 )
 
 // Peers returns the RPC addresses of the voters.
 func (c *Client) Peers(ctx context.Context) ([]string, error) {
-	var out []string
-	_, err := c.get(ctx, "/v1/status/peers", Read{}, &out)
-	return out, err
+	return get[[]string](ctx, c, "/v1/status/peers")
 }
 
 // Metrics opens the agent's metrics in Prometheus' text format. The caller closes it.
@@ -22,40 +19,41 @@ func (c *Client) Metrics(ctx context.Context) (io.ReadCloser, error) {
 
 // OpenAPI returns the API's description, an OpenAPI document.
 func (c *Client) OpenAPI(ctx context.Context) (json.RawMessage, error) {
-	var out json.RawMessage
-	_, err := c.get(ctx, "/v1/openapi.json", Read{}, &out)
-	return out, err
+	return get[json.RawMessage](ctx, c, "/v1/openapi.json")
 }
 
-// Alive fails unless the agent's process answers.
+// Alive fails unless the agent's process responds.
 func (c *Client) Alive(ctx context.Context) error {
-	return c.send(ctx, http.MethodGet, "/livez", url.Values{}, nil, nil)
+	return c.send(ctx, http.MethodGet, "/livez", nil, nil)
 }
 
 // Ready fails, with the reasons, unless the agent can do its work.
 func (c *Client) Ready(ctx context.Context) error {
-	return c.send(ctx, http.MethodGet, "/readyz", url.Values{}, nil, nil)
+	return c.send(ctx, http.MethodGet, "/readyz", nil, nil)
 }
 
-// Grid returns one byte per partition: '0' plus the number of its state.
-func (c *Client) Grid(ctx context.Context, run string, r Read) ([]byte, Meta, error) {
-	resp, err := c.do(ctx, http.MethodGet, runPath(run, "grid"), r.values(), nil, nil)
-	if err != nil {
-		return nil, Meta{}, err
-	}
-	defer resp.Body.Close()
-	b, err := io.ReadAll(resp.Body)
-	return b, meta(resp.Header), err
+// Members lists the agents in the gossip pool.
+func (c *Client) Members(ctx context.Context) ([]Member, error) {
+	return get[[]Member](ctx, c, "/v1/agent/members")
 }
 
-// open returns the body of a reply.
-func (c *Client) open(ctx context.Context, path string, q url.Values) (io.ReadCloser, error) {
-	if q == nil {
-		q = url.Values{}
-	}
-	resp, err := c.do(ctx, http.MethodGet, path, q, nil, nil)
-	if err != nil {
-		return nil, err
-	}
-	return resp.Body, nil
+// Self describes the responding agent.
+func (c *Client) Self(ctx context.Context) (Self, error) {
+	return get[Self](ctx, c, "/v1/agent/self")
+}
+
+// State returns the index and digest of the state that the server has applied. Two servers at the same index have the
+// same digest.
+func (c *Client) State(ctx context.Context) (State, error) {
+	return get[State](ctx, c, "/v1/agent/state")
+}
+
+// Health returns the agent's health.
+func (c *Client) Health(ctx context.Context) (Health, error) {
+	return get[Health](ctx, c, "/v1/agent/health")
+}
+
+// Leader returns the RPC address of the region's leader, or "" if there is none.
+func (c *Client) Leader(ctx context.Context) (string, error) {
+	return get[string](ctx, c, "/v1/status/leader")
 }

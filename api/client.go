@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"net/url"
@@ -44,11 +45,11 @@ type Config struct {
 	Address   string // URL, or host:port; several separated by commas are used in turn
 	Token     string
 	Namespace string
-	Region    string // the agent passes requests on to this region; default: the agent's own
-	Stale     bool   // let a server answer reads from its own state, without asking the leader
+	Region    string // the agent forwards requests to this region; default: the agent's own
+	Stale     bool   // let a server serve reads from its own state, without the leader
 
 	// For HTTPS: paths of PEM files.
-	CACert        string // of the cluster's authority; default: the system's authorities
+	CACert        string // of the cluster's CA; default: the system's CAs
 	ClientCert    string // required if the agent verifies client certificates
 	ClientKey     string
 	TLSServerName string // expected name in the agent's certificate; default: the address's host
@@ -65,15 +66,15 @@ func FromEnvironment() Config {
 	}
 }
 
-// Client talks to one agent, and to the next one of its addresses if that does not answer.
+// Client talks to one agent, and to the next one of its addresses if that does not respond.
 type Client struct {
-	agents []*url.URL
-	at     atomic.Int32 // index of the agent in use
-	conf   Config
-	http   *http.Client
+	agents  []*url.URL
+	current atomic.Int32 // index of the agent in use
+	conf    Config
+	http    *http.Client
 
 	direct   atomic.Bool // the agent is in Config.Region, and too old for the paths that name a region
-	passesOn atomic.Bool // the agent has answered at such a path
+	forwards atomic.Bool // the agent has served such a path
 }
 
 // New creates a client without connecting. A malformed address is an Invalid error.
@@ -87,22 +88,22 @@ func New(conf Config) (*Client, error) {
 			return nil, err
 		}
 	}
-	secured, err := conf.secured()
+	tlsConfig, err := conf.tlsConfig()
 	if err != nil {
 		return nil, err
 	}
 	dialer := &net.Dialer{Timeout: dialTimeout}
 	if len(agents) > 1 {
-		dialer.Timeout = quickDial
+		dialer.Timeout = failoverDialTimeout
 	}
 	return &Client{agents: agents, conf: conf, http: &http.Client{Transport: &http.Transport{
 		DialContext: dialer.DialContext, MaxIdleConnsPerHost: 16, DisableCompression: true,
-		TLSClientConfig: secured, TLSHandshakeTimeout: 10 * time.Second,
+		TLSClientConfig: tlsConfig, TLSHandshakeTimeout: 10 * time.Second,
 	}}}, nil
 }
 
 // Address returns the URL of the agent in use.
-func (c *Client) Address() string { return c.base().String() }
+func (c *Client) Address() string { return c.currentURL().String() }
 
 // Close drops idle connections.
 func (c *Client) Close() { c.http.CloseIdleConnections() }
@@ -111,7 +112,7 @@ func (c *Client) Close() { c.http.CloseIdleConnections() }
 type Read struct {
 	Index  uint64        // block until the state is newer than this index
 	Wait   time.Duration // maximum time to block; 0 uses the agent's default
-	Stale  bool          // any server may answer
+	Stale  bool          // any server may respond
 	Params url.Values    // parameters of the endpoint
 }
 
@@ -121,15 +122,13 @@ type Meta struct {
 	KnownLeader bool
 	LastContact time.Duration
 	NextToken   string // for the next page; "" on the last
-	// Total counts the items of all pages, and Troubled those needing attention. The parameter troubled_first asks for them.
+	// Total counts the items of all pages, and Troubled those needing attention. The parameter troubled_first requests them.
 	Total, Troubled int
 }
 
 func (r Read) values() url.Values {
 	q := url.Values{}
-	for k, v := range r.Params {
-		q[k] = v
-	}
+	maps.Copy(q, r.Params)
 	if r.Index > 0 {
 		q.Set("index", strconv.FormatUint(r.Index, 10))
 	}
@@ -146,40 +145,37 @@ func (r Read) values() url.Values {
 // body of type io.Reader is sent as is.
 func (c *Client) do(ctx context.Context, method, path string, q url.Values, body any, header http.Header) (*http.Response, error) {
 	if c.conf.Region != "" {
-		return c.inRegion(ctx, method, path, q, body, header)
+		return c.doInRegion(ctx, method, path, q, body, header)
 	}
-	return c.request(ctx, method, path, q, body, header)
+	return c.doWithFailover(ctx, method, path, q, body, header)
 }
 
-// ask sends a request to one agent. An error that the agent answered is a *sheaf.Error.
-func (c *Client) ask(ctx context.Context, agent *url.URL, method, path string, q url.Values, body io.Reader,
+// roundTrip sends a request to one agent. An error response is returned as a *sheaf.Error.
+func (c *Client) roundTrip(ctx context.Context, agent *url.URL, method, path string, q url.Values, body io.Reader,
 	header http.Header) (*http.Response, error) {
 	u := *agent
 	u.RawPath = strings.TrimSuffix(u.EscapedPath(), "/") + path
 	var err error
 	if u.Path, err = url.PathUnescape(u.RawPath); err != nil {
-		return nil, fmt.Errorf("make request: %w", err)
+		return nil, fmt.Errorf("create request: %w", err)
+	}
+	if q == nil {
+		q = url.Values{}
 	}
 	if c.conf.Namespace != "" && q.Get("namespace") == "" {
-		if q == nil {
-			q = url.Values{}
-		}
+
 		q.Set("namespace", c.conf.Namespace)
 	}
 	if c.conf.Stale && method == http.MethodGet && q.Get("stale") == "" {
-		if q == nil {
-			q = url.Values{}
-		}
+
 		q.Set("stale", "true")
 	}
 	u.RawQuery = q.Encode()
 	req, err := http.NewRequestWithContext(ctx, method, u.String(), body)
 	if err != nil {
-		return nil, fmt.Errorf("make request: %w", err)
+		return nil, fmt.Errorf("create request: %w", err)
 	}
-	for k, v := range header {
-		req.Header[k] = v
-	}
+	maps.Copy(req.Header, header)
 	if body != nil && req.Header.Get("Content-Type") == "" {
 		req.Header.Set("Content-Type", "application/json")
 	}
@@ -192,16 +188,16 @@ func (c *Client) ask(ctx context.Context, agent *url.URL, method, path string, q
 	}
 	if resp.StatusCode >= 400 {
 		defer resp.Body.Close()
-		return nil, problem(resp)
+		return nil, decodeProblem(resp)
 	}
 	return resp, nil
 }
 
-// problem decodes the problem+json body of a failed request.
-func problem(resp *http.Response) error {
+// decodeProblem decodes the problem+json body of a failed request.
+func decodeProblem(resp *http.Response) error {
 	b, _ := io.ReadAll(io.LimitReader(resp.Body, maxErrorBody))
 	e := &sheaf.Error{}
-	if resp.TLS == nil && strings.TrimSpace(string(b)) == plainToTLS {
+	if resp.TLS == nil && strings.TrimSpace(string(b)) == plainHTTPReply {
 		return &sheaf.Error{Class: sheaf.Unavailable, Unsent: true, Msg: "the agent requires HTTPS, but the request used plain HTTP",
 			Hint: "write SHEAF_ADDR with https://, and set SHEAF_CACERT or -ca-cert to the cluster's ca.pem"}
 	}
@@ -211,18 +207,16 @@ func problem(resp *http.Response) error {
 	if e.Class == "" {
 		e.Class = sheaf.Internal
 	}
-	return withoutLimit(e)
+	return trimLimit(e)
 }
 
-// withoutLimit removes the limit from the end of the message, because the error has it in a field.
-func withoutLimit(e *sheaf.Error) *sheaf.Error {
-	if e.Limit != "" {
-		e.Msg = strings.TrimSuffix(e.Msg, " (limit "+e.Limit+")")
-	}
+// trimLimit removes the limit from the end of the message, because the error has it in a field.
+func trimLimit(e *sheaf.Error) *sheaf.Error {
+	e.Msg = strings.TrimSuffix(e.Msg, (&sheaf.Error{Limit: e.Limit}).Error())
 	return e
 }
 
-func meta(h http.Header) Meta {
+func parseMeta(h http.Header) Meta {
 	m := Meta{NextToken: h.Get(HeaderNextToken), KnownLeader: h.Get(HeaderKnownLeader) == "true"}
 	m.Index, _ = strconv.ParseUint(h.Get(HeaderIndex), 10, 64)
 	m.Total, _ = strconv.Atoi(h.Get(HeaderTotal))
@@ -232,62 +226,48 @@ func meta(h http.Header) Meta {
 	return m
 }
 
-func (c *Client) get(ctx context.Context, path string, r Read, out any) (Meta, error) {
+// query reads a JSON reply with its metadata.
+func query[T any](ctx context.Context, c *Client, path string, r Read) (T, Meta, error) {
 	resp, err := c.do(ctx, http.MethodGet, path, r.values(), nil, nil)
-	if err != nil {
-		return Meta{}, err
+	out, err := decode[T](resp, err)
+	if resp == nil {
+		return out, Meta{}, err
 	}
-	return meta(resp.Header), decode(resp, path, out)
+	return out, parseMeta(resp.Header), err
 }
 
-// decode reads a reply of JSON and closes it.
-func decode(resp *http.Response, path string, out any) error {
+// get reads a JSON reply from an endpoint without options.
+func get[T any](ctx context.Context, c *Client, path string) (T, error) {
+	return call[T](ctx, c, http.MethodGet, path, nil, nil)
+}
+
+// call sends a request and decodes its JSON reply.
+func call[T any](ctx context.Context, c *Client, method, path string, q url.Values, body any) (T, error) {
+	return decode[T](c.do(ctx, method, path, q, body, nil))
+}
+
+// decode decodes and closes the JSON reply of a request, unless the request has failed.
+func decode[T any](resp *http.Response, requestErr error) (out T, err error) {
+	if requestErr != nil {
+		return out, requestErr
+	}
 	defer resp.Body.Close()
-	if err := json.NewDecoder(resp.Body).Decode(out); err != nil {
-		return fmt.Errorf("read reply of %s: %w", path, err)
+	if err := json.NewDecoder(resp.Body).Decode(&out); err != nil {
+		return out, fmt.Errorf("read reply of %s: %w", resp.Request.URL.Path, err)
 	}
-	return nil
+	return out, nil
 }
 
-func (c *Client) send(ctx context.Context, method, path string, q url.Values, body, out any) error {
+// send sends a request and discards its reply.
+func (c *Client) send(ctx context.Context, method, path string, q url.Values, body any) error {
 	resp, err := c.do(ctx, method, path, q, body, nil)
 	if err != nil {
 		return err
 	}
-	if out != nil {
-		return decode(resp, path, out)
-	}
+
 	defer resp.Body.Close()
 	_, err = io.Copy(io.Discard, resp.Body)
 	return err
-}
-
-// stream reads an NDJSON reply and calls each for every line.
-func (c *Client) stream(ctx context.Context, method, path string, q url.Values, body any, each func(json.RawMessage) error) error {
-	return c.streamWith(ctx, method, path, q, body, nil, each)
-}
-
-func (c *Client) streamWith(ctx context.Context, method, path string, q url.Values, body any, header http.Header,
-	each func(json.RawMessage) error) error {
-	resp, err := c.do(ctx, method, path, q, body, header)
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close()
-	for dec := json.NewDecoder(resp.Body); ; {
-		var line json.RawMessage
-		if err := dec.Decode(&line); errors.Is(err, io.EOF) {
-			return nil
-		} else if err != nil {
-			return fmt.Errorf("read reply of %s: %w", path, err)
-		}
-		if e := streamError(line); e != nil {
-			return e
-		}
-		if err := each(line); err != nil {
-			return err
-		}
-	}
 }
 
 // StreamError is the last line of a stream that failed after its status was sent.
@@ -303,5 +283,50 @@ func streamError(line json.RawMessage) error {
 	if json.Unmarshal(line, &e) != nil || e.Error == nil {
 		return nil
 	}
-	return withoutLimit(e.Error)
+	return trimLimit(e.Error)
+}
+
+// stream reads an NDJSON reply to a GET request, and calls each for every line.
+func stream[T any](ctx context.Context, c *Client, path string, q url.Values, each func(T) error) error {
+	body, err := c.open(ctx, path, q)
+	if err != nil {
+		return err
+	}
+	return decodeLines(body, path, each)
+}
+
+// decodeLines calls each for every line of an NDJSON reply, and closes it.
+func decodeLines[T any](body io.ReadCloser, path string, each func(T) error) error {
+	defer body.Close()
+	for dec := json.NewDecoder(body); ; {
+		var raw json.RawMessage
+		var line T
+		err := dec.Decode(&raw)
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if streamErr := streamError(raw); streamErr != nil {
+			return streamErr
+		}
+		if u, ok := any(&line).(json.Unmarshaler); ok && err == nil {
+			err = u.UnmarshalJSON(raw) // json.Unmarshal would validate the line again
+		} else if err == nil {
+			err = json.Unmarshal(raw, &line)
+		}
+		if err != nil {
+			return fmt.Errorf("read reply of %s: %w", path, err)
+		}
+		if err := each(line); err != nil {
+			return err
+		}
+	}
+}
+
+// open returns the body of the reply to a GET request.
+func (c *Client) open(ctx context.Context, path string, q url.Values) (io.ReadCloser, error) {
+	resp, err := c.do(ctx, http.MethodGet, path, q, nil, nil)
+	if err != nil {
+		return nil, err
+	}
+	return resp.Body, nil
 }

@@ -2,10 +2,7 @@ package api
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
 	"iter"
-	"net/http"
 	"net/url"
 	"strconv"
 	"strings"
@@ -17,7 +14,7 @@ import (
 type EventLine struct {
 	Index  uint64        `json:"index"`            // pass it as After to resume; one line has all events of a log entry
 	Events []sheaf.Event `json:"events,omitempty"` // in log order
-	Gap    *EventGap     `json:"gap,omitempty"`    // set if events before this line are missing
+	Gap    *EventGap     `json:"gap,omitempty"`    // setIfNotEmpty if events before this line are missing
 }
 
 // EventGap reports that the server no longer has the events of the log entries after After, up to Until.
@@ -38,27 +35,27 @@ type EventOptions struct {
 	Namespace string
 }
 
-// Events streams events until ctx ends, the caller stops the iteration or the connection breaks. To resume, pass the
-// last line's Index. The first line arrives at once.
+// Events streams events until ctx is done, the caller stops the iteration or the connection breaks. To resume, pass the
+// last line's Index. The first line arrives immediately.
 func (c *Client) Events(ctx context.Context, o EventOptions) iter.Seq2[EventLine, error] {
 	q := url.Values{}
 	var topics []string
 	for _, t := range o.Topics {
 		topics = append(topics, string(t))
 	}
-	set(q, "topic", strings.Join(topics, ","))
-	set(q, "filter", o.Filter)
-	set(q, "namespace", o.Namespace)
+	setIfNotEmpty(q, "topic", strings.Join(topics, ","))
+	setIfNotEmpty(q, "filter", o.Filter)
+	setIfNotEmpty(q, "namespace", o.Namespace)
 	if o.After != nil {
 		q.Set("index", strconv.FormatUint(*o.After, 10))
 	}
-	return linesOf[EventLine](ctx, c, "/v1/events", q)
+	return streamSeq[EventLine](ctx, c, "/v1/events", q)
 }
 
 // MonitorOptions select an agent and the level of its log.
 type MonitorOptions struct {
 	Level string // debug, info, warn or error; default: info
-	Agent string // name of another agent, or ID of its node; default: the agent that answers
+	Agent string // name of another agent, or ID of its node; default: the responding agent
 }
 
 // LogLine is a record of an agent's log. A line without a message is a heartbeat.
@@ -73,37 +70,33 @@ type LogLine struct {
 // Monitor follows an agent's log, starting with its newest records.
 func (c *Client) Monitor(ctx context.Context, o MonitorOptions) iter.Seq2[LogLine, error] {
 	q := url.Values{}
-	set(q, "level", o.Level)
-	set(q, "agent", o.Agent)
-	return linesOf[LogLine](ctx, c, "/v1/agent/monitor", q)
+	setIfNotEmpty(q, "level", o.Level)
+	setIfNotEmpty(q, "agent", o.Agent)
+	return streamSeq[LogLine](ctx, c, "/v1/agent/monitor", q)
 }
 
-func set(q url.Values, name, value string) {
+func setIfNotEmpty(q url.Values, name, value string) {
 	if value != "" {
 		q.Set(name, value)
 	}
 }
 
-// linesOf reads an NDJSON stream of T. An error ends the sequence.
-func linesOf[T any](ctx context.Context, c *Client, path string, q url.Values) iter.Seq2[T, error] {
+// streamSeq reads an NDJSON stream of T. An error ends the sequence.
+func streamSeq[T any](ctx context.Context, c *Client, path string, q url.Values) iter.Seq2[T, error] {
 	return func(yield func(T, error) bool) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		var none T
-		left := false
-		err := c.stream(ctx, http.MethodGet, path, q, nil, func(raw json.RawMessage) error {
-			var line T
-			if err := json.Unmarshal(raw, &line); err != nil {
-				return fmt.Errorf("read a line of %s: %w", path, err)
-			}
+		var zero T
+		stopped := false
+		err := stream(ctx, c, path, q, func(line T) error {
 			if !yield(line, nil) {
-				left = true
+				stopped = true
 				return context.Canceled
 			}
 			return nil
 		})
-		if err != nil && !left {
-			yield(none, err)
+		if err != nil && !stopped {
+			yield(zero, err)
 		}
 	}
 }

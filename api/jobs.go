@@ -13,24 +13,26 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-func runPath(run, below string) string {
+func runPath(run, subpath string) string {
 	p := "/v1/job/" + url.PathEscape(run)
-	if below != "" {
-		p += "/" + below
+	if subpath != "" {
+		p += "/" + subpath
 	}
 	return p
 }
 
+func partitionPath(run string, n int) string {
+	return "/v1/partition/" + url.PathEscape(run) + "/" + strconv.Itoa(n)
+}
+
 // Submit submits a job and returns its run.
 func (c *Client) Submit(ctx context.Context, req SubmitRequest) (SubmitReply, error) {
-	var out SubmitReply
-	return out, c.send(ctx, http.MethodPut, "/v1/jobs", url.Values{}, req, &out)
+	return call[SubmitReply](ctx, c, http.MethodPut, "/v1/jobs", nil, req)
 }
 
 // Parse has the agent parse a jobspec.
 func (c *Client) Parse(ctx context.Context, req ParseRequest) (sheaf.Job, error) {
-	var out sheaf.Job
-	return out, c.send(ctx, http.MethodPost, "/v1/jobs/parse", url.Values{}, req, &out)
+	return call[sheaf.Job](ctx, c, http.MethodPost, "/v1/jobs/parse", nil, req)
 }
 
 // Plan reports what would delay or prevent a run of the job.
@@ -41,15 +43,12 @@ func (c *Client) Plan(ctx context.Context, job sheaf.Job) (PlanReply, error) {
 		clearDialect(&split)
 		split.Rows, job.Split = &table, &split
 	}
-	var out PlanReply
-	return out, c.send(ctx, http.MethodPost, "/v1/jobs/plan", url.Values{}, job, &out)
+	return call[PlanReply](ctx, c, http.MethodPost, "/v1/jobs/plan", nil, job)
 }
 
 // Runs lists runs, a page at a time.
 func (c *Client) Runs(ctx context.Context, r Read) ([]sheaf.RunStub, Meta, error) {
-	var out []sheaf.RunStub
-	m, err := c.get(ctx, "/v1/jobs", r, &out)
-	return out, m, err
+	return query[[]sheaf.RunStub](ctx, c, "/v1/jobs", r)
 }
 
 // RunTotals counts runs. Statuses without runs are absent.
@@ -61,107 +60,84 @@ type RunTotals struct {
 
 // RunTotals counts the runs of a namespace.
 func (c *Client) RunTotals(ctx context.Context, r Read) (RunTotals, Meta, error) {
-	var out RunTotals
-	m, err := c.get(ctx, "/v1/jobs/totals", r, &out)
-	return out, m, err
+	return query[RunTotals](ctx, c, "/v1/jobs/totals", r)
 }
 
 // Run returns a run with its job. run is an ID, a unique prefix of an ID, or a job's name (for its latest run).
 func (c *Client) Run(ctx context.Context, run string, r Read) (Run, Meta, error) {
-	var out Run
-	m, err := c.get(ctx, runPath(run, ""), r, &out)
-	return out, m, err
+	return query[Run](ctx, c, runPath(run, ""), r)
 }
 
 // Summary returns a run with its progress: rate, ETA, failures and warnings.
 func (c *Client) Summary(ctx context.Context, run string, r Read) (sheaf.RunSummary, Meta, error) {
-	var out sheaf.RunSummary
-	m, err := c.get(ctx, runPath(run, "summary"), r, &out)
-	return out, m, err
+	return query[sheaf.RunSummary](ctx, c, runPath(run, "summary"), r)
 }
 
 // Partitions lists partitions, a page at a time.
 func (c *Client) Partitions(ctx context.Context, run string, r Read) ([]sheaf.Partition, Meta, error) {
-	var out []sheaf.Partition
-	m, err := c.get(ctx, runPath(run, "partitions"), r, &out)
-	return out, m, err
+	return query[[]sheaf.Partition](ctx, c, runPath(run, "partitions"), r)
 }
 
 // Partition returns one partition.
 func (c *Client) Partition(ctx context.Context, run string, n int, r Read) (sheaf.Partition, Meta, error) {
-	var out sheaf.Partition
-	m, err := c.get(ctx, "/v1/partition/"+url.PathEscape(run)+"/"+strconv.Itoa(n), r, &out)
-	return out, m, err
+	return query[sheaf.Partition](ctx, c, partitionPath(run, n), r)
 }
 
 // Tries returns the ended attempts at a partition, as recorded by the nodes.
 func (c *Client) Tries(ctx context.Context, run string, n int) (TriesReply, error) {
-	var out TriesReply
-	_, err := c.get(ctx, "/v1/partition/"+url.PathEscape(run)+"/"+strconv.Itoa(n)+"/tries", Read{}, &out)
-	return out, err
+	return get[TriesReply](ctx, c, partitionPath(run, n)+"/tries")
 }
 
 // Errors returns a run's failures, grouped by message.
 func (c *Client) Errors(ctx context.Context, run string, r Read) (ErrorsReply, Meta, error) {
-	var out ErrorsReply
-	m, err := c.get(ctx, runPath(run, "errors"), r, &out)
-	return out, m, err
+	return query[ErrorsReply](ctx, c, runPath(run, "errors"), r)
 }
 
 // Explain returns the reasons for the state of a run, or of one of its partitions (n >= 0).
 func (c *Client) Explain(ctx context.Context, run string, n int) (Explanation, error) {
-	r := Read{Params: url.Values{}}
+	q := url.Values{}
 	if n >= 0 {
-		r.Params.Set("partition", strconv.Itoa(n))
+		q.Set("partition", strconv.Itoa(n))
 	}
-	var out Explanation
-	_, err := c.get(ctx, runPath(run, "explain"), r, &out)
-	return out, err
+	return call[Explanation](ctx, c, http.MethodGet, runPath(run, "explain"), q, nil)
 }
 
 // Stop cancels a run. Cancelling a finished run is not an error.
 func (c *Client) Stop(ctx context.Context, run string) (sheaf.RunStub, error) {
-	var out sheaf.RunStub
-	return out, c.send(ctx, http.MethodPost, runPath(run, "stop"), url.Values{}, struct{}{}, &out)
+	return call[sheaf.RunStub](ctx, c, http.MethodPost, runPath(run, "stop"), nil, struct{}{})
 }
 
-// Hold pauses a run: it places no more partitions and takes back executions that nodes have not started. Running
+// Hold pauses a run: it places no more partitions and retracts executions that nodes have not started. Running
 // executions continue.
 func (c *Client) Hold(ctx context.Context, run string) (sheaf.RunStub, error) {
-	var out sheaf.RunStub
-	return out, c.send(ctx, http.MethodPost, runPath(run, "hold"), url.Values{}, struct{}{}, &out)
+	return call[sheaf.RunStub](ctx, c, http.MethodPost, runPath(run, "hold"), nil, struct{}{})
 }
 
 // Release resumes a paused run.
 func (c *Client) Release(ctx context.Context, run string) (sheaf.RunStub, error) {
-	var out sheaf.RunStub
-	return out, c.send(ctx, http.MethodPost, runPath(run, "release"), url.Values{}, struct{}{}, &out)
+	return call[sheaf.RunStub](ctx, c, http.MethodPost, runPath(run, "release"), nil, struct{}{})
 }
 
 // Change changes the scheduling of a run.
 func (c *Client) Change(ctx context.Context, run string, req ChangeRequest) (sheaf.RunStub, error) {
-	var out sheaf.RunStub
-	return out, c.send(ctx, http.MethodPatch, runPath(run, ""), url.Values{}, req, &out)
+	return call[sheaf.RunStub](ctx, c, http.MethodPatch, runPath(run, ""), nil, req)
 }
 
 // Evaluations lists the leader's pending evaluations, including failed ones, a page at a time. Blocking queries do not
 // work here, because evaluations are not in the log.
 func (c *Client) Evaluations(ctx context.Context, r Read) ([]sheaf.Evaluation, Meta, error) {
 	r.Index, r.Wait = 0, 0
-	var out []sheaf.Evaluation
-	m, err := c.get(ctx, "/v1/evaluations", r, &out)
-	return out, m, err
+	return query[[]sheaf.Evaluation](ctx, c, "/v1/evaluations", r)
 }
 
 // Retry runs partitions again, in the same run.
 func (c *Client) Retry(ctx context.Context, run string, req RetryRequest) (sheaf.RunStub, error) {
-	var out sheaf.RunStub
-	return out, c.send(ctx, http.MethodPost, runPath(run, "retry"), url.Values{}, req, &out)
+	return call[sheaf.RunStub](ctx, c, http.MethodPost, runPath(run, "retry"), nil, req)
 }
 
 // Delete deletes a finished run and its outputs.
 func (c *Client) Delete(ctx context.Context, run string) error {
-	return c.send(ctx, http.MethodDelete, runPath(run, ""), url.Values{}, nil, nil)
+	return c.send(ctx, http.MethodDelete, runPath(run, ""), nil, nil)
 }
 
 // Diff previews which partitions a job would run, and why, in order and by ranges.
@@ -186,11 +162,12 @@ func (c *Client) preview(ctx context.Context, req PreviewRequest, each func(Prev
 	if req.Brief {
 		header.Set("Prefer", PreferMinimal)
 	}
-	err := c.streamWith(ctx, http.MethodPost, "/v1/inputs/preview", url.Values{}, req, header, func(raw json.RawMessage) error {
-		var line PreviewLine
-		if err := json.Unmarshal(raw, &line); err != nil {
-			return fmt.Errorf("read preview: %w", err)
-		}
+	const path = "/v1/inputs/preview"
+	resp, err := c.do(ctx, http.MethodPost, path, nil, req, header)
+	if err != nil {
+		return PreviewTotal{}, err
+	}
+	err = decodeLines(resp.Body, path, func(line PreviewLine) error {
 		if line.Total != nil {
 			total = line.Total
 			return nil
@@ -208,29 +185,17 @@ func (c *Client) preview(ctx context.Context, req PreviewRequest, each func(Prev
 
 // Result streams the merged manifest of a run, one file per call.
 func (c *Client) Result(ctx context.Context, run string, each func(sheaf.File) error) error {
-	return c.stream(ctx, http.MethodGet, runPath(run, "results"), url.Values{}, nil, func(raw json.RawMessage) error {
-		var f sheaf.File
-		if err := f.UnmarshalJSON(raw); err != nil {
-			return fmt.Errorf("read result: %w", err)
-		}
-		return each(f)
-	})
+	return stream(ctx, c, runPath(run, "results"), nil, each)
 }
 
 // Records streams the stored record of each partition's latest ended execution, in partition order. nil selects all
 // partitions. Logs are included only if logs is set.
-func (c *Client) Records(ctx context.Context, run string, of sheaf.Ranges, logs bool, each func(Record) error) error {
+func (c *Client) Records(ctx context.Context, run string, partitions sheaf.Ranges, logs bool, each func(Record) error) error {
 	q := url.Values{"logs": {strconv.FormatBool(logs)}}
-	if of != nil {
-		q.Set("partitions", of.String())
+	if partitions != nil {
+		q.Set("partitions", partitions.String())
 	}
-	return c.stream(ctx, http.MethodGet, runPath(run, "records"), q, nil, func(raw json.RawMessage) error {
-		var rec Record
-		if err := json.Unmarshal(raw, &rec); err != nil {
-			return fmt.Errorf("read record: %w", err)
-		}
-		return each(rec)
-	})
+	return stream(ctx, c, runPath(run, "records"), q, each)
 }
 
 // File opens a file in a partition's output, or the part of a merged file that comes from it, starting at offset. The
@@ -241,25 +206,22 @@ func (c *Client) File(ctx context.Context, run string, part sheaf.Part, output, 
 	})
 }
 
-// FailedOutputs lists the outputs of failed attempts that nodes keep, in no order. nil selects all partitions. silent is
-// the number of nodes that did not answer.
-func (c *Client) FailedOutputs(ctx context.Context, run string, of sheaf.Ranges, each func(FailedOutput) error) (silent int, err error) {
+// FailedOutputs lists the outputs of failed attempts that nodes keep, in no order. nil selects all partitions. unreachable is
+// the number of nodes that did not respond.
+func (c *Client) FailedOutputs(ctx context.Context, run string, partitions sheaf.Ranges,
+	each func(FailedOutput) error) (unreachable int, err error) {
 	q := url.Values{}
-	if of != nil {
-		q.Set("partitions", of.String())
+	if partitions != nil {
+		q.Set("partitions", partitions.String())
 	}
-	err = c.stream(ctx, http.MethodGet, runPath(run, "failed"), q, nil, func(raw json.RawMessage) error {
-		var f FailedOutput
-		if err := json.Unmarshal(raw, &f); err != nil {
-			return fmt.Errorf("read the output of a failed attempt: %w", err)
-		}
+	err = stream(ctx, c, runPath(run, "failed"), q, func(f FailedOutput) error {
 		if f.Silent > 0 {
-			silent = f.Silent
+			unreachable = f.Silent
 			return nil
 		}
 		return each(f)
 	})
-	return silent, err
+	return unreachable, err
 }
 
 // FailedFile opens a file of a failed attempt's output, starting at offset. The part must name its node. The caller
@@ -301,12 +263,12 @@ type LogOptions struct {
 	Tail    int    // the last Tail lines; Offset is ignored then
 	Follow  bool   // continue until the execution ends
 
-	Namespace string // of the run; "" is the client's
+	Namespace string // partitions the run; "" is the client's
 }
 
 // Log opens a partition's stdout or stderr. The caller closes it.
 func (c *Client) Log(ctx context.Context, run string, n int, o LogOptions) (io.ReadCloser, error) {
-	q := inNamespace(o.Namespace)
+	q := namespaceParams(o.Namespace)
 	q.Set("partition", strconv.Itoa(n))
 	if o.Stderr {
 		q.Set("stderr", "true")
@@ -323,18 +285,21 @@ func (c *Client) Log(ctx context.Context, run string, n int, o LogOptions) (io.R
 	if o.Follow {
 		q.Set("follow", "true")
 	}
-	resp, err := c.do(ctx, http.MethodGet, runPath(run, "logs"), q, nil, nil)
-	if err != nil {
-		return nil, err
-	}
-	return resp.Body, nil
+	return c.open(ctx, runPath(run, "logs"), q)
 }
 
 // ResultManifest opens the merged manifest of a run as it was sealed: JSON lines of sheaf.File. The caller closes it.
 func (c *Client) ResultManifest(ctx context.Context, run string) (io.ReadCloser, error) {
-	resp, err := c.do(ctx, http.MethodGet, runPath(run, "results"), url.Values{}, nil, nil)
+	return c.open(ctx, runPath(run, "results"), nil)
+}
+
+// Grid returns one byte per partition: '0' plus the number of its state.
+func (c *Client) Grid(ctx context.Context, run string, r Read) ([]byte, Meta, error) {
+	resp, err := c.do(ctx, http.MethodGet, runPath(run, "grid"), r.values(), nil, nil)
 	if err != nil {
-		return nil, err
+		return nil, Meta{}, err
 	}
-	return resp.Body, nil
+	defer resp.Body.Close()
+	b, err := io.ReadAll(resp.Body)
+	return b, parseMeta(resp.Header), err
 }

@@ -7,8 +7,8 @@ import (
 
 // Keyring lists the gossip keys of the region's agents. It identifies keys by ID; agents never reveal the keys.
 type Keyring struct {
-	Members  int              `json:"members"`  // agents that were asked
-	Answered int              `json:"answered"` // agents that answered
+	Members  int              `json:"members"`  // agents that were queried
+	Answered int              `json:"answered"` // agents that responded
 	Keys     []GossipKey      `json:"keys"`
 	Failed   []KeyringFailure `json:"failed,omitempty"`
 }
@@ -20,7 +20,7 @@ type GossipKey struct {
 	Primary   int    `json:"primary"`   // number of agents that encrypt with it
 }
 
-// KeyringFailure is an agent that failed to answer or to make the change.
+// KeyringFailure is an agent that failed to respond or to make the change.
 type KeyringFailure struct {
 	Member string `json:"member"`
 	Error  string `json:"error"`
@@ -41,15 +41,11 @@ type KeyringChange struct {
 
 // Keyring returns the gossip keys of all agents of the region.
 func (c *Client) Keyring(ctx context.Context) (Keyring, error) {
-	var out Keyring
-	_, err := c.get(ctx, "/v1/operator/keyring", Read{}, &out)
-	return out, err
+	return get[Keyring](ctx, c, "/v1/operator/keyring")
 }
 
 // ChangeKeyring changes the gossip keys of all agents of the region. The reply lists the agents that failed; repeating
 // the change is safe.
 func (c *Client) ChangeKeyring(ctx context.Context, change KeyringChange) (Keyring, error) {
-	var out Keyring
-	err := c.send(ctx, http.MethodPost, "/v1/operator/keyring", nil, change, &out)
-	return out, err
+	return call[Keyring](ctx, c, http.MethodPost, "/v1/operator/keyring", nil, change)
 }

@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
@@ -24,7 +23,7 @@ type Server struct {
 	Voter   bool   `json:"voter"`
 	Alive   bool   `json:"alive"` // according to gossip
 
-	Health *ServerHealth `json:"health,omitempty"` // as the leader sees it; nil if the leader was not asked
+	Health *ServerHealth `json:"health,omitempty"` // as the leader sees it; nil for a stale read
 }
 
 // ServerHealth is the health of a server.
@@ -88,25 +87,24 @@ type RestoredSnapshot struct {
 	Nodes int    `json:"nodes"`
 }
 
-// Levels says at which level the format of the log is, and which servers keep it from the newest one.
+// Levels has the level of the log's format, and the servers that block the newest one.
 type Levels struct {
 	Level  int         `json:"level"`
 	Newest int         `json:"newest"` // that the leader's version supports
 	Waits  []LevelWait `json:"waits"`
 }
 
-// LevelWait is a server that keeps the log from the newest level.
+// LevelWait is a server that blocks the newest level.
 type LevelWait struct {
 	Server
 	Supports int    `json:"supports"` // the highest level that it supports, as far as is known
 	Reason   string `json:"reason"`
 }
 
-// Levels returns the level of the log's format, and what holds it back. While a server of the first release leads, that
+// Levels returns the level of the log's format, and what holds it back. While a server of 0.1.0 leads, that
 // is this server, and the level is 0.
 func (c *Client) Levels(ctx context.Context) (Levels, error) {
-	var out Levels
-	_, err := c.get(ctx, "/v1/operator/level", Read{}, &out)
+	out, err := get[Levels](ctx, c, "/v1/operator/level")
 	if sheaf.ClassOf(err) != sheaf.NotFound || c.conf.Stale {
 		return out, err
 	}
@@ -114,73 +112,62 @@ func (c *Client) Levels(ctx context.Context) (Levels, error) {
 	for _, p := range peers {
 		if p.Leader {
 			out.Waits = append(out.Waits,
-				LevelWait{Server: p, Reason: "it leads and is of the first release: upgrade it to see what the others support"})
+				LevelWait{Server: p, Reason: "it leads and is of version 0.1.0: upgrade it to see what the others support"})
 		}
 	}
 	return out, err
 }
 
-// RaftPeers lists the servers. With stale, the agent answers from its own state and leaves out their health.
+// RaftPeers lists the servers. With stale, the agent responds from its own state and leaves out their health.
 func (c *Client) RaftPeers(ctx context.Context, stale bool) ([]Server, error) {
-	var out []Server
-	_, err := c.get(ctx, "/v1/operator/raft/peers", Read{Stale: stale}, &out)
-	return out, err
+	peers, _, err := query[[]Server](ctx, c, "/v1/operator/raft/peers", Read{Stale: stale})
+	return peers, err
 }
 
-// RaftStats returns raft's statistics of the server that answers.
+// RaftStats returns raft's statistics of the responding server.
 func (c *Client) RaftStats(ctx context.Context) (map[string]string, error) {
-	var out map[string]string
-	_, err := c.get(ctx, "/v1/agent/raft", Read{}, &out)
-	return out, err
+	return get[map[string]string](ctx, c, "/v1/agent/raft")
 }
 
-// Settings returns the configuration of the agent that answers, without secrets. Its keys are those of the
+// Settings returns the configuration of the responding agent, without secrets. Its keys are those of the
 // configuration files.
 func (c *Client) Settings(ctx context.Context) (map[string]any, error) {
-	var out map[string]any
-	_, err := c.get(ctx, "/v1/agent/config", Read{}, &out)
-	return out, err
+	return get[map[string]any](ctx, c, "/v1/agent/config")
 }
 
 // RemovePeer removes a server from the raft configuration.
 func (c *Client) RemovePeer(ctx context.Context, r RemovePeer) error {
-	return c.send(ctx, http.MethodPost, "/v1/operator/raft/remove-peer", nil, r, nil)
+	return c.send(ctx, http.MethodPost, "/v1/operator/raft/remove-peer", nil, r)
 }
 
 // TransferLeadership makes another voter the leader; an empty ID lets the leader choose.
 func (c *Client) TransferLeadership(ctx context.Context, id string) error {
-	return c.send(ctx, http.MethodPost, "/v1/operator/raft/transfer-leadership", nil, TransferLeadership{id}, nil)
+	return c.send(ctx, http.MethodPost, "/v1/operator/raft/transfer-leadership", nil, TransferLeadership{id})
 }
 
 // AutopilotConfig returns autopilot's settings.
 func (c *Client) AutopilotConfig(ctx context.Context) (AutopilotConfig, error) {
-	var out AutopilotConfig
-	_, err := c.get(ctx, "/v1/operator/autopilot/config", Read{}, &out)
-	return out, err
+	return get[AutopilotConfig](ctx, c, "/v1/operator/autopilot/config")
 }
 
 // SetAutopilotConfig replaces autopilot's settings if their index is still a.ModifyIndex; 0 replaces them in any case.
 func (c *Client) SetAutopilotConfig(ctx context.Context, a AutopilotConfig) (AutopilotConfig, error) {
-	var out AutopilotConfig
-	err := c.send(ctx, http.MethodPut, "/v1/operator/autopilot/config", nil, a, &out)
-	return out, err
+	return call[AutopilotConfig](ctx, c, http.MethodPut, "/v1/operator/autopilot/config", nil, a)
 }
 
 // AutopilotState returns the health of the servers.
 func (c *Client) AutopilotState(ctx context.Context) (AutopilotState, error) {
-	var out AutopilotState
-	_, err := c.get(ctx, "/v1/operator/autopilot/state", Read{}, &out)
-	return out, err
+	return get[AutopilotState](ctx, c, "/v1/operator/autopilot/state")
 }
 
-// Leave makes the agent that answers leave the cluster and exit.
+// Leave makes the responding agent leave the cluster and exit.
 func (c *Client) Leave(ctx context.Context) error {
-	return c.send(ctx, http.MethodPost, "/v1/agent/leave", nil, struct{}{}, nil)
+	return c.send(ctx, http.MethodPost, "/v1/agent/leave", nil, struct{}{})
 }
 
 // SaveSnapshot writes a snapshot of the state to w. The snapshot ends with its own digest.
 func (c *Client) SaveSnapshot(ctx context.Context, w io.Writer) error {
-	resp, err := c.do(ctx, http.MethodGet, "/v1/operator/snapshot", url.Values{}, nil, nil)
+	resp, err := c.do(ctx, http.MethodGet, "/v1/operator/snapshot", nil, nil, nil)
 	if err != nil {
 		return err
 	}
@@ -191,23 +178,14 @@ func (c *Client) SaveSnapshot(ctx context.Context, w io.Writer) error {
 	return nil
 }
 
-// RestoreSnapshot replaces the state of all servers with a saved snapshot. A snapshot of another cluster is refused
+// RestoreSnapshot replaces the state of all servers with a saved snapshot. A snapshot of another cluster is rejected
 // unless force is set.
 func (c *Client) RestoreSnapshot(ctx context.Context, r io.Reader, force bool) (RestoredSnapshot, error) {
-	var out RestoredSnapshot
-	resp, err := c.do(ctx, http.MethodPut, "/v1/operator/snapshot", url.Values{"force": {strconv.FormatBool(force)}}, r,
-		http.Header{"Content-Type": {"application/octet-stream"}})
-	if err != nil {
-		return out, err
-	}
-	defer resp.Body.Close()
-	if err := json.NewDecoder(resp.Body).Decode(&out); err != nil {
-		return out, fmt.Errorf("read reply of restore: %w", err)
-	}
-	return out, nil
+	q, header := url.Values{"force": {strconv.FormatBool(force)}}, http.Header{"Content-Type": {"application/octet-stream"}}
+	return decode[RestoredSnapshot](c.do(ctx, http.MethodPut, "/v1/operator/snapshot", q, r, header))
 }
 
-// Profile writes a profile of the agent that answers to w. name is goroutine, heap or cpu; cpu takes the given number
+// Profile writes a profile of the responding agent to w. name is goroutine, heap or cpu; cpu takes the given number
 // of seconds.
 func (c *Client) Profile(ctx context.Context, name string, seconds int, w io.Writer) error {
 	resp, err := c.do(ctx, http.MethodGet, "/v1/agent/pprof/"+url.PathEscape(name), url.Values{"seconds": {strconv.Itoa(seconds)}}, nil,

@@ -2,9 +2,6 @@ package api
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
-	"net/http"
 	"net/url"
 	"strconv"
 	"time"
@@ -86,11 +83,7 @@ func (c *Client) Provenance(ctx context.Context, run, path string, o ProvenanceO
 		q.Set("atoms", strconv.Itoa(o.Atoms))
 	}
 	var file *ProvenanceFile
-	err := c.stream(ctx, http.MethodGet, runPath(run, "provenance"), q, nil, func(raw json.RawMessage) error {
-		var line ProvenanceLine
-		if err := json.Unmarshal(raw, &line); err != nil {
-			return fmt.Errorf("read provenance: %w", err)
-		}
+	err := stream(ctx, c, runPath(run, "provenance"), q, func(line ProvenanceLine) error {
 		if line.File != nil {
 			file = line.File
 		}
@@ -117,7 +110,6 @@ type PartitionInputs struct {
 
 // PartitionInputs returns the files and directories that a partition reads.
 func (c *Client) PartitionInputs(ctx context.Context, run string, n int, r Read) (PartitionInputs, error) {
-	var out PartitionInputs
-	_, err := c.get(ctx, "/v1/partition/"+url.PathEscape(run)+"/"+strconv.Itoa(n)+"/inputs", r, &out)
-	return out, err
+	inputs, _, err := query[PartitionInputs](ctx, c, partitionPath(run, n)+"/inputs", r)
+	return inputs, err
 }

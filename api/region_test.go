@@ -26,30 +26,30 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// agent records the requests that it gets. If earlier is set, it answers like version 1.0, which lacks the paths that
+// fakeAgent records the requests that it gets. If version010 is set, it responds like 0.1.0, which does not have the paths that
 // name a region.
-type agent struct {
-	earlier bool
-	private bool // the caller may not read the agent's region
+type fakeAgent struct {
+	version010 bool
+	denySelf   bool // the caller may not read the agent's region
 
 	mu  sync.Mutex
 	got []string
 }
 
-func (a *agent) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (a *fakeAgent) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	body, _ := io.ReadAll(r.Body)
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.got = append(a.got, strings.TrimSpace(r.Method+" "+r.URL.Path+" "+string(body)))
-	refuse := func(status int, code, detail string) {
+	reject := func(status int, code, detail string) {
 		w.WriteHeader(status)
 		fmt.Fprintf(w, `{"status":%d,"code":%q,"detail":%q}`, status, code, detail)
 	}
 	switch {
-	case a.earlier && strings.HasPrefix(r.URL.Path, "/v1/region/"):
-		refuse(http.StatusNotFound, "not_found", "there is nothing at "+r.Method+" "+r.URL.Path)
-	case r.URL.Path == "/v1/agent/self" && a.private:
-		refuse(http.StatusForbidden, "denied", "the token lacks read-agent")
+	case a.version010 && strings.HasPrefix(r.URL.Path, "/v1/region/"):
+		reject(http.StatusNotFound, "not_found", "there is nothing at "+r.Method+" "+r.URL.Path)
+	case r.URL.Path == "/v1/agent/self" && a.denySelf:
+		reject(http.StatusForbidden, "denied", "the token lacks read-agent")
 	case r.URL.Path == "/v1/agent/self":
 		_, _ = io.WriteString(w, `{"version":"1.0","region":"global"}`)
 	case strings.HasSuffix(r.URL.Path, "/regions"):
@@ -60,7 +60,7 @@ func (a *agent) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 // requests returns the requests since the last call.
-func (a *agent) requests() string {
+func (a *fakeAgent) requests() string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	got := strings.Join(a.got, ", ")
@@ -79,7 +79,7 @@ func connect(t *testing.T, conf api.Config) *api.Client {
 }
 
 func TestRegion(t *testing.T) {
-	a := &agent{}
+	a := &fakeAgent{}
 	s := httptest.NewServer(a)
 	defer s.Close()
 	c := connect(t, api.Config{Address: s.URL, Region: "eu"})
@@ -90,16 +90,16 @@ func TestRegion(t *testing.T) {
 		t.Error(err)
 	}
 	if got, want := a.requests(), "GET /v1/region/eu/livez, PUT /v1/region/eu/operator/snapshot state"; got != want {
-		t.Errorf("sent %s\nwant %s", got, want)
+		t.Errorf("got  %s\nwant %s", got, want)
 	}
 	if _, err := api.New(api.Config{Region: "e/u"}); sheaf.ClassOf(err) != sheaf.Invalid {
-		t.Errorf("a region that cannot be: %v", err)
+		t.Errorf("invalid region: got %v, want Invalid", err)
 	}
 }
 
-// TestOwnRegionOfAnEarlierAgent: the name of the agent's own region changes nothing.
-func TestOwnRegionOfAnEarlierAgent(t *testing.T) {
-	a := &agent{earlier: true}
+// TestOwnRegionOfOldAgent: the name of the agent's own region changes nothing.
+func TestOwnRegionOfOldAgent(t *testing.T) {
+	a := &fakeAgent{version010: true}
 	s := httptest.NewServer(a)
 	defer s.Close()
 	c := connect(t, api.Config{Address: s.URL, Region: "global"})
@@ -107,17 +107,17 @@ func TestOwnRegionOfAnEarlierAgent(t *testing.T) {
 		t.Error(err)
 	}
 	if names, err := c.Regions(t.Context()); err != nil || len(names) != 1 {
-		t.Error(names, err)
+		t.Errorf("got %q, %v, want one region", names, err)
 	}
 	if got, want := a.requests(),
 		"GET /v1/region/global/livez, GET /v1/agent/self, GET /livez, PUT /v1/operator/snapshot state, GET /v1/regions"; got != want {
-		t.Errorf("sent %s\nwant %s", got, want)
+		t.Errorf("got  %s\nwant %s", got, want)
 	}
 }
 
-// TestOtherRegionOfAnEarlierAgent: nothing happens in the agent's own region.
-func TestOtherRegionOfAnEarlierAgent(t *testing.T) {
-	a := &agent{earlier: true}
+// TestOtherRegionOfOldAgent: nothing happens in the agent's own region.
+func TestOtherRegionOfOldAgent(t *testing.T) {
+	a := &fakeAgent{version010: true}
 	s := httptest.NewServer(a)
 	defer s.Close()
 	c := connect(t, api.Config{Address: s.URL, Region: "eu"})
@@ -126,37 +126,37 @@ func TestOtherRegionOfAnEarlierAgent(t *testing.T) {
 		var e *sheaf.Error
 		if !errors.As(err, &e) || e.Class != sheaf.Unsupported ||
 			!strings.Contains(e.Msg, `its version 1.0 knows only its own region, "global"`) || e.Hint == "" {
-			t.Errorf("%v", err)
+			t.Errorf("got %v, want Unsupported with the version and a hint", err)
 		}
 		if got, want := a.requests(), "POST /v1/region/eu/job/r/stop {}, GET /v1/agent/self"; got != want {
-			t.Errorf("sent %s\nwant %s", got, want)
+			t.Errorf("got  %s\nwant %s", got, want)
 		}
 	}
 }
 
-// TestPrivateRegionOfAnEarlierAgent: a token that may not read the agent's region is enough with TLS, because the
+// TestRegionFromCertificateOfOldAgent: a token that may not read the agent's region is enough with TLS, because the
 // certificate names the region.
-func TestPrivateRegionOfAnEarlierAgent(t *testing.T) {
-	a := &agent{earlier: true, private: true}
+func TestRegionFromCertificateOfOldAgent(t *testing.T) {
+	a := &fakeAgent{version010: true, denySelf: true}
 	plain := httptest.NewServer(a)
 	defer plain.Close()
 	if err := connect(t, api.Config{Address: plain.URL, Region: "global"}).Alive(t.Context()); sheaf.ClassOf(err) != sheaf.Denied {
-		t.Errorf("without TLS: %v", err)
+		t.Errorf("without TLS: got %v, want Denied", err)
 	}
-	secured := httptest.NewUnstartedServer(a)
-	ca := certify(t, secured, "s1.server.global.sheaf", "server.global.sheaf")
-	secured.StartTLS()
-	defer secured.Close()
+	tlsServer := httptest.NewUnstartedServer(a)
+	ca := setCertificate(t, tlsServer, "s1.server.global.sheaf", "server.global.sheaf")
+	tlsServer.StartTLS()
+	defer tlsServer.Close()
 	for region, want := range map[string]sheaf.Class{"global": "", "eu": sheaf.Unsupported} {
-		err := connect(t, api.Config{Address: secured.URL, Region: region, CACert: ca}).Alive(context.Background())
+		err := connect(t, api.Config{Address: tlsServer.URL, Region: region, CACert: ca}).Alive(context.Background())
 		if (err != nil) != (want != "") || err != nil && sheaf.ClassOf(err) != want {
-			t.Errorf("with TLS, region %s: %v", region, err)
+			t.Errorf("with TLS, region %s: got %v, want class %q", region, err, want)
 		}
 	}
 }
 
-// certify gives a server a certificate with these names, and returns the file with its authority.
-func certify(t *testing.T, s *httptest.Server, names ...string) string {
+// setCertificate gives a server a certificate with these names, and returns the file with its CA.
+func setCertificate(t *testing.T, s *httptest.Server, names ...string) string {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -176,4 +176,25 @@ func certify(t *testing.T, s *httptest.Server, names ...string) string {
 		t.Fatal(err)
 	}
 	return file
+}
+
+// TestTLSFailures: the common errors in a TLS setup are recognized without the wording of Go's messages.
+func TestTLSFailures(t *testing.T) {
+	plain := httptest.NewServer(&fakeAgent{})
+	defer plain.Close()
+	mutual := httptest.NewUnstartedServer(&fakeAgent{})
+	ca := setCertificate(t, mutual)
+	mutual.TLS.ClientAuth = tls.RequireAnyClientCert
+	mutual.StartTLS()
+	defer mutual.Close()
+	for address, want := range map[string]string{
+		"https://" + plain.Listener.Addr().String(): "speaks plain HTTP",
+		"http://" + mutual.Listener.Addr().String(): "requires HTTPS",
+		mutual.URL: "requires a client certificate",
+	} {
+		err := connect(t, api.Config{Address: address, CACert: ca}).Alive(t.Context())
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %q", address, err, want)
+		}
+	}
 }

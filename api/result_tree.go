@@ -30,9 +30,7 @@ func (c *Client) Folder(ctx context.Context, run, path string, r Read) (Folder, 
 	q := url.Values{"path": {path}}
 	maps.Copy(q, r.Params)
 	r.Params = q
-	var out Folder
-	m, err := c.get(ctx, runPath(run, "folder"), r, &out)
-	return out, m, err
+	return query[Folder](ctx, c, runPath(run, "folder"), r)
 }
 
 // MergedFile opens a file of a run's merged result. The path begins with the name of its output.

@@ -23,7 +23,7 @@ type SecretsResealed struct {
 
 func secretPath(name string) string { return "/v1/secret/" + url.PathEscape(name) }
 
-func inNamespace(namespace string) url.Values {
+func namespaceParams(namespace string) url.Values {
 	q := url.Values{}
 	if namespace != "" {
 		q.Set("namespace", namespace)
@@ -31,47 +31,37 @@ func inNamespace(namespace string) url.Values {
 	return q
 }
 
-// paramsIn returns a copy of the parameters with a namespace.
-func (r Read) paramsIn(namespace string) url.Values {
-	q := inNamespace(namespace)
-	for k, v := range r.Params {
-		if k != "namespace" || namespace == "" {
-			q[k] = v
-		}
-	}
+// withNamespace returns a copy of the parameters with a namespace, unless that is "".
+func (r Read) withNamespace(namespace string) url.Values {
+	q := r.values()
+	setIfNotEmpty(q, "namespace", namespace)
 	return q
 }
 
 // Secrets lists the secrets of a namespace, a page at a time; "*" lists those of every namespace that the token
 // allows.
 func (c *Client) Secrets(ctx context.Context, namespace string, r Read) ([]sheaf.SecretStub, Meta, error) {
-	var out []sheaf.SecretStub
-	r.Params = r.paramsIn(namespace)
-	m, err := c.get(ctx, "/v1/secrets", r, &out)
-	return out, m, err
+	r.Params = r.withNamespace(namespace)
+	return query[[]sheaf.SecretStub](ctx, c, "/v1/secrets", r)
 }
 
 // Secret returns the metadata of one secret.
 func (c *Client) Secret(ctx context.Context, namespace, name string, r Read) (sheaf.SecretStub, Meta, error) {
-	var out sheaf.SecretStub
-	r.Params = inNamespace(namespace)
-	m, err := c.get(ctx, secretPath(name), r, &out)
-	return out, m, err
+	r.Params = namespaceParams(namespace)
+	return query[sheaf.SecretStub](ctx, c, secretPath(name), r)
 }
 
 // PutSecret creates or changes a secret.
 func (c *Client) PutSecret(ctx context.Context, namespace, name string, put SecretPut) (sheaf.SecretStub, error) {
-	var out sheaf.SecretStub
-	return out, c.send(ctx, http.MethodPut, secretPath(name), inNamespace(namespace), put, &out)
+	return call[sheaf.SecretStub](ctx, c, http.MethodPut, secretPath(name), namespaceParams(namespace), put)
 }
 
 // DeleteSecret deletes a secret. Runs that already received it keep it.
 func (c *Client) DeleteSecret(ctx context.Context, namespace, name string) error {
-	return c.send(ctx, http.MethodDelete, secretPath(name), inNamespace(namespace), nil, nil)
+	return c.send(ctx, http.MethodDelete, secretPath(name), namespaceParams(namespace), nil)
 }
 
 // ResealSecrets makes the leader seal all secrets with its newest key.
 func (c *Client) ResealSecrets(ctx context.Context) (SecretsResealed, error) {
-	var out SecretsResealed
-	return out, c.send(ctx, http.MethodPost, "/v1/secrets/reseal", url.Values{}, nil, &out)
+	return call[SecretsResealed](ctx, c, http.MethodPost, "/v1/secrets/reseal", nil, nil)
 }

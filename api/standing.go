@@ -26,43 +26,39 @@ type StandingStart struct {
 	Rerun  bool              `json:"rerun,omitempty"`  // reuse no outputs of earlier runs
 }
 
-func standingPath(name, below string) string { return "/v1/standing/" + url.PathEscape(name) + below }
+func standingPath(name, subpath string) string {
+	return "/v1/standing/" + url.PathEscape(name) + subpath
+}
 
 // AllStanding lists the standing jobs of a namespace, a page at a time; "*" lists those of every namespace that the token can
 // read.
 func (c *Client) AllStanding(ctx context.Context, namespace string, r Read) ([]sheaf.Standing, Meta, error) {
-	var out []sheaf.Standing
-	r.Params = r.paramsIn(namespace)
-	m, err := c.get(ctx, "/v1/standing", r, &out)
-	return out, m, err
+	r.Params = r.withNamespace(namespace)
+	return query[[]sheaf.Standing](ctx, c, "/v1/standing", r)
 }
 
 // Standing returns a standing job.
 func (c *Client) Standing(ctx context.Context, namespace, name string) (sheaf.Standing, error) {
-	var out sheaf.Standing
-	_, err := c.get(ctx, standingPath(name, ""), Read{Params: inNamespace(namespace)}, &out)
-	return out, err
+	return call[sheaf.Standing](ctx, c, http.MethodGet, standingPath(name, ""), namespaceParams(namespace), nil)
 }
 
-// PutStanding creates a standing job or changes it. Runs that it has started go on as they are.
+// PutStanding creates a standing job or changes it. Runs that it has started continue unchanged.
 func (c *Client) PutStanding(ctx context.Context, job sheaf.Job) (sheaf.Standing, error) {
-	var out sheaf.Standing
-	return out, c.send(ctx, http.MethodPut, "/v1/standing", url.Values{}, StandingRequest{Job: job}, &out)
+	return call[sheaf.Standing](ctx, c, http.MethodPut, "/v1/standing", nil, StandingRequest{Job: job})
 }
 
 // PauseStanding stops the schedule of a standing job, or continues it.
 func (c *Client) PauseStanding(ctx context.Context, namespace, name string, paused bool) (sheaf.Standing, error) {
-	var out sheaf.Standing
-	return out, c.send(ctx, http.MethodPatch, standingPath(name, ""), inNamespace(namespace), StandingChange{Paused: paused}, &out)
+	return call[sheaf.Standing](ctx, c, http.MethodPatch, standingPath(name, ""), namespaceParams(namespace),
+		StandingChange{Paused: paused})
 }
 
 // StartStanding starts a run of a standing job now.
 func (c *Client) StartStanding(ctx context.Context, namespace, name string, req StandingStart) (SubmitReply, error) {
-	var out SubmitReply
-	return out, c.send(ctx, http.MethodPost, standingPath(name, "/start"), inNamespace(namespace), req, &out)
+	return call[SubmitReply](ctx, c, http.MethodPost, standingPath(name, "/start"), namespaceParams(namespace), req)
 }
 
 // DeleteStanding deletes a standing job. Its runs stay.
 func (c *Client) DeleteStanding(ctx context.Context, namespace, name string) error {
-	return c.send(ctx, http.MethodDelete, standingPath(name, ""), inNamespace(namespace), nil, nil)
+	return c.send(ctx, http.MethodDelete, standingPath(name, ""), namespaceParams(namespace), nil)
 }

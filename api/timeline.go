@@ -2,22 +2,21 @@ package api
 
 import (
 	"context"
-	"net/url"
 	"strconv"
 	"time"
 
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// Timeline shows when and where a run's partitions ran. It covers the latest try of each ended partition, by the clock
-// of its node. Small runs list every try; larger runs have counts per time bucket.
+// Timeline shows when and where a run's partitions ran. It covers the latest attempt of each ended partition, by the clock
+// of its node. Small runs list every attempt; larger runs have counts per time bucket.
 type Timeline struct {
-	Start    *time.Time     `json:"start,omitempty"` // of the first try; absent until a try has ended
+	Start    *time.Time     `json:"start,omitempty"` // of the first attempt; absent until an attempt has ended
 	End      *time.Time     `json:"end,omitempty"`   // of the last
-	BucketMs int64          `json:"bucket_ms"`       // length of a bucket; 0 if lanes list their tries
+	BucketMs int64          `json:"bucket_ms"`       // length of a bucket; 0 if lanes list their attempts
 	Lanes    []TimelineLane `json:"lanes"`           // by name of the node
-	Others   int            `json:"others"`          // tries on nodes beyond the maximum number of lanes
-	// SlowMs is three times the median duration, which is estimated for large runs. Slow counts the tries that took longer.
+	Others   int            `json:"others"`          // attempts on nodes beyond the maximum number of lanes
+	// SlowMs is three times the median duration, which is estimated for large runs. Slow counts the attempts that took longer.
 	SlowMs int64 `json:"slow_ms,omitempty"`
 	Slow   int   `json:"slow,omitempty"`
 }
@@ -26,15 +25,15 @@ type Timeline struct {
 type TimelineLane struct {
 	Node    sheaf.NodeID  `json:"node"`
 	Name    string        `json:"name"`
-	Ended   int           `json:"ended"`             // tries in the lane
+	Ended   int           `json:"ended"`             // attempts in the lane
 	Failed  int           `json:"failed"`            // of those
 	Now     int           `json:"now"`               // unfinished partitions that are assigned to the node
 	Tries   []TimelineTry `json:"tries,omitempty"`   // by start time
-	Busy    []int         `json:"busy,omitempty"`    // number of tries that ran within each bucket
-	Slowest []TimelineTry `json:"slowest,omitempty"` // with buckets: the longest slow tries, at most 10, longest first
+	Busy    []int         `json:"busy,omitempty"`    // number of attempts that ran within each bucket
+	Slowest []TimelineTry `json:"slowest,omitempty"` // with buckets: the longest slow attempts, at most 10, longest first
 }
 
-// TimelineTry is a try of a partition.
+// TimelineTry is an attempt of a partition.
 type TimelineTry struct {
 	Partition  int   `json:"partition"`
 	StartMs    int64 `json:"start_ms"` // after Timeline.Start
@@ -45,15 +44,10 @@ type TimelineTry struct {
 // Timeline returns when and where a run's partitions ran. Runs with more than exact ended partitions come in buckets;
 // 0 lets the agent choose the limit.
 func (c *Client) Timeline(ctx context.Context, run string, exact int, r Read) (Timeline, Meta, error) {
-	q := url.Values{}
-	for k, v := range r.Params {
-		q[k] = v
-	}
+	r.Params = r.values()
 	if exact > 0 {
-		q.Set("exact", strconv.Itoa(exact))
+		r.Params.Set("exact", strconv.Itoa(exact))
 	}
-	r.Params = q
-	var out Timeline
-	m, err := c.get(ctx, runPath(run, "timeline"), r, &out)
-	return out, m, err
+
+	return query[Timeline](ctx, c, runPath(run, "timeline"), r)
 }

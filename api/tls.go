@@ -6,19 +6,20 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"os"
 	"strings"
 
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// secured returns the TLS configuration; nil means the system's authorities and no client certificate.
-func (c Config) secured() (*tls.Config, error) {
+// tlsConfig returns the TLS configuration. By default it trusts the system's CAs and has no client certificate.
+func (c Config) tlsConfig() (*tls.Config, error) {
 	conf := &tls.Config{MinVersion: tls.VersionTLS12, ServerName: c.TLSServerName}
 	if c.CACert != "" {
 		pem, err := os.ReadFile(c.CACert)
 		if err != nil {
-			return nil, sheaf.Invalid.New("read the authority's certificate").WithCause(err).WithField("SHEAF_CACERT")
+			return nil, sheaf.Invalid.New("read the CA certificate").WithCause(err).WithField("SHEAF_CACERT")
 		}
 		conf.RootCAs = x509.NewCertPool()
 		if !conf.RootCAs.AppendCertsFromPEM(pem) {
@@ -36,7 +37,7 @@ func (c Config) secured() (*tls.Config, error) {
 	pair, err := tls.LoadX509KeyPair(c.ClientCert, c.ClientKey)
 	if err != nil {
 		return nil, sheaf.Invalid.New("read the client certificate").WithCause(err).WithField("SHEAF_CLIENT_CERT, SHEAF_CLIENT_KEY").
-			WithHint("make one with `agent tls cert -cli`")
+			WithHint("create one with `agent tls cert -cli`")
 	}
 	conf.Certificates = []tls.Certificate{pair}
 	return conf, nil
@@ -50,13 +51,14 @@ func (c Config) scheme() string {
 	return "http://"
 }
 
-// explain says why a request to the agent at host got no answer, and suggests a remedy.
-func (c *Client) explain(host string, err error) error {
+// connectionError describes why a request to the agent at host got no response, and suggests a remedy.
+func (c *Client) connectionError(host string, err error) error {
 	e := &sheaf.Error{Class: sheaf.Unavailable, Msg: "talk to the agent at " + host, Err: err, Unsent: true}
 	var unknown x509.UnknownAuthorityError
 	var name x509.HostnameError
 	var invalid x509.CertificateInvalidError
 	var op *net.OpError
+	isAlert := errors.As(err, &op) && op.Op == "remote error"
 	switch {
 	case errors.As(err, &unknown):
 		e.Msg, e.Err = fmt.Sprintf("the certificate of the agent at %s is from an untrusted authority", host), nil
@@ -66,20 +68,20 @@ func (c *Client) explain(host string, err error) error {
 		}
 	case errors.As(err, &name):
 		e.Msg, e.Err = fmt.Sprintf("the certificate of the agent at %s is not valid for that address, only for %s",
-			host, strings.Join(namesOf(name.Certificate), ", ")), nil
+			host, strings.Join(certificateNames(name.Certificate), ", ")), nil
 		e.Hint = "use one of these names, create a certificate with -ip or -dns, or set SHEAF_TLS_SERVER_NAME"
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
 		e.Msg, e.Err = fmt.Sprintf("the certificate of the agent at %s has expired, or this machine's clock is wrong", host), nil
 		e.Hint = "create a new one with `agent tls cert`; the agent loads it without a restart"
-	case strings.Contains(err.Error(), "server gave HTTP response to HTTPS client"):
+	case errors.Is(err, http.ErrSchemeMismatch):
 		e.Msg, e.Err, e.Hint = fmt.Sprintf("the agent at %s speaks plain HTTP, not HTTPS", host), nil, "set SHEAF_ADDR=http://"+host
-	case strings.Contains(err.Error(), "tls: certificate required"):
+	case isAlert && op.Err.Error() == alertCertificateRequired.Error(): // crypto/tls does not export the type of op.Err
 		e.Msg, e.Err = fmt.Sprintf("the agent at %s requires a client certificate", host), nil
 		e.Hint = "create one with `agent tls cert -cli`, and set SHEAF_CLIENT_CERT and SHEAF_CLIENT_KEY"
-	case strings.Contains(err.Error(), "remote error: tls: "):
-		e.Msg, e.Err = fmt.Sprintf("the agent at %s refuses the certificate of this client", host), err
+	case isAlert:
+		e.Msg, e.Err = fmt.Sprintf("the agent at %s rejects the certificate of this client", host), err
 		e.Hint = "SHEAF_CLIENT_CERT must be from the agent's cluster and region, and must not have expired"
-	case errors.As(err, &op) && op.Op == "dial":
+	case op != nil && op.Op == "dial":
 		e.Msg, e.Err, e.Hint = "no agent answers at "+host, op.Err, "start one with `agent dev`, or set SHEAF_ADDR"
 	default:
 		e.Unsent = false
@@ -87,8 +89,8 @@ func (c *Client) explain(host string, err error) error {
 	return e
 }
 
-// namesOf returns the names and addresses for which a certificate is valid.
-func namesOf(cert *x509.Certificate) []string {
+// certificateNames returns the names and addresses for which a certificate is valid.
+func certificateNames(cert *x509.Certificate) []string {
 	names := cert.DNSNames
 	for _, ip := range cert.IPAddresses {
 		names = append(names, ip.String())
@@ -96,5 +98,8 @@ func namesOf(cert *x509.Certificate) []string {
 	return names
 }
 
-// plainToTLS is the reply of Go's HTTPS server to a plain HTTP request.
-const plainToTLS = "Client sent an HTTP request to an HTTPS server."
+// alertCertificateRequired is the TLS alert certificate_required of RFC 8446.
+const alertCertificateRequired = tls.AlertError(116)
+
+// plainHTTPReply is the reply of Go's HTTPS server to a plain HTTP request. It has no other mark.
+const plainHTTPReply = "Client sent an HTTP request to an HTTPS server."

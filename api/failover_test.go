@@ -13,8 +13,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// nobody returns an address at which no agent answers.
-func nobody(t *testing.T) string {
+// closedAddress returns an address at which no agent listens.
+func closedAddress(t *testing.T) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -24,14 +24,14 @@ func nobody(t *testing.T) string {
 	return l.Addr().String()
 }
 
-// minority is an agent that cannot reach a leader.
-func minority(w http.ResponseWriter, _ *http.Request) {
+// leaderlessAgent is an agent that cannot reach a leader.
+func leaderlessAgent(w http.ResponseWriter, _ *http.Request) {
 	w.WriteHeader(http.StatusServiceUnavailable)
 	_, _ = io.WriteString(w, `{"status":503,"code":"unavailable","detail":"the servers have no leader at present"}`)
 }
 
-// hangUp is an agent that dies when a request has reached it.
-func hangUp(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }
+// crashingAgent is an agent that dies when a request has reached it.
+func crashingAgent(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }
 
 func serve(t *testing.T, h http.Handler) string {
 	t.Helper()
@@ -40,13 +40,14 @@ func serve(t *testing.T, h http.Handler) string {
 	return s.URL
 }
 
-func TestNextAddress(t *testing.T) {
+func TestFailover(t *testing.T) {
 	ctx := context.Background()
 	for name, first := range map[string]string{
-		"down": nobody(t), "without a leader": serve(t, http.HandlerFunc(minority)), "killed": serve(t, http.HandlerFunc(hangUp)),
+		"down": closedAddress(t), "without a leader": serve(t, http.HandlerFunc(leaderlessAgent)),
+		"killed": serve(t, http.HandlerFunc(crashingAgent)),
 	} {
 		t.Run(name, func(t *testing.T) {
-			second := &agent{}
+			second := &fakeAgent{}
 			url := serve(t, second)
 			client, err := api.New(api.Config{Address: " " + first + " ," + url})
 			if err != nil {
@@ -57,26 +58,26 @@ func TestNextAddress(t *testing.T) {
 				t.Fatal(err)
 			}
 			if client.Address() != url {
-				t.Errorf("still uses %s", client.Address())
+				t.Errorf("got address %s, want %s", client.Address(), url)
 			}
 			if err := client.PutPolicy(ctx, "p", api.PolicyRequest{}); err != nil {
 				t.Error(err)
 			}
 			if len(second.got) != 2 {
-				t.Errorf("the second agent got %q", second.got)
+				t.Errorf("second agent: got %q, want 2 requests", second.got)
 			}
 		})
 	}
 }
 
-// TestNothingTwice: a request that may have had its effect is not repeated, unless that changes nothing.
-func TestNothingTwice(t *testing.T) {
+// TestOnlyIdempotentRequestsAreRetried: a request that may have had its effect is not repeated, unless that changes nothing.
+func TestOnlyIdempotentRequestsAreRetried(t *testing.T) {
 	ctx := context.Background()
 	for _, c := range []struct {
 		first string
 		want  int // requests that reach the second agent
-	}{{nobody(t), 2}, {serve(t, http.HandlerFunc(hangUp)), 0}, {serve(t, http.HandlerFunc(minority)), 0}} {
-		second := &agent{}
+	}{{closedAddress(t), 2}, {serve(t, http.HandlerFunc(crashingAgent)), 0}, {serve(t, http.HandlerFunc(leaderlessAgent)), 0}} {
+		second := &fakeAgent{}
 		url := serve(t, second)
 		for _, change := range []func(*api.Client) error{
 			func(c *api.Client) error { return c.AcceptRegion(ctx, "eu") },
@@ -90,18 +91,18 @@ func TestNothingTwice(t *testing.T) {
 				t.Fatal(err)
 			}
 			if err := change(client); (err == nil) != (c.want > 0) {
-				t.Errorf("%s: %v", c.first, err)
+				t.Errorf("%s: got %v, want success: %t", c.first, err, c.want > 0)
 			}
 			client.Close()
 		}
 		if len(second.got) != c.want {
-			t.Errorf("%s: the second agent got %q", c.first, second.got)
+			t.Errorf("%s: second agent got %q, want %d requests", c.first, second.got, c.want)
 		}
 	}
 }
 
-func TestNobodyAnswers(t *testing.T) {
-	one, two := nobody(t), nobody(t)
+func TestAllAgentsDown(t *testing.T) {
+	one, two := closedAddress(t), closedAddress(t)
 	client, err := api.New(api.Config{Address: one + "," + two})
 	if err != nil {
 		t.Fatal(err)
@@ -109,18 +110,18 @@ func TestNobodyAnswers(t *testing.T) {
 	defer client.Close()
 	_, err = client.Regions(context.Background())
 	if sheaf.ClassOf(err) != sheaf.Unavailable || !strings.Contains(err.Error(), one) || !strings.Contains(err.Error(), two) {
-		t.Errorf("the error is %v", err)
+		t.Errorf("got %v, want Unavailable with both addresses", err)
 	}
-	for _, wrong := range []string{"a,ftp://b", "http://", ","} {
-		if _, err := api.New(api.Config{Address: wrong}); sheaf.ClassOf(err) != sheaf.Invalid {
-			t.Errorf("%q: %v", wrong, err)
+	for _, invalid := range []string{"a,ftp://b", "http://", ","} {
+		if _, err := api.New(api.Config{Address: invalid}); sheaf.ClassOf(err) != sheaf.Invalid {
+			t.Errorf("%q: got %v, want Invalid", invalid, err)
 		}
 	}
 }
 
 // TestNamesInPaths: every name reaches the agent as it is.
 func TestNamesInPaths(t *testing.T) {
-	a := &agent{}
+	a := &fakeAgent{}
 	client, err := api.New(api.Config{Address: serve(t, a) + "/below/"})
 	if err != nil {
 		t.Fatal(err)

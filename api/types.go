@@ -28,7 +28,7 @@ type SubmitReply struct {
 	Run     sheaf.RunStub `json:"run"`
 	Created bool          `json:"created"`
 	Index   uint64        `json:"index"`             // of its log entry
-	Warning string        `json:"warning,omitempty"` // a likely mistake that does not prevent the run
+	Warning string        `json:"warning,omitempty"` // a likely error that does not prevent the run
 }
 
 // ParseRequest contains a jobspec to parse.
@@ -116,12 +116,12 @@ type PlanReply struct {
 	Obstacles []Reason `json:"obstacles,omitempty"`
 	// Reads lists the runs whose results the job would read, in the order of its inputs.
 	Reads []sheaf.RunID `json:"reads,omitempty"`
-	// Warnings lists likely mistakes that do not prevent the job from running.
+	// Warnings lists likely errors that do not prevent the job from running.
 	Warnings []string `json:"warnings,omitempty"`
-	Slots    int      `json:"slots,omitempty"` // how many partitions the nodes run at once
-	// Regions says what each region would run of a job over several.
+	Slots    int      `json:"slots,omitempty"` // how many partitions the nodes run concurrently
+	// Regions describes what each region would run of a job over several.
 	Regions []PlanRegion `json:"regions,omitempty"`
-	// Refuses says why the region that answers takes no work of the region that asks.
+	// Refuses is the reason why the responding region accepts no work from the requesting region.
 	Refuses string `json:"refuses,omitempty"`
 }
 
@@ -135,7 +135,7 @@ type PlanRegion struct {
 	Partitions int      `json:"partitions"`
 	Estimated  bool     `json:"estimated,omitempty"`
 	Eligible   int      `json:"eligible_nodes"`
-	Slots      int      `json:"slots,omitempty"` // how many partitions its nodes run at once
+	Slots      int      `json:"slots,omitempty"` // how many partitions its nodes run concurrently
 	Obstacles  []Reason `json:"obstacles,omitempty"`
 	Problem    string   `json:"problem,omitempty"` // why it would get no partitions
 }
@@ -156,14 +156,14 @@ type Record struct {
 	StdoutMissing int64 `json:"stdout_missing,omitempty"`
 	StderrMissing int64 `json:"stderr_missing,omitempty"`
 
-	// LogsLost says that the partition failed, and that its node no longer provides the logs. Stderr has a line that says so.
+	// LogsLost means that the partition failed, and that its node no longer provides the logs. Stderr has a line that says so.
 	LogsLost bool `json:"logs_lost,omitempty"`
 }
 
 // TriesReply lists the ended attempts at a partition, as recorded by the nodes, latest first.
 type TriesReply struct {
 	Tries []Try `json:"tries"`
-	// Silent is the number of nodes that did not answer. Attempts that ended there are missing.
+	// Silent is the number of nodes that did not respond. Attempts that ended there are missing.
 	Silent int `json:"silent_nodes,omitempty"`
 }
 
@@ -189,7 +189,7 @@ type FailedOutput struct {
 	Attempt   uint32       `json:"attempt"`
 	Node      sheaf.NodeID `json:"node,omitempty"`
 	Files     []sheaf.File `json:"files,omitempty"`
-	// Silent is the number of nodes that did not answer, in a last line of its own.
+	// Silent is the number of nodes that did not respond, in a last line of its own.
 	Silent int `json:"silent,omitempty"`
 }
 
@@ -241,7 +241,7 @@ type State struct {
 // executions continue until the deadline, and its outputs move to other nodes.
 type DrainRequest struct {
 	Deadline string `json:"deadline,omitempty"` // from now, such as "1h"; "" means no deadline
-	Force    bool   `json:"force,omitempty"`    // end running executions at once
+	Force    bool   `json:"force,omitempty"`    // stop running executions immediately
 	Cancel   bool   `json:"cancel,omitempty"`   // use the node again; the other two fields are ignored
 }
 
