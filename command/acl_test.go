@@ -10,27 +10,27 @@ import (
 	"github.com/sheaf-run/agent/command/connection"
 )
 
-// TestWhoMayDoWhat walks through an operator's work with policies, tokens and namespaces, and checks the rights of the
+// TestACLWorkflow walks through an operator's work with policies, tokens and namespaces, and checks the permissions of the
 // resulting tokens.
-func TestWhoMayDoWhat(t *testing.T) {
+func TestACLWorkflow(t *testing.T) {
 	startDev(t, "-acl")
 	ctx := context.Background()
 	dir := t.TempDir()
 	for _, name := range []string{"SHEAF_TOKEN", "SHEAF_NAMESPACE"} {
 		t.Setenv(name, "")
 	}
-	first := "first-secret-1234567890-1234567890-1234567890"
-	secret := writeFile(t, filepath.Join(dir, "secret"), first+"\n")
+	rootToken := "first-secret-1234567890-1234567890-1234567890"
+	secret := writeFile(t, filepath.Join(dir, "secret"), rootToken+"\n")
 	short := writeFile(t, filepath.Join(dir, "short"), "abc\n")
 	empty := writeFile(t, filepath.Join(dir, "empty"), "\n")
 	large := writeFile(t, filepath.Join(dir, "large"), strings.Repeat("x", 2000))
 	rules := writeFile(t, filepath.Join(dir, "team.hcl"), "namespace \"team-*\" { policy = \"write\" }\nnode { policy = \"read\" }\n")
-	wrong := writeFile(t, filepath.Join(dir, "wrong.hcl"), "namespace \"team-*\" {\n  policy = \"reed\"\n}\n")
+	invalid := writeFile(t, filepath.Join(dir, "wrong.hcl"), "namespace \"team-*\" {\n  policy = \"reed\"\n}\n")
 	hugeRules := writeFile(t, filepath.Join(dir, "huge.hcl"), strings.Repeat("# rules\n", 10_000))
 	job := writeFile(t, filepath.Join(dir, "job.hcl"),
 		"job \"there\" {\n  count = 1\n  task \"t\" {\n    driver = \"mock\"\n    config {}\n  }\n}\n")
 
-	belongs := writeFile(t, filepath.Join(dir, "belongs.hcl"),
+	namespaced := writeFile(t, filepath.Join(dir, "belongs.hcl"),
 		"job \"there\" {\n  namespace = \"team-a\"\n  count     = 1\n  task \"t\" {\n    driver = \"mock\"\n    config {}\n  }\n}\n")
 
 	type step struct {
@@ -48,87 +48,90 @@ func TestWhoMayDoWhat(t *testing.T) {
 			}
 			got := runCLI(ctx, args...)
 			if got.code != c.code || !strings.Contains(got.out, c.out) || !strings.Contains(got.err, c.err) {
-				t.Errorf("%s: exit %d, want %d\nstdout: %s\n  want: %s\nstderr: %s\n  want: %s",
+				t.Errorf("%s: got exit code %d, want %d\nstdout: %s\n  want: %s\nstderr: %s\n  want: %s",
 					c.name, got.code, c.code, got.out, c.out, got.err, c.err)
 			}
 		}
 	}
 	steps(
 		step{"without a token", "", []string{"job", "list"}, 1, "", "set SHEAF_TOKEN or -token"},
-		step{"nobody yet", "", []string{"acl", "token", "self", "-q"}, 0, "anonymous\n", ""},
-		step{"a secret that is too short", "", []string{"acl", "bootstrap", short}, 2, "", "36 to 128 characters"},
-		step{"an empty one", "", []string{"acl", "bootstrap", empty}, 2, "", "is empty"},
-		step{"one that is too long", "", []string{"acl", "bootstrap", large}, 2, "", "more than 1024 bytes"},
-		step{"the first token", "", []string{"acl", "bootstrap", "-q", secret}, 0, first + "\n", ""},
+		step{"anonymous", "", []string{"acl", "token", "self", "-q"}, 0, "anonymous\n", ""},
+		step{"short secret", "", []string{"acl", "bootstrap", short}, 2, "", "36 to 128 characters"},
+		step{"empty secret", "", []string{"acl", "bootstrap", empty}, 2, "", "is empty"},
+		step{"long secret", "", []string{"acl", "bootstrap", large}, 2, "", "more than 1024 bytes"},
+		step{"the first token", "", []string{"acl", "bootstrap", "-q", secret}, 0, rootToken + "\n", ""},
 		step{"the first token again", "", []string{"acl", "bootstrap"}, 2, "", "server/acl-bootstrap-reset"},
-		step{"a policy with a mistake", first, []string{"acl", "policy", "apply", "team", wrong}, 2, "", "wrong.hcl:2:13"},
-		step{"a policy that is too large", first, []string{"acl", "policy", "apply", "team", hugeRules}, 2, "", "more than 49152 bytes"},
-		step{"a policy", first, []string{"acl", "policy", "apply", "-description", "the team", "team", rules}, 0, "", "team is in effect"},
-		step{"policies", first, []string{"acl", "policy", "list"}, 0, "team  the team", ""},
-		step{"one policy", first, []string{"acl", "policy", "show", "team"}, 0, "namespace \"team-*\" { policy = \"write\" }\n", ""},
-		step{"no such policy", first, []string{"acl", "policy", "show", "nope"}, 2, "", "agent acl policy list"},
-		step{"a token of no policy that is there", first, []string{"acl", "token", "create", "-policy", "nope"}, 2, "",
+		step{"invalid policy", rootToken, []string{"acl", "policy", "apply", "team", invalid}, 2, "", "wrong.hcl:2:13"},
+		step{"a policy that is too large", rootToken, []string{"acl", "policy", "apply", "team", hugeRules}, 2, "",
+			"more than 49152 bytes"},
+		step{"a policy", rootToken, []string{"acl", "policy", "apply", "-description", "the team", "team", rules}, 0, "",
+			"team is in effect"},
+		step{"policies", rootToken, []string{"acl", "policy", "list"}, 0, "team  the team", ""},
+		step{"one policy", rootToken, []string{"acl", "policy", "show", "team"}, 0, "namespace \"team-*\" { policy = \"write\" }\n", ""},
+		step{"no such policy", rootToken, []string{"acl", "policy", "show", "nope"}, 2, "", "agent acl policy list"},
+		step{"token with unknown policy", rootToken, []string{"acl", "token", "create", "-policy", "nope"}, 2, "",
 			"no policy \"nope\""},
-		step{"where rules are written", first, []string{"acl", "authority"}, 0, "in this region", ""},
-		step{"a global token without a federation", first, []string{"acl", "token", "create", "-global", "-management"}, 2, "",
+		step{"authority", rootToken, []string{"acl", "authority"}, 0, "in this region", ""},
+		step{"a global token without a federation", rootToken, []string{"acl", "token", "create", "-global", "-management"}, 2, "",
 			"not in a federation"},
-		step{"a namespace", first, []string{"namespace", "apply", "-description", "ours", "team-a"}, 0, "", ""},
-		step{"namespaces", first, []string{"namespace", "list", "-q"}, 0, "default\nteam-a\n", ""},
-		step{"a name that is none", first, []string{"namespace", "apply", "../x"}, 2, "", "name"},
+		step{"a namespace", rootToken, []string{"namespace", "apply", "-description", "ours", "team-a"}, 0, "", ""},
+		step{"namespaces", rootToken, []string{"namespace", "list", "-q"}, 0, "default\nteam-a\n", ""},
+		step{"invalid namespace name", rootToken, []string{"namespace", "apply", "../x"}, 2, "", "name"},
 	)
-	made := runCLI(ctx, "-token", first, "acl", "token", "create", "-name", "ci", "-policy", "team", "-ttl", "1h", "-t",
+	created := runCLI(ctx, "-token", rootToken, "acl", "token", "create", "-name", "ci", "-policy", "team", "-ttl", "1h", "-t",
 		"{{.accessor}} {{.secret}}")
-	accessor, ours, ok := strings.Cut(strings.TrimSpace(made.out), " ")
-	if made.code != 0 || !ok {
-		t.Fatalf("made %q: exit %d, %s", made.out, made.code, made.err)
+	accessor, teamToken, ok := strings.Cut(strings.TrimSpace(created.out), " ")
+	if created.code != 0 || !ok {
+		t.Fatalf("got %q, exit code %d and %s, want a token", created.out, created.code, created.err)
 	}
 	steps(
 		step{"an unknown token", "sheaf-nobody", []string{"job", "list"}, 1, "", "the token is not known"},
-		step{"who I am", ours, []string{"acl", "token", "self"}, 0, "policy team\n  namespace \"team-*\"", ""},
-		step{"a token that is too weak", ours, []string{"acl", "token", "list"}, 1, "", "lacks manage-acl"},
-		step{"the wrong namespace", ours, []string{"job", "run", job}, 1, "", "lacks submit-jobs in namespace \"default\""},
-		step{"the right one", ours, []string{"-namespace", "team-a", "job", "run", "-id", "one", job}, 0, "", "one succeeded"},
-		step{"a job that says where it belongs", ours, []string{"job", "run", "-id", "inside", belongs}, 0, "",
+		step{"token self", teamToken, []string{"acl", "token", "self"}, 0, "policy team\n  namespace \"team-*\"", ""},
+		step{"missing permission", teamToken, []string{"acl", "token", "list"}, 1, "", "lacks manage-acl"},
+		step{"the wrong namespace", teamToken, []string{"job", "run", job}, 1, "", "lacks submit-jobs in namespace \"default\""},
+		step{"the permitted namespace", teamToken, []string{"-namespace", "team-a", "job", "run", "-id", "one", job}, 0, "",
+			"one succeeded"},
+		step{"namespace in the jobspec", teamToken, []string{"job", "run", "-id", "inside", namespaced}, 0, "",
 			"agent job logs -namespace team-a inside"},
-		step{"a plan for it", ours, []string{"-namespace", "team-a", "job", "plan", job}, 0, "would run 1 partition", ""},
-		step{"its list", ours, []string{"-namespace", "team-a", "job", "list", "-q"}, 0, "one\n", ""},
-		step{"all lists", ours, []string{"-namespace", "*", "job", "list", "-q"}, 0, "one\n", ""},
-		step{"nodes", ours, []string{"node", "list", "-q"}, 0, "", ""},
-		step{"and no more of them", ours, []string{"node", "drain", "dev"}, 1, "", "lacks write-nodes"},
-		step{"no such namespace", first, []string{"namespace", "delete", "nope"}, 2, "", "no namespace \"nope\""},
-		step{"tokens", first, []string{"acl", "token", "list"}, 0, accessor + "  ci ", ""},
-		step{"one token", first, []string{"acl", "token", "show", accessor}, 0, "policies  team\n", ""},
+		step{"a plan for it", teamToken, []string{"-namespace", "team-a", "job", "plan", job}, 0, "would run 1 partition", ""},
+		step{"its list", teamToken, []string{"-namespace", "team-a", "job", "list", "-q"}, 0, "one\n", ""},
+		step{"list all namespaces", teamToken, []string{"-namespace", "*", "job", "list", "-q"}, 0, "one\n", ""},
+		step{"nodes", teamToken, []string{"node", "list", "-q"}, 0, "", ""},
+		step{"drain is denied", teamToken, []string{"node", "drain", "dev"}, 1, "", "lacks write-nodes"},
+		step{"no such namespace", rootToken, []string{"namespace", "delete", "nope"}, 2, "", "no namespace \"nope\""},
+		step{"tokens", rootToken, []string{"acl", "token", "list"}, 0, accessor + "  ci ", ""},
+		step{"one token", rootToken, []string{"acl", "token", "show", accessor}, 0, "policies  team\n", ""},
 	)
-	if all := runCLI(ctx, "-token", first, "acl", "token", "list", "-json"); strings.Contains(all.out, ours) ||
-		strings.Contains(all.out, first) {
-		t.Errorf("the list of tokens has secrets: %s", all.out)
+	if all := runCLI(ctx, "-token", rootToken, "acl", "token", "list", "-json"); strings.Contains(all.out, teamToken) ||
+		strings.Contains(all.out, rootToken) {
+		t.Errorf("got %s, want a list without secrets", all.out)
 	}
 	// The environment takes precedence over the user's token file.
 	file := connection.TokenFile()
 	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	writeFile(t, file, ours+"\n")
+	writeFile(t, file, teamToken+"\n")
 	steps(step{"a file that others may read", "", []string{"acl", "token", "self"}, 2, "", "others can read " + file})
 	if err := os.Chmod(file, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	steps(step{"the file", "", []string{"acl", "token", "self", "-q"}, 0, accessor, ""})
-	t.Setenv("SHEAF_TOKEN", first)
+	t.Setenv("SHEAF_TOKEN", rootToken)
 	t.Setenv("SHEAF_NAMESPACE", "team-a")
 	steps(
 		step{"the environment", "", []string{"acl", "token", "self", "-t", "{{.token.type}}"}, 0, "management", ""},
-		step{"a flag", ours, []string{"acl", "token", "self", "-q"}, 0, accessor, ""},
+		step{"a flag", teamToken, []string{"acl", "token", "self", "-q"}, 0, accessor, ""},
 		step{"its namespace", "", []string{"job", "run", "-id", "two", "-exec", "--", "true"}, 0, "", "two succeeded"},
-		step{"of which it is", "", []string{"job", "inspect", "two", "-t", "{{.job.namespace}}"}, 0, "team-a\n", ""},
+		step{"namespace of the run", "", []string{"job", "inspect", "two", "-t", "{{.job.namespace}}"}, 0, "team-a\n", ""},
 		step{"no token", "", []string{"acl", "token", "delete", "nope"}, 2, "", "no token has the accessor \"nope\""},
 		step{"delete the token", "", []string{"acl", "token", "delete", accessor}, 0, "", ""},
-		step{"what it is then", ours, []string{"job", "list"}, 1, "", "the token is not known"},
-		step{"a run that goes on", "", []string{"job", "run", "-detach", "-id", "long", "-exec", "--", "sleep", "600"}, 0, "long\n", ""},
-		step{"its namespace is kept", "", []string{"namespace", "delete", "team-a"}, 2, "", "long"},
+		step{"deleted token", teamToken, []string{"job", "list"}, 1, "", "the token is not known"},
+		step{"start a long run", "", []string{"job", "run", "-detach", "-id", "long", "-exec", "--", "sleep", "600"}, 0, "long\n", ""},
+		step{"namespace with an active run", "", []string{"namespace", "delete", "team-a"}, 2, "", "long"},
 		step{"stop it", "", []string{"job", "stop", "long"}, 0, "long cancelled", ""},
 		step{"delete the policy", "", []string{"acl", "policy", "delete", "team"}, 0, "", ""},
-		step{"what is over goes with its namespace", "", []string{"namespace", "delete", "team-a"}, 0, "", ""},
-		step{"what is left", "", []string{"namespace", "list", "-q"}, 0, "default\n", ""},
+		step{"namespace with finished runs", "", []string{"namespace", "delete", "team-a"}, 0, "", ""},
+		step{"remaining namespaces", "", []string{"namespace", "list", "-q"}, 0, "default\n", ""},
 	)
 }

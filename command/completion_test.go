@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// TestBashCompletesWithoutItsPackage runs the script in a shell without the package bash-completion.
-func TestBashCompletesWithoutItsPackage(t *testing.T) {
+// TestBashCompletionWithoutPackage runs the script in a shell without the package bash-completion.
+func TestBashCompletionWithoutPackage(t *testing.T) {
 	script, _, err := execute(t, "completion", "bash")
 	if err != nil {
 		t.Fatal(err)
@@ -31,19 +31,19 @@ func TestBashCompletesWithoutItsPackage(t *testing.T) {
 			printf '%s\n' "${COMPREPLY[@]}"`, "bash", file, typed)
 		out, err := cmd.CombinedOutput()
 		if err != nil || string(out) != want {
-			t.Errorf("%s gives %q (%v), want %q", typed, out, err, want)
+			t.Errorf("%s: got %q, %v, want %q", typed, out, err, want)
 		}
 	}
 }
 
-// TestCompletionsHaveTheDashesTyped: the documentation writes flags with one dash, but two work as well.
-func TestCompletionsHaveTheDashesTyped(t *testing.T) {
+// TestCompletionKeepsDashes: the documentation writes flags with one dash, but two work as well.
+func TestCompletionKeepsDashes(t *testing.T) {
 	for typed, want := range map[string]string{"-inp": "-input\tSOURCE:MOUNT, ", "--inp": "--input\tSOURCE:MOUNT, ", "-": "-address\t"} {
 		args := []string{"__complete", "job", "run", typed}
 		var out bytes.Buffer
 		root, _ := newRoot(nil, &out, io.Discard, args...)
 		if err := root.Execute(); err != nil || !strings.Contains("\n"+out.String(), "\n"+want) {
-			t.Errorf("%s gives %s (%v), want %q", typed, out.String(), err, want)
+			t.Errorf("%s: got %s, %v, want %q", typed, out.String(), err, want)
 		}
 	}
 }

@@ -37,8 +37,8 @@ var flagSamples = map[string]string{
 	"separator": ";", "quotes": "none", "state": "failed", "sort": "duration",
 }
 
-// unobservable flags have no effect that a test without a terminal can see.
-var unobservable = []string{"help", "no-color"}
+// unobservableFlags flags have no effect that a test without a terminal can see.
+var unobservableFlags = []string{"help", "no-color"}
 
 func matrixFiles() map[string]string {
 	job := func(more string) string {
@@ -94,8 +94,8 @@ var otherModes = map[string][]string{
 	"gossip keygen":  {""},
 }
 
-// satisfied lists the cells in which a flag selects the default, or has an effect that the finished run cannot show.
-var satisfied = regexp.MustCompile(strings.Join([]string{
+// expectedNoOps lists the cells in which a flag selects the default, or has an effect that the finished run cannot show.
+var expectedNoOps = regexp.MustCompile(strings.Join([]string{
 	`^job run -exec .*-- `,                   // the default driver
 	`^job run -quotes .*-rows t.csv`,         // the table has no quotes
 	`^job inspect -json `,                    // the default format
@@ -154,7 +154,7 @@ func TestEveryFlagTakesEffectOrIsReported(t *testing.T) {
 				if c.InheritedFlags().Lookup(f.Name) != nil && strings.HasPrefix(mode, "-detach -") {
 					continue // these modes differ only in the split
 				}
-				if !slices.Contains(unobservable, f.Name) && !slices.Contains(strings.Fields(mode), "-"+f.Name) {
+				if !slices.Contains(unobservableFlags, f.Name) && !slices.Contains(strings.Fields(mode), "-"+f.Name) {
 					r.checkCell(t, name, mode, f, baseEffect)
 				}
 			}
@@ -191,7 +191,7 @@ func (r *recorder) checkCell(t *testing.T, name, mode string, f *pflag.Flag, bas
 	case strings.Contains(text, "-"+f.Name+" has no effect"):
 	case got.code == exit.Usage && !named && (value == "" || !strings.Contains(text, value)) && f.Name != "client-key":
 		t.Errorf("%s: got %q, want an error that names the flag or its value", line, got.diagnostics())
-	case !changed && !named && !satisfied.MatchString(line):
+	case !changed && !named && !expectedNoOps.MatchString(line):
 		t.Errorf("%s: got no effect and no warning, want one of them", line)
 	}
 	if name == "job run" && got.code == 0 && got.job != nil && slices.Contains(args, "-detach") {
@@ -247,9 +247,9 @@ func comparableJob(job *sheaf.Job) string {
 	return string(b)
 }
 
-// TestFlagsMeanTheSameBesideAJobspec: -max-bytes and -group-by were defeated by the jobspec's default batch size, and -collect
+// TestFlagsMeanTheSameWithJobspec: -max-bytes and -group-by were defeated by the jobspec's default batch size, and -collect
 // turned backups on.
-func TestFlagsMeanTheSameBesideAJobspec(t *testing.T) {
+func TestFlagsMeanTheSameWithJobspec(t *testing.T) {
 	t.Chdir(writeTree(t, matrixFiles()))
 	printed := func(args string) *sheaf.Job {
 		got := runCLI(t.Context(), strings.Fields("job run -print "+args)...)
@@ -299,8 +299,8 @@ func TestExplicitDefaults(t *testing.T) {
 	files := matrixFiles()
 	files["explicit.json"], files["run.json"] = explicit, `{"id": "r", "job": `+explicit+"}"
 	files["explicit.hcl"] = strings.NewReplacer("batch_size = 10", "batch_size = 1", "  split {", "namespace = \"default\"\nsplit {").
-		Replace(changedJob)
-	files["implicit.hcl"] = strings.Replace(changedJob, "batch_size = 10", "", 1)
+		Replace(splitJobspec)
+	files["implicit.hcl"] = strings.Replace(splitJobspec, "batch_size = 10", "", 1)
 	t.Chdir(writeTree(t, files))
 	for file, set := range map[string]bool{
 		"explicit.hcl": true, "explicit.json": true, "run.json": true, "implicit.hcl": false, "glob.json": false,

@@ -59,7 +59,7 @@ func startAgent(t *testing.T, args ...string) string {
 	t.Cleanup(func() {
 		stop()
 		if err := <-done; err != nil {
-			t.Errorf("agent %s ended with %v", args[0], err)
+			t.Errorf("agent %s: got %v, want a clean exit", args[0], err)
 		}
 	})
 	lines := bufio.NewScanner(stderr)
@@ -118,8 +118,8 @@ func execute(t *testing.T, args ...string) (stdout string, code int, err error) 
 
 // diagnostics returns the warnings and the error of a command, without the progress before them.
 func (r cliResult) diagnostics() string {
-	if at := regexp.MustCompile(`(?m)^(warning|error): `).FindStringIndex(r.err); at != nil {
-		return r.err[at[0]:]
+	if match := regexp.MustCompile(`(?m)^(warning|error): `).FindStringIndex(r.err); match != nil {
+		return r.err[match[0]:]
 	}
 	return ""
 }
@@ -180,17 +180,17 @@ func writeFile(t *testing.T, path, text string) string {
 	return path
 }
 
-// writeTree writes files into a new folder. Names that end in * are executable, and a content "-> x" makes a link.
+// writeTree writes files into a new directory. Names that end in * are executable, and a content "-> x" creates a link.
 func writeTree(t *testing.T, files map[string]string) string {
 	t.Helper()
 	dir := t.TempDir()
 	for name, content := range files {
-		at := filepath.Join(dir, strings.TrimSuffix(name, "*"))
-		if err := os.MkdirAll(filepath.Dir(at), 0o755); err != nil {
+		path := filepath.Join(dir, strings.TrimSuffix(name, "*"))
+		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 			t.Fatal(err)
 		}
-		if to, link := strings.CutPrefix(content, "-> "); link {
-			if err := os.Symlink(to, at); err != nil {
+		if target, link := strings.CutPrefix(content, "-> "); link {
+			if err := os.Symlink(target, path); err != nil {
 				t.Fatal(err)
 			}
 			continue
@@ -199,7 +199,7 @@ func writeTree(t *testing.T, files map[string]string) string {
 		if strings.HasSuffix(name, "*") {
 			mode = 0o755
 		}
-		if err := os.WriteFile(at, []byte(content), mode); err != nil {
+		if err := os.WriteFile(path, []byte(content), mode); err != nil {
 			t.Fatal(err)
 		}
 	}

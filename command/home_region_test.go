@@ -12,6 +12,6 @@ func TestRegionWithoutFederation(t *testing.T) {
 	file := writeFile(t, filepath.Join(t.TempDir(), "job.hcl"),
 		"job \"here\" {\n  region = \"europe\"\n  task \"t\" {\n    driver = \"mock\"\n  }\n}\n")
 	if got := runCLI(t.Context(), "job", "run", "-id", "r", file); got.code != 0 || !strings.Contains(got.err, "r succeeded") {
-		t.Errorf("exit %d: %s", got.code, got.err)
+		t.Errorf("got %+v, want a run that succeeded", got)
 	}
 }

@@ -7,10 +7,10 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// TestGraphOfJobs: each job appears where its inputs come from, and names stay text.
-func TestGraphOfJobs(t *testing.T) {
-	reads := func(name, of string) sheaf.StandingInput {
-		return sheaf.StandingInput{Name: name, Source: sheaf.ResultURL(of, "out")}
+// TestJobGraph: each job appears where its inputs come from, and names stay text.
+func TestJobGraph(t *testing.T) {
+	reads := func(name, producer string) sheaf.StandingInput {
+		return sheaf.StandingInput{Name: name, Source: sheaf.ResultURL(producer, "out")}
 	}
 	g := newGraph([]sheaf.Standing{
 		{Name: "index", Inputs: []sheaf.StandingInput{reads("t", "thumbs"), reads("w", "words")}, OnChange: []string{"t"}},
@@ -32,7 +32,7 @@ job://gone/out
 └─ words
    └─ index (see above)
 `; text.String() != want {
-		t.Errorf("got\n%s", text.String())
+		t.Errorf("got\n%s\nwant\n%s", text.String(), want)
 	}
 	if err := g.writeDot(&dot); err != nil {
 		t.Fatal(err)
@@ -42,7 +42,7 @@ job://gone/out
 		`  "job words" -> "job index" [label="w", style=dashed]`,
 	} {
 		if !strings.Contains(dot.String(), want+"\n") {
-			t.Errorf("no %s in\n%s", want, dot.String())
+			t.Errorf("got\n%s\nwant the line %s", dot.String(), want)
 		}
 	}
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// TestLogGoesOnAtAnotherAgent: a followed log continues where it broke, without a missing or repeated line.
-func TestLogGoesOnAtAnotherAgent(t *testing.T) {
+// TestLogResumesAfterFailover: a followed log continues where it broke, without a missing or repeated line.
+func TestLogResumesAfterFailover(t *testing.T) {
 	const log = "one\ntwo\nthree\nfour\n"
 	var logs atomic.Int32
 	agent := func(w http.ResponseWriter, r *http.Request) {
@@ -34,7 +34,7 @@ func TestLogGoesOnAtAnotherAgent(t *testing.T) {
 				panic(http.ErrAbortHandler)
 			default:
 				if got := r.URL.Query().Get("offset"); got != "8" {
-					t.Errorf("continues at %q", got)
+					t.Errorf("got offset %q, want 8", got)
 				}
 				_, _ = io.WriteString(w, log[8:])
 			}
@@ -48,12 +48,12 @@ func TestLogGoesOnAtAnotherAgent(t *testing.T) {
 	t.Setenv("SHEAF_TOKEN", "none")
 	out, _, err := execute(t, "job", "logs", "-f", "-address", one.URL+","+two.URL, "r")
 	if err != nil || out != "0@n| one\n0@n| two\n0@n| three\n0@n| four\n" {
-		t.Errorf("printed %q, %v", out, err)
+		t.Errorf("got %q, %v, want each line once", out, err)
 	}
 }
 
 // TestLogsOfManyPartitions: each partition that had printed nothing cost a request, so the logs of 10,000 partitions took
-// minutes. The order stays, and so do the last lines that -tail asks for.
+// minutes. The order stays, and so do the last lines that -tail selects.
 func TestLogsOfManyPartitions(t *testing.T) {
 	const partitions, long = 500, 250 // the log of one is not in its record
 	var requests atomic.Int32
@@ -70,12 +70,12 @@ func TestLogsOfManyPartitions(t *testing.T) {
 			}
 			_, _ = io.WriteString(w, "["+strings.Join(all, ",")+"]")
 		case strings.HasSuffix(r.URL.Path, "/records"):
-			of, err := sheaf.ParseRanges(r.URL.Query().Get("partitions"))
+			ranges, err := sheaf.ParseRanges(r.URL.Query().Get("partitions"))
 			if err != nil {
 				t.Error(err)
 			}
-			for _, x := range of {
-				for i := x.First; i <= x.Last; i++ {
+			for _, span := range ranges {
+				for i := span.First; i <= span.Last; i++ {
 					text := ""
 					if i%100 == 7 {
 						text = fmt.Sprintf("a %d\nb\n\nlast %d", i, i)
@@ -101,10 +101,10 @@ func TestLogsOfManyPartitions(t *testing.T) {
 		requests.Store(0)
 		out, _, err := execute(t, append([]string{"job", "logs", "-address", agent.URL, "r"}, strings.Fields(c.args)...)...)
 		if err != nil || out != c.want {
-			t.Errorf("%s printed %q, %v", c.args, out, err)
+			t.Errorf("%s: got %q, %v, want %q", c.args, out, err, c.want)
 		}
 		if n := requests.Load(); n > 10 {
-			t.Errorf("%d requests", n)
+			t.Errorf("got %d requests, want at most 10", n)
 		}
 	}
 }

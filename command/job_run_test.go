@@ -9,12 +9,12 @@ import (
 	"github.com/sheaf-run/agent/command/exit"
 )
 
-// TestCommandOrJobspec: a command behind -- is a program, unless it is the name of a jobspec.
+// TestCommandOrJobspec: a command after -- is a program, unless it is the name of a jobspec.
 func TestCommandOrJobspec(t *testing.T) {
 	dir := t.TempDir()
 	t.Chdir(dir)
-	writeFile(t, "three.hcl", countedJob)
-	writeFile(t, "three", countedJob)
+	writeFile(t, "three.hcl", countJobspec)
+	writeFile(t, "three", countJobspec)
 	script := writeFile(t, "script.sh", "#!/bin/sh\n")
 	if err := os.Chmod(script, 0o755); err != nil {
 		t.Fatal(err)
@@ -30,12 +30,12 @@ func TestCommandOrJobspec(t *testing.T) {
 	} {
 		out, code, err := execute(t, strings.Fields("job run -print "+args)...)
 		if code != 0 || !strings.Contains(out, want) {
-			t.Errorf("%s: code %d, %v, printed %s", args, code, err, out)
+			t.Errorf("%s: got exit code %d, %v and %s, want %s", args, code, err, out, want)
 		}
 	}
 	if _, code, err := execute(t, "job", "run", "-print", "--", "missing.hcl"); code != exit.Usage ||
 		!strings.Contains(err.Error(), "missing.hcl") {
-		t.Errorf("a missing jobspec: code %d, %v", code, err)
+		t.Errorf("missing jobspec: got exit code %d and %v, want a usage error", code, err)
 	}
 }
 
@@ -50,7 +50,7 @@ func TestRelativeImageArchive(t *testing.T) {
 	}
 }
 
-const changedJob = `job "words" {
+const splitJobspec = `job "words" {
   input "texts" {
     source = "file:///srv/texts"
     mount  = "/texts"
@@ -76,7 +76,7 @@ const changedJob = `job "words" {
 }
 `
 
-const countedJob = `job "three" {
+const countJobspec = `job "three" {
   count = 3
   task "t" {
     driver = "exec"
@@ -87,15 +87,15 @@ const countedJob = `job "three" {
 }
 `
 
-// TestFlagsBesideAJobspec: each flag replaces the setting with the same name or mount, or adds one; none is ignored.
-func TestFlagsBesideAJobspec(t *testing.T) {
+// TestFlagsOverrideJobspec: each flag replaces the setting with the same name or mount, or adds one; none is ignored.
+func TestFlagsOverrideJobspec(t *testing.T) {
 	dir := t.TempDir()
-	words := writeFile(t, filepath.Join(dir, "words.hcl"), changedJob)
-	three := writeFile(t, filepath.Join(dir, "three.hcl"), countedJob)
+	words := writeFile(t, filepath.Join(dir, "words.hcl"), splitJobspec)
+	three := writeFile(t, filepath.Join(dir, "three.hcl"), countJobspec)
 	for _, c := range []struct {
-		file, flags string
-		code        int
-		has, not    []string // part of the job, or of the error
+		file, flags      string
+		code             int
+		want, wantAbsent []string // part of the job, or of the error
 	}{
 		{words, "-input /data:/texts", 0, []string{`source = "file:///data"`, `input "texts"`}, []string{"/srv/texts"}},
 		{words, "-input /data:/texts/", 0, []string{`source = "file:///data"`}, []string{"/srv/texts"}},
@@ -127,29 +127,29 @@ func TestFlagsBesideAJobspec(t *testing.T) {
 			text = err.Error()
 		}
 		if code != c.code {
-			t.Errorf("%s: exit %d, want %d: %s", c.flags, code, c.code, text)
+			t.Errorf("%s: got exit code %d, want %d: %s", c.flags, code, c.code, text)
 		}
-		for _, s := range c.has {
+		for _, s := range c.want {
 			if !strings.Contains(text, s) {
-				t.Errorf("%s gives no %s:\n%s", c.flags, s, text)
+				t.Errorf("%s: got\n%s\nwant %s", c.flags, text, s)
 			}
 		}
-		for _, s := range c.not {
+		for _, s := range c.wantAbsent {
 			if strings.Contains(text, s) {
-				t.Errorf("%s leaves %s:\n%s", c.flags, s, text)
+				t.Errorf("%s: got\n%s\nwant no %s", c.flags, text, s)
 			}
 		}
 	}
 }
 
-// TestResultFolderIsCheckedFirst: an unwritable -o ends the command before it contacts an agent.
-func TestResultFolderIsCheckedFirst(t *testing.T) {
+// TestResultDirIsCheckedFirst: an unwritable -o ends the command before it contacts an agent.
+func TestResultDirIsCheckedFirst(t *testing.T) {
 	t.Setenv("SHEAF_ADDR", "http://127.0.0.1:1")
-	job := writeFile(t, filepath.Join(t.TempDir(), "job.hcl"), countedJob)
+	job := writeFile(t, filepath.Join(t.TempDir(), "job.hcl"), countJobspec)
 	for _, dir := range []string{job, filepath.Join(job, "below"), filepath.Join(job, "far", "below")} {
 		if _, code, err := execute(t, "job", "run", "-o", dir, job); code != exit.Usage ||
 			!strings.Contains(err.Error(), job+" is not a folder") {
-			t.Errorf("-o %s: exit %d, %v", dir, code, err)
+			t.Errorf("-o %s: got exit code %d and %v, want a usage error", dir, code, err)
 		}
 	}
 }

@@ -37,9 +37,9 @@ func warningFiles() map[string]string {
 		"key.json": job(`["${item.key}"]`, `, "inputs": [{"name": "i", "source": "data", "mount": "/in"}],
 "split": {"glob": "/*", "each": true}`),
 		"attribute.json": job(`["${node.attr.cpu.cores}", "${node.attr.rack}"]`, ""),
-		"twice.hcl":      strings.Replace(countedJob, "count = 3", `meta = { a = 1, "a" = 2 }`, 1),
-		"caf\xe9/j.hcl":  strings.Replace(changedJob, "file:///srv/texts", ".", 1),
-		"unused.hcl":     "variable \"v\" { default = 1 }\n" + countedJob,
+		"twice.hcl":      strings.Replace(countJobspec, "count = 3", `meta = { a = 1, "a" = 2 }`, 1),
+		"caf\xe9/j.hcl":  strings.Replace(splitJobspec, "file:///srv/texts", ".", 1),
+		"unused.hcl":     "variable \"v\" { default = 1 }\n" + countJobspec,
 	}
 }
 
@@ -59,8 +59,8 @@ func TestEveryPlaceholderIsReplacedOrReported(t *testing.T) {
 			texts = slices.Concat(texts, withColumns)
 		}
 		for _, text := range texts {
-			for _, place := range [][]string{{"--", "echo", text}, {"--", "echo", "--x=" + text}, {"-env", "X=" + text, "--", "echo"}} {
-				args := slices.Concat(strings.Fields("job run -print "+flags), place)
+			for _, position := range [][]string{{"--", "echo", text}, {"--", "echo", "--x=" + text}, {"-env", "X=" + text, "--", "echo"}} {
+				args := slices.Concat(strings.Fields("job run -print "+flags), position)
 				got := runCLI(t.Context(), args...)
 				if got.code != 0 {
 					t.Fatalf("%q: got %s, want a job", args, got.err)
@@ -84,10 +84,10 @@ func TestEveryReferenceIsFilledOrRejected(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, ref := range slices.Concat(sheaf.References, sheaf.ItemReferences, []string{"row.name", "row.1", "param.p"}) {
-			for _, place := range []string{"ARG", "ENV", "PATH"} {
-				_, err := readBack(strings.Replace(template, place, "${"+ref+"}", 1))
-				if want := place != "PATH" && slices.Contains(job.References(), ref); (err == nil) != want {
-					t.Errorf("${%s} in %s with %s: got %v, want accepted %t", ref, place, split, err, want)
+			for _, position := range []string{"ARG", "ENV", "PATH"} {
+				_, err := readBack(strings.Replace(template, position, "${"+ref+"}", 1))
+				if want := position != "PATH" && slices.Contains(job.References(), ref); (err == nil) != want {
+					t.Errorf("${%s} in %s with %s: got %v, want accepted %t", ref, position, split, err, want)
 				}
 			}
 		}

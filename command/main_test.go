@@ -9,7 +9,7 @@ import (
 	"github.com/sheaf-run/agent/command/exit"
 )
 
-func TestOneDashIsTwo(t *testing.T) {
+func TestNormalizeArgs(t *testing.T) {
 	for in, want := range map[string]string{
 		"job run -o DIR f.hcl":          "job run --o DIR f.hcl",
 		"-output=x --json":              "--output=x --json",
@@ -23,15 +23,15 @@ func TestOneDashIsTwo(t *testing.T) {
 		"job run -o -local f.hcl":       "job run --o", // so that the missing value is reported
 	} {
 		if got := strings.Join(normalizeArgs(commandTree(), strings.Fields(in)), " "); got != want {
-			t.Errorf("%q became %q, want %q", in, got, want)
+			t.Errorf("%q: got %q, want %q", in, got, want)
 		}
 	}
 }
 
-func TestMistakesOfUsage(t *testing.T) {
+func TestUsageErrors(t *testing.T) {
 	for _, c := range []struct {
 		args string
-		says string
+		want string
 	}{
 		{"jobb", "did you mean `agent job`"},
 		{"job rum", "did you mean `agent job run`"},
@@ -58,30 +58,30 @@ func TestMistakesOfUsage(t *testing.T) {
 		{"start", "has no data directory"},
 	} {
 		_, code, err := execute(t, strings.Fields(c.args)...)
-		if code != exit.Usage || err == nil || !strings.Contains(err.Error(), c.says) {
-			t.Errorf("agent %s: exit %d, %v; want exit 2 and %q", c.args, code, err, c.says)
+		if code != exit.Usage || err == nil || !strings.Contains(err.Error(), c.want) {
+			t.Errorf("agent %s: got exit code %d and %v, want 2 and %q", c.args, code, err, c.want)
 		}
 	}
 }
 
 func TestEveryCommandNamesTheExitCodes(t *testing.T) {
 	seen := 0
-	var look func(c *cobra.Command)
-	look = func(c *cobra.Command) {
+	var visit func(c *cobra.Command)
+	visit = func(c *cobra.Command) {
 		for _, sub := range c.Commands() {
-			look(sub)
+			visit(sub)
 		}
 		if c.HasSubCommands() || !c.IsAvailableCommand() {
 			return
 		}
 		seen++
 		if !strings.Contains(c.Long, "Exit codes:") {
-			t.Errorf("%s: its help does not name the exit codes", c.CommandPath())
+			t.Errorf("%s: got help without the exit codes, want them", c.CommandPath())
 		}
 	}
-	look(commandTree())
+	visit(commandTree())
 	if seen < 50 {
-		t.Errorf("saw %d commands", seen)
+		t.Errorf("got %d commands, want at least 50", seen)
 	}
 }
 
@@ -93,7 +93,7 @@ func TestHelpAligns(t *testing.T) {
 	} {
 		out, _, err := execute(t, append(strings.Fields(command), "-help")...)
 		if err != nil || !strings.Contains(out, want) {
-			t.Errorf("the help is\n%s%v", out, err)
+			t.Errorf("got %v and\n%s\nwant %q", err, out, want)
 		}
 	}
 }
@@ -106,12 +106,12 @@ func TestHelpHasOneDash(t *testing.T) {
 	}
 	for _, line := range strings.Split(out, "\n") {
 		if strings.HasPrefix(strings.TrimSpace(line), "--") || strings.Contains(line, ", --") {
-			t.Errorf("two dashes: %s", line)
+			t.Errorf("got %q, want one dash", line)
 		}
 	}
 	for _, want := range []string{"  -base-path PATH ", "  -h, -help ", "  -o DIR ", "  -json "} {
 		if !strings.Contains(out, want) {
-			t.Errorf("%q is not in\n%s", want, out)
+			t.Errorf("got\n%s\nwant %q", out, want)
 		}
 	}
 }

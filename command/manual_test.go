@@ -12,7 +12,7 @@ func TestManual(t *testing.T) {
 	if _, _, err := execute(t, "manual", dir); err != nil {
 		t.Fatal(err)
 	}
-	for page, has := range map[string][]string{
+	for page, wants := range map[string][]string{
 		"agent.1":     {".BR agent\\-job (1)\n", "\n\\fB\\-address\\fR \\fIURL\\fR\n"},
 		"agent-job.1": {".SH SYNOPSIS\n.B agent job COMMAND\n", ".BR agent\\-job\\-run (1)\n"},
 		"agent-job-run.1": {".SH NAME\nagent\\-job\\-run \\- run a job", "\n\\fB\\-o\\fR \\fIDIR\\fR\n",
@@ -24,9 +24,9 @@ func TestManual(t *testing.T) {
 			t.Error(err)
 			continue
 		}
-		for _, text := range has {
+		for _, text := range wants {
 			if !strings.Contains(string(b), text) {
-				t.Errorf("%s lacks %q:\n%s", page, text, b)
+				t.Errorf("%s: got\n%s\nwant %q", page, b, text)
 			}
 		}
 	}
@@ -34,6 +34,6 @@ func TestManual(t *testing.T) {
 
 func TestRoff(t *testing.T) {
 	if got, want := roff("'a' -b\n.c \\d `e`"), `\&'a' \-b`+"\n"+`\&.c \ed e`; got != want {
-		t.Errorf("roff made %q, want %q", got, want)
+		t.Errorf("got %q, want %q", got, want)
 	}
 }

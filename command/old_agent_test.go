@@ -7,26 +7,26 @@ import (
 	"testing"
 )
 
-// TestEarlierAgent: commands work with agents of earlier versions, which do not list the attempts at a partition.
-func TestEarlierAgent(t *testing.T) {
+// TestOldAgent: commands work with agents of 0.1.0, which do not list the attempts at a partition.
+func TestOldAgent(t *testing.T) {
 	const partition = `{"index":1,"state":"failed","attempt":2,"failures":2,"losses":0,"node":"d915227a8f64888e","exit_code":1}`
-	answers := map[string]string{
+	replies := map[string]string{
 		"/v1/partition/r/1":    partition,
 		"/v1/job/r/summary":    `{"id":"r","status":"failed"}`,
 		"/v1/job/r/partitions": "[" + partition + "]",
 		"/v1/job/r/logs":       "first\n",
 	}
 	agent := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		answer, ok := answers[r.URL.Path]
+		reply, ok := replies[r.URL.Path]
 		if !ok {
 			w.Header().Set("Content-Type", "application/problem+json")
 			w.WriteHeader(http.StatusNotFound)
-			answer = `{"title":"Not Found","status":404,"code":"not_found","detail":"there is nothing at GET ` + r.URL.Path + `"}`
+			reply = `{"title":"Not Found","status":404,"code":"not_found","detail":"there is nothing at GET ` + r.URL.Path + `"}`
 		}
 		if r.URL.Path == "/v1/job/r/logs" && r.URL.Query().Get("attempt") != "1" {
-			t.Errorf("the command reads the log of attempt %q", r.URL.Query().Get("attempt"))
+			t.Errorf("got a request for attempt %q, want 1", r.URL.Query().Get("attempt"))
 		}
-		_, _ = w.Write([]byte(answer))
+		_, _ = w.Write([]byte(reply))
 	}))
 	t.Cleanup(agent.Close)
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
@@ -36,7 +36,7 @@ func TestEarlierAgent(t *testing.T) {
 		"job logs r -partition 1 -attempt 1": "1@d915227a| first",
 	} {
 		if out, code, err := execute(t, strings.Fields(args)...); err != nil || code != 0 || !strings.Contains(out, want) {
-			t.Errorf("%s: %v, %q, want %q", args, err, out, want)
+			t.Errorf("%s: got %v, %q, want %q", args, err, out, want)
 		}
 	}
 }

@@ -60,7 +60,7 @@ func TestParameters(t *testing.T) {
 	} {
 		if got := runCLI(t.Context(), c.args...); got.code != c.code || !strings.Contains(got.out, c.out) ||
 			!strings.Contains(got.err, c.err) {
-			t.Errorf("%s: code %d\n%s\n%s", c.name, got.code, got.out, got.err)
+			t.Errorf("%s: got %+v, want exit code %d, %q and %q", c.name, got, c.code, c.out, c.err)
 		}
 	}
 }

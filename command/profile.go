@@ -17,7 +17,7 @@ func bindProfileFlag(flags *pflag.FlagSet, file *string) {
 	_ = flags.MarkHidden("cpu-profile") // fails only for unknown flags
 }
 
-// withCPUProfile calls do, with a CPU profile unless file is empty.
+// withCPUProfile calls run, with a CPU profile unless file is empty.
 func withCPUProfile(ctx context.Context, file string, run func(context.Context) error) error {
 	if file == "" {
 		return run(ctx)

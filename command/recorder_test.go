@@ -22,10 +22,10 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// finishedRun is the run with which a recorder answers every submission.
+// finishedRun is the run with which a recorder responds to every submission.
 const finishedRun = "finished"
 
-// recorder stands between a command and an agent. It records all requests, passes reads on, and answers writes itself, so
+// recorder is a proxy between a command and an agent. It records all requests, forwards reads, and handles writes itself, so
 // that a command line takes milliseconds whatever its job is.
 type recorder struct {
 	agent *url.URL
@@ -66,7 +66,7 @@ func startRecorder(t *testing.T, files map[string]string) *recorder {
 	t.Cleanup(func() { runLocalAgent = original })
 	runLocalAgent = func(ctx context.Context, job *sheaf.Job, _ localagent.Options, use func(*localagent.Agent) error) error {
 		address := ctx.Value(localAddressKey{}).(string) + "/local"
-		if job.Parallelism != nil { // the agent keeps this limit, and the submission has none
+		if job.Parallelism != nil { // the agent enforces this limit, and the submission has none
 			address += fmt.Sprint(job.Parallelism.Constant)
 		}
 		c, err := api.New(api.Config{Address: address})
@@ -79,8 +79,8 @@ func startRecorder(t *testing.T, files map[string]string) *recorder {
 	return r
 }
 
-// volatile matches the values that differ between two executions of one command line.
-var volatile = regexp.MustCompile(`"id":"[A-Za-z0-9_.-]+-[0-9a-z]{10}"|127\.0\.0\.1:\d+`)
+// volatileValues matches the values that differ between two executions of one command line.
+var volatileValues = regexp.MustCompile(`"id":"[A-Za-z0-9_.-]+-[0-9a-z]{10}"|127\.0\.0\.1:\d+`)
 
 var routePrefix = regexp.MustCompile(`^.*?/v1/(region/[^/]+/)?`)
 
@@ -105,7 +105,7 @@ func (r *recorder) observe(t *testing.T, stdin string, args ...string) observati
 		mu.Lock()
 		o.requests = append(o.requests, fmt.Sprint(req.Method, " ", req.URL.Path, "?", shown.Encode(), " ",
 			req.Header.Get(api.HeaderToken), " ",
-			volatile.ReplaceAllString(string(body), "")))
+			volatileValues.ReplaceAllString(string(body), "")))
 		if req.Method == http.MethodPut && json.Unmarshal(body, &submitted) == nil && submitted.Job != nil {
 			o.job = submitted.Job
 		}
@@ -133,7 +133,7 @@ func (r *recorder) observe(t *testing.T, stdin string, args ...string) observati
 	return o
 }
 
-// reply returns the recorder's own reply to a request, or nil if the agent answers it.
+// reply returns the recorder's own reply to a request, or nil if the agent handles it.
 func (r *recorder) reply(method, path string) any {
 	switch {
 	case path == "/v1/regions":

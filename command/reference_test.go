@@ -15,12 +15,12 @@ import (
 	"github.com/sheaf-run/agent/command/exit"
 )
 
-var update = flag.Bool("update", false, "write docs/commands.md anew")
+var update = flag.Bool("update", false, "regenerate docs/commands.md")
 
 const (
 	referencePage = "../docs/commands.md"
-	// generated marks the end of the handwritten part of the page.
-	generated = "<!-- Everything below is made by: go test ./command -run TestReference -update -->\n"
+	// generatedMarker marks the end of the handwritten part of the page.
+	generatedMarker = "<!-- Everything below is made by: go test ./command -run TestReference -update -->\n"
 )
 
 // TestReference: docs/commands.md matches the commands' help.
@@ -29,12 +29,12 @@ func TestReference(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	intro, _, found := strings.Cut(string(page), generated)
+	intro, _, found := strings.Cut(string(page), generatedMarker)
 	if !found {
-		t.Fatalf("%s lacks the line %s", referencePage, generated)
+		t.Fatalf("%s: got no marker, want the line %s", referencePage, generatedMarker)
 	}
 	t.Setenv("NO_COLOR", "")
-	want := intro + generated + reference(commandTree())
+	want := intro + generatedMarker + reference(commandTree())
 	if *update {
 		if err := os.WriteFile(referencePage, []byte(want), 0o644); err != nil {
 			t.Fatal(err)
@@ -87,7 +87,7 @@ func describe(b *strings.Builder, c *cobra.Command) {
 		case strings.HasPrefix(paragraph, "  "):
 			fmt.Fprintf(b, "\n```text\n%s\n```\n", paragraph)
 		case paragraph != "":
-			fmt.Fprintf(b, "\n%s\n", wrapped(markdown(paragraph)))
+			fmt.Fprintf(b, "\n%s\n", wrapLines(markdown(paragraph)))
 		}
 	}
 	if c.HasAvailableLocalFlags() {
@@ -113,13 +113,13 @@ func flagTable(flags *pflag.FlagSet) string {
 		if f.Hidden || f.Name == "help" {
 			return
 		}
-		value, says := pflag.UnquoteUsage(f)
-		says = strings.ReplaceAll(markdown(says), "|", `\|`)
+		value, usage := pflag.UnquoteUsage(f)
+		usage = strings.ReplaceAll(markdown(usage), "|", `\|`)
 		if f.Value.Type() != "bool" && !strings.Contains("|||0|0s|-1|[]|", "|"+f.DefValue+"|") {
-			says += fmt.Sprintf(" (default `%s`)", f.DefValue)
+			usage += fmt.Sprintf(" (default `%s`)", f.DefValue)
 		}
 		value = strings.TrimSuffix(value, "Array")
-		fmt.Fprintf(&b, "| `%s` | %s |\n", strings.TrimSpace("-"+f.Name+" "+value), says)
+		fmt.Fprintf(&b, "| `%s` | %s |\n", strings.TrimSpace("-"+f.Name+" "+value), usage)
 	})
 	return b.String()
 }
@@ -137,8 +137,8 @@ func markdown(text string) string {
 	return strings.Join(parts, "`")
 }
 
-// wrapped breaks lines at 120 columns.
-func wrapped(text string) string {
+// wrapLines breaks lines at 120 columns.
+func wrapLines(text string) string {
 	var b strings.Builder
 	column := 0
 	for _, word := range strings.Fields(text) {

@@ -23,7 +23,7 @@ func startRegions(t *testing.T) (stopEU func()) {
 func startRegionsWith(t *testing.T, config map[string]string) (stopEU func()) {
 	t.Helper()
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
-	meeting := 0
+	federationPort := 0
 	start := func(t *testing.T, region, more string) string {
 		var ports [4]any
 		for i := range ports {
@@ -33,8 +33,8 @@ func startRegionsWith(t *testing.T, config map[string]string) (stopEU func()) {
 			}
 			ports[i] = p
 		}
-		if meeting == 0 {
-			meeting = ports[3].(int)
+		if federationPort == 0 {
+			federationPort = ports[3].(int)
 		}
 		dir := t.TempDir()
 		text := fmt.Sprintf(
@@ -52,7 +52,7 @@ func startRegionsWith(t *testing.T, config map[string]string) (stopEU func()) {
 	go func() {
 		defer close(stopped)
 		t.Run("region eu", func(t *testing.T) {
-			start(t, "eu", fmt.Sprintf("  authoritative = \"us\"\n  join = [\"127.0.0.1:%d\"]\n", meeting))
+			start(t, "eu", fmt.Sprintf("  authoritative = \"us\"\n  join = [\"127.0.0.1:%d\"]\n", federationPort))
 			close(ready)
 			<-stop
 		})
@@ -62,12 +62,12 @@ func startRegionsWith(t *testing.T, config map[string]string) (stopEU func()) {
 	case <-stopped:
 		t.FailNow()
 	}
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) { // polls: the regions meet over the network
+	for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) { // polls: the regions connect over the network
 		if got := runCLI(t.Context(), "region", "list", "-t",
 			"{{range .}}{{.name}}={{.reachable}} {{end}}"); got.out == "eu=true us=true \n" {
 			break
 		} else if time.Now().After(deadline) {
-			t.Fatalf("the regions do not meet: %+v", got)
+			t.Fatalf("got %+v, want both regions reachable", got)
 		}
 	}
 	return func() {
@@ -84,16 +84,16 @@ func TestRegions(t *testing.T) {
 		"job \"words\" {\n  count = 2\n  task \"t\" {\n    driver = \"exec\"\n    config {\n      command = \"sh\"\n"+
 			"      args = [\"-c\", \"echo $SHEAF_REGION > $SHEAF_OUTPUT_ALL/$SHEAF_PARTITION_INDEX\"]\n    }\n  }\n"+
 			"  output \"all\" {\n    path = \"/all\"\n  }\n}\n")
-	check := func(args string, code int, out, says string) {
+	check := func(args string, code int, out, want string) {
 		t.Helper()
 		got := runCLI(ctx, strings.Fields(args)...)
-		if got.code != code || !strings.Contains(got.out, out) || !strings.Contains(got.err, says) {
-			t.Errorf("agent %s: exit %d\n%s%s\nwant exit %d, %q and %q", args, got.code, got.out, got.err, code, out, says)
+		if got.code != code || !strings.Contains(got.out, out) || !strings.Contains(got.err, want) {
+			t.Errorf("agent %s: got exit %d\n%s%s\nwant exit %d, %q and %q", args, got.code, got.out, got.err, code, out, want)
 		}
 	}
 	check("job run -region eu -id there -o "+filepath.Join(dir, "result")+" "+job, 0, "", "there succeeded")
 	if b, err := os.ReadFile(filepath.Join(dir, "result/outputs/all/1")); err != nil || string(b) != "global\n" {
-		t.Errorf("the result is %q, %v", b, err)
+		t.Errorf("got result %q, %v, want the region's own name", b, err)
 	}
 	check("job run -region eu -detach -id later "+job, 0, "later", "agent job status -region eu -watch later")
 	check("job status -watch last", 0, "", "succeeded")
@@ -114,19 +114,19 @@ func TestRegions(t *testing.T) {
 	check("region list", 0, "eu    1        eu1     yes", "")
 	for line := range strings.Lines(runCLI(ctx, "region", "list").out) {
 		if len(line) > 80 {
-			t.Errorf("wider than a terminal: %s", line)
+			t.Errorf("got %q, want at most 80 columns", line)
 		}
 	}
-	over := func(name, region, regions string) string {
+	regionJob := func(name, region, regions string) string {
 		return writeFile(t, filepath.Join(dir, name+".hcl"),
 			"job \""+name+"\" {\n"+region+
 				"  task \"t\" {\n    driver = \"exec\"\n    config {\n      command = \"sh\"\n      args = [\"-c\", \"echo ran\"]\n"+
 				"    }\n  }\n"+
 				regions+"}\n")
 	}
-	both := over("both", "",
+	both := regionJob("both", "",
 		"  multiregion {\n    region \"eu\" {\n      count = 2\n    }\n    region \"us\" {\n      count = 1\n    }\n  }\n")
-	check("job plan "+both, 0, "region us, the home of the run: 1 partition; 1 node can run it, with room for ", "")
+	check("job plan "+both, 0, "region us, the home of the run: 1 partition; 1 node can run it, with capacity for ", "")
 	check("job run -id both "+both, 0, "", "  region eu: 2 succeeded\n  region us: 1 succeeded\n")
 	check("job run -region eu -detach -id both "+both, 0, "both", "")
 	check("job status -region eu both", 0, "region eu: 2 succeeded", "")
@@ -134,12 +134,12 @@ func TestRegions(t *testing.T) {
 	check("job logs -region eu both", 0, "0@region eu| ran", "")
 	check("partition status both/1", 0, "region eu", "")
 	check("job delete -region eu both", 0, "", "")
-	check("job plan "+over("mars", "", "  multiregion {\n    region \"mars\" {\n    }\n  }\n"), 5, "", `region "mars" is not known`)
-	named := over("named", "  region = \"eu\"\n", "")
+	check("job plan "+regionJob("mars", "", "  multiregion {\n    region \"mars\" {\n    }\n  }\n"), 5, "", `region "mars" is not known`)
+	named := regionJob("named", "  region = \"eu\"\n", "")
 	check("job run -detach -id named "+named, 0, "named", "agent job status -region eu -watch named")
 	check("job status -watch named", 0, "named succeeded", "")
-	check("job run -id ours -region us "+over("ours", "  region = \"eu\"\n", ""), 0, "", "ours succeeded")
-	check("job run "+over("nowhere", "  region = \"mars\"\n", ""), 2, "", "known: eu, us")
+	check("job run -id ours -region us "+regionJob("ours", "  region = \"eu\"\n", ""), 0, "", "ours succeeded")
+	check("job run "+regionJob("nowhere", "  region = \"mars\"\n", ""), 2, "", "known: eu, us")
 	check("region accept eu", 2, "", "waits for no operator")
 	check("region remove -yes eu", 2, "", "can still be reached")
 	for _, run := range []string{"named", "ours"} {
@@ -149,7 +149,7 @@ func TestRegions(t *testing.T) {
 	var rows []map[string]any
 	if got := runCLI(ctx, "job", "list", "-region", "*", "-json"); json.Unmarshal([]byte(got.out), &rows) != nil || len(rows) != 3 ||
 		rows[0]["region"] != "eu" || rows[2]["region"] != "us" || rows[2]["id"] != "here" {
-		t.Errorf("as JSON: %s", got.out)
+		t.Errorf("got %s, want three runs with their regions", got.out)
 	}
 	t.Run("environment", func(t *testing.T) {
 		t.Setenv("SHEAF_REGION", "eu")
@@ -170,8 +170,8 @@ func TestRegions(t *testing.T) {
 	check("region list -q", 0, "us\n", "")
 }
 
-// TestNextCommands: the command lines in hints name the region that the user chose.
-func TestNextCommands(t *testing.T) {
+// TestAddRegionFlag: the command lines in hints name the region that the user chose.
+func TestAddRegionFlag(t *testing.T) {
 	root := commandTree()
 	for text, want := range map[string]string{
 		"see it: agent job status -watch r":                  "see it: agent job status -region eu -watch r",
@@ -182,11 +182,11 @@ func TestNextCommands(t *testing.T) {
 		"agent secret keygen":                                "agent secret keygen",
 	} {
 		if got := addRegionFlag(root, "eu", text); got != want {
-			t.Errorf("%q became %q, want %q", text, got, want)
+			t.Errorf("%q: got %q, want %q", text, got, want)
 		}
 	}
 	t.Setenv("SHEAF_REGION", "eu")
 	if got := addRegionFlag(root, "eu", "agent job list"); got != "agent job list" {
-		t.Errorf("with the region in the environment: %s", got)
+		t.Errorf("with the region in the environment: got %s, want no flag", got)
 	}
 }

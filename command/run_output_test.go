@@ -41,12 +41,12 @@ func TestOutputOfEndedPartitions(t *testing.T) {
 			lines := bufio.NewScanner(out)
 			for _, want := range []int{c.first, 1 - c.first} {
 				if !lines.Scan() || lines.Text() != fmt.Sprint("of ", want) {
-					t.Errorf("printed %q, want that of partition %d", lines.Text(), want)
+					t.Errorf("got %q, want the output of partition %d", lines.Text(), want)
 				}
 				writeFile(t, read, "")
 			}
 			if lines.Scan() || <-code != exit.OK {
-				t.Errorf("more is printed, or the command failed: %q", lines.Text())
+				t.Errorf("got %q or a failure, want success without more output", lines.Text())
 			}
 		})
 	}
@@ -61,12 +61,12 @@ func (closedPipe) Write([]byte) (int, error) { return 0, syscall.EPIPE }
 func TestClosedOutput(t *testing.T) {
 	if code := runCLIWithStdout(closedPipe{}, "job", "run", "-local", "-count", "2", "--", "sh", "-c",
 		"echo $SHEAF_PARTITION_INDEX; [ $SHEAF_PARTITION_INDEX = 0 ] || sleep 1000"); code != exit.Cancelled {
-		t.Errorf("exit %d, want %d", code, exit.Cancelled)
+		t.Errorf("got exit code %d, want %d", code, exit.Cancelled)
 	}
 }
 
-// TestLongOutputGoesOn: after a broken stream, no byte of a long log is missing or repeated.
-func TestLongOutputGoesOn(t *testing.T) {
+// TestLongOutputResumes: after a broken stream, no byte of a long log is missing or repeated.
+func TestLongOutputResumes(t *testing.T) {
 	const log = "two\nthree\nfour\n"
 	var logs, records atomic.Int32
 	agent := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -83,20 +83,20 @@ func TestLongOutputGoesOn(t *testing.T) {
 			if records.Add(1) == 1 {
 				_, _ = io.WriteString(w, `{"partition":0,"attempt":1,"stdout":"b25lCg=="}`+"\n")
 			} else if got := q.Get("partitions"); got != "1" {
-				t.Errorf("asks for partitions %s again", got)
+				t.Errorf("got a second request for partitions %s, want 1", got)
 			}
 			_, _ = io.WriteString(w, `{"partition":1,"attempt":2,"stdout":"dHdvCg==","more":true}`+"\n")
 		case q.Get("stderr") != "":
 		case logs.Add(1) == 1: // dies in the middle of the next line
 			if q.Get("offset") != "4" || q.Get("attempt") != "2" {
-				t.Errorf("asks for %s", r.URL)
+				t.Errorf("got request %s, want offset 4 of attempt 2", r.URL)
 			}
 			_, _ = io.WriteString(w, log[4:7])
 			_ = http.NewResponseController(w).Flush()
 			panic(http.ErrAbortHandler)
 		default:
 			if q.Get("offset") != "7" {
-				t.Errorf("goes on with %s", r.URL)
+				t.Errorf("got request %s, want offset 7", r.URL)
 			}
 			_, _ = io.WriteString(w, log[7:])
 		}
@@ -106,6 +106,6 @@ func TestLongOutputGoesOn(t *testing.T) {
 	var out strings.Builder
 	if code := runCLIWithStdout(&out, "job", "run", "-unordered", "-address", agent.URL, "--", "true"); code != exit.OK ||
 		out.String() != "one\n"+log {
-		t.Errorf("exit %d, printed %q", code, out.String())
+		t.Errorf("got exit code %d and %q, want each byte once", code, out.String())
 	}
 }

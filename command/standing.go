@@ -61,7 +61,7 @@ func (e *env) standingStart() *cobra.Command {
 		func(ctx context.Context, client *api.Client, name string) error {
 			if r.dir != "" && !r.detach {
 				stored, err := client.Standing(ctx, "", name)
-				if err == nil && stored.Job != nil { // 0.2.0 does not return the job
+				if err == nil && stored.Job != nil {
 					err = r.checkResultDir(stored.Job)
 				}
 				if err != nil {

@@ -22,7 +22,7 @@ func TestLostSubmissionIsRepeatedOnce(t *testing.T) {
 	problem := func(status int, body string) http.HandlerFunc {
 		return func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status); io.WriteString(w, body) }
 	}
-	for name, lose := range map[string]http.HandlerFunc{
+	for name, dropReply := range map[string]http.HandlerFunc{
 		"leader": problem(503,
 			`{"code":"unavailable","detail":"forward the request","hint":"it may have been done: asking again is safe"}`),
 		"timeout":    problem(504, `{"code":"timed_out","detail":"the servers did not answer in time"}`),
@@ -40,7 +40,7 @@ func TestLostSubmissionIsRepeatedOnce(t *testing.T) {
 			}
 			defer resp.Body.Close()
 			if r.Method == http.MethodPut && !lost.Swap(true) {
-				lose(w, r)
+				dropReply(w, r)
 				return
 			}
 			w.WriteHeader(resp.StatusCode)

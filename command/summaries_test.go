@@ -15,14 +15,14 @@ const verbs = " Accept Add Adopt Back Cancel Change Check Collect Configure Conv
 	" Watch Write "
 
 func TestSummaries(t *testing.T) {
-	var look func(c *cobra.Command)
-	look = func(c *cobra.Command) {
+	var visit func(c *cobra.Command)
+	visit = func(c *cobra.Command) {
 		if verb, _, _ := strings.Cut(c.Short, " "); c.HasParent() && !strings.Contains(verbs, " "+verb+" ") {
-			t.Errorf("%s: the summary %q does not begin with a verb", c.CommandPath(), c.Short)
+			t.Errorf("%s: got summary %q, want one that begins with a verb", c.CommandPath(), c.Short)
 		}
 		for _, sub := range c.Commands() {
-			look(sub)
+			visit(sub)
 		}
 	}
-	look(commandTree())
+	visit(commandTree())
 }

@@ -14,21 +14,21 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// hostilePieces have a meaning in a shell, in HCL, in JSON, in a table or in a template, or look like another text.
-var hostilePieces = []string{
+// trickyFragments have a meaning in a shell, in HCL, in JSON, in a table or in a template, or look like another text.
+var trickyFragments = []string{
 	"a", "7", " ", "\t", "\n", "\r\n", `"`, "'", `\`, `\n`, ",", ";", "=", "-", "--", "#", "//", "~", "*", "<", "&",
 	"`x`", "$(x)", "$", "$$", "${", "$${",
 	"%", "%{", "%%{", "{", "}", "${HOME}", "${partition.index}", "${param.p}", "007", "1.10", "1e5", "2024-03-04", "null", "true",
 	"é", "e\u0301", "\u2028", "\ufeff", "\ufffd", "\x01", "\x7f", "😀", "\xe9",
 }
 
-func hostileTexts(seed uint64, n int) []string {
+func trickyStrings(seed uint64, n int) []string {
 	random := rand.New(rand.NewPCG(seed, 0))
-	texts := slices.Clone(hostilePieces)
+	texts := slices.Clone(trickyFragments)
 	for range n {
 		var b strings.Builder
 		for range 2 + random.IntN(4) {
-			b.WriteString(hostilePieces[random.IntN(len(hostilePieces))])
+			b.WriteString(trickyFragments[random.IntN(len(trickyFragments))])
 		}
 		texts = append(texts, b.String())
 	}
@@ -48,7 +48,7 @@ func TestTextSurvivesPrinting(t *testing.T) {
 		}
 		return s
 	}
-	for _, text := range hostileTexts(1, 150) {
+	for _, text := range trickyStrings(1, 150) {
 		for _, route := range []struct {
 			args []string
 			read func(*sheaf.Job) string
@@ -82,7 +82,7 @@ func TestTextSurvivesPrinting(t *testing.T) {
 func TestTextReachesTheTask(t *testing.T) {
 	startDev(t)
 	t.Chdir(t.TempDir())
-	all := hostileTexts(2, 20)
+	all := trickyStrings(2, 20)
 	texts := slices.DeleteFunc(slices.Clone(all), func(s string) bool { return !utf8.ValidString(s) })
 	var envs, vars, params, quoted, names, declarations, blocks, varRefs, paramRefs []string
 	for i, text := range texts {

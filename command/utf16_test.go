@@ -12,8 +12,8 @@ import (
 	"github.com/sheaf-run/agent/command/connection"
 )
 
-// TestFilesOfPowerShell: `agent … > FILE` writes UTF-16 there, with a byte order mark and other line endings.
-func TestFilesOfPowerShell(t *testing.T) {
+// TestUTF16Files: `agent … > FILE` writes UTF-16 there, with a byte order mark and other line endings.
+func TestUTF16Files(t *testing.T) {
 	wide := func(text string) string {
 		out := "\xff\xfe"
 		for _, c := range []byte(text) {

@@ -27,14 +27,14 @@ func TestProgramVersion(t *testing.T) {
 	}
 }
 
-// TestVersionFlag: -version shows what `agent version` shows where no agent answers.
+// TestVersionFlag: -version shows what `agent version` shows where no agent responds.
 func TestVersionFlag(t *testing.T) {
 	for args, want := range map[string]string{
 		"-version": "client test\n", "--version": "client test\n", "-version -q": "test\n",
 		"-version -json": "{\n  \"client\": \"test\"\n}\n",
 	} {
 		if out, _, err := execute(t, strings.Fields(args)...); err != nil || out != want {
-			t.Errorf("agent %s printed %q (%v), want %q", args, out, err, want)
+			t.Errorf("agent %s: got %q, %v, want %q", args, out, err, want)
 		}
 	}
 }

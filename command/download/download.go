@@ -36,7 +36,7 @@ type Downloader struct {
 // Options select the part of a result and its layout.
 type Options struct {
 	Partial    bool         // the unmerged outputs, for runs without a merged result
-	Partitions sheaf.Ranges // partitions a partial result; nil means all
+	Partitions sheaf.Ranges // of a partial result; nil means all
 	Flat       bool         // no directory per partition
 }
 
@@ -241,12 +241,12 @@ func (d *Downloader) reportExisting(dir string, sum result.Summary) {
 		d.UI.Hintf("%s: replaced the incomplete result of %s", dir, output.Escape(string(sum.Replaced)))
 	}
 	if sum.Previous != "" {
-		until := "the next complete one"
+		expiry := "the next complete one"
 		if sum.Transient {
-			until = "the next run"
+			expiry = "the next run"
 		}
 		d.UI.Warnf("this result is incomplete: the earlier one of %s is kept in %s until %s",
-			sum.Previous, filepath.Join(dir, result.PreviousDir), until)
+			sum.Previous, filepath.Join(dir, result.PreviousDir), expiry)
 	}
 }
 

@@ -7,7 +7,7 @@ import (
 	"testing/iotest"
 )
 
-func TestCellsAreText(t *testing.T) {
+func TestEscapeCell(t *testing.T) {
 	for in, want := range map[string]string{
 		"": "", "x": "x", "007": "007", "-1.5e3": "-1.5e3", "-1,5": "-1,5", "+3": "+3",
 		"=1+1": "'=1+1", "@sum": "'@sum", "-1+2": "'-1+2", "+x": "'+x", "\t=1": "'\t'=1", "a=1": "a=1",

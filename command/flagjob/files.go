@@ -203,7 +203,7 @@ func (b *Builder) attachProgram(t *sheaf.Task, dir string) error {
 		b.fileHints = append(b.fileHints, hostPath+" is too large to travel with the job: each node runs its own file at this path")
 		return nil
 	}
-	if !filepath.IsLocal(filepath.FromSlash(taskPath)) { // ancestors dir
+	if !filepath.IsLocal(filepath.FromSlash(taskPath)) { // outside of dir
 		taskPath = path.Base(taskPath)
 		t.Config["command"] = sheaf.EscapeTemplate("./" + taskPath)
 	}

@@ -25,7 +25,7 @@ func describeFiles(files []sheaf.JobFile) string {
 	return strings.Join(list, " ")
 }
 
-func TestSendPath(t *testing.T) {
+func TestAttachPath(t *testing.T) {
 	dir := writeTree(t, map[string]string{
 		"run.sh*": "r", "lib/a": "a", "lib/sub/b": "b", "lib/.git/objects": "no", "lib/link": "-> ../run.sh", "lib/dir": "-> sub",
 		"loop/again": "-> .", "broken/link": "-> nowhere", "large/big": strings.Repeat("x", jobspec.MaxFileBytes+1), "large/small": "s",
@@ -55,7 +55,7 @@ func TestSendPath(t *testing.T) {
 	}
 }
 
-func TestSendBeside(t *testing.T) {
+func TestAttachNamedFiles(t *testing.T) {
 	dir := writeTree(t, map[string]string{
 		"train.py*": "t", "bin/x*": "x", "sort*": "mine", "tool-of-mine*": "m", "plain.sh": "p", "crlf.sh*": "#!/bin/sh\r\n",
 		"data.csv": "d",
@@ -104,17 +104,17 @@ func TestSendBeside(t *testing.T) {
 	}
 }
 
-// writeTree writes files into a new folder. Names that end in * are executable, and a content "-> x" makes a link.
+// writeTree writes files into a new directory. Names that end in * are executable, and a content "-> x" creates a link.
 func writeTree(t *testing.T, files map[string]string) string {
 	t.Helper()
 	dir := t.TempDir()
 	for name, content := range files {
-		at := filepath.Join(dir, strings.TrimSuffix(name, "*"))
-		if err := os.MkdirAll(filepath.Dir(at), 0o755); err != nil {
+		path := filepath.Join(dir, strings.TrimSuffix(name, "*"))
+		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 			t.Fatal(err)
 		}
-		if to, link := strings.CutPrefix(content, "-> "); link {
-			if err := os.Symlink(to, at); err != nil {
+		if target, link := strings.CutPrefix(content, "-> "); link {
+			if err := os.Symlink(target, path); err != nil {
 				t.Fatal(err)
 			}
 			continue
@@ -123,7 +123,7 @@ func writeTree(t *testing.T, files map[string]string) string {
 		if strings.HasSuffix(name, "*") {
 			mode = 0o755
 		}
-		if err := os.WriteFile(at, []byte(content), mode); err != nil {
+		if err := os.WriteFile(path, []byte(content), mode); err != nil {
 			t.Fatal(err)
 		}
 	}

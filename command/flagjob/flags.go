@@ -35,7 +35,7 @@ type jobFlags struct {
 	items       itemFlags
 	records     recordFlags
 	rows        *sheaf.Rows // of -rows
-	warnings    []string    // CollectedOutput while the job is built
+	warnings    []string    // collected while the job is built
 	limits      limitFlags
 }
 
@@ -69,13 +69,13 @@ func (f *jobFlags) newJob(command []string, flags *pflag.FlagSet) (*sheaf.Job, e
 	if f.batchSize < 0 {
 		return nil, exit.Usagef("-batch-size %d: must be at least 1", f.batchSize)
 	}
-	kinds := 0
+	drivers := 0
 	for _, set := range []bool{f.image != "", f.wasm != "", f.exec} {
 		if set {
-			kinds++
+			drivers++
 		}
 	}
-	if kinds != 1 {
+	if drivers != 1 {
 		return nil, exit.Usagef("-image, -wasm and -exec cannot be combined: set one of them")
 	}
 	j := &sheaf.Job{Name: f.name, Count: f.count}

@@ -34,14 +34,14 @@ func TestRecordFlags(t *testing.T) {
 	}
 }
 
-// TestQuickJobReadsThePathsGiven: a path with an escape sequence, as in './run%20a', means exactly that directory.
-func TestQuickJobReadsThePathsGiven(t *testing.T) {
-	here, err := os.Getwd()
+// TestPathsAreLiteral: a path with an escape sequence, as in './run%20a', means exactly that directory.
+func TestPathsAreLiteral(t *testing.T) {
+	cwd, err := os.Getwd()
 	if err != nil {
 		t.Fatal(err)
 	}
 	for location, want := range map[string]string{
-		"./run%20a":          sheaf.FileURL(filepath.Join(here, "run%20a")),
+		"./run%20a":          sheaf.FileURL(filepath.Join(cwd, "run%20a")),
 		"/data/100%/a?b#c d": "file:///data/100%25/a%3Fb%23c%20d",
 		"/data/$${x}/${y}":   "file:///data/$$%7Bx%7D/$%7By%7D",
 		"file:///run%20a":    "file:///run%20a",
@@ -78,8 +78,8 @@ func TestSweepFlag(t *testing.T) {
 			t.Errorf("-sweep %q: got no error, want one", invalid)
 		}
 	}
-	twice := itemFlags{sweeps: []string{"x=1", "x=2"}}
-	if _, err := twice.parameters(); err == nil {
+	duplicate := itemFlags{sweeps: []string{"x=1", "x=2"}}
+	if _, err := duplicate.parameters(); err == nil {
 		t.Error("duplicate parameter: got no error, want one")
 	}
 }

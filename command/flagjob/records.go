@@ -24,7 +24,7 @@ func (f *recordFlags) bind(c *cobra.Command) {
 // isSet reports whether a flag is set.
 func (f *recordFlags) isSet() bool { return f.kind != "" || f.maxBytes != "" || f.header != 0 }
 
-// apply applies the flags that are set. The caller checks the job.
+// apply changes the split by the flags that are set. The caller checks the job.
 func (f *recordFlags) apply(s *sheaf.Split) error {
 	if f.kind != "" {
 		s.Records, s.BatchSize = f.kind, max(s.BatchSize, 1)

@@ -64,7 +64,7 @@ func (f *rowFlags) check(args []string) error {
 	return nil
 }
 
-// apply applies -separator and -quotes to a job. Its rows were read with them already.
+// apply copies -separator and -quotes to a job. Its rows were read with them already.
 func (f *rowFlags) apply(job *sheaf.Job) error {
 	s := job.Split
 	switch {

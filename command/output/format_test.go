@@ -2,7 +2,7 @@ package output
 
 import "testing"
 
-func TestPrintable(t *testing.T) {
+func TestEscape(t *testing.T) {
 	for in, want := range map[string]string{
 		"a\x1b[2Jb\rc\x07é\td": "a\\x1b[2Jb\\x0dc\\x07é\td", "caf\xe9 \xff": `caf\xe9 \xff`, "\ufffd\x00": "\ufffd\\x00", "\u009b": `\x9b`,
 	} {

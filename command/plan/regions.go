@@ -23,7 +23,7 @@ func (p *Planner) printRegions(placement api.PlanReply, unpinned int) error {
 		}
 	}
 	if unpinned > 0 {
-		p.UI.Printf("  any of them: %s, where there is room\n", output.Count(unpinned, "partition"))
+		p.UI.Printf("  any of them: %s, wherever there is capacity\n", output.Count(unpinned, "partition"))
 	}
 	p.UI.WarnEscaped(placement.Warnings...)
 	return CheckPlacement(placement)
@@ -35,15 +35,15 @@ func regionLine(r api.PlanRegion) string {
 	if r.Home {
 		name += ", the home of the run"
 	}
-	about := ""
+	qualifier := ""
 	if r.Estimated && r.Partitions > 0 {
-		about = "about "
+		qualifier = "about "
 	}
-	line := fmt.Sprintf("%s: %s%s", name, about, output.Count(r.Partitions, "partition"))
+	line := fmt.Sprintf("%s: %s%s", name, qualifier, output.Count(r.Partitions, "partition"))
 	if r.Problem != "" {
 		return line + "; it gets none at present: " + output.Escape(r.Problem)
 	}
-	return fmt.Sprintf("%s; %s can run it, with room for %s", line, output.Count(r.Eligible, "node"), output.Comma(r.Slots))
+	return fmt.Sprintf("%s; %s can run it, with capacity for %s", line, output.Count(r.Eligible, "node"), output.Comma(r.Slots))
 }
 
 // splitByRegion counts the partitions that the regions would get from a split. Each region lists the inputs that only it can

@@ -37,7 +37,7 @@ func (p *Planner) printSchedule(job *sheaf.Job, changes []string) {
 // none if they are the same, or if the cluster does not keep such a job.
 func standingChanges(ctx context.Context, client *api.Client, job *sheaf.Job) ([]string, error) {
 	stored, err := client.Standing(ctx, job.Namespace, job.Name)
-	if sheaf.ClassOf(err) == sheaf.NotFound || err == nil && stored.Job == nil { // 0.2.0 does not return the job
+	if sheaf.ClassOf(err) == sheaf.NotFound || err == nil && stored.Job == nil { // 0.1.0 has no standing jobs
 		return nil, nil
 	}
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-func TestChangedLines(t *testing.T) {
+func TestDiffLines(t *testing.T) {
 	for _, tt := range []struct{ a, b, want string }{
 		{"a b c", "a b c", ""},
 		{"a b c d", "a x c y d", "- b,+ x,+ y"},

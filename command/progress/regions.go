@@ -30,7 +30,7 @@ func regionLine(region sheaf.RunRegion, now time.Time) string {
 	case region.SilentSince != nil:
 		line += ", silent for " + max(now.Sub(*region.SilentSince), 0).Round(time.Second).String()
 	case region.Slots > 0:
-		line += ", room for " + output.Comma(region.Slots)
+		line += ", capacity for " + output.Comma(region.Slots)
 	}
 	if region.GivenUp {
 		line += ", given up"

@@ -184,7 +184,7 @@ func exampleFailure(groups []sheaf.ErrorGroup) int {
 func FetchLogGaps(ctx context.Context, c *api.Client, s *sheaf.RunSummary) {
 	withGaps, _, err := c.Summary(ctx, string(s.ID), api.Read{Params: url.Values{"gaps": {"true"}}})
 	switch {
-	case sheaf.ClassOf(err) == sheaf.Invalid: // older agents reject the parameter
+	case sheaf.ClassOf(err) == sheaf.Invalid: // 0.1.0 rejects the parameter
 	case err != nil:
 		s.GapsUnknown = err.Error()
 	default:

@@ -47,7 +47,7 @@ func Run(ctx context.Context, ui *output.UI, client *api.Client, filter string) 
 	}
 	m.move(0)
 	_, err := tea.NewProgram(m, tea.WithContext(ctx), tea.WithInput(ui.Stdin), tea.WithOutput(ui.Stdout), tea.WithoutSignalHandler()).Run()
-	if errors.Is(err, context.Canceled) { // s signal
+	if errors.Is(err, context.Canceled) { // a signal
 		return nil
 	}
 	return err
@@ -87,7 +87,7 @@ type snapshot struct {
 	standingMeta api.Meta
 	nodes        []sheaf.Node
 	nodesMeta    api.Meta
-	nodesErr     error // s token may read jobs, and not nodes
+	nodesErr     error // a token may read jobs, and not nodes
 	summary      sheaf.RunSummary
 	log          string
 }

@@ -174,7 +174,7 @@ func (m *model) nodesTitle() string {
 	case s.nodesErr != nil:
 		return "nodes: " + output.Escape(s.nodesErr.Error())
 	case s.nodesMeta.Troubled > 0:
-		return output.Count(s.nodesMeta.Total, "node") + ", " + m.color(fmt.Sprintf("%d to look at", s.nodesMeta.Troubled), output.Red)
+		return output.Count(s.nodesMeta.Total, "node") + ", " + m.color(fmt.Sprintf("%d with problems", s.nodesMeta.Troubled), output.Red)
 	}
 	return output.Count(s.nodesMeta.Total, "node")
 }
