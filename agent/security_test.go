@@ -276,8 +276,8 @@ func TestHTTPSByCertificateOnly(t *testing.T) {
 		{"a person", ca.Files(jane), ""},
 		{"a client", ca.Files(pki.Identity{Role: pki.Client, Region: "eu", Name: "c1"}), ""},
 		{"nobody", pki.Files{}, "agent tls cert -cli"},
-		{"another region", ca.Files(pki.Identity{Role: pki.CLI, Region: "us", Name: "jane"}), "refuses the certificate"},
-		{"another cluster", foreign.Files(jane), "refuses the certificate"},
+		{"another region", ca.Files(pki.Identity{Role: pki.CLI, Region: "us", Name: "jane"}), "rejects the certificate"},
+		{"another cluster", foreign.Files(jane), "rejects the certificate"},
 	} {
 		err := getSelf(t, api.Config{Address: address, CACert: ca.CA(), ClientCert: c.files.Cert, ClientKey: c.files.Key})
 		if c.wantMsg == "" && err != nil || c.wantMsg != "" && !strings.Contains(errorWithHint(err), c.wantMsg) {

@@ -248,6 +248,6 @@ func (h *hasher) check() error {
 	if size != h.atom.Size {
 		description = fmt.Sprintf("its files had %d bytes, now %d", h.atom.Size, size)
 	}
-	return sheaf.Conflict.Errorf("directory %q changed since the split: %s", h.atom.Path, description).
+	return sheaf.Conflict.Errorf("directory %q %s: %s", h.atom.Path, sheaf.MsgChangedSinceSplit, description).
 		WithHint("run the job again on files that do not change")
 }

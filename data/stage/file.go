@@ -253,14 +253,14 @@ func checkIdentity(path, identity string, st *unix.Stat_t) (fileState, error) {
 }
 
 func changedError(path string, want, got fileState) error {
-	return sheaf.Conflict.Errorf("file %q changed since the split: it had %s, now %s", path, want, got).
+	return sheaf.Conflict.Errorf("file %q %s: it had %s, now %s", path, sheaf.MsgChangedSinceSplit, want, got).
 		WithHint("run the job again on files that do not change")
 }
 
 // stageError converts the error for a missing file to one for a changed file, and adds the path to any other error.
 func stageError(path string, err error) error {
 	if errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ENOTDIR) {
-		return sheaf.Conflict.Errorf("file %q changed since the split: it is gone", path).WithCause(err)
+		return sheaf.Conflict.Errorf("file %q %s: it is gone", path, sheaf.MsgChangedSinceSplit).WithCause(err)
 	}
 	return &os.PathError{Op: "stage", Path: path, Err: err}
 }
@@ -271,7 +271,7 @@ func fetchError(path, identity string, err error) error {
 	if sheaf.ClassOf(err) != sheaf.NotFound || strings.HasPrefix(identity, "cid:") {
 		return err
 	}
-	return sheaf.Conflict.Errorf("file %q changed since the split: it is gone", path).WithCause(err).
+	return sheaf.Conflict.Errorf("file %q %s: it is gone", path, sheaf.MsgChangedSinceSplit).WithCause(err).
 		WithHint("run the job again on files that do not change")
 }
 
