@@ -9,7 +9,7 @@ formatters:
       local-prefixes: [github.com/sheaf-run/agent]
 linters:
   default: none
-  enable: [bodyclose, depguard, errcheck, errorlint, govet, ineffassign, misspell, nolintlint, revive, staticcheck, unconvert, unused, usestdlibvars]
+  enable: [bodyclose, depguard, errcheck, errorlint, govet, ineffassign, lll, misspell, nolintlint, revive, staticcheck, unconvert, unused, usestdlibvars]
   settings:
     errcheck:
       exclude-functions:
@@ -24,6 +24,9 @@ linters:
     staticcheck:
       # QF are matters of taste.
       checks: [all, "-QF*", "-ST1000", "-ST1003", "-ST1016", "-ST1020", "-ST1021", "-ST1022"]
+    lll:
+      line-length: 140
+      tab-width: 4
     nolintlint:
       require-explanation: true
       require-specific: true
