@@ -28,8 +28,7 @@ func TestPage(t *testing.T) {
 	createPageRuns(c, fixed)
 
 	cmd := exec.CommandContext(t.Context(), "node", "page/tour.mjs")
-	cmd.Env = append(os.Environ(), "SHEAF_TOKEN="+c.Token, "AGENT="+harness.Binary, "PAGE="+c.Servers[1].Address, "TOKEN="+c.Token,
-		"READER="+reader.Secret,
+	cmd.Env = append(os.Environ(), "AGENT="+harness.Binary, "PAGE="+c.Servers[1].Address, "TOKEN="+c.Token, "READER="+reader.Secret,
 		"FIXED="+fixed, "PICTURES="+os.Getenv("SHEAF_PICTURES"), "SCREENSHOTS="+os.Getenv("SHEAF_LOOKS"))
 	out, err := cmd.CombinedOutput()
 	t.Log(strings.TrimSpace(string(out)))

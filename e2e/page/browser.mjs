@@ -7,8 +7,8 @@ export const browser = await chromium.launch({
   executablePath: process.env.CHROMIUM ?? execFileSync('sh', ['-c', 'command -v chromium'], { encoding: 'utf8' }).trim(),
 });
 
-/** Errors of scripts, violations of the security policy, and requests to other hosts. */
-export const strange = [];
+/** Errors of scripts, pageErrors of the security policy, and requests to other hosts. */
+export const pageErrors = [];
 
 /** Creates a browser profile with an empty cache, signed in with a token. */
 export async function profile({ token = TOKEN, width = 1200, height = 800, dark = false } = {}) {
@@ -19,10 +19,10 @@ export async function profile({ token = TOKEN, width = 1200, height = 800, dark 
     sessionStorage.setItem('seen', '1');
   }, token);
   context.setDefaultTimeout(Number(process.env.TIMEOUT ?? 30_000));
-  context.on('weberror', (e) => strange.push(e.error().stack));
-  context.on('console', (m) => { if (m.type() === 'error' && !m.text().startsWith('Failed to load resource')) strange.push(m.text()); });
-  context.on('response', (r) => { if (r.status() === 500) strange.push(`status 500 of ${r.url()}`); });
-  context.on('request', (r) => { if (!r.url().replace(/^blob:/, '').startsWith(PAGE + '/')) strange.push(`a request to ${r.url()}`); });
+  context.on('weberror', (e) => pageErrors.push(e.error().stack));
+  context.on('console', (m) => { if (m.type() === 'error' && !m.text().startsWith('Failed to load resource')) pageErrors.push(m.text()); });
+  context.on('response', (r) => { if (r.status() === 500) pageErrors.push(`status 500 of ${r.url()}`); });
+  context.on('request', (r) => { if (!r.url().replace(/^blob:/, '').startsWith(PAGE + '/')) pageErrors.push(`a request to ${r.url()}`); });
   return context;
 }
 

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
-import { PAGE, browser, profile, strange } from './browser.mjs';
+import { PAGE, browser, profile, pageErrors } from './browser.mjs';
 
 const [mode, run, partitions, runs] = process.argv.slice(2);
 const at = `/ui/run/${run}`, grid = 'canvas[aria-label*=" by "]', rows = 'tr[data-key]';
@@ -62,5 +62,5 @@ if (mode === 'watch') {
   }
   console.log(JSON.stringify(figures));
 }
-assert.deepEqual(strange, []);
+assert.deepEqual(pageErrors, []);
 await browser.close();

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { readFile, writeFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
-import { PAGE, TOKEN, browser, open, profile, strange } from './browser.mjs';
+import { PAGE, TOKEN, browser, open, profile, pageErrors } from './browser.mjs';
 
 const { AGENT, READER, FIXED, PICTURES, SCREENSHOTS } = process.env;
 const axe = await readFile(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
@@ -90,7 +90,7 @@ const steps = {
         await visit(page, view);
         await page.evaluate(axe);
         const { violations } = await page.evaluate(() => window.axe.run(document, { resultTypes: ['violations'] }));
-        found.push(...violations.map((v) => `${name}, ${kind}: ${v.id}: ${v.nodes[0].html}`), ...await page.getByRole('alert').allTextContents());
+        found.push(...pageErrors.map((v) => `${name}, ${kind}: ${v.id}: ${v.nodes[0].html}`), ...await page.getByRole('alert').allTextContents());
         if (await page.evaluate(() => document.documentElement.scrollWidth > window.innerWidth)) found.push(`${name}, ${kind}: wider than the window`);
         await picture(page, SCREENSHOTS, `${name}-${kind}`);
       }
@@ -105,7 +105,7 @@ const steps = {
     const odd = JSON.stringify('<img src=x>"\'&amp;\x1b\u202e').slice(1, -1), shown = '<img src=x>"\'&amp;\\x1b\\u202e';
     await page.route(/\/v1\/(nodes?|standing|partition|operator|job\/.*\/(timeline|provenance|explain))\b/, async (route) => {
       const response = await route.fetch();
-      await route.fulfill({ response, body: (await response.text()).replace(/"(worker|server-1|backup)"/g, `"$1${odd}"`) });
+      await route.fulfill({ response, body: (await response.text()).replace(/"(client-1|server-1|backup)"/g, `"$1${odd}"`) });
     });
     for (const name of ['jobs', 'partitions', 'story', 'timeline', 'preview', 'pipelines', 'cluster']) {
       await visit(page, [...views[name], shown]);
@@ -142,7 +142,7 @@ const steps = {
     assert.equal(await page.evaluate(() => sessionStorage.getItem('sheaf-token')), null);
   },
 
-  async 'a token for reading waitForText that it may not act'() {
+  async 'a token for reading sees that it may not act'() {
     const page = await open('/ui/cluster', { token: READER });
     await waitForText(page, 'your token lacks the capability read-nodes');
     for (const [view, name] of [[views.new, 'Run…'], [views.run, 'Retry failed…'], [views.jobs, 'Start…']]) {
@@ -321,7 +321,7 @@ const steps = {
     await confirm(page, /\d+ outputs will move/, /node drain \S+$/, 'Drain');
     await press(button(page, 'Cancel drain…'));
     await confirm(page, 'gets work again', /node drain -cancel /, 'Cancel the drain');
-    await waitForText(row(page, 'worker'), 'ready');
+    await waitForText(row(page, 'client-1'), 'ready');
   },
 
   async 'the page says when it is out of date, and recovers'() {
@@ -339,14 +339,14 @@ for (const [name, step] of Object.entries(steps)) {
   const began = Date.now();
   try {
     await step();
-    assert.deepEqual(strange, [], 'nothing strange happens');
+    assert.deepEqual(pageErrors, [], 'no script errors or foreign requests');
     console.log(`ok   ${name} (${Date.now() - began} ms)`);
   } catch (problem) {
     failed++;
     const shown = await browser.contexts().at(-1)?.pages()[0]?.locator('body').innerText() ?? '';
-    console.log(`FAIL ${name}: ${problem.stack}\n${strange.join('\n')}\nThe page ends with: ${shown.replace(/\s+/g, ' ').slice(-700)}`);
+    console.log(`FAIL ${name}: ${problem.stack}\n${pageErrors.join('\n')}\nThe page ends with: ${shown.replace(/\s+/g, ' ').slice(-700)}`);
   }
-  strange.length = 0;
+  pageErrors.length = 0;
   for (const context of browser.contexts()) await context.close();
 }
 await browser.close();
