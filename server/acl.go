@@ -68,7 +68,7 @@ func (s *Server) BootstrapACL(ctx context.Context, secret string) (sheaf.Token, 
 			s.config.Logger.Warn("cannot delete the bootstrap reset file", "error", err)
 		}
 	}
-	s.config.Logger.Info("made the first management token", "accessor", t.Accessor, "again", reset != 0)
+	s.config.Logger.Info("created the first management token", "accessor", t.Accessor, "again", reset != 0)
 	return t, secret, nil
 }
 
@@ -121,7 +121,7 @@ func (s *Server) putToken(ctx context.Context, w *fsm.WriteACL, t *fsm.ACLToken,
 	}
 	got := s.store.Snapshot().Token(t.Accessor)
 	if got == nil {
-		return sheaf.Token{}, sheaf.Conflict.New("the token was deleted as soon as it was made")
+		return sheaf.Token{}, sheaf.Conflict.New("the token was deleted as soon as it was created")
 	}
 	return got.Show(), nil
 }
@@ -150,7 +150,7 @@ func (s *Server) CreateToken(ctx context.Context, t sheaf.Token,
 	if token, err = s.putToken(ctx, &fsm.WriteACL{}, c, secret); err != nil {
 		return token, "", nil, err
 	}
-	s.config.Logger.Info("made a token", "accessor", token.Accessor, "name", token.Name, "type", token.Type, "policies", token.Policies,
+	s.config.Logger.Info("created a token", "accessor", token.Accessor, "name", token.Name, "type", token.Type, "policies", token.Policies,
 		"global", token.Global)
 	if token.Global {
 		behind = s.awaitReplication(ctx)
@@ -177,7 +177,7 @@ func (s *Server) PutPolicy(ctx context.Context, p sheaf.Policy) (uint64, error) 
 	return s.writeReplicated(ctx, &fsm.WriteACL{PutPolicies: []*fsm.ACLPolicy{c}})
 }
 
-// DeletePolicy deletes a policy. Tokens that name it lose its rights.
+// DeletePolicy deletes a policy. Tokens that name it lose its permissions.
 func (s *Server) DeletePolicy(ctx context.Context, name string) (uint64, error) {
 	return s.writeReplicated(ctx, &fsm.WriteACL{DeletePolicies: []string{name}})
 }
@@ -193,7 +193,7 @@ func (s *Server) DeleteNamespace(ctx context.Context, name string) (uint64, erro
 	return s.writeReplicated(ctx, &fsm.WriteNamespace{Name: name, Delete: true})
 }
 
-// writeReplicated writes rules that regions share, and waits a moment until the other regions have them.
+// writeReplicated applies a change that is replicated to other regions, and waits briefly until they have it.
 func (s *Server) writeReplicated(ctx context.Context, c fsm.Body) (uint64, error) {
 	index, err := s.write(ctx, c)
 	if err == nil {

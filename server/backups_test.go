@@ -15,11 +15,11 @@ func (f *fakeClient) reportRunning(w execution) {
 		Run: string(w.run), Generation: w.generation, First: []uint32{w.partition}, Count: []uint32{1}, Attempt: []uint32{w.attempt}}}}
 }
 
-// TestASlowPartitionGetsABackup: a slow partition gets a second attempt on another node, and the first one to finish
+// TestASlowPartitionGetsABackup: a slow partition gets a backup on another node, and the first attempt to finish
 // counts. A later result of the other attempt is superseded, and its node must kill it.
 func TestASlowPartitionGetsABackup(t *testing.T) {
-	for name, second := range map[string]sheaf.Outcome{"the second wins": sheaf.OutcomeSucceeded, "the first wins": 0,
-		"the second fails": sheaf.OutcomeFailed} {
+	for name, backupOutcome := range map[string]sheaf.Outcome{"backup wins": sheaf.OutcomeSucceeded, "original wins": 0,
+		"backup fails": sheaf.OutcomeFailed} {
 		t.Run(name, func(t *testing.T) {
 			h := startHost(t, "", "")
 			decide := func(w execution) sheaf.Outcome {
@@ -27,7 +27,7 @@ func TestASlowPartitionGetsABackup(t *testing.T) {
 				case w.partition == 9 || w.partition == 7 && w.attempt == 1:
 					return 0
 				case w.partition == 7:
-					return second
+					return backupOutcome
 				}
 				return sheaf.OutcomeSucceeded
 			}
@@ -36,13 +36,13 @@ func TestASlowPartitionGetsABackup(t *testing.T) {
 			h.submit(t, "r", job(count(40), func(j *sheaf.Job) { j.Backups = true }))
 			r := h.awaitRun(t, "r", "two are left", func(r *state.Run) bool { return r.Counts().Succeeded == 38 })
 			first := execution{run: "r", generation: 1, partition: 7, attempt: 1}
-			index := h.Snapshot().NodeByNumber(r.Row(7).Node).ID
-			slow := fakes[index]
+			slowID := h.Snapshot().NodeByNumber(r.Row(7).Node).ID
+			slow := fakes[slowID]
 			slow.reportRunning(first)
-			other := fakes[map[sheaf.NodeID]sheaf.NodeID{"a": "b", "b": "a"}[index]]
+			other := fakes[map[sheaf.NodeID]sheaf.NodeID{"a": "b", "b": "a"}[slowID]]
 			backup := first
 			backup.attempt = 2
-			other.await("the second attempt", func() bool { return other.assigned[backup] == 1 })
+			other.await("the backup", func() bool { return other.assigned[backup] == 1 })
 			finish := func(f *fakeClient, w execution) {
 				res := &wire.Results{Run: "r", Generation: 1, Node: f.id, Session: f.session}
 				addResult(res, w, sheaf.OutcomeSucceeded)
@@ -55,19 +55,21 @@ func TestASlowPartitionGetsABackup(t *testing.T) {
 				return h.awaitStatus(t, "r", sheaf.RunSucceeded)
 			}
 			loser, lost := slow, first
-			switch second {
+			switch backupOutcome {
 			case sheaf.OutcomeFailed:
-				h.awaitRun(t, "r", "the first goes on alone", func(r *state.Run) bool { return r.Backups == 0 && r.Row(7).Attempt == 1 })
+				h.awaitRun(t, "r", "the original continues alone", func(r *state.Run) bool {
+					return r.Backups == 0 && r.Row(7).Attempt == 1
+				})
 				finish(slow, first)
 				if row := last().Row(7); row.Attempt != 1 || row.Failures != 1 {
-					t.Errorf("committed is %+v", row)
+					t.Errorf("got %+v, want attempt 1 committed after one failure", row)
 				}
 				return
 			case 0:
 				e, err := h.Explain("r", 7)
 				if err != nil || !strings.Contains(strings.Join(e.Summary, "; "), "is a backup on node "+other.id) ||
 					!strings.Contains(strings.Join(e.Summary, "; "), "had been running for") {
-					t.Errorf("the partition is explained by %q, %v", e.Summary, err)
+					t.Errorf("got explanation %q, %v; want the backup and its reason", e.Summary, err)
 				}
 				loser, lost = other, backup
 				finish(slow, first)
@@ -80,7 +82,7 @@ func TestASlowPartitionGetsABackup(t *testing.T) {
 			}
 			r = last()
 			if row := r.Row(7); row.Attempt == lost.attempt || r.Backups != 0 || row.Failures+row.Losses != 0 {
-				t.Errorf("committed is %+v, with %d backups", row, r.Backups)
+				t.Errorf("got %+v and %d backups, want the winner committed at no cost and no backup", row, r.Backups)
 			}
 		})
 	}
@@ -108,7 +110,7 @@ func TestNoBackupUnlessAllowed(t *testing.T) {
 	}
 	h.awaitStatus(t, "s", sheaf.RunSucceeded)
 	if r := h.Snapshot().Run("r"); r.Backups != 0 || r.Row(7).Fence != 1 {
-		t.Errorf("a backup was made: %+v", r.Row(7))
+		t.Errorf("got %+v, want no backup", r.Row(7))
 	}
 }
 

@@ -13,13 +13,13 @@ const (
 	// joinTimeout is how long a new cluster waits for a join address that does not answer: a server that is still
 	// booting there may have the state of a cluster. Autopilot waits for as long before it removes a server.
 	joinTimeout = 5 * time.Minute
-	// joinRetryInterval is the pause between checks of silent addresses.
+	// joinRetryInterval is the time between checks of join addresses that do not respond.
 	joinRetryInterval = 2 * time.Second
 )
 
-// awaitBootstrapPeers waits until gossip knows exactly the expected number of founding servers, and this server is the one that
-// must found the cluster. The leader adds the other servers, and those that start later. Two servers could found
-// separate clusters only if gossip is partitioned at that moment.
+// awaitBootstrapPeers waits until gossip knows exactly the expected number of servers, and this server is the one that must bootstrap the
+// cluster. The leader adds the other servers, and those that start later. Two servers could bootstrap separate clusters only if gossip is
+// partitioned at that moment.
 func (s *Server) awaitBootstrapPeers(ctx context.Context) ([]consensus.Peer, error) {
 	select {
 	case <-s.config.Gossip.Tried():
@@ -27,19 +27,19 @@ func (s *Server) awaitBootstrapPeers(ctx context.Context) ([]consensus.Peer, err
 		return nil, ctx.Err()
 	}
 	deadline := time.Now().Add(joinTimeout)
-	apiErr := ""
+	logged := ""
 	for {
 		changed := s.config.Gossip.Changed()
-		var silent []string
+		var unreachable []string
 		if s.config.Expect > 1 && time.Now().Before(deadline) {
-			silent = s.config.Gossip.Silent(ctx)
+			unreachable = s.config.Gossip.Silent(ctx)
 		}
 		members := s.config.Gossip.Members()
-		state := decideBootstrap(members, s.config.ID, s.config.Expect, silent)
-		if s.node.Cluster() != "" { // the leader has greeted this server
-			state = bootstrapDecision{clusterExists, ""}
+		decision := decideBootstrap(members, s.config.ID, s.config.Expect, unreachable)
+		if s.node.Cluster() != "" { // the leader has contacted this server
+			decision = bootstrapDecision{clusterExists, ""}
 		}
-		if state.state == bootstrapHere {
+		if decision.state == bootstrapHere {
 			s.waitReason.Store(nil)
 			var peers []consensus.Peer
 			for _, m := range members {
@@ -47,24 +47,24 @@ func (s *Server) awaitBootstrapPeers(ctx context.Context) ([]consensus.Peer, err
 					peers = append(peers, consensus.Peer{ID: m.Server, Address: m.Address, Voter: true})
 				}
 			}
-			s.config.Logger.Info("founding the cluster", "servers", len(peers))
+			s.config.Logger.Info("bootstrapping the cluster", "servers", len(peers))
 			return peers, nil
 		}
-		if reason := state.String(); reason != apiErr {
-			apiErr = reason
+		if reason := decision.String(); reason != logged {
+			logged = reason
 			s.waitReason.Store(&reason)
 			s.config.Logger.Info("waiting for a cluster", "because", reason, "servers", len(s.config.Gossip.Servers()),
 				"bootstrap_expect", s.config.Expect)
 		}
-		var repeated <-chan time.Time
-		if state.state == joinUnreachable {
-			repeated = time.After(joinRetryInterval)
+		var retry <-chan time.Time
+		if decision.state == joinUnreachable {
+			retry = time.After(joinRetryInterval)
 		}
 		select {
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		case <-changed:
-		case <-repeated:
+		case <-retry:
 		}
 	}
 }
@@ -86,27 +86,29 @@ type bootstrapDecision struct {
 // String returns the decision in words.
 func (f bootstrapDecision) String() string { return strings.Replace(string(f.state), "%", f.detail, 1) }
 
-// bootstrapState is the constant part of a founding; % stands for the detail.
+// bootstrapState is the constant part of a bootstrapDecision; % stands for the detail.
 type bootstrapState string
 
 const (
-	bootstrapHere      bootstrapState = "this server founds it"
+	bootstrapHere      bootstrapState = "this server bootstraps it"
 	clusterExists      bootstrapState = "a cluster exists: its leader adds this server"
 	expectUnset        bootstrapState = "bootstrap_expect is not set: this server only joins an existing cluster"
 	tooFewServers      bootstrapState = "not enough servers have started yet"
 	tooManyServers     bootstrapState = "there are more servers than bootstrap_expect: set it to their number on each of them, or stop some"
 	expectMismatch     bootstrapState = "the servers' bootstrap_expect differ: set the same on each"
-	bootstrapElsewhere bootstrapState = "another server founds it"
-	orphanedClient     bootstrapState = "client % belongs to a cluster whose servers are missing: start the servers that have its state, or stop the client and move its data_dir aside to start over"
-	joinUnreachable    bootstrapState = "no answer from % in join: a server there may have the state of a cluster; start it, or remove the address from join"
+	bootstrapElsewhere bootstrapState = "another server bootstraps it"
+	orphanedClient     bootstrapState = "client % belongs to a cluster whose servers are missing: " +
+		"start the servers that have its state, or stop the client and move its data_dir aside to start over"
+	joinUnreachable bootstrapState = "no answer from % in join: a server there may have the state of a cluster; " +
+		"start it, or remove the address from join"
 )
 
-// decideBootstrap decides whether the server self founds a cluster, based on the members of the gossip pool. All founders
-// must reach the same decision, so nobody founds a cluster while there is any doubt. If a cluster with state exists,
-// an empty server that founds another one splits it; at the moment, perhaps only a client knows of that cluster, or
-// nobody. silent lists the join addresses that do not answer.
-func decideBootstrap(members []gossip.Member, self string, expect int, silent []string) bootstrapDecision {
-	first, servers, differ, client := "", 0, false, ""
+// decideBootstrap decides whether the server self bootstraps a cluster, based on the members of the gossip pool. All servers must reach the
+// same decision, so none bootstraps while there is any doubt. If a cluster with state exists, an empty server that bootstraps another one
+// splits it; at the moment, perhaps only a client knows of that cluster, or nobody. unreachable lists the join addresses that do not
+// respond.
+func decideBootstrap(members []gossip.Member, self string, expect int, unreachable []string) bootstrapDecision {
+	first, servers, mismatch, client := "", 0, false, ""
 	for _, m := range members {
 		switch {
 		case m.Server == "" && m.Cluster != "":
@@ -116,7 +118,7 @@ func decideBootstrap(members []gossip.Member, self string, expect int, silent []
 			return bootstrapDecision{clusterExists, ""}
 		default:
 			servers++
-			differ = differ || m.Expect != expect && m.Expect != 0
+			mismatch = mismatch || m.Expect != expect && m.Expect != 0
 			if first == "" || m.Server < first {
 				first = m.Server
 			}
@@ -127,7 +129,7 @@ func decideBootstrap(members []gossip.Member, self string, expect int, silent []
 		return bootstrapDecision{expectUnset, ""}
 	case client != "":
 		return bootstrapDecision{orphanedClient, client}
-	case differ:
+	case mismatch:
 		return bootstrapDecision{expectMismatch, ""}
 	case servers < expect:
 		return bootstrapDecision{tooFewServers, ""}
@@ -135,8 +137,8 @@ func decideBootstrap(members []gossip.Member, self string, expect int, silent []
 		return bootstrapDecision{tooManyServers, ""}
 	case first != self:
 		return bootstrapDecision{bootstrapElsewhere, ""}
-	case len(silent) > 0:
-		return bootstrapDecision{joinUnreachable, strings.Join(silent, ", ")}
+	case len(unreachable) > 0:
+		return bootstrapDecision{joinUnreachable, strings.Join(unreachable, ", ")}
 	}
 	return bootstrapDecision{bootstrapHere, ""}
 }

@@ -24,7 +24,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// serverSpec is the place of a server in a test.
+// serverSpec describes a server of a test cluster.
 type serverSpec struct {
 	name, id string
 	expect   int
@@ -45,49 +45,49 @@ func bootstrapDecision(t *testing.T, i int, join []string) (*host, *gossip.Pool)
 const electionTimeout = 3 * time.Second
 
 // startMember starts a server that finds the others by gossip.
-func startMember(t *testing.T, index serverSpec) (*host, *gossip.Pool) {
+func startMember(t *testing.T, spec serverSpec) (*host, *gossip.Pool) {
 	t.Helper()
-	if index.address == "" {
-		index.address = freeAddress(t)
+	if spec.address == "" {
+		spec.address = freeAddress(t)
 	}
-	if index.dir == "" {
-		index.dir = tempDir(t)
+	if spec.dir == "" {
+		spec.dir = tempDir(t)
 	}
-	l, err := net.Listen("tcp", index.address)
+	l, err := net.Listen("tcp", spec.address)
 	if err != nil {
 		t.Fatal(err)
 	}
 	mux := wire.NewMux(l)
 	logger := slog.New(slog.DiscardHandler)
 	if os.Getenv("SHEAF_TEST_LOG") != "" {
-		logger = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug})).With("server", index.id)
+		logger = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug})).With("server", spec.id)
 	}
 	pool, err := gossip.New(gossip.Config{
-		Self: gossip.Member{Name: index.name, Region: "test", Server: index.id, Address: l.Addr().String(), Expect: index.expect},
-		Bind: "127.0.0.1:0", Join: index.join, Logger: logger,
+		Self: gossip.Member{Name: spec.name, Region: "test", Server: spec.id, Address: l.Addr().String(), Expect: spec.expect},
+		Bind: "127.0.0.1:0", Join: spec.join, Logger: logger,
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := server.New(server.Config{ID: index.id, Region: "test", DataDir: index.dir, Address: l.Addr().String(), Expect: index.expect,
+	s, err := server.New(server.Config{ID: spec.id, Region: "test", DataDir: spec.dir, Address: l.Addr().String(), Expect: spec.expect,
 		Raft: mux.Raft(), Gossip: pool, Logger: logger, Election: electionTimeout,
-		MaxLevel: index.limit, Heartbeat: server.Heartbeat{Lease: waitTimeout}})
+		MaxLevel: spec.limit, Heartbeat: server.Heartbeat{Lease: waitTimeout}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	g := grpc.NewServer(wire.ServerOptions()...)
 	s.Register(g)
 	ctx, cancel := context.WithCancel(context.Background())
-	below, stopBelow := context.WithCancel(context.Background())
+	transportCtx, stopTransport := context.WithCancel(context.Background())
 	h := &host{Server: s, address: l.Addr().String(), cancel: cancel, done: make(chan error, 1)}
 	ended := make(chan error, 3)
-	go func() { ended <- mux.Run(below) }()
-	go func() { ended <- pool.Run(below) }()
+	go func() { ended <- mux.Run(transportCtx) }()
+	go func() { ended <- pool.Run(transportCtx) }()
 	go func() { ended <- g.Serve(mux.GRPC()) }()
 	go func() {
 		err := s.Run(ctx)
 		g.Stop()
-		stopBelow()
+		stopTransport()
 		h.done <- errors.Join(err, <-ended, <-ended, <-ended)
 	}()
 	t.Cleanup(func() { h.stop() })
@@ -107,7 +107,7 @@ func awaitLeader(t *testing.T, hosts []*host) *host {
 		timer := time.NewTimer(20 * time.Millisecond) // the event comes from outside: an election
 		<-timer.C
 	}
-	t.Fatal("no leader")
+	t.Fatal("timed out waiting for a leader")
 	return nil
 }
 
@@ -123,7 +123,7 @@ func TestThreeServersLoseTheirLeader(t *testing.T) {
 	first := awaitLeader(t, hosts)
 	cluster := first.Snapshot().Cluster().ID
 	if cluster == "" || len(first.Members()) != 3 {
-		t.Fatalf("cluster %q with %+v", cluster, first.Members())
+		t.Fatalf("got cluster %q with %+v, want an ID and three members", cluster, first.Members())
 	}
 
 	// A follower knows the leader's address.
@@ -142,21 +142,21 @@ func TestThreeServersLoseTheirLeader(t *testing.T) {
 	var trailer metadata.MD
 	_, err = wire.NewServersClient(conn).Register(t.Context(), &wire.RegisterRequest{}, grpc.Trailer(&trailer))
 	if got := trailer.Get(rpc.LeaderTrailer); status.Code(err) != codes.FailedPrecondition || len(got) != 1 || got[0] != first.address {
-		t.Errorf("a follower answers %v, trailer %v; the leader is at %s", err, got, first.address)
+		t.Errorf("follower: got %v and trailer %v, want a redirect to %s", err, got, first.address)
 	}
 	if _, err := rest[0].Submit(t.Context(), "no", job()); sheaf.ClassOf(err) != sheaf.NotLeader {
-		t.Errorf("submitted to a follower: %v", err)
+		t.Errorf("submitted to a follower: got %v, want NotLeader", err)
 	}
 
-	held := func(w execution) bool { return w.partition < 4 }
+	blocked := func(w execution) bool { return w.partition < 4 }
 	f := newFakeClient(t, first, "a", func(w execution) sheaf.Outcome {
-		if held(w) {
+		if blocked(w) {
 			return 0
 		}
 		return sheaf.OutcomeSucceeded
 	}).connect(nil)
 	first.submit(t, "r", job(count(300)))
-	first.awaitRun(t, "r", "all but what is held", func(r *state.Run) bool { return r.Counts().Succeeded == 296 })
+	first.awaitRun(t, "r", "all but the blocked partitions", func(r *state.Run) bool { return r.Counts().Succeeded == 296 })
 	if err := first.stop(); err != nil {
 		t.Fatal(err)
 	}
@@ -164,21 +164,21 @@ func TestThreeServersLoseTheirLeader(t *testing.T) {
 
 	next := awaitLeader(t, rest)
 	if got := next.Snapshot().Cluster().ID; got != cluster {
-		t.Errorf("the new leader's cluster is %s, it was %s", got, cluster)
+		t.Errorf("new leader: got cluster %s, want %s", got, cluster)
 	}
-	back := newFakeClient(t, next, "a", succeed)
-	back.connect(&wire.Hello{Queued: []*wire.Executions{{Run: "r", Generation: 1, First: []uint32{0}, Count: []uint32{4},
+	reconnected := newFakeClient(t, next, "a", succeed)
+	reconnected.connect(&wire.Hello{Queued: []*wire.Executions{{Run: "r", Generation: 1, First: []uint32{0}, Count: []uint32{4},
 		Attempt: []uint32{1}}}})
-	r := &wire.Results{Run: "r", Generation: 1, Node: "a", Session: back.session}
+	r := &wire.Results{Run: "r", Generation: 1, Node: "a", Session: reconnected.session}
 	for p := range uint32(4) {
 		addResult(r, execution{"r", 0, 1, p, 1}, sheaf.OutcomeSucceeded)
 	}
-	back.out <- &wire.FromClient{Body: &wire.FromClient_Results{Results: r}}
+	reconnected.out <- &wire.FromClient{Body: &wire.FromClient_Results{Results: r}}
 	run := next.awaitStatus(t, "r", sheaf.RunSucceeded)
 	checkSameEvents(t, rest)
 	for p := range 300 {
 		if row := run.Row(p); row.Attempt != 1 || row.Losses != 0 {
-			t.Fatalf("partition %d was touched by the change of leader: %+v", p, row)
+			t.Fatalf("partition %d after the change of leader: got %+v, want attempt 1 without losses", p, row)
 		}
 	}
 }
@@ -197,6 +197,6 @@ func checkSameEvents(t *testing.T, hosts []*host) {
 		}
 	}
 	if len(all[0]) < 10 || !reflect.DeepEqual(all[0], all[1]) {
-		t.Errorf("up to entry %d one server has %d events, the other %d: %+v\n%+v", upTo, len(all[0]), len(all[1]), all[0], all[1])
+		t.Errorf("up to entry %d: got %d and %d events, want the same on both: %+v\n%+v", upTo, len(all[0]), len(all[1]), all[0], all[1])
 	}
 }

@@ -92,11 +92,11 @@ func TestOutputsAreComparedAsTheyAreCommitted(t *testing.T) {
 		select {
 		case <-time.After(time.Millisecond):
 		case <-deadline:
-			t.Fatal("nothing is said of outputs that cannot be read")
+			t.Fatal("timed out waiting for the warning about unreadable outputs")
 		}
 	}
 	if c := h.Snapshot().Conflict(h.Snapshot().Run("apart")); c != nil {
-		t.Errorf("nobody has committed what is in conflict, and %s", c.Text())
+		t.Errorf("got conflict %s among uncommitted manifests, want none", c.Text())
 	}
 
 	h.submit(t, "meet", six)
@@ -104,12 +104,12 @@ func TestOutputsAreComparedAsTheyAreCommitted(t *testing.T) {
 	snap := h.Snapshot()
 	c := snap.Conflict(snap.Run("meet"))
 	if c == nil || c.Text() != `output "out": "x" was written by both partitions 0 and 2` {
-		t.Errorf("it is %+v", c)
+		t.Errorf("got conflict %+v, want x in partitions 0 and 2", c)
 	}
 	if r := snap.Run("meet"); r.Status != sheaf.RunRunning {
-		t.Errorf("the run is %+v", r.Stub())
+		t.Errorf("got run %+v, want it still running", r.Stub())
 	}
 	if reason, err := h.Explain("meet", -1); err != nil || len(reason.Summary) == 0 || !strings.Contains(reason.Summary[0], c.Message) {
-		t.Errorf("it is explained by %+v, %v", reason, err)
+		t.Errorf("got explanation %+v, %v; want the conflict first", reason, err)
 	}
 }

@@ -42,20 +42,20 @@ func TestDiskPressure(t *testing.T) {
 	f.await("the deletion", func() bool { return f.ended["first"] && f.ended["unheard-of"] })
 	snap := h.Snapshot()
 	if snap.Run("first") != nil || snap.Tombstone("first") == nil {
-		t.Errorf("the oldest run is %v, its tombstone %v", snap.Run("first"), snap.Tombstone("first"))
+		t.Errorf("oldest run: got %v and tombstone %v, want only a tombstone", snap.Run("first"), snap.Tombstone("first"))
 	}
 	for _, id := range []sheaf.RunID{"elsewhere", "live", "second"} {
 		if snap.Run(id) == nil {
-			t.Errorf("run %s was deleted", id)
+			t.Errorf("got run %s deleted, want it kept", id)
 		}
 	}
-	// If the node asks for everything, only its other finished run is deleted.
+	// If the node needs all its space, only its other finished run is deleted.
 	request.Bytes = 1 << 60
 	f.out <- &wire.FromClient{Body: &wire.FromClient_Crowded{Crowded: request}}
 	f.await("the second deletion", func() bool { return f.ended["second"] })
 	for _, id := range []sheaf.RunID{"elsewhere", "live"} {
 		if h.Snapshot().Run(id) == nil {
-			t.Errorf("run %s was deleted", id)
+			t.Errorf("got run %s deleted, want it kept", id)
 		}
 	}
 }

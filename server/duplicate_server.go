@@ -12,10 +12,10 @@ import (
 )
 
 const (
-	// duplicateTimeout is the timeout for asking whether another server with this one's identity is alive.
+	// duplicateTimeout is the timeout for checking whether another server with this one's identity is alive.
 	duplicateTimeout = 2 * time.Second
-	// duplicateCheckInterval is the pause between two checks. leaderlessTimeout is how long this server may know no leader while its twin
-	// is alive.
+	// duplicateCheckInterval is the time between two checks. leaderlessTimeout is how long this server may know no leader while its
+	// duplicate is alive.
 	duplicateCheckInterval = 2 * time.Second
 	leaderlessTimeout      = 10 * time.Second
 )
@@ -47,9 +47,9 @@ func (s *Server) checkMoved(ctx context.Context) error {
 	return nil
 }
 
-// findDuplicate returns another live server with this one's identity, and the state of its log. It asks the servers that gossip
+// findDuplicate returns another live server with this one's identity, and the state of its log. It queries the servers that gossip
 // knows, and the address at which this server's directory was last used.
-func (s *Server) findDuplicate(ctx context.Context) (index gossip.Member, is consensus.Stats, ok bool) {
+func (s *Server) findDuplicate(ctx context.Context) (member gossip.Member, stats consensus.Stats, ok bool) {
 	candidates := slices.DeleteFunc(s.config.Gossip.Members(), func(m gossip.Member) bool { return m.Server != s.config.ID })
 	if s.previousAddress != "" {
 		candidates = append(candidates, gossip.Member{Name: s.config.ID, Address: s.previousAddress})
@@ -60,16 +60,16 @@ func (s *Server) findDuplicate(ctx context.Context) (index gossip.Member, is con
 		}
 		// Gossip lists a dead agent for some more seconds, and another one may have taken its address.
 		ctx, cancel := context.WithTimeout(ctx, duplicateTimeout)
-		is, _, err := s.peers.stats(ctx, m.Address)
+		stats, _, err := s.peers.stats(ctx, m.Address)
 		cancel()
-		if err == nil && (is.Server == s.config.ID || is.Server == "" && m.Server != "") {
-			return m, is, true
+		if err == nil && (stats.Server == s.config.ID || stats.Server == "" && m.Server != "") {
+			return m, stats, true
 		}
 	}
 	return gossip.Member{}, consensus.Stats{}, false
 }
 
-// watchDuplicates ends this server if another one has taken its place: a copy may have been started while this server was
+// watchDuplicates stops this server if another one has replaced it: a copy may have been started while this server was
 // away. The cluster follows one of the two, and the other would stand for election in its name.
 func (s *Server) watchDuplicates(ctx context.Context) error {
 	if s.config.Gossip == nil {
@@ -77,7 +77,7 @@ func (s *Server) watchDuplicates(ctx context.Context) error {
 	}
 	tick := time.NewTicker(duplicateCheckInterval)
 	defer tick.Stop()
-	led := time.Now()
+	lastLeader := time.Now()
 	for {
 		select {
 		case <-ctx.Done():
@@ -85,17 +85,18 @@ func (s *Server) watchDuplicates(ctx context.Context) error {
 		case <-tick.C:
 		}
 		if address, _ := s.node.Leader(); address != "" {
-			led = time.Now()
+			lastLeader = time.Now()
 			continue
 		}
-		if time.Since(led) < leaderlessTimeout {
+		if time.Since(lastLeader) < leaderlessTimeout {
 			continue
 		}
-		if m, is, ok := s.findDuplicate(ctx); ok && is.LastContact >= 0 && is.LastContact < leaderlessTimeout {
+		if m, stats, ok := s.findDuplicate(ctx); ok && stats.LastContact >= 0 && stats.LastContact < leaderlessTimeout {
 			return sheaf.Conflict.Errorf("server %s at %s has this server's identity, %s, and the cluster uses that one",
 				m.Name, m.Address, s.config.ID).WithField("data_dir").
 				WithHint(
-					"one of the two data directories is a copy: stop the other server if it is the wrong one; to make this a new server, run `agent operator raft reset` here")
+					"one of the two data directories is a copy: stop the other server if it is the wrong one; " +
+						"to make this a new server, run `agent operator raft reset` here")
 		}
 	}
 }

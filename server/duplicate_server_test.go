@@ -13,7 +13,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// TestCopiedServer: a server with a copy of another one's data directory must not silently take its place, so that
+// TestCopiedServer: a server with a copy of another one's data directory must not silently replace it, so that
 // both count as one voter in turn. A server whose directory was only moved continues at its new address.
 func TestCopiedServer(t *testing.T) {
 	t.Parallel()
@@ -25,7 +25,7 @@ func TestCopiedServer(t *testing.T) {
 	second, _ := startMember(t, serverSpec{name: "b", id: "b", join: join, dir: dir})
 	third, _ := startMember(t, serverSpec{name: "c", id: "c", join: join})
 	await(t, "three voters", func() bool { return len(voters(leader)) == 3 })
-	index := func(address string) func() bool {
+	servesAt := func(address string) func() bool {
 		return func() bool {
 			for _, m := range leader.Members() {
 				if m.ID == "b" {
@@ -40,7 +40,7 @@ func TestCopiedServer(t *testing.T) {
 		t.Fatal(err)
 	}
 	second, _ = startMember(t, serverSpec{name: "moved", id: "b", join: join, dir: dir})
-	await(t, "the server is followed to its new address", index(second.address))
+	await(t, "the server is followed to its new address", servesAt(second.address))
 
 	if err := second.stop(); err != nil {
 		t.Fatal(err)
@@ -50,31 +50,31 @@ func TestCopiedServer(t *testing.T) {
 		t.Fatal(err)
 	}
 	second, _ = startMember(t, serverSpec{name: "moved", id: "b", join: join, dir: dir, address: second.address})
-	await(t, "the server is back", index(second.address))
-	repeated, _ := startMember(t, serverSpec{name: "again", id: "b", join: join, dir: dir})
-	err := <-repeated.done
-	repeated.done <- err
+	await(t, "the server is back", servesAt(second.address))
+	sameDir, _ := startMember(t, serverSpec{name: "again", id: "b", join: join, dir: dir})
+	err := <-sameDir.done
+	sameDir.done <- err
 	if err == nil || !strings.Contains(err.Error(), "in use by another agent") {
-		t.Errorf("a second agent with the same directory ended with %v", err)
+		t.Errorf("second agent with the same directory: got %v, want an error that it is in use", err)
 	}
 	if _, err := consensus.ReadIdentity(dir, "b", "test"); err != nil {
-		t.Errorf("the second agent has spoiled the directory: %v", err)
+		t.Errorf("directory after the second agent: got %v, want it intact", err)
 	}
 	clone, _ := startMember(t, serverSpec{name: "clone", id: "b", join: join, dir: copied})
 	err = <-clone.done
 	clone.done <- err
 	var apiErr *sheaf.Error
-	// Until gossip has told the original's name, the copy knows only its ID.
+	// Until gossip has spread the original's name, the copy knows only its ID.
 	original := regexp.MustCompile("is a copy of that of server (moved|b) at " + regexp.QuoteMeta(second.address))
 	if !errors.As(err, &apiErr) || !original.MatchString(apiErr.Msg) || !strings.Contains(apiErr.Hint, "agent operator raft reset") {
-		t.Fatalf("the copy ended with %v", err)
+		t.Fatalf("copy: got %v, want an error that names the original", err)
 	}
 	leader.submit(t, "r", job(count(1)))
-	if !index(second.address)() || len(voters(leader)) != 3 {
-		t.Errorf("the servers are %+v", leader.Members())
+	if !servesAt(second.address)() || len(voters(leader)) != 3 {
+		t.Errorf("got servers %+v, want three voters including the original", leader.Members())
 	}
 
-	// The original is briefly away, for example for an upgrade: the copy must not take its place.
+	// The original is briefly away, for example for an upgrade: the copy must not replace it.
 	await(t, "the leader has heard how far the original is", func() bool {
 		return slices.ContainsFunc(leader.Members(), func(m server.Member) bool {
 			return m.ID == "b" && m.Health != nil && m.Health.LastIndex >= leader.Snapshot().Index()
@@ -84,15 +84,15 @@ func TestCopiedServer(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := consensus.ReadIdentity(copied, "b", "test"); !errors.Is(err, consensus.ErrForeign) {
-		t.Errorf("the copy is accepted while the original is away: %v", err)
+		t.Errorf("copy while the original is down: got %v, want ErrForeign", err)
 	}
 	older, _ := startMember(t, serverSpec{name: "older", id: "b", join: join, dir: another})
 	await(t, "an older copy is seen", func() bool {
 		return slices.ContainsFunc(leader.Members(), func(m server.Member) bool { return m.Name == "older" })
 	})
 	leader.submit(t, "s", job(count(1)))
-	if index(older.address)() {
-		t.Error("an older copy that was never seen beside the original takes its place")
+	if servesAt(older.address)() {
+		t.Error("got the original replaced by an older copy, want it kept")
 	}
 	if err := older.stop(); err != nil {
 		t.Fatal(err)

@@ -50,11 +50,11 @@ func (h *host) stop() error {
 // freeAddress returns an address at which a server can listen, also after a restart.
 func freeAddress(t testing.TB) string {
 	t.Helper()
-	index, err := port.Free()
+	number, err := port.Free()
 	if err != nil {
 		t.Fatal(err)
 	}
-	return fmt.Sprintf("127.0.0.1:%d", index)
+	return fmt.Sprintf("127.0.0.1:%d", number)
 }
 
 // startHost runs a lone server. dir may be empty; address is where it listens, or "" for any.
@@ -116,9 +116,9 @@ func startPrepared(t testing.TB, keys *pki.Keys, dir, address string, prepare fu
 	select {
 	case <-s.Ready():
 	case err := <-h.done:
-		t.Fatalf("the server ended: %v", err)
+		t.Fatalf("the server stopped: %v", err)
 	case <-time.After(waitTimeout):
-		t.Fatal("the server did not become ready")
+		t.Fatal("timed out waiting for the server to become ready")
 	}
 	return h
 }
@@ -131,15 +131,14 @@ type execution struct {
 	partition, attempt uint32
 }
 
-// fakeClient is a client that speaks the real protocol but runs nothing: decide determines the outcome of each execution, at
-// once.
+// fakeClient is a client that speaks the real protocol but runs nothing: decide determines the outcome of each execution, immediately.
 type fakeClient struct {
 	t       testing.TB
 	id      string
 	boot    string
 	address string
 	region  string    // of its cluster; default "test"
-	legacy  bool      // of the first release, which does not name its level
+	legacy  bool      // of 0.1.0, which does not report its level
 	keys    *pki.Keys // nil without TLS
 	// decide returns the outcome; 0 means that the execution never ends.
 	decide      func(execution) sheaf.Outcome
@@ -157,7 +156,7 @@ type fakeClient struct {
 	isQueued func(execution) bool
 	// throttles are the hosts for which it claims to wait.
 	throttles []*wire.Pause
-	// phases counts running calls of conduct. A run may finish before the client has received the answer, so a
+	// phases counts running calls of conduct. A run may finish before the client has received the reply, so a
 	// test waits for these calls before it ends.
 	phases sync.WaitGroup
 
@@ -199,9 +198,9 @@ func (f *fakeClient) connect(hello *wire.Hello) *fakeClient {
 	f.cancel, f.closed = cancel, make(chan struct{})
 	f.servers = wire.NewServersClient(conn)
 	node := f.describe(f.id, cmp.Or(f.serviceAddress, "127.0.0.1:1"))
-	// Until the server notices the end of an earlier stream, it refuses another start of the agent as a copy.
+	// Until the server notices the end of an earlier stream, it rejects another start of the agent as a copy.
 	var resp *wire.RegisterResponse
-	err = status.Error(codes.AlreadyExists, "not asked yet")
+	err = status.Error(codes.AlreadyExists, "no attempt yet")
 	for until := time.Now().Add(waitTimeout); status.Code(err) == codes.AlreadyExists && time.Now().Before(until); {
 		resp, err = f.servers.Register(ctx, &wire.RegisterRequest{NodeJson: node, BootId: f.boot, LastSession: f.lastSession})
 	}
@@ -222,7 +221,7 @@ func (f *fakeClient) connect(hello *wire.Hello) *fakeClient {
 	}
 	first, err := st.Recv()
 	if err != nil || first.GetWelcome() == nil {
-		f.t.Fatalf("want a welcome first, got %v, %v", first, err)
+		f.t.Fatalf("got %v, %v; want a welcome first", first, err)
 	}
 	f.update(func() {
 		for _, e := range first.GetWelcome().Kill {
@@ -283,7 +282,7 @@ func (f *fakeClient) describe(name, address string) []byte {
 	return b
 }
 
-// disconnect ends the client without notice.
+// disconnect closes the client's connection without a goodbye.
 func (f *fakeClient) disconnect() {
 	f.cancel()
 	<-f.closed
@@ -315,7 +314,7 @@ func (f *fakeClient) receive(m *wire.FromServer, out chan<- *wire.FromClient) {
 		r := &wire.Results{Run: b.Assign.Run, Generation: b.Assign.Generation, Kind: b.Assign.Kind, Node: f.id, Session: f.session}
 		f.update(func() {
 			if f.specs[sheaf.RunID(b.Assign.Run)] == nil {
-				f.t.Errorf("%s was assigned work of a run it knows nothing of", f.id)
+				f.t.Errorf("%s: got an assignment before the spec of its run", f.id)
 			}
 			f.each(b.Assign, func(w execution) {
 				f.assigned[w]++
@@ -341,18 +340,18 @@ func (f *fakeClient) receive(m *wire.FromServer, out chan<- *wire.FromClient) {
 	case *wire.FromServer_Kill:
 		f.update(func() { f.each(b.Kill, func(w execution) { f.kills[w] = true }) })
 	case *wire.FromServer_TakeBack:
-		back := &wire.Executions{Run: b.TakeBack.Run, Generation: b.TakeBack.Generation}
+		retracted := &wire.Executions{Run: b.TakeBack.Run, Generation: b.TakeBack.Generation}
 		f.update(func() {
 			for w := range f.assigned {
 				if f.isQueued != nil && f.isQueued(w) && string(w.run) == b.TakeBack.Run && !f.retracted[w] &&
-					len(back.First) < int(b.TakeBack.Most) {
+					len(retracted.First) < int(b.TakeBack.Most) {
 					f.retracted[w] = true
-					back.First, back.Count, back.Attempt = append(back.First, w.partition), append(back.Count, 1),
-						append(back.Attempt, w.attempt)
+					retracted.First, retracted.Count, retracted.Attempt = append(retracted.First, w.partition), append(retracted.Count, 1),
+						append(retracted.Attempt, w.attempt)
 				}
 			}
 		})
-		out <- &wire.FromClient{Body: &wire.FromClient_TakenBack{TakenBack: &wire.TakenBack{Id: b.TakeBack.Id, Dropped: back}}}
+		out <- &wire.FromClient{Body: &wire.FromClient_TakenBack{TakenBack: &wire.TakenBack{Id: b.TakeBack.Id, Dropped: retracted}}}
 	case *wire.FromServer_Answers:
 		f.update(func() {
 			for _, v := range b.Answers.Verdict {
@@ -406,7 +405,7 @@ func (f *fakeClient) await(name string, ok func() bool) {
 		select {
 		case <-f.events:
 		case <-deadline:
-			f.t.Fatalf("%s: %s did not come to it; answers %v", name, f.id, f.verdicts)
+			f.t.Fatalf("timed out waiting for %q on %s; verdicts: %v", name, f.id, f.verdicts)
 		}
 	}
 }
@@ -430,7 +429,7 @@ func (h *host) submit(t testing.TB, id sheaf.RunID, j sheaf.Job) {
 	t.Helper()
 	got, err := h.Submit(t.Context(), id, j)
 	if err != nil || !got.Created || got.Run.ID != id {
-		t.Fatalf("submit %s: %+v, %v", id, got, err)
+		t.Fatalf("submit %s: got %+v, %v; want a new run", id, got, err)
 	}
 }
 
@@ -447,7 +446,7 @@ func (h *host) awaitRun(t testing.TB, id sheaf.RunID, name string, ok func(*stat
 		case <-changed:
 		case <-deadline:
 			reason, _ := h.Explain(id, -1)
-			t.Fatalf("%s: run %s is %+v\n%+v", name, id, r.Stub(), reason)
+			t.Fatalf("timed out waiting for %q; run %s is %+v\n%+v", name, id, r.Stub(), reason)
 		}
 	}
 }
@@ -456,7 +455,7 @@ func (h *host) awaitStatus(t testing.TB, id sheaf.RunID, status sheaf.RunStatus)
 	t.Helper()
 	r := h.awaitRun(t, id, "the run ends", func(r *state.Run) bool { return r.Status.Terminal() })
 	if r.Status != status {
-		t.Fatalf("run %s is %s (%s), want %s", id, r.Status, r.Error, status)
+		t.Fatalf("run %s: got %s (%s), want %s", id, r.Status, r.Error, status)
 	}
 	return r
 }

@@ -10,23 +10,23 @@ import (
 func TestLevelIsConfirmed(t *testing.T) {
 	others, count := []string{"b", "c"}, 0
 	l := newLevelTracker(1)
-	now := map[string]uint32{"b": 1, "c": 0}
+	current := map[string]uint32{"b": 1, "c": 0}
 	request := func(_ context.Context, address string) {
-		if supported, up := now[address]; up {
+		if supported, up := current[address]; up {
 			l.record(address, supported)
 		}
 	}
-	expect := func(name string, want uint32, questions int) <-chan struct{} {
+	expect := func(name string, want uint32, wantCount int) <-chan struct{} {
 		t.Helper()
 		count = 0
-		limit, changed := l.confirmedLevel(t.Context(), 0, others, func(ctx context.Context, address string) {
+		got, changed := l.confirmedLevel(t.Context(), 0, others, func(ctx context.Context, address string) {
 			l.mu.Lock()
 			count++
 			l.mu.Unlock()
 			request(ctx, address)
 		})
-		if limit != want || count != questions {
-			t.Errorf("%s: level %d after %d questions, not %d after %d", name, limit, count, want, questions)
+		if got != want || count != wantCount {
+			t.Errorf("%s: got level %d after %d queries, want %d after %d", name, got, count, want, wantCount)
 		}
 		return changed
 	}
@@ -36,9 +36,9 @@ func TestLevelIsConfirmed(t *testing.T) {
 	l.record("c", 1) // and then c goes back
 	<-changed
 	changed = expect("when one has gone back", 0, 2)
-	now["c"] = 1
+	current["c"] = 1
 	l.record("c", 1)
 	<-changed
-	delete(now, "b")
+	delete(current, "b")
 	expect("while one is down", 1, 2)
 }

@@ -65,26 +65,26 @@ func (l *levelTracker) broadcast() {
 	l.changed = make(chan struct{})
 }
 
-// peerStats asks a server for the state of its log, and records which level it supports.
+// peerStats queries a server for the state of its log, and records which level it supports.
 func (s *Server) peerStats(ctx context.Context, address string) (consensus.Stats, error) {
-	is, supported, err := s.peers.stats(ctx, address)
+	stats, supported, err := s.peers.stats(ctx, address)
 	if err == nil {
 		s.levels.record(address, supported)
 	}
-	return is, err
+	return stats, err
 }
 
 // joinRejection returns why a new server cannot join the cluster, or "".
 func (s *Server) joinRejection(ctx context.Context, m consensus.Member) string {
-	is := s.store.Snapshot().Level()
-	if is == level.First {
+	current := s.store.Snapshot().Level()
+	if current == level.First {
 		return ""
 	}
 	_, supported, err := s.peers.stats(ctx, m.Address)
-	if err != nil || supported >= is {
-		return "" // a server that does not answer refuses the log by itself, if it has to
+	if err != nil || supported >= current {
+		return "" // a server that does not respond rejects the log by itself, if it has to
 	}
-	return fmt.Sprintf("the log is at level %d, and version %s supports levels up to %d", is, m.Version, supported)
+	return fmt.Sprintf("the log is at level %d, and version %s supports levels up to %d", current, m.Version, supported)
 }
 
 // supportedLevel returns the highest level that all servers of the cluster support, and a channel that is closed when it may
@@ -105,12 +105,12 @@ func (s *Server) supportedLevel(ctx context.Context) (uint32, <-chan struct{}) {
 const confirmTimeout = 2 * time.Second
 
 // confirmedLevel returns the highest level that this server and the others support. If that is higher than the level of the
-// log, it asks them again first: since its last report, a server may have gone back to an earlier version.
-func (l *levelTracker) confirmedLevel(ctx context.Context, is uint32, others []string,
+// log, it queries them again first: since its last report, a server may have gone back to an earlier version.
+func (l *levelTracker) confirmedLevel(ctx context.Context, current uint32, others []string,
 	request func(ctx context.Context, address string)) (uint32, <-chan struct{}) {
-	limit, changed := l.reportedLevel(others)
-	if limit <= is {
-		return limit, changed
+	supported, changed := l.reportedLevel(others)
+	if supported <= current {
+		return supported, changed
 	}
 	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
@@ -127,14 +127,14 @@ func (l *levelTracker) confirmedLevel(ctx context.Context, is uint32, others []s
 func (l *levelTracker) reportedLevel(others []string) (uint32, <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	limit := l.own
+	supported := l.own
 	for _, address := range others {
-		limit = min(limit, l.reports[address])
+		supported = min(supported, l.reports[address])
 	}
-	return limit, l.changed
+	return supported, l.changed
 }
 
-// Levels says at which level the log is, and what keeps it from the newest one.
+// Levels has the level of the log, and what keeps it from the newest one.
 type Levels struct {
 	Level  uint32
 	Newest uint32 // that this server's version supports
@@ -176,15 +176,15 @@ func (s *Server) Levels() Levels {
 
 // levelError returns the error if something needs a higher level of the log than it has. It names the servers that hold the
 // level back.
-func (s *Server) levelError(name string, required uint32) error {
-	is := s.Levels()
+func (s *Server) levelError(feature string, required uint32) error {
+	levels := s.Levels()
 	var names []string
-	for _, w := range is.Waits {
+	for _, w := range levels.Waits {
 		if w.Supports < required {
 			names = append(names, cmp.Or(w.Name, w.ID))
 		}
 	}
-	e := sheaf.Conflict.Errorf("%s need level %d of the log, and it is at level %d", name, required, is.Level).
+	e := sheaf.Conflict.Errorf("%s need level %d of the log, and it is at level %d", feature, required, levels.Level).
 		WithHint("all servers support that level, and it rises in a moment: try again")
 	if len(names) > 0 {
 		e.Msg += ", held back by " + strings.Join(names, ", ")

@@ -14,14 +14,14 @@ import (
 )
 
 // TestLevelIsRaised: the log stays at the level that all servers support, also while one of them is down. Then it rises,
-// and earlier versions refuse the data directory. A server that does not support the level cannot join.
+// and older versions reject the data directory. A server that does not support the level cannot join.
 func TestLevelIsRaised(t *testing.T) {
 	t.Parallel()
 	first, pool := startMember(t, serverSpec{name: "a", id: "a", expect: 1, dir: tempDir(t)})
 	<-first.Ready()
 	await(t, "the newest level", func() bool { return first.Snapshot().Level() == level.Newest })
 	if l := first.Levels(); l.Level != level.Newest || len(l.Waits) != 0 {
-		t.Errorf("levels %+v", l)
+		t.Errorf("got %+v, want the newest level and no blockers", l)
 	}
 	old, _ := startMember(t, serverSpec{name: "old", id: "old", join: []string{pool.Address()}, limit: new(int)})
 	skipStabilization(t, first)
@@ -29,7 +29,7 @@ func TestLevelIsRaised(t *testing.T) {
 	await(t, "the fresh server voting", func() bool { return voters(first)["fresh"] })
 	await(t, "its level", func() bool { return fresh.Snapshot().Level() == level.Newest })
 	if v := voters(first); len(v) != 2 || old.Snapshot().Index() != 0 {
-		t.Errorf("%v vote, and the old server is at index %d", v, old.Snapshot().Index())
+		t.Errorf("got voters %v and the old server at index %d, want two voters and 0", v, old.Snapshot().Index())
 	}
 }
 
@@ -40,7 +40,7 @@ func TestLevelWaitsForAllServers(t *testing.T) {
 	<-first.Ready()
 	skipStabilization(t, first)
 	limited, _ := startMember(t, serverSpec{name: "b", id: "b", join: []string{pool.Address()}, dir: limitedDir, limit: new(int)})
-	third, thirds := startMember(t, serverSpec{name: "c", id: "c", join: []string{pool.Address()}})
+	third, thirdPool := startMember(t, serverSpec{name: "c", id: "c", join: []string{pool.Address()}})
 	await(t, "three voters", func() bool { return len(voters(first)) == 3 })
 	await(t, "the reports of all", func() bool {
 		waits := map[string]server.LevelWait{}
@@ -50,7 +50,7 @@ func TestLevelWaitsForAllServers(t *testing.T) {
 		return len(waits) == 2 && waits["a"].Limited && waits["b"].Reported && waits["b"].Supports == 0
 	})
 	if format := dataDirFormat(t, dir); format != `"format":1` || first.Snapshot().Level() != 0 {
-		t.Errorf("%s at level %d", format, first.Snapshot().Level())
+		t.Errorf("got %s at level %d, want format 1 at level 0", format, first.Snapshot().Level())
 	}
 
 	// One is upgraded while the other is down: the level waits for it.
@@ -60,17 +60,18 @@ func TestLevelWaitsForAllServers(t *testing.T) {
 	if err := first.stop(); err != nil {
 		t.Fatal(err)
 	}
-	repeated, _ := startMember(t, serverSpec{name: "a", id: "a", dir: dir, address: first.address, join: []string{thirds.Address()}})
-	leader := awaitLeader(t, []*host{repeated, third})
-	await(t, "word of the server that is down", func() bool {
+	restarted, _ := startMember(t, serverSpec{name: "a", id: "a", dir: dir, address: first.address, join: []string{thirdPool.Address()}})
+	leader := awaitLeader(t, []*host{restarted, third})
+	await(t, "the blocker that is down", func() bool {
 		w := leader.Levels().Waits
 		return len(w) == 1 && w[0].ID == "b"
 	})
 	if l := leader.Snapshot().Level(); l != 0 {
-		t.Fatalf("level %d without the server that is down", l)
+		t.Fatalf("while a server is down: got level %d, want 0", l)
 	}
-	back, _ := startMember(t, serverSpec{name: "b", id: "b", dir: limitedDir, address: limited.address, join: []string{thirds.Address()}})
-	for _, h := range []*host{repeated, third, back} {
+	upgraded, _ := startMember(t,
+		serverSpec{name: "b", id: "b", dir: limitedDir, address: limited.address, join: []string{thirdPool.Address()}})
+	for _, h := range []*host{restarted, third, upgraded} {
 		await(t, "the newest level on all", func() bool { return h.Snapshot().Level() == level.Newest })
 	}
 	newest := fmt.Sprintf(`"format":%d`, 1+level.Newest)
@@ -100,7 +101,7 @@ func TestDirectoryOfANewerLevel(t *testing.T) {
 	_, err := consensus.ReadIdentity(dir, "a", "test")
 	if sheaf.ClassOf(err) != sheaf.Invalid || !strings.Contains(err.Error(),
 		fmt.Sprint("was written by a newer version: its format is 99, and this version reads up to ", 1+level.Newest)) {
-		t.Errorf("a directory of level 98: %v", err)
+		t.Errorf("a directory of level 98: got %v, want Invalid", err)
 	}
 }
 
@@ -108,6 +109,6 @@ func TestLevelLimit(t *testing.T) {
 	beyond := level.Newest + 1
 	_, err := server.New(server.Config{ID: "a", Region: "test", MaxLevel: &beyond})
 	if sheaf.ClassOf(err) != sheaf.Invalid || !strings.Contains(err.Error(), fmt.Sprint("max_level is ", beyond)) {
-		t.Errorf("max_level beyond the newest: %v", err)
+		t.Errorf("max_level beyond the newest: got %v, want Invalid", err)
 	}
 }

@@ -58,7 +58,7 @@ func (s *Server) InputWarnings(snap *state.Snapshot, reads []sheaf.RunID, unfini
 		}
 		if direct && unfinished && s.Unreached(snap, r) > 0 {
 			warnings = append(warnings, fmt.Sprintf("the input from run %s has outputs that are lost or on nodes that are down; "+
-				"to make them again: agent job retry -lost %s", id, r.Arguments()))
+				"to recompute them: agent job retry -lost %s", id, r.Arguments()))
 		}
 	}
 	return warnings

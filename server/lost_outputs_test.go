@@ -22,8 +22,8 @@ func TestLostMergedManifest(t *testing.T) {
 			t.Errorf("seal: %v", err)
 		}
 	}
-	eligible := func(is bool) {
-		if _, err := h.SetEligible(t.Context(), "a", is); err != nil {
+	eligible := func(value bool) {
+		if _, err := h.SetEligible(t.Context(), "a", value); err != nil {
 			t.Error(err)
 		}
 	}
@@ -34,7 +34,7 @@ func TestLostMergedManifest(t *testing.T) {
 			t.Fatal(err)
 		}
 		if r := h.awaitStatus(t, id, sheaf.RunSucceeded); r.Generation != 2 || !r.Result.Sealed {
-			t.Errorf("after the retry the run is %+v", r.Stub())
+			t.Errorf("after the retry: got %+v, want generation 2 with a sealed result", r.Stub())
 		}
 	}
 
@@ -49,11 +49,11 @@ func TestLostMergedManifest(t *testing.T) {
 	h.submit(t, "r", job(count(3), outputs))
 	h.awaitStatus(t, "r", sheaf.RunSucceeded)
 	if _, err := h.Retry(t.Context(), "r", server.RetryLost, nil); sheaf.ClassOf(err) != sheaf.Conflict {
-		t.Errorf("a retry where nothing is lost: %v", err)
+		t.Errorf("a retry where nothing is lost: got %v, want Conflict", err)
 	}
 	a.out <- &wire.FromClient{Body: &wire.FromClient_Lacking{Lacking: &wire.Lacking{Outputs: &wire.Executions{Run: "r"}, MergeAttempt: 1,
 		Reason: "it is gone"}}}
-	h.awaitRun(t, "r", "the loss is noted", func(r *state.Run) bool { return r.Lost.Len() == 1 })
+	h.awaitRun(t, "r", "the loss is recorded", func(r *state.Run) bool { return r.Lost.Len() == 1 })
 	retry("r")
 
 	h.submit(t, "elsewhere", job(count(3), outputs))

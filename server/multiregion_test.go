@@ -33,7 +33,7 @@ func (r *region) client(id string) *fakeClient {
 	return f.connect(nil)
 }
 
-// assignedCount returns how many partitions of a run began at a fake client.
+// assignedCount returns how many partitions of a run were assigned to a fake client.
 func assignedCount(f *fakeClient, run sheaf.RunID) int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -46,21 +46,21 @@ func assignedCount(f *fakeClient, run sheaf.RunID) int {
 	return n
 }
 
-// TestLegacyClientsGetNoMultiregionWork: they get no work of runs over several regions, neither at home nor elsewhere, and go on
-// with all other runs.
+// TestLegacyClientsGetNoMultiregionWork: clients of 0.1.0 get no work of runs over several regions, neither at home nor elsewhere, and
+// continue with all other runs.
 func TestLegacyClientsGetNoMultiregionWork(t *testing.T) {
 	t.Parallel()
 	eu := startRegion(t, "eu")
 	us := startRegion(t, "us", eu)
-	var former []*fakeClient
+	var legacy []*fakeClient
 	for _, r := range []*region{eu, us} {
-		f := newFakeClient(t, r.host, "former", succeed)
+		f := newFakeClient(t, r.host, "legacy", succeed)
 		f.region, f.legacy = "global", true
-		former = append(former, f.connect(nil))
+		legacy = append(legacy, f.connect(nil))
 		r.submit(t, "alone", job(count(10)))
 		r.awaitStatus(t, "alone", sheaf.RunSucceeded)
 		if n := assignedCount(f, "alone"); n < 10 {
-			t.Errorf("%d partitions of a run in one region began", n)
+			t.Errorf("run in one region: got %d assigned partitions, want 10", n)
 		}
 	}
 	us.submit(t, "both", job(acrossRegions(sheaf.UnreachableWait, time.Minute, map[string]int{"eu": 100, "us": 100})))
@@ -73,9 +73,9 @@ func TestLegacyClientsGetNoMultiregionWork(t *testing.T) {
 	eu.client("newer")
 	us.client("newer")
 	us.awaitStatus(t, "both", sheaf.RunSucceeded)
-	for _, f := range former {
+	for _, f := range legacy {
 		if n := assignedCount(f, "both"); n > 0 {
-			t.Errorf("%d executions of a run over regions began", n)
+			t.Errorf("run over regions: got %d assigned executions, want 0", n)
 		}
 	}
 }
@@ -88,39 +88,40 @@ func TestRunOverRegions(t *testing.T) {
 	us.submit(t, "fixed", job(acrossRegions(sheaf.UnreachableWait, time.Minute, map[string]int{"eu": 300, "us": 200})))
 	r := us.awaitStatus(t, "fixed", sheaf.RunSucceeded)
 	if c := r.Counts(); c.Succeeded != 500 || assignedCount(inEU, "fixed") != 300 || assignedCount(inUS, "fixed") != 200 {
-		t.Errorf("counts %+v; %d began in eu and %d in us", c, assignedCount(inEU, "fixed"), assignedCount(inUS, "fixed"))
+		t.Errorf("got counts %+v, %d in eu and %d in us; want 500, 300 and 200",
+			c, assignedCount(inEU, "fixed"), assignedCount(inUS, "fixed"))
 	}
 	share := eu.awaitStatus(t, "fixed", sheaf.RunSucceeded)
 	if share.Share == nil || share.Share.Home != "us" {
-		t.Errorf("the share in eu is %+v", share.Share)
+		t.Errorf("got share %+v in eu, want one with home us", share.Share)
 	}
 
 	us.submit(t, "free", job(count(2000), acrossRegions(sheaf.UnreachableWait, time.Minute, map[string]int{"eu": 0, "us": 0})))
 	us.awaitStatus(t, "free", sheaf.RunSucceeded)
 	if a, b := assignedCount(inEU, "free"), assignedCount(inUS, "free"); a+b != 2000 || a == 0 || b == 0 {
-		t.Errorf("%d partitions began in eu and %d in us", a, b)
+		t.Errorf("got %d partitions in eu and %d in us, want 2000 over both", a, b)
 	}
 }
 
-// TestRegionsNeedTheLevel: what earlier versions cannot read is refused before it is logged, with the servers that hold the
+// TestRegionsNeedTheLevel: what older versions cannot read is rejected before it is logged, with the servers that hold the
 // level back.
 func TestRegionsNeedTheLevel(t *testing.T) {
 	t.Parallel()
 	first := 0
 	eu := &region{t: t, name: "eu", dir: tempDir(t), authority: "eu", limit: &first}
 	eu.start()
-	const says = "need level 1 of the log, and it is at level 0, held back by "
+	const want = "need level 1 of the log, and it is at level 0, held back by "
 	before := eu.Snapshot().Index()
 	_, err := eu.Submit(t.Context(), "r", job(acrossRegions(sheaf.UnreachableWait, time.Minute, map[string]int{"eu": 1, "us": 1})))
-	if sheaf.ClassOf(err) != sheaf.Conflict || !strings.Contains(err.Error(), "runs over several regions "+says) {
-		t.Errorf("a run: %v", err)
+	if sheaf.ClassOf(err) != sheaf.Conflict || !strings.Contains(err.Error(), "runs over several regions "+want) {
+		t.Errorf("a run: got %v, want Conflict", err)
 	}
 	_, _, _, err = eu.CreateToken(t.Context(), sheaf.Token{Name: "x", Type: sheaf.TokenManagement, Global: true}, 0)
-	if sheaf.ClassOf(err) != sheaf.Conflict || !strings.Contains(err.Error(), "global tokens "+says) {
-		t.Errorf("a global token: %v", err)
+	if sheaf.ClassOf(err) != sheaf.Conflict || !strings.Contains(err.Error(), "global tokens "+want) {
+		t.Errorf("a global token: got %v, want Conflict", err)
 	}
 	if now := eu.Snapshot().Index(); now != before {
-		t.Errorf("%d entries were logged", now-before)
+		t.Errorf("got %d new entries, want 0", now-before)
 	}
 }
 
@@ -133,6 +134,6 @@ func TestInfeasibleShareIsReturned(t *testing.T) {
 	us.submit(t, "r", job(acrossRegions(sheaf.UnreachableWait, time.Minute, map[string]int{"eu": 30, "us": 20})))
 	r := us.awaitStatus(t, "r", sheaf.RunSucceeded)
 	if c := r.Counts(); c.Succeeded != 50 {
-		t.Errorf("%+v", c)
+		t.Errorf("got counts %+v, want 50 succeeded", c)
 	}
 }

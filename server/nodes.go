@@ -16,8 +16,8 @@ func (s *Server) SetEligible(ctx context.Context, id sheaf.NodeID, eligible bool
 	return s.write(ctx, &fsm.SetNodeEligibility{Node: string(id), Eligible: eligible})
 }
 
-// Drain drains a node, or changes the deadline of a drain. Executions that still run at the deadline are ended and
-// placed elsewhere. A deadline of 0 means at once, a negative one never.
+// Drain drains a node, or changes the deadline of a drain. Executions that still run at the deadline are killed and placed elsewhere. A
+// deadline of 0 means immediately, a negative one never.
 func (s *Server) Drain(ctx context.Context, id sheaf.NodeID, deadline time.Duration) (uint64, error) {
 	t, err := s.currentTerm()
 	if err != nil {

@@ -39,7 +39,7 @@ func (s *Server) checkReceivers(job *sheaf.Job) error {
 	return nil
 }
 
-// postNotification delivers a notice to its receiver. Errors show neither the URL nor the key.
+// postNotification delivers a notification to its receiver. Errors show neither the URL nor the key.
 func (s *Server) postNotification(ctx context.Context, n *state.Notice) error {
 	snap := s.store.Snapshot()
 	receiver, err := s.openSecret(snap, n.Namespace, n.Job, n.URLSecret)

@@ -24,7 +24,7 @@ type site struct {
 	outcome      atomic.Uint32 // of executions; 0 means that they never end
 }
 
-// shortLeases lets a test lose clients. Fake clients send a pulse every two seconds.
+// shortLeases lets a test lose clients. Fake clients send a heartbeat every two seconds.
 func shortLeases(c *server.Config) {
 	c.Heartbeat = server.Heartbeat{Lease: 4 * time.Second, Grace: time.Second, Outputs: 100 * time.Millisecond}
 }
@@ -160,7 +160,7 @@ var runOperations = map[string]func(*site){
 	"cancel and retry": func(s *site) {
 		s.submitHanging()
 		s.must(s.home.Cancel(s.t.Context(), "r"))
-		s.client.await("it is told to kill them", func() bool { return len(s.client.kills) == 4 })
+		s.client.await("the kills", func() bool { return len(s.client.kills) == 4 })
 		s.retry(server.RetryFailed, nil)
 	},
 	"retry partitions": func(s *site) {
@@ -171,7 +171,7 @@ var runOperations = map[string]func(*site){
 	"delete": func(s *site) {
 		s.run(sheaf.RunSucceeded)
 		s.must(s.home.Delete(s.t.Context(), "r"))
-		s.client.await("it is told to delete the outputs", func() bool { return s.client.ended["r"] })
+		s.client.await("the deletion", func() bool { return s.client.ended["r"] })
 	},
 	"outputs missing on a client": func(s *site) {
 		s.run(sheaf.RunSucceeded)
@@ -266,7 +266,7 @@ func TestOperationsInEveryRegion(t *testing.T) {
 	all.Wait()
 }
 
-// Runs waited for ever if they came to need a region that was silent already, or that had never registered.
+// Runs waited forever if they came to need a region that was silent already, or that had never registered.
 func TestRunsEndWithoutTheirRegion(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, true)

@@ -7,8 +7,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// LeaderChanged returns a channel that is closed when the leader, or the result of Leads, changes. Call it before
-// asking for them.
+// LeaderChanged returns a channel that is closed when the leader, or the result of IsLeader, changes. Call it before reading them.
 func (s *Server) LeaderChanged() <-chan struct{} { return s.node.Changed() }
 
 // Leads reports whether this server leads and accepts work, which is shortly after its election.
@@ -28,7 +27,7 @@ func (s *Server) Transfer(ctx context.Context, id string) error {
 	return s.node.Transfer(ctx, id)
 }
 
-// RemovePeer removes a server from the configuration. It refuses a live server unless force is set, because the
+// RemovePeer removes a server from the configuration. It rejects a live server unless force is set, because the
 // leader would add it again.
 func (s *Server) RemovePeer(ctx context.Context, id string, force bool) error {
 	if _, err := s.currentTerm(); err != nil {

@@ -19,31 +19,31 @@ import (
 // A valid certificate allows a client to act only for the node that it names: the client cannot commit results of
 // another node's executions in any way.
 func TestCertificateIsBoundToItsNode(t *testing.T) {
-	authority := pkitest.New(t)
-	h := startHostAs(t, authority.Keys(pki.Server, "test", "s1"), "", "")
+	ca := pkitest.New(t)
+	h := startHostAs(t, ca.Keys(pki.Server, "test", "s1"), "", "")
 	f := newFakeClient(t, h, "a", func(execution) sheaf.Outcome { return 0 })
-	f.keys = authority.Keys(pki.Client, "test", "a")
+	f.keys = ca.Keys(pki.Client, "test", "a")
 	f.connect(nil)
 	h.submit(t, "r", job(count(2)))
 	f.await("work", func() bool { return len(f.assigned) == 2 })
 
-	conn, err := wire.Dialer{Keys: authority.Keys(pki.Client, "test", "thief")}.Server(h.address)
+	conn, err := wire.Dialer{Keys: ca.Keys(pki.Client, "test", "thief")}.Server(h.address)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer conn.Close()
 	c := wire.NewServersClient(conn)
-	refused := func(name string, err error) {
+	wantDenied := func(name string, err error) {
 		t.Helper()
 		if status.Code(err) != codes.PermissionDenied {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: got %v, want PermissionDenied", name, err)
 		}
 	}
 	register := func(id, name string) (*wire.RegisterResponse, error) {
 		return c.Register(t.Context(),
 			&wire.RegisterRequest{NodeJson: fmt.Appendf(nil, `{"id":%q,"name":%q,"region":"test"}`, id, name), BootId: "b"})
 	}
-	// hello opens a session and returns the first answer. With a result, it returns the error that ends the stream.
+	// hello opens a session and returns the first response. With a result, it returns the error that ends the stream.
 	hello := func(node string, session uint64, result *wire.Results) error {
 		st, err := c.Session(t.Context())
 		if err != nil {
@@ -77,36 +77,36 @@ func TestCertificateIsBoundToItsNode(t *testing.T) {
 	}
 
 	_, err = register("a", "a")
-	refused("register the node in its own name", err)
+	wantDenied("register the node in its own name", err)
 	_, err = register("a", "thief")
-	refused("take the node over under one's own name", err)
+	wantDenied("hijack the node under one's own name", err)
 	_, err = register("t", "a")
-	refused("register another node under its name", err)
-	refused("say hello for it", hello("a", f.session, nil))
-	refused("say hello for a node that is not registered", hello("nobody", 1, nil))
+	wantDenied("register another node under its name", err)
+	wantDenied("say hello for it", hello("a", f.session, nil))
+	wantDenied("say hello for a node that is not registered", hello("nobody", 1, nil))
 
 	own, err := register("thief", "thief")
 	if err != nil {
-		t.Fatalf("register oneself: %v", err)
+		t.Fatalf("register under one's own name: %v", err)
 	}
 	done := &wire.Results{Run: "r", Generation: 1, Node: "a", Session: f.session}
 	addResult(done, execution{"r", 0, 1, 0, 1}, sheaf.OutcomeSucceeded)
-	refused("report its results in one's own session", hello("thief", own.Session, done))
-	refused("put a chunk of its manifest",
+	wantDenied("report its results in one's own session", hello("thief", own.Session, done))
+	wantDenied("put a chunk of its manifest",
 		put(&wire.PutManifestRequest{Body: &wire.PutManifestRequest_Chunk{Chunk: &wire.ManifestChunk{Run: "r", Node: "a",
 			Session: f.session, SplitAttempt: 1}}}))
-	refused("seal its manifest",
+	wantDenied("seal its manifest",
 		put(&wire.PutManifestRequest{Body: &wire.PutManifestRequest_Seal{Seal: &wire.ManifestSeal{Run: "r", Node: "a", Session: f.session,
 			SplitAttempt: 1}}}))
 	_, err = c.SealResult(t.Context(),
 		&wire.SealResultRequest{Run: "r", Generation: 1, MergeAttempt: 1, Node: "a", Session: f.session, Digest: make([]byte, 32)})
-	refused("seal its result", err)
+	wantDenied("seal its result", err)
 
 	if c := h.Snapshot().Run("r").Counts(); c.Succeeded != 0 {
-		t.Errorf("something was committed: %+v", c)
+		t.Errorf("got counts %+v, want nothing committed", c)
 	}
 	if n := h.Snapshot().Node("a"); n.Session != f.session || n.Name != "a" {
-		t.Errorf("the node has become %+v", n)
+		t.Errorf("got node %+v, want it unchanged", n)
 	}
 	// The node's own certificate is accepted.
 	mine := &wire.Results{Run: "r", Generation: 1, Node: "a", Session: f.session}
@@ -118,9 +118,9 @@ func TestCertificateIsBoundToItsNode(t *testing.T) {
 // Only the nodes that work on a run may read its job and its outputs: the list of outputs comes with a token to read
 // them all.
 func TestOnlyWorkersReadARun(t *testing.T) {
-	authority := pkitest.New(t)
-	h := startHostAs(t, authority.Keys(pki.Server, "test", "s1"), "", "")
-	conn, err := wire.Dialer{Keys: authority.Keys(pki.Client, "test", "thief")}.Server(h.address)
+	ca := pkitest.New(t)
+	h := startHostAs(t, ca.Keys(pki.Server, "test", "s1"), "", "")
+	conn, err := wire.Dialer{Keys: ca.Keys(pki.Client, "test", "thief")}.Server(h.address)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -133,7 +133,7 @@ func TestOnlyWorkersReadARun(t *testing.T) {
 			_, err = st.Recv()
 		}
 		if tried++; status.Code(err) != codes.PermissionDenied {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: got %v, want PermissionDenied", name, err)
 		}
 	}
 	manifest := func(name, run string) {
@@ -142,7 +142,7 @@ func TestOnlyWorkersReadARun(t *testing.T) {
 			_, err = st.Recv()
 		}
 		if tried++; status.Code(err) != codes.PermissionDenied {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: got %v, want PermissionDenied", name, err)
 		}
 	}
 	outputs("outputs, before it is registered", "thief", 1)
@@ -151,16 +151,16 @@ func TestOnlyWorkersReadARun(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	result := func(name string, who wire.ServersClient, node string, grant []byte, want codes.Code) {
-		st, err := who.ReadOutputs(datatoken.With(t.Context(), grant), &wire.ReadOutputsRequest{Run: "r", Result: true, Node: node})
+	result := func(name string, client wire.ServersClient, node string, grant []byte, want codes.Code) {
+		st, err := client.ReadOutputs(datatoken.With(t.Context(), grant), &wire.ReadOutputsRequest{Run: "r", Result: true, Node: node})
 		if err == nil {
 			var out *wire.Outputs
 			if out, err = st.Recv(); err == nil && (out.SealedNode != "a" || len(out.SealedDigest) != 32 || len(out.Token) == 0) {
-				t.Errorf("%s: %v", name, out)
+				t.Errorf("%s: got %v, want the sealed result of node a with a token", name, out)
 			}
 		}
 		if tried++; status.Code(err) != want {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: got %v, want %v", name, err, want)
 		}
 	}
 	grant := func(node sheaf.NodeID, run sheaf.RunID) []byte {
@@ -172,13 +172,13 @@ func TestOnlyWorkersReadARun(t *testing.T) {
 	}
 
 	f := newFakeClient(t, h, "a", succeed)
-	f.keys = authority.Keys(pki.Client, "test", "a")
+	f.keys = ca.Keys(pki.Client, "test", "a")
 	f.runPhase = func(f *fakeClient, w execution) {
 		switch w.kind {
 		case wire.Kind_KIND_SPLIT:
 			if w.run == "reader" {
-				result("the result, by who splits a run that reads it", f.servers, "a", nil, codes.OK)
-				result("the result, by who does not", thief, "thief", nil, codes.PermissionDenied)
+				result("the result, by the node that splits a run that reads it", f.servers, "a", nil, codes.OK)
+				result("the result, by another node", thief, "thief", nil, codes.PermissionDenied)
 			}
 			putManifest(t, f, w, [][]byte{[]byte("first chunk"), []byte("second chunk")})
 		case wire.Kind_KIND_MERGE:
@@ -187,14 +187,14 @@ func TestOnlyWorkersReadARun(t *testing.T) {
 				_, err = st.Recv()
 			}
 			if err != nil {
-				t.Errorf("the manifest, by who works on the run: %v", err)
+				t.Errorf("manifest for a node that works on the run: got %v, want no error", err)
 			}
 			outputs("outputs while another merges", "thief", w.attempt)
 			outputs("outputs in another's name", "a", w.attempt)
 			outputs("outputs in nobody's name", "", w.attempt)
 			outputs("outputs without a merge", "thief", 0)
 			manifest("the manifest of a run that another works on", "r")
-			manifest("the manifest of a run that is not there", "nowhere")
+			manifest("the manifest of a missing run", "nowhere")
 			mergeAll(t, f, w) // as the node that runs the merge
 		}
 	}
@@ -216,22 +216,22 @@ func TestOnlyWorkersReadARun(t *testing.T) {
 	}))
 	h.awaitStatus(t, "reader", sheaf.RunSucceeded)
 	f.phases.Wait()
-	result("the result, when who read it is over", f.servers, "a", nil, codes.PermissionDenied)
+	result("the result, after its reader has ended", f.servers, "a", nil, codes.PermissionDenied)
 	if tried != 14 {
-		t.Errorf("tried %d times", tried)
+		t.Errorf("got %d checks, want 14", tried)
 	}
 }
 
-// Two nodes that register the same ID at once cannot both get it.
+// Two nodes that register the same ID concurrently cannot both get it.
 func TestOneIDHasOneName(t *testing.T) {
-	authority := pkitest.New(t)
-	h := startHostAs(t, authority.Keys(pki.Server, "test", "s1"), "", "")
+	ca := pkitest.New(t)
+	h := startHostAs(t, ca.Keys(pki.Server, "test", "s1"), "", "")
 	const callers = 8
 	var all sync.WaitGroup
 	won := make([]bool, callers)
 	for i := range callers {
 		name := fmt.Sprintf("n%d", i)
-		conn, err := wire.Dialer{Keys: authority.Keys(pki.Client, "test", name)}.Server(h.address)
+		conn, err := wire.Dialer{Keys: ca.Keys(pki.Client, "test", name)}.Server(h.address)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -241,7 +241,7 @@ func TestOneIDHasOneName(t *testing.T) {
 				&wire.RegisterRequest{NodeJson: fmt.Appendf(nil, `{"id":"same","name":%q,"region":"test"}`, name), BootId: "b"})
 			won[i] = err == nil
 			if err != nil && status.Code(err) != codes.PermissionDenied {
-				t.Errorf("%s: %v", name, err)
+				t.Errorf("%s: got %v, want PermissionDenied", name, err)
 			}
 		})
 	}
@@ -249,7 +249,7 @@ func TestOneIDHasOneName(t *testing.T) {
 	name := h.Snapshot().Node("same").Name
 	for i, w := range won {
 		if w != (name == fmt.Sprintf("n%d", i)) {
-			t.Errorf("the node is called %s, and n%d registered: %v", name, i, w)
+			t.Errorf("got node name %s, and n%d registered: %v; want only the node's owner registered", name, i, w)
 		}
 	}
 }

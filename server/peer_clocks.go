@@ -8,10 +8,10 @@ import (
 	"github.com/sheaf-run/agent/internal/wire"
 )
 
-// clockTimeout bounds the question for a server's time. Starts on schedule wait for the answers.
+// clockTimeout bounds the request for a server's time. Starts on schedule wait for the responses.
 const clockTimeout = time.Second
 
-// peerClocks returns how far the clocks of the other servers that answer are ahead of this server's, and the number of all
+// peerClocks returns how far the clocks of the other servers that respond are ahead of this server's, and the number of all
 // servers.
 func (s *Server) peerClocks(ctx context.Context) (ahead []time.Duration, servers int) {
 	ctx, cancel := context.WithTimeout(ctx, clockTimeout)
@@ -40,19 +40,19 @@ func (s *Server) peerClocks(ctx context.Context) (ahead []time.Duration, servers
 	return ahead, servers
 }
 
-// clockOffset returns how far the clock of the server at an address is ahead of this server's. The answer is half the duration
+// clockOffset returns how far the clock of the server at an address is ahead of this server's. The response is half the duration
 // of the request old, so the error is less than clockTimeout.
 func (p *peers) clockOffset(ctx context.Context, address string) (ahead time.Duration, ok bool) {
 	c, err := p.client(address)
 	if err != nil {
 		return 0, false
 	}
-	count := time.Now()
+	start := time.Now()
 	got, err := c.Stats(ctx, &wire.StatsRequest{})
 	if err != nil || got.WallMs == 0 {
 		return 0, false
 	}
-	return time.UnixMilli(got.WallMs).Sub(count.Add(time.Since(count) / 2)), true
+	return time.UnixMilli(got.WallMs).Sub(start.Add(time.Since(start) / 2)), true
 }
 
 // StartsWait returns why no job starts on schedule, or "". Only the leader knows.

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/sheaf-run/agent/internal/gossip"
+	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/consensus"
 	"github.com/sheaf-run/agent/server/rpc"
@@ -71,22 +72,23 @@ func (p *peers) run(ctx context.Context) error {
 	return err
 }
 
-// stats asks the server at address for the state of its log, and for the highest level of the log that it supports.
-func (p *peers) stats(ctx context.Context, address string) (is consensus.Stats, supported uint32, err error) {
+// stats queries the server at address for the state of its log, and for the highest level of the log that it supports.
+func (p *peers) stats(ctx context.Context, address string) (stats consensus.Stats, supported uint32, err error) {
 	c, err := p.client(address)
 	if err != nil {
-		return is, 0, err
+		return stats, 0, err
 	}
 	got, err := c.Stats(ctx, &wire.StatsRequest{})
 	if err != nil {
-		return is, 0, fmt.Errorf("get the state of %s: %w", address, err)
+		return stats, 0, fmt.Errorf("get the state of %s: %w", address, err)
 	}
-	is = consensus.Stats{LastContact: time.Duration(got.LastContactMs) * time.Millisecond, LastTerm: got.LastTerm, LastIndex: got.LastIndex,
-		Server: got.Server}
-	return is, got.Level, nil
+	stats = consensus.Stats{LastContact: time.Duration(got.LastContactMs) * time.Millisecond, LastTerm: got.LastTerm,
+		LastIndex: got.LastIndex,
+		Server:    got.Server}
+	return stats, got.Level, nil
 }
 
-// peerService answers requests of other servers.
+// peerService serves requests of other servers.
 type peerService struct {
 	wire.UnimplementedPeersServer
 	server *Server
@@ -114,7 +116,7 @@ func (p peerService) Leave(ctx context.Context, req *wire.LeaveRequest) (*wire.L
 const (
 	// leaveTimeout limits the time to leave: an election and a configuration change.
 	leaveTimeout = 15 * time.Second
-	// leaveRetryDelay is the pause between tries.
+	// leaveRetryDelay is the delay between attempts.
 	leaveRetryDelay = 200 * time.Millisecond
 )
 
@@ -141,9 +143,7 @@ func (s *Server) Leave(ctx context.Context) error {
 			s.config.Logger.Info("left the cluster")
 			return nil
 		}
-		select {
-		case <-time.After(leaveRetryDelay):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, leaveRetryDelay) != nil {
 			s.announceLeaving(false)
 			return sheaf.Unavailable.New("this server could not leave").WithCause(err).
 				WithHint("it is still a member: try again when the servers have a leader")
@@ -158,7 +158,7 @@ func (s *Server) announceLeaving(leaving bool) {
 	}
 }
 
-// leaveOnce transfers leadership, or asks the leader to remove this server.
+// leaveOnce transfers leadership, or has the leader remove this server.
 func (s *Server) leaveOnce(ctx context.Context) error {
 	address, self := s.node.Leader()
 	if self {
@@ -175,7 +175,7 @@ func (s *Server) leaveOnce(ctx context.Context) error {
 		return err
 	}
 	if _, err := c.Leave(ctx, &wire.LeaveRequest{Server: s.config.ID}); err != nil {
-		return fmt.Errorf("ask the leader at %s: %w", address, err)
+		return fmt.Errorf("request removal from the leader at %s: %w", address, err)
 	}
 	return nil
 }

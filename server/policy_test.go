@@ -21,9 +21,9 @@ func TestRunTimesOut(t *testing.T) {
 		h.submit(t, id, job(count(3), func(j *sheaf.Job) { j.Timeout = sheaf.Duration(timeout) }))
 		r := h.awaitStatus(t, id, sheaf.RunFailed)
 		if !strings.Contains(r.Error, "timeout") {
-			t.Errorf("error %q", r.Error)
+			t.Errorf("got error %q, want a timeout", r.Error)
 		}
-		f.await("what it had being killed", func() bool {
+		f.await("the kills", func() bool {
 			begun = 0
 			killed := 0
 			for w := range f.assigned {
@@ -52,7 +52,7 @@ func TestRetryWaitsForItsDelay(t *testing.T) {
 			MaxDelay: sheaf.Duration(time.Second)}
 	}))
 	if r := h.awaitStatus(t, "r", sheaf.RunSucceeded); r.EndedMs-r.SubmittedMs < 60 {
-		t.Errorf("three tries with 30 ms between them took %d ms of cluster time", r.EndedMs-r.SubmittedMs)
+		t.Errorf("three attempts with a delay of 30 ms: got %d ms of cluster time, want at least 60", r.EndedMs-r.SubmittedMs)
 	}
 }
 
@@ -66,11 +66,11 @@ func TestPrepareFails(t *testing.T) {
 		Invalid: true}}}
 	r := h.awaitStatus(t, "r", sheaf.RunFailed)
 	if !strings.Contains(r.Error, "no such image") {
-		t.Errorf("error %q", r.Error)
+		t.Errorf("got error %q, want the driver's", r.Error)
 	}
 	for p := range 4 {
 		if row := r.Row(p); row.Failures != 0 {
-			t.Errorf("partition %d paid for it: %+v", p, row)
+			t.Errorf("partition %d: got %+v, want no failures", p, row)
 		}
 	}
 }
@@ -85,7 +85,7 @@ func TestIneligibleNodeGetsNothingNew(t *testing.T) {
 	b := newFakeClient(t, h, "b", succeed).connect(nil)
 	h.awaitStatus(t, "r", sheaf.RunSucceeded)
 	if len(a.assigned) != 0 || len(b.assigned) != 5 {
-		t.Errorf("a got %d, b %d", len(a.assigned), len(b.assigned))
+		t.Errorf("got %d executions on a and %d on b, want 0 and 5", len(a.assigned), len(b.assigned))
 	}
 }
 
@@ -122,10 +122,10 @@ func TestOldRunsAreDeleted(t *testing.T) {
 		retained++
 	}
 	if retained != 100 || h.Snapshot().Run(ids[0]) != nil || h.Snapshot().Tombstone(ids[0]) == nil {
-		t.Errorf("%d runs are kept, the oldest is %v", retained, h.Snapshot().Run(ids[0]))
+		t.Errorf("got %d runs and oldest %v, want 100 and a tombstone", retained, h.Snapshot().Run(ids[0]))
 	}
 	if _, err := h.Submit(t.Context(), ids[0], job()); sheaf.ClassOf(err) != sheaf.Conflict {
-		t.Errorf("the ID of a deleted run was given again: %v", err)
+		t.Errorf("the ID of a deleted run was given again: got %v, want Conflict", err)
 	}
 }
 
@@ -142,13 +142,13 @@ func TestOldRunsAreDeletedInTime(t *testing.T) {
 	f.await("the deletion", func() bool { return f.ended["first"] })
 }
 
-// A run whose executions are lost repeatedly fails because of its losses, not because of its tries.
+// A run whose executions are lost repeatedly fails because of its losses, not because of its failed attempts.
 func TestLostFiveTimes(t *testing.T) {
 	h := startHost(t, "", "")
 	newFakeClient(t, h, "a", func(execution) sheaf.Outcome { return sheaf.OutcomeLost }).connect(nil)
 	h.submit(t, "r", job())
 	r := h.awaitRun(t, "r", "the end", func(r *state.Run) bool { return r.Status.Terminal() })
 	if row := r.Row(0); r.Status != sheaf.RunFailed || row.Losses != 5 || row.Failures != 0 || row.Failure != sheaf.FailLosses {
-		t.Errorf("run %s, partition %+v", r.Status, row)
+		t.Errorf("got run %s and partition %+v, want it failed by five losses", r.Status, row)
 	}
 }

@@ -16,8 +16,8 @@ func (f *fakeClient) reportPrepared(p *wire.PrepareResult) {
 	f.out <- &wire.FromClient{Body: &wire.FromClient_Prepared{Prepared: p}}
 }
 
-// TestPrepareWarningAndDelay: a driver's warning stays with the run, and the next attempt waits as long as the driver
-// asks. Neither gets into a log that earlier servers read.
+// TestPrepareWarningAndDelay: a driver's warning stays with the run, and the next attempt waits as long as the driver requests. Neither
+// gets into a log that earlier servers read.
 func TestPrepareWarningAndDelay(t *testing.T) {
 	for _, limit := range []int{level.Starts, level.Recovery} {
 		h := startHost(t, "", "", func(c *server.Config) { c.MaxLevel = &limit })

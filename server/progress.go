@@ -47,7 +47,8 @@ func computeProgress(t *leader.Term, snap *state.Snapshot, r *state.Run) Progres
 }
 
 // incompleteConflictsWarning is the warning for a run with more outputs than the leader compares during the run.
-const incompleteConflictsWarning = "the outputs are too many or too large to compare all of them during the run: the merge finds the remaining conflicts"
+const incompleteConflictsWarning = "the outputs are too many or too large to compare all of them during the run: " +
+	"the merge finds the remaining conflicts"
 
 // maxETA replaces larger ETAs, which are of no use.
 const maxETA = 365 * 24 * time.Hour
@@ -74,7 +75,7 @@ func (s *Server) Explain(id sheaf.RunID, partition int) (Explanation, error) {
 		}
 		if t := s.term.Load(); t != nil {
 			if reason := t.Tracker.BackupReason(id, partition); reason != "" {
-				e.Summary = append(e.Summary, "it got a second attempt since "+reason)
+				e.Summary = append(e.Summary, "it got a backup because "+reason)
 			}
 		}
 		if p.State.Terminal() && p.State != sheaf.PartitionCancelled {
@@ -115,7 +116,7 @@ func summarizeRun(snap *state.Snapshot, r *state.Run) string {
 	}
 	switch {
 	case r.Status.Terminal():
-		return fmt.Sprintf("the run is over: %s", r.Status)
+		return fmt.Sprintf("the run has ended: %s", r.Status)
 	case r.Split.Active:
 		return "its inputs are being listed and split" + where(r.Split.Node)
 	case r.Reduce.Active:
@@ -168,7 +169,7 @@ func summarizePartition(snap *state.Snapshot, r *state.Run, p sheaf.Partition) [
 		lines = append(lines, c.Message)
 	}
 	if p.Failures > 0 && p.State != sheaf.PartitionFailed {
-		lines = append(lines, fmt.Sprintf("%d of %d tries have failed", p.Failures, r.Job.Retry.Attempts))
+		lines = append(lines, fmt.Sprintf("%d of %d attempts have failed", p.Failures, r.Job.Retry.Attempts))
 	}
 	if p.Losses == 1 {
 		lines = append(lines, "1 execution was lost with its node or driver")

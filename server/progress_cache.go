@@ -10,13 +10,13 @@ import (
 )
 
 const (
-	// minCostToCache is the duration from which a progress calculation is cached. With a thousand nodes it takes milliseconds,
-	// and everybody who watches a run asks for it.
+	// minCostToCache is the duration from which a computed progress is cached. With a thousand nodes it takes milliseconds, and everybody
+	// who watches a run requests it.
 	minCostToCache = time.Millisecond
-	// ttlFactor is the lifetime of a cached answer as a multiple of its duration, maxTTL the maximum lifetime.
+	// ttlFactor is the lifetime of an entry as a multiple of its cost, and maxTTL the maximum lifetime.
 	ttlFactor = 9
 	maxTTL    = 250 * time.Millisecond
-	// maxEntries is the maximum number of cached answers.
+	// maxEntries is the maximum number of entries.
 	maxEntries = 1024
 )
 
@@ -26,14 +26,14 @@ type progressCache struct {
 	runs map[sheaf.RunID]progressEntry
 }
 
-// progressEntry is a run's progress. It is valid until a point in time, as long as stands has not changed.
+// progressEntry is a run's progress. It is valid until a point in time, as long as version has not changed.
 type progressEntry struct {
 	Progress
 	version runVersion
 	expires time.Time
 }
 
-// runVersion has the properties of a run that invalidate its cached progress at once when they change.
+// runVersion has the properties of a run that invalidate its cached progress immediately when they change.
 type runVersion struct {
 	term         *leader.Term
 	status       sheaf.RunStatus

@@ -8,47 +8,47 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// TestProgressCache: the answer of a slow calculation is cached for a limited time, and only while the run's state is the
-// same. The answer of a fast calculation is not cached.
+// TestProgressCache: the result of a slow computation is cached for a limited time, and only while the run's state is the
+// same. The result of a fast computation is not cached.
 func TestProgressCache(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var told progressCache
-		found := 0
-		takes := 10 * time.Millisecond
-		request := func(version runVersion) {
-			told.get("r", version, func() Progress {
-				found++
-				time.Sleep(takes)
+		var cache progressCache
+		computed := 0
+		cost := 10 * time.Millisecond
+		get := func(version runVersion) {
+			cache.get("r", version, func() Progress {
+				computed++
+				time.Sleep(cost)
 				return Progress{}
 			})
 		}
 		expect := func(name string, want int) {
 			t.Helper()
-			if found != want {
-				t.Errorf("%s: found %d times, want %d", name, found, want)
+			if computed != want {
+				t.Errorf("%s: got %d computations, want %d", name, computed, want)
 			}
 		}
 		running := runVersion{status: sheaf.RunRunning}
-		request(running)
-		request(running)
-		expect("asked twice", 1)
-		held := running
-		held.paused = true
-		request(held)
-		expect("held in between", 2)
-		time.Sleep(ttlFactor * takes)
-		request(held)
+		get(running)
+		get(running)
+		expect("second request", 1)
+		paused := running
+		paused.paused = true
+		get(paused)
+		expect("paused in between", 2)
+		time.Sleep(ttlFactor * cost)
+		get(paused)
 		expect("later", 3)
-		takes = 10 * time.Second
+		cost = 10 * time.Second
 		time.Sleep(maxTTL)
-		request(held)
+		get(paused)
 		time.Sleep(maxTTL)
-		request(held)
+		get(paused)
 		expect("much later", 5)
-		takes = minCostToCache / 2
+		cost = minCostToCache / 2
 		time.Sleep(maxTTL)
-		request(held)
-		request(held)
-		expect("quickly found", 7)
+		get(paused)
+		get(paused)
+		expect("cheap computation", 7)
 	})
 }

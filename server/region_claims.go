@@ -19,19 +19,19 @@ func (s *Server) RegionRefused(region string) error {
 	return nil
 }
 
-// AcceptRegion accepts the present state of a region, so that this one takes its work again. The region must have asked
-// for it in this term.
+// AcceptRegion accepts the present state of a region, so that this one takes its work again. The region must have requested it in this
+// term.
 func (s *Server) AcceptRegion(ctx context.Context, region string) error {
 	var rejection *link.NotAcceptedError
 	if !errors.As(s.RegionRefused(region), &rejection) {
 		return sheaf.Conflict.Errorf("region %q waits for no operator to accept its state", region).WithField("region").
 			WithHint("`agent region list` shows which regions do")
 	}
-	is := rejection.Home
-	c := &fsm.AcceptRegion{Region: is.Region, Cluster: is.Cluster, Epoch: is.Epoch}
+	home := rejection.Home
+	c := &fsm.AcceptRegion{Region: home.Region, Cluster: home.Cluster, Epoch: home.Epoch}
 	_, _, err := s.change(ctx, "", c)
 	if err == nil {
-		s.config.Logger.Info("accepted the state of a region", "region", is.Region, "cluster", is.Cluster, "epoch", is.Epoch)
+		s.config.Logger.Info("accepted the state of a region", "region", home.Region, "cluster", home.Cluster, "epoch", home.Epoch)
 	}
 	return err
 }
@@ -40,7 +40,7 @@ func (s *Server) AcceptRegion(ctx context.Context, region string) error {
 type RegionClaims struct {
 	Runs     int // unfinished runs of this region that have partitions there
 	Assigned int // their partitions that the region has, which run again elsewhere if their inputs allow it
-	Outputs  int // committed outputs of this region's runs that lie there and are lost, also those of finished runs
+	Outputs  int // committed outputs of this region's runs that are stored there and are lost, also those of finished runs
 	Shares   int // runs of the region with a share here, which is deleted with its outputs
 	Kept     int // outputs in these shares
 }
@@ -78,7 +78,7 @@ func (c *RegionClaims) add(snap *state.Snapshot, r *state.Run, n *state.Node) {
 	}
 }
 
-// RemoveRegion ends all claims of a region for good. The region must not be reachable: it would register again.
+// RemoveRegion ends all claims of a region permanently. The region must not be reachable: it would register again.
 func (s *Server) RemoveRegion(ctx context.Context, region string) error {
 	if _, known := s.RegionClaims(region); !known {
 		return nil

@@ -44,7 +44,7 @@ func (s *Server) Federate(f *federation.Federation) {
 // connectRegion returns the connection to the outputs of another region.
 func (s *Server) connectRegion(region string) (wire.NodesClient, error) {
 	if s.regions.federation == nil {
-		return nil, sheaf.Unavailable.Errorf("outputs lie in region %q, and this server belongs to no federation", region).
+		return nil, sheaf.Unavailable.Errorf("outputs are stored in region %q, and this server belongs to no federation", region).
 			WithHint("add the federation block to its configuration again")
 	}
 	conn, err := s.regions.federation.Connect(region)
@@ -54,7 +54,7 @@ func (s *Server) connectRegion(region string) (wire.NodesClient, error) {
 	return wire.NewNodesClient(conn), nil
 }
 
-// regionService answers calls of other regions.
+// regionService serves calls of other regions.
 type regionService struct {
 	wire.UnimplementedRegionsServer
 	server *Server
@@ -146,7 +146,7 @@ func (s *Server) replicateACLs(ctx context.Context, t *leader.Term) {
 			s.config.Logger.Info("this region writes its own policies, namespaces and global tokens from now on")
 			break
 		}
-		s.config.Logger.Warn("cannot take over the access rules", "error", err)
+		s.config.Logger.Warn("cannot stop following the access rules of another region", "error", err)
 		if wait.Sleep(ctx, control.RetryDelay) != nil {
 			return
 		}
@@ -166,25 +166,25 @@ func (s *Server) awaitReplication(ctx context.Context) (behind []string) {
 		return nil
 	}
 	index := s.store.Snapshot().Index()
-	late := time.NewTimer(replicationTimeout)
-	defer late.Stop()
+	timeout := time.NewTimer(replicationTimeout)
+	defer timeout.Stop()
 	for {
 		applied, known := p.Changed(), s.regions.federation.Changed()
-		waits := false
+		pending := false
 		behind = nil
 		for _, r := range s.regions.federation.List() {
 			if !r.Self && !p.Applied(r.Name, index) {
 				behind = append(behind, r.Name)
-				waits = waits || r.Reachable
+				pending = pending || r.Reachable
 			}
 		}
-		if !waits {
+		if !pending {
 			return behind
 		}
 		select {
 		case <-applied:
 		case <-known:
-		case <-late.C:
+		case <-timeout.C:
 			return behind
 		case <-ctx.Done():
 			return behind

@@ -170,22 +170,23 @@ func TestRunningClustersJoin(t *testing.T) {
 	us.start(eu)
 	us.awaitRules("here=" + readRules + " same=" + readRules + " there=" + readRules + " team local the first token")
 	if !us.isFollower() || us.Snapshot().Policy("here").From != "" {
-		t.Errorf("us follows: %v, and has %+v", us.isFollower(), us.Snapshot().Policy("here"))
+		t.Errorf("us: got follower %v and policy %+v, want a follower that keeps its own policy",
+			us.isFollower(), us.Snapshot().Policy("here"))
 	}
 
 	// A global token is everywhere when it is there, and a local one nowhere else.
 	global, _, behind, err := eu.CreateToken(t.Context(), sheaf.Token{Name: "global", Type: sheaf.TokenManagement, Global: true}, 0)
 	if err != nil || len(behind) == 0 && us.Snapshot().Token(global.Accessor) == nil {
-		t.Errorf("%v; the token is not in us yet", err)
+		t.Errorf("got %v, want the token in us or us listed as behind", err)
 	}
 	eu.token("of eu", false)
 	eu.policy("same", writeRules)
 	await(t, "us has the new rules", func() bool { return us.Snapshot().Policy("same").Rules == writeRules })
 	if strings.Contains(us.rules(), "of eu") {
-		t.Errorf("us has a local token of eu: %s", us.rules())
+		t.Errorf("us: got %s, want no local token of eu", us.rules())
 	}
 	if _, err := us.PutPolicy(t.Context(), sheaf.Policy{Name: "x", Rules: readRules}); sheaf.ClassOf(err) != sheaf.Conflict {
-		t.Errorf("us writes a policy: %v", err)
+		t.Errorf("us writes a policy: got %v, want Conflict", err)
 	}
 	us.token("local too", false)
 	if _, err := eu.DeleteToken(t.Context(), global.Accessor); err != nil {
@@ -201,42 +202,42 @@ func TestRunningClustersJoin(t *testing.T) {
 	}
 	if _, _, behind, err := eu.CreateToken(t.Context(), sheaf.Token{Name: "missed", Type: sheaf.TokenManagement, Global: true},
 		0); err != nil || !slices.Equal(behind, []string{"us"}) {
-		t.Errorf("behind are %v, %v", behind, err)
+		t.Errorf("got regions %v behind, %v; want us", behind, err)
 	}
 	us.start(eu)
 	await(t, "us has caught up", func() bool { return strings.Contains(us.rules(), "missed") && !strings.Contains(us.rules(), "there") })
-	if is := us.Snapshot().Policy("same").Modified; is != previous {
-		t.Errorf("an unchanged policy was copied again, at %d after %d", is, previous)
+	if got := us.Snapshot().Policy("same").Modified; got != previous {
+		t.Errorf("unchanged policy: got index %d, want %d", got, previous)
 	}
 
 	// Without a federation, the region keeps what it has, and writes its own rules.
 	us.shutdown()
-	had := us.rules()
+	before := us.rules()
 	us.host = startHost(t, us.dir, "", func(c *server.Config) { c.Region, c.ACL = "global", true })
 	await(t, "us is on its own", func() bool { return !us.isFollower() })
-	if us.rules() != had {
-		t.Errorf("us has %s, and had %s", us.rules(), had)
+	if us.rules() != before {
+		t.Errorf("us: got %s, want %s", us.rules(), before)
 	}
 	us.policy("same", readRules)
 }
 
-// TestRegionsWithoutACLs: a region that checks tokens does not take rights from one where anybody may write them. The
+// TestRegionsWithoutACLs: a region that checks tokens does not accept permissions from one where anybody may write them. The
 // other way round, it does no harm.
 func TestRegionsWithoutACLs(t *testing.T) {
 	eu := &region{t: t, name: "eu", dir: tempDir(t), authority: "eu", aclsDisabled: true}
 	eu.start()
 	eu.policy("p", readRules)
 	us := startRegion(t, "us", eu)
-	await(t, "us refuses", func() bool { return strings.Contains(fmt.Sprint(us.RulesProblem().Err), "has ACLs disabled") })
+	await(t, "us rejects the rules", func() bool { return strings.Contains(fmt.Sprint(us.RulesProblem().Err), "has ACLs disabled") })
 	if us.isFollower() || us.rules() != "" {
-		t.Errorf("us follows: %v, and has %s", us.isFollower(), us.rules())
+		t.Errorf("us: got follower %v and rules %s, want neither", us.isFollower(), us.rules())
 	}
 	ap := &region{t: t, name: "ap", dir: tempDir(t), authority: "eu", aclsDisabled: true}
 	ap.start(eu)
 	ap.awaitRules("p=" + readRules)
 }
 
-// TestRegionOfAnEarlierLevel: a region that still has servers of the first release writes its own rules, and follows
+// TestRegionOfAnEarlierLevel: a region that still has servers of 0.1.0 writes its own rules, and follows
 // once it is upgraded.
 func TestRegionOfAnEarlierLevel(t *testing.T) {
 	eu := startRegion(t, "eu")
@@ -252,7 +253,7 @@ func TestRegionOfAnEarlierLevel(t *testing.T) {
 	us.awaitRules("own=" + readRules + " p=" + readRules)
 }
 
-// TestRunOfAbsentRegions: a run that names an unknown region is refused. One that names a region of an earlier level waits
+// TestRunOfAbsentRegions: a run that names an unknown region is rejected. One that names a region of an earlier level waits
 // for it, and says so.
 func TestRunOfAbsentRegions(t *testing.T) {
 	eu := startRegion(t, "eu")
@@ -268,12 +269,12 @@ func TestRunOfAbsentRegions(t *testing.T) {
 	var apiErr *sheaf.Error
 	if _, err := eu.Submit(t.Context(), "typo", in("usa")); !errors.As(err, &apiErr) || apiErr.Class != sheaf.Invalid ||
 		!strings.Contains(apiErr.Msg, `"usa"`) || apiErr.Hint != "known: eu, us" {
-		t.Errorf("a run in an unknown region: %+v", err)
+		t.Errorf("run in an unknown region: got %+v, want Invalid with the known regions", err)
 	}
 	eu.submit(t, "early", in("us"))
 	eu.checkExplanation(t, "early", "region us has not taken part in runs of this region yet")
 	if e, _ := eu.Explain("early", -1); len(e.Summary) != 1 {
-		t.Errorf("it gives more reasons: %q", e.Summary)
+		t.Errorf("got reasons %q, want one", e.Summary)
 	}
 }
 
@@ -297,9 +298,9 @@ func TestDifferencesBlockReplication(t *testing.T) {
 	}
 	await(t, "us lists the differences", func() bool { return slices.Equal(names(), []string{"anonymous", "team", "lab"}) })
 	if us.isFollower() || us.rules() != "team="+writeRules+" lab" {
-		t.Errorf("us follows: %v, and has %s", us.isFollower(), us.rules())
+		t.Errorf("us: got follower %v and rules %s, want only its own rules", us.isFollower(), us.rules())
 	}
-	us.policy("team", readRules) // its own writes go on
+	us.policy("team", readRules) // its own writes continue
 	us.policy("anonymous", readRules)
 	if _, err := eu.DeleteNamespace(t.Context(), "lab"); err != nil {
 		t.Fatal(err)
@@ -338,16 +339,16 @@ func TestRestoredAuthority(t *testing.T) {
 	}
 	us.awaitRules("old=" + readRules + " busy")
 	if n := us.Snapshot().Namespace("busy"); !n.Closed || us.Snapshot().Run("r").Status.Terminal() {
-		t.Errorf("the namespace of an unfinished run is %+v", n)
+		t.Errorf("namespace of an unfinished run: got %+v, want it closed and the run active", n)
 	}
 	if _, err := us.Submit(t.Context(), "r2",
 		job(count(1), func(j *sheaf.Job) { j.Namespace = "busy" })); sheaf.ClassOf(err) != sheaf.Conflict {
-		t.Errorf("submitted to a closed namespace: %v", err)
+		t.Errorf("submitted to a closed namespace: got %v, want Conflict", err)
 	}
 }
 
-// TestAuthorityMoves: the region that becomes authoritative continues with the rules that it has copied. Others follow it
-// at once, also if it has changed them meanwhile. The former one compares them with its own first.
+// TestAuthorityMoves: the region that becomes authoritative continues with the rules that it has copied. Others follow it immediately, also
+// if it has changed them meanwhile. The former one compares them with its own first.
 func TestAuthorityMoves(t *testing.T) {
 	eu := startRegion(t, "eu")
 	eu.policy("p", readRules)
@@ -380,7 +381,7 @@ func TestAuthorityMoves(t *testing.T) {
 	eu.awaitRules("new=" + readRules + " old=" + readRules + " p=" + writeRules)
 }
 
-// TestRebuiltAuthority: if the authoritative region is lost, and a new cluster takes over its backup, the others go back to
+// TestRebuiltAuthority: if the authoritative region is lost, and a new cluster restores its backup, the others go back to
 // the rules of the backup.
 func TestRebuiltAuthority(t *testing.T) {
 	eu := startRegion(t, "eu")

@@ -8,8 +8,8 @@ import (
 	"github.com/sheaf-run/agent/server/consensus"
 )
 
-// requesters knows who asked for the commands that this server is writing to the log. The log itself does not say it, so
-// only the events of this server do.
+// requesters records who requested the commands that this server is writing to the log. The log itself does not record it, so only the
+// events of this server have it.
 type requesters struct {
 	seed  maphash.Seed
 	mu    sync.Mutex
@@ -22,12 +22,12 @@ func newRequesters() *requesters {
 
 type requesterKey struct{}
 
-// AskedBy returns a context for changes that somebody asks for. The name appears in the events of this server.
+// AskedBy returns a context for changes that a user requests. The name appears in the events of this server.
 func AskedBy(ctx context.Context, name string) context.Context {
 	return context.WithValue(ctx, requesterKey{}, name)
 }
 
-// track remembers who asks for a command until forget is called.
+// track records the requester of a command until forget is called.
 func (x *requesters) track(ctx context.Context, command []byte) (forget func()) {
 	name, _ := ctx.Value(requesterKey{}).(string)
 	if name == "" {
@@ -44,7 +44,7 @@ func (x *requesters) track(ctx context.Context, command []byte) (forget func()) 
 	}
 }
 
-// lookup returns who asked for a command, or "".
+// lookup returns the requester of a command, or "".
 func (x *requesters) lookup(command []byte) string {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -54,7 +54,7 @@ func (x *requesters) lookup(command []byte) string {
 	return x.names[maphash.Bytes(x.seed, command)]
 }
 
-// attributedLog is the log, with a note of who asks for each command.
+// attributedLog is the log, and records the requester of each command.
 type attributedLog struct {
 	*consensus.Node
 	requesters *requesters

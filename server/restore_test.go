@@ -12,7 +12,7 @@ import (
 )
 
 // TestRestoreOfWrongSnapshot: nodes keep the results of runs that a restored snapshot does not know. After the correct
-// snapshot is restored, the servers ask for the outputs that it names, and a single retry recreates all missing ones.
+// snapshot is restored, the servers have the nodes check the outputs that it names, and a single retry recreates all missing ones.
 // The replaced states are kept.
 func TestRestoreOfWrongSnapshot(t *testing.T) {
 	dir := tempDir(t)
@@ -40,9 +40,9 @@ func TestRestoreOfWrongSnapshot(t *testing.T) {
 	right := save()
 
 	restore(apiErr)
-	f.await("it hears that the run is unknown", func() bool { _, told := f.ended["r"]; return told })
+	f.await("it hears that the run is unknown", func() bool { _, ok := f.ended["r"]; return ok })
 	if f.ended["r"] {
-		t.Error("the node is told to delete results of a run that the restored snapshot does not know")
+		t.Error("got a deletion of a run that the restored snapshot does not know, want its results kept")
 	}
 	f.reportsMissing = true
 	restore(right)
@@ -53,14 +53,14 @@ func TestRestoreOfWrongSnapshot(t *testing.T) {
 	r := h.awaitStatus(t, "r", sheaf.RunSucceeded)
 	for p := range 3 {
 		if row := r.Row(p); row.Attempt != 2 {
-			t.Errorf("partition %d is %+v, want its second attempt", p, row)
+			t.Errorf("partition %d: got %+v, want attempt 2", p, row)
 		}
 	}
 	retained, err := filepath.Glob(filepath.Join(dir, "replaced", "*.snap"))
 	if err != nil || len(retained) != 2 {
-		t.Fatalf("of two restores %v are kept, %v", retained, err)
+		t.Fatalf("got replaced states %v, %v; want two", retained, err)
 	}
 	if got, err := server.Inspect(retained[0]); err != nil || got.State.Runs != 1 {
-		t.Errorf("the first replaced state has %d runs, %v", got.State.Runs, err)
+		t.Errorf("first replaced state: got %d runs, %v; want 1", got.State.Runs, err)
 	}
 }

@@ -37,7 +37,7 @@ func describeRegions(t *leader.Term, snap *state.Snapshot, r *state.Run, running
 	return multiregion.Describe(t.Regions, snap, r, running, slots)
 }
 
-// Room returns how many partitions of a job the nodes of this region run at once. Only the leader knows it.
+// Room returns how many partitions of a job the nodes of this region run concurrently. Only the leader knows it.
 func (s *Server) Room(job sheaf.Job) int {
 	t := s.term.Load()
 	if t == nil {
@@ -63,7 +63,7 @@ func (s *Server) federationName() string {
 	return s.regions.federation.Name()
 }
 
-// checkRegionsKnown refuses a new run with a region that nobody has heard of, since it would wait for that region for ever.
+// checkRegionsKnown rejects a new run with an unknown region, since it would wait for that region forever.
 func (s *Server) checkRegionsKnown(id sheaf.RunID, m *sheaf.Multiregion) error {
 	snap := s.store.Snapshot()
 	if s.regions.federation == nil || !s.Leads() || snap.Run(id) != nil {

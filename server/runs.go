@@ -156,9 +156,9 @@ func (s *Server) Grant(node sheaf.NodeID, run sheaf.RunID) ([]byte, error) {
 }
 
 // Diff reports for each partition of a job whether it would run, and why. manifest is the split of the job.
-func (s *Server) Diff(ctx context.Context, job sheaf.Job, manifest [][]byte, each func(reuse.Line) error) error {
+func (s *Server) Diff(ctx context.Context, job sheaf.Job, manifest [][]byte, visit func(reuse.Line) error) error {
 	snap := s.store.Snapshot()
-	return reuse.Diff(ctx, s.store, snap, s.stdoutComplete(ctx, snap), &job, manifest, each)
+	return reuse.Diff(ctx, s.store, snap, s.stdoutComplete(ctx, snap), &job, manifest, visit)
 }
 
 // stdoutComplete returns a function that reports whether an output has all of its stdout, and so can be reused.
@@ -188,18 +188,19 @@ func (s *Server) Cancel(ctx context.Context, id sheaf.RunID) (Submitted, error) 
 func (s *Server) Change(ctx context.Context, id sheaf.RunID, change RunChange) (Submitted, error) {
 	c := &fsm.ChangeRun{Run: string(id), Held: change.Paused}
 	for _, x := range []struct {
-		name string
-		is   *int
-		to   **uint32
+		name  string
+		value *int
+		field **uint32
 	}{{"priority", change.Priority, &c.Priority}, {"parallelism", change.Parallelism, &c.Parallelism}} {
-		if x.is == nil {
+		if x.value == nil {
 			continue
 		}
-		if *x.is < 0 || *x.is > sheaf.MaxPartitions {
-			return Submitted{}, sheaf.Invalid.Errorf("%s is %d", x.name, *x.is).WithField(x.name).WithLimitf("0 to %d", sheaf.MaxPartitions)
+		if *x.value < 0 || *x.value > sheaf.MaxPartitions {
+			return Submitted{}, sheaf.Invalid.Errorf("%s is %d", x.name, *x.value).WithField(x.name).
+				WithLimitf("0 to %d", sheaf.MaxPartitions)
 		}
-		n := uint32(*x.is)
-		*x.to = &n
+		n := uint32(*x.value)
+		*x.field = &n
 	}
 	_, done, err := s.change(ctx, id, c)
 	return done, err
@@ -232,8 +233,8 @@ func (s *Server) Delete(ctx context.Context, id sheaf.RunID) (uint64, error) {
 	return s.write(ctx, &fsm.DeleteRun{Run: string(id)})
 }
 
-// Node returns a connection to a node's own service, or to that of a region, which answers for its nodes. It is shared, so callers must not
-// close it.
+// Node returns a connection to a node's own service, or to that of a region, which serves the outputs of its nodes. It is shared, so
+// callers must not close it.
 func (s *Server) Node(id sheaf.NodeID) (wire.NodesClient, error) {
 	if region, ok := sheaf.RegionOfNode(id); ok {
 		return s.connectRegion(region)

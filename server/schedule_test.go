@@ -21,12 +21,12 @@ func (h *host) adjust(t *testing.T, id sheaf.RunID, c server.RunChange) {
 	}
 }
 
-// checkExplanation fails unless a run's explanation contains a text.
-func (h *host) checkExplanation(t *testing.T, id sheaf.RunID, name string) {
+// checkExplanation fails unless a run's explanation contains want.
+func (h *host) checkExplanation(t *testing.T, id sheaf.RunID, want string) {
 	t.Helper()
 	e, err := h.Explain(id, -1)
-	if err != nil || !strings.Contains(strings.Join(e.Summary, "\n"), name) {
-		t.Errorf("the explanation of %s does not say %q: %+v, %v", id, name, e, err)
+	if err != nil || !strings.Contains(strings.Join(e.Summary, "\n"), want) {
+		t.Errorf("explanation of %s: got %+v, %v; want %q in it", id, e, err, want)
 	}
 }
 
@@ -42,9 +42,9 @@ func TestHoldRetractsQueuedWork(t *testing.T) {
 	h.submit(t, "r", job(count(1000)))
 	f.await("work", func() bool { return len(f.assigned) > 10 })
 	h.adjust(t, "r", server.RunChange{Paused: ptr(true)})
-	r := h.awaitRun(t, "r", "what waits is back", func(r *state.Run) bool { return r.Counts().Assigned == 4 })
+	r := h.awaitRun(t, "r", "queued work is retracted", func(r *state.Run) bool { return r.Counts().Assigned == 4 })
 	if c := r.Counts(); c.Pending != 996 || !r.Stub().Held {
-		t.Errorf("counts %+v, held %v", c, r.Stub().Held)
+		t.Errorf("got counts %+v and held %v, want 996 pending and true", c, r.Stub().Held)
 	}
 	h.checkExplanation(t, "r", "it is held")
 	previous := 0
@@ -54,7 +54,7 @@ func TestHoldRetractsQueuedWork(t *testing.T) {
 
 	got, err := h.SubmitWith(t.Context(), "s", job(), server.SubmitOptions{Paused: true})
 	if err != nil || !got.Run.Held {
-		t.Errorf("submitted held: %+v, %v", got, err)
+		t.Errorf("got %+v, %v; want a held run", got, err)
 	}
 	h.checkExplanation(t, "s", "agent job release s")
 	h.adjust(t, "s", server.RunChange{Paused: ptr(false)})
@@ -70,12 +70,12 @@ func TestChangesReachClients(t *testing.T) {
 	h.adjust(t, "r", server.RunChange{Priority: ptr(90)})
 	f.await("the newer priority", func() bool { return f.specs["r"].Priority == 90 })
 	if got := h.Snapshot().Run("r").Stub().Priority; got != 90 {
-		t.Errorf("the priority is %d", got)
+		t.Errorf("got priority %d, want 90", got)
 	}
 	for _, c := range []server.RunChange{{Priority: ptr(0)}, {Priority: ptr(101)}, {Parallelism: ptr(-1)},
 		{Parallelism: ptr(sheaf.MaxPartitions + 1)}} {
 		if _, err := h.Change(t.Context(), "r", c); sheaf.ClassOf(err) != sheaf.Invalid {
-			t.Errorf("%+v is taken: %v", c, err)
+			t.Errorf("%+v is taken: got %v, want Invalid", c, err)
 		}
 	}
 	if _, err := h.Change(t.Context(), "nope", server.RunChange{Priority: ptr(1)}); sheaf.ClassOf(err) != sheaf.NotFound {
@@ -83,14 +83,14 @@ func TestChangesReachClients(t *testing.T) {
 	}
 }
 
-// TestParallelismIsNeverExceeded: on several nodes with room for far more executions, while partitions fail and are
+// TestParallelismIsNeverExceeded: on several nodes with capacity for far more executions, while partitions fail and are
 // retried, and when the limit is lowered.
 func TestParallelismIsNeverExceeded(t *testing.T) {
 	h := startHost(t, "", "")
-	limit := 0
+	peak := 0
 	decide := func(w execution) sheaf.Outcome {
 		r := h.Snapshot().Run(w.run)
-		limit = max(limit, r.UnderWay())
+		peak = max(peak, r.UnderWay())
 		if w.partition%3 == 0 && w.attempt == 1 {
 			return sheaf.OutcomeFailed
 		}
@@ -99,8 +99,8 @@ func TestParallelismIsNeverExceeded(t *testing.T) {
 	newFakeClient(t, h, "a", decide).connect(nil)
 	h.submit(t, "r", job(count(60), func(j *sheaf.Job) { j.Parallelism = &sheaf.Parallelism{Constant: 3} }))
 	h.awaitStatus(t, "r", sheaf.RunSucceeded)
-	if limit < 1 || limit > 3 {
-		t.Errorf("%d were under way at once", limit)
+	if peak < 1 || peak > 3 {
+		t.Errorf("got %d concurrent executions, want 1 to 3", peak)
 	}
 	b := newFakeClient(t, h, "b", never)
 	b.isQueued = func(w execution) bool { return w.partition > 0 }
@@ -112,10 +112,10 @@ func TestParallelismIsNeverExceeded(t *testing.T) {
 		t.Fatal(err)
 	}
 	h.submit(t, "s", job(count(60), func(j *sheaf.Job) { j.Parallelism = &sheaf.Parallelism{Coefficient: 2.6} }))
-	h.awaitRun(t, "s", "five are under way, twice and a half of two nodes", func(r *state.Run) bool { return r.Counts().Assigned == 5 })
+	h.awaitRun(t, "s", "five in flight, 2.6 for each of two nodes", func(r *state.Run) bool { return r.Counts().Assigned == 5 })
 	h.checkExplanation(t, "s", "its parallelism allows 5")
 	h.adjust(t, "s", server.RunChange{Parallelism: ptr(1)})
-	h.awaitRun(t, "s", "what has not begun is back", func(r *state.Run) bool { return r.Counts().Assigned == 1 })
+	h.awaitRun(t, "s", "queued work is retracted", func(r *state.Run) bool { return r.Counts().Assigned == 1 })
 	h.adjust(t, "s", server.RunChange{Parallelism: ptr(0)})
 	h.awaitRun(t, "s", "there is no bound any more", func(r *state.Run) bool { return r.Counts().Assigned > 20 })
 }
@@ -125,7 +125,7 @@ func TestOpsRunsOnceOnEveryNode(t *testing.T) {
 	h := startHost(t, "", "")
 	ops := func(j *sheaf.Job) { j.Type, j.Count = sheaf.JobOps, 0 }
 	if _, err := h.Submit(t.Context(), "none", job(ops)); sheaf.ClassOf(err) != sheaf.Conflict {
-		t.Errorf("without a node: %v", err)
+		t.Errorf("without a node: got %v, want Conflict", err)
 	}
 	fakes := []*fakeClient{newFakeClient(t, h, "a", never).connect(nil), newFakeClient(t, h, "b", succeed).connect(nil)}
 	h.submit(t, "r", job(ops))
@@ -140,7 +140,7 @@ func TestOpsRunsOnceOnEveryNode(t *testing.T) {
 	late.await("", func() bool {
 		for w := range late.assigned {
 			if w.run == "r" {
-				t.Errorf("a node that came later has %+v", w)
+				t.Errorf("node that joined later: got %+v, want nothing of the run", w)
 			}
 		}
 		return true
@@ -148,7 +148,7 @@ func TestOpsRunsOnceOnEveryNode(t *testing.T) {
 	fakes[0].await("", func() bool {
 		for w := range fakes[0].assigned {
 			if w.partition != 0 {
-				t.Errorf("the first node by ID has %+v", w)
+				t.Errorf("first node by ID: got %+v, want partition 0", w)
 			}
 		}
 		return true
@@ -159,11 +159,11 @@ func TestOpsRunsOnceOnEveryNode(t *testing.T) {
 // TestAfterWaitsForSuccess: a run starts after the success of the run before it, and fails if that one fails.
 func TestAfterWaitsForSuccess(t *testing.T) {
 	h := startHost(t, "", "")
-	go1 := make(chan struct{})
+	release := make(chan struct{})
 	f := newFakeClient(t, h, "a", func(w execution) sheaf.Outcome {
 		if w.run == "first" {
 			select {
-			case <-go1:
+			case <-release:
 			case <-time.After(waitTimeout):
 			}
 		}
@@ -178,19 +178,19 @@ func TestAfterWaitsForSuccess(t *testing.T) {
 	h.submit(t, "second", job(after("one")))
 	h.checkExplanation(t, "second", "first (")
 	if c := h.Snapshot().Run("second").Counts(); c.Pending != 1 {
-		t.Errorf("it has begun: %+v", c)
+		t.Errorf("got counts %+v, want one pending", c)
 	}
-	close(go1)
+	close(release)
 	h.awaitStatus(t, "first", sheaf.RunSucceeded)
 	h.awaitStatus(t, "second", sheaf.RunSucceeded)
 	h.submit(t, "bad", job())
 	h.submit(t, "third", job(after("bad")))
 	if r := h.awaitStatus(t, "third", sheaf.RunFailed); !strings.Contains(r.Error, "run bad, which it comes after, failed") ||
 		!strings.Contains(r.Error, "it broke") {
-		t.Errorf("its error is %q", r.Error)
+		t.Errorf("got error %q, want the failure of run bad", r.Error)
 	}
 	if _, err := h.Submit(t.Context(), "fourth", job(after("nobody"))); sheaf.ClassOf(err) != sheaf.Invalid {
-		t.Errorf("what is not there is waited for: %v", err)
+		t.Errorf("after a missing run: got %v, want Invalid", err)
 	}
 }
 
@@ -223,7 +223,7 @@ func TestPendingRunsAreExplained(t *testing.T) {
 	}
 	for id, c := range map[sheaf.RunID]struct {
 		job  func(*sheaf.Job)
-		says string
+		want string
 	}{
 		"driver":     {func(j *sheaf.Job) { j.Task.Driver = "x" }, `none of 3 nodes can take it: 3 nodes: has no driver "x"`},
 		"datacenter": {func(j *sheaf.Job) { j.Datacenters = []string{"eu-*"} }, `3 nodes: is in datacenter "dc1"`},
@@ -238,7 +238,7 @@ func TestPendingRunsAreExplained(t *testing.T) {
 		}, "3 nodes: cannot read s3://"},
 	} {
 		h.submit(t, id, job(c.job))
-		h.checkExplanation(t, id, c.says)
+		h.checkExplanation(t, id, c.want)
 	}
 	h.submit(t, "slow", job(func(j *sheaf.Job) {
 		j.Retry.Delay, j.Retry.MaxDelay = sheaf.Duration(time.Hour), sheaf.Duration(time.Hour)
@@ -259,7 +259,7 @@ func TestPendingRunsAreExplained(t *testing.T) {
 		}
 	}
 	if !found {
-		t.Errorf("no evaluation waits: %+v", h.Evaluations())
+		t.Errorf("got evaluations %+v, want one that waits", h.Evaluations())
 	}
 }
 
@@ -274,12 +274,12 @@ func TestThrottlingIsExplained(t *testing.T) {
 	}
 	h.submit(t, "far", job(reads("https://data.example.org/a.csv")))
 	h.submit(t, "near", job(reads("file:///srv")))
-	f.await("both are at the node, and its pulse came", func() bool {
+	f.await("both are at the node, and its heartbeat arrived", func() bool {
 		e, err := h.Explain("far", -1)
 		return err == nil && len(f.assigned) == 2 &&
 			strings.Contains(strings.Join(e.Summary, "\n"), `for data.example.org, which answered "429 Too Many Requests"`)
 	})
 	if e, err := h.Explain("near", -1); err != nil || strings.Contains(strings.Join(e.Summary, "\n"), "data.example.org") {
-		t.Errorf("a run that reads local files waits too: %+v, %v", e, err)
+		t.Errorf("run with local files: got %+v, %v; want no throttling", e, err)
 	}
 }

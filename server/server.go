@@ -4,6 +4,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -42,7 +43,7 @@ type Config struct {
 	DataDir   string // absolute; empty keeps everything in memory
 	Temporary bool   // DataDir does not outlive the process
 	Address   string // host:port of the RPC listener, for other agents; raft shares it
-	Expect    int    // number of servers that found a cluster together; 1 founds one alone, 0 waits to be added to one
+	Expect    int    // number of servers that bootstrap a cluster together; 1 bootstraps one alone, 0 waits to be added to one
 
 	Raft   net.Listener // raft's part of the RPC listener: wire.Mux.Raft
 	Dialer wire.Dialer  // to nodes and to other servers; the zero value connects without TLS
@@ -53,7 +54,7 @@ type Config struct {
 	Heartbeat Heartbeat
 	Election  time.Duration // see consensus.Config
 
-	Keys rpc.Keys // for secrets, called for each use; nil refuses secrets
+	Keys rpc.Keys // for secrets, called for each use; nil rejects secrets
 	// Notify lists the hosts to which notifications of jobs may go.
 	Notify notify.Hosts
 	ACL    bool // the API checks tokens
@@ -65,7 +66,7 @@ type Config struct {
 type Heartbeat struct {
 	Lease   time.Duration // how long a silent node may start new executions (9 s)
 	Grace   time.Duration // added to the lease before the node is declared lost (3 s)
-	Outputs time.Duration // after that, until outputs that are needed and only there are created again (5 min)
+	Outputs time.Duration // after that, until outputs that are needed and only there are recomputed (5 min)
 }
 
 // Retention defines how long finished runs are kept. Zero fields use the defaults.
@@ -85,15 +86,6 @@ const (
 	// defaultOutputsGrace is long enough for a machine to restart.
 	defaultOutputsGrace = 5 * time.Minute
 )
-
-func (h *Heartbeat) setDefaults() {
-	for field, fallback := range map[*time.Duration]time.Duration{&h.Lease: liveness.Lease, &h.Grace: liveness.Grace,
-		&h.Outputs: defaultOutputsGrace} {
-		if *field == 0 {
-			*field = fallback
-		}
-	}
-}
 
 // Server is a server of the region. Its methods may be called concurrently, also before Run.
 type Server struct {
@@ -130,16 +122,9 @@ func New(c Config) (*Server, error) {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
-	if c.Retention.Runs == 0 {
-		c.Retention.Runs = defaultMaxRuns
-	}
-	if c.Retention.Age == 0 {
-		c.Retention.Age = defaultMaxAge
-	}
-	if c.Retention.Least == 0 {
-		c.Retention.Least = defaultMinAge
-	}
-	c.Heartbeat.setDefaults()
+	r, h := &c.Retention, &c.Heartbeat
+	r.Runs, r.Age, r.Least = cmp.Or(r.Runs, defaultMaxRuns), cmp.Or(r.Age, defaultMaxAge), cmp.Or(r.Least, defaultMinAge)
+	h.Lease, h.Grace, h.Outputs = cmp.Or(h.Lease, liveness.Lease), cmp.Or(h.Grace, liveness.Grace), cmp.Or(h.Outputs, defaultOutputsGrace)
 	if c.DataDir != "" && !filepath.IsAbs(c.DataDir) {
 		return nil, sheaf.Invalid.Errorf("data directory %q is not absolute", c.DataDir).WithField("data_dir").
 			WithHint("write an absolute path, such as /var/lib/sheaf")
@@ -291,12 +276,12 @@ func (s *Server) currentHub() (*rpc.Hub, error) {
 	return t.Hub, nil
 }
 
-// machine adapts package fsm's state machine to consensus. It also tells the server when the log names the cluster or
+// machine adapts package fsm's state machine to consensus. It also notifies the server when the log names the cluster or
 // changes its level.
 type machine struct {
 	fsm       *fsm.Machine
 	server    *Server
-	requester string // who asked for the command that is being applied
+	requester string // who requested the command that is being applied
 	cluster   state.Cluster
 	level     uint32
 }
@@ -346,7 +331,7 @@ func (m *machine) Restore(r io.Reader) error {
 
 func (m *machine) notifyIdentity() {
 	snap := m.fsm.Store().Snapshot()
-	if is := snap.Cluster(); is.ID == "" || is == m.cluster && snap.Level() == m.level {
+	if cluster := snap.Cluster(); cluster.ID == "" || cluster == m.cluster && snap.Level() == m.level {
 		return
 	}
 	m.cluster, m.level = snap.Cluster(), snap.Level()

@@ -33,26 +33,26 @@ func TestTenThousandPartitions(t *testing.T) {
 	h.submit(t, "big", job(count(10_000)))
 	r := h.awaitStatus(t, "big", sheaf.RunSucceeded)
 	if c := r.Counts(); c.Succeeded != 10_000 {
-		t.Errorf("counts %+v", c)
+		t.Errorf("got counts %+v, want 10,000 succeeded", c)
 	}
 	for _, f := range []*fakeClient{a, b} {
 		f.await("the end of the run", func() bool { _, over := f.ended["big"]; return over })
 		for w, n := range f.assigned {
 			if n != 1 || w.attempt != 1 {
-				t.Fatalf("%s got %+v %d times", f.id, w, n)
+				t.Fatalf("%s: got %+v %d times, want attempt 1 once", f.id, w, n)
 			}
 		}
 		if len(f.assigned) < 100 { // far more than it gets before the first one ends
-			t.Errorf("%s got %d of 10,000: the work was not shared", f.id, len(f.assigned))
+			t.Errorf("%s: got %d of 10,000 partitions, want at least 100", f.id, len(f.assigned))
 		}
 	}
-	// Submitting the same run again returns it; another job with its ID is refused.
+	// Submitting the same run again returns it; another job with its ID is rejected.
 	repeated, err := h.Submit(t.Context(), "big", job(count(10_000)))
 	if err != nil || repeated.Created || repeated.Run.Status != sheaf.RunSucceeded {
-		t.Errorf("submitted again: %+v, %v", repeated, err)
+		t.Errorf("repeated submission: got %+v, %v; want the existing run", repeated, err)
 	}
 	if _, err := h.Submit(t.Context(), "big", job(count(9))); sheaf.ClassOf(err) != sheaf.Conflict {
-		t.Errorf("another job under the same ID: %v", err)
+		t.Errorf("another job under the same ID: got %v, want Conflict", err)
 	}
 }
 
@@ -63,7 +63,7 @@ func TestFailuresRetryElsewhere(t *testing.T) {
 	h.submit(t, "r", job(count(40)))
 	r := h.awaitStatus(t, "r", sheaf.RunSucceeded)
 	if c := r.Counts(); c.Succeeded != 40 {
-		t.Errorf("counts %+v", c)
+		t.Errorf("got counts %+v, want 40 succeeded", c)
 	}
 	retried := 0
 	for w := range good.assigned {
@@ -72,7 +72,7 @@ func TestFailuresRetryElsewhere(t *testing.T) {
 		}
 	}
 	if retried == 0 {
-		t.Error("nothing that failed on one node was tried on the other")
+		t.Error("got no retry on the other node, want some")
 	}
 }
 
@@ -87,11 +87,11 @@ func TestPoisonEndsTheRunWithItsCause(t *testing.T) {
 	h.submit(t, "r", job(count(10)))
 	r := h.awaitStatus(t, "r", sheaf.RunFailed)
 	if c := r.Counts(); c.Succeeded != 9 || c.Failed != 1 || !strings.Contains(r.Error, "it broke") {
-		t.Errorf("counts %+v, error %q: want nine kept, one failed, and its stderr", c, r.Error)
+		t.Errorf("got counts %+v and error %q, want nine succeeded, one failed, and its stderr", c, r.Error)
 	}
 	e, err := h.Explain("r", 4)
 	if err != nil || e.Partition.Failures != 3 || len(e.Summary) == 0 {
-		t.Errorf("explain: %+v, %v", e, err)
+		t.Errorf("got explanation %+v, %v; want three failures and a summary", e, err)
 	}
 	// A retry runs only that partition, in the next generation.
 	if _, err := h.Retry(t.Context(), "r", server.RetryFailed, nil); err != nil {
@@ -99,7 +99,7 @@ func TestPoisonEndsTheRunWithItsCause(t *testing.T) {
 	}
 	r = h.awaitRun(t, "r", "the retry", func(r *state.Run) bool { return r.Generation == 2 && r.Status.Terminal() })
 	if row := r.Row(4); row.Fence != 6 {
-		t.Errorf("after the retry the attempt is %d, want 3 more than the 3 before", row.Fence)
+		t.Errorf("after the retry: got attempt %d, want 6", row.Fence)
 	}
 }
 
@@ -111,20 +111,20 @@ func TestCancelKillsExecutions(t *testing.T) {
 	if _, err := h.Cancel(t.Context(), "r"); err != nil {
 		t.Fatal(err)
 	}
-	f.await("all it has being killed", func() bool { return len(f.kills) == len(f.assigned) })
+	f.await("the kills", func() bool { return len(f.kills) == len(f.assigned) })
 	f.await("the end", func() bool { _, over := f.ended["r"]; return over })
 	if c := h.awaitStatus(t, "r", sheaf.RunCancelled).Counts(); c.Cancelled != 1_000_000 {
-		t.Errorf("counts %+v", c)
+		t.Errorf("got counts %+v, want all cancelled", c)
 	}
 	if _, err := h.Cancel(t.Context(), "r"); err != nil {
-		t.Errorf("cancelled twice: %v", err)
+		t.Errorf("second cancel: got %v, want no error", err)
 	}
 	if _, err := h.Delete(t.Context(), "r"); err != nil {
 		t.Fatal(err)
 	}
 	f.await("the deletion", func() bool { return f.ended["r"] })
 	if _, err := h.Cancel(t.Context(), "nope"); sheaf.ClassOf(err) != sheaf.NotFound {
-		t.Errorf("cancelled a run that is not there: %v", err)
+		t.Errorf("cancelled a run that is not there: got %v, want NotFound", err)
 	}
 }
 
@@ -137,25 +137,25 @@ func TestReconnectLosesNothing(t *testing.T) {
 
 	// The same start of the agent lists its executions: two are still running. The others never reached it, and are
 	// sent again without counting as losses.
-	repeated := newFakeClient(t, h, "a", succeed)
-	repeated.connect(&wire.Hello{Executing: []*wire.Executions{{Run: "r", Generation: 1, First: []uint32{0}, Count: []uint32{2},
+	reconnected := newFakeClient(t, h, "a", succeed)
+	reconnected.connect(&wire.Hello{Executing: []*wire.Executions{{Run: "r", Generation: 1, First: []uint32{0}, Count: []uint32{2},
 		Attempt: []uint32{1}}}})
-	repeated.await("the six others", func() bool { return len(repeated.assigned) >= 6 })
+	reconnected.await("the six others", func() bool { return len(reconnected.assigned) >= 6 })
 	r := h.awaitRun(t, "r", "the six others", func(r *state.Run) bool { return r.Counts().Succeeded == 6 })
 	for p := range 8 {
 		if row := r.Row(p); row.Losses != 0 || p >= 2 && row.Attempt != 2 || p < 2 && row.Attempt != 1 {
-			t.Errorf("partition %d: %+v", p, row)
+			t.Errorf("partition %d: got %+v, want no losses, and attempt 2 unless it was running", p, row)
 		}
 	}
-	repeated.disconnect()
+	reconnected.disconnect()
 
 	// A new start that lists nothing has lost the executions that were delivered.
-	replacement := newFakeClient(t, h, "a", succeed)
-	replacement.boot = "another"
-	replacement.connect(nil)
+	restarted := newFakeClient(t, h, "a", succeed)
+	restarted.boot = "another"
+	restarted.connect(nil)
 	r = h.awaitStatus(t, "r", sheaf.RunSucceeded)
 	if a, b := r.Row(0), r.Row(1); a.Losses != 1 || b.Losses != 1 || a.Attempt != 2 {
-		t.Errorf("lost with the agent: %+v %+v, want one loss each and a second attempt", a, b)
+		t.Errorf("after the restart: got %+v and %+v, want one loss each and attempt 2", a, b)
 	}
 }
 
@@ -163,15 +163,15 @@ func TestRestartOnTheSameDirectory(t *testing.T) {
 	dir := tempDir(t)
 	h := startHost(t, dir, "")
 	address := h.address
-	held := func(p uint32) bool { return p >= 500 && p < 505 }
+	blocked := func(p uint32) bool { return p >= 500 && p < 505 }
 	f := newFakeClient(t, h, "a", func(w execution) sheaf.Outcome {
-		if held(w.partition) {
+		if blocked(w.partition) {
 			return 0
 		}
 		return sheaf.OutcomeSucceeded
 	}).connect(nil)
 	h.submit(t, "r", job(count(1000)))
-	h.awaitRun(t, "r", "all but what is held", func(r *state.Run) bool { return r.Counts().Succeeded == 995 })
+	h.awaitRun(t, "r", "all but the blocked partitions", func(r *state.Run) bool { return r.Counts().Succeeded == 995 })
 	if err := h.stop(); err != nil {
 		t.Fatal(err)
 	}
@@ -179,38 +179,38 @@ func TestRestartOnTheSameDirectory(t *testing.T) {
 
 	h = startHost(t, dir, address)
 	if c := h.Snapshot().Run("r").Counts(); c.Succeeded != 995 || c.Assigned != 5 {
-		t.Fatalf("after the restart: %+v", c)
+		t.Fatalf("after the restart: got %+v, want 995 succeeded and 5 assigned", c)
 	}
-	back := newFakeClient(t, h, "a", succeed)
-	back.connect(&wire.Hello{Executing: []*wire.Executions{{Run: "r", Generation: 1, First: []uint32{500}, Count: []uint32{5},
+	reconnected := newFakeClient(t, h, "a", succeed)
+	reconnected.connect(&wire.Hello{Executing: []*wire.Executions{{Run: "r", Generation: 1, First: []uint32{500}, Count: []uint32{5},
 		Attempt: []uint32{1}}}})
 	// Repeated results have no effect.
 	for range 2 {
-		r := &wire.Results{Run: "r", Generation: 1, Node: "a", Session: back.session}
+		r := &wire.Results{Run: "r", Generation: 1, Node: "a", Session: reconnected.session}
 		for p := range uint32(5) {
 			addResult(r, execution{"r", 0, 1, 500 + p, 1}, sheaf.OutcomeSucceeded)
 		}
-		back.out <- &wire.FromClient{Body: &wire.FromClient_Results{Results: r}}
+		reconnected.out <- &wire.FromClient{Body: &wire.FromClient_Results{Results: r}}
 	}
 	r := h.awaitStatus(t, "r", sheaf.RunSucceeded)
 	for p := range 1000 {
 		if row := r.Row(p); row.Attempt != 1 || row.Losses != 0 {
-			t.Fatalf("partition %d was run again: %+v", p, row)
+			t.Fatalf("partition %d: got %+v, want attempt 1 without losses", p, row)
 		}
 	}
-	back.await("answers", func() bool {
-		return back.verdicts[wire.Verdict_VERDICT_COMMITTED] == 5 && back.verdicts[wire.Verdict_VERDICT_ALREADY] == 5
+	reconnected.await("answers", func() bool {
+		return reconnected.verdicts[wire.Verdict_VERDICT_COMMITTED] == 5 && reconnected.verdicts[wire.Verdict_VERDICT_ALREADY] == 5
 	})
-	if len(back.assigned) != 0 {
-		t.Errorf("it was sent %v", back.assigned)
+	if len(reconnected.assigned) != 0 {
+		t.Errorf("got assignments %v, want none", reconnected.assigned)
 	}
 }
 
 func TestSplitAndMerge(t *testing.T) {
 	h := startHost(t, tempDir(t), "")
-	var begun []uint32
+	var order []uint32
 	f := newFakeClient(t, h, "a", func(w execution) sheaf.Outcome {
-		begun = append(begun, w.partition)
+		order = append(order, w.partition)
 		return succeed(w)
 	})
 	chunks := [][]byte{[]byte("first chunk"), []byte("second chunk")}
@@ -220,7 +220,7 @@ func TestSplitAndMerge(t *testing.T) {
 			putManifest(t, f, w, chunks)
 		case wire.Kind_KIND_MERGE:
 			if e, err := h.Explain("r", -1); err != nil || !slices.ContainsFunc(e.Summary, explainsLarge) {
-				t.Errorf("the run is explained by %q, %v", e.Summary, err)
+				t.Errorf("got explanation %q, %v; want one about large partitions", e.Summary, err)
 			}
 			mergeAll(t, f, w)
 		}
@@ -234,16 +234,16 @@ func TestSplitAndMerge(t *testing.T) {
 	r := h.awaitStatus(t, "r", sheaf.RunSucceeded)
 	f.phases.Wait()
 	if r.Counts().Succeeded != 5 || !r.Result.Sealed || r.Manifest.Partitions != 5 {
-		t.Errorf("run %+v", r.Stub())
+		t.Errorf("got run %+v, want five partitions and a sealed result", r.Stub())
 	}
 	f.update(func() {
-		if want := []uint32{3, 0, 1, 2, 4}; !slices.Equal(begun, want) {
-			t.Errorf("begun were %v, and with the large one first it is %v", begun, want)
+		if want := []uint32{3, 0, 1, 2, 4}; !slices.Equal(order, want) {
+			t.Errorf("got order %v, want %v: the large one first", order, want)
 		}
 	})
 	for p := range 5 {
 		if e, err := h.Explain("r", p); err != nil || slices.ContainsFunc(e.Summary, explainsLarge) != (p == 3) {
-			t.Errorf("partition %d is explained by %q, %v", p, e.Summary, err)
+			t.Errorf("partition %d: got explanation %q, %v; want only partition 3 called large", p, e.Summary, err)
 		}
 	}
 	st, err := f.servers.ReadManifest(t.Context(), &wire.ReadManifestRequest{Run: "r", SplitAttempt: 1, First: 3, Count: 1})
@@ -252,13 +252,13 @@ func TestSplitAndMerge(t *testing.T) {
 	}
 	c, err := st.Recv()
 	if err != nil || string(c.Data) != "second chunk" || c.First != 2 || c.Count != 3 {
-		t.Errorf("the chunk of partition 3: %v, %v", c, err)
+		t.Errorf("chunk of partition 3: got %v, %v; want the second chunk", c, err)
 	}
 	if _, err := st.Recv(); !errors.Is(err, io.EOF) {
-		t.Errorf("after it: %v", err)
+		t.Errorf("after the chunk: got %v, want EOF", err)
 	}
 	if spec := f.specs["r"]; spec.SplitAttempt != 1 || spec.Partitions != 5 || len(spec.ManifestDigest) != 32 {
-		t.Errorf("the partitions' spec names manifest %d with %d partitions", spec.SplitAttempt, spec.Partitions)
+		t.Errorf("spec: got manifest %d with %d partitions, want 1 with 5", spec.SplitAttempt, spec.Partitions)
 	}
 }
 
@@ -283,7 +283,7 @@ func putManifest(t *testing.T, f *fakeClient, w execution, chunks [][]byte) {
 		}
 		first += n
 		if a, err := st.Recv(); err != nil || a.Contiguous != uint32(i+1) {
-			t.Errorf("chunk %d: %v, %v", i, a, err)
+			t.Errorf("chunk %d: got %v, %v; want it stored", i, a, err)
 			return
 		}
 	}
@@ -294,13 +294,13 @@ func putManifest(t *testing.T, f *fakeClient, w execution, chunks [][]byte) {
 		t.Error(err)
 	}
 	if a, err := st.Recv(); err != nil || !a.Sealed {
-		t.Errorf("seal: %v, %v", a, err)
+		t.Errorf("seal: got %v, %v; want it sealed", a, err)
 	}
 	if err := st.Send(&wire.PutManifestRequest{Body: &wire.PutManifestRequest_Seal{Seal: stale}}); err != nil {
 		t.Error(err)
 	}
 	if _, err := st.Recv(); status.Code(err) != codes.Aborted {
-		t.Errorf("the seal of an attempt that was never placed: %v", err)
+		t.Errorf("the seal of an attempt that was never placed: got %v, want Aborted", err)
 	}
 }
 
@@ -326,58 +326,58 @@ func mergeAll(t *testing.T, f *fakeClient, w execution) {
 			}
 			for i, p := range o.Partition {
 				if int(p) != n || o.Digest[32*i] != byte(p) || o.Nodes[o.Node[i]] != f.id || o.Attempt[i] != 1 {
-					t.Errorf("output %d: %+v", i, o)
+					t.Errorf("output %d: got %+v, want attempt 1 of the next partition on this node", i, o)
 				}
 				n++
 			}
 		}
 	}
 	if n, err := read(w.attempt); n != 5 || err != nil {
-		t.Errorf("read %d outputs, %v", n, err)
+		t.Errorf("got %d outputs, %v; want 5", n, err)
 	}
 	if _, err := read(w.attempt + 1); status.Code(err) != codes.Aborted {
-		t.Errorf("read for a merge attempt that is not valid: %v", err)
+		t.Errorf("read for a merge attempt that is not valid: got %v, want Aborted", err)
 	}
 	sum := sha256.Sum256([]byte("merged"))
 	resp, err := f.servers.SealResult(t.Context(), &wire.SealResultRequest{Run: string(w.run), Generation: w.generation,
 		MergeAttempt: w.attempt, Digest: sum[:], Node: f.id, Session: f.session})
 	if err != nil || resp.Verdict != wire.Verdict_VERDICT_COMMITTED {
-		t.Errorf("seal: %v, %v", resp, err)
+		t.Errorf("seal: got %v, %v; want it committed", resp, err)
 	}
 }
 
 func TestExplainNamesMissingRequirements(t *testing.T) {
 	h := startHost(t, "", "")
 	h.submit(t, "r", job(func(j *sheaf.Job) { j.Task.Driver = "containerd" }))
-	lines := func() string {
+	summary := func() string {
 		e, err := h.Explain("r", -1)
 		if err != nil {
 			t.Fatal(err)
 		}
 		return strings.Join(e.Summary, "; ")
 	}
-	if got := lines(); !strings.Contains(got, "no node yet") {
-		t.Errorf("without nodes: %q", got)
+	if got := summary(); !strings.Contains(got, "no node yet") {
+		t.Errorf("without nodes: got %q, want that named", got)
 	}
 	f := newFakeClient(t, h, "a", succeed).connect(nil)
 	f.await("its lease", func() bool { return true })
-	if got := lines(); !strings.Contains(got, `no driver "containerd"`) {
-		t.Errorf("without the driver: %q", got)
+	if got := summary(); !strings.Contains(got, `no driver "containerd"`) {
+		t.Errorf("without the driver: got %q, want it named", got)
 	}
 	if p := h.Progress("r"); len(p.Waiting) != 1 {
-		t.Errorf("progress waits for %q", p.Waiting)
+		t.Errorf("got wait reasons %q, want one", p.Waiting)
 	}
 	published := h.Obstacles(job(func(j *sheaf.Job) { j.Publish = &sheaf.Publish{To: "s3://bucket/results/"} }))
 	if published.Placeable() || len(published.Reasons) != 1 || published.Reasons[0].Code != "no_place" ||
 		!strings.Contains(published.Text(), "may not write to s3://bucket/results/") {
-		t.Errorf("a job whose result no node may publish: %+v", published)
+		t.Errorf("job that no node may publish: got %+v, want one reason about the destination", published)
 	}
 	o := h.Obstacles(job(func(j *sheaf.Job) { j.Task.Resources.CPU = 9999 }))
 	if o.Feasible != 0 || len(o.Reasons) != 1 || o.Reasons[0].Code != scheduler.CPU {
-		t.Errorf("obstacles %+v", o)
+		t.Errorf("got %+v, want one reason about CPU", o)
 	}
 	if _, err := h.Explain("nope", -1); sheaf.ClassOf(err) != sheaf.NotFound {
-		t.Errorf("explain a run that is not there: %v", err)
+		t.Errorf("explain a run that is not there: got %v, want NotFound", err)
 	}
 }
 
@@ -415,22 +415,22 @@ func TestSessionsAreIsolated(t *testing.T) {
 		_, err = st.Recv()
 	}
 	if status.Code(err) != codes.PermissionDenied {
-		t.Errorf("results in another's name: %v", err)
+		t.Errorf("results in another's name: got %v, want PermissionDenied", err)
 	}
 	if c := h.Snapshot().Run("r").Counts(); c.Succeeded != 0 {
-		t.Errorf("they were committed: %+v", c)
+		t.Errorf("got counts %+v, want nothing committed", c)
 	}
 	for _, m := range []*wire.RegisterRequest{
 		{NodeJson: []byte(`{"id":"x","region":"elsewhere"}`)},
 		{NodeJson: []byte(`{"id":"x","region":"test"}`), ClusterId: "another"},
 	} {
 		if _, err := c.Register(t.Context(), m); status.Code(err) != codes.PermissionDenied {
-			t.Errorf("registered %s: %v", m, err)
+			t.Errorf("registered %s: got %v, want PermissionDenied", m, err)
 		}
 	}
 	if _, err := c.Register(t.Context(),
 		&wire.RegisterRequest{NodeJson: []byte(`{"id":"../x"}`)}); status.Code(err) != codes.InvalidArgument {
-		t.Errorf("registered a node of no name: %v", err)
+		t.Errorf("registered a node of no name: got %v, want InvalidArgument", err)
 	}
 }
 
@@ -447,7 +447,7 @@ func TestNodeLostMovesItsWork(t *testing.T) {
 	t.Logf("moved after %v", time.Since(start).Round(time.Millisecond))
 	for p := range 6 {
 		if row := r.Row(p); row.Losses != 1 || row.Attempt != 2 {
-			t.Errorf("partition %d: %+v", p, row)
+			t.Errorf("partition %d: got %+v, want attempt 2 after one loss", p, row)
 		}
 	}
 }

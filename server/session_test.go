@@ -35,13 +35,13 @@ func TestNewRegistrationClosesStream(t *testing.T) {
 		t.Fatal(err)
 	}
 	if m, err := st.Recv(); err != nil || m.GetWelcome() == nil {
-		t.Fatalf("welcome: %v, %v", m, err)
+		t.Fatalf("got %v, %v; want a welcome", m, err)
 	}
 	register()
 	for err == nil {
 		_, err = st.Recv()
 	}
 	if status.Code(err) != codes.Unavailable {
-		t.Errorf("the stream ended with %v", err)
+		t.Errorf("end of the stream: got %v, want Unavailable", err)
 	}
 }

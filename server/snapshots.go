@@ -2,6 +2,7 @@ package server
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,8 +30,8 @@ func (s *Server) SaveSnapshot(ctx context.Context, w io.Writer) error {
 	return err
 }
 
-// RestoreSnapshot reads and verifies such a snapshot and replaces the state of all servers with it. It refuses a
-// snapshot of another cluster (Conflict) unless force is set, and changes nothing in this case.
+// RestoreSnapshot reads and verifies such a snapshot and replaces the state of all servers with it. It rejects a snapshot of another
+// cluster (Conflict) unless force is set, and changes nothing in this case.
 func (s *Server) RestoreSnapshot(ctx context.Context, r io.Reader, force bool) (state.Summary, error) {
 	if _, err := s.currentTerm(); err != nil {
 		return state.Summary{}, err
@@ -44,58 +45,58 @@ func (s *Server) RestoreSnapshot(ctx context.Context, r io.Reader, force bool) (
 	if err := receiveSnapshot(path, r); err != nil {
 		return state.Summary{}, err
 	}
-	got, err := Inspect(path)
+	info, err := Inspect(path)
 	if err != nil {
 		var apiErr *sheaf.Error
 		if errors.As(err, &apiErr) && apiErr.Field == path { // the sender does not know this path
 			apiErr.Field, apiErr.Msg = "snapshot", strings.ReplaceAll(apiErr.Msg, path, "the file sent")
 		}
-		return got.State, err
+		return info.State, err
 	}
-	archive := got.Archive
-	if limit, _ := s.supportedLevel(ctx); got.State.Level > max(limit, s.store.Snapshot().Level()) {
-		return got.State, sheaf.Conflict.Errorf("the snapshot is at level %d, but not all servers support more than level %d",
-			got.State.Level, limit).WithField("snapshot").WithHint("`agent operator level` shows which servers to upgrade first")
+	archive := info.Archive
+	if supported, _ := s.supportedLevel(ctx); info.State.Level > max(supported, s.store.Snapshot().Level()) {
+		return info.State, sheaf.Conflict.Errorf("the snapshot is at level %d, but not all servers support more than level %d",
+			info.State.Level, supported).WithField("snapshot").WithHint("`agent operator level` shows which servers to upgrade first")
 	}
-	now := s.store.Snapshot()
-	own := now.Cluster()
-	if own.ID != got.State.Cluster.ID && !force {
-		return got.State, sheaf.Conflict.Errorf("the snapshot is from cluster %s, but this is cluster %s", got.State.Cluster.ID, own.ID).
+	current := s.store.Snapshot()
+	own := current.Cluster()
+	if own.ID != info.State.Cluster.ID && !force {
+		return info.State, sheaf.Conflict.Errorf("the snapshot is from cluster %s, but this is cluster %s", info.State.Cluster.ID, own.ID).
 			WithField("snapshot").WithHint("use -force to restore it in this cluster")
 	}
-	if path, archive.Size, err = rewriteSnapshot(dir, path, own, now.Epoch()); err != nil {
-		return got.State, err
+	if path, archive.Size, err = rewriteSnapshot(dir, path, own, current.Epoch()); err != nil {
+		return info.State, err
 	}
 	body, err := os.Open(path)
 	if err != nil {
-		return got.State, fmt.Errorf("read the snapshot: %w", err)
+		return info.State, fmt.Errorf("read the snapshot: %w", err)
 	}
 	defer body.Close()
 	replaced, err := s.backUpState(ctx)
 	if err != nil { // a full or broken disk must not prevent a restore, which may be the remedy
 		s.config.Logger.Warn("cannot save the state that a restore replaces", "error", err)
 	}
-	s.config.Logger.Warn("restoring a snapshot", "index", got.State.Index, "runs", got.State.Runs, "nodes", got.State.Nodes,
+	s.config.Logger.Warn("restoring a snapshot", "index", info.State.Index, "runs", info.State.Runs, "nodes", info.State.Nodes,
 		"replaced", replaced)
 	s.restored.Store(true) // set before the term that begins with the restore
 	if err := s.node.Restore(ctx, archive, body); err != nil {
-		return got.State, err
+		return info.State, err
 	}
-	return got.State, nil
+	return info.State, nil
 }
 
 // maxReplacedStates is the number of replaced states that a server keeps.
 const maxReplacedStates = 3
 
-// backUpState saves the state that a restore is about to replace, so that an operator can undo the restore of a wrong
-// snapshot. It returns the file's path, or "" for a server without a data directory.
+// backUpState saves the state that a restore is about to replace, so that an operator can undo the restore of an incorrect snapshot. It
+// returns the file's path, or "" for a server without a data directory.
 func (s *Server) backUpState(ctx context.Context) (path string, err error) {
 	if s.config.DataDir == "" {
 		return "", nil
 	}
 	dir := filepath.Join(s.config.DataDir, "replaced")
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return "", fmt.Errorf("make the directory of replaced states: %w", err)
+		return "", fmt.Errorf("create the directory of replaced states: %w", err)
 	}
 	f, err := os.CreateTemp(dir, "part-")
 	if err != nil {
@@ -160,10 +161,7 @@ func receiveSnapshot(path string, r io.Reader) error {
 		return fmt.Errorf("receive the snapshot: %w", err)
 	}
 	_, err = io.Copy(f, io.MultiReader(bytes.NewReader(head), r))
-	if closeErr := f.Close(); err == nil {
-		err = closeErr
-	}
-	if err != nil {
+	if err = cmp.Or(err, f.Close()); err != nil {
 		return fmt.Errorf("receive the snapshot: %w", err)
 	}
 	return nil
@@ -182,10 +180,7 @@ func rewriteSnapshot(dir, path string, c state.Cluster, epoch uint32) (adopted s
 		return "", 0, fmt.Errorf("rewrite the snapshot: %w", err)
 	}
 	err = state.Adopt(f, body, c, epoch)
-	if closeErr := f.Close(); err == nil {
-		err = closeErr
-	}
-	if err != nil {
+	if err = cmp.Or(err, f.Close()); err != nil {
 		return "", 0, err
 	}
 	st, err := os.Stat(adopted)

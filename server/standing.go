@@ -11,7 +11,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// PutStanding creates a standing job or changes it. Runs that it has started go on as they are.
+// PutStanding creates a standing job or changes it. Runs that it has started continue unchanged.
 func (s *Server) PutStanding(ctx context.Context, job sheaf.Job) (sheaf.Standing, error) {
 	if job.Multiregion != nil {
 		if s.federationName() == "" {
@@ -37,7 +37,7 @@ func (s *Server) PutStanding(ctx context.Context, job sheaf.Job) (sheaf.Standing
 		&fsm.WriteStanding{What: fsm.WriteStanding_WHAT_PUT, Namespace: job.Namespace, Name: job.Name, JobJson: b, NextMs: next})
 }
 
-// Watch describes the leader's latest look at the data of a standing job; nil on followers, and without a trigger.
+// Watch describes the leader's latest poll of the inputs of a standing job; nil on followers, and without a trigger.
 func (s *Server) Watch(namespace, name string) *sheaf.Watch {
 	if t := s.term.Load(); t != nil {
 		return t.Triggers.Status(namespace, name)
@@ -54,7 +54,7 @@ func (s *Server) nextStart(ctx context.Context, job *sheaf.Job) (int64, error) {
 	return next.UnixMilli(), err
 }
 
-// PauseStanding stops the schedule of a standing job, or continues it. Starts that were due in between are not made up for.
+// PauseStanding stops the schedule of a standing job, or resumes it. Starts that were due in between are not caught up.
 func (s *Server) PauseStanding(ctx context.Context, namespace, name string, paused bool) (sheaf.Standing, error) {
 	c := &fsm.WriteStanding{What: fsm.WriteStanding_WHAT_PAUSE, Namespace: namespace, Name: name}
 	if x := s.store.Snapshot().Standing(namespace, name); x != nil && !paused {
@@ -93,8 +93,7 @@ type StandingStart struct {
 	Check  func(job *sheaf.Job) error // of the run; nil checks nothing
 }
 
-// StartStanding starts a run of a standing job now, whatever its schedule says. Repeating it with the same ID and values
-// yields the same run.
+// StartStanding starts a run of a standing job now, whatever its schedule says. It is idempotent for the same ID and values.
 func (s *Server) StartStanding(ctx context.Context, namespace, name string, opts StandingStart) (Submitted, error) {
 	id := opts.ID
 	snap := s.store.Snapshot()

@@ -4,7 +4,7 @@ import (
 	"testing"
 )
 
-// BenchmarkStart measures the time until a server accepts work, on disk. It alternates between founding a cluster and
+// BenchmarkStart measures the time until a server accepts work, on disk. It alternates between bootstrapping a cluster and
 // restarting with its directory.
 func BenchmarkStart(b *testing.B) {
 	b.Run("founding", func(b *testing.B) {

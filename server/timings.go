@@ -14,10 +14,12 @@ import (
 
 var (
 	metricWait = prometheus.NewDesc("sheaf_partition_wait_seconds",
-		"How long partitions waited for their first node, since their run was submitted and the runs before it had ended. Counted by the leader.",
+		"How long partitions waited for their first node, since their run was submitted and the runs before it had ended. "+
+			"Counted by the leader.",
 		nil, nil)
 	metricDuration = prometheus.NewDesc("sheaf_run_duration_seconds",
-		"How long runs took until they first ended, since they were submitted and the runs before them had ended. Counted by the leader.",
+		"How long runs took until they first ended, since they were submitted and the runs before them had ended. "+
+			"Counted by the leader.",
 		[]string{"status"}, nil)
 	metricPlaced = prometheus.NewDesc("sheaf_partition_placements_total",
 		"Partitions placed on nodes: for the first time, again after a failure or loss, or as a backup of a slow one. Counted by the leader.",
@@ -141,13 +143,13 @@ func (t *timings) countResults(snap *state.Snapshot, x *wire.Results, a *wire.An
 // runnableMs returns the cluster time in ms from which a run could start: its submission, or the end of the last run that it
 // comes after.
 func runnableMs(snap *state.Snapshot, r *state.Run) int64 {
-	index := r.SubmittedMs
+	ms := r.SubmittedMs
 	for _, id := range r.After {
 		if before := snap.Run(id); before != nil {
-			index = max(index, before.EndedMs)
+			ms = max(ms, before.EndedMs)
 		}
 	}
-	return index
+	return ms
 }
 
 func (*timings) Describe(out chan<- *prometheus.Desc) {

@@ -58,8 +58,8 @@ func TestTimings(t *testing.T) {
 		"sheaf_run_duration_seconds succeeded":  2, "sheaf_run_duration_seconds failed": 0,
 		"sheaf_server_leader": 1, "sheaf_server_voters": 1, "sheaf_server_last_contact_seconds": 0,
 	} {
-		if is, ok := got[name]; !ok || is != want {
-			t.Errorf("%s is %v, want %v", name, is, want)
+		if value, ok := got[name]; !ok || value != want {
+			t.Errorf("%s: got %v, want %v", name, value, want)
 		}
 	}
 }

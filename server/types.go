@@ -40,7 +40,7 @@ type Progress struct {
 	Running         sheaf.Ranges      // assigned partitions that have started, according to the clients
 	Slowest         []sheaf.Partition // longest running, at most 3
 	Waiting         []string          // the reasons why the run waits, in words
-	Backups         int               // running second attempts at slow partitions
+	Backups         int               // running backups of slow partitions
 	Warnings        []string
 	Regions         []sheaf.RunRegion // of a run over several regions
 }

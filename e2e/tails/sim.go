@@ -251,7 +251,7 @@ func (w *simulation) commit(a *attempt) {
 	for _, x := range append([]*attempt(nil), t.attempts...) {
 		w.drop(x)
 	}
-	w.durations.Add(0, uint32(w.now-a.start))
+	w.durations.Add(uint32(w.now - a.start))
 	w.commitTimes = append(w.commitTimes, w.now)
 	for _, share := range etaCheckpoints {
 		if len(w.commitTimes) == int(share*float64(w.setup.tasks)) {

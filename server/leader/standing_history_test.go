@@ -25,12 +25,12 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// tickEvery is the interval of the job with a schedule.
-const tickEvery = 10 * time.Minute
+// tickInterval is the interval of the job with a schedule.
+const tickInterval = 10 * time.Minute
 
-// standingWorld runs the loops for standing jobs on a state machine, and plays the node, the receiver and the user. Job "down"
+// standingSim runs the loops for standing jobs on a state machine, and plays the node, the receiver and the user. Job "down"
 // follows the results of "up", "watch" polls a directory, and "tick" has a schedule.
-type standingWorld struct {
+type standingSim struct {
 	wire.NodesClient
 	mu sync.Mutex // guards the fields below
 	memoryLog
@@ -54,8 +54,8 @@ type standingWorld struct {
 	delivered map[string][]*state.Notice
 }
 
-// Apply applies an entry, and notes what the state keeps only for a while.
-func (w *standingWorld) Apply(ctx context.Context, command []byte) (any, uint64, error) {
+// Apply applies an entry, and records what the state keeps only for a while.
+func (w *standingSim) Apply(ctx context.Context, command []byte) (any, uint64, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	reply, index, err := w.memoryLog.Apply(ctx, command)
@@ -81,7 +81,7 @@ func (w *standingWorld) Apply(ctx context.Context, command []byte) (any, uint64,
 }
 
 // Survey plays the node.
-func (w *standingWorld) Survey(_ context.Context, req *wire.SurveyRequest, _ ...grpc.CallOption) (*wire.SurveyReply, error) {
+func (w *standingSim) Survey(_ context.Context, req *wire.SurveyRequest, _ ...grpc.CallOption) (*wire.SurveyReply, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	digest := fmt.Sprint(w.files)
@@ -97,7 +97,7 @@ func (w *standingWorld) Survey(_ context.Context, req *wire.SurveyRequest, _ ...
 }
 
 // post plays the receiver.
-func (w *standingWorld) post(_ context.Context, n *state.Notice) error {
+func (w *standingSim) post(_ context.Context, n *state.Notice) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.receiverDown {
@@ -107,14 +107,14 @@ func (w *standingWorld) post(_ context.Context, n *state.Notice) error {
 	return nil
 }
 
-func (w *standingWorld) set(change func()) {
+func (w *standingSim) update(change func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	change()
 }
 
-// lead begins a term.
-func (w *standingWorld) lead() {
+// startTerm begins a term.
+func (w *standingSim) startTerm() {
 	w.term = newTerm(Config{
 		Log: w, Store: w.store, Post: w.post,
 		Node: func(sheaf.NodeID) (wire.NodesClient, error) { return w, nil },
@@ -130,12 +130,12 @@ func (w *standingWorld) lead() {
 	}
 }
 
-func (w *standingWorld) apply(body fsm.Body) {
+func (w *standingSim) apply(body fsm.Body) {
 	w.t.Helper()
 	mustPropose(w.t, w.term, body)
 }
 
-func (w *standingWorld) encode(job sheaf.Job) []byte {
+func (w *standingSim) encode(job sheaf.Job) []byte {
 	job.Namespace, job.Count, job.Retry.Attempts, job.Task.Driver = "default", 1, 1, "mock"
 	b, err := json.Marshal(job)
 	if err != nil {
@@ -144,7 +144,7 @@ func (w *standingWorld) encode(job sheaf.Job) []byte {
 	return b
 }
 
-func (w *standingWorld) write(what fsm.WriteStanding_What, job sheaf.Job) {
+func (w *standingSim) write(what fsm.WriteStanding_What, job sheaf.Job) {
 	c := &fsm.WriteStanding{What: what, Namespace: "default", Name: job.Name}
 	if what == fsm.WriteStanding_WHAT_PUT {
 		c.JobJson = w.encode(job)
@@ -160,8 +160,8 @@ func (w *standingWorld) write(what fsm.WriteStanding_What, job sheaf.Job) {
 }
 
 // finish runs the only partition of a run, and its merge.
-func (w *standingWorld) finish(r *state.Run, succeed bool) {
-	place := func(p *fsm.Placement) {
+func (w *standingSim) finish(r *state.Run, succeed bool) {
+	assign := func(p *fsm.Placement) {
 		p.Run, p.Node, p.Session = string(r.ID), "n", 1
 		w.apply(&fsm.ApplyPlan{Placements: []*fsm.Placement{p}})
 	}
@@ -171,7 +171,7 @@ func (w *standingWorld) finish(r *state.Run, succeed bool) {
 		return
 	}
 	digest := sha256.Sum256([]byte(r.ID))
-	place(&fsm.Placement{First: []uint32{0}, Count: []uint32{1}})
+	assign(&fsm.Placement{First: []uint32{0}, Count: []uint32{1}})
 	w.apply(&fsm.CommitPartitions{Results: []*wire.Results{{
 		Run: string(r.ID), Node: "n", Session: 1, Partition: []uint32{0}, Attempt: []uint32{1},
 		Outcome: []byte{byte(sheaf.OutcomeSucceeded)},
@@ -179,7 +179,7 @@ func (w *standingWorld) finish(r *state.Run, succeed bool) {
 		PeakMemoryKib: []uint32{0}, Digest: digest[:],
 	}}})
 	if len(r.Job.Outputs) > 0 {
-		place(&fsm.Placement{Kind: wire.Kind_KIND_MERGE})
+		assign(&fsm.Placement{Kind: wire.Kind_KIND_MERGE})
 		seal := &wire.SealResultRequest{Run: string(r.ID), Node: "n", Session: 1, MergeAttempt: 1, Digest: digest[:], Files: 1, Bytes: 1}
 		w.apply(&fsm.SealResult{Request: seal})
 	}
@@ -188,19 +188,19 @@ func (w *standingWorld) finish(r *state.Run, succeed bool) {
 	}
 }
 
-func (w *standingWorld) pass(d time.Duration) {
+func (w *standingSim) sleep(d time.Duration) {
 	time.Sleep(d) // the bubble's clock
 	synctest.Wait()
 }
 
 // step makes one random change, and describes it.
-func (w *standingWorld) step(jobs []sheaf.Job) string {
+func (w *standingSim) step(jobs []sheaf.Job) string {
 	snap := w.store.Snapshot()
 	results := slices.DeleteFunc(slices.Collect(snap.RunsOfJob("default", "up")), func(r *state.Run) bool { return !r.Complete() })
 	switch n := w.rand.IntN(40); {
 	case n < 9:
 		id, day := sheaf.RunID(fmt.Sprintf("up-%03d", len(w.steps))), fmt.Sprint(w.rand.IntN(5))
-		w.set(func() { w.content[id] = fmt.Sprint(day, " ", w.rand.IntN(4)) })
+		w.update(func() { w.content[id] = fmt.Sprint(day, " ", w.rand.IntN(4)) })
 		up := sheaf.Job{Name: "up", Outputs: []sheaf.Output{{Name: "o", Path: "/o"}}}
 		up.Parameters = []sheaf.JobParameter{{Name: "day", Value: &day}}
 		w.apply(&fsm.RegisterJob{Run: string(id), JobJson: w.encode(up)})
@@ -213,27 +213,27 @@ func (w *standingWorld) step(jobs []sheaf.Job) string {
 		}
 	case n < 28:
 		d := []time.Duration{time.Second, 20 * time.Second, 3 * time.Minute}[w.rand.IntN(3)]
-		w.pass(d)
+		w.sleep(d)
 		return fmt.Sprint("wait ", d)
 	case n < 30:
 		d := []time.Duration{0, 25 * time.Minute}[w.rand.IntN(2)]
 		w.stop()
-		w.pass(d)
-		w.lead()
+		w.sleep(d)
+		w.startTerm()
 		return fmt.Sprint("new leader after ", d)
 	case n < 32:
-		w.set(func() { w.receiverDown = !w.receiverDown })
+		w.update(func() { w.receiverDown = !w.receiverDown })
 		return "toggle the receiver"
 	case n < 34:
-		w.set(func() { w.files++ })
+		w.update(func() { w.files++ })
 		return "change the directory"
 	case n < 35:
-		w.set(func() { w.unreadable = true })
-		w.pass(4 * time.Minute)
-		w.set(func() {
+		w.update(func() { w.unreadable = true })
+		w.sleep(4 * time.Minute)
+		w.update(func() {
 			w.unreadable = false
 			if all := w.queued["watch"]; !snap.Standing("default", "watch").Paused && (len(all) == 0 || all[len(all)-1].Event != "failed") {
-				w.t.Errorf("after 4 minutes with an unreadable input: got notices %v, want failed last", describeNotices(all))
+				w.t.Errorf("after 4 minutes with an unreadable input: got notifications %v, want failed last", describeNotifications(all))
 			}
 		})
 		return "make the directory unreadable for a while"
@@ -247,7 +247,7 @@ func (w *standingWorld) step(jobs []sheaf.Job) string {
 	case len(results) == 0:
 	case n < 39:
 		id := results[w.rand.IntN(len(results))].ID
-		w.set(func() { w.lost[id] = true })
+		w.update(func() { w.lost[id] = true })
 		return "lose the result of " + string(id)
 	default:
 		id := results[w.rand.IntN(len(results))].ID
@@ -257,7 +257,7 @@ func (w *standingWorld) step(jobs []sheaf.Job) string {
 	return "nothing"
 }
 
-func describeNotices(all []*state.Notice) (list []string) {
+func describeNotifications(all []*state.Notice) (list []string) {
 	for _, n := range all {
 		list = append(list, fmt.Sprint(n.Number, ":", n.Event))
 	}
@@ -277,13 +277,13 @@ func TestStandingHistories(t *testing.T) {
 }
 
 func standingHistory(t *testing.T, seed uint64) {
-	w := &standingWorld{
+	w := &standingSim{
 		t: t, rand: rand.New(rand.NewPCG(seed, 0)), store: state.New(new(state.MemoryChunks)),
 		content: map[sheaf.RunID]string{}, lost: map[sheaf.RunID]bool{}, runs: map[sheaf.RunID]*state.Run{},
 		skips: map[string][]state.Skipped{}, queued: map[string][]*state.Notice{}, delivered: map[string][]*state.Notice{},
 	}
 	w.machine = fsm.New(w.store)
-	w.lead()
+	w.startTerm()
 	defer func() { w.stop() }()
 	node := fmt.Appendf(nil, `{"id":"n","name":"n","attributes":{%q:"%d"},"drivers":[{"name":"mock","healthy":true}],
 		"sources":[{"scheme":"job"},{"scheme":"s3","root":"*"}]}`, level.Attribute, level.Newest)
@@ -295,12 +295,12 @@ func standingHistory(t *testing.T, seed uint64) {
 	trigger := &sheaf.Trigger{OnChange: []string{"in"}, Poll: sheaf.Duration(time.Minute)}
 	schedule := &sheaf.Periodic{Cron: "*/10 * * * *", Overlap: []string{"allow", "skip"}[seed%2]}
 	schedule.CatchUp = []string{"none", "last", "all"}[seed%3]
-	on := func(events ...string) []sheaf.Notify { return []sheaf.Notify{{URLSecret: "hook", On: events}} }
-	from := func(source string) []sheaf.Input { return []sheaf.Input{{Name: "in", Source: source, Mount: "/in"}} }
+	notifyOn := func(events ...string) []sheaf.Notify { return []sheaf.Notify{{URLSecret: "hook", On: events}} }
+	inputFrom := func(source string) []sheaf.Input { return []sheaf.Input{{Name: "in", Source: source, Mount: "/in"}} }
 	jobs := []sheaf.Job{
-		{Name: "down", Inputs: from("job://up/o"), Trigger: trigger, Notify: on("failed", "succeeded")},
-		{Name: "watch", Inputs: from("s3://b/"), Trigger: trigger, Notify: on("failed", "recovered")},
-		{Name: "tick", Periodic: schedule, Notify: on("failed", "recovered", "late")},
+		{Name: "down", Inputs: inputFrom("job://up/o"), Trigger: trigger, Notify: notifyOn("failed", "succeeded")},
+		{Name: "watch", Inputs: inputFrom("s3://b/"), Trigger: trigger, Notify: notifyOn("failed", "recovered")},
+		{Name: "tick", Periodic: schedule, Notify: notifyOn("failed", "recovered", "late")},
 	}
 	begin := time.Now()
 	for _, job := range jobs {
@@ -308,27 +308,27 @@ func standingHistory(t *testing.T, seed uint64) {
 	}
 	for range 80 {
 		w.steps = append(w.steps, w.step(jobs))
-		w.pass(100 * time.Millisecond)
+		w.sleep(100 * time.Millisecond)
 	}
 
 	// Everything works again, and the last result is intact.
-	w.set(func() { w.receiverDown, w.content["up-last"] = false, "last" })
+	w.update(func() { w.receiverDown, w.content["up-last"] = false, "last" })
 	last := w.encode(sheaf.Job{Name: "up", Outputs: []sheaf.Output{{Name: "o", Path: "/o"}}})
 	w.apply(&fsm.RegisterJob{Run: "up-last", JobJson: last})
 	for _, job := range jobs {
 		w.write(fsm.WriteStanding_WHAT_RESUME, job)
 	}
 	for range 40 {
-		w.pass(time.Minute)
+		w.sleep(time.Minute)
 		for r := range w.store.Snapshot().LiveRuns() {
 			w.finish(r, true)
 		}
 	}
-	w.pass(5 * time.Second)
-	w.set(func() {
+	w.sleep(5 * time.Second)
+	w.update(func() {
 		w.checkResults()
 		w.checkSchedule(begin)
-		w.checkNotices()
+		w.checkNotifications()
 		if got := w.store.Snapshot().Standing("default", "watch").Data; len(got) != 1 || string(got[0].Digest) != fmt.Sprint(w.files) {
 			t.Errorf("the last run of watch: got data %q, want version %d", got, w.files)
 		}
@@ -340,7 +340,7 @@ func standingHistory(t *testing.T, seed uint64) {
 
 // checkResults: a run has read the files of each result, or a record names it. The newest result of a day is left out only if it
 // is gone.
-func (w *standingWorld) checkResults() {
+func (w *standingSim) checkResults() {
 	read, newest := map[string]bool{}, map[string]*state.Run{}
 	day := func(r *state.Run) string { return w.content[r.ID][:1] }
 	for _, r := range w.runs {
@@ -366,7 +366,7 @@ func (w *standingWorld) checkResults() {
 }
 
 // checkSchedule: each scheduled time has one run, or is among those that follow a record.
-func (w *standingWorld) checkSchedule(begin time.Time) {
+func (w *standingSim) checkSchedule(begin time.Time) {
 	runs := map[int64]int{}
 	for _, r := range w.runs {
 		if r.Job.Name == "tick" {
@@ -374,7 +374,7 @@ func (w *standingWorld) checkSchedule(begin time.Time) {
 		}
 	}
 	recorded := false
-	for due := begin.Truncate(tickEvery).Add(tickEvery); due.Before(time.Now()); due = due.Add(tickEvery) {
+	for due := begin.Truncate(tickInterval).Add(tickInterval); due.Before(time.Now()); due = due.Add(tickInterval) {
 		n := runs[due.UnixMilli()]
 		recorded = n == 0 &&
 			(recorded || slices.ContainsFunc(w.skips["tick"], func(k state.Skipped) bool { return k.DueMs == due.UnixMilli() }))
@@ -384,9 +384,9 @@ func (w *standingWorld) checkSchedule(begin time.Time) {
 	}
 }
 
-// checkNotices: a receiver that ignores IDs which it has seen gets each notice in order, and one that does not hears the same
-// last word.
-func (w *standingWorld) checkNotices() {
+// checkNotifications: a receiver that ignores IDs which it has seen gets each notification in order, and one that does not gets the same
+// last notification.
+func (w *standingSim) checkNotifications() {
 	for job, queued := range w.queued {
 		seen := map[string]bool{}
 		all := w.delivered[job]
@@ -396,7 +396,7 @@ func (w *standingWorld) checkNotices() {
 			seen[id] = true
 			return repeated
 		})
-		if got, want := describeNotices(fresh), describeNotices(queued); !slices.Equal(got, want) {
+		if got, want := describeNotifications(fresh), describeNotifications(queued); !slices.Equal(got, want) {
 			w.t.Errorf("notifications of %s: got %v, want %v", job, got, want)
 		} else if last := all[len(all)-1]; last.Number != queued[len(queued)-1].Number {
 			w.t.Errorf("last notification of %s: got %d, want %d", job, last.Number, queued[len(queued)-1].Number)
@@ -407,6 +407,7 @@ func (w *standingWorld) checkNotices() {
 		last = r
 	}
 	if all := w.queued["watch"]; len(all) > 0 && last != nil && (all[len(all)-1].Event == "failed") != (last.Status == sheaf.RunFailed) {
-		w.t.Errorf("watch: got notices %v, want the last to agree with its last run, which %s", describeNotices(all), last.Status)
+		w.t.Errorf("watch: got notifications %v, want the last to agree with its last run, which %s",
+			describeNotifications(all), last.Status)
 	}
 }

@@ -19,9 +19,9 @@ import (
 )
 
 const (
-	// maxGapQueries is how many nodes are asked at the same time.
+	// maxGapQueries is how many nodes are queried concurrently.
 	maxGapQueries = 32
-	// gapQueryTimeout is how long a node may take to answer. It reads an index, or once all records if an earlier version
+	// gapQueryTimeout is how long a node may take to respond. It reads an index, or once all records if an earlier version
 	// wrote them.
 	gapQueryTimeout = 10 * time.Second
 )
@@ -29,7 +29,8 @@ const (
 // Gap is the number of bytes that are missing from an execution's logs.
 type Gap struct{ Stdout, Stderr int64 }
 
-// GapFinder remembers the answers of the nodes. It is for one snapshot and one goroutine.
+// GapFinder finds the partitions whose logs are missing bytes because they printed more than is kept. The replicated log does not record
+// this, so it queries the nodes that store the records, each once for a run. It is for one snapshot and one goroutine.
 type GapFinder struct {
 	Snapshot *state.Snapshot
 	Node     func(sheaf.NodeID) (wire.NodesClient, error)
@@ -39,7 +40,7 @@ type GapFinder struct {
 
 type execution struct{ partition, attempt uint32 }
 
-// gapReports holds the answers of a run's nodes, by node number.
+// gapReports holds the responses of a run's nodes, by node number.
 type gapReports struct {
 	mu        sync.Mutex
 	gaps      map[uint32]map[execution]Gap
@@ -47,14 +48,14 @@ type gapReports struct {
 	leftFiles bool // tasks left files that are not kept
 }
 
-// Lookup returns how many bytes are missing from the logs of a committed output. It fails if the output's node does not
-// answer. A node of an earlier version cannot tell, and counts as one that misses nothing.
+// Lookup returns how many bytes are missing from the logs of a committed output. It fails if the output's node does not respond. A node of
+// an older version cannot report gaps, and counts as having none.
 func (f *GapFinder) Lookup(ctx context.Context, m state.Made) (Gap, error) {
 	a := f.queryNodes(ctx, m.Run)
 	return a.gaps[m.Row.Node][execution{uint32(m.Partition), m.Row.Attempt}], a.errs[m.Row.Node]
 }
 
-// StdoutComplete reports whether the stdout of a committed output is complete. It is not if the output's node does not answer.
+// StdoutComplete reports whether the stdout of a committed output is complete. It is not if the output's node does not respond.
 func (f *GapFinder) StdoutComplete(ctx context.Context) func(state.Made) bool {
 	return func(m state.Made) bool {
 		gap, err := f.Lookup(ctx, m)
@@ -103,7 +104,7 @@ func (f *GapFinder) LeftFiles(ctx context.Context, r *state.Run) bool {
 	return r.Partitions != nil && f.queryNodes(ctx, r).leftFiles
 }
 
-// mayHaveGaps reports whether logs may lack bytes, of the run or of a run whose outputs it took over.
+// mayHaveGaps reports whether logs may have gaps, of the run or of a run whose outputs it reuses.
 func (f *GapFinder) mayHaveGaps(ctx context.Context, r *state.Run) bool {
 	a := f.queryNodes(ctx, r)
 	found := len(a.gaps)+len(a.errs) > 0
@@ -116,7 +117,7 @@ func (f *GapFinder) mayHaveGaps(ctx context.Context, r *state.Run) bool {
 	return found
 }
 
-// queryNodes asks all nodes that have outputs of the run, unless it has asked them already.
+// queryNodes queries all nodes that have outputs of the run, and caches the responses.
 func (f *GapFinder) queryNodes(ctx context.Context, r *state.Run) *gapReports {
 	if a := f.runs[r]; a != nil {
 		return a
@@ -169,7 +170,7 @@ func (f *GapFinder) queryNode(ctx context.Context, number uint32, run sheaf.RunI
 	defer cancel()
 	stream, err := conn.ReadGaps(ctx, &wire.ReadGapsRequest{Run: string(run)})
 	if err != nil {
-		return nil, false, fmt.Errorf("ask node %s: %w", n.ID, err)
+		return nil, false, fmt.Errorf("query node %s: %w", n.ID, err)
 	}
 	found = map[execution]Gap{}
 	for {
@@ -178,9 +179,9 @@ func (f *GapFinder) queryNode(ctx context.Context, number uint32, run sheaf.RunI
 		case errors.Is(err, io.EOF), status.Code(err) == codes.Unimplemented:
 			return found, leftFiles, nil
 		case err != nil:
-			return nil, false, fmt.Errorf("ask node %s: %w", n.ID, err)
+			return nil, false, fmt.Errorf("query node %s: %w", n.ID, err)
 		case len(m.Partition) != len(m.Attempt) || len(m.Partition) != len(m.Stdout) || len(m.Partition) != len(m.Stderr):
-			return nil, false, fmt.Errorf("ask node %s: its answer has columns of different lengths", n.ID)
+			return nil, false, fmt.Errorf("query node %s: its response has columns of different lengths", n.ID)
 		}
 		leftFiles = leftFiles || m.LeftFiles
 		for i, p := range m.Partition {

@@ -17,7 +17,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// gapNode answers like a client, or with an error.
+// gapNode responds like a client, or with an error.
 type gapNode struct {
 	wire.NodesClient
 	gaps    []*wire.Gaps
@@ -48,8 +48,7 @@ func (a *gapStream) Recv() (*wire.Gaps, error) {
 	return m, nil
 }
 
-// TestGapFinder uses four partitions on two nodes. The committed attempt at the last one is not the attempt whose log
-// lacks bytes.
+// TestGapFinder uses four partitions on two nodes. The committed attempt at the last one is not the attempt whose log has a gap.
 func TestGapFinder(t *testing.T) {
 	store := state.New(&state.MemoryChunks{})
 	txn := store.Begin(1, 1)
@@ -88,14 +87,14 @@ func TestGapFinder(t *testing.T) {
 		}
 		list, err := f.RunGaps(t.Context(), snap.Run("r"))
 		if got != c.whole || (err == nil) != (c.unknown == "") || err != nil && !strings.Contains(err.Error(), c.unknown) {
-			t.Errorf("%s: whole are %s, want %s; %v", name, got, c.whole, err)
+			t.Errorf("%s: got complete %s, want %s; %v", name, got, c.whole, err)
 		}
 		if len(list) == 0 || list[0].Log != "stdout" || list[0].Missing != 100 || list[0].Partitions.String() != "0" ||
 			(len(list) == 2) != (c.stderr > 0) || len(list) == 2 && (list[1].Missing != c.stderr || list[1].Partitions.String() != "2") {
-			t.Errorf("%s: %+v", name, list)
+			t.Errorf("%s: got %+v, want 100 bytes of stdout and %d of stderr missing", name, list, c.stderr)
 		}
 		if a.queries != 1 {
-			t.Errorf("%s: a node was asked %d times", name, a.queries)
+			t.Errorf("%s: got %d queries to a node, want 1", name, a.queries)
 		}
 	}
 }

@@ -61,7 +61,7 @@ func FindFiles(manifest io.Reader, output, path string, found FileVisitor) error
 	}
 }
 
-// isBelow reports whether a file is at the path or lies in the directory there.
+// isBelow reports whether a file is at the path or under the directory there.
 func isBelow(file, path string) bool {
 	return path == "" || file == path || len(file) > len(path) && file[len(path)] == '/' && file[:len(path)] == path
 }
@@ -154,7 +154,7 @@ func decodeLine(in io.Reader, wanted func(path string) bool, found FileVisitor) 
 	return err
 }
 
-// errTruncated says that the manifest ends within a line.
+// errTruncated reports that the manifest ends within a line.
 var errTruncated = fmt.Errorf("read the merged manifest: %w", io.ErrUnexpectedEOF)
 
 // errSkipLine stops the reading of a line that belongs to another file.

@@ -29,15 +29,15 @@ func manifest() []byte {
 	for i := range 5000 {
 		many = append(many, sheaf.Part{Partition: i, Attempt: 1, Node: "n", Size: 2, SHA256: strings.Repeat("a", 64)})
 	}
-	exact := func(p int) sheaf.Part { return sheaf.Part{Partition: p, Attempt: 3, Size: int64(p), Path: "own"} }
-	add("out", "a", exact(1))
-	add("out", "ab", exact(2))
-	add("out", "b/\xff/x", exact(3))
+	part := func(p int) sheaf.Part { return sheaf.Part{Partition: p, Attempt: 3, Size: int64(p), Path: "own"} }
+	add("out", "a", part(1))
+	add("out", "ab", part(2))
+	add("out", "b/\xff/x", part(3))
 	add("out", "b/link")
-	add("out", `b/q","size":1/"y`, exact(4))
+	add("out", `b/q","size":1/"y`, part(4))
 	add("out", "c", many...)
-	add("out", "d\xff", exact(5))
-	add("out2", "a", exact(6))
+	add("out", "d\xff", part(5))
+	add("out2", "a", part(6))
 	return b
 }
 
@@ -100,10 +100,10 @@ func TestFindBroken(t *testing.T) {
 	for _, input := range []string{`{"output":"out","path":"c","size":`, `{"output":"out","path":"c","size":1,"parts":[{]}`,
 		`{"output":"out","path":"c","parts":[{"partition":"x"}]}`} {
 		if err := FindFiles(strings.NewReader(input), "out", "c", found); err == nil {
-			t.Errorf("%s is read as a manifest", input)
+			t.Errorf("%s: got no error, want one", input)
 		}
 	}
 	if err := FindFiles(iotest.TimeoutReader(iotest.OneByteReader(bytes.NewReader(manifest()))), "out", "c", found); err == nil {
-		t.Error("a manifest that breaks off is read as if it were whole")
+		t.Error("read error: got no error, want one")
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// recordBatchSize is how many records are requested from all nodes at once. It keeps the requests below the limit of a message,
+// recordBatchSize is how many records are requested from all nodes per batch. It keeps the requests below the limit of a message,
 // however the records are spread.
 const recordBatchSize = 10_000
 
@@ -23,7 +23,8 @@ type RecordRef struct {
 	Optional  bool // if its node does not provide it, the reader calls Lost and continues
 }
 
-// RecordReader reads records. Add items, and call Flush at the end.
+// RecordReader reads the records of executions from the nodes that store them, in the order in which the caller names them. Add items, and
+// call Flush at the end.
 type RecordReader struct {
 	Node func(sheaf.NodeID) (wire.NodesClient, error)
 	Logs bool
@@ -46,7 +47,7 @@ type streamKey struct {
 	optional bool // a stream ends at its first missing record
 }
 
-// ErrRecordMissing is the error of a node that keeps fewer records than it was asked for.
+// ErrRecordMissing is the error of a node that stores fewer records than were requested.
 var ErrRecordMissing = errors.New("the node no longer has the record")
 
 // Add reads another record, and everything before it if enough was added.

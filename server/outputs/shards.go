@@ -22,7 +22,7 @@ type ShardInfo struct {
 	Bytes     int64 // of all atoms; 0 without a split
 }
 
-// ScanShards calls yield for each of the run's partitions first to first+count-1, in order, with at most `most` of its
+// ScanShards calls yield for each of the run's partitions first to first+count-1, in order, with at most maxAtoms of its
 // atoms. It holds the chunks of these partitions in memory.
 func ScanShards(ctx context.Context, chunks Chunks, r *state.Run, first, count, maxAtoms int, yield func(ShardInfo) error) error {
 	if !r.Job.Splits() || len(r.Job.Inputs) == 0 && r.Job.Split.Columns() == nil {

@@ -18,15 +18,15 @@ func FuzzSizes(f *testing.F) {
 		n := 0
 		err := ScanSizes(bytes.NewReader(manifest), func(got sheaf.File) bool {
 			if n++; got.Output != "out" || got.Path != path || got.Link != link || got.Size != size {
-				t.Errorf("got %+v", got)
+				t.Errorf("got %+v, want path %q, link %q and size %d", got, path, link, size)
 			}
 			return true
 		})
 		if err != nil || n != 2 {
-			t.Errorf("%d files: %v", n, err)
+			t.Errorf("got %d files, %v; want 2", n, err)
 		}
 		if ScanSizes(bytes.NewReader(manifest[:len(manifest)-3]), func(sheaf.File) bool { return true }) == nil {
-			t.Error("a manifest that is cut off was accepted")
+			t.Error("truncated manifest: got no error, want one")
 		}
 	})
 }

@@ -1,7 +1,6 @@
-// Package broker hands out evaluations: requests to look at a run and decide about placements. It decides their
-// order, which is fair between namespaces and runs, and manages their leases. A run never has two evaluations at
-// once. They are made from the state when a leader starts, and live as long as its term. Queue is the pure core;
-// Broker adds a lock and a clock.
+// Package broker hands out evaluations: requests to decide the placements of a run. It decides their
+// order, which is fair between namespaces and runs, and manages their leases. A run never has two evaluations at a time. They are created
+// from the state when a leader starts, and live as long as its term. Queue is the pure core; Broker adds a lock and a clock.
 package broker
 
 import (
@@ -9,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -19,7 +19,7 @@ type Broker struct {
 	wake  chan struct{} // of size 1: there may be something to hand out
 }
 
-// New makes an empty broker.
+// New returns an empty broker.
 func New() *Broker { return &Broker{queue: NewQueue(), wake: make(chan struct{}, 1)} }
 
 // Enqueue requests an evaluation of a run now.
@@ -27,7 +27,7 @@ func (b *Broker) Enqueue(run sheaf.RunID, weight Share) {
 	b.mu.Lock()
 	b.queue.Enqueue(run, weight)
 	b.mu.Unlock()
-	b.poke()
+	wait.Notify(b.wake)
 }
 
 // EnqueueAfter requests an evaluation of a run once d has passed.
@@ -35,7 +35,7 @@ func (b *Broker) EnqueueAfter(run sheaf.RunID, weight Share, d time.Duration) {
 	b.mu.Lock()
 	b.queue.EnqueueAt(run, weight, time.Now().Add(d))
 	b.mu.Unlock()
-	b.poke()
+	wait.Notify(b.wake)
 }
 
 // Forget drops a run that is over.
@@ -45,19 +45,19 @@ func (b *Broker) Forget(run sheaf.RunID) {
 	b.queue.Forget(run)
 }
 
-// Next waits for an evaluation and leases it. Several may wait at once.
+// Next waits for an evaluation and leases it. Several callers may wait concurrently.
 func (b *Broker) Next(ctx context.Context) (Lease, error) {
 	for {
 		b.mu.Lock()
-		l, ok, notBefore := b.queue.Next(time.Now())
+		l, ok, wake := b.queue.Next(time.Now())
 		b.mu.Unlock()
 		if ok {
-			b.poke() // there may be another one for the next caller
+			wait.Notify(b.wake) // there may be another one for the next caller
 			return l, nil
 		}
 		var timer <-chan time.Time
-		if !notBefore.IsZero() {
-			timer = time.After(time.Until(notBefore))
+		if !wake.IsZero() {
+			timer = time.After(time.Until(wake))
 		}
 		select {
 		case <-ctx.Done():
@@ -68,19 +68,12 @@ func (b *Broker) Next(ctx context.Context) (Lease, error) {
 	}
 }
 
-// Extend gives a busy evaluator more time. It reports whether the lease holds.
-func (b *Broker) Extend(l Lease) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.queue.Extend(l, time.Now())
-}
-
 // Ack ends an evaluation that placed that many executions.
 func (b *Broker) Ack(l Lease, placed int) {
 	b.mu.Lock()
 	b.queue.Ack(l, placed)
 	b.mu.Unlock()
-	b.poke()
+	wait.Notify(b.wake)
 }
 
 // Nack ends an evaluation that failed.
@@ -88,7 +81,7 @@ func (b *Broker) Nack(l Lease, cause string) {
 	b.mu.Lock()
 	b.queue.Nack(l, time.Now(), cause)
 	b.mu.Unlock()
-	b.poke()
+	wait.Notify(b.wake)
 }
 
 // Dead returns the evaluations that were set aside because they failed too often.
@@ -110,11 +103,4 @@ func (b *Broker) LastError(run sheaf.RunID) string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.queue.LastError(run)
-}
-
-func (b *Broker) poke() {
-	select {
-	case b.wake <- struct{}{}:
-	default:
-	}
 }

@@ -24,7 +24,7 @@ func next(t *testing.T, q *broker.Queue, now time.Time) broker.Lease {
 	t.Helper()
 	l, ok, wake := q.Next(now)
 	if !ok {
-		t.Fatalf("nothing to evaluate at %v, next at %v", now, wake)
+		t.Fatalf("at %v: got nothing until %v, want an evaluation", now, wake)
 	}
 	return l
 }
@@ -35,18 +35,18 @@ func TestOneEvaluationPerRun(t *testing.T) {
 	q.Enqueue("a", newWeight("x", 50))
 	l := next(t, q, t0)
 	if _, ok, _ := q.Next(t0); ok {
-		t.Fatal("a run was evaluated twice at once")
+		t.Fatal("got two leases for one run, want one")
 	}
 	q.Enqueue("a", newWeight("x", 50)) // it changed meanwhile
 	q.Ack(l, 1)
 	l = next(t, q, t0)
 	q.Ack(l, 1)
 	if _, ok, _ := q.Next(t0); ok {
-		t.Fatal("a run that nothing happened to was evaluated again")
+		t.Fatal("got another evaluation of an unchanged run, want none")
 	}
 }
 
-// TestDelayedRequeue: a run that requests a later evaluation during its evaluation must not come back at once. That
+// TestDelayedRequeue: a run that requests a later evaluation during its evaluation must not come back immediately. That
 // would be a busy loop.
 func TestDelayedRequeue(t *testing.T) {
 	q := broker.NewQueue()
@@ -57,33 +57,28 @@ func TestDelayedRequeue(t *testing.T) {
 	q.EnqueueAt("a", newWeight("x", 50), t0.Add(time.Hour))
 	q.Ack(l, 0)
 	if _, ok, wake := q.Next(t0); ok || !wake.Equal(t0.Add(time.Second)) {
-		t.Fatalf("handed out now: %t, else at %v, want the earliest time asked for", ok, wake)
+		t.Fatalf("got leased %t and next at %v, want false and the earliest requested time", ok, wake)
 	}
 	next(t, q, t0.Add(time.Second))
 }
 
-func TestLeaseExpiresUnlessExtended(t *testing.T) {
+func TestLeaseExpires(t *testing.T) {
 	q := broker.NewQueue()
 	q.Enqueue("a", newWeight("x", 50))
-	l := next(t, q, t0)
-	if !q.Extend(l, t0.Add(20*time.Second)) {
-		t.Fatal("a valid lease was not extended")
+	expired := next(t, q, t0)
+	if _, ok, wake := q.Next(t0.Add(20 * time.Second)); ok || !wake.Equal(t0.Add(30*time.Second)) {
+		t.Fatalf("during the lease: got leased %t and next after %v, want false and 30s", ok, wake.Sub(t0))
 	}
-	if _, ok, wake := q.Next(t0.Add(40 * time.Second)); ok || !wake.Equal(t0.Add(50*time.Second)) {
-		t.Fatalf("extended to 50 s, but at 40 s: %t, next at %v", ok, wake.Sub(t0))
+	if _, ok, _ := q.Next(t0.Add(31 * time.Second)); ok {
+		t.Fatal("after the lease: got the evaluation immediately, want a backoff")
 	}
-	if _, ok, _ := q.Next(t0.Add(51 * time.Second)); ok {
-		t.Fatal("an evaluation whose evaluator vanished came back without a pause")
+	current := next(t, q, t0.Add(32*time.Second))
+	q.Enqueue("a", newWeight("x", 50))
+	q.Ack(expired, 5)
+	if _, ok, _ := q.Next(t0.Add(33 * time.Second)); ok {
+		t.Error("after an ack of the expired lease: got a second lease, want the ack ignored")
 	}
-	renewed := next(t, q, t0.Add(52*time.Second))
-	if q.Extend(l, t0) {
-		t.Error("the expired lease still holds")
-	}
-	q.Ack(l, 5) // of the expired lease: void
-	if _, ok, _ := q.Next(t0.Add(53 * time.Second)); ok {
-		t.Error("a void ack ended another's lease")
-	}
-	q.Ack(renewed, 0)
+	q.Ack(current, 0)
 }
 
 func TestNackBackoff(t *testing.T) {
@@ -94,11 +89,11 @@ func TestNackBackoff(t *testing.T) {
 	for range 8 {
 		l := next(t, q, now)
 		q.Nack(l, now, "no quorum")
-		q.Enqueue("a", newWeight("x", 50)) // news does not shorten the pause
+		q.Enqueue("a", newWeight("x", 50)) // a new request does not shorten the backoff
 		_, ok, wake := q.Next(now)
 		if ok {
 			if len(q.Dead()) != 0 {
-				t.Fatal("laid aside and handed out")
+				t.Fatal("got an evaluation that is both dead and leased")
 			}
 			break
 		}
@@ -106,7 +101,7 @@ func TestNackBackoff(t *testing.T) {
 		now = wake
 	}
 	if got := fmt.Sprint(delays); got != "[250ms 500ms 1s 2s 4s 8s 16s]" {
-		t.Errorf("pauses %s", got)
+		t.Errorf("got delays %s, want them to double from 250ms to 16s", got)
 	}
 }
 
@@ -120,7 +115,7 @@ func TestEnqueueRevivesDeadEvaluation(t *testing.T) {
 		_, _, now = q.Next(now)
 	}
 	if d := q.Dead(); d[0].Run != "a" || d[0].Nacks != 8 || d[0].Cause != "no quorum" || q.LastError("a") != "no quorum" {
-		t.Errorf("laid aside: %+v", d)
+		t.Errorf("got dead evaluations %+v, want run a after 8 nacks for lack of a quorum", d)
 	}
 	q.Enqueue("a", newWeight("x", 50))
 	next(t, q, t0)
@@ -149,7 +144,7 @@ func TestFairByNamespaceThenRun(t *testing.T) {
 	q.Enqueue("b1", newWeight("b", 0))
 	turns := rounds(q, 600)
 	if got := fmt.Sprint(turns); got != "map[a1:100 a2:100 a3:100 b1:300]" {
-		t.Errorf("turns %s: namespaces share equally, whatever their runs", got)
+		t.Errorf("got turns %s, want 300 for each namespace", got)
 	}
 	// A newcomer gets its share from now on, and nothing for the time before.
 	q.Enqueue("c1", newWeight("c", 0))
@@ -170,11 +165,11 @@ func TestPriorityWeights(t *testing.T) {
 		q.Ack(l, 10)
 	}
 	if turns["low"] < 100 || turns["low"] > 120 {
-		t.Errorf("turns %v: priority 100 weighs ten times priority 1", turns)
+		t.Errorf("got turns %v, want about ten times as many for priority 100", turns)
 	}
 }
 
-// TestQueueProperties: however the queue is used, no run is leased twice at once, and no request is lost.
+// TestQueueProperties: however the queue is used, no run is leased twice at a time, and no request is lost.
 func TestQueueProperties(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		q := broker.NewQueue()
@@ -229,7 +224,7 @@ func TestQueueProperties(t *testing.T) {
 			q.Ack(l, 0)
 		}
 		if len(wanted) > 0 {
-			t.Fatalf("asked for and never handed out: %v", wanted)
+			t.Fatalf("got lost requests %v, want none", wanted)
 		}
 	})
 }
@@ -256,10 +251,10 @@ func TestBrokerWaits(t *testing.T) {
 		b.EnqueueAfter("later", newWeight("a", 1), time.Minute)
 		b.Enqueue("now", newWeight("a", 1))
 		if r := <-got; r != "now" || time.Since(start) != 0 {
-			t.Errorf("first came %s after %v", r, time.Since(start))
+			t.Errorf("got %s after %v, want now after 0s", r, time.Since(start))
 		}
 		if r := <-got; r != "later" || time.Since(start) != time.Minute {
-			t.Errorf("then came %s after %v", r, time.Since(start))
+			t.Errorf("got %s after %v, want later after 1m", r, time.Since(start))
 		}
 		cancel()
 		synctest.Wait()

@@ -8,7 +8,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// entry is a task's place in a heap, ordered by time and then by pass. It is void once the task has another stamp.
+// entry refers to an evaluation in a heap, ordered by due time and then by virtual time. It is stale once the evaluation has another
+// version.
 type entry struct {
 	due         time.Time
 	virtualTime float64
@@ -16,7 +17,7 @@ type entry struct {
 	version     uint64
 }
 
-// entryHeap is a heap. The first entry is the least.
+// entryHeap is a min-heap.
 type entryHeap []entry
 
 func (h *entryHeap) push(e entry) { heap.Push(h, e) }

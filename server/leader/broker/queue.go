@@ -5,14 +5,15 @@ import (
 	"slices"
 	"time"
 
+	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 const (
-	// leaseTimeout is how long an evaluator may work without a sign of life. An evaluation takes milliseconds; a stalled
+	// leaseTimeout is how long an evaluator may hold a lease. An evaluation takes milliseconds; a stalled
 	// disk may hold up its plan for seconds.
 	leaseTimeout = 30 * time.Second
-	// minBackoff and maxBackoff limit the pauses after a failed evaluation.
+	// minBackoff and maxBackoff limit the delay after a failed evaluation.
 	minBackoff = 250 * time.Millisecond
 	maxBackoff = 30 * time.Second
 	// maxNacks is how many failures in a row set an evaluation aside, until something happens to its run or deadRetryDelay
@@ -24,13 +25,13 @@ const (
 	weightFloor = 10
 )
 
-// Share says which namespace an evaluation is charged to, and with which priority.
+// Share is the namespace that an evaluation is charged to, and its priority.
 type Share struct {
 	Namespace string
 	Priority  int // 1..100
 }
 
-// Lease is the right to evaluate a run. It becomes void when it is returned or expires, or when the term ends.
+// Lease is the right to evaluate a run. It becomes invalid when it is returned or expires, or when the term ends.
 type Lease struct {
 	Run    sheaf.RunID
 	number uint64
@@ -43,7 +44,7 @@ type DeadEvaluation struct {
 	Cause string
 }
 
-// evaluation is the only evaluation of a run. It is idle, queued or leased. A queued task first waits for its time, then
+// evaluation is the only evaluation of a run. It is idle, queued or leased. A queued one first waits for its time, then
 // for its turn.
 type evaluation struct {
 	run         sheaf.RunID
@@ -52,22 +53,21 @@ type evaluation struct {
 	requeue     bool      // something happened while it was leased
 	requeueAt   time.Time // the earliest later evaluation that was requested while it was leased; zero if there is none
 	lease       uint64    // 0 if not leased
-	deadline    time.Time // of the lease
-	notBefore   time.Time // for a queued task; zero means at once
+	notBefore   time.Time // while queued; zero means immediately
 	nacks       int
 	cause       string // of the last nack
 	dead        bool
 	virtualTime float64 // the run's virtual time within its namespace
-	version     uint64  // of its newest entry in a heap; older ones are void
+	version     uint64  // of its newest entry in a heap; older ones are stale
 }
 
 // namespace is a namespace with its virtual time: the work that it was given, divided by weight.
 type namespace struct {
 	name        string
 	virtualTime float64
-	floor       float64 // pass of the run last handed out: other runs start there, not at 0
+	floor       float64 // virtual time of the run last handed out: other runs start there, not at 0
 	evaluations int
-	ready       entryHeap // of queued tasks whose time has come, by pass
+	ready       entryHeap // queued evaluations that are due, by virtual time
 }
 
 // Queue is the pure core. It holds at most one evaluation per run, and hands them out fairly. Each namespace, and
@@ -77,17 +77,17 @@ type namespace struct {
 type Queue struct {
 	evaluations map[sheaf.RunID]*evaluation
 	namespaces  map[string]*namespace
-	timers      entryHeap // leases, and queued tasks whose time has not come, by time
-	floor       float64   // pass of the namespace last handed out
-	sequence    uint64    // number of leases and stamps so far
+	timers      entryHeap // leases, and queued evaluations that are not due yet, by time
+	floor       float64   // virtual time of the namespace last handed out
+	sequence    uint64    // number of leases and versions so far
 }
 
-// NewQueue makes an empty queue.
+// NewQueue returns an empty queue.
 func NewQueue() *Queue {
 	return &Queue{evaluations: map[sheaf.RunID]*evaluation{}, namespaces: map[string]*namespace{}}
 }
 
-// Enqueue requests an evaluation of a run. If one is queued already, that is enough; if one is under way, another
+// Enqueue requests an evaluation of a run. If one is queued already, that is enough; if one is leased, another
 // follows. An evaluation that was set aside is queued again.
 func (q *Queue) Enqueue(run sheaf.RunID, weight Share) { q.enqueue(run, weight, time.Time{}) }
 
@@ -118,7 +118,7 @@ func (q *Queue) enqueue(run sheaf.RunID, weight Share, notBefore time.Time) {
 			t.requeueAt = notBefore
 		}
 		return
-	case t.nacks > 0 && !t.dead: // the pause after its failure still holds
+	case t.nacks > 0 && !t.dead: // its backoff still applies
 		return
 	case t.queued && !t.dead && !t.notBefore.After(notBefore):
 		return
@@ -129,7 +129,7 @@ func (q *Queue) enqueue(run sheaf.RunID, weight Share, notBefore time.Time) {
 	q.push(t, notBefore)
 }
 
-// push queues a task for a time; zero means now.
+// push queues an evaluation for a time; zero means now.
 func (q *Queue) push(t *evaluation, notBefore time.Time) {
 	t.queued, t.notBefore = true, notBefore
 	q.sequence++
@@ -146,7 +146,7 @@ func (q *Queue) push(t *evaluation, notBefore time.Time) {
 	s.ready.push(entry{virtualTime: t.virtualTime, run: t.run, version: t.version})
 }
 
-// Forget drops a run's evaluation. A lease on it becomes void.
+// Forget drops a run's evaluation. A lease on it becomes invalid.
 func (q *Queue) Forget(run sheaf.RunID) {
 	t := q.evaluations[run]
 	if t == nil {
@@ -169,18 +169,9 @@ func (q *Queue) Next(now time.Time) (l Lease, ok bool, wake time.Time) {
 			q.timers.pop()
 			continue
 		}
-		due := t.notBefore
-		if t.lease != 0 {
-			due = t.deadline // may have been extended since the entry was made
-		}
-		if due.After(now) {
-			if due.Equal(e.due) {
-				wake = due
-				break
-			}
-			q.timers.pop()
-			q.timers.push(entry{due: due, run: e.run, version: e.version})
-			continue
+		if e.due.After(now) {
+			wake = e.due
+			break
 		}
 		q.timers.pop()
 		if t.lease != 0 {
@@ -210,18 +201,8 @@ func (q *Queue) Next(now time.Time) (l Lease, ok bool, wake time.Time) {
 	q.sequence++
 	t.lease, t.version = q.sequence, q.sequence
 	t.queued, t.requeue, t.requeueAt = false, false, time.Time{}
-	t.deadline = now.Add(leaseTimeout)
-	q.timers.push(entry{due: t.deadline, run: t.run, version: t.version})
+	q.timers.push(entry{due: now.Add(leaseTimeout), run: t.run, version: t.version})
 	return Lease{t.run, t.lease}, true, time.Time{}
-}
-
-// Extend gives a busy evaluator more time. It reports whether the lease holds.
-func (q *Queue) Extend(l Lease, now time.Time) bool {
-	t := q.lookupLease(l)
-	if t != nil {
-		t.deadline = now.Add(leaseTimeout)
-	}
-	return t != nil
 }
 
 // Ack ends an evaluation that placed that many executions. It charges them to the run and its namespace.
@@ -230,7 +211,7 @@ func (q *Queue) Ack(l Lease, placed int) {
 	if t == nil {
 		return
 	}
-	// An evaluation costs something too, so that a run that can place nothing does not stay first for ever.
+	// An evaluation costs something too, so that a run that can place nothing does not stay first forever.
 	cost := float64(placed+1) / float64(weightFloor+t.weight.Priority)
 	t.virtualTime += cost
 	q.namespaces[t.weight.Namespace].virtualTime += cost
@@ -243,7 +224,7 @@ func (q *Queue) Ack(l Lease, placed int) {
 	}
 }
 
-// Nack ends a failed evaluation. The run is evaluated again after a pause.
+// Nack ends a failed evaluation. The run is evaluated again after a backoff.
 func (q *Queue) Nack(l Lease, now time.Time, cause string) {
 	if t := q.lookupLease(l); t != nil {
 		q.fail(t, now, cause)
@@ -253,7 +234,7 @@ func (q *Queue) Nack(l Lease, now time.Time, cause string) {
 func (q *Queue) fail(t *evaluation, now time.Time, cause string) {
 	t.lease, t.cause = 0, cause
 	t.nacks++
-	backoff := min(maxBackoff, minBackoff<<min(t.nacks-1, 16))
+	backoff := wait.Backoff(minBackoff, maxBackoff, t.nacks-1)
 	if t.nacks >= maxNacks {
 		t.dead, backoff = true, deadRetryDelay
 	}

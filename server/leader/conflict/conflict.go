@@ -1,6 +1,6 @@
 // Package conflict finds outputs of a run that cannot be merged, as they are committed. An Index holds a hash for
-// each path and says which earlier output may conflict with a new one. Between then compares the two outputs byte for
-// byte, so that two paths with the same hash are never reported.
+// each path and finds which earlier output may conflict with a new one. Between then compares the two outputs byte for byte, so that two
+// paths with the same hash are never reported. A Detector reads the manifests from the nodes and logs what it finds.
 //
 // The rules are those of the merge (package data/output/merge). Two partitions conflict if both wrote the same path
 // to an output that is merged by union and treats conflicts as errors. They also conflict, under union and concat
@@ -40,7 +40,7 @@ func newEntry(partition int, dir bool) entry {
 func (e entry) partition() int { return int(e >> 1) }
 func (e entry) dir() bool      { return e&1 != 0 }
 
-// seed makes hashes that nobody can predict.
+// seed makes the hashes unpredictable.
 var seed = maphash.MakeSeed()
 
 // CanConflict reports whether outputs of the job can conflict, as far as this package knows.
@@ -61,15 +61,15 @@ func outputRules(job *sheaf.Job) map[string]bool {
 	return rules
 }
 
-// New makes an index for a run of the job. It shares the room with others.
+// New returns an index for a run of the job. It shares the budget with other indexes.
 func New(job *sheaf.Job, budget *Budget) *Index {
 	return &Index{rules: outputRules(job), budget: budget, seen: map[uint64]entry{}}
 }
 
-// Full reports whether there was no room for a path. The index does not find conflicts with that path.
+// Full reports whether the budget did not allow a path. The index does not find conflicts with that path.
 func (x *Index) Full() bool { return x.full }
 
-// Close returns the index's room.
+// Close returns the index's paths to the budget.
 func (x *Index) Close() {
 	x.budget.Left += len(x.seen)
 	x.seen = nil

@@ -55,13 +55,13 @@ func TestBetween(t *testing.T) {
 		{"joined, and not a file in both", files("c:x"), files("c:x/y"),
 			`output "c": "x" is a file in one and a directory in the other of partitions 3 and 7`},
 		{"renamed, overlaid, kept apart", files("r:x", "l:x", "n:x"), files("r:x", "l:x/y", "n:x/y"), ""},
-		{"a name that is no text", files("u:\xff"), files("u:\xff"), `output "u": "\xff" was written by both partitions 3 and 7`},
+		{"a name that is not UTF-8", files("u:\xff"), files("u:\xff"), `output "u": "\xff" was written by both partitions 3 and 7`},
 		{"a long name", files("u:" + strings.Repeat("n", 300)), files("u:" + strings.Repeat("n", 300)),
 			`output "u": "` + strings.Repeat("n", 200) + `…" was written by both partitions 3 and 7`},
 	} {
 		got, ok := conflict.Between(all, 7, 3, c.a, c.b)
 		if ok != (c.want != "") || ok && got.Text() != c.want {
-			t.Errorf("%s: %v %s, not %s", c.name, ok, got.Text(), c.want)
+			t.Errorf("%s: got %v %s, want %s", c.name, ok, got.Text(), c.want)
 		}
 	}
 }
@@ -75,7 +75,7 @@ func TestCanConflict(t *testing.T) {
 		{jobWith(), false}, {jobWith(rename, last, separate), false}, {jobWith(rename, strict), true}, {jobWith(concat), true},
 	} {
 		if got := conflict.CanConflict(c.job); got != c.want {
-			t.Errorf("%v: %v", c.job.Outputs, got)
+			t.Errorf("%v: got %v, want %v", c.job.Outputs, got, c.want)
 		}
 	}
 }
@@ -102,7 +102,7 @@ func TestAgreesWithTheMerge(t *testing.T) {
 			for _, before := range x.Add(i, parts[i].Files) {
 				c, ok := conflict.Between(job, i, before, parts[i].Files, parts[before].Files)
 				if !ok {
-					t.Fatalf("partitions %d and %d have nothing in conflict", i, before)
+					t.Fatalf("got candidates %d and %d, which do not conflict", i, before)
 				}
 				found[c.Text()] = true
 			}
@@ -115,7 +115,7 @@ func TestAgreesWithTheMerge(t *testing.T) {
 		}
 		renamed := err != nil && strings.Contains(err.Error(), `output "r"`) // names that collide once renamed
 		if (err != nil) != (len(found) > 0) && !(renamed && len(found) == 0) {
-			t.Fatalf("the merge says %v, and found was %v", err, found)
+			t.Fatalf("got merge error %v and conflicts %v, want both or neither", err, found)
 		}
 		for message := range found {
 			var a, b int
@@ -125,12 +125,12 @@ func TestAgreesWithTheMerge(t *testing.T) {
 			_, err := merge.Merge(t.Context(), []sheaf.Output{strict, concat, last, separate, {Name: "r", Merge: sheaf.MergeNone}},
 				sortedSeq([]merge.Partition{parts[a], parts[b]}), &bytes.Buffer{}, merge.Options{})
 			if sheaf.ClassOf(err) != sheaf.Conflict {
-				t.Fatalf("%s: the merge of these two says %v", message, err)
+				t.Fatalf("%s: got %v from merging the two, want a conflict", message, err)
 			}
 		}
 		x.Close()
 		if budget.Left != 1000 {
-			t.Fatalf("%d of 1000 are left", budget.Left)
+			t.Fatalf("got a budget of %d after Close, want 1000", budget.Left)
 		}
 	})
 }
@@ -140,32 +140,32 @@ func TestBudget(t *testing.T) {
 	budget := &conflict.Budget{Left: 2}
 	x, y := conflict.New(jobWith(strict), budget), conflict.New(jobWith(strict), budget)
 	if got := x.Add(0, files("u:a", "u:b")); got != nil || x.Full() {
-		t.Fatal(got, x.Full())
+		t.Fatalf("got %v, full %v; want none, false", got, x.Full())
 	}
 	if got := x.Add(1, files("u:a", "u:c")); !slices.Equal(got, []int{0}) || !x.Full() {
-		t.Fatal(got, x.Full())
+		t.Fatalf("got %v, full %v; want [0], true", got, x.Full())
 	}
 	if got := x.Add(2, files("u:c")); got != nil {
-		t.Fatal(got)
+		t.Fatalf("got %v, want none", got)
 	}
 	if got := y.Add(0, files("u:z")); got != nil || !y.Full() {
-		t.Fatal("two share a room, and the second had some left", got)
+		t.Fatalf("second index: got %v, full %v; want none, true", got, y.Full())
 	}
 	x.Close()
 	if got := y.Add(1, files("u:z")); got != nil || budget.Left != 1 {
-		t.Fatal(got, budget.Left)
+		t.Fatalf("got %v and a budget of %d, want none and 1", got, budget.Left)
 	}
 }
 
-// TestRecomputedOutputDoesNotConflict: an output that is made again conflicts only with others.
+// TestRecomputedOutputDoesNotConflict: an output that is recomputed conflicts only with others.
 func TestRecomputedOutputDoesNotConflict(t *testing.T) {
 	x := conflict.New(jobWith(strict), &conflict.Budget{Left: 10})
 	x.Add(4, files("u:a/b"))
 	if got := x.Add(4, files("u:a/b", "u:a/c")); got != nil {
-		t.Fatal(got)
+		t.Fatalf("got %v, want none", got)
 	}
 	if got := x.Add(5, files("u:a/b", "u:a/c", "u:a")); !slices.Equal(got, []int{4}) {
-		t.Fatal(got)
+		t.Fatalf("got %v, want [4]", got)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -45,17 +46,17 @@ func (t *Table) Remove(node sheaf.NodeID) { delete(t.expiry, node) }
 // Expired returns the nodes whose period has ended, and the time of the next check (zero means none). The nodes stay
 // in the table until they are removed or renewed.
 func (t *Table) Expired(now time.Time) (lost []sheaf.NodeID, next time.Time) {
-	for n, t := range t.expiry {
-		if !t.After(now) {
+	for n, expiry := range t.expiry {
+		if !expiry.After(now) {
 			lost = append(lost, n)
-		} else if next.IsZero() || t.Before(next) {
-			next = t
+		} else if next.IsZero() || expiry.Before(next) {
+			next = expiry
 		}
 	}
 	return lost, next
 }
 
-// retryDelay is the pause after a loss that could not be written to the log.
+// retryDelay is the wait after a loss that could not be written to the log.
 const retryDelay = time.Second
 
 // LeaseTimer is a Table with a lock and a clock. It lives for one term.
@@ -65,31 +66,20 @@ type LeaseTimer struct {
 	added chan struct{} // of size 1: the table was empty and has a node again
 }
 
-// NewLeaseTimer returns a Watch that grants each node one full period, lease and grace, from now.
+// NewLeaseTimer returns a LeaseTimer that grants each node one full period, lease and grace, from now.
 func NewLeaseTimer(nodes []sheaf.NodeID, period time.Duration) *LeaseTimer {
 	return &LeaseTimer{table: NewTable(nodes, period, time.Now()), added: make(chan struct{}, 1)}
 }
 
-// Renew grants a node a full lease from at, which must be before the leader last confirmed its leadership.
+// Renew grants a node a full lease from t, which must be before the leader last confirmed its leadership.
 func (w *LeaseTimer) Renew(node sheaf.NodeID, t time.Time) {
 	w.mu.Lock()
 	first := len(w.table.expiry) == 0
 	w.table.Renew(node, t)
 	w.mu.Unlock()
 	if first {
-		select {
-		case w.added <- struct{}{}:
-		default:
-		}
+		wait.Notify(w.added)
 	}
-}
-
-// Remaining returns the time until the node is declared lost.
-func (w *LeaseTimer) Remaining(node sheaf.NodeID) (time.Duration, bool) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	t, ok := w.table.expiry[node]
-	return time.Until(t), ok
 }
 
 // Run calls lost for each expired node, until ctx ends. If lost fails, it retries, unless the node has renewed its

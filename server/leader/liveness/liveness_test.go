@@ -15,7 +15,7 @@ const period = liveness.Lease + liveness.Grace
 
 func TestPeriodLeavesTimeToRunAgain(t *testing.T) {
 	if period > 13*time.Second {
-		t.Errorf("a node is lost after %v at the earliest: its work must run again within 15 s", period)
+		t.Errorf("got a period of %v, want at most 13s: lost work must run again within 15s", period)
 	}
 }
 
@@ -49,7 +49,7 @@ func TestNewLeaderGrantsAFullPeriod(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		losses := watch(t, liveness.NewLeaseTimer([]sheaf.NodeID{"a"}, liveness.Lease+liveness.Grace), 0)
 		if l := <-losses; l != (loss{"a", period}) {
-			t.Errorf("lost %+v, want a after %v", l, period)
+			t.Errorf("got loss %+v, want a after %v", l, period)
 		}
 	})
 }
@@ -64,16 +64,16 @@ func TestRenewedNodesStay(t *testing.T) {
 		}
 		synctest.Wait()
 		if len(losses) != 1 || (<-losses).node != "b" {
-			t.Fatal("want b lost, and a not while it is renewed")
+			t.Fatal("got other losses, want only b while a is renewed")
 		}
 		last := 20 * (liveness.Lease / 3)
 		if l := <-losses; l != (loss{"a", last + period}) {
-			t.Errorf("lost %+v, want a a period after its last lease", l)
+			t.Errorf("got loss %+v, want a a period after its last lease", l)
 		}
 		// A node added to an empty table is watched again.
 		w.Renew("c", time.Now())
 		if l := <-losses; l.node != "c" {
-			t.Errorf("lost %+v, want c", l)
+			t.Errorf("got loss %+v, want c", l)
 		}
 	})
 }
@@ -82,7 +82,7 @@ func TestLossIsRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		losses := watch(t, liveness.NewLeaseTimer([]sheaf.NodeID{"a"}, liveness.Lease+liveness.Grace), 3)
 		if l := <-losses; l != (loss{"a", period + 3*time.Second}) {
-			t.Errorf("lost %+v, want a after three refusals", l)
+			t.Errorf("got loss %+v, want a after three failures", l)
 		}
 	})
 }

@@ -56,7 +56,7 @@ func NewMonitor(env control.Env, c Config) *Monitor {
 	return &Monitor{Env: env, config: c, leases: NewLeaseTimer(ready, c.Timeout), suspects: map[sheaf.NodeID]bool{}}
 }
 
-// Renew is [Watch.Renew].
+// Renew is [LeaseTimer.Renew].
 func (m *Monitor) Renew(node sheaf.NodeID, from time.Time) { m.leases.Renew(node, from) }
 
 // Run watches leases and gossip until ctx is done.
@@ -145,11 +145,11 @@ func (m *Monitor) watchGossip(ctx context.Context) {
 	var previous map[sheaf.NodeID]bool
 	for {
 		changed := m.config.Gossip.Changed()
-		present, back := map[sheaf.NodeID]bool{}, false
+		present, recovered := map[sheaf.NodeID]bool{}, false
 		for _, member := range m.config.Gossip.Members() {
 			if member.Node != "" {
 				present[member.Node] = true
-				back = m.ClearSuspicion(member.Node) || back
+				recovered = m.ClearSuspicion(member.Node) || recovered
 			}
 		}
 		for node := range previous {
@@ -160,7 +160,7 @@ func (m *Monitor) watchGossip(ctx context.Context) {
 			}
 		}
 		previous = present
-		if back {
+		if recovered {
 			m.config.OnBack()
 		}
 		if control.Await(ctx, 0, changed, nil) != nil {

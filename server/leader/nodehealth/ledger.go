@@ -1,14 +1,15 @@
-// Package nodehealth remembers how executions of all runs ended on each node, and says which nodes stand out by failures
-// that they caused. It is pure: results and their times go in, records come out, without a clock or concurrency. It
-// counts in weights that halve in every HalfLife. So its memory is limited, and a repaired node is forgiven.
+// Package nodehealth finds the nodes that cause clearly more failures than the others, from the results of all runs, so that the scheduler
+// can avoid them. Ledger is the pure core: it has no clock and no lock. Its weights halve in every HalfLife, so that its memory is bounded
+// and a repaired node recovers. Monitor runs a Ledger during a term.
 //
 // A task that fails everywhere says nothing about a node. So a failure that may be the task's own (its exit code, its
 // timeout, its limits) counts only once the same partition has succeeded on another node. Other failures are a node's
-// rather than a task's: staging, the driver, outputs, preparing. One of these counts at once for each run, and the
+// rather than a task's: staging, the driver, outputs, preparing. One of these counts immediately for each run, and the
 // others once anything of the run has succeeded on another node.
 package nodehealth
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"time"
@@ -31,11 +32,11 @@ const (
 	// maxPending limits the failures, over all runs, that wait for their partition to succeed elsewhere. Further ones
 	// count against no node.
 	maxPending = 65_536
-	// cacheTTL is how long an answer is reused. With a thousand nodes, a new one takes a tenth of a millisecond.
+	// cacheTTL is how long the result of Avoided is cached. With a thousand nodes, computing it takes a tenth of a millisecond.
 	cacheTTL = 100 * time.Millisecond
 )
 
-// Ledger is the memory of how executions ended. Make one with New. It is not safe for concurrent use.
+// Ledger records how executions ended. Create one with New. It is not safe for concurrent use.
 type Ledger struct {
 	nodes   map[sheaf.NodeID]*nodeStats
 	runs    map[sheaf.RunID]*runStats
@@ -43,17 +44,17 @@ type Ledger struct {
 
 	charges uint64 // failures that counted against a node
 
-	avoided  map[sheaf.NodeID]Record // result of the last look, at looked
+	avoided  map[sheaf.NodeID]Record // cached at cachedAt
 	cachedAt time.Time
 }
 
-// nodeStats holds the weights of a node's results, as of at.
+// nodeStats holds the weights of a node's results, as of updated.
 type nodeStats struct {
 	ended, failed float64
 	updated       time.Time
 	lastKind      sheaf.FailureKind // of the newest failure that counted
 	lastFailure   time.Time
-	avoided       bool // it stood out at the last look
+	avoided       bool // it was an outlier at the last check
 }
 
 // runStats holds the records of a live run.
@@ -83,7 +84,7 @@ var nodeFaults = map[sheaf.FailureKind]bool{
 	sheaf.FailPrepare: true, sheaf.FailStage: true, sheaf.FailOutput: true, sheaf.FailDriver: true,
 }
 
-// New makes an empty ledger.
+// New returns an empty ledger.
 func New() *Ledger {
 	return &Ledger{nodes: map[sheaf.NodeID]*nodeStats{}, runs: map[sheaf.RunID]*runStats{}}
 }
@@ -103,7 +104,7 @@ func (l *Ledger) node(node sheaf.NodeID, now time.Time) *nodeStats {
 	return a
 }
 
-// prune forgets nodes whose records have faded.
+// prune forgets nodes whose records have decayed.
 func (l *Ledger) prune(now time.Time) {
 	for id, a := range l.nodes {
 		if a.decay(now); a.ended < minWeight {
@@ -245,7 +246,7 @@ func (l *Ledger) Lost(node sheaf.NodeID, now time.Time) {
 	l.charge(node, lossWeight, sheaf.FailLosses, now)
 }
 
-// Forget drops the waiting failures of a run that is over.
+// Forget drops the pending failures of a run that has ended.
 func (l *Ledger) Forget(id sheaf.RunID) {
 	if r := l.runs[id]; r != nil {
 		for _, list := range r.failed {
@@ -258,7 +259,7 @@ func (l *Ledger) Forget(id sheaf.RunID) {
 // Charges returns a number that rises whenever failures count against a node.
 func (l *Ledger) Charges() uint64 { return l.charges }
 
-// Avoided returns the nodes that stand out. The caller must not change the map.
+// Avoided returns the nodes that are outliers. The caller must not change the map.
 func (l *Ledger) Avoided(now time.Time) map[sheaf.NodeID]Record {
 	if !l.cachedAt.IsZero() && now.Sub(l.cachedAt) < cacheTTL {
 		return l.avoided
@@ -275,17 +276,15 @@ func (l *Ledger) Avoided(now time.Time) map[sheaf.NodeID]Record {
 	typical := l.baseline()
 	l.avoided = map[sheaf.NodeID]Record{}
 	for id, a := range l.nodes {
-		if r, outlier := a.record(typical); outlier {
-			a.avoided = true
+		r, outlier := a.record(typical)
+		if a.avoided = outlier; outlier {
 			l.avoided[id] = r
-		} else {
-			a.avoided = false
 		}
 	}
 	return l.avoided
 }
 
-// baseline describes the results of the better half of the nodes. So at most half of the nodes can stand out, and a lone
+// baseline describes the results of the better half of the nodes. So at most half of the nodes can be outliers, and a lone
 // node cannot.
 func (l *Ledger) baseline() baseline {
 	known := make([]*nodeStats, 0, len(l.nodes))
@@ -294,15 +293,7 @@ func (l *Ledger) baseline() baseline {
 			known = append(known, a)
 		}
 	}
-	slices.SortFunc(known, func(a, b *nodeStats) int {
-		switch x, y := a.failed*b.ended, b.failed*a.ended; {
-		case x < y:
-			return -1
-		case x > y:
-			return 1
-		}
-		return 0
-	})
+	slices.SortFunc(known, func(a, b *nodeStats) int { return cmp.Compare(a.failed*b.ended, b.failed*a.ended) })
 	var ended, failed float64
 	for _, a := range known[:(len(known)+1)/2] {
 		ended += a.ended

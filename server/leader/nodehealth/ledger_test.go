@@ -84,7 +84,7 @@ func (s *script) run(steps string) {
 	}
 }
 
-// avoided lists the nodes that stand out, each with its share in percent, rounded to tens.
+// avoided lists the outliers, each with its failure rate in percent, rounded to tens.
 func (s *script) avoided() string {
 	var list []string
 	found := s.l.Avoided(s.now)
@@ -125,7 +125,7 @@ func TestOutliers(t *testing.T) {
 		{"exit codes where the same succeeds elsewhere", allHealthy + fails("r", "a", 0, 12, "exit") + succeed("r", "b", 0, 12), "a 40"},
 		{"exit codes where it succeeds there too", allHealthy + fails("r", "a", 0, 12, "exit") + succeed("r", "a", 0, 12), ""},
 		{"exit codes of which nothing is known", allHealthy + fails("r", "a", 0, 200, "exit"), ""},
-		{"nor is when the run is over", allHealthy + fails("r", "a", 0, 12, "memory") + "over r\n" + succeed("r", "b", 0, 12), ""},
+		{"exit codes of a run that has ended", allHealthy + fails("r", "a", 0, 12, "memory") + "over r\n" + succeed("r", "b", 0, 12), ""},
 		{"a run that fails everywhere",
 			fails("x", "a", 0, 50, "stage") + fails("x", "b", 50, 50, "stage") + fails("x", "c", 100, 50, "stage"), ""},
 		{"a run that was on one node alone", allHealthy + fails("x", "a", 0, 50, "driver"), ""},
@@ -146,7 +146,7 @@ func TestOutliers(t *testing.T) {
 		{"a restart", allHealthy + "lost a\n", ""},
 		{"three restarts in a row", allHealthy + "lost a\nlost a\nlost a\n", "a 20"},
 		{"restarts that are hours apart", allHealthy + "lost a\nwait 2h\nlost a\nwait 2h\nlost a\n", ""},
-		{"it fades", allHealthy + fails("r", "a", 0, 30, "stage") + "wait 30m\n", ""},
+		{"it decays", allHealthy + fails("r", "a", 0, 30, "stage") + "wait 30m\n", ""},
 		{"but not in a minute", allHealthy + fails("r", "a", 0, 30, "stage") + "wait 1m\n", "a 60"},
 		{"and is outweighed", allHealthy + fails("r", "a", 0, 30, "stage") + "ok r a 5000\n", ""},
 	} {
@@ -154,18 +154,18 @@ func TestOutliers(t *testing.T) {
 			s := script{t, nodehealth.New(), t0}
 			s.run(c.steps)
 			if got := s.avoided(); got != c.want {
-				t.Errorf("%q stand out, not %q", got, c.want)
+				t.Errorf("got outliers %q, want %q", got, c.want)
 			}
 		})
 	}
 }
 
-// TestHysteresis: a node near the limits is forgiven later than it is blamed.
+// TestHysteresis: a node near the limits does not flap.
 func TestHysteresis(t *testing.T) {
 	s := script{t, nodehealth.New(), t0}
 	s.run(allHealthy + fails("r", "a", 0, 4, "stage"))
 	if s.avoided() == "" {
-		t.Fatal("it does not stand out")
+		t.Fatal("got no outlier, want a")
 	}
 	changes, previous := 0, true
 	for range 120 {
@@ -176,37 +176,39 @@ func TestHysteresis(t *testing.T) {
 		}
 	}
 	if previous || changes != 1 {
-		t.Errorf("it changed %d times, and stands out: %t", changes, previous)
+		t.Errorf("got %d changes and outlier %t, want 1 and false", changes, previous)
 	}
 }
 
 func TestReason(t *testing.T) {
 	for _, c := range []struct{ steps, want string }{
 		{fails("r", "a", 0, 30, "stage"),
-			"of about 50 recent executions there, 30 failed through its fault, against 0 % on most nodes; the last time, inputs could not be staged there"},
+			"of about 50 recent executions there, 30 failed through its fault, against 0 % on most nodes; " +
+				"the last time, inputs could not be staged there"},
 		{fails("r", "a", 0, 12, "exit") + succeed("r", "b", 0, 12),
-			"12 failed through its fault, against 0 % on most nodes; the last time, a task that failed there (exit) succeeded elsewhere"},
+			"12 failed through its fault, against 0 % on most nodes; " +
+				"the last time, a task that failed there (exit) succeeded elsewhere"},
 		{"lost a\nlost a\n", "it was lost, or came back without its executions"},
 	} {
 		s := script{t, nodehealth.New(), t0}
 		s.run(allHealthy + c.steps)
 		if got := s.l.Avoided(s.now)["a"].Reason; !strings.HasSuffix(got, c.want) {
-			t.Errorf("%q does not end with %q", got, c.want)
+			t.Errorf("got %q, want suffix %q", got, c.want)
 		}
 	}
 }
 
-// TestCooldownStartsAtLastFailure: a node on which most executions fail rests, starting at its last failure.
+// TestCooldownStartsAtLastFailure: a node on which most executions fail gets a cooldown, starting at its last failure.
 func TestCooldownStartsAtLastFailure(t *testing.T) {
 	s := script{t, nodehealth.New(), t0}
 	s.run(allHealthy + fails("r", "a", 0, 40, "stage") + "wait 3s\nfail r a 41 stage\nwait 1s\n")
 	if got := s.l.Avoided(s.now)["a"].Until.Sub(t0); got != 3*time.Second+nodehealth.Cooldown {
-		t.Errorf("it rests until %v", got)
+		t.Errorf("got a cooldown until %v, want one from the last failure at 3s", got)
 	}
 	s = script{t, nodehealth.New(), t0}
 	s.run("ok r a 60\n" + allHealthy + fails("r", "a", 0, 9, "driver"))
 	if r := s.l.Avoided(s.now)["a"]; r.FailureRate == 0 || !r.Until.IsZero() {
-		t.Errorf("one that fails a little rests: %+v", r)
+		t.Errorf("low failure rate: got %+v, want an outlier without a cooldown", r)
 	}
 }
 
@@ -221,11 +223,11 @@ func TestMemoryIsBounded(t *testing.T) {
 		s.l.PartitionSucceeded("r", p, "b", s.now)
 	}
 	if r := s.l.Avoided(s.now)["a"]; r.Failed > 300 || r.Failed < 200 || s.l.HasPending("r") {
-		t.Errorf("%+v, and failures wait: %t", r, s.l.HasPending("r"))
+		t.Errorf("got %+v and pending %t, want 200 to 300 failures and false", r, s.l.HasPending("r"))
 	}
 }
 
-// BenchmarkAvoided looks at a thousand nodes. A tenth of them fail.
+// BenchmarkAvoided checks a thousand nodes. A tenth of them fail.
 func BenchmarkAvoided(b *testing.B) {
 	l := nodehealth.New()
 	for i := range 1000 {
@@ -242,7 +244,7 @@ func BenchmarkAvoided(b *testing.B) {
 	for b.Loop() {
 		now = now.Add(time.Second)
 		if len(l.Avoided(now)) != 100 {
-			b.Fatal(len(l.Avoided(now)))
+			b.Fatalf("got %d outliers, want 100", len(l.Avoided(now)))
 		}
 	}
 }

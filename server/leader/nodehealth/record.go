@@ -9,33 +9,32 @@ import (
 )
 
 const (
-	// minFailures is the weight of failures below which no node stands out. sure is how many standard deviations above the
-	// usual number the failures must be.
+	// minFailures is the weight of failures below which no node is an outlier. minDeviations is how many standard deviations above the
+	// expected number the failures must be.
 	minFailures   = 2.0
 	minDeviations = 3.0
-	// baselineFactor is how many times the usual share of failures a node must reach to stand out. minFailureRate is the
-	// smallest share that does.
+	// baselineFactor is how many times the baseline's failure rate a node must reach to be an outlier. minFailureRate is the lowest rate
+	// that can.
 	baselineFactor = 3.0
 	minFailureRate = 0.05
-	// prior is how many usual results are added to a node's own when it is judged. forecastPrior is the same for the
-	// forecast of its share of failures once it stands out.
+	// prior is how many baseline results are added to a node's own when it is tested. forecastPrior is the same for the
+	// forecast of its failure rate once it is an outlier.
 	prior, forecastPrior = 4.0, 1.0
-	// hysteresis scales these limits for a node that already stands out, so that a node near them does not go to and
-	// fro.
+	// hysteresis scales these limits for a node that is already an outlier, so that a node near them does not flap.
 	hysteresis = 0.5
-	// cooldownThreshold is the share of failures from which a node gets nothing for a while after each failure.
+	// cooldownThreshold is the failure rate from which a node gets a cooldown after each failure.
 	cooldownThreshold = 0.5
-	// Cooldown is how long that while is.
+	// Cooldown is how long such a node gets no work.
 	Cooldown = 10 * time.Second
 )
 
-// Record describes how a node stands out.
+// Record describes a node that is an outlier.
 type Record struct {
 	Ended, Failed float64 // weights of the executions that ended there, and of the failures that the node caused
-	FailureRate   float64 // expected share of failures, above 0 and at most 1
+	FailureRate   float64 // expected failure rate, above 0 and at most 1
 	BaselineRate  float64 // the same on most nodes
 	Last          sheaf.FailureKind
-	// Until is when the node may get more work to show how it does. Until then it gets none that others can take. It
+	// Until is when the node may get more work to prove itself. Until then it gets none that others can take. It
 	// may be in the past.
 	Until  time.Time
 	Reason string // the same in words
@@ -43,21 +42,21 @@ type Record struct {
 
 // baseline describes the results of the better half of the nodes.
 type baseline struct {
-	rate     float64 // share of failures
+	rate     float64 // failure rate
 	expected float64 // the same, but not small if little is known
 }
 
-// record returns a node's record, and reports whether it stands out.
+// record returns a node's record, and reports whether it is an outlier.
 func (a *nodeStats) record(base baseline) (Record, bool) {
 	typical, scale := base.expected, 1.0
 	if a.avoided {
 		scale = hysteresis
 	}
 	expected := typical * a.ended
-	share := func(prior float64) float64 { return (a.failed + prior*typical) / (a.ended + prior) }
-	r := Record{Ended: a.ended, Failed: a.failed, FailureRate: share(forecastPrior), BaselineRate: base.rate, Last: a.lastKind}
+	rate := func(prior float64) float64 { return (a.failed + prior*typical) / (a.ended + prior) }
+	r := Record{Ended: a.ended, Failed: a.failed, FailureRate: rate(forecastPrior), BaselineRate: base.rate, Last: a.lastKind}
 	if a.failed <= scale*(expected+minDeviations*math.Sqrt(expected)+minFailures) ||
-		share(prior) < scale*max(minFailureRate, baselineFactor*typical) {
+		rate(prior) < scale*max(minFailureRate, baselineFactor*typical) {
 		return Record{}, false
 	}
 	if a.failed <= expected {

@@ -136,20 +136,20 @@ func (h *simulation) play(t *testing.T, runs int) {
 	}
 }
 
-func without(ranges sheaf.Ranges, p int) (outlier sheaf.Ranges) {
+func without(ranges sheaf.Ranges, p int) (rest sheaf.Ranges) {
 	for _, r := range ranges {
 		if !(r.First <= p && p <= r.Last) {
-			outlier = append(outlier, r)
+			rest = append(rest, r)
 			continue
 		}
 		if r.First < p {
-			outlier = append(outlier, sheaf.Range{First: r.First, Last: p - 1})
+			rest = append(rest, sheaf.Range{First: r.First, Last: p - 1})
 		}
 		if p < r.Last {
-			outlier = append(outlier, sheaf.Range{First: p + 1, Last: r.Last})
+			rest = append(rest, sheaf.Range{First: p + 1, Last: r.Last})
 		}
 	}
-	return outlier
+	return rest
 }
 
 func sum[T int | time.Duration](list []T) (n T) {
@@ -175,13 +175,14 @@ func TestLedgerReducesFailures(t *testing.T) {
 			with.play(t, runs)
 			before, after := sum(without.failures), sum(with.failures[:bad])
 			slow, fast := sum(with.durations[:bad]), sum(without.durations)
-			t.Logf("%d executions failed with a memory and %d without; the runs took %v and %v; mended, the node did %v of each run",
+			t.Logf("%d executions failed with a ledger and %d without; the runs took %v and %v; repaired, the node did %v of each run",
 				after, before, slow, fast, with.bad[bad:])
 			if after*3 > before || slow > fast+fast/10 {
-				t.Errorf("%d executions failed with a memory, %d without; the runs took %v and %v", after, before, slow, fast)
+				t.Errorf("got %d failures with a ledger and %d without, in %v and %v; want a third in about the same time",
+					after, before, slow, fast)
 			}
 			if share := sum(with.bad[runs-5:]); share*simNodes < 5*c.partitions/2 {
-				t.Errorf("of the last five runs the mended node did %d of %d", share, 5*c.partitions)
+				t.Errorf("last five runs: got %d of %d partitions on the repaired node, want half of a fair share", share, 5*c.partitions)
 			}
 		})
 	}

@@ -1,9 +1,10 @@
 // Package planner applies plans. All placements enter the log through it. It checks the plans of all evaluators
-// against the newest state, folds them into few commands while the previous command is being written, applies them in
+// against the newest state, batches them into few commands while the previous command is being written, applies them in
 // order, and passes the placed executions on. The state machine checks each placement once more.
 package planner
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/server/control"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/scheduler"
 	"github.com/sheaf-run/agent/server/state"
@@ -18,7 +20,7 @@ import (
 )
 
 const (
-	// queueSize is how many plans may wait to be folded. Further evaluators block.
+	// queueSize is how many plans may wait to be batched. Further evaluators block.
 	queueSize = 64
 	// maxRanges limits the ranges of one placement in a command, so that placements fill commands well: a range takes
 	// at most about 9 bytes.
@@ -29,44 +31,39 @@ const (
 	maxPartitions = 65_536
 )
 
-// Applier appends a command to the log and returns the state machine's reply.
-type Applier interface {
-	Apply(ctx context.Context, c *fsm.Command) (fsm.Reply, error)
-}
-
 // Plan is the proposal of one evaluation for one run.
 type Plan struct {
 	Run        sheaf.RunID
 	Kind       wire.Kind
 	Placements []scheduler.Placement
-	Backup     bool // the partitions are assigned elsewhere and get a second attempt
+	Backup     bool // the partitions are assigned elsewhere and get a backup
 }
 
 // Result is the outcome of a plan.
 type Result struct {
 	Placed   int    // executions
 	Rejected int    // partitions that could no longer be placed
-	Reason   string // why the first of them was refused
+	Reason   string // why the first of them was rejected
 }
 
-// Planner serialises plans. Submit may be called concurrently while Run runs.
+// Planner serializes plans. Submit may be called concurrently while Run runs.
 type Planner struct {
-	log      Applier
+	log      control.Applier
 	snapshot func() *state.Snapshot
 	onPlaced func(node sheaf.NodeID, e *wire.Executions)
 	plans    chan *submission
 }
 
-// New makes a planner that applies plans to log. Run calls placed for everything that was placed, in the order of the
+// New returns a planner that applies plans to log. Run calls placed for everything that was placed, in the order of the
 // log.
-func New(log Applier, snapshot func() *state.Snapshot, placed func(sheaf.NodeID, *wire.Executions)) *Planner {
+func New(log control.Applier, snapshot func() *state.Snapshot, placed func(sheaf.NodeID, *wire.Executions)) *Planner {
 	return &Planner{log: log, snapshot: snapshot, onPlaced: placed, plans: make(chan *submission, queueSize)}
 }
 
 // submission is a plan that is being applied.
 type submission struct {
 	plan      Plan
-	remaining int // pieces not answered yet
+	remaining int // fragments without a reply
 	result    Result
 	err       error
 	done      chan struct{}
@@ -125,7 +122,7 @@ func (p *Planner) Run(ctx context.Context) error {
 	}
 }
 
-// commit applies as many pieces as fit in one command, and returns the others.
+// commit applies as many fragments as fit in one command, and returns the others.
 func (p *Planner) commit(ctx context.Context, fragments []fragment) []fragment {
 	n, bytes, partitions := 0, 0, 0
 	command := &fsm.ApplyPlan{}
@@ -136,11 +133,9 @@ func (p *Planner) commit(ctx context.Context, fragments []fragment) []fragment {
 		n++
 	}
 	reply, err := p.log.Apply(ctx, fsm.NewCommand(command))
-	if err == nil && reply.Err != nil {
-		err = reply.Err
-	}
+	err = cmp.Or(err, reply.Err)
 	if err == nil && len(reply.Placed) != n {
-		panic(fmt.Sprintf("planner: %d placements were applied and %d answered", n, len(reply.Placed)))
+		panic(fmt.Sprintf("planner: %d placements were applied, and the reply has %d", n, len(reply.Placed)))
 	}
 	for i, x := range fragments[:n] {
 		if err != nil {
@@ -168,14 +163,14 @@ func (s *submission) record(placed fsm.Placed) {
 	}
 }
 
-// fragmentDone counts a piece of the plan as done.
+// fragmentDone counts a fragment of the plan as done.
 func (s *submission) fragmentDone() {
 	if s.remaining--; s.remaining <= 0 {
 		close(s.done)
 	}
 }
 
-// split appends the pieces of a plan, without placements that the newest state rules out.
+// split appends the fragments of a plan, without placements that the newest state rules out.
 func (p *Planner) split(fragments []fragment, s *submission) []fragment {
 	snap := p.snapshot()
 	before := len(fragments)

@@ -104,13 +104,13 @@ func TestPlanLargerThanACommand(t *testing.T) {
 		{Node: "b", Session: b, Partitions: odd},
 	}})
 	if err != nil || got.Placed != 530_000 || got.Rejected != 0 {
-		t.Fatalf("result %+v, %v", got, err)
+		t.Fatalf("got %+v, %v; want 530000 placed", got, err)
 	}
 	if s := fmt.Sprint(placed()); s != "map[a:500000 b:30000]" {
-		t.Errorf("handed on: %s", s)
+		t.Errorf("got placements %s, want 500000 on a and 30000 on b", s)
 	}
 	if c := l.machine.Store().Snapshot().Run("r").Counts(); c.Assigned != 530_000 {
-		t.Errorf("counts %+v", c)
+		t.Errorf("got counts %+v, want 530000 assigned", c)
 	}
 }
 
@@ -138,15 +138,15 @@ func TestStalePlacementsAreRejected(t *testing.T) {
 		got, err := p.Submit(t.Context(),
 			planner.Plan{Run: c.run, Placements: []scheduler.Placement{{Node: c.node, Session: c.n, Partitions: all}}})
 		if err != nil || got.Placed != c.want || got.Placed+got.Rejected != 10 || c.want == 0 && got.Reason == "" {
-			t.Errorf("%+v: %+v, %v", c, got, err)
+			t.Errorf("%+v: got %+v, %v; want %d placed and the rest rejected", c, got, err, c.want)
 		}
 	}
 	if s := fmt.Sprint(placed()); s != "map[a:10]" {
-		t.Errorf("handed on: %s", s)
+		t.Errorf("got placements %s, want 10 on a", s)
 	}
 }
 
-// TestPlansAreBatched: many plans at once share commands.
+// TestPlansAreBatched: concurrent plans share commands.
 func TestPlansAreBatched(t *testing.T) {
 	l := newLog(t)
 	a := l.node("a")
@@ -161,14 +161,14 @@ func TestPlansAreBatched(t *testing.T) {
 			got, err := p.Submit(t.Context(), planner.Plan{Run: sheaf.RunID(fmt.Sprint("r", i)),
 				Placements: []scheduler.Placement{{Node: "a", Session: a, Partitions: sheaf.Ranges{{}}}}})
 			if err != nil || got.Placed != 1 {
-				t.Errorf("plan %d: %+v, %v", i, got, err)
+				t.Errorf("plan %d: got %+v, %v; want 1 placed", i, got, err)
 			}
 		})
 	}
 	l.mu.Unlock()
 	all.Wait()
 	if placed()["a"] != 200 {
-		t.Errorf("placed %v", placed())
+		t.Errorf("got placements %v, want 200 on a", placed())
 	}
 }
 
@@ -187,7 +187,7 @@ func BenchmarkMillionPlaced(b *testing.B) {
 		p, _ := start(b, l)
 		b.StartTimer()
 		if got, err := p.Submit(b.Context(), plan); err != nil || got.Placed != 1_000_000 {
-			b.Fatalf("%+v, %v", got, err)
+			b.Fatalf("got %+v, %v; want a million placed", got, err)
 		}
 	}
 }

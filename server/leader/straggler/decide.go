@@ -12,25 +12,25 @@ import (
 
 // Limits of the work on the tail of a run. e2e/tails measures their effect.
 const (
-	// MaxOverlap is the share of a run's work that may be done twice: the time in which two attempts at a partition run
-	// side by side, relative to the time of all attempts.
+	// MaxOverlap is the fraction of a run's work that may be done twice: the time in which two attempts at a partition overlap, relative to
+	// the time of all attempts.
 	MaxOverlap = 0.05
-	// minAge is how long a partition must have run before it can be slow. Below that, placing a second attempt
+	// minAge is how long a partition must have run before it can be slow. Below that, placing a backup
 	// takes longer than it gains.
 	minAge = time.Second
-	// maxRunningFraction is the share of a run's partitions that may still be running when slow ones are picked out. With more
+	// maxRunningFraction is the fraction of a run's partitions that may still be running when slow ones are picked out. With more
 	// of them running, only the quick ones have ended so far.
 	maxRunningFraction = 0.25
 	// medianFactor is how many times the typical duration (the median) a partition must have run before it can be
 	// slow.
 	medianFactor = 2
-	// minGain is how many times the duration of a second attempt the first one must still be expected to take.
+	// minGain is how many times the duration of a backup the first one must still be expected to take.
 	minGain = 1.5
-	// urgentGain is the same factor while the run has other work to do, which the second attempt would displace.
+	// urgentGain is the same factor while the run has other work to do, which the backup would displace.
 	urgentGain = 80
-	// minQueueDelay is how long executions must be expected to wait on a node before they are taken back.
+	// minQueueDelay is how long executions must be expected to wait on a node before they are retracted.
 	minQueueDelay = 250 * time.Millisecond
-	// maxBackups limits the second attempts at one partition, one after the other. If several nodes are slow with it,
+	// maxBackups limits the backups at one partition, one after the other. If several nodes are slow with it,
 	// the partition itself is slow.
 	maxBackups = 3
 	// MaxLooked is how many running partitions are considered, longest first.
@@ -43,30 +43,29 @@ type Running struct {
 	Attempt   uint32
 	Node      sheaf.NodeID
 	Age       time.Duration
-	Class     uint8 // size class of its shard
-	Doubled   bool  // the partition has a second valid attempt
+	Doubled   bool // the partition has a backup
 	Second    Second
 }
 
-// Second is the second attempt at a partition, if it has one.
+// Second is the backup at a partition, if it has one.
 type Second struct {
 	Node  sheaf.NodeID
 	Age   time.Duration // 0 if it is not known to run
-	Tried int           // second attempts that were given up before it
+	Tried int           // earlier backups that it has replaced
 }
 
 // Node is a node that may have work of the run.
 type Node struct {
 	ID       sheaf.NodeID
 	Able     bool    // it can run the run's executions
-	Slots    int     // how many of the run's executions it runs at once
+	Slots    int     // how many of the run's executions it runs concurrently
 	Assigned int     // valid executions of the run there
-	Load     float64 // executions of all runs there, as a share of its capacity
+	Load     float64 // executions of all runs there, as a fraction of its capacity
 	Slowness float64 // how long the run's partitions take there relative to all nodes; 0 if unknown
 	Failed   int     // executions of the run that failed there recently
 }
 
-// idle returns how many more executions of the run would start there at once.
+// idle returns how many more executions of the run would start there immediately.
 func (n *Node) idle() int {
 	if !n.Able {
 		return 0
@@ -80,25 +79,24 @@ type Request struct {
 	Backups   bool // the job allows backups
 	Pending   int  // partitions that are not placed yet
 	Durations *Sketch
-	Running   []Running // longest first, at most MaxLooked, without second attempts
-	Under     int       // attempts under way, which may be more than Running lists
-	// Doubles is how many partitions have two valid attempts. Extra is how long such pairs have run side by side so
-	// far.
+	Running   []Running // longest first, at most MaxRunning, without backups
+	Under     int       // attempts in flight, which may be more than Running lists
+	// Doubles is how many partitions have a backup.
 	Doubles int
-	Extra   time.Duration
+	Extra   time.Duration // how long backups have run alongside their originals so far
 	// Nodes returns the nodes. It is called at most once, and only if something can be done.
 	Nodes func() []Node
 }
 
-// Backup is a second attempt that is worthwhile.
+// Backup is a backup that is worthwhile.
 type Backup struct {
 	Partition int
 	Node      sheaf.NodeID
-	Instead   bool // it replaces the partition's current second attempt, which has to end
+	Instead   bool // it replaces the partition's current backup, which must be killed
 	Reason    string
 }
 
-// Retraction is how many executions that have not started a node should give back.
+// Retraction is how many queued executions to take back from a node.
 type Retraction struct {
 	Node sheaf.NodeID
 	Most int
@@ -108,7 +106,7 @@ type Retraction struct {
 type Plan struct {
 	Backups  []Backup
 	TakeBack []Retraction
-	// Again is how long it is until a running partition may have become slow; 0 means never, as things stand.
+	// Again is how long it is until a running partition may have become slow; 0 means never, unless something changes.
 	Again time.Duration
 }
 
@@ -163,25 +161,25 @@ func planRetractions(r *Request, nodes []Node, free []sheaf.NodeID) []Retraction
 		return nil
 	}
 	type queue struct {
-		node    *Node
-		waiting int
-		each    float64 // ms until the next waiting execution starts
+		node       *Node
+		waiting    int
+		intervalMs float64 // ms until the next waiting execution starts
 	}
 	var queues []queue
 	for i := range nodes {
 		n := &nodes[i]
 		waiting := n.Assigned - n.Slots
-		each := typical * max(n.Slowness, 1) / float64(max(n.Slots, 1))
-		if waiting <= 0 || n.Slots == 0 || each*float64(waiting) < float64(minQueueDelay.Milliseconds()) {
+		intervalMs := typical * max(n.Slowness, 1) / float64(max(n.Slots, 1))
+		if waiting <= 0 || n.Slots == 0 || intervalMs*float64(waiting) < float64(minQueueDelay.Milliseconds()) {
 			continue
 		}
-		queues = append(queues, queue{n, waiting, each})
+		queues = append(queues, queue{n, waiting, intervalMs})
 	}
 	retracted := make([]int, len(queues))
 	for range free {
 		longest, index := 0.0, -1
 		for i, q := range queues {
-			if left := float64(q.waiting-retracted[i]) * q.each; left > longest {
+			if left := float64(q.waiting-retracted[i]) * q.intervalMs; left > longest {
 				longest, index = left, i
 			}
 		}
@@ -199,52 +197,37 @@ func planRetractions(r *Request, nodes []Node, free []sheaf.NodeID) []Retraction
 	return out
 }
 
-// mean returns the mean duration of all classes, in ms.
-func (s *Sketch) mean() float64 {
-	if s.n == 0 {
-		return 0
-	}
-	return s.sumMs / float64(s.n)
-}
-
-// candidate is a running partition, with its expected remaining time and the expected time of a second attempt.
+// candidate is a running partition, with its expected remaining time and the expected time of a backup.
 type candidate struct {
 	*Running
-	ageMs, remainingMs, backupMs float64 // ms; for a pair, of its younger attempt
-	// urgent says that a second attempt is worthwhile even in place of other work.
+	ageMs, remainingMs, backupMs float64 // with a backup, of the younger attempt
+	// urgent says that a backup is worthwhile even in place of other work.
 	urgent bool
 }
 
-// findCandidates lists the partitions that may get a second attempt, largest gain first. next is how long it is until others
+// findCandidates lists the partitions that may get a backup, largest gain first. next is how long it is until others
 // may.
 func findCandidates(r *Request) (list []candidate, next time.Duration) {
 	if float64(r.Under-r.Doubles) > maxRunningFraction/(1-maxRunningFraction)*float64(r.Durations.Len()) {
-		return nil, 0 // a partition that ends and changes this triggers another look
+		return nil, 0 // a partition that ends and changes this triggers another check
 	}
-	var known [classes]estimate
-	var typical [classes]float64
+	median := max(r.Durations.quantile(0.5), 1)
 	for i := range r.Running {
 		x := &r.Running[i]
 		age, ok := x.effectiveAge()
 		if !ok {
 			continue
 		}
-		c := min(x.Class, classes-1)
-		if typical[c] == 0 {
-			known[c] = r.Durations.of(c)
-			typical[c] = max(known[c].quantile(0.5), 1)
-		}
-		e, anew := known[c], typical[c]
-		if from := max(medianFactor*anew, float64(minAge.Milliseconds())); age < from {
-			next = earlierRecheck(next, from-age)
+		if threshold := max(medianFactor*median, float64(minAge.Milliseconds())); age < threshold {
+			next = earlierRecheck(next, threshold-age)
 			continue
 		}
-		left := e.remaining(age)
+		left := r.Durations.residual(age, 0.5)
 		switch {
-		case left >= urgentGain*anew:
-			list = append(list, candidate{x, age, left, anew, true})
-		case left >= minGain*anew && r.Pending == 0:
-			list = append(list, candidate{x, age, left, anew, false})
+		case left >= urgentGain*median:
+			list = append(list, candidate{x, age, left, median, true})
+		case left >= minGain*median && r.Pending == 0:
+			list = append(list, candidate{x, age, left, median, false})
 		default:
 			next = earlierRecheck(next, age/4) // its remaining time grows with its age, if it grows at all
 		}
@@ -254,7 +237,7 @@ func findCandidates(r *Request) (list []candidate, next time.Duration) {
 }
 
 // effectiveAge returns the age in ms that decides whether another attempt is worthwhile: the age of the only attempt, or of
-// the younger one of a pair. The first attempt of a pair is never given up: if the partition itself is slow, that
+// the younger of two. The original is never killed: if the partition itself is slow, that
 // attempt is nearest to its end.
 func (x *Running) effectiveAge() (ms float64, ok bool) {
 	if !x.Doubled {
@@ -263,10 +246,10 @@ func (x *Running) effectiveAge() (ms float64, ok bool) {
 	return float64(min(x.Age, x.Second.Age).Milliseconds()), x.Second.Age > 0 && x.Second.Tried+1 < maxBackups
 }
 
-// minRecheck limits how often a run is looked at only because time has passed.
+// minRecheck limits how often a run is checked only because time has passed.
 const minRecheck = 250 * time.Millisecond
 
-// earlierRecheck returns the earlier of next, where 0 means never, and a look after ms.
+// earlierRecheck returns the earlier of next, where 0 means never, and ms.
 func earlierRecheck(next time.Duration, ms float64) time.Duration {
 	d := max(milliseconds(ms), minRecheck)
 	if next == 0 {
@@ -275,9 +258,8 @@ func earlierRecheck(next time.Duration, ms float64) time.Duration {
 	return min(d, next)
 }
 
-// planBackups places second attempts within the limit on extra work. It adds the time that pairs have cost so far and the
-// expected cost of each pair that there will be. A first pair is always allowed, but replacing its second attempt is
-// not.
+// planBackups places backups within the limit on extra work. It adds the time that backups have cost so far and the expected cost of each
+// one that there will be. A first backup is always allowed, but replacing it is not.
 func planBackups(r *Request, list []candidate, nodes []Node, free []sheaf.NodeID, p *Plan) {
 	work := r.Durations.SumMs()
 	for i := range r.Running {
@@ -293,17 +275,17 @@ func planBackups(r *Request, list []candidate, nodes []Node, free []sheaf.NodeID
 			p.Again = earlierRecheck(p.Again, max(x.ageMs/8, x.backupMs/2)) // unless a partition ends first
 			return
 		}
-		var to sheaf.NodeID
-		if to, free = pickNode(x, nodes, free); to == "" {
+		var target sheaf.NodeID
+		if target, free = pickNode(x, nodes, free); target == "" {
 			p.Again = earlierRecheck(p.Again, x.ageMs/4) // unless a slot becomes free first
 			continue
 		}
 		active = activeAfter
-		p.Backups = append(p.Backups, Backup{Partition: x.Partition, Node: to, Instead: x.Doubled, Reason: backupReason(x)})
+		p.Backups = append(p.Backups, Backup{Partition: x.Partition, Node: target, Instead: x.Doubled, Reason: backupReason(x)})
 	}
 }
 
-// pickNode returns another node that has a spare slot. For a hopeless attempt any other node will do.
+// pickNode returns another node that has a spare slot. For an urgent candidate any other node will do.
 func pickNode(x candidate, nodes []Node, free []sheaf.NodeID) (sheaf.NodeID, []sheaf.NodeID) {
 	for i, n := range free {
 		if x.notOn(n) {
@@ -336,7 +318,7 @@ func backupReason(x candidate) string {
 		subject, rounded(float64(age.Milliseconds())), node, rounded(x.backupMs))
 }
 
-// rounded rounds a duration in ms for people.
+// rounded rounds a duration in ms for display.
 func rounded(ms float64) time.Duration {
 	d := time.Duration(ms * float64(time.Millisecond))
 	switch {

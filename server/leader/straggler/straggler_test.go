@@ -14,11 +14,11 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// newSketch returns a sketch of durations in ms, all of class 0.
+// newSketch returns a sketch of durations in ms.
 func newSketch(ms ...uint32) *straggler.Sketch {
 	s := &straggler.Sketch{}
 	for _, d := range ms {
-		s.Add(0, d)
+		s.Add(d)
 	}
 	return s
 }
@@ -29,8 +29,7 @@ func running(node string, partition int, age time.Duration) straggler.Running {
 	return straggler.Running{Partition: partition, Attempt: 1, Node: sheaf.NodeID(node), Age: age}
 }
 
-// withBackup returns an attempt that has run on node a for first. Its second attempt has run on b for second, after
-// others were given up.
+// withBackup returns an attempt that has run on node a for first. Its backup has run on b for second, after others were replaced.
 func withBackup(first, second time.Duration, tried int) straggler.Running {
 	x := running("a", 1, first)
 	x.Doubled, x.Second = true, straggler.Second{Node: "b", Age: second, Tried: tried}
@@ -67,28 +66,28 @@ func TestBackups(t *testing.T) {
 			idle("b"), "1@b"},
 		{"not on its own node", straggler.Request{Durations: tenSeconds, Running: []straggler.Running{running("a", 1, 50*time.Second)}},
 			idle("a"), ""},
-		{"its second is slow too", straggler.Request{Durations: tenSeconds,
+		{"backup is slow too", straggler.Request{Durations: tenSeconds,
 			Running: []straggler.Running{withBackup(20*time.Minute, 2*time.Minute, 0)}, Doubles: 1}, idle("a", "b", "c"), "1@c instead"},
-		{"its second is not slow yet", straggler.Request{Durations: tenSeconds,
+		{"backup is not slow yet", straggler.Request{Durations: tenSeconds,
 			Running: []straggler.Running{withBackup(20*time.Minute, 15*time.Second, 0)}, Doubles: 1}, idle("c"), ""},
-		{"its second is not known to run", straggler.Request{Durations: tenSeconds,
+		{"backup is not known to run", straggler.Request{Durations: tenSeconds,
 			Running: []straggler.Running{withBackup(20*time.Minute, 0, 0)}, Doubles: 1}, idle("c"), ""},
 		{"three nodes were slow with it", straggler.Request{Durations: tenSeconds,
 			Running: []straggler.Running{withBackup(20*time.Minute, 2*time.Minute, 2)}, Doubles: 1}, idle("c"), ""},
 		{"no third node",
 			straggler.Request{Durations: tenSeconds, Running: []straggler.Running{withBackup(20*time.Minute, 2*time.Minute, 0)},
 				Doubles: 1}, idle("a", "b"), ""},
-		{"a second is given up within the bound only", straggler.Request{Durations: newSketch(times(20, 10_000)...),
+		{"a replacement must fit the overlap limit", straggler.Request{Durations: newSketch(times(20, 10_000)...),
 			Running: []straggler.Running{withBackup(3*time.Minute, 2*time.Minute, 0)}, Doubles: 1, Extra: 2 * time.Minute}, idle("c"), ""},
 		{"it has one", straggler.Request{Durations: tenSeconds,
 			Running: []straggler.Running{{Partition: 1, Node: "a", Age: time.Minute, Doubled: true}}, Doubles: 1}, idle("b"), ""},
 		{"no slot is free", straggler.Request{Durations: tenSeconds, Running: []straggler.Running{running("a", 1, time.Minute)}}, busy("b"),
 			""},
-		{"hopeless, and no slot is free",
+		{"urgent, and no slot is free",
 			straggler.Request{Durations: tenSeconds, Running: []straggler.Running{running("a", 1, time.Hour)}}, busy("a", "b"), "1@b"},
 		{"there is other work", straggler.Request{Durations: tenSeconds, Pending: 5,
 			Running: []straggler.Running{running("a", 1, time.Minute)}}, idle("b"), ""},
-		{"hopeless, and there is other work", straggler.Request{Durations: tenSeconds, Pending: 5,
+		{"urgent, and there is other work", straggler.Request{Durations: tenSeconds, Pending: 5,
 			Running: []straggler.Running{running("a", 1, time.Hour)}}, busy("a", "b"), "1@b"},
 		{"among those that are known to be long",
 			straggler.Request{Durations: longTail, Running: []straggler.Running{running("a", 1, 3*time.Second)}}, idle("b"), "1@b"},
@@ -96,10 +95,6 @@ func TestBackups(t *testing.T) {
 			Running: []straggler.Running{running("a", 1, time.Minute), running("b", 2, 2*time.Minute)}}, idle("c"), "2@c"},
 		{"most of the run still runs", straggler.Request{Durations: newSketch(times(4, 1000)...), Under: 4,
 			Running: []straggler.Running{running("a", 1, time.Minute)}}, idle("b"), ""},
-		{"a larger shard takes longer",
-			straggler.Request{Durations: tenSeconds,
-				Running: []straggler.Running{{Partition: 1, Node: "a", Age: 50 * time.Second, Class: straggler.Class(1 << 20)}}}, idle("b"),
-			"1@b"},
 		{"nothing ended yet", straggler.Request{Durations: newSketch(), Running: []straggler.Running{running("a", 1, time.Hour)}},
 			idle("b"),
 			""},
@@ -116,43 +111,22 @@ func TestBackups(t *testing.T) {
 		p := straggler.Decide(c.r)
 		var got []string
 		for _, b := range p.Backups {
-			index, reason := fmt.Sprintf("%d@%s", b.Partition, b.Node), "it had been running for"
+			label, reason := fmt.Sprintf("%d@%s", b.Partition, b.Node), "it had been running for"
 			if b.Instead {
-				index, reason = index+" instead", "the previous backup had been running for 2m0s on node b"
+				label, reason = label+" instead", "the previous backup had been running for 2m0s on node b"
 			}
-			got = append(got, index)
+			got = append(got, label)
 			if !strings.Contains(b.Reason, reason) {
-				t.Errorf("%s: why: %q", c.name, b.Reason)
+				t.Errorf("%s: got reason %q, want %q in it", c.name, b.Reason, reason)
 			}
 		}
 		if strings.Join(got, " ") != c.want {
-			t.Errorf("%s: backups %v, want %q", c.name, got, c.want)
+			t.Errorf("%s: got backups %v, want %q", c.name, got, c.want)
 		}
 		c.r.Backups = false
 		if p := straggler.Decide(c.r); p.Backups != nil || p.Again != 0 {
-			t.Errorf("%s: the job allows none, and %+v", c.name, p)
+			t.Errorf("%s, without backups: got %+v, want none", c.name, p)
 		}
-	}
-}
-
-// TestSizeIsHeeded: a duration that makes a straggler among small shards is normal among large ones.
-func TestSizeIsHeeded(t *testing.T) {
-	s := &straggler.Sketch{}
-	small, large, larger := straggler.Class(10<<10), straggler.Class(1<<30), straggler.Class(16<<30)
-	for range 100 {
-		s.Add(small, 1000)
-		s.Add(large, 60_000)
-	}
-	for class, want := range map[uint8]int{small: 1, large: 0, larger: 0} {
-		p := straggler.Decide(straggler.Request{Backups: true, Durations: s, Under: 1, Nodes: func() []straggler.Node { return idle("b") },
-			Running: []straggler.Running{{Partition: 1, Node: "a", Age: 50 * time.Second, Class: class}}})
-		if len(p.Backups) != want {
-			t.Errorf("class %d: %+v, want %d backups", class, p.Backups, want)
-		}
-	}
-	if straggler.Class(0) != 0 || straggler.Class(1) != 1 || straggler.Class(4<<10) != 1 || straggler.Class(4<<10+1) != 2 ||
-		straggler.Class(16<<10) != 2 || straggler.Class(1<<62) != 17 {
-		t.Error("classes are not factors of four from 4 KiB")
 	}
 }
 
@@ -182,7 +156,7 @@ func TestRetractions(t *testing.T) {
 			return c.nodes
 		}})
 		if got := fmt.Sprint(p.TakeBack); got != c.want {
-			t.Errorf("%s: taken back %s, want %s", c.name, got, c.want)
+			t.Errorf("%s: got retractions %s, want %s", c.name, got, c.want)
 		}
 	}
 }
@@ -223,19 +197,19 @@ func TestDecisionInvariants(t *testing.T) {
 		r.Under = len(r.Running) + r.Doubles
 		p := straggler.Decide(r)
 		if again := straggler.Decide(r); !reflect.DeepEqual(p, again) {
-			t.Fatalf("twice the same request, two plans:\n%+v\n%+v", p, again)
+			t.Fatalf("same request: got %+v, then %+v", p, again)
 		}
 		if len(p.Backups)+r.Doubles > 1 && float64(r.Extra.Milliseconds()) > straggler.MaxOverlap*work && len(p.Backups) > 0 {
-			t.Fatalf("%v of %v ms were done twice, and there are %d backups more", r.Extra, work, len(p.Backups))
+			t.Fatalf("with an overlap of %v in %v ms: got %d more backups, want 0", r.Extra, work, len(p.Backups))
 		}
 		seen := map[int]bool{}
 		for _, b := range p.Backups {
 			index := slices.IndexFunc(r.Running, func(x straggler.Running) bool { return x.Partition == b.Partition })
 			x := r.Running[index]
-			to := nodes[slices.IndexFunc(nodes, func(n straggler.Node) bool { return n.ID == b.Node })]
-			if seen[b.Partition] || x.Doubled != b.Instead || b.Node == x.Node || !to.Able || x.Age < time.Second ||
+			target := nodes[slices.IndexFunc(nodes, func(n straggler.Node) bool { return n.ID == b.Node })]
+			if seen[b.Partition] || x.Doubled != b.Instead || b.Node == x.Node || !target.Able || x.Age < time.Second ||
 				b.Instead && (b.Node == x.Second.Node || x.Second.Age < time.Second || x.Second.Tried > 1) {
-				t.Fatalf("%+v for %+v on %+v", b, x, to)
+				t.Fatalf("got invalid backup %+v for %+v on %+v", b, x, target)
 			}
 			seen[b.Partition] = true
 		}
@@ -244,11 +218,11 @@ func TestDecisionInvariants(t *testing.T) {
 			n := nodes[slices.IndexFunc(nodes, func(n straggler.Node) bool { return n.ID == x.Node })]
 			retracted += x.Most
 			if x.Most <= 0 || x.Most > n.Assigned-n.Slots {
-				t.Fatalf("%+v from %+v", x, n)
+				t.Fatalf("got invalid retraction %+v from %+v", x, n)
 			}
 		}
 		if retracted > free || retracted > 0 && r.Pending > 0 {
-			t.Fatalf("%d are taken back for %d slots, with %d pending", retracted, free, r.Pending)
+			t.Fatalf("got %d retractions, want at most %d, and none with %d pending", retracted, free, r.Pending)
 		}
 	})
 }
@@ -273,7 +247,7 @@ func TestETA(t *testing.T) {
 	} {
 		low, high, ok := straggler.ETA(c.a)
 		if ok == c.none || low < c.low || high > c.high || low > high {
-			t.Errorf("%s: %v to %v (%t), want it within %v to %v", c.name, low, high, ok, c.low, c.high)
+			t.Errorf("%s: got %v to %v (%t), want it within %v to %v", c.name, low, high, ok, c.low, c.high)
 		}
 	}
 }

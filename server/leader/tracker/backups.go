@@ -76,7 +76,7 @@ func (t *Tracker) Tail(run *state.Run, now time.Time) (req straggler.Request, ok
 	if r == nil || r.durations.Len() == 0 {
 		return req, false
 	}
-	durations := r.durations.Clone()
+	durations := r.durations // a copy
 	return straggler.Request{Durations: &durations, Extra: r.totalOverlap(now), Running: r.oldest(run, now)}, true
 }
 

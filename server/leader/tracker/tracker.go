@@ -147,7 +147,7 @@ func (t *Tracker) Ended(results *wire.Results, answers *wire.Answers, now time.T
 		case wire.Verdict_VERDICT_COMMITTED:
 			committed++
 			if len(results.DurationMs) > i {
-				r.durations.Add(0, results.DurationMs[i])
+				r.durations.Add(results.DurationMs[i])
 				n.totalMs += float64(results.DurationMs[i])
 				n.samples++
 			}

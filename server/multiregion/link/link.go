@@ -5,6 +5,7 @@
 package link
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/sheaf-run/agent/internal/federation"
+	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/control"
 	"github.com/sheaf-run/agent/server/fsm"
@@ -26,7 +28,7 @@ import (
 )
 
 const (
-	// minBackoff and maxBackoff are the shortest and longest pause between attempts to open a session.
+	// minBackoff and maxBackoff limit the delay between attempts to open a session.
 	minBackoff = 500 * time.Millisecond
 	maxBackoff = 10 * time.Second
 )
@@ -63,7 +65,7 @@ type Links struct {
 	Config
 	mu            sync.Mutex
 	sessions      map[string]*session       // by region
-	lastRequested map[sheaf.RunID]time.Time // when a home last asked for a listing
+	lastRequested map[sheaf.RunID]time.Time // when a home last requested a listing
 	rejections    map[string]error          // why this region takes no work of a home, by region
 }
 
@@ -85,10 +87,8 @@ func (l *Links) Run(ctx context.Context) error {
 				g.Go(func() error { return l.runSessions(ctx, r.Name) })
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if control.Await(ctx, 0, changed, nil) != nil {
 			return g.Wait()
-		case <-changed:
 		}
 	}
 }
@@ -157,7 +157,7 @@ func (l *Links) NodesChanged() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, s := range l.sessions {
-		poke(s.heartbeatDue)
+		wait.Notify(s.heartbeatDue)
 	}
 }
 
@@ -210,13 +210,10 @@ type NotAcceptedError struct{ Home state.Home }
 // Error implements error.
 func (*NotAcceptedError) Error() string { return "its state is not accepted here" }
 
-// apply applies a command and returns a refusal as an error.
+// apply applies a command and returns a rejection as an error.
 func (l *Links) apply(ctx context.Context, c *fsm.Command) error {
 	reply, err := l.Log.Apply(ctx, c)
-	if err == nil {
-		err = reply.Err
-	}
-	if err != nil {
+	if err = cmp.Or(err, reply.Err); err != nil {
 		return fmt.Errorf("change a share: %w", err)
 	}
 	return nil

@@ -13,7 +13,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/server/control"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
@@ -43,7 +45,7 @@ func SendManifest(store *state.Store, r *state.Run, from int, send func(*wire.Pu
 	}}})
 }
 
-// copyManifests copies the lists of files that shares of this home lack, one after the other.
+// copyManifests copies the lists of files that shares of this home are missing, one after the other.
 func (s *session) copyManifests(ctx context.Context, home wire.RegionsClient) error {
 	for {
 		for r := range s.Store.Snapshot().LiveRuns() {
@@ -53,10 +55,8 @@ func (s *session) copyManifests(ctx context.Context, home wire.RegionsClient) er
 				}
 			}
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-s.shareOpened:
+		if err := control.Await(ctx, 0, s.shareOpened, nil); err != nil {
+			return err
 		}
 	}
 }
@@ -77,14 +77,14 @@ func (s *session) copyManifest(ctx context.Context, home wire.RegionsClient, r *
 		}
 		c := &fsm.ChangeShare{Run: string(r.ID), Created: r.Share.Created, Chunk: m.GetChunk(), Seal: m.GetSeal()}
 		err = s.apply(ctx, fsm.NewCommand(c))
-		if sheaf.ClassOf(err) == sheaf.NotFound && err != nil {
+		if sheaf.ClassOf(err) == sheaf.NotFound {
 			return nil // the run was deleted meanwhile
 		}
 		if err != nil {
 			return err
 		}
 	}
-	poke(s.heartbeatDue)
+	wait.Notify(s.heartbeatDue)
 	return nil
 }
 
@@ -132,17 +132,9 @@ func (l *Links) List(ctx context.Context, home string, req *wire.ListInputsReque
 		case <-changed:
 		case <-ticker.C:
 			l.touchListing(r.ID)
-			if _, reason := l.Placement.Explain(snap, r); !r.Split.Active && len(reason) > 0 { // the home shows it, and asks again
+			if _, reason := l.Placement.Explain(snap, r); !r.Split.Active && len(reason) > 0 { // the home shows it, and retries
 				return sheaf.Unavailable.New(strings.Join(reason, "; "))
 			}
 		}
-	}
-}
-
-// poke wakes a loop that waits on a channel of size 1.
-func poke(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
 	}
 }

@@ -12,7 +12,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/sheaf-run/agent/internal/level"
+	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/server/control"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/multiregion/share"
 	"github.com/sheaf-run/agent/server/state"
@@ -20,7 +22,7 @@ import (
 )
 
 const (
-	// batchDelay is how long results are gathered before they are sent. Between regions, a message costs more than its
+	// batchDelay is how long results are batched before they are sent. Between regions, a message costs more than its
 	// contents.
 	batchDelay = 100 * time.Millisecond
 	// registerTimeout limits the registration. It is far below any sensible grace of a job.
@@ -29,7 +31,7 @@ const (
 	heartbeatInterval = 2 * time.Second
 )
 
-// errResync ends a session so that the next one tells the home which outputs are left.
+// errResync ends a session so that the next one reports to the home which outputs are left.
 var errResync = errors.New("outputs were lost")
 
 // session is one session with a home region.
@@ -39,10 +41,10 @@ type session struct {
 	cancel       context.CancelCauseFunc
 	stream       grpc.BidiStreamingClient[wire.FromClient, wire.FromServer]
 	reportDue    chan struct{} // of size 1: something may have to be reported
-	heartbeatDue chan struct{} // of size 1: the home should learn the capacity at once
-	shareOpened  chan struct{} // of size 1: a new share may lack its list of files
+	heartbeatDue chan struct{} // of size 1: the home should learn the capacity immediately
+	shareOpened  chan struct{} // of size 1: a new share may be missing its list of files
 
-	outages *wire.Outages // as last reported; used by report alone
+	outages *wire.Outages // as last reported; used only by runReports
 
 	sendMu sync.Mutex // a stream has one sender at a time
 
@@ -73,7 +75,8 @@ func (l *Links) serve(ctx context.Context, region string) error {
 	current := state.Home{Region: region, Cluster: resp.ClusterId, Epoch: resp.Epoch}
 	if snap = l.Store.Snapshot(); !share.Accepted(snap, current) {
 		return fmt.Errorf(
-			"region %s continues from a restored snapshot, or is another cluster than before: %w; if that is intended, run `agent region accept %s` here",
+			"region %s continues from a restored snapshot, or is another cluster than before: %w; "+
+				"if that is intended, run `agent region accept %s` here",
 			region, &NotAcceptedError{current}, region)
 	}
 	ctx, cancelSession := context.WithCancelCause(ctx)
@@ -119,14 +122,14 @@ func (l *Links) runStream(
 	}
 	l.Logger.Info("taking part in the runs of another region", "region", region)
 	s.wake()
-	poke(s.heartbeatDue)
+	wait.Notify(s.heartbeatDue)
 	g.Go(func() error { return s.receive(ctx, accepted) })
 	g.Go(func() error { return s.runReports(ctx) })
 	g.Go(func() error { return s.copyManifests(ctx, home) })
 	return g.Wait()
 }
 
-func (s *session) wake() { poke(s.reportDue) }
+func (s *session) wake() { wait.Notify(s.reportDue) }
 
 func (s *session) send(m *wire.FromClient) error {
 	s.sendMu.Lock()
@@ -134,14 +137,13 @@ func (s *session) send(m *wire.FromClient) error {
 	return s.stream.Send(m)
 }
 
-// applyAll applies the commands that the book returns for the present state.
+// applyAll applies the commands that the ledger returns for the present state.
 func (s *session) applyAll(ctx context.Context, decide func(*state.Snapshot) []*fsm.Command) error {
 	s.mu.Lock()
 	commands := decide(s.Store.Snapshot())
 	s.mu.Unlock()
 	for _, c := range commands {
-		err := s.apply(ctx, c)
-		if class := sheaf.ClassOf(err); err != nil && class != sheaf.NotFound && class != sheaf.Conflict { // the run has gone meanwhile
+		if err := control.IgnoreStale(s.apply(ctx, c)); err != nil { // the run may have been deleted meanwhile
 			return err
 		}
 	}
@@ -200,7 +202,7 @@ func (s *session) handle(ctx context.Context, home state.Home, m *wire.FromServe
 	return nil // leases and requests to copy outputs are for clients
 }
 
-// open makes a run of the home a share.
+// open creates the share of a run of the home.
 func (s *session) open(ctx context.Context, home state.Home, spec *wire.RunSpec) error {
 	origin := &fsm.Share{Home: home.Region, Cluster: home.Cluster, Epoch: home.Epoch, Created: spec.Created}
 	if spec.SplitAttempt > 0 {
@@ -210,7 +212,7 @@ func (s *session) open(ctx context.Context, home state.Home, spec *wire.RunSpec)
 	c := s.ledger.Open(spec, origin)
 	s.mu.Unlock()
 	reply, err := s.Log.Apply(ctx, c)
-	if class := sheaf.ClassOf(err); err != nil && (class == sheaf.Conflict || class == sheaf.TooLarge) {
+	if class := sheaf.ClassOf(err); class == sheaf.Conflict || class == sheaf.TooLarge {
 		reply.Err, err = err, nil // rejected before it was logged, for example because the level is too low
 	}
 	if err != nil {
@@ -220,12 +222,12 @@ func (s *session) open(ctx context.Context, home state.Home, spec *wire.RunSpec)
 	s.ledger.Opened(spec, origin, reply.Err)
 	s.mu.Unlock()
 	s.wake()
-	poke(s.heartbeatDue)
-	poke(s.shareOpened)
+	wait.Notify(s.heartbeatDue)
+	wait.Notify(s.shareOpened)
 	return s.adjust(ctx, spec.Run)
 }
 
-// adjust gives a share the priority of its run, and pauses or continues it.
+// adjust gives a share the priority of its run, and pauses or resumes it.
 func (s *session) adjust(ctx context.Context, run string) error {
 	return s.applyAll(ctx, func(snap *state.Snapshot) []*fsm.Command { return s.ledger.Adjust(snap, sheaf.RunID(run)) })
 }
@@ -265,12 +267,8 @@ func (s *session) runReports(ctx context.Context) error {
 			if err := s.reportEnded(); err != nil {
 				return err
 			}
-			timer := time.NewTimer(batchDelay)
-			select {
-			case <-ctx.Done():
-				timer.Stop()
-				return ctx.Err()
-			case <-timer.C:
+			if err := wait.Sleep(ctx, batchDelay); err != nil {
+				return err
 			}
 		}
 	}

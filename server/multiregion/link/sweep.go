@@ -11,11 +11,11 @@ import (
 const (
 	// sweepInterval is the interval of the search for abandoned listings.
 	sweepInterval = 5 * time.Minute
-	// listingTTL is how long a listing stays after its home last asked for it.
+	// listingTTL is how long a listing stays after its home last requested it.
 	listingTTL = time.Hour
 )
 
-// sweep deletes listings that no home asks for any more. The request for one may arrive after the end of its run.
+// sweep deletes listings that no home requests any more. The request for one may arrive after the end of its run.
 func (l *Links) sweep(ctx context.Context) error {
 	tick := time.NewTicker(sweepInterval)
 	defer tick.Stop()
@@ -45,7 +45,7 @@ func (l *Links) deleteAbandoned(ctx context.Context, now time.Time) error {
 	return nil
 }
 
-// abandoned reports whether a listing was last asked for too long ago. The time counts from this term at the earliest.
+// abandoned reports whether a listing was last requested too long ago. The time counts from this term at the earliest.
 func (l *Links) abandoned(listing sheaf.RunID, now time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -61,7 +61,7 @@ func (l *Links) abandoned(listing sheaf.RunID, now time.Time) bool {
 	return true
 }
 
-// touchListing records that a home asks for a listing now.
+// touchListing records that a home requests a listing now.
 func (l *Links) touchListing(listing sheaf.RunID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

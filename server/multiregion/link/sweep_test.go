@@ -25,7 +25,7 @@ func (l *memoryLog) Apply(_ context.Context, c *fsm.Command) (fsm.Reply, error) 
 	return l.Machine.Apply(l.index, b)
 }
 
-// TestAbandonedListing: a listing ends some time after its home has last asked for it.
+// TestAbandonedListing: a listing ends some time after its home has last requested it.
 func TestAbandonedListing(t *testing.T) {
 	store := state.New(&state.MemoryChunks{})
 	l := New(Config{Store: store, Log: &memoryLog{Machine: fsm.New(store)}})
@@ -34,7 +34,7 @@ func TestAbandonedListing(t *testing.T) {
 		fsm.NewCommand(&fsm.RegisterJob{
 			Run: "listing",
 			JobJson: []byte(
-				`{"name":"j","type":"batch","namespace":"default","split":{"glob":"/*"},"retry":{"attempts":1,"delay":"0s","max_delay":"0s"}}`),
+				`{"name":"j","type":"batch","namespace":"default","split":{"glob":"/*"},"retry":{"attempts":1}}`),
 			Share: &fsm.Share{Home: "us", Cluster: "c", Created: 5, Lists: "r"},
 		}),
 	} {
@@ -45,14 +45,14 @@ func TestAbandonedListing(t *testing.T) {
 	now := time.Now()
 	l.touchListing("listing")
 	for _, x := range []struct {
-		after time.Duration
-		there bool
+		after  time.Duration
+		exists bool
 	}{{listingTTL / 2, true}, {2 * listingTTL, false}, {3 * listingTTL, false}} {
 		if err := l.deleteAbandoned(t.Context(), now.Add(x.after)); err != nil {
 			t.Fatal(err)
 		}
-		if exists := store.Snapshot().Run("listing") != nil; exists != x.there {
-			t.Errorf("after %s, the listing is there: %v", x.after, exists)
+		if exists := store.Snapshot().Run("listing") != nil; exists != x.exists {
+			t.Errorf("after %s: got listing %v, want %v", x.after, exists, x.exists)
 		}
 	}
 }

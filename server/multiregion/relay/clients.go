@@ -13,7 +13,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// Clients lets clients of this region read outputs that lie in other regions, for the merge or the reduce of a run.
+// Clients lets clients of this region read outputs that are stored in other regions, for the merge or the reduce of a run.
 type Clients struct {
 	wire.UnimplementedRelaysServer
 	Snapshot func() *state.Snapshot
@@ -47,7 +47,7 @@ func (c *Clients) connect(id sheaf.NodeID) (wire.NodesClient, error) {
 	return c.Region(region)
 }
 
-// authorizeRead refuses a client unless it merges or reduces the run, or executes a run that reads its result.
+// authorizeRead rejects a client unless it merges or reduces the run, or executes a run that reads its result.
 func authorizeRead(ctx context.Context, snap *state.Snapshot, run string) error {
 	caller, secured := wire.PeerOf(ctx)
 	if !secured || caller.Role == pki.Server {

@@ -13,7 +13,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// ReadFailed implements wire.NodesServer. It asks all nodes, like ReadTries.
+// ReadFailed implements wire.NodesServer. It queries all nodes, like ReadTries.
 func (r *Region) ReadFailed(req *wire.ReadFailedRequest, st grpc.ServerStreamingServer[wire.FailedOutput]) error {
 	return r.eachFailed(st.Context(), req, func(_ sheaf.NodeID, m *wire.FailedOutput) error {
 		m.Attempt = wire.AtHome(m.Attempt)
@@ -48,7 +48,7 @@ func (r *Region) eachFailed(ctx context.Context, req *wire.ReadFailedRequest, ea
 // errFound ends a search.
 var errFound = errors.New("found")
 
-// findFailed finds the node that keeps the output of a failed attempt of the home.
+// findFailed finds the node that stores the output of a failed attempt of the home.
 func (r *Region) findFailed(ctx context.Context, run string,
 	partition, attempt uint32) (node sheaf.NodeID, localAttempt uint32, err error) {
 	ctx, cancel := context.WithTimeout(ctx, nodeTimeout)

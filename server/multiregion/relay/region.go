@@ -1,11 +1,13 @@
-// Package relay passes outputs between regions. Only servers reach other regions. So a Region answers the servers of
-// other regions for all nodes of this one, and Clients lets the clients of this region read outputs that lie elsewhere.
+// Package relay passes outputs between regions. Only servers reach other regions. So a Region serves the servers of
+// other regions for all nodes of this one, and Clients lets the clients of this region read outputs that are stored elsewhere.
 package relay
 
 import (
 	"context"
 	"errors"
 	"io"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -133,37 +135,32 @@ func (r *Region) find(ctx context.Context, run string, partition, attempt uint32
 }
 
 // proxyStream copies the stream of a node.
-func proxyStream[T any](node sheaf.NodeID, to grpc.ServerStreamingServer[T],
+func proxyStream[T any](node sheaf.NodeID, dst grpc.ServerStreamingServer[T],
 	open func(wire.NodesClient) (grpc.ServerStreamingClient[T], error),
 	connect func(sheaf.NodeID) (wire.NodesClient, error)) error {
 	conn, err := connect(node)
 	if err != nil {
 		return status.Error(codes.Unavailable, err.Error())
 	}
-	from, err := open(conn)
+	src, err := open(conn)
 	if err != nil {
 		return nodeError(node, err)
 	}
-	return forward(node, from, to)
-}
-
-// forward copies messages until the source ends.
-func forward[T any](node sheaf.NodeID, from grpc.ServerStreamingClient[T], to grpc.ServerStreamingServer[T]) error {
 	for {
-		m, err := from.Recv()
+		m, err := src.Recv()
 		if errors.Is(err, io.EOF) {
 			return nil
 		}
 		if err != nil {
 			return nodeError(node, err)
 		}
-		if err := to.Send(m); err != nil {
+		if err := dst.Send(m); err != nil {
 			return err
 		}
 	}
 }
 
-// ReadTries implements wire.NodesServer. It asks all nodes, because the log has only the latest attempt.
+// ReadTries implements wire.NodesServer. It queries all nodes, because the log has only the latest attempt.
 func (r *Region) ReadTries(ctx context.Context, req *wire.ReadTriesRequest) (*wire.ReadTriesReply, error) {
 	snap, _, err := r.lookupShare(ctx, req.Run)
 	if err != nil {
@@ -199,11 +196,7 @@ func (r *Region) ReadTries(ctx context.Context, req *wire.ReadTriesRequest) (*wi
 		})
 	}
 	_ = g.Wait()
-	reply := &wire.ReadTriesReply{}
-	for _, t := range latest {
-		reply.Tries = append(reply.Tries, t)
-	}
-	return reply, nil
+	return &wire.ReadTriesReply{Tries: slices.Collect(maps.Values(latest))}, nil
 }
 
 // ReadGaps implements wire.NodesServer.

@@ -8,14 +8,14 @@ import (
 )
 
 // maxOutageRanges limits the ranges in one report of outages, which then stays below 1 MiB. The home learns of further
-// outputs once it has made the first ones again.
+// outputs once it has recomputed the first ones.
 const maxOutageRanges = 1 << 16
 
 // Outages lists the outputs of the home's runs that are on nodes that are down. The home decides how long to wait for them.
-func (b *Book) Outages(snap *state.Snapshot) *wire.Outages {
-	commands, ranges := &wire.Outages{}, 0
+func (l *Book) Outages(snap *state.Snapshot) *wire.Outages {
+	outages, ranges := &wire.Outages{}, 0
 	for r := range snap.Runs() {
-		if r.Share == nil || r.Share.Home != b.home {
+		if r.Share == nil || r.Share.Home != l.home {
 			continue
 		}
 		for _, c := range r.NodeCounts() {
@@ -24,25 +24,25 @@ func (b *Book) Outages(snap *state.Snapshot) *wire.Outages {
 				continue
 			}
 			e := &wire.Executions{Run: string(r.ID)}
-			commands.List = append(commands.List, &wire.Outage{Node: n.Name, Outputs: e})
+			outages.List = append(outages.List, &wire.Outage{Node: n.Name, Outputs: e})
 			for i, row := range r.Partitions.RowsOn(sheaf.PartitionSucceeded, c.Node) {
 				state.AppendExecution(e, i, wire.AtHome(row.Attempt))
 				if ranges+len(e.First) == maxOutageRanges {
-					return commands
+					return outages
 				}
 			}
 			ranges += len(e.First)
 		}
 	}
-	return commands
+	return outages
 }
 
 // Lost returns the commands that drop outputs that are permanently lost: their node was purged, or reported them missing
 // to an earlier version. If there are any, the session must end once they are applied; see [DropLost].
-func (b *Book) Lost(snap *state.Snapshot) []*fsm.Command {
+func (l *Book) Lost(snap *state.Snapshot) []*fsm.Command {
 	var commands []*fsm.Command
 	for r := range snap.Runs() {
-		if r.Share == nil || r.Share.Home != b.home {
+		if r.Share == nil || r.Share.Home != l.home {
 			continue
 		}
 		e := newExecutions(r)
@@ -54,8 +54,8 @@ func (b *Book) Lost(snap *state.Snapshot) []*fsm.Command {
 				state.AppendExecution(e, i, row.Attempt)
 			}
 		}
-		for _, l := range r.Lost {
-			for i := l.First; i <= l.Last; i++ {
+		for _, x := range r.Lost {
+			for i := x.First; i <= x.Last; i++ {
 				if row := r.Partitions.Row(i); row.State == sheaf.PartitionSucceeded {
 					state.AppendExecution(e, i, row.Attempt)
 				}
@@ -66,9 +66,9 @@ func (b *Book) Lost(snap *state.Snapshot) []*fsm.Command {
 	return commands
 }
 
-// DropLost returns the commands that drop lost outputs of a share. lost has the attempts of this region. A share must not
-// make them again by itself, because the home has committed their digests. The home learns of the loss from the Hello of
-// the next session, which no longer lists them.
+// DropLost returns the commands that drop lost outputs of a share. lost has the attempts of this region. A share must not recompute them by
+// itself, because the home has committed their digests. The home learns of the loss from the Hello of the next session, which no longer
+// lists them.
 func DropLost(r *state.Run, lost *wire.Executions) []*fsm.Command {
 	e := &wire.Executions{Run: lost.Run, Generation: lost.Generation, First: lost.First, Count: lost.Count}
 	for _, attempt := range lost.Attempt {

@@ -1,5 +1,5 @@
 // Package share represents this region to the home region of a run, like a client represents its node. The home
-// assigns partitions, and this region's log runs them as a share; see state.Share. A Book translates in both directions:
+// assigns partitions, and this region's log runs them as a share; see state.Share. A Ledger translates in both directions:
 // messages of the home into commands for this region's log, and the state of the shares into messages for the home. It
 // has no clock, disk or network, and belongs to one session. The log holds everything that must survive it.
 package share
@@ -16,7 +16,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// MaxResults is the most results in one message, at about 72 bytes each.
+// MaxResults is the maximum number of results in one message, at about 72 bytes each.
 const MaxResults = 8192
 
 // maxRanges is how many ranges of partitions one command or message names: three varints each.
@@ -30,7 +30,7 @@ type Book struct {
 	unreported       map[sheaf.RunID]map[uint32]uint32 // attempt of the home, by partition
 	shares           map[sheaf.RunID]uint64            // runs that the home has introduced, with their index there
 	rejections       map[sheaf.RunID]string            // runs that this region cannot run, and why
-	unsentRejections map[sheaf.RunID]bool              // refused runs of which the home has to learn it, perhaps again
+	unsentRejections map[sheaf.RunID]bool              // rejected runs that must be reported to the home, perhaps again
 
 	adjustments map[sheaf.RunID]state.Adjusted // how the home schedules the runs in shares
 }
@@ -55,21 +55,21 @@ func Accepted(snap *state.Snapshot, home state.Home) bool {
 }
 
 // Hello returns the first message of the session: everything that the home has assigned to this region.
-func (b *Book) Hello(snap *state.Snapshot, boot string) *wire.Hello {
-	h := &wire.Hello{Node: string(b.node), Session: b.session, BootId: boot, Level: level.Newest}
+func (l *Book) Hello(snap *state.Snapshot, boot string) *wire.Hello {
+	h := &wire.Hello{Node: string(l.node), Session: l.session, BootId: boot, Level: level.Newest}
 	for r := range snap.Runs() {
-		if r.Share == nil || r.Share.Home != b.home {
+		if r.Share == nil || r.Share.Home != l.home {
 			continue
 		}
-		of := r.ID
+		homeRun := r.ID
 		if r.Share.Lists != "" { // the home may have ended the run
-			of = r.Share.Lists
+			homeRun = r.Share.Lists
 		}
 		var manifest []byte
 		if r.Share.Manifest != (table.Digest{}) {
 			manifest = r.Share.Manifest[:]
 		}
-		h.Kept, h.Created, h.Manifest = append(h.Kept, string(of)), append(h.Created, r.Share.Created), append(h.Manifest, manifest)
+		h.Kept, h.Created, h.Manifest = append(h.Kept, string(homeRun)), append(h.Created, r.Share.Created), append(h.Manifest, manifest)
 		if r.Share.Lists != "" {
 			continue
 		}
@@ -89,7 +89,7 @@ func (b *Book) Hello(snap *state.Snapshot, boot string) *wire.Hello {
 				default:
 					continue
 				}
-				b.track(r.ID, i, wire.AtHome(row.Fence))
+				l.track(r.ID, i, wire.AtHome(row.Fence))
 			}
 		}
 		h.Queued, h.Executing, h.Finished = appendNonEmpty(h.Queued, queued), appendNonEmpty(h.Executing, executing),
@@ -99,8 +99,8 @@ func (b *Book) Hello(snap *state.Snapshot, boot string) *wire.Hello {
 }
 
 // share returns the share of the home's run, or nil. Another region may have a run with the same ID.
-func (b *Book) share(snap *state.Snapshot, run sheaf.RunID) *state.Run {
-	if r := snap.Run(run); r != nil && r.Share != nil && r.Share.Home == b.home {
+func (l *Book) share(snap *state.Snapshot, run sheaf.RunID) *state.Run {
+	if r := snap.Run(run); r != nil && r.Share != nil && r.Share.Home == l.home {
 		return r
 	}
 	return nil
@@ -117,53 +117,53 @@ func appendNonEmpty(list []*wire.Executions, e *wire.Executions) []*wire.Executi
 	return append(list, e)
 }
 
-func (b *Book) track(run sheaf.RunID, partition int, attempt uint32) {
-	if b.unreported[run] == nil {
-		b.unreported[run] = map[uint32]uint32{}
+func (l *Book) track(run sheaf.RunID, partition int, attempt uint32) {
+	if l.unreported[run] == nil {
+		l.unreported[run] = map[uint32]uint32{}
 	}
-	b.unreported[run][uint32(partition)] = attempt
+	l.unreported[run][uint32(partition)] = attempt
 }
 
-func (b *Book) untrack(run sheaf.RunID, partition, attempt uint32) {
-	if b.unreported[run][partition] == attempt {
-		delete(b.unreported[run], partition)
+func (l *Book) untrack(run sheaf.RunID, partition, attempt uint32) {
+	if l.unreported[run][partition] == attempt {
+		delete(l.unreported[run], partition)
 	}
 }
 
-// Welcome returns the commands for the home's answer to Hello.
-func (b *Book) Welcome(snap *state.Snapshot, w *wire.Welcome) []*fsm.Command {
+// Welcome returns the commands for the home's reply to Hello.
+func (l *Book) Welcome(snap *state.Snapshot, w *wire.Welcome) []*fsm.Command {
 	for _, e := range w.Report {
-		forEachExecution(e, func(i, attempt uint32) { b.track(sheaf.RunID(e.Run), int(i), attempt) })
+		forEachExecution(e, func(i, attempt uint32) { l.track(sheaf.RunID(e.Run), int(i), attempt) })
 	}
 	var commands []*fsm.Command
 	for _, e := range w.Kill {
-		commands = append(commands, b.Drop(snap, e)...)
+		commands = append(commands, l.Drop(snap, e)...)
 	}
 	return commands
 }
 
-// Open returns the command that makes a run of the home a share. Call Opened with its reply.
-func (b *Book) Open(spec *wire.RunSpec, s *fsm.Share) *fsm.Command {
-	delete(b.shares, sheaf.RunID(spec.Run))
+// Open returns the command that creates the share of a run of the home. Call Opened with its reply.
+func (l *Book) Open(spec *wire.RunSpec, s *fsm.Share) *fsm.Command {
+	delete(l.shares, sheaf.RunID(spec.Run))
 	return fsm.NewCommand(&fsm.RegisterJob{Run: spec.Run, JobJson: spec.JobJson, Share: s})
 }
 
-// Opened records the reply to Open. If it was refused, the home learns the reason by Unprepared.
-func (b *Book) Opened(spec *wire.RunSpec, s *fsm.Share, err error) {
+// Opened records the reply to Open. If it was rejected, Rejections reports the reason to the home.
+func (l *Book) Opened(spec *wire.RunSpec, s *fsm.Share, err error) {
 	run := sheaf.RunID(spec.Run)
 	if err != nil {
-		b.rejections[run], b.unsentRejections[run] = err.Error(), true
+		l.rejections[run], l.unsentRejections[run] = err.Error(), true
 		return
 	}
-	b.shares[run], b.adjustments[run] = s.Created, state.Adjusted{Priority: int(spec.Priority), Paused: spec.Paused}
-	delete(b.rejections, run)
-	delete(b.unsentRejections, run)
+	l.shares[run], l.adjustments[run] = s.Created, state.Adjusted{Priority: int(spec.Priority), Paused: spec.Paused}
+	delete(l.rejections, run)
+	delete(l.unsentRejections, run)
 }
 
 // Adjust returns the command that schedules a share as the home schedules its run, if they differ. Call it after Opened, and
-// after the commands of Assign, which may continue a share that had ended.
-func (b *Book) Adjust(snap *state.Snapshot, run sheaf.RunID) []*fsm.Command {
-	r, want := b.share(snap, run), b.adjustments[run]
+// after the commands of Assign, which may resume a share that had ended.
+func (l *Book) Adjust(snap *state.Snapshot, run sheaf.RunID) []*fsm.Command {
+	r, want := l.share(snap, run), l.adjustments[run]
 	if r == nil || r.Status.Terminal() || want.Priority == 0 || want.Priority == r.Priority() && want.Paused == r.Paused() {
 		return nil
 	}
@@ -174,32 +174,32 @@ func (b *Book) Adjust(snap *state.Snapshot, run sheaf.RunID) []*fsm.Command {
 }
 
 // Assign returns the commands for partitions that the home assigns.
-func (b *Book) Assign(snap *state.Snapshot, e *wire.Executions) []*fsm.Command {
+func (l *Book) Assign(snap *state.Snapshot, e *wire.Executions) []*fsm.Command {
 	run := sheaf.RunID(e.Run)
-	if r := b.share(snap, run); r == nil || r.Share.Created != b.shares[run] {
-		if b.rejections[run] == "" {
-			b.rejections[run] = "the region no longer has the run"
+	if r := l.share(snap, run); r == nil || r.Share.Created != l.shares[run] {
+		if l.rejections[run] == "" {
+			l.rejections[run] = "the region no longer has the run"
 		}
-		b.unsentRejections[run] = true
+		l.unsentRejections[run] = true
 		return nil
 	}
-	return b.change(snap, e, func(c *fsm.ChangeShare, part *wire.Executions) {
+	return l.change(snap, e, func(c *fsm.ChangeShare, part *wire.Executions) {
 		c.Assign = part
-		forEachExecution(part, func(i, attempt uint32) { b.track(sheaf.RunID(e.Run), int(i), attempt) })
+		forEachExecution(part, func(i, attempt uint32) { l.track(sheaf.RunID(e.Run), int(i), attempt) })
 	})
 }
 
 // Drop returns the commands for attempts that are no longer valid at home.
-func (b *Book) Drop(snap *state.Snapshot, e *wire.Executions) []*fsm.Command {
-	return b.change(snap, e, func(c *fsm.ChangeShare, part *wire.Executions) {
+func (l *Book) Drop(snap *state.Snapshot, e *wire.Executions) []*fsm.Command {
+	return l.change(snap, e, func(c *fsm.ChangeShare, part *wire.Executions) {
 		c.Drop = part
-		forEachExecution(part, func(i, attempt uint32) { b.untrack(sheaf.RunID(e.Run), i, attempt) })
+		forEachExecution(part, func(i, attempt uint32) { l.untrack(sheaf.RunID(e.Run), i, attempt) })
 	})
 }
 
 // change returns commands for the partitions in e, with at most maxRanges ranges each.
-func (b *Book) change(snap *state.Snapshot, e *wire.Executions, set func(*fsm.ChangeShare, *wire.Executions)) []*fsm.Command {
-	r := b.share(snap, sheaf.RunID(e.Run))
+func (l *Book) change(snap *state.Snapshot, e *wire.Executions, set func(*fsm.ChangeShare, *wire.Executions)) []*fsm.Command {
+	r := l.share(snap, sheaf.RunID(e.Run))
 	if r == nil || e.Kind != wire.Kind_KIND_PARTITION {
 		return nil
 	}
@@ -223,9 +223,9 @@ func changeCommands(r *state.Run, e *wire.Executions, set func(*fsm.ChangeShare,
 
 // Retract chooses partitions that no node of this region has yet, the last ones first. The reply may be sent once the
 // commands are applied.
-func (b *Book) Retract(snap *state.Snapshot, t *wire.TakeBack) (*wire.TakenBack, []*fsm.Command) {
+func (l *Book) Retract(snap *state.Snapshot, t *wire.TakeBack) (*wire.TakenBack, []*fsm.Command) {
 	retracted := &wire.Executions{Run: t.Run, Generation: t.Generation}
-	if r := b.share(snap, sheaf.RunID(t.Run)); r != nil {
+	if r := l.share(snap, sheaf.RunID(t.Run)); r != nil {
 		left := int(t.Most)
 		var chosen []int
 		waiting := r.Ranges(sheaf.PartitionPending)
@@ -240,22 +240,22 @@ func (b *Book) Retract(snap *state.Snapshot, t *wire.TakeBack) (*wire.TakenBack,
 			state.AppendExecution(retracted, i, wire.AtHome(r.Row(i).Fence))
 		}
 	}
-	return &wire.TakenBack{Id: t.Id, Dropped: retracted}, b.Drop(snap, retracted)
+	return &wire.TakenBack{Id: t.Id, Dropped: retracted}, l.Drop(snap, retracted)
 }
 
 // End returns the commands for the end of a run, or for its deletion. A run that the home does not know is deleted too:
 // an operator has accepted the state of the home.
-func (b *Book) End(snap *state.Snapshot, end *wire.RunEnd, status sheaf.RunStatus) []*fsm.Command {
+func (l *Book) End(snap *state.Snapshot, end *wire.RunEnd, status sheaf.RunStatus) []*fsm.Command {
 	var commands []*fsm.Command
 	for r := range snap.Runs() {
-		if r.Share != nil && r.Share.Home == b.home && string(r.Share.Lists) == end.Run {
+		if r.Share != nil && r.Share.Home == l.home && string(r.Share.Lists) == end.Run {
 			commands = append(commands, Finish(r, sheaf.RunCancelled, true)...)
 		}
 	}
-	if r := b.share(snap, sheaf.RunID(end.Run)); r != nil && r.Share.Lists == "" {
-		delete(b.shares, r.ID)
-		delete(b.adjustments, r.ID)
-		delete(b.unreported, r.ID)
+	if r := l.share(snap, sheaf.RunID(end.Run)); r != nil && r.Share.Lists == "" {
+		delete(l.shares, r.ID)
+		delete(l.adjustments, r.ID)
+		delete(l.unreported, r.ID)
 		commands = append(commands, Finish(r, status, end.Delete || end.Unknown)...)
 	}
 	return commands
@@ -276,15 +276,15 @@ func Finish(r *state.Run, status sheaf.RunStatus, remove bool) []*fsm.Command {
 }
 
 // Runs returns the runs with unreported executions, by ID.
-func (b *Book) Runs() []sheaf.RunID { return slices.Sorted(maps.Keys(b.unreported)) }
+func (l *Book) Runs() []sheaf.RunID { return slices.Sorted(maps.Keys(l.unreported)) }
 
 // Ended returns results of a run that have not been reported, at most MaxResults, and counts them as reported.
-func (b *Book) Ended(snap *state.Snapshot, run sheaf.RunID) *wire.Results {
-	r, unreported := b.share(snap, run), b.unreported[run]
+func (l *Book) Ended(snap *state.Snapshot, run sheaf.RunID) *wire.Results {
+	r, unreported := l.share(snap, run), l.unreported[run]
 	if r == nil || len(unreported) == 0 {
 		return nil
 	}
-	res := &wire.Results{Run: string(run), Generation: r.Generation, Node: string(b.node), Session: b.session}
+	res := &wire.Results{Run: string(run), Generation: r.Generation, Node: string(l.node), Session: l.session}
 	for _, i := range slices.Sorted(maps.Keys(unreported)) {
 		if int(i) >= r.Partitions.Len() {
 			continue // the home has other files than this region
@@ -305,26 +305,26 @@ func (b *Book) Ended(snap *state.Snapshot, run sheaf.RunID) *wire.Results {
 	return res
 }
 
-// Reject records that this region cannot run its share of a run. The home learns it by Unprepared, and takes back what it
+// Reject records that this region cannot run its share of a run. Rejections reports it to the home, which retracts what it
 // has assigned.
-func (b *Book) Reject(run sheaf.RunID, reason string) {
-	b.rejections[run], b.unsentRejections[run] = reason, true
+func (l *Book) Reject(run sheaf.RunID, reason string) {
+	l.rejections[run], l.unsentRejections[run] = reason, true
 }
 
 // Unprepared returns a report for each run that this region cannot run, by ID.
-func (b *Book) Unprepared(snap *state.Snapshot) []*wire.PrepareResult {
-	for run := range b.unreported {
-		if r := b.share(snap, run); r != nil && r.Stop == state.StopPrepare && len(b.unreported[run]) > 0 {
-			delete(b.unreported, run)
-			b.rejections[run], b.unsentRejections[run] = r.Error, true
+func (l *Book) Unprepared(snap *state.Snapshot) []*wire.PrepareResult {
+	for run := range l.unreported {
+		if r := l.share(snap, run); r != nil && r.Stop == state.StopPrepare && len(l.unreported[run]) > 0 {
+			delete(l.unreported, run)
+			l.rejections[run], l.unsentRejections[run] = r.Error, true
 		}
 	}
-	var commands []*wire.PrepareResult
-	for _, run := range slices.Sorted(maps.Keys(b.unsentRejections)) {
-		commands = append(commands, &wire.PrepareResult{Run: string(run), Error: b.rejections[run]})
+	var reports []*wire.PrepareResult
+	for _, run := range slices.Sorted(maps.Keys(l.unsentRejections)) {
+		reports = append(reports, &wire.PrepareResult{Run: string(run), Error: l.rejections[run]})
 	}
-	clear(b.unsentRejections)
-	return commands
+	clear(l.unsentRejections)
+	return reports
 }
 
 // appendResult adds the result of an ended partition.
@@ -351,18 +351,18 @@ func appendResult(res *wire.Results, r *state.Run, i uint32, row table.Row) {
 	res.Digest = append(res.Digest, row.Output[:]...)
 }
 
-// Answered returns the commands for the home's answers: outputs that do not count are forgotten.
-func (b *Book) Answered(snap *state.Snapshot, a *wire.Answers) []*fsm.Command {
+// Answered returns the commands for the home's verdicts: outputs that do not count are forgotten.
+func (l *Book) Answered(snap *state.Snapshot, a *wire.Answers) []*fsm.Command {
 	invalid := &wire.Executions{Run: a.Run, Generation: a.Generation}
 	for k, v := range a.Verdict {
 		if v == byte(wire.Verdict_VERDICT_SUPERSEDED) || v == byte(wire.Verdict_VERDICT_CANCELLED) {
 			state.AppendExecution(invalid, int(a.Partition[k]), a.Attempt[k])
 		}
 	}
-	return b.Drop(snap, invalid)
+	return l.Drop(snap, invalid)
 }
 
-// forEachExecution calls do for each execution in e. The columns come from another region: if their lengths differ, it stops at
+// forEachExecution calls visit for each execution in e. The columns come from another region: if their lengths differ, it stops at
 // the end of the shortest.
 func forEachExecution(e *wire.Executions, visit func(partition, attempt uint32)) {
 	for k, first := range e.First[:min(len(e.First), len(e.Count), len(e.Attempt))] {

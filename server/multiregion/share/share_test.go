@@ -53,9 +53,9 @@ func (r *region) open(run string, partitions int) error {
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	spec, of := &wire.RunSpec{Run: run, JobJson: b}, &fsm.Share{Home: "us", Cluster: "c", Created: 5}
-	reply := r.apply(r.book.Open(spec, of))
-	r.book.Opened(spec, of, reply.Err)
+	spec, origin := &wire.RunSpec{Run: run, JobJson: b}, &fsm.Share{Home: "us", Cluster: "c", Created: 5}
+	reply := r.apply(r.book.Open(spec, origin))
+	r.book.Opened(spec, origin, reply.Err)
 	return reply.Err
 }
 
@@ -71,11 +71,8 @@ func TestResultsAreBatched(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.apply(r.book.Assign(r.snap(), allPartitions("r", partitions))...)
-	placed := r.apply(
-		&fsm.Command{
-			Body: &fsm.Command_ApplyPlan{ApplyPlan: &fsm.ApplyPlan{Placements: []*fsm.Placement{{Run: "r", Node: "n", Session: 1,
-				First: []uint32{0}, Count: []uint32{partitions}}}}},
-		}).Placed[0]
+	placement := &fsm.Placement{Run: "r", Node: "n", Session: 1, First: []uint32{0}, Count: []uint32{partitions}}
+	placed := r.apply(fsm.NewCommand(&fsm.ApplyPlan{Placements: []*fsm.Placement{placement}})).Placed[0]
 	if placed.Executions == nil {
 		t.Fatal(placed.Reason)
 	}
@@ -94,11 +91,11 @@ func TestResultsAreBatched(t *testing.T) {
 		messages++
 		results += len(x.Partition)
 		if x.Attempt[0] != 1 || x.Session != 7 || x.Node != "region.eu" {
-			t.Fatalf("attempt %d of node %s in session %d", x.Attempt[0], x.Node, x.Session)
+			t.Fatalf("got attempt %d of node %s in session %d, want 1, region.eu and 7", x.Attempt[0], x.Node, x.Session)
 		}
 	}
 	if messages != 3 || results != partitions {
-		t.Errorf("%d messages with %d results, want 3 with %d", messages, results, partitions)
+		t.Errorf("got %d messages with %d results, want 3 with %d", messages, results, partitions)
 	}
 }
 
@@ -110,18 +107,18 @@ func TestRejectedShare(t *testing.T) {
 			JobJson: []byte(
 				`{"name":"j","type":"batch","namespace":"default","count":1,"retry":{"attempts":1,"delay":"0s","max_delay":"0s"}}`)}))
 	if err := r.open("r", 3); sheaf.ClassOf(err) != sheaf.Conflict {
-		t.Fatalf("another run has this ID, and the share is %v", err)
+		t.Fatalf("share with the ID of another run: got %v, want a conflict", err)
 	}
 	for range 2 {
 		rejections := r.book.Unprepared(r.snap())
 		if len(rejections) != 1 || rejections[0].Run != "r" || rejections[0].Error != "run r exists in this region as another run" {
-			t.Fatalf("the home hears %v", rejections)
+			t.Fatalf("got rejections %v, want one for run r", rejections)
 		}
 		if again := r.book.Unprepared(r.snap()); len(again) > 0 {
-			t.Fatalf("it hears it twice: %v", again)
+			t.Fatalf("second call: got %v, want none", again)
 		}
 		if c := r.book.Assign(r.snap(), allPartitions("r", 3)); len(c) > 0 {
-			t.Fatalf("%d commands for a run that is not a share", len(c))
+			t.Fatalf("got %d commands for a run that is not a share, want 0", len(c))
 		}
 	}
 }

@@ -51,9 +51,9 @@ func previousStart(s *cron.Schedule, scheduled time.Time) time.Time {
 // startBefore returns the last scheduled time before at.
 func startBefore(s *cron.Schedule, scheduled time.Time) time.Time {
 	// The steps back double, so that both a start each minute and one in a leap year are found soon.
-	const longest = 40 * 366 * 24 * time.Hour
-	for back := time.Minute; back < longest; back *= 2 {
-		t := s.Next(scheduled.Add(-back))
+	const maxLookback = 40 * 366 * 24 * time.Hour
+	for lookback := time.Minute; lookback < maxLookback; lookback *= 2 {
+		t := s.Next(scheduled.Add(-lookback))
 		if t.IsZero() || !t.Before(scheduled) {
 			continue
 		}
@@ -62,5 +62,5 @@ func startBefore(s *cron.Schedule, scheduled time.Time) time.Time {
 		}
 		return t
 	}
-	return scheduled // only a schedule that Parse refuses has none
+	return scheduled // only a schedule that Parse rejects has none
 }

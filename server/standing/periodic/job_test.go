@@ -16,21 +16,21 @@ func TestScheduledTime(t *testing.T) {
 	run, err := JobForRun(job, scheduled)
 	if err != nil || run.Periodic != nil || run.Task.Env[sheaf.ScheduledAtVariable] != "2026-12-01T02:30:00Z" || run.Task.Env["A"] != "b" ||
 		len(job.Task.Env) != 1 {
-		t.Errorf("the run's job is %+v, %v, and the standing job's variables are %v", run, err, job.Task.Env)
+		t.Errorf("got job %+v, %v, and standing variables %v; want the time added to the run only", run, err, job.Task.Env)
 	}
 	job.Reuse = true
 	if run, err := JobForRun(job, scheduled); err != nil || len(run.Task.Env) != 1 {
-		t.Errorf("with reuse, the variables are %v, %v", run.Task.Env, err)
+		t.Errorf("with reuse: got variables %v, %v; want no time", run.Task.Env, err)
 	}
 	job.Task.Config = map[string]any{"args": []any{"-c", "echo $SHEAF_SCHEDULED_AT"}}
 	if run, err := JobForRun(job, scheduled); err != nil || len(run.Task.Env) != 2 {
-		t.Errorf("with reuse and the variable in its arguments, the variables are %v, %v", run.Task.Env, err)
+		t.Errorf("with reuse and the variable in the arguments: got variables %v, %v; want the time", run.Task.Env, err)
 	}
 }
 
 // TestPreviousStart: reports from one start to the next must neither miss nor repeat data, also when the clocks change.
 func TestPreviousStart(t *testing.T) {
-	for _, tt := range []struct{ cron, zone, at, want string }{
+	for _, tt := range []struct{ cron, zone, start, want string }{
 		{"*/15 * * * *", "", "2026-12-22T10:15:00Z", "2026-12-22T10:00:00Z"},
 		{"*/15 * * * *", "", "2026-12-22T10:16:07Z", "2026-12-22T10:15:00Z"}, // by request
 		{"30 2 * * *", "Europe/Berlin", "2026-12-22T01:30:00Z", "2026-12-21T01:30:00Z"},
@@ -46,7 +46,7 @@ func TestPreviousStart(t *testing.T) {
 		{"0 0 29 2 *", "", "2028-02-29T00:00:00Z", "2024-02-29T00:00:00Z"},
 		{"* * 1 1 *", "", "2026-12-22T10:00:00Z", "2026-01-01T23:59:00Z"},
 	} {
-		scheduled, err := time.Parse(time.RFC3339, tt.at)
+		scheduled, err := time.Parse(time.RFC3339, tt.start)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -55,7 +55,7 @@ func TestPreviousStart(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := sheaf.FormatScheduled(previousStart(s, scheduled)); got != tt.want {
-			t.Errorf("%s, before %s: got %s, want %s", tt.cron, tt.at, got, tt.want)
+			t.Errorf("%s, before %s: got %s, want %s", tt.cron, tt.start, got, tt.want)
 		}
 	}
 }
@@ -66,6 +66,6 @@ func TestLocalDate(t *testing.T) {
 		Periodic: &sheaf.Periodic{Cron: "30 0 * * *", TimeZone: "Europe/Berlin"}}
 	run, err := JobForRun(job, time.Date(2026, 12, 21, 23, 30, 0, 0, time.UTC))
 	if err != nil || run.Meta["day"] != "2026-12-22 2026-12-21" {
-		t.Errorf("the run is for %q, %v", run.Meta["day"], err)
+		t.Errorf("got dates %q, %v; want December 22 and 21", run.Meta["day"], err)
 	}
 }

@@ -17,7 +17,7 @@ import (
 const (
 	// lateThreshold is how late a start may be and still count as on time: an election takes seconds.
 	lateThreshold = time.Minute
-	// maxCatchUp is how many missed starts are made up for at most.
+	// maxCatchUp is how many missed starts are caught up at most.
 	maxCatchUp = 100
 )
 
@@ -74,7 +74,7 @@ func Due(snap *state.Snapshot, x *state.Standing, now time.Time) (*fsm.StartStan
 	return c, err
 }
 
-// catchUp returns the missed start that a run makes up for; the zero time if none does. It notes skipped starts in c.
+// catchUp returns the missed start that a run catches up; the zero time if none does. It records skipped starts in c.
 func catchUp(rule string, s *cron.Schedule, due, now time.Time, c *fsm.StartStanding) time.Time {
 	keep := 1
 	switch rule {
@@ -83,22 +83,22 @@ func catchUp(rule string, s *cron.Schedule, due, now time.Time, c *fsm.StartStan
 	case sheaf.CatchUpAll:
 		keep = maxCatchUp
 	}
-	missed, first := 0, []time.Time{} // the latest keep starts
+	missed, latest := 0, []time.Time{} // the latest keep starts
 	for t := due; !t.After(now) && !t.IsZero(); t = s.Next(t) {
 		missed++
-		if first = append(first, t); len(first) > keep {
-			first = first[1:]
+		if latest = append(latest, t); len(latest) > keep {
+			latest = latest[1:]
 		}
 	}
-	if skipped := missed - len(first); skipped > 0 {
+	if skipped := missed - len(latest); skipped > 0 {
 		c.Skip = fmt.Sprintf("%d missed while no leader could make them", skipped)
 		if skipped == 1 {
 			c.Skip = "missed while no leader could make it"
 		}
 	}
-	if len(first) == 0 {
+	if len(latest) == 0 {
 		return time.Time{}
 	}
-	c.LateMs = first[0].UnixMilli()
-	return first[0]
+	c.LateMs = latest[0].UnixMilli()
+	return latest[0]
 }

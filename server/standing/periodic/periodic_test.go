@@ -89,7 +89,7 @@ func (c *cluster) lead(snap *state.Snapshot) bool {
 	return acted
 }
 
-// cancelAll ends all runs.
+// cancelAll cancels all runs.
 func (c *cluster) cancelAll() {
 	for r := range c.snap().LiveRuns() {
 		if err := c.apply(fsm.NewCommand(&fsm.CancelRun{Run: string(r.ID)})); err != nil {
@@ -98,8 +98,7 @@ func (c *cluster) cancelAll() {
 	}
 }
 
-// TestEachStartOnce: leaders die at random, lead at the same time, and act on old states. Each scheduled start still makes one
-// run.
+// TestEachStartOnce: leaders die at random, lead at the same time, and act on old states. Each scheduled start still creates one run.
 func TestEachStartOnce(t *testing.T) {
 	const seed = 16
 	random := rand.New(rand.NewPCG(seed, 0))
@@ -144,17 +143,17 @@ func TestEachStartOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 		var want []int64
-		for t := s.Next(begin); !t.After(c.now); t = s.Next(t) {
-			want = append(want, t.UnixMilli())
+		for due := s.Next(begin); !due.After(c.now); due = s.Next(due) {
+			want = append(want, due.UnixMilli())
 		}
 		slices.Sort(started[name])
 		if !slices.Equal(started[name], want) {
-			t.Errorf("%s: %d starts, want %d", name, len(started[name]), len(want))
+			t.Errorf("%s: got %d starts, want %d", name, len(started[name]), len(want))
 		}
 	}
 }
 
-// TestCatchUp: after three days without a leader, the rule decides which starts are made up for.
+// TestCatchUp: after three days without a leader, the rule decides which starts are caught up.
 func TestCatchUp(t *testing.T) {
 	begin := time.Date(2026, 12, 1, 12, 0, 0, 0, time.UTC)
 	for _, tt := range []struct {
@@ -181,12 +180,13 @@ func TestCatchUp(t *testing.T) {
 			skipped = x.Skipped[0].Reason
 		}
 		if !slices.Equal(days, tt.days) || skipped != tt.skipped || time.UnixMilli(x.NextMs).UTC().Day() != 5 {
-			t.Errorf("catch_up %q: runs for days %v, skipped %q, next %v", tt.rule, days, skipped, time.UnixMilli(x.NextMs))
+			t.Errorf("catch_up %q: got days %v, skipped %q, next %v; want %v, %q and day 5",
+				tt.rule, days, skipped, time.UnixMilli(x.NextMs), tt.days, tt.skipped)
 		}
 	}
 }
 
-// TestLateStartsWait: a late start writes nothing to the log while an earlier run goes on.
+// TestLateStartsWait: a late start writes nothing to the log while an earlier run is active.
 func TestLateStartsWait(t *testing.T) {
 	c := newCluster(t, time.Date(2026, 12, 1, 12, 0, 0, 0, time.UTC))
 	c.put("daily", sheaf.Periodic{Cron: "@daily", CatchUp: sheaf.CatchUpAll})
@@ -194,9 +194,9 @@ func TestLateStartsWait(t *testing.T) {
 	c.lead(c.snap())
 	written := c.index
 	if c.lead(c.snap()) || c.index != written {
-		t.Errorf("%d entries were written while the first run went on", c.index-written)
+		t.Errorf("got %d entries while the first run was active, want 0", c.index-written)
 	}
 	if c.cancelAll(); !c.lead(c.snap()) {
-		t.Error("the second late start does not follow the first")
+		t.Error("got no start after the first run ended, want the second late one")
 	}
 }

@@ -102,7 +102,7 @@ func (c *cluster) runUntil(until time.Time, random *rand.Rand) map[string][]int6
 		}
 		switch random.IntN(20) {
 		case 0:
-			c.now = c.now.Add(time.Duration(random.IntN(60)) * time.Hour) // no leader; at most 100 starts are made up for
+			c.now = c.now.Add(time.Duration(random.IntN(60)) * time.Hour) // no leader; at most 100 starts are caught up
 		case 1, 2, 3, 4:
 			c.now = c.now.Add(time.Duration(random.IntN(90)) * time.Second)
 		}
@@ -120,7 +120,7 @@ func (c *cluster) runUntil(until time.Time, random *rand.Rand) map[string][]int6
 	return started
 }
 
-// collectRuns notes the scheduled times of all runs, and deletes them.
+// collectRuns records the scheduled times of all runs, and deletes them.
 func (c *cluster) collectRuns(started map[string][]int64) {
 	c.t.Helper()
 	c.cancelAll()

@@ -1,5 +1,5 @@
-// Package trigger decides when the data of standing jobs are looked at, and when a change starts a run. It is pure: the leader
-// passes the time and the digests that it saw, and the log makes sure that each change starts one run.
+// Package trigger decides when the inputs of standing jobs are polled, and when a change starts a run. It is pure: the leader
+// passes the time and the digests that it found, and the log makes sure that each change starts one run.
 package trigger
 
 import (
@@ -12,43 +12,44 @@ import (
 )
 
 const (
-	// maxSettleFactor is how much longer than settle a start waits at most while the data keep changing.
+	// maxSettleFactor is how many times the settle time a start waits at most while the data keep changing.
 	maxSettleFactor = 10
 	// InitialDelay is the delay after a submission: a run that its user starts together with the job comes first.
 	InitialDelay = 2 * time.Second
-	// leaderPollWindow is the time in which a new leader looks at all jobs, since it does not know when the previous one did.
+	// leaderPollWindow is the time in which a new leader polls all jobs, since it does not know when the previous one did.
 	leaderPollWindow = time.Minute
-	// resultsPollWindow is the same for jobs that only wait for results of other jobs: these lie in the cluster.
+	// resultsPollWindow is the same for jobs that only wait for results of other jobs: these are stored in the cluster.
 	resultsPollWindow = 5 * time.Second
-	// minBackoff is the pause after a look that failed. It doubles each time, up to maxBackoff or the job's own interval.
+	// minBackoff is the delay after a failed poll. It doubles each time, up to maxBackoff or the job's own interval.
 	minBackoff = time.Second
 	maxBackoff = 10 * time.Minute
-	// failureThreshold is how long all looks must have failed before the log records it: a restarted node or server is no news.
+	// failureThreshold is how long all polls must have failed before the log records it: the restart of a node or server is not worth
+	// recording.
 	failureThreshold = time.Minute
 )
 
-// Job is a leader's memory of a standing job with a trigger.
+// Job is a leader's state of a standing job with a trigger.
 type Job struct {
 	Version     uint64 // of the standing job, to which the settings belong
 	poll        time.Duration
 	settle      time.Duration
 	resultsOnly bool   // every input that starts the job is the result of another job
-	phase       uint64 // spreads the looks at jobs with the same interval
+	phase       uint64 // spreads the polls of jobs with the same interval
 
-	next          time.Time // when to look; the zero time waits for an event
+	next          time.Time // when to poll; the zero time waits for an event
 	lastPoll      time.Time
-	data          []state.InputDigest // seen by the latest look, if they differ from those of the latest start
-	stableSince   time.Time           // how long they are the same
+	data          []state.InputDigest // found by the latest poll, if they differ from those of the latest start
+	stableSince   time.Time           // when they last changed
 	changedAt     time.Time           // when they first differed
-	problem       string              // why the latest look was in vain
-	failingSince  time.Time           // when the looks began to fail
+	problem       string              // why the latest poll started nothing
+	failingSince  time.Time           // when the polls began to fail
 	backoff       time.Duration
 	loggedProblem string // the reason that the log has recorded since then
 
 	firstStamped map[string][]byte // by input: see differs
 }
 
-// New returns the memory of a job that was just submitted, or of one that a new leader finds.
+// New returns the state of a job that was just submitted, or of one that a new leader finds.
 func New(x *state.Standing, job *sheaf.Job, submitted bool, now time.Time) *Job {
 	h := fnv.New64a()
 	_, _ = h.Write([]byte(x.Namespace + "\x00" + x.Name)) // never fails
@@ -65,7 +66,7 @@ func New(x *state.Standing, job *sheaf.Job, submitted bool, now time.Time) *Job 
 	return j
 }
 
-// Update takes over the settings of a changed job.
+// Update applies the settings of a changed job.
 func (j *Job) Update(x *state.Standing, job *sheaf.Job) {
 	j.Version, j.poll, j.settle = x.Version, max(time.Duration(job.Trigger.Poll), time.Second), time.Duration(job.Trigger.Settle)
 	j.resultsOnly = !slices.ContainsFunc(job.Inputs, func(in sheaf.Input) bool {
@@ -74,7 +75,7 @@ func (j *Job) Update(x *state.Standing, job *sheaf.Job) {
 	})
 }
 
-// nextSlot returns the next of the job's own times to look, which are every apart. Jobs with the same interval are spread over it in
+// nextSlot returns the next of the job's own times to poll, which are interval apart. Jobs with the same interval are spread over it in
 // the same way under each leader.
 func (j *Job) nextSlot(now time.Time, interval time.Duration) time.Time {
 	offset := time.Duration(j.phase % uint64(interval))
@@ -82,13 +83,13 @@ func (j *Job) nextSlot(now time.Time, interval time.Duration) time.Time {
 	return now.Add(interval - since)
 }
 
-// Next returns when to look; the zero time if only an event can change anything.
+// Next returns when to poll; the zero time if only an event can change anything.
 func (j *Job) Next() time.Time { return j.next }
 
 // Wake makes the job due at a time, unless it is due earlier: something happened on which it may have waited.
-func (j *Job) Wake(at time.Time) {
-	if j.next.IsZero() || at.Before(j.next) {
-		j.next = at
+func (j *Job) Wake(t time.Time) {
+	if j.next.IsZero() || t.Before(j.next) {
+		j.next = t
 	}
 }
 
@@ -98,7 +99,7 @@ func (j *Job) Delay(now time.Time) { j.next = now.Add(InitialDelay) }
 // Suspend waits for an event: the job is paused.
 func (j *Job) Suspend() { j.next, j.problem = time.Time{}, "" }
 
-// scheduleNext plans the next look without a reason to look earlier.
+// scheduleNext schedules the next regular poll.
 func (j *Job) scheduleNext(now time.Time) {
 	j.next = time.Time{}
 	if !j.resultsOnly {
@@ -106,7 +107,7 @@ func (j *Job) scheduleNext(now time.Time) {
 	}
 }
 
-// Observe takes the data that a look found, and reports whether to start a run on them. busy says that a run of the job is
+// Observe records the data that a poll found, and reports whether to start a run on them. busy says that a run of the job is
 // unfinished: the next one follows it.
 func (j *Job) Observe(x *state.Standing, data []state.InputDigest, busy bool, now time.Time) (start bool) {
 	j.lastPoll = now
@@ -129,7 +130,7 @@ func (j *Job) Observe(x *state.Standing, data []state.InputDigest, busy bool, no
 	return !busy
 }
 
-// Started notes that a run was started on the data.
+// Started records that a run was started on the data.
 func (j *Job) Started() {
 	j.data, j.changedAt = nil, time.Time{}
 	j.clearFailures()
@@ -156,14 +157,14 @@ func sameDigest(a, b state.InputDigest) bool {
 	return a.Input == b.Input && string(a.Digest) == string(b.Digest)
 }
 
-// NotReady notes that there is nothing to start on yet: a result of another job is missing, or no file matches.
+// NotReady records that there is nothing to start on yet: a result of another job is missing, or no file matches.
 func (j *Job) NotReady(reason string, now time.Time) {
 	j.clearFailures()
 	j.lastPoll, j.problem = now, reason
 	j.scheduleNext(now)
 }
 
-// Failed notes that a look or a start failed. It reports whether the log should record the reason.
+// Failed records that a poll or a start failed. It reports whether the log should record the reason.
 func (j *Job) Failed(reason string, now time.Time) (record bool) {
 	if j.failingSince.IsZero() {
 		j.failingSince = now
@@ -178,12 +179,12 @@ func (j *Job) Failed(reason string, now time.Time) (record bool) {
 	return true
 }
 
-// Failing reports whether the looks have failed for so long that it is no passing outage.
+// Failing reports whether the polls have failed for too long to be a transient outage.
 func (j *Job) Failing(now time.Time) bool {
 	return !j.failingSince.IsZero() && now.Sub(j.failingSince) >= failureThreshold
 }
 
-// Status describes the memory for people.
+// Status describes the state for users.
 func (j *Job) Status() *sheaf.Watch {
 	w := &sheaf.Watch{Problem: j.problem, Looked: optionalTime(j.lastPoll), Next: optionalTime(j.next)}
 	if !j.changedAt.IsZero() && j.problem == "" {

@@ -23,9 +23,9 @@ func digest(s string) []state.InputDigest {
 	return []state.InputDigest{{Input: "in", Digest: []byte(s)}}
 }
 
-// simulate has a leader look at data whenever a job is due, and returns when runs start, in seconds. at returns the data of a
+// simulate polls a job whenever it is due, and returns when runs start, in seconds. content returns the data of a
 // second, and each run takes 5 seconds.
-func simulate(job *sheaf.Job, x *state.Standing, until int, at func(second int) string) (started, polls []int) {
+func simulate(job *sheaf.Job, x *state.Standing, until int, content func(second int) string) (started, polls []int) {
 	j := New(x, job, true, begin)
 	ends := begin
 	for now := begin; now.Before(begin.Add(time.Duration(until) * time.Second)); now = now.Add(time.Second) {
@@ -37,7 +37,7 @@ func simulate(job *sheaf.Job, x *state.Standing, until int, at func(second int) 
 		}
 		second := int(now.Sub(begin) / time.Second)
 		polls = append(polls, second)
-		data := digest(at(second))
+		data := digest(content(second))
 		if j.Observe(x, data, now.Before(ends), now) {
 			started = append(started, second)
 			x.Data, ends = data, now.Add(5*time.Second)
@@ -50,9 +50,9 @@ func simulate(job *sheaf.Job, x *state.Standing, until int, at func(second int) 
 // TestStartsWhenDataSettle: a run starts once the data stay the same, or after ten times as long, and once for each change.
 func TestStartsWhenDataSettle(t *testing.T) {
 	for name, c := range map[string]struct {
-		settle time.Duration
-		at     func(second int) string
-		want   []int
+		settle  time.Duration
+		content func(second int) string
+		want    []int
 	}{
 		"unchanged":       {0, func(int) string { return "old" }, nil},
 		"changed":         {0, func(s int) string { return fmt.Sprint(s > 50) }, []int{2, 60}},
@@ -68,30 +68,30 @@ func TestStartsWhenDataSettle(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			x := &state.Standing{Namespace: "default", Name: "job", Data: digest("old")}
-			got, polls := simulate(triggeredJob("s3://a/", 20*time.Second, c.settle), x, 110, c.at)
+			got, polls := simulate(triggeredJob("s3://a/", 20*time.Second, c.settle), x, 110, c.content)
 			if len(got) != len(c.want) {
-				t.Fatalf("starts at %v, want about %v; looks at %v", got, c.want, polls)
+				t.Fatalf("got starts at %v, want about %v; polls at %v", got, c.want, polls)
 			}
 			for i := range got {
-				if d := got[i] - c.want[i]; d < -10 || d > 20 { // the job's own times to look
-					t.Errorf("starts at %v, want about %v; looks at %v", got, c.want, polls)
+				if d := got[i] - c.want[i]; d < -10 || d > 20 { // the job's own times to poll
+					t.Errorf("got starts at %v, want about %v; polls at %v", got, c.want, polls)
 				}
 			}
 		})
 	}
 }
 
-// TestRunsFollowEachOther: a change during a run starts the next one when it ends, not at the next look.
+// TestRunsFollowEachOther: a change during a run starts the next one when it ends, not at the next poll.
 func TestRunsFollowEachOther(t *testing.T) {
 	job, x := triggeredJob("s3://a/", time.Second, 0), &state.Standing{Name: "job"}
 	got, _ := simulate(job, x, 30, func(s int) string { return fmt.Sprint(min(s, 12)) })
 	if !slices.Equal(got, []int{2, 7, 12}) {
-		t.Errorf("starts at %v", got)
+		t.Errorf("got starts at %v, want [2 7 12]", got)
 	}
 }
 
-// TestPollsAreSpread: thousands of jobs do not look at the same time, neither after a new leader nor later, and a job that waits
-// for a result does not look without one.
+// TestPollsAreSpread: thousands of jobs do not poll at the same time, neither after a new leader nor later, and a job that waits
+// for a result does not poll without one.
 func TestPollsAreSpread(t *testing.T) {
 	const jobs = 6000
 	job := triggeredJob("s3://a/", time.Minute, 0)
@@ -105,20 +105,20 @@ func TestPollsAreSpread(t *testing.T) {
 	}
 	for s := range 60 {
 		if first[s] > 2*jobs/60 || second[s] > 2*jobs/60 {
-			t.Errorf("second %d: %d and %d looks", s, first[s], second[s])
+			t.Errorf("second %d: got %d and %d polls, want at most twice the mean", s, first[s], second[s])
 		}
 	}
 	x := &state.Standing{Name: "next", Data: digest("old")}
 	j := New(x, triggeredJob("job://first/out", time.Minute, 0), false, begin)
 	if wait := j.Next().Sub(begin); wait > resultsPollWindow {
-		t.Errorf("a new leader looks after %v", wait)
+		t.Errorf("new leader: got a poll after %v, want at most %v", wait, resultsPollWindow)
 	}
 	if j.Observe(x, digest("old"), false, begin); !j.Next().IsZero() {
-		t.Errorf("it looks again at %v", j.Next())
+		t.Errorf("got another poll at %v, want none", j.Next())
 	}
 }
 
-// TestFailuresAreRecordedOnce: retries pause longer and longer, and only a reason that lasts reaches the log, once.
+// TestFailuresAreRecordedOnce: retries back off exponentially, and only a reason that lasts reaches the log, once.
 func TestFailuresAreRecordedOnce(t *testing.T) {
 	x := &state.Standing{Name: "job"}
 	j := New(x, triggeredJob("s3://a/", time.Minute, 0), true, begin)
@@ -129,14 +129,14 @@ func TestFailuresAreRecordedOnce(t *testing.T) {
 		if j.Failed("no such bucket", now) {
 			recorded++
 			if now.Sub(begin) < failureThreshold {
-				t.Errorf("recorded after %v", now.Sub(begin))
+				t.Errorf("got a record after %v, want at least %v", now.Sub(begin), failureThreshold)
 			}
 		}
 	}
 	if recorded != 1 || polls > 50 {
-		t.Errorf("%d looks, %d records", polls, recorded)
+		t.Errorf("got %d polls and %d records, want at most 50 and 1", polls, recorded)
 	}
 	if !j.Observe(x, digest("new"), false, now) {
-		t.Error("the job does not recover")
+		t.Error("got no start after the failures, want one")
 	}
 }
