@@ -154,10 +154,13 @@ func (c *Command) body() (protoreflect.FieldNumber, proto.Message) {
 	return 0, nil
 }
 
+// jobCarrier is a body that may carry a job.
+type jobCarrier interface{ GetJobJson() []byte }
+
 // JobJSON returns the encoded job that c carries, or nil.
 func (c *Command) JobJSON() []byte {
 	_, body := c.body()
-	if x, ok := body.(interface{ GetJobJson() []byte }); ok {
+	if x, ok := body.(jobCarrier); ok {
 		return x.GetJobJson()
 	}
 	return nil
@@ -231,7 +234,8 @@ func messageFields(d protoreflect.MessageDescriptor) []protoreflect.FieldDescrip
 // Encode returns the log entry for a command. It rejects a command that exceeds the limit of its kind as TooLarge.
 func Encode(c *Command) ([]byte, error) {
 	limit := MaxCommand
-	if len(c.JobJSON()) > 0 {
+	_, body := c.body()
+	if _, ok := body.(jobCarrier); ok {
 		limit = MaxRegisterJob
 	}
 	b, err := proto.MarshalOptions{Deterministic: true}.Marshal(c)
