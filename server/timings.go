@@ -22,7 +22,8 @@ var (
 			"Counted by the leader.",
 		[]string{"status"}, nil)
 	metricPlaced = prometheus.NewDesc("sheaf_partition_placements_total",
-		"Partitions placed on nodes: for the first time, again after a failure or loss, or as a backup of a slow one. Counted by the leader.",
+		"Partitions placed on nodes: for the first time, again after a failure or loss, or as a backup of a slow one. "+
+			"Counted by the leader.",
 		[]string{"kind"}, nil)
 	metricAttempts = prometheus.NewDesc("sheaf_partition_attempts_total",
 		"Ended attempts at partitions by the outcome that clients reported. Counted by the leader.", []string{"outcome"}, nil)
