@@ -241,7 +241,7 @@ func (u *rollingUpgrade) checkSupportsRegions(node string) {
 	u.t.Helper()
 	for _, a := range u.Clients {
 		if a.Name == node && a.Binary != harness.Binary && u.from.level < level.Regions {
-			u.t.Errorf("%s is of the first release, and got work of a run over two regions", node)
+			u.t.Errorf("%s is of release 0.1.0, and got work of a run over two regions", node)
 		}
 	}
 }
