@@ -3,6 +3,7 @@ package command
 import (
 	"cmp"
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -82,6 +83,9 @@ func expectArgs(placeholders string) cobra.PositionalArgs {
 		expected = "at most " + expected
 	}
 	return func(c *cobra.Command, args []string) error {
+		if slices.Contains(args, "") { // usually an unset shell variable
+			return exit.Usagef("an argument of `%s` is empty\nusage: %s", c.CommandPath(), c.UseLine())
+		}
 		if len(args) > limit || len(args) < limit && !optional {
 			return exit.Usagef("`%s` takes %s, %d given\nusage: %s", c.CommandPath(), expected, len(args), c.UseLine())
 		}

@@ -115,3 +115,8 @@ func TestHelpHasOneDash(t *testing.T) {
 		}
 	}
 }
+
+// TestEmptyArgument: an optional argument from an unset variable must not count as absent.
+func TestEmptyArgument(t *testing.T) {
+	wantExit(t, exit.Usage, "is empty", "acl", "bootstrap", "")
+}
