@@ -11,8 +11,8 @@ import (
 	"github.com/sheaf-run/agent/command/connection"
 )
 
-// commandLine matches possible command lines in a message, up to their flags and arguments.
-var commandLine = regexp.MustCompile(`\bagent( [a-z][a-z-]*)+`)
+// commandLine matches possible command lines in a message, up to their flags and arguments, or through a leading -region.
+var commandLine = regexp.MustCompile(`\bagent( [a-z][a-z-]*)+( -region )?`)
 
 // regionlessCommands are the commands and groups that use no agent, or always the connected one.
 var regionlessCommands = []string{
@@ -38,7 +38,7 @@ func addRegionFlag(root *cobra.Command, region, message string) string {
 			command = command.Commands()[sub]
 		}
 		name := strings.Join(words[:n], " ")
-		if n == 0 || command.HasSubCommands() ||
+		if n == 0 || slices.Contains(words, "-region") || command.HasSubCommands() ||
 			slices.ContainsFunc(regionlessCommands, func(c string) bool { return c == name || strings.HasPrefix(name, c+" ") }) {
 			return line
 		}

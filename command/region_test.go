@@ -180,6 +180,7 @@ func TestAddRegionFlag(t *testing.T) {
 		"an agent of the region; agent job":                  "an agent of the region; agent job",
 		"start one with `agent dev`, or `agent tls cert -x`": "start one with `agent dev`, or `agent tls cert -x`",
 		"agent secret keygen":                                "agent secret keygen",
+		"agent standing delete -region us j":                 "agent standing delete -region us j",
 	} {
 		if got := addRegionFlag(root, "eu", text); got != want {
 			t.Errorf("%q: got %q, want %q", text, got, want)
