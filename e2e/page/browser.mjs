@@ -7,7 +7,7 @@ export const browser = await chromium.launch({
   executablePath: process.env.CHROMIUM ?? execFileSync('sh', ['-c', 'command -v chromium'], { encoding: 'utf8' }).trim(),
 });
 
-/** Errors of scripts, pageErrors of the security policy, and requests to other hosts. */
+/** Errors of scripts, violations of the security policy, and requests to other hosts. */
 export const pageErrors = [];
 
 /** Creates a browser profile with an empty cache, signed in with a token. */

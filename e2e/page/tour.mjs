@@ -90,7 +90,7 @@ const steps = {
         await visit(page, view);
         await page.evaluate(axe);
         const { violations } = await page.evaluate(() => window.axe.run(document, { resultTypes: ['violations'] }));
-        found.push(...pageErrors.map((v) => `${name}, ${kind}: ${v.id}: ${v.nodes[0].html}`), ...await page.getByRole('alert').allTextContents());
+        found.push(...violations.map((v) => `${name}, ${kind}: ${v.id}: ${v.nodes[0].html}`), ...await page.getByRole('alert').allTextContents());
         if (await page.evaluate(() => document.documentElement.scrollWidth > window.innerWidth)) found.push(`${name}, ${kind}: wider than the window`);
         await picture(page, SCREENSHOTS, `${name}-${kind}`);
       }
