@@ -84,7 +84,7 @@ type bootstrapDecision struct {
 }
 
 // String returns the decision in words.
-func (f bootstrapDecision) String() string { return strings.Replace(string(f.state), "%", f.detail, 1) }
+func (d bootstrapDecision) String() string { return strings.Replace(string(d.state), "%", d.detail, 1) }
 
 // bootstrapState is the constant part of a bootstrapDecision; % stands for the detail.
 type bootstrapState string

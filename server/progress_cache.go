@@ -49,26 +49,26 @@ func newRunVersion(term *leader.Term, r *state.Run) runVersion {
 }
 
 // get returns the cached progress of a run, or calculates it.
-func (t *progressCache) get(id sheaf.RunID, version runVersion, compute func() Progress) Progress {
+func (c *progressCache) get(id sheaf.RunID, version runVersion, compute func() Progress) Progress {
 	start := time.Now()
-	t.mu.Lock()
-	a, ok := t.runs[id]
-	t.mu.Unlock()
-	if ok && a.version == version && start.Before(a.expires) {
-		return a.Progress
+	c.mu.Lock()
+	entry, ok := c.runs[id]
+	c.mu.Unlock()
+	if ok && entry.version == version && start.Before(entry.expires) {
+		return entry.Progress
 	}
 	p := compute()
 	now := time.Now()
-	t.mu.Lock()
-	defer t.mu.Unlock()
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	elapsed := now.Sub(start)
 	if elapsed < minCostToCache {
-		delete(t.runs, id)
+		delete(c.runs, id)
 		return p
 	}
-	if t.runs == nil || len(t.runs) >= maxEntries {
-		t.runs = map[sheaf.RunID]progressEntry{}
+	if c.runs == nil || len(c.runs) >= maxEntries {
+		c.runs = map[sheaf.RunID]progressEntry{}
 	}
-	t.runs[id] = progressEntry{p, version, now.Add(min(ttlFactor*elapsed, maxTTL))}
+	c.runs[id] = progressEntry{p, version, now.Add(min(ttlFactor*elapsed, maxTTL))}
 	return p
 }

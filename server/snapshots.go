@@ -59,12 +59,13 @@ func (s *Server) RestoreSnapshot(ctx context.Context, r io.Reader, force bool) (
 			info.State.Level, supported).WithField("snapshot").WithHint("`agent operator level` shows which servers to upgrade first")
 	}
 	current := s.store.Snapshot()
-	own := current.Cluster()
-	if own.ID != info.State.Cluster.ID && !force {
-		return info.State, sheaf.Conflict.Errorf("the snapshot is from cluster %s, but this is cluster %s", info.State.Cluster.ID, own.ID).
+	cluster := current.Cluster()
+	if cluster.ID != info.State.Cluster.ID && !force {
+		return info.State, sheaf.Conflict.Errorf("the snapshot is from cluster %s, but this is cluster %s",
+			info.State.Cluster.ID, cluster.ID).
 			WithField("snapshot").WithHint("use -force to restore it in this cluster")
 	}
-	if path, archive.Size, err = rewriteSnapshot(dir, path, own, current.Epoch()); err != nil {
+	if path, archive.Size, err = rewriteSnapshot(dir, path, cluster, current.Epoch()); err != nil {
 		return info.State, err
 	}
 	body, err := os.Open(path)

@@ -97,65 +97,65 @@ func (q *Queue) EnqueueAt(run sheaf.RunID, weight Share, notBefore time.Time) {
 }
 
 func (q *Queue) enqueue(run sheaf.RunID, weight Share, notBefore time.Time) {
-	t := q.evaluations[run]
-	if t == nil {
-		s := q.namespaces[weight.Namespace]
-		if s == nil {
-			s = &namespace{name: weight.Namespace, virtualTime: q.floor}
-			q.namespaces[weight.Namespace] = s
+	eval := q.evaluations[run]
+	if eval == nil {
+		ns := q.namespaces[weight.Namespace]
+		if ns == nil {
+			ns = &namespace{name: weight.Namespace, virtualTime: q.floor}
+			q.namespaces[weight.Namespace] = ns
 		}
-		s.evaluations++
-		t = &evaluation{run: run, weight: weight}
-		q.evaluations[run] = t
+		ns.evaluations++
+		eval = &evaluation{run: run, weight: weight}
+		q.evaluations[run] = eval
 	}
-	t.weight.Priority = weight.Priority
+	eval.weight.Priority = weight.Priority
 	switch {
-	case t.lease != 0 && notBefore.IsZero():
-		t.requeue = true
+	case eval.lease != 0 && notBefore.IsZero():
+		eval.requeue = true
 		return
-	case t.lease != 0:
-		if t.requeueAt.IsZero() || notBefore.Before(t.requeueAt) {
-			t.requeueAt = notBefore
+	case eval.lease != 0:
+		if eval.requeueAt.IsZero() || notBefore.Before(eval.requeueAt) {
+			eval.requeueAt = notBefore
 		}
 		return
-	case t.nacks > 0 && !t.dead: // its backoff still applies
+	case eval.nacks > 0 && !eval.dead: // its backoff still applies
 		return
-	case t.queued && !t.dead && !t.notBefore.After(notBefore):
+	case eval.queued && !eval.dead && !eval.notBefore.After(notBefore):
 		return
 	}
-	if t.dead {
-		t.dead, t.nacks = false, 0
+	if eval.dead {
+		eval.dead, eval.nacks = false, 0
 	}
-	q.push(t, notBefore)
+	q.push(eval, notBefore)
 }
 
 // push queues an evaluation for a time; zero means now.
-func (q *Queue) push(t *evaluation, notBefore time.Time) {
-	t.queued, t.notBefore = true, notBefore
+func (q *Queue) push(eval *evaluation, notBefore time.Time) {
+	eval.queued, eval.notBefore = true, notBefore
 	q.sequence++
-	t.version = q.sequence
+	eval.version = q.sequence
 	if !notBefore.IsZero() {
-		q.timers.push(entry{due: notBefore, run: t.run, version: t.version})
+		q.timers.push(entry{due: notBefore, run: eval.run, version: eval.version})
 		return
 	}
-	s := q.namespaces[t.weight.Namespace]
-	if len(s.ready) == 0 {
-		s.virtualTime = max(s.virtualTime, q.floor)
+	ns := q.namespaces[eval.weight.Namespace]
+	if len(ns.ready) == 0 {
+		ns.virtualTime = max(ns.virtualTime, q.floor)
 	}
-	t.virtualTime = max(t.virtualTime, s.floor)
-	s.ready.push(entry{virtualTime: t.virtualTime, run: t.run, version: t.version})
+	eval.virtualTime = max(eval.virtualTime, ns.floor)
+	ns.ready.push(entry{virtualTime: eval.virtualTime, run: eval.run, version: eval.version})
 }
 
 // Forget drops a run's evaluation. A lease on it becomes invalid.
 func (q *Queue) Forget(run sheaf.RunID) {
-	t := q.evaluations[run]
-	if t == nil {
+	eval := q.evaluations[run]
+	if eval == nil {
 		return
 	}
 	delete(q.evaluations, run)
-	s := q.namespaces[t.weight.Namespace]
-	if s.evaluations--; s.evaluations == 0 {
-		delete(q.namespaces, s.name)
+	ns := q.namespaces[eval.weight.Namespace]
+	if ns.evaluations--; ns.evaluations == 0 {
+		delete(q.namespaces, ns.name)
 	}
 }
 
@@ -164,8 +164,8 @@ func (q *Queue) Forget(run sheaf.RunID) {
 func (q *Queue) Next(now time.Time) (l Lease, ok bool, wake time.Time) {
 	for len(q.timers) > 0 {
 		e := q.timers[0]
-		t := q.evaluations[e.run]
-		if t == nil || t.version != e.version {
+		eval := q.evaluations[e.run]
+		if eval == nil || eval.version != e.version {
 			q.timers.pop()
 			continue
 		}
@@ -174,112 +174,114 @@ func (q *Queue) Next(now time.Time) (l Lease, ok bool, wake time.Time) {
 			break
 		}
 		q.timers.pop()
-		if t.lease != 0 {
-			q.fail(t, now, "the evaluator did not respond")
+		if eval.lease != 0 {
+			q.fail(eval, now, "the evaluator did not respond")
 		} else {
-			t.dead = false
-			q.push(t, time.Time{})
+			eval.dead = false
+			q.push(eval, time.Time{})
 		}
 	}
 	var best *namespace
-	for _, s := range q.namespaces {
-		for len(s.ready) > 0 {
-			if t := q.evaluations[s.ready[0].run]; t != nil && t.version == s.ready[0].version {
+	for _, ns := range q.namespaces {
+		for len(ns.ready) > 0 {
+			if eval := q.evaluations[ns.ready[0].run]; eval != nil && eval.version == ns.ready[0].version {
 				break
 			}
-			s.ready.pop()
+			ns.ready.pop()
 		}
-		if len(s.ready) > 0 && (best == nil || cmp.Or(cmp.Compare(s.virtualTime, best.virtualTime), cmp.Compare(s.name, best.name)) < 0) {
-			best = s
+		if len(ns.ready) > 0 &&
+			(best == nil || cmp.Or(cmp.Compare(ns.virtualTime, best.virtualTime), cmp.Compare(ns.name, best.name)) < 0) {
+			best = ns
 		}
 	}
 	if best == nil {
 		return Lease{}, false, wake
 	}
-	t := q.evaluations[best.ready.pop().run]
-	q.floor, best.floor = max(q.floor, best.virtualTime), max(best.floor, t.virtualTime)
+	eval := q.evaluations[best.ready.pop().run]
+	q.floor, best.floor = max(q.floor, best.virtualTime), max(best.floor, eval.virtualTime)
 	q.sequence++
-	t.lease, t.version = q.sequence, q.sequence
-	t.queued, t.requeue, t.requeueAt = false, false, time.Time{}
-	q.timers.push(entry{due: now.Add(leaseTimeout), run: t.run, version: t.version})
-	return Lease{t.run, t.lease}, true, time.Time{}
+	eval.lease, eval.version = q.sequence, q.sequence
+	eval.queued, eval.requeue, eval.requeueAt = false, false, time.Time{}
+	q.timers.push(entry{due: now.Add(leaseTimeout), run: eval.run, version: eval.version})
+	return Lease{eval.run, eval.lease}, true, time.Time{}
 }
 
 // Ack ends an evaluation that placed that many executions. It charges them to the run and its namespace.
 func (q *Queue) Ack(l Lease, placed int) {
-	t := q.lookupLease(l)
-	if t == nil {
+	eval := q.lookupLease(l)
+	if eval == nil {
 		return
 	}
 	// An evaluation costs something too, so that a run that can place nothing does not stay first forever.
-	cost := float64(placed+1) / float64(weightFloor+t.weight.Priority)
-	t.virtualTime += cost
-	q.namespaces[t.weight.Namespace].virtualTime += cost
-	t.lease, t.version, t.nacks, t.cause = 0, 0, 0, ""
-	if t.requeue || !t.requeueAt.IsZero() {
-		if t.requeue {
-			t.requeueAt = time.Time{}
+	cost := float64(placed+1) / float64(weightFloor+eval.weight.Priority)
+	eval.virtualTime += cost
+	q.namespaces[eval.weight.Namespace].virtualTime += cost
+	eval.lease, eval.version, eval.nacks, eval.cause = 0, 0, 0, ""
+	if eval.requeue || !eval.requeueAt.IsZero() {
+		if eval.requeue {
+			eval.requeueAt = time.Time{}
 		}
-		q.push(t, t.requeueAt)
+		q.push(eval, eval.requeueAt)
 	}
 }
 
 // Nack ends a failed evaluation. The run is evaluated again after a backoff.
 func (q *Queue) Nack(l Lease, now time.Time, cause string) {
-	if t := q.lookupLease(l); t != nil {
-		q.fail(t, now, cause)
+	if eval := q.lookupLease(l); eval != nil {
+		q.fail(eval, now, cause)
 	}
 }
 
-func (q *Queue) fail(t *evaluation, now time.Time, cause string) {
-	t.lease, t.cause = 0, cause
-	t.nacks++
-	backoff := wait.Backoff(minBackoff, maxBackoff, t.nacks-1)
-	if t.nacks >= maxNacks {
-		t.dead, backoff = true, deadRetryDelay
+func (q *Queue) fail(eval *evaluation, now time.Time, cause string) {
+	eval.lease, eval.cause = 0, cause
+	eval.nacks++
+	backoff := wait.Backoff(minBackoff, maxBackoff, eval.nacks-1)
+	if eval.nacks >= maxNacks {
+		eval.dead, backoff = true, deadRetryDelay
 	}
-	q.push(t, now.Add(backoff))
+	q.push(eval, now.Add(backoff))
 }
 
 func (q *Queue) lookupLease(l Lease) *evaluation {
-	if t := q.evaluations[l.Run]; t != nil && l.number != 0 && t.lease == l.number {
-		return t
+	if eval := q.evaluations[l.Run]; eval != nil && l.number != 0 && eval.lease == l.number {
+		return eval
 	}
 	return nil
 }
 
 // Dead returns the evaluations that were set aside.
 func (q *Queue) Dead() []DeadEvaluation {
-	var f []DeadEvaluation
-	for _, t := range q.evaluations {
-		if t.dead {
-			f = append(f, DeadEvaluation{t.run, t.nacks, t.cause})
+	var dead []DeadEvaluation
+	for _, eval := range q.evaluations {
+		if eval.dead {
+			dead = append(dead, DeadEvaluation{eval.run, eval.nacks, eval.cause})
 		}
 	}
-	return f
+	return dead
 }
 
 // Evaluations returns all evaluations by run, except for runs that need nothing.
 func (q *Queue) Evaluations() []sheaf.Evaluation {
 	all := make([]sheaf.Evaluation, 0, len(q.evaluations))
-	for _, t := range q.evaluations {
-		e := sheaf.Evaluation{Run: t.run, Namespace: t.weight.Namespace, Priority: t.weight.Priority, Failures: t.nacks, Cause: t.cause}
+	for _, eval := range q.evaluations {
+		e := sheaf.Evaluation{Run: eval.run, Namespace: eval.weight.Namespace, Priority: eval.weight.Priority, Failures: eval.nacks,
+			Cause: eval.cause}
 		switch {
-		case t.lease != 0:
+		case eval.lease != 0:
 			e.Status = sheaf.EvaluationRunning
-		case !t.queued:
+		case !eval.queued:
 			continue
-		case t.dead:
+		case eval.dead:
 			e.Status = sheaf.EvaluationAside
-		case t.nacks > 0:
+		case eval.nacks > 0:
 			e.Status = sheaf.EvaluationFailing
-		case !t.notBefore.IsZero():
+		case !eval.notBefore.IsZero():
 			e.Status = sheaf.EvaluationWaiting
 		default:
 			e.Status = sheaf.EvaluationQueued
 		}
-		if t.queued && !t.notBefore.IsZero() {
-			notBefore := t.notBefore.UTC()
+		if eval.queued && !eval.notBefore.IsZero() {
+			notBefore := eval.notBefore.UTC()
 			e.Due = &notBefore
 		}
 		all = append(all, e)
@@ -290,8 +292,8 @@ func (q *Queue) Evaluations() []sheaf.Evaluation {
 
 // LastError returns why the last evaluation of a run failed, or "" if it did not.
 func (q *Queue) LastError(run sheaf.RunID) string {
-	if t := q.evaluations[run]; t != nil {
-		return t.cause
+	if eval := q.evaluations[run]; eval != nil {
+		return eval.cause
 	}
 	return ""
 }

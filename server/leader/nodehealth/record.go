@@ -47,23 +47,23 @@ type baseline struct {
 }
 
 // record returns a node's record, and reports whether it is an outlier.
-func (a *nodeStats) record(base baseline) (Record, bool) {
+func (n *nodeStats) record(base baseline) (Record, bool) {
 	typical, scale := base.expected, 1.0
-	if a.avoided {
+	if n.avoided {
 		scale = hysteresis
 	}
-	expected := typical * a.ended
-	rate := func(prior float64) float64 { return (a.failed + prior*typical) / (a.ended + prior) }
-	r := Record{Ended: a.ended, Failed: a.failed, FailureRate: rate(forecastPrior), BaselineRate: base.rate, Last: a.lastKind}
-	if a.failed <= scale*(expected+minDeviations*math.Sqrt(expected)+minFailures) ||
+	expected := typical * n.ended
+	rate := func(prior float64) float64 { return (n.failed + prior*typical) / (n.ended + prior) }
+	r := Record{Ended: n.ended, Failed: n.failed, FailureRate: rate(forecastPrior), BaselineRate: base.rate, Last: n.lastKind}
+	if n.failed <= scale*(expected+minDeviations*math.Sqrt(expected)+minFailures) ||
 		rate(prior) < scale*max(minFailureRate, baselineFactor*typical) {
 		return Record{}, false
 	}
-	if a.failed <= expected {
+	if n.failed <= expected {
 		return Record{}, false // it does as well as the others now, whatever happened before
 	}
 	if r.FailureRate >= cooldownThreshold {
-		r.Until = a.lastFailure.Add(Cooldown)
+		r.Until = n.lastFailure.Add(Cooldown)
 	}
 	r.Reason = r.describe()
 	return r, true

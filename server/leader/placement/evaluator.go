@@ -56,13 +56,13 @@ type Evaluator struct {
 // Enqueue requests an evaluation of a run if it needs work placed, now or at a known time.
 func (e *Evaluator) Enqueue(r *state.Run, need state.Need) {
 	if need.Split || need.Merge || need.Reduce || need.Ready > 0 {
-		e.Broker.Enqueue(r.ID, account(r))
+		e.Broker.Enqueue(r.ID, weight(r))
 	} else if need.NextMs > 0 {
-		e.Broker.EnqueueAfter(r.ID, account(r), e.Clock.Until(need.NextMs))
+		e.Broker.EnqueueAfter(r.ID, weight(r), e.Clock.Until(need.NextMs))
 	}
 }
 
-func account(r *state.Run) broker.Share {
+func weight(r *state.Run) broker.Share {
 	return broker.Share{Namespace: r.Job.Namespace, Priority: r.Priority()}
 }
 
@@ -105,7 +105,7 @@ func (e *Evaluator) evaluate(ctx context.Context, id sheaf.RunID) (placed int, e
 	nextMs := need.NextMs
 	defer func() {
 		if nextMs > 0 && err == nil {
-			e.Broker.EnqueueAfter(id, account(r), e.Clock.Until(nextMs))
+			e.Broker.EnqueueAfter(id, weight(r), e.Clock.Until(nextMs))
 		}
 	}()
 	for _, p := range r.Prepare {
@@ -127,12 +127,12 @@ func (e *Evaluator) evaluate(ctx context.Context, id sheaf.RunID) (placed int, e
 	}
 	if result.Rejected > 0 {
 		e.Logger.Debug("part of a plan was rejected", "run", id, "partitions", result.Rejected, "reason", result.Reason)
-		e.Broker.EnqueueAfter(id, account(r), rejectedDelay)
+		e.Broker.EnqueueAfter(id, weight(r), rejectedDelay)
 	}
 	if requested := req.Ready.Len(); kind == wire.Kind_KIND_PARTITION && requested > 0 && plan.Left == 0 && need.Ready > requested &&
 		(requested == maxReady || requested < headroom(snap, r) && r.Nodes == nil) {
 		// More partitions are ready than one evaluation considers, or these were only the largest ones.
-		e.Broker.Enqueue(id, account(r))
+		e.Broker.Enqueue(id, weight(r))
 	}
 	return result.Placed, nil
 }

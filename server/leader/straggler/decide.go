@@ -201,7 +201,7 @@ func planRetractions(r *Request, nodes []Node, free []sheaf.NodeID) []Retraction
 type candidate struct {
 	*Running
 	ageMs, remainingMs, backupMs float64 // with a backup, of the younger attempt
-	// urgent says that a backup is worthwhile even in place of other work.
+	// urgent is set if a backup is worthwhile even in place of other work.
 	urgent bool
 }
 

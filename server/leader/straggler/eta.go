@@ -34,37 +34,37 @@ const (
 
 // ETA returns a range in which the run will end, with a probability of about nine in ten. ok is false if there is
 // nothing to estimate from.
-func ETA(a Ahead) (low, high time.Duration, ok bool) {
-	d := a.Durations
+func ETA(b Ahead) (low, high time.Duration, ok bool) {
+	d := b.Durations
 	mean := d.mean()
-	rate, relative := a.rate(mean)
-	if rate <= 0 && (a.Waiting > 0 || d.n == 0) {
+	rate, relative := b.rate(mean)
+	if rate <= 0 && (b.Waiting > 0 || d.n == 0) {
 		return 0, 0, false
 	}
 	var lowMs, highMs float64 // ms
-	if a.Waiting > 0 {
-		middle := float64(a.Waiting) / rate
-		margin := baseError + deviations*math.Hypot(relative, d.variation()/math.Sqrt(float64(a.Waiting)))
+	if b.Waiting > 0 {
+		middle := float64(b.Waiting) / rate
+		margin := baseError + deviations*math.Hypot(relative, d.variation()/math.Sqrt(float64(b.Waiting)))
 		lowMs, highMs = middle*max(1-margin, 0), middle*(1+margin)
 	}
-	concurrent := max(a.Slots, len(a.Running))
-	if a.Waiting > 0 {
-		concurrent = min(max(concurrent, 1), a.Waiting+len(a.Running))
+	concurrent := max(b.Slots, len(b.Running))
+	if b.Waiting > 0 {
+		concurrent = min(max(concurrent, 1), b.Waiting+len(b.Running))
 	} else {
-		concurrent = len(a.Running)
+		concurrent = len(b.Running)
 	}
 	if concurrent > 0 && d.n > 0 {
-		l, h := a.tail(concurrent)
+		l, h := b.tail(concurrent)
 		lowMs, highMs = lowMs+l, highMs+h
 	}
-	for i := range a.Running {
-		x := &a.Running[i]
+	for i := range b.Running {
+		x := &b.Running[i]
 		if d.n == 0 {
 			break
 		}
 		age := float64(x.Age.Milliseconds())
 		lowMs = max(lowMs, d.residual(age, lowQuantile))
-		if longest := d.residual(age, highQuantile); !a.Backups || x.Doubled {
+		if longest := d.residual(age, highQuantile); !b.Backups || x.Doubled {
 			highMs = max(highMs, longest)
 		}
 	}
@@ -75,23 +75,23 @@ func ETA(a Ahead) (low, high time.Duration, ok bool) {
 }
 
 // rate returns the partitions that end per millisecond, and the relative error of that rate.
-func (a *Ahead) rate(mean float64) (perMs, relative float64) {
-	if a.Ends >= minEnds || a.Ends > 0 && (a.Slots == 0 || mean == 0) {
-		return float64(a.Ends) / max(float64(a.Within.Milliseconds()), 1), 1 / math.Sqrt(float64(a.Ends))
+func (b *Ahead) rate(mean float64) (perMs, relative float64) {
+	if b.Ends >= minEnds || b.Ends > 0 && (b.Slots == 0 || mean == 0) {
+		return float64(b.Ends) / max(float64(b.Within.Milliseconds()), 1), 1 / math.Sqrt(float64(b.Ends))
 	}
-	if a.Slots > 0 && mean > 0 {
-		return float64(a.Slots) / mean, a.Durations.variation() / math.Sqrt(float64(a.Durations.n))
+	if b.Slots > 0 && mean > 0 {
+		return float64(b.Slots) / mean, b.Durations.variation() / math.Sqrt(float64(b.Durations.n))
 	}
 	return 0, 0
 }
 
 // tail returns how long the last of that many simultaneous executions will still take once no more wait. With
 // backups, a partition is slow only if both attempts are.
-func (a *Ahead) tail(concurrent int) (low, high float64) {
-	d := a.Durations
+func (b *Ahead) tail(concurrent int) (low, high float64) {
+	d := b.Durations
 	bound := func(p float64) float64 {
 		longer := 1 - math.Pow(p, 1/float64(concurrent))
-		if !a.Backups {
+		if !b.Backups {
 			return d.quantile(1 - longer)
 		}
 		typical := d.quantile(0.5)
