@@ -63,12 +63,13 @@ test: build test-tools ## install what the tests need, then run all of them; use
 	@# These build the agent themselves, so Go's test cache does not see that it changed.
 	$(AS_ROOT) tools/private-tmp tools/run-tests ./e2e/... $(TEST_FLAGS) -p $$((1 + $$(nproc))) -count 1
 
-# The packages that test-quick leaves to test.
-NEED_ROOT  := agent/audit client client/scratch data/output/store drivers/containerd e2e e2e/cluster e2e/operations e2e/power e2e/regions
+# The packages that test-quick leaves to test. In the others, a file whose tests need root has the build constraint !quick.
+NEED_ROOT  := agent agent/audit client client/scratch data/output data/output/store data/stage internal/peeruid \
+              drivers/cgroup drivers/containerd drivers/exec e2e e2e/cluster e2e/operations e2e/power e2e/regions
 NEED_TOOLS := data/publish e2e/parallel
 SLOW       := drivers/wasm server server/simtest/regions e2e/bench e2e/tails e2e/upgrade
 test-quick: ## run the tests that need neither root nor installed tools, in under 3 minutes
-	@tools/private-tmp $(GO) test $(TEST_FLAGS) -p $$((2 * $$(nproc))) \
+	@tools/private-tmp $(GO) test $(TEST_FLAGS) -tags $(TAGS),quick -p $$((2 * $$(nproc))) \
 	  $$($(GO) list ./... | grep -vx $(foreach p,$(NEED_ROOT) $(NEED_TOOLS) $(SLOW),-e $(MODULE)/$(p)))
 
 test-tools: system-packages $(TOOLS)/versitygw $(TOOLS)/gotestsum $(PAGE_TOOLS) ## install what the tests need

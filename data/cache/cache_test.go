@@ -181,7 +181,7 @@ func TestOpenKeepsCompleteFiles(t *testing.T) {
 	}
 	cut, release := c.mustGet(t, key("cut", 10), fetchBytes(10))
 	release()
-	if err := os.Truncate(cut, 4); err != nil {
+	if err := errors.Join(os.Chmod(cut, 0o600), os.Truncate(cut, 4)); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.WriteFile(filepath.Join(dir, "x"+partialSuffix), []byte("half"), 0o600); err != nil {

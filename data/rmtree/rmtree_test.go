@@ -35,6 +35,7 @@ func TestTreeOfReadOnlyDirectories(t *testing.T) {
 	}
 	defer os.RemoveAll(top)
 	outside, tree := filepath.Join(top, "outside"), filepath.Join(top, "tree")
+	defer os.Chmod(outside, 0o755) // the test makes it read-only
 	for _, dir := range []string{outside, tree + "/mod/deep", tree + "/closed/in"} {
 		if err := os.MkdirAll(dir, 0o755); err != nil {
 			t.Fatal(err)

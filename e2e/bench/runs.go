@@ -54,13 +54,13 @@ func (b *bench) runs(ctx context.Context) error {
 	if err := server.submitMany(ctx, job, more); err != nil {
 		return err
 	}
-	asked := time.Since(start)
+	submitTime := time.Since(start)
 	if err := server.waitAllRuns(ctx); err != nil {
 		return err
 	}
 	b.add(Figure{Name: fmt.Sprintf("%d runs of one partition, submitted to ended", more),
 		Value: float64(more) / time.Since(start).Seconds(), Unit: "/s", Target: smallTarget,
-		Detail: fmt.Sprintf("acknowledged at %.0f/s, %d submitted concurrently", float64(more)/asked.Seconds(), submitConcurrency)})
+		Detail: fmt.Sprintf("acknowledged at %.0f/s, %d submitted concurrently", float64(more)/submitTime.Seconds(), submitConcurrency)})
 	return nil
 }
 

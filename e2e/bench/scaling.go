@@ -255,7 +255,7 @@ const (
 // requests counts the requests that a web server gets for each file of a list of URLs, the first time that a node reads it.
 func (b *bench) requests(ctx context.Context) error {
 	n := b.scaled(listedFiles)
-	var asked atomic.Int64
+	var requests atomic.Int64
 	web := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/list" {
 			for i := range n {
@@ -263,7 +263,7 @@ func (b *bench) requests(ctx context.Context) error {
 			}
 			return
 		}
-		asked.Add(1)
+		requests.Add(1)
 		w.Header().Set("ETag", fmt.Sprintf("%q", r.URL.Path))
 		http.ServeContent(w, r, "", bucketTime, strings.NewReader(r.URL.Path))
 	}))
@@ -284,7 +284,7 @@ func (b *bench) requests(ctx context.Context) error {
 	if _, err := b.runCommand(ctx, a, "job", "run", "-q", file); err != nil {
 		return err
 	}
-	b.add(Figure{Name: "requests for a file of a list of URLs", Value: float64(asked.Load()) / float64(n), Unit: "requests",
+	b.add(Figure{Name: "requests for a file of a list of URLs", Value: float64(requests.Load()) / float64(n), Unit: "requests",
 		Target: listedRequests, AtMost: true, Detail: fmt.Sprintf("%d files", n)})
 	return nil
 }

@@ -12,14 +12,14 @@ func BenchmarkTarget(b *testing.B) {
 		without := simulations(loads[0], noMitigation, seedCount)
 		with := simulations(loads[0], backups, seedCount)
 		for unit, figure := range map[string]struct {
-			list []outcome
-			of   func(*outcome) float64
+			list   []outcome
+			metric func(*outcome) float64
 		}{
 			"without":  {without, (*outcome).ratio},
 			"with":     {with, (*outcome).ratio},
 			"wasted-%": {with, func(o *outcome) float64 { return 100 * o.wastedShare() }},
 		} {
-			median, worst := medianAndMax(figure.list, figure.of)
+			median, worst := medianAndMax(figure.list, figure.metric)
 			b.ReportMetric(median, unit)
 			b.ReportMetric(worst, unit+"-at-most")
 		}

@@ -47,18 +47,18 @@ func check(path string) error {
 	decoder := json.NewSerializerWithOptions(json.DefaultMetaFactory, scheme, scheme, json.SerializerOptions{Yaml: true, Strict: true})
 	var objects []runtime.Object
 	for documents := yaml.NewYAMLReader(bufio.NewReader(file)); ; {
-		text, err := documents.Read()
+		document, err := documents.Read()
 		if errors.Is(err, io.EOF) {
 			break
 		} else if err != nil {
 			return err
 		}
-		if len(bytes.TrimSpace(text)) == 0 {
+		if len(bytes.TrimSpace(document)) == 0 {
 			continue
 		}
-		o, _, err := decoder.Decode(text, nil, nil)
+		o, _, err := decoder.Decode(document, nil, nil)
 		if err != nil {
-			return fmt.Errorf("%w\n%s", err, text)
+			return fmt.Errorf("%w\n%s", err, document)
 		}
 		objects = append(objects, o)
 	}
@@ -68,13 +68,13 @@ func check(path string) error {
 // references checks names that one object uses for another.
 func references(objects []runtime.Object) error {
 	var errs []error
-	fault := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
+	report := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
 	known := map[string]bool{}
 	pods := map[string]corev1.PodTemplateSpec{}
 	for _, o := range objects {
 		name, kind := o.(metav1.Object).GetName(), o.GetObjectKind().GroupVersionKind().Kind
-		for _, wrong := range validation.IsDNS1123Label(name) {
-			fault("%s %q: %s", kind, name, wrong)
+		for _, problem := range validation.IsDNS1123Label(name) {
+			report("%s %q: %s", kind, name, problem)
 		}
 		known[kind+"/"+name] = true
 		switch o := o.(type) {
@@ -83,17 +83,17 @@ func references(objects []runtime.Object) error {
 			for _, claim := range o.Spec.VolumeClaimTemplates {
 				known[name+"/"+claim.Name] = true
 			}
-			matches(fault, name, o.Spec.Selector, o.Spec.Template.Labels)
+			matches(report, name, o.Spec.Selector, o.Spec.Template.Labels)
 		case *appsv1.DaemonSet:
 			pods[name] = o.Spec.Template
-			matches(fault, name, o.Spec.Selector, o.Spec.Template.Labels)
+			matches(report, name, o.Spec.Selector, o.Spec.Template.Labels)
 		}
 	}
 	for name, pod := range pods {
 		for _, v := range pod.Spec.Volumes {
 			known[name+"/"+v.Name] = true
 			if v.ConfigMap != nil && !known["ConfigMap/"+v.ConfigMap.Name] {
-				fault("%s: there is no ConfigMap %q", name, v.ConfigMap.Name)
+				report("%s: there is no ConfigMap %q", name, v.ConfigMap.Name)
 			}
 		}
 		for _, c := range pod.Spec.Containers {
@@ -103,12 +103,12 @@ func references(objects []runtime.Object) error {
 			}
 			for _, probe := range []*corev1.Probe{c.LivenessProbe, c.ReadinessProbe} {
 				if probe != nil && !ports[probe.HTTPGet.Port.String()] {
-					fault("%s: a probe asks the unknown port %q", name, probe.HTTPGet.Port.String())
+					report("%s: a probe asks the unknown port %q", name, probe.HTTPGet.Port.String())
 				}
 			}
 			for _, m := range c.VolumeMounts {
 				if !known[name+"/"+m.Name] {
-					fault("%s: there is no volume %q", name, m.Name)
+					report("%s: there is no volume %q", name, m.Name)
 				}
 			}
 		}
@@ -120,19 +120,19 @@ func references(objects []runtime.Object) error {
 				found = found || labels.SelectorFromSet(s.Spec.Selector).Matches(labels.Set(pod.Labels))
 			}
 			if !found {
-				fault("service %q selects no pod", s.Name)
+				report("service %q selects no pod", s.Name)
 			}
 		}
 		if s, ok := o.(*appsv1.StatefulSet); ok && !known["Service/"+s.Spec.ServiceName] {
-			fault("%s: there is no service %q", s.Name, s.Spec.ServiceName)
+			report("%s: there is no service %q", s.Name, s.Spec.ServiceName)
 		}
 	}
 	return errors.Join(errs...)
 }
 
-func matches(fault func(string, ...any), name string, selector *metav1.LabelSelector, has map[string]string) {
+func matches(report func(string, ...any), name string, selector *metav1.LabelSelector, podLabels map[string]string) {
 	s, err := metav1.LabelSelectorAsSelector(selector)
-	if err != nil || !s.Matches(labels.Set(has)) {
-		fault("%s does not select its own pods", name)
+	if err != nil || !s.Matches(labels.Set(podLabels)) {
+		report("%s does not select its own pods", name)
 	}
 }
