@@ -87,7 +87,7 @@ type Agent struct {
 
 // New opens the listeners and builds the components; nothing runs before Run. If New fails, it leaves nothing open.
 func New(conf Config, opts Options) (_ *Agent, err error) {
-	if conf, err = conf.Filled(); err != nil {
+	if conf, err = conf.Finalize(); err != nil {
 		return nil, err
 	}
 	if err := checkDataDir(conf.DataDir); err != nil {

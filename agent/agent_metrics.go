@@ -56,10 +56,10 @@ func (c agentCollector) Collect(out chan<- prometheus.Metric) {
 	}
 	if a.keys != nil {
 		expires("agent", a.keys.Expires())
-		expires("authority", a.keys.AuthorityExpires())
+		expires("authority", a.keys.CAExpires())
 	}
 	if a.trust != nil {
-		expires("other regions", a.trust.OthersExpire())
+		expires("other regions", a.trust.ForeignCAExpires())
 	}
 	if a.audit != nil {
 		written, lost := a.audit.Stats()

@@ -45,13 +45,13 @@ func (a *Agent) foreignServers() []gossip.Member {
 	if !isClosed(a.gossip.Tried()) {
 		return nil
 	}
-	others := a.gossip.Strangers()
+	others := a.gossip.ForeignServers()
 	if len(others) == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), lookupTimeout)
 	defer cancel()
-	if len(a.gossip.Silent(ctx)) > 0 {
+	if len(a.gossip.UnresponsiveAddresses(ctx)) > 0 {
 		return nil
 	}
 	return others
@@ -153,14 +153,14 @@ func (a *Agent) clientConfig(i int, name, address string, dialer wire.Dialer) (c
 	}
 	conf.KeepDrivers = a.opts.Job != nil
 	if job := a.opts.Job; job != nil && job.Parallelism != nil {
-		conf.AtMost = job.Parallelism.Constant
+		conf.MaxConcurrent = job.Parallelism.Constant
 	}
 	for _, d := range cc.Drivers {
 		if a.opts.Job != nil && !usesDriver(a.opts.Job, d) {
 			continue
 		}
 		conf.Drivers = append(conf.Drivers, client.Driver{Name: d, Command: []string{exe, "plugin", d}, Env: cc.driverEnv(d),
-			Socket: cc.driverSocket(d), Within: a.opts.Job != nil && d == "exec"})
+			Socket: cc.driverSocket(d), InProcess: a.opts.Job != nil && d == "exec"})
 	}
 	plugins, err := cc.plugins()
 	if err != nil {
@@ -170,7 +170,7 @@ func (a *Agent) clientConfig(i int, name, address string, dialer wire.Dialer) (c
 	for _, r := range cc.FileRoots {
 		conf.FileRoots = append(conf.FileRoots, client.FileRoot{Path: r.Path, Shared: r.Shared, Writable: r.Writable})
 	}
-	if err := cc.GC.apply(&conf.Room.Disk, &conf.Room.Inodes, &conf.LookEvery); err != nil {
+	if err := cc.GC.apply(&conf.DiskLimits.Disk, &conf.DiskLimits.Inodes, &conf.GCInterval); err != nil {
 		return client.Config{}, err
 	}
 	err = cc.sources(&conf)

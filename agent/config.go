@@ -280,8 +280,8 @@ func (c Config) merge(o Config) Config {
 	return c
 }
 
-// Filled sets the defaults of an agent and checks the whole configuration.
-func (c Config) Filled() (Config, error) {
+// Finalize sets the defaults of an agent and checks the whole configuration.
+func (c Config) Finalize() (Config, error) {
 	if c.Name == "" {
 		host, err := os.Hostname()
 		if err != nil {

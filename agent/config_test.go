@@ -82,7 +82,7 @@ func TestConfigErrors(t *testing.T) {
 	} {
 		conf, err := loadFiles(t, data)
 		if err == nil {
-			_, err = conf.Filled()
+			_, err = conf.Finalize()
 		}
 		var msg string
 		if err != nil {

@@ -76,7 +76,7 @@ func (a *Agent) OpenOutput(run sheaf.RunID, partition int, attempt uint32, outpu
 
 // checkOwner rejects connections of other users than this process's own and root.
 func checkOwner(c net.Conn) error {
-	uid, err := peeruid.Of(c)
+	uid, err := peeruid.Lookup(c)
 	if err == nil && (uid == 0 || uid == os.Geteuid()) {
 		return nil
 	}

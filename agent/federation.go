@@ -136,7 +136,7 @@ func (a *Agent) runFederation(ctx context.Context) error {
 	g.Go(func() error {
 		for {
 			changed := a.server.LeaderChanged()
-			a.federation.Lead(a.server.Leads())
+			a.federation.Lead(a.server.IsLeader())
 			select {
 			case <-ctx.Done():
 				return nil

@@ -52,7 +52,7 @@ func TestFederationConfigErrors(t *testing.T) {
 		if c.conf.Server == nil {
 			c.conf.Server = &ServerConfig{Enabled: true}
 		}
-		if _, err := c.conf.Filled(); !strings.Contains(errorWithHint(err), c.wantMsg) {
+		if _, err := c.conf.Finalize(); !strings.Contains(errorWithHint(err), c.wantMsg) {
 			t.Errorf("%+v: got %v, want %q", c.conf.Federation, errorWithHint(err), c.wantMsg)
 		}
 	}

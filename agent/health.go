@@ -25,12 +25,12 @@ func (a *Agent) health() api.Health {
 		if leader, _ := a.server.Leader(); leader == "" {
 			notReady("the servers have no leader at present")
 		}
-		if reason := a.server.Waiting(); reason != "" {
+		if reason := a.server.BootstrapWaitReason(); reason != "" {
 			notReady("this server waits for a cluster: " + reason)
 		}
 	} else if len(a.gossip.Servers()) == 0 {
 		notReady("no server is known yet")
-		for _, m := range a.gossip.Strangers() {
+		for _, m := range a.gossip.ForeignServers() {
 			notReady(fmt.Sprintf("server %s at %s belongs to another cluster", m.Name, m.Address))
 		}
 	}

@@ -65,7 +65,7 @@ func (c stateCollector) Collect(out chan<- prometheus.Metric) {
 		if !r.Status.Terminal() {
 			n, perSecond := c.server.RunProgress(r.ID)
 			running, rate = running+n, rate+perSecond
-			if !r.Adjusted.Paused && len(r.Waits) == 0 {
+			if !r.Adjustments.Paused && len(r.WaitsFor) == 0 {
 				ready += readyExecutions(r)
 			}
 		}

@@ -44,7 +44,7 @@ func (r *RetentionConfig) retention() (server.Retention, error) {
 			WithHint("set how many finished runs to keep")
 	}
 	return out, parseDurations("server.retention", time.Millisecond,
-		map[string]durationSetting{"age": {r.Age, &out.Age}, "least": {r.MinAge, &out.Least}})
+		map[string]durationSetting{"age": {r.Age, &out.Age}, "least": {r.MinAge, &out.MinAge}})
 }
 
 type durationSetting struct {

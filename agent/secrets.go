@@ -24,5 +24,5 @@ func (a *Agent) secretKeys() (rpc.Keys, error) {
 		return sync.OnceValues(func() (*seal.Keys, error) { return seal.Parse([]byte(seal.NewKey())) }), nil
 	}
 	stageCtx := dataPath(a.conf.DataDir, "server/secrets.key")
-	return func() (*seal.Keys, error) { return seal.LoadOrMake(stageCtx) }, nil
+	return func() (*seal.Keys, error) { return seal.LoadOrCreate(stageCtx) }, nil
 }

@@ -69,7 +69,7 @@ func TestExposure(t *testing.T) {
 		{"insecure", Config{Bind: "10.0.0.5", Insecure: true}, "-"},
 	} {
 		c.conf.Name, c.conf.Client = "n1", &ClientConfig{Enabled: true}
-		_, err := c.conf.Filled()
+		_, err := c.conf.Finalize()
 		if c.missing == "-" {
 			if err != nil {
 				t.Errorf("%s: %v", c.name, err)
@@ -114,7 +114,7 @@ func TestSecurityConfigErrors(t *testing.T) {
 		{Config{Bind: "0.0.0.0", Insecure: true}, "set advertise"},
 	} {
 		c.conf.Server = &ServerConfig{Enabled: true}
-		if _, err := c.conf.Filled(); !strings.Contains(errorWithHint(err), c.wantMsg) {
+		if _, err := c.conf.Finalize(); !strings.Contains(errorWithHint(err), c.wantMsg) {
 			t.Errorf("%+v: got %v, want %q", c.conf, errorWithHint(err), c.wantMsg)
 		}
 	}

@@ -258,13 +258,14 @@ func (c *Client) Run(ctx context.Context) (err error) {
 	w := worker.New(worker.Config{
 		Node: sandbox.Node{NodeID: c.id, NodeName: c.cfg.Name, Region: c.cfg.Region, Datacenter: c.cfg.Datacenter,
 			Attributes: fp.Attributes},
-		Resources: fp.Resources, Slots: c.cfg.Slots, MaxConcurrent: c.cfg.AtMost, Devices: inventory, Drivers: c.plugins(),
+		Resources: fp.Resources, Slots: c.cfg.Slots, MaxConcurrent: c.cfg.MaxConcurrent, Devices: inventory, Drivers: c.plugins(),
 		KeepDrivers: c.cfg.KeepDrivers, InProcess: c.inProcessDrivers(limits), Sockets: c.sockets(),
 		DriverDir: filepath.Join(c.dir, "drivers"),
 		Store:     st, Checkpoint: c.checkpoint, Spaces: spaces, Secrets: secret.NewFiles(string(c.id)), Sources: sources,
-		Destinations: c.publishConfig(throttle), TempDir: c.scratchDir(), PrefetchBytes: c.cfg.CacheBytes / 4, CachedBytes: fileCache.Held,
-		Paused: throttle.Paused,
-		Peer:   peers.node, PeerAt: peers.atAddress, Keys: keys, Logger: c.cfg.Logger,
+		Destinations: c.publishConfig(throttle), TempDir: c.scratchDir(), PrefetchBytes: c.cfg.CacheBytes / 4,
+		CachedBytes: fileCache.BytesByOrigin,
+		Paused:      throttle.Paused,
+		Peer:        peers.node, PeerAt: peers.atAddress, Keys: keys, Logger: c.cfg.Logger,
 	})
 	h := &handler{Worker: w, client: c, fingerprint: fp, devices: inventory}
 	s := session.New(session.Config{Servers: c.cfg.Discovery.Servers, Dial: c.cfg.Dialer.Server, BootID: randomID(), Handler: h,
@@ -340,7 +341,7 @@ func (c *Client) Run(ctx context.Context) (err error) {
 func (c *Client) inProcessDrivers(cgroups bool) map[string]func() drivers.Driver {
 	constructors := map[string]func() drivers.Driver{}
 	for _, d := range c.cfg.Drivers {
-		if d.Within && cgroups {
+		if d.InProcess && cgroups {
 			constructors[d.Name] = func() drivers.Driver {
 				e := exec.New()
 				if c.tempDir != nil { // the temporary files of tasks belong on the same disk

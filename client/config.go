@@ -32,9 +32,9 @@ type Driver struct {
 	Env     []string // NAME=value, added to the few that every plugin gets
 	// Checksum is the sha256 of the program, checked at every start; nil for the agent's own.
 	Checksum []byte
-	// Within runs the driver in the client's process if tasks can be limited there. Short programs then take much less
+	// InProcess runs the driver in the client's process if tasks can be limited there. Short programs then take much less
 	// time. Only the driver exec can do so.
-	Within bool
+	InProcess bool
 	// Socket is the socket of a daemon that the driver needs; "" if there is none. While it is missing, the client does not start the
 	// driver to check its health.
 	Socket string
@@ -72,7 +72,7 @@ type Config struct {
 	// resources. It is for benchmarks with drivers that use nothing.
 	Slots int
 	// MaxConcurrent, if positive, limits the number of concurrent executions besides their resources.
-	AtMost int
+	MaxConcurrent int
 
 	// DeviceDirs are directories with CDI specifications of this node's devices. Later ones take precedence. Two clients on
 	// one machine must not have the same.
@@ -92,8 +92,8 @@ type Config struct {
 
 	// DiskLimits sets how full the disk of DataDir may get before the client frees space; zero fields are DefaultDiskLimits.
 	// GCInterval is the interval between checks; 0 is DefaultGCInterval.
-	Room      diskgc.Limits
-	LookEvery time.Duration
+	DiskLimits diskgc.Limits
+	GCInterval time.Duration
 
 	Discovery Discovery
 	// Joined is called with the cluster's ID each time that the servers have registered the node. It may be
@@ -149,8 +149,9 @@ func (c Config) withDefaults() (Config, error) {
 		}
 	}
 	c.CacheBytes = cmp.Or(c.CacheBytes, DefaultCache)
-	c.Room.Disk, c.Room.Inodes = cmp.Or(c.Room.Disk, DefaultDiskLimits.Disk), cmp.Or(c.Room.Inodes, DefaultDiskLimits.Inodes)
-	c.LookEvery = cmp.Or(c.LookEvery, DefaultGCInterval)
+	c.DiskLimits.Disk, c.DiskLimits.Inodes = cmp.Or(c.DiskLimits.Disk, DefaultDiskLimits.Disk),
+		cmp.Or(c.DiskLimits.Inodes, DefaultDiskLimits.Inodes)
+	c.GCInterval = cmp.Or(c.GCInterval, DefaultGCInterval)
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}

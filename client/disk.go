@@ -14,7 +14,7 @@ import (
 // newDiskGC returns the garbage collector for the data directory's disk. fileCache may be nil.
 func (c *Client) newDiskGC(st *store.Store, fileCache *cache.Cache, w *worker.Worker) *diskgc.Collector {
 	k := &diskgc.Collector{
-		Limits: c.cfg.Room, Interval: c.cfg.LookEvery, Logger: c.cfg.Logger,
+		Limits: c.cfg.DiskLimits, Interval: c.cfg.GCInterval, Logger: c.cfg.Logger,
 		Measure: func() (diskgc.Usage, error) { return diskgc.Measure(c.dir) },
 		Shrink: func(ctx context.Context, bytes int64) (int64, error) {
 			freed, err := st.DropFailed(ctx, time.Time{}, bytes)

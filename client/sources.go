@@ -35,7 +35,7 @@ func (c *Client) sources(results *results.Reader, throttle *httpio.Throttle) (so
 	}
 	settings := map[string]any{
 		"s3":    c.buckets(throttle),
-		"https": https.Options{Hosts: c.cfg.Web, Keep: fileCache, Limits: archive.Limits{Bytes: c.cfg.CacheBytes, Dir: dir}},
+		"https": https.Options{Hosts: c.cfg.Web, Cache: fileCache, Limits: archive.Limits{Bytes: c.cfg.CacheBytes, Dir: dir}},
 		"ipfs":  c.cfg.Gateways,
 	}
 	s.Others = map[string]source.Opener{"job": withCache(fileCache, results.Open)}

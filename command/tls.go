@@ -35,7 +35,7 @@ func (e *env) tlsInit() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			pair, err := pki.NewAuthority(time.Now(), validity)
+			pair, err := pki.NewCA(time.Now(), validity)
 			if err != nil {
 				return err
 			}
@@ -77,7 +77,7 @@ func (e *env) tlsCert() *cobra.Command {
 					}
 				}
 			}
-			r := pki.Request{Identity: pki.Identity{Role: role, Region: region, Name: name}, DNS: dns, Lasts: validity}
+			r := pki.Request{Identity: pki.Identity{Role: role, Region: region, Name: name}, DNS: dns, Validity: validity}
 			for _, address := range ips {
 				ip := net.ParseIP(address)
 				if ip == nil {
@@ -132,7 +132,7 @@ func (e *env) tlsShow() *cobra.Command {
 				for _, ip := range cert.IPAddresses {
 					info.IPs = append(info.IPs, ip.String())
 				}
-				if id, err := pki.IdentityOf(cert); err == nil {
+				if id, err := pki.ParseIdentity(cert); err == nil {
 					info.Role, info.Region, info.Name = id.Role, id.Region, id.Name
 				}
 				infos, names = append(infos, info), append(names, info.Subject)

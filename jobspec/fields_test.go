@@ -92,7 +92,7 @@ func jobPair(path string) (before, after *sheaf.Job, value any) {
 // observeJobField returns how the code treats a field of a job.
 func observeJobField(t *testing.T, path string) (got decision) {
 	before, after, value := jobPair(path)
-	got.level, _ = level.OfJob(after)
+	got.level, _ = level.ForJob(after)
 	if sheaf.TaskKey(sheaf.TaskFacts(before, "", 1)) != sheaf.TaskKey(sheaf.TaskFacts(after, "", 1)) {
 		got.reuse = inTaskKey
 	}

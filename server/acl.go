@@ -123,7 +123,7 @@ func (s *Server) putToken(ctx context.Context, w *fsm.WriteACL, t *fsm.ACLToken,
 	if got == nil {
 		return sheaf.Token{}, sheaf.Conflict.New("the token was deleted as soon as it was created")
 	}
-	return got.Show(), nil
+	return got.Public(), nil
 }
 
 // CreateToken creates a token with t's name, type and policies. It expires after ttl; 0 means never. CreateToken

@@ -32,7 +32,7 @@ func (s *Server) awaitBootstrapPeers(ctx context.Context) ([]consensus.Peer, err
 		changed := s.config.Gossip.Changed()
 		var unreachable []string
 		if s.config.Expect > 1 && time.Now().Before(deadline) {
-			unreachable = s.config.Gossip.Silent(ctx)
+			unreachable = s.config.Gossip.UnresponsiveAddresses(ctx)
 		}
 		members := s.config.Gossip.Members()
 		decision := decideBootstrap(members, s.config.ID, s.config.Expect, unreachable)
@@ -69,8 +69,8 @@ func (s *Server) awaitBootstrapPeers(ctx context.Context) ([]consensus.Peer, err
 	}
 }
 
-// Waiting returns the reason why this server does not belong to a cluster yet, or "".
-func (s *Server) Waiting() string {
+// BootstrapWaitReason returns the reason why this server does not belong to a cluster yet, or "".
+func (s *Server) BootstrapWaitReason() string {
 	if reason := s.waitReason.Load(); reason != nil && s.node.Cluster() == "" {
 		return *reason
 	}

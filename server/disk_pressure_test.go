@@ -14,7 +14,7 @@ import (
 // counts.
 func TestDiskPressure(t *testing.T) {
 	h := startHost(t, "", "", func(c *server.Config) {
-		c.Retention = server.Retention{Least: time.Millisecond}
+		c.Retention = server.Retention{MinAge: time.Millisecond}
 	})
 	newFakeClient(t, h, "b", succeed).connect(nil)
 	h.submit(t, "elsewhere", job())

@@ -138,13 +138,13 @@ func (l *levelTracker) reportedLevel(others []string) (uint32, <-chan struct{}) 
 type Levels struct {
 	Level  uint32
 	Newest uint32 // that this server's version supports
-	// Waits lists the servers that keep the log from the newest level, with the level that each supports. Only the
+	// Blockers lists the servers that keep the log from the newest level, with the level that each supports. Only the
 	// leader knows them.
-	Waits []LevelWait
+	Blockers []LevelBlocker
 }
 
-// LevelWait is a server that does not support the newest level, or has not reported that it does.
-type LevelWait struct {
+// LevelBlocker is a server that does not support the newest level, or has not reported that it does.
+type LevelBlocker struct {
 	Member
 	Supports uint32
 	Reported bool // false if it was not heard from since this leader's agent started
@@ -154,23 +154,23 @@ type LevelWait struct {
 // Levels returns the level of the log, and what holds it back.
 func (s *Server) Levels() Levels {
 	l := Levels{Level: s.store.Snapshot().Level(), Newest: level.Newest}
-	if !s.Leads() || l.Level >= l.Newest {
+	if !s.IsLeader() || l.Level >= l.Newest {
 		return l
 	}
 	s.levels.mu.Lock()
 	reports := maps.Clone(s.levels.reports)
 	s.levels.mu.Unlock()
 	for _, m := range s.Members() {
-		w := LevelWait{Member: m}
+		w := LevelBlocker{Member: m}
 		w.Supports, w.Reported = reports[m.Address]
 		if m.ID == s.config.ID {
 			w.Supports, w.Reported, w.Limited = s.levels.own, true, s.levels.own < level.Newest
 		}
 		if w.Supports < level.Newest {
-			l.Waits = append(l.Waits, w)
+			l.Blockers = append(l.Blockers, w)
 		}
 	}
-	slices.SortFunc(l.Waits, func(a, b LevelWait) int { return strings.Compare(a.ID, b.ID) })
+	slices.SortFunc(l.Blockers, func(a, b LevelBlocker) int { return strings.Compare(a.ID, b.ID) })
 	return l
 }
 
@@ -179,7 +179,7 @@ func (s *Server) Levels() Levels {
 func (s *Server) levelError(feature string, required uint32) error {
 	levels := s.Levels()
 	var names []string
-	for _, w := range levels.Waits {
+	for _, w := range levels.Blockers {
 		if w.Supports < required {
 			names = append(names, cmp.Or(w.Name, w.ID))
 		}

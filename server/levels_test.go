@@ -20,7 +20,7 @@ func TestLevelIsRaised(t *testing.T) {
 	first, pool := startMember(t, serverSpec{name: "a", id: "a", expect: 1, dir: tempDir(t)})
 	<-first.Ready()
 	await(t, "the newest level", func() bool { return first.Snapshot().Level() == level.Newest })
-	if l := first.Levels(); l.Level != level.Newest || len(l.Waits) != 0 {
+	if l := first.Levels(); l.Level != level.Newest || len(l.Blockers) != 0 {
 		t.Errorf("got %+v, want the newest level and no blockers", l)
 	}
 	old, _ := startMember(t, serverSpec{name: "old", id: "old", join: []string{pool.Address()}, limit: new(int)})
@@ -43,8 +43,8 @@ func TestLevelWaitsForAllServers(t *testing.T) {
 	third, thirdPool := startMember(t, serverSpec{name: "c", id: "c", join: []string{pool.Address()}})
 	await(t, "three voters", func() bool { return len(voters(first)) == 3 })
 	await(t, "the reports of all", func() bool {
-		waits := map[string]server.LevelWait{}
-		for _, w := range first.Levels().Waits {
+		waits := map[string]server.LevelBlocker{}
+		for _, w := range first.Levels().Blockers {
 			waits[w.ID] = w
 		}
 		return len(waits) == 2 && waits["a"].Limited && waits["b"].Reported && waits["b"].Supports == 0
@@ -63,7 +63,7 @@ func TestLevelWaitsForAllServers(t *testing.T) {
 	restarted, _ := startMember(t, serverSpec{name: "a", id: "a", dir: dir, address: first.address, join: []string{thirdPool.Address()}})
 	leader := awaitLeader(t, []*host{restarted, third})
 	await(t, "the blocker that is down", func() bool {
-		w := leader.Levels().Waits
+		w := leader.Levels().Blockers
 		return len(w) == 1 && w[0].ID == "b"
 	})
 	if l := leader.Snapshot().Level(); l != 0 {

@@ -8,14 +8,14 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// Unreached returns how many committed outputs of a run are lost or on nodes that are down, in any region. The merged
+// UnavailableOutputs returns how many committed outputs of a run are lost or on nodes that are down, in any region. The merged
 // manifest counts as one if nothing else is missing. Only the leader knows about nodes of other regions that are down.
-func (s *Server) Unreached(snap *state.Snapshot, r *state.Run) int {
+func (s *Server) UnavailableOutputs(snap *state.Snapshot, r *state.Run) int {
 	var count int
 	if t := s.term.Load(); t != nil {
 		count = t.Regions.UnavailableOutputs(snap, r)
 	} else {
-		count = snap.Unreached(r)
+		count = snap.CountUnreachable(r)
 	}
 	if count == 0 && r.Status.Terminal() && snap.ManifestLoss(r) != nil {
 		return 1
@@ -56,7 +56,7 @@ func (s *Server) InputWarnings(snap *state.Snapshot, reads []sheaf.RunID, unfini
 				fmt.Sprintf("the input from run %s is incomplete: %d of its %d partitions failed, which its job tolerates; "+
 					"to complete it: agent job retry %s", id, c.Failed+c.Cancelled, c.Total, r.Arguments()))
 		}
-		if direct && unfinished && s.Unreached(snap, r) > 0 {
+		if direct && unfinished && s.UnavailableOutputs(snap, r) > 0 {
 			warnings = append(warnings, fmt.Sprintf("the input from run %s has outputs that are lost or on nodes that are down; "+
 				"to recompute them: agent job retry -lost %s", id, r.Arguments()))
 		}

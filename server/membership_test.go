@@ -201,7 +201,7 @@ func TestDirectoryOfAnotherCluster(t *testing.T) {
 	foreign, foreignPool := startMember(t, serverSpec{name: "x", id: "x", expect: 1, dir: dir, join: []string{pool.Address()}})
 	<-foreign.Ready()
 	<-foreignPool.Tried()
-	if n := len(foreignPool.Strangers()); n == 0 || len(foreignPool.Members()) != 1 {
+	if n := len(foreignPool.ForeignServers()); n == 0 || len(foreignPool.Members()) != 1 {
 		t.Errorf("foreign server: got %d rejected servers and members %+v, want some and only itself", n, foreignPool.Members())
 	}
 	third, _ := startMember(t, serverSpec{name: "c", id: "c", join: []string{pool.Address()}}) // it comes later, and is added

@@ -84,8 +84,8 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	out <- prometheus.MustNewConstMetric(metricIndex, prometheus.GaugeValue, float64(snap.Index()))
 	gauge(metricRuns, runs)
 	gauge(metricLevel, int(snap.Level()))
-	gauge(metricNotifications, snap.WaitingNotices())
-	out <- prometheus.MustNewConstMetric(metricDropped, prometheus.CounterValue, float64(snap.DroppedNotices()))
+	gauge(metricNotifications, snap.PendingNotifications())
+	out <- prometheus.MustNewConstMetric(metricDropped, prometheus.CounterValue, float64(snap.DroppedNotifications()))
 	for _, status := range []sheaf.NodeStatus{sheaf.NodeReady, sheaf.NodeDown} {
 		gauge(metricNodes, nodes[status], string(status))
 	}

@@ -40,7 +40,7 @@ func (s *Server) checkReceivers(job *sheaf.Job) error {
 }
 
 // postNotification delivers a notification to its receiver. Errors show neither the URL nor the key.
-func (s *Server) postNotification(ctx context.Context, n *state.Notice) error {
+func (s *Server) postNotification(ctx context.Context, n *state.Notification) error {
 	snap := s.store.Snapshot()
 	receiver, err := s.openSecret(snap, n.Namespace, n.Job, n.URLSecret)
 	if err != nil {

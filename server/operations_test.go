@@ -114,7 +114,7 @@ func (s *site) awaitLost(want int, reason string) {
 				got++
 			}
 		}
-		return got == want && s.home.Unreached(snap, r) == want
+		return got == want && s.home.UnavailableOutputs(snap, r) == want
 	})
 }
 
@@ -142,7 +142,7 @@ var runOperations = map[string]func(*site){
 		s.must(s.home.SubmitWith(s.t.Context(), "r", s.job(), server.SubmitOptions{Paused: true}))
 		s.must(s.home.Change(s.t.Context(), "r", server.RunChange{Parallelism: ptr(1), Paused: ptr(false)}))
 		s.client.await("it has a partition", func() bool { return len(s.client.assigned) > 0 })
-		if got := s.home.Snapshot().Run("r").UnderWay(); got != 1 {
+		if got := s.home.Snapshot().Run("r").InFlight(); got != 1 {
 			s.t.Errorf("got %d executions, want 1", got)
 		}
 	},

@@ -10,8 +10,8 @@ import (
 // LeaderChanged returns a channel that is closed when the leader, or the result of IsLeader, changes. Call it before reading them.
 func (s *Server) LeaderChanged() <-chan struct{} { return s.node.Changed() }
 
-// Leads reports whether this server leads and accepts work, which is shortly after its election.
-func (s *Server) Leads() bool { return s.term.Load() != nil }
+// IsLeader reports whether this server leads and accepts work, which is shortly after its election.
+func (s *Server) IsLeader() bool { return s.term.Load() != nil }
 
 // RaftStats returns raft's own statistics.
 func (s *Server) RaftStats() map[string]string { return s.node.RaftStats() }

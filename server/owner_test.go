@@ -152,7 +152,8 @@ func TestOnlyWorkersReadARun(t *testing.T) {
 	}
 
 	result := func(name string, client wire.ServersClient, node string, grant []byte, want codes.Code) {
-		st, err := client.ReadOutputs(datatoken.With(t.Context(), grant), &wire.ReadOutputsRequest{Run: "r", Result: true, Node: node})
+		st, err := client.ReadOutputs(datatoken.NewContext(t.Context(), grant),
+			&wire.ReadOutputsRequest{Run: "r", Result: true, Node: node})
 		if err == nil {
 			var out *wire.Outputs
 			if out, err = st.Recv(); err == nil && (out.SealedNode != "a" || len(out.SealedDigest) != 32 || len(out.Token) == 0) {

@@ -55,8 +55,8 @@ func (p *peers) clockOffset(ctx context.Context, address string) (ahead time.Dur
 	return time.UnixMilli(got.WallMs).Sub(start.Add(time.Since(start) / 2)), true
 }
 
-// StartsWait returns why no job starts on schedule, or "". Only the leader knows.
-func (s *Server) StartsWait() string {
+// ScheduleProblem returns why no job starts on schedule, or "". Only the leader knows.
+func (s *Server) ScheduleProblem() string {
 	if t := s.term.Load(); t != nil {
 		return t.Schedules.Skew.Problem()
 	}

@@ -106,7 +106,7 @@ func TestSmallRunStartsBehindALargeOne(t *testing.T) {
 
 func TestOldRunsAreDeleted(t *testing.T) {
 	h := startHost(t, "", "", func(c *server.Config) {
-		c.Retention = server.Retention{Runs: 100, Least: time.Millisecond}
+		c.Retention = server.Retention{Runs: 100, MinAge: time.Millisecond}
 	})
 	f := newFakeClient(t, h, "a", succeed).connect(nil)
 	var ids []sheaf.RunID
@@ -132,7 +132,7 @@ func TestOldRunsAreDeleted(t *testing.T) {
 // TestOldRunsAreDeletedInTime: a run that is one too many goes when it is old enough, although nothing else happens by then.
 func TestOldRunsAreDeletedInTime(t *testing.T) {
 	h := startHost(t, "", "", func(c *server.Config) {
-		c.Retention = server.Retention{Runs: 1, Least: 2 * time.Second}
+		c.Retention = server.Retention{Runs: 1, MinAge: 2 * time.Second}
 	})
 	f := newFakeClient(t, h, "a", succeed).connect(nil)
 	for _, id := range []sheaf.RunID{"first", "second"} {

@@ -45,7 +45,7 @@ type runVersion struct {
 }
 
 func newRunVersion(term *leader.Term, r *state.Run) runVersion {
-	return runVersion{term, r.Status, r.Generation, r.Priority(), r.Paused(), len(r.Waits), r.Backups}
+	return runVersion{term, r.Status, r.Generation, r.Priority(), r.Paused(), len(r.WaitsFor), r.Backups}
 }
 
 // get returns the cached progress of a run, or calculates it.

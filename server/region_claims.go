@@ -10,9 +10,9 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// RegionRefused returns why this region takes no work of another one: an operator must accept its state. It returns nil
+// RegionRejection returns why this region takes no work of another one: an operator must accept its state. It returns nil
 // if there is no such reason. Only the leader knows it.
-func (s *Server) RegionRefused(region string) error {
+func (s *Server) RegionRejection(region string) error {
 	if t := s.term.Load(); t != nil && t.Links != nil {
 		return t.Links.Rejection(region)
 	}
@@ -23,7 +23,7 @@ func (s *Server) RegionRefused(region string) error {
 // term.
 func (s *Server) AcceptRegion(ctx context.Context, region string) error {
 	var rejection *link.NotAcceptedError
-	if !errors.As(s.RegionRefused(region), &rejection) {
+	if !errors.As(s.RegionRejection(region), &rejection) {
 		return sheaf.Conflict.Errorf("region %q waits for no operator to accept its state", region).WithField("region").
 			WithHint("`agent region list` shows which regions do")
 	}
@@ -38,11 +38,11 @@ func (s *Server) AcceptRegion(ctx context.Context, region string) error {
 
 // RegionClaims is what ends if a region is removed.
 type RegionClaims struct {
-	Runs     int // unfinished runs of this region that have partitions there
-	Assigned int // their partitions that the region has, which run again elsewhere if their inputs allow it
-	Outputs  int // committed outputs of this region's runs that are stored there and are lost, also those of finished runs
-	Shares   int // runs of the region with a share here, which is deleted with its outputs
-	Kept     int // outputs in these shares
+	Runs         int // unfinished runs of this region that have partitions there
+	Assigned     int // their partitions that the region has, which run again elsewhere if their inputs allow it
+	Outputs      int // committed outputs of this region's runs that are stored there and are lost, also those of finished runs
+	Shares       int // runs of the region with a share here, which is deleted with its outputs
+	ShareOutputs int // outputs in these shares
 }
 
 // Empty reports whether the region has no claims.
@@ -59,7 +59,7 @@ func (s *Server) RegionClaims(region string) (c RegionClaims, known bool) {
 		switch {
 		case r.Share != nil && r.Share.Home == region:
 			c.Shares++
-			c.Kept += r.Counts().Succeeded
+			c.ShareOutputs += r.Counts().Succeeded
 		case r.Spread != nil && n != nil:
 			c.add(snap, r, n)
 		}

@@ -22,7 +22,7 @@ func (s *Server) surveyForRegion(ctx context.Context, region string, req *wire.S
 	if err != nil {
 		return nil, err
 	}
-	if err := s.RegionRefused(region); err != nil {
+	if err := s.RegionRejection(region); err != nil {
 		return nil, sheaf.Conflict.New(err.Error())
 	}
 	job := new(sheaf.Job)

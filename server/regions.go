@@ -192,16 +192,16 @@ func (s *Server) awaitReplication(ctx context.Context) (behind []string) {
 	}
 }
 
-// RulesRegion returns the name of the authoritative region if that is another one, or "".
-func (s *Server) RulesRegion() string {
+// AuthoritativeRegion returns the name of the authoritative region if that is another one, or "".
+func (s *Server) AuthoritativeRegion() string {
 	if f := s.regions.federation; f != nil && f.Authoritative() != f.Name() {
 		return f.Authoritative()
 	}
 	return ""
 }
 
-// RulesProblem returns why this region does not follow the authoritative one. Only the leader knows it.
-func (s *Server) RulesProblem() aclsync.Problem {
+// ReplicationProblem returns why this region does not follow the authoritative one. Only the leader knows it.
+func (s *Server) ReplicationProblem() aclsync.Problem {
 	if f := s.regions.follower.Load(); f != nil {
 		return f.Problem()
 	}

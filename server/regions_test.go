@@ -228,7 +228,7 @@ func TestRegionsWithoutACLs(t *testing.T) {
 	eu.start()
 	eu.policy("p", readRules)
 	us := startRegion(t, "us", eu)
-	await(t, "us rejects the rules", func() bool { return strings.Contains(fmt.Sprint(us.RulesProblem().Err), "has ACLs disabled") })
+	await(t, "us rejects the rules", func() bool { return strings.Contains(fmt.Sprint(us.ReplicationProblem().Err), "has ACLs disabled") })
 	if us.isFollower() || us.rules() != "" {
 		t.Errorf("us: got follower %v and rules %s, want neither", us.isFollower(), us.rules())
 	}
@@ -245,7 +245,7 @@ func TestRegionOfAnEarlierLevel(t *testing.T) {
 	first := level.First
 	us := &region{t: t, name: "us", dir: tempDir(t), authority: "eu", limit: &first}
 	us.start(eu)
-	await(t, "us waits", func() bool { return strings.Contains(fmt.Sprint(us.RulesProblem().Err), "it is at level 0") })
+	await(t, "us waits", func() bool { return strings.Contains(fmt.Sprint(us.ReplicationProblem().Err), "it is at level 0") })
 	us.policy("own", readRules)
 	us.shutdown()
 	us.limit = nil
@@ -291,7 +291,7 @@ func TestDifferencesBlockReplication(t *testing.T) {
 	us.stop()
 	us.start(eu)
 	names := func() (list []string) {
-		for _, d := range us.RulesProblem().Differences {
+		for _, d := range us.ReplicationProblem().Differences {
 			list = append(list, d.Name)
 		}
 		return list
@@ -307,8 +307,8 @@ func TestDifferencesBlockReplication(t *testing.T) {
 	}
 	await(t, "us follows", us.isFollower)
 	us.awaitRules("anonymous=" + readRules + " team=" + readRules + " lab")
-	if p := us.RulesProblem(); p.Err != nil || len(p.Differences) > 0 {
-		await(t, "the problem is over", func() bool { return us.RulesProblem().Err == nil })
+	if p := us.ReplicationProblem(); p.Err != nil || len(p.Differences) > 0 {
+		await(t, "the problem is over", func() bool { return us.ReplicationProblem().Err == nil })
 	}
 }
 
@@ -374,7 +374,7 @@ func TestAuthorityMoves(t *testing.T) {
 	ap.start(us)
 	ap.awaitRules("p=" + writeRules)
 	eu.start(us)
-	await(t, "eu lists what differs", func() bool { return len(eu.RulesProblem().Differences) == 1 })
+	await(t, "eu lists what differs", func() bool { return len(eu.ReplicationProblem().Differences) == 1 })
 	eu.policy("p", writeRules)
 	eu.awaitRules("old=" + readRules + " p=" + writeRules)
 	us.policy("new", readRules)

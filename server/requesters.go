@@ -22,8 +22,8 @@ func newRequesters() *requesters {
 
 type requesterKey struct{}
 
-// AskedBy returns a context for changes that a user requests. The name appears in the events of this server.
-func AskedBy(ctx context.Context, name string) context.Context {
+// WithRequester returns a context for changes that a user requests. The name appears in the events of this server.
+func WithRequester(ctx context.Context, name string) context.Context {
 	return context.WithValue(ctx, requesterKey{}, name)
 }
 

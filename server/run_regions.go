@@ -37,8 +37,8 @@ func describeRegions(t *leader.Term, snap *state.Snapshot, r *state.Run, running
 	return multiregion.Describe(t.Regions, snap, r, running, slots)
 }
 
-// Room returns how many partitions of a job the nodes of this region run concurrently. Only the leader knows it.
-func (s *Server) Room(job sheaf.Job) int {
+// Slots returns how many partitions of a job the nodes of this region run concurrently. Only the leader knows it.
+func (s *Server) Slots(job sheaf.Job) int {
 	t := s.term.Load()
 	if t == nil {
 		return 0
@@ -46,10 +46,10 @@ func (s *Server) Room(job sheaf.Job) int {
 	return t.Evaluator.RegionSlots(s.store.Snapshot(), &job, nil)[""]
 }
 
-// SpansRegions returns an error if this region cannot take part in runs over several regions, because the level of its
+// CheckMultiregionLevel returns an error if this region cannot take part in runs over several regions, because the level of its
 // log is too low. Only the leader knows which servers hold it back.
-func (s *Server) SpansRegions() error {
-	if !s.Leads() || s.store.Snapshot().Level() >= level.Regions {
+func (s *Server) CheckMultiregionLevel() error {
+	if !s.IsLeader() || s.store.Snapshot().Level() >= level.Regions {
 		return nil
 	}
 	return s.levelError("runs over several regions", level.Regions)
@@ -66,7 +66,7 @@ func (s *Server) federationName() string {
 // checkRegionsKnown rejects a new run with an unknown region, since it would wait for that region forever.
 func (s *Server) checkRegionsKnown(id sheaf.RunID, m *sheaf.Multiregion) error {
 	snap := s.store.Snapshot()
-	if s.regions.federation == nil || !s.Leads() || snap.Run(id) != nil {
+	if s.regions.federation == nil || !s.IsLeader() || snap.Run(id) != nil {
 		return nil
 	}
 	var known []string

@@ -79,25 +79,25 @@ func (s *Server) Members() []Member {
 const writeTimeout = 15 * time.Second
 
 // change applies a command and returns the resulting state of the run.
-func (s *Server) change(ctx context.Context, id sheaf.RunID, body fsm.Body) (fsm.Reply, Submitted, error) {
+func (s *Server) change(ctx context.Context, id sheaf.RunID, body fsm.Body) (fsm.Reply, RunResult, error) {
 	return s.changeWith(ctx, id, func(ctx context.Context, t *leader.Term) (fsm.Reply, error) { return t.Propose(ctx, body) })
 }
 
 // changeWith is like change, for a function that applies the commands.
 func (s *Server) changeWith(
 	ctx context.Context, id sheaf.RunID, apply func(context.Context, *leader.Term) (fsm.Reply, error),
-) (fsm.Reply, Submitted, error) {
+) (fsm.Reply, RunResult, error) {
 	t, err := s.currentTerm()
 	if err != nil {
-		return fsm.Reply{}, Submitted{}, err
+		return fsm.Reply{}, RunResult{}, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
 	reply, err := apply(ctx, t)
 	if err != nil {
-		return reply, Submitted{}, err
+		return reply, RunResult{}, err
 	}
-	done := Submitted{Index: reply.Index}
+	done := RunResult{Index: reply.Index}
 	if r := s.store.Snapshot().Run(id); r != nil {
 		done.Run = r.Stub()
 	}
@@ -106,29 +106,29 @@ func (s *Server) changeWith(
 
 // Submit creates a run of a complete job. If the run exists with the same job, it returns that run; if it has
 // another job, it returns a Conflict.
-func (s *Server) Submit(ctx context.Context, id sheaf.RunID, job sheaf.Job) (Submitted, error) {
+func (s *Server) Submit(ctx context.Context, id sheaf.RunID, job sheaf.Job) (RunResult, error) {
 	return s.SubmitWith(ctx, id, job, SubmitOptions{})
 }
 
 // SubmitWith is Submit with options.
-func (s *Server) SubmitWith(ctx context.Context, id sheaf.RunID, job sheaf.Job, opts SubmitOptions) (Submitted, error) {
+func (s *Server) SubmitWith(ctx context.Context, id sheaf.RunID, job sheaf.Job, opts SubmitOptions) (RunResult, error) {
 	if err := sheaf.CheckName("run", string(id)); err != nil {
-		return Submitted{}, err
+		return RunResult{}, err
 	}
 	if job.Multiregion != nil {
-		if err := s.SpansRegions(); err != nil { // earlier versions would ignore the block
-			return Submitted{}, err
+		if err := s.CheckMultiregionLevel(); err != nil { // earlier versions would ignore the block
+			return RunResult{}, err
 		}
 		if err := s.checkRegionsKnown(id, job.Multiregion); err != nil {
-			return Submitted{}, err
+			return RunResult{}, err
 		}
 	}
 	if err := s.checkReceivers(&job); err != nil {
-		return Submitted{}, err
+		return RunResult{}, err
 	}
 	b, err := json.Marshal(job)
 	if err != nil {
-		return Submitted{}, fmt.Errorf("encode the job: %w", err)
+		return RunResult{}, fmt.Errorf("encode the job: %w", err)
 	}
 	c := &fsm.RegisterJob{Run: string(id), JobJson: b, Held: opts.Paused, Rerun: opts.Rerun}
 	if job.Multiregion != nil {
@@ -172,20 +172,20 @@ func (s *Server) Shards(ctx context.Context, run *state.Run, first, count, atoms
 	return outputs.ScanShards(ctx, s.store, run, first, count, atoms, each)
 }
 
-// WhyRan returns the reasons why a partition of a run with reuse did not reuse the output of an earlier run.
-func (s *Server) WhyRan(ctx context.Context, r *state.Run, partition int) ([]string, error) {
+// ExplainReuse returns the reasons why a partition of a run with reuse did not reuse the output of an earlier run.
+func (s *Server) ExplainReuse(ctx context.Context, r *state.Run, partition int) ([]string, error) {
 	snap := s.store.Snapshot()
-	return reuse.Why(ctx, s.store, snap, s.stdoutComplete(ctx, snap), r, partition)
+	return reuse.Explain(ctx, s.store, snap, s.stdoutComplete(ctx, snap), r, partition)
 }
 
 // Cancel cancels a run. If it has finished, Cancel does nothing and returns no error.
-func (s *Server) Cancel(ctx context.Context, id sheaf.RunID) (Submitted, error) {
+func (s *Server) Cancel(ctx context.Context, id sheaf.RunID) (RunResult, error) {
 	_, done, err := s.change(ctx, id, &fsm.CancelRun{Run: string(id)})
 	return done, err
 }
 
 // Change changes the scheduling of an active run.
-func (s *Server) Change(ctx context.Context, id sheaf.RunID, change RunChange) (Submitted, error) {
+func (s *Server) Change(ctx context.Context, id sheaf.RunID, change RunChange) (RunResult, error) {
 	c := &fsm.ChangeRun{Run: string(id), Held: change.Paused}
 	for _, x := range []struct {
 		name  string
@@ -196,7 +196,7 @@ func (s *Server) Change(ctx context.Context, id sheaf.RunID, change RunChange) (
 			continue
 		}
 		if *x.value < 0 || *x.value > sheaf.MaxPartitions {
-			return Submitted{}, sheaf.Invalid.Errorf("%s is %d", x.name, *x.value).WithField(x.name).
+			return RunResult{}, sheaf.Invalid.Errorf("%s is %d", x.name, *x.value).WithField(x.name).
 				WithLimitf("0 to %d", sheaf.MaxPartitions)
 		}
 		n := uint32(*x.value)
@@ -207,7 +207,7 @@ func (s *Server) Change(ctx context.Context, id sheaf.RunID, change RunChange) (
 }
 
 // Retry runs partitions again in a new generation. A Conflict explains why this is not possible.
-func (s *Server) Retry(ctx context.Context, id sheaf.RunID, kind RetryKind, partitions sheaf.Ranges) (Submitted, error) {
+func (s *Server) Retry(ctx context.Context, id sheaf.RunID, kind RetryKind, partitions sheaf.Ranges) (RunResult, error) {
 	c := &fsm.RetryRun{Run: string(id)}
 	switch kind {
 	case RetryFailed:
@@ -221,7 +221,7 @@ func (s *Server) Retry(ctx context.Context, id sheaf.RunID, kind RetryKind, part
 			c.Count = append(c.Count, uint32(r.Last-r.First+1))
 		}
 	default:
-		return Submitted{}, sheaf.Invalid.Errorf("unknown kind of retry %q", kind).WithField("retry").
+		return RunResult{}, sheaf.Invalid.Errorf("unknown kind of retry %q", kind).WithField("retry").
 			WithHint("failed, lost, or a list of partitions")
 	}
 	_, done, err := s.changeWith(ctx, id, func(ctx context.Context, t *leader.Term) (fsm.Reply, error) { return t.Recovery.Retry(ctx, c) })
@@ -255,8 +255,8 @@ func (s *Server) Evaluations() []sheaf.Evaluation {
 	return t.Broker.Evaluations()
 }
 
-// Reader returns a node that can read all inputs of a job. Only the leader knows one.
-func (s *Server) Reader(job *sheaf.Job) (sheaf.NodeID, error) {
+// FindReader returns a node that can read all inputs of a job. Only the leader knows one.
+func (s *Server) FindReader(job *sheaf.Job) (sheaf.NodeID, error) {
 	t, err := s.currentTerm()
 	if err != nil {
 		return "", err
@@ -264,10 +264,10 @@ func (s *Server) Reader(job *sheaf.Job) (sheaf.NodeID, error) {
 	return t.Evaluator.FindReader(job, level.First)
 }
 
-// Obstacles reports what would prevent the nodes from running the job now.
+// DryRun reports what would prevent the nodes from running the job now.
 // Only the leader knows the current state of the nodes; other servers return an empty
 // explanation.
-func (s *Server) Obstacles(job sheaf.Job) scheduler.Explanation {
+func (s *Server) DryRun(job sheaf.Job) scheduler.Explanation {
 	t := s.term.Load()
 	if t == nil {
 		return scheduler.Explanation{}

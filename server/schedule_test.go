@@ -90,7 +90,7 @@ func TestParallelismIsNeverExceeded(t *testing.T) {
 	peak := 0
 	decide := func(w execution) sheaf.Outcome {
 		r := h.Snapshot().Run(w.run)
-		peak = max(peak, r.UnderWay())
+		peak = max(peak, r.InFlight())
 		if w.partition%3 == 0 && w.attempt == 1 {
 			return sheaf.OutcomeFailed
 		}

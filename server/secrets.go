@@ -73,7 +73,7 @@ func (s *Server) ResealSecrets(ctx context.Context) (resealed int, err error) {
 		return 0, err
 	}
 	for x := range s.store.Snapshot().Secrets() {
-		if seal.KeyOf(x.Sealed) == keys.Newest() {
+		if seal.KeyID(x.Sealed) == keys.Newest() {
 			continue
 		}
 		label := rpc.SecretLabel(x.Namespace, x.Name)

@@ -73,9 +73,9 @@ type Heartbeat struct {
 type Retention struct {
 	Runs int           // maximum number (1000)
 	Age  time.Duration // maximum age (7 days)
-	// Least is how long every run is kept, whatever their number (1 minute), so that its submitter can read the
+	// MinAge is how long every run is kept, whatever their number (1 minute), so that its submitter can read the
 	// result.
-	Least time.Duration
+	MinAge time.Duration
 }
 
 // Defaults of Retention.
@@ -123,7 +123,7 @@ func New(c Config) (*Server, error) {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
 	r, h := &c.Retention, &c.Heartbeat
-	r.Runs, r.Age, r.Least = cmp.Or(r.Runs, defaultMaxRuns), cmp.Or(r.Age, defaultMaxAge), cmp.Or(r.Least, defaultMinAge)
+	r.Runs, r.Age, r.MinAge = cmp.Or(r.Runs, defaultMaxRuns), cmp.Or(r.Age, defaultMaxAge), cmp.Or(r.MinAge, defaultMinAge)
 	h.Lease, h.Grace, h.Outputs = cmp.Or(h.Lease, liveness.Lease), cmp.Or(h.Grace, liveness.Grace), cmp.Or(h.Outputs, defaultOutputsGrace)
 	if c.DataDir != "" && !filepath.IsAbs(c.DataDir) {
 		return nil, sheaf.Invalid.Errorf("data directory %q is not absolute", c.DataDir).WithField("data_dir").
@@ -159,12 +159,13 @@ func New(c Config) (*Server, error) {
 		if c.Gossip == nil {
 			return nil, errors.New("server: servers find each other by gossip, and there is none")
 		}
-		conf.Founders = s.awaitBootstrapPeers
+		conf.BootstrapPeers = s.awaitBootstrapPeers
 	}
 	if c.Gossip != nil {
-		conf.Members, conf.Stats, conf.Unfit, conf.Autopilot = s.gossipMembers, s.peerStats, s.joinRejection, func() sheaf.Autopilot {
-			return s.store.Snapshot().Operator().Autopilot
-		}
+		conf.Members, conf.Stats, conf.RejectReason, conf.Autopilot = s.gossipMembers, s.peerStats, s.joinRejection,
+			func() sheaf.Autopilot {
+				return s.store.Snapshot().Operator().Autopilot
+			}
 		s.announceCluster(identity.Cluster)
 		if last := consensus.LastAddress(c.DataDir, identity.Server); last != "" && last != c.Address {
 			s.previousAddress = last
@@ -222,7 +223,7 @@ func (s *Server) watchCluster(ctx context.Context) error {
 			if err := s.node.SetLevel(snap.Level()); err != nil {
 				return err
 			}
-			s.node.Announce()
+			s.node.NotifyChanged()
 		}
 	}
 }
@@ -240,7 +241,7 @@ func (s *Server) runTerm(ctx context.Context, number uint64) error {
 	t := leader.New(leader.Config{
 		Number: number, Region: c.Region, Log: attributedLog{s.node, s.requesters}, Store: s.store, Gossip: c.Gossip, Logger: c.Logger,
 		Anchor: &s.anchor, Federation: s.regions.peers, NewClusterID: consensus.NewID, Node: s.Node, Post: s.postNotification,
-		Retention: retention.Policy{MaxRuns: c.Retention.Runs, MaxAge: c.Retention.Age, MinAge: c.Retention.Least},
+		Retention: retention.Policy{MaxRuns: c.Retention.Runs, MaxAge: c.Retention.Age, MinAge: c.Retention.MinAge},
 		Lease:     c.Heartbeat.Lease, Grace: c.Heartbeat.Grace, OutputsGrace: c.Heartbeat.Outputs,
 		SupportedLevel: s.supportedLevel, LevelError: s.levelError, PeerClocks: s.peerClocks, Restored: s.restored.Swap(false),
 		StdoutComplete: s.stdoutComplete,
@@ -249,13 +250,13 @@ func (s *Server) runTerm(ctx context.Context, number uint64) error {
 	var wg sync.WaitGroup
 	defer func() {
 		s.term.Store(nil)
-		s.node.Announce()
+		s.node.NotifyChanged()
 		cancel()
 		wg.Wait()
 	}()
 	return t.Run(ctx, func() {
 		s.term.Store(t)
-		s.node.Announce()
+		s.node.NotifyChanged()
 		wg.Go(func() { s.replicateACLs(ctx, t) })
 	})
 }
@@ -288,9 +289,9 @@ type machine struct {
 
 func newMachine(s *Server) *machine {
 	m := &machine{fsm: fsm.New(s.store), server: s}
-	m.fsm.Observe(func(a fsm.Applied) {
+	m.fsm.Observe(func(a fsm.AppliedEntry) {
 		s.events.AppliedFor(m.requester, a)
-		if s.Leads() {
+		if s.IsLeader() {
 			s.timings.observe(a)
 		}
 	})

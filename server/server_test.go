@@ -367,12 +367,12 @@ func TestExplainNamesMissingRequirements(t *testing.T) {
 	if p := h.Progress("r"); len(p.Waiting) != 1 {
 		t.Errorf("got wait reasons %q, want one", p.Waiting)
 	}
-	published := h.Obstacles(job(func(j *sheaf.Job) { j.Publish = &sheaf.Publish{To: "s3://bucket/results/"} }))
+	published := h.DryRun(job(func(j *sheaf.Job) { j.Publish = &sheaf.Publish{To: "s3://bucket/results/"} }))
 	if published.Placeable() || len(published.Reasons) != 1 || published.Reasons[0].Code != "no_place" ||
 		!strings.Contains(published.Text(), "may not write to s3://bucket/results/") {
 		t.Errorf("job that no node may publish: got %+v, want one reason about the destination", published)
 	}
-	o := h.Obstacles(job(func(j *sheaf.Job) { j.Task.Resources.CPU = 9999 }))
+	o := h.DryRun(job(func(j *sheaf.Job) { j.Task.Resources.CPU = 9999 }))
 	if o.Feasible != 0 || len(o.Reasons) != 1 || o.Reasons[0].Code != scheduler.CPU {
 		t.Errorf("got %+v, want one reason about CPU", o)
 	}

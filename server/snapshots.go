@@ -36,7 +36,7 @@ func (s *Server) RestoreSnapshot(ctx context.Context, r io.Reader, force bool) (
 	if _, err := s.currentTerm(); err != nil {
 		return state.Summary{}, err
 	}
-	dir, err := os.MkdirTemp(s.node.Scratch(), "restore-")
+	dir, err := os.MkdirTemp(s.node.ScratchDir(), "restore-")
 	if err != nil {
 		return state.Summary{}, fmt.Errorf("create a directory for the snapshot: %w", err)
 	}

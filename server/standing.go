@@ -37,8 +37,8 @@ func (s *Server) PutStanding(ctx context.Context, job sheaf.Job) (sheaf.Standing
 		&fsm.WriteStanding{What: fsm.WriteStanding_WHAT_PUT, Namespace: job.Namespace, Name: job.Name, JobJson: b, NextMs: next})
 }
 
-// Watch describes the leader's latest poll of the inputs of a standing job; nil on followers, and without a trigger.
-func (s *Server) Watch(namespace, name string) *sheaf.Watch {
+// TriggerStatus describes the leader's latest poll of the inputs of a standing job; nil on followers, and without a trigger.
+func (s *Server) TriggerStatus(namespace, name string) *sheaf.Watch {
 	if t := s.term.Load(); t != nil {
 		return t.Triggers.Status(namespace, name)
 	}
@@ -94,34 +94,34 @@ type StandingStart struct {
 }
 
 // StartStanding starts a run of a standing job now, whatever its schedule says. It is idempotent for the same ID and values.
-func (s *Server) StartStanding(ctx context.Context, namespace, name string, opts StandingStart) (Submitted, error) {
+func (s *Server) StartStanding(ctx context.Context, namespace, name string, opts StandingStart) (RunResult, error) {
 	id := opts.ID
 	snap := s.store.Snapshot()
 	if r := snap.Run(id); r != nil { // the job may have been changed or deleted since
 		if !r.Standing.Repeats(r.Job, namespace, name, opts.Params) {
-			return Submitted{}, sheaf.AnotherStart(id)
+			return RunResult{}, sheaf.AnotherStart(id)
 		}
-		return Submitted{Run: r.Stub(), Index: r.Modified}, nil
+		return RunResult{Run: r.Stub(), Index: r.Modified}, nil
 	}
 	x := snap.Standing(namespace, name)
 	if x == nil {
-		return Submitted{}, sheaf.NotFound.Errorf("namespace %q has no standing job %q", namespace, name).WithField("name").
+		return RunResult{}, sheaf.NotFound.Errorf("namespace %q has no standing job %q", namespace, name).WithField("name").
 			WithHint("`agent standing list` lists them")
 	}
 	job, err := x.Job().SetParameters(opts.Params)
 	if err != nil {
-		return Submitted{}, err
+		return RunResult{}, err
 	}
 	run, err := periodic.JobForRun(job, time.UnixMilli(s.AccessMs()))
 	if err == nil && opts.Check != nil && len(opts.Params) > 0 { // the defaults were checked with the job
 		err = opts.Check(run)
 	}
 	if err != nil {
-		return Submitted{}, err
+		return RunResult{}, err
 	}
 	b, err := json.Marshal(run)
 	if err != nil {
-		return Submitted{}, fmt.Errorf("encode the job: %w", err)
+		return RunResult{}, fmt.Errorf("encode the job: %w", err)
 	}
 	var data []*fsm.InputDigest
 	if t := s.term.Load(); t != nil {

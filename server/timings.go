@@ -78,7 +78,7 @@ func newTimings() *timings {
 }
 
 // observe counts an entry. Shares of other regions' runs count there.
-func (t *timings) observe(a fsm.Applied) {
+func (t *timings) observe(a fsm.AppliedEntry) {
 	if a.Reply.Err != nil {
 		return
 	}

@@ -25,8 +25,8 @@ type RunChange struct {
 	Parallelism *int  // maximum number of concurrent executions; 0 means no limit
 }
 
-// Submitted is the result of a submission, or of another change to a run.
-type Submitted struct {
+// RunResult is the result of a submission, or of another change to a run.
+type RunResult struct {
 	Run     sheaf.RunStub
 	Index   uint64 // raft index of the change
 	Created bool   // false if the run existed before

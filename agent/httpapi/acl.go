@@ -147,7 +147,7 @@ func (a *API) listTokens(ctx context.Context, in *struct {
 	}
 	rows := func(yield func(sheaf.Token) bool) {
 		for t := range snap.Tokens() {
-			if !yield(t.Show()) {
+			if !yield(t.Public()) {
 				return
 			}
 		}
@@ -174,11 +174,11 @@ func (a *API) getToken(ctx context.Context, in *struct {
 	if t == nil {
 		return nil, hidden("token", in.Accessor, "`agent acl token list` lists the accessors")
 	}
-	return &Body[sheaf.Token]{headers, t.Show()}, nil
+	return &Body[sheaf.Token]{headers, t.Public()}, nil
 }
 
 func (a *API) createToken(ctx context.Context, in *struct{ Body api.TokenRequest }) (*Body[api.NewToken], error) {
-	if in.Body.Global && a.Server.RulesRegion() != "" {
+	if in.Body.Global && a.Server.AuthoritativeRegion() != "" {
 		out := new(Body[api.NewToken])
 		return out, a.inAuthority(ctx, http.MethodPost, "/v1/acl/tokens", in.Body, &out.Body)
 	}

@@ -11,10 +11,10 @@ import (
 
 // missingAttributes warns about references to attributes that an eligible node does not have. There, they are empty.
 func missingAttributes(job *sheaf.Job, now *state.Snapshot) (warnings []string) {
-	needs := match.Of(job)
+	needs := match.ForJob(job)
 	for _, ref := range jobspec.NodeAttributes(job) {
 		for n := range now.Nodes() {
-			if _, ok := n.Property(ref); !ok && len(needs.Able([]*sheaf.Node{&n.Node}, now.Level())) > 0 {
+			if _, ok := n.Property(ref); !ok && len(needs.Feasible([]*sheaf.Node{&n.Node}, now.Level())) > 0 {
 				warnings = append(warnings, fmt.Sprintf("${%s} is empty on node %s, which has no such attribute: "+
 					"check its name, or add a constraint", ref, n.Name))
 				break

@@ -117,7 +117,7 @@ type sender struct {
 func (a *API) senderOf(r *http.Request) (s sender) {
 	s.address, _, _ = net.SplitHostPort(r.RemoteAddr)
 	if r.TLS != nil && len(r.TLS.PeerCertificates) > 0 {
-		if id, err := pki.IdentityOf(r.TLS.PeerCertificates[0]); err == nil {
+		if id, err := pki.ParseIdentity(r.TLS.PeerCertificates[0]); err == nil {
 			s.certificate = id.String()
 		}
 	}

@@ -23,13 +23,13 @@ const (
 // the existing one is from. What only this region has can be deleted here.
 func (a *API) writtenElsewhere(from string, deletes bool) bool {
 	authority := a.Server.Snapshot().Authority()
-	return a.Server.RulesRegion() != "" && authority != "" && (!deletes || from == authority)
+	return a.Server.AuthoritativeRegion() != "" && authority != "" && (!deletes || from == authority)
 }
 
 // tokenElsewhere reports whether the authoritative region must delete a token.
 func (a *API) tokenElsewhere(accessor string) bool {
 	snap := a.Server.Snapshot()
-	if a.Server.RulesRegion() == "" || snap.Authority() == "" {
+	if a.Server.AuthoritativeRegion() == "" || snap.Authority() == "" {
 		return false
 	}
 	t := snap.Token(accessor)
@@ -41,7 +41,7 @@ func (a *API) tokenElsewhere(accessor string) bool {
 
 // inAuthority sends a write to the authoritative region, with the caller's token, and reads the answer into out.
 func (a *API) inAuthority(ctx context.Context, method, path string, body, out any) error {
-	who, region := accessOf(ctx), a.Server.RulesRegion()
+	who, region := accessOf(ctx), a.Server.AuthoritativeRegion()
 	if who.region != "" {
 		return sheaf.Invalid.Errorf("policies, namespaces and global tokens are written in region %q", region).WithField("region").
 			WithHint("send the request there: -region " + region)
@@ -94,7 +94,7 @@ func sharedPolicies(snap *state.Snapshot, t *state.Token) []string {
 
 // getAuthority says in which region access rules are written, and why this one does not follow it, if it does not.
 func (a *API) getAuthority(_ context.Context, _ *struct{}) (*Body[api.ACLAuthority], error) {
-	out := api.ACLAuthority{Region: a.Server.RulesRegion(), Follows: a.Server.Snapshot().Authority() != ""}
+	out := api.ACLAuthority{Region: a.Server.AuthoritativeRegion(), Follows: a.Server.Snapshot().Authority() != ""}
 	if out.Region == "" {
 		out.Region, out.Here = a.Self().Region, true
 		if a.Regions != nil {
@@ -102,13 +102,13 @@ func (a *API) getAuthority(_ context.Context, _ *struct{}) (*Body[api.ACLAuthori
 		}
 		return &Body[api.ACLAuthority]{Body: out}, nil
 	}
-	p := a.Server.RulesProblem()
+	p := a.Server.ReplicationProblem()
 	if p.Err != nil {
 		said := problemOf(p.Err)
 		out.Problem, out.Hint = said.Detail, said.Hint
 	}
 	for _, d := range p.Differences {
-		out.Differences = append(out.Differences, api.ACLDifference{Kind: d.Kind, Name: d.Name, Why: d.Why})
+		out.Differences = append(out.Differences, api.ACLDifference{Kind: d.Kind, Name: d.Name, Why: d.Reason})
 	}
 	return &Body[api.ACLAuthority]{Body: out}, nil
 }

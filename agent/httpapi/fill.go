@@ -26,7 +26,7 @@ func (a *API) fillNow(job *sheaf.Job) (*sheaf.Job, error) {
 
 // submitFilled submits a job that is filled in now. If the run exists, it is compared with the job at the time of that run,
 // so that a repeated request yields the same run.
-func (a *API) submitFilled(ctx context.Context, id sheaf.RunID, job *sheaf.Job, with server.SubmitOptions) (server.Submitted, error) {
+func (a *API) submitFilled(ctx context.Context, id sheaf.RunID, job *sheaf.Job, with server.SubmitOptions) (server.RunResult, error) {
 	at := time.UnixMilli(a.Server.AccessMs())
 	for {
 		filled := at
@@ -35,7 +35,7 @@ func (a *API) submitFilled(ctx context.Context, id sheaf.RunID, job *sheaf.Job, 
 		}
 		run, err := fill(job, filled)
 		if err != nil {
-			return server.Submitted{}, err
+			return server.RunResult{}, err
 		}
 		got, err := a.Server.SubmitWith(ctx, id, *run, with)
 		if sheaf.ClassOf(err) != sheaf.Conflict || !filled.Equal(at) || run.ScheduledAt == nil {

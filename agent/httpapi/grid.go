@@ -40,7 +40,7 @@ func (a *API) grid(w http.ResponseWriter, r *http.Request, in *struct {
 		return err
 	}
 	known := uint64(since)
-	if known < run.Created || known > run.Modified || known < run.Modified && known < snap.Loaded() {
+	if known < run.Created || known > run.Modified || known < run.Modified && known < snap.LoadIndex() {
 		known = 0 // it was another run's grid, or this server does not know the changes
 	}
 	out := &cells{packed: in.Packed}
@@ -88,7 +88,7 @@ func rowCells(out *cells, run *state.Run, of func(table.Row) byte, running sheaf
 		}
 		return firstCell + byte(row.State)
 	}
-	for s := range run.Partitions.Stretches() {
+	for s := range run.Partitions.Pages() {
 		// Clients' reports and a stop change the states of unfinished partitions without a write to their page.
 		assigned := s.States.Has(sheaf.PartitionAssigned)
 		unfinished := of == nil && (assigned || s.States.Has(sheaf.PartitionPending))

@@ -23,7 +23,7 @@ func TestGridSince(t *testing.T) {
 			case 0:
 				run.Stop = []state.StopReason{state.StopNone, state.StopCancelled}[random.IntN(2)]
 			case 1:
-				edit.Turn(first, last, table.Set(sheaf.PartitionFailed), sheaf.PartitionPending, true)
+				edit.Transition(first, last, table.Set(sheaf.PartitionFailed), sheaf.PartitionPending, true)
 			case 2:
 				edit.Set(first, table.Row{State: sheaf.PartitionAssigned})
 			default:

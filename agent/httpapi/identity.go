@@ -74,7 +74,7 @@ func (a *API) identify(ctx context.Context, secret string) (*caller, error) {
 		return nil, sheaf.NoIdentity.New("the token expired at " + time.UnixMilli(t.ExpiresMs).UTC().Format(time.RFC3339)).
 			WithField(api.HeaderToken).WithHint("an administrator can create a new one with `agent acl token create`")
 	}
-	show := t.Show()
+	show := t.Public()
 	if t.Management {
 		return &caller{acl: acl.Management, rights: "all", token: &show}, nil
 	}

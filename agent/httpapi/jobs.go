@@ -154,8 +154,8 @@ func (a *API) planHere(job *sheaf.Job) (api.PlanReply, error) {
 	if err != nil {
 		return api.PlanReply{}, err
 	}
-	got := a.Server.Obstacles(*job)
-	out := api.PlanReply{Eligible: got.Feasible, Slots: a.Server.Room(*job), Reads: reads,
+	got := a.Server.DryRun(*job)
+	out := api.PlanReply{Eligible: got.Feasible, Slots: a.Server.Slots(*job), Reads: reads,
 		Warnings: missingMounts(job, a.Server.Snapshot())}
 	out.Warnings = append(out.Warnings, missingAttributes(job, a.Server.Snapshot())...)
 	out.Warnings = append(out.Warnings, a.Server.InputWarnings(a.Server.Snapshot(), reads, true)...)
@@ -283,13 +283,13 @@ func (a *API) summary(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	out := sheaf.RunSummary{RunStub: a.stub(ctx, r), Bytes: int64(r.Manifest.Bytes), Unreached: a.Server.Unreached(snap, r),
+	out := sheaf.RunSummary{RunStub: a.stub(ctx, r), Bytes: int64(r.Manifest.Bytes), Unreached: a.Server.UnavailableOutputs(snap, r),
 		Conflict: snap.Conflict(r)}
 	p := a.Server.Progress(r.ID)
 	out.Rate, out.Slowest, out.Waiting, out.Backups = p.Rate, p.Slowest, p.Waiting, p.Backups
 	out.Warnings = slices.Concat(r.Warnings(), p.Warnings, a.Server.InputWarnings(snap, r.Reads, r.Status != sheaf.RunSucceeded))
 	if len(r.Job.Notify) > 0 {
-		if problem := snap.UndeliveredNotices(r.Job.Namespace, r.Job.Name); problem != "" {
+		if problem := snap.NotificationError(r.Job.Namespace, r.Job.Name); problem != "" {
 			out.Warnings = append(out.Warnings, problem)
 		}
 	}

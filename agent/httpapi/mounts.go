@@ -17,9 +17,9 @@ func missingMounts(job *sheaf.Job, now *state.Snapshot) []string {
 		return nil
 	}
 	without := map[string]int{} // nodes without mounts, by driver
-	needs := match.Of(job)
+	needs := match.ForJob(job)
 	for n := range now.Nodes() {
-		if len(needs.Able([]*sheaf.Node{&n.Node}, now.Level())) == 0 {
+		if len(needs.Feasible([]*sheaf.Node{&n.Node}, now.Level())) == 0 {
 			continue
 		}
 		for _, d := range n.Drivers {

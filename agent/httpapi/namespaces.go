@@ -34,7 +34,7 @@ func (a *API) listNamespaces(ctx context.Context, in *struct {
 	who := aclOf(ctx)
 	rows := func(yield func(sheaf.Namespace) bool) {
 		for n := range snap.Namespaces() {
-			if who.Sees(n.Name) && !yield(showNamespace(n)) {
+			if who.CanSee(n.Name) && !yield(showNamespace(n)) {
 				return
 			}
 		}
@@ -58,7 +58,7 @@ func (a *API) getNamespace(ctx context.Context, in *struct {
 		return nil, err
 	}
 	n := snap.Namespace(in.Namespace)
-	if n == nil || !aclOf(ctx).Sees(in.Namespace) {
+	if n == nil || !aclOf(ctx).CanSee(in.Namespace) {
 		return nil, a.noNamespace(ctx, snap, in.Namespace)
 	}
 	return &Body[sheaf.Namespace]{headers, showNamespace(n)}, nil
@@ -94,7 +94,7 @@ func (a *API) deleteNamespace(ctx context.Context, in *NamespaceParams) (*struct
 func (a *API) noNamespace(ctx context.Context, snap *state.Snapshot, name string) error {
 	var known []string
 	for n := range snap.Namespaces() {
-		if aclOf(ctx).Sees(n.Name) {
+		if aclOf(ctx).CanSee(n.Name) {
 			known = append(known, n.Name)
 		}
 	}

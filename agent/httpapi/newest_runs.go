@@ -93,7 +93,7 @@ func (a *API) newestRuns(ctx context.Context, which RunsParams, p PageParams) (p
 	page = []sheaf.RunStub{}
 	err = a.readRuns(ctx, which, p.Prefix, p.Filter, func(snap *state.Snapshot, all []runlist.Entry) {
 		last, listed := runKind{}, false
-		for _, e := range slices.Backward(all[:runlist.Before(all, from+1)]) {
+		for _, e := range slices.Backward(all[:runlist.CountBefore(all, from+1)]) {
 			if k := (runKind{e.Namespace, e.Status}); k != last {
 				last, listed = k, which.lists(ctx, e.Namespace.Value(), e.Status.Value())
 			}

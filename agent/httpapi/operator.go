@@ -40,14 +40,14 @@ func showServer(m server.Member) api.Server {
 func (a *API) levels(context.Context, *struct{}) (*Body[api.Levels], error) {
 	is := a.Server.Levels()
 	out := api.Levels{Level: int(is.Level), Newest: int(is.Newest), Waits: []api.LevelWait{}}
-	for _, w := range is.Waits {
+	for _, w := range is.Blockers {
 		out.Waits = append(out.Waits, api.LevelWait{Server: showServer(w.Member), Supports: int(w.Supports), Reason: whyItWaits(w)})
 	}
 	return &Body[api.Levels]{Body: out}, nil
 }
 
 // whyItWaits says why a server keeps the log from the newest level, and what to do.
-func whyItWaits(w server.LevelWait) string {
+func whyItWaits(w server.LevelBlocker) string {
 	switch {
 	case w.Limited:
 		return "its configuration sets server.max_level"

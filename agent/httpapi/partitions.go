@@ -191,7 +191,7 @@ func (a *API) explain(ctx context.Context, in *struct {
 				api.Reason{What: fmt.Sprintf("its output was reused from partition %d of run %s, which had the same task and shard",
 					m.Partition, m.Run)})
 		}
-		why, err := a.Server.WhyRan(ctx, r, n)
+		why, err := a.Server.ExplainReuse(ctx, r, n)
 		if err != nil {
 			return nil, err
 		}
@@ -211,7 +211,7 @@ func (a *API) explain(ctx context.Context, in *struct {
 	}
 	switch c := r.Counts(); {
 	case n >= 0:
-	case r.Reuse.Waits && !r.Status.Terminal():
+	case r.Reuse.Pending && !r.Status.Terminal():
 		out.Reasons = append(out.Reasons,
 			api.Reason{What: "it is being compared with earlier runs of its job; its partitions start afterwards"})
 	case c.Reused > 0:

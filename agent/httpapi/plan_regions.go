@@ -23,7 +23,7 @@ func (a *API) planRegions(ctx context.Context, job *sheaf.Job) (*Body[api.PlanRe
 		return nil, sheaf.Invalid.New("this region belongs to no federation").WithField("multiregion").
 			WithHint("remove the multiregion block, or send the job to a region of a federation")
 	}
-	if err := a.Server.SpansRegions(); err != nil {
+	if err := a.Server.CheckMultiregionLevel(); err != nil {
 		return nil, err
 	}
 	m := job.Multiregion
@@ -129,10 +129,10 @@ func estimate(regions []api.PlanRegion, partitions int) {
 
 // refuses says why this region would not run a share of another region's job, or "".
 func (a *API) refuses(home string, share *sheaf.Job) string {
-	if err := a.Server.RegionRefused(home); err != nil {
+	if err := a.Server.RegionRejection(home); err != nil {
 		return err.Error()
 	}
-	if err := a.Server.SpansRegions(); err != nil {
+	if err := a.Server.CheckMultiregionLevel(); err != nil {
 		return err.Error()
 	}
 	if name := a.Server.Snapshot().MissingSecret(share); name != "" {

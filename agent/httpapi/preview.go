@@ -54,7 +54,7 @@ func (a *API) preview(w http.ResponseWriter, r *http.Request, in *struct {
 	if err != nil {
 		return fmt.Errorf("encode job: %w", err)
 	}
-	node, err := a.Server.Reader(read)
+	node, err := a.Server.FindReader(read)
 	if err != nil {
 		return err
 	}
@@ -105,7 +105,7 @@ func (a *API) preview(w http.ResponseWriter, r *http.Request, in *struct {
 		}
 		if reply.GetTotal() != nil && req.Diff {
 			err := a.Server.Diff(r.Context(), *read, manifest, func(l reuse.Line) error {
-				return out.write(api.PreviewLine{Diff: &api.DiffLine{First: l.First, Last: l.Last, From: l.From, MadeAs: l.MadeAs,
+				return out.write(api.PreviewLine{Diff: &api.DiffLine{First: l.First, Last: l.Last, From: l.From, MadeAs: l.FromFirst,
 					Reasons: l.Reasons}})
 			})
 			if err != nil {

@@ -63,7 +63,8 @@ func (a *API) removeRegion(ctx context.Context, in *struct{ Body api.RegionRemov
 			WithHint("stop its servers, or remove the federation block from their configuration")
 	}
 	has, _ := a.Server.RegionClaims(x.Name)
-	out := api.RegionClaims{Runs: has.Runs, Assigned: has.Assigned, Outputs: has.Outputs, Shares: has.Shares, ShareOutputs: has.Kept}
+	out := api.RegionClaims{Runs: has.Runs, Assigned: has.Assigned, Outputs: has.Outputs, Shares: has.Shares,
+		ShareOutputs: has.ShareOutputs}
 	if in.Body.DryRun {
 		return &Body[api.RegionClaims]{Body: out}, nil
 	}
@@ -141,9 +142,9 @@ func (a *API) notAccepted(ctx context.Context) map[string]string {
 	if a.Server == nil || a.Regions == nil {
 		return why
 	}
-	if a.Server.Leads() {
+	if a.Server.IsLeader() {
 		for _, x := range a.Regions.List() {
-			if err := a.Server.RegionRefused(x.Name); err != nil {
+			if err := a.Server.RegionRejection(x.Name); err != nil {
 				why[x.Name] = err.Error()
 			}
 		}

@@ -48,8 +48,8 @@ func showRegion(x federation.Region) api.Region {
 		Name: x.Name, OwnName: x.Region, Cluster: x.Cluster, Here: x.Self, Reachable: x.Reachable,
 		RoundTripMs: float64(x.RoundTrip.Microseconds()) / 1000, Problem: x.Problem(), Servers: []api.RegionServer{},
 	}
-	if !x.Heard.IsZero() {
-		r.Heard = &x.Heard
+	if !x.LastContact.IsZero() {
+		r.Heard = &x.LastContact
 	}
 	for _, s := range x.Servers {
 		r.Servers = append(r.Servers, api.RegionServer(s))

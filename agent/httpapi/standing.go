@@ -26,9 +26,9 @@ func ofStanding(s *state.Snapshot) (uint64, <-chan struct{}) { return s.Index(),
 func (a *API) describe(ctx context.Context, snap *state.Snapshot, x *state.Standing) sheaf.Standing {
 	out := a.visibleStanding(ctx, snap.Describe(x))
 	if out.Next != nil {
-		out.Delayed = a.Server.StartsWait()
+		out.Delayed = a.Server.ScheduleProblem()
 	}
-	out.Watch = a.Server.Watch(x.Namespace, x.Name)
+	out.Watch = a.Server.TriggerStatus(x.Namespace, x.Name)
 	return out
 }
 
@@ -75,7 +75,7 @@ func (a *API) getStanding(ctx context.Context, in *struct {
 	}
 	out := a.describe(ctx, snap, x)
 	out.Job = x.Job()
-	out.Undelivered = snap.UndeliveredNotices(namespace, x.Name)
+	out.Undelivered = snap.NotificationError(namespace, x.Name)
 	return &Body[sheaf.Standing]{headers, out}, nil
 }
 

@@ -85,7 +85,7 @@ func typed[I, O any](method, path string, needs Capability, where scope, summary
 	return endpoint{method: method, path: path, needs: needs, where: where, summary: summary, maxBody: maxBody,
 		bind: func(a *API, router huma.API, e endpoint) {
 			huma.Register(router, a.operation(e), func(ctx context.Context, in *I) (*O, error) {
-				out, err := h(a, server.AskedBy(ctx, journeyOf(ctx).asker()), in)
+				out, err := h(a, server.WithRequester(ctx, journeyOf(ctx).asker()), in)
 				journeyOf(ctx).note(in, out)
 				if err != nil {
 					return nil, problemOf(because(ctx, err))

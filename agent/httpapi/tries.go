@@ -122,7 +122,7 @@ func (a *API) earlier(ctx context.Context, snap *state.Snapshot, r *state.Run, p
 		if t.ExitCode != nil {
 			what = fmt.Sprintf("attempt %d %s with exit code %d", t.Attempt, t.Outcome, *t.ExitCode)
 		}
-		list = append(list, api.Reason{What: state.Quoting(what, state.CauseLine(t.Stderr)), Node: t.Node, Name: t.NodeName})
+		list = append(list, api.Reason{What: state.AppendCause(what, state.CauseLine(t.Stderr)), Node: t.Node, Name: t.NodeName})
 	}
 	if len(kept) > 0 {
 		slices.Reverse(kept)

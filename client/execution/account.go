@@ -15,7 +15,7 @@ type Need struct {
 }
 
 // NewNeed returns the resources that a task requests, without its shard's bytes.
-func NeedOf(r sheaf.Resources) Need {
+func NewNeed(r sheaf.Resources) Need {
 	return Need{CPU: int64(r.CPU), Memory: int64(r.Memory), Disk: int64(r.Disk), Pids: int64(r.Pids)}
 }
 

@@ -74,7 +74,7 @@ func TestExactAccounting(t *testing.T) {
 				}
 			},
 			"retract": func(t *rapid.T) {
-				each(c.TakeBack("r", 1, rapid.Uint32Range(0, 8).Draw(t, "limit")), func(p uint32) {
+				each(c.Retract("r", 1, rapid.Uint32Range(0, 8).Draw(t, "limit")), func(p uint32) {
 					if started[p] {
 						return // the assignment came twice
 					}
@@ -107,7 +107,7 @@ func TestExactAccounting(t *testing.T) {
 						t.Fatalf("result of killed partition %d was sent", res.Partition)
 					}
 					acked[res.Partition] = true
-					c.Answered(&wire.Answers{Run: "r", Partition: []uint32{res.Partition}, Attempt: []uint32{1},
+					c.Acked(&wire.Answers{Run: "r", Partition: []uint32{res.Partition}, Attempt: []uint32{1},
 						Verdict: []byte{byte(wire.Verdict_VERDICT_COMMITTED)}})
 				}
 				sent = nil

@@ -26,7 +26,7 @@ func (c *Core) startBuiltins(now time.Time) {
 				e.busy = true
 				e.Started = now
 				c.builtins++
-				c.fx.Own = append(c.fx.Own, e)
+				c.fx.StartBuiltin = append(c.fx.StartBuiltin, e)
 			}
 		}
 	}
@@ -34,7 +34,7 @@ func (c *Core) startBuiltins(now time.Time) {
 
 // BuiltinSealed reports that a split or merge is sealed in the servers' log, or that the servers no longer
 // consider it valid.
-func (c *Core) ChoreSealed(e *Execution) {
+func (c *Core) BuiltinSealed(e *Execution) {
 	c.builtins--
 	e.busy = false
 	k := builtinKey{e.Kind, e.Attempt}
@@ -45,9 +45,9 @@ func (c *Core) ChoreSealed(e *Execution) {
 }
 
 // BuiltinFailed reports why a split or merge failed.
-func (c *Core) ChoreFailed(e *Execution, outcome sheaf.Outcome, kind sheaf.FailureKind, msg string, now time.Time) {
+func (c *Core) BuiltinFailed(e *Execution, outcome sheaf.Outcome, kind sheaf.FailureKind, msg string, now time.Time) {
 	if e.Run.builtins[builtinKey{e.Kind, e.Attempt}] != e {
-		c.ChoreSealed(e)
+		c.BuiltinSealed(e)
 		return
 	}
 	c.builtins--
@@ -76,6 +76,6 @@ func (c *Core) builtinAcked(r *Run, k builtinKey, verdict wire.Verdict) {
 func (c *Core) cancelBuiltin(r *Run, k builtinKey, e *Execution) {
 	delete(r.builtins, k)
 	if e.busy {
-		c.fx.End = append(c.fx.End, e)
+		c.fx.CancelBuiltin = append(c.fx.CancelBuiltin, e)
 	}
 }

@@ -58,7 +58,7 @@ func TestNothingBegins(t *testing.T) {
 		"after the lease":             func(c *Core) { c.Prepared(c.Run("r"), t0); c.Lease(t0.Add(-time.Second)) },
 		"while the node rejects work": func(c *Core) { c.Prepared(c.Run("r"), t0); c.SetRejecting(true) },
 		"when preparing failed":       func(c *Core) { c.PrepareFailed(c.Run("r")) },
-		"when all is retracted":       func(c *Core) { c.TakeBack("r", 1, 10); c.Prepared(c.Run("r"), t0) },
+		"when all is retracted":       func(c *Core) { c.Retract("r", 1, 10); c.Prepared(c.Run("r"), t0) },
 		"when all is killed":          func(c *Core) { c.Kill(assign("r", 0, 10), t0); c.Prepared(c.Run("r"), t0) },
 		"when the run is over":        func(c *Core) { c.RunEnd("r", false, t0) },
 	} {
@@ -394,8 +394,8 @@ func TestVerdicts(t *testing.T) {
 			t.Fatal("a durable result is not sent")
 		}
 		a := &wire.Answers{Run: "r", Generation: 1, Partition: []uint32{0}, Attempt: []uint32{1}, Verdict: []byte{byte(verdict)}, Index: 9}
-		c.Answered(a)
-		c.Answered(a) // a replay must not count twice
+		c.Acked(a)
+		c.Acked(a) // a replay must not count twice
 		fx := effects(c, t0)
 		got := ""
 		switch {
@@ -463,7 +463,7 @@ func BenchmarkCore(b *testing.B) {
 		}
 		for _, r := range fx.Send {
 			a.Partition[0] = r.Partition
-			c.Answered(a)
+			c.Acked(a)
 			done++
 		}
 	}
@@ -485,7 +485,7 @@ func TestResultsAreBatched(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := newTestCore(1)
 			addPreparedRun(c, spec("r"), 6, t0)
-			c.Gather(x.gather)
+			c.SetBatchDelay(x.gather)
 			now := t0
 			running := effects(c, now).Start[0]
 			var sent []int
@@ -502,7 +502,7 @@ func TestResultsAreBatched(t *testing.T) {
 					n += len(list)
 					for _, r := range list {
 						if x.answers {
-							c.Answered(&wire.Answers{Run: "r", Partition: []uint32{r.Partition}, Attempt: []uint32{r.Attempt},
+							c.Acked(&wire.Answers{Run: "r", Partition: []uint32{r.Partition}, Attempt: []uint32{r.Attempt},
 								Verdict: []byte{byte(wire.Verdict_VERDICT_COMMITTED)}})
 						}
 					}

@@ -162,7 +162,7 @@ func TestVanishedDevices(t *testing.T) {
 	if fx := effects(c, t0.Add(time.Second)); len(fx.Start) != 0 {
 		t.Fatal("a task began without its device")
 	}
-	if retracted := c.TakeBack("r", 1, 10); retracted.Count[0] != 2 {
+	if retracted := c.Retract("r", 1, 10); retracted.Count[0] != 2 {
 		t.Errorf("got retracted %v, want 2 partitions", retracted)
 	}
 	c.SetDevices(gpus("a"))

@@ -18,8 +18,8 @@ type Effects struct {
 	Send           []*Result    // durable: send when there is a session: Acked
 	Keep           []*Result    // acked: its output stays, or there is none
 	Drop           []*Result    // acked: delete its output
-	Own            []*Execution // start a split or merge: BuiltinSealed, BuiltinFailed
-	End            []*Execution // cancel a split or merge
+	StartBuiltin   []*Execution // start a split or merge: BuiltinSealed, BuiltinFailed
+	CancelBuiltin  []*Execution // cancel a split or merge
 	Forget         []*Run       // nothing is left of it; Run.Deleted says whether to delete its data too
 
 	Reports []*Execution // running for a while: report to the servers
@@ -37,7 +37,7 @@ type Fetch struct {
 // Empty reports whether there is no work.
 func (f *Effects) Empty() bool {
 	return len(f.Prepare)+len(f.Fetch)+len(f.CancelPrefetch)+len(f.Prefetch)+len(f.StageAhead)+len(f.Stage)+len(f.Unstage)+len(f.Start)+
-		len(f.Stop)+len(f.Harvest)+len(f.Store)+len(f.Send)+len(f.Keep)+len(f.Drop)+len(f.Own)+len(f.End)+len(f.Forget)+
+		len(f.Stop)+len(f.Harvest)+len(f.Store)+len(f.Send)+len(f.Keep)+len(f.Drop)+len(f.StartBuiltin)+len(f.CancelBuiltin)+len(f.Forget)+
 		len(f.Reports)+len(f.Save)+len(f.Watch)+len(f.Hung) == 0
 }
 
@@ -46,7 +46,8 @@ func (f *Effects) reset() {
 	truncate(&f.Prepare, &f.Forget)
 	truncate(&f.Fetch)
 	truncate(&f.CancelPrefetch, &f.Prefetch, &f.StageAhead)
-	truncate(&f.Stage, &f.Unstage, &f.Start, &f.Stop, &f.Harvest, &f.Store, &f.Own, &f.End, &f.Reports, &f.Save, &f.Watch, &f.Hung)
+	truncate(&f.Stage, &f.Unstage, &f.Start, &f.Stop, &f.Harvest, &f.Store, &f.StartBuiltin, &f.CancelBuiltin, &f.Reports, &f.Save,
+		&f.Watch, &f.Hung)
 	truncate(&f.Send, &f.Keep, &f.Drop)
 }
 

@@ -136,7 +136,7 @@ func (c *Core) Stored(e *Execution) {
 }
 
 // Acked handles the servers' verdicts.
-func (c *Core) Answered(a *wire.Answers) {
+func (c *Core) Acked(a *wire.Answers) {
 	r := c.runs[RunKey(sheaf.RunID(a.GetRun()), a.GetKind())]
 	if r == nil || len(a.Partition) != len(a.Attempt) || len(a.Partition) != len(a.Verdict) {
 		return

@@ -55,7 +55,7 @@ func TestInputsAreFetchedAhead(t *testing.T) {
 // Partitions that are retracted, killed or of an ended run free their budget for others.
 func TestPrefetchesAreCancelled(t *testing.T) {
 	for name, cancel := range map[string]func(*Core){
-		"retracted": func(c *Core) { c.TakeBack("r", 1, 5) },
+		"retracted": func(c *Core) { c.Retract("r", 1, 5) },
 		"killed":    func(c *Core) { c.Kill(assign("r", 0, 6), t0) },
 		"ended":     func(c *Core) { c.RunEnd("r", false, t0) },
 	} {
@@ -98,7 +98,7 @@ func TestStagingAhead(t *testing.T) {
 		if got := indexes(effects(c, t0).StageAhead); !slices.Equal(got, tc.want) {
 			t.Errorf("%s: got %v staged ahead, want %v", name, got, tc.want)
 		}
-		retracted := c.TakeBack("r", 1, 30)
+		retracted := c.Retract("r", 1, 30)
 		cancelled := indexes(effects(c, t0).CancelPrefetch)
 		slices.Sort(cancelled)
 		if int(retracted.GetCount()[0]) != 30-tc.slots-1 || !slices.Equal(cancelled, tc.want) || c.prefetchBytes != 0 {

@@ -68,7 +68,7 @@ func (c *Core) dropFrom(w []candidate, s span) []candidate {
 
 // Retract drops up to limit partitions that have not begun, the last assigned first, and returns them. From
 // then on they cannot begin here.
-func (c *Core) TakeBack(run sheaf.RunID, generation, limit uint32) *wire.Executions {
+func (c *Core) Retract(run sheaf.RunID, generation, limit uint32) *wire.Executions {
 	out := &wire.Executions{Run: string(run), Generation: generation}
 	r := c.runs[run]
 	if r == nil {

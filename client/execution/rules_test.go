@@ -59,7 +59,7 @@ func TestOneAttemptAtATime(t *testing.T) {
 			if s := effects(c, t0).Start; len(s) != 1 || s[0].Partition != 1 || s[0].Attempt != 2 {
 				t.Fatalf("got starts %v, want attempt 2 at partition 1", s)
 			}
-			if q := c.TakeBack("r", 1, 10); len(q.First) != 1 || q.First[0] != 0 || q.Count[0] != 1 {
+			if q := c.Retract("r", 1, 10); len(q.First) != 1 || q.First[0] != 0 || q.Count[0] != 1 {
 				t.Fatalf("got retracted %v, want partition 0", q)
 			}
 		})
@@ -81,7 +81,7 @@ func TestKillKeepsPossiblyCommittedOutput(t *testing.T) {
 	if fx := effects(c, t0); len(fx.Drop) != 0 {
 		t.Fatal("a result that was sent is dropped before its verdict")
 	}
-	c.Answered(verdictFor(x, wire.Verdict_VERDICT_COMMITTED))
+	c.Acked(verdictFor(x, wire.Verdict_VERDICT_COMMITTED))
 	if fx := effects(c, t0); len(fx.Keep) != 1 || len(fx.Drop) != 0 {
 		t.Fatalf("got %d kept and %d dropped, want 1 and 0", len(fx.Keep), len(fx.Drop))
 	}
@@ -125,7 +125,7 @@ func TestIgnoredFailure(t *testing.T) {
 			s[0].Digest != [32]byte{1} {
 			t.Fatalf("got %+v, want exit code 7 with a digest", s)
 		}
-		c.Answered(verdictFor(x, verdict))
+		c.Acked(verdictFor(x, verdict))
 		if fx := effects(c, t0); (len(fx.Keep) == 1) != kept || (len(fx.Drop) == 1) == kept {
 			t.Errorf("%v: got %d kept and %d dropped, want the opposite", verdict, len(fx.Keep), len(fx.Drop))
 		}
@@ -155,11 +155,11 @@ func TestSealSendsNoResult(t *testing.T) {
 		x := assign("r", 0, 1)
 		x.Kind = kind
 		c.Assign(x, t0)
-		e := effects(c, t0).Own[0]
+		e := effects(c, t0).StartBuiltin[0]
 		if l := c.Hello(); len(l.Executing) != 1 || len(l.Finished) != 0 {
 			t.Fatalf("%v: got listing %+v, want one executing", kind, l)
 		}
-		c.ChoreSealed(e)
+		c.BuiltinSealed(e)
 		c.Welcome(&wire.Welcome{LeaseMs: 1000}, t0)
 		if fx := effects(c, t0); len(fx.Send) != 0 {
 			t.Errorf("%v: got a result, want none", kind)
@@ -186,7 +186,7 @@ func TestOrphans(t *testing.T) {
 		if fx := effects(c, t0); len(fx.Send) != 1 || len(fx.Drop) != 0 {
 			t.Fatalf("got %d sent and %d dropped, want 1 and 0", len(fx.Send), len(fx.Drop))
 		}
-		c.Answered(&wire.Answers{Run: "r", Partition: []uint32{3}, Attempt: []uint32{2}, Verdict: []byte{byte(verdict)}})
+		c.Acked(&wire.Answers{Run: "r", Partition: []uint32{3}, Attempt: []uint32{2}, Verdict: []byte{byte(verdict)}})
 		fx := effects(c, t0)
 		got := map[bool]string{len(fx.Keep) == 1: "keep", len(fx.Drop) == 1: "drop", len(fx.Send) == 1: "send"}[true]
 		if got != want {

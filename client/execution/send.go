@@ -15,7 +15,7 @@ const defaultBatchDelay = 250 * time.Millisecond
 const maxBatchDelay = 5 * time.Second
 
 // SetBatchDelay sets how long results are batched, as the servers request; 0 changes nothing.
-func (c *Core) Gather(d time.Duration) {
+func (c *Core) SetBatchDelay(d time.Duration) {
 	if d > 0 {
 		c.batchDelay = min(d, maxBatchDelay)
 	}

@@ -114,7 +114,7 @@ func (m *Merge) publish(ctx context.Context, head *wire.Outputs) error {
 }
 
 // write merges the outputs and writes the result's files to their destination.
-func (m *Merge) write(ctx context.Context, dest publish.Place, missing uint32) (*wire.SealResultRequest, error) {
+func (m *Merge) write(ctx context.Context, dest publish.Destination, missing uint32) (*wire.SealResultRequest, error) {
 	req, err := m.merge(ctx)
 	if err != nil {
 		return nil, err
@@ -127,7 +127,7 @@ func (m *Merge) write(ctx context.Context, dest publish.Place, missing uint32) (
 	req.Root, err = publish.Write(ctx, dest, publish.Input{
 		Run: m.Run, Job: m.Job.Name, Generation: m.Generation, Attempt: m.Attempt, Result: hex.EncodeToString(req.Digest),
 		Missing: missing, Manifest: manifest, Open: m.open, Dir: m.Dir,
-		Damaged: func(p sheaf.Part, reason string) {
+		OnCorrupt: func(p sheaf.Part, reason string) {
 			if p.Node == m.Node {
 				run, sourcePartition := m.producers.lookup(m.Run, p.Partition)
 				m.ReportMissing(run, sourcePartition, p.Attempt, reason)
@@ -141,7 +141,7 @@ func (m *Merge) write(ctx context.Context, dest publish.Place, missing uint32) (
 }
 
 // discard deletes the files that this attempt has written.
-func (m *Merge) discard(ctx context.Context, dest publish.Place) {
+func (m *Merge) discard(ctx context.Context, dest publish.Destination) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanTimeout)
 	defer cancel()
 	if err := publish.Discard(ctx, dest, m.Run, m.Attempt); err != nil {
@@ -184,7 +184,7 @@ func (m *Merge) openFile(ctx context.Context, f *sheaf.File, p sheaf.Part, offse
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithCancel(datatoken.With(ctx, token))
+	ctx, cancel := context.WithCancel(datatoken.NewContext(ctx, token))
 	stream, err := peer.ReadFile(ctx,
 		&wire.ReadFileRequest{Run: string(run), Partition: uint32(sourcePartition), Attempt: p.Attempt, Output: f.Output,
 			Path: []byte(name), Offset: uint64(offset), Length: uint64(length)})

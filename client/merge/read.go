@@ -183,9 +183,9 @@ func (m *Merge) records(ctx context.Context, outs *wire.Outputs, o origin, spans
 	run, node := m.originRun(outs, o), sheaf.NodeID(outs.Nodes[o.node])
 	if node != m.Node {
 		if o.run > 0 && len(outs.Tokens) == len(outs.Runs) {
-			ctx = datatoken.With(ctx, outs.Tokens[o.run-1])
+			ctx = datatoken.NewContext(ctx, outs.Tokens[o.run-1])
 		} else {
-			ctx = datatoken.With(ctx, outs.GetToken())
+			ctx = datatoken.NewContext(ctx, outs.GetToken())
 		}
 		return m.remoteRecords(ctx, node, run, spans), nil
 	}

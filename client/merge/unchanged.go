@@ -49,7 +49,7 @@ func (m *Merge) copyManifest(ctx context.Context, head *wire.Outputs) error {
 		return err
 	}
 	defer done()
-	ctx, cancel := context.WithCancel(datatoken.With(ctx, head.GetToken()))
+	ctx, cancel := context.WithCancel(datatoken.NewContext(ctx, head.GetToken()))
 	defer cancel()
 	stream, err := peer.ReadResult(ctx, &wire.ReadResultRequest{Run: head.Unchanged, MergeAttempt: head.GetSealedAttempt()})
 	if err != nil {

@@ -148,7 +148,7 @@ func (x *result) read(ctx context.Context, loc location, f *sheaf.File, p sheaf.
 	if err != nil {
 		return nil, unreachableError{err}
 	}
-	ctx, cancel := context.WithCancel(datatoken.With(ctx, loc.token))
+	ctx, cancel := context.WithCancel(datatoken.NewContext(ctx, loc.token))
 	r := &remoteFile{node: loc.node, release: func() { cancel(); done() }}
 	stream, err := peer.ReadFile(ctx, &wire.ReadFileRequest{Run: string(loc.run), Partition: uint32(loc.partition), Attempt: loc.attempt,
 		Output: f.Output, Path: []byte(name), Offset: uint64(offset), Length: uint64(length)})

@@ -69,7 +69,7 @@ func (x *result) queryOutputs(ctx context.Context, req *wire.ReadOutputsRequest)
 		return nil, err
 	}
 	if grants, ok := ctx.Value(grantsKey{}).(map[sheaf.RunID][]byte); ok {
-		ctx = datatoken.With(ctx, grants[x.run])
+		ctx = datatoken.NewContext(ctx, grants[x.run])
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -103,7 +103,7 @@ func (x *result) cachedManifest(ctx context.Context) (path string, release func(
 		return "", nil, err
 	}
 	digest := hex.EncodeToString(sealed.GetSealedDigest())
-	return x.reader.Cache.Get(ctx, cache.KeyOf("", "sha256:"+digest, cache.Unknown), func(ctx context.Context, w io.Writer) error {
+	return x.reader.Cache.Get(ctx, cache.NewKey("", "sha256:"+digest, cache.UnknownSize), func(ctx context.Context, w io.Writer) error {
 		sum := sha256.New()
 		if err := x.fetch(ctx, sealed, io.MultiWriter(w, sum)); err != nil {
 			return fmt.Errorf("fetch the manifest of the result of run %s: %w", x.run, err)
@@ -135,7 +135,7 @@ func (x *result) fetch(ctx context.Context, sealed *wire.Outputs, w io.Writer) e
 		return unreachableError{err}
 	}
 	defer done()
-	ctx, cancel := context.WithCancel(datatoken.With(ctx, sealed.GetToken()))
+	ctx, cancel := context.WithCancel(datatoken.NewContext(ctx, sealed.GetToken()))
 	defer cancel()
 	stream, err := peer.ReadResult(ctx, &wire.ReadResultRequest{Run: string(x.run), MergeAttempt: sealed.GetSealedAttempt()})
 	if err != nil {

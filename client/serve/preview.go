@@ -41,7 +41,7 @@ func (n *Nodes) Preview(req *wire.PreviewRequest, stream grpc.ServerStreamingSer
 			return toStatus(err)
 		}
 	}
-	stats, err := split.List(ctx, job, split.GivenRows(job, req.GetRows()), s.Sources, func(v *shard.View) error {
+	stats, err := split.List(ctx, job, split.InlineRows(job, req.GetRows()), s.Sources, func(v *shard.View) error {
 		if manifest != nil {
 			return manifest.Add(v)
 		}

@@ -189,7 +189,7 @@ func openPart(st *store.Run, k store.Key, req *wire.ReadFileRequest) (io.ReadClo
 
 // serversOnly rejects clients: no token covers these calls.
 func (s *Source) serversOnly(ctx context.Context) error {
-	if id, authenticated := wire.PeerOf(ctx); authenticated && id.Role != pki.Server {
+	if id, authenticated := wire.PeerIdentity(ctx); authenticated && id.Role != pki.Server {
 		return sheaf.Denied.Errorf("only servers may make this call, not %s", id)
 	}
 	return nil
@@ -199,8 +199,8 @@ func (s *Source) serversOnly(ctx context.Context) error {
 // read everything; another client needs a token. Without TLS servers cannot be distinguished from others, so a token is checked
 // only if there is one.
 func (s *Source) authorize(ctx context.Context, run sheaf.RunID, outputs *wire.Executions) error {
-	token := datatoken.Shown(ctx)
-	id, authenticated := wire.PeerOf(ctx)
+	token := datatoken.FromContext(ctx)
+	id, authenticated := wire.PeerIdentity(ctx)
 	if token == nil && (!authenticated || id.Role == pki.Server) {
 		return nil
 	}

@@ -89,7 +89,7 @@ func TestTokens(t *testing.T) {
 
 	signer, foreignSigner := datatoken.NewSigner(), datatoken.NewSigner()
 	var keys datatoken.Keys
-	keys.Learn(signer.Public(), now)
+	keys.Add(signer.Public(), now)
 	nodes.Open(serve.Source{
 		Store: newTestStore(t), Keys: &keys,
 		Follow:              func(context.Context, sheaf.RunID, uint32, uint32) bool { return false },
@@ -148,14 +148,14 @@ func TestTokens(t *testing.T) {
 		{"a token of another run", reader, signer.Sign(claims(func(c *wire.DataClaims) { c.Run = "s" })), true},
 	} {
 		for name, call := range calls {
-			err := call(datatoken.With(t.Context(), c.token), c.who)
+			err := call(datatoken.NewContext(t.Context(), c.token), c.who)
 			if c.denied && status.Code(err) != codes.PermissionDenied || !c.denied && err != nil {
 				t.Errorf("%s with %s: got %v, want a denial only without a valid token", name, c.what, err)
 			}
 		}
 	}
 
-	tokenCtx := datatoken.With(t.Context(), good)
+	tokenCtx := datatoken.NewContext(t.Context(), good)
 	for desc, err := range map[string]error{
 		"another partition's file": drain(reader.ReadFile(tokenCtx,
 			&wire.ReadFileRequest{Run: "r", Partition: 4, Attempt: 7, Output: "out", Path: []byte("f")})),

@@ -37,7 +37,7 @@ func StoredRows(run sheaf.RunID, table *sheaf.Rows, leader func(context.Context)
 }
 
 // InlineRows returns the rows in the chunks of a job's table; nil if there are none.
-func GivenRows(job *sheaf.Job, chunks [][]byte) Rows {
+func InlineRows(job *sheaf.Job, chunks [][]byte) Rows {
 	if len(chunks) == 0 || job.Split == nil || job.Split.Rows == nil {
 		return nil
 	}

@@ -115,7 +115,9 @@ func wholeShard(ctx context.Context, job *sheaf.Job, sources source.Config) (sta
 }
 
 // placeholderAtoms returns the atom of a shard without inputs: a manifest has no shards without atoms.
-func placeholderAtoms() []shard.Atom { return []shard.Atom{{Path: "/", Dir: true, Tag: shard.Nothing}} }
+func placeholderAtoms() []shard.Atom {
+	return []shard.Atom{{Path: "/", Dir: true, Tag: shard.EmptyIdentity}}
+}
 
 // wholeStats completes the totals of n equal shards.
 func wholeStats(stats shard.Stats, v *shard.View, n int) shard.Stats {

@@ -40,7 +40,7 @@ type Transfer struct {
 func (t *Transfer) Do(ctx context.Context) *wire.Fetched {
 	f := t.Fetch
 	reply := &wire.Fetched{Id: f.GetId(), Kept: &wire.Executions{Run: f.GetOutputs().GetRun()}}
-	if err := t.do(datatoken.With(ctx, f.GetToken()), reply); err != nil {
+	if err := t.do(datatoken.NewContext(ctx, f.GetToken()), reply); err != nil {
 		reply.Error = err.Error()
 	}
 	return reply

@@ -60,10 +60,10 @@ func (w *Worker) perform(fx *execution.Effects) {
 	w.records.add(fx.Store, fx.Keep, fx.Drop)
 	w.orphansAcked(fx.Keep, fx.Drop)
 	w.sendResults(fx.Send)
-	for _, x := range fx.Own {
+	for _, x := range fx.StartBuiltin {
 		w.startBuiltin(x)
 	}
-	for _, x := range fx.End {
+	for _, x := range fx.CancelBuiltin {
 		x.Data.(*builtin).cancel()
 	}
 	for _, r := range fx.Forget {

@@ -23,7 +23,7 @@ func (w *Worker) startBuiltin(x *execution.Execution) {
 		d.digestWaiters = append(d.digestWaiters, func(err error) {
 			if err != nil {
 				cancel()
-				w.core.ChoreFailed(x, sheaf.OutcomeFailed, sheaf.FailPrepare,
+				w.core.BuiltinFailed(x, sheaf.OutcomeFailed, sheaf.FailPrepare,
 					"cannot prepare it: "+execution.Clip(err.Error(), execution.MaxMessage), w.now)
 				return
 			}
@@ -90,7 +90,7 @@ func (w *Worker) newMerge(x *execution.Execution, d *runData) *merge.Merge {
 func (w *Worker) builtinEnded(x *execution.Execution, err error, cancelled bool) {
 	if err == nil || errors.Is(err, split.ErrSuperseded) || errors.Is(err, merge.ErrSuperseded) ||
 		cancelled && errors.Is(err, context.Canceled) {
-		w.core.ChoreSealed(x)
+		w.core.BuiltinSealed(x)
 		return
 	}
 	w.log.Warn("execution failed", "execution", x.ID, "error", err)
@@ -103,5 +103,5 @@ func (w *Worker) builtinEnded(x *execution.Execution, err error, cancelled bool)
 	default:
 		kind = sheaf.FailStage
 	}
-	w.core.ChoreFailed(x, sheaf.OutcomeFailed, kind, withHint(err), w.now)
+	w.core.BuiltinFailed(x, sheaf.OutcomeFailed, kind, withHint(err), w.now)
 }

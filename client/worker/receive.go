@@ -73,7 +73,7 @@ func (w *Worker) receive(m *wire.FromServer) {
 		w.upstream.welcomed = true
 		w.unknown.listed = map[sheaf.RunID]bool{}
 		w.upstream.lease = time.Duration(b.Welcome.GetLeaseMs()) * time.Millisecond
-		w.cfg.Keys.Learn(b.Welcome.GetDataKey(), b.Welcome.GetTimeMs())
+		w.cfg.Keys.Add(b.Welcome.GetDataKey(), b.Welcome.GetTimeMs())
 		w.core.Welcome(b.Welcome, w.now)
 		w.repeatPrepared()
 		w.sendPrepared()
@@ -86,16 +86,16 @@ func (w *Worker) receive(m *wire.FromServer) {
 		w.core.Kill(b.Kill, w.now)
 	case *wire.FromServer_TakeBack:
 		t := b.TakeBack
-		dropped := w.core.TakeBack(sheaf.RunID(t.GetRun()), t.GetGeneration(), t.GetMost())
+		dropped := w.core.Retract(sheaf.RunID(t.GetRun()), t.GetGeneration(), t.GetMost())
 		w.send(&wire.FromClient{Body: &wire.FromClient_TakenBack{TakenBack: &wire.TakenBack{Id: t.GetId(), Dropped: dropped}}})
 	case *wire.FromServer_Answers:
-		w.core.Answered(b.Answers)
+		w.core.Acked(b.Answers)
 	case *wire.FromServer_Lease:
 		w.upstream.lease = time.Duration(b.Lease.GetLeaseMs()) * time.Millisecond
 		w.core.Lease(w.now.Add(w.upstream.lease))
 		w.shutdown.ack(b.Lease.GetSequence())
 		w.reconcileUnknown()
-		w.core.Gather(time.Duration(b.Lease.GetGatherMs()) * time.Millisecond)
+		w.core.SetBatchDelay(time.Duration(b.Lease.GetGatherMs()) * time.Millisecond)
 	case *wire.FromServer_Fetch:
 		w.transfer(b.Fetch)
 	case *wire.FromServer_Expected:

@@ -54,7 +54,7 @@ func (w *Worker) returnQueue(first bool) chan struct{} {
 		if r.Kind() != wire.Kind_KIND_PARTITION {
 			continue
 		}
-		if dropped := w.core.TakeBack(r.ID, r.Generation, sheaf.MaxPartitions); len(dropped.First) > 0 {
+		if dropped := w.core.Retract(r.ID, r.Generation, sheaf.MaxPartitions); len(dropped.First) > 0 {
 			w.send(&wire.FromClient{Body: &wire.FromClient_TakenBack{TakenBack: &wire.TakenBack{Dropped: dropped}}})
 			returned = true
 		}

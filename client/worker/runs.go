@@ -98,7 +98,7 @@ func (w *Worker) addRun(spec *wire.RunSpec) (*execution.Run, error) {
 func coreSpec(spec *wire.RunSpec, job *sheaf.Job) execution.Spec {
 	s := execution.Spec{
 		ID: sheaf.RunID(spec.GetRun()), Generation: spec.GetGeneration(), Driver: job.Task.Driver,
-		Need: execution.NeedOf(job.Task.Resources), Weight: runWeight(spec, job), Timeout: time.Duration(job.Task.Timeout),
+		Need: execution.NewNeed(job.Task.Resources), Weight: runWeight(spec, job), Timeout: time.Duration(job.Task.Timeout),
 		Shards: job.Split != nil || job.Splits() && len(job.Inputs) > 0, Stages: len(job.Inputs) > 0 || len(job.Outputs) > 0 ||
 			secret.HasFiles(&job.Task), Limits: job.Task.Resources,
 	}

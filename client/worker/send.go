@@ -168,7 +168,7 @@ func (w *Worker) pauses() []*wire.Pause {
 	var list []*wire.Pause
 	for _, p := range w.cfg.Paused() {
 		if wait := p.Until.Sub(w.now); wait > 0 && len(list) < maxPauses {
-			list = append(list, &wire.Pause{Host: p.Host, WaitMs: uint64(wait.Milliseconds()), Reason: p.Why})
+			list = append(list, &wire.Pause{Host: p.Host, WaitMs: uint64(wait.Milliseconds()), Reason: p.Reason})
 		}
 	}
 	return list

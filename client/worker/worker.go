@@ -136,7 +136,7 @@ func New(cfg Config) *Worker {
 		events: make(chan *driverpb.Event, eventBuffer), inbox: make(chan func(), inboxLen), done: make(chan struct{}),
 		pool: make(chan struct{}, 2*runtime.GOMAXPROCS(0)), handOff: make(chan func()),
 		transfers: make(chan struct{}, maxTransfers), searches: make(chan struct{}, 1),
-		core: execution.New(execution.NewAccountant(execution.NeedOf(cfg.Resources), cfg.Slots).
+		core: execution.New(execution.NewAccountant(execution.NewNeed(cfg.Resources), cfg.Slots).
 			WithMaxConcurrent(cfg.MaxConcurrent)),
 		driverStates: map[string]*driverState{},
 	}

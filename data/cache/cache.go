@@ -38,12 +38,12 @@ type Key struct {
 	Exec     bool  // executable
 }
 
-// Unknown is the size of a content before it is fetched, if its source does not report it.
-const Unknown = -1
+// UnknownSize is the size of a content before it is fetched, if its source does not report it.
+const UnknownSize = -1
 
 // NewKey returns the key of a source's file. Equal digests mean equal content in any source; other identities are
 // valid only within their source.
-func KeyOf(source, identity string, size int64) Key {
+func NewKey(source, identity string, size int64) Key {
 	if strings.HasPrefix(identity, "sha256:") || strings.HasPrefix(identity, "cid:") {
 		source = ""
 	}
@@ -53,7 +53,7 @@ func KeyOf(source, identity string, size int64) Key {
 // digest returns a hash of the key.
 func (k Key) digest() string {
 	data := k.Source + "\x00" + k.Identity
-	if k.Size != Unknown {
+	if k.Size != UnknownSize {
 		data += "\x00" + fmt.Sprint(k.Size)
 	}
 	if k.Modified != 0 || k.Exec {
@@ -235,11 +235,11 @@ func (c *Cache) write(ctx context.Context, f *file, key Key, fetch Fetch) (int64
 	out := newSpillFile(path)
 	defer out.free()
 	w := &limitWriter{w: out, limit: size}
-	if size == Unknown {
+	if size == UnknownSize {
 		w.limit = math.MaxInt64
 	}
 	err := fetch(ctx, w)
-	if err == nil && size != Unknown && w.n != size {
+	if err == nil && size != UnknownSize && w.n != size {
 		err = fmt.Errorf("received %d bytes, expected %d: %w", w.n, size, io.ErrUnexpectedEOF)
 	}
 	if err != nil {
@@ -326,11 +326,11 @@ func (c *Cache) Shrink(bytes int64) (freed int64, err error) {
 // An unused file may be evicted, and is then created again. The file stays until release is called, once.
 func (c *Cache) GetOrCreate(ctx context.Context, name string,
 	create func(ctx context.Context, w io.Writer) error) (path string, release func(), err error) {
-	return c.Get(ctx, Key{Source: "made", Identity: name, Size: Unknown}, create)
+	return c.Get(ctx, Key{Source: "made", Identity: name, Size: UnknownSize}, create)
 }
 
 // BytesByOrigin returns the cached bytes of each sheaf.Origin.
-func (c *Cache) Held() map[string]int64 {
+func (c *Cache) BytesByOrigin() map[string]int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return maps.Clone(c.byOrigin)

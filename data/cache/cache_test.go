@@ -13,7 +13,7 @@ import (
 	"testing"
 )
 
-func key(name string, size int64) Key { return KeyOf("s3://b", "etag:"+name, size) }
+func key(name string, size int64) Key { return NewKey("s3://b", "etag:"+name, size) }
 
 // fetchBytes returns a Fetch that writes size bytes.
 func fetchBytes(size int64) Fetch {
@@ -209,7 +209,7 @@ func TestFilesKeepTimeAndMode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	plain := KeyOf("", "sha256:x", 3)
+	plain := NewKey("", "sha256:x", 3)
 	tool, old := plain, plain
 	tool.Exec, tool.Modified, old.Modified = true, 1_700_000_000_123_456_789, 1
 	paths := map[string]bool{}
@@ -243,22 +243,22 @@ func TestBytesByOrigin(t *testing.T) {
 		_, release := c.mustGet(t, k, fetchBytes(k.Size))
 		release()
 	}
-	if got := fmt.Sprint(c.Held()); got != "map[aa:40 bb:20]" {
+	if got := fmt.Sprint(c.BytesByOrigin()); got != "map[aa:40 bb:20]" {
 		t.Errorf("got %s, want map[aa:40 bb:20]", got)
 	}
 	if _, err := c.Shrink(1); err != nil { // the oldest, of 10 bytes
 		t.Fatal(err)
 	}
 	for range 2 {
-		if got := fmt.Sprint(c.Held()); got != "map[aa:30 bb:20]" {
+		if got := fmt.Sprint(c.BytesByOrigin()); got != "map[aa:30 bb:20]" {
 			t.Errorf("got %s, want map[aa:30 bb:20]", got)
 		}
 		if c, err = Open(dir, 100); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if _, err := c.Shrink(100); err != nil || len(c.Held()) != 0 {
-		t.Errorf("got %v, %v, want an empty cache", c.Held(), err)
+	if _, err := c.Shrink(100); err != nil || len(c.BytesByOrigin()) != 0 {
+		t.Errorf("got %v, %v, want an empty cache", c.BytesByOrigin(), err)
 	}
 }
 
@@ -270,7 +270,7 @@ func TestSizes(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, size := range []int64{0, 1, spillThreshold - 1, spillThreshold, spillThreshold + 1, 3*spillThreshold + 7} {
-		for _, known := range []int64{size, Unknown} {
+		for _, known := range []int64{size, UnknownSize} {
 			want := strings.Repeat("abcdefg", int(size)/7+1)[:size]
 			path, release, err := c.Get(t.Context(), key(fmt.Sprint(size), known), func(_ context.Context, w io.Writer) error {
 				_, err := io.CopyBuffer(w, struct{ io.Reader }{strings.NewReader(want)}, make([]byte, 1000))

@@ -83,7 +83,7 @@ func (s *Source) get(ctx context.Context, rel string, e *sheaf.Entry, body io.Re
 			return "", nil, err
 		}
 	}
-	key := KeyOf(location, e.Identity(), e.Size)
+	key := NewKey(location, e.Identity(), e.Size)
 	key.Origin, key.Exec = sheaf.Origin(s.URL), e.Exec
 	if e.Tag != "" { // otherwise the identity already contains it
 		key.Modified = e.MTime

@@ -95,7 +95,7 @@ func (b *bucketDestination) Replace(ctx context.Context, name string, data []byt
 		case err == nil:
 			return nil
 		case r.StatusCode == http.StatusPreconditionFailed || r.Code == "PreconditionFailed":
-			return ErrStands
+			return ErrVersionMismatch
 		case r.StatusCode == http.StatusConflict: // a concurrent writer won
 			return sheaf.Unavailable.New("write " + name).WithCause(err)
 		case r.StatusCode == http.StatusNotImplemented || r.Code == "NotImplemented":
@@ -185,13 +185,14 @@ func (b *bucketDestination) classify(step, permission string, err error) error {
 		return nil
 	case errors.As(err, &r):
 		return r.error
-	case errors.Is(err, ErrStands), errors.As(err, &sheafErr), errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
+	case errors.Is(err, ErrVersionMismatch), errors.As(err, &sheafErr), errors.Is(err, context.Canceled),
+		errors.Is(err, context.DeadlineExceeded):
 		return fmt.Errorf("%s: %w", step, err)
 	}
 	if permErr, ok := errors.AsType[permissionError](err); ok {
 		err, permission = permErr.error, permErr.permission
 	}
-	e := b.client.Fault("publish.to", step+" in s3://"+b.bucket+"/"+b.prefix, permission, err)
+	e := b.client.WrapError("publish.to", step+" in s3://"+b.bucket+"/"+b.prefix, permission, err)
 	switch x := minio.ToErrorResponse(err); {
 	case x.Code == minio.NoSuchBucket: // NotFound means a missing object
 		e.Class = sheaf.Invalid

@@ -25,7 +25,7 @@ import (
 
 // strictBucket returns a destination in a bucket of a service that rejects requests for which reject returns an S3 error code. If
 // google is true, the service has the host name of Google's.
-func strictBucket(t *testing.T, prefix string, google bool, reject func(*http.Request) string) (publish.Place, *minio.Client) {
+func strictBucket(t *testing.T, prefix string, google bool, reject func(*http.Request) string) (publish.Destination, *minio.Client) {
 	t.Helper()
 	backend := s3mem.New()
 	must(t, backend.CreateBucket("out"))

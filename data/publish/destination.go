@@ -25,7 +25,7 @@ type Object struct {
 
 // Destination is a bucket or directory that results are published to. Its methods may be called concurrently. They retry temporary failures
 // themselves, so callers need not.
-type Place interface {
+type Destination interface {
 	// Put writes a whole object and replaces an existing one. It calls open for the content, once for each attempt. The
 	// object is durable after Sync.
 	Put(ctx context.Context, o Object, open func() (io.ReadCloser, error)) error
@@ -52,7 +52,7 @@ type Place interface {
 }
 
 // ErrVersionMismatch is returned by Replace if the current object has another version.
-var ErrStands = errors.New("another version exists there")
+var ErrVersionMismatch = errors.New("another version exists there")
 
 // maxSmall is the largest object that Get reads: a manifest.
 const maxSmall = 64 << 10
@@ -64,7 +64,7 @@ type Config struct {
 }
 
 // Open opens the destination at a URL.
-func (c Config) Open(rawURL string) (Place, error) {
+func (c Config) Open(rawURL string) (Destination, error) {
 	scheme, _, _ := strings.Cut(rawURL, "://")
 	switch scheme {
 	case "s3":

@@ -30,7 +30,7 @@ type dirDestination struct {
 	dirs map[string]bool // directories with new entries to sync
 }
 
-func (c Config) openDir(p string, packed bool) (Place, error) {
+func (c Config) openDir(p string, packed bool) (Destination, error) {
 	for _, allowed := range c.Dirs {
 		if !sheaf.PathWithin(p, path.Clean(allowed)) {
 			continue

@@ -19,7 +19,7 @@ import (
 )
 
 // carDestination returns a destination that writes results as CAR files, and its directory.
-func carDestination(t *testing.T) (publish.Place, string) {
+func carDestination(t *testing.T) (publish.Destination, string) {
 	t.Helper()
 	dir := t.TempDir()
 	p, err := publish.Config{Dirs: []string{dir}}.Open("car://" + dir)

@@ -94,7 +94,7 @@ func (j *partsReader) unavailable(p sheaf.Part, err error) error {
 }
 
 func (j *partsReader) corrupt(p sheaf.Part, reason string) error {
-	j.in.Damaged(p, fmt.Sprintf("%q of output %q: %s", output.Clip(cmp.Or(p.Path, j.file.Path)), j.file.Output, reason))
+	j.in.OnCorrupt(p, fmt.Sprintf("%q of output %q: %s", output.Clip(cmp.Or(p.Path, j.file.Path)), j.file.Output, reason))
 	return j.unavailable(p, errors.New(reason))
 }
 

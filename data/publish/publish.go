@@ -89,7 +89,7 @@ func attemptDir(run sheaf.RunID, attempt uint32) string {
 
 // Finish publishes the files written by [Write]: it writes the manifest of the sealed attempt, unless it exists, and
 // deletes the leftovers of other attempts. result is the sealed digest. Finish is idempotent, and may run concurrently.
-func Finish(ctx context.Context, p Place, run sheaf.RunID, attempt uint32, result string) error {
+func Finish(ctx context.Context, p Destination, run sheaf.RunID, attempt uint32, result string) error {
 	staged, _, err := p.Get(ctx, path.Join(attemptDir(run, attempt), stagedName))
 	if err != nil {
 		return fmt.Errorf("read the result of merge attempt %d: %w", attempt, err)
@@ -120,7 +120,7 @@ func Finish(ctx context.Context, p Place, run sheaf.RunID, attempt uint32, resul
 		if err == nil {
 			return sweep(ctx, p, run, attempt)
 		}
-		if !errors.Is(err, ErrStands) {
+		if !errors.Is(err, ErrVersionMismatch) {
 			return fmt.Errorf("write the manifest: %w", err)
 		}
 		if backoff > maxBackoff {
@@ -139,13 +139,13 @@ const maxBackoff = 10 * time.Second
 
 // Sweep deletes everything in a run's directory that is not part of the published result. It is for runs that will not
 // be merged again.
-func Sweep(ctx context.Context, p Place, run sheaf.RunID) error {
+func Sweep(ctx context.Context, p Destination, run sheaf.RunID) error {
 	return sweep(ctx, p, run, math.MaxUint32)
 }
 
 // sweep deletes all files of attempts up to upTo, except the published result. Later attempts may be writing, for
 // another generation.
-func sweep(ctx context.Context, p Place, run sheaf.RunID, upTo uint32) error {
+func sweep(ctx context.Context, p Destination, run sheaf.RunID, upTo uint32) error {
 	publishedPath, err := publishedDir(ctx, p, run)
 	if err != nil {
 		return err
@@ -190,7 +190,7 @@ func attemptIn(run sheaf.RunID, name string) (attempt uint32, ok bool) {
 // clearEarlier deletes the leftovers of earlier attempts that will never be sealed, now that there is a later one. A
 // complete attempt may have been sealed for an earlier generation, and a node may be about to write its manifest; it
 // is deleted once a later manifest exists. Later attempts are kept, since this one may be late itself.
-func clearEarlier(ctx context.Context, p Place, run sheaf.RunID, attempt uint32) error {
+func clearEarlier(ctx context.Context, p Destination, run sheaf.RunID, attempt uint32) error {
 	publishedPath, err := publishedDir(ctx, p, run)
 	if err != nil {
 		return err
@@ -217,7 +217,7 @@ func clearEarlier(ctx context.Context, p Place, run sheaf.RunID, attempt uint32)
 
 // clearSameID deletes a different result that an earlier run with the same ID published from an attempt with the same
 // number. This attempt writes to the same names, so the directory would otherwise mix the files of both.
-func clearSameID(ctx context.Context, p Place, in *Input) error {
+func clearSameID(ctx context.Context, p Destination, in *Input) error {
 	data, _, err := p.Get(ctx, path.Join(attemptDir(in.Run, in.Attempt), stagedName))
 	if err != nil && sheaf.ClassOf(err) == sheaf.NotFound {
 		return nil
@@ -241,7 +241,7 @@ func clearSameID(ctx context.Context, p Place, in *Input) error {
 }
 
 // Discard deletes the files of an attempt that will not be sealed.
-func Discard(ctx context.Context, p Place, run sheaf.RunID, attempt uint32) error {
+func Discard(ctx context.Context, p Destination, run sheaf.RunID, attempt uint32) error {
 	publishedPath, err := publishedDir(ctx, p, run)
 	if err != nil || publishedPath == attemptDir(run, attempt) {
 		return err
@@ -253,7 +253,7 @@ func Discard(ctx context.Context, p Place, run sheaf.RunID, attempt uint32) erro
 }
 
 // publishedDir returns the directory of the attempt in the run's manifest, or "" without a manifest.
-func publishedDir(ctx context.Context, p Place, run sheaf.RunID) (string, error) {
+func publishedDir(ctx context.Context, p Destination, run sheaf.RunID) (string, error) {
 	data, _, err := p.Get(ctx, path.Join(string(run), ManifestName))
 	if err != nil && sheaf.ClassOf(err) == sheaf.NotFound {
 		return "", nil

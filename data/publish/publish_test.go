@@ -36,7 +36,7 @@ import (
 
 // testDestination is a destination with independent access to its content.
 type testDestination struct {
-	publish.Place
+	publish.Destination
 	read func(t *testing.T) map[string]string // name to content; "→" and the target for a link
 }
 
@@ -64,7 +64,7 @@ func testDestinations(t *testing.T) map[string]testDestination {
 }
 
 // bucket returns a destination in a bucket where every n-th request fails.
-func bucket(t *testing.T, n int64) (publish.Place, *minio.Client) {
+func bucket(t *testing.T, n int64) (publish.Destination, *minio.Client) {
 	backend := s3mem.New()
 	if err := backend.CreateBucket("out"); err != nil {
 		t.Fatal(err)
@@ -148,9 +148,9 @@ func unpacked(t *testing.T, dir string) map[string]string {
 }
 
 // put writes a result for tests that do not check the root of a CAR file.
-func put(ctx context.Context, p publish.Place, in publish.Input) error {
+func put(ctx context.Context, p publish.Destination, in publish.Input) error {
 	if w, ok := p.(testDestination); ok {
-		p = w.Place
+		p = w.Destination
 	}
 	_, err := publish.Write(ctx, p, in)
 	return err
@@ -215,7 +215,7 @@ func (r *result) input(t *testing.T, attempt uint32) publish.Input {
 		Open: func(_ context.Context, f *sheaf.File, p sheaf.Part) (io.ReadCloser, error) {
 			return io.NopCloser(strings.NewReader(r.parts[fmt.Sprint(p.Partition, f.Path)])), nil
 		},
-		Damaged: func(sheaf.Part, string) {},
+		OnCorrupt: func(sheaf.Part, string) {},
 	}
 }
 
@@ -421,13 +421,13 @@ func TestUnfinishedUploadOfPublishedAttempt(t *testing.T) {
 
 // stallingDestination pauses before it writes a manifest, to simulate a stalled process.
 type stallingDestination struct {
-	publish.Place
+	publish.Destination
 	meanwhile func()
 }
 
 func (s *stallingDestination) Replace(ctx context.Context, name string, data []byte, version string) error {
 	s.meanwhile()
-	return s.Place.Replace(ctx, name, data, version)
+	return s.Destination.Replace(ctx, name, data, version)
 }
 
 // TestLateFinish stalls Finish for a sealed attempt while the run fails, is retried, and the next generation's merge
@@ -467,13 +467,13 @@ func TestReplace(t *testing.T) {
 				t.Fatalf("nothing is there: got %v, want not found", err)
 			}
 			must(t, w.Replace(ctx, "m", []byte("one"), ""))
-			if err := w.Replace(ctx, "m", []byte("two"), ""); !errors.Is(err, publish.ErrStands) {
+			if err := w.Replace(ctx, "m", []byte("two"), ""); !errors.Is(err, publish.ErrVersionMismatch) {
 				t.Errorf("over an existing object: got %v, want a version mismatch", err)
 			}
 			_, version, err := w.Get(ctx, "m")
 			must(t, err)
 			must(t, w.Replace(ctx, "m", []byte("three"), version))
-			if err := w.Replace(ctx, "m", []byte("four"), version); !errors.Is(err, publish.ErrStands) {
+			if err := w.Replace(ctx, "m", []byte("four"), version); !errors.Is(err, publish.ErrVersionMismatch) {
 				t.Errorf("with an old version: got %v, want a version mismatch", err)
 			}
 			if data, _, err := w.Get(ctx, "m"); err != nil || string(data) != "three" {
@@ -495,7 +495,7 @@ func TestCorruptPart(t *testing.T) {
 			}
 			ctx, cancel := context.WithCancel(t.Context())
 			reported := ""
-			in.Damaged = func(p sheaf.Part, reason string) {
+			in.OnCorrupt = func(p sheaf.Part, reason string) {
 				reported = reason
 				cancel() // as the servers do when they schedule the output again
 			}

@@ -47,7 +47,7 @@ func (d *dirDestination) Replace(ctx context.Context, name string, data []byte, 
 	case err != nil && sheaf.ClassOf(err) != sheaf.NotFound:
 		return err
 	case current != version:
-		return ErrStands
+		return ErrVersionMismatch
 	}
 	next := path.Join(path.Dir(name), "."+path.Base(name)+".new-"+rand.Text())
 	defer func() { _ = d.root.RemoveAll(next) }() // a losing proposal, or the temporary name of the first version
@@ -58,7 +58,7 @@ func (d *dirDestination) Replace(ctx context.Context, name string, data []byte, 
 		err = d.replaceVersion(next, name, data, version)
 	}
 	if errors.Is(err, fs.ErrExist) || errors.Is(err, unix.ENOTEMPTY) || errors.Is(err, fs.ErrNotExist) {
-		return ErrStands // another writer won, or deleted the unpublished files
+		return ErrVersionMismatch // another writer won, or deleted the unpublished files
 	}
 	return fileError("write "+name, err)
 }

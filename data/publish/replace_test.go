@@ -72,7 +72,7 @@ func count(t *testing.T, p *dirDestination) {
 		if err == nil {
 			return
 		}
-		if !errors.Is(err, ErrStands) {
+		if !errors.Is(err, ErrVersionMismatch) {
 			t.Fatal(err)
 		}
 	}
@@ -95,7 +95,7 @@ func TestWriterThatStops(t *testing.T) {
 	must(stopped.propose(".m.new-x", "m", []byte("two")))
 	must(stopped.root.Rename(".m.new-x", ".m"+successionInfix+one))
 
-	if err := other.Replace(t.Context(), "m", []byte("three"), one); !errors.Is(err, ErrStands) {
+	if err := other.Replace(t.Context(), "m", []byte("three"), one); !errors.Is(err, ErrVersionMismatch) {
 		t.Fatalf("a second version after the first: got %v, want a version mismatch", err)
 	}
 	data, two, err := other.Get(t.Context(), "m")

@@ -244,8 +244,8 @@ func TestPreconditionsAtGoogle(t *testing.T) {
 	must(t, err)
 	must(t, p.Replace(t.Context(), "manifest", []byte("second"), first))
 	for _, version := range []string{"", first} {
-		if err := p.Replace(t.Context(), "manifest", []byte("late"), version); !errors.Is(err, publish.ErrStands) {
-			t.Errorf("replacing version %q: got %v, want %v", version, err, publish.ErrStands)
+		if err := p.Replace(t.Context(), "manifest", []byte("late"), version); !errors.Is(err, publish.ErrVersionMismatch) {
+			t.Errorf("replacing version %q: got %v, want %v", version, err, publish.ErrVersionMismatch)
 		}
 	}
 	if got, _, err := p.Get(t.Context(), "manifest"); err != nil || string(got) != "second" {

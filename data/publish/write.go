@@ -52,15 +52,15 @@ type Input struct {
 	Manifest   io.Reader // the merged manifest: JSON lines of sheaf.File
 	// Open returns the content of a part of a merged file.
 	Open func(ctx context.Context, f *sheaf.File, p sheaf.Part) (io.ReadCloser, error)
-	// Damaged is called for a part whose content does not match its digest.
-	Damaged func(p sheaf.Part, reason string)
-	Dir     string // for temporary files
+	// OnCorrupt is called for a part whose content does not match its digest.
+	OnCorrupt func(p sheaf.Part, reason string)
+	Dir       string // for temporary files
 }
 
 // Write writes all files of a result below the attempt's directory, with their list and manifest, and makes them
 // durable. They are invisible until [Finish]. Write holds a bounded part of the manifest in memory. If the files go
 // to a CAR file, it returns the root, otherwise "".
-func Write(ctx context.Context, p Place, in Input) (root string, err error) {
+func Write(ctx context.Context, p Destination, in Input) (root string, err error) {
 	w := writer{dest: p, in: &in, dir: attemptDir(in.Run, in.Attempt), hash: sha256.New(), large: make(chan struct{}, maxConcurrentLarge)}
 	if err := clearSameID(ctx, p, &in); err != nil {
 		return "", err
@@ -126,7 +126,7 @@ func (w *writer) writeManifest(ctx context.Context, root string, list *os.File) 
 
 // writer is a Write in progress.
 type writer struct {
-	dest  Place
+	dest  Destination
 	in    *Input
 	dir   string
 	hash  hash.Hash // of the list

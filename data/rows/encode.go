@@ -37,7 +37,7 @@ func NewEncoder(columns int) *Encoder {
 		e.out.Chunks = append(e.out.Chunks, c)
 		return nil
 	})
-	e.view.Atoms = []shard.Atom{{Path: "/", Dir: true, Tag: shard.Nothing}} // a shard needs an atom
+	e.view.Atoms = []shard.Atom{{Path: "/", Dir: true, Tag: shard.EmptyIdentity}} // a shard needs an atom
 	return e
 }
 

@@ -322,7 +322,7 @@ func (r *Rule) inputName(input int32) string {
 }
 
 // EmptyIdentity is the identity of the only atom in the manifest of a tree without inputs.
-const Nothing = "sha256:e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
+const EmptyIdentity = "sha256:e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
 
 // Whole returns the shard of every partition in a job without a split: each input's mount as a directory atom,
 // without size and identity.

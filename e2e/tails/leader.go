@@ -24,16 +24,16 @@ func (w *simulation) runLeader() {
 		return
 	}
 	plan := straggler.Decide(w.request())
-	w.nextCheck, w.nextPendingCheck = w.now+minCheckInterval, w.now+max(minCheckInterval, plan.Again.Milliseconds())
+	w.nextCheck, w.nextPendingCheck = w.now+minCheckInterval, w.now+max(minCheckInterval, plan.Recheck.Milliseconds())
 	for _, b := range plan.Backups {
 		w.outcome.backups++
-		if b.Instead {
+		if b.Replaces {
 			w.abandonBackup(b.Partition)
 		}
 		w.place(b.Partition, w.index(string(b.Node)), true)
 	}
 	retracted := false
-	for _, t := range plan.TakeBack {
+	for _, t := range plan.Retractions {
 		n := &w.nodes[w.index(string(t.Node))]
 		for range min(t.Most, len(n.queued)) {
 			a := n.queued[len(n.queued)-1]
@@ -95,7 +95,7 @@ func (w *simulation) placeReady(ready sheaf.Ranges) (left int) {
 			w.pending = subtractRange(w.pending, x)
 		}
 	}
-	return plan.Left
+	return plan.Unplaced
 }
 
 // subtractRange returns the ranges without those in x.
@@ -129,14 +129,14 @@ func (w *simulation) running() (list []straggler.Running, inFlight, backupCount 
 			}
 			continue
 		}
-		if len(list) < straggler.MaxLooked {
+		if len(list) < straggler.MaxRunning {
 			x := straggler.Running{Partition: a.task, Attempt: uint32(a.number), Node: w.schedulerNodes[a.node].ID,
-				Age: time.Duration(w.now-a.start) * time.Millisecond, Doubled: len(w.tasks[a.task].attempts) > 1}
+				Age: time.Duration(w.now-a.start) * time.Millisecond, HasBackup: len(w.tasks[a.task].attempts) > 1}
 			for _, other := range w.tasks[a.task].attempts {
 				if other.backup && other.start >= 0 {
-					x.Second = straggler.Second{Node: w.schedulerNodes[other.node].ID,
-						Age:   time.Duration(w.now-other.start) * time.Millisecond,
-						Tried: w.tasks[a.task].abandoned}
+					x.Backup = straggler.BackupStatus{Node: w.schedulerNodes[other.node].ID,
+						Age:      time.Duration(w.now-other.start) * time.Millisecond,
+						Replaced: w.tasks[a.task].abandoned}
 				}
 			}
 			list = append(list, x)
@@ -148,8 +148,8 @@ func (w *simulation) running() (list []straggler.Running, inFlight, backupCount 
 func (w *simulation) request() straggler.Request {
 	r := straggler.Request{Backups: w.mitigation >= backups, Pending: w.pending.Len(), Durations: &w.durations}
 	extra := 0.0
-	r.Running, r.Under, r.Doubles, extra = w.running()
-	r.Extra = time.Duration(extra) * time.Millisecond
+	r.Running, r.InFlight, r.ActiveBackups, extra = w.running()
+	r.Overlap = time.Duration(extra) * time.Millisecond
 	r.Nodes = w.stragglerNodes
 	return r
 }
@@ -159,7 +159,7 @@ func (w *simulation) stragglerNodes() (list []straggler.Node) {
 		n := &w.nodes[i]
 		assigned := len(n.running) + len(n.queued)
 		list = append(list,
-			straggler.Node{ID: w.schedulerNodes[i].ID, Able: true, Slots: w.slots, Assigned: assigned,
+			straggler.Node{ID: w.schedulerNodes[i].ID, Feasible: true, Slots: w.slots, Assigned: assigned,
 				Load: float64(assigned) / float64(w.slots)})
 	}
 	return list
@@ -167,7 +167,7 @@ func (w *simulation) stragglerNodes() (list []straggler.Node) {
 
 // recordETA records the ETA.
 func (w *simulation) recordETA(share float64) {
-	a := straggler.Ahead{Backups: w.mitigation >= backups, Durations: &w.durations, Slots: w.setup.nodes * w.slots, Within: window}
+	a := straggler.Backlog{Backups: w.mitigation >= backups, Durations: &w.durations, Slots: w.setup.nodes * w.slots, Window: window}
 	a.Running, _, _, _ = w.running()
 	for i := range w.tasks {
 		if t := &w.tasks[i]; !t.done && !slices.ContainsFunc(t.attempts, func(a *attempt) bool { return a.start >= 0 }) {

@@ -90,7 +90,7 @@ func (a *ACL) AllowsSomewhere(c Capability) bool {
 }
 
 // CanSee reports whether the caller may know that a namespace exists, because it has some capability there.
-func (a *ACL) Sees(namespace string) bool {
+func (a *ACL) CanSee(namespace string) bool {
 	return slices.ContainsFunc(Namespaced, func(c Capability) bool { return a.Allows(c, namespace) })
 }
 

@@ -68,12 +68,13 @@ node { policy = "read" }`
 		}
 	}
 	var nobody *acl.ACL
-	if nobody.Allows(acl.ReadJobs, "default") || nobody.AllowsSomewhere(acl.ReadJobs) || nobody.Sees("default") ||
+	if nobody.Allows(acl.ReadJobs, "default") || nobody.AllowsSomewhere(acl.ReadJobs) || nobody.CanSee("default") ||
 		!nobody.Allows(acl.Anyone, "") {
 		t.Error("nil ACL: want it to allow only Anyone")
 	}
 	a := acl.Join(parse(t, team))
-	if !a.AllowsSomewhere(acl.SubmitJobs) || a.AllowsSomewhere(acl.ReadAgent) || a.Sees("team-secret") || !a.Sees("x") || a.IsManagement() {
+	if !a.AllowsSomewhere(acl.SubmitJobs) || a.AllowsSomewhere(acl.ReadAgent) || a.CanSee("team-secret") || !a.CanSee("x") ||
+		a.IsManagement() {
 		t.Error("got unexpected results from AllowsSomewhere, CanSee or IsManagement")
 	}
 	for _, c := range append(acl.Global, acl.Namespaced...) {

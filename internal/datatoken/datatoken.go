@@ -69,7 +69,7 @@ type Keys struct {
 }
 
 // Add adds the key of a leader and sets the leader's cluster time.
-func (k *Keys) Learn(public []byte, clusterMs int64) {
+func (k *Keys) Add(public []byte, clusterMs int64) {
 	if len(public) != ed25519.PublicKeySize {
 		return // the leader does not sign tokens
 	}
@@ -142,7 +142,7 @@ func containsAttempt(e *wire.Executions, p, attempt uint32) bool {
 }
 
 // NewContext returns a context whose calls send the token.
-func With(ctx context.Context, token []byte) context.Context {
+func NewContext(ctx context.Context, token []byte) context.Context {
 	if len(token) == 0 {
 		return ctx
 	}
@@ -150,7 +150,7 @@ func With(ctx context.Context, token []byte) context.Context {
 }
 
 // FromContext returns the token sent with the call of ctx, or nil.
-func Shown(ctx context.Context) []byte {
+func FromContext(ctx context.Context) []byte {
 	if v := metadata.ValueFromIncomingContext(ctx, header); len(v) > 0 {
 		return []byte(v[0])
 	}

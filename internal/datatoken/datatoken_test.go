@@ -25,7 +25,7 @@ func TestTamperedTokensAreRejected(t *testing.T) {
 	if _, err := k.Check(good); sheaf.ClassOf(err) != sheaf.Denied {
 		t.Errorf("node without keys: got %v, want class denied", err)
 	}
-	k.Learn(s.Public(), now)
+	k.Add(s.Public(), now)
 	if c, err := k.Check(good); err != nil || c.Run != "r" || c.HolderName != "two" {
 		t.Fatalf("valid token: got %v, %v, want its claims", c, err)
 	}
@@ -50,7 +50,7 @@ func TestTokensExpireInClusterTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := datatoken.NewSigner()
 		var k datatoken.Keys
-		k.Learn(s.Public(), now)
+		k.Add(s.Public(), now)
 		token := s.Sign(claims())
 		time.Sleep(datatoken.Lifetime - time.Millisecond)
 		if _, err := k.Check(token); err != nil {
@@ -67,19 +67,19 @@ func TestTokensExpireInClusterTime(t *testing.T) {
 func TestKeysOfEarlierLeadersStayValid(t *testing.T) {
 	var k datatoken.Keys
 	first := datatoken.NewSigner()
-	k.Learn(first.Public(), now)
+	k.Add(first.Public(), now)
 	token := first.Sign(claims())
 	for range 7 {
-		k.Learn(datatoken.NewSigner().Public(), now)
+		k.Add(datatoken.NewSigner().Public(), now)
 		if _, err := k.Check(token); err != nil {
 			t.Fatal(err)
 		}
 	}
-	k.Learn(datatoken.NewSigner().Public(), now)
+	k.Add(datatoken.NewSigner().Public(), now)
 	if _, err := k.Check(token); sheaf.ClassOf(err) != sheaf.Denied {
 		t.Errorf("after eight leaders: got %v, want class denied", err)
 	}
-	k.Learn([]byte("short"), now) // is ignored
+	k.Add([]byte("short"), now) // is ignored
 }
 
 func TestTokenScope(t *testing.T) {

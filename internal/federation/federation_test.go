@@ -191,7 +191,7 @@ func TestRegionsFindEachOther(t *testing.T) {
 				m.awaitReachable("eu", "us", "ap")
 				r := m.region("us")
 				if r.Cluster != "cluster-of-us" || r.Region != "global" || len(r.Servers) != 1 || r.Servers[0].Address != us.Address() ||
-					r.Err != nil || r.Self != (m == us) || r.Heard.IsZero() {
+					r.Err != nil || r.Self != (m == us) || r.LastContact.IsZero() {
 					t.Errorf("%s: got %+v, want the server of us without an error", m.Name(), r)
 				}
 			}

@@ -72,7 +72,7 @@ func (f *Federation) saveKnown() {
 	}
 	list := []knownRegion{}
 	for _, r := range f.List() {
-		k := knownRegion{Name: r.Name, Heard: r.Heard, Servers: map[string]string{}}
+		k := knownRegion{Name: r.Name, Heard: r.LastContact, Servers: map[string]string{}}
 		for _, s := range r.Servers {
 			if s.Address != f.address {
 				k.Servers[s.Name] = s.Address

@@ -97,7 +97,7 @@ func TestRestartedRegion(t *testing.T) {
 	us.stop()
 	eu.await("that us is lost", func() bool { return !eu.region("us").Reachable })
 	ap.await("that us is lost", func() bool { return !ap.region("us").Reachable })
-	if r := eu.region("us"); len(r.Servers) != 1 || r.Heard.IsZero() {
+	if r := eu.region("us"); len(r.Servers) != 1 || r.LastContact.IsZero() {
 		t.Errorf("lost region: got %+v, want one server and its last contact", r)
 	}
 	us = w.start(w.config("us", ap.Address()))

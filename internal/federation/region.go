@@ -22,15 +22,15 @@ const (
 
 // Region is a region as this server sees it.
 type Region struct {
-	Name      string        // in the federation
-	Cluster   string        // ID of its cluster; "" while it has none
-	Region    string        // its own name, usually "global"
-	Servers   []Server      // sorted by name
-	Self      bool          // this server belongs to it
-	Reachable bool          // requests from here get through
-	RoundTrip time.Duration // to the server that To chooses
-	Heard     time.Time     // when one of its servers was last in contact; zero if never
-	Err       error         // a conflict about its name, or the reason why it rejects this server or cannot be reached; nil if none
+	Name        string        // in the federation
+	Cluster     string        // ID of its cluster; "" while it has none
+	Region      string        // its own name, usually "global"
+	Servers     []Server      // sorted by name
+	Self        bool          // this server belongs to it
+	Reachable   bool          // requests from here get through
+	RoundTrip   time.Duration // to the server that To chooses
+	LastContact time.Time     // when one of its servers was last in contact; zero if never
+	Err         error         // a conflict about its name, or the reason why it rejects this server or cannot be reached; nil if none
 }
 
 // Problem returns the error with its remedy in one line, or "".
@@ -177,10 +177,10 @@ func (f *Federation) List() []Region {
 	list := make([]Region, 0, len(f.regions))
 	for _, name := range slices.Sorted(maps.Keys(f.regions)) {
 		r := f.regions[name]
-		x := Region{Name: name, Cluster: r.cluster, Region: r.region, Self: r.self, Reachable: r.reachable, Heard: r.lastContact,
+		x := Region{Name: name, Cluster: r.cluster, Region: r.region, Self: r.self, Reachable: r.reachable, LastContact: r.lastContact,
 			Err: r.lastError()}
 		if r.self {
-			x.Heard = time.Now()
+			x.LastContact = time.Now()
 			if x.Err == nil {
 				x.Err = f.joinErr
 			}

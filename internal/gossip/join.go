@@ -142,7 +142,7 @@ func (p *Pool) joinOne(list *memberlist.Memberlist, address string) (int, error)
 
 // UnresponsiveAddresses returns the join addresses that have not responded since this agent started and do not belong to a live
 // member.
-func (p *Pool) Silent(ctx context.Context) []string {
+func (p *Pool) UnresponsiveAddresses(ctx context.Context) []string {
 	p.mu.Lock()
 	covered := p.coveredAddresses(p.address)
 	list := slices.DeleteFunc(slices.Clone(p.join), func(address string) bool { return p.responded[address] })

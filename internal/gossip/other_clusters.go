@@ -43,7 +43,7 @@ func (p *Pool) cluster() string {
 
 // ForeignServers returns the rejected servers of other clusters, sorted by name. The gossip of two clusters must not mix:
 // their agents may have the same names, and each cluster would search for the lost agents of the other.
-func (p *Pool) Strangers() []Member {
+func (p *Pool) ForeignServers() []Member {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var list []Member

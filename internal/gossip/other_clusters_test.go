@@ -63,15 +63,15 @@ func TestOnlyForeignServersRespond(t *testing.T) {
 	nobody := freeAddress(t)
 	p := start(t, gossip.Config{Self: gossip.Member{Name: "c", Region: "eu", Cluster: "A"}, Join: []string{other.Address(), nobody}})
 	<-p.Tried()
-	if got := names(p.Strangers()); len(p.Servers()) != 0 || !slices.Equal(got, []string{"s@B"}) {
+	if got := names(p.ForeignServers()); len(p.Servers()) != 0 || !slices.Equal(got, []string{"s@B"}) {
 		t.Errorf("got servers %v and foreign servers %v, want none and s@B", p.Servers(), got)
 	}
-	if got := p.Silent(t.Context()); !slices.Equal(got, []string{nobody}) {
+	if got := p.UnresponsiveAddresses(t.Context()); !slices.Equal(got, []string{nobody}) {
 		t.Errorf("%v are silent, want %s", got, nobody)
 	}
 	start(t, gossip.Config{Self: gossip.Member{Name: "t", Region: "eu", Server: "t", Cluster: "A"}, Bind: nobody})
 	await(t, p, "the late server is found", func(m []gossip.Member) bool { return len(m) == 2 })
-	if got := p.Silent(t.Context()); len(got) != 0 {
+	if got := p.UnresponsiveAddresses(t.Context()); len(got) != 0 {
 		t.Errorf("got unresponsive addresses %v, want none", got)
 	}
 }

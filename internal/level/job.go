@@ -3,7 +3,7 @@ package level
 import "github.com/sheaf-run/agent/sheaf"
 
 // ForJob returns the level that a job requires, and the feature that requires it. Older versions would ignore that feature.
-func OfJob(j *sheaf.Job) (required int, feature string) {
+func ForJob(j *sheaf.Job) (required int, feature string) {
 	if feature = recoveryFeature(j); feature != "" {
 		return Recovery, feature
 	}

@@ -6,7 +6,7 @@ import "strconv"
 const Attribute = "sheaf.level"
 
 // ForNode returns the level of a client from its attributes.
-func OfNode(attributes map[string]string) int {
+func ForNode(attributes map[string]string) int {
 	n, err := strconv.Atoi(attributes[Attribute])
 	if err != nil {
 		return First

@@ -18,7 +18,7 @@ func TestLevelOfTables(t *testing.T) {
 		{sheaf.Split{Rows: &sheaf.Rows{Columns: []string{"1", "n"}}}, Items},
 		{sheaf.Split{Rows: &sheaf.Rows{Columns: []string{"N", "n"}}}, Recovery},
 	} {
-		if got, _ := OfJob(&sheaf.Job{Split: &tc.split}); got != tc.want {
+		if got, _ := ForJob(&sheaf.Job{Split: &tc.split}); got != tc.want {
 			t.Errorf("%+v: got level %d, want %d", tc.split, got, tc.want)
 		}
 	}

@@ -35,7 +35,7 @@ type socket struct {
 
 // Lookup returns the ID of the user whose process opened the connection c. It must be called before the first read, when the
 // caller most likely still holds its end.
-func Of(c net.Conn) (uid int, err error) {
+func Lookup(c net.Conn) (uid int, err error) {
 	raw, ok := c.(syscall.Conn)
 	if !ok {
 		return 0, fmt.Errorf("%T is not a socket", c)

@@ -139,7 +139,7 @@ func TestLookup(t *testing.T) {
 		{"another user, IPv6", "[::1]:0", dialAs(t, otherUID), otherUID},
 	} {
 		conn := accept(t, c.listen, c.dial)
-		if uid, err := Of(conn); err != nil || uid != c.want {
+		if uid, err := Lookup(conn); err != nil || uid != c.want {
 			t.Errorf("%s: user %d, %v; want %d", c.name, uid, err, c.want)
 		}
 		local, _ := toAddrPort(conn.LocalAddr())
@@ -176,7 +176,7 @@ func TestClosed(t *testing.T) {
 			}
 			defer l.Close()
 		}
-		if uid, err := Of(conn); !errors.Is(err, ErrUnknown) {
+		if uid, err := Lookup(conn); !errors.Is(err, ErrUnknown) {
 			t.Errorf("closed (reset %v): got user %d, %v, want ErrUnknown", reset, uid, err)
 		}
 		local, _ := toAddrPort(conn.LocalAddr())
@@ -207,7 +207,7 @@ func printOwners() error {
 		if err != nil {
 			return err
 		}
-		fmt.Println(Of(c))
+		fmt.Println(Lookup(c))
 	}
 }
 
@@ -269,7 +269,7 @@ func BenchmarkLookup(b *testing.B) {
 	}
 	defer conn.Close()
 	for b.Loop() {
-		if _, err := Of(conn); err != nil {
+		if _, err := Lookup(conn); err != nil {
 			b.Fatal(err)
 		}
 	}

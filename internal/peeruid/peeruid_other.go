@@ -8,6 +8,6 @@ import (
 )
 
 // Lookup needs Linux.
-func Of(net.Conn) (uid int, err error) {
+func Lookup(net.Conn) (uid int, err error) {
 	return 0, errors.New("only Linux reports the owner of a connection")
 }

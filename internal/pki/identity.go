@@ -61,7 +61,7 @@ var errNoIdentity = errors.New(
 
 // ParseIdentity reads the identity from a certificate. [Keys.Verify] checks whether the certificate can be trusted.
 // Exactly two of its DNS names must end in ".sheaf", and the longer one must be the shorter one with a name in front.
-func IdentityOf(cert *x509.Certificate) (Identity, error) {
+func ParseIdentity(cert *x509.Certificate) (Identity, error) {
 	var identityNames []string
 	for _, name := range cert.DNSNames {
 		if strings.HasSuffix(name, suffix) {

@@ -33,7 +33,7 @@ type Pair struct{ Cert, Key []byte }
 
 // NewCA creates a CA that is valid from now, for the given duration. It can sign
 // certificates of agents and people, but not of other CAs.
-func NewAuthority(now time.Time, validity time.Duration) (Pair, error) {
+func NewCA(now time.Time, validity time.Duration) (Pair, error) {
 	return issue(&x509.Certificate{
 		Subject:               pkix.Name{CommonName: "Sheaf cluster authority"},
 		IsCA:                  true,
@@ -46,9 +46,9 @@ func NewAuthority(now time.Time, validity time.Duration) (Pair, error) {
 // Request describes a new certificate.
 type Request struct {
 	Identity
-	DNS   []string // additional names for HTTPS
-	IPs   []net.IP // addresses for HTTPS
-	Lasts time.Duration
+	DNS      []string // additional names for HTTPS
+	IPs      []net.IP // addresses for HTTPS
+	Validity time.Duration
 }
 
 // Issue creates a certificate signed by the CA.
@@ -74,8 +74,8 @@ func Issue(issuer Pair, r Request, now time.Time) (Pair, error) {
 			WithLimit(fmt.Sprint(maxNames))
 	}
 	// A certificate with as many days as its CA was requested a moment later: it expires with the CA.
-	excess := max(0, now.Add(r.Lasts).Sub(ca.NotAfter))
-	if excess > 0 && excess >= min(24*time.Hour, r.Lasts) {
+	excess := max(0, now.Add(r.Validity).Sub(ca.NotAfter))
+	if excess > 0 && excess >= min(24*time.Hour, r.Validity) {
 		return Pair{}, sheaf.Invalid.New("the certificate would outlive its CA, which expires on " + ca.NotAfter.Format(time.DateOnly)).
 			WithField("days").WithHint("request fewer days")
 	}
@@ -90,7 +90,7 @@ func Issue(issuer Pair, r Request, now time.Time) (Pair, error) {
 		BasicConstraintsValid: true,
 		KeyUsage:              x509.KeyUsageDigitalSignature,
 		ExtKeyUsage:           usages,
-	}, now, r.Lasts-excess, ca, key)
+	}, now, r.Validity-excess, ca, key)
 }
 
 // checkDNS rejects names that no client can look up. The first label may be "*", a wildcard.

@@ -109,7 +109,7 @@ func (h *keyMaterial) parse(files Files, now time.Time) error {
 		return invalidErr(files.Cert, "read the certificate and its key "+files.Key, err)
 	}
 	h.cert = &pair
-	if h.identity, err = IdentityOf(pair.Leaf); err != nil {
+	if h.identity, err = ParseIdentity(pair.Leaf); err != nil {
 		return invalidErr(files.Cert, "identify the agent", err)
 	}
 	chain, err := ReadCertificates(h.pems[1])
@@ -137,7 +137,7 @@ func (k *Keys) Certificate() *tls.Certificate { return k.material.Load().cert }
 func (k *Keys) Expires() time.Time { return k.material.Load().cert.Leaf.NotAfter }
 
 // CAExpires returns when the first of the trusted CAs expires.
-func (k *Keys) AuthorityExpires() time.Time { return firstExpiry(k.material.Load().cas) }
+func (k *Keys) CAExpires() time.Time { return firstExpiry(k.material.Load().cas) }
 
 // firstExpiry returns when the first of some certificates expires, or zero without any.
 func firstExpiry(certs []*x509.Certificate) (first time.Time) {
@@ -162,5 +162,5 @@ func verify(chain []*x509.Certificate, roots *x509.CertPool, now time.Time, usag
 	if _, err := verifyChains(chain, roots, now, usage); err != nil {
 		return Identity{}, err
 	}
-	return IdentityOf(chain[0])
+	return ParseIdentity(chain[0])
 }

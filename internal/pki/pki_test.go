@@ -52,7 +52,7 @@ func TestIdentityIsReadStrictly(t *testing.T) {
 		{"server.sheaf a.server.sheaf", ""},
 		{"server.global.sheaf *.server.global.sheaf", ""},
 	} {
-		id, err := pki.IdentityOf(&x509.Certificate{DNSNames: strings.Fields(c.names)})
+		id, err := pki.ParseIdentity(&x509.Certificate{DNSNames: strings.Fields(c.names)})
 		if (err == nil) != (c.want != "") || err == nil && id.String() != c.want {
 			t.Errorf("%s: %v, %v; want %q", c.names, id, err, c.want)
 		}
@@ -68,7 +68,7 @@ func TestCertificates(t *testing.T) {
 	for role, serves := range map[pki.Role]bool{pki.Server: true, pki.Client: true, pki.CLI: false} {
 		id := pki.Identity{Role: role, Region: "eu", Name: "n1"}
 		cert := parse(t, a.Issue(id, time.Now()))
-		if got, err := pki.IdentityOf(cert); err != nil || got != id {
+		if got, err := pki.ParseIdentity(cert); err != nil || got != id {
 			t.Errorf("%s: got identity %v, %v, want %v", role, got, err, id)
 		}
 		if cert.IsCA || cert.KeyUsage != x509.KeyUsageDigitalSignature {
@@ -89,11 +89,11 @@ func TestCertificates(t *testing.T) {
 // TestSameDays: a CA and its certificates can have the same number of days.
 func TestSameDays(t *testing.T) {
 	now := time.Now()
-	issuer, err := pki.NewAuthority(now, year)
+	issuer, err := pki.NewCA(now, year)
 	if err != nil {
 		t.Fatal(err)
 	}
-	cert, err := pki.Issue(issuer, pki.Request{Identity: pki.Identity{Role: pki.Client, Region: "eu", Name: "n"}, Lasts: year},
+	cert, err := pki.Issue(issuer, pki.Request{Identity: pki.Identity{Role: pki.Client, Region: "eu", Name: "n"}, Validity: year},
 		now.Add(time.Minute))
 	if err != nil {
 		t.Fatal(err)
@@ -105,14 +105,14 @@ func TestSameDays(t *testing.T) {
 
 func TestIssueRejects(t *testing.T) {
 	a := pkitest.New(t)
-	good := pki.Request{Identity: pki.Identity{Role: pki.Client, Region: "eu", Name: "n"}, Lasts: time.Hour}
+	good := pki.Request{Identity: pki.Identity{Role: pki.Client, Region: "eu", Name: "n"}, Validity: time.Hour}
 	for name, change := range map[string]func(*pki.Request){
 		"unknown role":         func(r *pki.Request) { r.Role = "root" },
 		"no name":              func(r *pki.Request) { r.Name = "" },
 		"name with a slash":    func(r *pki.Request) { r.Name = "../x" },
 		"region with a space":  func(r *pki.Request) { r.Region = "a b" },
-		"no time":              func(r *pki.Request) { r.Lasts = 0 },
-		"outlives its CA":      func(r *pki.Request) { r.Lasts = 20 * year },
+		"no time":              func(r *pki.Request) { r.Validity = 0 },
+		"outlives its CA":      func(r *pki.Request) { r.Validity = 20 * year },
 		"another identity":     func(r *pki.Request) { r.DNS = []string{"server.eu.sheaf"} },
 		"the same in capitals": func(r *pki.Request) { r.DNS = []string{"server.eu.SHEAF"} },
 		"no DNS name":          func(r *pki.Request) { r.DNS = []string{"a b"} },

@@ -18,7 +18,7 @@ type Private struct {
 
 // NewPrivate creates a CA for a region whose agents all run in this process.
 func NewPrivate(region string) (*Private, error) {
-	ca, err := NewAuthority(time.Now().Add(-privateValidity), 3*privateValidity)
+	ca, err := NewCA(time.Now().Add(-privateValidity), 3*privateValidity)
 	if err != nil {
 		return nil, fmt.Errorf("create the agent's own CA: %w", err)
 	}
@@ -28,7 +28,7 @@ func NewPrivate(region string) (*Private, error) {
 // Keys creates the keys of an agent. Reload does not change them.
 func (p *Private) Keys(role Role, name string) (*Keys, error) {
 	id := Identity{Role: role, Region: p.region, Name: name}
-	own, err := Issue(p.ca, Request{Identity: id, Lasts: 2 * privateValidity}, time.Now().Add(-privateValidity))
+	own, err := Issue(p.ca, Request{Identity: id, Validity: 2 * privateValidity}, time.Now().Add(-privateValidity))
 	if err != nil {
 		return nil, fmt.Errorf("create the keys of agent %s: %w", name, err)
 	}

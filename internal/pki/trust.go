@@ -96,12 +96,12 @@ func (t *Trust) Verify(chain []*x509.Certificate, usage x509.ExtKeyUsage) (Holde
 	if err != nil {
 		return Holder{}, err
 	}
-	id, err := IdentityOf(chain[0])
+	id, err := ParseIdentity(chain[0])
 	return Holder{Identity: id, CAID: caID(verified[0][len(verified[0])-1])}, err
 }
 
 // ForeignCAExpires returns when the first CA of the other clusters expires, or zero if there is none.
-func (t *Trust) OthersExpire() time.Time { return firstExpiry(t.foreign.Load().certs) }
+func (t *Trust) ForeignCAExpires() time.Time { return firstExpiry(t.foreign.Load().certs) }
 
 // Keys returns this agent's own keys.
 func (t *Trust) Keys() *Keys { return t.own }

@@ -128,7 +128,7 @@ func Load(path string) (*Keys, error) {
 }
 
 // LoadOrCreate loads a key file. If it does not exist, it first creates it with a new key.
-func LoadOrMake(path string) (*Keys, error) {
+func LoadOrCreate(path string) (*Keys, error) {
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 		if err := createKeyFile(path, []byte(NewKey()+"\n")); err != nil {
 			return nil, fmt.Errorf("create a key for secrets: %w", err)
@@ -173,7 +173,7 @@ func (k *Keys) find(id []byte) *key {
 func (k *Keys) Newest() string { return hex.EncodeToString(k.keys[0].id[:]) }
 
 // KeyID returns the ID of the key of a sealed value, or "" if the value has a different format.
-func KeyOf(sealed []byte) string {
+func KeyID(sealed []byte) string {
 	if len(sealed) < Overhead || sealed[0] != version {
 		return ""
 	}

@@ -52,7 +52,7 @@ func TestSeal(t *testing.T) {
 			t.Errorf("truncated to %d bytes: got no error, want one", n)
 		}
 	}
-	if KeyOf(sealed) != old.Newest() || KeyOf(both.Seal("x", value)) != other.Newest() || KeyOf([]byte("x")) != "" {
+	if KeyID(sealed) != old.Newest() || KeyID(both.Seal("x", value)) != other.Newest() || KeyID([]byte("x")) != "" {
 		t.Error("got unexpected key IDs, want that of the sealing key")
 	}
 }
@@ -60,14 +60,14 @@ func TestSeal(t *testing.T) {
 func TestKeyFiles(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "server", "secrets.key")
-	created, err := LoadOrMake(path)
+	created, err := LoadOrCreate(path)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("got a key file with mode %v, %v, want 0600", info.Mode(), err)
 	}
-	again, err := LoadOrMake(path)
+	again, err := LoadOrCreate(path)
 	if err != nil || again.Newest() != created.Newest() {
 		t.Errorf("second start: got another key, %v, want the same", err)
 	}
@@ -77,7 +77,7 @@ func TestKeyFiles(t *testing.T) {
 	if err := os.Chmod(path, 0o640); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := LoadOrMake(path); err == nil || !strings.Contains(err.Error(), "other users can read it") {
+	if _, err := LoadOrCreate(path); err == nil || !strings.Contains(err.Error(), "other users can read it") {
 		t.Errorf("group-readable key: got %v, want an error about its mode", err)
 	}
 	good := NewKey()

@@ -58,7 +58,7 @@ func authorize(ctx context.Context, method string) error {
 	if !ok {
 		return status.Errorf(codes.PermissionDenied, "nobody may call %s: it has no row in the table of methods", method)
 	}
-	caller, secured := PeerOf(ctx)
+	caller, secured := PeerIdentity(ctx)
 	if !secured || slices.Contains(allowed, caller.Role) {
 		return nil
 	}

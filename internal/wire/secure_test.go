@@ -218,7 +218,7 @@ func TestPeerIdentity(t *testing.T) {
 	var known bool
 	g := grpc.NewServer(append(wire.ServerOptions(),
 		grpc.ChainUnaryInterceptor(func(ctx context.Context, _ any, _ *grpc.UnaryServerInfo, _ grpc.UnaryHandler) (any, error) {
-			caller, known = wire.PeerOf(ctx)
+			caller, known = wire.PeerIdentity(ctx)
 			return &wire.RegisterResponse{}, nil
 		}))...)
 	wire.RegisterServersServer(g, wire.UnimplementedServersServer{})
@@ -236,7 +236,7 @@ func TestPeerIdentity(t *testing.T) {
 	if want := (pki.Identity{Role: pki.Client, Region: "eu", Name: "c1"}); !known || caller != want {
 		t.Errorf("the caller is %v, %v; want %v", caller, known, want)
 	}
-	if _, known := wire.PeerOf(t.Context()); known {
+	if _, known := wire.PeerIdentity(t.Context()); known {
 		t.Error("got an identity outside a call, want none")
 	}
 }

@@ -99,7 +99,7 @@ func DialTLS(keys *pki.Keys, verify func(tls.ConnectionState) error, protocols .
 
 // PeerIdentity returns the identity of the caller of ctx, from its certificate. ok is false without TLS, which is possible
 // on loopback in dev mode, and with "insecure".
-func PeerOf(ctx context.Context) (pki.Identity, bool) {
+func PeerIdentity(ctx context.Context) (pki.Identity, bool) {
 	p, ok := peer.FromContext(ctx)
 	if !ok {
 		return pki.Identity{}, false
@@ -132,7 +132,7 @@ func (muxCredentials) ServerHandshake(conn net.Conn) (net.Conn, credentials.Auth
 	if len(certs) == 0 {
 		return nil, nil, fmt.Errorf("%s presented no certificate", conn.RemoteAddr())
 	}
-	id, err := pki.IdentityOf(certs[0])
+	id, err := pki.ParseIdentity(certs[0])
 	if err != nil {
 		return nil, nil, err
 	}

@@ -51,7 +51,7 @@ func TestConfigurations(t *testing.T) {
 			}
 			conf, err := agent.LoadConfig([]string{path})
 			if err == nil {
-				conf, err = conf.Filled() // rejects an address of a network without TLS, a gossip key and ACLs
+				conf, err = conf.Finalize() // rejects an address of a network without TLS, a gossip key and ACLs
 			}
 			if err != nil {
 				t.Errorf("%s: %v", name, err)

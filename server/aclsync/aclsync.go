@@ -90,12 +90,12 @@ func ruleDigest(row any) digest {
 
 // Difference is a rule that two regions have under one name, with different content.
 type Difference struct {
-	Kind string // policy or namespace
-	Name string
-	Why  string
+	Kind   string // policy or namespace
+	Name   string
+	Reason string
 }
 
-func (d Difference) String() string { return fmt.Sprintf("%s %q: %s", d.Kind, d.Name, d.Why) }
+func (d Difference) String() string { return fmt.Sprintf("%s %q: %s", d.Kind, d.Name, d.Reason) }
 
 // differences compares rules of another cluster with those of a snapshot, for a region that does not follow that cluster
 // yet. Rows that it once copied from there are out of date at most.

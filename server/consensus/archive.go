@@ -128,7 +128,7 @@ func (n *Node) recordSnapshot() error {
 }
 
 // ScratchDir returns a directory for received files, on the same disk as the state; "" is the system's temporary directory.
-func (n *Node) Scratch() string {
+func (n *Node) ScratchDir() string {
 	if n.config.DataDir == "" {
 		return ""
 	}

@@ -43,7 +43,7 @@ type Config struct {
 	Dial func(ctx context.Context, address string) (net.Conn, error)
 	// BootstrapPeers returns the servers that bootstrap the cluster, including this one. Each of them must get the same list. It is called
 	// in a goroutine, and only while this server does not belong to a cluster. If nil, this server bootstraps a cluster alone.
-	Founders func(ctx context.Context) ([]Peer, error)
+	BootstrapPeers func(ctx context.Context) ([]Peer, error)
 	// Lead is called for each term that this server leads, once everything committed in earlier terms is applied. Its context ends with the
 	// leadership. The server does not step down voluntarily before Lead returns.
 	Lead func(ctx context.Context, term uint64) error
@@ -54,7 +54,7 @@ type Config struct {
 	// Stats queries the server at address for the state of its log.
 	Stats func(ctx context.Context, address string) (Stats, error)
 	// RejectReason returns why a new server cannot join the cluster, or ""; nil accepts all.
-	Unfit func(ctx context.Context, m Member) (reason string)
+	RejectReason func(ctx context.Context, m Member) (reason string)
 	// Autopilot returns the current settings.
 	Autopilot func() sheaf.Autopilot
 }
@@ -110,7 +110,7 @@ func (n *Node) Run(ctx context.Context) error {
 		return err
 	}
 	defer closeStore()
-	alone := n.config.Founders == nil && configuration == nil || n.isSoleVoter(configuration, false)
+	alone := n.config.BootstrapPeers == nil && configuration == nil || n.isSoleVoter(configuration, false)
 	layer := &streamLayer{
 		Listener: n.config.Listener, address: advertisedAddr(n.config.Address), dial: n.config.Dial,
 		cluster: func() string { return *n.cluster.Load() }, join: n.SetCluster, log: n.config.Logger,
@@ -157,7 +157,7 @@ func (n *Node) Run(ctx context.Context) error {
 	if n.config.Members != nil {
 		g.Go(func() error { return n.runRoutes(gctx, routes) })
 	}
-	if configuration == nil && n.config.Founders != nil {
+	if configuration == nil && n.config.BootstrapPeers != nil {
 		g.Go(func() error { return n.bootstrap(gctx, r) })
 	}
 	g.Go(func() error { return n.runLeadership(gctx, r) })
@@ -320,7 +320,7 @@ func (n *Node) SetCluster(id string) error {
 	if err := n.setCluster(id); err != nil {
 		return err
 	}
-	n.Announce()
+	n.NotifyChanged()
 	return nil
 }
 

@@ -153,10 +153,10 @@ func start(t *testing.T, o options) *member {
 		c.Logger = slog.New(o.log)
 	}
 	if o.awaitJoin {
-		c.Founders = func(ctx context.Context) ([]consensus.Peer, error) { <-ctx.Done(); return nil, ctx.Err() }
+		c.BootstrapPeers = func(ctx context.Context) ([]consensus.Peer, error) { <-ctx.Done(); return nil, ctx.Err() }
 	}
 	if o.bootstrapPeers != nil {
-		c.Founders = func(context.Context) ([]consensus.Peer, error) { return o.bootstrapPeers, nil }
+		c.BootstrapPeers = func(context.Context) ([]consensus.Peer, error) { return o.bootstrapPeers, nil }
 	}
 	node, err := consensus.New(c)
 	if err != nil {

@@ -65,7 +65,7 @@ func (n *Node) bootstrapAlone(t raft.Transport) error {
 // bootstrap waits for the other initial servers and bootstraps the cluster with them. It does nothing if this server has found a leader
 // meanwhile.
 func (n *Node) bootstrap(ctx context.Context, r *raft.Raft) error {
-	peers, err := n.config.Founders(ctx)
+	peers, err := n.config.BootstrapPeers(ctx)
 	if err != nil {
 		return fmt.Errorf("wait for the servers to bootstrap with: %w", err)
 	}
@@ -94,7 +94,7 @@ func (n *Node) runLeadership(ctx context.Context, r *raft.Raft) error {
 			if leading {
 				stop = n.startTerm(ctx, r)
 			}
-			n.Announce()
+			n.NotifyChanged()
 		case f := <-n.exclusiveOps:
 			stop()
 			stop = func() {}
@@ -207,19 +207,19 @@ func (n *Node) watchLeader(ctx context.Context, r *raft.Raft) error {
 	})
 	r.RegisterObserver(o)
 	defer r.DeregisterObserver(o)
-	n.Announce()
+	n.NotifyChanged()
 	for {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-seen:
-			n.Announce()
+			n.NotifyChanged()
 		}
 	}
 }
 
 // NotifyChanged wakes the callers that wait for Changed.
-func (n *Node) Announce() {
+func (n *Node) NotifyChanged() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	close(n.changed)

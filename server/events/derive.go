@@ -78,7 +78,7 @@ func typed[T any](f func(d *deriver, before, after *T)) func(*deriver, state.Cha
 
 // derive derives the events of an entry. The effects of its command on partitions come first, since they often
 // explain why a run's status changed. The changes of the rows follow.
-func (d *deriver) derive(a fsm.Applied) {
+func (d *deriver) derive(a fsm.AppliedEntry) {
 	d.command(a)
 	for _, c := range a.Changes {
 		if f := tableHandlers[c.Table]; f != nil {

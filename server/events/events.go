@@ -50,10 +50,10 @@ func New() *Log {
 }
 
 // Applied derives the events of an entry. It must be called for every entry, in order.
-func (l *Log) Applied(a fsm.Applied) { l.AppliedFor("", a) }
+func (l *Log) Applied(a fsm.AppliedEntry) { l.AppliedFor("", a) }
 
 // AppliedFor is Applied for an entry that a user requested. Only the server that wrote the entry knows the name.
-func (l *Log) AppliedFor(name string, a fsm.Applied) {
+func (l *Log) AppliedFor(name string, a fsm.AppliedEntry) {
 	var d deriver
 	if a.Reply.Err == nil {
 		d.index, d.time, d.after, d.requester = a.Index, msTime(a.After.TimeMs()), a.After, name

@@ -8,7 +8,7 @@ import (
 )
 
 // notification reports a notification that could not be delivered. Others have no events.
-func (d *deriver) notification(before, after *state.Notice) {
+func (d *deriver) notification(before, after *state.Notification) {
 	if before == nil || after == nil || before.LastError == after.LastError && before.Abandoned == after.Abandoned {
 		return
 	}

@@ -15,7 +15,7 @@ const maxRanges = 64
 
 // command adds the events for an entry's effects on partitions: one for each run, node and outcome, however many
 // partitions there are.
-func (d *deriver) command(a fsm.Applied) {
+func (d *deriver) command(a fsm.AppliedEntry) {
 	switch c := a.Command.Body.(type) {
 	case *fsm.Command_ApplyPlan:
 		for i, p := range c.ApplyPlan.Placements {

@@ -51,7 +51,7 @@ func (d *deriver) run(before, after *state.Run) {
 		e.Count = 2
 		d.add(e)
 	}
-	if previous, current := before.Adjusted, after.Adjusted; previous.Paused != current.Paused {
+	if previous, current := before.Adjustments, after.Adjustments; previous.Paused != current.Paused {
 		eventType := "RunReleased"
 		if current.Paused {
 			eventType = "RunHeld"

@@ -202,7 +202,7 @@ func (s *step) endExec(r *state.RunTxn, k wire.Kind, ending attemptEnd) {
 			policy = exitAction(r.Job, ending)
 		}
 		if finalFailure(k, ending.kind) || lastAttempt(r.Job, policy, int(e.Failures)) {
-			s.failExec(r, k, name+" failed: "+state.Quoting(ending.message, s.causeLine(ending.stderr)))
+			s.failExec(r, k, name+" failed: "+state.AppendCause(ending.message, s.causeLine(ending.stderr)))
 			return
 		}
 		e.NotBeforeMs = s.notBefore(r.Job.Retry, e.Failures)

@@ -18,7 +18,7 @@ func (s *step) changeRun(c *ChangeRun) error {
 		return sheaf.Invalid.Errorf("parallelism is %d", *c.Parallelism).WithField("parallelism").
 			WithLimitf("0 (no limit) to %d", sheaf.MaxPartitions)
 	}
-	adjustments := r.Adjusted
+	adjustments := r.Adjustments
 	if c.Held != nil {
 		adjustments.Paused = *c.Held
 	}
@@ -29,7 +29,7 @@ func (s *step) changeRun(c *ChangeRun) error {
 		n := int(*c.Parallelism)
 		adjustments.Parallelism = &n
 	}
-	r.Change().Adjusted = adjustments
+	r.Change().Adjustments = adjustments
 	s.reply.Status = r.Status
 	return nil
 }

@@ -27,7 +27,7 @@ func (s *step) resolveAfter(r *state.Run) error {
 		}
 		r.After = append(r.After, dependency.ID)
 		if dependency.Status != sheaf.RunSucceeded {
-			r.Waits = append(r.Waits, dependency.ID)
+			r.WaitsFor = append(r.WaitsFor, dependency.ID)
 		}
 	}
 	return nil
@@ -60,11 +60,11 @@ func dependencyError(dependency *state.Run) string {
 // releaseDependents updates the runs that wait for a run that has ended: they stop waiting for it, or fail with it.
 func (s *step) releaseDependents(ended *state.RunTxn) {
 	for _, id := range s.WaitingRuns() {
-		if !slices.Contains(s.Peek(id).Waits, ended.ID) {
+		if !slices.Contains(s.Peek(id).WaitsFor, ended.ID) {
 			continue
 		}
 		r := s.Run(id)
-		if r.Status.Terminal() || !slices.Contains(r.Waits, ended.ID) {
+		if r.Status.Terminal() || !slices.Contains(r.WaitsFor, ended.ID) {
 			continue
 		}
 		s.reply.Freed = append(s.reply.Freed, id)
@@ -72,20 +72,20 @@ func (s *step) releaseDependents(ended *state.RunTxn) {
 			s.stop(r, state.StopAfterRun, dependencyError(ended.Run))
 			continue
 		}
-		r.Change().Waits = slices.DeleteFunc(slices.Clone(r.Waits), func(x sheaf.RunID) bool { return x == ended.ID })
+		r.Change().WaitsFor = slices.DeleteFunc(slices.Clone(r.WaitsFor), func(x sheaf.RunID) bool { return x == ended.ID })
 	}
 }
 
 // restoreDependencies lets a retried run wait again for the runs it comes after, if it failed because of one of them.
 func (s *step) restoreDependencies(r *state.RunTxn) error {
-	if !r.Status.Terminal() || len(r.Waits) == 0 {
+	if !r.Status.Terminal() || len(r.WaitsFor) == 0 {
 		return nil
 	}
-	if reason := s.failedDependency(r.Waits); reason != "" {
+	if reason := s.failedDependency(r.WaitsFor); reason != "" {
 		reason, _, _ = strings.Cut(reason, ": ") // without that run's error: it quotes stderr, which the caller may not read
 		return sheaf.Conflict.New(reason).WithHint("retry that run first, or submit this job again")
 	}
-	r.Change().Waits = slices.DeleteFunc(slices.Clone(r.Waits), func(id sheaf.RunID) bool {
+	r.Change().WaitsFor = slices.DeleteFunc(slices.Clone(r.WaitsFor), func(id sheaf.RunID) bool {
 		return s.Peek(id).Status == sheaf.RunSucceeded
 	})
 	return nil

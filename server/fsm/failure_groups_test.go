@@ -73,7 +73,7 @@ func checkGroups(t *testing.T, r *state.Run, failed map[int]int) {
 	counts := map[int]int{}
 	for p, cause := range failed {
 		counts[cause]++
-		if _, stderr := r.Errors.TextOf(p); strings.Contains(stderr, "item") && !strings.Contains(stderr, fmt.Sprintf("item%d.", p)) {
+		if _, stderr := r.Errors.Text(p); strings.Contains(stderr, "item") && !strings.Contains(stderr, fmt.Sprintf("item%d.", p)) {
 			t.Errorf("text of partition %d: got %q, want no other item in it", p, stderr)
 		}
 	}

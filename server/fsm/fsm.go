@@ -25,12 +25,12 @@ var ErrUnknownCommand = errors.New("the log holds a command that this version do
 // Machine applies commands to a store. Only one goroutine may use it.
 type Machine struct {
 	store   *state.Store
-	observe func(Applied)
+	observe func(AppliedEntry)
 	haltErr error
 }
 
 // AppliedEntry is an applied entry with its effects.
-type Applied struct {
+type AppliedEntry struct {
 	Index   uint64
 	Command *Command
 	Reply   Reply           // if Err is set, only cluster time has changed
@@ -40,7 +40,7 @@ type Applied struct {
 
 // Observe makes the machine call f with every entry right after applying it, in order. Call it before the first
 // Apply.
-func (m *Machine) Observe(f func(Applied)) { m.observe = f }
+func (m *Machine) Observe(f func(AppliedEntry)) { m.observe = f }
 
 // New returns a machine over a store.
 func New(store *state.Store) *Machine { return &Machine{store: store} }
@@ -88,7 +88,7 @@ func (m *Machine) apply(index uint64, data []byte) (Reply, error) {
 		return Reply{}, fmt.Errorf("%s: %w", k.name, err)
 	}
 	if m.observe != nil {
-		m.observe(Applied{index, cmd, s.reply, m.store.Snapshot(), s.Changes()})
+		m.observe(AppliedEntry{index, cmd, s.reply, m.store.Snapshot(), s.Changes()})
 	}
 	return s.reply, nil
 }
@@ -142,7 +142,7 @@ type Reply struct {
 	Existing   bool               // RegisterJob: the run existed already, with the same body
 	Contiguous uint32             // PutChunk: all chunks below this one are stored
 	Sealed     bool               // PutChunk, SealManifest: the manifest is sealed
-	Placed     []Placed           // ApplyPlan: one for each placement, in order
+	Placed     []PlacementResult  // ApplyPlan: one for each placement, in order
 	Answers    []*wire.Answers    // CommitPartitions: one for each Results, in order
 	Verdict    wire.Verdict       // PutChunk, SealManifest, SealResult; set with Err too
 	Ended      []*wire.Executions // NodePrepareFailed, Release: the executions that the command ended
@@ -157,10 +157,10 @@ type Reply struct {
 }
 
 // PlacementResult is the outcome of one placement.
-type Placed struct {
+type PlacementResult struct {
 	// Executions lists the placed executions with their attempts; nil if there are none.
 	Executions *wire.Executions
-	Refused    int    // number of partitions that were not placed
+	Rejected   int    // number of partitions that were not placed
 	Reason     string // why the first of them was rejected
 }
 

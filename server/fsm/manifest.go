@@ -160,7 +160,7 @@ func (s *step) sealManifest(c *SealManifest) error {
 		return nil // its home takes the manifest
 	}
 	row.Partitions = table.New(parts)
-	row.Reuse.Waits = r.Job.Reuse && !r.Rerun && parts > 0
+	row.Reuse.Pending = r.Job.Reuse && !r.Rerun && parts > 0
 	row.Status = sheaf.RunRunning
 	s.advance(r)
 	return nil

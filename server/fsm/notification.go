@@ -26,7 +26,7 @@ func (s *step) notifyEnd(r *state.RunTxn) {
 	if len(r.Job.Notify) == 0 || r.Share != nil || s.Level() < level.Starts {
 		return
 	}
-	n := state.Notice{
+	n := state.Notification{
 		Run: r.ID, Generation: r.Generation, Status: r.Status, Counts: r.Counts(), StartedMs: r.StartedMs, EndedMs: r.EndedMs,
 	}
 	if r.Standing != nil {
@@ -67,7 +67,7 @@ func (s *step) clearFailedStart(r *state.RunTxn) bool {
 // failed, only a successful one recovers the job.
 func (s *step) notifyReadable(x *state.Standing) {
 	if last := s.EndedLast(x.Namespace, x.Name, ""); last == nil || last.Status != sheaf.RunFailed {
-		s.notify(x.Job(), state.Notice{Message: "its inputs can be read again"}, sheaf.NotifyRecovered)
+		s.notify(x.Job(), state.Notification{Message: "its inputs can be read again"}, sheaf.NotifyRecovered)
 	}
 }
 
@@ -81,7 +81,7 @@ func (s *step) notifyLate(before, after *state.Standing, c *StartStanding, faile
 	if len(job.Notify) == 0 {
 		return
 	}
-	n := state.Notice{ScheduledMs: c.DueMs}
+	n := state.Notification{ScheduledMs: c.DueMs}
 	var reason []string
 	for _, k := range after.Skipped {
 		if !slices.Contains(before.Skipped, k) {
@@ -108,7 +108,7 @@ func (s *step) notifyLate(before, after *state.Standing, c *StartStanding, faile
 }
 
 // notify queues n for each receiver of a job that subscribes to one of the events. Each gets the first of them.
-func (s *step) notify(job *sheaf.Job, n state.Notice, events ...string) {
+func (s *step) notify(job *sheaf.Job, n state.Notification, events ...string) {
 	for _, receiver := range job.Notify {
 		i := slices.IndexFunc(events, func(e string) bool { return slices.Contains(receiver.On, e) })
 		if i < 0 {
@@ -124,7 +124,7 @@ func (s *step) notify(job *sheaf.Job, n state.Notice, events ...string) {
 	}
 }
 
-func (s *step) dropNotification(n *state.Notice) {
+func (s *step) dropNotification(n *state.Notification) {
 	if !n.Abandoned { // else it was counted when the leader abandoned it
 		s.CountDropped()
 	}
@@ -150,7 +150,7 @@ func (s *step) confirmNotices(c *ConfirmNotices) error {
 	if s.Level() < level.Starts {
 		return sheaf.Conflict.Errorf("notices need level %d of the log, and it is at level %d", level.Starts, s.Level())
 	}
-	var delivered []*state.Notice
+	var delivered []*state.Notification
 	for _, number := range c.Delivered {
 		if n := s.Notification(number); n != nil {
 			s.DeleteNotification(n)

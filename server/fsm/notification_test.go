@@ -27,7 +27,7 @@ func confirmNotices(f []string) *fsm.Command {
 // notifications lists the notifications, and how many were dropped.
 func (s *script) notices() string {
 	var b strings.Builder
-	for n := range s.snap().Notices() {
+	for n := range s.snap().Notifications() {
 		fmt.Fprintf(&b, "%d %s %s", n.Number, n.Event, n.Job)
 		for _, x := range []struct{ name, value string }{{"run", string(n.Run)}, {"status", string(n.Status)}, {"message", n.Message},
 			{"problem", n.LastError}} {
@@ -40,7 +40,7 @@ func (s *script) notices() string {
 		}
 		b.WriteByte('\n')
 	}
-	if n := s.snap().DroppedNotices(); n > 0 {
+	if n := s.snap().DroppedNotifications(); n > 0 {
 		fmt.Fprintf(&b, "dropped: %d\n", n)
 	}
 	return b.String()
@@ -58,7 +58,7 @@ func TestNoticesAreBounded(t *testing.T) {
 		s.line(fmt.Sprintf("start tick - due=%d next=%d skip=missed", i, i+1))
 	}
 	count := func(snap *state.Snapshot) (n int, first uint64) {
-		for x := range snap.Notices() {
+		for x := range snap.Notifications() {
 			if n == 0 {
 				first = x.Number
 			}
@@ -66,9 +66,9 @@ func TestNoticesAreBounded(t *testing.T) {
 		}
 		return n, first
 	}
-	if n, first := count(s.snap()); n != limit || first != excess+1 || s.snap().DroppedNotices() != excess {
+	if n, first := count(s.snap()); n != limit || first != excess+1 || s.snap().DroppedNotifications() != excess {
 		t.Errorf("got %d notifications from number %d and %d dropped, want %d, %d and %d",
-			n, first, s.snap().DroppedNotices(), limit, excess+1, excess)
+			n, first, s.snap().DroppedNotifications(), limit, excess+1, excess)
 	}
 	var image bytes.Buffer
 	if _, err := s.m.Image().WriteTo(&image); err != nil {
@@ -83,7 +83,7 @@ func TestNoticesAreBounded(t *testing.T) {
 	}
 	s.line("time +170h") // a week after the leader should have abandoned them
 	s.line("confirm")
-	if n, _ := count(s.snap()); n != 0 || s.snap().DroppedNotices() != limit+excess {
-		t.Errorf("after a week: got %d notifications and %d dropped, want all dropped", n, s.snap().DroppedNotices())
+	if n, _ := count(s.snap()); n != 0 || s.snap().DroppedNotifications() != limit+excess {
+		t.Errorf("after a week: got %d notifications and %d dropped, want all dropped", n, s.snap().DroppedNotifications())
 	}
 }

@@ -38,13 +38,13 @@ func (s *step) feasibleNodes(job *sheaf.Job) []*sheaf.Node {
 	for _, n := range s.Nodes() {
 		all = append(all, &n.Node)
 	}
-	return match.Of(job).Able(all, s.Level())
+	return match.ForJob(job).Feasible(all, s.Level())
 }
 
 // spareParallelism returns how many more executions of a run may be placed.
 func (s *step) spareParallelism(r *state.RunTxn) int {
 	eligible := 0
-	if r.BoundByNodes() {
+	if r.LimitDependsOnNodes() {
 		n, known := s.feasibleCount[r.ID]
 		if !known {
 			if s.feasibleCount == nil {
@@ -55,7 +55,7 @@ func (s *step) spareParallelism(r *state.RunTxn) int {
 		}
 		eligible = n
 	}
-	bound := r.Bound(eligible)
+	bound := r.MaxInFlight(eligible)
 	if bound == 0 {
 		return sheaf.MaxPartitions
 	}

@@ -10,14 +10,14 @@ import (
 
 // applyPlan places the executions that still fit. Only this command raises a partition's attempt.
 func (s *step) applyPlan(c *ApplyPlan) error {
-	s.reply.Placed = make([]Placed, len(c.Placements))
+	s.reply.Placed = make([]PlacementResult, len(c.Placements))
 	for i, p := range c.Placements {
 		s.reply.Placed[i] = s.place(p)
 	}
 	return nil
 }
 
-func (s *step) place(p *Placement) Placed {
+func (s *step) place(p *Placement) PlacementResult {
 	want := 1
 	if p.Kind == wire.Kind_KIND_PARTITION {
 		want = 0
@@ -28,9 +28,9 @@ func (s *step) place(p *Placement) Placed {
 	r := s.Run(sheaf.RunID(p.Run))
 	n := s.Node(sheaf.NodeID(p.Node))
 	if reason := s.placementError(r, n, p); reason != "" {
-		return Placed{Refused: want, Reason: reason}
+		return PlacementResult{Rejected: want, Reason: reason}
 	}
-	var placed Placed
+	var placed PlacementResult
 	switch {
 	case p.Kind == wire.Kind_KIND_SPLIT:
 		placed = s.placeSplit(r, n)
@@ -58,8 +58,8 @@ func (s *step) placementError(r *state.RunTxn, n *state.Node, p *Placement) stri
 		return "the run is " + string(r.Status)
 	case r.Paused():
 		return "the run is held"
-	case len(r.Waits) > 0:
-		return "the run waits for run " + string(r.Waits[0])
+	case len(r.WaitsFor) > 0:
+		return "the run waits for run " + string(r.WaitsFor[0])
 	case n == nil:
 		return "the node does not exist"
 	case !n.Placeable():
@@ -87,7 +87,7 @@ func (s *step) placementError(r *state.RunTxn, n *state.Node, p *Placement) stri
 		if r.Partitions == nil || r.Stopping() {
 			return "the run has no partitions to place"
 		}
-		if r.Reuse.Waits {
+		if r.Reuse.Pending {
 			return "the run has not been compared with earlier ones yet"
 		}
 		if r.WaitsForFiles() {
@@ -111,9 +111,9 @@ func (s *step) markStarted(r *state.RunTxn) {
 	}
 }
 
-func (s *step) placeSplit(r *state.RunTxn, n *state.Node) Placed {
+func (s *step) placeSplit(r *state.RunTxn, n *state.Node) PlacementResult {
 	if !r.Job.Splits() || r.Partitions != nil || r.WaitsForRows() || !r.Split.Ready(s.TimeMs()) {
-		return Placed{Refused: 1, Reason: "the run needs no split now"}
+		return PlacementResult{Rejected: 1, Reason: "the run needs no split now"}
 	}
 	row := r.Change()
 	row.Status = sheaf.RunSplitting
@@ -121,23 +121,23 @@ func (s *step) placeSplit(r *state.RunTxn, n *state.Node) Placed {
 		row.Split.Fence = s.nextAttempt(r, row.Split.Fence) - 1
 	}
 	row.Split.Place(n.Number)
-	return Placed{Executions: state.SingleExecution(row, wire.Kind_KIND_SPLIT, row.Split.Attempt)}
+	return PlacementResult{Executions: state.SingleExecution(row, wire.Kind_KIND_SPLIT, row.Split.Attempt)}
 }
 
 // placeMerge starts a merge. It needs no locks: all partitions are terminal, and any change to one of them ends this
 // attempt.
-func (s *step) placeMerge(r *state.RunTxn, n *state.Node) Placed {
+func (s *step) placeMerge(r *state.RunTxn, n *state.Node) PlacementResult {
 	if r.Status != sheaf.RunMerging || !r.Merge.Ready(s.TimeMs()) {
-		return Placed{Refused: 1, Reason: "the run needs no merge now"}
+		return PlacementResult{Rejected: 1, Reason: "the run needs no merge now"}
 	}
 	row := r.Change()
 	row.Merge.Place(n.Number)
-	return Placed{Executions: state.SingleExecution(row, wire.Kind_KIND_MERGE, row.Merge.Attempt)}
+	return PlacementResult{Executions: state.SingleExecution(row, wire.Kind_KIND_MERGE, row.Merge.Attempt)}
 }
 
-func (s *step) placePartitions(r *state.RunTxn, n *state.Node, p *Placement) Placed {
+func (s *step) placePartitions(r *state.RunTxn, n *state.Node, p *Placement) PlacementResult {
 	t, now, spare := r.Table(), s.TimeMs(), s.spareParallelism(r)
-	placed, e := Placed{}, newExecutions(r)
+	placed, e := PlacementResult{}, newExecutions(r)
 	for i, first := range p.First {
 		end := placed.clip(t.Len(), first, p.Count[i])
 		for partition := int(first); partition < end; partition++ {
@@ -176,9 +176,9 @@ func (s *step) placePartitions(r *state.RunTxn, n *state.Node, p *Placement) Pla
 	return placed
 }
 
-func (s *step) placeBackups(r *state.RunTxn, n *state.Node, p *Placement) Placed {
+func (s *step) placeBackups(r *state.RunTxn, n *state.Node, p *Placement) PlacementResult {
 	t, spare := r.Table(), s.spareParallelism(r)
-	placed, e := Placed{}, newExecutions(r)
+	placed, e := PlacementResult{}, newExecutions(r)
 	for i, first := range p.First {
 		end := placed.clip(t.Len(), first, p.Count[i])
 		for partition := int(first); partition < end; partition++ {
@@ -224,18 +224,18 @@ func newExecutions(r *state.RunTxn) *wire.Executions {
 }
 
 // clip returns the end of a range, limited to n partitions, and rejects the rest of the range.
-func (p *Placed) clip(n int, first, count uint32) int {
+func (p *PlacementResult) clip(n int, first, count uint32) int {
 	end := int(first) + int(count)
 	if end <= n {
 		return end
 	}
 	p.reject("there is no partition %d", max(n, int(first)))
-	p.Refused += end - max(n, int(first)) - 1
+	p.Rejected += end - max(n, int(first)) - 1
 	return n
 }
 
-func (p *Placed) reject(format string, args ...any) {
-	p.Refused++
+func (p *PlacementResult) reject(format string, args ...any) {
+	p.Rejected++
 	if p.Reason == "" {
 		p.Reason = fmt.Sprintf(format, args...)
 	}

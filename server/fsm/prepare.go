@@ -84,7 +84,8 @@ func (s *step) markPrepare(r *state.RunTxn, n *state.Node, reason string, invali
 func (s *step) preparable(r *state.RunTxn) bool {
 	// A reduce runs at home. Earlier levels wait for other regions nevertheless.
 	remote := r.Spread != nil && (r.Status != sheaf.RunReducing || s.Level() < level.Recovery)
-	if remote && slices.ContainsFunc(s.Regions(), func(n *state.Node) bool { return !r.GaveUp(n.Number) && r.Excludes(n) == "" }) {
+	if remote &&
+		slices.ContainsFunc(s.Regions(), func(n *state.Node) bool { return !r.PrepareExhausted(n.Number) && r.Excludes(n) == "" }) {
 		return true
 	}
 	return s.preparableLocally(r)

@@ -31,13 +31,13 @@ func (s *step) restartReduceOrMerge(r *state.RunTxn) {
 
 // placeReduce starts the reduce. Like a merge it reads the committed outputs, and any change to them ends this
 // attempt.
-func (s *step) placeReduce(r *state.RunTxn, n *state.Node) Placed {
+func (s *step) placeReduce(r *state.RunTxn, n *state.Node) PlacementResult {
 	if r.Status != sheaf.RunReducing || !r.Reduce.Ready(s.TimeMs()) {
-		return Placed{Refused: 1, Reason: "the run needs no reduce now"}
+		return PlacementResult{Rejected: 1, Reason: "the run needs no reduce now"}
 	}
 	row := r.Change()
 	row.Reduce.Place(n.Number)
-	return Placed{Executions: state.SingleExecution(row, wire.Kind_KIND_REDUCE, row.Reduce.Attempt)}
+	return PlacementResult{Executions: state.SingleExecution(row, wire.Kind_KIND_REDUCE, row.Reduce.Attempt)}
 }
 
 // commitReduce commits the output of the valid attempt. The merge follows.

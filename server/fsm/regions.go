@@ -176,13 +176,13 @@ func (s *step) moveFrom(r *state.RunTxn, n *state.Node, reason string, final boo
 		}
 	}
 	for i, row := range s.rowsOn(r, n, sheaf.PartitionAssigned) {
-		if final || !r.Spread.PartOf(i).Bound {
+		if final || !r.Spread.PartAt(i).Bound {
 			s.endAttempt(r, i, row.Attempt, n, endFree{})
 		}
 	}
 	invalidated := 0
 	for i, row := range s.rowsOn(r, n, sheaf.PartitionSucceeded) {
-		if final || !r.Spread.PartOf(i).Bound {
+		if final || !r.Spread.PartAt(i).Bound {
 			s.invalidate(r, i, row)
 			invalidated++
 		}
@@ -281,7 +281,7 @@ func (s *step) abandonRegion(r *state.RunTxn, n *state.Node, reason string) {
 	if n.Remote == "" && (s.Level() < level.Recovery || r.Status == sheaf.RunReducing || s.preparableLocally(r)) {
 		return
 	}
-	x, region := s.writableSpread(r), r.Spread.RegionOf(n)
+	x, region := s.writableSpread(r), r.Spread.NodeRegion(n)
 	x.Parts = slices.Clone(x.Parts)
 	for i := range x.Parts {
 		switch p := &x.Parts[i]; {

@@ -88,6 +88,6 @@ func jobJSONLevel(jobJSON []byte) (uint32, string) {
 	if job.Periodic != nil && cron.Extended(job.Periodic.Cron) {
 		return level.Recovery, "schedules with L, */24 or */60"
 	}
-	required, feature := level.OfJob(&job)
+	required, feature := level.ForJob(&job)
 	return uint32(required), feature
 }

@@ -51,7 +51,7 @@ func (s *step) retryRun(c *RetryRun) error {
 		s.reply.Partitions = s.retryLost(r)
 	} else {
 		for _, w := range wanted {
-			t.Turn(w.First, w.Last, retryStates, sheaf.PartitionPending, true)
+			t.Transition(w.First, w.Last, retryStates, sheaf.PartitionPending, true)
 		}
 		s.reply.Partitions = before.Failed + before.Cancelled - s.remainingFailures(r, wanted, finished)
 	}
@@ -163,12 +163,12 @@ func (s *step) remainingFailures(r *state.RunTxn, wanted sheaf.Ranges, finished 
 		next := 0
 		for _, w := range wanted {
 			if w.First > next {
-				t.Turn(next, w.First-1, unfinished, sheaf.PartitionCancelled, false)
+				t.Transition(next, w.First-1, unfinished, sheaf.PartitionCancelled, false)
 			}
 			next = w.Last + 1
 		}
 		if next < t.Len() {
-			t.Turn(next, t.Len()-1, unfinished, sheaf.PartitionCancelled, false)
+			t.Transition(next, t.Len()-1, unfinished, sheaf.PartitionCancelled, false)
 		}
 	}
 	c := t.Counts()
@@ -179,7 +179,7 @@ func (s *step) remainingFailures(r *state.RunTxn, wanted sheaf.Ranges, finished 
 func (s *step) retryLost(r *state.RunTxn) int {
 	t := r.Table()
 	if r.Status.Terminal() && t.Len() > 0 {
-		t.Turn(0, t.Len()-1, unfinished, sheaf.PartitionCancelled, false)
+		t.Transition(0, t.Len()-1, unfinished, sheaf.PartitionCancelled, false)
 	}
 	count := 0
 	for _, l := range r.Lost {

@@ -17,7 +17,7 @@ func (s *step) adoptOutputs(c *AdoptOutputs) error {
 	switch {
 	case r == nil:
 		return s.runNotFound(c.Run)
-	case !r.Reuse.Waits || r.Status.Terminal() || r.Stopping():
+	case !r.Reuse.Pending || r.Status.Terminal() || r.Stopping():
 		return nil // repeated, or too late
 	case !r.Manifest.Sealed || r.Manifest.Attempt != c.SplitAttempt:
 		return sheaf.Conflict.Errorf("the manifest of run %s is not that of split attempt %d", c.Run, c.SplitAttempt)
@@ -35,8 +35,8 @@ func (s *step) adoptOutputs(c *AdoptOutputs) error {
 			a.adopt(source, from.First[i], from.Count[i], from.MadeAs[i])
 		}
 	}
-	a.reuse.Take(a.ranges)
-	a.reuse.Waits = !c.Done
+	a.reuse.AddRanges(a.ranges)
+	a.reuse.Pending = !c.Done
 	r.Change().Reuse = a.reuse
 	if c.Done {
 		s.advance(r)
@@ -49,7 +49,7 @@ type adoption struct {
 	*step
 	r        *state.RunTxn
 	reuse    state.Reuse
-	ranges   []state.Taken
+	ranges   []state.ReusedRange
 	key      [32]byte
 	eligible map[*state.Run]bool // whether a run may have outputs to reuse; only looked up, never ranged over
 
@@ -78,7 +78,7 @@ func (a *adoption) producerIndex(r *state.Run) (index uint32, ok bool) {
 	if !a.canReuse(r) {
 		return 0, false
 	}
-	if index, ok = a.reuse.MakerOf(r.ID); ok {
+	if index, ok = a.reuse.ProducerIndex(r.ID); ok {
 		a.lastProducer, a.lastIndex = r, index
 	}
 	return index, ok
@@ -93,10 +93,10 @@ func taskKey(r *state.Run) [32]byte {
 // produced it, so that chains never grow longer than one link.
 func (a *adoption) adopt(source *state.Run, first, count, sourceFirst uint32) {
 	t := a.r.Table()
-	var next state.Taken // the current range; Count is 0 if there is none
+	var next state.ReusedRange // the current range; Count is 0 if there is none
 	end := func() {
 		if next.Count > 0 {
-			t.Turn(int(next.First), int(next.First+next.Count)-1, pending, sheaf.PartitionReused, false)
+			t.Transition(int(next.First), int(next.First+next.Count)-1, pending, sheaf.PartitionReused, false)
 			a.reply.Adopted += int(next.Count)
 			a.ranges = append(a.ranges, next)
 		}
@@ -110,17 +110,18 @@ func (a *adoption) adopt(source *state.Run, first, count, sourceFirst uint32) {
 		if row := t.Row(int(p)); row.State != sheaf.PartitionPending || row.Fence != 0 {
 			continue // already placed or reused
 		}
-		m, ok := a.origins.Of(source, int(q))
-		if !ok || !a.origins.Reached(m) {
+		m, ok := a.origins.Lookup(source, int(q))
+		if !ok || !a.origins.Reachable(m) {
 			continue
 		}
 		producer, ok := a.producerIndex(m.Run)
 		if !ok {
 			continue
 		}
-		if next.Count == 0 || next.Maker != producer || uint64(next.First+next.Count) != p || int(next.MadeAs+next.Count) != m.Partition {
+		if next.Count == 0 || next.Producer != producer || uint64(next.First+next.Count) != p ||
+			int(next.ProducerFirst+next.Count) != m.Partition {
 			end()
-			next = state.Taken{First: uint32(p), Maker: producer, MadeAs: uint32(m.Partition)}
+			next = state.ReusedRange{First: uint32(p), Producer: producer, ProducerFirst: uint32(m.Partition)}
 		}
 		next.Count++
 	}
@@ -141,7 +142,7 @@ func (s *step) invalidate(r *state.RunTxn, i int, row table.Row) {
 	s.lastInvalidated = r
 	for _, id := range s.LiveRuns() {
 		if x := s.Peek(id); (x.Status == sheaf.RunMerging || x.Status == sheaf.RunReducing) && !x.Result.Publishing &&
-			slices.Contains(x.Reuse.Makers, r.ID) {
+			slices.Contains(x.Reuse.Producers, r.ID) {
 			s.restartReduceOrMerge(s.Run(id))
 		}
 	}
@@ -153,7 +154,7 @@ func (s *step) releaseProducers(ids []string) {
 	readers := s.Readers()
 	for _, id := range ids {
 		if r := s.Run(sheaf.RunID(id)); r != nil && r.Status.Terminal() && readers[r.ID] == "" {
-			r.Change().Reuse.Makers = make([]sheaf.RunID, len(r.Reuse.Makers))
+			r.Change().Reuse.Producers = make([]sheaf.RunID, len(r.Reuse.Producers))
 		}
 	}
 }

@@ -72,7 +72,7 @@ func (s *step) registerJob(c *RegisterJob) error {
 	if err := s.awaitRows(r); err != nil {
 		return err
 	}
-	r.Adjusted.Paused, r.Rerun = c.Held, c.Rerun
+	r.Adjustments.Paused, r.Rerun = c.Held, c.Rerun
 	if err := s.resolveAfter(r); err != nil {
 		return err
 	}
@@ -80,7 +80,7 @@ func (s *step) registerJob(c *RegisterJob) error {
 		return err
 	}
 	row := s.InsertRun(r)
-	if reason := s.failedDependency(r.Waits); reason != "" {
+	if reason := s.failedDependency(r.WaitsFor); reason != "" {
 		s.stop(row, state.StopAfterRun, reason)
 	}
 	s.reply.Status = row.Status

@@ -80,8 +80,8 @@ func formatReply(r fsm.Reply) string {
 		if p.Executions != nil {
 			fmt.Fprintf(&b, "placed %s\n", formatExecutions(p.Executions))
 		}
-		if p.Refused > 0 {
-			fmt.Fprintf(&b, "refused %d: %s\n", p.Refused, p.Reason)
+		if p.Rejected > 0 {
+			fmt.Fprintf(&b, "refused %d: %s\n", p.Rejected, p.Reason)
 		}
 	}
 	for _, a := range r.Answers {
@@ -147,13 +147,13 @@ func (s *script) show(id string) string {
 	if r.Paused() {
 		b.WriteString(", held")
 	}
-	if len(r.Waits) > 0 {
-		fmt.Fprintf(&b, ", waits for %v", r.Waits)
+	if len(r.WaitsFor) > 0 {
+		fmt.Fprintf(&b, ", waits for %v", r.WaitsFor)
 	}
 	for _, in := range r.Job.Inputs {
 		fmt.Fprintf(&b, ", reads %s", in.Source)
 	}
-	if r.Reuse.Waits {
+	if r.Reuse.Pending {
 		b.WriteString(", to be compared")
 	}
 	b.WriteByte('\n')
@@ -161,8 +161,9 @@ func (s *script) show(id string) string {
 		fmt.Fprintf(&b, "conflict: %s\n", c.Text())
 	}
 	for _, x := range r.Reuse.Ranges {
-		fmt.Fprintf(&b, "%s of %s as %d\n", sheaf.Ranges{{First: int(x.First), Last: int(x.First + x.Count - 1)}}, r.Reuse.Makers[x.Maker],
-			x.MadeAs)
+		fmt.Fprintf(&b, "%s of %s as %d\n",
+			sheaf.Ranges{{First: int(x.First), Last: int(x.First + x.Count - 1)}}, r.Reuse.Producers[x.Producer],
+			x.ProducerFirst)
 	}
 	if r.Partitions != nil {
 		for i := range r.Partitions.Len() {
@@ -202,7 +203,7 @@ func (s *script) show(id string) string {
 	if to := r.Unpublished(); to != "" {
 		fmt.Fprintf(&b, "more than the result may lie in %s\n", to)
 	}
-	if n := snap.Unreached(r); n > 0 {
+	if n := snap.CountUnreachable(r); n > 0 {
 		fmt.Fprintf(&b, "unreached: %d\n", n)
 	}
 	if e := r.Reduce; e.Fence > 0 {

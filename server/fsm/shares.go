@@ -49,7 +49,7 @@ func (s *step) openShare(r *state.Run, c *Share) error {
 		r.Share.Lister = s.findLister(r)
 	}
 	t := r.Partitions.Edit()
-	t.Turn(0, t.Len()-1, pending, sheaf.PartitionCancelled, false)
+	t.Transition(0, t.Len()-1, pending, sheaf.PartitionCancelled, false)
 	r.Partitions = t.Table()
 	return nil
 }
@@ -163,7 +163,7 @@ func (s *step) changeShare(c *ChangeShare) error {
 			return sheaf.Invalid.Errorf("run %s cannot end as %q", c.Run, c.Status)
 		}
 		if r.Partitions != nil {
-			r.Table().Turn(0, r.Table().Len()-1, unfinished, sheaf.PartitionCancelled, false)
+			r.Table().Transition(0, r.Table().Len()-1, unfinished, sheaf.PartitionCancelled, false)
 		}
 		s.finish(r, status, "")
 	}
@@ -176,7 +176,7 @@ func (s *step) changeShare(c *ChangeShare) error {
 func (s *step) assignAttempts(r *state.RunTxn, e *wire.Executions) {
 	t := r.Table()
 	if r.Status.Terminal() || r.Stopping() { // the home retries its run, or has this region prepare it again
-		t.Turn(0, t.Len()-1, unfinished, sheaf.PartitionCancelled, false)
+		t.Transition(0, t.Len()-1, unfinished, sheaf.PartitionCancelled, false)
 		s.nextGeneration(r).Status = sheaf.RunPending
 		r.ForgetErrors()
 	}

@@ -112,7 +112,7 @@ func (t *Term) reconcileRun(r *state.Run) {
 		t.Triggers.RunEnded(r)
 		t.Broker.Forget(r.ID)
 		t.forgetReports(r.ID)
-		t.Hub.RunOver(r.ID)
+		t.Hub.RunEnded(r.ID)
 		return
 	}
 	t.Regions.RunChanged(r)
@@ -122,13 +122,13 @@ func (t *Term) reconcileRun(r *state.Run) {
 	if r.Status == sheaf.RunMerging || r.Status == sheaf.RunReducing {
 		t.Recovery.Wake()
 	}
-	if r.Reuse.Waits {
+	if r.Reuse.Pending {
 		t.adopter.Wake()
 	}
 	t.deadlines.observe(r)
 	need := r.Need(t.Clock.NowMs())
 	t.Evaluator.Enqueue(r, need)
-	if need.Ready == 0 && r.UnderWay() > 0 {
+	if need.Ready == 0 && r.InFlight() > 0 {
 		t.tails.Check(r)
 	}
 }
@@ -147,7 +147,7 @@ func (t *Term) outputsInvalidated(id sheaf.RunID) {
 	}
 	t.Hub.CheckKills()
 	for consumer := range snap.LiveRuns() {
-		if slices.Contains(consumer.Reuse.Makers, id) {
+		if slices.Contains(consumer.Reuse.Producers, id) {
 			t.Conflicts.Reset(consumer)
 			t.reconcileRun(consumer)
 		}

@@ -31,8 +31,8 @@ func (t *Term) Ended(r *wire.Results, a *wire.Answers) {
 	t.liveRun(sheaf.RunID(r.Run))
 }
 
-// Pulse implements rpc.Observer. A change of a node's capacity triggers evaluations.
-func (t *Term) Pulse(node sheaf.NodeID, p *wire.Pulse) {
+// Heartbeat implements rpc.Observer. A change of a node's capacity triggers evaluations.
+func (t *Term) Heartbeat(node sheaf.NodeID, p *wire.Pulse) {
 	changed, grown := t.Tracker.Heartbeat(node, p, time.Now())
 	for _, x := range p.Runs {
 		t.liveRun(sheaf.RunID(x.Run))
@@ -80,14 +80,16 @@ func (t *Term) Connected(node sheaf.NodeID, connected bool) {
 // Fetched implements rpc.Observer.
 func (t *Term) Fetched(node sheaf.NodeID, f *wire.Fetched) { t.Drainer.Fetched(node, f) }
 
-// Lacking implements rpc.Observer.
-func (t *Term) Lacking(node sheaf.NodeID, l *wire.Lacking) { t.Recovery.ReportMissing(node, l) }
+// OutputsMissing implements rpc.Observer.
+func (t *Term) OutputsMissing(node sheaf.NodeID, l *wire.Lacking) { t.Recovery.ReportMissing(node, l) }
 
 // Deleted implements rpc.Observer.
 func (t *Term) Deleted(node sheaf.NodeID, runs []string) { t.retention.AckDeletions(node, runs) }
 
-// Crowded implements rpc.Observer.
-func (t *Term) Crowded(node sheaf.NodeID, c *wire.Crowded) { t.retention.ReportDiskPressure(node, c) }
+// DiskPressure implements rpc.Observer.
+func (t *Term) DiskPressure(node sheaf.NodeID, c *wire.Crowded) {
+	t.retention.ReportDiskPressure(node, c)
+}
 
 // renew extends the lease of a client. A region needs none: it is never declared lost.
 func (t *Term) renew(node sheaf.NodeID, from time.Time) {

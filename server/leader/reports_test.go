@@ -31,7 +31,7 @@ func TestReportsAfterRunEnded(t *testing.T) {
 				&wire.Answers{Verdict: []byte{byte(wire.Verdict_VERDICT_RECORDED)}})
 		},
 		"heartbeat": func(run string) {
-			term.Pulse("n", &wire.Pulse{Runs: []*wire.RunRate{{Run: run, Slots: 2, Rate: 10}}})
+			term.Heartbeat("n", &wire.Pulse{Runs: []*wire.RunRate{{Run: run, Slots: 2, Rate: 10}}})
 		},
 	} {
 		for run, want := range map[sheaf.RunID]bool{"cancelled": false, "deleted": false, "live": true} {

@@ -48,10 +48,10 @@ type standingSim struct {
 	content      map[sheaf.RunID]string // of the results of up
 	lost         map[sheaf.RunID]bool
 
-	runs      map[sheaf.RunID]*state.Run // as the log had them last
-	skips     map[string][]state.Skipped // all records ever, by job
-	queued    map[string][]*state.Notice // by job
-	delivered map[string][]*state.Notice
+	runs      map[sheaf.RunID]*state.Run       // as the log had them last
+	skips     map[string][]state.SkippedStart  // all records ever, by job
+	queued    map[string][]*state.Notification // by job
+	delivered map[string][]*state.Notification
 }
 
 // Apply applies an entry, and records what the state keeps only for a while.
@@ -72,7 +72,7 @@ func (w *standingSim) Apply(ctx context.Context, command []byte) (any, uint64, e
 			w.runs[r.ID] = r
 		}
 	}
-	for n := range snap.Notices() {
+	for n := range snap.Notifications() {
 		if all := w.queued[n.Job]; len(all) == 0 || all[len(all)-1].Number < n.Number {
 			w.queued[n.Job] = append(all, n)
 		}
@@ -97,7 +97,7 @@ func (w *standingSim) Survey(_ context.Context, req *wire.SurveyRequest, _ ...gr
 }
 
 // post plays the receiver.
-func (w *standingSim) post(_ context.Context, n *state.Notice) error {
+func (w *standingSim) post(_ context.Context, n *state.Notification) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.receiverDown {
@@ -257,7 +257,7 @@ func (w *standingSim) step(jobs []sheaf.Job) string {
 	return "nothing"
 }
 
-func describeNotifications(all []*state.Notice) (list []string) {
+func describeNotifications(all []*state.Notification) (list []string) {
 	for _, n := range all {
 		list = append(list, fmt.Sprint(n.Number, ":", n.Event))
 	}
@@ -280,7 +280,7 @@ func standingHistory(t *testing.T, seed uint64) {
 	w := &standingSim{
 		t: t, rand: rand.New(rand.NewPCG(seed, 0)), store: state.New(new(state.MemoryChunks)),
 		content: map[sheaf.RunID]string{}, lost: map[sheaf.RunID]bool{}, runs: map[sheaf.RunID]*state.Run{},
-		skips: map[string][]state.Skipped{}, queued: map[string][]*state.Notice{}, delivered: map[string][]*state.Notice{},
+		skips: map[string][]state.SkippedStart{}, queued: map[string][]*state.Notification{}, delivered: map[string][]*state.Notification{},
 	}
 	w.machine = fsm.New(w.store)
 	w.startTerm()
@@ -355,7 +355,7 @@ func (w *standingSim) checkResults() {
 		if r.Job.Name != "up" || !r.Complete() || read[w.content[id]] {
 			continue
 		}
-		named := func(k state.Skipped) bool { return strings.Contains(k.Reason, "result of run "+string(id)) }
+		named := func(k state.SkippedStart) bool { return strings.Contains(k.Reason, "result of run "+string(id)) }
 		if !slices.ContainsFunc(w.skips["down"], named) {
 			w.t.Errorf("result of %s: got no run and no record, want one of them", id)
 		}
@@ -377,7 +377,7 @@ func (w *standingSim) checkSchedule(begin time.Time) {
 	for due := begin.Truncate(tickInterval).Add(tickInterval); due.Before(time.Now()); due = due.Add(tickInterval) {
 		n := runs[due.UnixMilli()]
 		recorded = n == 0 &&
-			(recorded || slices.ContainsFunc(w.skips["tick"], func(k state.Skipped) bool { return k.DueMs == due.UnixMilli() }))
+			(recorded || slices.ContainsFunc(w.skips["tick"], func(k state.SkippedStart) bool { return k.DueMs == due.UnixMilli() }))
 		if n != 1 && !recorded {
 			w.t.Errorf("start at %s: got %d runs and no record, want one run or a record", due.UTC().Format(time.TimeOnly), n)
 		}
@@ -390,7 +390,7 @@ func (w *standingSim) checkNotifications() {
 	for job, queued := range w.queued {
 		seen := map[string]bool{}
 		all := w.delivered[job]
-		fresh := slices.DeleteFunc(slices.Clone(all), func(n *state.Notice) bool {
+		fresh := slices.DeleteFunc(slices.Clone(all), func(n *state.Notification) bool {
 			id := notify.Message(state.Cluster{}, "", n).ID
 			repeated := seen[id]
 			seen[id] = true

@@ -64,7 +64,7 @@ type Config struct {
 	// OutputsGrace is how long a node may be down before outputs that only it stores are recomputed, if something needs them.
 	OutputsGrace time.Duration
 	// Post delivers a notification to its receiver. Its error is shown to users.
-	Post func(ctx context.Context, n *state.Notice) error
+	Post func(ctx context.Context, n *state.Notification) error
 	// SupportedLevel returns the highest level of the log that all servers support, and a channel that is closed when that may have
 	// changed.
 	SupportedLevel func(context.Context) (uint32, <-chan struct{})

@@ -9,11 +9,11 @@ import (
 )
 
 // CheckDevices returns which of the requested devices a node does not have, whether or not they are in use.
-func LacksDevices(n *sheaf.Node, need []sheaf.Device, logLevel uint32) (Code, string) {
+func CheckDevices(n *sheaf.Node, need []sheaf.Device, logLevel uint32) (Code, string) {
 	if len(need) == 0 {
 		return "", ""
 	}
-	all, rule := n.Devices(), level.DeviceRule(logLevel, level.OfNode(n.Attributes))
+	all, rule := n.Devices(), level.DeviceRule(logLevel, level.ForNode(n.Attributes))
 	for _, d := range need {
 		if rule.Times(d, all) > 0 {
 			continue

@@ -35,7 +35,7 @@ func TestCheckDevices(t *testing.T) {
 		{"cores", sheaf.Resources{CPU: 100, Cores: 2}, "", "", 2},
 		{"too many cores", sheaf.Resources{CPU: 100, Cores: 5}, match.CPU, "needs 5 cores, the node has 4", 1},
 	} {
-		code, reason := match.Of(job(func(j *sheaf.Job) { j.Task.Resources = c.need })).Check(n, level.Newest)
+		code, reason := match.ForJob(job(func(j *sheaf.Job) { j.Task.Resources = c.need })).Check(n, level.Newest)
 		if code != c.code || !strings.Contains(reason, c.text) {
 			t.Errorf("%s: got %s %q, want %s %q", c.name, code, reason, c.code, c.text)
 		}
@@ -58,8 +58,8 @@ func TestDeviceRuleByLevel(t *testing.T) {
 		for d, want := range map[sheaf.Device]bool{
 			{Name: "nvidia.com/gpu", Count: 1, Memory: "48GiB"}: c.current, {Name: "nvidia.com/gpu", Count: 1, Model: "L4"}: !c.current,
 		} {
-			needs := match.Of(job(func(j *sheaf.Job) { j.Task.Resources.Devices = []sheaf.Device{d} }))
-			if got := len(needs.Able([]*sheaf.Node{n}, c.log)) == 1; got != want {
+			needs := match.ForJob(job(func(j *sheaf.Job) { j.Task.Resources.Devices = []sheaf.Device{d} }))
+			if got := len(needs.Feasible([]*sheaf.Node{n}, c.log)) == 1; got != want {
 				t.Errorf("%s, log at level %d, client at %s: got able = %v, want %v", d, c.log, c.client, got, want)
 			}
 		}

@@ -44,7 +44,7 @@ type Requirement struct {
 }
 
 // ForJob returns the requirements of a job.
-func Of(job *sheaf.Job) *Requirement {
+func ForJob(job *sheaf.Job) *Requirement {
 	r := &Requirement{job: job, inputs: Inputs(job)}
 	for _, f := range sheaf.TaskFiles(&job.Task) {
 		r.files = append(r.files, newRead("the "+f.Argument, f.URL))
@@ -123,7 +123,7 @@ func (r *Requirement) checkResources(n *sheaf.Node, logLevel uint32) (Code, stri
 	case need.Pids > actual.Pids:
 		return Pids, fmt.Sprintf("one execution needs %d pids, the node has %d", need.Pids, actual.Pids)
 	}
-	return LacksDevices(n, need.Devices, logLevel)
+	return CheckDevices(n, need.Devices, logLevel)
 }
 
 // Preference scores how well a node meets the job's affinities, from -1 to 1; 0 if there are none.
@@ -141,7 +141,7 @@ func (r *Requirement) Preference(n *sheaf.Node) float64 {
 }
 
 // Feasible returns the nodes that can run the job now: they are ready, eligible, and meet all requirements.
-func (r *Requirement) Able(nodes []*sheaf.Node, logLevel uint32) []*sheaf.Node {
+func (r *Requirement) Feasible(nodes []*sheaf.Node, logLevel uint32) []*sheaf.Node {
 	var feasible []*sheaf.Node
 	for _, n := range nodes {
 		if n.Status != sheaf.NodeReady || !n.Eligible {

@@ -70,7 +70,7 @@ func TestConditions(t *testing.T) {
 		{"node.name", "!=", "${node.attr.nope}", false}, // there is nothing to differ from
 	} {
 		x := sheaf.Constraint{Attribute: "${" + c.attribute + "}", Operator: c.operator, Value: c.value}
-		r := match.Of(job(func(j *sheaf.Job) { j.Constraints = []sheaf.Constraint{x} }))
+		r := match.ForJob(job(func(j *sheaf.Job) { j.Constraints = []sheaf.Constraint{x} }))
 		for range 2 { // the second result comes from the cache
 			code, reason := r.Check(node(), level.Newest)
 			if (code == "") != c.met {
@@ -112,7 +112,7 @@ func TestCheck(t *testing.T) {
 		}, match.Memory, "needs 1000GiB of memory, the node has 23.5GiB"},
 		{"pids", func(j *sheaf.Job) { j.Task.Resources.Pids = 101 }, match.Pids, "the node has 100"},
 	} {
-		code, reason := match.Of(job(c.job)).Check(node(), level.Newest)
+		code, reason := match.ForJob(job(c.job)).Check(node(), level.Newest)
 		if code != c.code || !strings.Contains(reason, c.text) {
 			t.Errorf("%s: got %s %q, want %s %q", c.name, code, reason, c.code, c.text)
 		}
@@ -120,7 +120,7 @@ func TestCheck(t *testing.T) {
 }
 
 func TestPreference(t *testing.T) {
-	r := match.Of(job(func(j *sheaf.Job) {
+	r := match.ForJob(job(func(j *sheaf.Job) {
 		for _, a := range []struct {
 			value  string
 			weight int
@@ -135,7 +135,7 @@ func TestPreference(t *testing.T) {
 	if got := r.Preference(node(func(n *sheaf.Node) { n.Class = "cpu" })); got != 0.5 {
 		t.Errorf("weight 100 of 200: got preference %v, want 0.5", got)
 	}
-	if got := match.Of(job()).Preference(node()); got != 0 {
+	if got := match.ForJob(job()).Preference(node()); got != 0 {
 		t.Errorf("no affinities: got preference %v, want 0", got)
 	}
 }
@@ -143,7 +143,7 @@ func TestPreference(t *testing.T) {
 func TestFeasible(t *testing.T) {
 	nodes := []*sheaf.Node{node(), node(func(n *sheaf.Node) { n.Status = sheaf.NodeDown }),
 		node(func(n *sheaf.Node) { n.Eligible = false }), node(func(n *sheaf.Node) { n.Drivers = nil })}
-	if got := match.Of(job()).Able(nodes, level.Newest); len(got) != 1 || got[0] != nodes[0] {
+	if got := match.ForJob(job()).Feasible(nodes, level.Newest); len(got) != 1 || got[0] != nodes[0] {
 		t.Errorf("got %d feasible nodes, want only the first", len(got))
 	}
 }
@@ -157,7 +157,7 @@ func FuzzConditions(f *testing.F) {
 		for _, name := range []string{"x", "version"} {
 			met := map[string]bool{}
 			for _, op := range []string{"<", "=", ">", "!=", "regexp", "set_contains"} {
-				r := match.Of(job(func(j *sheaf.Job) {
+				r := match.ForJob(job(func(j *sheaf.Job) {
 					j.Constraints = []sheaf.Constraint{{Attribute: "${node.attr." + name + "}", Operator: op,
 						Value: sheaf.EscapeTemplate(operand)}}
 				}))

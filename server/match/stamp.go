@@ -6,4 +6,4 @@ import (
 )
 
 // SupportsStamps reports whether a node's splits have stamps, with which reuse detects more changes.
-func SupportsStamps(n *sheaf.Node) bool { return level.OfNode(n.Attributes) >= level.Recovery }
+func SupportsStamps(n *sheaf.Node) bool { return level.ForNode(n.Attributes) >= level.Recovery }

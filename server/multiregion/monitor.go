@@ -186,9 +186,9 @@ func (m *Monitor) Nodes(snap *state.Snapshot, r *state.Run) (nodes []scheduler.N
 		return nil
 	}
 	for _, n := range snap.Regions() {
-		node := scheduler.Node{Node: &n.Node, Joined: n.Joined, Region: true, Blocked: r.Excludes(n)}
+		node := scheduler.Node{Node: &n.Node, Joined: n.Joined, Region: true, PrepareError: r.Excludes(n)}
 		if !m.connected(n.ID) {
-			node.Refuses = "does not answer"
+			node.RejectReason = "does not answer"
 		}
 		nodes = append(nodes, node)
 	}

@@ -82,7 +82,7 @@ func (m *Monitor) FindOutage(snap *state.Snapshot, r *state.Run, partition int) 
 
 // UnavailableOutputs returns how many committed outputs of a run are lost or on nodes that are down, in any region.
 func (m *Monitor) UnavailableOutputs(snap *state.Snapshot, r *state.Run) int {
-	count := snap.Unreached(r)
+	count := snap.CountUnreachable(r)
 	for _, x := range m.Outages(snap, r) {
 		for i, first := range x.Outputs.First {
 			for p := range x.Outputs.Count[i] {

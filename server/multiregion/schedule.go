@@ -30,12 +30,12 @@ func Schedule(snap *state.Snapshot, r *state.Run, req scheduler.Request) (total 
 		}
 		sub.Nodes = slices.DeleteFunc(slices.Clone(req.Nodes), func(n scheduler.Node) bool {
 			row := snap.Node(n.ID)
-			return row == nil || r.Excludes(row) != "" && !n.Region || region != "" && r.Spread.RegionOf(row) != region
+			return row == nil || r.Excludes(row) != "" && !n.Region || region != "" && r.Spread.NodeRegion(row) != region
 		})
 		plan := scheduler.Schedule(sub)
 		total.Placements = append(total.Placements, plan.Placements...)
-		total.Left += plan.Left
-		total.Again = scheduler.Sooner(total.Again, plan.Again)
+		total.Unplaced += plan.Unplaced
+		total.RetryAfter = scheduler.Sooner(total.RetryAfter, plan.RetryAfter)
 		total.Explanation.Nodes += plan.Explanation.Nodes
 		total.Explanation.Feasible += plan.Explanation.Feasible
 		total.Explanation.Reasons = append(total.Explanation.Reasons, plan.Explanation.Reasons...)
@@ -51,14 +51,14 @@ func Schedule(snap *state.Snapshot, r *state.Run, req scheduler.Request) (total 
 // scheduleListing plans the split of inputs that only another region can read.
 func scheduleListing(snap *state.Snapshot, region string, req scheduler.Request) scheduler.Plan {
 	node := sheaf.RegionNode(region)
-	reason := scheduler.Reason{Code: scheduler.Elsewhere, Nodes: []sheaf.NodeID{node}}
+	reason := scheduler.Reason{Code: scheduler.OtherRegion, Nodes: []sheaf.NodeID{node}}
 	switch i := slices.IndexFunc(req.Nodes, func(n scheduler.Node) bool { return n.ID == node }); {
 	case i < 0:
 		reason.Text = "has not joined this region's work yet"
-	case req.Nodes[i].Refuses != "":
-		reason.Code, reason.Text = scheduler.Refusing, req.Nodes[i].Refuses
-	case req.Nodes[i].Blocked != "":
-		reason.Text = req.Nodes[i].Blocked
+	case req.Nodes[i].RejectReason != "":
+		reason.Code, reason.Text = scheduler.Rejecting, req.Nodes[i].RejectReason
+	case req.Nodes[i].PrepareError != "":
+		reason.Text = req.Nodes[i].PrepareError
 	default:
 		return scheduler.Plan{
 			Placements:  []scheduler.Placement{{Node: node, Session: snap.Node(node).Session}},

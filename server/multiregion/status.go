@@ -27,7 +27,7 @@ func Describe(m *Monitor, snap *state.Snapshot, r *state.Run, running sheaf.Rang
 				}
 			}
 			if reason, blocked := r.PrepareBlocked(n.Number, snap.TimeMs()); blocked {
-				x.Problem, x.GivenUp = reason, r.GaveUp(n.Number)
+				x.Problem, x.GivenUp = reason, r.PrepareExhausted(n.Number)
 			}
 			if slices.Contains(r.Spread.Silent, n.Number) {
 				x.GivenUp, x.Problem = true, fmt.Sprintf("it was silent for longer than %s", r.Job.Multiregion.Grace)
@@ -62,7 +62,7 @@ func countPartitions(snap *state.Snapshot, r *state.Run, running sheaf.Ranges) *
 		if row.Node != 0 {
 			c.nodeRegion(row.Node).Failed++
 		} else {
-			c.region(r.Spread.PartOf(p).Region).Failed++
+			c.region(r.Spread.PartAt(p).Region).Failed++
 		}
 	}
 	c.addUnplaced(sheaf.PartitionPending, func(counts *sheaf.PartitionCounts, n int) { counts.Pending += n })
@@ -95,7 +95,7 @@ func (c *partitionCounter) nodeRegion(number uint32) *sheaf.PartitionCounts {
 	if c.byNode[number] == nil {
 		name := c.run.Spread.Home
 		if n := c.snap.NodeByNumber(number); n != nil {
-			name = c.run.Spread.RegionOf(n)
+			name = c.run.Spread.NodeRegion(n)
 		}
 		c.byNode[number] = c.region(name)
 	}

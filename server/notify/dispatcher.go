@@ -24,7 +24,7 @@ const (
 // Dispatcher is the leader's loop that posts the notifications of jobs until their receivers have accepted them.
 type Dispatcher struct {
 	control.Loop // woken when an attempt ends
-	post         func(context.Context, *state.Notice) error
+	post         func(context.Context, *state.Notification) error
 	unconfirmed  chan struct{} // the log may have to record the outcome of an attempt
 
 	mu    sync.Mutex
@@ -32,7 +32,7 @@ type Dispatcher struct {
 }
 
 // NewDispatcher returns the dispatcher of a term. post delivers one notification; its error is shown to users.
-func NewDispatcher(env control.Env, post func(context.Context, *state.Notice) error) *Dispatcher {
+func NewDispatcher(env control.Env, post func(context.Context, *state.Notification) error) *Dispatcher {
 	return &Dispatcher{Loop: control.NewLoop(env), post: post, unconfirmed: make(chan struct{}, 1), queue: NewQueue()}
 }
 
@@ -43,9 +43,9 @@ func (d *Dispatcher) Run(ctx context.Context) error {
 	g.Go(func() error { return d.runConfirmations(ctx) })
 	for ctx.Err() == nil {
 		snap := d.Snapshot()
-		changed := snap.WatchNotices()
+		changed := snap.WatchNotifications()
 		d.mu.Lock()
-		d.queue.Update(snap.Notices())
+		d.queue.Update(snap.Notifications())
 		d.mu.Unlock()
 		for current := true; current && ctx.Err() == nil; {
 			d.mu.Lock()
@@ -75,7 +75,7 @@ func (d *Dispatcher) Run(ctx context.Context) error {
 }
 
 // deliver makes one attempt to post a notification.
-func (d *Dispatcher) deliver(ctx context.Context, n *state.Notice) {
+func (d *Dispatcher) deliver(ctx context.Context, n *state.Notification) {
 	err := d.post(ctx, n)
 	if ctx.Err() != nil {
 		return // the next leader retries
@@ -83,7 +83,7 @@ func (d *Dispatcher) deliver(ctx context.Context, n *state.Notice) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if err == nil {
-		d.queue.Taken(n)
+		d.queue.Delivered(n)
 	} else {
 		d.queue.Failed(n, err, d.Clock.NowMs())
 		d.Logger.Warn("cannot deliver a notification",

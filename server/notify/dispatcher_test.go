@@ -44,7 +44,7 @@ func TestDispatcherOutlastsOutage(t *testing.T) {
 		}
 		begin, delivered, posts := time.Now(), map[string]int{}, 0
 		var mu sync.Mutex
-		post := func(_ context.Context, n *state.Notice) error {
+		post := func(_ context.Context, n *state.Notification) error {
 			mu.Lock()
 			defer mu.Unlock()
 			time.Sleep(10 * time.Millisecond)
@@ -80,14 +80,14 @@ func TestDispatcherOutlastsOutage(t *testing.T) {
 			apply(&fsm.NodePrepareFailed{Run: id, Node: "n", Session: 1, Invalid: true, Error: "no such image"})
 		}
 		runTerm()
-		if got, want := store.Snapshot().UndeliveredNotices("default", "j"),
+		if got, want := store.Snapshot().NotificationError("default", "j"),
 			"50 notifications wait: it answered with status 503"; got != want {
 			t.Errorf("status during the outage: got %q, want %q", got, want)
 		}
 		for range 3 {
 			runTerm()
 		}
-		if got := store.Snapshot().UndeliveredNotices("default", "j"); got != "" || store.Snapshot().WaitingNotices() > 0 {
+		if got := store.Snapshot().NotificationError("default", "j"); got != "" || store.Snapshot().PendingNotifications() > 0 {
 			t.Errorf("status after the outage: got %q, want nothing waiting", got)
 		}
 		for i := range runs {

@@ -29,7 +29,7 @@ const base64KeyPrefix = "whsec_"
 
 // Message returns the payload of a notification. Its ID depends only on the event and the receiver, so that repeated deliveries have the
 // same ID, whoever makes them. home is the name of this region in its federation, or "".
-func Message(cluster state.Cluster, home string, n *state.Notice) sheaf.Notification {
+func Message(cluster state.Cluster, home string, n *state.Notification) sheaf.Notification {
 	m := sheaf.Notification{
 		ID: messageID(cluster.ID, n), Event: n.Event, Region: cluster.Region, Namespace: n.Namespace, Job: n.Job, Run: n.Run,
 		Status:    n.Status,
@@ -43,7 +43,7 @@ func Message(cluster state.Cluster, home string, n *state.Notice) sheaf.Notifica
 }
 
 // apiPath returns the path at which any agent of the federation serves the subject of a notification.
-func apiPath(home string, n *state.Notice) string {
+func apiPath(home string, n *state.Notification) string {
 	u, query := url.URL{Path: "/v1/job/" + string(n.Run)}, url.Values{}
 	if n.Run == "" {
 		u.Path = "/v1/standing/" + n.Job
@@ -66,7 +66,7 @@ func optionalTime(ms int64) *time.Time {
 	return &t
 }
 
-func messageID(cluster string, n *state.Notice) string {
+func messageID(cluster string, n *state.Notification) string {
 	h := sha256.New()
 	for _, part := range []string{cluster, n.Event, n.Namespace, n.Job, n.URLSecret, string(n.Run), strconv.Itoa(int(n.Generation)),
 		strconv.FormatInt(n.ScheduledMs, 10)} {

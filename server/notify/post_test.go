@@ -16,7 +16,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-var sample = &state.Notice{
+var sample = &state.Notification{
 	Number: 7, Event: sheaf.NotifyFailed, Namespace: "default", Job: "thumbs", URLSecret: "hook", Run: "thumbs-1", Generation: 1,
 	Status:  sheaf.RunFailed,
 	Message: "1 of 2 partitions failed", Counts: sheaf.PartitionCounts{Total: 2, Succeeded: 1, Failed: 1}, StartedMs: 1_000,

@@ -43,7 +43,7 @@ type Queue struct {
 // entry is a notification that the log still holds.
 type entry struct {
 	retryState
-	notification *state.Notice
+	notification *state.Notification
 	receiver     *retryState // shared by all notifications for its receiver
 	problem      string      // as recorded in the log, or about to be
 	rejections   int         // responses that reject this notification, not the receiver
@@ -77,10 +77,10 @@ func NewQueue() *Queue {
 	return &Queue{entries: map[uint64]*entry{}, receivers: map[receiver]*retryState{}}
 }
 
-func receiverKey(n *state.Notice) receiver { return receiver{n.Namespace, n.URLSecret} }
+func receiverKey(n *state.Notification) receiver { return receiver{n.Namespace, n.URLSecret} }
 
 // Update loads the notifications of a newer state.
-func (q *Queue) Update(notifications iter.Seq[*state.Notice]) {
+func (q *Queue) Update(notifications iter.Seq[*state.Notification]) {
 	entries, receivers := make(map[uint64]*entry, len(q.entries)), map[receiver]*retryState{}
 	for r, a := range q.receivers {
 		if a.inFlight {
@@ -112,7 +112,7 @@ func (q *Queue) Update(notifications iter.Seq[*state.Notice]) {
 // Next returns a notification to post now, or nil and how long to wait before the next call; 0 means until something changes. Each receiver
 // gets one notification at a time, and those of a job in order. After a failure it gets one of another job next, so that a notification
 // that it rejects does not delay other jobs.
-func (q *Queue) Next(nowMs int64) (*state.Notice, time.Duration) {
+func (q *Queue) Next(nowMs int64) (*state.Notification, time.Duration) {
 	var best *entry
 	var next int64
 	for _, w := range q.heads(nowMs) {
@@ -173,7 +173,7 @@ func (q *Queue) drop(w *entry) {
 }
 
 // Delivered records that a receiver has accepted a notification.
-func (q *Queue) Taken(n *state.Notice) {
+func (q *Queue) Delivered(n *state.Notification) {
 	if r := q.receivers[receiverKey(n)]; r != nil {
 		*r = retryState{}
 	}
@@ -184,7 +184,7 @@ func (q *Queue) Taken(n *state.Notice) {
 }
 
 // Failed records a failed attempt. The error is written to the log only if it has changed.
-func (q *Queue) Failed(n *state.Notice, err error, nowMs int64) {
+func (q *Queue) Failed(n *state.Notification, err error, nowMs int64) {
 	response := &StatusError{}
 	errors.As(err, &response)
 	if r := q.receivers[receiverKey(n)]; r != nil {

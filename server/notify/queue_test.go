@@ -10,10 +10,10 @@ import (
 )
 
 // queued returns notifications with these numbers for one receiver.
-func queued(secret string, numbers ...uint64) iter.Seq[*state.Notice] {
-	var all []*state.Notice
+func queued(secret string, numbers ...uint64) iter.Seq[*state.Notification] {
+	var all []*state.Notification
 	for _, n := range numbers {
-		all = append(all, &state.Notice{Number: n, Namespace: "default", URLSecret: secret})
+		all = append(all, &state.Notification{Number: n, Namespace: "default", URLSecret: secret})
 	}
 	return slices.Values(all)
 }
@@ -41,7 +41,7 @@ func TestRejectedNotification(t *testing.T) {
 				t.Errorf("notification %d: got a delay of %v, want at most a minute", n.Number, time.Duration(now)*time.Millisecond)
 			}
 			delivered = append(delivered, n.Number)
-			q.Taken(n)
+			q.Delivered(n)
 			q.Update(slices.Values(notifications)) // not yet confirmed in the log
 		}
 	}
@@ -61,7 +61,7 @@ func TestRejectedNotification(t *testing.T) {
 // TestOneAtATime: a receiver gets one notification at a time, and one that hangs does not block the others.
 func TestOneAtATime(t *testing.T) {
 	q := NewQueue()
-	both := func(yield func(*state.Notice) bool) {
+	both := func(yield func(*state.Notification) bool) {
 		queued("slow", 1, 2)(yield)
 		queued("fast", 3, 4)(yield)
 	}
@@ -76,7 +76,7 @@ func TestOneAtATime(t *testing.T) {
 	if n, _ := q.Next(0); n != nil {
 		t.Errorf("got %v while both receivers are busy, want nil", n)
 	}
-	q.Taken(fast)
+	q.Delivered(fast)
 	if n, _ := q.Next(0); n == nil || n.Number != 4 {
 		t.Errorf("got %v, want notification 4", n)
 	}

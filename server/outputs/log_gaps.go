@@ -50,14 +50,14 @@ type gapReports struct {
 
 // Lookup returns how many bytes are missing from the logs of a committed output. It fails if the output's node does not respond. A node of
 // an older version cannot report gaps, and counts as having none.
-func (f *GapFinder) Lookup(ctx context.Context, m state.Made) (Gap, error) {
+func (f *GapFinder) Lookup(ctx context.Context, m state.Origin) (Gap, error) {
 	a := f.queryNodes(ctx, m.Run)
 	return a.gaps[m.Row.Node][execution{uint32(m.Partition), m.Row.Attempt}], a.errs[m.Row.Node]
 }
 
 // StdoutComplete reports whether the stdout of a committed output is complete. It is not if the output's node does not respond.
-func (f *GapFinder) StdoutComplete(ctx context.Context) func(state.Made) bool {
-	return func(m state.Made) bool {
+func (f *GapFinder) StdoutComplete(ctx context.Context) func(state.Origin) bool {
+	return func(m state.Origin) bool {
 		gap, err := f.Lookup(ctx, m)
 		return err == nil && gap.Stdout == 0
 	}
@@ -67,7 +67,7 @@ func (f *GapFinder) StdoutComplete(ctx context.Context) func(state.Made) bool {
 // says why there may be more.
 func (f *GapFinder) RunGaps(ctx context.Context, r *state.Run) (list []sheaf.LogGap, queryErr error) {
 	stdout, stderr := sheaf.LogGap{Log: "stdout"}, sheaf.LogGap{Log: "stderr"}
-	add := func(partition int, m state.Made) {
+	add := func(partition int, m state.Origin) {
 		gap, err := f.Lookup(ctx, m)
 		if queryErr == nil {
 			queryErr = err
@@ -84,12 +84,12 @@ func (f *GapFinder) RunGaps(ctx context.Context, r *state.Run) (list []sheaf.Log
 	}
 	origins := f.Snapshot.Origins()
 	for i := range r.Partitions.Len() {
-		if m, ok := origins.Of(r, i); ok {
+		if m, ok := origins.Lookup(r, i); ok {
 			add(i, m)
 		}
 	}
 	if e := r.Reduce; e.Done {
-		add(r.Partitions.Len(), state.Made{Run: r, Partition: r.Partitions.Len(), Row: table.Row{Attempt: e.Attempt, Node: e.Node}})
+		add(r.Partitions.Len(), state.Origin{Run: r, Partition: r.Partitions.Len(), Row: table.Row{Attempt: e.Attempt, Node: e.Node}})
 	}
 	for _, log := range []sheaf.LogGap{stdout, stderr} {
 		if log.Missing > 0 {
@@ -108,7 +108,7 @@ func (f *GapFinder) LeftFiles(ctx context.Context, r *state.Run) bool {
 func (f *GapFinder) mayHaveGaps(ctx context.Context, r *state.Run) bool {
 	a := f.queryNodes(ctx, r)
 	found := len(a.gaps)+len(a.errs) > 0
-	for _, id := range r.Reuse.Makers {
+	for _, id := range r.Reuse.Producers {
 		if producer := f.Snapshot.Run(id); producer != nil && !found {
 			a = f.queryNodes(ctx, producer)
 			found = len(a.gaps)+len(a.errs) > 0

@@ -34,7 +34,7 @@ func NewAdopter(env control.Env, chunks Chunks, stdoutComplete func(context.Cont
 func (a *Adopter) Run(ctx context.Context) error {
 	return a.Reconcile(ctx, "cannot reuse outputs of earlier runs", func(ctx context.Context) (_ time.Duration, err error) {
 		for r := range a.Snapshot().LiveRuns() {
-			if r.Reuse.Waits && !r.Stopping() && ctx.Err() == nil {
+			if r.Reuse.Pending && !r.Stopping() && ctx.Err() == nil {
 				if runErr := a.adopt(ctx, r); runErr != nil {
 					err = errors.Join(err, fmt.Errorf("run %s: %w", r.ID, runErr), wait.Sleep(ctx, control.RetryDelay))
 				}
@@ -89,10 +89,10 @@ func (b *adoptionBatch) add(ctx context.Context, m Match) error {
 			b.sources = append(b.sources, &fsm.AdoptOutputs_Source{Run: string(m.Source.ID)})
 		}
 		s := b.sources[i]
-		s.First, s.Count, s.MadeAs = append(s.First, m.First), append(s.Count, n), append(s.MadeAs, m.MadeAs)
+		s.First, s.Count, s.MadeAs = append(s.First, m.First), append(s.Count, n), append(s.MadeAs, m.SourceFirst)
 		b.ranges++
 		b.partitions += n
-		m.First, m.MadeAs, m.Count = m.First+n, m.MadeAs+n, m.Count-n
+		m.First, m.SourceFirst, m.Count = m.First+n, m.SourceFirst+n, m.Count-n
 		if b.ranges >= control.MaxRanges || b.partitions >= maxAdopted {
 			if err := b.flush(ctx, false); err != nil {
 				return err

@@ -21,10 +21,10 @@ const (
 
 // Match is a range of partitions that read the same data as partitions of an earlier run, in the same order.
 type Match struct {
-	Source *state.Run
-	First  uint32
-	Count  uint32
-	MadeAs uint32 // the source's partition that corresponds to First
+	Source      *state.Run
+	First       uint32
+	Count       uint32
+	SourceFirst uint32 // the source's partition that corresponds to First
 }
 
 // Chunks reads the chunks of manifests.
@@ -34,7 +34,7 @@ type Chunks interface {
 
 // StdoutCheck reports whether the stdout of a committed partition was kept completely. If bytes are missing, the partition
 // runs again.
-type StdoutCheck func(state.Made) bool
+type StdoutCheck func(state.Origin) bool
 
 // Earlier returns the runs of a job whose manifests can be compared, newest first. It returns only runs created before the given run, or
 // all if that is nil. A run with Rerun invalidates those before it, even if it did not succeed.
@@ -272,7 +272,7 @@ func (b *block) matches() []Match {
 		}
 		p, source := uint32(b.first+i), b.sources[f.source-1]
 		if n := len(all) - 1; n >= 0 && all[n].Source == source && all[n].First+all[n].Count == p &&
-			all[n].MadeAs+all[n].Count == f.partition {
+			all[n].SourceFirst+all[n].Count == f.partition {
 			all[n].Count++
 			continue
 		}

@@ -124,7 +124,7 @@ func TestCompare(t *testing.T) {
 		snap := w.store.Snapshot()
 		found := map[int]produced{}
 		last := -1
-		err := Compare(t.Context(), w.store, snap, func(m state.Made) bool {
+		err := Compare(t.Context(), w.store, snap, func(m state.Origin) bool {
 			return !cut[produced{m.Run.ID, m.Partition}]
 		}, snap.Run("new"), func(matches []Match) error {
 			for _, m := range matches {
@@ -134,7 +134,7 @@ func TestCompare(t *testing.T) {
 						t.Fatalf("got partition %d after %d, want ascending order", p, last)
 					}
 					last = p
-					found[p] = produced{m.Source.ID, int(m.MadeAs + i)}
+					found[p] = produced{m.Source.ID, int(m.SourceFirst + i)}
 				}
 			}
 			return nil
@@ -201,7 +201,7 @@ func TestCompareChunks(t *testing.T) {
 			for _, m := range matches {
 				got += int(m.Count)
 				for i := range m.Count {
-					p, q := int(m.First+i), int(m.MadeAs+i)
+					p, q := int(m.First+i), int(m.SourceFirst+i)
 					if c.reads[p] != all[q] || (m.Source.ID == "newest") == (q%1000 == 7) ||
 						!newOutputs(snap, alwaysComplete, m.Source.Job).available(m.Source, q) {
 						t.Fatalf("%s: partition %d reads %s: got partition %d of %s, want the newest available output with that content",
@@ -253,4 +253,4 @@ func BenchmarkCompareMillion(b *testing.B) {
 	}
 }
 
-func alwaysComplete(state.Made) bool { return true }
+func alwaysComplete(state.Origin) bool { return true }

@@ -23,7 +23,7 @@ const (
 type Line struct {
 	First, Last int
 	From        sheaf.RunID // the run that the output is reused from; empty if the partitions run
-	MadeAs      int         // the partition of From that corresponds to First
+	FromFirst   int         // the partition of From that corresponds to First
 	Reasons     []string    // why they run
 }
 
@@ -143,11 +143,11 @@ func (d *differ) classify(p int, f shard.ID) {
 	}
 	if m, ok := d.available[f]; ok {
 		if n := len(d.lines) - 1; n >= 0 && d.lines[n].From == m.run.ID && d.lines[n].Last == p-1 &&
-			d.lines[n].MadeAs+p-d.lines[n].First == m.partition {
+			d.lines[n].FromFirst+p-d.lines[n].First == m.partition {
 			d.lines[n].Last = p
 			return
 		}
-		d.lines = append(d.lines, Line{First: p, Last: p, From: m.run.ID, MadeAs: m.partition})
+		d.lines = append(d.lines, Line{First: p, Last: p, From: m.run.ID, FromFirst: m.partition})
 		return
 	}
 	var reasons []string

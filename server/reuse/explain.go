@@ -12,9 +12,9 @@ import (
 
 // Explain returns why a partition of a run with reuse was not reused, as far as the remaining earlier runs show. It returns nothing if that
 // is not known yet.
-func Why(ctx context.Context, store Chunks, snap *state.Snapshot, stdoutComplete StdoutCheck, r *state.Run, p int) ([]string, error) {
+func Explain(ctx context.Context, store Chunks, snap *state.Snapshot, stdoutComplete StdoutCheck, r *state.Run, p int) ([]string, error) {
 	switch {
-	case !r.Job.Reuse || !r.Manifest.Sealed || r.Reuse.Waits || r.Partitions == nil || r.Row(p).State == sheaf.PartitionReused:
+	case !r.Job.Reuse || !r.Manifest.Sealed || r.Reuse.Pending || r.Partitions == nil || r.Row(p).State == sheaf.PartitionReused:
 		return nil, nil
 	case r.Rerun:
 		return []string{"the run was submitted with -rerun"}, nil
@@ -85,7 +85,7 @@ func previousOutcome(ctx context.Context, m manifests, origins outputs, r *state
 			}
 			if reasons = origins.unavailableReason(x, q); origins.available(x, q) {
 				reasons = fmt.Sprintf("partition %d of run %s produced the same output later, or was unreachable then", q, x.ID)
-				if keep := r.Job.Keep; keep > 0 && len(r.Reuse.Makers) >= keep {
+				if keep := r.Job.Keep; keep > 0 && len(r.Reuse.Producers) >= keep {
 					reasons = fmt.Sprintf(
 						"partition %d of run %s produced the same output, but with keep = %d a run uses outputs of at most %d runs",
 						q, x.ID, keep, keep)
@@ -110,11 +110,11 @@ func (o outputs) unavailableReason(r *state.Run, p int) string {
 	case sheaf.PartitionFailed:
 		return fmt.Sprintf("failed before: partition %d of run %s", p, r.ID)
 	case sheaf.PartitionSucceeded, sheaf.PartitionReused:
-		m, ok := o.Of(r, p)
+		m, ok := o.Lookup(r, p)
 		if ok && o.oldSecret(m) {
 			return fmt.Sprintf("secret %q was set after run %s began", o.secret.Name, m.Run.ID)
 		}
-		if ok && o.Reached(m) {
+		if ok && o.Reachable(m) {
 			return fmt.Sprintf("its stdout in run %s is incomplete", r.ID)
 		}
 		return fmt.Sprintf("its output in run %s is lost", r.ID)

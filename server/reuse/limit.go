@@ -25,7 +25,7 @@ func chooseProducers(ctx context.Context, chunks Chunks, snap *state.Snapshot, s
 	err := compare(ctx, chunks, snap, stdoutComplete, r, sources, func(found []Match) error {
 		for _, m := range found {
 			for i := range int(m.Count) {
-				if o, ok := origins.Of(m.Source, int(m.MadeAs)+i); ok {
+				if o, ok := origins.Lookup(m.Source, int(m.SourceFirst)+i); ok {
 					produced[o.Run.ID]++
 				}
 			}
@@ -54,7 +54,7 @@ func mayExceedProducers(sources []*state.Run, limit int) bool {
 	seen := map[sheaf.RunID]bool{}
 	for _, s := range sources {
 		seen[s.ID] = true
-		for _, id := range s.Reuse.Makers {
+		for _, id := range s.Reuse.Producers {
 			seen[id] = true
 		}
 	}
@@ -67,14 +67,14 @@ func filterByProducer(origins *state.Origins, chosen map[sheaf.RunID]bool, found
 	for _, m := range found {
 		open := false // the last match can be extended
 		for i := range m.Count {
-			o, ok := origins.Of(m.Source, int(m.MadeAs+i))
+			o, ok := origins.Lookup(m.Source, int(m.SourceFirst+i))
 			switch {
 			case !ok || !chosen[o.Run.ID]:
 				open = false
 			case open:
 				kept[len(kept)-1].Count++
 			default:
-				kept = append(kept, Match{m.Source, m.First + i, 1, m.MadeAs + i})
+				kept = append(kept, Match{m.Source, m.First + i, 1, m.SourceFirst + i})
 				open = true
 			}
 		}

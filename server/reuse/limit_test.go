@@ -35,19 +35,20 @@ func (w *fixture) storeMatches(id sheaf.RunID, found []Match) {
 	w.change(func(txn *state.Txn) {
 		r := txn.Run(id)
 		reuse := state.Reuse{}
-		var ranges []state.Taken
+		var ranges []state.ReusedRange
 		for i := range r.Partitions.Len() {
 			r.Table().Set(i, table.Row{State: sheaf.PartitionSucceeded, Attempt: 1, Node: 1})
 		}
 		for _, m := range found {
 			for i := range m.Count {
-				o, _ := origins.Of(m.Source, int(m.MadeAs+i))
-				producer, _ := reuse.MakerOf(o.Run.ID)
-				ranges = append(ranges, state.Taken{First: m.First + i, Count: 1, Maker: producer, MadeAs: uint32(o.Partition)})
+				o, _ := origins.Lookup(m.Source, int(m.SourceFirst+i))
+				producer, _ := reuse.ProducerIndex(o.Run.ID)
+				ranges = append(ranges,
+					state.ReusedRange{First: m.First + i, Count: 1, Producer: producer, ProducerFirst: uint32(o.Partition)})
 				r.Table().Set(int(m.First+i), table.Row{State: sheaf.PartitionReused})
 			}
 		}
-		reuse.Take(ranges)
+		reuse.AddRanges(ranges)
 		r.Change().Reuse = reuse
 	})
 }
@@ -75,7 +76,7 @@ func TestKeepLimitsSources(t *testing.T) {
 				byProducer, origins := map[sheaf.RunID]int{}, w.store.Snapshot().Origins()
 				for _, m := range found {
 					for i := range m.Count {
-						o, ok := origins.Of(m.Source, int(m.MadeAs+i))
+						o, ok := origins.Lookup(m.Source, int(m.SourceFirst+i))
 						if !ok {
 							t.Fatal("got a match without an origin, want one")
 						}

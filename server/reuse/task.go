@@ -58,15 +58,15 @@ func newOutputs(snap *state.Snapshot, stdoutComplete StdoutCheck, job *sheaf.Job
 }
 
 func (o outputs) available(r *state.Run, i int) bool {
-	m, ok := o.Of(r, i)
+	m, ok := o.Lookup(r, i)
 	if !ok || o.oldSecret(m) || o.indexed && m.Partition != i || o.trusted != nil && m.Run != r && !o.trusted(m.Run) {
 		return false
 	}
-	return o.Reached(m) && o.stdoutComplete(m)
+	return o.Reachable(m) && o.stdoutComplete(m)
 }
 
 // oldSecret reports whether an output may have been produced with an earlier value of a secret.
-func (o outputs) oldSecret(m state.Made) bool {
+func (o outputs) oldSecret(m state.Origin) bool {
 	return o.secret != nil && o.secret.Version > m.Run.Created
 }
 

@@ -98,7 +98,7 @@ func TestRules(t *testing.T) {
 			}
 
 			if p := strings.Index(c.want, "-"); p >= 0 {
-				if reasons, err := Why(t.Context(), w.store, snap, alwaysComplete, r, p); err != nil ||
+				if reasons, err := Explain(t.Context(), w.store, snap, alwaysComplete, r, p); err != nil ||
 					!strings.Contains(fmt.Sprint(reasons), c.reason) {
 					t.Errorf("Why: got %q, %v, want %q", reasons, err, c.reason)
 				}

@@ -14,7 +14,7 @@ import (
 // authorizeNode rejects a caller that acts for another node: a certificate is valid only for the node that it names. Without TLS it cannot
 // check this.
 func authorizeNode(ctx context.Context, snap *state.Snapshot, id sheaf.NodeID) error {
-	caller, secured := wire.PeerOf(ctx)
+	caller, secured := wire.PeerIdentity(ctx)
 	if !secured {
 		return nil
 	}
@@ -27,7 +27,7 @@ func authorizeNode(ctx context.Context, snap *state.Snapshot, id sheaf.NodeID) e
 
 // authorizeRun rejects a client that has no executions of the run: it must not learn about the run, not even whether it exists.
 func authorizeRun(ctx context.Context, snap *state.Snapshot, r *state.Run) error {
-	caller, secured := wire.PeerOf(ctx)
+	caller, secured := wire.PeerIdentity(ctx)
 	if !secured || caller.Role == pki.Server {
 		return nil
 	}
@@ -43,7 +43,7 @@ func authorizeRun(ctx context.Context, snap *state.Snapshot, r *state.Run) error
 
 // authorizeReader rejects a client that acts for another node, or for none.
 func authorizeReader(ctx context.Context, snap *state.Snapshot, id sheaf.NodeID) error {
-	if caller, secured := wire.PeerOf(ctx); !secured || caller.Role == pki.Server {
+	if caller, secured := wire.PeerIdentity(ctx); !secured || caller.Role == pki.Server {
 		return nil
 	}
 	return authorizeNode(ctx, snap, id)
@@ -52,7 +52,7 @@ func authorizeReader(ctx context.Context, snap *state.Snapshot, id sheaf.NodeID)
 // authorizeMerger rejects a client unless it runs the merge or the reduce of the run: the list of outputs comes with a token to read them
 // all.
 func authorizeMerger(ctx context.Context, reader *state.Node, r *state.Run, merge, reduce uint32) error {
-	caller, secured := wire.PeerOf(ctx)
+	caller, secured := wire.PeerIdentity(ctx)
 	if !secured || caller.Role == pki.Server || merge != 0 && r.Merge.Node == reader.Number ||
 		reduce != 0 && r.Reduce.Node == reader.Number {
 		return nil
@@ -71,7 +71,7 @@ func checkNodeName(caller pki.Identity, name string, id sheaf.NodeID) error {
 // authorizeRegistration rejects a registration under a different name than the certificate's, and one with an ID that belongs to a node of
 // another name: the new owner of an ID could report the old one's results. See RATIONALE.md, "A node's ID belongs to a name".
 func authorizeRegistration(ctx context.Context, snap *state.Snapshot, n *sheaf.Node) error {
-	caller, secured := wire.PeerOf(ctx)
+	caller, secured := wire.PeerIdentity(ctx)
 	if !secured {
 		return nil
 	}

@@ -26,17 +26,17 @@ type Observer interface {
 	// Ended reports results and the verdicts on them.
 	Ended(r *wire.Results, a *wire.Answers)
 	// Heartbeat reports a node's own measurement of its rate and capacity.
-	Pulse(node sheaf.NodeID, p *wire.Pulse)
+	Heartbeat(node sheaf.NodeID, p *wire.Pulse)
 	// Connected reports that a node's session has begun or ended.
 	Connected(node sheaf.NodeID, connected bool)
 	// Fetched reports the outputs that a node has copied on request.
 	Fetched(node sheaf.NodeID, f *wire.Fetched)
 	// OutputsMissing reports committed outputs that a node no longer has.
-	Lacking(node sheaf.NodeID, l *wire.Lacking)
+	OutputsMissing(node sheaf.NodeID, l *wire.Lacking)
 	// Deleted reports that a node has deleted all data of deleted runs.
 	Deleted(node sheaf.NodeID, runs []string)
 	// DiskPressure reports that a node's disk is too full, and how much of it runs use.
-	Crowded(node sheaf.NodeID, c *wire.Crowded)
+	DiskPressure(node sheaf.NodeID, c *wire.Crowded)
 }
 
 // HubConfig has the functions and settings that a term's sessions use.
@@ -173,7 +173,7 @@ func (h *Hub) CheckKills() {
 }
 
 // BackupsPlaced reports that backups of a run were placed. The original attempt may have ended already.
-func (h *Hub) Paired(run sheaf.RunID) {
+func (h *Hub) BackupsPlaced(run sheaf.RunID) {
 	h.mu.Lock()
 	h.core.BackupsPlaced(run)
 	h.mu.Unlock()
@@ -181,7 +181,7 @@ func (h *Hub) Paired(run sheaf.RunID) {
 }
 
 // RunEnded notifies the nodes that know the run that it has ended.
-func (h *Hub) RunOver(run sheaf.RunID) {
+func (h *Hub) RunEnded(run sheaf.RunID) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, s := range h.sessions {
@@ -247,7 +247,7 @@ func (h *Hub) Free(ctx context.Context, node sheaf.NodeID) error {
 }
 
 // CancelBackups ends backups of a run, which must be sorted by partition, without counting them as losses, and makes the node kill them.
-func (h *Hub) GiveUp(ctx context.Context, run sheaf.RunID, node sheaf.NodeID, backups []*state.Backup) error {
+func (h *Hub) CancelBackups(ctx context.Context, run sheaf.RunID, node sheaf.NodeID, backups []*state.Backup) error {
 	snap := h.Snapshot()
 	r, n := snap.Run(run), snap.Node(node)
 	if r == nil || n == nil {

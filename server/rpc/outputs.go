@@ -106,9 +106,9 @@ func (o *outputStream) mayReadResult(ctx context.Context) bool {
 	if o.reader == nil {
 		return false
 	}
-	if token := datatoken.Shown(ctx); token != nil {
+	if token := datatoken.FromContext(ctx); token != nil {
 		keys := &datatoken.Keys{}
-		keys.Learn(o.hub.tokens.Public(), o.hub.NowMs())
+		keys.Add(o.hub.tokens.Public(), o.hub.NowMs())
 		c, err := keys.Check(token)
 		if err == nil && c.Holder == string(o.reader.ID) && datatoken.Allows(c, o.run.ID, nil) == nil {
 			return true
@@ -185,7 +185,7 @@ func (o *outputStream) sendOutputs() error {
 	r, origins, count := o.run, o.snap.Origins(), uint32(0)
 	for ranges := r.Committed(int(o.req.From), 1); len(ranges) > 0; ranges = r.Committed(ranges[0].Last+1, 1) {
 		for i := ranges[0].First; i <= ranges[0].Last; i++ {
-			origin, ok := origins.Of(r, i)
+			origin, ok := origins.Lookup(r, i)
 			if !ok {
 				return sheaf.Unavailable.Errorf("the output of partition %d of run %s was reused from a run that no longer has it", i, r.ID)
 			}
@@ -202,7 +202,8 @@ func (o *outputStream) sendOutputs() error {
 		}
 	}
 	if n := r.Partitions.Len(); r.Reduce.Done && o.req.ReduceAttempt == 0 && int(o.req.From) <= n {
-		o.add(n, &state.Made{Run: r, Partition: n, Row: table.Row{Attempt: r.Reduce.Attempt, Node: r.Reduce.Node, Output: r.Reduce.Output}})
+		o.add(n,
+			&state.Origin{Run: r, Partition: n, Row: table.Row{Attempt: r.Reduce.Attempt, Node: r.Reduce.Node, Output: r.Reduce.Output}})
 	}
 	if err := o.flush(); err != nil {
 		return err
@@ -211,7 +212,7 @@ func (o *outputStream) sendOutputs() error {
 }
 
 // add appends the output of a partition to the batch.
-func (o *outputStream) add(partition int, origin *state.Made) {
+func (o *outputStream) add(partition int, origin *state.Origin) {
 	if o.batch == nil {
 		o.batch, o.nodeIndex, o.runIndex = &wire.Outputs{Token: o.token(o.run)}, map[uint32]uint32{}, map[*state.Run]uint32{}
 	}

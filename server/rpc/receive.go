@@ -49,11 +49,11 @@ func (s *session) handle(ctx context.Context, m *wire.FromClient) error {
 	case *wire.FromClient_Fetched:
 		s.hub.Observer.Fetched(s.node, b.Fetched)
 	case *wire.FromClient_Lacking:
-		s.hub.Observer.Lacking(s.node, b.Lacking)
+		s.hub.Observer.OutputsMissing(s.node, b.Lacking)
 	case *wire.FromClient_Deleted:
 		s.hub.Observer.Deleted(s.node, b.Deleted.GetRuns())
 	case *wire.FromClient_Crowded:
-		s.hub.Observer.Crowded(s.node, b.Crowded)
+		s.hub.Observer.DiskPressure(s.node, b.Crowded)
 	case *wire.FromClient_Hello:
 		return sheaf.Invalid.New("the session sent a second hello")
 	default:
@@ -96,7 +96,7 @@ func (s *session) handleHeartbeat(ctx context.Context, p *wire.Pulse) error {
 		return err
 	}
 	s.hub.Renew(s.node, now)
-	s.hub.Observer.Pulse(s.node, p)
+	s.hub.Observer.Heartbeat(s.node, p)
 	s.hub.mu.Lock()
 	sessions := len(s.hub.sessions)
 	s.hub.mu.Unlock()

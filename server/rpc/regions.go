@@ -65,7 +65,7 @@ func (s *session) unsupported(r *state.Run) string {
 		return ""
 	}
 	// Regions report their level from level.Recovery on.
-	if needs, feature := level.OfJob(r.Job.ShareOf(s.region, 1)); needs > max(int(s.level), level.Starts) {
+	if needs, feature := level.ForJob(r.Job.ShareOf(s.region, 1)); needs > max(int(s.level), level.Starts) {
 		return fmt.Sprintf("its servers do not support %s: upgrade them", feature)
 	}
 	return ""

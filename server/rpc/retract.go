@@ -20,7 +20,7 @@ func (h *Hub) RunChanged(run sheaf.RunID) {
 
 // Retract retracts up to limit executions of a run that a node has not started. It frees unsent executions immediately. For the others it
 // sends a request to the client, and frees them when the client confirms. Without an open session it retracts only the unsent ones.
-func (h *Hub) TakeBack(ctx context.Context, node sheaf.NodeID, run sheaf.RunID, limit int) error {
+func (h *Hub) Retract(ctx context.Context, node sheaf.NodeID, run sheaf.RunID, limit int) error {
 	snap := h.Snapshot()
 	r, n := snap.Run(run), snap.Node(node)
 	if r == nil || n == nil || limit <= 0 {

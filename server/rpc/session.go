@@ -199,7 +199,7 @@ func (s *session) serve(ctx context.Context, st stream, hello *wire.Hello) error
 	h.mu.Unlock()
 	h.Observer.Connected(s.node, true)
 	if h.takeOutputCheck(s.node) {
-		h.LookFor(s.node, "")
+		h.CheckOutputs(s.node, "")
 	}
 
 	sent := make(chan struct{})

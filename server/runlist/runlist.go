@@ -167,7 +167,7 @@ func (l *list) replace(changed []state.RunChange, updated []Entry) {
 	if len(changed) == 0 {
 		return
 	}
-	first := Before(l.entries, changed[0].Created)
+	first := CountBefore(l.entries, changed[0].Created)
 	kept := l.entries[:first]
 	for _, e := range l.entries[first:] {
 		for len(changed) > 0 && changed[0].Created < e.Created {
@@ -191,7 +191,7 @@ func (l *list) replace(changed []state.RunChange, updated []Entry) {
 }
 
 // CountBefore returns the number of entries that were created before a raft index.
-func Before(entries []Entry, index uint64) int {
+func CountBefore(entries []Entry, index uint64) int {
 	n, _ := slices.BinarySearchFunc(entries, index, func(e Entry, index uint64) int { return cmp.Compare(e.Created, index) })
 	return n
 }

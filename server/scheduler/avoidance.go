@@ -17,7 +17,7 @@ func (c *candidate) failureRate() float64 {
 	if ended := c.Succeeded + c.Failed; ended >= minSamples && float64(c.Failed) <= healthyRate*float64(ended) {
 		return 0
 	}
-	return min(max(c.Avoid, 0), 1)
+	return min(max(c.FailureRate, 0), 1)
 }
 
 func (c *candidate) unreliable() bool { return c.failureRate() >= unreliableRate }
@@ -25,7 +25,7 @@ func (c *candidate) unreliable() bool { return c.failureRate() >= unreliableRate
 // honorCooldown reports whether to skip nodes that are in a cooldown, because another node can take the work, even if only later.
 func honorCooldown(candidates []candidate) bool {
 	for i := range candidates {
-		if c := &candidates[i]; c.Rests <= 0 || !c.unreliable() {
+		if c := &candidates[i]; c.Cooldown <= 0 || !c.unreliable() {
 			return true
 		}
 	}
@@ -39,7 +39,7 @@ func penalizeFailing(candidates []candidate) []Reason {
 		c := &candidates[i]
 		if c.failureRate() > 0 {
 			c.preference -= avoidPenalty
-			list.add(Failing, "other nodes are preferred: "+c.AvoidWhy, c.ID)
+			list.add(Failing, "other nodes are preferred: "+c.AvoidReason, c.ID)
 		}
 	}
 	return list.reasons()

@@ -47,7 +47,7 @@ func (c *reasonSet) reasons() []Reason {
 
 // filter returns the nodes that can do the work, by ID, with their slots.
 func filter(r *Request) ([]candidate, Explanation) {
-	inputs, required := match.Inputs(r.Job), match.Of(r.Job)
+	inputs, required := match.Inputs(r.Job), match.ForJob(r.Job)
 	var rejected reasonSet
 	var candidates []candidate
 	for i := range r.Nodes {
@@ -109,11 +109,11 @@ func rejectNode(r *Request, n *Node, required *match.Requirement) (Code, string)
 	if n.Region {
 		switch {
 		case r.Kind != Partitions:
-			return Elsewhere, "is another region, which runs only partitions"
-		case n.Refuses != "":
-			return Refusing, n.Refuses
-		case n.Blocked != "":
-			return Prepare, "could not prepare the task: " + n.Blocked
+			return OtherRegion, "is another region, which runs only partitions"
+		case n.RejectReason != "":
+			return Rejecting, n.RejectReason
+		case n.PrepareError != "":
+			return Prepare, "could not prepare the task: " + n.PrepareError
 		}
 		return "", ""
 	}
@@ -131,10 +131,10 @@ func rejectNode(r *Request, n *Node, required *match.Requirement) (Code, string)
 		}
 	}
 	switch {
-	case n.Refuses != "":
-		return Refusing, "takes no work at present: " + n.Refuses
-	case n.Blocked != "" && (r.Kind == Partitions || r.Kind == Reduce):
-		return Prepare, "could not prepare the task: " + n.Blocked
+	case n.RejectReason != "":
+		return Rejecting, "takes no work at present: " + n.RejectReason
+	case n.PrepareError != "" && (r.Kind == Partitions || r.Kind == Reduce):
+		return Prepare, "could not prepare the task: " + n.PrepareError
 	}
 	return "", ""
 }
@@ -144,8 +144,8 @@ func rejectPublisher(r *Request, n *Node) (Code, string) {
 	if code, reason := match.CheckDestination(n.Node, r.Publish); code != "" {
 		return code, reason
 	}
-	if s, _ := match.Destination(n.Node, r.Publish); !s.Shared && r.Wrote != "" && n.ID != r.Wrote {
-		return Pinned, fmt.Sprintf("the result was written by node %s, in a directory that is not shared", r.Wrote)
+	if s, _ := match.Destination(n.Node, r.Publish); !s.Shared && r.Writer != "" && n.ID != r.Writer {
+		return Pinned, fmt.Sprintf("the result was written by node %s, in a directory that is not shared", r.Writer)
 	}
 	return "", ""
 }

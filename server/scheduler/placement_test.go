@@ -79,8 +79,8 @@ func TestBoundPartitions(t *testing.T) {
 	nodes := []scheduler.Node{node("a"), node("b", func(n *scheduler.Node) { n.Joined = false }), node("c")}
 	plan := scheduler.Schedule(scheduler.Request{Job: job(reads("file:///data/x")),
 		Ready: sheaf.Ranges{{First: 2, Last: 3}, {First: 7, Last: 7}}, Bound: []sheaf.NodeID{"c", "b", "a"}, Nodes: nodes})
-	if plan.Left != 1 || fmt.Sprint(plan.Placements) != "[{c 1 2} {a 1 7}]" {
-		t.Errorf("got %v with %d unplaced, want [{c 1 2} {a 1 7}] with 1", plan.Placements, plan.Left)
+	if plan.Unplaced != 1 || fmt.Sprint(plan.Placements) != "[{c 1 2} {a 1 7}]" {
+		t.Errorf("got %v with %d unplaced, want [{c 1 2} {a 1 7}] with 1", plan.Placements, plan.Unplaced)
 	}
 }
 
@@ -150,7 +150,7 @@ func TestMergePublishesWhereItMayWrite(t *testing.T) {
 		{publish: "car:///mnt/cars/x", want: "e"},
 		{publish: "car:///mnt/x", explanation: "5 nodes: may not write to car:///mnt/x"},
 	} {
-		plan := scheduler.Schedule(scheduler.Request{Job: job(), Kind: scheduler.Merge, Publish: c.publish, Wrote: c.wrote, Nodes: nodes})
+		plan := scheduler.Schedule(scheduler.Request{Job: job(), Kind: scheduler.Merge, Publish: c.publish, Writer: c.wrote, Nodes: nodes})
 		got := ""
 		for _, p := range plan.Placements {
 			got += string(p.Node)

@@ -14,29 +14,29 @@ type Code = match.Code
 // The codes, in the order in which a node is tested; the first one that applies is reported. The codes of package
 // match name requirements that the node itself does not meet.
 const (
-	Down         Code = "down"       // declared lost, or considered dead by gossip
-	Ineligible   Code = "ineligible" // an operator has excluded it from new work
-	Joining      Code = "joining"    // registered, but not reconciled yet
-	Outdated     Code = "outdated"   // its version does not support the run
-	Datacenter        = match.Datacenter
-	NoDriver          = match.NoDriver
-	Unhealthy         = match.Unhealthy
-	Constraint        = match.Constraint
-	NoSource          = match.NoSource
-	NoFile            = match.NoFile
-	NoPlace           = match.NoDestination
-	CPU               = match.CPU
-	Memory            = match.Memory
-	Disk              = match.Disk
-	Pids              = match.Pids
-	Devices           = match.Devices
-	Pinned       Code = "pinned"         // the work is bound to another node's files
-	Elsewhere    Code = "elsewhere"      // another region, for work that stays in the home region
-	Refusing     Code = "refusing"       // the client reports that it takes no work
-	Prepare      Code = "prepare_failed" // the node could not prepare the image or module
-	Full         Code = "full"           // suitable, but has its share of this run already
-	Failing      Code = "failing"        // executions of other runs fail there, so that other nodes come first
-	DataLocality Code = "near"           // has data of the run: a reason for the node, not against it
+	Down          Code = "down"       // declared lost, or considered dead by gossip
+	Ineligible    Code = "ineligible" // an operator has excluded it from new work
+	Joining       Code = "joining"    // registered, but not reconciled yet
+	Outdated      Code = "outdated"   // its version does not support the run
+	Datacenter         = match.Datacenter
+	NoDriver           = match.NoDriver
+	Unhealthy          = match.Unhealthy
+	Constraint         = match.Constraint
+	NoSource           = match.NoSource
+	NoFile             = match.NoFile
+	NoDestination      = match.NoDestination
+	CPU                = match.CPU
+	Memory             = match.Memory
+	Disk               = match.Disk
+	Pids               = match.Pids
+	Devices            = match.Devices
+	Pinned        Code = "pinned"         // the work is bound to another node's files
+	OtherRegion   Code = "elsewhere"      // another region, for work that stays in the home region
+	Rejecting     Code = "refusing"       // the client reports that it takes no work
+	Prepare       Code = "prepare_failed" // the node could not prepare the image or module
+	Full          Code = "full"           // suitable, but has its share of this run already
+	Failing       Code = "failing"        // executions of other runs fail there, so that other nodes come first
+	DataLocality  Code = "near"           // has data of the run: a reason for the node, not against it
 )
 
 // Reason explains why one or more nodes take no further work of a run.

@@ -23,12 +23,12 @@ const (
 // Node is a node as one evaluation of one run sees it.
 type Node struct {
 	*sheaf.Node
-	Joined    bool   // reconciled, so that it may get placements
-	Suspected bool   // gossip considers it dead
-	Refuses   string // why its client takes no work at present; empty if it does
-	Blocked   string // why this run cannot be prepared there; empty if it can
-	Outdated  bool   // the run needs a newer version of the client
-	LogLevel  uint32 // the level of the cluster's log
+	Joined       bool   // reconciled, so that it may get placements
+	Suspected    bool   // gossip considers it dead
+	RejectReason string // why its client takes no work at present; empty if it does
+	PrepareError string // why this run cannot be prepared there; empty if it can
+	Outdated     bool   // the run needs a newer version of the client
+	LogLevel     uint32 // the level of the cluster's log
 	// Region is set if the node represents another region. Its own servers decide which of its nodes suit the job.
 	Region bool
 
@@ -43,9 +43,9 @@ type Node struct {
 	// DevicesInUse counts the devices that executions of other runs use there, by kind. It is nil for a job without devices.
 	DevicesInUse map[string]int
 
-	Avoid    float64       // of all runs, through the node's fault; 0 unless it is an outlier
-	AvoidWhy string        // explains FailureRate
-	Rests    time.Duration // how long it gets no work that other nodes can take
+	FailureRate float64       // of all runs, through the node's fault; 0 unless it is an outlier
+	AvoidReason string        // explains FailureRate
+	Cooldown    time.Duration // how long it gets no work that other nodes can take
 }
 
 // Retry is a range of partitions whose last attempt failed on a node.
@@ -71,7 +71,7 @@ type Request struct {
 	// Publish is the URL below which the merge publishes the result; empty if it does not. Writer is the node that has already written a
 	// sealed result there; empty if none has.
 	Publish string
-	Wrote   sheaf.NodeID
+	Writer  sheaf.NodeID
 	// Nodes lists all nodes, in any order that is always the same for the same state.
 	Nodes []Node
 }
@@ -86,9 +86,9 @@ type Placement struct {
 // Plan is the result of scheduling a request.
 type Plan struct {
 	Placements []Placement // at most one per node
-	Left       int         // partitions of Ready that were not placed
+	Unplaced   int         // partitions of Ready that were not placed
 	// RetryAfter is the time until a node's cooldown ends and it may get unplaced partitions; 0 means never.
-	Again       time.Duration
+	RetryAfter  time.Duration
 	Explanation Explanation
 }
 
@@ -133,7 +133,7 @@ func Schedule(r Request) Plan {
 		return plan
 	}
 	if r.Bound != nil {
-		plan.Placements, plan.Left = placeBound(&r, candidates)
+		plan.Placements, plan.Unplaced = placeBound(&r, candidates)
 		return plan
 	}
 	ready := r.Ready.Len()
@@ -142,9 +142,9 @@ func Schedule(r Request) Plan {
 	for i := range candidates {
 		c := &candidates[i]
 		c.budget = budget(c)
-		if cooldown && c.Rests > 0 && c.unreliable() {
+		if cooldown && c.Cooldown > 0 && c.unreliable() {
 			c.budget = c.Assigned
-			plan.Again = Sooner(plan.Again, c.Rests)
+			plan.RetryAfter = Sooner(plan.RetryAfter, c.Cooldown)
 			full.add(Failing, "is in a cooldown, because most recent executions there failed", c.ID)
 			continue
 		}
@@ -156,9 +156,9 @@ func Schedule(r Request) Plan {
 	}
 	plan.Explanation.Reasons = append(plan.Explanation.Reasons, full.reasons()...)
 	fill(candidates, ready)
-	plan.Left = assignRanges(candidates, r.Ready, r.Retries, r.Job.Retry.OtherNode).Len()
-	if plan.Left == 0 {
-		plan.Again = 0
+	plan.Unplaced = assignRanges(candidates, r.Ready, r.Retries, r.Job.Retry.OtherNode).Len()
+	if plan.Unplaced == 0 {
+		plan.RetryAfter = 0
 	}
 	for i := range candidates {
 		if c := &candidates[i]; len(c.ranges) > 0 {
@@ -170,7 +170,7 @@ func Schedule(r Request) Plan {
 
 // BackupCandidates returns the nodes that can take a backup of the run, however busy they are, with their slots. It leaves out nodes on
 // which most executions fail.
-func Able(r Request) map[sheaf.NodeID]int {
+func BackupCandidates(r Request) map[sheaf.NodeID]int {
 	candidates, _ := filter(&r)
 	feasible := make(map[sheaf.NodeID]int, len(candidates))
 	for i := range candidates {

@@ -69,8 +69,8 @@ func TestFilterReasons(t *testing.T) {
 		{"memory", nil, func(j *sheaf.Job) { j.Task.Resources.Memory = 7 << 60 }, scheduler.Memory, "the node has 10GiB"},
 		{"disk", nil, func(j *sheaf.Job) { j.Task.Resources.Disk = 1 << 40 }, scheduler.Disk, "1TiB of disk"},
 		{"pids", nil, func(j *sheaf.Job) { j.Task.Resources.Pids = 99_999 }, scheduler.Pids, "99999 pids"},
-		{"refuses", func(n *scheduler.Node) { n.Refuses = "disk is full" }, nil, scheduler.Refusing, "disk is full"},
-		{"prepare", func(n *scheduler.Node) { n.Blocked = "no such image" }, nil, scheduler.Prepare, "no such image"},
+		{"refuses", func(n *scheduler.Node) { n.RejectReason = "disk is full" }, nil, scheduler.Rejecting, "disk is full"},
+		{"prepare", func(n *scheduler.Node) { n.PrepareError = "no such image" }, nil, scheduler.Prepare, "no such image"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			n, j := node("a"), job()
@@ -81,7 +81,7 @@ func TestFilterReasons(t *testing.T) {
 				c.job(j)
 			}
 			plan := scheduler.Schedule(scheduler.Request{Job: j, Ready: upTo(1), Nodes: []scheduler.Node{n}})
-			if len(plan.Placements) != 0 || plan.Left != 1 || plan.Explanation.Feasible != 0 {
+			if len(plan.Placements) != 0 || plan.Unplaced != 1 || plan.Explanation.Feasible != 0 {
 				t.Fatalf("got %+v, want no placement", plan)
 			}
 			r := plan.Explanation.Reasons
@@ -149,7 +149,7 @@ func TestSpread(t *testing.T) {
 
 // penalizeFailing gives a node a failure rate and a cooldown.
 func penalizeFailing(rate float64, cooldown time.Duration) func(*scheduler.Node) {
-	return func(n *scheduler.Node) { n.Avoid, n.AvoidWhy, n.Rests = rate, "9 of 10 failed", cooldown }
+	return func(n *scheduler.Node) { n.FailureRate, n.AvoidReason, n.Cooldown = rate, "9 of 10 failed", cooldown }
 }
 
 // TestAvoidedNodes: the plan says why a node gets nothing and when it may get more. A split or a second attempt does
@@ -158,19 +158,19 @@ func TestAvoidedNodes(t *testing.T) {
 	r := scheduler.Request{Job: job(), Ready: upTo(100),
 		Nodes: []scheduler.Node{node("a", penalizeFailing(0.9, 3*time.Second)), node("b", penalizeFailing(0.9, 2*time.Second)), node("c")}}
 	plan := scheduler.Schedule(r)
-	if plan.Again != 2*time.Second || !strings.Contains(plan.Explanation.Text(), "2 nodes: is in a cooldown") {
-		t.Errorf("got a retry after %v (%s), want 2s because of the cooldown", plan.Again, plan.Explanation.Text())
+	if plan.RetryAfter != 2*time.Second || !strings.Contains(plan.Explanation.Text(), "2 nodes: is in a cooldown") {
+		t.Errorf("got a retry after %v (%s), want 2s because of the cooldown", plan.RetryAfter, plan.Explanation.Text())
 	}
 	if p := plan.Explanation.Preferred; len(p) != 1 || p[0].Code != scheduler.Failing || len(p[0].Nodes) != 2 ||
 		p[0].Text != "other nodes are preferred: 9 of 10 failed" {
 		t.Errorf("got preferences %+v, want one about 2 failing nodes", p)
 	}
-	if feasible := scheduler.Able(r); len(feasible) != 1 || feasible["c"] == 0 {
+	if feasible := scheduler.BackupCandidates(r); len(feasible) != 1 || feasible["c"] == 0 {
 		t.Errorf("got backup candidates %v, want only c", feasible)
 	}
 	r.Ready = upTo(5)
-	if plan := scheduler.Schedule(r); plan.Left != 0 || plan.Again != 0 {
-		t.Errorf("got %d unplaced and a retry after %v, want neither", plan.Left, plan.Again)
+	if plan := scheduler.Schedule(r); plan.Unplaced != 0 || plan.RetryAfter != 0 {
+		t.Errorf("got %d unplaced and a retry after %v, want neither", plan.Unplaced, plan.RetryAfter)
 	}
 	r.Kind = scheduler.Split
 	r.Nodes[2].Load = 5
@@ -207,7 +207,7 @@ func TestRetriesPreferAnotherNode(t *testing.T) {
 	// Retries wait for the other node while it is full, but not for a node that cannot take them.
 	full := r
 	full.Nodes = []scheduler.Node{node("a"), node("b", func(n *scheduler.Node) { n.Assigned = 20 })}
-	if plan := scheduler.Schedule(full); plan.Left != 2 || plan.Placements[0].Partitions.Contains(0) {
+	if plan := scheduler.Schedule(full); plan.Unplaced != 2 || plan.Placements[0].Partitions.Contains(0) {
 		t.Errorf("other node full: got %+v, want 2 retries unplaced", plan)
 	}
 	r.Nodes = r.Nodes[:1]
@@ -276,8 +276,8 @@ func TestScheduleProperties(t *testing.T) {
 				n.Failed = rapid.IntRange(0, 20).Draw(t, "failed")
 				n.Succeeded = rapid.IntRange(0, 20).Draw(t, "succeeded")
 				n.Eligible = rapid.Bool().Draw(t, "eligible")
-				n.Avoid = rapid.SampledFrom([]float64{0, 0, 0.1, 0.6, 1}).Draw(t, "avoid")
-				n.Rests = time.Duration(rapid.IntRange(0, 2).Draw(t, "rests")) * time.Second
+				n.FailureRate = rapid.SampledFrom([]float64{0, 0, 0.1, 0.6, 1}).Draw(t, "avoid")
+				n.Cooldown = time.Duration(rapid.IntRange(0, 2).Draw(t, "rests")) * time.Second
 			}))
 		}
 		var ready sheaf.Ranges
@@ -314,8 +314,8 @@ func TestScheduleProperties(t *testing.T) {
 				}
 			}
 		}
-		if len(seen)+plan.Left != ready.Len() {
-			t.Fatalf("got %d placed and %d unplaced, want %d in total", len(seen), plan.Left, ready.Len())
+		if len(seen)+plan.Unplaced != ready.Len() {
+			t.Fatalf("got %d placed and %d unplaced, want %d in total", len(seen), plan.Unplaced, ready.Len())
 		}
 		got := count(plan)
 		for _, n := range nodes {
@@ -332,9 +332,9 @@ func TestScheduleProperties(t *testing.T) {
 					pending += x.Range.Last - x.Range.First + 1
 				}
 			}
-			cooldown := n.Avoid >= 0.5 && n.Rests > 0 && plan.Again > 0
-			if n.Eligible && n.Assigned == 0 && got[n.ID] == 0 && plan.Left > pending && !cooldown {
-				t.Fatalf("got %s idle with %d unplaced, want it used", n.ID, plan.Left)
+			cooldown := n.FailureRate >= 0.5 && n.Cooldown > 0 && plan.RetryAfter > 0
+			if n.Eligible && n.Assigned == 0 && got[n.ID] == 0 && plan.Unplaced > pending && !cooldown {
+				t.Fatalf("got %s idle with %d unplaced, want it used", n.ID, plan.Unplaced)
 			}
 		}
 	})
@@ -358,8 +358,8 @@ func BenchmarkMillionOverThousand(b *testing.B) {
 		Retries: retries, Nodes: nodes, Pin: "n0001"}
 	b.ReportAllocs()
 	for b.Loop() {
-		if plan := scheduler.Schedule(r); plan.Left > 0 {
-			b.Fatalf("%d left", plan.Left)
+		if plan := scheduler.Schedule(r); plan.Unplaced > 0 {
+			b.Fatalf("%d left", plan.Unplaced)
 		}
 	}
 }

@@ -75,7 +75,7 @@ func (b *bucket) remove(name string) {
 func (b *bucket) replace(name, data, version string, writer *coroutine) error {
 	current := b.objects[name]
 	if current.version != version {
-		return publish.ErrStands
+		return publish.ErrVersionMismatch
 	}
 	m := parseManifest(data)
 	if previous := parseManifest(current.data); previous.Generation > m.Generation || previous.Generation == m.Generation &&

@@ -42,7 +42,7 @@ var errNoResponse = sheaf.Unavailable.New("the bucket did not answer")
 
 // do runs f until the client crashes. The context of f ends when its work is no longer wanted. When f returns, do
 // calls done, unless the client has crashed.
-func (c *client) do(wanted func() bool, f func(context.Context, publish.Place) error, done func(error)) {
+func (c *client) do(wanted func() bool, f func(context.Context, publish.Destination) error, done func(error)) {
 	d := &coroutine{w: c.w, c: c, boot: c.boot, wanted: wanted, requests: make(chan *bucketRequest), ended: make(chan struct{}), done: done}
 	d.ctx, d.cancel = context.WithCancel(context.Background())
 	c.w.coroutines = append(c.w.coroutines, d)

@@ -71,8 +71,8 @@ func (l *leader) plan(r *state.Run) []*fsm.Placement {
 		req.Job, req.Kind, kind = r.Job.Reducing(), scheduler.Reduce, wire.Kind_KIND_REDUCE
 	case need.Ready > 0:
 		limit := maxReady
-		if bound := r.Bound(eligibleNodes(snap)); bound > 0 && !w.chance(4) { // otherwise the state machine must reject it
-			limit = min(limit, max(0, bound-r.UnderWay()))
+		if bound := r.MaxInFlight(eligibleNodes(snap)); bound > 0 && !w.chance(4) { // otherwise the state machine must reject it
+			limit = min(limit, max(0, bound-r.InFlight()))
 		}
 		if limit == 0 {
 			return nil
@@ -98,7 +98,7 @@ func (l *leader) plan(r *state.Run) []*fsm.Placement {
 	}
 	for n := range snap.Nodes() {
 		reason, _ := r.PrepareBlocked(n.Number, snap.TimeMs())
-		x := scheduler.Node{Node: &n.Node, Joined: n.Joined, Blocked: reason, Assigned: snap.AssignedOn(r, n.Number), Slots: 2}
+		x := scheduler.Node{Node: &n.Node, Joined: n.Joined, PrepareError: reason, Assigned: snap.AssignedOn(r, n.Number), Slots: 2}
 		for other := range snap.LiveRuns() {
 			x.Load += float64(snap.AssignedOn(other, n.Number)) / 4
 		}
@@ -134,10 +134,10 @@ func (l *leader) retract(run sheaf.RunID) {
 		return
 	}
 	for _, s := range l.streams {
-		for _, x := range l.core.Withdraw(s.node, run, s.session, r.UnderWay()) {
+		for _, x := range l.core.Withdraw(s.node, run, s.session, r.InFlight()) {
 			l.propose(fsm.NewCommand(x), nil)
 		}
-		if t := l.core.Retract(s.node, run, r.Generation, uint32(r.UnderWay())); t != nil {
+		if t := l.core.Retract(s.node, run, r.Generation, uint32(r.InFlight())); t != nil {
 			s.down(func(c *client) { c.retract(t) })
 		}
 	}
@@ -149,7 +149,7 @@ func (l *leader) mergeable(r *state.Run) bool {
 	snap := l.w.snap()
 	ok := true
 	lost := &wire.Executions{Run: string(r.ID), Generation: r.Generation}
-	for i, m := range snap.UnreachedReused(r) {
+	for i, m := range snap.UnreachableReused(r) {
 		ok = false
 		if m.Row.State != sheaf.PartitionSucceeded || snap.TimeMs()-snap.NodeByNumber(m.Row.Node).LostMs >= graceMs {
 			state.AppendExecution(lost, i, 0)

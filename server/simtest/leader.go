@@ -180,7 +180,7 @@ func (l *leader) react(c *fsm.Command, r fsm.Reply) {
 		}
 	}
 	for run := range l.w.snap().LiveRuns() {
-		l.queue.Enqueue(run.ID, broker.Share{Namespace: run.Job.Namespace, Priority: run.Priority()})
+		l.queue.Enqueue(run.ID, broker.Weight{Namespace: run.Job.Namespace, Priority: run.Priority()})
 	}
 	l.pump()
 }
@@ -244,7 +244,7 @@ func (l *leader) tick() {
 		}
 	}
 	for run := range snap.LiveRuns() {
-		l.queue.Enqueue(run.ID, broker.Share{Namespace: run.Job.Namespace, Priority: run.Priority()})
+		l.queue.Enqueue(run.ID, broker.Weight{Namespace: run.Job.Namespace, Priority: run.Priority()})
 	}
 	l.compareRuns()
 	l.evaluate()

@@ -16,7 +16,7 @@ func (o *oracle) scheduled(c *fsm.ApplyPlan, r fsm.Reply, before *state.Snapshot
 			continue
 		}
 		run := before.Run(sheaf.RunID(p.Run))
-		if run.Reuse.Waits && p.Kind == wire.Kind_KIND_PARTITION {
+		if run.Reuse.Pending && p.Kind == wire.Kind_KIND_PARTITION {
 			o.w.fail("run %s has not been compared, but %v was placed", p.Run, r.Placed[i].Executions)
 		}
 		if run.Paused() {
@@ -37,7 +37,7 @@ func (o *oracle) scheduled(c *fsm.ApplyPlan, r fsm.Reply, before *state.Snapshot
 	}
 	for id := range seen {
 		run := before.Run(sheaf.RunID(id))
-		bound := run.Bound(eligibleNodes(before))
+		bound := run.MaxInFlight(eligibleNodes(before))
 		if bound == 0 {
 			continue
 		}

@@ -29,14 +29,14 @@ func (c *client) publish(x execution, r *state.Run, result [32]byte) {
 	if err != nil {
 		panic(err)
 	}
-	write := func(ctx context.Context, p publish.Place) error {
+	write := func(ctx context.Context, p publish.Destination) error {
 		_, err := publish.Write(ctx, p, publish.Input{
 			Run: id, Job: r.Job.Name, Generation: generation, Attempt: x.attempt, Result: hex.EncodeToString(result[:]),
 			Manifest: bytes.NewReader(line),
 			Open: func(context.Context, *sheaf.File, sheaf.Part) (io.ReadCloser, error) {
 				return io.NopCloser(strings.NewReader(data)), nil
 			},
-			Damaged: func(p sheaf.Part, reason string) { panic(reason) },
+			OnCorrupt: func(p sheaf.Part, reason string) { panic(reason) },
 		})
 		return err
 	}
@@ -65,7 +65,7 @@ func (c *client) putManifest(x execution, generation, attempt uint32, result [32
 		c.publishing[x] = true
 		c.w.out.Inherited++
 	}
-	finish := func(ctx context.Context, p publish.Place) error {
+	finish := func(ctx context.Context, p publish.Destination) error {
 		return publish.Finish(ctx, p, sheaf.RunID(x.run), attempt, hex.EncodeToString(result[:]))
 	}
 	c.do(func() bool { return c.isRunning(x) }, finish, func(err error) {
@@ -86,13 +86,13 @@ func (c *client) putManifest(x execution, generation, attempt uint32, result [32
 
 // discard deletes the files of an unwanted attempt.
 func (c *client) discard(x execution) {
-	c.do(nil, func(ctx context.Context, p publish.Place) error {
+	c.do(nil, func(ctx context.Context, p publish.Destination) error {
 		return publish.Discard(ctx, p, sheaf.RunID(x.run), x.attempt)
 	}, func(error) {}) // the next attempt deletes any remains
 }
 
-func sweepFunc(run sheaf.RunID) func(context.Context, publish.Place) error {
-	return func(ctx context.Context, p publish.Place) error { return publish.Sweep(ctx, p, run) }
+func sweepFunc(run sheaf.RunID) func(context.Context, publish.Destination) error {
+	return func(ctx context.Context, p publish.Destination) error { return publish.Sweep(ctx, p, run) }
 }
 
 // seal repeats its request until it is answered or no longer wanted. In the second case it is unknown whether the

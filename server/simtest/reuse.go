@@ -29,7 +29,7 @@ func (w *world) content(run sheaf.RunID, partition int) [2]uint64 {
 func (l *leader) compareRuns() {
 	w, snap := l.w, l.w.snap()
 	for r := range snap.LiveRuns() {
-		if !r.Reuse.Waits || w.chance(2) {
+		if !r.Reuse.Pending || w.chance(2) {
 			continue
 		}
 		c := &fsm.AdoptOutputs{Run: string(r.ID), SplitAttempt: r.Manifest.Attempt, Done: !w.chance(3)}
@@ -68,12 +68,13 @@ func (o *oracle) adopted(c *fsm.AdoptOutputs, before, after *state.Snapshot) {
 			continue
 		}
 		s := o.shadow(c.Run, wire.Kind_KIND_PARTITION, uint32(i))
-		if run.Partitions.Row(i).State != sheaf.PartitionReused || s.fence != 0 || s.committed != 0 || old.Stopping() || !old.Reuse.Waits {
+		if run.Partitions.Row(i).State != sheaf.PartitionReused || s.fence != 0 || s.committed != 0 || old.Stopping() ||
+			!old.Reuse.Pending {
 			w.fail("partition %d of %s is reused as %+v, expected %+v", i, c.Run, run.Partitions.Row(i), s)
 		}
 		t, _ := run.ReusedRangeAt(i)
-		producer := before.Run(run.Reuse.Makers[t.Maker])
-		producerPartition := int(t.MadeAs) + i - int(t.First)
+		producer := before.Run(run.Reuse.Producers[t.Producer])
+		producerPartition := int(t.ProducerFirst) + i - int(t.First)
 		produced := o.shadow(string(producer.ID), wire.Kind_KIND_PARTITION, uint32(producerPartition))
 		switch {
 		case produced == nil || produced.committed == 0:
@@ -96,7 +97,7 @@ func (o *oracle) adopted(c *fsm.AdoptOutputs, before, after *state.Snapshot) {
 
 // checkProducers checks that the runs from which a run reuses outputs still exist.
 func (o *oracle) checkProducers(after *state.Snapshot, run *state.Run) {
-	for _, id := range run.Reuse.Makers {
+	for _, id := range run.Reuse.Producers {
 		if producer := after.Run(id); producer == nil || producer.Created >= run.Created {
 			o.w.fail("run %s has outputs of %s, which is %v", run.ID, id, producer)
 		}
@@ -109,7 +110,7 @@ func (o *oracle) checkInvalidation(id sheaf.RunID, before, after *state.Snapshot
 		return
 	}
 	for r := range after.LiveRuns() {
-		if slices.Contains(r.Reuse.Makers, id) && !r.Result.Publishing {
+		if slices.Contains(r.Reuse.Producers, id) && !r.Result.Publishing {
 			o.runs[string(r.ID)].merge.valid = nil
 		}
 	}

@@ -288,7 +288,7 @@ func (p *Poller) decide(ctx context.Context, snap *state.Snapshot, x *state.Stan
 		}
 		return p.pollFailed(x, j, err, c), nil
 	}
-	busy := p.Snapshot().GoesOn(x)
+	busy := p.Snapshot().HasLiveRun(x)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {

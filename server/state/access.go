@@ -54,7 +54,7 @@ type Token struct {
 func (t *Token) Expired(nowMs int64) bool { return t.ExpiresMs > 0 && t.ExpiresMs <= nowMs }
 
 // Public returns the API form of the token.
-func (t *Token) Show() sheaf.Token {
+func (t *Token) Public() sheaf.Token {
 	out := sheaf.Token{Accessor: t.Accessor, Name: t.Name, Type: sheaf.TokenClient, Policies: t.Policies, Global: t.Global,
 		Created: time.UnixMilli(t.CreatedMs).UTC(), Expires: optionalTime(t.ExpiresMs)}
 	if t.Management {

@@ -11,7 +11,7 @@ import (
 // Ready returns at most limit pending partitions that may be placed at cluster time nowMs, starting at partition
 // `from`.
 func (r *Run) Ready(nowMs int64, from, limit int) sheaf.Ranges {
-	if r.Partitions == nil || r.Stopping() || r.Status.Terminal() || r.Reuse.Waits {
+	if r.Partitions == nil || r.Stopping() || r.Status.Terminal() || r.Reuse.Pending {
 		return nil
 	}
 	return r.Partitions.Ready(nowMs, from, limit)
@@ -21,12 +21,12 @@ func (r *Run) Ready(nowMs int64, from, limit int) sheaf.Ranges {
 func (r *Run) Need(nowMs int64) Need {
 	var n Need
 	switch {
-	case r.Paused() || len(r.Waits) > 0:
+	case r.Paused() || len(r.WaitsFor) > 0:
 	case r.Status == sheaf.RunMerging:
 		n.Merge, n.NextMs = r.Merge.need(nowMs)
 	case r.Status == sheaf.RunReducing:
 		n.Reduce, n.NextMs = r.Reduce.need(nowMs)
-	case r.Status.Terminal() || r.Stopping() || r.Reuse.Waits || r.WaitsForFiles() || r.WaitsForRows():
+	case r.Status.Terminal() || r.Stopping() || r.Reuse.Pending || r.WaitsForFiles() || r.WaitsForRows():
 	case r.Partitions == nil:
 		n.Split, n.NextMs = r.Split.need(nowMs)
 	default:
@@ -186,7 +186,7 @@ func (r *Run) PrepareBlocked(node uint32, nowMs int64) (reason string, blocked b
 }
 
 // PrepareExhausted reports whether all attempts to prepare the run on a node have failed.
-func (r *Run) GaveUp(node uint32) bool {
+func (r *Run) PrepareExhausted(node uint32) bool {
 	return slices.ContainsFunc(r.Prepare, func(m PrepareMark) bool { return m.Node == node && m.Exhausted })
 }
 

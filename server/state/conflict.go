@@ -21,7 +21,7 @@ func (o *Origins) ConflictHolds(r *Run, c *Conflict) bool {
 		if r.Partitions == nil || p >= r.Partitions.Len() {
 			return false
 		}
-		if m, ok := o.Of(r, p); !ok || m.Row.Output != c.Manifests[i] {
+		if m, ok := o.Lookup(r, p); !ok || m.Row.Output != c.Manifests[i] {
 			return false
 		}
 	}

@@ -40,7 +40,7 @@ func (s *Snapshot) Digest() string {
 	for x := range s.AllStanding() {
 		row(x)
 	}
-	for x := range s.Notices() {
+	for x := range s.Notifications() {
 		row(x)
 	}
 	for x := range s.Policies() {

@@ -181,7 +181,7 @@ func (e *ErrorEntry) generalText() (message, stderr string) {
 
 // Text returns the message and the stderr of a failed partition, as far as they are on record. It does not return the names and numbers of
 // another partition.
-func (l *ErrorLog) TextOf(i int) (message, stderr string) {
+func (l *ErrorLog) Text(i int) (message, stderr string) {
 	if l == nil {
 		return "", ""
 	}

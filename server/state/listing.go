@@ -69,7 +69,7 @@ func (r *Run) FirstListed() uint32 {
 
 // LocalJob returns the job for the nodes of this region, without inputs that only other regions can read. For a split it has the inputs to
 // be listed.
-func (r *Run) JobHere() *sheaf.Job {
+func (r *Run) LocalJob() *sheaf.Job {
 	switch {
 	case r.Spread == nil || r.Job.Split == nil:
 		return r.Job

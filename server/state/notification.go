@@ -11,7 +11,7 @@ import (
 
 // Notification is an event of a job that is queued for a receiver. It stays until it is delivered. A Notification in a snapshot never
 // changes.
-type Notice struct {
+type Notification struct {
 	Number    uint64 `json:"number"` // ascending
 	Event     string `json:"event"`  // sheaf.NotifyFailed, …
 	Namespace string `json:"namespace"`
@@ -43,24 +43,24 @@ type notificationCounts struct {
 func notificationKey(number uint64) []byte { return binary.BigEndian.AppendUint64(nil, number) }
 
 // SameReceiver reports whether two notifications of a job go to the same receiver.
-func (n *Notice) SameReceiver(o *Notice) bool {
+func (n *Notification) SameReceiver(o *Notification) bool {
 	return n.Job == o.Job && n.Namespace == o.Namespace && n.URLSecret == o.URLSecret
 }
 
 // Notifications returns all notifications, oldest first.
-func (s *Snapshot) Notices() iter.Seq[*Notice] {
-	return scan[*Notice](s, tableNotifications, byID, nil)
+func (s *Snapshot) Notifications() iter.Seq[*Notification] {
+	return scan[*Notification](s, tableNotifications, byID, nil)
 }
 
 // WatchNotifications returns a channel that is closed when any notification changes.
-func (s *Snapshot) WatchNotices() <-chan struct{} { return s.watch(tableNotifications) }
+func (s *Snapshot) WatchNotifications() <-chan struct{} { return s.watch(tableNotifications) }
 
 // DroppedNotifications returns how many notifications were never delivered: they were too old, or too many were pending.
-func (s *Snapshot) DroppedNotices() uint64 { return s.meta.Notifications.Dropped }
+func (s *Snapshot) DroppedNotifications() uint64 { return s.meta.Notifications.Dropped }
 
 // PendingNotifications returns how many notifications await delivery.
-func (s *Snapshot) WaitingNotices() (n int) {
-	for x := range s.Notices() {
+func (s *Snapshot) PendingNotifications() (n int) {
+	for x := range s.Notifications() {
 		if !x.Abandoned {
 			n++
 		}
@@ -70,9 +70,9 @@ func (s *Snapshot) WaitingNotices() (n int) {
 
 // NotificationError returns why notifications of a job were not delivered, in one line. It returns "" if there was no error since the last
 // delivery.
-func (s *Snapshot) UndeliveredNotices(namespace, job string) string {
-	waiting, last := 0, (*Notice)(nil)
-	for n := range s.Notices() {
+func (s *Snapshot) NotificationError(namespace, job string) string {
+	waiting, last := 0, (*Notification)(nil)
+	for n := range s.Notifications() {
 		if n.Job != job || n.Namespace != namespace {
 			continue
 		}
@@ -95,23 +95,25 @@ func (s *Snapshot) UndeliveredNotices(namespace, job string) string {
 }
 
 // Notification returns a notification for reading, or nil.
-func (t *Txn) Notification(number uint64) *Notice {
-	return firstIn[*Notice](t, tableNotifications, byID, notificationKey(number))
+func (t *Txn) Notification(number uint64) *Notification {
+	return firstIn[*Notification](t, tableNotifications, byID, notificationKey(number))
 }
 
 // CountNotifications returns the number of notifications.
 func (t *Txn) CountNotifications() int { return t.meta.Notifications.Stored }
 
 // OldestNotification returns the oldest notification for reading, or nil.
-func (t *Txn) OldestNotification() *Notice {
-	return firstIn[*Notice](t, tableNotifications, byID+"_prefix", []byte(nil))
+func (t *Txn) OldestNotification() *Notification {
+	return firstIn[*Notification](t, tableNotifications, byID+"_prefix", []byte(nil))
 }
 
 // AllNotifications returns all notifications for reading, oldest first.
-func (t *Txn) AllNotifications() []*Notice { return listIn[*Notice](t, tableNotifications, byID, nil) }
+func (t *Txn) AllNotifications() []*Notification {
+	return listIn[*Notification](t, tableNotifications, byID, nil)
+}
 
 // PutNotification stores n. The caller must not change n afterwards. A new notification gets its number.
-func (t *Txn) PutNotification(n *Notice) {
+func (t *Txn) PutNotification(n *Notification) {
 	if n.Number == 0 {
 		t.meta.Notifications.Last++
 		t.meta.Notifications.Stored++
@@ -121,7 +123,7 @@ func (t *Txn) PutNotification(n *Notice) {
 }
 
 // DeleteNotification removes a notification.
-func (t *Txn) DeleteNotification(n *Notice) {
+func (t *Txn) DeleteNotification(n *Notification) {
 	t.meta.Notifications.Stored--
 	must(t.mem.Delete(tableNotifications, n))
 }

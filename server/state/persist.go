@@ -69,7 +69,7 @@ func (s *Snapshot) sections(f *frameWriter, chunks ChunkStore) error {
 			return err
 		}
 	}
-	for x := range s.Notices() {
+	for x := range s.Notifications() {
 		if err := f.json(kindNotification, x); err != nil {
 			return err
 		}
@@ -184,7 +184,7 @@ func (l *loader) load(kind byte, data []byte) error {
 	case kindStanding:
 		return insert(l.mem, tableStanding, data, new(Standing))
 	case kindNotification:
-		return insert(l.mem, tableNotifications, data, new(Notice))
+		return insert(l.mem, tableNotifications, data, new(Notification))
 	case kindPolicy:
 		return insert(l.mem, tablePolicies, data, new(Policy))
 	case kindToken:

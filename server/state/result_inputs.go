@@ -31,7 +31,7 @@ func (r *Run) pin() {
 // SpecJSON returns the job for clients: as submitted, but with the results that it reads pinned to runs, and without
 // inputs that only other regions can read.
 func (r *Run) SpecJSON() []byte {
-	job := r.JobHere()
+	job := r.LocalJob()
 	if len(r.Reads) == 0 && job == r.Job {
 		return r.JobJSON
 	}

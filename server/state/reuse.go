@@ -22,41 +22,41 @@ const (
 // Reuse describes the outputs that a run has reused from earlier runs of its job.
 type Reuse struct {
 	// Pending is set while the run has not been compared with earlier ones yet. Nothing of it is placed until then.
-	Waits bool `json:"waits,omitempty"`
+	Pending bool `json:"waits,omitempty"`
 	// Producers lists the runs that produced the outputs. They exist as long as this run does, and did not reuse those outputs themselves.
 	// All are "" once the run has released them: see [Snapshot.Releasable].
-	Makers []sheaf.RunID `json:"makers,omitempty"`
+	Producers []sheaf.RunID `json:"makers,omitempty"`
 	// Ranges lists the reused partitions, ascending by First and without overlaps. It does not change when an output is lost and produced
 	// here: the state of the partition decides.
-	Ranges []Taken `json:"taken,omitempty"`
+	Ranges []ReusedRange `json:"taken,omitempty"`
 }
 
 // ReusedRange is a range of partitions that another run produced in the same order.
-type Taken struct {
-	First  uint32 `json:"f"`
-	Count  uint32 `json:"n"`
-	Maker  uint32 `json:"m"` // index in Producers
-	MadeAs uint32 `json:"a"` // the producer's partition that corresponds to First
+type ReusedRange struct {
+	First         uint32 `json:"f"`
+	Count         uint32 `json:"n"`
+	Producer      uint32 `json:"m"` // index in Producers
+	ProducerFirst uint32 `json:"a"` // the producer's partition that corresponds to First
 }
 
 // Origin identifies the producer of a committed output: the run itself, or the run that it was reused from.
-type Made struct {
+type Origin struct {
 	Run       *Run
 	Partition int
 	Row       table.Row // of that run's partition
 }
 
 // ReusedRangeAt returns the range that holds partition i.
-func (r *Run) ReusedRangeAt(i int) (Taken, bool) {
+func (r *Run) ReusedRangeAt(i int) (ReusedRange, bool) {
 	index, ok := r.reusedRangeIndex(i)
 	if !ok {
-		return Taken{}, false
+		return ReusedRange{}, false
 	}
 	return r.Reuse.Ranges[index], true
 }
 
 func (r *Run) reusedRangeIndex(i int) (index int, ok bool) {
-	return slices.BinarySearchFunc(r.Reuse.Ranges, i, func(t Taken, p int) int {
+	return slices.BinarySearchFunc(r.Reuse.Ranges, i, func(t ReusedRange, p int) int {
 		switch {
 		case t.contains(p):
 			return 0
@@ -67,16 +67,16 @@ func (r *Run) reusedRangeIndex(i int) (index int, ok bool) {
 	})
 }
 
-func (t *Taken) contains(i int) bool { return int(t.First) <= i && i < int(t.First)+int(t.Count) }
+func (t *ReusedRange) contains(i int) bool { return int(t.First) <= i && i < int(t.First)+int(t.Count) }
 
 // AddRanges adds ranges of reused partitions, and joins adjacent ones. None of the partitions may have been reused before.
-func (r *Reuse) Take(more []Taken) {
+func (r *Reuse) AddRanges(more []ReusedRange) {
 	all := append(slices.Clone(r.Ranges), more...)
-	slices.SortFunc(all, func(a, b Taken) int { return cmp.Compare(a.First, b.First) })
+	slices.SortFunc(all, func(a, b ReusedRange) int { return cmp.Compare(a.First, b.First) })
 	kept := all[:0]
 	for _, t := range all {
-		if n := len(kept) - 1; n >= 0 && kept[n].Maker == t.Maker && kept[n].First+kept[n].Count == t.First &&
-			kept[n].MadeAs+kept[n].Count == t.MadeAs {
+		if n := len(kept) - 1; n >= 0 && kept[n].Producer == t.Producer && kept[n].First+kept[n].Count == t.First &&
+			kept[n].ProducerFirst+kept[n].Count == t.ProducerFirst {
 			kept[n].Count += t.Count
 			continue
 		}
@@ -86,15 +86,15 @@ func (r *Reuse) Take(more []Taken) {
 }
 
 // ProducerIndex returns the index of a run in Producers, and adds the run if necessary. It returns false if the list is full.
-func (r *Reuse) MakerOf(id sheaf.RunID) (uint32, bool) {
-	if i := slices.Index(r.Makers, id); i >= 0 {
+func (r *Reuse) ProducerIndex(id sheaf.RunID) (uint32, bool) {
+	if i := slices.Index(r.Producers, id); i >= 0 {
 		return uint32(i), true
 	}
-	if len(r.Makers) >= MaxProducers {
+	if len(r.Producers) >= MaxProducers {
 		return 0, false
 	}
-	r.Makers = append(slices.Clone(r.Makers), id)
-	return uint32(len(r.Makers) - 1), true
+	r.Producers = append(slices.Clone(r.Producers), id)
+	return uint32(len(r.Producers) - 1), true
 }
 
 // Origins looks up the producers of outputs. It is fast if the partitions of a run are looked up in order, even for a million of them. It
@@ -118,25 +118,25 @@ func (t *Txn) Origins() *Origins { return &Origins{run: t.Peek, node: t.NodeByNu
 
 // Lookup returns the origin of the committed output of partition i. It returns false if there is none, or none anymore. For an output that
 // was reused and is gone, the Origin still holds the run and partition that produced it.
-func (o *Origins) Of(r *Run, i int) (Made, bool) {
+func (o *Origins) Lookup(r *Run, i int) (Origin, bool) {
 	row := r.Partitions.Row(i)
 	switch row.State {
 	case sheaf.PartitionSucceeded:
-		return Made{r, i, row}, true
+		return Origin{r, i, row}, true
 	case sheaf.PartitionReused:
 		t, producer := o.findRange(r, i)
 		if producer == nil || producer.Partitions == nil {
-			return Made{}, false
+			return Origin{}, false
 		}
-		m := Made{Run: producer, Partition: int(t.MadeAs) + i - int(t.First)}
+		m := Origin{Run: producer, Partition: int(t.ProducerFirst) + i - int(t.First)}
 		m.Row = producer.Partitions.Row(m.Partition)
 		return m, m.Row.State == sheaf.PartitionSucceeded
 	}
-	return Made{}, false
+	return Origin{}, false
 }
 
 // findRange returns the range that holds partition i and the run that produced it, or nil if that run is gone.
-func (o *Origins) findRange(r *Run, i int) (Taken, *Run) {
+func (o *Origins) findRange(r *Run, i int) (ReusedRange, *Run) {
 	if o.lastRun != r {
 		o.lastRun, o.rangeIndex, o.producer = r, 0, nil
 	}
@@ -147,19 +147,19 @@ func (o *Origins) findRange(r *Run, i int) (Taken, *Run) {
 	if o.rangeIndex >= len(all) || !all[o.rangeIndex].contains(i) {
 		index, ok := r.reusedRangeIndex(i)
 		if !ok {
-			return Taken{}, nil
+			return ReusedRange{}, nil
 		}
 		o.rangeIndex = index
 	}
 	t := all[o.rangeIndex]
-	if o.producer == nil || o.producerIndex != t.Maker {
-		o.producerIndex, o.producer = t.Maker, o.run(r.Reuse.Makers[t.Maker])
+	if o.producer == nil || o.producerIndex != t.Producer {
+		o.producerIndex, o.producer = t.Producer, o.run(r.Reuse.Producers[t.Producer])
 	}
 	return t, o.producer
 }
 
 // Reachable reports whether an output can be read: it is on a node that is up, and is not known to be lost.
-func (o *Origins) Reached(m Made) bool {
+func (o *Origins) Reachable(m Origin) bool {
 	if m.Run.Lost.Contains(m.Partition) {
 		return false
 	}
@@ -176,36 +176,36 @@ func (o *Origins) Reached(m Made) bool {
 }
 
 // Origin is [Origins.Lookup] for a single partition.
-func (s *Snapshot) Origin(r *Run, i int) (Made, bool) { return s.Origins().Of(r, i) }
+func (s *Snapshot) Origin(r *Run, i int) (Origin, bool) { return s.Origins().Lookup(r, i) }
 
 // UnreachableReused yields the partitions whose output was reused and is gone, or is on a node that is down.
-func (s *Snapshot) UnreachedReused(r *Run) iter.Seq2[int, Made] {
+func (s *Snapshot) UnreachableReused(r *Run) iter.Seq2[int, Origin] {
 	return s.Origins().unreachableReused(r)
 }
 
 // UnreachableReused is like [Snapshot.UnreachableReused], as of before this entry.
-func (t *Txn) UnreachableReused(r *Run) iter.Seq2[int, Made] {
+func (t *Txn) UnreachableReused(r *Run) iter.Seq2[int, Origin] {
 	return t.Origins().unreachableReused(r)
 }
 
-func (o *Origins) unreachableReused(r *Run) iter.Seq2[int, Made] {
-	return func(yield func(int, Made) bool) {
+func (o *Origins) unreachableReused(r *Run) iter.Seq2[int, Origin] {
+	return func(yield func(int, Origin) bool) {
 		if r.Partitions == nil || r.Partitions.Counts()[sheaf.PartitionReused] == 0 {
 			return
 		}
-		intact := make([]bool, len(r.Reuse.Makers))
-		for i, id := range r.Reuse.Makers {
+		intact := make([]bool, len(r.Reuse.Producers))
+		for i, id := range r.Reuse.Producers {
 			intact[i] = allReachable(o.run(id), o.node)
 		}
 		for _, t := range r.Reuse.Ranges {
-			if intact[t.Maker] {
+			if intact[t.Producer] {
 				continue
 			}
 			for i := int(t.First); i < int(t.First+t.Count); i++ {
 				if r.Partitions.Row(i).State != sheaf.PartitionReused {
 					continue
 				}
-				if m, ok := o.Of(r, i); (!ok || !o.Reached(m)) && !yield(i, m) {
+				if m, ok := o.Lookup(r, i); (!ok || !o.Reachable(m)) && !yield(i, m) {
 					return
 				}
 			}
@@ -231,7 +231,7 @@ func (t *Txn) ReusedBy(r *Run) *Run {
 	it, err := t.mem.Get(tableRuns, byJob+"_prefix", jobKey(r.Job.Namespace, r.Job.Name))
 	must(err)
 	for row := it.Next(); row != nil; row = it.Next() {
-		if other := row.(*Run); slices.Contains(other.Reuse.Makers, r.ID) {
+		if other := row.(*Run); slices.Contains(other.Reuse.Producers, r.ID) {
 			return other
 		}
 	}
@@ -266,7 +266,7 @@ func (s *Snapshot) reusedByOthers(r *Run, deleted map[sheaf.RunID]bool) bool {
 		return false
 	}
 	for other := range s.RunsOfJob(r.Job.Namespace, r.Job.Name) {
-		if !deleted[other.ID] && slices.Contains(other.Reuse.Makers, r.ID) {
+		if !deleted[other.ID] && slices.Contains(other.Reuse.Producers, r.ID) {
 			return true
 		}
 	}
@@ -291,7 +291,7 @@ func (s *Snapshot) Releasable(expired []sheaf.RunID) []sheaf.RunID {
 	for j := range jobs {
 		for r := range s.RunsOfJob(j.namespace, j.name) {
 			if !isExpired[r.ID] {
-				for _, id := range r.Reuse.Makers {
+				for _, id := range r.Reuse.Producers {
 					delete(unneeded, id)
 				}
 			}
@@ -299,7 +299,7 @@ func (s *Snapshot) Releasable(expired []sheaf.RunID) []sheaf.RunID {
 	}
 	var ids []sheaf.RunID
 	for _, r := range runs {
-		if slices.ContainsFunc(r.Reuse.Makers, func(id sheaf.RunID) bool { return unneeded[id] }) {
+		if slices.ContainsFunc(r.Reuse.Producers, func(id sheaf.RunID) bool { return unneeded[id] }) {
 			ids = append(ids, r.ID)
 		}
 	}

@@ -36,11 +36,11 @@ type Run struct {
 	ReduceImageWarning string `json:"reduceImageWarning,omitempty"`
 
 	// Adjustments holds changes to the run's scheduling since its submission.
-	Adjusted Adjusted `json:"adjusted,omitzero"`
+	Adjustments Adjustments `json:"adjusted,omitzero"`
 	// After lists the runs that this one comes after: its job names them, and submission resolved the names. WaitsFor lists those among
 	// them that have not succeeded yet.
-	After []sheaf.RunID `json:"after,omitempty"`
-	Waits []sheaf.RunID `json:"waits,omitempty"`
+	After    []sheaf.RunID `json:"after,omitempty"`
+	WaitsFor []sheaf.RunID `json:"waits,omitempty"`
 	// Reads lists the runs whose results are inputs, in the order of those inputs. They were pinned at submission.
 	// Job names these runs; JobJSON is as submitted.
 	Reads []sheaf.RunID `json:"reads,omitempty"`
@@ -101,7 +101,7 @@ const (
 )
 
 // Adjustments holds changes to a run's scheduling. The zero value means that the job's own settings apply.
-type Adjusted struct {
+type Adjustments struct {
 	Paused      bool `json:"held,omitempty"` // paused: nothing more of it is placed
 	Priority    int  `json:"priority,omitempty"`
 	Parallelism *int `json:"parallelism,omitempty"` // 0 for no limit

@@ -30,7 +30,7 @@ func (r *Run) FailureSummary(c sheaf.PartitionCounts, quote bool) string {
 	if !quote {
 		line = ""
 	}
-	return summary + "; " + prefix + Quoting(e.Group.Message, line)
+	return summary + "; " + prefix + AppendCause(e.Group.Message, line)
 }
 
 // mostCommon returns the largest group of the highest rank. It may return nil.
@@ -82,7 +82,7 @@ func LastLine(stderr string) string {
 }
 
 // AppendCause appends a line of stderr to a message. Either may be empty.
-func Quoting(message, line string) string {
+func AppendCause(message, line string) string {
 	if message == "" || line == "" {
 		return message + line
 	}

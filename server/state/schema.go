@@ -86,7 +86,7 @@ func newDB() *memdb.MemDB {
 				return binary.BigEndian.AppendUint64(nil, r.Created), !r.Status.Terminal()
 			}), true),
 			index(byWaits, keyFunc[*Run](func(r *Run) ([]byte, bool) {
-				return binary.BigEndian.AppendUint64(nil, r.Created), len(r.Waits) > 0 && !r.Status.Terminal()
+				return binary.BigEndian.AppendUint64(nil, r.Created), len(r.WaitsFor) > 0 && !r.Status.Terminal()
 			}), true),
 			index(byJob, keyFunc[*Run](func(r *Run) ([]byte, bool) {
 				return binary.BigEndian.AppendUint64(jobKey(r.Job.Namespace, r.Job.Name), r.Created), true
@@ -125,7 +125,7 @@ func newDB() *memdb.MemDB {
 			index(byFollowed, followedIndex{}, true),
 		),
 		tableNotifications: table(tableNotifications,
-			index(byID, keyFunc[*Notice](func(n *Notice) ([]byte, bool) { return notificationKey(n.Number), true }), false),
+			index(byID, keyFunc[*Notification](func(n *Notification) ([]byte, bool) { return notificationKey(n.Number), true }), false),
 		),
 		tableSecrets: table(tableSecrets,
 			index(byID, keyFunc[*Secret](func(x *Secret) ([]byte, bool) { return secretKey(x.Namespace, x.Name), true }), false),

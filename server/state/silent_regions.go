@@ -45,7 +45,7 @@ func (r *Run) Holds(n *Node) bool {
 func (r *Run) LastResort(nodes NodeFinder, region string) bool {
 	return r.Awaits("") && !slices.ContainsFunc(r.Job.Multiregion.Regions, func(x sheaf.RegionCount) bool {
 		n := nodes.Node(sheaf.RegionNode(x.Name))
-		return x.Name == r.Spread.Home || x.Name != region && n != nil && r.Excludes(n) == "" && !r.GaveUp(n.Number)
+		return x.Name == r.Spread.Home || x.Name != region && n != nil && r.Excludes(n) == "" && !r.PrepareExhausted(n.Number)
 	})
 }
 
@@ -58,7 +58,7 @@ func (r *Run) WasRemoved(nodes NodeFinder, region string) bool {
 func (r *Run) NoRegionLeft(nodes NodeFinder) bool {
 	return !slices.ContainsFunc(r.Job.Multiregion.Regions, func(x sheaf.RegionCount) bool {
 		n := nodes.Node(sheaf.RegionNode(x.Name))
-		return !r.WasRemoved(nodes, x.Name) && (n == nil || !r.GaveUp(n.Number))
+		return !r.WasRemoved(nodes, x.Name) && (n == nil || !r.PrepareExhausted(n.Number))
 	})
 }
 

@@ -38,13 +38,13 @@ type Part struct {
 }
 
 // PartAt returns the part with partition i.
-func (s *Spread) PartOf(i int) *Part {
+func (s *Spread) PartAt(i int) *Part {
 	index := sort.Search(len(s.Parts), func(k int) bool { return int(s.Parts[k].First)+int(s.Parts[k].Count) > i })
 	return &s.Parts[index]
 }
 
 // NodeRegion returns the name of a node's region in the federation.
-func (s *Spread) RegionOf(n *Node) string {
+func (s *Spread) NodeRegion(n *Node) string {
 	if n.Remote != "" {
 		return n.Remote
 	}
@@ -58,8 +58,8 @@ func (r *Run) Excludes(n *Node) string {
 		return "the run belongs to one region"
 	case r.Spread == nil:
 		return ""
-	case !r.ListsRegion(r.Spread.RegionOf(n)):
-		return "the job does not name region " + r.Spread.RegionOf(n)
+	case !r.ListsRegion(r.Spread.NodeRegion(n)):
+		return "the job does not name region " + r.Spread.NodeRegion(n)
 	case slices.Contains(r.Spread.Silent, n.Number):
 		return "region " + n.Remote + " was silent for too long"
 	}
@@ -71,7 +71,7 @@ func (r *Run) ExcludesPartition(i int, n *Node) string {
 	if r.Spread == nil {
 		return ""
 	}
-	if p := r.Spread.PartOf(i); p.Region != "" && p.Region != r.Spread.RegionOf(n) {
+	if p := r.Spread.PartAt(i); p.Region != "" && p.Region != r.Spread.NodeRegion(n) {
 		return fmt.Sprintf("partition %d is for region %s", i, p.Region)
 	}
 	return ""

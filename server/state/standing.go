@@ -19,7 +19,7 @@ type Standing struct {
 	Paused    bool            `json:"paused,omitempty"`
 	NextMs    int64           `json:"next,omitempty"` // the next start on schedule, Unix ms by the wall clock; 0 while paused
 	Run       sheaf.RunID     `json:"run,omitempty"`  // the latest run that it started
-	Skipped   []Skipped       `json:"skipped,omitempty"`
+	Skipped   []SkippedStart  `json:"skipped,omitempty"`
 	Data      []InputDigest   `json:"data,omitempty"` // that the latest run with a trigger was started on
 	Modified  uint64          `json:"modified"`
 
@@ -49,7 +49,7 @@ func (x *Standing) Changed(data []InputDigest) []string {
 }
 
 // SkippedStart is a start that created no run.
-type Skipped struct {
+type SkippedStart struct {
 	DueMs  int64  `json:"due"`
 	Reason string `json:"reason"`
 }
@@ -60,7 +60,7 @@ const MaxSkipped = 10
 // Skip records a start that created no run. It changes x, which must be a copy.
 func (x *Standing) Skip(dueMs int64, reason string) {
 	last := x.Skipped[max(0, len(x.Skipped)-MaxSkipped+1):]
-	x.Skipped = append(last[:len(last):len(last)], Skipped{DueMs: dueMs, Reason: reason})
+	x.Skipped = append(last[:len(last):len(last)], SkippedStart{DueMs: dueMs, Reason: reason})
 }
 
 // Job returns the job as submitted.
@@ -114,7 +114,7 @@ func (s *Snapshot) AllStanding() iter.Seq[*Standing] {
 func (s *Snapshot) Due() iter.Seq[*Standing] { return scan[*Standing](s, tableStanding, byNext, nil) }
 
 // HasLiveRun reports whether a run that the standing job started is unfinished.
-func (s *Snapshot) GoesOn(x *Standing) bool {
+func (s *Snapshot) HasLiveRun(x *Standing) bool {
 	for r := range s.RunsOfJob(x.Namespace, x.Name) {
 		if r.Standing != nil && !r.Status.Terminal() {
 			return true

@@ -20,7 +20,7 @@ func (s *Snapshot) Unchanged(r *Run) *Run {
 	if slices.ContainsFunc(r.Job.Outputs, func(o sheaf.Output) bool { return o.Header > 0 }) {
 		return nil // an earlier version may have merged that result, and detected a different header
 	}
-	for _, id := range r.Reuse.Makers {
+	for _, id := range r.Reuse.Producers {
 		if !allReachable(s.Run(id), s.NodeByNumber) {
 			return nil
 		}
@@ -60,10 +60,11 @@ func (x *Run) hasSameOutputs(r *Run) bool {
 		}
 		t := r.Reuse.Ranges[rangeIndex]
 		rangeIndex++
-		return r.Reuse.Makers[t.Maker] == producer && t.First == first && t.Count == count && t.MadeAs == producerFirst
+		return r.Reuse.Producers[t.Producer] == producer && t.First == first && t.Count == count && t.ProducerFirst == producerFirst
 	}
 	for _, t := range x.Reuse.Ranges {
-		if !same(x.ID, uint32(next), t.First-uint32(next), uint32(next)) || !same(x.Reuse.Makers[t.Maker], t.First, t.Count, t.MadeAs) {
+		if !same(x.ID, uint32(next), t.First-uint32(next), uint32(next)) ||
+			!same(x.Reuse.Producers[t.Producer], t.First, t.Count, t.ProducerFirst) {
 			return false
 		}
 		next = int(t.First + t.Count)

@@ -13,8 +13,8 @@ func TestUnchanged(t *testing.T) {
 	outputs := func(merge string) []sheaf.Output {
 		return []sheaf.Output{{Name: "o", Path: "/o", Merge: merge, OnConflict: sheaf.ConflictError}}
 	}
-	all := []Taken{{First: 0, Count: n, Maker: 0, MadeAs: 0}}
-	mixed := []Taken{{First: 10, Count: 90, Maker: 0, MadeAs: 10}, {First: 100, Count: 50, Maker: 0, MadeAs: 120}}
+	all := []ReusedRange{{First: 0, Count: n, Producer: 0, ProducerFirst: 0}}
+	mixed := []ReusedRange{{First: 10, Count: 90, Producer: 0, ProducerFirst: 10}, {First: 100, Count: 50, Producer: 0, ProducerFirst: 120}}
 	for name, c := range map[string]struct {
 		first  func(r *Run) // the run that produced all outputs, "first"
 		second func(r *Run) // another run in between, if set; it produced the outputs that it did not reuse
@@ -24,20 +24,20 @@ func TestUnchanged(t *testing.T) {
 	}{
 		"the producer of all outputs": {want: "first"},
 		"a run that also reused all": {second: func(r *Run) {
-			r.Reuse = Reuse{Makers: []sheaf.RunID{"first"}, Ranges: all}
+			r.Reuse = Reuse{Producers: []sheaf.RunID{"first"}, Ranges: all}
 		}, want: "second"},
 		"a later producer that nobody reuses": {second: func(*Run) {}, want: "first"},
 		"a run that reused the same ranges": {
-			second: func(r *Run) { r.Reuse = Reuse{Makers: []sheaf.RunID{"first"}, Ranges: mixed} },
+			second: func(r *Run) { r.Reuse = Reuse{Producers: []sheaf.RunID{"first"}, Ranges: mixed} },
 			last: func(r *Run) {
-				r.Reuse = Reuse{Makers: []sheaf.RunID{"second", "first"}, Ranges: []Taken{
+				r.Reuse = Reuse{Producers: []sheaf.RunID{"second", "first"}, Ranges: []ReusedRange{
 					{0, 10, 0, 0}, {10, 90, 1, 10}, {100, 50, 1, 120}, {150, n - 150, 0, 150},
 				}}
 			}, want: "second"},
 		"same outputs in other partitions": {last: func(r *Run) {
-			r.Reuse.Ranges = []Taken{{0, 100, 0, 100}, {100, 100, 0, 0}, {200, n - 200, 0, 200}}
+			r.Reuse.Ranges = []ReusedRange{{0, 100, 0, 100}, {100, 100, 0, 0}, {200, n - 200, 0, 200}}
 		}},
-		"reused from a later producer": {second: func(*Run) {}, last: func(r *Run) { r.Reuse.Makers[0] = "second" }, want: "second"},
+		"reused from a later producer": {second: func(*Run) {}, last: func(r *Run) { r.Reuse.Producers[0] = "second" }, want: "second"},
 		"not all reused":               {last: func(r *Run) { setState(r, 0, sheaf.PartitionFailed) }},
 		"without reuse":                {last: func(r *Run) { r.Job.Reuse = false }},
 		"with a reduce":                {last: func(r *Run) { r.Job.Reduce = &sheaf.Reduce{} }},
@@ -55,7 +55,7 @@ func TestUnchanged(t *testing.T) {
 		"its node is down":             {node: sheaf.NodeDown},
 		"the result's node is gone, and an older one is not": {
 			second: func(r *Run) {
-				r.Reuse, r.Result.Node = Reuse{Makers: []sheaf.RunID{"first"}, Ranges: all}, 9
+				r.Reuse, r.Result.Node = Reuse{Producers: []sheaf.RunID{"first"}, Ranges: all}, 9
 			}, want: "first"},
 	} {
 		s := New(&MemoryChunks{})
@@ -84,7 +84,7 @@ func TestUnchanged(t *testing.T) {
 			change(r)
 			for _, x := range r.Reuse.Ranges {
 				e := r.Partitions.Edit()
-				e.Turn(int(x.First), int(x.First+x.Count)-1, table.Set(sheaf.PartitionSucceeded), sheaf.PartitionReused, false)
+				e.Transition(int(x.First), int(x.First+x.Count)-1, table.Set(sheaf.PartitionSucceeded), sheaf.PartitionReused, false)
 				r.Partitions = e.Table()
 			}
 			index++
@@ -99,12 +99,12 @@ func TestUnchanged(t *testing.T) {
 		put("first", sheaf.PartitionSucceeded, first)
 		put("second", sheaf.PartitionSucceeded, c.second)
 		put("last", sheaf.PartitionReused, func(r *Run) {
-			r.Status, r.Result, r.Reuse = sheaf.RunMerging, Result{}, Reuse{Makers: []sheaf.RunID{"first"}, Ranges: all}
+			r.Status, r.Result, r.Reuse = sheaf.RunMerging, Result{}, Reuse{Producers: []sheaf.RunID{"first"}, Ranges: all}
 			if c.last != nil {
 				c.last(r)
 			}
 		})
-		put("later", sheaf.PartitionSucceeded, func(r *Run) { r.Reuse = Reuse{Makers: []sheaf.RunID{"first"}, Ranges: all} })
+		put("later", sheaf.PartitionSucceeded, func(r *Run) { r.Reuse = Reuse{Producers: []sheaf.RunID{"first"}, Ranges: all} })
 		snap, got := s.Snapshot(), sheaf.RunID("")
 		if x := snap.Unchanged(snap.Run("last")); x != nil {
 			got = x.ID

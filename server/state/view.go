@@ -12,12 +12,12 @@ import (
 func (r *Run) Stopping() bool { return r.Stop != StopNone }
 
 // Paused reports whether a user has paused the run: nothing more of it is placed.
-func (r *Run) Paused() bool { return r.Adjusted.Paused }
+func (r *Run) Paused() bool { return r.Adjustments.Paused }
 
 // Priority returns the run's current priority.
 func (r *Run) Priority() int {
-	if r.Adjusted.Priority != 0 {
-		return r.Adjusted.Priority
+	if r.Adjustments.Priority != 0 {
+		return r.Adjustments.Priority
 	}
 	return r.Job.Priority
 }
@@ -40,11 +40,11 @@ func (r *Run) Unpublished() string {
 }
 
 // MaxInFlight returns how many executions of the run may be in flight if `eligible` nodes can take it; 0 means no limit.
-func (r *Run) Bound(eligible int) int {
+func (r *Run) MaxInFlight(eligible int) int {
 	p := r.Job.Parallelism
 	switch {
-	case r.Adjusted.Parallelism != nil:
-		return *r.Adjusted.Parallelism
+	case r.Adjustments.Parallelism != nil:
+		return *r.Adjustments.Parallelism
 	case p == nil:
 		return 0
 	case p.Constant > 0:
@@ -54,15 +54,15 @@ func (r *Run) Bound(eligible int) int {
 }
 
 // LimitDependsOnNodes reports whether MaxInFlight depends on the number of nodes that can take the run.
-func (r *Run) BoundByNodes() bool {
-	return r.Adjusted.Parallelism == nil && r.Job.Parallelism != nil && r.Job.Parallelism.Constant == 0
+func (r *Run) LimitDependsOnNodes() bool {
+	return r.Adjustments.Parallelism == nil && r.Job.Parallelism != nil && r.Job.Parallelism.Constant == 0
 }
 
 // PartitionFor returns the partition of an ops run that is bound to a node, or -1.
 func (r *Run) PartitionFor(node uint32) int { return slices.Index(r.Nodes, node) }
 
 // InFlight returns the number of valid executions of the run's partitions, including backups.
-func (r *Run) UnderWay() int { return r.Counts().Assigned + r.Backups }
+func (r *Run) InFlight() int { return r.Counts().Assigned + r.Backups }
 
 // Counts returns the number of partitions in each state; they add up to Total. Running is always 0, since clients
 // report it and the log does not hold it.
@@ -173,7 +173,7 @@ func (r *Run) OutputsOn(node uint32) int {
 }
 
 // CountUnreachable returns the number of committed outputs that are on nodes that are down, or are known to be lost.
-func (s *Snapshot) Unreached(r *Run) int {
+func (s *Snapshot) CountUnreachable(r *Run) int {
 	lost := 0
 	for _, l := range r.Lost {
 		for i := l.First; i <= l.Last; i++ {
@@ -190,7 +190,7 @@ func (s *Snapshot) Unreached(r *Run) int {
 			lost += int(c.Committed)
 		}
 	}
-	for range s.UnreachedReused(r) {
+	for range s.UnreachableReused(r) {
 		lost++
 	}
 	if s.reduceUnreachable(r) {

@@ -45,10 +45,10 @@ func (s *Snapshot) watchTouched(key string) (uint64, <-chan struct{}) {
 	if x, ok := row.(*lastChange); ok {
 		return x.Index, ch
 	}
-	return s.Loaded(), ch
+	return s.LoadIndex(), ch
 }
 
 // LoadIndex returns the index at which this server loaded the state. It does not know when earlier changes were made.
-func (s *Snapshot) Loaded() uint64 {
+func (s *Snapshot) LoadIndex() uint64 {
 	return first[*lastChange](s, tableTouched, byID, nameKey(touchedSince)).Index
 }

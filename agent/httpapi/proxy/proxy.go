@@ -29,8 +29,8 @@ const (
 
 // Leadership is a server's view of who leads its region.
 type Leadership interface {
-	// Leads reports whether this server is the leader and ready to serve.
-	Leads() bool
+	// IsLeader reports whether this server is the leader and ready to serve.
+	IsLeader() bool
 	// Leader returns the leader's RPC address, or "", and whether it is this server.
 	Leader() (address string, self bool)
 	// LeaderChanged returns a channel that is closed when one of them changes.
@@ -81,7 +81,7 @@ func isAgentLocal(path string) bool {
 func (p *Proxy) servesLocally(r *http.Request) bool {
 	path, server := r.URL.Path, p.conf.Server
 	return isAgentLocal(path) || p.conf.Regions != nil && listsRegions(path) ||
-		server != nil && (server.Leads() || path == "/v1/events" || listsRegions(path) || r.URL.Query().Get("stale") == "true")
+		server != nil && (server.IsLeader() || path == "/v1/events" || listsRegions(path) || r.URL.Query().Get("stale") == "true")
 }
 
 // ToLeader is a middleware that forwards requests to the leader, unless this agent can serve them.

@@ -136,7 +136,7 @@ func (u *upstream) next(ctx context.Context, timeout <-chan time.Time, tried []s
 func (p *Proxy) awaitLeader(ctx context.Context, timeout <-chan time.Time, failed string) (m gossip.Member, self bool, err error) {
 	for {
 		leaderChanged, membersChanged := p.conf.Server.LeaderChanged(), p.conf.Gossip.Changed()
-		leads := p.conf.Server.Leads()
+		leads := p.conf.Server.IsLeader()
 		address, self := p.conf.Server.Leader()
 		if leads || !self && address != "" && address != failed {
 			for _, m := range p.conf.Gossip.Servers() {

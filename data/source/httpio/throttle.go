@@ -44,9 +44,9 @@ type Throttle struct {
 
 // Pause is a host that gets no requests before Until.
 type Pause struct {
-	Host  string
-	Until time.Time
-	Why   string // status of the rejection
+	Host   string
+	Until  time.Time
+	Reason string // status of the rejection
 }
 
 // Permit is the permission to send one request.
@@ -147,7 +147,7 @@ func (h *Throttle) Paused() []Pause {
 	var all []Pause
 	for name, state := range h.hosts {
 		if state.until.After(now) {
-			all = append(all, Pause{Host: name, Until: state.until, Why: state.reason})
+			all = append(all, Pause{Host: name, Until: state.until, Reason: state.reason})
 		}
 	}
 	slices.SortFunc(all, func(a, b Pause) int { return cmp.Compare(a.Host, b.Host) })

@@ -126,7 +126,7 @@ func TestSlowStart(t *testing.T) {
 			t.Fatal("got no retry after a pause, want one")
 		}
 		if p := hosts.Paused(); len(p) != 1 || p[0].Host != "h" || time.Until(p[0].Until) != 30*time.Second ||
-			p[0].Why != "503 Service Unavailable" {
+			p[0].Reason != "503 Service Unavailable" {
 			t.Errorf("got the pauses %+v, want h for 30s", p)
 		}
 		permits := make(chan *Permit, 10)

@@ -42,7 +42,7 @@ type Cache interface {
 // Options are shared by all sources of a node.
 type Options struct {
 	Hosts  []Host // the first matching pattern applies
-	Keep   Cache
+	Cache  Cache
 	Limits archive.Limits
 	// Throttle is shared with the node's other sources; nil creates a new one.
 	Throttle *httpio.Throttle
@@ -83,7 +83,7 @@ func Opener(o Options) (source.Opener, error) {
 		if _, err := c.findHost(r.url); err != nil {
 			return nil, err
 		}
-		s := &baseSource{client: c, cache: o.Keep, limits: o.Limits, resource: r}
+		s := &baseSource{client: c, cache: o.Cache, limits: o.Limits, resource: r}
 		switch {
 		case r.list:
 			return &listSource{baseSource: s}, nil

@@ -118,7 +118,7 @@ func loopbackOnly(t *testing.T) connectFunc {
 
 func opener(t *testing.T, hosts ...Host) source.Opener {
 	t.Helper()
-	open, err := Opener(Options{connect: loopbackOnly(t), Hosts: hosts, Keep: &dirCache{dir: t.TempDir()},
+	open, err := Opener(Options{connect: loopbackOnly(t), Hosts: hosts, Cache: &dirCache{dir: t.TempDir()},
 		Limits: archive.Limits{Dir: t.TempDir()}})
 	if err != nil {
 		t.Fatal(err)

@@ -15,7 +15,7 @@ import (
 
 // WrapError converts the error of a request to one with a class and a remedy. permission is the S3 action that the request
 // needs.
-func (c *Client) Fault(field, step, permission string, err error) *sheaf.Error {
+func (c *Client) WrapError(field, step, permission string, err error) *sheaf.Error {
 	e := sheaf.Unavailable.New(step).WithCause(err).WithField(field).WithHint("check the endpoint, and that the service runs")
 	switch r := minio.ToErrorResponse(err); {
 	case r.Code == minio.NoSuchBucket:

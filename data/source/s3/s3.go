@@ -195,7 +195,7 @@ func (s *bucketSource) wrapError(step, permission string, err error) error {
 	if minio.ToErrorResponse(err).StatusCode == http.StatusPreconditionFailed {
 		return replacedError(step + ": it was replaced")
 	}
-	return s.client.Fault("source", step, permission, err)
+	return s.client.WrapError("source", step, permission, err)
 }
 
 // key returns the object key of a path relative to the root.

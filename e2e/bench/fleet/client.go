@@ -68,7 +68,7 @@ func newClient(number int, work Work, servers []string, dir string, log *slog.Lo
 	m := &client{
 		id: sheaf.NodeID(fmt.Sprintf("fleet-%04d", number)), work: work, rng: rand.New(rand.NewPCG(uint64(number), 1)), log: log, dir: dir,
 		inbox: make(chan func(), 64), welcomed: make(chan struct{}),
-		core: execution.New(execution.NewAccountant(execution.NeedOf(resources(work.Slots)), work.Slots)),
+		core: execution.New(execution.NewAccountant(execution.NewNeed(resources(work.Slots)), work.Slots)),
 	}
 	first := number % len(servers)
 	known := append(append([]string(nil), servers[first:]...), servers[:first]...)
@@ -196,10 +196,10 @@ func (m *client) applyEffects() {
 		for _, c := range execution.Columns(m.fx.Send, m.id, m.sessionNumber) {
 			m.send(&wire.FromClient{Body: &wire.FromClient_Results{Results: c}})
 		}
-		for _, x := range m.fx.Own {
+		for _, x := range m.fx.StartBuiltin {
 			m.startMerge(x)
 		}
-		for _, x := range m.fx.End {
+		for _, x := range m.fx.CancelBuiltin {
 			x.Data.(context.CancelFunc)()
 		}
 		m.report(m.fx.Reports)

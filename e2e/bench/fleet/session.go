@@ -76,14 +76,14 @@ func (m *client) receive(x *wire.FromServer) error {
 	case *wire.FromServer_Kill:
 		m.core.Kill(b.Kill, m.now)
 	case *wire.FromServer_TakeBack:
-		dropped := m.core.TakeBack(sheaf.RunID(b.TakeBack.GetRun()), b.TakeBack.GetGeneration(), b.TakeBack.GetMost())
+		dropped := m.core.Retract(sheaf.RunID(b.TakeBack.GetRun()), b.TakeBack.GetGeneration(), b.TakeBack.GetMost())
 		m.send(&wire.FromClient{Body: &wire.FromClient_TakenBack{TakenBack: &wire.TakenBack{Id: b.TakeBack.GetId(), Dropped: dropped}}})
 	case *wire.FromServer_Answers:
-		m.core.Answered(b.Answers)
+		m.core.Acked(b.Answers)
 	case *wire.FromServer_Lease:
 		m.lease = time.Duration(b.Lease.GetLeaseMs()) * time.Millisecond
 		m.core.Lease(m.now.Add(m.lease))
-		m.core.Gather(time.Duration(b.Lease.GetGatherMs()) * time.Millisecond)
+		m.core.SetBatchDelay(time.Duration(b.Lease.GetGatherMs()) * time.Millisecond)
 	case *wire.FromServer_Fetch:
 		m.send(&wire.FromClient{Body: &wire.FromClient_Fetched{Fetched: &wire.Fetched{Id: b.Fetch.GetId(),
 			Error: "a simulated client stores nothing"}}})
@@ -103,7 +103,7 @@ func (m *client) addRun(spec *wire.RunSpec) error {
 	}
 	r := m.core.AddRun(execution.Spec{
 		ID: sheaf.RunID(spec.GetRun()), Generation: spec.GetGeneration(), Driver: job.Task.Driver,
-		Need: execution.NeedOf(job.Task.Resources), Weight: int(spec.GetPriority()), Limits: job.Task.Resources,
+		Need: execution.NewNeed(job.Task.Resources), Weight: int(spec.GetPriority()), Limits: job.Task.Resources,
 	}, false)
 	r.Data = job
 	return nil
@@ -120,10 +120,10 @@ func (m *client) startMerge(x *execution.Execution) {
 		err := m.merge(ctx, x.Kind, job, run, generation, attempt)
 		m.post(func() {
 			if err == nil || errors.Is(err, merge.ErrSuperseded) || ctx.Err() != nil {
-				m.core.ChoreSealed(x)
+				m.core.BuiltinSealed(x)
 				return
 			}
-			m.core.ChoreFailed(x, sheaf.OutcomeFailed, sheaf.FailDriver, err.Error(), m.now)
+			m.core.BuiltinFailed(x, sheaf.OutcomeFailed, sheaf.FailDriver, err.Error(), m.now)
 		})
 	})
 }

@@ -26,7 +26,7 @@ type Authority struct {
 // New creates a CA that is three years old, so that it can also issue expired certificates.
 func New(t testing.TB) *Authority {
 	t.Helper()
-	pair, err := pki.NewAuthority(time.Now().Add(-3*year), 10*year)
+	pair, err := pki.NewCA(time.Now().Add(-3*year), 10*year)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,7 +44,7 @@ func (a *Authority) Pair() pki.Pair { return a.pair }
 // Issue signs a certificate that is valid for this machine, for a year from when, which may be in the past.
 func (a *Authority) Issue(id pki.Identity, issuedAt time.Time) pki.Pair {
 	a.t.Helper()
-	p, err := pki.Issue(a.pair, pki.Request{Identity: id, DNS: []string{"localhost"}, IPs: loopback, Lasts: year}, issuedAt)
+	p, err := pki.Issue(a.pair, pki.Request{Identity: id, DNS: []string{"localhost"}, IPs: loopback, Validity: year}, issuedAt)
 	if err != nil {
 		a.t.Fatal(err)
 	}

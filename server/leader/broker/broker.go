@@ -23,7 +23,7 @@ type Broker struct {
 func New() *Broker { return &Broker{queue: NewQueue(), wake: make(chan struct{}, 1)} }
 
 // Enqueue requests an evaluation of a run now.
-func (b *Broker) Enqueue(run sheaf.RunID, weight Share) {
+func (b *Broker) Enqueue(run sheaf.RunID, weight Weight) {
 	b.mu.Lock()
 	b.queue.Enqueue(run, weight)
 	b.mu.Unlock()
@@ -31,7 +31,7 @@ func (b *Broker) Enqueue(run sheaf.RunID, weight Share) {
 }
 
 // EnqueueAfter requests an evaluation of a run once d has passed.
-func (b *Broker) EnqueueAfter(run sheaf.RunID, weight Share, d time.Duration) {
+func (b *Broker) EnqueueAfter(run sheaf.RunID, weight Weight, d time.Duration) {
 	b.mu.Lock()
 	b.queue.EnqueueAt(run, weight, time.Now().Add(d))
 	b.mu.Unlock()

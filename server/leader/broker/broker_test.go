@@ -15,8 +15,8 @@ import (
 
 var t0 = time.Unix(1000, 0)
 
-func newWeight(ns string, priority int) broker.Share {
-	return broker.Share{Namespace: ns, Priority: priority}
+func newWeight(ns string, priority int) broker.Weight {
+	return broker.Weight{Namespace: ns, Priority: priority}
 }
 
 // next leases an evaluation, or fails the test.

@@ -25,8 +25,8 @@ const (
 	weightFloor = 10
 )
 
-// Share is the namespace that an evaluation is charged to, and its priority.
-type Share struct {
+// Weight is the namespace that an evaluation is charged to, and its priority.
+type Weight struct {
 	Namespace string
 	Priority  int // 1..100
 }
@@ -48,7 +48,7 @@ type DeadEvaluation struct {
 // for its turn.
 type evaluation struct {
 	run         sheaf.RunID
-	weight      Share
+	weight      Weight
 	queued      bool
 	requeue     bool      // something happened while it was leased
 	requeueAt   time.Time // the earliest later evaluation that was requested while it was leased; zero if there is none
@@ -89,14 +89,14 @@ func NewQueue() *Queue {
 
 // Enqueue requests an evaluation of a run. If one is queued already, that is enough; if one is leased, another
 // follows. An evaluation that was set aside is queued again.
-func (q *Queue) Enqueue(run sheaf.RunID, weight Share) { q.enqueue(run, weight, time.Time{}) }
+func (q *Queue) Enqueue(run sheaf.RunID, weight Weight) { q.enqueue(run, weight, time.Time{}) }
 
 // EnqueueAt is like Enqueue, but for a later time. An evaluation that is already queued for an earlier time stays.
-func (q *Queue) EnqueueAt(run sheaf.RunID, weight Share, notBefore time.Time) {
+func (q *Queue) EnqueueAt(run sheaf.RunID, weight Weight, notBefore time.Time) {
 	q.enqueue(run, weight, notBefore)
 }
 
-func (q *Queue) enqueue(run sheaf.RunID, weight Share, notBefore time.Time) {
+func (q *Queue) enqueue(run sheaf.RunID, weight Weight, notBefore time.Time) {
 	eval := q.evaluations[run]
 	if eval == nil {
 		ns := q.namespaces[weight.Namespace]

@@ -48,7 +48,7 @@ type comparison struct {
 // output is a committed output, with the run and the node that produced it.
 type output struct {
 	partition int // of the run being compared
-	origin    state.Made
+	origin    state.Origin
 }
 
 // location is a node, and the run that produced outputs there.
@@ -64,9 +64,9 @@ func (c *comparison) compare(ctx context.Context, partitions []int) error {
 	byLocation := map[location][]output{}
 	var order []location
 	for _, p := range partitions {
-		origin, ok := c.origins.Of(c.run, p)
+		origin, ok := c.origins.Lookup(c.run, p)
 		switch {
-		case !ok || !c.origins.Reached(origin):
+		case !ok || !c.origins.Reachable(origin):
 			continue // compared once it is recomputed or its node is back
 		case origin.Row.Output == emptyManifest || origin.Row.Output == table.Digest{}:
 			c.index.markCompared(p)
@@ -168,8 +168,8 @@ func parseManifest(manifest []byte) (files []sheaf.File, err error) {
 // add compares an output with those added before it.
 func (c *comparison) add(ctx context.Context, o output, files []sheaf.File) error {
 	for _, p := range c.index.Add(o.partition, files) {
-		origin, ok := c.origins.Of(c.run, p)
-		if !ok || !c.origins.Reached(origin) {
+		origin, ok := c.origins.Lookup(c.run, p)
+		if !ok || !c.origins.Reachable(origin) {
 			continue
 		}
 		if err := c.readManifests(ctx, []output{{p, origin}}, func(other output, otherFiles []sheaf.File) error {

@@ -27,7 +27,7 @@ type Hub interface {
 	Connected(node sheaf.NodeID) bool
 	Fetch(node, from *sheaf.Node, f *wire.Fetch) bool
 	Free(ctx context.Context, node sheaf.NodeID) error
-	TakeBack(ctx context.Context, node sheaf.NodeID, run sheaf.RunID, limit int) error
+	Retract(ctx context.Context, node sheaf.NodeID, run sheaf.RunID, limit int) error
 }
 
 // Drainer drains the nodes that are marked for it.
@@ -155,7 +155,7 @@ func (d *Drainer) drainNode(ctx context.Context, snap *state.Snapshot, n *state.
 		elapsed := time.Since(retractedAt[r.ID])
 		if elapsed >= retryDelay {
 			retractedAt[r.ID], elapsed = time.Now(), 0
-			if err := d.hub.TakeBack(ctx, n.ID, r.ID, assigned); err != nil {
+			if err := d.hub.Retract(ctx, n.ID, r.ID, assigned); err != nil {
 				return 0, err
 			}
 		}

@@ -18,7 +18,7 @@ import (
 // Hub is the part of the clients' sessions that a Monitor uses.
 type Hub interface {
 	Ping(node sheaf.NodeID)
-	TakeBack(ctx context.Context, node sheaf.NodeID, run sheaf.RunID, limit int) error
+	Retract(ctx context.Context, node sheaf.NodeID, run sheaf.RunID, limit int) error
 }
 
 // Config configures a Monitor.
@@ -98,7 +98,7 @@ func (m *Monitor) declareLost(ctx context.Context, id sheaf.NodeID) error {
 func (m *Monitor) freeUnstarted(ctx context.Context, n *state.Node) error {
 	snap := m.Snapshot()
 	for r := range snap.LiveRuns() { // those that were never sent
-		if err := m.config.Hub.TakeBack(ctx, n.ID, r.ID, snap.AssignedOn(r, n.Number)); err != nil {
+		if err := m.config.Hub.Retract(ctx, n.ID, r.ID, snap.AssignedOn(r, n.Number)); err != nil {
 			return err
 		}
 	}

@@ -95,7 +95,7 @@ func (h *simulation) play(t *testing.T, runs int) {
 				avoided := h.ledger.Avoided(h.now)
 				for i := range list {
 					r := avoided[list[i].ID]
-					list[i].Avoid, list[i].AvoidWhy, list[i].Rests = r.FailureRate, r.Reason, max(r.Until.Sub(h.now), 0)
+					list[i].FailureRate, list[i].AvoidReason, list[i].Cooldown = r.FailureRate, r.Reason, max(r.Until.Sub(h.now), 0)
 				}
 			}
 			var retries []scheduler.Retry

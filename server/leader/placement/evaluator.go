@@ -62,8 +62,8 @@ func (e *Evaluator) Enqueue(r *state.Run, need state.Need) {
 	}
 }
 
-func weight(r *state.Run) broker.Share {
-	return broker.Share{Namespace: r.Job.Namespace, Priority: r.Priority()}
+func weight(r *state.Run) broker.Weight {
+	return broker.Weight{Namespace: r.Job.Namespace, Priority: r.Priority()}
 }
 
 // Run processes evaluations until ctx is done.
@@ -118,7 +118,7 @@ func (e *Evaluator) evaluate(ctx context.Context, id sheaf.RunID) (placed int, e
 		return 0, nil
 	}
 	plan := multiregion.Schedule(snap, r, req)
-	if retryMs := nowMs + plan.Again.Milliseconds() + 1; plan.Again > 0 && (nextMs == 0 || retryMs < nextMs) {
+	if retryMs := nowMs + plan.RetryAfter.Milliseconds() + 1; plan.RetryAfter > 0 && (nextMs == 0 || retryMs < nextMs) {
 		nextMs = retryMs
 	}
 	result, err := e.Planner.Submit(ctx, planner.Plan{Run: id, Kind: kind, Placements: plan.Placements})
@@ -129,7 +129,7 @@ func (e *Evaluator) evaluate(ctx context.Context, id sheaf.RunID) (placed int, e
 		e.Logger.Debug("part of a plan was rejected", "run", id, "partitions", result.Rejected, "reason", result.Reason)
 		e.Broker.EnqueueAfter(id, weight(r), rejectedDelay)
 	}
-	if requested := req.Ready.Len(); kind == wire.Kind_KIND_PARTITION && requested > 0 && plan.Left == 0 && need.Ready > requested &&
+	if requested := req.Ready.Len(); kind == wire.Kind_KIND_PARTITION && requested > 0 && plan.Unplaced == 0 && need.Ready > requested &&
 		(requested == maxReady || requested < headroom(snap, r) && r.Nodes == nil) {
 		// More partitions are ready than one evaluation considers, or these were only the largest ones.
 		e.Broker.Enqueue(id, weight(r))
@@ -139,7 +139,7 @@ func (e *Evaluator) evaluate(ctx context.Context, id sheaf.RunID) (placed int, e
 
 // request builds the request to the scheduler, and reports whether the run needs anything placed.
 func (e *Evaluator) request(snap *state.Snapshot, r *state.Run, need state.Need, nowMs int64) (scheduler.Request, wire.Kind, bool) {
-	req := scheduler.Request{Job: r.JobHere(), Pin: pinnedNode(snap, r)}
+	req := scheduler.Request{Job: r.LocalJob(), Pin: pinnedNode(snap, r)}
 	kind := wire.Kind_KIND_PARTITION
 	// A merge or reduce waits until the nodes and regions are back, or package recovery has the outputs recomputed.
 	outputsUnavailable := func() bool {
@@ -154,7 +154,7 @@ func (e *Evaluator) request(snap *state.Snapshot, r *state.Run, need state.Need,
 			req.Publish = r.Job.Publish.To
 		}
 		if r.Result.Publishing {
-			req.Wrote = nodeID(snap, r.Result.Node)
+			req.Writer = nodeID(snap, r.Result.Node)
 		} else if outputsUnavailable() {
 			return req, kind, false
 		}
@@ -207,21 +207,21 @@ func (e *Evaluator) opsRequest(snap *state.Snapshot, r *state.Run, limit int, no
 // that it would reject.
 func headroom(snap *state.Snapshot, r *state.Run) int {
 	if limit := parallelism(snap, r); limit > 0 {
-		return max(0, limit-r.UnderWay())
+		return max(0, limit-r.InFlight())
 	}
 	return sheaf.MaxPartitions
 }
 
 // parallelism returns how many executions of a run may be assigned at a time; 0 means no limit.
 func parallelism(snap *state.Snapshot, r *state.Run) int {
-	if !r.BoundByNodes() {
-		return r.Bound(0)
+	if !r.LimitDependsOnNodes() {
+		return r.MaxInFlight(0)
 	}
 	var nodes []*sheaf.Node
 	for n := range snap.Nodes() {
 		nodes = append(nodes, &n.Node)
 	}
-	return r.Bound(len(match.Of(r.Job).Able(nodes, snap.Level())))
+	return r.MaxInFlight(len(match.ForJob(r.Job).Feasible(nodes, snap.Level())))
 }
 
 // largestUnplaced returns up to limit partitions of r that were never placed and have far more bytes than the others, or nil.

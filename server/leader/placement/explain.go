@@ -28,7 +28,7 @@ func (e *Evaluator) Explain(snap *state.Snapshot, r *state.Run) (explanation sch
 	if r.Paused() {
 		addf("it is held: `agent job release %s` resumes it", r.ID)
 	}
-	if len(r.Waits) > 0 {
+	if len(r.WaitsFor) > 0 {
 		addf("it comes after runs that have not succeeded yet: %s", describeDependencies(snap, r))
 	}
 	nowMs := e.Clock.NowMs()
@@ -45,8 +45,8 @@ func (e *Evaluator) Explain(snap *state.Snapshot, r *state.Run) (explanation sch
 				n, e.OutputsGrace)
 		}
 	}
-	if limit := parallelism(snap, r); limit > 0 && need.Ready > 0 && r.UnderWay() >= limit {
-		addf("%d of its executions are under way, and its parallelism allows %d", r.UnderWay(), limit)
+	if limit := parallelism(snap, r); limit > 0 && need.Ready > 0 && r.InFlight() >= limit {
+		addf("%d of its executions are under way, and its parallelism allows %d", r.InFlight(), limit)
 	}
 	waits = slices.Concat(waits, e.throttleWaits(snap, r), e.Lister.WaitReasons(snap, r), e.Regions.WaitReasons(snap, r))
 	if req, _, ok := e.request(snap, r, need, nowMs); ok {
@@ -65,10 +65,10 @@ func (e *Evaluator) Explain(snap *state.Snapshot, r *state.Run) (explanation sch
 			addf("the nodes that can take it (%d of %d) are full: %s", explanation.Feasible, explanation.Nodes, explanation.Text())
 		}
 	} else if r.Status == sheaf.RunRunning { // everything is placed: at least explain why these nodes were preferred
-		req := scheduler.Request{Job: r.JobHere(), Nodes: e.describeNodes(snap, r.JobHere(), r, nowMs)}
+		req := scheduler.Request{Job: r.LocalJob(), Nodes: e.describeNodes(snap, r.LocalJob(), r, nowMs)}
 		explanation.Preferred = scheduler.Schedule(req).Explanation.Preferred
 	}
-	if n := r.UnderWay(); n > 0 && nowMs-r.StartedMs > startupMs && !e.Tracker.HasRunning(r.ID) {
+	if n := r.InFlight(); n > 0 && nowMs-r.StartedMs > startupMs && !e.Tracker.HasRunning(r.ID) {
 		addf("%d executions are on nodes but not reported as running: they are queued, being prepared, or very short", n)
 	}
 	return explanation, waits
@@ -77,14 +77,14 @@ func (e *Evaluator) Explain(snap *state.Snapshot, r *state.Run) (explanation sch
 // describeDependencies lists the runs that r waits for, with their statuses.
 func describeDependencies(snap *state.Snapshot, r *state.Run) string {
 	var names []string
-	for _, id := range r.Waits[:min(len(r.Waits), maxListed)] {
+	for _, id := range r.WaitsFor[:min(len(r.WaitsFor), maxListed)] {
 		status := "gone"
 		if dependency := snap.Run(id); dependency != nil {
 			status = string(dependency.Status)
 		}
 		names = append(names, fmt.Sprintf("%s (%s)", id, status))
 	}
-	if more := len(r.Waits) - len(names); more > 0 {
+	if more := len(r.WaitsFor) - len(names); more > 0 {
 		names = append(names, fmt.Sprintf("%d more", more))
 	}
 	return strings.Join(names, ", ")

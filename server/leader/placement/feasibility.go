@@ -35,7 +35,7 @@ func (e *Evaluator) DryRun(job *sheaf.Job) scheduler.Explanation {
 	if merge := explain(scheduler.Request{Job: job, Kind: scheduler.Merge, Publish: job.Publish.To}); !merge.Placeable() {
 		first.Feasible = 0
 		for _, reason := range merge.Reasons {
-			if reason.Code == scheduler.NoPlace {
+			if reason.Code == scheduler.NoDestination {
 				first.Reasons = append(first.Reasons, reason)
 			}
 		}
@@ -56,7 +56,7 @@ func (e *Evaluator) FindReader(job *sheaf.Job, required int) (sheaf.NodeID, erro
 	}
 	denied := ""
 	for n := range e.Snapshot().Nodes() {
-		if n.Status != sheaf.NodeReady || level.OfNode(n.Attributes) < required {
+		if n.Status != sheaf.NodeReady || level.ForNode(n.Attributes) < required {
 			continue
 		}
 		reason, ok := rejected[n.ID]
@@ -74,7 +74,7 @@ func (e *Evaluator) FindReader(job *sheaf.Job, required int) (sheaf.NodeID, erro
 
 // transientCodes are the reasons against a node that may soon no longer apply.
 var transientCodes = []scheduler.Code{
-	scheduler.Down, scheduler.Ineligible, scheduler.Joining, scheduler.Outdated, scheduler.Unhealthy, scheduler.Refusing,
+	scheduler.Down, scheduler.Ineligible, scheduler.Joining, scheduler.Outdated, scheduler.Unhealthy, scheduler.Rejecting,
 	scheduler.Prepare, scheduler.Full, scheduler.Pinned,
 }
 

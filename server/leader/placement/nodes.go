@@ -19,7 +19,7 @@ func (e *Evaluator) describeNodes(snap *state.Snapshot, job *sheaf.Job, r *state
 	for n := range snap.Nodes() {
 		index[n.Number] = len(nodes)
 		nodes = append(nodes, scheduler.Node{
-			Node: &n.Node, Joined: n.Joined, Suspected: e.Suspected(n.ID), Outdated: level.OfNode(n.Attributes) < required,
+			Node: &n.Node, Joined: n.Joined, Suspected: e.Suspected(n.ID), Outdated: level.ForNode(n.Attributes) < required,
 			LogLevel: snap.Level(),
 		})
 	}
@@ -45,14 +45,14 @@ func (e *Evaluator) describeNodes(snap *state.Snapshot, job *sheaf.Job, r *state
 	for number, i := range index {
 		n := &nodes[i]
 		if x, ok := avoided[n.ID]; ok {
-			n.Avoid, n.AvoidWhy, n.Rests = x.FailureRate, x.Reason, max(time.Until(x.Until), 0)
+			n.FailureRate, n.AvoidReason, n.Cooldown = x.FailureRate, x.Reason, max(time.Until(x.Until), 0)
 		}
 		if r == nil {
 			continue
 		}
 		n.Assigned = snap.AssignedOn(r, number)
 		if reason, blocked := r.PrepareBlocked(number, nowMs); blocked {
-			n.Blocked = reason
+			n.PrepareError = reason
 		}
 	}
 	return nodes
@@ -61,7 +61,7 @@ func (e *Evaluator) describeNodes(snap *state.Snapshot, job *sheaf.Job, r *state
 // clientLevel returns the level that a client must support to work on r, a run of job. r is nil for a job that has no run. Clients of
 // 0.1.0 do not find outputs in other regions, and would number the partitions and attempts of such runs incorrectly.
 func clientLevel(snap *state.Snapshot, job *sheaf.Job, r *state.Run) int {
-	if required, _ := level.OfJob(job); required > level.First {
+	if required, _ := level.ForJob(job); required > level.First {
 		return required
 	}
 	if r != nil && (r.Spread != nil || r.Share != nil || slices.ContainsFunc(r.Reads, func(id sheaf.RunID) bool {
@@ -127,7 +127,7 @@ func slotCount(n *sheaf.Node, need sheaf.Resources) int {
 // FeasibleSlots describes the nodes for a run, and returns the slots of those that can run its partitions.
 func (e *Evaluator) FeasibleSlots(snap *state.Snapshot, r *state.Run) ([]scheduler.Node, map[sheaf.NodeID]int) {
 	nodes := e.describeNodes(snap, r.Job, r, e.Clock.NowMs())
-	return nodes, scheduler.Able(scheduler.Request{Job: r.Job, Pin: pinnedNode(snap, r), Nodes: nodes})
+	return nodes, scheduler.BackupCandidates(scheduler.Request{Job: r.Job, Pin: pinnedNode(snap, r), Nodes: nodes})
 }
 
 // Capacity returns how many executions of a run the nodes run concurrently, and how many end per second.
@@ -149,7 +149,7 @@ func (e *Evaluator) Capacity(run sheaf.RunID) (slots int, rate float64) {
 func (e *Evaluator) RegionSlots(snap *state.Snapshot, job *sheaf.Job, r *state.Run) map[string]int {
 	nodes := e.describeNodes(snap, job, r, e.Clock.NowMs())
 	slots := map[string]int{}
-	for id, n := range scheduler.Able(scheduler.Request{Job: job, Nodes: nodes}) {
+	for id, n := range scheduler.BackupCandidates(scheduler.Request{Job: job, Nodes: nodes}) {
 		if !sheaf.IsRegionNode(id) {
 			slots[""] += n
 		}

@@ -12,7 +12,7 @@ import (
 
 // Hub is the part of the clients' sessions that a Retractor uses.
 type Hub interface {
-	TakeBack(ctx context.Context, node sheaf.NodeID, run sheaf.RunID, limit int) error
+	Retract(ctx context.Context, node sheaf.NodeID, run sheaf.RunID, limit int) error
 }
 
 // Retractor takes back work that has not started: all of a paused run, the excess of other runs over their parallelism, and work on
@@ -82,13 +82,13 @@ func (t *Retractor) retract(ctx context.Context, id sheaf.RunID) {
 			continue
 		}
 		limit := min(excess(r), int(c.Assigned))
-		if code, _ := match.LacksDevices(&n.Node, r.Job.Task.Resources.Devices, snap.Level()); code != "" && n.Remote == "" {
+		if code, _ := match.CheckDevices(&n.Node, r.Job.Task.Resources.Devices, snap.Level()); code != "" && n.Remote == "" {
 			limit = int(c.Assigned)
 		}
 		if limit <= 0 {
 			continue
 		}
-		if err := t.hub.TakeBack(ctx, n.ID, id, limit); err != nil && ctx.Err() == nil {
+		if err := t.hub.Retract(ctx, n.ID, id, limit); err != nil && ctx.Err() == nil {
 			t.Logger.Warn("cannot retract work", "run", id, "node", n.ID, "error", err)
 		}
 	}
@@ -97,10 +97,10 @@ func (t *Retractor) retract(ctx context.Context, id sheaf.RunID) {
 // excess returns how many executions exceed the run's parallelism, which is 0 for a paused run.
 func excess(r *state.Run) int {
 	if r.Paused() {
-		return r.UnderWay()
+		return r.InFlight()
 	}
-	if limit := r.Bound(0); limit > 0 && !r.BoundByNodes() {
-		return r.UnderWay() - limit
+	if limit := r.MaxInFlight(0); limit > 0 && !r.LimitDependsOnNodes() {
+		return r.InFlight() - limit
 	}
 	return 0
 }

@@ -151,8 +151,8 @@ func (p *Planner) commit(ctx context.Context, fragments []fragment) []fragment {
 	return fragments[n:]
 }
 
-func (s *submission) record(placed fsm.Placed) {
-	s.result.Rejected += placed.Refused
+func (s *submission) record(placed fsm.PlacementResult) {
+	s.result.Rejected += placed.Rejected
 	if s.result.Reason == "" {
 		s.result.Reason = placed.Reason
 	}

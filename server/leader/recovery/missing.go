@@ -57,7 +57,7 @@ func (c *Controller) runReports(ctx context.Context) {
 			c.requestRescan(x)
 		}
 		for _, node := range c.takeOverflow() {
-			c.hub.LookFor(node, "")
+			c.hub.CheckOutputs(node, "")
 		}
 	}
 }
@@ -82,7 +82,7 @@ func (c *Controller) requestRescan(x report) {
 	maps.DeleteFunc(c.rescanned, func(_ rescan, t time.Time) bool { return time.Since(t) > rescanInterval })
 	if key := (rescan{x.node, r.ID, r.Generation}); c.rescanned[key].IsZero() {
 		c.rescanned[key] = time.Now()
-		c.hub.LookFor(x.node, r.ID)
+		c.hub.CheckOutputs(x.node, r.ID)
 	}
 }
 

@@ -23,7 +23,7 @@ import (
 
 // Hub is the part of the clients' sessions that a Controller uses.
 type Hub interface {
-	LookFor(node sheaf.NodeID, run sheaf.RunID)
+	CheckOutputs(node sheaf.NodeID, run sheaf.RunID)
 	Resync(region sheaf.NodeID)
 }
 
@@ -134,7 +134,7 @@ func (c *Controller) invalidateOn(ctx context.Context, r *state.Run, node uint32
 // long.
 func (c *Controller) invalidateReused(ctx context.Context, snap *state.Snapshot, r *state.Run, inGrace func(*state.Node) bool) error {
 	e := newExecutions(r)
-	for p, origin := range snap.UnreachedReused(r) {
+	for p, origin := range snap.UnreachableReused(r) {
 		if origin.Run != nil && origin.Row.State == sheaf.PartitionSucceeded && !origin.Run.Lost.Contains(origin.Partition) {
 			if n := snap.NodeByNumber(origin.Row.Node); n != nil && inGrace(n) {
 				continue
@@ -179,7 +179,7 @@ func (c *Controller) Retry(ctx context.Context, retry *fsm.RetryRun) (fsm.Reply,
 		if err := c.recordLostManifest(ctx, id); err != nil {
 			return fsm.Reply{}, err
 		}
-		if snap = c.Snapshot(); remote && !r.Status.Terminal() && snap.Unreached(r) == 0 {
+		if snap = c.Snapshot(); remote && !r.Status.Terminal() && snap.CountUnreachable(r) == 0 {
 			return fsm.Reply{Index: snap.Index()}, nil // they are pending already
 		}
 		r = snap.Run(id)
@@ -200,7 +200,7 @@ func (c *Controller) Retry(ctx context.Context, retry *fsm.RetryRun) (fsm.Reply,
 func (c *Controller) recordLostManifest(ctx context.Context, id sheaf.RunID) error {
 	snap := c.Snapshot()
 	r := snap.Run(id)
-	if r == nil || r.Partitions == nil || !r.Result.Sealed || snap.Unreached(r) > 0 || snap.Level() >= level.Recovery {
+	if r == nil || r.Partitions == nil || !r.Result.Sealed || snap.CountUnreachable(r) > 0 || snap.Level() >= level.Recovery {
 		return nil
 	}
 	var node sheaf.NodeID

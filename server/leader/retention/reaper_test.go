@@ -130,8 +130,8 @@ func TestRetentionWithReuse(t *testing.T) {
 			for p := range files {
 				if n > 0 && rapid.Bool().Draw(t, "unchanged") {
 					producer[p] = producers[n-1][p]
-					index, _ := r.Reuse.MakerOf(producer[p])
-					r.Reuse.Take([]state.Taken{{First: uint32(p), Count: 1, Maker: index, MadeAs: uint32(p)}})
+					index, _ := r.Reuse.ProducerIndex(producer[p])
+					r.Reuse.AddRanges([]state.ReusedRange{{First: uint32(p), Count: 1, Producer: index, ProducerFirst: uint32(p)}})
 				}
 			}
 			rows := txn.InsertRun(r).Table()

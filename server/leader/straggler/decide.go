@@ -33,8 +33,8 @@ const (
 	// maxBackups limits the backups at one partition, one after the other. If several nodes are slow with it,
 	// the partition itself is slow.
 	maxBackups = 3
-	// MaxLooked is how many running partitions are considered, longest first.
-	MaxLooked = 1024
+	// MaxRunning is how many running partitions are considered, longest first.
+	MaxRunning = 1024
 )
 
 // Running is a running attempt.
@@ -43,21 +43,21 @@ type Running struct {
 	Attempt   uint32
 	Node      sheaf.NodeID
 	Age       time.Duration
-	Doubled   bool // the partition has a backup
-	Second    Second
+	HasBackup bool // the partition has a backup
+	Backup    BackupStatus
 }
 
-// Second is the backup at a partition, if it has one.
-type Second struct {
-	Node  sheaf.NodeID
-	Age   time.Duration // 0 if it is not known to run
-	Tried int           // earlier backups that it has replaced
+// BackupStatus is the backup at a partition, if it has one.
+type BackupStatus struct {
+	Node     sheaf.NodeID
+	Age      time.Duration // 0 if it is not known to run
+	Replaced int           // earlier backups that it has replaced
 }
 
 // Node is a node that may have work of the run.
 type Node struct {
 	ID       sheaf.NodeID
-	Able     bool    // it can run the run's executions
+	Feasible bool    // it can run the run's executions
 	Slots    int     // how many of the run's executions it runs concurrently
 	Assigned int     // valid executions of the run there
 	Load     float64 // executions of all runs there, as a fraction of its capacity
@@ -67,7 +67,7 @@ type Node struct {
 
 // idle returns how many more executions of the run would start there immediately.
 func (n *Node) idle() int {
-	if !n.Able {
+	if !n.Feasible {
 		return 0
 	}
 	busy := max(n.Load, float64(n.Assigned)/float64(max(n.Slots, 1)))
@@ -80,10 +80,10 @@ type Request struct {
 	Pending   int  // partitions that are not placed yet
 	Durations *Sketch
 	Running   []Running // longest first, at most MaxRunning, without backups
-	Under     int       // attempts in flight, which may be more than Running lists
-	// Doubles is how many partitions have a backup.
-	Doubles int
-	Extra   time.Duration // how long backups have run alongside their originals so far
+	InFlight  int       // attempts in flight, which may be more than Running lists
+	// ActiveBackups is how many partitions have a backup.
+	ActiveBackups int
+	Overlap       time.Duration // how long backups have run alongside their originals so far
 	// Nodes returns the nodes. It is called at most once, and only if something can be done.
 	Nodes func() []Node
 }
@@ -92,7 +92,7 @@ type Request struct {
 type Backup struct {
 	Partition int
 	Node      sheaf.NodeID
-	Instead   bool // it replaces the partition's current backup, which must be killed
+	Replaces  bool // it replaces the partition's current backup, which must be killed
 	Reason    string
 }
 
@@ -104,10 +104,10 @@ type Retraction struct {
 
 // Plan lists the actions to take now.
 type Plan struct {
-	Backups  []Backup
-	TakeBack []Retraction
-	// Again is how long it is until a running partition may have become slow; 0 means never, unless something changes.
-	Again time.Duration
+	Backups     []Backup
+	Retractions []Retraction
+	// Recheck is how long it is until a running partition may have become slow; 0 means never, unless something changes.
+	Recheck time.Duration
 }
 
 // Decide plans the actions for a run's tail. The same request always gives the same plan.
@@ -115,7 +115,7 @@ func Decide(r Request) Plan {
 	var p Plan
 	var list []candidate
 	if r.Backups {
-		list, p.Again = findCandidates(&r)
+		list, p.Recheck = findCandidates(&r)
 	}
 	if r.Durations.Len() == 0 || len(list) == 0 && r.Pending > 0 {
 		return p
@@ -123,7 +123,7 @@ func Decide(r Request) Plan {
 	nodes := r.Nodes()
 	free := freeSlots(nodes)
 	if r.Pending == 0 {
-		p.TakeBack = planRetractions(&r, nodes, free)
+		p.Retractions = planRetractions(&r, nodes, free)
 	}
 	planBackups(&r, list, nodes, free, &p)
 	return p
@@ -139,7 +139,7 @@ func freeSlots(nodes []Node) []sheaf.NodeID {
 	}
 	slices.SortFunc(idle, compareNodes)
 	var free []sheaf.NodeID
-	for round := 0; len(idle) > 0 && len(free) < MaxLooked; round++ {
+	for round := 0; len(idle) > 0 && len(free) < MaxRunning; round++ {
 		idle = slices.DeleteFunc(idle, func(n *Node) bool { return n.idle() <= round })
 		for _, n := range idle {
 			free = append(free, n.ID)
@@ -208,7 +208,7 @@ type candidate struct {
 // findCandidates lists the partitions that may get a backup, largest gain first. next is how long it is until others
 // may.
 func findCandidates(r *Request) (list []candidate, next time.Duration) {
-	if float64(r.Under-r.Doubles) > maxRunningFraction/(1-maxRunningFraction)*float64(r.Durations.Len()) {
+	if float64(r.InFlight-r.ActiveBackups) > maxRunningFraction/(1-maxRunningFraction)*float64(r.Durations.Len()) {
 		return nil, 0 // a partition that ends and changes this triggers another check
 	}
 	median := max(r.Durations.quantile(0.5), 1)
@@ -240,10 +240,10 @@ func findCandidates(r *Request) (list []candidate, next time.Duration) {
 // the younger of two. The original is never killed: if the partition itself is slow, that
 // attempt is nearest to its end.
 func (x *Running) effectiveAge() (ms float64, ok bool) {
-	if !x.Doubled {
+	if !x.HasBackup {
 		return float64(x.Age.Milliseconds()), true
 	}
-	return float64(min(x.Age, x.Second.Age).Milliseconds()), x.Second.Age > 0 && x.Second.Tried+1 < maxBackups
+	return float64(min(x.Age, x.Backup.Age).Milliseconds()), x.Backup.Age > 0 && x.Backup.Replaced+1 < maxBackups
 }
 
 // minRecheck limits how often a run is checked only because time has passed.
@@ -265,23 +265,23 @@ func planBackups(r *Request, list []candidate, nodes []Node, free []sheaf.NodeID
 	for i := range r.Running {
 		work += float64(r.Running[i].Age.Milliseconds())
 	}
-	overlap, active := float64(r.Extra.Milliseconds()), r.Doubles
+	overlap, active := float64(r.Overlap.Milliseconds()), r.ActiveBackups
 	for _, x := range list {
 		activeAfter := active + 1
-		if x.Doubled {
+		if x.HasBackup {
 			activeAfter = active
 		}
 		if active > 0 && overlap+float64(activeAfter)*x.backupMs > MaxOverlap*work {
-			p.Again = earlierRecheck(p.Again, max(x.ageMs/8, x.backupMs/2)) // unless a partition ends first
+			p.Recheck = earlierRecheck(p.Recheck, max(x.ageMs/8, x.backupMs/2)) // unless a partition ends first
 			return
 		}
 		var target sheaf.NodeID
 		if target, free = pickNode(x, nodes, free); target == "" {
-			p.Again = earlierRecheck(p.Again, x.ageMs/4) // unless a slot becomes free first
+			p.Recheck = earlierRecheck(p.Recheck, x.ageMs/4) // unless a slot becomes free first
 			continue
 		}
 		active = activeAfter
-		p.Backups = append(p.Backups, Backup{Partition: x.Partition, Node: target, Instead: x.Doubled, Reason: backupReason(x)})
+		p.Backups = append(p.Backups, Backup{Partition: x.Partition, Node: target, Replaces: x.HasBackup, Reason: backupReason(x)})
 	}
 }
 
@@ -294,7 +294,7 @@ func pickNode(x candidate, nodes []Node, free []sheaf.NodeID) (sheaf.NodeID, []s
 	}
 	var best *Node
 	for i := range nodes {
-		if n := &nodes[i]; x.urgent && n.Able && x.notOn(n.ID) && (best == nil || compareNodes(n, best) < 0) {
+		if n := &nodes[i]; x.urgent && n.Feasible && x.notOn(n.ID) && (best == nil || compareNodes(n, best) < 0) {
 			best = n
 		}
 	}
@@ -306,13 +306,13 @@ func pickNode(x candidate, nodes []Node, free []sheaf.NodeID) (sheaf.NodeID, []s
 
 // notOn reports whether the partition has no attempt on that node.
 func (x *Running) notOn(n sheaf.NodeID) bool {
-	return n != x.Node && !(x.Doubled && n == x.Second.Node)
+	return n != x.Node && !(x.HasBackup && n == x.Backup.Node)
 }
 
 func backupReason(x candidate) string {
 	subject, node, age := "it", x.Node, x.Age
-	if x.Doubled {
-		subject, node, age = "the previous backup", x.Second.Node, x.Second.Age
+	if x.HasBackup {
+		subject, node, age = "the previous backup", x.Backup.Node, x.Backup.Age
 	}
 	return fmt.Sprintf("%s had been running for %v on node %s, and half of the similar partitions took under %v",
 		subject, rounded(float64(age.Milliseconds())), node, rounded(x.backupMs))

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Ahead describes the remaining work of a run, for its ETA.
-type Ahead struct {
+// Backlog describes the remaining work of a run, for its ETA.
+type Backlog struct {
 	Backups   bool // slow partitions get a backup
 	Waiting   int  // partitions that have not started, on nodes or not placed yet
 	Durations *Sketch
@@ -14,7 +14,7 @@ type Ahead struct {
 	Slots     int       // executions of the run that run concurrently if every slot has work; 0 if unknown
 	// Ends is how many partitions ended within the last Window.
 	Ends   int
-	Within time.Duration
+	Window time.Duration
 }
 
 const (
@@ -34,7 +34,7 @@ const (
 
 // ETA returns a range in which the run will end, with a probability of about nine in ten. ok is false if there is
 // nothing to estimate from.
-func ETA(b Ahead) (low, high time.Duration, ok bool) {
+func ETA(b Backlog) (low, high time.Duration, ok bool) {
 	d := b.Durations
 	mean := d.mean()
 	rate, relative := b.rate(mean)
@@ -64,7 +64,7 @@ func ETA(b Ahead) (low, high time.Duration, ok bool) {
 		}
 		age := float64(x.Age.Milliseconds())
 		lowMs = max(lowMs, d.residual(age, lowQuantile))
-		if longest := d.residual(age, highQuantile); !b.Backups || x.Doubled {
+		if longest := d.residual(age, highQuantile); !b.Backups || x.HasBackup {
 			highMs = max(highMs, longest)
 		}
 	}
@@ -75,9 +75,9 @@ func ETA(b Ahead) (low, high time.Duration, ok bool) {
 }
 
 // rate returns the partitions that end per millisecond, and the relative error of that rate.
-func (b *Ahead) rate(mean float64) (perMs, relative float64) {
+func (b *Backlog) rate(mean float64) (perMs, relative float64) {
 	if b.Ends >= minEnds || b.Ends > 0 && (b.Slots == 0 || mean == 0) {
-		return float64(b.Ends) / max(float64(b.Within.Milliseconds()), 1), 1 / math.Sqrt(float64(b.Ends))
+		return float64(b.Ends) / max(float64(b.Window.Milliseconds()), 1), 1 / math.Sqrt(float64(b.Ends))
 	}
 	if b.Slots > 0 && mean > 0 {
 		return float64(b.Slots) / mean, b.Durations.variation() / math.Sqrt(float64(b.Durations.n))
@@ -87,7 +87,7 @@ func (b *Ahead) rate(mean float64) (perMs, relative float64) {
 
 // tail returns how long the last of that many simultaneous executions will still take once no more wait. With
 // backups, a partition is slow only if both attempts are.
-func (b *Ahead) tail(concurrent int) (low, high float64) {
+func (b *Backlog) tail(concurrent int) (low, high float64) {
 	d := b.Durations
 	bound := func(p float64) float64 {
 		longer := 1 - math.Pow(p, 1/float64(concurrent))

@@ -29,9 +29,9 @@ const (
 
 // Hub is the part of the clients' sessions that a Controller uses.
 type Hub interface {
-	TakeBack(ctx context.Context, node sheaf.NodeID, run sheaf.RunID, limit int) error
-	GiveUp(ctx context.Context, run sheaf.RunID, node sheaf.NodeID, backups []*state.Backup) error
-	Paired(run sheaf.RunID)
+	Retract(ctx context.Context, node sheaf.NodeID, run sheaf.RunID, limit int) error
+	CancelBackups(ctx context.Context, run sheaf.RunID, node sheaf.NodeID, backups []*state.Backup) error
+	BackupsPlaced(run sheaf.RunID)
 }
 
 // Controller checks the runs in which an execution may have become slow, or may be queued on a busy node while others are idle.
@@ -197,21 +197,21 @@ func (c *Controller) checkRun(ctx context.Context, id sheaf.RunID, now time.Time
 	if !ok {
 		return 0, nil
 	}
-	req.Backups, req.Pending, req.Under, req.Doubles = r.Job.Backups, r.Need(c.Clock.NowMs()).Ready, r.UnderWay(), r.Backups
+	req.Backups, req.Pending, req.InFlight, req.ActiveBackups = r.Job.Backups, r.Need(c.Clock.NowMs()).Ready, r.InFlight(), r.Backups
 	req.Nodes = func() []straggler.Node { return c.describeNodes(snap, r) }
 	plan := straggler.Decide(req)
 	if err := c.placeBackups(ctx, snap, id, plan.Backups); err != nil {
 		return 0, err
 	}
-	if len(plan.TakeBack) == 0 || !c.mayRetract(id, req.Durations.Len()) {
-		return plan.Again, nil
+	if len(plan.Retractions) == 0 || !c.mayRetract(id, req.Durations.Len()) {
+		return plan.Recheck, nil
 	}
-	for _, x := range plan.TakeBack {
-		if err := c.hub.TakeBack(ctx, x.Node, id, x.Most); err != nil {
+	for _, x := range plan.Retractions {
+		if err := c.hub.Retract(ctx, x.Node, id, x.Most); err != nil {
 			return 0, fmt.Errorf("retract work from node %s: %w", x.Node, err)
 		}
 	}
-	return plan.Again, nil
+	return plan.Recheck, nil
 }
 
 // describeNodes describes the nodes for package straggler.
@@ -225,7 +225,7 @@ func (c *Controller) describeNodes(snap *state.Snapshot, r *state.Run) []straggl
 		if !ok {
 			slots = n.Slots
 		}
-		list[i] = straggler.Node{ID: n.ID, Able: ok, Slots: slots, Assigned: n.Assigned, Load: n.Load, Failed: n.Failed,
+		list[i] = straggler.Node{ID: n.ID, Feasible: ok, Slots: slots, Assigned: n.Assigned, Load: n.Load, Failed: n.Failed,
 			Slowness: slowness[n.ID]}
 	}
 	return list
@@ -238,7 +238,7 @@ func (c *Controller) killReplaced(
 ) (toPlace []straggler.Backup, err error) {
 	byNode := map[sheaf.NodeID][]*state.Backup{}
 	for _, b := range backups {
-		if b.Instead {
+		if b.Replaces {
 			old := snap.Backup(run, b.Partition)
 			if old == nil {
 				continue
@@ -252,7 +252,7 @@ func (c *Controller) killReplaced(
 		toPlace = append(toPlace, b)
 	}
 	for node, replaced := range byNode {
-		if err := c.hub.GiveUp(ctx, run, node, replaced); err != nil {
+		if err := c.hub.CancelBackups(ctx, run, node, replaced); err != nil {
 			return nil, err
 		}
 		for _, old := range replaced {
@@ -288,6 +288,6 @@ func (c *Controller) placeBackups(ctx context.Context, snap *state.Snapshot, run
 				"because", b.Reason)
 		}
 	}
-	c.hub.Paired(run)
+	c.hub.BackupsPlaced(run)
 	return nil
 }

@@ -77,7 +77,7 @@ func (t *Tracker) Tail(run *state.Run, now time.Time) (req straggler.Request, ok
 		return req, false
 	}
 	durations := r.durations // a copy
-	return straggler.Request{Durations: &durations, Extra: r.totalOverlap(now), Running: r.oldest(run, now)}, true
+	return straggler.Request{Durations: &durations, Overlap: r.totalOverlap(now), Running: r.oldest(run, now)}, true
 }
 
 // Slowness returns, for each node, how long a run's partitions take there relative to the mean of all nodes.
@@ -164,7 +164,7 @@ func (r *runStats) totalOverlap(now time.Time) time.Duration {
 // oldest returns the attempts that have been running the longest, oldest first. It drops those that are no longer valid in the state.
 func (r *runStats) oldest(run *state.Run, now time.Time) (list []straggler.Running) {
 	for _, id := range r.startOrder {
-		if len(list) == straggler.MaxLooked {
+		if len(list) == straggler.MaxRunning {
 			break
 		}
 		if r.isRunning(id) {
@@ -174,7 +174,7 @@ func (r *runStats) oldest(run *state.Run, now time.Time) (list []straggler.Runni
 				x := r.running[id.partition]
 				list = append(list, straggler.Running{
 					Partition: int(id.partition), Attempt: id.attempt, Node: x.node, Age: now.Sub(x.since) + reportDelay,
-					Doubled: hasBackup, Second: r.describeBackup(id.partition, now),
+					HasBackup: hasBackup, Backup: r.describeBackup(id.partition, now),
 				})
 				continue
 			}
@@ -187,10 +187,10 @@ func (r *runStats) oldest(run *state.Run, now time.Time) (list []straggler.Runni
 	return list
 }
 
-func (r *runStats) describeBackup(partition uint32, now time.Time) straggler.Second {
+func (r *runStats) describeBackup(partition uint32, now time.Time) straggler.BackupStatus {
 	backup := r.backups[partition]
 	if backup.since.IsZero() {
-		return straggler.Second{}
+		return straggler.BackupStatus{}
 	}
-	return straggler.Second{Node: backup.node, Age: now.Sub(backup.since) + reportDelay, Tried: r.replaced[partition]}
+	return straggler.BackupStatus{Node: backup.node, Age: now.Sub(backup.since) + reportDelay, Replaced: r.replaced[partition]}
 }

@@ -73,7 +73,7 @@ func TestBackupReplaced(t *testing.T) {
 		t.Errorf("backup that has not started: got %+v, want no age", got)
 	}
 	start(tr, "b", 4, 1, 2, second(10))
-	if got, want := r.describeBackup(4, second(15)), (straggler.Second{Node: "b", Age: 5*time.Second + reportDelay}); got != want {
+	if got, want := r.describeBackup(4, second(15)), (straggler.BackupStatus{Node: "b", Age: 5*time.Second + reportDelay}); got != want {
 		t.Errorf("running backup: got %+v, want %+v", got, want)
 	}
 	tr.BackupReplaced("r", backupAttempt(7), second(20))
@@ -86,7 +86,8 @@ func TestBackupReplaced(t *testing.T) {
 	}
 	tr.BackupPlaced("r", backupAttempt(3), "c", "that was slow too")
 	start(tr, "c", 4, 1, 3, second(30))
-	if got, want := r.describeBackup(4, second(31)), (straggler.Second{Node: "c", Age: time.Second + reportDelay, Tried: 1}); got != want {
+	if got, want := r.describeBackup(4, second(31)),
+		(straggler.BackupStatus{Node: "c", Age: time.Second + reportDelay, Replaced: 1}); got != want {
 		t.Errorf("new backup: got %+v, want %+v", got, want)
 	}
 	finish(tr, 4, 3, committed, second(35))

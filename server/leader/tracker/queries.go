@@ -53,7 +53,7 @@ func (t *Tracker) Annotate(nodes []scheduler.Node, run sheaf.RunID, origins []st
 		n := &nodes[i]
 		report := t.nodes[n.ID]
 		if !n.Region {
-			n.Refuses = report.rejection
+			n.RejectReason = report.rejection
 		}
 		for _, origin := range origins {
 			n.CachedBytes += report.cachedBytes[origin]
@@ -126,9 +126,9 @@ func (t *Tracker) ETA(snap *state.Snapshot, run *state.Run) (low, high time.Dura
 	if r == nil {
 		return 0, 0, false
 	}
-	work := straggler.Ahead{Backups: run.Job.Backups, Durations: &r.durations, Running: r.oldest(run, now)}
+	work := straggler.Backlog{Backups: run.Job.Backups, Durations: &r.durations, Running: r.oldest(run, now)}
 	work.Waiting = max(counts.Pending+counts.Assigned-len(r.running), 0)
-	work.Ends, work.Within = r.rate.count(now, windowSeconds)
+	work.Ends, work.Window = r.rate.count(now, windowSeconds)
 	for _, c := range run.NodeCounts() {
 		if c.Assigned == 0 {
 			continue

@@ -49,7 +49,7 @@ type session struct {
 	sendMu sync.Mutex // a stream has one sender at a time
 
 	mu      sync.Mutex // guards the fields below
-	ledger  *share.Book
+	ledger  *share.Ledger
 	running []*wire.Executions
 	deleted map[sheaf.RunID]bool // runs whose deletion is to be confirmed
 }
@@ -81,7 +81,7 @@ func (l *Links) serve(ctx context.Context, region string) error {
 	}
 	ctx, cancelSession := context.WithCancelCause(ctx)
 	defer cancelSession(nil)
-	err = l.runStream(ctx, cancelSession, home, current, share.NewBook(region, node, resp.Session))
+	err = l.runStream(ctx, cancelSession, home, current, share.NewLedger(region, node, resp.Session))
 	if errors.Is(context.Cause(ctx), errResync) {
 		return errResync
 	}
@@ -90,7 +90,7 @@ func (l *Links) serve(ctx context.Context, region string) error {
 
 // runStream opens the stream of a session, and serves it until it ends.
 func (l *Links) runStream(
-	ctx context.Context, cancelSession context.CancelCauseFunc, home wire.RegionsClient, accepted state.Home, ledger *share.Book,
+	ctx context.Context, cancelSession context.CancelCauseFunc, home wire.RegionsClient, accepted state.Home, ledger *share.Ledger,
 ) error {
 	region := accepted.Region
 	g, ctx := errgroup.WithContext(ctx)
@@ -176,7 +176,7 @@ func (s *session) handle(ctx context.Context, home state.Home, m *wire.FromServe
 	case *wire.FromServer_Kill:
 		return s.applyAll(ctx, func(snap *state.Snapshot) []*fsm.Command { return s.ledger.Drop(snap, b.Kill) })
 	case *wire.FromServer_Answers:
-		return s.applyAll(ctx, func(snap *state.Snapshot) []*fsm.Command { return s.ledger.Answered(snap, b.Answers) })
+		return s.applyAll(ctx, func(snap *state.Snapshot) []*fsm.Command { return s.ledger.HandleVerdicts(snap, b.Answers) })
 	case *wire.FromServer_TakeBack:
 		var retracted *wire.TakenBack
 		if err := s.applyAll(ctx, func(snap *state.Snapshot) (all []*fsm.Command) {
@@ -283,7 +283,7 @@ func (s *session) reportEnded() error {
 		out = append(out, &wire.FromClient{Body: &wire.FromClient_Running{Running: e}})
 	}
 	s.running = nil
-	for _, p := range s.ledger.Unprepared(snap) {
+	for _, p := range s.ledger.Rejections(snap) {
 		out = append(out, &wire.FromClient{Body: &wire.FromClient_Prepared{Prepared: p}})
 	}
 	for _, run := range s.ledger.Runs() {

@@ -49,7 +49,7 @@ func (c *Clients) connect(id sheaf.NodeID) (wire.NodesClient, error) {
 
 // authorizeRead rejects a client unless it merges or reduces the run, or executes a run that reads its result.
 func authorizeRead(ctx context.Context, snap *state.Snapshot, run string) error {
-	caller, secured := wire.PeerOf(ctx)
+	caller, secured := wire.PeerIdentity(ctx)
 	if !secured || caller.Role == pki.Server {
 		return nil
 	}

@@ -208,7 +208,7 @@ func (r *Region) ReadGaps(req *wire.ReadGapsRequest, st grpc.ServerStreamingServ
 	finder := outputs.GapFinder{Snapshot: snap, Node: r.Node}
 	out := &wire.Gaps{LeftFiles: finder.LeftFiles(st.Context(), run)}
 	for i, row := range run.Partitions.In(sheaf.PartitionSucceeded) {
-		gap, err := finder.Lookup(st.Context(), state.Made{Run: run, Partition: i, Row: row})
+		gap, err := finder.Lookup(st.Context(), state.Origin{Run: run, Partition: i, Row: row})
 		if err != nil {
 			return status.Error(codes.Unavailable, err.Error())
 		}

@@ -12,7 +12,7 @@ import (
 const maxOutageRanges = 1 << 16
 
 // Outages lists the outputs of the home's runs that are on nodes that are down. The home decides how long to wait for them.
-func (l *Book) Outages(snap *state.Snapshot) *wire.Outages {
+func (l *Ledger) Outages(snap *state.Snapshot) *wire.Outages {
 	outages, ranges := &wire.Outages{}, 0
 	for r := range snap.Runs() {
 		if r.Share == nil || r.Share.Home != l.home {
@@ -39,7 +39,7 @@ func (l *Book) Outages(snap *state.Snapshot) *wire.Outages {
 
 // Lost returns the commands that drop outputs that are permanently lost: their node was purged, or reported them missing
 // to an earlier version. If there are any, the session must end once they are applied; see [DropLost].
-func (l *Book) Lost(snap *state.Snapshot) []*fsm.Command {
+func (l *Ledger) Lost(snap *state.Snapshot) []*fsm.Command {
 	var commands []*fsm.Command
 	for r := range snap.Runs() {
 		if r.Share == nil || r.Share.Home != l.home {

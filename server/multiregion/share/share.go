@@ -22,8 +22,8 @@ const MaxResults = 8192
 // maxRanges is how many ranges of partitions one command or message names: three varints each.
 const maxRanges = 4096
 
-// Book holds the executions of one session with a home region that have not been reported.
-type Book struct {
+// Ledger holds the executions of one session with a home region that have not been reported.
+type Ledger struct {
 	home             string // name of the home region
 	node             sheaf.NodeID
 	session          uint64
@@ -32,14 +32,14 @@ type Book struct {
 	rejections       map[sheaf.RunID]string            // runs that this region cannot run, and why
 	unsentRejections map[sheaf.RunID]bool              // rejected runs that must be reported to the home, perhaps again
 
-	adjustments map[sheaf.RunID]state.Adjusted // how the home schedules the runs in shares
+	adjustments map[sheaf.RunID]state.Adjustments // how the home schedules the runs in shares
 }
 
-// NewBook starts a session with a home region. node is the row of this region there.
-func NewBook(home string, node sheaf.NodeID, session uint64) *Book {
-	return &Book{
+// NewLedger starts a session with a home region. node is the row of this region there.
+func NewLedger(home string, node sheaf.NodeID, session uint64) *Ledger {
+	return &Ledger{
 		home: home, node: node, session: session, unreported: map[sheaf.RunID]map[uint32]uint32{}, shares: map[sheaf.RunID]uint64{},
-		rejections: map[sheaf.RunID]string{}, unsentRejections: map[sheaf.RunID]bool{}, adjustments: map[sheaf.RunID]state.Adjusted{},
+		rejections: map[sheaf.RunID]string{}, unsentRejections: map[sheaf.RunID]bool{}, adjustments: map[sheaf.RunID]state.Adjustments{},
 	}
 }
 
@@ -55,7 +55,7 @@ func Accepted(snap *state.Snapshot, home state.Home) bool {
 }
 
 // Hello returns the first message of the session: everything that the home has assigned to this region.
-func (l *Book) Hello(snap *state.Snapshot, boot string) *wire.Hello {
+func (l *Ledger) Hello(snap *state.Snapshot, boot string) *wire.Hello {
 	h := &wire.Hello{Node: string(l.node), Session: l.session, BootId: boot, Level: level.Newest}
 	for r := range snap.Runs() {
 		if r.Share == nil || r.Share.Home != l.home {
@@ -99,7 +99,7 @@ func (l *Book) Hello(snap *state.Snapshot, boot string) *wire.Hello {
 }
 
 // share returns the share of the home's run, or nil. Another region may have a run with the same ID.
-func (l *Book) share(snap *state.Snapshot, run sheaf.RunID) *state.Run {
+func (l *Ledger) share(snap *state.Snapshot, run sheaf.RunID) *state.Run {
 	if r := snap.Run(run); r != nil && r.Share != nil && r.Share.Home == l.home {
 		return r
 	}
@@ -117,21 +117,21 @@ func appendNonEmpty(list []*wire.Executions, e *wire.Executions) []*wire.Executi
 	return append(list, e)
 }
 
-func (l *Book) track(run sheaf.RunID, partition int, attempt uint32) {
+func (l *Ledger) track(run sheaf.RunID, partition int, attempt uint32) {
 	if l.unreported[run] == nil {
 		l.unreported[run] = map[uint32]uint32{}
 	}
 	l.unreported[run][uint32(partition)] = attempt
 }
 
-func (l *Book) untrack(run sheaf.RunID, partition, attempt uint32) {
+func (l *Ledger) untrack(run sheaf.RunID, partition, attempt uint32) {
 	if l.unreported[run][partition] == attempt {
 		delete(l.unreported[run], partition)
 	}
 }
 
 // Welcome returns the commands for the home's reply to Hello.
-func (l *Book) Welcome(snap *state.Snapshot, w *wire.Welcome) []*fsm.Command {
+func (l *Ledger) Welcome(snap *state.Snapshot, w *wire.Welcome) []*fsm.Command {
 	for _, e := range w.Report {
 		forEachExecution(e, func(i, attempt uint32) { l.track(sheaf.RunID(e.Run), int(i), attempt) })
 	}
@@ -143,26 +143,26 @@ func (l *Book) Welcome(snap *state.Snapshot, w *wire.Welcome) []*fsm.Command {
 }
 
 // Open returns the command that creates the share of a run of the home. Call Opened with its reply.
-func (l *Book) Open(spec *wire.RunSpec, s *fsm.Share) *fsm.Command {
+func (l *Ledger) Open(spec *wire.RunSpec, s *fsm.Share) *fsm.Command {
 	delete(l.shares, sheaf.RunID(spec.Run))
 	return fsm.NewCommand(&fsm.RegisterJob{Run: spec.Run, JobJson: spec.JobJson, Share: s})
 }
 
 // Opened records the reply to Open. If it was rejected, Rejections reports the reason to the home.
-func (l *Book) Opened(spec *wire.RunSpec, s *fsm.Share, err error) {
+func (l *Ledger) Opened(spec *wire.RunSpec, s *fsm.Share, err error) {
 	run := sheaf.RunID(spec.Run)
 	if err != nil {
 		l.rejections[run], l.unsentRejections[run] = err.Error(), true
 		return
 	}
-	l.shares[run], l.adjustments[run] = s.Created, state.Adjusted{Priority: int(spec.Priority), Paused: spec.Paused}
+	l.shares[run], l.adjustments[run] = s.Created, state.Adjustments{Priority: int(spec.Priority), Paused: spec.Paused}
 	delete(l.rejections, run)
 	delete(l.unsentRejections, run)
 }
 
 // Adjust returns the command that schedules a share as the home schedules its run, if they differ. Call it after Opened, and
 // after the commands of Assign, which may resume a share that had ended.
-func (l *Book) Adjust(snap *state.Snapshot, run sheaf.RunID) []*fsm.Command {
+func (l *Ledger) Adjust(snap *state.Snapshot, run sheaf.RunID) []*fsm.Command {
 	r, want := l.share(snap, run), l.adjustments[run]
 	if r == nil || r.Status.Terminal() || want.Priority == 0 || want.Priority == r.Priority() && want.Paused == r.Paused() {
 		return nil
@@ -174,7 +174,7 @@ func (l *Book) Adjust(snap *state.Snapshot, run sheaf.RunID) []*fsm.Command {
 }
 
 // Assign returns the commands for partitions that the home assigns.
-func (l *Book) Assign(snap *state.Snapshot, e *wire.Executions) []*fsm.Command {
+func (l *Ledger) Assign(snap *state.Snapshot, e *wire.Executions) []*fsm.Command {
 	run := sheaf.RunID(e.Run)
 	if r := l.share(snap, run); r == nil || r.Share.Created != l.shares[run] {
 		if l.rejections[run] == "" {
@@ -190,7 +190,7 @@ func (l *Book) Assign(snap *state.Snapshot, e *wire.Executions) []*fsm.Command {
 }
 
 // Drop returns the commands for attempts that are no longer valid at home.
-func (l *Book) Drop(snap *state.Snapshot, e *wire.Executions) []*fsm.Command {
+func (l *Ledger) Drop(snap *state.Snapshot, e *wire.Executions) []*fsm.Command {
 	return l.change(snap, e, func(c *fsm.ChangeShare, part *wire.Executions) {
 		c.Drop = part
 		forEachExecution(part, func(i, attempt uint32) { l.untrack(sheaf.RunID(e.Run), i, attempt) })
@@ -198,7 +198,7 @@ func (l *Book) Drop(snap *state.Snapshot, e *wire.Executions) []*fsm.Command {
 }
 
 // change returns commands for the partitions in e, with at most maxRanges ranges each.
-func (l *Book) change(snap *state.Snapshot, e *wire.Executions, set func(*fsm.ChangeShare, *wire.Executions)) []*fsm.Command {
+func (l *Ledger) change(snap *state.Snapshot, e *wire.Executions, set func(*fsm.ChangeShare, *wire.Executions)) []*fsm.Command {
 	r := l.share(snap, sheaf.RunID(e.Run))
 	if r == nil || e.Kind != wire.Kind_KIND_PARTITION {
 		return nil
@@ -223,7 +223,7 @@ func changeCommands(r *state.Run, e *wire.Executions, set func(*fsm.ChangeShare,
 
 // Retract chooses partitions that no node of this region has yet, the last ones first. The reply may be sent once the
 // commands are applied.
-func (l *Book) Retract(snap *state.Snapshot, t *wire.TakeBack) (*wire.TakenBack, []*fsm.Command) {
+func (l *Ledger) Retract(snap *state.Snapshot, t *wire.TakeBack) (*wire.TakenBack, []*fsm.Command) {
 	retracted := &wire.Executions{Run: t.Run, Generation: t.Generation}
 	if r := l.share(snap, sheaf.RunID(t.Run)); r != nil {
 		left := int(t.Most)
@@ -245,7 +245,7 @@ func (l *Book) Retract(snap *state.Snapshot, t *wire.TakeBack) (*wire.TakenBack,
 
 // End returns the commands for the end of a run, or for its deletion. A run that the home does not know is deleted too:
 // an operator has accepted the state of the home.
-func (l *Book) End(snap *state.Snapshot, end *wire.RunEnd, status sheaf.RunStatus) []*fsm.Command {
+func (l *Ledger) End(snap *state.Snapshot, end *wire.RunEnd, status sheaf.RunStatus) []*fsm.Command {
 	var commands []*fsm.Command
 	for r := range snap.Runs() {
 		if r.Share != nil && r.Share.Home == l.home && string(r.Share.Lists) == end.Run {
@@ -276,10 +276,10 @@ func Finish(r *state.Run, status sheaf.RunStatus, remove bool) []*fsm.Command {
 }
 
 // Runs returns the runs with unreported executions, by ID.
-func (l *Book) Runs() []sheaf.RunID { return slices.Sorted(maps.Keys(l.unreported)) }
+func (l *Ledger) Runs() []sheaf.RunID { return slices.Sorted(maps.Keys(l.unreported)) }
 
 // Ended returns results of a run that have not been reported, at most MaxResults, and counts them as reported.
-func (l *Book) Ended(snap *state.Snapshot, run sheaf.RunID) *wire.Results {
+func (l *Ledger) Ended(snap *state.Snapshot, run sheaf.RunID) *wire.Results {
 	r, unreported := l.share(snap, run), l.unreported[run]
 	if r == nil || len(unreported) == 0 {
 		return nil
@@ -307,12 +307,12 @@ func (l *Book) Ended(snap *state.Snapshot, run sheaf.RunID) *wire.Results {
 
 // Reject records that this region cannot run its share of a run. Rejections reports it to the home, which retracts what it
 // has assigned.
-func (l *Book) Reject(run sheaf.RunID, reason string) {
+func (l *Ledger) Reject(run sheaf.RunID, reason string) {
 	l.rejections[run], l.unsentRejections[run] = reason, true
 }
 
-// Unprepared returns a report for each run that this region cannot run, by ID.
-func (l *Book) Unprepared(snap *state.Snapshot) []*wire.PrepareResult {
+// Rejections returns a report for each run that this region cannot run, by ID.
+func (l *Ledger) Rejections(snap *state.Snapshot) []*wire.PrepareResult {
 	for run := range l.unreported {
 		if r := l.share(snap, run); r != nil && r.Stop == state.StopPrepare && len(l.unreported[run]) > 0 {
 			delete(l.unreported, run)
@@ -335,7 +335,7 @@ func appendResult(res *wire.Results, r *state.Run, i uint32, row table.Row) {
 		if row.Failure == sheaf.FailLosses {
 			outcome = sheaf.OutcomeLost
 		}
-		if m, stderr := r.Errors.TextOf(int(i)); m != "" {
+		if m, stderr := r.Errors.Text(int(i)); m != "" {
 			res.Text = append(res.Text, &wire.Text{Item: uint32(len(res.Partition)), Message: m, Stderr: stderr})
 		}
 	}
@@ -351,8 +351,8 @@ func appendResult(res *wire.Results, r *state.Run, i uint32, row table.Row) {
 	res.Digest = append(res.Digest, row.Output[:]...)
 }
 
-// Answered returns the commands for the home's verdicts: outputs that do not count are forgotten.
-func (l *Book) Answered(snap *state.Snapshot, a *wire.Answers) []*fsm.Command {
+// HandleVerdicts returns the commands for the home's verdicts: outputs that do not count are forgotten.
+func (l *Ledger) HandleVerdicts(snap *state.Snapshot, a *wire.Answers) []*fsm.Command {
 	invalid := &wire.Executions{Run: a.Run, Generation: a.Generation}
 	for k, v := range a.Verdict {
 		if v == byte(wire.Verdict_VERDICT_SUPERSEDED) || v == byte(wire.Verdict_VERDICT_CANCELLED) {

@@ -17,11 +17,11 @@ type region struct {
 	t     *testing.T
 	m     *fsm.Machine
 	index uint64
-	book  *share.Book
+	book  *share.Ledger
 }
 
 func newRegion(t *testing.T) *region {
-	r := &region{t: t, m: fsm.New(state.New(&state.MemoryChunks{})), book: share.NewBook("us", "region.eu", 7)}
+	r := &region{t: t, m: fsm.New(state.New(&state.MemoryChunks{})), book: share.NewLedger("us", "region.eu", 7)}
 	r.apply(fsm.NewCommand(&fsm.RaiseLevel{Level: level.Newest}))
 	r.apply(fsm.NewCommand(&fsm.RegisterNode{NodeJson: []byte(`{"id":"n"}`), BootId: "b"}))
 	r.apply(fsm.NewCommand(&fsm.Release{Node: "n", Session: 1, Reconciled: true}))
@@ -110,11 +110,11 @@ func TestRejectedShare(t *testing.T) {
 		t.Fatalf("share with the ID of another run: got %v, want a conflict", err)
 	}
 	for range 2 {
-		rejections := r.book.Unprepared(r.snap())
+		rejections := r.book.Rejections(r.snap())
 		if len(rejections) != 1 || rejections[0].Run != "r" || rejections[0].Error != "run r exists in this region as another run" {
 			t.Fatalf("got rejections %v, want one for run r", rejections)
 		}
-		if again := r.book.Unprepared(r.snap()); len(again) > 0 {
+		if again := r.book.Rejections(r.snap()); len(again) > 0 {
 			t.Fatalf("second call: got %v, want none", again)
 		}
 		if c := r.book.Assign(r.snap(), allPartitions("r", 3)); len(c) > 0 {

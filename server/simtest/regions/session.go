@@ -20,7 +20,7 @@ type session struct {
 	worker   *leader
 	home     *leader
 	node     sheaf.NodeID // the worker's row at home
-	book     *share.Book
+	book     *share.Ledger
 	closed   bool
 	open     bool   // reconciled
 	number   uint64 // in the home's dispatch core
@@ -74,7 +74,7 @@ func (s *session) hello(number uint64, home state.Home) {
 		s.end()
 		return
 	}
-	s.book = share.NewBook(s.home.name, s.node, number)
+	s.book = share.NewLedger(s.home.name, s.node, number)
 	h := s.book.Hello(s.worker.snap(), s.worker.snap().Cluster().ID)
 	s.up(func() { s.home.welcome(s, h) })
 }
@@ -234,7 +234,7 @@ func (s *session) report() {
 		return
 	}
 	snap := s.worker.snap()
-	for _, p := range s.book.Unprepared(snap) {
+	for _, p := range s.book.Rejections(snap) {
 		s.unprepared(p)
 	}
 	for _, run := range s.book.Runs() {
@@ -260,7 +260,7 @@ func (s *session) commit(x *wire.Results) {
 					s.w.out.Commits++
 				}
 			}
-			s.down(func() { s.handle(s.book.Answered(s.worker.snap(), a)) })
+			s.down(func() { s.handle(s.book.HandleVerdicts(s.worker.snap(), a)) })
 		})
 }
 

@@ -147,8 +147,9 @@ func (r *region) check(c *fsm.Command, reply fsm.Reply, before *state.Snapshot) 
 			for i := x.First; i <= x.Last; i++ {
 				row := run.Row(i)
 				if n := after.NodeByNumber(row.Node); n != nil {
-					if p := run.Spread.PartOf(i); p.Bound && p.Region != run.Spread.RegionOf(n) {
-						r.w.fail("partition %d of run %s has files of region %s and ran in %s", i, run.ID, p.Region, run.Spread.RegionOf(n))
+					if p := run.Spread.PartAt(i); p.Bound && p.Region != run.Spread.NodeRegion(n) {
+						r.w.fail("partition %d of run %s has files of region %s and ran in %s",
+							i, run.ID, p.Region, run.Spread.NodeRegion(n))
 					}
 				}
 				if old != nil && old.Partitions != nil && old.Row(i).State == sheaf.PartitionSucceeded && old.Row(i).Output == row.Output {
@@ -250,7 +251,7 @@ func countClashFailures(r *state.Run) int {
 	n := 0
 	for _, x := range r.Ranges(sheaf.PartitionFailed) {
 		for i := x.First; i <= x.Last; i++ {
-			if r.Spread.PartOf(i).Bound && r.Errors != nil && slices.ContainsFunc(r.Errors.Groups, func(g state.ErrorEntry) bool {
+			if r.Spread.PartAt(i).Bound && r.Errors != nil && slices.ContainsFunc(r.Errors.Groups, func(g state.ErrorEntry) bool {
 				return g.Group.Partitions.Contains(i) && isClash(g.Group.Message)
 			}) {
 				n++

@@ -49,7 +49,7 @@ func Due(snap *state.Snapshot, x *state.Standing, now time.Time) (*fsm.StartStan
 	if now.Sub(due) > lateThreshold {
 		start = catchUp(job.Periodic.CatchUp, s, due, now, c)
 	}
-	if c.LateMs > 0 && snap.GoesOn(x) {
+	if c.LateMs > 0 && snap.HasLiveRun(x) {
 		return nil, nil
 	}
 	after := start

@@ -14,7 +14,7 @@ type PageInfo struct {
 }
 
 // Pages yields all pages in order, so that a reader can skip unchanged rows.
-func (t *Table) Stretches() iter.Seq[PageInfo] {
+func (t *Table) Pages() iter.Seq[PageInfo] {
 	return func(yield func(PageInfo) bool) {
 		for k := range t.pageCount() {
 			s := PageInfo{First: k * pageSize, Len: t.pageLen(k)}

@@ -70,7 +70,7 @@ func (e *Edit) Set(i int, r Row) {
 
 // Transition changes the state of each partition in first..last from any state in from to `to`. A valid attempt ends without a result. With
 // reset, it also clears failures, losses and delay. It changes untouched pages as a whole.
-func (e *Edit) Turn(first, last int, from States, to sheaf.PartitionState, reset bool) {
+func (e *Edit) Transition(first, last int, from States, to sheaf.PartitionState, reset bool) {
 	for k := first / pageSize; k <= last/pageSize; k++ {
 		lo, hi := max(first-k*pageSize, 0), min(last-k*pageSize, e.t.pageLen(k)-1)
 		p := e.t.page(k)

@@ -83,7 +83,7 @@ func TestTenMillionUntouchedTakeKilobytes(t *testing.T) {
 		t.Errorf("got %d bytes, want at most 64 KiB", heap)
 	}
 	e := keep.(*Table).Edit()
-	e.Turn(0, sheaf.MaxPartitions-1, Set(sheaf.PartitionPending), sheaf.PartitionCancelled, false)
+	e.Transition(0, sheaf.MaxPartitions-1, Set(sheaf.PartitionPending), sheaf.PartitionCancelled, false)
 	heap, cancelled := heapGrowth(func() any { return e.Table() })
 	if heap > 1<<20 {
 		t.Errorf("after cancelling: got %d bytes, want at most 1 MiB", heap)
@@ -225,7 +225,7 @@ func TestTableMatchesModel(t *testing.T) {
 					last := rapid.IntRange(first, n-1).Draw(t, "last")
 					to := rapid.SampledFrom([]sheaf.PartitionState{sheaf.PartitionPending, sheaf.PartitionCancelled}).Draw(t, "to")
 					reset := rapid.Bool().Draw(t, "clean")
-					e.Turn(first, last, Set(0, 1, 4), to, reset)
+					e.Transition(first, last, Set(0, 1, 4), to, reset)
 					for i := first; i <= last; i++ {
 						m[i] = transitioned(m[i], to, reset)
 					}
