@@ -33,6 +33,6 @@ func paceCollector(percent int) {
 
 // gcPercent returns the GOGC value that lets a heap with these live bytes grow to smallHeap, and at least by percent.
 func gcPercent(live uint64, percent int) int {
-	const most = usualGCPercent * smallHeap / goSmallHeap
-	return min(max(int(100*smallHeap/max(live, 1))-100, percent), most)
+	const maxPercent = usualGCPercent * smallHeap / goSmallHeap
+	return min(max(int(100*smallHeap/max(live, 1))-100, percent), maxPercent)
 }

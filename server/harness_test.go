@@ -231,13 +231,13 @@ func (f *fakeClient) connect(hello *wire.Hello) *fakeClient {
 	out := make(chan *wire.FromClient, 4096)
 	var senders sync.WaitGroup
 	senders.Go(func() {
-		pulse := time.NewTicker(2 * time.Second)
-		defer pulse.Stop()
+		heartbeat := time.NewTicker(2 * time.Second)
+		defer heartbeat.Stop()
 		for open := true; open; {
 			m := &wire.FromClient{Body: &wire.FromClient_Pulse{Pulse: &wire.Pulse{Pauses: f.throttles}}}
 			select {
 			case m, open = <-out:
-			case <-pulse.C:
+			case <-heartbeat.C:
 			}
 			if open && st.Send(m) != nil {
 				cancel()

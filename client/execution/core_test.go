@@ -248,7 +248,7 @@ func TestShardBytesCount(t *testing.T) {
 	c.Staged(staged[0], t0)
 	effects(c, t0)
 	exit(c, staged[0])
-	c.Harvested(effects(c, t0).Harvest[0], [32]byte{})
+	c.Collected(effects(c, t0).Collect[0], [32]byte{})
 	stored := effects(c, t0).Store
 	c.Stored(stored[0])
 	fx = effects(c, t0)
@@ -349,8 +349,8 @@ func TestDriverDiesWhileStaging(t *testing.T) {
 		t.Fatalf("without a driver: got %d starts and %d prepares, want 0 and 1", len(fx.Start), len(fx.Prepare))
 	}
 	c.Kill(assign("r", staged[0].Partition, 1), t0)
-	if fx := effects(c, t0); len(fx.Harvest) != 1 || len(fx.Stop) != 0 {
-		t.Fatalf("killed while waiting: got %d harvests and %d stops, want 1 and 0", len(fx.Harvest), len(fx.Stop))
+	if fx := effects(c, t0); len(fx.Collect) != 1 || len(fx.Stop) != 0 {
+		t.Fatalf("killed while waiting: got %d collects and %d stops, want 1 and 0", len(fx.Collect), len(fx.Stop))
 	}
 	c.Prepared(r, t0)
 	if fx := effects(c, t0); len(fx.Start) != 2 {

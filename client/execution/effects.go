@@ -13,7 +13,7 @@ type Effects struct {
 	Unstage        []*Execution // killed meanwhile: cancel its staging soon, since it may be waiting for a host
 	Start          []*Execution // hand it to its driver: Started, Exited
 	Stop           []*Execution // have its driver stop it; Execution.Stop has the reason
-	Harvest        []*Execution // digest the outputs of a success, then remove the rest: Harvested, HarvestFailed
+	Collect        []*Execution // digest the outputs of a success, then remove the rest: Collected, CollectFailed
 	Store          []*Execution // write its Result durably: Stored
 	Send           []*Result    // durable: send when there is a session: Acked
 	Keep           []*Result    // acked: its output stays, or there is none
@@ -37,7 +37,7 @@ type Fetch struct {
 // Empty reports whether there is no work.
 func (f *Effects) Empty() bool {
 	return len(f.Prepare)+len(f.Fetch)+len(f.CancelPrefetch)+len(f.Prefetch)+len(f.StageAhead)+len(f.Stage)+len(f.Unstage)+len(f.Start)+
-		len(f.Stop)+len(f.Harvest)+len(f.Store)+len(f.Send)+len(f.Keep)+len(f.Drop)+len(f.StartBuiltin)+len(f.CancelBuiltin)+len(f.Forget)+
+		len(f.Stop)+len(f.Collect)+len(f.Store)+len(f.Send)+len(f.Keep)+len(f.Drop)+len(f.StartBuiltin)+len(f.CancelBuiltin)+len(f.Forget)+
 		len(f.Reports)+len(f.Save)+len(f.Watch)+len(f.Hung) == 0
 }
 
@@ -46,7 +46,7 @@ func (f *Effects) reset() {
 	truncate(&f.Prepare, &f.Forget)
 	truncate(&f.Fetch)
 	truncate(&f.CancelPrefetch, &f.Prefetch, &f.StageAhead)
-	truncate(&f.Stage, &f.Unstage, &f.Start, &f.Stop, &f.Harvest, &f.Store, &f.StartBuiltin, &f.CancelBuiltin, &f.Reports, &f.Save,
+	truncate(&f.Stage, &f.Unstage, &f.Start, &f.Stop, &f.Collect, &f.Store, &f.StartBuiltin, &f.CancelBuiltin, &f.Reports, &f.Save,
 		&f.Watch, &f.Hung)
 	truncate(&f.Send, &f.Keep, &f.Drop)
 }

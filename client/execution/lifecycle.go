@@ -82,23 +82,23 @@ func (c *Core) finish(e *Execution) {
 		c.store(e)
 		return
 	}
-	e.transition(Harvesting)
+	e.transition(Collecting)
 	c.release(e, false)
-	c.fx.Harvest = append(c.fx.Harvest, e)
+	c.fx.Collect = append(c.fx.Collect, e)
 }
 
-// Harvested delivers the digest of e's output manifest. It is ignored if e's outputs are not kept.
-func (c *Core) Harvested(e *Execution, digest [32]byte) {
-	c.expectPhase(e, Harvesting)
+// Collected delivers the digest of e's output manifest. It is ignored if e's outputs are not kept.
+func (c *Core) Collected(e *Execution, digest [32]byte) {
+	c.expectPhase(e, Collecting)
 	if e.Result.KeepsOutput() {
 		e.Result.Digest = digest
 	}
 	c.store(e)
 }
 
-// HarvestFailed reports why the outputs of e cannot be kept.
-func (c *Core) HarvestFailed(e *Execution, kind sheaf.FailureKind, msg string) {
-	c.expectPhase(e, Harvesting)
+// CollectFailed reports why the outputs of e cannot be kept.
+func (c *Core) CollectFailed(e *Execution, kind sheaf.FailureKind, msg string) {
+	c.expectPhase(e, Collecting)
 	e.Result.fail(sheaf.OutcomeFailed, kind, msg)
 	c.store(e)
 }

@@ -17,12 +17,12 @@ type Phase uint8
 const (
 	Staging    Phase = iota // its directories are being created
 	Running                 // its driver runs it
-	Harvesting              // its outputs are being digested or removed, and its directories removed
+	Collecting              // its outputs are being digested or removed, and its directories removed
 	Storing                 // its record is being written to disk
 	Durable                 // its result may be sent; only the Result remains
 )
 
-var phaseNames = [...]string{"staging", "running", "harvesting", "storing", "durable"}
+var phaseNames = [...]string{"staging", "running", "collecting", "storing", "durable"}
 
 // String is the phase's name.
 func (p Phase) String() string { return phaseNames[p] }
@@ -116,9 +116,9 @@ const (
 
 // transitions lists the phases that may follow each.
 var transitions = [...][]Phase{
-	Staging:    {Running, Harvesting, Storing},
-	Running:    {Harvesting, Storing},
-	Harvesting: {Storing},
+	Staging:    {Running, Collecting, Storing},
+	Running:    {Collecting, Storing},
+	Collecting: {Storing},
 	Storing:    {Durable},
 	Durable:    nil,
 }

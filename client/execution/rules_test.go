@@ -114,10 +114,10 @@ func TestIgnoredFailure(t *testing.T) {
 		c.Staged(x, t0)
 		effects(c, t0)
 		c.Exited(&driverpb.Exited{Execution: x.ID, ExitCode: 7})
-		if h := effects(c, t0).Harvest; len(h) != 1 || !h[0].Result.KeepsOutput() {
-			t.Fatal("its output is not harvested")
+		if h := effects(c, t0).Collect; len(h) != 1 || !h[0].Result.KeepsOutput() {
+			t.Fatal("its output is not collected")
 		}
-		c.Harvested(x, [32]byte{1})
+		c.Collected(x, [32]byte{1})
 		effects(c, t0)
 		c.Stored(x)
 		s := effects(c, t0).Send
@@ -132,7 +132,7 @@ func TestIgnoredFailure(t *testing.T) {
 	}
 }
 
-func TestIgnoredFailureWithoutHarvest(t *testing.T) {
+func TestIgnoredFailureWithoutCollect(t *testing.T) {
 	c := newTestCore(1)
 	addPreparedRun(c, spec("r", func(s *Spec) { s.Stages, s.Ignore = true, []int{7} }), 1, t0)
 	x := effects(c, t0).Stage[0]
@@ -140,7 +140,7 @@ func TestIgnoredFailureWithoutHarvest(t *testing.T) {
 	effects(c, t0)
 	c.Exited(&driverpb.Exited{Execution: x.ID, ExitCode: 7})
 	effects(c, t0)
-	c.HarvestFailed(x, sheaf.FailOutput, "not a file")
+	c.CollectFailed(x, sheaf.FailOutput, "not a file")
 	if r := effects(c, t0).Store[0].Result; r.Failure != sheaf.FailOutput || r.KeepsOutput() || r.Digest != [32]byte{} {
 		t.Fatalf("got %+v, want an output failure without a digest", r)
 	}

@@ -18,7 +18,7 @@ type Spec struct {
 	Shards     bool          // each partition has a shard, fetched before it begins
 	Remote     bool          // its shards have files from elsewhere, which are fetched whole
 	Local      bool          // its shards are staged from this machine's disks alone
-	Stages     bool          // has inputs or outputs, whose directories are created before and harvested or removed after
+	Stages     bool          // has inputs or outputs, whose directories are created before and collected or removed after
 	Limits     sheaf.Resources
 	DeviceRule sheaf.DeviceRule
 	OnExit     []int // exit codes that the job's on_exit names

@@ -54,8 +54,8 @@ func (w *Worker) perform(fx *execution.Effects) {
 			w.flushCommands(e)
 		}
 	}
-	for _, x := range fx.Harvest {
-		w.harvest(x)
+	for _, x := range fx.Collect {
+		w.collect(x)
 	}
 	w.records.add(fx.Store, fx.Keep, fx.Drop)
 	w.orphansAcked(fx.Keep, fx.Drop)

@@ -20,7 +20,7 @@ func (w *Worker) keepFailed(ctx context.Context, x *execution.Execution, space *
 		return false
 	}
 	_ = space.DropFiles(files) // any files that remain are kept too
-	m, err := output.Harvest(ctx, space.Outputs, output.Limits{Bytes: limit, Lenient: true})
+	m, err := output.Collect(ctx, space.Outputs, output.Limits{Bytes: limit, Lenient: true})
 	if err == nil && len(m.Files) > 0 {
 		err = runState(x.Run).store.KeepFailed(storeKey(x.Partition, x.Attempt), m)
 	}

@@ -89,17 +89,17 @@ func (w *Worker) stageLater(x *execution.Execution, err error) {
 	})
 }
 
-// harvest digests the outputs of x if they are wanted, and removes the rest.
-func (w *Worker) harvest(x *execution.Execution) {
+// collect digests the outputs of x if they are wanted, and removes the rest.
+func (w *Worker) collect(x *execution.Execution) {
 	t := ensureTask(x)
 	d := runState(x.Run)
 	wanted := x.Result.KeepsOutput() && x.Stop != execution.StopKilled
 	limit, files, keeps := int64(d.job.Task.Resources.Disk), d.job.Task.Files, keepsFailed(x)
 	ctx := w.ctx
 	w.goDisk(func() {
-		h := harvestResult{}
+		h := collectResult{}
 		if t.space != nil {
-			h = harvest(ctx, t.space, files, wanted, limit)
+			h = collect(ctx, t.space, files, wanted, limit)
 			h.leftovers = wanted && t.space.WroteToInputs()
 		}
 		if (!wanted || h.err != nil) && len(d.job.Outputs) > 0 && !(keeps && w.keepFailed(ctx, x, t.space, files, limit)) {
@@ -117,11 +117,11 @@ func (w *Worker) harvest(x *execution.Execution) {
 				return // its state is unknown; the next process finds it without a record
 			}
 			if h.err != nil {
-				w.core.HarvestFailed(x, h.kind, h.err.Error())
+				w.core.CollectFailed(x, h.kind, h.err.Error())
 				return
 			}
 			t.manifest, t.leftovers = h.manifest, t.leftovers || h.leftovers
-			w.core.Harvested(x, h.digest)
+			w.core.Collected(x, h.digest)
 		})
 	})
 }
@@ -141,8 +141,8 @@ func (w *Worker) forgetSpaces(run sheaf.RunID) {
 	})
 }
 
-// harvestResult is the result of a harvest.
-type harvestResult struct {
+// collectResult is the result of a collect.
+type collectResult struct {
 	manifest  []byte
 	digest    [32]byte
 	leftovers bool // the task wrote files to its inputs, which are not kept
@@ -150,29 +150,29 @@ type harvestResult struct {
 	err       error
 }
 
-func harvest(ctx context.Context, space *sandbox.Space, files []sheaf.JobFile, wanted bool, limit int64) harvestResult {
+func collect(ctx context.Context, space *sandbox.Space, files []sheaf.JobFile, wanted bool, limit int64) collectResult {
 	if !wanted {
-		return harvestResult{}
+		return collectResult{}
 	}
 	if err := space.Verify(); err != nil {
-		return harvestResult{kind: sheaf.FailStage, err: err}
+		return collectResult{kind: sheaf.FailStage, err: err}
 	}
 	if len(space.Outputs) == 0 {
-		return harvestResult{digest: output.Digest(nil)}
+		return collectResult{digest: output.Digest(nil)}
 	}
 	if err := space.DropFiles(files); err != nil {
-		return harvestResult{kind: sheaf.FailOutput, err: err}
+		return collectResult{kind: sheaf.FailOutput, err: err}
 	}
-	m, err := output.Harvest(ctx, space.Outputs, output.Limits{Bytes: limit})
+	m, err := output.Collect(ctx, space.Outputs, output.Limits{Bytes: limit})
 	if err != nil {
 		kind := sheaf.FailOutput
 		if sheaf.ClassOf(err) == sheaf.TooLarge {
 			kind = sheaf.FailDisk
 		}
-		return harvestResult{kind: kind, err: err}
+		return collectResult{kind: kind, err: err}
 	}
 	b := m.Encode()
-	return harvestResult{manifest: b, digest: output.Digest(b)}
+	return collectResult{manifest: b, digest: output.Digest(b)}
 }
 
 // diskWatch is the state of measuring disk use; one pass runs at a time.

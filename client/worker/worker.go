@@ -1,5 +1,5 @@
 // Package worker carries out the decisions of the client's core (package execution). One loop owns the core
-// and all data of runs and executions. Slow work (staging, harvesting, syncs, calls) runs off the loop and
+// and all data of runs and executions. Slow work (staging, collecting, syncs, calls) runs off the loop and
 // comes back to it as a function. A short execution needs no goroutine or directory of its own: it is one
 // command to its driver, one event back and one record in a batch.
 package worker

@@ -36,14 +36,14 @@ func TestHeader(t *testing.T) {
 	}
 }
 
-func TestHarvestRecordsHeaders(t *testing.T) {
+func TestCollectRecordsHeaders(t *testing.T) {
 	d := t.TempDir()
 	big := "h\n" + strings.Repeat("0123456789abcdef", readBuffer/8)
 	write(t, d, "big", big+"\n")
 	write(t, d, "open", big)
 	write(t, d, "empty", "")
 	write(t, d, "short", "h")
-	m, err := Harvest(context.Background(), []Dir{{Name: "o", Host: d, Header: 1}}, Limits{})
+	m, err := Collect(context.Background(), []Dir{{Name: "o", Host: d, Header: 1}}, Limits{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -395,12 +395,12 @@ func TestPortableListing(t *testing.T) {
 				t.Fatalf("%q has %d entries, want %d", path, len(got.items), len(want.items))
 			}
 			for i := range want.items {
-				is, wantEntry := got.items[i].fileStat, want.items[i].fileStat
-				if is.kind != sheaf.EntryFile && is.kind == wantEntry.kind {
-					is, wantEntry = fileStat{}, fileStat{} // only files have a size and a time
+				gotEntry, wantEntry := got.items[i].fileStat, want.items[i].fileStat
+				if gotEntry.kind != sheaf.EntryFile && gotEntry.kind == wantEntry.kind {
+					gotEntry, wantEntry = fileStat{}, fileStat{} // only files have a size and a time
 				}
-				if got.name(i) != want.name(i) || is != wantEntry {
-					t.Errorf("%q: %s %+v, want %s %+v", path, got.name(i), is, want.name(i), wantEntry)
+				if got.name(i) != want.name(i) || gotEntry != wantEntry {
+					t.Errorf("%q: %s %+v, want %s %+v", path, got.name(i), gotEntry, want.name(i), wantEntry)
 				}
 			}
 		}

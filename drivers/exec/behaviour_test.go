@@ -102,8 +102,8 @@ func TestPeakIsTheProgramsOwn(t *testing.T) {
 	s := open(t)
 	file := filepath.Join(t.TempDir(), "written")
 	for i, tt := range []struct {
-		script      string
-		least, most int64 // MiB
+		script           string
+		minPeak, maxPeak int64 // MiB
 	}{
 		{"head -c 40M /dev/zero >" + file, 36, 64},
 		{"head -c 32M /dev/zero | tail -c 32M >/dev/null", 30, 64},
@@ -112,8 +112,8 @@ func TestPeakIsTheProgramsOwn(t *testing.T) {
 		start := shell(t, fmt.Sprint("r.", i, ".1"), tt.script)
 		start.CpuMhz = 1000
 		x := s.Run(start).Exited
-		if got := x.GetPeakMemoryBytes(); x.GetExitCode() != 0 || got <= tt.least<<20 || got > tt.most<<20 {
-			t.Errorf("%s: %v, want a peak between %d and %d MiB", tt.script, x, tt.least, tt.most)
+		if got := x.GetPeakMemoryBytes(); x.GetExitCode() != 0 || got <= tt.minPeak<<20 || got > tt.maxPeak<<20 {
+			t.Errorf("%s: %v, want a peak between %d and %d MiB", tt.script, x, tt.minPeak, tt.maxPeak)
 		}
 	}
 }

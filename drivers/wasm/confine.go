@@ -50,9 +50,9 @@ func restrict(s setupMessage) error {
 	_ = oomscore.Raise(os.Getpid()) // without /proc the driver's score stays
 	for _, l := range []struct {
 		resource int
-		most     uint64
+		limit    uint64
 	}{{unix.RLIMIT_NOFILE, workerFiles}, {unix.RLIMIT_CORE, 0}} {
-		if err := unix.Setrlimit(l.resource, &unix.Rlimit{Cur: l.most, Max: l.most}); err != nil {
+		if err := unix.Setrlimit(l.resource, &unix.Rlimit{Cur: l.limit, Max: l.limit}); err != nil {
 			return fmt.Errorf("limit worker: %w", err)
 		}
 	}

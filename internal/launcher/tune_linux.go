@@ -21,7 +21,7 @@ const (
 // a system call, so call undo before much concurrent work on a disk. It may be called more than once. Both stop all
 // goroutines until every thread has responded, which one that hangs in a file system does not.
 func Tune() (undo func()) {
-	if is := slack(); is != usual && is != coarse || !setAll(coarse) {
+	if current := slack(); current != usual && current != coarse || !setAll(coarse) {
 		return func() {}
 	}
 	processors := runtime.GOMAXPROCS(2 * runtime.GOMAXPROCS(0))

@@ -8,9 +8,9 @@ import (
 	"testing"
 )
 
-// ofProgram returns the slack that a program inherits from a new thread.
-func ofProgram(t *testing.T, reset bool) string {
-	said := make(chan string)
+// programSlack returns the slack that a program inherits from a new thread.
+func programSlack(t *testing.T, reset bool) string {
+	output := make(chan string)
 	go func() {
 		runtime.LockOSThread()
 		if reset && !ResetThread() {
@@ -20,22 +20,22 @@ func ofProgram(t *testing.T, reset bool) string {
 		if err != nil {
 			t.Error(err)
 		}
-		said <- string(out)
+		output <- string(out)
 	}()
-	return <-said
+	return <-output
 }
 
 func TestTune(t *testing.T) {
 	setAll(usual)
 	processors := runtime.GOMAXPROCS(0)
 	undo := Tune()
-	if tuned, reset := ofProgram(t, false), ofProgram(t, true); tuned != "1000001\n" || reset != "50000\n" ||
+	if tuned, reset := programSlack(t, false), programSlack(t, true); tuned != "1000001\n" || reset != "50000\n" ||
 		runtime.GOMAXPROCS(0) != 2*processors {
 		t.Errorf("slack %q, %q after a reset, %d processors", tuned, reset, runtime.GOMAXPROCS(0))
 	}
 	undo()
 	undo()
-	if got := ofProgram(t, false); got != "50000\n" || runtime.GOMAXPROCS(0) != processors {
+	if got := programSlack(t, false); got != "50000\n" || runtime.GOMAXPROCS(0) != processors {
 		t.Errorf("afterwards: slack %q, %d processors", got, runtime.GOMAXPROCS(0))
 	}
 }
@@ -44,7 +44,7 @@ func TestSlackOfAnOperatorStays(t *testing.T) {
 	setAll(7000)
 	defer setAll(usual)
 	defer Tune()()
-	if ResetThread() || ofProgram(t, false) != "7000\n" {
+	if ResetThread() || programSlack(t, false) != "7000\n" {
 		t.Errorf("the slack is %d", slack())
 	}
 }

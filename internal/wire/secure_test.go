@@ -114,10 +114,10 @@ func TestEveryMethodRejectsUnauthorizedRoles(t *testing.T) {
 	server := pki.Identity{Role: pki.Server, Region: "eu", Name: "s2"}
 	never, always := func(string) bool { return false }, func(string) bool { return true }
 	for _, c := range []struct {
-		name    string
-		dial    func(string) (*grpc.ClientConn, error)
-		may     func(method string) bool
-		refusal codes.Code
+		name      string
+		dial      func(string) (*grpc.ClientConn, error)
+		may       func(method string) bool
+		rejection codes.Code
 	}{
 		{"a server", wire.Dialer{Keys: a.Keys(pki.Server, "eu", "s2")}.Server, always, codes.OK},
 		{"a client", wire.Dialer{Keys: a.Keys(pki.Client, "eu", "c1")}.Server, func(m string) bool {
@@ -149,10 +149,10 @@ func TestEveryMethodRejectsUnauthorizedRoles(t *testing.T) {
 				method := "/" + string(s.FullName()) + "/" + string(s.Methods().Get(j).Name())
 				want := codes.Unimplemented
 				switch {
-				case c.refusal == codes.OK && isRegionService(s):
+				case c.rejection == codes.OK && isRegionService(s):
 					want = codes.PermissionDenied
 				case !c.may(method):
-					want = c.refusal
+					want = c.rejection
 				}
 				if err := call(t, conn, method); status.Code(err) != want {
 					t.Errorf("%s calls %s: %v; want %v", c.name, method, err, want)

@@ -41,7 +41,7 @@ func findLinkTargets(files []sheaf.File) *linkTargets {
 	a := &linkTargets{byLink: make(map[string]string, len(links)), isTarget: make(map[string]bool, len(links))}
 	for from := range links {
 		target, err := symlink.Resolve(from, func(p string) (string, error) { return links[p], nil })
-		if err == nil { // Harvest never lists an unresolvable link, and package result rejects it
+		if err == nil { // Collect never lists an unresolvable link, and package result rejects it
 			a.byLink[from], a.isTarget[target] = target, true
 		}
 	}

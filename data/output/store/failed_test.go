@@ -27,7 +27,7 @@ func keepFailedOutput(t *testing.T, r *Run, k Key, data string) {
 	if err := unix.Mkfifo(filepath.Join(dirs[0].Host, "pipe"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	m, err := output.Harvest(t.Context(), dirs, output.Limits{Lenient: true})
+	m, err := output.Collect(t.Context(), dirs, output.Limits{Lenient: true})
 	if err != nil || len(m.Files) != 1 {
 		t.Fatalf("got %+v, %v, want one file", m, err)
 	}

@@ -187,8 +187,8 @@ func (m *client) applyEffects() {
 		for _, x := range m.fx.Stop {
 			m.exit(x.ID, "the servers")
 		}
-		for _, x := range m.fx.Harvest {
-			m.core.Harvested(x, noFiles)
+		for _, x := range m.fx.Collect {
+			m.core.Collected(x, noFiles)
 		}
 		for _, x := range m.fx.Store {
 			m.core.Stored(x)

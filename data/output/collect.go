@@ -56,22 +56,22 @@ type Limits struct {
 	Lenient bool
 }
 
-// Harvest lists and hashes the files in an attempt's output directories. It follows no links. It keeps a link whose
+// Collect lists and hashes the files in an attempt's output directories. It follows no links. It keeps a link whose
 // target is in the same output. A link that points outside or is dangling is an error that names it, as is a FIFO,
-// socket or device. Empty directories are ignored. Harvest checks the limits before it reads a file, so a huge sparse
+// socket or device. Empty directories are ignored. Collect checks the limits before it reads a file, so a huge sparse
 // file costs nothing.
 //
 // Errors of class Invalid and TooLarge are the task's fault.
-func Harvest(ctx context.Context, dirs []Dir, limits Limits) (Manifest, error) {
+func Collect(ctx context.Context, dirs []Dir, limits Limits) (Manifest, error) {
 	if limits.Files == 0 {
 		limits.Files = MaxFiles
 	}
 	buf := buffers.Get().(*[readBuffer]byte)
 	defer buffers.Put(buf)
-	h := harvester{ctx: ctx, limits: limits, hash: sha256.New(), buf: buf[:]}
+	h := collector{ctx: ctx, limits: limits, hash: sha256.New(), buf: buf[:]}
 	for _, d := range dirs {
-		if err := h.harvestDir(d); err != nil {
-			return Manifest{}, fmt.Errorf("harvest output %q: %w", d.Name, err)
+		if err := h.collectDir(d); err != nil {
+			return Manifest{}, fmt.Errorf("collect output %q: %w", d.Name, err)
 		}
 	}
 	slices.SortFunc(h.manifest.Files, Compare)
@@ -80,7 +80,7 @@ func Harvest(ctx context.Context, dirs []Dir, limits Limits) (Manifest, error) {
 
 var buffers = sync.Pool{New: func() any { return new([readBuffer]byte) }}
 
-type harvester struct {
+type collector struct {
 	ctx      context.Context
 	limits   Limits
 	manifest Manifest
@@ -94,7 +94,7 @@ type harvester struct {
 	tail     []byte // last bytes of that file
 }
 
-func (h *harvester) harvestDir(d Dir) error {
+func (h *collector) collectDir(d Dir) error {
 	fd, err := unix.Open(d.Host, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return taskFault(sheaf.Invalid, "the output directory cannot be opened", err)
@@ -109,7 +109,7 @@ func (h *harvester) harvestDir(d Dir) error {
 }
 
 // walk processes the directory at prefix, which is "" or ends in a slash. It closes fd.
-func (h *harvester) walk(fd int, prefix string, depth int) error {
+func (h *collector) walk(fd int, prefix string, depth int) error {
 	dir := os.NewFile(uintptr(fd), prefix)
 	defer dir.Close()
 	if depth > MaxDepth {
@@ -136,12 +136,12 @@ func (h *harvester) walk(fd int, prefix string, depth int) error {
 }
 
 // skips reports whether an entry with this error is omitted from the manifest.
-func (h *harvester) skips(err error) bool {
+func (h *collector) skips(err error) bool {
 	class := sheaf.ClassOf(err)
 	return h.limits.Lenient && h.ctx.Err() == nil && (class == sheaf.Invalid || class == sheaf.TooLarge)
 }
 
-func (h *harvester) addEntry(dirfd int, p string, e fs.DirEntry, depth int) error {
+func (h *collector) addEntry(dirfd int, p string, e fs.DirEntry, depth int) error {
 	if len(p) > MaxPath {
 		return sheaf.TooLarge.Errorf("path %q is %d bytes long", Clip(p), len(p)).WithLimit(strconv.Itoa(MaxPath) + " bytes").
 			WithHint("shorten the names")
@@ -163,7 +163,7 @@ func (h *harvester) addEntry(dirfd int, p string, e fs.DirEntry, depth int) erro
 }
 
 // reserve counts a file against the limits. allocated is its size on disk.
-func (h *harvester) reserve(p string, size, allocated int64) error {
+func (h *collector) reserve(p string, size, allocated int64) error {
 	if len(h.manifest.Files) >= h.limits.Files {
 		return sheaf.TooLarge.Errorf("the outputs have more than %d files; %q exceeds the limit", h.limits.Files, Clip(p)).
 			WithField("output").WithLimit(strconv.Itoa(h.limits.Files) + " files").
@@ -179,7 +179,7 @@ func (h *harvester) reserve(p string, size, allocated int64) error {
 	return nil
 }
 
-func (h *harvester) addFile(dirfd int, p, name string) error {
+func (h *collector) addFile(dirfd int, p, name string) error {
 	// O_NONBLOCK keeps the open from blocking if something else has replaced the file.
 	fd, err := unix.Openat(dirfd, name, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -191,7 +191,7 @@ func (h *harvester) addFile(dirfd int, p, name string) error {
 		return fmt.Errorf("stat %q: %w", Clip(p), err)
 	}
 	if st.Mode&unix.S_IFMT != unix.S_IFREG {
-		return sheaf.Invalid.Errorf("%q changed its kind while it was harvested", Clip(p))
+		return sheaf.Invalid.Errorf("%q changed its kind while it was collected", Clip(p))
 	}
 	if err := h.reserve(p, st.Size, allocatedSize(fd, &st)); err != nil {
 		return err
@@ -201,7 +201,7 @@ func (h *harvester) addFile(dirfd int, p, name string) error {
 		return fmt.Errorf("read %q: %w", Clip(p), err)
 	}
 	if n != st.Size {
-		return sheaf.Invalid.Errorf("%q was written to while it was harvested", Clip(p)).
+		return sheaf.Invalid.Errorf("%q was written to while it was collected", Clip(p)).
 			WithHint("let the task wait for all processes that it starts")
 	}
 	f := sheaf.File{Output: h.dir.Name, Path: p, Size: n, SHA256: sum, Mode: st.Mode & 0o777, Modified: modTime(&st)}
@@ -239,7 +239,7 @@ func modTime(st *unix.Stat_t) time.Time {
 var emptySum = hex.EncodeToString(sha256.New().Sum(nil))
 
 // digest hashes the file and returns the number of bytes read. It stops at the first read that exceeds size.
-func (h *harvester) digest(fd int, size int64) (string, int64, error) {
+func (h *collector) digest(fd int, size int64) (string, int64, error) {
 	if size == 0 {
 		return emptySum, 0, nil
 	}
@@ -274,7 +274,7 @@ func (h *harvester) digest(fd int, size int64) (string, int64, error) {
 	return hex.EncodeToString(h.hash.Sum(sum[:0])), n, nil
 }
 
-func (h *harvester) addLink(dirfd int, p, name string) error {
+func (h *collector) addLink(dirfd int, p, name string) error {
 	buf := make([]byte, MaxPath+1)
 	n, err := unix.Readlinkat(dirfd, name, buf)
 	if err != nil {

@@ -35,7 +35,7 @@ func sum(s string) string {
 	return hex.EncodeToString(h[:])
 }
 
-func TestHarvestListsEverythingInOrder(t *testing.T) {
+func TestCollectListsEverythingInOrder(t *testing.T) {
 	a, b := t.TempDir(), t.TempDir()
 	big := strings.Repeat("0123456789abcdef", readBuffer/16) // exactly one buffer
 	write(t, a, "z", "zz")
@@ -62,7 +62,7 @@ func TestHarvestListsEverythingInOrder(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	m, err := Harvest(context.Background(), []Dir{{Name: "second", Host: a, Target: "/out"}, {Name: "first", Host: b, Target: "/b"}},
+	m, err := Collect(context.Background(), []Dir{{Name: "second", Host: a, Target: "/out"}, {Name: "first", Host: b, Target: "/b"}},
 		Limits{})
 	if err != nil {
 		t.Fatal(err)
@@ -103,7 +103,7 @@ func TestModifiedCanBeWritten(t *testing.T) {
 	}
 }
 
-func TestHarvestRejects(t *testing.T) {
+func TestCollectRejects(t *testing.T) {
 	outside := t.TempDir()
 	write(t, outside, "secret", "s")
 	symlink := func(target, name string) func(*testing.T, string) {
@@ -186,7 +186,7 @@ func TestHarvestRejects(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			d := t.TempDir()
 			c.setup(t, d)
-			_, err := Harvest(context.Background(), []Dir{{Name: "o", Host: d, Target: "/out"}}, c.limits)
+			_, err := Collect(context.Background(), []Dir{{Name: "o", Host: d, Target: "/out"}}, c.limits)
 			if err == nil || sheaf.ClassOf(err) != c.class || !strings.Contains(err.Error(), c.wantErr) {
 				t.Errorf("got %q (%s), want %s saying %q", err, sheaf.ClassOf(err), c.class, c.wantErr)
 			}
@@ -201,12 +201,12 @@ func TestHarvestRejects(t *testing.T) {
 	}
 }
 
-func TestHarvestOutputThatIsALink(t *testing.T) {
+func TestCollectOutputThatIsALink(t *testing.T) {
 	d := t.TempDir()
 	if err := os.Symlink("/etc", d+"/o"); err != nil {
 		t.Fatal(err)
 	}
-	m, err := Harvest(context.Background(), []Dir{{Name: "o", Host: d + "/o", Target: "/out"}}, Limits{})
+	m, err := Collect(context.Background(), []Dir{{Name: "o", Host: d + "/o", Target: "/out"}}, Limits{})
 	if err == nil {
 		t.Fatalf("got %d files of the host, want an error", len(m.Files))
 	}
@@ -215,12 +215,12 @@ func TestHarvestOutputThatIsALink(t *testing.T) {
 	}
 }
 
-func TestHarvestEndsWithItsContext(t *testing.T) {
+func TestCollectEndsWithItsContext(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	d := t.TempDir()
 	write(t, d, "a", "a")
-	if _, err := Harvest(ctx, []Dir{{Name: "o", Host: d, Target: "/o"}}, Limits{}); !errors.Is(err, context.Canceled) {
+	if _, err := Collect(ctx, []Dir{{Name: "o", Host: d, Target: "/o"}}, Limits{}); !errors.Is(err, context.Canceled) {
 		t.Fatalf("got %v", err)
 	}
 }
@@ -252,7 +252,7 @@ func FuzzDecode(f *testing.F) {
 	})
 }
 
-func BenchmarkHarvest(b *testing.B) {
+func BenchmarkCollect(b *testing.B) {
 	d := b.TempDir()
 	for i := range 1000 {
 		if err := os.WriteFile(fmt.Sprintf("%s/%d", d, i), make([]byte, 2048), 0o644); err != nil {
@@ -260,7 +260,7 @@ func BenchmarkHarvest(b *testing.B) {
 		}
 	}
 	for b.Loop() {
-		if _, err := Harvest(context.Background(), []Dir{{Name: "o", Host: d, Target: "/o"}}, Limits{}); err != nil {
+		if _, err := Collect(context.Background(), []Dir{{Name: "o", Host: d, Target: "/o"}}, Limits{}); err != nil {
 			b.Fatal(err)
 		}
 	}
