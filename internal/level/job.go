@@ -4,6 +4,9 @@ import "github.com/sheaf-run/agent/sheaf"
 
 // ForJob returns the level that a job requires, and the feature that requires it. Older versions would ignore that feature.
 func ForJob(j *sheaf.Job) (required int, feature string) {
+	if feature = commandsFeature(j); feature != "" {
+		return Commands, feature
+	}
 	if feature = recoveryFeature(j); feature != "" {
 		return Recovery, feature
 	}
@@ -17,6 +20,14 @@ func ForJob(j *sheaf.Job) (required int, feature string) {
 		return Regions, "runs over several regions"
 	}
 	return First, ""
+}
+
+// commandsFeature names a feature of the job that requires [Commands], or returns "".
+func commandsFeature(j *sheaf.Job) string {
+	if _, set := j.Task.Config["work_dir"]; set && j.Task.Driver == "exec" {
+		return "tasks with work_dir"
+	}
+	return ""
 }
 
 // recoveryFeature names a feature of the job that requires [Recovery], or returns "".

@@ -10,7 +10,8 @@ const (
 	Items    = 2 // jobs with items, records, files, devices or kept outputs of failed attempts
 	Starts   = 3 // jobs with triggers, parameters, their own retention or notifications
 	Recovery = 4 // failure groups by cause, recovery of lost outputs in other regions, and the job settings that [ForJob] lists
+	Commands = 5 // tasks in place, batches of items, and the other job settings that [ForJob] lists
 )
 
 // Newest is the highest level that this version supports.
-const Newest = Recovery
+const Newest = Commands
