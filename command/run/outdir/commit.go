@@ -1,0 +1,145 @@
+package outdir
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"strings"
+)
+
+// commit is the plan for moving a partition's files.
+type commit struct {
+	dir       *Dir
+	partition int
+	root      string // its staging directory
+	name      string // of its {out}
+
+	files []string
+	moves []string // files, and whole directories that the output directory does not have yet
+}
+
+// Commit moves everything that a partition has written into place, and returns the names of its files. name is that of Prepare. All
+// paths are checked before the first is moved.
+func (d *Dir) Commit(partition int, name string) (files []string, err error) {
+	c := commit{dir: d, partition: partition, root: d.Staging(partition), name: name}
+	defer d.Discard(partition)
+	if _, err := c.scan("", true); err != nil {
+		return nil, err
+	}
+	for _, file := range c.files {
+		d.Reserve(file, partition)
+	}
+	for _, move := range c.moves {
+		if err := rename(join(c.root, move), d.Path(move)); err != nil {
+			return nil, fmt.Errorf("move output %q into place: %w", d.Path(move), errors.Unwrap(err))
+		}
+	}
+	return c.files, nil
+}
+
+// scan plans the moves below a staged directory. exists means that the output directory has it too, so its entries move one by one.
+// scan reports whether the directory has anything but the parents that Prepare created.
+func (c *commit) scan(dir string, exists bool) (written bool, err error) {
+	entries, err := os.ReadDir(join(c.root, dir))
+	if err != nil && (dir != "" || !errors.Is(err, fs.ErrNotExist)) {
+		return false, err
+	}
+	for _, e := range entries {
+		name := path.Join(dir, e.Name())
+		var target fs.FileInfo
+		if exists {
+			target = c.existing(name, e.IsDir())
+		}
+		keep := true
+		switch {
+		case target != nil && target.IsDir() && !e.IsDir():
+			err = fmt.Errorf("output %q is a file, but a directory of that name exists", c.dir.Path(name))
+		case target != nil && !target.IsDir() && e.IsDir():
+			err = fmt.Errorf("output %q is a directory, but a file of that name exists", c.dir.Path(name))
+		case e.IsDir():
+			keep, err = c.scan(name, target != nil)
+			keep = keep || !strings.HasPrefix(c.name, name+"/")
+		default:
+			err = c.addFile(name, e.Type(), target != nil)
+		}
+		if err != nil {
+			return false, err
+		}
+		if keep && exists && (target == nil || !e.IsDir()) {
+			c.moves = append(c.moves, name)
+		}
+		written = written || keep
+	}
+	return written, nil
+}
+
+// existing returns what the output directory has under a name, or nil. A link to a directory stands for it, unless a file replaces it.
+func (c *commit) existing(name string, isDir bool) fs.FileInfo {
+	stat := os.Lstat
+	if isDir {
+		stat = os.Stat
+	}
+	info, _ := stat(c.dir.Path(name)) // the rename reports errors
+	return info
+}
+
+func (c *commit) addFile(name string, mode fs.FileMode, replaces bool) error {
+	owner, taken := c.dir.Owner(name)
+	if !taken && replaces { // a link to a directory may give the file a second name
+		dir, base := filepath.Split(c.dir.Path(name))
+		if alias, err := filepath.Rel(c.dir.realPath, filepath.Join(resolve(dir), base)); err == nil {
+			owner, taken = c.dir.Owner(filepath.ToSlash(alias))
+		}
+	}
+	if taken && owner != c.partition {
+		return &ConflictError{Path: c.dir.Path(name), Owner: owner}
+	}
+	c.files = append(c.files, name)
+	if mode&fs.ModeSymlink != 0 {
+		return c.relink(name)
+	}
+	return nil
+}
+
+// relink corrects a link that the move would break: a relative one that leads out of the staging directory, as from ln -sr, or an
+// absolute one that leads into it.
+func (c *commit) relink(name string) error {
+	link := join(c.root, name)
+	target, err := os.Readlink(link)
+	if err != nil || resolve(link) == "" {
+		return err
+	}
+	root, final := resolve(c.root), resolve(c.dir.path)
+	if filepath.IsAbs(target) {
+		inside, err := filepath.Rel(root, resolve(link))
+		if err != nil || !filepath.IsLocal(inside) {
+			return nil //nolint:nilerr // the link leads elsewhere
+		}
+		target = filepath.Join(final, inside)
+	} else {
+		if filepath.IsLocal(filepath.Join(filepath.Dir(name), target)) {
+			return nil
+		}
+		if target, err = filepath.Rel(filepath.Join(final, filepath.Dir(name)),
+			filepath.Join(root, filepath.Dir(name), target)); err != nil {
+			return err
+		}
+	}
+	return errors.Join(os.Remove(link), os.Symlink(target, link))
+}
+
+// rename also moves read-only directories, and files out of them.
+func rename(from, to string) error {
+	err := os.Rename(from, to)
+	if !errors.Is(err, fs.ErrPermission) {
+		return err
+	}
+	_ = os.Chmod(filepath.Dir(from), 0o700) // the rename reports errors
+	if info, err := os.Lstat(from); err == nil && info.IsDir() && os.Chmod(from, info.Mode()|0o200) == nil {
+		defer func() { _ = os.Chmod(to, info.Mode()) }()
+	}
+	return os.Rename(from, to)
+}

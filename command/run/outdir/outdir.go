@@ -1,0 +1,139 @@
+// Package outdir manages the directory of `agent run -o`. Each partition writes to a hidden staging directory within it, and its files
+// are renamed into place when it commits. So the directory never has a half-written file, whenever the process dies.
+//
+// A commit replaces files of the same name and deletes nothing. It fails if it would replace an item, or a file of another partition.
+package outdir
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+)
+
+const (
+	// stagingPrefix begins the name of each run's staging directory.
+	stagingPrefix = ".sheaf-out-"
+	// lockName is the file in a staging directory that its run keeps locked.
+	lockName = "lock"
+	// maxCreateAttempts limits how often a new staging directory may be lost to the cleanup of runs that start concurrently.
+	maxCreateAttempts = 10
+)
+
+// Dir is an output directory. Prepare and Discard may be called concurrently for different partitions; other methods may not.
+type Dir struct {
+	path    string // as the user typed it
+	staging string
+	lock    *os.File
+	owners
+}
+
+// New returns the output directory at a path. It changes nothing on disk.
+func New(path string) *Dir { return &Dir{path: path, owners: newOwners(path)} }
+
+// Open creates the directory and this run's staging directory. It removes those of runs that have died.
+func (d *Dir) Open() error {
+	if err := os.MkdirAll(d.path, 0o777); err != nil {
+		return err
+	}
+	entries, err := os.ReadDir(d.path)
+	if err != nil {
+		return err
+	}
+	for _, e := range entries {
+		if e.IsDir() && strings.HasPrefix(e.Name(), stagingPrefix) {
+			removeAbandoned(join(d.path, e.Name()))
+		}
+	}
+	for range maxCreateAttempts {
+		created, err := os.MkdirTemp(d.path, stagingPrefix)
+		if err != nil {
+			return err
+		}
+		d.staging = join(d.path, filepath.Base(created))
+		if d.lock, err = lock(join(d.staging, lockName)); !errors.Is(err, errLocked) && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return fmt.Errorf("create a directory in %s: other runs keep removing it", d.path)
+}
+
+// removeAbandoned removes a staging directory unless its run is alive. What it cannot remove is left to the next run.
+func removeAbandoned(dir string) {
+	if f, err := lock(join(dir, lockName)); err == nil {
+		_, _ = removeAll(dir), f.Close()
+	}
+}
+
+// Close removes the staging directory, with everything that was not committed.
+func (d *Dir) Close() error {
+	if d.lock == nil {
+		return nil
+	}
+	defer func() { _, d.lock = d.lock.Close(), nil }() // the file is empty
+	return removeAll(d.staging)
+}
+
+// Path returns the final path of a name that is relative to the directory.
+func (d *Dir) Path(name string) string { return join(d.path, name) }
+
+// Staging returns the directory that stands for the output directory while a partition runs. It is valid after Open.
+func (d *Dir) Staging(partition int) string { return join(d.staging, strconv.Itoa(partition)) }
+
+// Prepare gives an attempt at a partition an empty staging directory with the parents of name, or with name itself if isDir is set.
+func (d *Dir) Prepare(partition int, name string, isDir bool) error {
+	root := d.Staging(partition)
+	err := os.Mkdir(root, 0o777)
+	if errors.Is(err, fs.ErrExist) { // an earlier attempt failed
+		if err = removeAll(root); err == nil {
+			err = os.Mkdir(root, 0o777)
+		}
+	}
+	if !isDir {
+		name = filepath.Dir(name)
+	}
+	if err != nil || name == "." || name == "" {
+		return err
+	}
+	return os.MkdirAll(join(root, name), 0o777)
+}
+
+// Discard removes what a failed partition has written. Close reports what it cannot remove.
+func (d *Dir) Discard(partition int) { _ = removeAll(d.Staging(partition)) }
+
+// WriteFile writes a file of the run itself, such as the table of results. It appears only once it is complete.
+func (d *Dir) WriteFile(name string, write func(*os.File) error) error {
+	f, err := os.Create(join(d.staging, name))
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(write(f), f.Close()); err != nil {
+		return err
+	}
+	return os.Rename(f.Name(), d.Path(name))
+}
+
+// join joins paths without cleaning them: link/.. is not the directory that contains the link.
+func join(dir, name string) string {
+	if name == "" || name == "." {
+		return dir
+	}
+	return strings.TrimSuffix(dir, "/") + "/" + name
+}
+
+// removeAll also removes directories that a task has made read-only.
+func removeAll(path string) error {
+	if os.RemoveAll(path) == nil {
+		return nil
+	}
+	_ = filepath.WalkDir(path, func(p string, e fs.DirEntry, err error) error { // RemoveAll reports the errors
+		if err == nil && e.IsDir() {
+			_ = os.Chmod(p, 0o700)
+		}
+		return nil
+	})
+	return os.RemoveAll(path)
+}
