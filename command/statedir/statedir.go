@@ -1,0 +1,167 @@
+// Package statedir manages the directories in which local runs keep their state, below $XDG_STATE_HOME/sheaf. There is one per
+// working directory and command. It is private to the user, locked while in use, and removed when it is old or space is needed.
+package statedir
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/sheaf-run/agent/command/userfile"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+const (
+	// runsDir has a directory per command, and beside it a lock file whose modification time is the last use.
+	runsDir    = "runs"
+	lockSuffix = ".lock"
+	// lockTimeout covers a process that is exiting, or that prunes.
+	lockTimeout = 250 * time.Millisecond
+	lockPoll    = 10 * time.Millisecond
+)
+
+// ErrLocked is the cause of the error about a directory that another process is using.
+var ErrLocked = errors.New("its state is locked")
+
+// Dir is the locked state directory of one command.
+type Dir struct {
+	Path      string
+	lock      *os.File
+	temporary bool
+}
+
+// Open creates and locks the directory of a command in the working directory. The strings of key identify the command; only their
+// hash is stored. If the user's state directory is not writable, a private one in the temporary directory is used.
+func Open(key ...string) (*Dir, error) {
+	cwd, err := os.Getwd()
+	if err == nil {
+		cwd, err = filepath.EvalSymlinks(cwd)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("find the working directory: %w", err)
+	}
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q", cwd, key))
+	return create(hex.EncodeToString(sum[:12]))
+}
+
+// OpenTemporary returns an empty directory that no later command finds again, except as that of the last run.
+func OpenTemporary() (*Dir, error) {
+	d, err := create(fmt.Sprintf("tmp-%d-%d", os.Getpid(), time.Now().UnixNano()))
+	if err == nil {
+		d.temporary = true
+	}
+	return d, err
+}
+
+func create(name string) (*Dir, error) {
+	var first error
+	for _, root := range roots() {
+		err := createRoot(root)
+		if err == nil {
+			var d *Dir
+			if d, err = open(filepath.Join(root, runsDir, name), lockTimeout); err == nil || errors.Is(err, ErrLocked) {
+				return d, err
+			}
+		}
+		if first == nil {
+			first = err
+		}
+	}
+	return nil, sheaf.Invalid.New("cannot create the state directory").WithCause(first).
+		WithHint("set XDG_STATE_HOME to a directory that you can write to")
+}
+
+// roots returns the directories that may hold state, the preferred one first.
+func roots() []string {
+	var dirs []string
+	if dir := os.Getenv("XDG_STATE_HOME"); filepath.IsAbs(dir) { // the XDG specification ignores relative paths
+		dirs = append(dirs, filepath.Join(dir, "sheaf"))
+	} else if home, err := os.UserHomeDir(); err == nil && filepath.IsAbs(home) {
+		dirs = append(dirs, filepath.Join(home, ".local", "state", "sheaf"))
+	}
+	if tmp, err := filepath.Abs(os.TempDir()); err == nil {
+		dirs = append(dirs, filepath.Join(tmp, "sheaf-state-"+strconv.Itoa(os.Geteuid())))
+	}
+	return dirs
+}
+
+func createRoot(root string) error {
+	if err := os.MkdirAll(root, 0o700); err != nil {
+		return err
+	}
+	if err := checkOwner(root); err != nil {
+		return err
+	}
+	runs := filepath.Join(root, runsDir)
+	if err := os.MkdirAll(runs, 0o700); err != nil {
+		return err
+	}
+	if !userfile.IsWritable(runs) {
+		return &fs.PathError{Op: "write", Path: runs, Err: fs.ErrPermission}
+	}
+	return nil
+}
+
+// open locks and creates a directory, and records its use.
+func open(path string, timeout time.Duration) (*Dir, error) {
+	lock, err := acquire(path+lockSuffix, timeout)
+	if err != nil {
+		return nil, err
+	}
+	if err = lock.Truncate(0); err == nil {
+		_, err = lock.WriteString(strconv.Itoa(os.Getpid()))
+	}
+	if err == nil {
+		err = os.MkdirAll(path, 0o700)
+	}
+	if err != nil {
+		return nil, errors.Join(err, lock.Close())
+	}
+	return &Dir{Path: path, lock: lock}, nil
+}
+
+// acquire opens and locks a file.
+func acquire(path string, timeout time.Duration) (*os.File, error) {
+	for deadline := time.Now().Add(timeout); ; time.Sleep(lockPoll) {
+		f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
+		if err != nil {
+			return nil, err
+		}
+		if tryLock(f) && isAt(f, path) { // its holder may have removed it
+			return f, nil
+		}
+		_ = f.Close() // nothing was written
+		if !time.Now().Before(deadline) {
+			pid, _ := os.ReadFile(path) // only for the message
+			return nil, sheaf.Conflict.Errorf("this command is already running in this directory (PID %s)", strings.TrimSpace(string(pid))).
+				WithCause(ErrLocked).WithHint("wait for it to end, or stop it")
+		}
+	}
+}
+
+func isAt(f *os.File, path string) bool {
+	opened, err := f.Stat()
+	if err != nil {
+		return false
+	}
+	named, err := os.Stat(path)
+	return err == nil && os.SameFile(opened, named)
+}
+
+// Close unlocks the directory, and now and then removes the directories of other commands that exceed the limits.
+func (d *Dir) Close() {
+	now := time.Now()
+	_ = os.Chtimes(d.lock.Name(), now, now) // otherwise its age counts from the start of the run
+	if d.temporary {
+		_ = os.Remove(d.Path) // if it is empty
+	}
+	d.prune(now, defaultLimits)
+	_ = d.lock.Close() // its content is only for messages
+}
