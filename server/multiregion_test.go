@@ -64,12 +64,10 @@ func TestLegacyClientsGetNoMultiregionWork(t *testing.T) {
 		}
 	}
 	us.submit(t, "both", job(acrossRegions(sheaf.UnreachableWait, time.Minute, map[string]int{"eu": 100, "us": 100})))
-	for _, r := range []*region{us, eu} {
-		await(t, "the run waits for newer clients", func() bool {
-			e, err := r.Explain("both", -1)
-			return err == nil && strings.Contains(fmt.Sprint(e), "does not support this job: upgrade it")
-		})
-	}
+	await(t, "the run waits for newer clients in both regions", func() bool {
+		e, err := us.Explain("both", -1)
+		return err == nil && strings.Count(fmt.Sprint(e.Summary), "does not support this job: upgrade it") == 2
+	})
 	eu.client("newer")
 	us.client("newer")
 	us.awaitStatus(t, "both", sheaf.RunSucceeded)

@@ -217,6 +217,21 @@ var runOperations = map[string]func(*site){
 			s.connect(s.worker, "second")
 		})
 	},
+	"client down without a replacement": func(s *site) {
+		s.loseClient()
+		s.home.submit(s.t, "r", s.job())
+		s.awaitExplanation("first: is down")
+		s.connect(s.worker, "second")
+		s.await(sheaf.RunSucceeded)
+	},
+	"drain of the only client": func(s *site) {
+		s.submitHanging()
+		s.must(s.worker.Drain(s.t.Context(), "first", 0))
+		s.awaitExplanation("first: is ineligible")
+		s.outcome.Store(uint32(sheaf.OutcomeSucceeded))
+		s.must(s.worker.CancelDrain(s.t.Context(), "first"))
+		s.await(sheaf.RunSucceeded)
+	},
 	"restart of a client with a queue": func(s *site) {
 		s.interruptQueue(func() {
 			s.client.disconnect()
@@ -225,6 +240,15 @@ var runOperations = map[string]func(*site){
 			repeated.connect(nil)
 		})
 	},
+}
+
+// awaitExplanation waits until the home has all partitions of the run "r" back, and names a cause.
+func (s *site) awaitExplanation(cause string) {
+	s.t.Helper()
+	await(s.t, "the explanation has "+cause, func() bool {
+		e, err := s.home.Explain("r", -1)
+		return err == nil && s.home.Snapshot().Run("r").InFlight() == 0 && strings.Contains(strings.Join(e.Summary, "\n"), cause)
+	})
 }
 
 // interruptQueue interrupts a client on which one partition runs and three wait. Only that one must count a loss.
@@ -284,6 +308,46 @@ func TestRunsEndWithoutTheirRegion(t *testing.T) {
 			}
 			s.must(s.home.Retry(t.Context(), id, server.RetryFailed, nil))
 		}
+	}
+}
+
+// A region that responded but had no usable client kept its partitions for ever.
+func TestPartitionsLeaveRegionWithoutUsableClients(t *testing.T) {
+	t.Parallel()
+	for name, disable := range map[string]func(*site){
+		"down":    (*site).loseClient,
+		"drained": func(s *site) { s.must(s.worker.Drain(s.t.Context(), "first", 0)) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newSite(t, true, shortLeases)
+			s.outcome.Store(0)
+			runs := map[sheaf.RunID]sheaf.Job{
+				"free": job(count(4), acrossRegions(sheaf.UnreachableWait, time.Hour, map[string]int{"eu": 0, "us": 0})),
+			}
+			fixed := map[string]int{"eu": 1, "us": 3}
+			for _, choice := range []string{sheaf.UnreachableFail, sheaf.UnreachableMove, sheaf.UnreachableSkip} {
+				runs[sheaf.RunID(choice)] = job(acrossRegions(choice, 3*time.Second, fixed))
+			}
+			for id, j := range runs {
+				s.home.submit(t, id, j)
+				s.worker.awaitRun(t, id, "the client has partitions", func(r *state.Run) bool { return r.InFlight() > 0 })
+			}
+			disable(s)
+			s.home.submit(t, "r", job(acrossRegions(sheaf.UnreachableWait, time.Millisecond, fixed)))
+			for id, j := range runs {
+				s.home.submit(t, "later-"+id, j)
+			}
+			s.home.client("idle")
+			for id := range runs {
+				s.home.awaitStatus(t, id, sheaf.RunSucceeded)
+				s.home.awaitStatus(t, "later-"+id, sheaf.RunSucceeded)
+			}
+			s.awaitExplanation("region us: none of its nodes can take the run")
+			if got := s.home.Snapshot().Run("r").Counts(); got.Pending != 3 {
+				t.Errorf("got %+v, want the fixed share of a run that waits to be pending", got)
+			}
+		})
 	}
 }
 

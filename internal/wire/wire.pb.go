@@ -1674,7 +1674,8 @@ type RunRate struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Run           string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
 	Rate          float64                `protobuf:"fixed64,2,opt,name=rate,proto3" json:"rate,omitempty"`
-	Slots         uint32                 `protobuf:"varint,3,opt,name=slots,proto3" json:"slots,omitempty"` // number of its executions that fit concurrently, measured or computed
+	Slots         uint32                 `protobuf:"varint,3,opt,name=slots,proto3" json:"slots,omitempty"`    // number of its executions that fit concurrently, measured or computed
+	Blocked       string                 `protobuf:"bytes,4,opt,name=blocked,proto3" json:"blocked,omitempty"` // from a region: why none of its nodes can take partitions of the run at present, or empty
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1728,6 +1729,13 @@ func (x *RunRate) GetSlots() uint32 {
 		return x.Slots
 	}
 	return 0
+}
+
+func (x *RunRate) GetBlocked() string {
+	if x != nil {
+		return x.Blocked
+	}
+	return ""
 }
 
 // PrepareResult is the result of preparing a run on this node.
@@ -6596,11 +6604,12 @@ const file_wire_proto_rawDesc = "" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\"4\n" +
 	"\x04Held\x12\x16\n" +
 	"\x06origin\x18\x01 \x01(\tR\x06origin\x12\x14\n" +
-	"\x05bytes\x18\x02 \x01(\x03R\x05bytes\"E\n" +
+	"\x05bytes\x18\x02 \x01(\x03R\x05bytes\"_\n" +
 	"\aRunRate\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x12\n" +
 	"\x04rate\x18\x02 \x01(\x01R\x04rate\x12\x14\n" +
-	"\x05slots\x18\x03 \x01(\rR\x05slots\"\xd2\x01\n" +
+	"\x05slots\x18\x03 \x01(\rR\x05slots\x12\x18\n" +
+	"\ablocked\x18\x04 \x01(\tR\ablocked\"\xd2\x01\n" +
 	"\rPrepareResult\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\tR\x06digest\x12\x14\n" +

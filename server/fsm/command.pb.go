@@ -3727,6 +3727,7 @@ type RegionSilent struct {
 	Run           string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
 	Region        string                 `protobuf:"bytes,2,opt,name=region,proto3" json:"region,omitempty"`
 	Session       uint64                 `protobuf:"varint,3,opt,name=session,proto3" json:"session,omitempty"` // with any other the region has come back since
+	Blocked       bool                   `protobuf:"varint,4,opt,name=blocked,proto3" json:"blocked,omitempty"` // the region responds, but none of its nodes has been able to take partitions of the run
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3780,6 +3781,13 @@ func (x *RegionSilent) GetSession() uint64 {
 		return x.Session
 	}
 	return 0
+}
+
+func (x *RegionSilent) GetBlocked() bool {
+	if x != nil {
+		return x.Blocked
+	}
+	return false
 }
 
 // RemoveRegion permanently ends all claims of another region: the partitions that it has, and the runs that it assigned to
@@ -4458,11 +4466,12 @@ const file_command_proto_rawDesc = "" +
 	"\x04drop\x18\x04 \x01(\v2\x19.sheaf.wire.v1.ExecutionsR\x04drop\x12\x16\n" +
 	"\x06status\x18\x05 \x01(\tR\x06status\x122\n" +
 	"\x05chunk\x18\x06 \x01(\v2\x1c.sheaf.wire.v1.ManifestChunkR\x05chunk\x12/\n" +
-	"\x04seal\x18\a \x01(\v2\x1b.sheaf.wire.v1.ManifestSealR\x04seal\"R\n" +
+	"\x04seal\x18\a \x01(\v2\x1b.sheaf.wire.v1.ManifestSealR\x04seal\"l\n" +
 	"\fRegionSilent\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x16\n" +
 	"\x06region\x18\x02 \x01(\tR\x06region\x12\x18\n" +
-	"\asession\x18\x03 \x01(\x04R\asession\"&\n" +
+	"\asession\x18\x03 \x01(\x04R\asession\x12\x18\n" +
+	"\ablocked\x18\x04 \x01(\bR\ablocked\"&\n" +
 	"\fRemoveRegion\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\"V\n" +
 	"\fAcceptRegion\x12\x16\n" +

@@ -60,7 +60,7 @@ var kinds = [...]kind{
 	newKind(34, (*step).raiseLevel, anyLevel, noEffects),
 	newKind(35, (*step).followAccess, (*FollowAccess).level, noEffects),
 	newKind(40, (*step).changeShare, regionsLevel, changesRunAndKills),
-	newKind(41, (*step).regionSilent, regionsLevel, changesRunAndKills),
+	newKind(41, (*step).regionSilent, (*RegionSilent).level, changesRunAndKills),
 	newKind(42, (*step).removeRegion, regionsLevel, (*RemoveRegion).effects),
 	newKind(43, (*step).acceptRegion, regionsLevel, noEffects),
 	newKind(50, (*step).writeStanding, (*WriteStanding).level, (*WriteStanding).effects),

@@ -78,6 +78,7 @@ func TestRequiredLevel(t *testing.T) {
 		{&WriteStanding{JobJson: []byte(`{"periodic":{"cron":"0 0 L * *"},"keep":1}`)}, level.Recovery},
 		{&StartStanding{Held: true, JobJson: []byte(`{"keep":1}`)}, level.Recovery},
 		{&StartStanding{Rerun: true}, level.Recovery},
+		{&RegionSilent{Blocked: true}, level.Recovery},
 		{&StartStanding{Failed: true}, level.Recovery},
 		{&StartStanding{Reads: []string{"r"}}, level.Recovery},
 		{&DeleteRun{Release: []string{"r"}}, level.Recovery},

@@ -100,6 +100,9 @@ func (s *step) regionSilent(c *RegionSilent) error {
 		return sheaf.NotFound.Errorf("run %s does not use region %s", c.Run, c.Region)
 	case n.Session != c.Session || r.Status.Terminal() || r.Result.Publishing:
 		return nil
+	case c.Blocked: // it keeps its outputs, and gets partitions again once it can take them
+		s.unreserve(r, c.Region)
+		return nil
 	case !recovery && (r.Stopping() || slices.Contains(r.Spread.Silent, n.Number)):
 		return nil
 	case r.Stopping(): // it merges the outputs that it can reach
@@ -156,6 +159,17 @@ func (s *step) invalidateOn(r *state.RunTxn, n *state.Node) (count int) {
 	return count
 }
 
+// unreserve lets any region run the fixed share of a region.
+func (s *step) unreserve(r *state.RunTxn, region string) {
+	x := s.writableSpread(r)
+	x.Parts = slices.Clone(x.Parts)
+	for i := range x.Parts {
+		if p := &x.Parts[i]; p.Region == region && !p.Bound {
+			p.Region = ""
+		}
+	}
+}
+
 // moveFrom lets other regions run everything that a region has of a run. Partitions whose inputs only that region can
 // read wait for it or, with final, fail.
 func (s *step) moveFrom(r *state.RunTxn, n *state.Node, reason string, final bool) {
@@ -168,13 +182,7 @@ func (s *step) moveFrom(r *state.RunTxn, n *state.Node, reason string, final boo
 	if r.Partitions == nil {
 		return
 	}
-	x := s.writableSpread(r)
-	x.Parts = slices.Clone(x.Parts)
-	for i := range x.Parts {
-		if p := &x.Parts[i]; p.Region == n.Remote && !p.Bound {
-			p.Region = ""
-		}
-	}
+	s.unreserve(r, n.Remote)
 	for i, row := range s.rowsOn(r, n, sheaf.PartitionAssigned) {
 		if final || !r.Spread.PartAt(i).Bound {
 			s.endAttempt(r, i, row.Attempt, n, endFree{})

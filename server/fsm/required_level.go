@@ -34,6 +34,13 @@ func (c *RegisterNode) level() (uint32, string) {
 	return level.First, ""
 }
 
+func (c *RegionSilent) level() (uint32, string) {
+	if c.Blocked {
+		return level.Recovery, "moves from regions without usable clients"
+	}
+	return regionsLevel(c)
+}
+
 func (c *WriteACL) level() (uint32, string) {
 	if slices.ContainsFunc(c.PutTokens, (*ACLToken).GetGlobal) {
 		return level.Regions, "global tokens"

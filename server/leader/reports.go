@@ -37,8 +37,7 @@ func (t *Term) Heartbeat(node sheaf.NodeID, p *wire.Pulse) {
 	for _, x := range p.Runs {
 		t.liveRun(sheaf.RunID(x.Run))
 	}
-	if region, ok := sheaf.RegionOfNode(node); ok && p.Outages != nil {
-		t.Regions.SetOutages(region, p.Outages)
+	if region, ok := sheaf.RegionOfNode(node); ok && t.regionHeartbeat(region, p) {
 		changed = true
 	}
 	if t.liveness.ClearSuspicion(node) || changed {
@@ -50,6 +49,20 @@ func (t *Term) Heartbeat(node sheaf.NodeID, p *wire.Pulse) {
 			t.reconcileRun(r)
 		}
 	}
+}
+
+// regionHeartbeat handles the parts of a heartbeat that only regions send, and reports whether they affect placement.
+func (t *Term) regionHeartbeat(region string, p *wire.Pulse) (changed bool) {
+	if p.Outages != nil {
+		t.Regions.SetOutages(region, p.Outages)
+	}
+	changed = t.Regions.SetBlocked(region, p.Runs) || p.Outages != nil
+	for _, x := range p.Runs {
+		if x.Blocked != "" { // with every heartbeat, since a plan or a lost node may have added to its queue
+			t.retractor.Check(sheaf.RunID(x.Run))
+		}
+	}
+	return changed
 }
 
 // Connected implements rpc.Observer.

@@ -132,7 +132,7 @@ func New(c Config) *Term {
 		Env: env, Broker: t.Broker, Planner: plans, Tracker: t.Tracker, Health: t.Health, Regions: t.Regions, Lister: t.lister,
 		Suspected: t.liveness.Suspected, OutputsGrace: c.OutputsGrace,
 	}
-	t.retractor = placement.NewRetractor(env, t.Hub)
+	t.retractor = placement.NewRetractor(env, t.Hub, t.Regions)
 	t.tails = tail.New(env, t.Hub, t.Tracker, t.Evaluator, plans)
 	t.Drainer = drain.New(env, t.Hub, t.liveness.Suspected)
 	t.Conflicts = conflict.NewDetector(env, c.Node)

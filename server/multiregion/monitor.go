@@ -34,6 +34,8 @@ type Monitor struct {
 	silentSince map[string]time.Time     // of regions without a session
 	reported    map[string]bool          // an event has reported the region's silence
 	outages     map[sheaf.RunID][]Outage // neither the map nor its slices change once they are stored
+
+	blocked map[string]map[sheaf.RunID]blockage // by region
 }
 
 // generation identifies a generation of a run.
@@ -44,7 +46,10 @@ type generation struct {
 
 // NewMonitor returns the monitor of a term. connected reports whether a region has a session.
 func NewMonitor(env control.Env, connected func(sheaf.NodeID) bool) *Monitor {
-	m := &Monitor{Loop: control.NewLoop(env), connected: connected, silentSince: map[string]time.Time{}, reported: map[string]bool{}}
+	m := &Monitor{
+		Loop: control.NewLoop(env), connected: connected, silentSince: map[string]time.Time{}, reported: map[string]bool{},
+		blocked: map[string]map[sheaf.RunID]blockage{},
+	}
 	for _, n := range env.Snapshot().Regions() {
 		m.silentSince[n.Remote] = time.Now()
 	}
@@ -150,7 +155,7 @@ func (m *Monitor) checkRegion(
 	if n := snap.Node(sheaf.RegionNode(region)); n != nil {
 		silence := m.silence(region)
 		if silence == 0 {
-			return 0, nil
+			return m.checkBlocked(ctx, snap, r, n, age)
 		}
 		c.Session, elapsed = n.Session, min(age, silence)
 	}
@@ -160,11 +165,15 @@ func (m *Monitor) checkRegion(
 	if left := time.Duration(r.Job.Multiregion.Grace) - elapsed; left > 0 && !r.WasRemoved(snap, region) {
 		return left, nil
 	}
+	return 0, m.proposeSilent(ctx, c)
+}
+
+func (m *Monitor) proposeSilent(ctx context.Context, c *fsm.RegionSilent) error {
 	_, err := m.Propose(ctx, c)
 	if sheaf.ClassOf(err) == sheaf.NotFound {
-		return 0, nil // deleted meanwhile
+		return nil // deleted meanwhile
 	}
-	return 0, err
+	return err
 }
 
 // Disconnected returns the regions that store committed outputs of a run and have no session.
@@ -186,7 +195,8 @@ func (m *Monitor) Nodes(snap *state.Snapshot, r *state.Run) (nodes []scheduler.N
 		return nil
 	}
 	for _, n := range snap.Regions() {
-		node := scheduler.Node{Node: &n.Node, Joined: n.Joined, Region: true, PrepareError: r.Excludes(n)}
+		node := scheduler.Node{Node: &n.Node, Joined: n.Joined, Region: true, PrepareError: r.Excludes(n),
+			RejectReason: m.Blocked(n.Remote, r)}
 		if !m.connected(n.ID) {
 			node.RejectReason = "does not answer"
 		}

@@ -22,6 +22,7 @@ func Describe(m *Monitor, snap *state.Snapshot, r *state.Run, running sheaf.Rang
 			x.Answers, x.Problem = false, "it has not taken part in runs of this region yet"
 		default:
 			if m != nil {
+				x.Problem = m.Blocked(name, r)
 				if since := m.SilentSince(name).UTC(); !since.IsZero() {
 					x.Answers, x.SilentSince = false, &since
 				}

@@ -32,6 +32,11 @@ func (r *Run) unfinishedIn(p Part) bool {
 	return len(left) > 0 && left[0].First < int(p.First+p.Count)
 }
 
+// HasFixedShare reports whether partitions are reserved for a region although others could run them.
+func (r *Run) HasFixedShare(region string) bool {
+	return r.Partitions != nil && slices.ContainsFunc(r.Spread.Parts, func(p Part) bool { return p.Region == region && !p.Bound })
+}
+
 // Holds reports whether a region has partitions of the run, or their outputs. n is its row.
 func (r *Run) Holds(n *Node) bool {
 	if r.Partitions == nil {
@@ -87,7 +92,7 @@ func (s *Snapshot) SilenceMatters(r *Run, region string) bool {
 	case n != nil && r.Excludes(n) == "":
 		return true
 	case r.Job.Multiregion.Unreachable == sheaf.UnreachableMove:
-		return r.Partitions != nil && slices.ContainsFunc(r.Spread.Parts, func(p Part) bool { return p.Region == region && !p.Bound })
+		return r.HasFixedShare(region)
 	}
 	return r.Awaits(region) || r.LastResort(s, region)
 }

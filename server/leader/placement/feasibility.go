@@ -8,7 +8,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// DryRun explains whether the nodes could take a job that has no run yet.
+// DryRun explains whether the nodes could take a job that has no run yet. Of a job over several regions, it considers only what the
+// home does after the partitions.
 func (e *Evaluator) DryRun(job *sheaf.Job) scheduler.Explanation {
 	snap := e.Snapshot()
 	explain := func(req scheduler.Request) scheduler.Explanation {
@@ -16,7 +17,10 @@ func (e *Evaluator) DryRun(job *sheaf.Job) scheduler.Explanation {
 		return scheduler.Schedule(req).Explanation
 	}
 	kind := scheduler.Partitions
-	if job.Splits() {
+	switch {
+	case job.Multiregion != nil:
+		kind = scheduler.Merge
+	case job.Splits():
 		kind = scheduler.Split
 	}
 	first := explain(scheduler.Request{Job: job, Kind: kind, Ready: sheaf.Ranges{{First: 0, Last: 0}}})
@@ -46,8 +50,10 @@ func (e *Evaluator) DryRun(job *sheaf.Job) scheduler.Explanation {
 // FindReader returns a node that can read all inputs of a job and supports a level. If the nodes that are up may not read them, the
 // configuration denies the job its inputs.
 func (e *Evaluator) FindReader(job *sheaf.Job, required int) (sheaf.NodeID, error) {
+	local := *job
+	local.Multiregion = nil
 	rejected := map[sheaf.NodeID]string{}
-	for _, reason := range e.DryRun(job).Reasons {
+	for _, reason := range e.DryRun(&local).Reasons {
 		if reason.Code == scheduler.NoSource || reason.Code == scheduler.Down {
 			for _, id := range reason.Nodes {
 				rejected[id] = reason.Text
@@ -95,8 +101,26 @@ func (e *Evaluator) Infeasible(run sheaf.RunID) string {
 	switch {
 	case x.Nodes == 0:
 		return "it has no clients"
-	case x.Placeable() || slices.ContainsFunc(x.Reasons, func(r scheduler.Reason) bool { return slices.Contains(transientCodes, r.Code) }):
+	case x.Placeable() || isTransient(x):
 		return ""
 	}
 	return x.Text()
+}
+
+// Blocked returns why no node of this region can take partitions of a share at present. It returns "" if one can, or if none ever will.
+func (e *Evaluator) Blocked(run sheaf.RunID) string {
+	snap := e.Snapshot()
+	r := snap.Run(run)
+	if r == nil {
+		return ""
+	}
+	req := scheduler.Request{Job: r.Job, Pin: pinnedNode(snap, r), Nodes: e.describeNodes(snap, r.Job, r, e.Clock.NowMs())}
+	if x := scheduler.Schedule(req).Explanation; !x.Placeable() && isTransient(x) {
+		return x.Text()
+	}
+	return ""
+}
+
+func isTransient(x scheduler.Explanation) bool {
+	return slices.ContainsFunc(x.Reasons, func(r scheduler.Reason) bool { return slices.Contains(transientCodes, r.Code) })
 }

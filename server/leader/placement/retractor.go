@@ -6,6 +6,7 @@ import (
 
 	"github.com/sheaf-run/agent/server/control"
 	"github.com/sheaf-run/agent/server/match"
+	"github.com/sheaf-run/agent/server/multiregion"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -16,18 +17,20 @@ type Hub interface {
 }
 
 // Retractor takes back work that has not started: all of a paused run, the excess of other runs over their parallelism, and work on
-// nodes that have lost its devices. Retracting more than necessary is harmless, since the work is placed again.
+// nodes that have lost its devices or in regions without a usable node. Retracting more than necessary is harmless, since the work is
+// placed again.
 type Retractor struct {
 	control.Loop
-	hub Hub
+	hub     Hub
+	regions *multiregion.Monitor
 
 	mu      sync.Mutex
 	pending map[sheaf.RunID]bool
 }
 
 // NewRetractor returns the retractor of a term.
-func NewRetractor(env control.Env, hub Hub) *Retractor {
-	return &Retractor{Loop: control.NewLoop(env), hub: hub, pending: map[sheaf.RunID]bool{}}
+func NewRetractor(env control.Env, hub Hub, regions *multiregion.Monitor) *Retractor {
+	return &Retractor{Loop: control.NewLoop(env), hub: hub, regions: regions, pending: map[sheaf.RunID]bool{}}
 }
 
 // Check requests a check of a run.
@@ -83,6 +86,9 @@ func (t *Retractor) retract(ctx context.Context, id sheaf.RunID) {
 		}
 		limit := min(excess(r), int(c.Assigned))
 		if code, _ := match.CheckDevices(&n.Node, r.Job.Task.Resources.Devices, snap.Level()); code != "" && n.Remote == "" {
+			limit = int(c.Assigned)
+		}
+		if n.Remote != "" && t.regions.Blocked(n.Remote, r) != "" {
 			limit = int(c.Assigned)
 		}
 		if limit <= 0 {

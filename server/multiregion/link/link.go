@@ -56,6 +56,8 @@ type Placement interface {
 	Capacity(run sheaf.RunID) (slots int, rate float64)
 	// Infeasible returns why no node can run a share, or "".
 	Infeasible(run sheaf.RunID) string
+	// Blocked returns why no node can take partitions of a share at present although one may later, or "".
+	Blocked(run sheaf.RunID) string
 	// Explain lists the reasons why a run waits, if it does.
 	Explain(snap *state.Snapshot, r *state.Run) (scheduler.Explanation, []string)
 }

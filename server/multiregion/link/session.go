@@ -330,11 +330,13 @@ func (s *session) heartbeat(ctx context.Context, sequence uint64) error {
 	for r := range snap.LiveRuns() {
 		if r.Share != nil && r.Share.Home == s.home && r.Share.Lists == "" {
 			slots, rate := s.Placement.Capacity(r.ID)
-			p.Runs = append(p.Runs, &wire.RunRate{Run: string(r.ID), Rate: rate, Slots: uint32(slots)})
+			report := &wire.RunRate{Run: string(r.ID), Rate: rate, Slots: uint32(slots)}
+			p.Runs = append(p.Runs, report)
 			p.Rate += rate
 			if slots > 0 {
 				continue
 			}
+			report.Blocked = s.Placement.Blocked(r.ID)
 			if reason := s.Placement.Infeasible(r.ID); reason != "" {
 				s.mu.Lock()
 				s.ledger.Reject(r.ID, reason)

@@ -341,3 +341,24 @@ func (l *leader) checkSilentRegions(r *state.Run) {
 		l.propose(fsm.NewCommand(c), nil)
 	}
 }
+
+// blockRegion acts as if a region had had no usable client for longer than the grace period.
+func (l *leader) blockRegion(region string) {
+	n := l.snap().Node(sheaf.RegionNode(region))
+	for r := range l.snap().LiveRuns() {
+		if n == nil || r.Spread == nil {
+			continue
+		}
+		c := &fsm.RegionSilent{Run: string(r.ID), Region: region, Session: n.Session, Blocked: true}
+		l.propose(fsm.NewCommand(c), func(reply fsm.Reply) {
+			after, row := l.snap().Run(r.ID), l.snap().Node(n.ID)
+			if reply.Err != nil || row == nil || row.Session != c.Session || after.Status.Terminal() {
+				return
+			}
+			l.w.out.Blocked++
+			if after.HasFixedShare(region) {
+				l.w.fail("run %s keeps the share of the blocked region %s: the leader would log it forever", r.ID, region)
+			}
+		})
+	}
+}

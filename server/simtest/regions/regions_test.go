@@ -46,6 +46,21 @@ func TestSeeds(t *testing.T) {
 	}
 }
 
+// TestBlockedRegions runs simulations in which fixed shares are freed at any moment.
+func TestBlockedRegions(t *testing.T) {
+	blocked := 0
+	for s := range uint64(15) {
+		out, err := Run(firstBlockingSeed + s)
+		if err != nil {
+			t.Fatal(err)
+		}
+		blocked += out.Blocked
+	}
+	if blocked == 0 {
+		t.Error("got no blocked region, want some")
+	}
+}
+
 // TestFormerFailures runs seeds beyond those of TestSeeds that have found faults.
 func TestFormerFailures(t *testing.T) {
 	for seed, fault := range map[uint64]string{

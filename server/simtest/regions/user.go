@@ -128,7 +128,7 @@ func (r *region) check(c *fsm.Command, reply fsm.Reply, before *state.Snapshot) 
 		return
 	}
 	after := r.snap()
-	if b := c.GetRegionSilent(); b != nil {
+	if b := c.GetRegionSilent(); b != nil && !b.Blocked {
 		old, current := before.Run(sheaf.RunID(b.Run)), after.Run(sheaf.RunID(b.Run))
 		if len(current.Spread.Silent) > len(old.Spread.Silent) {
 			r.w.out.Silent++

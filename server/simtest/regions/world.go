@@ -25,6 +25,10 @@ const (
 	acceptMs       = 2_000   // until an operator accepts a restored region
 )
 
+// firstBlockingSeed is the first seed in which regions also report that they have no usable client. Lower seeds keep their histories,
+// on which the tests of planted faults rely.
+const firstBlockingSeed = 1 << 20
+
 // Outcome counts the events of one simulation.
 type Outcome struct {
 	Seed      uint64
@@ -42,6 +46,7 @@ type Outcome struct {
 	Replaced  int // clients that were lost permanently
 	Corrupted int // outputs
 	Destroyed int // regions
+	Blocked   int // shares of regions without a usable client
 }
 
 // Violation is the error for a broken guarantee.
@@ -131,6 +136,9 @@ func (w *world) fault() {
 	}
 	w.after(w.between(300, 4000), w.fault)
 	r := w.regions[w.rng.IntN(len(w.regions))]
+	if w.out.Seed >= firstBlockingSeed && r.leader != nil {
+		r.leader.blockRegion(w.regions[w.rng.IntN(len(w.regions))].name)
+	}
 	switch w.rng.IntN(11) {
 	case 0, 1, 2: // a region is cut off from another, or from both
 		w.out.Cuts++
