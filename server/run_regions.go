@@ -1,6 +1,8 @@
 package server
 
 import (
+	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -80,4 +82,16 @@ func (s *Server) checkRegionsKnown(id sheaf.RunID, m *sheaf.Multiregion) error {
 		}
 	}
 	return nil
+}
+
+// nameHome adds this region to the error about a missing secret of a job over several regions: each region has its own secrets.
+func (s *Server) nameHome(job *sheaf.Job, err error) error {
+	var missing *sheaf.Error
+	if job.Multiregion == nil || !errors.As(err, &missing) || missing.Field != "task.secrets" {
+		return err
+	}
+	named := *missing
+	named.Msg += fmt.Sprintf(" in region %s: the home of a run needs all its secrets", s.federationName())
+	named.Hint += " -region " + s.federationName()
+	return &named
 }

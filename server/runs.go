@@ -139,7 +139,7 @@ func (s *Server) SubmitWith(ctx context.Context, id sheaf.RunID, job sheaf.Job, 
 	if err == nil && opts.Rows != nil {
 		err = s.storeRows(ctx, id, opts.Rows)
 	}
-	return done, err
+	return done, s.nameHome(&job, err)
 }
 
 // Grant returns a token that allows a node to read the result of a run, for a preview. Only the leader issues it.

@@ -33,8 +33,9 @@ func (s *Server) PutStanding(ctx context.Context, job sheaf.Job) (sheaf.Standing
 	if err != nil {
 		return sheaf.Standing{}, fmt.Errorf("encode the job: %w", err)
 	}
-	return s.writeStanding(ctx,
+	standing, err := s.writeStanding(ctx,
 		&fsm.WriteStanding{What: fsm.WriteStanding_WHAT_PUT, Namespace: job.Namespace, Name: job.Name, JobJson: b, NextMs: next})
+	return standing, s.nameHome(&job, err)
 }
 
 // TriggerStatus describes the leader's latest poll of the inputs of a standing job; nil on followers, and without a trigger.

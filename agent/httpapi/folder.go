@@ -47,7 +47,7 @@ func (a *API) folder(ctx context.Context, in *struct {
 		Folder: api.Folder{Entries: []api.FolderEntry{}},
 		dir:    strings.TrimPrefix(strings.Trim(in.Path, "/")+"/", "/"), prefix: in.Prefix, from: string(at.From), size: p.size(),
 	}
-	if len(run.Job.Results()) == 0 {
+	if len(run.Job.Results()) == 0 || hasEmptyResult(run) {
 		return &Body[api.Folder]{headers, page.Folder}, nil
 	}
 	result := hex.EncodeToString(run.Result.Digest[:8])

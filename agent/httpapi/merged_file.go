@@ -26,7 +26,7 @@ func (a *API) mergedFile(w http.ResponseWriter, r *http.Request, in *struct {
 	output, path, _ := strings.Cut(in.Path, "/")
 	missing := sheaf.NotFound.Errorf("the result of run %s has no file %q", run.ID, in.Path).WithField("path").
 		WithHintf("`agent job results %s` lists them", run.ID)
-	if len(run.Job.Results()) == 0 {
+	if len(run.Job.Results()) == 0 || hasEmptyResult(run) {
 		return missing
 	}
 	stream, node, err := a.merged(r.Context(), snap, run,

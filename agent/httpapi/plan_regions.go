@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"slices"
 	"sync"
 	"time"
 
@@ -58,12 +57,26 @@ func (a *API) planRegions(ctx context.Context, job *sheaf.Job) (*Body[api.PlanRe
 			}
 		}
 	}
-	if len(slices.Collect(a.Server.Snapshot().Nodes())) == 0 {
+	for _, problem := range a.homeProblems(job) {
 		out.Eligible = 0
 		out.Obstacles = append(out.Obstacles,
-			api.Reason{What: fmt.Sprintf("region %s, the home of the run, has no nodes to merge the outputs", a.Regions.Name())})
+			api.Reason{What: fmt.Sprintf("region %s, the home of the run, %s", a.Regions.Name(), problem)})
 	}
 	return &Body[api.PlanReply]{Body: out}, nil
+}
+
+// homeProblems lists why this region cannot be the home of a job's run, which merges, reduces and publishes.
+func (a *API) homeProblems(job *sheaf.Job) (problems []string) {
+	if name := a.Server.Snapshot().MissingSecret(job); name != "" {
+		problems = append(problems, fmt.Sprintf("has no secret %q for this job", name))
+	}
+	switch got := a.Server.DryRun(*job); {
+	case got.Nodes == 0:
+		problems = append(problems, "has no nodes to merge the outputs")
+	case !got.Placeable() && len(job.Outputs) > 0:
+		problems = append(problems, "cannot complete the result: "+got.Text())
+	}
+	return problems
 }
 
 // planShare has a region plan its share of a job.

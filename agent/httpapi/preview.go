@@ -39,6 +39,12 @@ func (a *API) preview(w http.ResponseWriter, r *http.Request, in *struct {
 	if read, err = a.fillNow(read); err != nil {
 		return err
 	}
+	for _, in := range read.Inputs {
+		if in.Region != "" && (a.Regions == nil || in.Region != a.Regions.Name()) {
+			return sheaf.Invalid.Errorf("cannot preview input %q here: only region %s may read it", in.Name, in.Region).
+				WithField("input.region").WithHint("`agent input preview` has each region list its inputs")
+		}
+	}
 	if err := mayReadResults(r.Context(), read); err != nil {
 		return err
 	}

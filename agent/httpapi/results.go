@@ -90,7 +90,7 @@ func (a *API) results(w http.ResponseWriter, r *http.Request, in *struct {
 		}
 	}
 	w.Header().Set("Content-Type", "application/x-ndjson")
-	if len(run.Job.Outputs) == 0 && run.Status.Terminal() {
+	if len(run.Job.Outputs) == 0 && run.Status.Terminal() || hasEmptyResult(run) {
 		return nil
 	}
 	stream, node, err := a.merged(r.Context(), snap, run, nil)
@@ -98,6 +98,11 @@ func (a *API) results(w http.ResponseWriter, r *http.Request, in *struct {
 		return err
 	}
 	return lostResult(run, pieces(w, node, stream.Recv, (*wire.ResultPiece).GetData))
+}
+
+// hasEmptyResult reports whether a run has succeeded without anything to merge, for example after an empty split.
+func hasEmptyResult(run *state.Run) bool {
+	return run.Status == sheaf.RunSucceeded && !run.Result.Sealed
 }
 
 // lostResult adds a hint to the error of a node that has lost a run's merged manifest.

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/command/resultdir"
+	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -181,7 +182,7 @@ func isItemReference(ref string) bool {
 // WarnJob warns about parts of a complete job that are probably unintended.
 func (b *Builder) WarnJob(job *sheaf.Job) {
 	resultdir.WarnPublishedInput(b.UI, job)
-	warnings := sweepWarnings(job.Split)
+	warnings := append(sweepWarnings(job.Split), shard.RegionWarnings(job)...)
 	values, _ := b.Params.Values() // errors are reported when the values are set
 	displayName := func(ref string) string { return "${" + ref + "}" }
 	if b.FromFlags() {

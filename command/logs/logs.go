@@ -3,6 +3,7 @@ package logs
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -44,6 +45,7 @@ type Printer struct {
 	mu      sync.Mutex     // guards the fields below, and keeps lines from interleaving
 	claimed map[int]uint32 // by partition: the latest attempt whose log is or was printed
 	lost    map[int]bool   // partitions that have an output, but whose logs no node has
+	opened  map[int]bool   // with Options.Attempt, by partition that has had it: whether a node has its log
 	printed bool
 }
 
@@ -57,7 +59,7 @@ type logLine struct {
 
 // PrintReduce prints the log of the run's reduce.
 func (r *Printer) PrintReduce(ctx context.Context) error {
-	r.lost = map[int]bool{}
+	r.lost, r.opened = map[int]bool{}, map[int]bool{}
 	s, _, err := r.Client.Summary(ctx, r.Run, api.Read{})
 	if err != nil {
 		return err
@@ -66,7 +68,10 @@ func (r *Printer) PrintReduce(ctx context.Context) error {
 		return sheaf.NotFound.Errorf("the reduce of run %s has not started: the run is %s", s.ID, s.Status).WithField("job")
 	}
 	r.Run = string(s.ID)
-	return errors.Join(r.printLog(ctx, *s.Reduce), r.lostError())
+	if err := r.printLog(ctx, *s.Reduce); err != nil {
+		return err
+	}
+	return cmp.Or(r.lostError(), r.attemptError())
 }
 
 // setLost records whether the log of a partition is missing although it has an output.
@@ -93,10 +98,38 @@ func (r *Printer) lostError() error {
 		WithHintf("`agent job retry -lost %s` makes them again", r.Conn.RunArgs(sheaf.RunID(r.Run)))
 }
 
+// setOpened records whether the log of the requested attempt at a partition could be opened.
+func (r *Printer) setOpened(p sheaf.Partition, ok bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.Options.Attempt > 0 {
+		r.opened[p.Index] = r.opened[p.Index] || ok
+	}
+}
+
+// attemptError returns an error if there is no log of the requested attempt. If only some partitions have none, it warns.
+func (r *Printer) attemptError() error {
+	var missing sheaf.Ranges
+	for _, i := range slices.Sorted(maps.Keys(r.opened)) {
+		if !r.opened[i] {
+			missing = missing.Add(i)
+		}
+	}
+	if r.Options.Attempt > 0 && missing.Len() == len(r.opened) {
+		return sheaf.NotFound.Errorf("no log of attempt %d: it has not started, or its node is unavailable", r.Options.Attempt).
+			WithHint("remove -attempt to print the latest attempt")
+	}
+	if len(missing) > 0 {
+		r.UI.Warn(fmt.Sprintf("no log of attempt %d at partition %s: it has not started, or its node is unavailable",
+			r.Options.Attempt, output.Shorten(missing.String(), 60)))
+	}
+	return nil
+}
+
 // Print prints the logs of all selected partitions that have one, in order. With Options.Follow, it follows them concurrently and adds
 // partitions that start in the meantime.
 func (r *Printer) Print(ctx context.Context) error {
-	r.claimed, r.lost = map[int]uint32{}, map[int]bool{}
+	r.claimed, r.lost, r.opened = map[int]uint32{}, map[int]bool{}, map[int]bool{}
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(1)
 	if r.Options.Follow {
@@ -121,7 +154,7 @@ func (r *Printer) Print(ctx context.Context) error {
 	if err := g.Wait(); err != nil {
 		return err
 	}
-	if err := r.lostError(); err != nil || r.printed {
+	if err := cmp.Or(r.lostError(), r.attemptError()); err != nil || r.printed {
 		return err
 	}
 	if r.Options.Stderr {
@@ -219,6 +252,7 @@ func (r *Printer) printLog(ctx context.Context, p sheaf.Partition) error {
 // request can read the rest.
 func (r *Printer) readLog(ctx context.Context, p sheaf.Partition, o *api.LogOptions) (resume bool, err error) {
 	body, err := r.Client.Log(ctx, r.Run, p.Index, *o)
+	r.setOpened(p, err == nil)
 	if sheaf.ClassOf(err) == sheaf.NotFound {
 		r.unclaim(p)
 		r.setLost(p, true)

@@ -31,7 +31,7 @@ func (p *Planner) Preview(ctx context.Context, job *sheaf.Job, n int) error {
 	if n == 0 && !p.UI.JSON {
 		limit = defaultPreviewLimit
 	}
-	total, err := p.Client.Preview(ctx, api.PreviewRequest{Job: *job, Limit: limit, Brief: !p.UI.JSON}, func(raw json.RawMessage) error {
+	total, err := p.previewAll(ctx, api.PreviewRequest{Job: *job, Limit: limit, Brief: !p.UI.JSON}, func(raw json.RawMessage) error {
 		if p.UI.JSON {
 			_, err := fmt.Fprintf(p.UI.Stdout, "%s\n", raw)
 			return err

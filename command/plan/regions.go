@@ -1,6 +1,8 @@
 package plan
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -9,6 +11,7 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -49,33 +52,9 @@ func regionLine(r api.PlanRegion) string {
 // splitByRegion counts the partitions that the regions would get from a split. Each region lists the inputs that only it can
 // read. The home lists the others, whose partitions may run anywhere.
 func (p *Planner) splitByRegion(ctx context.Context, job *sheaf.Job, regions []api.PlanRegion) (unpinned int, err error) {
-	count := func(region, home string) (int, error) {
-		regional := *job
-		regional.Multiregion, regional.Inputs, regional.Trigger = nil, nil, nil // a trigger may name inputs of other regions
-		for _, in := range job.Inputs {
-			if in.Region == region {
-				in.Region = ""
-				regional.Inputs = append(regional.Inputs, in)
-			}
-		}
-		if len(regional.Inputs) == 0 {
-			return 0, nil
-		}
-		if len(regional.Inputs) < len(job.Inputs) { // the split applies to all inputs together, as in a run
-			split := *job.Split
-			split.AllowEmpty, regional.Split = true, &split
-			if split.BasePath == "" {
-				split.BasePath = "/"
-			}
-		}
-		client, err := p.Conn.RegionClient(home)
-		if err != nil {
-			return 0, err
-		}
-		defer client.Close()
-		total, err := client.Preview(ctx, api.PreviewRequest{Job: regional, Limit: 1, Brief: true}, func(json.RawMessage) error {
-			return nil
-		})
+	count := func(region, via string) (int, error) {
+		total, err := p.previewRegion(ctx, api.PreviewRequest{Job: *job, Limit: 1, Brief: true}, region, via,
+			func(json.RawMessage) error { return nil })
 		return total.Partitions, err
 	}
 	home := p.Conn.Config().Region
@@ -94,7 +73,73 @@ func (p *Planner) splitByRegion(ctx context.Context, job *sheaf.Job, regions []a
 	unpinned, err = count("", home)
 	found := unpinned > 0 || slices.ContainsFunc(regions, func(r api.PlanRegion) bool { return r.Partitions > 0 || !r.Answers })
 	if err == nil && !found && !job.Split.AllowEmpty {
-		return 0, exit.Usagef("the split matches no file in any region\ncorrect glob or base_path, or set allow_empty = true")
+		return 0, noMatchError()
 	}
 	return unpinned, previewError(err)
+}
+
+func noMatchError() error {
+	return exit.Usagef("the split matches no file in any region\ncorrect glob or base_path, or set allow_empty = true")
+}
+
+// previewRegion previews the split of those inputs of a job that name a region. via is the region that lists them.
+func (p *Planner) previewRegion(ctx context.Context, req api.PreviewRequest, region, via string,
+	each func(json.RawMessage) error) (api.PreviewTotal, error) {
+	listing := shard.ListingJob(&req.Job, region)
+	if !slices.Contains(shard.InputRegions(&req.Job), region) {
+		return api.PreviewTotal{}, nil
+	}
+	if len(listing.Inputs) == len(req.Job.Inputs) { // the region explains why nothing matches
+		listing.Split = req.Job.Split
+	}
+	listing.Trigger = nil // it may name inputs of other regions
+	req.Job = *listing
+	client, err := p.Conn.RegionClient(via)
+	if err != nil {
+		return api.PreviewTotal{}, err
+	}
+	defer client.Close()
+	return client.Preview(ctx, req, each)
+}
+
+// previewAll is [api.Client.Preview] for inputs in any regions. It numbers the partitions as a run does.
+func (p *Planner) previewAll(ctx context.Context, req api.PreviewRequest, each func(json.RawMessage) error) (api.PreviewTotal, error) {
+	regions := shard.InputRegions(&req.Job)
+	if slices.Equal(regions, []string{""}) {
+		return p.Client.Preview(ctx, req, each)
+	}
+	total := api.PreviewTotal{Warnings: shard.RegionWarnings(&req.Job)}
+	for _, region := range regions {
+		index := total.Partitions
+		part, err := p.previewRegion(ctx, req, region, cmp.Or(region, p.Conn.Config().Region), func(raw json.RawMessage) error {
+			if index++; req.Limit > 0 && index > req.Limit {
+				return nil
+			}
+			_, rest, _ := bytes.Cut(raw, []byte(",")) // the index comes first
+			return each(fmt.Appendf(nil, `{"index":%d,%s`, index-1, rest))
+		})
+		if err != nil && region != "" {
+			err = fmt.Errorf("region %s: %w", region, err)
+		}
+		if err != nil {
+			return total, err
+		}
+		addTotal(&total, part)
+	}
+	if total.Partitions == 0 && !req.Job.Split.AllowEmpty {
+		return total, noMatchError()
+	}
+	return total, nil
+}
+
+func addTotal(total *api.PreviewTotal, part api.PreviewTotal) {
+	if total.Partitions == 0 || part.Partitions > 0 && part.SmallestBytes < total.SmallestBytes {
+		total.SmallestBytes = part.SmallestBytes
+	}
+	total.LargestBytes = max(total.LargestBytes, part.LargestBytes)
+	total.Partitions += part.Partitions
+	total.Atoms += part.Atoms
+	total.Bytes += part.Bytes
+	total.Listed += part.Listed
+	total.Warnings = append(total.Warnings, part.Warnings...)
 }

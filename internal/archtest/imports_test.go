@@ -59,7 +59,7 @@ var mayImport = map[string][]string{
 	"server/match":            {"sheaf", "internal/schemes", "internal/level"},
 	"server/scheduler":        {"sheaf", "server/match"},
 	"server/leader/straggler": {"sheaf"},
-	"server/state":            {"sheaf", "server/state", "internal/wire", "internal/level", "internal/durable"},
+	"server/state":            {"sheaf", "data/shard", "server/state", "internal/wire", "internal/level", "internal/durable"},
 	"server/reuse":            {"sheaf", "data/shard", "server/state", "server/fsm", "server/control", "server/outputs", "internal"},
 	"server/outputs":          {"sheaf", "data/shard", "server/state", "internal/wire"},
 	"server/runlist":          {"sheaf", "server/state"},

@@ -148,6 +148,7 @@ func selectedPartitions(r *state.Run, c *RetryRun) (sheaf.Ranges, error) {
 	}
 	for _, w := range wanted {
 		if done := r.Partitions.Ranges(committed, w.First, 1); len(done) > 0 && done[0].First <= w.Last {
+			done[0].Last = min(done[0].Last, w.Last)
 			return nil, sheaf.Conflict.New("partition " + done[:1].String() + " of run " + string(r.ID) + " has succeeded").
 				WithField("partition").WithHint("name only partitions that failed or were cancelled")
 		}

@@ -2,8 +2,8 @@ package state
 
 import (
 	"encoding/json"
-	"slices"
 
+	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -11,29 +11,12 @@ import (
 // those of each region that reads its own. The groups have the order of the job. Each has a split of its own, and
 // continues the manifest.
 
-// listingGroups returns the regions of the groups. "" means inputs that every region can read; the home lists them.
-func listingGroups(job *sheaf.Job) []string {
-	if job.Split != nil && job.Split.Columns() != nil { // every partition gets all inputs
-		return []string{""}
-	}
-	var list []string
-	for _, in := range job.Inputs {
-		if !slices.Contains(list, in.Region) {
-			list = append(list, in.Region)
-		}
-	}
-	if list == nil {
-		return []string{""}
-	}
-	return list
-}
-
 // Listing returns the region of the group that the run's split lists now or next, and whether it is the last one.
 func (r *Run) Listing() (region string, last bool) {
 	if r.Spread == nil || r.Partitions != nil {
 		return "", true
 	}
-	all := listingGroups(r.Job)
+	all := shard.InputRegions(r.Job)
 	i := min(int(r.Spread.Listed), len(all)-1)
 	return all[i], i == len(all)-1
 }
@@ -51,7 +34,7 @@ func (r *Run) Unlisted() []string {
 	if r.Spread == nil || r.Job.Split == nil || r.Partitions != nil {
 		return nil
 	}
-	all := listingGroups(r.Job)
+	all := shard.InputRegions(r.Job)
 	return all[min(int(r.Spread.Listed), len(all)):]
 }
 
@@ -75,28 +58,16 @@ func (r *Run) LocalJob() *sheaf.Job {
 		return r.Job
 	case r.Partitions == nil:
 		region, _ := r.Listing()
-		return listingJob(r.Job, region)
+		return shard.ListingJob(r.Job, region)
 	}
 	clone := *r.Job
 	clone.Inputs = r.Job.InputsIn("", r.Spread.Home)
 	return &clone
 }
 
-// listingJob returns a job that only lists the inputs of a region. Whether an empty listing is allowed is decided once all inputs are
-// listed.
-func listingJob(job *sheaf.Job, region string) *sheaf.Job {
-	clone, split := *job, *job.Split
-	split.AllowEmpty = true
-	if split.BasePath == "" && split.Combine == nil && len(job.Inputs) > 1 {
-		split.BasePath = "/" // the default for several inputs, although the region may list only one
-	}
-	clone.Split, clone.Inputs, clone.Multiregion = &split, job.InputsIn(region), nil
-	return &clone
-}
-
 // ListingJSON returns the job for another region that lists its inputs.
 func (r *Run) ListingJSON(region string) []byte {
-	clone, lists := r.Job.ShareOf(region, 0), listingJob(r.Job, region)
+	clone, lists := r.Job.ShareOf(region, 0), shard.ListingJob(r.Job, region)
 	clone.Split, clone.Inputs, clone.Retry = lists.Split, lists.Inputs, lists.Retry
 	b, err := json.Marshal(clone)
 	must(err) // the job was decoded from JSON

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"testing"
 
+	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -24,7 +25,7 @@ func TestRegionsUseSameBasePath(t *testing.T) {
 		if err := json.Unmarshal(r.ListingJSON("us"), &elsewhere); err != nil {
 			t.Fatal(err)
 		}
-		for where, job := range map[string]*sheaf.Job{"home": listingJob(r.Job, "us"), "us": &elsewhere} {
+		for where, job := range map[string]*sheaf.Job{"home": shard.ListingJob(r.Job, "us"), "us": &elsewhere} {
 			if job.Split.BasePath != c.want || len(job.Inputs) != 1 || job.Inputs[0].Name != "us" || job.Multiregion != nil {
 				t.Errorf("%s, %s: got base_path %q and inputs %+v, want %q and only input us",
 					c.name, where, job.Split.BasePath, job.Inputs, c.want)

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/server/state/table"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -208,9 +209,9 @@ func (s *Snapshot) reduceUnreachable(r *Run) bool {
 	return r.Reduce.Lost || n == nil || n.Status == sheaf.NodeDown
 }
 
-// Warnings returns the stored warnings of a run: those of its split, and those about its images.
+// Warnings returns the warnings of a run: those of its split, and those about its images.
 func (r *Run) Warnings() []string {
-	all := slices.Concat(r.Manifest.Warnings, []string{r.ImageWarning, r.ReduceImageWarning})
+	all := slices.Concat(shard.RegionWarnings(r.Job), r.Manifest.Warnings, []string{r.ImageWarning, r.ReduceImageWarning})
 	return slices.DeleteFunc(all, func(w string) bool { return w == "" })
 }
 

@@ -6,8 +6,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"maps"
-	"slices"
 	"sync"
 	"time"
 
@@ -117,6 +115,12 @@ func (r *Region) ReadFile(req *wire.ReadFileRequest, st grpc.ServerStreamingServ
 // ReadLog implements wire.NodesServer.
 func (r *Region) ReadLog(req *wire.ReadLogRequest, st grpc.ServerStreamingServer[wire.LogPiece]) error {
 	node, attempt, err := r.find(st.Context(), req.Run, req.Partition, req.Attempt)
+	if status.Code(err) == codes.NotFound {
+		ended, _ := r.endedAttempts(st.Context(), &wire.ReadTriesRequest{Run: req.Run, Partition: req.Partition}) // fails like find
+		if x, ok := ended[req.Attempt]; ok {
+			node, attempt, err = x.node, x.try.Attempt, nil
+		}
+	}
 	if err != nil {
 		return err
 	}
@@ -160,8 +164,29 @@ func proxyStream[T any](node sheaf.NodeID, dst grpc.ServerStreamingServer[T],
 	}
 }
 
-// ReadTries implements wire.NodesServer. It queries all nodes, because the log has only the latest attempt.
+// ReadTries implements wire.NodesServer.
 func (r *Region) ReadTries(ctx context.Context, req *wire.ReadTriesRequest) (*wire.ReadTriesReply, error) {
+	ended, err := r.endedAttempts(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	reply := &wire.ReadTriesReply{}
+	for atHome, x := range ended {
+		x.try.Attempt = atHome
+		reply.Tries = append(reply.Tries, x.try)
+	}
+	return reply, nil
+}
+
+// endedAttempt is an attempt of this region, and the node that keeps its logs.
+type endedAttempt struct {
+	node sheaf.NodeID
+	try  *wire.Try
+}
+
+// endedAttempts returns the last execution of each attempt of the home at a partition, by that attempt. It queries all nodes, because the
+// log has only the latest attempt.
+func (r *Region) endedAttempts(ctx context.Context, req *wire.ReadTriesRequest) (map[uint32]endedAttempt, error) {
 	snap, _, err := r.lookupShare(ctx, req.Run)
 	if err != nil {
 		return nil, err
@@ -169,8 +194,7 @@ func (r *Region) ReadTries(ctx context.Context, req *wire.ReadTriesRequest) (*wi
 	ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
 	defer cancel()
 	var mu sync.Mutex
-	latest := map[uint32]*wire.Try{} // by attempt of the home
-	localAttempts := map[uint32]uint32{}
+	latest := map[uint32]endedAttempt{}
 	var g errgroup.Group
 	g.SetLimit(maxConcurrentNodes)
 	for n := range snap.Nodes() {
@@ -186,17 +210,15 @@ func (r *Region) ReadTries(ctx context.Context, req *wire.ReadTriesRequest) (*wi
 			mu.Lock()
 			defer mu.Unlock()
 			for _, t := range reply.Tries {
-				if home := wire.AtHome(t.Attempt); t.Attempt > localAttempts[home] {
-					localAttempts[home] = t.Attempt
-					t.Attempt = home
-					latest[home] = t
+				if home := wire.AtHome(t.Attempt); t.Attempt > latest[home].try.GetAttempt() {
+					latest[home] = endedAttempt{n.ID, t}
 				}
 			}
 			return nil
 		})
 	}
 	_ = g.Wait()
-	return &wire.ReadTriesReply{Tries: slices.Collect(maps.Values(latest))}, nil
+	return latest, nil
 }
 
 // ReadGaps implements wire.NodesServer.

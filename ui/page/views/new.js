@@ -85,7 +85,8 @@ async function describePlan(job, signal) {
   try {
     const plan = await (await send('POST', '/jobs/plan', { body: job, signal })).json();
     let total;
-    if (job.split && hasCapability('preview-files')) {
+    const isRegional = job.inputs?.some((/** @type {{ region?: string }} */ input) => input.region); // only that region can list it
+    if (job.split && !isRegional && hasCapability('preview-files')) {
       const response = await send('POST', '/inputs/preview', { body: { job, limit: 1 }, headers: { Prefer: 'return=minimal' }, signal });
       for await (const line of lines(response)) total = line.total ?? total;
     }

@@ -1,0 +1,93 @@
+package shard
+
+import (
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// InputRegions returns the regions that split the inputs of a job, in the order of their partitions. Each one splits only its own inputs.
+// "" stands for the inputs that every region can read; the home splits them.
+func InputRegions(job *sheaf.Job) []string {
+	if len(job.Inputs) == 0 || job.Split != nil && job.Split.Columns() != nil { // every partition gets all inputs
+		return []string{""}
+	}
+	var regions []string
+	for _, in := range job.Inputs {
+		if !slices.Contains(regions, in.Region) {
+			regions = append(regions, in.Region)
+		}
+	}
+	return regions
+}
+
+// ListingJob returns a job that only splits the inputs of a region. Whether an empty split is allowed is decided once all inputs are
+// listed.
+func ListingJob(job *sheaf.Job, region string) *sheaf.Job {
+	clone, split := *job, *job.Split
+	split.AllowEmpty = true
+	if split.BasePath == "" && split.Combine == nil && len(job.Inputs) > 1 {
+		split.BasePath = "/" // the default for several inputs, although the region may list only one
+	}
+	clone.Split, clone.Inputs, clone.Multiregion = &split, job.InputsIn(region), nil
+	return &clone
+}
+
+// RegionWarnings reports how the result of a job may differ from that in one region, because each region splits its inputs separately.
+func RegionWarnings(job *sheaf.Job) (warnings []string) {
+	regions := InputRegions(job)
+	if job.Split == nil || len(regions) == 1 {
+		return nil
+	}
+	const separately = "each region splits its own inputs, so "
+	if job.Split.GroupBy != "" {
+		warnings = append(warnings, separately+"group_by makes a separate group in each region that has files with a key; "+
+			"to join them, use a reduce")
+	}
+	if n := job.Split.Partitions; n > 0 {
+		warnings = append(warnings,
+			fmt.Sprintf("%spartitions = %d applies to each: the run has up to %d partitions", separately, n, n*len(regions)))
+	}
+	inputs := slices.Clone(job.Inputs)
+	slices.SortFunc(inputs, func(a, b sheaf.Input) int { return strings.Compare(a.Mount+"/", b.Mount+"/") })
+	if dir := sharedAtom(job, inputs); dir != "" {
+		warnings = append(warnings, fmt.Sprintf("%sthe glob makes a partition of each region's part of directory %q", separately, dir))
+	}
+	inPathOrder := slices.IsSortedFunc(inputs, func(a, b sheaf.Input) int {
+		return slices.Index(regions, a.Region) - slices.Index(regions, b.Region)
+	})
+	if !inPathOrder && dependsOnOrder(job) {
+		warnings = append(warnings, separately+"partitions are ordered by region, not by path, and so is the result; "+
+			"to get the order of paths, give the inputs of a region adjacent mounts, and declare all inputs in the order of their mounts")
+	}
+	return warnings
+}
+
+// sharedAtom returns a directory that is an atom or within one, and that contains inputs of several regions, or "". inputs is sorted by
+// mount.
+func sharedAtom(job *sheaf.Job, inputs []sheaf.Input) string {
+	rule, err := Compile(job)
+	if err != nil {
+		return "" // the submission reports it
+	}
+	for i, in := range inputs[1:] {
+		dir := inputs[i].Mount
+		for path.Dir(dir) != dir && !strings.HasPrefix(in.Mount+"/", dir+"/") {
+			dir = path.Dir(dir)
+		}
+		if in.Region != inputs[i].Region && rule.Encloses(dir) {
+			return dir
+		}
+	}
+	return ""
+}
+
+// dependsOnOrder reports whether the order of partitions shows in a job's result. Without outputs, the result is their stdout.
+func dependsOnOrder(job *sheaf.Job) bool {
+	return len(job.Outputs) == 0 || slices.ContainsFunc(job.Outputs, func(o sheaf.Output) bool {
+		return o.Merge != sheaf.MergeUnion || o.OnConflict != sheaf.ConflictError
+	})
+}
