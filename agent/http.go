@@ -34,7 +34,7 @@ func (h *HTTPConfig) limits() (httpapi.Limits, error) {
 	for _, d := range []struct {
 		name, text string
 		into       *time.Duration
-	}{{"header_timeout", h.HeaderTimeout, &l.Header}, {"heartbeat", h.Heartbeat, &l.Beat}} {
+	}{{"header_timeout", h.HeaderTimeout, &l.Header}, {"heartbeat", h.Heartbeat, &l.Heartbeat}} {
 		if d.text == "" {
 			continue
 		}

@@ -17,7 +17,7 @@ import (
 const undecided = `%s has no row in fieldDecisions (jobspec/fields_table_test.go). Decide each column, implement it, and add the row:
 level:     level.OfJob; otherwise older agents ignore the field
 reuse:     sheaf.TaskFacts; otherwise outputs are reused although the field has changed
-templates: the walk in sheaf/start_text.go; otherwise ${param.…} stays in the field
+templates: the walk in sheaf/start_template.go; otherwise ${param.…} stays in the field
 pool key:  sandbox.PoolKey, Start.PoolKey; otherwise a kept container has the old setting
 regions:   Job.ShareOf; otherwise the home and the other regions both apply the field
 -print:    the reader and the writer of its block in jobspec; otherwise -print drops the field`

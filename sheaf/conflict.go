@@ -25,11 +25,11 @@ func (c OutputConflict) Text() string {
 	if len(path) > maxShownPath {
 		path = path[:maxShownPath] + "…"
 	}
-	how := "was written by both"
+	problem := "was written by both"
 	if c.Directory {
-		how = "is a file in one and a directory in the other of"
+		problem = "is a file in one and a directory in the other of"
 	}
-	return fmt.Sprintf("output %q: %q %s partitions %d and %d", c.Output, path, how, c.Partitions[0], c.Partitions[1])
+	return fmt.Sprintf("output %q: %q %s partitions %d and %d", c.Output, path, problem, c.Partitions[0], c.Partitions[1])
 }
 
 // Hint suggests how to change the job. merge is the merge method of the output.
@@ -67,7 +67,7 @@ func (c *OutputConflict) UnmarshalJSON(b []byte) error {
 		return err
 	}
 	*c = OutputConflict(v.plain)
-	c.Path = nameOf(c.Path, v.PathB64)
+	c.Path = decodeName(c.Path, v.PathB64)
 	return nil
 }
 

@@ -40,10 +40,10 @@ func (d Device) LeastMemory() (Size, error) {
 }
 
 // Suits reports whether a device of the node has the kind, the model and the memory that d requests.
-func (d Device) Suits(has NodeDevice) bool { return CurrentDeviceRule.Suits(d, has) }
+func (d Device) Suits(available NodeDevice) bool { return CurrentDeviceRule.Suits(d, available) }
 
 // Times returns how many tasks can have the requested devices at once, if all devices in has are free.
-func (d Device) Times(has []NodeDevice) int { return CurrentDeviceRule.Times(d, has) }
+func (d Device) Times(available []NodeDevice) int { return CurrentDeviceRule.Times(d, available) }
 
 // DeviceRule is a version of the rule that matches requests to devices. The scheduler, the state machine and the client
 // must apply the same one, so a cluster keeps the first until its servers and the client support the current one.
@@ -58,29 +58,29 @@ const (
 // A device may report this part of its nominal memory less. Error correction takes a sixteenth, and the driver up to
 // some hundred MiB more: a card of 24 GB reports from 22,731 MiB. A twelfth would let 11 GiB pass for 12.
 const (
-	withheld      = 13
-	firstWithheld = 16
+	memoryToleranceDivisor      = 13
+	firstMemoryToleranceDivisor = 16
 )
 
 // Suits is [Device.Suits] under this rule.
-func (r DeviceRule) Suits(d Device, has NodeDevice) bool {
-	if has.Kind != d.Kind() {
+func (r DeviceRule) Suits(d Device, available NodeDevice) bool {
+	if available.Kind != d.Kind() {
 		return false
 	}
 	need, err := d.LeastMemory()
 	if err != nil {
 		return false
 	}
-	model, part := strings.ToLower(has.Model), strings.ToLower(d.Model)
+	model, part := strings.ToLower(available.Model), strings.ToLower(d.Model)
 	if r == FirstDeviceRule {
-		return strings.Contains(model, part) && has.Memory >= need-need/firstWithheld
+		return strings.Contains(model, part) && available.Memory >= need-need/firstMemoryToleranceDivisor
 	}
-	return namesModel(model, part) && has.Memory >= need-need/withheld
+	return matchesModel(model, part) && available.Memory >= need-need/memoryToleranceDivisor
 }
 
-// namesModel reports whether part occurs in model without starting inside a word or cutting a number: "a10" names an
+// matchesModel reports whether part occurs in model without starting inside a word or cutting a number: "a10" names an
 // "a10g" but no "a100", and "h200" no "gh200". Both are in lower case.
-func namesModel(model, part string) bool {
+func matchesModel(model, part string) bool {
 	if part == "" {
 		return true
 	}
@@ -91,8 +91,8 @@ func namesModel(model, part string) bool {
 			continue
 		}
 		end := start + len(part)
-		cuts := letter(start-1) && letter(start) || digit(start-1) && digit(start) || digit(end-1) && digit(end)
-		if !cuts {
+		splitsWord := letter(start-1) && letter(start) || digit(start-1) && digit(start) || digit(end-1) && digit(end)
+		if !splitsWord {
 			return true
 		}
 	}
@@ -100,57 +100,57 @@ func namesModel(model, part string) bool {
 }
 
 // Times is [Device.Times] under this rule.
-func (r DeviceRule) Times(d Device, has []NodeDevice) int {
-	times, mixed := 0, 0
-	for i, x := range has {
+func (r DeviceRule) Times(d Device, available []NodeDevice) int {
+	total, mixed := 0, 0
+	for i, x := range available {
 		if !r.Suits(d, x) {
 			continue
 		}
 		mixed += x.Count
 		same := func(y NodeDevice) bool { return r.Suits(d, y) && y.Model == x.Model }
-		if slices.ContainsFunc(has[:i], same) {
+		if slices.ContainsFunc(available[:i], same) {
 			continue // counted with the first group of this model
 		}
 		n := 0
-		for _, y := range has[i:] {
+		for _, y := range available[i:] {
 			if same(y) {
 				n += y.Count
 			}
 		}
-		times += n / max(d.Count, 1)
+		total += n / max(d.Count, 1)
 	}
 	if d.Mixed {
 		return mixed / max(d.Count, 1)
 	}
-	return times
+	return total
 }
 
 // String describes the request, as in `2 nvidia.com/gpu of model "H100" with 40GiB`.
 func (d Device) String() string {
-	text := strconv.Itoa(d.Count) + " " + d.Kind()
+	s := strconv.Itoa(d.Count) + " " + d.Kind()
 	if d.Model != "" {
-		text += fmt.Sprintf(" of model %q", d.Model)
+		s += fmt.Sprintf(" of model %q", d.Model)
 	}
-	if least, err := d.LeastMemory(); err == nil && least > 0 {
-		text += " with " + least.Rounded()
+	if minMemory, err := d.LeastMemory(); err == nil && minMemory > 0 {
+		s += " with " + minMemory.Rounded()
 	}
-	return text
+	return s
 }
 
 // String describes the devices, as in "4 nvidia.com/gpu (NVIDIA H100 80GB HBM3, 79.6GiB)".
 func (d NodeDevice) String() string {
-	text := strconv.Itoa(d.Count) + " " + d.Kind
-	var about []string
+	s := strconv.Itoa(d.Count) + " " + d.Kind
+	var details []string
 	if d.Model != "" {
-		about = append(about, d.Model)
+		details = append(details, d.Model)
 	}
 	if d.Memory > 0 {
-		about = append(about, d.Memory.Rounded())
+		details = append(details, d.Memory.Rounded())
 	}
-	if len(about) > 0 {
-		text += " (" + strings.Join(about, ", ") + ")"
+	if len(details) > 0 {
+		s += " (" + strings.Join(details, ", ") + ")"
 	}
-	return text
+	return s
 }
 
 // FormatDevices writes the value of [DevicesAttribute], such as "4 nvidia.com/gpu 81559MiB NVIDIA H100 80GB HBM3; 1
@@ -161,23 +161,23 @@ func FormatDevices(list []NodeDevice) string {
 	slices.SortFunc(list, func(a, b NodeDevice) int {
 		return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Memory, b.Memory), cmp.Compare(a.Model, b.Model))
 	})
-	var texts []string
+	var entries []string
 	for _, d := range list {
 		model := strings.Join(strings.Fields(strings.ReplaceAll(d.Model, ";", " ")), " ")
-		texts = append(texts, strings.TrimSpace(fmt.Sprintf("%d %s %s %s", d.Count, d.Kind, d.Memory, model)))
+		entries = append(entries, strings.TrimSpace(fmt.Sprintf("%d %s %s %s", d.Count, d.Kind, d.Memory, model)))
 	}
-	return strings.Join(texts, "; ")
+	return strings.Join(entries, "; ")
 }
 
 // Devices returns the node's devices that work. It ignores entries that it cannot read: a node's description comes from
 // the network.
 func (n *Node) Devices() []NodeDevice {
-	text := n.Attributes[DevicesAttribute]
-	if text == "" {
+	s := n.Attributes[DevicesAttribute]
+	if s == "" {
 		return nil
 	}
 	var list []NodeDevice
-	for entry := range strings.SplitSeq(text, ";") {
+	for entry := range strings.SplitSeq(s, ";") {
 		number, rest, _ := strings.Cut(strings.TrimSpace(entry), " ")
 		kind, rest, _ := strings.Cut(rest, " ")
 		memory, model, _ := strings.Cut(rest, " ")

@@ -165,17 +165,17 @@ type Reduce struct {
 // Reducing returns the job that the reduce runs as: the reduce's task and outputs, one partition, and the merged
 // outputs of the job as inputs without a source. The working directory of the partitions is at /NAME.
 func (j *Job) Reducing() *Job {
-	is := *j
-	is.Task, is.Outputs = j.Reduce.Task, j.Reduce.Outputs
-	is.Count, is.Split, is.Parallelism, is.Reduce, is.Publish, is.Reuse = 1, nil, nil, nil, nil, false
-	is.Inputs = nil
+	out := *j
+	out.Task, out.Outputs = j.Reduce.Task, j.Reduce.Outputs
+	out.Count, out.Split, out.Parallelism, out.Reduce, out.Publish, out.Reuse = 1, nil, nil, nil, nil, false
+	out.Inputs = nil
 	for _, o := range j.Outputs {
 		if o.Path == WorkingDir {
 			o.Path = "/" + o.Name
 		}
-		is.Inputs = append(is.Inputs, Input{Name: o.Name, Mount: o.Path})
+		out.Inputs = append(out.Inputs, Input{Name: o.Name, Mount: o.Path})
 	}
-	return &is
+	return &out
 }
 
 // Results returns the outputs of a result: the job's, and those of its reduce. The outputs of a reduce come from one

@@ -38,7 +38,7 @@ func (s Shard) Atoms() []*Atom {
 				}
 			}
 			if seen != nil {
-				if _, has := seen[a.Path]; has {
+				if _, dup := seen[a.Path]; dup {
 					continue
 				}
 				seen[a.Path] = struct{}{}

@@ -54,8 +54,8 @@ func (f File) AppendJSON(b []byte) []byte {
 
 // UnmarshalJSON reads what MarshalJSON writes. It checks the syntax itself, so readers of long manifests call it directly.
 func (f *File) UnmarshalJSON(b []byte) error {
-	if usual, ok := scanFile(b); ok {
-		*f = usual
+	if scanned, ok := scanFile(b); ok {
+		*f = scanned
 		return nil
 	}
 	return f.decodeJSON(b)
@@ -73,7 +73,7 @@ func (f *File) decodeJSON(b []byte) error {
 		return err
 	}
 	*f = File(v.plain)
-	f.Path, f.Link, f.Header = nameOf(f.Path, v.PathB64), nameOf(f.Link, v.LinkB64), nameOf(f.Header, v.HeaderB64)
+	f.Path, f.Link, f.Header = decodeName(f.Path, v.PathB64), decodeName(f.Link, v.LinkB64), decodeName(f.Header, v.HeaderB64)
 	return nil
 }
 
@@ -117,12 +117,12 @@ func (p *Part) UnmarshalJSON(b []byte) error {
 		return err
 	}
 	*p = Part(v.plain)
-	p.Path = nameOf(p.Path, v.PathB64)
+	p.Path = decodeName(p.Path, v.PathB64)
 	return nil
 }
 
-// nameOf returns the plain name or, if there is none, the decoded base64 name.
-func nameOf(plain string, b64 []byte) string {
+// decodeName returns the plain name or, if there is none, the decoded base64 name.
+func decodeName(plain string, b64 []byte) string {
 	if b64 != nil {
 		return string(b64)
 	}

@@ -17,12 +17,12 @@ type lineScanner struct {
 func scanFile(line []byte) (File, bool) {
 	s := lineScanner{rest: line}
 	var f File
-	f.Output = string(s.text(`{"output":`))
-	f.Path = string(s.text(`,"path":`))
+	f.Output = string(s.quotedString(`{"output":`))
+	f.Path = string(s.quotedString(`,"path":`))
 	f.Size = s.number(`,"size":`, math.MaxInt64)
-	f.SHA256 = string(s.text(`,"sha256":`))
+	f.SHA256 = string(s.quotedString(`,"sha256":`))
 	f.Mode = uint32(s.number(`,"mode":`, math.MaxUint32))
-	if s.skip(`,"modified":`) && f.Modified.UnmarshalText(s.text("")) != nil {
+	if s.skip(`,"modified":`) && f.Modified.UnmarshalText(s.quotedString("")) != nil {
 		return File{}, false
 	}
 	if s.skip(`,"parts":[`) {
@@ -40,13 +40,13 @@ func (s *lineScanner) part() (p Part) {
 	p.Partition = int(s.number(`{"partition":`, math.MaxInt))
 	p.Attempt = uint32(s.number(`,"attempt":`, math.MaxUint32))
 	if s.skip(`,"node":`) {
-		p.Node = NodeID(s.text(""))
+		p.Node = NodeID(s.quotedString(""))
 	}
 	if s.skip(`,"path":`) {
-		p.Path = string(s.text(""))
+		p.Path = string(s.quotedString(""))
 	}
 	p.Size = s.number(`,"size":`, math.MaxInt64)
-	p.SHA256 = string(s.text(`,"sha256":`))
+	p.SHA256 = string(s.quotedString(`,"sha256":`))
 	s.expect("}")
 	return p
 }
@@ -62,28 +62,28 @@ func (s *lineScanner) skip(next string) bool {
 
 func (s *lineScanner) expect(next string) { s.failed = !s.skip(next) || s.failed }
 
-// text reads a key and a string without escapes.
-func (s *lineScanner) text(key string) []byte {
+// quotedString reads a key and a string without escapes.
+func (s *lineScanner) quotedString(key string) []byte {
 	s.expect(key)
 	s.expect(`"`)
-	text, rest, closed := bytes.Cut(s.rest, []byte{'"'})
-	plain := closed && utf8.Valid(text)
-	for _, c := range text {
+	value, rest, closed := bytes.Cut(s.rest, []byte{'"'})
+	plain := closed && utf8.Valid(value)
+	for _, c := range value {
 		plain = plain && c >= ' ' && c != '\\'
 	}
 	s.rest, s.failed = rest, s.failed || !plain
-	return text
+	return value
 }
 
 // number reads a key and a whole number from 0 to most.
-func (s *lineScanner) number(key string, most int64) (n int64) {
+func (s *lineScanner) number(key string, limit int64) (n int64) {
 	const safeDigits = 18 // cannot overflow
 	s.expect(key)
 	digits := 0
 	for ; digits < min(len(s.rest), safeDigits) && '0' <= s.rest[digits] && s.rest[digits] <= '9'; digits++ {
 		n = 10*n + int64(s.rest[digits]-'0')
 	}
-	s.failed = s.failed || digits == 0 || digits > 1 && s.rest[0] == '0' || n > most
+	s.failed = s.failed || digits == 0 || digits > 1 && s.rest[0] == '0' || n > limit
 	s.rest = s.rest[digits:]
 	return n
 }

@@ -5,19 +5,19 @@ import (
 	"strings"
 )
 
-// regionNode begins the IDs under which the home of a run lists other regions among its nodes.
-const regionNode = "region."
+// regionNodePrefix begins the IDs under which the home of a run lists other regions among its nodes.
+const regionNodePrefix = "region."
 
 // RegionNode returns the ID under which a region is listed among the nodes of a run.
-func RegionNode(region string) NodeID { return NodeID(regionNode + region) }
+func RegionNode(region string) NodeID { return NodeID(regionNodePrefix + region) }
 
 // RegionOfNode returns the region that a node's ID stands for, if it stands for one.
 func RegionOfNode(id NodeID) (region string, ok bool) {
-	return strings.CutPrefix(string(id), regionNode)
+	return strings.CutPrefix(string(id), regionNodePrefix)
 }
 
 // IsRegionNode reports whether a node's ID stands for a region.
-func IsRegionNode(id NodeID) bool { return strings.HasPrefix(string(id), regionNode) }
+func IsRegionNode(id NodeID) bool { return strings.HasPrefix(string(id), regionNodePrefix) }
 
 // Multiregion distributes a run over regions of a federation.
 type Multiregion struct {
@@ -54,22 +54,22 @@ func (m *Multiregion) HasShares() bool {
 // there, since the home region retries. The home also applies timeout, failure policy and parallelism, and merges. A job
 // with a split keeps it: the home sends the list of files.
 func (j *Job) ShareOf(region string, partitions int) *Job {
-	is := *j
-	is.Timeout, is.Reuse, is.Parallelism = 0, false, nil
+	share := *j
+	share.Timeout, share.Reuse, share.Parallelism = 0, false, nil
 	if j.Split == nil {
-		is.Count = partitions
+		share.Count = partitions
 	}
-	is.After, is.Reduce, is.Publish, is.Multiregion, is.Periodic, is.Trigger = nil, nil, nil, nil, nil, nil
-	is.Keep, is.Notify = 0, nil
-	is.Retry.Attempts = 1
-	is.Failure = Failure{Tolerate: Threshold{Percent: 100}, KeepOutput: j.Failure.KeepOutput}
+	share.After, share.Reduce, share.Publish, share.Multiregion, share.Periodic, share.Trigger = nil, nil, nil, nil, nil, nil
+	share.Keep, share.Notify = 0, nil
+	share.Retry.Attempts = 1
+	share.Failure = Failure{Tolerate: Threshold{Percent: 100}, KeepOutput: j.Failure.KeepOutput}
 	for _, p := range j.Failure.OnExit {
 		if p.Action == ActionIgnore {
-			is.Failure.OnExit = append(is.Failure.OnExit, p)
+			share.Failure.OnExit = append(share.Failure.OnExit, p)
 		}
 	}
-	is.Inputs = j.InputsIn("", region)
-	return &is
+	share.Inputs = j.InputsIn("", region)
+	return &share
 }
 
 // InputsIn returns the inputs that name one of the regions, without its name. "" stands for inputs that every region can

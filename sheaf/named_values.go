@@ -83,13 +83,13 @@ func (v *NamedValues) UnmarshalJSON(data []byte) error {
 	*v = nil
 	for d.More() {
 		var x NamedValue
-		for _, to := range []*string{&x.Name, &x.Value} {
+		for _, dst := range []*string{&x.Name, &x.Value} {
 			t, err := d.Token()
-			text, ok := t.(string)
+			s, ok := t.(string)
 			if err != nil || !ok {
 				return fmt.Errorf("the values of a row are not texts: %.40s", data)
 			}
-			*to = text
+			*dst = s
 		}
 		*v = append(*v, x)
 	}

@@ -14,10 +14,10 @@ func Origin(sourceURL string) string {
 	if !ok || scheme == "file" {
 		return ""
 	}
-	place, _, _ := strings.Cut(rest, "/")
-	if place == "" { // a path: car:///archives/a.car
-		place = rest
+	host, _, _ := strings.Cut(rest, "/")
+	if host == "" { // a path: car:///archives/a.car
+		host = rest
 	}
-	sum := sha256.Sum256([]byte(scheme + "://" + place))
+	sum := sha256.Sum256([]byte(scheme + "://" + host))
 	return hex.EncodeToString(sum[:8])
 }

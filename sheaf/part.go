@@ -22,12 +22,12 @@ func (p Part) Open(offset, length int64, open func(offset, length int64) (io.Rea
 	}
 	body := io.NopCloser(io.Reader(strings.NewReader("")))
 	if offset < last {
-		most := int64(0) // to the end, so that readers notice a file that is too long
+		limit := int64(0) // to the end, so that readers notice a file that is too long
 		if end < last {
-			most = end - offset
+			limit = end - offset
 		}
 		var err error
-		if body, err = open(p.Offset+offset, most); err != nil {
+		if body, err = open(p.Offset+offset, limit); err != nil {
 			return nil, err
 		}
 	}
@@ -50,18 +50,18 @@ func (f *File) Hash(p Part) hash.Hash {
 	if !p.Newline {
 		return h
 	}
-	return &unended{h, p.Size - 1}
+	return &prefixHash{h, p.Size - 1}
 }
 
-// unended hashes a file without the newline that follows it.
-type unended struct {
+// prefixHash hashes a file without the newline that follows it.
+type prefixHash struct {
 	hash.Hash
-	left int64
+	remaining int64
 }
 
-func (u *unended) Write(b []byte) (int, error) {
-	own := b[:min(int64(len(b)), max(0, u.left))]
-	u.left -= int64(len(b))
-	_, err := u.Hash.Write(own)
+func (u *prefixHash) Write(b []byte) (int, error) {
+	prefix := b[:min(int64(len(b)), max(0, u.remaining))]
+	u.remaining -= int64(len(b))
+	_, err := u.Hash.Write(prefix)
 	return len(b), err
 }

@@ -16,8 +16,8 @@ func IsNodeProperty(name string) bool {
 			return true
 		}
 	}
-	for _, open := range [...]string{"node.attr.", "node.driver."} {
-		if rest, ok := strings.CutPrefix(name, open); ok && rest != "" {
+	for _, prefix := range [...]string{"node.attr.", "node.driver."} {
+		if rest, ok := strings.CutPrefix(name, prefix); ok && rest != "" {
 			return true
 		}
 	}
@@ -46,12 +46,12 @@ func (n *Node) Property(name string) (string, bool) {
 	if !ok {
 		return "", false
 	}
-	driver, attr, wanted := strings.Cut(rest, ".")
+	driver, attr, hasAttr := strings.Cut(rest, ".")
 	for _, d := range n.Drivers {
 		if d.Name != driver {
 			continue
 		}
-		if wanted {
+		if hasAttr {
 			v, ok := d.Attributes[attr]
 			return v, ok
 		}

@@ -42,7 +42,7 @@ func (r Ranges) Len() int {
 
 // Union returns the union of r and o, which may be unsorted and overlap. It does not modify them.
 func (r Ranges) Union(o Ranges) Ranges {
-	return append(append(make(Ranges, 0, len(r)+len(o)), r...), o...).normal()
+	return append(append(make(Ranges, 0, len(r)+len(o)), r...), o...).normalize()
 }
 
 // Contains reports whether i is in r.
@@ -86,7 +86,7 @@ func ParseRanges(s string) (Ranges, error) {
 		}
 		r = append(r, Range{first, last})
 	}
-	return r.normal(), nil
+	return r.normalize(), nil
 }
 
 // MarshalJSON writes the text form.
@@ -107,8 +107,8 @@ func (r *Ranges) UnmarshalJSON(b []byte) error {
 	return err
 }
 
-// normal returns r sorted, with overlapping and adjacent ranges joined.
-func (r Ranges) normal() Ranges {
+// normalize returns r sorted, with overlapping and adjacent ranges joined.
+func (r Ranges) normalize() Ranges {
 	slices.SortFunc(r, func(a, b Range) int { return a.First - b.First })
 	out := r[:0]
 	for _, x := range r {

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-func TestSecretsDoNotShowThemselves(t *testing.T) {
+func TestSecretsAreRedacted(t *testing.T) {
 	s := NewSecret([]byte("hunter2hunter2"))
 	holder := struct {
 		Name  string

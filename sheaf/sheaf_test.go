@@ -67,19 +67,19 @@ func TestRanges(t *testing.T) {
 
 func TestTemplates(t *testing.T) {
 	vars := map[string]string{"partition.index": "7", "job.name": "a"}
-	look := func(n string) (string, bool) { v, ok := vars[n]; return v, ok }
+	lookup := func(n string) (string, bool) { v, ok := vars[n]; return v, ok }
 	for in, want := range map[string]string{
 		"p=${partition.index}/${job.name}":    "p=7/a",
 		"$${HOME} ${job.name}":                "${HOME} a",
 		"plain $ and $$":                      "plain $ and $$",
 		EscapeTemplate("${partition.index}x"): "${partition.index}x",
 	} {
-		if got, err := Expand(in, look); err != nil || got != want {
+		if got, err := Expand(in, lookup); err != nil || got != want {
 			t.Errorf("Expand(%q) = %q, %v; want %q", in, got, err, want)
 		}
 	}
 	for _, in := range []string{"${", "${nope}", "a${job.name"} {
-		if got, err := Expand(in, look); err == nil {
+		if got, err := Expand(in, lookup); err == nil {
 			t.Errorf("Expand(%q) = %q; want an error", in, got)
 		}
 	}

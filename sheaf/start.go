@@ -12,8 +12,8 @@ const (
 	// MaxParameterValue is the maximum length of a parameter's value in bytes. A value stands in every text that names it, and
 	// longer text belongs into an input.
 	MaxParameterValue = 4 << 10
-	// maxFilledIn limits how many bytes of values a start fills into a job, which has to fit in a log entry of 1 MiB.
-	maxFilledIn = 1 << 20
+	// maxSubstitutedBytes limits how many bytes of values a start fills into a job, which has to fit in a log entry of 1 MiB.
+	maxSubstitutedBytes = 1 << 20
 )
 
 // ScheduledAtVariable is the variable that tells a task the time for which its run was started.
@@ -32,19 +32,19 @@ var scheduleValues = []struct {
 	form  func(t time.Time) string
 }{
 	{"schedule.time", StartTime.at, FormatScheduled},
-	{"schedule.date", StartTime.at, layout(time.DateOnly)},
-	{"schedule.year", StartTime.at, layout("2006")},
-	{"schedule.month", StartTime.at, layout("01")},
-	{"schedule.day", StartTime.at, layout("02")},
-	{"schedule.hour", StartTime.at, layout("15")},
+	{"schedule.date", StartTime.at, formatter(time.DateOnly)},
+	{"schedule.year", StartTime.at, formatter("2006")},
+	{"schedule.month", StartTime.at, formatter("01")},
+	{"schedule.day", StartTime.at, formatter("02")},
+	{"schedule.hour", StartTime.at, formatter("15")},
 	{"schedule.previous", StartTime.previous, FormatScheduled},
-	{"schedule.previous_date", StartTime.previous, layout(time.DateOnly)},
+	{"schedule.previous_date", StartTime.previous, formatter(time.DateOnly)},
 }
 
 func (s StartTime) at() time.Time       { return s.At }
 func (s StartTime) previous() time.Time { return s.Previous }
 
-func layout(l string) func(time.Time) string {
+func formatter(l string) func(time.Time) string {
 	return func(t time.Time) string { return t.Format(l) }
 }
 
@@ -62,16 +62,16 @@ func ScheduleReferences() []string {
 
 // SetParameters returns the job with the values of a start.
 func (j *Job) SetParameters(values map[string]string) (*Job, error) {
-	is := *j
-	is.Parameters = slices.Clone(j.Parameters)
+	out := *j
+	out.Parameters = slices.Clone(j.Parameters)
 	for name, value := range values {
-		i := slices.IndexFunc(is.Parameters, func(p JobParameter) bool { return p.Name == name })
+		i := slices.IndexFunc(out.Parameters, func(p JobParameter) bool { return p.Name == name })
 		if i < 0 {
-			return nil, Invalid.Errorf("job %q has no parameter %q", j.Name, name).WithField("params").WithHint(j.knownParameters())
+			return nil, Invalid.Errorf("job %q has no parameter %q", j.Name, name).WithField("params").WithHint(j.parameterHint())
 		}
-		is.Parameters[i].Value = &value
+		out.Parameters[i].Value = &value
 	}
-	return &is, nil
+	return &out, nil
 }
 
 // MissingParameters returns an error that lists the parameters without value and default, or nil.
@@ -89,8 +89,8 @@ func (j *Job) MissingParameters() error {
 		WithHint("add " + strings.Join(sets, " "))
 }
 
-// knownParameters lists the parameters for a hint.
-func (j *Job) knownParameters() string {
+// parameterHint lists the parameters for a hint.
+func (j *Job) parameterHint() string {
 	if len(j.Parameters) == 0 {
 		return "it has no parameters"
 	}
@@ -104,52 +104,52 @@ func (j *Job) knownParameters() string {
 // Fill returns the job of a run that starts at a time: each ${param.…} and ${schedule.…} is replaced by its value, which
 // stays text wherever it stands. Tasks also get the parameters as variables. With reuse, the task of the partitions does not get
 // those that only other parts of the job use, because partitions would otherwise run again for each new value.
-func (j *Job) Fill(at StartTime) (*Job, error) {
+func (j *Job) Fill(start StartTime) (*Job, error) {
 	if !j.Templated && len(j.Parameters) == 0 {
 		return j, nil
 	}
-	f := &filler{job: j, at: at, values: map[string]string{}}
-	return f.fill()
+	f := &substituter{job: j, start: start, values: map[string]string{}}
+	return f.run()
 }
 
 // Sample is like [Job.Fill], but uses sample values where a parameter has none, and ignores mistakes. The rules for jobs
 // check it.
-func (j *Job) Sample(at StartTime) *Job {
-	f := &filler{job: j, at: at, values: map[string]string{}, sample: true}
-	is, _ := f.fill()
-	return is
+func (j *Job) Sample(start StartTime) *Job {
+	f := &substituter{job: j, start: start, values: map[string]string{}, sample: true}
+	out, _ := f.run()
+	return out
 }
 
-func (f *filler) fill() (*Job, error) {
-	j, at := f.job, f.at
+func (f *substituter) run() (*Job, error) {
+	j, start := f.job, f.start
 	parameters, err := f.parameters()
 	if err != nil {
 		return nil, err
 	}
-	is := j.mapTexts(f.change)
+	out := j.mapStrings(f.substitute)
 	if f.err != nil {
 		return nil, f.err
 	}
-	is.Parameters, is.Templated = parameters, false
-	if f.timed {
-		t := at.At.UTC()
-		is.ScheduledAt = &t
+	out.Parameters, out.Templated = parameters, false
+	if f.usedSchedule {
+		t := start.At.UTC()
+		out.ScheduledAt = &t
 	}
 	for _, p := range parameters {
-		is.AddVariable(j, ParameterVariable(p.Name), *p.Value)
+		out.AddVariable(j, ParameterVariable(p.Name), *p.Value)
 		if j.Reuse && !j.usesParameter(p.Name) { // only a program can be meant to read it
-			is.Task.addVariable(ParameterVariable(p.Name), *p.Value)
+			out.Task.addVariable(ParameterVariable(p.Name), *p.Value)
 		}
 	}
-	plainFiles(&is.Task)
-	if is.Reduce != nil {
-		plainFiles(&is.Reduce.Task)
+	clearTemplateFlags(&out.Task)
+	if out.Reduce != nil {
+		clearTemplateFlags(&out.Reduce.Task)
 	}
-	return is, nil
+	return out, nil
 }
 
-func plainFiles(t *Task) {
-	for i := range t.Files { // a copy of mapTexts
+func clearTemplateFlags(t *Task) {
+	for i := range t.Files { // a copy of mapStrings
 		t.Files[i].Template = false
 	}
 }
@@ -188,12 +188,12 @@ func (j *Job) usesParameter(name string) bool {
 // Mentions reports whether the task's config, variables or files contain a word.
 func (t *Task) Mentions(word string) bool {
 	found := false
-	all := *t
-	all.Files = slices.Clone(t.Files)
-	for i := range all.Files {
-		all.Files[i].Template = true // mapTexts skips other files
+	task := *t
+	task.Files = slices.Clone(t.Files)
+	for i := range task.Files {
+		task.Files[i].Template = true // mapStrings skips other files
 	}
-	all.mapTexts("", func(_ string, _ textKind, s string) string {
+	task.mapStrings("", func(_ string, _ stringKind, s string) string {
 		found = found || strings.Contains(s, word)
 		return s
 	})
@@ -203,25 +203,25 @@ func (t *Task) Mentions(word string) bool {
 // sampleValue is a value that is valid in every text.
 const sampleValue = "value"
 
-// filler fills in the values of a start.
-type filler struct {
-	job    *Job
-	at     StartTime
-	values map[string]string // of the parameters, by reference
-	timed  bool              // a value of the schedule was used
-	size   int
-	sample bool  // use sampleValue for unknown values
-	err    error // the first one
+// substituter fills in the values of a start.
+type substituter struct {
+	job          *Job
+	start        StartTime
+	values       map[string]string // of the parameters, by reference
+	usedSchedule bool              // a value of the schedule was used
+	size         int
+	sample       bool  // use sampleValue for unknown values
+	err          error // the first one
 }
 
-func (f *filler) fail(path, msg, hint string) {
+func (f *substituter) fail(path, msg, hint string) {
 	if f.err == nil && !f.sample {
 		f.err = Invalid.New(msg).WithField(path).WithHint(hint)
 	}
 }
 
 // parameters returns the parameters with their values, and remembers them.
-func (f *filler) parameters() ([]JobParameter, error) {
+func (f *substituter) parameters() ([]JobParameter, error) {
 	list := slices.Clone(f.job.Parameters)
 	if err := f.job.MissingParameters(); err != nil && !f.sample {
 		return nil, err
@@ -237,11 +237,11 @@ func (f *filler) parameters() ([]JobParameter, error) {
 			value := sampleValue
 			p.Value = &value
 		default:
-			value := f.expand(fmt.Sprintf("parameters[%d].default", i), plainText, *p.Default)
+			value := f.expand(fmt.Sprintf("parameters[%d].default", i), plainString, *p.Default)
 			p.Value, p.SetBy = &value, SetByDefault
 		}
-		if why := WrongParameterValue(*p.Value); why != "" {
-			f.fail(fmt.Sprintf("parameters[%d].value", i), fmt.Sprintf("the value of parameter %q %s", p.Name, why), "")
+		if reason := WrongParameterValue(*p.Value); reason != "" {
+			f.fail(fmt.Sprintf("parameters[%d].value", i), fmt.Sprintf("the value of parameter %q %s", p.Name, reason), "")
 		}
 		f.values[ParameterReference(p.Name)] = *p.Value
 	}
@@ -262,18 +262,18 @@ func WrongParameterValue(value string) string {
 }
 
 // lookup returns the value for a reference in the text at a path.
-func (f *filler) lookup(path, name string) string {
+func (f *substituter) lookup(path, name string) string {
 	value, ok := f.values[name]
 	for _, v := range scheduleValues {
 		if v.name != name {
 			continue
 		}
-		t := v.value(f.at)
+		t := v.value(f.start)
 		if t.IsZero() {
 			f.fail(path, fmt.Sprintf("${%s} needs a schedule, and the job has none", name), "add a periodic block, or use ${schedule.time}")
 			return ""
 		}
-		value, ok, f.timed = v.form(t), true, true
+		value, ok, f.usedSchedule = v.form(t), true, true
 	}
 	if !ok {
 		known := ScheduleReferences()
@@ -285,26 +285,26 @@ func (f *filler) lookup(path, name string) string {
 	if !ok && f.sample {
 		value = sampleValue
 	}
-	if f.size += len(value); f.size > maxFilledIn {
+	if f.size += len(value); f.size > maxSubstitutedBytes {
 		f.fail(path, "the values of the parameters make the job too large", "name long values once, in a variable of the task")
 		return ""
 	}
 	return value
 }
 
-// change is a [textChange].
-func (f *filler) change(path string, kind textKind, s string) string {
+// substitute is a [textChange].
+func (f *substituter) substitute(path string, kind stringKind, s string) string {
 	if indexStartReference(s) < 0 || f.err != nil {
 		return s
 	}
-	if kind == taskText {
-		return f.template(path, s)
+	if kind == taskString {
+		return f.expandTaskTemplate(path, s)
 	}
 	return f.expand(path, kind, s)
 }
 
 // expand fills in a text outside the tasks, or a file.
-func (f *filler) expand(path string, kind textKind, s string) string {
+func (f *substituter) expand(path string, kind stringKind, s string) string {
 	var b strings.Builder
 	for {
 		text, name, rest := CutStartReference(s)
@@ -313,7 +313,7 @@ func (f *filler) expand(path string, kind textKind, s string) string {
 			break
 		}
 		value := f.lookup(path, name)
-		if kind == urlText || kind == globText {
+		if kind == urlString || kind == globString {
 			switch {
 			case value == "":
 				f.fail(path, fmt.Sprintf("the value of ${%s} is empty, so that other files would be meant", name), "set a value")
@@ -321,32 +321,32 @@ func (f *filler) expand(path string, kind textKind, s string) string {
 				f.fail(path, fmt.Sprintf("the value %q of ${%s} is not a relative path", value, name),
 					"set a name, or names with single slashes between them")
 			}
-			value = literal(kind, value)
+			value = escapeValue(kind, value)
 		}
 		b.WriteString(value)
 		s = rest
 	}
-	if (kind == urlText || kind == globText) && climbs(b.String()) {
+	if (kind == urlString || kind == globString) && hasDotSegment(b.String()) {
 		f.fail(path, fmt.Sprintf("%q leads out of the folder that the job names", b.String()), "set a value without . and .. as names")
 	}
 	return b.String()
 }
 
-// climbs reports whether a name in a path or URL is "." or "..".
-func climbs(s string) bool {
+// hasDotSegment reports whether a name in a path or URL is "." or "..".
+func hasDotSegment(s string) bool {
 	return slices.ContainsFunc(strings.Split(s, "/"), func(name string) bool { return name == "." || name == ".." })
 }
 
-// literal escapes a value for a URL or glob. A slash still separates names.
-func literal(kind textKind, value string) string {
+// escapeValue escapes a value for a URL or glob. A slash still separates names.
+func escapeValue(kind stringKind, value string) string {
 	var b strings.Builder
 	for i := range len(value) {
 		c := value[i]
 		switch {
-		case c >= 'a' && c <= 'z', c >= 'A' && c <= 'Z', c >= '0' && c <= '9', c == '/', c == '_', c == '.', c == '-' && kind == urlText,
-			c >= utf8.RuneSelf && kind == globText:
+		case c >= 'a' && c <= 'z', c >= 'A' && c <= 'Z', c >= '0' && c <= '9', c == '/', c == '_', c == '.', c == '-' && kind == urlString,
+			c >= utf8.RuneSelf && kind == globString:
 			b.WriteByte(c)
-		case kind == urlText:
+		case kind == urlString:
 			fmt.Fprintf(&b, "%%%02X", c)
 		default:
 			b.WriteByte('\\')
@@ -356,8 +356,8 @@ func literal(kind textKind, value string) string {
 	return b.String()
 }
 
-// template fills in a string of a task. It keeps the other references, which are expanded when the task runs.
-func (f *filler) template(path, s string) string {
+// expandTaskTemplate fills in a string of a task. It keeps the other references, which are expanded when the task runs.
+func (f *substituter) expandTaskTemplate(path, s string) string {
 	var out, pending strings.Builder // pending is escaped as a whole, because a "$" and a "{" of adjacent parts would form a "${"
 	for {
 		literal, name, rest, found := CutReference(s)

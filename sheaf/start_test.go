@@ -9,8 +9,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// templated returns a job whose texts all refer to the parameter x.
-func templated() *Job {
+// templatedJob returns a job whose texts all refer to the parameter x.
+func templatedJob() *Job {
 	none := ""
 	return &Job{
 		Name: "j", Templated: true, Meta: map[string]string{"m": "<${param.x}> $${param.x} ${HOME}"},
@@ -30,7 +30,7 @@ func templated() *Job {
 
 var berlin = time.FixedZone("CET", 3600)
 
-func filled(t *testing.T, j *Job, x string) *Job {
+func mustFill(t *testing.T, j *Job, x string) *Job {
 	t.Helper()
 	j, err := j.SetParameters(map[string]string{"x": x})
 	if err != nil {
@@ -46,9 +46,9 @@ func filled(t *testing.T, j *Job, x string) *Job {
 
 // TestFill: a value with special characters stays text in each kind of text.
 func TestFill(t *testing.T) {
-	before, _ := json.Marshal(templated())
-	job := templated()
-	run := filled(t, job, `a*${job.id}%/"`)
+	before, _ := json.Marshal(templatedJob())
+	job := templatedJob()
+	run := mustFill(t, job, `a*${job.id}%/"`)
 	for _, tt := range []struct{ what, got, want string }{
 		{"meta", run.Meta["m"], `<a*${job.id}%/"> ${param.x} ${HOME}`},
 		{"source", run.Inputs[0].Source, "s3://bucket/a-a%2A%24%7Bjob.id%7D%25/%22/b"},
@@ -95,14 +95,14 @@ func TestFillKeepsValues(t *testing.T) {
 			r.Errorf("%q became %q, %v", before+value+after, got, err)
 		}
 		plain := EscapeStart(before) + "${param.x}" + EscapeStart(after)
-		f := &filler{values: map[string]string{"param.x": value}}
-		if got := f.expand("", plainText, plain); got != before+value+after || f.err != nil {
+		f := &substituter{values: map[string]string{"param.x": value}}
+		if got := f.expand("", plainString, plain); got != before+value+after || f.err != nil {
 			r.Errorf("%q became %q outside a task, %v", before+value+after, got, f.err)
 		}
 	})
 }
 
-func TestFillRefuses(t *testing.T) {
+func TestFillRejects(t *testing.T) {
 	for _, tt := range []struct{ x, want string }{
 		{"..", "leads out"},
 		{"a/../../b", "leads out"},
@@ -113,7 +113,7 @@ func TestFillRefuses(t *testing.T) {
 		{strings.Repeat("x", MaxParameterValue+1), "4097 bytes"},
 		{"a$", "ends in $ directly before ${partition.index}"},
 	} {
-		job := templated()
+		job := templatedJob()
 		job.Task.Config["args"] = []any{"${param.x}${partition.index}"}
 		job, err := job.SetParameters(map[string]string{"x": tt.x})
 		if err != nil {
@@ -123,11 +123,11 @@ func TestFillRefuses(t *testing.T) {
 			t.Errorf("%.20q: %v, want %s", tt.x, err, tt.want)
 		}
 	}
-	if _, err := templated().SetParameters(map[string]string{"y": "1"}); err == nil ||
+	if _, err := templatedJob().SetParameters(map[string]string{"y": "1"}); err == nil ||
 		!strings.Contains(err.(*Error).Hint, "x, un-used") { //nolint:errorlint // it is one
 		t.Errorf("an unknown parameter: %v", err)
 	}
-	if _, err := templated().Fill(StartTime{}); err == nil || !strings.Contains(err.Error(), "needs values for its parameters: x") {
+	if _, err := templatedJob().Fill(StartTime{}); err == nil || !strings.Contains(err.Error(), "needs values for its parameters: x") {
 		t.Errorf("a missing value: %v", err)
 	}
 	value := strings.Repeat("x", MaxParameterValue)
@@ -145,10 +145,10 @@ func TestReuseNamesVariables(t *testing.T) {
 		text  string
 		want  bool
 	}{{false, "", true}, {true, "", false}, {true, "echo $SHEAF_PARAM_X", true}, {true, "${param.x}", false}} {
-		job := templated()
+		job := templatedJob()
 		job.Reuse = tt.reuse
 		job.Task.Files = []JobFile{{Path: "run.sh", Data: []byte(tt.text)}}
-		if _, got := filled(t, job, "1").Task.Env["SHEAF_PARAM_X"]; got != tt.want {
+		if _, got := mustFill(t, job, "1").Task.Env["SHEAF_PARAM_X"]; got != tt.want {
 			t.Errorf("reuse %v, %q: the task has the variable: %v", tt.reuse, tt.text, got)
 		}
 	}
@@ -157,11 +157,11 @@ func TestReuseNamesVariables(t *testing.T) {
 // TestReusePassesUnusedParameter: with reuse, a parameter that only a program on the nodes reads reached nothing.
 func TestReusePassesUnusedParameter(t *testing.T) {
 	job := &Job{Reuse: true, Parameters: []JobParameter{{Name: "x"}}, Task: Task{Config: map[string]any{"command": "/opt/tool"}}}
-	if got := filled(t, job, "friday").Task.Env["SHEAF_PARAM_X"]; got != "friday" {
+	if got := mustFill(t, job, "friday").Task.Env["SHEAF_PARAM_X"]; got != "friday" {
 		t.Errorf("got SHEAF_PARAM_X=%q, want friday", got)
 	}
 	job.Reduce = &Reduce{Task: Task{Config: map[string]any{"command": "echo $SHEAF_PARAM_X"}}}
-	if got, set := filled(t, job, "friday").Task.Env["SHEAF_PARAM_X"]; set {
+	if got, set := mustFill(t, job, "friday").Task.Env["SHEAF_PARAM_X"]; set {
 		t.Errorf("got SHEAF_PARAM_X=%q in the partitions, want it only in the reduce", got)
 	}
 }

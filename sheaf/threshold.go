@@ -24,17 +24,18 @@ func (t Threshold) Of(n int) int {
 
 // ParseThreshold parses "12" or "2.5%".
 func ParseThreshold(s string) (Threshold, error) {
-	bad := Invalid.Errorf("%q is neither a count nor a share", s).WithHint(`write a whole number of partitions, or a share such as "1%"`)
+	errInvalid := Invalid.Errorf("%q is neither a count nor a share", s).
+		WithHint(`write a whole number of partitions, or a share such as "1%"`)
 	if p, ok := strings.CutSuffix(strings.TrimSpace(s), "%"); ok {
 		v, err := strconv.ParseFloat(strings.TrimSpace(p), 64)
 		if err != nil || !(v >= 0 && v <= 100) {
-			return Threshold{}, bad
+			return Threshold{}, errInvalid
 		}
 		return Threshold{Percent: v}, nil
 	}
 	v, err := strconv.Atoi(strings.TrimSpace(s))
 	if err != nil || v < 0 {
-		return Threshold{}, bad
+		return Threshold{}, errInvalid
 	}
 	return Threshold{Count: v}, nil
 }

@@ -6,9 +6,9 @@ import "slices"
 func (j *Job) Follows() []string {
 	var names []string
 	for _, in := range j.Inputs {
-		of, _, ok := CutResult(in.Source)
-		if ok && j.Trigger != nil && slices.Contains(j.Trigger.OnChange, in.Name) && !slices.Contains(names, of) {
-			names = append(names, of)
+		producer, _, ok := CutResult(in.Source)
+		if ok && j.Trigger != nil && slices.Contains(j.Trigger.OnChange, in.Name) && !slices.Contains(names, producer) {
+			names = append(names, producer)
 		}
 	}
 	return names

@@ -20,15 +20,15 @@ import (
 
 const firstSecret = "11111111-2222-3333-4444-555555555555"
 
-// guarded starts a dev agent with ACLs, bootstrapped.
-func guarded(t *testing.T) *served {
+// startAgentWithACLs starts a dev agent with ACLs, bootstrapped.
+func startAgentWithACLs(t *testing.T) *testAgent {
 	t.Helper()
-	return serve(t, withACLs)
+	return startAgent(t, withACLs)
 }
 
 func withACLs(c *agent.Config) { c.ACL = &agent.ACLConfig{Enabled: true} }
 
-func (s *served) as(secret string) *api.Client {
+func (s *testAgent) clientFor(secret string) *api.Client {
 	s.t.Helper()
 	c, err := api.New(api.Config{Address: s.base, Token: secret, Region: s.region})
 	if err != nil {
@@ -38,8 +38,8 @@ func (s *served) as(secret string) *api.Client {
 	return c
 }
 
-// try sends a request with a token, and stops reading the response after its first bytes.
-func (s *served) try(method, path, body, secret string) (int, http.Header, string) {
+// callAs sends a request with a token, and stops reading the response after its first bytes.
+func (s *testAgent) callAs(method, path, body, secret string) (int, http.Header, string) {
 	s.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
@@ -67,18 +67,18 @@ func (s *served) try(method, path, body, secret string) (int, http.Header, strin
 }
 
 // grant creates a token with a policy of these rules.
-func (s *served) grant(name, rules string) string {
+func (s *testAgent) grant(name, rules string) string {
 	s.t.Helper()
 	ctx := context.Background()
-	root := s.as(firstSecret)
+	root := s.clientFor(firstSecret)
 	if err := root.PutPolicy(ctx, name, api.PolicyRequest{Rules: rules}); err != nil {
 		s.t.Fatal(err)
 	}
-	made, err := root.CreateToken(ctx, api.TokenRequest{Name: name, Type: sheaf.TokenClient, Policies: []string{name}})
+	created, err := root.CreateToken(ctx, api.TokenRequest{Name: name, Type: sheaf.TokenClient, Policies: []string{name}})
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	return made.Secret
+	return created.Secret
 }
 
 // rulesFor returns a policy with one capability.
@@ -97,14 +97,16 @@ func rulesFor(c acl.Capability) string {
 
 // TestEveryEndpointIsGuarded walks through the table of endpoints, so it covers new ones: each refuses requests without
 // a token, with an unknown or an expired one, and with every capability but its own.
-func TestEveryEndpointIsGuarded(t *testing.T) { guarded(t).isGuarded(t) }
+func TestEveryEndpointIsGuarded(t *testing.T) { startAgentWithACLs(t).testEndpointACLs(t) }
 
-// TestEveryEndpointIsGuardedAbroad: nobody reaches an endpoint through another region that they could not reach directly.
-func TestEveryEndpointIsGuardedAbroad(t *testing.T) { abroad(t, withACLs).isGuarded(t) }
+// TestEveryEndpointIsGuardedAcrossRegions: nobody reaches an endpoint through another region that they could not reach directly.
+func TestEveryEndpointIsGuardedAcrossRegions(t *testing.T) {
+	viaOtherRegion(t, withACLs).testEndpointACLs(t)
+}
 
-func (s *served) isGuarded(t *testing.T) {
+func (s *testAgent) testEndpointACLs(t *testing.T) {
 	ctx := context.Background()
-	root := s.as(firstSecret)
+	root := s.clientFor(firstSecret)
 	if _, err := root.BootstrapACL(ctx, firstSecret); err != nil {
 		t.Fatal(err)
 	}
@@ -122,7 +124,7 @@ func (s *served) isGuarded(t *testing.T) {
 		t.Fatal(err)
 	}
 	for deadline := time.Now().Add(time.Minute); ; {
-		status, _, body := s.try("GET", "/v1/jobs", "", short.Secret)
+		status, _, body := s.callAs("GET", "/v1/jobs", "", short.Secret)
 		if status == http.StatusUnauthorized {
 			if !strings.Contains(body, "the token expired at") {
 				t.Errorf("an expired token is refused as %s", body)
@@ -141,33 +143,33 @@ func (s *served) isGuarded(t *testing.T) {
 		if strings.Contains(path, "{") {
 			t.Errorf("%s %s: the test does not know how to fill in its path", e.Method, e.Path)
 		}
-		what := e.Method + " " + e.Path
-		if e.Needs == acl.Anyone {
-			open = append(open, what)
-			if status, _, body := s.try(e.Method, path, "", ""); status == http.StatusUnauthorized || status == http.StatusForbidden {
-				t.Errorf("%s is for anyone, and refused: %d %s", what, status, body)
+		endpoint := e.Method + " " + e.Path
+		if e.Capability == acl.Anyone {
+			open = append(open, endpoint)
+			if status, _, body := s.callAs(e.Method, path, "", ""); status == http.StatusUnauthorized || status == http.StatusForbidden {
+				t.Errorf("%s is for anyone, and refused: %d %s", endpoint, status, body)
 			}
 			continue
 		}
 		seen++
 		for name, secret := range map[string]string{"no token": "", "an unknown token": "sheaf-unknown", "an expired token": short.Secret,
 			"a token of 10,000 letters": strings.Repeat("x", 10_000)} {
-			status, header, body := s.try(e.Method, path, "", secret)
+			status, header, body := s.callAs(e.Method, path, "", secret)
 			if status != http.StatusUnauthorized || header.Get("WWW-Authenticate") == "" ||
 				header.Get("Content-Type") != "application/problem+json" || !strings.Contains(body, `"hint"`) {
-				t.Errorf("%s with %s: %d %s", what, name, status, body)
+				t.Errorf("%s with %s: %d %s", endpoint, name, status, body)
 			}
 		}
 		for c, secret := range tokens {
-			status, _, body := s.try(e.Method, path, "", secret)
-			refused := status == http.StatusUnauthorized || status == http.StatusForbidden
+			status, _, body := s.callAs(e.Method, path, "", secret)
+			rejected := status == http.StatusUnauthorized || status == http.StatusForbidden
 			switch {
-			case c == acl.ManageACL || c == e.Needs:
-				if refused {
-					t.Errorf("%s needs %s, and a token with %s is refused: %d %s", what, e.Needs, c, status, body)
+			case c == acl.ManageACL || c == e.Capability:
+				if rejected {
+					t.Errorf("%s needs %s, and a token with %s is refused: %d %s", endpoint, e.Capability, c, status, body)
 				}
-			case status != http.StatusForbidden || !strings.Contains(body, "lacks "+string(e.Needs)):
-				t.Errorf("%s needs %s, and with %s it answers %d %s", what, e.Needs, c, status, body)
+			case status != http.StatusForbidden || !strings.Contains(body, "lacks "+string(e.Capability)):
+				t.Errorf("%s needs %s, and with %s it answers %d %s", endpoint, e.Capability, c, status, body)
 			}
 		}
 	}
@@ -181,12 +183,12 @@ func (s *served) isGuarded(t *testing.T) {
 	}
 }
 
-// TestNamespacesAreApart: a caller that may not read a namespace learns nothing about its contents.
-func TestNamespacesAreApart(t *testing.T) {
-	s := guarded(t)
+// TestNamespacesAreIsolated: a caller that may not read a namespace learns nothing about its contents.
+func TestNamespacesAreIsolated(t *testing.T) {
+	s := startAgentWithACLs(t)
 	ctx := context.Background()
-	root := s.as(firstSecret)
-	made, err := root.BootstrapACL(ctx, "")
+	root := s.clientFor(firstSecret)
+	created, err := root.BootstrapACL(ctx, "")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -194,10 +196,10 @@ func TestNamespacesAreApart(t *testing.T) {
 		!strings.Contains(err.Error(), "reset index") {
 		t.Errorf("the first token is made twice: %v", err)
 	}
-	if strings.Contains(made.Accessor, made.Secret) || len(made.Secret) < 40 {
-		t.Errorf("made %+v", made)
+	if strings.Contains(created.Accessor, created.Secret) || len(created.Secret) < 40 {
+		t.Errorf("made %+v", created)
 	}
-	root = s.as(made.Secret)
+	root = s.clientFor(created.Secret)
 	for _, ns := range []string{"red", "blue"} {
 		if err := root.PutNamespace(ctx, ns, api.NamespaceRequest{Description: ns}); err != nil {
 			t.Fatal(err)
@@ -207,14 +209,14 @@ func TestNamespacesAreApart(t *testing.T) {
 		if err := root.PutPolicy(ctx, name, api.PolicyRequest{Rules: rules}); err != nil {
 			t.Fatal(err)
 		}
-		return tokenOf(t, root, name)
+		return requestToken(t, root, name)
 	}
-	redToken, lookerToken := token("red", `namespace "red" { policy = "write" }`),
+	redToken, readerToken := token("red", `namespace "red" { policy = "write" }`),
 		token("looker", `namespace "red" { capabilities = ["read-jobs"] }`)
-	red, looker := s.as(redToken), s.as(lookerToken)
+	red, reader := s.clientFor(redToken), s.clientFor(readerToken)
 	submit := func(secret, id, namespace string) (int, string) {
 		job := strings.Replace(mockJob("noop", 2), "{", fmt.Sprintf(`{"namespace":%q,`, namespace), 1)
-		status, _, body := s.try("PUT", "/v1/jobs", fmt.Sprintf(`{"id":%q,"job":%s}`, id, job), secret)
+		status, _, body := s.callAs("PUT", "/v1/jobs", fmt.Sprintf(`{"id":%q,"job":%s}`, id, job), secret)
 		return status, body
 	}
 	for _, c := range []struct {
@@ -225,9 +227,9 @@ func TestNamespacesAreApart(t *testing.T) {
 		{redToken, "red-1", "red", 200, ""},
 		{redToken, "blue-0", "blue", 403, `lacks submit-jobs in namespace \"blue\"`},
 		{redToken, "x", "green", 403, `lacks submit-jobs in namespace \"green\"`}, // as if it existed
-		{made.Secret, "x", "green", 404, `"hint":"known: blue, default, red;`},
-		{made.Secret, "blue-1", "blue", 200, ""},
-		{lookerToken, "red-2", "red", 403, "lacks submit-jobs"},
+		{created.Secret, "x", "green", 404, `"hint":"known: blue, default, red;`},
+		{created.Secret, "blue-1", "blue", 200, ""},
+		{readerToken, "red-2", "red", 403, "lacks submit-jobs"},
 	} {
 		if status, body := submit(c.secret, c.id, c.namespace); status != c.status || !strings.Contains(body, c.says) {
 			t.Errorf("submit %s to %s: %d %s", c.id, c.namespace, status, body)
@@ -253,8 +255,8 @@ func TestNamespacesAreApart(t *testing.T) {
 	}{
 		{root, "*", "blue-1 red-1"}, {root, "red", "red-1"}, {root, "", ""},
 		{red, "*", "red-1"}, {red, "red", "red-1"}, {red, "blue", "denied"}, {red, "green", "denied"}, {red, "", "denied"},
-		{looker, "*", "red-1"},
-		{s.as(""), "*", "no_identity"},
+		{reader, "*", "red-1"},
+		{s.clientFor(""), "*", "no_identity"},
 	} {
 		if got := list(c.who, c.name); got != c.want {
 			t.Errorf("listing %q gives %q, want %q", c.name, got, c.want)
@@ -280,7 +282,7 @@ func TestNamespacesAreApart(t *testing.T) {
 		t.Errorf("red is told of blue: %v", err)
 	}
 	// A caller that may only read the run is told that it lacks the capability.
-	status, _, body := s.try("POST", "/v1/job/red-1/stop?namespace=red", "{}", lookerToken)
+	status, _, body := s.callAs("POST", "/v1/job/red-1/stop?namespace=red", "{}", readerToken)
 	if status != http.StatusForbidden || !strings.Contains(body, "submit-jobs") {
 		t.Errorf("who may only look stops a run: %d %s", status, body)
 	}
@@ -288,19 +290,19 @@ func TestNamespacesAreApart(t *testing.T) {
 	if err := root.PutPolicy(ctx, sheaf.AnonymousPolicy, api.PolicyRequest{Rules: `namespace "red" { policy = "read" }`}); err != nil {
 		t.Fatal(err)
 	}
-	if got := list(s.as(""), "*"); got != "red-1" {
+	if got := list(s.clientFor(""), "*"); got != "red-1" {
 		t.Errorf("anonymous sees %q", got)
 	}
 	if status, body := submit("", "x", "red"); status != http.StatusUnauthorized {
 		t.Errorf("anonymous submits: %d %s", status, body)
 	}
-	self, err := s.as("").ACLSelf(ctx)
+	self, err := s.clientFor("").ACLSelf(ctx)
 	if err != nil || self.Token != nil || len(self.Policies) != 1 {
 		t.Errorf("anonymous is %+v, %v", self, err)
 	}
 }
 
-func tokenOf(t *testing.T, root *api.Client, policy string) string {
+func requestToken(t *testing.T, root *api.Client, policy string) string {
 	t.Helper()
 	x, err := root.CreateToken(context.Background(), api.TokenRequest{Type: sheaf.TokenClient, Policies: []string{policy}})
 	if err != nil {
@@ -313,10 +315,10 @@ func tokenOf(t *testing.T, root *api.Client, policy string) string {
 func get(ctx context.Context, t *testing.T, base string, c *api.Client, path string) (string, error) {
 	t.Helper()
 	ref, query, _ := strings.Cut(strings.TrimPrefix(path, "/v1/job/"), "?")
-	name, what, _ := strings.Cut(ref, "/")
+	name, endpoint, _ := strings.Cut(ref, "/")
 	r := api.Read{Params: map[string][]string{"namespace": {strings.TrimPrefix(query, "namespace=")}}}
 	var err error
-	switch what {
+	switch endpoint {
 	case "":
 		_, _, err = c.Run(ctx, name, r)
 	case "summary":
@@ -331,21 +333,23 @@ func get(ctx context.Context, t *testing.T, base string, c *api.Client, path str
 	return base, err
 }
 
-// TestAStreamEndsWithItsToken: a stream and a blocking read end soon after their token is deleted, and say why.
-func TestAStreamEndsWithItsToken(t *testing.T) { guarded(t).endsStreams(t) }
+// TestStreamEndsWithItsToken: a stream and a blocking read end soon after their token is deleted, and say why.
+func TestStreamEndsWithItsToken(t *testing.T) { startAgentWithACLs(t).testStreamRevocation(t) }
 
-// TestAStreamAbroadEndsWithItsToken is TestAStreamEndsWithItsToken through an agent of another region.
-func TestAStreamAbroadEndsWithItsToken(t *testing.T) { abroad(t, withACLs).endsStreams(t) }
+// TestStreamEndsWithItsTokenAcrossRegions is TestStreamEndsWithItsToken through an agent of another region.
+func TestStreamEndsWithItsTokenAcrossRegions(t *testing.T) {
+	viaOtherRegion(t, withACLs).testStreamRevocation(t)
+}
 
-func (s *served) endsStreams(t *testing.T) {
+func (s *testAgent) testStreamRevocation(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	root := s.as(firstSecret)
+	root := s.clientFor(firstSecret)
 	if _, err := root.BootstrapACL(ctx, firstSecret); err != nil {
 		t.Fatal(err)
 	}
 	secret := s.grant("reader", `namespace "*" { policy = "read" }`)
-	self, err := s.as(secret).ACLSelf(ctx)
+	self, err := s.clientFor(secret).ACLSelf(ctx)
 	if err != nil || self.Token == nil {
 		t.Fatalf("%+v, %v", self, err)
 	}
@@ -367,12 +371,12 @@ func (s *served) endsStreams(t *testing.T) {
 	if events.StatusCode != http.StatusOK {
 		t.Fatalf("events: %d", events.StatusCode)
 	}
-	_, m, err := s.as(secret).Runs(ctx, api.Read{})
+	_, m, err := s.clientFor(secret).Runs(ctx, api.Read{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	waited := make(chan error, 1)
-	waiter := s.as(secret)
+	waiter := s.clientFor(secret)
 	go func() {
 		_, _, err := waiter.Runs(ctx, api.Read{Index: m.Index + 1_000_000, Wait: 10 * time.Minute})
 		waited <- err
@@ -390,15 +394,15 @@ func (s *served) endsStreams(t *testing.T) {
 	if err := <-waited; sheaf.ClassOf(err) != sheaf.NoIdentity {
 		t.Errorf("the waiting read ended with %v", err)
 	}
-	if _, err := s.as(secret).ACLSelf(ctx); sheaf.ClassOf(err) != sheaf.NoIdentity {
+	if _, err := s.clientFor(secret).ACLSelf(ctx); sheaf.ClassOf(err) != sheaf.NoIdentity {
 		t.Errorf("a deleted token still is somebody: %v", err)
 	}
 }
 
 // TestWithoutACLs: requests that would only seem to protect the cluster are refused.
 func TestWithoutACLs(t *testing.T) {
-	s := serve(t)
-	c := s.as("")
+	s := startAgent(t)
+	c := s.clientFor("")
 	ctx := context.Background()
 	if _, err := c.BootstrapACL(ctx, ""); sheaf.ClassOf(err) != sheaf.Conflict || !strings.Contains(err.Error(), "ACLs are disabled") {
 		t.Errorf("bootstrap: %v", err)

@@ -18,10 +18,10 @@ import (
 const maxPolicyBody = 256 << 10
 
 func (a *API) bootstrapACL(ctx context.Context, in *struct{ Body api.BootstrapRequest }) (*Body[api.NewToken], error) {
-	if err := a.off(); err != nil {
+	if err := a.requireACLs(); err != nil {
 		return nil, err
 	}
-	if err := strangerIn(ctx); err != nil {
+	if err := admitError(ctx); err != nil {
 		return nil, err
 	}
 	t, secret, err := a.Server.BootstrapACL(ctx, in.Body.Secret)
@@ -35,10 +35,10 @@ func (a *API) selfACL(ctx context.Context, in *struct {
 
 	Namespace string `query:"namespace" maxLength:"64"`
 }) (*Body[api.ACLSelf], error) {
-	if err := a.off(); err != nil {
+	if err := a.requireACLs(); err != nil {
 		return nil, err
 	}
-	who, err := a.identify(ctx, tokenIn(in.Token, in.Bearer))
+	who, err := a.identify(ctx, parseToken(in.Token, in.Bearer))
 	if err != nil {
 		return nil, err
 	}
@@ -57,25 +57,25 @@ func capabilities(who *acl.ACL, namespace string) []string {
 	return all
 }
 
-func showPolicy(p *state.Policy) sheaf.Policy {
+func toAPIPolicy(p *state.Policy) sheaf.Policy {
 	return sheaf.Policy{Name: p.Name, Description: p.Description, Rules: p.Rules, Modified: p.Modified}
 }
 
-func ofPolicies(s *state.Snapshot) (uint64, <-chan struct{}) { return s.Index(), s.WatchPolicies() }
+func watchPolicies(s *state.Snapshot) (uint64, <-chan struct{}) { return s.Index(), s.WatchPolicies() }
 
-func ofTokens(s *state.Snapshot) (uint64, <-chan struct{}) { return s.Index(), s.WatchTokens() }
+func watchTokens(s *state.Snapshot) (uint64, <-chan struct{}) { return s.Index(), s.WatchTokens() }
 
 func (a *API) listPolicies(ctx context.Context, in *struct {
 	ReadParams
 	PageParams
 }) (*Body[[]sheaf.Policy], error) {
-	snap, headers, err := a.view(ctx, in.ReadParams, ofPolicies)
+	snap, headers, err := a.snapshotForRead(ctx, in.ReadParams, watchPolicies)
 	if err != nil {
 		return nil, err
 	}
 	rows := func(yield func(sheaf.Policy) bool) {
 		for p := range snap.Policies() {
-			stub := showPolicy(p)
+			stub := toAPIPolicy(p)
 			stub.Rules = ""
 			if !yield(stub) {
 				return
@@ -96,26 +96,26 @@ func (a *API) getPolicy(ctx context.Context, in *struct {
 	PolicyParams
 	ReadParams
 }) (*Body[sheaf.Policy], error) {
-	snap, headers, err := a.view(ctx, in.ReadParams, ofPolicies)
+	snap, headers, err := a.snapshotForRead(ctx, in.ReadParams, watchPolicies)
 	if err != nil {
 		return nil, err
 	}
 	p := snap.Policy(in.Name)
 	if p == nil {
-		return nil, hidden("policy", in.Name, "`agent acl policy list` lists the policies")
+		return nil, notFoundError("policy", in.Name, "`agent acl policy list` lists the policies")
 	}
-	return &Body[sheaf.Policy]{headers, showPolicy(p)}, nil
+	return &Body[sheaf.Policy]{headers, toAPIPolicy(p)}, nil
 }
 
 func (a *API) putPolicy(ctx context.Context, in *struct {
 	PolicyParams
 	Body api.PolicyRequest
 }) (*Body[api.Changed], error) {
-	if a.writtenElsewhere("", false) {
+	if a.ownedByAuthority("", false) {
 		out := new(Body[api.Changed])
-		return out, a.inAuthority(ctx, http.MethodPut, "/v1/acl/policy/"+url.PathEscape(in.Name), in.Body, &out.Body)
+		return out, a.forwardToAuthority(ctx, http.MethodPut, "/v1/acl/policy/"+url.PathEscape(in.Name), in.Body, &out.Body)
 	}
-	if err := a.off(); err != nil {
+	if err := a.requireACLs(); err != nil {
 		return nil, err
 	}
 	index, err := a.Server.PutPolicy(ctx, sheaf.Policy{Name: in.Name, Description: in.Body.Description, Rules: in.Body.Rules})
@@ -127,10 +127,10 @@ func (a *API) deletePolicy(ctx context.Context, in *PolicyParams) (*struct{}, er
 	if p := a.Server.Snapshot().Policy(in.Name); p != nil {
 		from = p.From
 	}
-	if a.writtenElsewhere(from, true) {
-		return nil, a.inAuthority(ctx, http.MethodDelete, "/v1/acl/policy/"+url.PathEscape(in.Name), nil, nil)
+	if a.ownedByAuthority(from, true) {
+		return nil, a.forwardToAuthority(ctx, http.MethodDelete, "/v1/acl/policy/"+url.PathEscape(in.Name), nil, nil)
 	}
-	if err := a.off(); err != nil {
+	if err := a.requireACLs(); err != nil {
 		return nil, err
 	}
 	_, err := a.Server.DeletePolicy(ctx, in.Name)
@@ -141,7 +141,7 @@ func (a *API) listTokens(ctx context.Context, in *struct {
 	ReadParams
 	PageParams
 }) (*Body[[]sheaf.Token], error) {
-	snap, headers, err := a.view(ctx, in.ReadParams, ofTokens)
+	snap, headers, err := a.snapshotForRead(ctx, in.ReadParams, watchTokens)
 	if err != nil {
 		return nil, err
 	}
@@ -166,13 +166,13 @@ func (a *API) getToken(ctx context.Context, in *struct {
 	TokenParams
 	ReadParams
 }) (*Body[sheaf.Token], error) {
-	snap, headers, err := a.view(ctx, in.ReadParams, ofTokens)
+	snap, headers, err := a.snapshotForRead(ctx, in.ReadParams, watchTokens)
 	if err != nil {
 		return nil, err
 	}
 	t := snap.Token(in.Accessor)
 	if t == nil {
-		return nil, hidden("token", in.Accessor, "`agent acl token list` lists the accessors")
+		return nil, notFoundError("token", in.Accessor, "`agent acl token list` lists the accessors")
 	}
 	return &Body[sheaf.Token]{headers, t.Public()}, nil
 }
@@ -180,29 +180,29 @@ func (a *API) getToken(ctx context.Context, in *struct {
 func (a *API) createToken(ctx context.Context, in *struct{ Body api.TokenRequest }) (*Body[api.NewToken], error) {
 	if in.Body.Global && a.Server.AuthoritativeRegion() != "" {
 		out := new(Body[api.NewToken])
-		return out, a.inAuthority(ctx, http.MethodPost, "/v1/acl/tokens", in.Body, &out.Body)
+		return out, a.forwardToAuthority(ctx, http.MethodPost, "/v1/acl/tokens", in.Body, &out.Body)
 	}
-	if err := a.off(); err != nil {
+	if err := a.requireACLs(); err != nil {
 		return nil, err
 	}
-	t, secret, behind, err := a.Server.CreateToken(ctx,
+	t, secret, missing, err := a.Server.CreateToken(ctx,
 		sheaf.Token{Name: in.Body.Name, Type: in.Body.Type, Policies: in.Body.Policies, Global: in.Body.Global}, time.Duration(in.Body.TTL))
-	return &Body[api.NewToken]{Body: api.NewToken{Token: t, Secret: secret, Missing: behind}}, err
+	return &Body[api.NewToken]{Body: api.NewToken{Token: t, Secret: secret, Missing: missing}}, err
 }
 
 func (a *API) deleteToken(ctx context.Context, in *struct {
 	TokenParams
 	Local bool `query:"local" doc:"revoke a global token only in this region, also while the authoritative region cannot be reached"`
 }) (*struct{}, error) {
-	if !in.Local && a.tokenElsewhere(in.Accessor) {
-		err := a.inAuthority(ctx, http.MethodDelete, "/v1/acl/token/"+url.PathEscape(in.Accessor), nil, nil)
-		var away *sheaf.Error
-		if errors.As(err, &away) && away.Class == sheaf.Unavailable {
-			away.Hint = "to revoke the token in this region alone: agent acl token delete -local " + in.Accessor
+	if !in.Local && a.tokenOwnedByAuthority(in.Accessor) {
+		err := a.forwardToAuthority(ctx, http.MethodDelete, "/v1/acl/token/"+url.PathEscape(in.Accessor), nil, nil)
+		var unavailable *sheaf.Error
+		if errors.As(err, &unavailable) && unavailable.Class == sheaf.Unavailable {
+			unavailable.Hint = "to revoke the token in this region alone: agent acl token delete -local " + in.Accessor
 		}
 		return nil, err
 	}
-	if err := a.off(); err != nil {
+	if err := a.requireACLs(); err != nil {
 		return nil, err
 	}
 	_, err := a.Server.DeleteToken(ctx, in.Accessor)

@@ -80,21 +80,21 @@ type API struct {
 	document func() *huma.OpenAPI
 	log      *slog.Logger
 
-	proxy  *proxy.Proxy
-	waits  slots
-	tables chan struct{} // large tables in memory
-	ids    identities
-	runs   runlist.Lists
+	proxy      *proxy.Proxy
+	waits      semaphore
+	tables     chan struct{} // large tables in memory
+	identities identityCache
+	runs       runlist.Lists
 }
 
 // New builds the API; Handler serves it.
 func New(conf Config) *API {
 	huma.NewError = humaProblem
-	conf.Limits = conf.Limits.filled()
-	a := &API{Config: conf, mux: http.NewServeMux(), log: conf.Logger, waits: make(slots, conf.Limits.Waits),
+	conf.Limits = conf.Limits.withDefaults()
+	a := &API{Config: conf, mux: http.NewServeMux(), log: conf.Logger, waits: make(semaphore, conf.Limits.Waits),
 		tables: make(chan struct{}, maxTables)}
 	if a.Recheck == 0 {
-		a.Recheck = recheckEvery
+		a.Recheck = defaultRecheckInterval
 	}
 	a.proxy = a.newProxy()
 	for _, e := range endpoints {
@@ -124,9 +124,9 @@ func (a *API) newProxy() *proxy.Proxy {
 	conf := proxy.Config{
 		Gossip: a.Gossip, Regions: a.Regions, Self: a.Self, ServerTLS: a.LeaderTLS, AgentTLS: a.AgentTLS, HTTPS: a.HTTPS,
 		WriteError:  func(w http.ResponseWriter, err error) { writeProblem(w, a.log, err) },
-		OnRequest:   func(ctx context.Context, h http.Header) { journeyOf(ctx).tell(h) },
-		OnResponse:  func(ctx context.Context) { journeyOf(ctx).elsewhere = true },
-		AcquireSlot: a.waits.take,
+		OnRequest:   func(ctx context.Context, h http.Header) { auditEntryFrom(ctx).setForwardHeaders(h) },
+		OnResponse:  func(ctx context.Context) { auditEntryFrom(ctx).forwarded = true },
+		AcquireSlot: a.waits.acquire,
 	}
 	if a.Server != nil { // a nil pointer would make a non-nil interface
 		conf.Server = a.Server
@@ -135,7 +135,7 @@ func (a *API) newProxy() *proxy.Proxy {
 }
 
 // bind returns a router with these endpoints and their descriptions.
-func (a *API) bind(some ...endpoint) huma.API {
+func (a *API) bind(list ...endpoint) huma.API {
 	hc := huma.DefaultConfig("Sheaf", "v1")
 	hc.DocsPath, hc.OpenAPIPath, hc.SchemasPath = "", "", ""
 	hc.CreateHooks, hc.Transformers = nil, nil
@@ -147,16 +147,16 @@ func (a *API) bind(some ...endpoint) huma.API {
 		"token":  {Type: "apiKey", In: "header", Name: api.HeaderToken},
 		"bearer": {Type: "http", Scheme: "bearer"},
 	}
-	text := reflect.TypeFor[string]()
+	stringType := reflect.TypeFor[string]()
 	for _, t := range []reflect.Type{
 		reflect.TypeFor[sheaf.Duration](), reflect.TypeFor[sheaf.Size](), reflect.TypeFor[sheaf.Ranges](),
 		reflect.TypeFor[sheaf.PartitionState](),
 	} {
-		h.OpenAPI().Components.Schemas.RegisterTypeAlias(t, text)
+		h.OpenAPI().Components.Schemas.RegisterTypeAlias(t, stringType)
 	}
 	h.OpenAPI().Components.Schemas.RegisterTypeAlias(reflect.TypeFor[sheaf.NamedValues](), reflect.TypeFor[map[string]string]())
 	h.OpenAPI().Components.Schemas.RegisterTypeAlias(reflect.TypeFor[sheaf.Threshold](), reflect.TypeFor[threshold]())
-	for _, e := range some {
+	for _, e := range list {
 		e.bind(a, h, e)
 	}
 	return h
@@ -200,11 +200,11 @@ func (a *API) RegionHandler() http.Handler {
 	next := a.Handler()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		r.Header.Del(proxy.HeaderForwardedBy)
-		next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), abroadKey{}, true)))
+		next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), remoteRegionKey{}, true)))
 	})
 }
 
 // Handler returns the API behind its guards.
 func (a *API) Handler() http.Handler {
-	return a.audited(a.guard(a.proxy.ToRegion(a.proxy.ToLeader(a.toHome(a.mux)))))
+	return a.auditMiddleware(a.guard(a.proxy.ToRegion(a.proxy.ToLeader(a.forwardToHome(a.mux)))))
 }

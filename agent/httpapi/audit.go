@@ -29,62 +29,62 @@ import (
 // out or refused it. Agents that pass a request on tell that agent who sent it.
 
 const (
-	// requestID identifies a request in the audit logs of all agents. Callers may choose it.
-	requestID = "X-Request-Id"
-	// origin names the address of a request's sender, and its certificate if it has one. Only agents may set it.
-	origin = "X-Sheaf-Origin"
+	// headerRequestID identifies a request in the audit logs of all agents. Callers may choose it.
+	headerRequestID = "X-Request-Id"
+	// headerOrigin names the address of a request's sender, and its certificate if it has one. Only agents may set it.
+	headerOrigin = "X-Sheaf-Origin"
 )
 
-// journey collects the facts about a request that the audit log records.
-type journey struct {
+// auditEntry collects the facts about a request that the audit log records.
+type auditEntry struct {
 	audit.Record
 	sender    func() sender
 	endpoint  *endpoint // nil until the request has reached one
-	elsewhere bool      // another agent has answered, and records the request
+	forwarded bool      // another agent has answered, and records the request
 }
 
-type journeyKey struct{}
+type auditEntryKey struct{}
 
-func journeyOf(ctx context.Context) *journey {
-	j, _ := ctx.Value(journeyKey{}).(*journey)
+func auditEntryFrom(ctx context.Context) *auditEntry {
+	j, _ := ctx.Value(auditEntryKey{}).(*auditEntry)
 	if j == nil {
-		j = &journey{sender: func() sender { return sender{} }} // a request of this agent itself
+		j = &auditEntry{sender: func() sender { return sender{} }} // a request of this agent itself
 	}
 	return j
 }
 
-// changes reports whether requests to an endpoint change something.
-func (e endpoint) changes() bool {
-	return e.method != http.MethodGet && e.needs != ReadJobs && e.needs != PreviewFiles
+// mutates reports whether requests to an endpoint change something.
+func (e endpoint) mutates() bool {
+	return e.method != http.MethodGet && e.capability != ReadJobs && e.capability != PreviewFiles
 }
 
-// audited records requests in the audit log.
-func (a *API) audited(next http.Handler) http.Handler {
+// auditMiddleware records requests in the audit log.
+func (a *API) auditMiddleware(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		j := a.depart(r)
-		w.Header().Set(requestID, j.Request)
-		out := &answered{ResponseWriter: w}
-		next.ServeHTTP(out, r.WithContext(context.WithValue(r.Context(), journeyKey{}, j)))
-		out.begin() // without a word from the handler, the status is 200
-		if a.Audit == nil || j.elsewhere {
+		j := a.newAuditEntry(r)
+		w.Header().Set(headerRequestID, j.Request)
+		out := &statusRecorder{ResponseWriter: w}
+		next.ServeHTTP(out, r.WithContext(context.WithValue(r.Context(), auditEntryKey{}, j)))
+		out.defaultStatus() // without a word from the handler, the status is 200
+		if a.Audit == nil || j.forwarded {
 			return
 		}
-		refused := out.status == http.StatusUnauthorized || out.status == http.StatusForbidden
+		rejected := out.status == http.StatusUnauthorized || out.status == http.StatusForbidden
 		if j.endpoint == nil { // answered before it got there
-			_, there := proxy.SplitRegion(r.URL)
-			if j.endpoint = a.endpointAt(r.Method, there); j.endpoint == nil {
-				if !refused {
+			_, endpointURL := proxy.SplitRegion(r.URL)
+			if j.endpoint = a.endpointAt(r.Method, endpointURL); j.endpoint == nil {
+				if !rejected {
 					return
 				}
-				j.endpoint = &endpoint{method: r.Method, path: there.Path}
+				j.endpoint = &endpoint{method: r.Method, path: endpointURL.Path}
 			}
-			j.reach(j.endpoint, there)
+			j.setEndpoint(j.endpoint, endpointURL)
 		}
-		if !refused && !j.endpoint.changes() {
+		if !rejected && !j.endpoint.mutates() {
 			return
 		}
-		j.Status, j.Result, j.Code = out.status, audit.Done, out.code()
-		if refused {
+		j.Status, j.Result, j.Code = out.status, audit.Done, out.errorCode()
+		if rejected {
 			j.Result = audit.Rejected
 		} else if out.status >= http.StatusBadRequest {
 			j.Result = audit.Failed
@@ -96,15 +96,15 @@ func (a *API) audited(next http.Handler) http.Handler {
 	})
 }
 
-// depart returns the journey of a request that has just arrived.
-func (a *API) depart(r *http.Request) *journey {
-	j := &journey{}
-	if j.Request = r.Header.Get(requestID); sheaf.CheckName("request", j.Request) != nil {
+// newAuditEntry returns the journey of a request that has just arrived.
+func (a *API) newAuditEntry(r *http.Request) *auditEntry {
+	j := &auditEntry{}
+	if j.Request = r.Header.Get(headerRequestID); sheaf.CheckName("request", j.Request) != nil {
 		var b [8]byte
 		_, _ = rand.Read(b[:]) // never fails
 		j.Request = hex.EncodeToString(b[:])
 	}
-	j.sender = sync.OnceValue(func() sender { return a.senderOf(r) })
+	j.sender = sync.OnceValue(func() sender { return a.requestSender(r) })
 	return j
 }
 
@@ -114,16 +114,16 @@ type sender struct {
 	via                          []string
 }
 
-func (a *API) senderOf(r *http.Request) (s sender) {
+func (a *API) requestSender(r *http.Request) (s sender) {
 	s.address, _, _ = net.SplitHostPort(r.RemoteAddr)
 	if r.TLS != nil && len(r.TLS.PeerCertificates) > 0 {
 		if id, err := pki.ParseIdentity(r.TLS.PeerCertificates[0]); err == nil {
 			s.certificate = id.String()
 		}
 	}
-	if from := r.Header.Get(origin); from != "" && a.fromAgent(r, s.address) {
+	if from := r.Header.Get(headerOrigin); from != "" && a.fromAgent(r, s.address) {
 		s.address, s.certificate, _ = strings.Cut(from, " ")
-		s.via, s.region = r.Header.Values(proxy.HeaderForwardedBy), r.Header.Get(callerRegion)
+		s.via, s.region = r.Header.Values(proxy.HeaderForwardedBy), r.Header.Get(headerCallerRegion)
 	}
 	return s
 }
@@ -131,7 +131,7 @@ func (a *API) senderOf(r *http.Request) (s sender) {
 // fromAgent reports whether a request comes from an agent, which says truly who sent it: from a server of another
 // region, which has shown its certificate, or from the address of an agent of this region.
 func (a *API) fromAgent(r *http.Request, address string) bool {
-	if r.Context().Value(abroadKey{}) != nil {
+	if r.Context().Value(remoteRegionKey{}) != nil {
 		return true
 	}
 	return a.Gossip != nil && slices.ContainsFunc(a.Gossip.Members(), func(m gossip.Member) bool {
@@ -140,14 +140,14 @@ func (a *API) fromAgent(r *http.Request, address string) bool {
 	})
 }
 
-// abroadKey marks the context of requests from other regions.
-type abroadKey struct{}
+// remoteRegionKey marks the context of requests from other regions.
+type remoteRegionKey struct{}
 
-// tell adds to a request for another agent what that agent's audit log needs.
-func (j *journey) tell(h http.Header) {
+// setForwardHeaders adds to a request for another agent what that agent's audit log needs.
+func (j *auditEntry) setForwardHeaders(h http.Header) {
 	if s := j.sender(); s.address != "" {
-		h.Set(requestID, j.Request)
-		h.Set(origin, strings.TrimSpace(s.address+" "+s.certificate))
+		h.Set(headerRequestID, j.Request)
+		h.Set(headerOrigin, strings.TrimSpace(s.address+" "+s.certificate))
 	}
 }
 
@@ -162,20 +162,20 @@ func (a *API) endpointAt(method string, u *url.URL) *endpoint {
 	return nil
 }
 
-// recorded runs before every endpoint, and notes that the request has reached it.
-func recorded(e endpoint) func(huma.Context, func(huma.Context)) {
+// auditEndpoint runs before every endpoint, and notes that the request has reached it.
+func auditEndpoint(e endpoint) func(huma.Context, func(huma.Context)) {
 	return func(hc huma.Context, next func(huma.Context)) {
 		u := hc.URL()
-		journeyOf(hc.Context()).reach(&e, &u)
+		auditEntryFrom(hc.Context()).setEndpoint(&e, &u)
 		next(hc)
 	}
 }
 
-// kinds names the objects in paths.
-var kinds = map[string]string{"{job}": "run", "{name}": "policy", "{accessor}": "token"}
+// objectKinds names the objects in paths.
+var objectKinds = map[string]string{"{job}": "run", "{name}": "policy", "{accessor}": "token"}
 
-// reach notes the endpoint, and the object in the path: the last one, or the path itself as the name of a setting.
-func (j *journey) reach(e *endpoint, u *url.URL) {
+// setEndpoint notes the endpoint, and the object in the path: the last one, or the path itself as the name of a setting.
+func (j *auditEntry) setEndpoint(e *endpoint, u *url.URL) {
 	j.endpoint, j.Method, j.Endpoint = e, e.method, e.path
 	j.Kind, j.Object = "setting", strings.TrimPrefix(e.path, "/v1/")
 	j.Namespace = u.Query().Get("namespace")
@@ -184,67 +184,67 @@ func (j *journey) reach(e *endpoint, u *url.URL) {
 		if !strings.HasPrefix(name, "{") || i >= len(parts) || name == "{n}" {
 			continue
 		}
-		if j.Kind = kinds[name]; j.Kind == "" {
+		if j.Kind = objectKinds[name]; j.Kind == "" {
 			j.Kind = strings.Trim(name, "{}")
 		}
 		j.Object = parts[i]
-		if plain, err := url.PathUnescape(parts[i]); err == nil {
-			j.Object = plain
+		if unescaped, err := url.PathUnescape(parts[i]); err == nil {
+			j.Object = unescaped
 		}
 	}
 }
 
-// by notes the caller.
-func (j *journey) by(who *caller) {
+// setCaller notes the caller.
+func (j *auditEntry) setCaller(who *caller) {
 	if who != nil && who.token != nil {
 		j.Token, j.TokenName = who.token.Accessor, who.token.Name
 	}
 }
 
-// asker returns the caller's name for events, or "" if it has none or the request changes nothing.
-func (j *journey) asker() string {
-	if j.endpoint == nil || !j.endpoint.changes() {
+// requester returns the caller's name for events, or "" if it has none or the request changes nothing.
+func (j *auditEntry) requester() string {
+	if j.endpoint == nil || !j.endpoint.mutates() {
 		return ""
 	}
 	return cmp.Or(j.TokenName, j.Token, j.sender().certificate)
 }
 
-// about notes the object of a request that its path does not name, or not by its ID.
-func (j *journey) about(kind, object, namespace string) {
+// setObject notes the object of a request that its path does not name, or not by its ID.
+func (j *auditEntry) setObject(kind, object, namespace string) {
 	if object != "" {
 		j.Kind, j.Object, j.Namespace = kind, object, namespace
 	}
 }
 
-// note copies the object and the change from the body of a request and from its answer, which may be nil. Bodies with
+// setChange copies the object and the change from the body of a request and from its answer, which may be nil. Bodies with
 // secrets, jobs and rules are left out.
-func (j *journey) note(in, out any) {
-	if j.endpoint == nil || !j.endpoint.changes() {
+func (j *auditEntry) setChange(in, out any) {
+	if j.endpoint == nil || !j.endpoint.mutates() {
 		return
 	}
 	var change any
-	switch b := bodyIn(in).(type) {
+	switch b := bodyField(in).(type) {
 	case submitBody:
-		j.about("run", string(b.ID), j.Namespace)
+		j.setObject("run", string(b.ID), j.Namespace)
 	case api.ChangeRequest, api.RetryRequest, api.DrainRequest, api.EligibilityRequest, api.AutopilotConfig, api.TokenRequest:
 		change = b
 	case api.KeyringChange:
 		change = map[string]string{"operation": b.Operation}
 	case api.RemovePeer:
-		j.about("server", b.ID, "")
+		j.setObject("server", b.ID, "")
 	case api.TransferLeadership:
-		j.about("server", b.ID, "")
+		j.setObject("server", b.ID, "")
 	case api.RegionRequest:
-		j.about("region", b.Region, "")
+		j.setObject("region", b.Region, "")
 	case api.RegionRemoval:
-		j.about("region", b.Region, "")
+		j.setObject("region", b.Region, "")
 		change = map[string]bool{"dry_run": b.DryRun}
 	}
-	switch b := bodyIn(out).(type) {
+	switch b := bodyField(out).(type) {
 	case api.SubmitReply:
-		j.about("run", string(b.Run.ID), b.Run.Namespace)
+		j.setObject("run", string(b.Run.ID), b.Run.Namespace)
 	case api.NewToken:
-		j.about("token", b.Accessor, "")
+		j.setObject("token", b.Accessor, "")
 	}
 	if change != nil {
 		if b, err := json.Marshal(change); err == nil {
@@ -253,8 +253,8 @@ func (j *journey) note(in, out any) {
 	}
 }
 
-// bodyIn returns the field Body of a request's or answer's type.
-func bodyIn(x any) any {
+// bodyField returns the field Body of a request's or answer's type.
+func bodyField(x any) any {
 	v := reflect.ValueOf(x)
 	if v.Kind() != reflect.Pointer || v.IsNil() || v.Elem().Kind() != reflect.Struct {
 		return nil
@@ -265,18 +265,18 @@ func bodyIn(x any) any {
 	return nil
 }
 
-// maxHead is enough of an error response to hold its code.
-const maxHead = 512
+// maxErrorPrefix is enough of an error response to hold its code.
+const maxErrorPrefix = 512
 
-// answered remembers the status of a response, and how an error begins.
-type answered struct {
+// statusRecorder remembers the status of a response, and how an error begins.
+type statusRecorder struct {
 	http.ResponseWriter
-	status int
-	head   []byte
+	status      int
+	errorPrefix []byte
 }
 
 // WriteHeader implements http.ResponseWriter.
-func (w *answered) WriteHeader(status int) {
+func (w *statusRecorder) WriteHeader(status int) {
 	if w.status < http.StatusOK {
 		w.status = status
 	}
@@ -284,33 +284,33 @@ func (w *answered) WriteHeader(status int) {
 }
 
 // Write implements io.Writer.
-func (w *answered) Write(b []byte) (int, error) {
-	w.begin()
-	if w.status >= http.StatusBadRequest && len(w.head) < maxHead {
-		w.head = append(w.head, b[:min(len(b), maxHead-len(w.head))]...)
+func (w *statusRecorder) Write(b []byte) (int, error) {
+	w.defaultStatus()
+	if w.status >= http.StatusBadRequest && len(w.errorPrefix) < maxErrorPrefix {
+		w.errorPrefix = append(w.errorPrefix, b[:min(len(b), maxErrorPrefix-len(w.errorPrefix))]...)
 	}
 	return w.ResponseWriter.Write(b)
 }
 
 // ReadFrom implements io.ReaderFrom, with which the kernel can copy files.
-func (w *answered) ReadFrom(r io.Reader) (int64, error) {
-	w.begin()
+func (w *statusRecorder) ReadFrom(r io.Reader) (int64, error) {
+	w.defaultStatus()
 	return io.Copy(w.ResponseWriter, r)
 }
 
-func (w *answered) begin() {
+func (w *statusRecorder) defaultStatus() {
 	if w.status < http.StatusOK {
 		w.status = http.StatusOK
 	}
 }
 
 // Unwrap lets http.ResponseController find the original.
-func (w *answered) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+func (w *statusRecorder) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-// code returns the class of the error in the response.
-func (w *answered) code() string {
-	_, rest, found := strings.Cut(string(w.head), `"code":"`)
-	if code, _, ends := strings.Cut(rest, `"`); found && ends {
+// errorCode returns the class of the error in the response.
+func (w *statusRecorder) errorCode() string {
+	_, rest, found := strings.Cut(string(w.errorPrefix), `"code":"`)
+	if code, _, closed := strings.Cut(rest, `"`); found && closed {
 		return code
 	}
 	return ""

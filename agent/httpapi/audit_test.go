@@ -29,10 +29,10 @@ func newAuditLog(t *testing.T) *auditLog {
 	return &auditLog{t, filepath.Join(t.TempDir(), "audit.log"), 0}
 }
 
-func (l *auditLog) of(c *agent.Config) { c.Audit = &agent.AuditConfig{File: l.file} }
+func (l *auditLog) configure(c *agent.Config) { c.Audit = &agent.AuditConfig{File: l.file} }
 
 // next returns the records since the last call.
-func (l *auditLog) next() (news []audit.Record) {
+func (l *auditLog) next() (records []audit.Record) {
 	l.t.Helper()
 	b, err := os.ReadFile(l.file)
 	if err != nil {
@@ -43,15 +43,15 @@ func (l *auditLog) next() (news []audit.Record) {
 		if err := json.Unmarshal([]byte(line), &r); err != nil {
 			l.t.Fatalf("%v: %s", err, line)
 		}
-		news = append(news, r)
+		records = append(records, r)
 	}
-	news = news[l.seen:]
-	l.seen += len(news)
-	return news
+	records = records[l.seen:]
+	l.seen += len(records)
+	return records
 }
 
-// say formats a record for comparison.
-func say(all []audit.Record) string {
+// formatRecords formats a record for comparison.
+func formatRecords(all []audit.Record) string {
 	var lines []string
 	for _, r := range all {
 		lines = append(lines,
@@ -60,8 +60,8 @@ func say(all []audit.Record) string {
 	return strings.Join(lines, "\n")
 }
 
-// with sends a request with a header, and returns the response without its body.
-func (s *served) with(header, value, method, path, body string) *http.Response {
+// callWithHeader sends a request with a header, and returns the response without its body.
+func (s *testAgent) callWithHeader(header, value, method, path, body string) *http.Response {
 	s.t.Helper()
 	req, err := http.NewRequest(method, s.url(path), strings.NewReader(body))
 	if err != nil {
@@ -79,53 +79,53 @@ func (s *served) with(header, value, method, path, body string) *http.Response {
 	return resp
 }
 
-// readers are the endpoints that change nothing although their method is not GET.
-var readers = []string{"POST /v1/jobs/parse", "POST /v1/jobs/plan", "POST /v1/inputs/preview"}
+// readOnlyEndpoints are the endpoints that change nothing although their method is not GET.
+var readOnlyEndpoints = []string{"POST /v1/jobs/parse", "POST /v1/jobs/plan", "POST /v1/inputs/preview"}
 
 // TestEveryChangeIsAudited walks through the table of endpoints, so it covers new ones: every refused request has one
 // record, and so has every request that may change something.
 func TestEveryChangeIsAudited(t *testing.T) {
 	log := newAuditLog(t)
-	s := serve(t, withACLs, log.of)
-	made, err := s.as(firstSecret).BootstrapACL(t.Context(), firstSecret)
+	s := startAgent(t, withACLs, log.configure)
+	created, err := s.clientFor(firstSecret).BootstrapACL(t.Context(), firstSecret)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := log.next(); len(got) != 1 || got[0].Kind != "token" || got[0].Object != made.Accessor || got[0].Result != audit.Done {
+	if got := log.next(); len(got) != 1 || got[0].Kind != "token" || got[0].Object != created.Accessor || got[0].Result != audit.Done {
 		t.Errorf("the first token: %+v", got)
 	}
 	paths := strings.NewReplacer("{job}", "nope", "{n}", "0", "{node}", "nope", "{name}", "nope", "{accessor}", "nope", "{namespace}",
 		"nope", "{secret}", "nope", "{profile}", "heap")
 	changing := 0
 	for _, e := range httpapi.Table() {
-		what, path := e.Method+" "+e.Path, paths.Replace(e.Path)
-		if e.Needs != acl.Anyone {
-			status, header, _ := s.try(e.Method, path, "", "")
+		endpoint, path := e.Method+" "+e.Path, paths.Replace(e.Path)
+		if e.Capability != acl.Anyone {
+			status, header, _ := s.callAs(e.Method, path, "", "")
 			if got := log.next(); len(got) != 1 || got[0].Result != audit.Rejected || got[0].Endpoint != e.Path || got[0].Object == "" ||
 				got[0].Status != status || got[0].Code != "no_identity" || got[0].Request != header.Get("X-Request-Id") {
-				t.Errorf("%s without a token: %+v", what, got)
+				t.Errorf("%s without a token: %+v", endpoint, got)
 			}
 		}
-		if e.Method == http.MethodGet || slices.Contains(readers, what) {
+		if e.Method == http.MethodGet || slices.Contains(readOnlyEndpoints, endpoint) {
 			continue
 		}
 		changing++
-		status, _, body := s.try(e.Method, path, "{}", firstSecret)
+		status, _, body := s.callAs(e.Method, path, "{}", firstSecret)
 		got := log.next()
 		if len(got) != 1 || got[0].Result == audit.Rejected || (got[0].Result == audit.Done) != (status < 400) ||
-			got[0].Endpoint != e.Path || got[0].Object == "" || e.Needs != acl.Anyone && got[0].Token != made.Accessor {
-			t.Errorf("%s: %d %s\n%+v", what, status, body, got)
+			got[0].Endpoint != e.Path || got[0].Object == "" || e.Capability != acl.Anyone && got[0].Token != created.Accessor {
+			t.Errorf("%s: %d %s\n%+v", endpoint, status, body, got)
 		}
 	}
 	if changing < 25 {
 		t.Errorf("saw only %d endpoints that change something", changing)
 	}
 	for _, path := range []string{"/v1/jobs", "/v1/acl/tokens"} {
-		s.try("GET", path, "", firstSecret)
+		s.callAs("GET", path, "", firstSecret)
 	}
-	s.try("POST", "/v1/jobs/plan", mockJob("j", 1), firstSecret)
+	s.callAs("POST", "/v1/jobs/plan", mockJob("j", 1), firstSecret)
 	if got := log.next(); len(got) != 0 {
-		t.Errorf("reads are recorded: %s", say(got))
+		t.Errorf("reads are recorded: %s", formatRecords(got))
 	}
 	if b, _ := os.ReadFile(log.file); strings.Contains(string(b), firstSecret) {
 		t.Error("the log holds the secret of a token")
@@ -135,8 +135,8 @@ func TestEveryChangeIsAudited(t *testing.T) {
 // TestAuditedObjects: a record names the run, node or setting, and what was asked for.
 func TestAuditedObjects(t *testing.T) {
 	log := newAuditLog(t)
-	s := serve(t, log.of)
-	s.done("r-1", 1)
+	s := startAgent(t, log.configure)
+	s.runMockJob("r-1", 1)
 	for _, c := range []struct{ method, path, body, want string }{
 		{"PUT", "/v1/jobs", `{"id":"r-1","job":` + mockJob("noop", 1) + `}`, `done PUT /v1/jobs run "r-1" default from="" `},
 		{"POST", "/v1/job/noop/retry", `{"partitions":"0"}`,
@@ -152,13 +152,13 @@ func TestAuditedObjects(t *testing.T) {
 	} {
 		log.next()
 		status, _, body := s.call(c.method, c.path, c.body)
-		if got := say(log.next()); got != c.want {
+		if got := formatRecords(log.next()); got != c.want {
 			t.Errorf("%s %s: %d %s\ngot  %s\nwant %s", c.method, c.path, status, body, got, c.want)
 		}
 	}
 	// Refused before it reaches an endpoint.
-	s.with("Origin", "http://elsewhere.example", "DELETE", "/v1/job/r-1", "")
-	if got, want := say(log.next()), `refused DELETE /v1/job/{job} run "r-1"  from="" `; got != want {
+	s.callWithHeader("Origin", "http://elsewhere.example", "DELETE", "/v1/job/r-1", "")
+	if got, want := formatRecords(log.next()), `refused DELETE /v1/job/{job} run "r-1"  from="" `; got != want {
 		t.Errorf("a foreign origin: got %s, want %s", got, want)
 	}
 }
@@ -167,23 +167,24 @@ func TestAuditedObjects(t *testing.T) {
 func TestAuditedOnce(t *testing.T) {
 	euLog, usLog := newAuditLog(t), newAuditLog(t)
 	p := freePort(t)
-	eu := serve(t, founds("eu", p), euLog.of)
-	us := serve(t, joins("us", "eu", p), usLog.of)
+	eu := startAgent(t, bootstrapFederation("eu", p), euLog.configure)
+	us := startAgent(t, joinFederation("us", "eu", p), usLog.configure)
 	us.awaitRegion("eu")
-	eu.done("r-1", 1)
+	eu.runMockJob("r-1", 1)
 	euLog.next()
 	for _, c := range []struct{ method, path, body, want string }{
 		{"DELETE", "/v1/region/eu/job/r-1", "", `done DELETE /v1/job/{job} run "r-1" default from="us" `},
 		{"POST", "/v1/region/eu/node/none/drain", `{"force":true}`,
 			`failed POST /v1/node/{node}/drain node "none"  from="us" {"force":true}`},
 	} {
-		resp := us.with("X-Request-Id", "mine-1", c.method, c.path, c.body)
-		there, here := euLog.next(), usLog.next()
-		if say(there) != c.want || len(here) != 0 {
-			t.Errorf("%s %s: %d\neu has %s\nus has %s\nwant %s", c.method, c.path, resp.StatusCode, say(there), say(here), c.want)
+		resp := us.callWithHeader("X-Request-Id", "mine-1", c.method, c.path, c.body)
+		inEU, inUS := euLog.next(), usLog.next()
+		if formatRecords(inEU) != c.want || len(inUS) != 0 {
+			t.Errorf("%s %s: %d\neu has %s\nus has %s\nwant %s",
+				c.method, c.path, resp.StatusCode, formatRecords(inEU), formatRecords(inUS), c.want)
 			continue
 		}
-		if r := there[0]; r.Request != "mine-1" || r.Address != "127.0.0.1" || r.Region != "eu" ||
+		if r := inEU[0]; r.Request != "mine-1" || r.Address != "127.0.0.1" || r.Region != "eu" ||
 			resp.Header.Get("X-Request-Id") != "mine-1" {
 			t.Errorf("%+v", r)
 		}
@@ -191,21 +192,21 @@ func TestAuditedOnce(t *testing.T) {
 	if status, _, _ := us.call("DELETE", "/v1/region/mars/job/r-1", ""); status != 404 {
 		t.Errorf("an unknown region answers %d", status)
 	}
-	if got, want := say(usLog.next()), `failed DELETE /v1/job/{job} run "r-1"  from="" `; got != want {
+	if got, want := formatRecords(usLog.next()), `failed DELETE /v1/job/{job} run "r-1"  from="" `; got != want {
 		t.Errorf("an unknown region: got %s, want %s", got, want)
 	}
 }
 
-// TestEventsNameWhoAsked: the events of a request name the caller's token, and those of the leader's own decisions
+// TestEventsNameTheRequester: the events of a request name the caller's token, and those of the leader's own decisions
 // nobody.
-func TestEventsNameWhoAsked(t *testing.T) {
-	s := guarded(t)
-	if _, err := s.as(firstSecret).BootstrapACL(t.Context(), firstSecret); err != nil {
+func TestEventsNameTheRequester(t *testing.T) {
+	s := startAgentWithACLs(t)
+	if _, err := s.clientFor(firstSecret).BootstrapACL(t.Context(), firstSecret); err != nil {
 		t.Fatal(err)
 	}
 	secret := s.grant("ann", `namespace "*" { policy = "write" }`)
-	ann := s.as(secret)
-	if status, _, body := s.try("PUT", "/v1/jobs", `{"id":"r","job":`+mockJob("j", 1)+`}`, secret); status != http.StatusOK {
+	ann := s.clientFor(secret)
+	if status, _, body := s.callAs("PUT", "/v1/jobs", `{"id":"r","job":`+mockJob("j", 1)+`}`, secret); status != http.StatusOK {
 		t.Fatal(status, body)
 	}
 	await(t, "the run ends", func() (bool, any) {

@@ -13,21 +13,21 @@ import (
 )
 
 const (
-	// callerRegion names the region that a request came from. Package federation sets it, and forwarding keeps it.
-	callerRegion = "X-Sheaf-Region"
+	// headerCallerRegion names the region that a request came from. Package federation sets it, and forwarding keeps it.
+	headerCallerRegion = "X-Sheaf-Region"
 	// authorityTimeout bounds a write in the authoritative region.
 	authorityTimeout = 5 * time.Second
 )
 
-// writtenElsewhere reports whether the authoritative region must write a policy or namespace. from is the cluster that
+// ownedByAuthority reports whether the authoritative region must write a policy or namespace. from is the cluster that
 // the existing one is from. What only this region has can be deleted here.
-func (a *API) writtenElsewhere(from string, deletes bool) bool {
+func (a *API) ownedByAuthority(from string, deletes bool) bool {
 	authority := a.Server.Snapshot().Authority()
 	return a.Server.AuthoritativeRegion() != "" && authority != "" && (!deletes || from == authority)
 }
 
-// tokenElsewhere reports whether the authoritative region must delete a token.
-func (a *API) tokenElsewhere(accessor string) bool {
+// tokenOwnedByAuthority reports whether the authoritative region must delete a token.
+func (a *API) tokenOwnedByAuthority(accessor string) bool {
 	snap := a.Server.Snapshot()
 	if a.Server.AuthoritativeRegion() == "" || snap.Authority() == "" {
 		return false
@@ -39,19 +39,19 @@ func (a *API) tokenElsewhere(accessor string) bool {
 	return t != nil && t.From == snap.Authority()
 }
 
-// inAuthority sends a write to the authoritative region, with the caller's token, and reads the answer into out.
-func (a *API) inAuthority(ctx context.Context, method, path string, body, out any) error {
-	who, region := accessOf(ctx), a.Server.AuthoritativeRegion()
+// forwardToAuthority sends a write to the authoritative region, with the caller's token, and reads the answer into out.
+func (a *API) forwardToAuthority(ctx context.Context, method, path string, body, out any) error {
+	who, region := accessFrom(ctx), a.Server.AuthoritativeRegion()
 	if who.region != "" {
 		return sheaf.Invalid.Errorf("policies, namespaces and global tokens are written in region %q", region).WithField("region").
 			WithHint("send the request there: -region " + region)
 	}
-	away := func(err error, hint string) error {
+	unavailable := func(err error, hint string) error {
 		return sheaf.Unavailable.Errorf("policies, namespaces and global tokens are written in region %q", region).WithCause(err).
 			WithField("region").WithHint(hint)
 	}
 	if _, err := a.Regions.To(region); err != nil {
-		return away(err, "try again when that region can be reached; local tokens can always be created and deleted")
+		return unavailable(err, "try again when that region can be reached; local tokens can always be created and deleted")
 	}
 	var content []byte
 	if body != nil {
@@ -64,9 +64,9 @@ func (a *API) inAuthority(ctx context.Context, method, path string, body, out an
 	defer cancel()
 	resp, err := a.proxy.CallRegion(ctx, region, method, path, who.secret, nil, content)
 	if err != nil {
-		return away(err, "it may have been done: look before you try again")
+		return unavailable(err, "it may have been done: look before you try again")
 	}
-	journeyOf(ctx).elsewhere = true
+	auditEntryFrom(ctx).forwarded = true
 	err = resp.Decode(out)
 	if remote, ok := errors.AsType[*sheaf.Error](err); ok && remote.Class == sheaf.NoIdentity {
 		remote.Hint = fmt.Sprintf(
@@ -77,9 +77,9 @@ func (a *API) inAuthority(ctx context.Context, method, path string, body, out an
 	return err
 }
 
-// sharedPolicies returns the names of a token's policies that count. A token from another region never gets the rights
+// effectivePolicies returns the names of a token's policies that count. A token from another region never gets the rights
 // of a policy that only this region has.
-func sharedPolicies(snap *state.Snapshot, t *state.Token) []string {
+func effectivePolicies(snap *state.Snapshot, t *state.Token) []string {
 	if t.From == "" || t.From != snap.Authority() {
 		return t.Policies
 	}
@@ -104,8 +104,8 @@ func (a *API) getAuthority(_ context.Context, _ *struct{}) (*Body[api.ACLAuthori
 	}
 	p := a.Server.ReplicationProblem()
 	if p.Err != nil {
-		said := problemOf(p.Err)
-		out.Problem, out.Hint = said.Detail, said.Hint
+		problem := toProblem(p.Err)
+		out.Problem, out.Hint = problem.Detail, problem.Hint
 	}
 	for _, d := range p.Differences {
 		out.Differences = append(out.Differences, api.ACLDifference{Kind: d.Kind, Name: d.Name, Why: d.Reason})

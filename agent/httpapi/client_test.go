@@ -15,34 +15,34 @@ import (
 	"github.com/sheaf-run/agent/api"
 )
 
-// asked records which endpoints were called, and with which query parameters.
-type asked struct {
+// endpointRecorder records which endpoints were called, and with which query parameters.
+type endpointRecorder struct {
 	t    *testing.T
 	rows map[string]httpapi.Row // by pattern
 	mux  *http.ServeMux
 
 	mu      sync.Mutex
-	by      map[string][]string // pattern: methods of the client
-	calling string
+	callers map[string][]string // pattern: methods of the client
+	current string
 }
 
 // ServeHTTP answers everything with an empty response. The test ignores the client's results.
-func (a *asked) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if below, ok := strings.CutPrefix(r.URL.Path, "/v1/region/eu/"); !ok {
-		a.t.Errorf("Client.%s asks %s, which is not in its region", a.calling, r.URL.Path)
-	} else if r.URL.Path = "/v1/" + below; below == "livez" || below == "readyz" {
-		r.URL.Path = "/" + below
+func (a *endpointRecorder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if rest, ok := strings.CutPrefix(r.URL.Path, "/v1/region/eu/"); !ok {
+		a.t.Errorf("Client.%s asks %s, which is not in its region", a.current, r.URL.Path)
+	} else if r.URL.Path = "/v1/" + rest; rest == "livez" || rest == "readyz" {
+		r.URL.Path = "/" + rest
 	}
 	_, pattern := a.mux.Handler(r)
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	row, ok := a.rows[pattern]
 	if !ok {
-		a.t.Errorf("Client.%s asks %s %s, which is no endpoint", a.calling, r.Method, r.URL.Path)
+		a.t.Errorf("Client.%s asks %s %s, which is no endpoint", a.current, r.Method, r.URL.Path)
 		return
 	}
-	if !slices.Contains(a.by[pattern], a.calling) {
-		a.by[pattern] = append(a.by[pattern], a.calling)
+	if !slices.Contains(a.callers[pattern], a.current) {
+		a.callers[pattern] = append(a.callers[pattern], a.current)
 	}
 	known := []string{"namespace", "region", "stale"}
 	for _, p := range row.Operation.Parameters {
@@ -53,7 +53,7 @@ func (a *asked) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	for name := range r.URL.Query() {
 		if !slices.Contains(known, name) {
 			a.t.Errorf("Client.%s sends %s ?%s=, which %s does not take (it takes %s)",
-				a.calling, pattern, name, row.Path, strings.Join(known, ", "))
+				a.current, pattern, name, row.Path, strings.Join(known, ", "))
 		}
 	}
 	if _, err := io.Copy(io.Discard, r.Body); err != nil {
@@ -64,7 +64,7 @@ func (a *asked) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // TestClientHasEveryEndpoint calls every method of the Go client with made-up arguments. It fails if none of them calls
 // an endpoint of the table, or if one calls an unknown endpoint.
 func TestClientHasEveryEndpoint(t *testing.T) {
-	a := &asked{t: t, rows: map[string]httpapi.Row{}, mux: http.NewServeMux(), by: map[string][]string{}}
+	a := &endpointRecorder{t: t, rows: map[string]httpapi.Row{}, mux: http.NewServeMux(), callers: map[string][]string{}}
 	for _, row := range httpapi.Table() {
 		pattern := row.Method + " " + row.Path
 		a.rows[pattern] = row
@@ -84,12 +84,12 @@ func TestClientHasEveryEndpoint(t *testing.T) {
 			continue
 		}
 		a.mu.Lock()
-		a.calling = m.Name
+		a.current = m.Name
 		a.mu.Unlock()
 		call(t, v.Method(i))
 	}
 	for _, row := range httpapi.Table() {
-		if pattern := row.Method + " " + row.Path; len(a.by[pattern]) == 0 {
+		if pattern := row.Method + " " + row.Path; len(a.callers[pattern]) == 0 {
 			t.Errorf(
 				"no method of api.Client asks %s: add one in package api, or, if it takes arguments that this test cannot make up, teach sample() to",
 				pattern)
@@ -118,12 +118,12 @@ func call(t *testing.T, m reflect.Value) {
 }
 
 // sample returns a non-zero value, so that the client sends every option.
-func sample(t *testing.T, of reflect.Type, depth int) reflect.Value {
-	v := reflect.New(of).Elem()
+func sample(t *testing.T, typ reflect.Type, depth int) reflect.Value {
+	v := reflect.New(typ).Elem()
 	if depth > 3 {
 		return v
 	}
-	switch of.Kind() {
+	switch typ.Kind() {
 	case reflect.String:
 		v.SetString("x")
 	case reflect.Bool:
@@ -133,28 +133,28 @@ func sample(t *testing.T, of reflect.Type, depth int) reflect.Value {
 	case reflect.Uint, reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64:
 		v.SetUint(1)
 	case reflect.Struct:
-		for i := range of.NumField() {
-			if f := of.Field(i); f.IsExported() {
+		for i := range typ.NumField() {
+			if f := typ.Field(i); f.IsExported() {
 				v.Field(i).Set(sample(t, f.Type, depth+1))
 			}
 		}
 	case reflect.Pointer:
-		v.Set(reflect.New(of.Elem()))
-		v.Elem().Set(sample(t, of.Elem(), depth+1))
+		v.Set(reflect.New(typ.Elem()))
+		v.Elem().Set(sample(t, typ.Elem(), depth+1))
 	case reflect.Slice:
-		if of.Elem().Kind() != reflect.Uint8 && of.Elem().Kind() != reflect.Interface {
-			v.Set(reflect.Append(v, sample(t, of.Elem(), depth+1)))
+		if typ.Elem().Kind() != reflect.Uint8 && typ.Elem().Kind() != reflect.Interface {
+			v.Set(reflect.Append(v, sample(t, typ.Elem(), depth+1)))
 		}
 	case reflect.Func:
-		v.Set(reflect.MakeFunc(of, func([]reflect.Value) []reflect.Value {
+		v.Set(reflect.MakeFunc(typ, func([]reflect.Value) []reflect.Value {
 			var out []reflect.Value
-			for i := range of.NumOut() {
-				out = append(out, reflect.Zero(of.Out(i)))
+			for i := range typ.NumOut() {
+				out = append(out, reflect.Zero(typ.Out(i)))
 			}
 			return out
 		}))
 	case reflect.Interface:
-		switch of {
+		switch typ {
 		case reflect.TypeFor[context.Context]():
 			v.Set(reflect.ValueOf(t.Context()))
 		case reflect.TypeFor[io.Reader]():

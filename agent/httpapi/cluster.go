@@ -17,7 +17,7 @@ func (a *API) listNodes(ctx context.Context, in *struct {
 	ReadParams
 	TroubledParams
 }) (*CountedBody[sheaf.Node], error) {
-	snap, headers, err := a.view(ctx, in.ReadParams, ofNodes)
+	snap, headers, err := a.snapshotForRead(ctx, in.ReadParams, watchNodes)
 	if err != nil {
 		return nil, err
 	}

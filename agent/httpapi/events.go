@@ -15,17 +15,17 @@ import (
 )
 
 const (
-	// defaultBeat is the interval between heartbeats of an idle stream.
-	defaultBeat = 10 * time.Second
+	// defaultHeartbeat is the interval between heartbeats of an idle stream.
+	defaultHeartbeat = 10 * time.Second
 	// eventPage is how many events are read at once. It keeps a line below a megabyte.
 	eventPage = 500
 	// writeTimeout ends a stream whose reader has stopped reading.
 	writeTimeout = 30 * time.Second
 )
 
-// topicNeeds maps each topic to the capability that reading its events needs, in the event's namespace if the
+// topicCapabilities maps each topic to the capability that reading its events needs, in the event's namespace if the
 // capability applies to namespaces. Nobody can read topics that are missing here.
-var topicNeeds = map[sheaf.Topic]Capability{
+var topicCapabilities = map[sheaf.Topic]Capability{
 	sheaf.TopicRun: ReadJobs, sheaf.TopicPartition: ReadJobs, sheaf.TopicNamespace: ReadJobs, sheaf.TopicSecret: ReadSecrets,
 	sheaf.TopicNode: ReadNodes, sheaf.TopicServer: ReadAgent, sheaf.TopicOperator: ReadOperator, sheaf.TopicACL: ManageACL,
 	sheaf.TopicRegion: ReadAgent,
@@ -43,33 +43,33 @@ type eventParams struct {
 
 // events streams the cluster's events. Any server can answer, because all servers derive the same events.
 func (a *API) events(w http.ResponseWriter, r *http.Request, in *eventParams) error {
-	f, err := eventFilterOf(r.Context(), in)
+	f, err := newEventFilter(r.Context(), in)
 	if err != nil {
 		return err
 	}
-	release, err := a.waits.take()
+	release, err := a.waits.acquire()
 	if err != nil {
 		return err
 	}
 	defer release()
 	log := a.Server.Events()
-	after, given, err := in.after()
+	after, present, err := in.after()
 	if err != nil {
 		return err
 	}
-	if !given {
+	if !present {
 		after = log.Index()
 	}
 	watch := log.Watch(f.topics)
 	defer watch.Close()
 	out := newEventWriter(w, strings.Contains(in.Accept, "text/event-stream"))
-	beat := time.NewTicker(a.Limits.Beat)
-	defer beat.Stop()
+	heartbeat := time.NewTicker(a.Limits.Heartbeat)
+	defer heartbeat.Stop()
 	// The first line is sent at once and tells the caller from which index on the stream is complete.
 	for first := true; ; first = false {
 		found, until, gap := log.Since(after, f.topics, eventPage)
 		line := api.EventLine{Index: until}
-		if line.Events, err = f.take(found, a.visibleEvent); err != nil {
+		if line.Events, err = f.apply(found, a.visibleEvent); err != nil {
 			return out.fail(err)
 		}
 		if gap != nil {
@@ -87,9 +87,9 @@ func (a *API) events(w http.ResponseWriter, r *http.Request, in *eventParams) er
 		}
 		select {
 		case <-r.Context().Done():
-			return out.fail(revoked(r.Context()))
+			return out.fail(revocationError(r.Context()))
 		case <-watch.C:
-		case <-beat.C:
+		case <-heartbeat.C:
 			if out.write(api.EventLine{Index: after}) != nil {
 				return nil
 			}
@@ -97,15 +97,15 @@ func (a *API) events(w http.ResponseWriter, r *http.Request, in *eventParams) er
 	}
 }
 
-func (p *eventParams) after() (index uint64, given bool, err error) {
-	text := p.Index
+func (p *eventParams) after() (index uint64, present bool, err error) {
+	raw := p.Index
 	if p.LastEventID != "" {
-		text = p.LastEventID
+		raw = p.LastEventID
 	}
-	if text == "" {
+	if raw == "" {
 		return 0, false, nil
 	}
-	index, _, err = ReadParams{Index: text}.parse()
+	index, _, err = ReadParams{Index: raw}.parse()
 	return index, true, err
 }
 
@@ -117,7 +117,7 @@ type eventFilter struct {
 	namespace string // "" and "*" mean all that the caller may read
 }
 
-func eventFilterOf(ctx context.Context, in *eventParams) (eventFilter, error) {
+func newEventFilter(ctx context.Context, in *eventParams) (eventFilter, error) {
 	f := eventFilter{ctx: ctx, namespace: in.Namespace}
 	var err error
 	if f.filter, err = ParseFilter(in.Filter); err != nil {
@@ -126,10 +126,10 @@ func eventFilterOf(ctx context.Context, in *eventParams) (eventFilter, error) {
 	if _, err := f.filter.Match(sheaf.Event{}); err != nil {
 		return f, err
 	}
-	who := aclOf(ctx)
+	callerACL := aclFrom(ctx)
 	if in.Topic == "" {
 		for _, t := range sheaf.Topics {
-			if who.AllowsSomewhere(topicNeeds[t]) {
+			if callerACL.AllowsSomewhere(topicCapabilities[t]) {
 				f.topics = append(f.topics, t)
 			}
 		}
@@ -137,10 +137,10 @@ func eventFilterOf(ctx context.Context, in *eventParams) (eventFilter, error) {
 	}
 	for _, name := range strings.Split(in.Topic, ",") {
 		t := sheaf.Topic(strings.TrimSpace(name))
-		switch need, known := topicNeeds[t]; {
+		switch need, known := topicCapabilities[t]; {
 		case !known:
 			return f, sheaf.Invalid.Errorf("there is no topic %q", name).WithField("topic").WithLimit(topicList())
-		case !who.AllowsSomewhere(need):
+		case !callerACL.AllowsSomewhere(need):
 			return f, sheaf.Denied.Errorf("the token lacks %s, which topic %q needs", need, t).WithField("topic").
 				WithHint("`agent acl token self` shows what it may do")
 		}
@@ -157,13 +157,13 @@ func topicList() string {
 	return strings.Join(names, ", ")
 }
 
-// take returns the events that the caller asked for and may see.
-func (f eventFilter) take(all []sheaf.Event, visible func(context.Context, sheaf.Event) sheaf.Event) ([]sheaf.Event, error) {
-	who := aclOf(f.ctx)
-	var kept []sheaf.Event
+// apply returns the events that the caller asked for and may see.
+func (f eventFilter) apply(all []sheaf.Event, visible func(context.Context, sheaf.Event) sheaf.Event) ([]sheaf.Event, error) {
+	callerACL := aclFrom(f.ctx)
+	var matching []sheaf.Event
 	for _, e := range all {
-		need, known := topicNeeds[e.Topic]
-		if !known || !who.Allows(need, e.Namespace) || f.namespace != "" && f.namespace != "*" && e.Namespace != "" &&
+		need, known := topicCapabilities[e.Topic]
+		if !known || !callerACL.Allows(need, e.Namespace) || f.namespace != "" && f.namespace != "*" && e.Namespace != "" &&
 			e.Namespace != f.namespace {
 			continue
 		}
@@ -173,10 +173,10 @@ func (f eventFilter) take(all []sheaf.Event, visible func(context.Context, sheaf
 			return nil, err
 		}
 		if ok {
-			kept = append(kept, e)
+			matching = append(matching, e)
 		}
 	}
-	return slices.Clip(kept), nil
+	return slices.Clip(matching), nil
 }
 
 // eventWriter writes lines as NDJSON or as server-sent events.
@@ -231,7 +231,7 @@ func (e *eventWriter) fail(err error) error {
 	if err == nil || !e.sent {
 		return err
 	}
-	p := problemOf(err)
+	p := toProblem(err)
 	_ = e.write(api.StreamError{Error: p.Code.New(p.Detail).WithField(p.Field).WithLimit(p.Limit).WithHint(p.Hint)})
 	return nil
 }

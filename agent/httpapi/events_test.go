@@ -40,14 +40,14 @@ func TestEventsAreFiltered(t *testing.T) {
 			who = acl.Join(policy)
 		}
 		ctx := context.WithValue(t.Context(), accessKey{}, access{acl: who})
-		f, err := eventFilterOf(ctx, &eventParams{Topic: c.topics, Namespace: c.namespace})
+		f, err := newEventFilter(ctx, &eventParams{Topic: c.topics, Namespace: c.namespace})
 		if err != nil {
 			if sheaf.ClassOf(err) != sheaf.Denied || !strings.Contains(err.Error(), c.want) {
 				t.Errorf("%s: %v", c.name, err)
 			}
 			continue
 		}
-		got, err := f.take(all, new(API).visibleEvent)
+		got, err := f.apply(all, new(API).visibleEvent)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -64,7 +64,7 @@ func TestEventsAreFiltered(t *testing.T) {
 		}
 	}
 	for _, topic := range sheaf.Topics {
-		if topicNeeds[topic] == "" {
+		if topicCapabilities[topic] == "" {
 			t.Errorf("topic %q names no capability in topicNeeds: nobody gets its events", topic)
 		}
 	}

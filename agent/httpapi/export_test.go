@@ -11,8 +11,8 @@ import (
 // Row is a row of the table of endpoints, for tests outside the package.
 type Row struct {
 	Method, Path string
-	Needs        Capability
-	Where        string // the scope's name
+	Capability   Capability
+	Scope        string // the scope's name
 	Operation    *huma.Operation
 }
 
@@ -26,7 +26,7 @@ func Table() []Row {
 		item := a.document().Paths[e.path]
 		op := map[string]*huma.Operation{"GET": item.Get, "PUT": item.Put, "POST": item.Post, "DELETE": item.Delete,
 			"PATCH": item.Patch}[e.method]
-		rows = append(rows, Row{e.method, e.path, e.needs, e.where.name, op})
+		rows = append(rows, Row{e.method, e.path, e.capability, e.scope.name, op})
 	}
 	return rows
 }

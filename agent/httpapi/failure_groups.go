@@ -9,8 +9,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// namedInputs is how many partitions of a failure group have their files named. Each costs a read of the shard manifest.
-const namedInputs = 5
+// maxPartitionsWithInputs is how many partitions of a failure group have their files named. Each costs a read of the shard manifest.
+const maxPartitionsWithInputs = 5
 
 func (a *API) runErrors(ctx context.Context, in *RunRead) (*Body[api.ErrorsReply], error) {
 	_, r, headers, err := a.lookup(ctx, in.ReadParams, in.RunParams)
@@ -31,7 +31,7 @@ func (a *API) failureGroups(ctx context.Context, r *state.Run) ([]sheaf.ErrorGro
 		g := entry.Group
 		if len(g.Partitions) > 0 {
 			first := []sheaf.Partition{{Index: g.Partitions[0].First}}
-			if err := a.addValues(ctx, r, first); err != nil {
+			if err := a.addRowValues(ctx, r, first); err != nil {
 				return nil, err
 			}
 			g.Row = first[0].Row
@@ -51,7 +51,7 @@ func (a *API) addInputs(ctx context.Context, r *state.Run, g *sheaf.ErrorGroup) 
 	if r.Job.Split == nil || r.Job.Split.Columns() != nil || !r.Manifest.Sealed || r.Share != nil {
 		return nil
 	}
-	left := namedInputs
+	left := maxPartitionsWithInputs
 	for _, x := range g.Partitions {
 		n := min(x.Last-x.First+1, left)
 		if n == 0 {

@@ -28,21 +28,21 @@ type FileRead struct {
 	IfRange string `header:"If-Range" maxLength:"256" doc:"an ETag: if it does not match, the whole file is sent instead of the range"`
 }
 
-// span is a range of bytes; the zero value is the whole file.
-type span struct {
+// byteRange is a range of bytes; the zero value is the whole file.
+type byteRange struct {
 	from, length, suffix uint64 // length 0 means to the end
 	partial              bool
 }
 
-// spanOf parses a Range header. As RFC 9110 demands, it ignores units other than bytes; it also ignores multiple
+// parseRange parses a Range header. As RFC 9110 demands, it ignores units other than bytes; it also ignores multiple
 // ranges.
-func spanOf(text string) (span, error) {
-	unit, list, ok := strings.Cut(text, "=")
-	if ok && !strings.EqualFold(strings.TrimSpace(unit), "bytes") || strings.Contains(list, ",") || text == "" {
-		return span{}, nil
+func parseRange(header string) (byteRange, error) {
+	unit, list, ok := strings.Cut(header, "=")
+	if ok && !strings.EqualFold(strings.TrimSpace(unit), "bytes") || strings.Contains(list, ",") || header == "" {
+		return byteRange{}, nil
 	}
 	first, last, dash := strings.Cut(strings.TrimSpace(list), "-")
-	s := span{partial: true}
+	s := byteRange{partial: true}
 	var err, err2 error
 	switch {
 	case first == "" && last != "":
@@ -60,15 +60,15 @@ func spanOf(text string) (span, error) {
 		ok = ok && end >= s.from
 	}
 	if err != nil || err2 != nil || !ok || !dash {
-		return span{}, sheaf.Invalid.Errorf("malformed range %q", text).WithField("Range").
+		return byteRange{}, sheaf.Invalid.Errorf("malformed range %q", header).WithField("Range").
 			WithHint(`write a range such as "bytes=1000-", "bytes=0-99" or "bytes=-100"`)
 	}
 	return s, nil
 }
 
-// describe sets the headers that identify the whole file by its SHA-256, in hex, so that callers can verify it and
+// setDigestHeaders sets the headers that identify the whole file by its SHA-256, in hex, so that callers can verify it and
 // request it conditionally.
-func describe(w http.ResponseWriter, sum string) {
+func setDigestHeaders(w http.ResponseWriter, sum string) {
 	w.Header().Set("ETag", `"`+sum+`"`)
 	if b, err := hex.DecodeString(sum); err == nil {
 		w.Header().Set("Repr-Digest", "sha-256=:"+base64.StdEncoding.EncodeToString(b)+":")
@@ -77,11 +77,11 @@ func describe(w http.ResponseWriter, sum string) {
 
 // file sends the bytes of a file, or a range of them.
 func (a *API) file(w http.ResponseWriter, r *http.Request, in *FileRead) error {
-	run, p, conn, err := a.fileAt(r.Context(), in)
+	run, p, conn, err := a.locateFile(r.Context(), in)
 	if err != nil {
 		return err
 	}
-	maker, as := madeBy(run, p)
+	producerRun, producerIndex := producer(run, p)
 	attempt, err := intParam("attempt", in.Attempt)
 	if err != nil {
 		return err
@@ -89,7 +89,7 @@ func (a *API) file(w http.ResponseWriter, r *http.Request, in *FileRead) error {
 	if attempt == 0 {
 		attempt = int64(p.Attempt)
 	}
-	part, err := spanOf(in.Range)
+	rng, err := parseRange(in.Range)
 	if err != nil {
 		return err
 	}
@@ -97,8 +97,8 @@ func (a *API) file(w http.ResponseWriter, r *http.Request, in *FileRead) error {
 	defer cancel()
 	open := func() (grpc.ServerStreamingClient[wire.FilePiece], *wire.FilePiece, error) {
 		stream, err := conn.ReadFile(ctx, &wire.ReadFileRequest{
-			Run: string(maker), Partition: uint32(as), Attempt: uint32(attempt), Output: in.Output, Path: []byte(in.Path),
-			Offset: part.from, Length: part.length, Suffix: part.suffix, Describe: true,
+			Run: string(producerRun), Partition: uint32(producerIndex), Attempt: uint32(attempt), Output: in.Output, Path: []byte(in.Path),
+			Offset: rng.from, Length: rng.length, Suffix: rng.suffix, Describe: true,
 		})
 		if err != nil {
 			return nil, nil, nodeError(p.Node, err)
@@ -111,29 +111,29 @@ func (a *API) file(w http.ResponseWriter, r *http.Request, in *FileRead) error {
 	}
 	stream, first, err := open()
 	if err != nil {
-		return a.orLoss(run, p.Index, err)
+		return a.lossErrorOr(run, p.Index, err)
 	}
 	// A committed file never changes. Without its digest, its run, partition and attempt identify it just as well.
-	tag := fmt.Sprintf("%s.%d.%d", maker, as, attempt)
+	tag := fmt.Sprintf("%s.%d.%d", producerRun, producerIndex, attempt)
 	if first.Sha256 != "" {
 		tag = first.Sha256
 	}
-	describe(w, tag)
-	if in.answered(a, w) {
+	setDigestHeaders(w, tag)
+	if in.handle(a, w) {
 		return nil
 	}
-	if part.partial && in.IfRange != "" && in.IfRange != `"`+tag+`"` {
-		part = span{}
+	if rng.partial && in.IfRange != "" && in.IfRange != `"`+tag+`"` {
+		rng = byteRange{}
 		if stream, first, err = open(); err != nil {
 			return err
 		}
 	}
 	w.Header().Set("Accept-Ranges", "bytes")
-	from, length := part.from, first.Size
-	if part.suffix > 0 {
-		from = first.Size - min(part.suffix, first.Size)
+	from, length := rng.from, first.Size
+	if rng.suffix > 0 {
+		from = first.Size - min(rng.suffix, first.Size)
 	}
-	if part.partial {
+	if rng.partial {
 		if from >= first.Size && len(first.Data) == 0 {
 			w.Header().Set("Content-Range", fmt.Sprintf("bytes */%d", first.Size))
 			writeProblem(w, a.log, &Problem{
@@ -145,22 +145,22 @@ func (a *API) file(w http.ResponseWriter, r *http.Request, in *FileRead) error {
 			return nil
 		}
 		length = first.Size - from
-		if part.length > 0 {
-			length = min(length, part.length)
+		if rng.length > 0 {
+			length = min(length, rng.length)
 		}
 		w.Header().Set("Content-Range", fmt.Sprintf("bytes %d-%d/%d", from, from+length-1, first.Size))
 	}
 	w.Header().Set("Content-Type", "application/octet-stream")
-	if whole := first.Size > 0 || len(first.Data) == 0; whole { // clients of older versions do not send the size
+	if sizeKnown := first.Size > 0 || len(first.Data) == 0; sizeKnown { // clients of older versions do not send the size
 		w.Header().Set("Content-Length", strconv.FormatUint(length, 10))
 	}
-	if part.partial {
+	if rng.partial {
 		w.WriteHeader(http.StatusPartialContent)
 	}
 	if _, err := w.Write(first.Data); err != nil {
 		panic(http.ErrAbortHandler)
 	}
-	if err := pieces(w, p.Node, stream.Recv, (*wire.FilePiece).GetData); err != nil {
+	if err := copyStream(w, p.Node, stream.Recv, (*wire.FilePiece).GetData); err != nil {
 		panic(http.ErrAbortHandler) // the data already sent cannot be taken back
 	}
 	return nil

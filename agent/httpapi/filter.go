@@ -58,11 +58,11 @@ func ParseFilter(src string) (*Filter, error) {
 }
 
 // Match evaluates the filter for an item.
-func (f *Filter) Match(of any) (bool, error) {
+func (f *Filter) Match(value any) (bool, error) {
 	if f == nil {
 		return true, nil
 	}
-	variables, err := f.variables(of)
+	variables, err := f.variables(value)
 	if err != nil {
 		return false, fmt.Errorf("read item: %w", err)
 	}
@@ -80,68 +80,68 @@ func (f *Filter) Match(of any) (bool, error) {
 
 // variables returns the item's fields that the filter names, as in its JSON form. Fields that JSON omits because they
 // are empty are present here with their empty values.
-func (f *Filter) variables(of any) (map[string]cty.Value, error) {
-	item := reflect.ValueOf(of)
+func (f *Filter) variables(value any) (map[string]cty.Value, error) {
+	item := reflect.ValueOf(value)
 	if item.Kind() != reflect.Struct {
 		return nil, nil
 	}
 	variables := make(map[string]cty.Value, len(f.fields))
-	for _, x := range fieldsOf(item.Type()) {
-		parts, named := f.fields[x.name]
-		if !named {
+	for _, x := range jsonFields(item.Type()) {
+		parts, used := f.fields[x.name]
+		if !used {
 			continue
 		}
 		v, err := item.FieldByIndexErr(x.index)
 		if err != nil {
 			continue // the field is in an embedded struct that is nil
 		}
-		if variables[x.name], err = ctyOf(v, parts); err != nil {
+		if variables[x.name], err = toCty(v, parts); err != nil {
 			return nil, err
 		}
 	}
 	return variables, nil
 }
 
-// field is a field of a type's JSON form.
-type field struct {
+// jsonField is a field of a type's JSON form.
+type jsonField struct {
 	name  string
 	index []int
 }
 
-var fields sync.Map // reflect.Type to []field
+var jsonFieldCache sync.Map // reflect.Type to []field
 
-func fieldsOf(t reflect.Type) []field {
-	if known, ok := fields.Load(t); ok {
-		return known.([]field)
+func jsonFields(t reflect.Type) []jsonField {
+	if known, ok := jsonFieldCache.Load(t); ok {
+		return known.([]jsonField)
 	}
-	var list []field
+	var list []jsonField
 	for _, x := range reflect.VisibleFields(t) {
 		name, _, _ := strings.Cut(x.Tag.Get("json"), ",")
 		if x.IsExported() && name != "" && name != "-" {
-			list = append(list, field{name, x.Index})
+			list = append(list, jsonField{name, x.Index})
 		}
 	}
-	fields.Store(t, list)
+	jsonFieldCache.Store(t, list)
 	return list
 }
 
 func ctyObject(v reflect.Value, only []string) (cty.Value, error) {
 	parts := map[string]cty.Value{}
-	for _, x := range fieldsOf(v.Type()) {
+	for _, x := range jsonFields(v.Type()) {
 		part, err := v.FieldByIndexErr(x.index)
 		if err != nil || only != nil && !slices.Contains(only, x.name) {
 			continue
 		}
-		if parts[x.name], err = ctyOf(part, nil); err != nil {
+		if parts[x.name], err = toCty(part, nil); err != nil {
 			return cty.NilVal, err
 		}
 	}
 	return cty.ObjectVal(parts), nil
 }
 
-// ctyOf converts simple values directly and all others through their JSON form. If only is not nil, an object may lack
+// toCty converts simple values directly and all others through their JSON form. If only is not nil, an object may lack
 // its other attributes.
-func ctyOf(v reflect.Value, only []string) (cty.Value, error) {
+func toCty(v reflect.Value, only []string) (cty.Value, error) {
 	switch x := v.Interface().(type) {
 	case json.Marshaler, encoding.TextMarshaler:
 		_ = x // these types define their own JSON form
@@ -159,13 +159,13 @@ func ctyOf(v reflect.Value, only []string) (cty.Value, error) {
 			return ctyObject(v, only)
 		}
 	}
-	text, err := json.Marshal(v.Interface())
+	data, err := json.Marshal(v.Interface())
 	if err != nil {
 		return cty.NilVal, err
 	}
-	kind, err := ctyjson.ImpliedType(text)
+	kind, err := ctyjson.ImpliedType(data)
 	if err != nil {
 		return cty.NilVal, err
 	}
-	return ctyjson.Unmarshal(text, kind)
+	return ctyjson.Unmarshal(data, kind)
 }

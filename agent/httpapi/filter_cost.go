@@ -55,13 +55,13 @@ func checkFilterSize(src string) error {
 // boundCost rejects loops and huge numbers in a syntax tree. Strings become numbers only during evaluation, so it also
 // wraps the operands that may be converted.
 func boundCost(expr hclsyntax.Expression) error {
-	for _, node := range nodesOf(expr) {
+	for _, node := range syntaxNodes(expr) {
 		var constants []cty.Value
 		switch n := node.(type) {
 		case *hclsyntax.ForExpr:
 			return tooComplex("it has a loop", "no loops")
 		case *hclsyntax.SplatExpr:
-			for _, inner := range nodesOf(n.Each) {
+			for _, inner := range syntaxNodes(n.Each) {
 				if _, computed := inner.(*hclsyntax.IndexExpr); computed { // evaluated for each element
 					return tooComplex("it has a computed index after [*]", "no loops")
 				}
@@ -92,8 +92,8 @@ func boundCost(expr hclsyntax.Expression) error {
 	return nil
 }
 
-// nodesOf returns the nodes of a syntax tree, parents first.
-func nodesOf(expr hclsyntax.Expression) (nodes []hclsyntax.Node) {
+// syntaxNodes returns the nodes of a syntax tree, parents first.
+func syntaxNodes(expr hclsyntax.Expression) (nodes []hclsyntax.Node) {
 	_ = hclsyntax.VisitAll(expr, func(n hclsyntax.Node) hcl.Diagnostics {
 		nodes = append(nodes, n)
 		return nil

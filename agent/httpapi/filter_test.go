@@ -135,19 +135,19 @@ func TestPagesCoverAListOnce(t *testing.T) {
 	}
 }
 
-// TestAListEndsWithItsReader: filtering a long list stops when the caller disconnects.
-func TestAListEndsWithItsReader(t *testing.T) {
-	ctx, leave := context.WithCancel(t.Context())
-	looked := 0
+// TestListStopsOnDisconnect: filtering a long list stops when the caller disconnects.
+func TestListStopsOnDisconnect(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	seen := 0
 	endless := func(yield func(int) bool) {
-		for yield(looked) {
-			if looked++; looked == 3 {
-				leave()
+		for yield(seen) {
+			if seen++; seen == 3 {
+				cancel()
 			}
 		}
 	}
-	if _, _, err := Page(ctx, PageParams{}, endless, strconv.Itoa); sheaf.ClassOf(err) != sheaf.TimedOut || looked > 4 {
-		t.Errorf("after %d items: %v", looked, err)
+	if _, _, err := Page(ctx, PageParams{}, endless, strconv.Itoa); sheaf.ClassOf(err) != sheaf.TimedOut || seen > 4 {
+		t.Errorf("after %d items: %v", seen, err)
 	}
 }
 

@@ -35,9 +35,9 @@ func (a *API) folder(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	var at folderToken
-	if key != "" && json.Unmarshal([]byte(key), &at) != nil {
-		return nil, errOtherList
+	var cursor folderToken
+	if key != "" && json.Unmarshal([]byte(key), &cursor) != nil {
+		return nil, errForeignPageToken
 	}
 	snap, run, headers, err := a.lookup(ctx, in.ReadParams, in.RunParams)
 	if err != nil {
@@ -45,30 +45,30 @@ func (a *API) folder(ctx context.Context, in *struct {
 	}
 	page := &folderPage{
 		Folder: api.Folder{Entries: []api.FolderEntry{}},
-		dir:    strings.TrimPrefix(strings.Trim(in.Path, "/")+"/", "/"), prefix: in.Prefix, from: string(at.From), size: p.size(),
+		dir:    strings.TrimPrefix(strings.Trim(in.Path, "/")+"/", "/"), prefix: in.Prefix, from: string(cursor.From), size: p.size(),
 	}
 	if len(run.Job.Results()) == 0 || hasEmptyResult(run) {
 		return &Body[api.Folder]{headers, page.Folder}, nil
 	}
 	result := hex.EncodeToString(run.Result.Digest[:8])
-	if page.counted = at.Result == result; page.counted {
-		page.Names, page.Files, page.Size = at.Names, at.Files, at.Size
+	if page.counted = cursor.Result == result; page.counted {
+		page.Names, page.Files, page.Size = cursor.Names, cursor.Files, cursor.Size
 	}
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	stream, node, err := a.merged(ctx, snap, run, page.paths())
+	stream, node, err := a.openMergedManifest(ctx, snap, run, page.paths())
 	if err != nil {
 		return nil, err
 	}
 	if err := outputs.ScanSizes(&pieceReader{recv: stream.Recv, node: node}, page.add); err != nil {
-		return nil, lostResult(run, err)
+		return nil, withLossHint(run, err)
 	}
 	if page.next != "" {
 		next, err := json.Marshal(folderToken{[]byte(page.next), result, page.Names, page.Files, page.Size})
 		if err != nil {
 			return nil, err
 		}
-		headers.NextToken = token(string(next))
+		headers.NextToken = pageToken(string(next))
 	}
 	return &Body[api.Folder]{headers, page.Folder}, nil
 }
@@ -92,15 +92,15 @@ func (p *folderPage) paths() *wire.ResultPaths {
 	if !ok {
 		return nil
 	}
-	paths := &wire.ResultPaths{Output: output, From: []byte(within + p.prefix), Before: afterAll(within + p.prefix)}
+	paths := &wire.ResultPaths{Output: output, From: []byte(within + p.prefix), Before: prefixEnd(within + p.prefix)}
 	if p.counted {
 		paths.From = []byte(within + max(p.prefix, p.from))
 	}
 	return paths
 }
 
-// afterAll returns the least path that is greater than all with this prefix; nil if there is none.
-func afterAll(prefix string) []byte {
+// prefixEnd returns the least path that is greater than all with this prefix; nil if there is none.
+func prefixEnd(prefix string) []byte {
 	for b := []byte(prefix); len(b) > 0; b = b[:len(b)-1] {
 		if b[len(b)-1]++; b[len(b)-1] != 0 {
 			return b
@@ -111,25 +111,25 @@ func afterAll(prefix string) []byte {
 
 // add takes the next file, and reports whether more are needed.
 func (p *folderPage) add(f sheaf.File) bool {
-	below, ok := strings.CutPrefix(f.Output+"/"+f.Path, p.dir)
-	if !ok || !strings.HasPrefix(below, p.prefix) {
+	rel, ok := strings.CutPrefix(f.Output+"/"+f.Path, p.dir)
+	if !ok || !strings.HasPrefix(rel, p.prefix) {
 		return true
 	}
-	name, _, isDir := strings.Cut(below, "/")
-	key, another := below[:min(len(name)+1, len(below))], name != p.last
+	name, _, isDir := strings.Cut(rel, "/")
+	key, isNewName := rel[:min(len(name)+1, len(rel))], name != p.last
 	p.last = name
 	if !p.counted {
-		if p.Files, p.Size = p.Files+1, p.Size+f.Size; another {
+		if p.Files, p.Size = p.Files+1, p.Size+f.Size; isNewName {
 			p.Names++
 		}
 	}
 	switch {
 	case p.next != "", len(p.Entries) == 0 && p.precedes(key):
 		return true
-	case another && len(p.Entries) == p.size:
+	case isNewName && len(p.Entries) == p.size:
 		p.next = key
 		return !p.counted
-	case another:
+	case isNewName:
 		p.Entries = append(p.Entries, api.FolderEntry{Name: name, Escaped: url.QueryEscape(name), Dir: isDir})
 	}
 	e := &p.Entries[len(p.Entries)-1]

@@ -22,8 +22,8 @@ func TestFolderPages(t *testing.T) {
 		{"b/", "", "a:1 c:1 = 2 2"},
 		{"z/b/", "", "= 0 0"},
 	} {
-		for way := range 12 {
-			size, earlier, recount := 1+way%3, way/3%2 == 1, way >= 6
+		for variant := range 12 {
+			size, oldNode, recount := 1+variant%3, variant/3%2 == 1, variant >= 6
 			got, last := "", &folderPage{}
 			for first := true; first || last.next != ""; first = false {
 				p := &folderPage{dir: tc.dir, prefix: tc.prefix, from: last.next, size: size, counted: !first && !recount}
@@ -33,7 +33,7 @@ func TestFolderPages(t *testing.T) {
 				paths := p.paths()
 				for _, line := range manifest {
 					output, path, _ := strings.Cut(line, "/")
-					sent := earlier || paths == nil || output == paths.Output && path >= string(paths.From) &&
+					sent := oldNode || paths == nil || output == paths.Output && path >= string(paths.From) &&
 						(paths.Before == nil || path < string(paths.Before))
 					if sent && !p.add(sheaf.File{Output: output, Path: path}) {
 						break
@@ -48,7 +48,7 @@ func TestFolderPages(t *testing.T) {
 				last = p
 			}
 			if got += fmt.Sprint("= ", last.Names, last.Files); got != tc.want {
-				t.Errorf("%q %q, %d a page, earlier %t, recount %t: %q, want %q", tc.dir, tc.prefix, size, earlier, recount, got, tc.want)
+				t.Errorf("%q %q, %d a page, earlier %t, recount %t: %q, want %q", tc.dir, tc.prefix, size, oldNode, recount, got, tc.want)
 			}
 		}
 	}

@@ -13,8 +13,8 @@ import (
 	"github.com/sheaf-run/agent/internal/gossip"
 )
 
-// pool joins gossip until the test ends.
-func pool(t *testing.T, self gossip.Member, join ...string) *gossip.Pool {
+// startGossip joins gossip until the test ends.
+func startGossip(t *testing.T, self gossip.Member, join ...string) *gossip.Pool {
 	t.Helper()
 	p, err := gossip.New(gossip.Config{Self: self, Bind: "127.0.0.1:0", Join: join, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
@@ -33,26 +33,27 @@ func pool(t *testing.T, self gossip.Member, join ...string) *gossip.Pool {
 	return p
 }
 
-// TestAClientAsksFederatedServers: a client answers for its own region, by both names, and passes other regions only to
+// TestClientForwardsToFederatedServers: a client answers for its own region, by both names, and passes other regions only to
 // servers that know them.
-func TestAClientAsksFederatedServers(t *testing.T) {
+func TestClientForwardsToFederatedServers(t *testing.T) {
 	server := func(name, federation string, handle http.HandlerFunc, join ...string) *gossip.Pool {
 		s := httptest.NewServer(handle)
 		t.Cleanup(s.Close)
-		return pool(t, gossip.Member{Name: name, Server: name, Address: name, HTTP: s.Listener.Addr().String(), Federation: federation},
+		return startGossip(t,
+			gossip.Member{Name: name, Server: name, Address: name, HTTP: s.Listener.Addr().String(), Federation: federation},
 			join...)
 	}
-	knows := server("s2", "us", func(w http.ResponseWriter, r *http.Request) {
+	federatedServer := server("s2", "us", func(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprintf(w, "s2 %s %s", r.URL.Path, r.Header.Get(proxy.HeaderForwardedBy))
 	})
-	earlier := server("s1", "", func(_ http.ResponseWriter, r *http.Request) {
+	oldServer := server("s1", "", func(_ http.ResponseWriter, r *http.Request) {
 		t.Errorf("an earlier server is asked %s", r.URL.Path)
-	}, knows.Address())
-	client := pool(t, gossip.Member{Name: "client"}, knows.Address(), earlier.Address())
+	}, federatedServer.Address())
+	client := startGossip(t, gossip.Member{Name: "client"}, federatedServer.Address(), oldServer.Address())
 	for changed := client.Changed(); len(client.Servers()) < 2; changed = client.Changed() {
 		<-changed
 	}
-	conf := bare().Config
+	conf := bareAPI().Config
 	conf.Gossip = client
 	h := New(conf).Handler()
 	for path, want := range map[string]string{
@@ -72,24 +73,24 @@ func TestAClientAsksFederatedServers(t *testing.T) {
 	}
 }
 
-// TestAnEarlierClientInFront: an agent of an earlier version passes on requests that concern itself if their path names
+// TestOldClientInFront: an agent of an earlier version passes on requests that concern itself if their path names
 // a region. The server must not carry them out: it could leave the cluster in the client's place.
-func TestAnEarlierClientInFront(t *testing.T) {
+func TestOldClientInFront(t *testing.T) {
 	left := false
-	a := bare()
+	a := bareAPI()
 	a.Leave = func(context.Context) error { left = true; return nil }
-	for by, want := range map[string]int{"client": http.StatusNotFound, "": http.StatusNoContent} {
+	for forwardedBy, want := range map[string]int{"client": http.StatusNotFound, "": http.StatusNoContent} {
 		r := httptest.NewRequest(http.MethodPost, "/v1/region/global/agent/leave", strings.NewReader("{}"))
 		r.Host = "127.0.0.1"
 		r.Header.Set("Content-Type", "application/json")
-		if by != "" {
-			r.Header.Set(proxy.HeaderForwardedBy, by)
+		if forwardedBy != "" {
+			r.Header.Set(proxy.HeaderForwardedBy, forwardedBy)
 		}
 		w := httptest.NewRecorder()
 		a.Handler().ServeHTTP(w, r)
-		if w.Code != want || left != (by == "") ||
-			by != "" && !strings.Contains(w.Body.String(), "there is nothing at POST /v1/region/global/agent/leave") {
-			t.Errorf("passed on by %q: %d %s, left: %t", by, w.Code, w.Body, left)
+		if w.Code != want || left != (forwardedBy == "") ||
+			forwardedBy != "" && !strings.Contains(w.Body.String(), "there is nothing at POST /v1/region/global/agent/leave") {
+			t.Errorf("passed on by %q: %d %s, left: %t", forwardedBy, w.Code, w.Body, left)
 		}
 		left = false
 	}

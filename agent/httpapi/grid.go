@@ -16,12 +16,12 @@ import (
 const (
 	// firstCell is the byte for 0 in a grid. It makes grids readable as text.
 	firstCell = '0'
-	// sameCell stands for a partition that has not changed since the index that the caller named.
-	sameCell = '-'
+	// unchangedCell stands for a partition that has not changed since the index that the caller named.
+	unchangedCell = '-'
 	// nodeCells is how many bytes tell nodes apart in a grid.
 	nodeCells = 48
-	// sizesAtOnce is the number of manifest chunks that are in memory while sizes are read.
-	sizesAtOnce = 64
+	// sizeChunkBatch is the number of manifest chunks that are in memory while sizes are read.
+	sizeChunkBatch = 64
 )
 
 // grid sends one byte for each partition, or with packed each byte once for as many partitions in a row as have it.
@@ -39,19 +39,19 @@ func (a *API) grid(w http.ResponseWriter, r *http.Request, in *struct {
 	if err != nil {
 		return err
 	}
-	known := uint64(since)
-	if known < run.Created || known > run.Modified || known < run.Modified && known < snap.LoadIndex() {
-		known = 0 // it was another run's grid, or this server does not know the changes
+	sinceIndex := uint64(since)
+	if sinceIndex < run.Created || sinceIndex > run.Modified || sinceIndex < run.Modified && sinceIndex < snap.LoadIndex() {
+		sinceIndex = 0 // it was another run's grid, or this server does not know the changes
 	}
 	out := &cells{packed: in.Packed}
 	switch {
 	case run.Partitions == nil:
 	case in.By == "bytes":
-		if err := a.sizeCells(r.Context(), out, run, known); err != nil {
+		if err := a.sizeCells(r.Context(), out, run, sinceIndex); err != nil {
 			return err
 		}
 	default:
-		rowCells(out, run, cellOf[in.By], a.Server.Progress(run.ID).Running, known)
+		rowCells(out, run, cellFuncs[in.By], a.Server.Progress(run.ID).Running, sinceIndex)
 	}
 	headers.write(w)
 	w.Header().Set("Content-Type", "application/octet-stream")
@@ -59,8 +59,8 @@ func (a *API) grid(w http.ResponseWriter, r *http.Request, in *struct {
 	return nil
 }
 
-// cellOf returns the number in a cell, for grids that show a column other than the state.
-var cellOf = map[string]func(table.Row) byte{
+// cellFuncs returns the number in a cell, for grids that show a column other than the state.
+var cellFuncs = map[string]func(table.Row) byte{
 	"duration": func(r table.Row) byte { return byte(bits.Len32(r.DurationMs)) },
 	"memory":   func(r table.Row) byte { return byte(bits.Len32(r.PeakKiB)) },
 	"attempts": func(r table.Row) byte { return byte(min(r.Fence, 9)) },
@@ -74,11 +74,11 @@ var cellOf = map[string]func(table.Row) byte{
 
 // rowCells writes a column of a run's partitions, or their states if of is nil. It reads only the pages that may have
 // changed since the index known.
-func rowCells(out *cells, run *state.Run, of func(table.Row) byte, running sheaf.Ranges, known uint64) {
+func rowCells(out *cells, run *state.Run, cellFunc func(table.Row) byte, running sheaf.Ranges, sinceIndex uint64) {
 	cell := func(i int) byte {
 		row := run.Row(i)
-		if of != nil {
-			return firstCell + of(row)
+		if cellFunc != nil {
+			return firstCell + cellFunc(row)
 		}
 		for len(running) > 0 && running[0].Last < i {
 			running = running[1:]
@@ -91,12 +91,12 @@ func rowCells(out *cells, run *state.Run, of func(table.Row) byte, running sheaf
 	for s := range run.Partitions.Pages() {
 		// Clients' reports and a stop change the states of unfinished partitions without a write to their page.
 		assigned := s.States.Has(sheaf.PartitionAssigned)
-		unfinished := of == nil && (assigned || s.States.Has(sheaf.PartitionPending))
+		unfinished := cellFunc == nil && (assigned || s.States.Has(sheaf.PartitionPending))
 		switch {
-		case s.Uniform, of == nil && !assigned && bits.OnesCount8(uint8(s.States)) == 1:
+		case s.Uniform, cellFunc == nil && !assigned && bits.OnesCount8(uint8(s.States)) == 1:
 			out.add(cell(s.First), s.Len)
-		case known > 0 && s.Written <= known && !unfinished:
-			out.add(sameCell, s.Len)
+		case sinceIndex > 0 && s.Written <= sinceIndex && !unfinished:
+			out.add(unchangedCell, s.Len)
 		default:
 			for i := range s.Len {
 				out.add(cell(s.First+i), 1)
@@ -106,17 +106,17 @@ func rowCells(out *cells, run *state.Run, of func(table.Row) byte, running sheaf
 }
 
 // sizeCells writes the sizes of a run's shards. They never change.
-func (a *API) sizeCells(ctx context.Context, out *cells, run *state.Run, known uint64) error {
+func (a *API) sizeCells(ctx context.Context, out *cells, run *state.Run, sinceIndex uint64) error {
 	total, chunks := run.Partitions.Len(), run.Manifest.Chunks
 	switch {
 	case !run.Manifest.Sealed || run.Manifest.Bytes == 0:
 		out.add(firstCell, total)
 		return nil
-	case known > 0:
-		out.add(sameCell, total)
+	case sinceIndex > 0:
+		out.add(unchangedCell, total)
 		return nil
 	}
-	for first, k := 0, sizesAtOnce; first < total; k += sizesAtOnce {
+	for first, k := 0, sizeChunkBatch; first < total; k += sizeChunkBatch {
 		end := total
 		if k < len(chunks) {
 			end = min(max(int(chunks[k].First), first+1), total)

@@ -37,10 +37,10 @@ func TestGridSince(t *testing.T) {
 				continue
 			}
 			var out cells
-			rowCells(&out, run, cellOf[by], sheaf.Ranges{{First: first, Last: last}}, known)
+			rowCells(&out, run, cellFuncs[by], sheaf.Ranges{{First: first, Last: last}}, known)
 			known = index
 			for i, c := range out.end() {
-				if c == sameCell {
+				if c == unchangedCell {
 					skipped++
 				} else {
 					shown[i] = c
@@ -61,7 +61,7 @@ func TestGridSince(t *testing.T) {
 func cellAt(row table.Row, by string, reported bool) byte {
 	switch {
 	case by != "state":
-		return firstCell + cellOf[by](row)
+		return firstCell + cellFuncs[by](row)
 	case reported && row.State == sheaf.PartitionAssigned:
 		return firstCell + byte(sheaf.PartitionRunning)
 	}

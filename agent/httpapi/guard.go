@@ -24,16 +24,16 @@ func (a *API) guard(next http.Handler) http.Handler {
 		h.Set("X-Frame-Options", "DENY")
 		h.Set("Referrer-Policy", "no-referrer")
 		h.Set("Cross-Origin-Resource-Policy", "same-origin")
-		if err := overLimit(r); err != nil {
+		if err := connectionLimitError(r); err != nil {
 			h.Set("Connection", "close")
 			writeProblem(w, a.log, err)
 			return
 		}
-		if err := a.admit(r); err != nil {
+		if err := a.checkRequest(r); err != nil {
 			writeProblem(w, a.log, err)
 			return
 		}
-		if err := strangerIn(r.Context()); err != nil && !a.ACL { // with ACL, a stranger's token decides
+		if err := admitError(r.Context()); err != nil && !a.ACL { // with ACL, a stranger's token decides
 			h.Set("Connection", "close")
 			writeProblem(w, a.log, err)
 			return
@@ -42,7 +42,7 @@ func (a *API) guard(next http.Handler) http.Handler {
 	})
 }
 
-func (a *API) admit(r *http.Request) error {
+func (a *API) checkRequest(r *http.Request) error {
 	if !a.knownHost(r.Host) {
 		return sheaf.Denied.Errorf("host %q is not allowed", r.Host).WithField("Host").
 			WithHint("use the agent's IP address, or a DNS name in its certificate")
@@ -60,17 +60,17 @@ func (a *API) admit(r *http.Request) error {
 			kind = "application/json" // the only body that is not JSON; a form cannot send this type either
 		}
 		if err != nil || kind != "application/json" {
-			return notUnderstood("Content-Type", r.Header.Get("Content-Type"), "send application/json")
+			return unsupportedMediaError("Content-Type", r.Header.Get("Content-Type"), "send application/json")
 		}
 		if enc := r.Header.Get("Content-Encoding"); enc != "" {
-			return notUnderstood("Content-Encoding", enc, "send the body uncompressed")
+			return unsupportedMediaError("Content-Encoding", enc, "send the body uncompressed")
 		}
 	}
 	return nil
 }
 
-// notUnderstood refuses a body because of a header, before reading any of it.
-func notUnderstood(header, value, hint string) error {
+// unsupportedMediaError refuses a body because of a header, before reading any of it.
+func unsupportedMediaError(header, value, hint string) error {
 	const status = http.StatusUnsupportedMediaType
 	return &Problem{Title: http.StatusText(status), Status: status, Code: sheaf.Unsupported,
 		Detail: fmt.Sprintf("unsupported %s %q", header, value), Field: header, Hint: hint}

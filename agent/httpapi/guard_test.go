@@ -11,9 +11,9 @@ import (
 	"github.com/sheaf-run/agent/api"
 )
 
-// bare returns the API of an agent that is not a server and knows no others: enough to test requests that are refused
+// bareAPI returns the API of an agent that is not a server and knows no others: enough to test requests that are refused
 // before any lookup.
-func bare() *API {
+func bareAPI() *API {
 	return New(Config{
 		Self: func() api.Self { return api.Self{Name: "bare", Region: "global"} }, Health: func() api.Health {
 			return api.Health{Live: true}
@@ -22,8 +22,8 @@ func bare() *API {
 	})
 }
 
-func TestForeignRequestsAreRefused(t *testing.T) {
-	h := bare().Handler()
+func TestForeignRequestsAreRejected(t *testing.T) {
+	h := bareAPI().Handler()
 	for _, c := range []struct {
 		name, method, path, host, origin, kind, body string
 		status                                       int
@@ -58,7 +58,7 @@ func TestForeignRequestsAreRefused(t *testing.T) {
 // TestForeignRequestsByAnyMethod: Host, Origin and bodies that are not JSON are checked for every method, known or
 // unknown.
 func TestForeignRequestsByAnyMethod(t *testing.T) {
-	h := bare().Handler()
+	h := bareAPI().Handler()
 	for _, method := range []string{"GET", "HEAD", "PUT", "POST", "PATCH", "DELETE", "OPTIONS", "TRACE", "NOPE"} {
 		for name, c := range map[string]struct {
 			header, value string
@@ -93,31 +93,31 @@ func TestForeignRequestsByAnyMethod(t *testing.T) {
 	}
 }
 
-// TestServerHasItsBounds: the server sets the time and size limits that other tests do not wait for, and its
+// TestServerLimits: the server sets the time and size limits that other tests do not wait for, and its
 // connections leave files for the rest of the agent.
-func TestServerHasItsBounds(t *testing.T) {
-	s := bare().HTTPServer()
+func TestServerLimits(t *testing.T) {
+	s := bareAPI().HTTPServer()
 	if s.ReadHeaderTimeout != headerTimeout || s.IdleTimeout != proxy.IdleTimeout || s.MaxHeaderBytes != maxHeaderBytes {
 		t.Errorf("header %s, idle %s, %d bytes", s.ReadHeaderTimeout, s.IdleTimeout, s.MaxHeaderBytes)
 	}
 	for _, c := range []struct{ files, configured, connections, perAddress int }{{0, 0, 8192, 1024}, {1 << 20, 0, 8192, 1024},
 		{1024, 0, 256, 64}, {2, 0, 1, 1}, {1024, 1000, 1000, 1024}} {
-		if got := (Limits{Files: c.files, Connections: c.configured}).filled(); got.Connections != c.connections ||
+		if got := (Limits{Files: c.files, Connections: c.configured}).withDefaults(); got.Connections != c.connections ||
 			got.PerAddress != c.perAddress {
 			t.Errorf("%d files, configured %d: %d connections, %d an address", c.files, c.configured, got.Connections, got.PerAddress)
 		}
 	}
 	for _, e := range endpoints {
-		if e.maxBody > 0 && bare().operation(e).BodyReadTimeout != bodyReadTimeout {
-			t.Errorf("%s %s: a body may take %s", e.method, e.path, bare().operation(e).BodyReadTimeout)
+		if e.maxBody > 0 && bareAPI().operation(e).BodyReadTimeout != bodyReadTimeout {
+			t.Errorf("%s %s: a body may take %s", e.method, e.path, bareAPI().operation(e).BodyReadTimeout)
 		}
 	}
 }
 
-func TestEveryEndpointNamesWhatItNeeds(t *testing.T) {
+func TestEveryEndpointHasACapability(t *testing.T) {
 	seen := map[string]bool{}
 	for _, e := range endpoints {
-		if e.needs == "" || e.summary == "" {
+		if e.capability == "" || e.summary == "" {
 			t.Errorf("%s %s needs nothing, or says nothing", e.method, e.path)
 		}
 		if seen[e.method+e.path] {

@@ -18,15 +18,15 @@ import (
 // A run over several regions is answered by its home region, whichever region is asked. The others have only a share of
 // it. A run that a region does not know at all may also belong to another one.
 
-// toHome passes requests about runs of other regions on to their home region. That region checks the caller's rights.
-func (a *API) toHome(next http.Handler) http.Handler {
+// forwardToHome passes requests about runs of other regions on to their home region. That region checks the caller's rights.
+func (a *API) forwardToHome(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		ref, below, ok := runIn(r.URL)
+		ref, pathFor, ok := parseRunPath(r.URL)
 		if !ok || a.Server == nil {
 			next.ServeHTTP(w, r)
 			return
 		}
-		run, home, err := a.homeOf(r, ref)
+		run, home, err := a.findHome(r, ref)
 		if err != nil {
 			writeProblem(w, a.log, err)
 			return
@@ -35,30 +35,30 @@ func (a *API) toHome(next http.Handler) http.Handler {
 			next.ServeHTTP(w, r)
 			return
 		}
-		by, err := a.reachHome(run, home)
+		transport, err := a.homeTransport(run, home)
 		if err != nil {
-			if _, unknown := a.mayRead(r); unknown != nil {
-				err = unknown
+			if _, authErr := a.readerACL(r); authErr != nil {
+				err = authErr
 			}
 			writeProblem(w, a.log, err)
 			return
 		}
-		there := r.Clone(r.Context())
-		there.URL.RawPath = below(run)
-		if there.URL.Path, err = url.PathUnescape(there.URL.RawPath); err != nil {
+		forwarded := r.Clone(r.Context())
+		forwarded.URL.RawPath = pathFor(run)
+		if forwarded.URL.Path, err = url.PathUnescape(forwarded.URL.RawPath); err != nil {
 			writeProblem(w, a.log, err)
 			return
 		}
-		there.Header.Set(proxy.HeaderRoute, proxy.RouteToHome)
-		a.proxy.Forward(w, there, by)
+		forwarded.Header.Set(proxy.HeaderRoute, proxy.RouteToHome)
+		a.proxy.Forward(w, forwarded, transport)
 	})
 }
 
-// runIn returns the run that the path of a request names, and a function that names another one in the same path.
-func runIn(u *url.URL) (ref string, below func(run sheaf.RunID) string, ok bool) {
+// parseRunPath returns the run that the path of a request names, and a function that names another one in the same path.
+func parseRunPath(u *url.URL) (ref string, pathFor func(run sheaf.RunID) string, ok bool) {
 	for _, prefix := range []string{"/v1/job/", "/v1/partition/"} {
-		rest, is := strings.CutPrefix(u.EscapedPath(), prefix)
-		if !is {
+		rest, matches := strings.CutPrefix(u.EscapedPath(), prefix)
+		if !matches {
 			continue
 		}
 		name, _, _ := strings.Cut(rest, "/")
@@ -68,95 +68,95 @@ func runIn(u *url.URL) (ref string, below func(run sheaf.RunID) string, ok bool)
 	return "", nil, false
 }
 
-// homeOf returns the ID of the run that a request names, and its home region if that is another one, or else "".
-func (a *API) homeOf(r *http.Request, ref string) (sheaf.RunID, string, error) {
+// findHome returns the ID of the run that a request names, and its home region if that is another one, or else "".
+func (a *API) findHome(r *http.Request, ref string) (sheaf.RunID, string, error) {
 	namespace := orDefault(r.URL.Query().Get("namespace"))
 	snap := a.Server.Snapshot()
-	x := snap.Run(sheaf.RunID(ref))
-	if x == nil || x.Job.Namespace != namespace {
-		who, err := a.mayRead(r)
+	local := snap.Run(sheaf.RunID(ref))
+	if local == nil || local.Job.Namespace != namespace {
+		who, err := a.readerACL(r)
 		if err != nil {
 			return "", "", nil //nolint:nilerr // the endpoint refuses the caller
 		}
-		if x, err = findRun(snap, namespace, ref, who); err != nil {
-			if sheaf.ClassOf(err) != sheaf.NotFound || snap.Tombstone(sheaf.RunID(ref)) != nil || !a.mayAskOthers(r, ref) {
+		if local, err = findRun(snap, namespace, ref, who); err != nil {
+			if sheaf.ClassOf(err) != sheaf.NotFound || snap.Tombstone(sheaf.RunID(ref)) != nil || !a.maySearchRegions(r, ref) {
 				return "", "", nil //nolint:nilerr // the endpoint says so
 			}
-			home, err := a.proxy.FindHome(r.Context(), ref, namespace, secretOf(r))
+			home, err := a.proxy.FindHome(r.Context(), ref, namespace, requestSecret(r))
 			return sheaf.RunID(ref), home, err
 		}
 	}
 	switch {
-	case x.Share == nil:
-		return x.ID, "", nil
+	case local.Share == nil:
+		return local.ID, "", nil
 	case r.Header.Get(proxy.HeaderRoute) == proxy.RouteToHome:
-		return "", "", notHome(x)
+		return "", "", notHomeError(local)
 	}
-	return x.ID, x.Share.Home, nil
+	return local.ID, local.Share.Home, nil
 }
 
-// notHome returns the error for a region that is taken for the home of a run, but has only a share of it.
-func notHome(x *state.Run) error {
-	return sheaf.Conflict.Errorf("run %s belongs to region %q, and that region does not know it as its own", x.ID, x.Share.Home).
+// notHomeError returns the error for a region that is taken for the home of a run, but has only a share of it.
+func notHomeError(local *state.Run) error {
+	return sheaf.Conflict.Errorf("run %s belongs to region %q, and that region does not know it as its own", local.ID, local.Share.Home).
 		WithField("job").WithHint("that region may have been restored from an older snapshot: see `agent region list`")
 }
 
-// secretOf returns the token that a request presents, or "".
-func secretOf(r *http.Request) string {
-	return tokenIn(r.Header.Get(api.HeaderToken), r.Header.Get("Authorization"))
+// requestSecret returns the token that a request presents, or "".
+func requestSecret(r *http.Request) string {
+	return parseToken(r.Header.Get(api.HeaderToken), r.Header.Get("Authorization"))
 }
 
-// mayRead returns the rights of a request's sender in this region.
-func (a *API) mayRead(r *http.Request) (*acl.ACL, error) {
+// readerACL returns the rights of a request's sender in this region.
+func (a *API) readerACL(r *http.Request) (*acl.ACL, error) {
 	if !a.ACL {
 		return acl.Management, nil
 	}
-	who, err := a.identify(r.Context(), secretOf(r))
+	who, err := a.identify(r.Context(), requestSecret(r))
 	if err != nil {
 		return nil, err
 	}
 	if !who.acl.AllowsSomewhere(acl.ReadJobs) {
-		return nil, who.lacks(acl.ReadJobs, "")
+		return nil, who.missingCapabilityError(acl.ReadJobs, "")
 	}
 	return who.acl, nil
 }
 
-// mayAskOthers reports whether a run that this region does not know may be looked for in others. That needs its whole
+// maySearchRegions reports whether a run that this region does not know may be looked for in others. That needs its whole
 // ID. If the caller has named a region, only that one counts.
-func (a *API) mayAskOthers(r *http.Request, ref string) bool {
-	return a.Regions != nil && r.Header.Get(proxy.HeaderRoute) == "" && r.Header.Get(callerRegion) == "" &&
+func (a *API) maySearchRegions(r *http.Request, ref string) bool {
+	return a.Regions != nil && r.Header.Get(proxy.HeaderRoute) == "" && r.Header.Get(headerCallerRegion) == "" &&
 		sheaf.CheckName("run", ref) == nil && a.verifyRead(r.Context(), r.URL.Query().Get("stale") == "true") == nil &&
 		a.Server.Snapshot().Run(sheaf.RunID(ref)) == nil
 }
 
-// reachHome returns a transport to the home region of a run.
-func (a *API) reachHome(run sheaf.RunID, home string) (http.RoundTripper, error) {
+// homeTransport returns a transport to the home region of a run.
+func (a *API) homeTransport(run sheaf.RunID, home string) (http.RoundTripper, error) {
 	if a.Regions == nil {
 		return nil, sheaf.Unavailable.Errorf("run %s belongs to region %q, and this server belongs to no federation", run, home).
 			WithField("region").WithHint("add the federation block to its configuration again")
 	}
-	by, err := a.Regions.To(home)
+	transport, err := a.Regions.To(home)
 	if err != nil {
-		said := problemOf(err)
+		said := toProblem(err)
 		return nil, sheaf.Unavailable.Errorf("run %s belongs to region %q, which does not answer: %s", run, home, said.Detail).
 			WithField("region").WithHint(said.Hint)
 	}
-	return by, nil
+	return transport, nil
 }
 
 // submitAtHome submits a job to another region if a run with its ID belongs there already, so that there is never a
 // second one. It returns nil if the run is new or belongs to this region.
 func (a *API) submitAtHome(ctx context.Context, in submitBody, job *sheaf.Job) (*Body[api.SubmitReply], error) {
-	who, home := accessOf(ctx), ""
-	x := a.Server.Snapshot().Run(in.ID)
+	who, home := accessFrom(ctx), ""
+	local := a.Server.Snapshot().Run(in.ID)
 	switch {
-	case x != nil && x.Share == nil:
+	case local != nil && local.Share == nil:
 		return nil, nil
-	case x != nil && who.asked == proxy.RouteToHome:
-		return nil, notHome(x)
-	case x != nil:
-		home = x.Share.Home
-	case job.Multiregion == nil || a.Regions == nil || who.asked == proxy.RouteToHome:
+	case local != nil && who.route == proxy.RouteToHome:
+		return nil, notHomeError(local)
+	case local != nil:
+		home = local.Share.Home
+	case job.Multiregion == nil || a.Regions == nil || who.route == proxy.RouteToHome:
 		return nil, nil
 	default:
 		var err error
@@ -168,7 +168,7 @@ func (a *API) submitAtHome(ctx context.Context, in submitBody, job *sheaf.Job) (
 			return nil, err
 		}
 	}
-	_, err := a.reachHome(in.ID, home)
+	_, err := a.homeTransport(in.ID, home)
 	if err != nil {
 		return nil, err
 	}
@@ -189,7 +189,7 @@ func (a *API) submitAtHome(ctx context.Context, in submitBody, job *sheaf.Job) (
 	if err != nil {
 		return nil, err
 	}
-	journeyOf(ctx).elsewhere = true
+	auditEntryFrom(ctx).forwarded = true
 	out := new(Body[api.SubmitReply])
 	return out, resp.Decode(&out.Body)
 }

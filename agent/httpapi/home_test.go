@@ -10,14 +10,14 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// overBoth returns a mock job with two partitions in each of the regions eu and us.
-func overBoth(name string) string {
+// multiregionJob returns a mock job with two partitions in each of the regions eu and us.
+func multiregionJob(name string) string {
 	return fmt.Sprintf(
 		`{"name":%q,"task":{"name":"t","driver":"mock"},"multiregion":{"regions":[{"name":"eu","count":2},{"name":"us","count":2}]}}`, name)
 }
 
 // awaitLevel waits until the region's log allows runs over several regions.
-func (s *served) awaitLevel() {
+func (s *testAgent) awaitLevel() {
 	s.t.Helper()
 	await(s.t, "the level of the log has risen", func() (bool, any) {
 		_, _, body := s.call("GET", "/v1/operator/level", "")
@@ -29,14 +29,14 @@ func (s *served) awaitLevel() {
 type request struct {
 	method, path, body string
 	status             int
-	says               string
+	wantBody           string
 }
 
-func (s *served) answersAll(t *testing.T, all []request) {
+func (s *testAgent) checkRequests(t *testing.T, all []request) {
 	t.Helper()
 	for _, c := range all {
-		if status, _, body := s.call(c.method, c.path, c.body); status != c.status || !strings.Contains(body, c.says) {
-			t.Errorf("%s %s: %d %.400s\nwant %d and %s", c.method, c.path, status, body, c.status, c.says)
+		if status, _, body := s.call(c.method, c.path, c.body); status != c.status || !strings.Contains(body, c.wantBody) {
+			t.Errorf("%s %s: %d %.400s\nwant %d and %s", c.method, c.path, status, body, c.status, c.wantBody)
 		}
 	}
 }
@@ -47,15 +47,15 @@ func TestOneRunInAllRegions(t *testing.T) {
 	eu.awaitLevel()
 	us.awaitLevel()
 	eu.awaitRegion("us")
-	eu.finished("both", overBoth("spread"))
-	eu.done("alone", 1)
-	eu.answersAll(t, []request{
+	eu.runJob("both", multiregionJob("spread"))
+	eu.runMockJob("alone", 1)
+	eu.checkRequests(t, []request{
 		{"GET", "/v1/jobs", "", 200, `"id":"both"`},
 		{"GET", "/v1/region/us/jobs", "", 200, `[]`},
 		{"GET", "/v1/region/us/job/both", "", 200, `"total":4`}, // there, and back
 		{"GET", "/v1/region/us/job/alone", "", 404, `no run or job is called \"alone\"`},
 	})
-	us.answersAll(t, []request{
+	us.checkRequests(t, []request{
 		{"GET", "/v1/jobs", "", 200, "[]"},
 		{"GET", "/v1/jobs?name=spread", "", 200, "[]"},
 		{"GET", "/v1/job/both", "", 200, `"succeeded":4`},
@@ -88,9 +88,10 @@ func TestOneRunInAllRegions(t *testing.T) {
 		{"GET", "/v1/region/us/job/alone", "", 404, "no run or job"},
 		{"GET", "/v1/job/nowhere", "", 404, "no run or job"},
 
-		{"PUT", "/v1/jobs", `{"id":"both","job":` + overBoth("spread") + `}`, 200, `"created":false`},
-		{"PUT", "/v1/jobs", `{"id":"both","job":` + overBoth("other") + `}`, 409, `region \"eu\": run both exists with another job`},
-		{"PUT", "/v1/jobs", `{"id":"alone","job":` + overBoth("spread") + `}`, 409, `region \"eu\": run alone exists with another job`},
+		{"PUT", "/v1/jobs", `{"id":"both","job":` + multiregionJob("spread") + `}`, 200, `"created":false`},
+		{"PUT", "/v1/jobs", `{"id":"both","job":` + multiregionJob("other") + `}`, 409, `region \"eu\": run both exists with another job`},
+		{"PUT", "/v1/jobs", `{"id":"alone","job":` + multiregionJob("spread") + `}`, 409,
+			`region \"eu\": run alone exists with another job`},
 		{"GET", "/v1/metrics", "", 200, `sheaf_runs{status="succeeded"} 0`},
 		{"DELETE", "/v1/job/both", "", 204, ""},
 		{"GET", "/v1/job/both", "", 404, "both"},
@@ -106,16 +107,16 @@ func TestPlanOverRegions(t *testing.T) {
 	job := func(regions, more string) string {
 		return `{"name":"x","task":{"name":"t","driver":"mock"},"multiregion":{"regions":[` + regions + `]}` + more + `}`
 	}
-	for body, says := range map[string]string{
-		overBoth("x"): `"regions":[{"name":"eu","home":true,"answers":true,"partitions":2,"eligible_nodes":1,`,
+	for body, want := range map[string]string{
+		multiregionJob("x"): `"regions":[{"name":"eu","home":true,"answers":true,"partitions":2,"eligible_nodes":1,`,
 		job(`{"name":"us"},{"name":"eu"}`,
 			`,"count":100`): `{"name":"us","answers":true,"partitions":50,"estimated":true,"eligible_nodes":1,`,
 		job(`{"name":"us","count":1},{"name":"mars","count":1}`, ``): `region \"mars\" is not known`,
 		job(`{"name":"us"}`,
 			`,"constraints":[{"attribute":"${node.class}","operator":"=","value":"gpu"}]`): `"problem":"no node can run it: `,
 	} {
-		if status, _, got := eu.call("POST", "/v1/jobs/plan", body); status != 200 || !strings.Contains(got, says) {
-			t.Errorf("%s: %d %s\nwant %s", body, status, got, says)
+		if status, _, got := eu.call("POST", "/v1/jobs/plan", body); status != 200 || !strings.Contains(got, want) {
+			t.Errorf("%s: %d %s\nwant %s", body, status, got, want)
 		}
 	}
 }
@@ -126,8 +127,8 @@ func TestRestoredRegion(t *testing.T) {
 	eu.awaitLevel()
 	us.awaitLevel()
 	eu.awaitRegion("us")
-	eu.finished("both", overBoth("spread"))
-	us.answersAll(t, []request{
+	eu.runJob("both", multiregionJob("spread"))
+	us.checkRequests(t, []request{
 		{"POST", "/v1/regions/accept", `{"region":"eu"}`, 409, "waits for no operator"},
 		{"POST", "/v1/regions/accept", `{"region":"us"}`, 409, "is this one"},
 		{"POST", "/v1/regions/accept", `{"region":"mars"}`, 404, "known: eu, us"},
@@ -145,31 +146,31 @@ func TestRestoredRegion(t *testing.T) {
 		})
 	}
 	status(true)
-	if _, _, body := eu.call("POST", "/v1/jobs/plan", overBoth("x")); !strings.Contains(body, "run `agent region accept eu` here") {
+	if _, _, body := eu.call("POST", "/v1/jobs/plan", multiregionJob("x")); !strings.Contains(body, "run `agent region accept eu` here") {
 		t.Errorf("the plan does not say that region us refuses: %s", body)
 	}
-	us.answersAll(t, []request{{"POST", "/v1/regions/accept", `{"region":"eu"}`, 204, ""}})
+	us.checkRequests(t, []request{{"POST", "/v1/regions/accept", `{"region":"eu"}`, 204, ""}})
 	status(false)
-	eu.finished("again", overBoth("spread"))
+	eu.runJob("again", multiregionJob("spread"))
 }
 
-// TestHomeIsAway: while the home of a run does not answer, the others say so. Once it is removed, its runs are gone.
-func TestHomeIsAway(t *testing.T) {
+// TestHomeIsUnreachable: while the home of a run does not answer, the others say so. Once it is removed, its runs are gone.
+func TestHomeIsUnreachable(t *testing.T) {
 	p := freePort(t)
-	us := serve(t, founds("us", p))
+	us := startAgent(t, bootstrapFederation("us", p))
 	t.Run("with the home", func(t *testing.T) {
-		eu := serve(t, joins("eu", "us", p))
+		eu := startAgent(t, joinFederation("eu", "us", p))
 		us.awaitRegion("eu")
 		eu.awaitRegion("us")
 		eu.awaitLevel()
 		us.awaitLevel()
-		eu.finished("both", overBoth("spread"))
+		eu.runJob("both", multiregionJob("spread"))
 	})
-	us.answersAll(t, []request{
+	us.checkRequests(t, []request{
 		{"GET", "/v1/job/both", "", 503, `run both belongs to region \"eu\", which does not answer`},
 		{"POST", "/v1/job/both/stop", "{}", 503, `region \"eu\"`},
 		{"GET", "/v1/job/nowhere", "", 404, "not all regions have answered: eu"},
-		{"PUT", "/v1/jobs", `{"id":"both","job":` + overBoth("spread") + `}`, 503, `region \"eu\"`},
+		{"PUT", "/v1/jobs", `{"id":"both","job":` + multiregionJob("spread") + `}`, 503, `region \"eu\"`},
 		{"POST", "/v1/regions/remove", `{"region":"eu","dry_run":true}`, 200, `"shares":1,"share_outputs":2`},
 		{"GET", "/v1/regions", "", 200, `["eu","us"]`},
 		{"POST", "/v1/regions/remove", `{"region":"eu"}`, 200, `"shares":1,"share_outputs":2`},
@@ -183,18 +184,18 @@ func TestHomeIsAway(t *testing.T) {
 // that is asked does not check them.
 func TestHomeChecksTheToken(t *testing.T) {
 	eu, us := federated(t, withACLs)
-	root := eu.as(firstSecret)
+	root := eu.clientFor(firstSecret)
 	if _, err := root.BootstrapACL(t.Context(), firstSecret); err != nil {
 		t.Fatal(err)
 	}
 	us.awaitLevel()
 	reads := eu.grant("reads", `namespace "default" { policy = "read" }`)
 	await(t, "eu takes the run", func() (bool, any) {
-		status, _, body := eu.try("PUT", "/v1/jobs", `{"id":"both","job":`+overBoth("spread")+`}`, firstSecret)
+		status, _, body := eu.callAs("PUT", "/v1/jobs", `{"id":"both","job":`+multiregionJob("spread")+`}`, firstSecret)
 		return status == 200, body
 	})
 	await(t, "us says that it has succeeded", func() (bool, any) {
-		run, _, err := us.as(reads).Run(t.Context(), "both", api.Read{})
+		run, _, err := us.clientFor(reads).Run(t.Context(), "both", api.Read{})
 		return err == nil && run.Status == sheaf.RunSucceeded, fmt.Sprint(run.Status, err)
 	})
 	for _, c := range []struct {
@@ -209,7 +210,7 @@ func TestHomeChecksTheToken(t *testing.T) {
 		{"GET", "/v1/job/both", "", "a secret of nobody, in any of the regions", 401},
 		{"POST", "/v1/job/both/stop", "{}", firstSecret, 200},
 	} {
-		if status, _, body := us.try(c.method, c.path, c.body, c.secret); status != c.status {
+		if status, _, body := us.callAs(c.method, c.path, c.body, c.secret); status != c.status {
 			t.Errorf("%s %s with %q: %d %s, want %d", c.method, c.path, c.secret, status, body, c.status)
 		}
 	}

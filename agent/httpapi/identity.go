@@ -21,15 +21,15 @@ import (
 
 // Limits of the cache of callers.
 const (
-	// knownFor is how long an agent that is not a server trusts a server's answer about a token.
-	knownFor = 30 * time.Second
-	// maxKnown is how many tokens are cached, and how many joined sets of policies. When a cache is full, it is
+	// callerCacheTTL is how long an agent that is not a server trusts a server's answer about a token.
+	callerCacheTTL = 30 * time.Second
+	// maxCacheEntries is how many tokens are cached, and how many joined sets of policies. When a cache is full, it is
 	// emptied.
-	maxKnown = 1024
-	// askTimeout bounds a server's answer about a token.
-	askTimeout = 5 * time.Second
-	// maxSelf bounds the size of a server's answer about a token: 64 policies of 48 KiB.
-	maxSelf = 8 << 20
+	maxCacheEntries = 1024
+	// identifyTimeout bounds a server's answer about a token.
+	identifyTimeout = 5 * time.Second
+	// maxSelfResponseBytes bounds the size of a server's answer about a token: 64 policies of 48 KiB.
+	maxSelfResponseBytes = 8 << 20
 	// maxTokenLen is longer than any secret; longer tokens are refused without hashing them.
 	maxTokenLen = 256
 )
@@ -37,20 +37,20 @@ const (
 // caller is the sender of a request.
 type caller struct {
 	acl       *acl.ACL
-	rights    string // identifies the policies that acl was built from: equal rights mean an equal ACL
+	policyKey string // identifies the policies that acl was built from: equal rights mean an equal ACL
 	anonymous bool
 	token     *sheaf.Token
 	policies  []sheaf.Policy
-	until     time.Time // how long to trust this if no server answers; zero on servers
+	expires   time.Time // how long to trust this if no server answers; zero on servers
 }
 
-func (c *caller) fresh() bool { return time.Now().Before(c.until) }
+func (c *caller) fresh() bool { return time.Now().Before(c.expires) }
 
-// identities caches callers and the ACLs of sets of policies.
-type identities struct {
-	mu     sync.Mutex
-	joined map[string]*acl.ACL
-	known  map[[32]byte]*caller // only on agents that are not servers
+// identityCache caches callers and the ACLs of sets of policies.
+type identityCache struct {
+	mu      sync.Mutex
+	acls    map[string]*acl.ACL
+	callers map[[32]byte]*caller // only on agents that are not servers
 }
 
 // identify finds the caller that a secret belongs to. A server looks in its state. Other agents ask a server, and
@@ -60,7 +60,7 @@ func (a *API) identify(ctx context.Context, secret string) (*caller, error) {
 		return nil, unknownToken()
 	}
 	if a.Server == nil {
-		return a.identifyAfar(ctx, secret)
+		return a.identifyRemote(ctx, secret)
 	}
 	snap := a.Server.Snapshot()
 	if secret == "" {
@@ -74,11 +74,11 @@ func (a *API) identify(ctx context.Context, secret string) (*caller, error) {
 		return nil, sheaf.NoIdentity.New("the token expired at " + time.UnixMilli(t.ExpiresMs).UTC().Format(time.RFC3339)).
 			WithField(api.HeaderToken).WithHint("an administrator can create a new one with `agent acl token create`")
 	}
-	show := t.Public()
+	token := t.Public()
 	if t.Management {
-		return &caller{acl: acl.Management, rights: "all", token: &show}, nil
+		return &caller{acl: acl.Management, policyKey: "all", token: &token}, nil
 	}
-	return a.withPolicies(snap, &caller{token: &show}, sharedPolicies(snap, t))
+	return a.withPolicies(snap, &caller{token: &token}, effectivePolicies(snap, t))
 }
 
 func unknownToken() error {
@@ -91,16 +91,16 @@ func (a *API) withPolicies(snap *state.Snapshot, c *caller, names []string) (*ca
 	c.policies = []sheaf.Policy{}
 	for _, name := range names {
 		if p := snap.Policy(name); p != nil {
-			c.policies = append(c.policies, showPolicy(p))
+			c.policies = append(c.policies, toAPIPolicy(p))
 		}
 	}
 	var err error
-	c.acl, c.rights, err = a.ids.join(c.policies)
+	c.acl, c.policyKey, err = a.identities.join(c.policies)
 	return c, err
 }
 
 // join returns the ACL of a set of policies. It fails if one cannot be parsed: leaving it out could drop a deny rule.
-func (x *identities) join(policies []sheaf.Policy) (*acl.ACL, string, error) {
+func (x *identityCache) join(policies []sheaf.Policy) (*acl.ACL, string, error) {
 	var b strings.Builder
 	for _, p := range policies {
 		fmt.Fprintf(&b, "%s@%d ", p.Name, p.Modified)
@@ -108,96 +108,96 @@ func (x *identities) join(policies []sheaf.Policy) (*acl.ACL, string, error) {
 	key := b.String()
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if got := x.joined[key]; got != nil {
+	if got := x.acls[key]; got != nil {
 		return got, key, nil
 	}
 	parsed := make([]*acl.Policy, 0, len(policies))
 	for _, p := range policies {
-		one, err := acl.Parse(p.Name, []byte(p.Rules))
+		policy, err := acl.Parse(p.Name, []byte(p.Rules))
 		if err != nil {
 			return nil, "", sheaf.Denied.Errorf("policy %q of this token cannot be read by this version", p.Name).WithCause(err).
 				WithField(api.HeaderToken).WithHint("correct it with `agent acl policy apply`")
 		}
-		parsed = append(parsed, one)
+		parsed = append(parsed, policy)
 	}
-	if x.joined == nil || len(x.joined) >= maxKnown {
-		x.joined = map[string]*acl.ACL{}
+	if x.acls == nil || len(x.acls) >= maxCacheEntries {
+		x.acls = map[string]*acl.ACL{}
 	}
-	x.joined[key] = acl.Join(parsed...)
-	return x.joined[key], key, nil
+	x.acls[key] = acl.Join(parsed...)
+	return x.acls[key], key, nil
 }
 
-func (x *identities) recall(key [32]byte) *caller {
+func (x *identityCache) get(key [32]byte) *caller {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if c := x.known[key]; c != nil && c.fresh() {
+	if c := x.callers[key]; c != nil && c.fresh() {
 		return c
 	}
 	return nil
 }
 
-func (x *identities) remember(key [32]byte, c *caller) {
+func (x *identityCache) put(key [32]byte, c *caller) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if x.known == nil || len(x.known) >= maxKnown {
-		x.known = map[[32]byte]*caller{}
+	if x.callers == nil || len(x.callers) >= maxCacheEntries {
+		x.callers = map[[32]byte]*caller{}
 	}
-	x.known[key] = c
+	x.callers[key] = c
 }
 
-// identifyAfar asks a server for the caller that a secret belongs to.
-func (a *API) identifyAfar(ctx context.Context, secret string) (*caller, error) {
+// identifyRemote asks a server for the caller that a secret belongs to.
+func (a *API) identifyRemote(ctx context.Context, secret string) (*caller, error) {
 	key := sha256.Sum256([]byte(secret))
-	if c := a.ids.recall(key); c != nil {
+	if c := a.identities.get(key); c != nil {
 		return c, nil
 	}
-	self, err := a.askSelf(ctx, secret)
+	self, err := a.fetchSelf(ctx, secret)
 	if err != nil {
 		return nil, err
 	}
-	c := &caller{token: self.Token, policies: self.Policies, anonymous: self.Token == nil, until: time.Now().Add(knownFor)}
+	c := &caller{token: self.Token, policies: self.Policies, anonymous: self.Token == nil, expires: time.Now().Add(callerCacheTTL)}
 	if self.Token != nil && self.Token.Type == sheaf.TokenManagement {
-		c.acl, c.rights = acl.Management, "all"
-	} else if c.acl, c.rights, err = a.ids.join(self.Policies); err != nil {
+		c.acl, c.policyKey = acl.Management, "all"
+	} else if c.acl, c.policyKey, err = a.identities.join(self.Policies); err != nil {
 		return nil, err
 	}
-	if self.Token != nil && self.Token.Expires != nil && self.Token.Expires.Before(c.until) {
-		c.until = *self.Token.Expires
+	if self.Token != nil && self.Token.Expires != nil && self.Token.Expires.Before(c.expires) {
+		c.expires = *self.Token.Expires
 	}
-	a.ids.remember(key, c)
+	a.identities.put(key, c)
 	return c, nil
 }
 
-func (a *API) askSelf(ctx context.Context, secret string) (*api.ACLSelf, error) {
-	refuse := func(err error) (*api.ACLSelf, error) {
+func (a *API) fetchSelf(ctx context.Context, secret string) (*api.ACLSelf, error) {
+	unavailable := func(err error) (*api.ACLSelf, error) {
 		return nil, sheaf.Unavailable.New("no server can verify the token").WithCause(err).
 			WithHint("try again; agents refuse all requests until a server answers")
 	}
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, identifyTimeout)
 	defer cancel()
 	req, err := proxy.NewRequest(ctx, http.MethodGet, "/v1/acl/self", secret, nil)
 	if err != nil {
-		return refuse(err)
+		return unavailable(err)
 	}
 	resp, err := a.proxy.ServerTransport().RoundTrip(req)
 	if err != nil {
-		return refuse(err)
+		return unavailable(err)
 	}
 	defer resp.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(resp.Body, maxSelf))
+	body, err := io.ReadAll(io.LimitReader(resp.Body, maxSelfResponseBytes))
 	if err != nil {
-		return refuse(err)
+		return unavailable(err)
 	}
 	if resp.StatusCode != http.StatusOK {
-		said := new(sheaf.Error)
-		if json.Unmarshal(body, said) == nil && resp.StatusCode == http.StatusUnauthorized {
-			return nil, said
+		remoteErr := new(sheaf.Error)
+		if json.Unmarshal(body, remoteErr) == nil && resp.StatusCode == http.StatusUnauthorized {
+			return nil, remoteErr
 		}
-		return refuse(errors.New("it answered " + resp.Status + ": " + said.Msg))
+		return unavailable(errors.New("it answered " + resp.Status + ": " + remoteErr.Msg))
 	}
 	self := new(api.ACLSelf)
 	if err := json.Unmarshal(body, self); err != nil {
-		return refuse(err)
+		return unavailable(err)
 	}
 	return self, nil
 }

@@ -68,7 +68,7 @@ func (a *API) readJob(ctx context.Context, raw json.RawMessage, in InNamespace) 
 	if in.Namespace != "" && in.Namespace != state.AllNamespaces && job.Namespace == sheaf.DefaultNamespace {
 		job.Namespace = in.Namespace
 	}
-	return job, a.namespaceFor(ctx, job)
+	return job, a.checkJobNamespace(ctx, job)
 }
 
 func (a *API) submit(ctx context.Context, in *struct {
@@ -105,8 +105,8 @@ func (a *API) submit(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	reply := api.SubmitReply{Run: a.visible(ctx, got.Run), Created: got.Created, Index: got.Index}
-	reply.Warning = stillStanding(a.Server.Snapshot(), job)
+	reply := api.SubmitReply{Run: a.visibleRun(ctx, got.Run), Created: got.Created, Index: got.Index}
+	reply.Warning = standingJobWarning(a.Server.Snapshot(), job)
 	return &Body[api.SubmitReply]{Body: reply}, nil
 }
 
@@ -137,19 +137,19 @@ func (a *API) plan(ctx context.Context, in *struct {
 		}
 		return out, err
 	}
-	out, err := a.planHere(job)
+	out, err := a.planLocal(job)
 	if err != nil {
 		return nil, err
 	}
 	out.Warnings = append(out.Warnings, warnings...)
-	if from := accessOf(ctx).region; from != "" {
-		out.Refuses = a.refuses(from, job)
+	if from := accessFrom(ctx).region; from != "" {
+		out.Refuses = a.shareRejection(from, job)
 	}
 	return &Body[api.PlanReply]{Body: out}, nil
 }
 
-// planHere lists the obstacles to a job in this region.
-func (a *API) planHere(job *sheaf.Job) (api.PlanReply, error) {
+// planLocal lists the obstacles to a job in this region.
+func (a *API) planLocal(job *sheaf.Job) (api.PlanReply, error) {
 	_, reads, err := a.Server.Snapshot().Pinned(*job)
 	if err != nil {
 		return api.PlanReply{}, err
@@ -197,7 +197,7 @@ func (a *API) listRuns(ctx context.Context, in *struct {
 	stubs := func(runs iter.Seq[*state.Run]) iter.Seq[sheaf.RunStub] {
 		return func(yield func(sheaf.RunStub) bool) {
 			for r := range runs {
-				if r != nil && q.Selects(r) && in.lists(ctx, r.Job.Namespace, r.Status) && !yield(a.stub(ctx, r)) {
+				if r != nil && q.Selects(r) && in.includes(ctx, r.Job.Namespace, r.Status) && !yield(a.stub(ctx, r)) {
 					return
 				}
 			}
@@ -230,7 +230,7 @@ func orDefault(namespace string) string {
 // stub returns a run's stub. It counts partitions that clients report running separately from those that wait on their
 // node.
 func (a *API) stub(ctx context.Context, r *state.Run) sheaf.RunStub {
-	s := a.visible(ctx, r.Stub())
+	s := a.visibleRun(ctx, r.Stub())
 	if s.Partitions.Assigned > 0 {
 		s.Partitions.Running = min(a.Server.Progress(r.ID).Running.Len(), s.Partitions.Assigned)
 		s.Partitions.Assigned -= s.Partitions.Running
@@ -242,7 +242,7 @@ func (a *API) stub(ctx context.Context, r *state.Run) sheaf.RunStub {
 func (a *API) lookup(ctx context.Context, p ReadParams, in RunParams) (*state.Snapshot, *state.Run, ReadHeaders, error) {
 	first := p
 	first.Index = ""
-	snap, headers, err := a.view(ctx, first, ofRuns(orDefault(in.Namespace)))
+	snap, headers, err := a.snapshotForRead(ctx, first, watchRuns(orDefault(in.Namespace)))
 	if err != nil {
 		return nil, nil, headers, err
 	}
@@ -251,7 +251,7 @@ func (a *API) lookup(ctx context.Context, p ReadParams, in RunParams) (*state.Sn
 		return nil, nil, headers, err
 	}
 	p.Stale = true // the view above has already verified the read
-	if snap, headers, err = a.view(ctx, p, ofRun(r.ID)); err != nil {
+	if snap, headers, err = a.snapshotForRead(ctx, p, watchRun(r.ID)); err != nil {
 		return nil, nil, headers, err
 	}
 	if r = snap.Run(r.ID); r == nil {
@@ -334,7 +334,7 @@ func (a *API) stop(ctx context.Context, in *RunParams) (*Body[sheaf.RunStub], er
 		return nil, err
 	}
 	got, err := a.Server.Cancel(ctx, r.ID)
-	return &Body[sheaf.RunStub]{Body: a.visible(ctx, got.Run)}, err
+	return &Body[sheaf.RunStub]{Body: a.visibleRun(ctx, got.Run)}, err
 }
 
 func (a *API) retry(ctx context.Context, in *struct {
@@ -358,7 +358,7 @@ func (a *API) retry(ctx context.Context, in *struct {
 		return nil, sheaf.Invalid.Errorf("%d of these are given", kinds).WithField("failed, lost, partitions").WithHint("set exactly one")
 	}
 	got, err := a.Server.Retry(ctx, r.ID, kind, in.Body.Partitions)
-	return &Body[sheaf.RunStub]{Body: a.visible(ctx, got.Run)}, err
+	return &Body[sheaf.RunStub]{Body: a.visibleRun(ctx, got.Run)}, err
 }
 
 func (a *API) deleteRun(ctx context.Context, in *RunParams) (*struct{}, error) {

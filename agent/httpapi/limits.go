@@ -19,7 +19,7 @@ type Limits struct {
 	PerAddress  int           // concurrent, from one IP address
 	Waits       int           // concurrent blocking reads and streams
 	Header      time.Duration // timeout for a request's header
-	Beat        time.Duration // interval between heartbeats of idle streams
+	Heartbeat   time.Duration // interval between heartbeats of idle streams
 }
 
 // The defaults. A connection costs about 20 kB and a file descriptor. Each agent forwards requests to the leader from a
@@ -35,27 +35,27 @@ const (
 // moment, and raft, disks and tasks need files, too. One address gets at most a quarter of the connections, or half of
 // them for a moment.
 const (
-	filesPerConnection = 4
-	addresses          = 4
+	filesPerConnection           = 4
+	connectionsPerAddressDivisor = 4
 )
 
-func (l Limits) filled() Limits {
+func (l Limits) withDefaults() Limits {
 	connections, perAddress := defaultConnections, defaultPerAddress
 	if l.Files > 0 && l.Connections == 0 {
 		connections = min(connections, max(1, l.Files/filesPerConnection))
-		perAddress = min(perAddress, max(1, connections/addresses))
+		perAddress = min(perAddress, max(1, connections/connectionsPerAddressDivisor))
 	}
 	return Limits{
 		Connections: cmp.Or(l.Connections, connections), PerAddress: cmp.Or(l.PerAddress, perAddress),
-		Waits: cmp.Or(l.Waits, defaultWaits), Header: cmp.Or(l.Header, headerTimeout), Beat: cmp.Or(l.Beat, defaultBeat),
+		Waits: cmp.Or(l.Waits, defaultWaits), Header: cmp.Or(l.Header, headerTimeout), Heartbeat: cmp.Or(l.Heartbeat, defaultHeartbeat),
 	}
 }
 
-// slots limit the number of concurrent waits.
-type slots chan struct{}
+// semaphore limit the number of concurrent waits.
+type semaphore chan struct{}
 
-// take reserves a slot and returns the function that releases it.
-func (s slots) take() (release func(), err error) {
+// acquire reserves a slot and returns the function that releases it.
+func (s semaphore) acquire() (release func(), err error) {
 	select {
 	case s <- struct{}{}:
 		return func() { <-s }, nil
@@ -68,26 +68,26 @@ func (s slots) take() (release func(), err error) {
 // Limit bounds the connections of a listener, before TLS. Requests on connections over the limit get 429; connections
 // over twice the limit are closed at once.
 func (a *API) Limit(l net.Listener) net.Listener {
-	return &limited{Listener: l, limits: a.Limits, from: map[string]int{}}
+	return &limitedListener{Listener: l, limits: a.Limits, perAddress: map[string]int{}}
 }
 
-type limited struct {
+type limitedListener struct {
 	net.Listener
 	limits Limits
 
-	mu   sync.Mutex
-	all  int
-	from map[string]int
+	mu         sync.Mutex
+	total      int
+	perAddress map[string]int
 }
 
 // Accept implements net.Listener.
-func (l *limited) Accept() (net.Conn, error) {
+func (l *limitedListener) Accept() (net.Conn, error) {
 	for {
 		c, err := l.Listener.Accept()
 		if err != nil {
 			return nil, err
 		}
-		x := &limitedConn{Conn: c, of: l}
+		x := &limitedConn{Conn: c, listener: l}
 		x.address, _, err = net.SplitHostPort(c.RemoteAddr().String())
 		if err != nil {
 			x.address = c.RemoteAddr().String()
@@ -99,20 +99,20 @@ func (l *limited) Accept() (net.Conn, error) {
 	}
 }
 
-func (l *limited) admit(c *limitedConn) bool {
+func (l *limitedListener) admit(c *limitedConn) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	all, here := l.all+1, l.from[c.address]+1
-	if all > 2*l.limits.Connections || here > 2*l.limits.PerAddress {
+	total, fromAddress := l.total+1, l.perAddress[c.address]+1
+	if total > 2*l.limits.Connections || fromAddress > 2*l.limits.PerAddress {
 		return false
 	}
-	l.all, l.from[c.address] = all, here
+	l.total, l.perAddress[c.address] = total, fromAddress
 	switch {
-	case here > l.limits.PerAddress:
-		c.over = sheaf.TooMany.New("too many connections from "+c.address).WithLimitf("%d at once", l.limits.PerAddress).
+	case fromAddress > l.limits.PerAddress:
+		c.limitErr = sheaf.TooMany.New("too many connections from "+c.address).WithLimitf("%d at once", l.limits.PerAddress).
 			WithHint("close some, or raise http.max_connections_per_address")
-	case all > l.limits.Connections:
-		c.over = sheaf.TooMany.New("too many connections").WithLimitf("%d at once", l.limits.Connections).
+	case total > l.limits.Connections:
+		c.limitErr = sheaf.TooMany.New("too many connections").WithLimitf("%d at once", l.limits.Connections).
 			WithHint("try again later, or raise http.max_connections")
 	}
 	return true
@@ -120,26 +120,26 @@ func (l *limited) admit(c *limitedConn) bool {
 
 type limitedConn struct {
 	net.Conn
-	of      *limited
-	address string
-	over    error // why its requests are refused; nil if they are not
-	once    sync.Once
+	listener *limitedListener
+	address  string
+	limitErr error // why its requests are refused; nil if they are not
+	once     sync.Once
 }
 
 // Close implements net.Conn.
 func (c *limitedConn) Close() error {
 	c.once.Do(func() {
-		c.of.mu.Lock()
-		defer c.of.mu.Unlock()
-		c.of.all--
-		if c.of.from[c.address]--; c.of.from[c.address] == 0 {
-			delete(c.of.from, c.address)
+		c.listener.mu.Lock()
+		defer c.listener.mu.Unlock()
+		c.listener.total--
+		if c.listener.perAddress[c.address]--; c.listener.perAddress[c.address] == 0 {
+			delete(c.listener.perAddress, c.address)
 		}
 	})
 	return c.Conn.Close()
 }
 
-type overKey struct{}
+type limitErrKey struct{}
 
 // connContext stores in ctx why requests of a connection are refused.
 func (a *API) connContext(ctx context.Context, c net.Conn) context.Context {
@@ -150,14 +150,14 @@ func (a *API) connContext(ctx context.Context, c net.Conn) context.Context {
 	if !ok {
 		return ctx
 	}
-	if l.over != nil {
-		return context.WithValue(ctx, overKey{}, l.over)
+	if l.limitErr != nil {
+		return context.WithValue(ctx, limitErrKey{}, l.limitErr)
 	}
-	return a.withStranger(ctx, l.Conn)
+	return a.withAdmitError(ctx, l.Conn)
 }
 
-// overLimit returns why a request's connection exceeds a limit, or nil.
-func overLimit(r *http.Request) error {
-	err, _ := r.Context().Value(overKey{}).(error)
+// connectionLimitError returns why a request's connection exceeds a limit, or nil.
+func connectionLimitError(r *http.Request) error {
+	err, _ := r.Context().Value(limitErrKey{}).(error)
 	return err
 }

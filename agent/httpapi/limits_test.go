@@ -18,7 +18,7 @@ import (
 )
 
 // dial opens a connection to the agent that closes when the test ends.
-func (s *served) dial(t *testing.T) net.Conn {
+func (s *testAgent) dial(t *testing.T) net.Conn {
 	t.Helper()
 	c, err := net.Dial("tcp", strings.TrimPrefix(s.base, "http://"))
 	if err != nil {
@@ -28,8 +28,8 @@ func (s *served) dial(t *testing.T) net.Conn {
 	return c
 }
 
-// ask sends a request on a connection and reads the response. Errors are those of the connection.
-func ask(c net.Conn) (*http.Response, error) {
+// getLivez sends a request on a connection and reads the response. Errors are those of the connection.
+func getLivez(c net.Conn) (*http.Response, error) {
 	if _, err := fmt.Fprintf(c, "GET /livez HTTP/1.1\r\nHost: %s\r\n\r\n", c.RemoteAddr()); err != nil {
 		return nil, err
 	}
@@ -44,12 +44,12 @@ func ask(c net.Conn) (*http.Response, error) {
 
 func TestConnectionsAreBounded(t *testing.T) {
 	for _, conf := range []*agent.HTTPConfig{{MaxConnections: 4}, {MaxPerAddress: 4}} {
-		s := serve(t, func(c *agent.Config) { c.HTTP = conf })
+		s := startAgent(t, func(c *agent.Config) { c.HTTP = conf })
 		var open []net.Conn
 		for i := range 8 {
 			c := s.dial(t)
 			open = append(open, c)
-			resp, err := ask(c)
+			resp, err := getLivez(c)
 			if err != nil {
 				t.Fatalf("connection %d: %v", i, err)
 			}
@@ -65,7 +65,7 @@ func TestConnectionsAreBounded(t *testing.T) {
 			c.Close()
 		}
 		for deadline := time.Now().Add(time.Minute); ; {
-			if resp, err := ask(s.dial(t)); err == nil && resp.StatusCode == http.StatusOK {
+			if resp, err := getLivez(s.dial(t)); err == nil && resp.StatusCode == http.StatusOK {
 				break // the agent accepts connections again
 			}
 			if time.Now().After(deadline) {
@@ -75,9 +75,9 @@ func TestConnectionsAreBounded(t *testing.T) {
 	}
 }
 
-// TestDribbledHeader: a header that arrives byte by byte does not hold its connection open.
-func TestDribbledHeader(t *testing.T) {
-	s := serve(t, func(c *agent.Config) { c.HTTP = &agent.HTTPConfig{HeaderTimeout: "200ms"} })
+// TestSlowHeader: a header that arrives byte by byte does not hold its connection open.
+func TestSlowHeader(t *testing.T) {
+	s := startAgent(t, func(c *agent.Config) { c.HTTP = &agent.HTTPConfig{HeaderTimeout: "200ms"} })
 	c := s.dial(t)
 	go func() {
 		for _, b := range []byte("GET /livez HTTP/1.1\r\nHost: localhost\r\nX-Long: " + strings.Repeat("x", 10_000)) {
@@ -98,7 +98,7 @@ func TestDribbledHeader(t *testing.T) {
 }
 
 func TestLongHeader(t *testing.T) {
-	s := serve(t)
+	s := startAgent(t)
 	req, err := http.NewRequest(http.MethodGet, s.base+"/livez", nil)
 	if err != nil {
 		t.Fatal(err)
@@ -116,7 +116,7 @@ func TestLongHeader(t *testing.T) {
 
 // TestCompressedBodies: a compressed body is refused because of its header.
 func TestCompressedBodies(t *testing.T) {
-	s := serve(t)
+	s := startAgent(t)
 	var bomb bytes.Buffer
 	z := gzip.NewWriter(&bomb)
 	if _, err := io.Copy(z, io.LimitReader(&zeros{}, 64<<20)); err != nil {
@@ -146,7 +146,7 @@ func TestCompressedBodies(t *testing.T) {
 
 // TestHeadersForBrowsers: a page that embeds a response cannot use it.
 func TestHeadersForBrowsers(t *testing.T) {
-	s := serve(t)
+	s := startAgent(t)
 	for _, path := range []string{"/v1/jobs", "/livez", "/nothing", "/v1/openapi.json"} {
 		_, h, _ := s.call("GET", path, "")
 		for name, want := range map[string]string{

@@ -29,7 +29,7 @@ func (a *API) mergedFile(w http.ResponseWriter, r *http.Request, in *struct {
 	if len(run.Job.Results()) == 0 || hasEmptyResult(run) {
 		return missing
 	}
-	stream, node, err := a.merged(r.Context(), snap, run,
+	stream, node, err := a.openMergedManifest(r.Context(), snap, run,
 		&wire.ResultPaths{Output: output, From: []byte(path), Before: []byte(path + "\x00")})
 	if err != nil {
 		return err
@@ -55,7 +55,7 @@ func (a *API) mergedFile(w http.ResponseWriter, r *http.Request, in *struct {
 	case err == nil && file == nil:
 		return missing
 	}
-	return lostResult(run, err)
+	return withLossHint(run, err)
 }
 
 // copyPart copies a part of a merged file from the node that has it now, and verifies it.
@@ -63,7 +63,7 @@ func (a *API) copyPart(ctx context.Context, w io.Writer, snap *state.Snapshot, r
 	if part.Size == 0 {
 		return nil
 	}
-	if _, err := partitionOf(run, strconv.Itoa(part.Partition)); err != nil {
+	if _, err := parsePartition(run, strconv.Itoa(part.Partition)); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -73,13 +73,14 @@ func (a *API) copyPart(ctx context.Context, w io.Writer, snap *state.Snapshot, r
 		path = part.Path
 	}
 	body, err := part.Open(0, 0, func(offset, length int64) (io.ReadCloser, error) {
-		conn, err := a.nodeOf(snap, run, p)
+		conn, err := a.dialPartitionNode(snap, run, p)
 		if err != nil {
 			return nil, err
 		}
-		maker, as := madeBy(run, p)
+		producerRun, producerIndex := producer(run, p)
 		stream, err := conn.ReadFile(ctx, &wire.ReadFileRequest{
-			Run: string(maker), Partition: uint32(as), Attempt: part.Attempt, Output: f.Output, Path: []byte(path), Offset: uint64(offset),
+			Run: string(producerRun), Partition: uint32(producerIndex), Attempt: part.Attempt, Output: f.Output, Path: []byte(path),
+			Offset: uint64(offset),
 			Length: uint64(length),
 		})
 		return io.NopCloser(&pieceReader{node: p.Node, recv: func() (*wire.ResultPiece, error) {

@@ -24,9 +24,9 @@ func (a *API) monitor(w http.ResponseWriter, r *http.Request, in *monitorParams)
 		return sheaf.Invalid.Errorf("unknown log level %q", in.Level).WithField("level").WithLimit("debug, info, warn or error")
 	}
 	if in.Agent != "" && in.Agent != a.Self().Name {
-		return a.passToAgent(w, r, in.Agent)
+		return a.forwardToAgent(w, r, in.Agent)
 	}
-	release, err := a.waits.take()
+	release, err := a.waits.acquire()
 	if err != nil {
 		return err
 	}
@@ -40,15 +40,15 @@ func (a *API) monitor(w http.ResponseWriter, r *http.Request, in *monitorParams)
 	if out.write(api.LogLine{}) != nil { // tells the caller that the stream is open
 		return nil
 	}
-	beat := time.NewTicker(a.Limits.Beat)
-	defer beat.Stop()
+	heartbeat := time.NewTicker(a.Limits.Heartbeat)
+	defer heartbeat.Stop()
 	for {
 		var line api.LogLine
 		select {
 		case <-r.Context().Done():
-			return out.fail(revoked(r.Context()))
+			return out.fail(revocationError(r.Context()))
 		case line = <-f.C:
-		case <-beat.C:
+		case <-heartbeat.C:
 		}
 		if out.write(line) != nil {
 			return nil // the reader disconnected or stopped reading
@@ -56,13 +56,13 @@ func (a *API) monitor(w http.ResponseWriter, r *http.Request, in *monitorParams)
 	}
 }
 
-// passToAgent forwards a request about another agent to that agent.
-func (a *API) passToAgent(w http.ResponseWriter, r *http.Request, name string) error {
+// forwardToAgent forwards a request about another agent to that agent.
+func (a *API) forwardToAgent(w http.ResponseWriter, r *http.Request, name string) error {
 	if r.Header.Get(proxy.HeaderForwardedBy) != "" {
 		return sheaf.NotFound.Errorf("this agent is not %q", name).WithField("agent")
 	}
 	for _, m := range a.Gossip.Members() {
-		if m.HTTP == "" || !called(m, name) {
+		if m.HTTP == "" || !matchesAgent(m, name) {
 			continue
 		}
 		if m.Name == a.Self().Name {
@@ -79,6 +79,6 @@ func (a *API) passToAgent(w http.ResponseWriter, r *http.Request, name string) e
 		WithHint("`agent server members` and `agent node list` list the agents")
 }
 
-func called(m gossip.Member, name string) bool {
+func matchesAgent(m gossip.Member, name string) bool {
 	return m.Name == name || m.Server == name || string(m.Node) == name
 }

@@ -12,14 +12,14 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// listedNamespaces is how many namespaces an error lists.
-const listedNamespaces = 10
+// maxListedNamespaces is how many namespaces an error lists.
+const maxListedNamespaces = 10
 
-func ofNamespaces(s *state.Snapshot) (uint64, <-chan struct{}) {
+func watchNamespaces(s *state.Snapshot) (uint64, <-chan struct{}) {
 	return s.Index(), s.WatchNamespaces()
 }
 
-func showNamespace(n *state.Namespace) sheaf.Namespace {
+func toAPINamespace(n *state.Namespace) sheaf.Namespace {
 	return sheaf.Namespace{Name: n.Name, Description: n.Description, Modified: n.Modified, Closed: n.Closed}
 }
 
@@ -27,14 +27,14 @@ func (a *API) listNamespaces(ctx context.Context, in *struct {
 	ReadParams
 	PageParams
 }) (*Body[[]sheaf.Namespace], error) {
-	snap, headers, err := a.view(ctx, in.ReadParams, ofNamespaces)
+	snap, headers, err := a.snapshotForRead(ctx, in.ReadParams, watchNamespaces)
 	if err != nil {
 		return nil, err
 	}
-	who := aclOf(ctx)
+	callerACL := aclFrom(ctx)
 	rows := func(yield func(sheaf.Namespace) bool) {
 		for n := range snap.Namespaces() {
-			if who.CanSee(n.Name) && !yield(showNamespace(n)) {
+			if callerACL.CanSee(n.Name) && !yield(toAPINamespace(n)) {
 				return
 			}
 		}
@@ -53,24 +53,24 @@ func (a *API) getNamespace(ctx context.Context, in *struct {
 	NamespaceParams
 	ReadParams
 }) (*Body[sheaf.Namespace], error) {
-	snap, headers, err := a.view(ctx, in.ReadParams, ofNamespaces)
+	snap, headers, err := a.snapshotForRead(ctx, in.ReadParams, watchNamespaces)
 	if err != nil {
 		return nil, err
 	}
 	n := snap.Namespace(in.Namespace)
-	if n == nil || !aclOf(ctx).CanSee(in.Namespace) {
-		return nil, a.noNamespace(ctx, snap, in.Namespace)
+	if n == nil || !aclFrom(ctx).CanSee(in.Namespace) {
+		return nil, a.unknownNamespaceError(ctx, snap, in.Namespace)
 	}
-	return &Body[sheaf.Namespace]{headers, showNamespace(n)}, nil
+	return &Body[sheaf.Namespace]{headers, toAPINamespace(n)}, nil
 }
 
 func (a *API) putNamespace(ctx context.Context, in *struct {
 	NamespaceParams
 	Body api.NamespaceRequest
 }) (*Body[api.Changed], error) {
-	if a.writtenElsewhere("", false) {
+	if a.ownedByAuthority("", false) {
 		out := new(Body[api.Changed])
-		return out, a.inAuthority(ctx, http.MethodPut, "/v1/namespace/"+url.PathEscape(in.Namespace), in.Body, &out.Body)
+		return out, a.forwardToAuthority(ctx, http.MethodPut, "/v1/namespace/"+url.PathEscape(in.Namespace), in.Body, &out.Body)
 	}
 	index, err := a.Server.PutNamespace(ctx, sheaf.Namespace{Name: in.Namespace, Description: in.Body.Description})
 	return &Body[api.Changed]{Body: api.Changed{Index: index}}, err
@@ -83,36 +83,36 @@ func (a *API) deleteNamespace(ctx context.Context, in *NamespaceParams) (*struct
 	} else if n != nil {
 		from = n.From
 	}
-	if a.writtenElsewhere(from, true) {
-		return nil, a.inAuthority(ctx, http.MethodDelete, "/v1/namespace/"+url.PathEscape(in.Namespace), nil, nil)
+	if a.ownedByAuthority(from, true) {
+		return nil, a.forwardToAuthority(ctx, http.MethodDelete, "/v1/namespace/"+url.PathEscape(in.Namespace), nil, nil)
 	}
 	_, err := a.Server.DeleteNamespace(ctx, in.Namespace)
 	return nil, err
 }
 
-// noNamespace returns the error for a namespace that does not exist. It lists those that the caller may see.
-func (a *API) noNamespace(ctx context.Context, snap *state.Snapshot, name string) error {
+// unknownNamespaceError returns the error for a namespace that does not exist. It lists those that the caller may see.
+func (a *API) unknownNamespaceError(ctx context.Context, snap *state.Snapshot, name string) error {
 	var known []string
 	for n := range snap.Namespaces() {
-		if aclOf(ctx).CanSee(n.Name) {
+		if aclFrom(ctx).CanSee(n.Name) {
 			known = append(known, n.Name)
 		}
 	}
-	if len(known) > listedNamespaces {
-		known = append(known[:listedNamespaces], fmt.Sprintf("and %d more", len(known)-listedNamespaces))
+	if len(known) > maxListedNamespaces {
+		known = append(known[:maxListedNamespaces], fmt.Sprintf("and %d more", len(known)-maxListedNamespaces))
 	}
 	return sheaf.NotFound.Errorf("there is no namespace %q", name).WithField("namespace").
 		WithHint("known: " + strings.Join(known, ", ") + "; `agent namespace apply` creates one")
 }
 
-// namespaceFor checks that a submitted job's namespace exists and that the caller may use the endpoint in it.
-func (a *API) namespaceFor(ctx context.Context, job *sheaf.Job) error {
+// checkJobNamespace checks that a submitted job's namespace exists and that the caller may use the endpoint in it.
+func (a *API) checkJobNamespace(ctx context.Context, job *sheaf.Job) error {
 	name := orDefault(job.Namespace)
-	if err := allow(ctx, name); err != nil {
+	if err := checkNamespace(ctx, name); err != nil {
 		return err
 	}
 	if snap := a.Server.Snapshot(); snap.Namespace(name) == nil {
-		return a.noNamespace(ctx, snap, name)
+		return a.unknownNamespaceError(ctx, snap, name)
 	}
 	return nil
 }

@@ -22,20 +22,20 @@ type RunsParams struct {
 	Status    string `query:"status" enum:"unfinished,succeeded,failed,cancelled" doc:"only runs with this status"`
 }
 
-// lists reports whether the caller's list has runs of a namespace and a status.
-func (p RunsParams) lists(ctx context.Context, namespace string, status sheaf.RunStatus) bool {
+// includes reports whether the caller's list has runs of a namespace and a status.
+func (p RunsParams) includes(ctx context.Context, namespace string, status sheaf.RunStatus) bool {
 	return (p.Status == "" || p.Status == string(status) || p.Status == "unfinished" && !status.Terminal()) &&
-		(namespace == orDefault(p.Namespace) || p.Namespace == state.AllNamespaces && aclOf(ctx).Allows(ReadJobs, namespace))
+		(namespace == orDefault(p.Namespace) || p.Namespace == state.AllNamespaces && aclFrom(ctx).Allows(ReadJobs, namespace))
 }
 
 // viewRuns checks the caller's rights, and waits for a change of the runs if the request asks for that.
 func (a *API) viewRuns(ctx context.Context, read ReadParams, p RunsParams) (*state.Snapshot, ReadHeaders, error) {
 	if p.Namespace != state.AllNamespaces {
-		if err := allow(ctx, orDefault(p.Namespace)); err != nil {
+		if err := checkNamespace(ctx, orDefault(p.Namespace)); err != nil {
 			return nil, ReadHeaders{}, err
 		}
 	}
-	return a.view(ctx, read, ofRuns(orDefault(p.Namespace)))
+	return a.snapshotForRead(ctx, read, watchRuns(orDefault(p.Namespace)))
 }
 
 // readRuns calls read with the runs that pass a filter, oldest first. They may include runs that p.lists leaves out.
@@ -48,10 +48,10 @@ func (a *API) readRuns(ctx context.Context, p RunsParams, prefix, expression str
 	match := func(*state.Run) (bool, error) { return true, nil }
 	if filter != nil {
 		// A filter must not see runs that its caller may not read: its errors would tell of them.
-		who := aclOf(ctx)
+		callerACL := aclFrom(ctx)
 		q.Filter = strconv.Quote(expression) + p.Status
 		for n := range a.Server.Snapshot().Namespaces() {
-			if q.Namespace == state.AllNamespaces && who.Allows(ReadJobs, n.Name) {
+			if q.Namespace == state.AllNamespaces && callerACL.Allows(ReadJobs, n.Name) {
 				q.Filter += "\x00" + n.Name
 			}
 			if (q.Namespace == state.AllNamespaces || q.Namespace == n.Name) && mayReadOutputs(ctx, n.Name) {
@@ -59,7 +59,7 @@ func (a *API) readRuns(ctx context.Context, p RunsParams, prefix, expression str
 			}
 		}
 		match = func(r *state.Run) (bool, error) {
-			if !p.lists(ctx, r.Job.Namespace, r.Status) {
+			if !p.includes(ctx, r.Job.Namespace, r.Status) {
 				return false, nil
 			}
 			return filter.Match(a.stub(ctx, r))
@@ -79,7 +79,7 @@ type runKind struct {
 }
 
 // newestRuns returns a page of runs, the newest first.
-func (a *API) newestRuns(ctx context.Context, which RunsParams, p PageParams) (page []sheaf.RunStub, next string, err error) {
+func (a *API) newestRuns(ctx context.Context, runs RunsParams, p PageParams) (page []sheaf.RunStub, next string, err error) {
 	key, err := p.from()
 	if err != nil {
 		return nil, "", err
@@ -87,21 +87,21 @@ func (a *API) newestRuns(ctx context.Context, which RunsParams, p PageParams) (p
 	from := uint64(math.MaxInt64)
 	if key != "" {
 		if from, err = strconv.ParseUint(key, 10, 63); err != nil {
-			return nil, "", errOtherList
+			return nil, "", errForeignPageToken
 		}
 	}
 	page = []sheaf.RunStub{}
-	err = a.readRuns(ctx, which, p.Prefix, p.Filter, func(snap *state.Snapshot, all []runlist.Entry) {
-		last, listed := runKind{}, false
+	err = a.readRuns(ctx, runs, p.Prefix, p.Filter, func(snap *state.Snapshot, all []runlist.Entry) {
+		last, included := runKind{}, false
 		for _, e := range slices.Backward(all[:runlist.CountBefore(all, from+1)]) {
 			if k := (runKind{e.Namespace, e.Status}); k != last {
-				last, listed = k, which.lists(ctx, e.Namespace.Value(), e.Status.Value())
+				last, included = k, runs.includes(ctx, e.Namespace.Value(), e.Status.Value())
 			}
-			if !listed {
+			if !included {
 				continue
 			}
 			if len(page) == p.size() {
-				next = token(strconv.FormatUint(e.Created, 10))
+				next = pageToken(strconv.FormatUint(e.Created, 10))
 				return
 			}
 			page = append(page, a.stub(ctx, snap.Run(e.ID)))
@@ -142,7 +142,7 @@ func (a *API) runTotals(ctx context.Context, in *struct {
 	})
 	out := api.RunTotals{Status: map[sheaf.RunStatus]int{}, LastDay: map[sheaf.RunStatus]int{}}
 	for k, c := range counts {
-		if status := k.status.Value(); in.lists(ctx, k.namespace.Value(), status) {
+		if status := k.status.Value(); in.includes(ctx, k.namespace.Value(), status) {
 			out.Total += c.all
 			out.Status[status] += c.all
 			if c.lastDay > 0 && status.Terminal() {

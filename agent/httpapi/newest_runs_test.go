@@ -10,9 +10,9 @@ import (
 
 // TestNewestRuns: IDs say nothing about age, so a list by ID hides the run that somebody has just submitted.
 func TestNewestRuns(t *testing.T) {
-	s := serve(t)
+	s := startAgent(t)
 	for i, id := range []string{"b", "c", "a"} {
-		s.done(id, 100*i+1)
+		s.runMockJob(id, 100*i+1)
 	}
 	next, ids := "", ""
 	for range 3 {

@@ -44,7 +44,7 @@ func (a *API) getNode(ctx context.Context, in *struct {
 	ReadParams
 	NodeParam
 }) (*Body[sheaf.Node], error) {
-	snap, headers, err := a.view(ctx, in.ReadParams, ofNodes)
+	snap, headers, err := a.snapshotForRead(ctx, in.ReadParams, watchNodes)
 	if err != nil {
 		return nil, err
 	}
@@ -59,7 +59,7 @@ func (a *API) drainProgress(ctx context.Context, in *struct {
 	ReadParams
 	NodeParam
 }) (*Body[sheaf.DrainProgress], error) {
-	snap, headers, err := a.view(ctx, in.ReadParams, ofNodes)
+	snap, headers, err := a.snapshotForRead(ctx, in.ReadParams, watchNodes)
 	if err != nil {
 		return nil, err
 	}

@@ -43,26 +43,26 @@ type operation struct {
 
 // check reports where a value does not match its schema. It supports the subset of JSON Schema that is generated from
 // Go types, and fails on unknown keywords that constrain values.
-func (d *document) check(at string, schema any, v any) error {
+func (d *document) check(location string, schema any, v any) error {
 	s, ok := schema.(map[string]any)
 	if !ok {
 		if schema == true || schema == nil {
 			return nil
 		}
-		return fmt.Errorf("%s: the schema is %v", at, schema)
+		return fmt.Errorf("%s: the schema is %v", location, schema)
 	}
 	if ref, ok := s["$ref"].(string); ok {
 		to, ok := d.Components.Schemas[strings.TrimPrefix(ref, "#/components/schemas/")]
 		if !ok {
-			return fmt.Errorf("%s: %s leads nowhere", at, ref)
+			return fmt.Errorf("%s: %s leads nowhere", location, ref)
 		}
-		return d.check(at, to, v)
+		return d.check(location, to, v)
 	}
 	if enum, ok := s["enum"].([]any); ok && !slices.Contains(enum, v) {
-		return fmt.Errorf("%s: %v is none of %v", at, v, enum)
+		return fmt.Errorf("%s: %v is none of %v", location, v, enum)
 	}
-	if either, ok := s["oneOf"].([]any); ok {
-		return d.oneOf(at, either, v)
+	if alternatives, ok := s["oneOf"].([]any); ok {
+		return d.oneOf(location, alternatives, v)
 	}
 	var kinds []string
 	switch k := s["type"].(type) {
@@ -75,62 +75,62 @@ func (d *document) check(at string, schema any, v any) error {
 	case nil:
 		return nil // anything
 	}
-	is := kindOf(v)
-	if is == "integer" && slices.Contains(kinds, "number") {
-		is = "number"
+	actual := jsonType(v)
+	if actual == "integer" && slices.Contains(kinds, "number") {
+		actual = "number"
 	}
-	if !slices.Contains(kinds, is) {
-		return fmt.Errorf("%s: is %s, described as %v", at, is, kinds)
+	if !slices.Contains(kinds, actual) {
+		return fmt.Errorf("%s: is %s, described as %v", location, actual, kinds)
 	}
 	switch v := v.(type) {
 	case []any:
 		for i, x := range v {
-			if err := d.check(fmt.Sprintf("%s[%d]", at, i), s["items"], x); err != nil {
+			if err := d.check(fmt.Sprintf("%s[%d]", location, i), s["items"], x); err != nil {
 				return err
 			}
 		}
 	case map[string]any:
-		return d.checkObject(at, s, v)
+		return d.checkObject(location, s, v)
 	}
 	return nil
 }
 
-func (d *document) oneOf(at string, either []any, v any) error {
-	fit := 0
-	for _, under := range either {
-		if d.check(at, under, v) == nil {
-			fit++
+func (d *document) oneOf(location string, alternatives []any, v any) error {
+	matches := 0
+	for _, sub := range alternatives {
+		if d.check(location, sub, v) == nil {
+			matches++
 		}
 	}
-	if fit != 1 {
-		return fmt.Errorf("%s: %v fits %d of the alternatives", at, v, fit)
+	if matches != 1 {
+		return fmt.Errorf("%s: %v fits %d of the alternatives", location, v, matches)
 	}
 	return nil
 }
 
-func (d *document) checkObject(at string, s, v map[string]any) error {
+func (d *document) checkObject(location string, s, v map[string]any) error {
 	required, _ := s["required"].([]any)
 	for _, name := range required {
 		if _, ok := v[name.(string)]; !ok {
-			return fmt.Errorf("%s.%s: is missing", at, name)
+			return fmt.Errorf("%s.%s: is missing", location, name)
 		}
 	}
 	properties, _ := s["properties"].(map[string]any)
 	for name, x := range v {
-		under, ok := properties[name]
+		sub, ok := properties[name]
 		if !ok {
-			if under, ok = s["additionalProperties"]; !ok || under == false {
-				return fmt.Errorf("%s.%s: is not described", at, name)
+			if sub, ok = s["additionalProperties"]; !ok || sub == false {
+				return fmt.Errorf("%s.%s: is not described", location, name)
 			}
 		}
-		if err := d.check(at+"."+name, under, x); err != nil {
+		if err := d.check(location+"."+name, sub, x); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func kindOf(v any) string {
+func jsonType(v any) string {
 	switch v := v.(type) {
 	case nil:
 		return "null"
@@ -149,7 +149,7 @@ func kindOf(v any) string {
 	return "object"
 }
 
-func (s *served) document(t *testing.T) *document {
+func (s *testAgent) document(t *testing.T) *document {
 	t.Helper()
 	raw, err := s.client().OpenAPI(t.Context())
 	if err != nil {
@@ -167,12 +167,12 @@ func (s *served) document(t *testing.T) *document {
 	return d
 }
 
-var inPath = regexp.MustCompile(`\{([^}]*)\}`)
+var pathParam = regexp.MustCompile(`\{([^}]*)\}`)
 
-// TestDocumentIsWhole: the document describes every endpoint of the table, with its parameters, responses, errors and
+// TestDocumentIsComplete: the document describes every endpoint of the table, with its parameters, responses, errors and
 // required capability.
-func TestDocumentIsWhole(t *testing.T) {
-	s := serve(t)
+func TestDocumentIsComplete(t *testing.T) {
+	s := startAgent(t)
 	d := s.document(t)
 	if !strings.HasPrefix(d.OpenAPI, "3.") || d.Components.SecuritySchemes["token"] == nil {
 		t.Errorf("version %q, security schemes %v", d.OpenAPI, d.Components.SecuritySchemes)
@@ -185,40 +185,40 @@ func TestDocumentIsWhole(t *testing.T) {
 		t.Errorf("%d operations are described, the table has %d", described, rows)
 	}
 	for _, row := range httpapi.Table() {
-		at := row.Method + " " + row.Path
+		location := row.Method + " " + row.Path
 		op, ok := d.Paths[row.Path][strings.ToLower(row.Method)]
 		if !ok {
-			t.Errorf("%s is not described", at)
+			t.Errorf("%s is not described", location)
 			continue
 		}
-		if op.OperationID == "" || ids[op.OperationID] || op.Summary == "" || op.Capability != string(row.Needs) {
-			t.Errorf("%s: ID %q, summary %q, capability %q", at, op.OperationID, op.Summary, op.Capability)
+		if op.OperationID == "" || ids[op.OperationID] || op.Summary == "" || op.Capability != string(row.Capability) {
+			t.Errorf("%s: ID %q, summary %q, capability %q", location, op.OperationID, op.Summary, op.Capability)
 		}
 		ids[op.OperationID] = true
-		if (row.Needs == httpapi.Anyone) != (len(op.Security) == 0) {
-			t.Errorf("%s: needs %s, security %v", at, row.Needs, op.Security)
+		if (row.Capability == httpapi.Anyone) != (len(op.Security) == 0) {
+			t.Errorf("%s: needs %s, security %v", location, row.Capability, op.Security)
 		}
 		var params []string
 		for _, p := range op.Parameters {
 			if p.Schema == nil || p.In == "path" && !p.Required {
-				t.Errorf("%s: parameter %s has no schema, or may be left out of the path", at, p.Name)
+				t.Errorf("%s: parameter %s has no schema, or may be left out of the path", location, p.Name)
 			}
 			params = append(params, p.In+" "+p.Name)
 		}
-		for _, m := range inPath.FindAllStringSubmatch(row.Path, -1) {
+		for _, m := range pathParam.FindAllStringSubmatch(row.Path, -1) {
 			if !slices.Contains(params, "path "+m[1]) {
-				t.Errorf("%s: {%s} is not described among %v", at, m[1], params)
+				t.Errorf("%s: {%s} is not described among %v", location, m[1], params)
 			}
 		}
 		if strings.Contains(row.Path, "{job}") && !slices.Contains(params, "query namespace") {
-			t.Errorf("%s: a run is found in a namespace, which the endpoint does not take", at)
+			t.Errorf("%s: a run is found in a namespace, which the endpoint does not take", location)
 		}
 		if op.Responses["default"].Content["application/problem+json"].Schema == nil {
-			t.Errorf("%s: its errors are not described", at)
+			t.Errorf("%s: its errors are not described", location)
 		}
 		if op.Responses["204"].Content == nil && len(op.Responses["200"].Content) == 0 {
 			if _, empty := op.Responses["204"]; !empty {
-				t.Errorf("%s: its reply is not described", at)
+				t.Errorf("%s: its reply is not described", location)
 			}
 		}
 	}
@@ -227,16 +227,16 @@ func TestDocumentIsWhole(t *testing.T) {
 // samples are the values of path and query parameters. An endpoint that needs other parameters fails the test.
 var samples = map[string]string{"job": "first", "n": "0", "node": "dev", "partition": "0", "path": "out/x"}
 
-// refusals are endpoints that a dev agent without ACLs, secrets or outputs refuses, with the status.
-var refusals = map[string]int{
+// expectedErrors are endpoints that a dev agent without ACLs, secrets or outputs refuses, with the status.
+var expectedErrors = map[string]int{
 	"/v1/job/{job}/file":   http.StatusBadRequest, // the run has no outputs
 	"/v1/operator/keyring": http.StatusConflict,   // gossip is not encrypted
 }
 
-// TestRepliesAreAsDescribed calls every endpoint that only reads, and compares the response with the document.
-func TestRepliesAreAsDescribed(t *testing.T) {
-	s := serve(t)
-	s.done("first", 3)
+// TestResponsesMatchTheDocument calls every endpoint that only reads, and compares the response with the document.
+func TestResponsesMatchTheDocument(t *testing.T) {
+	s := startAgent(t)
+	s.runMockJob("first", 3)
 	d := s.document(t)
 	called := 0
 	for _, row := range httpapi.Table() {
@@ -244,7 +244,7 @@ func TestRepliesAreAsDescribed(t *testing.T) {
 			continue
 		}
 		op := d.Paths[row.Path]["get"]
-		path := inPath.ReplaceAllStringFunc(row.Path, func(m string) string { return samples[strings.Trim(m, "{}")] })
+		path := pathParam.ReplaceAllStringFunc(row.Path, func(m string) string { return samples[strings.Trim(m, "{}")] })
 		sep := "?"
 		for _, p := range op.Parameters {
 			if p.In == "query" && (p.Required || p.Name == "index" && row.Path == "/v1/events") {
@@ -258,14 +258,14 @@ func TestRepliesAreAsDescribed(t *testing.T) {
 		status, kind, lines := s.firstLines(t, path)
 		called++
 		reply := op.Responses["200"]
-		want, refused := refusals[row.Path]
+		want, expectsError := expectedErrors[row.Path]
 		if status >= 400 {
 			reply = op.Responses["default"]
 		}
 		// Endpoints that need a name cannot be called where this agent has nothing to name.
 		missing := strings.Contains(path, "//") || strings.HasSuffix(path, "/") ||
 			status == http.StatusNotFound && strings.Contains(row.Path, "{")
-		if status != http.StatusOK && !missing && (!refused || status != want) && !strings.HasPrefix(row.Path, "/v1/acl/") {
+		if status != http.StatusOK && !missing && (!expectsError || status != want) && !strings.HasPrefix(row.Path, "/v1/acl/") {
 			t.Errorf("GET %s: %d %.300s", path, status, strings.Join(lines, "\n"))
 			continue
 		}
@@ -295,7 +295,7 @@ func TestRepliesAreAsDescribed(t *testing.T) {
 }
 
 // firstLines returns a response, or the first line of an endless one.
-func (s *served) firstLines(t *testing.T, path string) (status int, kind string, lines []string) {
+func (s *testAgent) firstLines(t *testing.T, path string) (status int, kind string, lines []string) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()

@@ -22,12 +22,12 @@ const maxProfile = 60
 func (a *API) servers() []api.Server {
 	out := []api.Server{}
 	for _, m := range a.Server.Members() {
-		out = append(out, showServer(m))
+		out = append(out, toAPIServer(m))
 	}
 	return out
 }
 
-func showServer(m server.Member) api.Server {
+func toAPIServer(m server.Member) api.Server {
 	s := api.Server{ID: m.ID, Name: m.Name, Version: m.Version, Address: m.Address, HTTP: m.HTTP, Leader: m.Leader, Voter: m.Voter,
 		Alive: m.Alive}
 	if h := m.Health; h != nil {
@@ -38,16 +38,16 @@ func showServer(m server.Member) api.Server {
 }
 
 func (a *API) levels(context.Context, *struct{}) (*Body[api.Levels], error) {
-	is := a.Server.Levels()
-	out := api.Levels{Level: int(is.Level), Newest: int(is.Newest), Waits: []api.LevelWait{}}
-	for _, w := range is.Blockers {
-		out.Waits = append(out.Waits, api.LevelWait{Server: showServer(w.Member), Supports: int(w.Supports), Reason: whyItWaits(w)})
+	levels := a.Server.Levels()
+	out := api.Levels{Level: int(levels.Level), Newest: int(levels.Newest), Waits: []api.LevelWait{}}
+	for _, w := range levels.Blockers {
+		out.Waits = append(out.Waits, api.LevelWait{Server: toAPIServer(w.Member), Supports: int(w.Supports), Reason: levelWaitReason(w)})
 	}
 	return &Body[api.Levels]{Body: out}, nil
 }
 
-// whyItWaits says why a server keeps the log from the newest level, and what to do.
-func whyItWaits(w server.LevelBlocker) string {
+// levelWaitReason says why a server keeps the log from the newest level, and what to do.
+func levelWaitReason(w server.LevelBlocker) string {
 	switch {
 	case w.Limited:
 		return "its configuration sets server.max_level"
@@ -63,8 +63,8 @@ func (a *API) raftPeers(context.Context, *struct{}) (*Body[[]api.Server], error)
 	return &Body[[]api.Server]{Body: a.servers()}, nil
 }
 
-// needsServer returns an error if this agent is not a server.
-func (a *API) needsServer() error {
+// requireServer returns an error if this agent is not a server.
+func (a *API) requireServer() error {
 	if a.Server == nil {
 		return sheaf.NotFound.New("this agent is not a server").WithHint("`agent server members` lists the servers")
 	}
@@ -72,7 +72,7 @@ func (a *API) needsServer() error {
 }
 
 func (a *API) raftStats(context.Context, *struct{}) (*Body[map[string]string], error) {
-	if err := a.needsServer(); err != nil {
+	if err := a.requireServer(); err != nil {
 		return nil, err
 	}
 	return &Body[map[string]string]{Body: a.Server.RaftStats()}, nil
@@ -99,8 +99,8 @@ func (a *API) autopilotConfig(ctx context.Context, in *ReadParams) (*Body[api.Au
 }
 
 func (a *API) setAutopilotConfig(ctx context.Context, in *struct{ Body api.AutopilotConfig }) (*Body[api.AutopilotConfig], error) {
-	at, err := a.Server.SetAutopilot(ctx, in.Body.Autopilot, in.Body.ModifyIndex)
-	return &Body[api.AutopilotConfig]{Body: api.AutopilotConfig{Autopilot: in.Body.Autopilot, ModifyIndex: at}}, err
+	index, err := a.Server.SetAutopilot(ctx, in.Body.Autopilot, in.Body.ModifyIndex)
+	return &Body[api.AutopilotConfig]{Body: api.AutopilotConfig{Autopilot: in.Body.Autopilot, ModifyIndex: index}}, err
 }
 
 func (a *API) autopilotState(context.Context, *struct{}) (*Body[api.AutopilotState], error) {

@@ -8,8 +8,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// addValues adds the values of their rows or combinations to partitions of a run, which are in ascending order.
-func (a *API) addValues(ctx context.Context, r *state.Run, list []sheaf.Partition) error {
+// addRowValues adds the values of their rows or combinations to partitions of a run, which are in ascending order.
+func (a *API) addRowValues(ctx context.Context, r *state.Run, list []sheaf.Partition) error {
 	if r.Job.Split.Columns() == nil || !r.Manifest.Sealed {
 		return nil
 	}

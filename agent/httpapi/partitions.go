@@ -14,8 +14,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// runningOf returns the partitions of a run that clients report running.
-func (a *API) runningOf(r *state.Run) map[int]bool {
+// runningPartitions returns the partitions of a run that clients report running.
+func (a *API) runningPartitions(r *state.Run) map[int]bool {
 	running := map[int]bool{}
 	for _, x := range a.Server.Progress(r.ID).Running {
 		for i := x.First; i <= x.Last; i++ {
@@ -43,7 +43,7 @@ func (a *API) listPartitions(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	of, err := rangesOf(r, in.Partitions)
+	ranges, err := parsePartitions(r, in.Partitions)
 	if err != nil {
 		return nil, err
 	}
@@ -51,7 +51,7 @@ func (a *API) listPartitions(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	running := a.runningOf(r)
+	running := a.runningPartitions(r)
 	if in.State != "" {
 		var want sheaf.PartitionState
 		if err := want.UnmarshalText([]byte(in.State)); err != nil {
@@ -62,15 +62,15 @@ func (a *API) listPartitions(ctx context.Context, in *struct {
 			want = sheaf.PartitionAssigned
 		}
 		if in.Partitions == "" {
-			most := 0
+			limit := 0
 			if in.Filter == "" && want != sheaf.PartitionAssigned { // then each range has an item
-				most = in.size() + 1
+				limit = in.size() + 1
 			}
-			of = r.RangesFrom(want, from, most)
+			ranges = r.RangesFrom(want, from, limit)
 		}
 	}
 	rows := func(yield func(sheaf.Partition) bool) {
-		for _, x := range of {
+		for _, x := range ranges {
 			for i := max(x.First, from); i <= x.Last; i++ {
 				p := asRunning(snap.Partition(r, i), running)
 				if in.State != "" && p.State.String() != in.State {
@@ -87,41 +87,41 @@ func (a *API) listPartitions(ctx context.Context, in *struct {
 	page, next, err := Page(ctx, params, rows, func(p sheaf.Partition) string { return strconv.Itoa(p.Index) })
 	headers.NextToken = next
 	if err == nil {
-		err = a.addValues(ctx, r, page)
+		err = a.addRowValues(ctx, r, page)
 	}
 	return &Body[[]sheaf.Partition]{headers, page}, err
 }
 
-// rangesOf parses a list of partitions and checks that the run has them; "" means all.
-func rangesOf(r *state.Run, text string) (sheaf.Ranges, error) {
+// parsePartitions parses a list of partitions and checks that the run has them; "" means all.
+func parsePartitions(r *state.Run, s string) (sheaf.Ranges, error) {
 	total := r.Counts().Total
-	if text == "" {
+	if s == "" {
 		return sheaf.Ranges{{First: 0, Last: total - 1}}, nil
 	}
-	of, err := sheaf.ParseRanges(text)
+	ranges, err := sheaf.ParseRanges(s)
 	if err != nil {
-		return nil, sheaf.Invalid.Errorf("invalid list of partitions %q", text).WithField("partitions").
+		return nil, sheaf.Invalid.Errorf("invalid list of partitions %q", s).WithField("partitions").
 			WithHint(`write numbers and ranges, for example "3,7-9"`)
 	}
-	if last := of[len(of)-1].Last; last >= total {
+	if last := ranges[len(ranges)-1].Last; last >= total {
 		return nil, sheaf.NotFound.Errorf("run %s has no partition %d", r.ID, last).WithField("partitions").
 			WithLimitf("%d partitions, from 0", total)
 	}
-	return of, nil
+	return ranges, nil
 }
 
-// partitionOf parses a partition's number and checks that the run has it. "reduce", or the number after the last
+// parsePartition parses a partition's number and checks that the run has it. "reduce", or the number after the last
 // partition's, means the run's reduce.
-func partitionOf(r *state.Run, text string) (int, error) {
-	n, err := strconv.Atoi(text)
-	if text == "reduce" && r.Partitions != nil {
+func parsePartition(r *state.Run, s string) (int, error) {
+	n, err := strconv.Atoi(s)
+	if s == "reduce" && r.Partitions != nil {
 		n, err = r.Partitions.Len(), nil
 	}
 	if err == nil && r.IsReduce(n) {
 		return n, nil
 	}
 	if err != nil || n < 0 || n >= r.Counts().Total {
-		return 0, sheaf.NotFound.Errorf("run %s has no partition %q", r.ID, text).WithField("partition").
+		return 0, sheaf.NotFound.Errorf("run %s has no partition %q", r.ID, s).WithField("partition").
 			WithLimitf("%d partitions, from 0", r.Counts().Total)
 	}
 	return n, nil
@@ -136,12 +136,12 @@ func (a *API) getPartition(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	n, err := partitionOf(r, in.N)
+	n, err := parsePartition(r, in.N)
 	if err != nil {
 		return nil, err
 	}
-	one := []sheaf.Partition{asRunning(snap.Partition(r, n), a.runningOf(r))}
-	err = a.addValues(ctx, r, one)
+	one := []sheaf.Partition{asRunning(snap.Partition(r, n), a.runningPartitions(r))}
+	err = a.addRowValues(ctx, r, one)
 	return &Body[sheaf.Partition]{headers, one[0]}, err
 }
 
@@ -151,7 +151,7 @@ func (a *API) partitionInputs(ctx context.Context, in *struct {
 	N     string `path:"n" maxLength:"12"`
 	Atoms string `query:"atoms" maxLength:"7" doc:"maximum number of atoms; default: 100, at most 10000"`
 }) (*Body[api.PartitionInputs], error) {
-	most, err := countParam("atoms", in.Atoms, defaultAtoms, maxPerPage)
+	limit, err := countParam("atoms", in.Atoms, defaultAtoms, maxPerPage)
 	if err != nil {
 		return nil, err
 	}
@@ -160,9 +160,9 @@ func (a *API) partitionInputs(ctx context.Context, in *struct {
 		return nil, err
 	}
 	out := api.PartitionInputs{Atoms: []api.Atom{}}
-	n, err := partitionOf(r, in.N)
+	n, err := parsePartition(r, in.N)
 	if err == nil && !r.IsReduce(n) {
-		err = a.Server.Shards(ctx, r, n, 1, int(most), func(read outputs.ShardInfo) error {
+		err = a.Server.Shards(ctx, r, n, 1, int(limit), func(read outputs.ShardInfo) error {
 			out = api.PartitionInputs{Atoms: appendAtoms(out.Atoms, read.Atoms), Total: read.Total, Bytes: read.Bytes}
 			return nil
 		})
@@ -181,32 +181,32 @@ func (a *API) explain(ctx context.Context, in *struct {
 	}
 	n, out := -1, api.Explanation{Subject: "run", State: string(r.Status), Reasons: []api.Reason{}}
 	if in.Partition != "" {
-		if n, err = partitionOf(r, in.Partition); err != nil {
+		if n, err = parsePartition(r, in.Partition); err != nil {
 			return nil, err
 		}
-		p := asRunning(snap.Partition(r, n), a.runningOf(r))
+		p := asRunning(snap.Partition(r, n), a.runningPartitions(r))
 		out.Subject, out.State = fmt.Sprintf("partition %d", n), p.State.String()
 		if m := p.MadeBy; m != nil {
 			out.Reasons = append(out.Reasons,
 				api.Reason{What: fmt.Sprintf("its output was reused from partition %d of run %s, which had the same task and shard",
 					m.Partition, m.Run)})
 		}
-		why, err := a.Server.ExplainReuse(ctx, r, n)
+		reasons, err := a.Server.ExplainReuse(ctx, r, n)
 		if err != nil {
 			return nil, err
 		}
-		if len(why) > 0 {
-			out.Reasons = append(out.Reasons, api.Reason{What: "it was not reused from an earlier run: " + strings.Join(why, "; ")})
+		if len(reasons) > 0 {
+			out.Reasons = append(out.Reasons, api.Reason{What: "it was not reused from an earlier run: " + strings.Join(reasons, "; ")})
 		}
 		if p.Reason != "" {
-			what := fmt.Sprintf("attempt %d ended: %s", p.Attempt, p.Reason)
+			msg := fmt.Sprintf("attempt %d ended: %s", p.Attempt, p.Reason)
 			if p.ExitCode != nil && *p.ExitCode != 0 {
-				what = fmt.Sprintf("attempt %d ended with exit code %d (%s)", p.Attempt, *p.ExitCode, p.Reason)
+				msg = fmt.Sprintf("attempt %d ended with exit code %d (%s)", p.Attempt, *p.ExitCode, p.Reason)
 			}
-			out.Reasons = append(out.Reasons, api.Reason{What: what, Node: p.Node, Name: nodeName(snap, p.Node)})
+			out.Reasons = append(out.Reasons, api.Reason{What: msg, Node: p.Node, Name: nodeName(snap, p.Node)})
 		}
 		if p.Failures+p.Losses > 0 {
-			out.Reasons = append(out.Reasons, a.earlier(ctx, snap, r, p)...)
+			out.Reasons = append(out.Reasons, a.earlierAttemptReasons(ctx, snap, r, p)...)
 		}
 	}
 	switch c := r.Counts(); {
@@ -248,28 +248,28 @@ func (a *API) explain(ctx context.Context, in *struct {
 func awaitedRegions(regions []sheaf.RunRegion) []api.Reason {
 	var list []api.Reason
 	for _, x := range regions {
-		what := ""
+		msg := ""
 		switch p := x.Partitions; {
 		case x.GivenUp:
-			what = "gets no more partitions: " + x.Problem
+			msg = "gets no more partitions: " + x.Problem
 		case x.Problem != "":
-			what = x.Problem
+			msg = x.Problem
 		case x.SilentSince != nil && p.Pending+p.Assigned+p.Running > 0:
-			what = fmt.Sprintf("has not answered since %s, and %d partitions wait for it",
+			msg = fmt.Sprintf("has not answered since %s, and %d partitions wait for it",
 				x.SilentSince.Format(time.TimeOnly), p.Pending+p.Assigned+p.Running)
 		case p.Pending > 0 && p.Assigned+p.Running > 0:
-			what = fmt.Sprintf("%d partitions wait for room there, and it has %d", p.Pending, p.Assigned+p.Running)
+			msg = fmt.Sprintf("%d partitions wait for room there, and it has %d", p.Pending, p.Assigned+p.Running)
 		default:
 			continue
 		}
 		id := sheaf.RegionNode(x.Name)
-		list = append(list, api.Reason{What: what, Node: id, Name: sheaf.NameOfNode(id)})
+		list = append(list, api.Reason{What: msg, Node: id, Name: sheaf.NameOfNode(id)})
 	}
 	return list
 }
 
-// shownName returns how people call a node. Regions are listed among the nodes of a run.
-func shownName(n *state.Node) string {
+// displayName returns how people call a node. Regions are listed among the nodes of a run.
+func displayName(n *state.Node) string {
 	if n.Remote != "" {
 		return sheaf.NameOfNode(n.ID)
 	}
@@ -278,7 +278,7 @@ func shownName(n *state.Node) string {
 
 func nodeName(s *state.Snapshot, id sheaf.NodeID) string {
 	if n := s.Node(id); n != nil {
-		return shownName(n)
+		return displayName(n)
 	}
 	return ""
 }

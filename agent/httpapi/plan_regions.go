@@ -29,14 +29,14 @@ func (a *API) planRegions(ctx context.Context, job *sheaf.Job) (*Body[api.PlanRe
 	regions := make([]api.PlanRegion, len(m.Regions))
 	ctx, cancel := context.WithTimeout(ctx, planTimeout)
 	defer cancel()
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	for i, r := range m.Regions {
 		regions[i] = api.PlanRegion{Name: r.Name, Home: r.Name == a.Regions.Name(), Partitions: r.Count}
-		all.Go(func() { a.planShare(ctx, job, &regions[i]) })
+		wg.Go(func() { a.planShare(ctx, job, &regions[i]) })
 	}
-	all.Wait()
+	wg.Wait()
 	if !m.HasShares() && job.Split == nil {
-		estimate(regions, job.Count)
+		estimateShares(regions, job.Count)
 	}
 	out := api.PlanReply{Regions: regions, Warnings: missingMounts(job, a.Server.Snapshot())}
 	for _, r := range regions {
@@ -82,12 +82,12 @@ func (a *API) homeProblems(job *sheaf.Job) (problems []string) {
 // planShare has a region plan its share of a job.
 func (a *API) planShare(ctx context.Context, job *sheaf.Job, r *api.PlanRegion) {
 	share := job.ShareOf(r.Name, max(r.Partitions, job.Count, 1))
-	got, err := a.planIn(ctx, r, share)
-	var ours *sheaf.Error
+	got, err := a.planInRegion(ctx, r, share)
+	var domainErr *sheaf.Error
 	switch {
-	case err != nil && errors.As(err, &ours):
-		r.Problem = ours.Msg
-		r.Answers = ours.Class != sheaf.Unavailable && ours.Class != sheaf.NotFound
+	case err != nil && errors.As(err, &domainErr):
+		r.Problem = domainErr.Msg
+		r.Answers = domainErr.Class != sheaf.Unavailable && domainErr.Class != sheaf.NotFound
 	case err != nil:
 		r.Problem = "it does not answer: " + err.Error()
 	default:
@@ -103,15 +103,15 @@ func (a *API) planShare(ctx context.Context, job *sheaf.Job, r *api.PlanRegion) 
 	}
 }
 
-func (a *API) planIn(ctx context.Context, r *api.PlanRegion, share *sheaf.Job) (api.PlanReply, error) {
+func (a *API) planInRegion(ctx context.Context, r *api.PlanRegion, share *sheaf.Job) (api.PlanReply, error) {
 	if r.Home {
-		return a.planHere(share)
+		return a.planLocal(share)
 	}
 	body, err := json.Marshal(share)
 	if err != nil {
 		return api.PlanReply{}, fmt.Errorf("encode the share of region %q: %w", r.Name, err)
 	}
-	resp, err := a.proxy.CallRegion(ctx, r.Name, http.MethodPost, "/v1/jobs/plan", accessOf(ctx).secret, nil, body)
+	resp, err := a.proxy.CallRegion(ctx, r.Name, http.MethodPost, "/v1/jobs/plan", accessFrom(ctx).secret, nil, body)
 	if err != nil {
 		return api.PlanReply{}, err
 	}
@@ -120,28 +120,28 @@ func (a *API) planIn(ctx context.Context, r *api.PlanRegion, share *sheaf.Job) (
 	return reply, err
 }
 
-// estimate spreads partitions over the regions in proportion to their room.
-func estimate(regions []api.PlanRegion, partitions int) {
-	room := 0
+// estimateShares spreads partitions over the regions in proportion to their room.
+func estimateShares(regions []api.PlanRegion, partitions int) {
+	capacity := 0
 	for _, r := range regions {
 		if r.Problem == "" {
-			room += r.Slots
+			capacity += r.Slots
 		}
 	}
-	left := partitions
+	remaining := partitions
 	for i := range regions {
 		r := &regions[i]
 		r.Estimated = true
-		if r.Problem != "" || room == 0 {
+		if r.Problem != "" || capacity == 0 {
 			continue
 		}
-		r.Partitions = left * r.Slots / room
-		left, room = left-r.Partitions, room-r.Slots
+		r.Partitions = remaining * r.Slots / capacity
+		remaining, capacity = remaining-r.Partitions, capacity-r.Slots
 	}
 }
 
-// refuses says why this region would not run a share of another region's job, or "".
-func (a *API) refuses(home string, share *sheaf.Job) string {
+// shareRejection says why this region would not run a share of another region's job, or "".
+func (a *API) shareRejection(home string, share *sheaf.Job) string {
 	if err := a.Server.RegionRejection(home); err != nil {
 		return err.Error()
 	}

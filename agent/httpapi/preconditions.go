@@ -13,10 +13,10 @@ type Preconditions struct {
 	IfNoneMatch string `header:"If-None-Match" maxLength:"4096" doc:"ETags, or *: the response is 304 if one of them matches"`
 }
 
-// answered sends 412 or 304 if the preconditions demand it. The file's ETag, a strong one, must already be set.
-func (p *Preconditions) answered(a *API, w http.ResponseWriter) bool {
+// handle sends 412 or 304 if the preconditions demand it. The file's ETag, a strong one, must already be set.
+func (p *Preconditions) handle(a *API, w http.ResponseWriter) bool {
 	tag := w.Header().Get("ETag")
-	if p.IfMatch != "" && !listed(p.IfMatch, tag, false) {
+	if p.IfMatch != "" && !containsETag(p.IfMatch, tag, false) {
 		writeProblem(w, a.log, &Problem{
 			Title: http.StatusText(http.StatusPreconditionFailed), Status: http.StatusPreconditionFailed, Code: sheaf.Conflict,
 			Field:  "If-Match",
@@ -24,15 +24,15 @@ func (p *Preconditions) answered(a *API, w http.ResponseWriter) bool {
 		})
 		return true
 	}
-	if p.IfNoneMatch != "" && listed(p.IfNoneMatch, tag, true) {
+	if p.IfNoneMatch != "" && containsETag(p.IfNoneMatch, tag, true) {
 		w.WriteHeader(http.StatusNotModified)
 		return true
 	}
 	return false
 }
 
-// listed reports whether a list of ETags contains the tag. Weak ETags (W/"…") match only in a weak comparison.
-func listed(list, tag string, weak bool) bool {
+// containsETag reports whether a list of ETags contains the tag. Weak ETags (W/"…") match only in a weak comparison.
+func containsETag(list, tag string, weak bool) bool {
 	for rest := strings.TrimSpace(list); rest != ""; rest = strings.TrimLeft(rest, " \t,") {
 		if rest == "*" {
 			return true

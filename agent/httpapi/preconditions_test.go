@@ -2,7 +2,7 @@ package httpapi
 
 import "testing"
 
-func TestListedTags(t *testing.T) {
+func TestContainsETag(t *testing.T) {
 	for _, c := range []struct {
 		list         string
 		strong, weak bool
@@ -18,7 +18,7 @@ func TestListedTags(t *testing.T) {
 		{`"a`, false, false},
 		{``, false, false},
 	} {
-		if s, w := listed(c.list, `"a"`, false), listed(c.list, `"a"`, true); s != c.strong || w != c.weak {
+		if s, w := containsETag(c.list, `"a"`, false), containsETag(c.list, `"a"`, true); s != c.strong || w != c.weak {
 			t.Errorf("%s: %v and %v, want %v and %v", c.list, s, w, c.strong, c.weak)
 		}
 	}

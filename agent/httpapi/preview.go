@@ -32,27 +32,27 @@ func (a *API) preview(w http.ResponseWriter, r *http.Request, in *struct {
 	if err := sheaf.DecodeStrict(in.RawBody, &req); err != nil {
 		return err
 	}
-	read, err := a.readJob(r.Context(), req.Job, in.InNamespace)
+	parsed, err := a.readJob(r.Context(), req.Job, in.InNamespace)
 	if err != nil {
 		return err
 	}
-	if read, err = a.fillNow(read); err != nil {
+	if parsed, err = a.fillNow(parsed); err != nil {
 		return err
 	}
-	for _, in := range read.Inputs {
+	for _, in := range parsed.Inputs {
 		if in.Region != "" && (a.Regions == nil || in.Region != a.Regions.Name()) {
 			return sheaf.Invalid.Errorf("cannot preview input %q here: only region %s may read it", in.Name, in.Region).
 				WithField("input.region").WithHint("`agent input preview` has each region list its inputs")
 		}
 	}
-	if err := mayReadResults(r.Context(), read); err != nil {
+	if err := mayReadResults(r.Context(), parsed); err != nil {
 		return err
 	}
-	table, err := tableOf(r.Context(), read)
+	table, err := tableOf(r.Context(), parsed)
 	if err != nil {
 		return err
 	}
-	pinned, reads, err := a.Server.Snapshot().Pinned(*read)
+	pinned, reads, err := a.Server.Snapshot().Pinned(*parsed)
 	if err != nil {
 		return err
 	}
@@ -60,13 +60,13 @@ func (a *API) preview(w http.ResponseWriter, r *http.Request, in *struct {
 	if err != nil {
 		return fmt.Errorf("encode job: %w", err)
 	}
-	node, err := a.Server.FindReader(read)
+	node, err := a.Server.FindReader(parsed)
 	if err != nil {
 		return err
 	}
-	ask := &wire.PreviewRequest{JobJson: job, Limit: uint32(max(req.Limit, 0)), Manifest: req.Diff,
+	previewReq := &wire.PreviewRequest{JobJson: job, Limit: uint32(max(req.Limit, 0)), Manifest: req.Diff,
 		Brief: strings.Contains(in.Prefer, api.PreferMinimal), Pieces: true}
-	if ask.Rows, err = previewRows(table); err != nil {
+	if previewReq.Rows, err = previewRows(table); err != nil {
 		return err
 	}
 	for _, run := range reads {
@@ -74,17 +74,17 @@ func (a *API) preview(w http.ResponseWriter, r *http.Request, in *struct {
 		if err != nil {
 			return err
 		}
-		ask.Reads, ask.Grants = append(ask.Reads, string(run)), append(ask.Grants, grant)
+		previewReq.Reads, previewReq.Grants = append(previewReq.Reads, string(run)), append(previewReq.Grants, grant)
 	}
 	conn, err := a.Server.Node(node)
 	if err != nil {
 		return err
 	}
-	stream, err := conn.Preview(r.Context(), ask)
+	stream, err := conn.Preview(r.Context(), previewReq)
 	if err != nil {
 		return nodeError(node, err)
 	}
-	out := newLines(w)
+	out := newNDJSONWriter(w)
 	var manifest [][]byte
 	size := 0
 	for {
@@ -104,13 +104,13 @@ func (a *API) preview(w http.ResponseWriter, r *http.Request, in *struct {
 			continue
 		}
 		if piece := reply.GetPiece(); piece != nil {
-			if out.piece(`{"partition":`, piece) != nil {
+			if out.writeFragment(`{"partition":`, piece) != nil {
 				return nil // the caller disconnected
 			}
 			continue
 		}
 		if reply.GetTotal() != nil && req.Diff {
-			err := a.Server.Diff(r.Context(), *read, manifest, func(l reuse.Line) error {
+			err := a.Server.Diff(r.Context(), *parsed, manifest, func(l reuse.Line) error {
 				return out.write(api.PreviewLine{Diff: &api.DiffLine{First: l.First, Last: l.Last, From: l.From, MadeAs: l.FromFirst,
 					Reasons: l.Reasons}})
 			})

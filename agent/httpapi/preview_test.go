@@ -24,7 +24,7 @@ func TestPreviewOfLargePartition(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	s := serve(t)
+	s := startAgent(t)
 	client, err := api.New(api.Config{Address: s.base})
 	if err != nil {
 		t.Fatal(err)

@@ -49,8 +49,8 @@ func (p *Problem) GetHeaders() http.Header {
 	return nil
 }
 
-// statusOf maps error classes to HTTP statuses; nothing else does.
-func statusOf(c sheaf.Class) int {
+// httpStatus maps error classes to HTTP statuses; nothing else does.
+func httpStatus(c sheaf.Class) int {
 	switch c {
 	case sheaf.Invalid, sheaf.Unsupported:
 		return http.StatusBadRequest
@@ -74,8 +74,8 @@ func statusOf(c sheaf.Class) int {
 	return http.StatusInternalServerError
 }
 
-// problemOf converts an error to a response. The detail is the whole error chain.
-func problemOf(err error) *Problem {
+// toProblem converts an error to a response. The detail is the whole error chain.
+func toProblem(err error) *Problem {
 	var p *Problem
 	if errors.As(err, &p) {
 		return p
@@ -88,18 +88,18 @@ func problemOf(err error) *Problem {
 			WithHint("try again later, or raise the agent's limit on open files")
 	}
 	p = &Problem{Code: sheaf.Internal, Detail: err.Error()}
-	var ours *sheaf.Error
-	if errors.As(err, &ours) {
-		p.Code, p.Field, p.Limit, p.Hint = ours.Class, ours.Field, ours.Limit, ours.Hint
+	var domainErr *sheaf.Error
+	if errors.As(err, &domainErr) {
+		p.Code, p.Field, p.Limit, p.Hint = domainErr.Class, domainErr.Field, domainErr.Limit, domainErr.Hint
 	}
-	p.Status = statusOf(p.Code)
+	p.Status = httpStatus(p.Code)
 	p.Title = http.StatusText(p.Status)
 	return p
 }
 
 // writeProblem sends an error response from a raw handler.
 func writeProblem(w http.ResponseWriter, log *slog.Logger, err error) {
-	p := problemOf(err)
+	p := toProblem(err)
 	if p.Status >= http.StatusInternalServerError && !errors.Is(err, context.Canceled) { // else the caller gave up
 		log.Warn("request failed", "error", err)
 	}
@@ -112,8 +112,8 @@ func writeProblem(w http.ResponseWriter, log *slog.Logger, err error) {
 	}
 }
 
-// place copies from huma's error where and why it refused a request: a parameter by its name, or a key of the body.
-func (p *Problem) place(d *huma.ErrorDetail) {
+// setLocation copies from huma's error where and why it refused a request: a parameter by its name, or a key of the body.
+func (p *Problem) setLocation(d *huma.ErrorDetail) {
 	_, name, ok := strings.Cut(d.Location, ".")
 	if p.Field = d.Location; ok {
 		p.Field = name
@@ -122,18 +122,18 @@ func (p *Problem) place(d *huma.ErrorDetail) {
 		p.Detail = fmt.Sprintf("%s %q: %s", p.Field, fmt.Sprint(d.Value), d.Message)
 		return
 	}
-	if m := keyNamed.FindStringSubmatch(d.Message); m != nil {
+	if m := keyPattern.FindStringSubmatch(d.Message); m != nil {
 		p.Field = m[1]
 	}
-	if m := limitNamed.FindStringSubmatch(d.Message); m != nil {
+	if m := limitPattern.FindStringSubmatch(d.Message); m != nil {
 		p.Limit = m[1]
 	}
 }
 
 // Patterns for the field and the limit in the strict decoder's message, because huma passes on only the message.
 var (
-	keyNamed   = regexp.MustCompile(`^key "([^"]*)"`)
-	limitNamed = regexp.MustCompile(`\(limit ([^()]*)\)$`)
+	keyPattern   = regexp.MustCompile(`^key "([^"]*)"`)
+	limitPattern = regexp.MustCompile(`\(limit ([^()]*)\)$`)
 )
 
 // humaProblem replaces huma's own errors, for parameters that do not parse and bodies that cannot be read.
@@ -155,12 +155,12 @@ func humaProblem(status int, msg string, errs ...error) huma.StatusError {
 	}
 	for _, err := range errs {
 		var d *huma.ErrorDetail
-		var ours *sheaf.Error
+		var domainErr *sheaf.Error
 		switch {
-		case errors.As(err, &ours):
-			return problemOf(ours)
+		case errors.As(err, &domainErr):
+			return toProblem(domainErr)
 		case errors.As(err, &d):
-			p.place(d)
+			p.setLocation(d)
 		case err != nil:
 			p.Detail = msg + ": " + err.Error()
 		}

@@ -17,12 +17,12 @@ import (
 
 // Limits of a provenance response.
 const (
-	defaultParts = 100
-	maxParts     = 10_000 // kept in memory while the rest are counted
-	defaultAtoms = 100    // of each part
-	maxAtoms     = 1_000_000
-	maxMakers    = 1024 // ranges of partitions in the first line
-	shardsAtOnce = 256  // partitions whose atoms are read together
+	defaultParts      = 100
+	maxParts          = 10_000 // kept in memory while the rest are counted
+	defaultAtoms      = 100    // of each part
+	maxAtoms          = 1_000_000
+	maxProducerRanges = 1024 // ranges of partitions in the first line
+	shardBatchSize    = 256  // partitions whose atoms are read together
 )
 
 // provenance lists the partitions that made a file of the result, or all files below a directory, and what they read.
@@ -33,7 +33,7 @@ func (a *API) provenance(w http.ResponseWriter, r *http.Request, in *struct {
 	Parts string `query:"parts" maxLength:"6" doc:"maximum number of parts; default: 100, at most 10000"`
 	Atoms string `query:"atoms" maxLength:"7" doc:"maximum number of atoms per part; default: 100"`
 }) error {
-	most, err := countParam("parts", in.Parts, defaultParts, maxParts)
+	limit, err := countParam("parts", in.Parts, defaultParts, maxParts)
 	if err != nil {
 		return err
 	}
@@ -45,13 +45,13 @@ func (a *API) provenance(w http.ResponseWriter, r *http.Request, in *struct {
 	if err != nil {
 		return err
 	}
-	o := &origins{snap: snap, run: run, most: int(most), made: make([]uint64, run.Counts().Total/64+1)}
-	if x, ok := printedAt(run.Job, in.Path); ok {
-		if err := o.printed(x); err != nil {
+	o := &provenanceBuilder{snap: snap, run: run, maxParts: int(limit), producers: make([]uint64, run.Counts().Total/64+1)}
+	if x, ok := parseLogPath(run.Job, in.Path); ok {
+		if err := o.addLogFile(x); err != nil {
 			return err
 		}
 		headers.write(w)
-		out := newLines(w)
+		out := newNDJSONWriter(w)
 		o.end()
 		if err := out.write(api.ProvenanceLine{File: &o.file}); err != nil {
 			return err
@@ -64,22 +64,22 @@ func (a *API) provenance(w http.ResponseWriter, r *http.Request, in *struct {
 	}
 	paths := &wire.ResultPaths{Output: o.file.Output, From: []byte(o.file.Path)}
 	if o.file.Path != "" {
-		paths.Before = afterAll(o.file.Path + "/")
+		paths.Before = prefixEnd(o.file.Path + "/")
 	}
-	stream, node, err := a.merged(r.Context(), snap, run, paths)
+	stream, node, err := a.openMergedManifest(r.Context(), snap, run, paths)
 	if err != nil {
 		return err
 	}
 	manifest := &pieceReader{recv: stream.Recv, node: node}
-	if err := outputs.FindFiles(manifest, o.file.Output, o.file.Path, outputs.FileVisitor{File: o.found, Part: o.part}); err != nil {
-		return lostResult(run, err)
+	if err := outputs.FindFiles(manifest, o.file.Output, o.file.Path, outputs.FileVisitor{File: o.addFile, Part: o.addPart}); err != nil {
+		return withLossHint(run, err)
 	}
 	if o.files == 0 {
 		return sheaf.NotFound.Errorf("the result of run %s has no file %q", run.ID, in.Path).WithField("path").
 			WithHintf("`agent job results %s` lists them", run.ID)
 	}
 	headers.write(w)
-	out := newLines(w)
+	out := newNDJSONWriter(w)
 	o.end()
 	if err := out.write(api.ProvenanceLine{File: &o.file}); err != nil {
 		return err
@@ -87,31 +87,31 @@ func (a *API) provenance(w http.ResponseWriter, r *http.Request, in *struct {
 	return out.end(a.writeParts(r.Context(), o, int(atoms), out))
 }
 
-func countParam(name, text string, otherwise, most int64) (int64, error) {
-	n, err := intParam(name, text)
+func countParam(name, s string, def, limit int64) (int64, error) {
+	n, err := intParam(name, s)
 	switch {
 	case err != nil:
 		return 0, err
-	case text == "":
-		return otherwise, nil
-	case n > most:
-		return 0, sheaf.Invalid.Errorf("%s is %d", name, n).WithField(name).WithLimit(fmt.Sprint(most))
+	case s == "":
+		return def, nil
+	case n > limit:
+		return 0, sheaf.Invalid.Errorf("%s is %d", name, n).WithField(name).WithLimit(fmt.Sprint(limit))
 	}
 	return n, nil
 }
 
-// origins collects the provenance of a file or of all files below a directory.
-type origins struct {
-	snap *state.Snapshot
-	run  *state.Run
-	most int
-	file api.ProvenanceFile
+// provenanceBuilder collects the provenance of a file or of all files below a directory.
+type provenanceBuilder struct {
+	snap     *state.Snapshot
+	run      *state.Run
+	maxParts int
+	file     api.ProvenanceFile
 
-	files int
-	dir   bool
-	at    int64    // offset of the next part
-	made  []uint64 // one bit per partition
-	parts []api.ProvenancePart
+	files     int
+	dir       bool
+	offset    int64    // offset of the next part
+	producers []uint64 // one bit per partition
+	parts     []api.ProvenancePart
 	// For a directory, parts are summed by partition, and only for the lowest partitions: those above last are not
 	// listed.
 	sums map[int]*api.ProvenancePart
@@ -120,7 +120,7 @@ type origins struct {
 }
 
 // begin checks the output's name and prepares the first line.
-func (o *origins) begin(name, path string) error {
+func (o *provenanceBuilder) begin(name, path string) error {
 	results := o.run.Job.Results()
 	i := slices.IndexFunc(results, func(x sheaf.Output) bool { return x.Name == name })
 	if i < 0 {
@@ -143,10 +143,10 @@ func (o *origins) begin(name, path string) error {
 	return nil
 }
 
-// found adds a file: the requested one, or one below the requested directory.
-func (o *origins) found(f sheaf.File) error {
+// addFile adds a file: the requested one, or one below the requested directory.
+func (o *provenanceBuilder) addFile(f sheaf.File) error {
 	o.files++
-	o.at = 0
+	o.offset = 0
 	o.dir = f.Path != o.file.Path
 	o.file.Size += f.Size
 	if !o.dir {
@@ -155,17 +155,18 @@ func (o *origins) found(f sheaf.File) error {
 	return nil
 }
 
-func (o *origins) part(p sheaf.Part) error {
-	if p.Partition < 0 || p.Partition/64 >= len(o.made) {
+func (o *provenanceBuilder) addPart(p sheaf.Part) error {
+	if p.Partition < 0 || p.Partition/64 >= len(o.producers) {
 		return sheaf.Internal.Errorf("the manifest of run %s names a partition %d", o.run.ID, p.Partition)
 	}
-	o.made[p.Partition/64] |= 1 << (p.Partition % 64)
-	at := o.at
-	o.at += p.Size
+	o.producers[p.Partition/64] |= 1 << (p.Partition % 64)
+	offset := o.offset
+	o.offset += p.Size
 	if !o.dir {
-		if o.file.Parts++; len(o.parts) < o.most {
-			o.parts = append(o.parts, api.ProvenancePart{Partition: p.Partition, Attempt: p.Attempt, Node: p.Node, Offset: at, Path: p.Path,
-				Size: p.Size, SHA256: p.SHA256})
+		if o.file.Parts++; len(o.parts) < o.maxParts {
+			o.parts = append(o.parts,
+				api.ProvenancePart{Partition: p.Partition, Attempt: p.Attempt, Node: p.Node, Offset: offset, Path: p.Path,
+					Size: p.Size, SHA256: p.SHA256})
 		}
 		return nil
 	}
@@ -182,18 +183,18 @@ func (o *origins) part(p sheaf.Part) error {
 		o.seen[p.Partition] = o.files
 		sum.Files++
 	}
-	if len(o.sums) >= 2*o.most+2 {
+	if len(o.sums) >= 2*o.maxParts+2 {
 		o.prune()
 	}
 	return nil
 }
 
 // prune drops all but the lowest partitions.
-func (o *origins) prune() {
-	kept := o.lowest()
+func (o *provenanceBuilder) prune() {
+	partitions := o.lowest()
 	o.last = 0
-	for i, p := range kept {
-		if i < o.most {
+	for i, p := range partitions {
+		if i < o.maxParts {
 			o.last = p
 			continue
 		}
@@ -202,7 +203,7 @@ func (o *origins) prune() {
 	}
 }
 
-func (o *origins) lowest() []int {
+func (o *provenanceBuilder) lowest() []int {
 	all := make([]int, 0, len(o.sums))
 	for p := range o.sums {
 		all = append(all, p)
@@ -212,25 +213,25 @@ func (o *origins) lowest() []int {
 }
 
 // end completes the first line.
-func (o *origins) end() {
+func (o *provenanceBuilder) end() {
 	if o.dir {
 		o.file.Files = o.files
 		for i, p := range o.lowest() {
-			if i < o.most {
+			if i < o.maxParts {
 				o.parts = append(o.parts, *o.sums[p])
 			}
 		}
 	}
 	o.file.Partitions = sheaf.Ranges{}
 	count := 0
-	for i := range o.made {
+	for i := range o.producers {
 		for j := range 64 {
-			if o.made[i]&(1<<j) == 0 {
+			if o.producers[i]&(1<<j) == 0 {
 				continue
 			}
 			count++
 			n := len(o.file.Partitions)
-			if n == maxMakers && o.file.Partitions[n-1].Last != i*64+j-1 {
+			if n == maxProducerRanges && o.file.Partitions[n-1].Last != i*64+j-1 {
 				o.file.More = true
 			}
 			if !o.file.More {
@@ -244,7 +245,7 @@ func (o *origins) end() {
 }
 
 // writeParts writes the listed parts, each with the execution that made it and the atoms that it read.
-func (a *API) writeParts(ctx context.Context, o *origins, atoms int, out *lines) error {
+func (a *API) writeParts(ctx context.Context, o *provenanceBuilder, atoms int, out *ndjsonWriter) error {
 	for from := 0; from < len(o.parts); {
 		if p := &o.parts[from]; o.run.IsReduce(p.Partition) { // it read the merged outputs, which have their own provenance
 			o.complete(p)
@@ -260,7 +261,7 @@ func (a *API) writeParts(ctx context.Context, o *origins, atoms int, out *lines)
 		}
 		// Consecutive partitions are read together: the parts of a file are in order.
 		to := from + 1
-		for to < len(o.parts) && to-from < shardsAtOnce && o.parts[to].Partition == o.parts[to-1].Partition+1 &&
+		for to < len(o.parts) && to-from < shardBatchSize && o.parts[to].Partition == o.parts[to-1].Partition+1 &&
 			!o.run.IsReduce(o.parts[to].Partition) {
 			to++
 		}
@@ -290,10 +291,10 @@ func appendAtoms(to []api.Atom, atoms []sheaf.Atom) []api.Atom {
 }
 
 // complete adds the state's data about its execution to a part.
-func (o *origins) complete(p *api.ProvenancePart) {
+func (o *provenanceBuilder) complete(p *api.ProvenancePart) {
 	p.NodeName = nodeName(o.snap, p.Node)
-	if now := o.snap.Partition(o.run, p.Partition); now.Attempt == p.Attempt {
-		p.MadeBy, p.Started, p.Ended = now.MadeBy, now.Started, now.Ended
+	if current := o.snap.Partition(o.run, p.Partition); current.Attempt == p.Attempt {
+		p.MadeBy, p.Started, p.Ended = current.MadeBy, current.Started, current.Ended
 	}
 }
 
@@ -309,8 +310,8 @@ func (r *pieceReader) Read(b []byte) (int, error) {
 	for len(r.rest) == 0 {
 		p, err := r.recv()
 		if err != nil {
-			if told := nodeError(r.node, err); told != nil {
-				return 0, told
+			if nodeErr := nodeError(r.node, err); nodeErr != nil {
+				return 0, nodeErr
 			}
 			return 0, io.EOF
 		}

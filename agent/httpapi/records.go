@@ -24,24 +24,24 @@ func (a *API) records(w http.ResponseWriter, r *http.Request, in *struct {
 	if err != nil {
 		return err
 	}
-	of, err := rangesOf(run, in.Partitions)
+	partitions, err := parsePartitions(run, in.Partitions)
 	if err != nil {
 		return err
 	}
 	headers.write(w)
-	out := newLines(w)
-	read := outputs.RecordReader{Node: a.Server.Node, Logs: in.Logs, Failed: recordError,
+	out := newNDJSONWriter(w)
+	reader := outputs.RecordReader{Node: a.Server.Node, Logs: in.Logs, Failed: recordError,
 		Each: func(i outputs.RecordRef, reply *wire.ReadRecordsReply) error {
 			rec := api.Record{Partition: i.Tag, Attempt: reply.Attempt, ExitCode: int(reply.ExitCode), Stdout: reply.Stdout,
 				Stderr: reply.Stderr, More: reply.More || reply.ManifestMore,
 				StdoutMissing: reply.StdoutMissing, StderrMissing: reply.StderrMissing}
 			var err error
-			if rec.Files, err = filesOf(reply.ManifestJson); err != nil {
+			if rec.Files, err = parseManifest(reply.ManifestJson); err != nil {
 				return fmt.Errorf("read manifest of partition %d: %w", i.Tag, err)
 			}
 			return out.write(rec)
 		}}
-	read.Lost = func(i outputs.RecordRef) error { // a failed partition is not run again when its node is lost
+	reader.Lost = func(i outputs.RecordRef) error { // a failed partition is not run again when its node is lost
 		rec := api.Record{Partition: i.Tag, Attempt: i.Attempt, ExitCode: -1, LogsLost: true}
 		if code := snap.Partition(run, i.Tag).ExitCode; code != nil {
 			rec.ExitCode = *code
@@ -51,21 +51,21 @@ func (a *API) records(w http.ResponseWriter, r *http.Request, in *struct {
 		}
 		return out.write(rec)
 	}
-	for _, x := range of {
+	for _, x := range partitions {
 		for i := x.First; i <= x.Last; i++ {
 			p := snap.Partition(run, i)
 			if p.Node == "" || !p.State.Terminal() || p.State == sheaf.PartitionCancelled {
 				continue
 			}
-			maker, as := madeBy(run, p)
-			item := outputs.RecordRef{Node: p.Node, Run: maker, Partition: as, Attempt: p.Attempt, Tag: i,
+			producerRun, producerIndex := producer(run, p)
+			item := outputs.RecordRef{Node: p.Node, Run: producerRun, Partition: producerIndex, Attempt: p.Attempt, Tag: i,
 				Optional: p.State == sheaf.PartitionFailed}
-			if err := read.Add(r.Context(), item); err != nil {
+			if err := reader.Add(r.Context(), item); err != nil {
 				return out.end(err)
 			}
 		}
 	}
-	return out.end(read.Flush(r.Context()))
+	return out.end(reader.Flush(r.Context()))
 }
 
 // recordError converts the error of a node that was asked for records.
@@ -76,8 +76,8 @@ func recordError(node sheaf.NodeID, err error) error {
 	return nodeError(node, err)
 }
 
-// filesOf parses an output manifest, JSON lines of sheaf.File.
-func filesOf(manifest []byte) ([]sheaf.File, error) {
+// parseManifest parses an output manifest, JSON lines of sheaf.File.
+func parseManifest(manifest []byte) ([]sheaf.File, error) {
 	var files []sheaf.File
 	for dec := json.NewDecoder(bytes.NewReader(manifest)); ; {
 		var f sheaf.File

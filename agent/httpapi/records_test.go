@@ -16,8 +16,8 @@ func TestRecordsOfManyFiles(t *testing.T) {
 	for i := range files {
 		outputs = append(outputs, fmt.Sprintf(`"/out/f%04d":""`, i))
 	}
-	s := serve(t)
-	s.finished("many", `{"name":"many","task":{"name":"t","driver":"mock","config":{"outputs":{`+strings.Join(outputs, ",")+
+	s := startAgent(t)
+	s.runJob("many", `{"name":"many","task":{"name":"t","driver":"mock","config":{"outputs":{`+strings.Join(outputs, ",")+
 		`}}},"outputs":[{"name":"out","path":"/out"}]}`)
 	listed, lines := 0, 0
 	err := s.client().Records(t.Context(), "many", nil, true, func(r api.Record) error {

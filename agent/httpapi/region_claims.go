@@ -62,9 +62,9 @@ func (a *API) removeRegion(ctx context.Context, in *struct{ Body api.RegionRemov
 		return nil, sheaf.Conflict.Errorf("region %q can still be reached", x.Name).WithField("region").
 			WithHint("stop its servers, or remove the federation block from their configuration")
 	}
-	has, _ := a.Server.RegionClaims(x.Name)
-	out := api.RegionClaims{Runs: has.Runs, Assigned: has.Assigned, Outputs: has.Outputs, Shares: has.Shares,
-		ShareOutputs: has.ShareOutputs}
+	claims, _ := a.Server.RegionClaims(x.Name)
+	out := api.RegionClaims{Runs: claims.Runs, Assigned: claims.Assigned, Outputs: claims.Outputs, Shares: claims.Shares,
+		ShareOutputs: claims.ShareOutputs}
 	if in.Body.DryRun {
 		return &Body[api.RegionClaims]{Body: out}, nil
 	}
@@ -87,28 +87,28 @@ func (a *API) forgetEverywhere(ctx context.Context, region string) []string {
 	ctx, cancel := context.WithTimeout(ctx, forgetTimeout)
 	defer cancel()
 	var mu sync.Mutex
-	var remember []string
-	var all sync.WaitGroup
+	var failed []string
+	var wg sync.WaitGroup
 	for _, m := range a.proxy.LocalServers() {
 		if m.Name == a.Self().Name {
 			continue
 		}
-		all.Go(func() {
-			if a.askServer(ctx, m, http.MethodPost, "/v1/agent/forget-region", body, nil) != nil {
+		wg.Go(func() {
+			if a.callServer(ctx, m, http.MethodPost, "/v1/agent/forget-region", body, nil) != nil {
 				mu.Lock()
 				defer mu.Unlock()
-				remember = append(remember, m.Name)
+				failed = append(failed, m.Name)
 			}
 		})
 	}
-	all.Wait()
-	slices.Sort(remember)
-	return remember
+	wg.Wait()
+	slices.Sort(failed)
+	return failed
 }
 
-// askServer sends a request to a server of this region, with the caller's token.
-func (a *API) askServer(ctx context.Context, m gossip.Member, method, path string, body []byte, out any) error {
-	r, err := proxy.NewRequest(ctx, method, path, accessOf(ctx).secret, body)
+// callServer sends a request to a server of this region, with the caller's token.
+func (a *API) callServer(ctx context.Context, m gossip.Member, method, path string, body []byte, out any) error {
+	r, err := proxy.NewRequest(ctx, method, path, accessFrom(ctx).secret, body)
 	if err != nil {
 		return err
 	}
@@ -129,42 +129,42 @@ func (a *API) askServer(ctx context.Context, m gossip.Member, method, path strin
 
 // forgetRegion makes this server alone forget a region that cannot be reached.
 func (a *API) forgetRegion(_ context.Context, in *struct{ Body api.RegionRequest }) (*struct{}, error) {
-	if err := a.needsServer(); err != nil {
+	if err := a.requireServer(); err != nil {
 		return nil, err
 	}
 	return &struct{}{}, a.Server.ForgetRegion(in.Body.Region)
 }
 
-// notAccepted returns why this region takes no work of others, by region. Only the leader knows it, so that other
+// regionRejections returns why this region takes no work of others, by region. Only the leader knows it, so that other
 // servers ask it.
-func (a *API) notAccepted(ctx context.Context) map[string]string {
-	why := map[string]string{}
+func (a *API) regionRejections(ctx context.Context) map[string]string {
+	reasons := map[string]string{}
 	if a.Server == nil || a.Regions == nil {
-		return why
+		return reasons
 	}
 	if a.Server.IsLeader() {
 		for _, x := range a.Regions.List() {
 			if err := a.Server.RegionRejection(x.Name); err != nil {
-				why[x.Name] = err.Error()
+				reasons[x.Name] = err.Error()
 			}
 		}
-		return why
+		return reasons
 	}
 	address, _ := a.Server.Leader()
 	servers := a.proxy.LocalServers()
 	i := slices.IndexFunc(servers, func(m gossip.Member) bool { return m.Address == address && m.HTTP != "" })
-	if address == "" || i < 0 || accessOf(ctx).forwarded {
-		return why
+	if address == "" || i < 0 || accessFrom(ctx).forwarded {
+		return reasons
 	}
 	ctx, cancel := context.WithTimeout(ctx, forgetTimeout)
 	defer cancel()
-	var said []api.Region
-	if a.askServer(ctx, servers[i], http.MethodGet, "/v1/regions/status", nil, &said) == nil {
-		for _, x := range said {
+	var regions []api.Region
+	if a.callServer(ctx, servers[i], http.MethodGet, "/v1/regions/status", nil, &regions) == nil {
+		for _, x := range regions {
 			if x.NotAccepted != "" {
-				why[x.Name] = x.NotAccepted
+				reasons[x.Name] = x.NotAccepted
 			}
 		}
 	}
-	return why
+	return reasons
 }

@@ -22,10 +22,10 @@ func (a *API) regionNames(_ context.Context, _ *struct{}) (*Body[[]string], erro
 func (a *API) regionStatus(ctx context.Context, _ *struct{}) (*Body[[]api.Region], error) {
 	out := []api.Region{}
 	if a.Regions != nil {
-		refused := a.notAccepted(ctx)
+		rejections := a.regionRejections(ctx)
 		for _, x := range a.Regions.List() {
-			r := showRegion(x)
-			r.NotAccepted = refused[x.Name]
+			r := toAPIRegion(x)
+			r.NotAccepted = rejections[x.Name]
 			if own := a.Self().Region; !x.Self && x.Name == own {
 				r.Problem = fmt.Sprintf("requests from here do not get there, because this region calls itself %q, too", own)
 			}
@@ -43,7 +43,7 @@ func (a *API) regionStatus(ctx context.Context, _ *struct{}) (*Body[[]api.Region
 	return &Body[[]api.Region]{Body: append(out, own)}, nil
 }
 
-func showRegion(x federation.Region) api.Region {
+func toAPIRegion(x federation.Region) api.Region {
 	r := api.Region{
 		Name: x.Name, OwnName: x.Region, Cluster: x.Cluster, Here: x.Self, Reachable: x.Reachable,
 		RoundTripMs: float64(x.RoundTrip.Microseconds()) / 1000, Problem: x.Problem(), Servers: []api.RegionServer{},

@@ -29,34 +29,35 @@ func freePort(t testing.TB) int {
 	return p
 }
 
-// founds makes a dev agent the first region of a federation, which others join at a port.
-func founds(region string, port int) func(*agent.Config) {
+// bootstrapFederation makes a dev agent the first region of a federation, which others join at a port.
+func bootstrapFederation(region string, port int) func(*agent.Config) {
 	return func(c *agent.Config) {
 		c.Ports.Federation = port
 		c.Federation = &agent.FederationConfig{Name: region}
 	}
 }
 
-// joins makes a dev agent a region of the federation that another region founded at a port.
-func joins(region, founder string, port int) func(*agent.Config) {
+// joinFederation makes a dev agent a region of the federation that another region founded at a port.
+func joinFederation(region, authoritative string, port int) func(*agent.Config) {
 	return func(c *agent.Config) {
-		c.Federation = &agent.FederationConfig{Name: region, Authoritative: founder, Join: []string{fmt.Sprintf("127.0.0.1:%d", port)}}
+		c.Federation = &agent.FederationConfig{Name: region, Authoritative: authoritative,
+			Join: []string{fmt.Sprintf("127.0.0.1:%d", port)}}
 	}
 }
 
 // federated starts a dev agent in each of the regions eu and us, and returns them once us can reach eu. The edits are
 // for eu.
-func federated(t testing.TB, edits ...func(*agent.Config)) (eu, us *served) {
+func federated(t testing.TB, edits ...func(*agent.Config)) (eu, us *testAgent) {
 	t.Helper()
 	p := freePort(t)
-	eu = serve(t, append(edits, founds("eu", p))...)
-	us = serve(t, joins("us", "eu", p))
+	eu = startAgent(t, append(edits, bootstrapFederation("eu", p))...)
+	us = startAgent(t, joinFederation("us", "eu", p))
 	us.awaitRegion("eu")
 	return eu, us
 }
 
 // awaitRegion waits until the agent can reach a region.
-func (s *served) awaitRegion(name string) {
+func (s *testAgent) awaitRegion(name string) {
 	s.t.Helper()
 	await(s.t, "region "+name+" can be reached", func() (bool, any) {
 		_, _, body := s.call("GET", "/v1/regions/status", "")
@@ -68,8 +69,8 @@ func (s *served) awaitRegion(name string) {
 	})
 }
 
-// abroad returns the API of region eu as an agent of region us serves it.
-func abroad(t testing.TB, edits ...func(*agent.Config)) *served {
+// viaOtherRegion returns the API of region eu as an agent of region us serves it.
+func viaOtherRegion(t testing.TB, edits ...func(*agent.Config)) *testAgent {
 	_, us := federated(t, edits...)
 	us.region = "eu"
 	return us
@@ -77,7 +78,7 @@ func abroad(t testing.TB, edits ...func(*agent.Config)) *served {
 
 func TestRegions(t *testing.T) {
 	eu, us := federated(t)
-	eu.done("there", 1)
+	eu.runMockJob("there", 1)
 	for _, c := range []struct {
 		path   string
 		status int
@@ -110,7 +111,7 @@ func TestRegions(t *testing.T) {
 
 // TestWithoutAFederation: an agent knows only its own region, and says how to join others.
 func TestWithoutAFederation(t *testing.T) {
-	s := serve(t)
+	s := startAgent(t)
 	for _, c := range []struct {
 		path   string
 		status int
@@ -129,12 +130,12 @@ func TestWithoutAFederation(t *testing.T) {
 	}
 }
 
-// TestALostRegion: requests for a region that is gone fail soon, and say when it was last heard of.
-func TestALostRegion(t *testing.T) {
+// TestUnreachableRegion: requests for a region that is gone fail soon, and say when it was last heard of.
+func TestUnreachableRegion(t *testing.T) {
 	p := freePort(t)
-	us := serve(t, founds("us", p))
+	us := startAgent(t, bootstrapFederation("us", p))
 	t.Run("while it is there", func(t *testing.T) {
-		serve(t, joins("eu", "us", p))
+		startAgent(t, joinFederation("eu", "us", p))
 		us.awaitRegion("eu")
 	})
 	began := time.Now()
@@ -161,8 +162,8 @@ func (e everywhere) RoundTrip(r *http.Request) (*http.Response, error) {
 	return e.Transport.RoundTrip(r)
 }
 
-// TestPassedOnAsTheyAre: bodies pass in both directions as they arrive, and headers and replies unchanged.
-func TestPassedOnAsTheyAre(t *testing.T) {
+// TestForwardingIsTransparent: bodies pass in both directions as they arrive, and headers and replies unchanged.
+func TestForwardingIsTransparent(t *testing.T) {
 	arrived, read := make(chan string), make(chan string)
 	other := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		for name, want := range map[string]string{"Range": "bytes=5-", "If-None-Match": `"x"`, "X-Sheaf-Token": "secret",

@@ -22,23 +22,23 @@ type ExecutionRead struct {
 	Attempt   string `query:"attempt" maxLength:"12" doc:"number of the attempt; default: the one in the partition's status"`
 }
 
-// located finds a run, the latest execution of a partition, and a connection to its node.
-func (a *API) located(ctx context.Context, in ExecutionRead) (*state.Run, sheaf.Partition, wire.NodesClient, error) {
+// locateExecution finds a run, the latest execution of a partition, and a connection to its node.
+func (a *API) locateExecution(ctx context.Context, in ExecutionRead) (*state.Run, sheaf.Partition, wire.NodesClient, error) {
 	snap, run, _, err := a.lookup(ctx, in.ReadParams, in.RunParams)
 	if err != nil {
 		return nil, sheaf.Partition{}, nil, err
 	}
-	n, err := partitionOf(run, in.Partition)
+	n, err := parsePartition(run, in.Partition)
 	if err != nil {
 		return nil, sheaf.Partition{}, nil, err
 	}
 	p := snap.Partition(run, n)
-	conn, err := a.nodeOf(snap, run, p)
+	conn, err := a.dialPartitionNode(snap, run, p)
 	return run, p, conn, err
 }
 
-// nodeOf connects to the node of a partition's latest execution, or returns why there is none to ask.
-func (a *API) nodeOf(snap *state.Snapshot, run *state.Run, p sheaf.Partition) (wire.NodesClient, error) {
+// dialPartitionNode connects to the node of a partition's latest execution, or returns why there is none to ask.
+func (a *API) dialPartitionNode(snap *state.Snapshot, run *state.Run, p sheaf.Partition) (wire.NodesClient, error) {
 	// A node that has reported an output as missing may still have its logs and other files.
 	if lost := a.Server.OutputLoss(snap, run, p.Index); lost != nil && (p.Node == "" || lost.Class == sheaf.Unavailable) {
 		return nil, lost
@@ -53,8 +53,8 @@ func (a *API) nodeOf(snap *state.Snapshot, run *state.Run, p sheaf.Partition) (w
 	return nil, sheaf.NotFound.New(msg).WithField("partition").WithHintf("`agent job explain %s/%d` explains why", run.Arguments(), p.Index)
 }
 
-// orLoss replaces the error of a node that does not find an output, if that output is known to be lost.
-func (a *API) orLoss(run *state.Run, partition int, err error) error {
+// lossErrorOr replaces the error of a node that does not find an output, if that output is known to be lost.
+func (a *API) lossErrorOr(run *state.Run, partition int, err error) error {
 	if sheaf.ClassOf(err) != sheaf.NotFound {
 		return err
 	}
@@ -64,9 +64,9 @@ func (a *API) orLoss(run *state.Run, partition int, err error) error {
 	return err
 }
 
-// madeBy returns the run that executed a partition and the partition's number there: another run if the output was
+// producer returns the run that executed a partition and the partition's number there: another run if the output was
 // reused.
-func madeBy(run *state.Run, p sheaf.Partition) (sheaf.RunID, int) {
+func producer(run *state.Run, p sheaf.Partition) (sheaf.RunID, int) {
 	if p.MadeBy != nil {
 		return p.MadeBy.Run, p.MadeBy.Partition
 	}
@@ -84,8 +84,8 @@ func (a *API) results(w http.ResponseWriter, r *http.Request, in *struct {
 	}
 	headers.write(w)
 	if run.Result.Sealed {
-		describe(w, hex.EncodeToString(run.Result.Digest[:]))
-		if in.answered(a, w) {
+		setDigestHeaders(w, hex.EncodeToString(run.Result.Digest[:]))
+		if in.handle(a, w) {
 			return nil
 		}
 	}
@@ -93,11 +93,11 @@ func (a *API) results(w http.ResponseWriter, r *http.Request, in *struct {
 	if len(run.Job.Outputs) == 0 && run.Status.Terminal() || hasEmptyResult(run) {
 		return nil
 	}
-	stream, node, err := a.merged(r.Context(), snap, run, nil)
+	stream, node, err := a.openMergedManifest(r.Context(), snap, run, nil)
 	if err != nil {
 		return err
 	}
-	return lostResult(run, pieces(w, node, stream.Recv, (*wire.ResultPiece).GetData))
+	return withLossHint(run, copyStream(w, node, stream.Recv, (*wire.ResultPiece).GetData))
 }
 
 // hasEmptyResult reports whether a run has succeeded without anything to merge, for example after an empty split.
@@ -105,17 +105,17 @@ func hasEmptyResult(run *state.Run) bool {
 	return run.Status == sheaf.RunSucceeded && !run.Result.Sealed
 }
 
-// lostResult adds a hint to the error of a node that has lost a run's merged manifest.
-func lostResult(run *state.Run, err error) error {
+// withLossHint adds a hint to the error of a node that has lost a run's merged manifest.
+func withLossHint(run *state.Run, err error) error {
 	if sheaf.ClassOf(err) == sheaf.NotFound {
 		return run.LossError(sheaf.NotFound, err.Error())
 	}
 	return err
 }
 
-// merged opens the manifest of a run's merged result on the node that made it. paths, unless nil, names the wanted lines;
+// openMergedManifest opens the manifest of a run's merged result on the node that made it. paths, unless nil, names the wanted lines;
 // a node of an earlier version sends all.
-func (a *API) merged(ctx context.Context, snap *state.Snapshot, run *state.Run,
+func (a *API) openMergedManifest(ctx context.Context, snap *state.Snapshot, run *state.Run,
 	paths *wire.ResultPaths) (grpc.ServerStreamingClient[wire.ResultPiece], sheaf.NodeID, error) {
 	if !run.Result.Sealed {
 		return nil, "", sheaf.Conflict.Errorf("run %s has no merged result: it is %s", run.ID, run.Status).WithField("job").
@@ -133,9 +133,9 @@ func (a *API) merged(ctx context.Context, snap *state.Snapshot, run *state.Run,
 	return stream, node.ID, nodeError(node.ID, err)
 }
 
-// pieces copies a node's stream to the response. After the first bytes, an error can only break the connection, so that
+// copyStream copies a node's stream to the response. After the first bytes, an error can only break the connection, so that
 // no caller takes a partial response for a complete one.
-func pieces[T any](w http.ResponseWriter, node sheaf.NodeID, recv func() (T, error), data func(T) []byte) error {
+func copyStream[T any](w http.ResponseWriter, node sheaf.NodeID, recv func() (T, error), data func(T) []byte) error {
 	flush := http.NewResponseController(w)
 	for sent := false; ; sent = true {
 		piece, err := recv()
@@ -163,12 +163,12 @@ func (a *API) logs(w http.ResponseWriter, r *http.Request, in *struct {
 	Offset string `query:"offset" maxLength:"20" doc:"number of bytes to skip"`
 	Tail   string `query:"tail" maxLength:"20" doc:"number of lines to return from the end"`
 }) error {
-	run, p, conn, err := a.located(r.Context(), in.ExecutionRead)
+	run, p, conn, err := a.locateExecution(r.Context(), in.ExecutionRead)
 	if err != nil {
 		return err
 	}
-	maker, as := madeBy(run, p)
-	req := &wire.ReadLogRequest{Run: string(maker), Partition: uint32(as), Stderr: in.Stderr, Follow: in.Follow}
+	producerRun, producerIndex := producer(run, p)
+	req := &wire.ReadLogRequest{Run: string(producerRun), Partition: uint32(producerIndex), Stderr: in.Stderr, Follow: in.Follow}
 	for _, p := range []struct {
 		name, text string
 		set        func(int64)
@@ -187,7 +187,7 @@ func (a *API) logs(w http.ResponseWriter, r *http.Request, in *struct {
 		req.Attempt = p.Attempt
 	}
 	if req.Attempt < p.Attempt {
-		if t := a.tryOf(r.Context(), run, p, req.Attempt); t != nil && t.Node != p.Node {
+		if t := a.findAttempt(r.Context(), run, p, req.Attempt); t != nil && t.Node != p.Node {
 			p.Node = t.Node
 			if conn, err = a.Server.Node(t.Node); err != nil {
 				return err
@@ -199,11 +199,11 @@ func (a *API) logs(w http.ResponseWriter, r *http.Request, in *struct {
 		return nodeError(p.Node, err)
 	}
 	w.Header().Set("Content-Type", "application/octet-stream")
-	return a.orLoss(run, p.Index, pieces(w, p.Node, stream.Recv, marked))
+	return a.lossErrorOr(run, p.Index, copyStream(w, p.Node, stream.Recv, withDropNote))
 }
 
-// marked returns a piece of a log, preceded by a note if rotation dropped bytes before it.
-func marked(p *wire.LogPiece) []byte {
+// withDropNote returns a piece of a log, preceded by a note if rotation dropped bytes before it.
+func withDropNote(p *wire.LogPiece) []byte {
 	if p.Dropped == 0 {
 		return p.Data
 	}

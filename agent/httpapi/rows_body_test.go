@@ -14,12 +14,12 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// cut takes the table out of a body, and returns the rest with the values.
-func cut(t *testing.T, in io.Reader, most int) (rest string, values [][]string, err error) {
+// extractTable takes the table out of a body, and returns the rest with the values.
+func extractTable(t *testing.T, in io.Reader, limit int) (rest string, values [][]string, err error) {
 	t.Helper()
-	c := &cutter{in: bufio.NewReader(in), max: most, large: func() error { return nil }}
+	c := &cutter{in: bufio.NewReader(in), max: limit, large: func() error { return nil }}
 	err = c.value([]string{"job", "split", "rows", "values"})
-	left, readErr := io.ReadAll(c.in)
+	remainder, readErr := io.ReadAll(c.in)
 	if readErr != nil {
 		t.Fatal(readErr)
 	}
@@ -38,7 +38,7 @@ func cut(t *testing.T, in io.Reader, most int) (rest string, values [][]string, 
 			}
 		}
 	}
-	return string(c.rest) + string(left), values, err
+	return string(c.rest) + string(remainder), values, err
 }
 
 func TestCutter(t *testing.T) {
@@ -63,7 +63,7 @@ func TestCutter(t *testing.T) {
 	} {
 		for name, in := range map[string]io.Reader{"at once": strings.NewReader(body),
 			"byte by byte": iotest.OneByteReader(strings.NewReader(body))} {
-			rest, values, _ := cut(t, in, 1<<20)
+			rest, values, _ := extractTable(t, in, 1<<20)
 			if rest != want.rest || !reflect.DeepEqual(values, want.values) {
 				t.Errorf("%s, %s: rest %s, values %q", body, name, rest, values)
 			}
@@ -71,7 +71,7 @@ func TestCutter(t *testing.T) {
 	}
 }
 
-func TestCutterRefuses(t *testing.T) {
+func TestTableExtractorRejects(t *testing.T) {
 	for values, want := range map[string]string{
 		`[["1"],["2"`:            "row 2 has no comma between its values",
 		`[["1"],["2`:             "row 2 is cut off",
@@ -86,20 +86,20 @@ func TestCutterRefuses(t *testing.T) {
 		"[[\"\xff\"]]":           "row 1 is not valid UTF-8",
 		`[["caf\udce9"]]`:        `row 1 has the lone surrogate \udce9`,
 		`[[` + strings.Repeat(`"",`, 2*sheaf.MaxRowKey): "row 1 is too long", // before its end is read
-		`[["1"],["` + long + `"]]`:                      "row 2 is",
+		`[["1"],["` + longValue + `"]]`:                 "row 2 is",
 	} {
-		_, _, err := cut(t, strings.NewReader(`{"job":{"split":{"rows":{"values":`+values+`}}}}`), 1<<20)
+		_, _, err := extractTable(t, strings.NewReader(`{"job":{"split":{"rows":{"values":`+values+`}}}}`), 1<<20)
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.40s: %v, want %q", values, err, want)
 		}
 	}
 }
 
-var long = strings.Repeat("x", 7*sheaf.MaxRowKey)
+var longValue = strings.Repeat("x", 7*sheaf.MaxRowKey)
 
 // TestCutterIsBounded: without a table, no more than max bytes are held.
 func TestCutterIsBounded(t *testing.T) {
-	c := &cutter{in: bufio.NewReader(strings.NewReader(`{"job":"` + long + `"}`)), max: 1000}
+	c := &cutter{in: bufio.NewReader(strings.NewReader(`{"job":"` + longValue + `"}`)), max: 1000}
 	if err := c.value([]string{"job"}); err == nil || len(c.rest) != 1000 {
 		t.Errorf("%d bytes are held, %v", len(c.rest), err)
 	}
@@ -110,21 +110,21 @@ func FuzzCutter(f *testing.F) {
 	f.Add([]byte(`{"job":{"split":{"rows":{"values":[["1","a\"b"],["\u00e9","é"]],"columns":["a"]}}}}`))
 	f.Add([]byte(`{"job":{"a":[{"b":"]}"}],"split":{"rows":{"values":[]}}},"id":-1.5e3}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
-		var is any
-		if !json.Valid(body) || json.Unmarshal(body, &is) != nil || bytes.Count(body, []byte(`"values"`)) > 1 {
+		var want any
+		if !json.Valid(body) || json.Unmarshal(body, &want) != nil || bytes.Count(body, []byte(`"values"`)) > 1 {
 			return
 		}
-		rest, values, err := cut(t, bytes.NewReader(body), 1<<20)
+		rest, values, err := extractTable(t, bytes.NewReader(body), 1<<20)
 		if err != nil || values == nil {
 			return
 		}
-		var left any
-		if err := json.Unmarshal([]byte(rest), &left); err != nil {
+		var remainder any
+		if err := json.Unmarshal([]byte(rest), &remainder); err != nil {
 			t.Fatalf("%q leaves %q: %v", body, rest, err)
 		}
-		at := left
+		node := remainder
 		for _, key := range []string{"job", "split", "rows"} {
-			at = at.(map[string]any)[key]
+			node = node.(map[string]any)[key]
 		}
 		b, err := json.Marshal(values)
 		if err != nil {
@@ -134,9 +134,9 @@ func FuzzCutter(f *testing.F) {
 		if err := json.Unmarshal(b, &back); err != nil {
 			t.Fatal(err)
 		}
-		at.(map[string]any)["values"] = back
-		if !reflect.DeepEqual(left, is) {
-			t.Errorf("%q is read as %v", body, left)
+		node.(map[string]any)["values"] = back
+		if !reflect.DeepEqual(remainder, want) {
+			t.Errorf("%q is read as %v", body, remainder)
 		}
 	})
 }

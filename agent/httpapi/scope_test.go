@@ -23,8 +23,8 @@ import (
 // hiddenName is part of every name that the team of namespace "blue" must not see.
 const hiddenName = "hidden"
 
-// inBodies are the requests of endpoints that take the namespace in the body, or that need a body.
-var inBodies = map[string]string{
+// requestBodies are the requests of endpoints that take the namespace in the body, or that need a body.
+var requestBodies = map[string]string{
 	"PUT /v1/jobs":                   `{"id":"hidden-2","job":` + hiddenJob + `}`,
 	"POST /v1/jobs/plan":             hiddenJob,
 	"POST /v1/inputs/preview":        `{"job":` + hiddenJob + `}`,
@@ -48,7 +48,7 @@ const hiddenStanding = `{"name":"nope","namespace":"red","count":1,"task":{"name
 const hiddenRetries = `{"name":"hidden","namespace":"red","count":1,"retry":{"attempts":3,"delay":"1h","max_delay":"1h"},"task":{"name":"t","driver":"mock","config":{"exit_code":1}}}`
 
 // send sends an endpoint's request about things in namespace red.
-func (s *served) send(row httpapi.Row, namespace, secret string) (int, string) {
+func (s *testAgent) send(row httpapi.Row, namespace, secret string) (int, string) {
 	s.t.Helper()
 	path := strings.NewReplacer("{job}", "hidden-1", "{n}", "0", "{node}", "dev", "{secret}", hiddenName, "{namespace}", "red", "{name}",
 		"nope", "{accessor}", "nope").Replace(row.Path)
@@ -69,7 +69,7 @@ func (s *served) send(row httpapi.Row, namespace, secret string) (int, string) {
 	// Streams do not end: the first part is enough.
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, row.Method, s.url(path), strings.NewReader(inBodies[row.Method+" "+row.Path]))
+	req, err := http.NewRequestWithContext(ctx, row.Method, s.url(path), strings.NewReader(requestBodies[row.Method+" "+row.Path]))
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -92,21 +92,23 @@ func (s *served) send(row httpapi.Row, namespace, secret string) (int, string) {
 	return resp.StatusCode, string(b[:n])
 }
 
-// TestEveryEndpointKeepsToItsNamespaces walks through the table: a caller that holds an endpoint's capability in one
+// TestEveryEndpointIsolatesNamespaces walks through the table: a caller that holds an endpoint's capability in one
 // namespace is refused in another, and learns nothing about its contents.
-func TestEveryEndpointKeepsToItsNamespaces(t *testing.T) { guarded(t).keepsToNamespaces(t) }
-
-// TestEveryEndpointKeepsToItsNamespacesAbroad is the same test through an agent of another region.
-func TestEveryEndpointKeepsToItsNamespacesAbroad(t *testing.T) {
-	abroad(t, withACLs).keepsToNamespaces(t)
+func TestEveryEndpointIsolatesNamespaces(t *testing.T) {
+	startAgentWithACLs(t).testNamespaceIsolation(t)
 }
 
-func (s *served) keepsToNamespaces(t *testing.T) {
+// TestEveryEndpointIsolatesNamespacesAcrossRegions is the same test through an agent of another region.
+func TestEveryEndpointIsolatesNamespacesAcrossRegions(t *testing.T) {
+	viaOtherRegion(t, withACLs).testNamespaceIsolation(t)
+}
+
+func (s *testAgent) testNamespaceIsolation(t *testing.T) {
 	ctx := context.Background()
-	if _, err := s.as(firstSecret).BootstrapACL(ctx, firstSecret); err != nil {
+	if _, err := s.clientFor(firstSecret).BootstrapACL(ctx, firstSecret); err != nil {
 		t.Fatal(err)
 	}
-	root := s.as(firstSecret)
+	root := s.clientFor(firstSecret)
 	for _, name := range []string{"red", "blue"} {
 		if err := root.PutNamespace(ctx, name, api.NamespaceRequest{}); err != nil {
 			t.Fatal(err)
@@ -115,14 +117,15 @@ func (s *served) keepsToNamespaces(t *testing.T) {
 	if _, err := root.PutSecret(ctx, "red", hiddenName, api.SecretPut{Value: []byte("x")}); err != nil {
 		t.Fatal(err)
 	}
-	if status, _, body := s.try("PUT", "/v1/jobs", `{"id":"hidden-1","job":`+hiddenJob+`}`, firstSecret); status != http.StatusOK {
+	if status, _, body := s.callAs("PUT", "/v1/jobs", `{"id":"hidden-1","job":`+hiddenJob+`}`, firstSecret); status != http.StatusOK {
 		t.Fatalf("submit: %d %s", status, body)
 	}
-	if status, _, body := s.try("PUT", "/v1/jobs", `{"id":"hidden-waits","job":`+hiddenRetries+`}`, firstSecret); status != http.StatusOK {
+	if status, _, body := s.callAs("PUT", "/v1/jobs", `{"id":"hidden-waits","job":`+hiddenRetries+`}`,
+		firstSecret); status != http.StatusOK {
 		t.Fatalf("submit: %d %s", status, body)
 	}
 	await(t, "the cluster keeps a job", func() (bool, any) { // once the level of its log allows it
-		status, _, body := s.try("PUT", "/v1/standing", `{"job":`+hiddenStanding+`}`, firstSecret)
+		status, _, body := s.callAs("PUT", "/v1/standing", `{"job":`+hiddenStanding+`}`, firstSecret)
 		return status == http.StatusOK, body
 	})
 	for deadline := time.Now().Add(time.Minute); ; {
@@ -148,9 +151,9 @@ func (s *served) keepsToNamespaces(t *testing.T) {
 		}
 		index = m.Index
 	}
-	// here maps each capability to a token that holds it in namespace blue, or everywhere if it has no namespace; there
+	// inBlue maps each capability to a token that holds it in namespace blue, or everywhere if it has no namespace; there
 	// to one that holds it in red. The tokens in looking may read red, and hold the capability in blue.
-	here, there, looking := map[acl.Capability]string{}, map[acl.Capability]string{}, map[acl.Capability]string{}
+	inBlue, inRed, readRed := map[acl.Capability]string{}, map[acl.Capability]string{}, map[acl.Capability]string{}
 	for _, c := range append(append([]acl.Capability{}, acl.Global...), acl.Namespaced...) {
 		if c == acl.ManageACL {
 			continue // only management tokens hold it
@@ -160,81 +163,82 @@ func (s *served) keepsToNamespaces(t *testing.T) {
 			blue = fmt.Sprintf("namespace \"blue\" { capabilities = [%q] }", c)
 			red = fmt.Sprintf("namespace \"red\" { capabilities = [%q, \"read-jobs\"] }", c)
 		}
-		looking[c] = s.grant("look-"+string(c), blue+"\n"+strings.Replace(rulesFor(acl.ReadJobs), `"*"`, `"red"`, 1))
-		here[c], there[c] = s.grant("blue-"+string(c), blue), s.grant("red-"+string(c), red)
+		readRed[c] = s.grant("look-"+string(c), blue+"\n"+strings.Replace(rulesFor(acl.ReadJobs), `"*"`, `"red"`, 1))
+		inBlue[c], inRed[c] = s.grant("blue-"+string(c), blue), s.grant("red-"+string(c), red)
 	}
 	seen := map[string]int{}
 	var rows []httpapi.Row
 	for _, row := range httpapi.Table() {
-		if row.Needs != acl.Anyone && row.Needs != acl.ManageACL {
+		if row.Capability != acl.Anyone && row.Capability != acl.ManageACL {
 			rows = append(rows, row)
 		}
 	}
 	for _, row := range rows {
-		what := row.Method + " " + row.Path
-		seen[row.Where]++
-		switch row.Where {
+		endpoint := row.Method + " " + row.Path
+		seen[row.Scope]++
+		switch row.Scope {
 		case "run", "body":
-			status, body := s.send(row, "red", here[row.Needs])
+			status, body := s.send(row, "red", inBlue[row.Capability])
 			// Unreadable things look missing. Endpoints that read nothing may name the missing capability.
-			if hidden := row.Where == "run" || row.Method == http.MethodGet; hidden && status != http.StatusNotFound ||
+			if hidden := row.Scope == "run" || row.Method == http.MethodGet; hidden && status != http.StatusNotFound ||
 				!hidden && status != http.StatusForbidden {
-				t.Errorf("%s in red, with %s in blue: %d %s", what, row.Needs, status, body)
+				t.Errorf("%s in red, with %s in blue: %d %s", endpoint, row.Capability, status, body)
 			}
-			if row.Needs == acl.ReadJobs {
+			if row.Capability == acl.ReadJobs {
 				continue
 			}
-			if status, body := s.send(row, "red", looking[row.Needs]); status != http.StatusForbidden &&
-				(status != http.StatusNotFound || row.Method != http.MethodGet || row.Where != "body") {
-				t.Errorf("%s in red, with read-jobs there and %s in blue: %d %s", what, row.Needs, status, body)
+			if status, body := s.send(row, "red", readRed[row.Capability]); status != http.StatusForbidden &&
+				(status != http.StatusNotFound || row.Method != http.MethodGet || row.Scope != "body") {
+				t.Errorf("%s in red, with read-jobs there and %s in blue: %d %s", endpoint, row.Capability, status, body)
 			}
 		case "list":
-			if status, body := s.send(row, "red", here[row.Needs]); status != http.StatusForbidden && row.Path != "/v1/events" {
-				t.Errorf("%s in red, with %s in blue: %d %s", what, row.Needs, status, body)
+			if status, body := s.send(row, "red", inBlue[row.Capability]); status != http.StatusForbidden && row.Path != "/v1/events" {
+				t.Errorf("%s in red, with %s in blue: %d %s", endpoint, row.Capability, status, body)
 			}
-			if status, body := s.send(row, "*", here[row.Needs]); row.Method == http.MethodGet &&
+			if status, body := s.send(row, "*", inBlue[row.Capability]); row.Method == http.MethodGet &&
 				(status != http.StatusOK || strings.Contains(body, hiddenName)) {
-				t.Errorf("%s in all namespaces, with %s in blue: %d %s", what, row.Needs, status, body)
+				t.Errorf("%s in all namespaces, with %s in blue: %d %s", endpoint, row.Capability, status, body)
 			}
 		default:
 			// An agent's log may name runs; it is only for operators.
 			if row.Method != http.MethodGet || row.Path == "/v1/agent/monitor" {
 				continue
 			}
-			if status, body := s.send(row, "*", here[row.Needs]); status == http.StatusForbidden || strings.Contains(body, hiddenName) ||
+			if status, body := s.send(row, "*", inBlue[row.Capability]); status == http.StatusForbidden ||
+				strings.Contains(body, hiddenName) ||
 				strings.Contains(body, `"red"`) {
-				t.Errorf("%s tells of namespace red, or is refused: %d %s", what, status, body)
+				t.Errorf("%s tells of namespace red, or is refused: %d %s", endpoint, status, body)
 			}
 		}
 	}
-	for where, least := range map[string]int{"run": 15, "body": 5, "list": 4, "everywhere": 10, "somewhere": 1} {
-		if seen[where] < least {
-			t.Errorf("only %d endpoints are tried of scope %s", seen[where], where)
+	for scope, minimum := range map[string]int{"run": 15, "body": 5, "list": 4, "everywhere": 10, "somewhere": 1} {
+		if seen[scope] < minimum {
+			t.Errorf("only %d endpoints are tried of scope %s", seen[scope], scope)
 		}
 	}
 	// The same requests are valid: a caller with the capability in red succeeds. Requests that delete run last.
 	for _, last := range []bool{false, true} {
 		for _, row := range rows {
-			if (row.Method == http.MethodDelete) != last || row.Where != "run" && row.Where != "body" && row.Where != "list" {
+			if (row.Method == http.MethodDelete) != last || row.Scope != "run" && row.Scope != "body" && row.Scope != "list" {
 				continue
 			}
-			status, body := s.send(row, "red", there[row.Needs])
+			status, body := s.send(row, "red", inRed[row.Capability])
 			// Reading the outputs gives 404, because the run has none yet.
-			missing := status == http.StatusNotFound && (row.Needs != acl.ReadOutputs || strings.Contains(body, "no run or job"))
+			missing := status == http.StatusNotFound && (row.Capability != acl.ReadOutputs || strings.Contains(body, "no run or job"))
 			if status == http.StatusUnauthorized || status == http.StatusForbidden ||
 				status == http.StatusBadRequest && !strings.HasSuffix(row.Path, "/file") || missing {
-				t.Errorf("%s %s in red, with %s there: %d %s", row.Method, row.Path, row.Needs, status, body)
+				t.Errorf("%s %s in red, with %s there: %d %s", row.Method, row.Path, row.Capability, status, body)
 			}
 		}
 	}
 }
 
-// TestNothingIsServedBesideTheTable reads the package's source: only the table's rows register handlers.
-func TestNothingIsServedBesideTheTable(t *testing.T) {
+// TestOnlyTheTableRegistersHandlers reads the package's source: only the table's rows register handlers.
+func TestOnlyTheTableRegistersHandlers(t *testing.T) {
 	allowed := map[string]int{
-		"api.go Handle":     2, // the web page, which anyone may load, and the way to it
-		"api.go HandleFunc": 2, // the rows of the table; unknown paths, "/"
-		"table.go Register": 2, // typed and raw
+		"api.go Handle":        2, // the web page, which anyone may load, and the way to it
+		"api.go HandleFunc":    2, // the rows of the table; unknown paths, "/"
+		"endpoint.go Register": 2, // typed and raw
 	}
 	files, err := os.ReadDir(".")
 	if err != nil {
@@ -268,14 +272,14 @@ func TestNothingIsServedBesideTheTable(t *testing.T) {
 			return true
 		})
 	}
-	for what, n := range found {
-		if n != allowed[what] {
-			t.Errorf("%s is called %d times, %d are known: make it a row of the table of endpoints", what, n, allowed[what])
+	for endpoint, n := range found {
+		if n != allowed[endpoint] {
+			t.Errorf("%s is called %d times, %d are known: make it a row of the table of endpoints", endpoint, n, allowed[endpoint])
 		}
 	}
-	for what := range allowed {
-		if found[what] == 0 {
-			t.Errorf("%s is not there any more: this test looks in the wrong place", what)
+	for endpoint := range allowed {
+		if found[endpoint] == 0 {
+			t.Errorf("%s is not there any more: this test looks in the wrong place", endpoint)
 		}
 	}
 }

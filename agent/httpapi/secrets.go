@@ -14,8 +14,8 @@ type SecretParams struct {
 	Namespace string `query:"namespace" maxLength:"64"`
 }
 
-// ofSecrets watches all secrets.
-func ofSecrets(s *state.Snapshot) (uint64, <-chan struct{}) { return s.Index(), s.WatchSecrets() }
+// watchSecrets watches all secrets.
+func watchSecrets(s *state.Snapshot) (uint64, <-chan struct{}) { return s.Index(), s.WatchSecrets() }
 
 // listSecrets lists everything about secrets except their values.
 func (a *API) listSecrets(ctx context.Context, in *struct {
@@ -23,14 +23,15 @@ func (a *API) listSecrets(ctx context.Context, in *struct {
 	PageParams
 	Namespace string `query:"namespace" maxLength:"64"`
 }) (*Body[[]sheaf.SecretStub], error) {
-	snap, headers, err := a.view(ctx, in.ReadParams, ofSecrets)
+	snap, headers, err := a.snapshotForRead(ctx, in.ReadParams, watchSecrets)
 	if err != nil {
 		return nil, err
 	}
-	who := aclOf(ctx)
+	callerACL := aclFrom(ctx)
 	stubs := func(yield func(sheaf.SecretStub) bool) {
 		for x := range snap.Secrets() {
-			if (in.Namespace == "*" || x.Namespace == orDefault(in.Namespace)) && who.Allows(ReadSecrets, x.Namespace) && !yield(x.Stub()) {
+			if (in.Namespace == "*" || x.Namespace == orDefault(in.Namespace)) && callerACL.Allows(ReadSecrets, x.Namespace) &&
+				!yield(x.Stub()) {
 				return
 			}
 		}
@@ -49,12 +50,12 @@ func (a *API) getSecret(ctx context.Context, in *struct {
 	SecretParams
 }) (*Body[sheaf.SecretStub], error) {
 	namespace := orDefault(in.Namespace)
-	snap, headers, err := a.view(ctx, in.ReadParams, ofSecrets)
+	snap, headers, err := a.snapshotForRead(ctx, in.ReadParams, watchSecrets)
 	if err != nil {
 		return nil, err
 	}
 	x := snap.Secret(namespace, in.Secret)
-	if x == nil || !aclOf(ctx).Allows(ReadSecrets, namespace) {
+	if x == nil || !aclFrom(ctx).Allows(ReadSecrets, namespace) {
 		return nil, sheaf.NotFound.Errorf("namespace %q has no secret %q", namespace, in.Secret).WithField("secret").
 			WithHint("`agent secret list` lists the secrets")
 	}
@@ -67,7 +68,7 @@ func (a *API) putSecret(ctx context.Context, in *struct {
 	Body api.SecretPut
 }) (*Body[sheaf.SecretStub], error) {
 	namespace := orDefault(in.Namespace)
-	if err := allow(ctx, namespace); err != nil {
+	if err := checkNamespace(ctx, namespace); err != nil {
 		return nil, err
 	}
 	for _, err := range []error{sheaf.CheckName("namespace", namespace), sheaf.CheckName("secret", in.Secret)} {
@@ -94,7 +95,7 @@ func (a *API) putSecret(ctx context.Context, in *struct {
 
 func (a *API) deleteSecret(ctx context.Context, in *SecretParams) (*struct{}, error) {
 	namespace := orDefault(in.Namespace)
-	if err := allow(ctx, namespace); err != nil {
+	if err := checkNamespace(ctx, namespace); err != nil {
 		return nil, err
 	}
 	_, err := a.Server.DeleteSecret(ctx, namespace, in.Secret)

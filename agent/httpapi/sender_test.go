@@ -12,20 +12,20 @@ import (
 func TestSenderIsNotForged(t *testing.T) {
 	r := httptest.NewRequest(http.MethodDelete, "/v1/job/r", nil)
 	r.RemoteAddr = "192.0.2.7:1234"
-	r.Header.Set(origin, "192.0.2.1 ann.cli.global.sheaf")
+	r.Header.Set(headerOrigin, "192.0.2.1 ann.cli.global.sheaf")
 	r.Header.Set(proxy.HeaderForwardedBy, "server-1")
-	r.Header.Set(callerRegion, "eu")
+	r.Header.Set(headerCallerRegion, "eu")
 	a := &API{}
-	if s := a.senderOf(r); s.address != "192.0.2.7" || s.certificate != "" || s.region != "" || len(s.via) != 0 {
+	if s := a.requestSender(r); s.address != "192.0.2.7" || s.certificate != "" || s.region != "" || len(s.via) != 0 {
 		t.Errorf("the sender is %+v", s)
 	}
-	told := map[string]string{}
+	headers := map[string]string{}
 	h := httptest.NewRecorder().Header()
-	a.depart(r).tell(h)
+	a.newAuditEntry(r).setForwardHeaders(h)
 	for name := range h {
-		told[name] = h.Get(name)
+		headers[name] = h.Get(name)
 	}
-	if told[origin] != "192.0.2.7" || told[requestID] == "" {
-		t.Errorf("other agents are told %v", told)
+	if headers[headerOrigin] != "192.0.2.7" || headers[headerRequestID] == "" {
+		t.Errorf("other agents are told %v", headers)
 	}
 }

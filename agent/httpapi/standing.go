@@ -19,11 +19,11 @@ type StandingParams struct {
 	Namespace string `query:"namespace" maxLength:"64"`
 }
 
-// ofStanding watches all standing jobs.
-func ofStanding(s *state.Snapshot) (uint64, <-chan struct{}) { return s.Index(), s.WatchStanding() }
+// watchStanding watches all standing jobs.
+func watchStanding(s *state.Snapshot) (uint64, <-chan struct{}) { return s.Index(), s.WatchStanding() }
 
-// describe returns what callers may know of a standing job.
-func (a *API) describe(ctx context.Context, snap *state.Snapshot, x *state.Standing) sheaf.Standing {
+// describeStanding returns what callers may know of a standing job.
+func (a *API) describeStanding(ctx context.Context, snap *state.Snapshot, x *state.Standing) sheaf.Standing {
 	out := a.visibleStanding(ctx, snap.Describe(x))
 	if out.Next != nil {
 		out.Delayed = a.Server.ScheduleProblem()
@@ -37,15 +37,15 @@ func (a *API) listStanding(ctx context.Context, in *struct {
 	TroubledParams
 	Namespace string `query:"namespace" maxLength:"64"`
 }) (*CountedBody[sheaf.Standing], error) {
-	snap, headers, err := a.view(ctx, in.ReadParams, ofStanding)
+	snap, headers, err := a.snapshotForRead(ctx, in.ReadParams, watchStanding)
 	if err != nil {
 		return nil, err
 	}
-	who := aclOf(ctx)
+	callerACL := aclFrom(ctx)
 	return troubledList[*state.Standing, sheaf.Standing]{
 		rows: func(yield func(*state.Standing) bool) {
 			for x := range snap.AllStanding() {
-				if (in.Namespace == "*" || x.Namespace == orDefault(in.Namespace)) && who.Allows(ReadJobs, x.Namespace) && !yield(x) {
+				if (in.Namespace == "*" || x.Namespace == orDefault(in.Namespace)) && callerACL.Allows(ReadJobs, x.Namespace) && !yield(x) {
 					return
 				}
 			}
@@ -55,7 +55,7 @@ func (a *API) listStanding(ctx context.Context, in *struct {
 			r := snap.Run(x.Run)
 			return x.FailedMs > 0 || r != nil && r.Status == sheaf.RunFailed
 		},
-		describe: func(x *state.Standing) sheaf.Standing { return a.describe(ctx, snap, x) },
+		describe: func(x *state.Standing) sheaf.Standing { return a.describeStanding(ctx, snap, x) },
 	}.page(ctx, in.TroubledParams, headers)
 }
 
@@ -64,16 +64,16 @@ func (a *API) getStanding(ctx context.Context, in *struct {
 	StandingParams
 }) (*Body[sheaf.Standing], error) {
 	namespace := orDefault(in.Namespace)
-	snap, headers, err := a.view(ctx, in.ReadParams, ofStanding)
+	snap, headers, err := a.snapshotForRead(ctx, in.ReadParams, watchStanding)
 	if err != nil {
 		return nil, err
 	}
 	x := snap.Standing(namespace, in.Name)
-	if x == nil || !aclOf(ctx).Allows(ReadJobs, namespace) {
+	if x == nil || !aclFrom(ctx).Allows(ReadJobs, namespace) {
 		return nil, sheaf.NotFound.Errorf("namespace %q has no standing job %q", namespace, in.Name).WithField("name").
 			WithHint("`agent standing list` lists them")
 	}
-	out := a.describe(ctx, snap, x)
+	out := a.describeStanding(ctx, snap, x)
 	out.Job = x.Job()
 	out.Undelivered = snap.NotificationError(namespace, x.Name)
 	return &Body[sheaf.Standing]{headers, out}, nil
@@ -116,7 +116,7 @@ func (a *API) pauseStanding(ctx context.Context, in *struct {
 	Body api.StandingChange
 }) (*Body[sheaf.Standing], error) {
 	namespace := orDefault(in.Namespace)
-	if err := allow(ctx, namespace); err != nil {
+	if err := checkNamespace(ctx, namespace); err != nil {
 		return nil, err
 	}
 	x, err := a.Server.PauseStanding(ctx, namespace, in.Name, in.Body.Paused)
@@ -128,7 +128,7 @@ func (a *API) startStanding(ctx context.Context, in *struct {
 	Body api.StandingStart
 }) (*Body[api.SubmitReply], error) {
 	namespace := orDefault(in.Namespace)
-	if err := allow(ctx, namespace); err != nil {
+	if err := checkNamespace(ctx, namespace); err != nil {
 		return nil, err
 	}
 	if err := sheaf.CheckName("job", in.Name); err != nil {
@@ -150,9 +150,9 @@ func (a *API) startStanding(ctx context.Context, in *struct {
 		}
 		return jobspec.Check(job, nil)
 	}
-	with := server.StandingStart{ID: id, Params: in.Body.Params, Hold: in.Body.Hold, Rerun: in.Body.Rerun, Check: check}
-	got, err := a.Server.StartStanding(ctx, namespace, in.Name, with)
-	return &Body[api.SubmitReply]{Body: api.SubmitReply{Run: a.visible(ctx, got.Run), Created: got.Created, Index: got.Index}}, err
+	opts := server.StandingStart{ID: id, Params: in.Body.Params, Hold: in.Body.Hold, Rerun: in.Body.Rerun, Check: check}
+	got, err := a.Server.StartStanding(ctx, namespace, in.Name, opts)
+	return &Body[api.SubmitReply]{Body: api.SubmitReply{Run: a.visibleRun(ctx, got.Run), Created: got.Created, Index: got.Index}}, err
 }
 
 // sameSources reports whether the results that a run reads are named in its standing job without a parameter.
@@ -165,7 +165,7 @@ func sameSources(stored, run *sheaf.Job) bool {
 
 func (a *API) deleteStanding(ctx context.Context, in *StandingParams) (*struct{}, error) {
 	namespace := orDefault(in.Namespace)
-	if err := allow(ctx, namespace); err != nil {
+	if err := checkNamespace(ctx, namespace); err != nil {
 		return nil, err
 	}
 	return nil, a.Server.DeleteStanding(ctx, namespace, in.Name)

@@ -10,7 +10,7 @@ import (
 
 // standingWarnings returns the warnings of a plan that concern schedules and triggers.
 func standingWarnings(snap *state.Snapshot, job *sheaf.Job) (warnings []string) {
-	if warning := stillStanding(snap, job); warning != "" {
+	if warning := standingJobWarning(snap, job); warning != "" {
 		warnings = append(warnings, warning)
 	}
 	t := job.Trigger
@@ -26,8 +26,8 @@ func standingWarnings(snap *state.Snapshot, job *sheaf.Job) (warnings []string) 
 	return warnings
 }
 
-// stillStanding returns a warning if a job runs once although a standing job with its name continues to start runs, or "".
-func stillStanding(snap *state.Snapshot, job *sheaf.Job) string {
+// standingJobWarning returns a warning if a job runs once although a standing job with its name continues to start runs, or "".
+func standingJobWarning(snap *state.Snapshot, job *sheaf.Job) string {
 	namespace := orDefault(job.Namespace)
 	x := snap.Standing(namespace, job.Name)
 	if job.Stands() || x == nil || x.Paused {

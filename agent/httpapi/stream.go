@@ -21,42 +21,44 @@ func (h ReadHeaders) write(w http.ResponseWriter) {
 }
 
 // intParam parses a non-negative integer; "" is 0.
-func intParam(name, text string) (int64, error) {
-	if text == "" {
+func intParam(name, s string) (int64, error) {
+	if s == "" {
 		return 0, nil
 	}
-	n, err := strconv.ParseInt(text, 10, 63)
+	n, err := strconv.ParseInt(s, 10, 63)
 	if err != nil || n < 0 {
-		return 0, sheaf.Invalid.Errorf("%s %q must be a non-negative integer", name, text).WithField(name)
+		return 0, sheaf.Invalid.Errorf("%s %q must be a non-negative integer", name, s).WithField(name)
 	}
 	return n, nil
 }
 
-// lines writes NDJSON. An error before the first line becomes an error response, a later one the last line of the
+// ndjsonWriter writes NDJSON. An error before the first line becomes an error response, a later one the last line of the
 // stream.
-type lines struct {
+type ndjsonWriter struct {
 	w    http.ResponseWriter
 	enc  *json.Encoder
 	sent bool
 	open bool // a line written in pieces is not finished
 }
 
-func newLines(w http.ResponseWriter) *lines { return &lines{w: w, enc: json.NewEncoder(w)} }
+func newNDJSONWriter(w http.ResponseWriter) *ndjsonWriter {
+	return &ndjsonWriter{w: w, enc: json.NewEncoder(w)}
+}
 
-func (l *lines) begin() {
+func (l *ndjsonWriter) begin() {
 	if !l.sent {
 		l.w.Header().Set("Content-Type", "application/x-ndjson")
 		l.sent = true
 	}
 }
 
-func (l *lines) write(v any) error {
+func (l *ndjsonWriter) write(v any) error {
 	l.begin()
 	return l.enc.Encode(v)
 }
 
-// piece writes a part of a line that is too long to hold in memory. The first piece of a line follows start.
-func (l *lines) piece(start string, part []byte) error {
+// writeFragment writes a part of a line that is too long to hold in memory. The first piece of a line follows start.
+func (l *ndjsonWriter) writeFragment(start string, part []byte) error {
 	l.begin()
 	if !l.open {
 		l.open = true
@@ -69,7 +71,7 @@ func (l *lines) piece(start string, part []byte) error {
 }
 
 // close writes the last piece of a line, followed by end.
-func (l *lines) close(part []byte, end string) error {
+func (l *ndjsonWriter) close(part []byte, end string) error {
 	l.open = false
 	if _, err := l.w.Write(part); err != nil {
 		return err
@@ -80,7 +82,7 @@ func (l *lines) close(part []byte, end string) error {
 
 // end finishes the stream, with err if it is not nil. Within a line it cannot report an error, so it breaks the
 // connection.
-func (l *lines) end(err error) error {
+func (l *ndjsonWriter) end(err error) error {
 	if l.open {
 		panic(http.ErrAbortHandler)
 	}
@@ -91,7 +93,7 @@ func (l *lines) end(err error) error {
 	if !l.sent {
 		return err
 	}
-	p := problemOf(err)
+	p := toProblem(err)
 	return l.enc.Encode(api.StreamError{Error: p.Code.New(p.Detail).WithField(p.Field).WithLimit(p.Limit).WithHint(p.Hint)})
 }
 

@@ -14,12 +14,12 @@ import (
 
 // Limits of a timeline: as much as a page can draw, in a response of a few megabytes.
 const (
-	defaultExact  = 2_000
-	timelineLanes = 500
-	timelineParts = 240    // buckets
-	slowestTries  = 10     // of a lane
-	medianSample  = 10_000 // durations from which the median is taken
-	slowFactor    = 3      // times the median
+	defaultExact       = 2_000
+	timelineLanes      = 500
+	timelineBuckets    = 240    // buckets
+	maxSlowestAttempts = 10     // of a lane
+	medianSample       = 10_000 // durations from which the median is taken
+	slowFactor         = 3      // times the median
 )
 
 func (a *API) timeline(ctx context.Context, in *struct {
@@ -31,7 +31,7 @@ func (a *API) timeline(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	return &Body[api.Timeline]{headers, timelineOf(snap, r, cmp.Or(in.Exact, defaultExact))}, nil
+	return &Body[api.Timeline]{headers, buildTimeline(snap, r, cmp.Or(in.Exact, defaultExact))}, nil
 }
 
 // lane is a lane under construction.
@@ -40,14 +40,14 @@ type lane struct {
 	steps []int // by bucket: the change in the number of running executions
 }
 
-// timelineOf builds the timeline of ended partitions in two passes: one finds its span, one fills it.
-func timelineOf(snap *state.Snapshot, r *state.Run, exact int) api.Timeline {
+// buildTimeline builds the timeline of ended partitions in two passes: one finds its span, one fills it.
+func buildTimeline(snap *state.Snapshot, r *state.Run, exact int) api.Timeline {
 	out := api.Timeline{Lanes: []api.TimelineLane{}}
 	if r.Partitions == nil {
 		return out
 	}
 	ended, start, end := 0, int64(0), int64(0)
-	each := func(f func(i int, row table.Row)) {
+	forEachEnded := func(f func(i int, row table.Row)) {
 		for _, s := range [...]sheaf.PartitionState{sheaf.PartitionSucceeded, sheaf.PartitionFailed} {
 			for i, row := range r.Partitions.In(s) {
 				if row.StartedMs > 0 && row.Node != 0 {
@@ -59,7 +59,7 @@ func timelineOf(snap *state.Snapshot, r *state.Run, exact int) api.Timeline {
 	var sample []uint32
 	counts := r.Counts()
 	stride := (counts.Succeeded+counts.Failed)/medianSample + 1
-	each(func(_ int, row table.Row) {
+	forEachEnded(func(_ int, row table.Row) {
 		if ended%stride == 0 {
 			sample = append(sample, row.DurationMs)
 		}
@@ -71,7 +71,7 @@ func timelineOf(snap *state.Snapshot, r *state.Run, exact int) api.Timeline {
 		ended++
 	})
 	if ended > exact {
-		out.BucketMs = max(1, (end-start+timelineParts)/timelineParts)
+		out.BucketMs = max(1, (end-start+timelineBuckets)/timelineBuckets)
 	}
 	if ended > 0 {
 		first, last := time.UnixMilli(start).UTC(), time.UnixMilli(end).UTC()
@@ -80,12 +80,12 @@ func timelineOf(snap *state.Snapshot, r *state.Run, exact int) api.Timeline {
 		out.SlowMs = slowFactor * int64(max(sample[len(sample)/2], 1))
 	}
 	lanes := map[uint32]*lane{}
-	laneOf := func(number uint32) *lane {
+	getLane := func(number uint32) *lane {
 		l := lanes[number]
 		if l == nil && len(lanes) < timelineLanes {
 			l = &lane{}
 			if n := snap.NodeByNumber(number); n != nil {
-				l.Node, l.Name = n.ID, shownName(n)
+				l.Node, l.Name = n.ID, displayName(n)
 			}
 			lanes[number] = l
 		}
@@ -96,17 +96,17 @@ func timelineOf(snap *state.Snapshot, r *state.Run, exact int) api.Timeline {
 			if c.Assigned == 0 {
 				continue
 			}
-			if l := laneOf(c.Node); l != nil {
+			if l := getLane(c.Node); l != nil {
 				l.Now = int(c.Assigned)
 			}
 		}
 	}
-	each(func(i int, row table.Row) {
+	forEachEnded(func(i int, row table.Row) {
 		slow := int64(row.DurationMs) > out.SlowMs
 		if slow {
 			out.Slow++
 		}
-		l := laneOf(row.Node)
+		l := getLane(row.Node)
 		if l == nil {
 			out.Others++
 			return
@@ -129,17 +129,19 @@ func (l *lane) add(i int, row table.Row, start, bucketMs int64, slow bool) {
 		l.Failed++
 	}
 	from := row.StartedMs - start
-	try := api.TimelineTry{Partition: i, StartMs: from, DurationMs: int64(row.DurationMs), Failed: failed}
+	attempt := api.TimelineTry{Partition: i, StartMs: from, DurationMs: int64(row.DurationMs), Failed: failed}
 	if bucketMs == 0 {
-		l.Tries = append(l.Tries, try)
+		l.Tries = append(l.Tries, attempt)
 		return
 	}
 	if slow {
-		at, _ := slices.BinarySearchFunc(l.Slowest, try, func(a, b api.TimelineTry) int { return cmp.Compare(b.DurationMs, a.DurationMs) })
-		l.Slowest = slices.Insert(l.Slowest, at, try)[:min(len(l.Slowest)+1, slowestTries)]
+		pos, _ := slices.BinarySearchFunc(l.Slowest, attempt, func(a, b api.TimelineTry) int {
+			return cmp.Compare(b.DurationMs, a.DurationMs)
+		})
+		l.Slowest = slices.Insert(l.Slowest, pos, attempt)[:min(len(l.Slowest)+1, maxSlowestAttempts)]
 	}
 	if l.steps == nil {
-		l.steps = make([]int, timelineParts+1)
+		l.steps = make([]int, timelineBuckets+1)
 	}
 	l.steps[from/bucketMs]++
 	l.steps[(from+int64(row.DurationMs))/bucketMs+1]--
@@ -154,8 +156,8 @@ func (l *lane) done() api.TimelineLane {
 		running += s
 		l.Busy = append(l.Busy, running)
 	}
-	if len(l.Busy) > timelineParts {
-		l.Busy = l.Busy[:timelineParts]
+	if len(l.Busy) > timelineBuckets {
+		l.Busy = l.Busy[:timelineBuckets]
 	}
 	return l.TimelineLane
 }

@@ -12,9 +12,9 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// ran returns a run of n partitions on two nodes. Each took 10 ms, one after the other, the odd ones on b. The last one
+// finishedRun returns a run of n partitions on two nodes. Each took 10 ms, one after the other, the odd ones on b. The last one
 // failed.
-func ran(t *testing.T, n int) (*state.Snapshot, *state.Run) {
+func finishedRun(t *testing.T, n int) (*state.Snapshot, *state.Run) {
 	t.Helper()
 	m := fsm.New(state.New(new(state.MemoryChunks)))
 	index := uint64(0)
@@ -67,8 +67,8 @@ func ran(t *testing.T, n int) (*state.Snapshot, *state.Run) {
 }
 
 func TestTimeline(t *testing.T) {
-	s, r := ran(t, 5)
-	got := timelineOf(s, r, 10)
+	s, r := finishedRun(t, 5)
+	got := buildTimeline(s, r, 10)
 	if got.Start.UnixMilli() != 1000 || got.End.UnixMilli() != 1050 || got.BucketMs != 0 || len(got.Lanes) != 2 {
 		t.Fatalf("%+v", got)
 	}
@@ -81,27 +81,27 @@ func TestTimeline(t *testing.T) {
 		t.Errorf("%+v", b)
 	}
 
-	got = timelineOf(s, r, 4)
+	got = buildTimeline(s, r, 4)
 	a, b = got.Lanes[0], got.Lanes[1]
-	if got.BucketMs != 1 || len(a.Busy) != timelineParts || a.Tries != nil || a.Busy[5] != 1 || a.Busy[15] != 0 || b.Busy[15] != 1 ||
+	if got.BucketMs != 1 || len(a.Busy) != timelineBuckets || a.Tries != nil || a.Busy[5] != 1 || a.Busy[15] != 0 || b.Busy[15] != 1 ||
 		slices.Max(a.Busy) != 1 {
 		t.Errorf("%+v", got)
 	}
-	if s, r = ran(t, 0); timelineOf(s, r, 4).Start != nil {
+	if s, r = finishedRun(t, 0); buildTimeline(s, r, 4).Start != nil {
 		t.Error("nothing has ended")
 	}
 }
 
 // TestLongTimeline: the buckets contain everything, up to the last moment.
 func TestLongTimeline(t *testing.T) {
-	s, r := ran(t, 1000)
-	got := timelineOf(s, r, 100)
+	s, r := finishedRun(t, 1000)
+	got := buildTimeline(s, r, 100)
 	for _, l := range got.Lanes {
 		if l.Ended != 500 || slices.Max(l.Busy) < 2 {
 			t.Errorf("%+v", l)
 		}
 	}
-	if span := got.End.Sub(*got.Start).Milliseconds(); got.BucketMs*timelineParts < span || got.Others != 0 {
+	if span := got.End.Sub(*got.Start).Milliseconds(); got.BucketMs*timelineBuckets < span || got.Others != 0 {
 		t.Errorf("%d ms a stretch do not cover %d ms", got.BucketMs, span)
 	}
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// pool joins gossip until the test ends.
-func pool(t *testing.T, self gossip.Member, join ...string) *gossip.Pool {
+// startGossip joins gossip until the test ends.
+func startGossip(t *testing.T, self gossip.Member, join ...string) *gossip.Pool {
 	t.Helper()
 	p, err := gossip.New(gossip.Config{Self: self, Bind: "127.0.0.1:0", Join: join, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
@@ -33,24 +33,24 @@ func pool(t *testing.T, self gossip.Member, join ...string) *gossip.Pool {
 // TestClientWaitsForAServer: a client that knows no server holds a request until one appears, and refuses it if none
 // does in time.
 func TestClientWaitsForAServer(t *testing.T) {
-	client := pool(t, gossip.Member{Name: "client"})
+	client := startGossip(t, gossip.Member{Name: "client"})
 	u := &upstream{Proxy: New(Config{Gossip: client})}
-	late := make(chan time.Time)
-	close(late)
-	if m, err := u.next(t.Context(), late, nil); sheaf.ClassOf(err) != sheaf.Unavailable {
+	expired := make(chan time.Time)
+	close(expired)
+	if m, err := u.next(t.Context(), expired, nil); sheaf.ClassOf(err) != sheaf.Unavailable {
 		t.Errorf("without a server %+v is asked, %v", m, err)
 	}
 	type answer struct {
 		m   gossip.Member
 		err error
 	}
-	asked := make(chan answer, 1)
+	results := make(chan answer, 1)
 	go func() {
 		m, err := u.next(t.Context(), nil, nil)
-		asked <- answer{m, err}
+		results <- answer{m, err}
 	}()
-	pool(t, gossip.Member{Name: "server", Server: "s", Address: "127.0.0.1:1", HTTP: "127.0.0.1:2"}, client.Address())
-	if got := <-asked; got.err != nil || got.m.Name != "server" {
+	startGossip(t, gossip.Member{Name: "server", Server: "s", Address: "127.0.0.1:1", HTTP: "127.0.0.1:2"}, client.Address())
+	if got := <-results; got.err != nil || got.m.Name != "server" {
 		t.Errorf("%+v is asked, %v", got.m, got.err)
 	}
 }

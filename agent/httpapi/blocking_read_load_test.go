@@ -16,15 +16,15 @@ import (
 	"github.com/sheaf-run/agent/agent"
 )
 
-// waiting opens n blocking reads that nothing should answer, and returns a function that ends them all. Reads refused
+// startBlockingReads opens n blocking reads that nothing should answer, and returns a function that ends them all. Reads refused
 // for lack of a slot are retried.
-func (s *served) waiting(path string, n int) (end func()) {
+func (s *testAgent) startBlockingReads(path string, n int) (end func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	transport := &http.Transport{MaxIdleConnsPerHost: n}
 	client := &http.Client{Transport: transport}
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	for range n {
-		all.Go(func() {
+		wg.Go(func() {
 			for ctx.Err() == nil {
 				req, err := http.NewRequestWithContext(ctx, http.MethodGet, s.base+path, nil)
 				if err != nil {
@@ -47,13 +47,13 @@ func (s *served) waiting(path string, n int) (end func()) {
 	}
 	return func() {
 		cancel()
-		all.Wait()
+		wg.Wait()
 		transport.CloseIdleConnections()
 	}
 }
 
-// untilFull waits until all slots are taken and the agent refuses another read.
-func (s *served) untilFull(path string) {
+// waitUntilFull waits until all slots are taken and the agent refuses another read.
+func (s *testAgent) waitUntilFull(path string) {
 	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); {
 		if status, h, _ := s.call("GET", path+"&wait=1ms", ""); status == http.StatusTooManyRequests {
 			if h.Get("Retry-After") == "" {
@@ -65,34 +65,34 @@ func (s *served) untilFull(path string) {
 	s.t.Fatal("the reads do not wait")
 }
 
-// waits opens n blocking reads and checks that the agent keeps working with bounded memory. The memory includes the
+// measureBlockingReads opens n blocking reads and checks that the agent keeps working with bounded memory. The memory includes the
 // callers', which are in the same process.
-func waits(t testing.TB, n int) (bytesEach float64) {
-	s := serve(t, func(c *agent.Config) {
+func measureBlockingReads(t testing.TB, n int) (bytesEach float64) {
+	s := startAgent(t, func(c *agent.Config) {
 		c.HTTP = &agent.HTTPConfig{MaxWaits: n, MaxConnections: 2*n + 100, MaxPerAddress: 2*n + 100}
 	})
-	s.done("first", 1)
+	s.runMockJob("first", 1)
 	_, h, _ := s.call("GET", "/v1/job/first", "")
 	path := "/v1/job/first?index=" + h.Get("X-Sheaf-Index")
-	before := inUse()
-	end := s.waiting(path+"&wait=10m", n)
-	s.untilFull(path)
-	each := float64(inUse()-before) / float64(n)
-	s.submitted("second") // other work continues, and wakes none of them
+	before := memoryInUse()
+	end := s.startBlockingReads(path+"&wait=10m", n)
+	s.waitUntilFull(path)
+	perRead := float64(memoryInUse()-before) / float64(n)
+	s.runByPolling("second") // other work continues, and wakes none of them
 	end()
-	return each
+	return perRead
 }
 
-// inUse returns the memory in use by heap and stacks.
-func inUse() int64 {
+// memoryInUse returns the memory in use by heap and stacks.
+func memoryInUse() int64 {
 	var m runtime.MemStats
 	runtime.GC()
 	runtime.ReadMemStats(&m)
 	return int64(m.HeapInuse + m.StackInuse)
 }
 
-// submitted submits a run and polls until it ends, because no slot for a blocking read is free.
-func (s *served) submitted(id string) {
+// runByPolling submits a run and polls until it ends, because no slot for a blocking read is free.
+func (s *testAgent) runByPolling(id string) {
 	s.t.Helper()
 	if status, _, body := s.call("PUT", "/v1/jobs", `{"id":"`+id+`","job":`+mockJob("noop", 3)+`}`); status != http.StatusOK {
 		s.t.Fatalf("submit while reads wait: %d %s", status, body)
@@ -110,30 +110,30 @@ func (s *served) submitted(id string) {
 // TestManyWaitingReads: as many reads as there are slots wait without being woken by other work, one more is refused,
 // and each costs tens of kilobytes, client and agent together.
 func TestManyWaitingReads(t *testing.T) {
-	if each := waits(t, 500); each > 256<<10 {
-		t.Errorf("%.0f bytes for each", each)
+	if perRead := measureBlockingReads(t, 500); perRead > 256<<10 {
+		t.Errorf("%.0f bytes for each", perRead)
 	}
 }
 
 // BenchmarkWaitingReads measures the memory of the default maximum of waiting reads.
 func BenchmarkWaitingReads(b *testing.B) {
 	for b.Loop() {
-		b.ReportMetric(waits(b, 4096), "bytes/read")
+		b.ReportMetric(measureBlockingReads(b, 4096), "bytes/read")
 	}
 }
 
 // TestTenThousandBlockingReads sends them from one address, within the default limits. Some wait, the others are
 // refused, and callers from other addresses notice nothing.
 func TestTenThousandBlockingReads(t *testing.T) {
-	s := serve(t)
-	s.done("first", 1)
+	s := startAgent(t)
+	s.runMockJob("first", 1)
 	_, h, _ := s.call("GET", "/v1/job/first", "")
 	address := strings.TrimPrefix(s.base, "http://")
 	request := fmt.Sprintf("GET /v1/job/first?wait=10m&index=%s HTTP/1.1\r\nHost: %s\r\n\r\n", h.Get("X-Sheaf-Index"), address)
 	const reads, dialing = 10_000, 64
-	var refused, cut atomic.Int64
+	var rejected, dropped atomic.Int64
 	var readers, dialers sync.WaitGroup
-	kept := make(chan net.Conn, reads)
+	conns := make(chan net.Conn, reads)
 	rest := make(chan struct{}, reads)
 	for range reads {
 		rest <- struct{}{}
@@ -143,9 +143,9 @@ func TestTenThousandBlockingReads(t *testing.T) {
 		line, err := bufio.NewReader(c).ReadString('\n')
 		switch {
 		case strings.HasPrefix(line, "HTTP/1.1 429 "):
-			refused.Add(1)
+			rejected.Add(1)
 		case err != nil:
-			cut.Add(1) // at the end, also the waiting ones
+			dropped.Add(1) // at the end, also the waiting ones
 		default:
 			t.Errorf("a read that should wait was answered %q", line)
 		}
@@ -156,12 +156,12 @@ func TestTenThousandBlockingReads(t *testing.T) {
 			for range rest {
 				c, err := net.Dial("tcp", address)
 				if err != nil {
-					cut.Add(1)
+					dropped.Add(1)
 					continue
 				}
-				kept <- c
+				conns <- c
 				if _, err := c.Write([]byte(request)); err != nil {
-					cut.Add(1)
+					dropped.Add(1)
 					c.Close()
 					continue
 				}
@@ -171,26 +171,26 @@ func TestTenThousandBlockingReads(t *testing.T) {
 	}
 	dialers.Wait()
 	const perAddress = 1024
-	for deadline := time.Now().Add(time.Minute); refused.Load()+cut.Load() < reads-perAddress; {
+	for deadline := time.Now().Add(time.Minute); rejected.Load()+dropped.Load() < reads-perAddress; {
 		if time.Now().After(deadline) {
-			t.Fatalf("of %d reads %d were refused and %d cut off: more than %d wait", reads, refused.Load(), cut.Load(), perAddress)
+			t.Fatalf("of %d reads %d were refused and %d cut off: more than %d wait", reads, rejected.Load(), dropped.Load(), perAddress)
 		}
 		<-time.After(10 * time.Millisecond)
 	}
-	if refused.Load() == 0 {
+	if rejected.Load() == 0 {
 		t.Error("none was told that it is one too many")
 	}
-	elsewhere := &net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}}
-	transport := &http.Transport{DialContext: elsewhere.DialContext}
+	otherDialer := &net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}}
+	transport := &http.Transport{DialContext: otherDialer.DialContext}
 	defer transport.CloseIdleConnections()
-	other := &served{t: t, base: s.base, http: &http.Client{Transport: transport}}
-	other.submitted("second")
-	waited := reads - refused.Load() - cut.Load()
+	other := &testAgent{t: t, base: s.base, http: &http.Client{Transport: transport}}
+	other.runByPolling("second")
+	waited := reads - rejected.Load() - dropped.Load()
 	if waited == 0 {
 		t.Error("none waits")
 	}
-	close(kept)
-	for c := range kept {
+	close(conns)
+	for c := range conns {
 		c.Close()
 	}
 	readers.Wait()

@@ -57,10 +57,10 @@ func (a *API) verifyRead(ctx context.Context, stale bool) error {
 	return a.Server.VerifyRead(ctx)
 }
 
-// view returns a snapshot for a read: one that holds every acknowledged write or, with stale, the server's current one.
+// snapshotForRead returns a snapshot for a read: one that holds every acknowledged write or, with stale, the server's current one.
 // With an index, view waits until look reports a higher one; look returns the index of the requested data and a channel
 // that closes when the data changes.
-func (a *API) view(ctx context.Context, p ReadParams,
+func (a *API) snapshotForRead(ctx context.Context, p ReadParams,
 	look func(*state.Snapshot) (index uint64, changed <-chan struct{})) (*state.Snapshot, ReadHeaders, error) {
 	after, wait, err := p.parse()
 	if err != nil {
@@ -72,7 +72,7 @@ func (a *API) view(ctx context.Context, p ReadParams,
 	snap := a.Server.Snapshot()
 	index, changed := look(snap)
 	if after > 0 && index <= after {
-		release, err := a.waits.take()
+		release, err := a.waits.acquire()
 		if err != nil {
 			return nil, ReadHeaders{}, err
 		}
@@ -100,16 +100,16 @@ func (a *API) view(ctx context.Context, p ReadParams,
 	}, nil
 }
 
-// ofRuns watches the runs of a namespace, or all runs with "*".
-func ofRuns(namespace string) func(*state.Snapshot) (uint64, <-chan struct{}) {
+// watchRuns watches the runs of a namespace, or all runs with "*".
+func watchRuns(namespace string) func(*state.Snapshot) (uint64, <-chan struct{}) {
 	return func(s *state.Snapshot) (uint64, <-chan struct{}) { return s.WatchRunsOf(namespace) }
 }
 
-// ofNodes watches all nodes.
-func ofNodes(s *state.Snapshot) (uint64, <-chan struct{}) { return s.WatchNodeTable() }
+// watchNodes watches all nodes.
+func watchNodes(s *state.Snapshot) (uint64, <-chan struct{}) { return s.WatchNodeTable() }
 
-// ofRun watches one run.
-func ofRun(id sheaf.RunID) func(*state.Snapshot) (uint64, <-chan struct{}) {
+// watchRun watches one run.
+func watchRun(id sheaf.RunID) func(*state.Snapshot) (uint64, <-chan struct{}) {
 	return func(s *state.Snapshot) (uint64, <-chan struct{}) {
 		r, ch := s.WatchRun(id)
 		if r == nil {
@@ -121,10 +121,10 @@ func ofRun(id sheaf.RunID) func(*state.Snapshot) (uint64, <-chan struct{}) {
 
 // findRun finds a run by its ID, a unique prefix of it, or its job's name, which means the latest run. It treats runs
 // that the caller may not read as missing.
-func findRun(s *state.Snapshot, namespace, ref string, who *acl.ACL) (*state.Run, error) {
+func findRun(s *state.Snapshot, namespace, ref string, callerACL *acl.ACL) (*state.Run, error) {
 	namespace = orDefault(namespace)
 	missing := sheaf.NotFound.Errorf("no run or job is called %q", ref).WithField("job").WithHint("`agent job list` lists the runs")
-	if !who.Allows(acl.ReadJobs, namespace) {
+	if !callerACL.Allows(acl.ReadJobs, namespace) {
 		return nil, missing
 	}
 	if r := s.Run(sheaf.RunID(ref)); r != nil && r.Job.Namespace == namespace {
@@ -149,7 +149,7 @@ func findRun(s *state.Snapshot, namespace, ref string, who *acl.ACL) (*state.Run
 		return found[0], nil
 	case 0:
 		// A tombstone does not say which namespace its run was in.
-		if who.IsManagement() && s.Tombstone(sheaf.RunID(ref)) != nil {
+		if callerACL.IsManagement() && s.Tombstone(sheaf.RunID(ref)) != nil {
 			return nil, sheaf.NotFound.Errorf("run %q was deleted, and its outputs with it", ref).WithField("job").
 				WithHint("the servers keep as many runs as `server { retention { … } }` says; submit the job again")
 		}

@@ -81,14 +81,14 @@ func checkKeys(data []byte) error {
 }
 
 func decodeError(err error) error {
-	var ours *Error
-	if errors.As(err, &ours) {
-		return ours
+	var domainErr *Error
+	if errors.As(err, &domainErr) {
+		return domainErr
 	}
-	var kind *json.UnmarshalTypeError
-	if errors.As(err, &kind) {
-		return Invalid.Errorf("%s: a %s is not allowed here", kind.Field, kind.Value).WithField(kind.Field).
-			WithHint("give a " + kind.Type.String())
+	var typeErr *json.UnmarshalTypeError
+	if errors.As(err, &typeErr) {
+		return Invalid.Errorf("%s: a %s is not allowed here", typeErr.Field, typeErr.Value).WithField(typeErr.Field).
+			WithHint("give a " + typeErr.Type.String())
 	}
 	if key, ok := strings.CutPrefix(err.Error(), "json: unknown field "); ok {
 		key = strings.Trim(key, `"`)

@@ -18,8 +18,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// failedWait bounds the answer of a node, because the caller waits for all of them.
-const failedWait = 30 * time.Second
+// failedOutputsTimeout bounds the answer of a node, because the caller waits for all of them.
+const failedOutputsTimeout = 30 * time.Second
 
 // failed lists the outputs of failed attempts that nodes keep. The state has only the latest attempts, so it asks every
 // node.
@@ -31,52 +31,52 @@ func (a *API) failed(w http.ResponseWriter, r *http.Request, in *struct {
 	if err != nil {
 		return err
 	}
-	of := sheaf.Ranges{{First: 0, Last: run.Counts().Total}} // with the reduce
+	partitions := sheaf.Ranges{{First: 0, Last: run.Counts().Total}} // with the reduce
 	if in.Partitions != "" {
-		if of, err = rangesOf(run, in.Partitions); err != nil {
+		if partitions, err = parsePartitions(run, in.Partitions); err != nil {
 			return err
 		}
 	}
 	req := &wire.ReadFailedRequest{Run: string(run.ID)}
-	for _, x := range of {
+	for _, x := range partitions {
 		req.First, req.Count = append(req.First, uint32(x.First)), append(req.Count, uint32(x.Last-x.First+1))
 	}
 	headers.write(w)
-	out := newLines(w)
+	out := newNDJSONWriter(w)
 	out.begin()
 	var mu sync.Mutex // guards out and silent
-	silent := 0
+	unreachable := 0
 	g, ctx := errgroup.WithContext(r.Context())
-	g.SetLimit(triesAtOnce)
+	g.SetLimit(nodeConcurrency)
 	nodes := slices.Collect(snap.Nodes())
 	if run.Spread != nil {
 		nodes = append(nodes, snap.Regions()...)
 	}
 	for _, n := range nodes {
 		g.Go(func() error {
-			var broken error // of the response
-			err := a.failedAt(ctx, n, req, func(f api.FailedOutput) error {
+			var writeErr error // of the response
+			err := a.readFailedOutputs(ctx, n, req, func(f api.FailedOutput) error {
 				mu.Lock()
 				defer mu.Unlock()
-				broken = out.write(f)
-				return broken
+				writeErr = out.write(f)
+				return writeErr
 			})
-			if err != nil && broken == nil && sheaf.ClassOf(nodeError(n.ID, err)) != sheaf.NotFound {
+			if err != nil && writeErr == nil && sheaf.ClassOf(nodeError(n.ID, err)) != sheaf.NotFound {
 				mu.Lock()
 				defer mu.Unlock()
-				silent++
+				unreachable++
 			}
-			return broken
+			return writeErr
 		})
 	}
 	err = g.Wait()
-	if err == nil && silent > 0 {
-		err = out.write(api.FailedOutput{Silent: silent})
+	if err == nil && unreachable > 0 {
+		err = out.write(api.FailedOutput{Silent: unreachable})
 	}
 	return out.end(err)
 }
 
-func (a *API) failedAt(ctx context.Context, n *state.Node, req *wire.ReadFailedRequest, each func(api.FailedOutput) error) error {
+func (a *API) readFailedOutputs(ctx context.Context, n *state.Node, req *wire.ReadFailedRequest, fn func(api.FailedOutput) error) error {
 	if n.Status != sheaf.NodeReady {
 		return fmt.Errorf("node %s is %s", n.ID, n.Status)
 	}
@@ -84,7 +84,7 @@ func (a *API) failedAt(ctx context.Context, n *state.Node, req *wire.ReadFailedR
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, failedWait)
+	ctx, cancel := context.WithTimeout(ctx, failedOutputsTimeout)
 	defer cancel()
 	stream, err := conn.ReadFailed(ctx, req)
 	if err != nil {
@@ -99,25 +99,25 @@ func (a *API) failedAt(ctx context.Context, n *state.Node, req *wire.ReadFailedR
 			return err
 		}
 		f := api.FailedOutput{Partition: int(m.Partition), Attempt: m.Attempt, Node: n.ID}
-		if f.Files, err = filesOf(m.ManifestJson); err != nil {
+		if f.Files, err = parseManifest(m.ManifestJson); err != nil {
 			return fmt.Errorf("read the manifest of partition %d, attempt %d: %w", m.Partition, m.Attempt, err)
 		}
-		if err := each(f); err != nil {
+		if err := fn(f); err != nil {
 			return err
 		}
 	}
 }
 
-// fileAt finds the node that has a file: that of the partition's latest execution, unless the request names one.
-func (a *API) fileAt(ctx context.Context, in *FileRead) (*state.Run, sheaf.Partition, wire.NodesClient, error) {
+// locateFile finds the node that has a file: that of the partition's latest execution, unless the request names one.
+func (a *API) locateFile(ctx context.Context, in *FileRead) (*state.Run, sheaf.Partition, wire.NodesClient, error) {
 	if in.Node == "" {
-		return a.located(ctx, in.ExecutionRead)
+		return a.locateExecution(ctx, in.ExecutionRead)
 	}
 	_, run, _, err := a.lookup(ctx, in.ReadParams, in.RunParams)
 	if err != nil {
 		return nil, sheaf.Partition{}, nil, err
 	}
-	n, err := partitionOf(run, in.Partition)
+	n, err := parsePartition(run, in.Partition)
 	if err != nil {
 		return nil, sheaf.Partition{}, nil, err
 	}

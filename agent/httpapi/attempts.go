@@ -18,10 +18,10 @@ import (
 )
 
 const (
-	// triesAtOnce is how many nodes are asked for attempts at once.
-	triesAtOnce = 64
-	// triesWait bounds a node's answer, because the caller waits for the whole list.
-	triesWait = 3 * time.Second
+	// nodeConcurrency is how many nodes are asked for attempts at once.
+	nodeConcurrency = 64
+	// attemptsTimeout bounds a node's answer, because the caller waits for the whole list.
+	attemptsTimeout = 3 * time.Second
 )
 
 func (a *API) listTries(ctx context.Context, in *struct {
@@ -33,28 +33,28 @@ func (a *API) listTries(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	n, err := partitionOf(r, in.N)
+	n, err := parsePartition(r, in.N)
 	if err != nil {
 		return nil, err
 	}
-	return &Body[api.TriesReply]{headers, a.tries(ctx, snap, r, snap.Partition(r, n))}, nil
+	return &Body[api.TriesReply]{headers, a.attempts(ctx, snap, r, snap.Partition(r, n))}, nil
 }
 
-// tries asks the nodes for the ended attempts at a partition. The state holds only the latest attempt. The others
+// attempts asks the nodes for the ended attempts at a partition. The state holds only the latest attempt. The others
 // matter only to people, so they stay with their logs on the nodes that ran them.
-func (a *API) tries(ctx context.Context, snap *state.Snapshot, r *state.Run, p sheaf.Partition) api.TriesReply {
-	maker, as := madeBy(r, p)
+func (a *API) attempts(ctx context.Context, snap *state.Snapshot, r *state.Run, p sheaf.Partition) api.TriesReply {
+	producerRun, producerIndex := producer(r, p)
 	out := api.TriesReply{Tries: []api.Try{}}
 	var mu sync.Mutex
 	var g errgroup.Group
-	g.SetLimit(triesAtOnce)
+	g.SetLimit(nodeConcurrency)
 	nodes := slices.Collect(snap.Nodes())
 	if r.Spread != nil {
 		nodes = append(nodes, snap.Regions()...)
 	}
 	for _, n := range nodes {
 		g.Go(func() error {
-			got, err := a.triesAt(ctx, n, &wire.ReadTriesRequest{Run: string(maker), Partition: uint32(as)})
+			got, err := a.readAttempts(ctx, n, &wire.ReadTriesRequest{Run: string(producerRun), Partition: uint32(producerIndex)})
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil && sheaf.ClassOf(nodeError(n.ID, err)) != sheaf.NotFound {
@@ -64,7 +64,7 @@ func (a *API) tries(ctx context.Context, snap *state.Snapshot, r *state.Run, p s
 				if !mayReadOutputs(ctx, r.Job.Namespace) {
 					t.Stderr = ""
 				}
-				out.Tries = append(out.Tries, tryFrom(n, t))
+				out.Tries = append(out.Tries, toAPIAttempt(n, t))
 			}
 			return nil
 		})
@@ -74,7 +74,7 @@ func (a *API) tries(ctx context.Context, snap *state.Snapshot, r *state.Run, p s
 	return out
 }
 
-func (a *API) triesAt(ctx context.Context, n *state.Node, req *wire.ReadTriesRequest) (*wire.ReadTriesReply, error) {
+func (a *API) readAttempts(ctx context.Context, n *state.Node, req *wire.ReadTriesRequest) (*wire.ReadTriesReply, error) {
 	if n.Status != sheaf.NodeReady {
 		return nil, fmt.Errorf("node %s is %s", n.ID, n.Status)
 	}
@@ -82,14 +82,14 @@ func (a *API) triesAt(ctx context.Context, n *state.Node, req *wire.ReadTriesReq
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, triesWait)
+	ctx, cancel := context.WithTimeout(ctx, attemptsTimeout)
 	defer cancel()
 	return conn.ReadTries(ctx, req)
 }
 
-func tryFrom(n *state.Node, t *wire.Try) api.Try {
+func toAPIAttempt(n *state.Node, t *wire.Try) api.Try {
 	out := api.Try{
-		Attempt: t.Attempt, Generation: t.Generation, Node: n.ID, NodeName: shownName(n), Outcome: "succeeded", Reason: t.Message,
+		Attempt: t.Attempt, Generation: t.Generation, Node: n.ID, NodeName: displayName(n), Outcome: "succeeded", Reason: t.Message,
 		Stderr:  t.Stderr,
 		Started: time.UnixMilli(t.StartedMs).UTC(), DurationMs: int64(t.DurationMs), KeptFiles: int(t.KeptFiles),
 	}
@@ -107,22 +107,22 @@ func tryFrom(n *state.Node, t *wire.Try) api.Try {
 	return out
 }
 
-// earlier says how the attempts before the latest one ended.
-func (a *API) earlier(ctx context.Context, snap *state.Snapshot, r *state.Run, p sheaf.Partition) []api.Reason {
+// earlierAttemptReasons says how the attempts before the latest one ended.
+func (a *API) earlierAttemptReasons(ctx context.Context, snap *state.Snapshot, r *state.Run, p sheaf.Partition) []api.Reason {
 	var list []api.Reason
 	var kept []string
-	for _, t := range a.tries(ctx, snap, r, p).Tries {
+	for _, t := range a.attempts(ctx, snap, r, p).Tries {
 		if t.KeptFiles > 0 {
 			kept = append(kept, fmt.Sprint(t.Attempt))
 		}
 		if t.Attempt == p.Attempt || t.Outcome == "succeeded" {
 			continue
 		}
-		what := fmt.Sprintf("attempt %d %s: %s", t.Attempt, t.Outcome, t.Reason)
+		msg := fmt.Sprintf("attempt %d %s: %s", t.Attempt, t.Outcome, t.Reason)
 		if t.ExitCode != nil {
-			what = fmt.Sprintf("attempt %d %s with exit code %d", t.Attempt, t.Outcome, *t.ExitCode)
+			msg = fmt.Sprintf("attempt %d %s with exit code %d", t.Attempt, t.Outcome, *t.ExitCode)
 		}
-		list = append(list, api.Reason{What: state.AppendCause(what, state.CauseLine(t.Stderr)), Node: t.Node, Name: t.NodeName})
+		list = append(list, api.Reason{What: state.AppendCause(msg, state.CauseLine(t.Stderr)), Node: t.Node, Name: t.NodeName})
 	}
 	if len(kept) > 0 {
 		slices.Reverse(kept)
@@ -133,9 +133,9 @@ func (a *API) earlier(ctx context.Context, snap *state.Snapshot, r *state.Run, p
 	return list
 }
 
-// tryOf returns an ended attempt, or nil if there is none.
-func (a *API) tryOf(ctx context.Context, r *state.Run, p sheaf.Partition, attempt uint32) *api.Try {
-	for _, t := range a.tries(ctx, a.Server.Snapshot(), r, p).Tries {
+// findAttempt returns an ended attempt, or nil if there is none.
+func (a *API) findAttempt(ctx context.Context, r *state.Run, p sheaf.Partition, attempt uint32) *api.Try {
+	for _, t := range a.attempts(ctx, a.Server.Snapshot(), r, p).Tries {
 		if t.Attempt == attempt {
 			return &t
 		}

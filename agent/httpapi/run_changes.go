@@ -30,7 +30,7 @@ func (a *API) change(ctx context.Context, in RunParams, c server.RunChange) (*Bo
 	if err != nil {
 		return nil, err
 	}
-	return &Body[sheaf.RunStub]{Body: a.visible(ctx, got.Run)}, nil
+	return &Body[sheaf.RunStub]{Body: a.visibleRun(ctx, got.Run)}, nil
 }
 
 func (a *API) hold(ctx context.Context, in *RunParams) (*Body[sheaf.RunStub], error) {
@@ -48,10 +48,10 @@ func (a *API) listEvaluations(ctx context.Context, in *struct {
 	PageParams
 	Namespace string `query:"namespace" maxLength:"64"`
 }) (*Body[[]sheaf.Evaluation], error) {
-	may := aclOf(ctx)
+	callerACL := aclFrom(ctx)
 	items := func(yield func(sheaf.Evaluation) bool) {
 		for _, e := range a.Server.Evaluations() {
-			if (in.Namespace == "*" || e.Namespace == orDefault(in.Namespace)) && may.Allows(ReadJobs, e.Namespace) &&
+			if (in.Namespace == "*" || e.Namespace == orDefault(in.Namespace)) && callerACL.Allows(ReadJobs, e.Namespace) &&
 				hasPrefix(e.Run, in.Prefix) && !yield(e) {
 				return
 			}

@@ -15,7 +15,7 @@ import (
 )
 
 // client returns a Go client for the agent.
-func (s *served) client() *api.Client {
+func (s *testAgent) client() *api.Client {
 	s.t.Helper()
 	c, err := api.New(api.Config{Address: s.base})
 	if err != nil {
@@ -52,9 +52,9 @@ func types(events []sheaf.Event) string {
 }
 
 func TestEvents(t *testing.T) {
-	s := serve(t, func(c *agent.Config) { c.HTTP = &agent.HTTPConfig{Heartbeat: "20ms"} })
+	s := startAgent(t, func(c *agent.Config) { c.HTTP = &agent.HTTPConfig{Heartbeat: "20ms"} })
 	c := s.client()
-	s.done("first", 3)
+	s.runMockJob("first", 3)
 	status, _, body := s.call("DELETE", "/v1/job/first", "")
 	if status != http.StatusNoContent {
 		t.Fatal(body)
@@ -94,7 +94,7 @@ func TestEvents(t *testing.T) {
 			break
 		}
 	}
-	for path, says := range map[string]string{
+	for path, want := range map[string]string{
 		"/v1/events?topic=nope":       `"field":"topic","limit":"run, partition`,
 		"/v1/events?filter=nope":      `"field":"filter"`,
 		"/v1/events?index=-1":         `"field":"index"`,
@@ -102,7 +102,7 @@ func TestEvents(t *testing.T) {
 		"/v1/agent/monitor?level=x":   `"field":"level"`,
 		"/v1/agent/monitor?agent=foo": `there is no agent`,
 	} {
-		if status, _, body := s.call("GET", path, ""); status < 400 || !strings.Contains(body, says) {
+		if status, _, body := s.call("GET", path, ""); status < 400 || !strings.Contains(body, want) {
 			t.Errorf("%s: %d %s", path, status, body)
 		}
 	}
@@ -110,8 +110,8 @@ func TestEvents(t *testing.T) {
 
 // TestServerSentEvents: a browser's EventSource gets the same events, and resumes with its own header.
 func TestServerSentEvents(t *testing.T) {
-	s := serve(t)
-	s.done("first", 1)
+	s := startAgent(t)
+	s.runMockJob("first", 1)
 	read := func(last string) (text string, id string) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
@@ -149,7 +149,7 @@ func TestServerSentEvents(t *testing.T) {
 }
 
 func TestMonitor(t *testing.T) {
-	s := serve(t, func(c *agent.Config) { c.HTTP = &agent.HTTPConfig{Heartbeat: "20ms"} })
+	s := startAgent(t, func(c *agent.Config) { c.HTTP = &agent.HTTPConfig{Heartbeat: "20ms"} })
 	ran := false
 	for line, err := range s.client().Monitor(t.Context(), api.MonitorOptions{Level: "debug"}) {
 		if err != nil {
@@ -157,7 +157,7 @@ func TestMonitor(t *testing.T) {
 		}
 		if !ran { // the stream is open, so it includes all later records
 			ran = true
-			s.done("r", 1)
+			s.runMockJob("r", 1)
 		}
 		if line.Level == "DEBUG" && line.Attrs["part"] != "" {
 			return
@@ -168,8 +168,8 @@ func TestMonitor(t *testing.T) {
 
 // TestWaitsAreBounded: reads that wait are refused above the limit, and accepted again later.
 func TestWaitsAreBounded(t *testing.T) {
-	s := serve(t, func(c *agent.Config) { c.HTTP = &agent.HTTPConfig{MaxWaits: 3} })
-	s.done("first", 1)
+	s := startAgent(t, func(c *agent.Config) { c.HTTP = &agent.HTTPConfig{MaxWaits: 3} })
+	s.runMockJob("first", 1)
 	_, h, _ := s.call("GET", "/v1/job/first", "")
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan int, 20)

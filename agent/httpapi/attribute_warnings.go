@@ -10,11 +10,11 @@ import (
 )
 
 // missingAttributes warns about references to attributes that an eligible node does not have. There, they are empty.
-func missingAttributes(job *sheaf.Job, now *state.Snapshot) (warnings []string) {
+func missingAttributes(job *sheaf.Job, snap *state.Snapshot) (warnings []string) {
 	needs := match.ForJob(job)
 	for _, ref := range jobspec.NodeAttributes(job) {
-		for n := range now.Nodes() {
-			if _, ok := n.Property(ref); !ok && len(needs.Feasible([]*sheaf.Node{&n.Node}, now.Level())) > 0 {
+		for n := range snap.Nodes() {
+			if _, ok := n.Property(ref); !ok && len(needs.Feasible([]*sheaf.Node{&n.Node}, snap.Level())) > 0 {
 				warnings = append(warnings, fmt.Sprintf("${%s} is empty on node %s, which has no such attribute: "+
 					"check its name, or add a constraint", ref, n.Name))
 				break

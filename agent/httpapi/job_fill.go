@@ -26,19 +26,19 @@ func (a *API) fillNow(job *sheaf.Job) (*sheaf.Job, error) {
 
 // submitFilled submits a job that is filled in now. If the run exists, it is compared with the job at the time of that run,
 // so that a repeated request yields the same run.
-func (a *API) submitFilled(ctx context.Context, id sheaf.RunID, job *sheaf.Job, with server.SubmitOptions) (server.RunResult, error) {
+func (a *API) submitFilled(ctx context.Context, id sheaf.RunID, job *sheaf.Job, opts server.SubmitOptions) (server.RunResult, error) {
 	at := time.UnixMilli(a.Server.AccessMs())
 	for {
-		filled := at
+		fillTime := at
 		if r := a.Server.Snapshot().Run(id); r != nil && r.Job.ScheduledAt != nil {
-			filled = *r.Job.ScheduledAt
+			fillTime = *r.Job.ScheduledAt
 		}
-		run, err := fill(job, filled)
+		run, err := fill(job, fillTime)
 		if err != nil {
 			return server.RunResult{}, err
 		}
-		got, err := a.Server.SubmitWith(ctx, id, *run, with)
-		if sheaf.ClassOf(err) != sheaf.Conflict || !filled.Equal(at) || run.ScheduledAt == nil {
+		got, err := a.Server.SubmitWith(ctx, id, *run, opts)
+		if sheaf.ClassOf(err) != sheaf.Conflict || !fillTime.Equal(at) || run.ScheduledAt == nil {
 			return got, err
 		}
 		r := a.Server.Snapshot().Run(id)

@@ -33,8 +33,8 @@ func TestMain(m *testing.M) {
 	leaktest.Main(m, goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode"))
 }
 
-// served is the API of a dev agent.
-type served struct {
+// testAgent is the API of a dev agent.
+type testAgent struct {
 	t      testing.TB
 	base   string
 	http   *http.Client
@@ -42,14 +42,14 @@ type served struct {
 }
 
 // url returns the URL of an endpoint.
-func (s *served) url(path string) string {
+func (s *testAgent) url(path string) string {
 	if s.region == "" {
 		return s.base + path
 	}
 	return s.base + "/v1/region/" + s.region + strings.TrimPrefix(path, "/v1")
 }
 
-func serve(t testing.TB, edits ...func(*agent.Config)) *served {
+func startAgent(t testing.TB, edits ...func(*agent.Config)) *testAgent {
 	t.Helper()
 	conf := agent.DevConfig("", agent.Ports{})
 	for _, edit := range edits {
@@ -77,11 +77,11 @@ func serve(t testing.TB, edits ...func(*agent.Config)) *served {
 		done <- err
 		t.Fatalf("the agent ended at once: %v", err)
 	}
-	return &served{t: t, base: a.HTTPAddress(), http: &http.Client{Transport: transport}}
+	return &testAgent{t: t, base: a.HTTPAddress(), http: &http.Client{Transport: transport}}
 }
 
 // call sends a request, with the body as JSON.
-func (s *served) call(method, path, body string) (int, http.Header, string) {
+func (s *testAgent) call(method, path, body string) (int, http.Header, string) {
 	s.t.Helper()
 	var rd io.Reader
 	if body != "" {
@@ -110,14 +110,14 @@ func mockJob(name string, count int) string {
 	return fmt.Sprintf(`{"name":%q,"count":%d,"task":{"name":"t","driver":"mock"}}`, name, count)
 }
 
-// done submits a mock job and waits until it ends.
-func (s *served) done(id string, count int) {
+// runMockJob submits a mock job and waits until it ends.
+func (s *testAgent) runMockJob(id string, count int) {
 	s.t.Helper()
-	s.finished(id, mockJob("noop", count))
+	s.runJob(id, mockJob("noop", count))
 }
 
-// finished submits a job and waits with blocking reads until it has succeeded.
-func (s *served) finished(id, job string) {
+// runJob submits a job and waits with blocking reads until it has succeeded.
+func (s *testAgent) runJob(id, job string) {
 	s.t.Helper()
 	if code, _, body := s.call("PUT", "/v1/jobs", fmt.Sprintf(`{"id":%q,"job":%s}`, id, job)); code != 200 {
 		s.t.Fatalf("submit: %d %s", code, body)
@@ -137,15 +137,15 @@ func (s *served) finished(id, job string) {
 	}
 }
 
-// TestServed calls every endpoint of a real agent, also with requests that it must refuse.
-func TestServed(t *testing.T) { serve(t).answers(t) }
+// TestEndpoints calls every endpoint of a real agent, also with requests that it must refuse.
+func TestEndpoints(t *testing.T) { startAgent(t).testEndpoints(t) }
 
-// TestServedAbroad is TestServed through an agent of another region.
-func TestServedAbroad(t *testing.T) { abroad(t).answers(t) }
+// TestEndpointsAcrossRegions is TestEndpoints through an agent of another region.
+func TestEndpointsAcrossRegions(t *testing.T) { viaOtherRegion(t).testEndpoints(t) }
 
-func (s *served) answers(t *testing.T) {
-	s.done("first", 3)
-	s.done("second", 1)
+func (s *testAgent) testEndpoints(t *testing.T) {
+	s.runMockJob("first", 3)
+	s.runMockJob("second", 1)
 	deep := `{"job":` + strings.Repeat("[", 20_000) + strings.Repeat("]", 20_000) + "}"
 	for _, c := range []struct {
 		method, path, body string
@@ -234,15 +234,15 @@ func (s *served) answers(t *testing.T) {
 			t.Errorf("%s %s: refused as %q", c.method, c.path, header.Get("Content-Type"))
 		}
 	}
-	t.Run("pages", s.pages)
-	t.Run("bodies", s.bodies)
-	t.Run("blocking", s.blocking)
-	t.Run("openapi", s.openAPI)
-	t.Run("metrics", s.metrics)
+	t.Run("pages", s.testPages)
+	t.Run("bodies", s.testBodyLimits)
+	t.Run("blocking", s.testBlockingReads)
+	t.Run("openapi", s.testOpenAPI)
+	t.Run("metrics", s.testMetrics)
 }
 
-// pages: the pages of a list add up to the whole list.
-func (s *served) pages(t *testing.T) {
+// testPages: the pages of a list add up to the whole list.
+func (s *testAgent) testPages(t *testing.T) {
 	got, token := []int{}, ""
 	for range 4 {
 		_, h, body := s.call("GET", "/v1/job/first/partitions?per_page=2&next_token="+token, "")
@@ -263,16 +263,16 @@ func (s *served) pages(t *testing.T) {
 }
 
 // zeros is an endless body that counts the bytes read.
-type zeros struct{ taken int }
+type zeros struct{ read int }
 
 func (z *zeros) Read(p []byte) (int, error) {
 	clear(p)
-	z.taken += len(p)
+	z.read += len(p)
 	return len(p), nil
 }
 
-// bodies: an endless body is refused early, and one that is not JSON before it is read.
-func (s *served) bodies(t *testing.T) {
+// testBodyLimits: an endless body is refused early, and one that is not JSON before it is read.
+func (s *testAgent) testBodyLimits(t *testing.T) {
 	for _, path := range []string{"PUT /v1/jobs", "POST /v1/inputs/preview", "POST /v1/jobs/parse"} {
 		method, path, _ := strings.Cut(path, " ")
 		z := &zeros{}
@@ -290,21 +290,21 @@ func (s *served) bodies(t *testing.T) {
 		if resp.StatusCode != http.StatusRequestEntityTooLarge || !bytes.Contains(b, []byte(`"limit":"`)) {
 			t.Errorf("%s %s: %d %s", method, path, resp.StatusCode, b)
 		}
-		if z.taken > 256<<20 {
-			t.Errorf("%s %s: %d bytes were taken", method, path, z.taken)
+		if z.read > 256<<20 {
+			t.Errorf("%s %s: %d bytes were taken", method, path, z.read)
 		}
 	}
 }
 
-// blocking: a read waits for a change to its subject, but not forever.
-func (s *served) blocking(t *testing.T) {
+// testBlockingReads: a read waits for a change to its subject, but not forever.
+func (s *testAgent) testBlockingReads(t *testing.T) {
 	_, h, _ := s.call("GET", "/v1/jobs", "")
 	woken := make(chan string)
 	go func() {
 		_, _, body := s.call("GET", "/v1/jobs?wait=2m&index="+h.Get("X-Sheaf-Index"), "")
 		woken <- body
 	}()
-	s.done("third", 1)
+	s.runMockJob("third", 1)
 	if body := <-woken; !strings.Contains(body, `"third"`) {
 		t.Errorf("woken without the change: %s", body)
 	}
@@ -315,8 +315,8 @@ func (s *served) blocking(t *testing.T) {
 	}
 }
 
-// openAPI: the document lists every endpoint called above.
-func (s *served) openAPI(t *testing.T) {
+// testOpenAPI: the document lists every endpoint called above.
+func (s *testAgent) testOpenAPI(t *testing.T) {
 	_, h, body := s.call("GET", "/v1/openapi.json", "")
 	var doc struct {
 		Paths map[string]map[string]json.RawMessage
@@ -333,8 +333,8 @@ func (s *served) openAPI(t *testing.T) {
 	}
 }
 
-// metrics: there are metrics of runs and partitions, but none is labelled by run or partition.
-func (s *served) metrics(t *testing.T) {
+// testMetrics: there are metrics of runs and partitions, but none is labelled by run or partition.
+func (s *testAgent) testMetrics(t *testing.T) {
 	_, _, body := s.call("GET", "/v1/metrics", "")
 	for _, want := range []string{
 		`sheaf_runs{status="succeeded"} 2`, `sheaf_partitions{state="succeeded"} 4`, `sheaf_server_results_total{outcome="committed"}`,

@@ -11,15 +11,15 @@ import (
 
 // missingMounts warns of inputs and outputs whose paths a task uses although nodes that can run the job make no mounts.
 // There, the program finds no files at such a path and may still succeed.
-func missingMounts(job *sheaf.Job, now *state.Snapshot) []string {
+func missingMounts(job *sheaf.Job, snap *state.Snapshot) []string {
 	named := jobspec.NamedMounts(job)
 	if len(named) == 0 {
 		return nil
 	}
 	without := map[string]int{} // nodes without mounts, by driver
 	needs := match.ForJob(job)
-	for n := range now.Nodes() {
-		if len(needs.Feasible([]*sheaf.Node{&n.Node}, now.Level())) == 0 {
+	for n := range snap.Nodes() {
+		if len(needs.Feasible([]*sheaf.Node{&n.Node}, snap.Level())) == 0 {
 			continue
 		}
 		for _, d := range n.Drivers {

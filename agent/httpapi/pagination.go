@@ -27,8 +27,8 @@ type PageParams struct {
 	Reverse   bool   `query:"reverse" doc:"descending order"`
 }
 
-// token encodes the key where the next page begins.
-func token(key string) string { return base64.RawURLEncoding.EncodeToString([]byte("k:" + key)) }
+// pageToken encodes the key where the next page begins.
+func pageToken(key string) string { return base64.RawURLEncoding.EncodeToString([]byte("k:" + key)) }
 
 func (p PageParams) from() (key string, err error) {
 	if p.NextToken == "" {
@@ -43,7 +43,7 @@ func (p PageParams) from() (key string, err error) {
 	return key, nil
 }
 
-var errOtherList = sheaf.Invalid.New("this page token belongs to another list").WithField("next_token")
+var errForeignPageToken = sheaf.Invalid.New("this page token belongs to another list").WithField("next_token")
 
 // number returns where the page begins, in a list whose keys are numbers.
 func (p PageParams) number() (int, error) {
@@ -53,7 +53,7 @@ func (p PageParams) number() (int, error) {
 	}
 	n, err := strconv.Atoi(key)
 	if err != nil || n < 0 {
-		return 0, errOtherList
+		return 0, errForeignPageToken
 	}
 	return n, nil
 }
@@ -119,7 +119,7 @@ func PageFrom[T any](ctx context.Context, p PageParams, items func(from string) 
 			continue
 		}
 		if len(page) == p.size() {
-			return page, token(key(item)), nil
+			return page, pageToken(key(item)), nil
 		}
 		page = append(page, item)
 	}

@@ -56,16 +56,16 @@ func (l troubledList[R, T]) page(ctx context.Context, p TroubledParams, headers 
 	if p.Reverse {
 		slices.Reverse(all)
 	}
-	var at keyed
+	var current keyed
 	var err error
 	out.Body, out.NextToken, err = PageFrom(ctx, p.PageParams, func(from string) iter.Seq[T] {
 		return func(yield func(T) bool) {
-			for _, at = range all {
-				if !p.skips(at.key, from) && !yield(l.describe(at.row)) {
+			for _, current = range all {
+				if !p.skips(current.key, from) && !yield(l.describe(current.row)) {
 					return
 				}
 			}
 		}
-	}, func(T) string { return at.key })
+	}, func(T) string { return current.key })
 	return out, err
 }

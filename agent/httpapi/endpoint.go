@@ -65,8 +65,8 @@ const bodyReadTimeout = 30 * time.Second
 // endpoint is a row of the table. It does not compile without a capability and a scope.
 type endpoint struct {
 	method, path string
-	needs        Capability
-	where        scope
+	capability   Capability
+	scope        scope
 	summary      string
 	maxBody      int64 // bytes; 0 allows no body
 	bind         func(*API, huma.API, endpoint)
@@ -80,42 +80,42 @@ func (e endpoint) withTable(path ...string) endpoint {
 }
 
 // typed returns an endpoint whose request and response huma decodes and encodes.
-func typed[I, O any](method, path string, needs Capability, where scope, summary string, maxBody int64,
+func typed[I, O any](method, path string, capability Capability, scope scope, summary string, maxBody int64,
 	h func(*API, context.Context, *I) (*O, error)) endpoint {
-	return endpoint{method: method, path: path, needs: needs, where: where, summary: summary, maxBody: maxBody,
+	return endpoint{method: method, path: path, capability: capability, scope: scope, summary: summary, maxBody: maxBody,
 		bind: func(a *API, router huma.API, e endpoint) {
 			huma.Register(router, a.operation(e), func(ctx context.Context, in *I) (*O, error) {
-				out, err := h(a, server.WithRequester(ctx, journeyOf(ctx).asker()), in)
-				journeyOf(ctx).note(in, out)
+				out, err := h(a, server.WithRequester(ctx, auditEntryFrom(ctx).requester()), in)
+				auditEntryFrom(ctx).setChange(in, out)
 				if err != nil {
-					return nil, problemOf(because(ctx, err))
+					return nil, toProblem(revokedOr(ctx, err))
 				}
 				return out, nil
 			})
 		}}
 }
 
-// reply describes the response of a raw endpoint: its media type and, for NDJSON, the type of a line.
-type reply struct {
-	kind string
-	item reflect.Type // nil for bytes
+// rawResponse describes the response of a raw endpoint: its media type and, for NDJSON, the type of a line.
+type rawResponse struct {
+	contentType string
+	item        reflect.Type // nil for bytes
 }
 
 // linesOf describes NDJSON with one T per line.
-func linesOf[T any]() reply { return reply{"application/x-ndjson", reflect.TypeFor[T]()} }
+func linesOf[T any]() rawResponse { return rawResponse{"application/x-ndjson", reflect.TypeFor[T]()} }
 
 // bytesAs describes a response of bytes with a media type.
-func bytesAs(kind string) reply { return reply{kind: kind} }
+func bytesAs(kind string) rawResponse { return rawResponse{contentType: kind} }
 
 // raw returns an endpoint that writes its response itself. Its parameters are decoded and documented like those of a
 // typed one. The handler may return an error only if it has written nothing.
-func raw[I any](method, path string, needs Capability, where scope, summary string, maxBody int64, gives reply,
+func raw[I any](method, path string, capability Capability, scope scope, summary string, maxBody int64, response rawResponse,
 	h func(*API, http.ResponseWriter, *http.Request, *I) error) endpoint {
-	return endpoint{method: method, path: path, needs: needs, where: where, summary: summary, maxBody: maxBody,
+	return endpoint{method: method, path: path, capability: capability, scope: scope, summary: summary, maxBody: maxBody,
 		bind: func(a *API, router huma.API, e endpoint) {
 			op := a.operation(e)
 			op.Responses = map[string]*huma.Response{
-				"200": {Content: map[string]*huma.MediaType{gives.kind: {Schema: gives.schema(router)}}},
+				"200": {Content: map[string]*huma.MediaType{response.contentType: {Schema: response.schema(router)}}},
 			}
 			huma.Register(router, op, func(ctx context.Context, in *I) (*huma.StreamResponse, error) {
 				return &huma.StreamResponse{Body: func(hc huma.Context) {
@@ -124,14 +124,14 @@ func raw[I any](method, path string, needs Capability, where scope, summary stri
 					// deadline.
 					_ = http.NewResponseController(w).SetReadDeadline(time.Time{})
 					if err := h(a, w, r.WithContext(ctx), in); err != nil {
-						writeProblem(w, a.log, because(ctx, err))
+						writeProblem(w, a.log, revokedOr(ctx, err))
 					}
 				}}, nil
 			})
 		}}
 }
 
-func (g reply) schema(router huma.API) *huma.Schema {
+func (g rawResponse) schema(router huma.API) *huma.Schema {
 	if g.item == nil {
 		return &huma.Schema{Type: huma.TypeString, Format: "binary"}
 	}
@@ -142,26 +142,26 @@ func (a *API) operation(e endpoint) huma.Operation {
 	op := huma.Operation{
 		OperationID: operationID(e.method, e.path), Method: e.method, Path: e.path, Summary: e.summary,
 		MaxBodyBytes: e.maxBody, BodyReadTimeout: bodyReadTimeout, SkipValidateBody: true,
-		Metadata:    map[string]any{"needs": e.needs, "where": e.where.name},
-		Extensions:  map[string]any{"x-sheaf-capability": string(e.needs)},
-		Middlewares: huma.Middlewares{recorded(e), a.authorized(e), a.refuseUnknown},
+		Metadata:    map[string]any{"needs": e.capability, "where": e.scope.name},
+		Extensions:  map[string]any{"x-sheaf-capability": string(e.capability)},
+		Middlewares: huma.Middlewares{auditEndpoint(e), a.authorize(e), a.rejectUnknownParams},
 	}
 	if e.table != nil {
 		op.Middlewares = append(op.Middlewares, a.takesTable(e.table...))
 	}
-	if e.needs != Anyone {
+	if e.capability != Anyone {
 		op.Security = []map[string][]string{{"token": {}}, {"bearer": {}}}
 	}
 	return op
 }
 
-// alongside are the query parameters that every endpoint accepts, because clients may send their namespace and region
+// commonParams are the query parameters that every endpoint accepts, because clients may send their namespace and region
 // with every request.
-var alongside = []string{"namespace", "region", "stale"}
+var commonParams = []string{"namespace", "region", "stale"}
 
-// refuseUnknown refuses query parameters that the endpoint does not have. Ignoring a mistyped filter could, for
+// rejectUnknownParams refuses query parameters that the endpoint does not have. Ignoring a mistyped filter could, for
 // example, delete a whole list instead of a part.
-func (a *API) refuseUnknown(hc huma.Context, next func(huma.Context)) {
+func (a *API) rejectUnknownParams(hc huma.Context, next func(huma.Context)) {
 	var known []string
 	for _, p := range hc.Operation().Parameters {
 		if p.In == "query" {
@@ -170,16 +170,16 @@ func (a *API) refuseUnknown(hc huma.Context, next func(huma.Context)) {
 	}
 	u := hc.URL()
 	for _, name := range slices.Sorted(maps.Keys(u.Query())) {
-		if slices.Contains(known, name) || slices.Contains(alongside, name) {
+		if slices.Contains(known, name) || slices.Contains(commonParams, name) {
 			continue
 		}
 		_, w := humago.Unwrap(hc)
-		takes := "none"
+		accepted := "none"
 		if len(known) > 0 {
-			takes = strings.Join(known, ", ")
+			accepted = strings.Join(known, ", ")
 		}
 		writeProblem(w, a.log, sheaf.Invalid.Errorf("%s has no query parameter %q", u.Path, name).WithField(name).
-			WithHint("it takes: "+takes))
+			WithHint("it takes: "+accepted))
 		return
 	}
 	next(hc)

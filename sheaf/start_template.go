@@ -10,20 +10,20 @@ import (
 // that [Expand] reads. Other texts, such as sources and globs, have another one: only these references and their escaped
 // form, "$${param.NAME}", have a meaning, and any other "${" is plain text.
 
-// startRoots begin the references that a start fills in.
-var startRoots = []string{"param.", "schedule."}
+// startPrefixes begin the references that a start fills in.
+var startPrefixes = []string{"param.", "schedule."}
 
 // IsStartReference reports whether name is that of a parameter, or of a value of the schedule.
 func IsStartReference(name string) bool {
-	return strings.HasPrefix(name, startRoots[0]) || strings.HasPrefix(name, startRoots[1])
+	return strings.HasPrefix(name, startPrefixes[0]) || strings.HasPrefix(name, startPrefixes[1])
 }
 
 // ParameterReference returns the reference to a parameter.
-func ParameterReference(name string) string { return startRoots[0] + name }
+func ParameterReference(name string) string { return startPrefixes[0] + name }
 
 // EscapeStart escapes a text, so that no start fills in anything.
 func EscapeStart(s string) string {
-	for _, root := range startRoots {
+	for _, root := range startPrefixes {
 		s = strings.ReplaceAll(s, "${"+root, "$${"+root)
 	}
 	return s
@@ -32,7 +32,7 @@ func EscapeStart(s string) string {
 // indexStartReference returns the index of the first "${param." or "${schedule.", or -1.
 func indexStartReference(s string) int {
 	first := -1
-	for _, root := range startRoots {
+	for _, root := range startPrefixes {
 		if i := strings.Index(s, "${"+root); i >= 0 && (first < 0 || i < first) {
 			first = i
 		}
@@ -40,103 +40,103 @@ func indexStartReference(s string) int {
 	return first
 }
 
-// textKind says what surrounds a value that a start fills in.
-type textKind int
+// stringKind says what surrounds a value that a start fills in.
+type stringKind int
 
 const (
-	plainText textKind = iota
-	fileText           // of a file that is marked as a template
-	taskText           // a template that is expanded again when the task runs
-	urlText
-	globText
+	plainString stringKind = iota
+	fileString             // of a file that is marked as a template
+	taskString             // a template that is expanded again when the task runs
+	urlString
+	globString
 )
 
-// textChange returns a new text for the one at a JSON path.
-type textChange func(path string, kind textKind, s string) string
+// stringMapper returns a new text for the one at a JSON path.
+type stringMapper func(path string, kind stringKind, s string) string
 
-// mapTexts returns a copy of the job with other texts: those that may refer to values of a start.
-func (j *Job) mapTexts(change textChange) *Job {
-	is := *j
+// mapStrings returns a copy of the job with other texts: those that may refer to values of a start.
+func (j *Job) mapStrings(fn stringMapper) *Job {
+	out := *j
 	if j.Templated {
-		is.Inputs = append([]Input(nil), j.Inputs...)
-		for i := range is.Inputs {
-			is.Inputs[i].Source = change(fmt.Sprintf("inputs[%d].source", i), urlText, is.Inputs[i].Source)
+		out.Inputs = append([]Input(nil), j.Inputs...)
+		for i := range out.Inputs {
+			out.Inputs[i].Source = fn(fmt.Sprintf("inputs[%d].source", i), urlString, out.Inputs[i].Source)
 		}
 		if j.Split != nil {
 			s := *j.Split
-			s.Glob = change("split.glob", globText, s.Glob)
+			s.Glob = fn("split.glob", globString, s.Glob)
 			if s.Combine != nil {
-				s.Combine = s.Combine.mapGlobs("split.combine", change)
+				s.Combine = s.Combine.mapGlobs("split.combine", fn)
 			}
-			is.Split = &s
+			out.Split = &s
 		}
 		if j.Publish != nil {
-			is.Publish = &Publish{To: change("publish.to", urlText, j.Publish.To)}
+			out.Publish = &Publish{To: fn("publish.to", urlString, j.Publish.To)}
 		}
-		is.Meta = mapValues("meta", plainText, j.Meta, change)
+		out.Meta = mapValues("meta", plainString, j.Meta, fn)
 	}
-	is.Task = j.Task.mapTexts("task", change)
+	out.Task = j.Task.mapStrings("task", fn)
 	if j.Reduce != nil {
 		r := *j.Reduce
-		r.Task = r.Task.mapTexts("reduce.task", change)
-		is.Reduce = &r
+		r.Task = r.Task.mapStrings("reduce.task", fn)
+		out.Reduce = &r
 	}
-	return &is
+	return &out
 }
 
-func mapValues(path string, kind textKind, m map[string]string, change textChange) map[string]string {
+func mapValues(path string, kind stringKind, m map[string]string, fn stringMapper) map[string]string {
 	if m == nil {
 		return nil
 	}
-	is := make(map[string]string, len(m))
+	out := make(map[string]string, len(m))
 	for key, s := range m {
-		is[key] = change(path+"."+key, kind, s)
+		out[key] = fn(path+"."+key, kind, s)
 	}
-	return is
+	return out
 }
 
-func (c *Combine) mapGlobs(path string, change textChange) *Combine {
-	is := *c
+func (c *Combine) mapGlobs(path string, fn stringMapper) *Combine {
+	out := *c
 	if c.Over != nil {
 		o := *c.Over
-		o.Glob = change(path+".over.glob", globText, o.Glob)
-		is.Over = &o
+		o.Glob = fn(path+".over.glob", globString, o.Glob)
+		out.Over = &o
 	}
-	is.Of = append([]Combine(nil), c.Of...)
-	for i := range is.Of {
-		is.Of[i] = *is.Of[i].mapGlobs(fmt.Sprintf("%s.of[%d]", path, i), change)
+	out.Of = append([]Combine(nil), c.Of...)
+	for i := range out.Of {
+		out.Of[i] = *out.Of[i].mapGlobs(fmt.Sprintf("%s.of[%d]", path, i), fn)
 	}
-	return &is
+	return &out
 }
 
-func (t Task) mapTexts(path string, change textChange) Task {
+func (t Task) mapStrings(path string, fn stringMapper) Task {
 	if t.Config != nil {
-		t.Config, _ = mapConfig(path+".config", t.Config, change).(map[string]any)
+		t.Config, _ = mapConfig(path+".config", t.Config, fn).(map[string]any)
 	}
-	t.Env = mapValues(path+".env", taskText, t.Env, change)
+	t.Env = mapValues(path+".env", taskString, t.Env, fn)
 	t.Files = append([]JobFile(nil), t.Files...)
 	for i, f := range t.Files {
 		if f.Template && f.Data != nil {
-			t.Files[i].Data = []byte(change(fmt.Sprintf("%s.files[%d].data", path, i), fileText, string(f.Data)))
+			t.Files[i].Data = []byte(fn(fmt.Sprintf("%s.files[%d].data", path, i), fileString, string(f.Data)))
 		}
 	}
 	return t
 }
 
-func mapConfig(path string, v any, change textChange) any {
+func mapConfig(path string, v any, fn stringMapper) any {
 	switch v := v.(type) {
 	case string:
-		return change(path, taskText, v)
+		return fn(path, taskString, v)
 	case []any:
 		list := make([]any, len(v))
 		for i, x := range v {
-			list[i] = mapConfig(fmt.Sprintf("%s[%d]", path, i), x, change)
+			list[i] = mapConfig(fmt.Sprintf("%s[%d]", path, i), x, fn)
 		}
 		return list
 	case map[string]any:
 		m := make(map[string]any, len(v))
 		for key, x := range v {
-			m[key] = mapConfig(path+"."+key, x, change)
+			m[key] = mapConfig(path+"."+key, x, fn)
 		}
 		return m
 	}
@@ -149,11 +149,11 @@ type StartReference struct{ Path, Name string }
 // StartReferences returns the references in the job's texts that a start fills in, in no particular order.
 func (j *Job) StartReferences() []StartReference {
 	var found []StartReference
-	j.mapTexts(func(path string, kind textKind, s string) string {
+	j.mapStrings(func(path string, kind stringKind, s string) string {
 		if indexStartReference(s) < 0 {
 			return s
 		}
-		if kind == taskText {
+		if kind == taskString {
 			for _, name := range startReferencesIn(s) {
 				found = append(found, StartReference{path, name})
 			}
@@ -171,14 +171,14 @@ func (j *Job) StartReferences() []StartReference {
 func (j *Job) SettleTemplates() {
 	isTemplate := func(f JobFile) bool { return f.Template }
 	refers := slices.ContainsFunc(j.Task.Files, isTemplate) || j.Reduce != nil && slices.ContainsFunc(j.Reduce.Task.Files, isTemplate)
-	j.mapTexts(func(_ string, kind textKind, s string) string {
-		refers = refers || indexStartReference(s) >= 0 && (kind != taskText || len(startReferencesIn(s)) > 0)
+	j.mapStrings(func(_ string, kind stringKind, s string) string {
+		refers = refers || indexStartReference(s) >= 0 && (kind != taskString || len(startReferencesIn(s)) > 0)
 		return s
 	})
 	if refers && !j.Templated {
-		j.Templated = true // so that mapTexts changes all of them
-		*j = *j.mapTexts(func(_ string, kind textKind, s string) string {
-			if kind == taskText || kind == fileText {
+		j.Templated = true // so that mapStrings changes all of them
+		*j = *j.mapStrings(func(_ string, kind stringKind, s string) string {
+			if kind == taskString || kind == fileString {
 				return s
 			}
 			return EscapeStart(s)
