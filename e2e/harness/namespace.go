@@ -67,7 +67,8 @@ const (
 func (n Namespace) Filter(hook Hook, rules string) {
 	n.t.Helper()
 	script := fmt.Sprintf(
-		"table inet sheaf_%[1]s\ndelete table inet sheaf_%[1]s\ntable inet sheaf_%[1]s {\n chain c {\n type filter hook %[1]s priority 0\n %[2]s\n }\n}\n",
+		"table inet sheaf_%[1]s\ndelete table inet sheaf_%[1]s\ntable inet sheaf_%[1]s {\n"+
+			" chain c {\n type filter hook %[1]s priority 0\n %[2]s\n }\n}\n",
 		hook, strings.ReplaceAll(rules, "; ", "\n "))
 	nft := n.Command("nft", "-f", "-")
 	nft.Stdin = strings.NewReader(script)

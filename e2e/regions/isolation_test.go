@@ -68,16 +68,16 @@ func frozenServer(f *federation, t *testing.T) {
 
 // distantRegion: a region with a high latency stays reachable.
 func distantRegion(f *federation, t *testing.T) {
-	const remote = 800 * time.Millisecond
-	f.ap.setRoundTrip(remote)
+	const slowTrip = 800 * time.Millisecond
+	f.ap.setRoundTrip(slowTrip)
 	c := connect(f.us.Leader(), f.ap.name, f.rootToken)
 	for start := time.Now(); time.Since(start) < 2*detectionLimit; time.Sleep(harness.PollInterval) {
 		if _, err := harness.Probe(c.Leader); err != nil {
-			t.Fatalf("with a round trip of %s: %v", (remote+roundTrip)/2, err)
+			t.Fatalf("with a round trip of %s: %v", (slowTrip+roundTrip)/2, err)
 		}
 	}
-	if trip := reachableRegions(f.us.Leader())[f.ap.name]; trip < remote/2 {
-		t.Errorf("round trip to %s: got %s, want more than %s", f.ap.name, trip, remote/2)
+	if trip := reachableRegions(f.us.Leader())[f.ap.name]; trip < slowTrip/2 {
+		t.Errorf("round trip to %s: got %s, want more than %s", f.ap.name, trip, slowTrip/2)
 	}
 }
 

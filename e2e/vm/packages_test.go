@@ -11,10 +11,10 @@ import (
 	"testing"
 )
 
-// testedPackages are the packages whose tests depend on the kernel, on systemd or on containerd. Tests in skip need
-// cgroup v1, or name an address outside the machine.
+// testedPackages are the packages whose tests depend on the kernel, on systemd or on containerd. Tests in skip name
+// an address outside the machine.
 var testedPackages = []struct{ pkg, skip string }{
-	{"drivers/cgroup", "TestUnitInV1"},
+	{"drivers/cgroup", ""},
 	{"client/fingerprint", ""},
 	{"drivers/exec", ""},
 	{"drivers/wasm", "TestPrepareRejectsLocations"},
@@ -29,7 +29,8 @@ func TestPackages(t *testing.T) {
 }
 
 // containerdTests are the driver's tests of limits, file systems and restarts. All of its tests take an hour in the machine.
-const containerdTests = "^(TestLimitsAreVisible|TestSameLimits|TestEarlierCgroup|TestKilledBeforeTheAgent|TestSnapshotter|TestSnapshotterFallback|TestPooledConfinement|TestKilledDaemon)$"
+const containerdTests = "^(TestLimitsAreVisible|TestSameLimits|TestEarlierCgroup|TestKilledBeforeTheAgent|" +
+	"TestSnapshotter|TestSnapshotterFallback|TestPooledConfinement|TestKilledDaemon)$"
 
 // TestContainerd runs the driver's tests with the versions of containerd that its users have: Debian's, and two that
 // make vm-test builds.
