@@ -1,0 +1,191 @@
+// Package cmdline turns the command of `agent run` into the task of a job. It finds the placeholders, computes their values for each
+// item, and rewrites shell scripts so that they get those values as arguments and never as code.
+package cmdline
+
+import (
+	"fmt"
+	"os/exec"
+	"slices"
+	"strings"
+
+	"github.com/sheaf-run/agent/command/run/items"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// Options are the settings of a command besides its arguments.
+type Options struct {
+	Env      map[string]string // of -env; the values may have placeholders
+	NoAppend bool              // a command without a placeholder does not get {}
+	// StagedOut is the template of the directory in which a partition of a Staged list writes its {out}.
+	StagedOut string
+}
+
+// Command is a command with placeholders, for the items of one list.
+type Command struct {
+	list    *items.List
+	options Options
+	typed   []word // the arguments with the shell of a one-argument command, and with an appended {}
+	args    []word // those of the task
+	env     map[string]word
+	script  *script // nil unless typed has a script with placeholders
+	usesOut bool
+	outs    []outUse
+	columns []part // of the job's rows
+	budget  items.Budget
+}
+
+// Parse reads a command and checks it against all items. It may turn the batches of the list into items, so the caller
+// uses the list's items only afterwards.
+func Parse(args []string, list *items.List, o Options) (*Command, error) {
+	if len(args) == 0 || args[0] == "" {
+		return nil, sheaf.Invalid.New("the command is empty").WithHint("write it after --, as in: agent run '*.log' -- gzip {}")
+	}
+	c := &Command{list: list, options: o, env: map[string]word{}}
+	s := newScanner(list)
+	for _, arg := range args {
+		c.typed = append(c.typed, s.scan(arg))
+	}
+	for name, value := range o.Env {
+		c.env[name] = s.scan(value)
+	}
+	if s.err != nil {
+		return nil, s.err
+	}
+	oneArgument := len(args) == 1 && c.needsShell(c.typed[0])
+	if oneArgument {
+		c.typed = append(defaultShell(), c.typed[0])
+	}
+	if list.Kind != items.None && !o.NoAppend && !slices.ContainsFunc(c.words(c.typed), word.hasPlaceholder) {
+		if err := c.appendItem(s.scan("{}"), oneArgument); err != nil {
+			return nil, err
+		}
+	}
+	var typed []word
+	call, hasScript := findShell(c.Typed())
+	for i, w := range c.typed {
+		if hasScript && i == call.script && w.isItem() && w[0].source == fromRow {
+			return nil, sheaf.Invalid.New("the script is nothing but {}, but the rows have several columns").
+				WithHint("list the commands in a file with one on each line")
+		}
+		typed = append(typed, c.splitRow(w)...)
+	}
+	c.typed = typed
+	for _, step := range []func() error{c.rewriteScript, c.checkSingleValues, c.setBudget, c.checkOut, c.checkIntegers,
+		c.setColumns} {
+		if err := step(); err != nil {
+			return nil, err
+		}
+	}
+	return c, nil
+}
+
+// words returns arguments followed by the values of variables.
+func (c *Command) words(args []word) []word {
+	words := slices.Clone(args)
+	for _, name := range c.envNames() {
+		words = append(words, c.env[name])
+	}
+	return words
+}
+
+// needsShell reports whether the only argument of a command is a script.
+func (c *Command) needsShell(w word) bool {
+	if w.isItem() { // a list of commands, or of programs
+		return c.list.Kind == items.Lines || w[0].source == fromColumn && (c.list.Kind == items.Rows || c.list.Kind == items.Sweep)
+	}
+	if !slices.ContainsFunc(w, func(p part) bool { return p.source == literal && strings.ContainsAny(p.text, " \t\n|&;<>()$`") }) {
+		return false
+	}
+	_, err := exec.LookPath(w.String())
+	return err != nil
+}
+
+func defaultShell() []word {
+	if _, err := exec.LookPath("bash"); err != nil {
+		return []word{literalWord("sh"), literalWord("-c")}
+	}
+	return []word{literalWord("bash"), literalWord("-o"), literalWord("pipefail"), literalWord("-c")}
+}
+
+// appendItem adds {} to a command without placeholders.
+func (c *Command) appendItem(item word, oneArgument bool) error {
+	last := len(c.typed) - 1
+	text := c.typed[last].String()
+	if oneArgument {
+		text = strings.TrimRight(text, " \t\n")
+		if !takesArgument(text) {
+			return sheaf.Invalid.Errorf("the command %q has no placeholder, and {} cannot be appended to it", text).
+				WithHint("write {} where the item belongs")
+		}
+		c.typed[last] = append(literalWord(text+" "), item...)
+		return nil
+	}
+	// The first argument after a script is its $0, which "$1" and "$@" would miss.
+	if call, ok := findShell(wordStrings(c.typed)); ok && call.script == last && !strings.Contains(text, "$0") &&
+		!strings.Contains(text, "${0") {
+		c.typed = append(c.typed, literalWord(call.name))
+	}
+	c.typed = append(c.typed, item)
+	return nil
+}
+
+func wordStrings(words []word) []string {
+	list := make([]string, len(words))
+	for i, w := range words {
+		list[i] = w.String()
+	}
+	return list
+}
+
+// splitRow turns an argument that is nothing but {} into an argument for each column. In a batch, each row is one argument.
+func (c *Command) splitRow(w word) []word {
+	if len(w) != 1 || w[0].source != fromRow || c.several() {
+		return []word{w}
+	}
+	words := make([]word, len(c.list.Columns))
+	for i := range words {
+		words[i] = word{{text: fmt.Sprintf("{%d%s}", i+1, w[0].modifier), source: fromColumn, column: i, modifier: w[0].modifier}}
+	}
+	return words
+}
+
+// several reports whether a partition may have more than one member.
+func (c *Command) several() bool { return c.list.Batched() || c.list.Grouped() }
+
+// repeats reports whether a word becomes one argument for each member of a partition.
+func (c *Command) repeats(w word) bool { return c.several() && slices.ContainsFunc(w, part.perMember) }
+
+// checkSingleValues rejects several values where only one fits.
+func (c *Command) checkSingleValues() error {
+	if c.repeats(c.args[0]) {
+		return severalValuesError(c.args[0], "the program")
+	}
+	for _, name := range c.envNames() {
+		if c.repeats(c.env[name]) {
+			return severalValuesError(c.env[name], "the variable "+name)
+		}
+	}
+	return nil
+}
+
+func severalValuesError(w word, where string) error {
+	return sheaf.Invalid.Errorf("%q has a value for each item of a batch or group, but %s takes only one", w.String(), where).
+		WithHint(`use it as an argument, or loop in a script: for f in {}; do … "$f"; done`)
+}
+
+// Plan returns the partitions of the items that keep accepts, or of all items if it is nil.
+func (c *Command) Plan(keep func(item int) bool) *items.Plan { return c.list.Plan(keep, c.budget) }
+
+// Typed returns the command as it was typed, with the shell of a one-argument command and with an appended {}.
+func (c *Command) Typed() []string { return wordStrings(c.typed) }
+
+// uses reports whether the task has a placeholder with this source.
+func (c *Command) uses(s source) bool {
+	return slices.ContainsFunc(slices.Concat(c.words(c.args)...), func(p part) bool { return p.source == s })
+}
+
+// UsesNumber reports whether the command depends on the position of an item in its list, through {#} or a numbered {out}.
+func (c *Command) UsesNumber() bool {
+	numberedOut := (c.list.Kind == items.Lines || c.list.Kind == items.Rows) && !c.several()
+	return c.uses(fromNumber) || numberedOut && c.UsesOut()
+}

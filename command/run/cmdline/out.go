@@ -1,0 +1,137 @@
+package cmdline
+
+import (
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/sheaf-run/agent/command/run/items"
+	"github.com/sheaf-run/agent/internal/modifier"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// outUse is a path that begins with {out}.
+type outUse struct {
+	modifier modifier.Modifier
+	suffix   word // the rest of the path, as far as it is known
+	complete bool // nothing unknown follows
+}
+
+// findOuts returns the uses of {out} in a word. In a script, a path ends at a space or an operator, and quotes are not part of it.
+func findOuts(w word, inScript bool) (uses []outUse) {
+	for i, p := range w {
+		if p.source != fromOut || p.modifier == modifier.Name || p.modifier == modifier.NameStem {
+			continue
+		}
+		use := outUse{modifier: p.modifier, complete: true}
+		for _, next := range w[i+1:] {
+			if next.source == fromOut {
+				use.complete = false
+				break
+			}
+			end := -1
+			if next.source == literal && inScript {
+				next.text = strings.NewReplacer(`"`, "", "'", "").Replace(next.text)
+				if end = strings.IndexAny(next.text, " \t\n|&;<>()$`\\*?[{"); end >= 0 {
+					use.complete, next.text = strings.ContainsAny(next.text[end:end+1], "\n|&;<>)") ||
+						next.text[end] == ' ' && !strings.ContainsAny(w.String(), `"'`), next.text[:end]
+				}
+			}
+			if use.suffix = append(use.suffix, next); end >= 0 {
+				break
+			}
+		}
+		uses = append(uses, use)
+	}
+	return uses
+}
+
+// UsesOut reports whether the command has {out}.
+func (c *Command) UsesOut() bool { return c.usesOut }
+
+// OutDirs returns the directories below -o that must exist when a partition starts: the parent of {out}, and {out} itself if a
+// slash follows it. "." is -o itself.
+func (c *Command) OutDirs(plan *items.Plan, partition int) []string { return c.outDirs(plan.Out(partition)) }
+
+func (c *Command) outDirs(out string) []string {
+	dirs := []string{path.Dir(out)}
+	for _, use := range c.outs {
+		suffix := use.suffix.String()
+		if !strings.HasPrefix(suffix, "/") && (suffix != "" || !c.list.Batched()) {
+			continue
+		}
+		if dir := path.Clean(use.modifier.Apply(out)); !slices.Contains(dirs, dir) {
+			dirs = append(dirs, dir)
+		}
+	}
+	return dirs
+}
+
+// outValue returns the value of {out} with a modifier, which never changes the directory that stands for -o.
+func outValue(dir, out string, m modifier.Modifier) string {
+	out = m.Apply(out)
+	switch {
+	case m == modifier.Name || m == modifier.NameStem:
+		return out
+	case out == "" || out == ".":
+		return items.GuardDash(dir)
+	}
+	return items.GuardDash(strings.TrimSuffix(dir, "/") + "/" + out)
+}
+
+// stagedOut returns the template of {out} if the job's own split finds the items.
+func (c *Command) stagedOut(m modifier.Modifier) string {
+	if c.options.StagedOut == "" {
+		return ""
+	}
+	name, stem := "${item.number}", "${item.number}"
+	if c.list.Split.Records == "" && !c.several() {
+		name, stem = "${item.name}", "${item.name_stem}"
+	}
+	return map[modifier.Modifier]string{modifier.None: c.options.StagedOut + "/" + name, modifier.Stem: c.options.StagedOut + "/" + stem,
+		modifier.Dir: c.options.StagedOut, modifier.Name: name, modifier.NameStem: stem}[m]
+}
+
+// checkOut returns the errors of -o and {out} that are known before the run.
+func (c *Command) checkOut() error {
+	l := c.list
+	c.usesOut = c.uses(fromOut)
+	switch {
+	case l.OutDir() != "" && slices.Contains(l.Columns, "out"):
+		return sheaf.Invalid.New(`a column named "out" cannot be combined with -o, which defines {out}`).WithHint("rename the column")
+	case l.OutDir() == "" && c.usesOut:
+		return sheaf.Invalid.New("{out} needs -o").WithHint("add -o DIR, or write {{out}} for a literal {out}")
+	case l.OutDir() != "" && !c.usesOut && l.Kind != items.Rows && l.Kind != items.Sweep:
+		return sheaf.Invalid.New("-o needs {out} in the command").
+			WithHint("write {out} where the command names its output, or 'COMMAND {} > {out}' to save its stdout")
+	}
+	for i, w := range c.words(c.typed) {
+		c.outs = append(c.outs, findOuts(w, c.script != nil && i == c.script.index)...)
+	}
+	// Batches share -o, unless they would all write the same name there.
+	if fixed := slices.ContainsFunc(c.outs, outUse.isFixed); fixed || c.uses(fromNumber) {
+		l.NumberBatches(c.budget, fixed)
+	}
+	if l.Kind == items.None || l.Kind == items.Staged || l.Batched() {
+		return nil
+	}
+	for _, use := range c.outs {
+		suffix := use.suffix.String()
+		shared := !use.complete || strings.HasSuffix(suffix, "/") || use.modifier == modifier.Dir && suffix == "" ||
+			c.repeats(use.suffix)
+		err := l.CheckOutputs(func(item int) string {
+			member, _ := l.Members(item)
+			return path.Clean(use.modifier.Apply(l.Out(item)) + c.expand(use.suffix, position{item: item, member: member}))
+		}, shared)
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// isFixed reports whether the path is more than the directory {out}, and has no other placeholder that sets it apart within that.
+func (u outUse) isFixed() bool {
+	suffix := u.suffix.String()
+	return suffix != "" && suffix[0] != '/' || strings.Trim(suffix, "/") != "" && !u.suffix.hasPlaceholder()
+}

@@ -1,0 +1,181 @@
+package cmdline
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/sheaf-run/agent/command/run/items"
+	"github.com/sheaf-run/agent/internal/modifier"
+	"github.com/sheaf-run/agent/jobspec"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// source is where a part of an argument comes from.
+type source uint8
+
+const (
+	literal    source = iota
+	fromColumn        // {NAME}, {1}, and {} if there is one column
+	fromRow           // {} if there are several columns
+	fromNumber
+	fromKey
+	fromOut
+)
+
+// part is a literal or a placeholder.
+type part struct {
+	text     string // the literal, or the placeholder as it was typed
+	source   source
+	column   int
+	modifier modifier.Modifier
+}
+
+// word is an argument.
+type word []part
+
+func literalWord(s string) word { return word{{text: s}} }
+
+// String returns the word with its placeholders as they were typed.
+func (w word) String() string {
+	var b strings.Builder
+	for _, p := range w {
+		b.WriteString(p.text)
+	}
+	return b.String()
+}
+
+func (w word) hasPlaceholder() bool {
+	return slices.ContainsFunc(w, func(p part) bool { return p.source != literal })
+}
+
+// perMember reports whether each member of a batch or group has a value of its own.
+func (p part) perMember() bool { return p.source == fromColumn || p.source == fromRow }
+
+// isItem reports whether the word is nothing but {}.
+func (w word) isItem() bool { return len(w) == 1 && w[0].source != literal && w[0].text == "{}" }
+
+// scanner finds placeholders.
+type scanner struct {
+	columns []string // nil if there are no items
+	grouped bool
+	err     error // the first placeholder that is misspelled or ambiguous
+}
+
+func newScanner(l *items.List) *scanner { return &scanner{columns: l.Columns, grouped: l.Grouped()} }
+
+// HasPlaceholder reports whether a command would use lines of stdin as items.
+func HasPlaceholder(args ...string) bool {
+	s := &scanner{columns: []string{"1"}, grouped: true}
+	return slices.ContainsFunc(args, func(arg string) bool { return s.scan(arg).hasPlaceholder() })
+}
+
+// scan splits an argument into literals and placeholders.
+func (s *scanner) scan(arg string) word {
+	var w word
+	var text strings.Builder
+	flush := func() {
+		if text.Len() > 0 {
+			w = append(w, part{text: text.String()})
+			text.Reset()
+		}
+	}
+	done := 0
+	for open := 0; open < len(arg); open++ {
+		if arg[open] != '{' || open > 0 && arg[open-1] == '$' {
+			continue
+		}
+		length := strings.IndexAny(arg[open+1:], "{}")
+		if length < 0 || arg[open+1+length] == '{' {
+			continue
+		}
+		content, end := arg[open+1:open+1+length], open+length+2
+		doubled := open > done && arg[open-1] == '{' && strings.HasPrefix(arg[end:], "}")
+		p, ok := s.resolve(content)
+		switch {
+		case ok && doubled:
+			text.WriteString(arg[done:open] + content)
+			done = end
+		case ok:
+			s.checkAmbiguity(p)
+			text.WriteString(arg[done:open])
+			flush()
+			w, done = append(w, p), end
+		case !doubled:
+			s.checkSpelling(content)
+		}
+	}
+	text.WriteString(arg[done:])
+	flush()
+	return w
+}
+
+// resolve returns the placeholder with this content between its braces.
+func (s *scanner) resolve(content string) (part, bool) {
+	name, mod := modifier.Cut(content)
+	if content != "" && slices.Contains(s.columns, content) {
+		name, mod = content, modifier.None
+	}
+	p := part{text: "{" + content + "}", source: fromColumn, column: slices.Index(s.columns, name), modifier: mod}
+	switch n := columnNumber(name); {
+	case name != "" && p.column >= 0:
+		return p, true
+	case name == "out":
+		p.source = fromOut
+	case s.columns == nil:
+		return p, false
+	case name == "" && len(s.columns) > 1:
+		p.source = fromRow
+	case name == "" || n >= 1 && n <= len(s.columns):
+		p.column = max(n-1, 0)
+	case content == "#":
+		p.source = fromNumber
+	case name == "key" && s.grouped:
+		p.source = fromKey
+	default:
+		return p, false
+	}
+	return p, true
+}
+
+// columnNumber returns the number that a name is, or 0.
+func columnNumber(name string) int {
+	if n, err := strconv.Atoi(name); err == nil && strconv.Itoa(n) == name {
+		return n
+	}
+	return 0
+}
+
+// checkAmbiguity rejects a number that is the name of one column and the position of another.
+func (s *scanner) checkAmbiguity(p part) {
+	if p.source != fromColumn || s.err != nil || p.text != "{"+s.columns[p.column]+string(p.modifier)+"}" {
+		return
+	}
+	if n := columnNumber(s.columns[p.column]); n >= 1 && n <= len(s.columns) && n != p.column+1 {
+		s.err = sheaf.Invalid.Errorf("%s is ambiguous: column %d is named %q, and column %d is named \"%d\"", p.text, n, s.columns[n-1],
+			p.column+1, n).WithHint("add -no-header if the first line has values; otherwise rename the column")
+	}
+}
+
+var (
+	// identifier matches strings that could name a column, unlike the code and data of other languages.
+	identifier = regexp.MustCompile(`^[\pL_][\pL\pN_-]*$`)
+	// awkStatements are whole awk programs that look like the name of a column.
+	awkStatements = []string{"print", "next", "nextfile", "exit", "getline"}
+)
+
+// checkSpelling rejects a name in braces that looks like a misspelled column.
+func (s *scanner) checkSpelling(content string) {
+	name, mod := modifier.Cut(content)
+	if s.err != nil || !identifier.MatchString(name) || slices.Contains(awkStatements, name) {
+		return
+	}
+	// Nearest alone is too generous for an error: it finds "id" for "end".
+	nearest := jobspec.Nearest(name, s.columns)
+	if nearest != "" && (strings.EqualFold(name[:1], nearest[:1]) || len(name) > 2 && strings.HasSuffix(nearest, name[len(name)-2:])) {
+		s.err = sheaf.Invalid.Errorf("unknown placeholder {%s}", content).
+			WithHint(fmt.Sprintf("did you mean {%s%s}? If the braces are meant for the program, write { %s }", nearest, mod, content))
+	}
+}

@@ -1,0 +1,155 @@
+package cmdline
+
+import (
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/run/items"
+)
+
+// style is how a value is written into a script for people to read.
+type style uint8
+
+const (
+	notShown style = iota // the script is shown as the task gets it
+	asArgument
+	asNextArgument
+	alwaysQuoted
+	inSingleQuotes
+	inDoubleQuotes
+)
+
+// Render returns the command of a partition as a line for a shell. {out} is the final path below -o. Without a plan, Render
+// shows the placeholders.
+func (c *Command) Render(plan *items.Plan, partition int) string {
+	if plan == nil || c.list.Kind == items.Staged {
+		return quoteAll(c.Typed())
+	}
+	values := func(w word) (list []string) {
+		at := position{item: int(plan.Items(partition)[0]), outDir: c.list.OutDir()}
+		for at.member = range plan.Members(partition) {
+			if list = append(list, c.expand(w, at)); !c.repeats(w) {
+				break
+			}
+		}
+		return list
+	}
+	words := c.args
+	if text, ok := c.script.show(values); ok {
+		words = slices.Clone(c.typed)
+		words[c.script.index] = literalWord(text)
+	}
+	var args []string
+	for _, name := range c.envNames() {
+		args = append(args, name+"="+values(c.env[name])[0])
+	}
+	if len(args) > 0 {
+		args = slices.Insert(args, 0, "env")
+	}
+	for _, w := range words {
+		args = append(args, values(w)...)
+	}
+	line := quoteAll(args)
+	if first := args[0]; quote(first) == first && (strings.Contains(first, "=") || slices.Contains(shellWords, first)) {
+		line = "env " + line
+	}
+	if !c.usesOut {
+		return line
+	}
+	var dirs []string
+	for _, dir := range c.OutDirs(plan, partition) {
+		dirs = append(dirs, items.GuardDash(path.Join(c.list.OutDir(), dir)))
+	}
+	return "mkdir -p " + quoteAll(dirs[min(1, len(dirs)-1):]) + " && " + line
+}
+
+// shellWords are programs for which a shell would use a keyword with other options.
+var shellWords = []string{"time"}
+
+// show returns the script with its values in it. ok is false if that is not possible.
+func (s *script) show(values func(word) []string) (text string, ok bool) {
+	if s == nil {
+		return "", false
+	}
+	edits := slices.Clone(s.edits)
+	for i, e := range edits {
+		if e.value == nil {
+			continue
+		}
+		list := values(e.value)
+		switch e.style {
+		case asArgument, asNextArgument:
+			for k, v := range list {
+				list[k] = output.ShellQuote(v)
+				if v == "" {
+					list[k] = "''"
+				}
+			}
+			if edits[i].text = strings.Join(list, " "); e.style == asNextArgument {
+				edits[i].text = " " + edits[i].text
+			}
+		case alwaysQuoted:
+			edits[i].text = singleQuote(list[0])
+		case inSingleQuotes:
+			edits[i].text = strings.ReplaceAll(list[0], "'", `'\''`)
+		case inDoubleQuotes:
+			edits[i].text = doubleQuoteEscaper.Replace(list[0])
+		default:
+			return "", false
+		}
+	}
+	return apply(s.text, edits), true
+}
+
+var doubleQuoteEscaper = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "$", `\$`, "`", "\\`")
+
+func quoteAll(args []string) string {
+	quoted := make([]string, len(args))
+	for i, arg := range args {
+		quoted[i] = quote(arg)
+	}
+	return strings.Join(quoted, " ")
+}
+
+// quote returns a word for any POSIX shell. printf writes the bytes that a terminal would not show or copy.
+func quote(s string) string {
+	if s == "" {
+		return "''"
+	}
+	var b strings.Builder
+	for s != "" {
+		n := spanPrintable(s, true)
+		switch text := s[:n]; {
+		case n == 0:
+			n = spanPrintable(s, false)
+			b.WriteString(`"$(printf '`)
+			for i := range n {
+				fmt.Fprintf(&b, `\%03o`, s[i])
+			}
+			b.WriteString(`')"`)
+		case strings.Contains(text, "'") && !strings.ContainsAny(text, "\"$`\\!"):
+			b.WriteString(`"` + text + `"`)
+		default:
+			b.WriteString(output.ShellQuote(text))
+		}
+		s = s[n:]
+	}
+	return b.String()
+}
+
+// spanPrintable returns the length of the prefix whose characters are all printable, or all not. A newline counts as printable.
+func spanPrintable(s string, want bool) int {
+	for i := 0; i < len(s); {
+		r, n := utf8.DecodeRuneInString(s[i:])
+		if printable := r == '\n' || unicode.IsPrint(r) && (r != utf8.RuneError || n > 1); printable != want {
+			return i
+		}
+		i += n
+	}
+	return len(s)
+}

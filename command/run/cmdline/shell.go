@@ -1,0 +1,146 @@
+package cmdline
+
+import (
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"mvdan.cc/sh/v3/syntax"
+)
+
+var (
+	posixShells = []string{"sh", "bash", "dash", "ash", "ksh", "mksh", "zsh"}
+	// otherShells run the argument after -c as a script that this package cannot rewrite.
+	otherShells = []string{"fish", "csh", "tcsh", "su", "runuser", "flock"}
+	// textTools never run their arguments, as in: grep bash -c FILE.
+	textTools = regexp.MustCompile(`^(echo|printf|[a-z]*grep|rg|ag|ack)$`)
+	// argumentAdders give the command in their arguments further arguments.
+	argumentAdders = []string{"xargs", "parallel", "find"}
+	shellOption    = regexp.MustCompile(`^[-+][-a-zA-Z]*$`)
+)
+
+// shellCall is a shell with a script among the arguments of a command.
+type shellCall struct {
+	name   string // of the shell, without its directory
+	script int    // index of the argument
+	adder  string // the program before it that adds arguments, if any
+}
+
+// findShell finds a shell with -c, also after a wrapper such as timeout, sudo or docker.
+func findShell(args []string) (shellCall, bool) {
+	if len(args) == 0 || textTools.MatchString(path.Base(args[0])) {
+		return shellCall{}, false
+	}
+	var call shellCall
+	for i, arg := range args {
+		call.name = path.Base(arg)
+		if slices.Contains(argumentAdders, call.name) {
+			call.adder = call.name
+		}
+		if !slices.Contains(posixShells, call.name) {
+			continue
+		}
+		if n := scriptIndex(args[i+1:]); n >= 0 {
+			call.script = i + 1 + n
+			return call, true
+		}
+	}
+	return shellCall{}, false
+}
+
+// scriptIndex returns the index of the script among the arguments of a shell, or -1 if it has no -c.
+func scriptIndex(args []string) int {
+	i, hasScript := 0, false
+	for i < len(args) && shellOption.MatchString(args[i]) {
+		option := args[i]
+		i++
+		if option == "--" || option == "-" {
+			break
+		}
+		if option == "--rcfile" || option == "--init-file" {
+			i++
+		} else if !strings.HasPrefix(option, "--") {
+			hasScript = hasScript || strings.Contains(option, "c")
+			i += strings.Count(strings.ToLower(option), "o")
+		}
+	}
+	if !hasScript || i >= len(args) {
+		return -1
+	}
+	return i
+}
+
+// findOtherShell finds a script for one of otherShells.
+func findOtherShell(args []string) (shellCall, bool) {
+	i := slices.Index(args, "-c")
+	if i < 1 || i+1 == len(args) || !slices.Contains(otherShells, path.Base(args[0])) {
+		return shellCall{}, false
+	}
+	// The -c of flock follows its file. A later one belongs to the command that it runs.
+	if name := path.Base(args[0]); name != "flock" || i == 2 || i > 2 && strings.HasPrefix(args[i-2], "-") {
+		return shellCall{name: name, script: i + 1}, true
+	}
+	return shellCall{}, false
+}
+
+// parseScript reads all scripts as bash does, because sh may be bash.
+func parseScript(text string) (*syntax.File, error) {
+	return syntax.NewParser(syntax.KeepComments(true)).Parse(strings.NewReader(text), "")
+}
+
+// takesArgument reports whether a word that is appended to a script becomes an argument of its last command.
+func takesArgument(script string) bool {
+	last := marker(0)
+	file, err := parseScript(script + " " + last)
+	if err != nil {
+		return false
+	}
+	found := false
+	syntax.Walk(file, func(n syntax.Node) bool {
+		if call, ok := n.(*syntax.CallExpr); ok && len(call.Args) > 1 && call.Args[len(call.Args)-1].Lit() == last {
+			found = true
+		}
+		return !found
+	})
+	return found
+}
+
+var (
+	unquotedEscape = regexp.MustCompile(`(?s)\\(.)`)
+	quotedEscape   = regexp.MustCompile("\\\\([$`\"\\\\])")
+)
+
+// constant returns the value of a word without expansions.
+func constant(w *syntax.Word) (string, bool) {
+	var b strings.Builder
+	for i, p := range w.Parts {
+		switch p := p.(type) {
+		case *syntax.Lit:
+			if active := unquotedEscape.ReplaceAllString(p.Value, ""); strings.ContainsAny(active, "*?[{") ||
+				i == 0 && strings.HasPrefix(p.Value, "~") {
+				return "", false
+			}
+			b.WriteString(unquotedEscape.ReplaceAllString(p.Value, "$1"))
+		case *syntax.SglQuoted:
+			if p.Dollar {
+				return "", false
+			}
+			b.WriteString(p.Value)
+		case *syntax.DblQuoted:
+			for _, inner := range p.Parts {
+				lit, ok := inner.(*syntax.Lit)
+				if !ok {
+					return "", false
+				}
+				b.WriteString(quotedEscape.ReplaceAllString(lit.Value, "$1"))
+			}
+		default:
+			return "", false
+		}
+	}
+	return b.String(), true
+}
+
+// singleQuote quotes a string without adding a backslash.
+func singleQuote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'"'"'`) + "'" }

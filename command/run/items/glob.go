@@ -1,0 +1,283 @@
+package items
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+
+	"mvdan.cc/sh/v3/expand"
+	"mvdan.cc/sh/v3/pattern"
+	"mvdan.cc/sh/v3/syntax"
+
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+const (
+	// readDirBatch is the number of directory entries in memory at a time.
+	readDirBatch = 1024
+	// maxWarnings limits the unreadable directories that are named.
+	maxWarnings = 5
+)
+
+func isGlob(s string) bool { return strings.ContainsAny(s, `*?[{\`) }
+
+// segment is the part of a glob between two slashes.
+type segment struct {
+	literal string
+	match   func(name string) bool // nil for a literal and for **
+	deep    bool                   // **
+}
+
+// walker finds the matches of a glob.
+type walker struct {
+	list      *List
+	out       *outDir
+	dirsOnly  bool
+	ancestors []fs.FileInfo // directories that ** is in, to detect cycles of links
+
+	sawOut, sawDir bool // why there may be no match
+}
+
+// expand appends the matches of a glob, sorted for each alternative of its braces.
+func (l *List) expand(ctx context.Context, glob string, out *outDir) error {
+	w := &walker{list: l, out: out}
+	word := &syntax.Word{Parts: []syntax.WordPart{&syntax.Lit{Value: glob}}}
+	syntax.SplitBraces(word)
+	before, prefix := len(l.values), fixedPrefix(glob)
+	for alternative, err := range expand.BracesSeq(nil, word) {
+		if err == nil {
+			err = w.expand(ctx, alternative.Lit())
+		}
+		if _, ok := errors.AsType[*sheaf.Error](err); ok || ctx.Err() != nil {
+			return errors.Join(err, ctx.Err())
+		} else if err != nil {
+			return sheaf.Invalid.Errorf("invalid glob %q: %v", glob, err).WithHint(`write \[ and \{ for the characters themselves`)
+		}
+	}
+	l.skips = slices.Grow(l.skips, len(l.values)-before)
+	for m := before; m < len(l.values); m++ {
+		path := GuardDash(l.values[m])
+		l.skips = append(l.skips, uint16(len(prefix)+len(path)-len(l.values[m])))
+		l.values[m] = path
+	}
+	if len(l.values) > before {
+		return nil
+	}
+	e := sheaf.Invalid.Errorf("%q matches nothing", glob)
+	switch {
+	case w.sawOut:
+		return e.WithHint("globs never match below -o: choose a directory for -o that does not contain the items")
+	case w.sawDir:
+		return e.WithHint(fmt.Sprintf("it matches only directories: write %s for them, or %s for their files",
+			output.ShellQuote(glob+"/"), output.ShellQuote(glob+"/**")))
+	case len(l.Warnings) > 0:
+		return e.WithHint(l.Warnings[len(l.Warnings)-1])
+	case prefix != "" && !exists(prefix):
+		return e.WithHint(fmt.Sprintf("there is no directory %q", prefix))
+	}
+	return e.WithHint("* matches neither a slash nor a leading dot; **/ matches any number of directories")
+}
+
+// fixedPrefix returns the directories at the start of a glob that have no wildcard, with the last slash.
+func fixedPrefix(glob string) string {
+	var b strings.Builder
+	for i := 0; i < len(glob) && !strings.ContainsRune("*?[{", rune(glob[i])); i++ {
+		if glob[i] == '\\' && i+1 < len(glob) {
+			i++
+		}
+		b.WriteByte(glob[i])
+	}
+	return b.String()[:strings.LastIndexByte(b.String(), '/')+1]
+}
+
+// expand appends the matches of a glob without braces.
+func (w *walker) expand(ctx context.Context, glob string) error {
+	w.dirsOnly = strings.HasSuffix(glob, "/")
+	var segments []segment
+	for part := range strings.SplitSeq(strings.TrimRight(glob, "/"), "/") {
+		s, err := parseSegment(part)
+		if err != nil {
+			return err
+		}
+		if !s.deep || len(segments) == 0 || !segments[len(segments)-1].deep {
+			segments = append(segments, s)
+		}
+	}
+	if segments[len(segments)-1].deep {
+		all, _ := parseSegment("*") // it is valid
+		segments = append(segments, all)
+	}
+	before := len(w.list.values)
+	err := w.walk(ctx, "", segments)
+	slices.Sort(w.list.values[before:])
+	return err
+}
+
+var escapedCharacter = regexp.MustCompile(`(?s)\\(.)`)
+
+func parseSegment(part string) (segment, error) {
+	if part == "**" {
+		return segment{deep: true}, nil
+	}
+	if !pattern.HasMeta(part, 0) {
+		return segment{literal: escapedCharacter.ReplaceAllString(part, "$1")}, nil
+	}
+	if suffix, ok := strings.CutPrefix(part, "*"); ok && !isGlob(suffix) { // the usual case, ten times faster
+		return segment{match: func(name string) bool { return name[0] != '.' && strings.HasSuffix(name, suffix) }}, nil
+	}
+	expr, err := pattern.Regexp(part, pattern.EntireString)
+	if err != nil {
+		return segment{}, err
+	}
+	re, err := regexp.Compile(expr)
+	dot := strings.HasPrefix(part, ".") || strings.HasPrefix(part, `\.`)
+	return segment{match: func(name string) bool { return (dot || name[0] != '.') && re.MatchString(name) }}, err
+}
+
+// walk matches segments in dir, which is empty or ends with a slash.
+func (w *walker) walk(ctx context.Context, dir string, segments []segment) error {
+	s := segments[0]
+	if s.deep || s.match != nil {
+		return w.scan(ctx, dir, segments)
+	}
+	if len(segments) > 1 {
+		return w.walk(ctx, dir+s.literal+"/", segments[1:])
+	}
+	info, err := os.Lstat(dir + s.literal)
+	if err != nil {
+		w.warn(dir, err)
+		return nil
+	}
+	if w.skipOut(dir + s.literal) {
+		return nil
+	}
+	return w.add(dir, s.literal, info.Mode())
+}
+
+// scan reads a directory once, for a wildcard or for ** and the segment after it.
+func (w *walker) scan(ctx context.Context, dir string, segments []segment) error {
+	if w.skipOut(dir + ".") {
+		return nil
+	}
+	deep, rest := segments[0].deep, segments
+	if deep {
+		info, err := os.Stat(dir + ".")
+		if err == nil && slices.ContainsFunc(w.ancestors, func(a fs.FileInfo) bool { return os.SameFile(a, info) }) {
+			return nil
+		}
+		w.ancestors, rest = append(w.ancestors, info), segments[1:]
+		defer func() { w.ancestors = w.ancestors[:len(w.ancestors)-1] }()
+	}
+	var subdirs, matched []string // entered after the directory is closed
+	err := w.eachEntry(ctx, dir, func(name string, mode fs.FileMode) error {
+		if deep && name[0] != '.' && isDir(dir, name, mode) {
+			subdirs = append(subdirs, name)
+		}
+		switch {
+		case rest[0].match == nil || !rest[0].match(name):
+		case len(rest) == 1:
+			return w.add(dir, name, mode)
+		case isDir(dir, name, mode):
+			matched = append(matched, name)
+		}
+		return nil
+	})
+	if err == nil && rest[0].match == nil {
+		err = w.enter(ctx, dir, rest)
+	}
+	for i := 0; err == nil && i < len(matched); i++ {
+		err = w.enter(ctx, dir+matched[i]+"/", rest[1:])
+	}
+	for i := 0; err == nil && i < len(subdirs); i++ {
+		err = w.scan(ctx, dir+subdirs[i]+"/", segments)
+	}
+	return err
+}
+
+// enter continues with the next segments. A ** among them may visit the current directories again.
+func (w *walker) enter(ctx context.Context, dir string, segments []segment) error {
+	ancestors := w.ancestors
+	w.ancestors = nil
+	err := w.walk(ctx, dir, segments)
+	w.ancestors = ancestors
+	return err
+}
+
+func (w *walker) eachEntry(ctx context.Context, dir string, yield func(name string, mode fs.FileMode) error) error {
+	f, err := os.Open(dir + ".")
+	if err != nil {
+		w.warn(dir, err)
+		return nil
+	}
+	defer f.Close()
+	for ctx.Err() == nil {
+		entries, err := f.ReadDir(readDirBatch)
+		if errors.Is(err, io.EOF) {
+			return nil
+		} else if err != nil {
+			return sheaf.Invalid.Errorf("cannot list %q: %v", dir, cause(err))
+		}
+		for _, e := range entries {
+			if err := yield(e.Name(), e.Type()); err != nil {
+				return err
+			}
+		}
+	}
+	return ctx.Err()
+}
+
+// warn reports a directory that may contain matches, but cannot be read.
+func (w *walker) warn(dir string, err error) {
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
+		return
+	}
+	switch l := w.list; {
+	case len(l.Warnings) < maxWarnings:
+		l.Warnings = append(l.Warnings, fmt.Sprintf("skipped directory %q: %v", dir, cause(err)))
+	case len(l.Warnings) == maxWarnings:
+		l.Warnings = append(l.Warnings, "skipped more directories that cannot be read")
+	}
+}
+
+func isDir(dir, name string, mode fs.FileMode) bool {
+	if mode&fs.ModeSymlink == 0 {
+		return mode.IsDir()
+	}
+	info, err := os.Stat(dir + name)
+	return err == nil && info.IsDir()
+}
+
+// skipOut reports whether a path is -o or is below it.
+func (w *walker) skipOut(path string) bool {
+	skip := w.out != nil && w.out.contains(w.list.absolute(path))
+	w.sawOut = w.sawOut || skip
+	return skip
+}
+
+// add appends a match if it is of the right type. A broken link counts as a file, so that its task reports it.
+func (w *walker) add(dir, name string, mode fs.FileMode) error {
+	if isDir(dir, name, mode) != w.dirsOnly {
+		w.sawDir = w.sawDir || !w.dirsOnly
+		return nil
+	}
+	if !mode.IsRegular() && w.skipOut(dir+name) {
+		return nil
+	}
+	if w.dirsOnly {
+		name += "/"
+	}
+	l := w.list
+	if len(l.values) == sheaf.MaxPartitions {
+		return tooManyError()
+	}
+	l.values = append(l.values, l.arena.join(dir, name))
+	return nil
+}

@@ -1,0 +1,99 @@
+package items
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// maxNamed is the number of groups, and of files in each, that an error names.
+const maxNamed = 5
+
+// group turns the members into one item for each key, in the order of the keys.
+func (l *List) group() error {
+	re, err := regexp.Compile(l.options.GroupBy)
+	if err != nil {
+		return sheaf.Invalid.Errorf("invalid -group-by %q: %v", l.options.GroupBy, err).
+			WithHint("write a regular expression that captures the key, as in '([^/]*)_R[12]'")
+	}
+	keys := make([]string, len(l.values))
+	for m, path := range l.values {
+		subject := path
+		if l.Kind == Files && strings.HasPrefix(path, "./-") {
+			subject = path[len("./"):]
+		}
+		match := re.FindStringSubmatch(subject)
+		if match == nil {
+			return sheaf.Invalid.Errorf("-group-by %q does not match %q", l.options.GroupBy, path).
+				WithHint("change the expression, or list only the files that it matches")
+		}
+		keys[m] = strings.Join(match[min(1, len(match)-1):], "_")
+	}
+	order := l.sortedMembers(func(m int32) string { return keys[m] })
+	values, position := make([]string, len(order)), make([]int32, len(order))
+	for i, m := range order {
+		if values[i], position[m] = l.values[m], int32(i); i == 0 || keys[m] != keys[order[i-1]] {
+			l.keys, l.starts = append(l.keys, keys[m]), append(l.starts, int32(i))
+		}
+	}
+	for name, m := range l.inOut {
+		l.inOut[name] = int(position[m])
+	}
+	l.values, l.skips, l.starts = values, nil, append(l.starts, int32(len(values)))
+	for i := range l.keys {
+		first, end := l.Members(i)
+		slices.Sort(l.values[first:end]) // R1 before R2, in whatever order find printed them
+		if err := l.checkCaptures(re, i); err != nil {
+			return err
+		}
+	}
+	if l.options.Uneven {
+		return nil
+	}
+	return l.checkEven()
+}
+
+// checkCaptures returns an error if different captures, such as a_b and c, and a and b_c, were joined to the key of one group.
+func (l *List) checkCaptures(re *regexp.Regexp, item int) error {
+	if re.NumSubexp() < 2 {
+		return nil
+	}
+	first, end := l.Members(item)
+	want := re.FindStringSubmatch(l.values[first])
+	for _, path := range l.values[first+1 : end] {
+		if got := re.FindStringSubmatch(path); got != nil && want != nil && !slices.Equal(got[1:], want[1:]) {
+			return sheaf.Invalid.Errorf("%q and %q have different captures, but the same key %q", l.values[first], path, l.keys[item]).
+				WithHint("capture the whole key with one pair of parentheses")
+		}
+	}
+	return nil
+}
+
+// checkEven returns an error that names the groups of unusual size.
+func (l *List) checkEven() error {
+	counts, usual := map[int]int{}, 0
+	for i := range l.keys {
+		first, end := l.Members(i)
+		size := end - first
+		if counts[size]++; counts[size] > counts[usual] || counts[size] == counts[usual] && size > usual {
+			usual = size
+		}
+	}
+	if len(counts) <= 1 {
+		return nil
+	}
+	var named []string
+	for i := 0; i < len(l.keys) && len(named) < maxNamed; i++ {
+		if first, end := l.Members(i); end-first != usual {
+			named = append(named, fmt.Sprintf("%q has %d %q", l.keys[i], end-first, l.values[first:min(end, first+maxNamed)]))
+		}
+	}
+	if rest := len(l.keys) - counts[usual] - len(named); rest > 0 {
+		named = append(named, fmt.Sprintf("and %d more groups differ", rest))
+	}
+	return sheaf.Invalid.Errorf("the usual size of a group is %d, but %s", usual, strings.Join(named, ", ")).
+		WithHint("add the missing files, or add -uneven if the groups may differ in size")
+}

@@ -1,0 +1,157 @@
+package items
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// maxName is the longest name of a file in bytes on common file systems.
+const maxName = 255
+
+// outDir is the directory of -o without links in its path. It is nil if there is none yet.
+type outDir struct {
+	path string
+
+	lastDir, lastResolved string // most paths are in the directory of the previous one
+}
+
+func (l *List) resolveOutDir() (*outDir, error) {
+	if l.options.OutDir == "" {
+		return nil, nil
+	}
+	dir, err := os.Getwd()
+	if err == nil {
+		l.workDir, err = filepath.EvalSymlinks(dir) // so that a leading .. leads where the kernel goes
+	}
+	if err != nil {
+		return nil, fmt.Errorf("find the working directory: %w", err)
+	}
+	l.inOut = map[string]int{}
+	if path, err := filepath.EvalSymlinks(l.absolute(l.options.OutDir)); err == nil {
+		return &outDir{path: path}, nil
+	}
+	return nil, nil
+}
+
+// contains reports whether an absolute path, or the target of its link, is the directory or is below it.
+func (o *outDir) contains(path string) bool { return len(o.locate(path)) > 0 }
+
+// locate returns where an absolute path and the target of its link are below the directory.
+func (o *outDir) locate(path string) (names []string) {
+	if o == nil {
+		return nil
+	}
+	if dir := filepath.Dir(path); dir != o.lastDir {
+		o.lastDir = dir
+		o.lastResolved, _ = filepath.EvalSymlinks(dir) // a missing directory is below nothing
+	}
+	path = filepath.Join(o.lastResolved, filepath.Base(path))
+	if name, ok := below(o.path, path); ok {
+		names = append(names, filepath.ToSlash(name))
+	}
+	if _, err := os.Readlink(path); err == nil {
+		target, _ := filepath.EvalSymlinks(path) // likewise
+		if name, ok := below(o.path, target); ok {
+			names = append(names, filepath.ToSlash(name))
+		}
+	}
+	return names
+}
+
+// Out returns an item's own path below -o, with slashes. It is "" for -o itself.
+func (l *List) Out(item int) string {
+	switch {
+	case l.Kind == None || l.Batched() && !l.ownOut:
+		return ""
+	case l.keys != nil:
+		return escapeName(l.keys[item])
+	case l.Kind == Sweep:
+		return l.assignments(item, escapeName)
+	case l.Kind != Files:
+		return strconv.Itoa(item + 1)
+	}
+	path := l.values[item]
+	if l.skips[item] == listedPath {
+		if path, _ = below(l.base, l.absolute(path)); path == "" {
+			return escapeName("/")
+		}
+		return filepath.ToSlash(path)
+	}
+	path = strings.Trim(path[l.skips[item]:], "/")
+	if !strings.Contains(path, "./") && !strings.Contains(path, "//") && !strings.HasSuffix(path, ".") {
+		return path
+	}
+	names := slices.DeleteFunc(strings.Split(path, "/"), func(name string) bool { return name == "" || name == "." })
+	for i, name := range names {
+		if name == ".." {
+			names[i] = escapeName(name)
+		}
+	}
+	return strings.Join(names, "/")
+}
+
+var nameEscaper = strings.NewReplacer("/", "%2F", "..", "%2E%2E")
+
+// escapeName turns any string into one name in a directory.
+func escapeName(s string) string {
+	switch s {
+	case "":
+		return "%00"
+	case ".":
+		return "%2E"
+	}
+	return nameEscaper.Replace(s)
+}
+
+// CheckOutputs returns an error if an output would replace an item, or if two items have the same output. output returns an item's
+// path below -o. shared means that it is a directory, which several items may write to.
+func (l *List) CheckOutputs(output func(item int) string, shared bool) error {
+	var names arena
+	paths := make([]string, l.Len())
+	for i := range paths {
+		path := output(i)
+		if member, ok := l.inOut[path]; ok && !shared {
+			return sheaf.Invalid.Errorf("the output of %q would replace the item %q", l.Name(i), l.values[member]).
+				WithHint("choose a directory for -o that does not contain the items")
+		}
+		if name := path[strings.LastIndexByte(path, '/')+1:]; len(name) > maxName {
+			return sheaf.Invalid.Errorf("the output of %q has a name of %d bytes", l.Name(i), len(name)).WithLimitf("%d bytes", maxName).
+				WithHint("shorten the values, or write them into a table for -rows, whose outputs are numbered")
+		}
+		paths[i] = names.join(path, "")
+	}
+	if shared {
+		return nil
+	}
+	slices.Sort(paths)
+	for i := 1; i < len(paths); i++ {
+		if paths[i] == paths[i-1] {
+			return l.conflictError(paths[i], output)
+		}
+	}
+	return nil
+}
+
+func (l *List) conflictError(path string, output func(item int) string) error {
+	var found []int
+	for i := 0; len(found) < 2; i++ {
+		if output(i) == path {
+			found = append(found, i)
+		}
+	}
+	hint := "remove one of them"
+	switch {
+	case l.Out(found[0]) != l.Out(found[1]):
+		hint = "write {out} without a modifier, which keeps the whole name"
+	case l.Kind == Files && l.keys == nil && l.ID(found[0]) != l.ID(found[1]):
+		hint = "write one glob for all of them, as in '{a,b}/*.jpg', so that {out} keeps their directories"
+	}
+	return sheaf.Invalid.Errorf("%q and %q would both write %q", l.Name(found[0]), l.Name(found[1]),
+		filepath.Join(l.options.OutDir, path)).WithHint(hint)
+}
