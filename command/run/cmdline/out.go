@@ -51,7 +51,9 @@ func (c *Command) UsesOut() bool { return c.usesOut }
 
 // OutDirs returns the directories below -o that must exist when a partition starts: the parent of {out}, and {out} itself if a
 // slash follows it. "." is -o itself.
-func (c *Command) OutDirs(plan *items.Plan, partition int) []string { return c.outDirs(plan.Out(partition)) }
+func (c *Command) OutDirs(plan *items.Plan, partition int) []string {
+	return c.outDirs(plan.Out(partition))
+}
 
 func (c *Command) outDirs(out string) []string {
 	dirs := []string{path.Dir(out)}

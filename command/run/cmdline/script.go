@@ -113,7 +113,8 @@ func (c *Command) rewriteScript() error {
 	}
 	count := fmt.Sprintf("$((($#-%d)/%d))", len(rest)-repeated, len(sh.lists)+repeated)
 	c.script = s
-	c.args = slices.Concat(c.typed[:call.script], []word{literalWord(sh.program(apply(s.text, s.edits), count)), name}, sh.singles, sh.lists,
+	c.args = slices.Concat(c.typed[:call.script], []word{literalWord(sh.program(apply(s.text, s.edits), count)), name}, sh.singles,
+		sh.lists,
 		rest)
 	return nil
 }

@@ -104,7 +104,8 @@ func (v *visitor) walk(root syntax.Node, in scope) {
 			}
 			return true
 		case *syntax.BinaryTest:
-			if !slices.Contains([]syntax.BinTestOperator{syntax.TsEql, syntax.TsNeq, syntax.TsLeq, syntax.TsGeq, syntax.TsLss, syntax.TsGtr},
+			if !slices.Contains([]syntax.BinTestOperator{syntax.TsEql, syntax.TsNeq, syntax.TsLeq, syntax.TsGeq, syntax.TsLss,
+				syntax.TsGtr},
 				n.Op) {
 				return true
 			}

@@ -64,7 +64,7 @@ type List struct {
 	keys     []string // of each group or numbered batch
 	starts   []int32  // first member of each of them, and the end of the last
 	numbered bool     // the items are batches
-	ownOut bool // each batch has its own path below -o
+	ownOut   bool     // each batch has its own path below -o
 }
 
 // Read lists the items.
@@ -119,7 +119,8 @@ func (o *Options) check() error {
 	case o.BatchSize < 0 || o.MaxBytes < 0:
 		return sheaf.Invalid.New("-n and -max-bytes cannot be negative")
 	case len(given) == 0 && (batched || o.GroupBy != ""):
-		return sheaf.Invalid.New("-n, -max-bytes and -group-by need items").WithHint("name files before --, or pipe a list into the command")
+		return sheaf.Invalid.New("-n, -max-bytes and -group-by need items").
+			WithHint("name files before --, or pipe a list into the command")
 	case o.GroupBy != "" && (o.BatchSize > 1 || o.MaxBytes != 0):
 		return sheaf.Invalid.New("-group-by cannot be combined with -n and -max-bytes: each group is one task")
 	case o.GroupBy != "" && (o.Rows != nil || len(o.Sweep) > 0):

@@ -18,7 +18,8 @@ func isURL(arg string) bool { return urlScheme.MatchString(arg) && !exists(arg) 
 func (l *List) setURLs() error {
 	o := &l.options
 	if len(o.Args) > 1 {
-		return sheaf.Invalid.New("a URL cannot be combined with other items").WithHint("write one URL with a glob, as in 's3://bucket/{a,b}/*.jpg'")
+		return sheaf.Invalid.New("a URL cannot be combined with other items").
+			WithHint("write one URL with a glob, as in 's3://bucket/{a,b}/*.jpg'")
 	}
 	source, glob := o.Args[0], "**"
 	if i := strings.IndexAny(source, "*[{"); i >= 0 {
