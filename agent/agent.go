@@ -30,6 +30,7 @@ import (
 	"github.com/sheaf-run/agent/internal/durable"
 	"github.com/sheaf-run/agent/internal/federation"
 	"github.com/sheaf-run/agent/internal/gossip"
+	"github.com/sheaf-run/agent/internal/launcher"
 	"github.com/sheaf-run/agent/internal/pki"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server"
@@ -47,6 +48,8 @@ type Options struct {
 	// Job is the only job that the agent will run, if not nil: the agent starts no other drivers than the job's, and keeps their
 	// processes for it. The client runs at most as many concurrent executions as the job's parallelism allows.
 	Job *sheaf.Job
+	// Shell, if set, makes the exec tasks of Job behave like commands of the caller's shell.
+	Shell *launcher.Shell
 	// ServerDir is where the server of an agent without a data directory keeps its state. If empty, that is in memory.
 	ServerDir string
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/client"
+	"github.com/sheaf-run/agent/client/fingerprint"
 	"github.com/sheaf-run/agent/drivers/schema"
 	"github.com/sheaf-run/agent/internal/gossip"
 	"github.com/sheaf-run/agent/internal/level"
@@ -151,7 +152,7 @@ func (a *Agent) clientConfig(i int, name, address string, dialer wire.Dialer) (c
 			conf.DataDir = dataPath(a.conf.DataDir, fmt.Sprintf("client-%d", i+1))
 		}
 	}
-	conf.KeepDrivers = a.opts.Job != nil
+	conf.KeepDrivers, conf.Shell = a.opts.Job != nil, a.opts.Shell
 	if job := a.opts.Job; job != nil && job.Parallelism != nil {
 		conf.MaxConcurrent = job.Parallelism.Constant
 	}
@@ -232,3 +233,6 @@ func (c *ClientConfig) driverEnv(driver string) []string {
 func AdoptNode(dataDir string) (sheaf.NodeID, error) {
 	return client.Adopt(filepath.Join(dataDir, "client"))
 }
+
+// Cores returns the number of cores that this process may use.
+func Cores() int { return fingerprint.Cores() }

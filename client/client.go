@@ -10,6 +10,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/hex"
@@ -229,7 +230,11 @@ func (c *Client) Run(ctx context.Context) (err error) {
 		c.cfg.Logger.Warn("the kernel may kill the agent before its tasks when memory runs out", "error", err,
 			"remedy", "start the agent with an OOM score of at most 500")
 	}
-	st, err := store.Open(filepath.Join(c.dir, "store"), store.Options{Log: c.cfg.Logger, Disk: c.disk})
+	storeOptions := store.Options{Log: c.cfg.Logger, Disk: c.disk}
+	if c.cfg.Shell != nil { // a shell drops no output
+		storeOptions.Stdout, storeOptions.Stderr = 1<<50, 1<<50
+	}
+	st, err := store.Open(filepath.Join(c.dir, "store"), storeOptions)
 	if err != nil {
 		return err
 	}
@@ -243,6 +248,10 @@ func (c *Client) Run(ctx context.Context) (err error) {
 		Extra: c.cfg.Attributes})
 	if err != nil {
 		return err
+	}
+	if shell := c.cfg.Shell; shell != nil {
+		node := sheaf.Node{Resources: fp.Resources, Attributes: fp.Attributes}
+		fp.Resources.CPU = node.CPUFor(sheaf.Resources{Cores: cmp.Or(shell.Cores, fingerprint.Cores())})
 	}
 	reader := devices.New(c.cfg.DeviceDirs, c.cfg.Logger)
 	inventory := reader.Read(ctx)
@@ -259,7 +268,7 @@ func (c *Client) Run(ctx context.Context) (err error) {
 		Node: sandbox.Node{NodeID: c.id, NodeName: c.cfg.Name, Region: c.cfg.Region, Datacenter: c.cfg.Datacenter,
 			Attributes: fp.Attributes},
 		Resources: fp.Resources, Slots: c.cfg.Slots, MaxConcurrent: c.cfg.MaxConcurrent, Devices: inventory, Drivers: c.plugins(),
-		KeepDrivers: c.cfg.KeepDrivers, InProcess: c.inProcessDrivers(limits), Sockets: c.sockets(),
+		KeepDrivers: c.cfg.KeepDrivers, InProcess: c.inProcessDrivers(), Sockets: c.sockets(),
 		DriverDir: filepath.Join(c.dir, "drivers"),
 		Store:     st, Checkpoint: c.checkpoint, Spaces: spaces, Secrets: secret.NewFiles(string(c.id)), Sources: sources,
 		Destinations: c.publishConfig(throttle), TempDir: c.scratchDir(), PrefetchBytes: c.cfg.CacheBytes / 4,
@@ -336,14 +345,14 @@ func (c *Client) Run(ctx context.Context) (err error) {
 	return g.Wait()
 }
 
-// inProcessDrivers returns the constructors of the drivers that run in this process. Without cgroups there are none: the driver
-// would have to find the orphans of tasks among the agent's own children.
-func (c *Client) inProcessDrivers(cgroups bool) map[string]func() drivers.Driver {
+// inProcessDrivers returns the constructors of the drivers that run in this process.
+func (c *Client) inProcessDrivers() map[string]func() drivers.Driver {
 	constructors := map[string]func() drivers.Driver{}
 	for _, d := range c.cfg.Drivers {
-		if d.InProcess && cgroups {
+		if d.InProcess {
 			constructors[d.Name] = func() drivers.Driver {
 				e := exec.New()
+				e.Local = &exec.Local{Shell: c.cfg.Shell, Guard: []string{d.Command[0], "plugin", exec.GuardName}}
 				if c.tempDir != nil { // the temporary files of tasks belong on the same disk
 					e.TempDir = filepath.Dir(c.dir)
 				}

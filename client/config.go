@@ -11,6 +11,7 @@ import (
 	"github.com/sheaf-run/agent/client/diskgc"
 	"github.com/sheaf-run/agent/data/source/https"
 	"github.com/sheaf-run/agent/data/source/s3"
+	"github.com/sheaf-run/agent/internal/launcher"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -32,8 +33,7 @@ type Driver struct {
 	Env     []string // NAME=value, added to the few that every plugin gets
 	// Checksum is the sha256 of the program, checked at every start; nil for the agent's own.
 	Checksum []byte
-	// InProcess runs the driver in the client's process if tasks can be limited there. Short programs then take much less
-	// time. Only the driver exec can do so.
+	// InProcess runs the driver in the client's process. Short programs then take much less time. Only the driver exec can do so.
 	InProcess bool
 	// Socket is the socket of a daemon that the driver needs; "" if there is none. While it is missing, the client does not start the
 	// driver to check its health.
@@ -73,6 +73,9 @@ type Config struct {
 	Slots int
 	// MaxConcurrent, if positive, limits the number of concurrent executions besides their resources.
 	MaxConcurrent int
+
+	// Shell, if set, makes the tasks of a driver in this process behave like commands of the caller's shell.
+	Shell *launcher.Shell
 
 	// DeviceDirs are directories with CDI specifications of this node's devices. Later ones take precedence. Two clients on
 	// one machine must not have the same.

@@ -131,6 +131,7 @@ var fieldDecisions = map[string]decision{
 	"Task.Resources.Memory":         {level.First, placement, verbatim, inPoolKey, copied, printed},
 	"Task.Resources.Disk":           {level.First, placement, verbatim, inPoolKey, copied, printed},
 	"Task.Resources.Pids":           {level.First, placement, verbatim, inPoolKey, copied, printed},
+	"Task.Resources.Unlimited":      {level.Commands, placement, verbatim, inPoolKey, copied, printed},
 	"Task.Resources.Devices.Name":   {level.Items, placement, verbatim, inPoolKey, copied, printed},
 	"Task.Resources.Devices.Count":  {level.Items, placement, verbatim, inPoolKey, copied, printed},
 	"Task.Resources.Devices.Memory": {level.Items, placement, verbatim, inPoolKey, copied, printed},

@@ -104,7 +104,7 @@ func defaultIsolation(j *sheaf.Job) string {
 
 // isItemReference reports whether a reference names a part of a partition's item.
 func isItemReference(name string) bool {
-	return strings.HasPrefix(name, "item.") || strings.HasPrefix(name, "row.")
+	return strings.HasPrefix(name, "item.") || strings.HasPrefix(name, "row.") || sheaf.IsFirstReference(name)
 }
 
 // itemReference checks that the partitions of the job have what a reference names.
@@ -117,6 +117,13 @@ func (c *checker) itemReference(path, name string) {
 	column, isColumn := sheaf.ReferredColumn(name)
 	tableUnread := s != nil && s.Rows != nil && len(s.Rows.Columns) == 0 // the table is read later
 	if slices.Contains(known, name) || tableUnread && (isColumn || slices.Contains(sheaf.ItemReferences, name)) {
+		if s.Repeats(name) && !strings.HasSuffix(path, "]") {
+			hint := `use it in an element of args, as in args = ["${` + hclReference(name) + `}"], which is then repeated for each`
+			if isColumn {
+				hint += "; ${" + hclReference(sheaf.FirstReference(column)) + "} is the value of the first row"
+			}
+			c.fail(path, "${"+hclReference(name)+"} has a value for each item of a partition", "", hint)
+		}
 		return
 	}
 	reference, columns, hint := hclReference(name), s.Columns(), ""
@@ -146,21 +153,31 @@ func hclReference(name string) string {
 	if !ok || hclsyntax.ValidIdentifier(column) {
 		return name
 	}
+	if sheaf.IsFirstReference(name) {
+		return "partition.row[" + quote(column) + "]"
+	}
 	return "row[" + quote(column) + "]"
 }
 
 // rowReference returns the reference to a column in a traversal such as row.NAME, row["NAME"] or row[1]. ok is false
-// for any other traversal.
+// for any other traversal. With "partition." before it, it refers to the first row.
 func rowReference(t hcl.Traversal) (name string, ok bool) {
-	if t.RootName() != "row" || len(t) != 2 {
+	if len(t) < 2 {
 		return "", false
 	}
-	switch step := t[1].(type) {
+	reference := sheaf.RowReference
+	switch prefix, dotted := dottedName(t[:len(t)-1]); {
+	case dotted && prefix == "partition.row":
+		reference = sheaf.FirstReference
+	case !dotted || prefix != "row":
+		return "", false
+	}
+	switch step := t[len(t)-1].(type) {
 	case hcl.TraverseAttr:
-		return sheaf.RowReference(decodeNonNFC(step.Name)), true
+		return reference(decodeNonNFC(step.Name)), true
 	case hcl.TraverseIndex:
 		column, ok := asString(literalsToStrings(step.Key))
-		return sheaf.RowReference(column), ok
+		return reference(column), ok
 	}
 	return "", false
 }

@@ -163,6 +163,7 @@ func (c *checker) job(j *sheaf.Job) {
 		c.parallelism(j.Parallelism)
 	}
 	c.task("task", &j.Task)
+	c.workDir("task", &j.Task, j.Outputs)
 	c.outputs("outputs", j.Outputs)
 	c.overlap(j)
 	c.retry(&j.Retry)

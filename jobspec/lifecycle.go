@@ -59,6 +59,7 @@ func (c *checker) lifecycleBlocks(j *sheaf.Job) {
 	if r := j.Reduce; r != nil {
 		c.name("reduce.name", "reduce", r.Name)
 		c.task("reduce.task", &r.Task)
+		c.workDir("reduce.task", &r.Task, r.Outputs)
 		c.outputs("reduce.outputs", r.Outputs)
 		c.reduce(j)
 	}

@@ -18,6 +18,7 @@ func (b *block) resources(r *sheaf.Resources) {
 	b.sizeArg("memory", mebibyte, &r.Memory)
 	b.sizeArg("disk", mebibyte, &r.Disk)
 	b.intArg("pids", &r.Pids)
+	b.stringListArg("unlimited", &r.Unlimited)
 	b.eachBlock("device", "devices", 1, func(in *block) {
 		d := sheaf.Device{Name: in.label, Count: 1}
 		in.intArg("count", &d.Count)
@@ -38,6 +39,9 @@ func (c *checker) resources(path string, r *sheaf.Resources) {
 	c.size(path+".memory", "memory", r.Memory)
 	c.size(path+".disk", "disk", r.Disk)
 	c.intValue(path+".pids", "pids", r.Pids)
+	for i, name := range r.Unlimited {
+		c.oneOf(fmt.Sprintf("%s.unlimited[%d]", path, i), "unlimited", name, "memory", "disk", "pids")
+	}
 	for i, d := range r.Devices {
 		c.device(fmt.Sprintf("%s.devices[%d]", path, i), d)
 		if slices.ContainsFunc(r.Devices[:i], func(x sheaf.Device) bool { return x.Kind() == d.Kind() }) {
@@ -75,6 +79,7 @@ func (w *writer) resources(r sheaf.Resources) {
 	w.sizeArg("memory", r.Memory, defaultMemory)
 	w.sizeArg("disk", r.Disk, defaultDisk)
 	w.intArg("pids", r.Pids, defaultPids)
+	w.stringListArg("unlimited", r.Unlimited)
 	for _, d := range r.Devices {
 		w.open("device", d.Name)
 		w.intArg("count", d.Count, 1)

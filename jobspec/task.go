@@ -47,9 +47,30 @@ func (c *checker) task(path string, t *sheaf.Task) {
 	c.duration(path+".kill_timeout", "kill_timeout", t.KillTimeout, minKillTimeout, MaxDelay)
 	c.oneOf(path+".network", "network", t.Network, sheaf.NetworkNone, sheaf.NetworkHost, sheaf.NetworkBridge)
 	c.resources(path+".resources", &t.Resources)
+	if t.Driver != "exec" && len(t.Resources.Unlimited) > 0 {
+		c.fail(path+".resources.unlimited", fmt.Sprintf("driver %s does not support unlimited", quoted(t.Driver)), "",
+			"use exec, or raise the limits")
+	}
 	if t.Driver == "wasm" && len(t.Resources.Devices) > 0 {
 		c.fail(path+".resources.devices[0]", "driver \"wasm\" does not support devices", "",
 			"use exec or containerd, or leave out the device block")
+	}
+}
+
+// workDir checks a task that runs in place. Nothing may be created in its directory, or collected from it.
+func (c *checker) workDir(path string, t *sheaf.Task, outputs []sheaf.Output) {
+	dir, set := t.Config[sheaf.WorkDirArgument].(string)
+	path += ".config." + sheaf.WorkDirArgument
+	switch {
+	case !set || t.Driver != "exec":
+	case dir != "." && !strings.HasPrefix(dir, "/") && !strings.HasPrefix(dir, "${"):
+		c.fail(path, fmt.Sprintf("work_dir %s is not absolute", quoted(dir)), "", `write it from the root, as in "/data/project"`)
+	case len(t.Files) > 0:
+		c.fail(path, "work_dir cannot be used together with files that travel with the job", "",
+			"put the files into that directory, or leave out work_dir")
+	case slices.ContainsFunc(outputs, func(o sheaf.Output) bool { return o.Path == sheaf.WorkingDir }):
+		c.fail(path, "work_dir cannot be used together with an output of the working directory", "",
+			`give the output another path, such as "/out", or leave out work_dir`)
 	}
 }
 

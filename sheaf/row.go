@@ -1,8 +1,6 @@
 package sheaf
 
 import (
-	"encoding/json"
-	"iter"
 	"maps"
 	"slices"
 	"strings"
@@ -140,26 +138,6 @@ func (t *Rows) Len() int {
 	return t.Count
 }
 
-// All returns the rows of a table that is about to be submitted, from Values or Packed.
-func (t *Rows) All() iter.Seq[[]string] {
-	if len(t.Packed) == 0 {
-		return slices.Values(t.Values)
-	}
-	return func(yield func([]string) bool) {
-		for _, block := range t.Packed {
-			var rows [][]string
-			if err := json.Unmarshal(slices.Concat([]byte("["), block, []byte("]")), &rows); err != nil {
-				panic("sheaf: packed rows are not JSON: " + err.Error())
-			}
-			for _, row := range rows {
-				if !yield(row) {
-					return
-				}
-			}
-		}
-	}
-}
-
 // CheckDialect validates the values of Split.Separator and Split.Quotes.
 func CheckDialect(separator, quotes string) *Error {
 	if separator != "" && (len(separator) > 1 || separator[0] >= utf8.RuneSelf || strings.ContainsAny(separator, "\"\\\r\n\x00")) {
@@ -191,7 +169,19 @@ func (s *Split) Columns() []string {
 	return nil
 }
 
-// HasItem reports whether each partition has an item: one file, or a single value.
+// Batched reports whether a partition may have several rows, combinations or files of [Split.Each].
+func (s *Split) Batched() bool {
+	if s == nil {
+		return false
+	}
+	sized := s.BatchSize > 1 || s.MaxBytes > 0
+	if s.Rows != nil || len(s.Sweep) > 0 {
+		return sized || s.GroupBy != ""
+	}
+	return s.Each && sized
+}
+
+// HasItem reports whether each partition has an item, or a batch of them: one file, or a single value.
 func (s *Split) HasItem() bool {
 	return s != nil && (s.Each && s.Combine == nil || s.Records != "" && s.BatchSize <= 1 || len(s.Columns()) == 1)
 }

@@ -10,13 +10,13 @@ type Split struct {
 	MaxBytes   Size   `json:"max_bytes,omitempty"`
 	Partitions int    `json:"partitions,omitempty"`
 	Stable     bool   `json:"stable,omitempty"`
-	GroupBy    string `json:"group_by,omitempty"` // RE2
+	GroupBy    string `json:"group_by,omitempty"` // RE2; with Rows or Sweep, the name of a column
 	GroupRest  string `json:"group_rest,omitempty"`
 	AllowEmpty bool   `json:"allow_empty,omitempty"`
 
 	Combine *Combine `json:"combine,omitempty"` // replaces Glob and BasePath
 
-	// At most one of these gives each partition an item of its own.
+	// At most one of these gives each partition an item of its own, or a batch of items; see [Split.Batched].
 	Each    bool        `json:"each,omitempty"`    // one file, directory or tuple per partition
 	Rows    *Rows       `json:"rows,omitempty"`    // one row of a table per partition
 	Sweep   []Parameter `json:"sweep,omitempty"`   // one combination of values per partition

@@ -32,7 +32,27 @@ type Resources struct {
 	Disk    Size     `json:"disk"` // in addition to the shard's bytes
 	Pids    int      `json:"pids"`
 	Devices []Device `json:"devices,omitempty"`
+	// Unlimited names the resources that are only reserved, and that a task may exceed: "memory", "disk" or "pids".
+	Unlimited []string `json:"unlimited,omitempty"`
 }
+
+// Limits returns the resources with 0 for those that are unlimited.
+func (r Resources) Limits() Resources {
+	for _, name := range r.Unlimited {
+		switch name {
+		case "memory":
+			r.Memory = 0
+		case "disk":
+			r.Disk = 0
+		case "pids":
+			r.Pids = 0
+		}
+	}
+	return r
+}
+
+// WorkDirArgument is the argument in the config of the driver exec that makes a task run in place, in an existing directory.
+const WorkDirArgument = "work_dir"
 
 // Device requests a number of devices of a kind.
 type Device struct {

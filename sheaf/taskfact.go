@@ -96,37 +96,42 @@ func ChangedFacts(before, after []TaskFact) []string {
 
 // RefersTo reports whether a task's config or variables contain the reference ${name}.
 func RefersTo(t *Task, name string) bool {
+	return RefersToAny(t, func(found string) bool { return found == name })
+}
+
+// RefersToAny reports whether a task's config or variables contain a reference whose name matches.
+func RefersToAny(t *Task, match func(name string) bool) bool {
 	for _, v := range t.Env {
-		if refersTo(v, name) {
+		if refersTo(v, match) {
 			return true
 		}
 	}
 	for _, v := range t.Config {
-		if refersTo(v, name) {
+		if refersTo(v, match) {
 			return true
 		}
 	}
 	return false
 }
 
-func refersTo(v any, name string) bool {
+func refersTo(v any, match func(string) bool) bool {
 	switch v := v.(type) {
 	case string:
 		names, err := TemplateReferences(v)
-		return err == nil && slices.Contains(names, name)
+		return err == nil && slices.ContainsFunc(names, match)
 	case []any:
-		return slices.ContainsFunc(v, func(x any) bool { return refersTo(x, name) })
+		return slices.ContainsFunc(v, func(x any) bool { return refersTo(x, match) })
 	case []string:
-		return slices.ContainsFunc(v, func(x string) bool { return refersTo(x, name) })
+		return slices.ContainsFunc(v, func(x string) bool { return refersTo(x, match) })
 	case map[string]any:
 		for k, x := range v {
-			if refersTo(k, name) || refersTo(x, name) {
+			if refersTo(k, match) || refersTo(x, match) {
 				return true
 			}
 		}
 	case map[string]string:
 		for k, x := range v {
-			if refersTo(k, name) || refersTo(x, name) {
+			if refersTo(k, match) || refersTo(x, match) {
 				return true
 			}
 		}

@@ -20,6 +20,7 @@ var ItemReferences = []string{
 	"item.dir",       // the directory
 	"item.stem",      // path without extension
 	"item.name_stem", // name without extension
+	"item.paths",     // item.path of each file of the partition; see [Split.Repeats]
 }
 
 // References returns the names that the task of a job may use in ${…}, apart from those below "node.attr.".
@@ -36,7 +37,7 @@ func (j *Job) References() []string {
 		names = append(names, TupleReference(input))
 	}
 	for _, c := range columns {
-		names = append(names, RowReference(c))
+		names = append(names, RowReference(c), FirstReference(c))
 	}
 	return names
 }
@@ -50,9 +51,27 @@ func RowReference(column string) string {
 	return "row." + strings.ReplaceAll(RowKey([]string{column}), "}", `\x7d`)
 }
 
+// FirstReference returns the reference to a column in the first row of a partition. It has one value, also in a batch.
+func FirstReference(column string) string { return "partition." + RowReference(column) }
+
+// IsFirstReference reports whether name was made by [FirstReference].
+func IsFirstReference(name string) bool { return strings.HasPrefix(name, "partition.row.") }
+
+// Repeats reports whether a reference has a value for each item of a partition. An element of a list with such a reference is
+// repeated for each of them.
+func (s *Split) Repeats(name string) bool {
+	switch {
+	case name == "item.paths":
+		return true
+	case name == "item.number" || name == "item.key":
+		return false
+	}
+	return s.Batched() && (strings.HasPrefix(name, "item.") || strings.HasPrefix(name, "row."))
+}
+
 // ReferredColumn returns the column that a reference names. ok is false for any other reference.
 func ReferredColumn(name string) (column string, ok bool) {
-	rest, ok := strings.CutPrefix(name, "row.")
+	rest, ok := strings.CutPrefix(strings.TrimPrefix(name, "partition."), "row.")
 	return unescape(rest), ok
 }
 

@@ -40,6 +40,8 @@ var endpoints = []endpoint{
 		"Show the origin of a file of the result as NDJSON: the file, then its parts", 0, linesOf[api.ProvenanceLine](), (*API).provenance),
 	raw("GET", "/v1/job/{job}/records", ReadOutputs, inRun, "Get the records of ended executions as NDJSON, in partition order", 0,
 		linesOf[api.Record](), (*API).records),
+	raw("GET", "/v1/job/{job}/ended", ReadOutputs, inRun, "Stream the partitions of a run as they end, as NDJSON", 0,
+		linesOf[api.EndedLine](), (*API).ended),
 	raw("GET", "/v1/job/{job}/failed", ReadOutputs, inRun, "List the outputs of failed attempts that are kept, as NDJSON", 0,
 		linesOf[api.FailedOutput](), (*API).failed),
 	raw("GET", "/v1/job/{job}/file", ReadOutputs, inRun, "Download a file of a partition's output", 0, bytesAs("application/octet-stream"),

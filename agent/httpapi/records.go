@@ -47,7 +47,7 @@ func (a *API) records(w http.ResponseWriter, r *http.Request, in *struct {
 			rec.ExitCode = *code
 		}
 		if in.Logs {
-			rec.Stderr = fmt.Appendf(nil, "[… the logs of partition %d are unavailable: they were on node %s …]\n", i.Tag, i.Node)
+			rec.Stderr = lostLogs(i.Tag, i.Node)
 		}
 		return out.write(rec)
 	}

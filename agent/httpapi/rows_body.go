@@ -3,8 +3,10 @@ package httpapi
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -310,10 +312,7 @@ func (c *cutter) rows() error {
 			if b == ']' && len(c.row) == 0 {
 				break
 			}
-			if b != '"' {
-				return c.mistake(n, fmt.Sprintf("has a value that is not a text: value %d", len(c.row)+1))
-			}
-			v, err := c.string(n)
+			v, err := c.cell(n, b)
 			if err != nil {
 				return err
 			}
@@ -368,6 +367,35 @@ func (c *cutter) token(row int) (byte, error) {
 			return b, nil
 		}
 	}
+}
+
+// cell reads a value that begins with the byte first: a string, or {"base64": "…"} for bytes that are not UTF-8.
+func (c *cutter) cell(row int, first byte) (string, error) {
+	if first == '"' {
+		return c.string(row)
+	}
+	invalid := c.mistake(row, fmt.Sprintf("has a value that is not a text: value %d", len(c.row)+1))
+	if first != '{' {
+		return "", invalid
+	}
+	var texts []string
+	for _, want := range []byte(`":"}`) {
+		if b, err := c.token(row); err != nil || b != want {
+			return "", cmp.Or(err, invalid)
+		}
+		if want == '"' {
+			s, err := c.string(row)
+			if err != nil {
+				return "", err
+			}
+			texts = append(texts, s)
+		}
+	}
+	b, err := base64.StdEncoding.DecodeString(texts[1])
+	if err != nil || texts[0] != "base64" {
+		return "", invalid
+	}
+	return string(b), nil
 }
 
 // string reads a string of the table, behind its first quote.

@@ -64,6 +64,12 @@ func Measure(o Options) (Fingerprint, error) {
 	return Fingerprint{Resources: r, Attributes: attrs}, nil
 }
 
+// Cores returns the number of cores that this process may use, by its affinity and the quota of its cgroups.
+func Cores() int {
+	allowed, _ := cgroup.Allowed() // no cgroups, no quota
+	return int(math.Ceil(usableCPUs(allowed.CPUs)))
+}
+
 func resources(o Options, allowed cgroup.Allowance, mhz int) (sheaf.Resources, error) {
 	var r sheaf.Resources
 	r.CPU = pick(o.Override.CPU, int(float64(mhz)*usableCPUs(allowed.CPUs)/float64(runtime.NumCPU())), o.Reserve.CPU)

@@ -14,40 +14,61 @@ type Item struct {
 	key   string
 	row   []string
 	tuple map[string]string // path by input
+	all   []Item            // the items of the partition, if it has several and the task repeats arguments for them
 }
 
 // Item returns the item in a shard. mounts are those of the execution if the task sees the host's files, else nil.
 func (t *Task) Item(s *sheaf.Shard, mounts []*driverpb.Mount) Item {
-	switch {
-	case s == nil || !t.items:
+	if s == nil || !t.items {
 		return Item{}
-	case t.columns > 0:
-		row := sheaf.RowValues(s.Key)
-		for len(row) < t.columns {
-			row = append(row, "") // the manifest is corrupt
-		}
-		i := Item{key: s.Key, row: row}
-		if t.columns == 1 {
-			i.path = row[0]
-		}
-		return i
 	}
-	i := Item{key: s.Key}
-	if t.tuples && len(s.Data) > 0 {
-		i.tuple = map[string]string{}
+	var i Item
+	switch {
+	case t.columns > 0:
+		i = t.rowItem(s.Key)
+	case len(s.Data) == 0 || len(s.Data[0].Atoms) == 0:
+		i.key = s.Key
+	case t.tuples:
+		i.key, i.tuple = s.Key, map[string]string{}
 		for _, a := range s.Data[0].Atoms {
 			i.tuple[a.Input] = hostPath(a.Path, mounts)
 		}
-		return i
+	default:
+		i.key, i.path = s.Key, hostPath(s.Data[0].Atoms[0].Path, mounts)
 	}
-	if len(s.Data) > 0 && len(s.Data[0].Atoms) > 0 {
-		i.path = hostPath(s.Data[0].Atoms[0].Path, mounts)
+	switch {
+	case t.columns > 0 && t.batched:
+		for _, d := range s.Data {
+			i.all = append(i.all, t.rowItem(d.Key))
+		}
+	case t.columns == 0 && t.config.repeats():
+		for _, a := range s.Atoms() {
+			i.all = append(i.all, Item{key: s.Key, path: hostPath(a.Path, mounts)})
+		}
+	}
+	return i
+}
+
+// rowItem returns the item of a row.
+func (t *Task) rowItem(key string) Item {
+	i := Item{key: key, row: sheaf.RowValues(key)}
+	for len(i.row) < t.columns {
+		i.row = append(i.row, "") // the manifest is corrupt
+	}
+	if t.columns == 1 {
+		i.path = i.row[0]
+	}
+	if t.groupColumn >= 0 {
+		i.key = i.row[t.groupColumn]
 	}
 	return i
 }
 
 // addItem adds the variables with the item of a partition.
 func addItem(vars map[string]string, split *sheaf.Split) {
+	if split.Batched() { // a variable has only one value
+		return
+	}
 	if split.HasItem() {
 		vars["SHEAF_ITEM"] = "${item.path}"
 	}

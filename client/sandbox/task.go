@@ -35,9 +35,11 @@ type Task struct {
 	env            []template
 	constantEnv    []string // env entries that are the same for all, at their index in env; "" for others
 
-	items   bool // each partition has an item
-	columns int  // number of values of that item, if it is a row
-	tuples  bool // the item is a tuple of files
+	items       bool // each partition has an item
+	columns     int  // number of values of that item, if it is a row
+	tuples      bool // the item is a tuple of files
+	batched     bool // a partition may have several items
+	groupColumn int  // the column by which rows are grouped, or -1
 }
 
 // Compile compiles the task of a run of n partitions. Unknown references are Invalid errors, and so are two
@@ -59,8 +61,12 @@ func Compile(run sheaf.RunID, job *sheaf.Job, n int, node Node) (*Task, error) {
 		}
 		return "", false
 	}
-	refs := &resolver{fixed: lookup, known: job.References(), columns: job.Split.Columns()}
+	refs := &resolver{fixed: lookup, known: job.References(), columns: job.Split.Columns(), split: job.Split}
 	t := &Task{tuples: job.Split.TupleInputs() != nil, items: len(refs.known) > len(sheaf.References), columns: len(refs.columns)}
+	t.batched, t.groupColumn = job.Split.Batched(), -1
+	if t.batched {
+		t.groupColumn = slices.Index(refs.columns, job.Split.GroupBy)
+	}
 	var err error
 	if t.raw, err = marshalConfig(job.Task.Config); err != nil {
 		return nil, fmt.Errorf("write config of task %q: %w", job.Task.Name, err)

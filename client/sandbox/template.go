@@ -2,6 +2,7 @@ package sandbox
 
 import (
 	"encoding/json"
+	"iter"
 	"slices"
 	"strings"
 
@@ -12,8 +13,9 @@ import (
 type values struct {
 	index, execution, attempt string
 
-	number string // of the partition, from 1
-	item   Item
+	number  string // of the partition, from 1
+	item    Item   // the first of the partition
+	current *Item  // while an argument is repeated
 }
 
 // template is a text with run-time references, parsed once for a run. References with the same value in all
@@ -26,9 +28,11 @@ type template struct {
 
 // part is a literal text, or a reference that differs between executions.
 type part struct {
-	text   string // for refTuple, the input
-	ref    reference
-	column int // of a row
+	text    string // for refTuple, the input
+	ref     reference
+	column  int    // of a row
+	repeats bool   // the reference has a value for each item
+	element []part // for refRepeat
 }
 
 type reference uint8
@@ -47,13 +51,14 @@ const (
 	refKey
 	refColumn
 	refTuple
+	refRepeat // an element of a JSON list, once for each item
 )
 
 var references = map[string]reference{"partition.index": refIndex, "execution.id": refExecution, "attempt": refAttempt}
 
 var itemReferences = map[string]reference{
 	"item.number": refNumber, "item.path": refPath, "item.name": refName, "item.dir": refDir, "item.stem": refStem,
-	"item.name_stem": refNameStem, "item.key": refKey,
+	"item.name_stem": refNameStem, "item.key": refKey, "item.paths": refPath,
 }
 
 // resolver finds the values of references.
@@ -61,6 +66,7 @@ type resolver struct {
 	fixed   func(name string) (string, bool) // references that are the same for the whole run
 	known   []string                         // references below "item." that the job may use
 	columns []string                         // of the job's rows
+	split   *sheaf.Split
 }
 
 // find returns the part for a reference.
@@ -105,6 +111,7 @@ func (r *resolver) parse(s string, isJSON bool) (template, error) {
 		}
 		p, ok := r.find(name)
 		if p.ref != literal {
+			p.repeats = r.split.Repeats(name)
 			found = append(found, p)
 			return mark, ok
 		}
@@ -116,17 +123,64 @@ func (r *resolver) parse(s string, isJSON bool) (template, error) {
 	if err != nil {
 		return template{}, err
 	}
-	t := template{json: isJSON}
-	for i, text := range strings.Split(expanded, mark) {
-		if i > 0 {
-			t.parts = append(t.parts, found[i-1])
-		}
-		if text != "" {
-			t.parts = append(t.parts, part{text: text})
-			t.size += len(text)
+	t := template{json: isJSON, size: len(expanded)}
+	var from int
+	if isJSON {
+		for start, end := range listElements(expanded) {
+			before := strings.Count(expanded[from:start], mark)
+			inside := found[before : before+strings.Count(expanded[start:end], mark)]
+			if slices.ContainsFunc(inside, func(p part) bool { return p.repeats }) {
+				t.parts = append(t.parts, interleave(expanded[from:start], found)...)
+				t.parts = append(t.parts, part{ref: refRepeat, element: interleave(expanded[start:end], inside)})
+				from, found = end, found[before+len(inside):]
+			}
 		}
 	}
+	t.parts = append(t.parts, interleave(expanded[from:], found)...)
 	return t, nil
+}
+
+// interleave returns the parts of a text whose marks stand for the first of refs.
+func interleave(s string, refs []part) (parts []part) {
+	for i, text := range strings.Split(s, mark) {
+		if i > 0 {
+			parts = append(parts, refs[i-1])
+		}
+		if text != "" {
+			parts = append(parts, part{text: text})
+		}
+	}
+	return parts
+}
+
+// listElements yields the bounds of the strings in JSON that are elements of a list and contain a mark, with their quotes.
+func listElements(s string) iter.Seq2[int, int] {
+	return func(yield func(start, end int) bool) {
+		var open []byte // brackets
+		for i := 0; i < len(s); i++ {
+			switch s[i] {
+			case '[', '{':
+				open = append(open, s[i])
+			case ']', '}':
+				open = open[:len(open)-1]
+			case '"':
+				start := i
+				for i++; s[i] != '"'; i++ {
+					if s[i] == '\\' {
+						i++
+					}
+				}
+				if open[len(open)-1] == '[' && strings.Contains(s[start:i], mark) && !yield(start, i+1) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// repeats reports whether t has an element for each item.
+func (t template) repeats() bool {
+	return slices.ContainsFunc(t.parts, func(p part) bool { return p.ref == refRepeat })
 }
 
 // constant reports whether t is the same in every execution.
@@ -140,6 +194,8 @@ func (t template) appendTo(b []byte, v *values) []byte {
 		switch {
 		case p.ref == literal:
 			b = append(b, p.text...)
+		case p.ref == refRepeat:
+			b = template{parts: p.element, json: true}.appendEach(b, v)
 		case t.json:
 			b = appendJSONText(b, v.get(p))
 		default:
@@ -149,8 +205,28 @@ func (t template) appendTo(b []byte, v *values) []byte {
 	return b
 }
 
+// appendEach appends t for each item, with commas between them.
+func (t template) appendEach(b []byte, v *values) []byte {
+	if len(v.item.all) == 0 {
+		return t.appendTo(b, v)
+	}
+	for i := range v.item.all {
+		if i > 0 {
+			b = append(b, ',')
+		}
+		v.current = &v.item.all[i]
+		b = t.appendTo(b, v)
+	}
+	v.current = nil
+	return b
+}
+
 // get returns the value of a reference.
 func (v *values) get(p part) string {
+	item := &v.item
+	if p.repeats && v.current != nil {
+		item = v.current
+	}
 	switch p.ref {
 	case refIndex:
 		return v.index
@@ -161,21 +237,21 @@ func (v *values) get(p part) string {
 	case refNumber:
 		return v.number
 	case refPath:
-		return v.item.path
+		return item.path
 	case refName:
-		return baseName(v.item.path)
+		return baseName(item.path)
 	case refDir:
-		return dirName(v.item.path)
+		return dirName(item.path)
 	case refStem:
-		return stem(v.item.path)
+		return stem(item.path)
 	case refNameStem:
-		return stem(baseName(v.item.path))
+		return stem(baseName(item.path))
 	case refKey:
-		return v.item.key
+		return item.key
 	case refColumn:
-		return v.item.row[p.column]
+		return item.row[p.column]
 	case refTuple:
-		return v.item.tuple[p.text]
+		return item.tuple[p.text]
 	}
 	return p.text
 }

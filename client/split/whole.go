@@ -26,7 +26,7 @@ func listCount(ctx context.Context, job *sheaf.Job, sources source.Config, sink 
 	return wholeStats(stats, v, job.Count), nil
 }
 
-// listRows emits a shard for each row: all inputs, with the row as its key.
+// listRows emits a shard for each row or batch of rows, with all inputs.
 func listRows(ctx context.Context, job *sheaf.Job, rows Rows, sources source.Config, sink func(*shard.View) error) (shard.Stats, error) {
 	if rows == nil || len(job.Split.Sweep) > 0 {
 		rows = jobRows(job.Split)
@@ -39,7 +39,7 @@ func listRows(ctx context.Context, job *sheaf.Job, rows Rows, sources source.Con
 		v.Atoms = placeholderAtoms()
 	}
 	columns, n := len(job.Split.Columns()), 0
-	files := rowFiles{job: job}
+	files, batches := rowFiles{job: job}, newRowBatcher(job.Split, v, sink)
 	err = rows(ctx, func(row []string) error {
 		if err := ctx.Err(); err != nil {
 			return err
@@ -48,17 +48,20 @@ func listRows(ctx context.Context, job *sheaf.Job, rows Rows, sources source.Con
 			return sheaf.Invalid.Errorf("row %d has %d values, and the table has %d columns", n+1, len(row), columns).
 				WithField("split.rows")
 		}
-		v.Index, v.Key = n, sheaf.RowKey(row)
-		if len(v.Key) > sheaf.MaxRowKey {
-			return sheaf.TooLarge.Errorf("row %d is %d bytes long", n+1, len(v.Key)).WithField("split.rows").
+		key := sheaf.RowKey(row)
+		if len(key) > sheaf.MaxRowKey {
+			return sheaf.TooLarge.Errorf("row %d is %d bytes long", n+1, len(key)).WithField("split.rows").
 				WithLimitf("%d bytes", sheaf.MaxRowKey).WithHint("put long values into files, and their names into the row")
 		}
 		if n++; n > sheaf.MaxPartitions {
 			return tooManyPartitions("divide the rows among several runs")
 		}
 		files.check(row)
-		return sink(v)
+		return batches.add(row, key)
 	})
+	if err == nil {
+		err = batches.flush()
+	}
 	if err != nil {
 		return shard.Stats{}, err
 	}
@@ -67,7 +70,7 @@ func listRows(ctx context.Context, job *sheaf.Job, rows Rows, sources source.Con
 		return shard.Stats{}, sheaf.Invalid.New("the table has no rows").WithField("split.rows").
 			WithHint("add one, or set allow_empty = true")
 	}
-	return wholeStats(stats, v, n), nil
+	return wholeStats(stats, v, batches.partitions), nil
 }
 
 // jobRows returns the rows that a split has itself, or the combinations of its sweep.

@@ -26,6 +26,9 @@ func (w *Worker) spaceRequest(r *execution.Run, partition, attempt uint32, shard
 	}
 	if shard != nil && !d.readsWhole() {
 		req.Shard, req.Whole = *shard, false
+		if s := d.job.Split; s.Batched() && s.Columns() != nil {
+			req.Shard.Data = shard.Data[:1] // the other rows have no files
+		}
 	}
 	if len(d.job.Inputs) > 0 {
 		req.Gather = w.gatherInputs(d)
@@ -94,7 +97,7 @@ func (w *Worker) collect(x *execution.Execution) {
 	t := ensureTask(x)
 	d := runState(x.Run)
 	wanted := x.Result.KeepsOutput() && x.Stop != execution.StopKilled
-	limit, files, keeps := int64(d.job.Task.Resources.Disk), d.job.Task.Files, keepsFailed(x)
+	limit, files, keeps := int64(d.job.Task.Resources.Limits().Disk), d.job.Task.Files, keepsFailed(x)
 	ctx := w.ctx
 	w.goDisk(func() {
 		h := collectResult{}
@@ -194,7 +197,7 @@ func (w *Worker) watchDisk(list []*execution.Execution) {
 	var all []watched
 	for _, x := range list {
 		t := ensureTask(x)
-		limit := int64(runState(x.Run).job.Task.Resources.Disk)
+		limit := int64(runState(x.Run).job.Task.Resources.Limits().Disk)
 		if t.space != nil && limit > 0 {
 			all = append(all, watched{x.ID, t.space, limit})
 		}

@@ -24,6 +24,7 @@ type Options struct {
 	Version      string
 	Log          io.Writer // receives the agent's errors
 	ServerOnDisk bool      // keep the server's state in a temporary directory instead of memory
+	Shell        *Shell    // nil isolates tasks from the caller, as on a cluster
 }
 
 // Agent is a running temporary agent.
@@ -35,6 +36,7 @@ type Agent struct {
 
 // Run starts an agent for a job, calls use, and stops the agent. The agent outlives ctx, so that use can stop its run cleanly.
 func Run(ctx context.Context, job *sheaf.Job, opts Options, use func(*Agent) error) error {
+	defer terminateOnHangup()()
 	serverDir := ""
 	if opts.ServerOnDisk {
 		dir, remove, err := agent.TempDir()
@@ -46,7 +48,7 @@ func Run(ctx context.Context, job *sheaf.Job, opts Options, use func(*Agent) err
 	}
 	log := slog.New(slog.NewTextHandler(opts.Log, &slog.HandlerOptions{Level: slog.LevelError}))
 	a, err := agent.New(agent.DevConfig("", agent.Ports{}),
-		agent.Options{Version: opts.Version, Dev: true, Clients: 1, Logger: log, Job: job, ServerDir: serverDir})
+		agent.Options{Version: opts.Version, Dev: true, Clients: 1, Logger: log, Job: job, ServerDir: serverDir, Shell: opts.Shell})
 	if err != nil {
 		return err
 	}

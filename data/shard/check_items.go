@@ -2,6 +2,7 @@ package shard
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/sheaf-run/agent/sheaf"
@@ -20,11 +21,8 @@ func checkValues(s *sheaf.Split) error {
 		{"base_path", s.BasePath != ""},
 		{"glob", s.Glob != ""},
 		{"match", s.Match != ""},
-		{"batch_size", s.BatchSize > 1},
-		{"max_bytes", s.MaxBytes != 0},
 		{"partitions", s.Partitions != 0},
 		{"stable", s.Stable},
-		{"group_by", s.GroupBy != ""},
 		{"combine", s.Combine != nil},
 		{"each", s.Each},
 		{"records", s.Records != ""},
@@ -32,14 +30,31 @@ func checkValues(s *sheaf.Split) error {
 	} {
 		if x.set {
 			return invalid("split."+x.name, fmt.Sprintf("%s cannot be used together with %s", x.name, name),
-				"keep one: each partition of "+name+" has one set of values, and reads all inputs")
+				"keep one: each partition of "+name+" has its own values, and reads all inputs")
 		}
+	}
+	if err := checkGroupColumn(s); err != nil {
+		return err
 	}
 	if name == "sweep" {
 		_, err := NewSweep(s.Sweep)
 		return err
 	}
 	return checkColumns("rows", "column", s.Rows.Columns)
+}
+
+// checkGroupColumn checks the group_by of a split with values.
+func checkGroupColumn(s *sheaf.Split) error {
+	switch columns := s.Columns(); {
+	case s.GroupBy == "":
+	case s.BatchSize > 1 || s.MaxBytes != 0:
+		return invalid("split.group_by", "group_by of rows cannot be used together with batch_size or max_bytes",
+			"keep one: each group is one partition")
+	case len(columns) > 0 && !slices.Contains(columns, s.GroupBy):
+		return invalid("split.group_by", fmt.Sprintf("group_by %q is not a column", s.GroupBy),
+			"with rows or a sweep, it names one of "+strings.Join(columns, ", "))
+	}
+	return nil
 }
 
 // checkColumns checks the names of values. Only the columns of a table may share a variable: another program chose them.
@@ -72,14 +87,14 @@ func checkEach(s *sheaf.Split) error {
 		name string
 		set  bool
 	}{
-		{"batch_size", s.BatchSize > 1},
-		{"max_bytes", s.MaxBytes != 0},
 		{"partitions", s.Partitions != 0},
 		{"stable", s.Stable},
 		{"records", s.Records != ""},
+		{"batch_size", s.BatchSize > 1 && s.Combine != nil},
+		{"max_bytes", s.MaxBytes != 0 && s.Combine != nil},
 	} {
 		if x.set {
-			return invalid("split."+x.name, x.name+" cannot be used together with each, which makes one partition per file",
+			return invalid("split."+x.name, x.name+" cannot be used together with each, which makes one partition per file or tuple",
 				"keep one of them")
 		}
 	}

@@ -29,6 +29,7 @@ type Fingerprinter struct {
 	items   bool              // each partition has an item of its own, which its task can refer to
 	columns []int             // the order of a row's values by the names of their columns
 	names   []string          // of the columns, in this order
+	batch   string            // for batches of rows, whose keys are hashed as they are: group_by, and the columns in their order
 	sum     hash.Hash
 	buf     []byte
 }
@@ -43,6 +44,9 @@ func NewFingerprinter(job *sheaf.Job) *Fingerprinter {
 	if s := job.Split; s != nil {
 		f.items = s.Each || s.Columns() != nil
 		f.setColumns(s.Columns())
+		if s.Batched() && s.Columns() != nil {
+			f.batch = sheaf.RowKey(append([]string{s.GroupBy}, s.Columns()...))
+		}
 	}
 	for _, in := range job.Inputs {
 		f.sources[in.Name] = in.Source
@@ -89,6 +93,9 @@ func (f *Fingerprinter) Fingerprint(v *View) Fingerprint {
 		}
 	} else {
 		f.putString(v.Key)
+	}
+	if f.batch != "" {
+		f.putString(f.batch)
 	}
 	f.putUint(uint64(len(v.Keys)))
 	for _, k := range v.Keys {

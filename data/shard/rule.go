@@ -70,7 +70,7 @@ func compile(job *sheaf.Job) (*Rule, []*sheaf.Error) {
 		return r, userErrors(checkValues(s))
 	}
 	err := errors.Join(checkEach(s), r.checkBatching(), r.setGroups(s.GroupBy))
-	if s.Each {
+	if s.Each && !s.Batched() {
 		r.batch = 1
 	}
 	switch {

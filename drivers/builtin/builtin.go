@@ -61,6 +61,9 @@ func PluginMain(args []string) (handled bool, exitCode int) {
 	if args[1] == containerSupervisor {
 		return true, supervisor.Main(args[2:])
 	}
+	if args[1] == exec.GuardName {
+		return true, exec.GuardMain()
+	}
 	d, err := New(args[1])
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "agent plugin:", err)

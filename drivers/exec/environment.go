@@ -12,36 +12,39 @@ import (
 // defaultPath is the PATH if a task's environment has none.
 const defaultPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
-// environment returns the program's environment: the given variables, and those of own that are missing
-// there.
+// environment returns the program's environment: the given variables, and the defaults that are missing there.
 func environment(taskEnv, defaults []string) (env []string, path string) {
 	env = slices.Grow(slices.Clip(taskEnv), len(defaults))
 	for _, v := range defaults {
-		value := strings.IndexByte(v, '=') + 1
-		i := slices.IndexFunc(taskEnv, func(s string) bool { return strings.HasPrefix(s, v[:value]) })
-		if i < 0 {
+		name := v[:strings.IndexByte(v, '=')+1]
+		if !slices.ContainsFunc(taskEnv, func(s string) bool { return strings.HasPrefix(s, name) }) {
 			env = append(env, v)
-		} else {
-			v = taskEnv[i]
-		}
-		if v[:value] == "PATH=" {
-			path = v[value:]
 		}
 	}
-	return env, path
+	return env, cmp.Or(getenv(env, "PATH"), defaultPath)
 }
 
-// withDevices replaces variables by those of the execution's devices. A variable of the job must not give it a device of
-// another execution.
-func withDevices(taskEnv, devices []string) []string {
-	if len(devices) == 0 {
+// getenv returns the value of a variable, or "".
+func getenv(env []string, name string) string {
+	for _, v := range env {
+		if len(v) > len(name) && v[len(name)] == '=' && v[:len(name)] == name {
+			return v[len(name)+1:]
+		}
+	}
+	return ""
+}
+
+// override replaces variables by others, such as those of the execution's devices: a variable of the job must not give it a
+// device of another execution.
+func override(taskEnv, others []string) []string {
+	if len(others) == 0 {
 		return taskEnv
 	}
 	remaining := slices.DeleteFunc(slices.Clone(taskEnv), func(v string) bool {
 		name := v[:strings.IndexByte(v, '=')+1]
-		return slices.ContainsFunc(devices, func(d string) bool { return strings.HasPrefix(d, name) })
+		return slices.ContainsFunc(others, func(d string) bool { return strings.HasPrefix(d, name) })
 	})
-	return append(remaining, devices...)
+	return append(remaining, others...)
 }
 
 // defaultEnv returns the variables that programs expect from a shell or a container. LANG is not among

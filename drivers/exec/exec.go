@@ -4,7 +4,7 @@
 //
 // An execution's processes end with it, whatever they do to escape: they are killed through their cgroup or,
 // unprivileged, as descendants of this process (orphans.go). They also end with the driver, and Recover ends
-// the leftovers of a killed driver.
+// the leftovers of a killed driver. In a local agent, a guard process (guard.go) does that.
 //
 // Launching is the hot path. Each running execution has a thread (slot.go) that lives in a cgroup, forks the
 // program, reads its pipes and waits for it. Launching creates no file, no goroutine and no cgroup.
@@ -22,12 +22,14 @@ import (
 	"github.com/sheaf-run/agent/drivers"
 	"github.com/sheaf-run/agent/drivers/cgroup"
 	"github.com/sheaf-run/agent/drivers/driverpb"
+	"github.com/sheaf-run/agent/internal/launcher"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 type config struct {
 	Command string   `json:"command"`
 	Args    []string `json:"args"`
+	WorkDir string   `json:"work_dir"` // if set, the task runs in place
 }
 
 func parseConfig(data []byte) (*config, error) {
@@ -51,10 +53,27 @@ func parseConfig(data []byte) (*config, error) {
 	return c, nil
 }
 
+// Local configures a driver that shares its process with a local agent.
+type Local struct {
+	Shell *launcher.Shell // may be nil
+	Guard []string        // a command that calls [GuardMain]; no agent will clean up after this one
+}
+
+// shell returns the caller's settings, or nil.
+func (d *Driver) shell() *launcher.Shell {
+	if d.Local == nil {
+		return nil
+	}
+	return d.Local.Shell
+}
+
 // Driver is the exec driver.
 type Driver struct {
 	// TempDir is the parent of the directories for the programs' temporary files; "" is the system's.
 	TempDir string
+
+	// Local is set if the driver runs in the process of a local agent.
+	Local *Local
 
 	views *viewCache // nil if this process cannot mount
 

@@ -36,6 +36,9 @@ func (t *slot) follow(e *execution, c *child, x *driverpb.Exited) {
 	c.waiter.unwatch(c.pidfd)
 	closeFD(c.pidfd)
 	c.pidfd = -1
+	if c.sampler != nil {
+		x.PeakMemoryBytes, x.OutOfMemory = c.sampler.stop()
+	}
 	status, usage, err := e.wait(c.pid)
 	c.orphansLeft = !t.killLeftovers(e, c)
 	e.window.Open()
@@ -144,7 +147,9 @@ func (c *child) close(i int) {
 
 func (t *slot) fillExited(e *execution, x *driverpb.Exited, status syscall.WaitStatus, usage *syscall.Rusage, err error) {
 	x.CpuMs = (usage.Utime.Nano() + usage.Stime.Nano() + int64(time.Millisecond) - 1) / int64(time.Millisecond)
-	x.PeakMemoryBytes = usage.Maxrss << 10
+	if t.session.driver.Local == nil || t.group != nil || !maxrssInherited(usage) {
+		x.PeakMemoryBytes = max(x.PeakMemoryBytes, usage.Maxrss<<10)
+	}
 	failed := true
 	switch {
 	case err != nil:

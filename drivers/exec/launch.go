@@ -5,7 +5,9 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
+	"strconv"
 	"syscall"
 	"time"
 
@@ -15,6 +17,7 @@ import (
 	"github.com/sheaf-run/agent/drivers/cgroup"
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/drivers/oomscore"
+	"github.com/sheaf-run/agent/internal/launcher"
 )
 
 // child is a started program.
@@ -29,12 +32,15 @@ type child struct {
 	startedSent bool // its Started was sent
 	dir         string
 	workDir     drivers.WorkingDir
+	inPlace     bool     // dir is the user's
+	foreground  bool     // it is in this process's session and group
+	sampler     *sampler // nil with cgroups, and outside a local agent
 }
 
 // hasUncollectedFiles reports whether the program left files that nobody collects in its working directory. clean means that the
 // directory is as new.
 func (c *child) hasUncollectedFiles(clean bool) bool {
-	return !clean && c.workDir.Output == "" && c.dir != "/" && hasExtraFiles(c.dir, c.workDir.Files)
+	return !clean && !c.inPlace && c.workDir.Output == "" && c.dir != "/" && hasExtraFiles(c.dir, c.workDir.Files)
 }
 
 // execute runs one execution until its Exited, and reports whether the slot can run another. The slot is free
@@ -52,11 +58,12 @@ func (t *slot) execute(e *execution) bool {
 		t.follow(e, c, x)
 		reusable = !c.orphansLeft
 	}
+	t.session.guard.record(t.number, 0, nil)
 	t.leaveView(reusable)
 	x.StartedUnixMs, x.DurationMs = startTime.UnixMilli(), time.Since(startTime).Milliseconds()
 	t.session.remove(e)
 	clean := t.dirsClean(startTime) && t.canMeasure()
-	x.LeftFiles = c != nil && c.hasUncollectedFiles(e.start.GetWorkDir() == "" && t.work.clean)
+	x.LeftFiles = c != nil && c.hasUncollectedFiles(e.start.GetWorkDir() == "" && t.work != nil && t.work.clean)
 	keepSlot := reusable && clean && t.session.putIdle(t)
 	if c != nil {
 		t.sendStarted(e, c)
@@ -74,8 +81,16 @@ func (t *slot) start(e *execution) (*child, error) {
 	if err != nil {
 		return nil, err
 	}
-	null, err := devNull()
+	stdin, err := devNull()
 	if err != nil {
+		return nil, err
+	}
+	shell := t.session.driver.shell()
+	inPlace, foreground := cfg.WorkDir != "", shell != nil && shell.Stdin != nil
+	if foreground {
+		stdin = shell.Stdin
+	}
+	if err := beforeAttempt(shell, e.start.GetEnv()); err != nil {
 		return nil, err
 	}
 	if t.group != nil {
@@ -89,9 +104,17 @@ func (t *slot) start(e *execution) (*child, error) {
 	if err != nil {
 		return nil, err
 	}
-	dir, err := t.prepareDirs(cmp.Or(in.Output, e.start.GetWorkDir()))
-	if err != nil {
-		return nil, err
+	dir := cfg.WorkDir
+	if dir == "." {
+		dir = t.session.callerDir
+	}
+	if inPlace && !filepath.IsAbs(dir) {
+		return nil, fmt.Errorf("work_dir %q is not absolute", cfg.WorkDir)
+	}
+	if !inPlace || shell == nil { // otherwise the task needs no directory of the slot
+		if dir, err = t.prepareDirs(cmp.Or(dir, in.Output, e.start.GetWorkDir())); err != nil {
+			return nil, err
+		}
 	}
 	defaults := t.defaultEnv
 	if t.hostNS >= 0 {
@@ -105,7 +128,7 @@ func (t *slot) start(e *execution) (*child, error) {
 		if err != nil {
 			return nil, err
 		}
-		if len(mounts) > 0 {
+		if len(mounts) > 0 && t.tmp != nil {
 			dir, defaults = t.resolveInView(dir)
 		}
 		if err := attachFiles(dir, files); err != nil {
@@ -114,8 +137,21 @@ func (t *slot) start(e *execution) (*child, error) {
 	} else if err := copyFiles(dir, in.Files); err != nil {
 		return nil, err
 	}
-	env, path := environment(withDevices(e.start.GetEnv(), e.start.GetDevices().GetEnv()), defaults)
-	program, err := lookPath(cfg.Command, dir, path)
+	find := lookPath
+	if shell != nil {
+		defaults = shell.Env
+	}
+	if inPlace {
+		find = lookPathInPlace
+	}
+	env, path := environment(override(e.start.GetEnv(), e.start.GetDevices().GetEnv()), defaults)
+	if shell != nil {
+		env = override(env, []string{"PWD=" + dir})
+	}
+	program, err := find(cfg.Command, dir, path)
+	if err != nil && shell != nil { // the caller's variables are never shown
+		return nil, fmt.Errorf("command %q is not in PATH", cfg.Command)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -129,13 +165,15 @@ func (t *slot) start(e *execution) (*child, error) {
 		closeFD(out[1])
 		return nil, fmt.Errorf("create pipe: %w", err)
 	}
-	c := &child{pidfd: -1, pipes: [2]int{out[0], errs[0]}, writers: [2]int{out[1], errs[1]}, dir: dir, workDir: in}
-	sys := &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGKILL, PidFD: &c.pidfd}
+	c := &child{pidfd: -1, pipes: [2]int{out[0], errs[0]}, writers: [2]int{out[1], errs[1]}, dir: dir, workDir: in,
+		inPlace: inPlace, foreground: foreground}
+	sys := &syscall.SysProcAttr{Setsid: !foreground, Pdeathsig: syscall.SIGKILL, PidFD: &c.pidfd}
 	if t.group != nil {
 		t.group.Attach(sys)
 	}
+	t.session.guard.record(t.number, 0, e.start.GetEnv())
 	c.startTime = time.Now()
-	attr := &syscall.ProcAttr{Dir: dir, Env: env, Files: []uintptr{null.Fd(), uintptr(out[1]), uintptr(errs[1])}, Sys: sys}
+	attr := &syscall.ProcAttr{Dir: dir, Env: env, Files: []uintptr{stdin.Fd(), uintptr(out[1]), uintptr(errs[1])}, Sys: sys}
 	c.pid, err = syscall.ForkExec(program, append([]string{cfg.Command}, cfg.Args...), attr)
 	if errors.Is(err, syscall.ENOEXEC) && isText(program, dir) { // shells run such scripts themselves
 		c.pid, err = syscall.ForkExec("/bin/sh", append([]string{"sh", program}, cfg.Args...), attr)
@@ -151,9 +189,29 @@ func (t *slot) start(e *execution) (*child, error) {
 		c.closeWriters()
 		return nil, startError(cfg.Command, program, dir, err)
 	}
+	t.session.guard.record(t.number, c.pid, e.start.GetEnv())
 	t.raiseOOMScores(c.pid)
-	e.setPid(c.pid)
+	e.setPid(c.pid, foreground)
+	if t.group == nil && t.session.driver.Local != nil {
+		var limit int64
+		if shell != nil { // other jobs have a limit by default, which must not begin to kill them
+			limit = e.start.GetMemoryBytes()
+		}
+		c.sampler = startSampler(e, t.orphans, c.pid, limit)
+	}
 	return c, nil
+}
+
+// beforeAttempt calls the caller's hook, if there is one.
+func beforeAttempt(shell *launcher.Shell, env []string) error {
+	if shell == nil || shell.BeforeAttempt == nil {
+		return nil
+	}
+	partition, err := strconv.Atoi(getenv(env, "SHEAF_PARTITION_INDEX"))
+	if err != nil {
+		return fmt.Errorf("read the partition's index: %w", err)
+	}
+	return shell.BeforeAttempt(partition)
 }
 
 // config parses a config block, unless it is that of the slot's last execution.

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/sheaf-run/agent/drivers/proctree"
+	"github.com/sheaf-run/agent/internal/launcher"
 )
 
 // orphanReaper terminates leftover processes of programs on machines without cgroups. The kernel makes this process the
@@ -59,7 +60,7 @@ func newOrphanReaper() (*orphanReaper, error) {
 
 // close terminates all remaining orphans.
 func (s *orphanReaper) close() {
-	s.killAndWait(orphanMatcher{})
+	s.killAndWait(orphanMatcher{all: true})
 	signal.Stop(s.signals)
 	close(s.closing)
 	close(s.signals)
@@ -72,7 +73,7 @@ func (s *orphanReaper) reap() []int {
 	ownSession, _ := unix.Getsid(0)
 	return slices.DeleteFunc(proctree.Children(self, self), func(pid int) bool {
 		// Programs start in their own sessions: others have started the processes in this one.
-		if session, err := unix.Getsid(pid); err != nil || session == ownSession {
+		if session, err := unix.Getsid(pid); err != nil || session == ownSession || launcher.IsHelper(pid) {
 			return true
 		}
 		ended, err := syscall.Wait4(pid, nil, syscall.WNOHANG, nil)
@@ -80,11 +81,24 @@ func (s *orphanReaper) reap() []int {
 	})
 }
 
-// orphanMatcher identify the processes of one execution.
+// inSession returns the orphans in a session. s may be nil.
+func (s *orphanReaper) inSession(session int) []int {
+	if s == nil {
+		return nil
+	}
+	return slices.DeleteFunc(proctree.Children(os.Getpid(), os.Getpid()), func(pid int) bool {
+		id, err := unix.Getsid(pid)
+		return err != nil || id != session
+	})
+}
+
+// orphanMatcher identifies the processes of one execution.
 type orphanMatcher struct {
-	program   int // its pid, which is also its session's ID
-	variables []string
-	dir       string // its working directory at the start
+	program    int // its pid, which is also its session's ID
+	variables  []string
+	dir        string // its working directory at the start; "" if others share it
+	foreground bool   // it ran in this process's session
+	all        bool   // no execution is running
 }
 
 // killAndWait kills an execution's leftover processes and waits until they are gone.
@@ -115,7 +129,12 @@ func (s *orphanReaper) killAndWait(m orphanMatcher) {
 func (s *orphanReaper) kill(m orphanMatcher) (pidfds []int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, pid := range s.reap() {
+	orphans := s.reap()
+	if m.foreground {
+		ownSession, _ := unix.Getsid(0)
+		orphans = append(orphans, slices.DeleteFunc(s.inSession(ownSession), func(pid int) bool { return !m.hasVariable(pid) })...)
+	}
+	for _, pid := range orphans {
 		if !m.matches(pid) || errors.Is(syscall.Kill(pid, 0), syscall.EPERM) { // such as a process started by sudo
 			continue
 		}
@@ -132,13 +151,10 @@ func (m orphanMatcher) matches(orphan int) bool {
 	if session, err := unix.Getsid(orphan); err == nil && session == m.program {
 		return true
 	}
-	if slices.ContainsFunc(m.variables, func(v string) bool { return hasEnv(orphan, v, false) }) {
+	if m.all || m.hasVariable(orphan) || cwdUnder(orphan, m.dir) {
 		return true
 	}
-	if cwdUnder(orphan, m.dir) {
-		return true
-	}
-	self, startTime := os.Getpid(), processStartTime(orphan)
+	self, startTime := os.Getpid(), statField(orphan, statStartTime)
 	threads, err := os.ReadDir("/proc/self/task")
 	if err != nil {
 		return false
@@ -149,7 +165,7 @@ func (m orphanMatcher) matches(orphan int) bool {
 			continue // its children are the orphans
 		}
 		for _, running := range proctree.Children(self, tid) {
-			if running != m.program && processStartTime(running) <= startTime {
+			if running != m.program && !launcher.IsHelper(running) && statField(running, statStartTime) <= startTime {
 				return false
 			}
 		}
@@ -157,34 +173,38 @@ func (m orphanMatcher) matches(orphan int) bool {
 	return true
 }
 
-// hasEnv reports whether a process was started with a variable, or, if prefix is set, with one that has that prefix.
-func hasEnv(pid int, variable string, prefix bool) bool {
-	env, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/environ")
-	if err != nil {
-		return false
-	}
-	end := "\x00"
-	if prefix {
-		end = ""
-	}
-	return bytes.Contains(append([]byte{0}, env...), []byte("\x00"+variable+end))
+// hasVariable reports whether a process was started with a variable that names the execution.
+func (m orphanMatcher) hasVariable(pid int) bool {
+	return slices.ContainsFunc(m.variables, func(v string) bool { return hasEnv(pid, v+"\x00") })
 }
 
-// processStartTime returns when a process was started, in clock ticks since the machine's boot; 0 if the process is
-// gone.
-func processStartTime(pid int) uint64 {
-	stat, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
-	if err != nil {
-		return 0
-	}
-	// The name in parentheses may contain anything. The time is field 22 of proc_pid_stat(5), the twentieth
-	// after the name.
+// hasEnv reports whether a process was started with a variable that has the prefix.
+func hasEnv(pid int, prefix string) bool {
+	return bytes.Contains(processEnv(pid), []byte("\x00"+prefix))
+}
+
+// processEnv returns the variables that a process was started with, each between two NULs.
+func processEnv(pid int) []byte {
+	env, _ := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/environ") // it may be gone, or another user's
+	return append([]byte{0}, env...)
+}
+
+// Fields of proc_pid_stat(5).
+const (
+	statParent    = 4
+	statStartTime = 22 // in clock ticks since the machine's boot
+)
+
+// statField returns a number in /proc/PID/stat; 0 if the process is gone.
+func statField(pid, field int) uint64 {
+	stat, _ := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
+	// The second field is the name in parentheses, which may contain anything.
 	fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
-	if len(fields) < 20 {
+	if len(fields) <= field-3 {
 		return 0
 	}
-	ticks, _ := strconv.ParseUint(fields[19], 10, 64)
-	return ticks
+	n, _ := strconv.ParseUint(fields[field-3], 10, 64)
+	return n
 }
 
 // cwdUnder reports whether the working directory of a process is dir or below it.
@@ -198,7 +218,7 @@ func cwdUnder(pid int, dir string) bool {
 func (r *scratchRoots) killProcesses() {
 	processes, _ := filepath.Glob("/proc/[0-9]*")
 	for _, p := range processes {
-		if pid, err := strconv.Atoi(filepath.Base(p)); err == nil && (hasEnv(pid, "TMPDIR="+r.tmp+"/", true) || cwdUnder(pid, r.work)) {
+		if pid, err := strconv.Atoi(filepath.Base(p)); err == nil && (hasEnv(pid, "TMPDIR="+r.tmp+"/") || cwdUnder(pid, r.work)) {
 			proctree.Kill(pid)
 		}
 	}

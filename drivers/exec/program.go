@@ -2,6 +2,7 @@ package exec
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -35,6 +36,20 @@ func lookPath(command, dir, path string) (string, error) {
 	}
 	if isExecutable(dir + "/" + command) {
 		return "./" + command, nil
+	}
+	return "", fmt.Errorf("command %q is not in PATH (%s)", command, path)
+}
+
+// lookPathInPlace finds the program as a shell in dir does.
+func lookPathInPlace(command, dir, path string) (string, error) {
+	if strings.Contains(command, "/") {
+		return command, nil
+	}
+	for binDir := range strings.SplitSeq(path, ":") {
+		candidate := cmp.Or(binDir, ".") + "/" + command
+		if filepath.IsAbs(binDir) && isExecutable(candidate) || !filepath.IsAbs(binDir) && isExecutable(dir+"/"+candidate) {
+			return candidate, nil
+		}
 	}
 	return "", fmt.Errorf("command %q is not in PATH (%s)", command, path)
 }
@@ -90,7 +105,9 @@ func startError(command, program, dir string, err error) error {
 	case errors.Is(err, syscall.ENOEXEC):
 		return fmt.Errorf("command %q is neither a program for this machine nor a script: %w", command, err)
 	case errors.Is(err, syscall.E2BIG):
-		return fmt.Errorf("start command %q: args and env are longer than this machine passes to a program: put long text into a file",
+		return fmt.Errorf(
+			"start command %q: args and env are longer than this machine passes to a program: "+
+				"put long text into a file, or use smaller batches",
 			command)
 	}
 	return fmt.Errorf("start command %q: %w", command, err)

@@ -3,6 +3,7 @@ package exec
 import (
 	"context"
 	"log/slog"
+	"os"
 	"runtime"
 	"sync"
 	"syscall"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/sheaf-run/agent/drivers"
 	"github.com/sheaf-run/agent/drivers/driverpb"
+	"github.com/sheaf-run/agent/drivers/proctree"
 )
 
 // maxIdleSlots bounds the threads and cgroups that are kept for the next executions. At no moment are more
@@ -31,6 +33,8 @@ type session struct {
 	closed    bool
 	slots     sync.WaitGroup
 	orphans   *orphanReaper // nil before the first slot without a cgroup
+	guard     *guard        // nil outside a local agent
+	callerDir string        // the working directory of a local agent's caller
 }
 
 // execution is a started execution without an Exited yet.
@@ -38,15 +42,25 @@ type execution struct {
 	start  *driverpb.Start
 	window drivers.Window
 
-	mu        sync.Mutex
-	pid       int            // 0 before the fork and after the wait: only a living child gets signals
-	signal    syscall.Signal // requested by Stop; 0 is none yet
-	killTimer *time.Timer    // fires after Stop's grace
+	mu         sync.Mutex
+	foreground bool           // the program is in this process's group, and has none of its own
+	pid        int            // 0 before the fork and after the wait: only a living child gets signals
+	signal     syscall.Signal // requested by Stop; 0 is none yet
+	killTimer  *time.Timer    // fires after Stop's grace
 }
 
 // Execute passes each execution to a slot.
 func (d *Driver) Execute(ctx context.Context, commands <-chan *driverpb.Command, events chan<- *driverpb.Event) error {
 	s := &session{driver: d, ctx: ctx, events: events, running: map[string]*execution{}}
+	if d.shell() != nil {
+		s.callerDir, _ = os.Getwd() // if it was deleted, tasks that need it fail
+	}
+	if d.Local != nil {
+		var err error
+		if s.guard, err = startGuard(d.Local.Guard); err != nil {
+			slog.Warn("tasks may outlive a killed agent", "error", err)
+		}
+	}
 	defer s.shutdown()
 	for {
 		select {
@@ -86,6 +100,7 @@ func (s *session) shutdown() {
 	if s.orphans != nil {
 		s.orphans.close()
 	}
+	s.guard.close()
 	s.driver.views.drop()
 	s.driver.cleanup()
 }
@@ -181,7 +196,7 @@ func (e *execution) sendSignal(signal syscall.Signal) {
 		e.signal = signal
 	}
 	if e.pid > 0 {
-		_ = syscall.Kill(-e.pid, signal) // it has not been reaped, so the pid is still its own
+		e.kill(signal) // it has not been reaped, so the pid is still its own
 	}
 	if signal == syscall.SIGKILL {
 		e.window.Open()
@@ -189,12 +204,23 @@ func (e *execution) sendSignal(signal syscall.Signal) {
 }
 
 // setPid makes the child known to Stop, which may have come before it.
-func (e *execution) setPid(pid int) {
+func (e *execution) setPid(pid int, foreground bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.pid = pid
+	e.pid, e.foreground = pid, foreground
 	if e.signal != 0 {
-		_ = syscall.Kill(-pid, e.signal)
+		e.kill(e.signal)
+	}
+}
+
+// kill sends a signal to the running program's group, or to its descendants if it has no group of its own.
+func (e *execution) kill(signal syscall.Signal) {
+	if !e.foreground {
+		_ = syscall.Kill(-e.pid, signal)
+		return
+	}
+	for _, pid := range proctree.List(e.pid) {
+		_ = syscall.Kill(pid, signal)
 	}
 }
 

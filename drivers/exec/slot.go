@@ -1,7 +1,6 @@
 package exec
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -127,12 +126,17 @@ func (t *slot) killLeftovers(e *execution, c *child) bool {
 		return t.group.Kill()
 	}
 	_ = syscall.Kill(-c.pid, syscall.SIGKILL) // usually none are left
-	if t.orphans != nil {
-		t.orphans.killAndWait(orphanMatcher{
-			program: c.pid, variables: []string{"TMPDIR=" + t.tmp.path, "SHEAF_EXECUTION_ID=" + e.start.GetExecution()},
-			dir: cmp.Or(c.workDir.Output, e.start.GetWorkDir(), t.work.path),
-		})
+	if t.orphans == nil {
+		return true
 	}
+	m := orphanMatcher{program: c.pid, variables: []string{"SHEAF_EXECUTION_ID=" + e.start.GetExecution()}, foreground: c.foreground}
+	if t.tmp != nil {
+		m.variables = append(m.variables, "TMPDIR="+t.tmp.path)
+	}
+	if !c.inPlace { // other executions work there too
+		m.dir = c.dir
+	}
+	t.orphans.killAndWait(m)
 	return true
 }
 

@@ -15,6 +15,8 @@ import (
 	"github.com/hashicorp/go-plugin/runner"
 
 	"github.com/sheaf-run/agent/drivers/proctree"
+
+	"github.com/sheaf-run/agent/internal/launcher"
 )
 
 // outputGrace is how long output of an exited process may still arrive. After it only orphans can hold its
@@ -76,14 +78,15 @@ func (r *procRunner) Start(context.Context) error {
 		// Its own session: no terminal, and a Ctrl-C for the agent does not reach it.
 		SysProcAttr: &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGKILL},
 	}
-	if err := r.cmd.Start(); err != nil {
+	wait, err := launcher.StartHelper(r.cmd)
+	if err != nil {
 		outR.Close()
 		errR.Close()
 		return r.failStart(err)
 	}
 	r.id.Store(int64(r.cmd.Process.Pid))
 	go func() {
-		_ = r.cmd.Wait() // ProcessState has the result
+		_ = wait() // ProcessState has the result
 		r.exitStatus = r.cmd.ProcessState.String()
 		deadline := time.Now().Add(outputGrace)
 		_ = outR.SetReadDeadline(deadline)

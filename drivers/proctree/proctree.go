@@ -13,13 +13,18 @@ import (
 // Kill kills a process and all its descendants. It stops each process before it lists its children, so that
 // the process cannot fork more meanwhile.
 func Kill(pid int) {
-	for _, p := range slices.Backward(stop(pid, nil)) {
+	stop := func(p int) bool { return !errors.Is(syscall.Kill(p, syscall.SIGSTOP), syscall.ESRCH) }
+	for _, p := range slices.Backward(walk(pid, nil, stop)) {
 		_ = syscall.Kill(p, syscall.SIGKILL)
 	}
 }
 
-func stop(pid int, tree []int) []int {
-	if errors.Is(syscall.Kill(pid, syscall.SIGSTOP), syscall.ESRCH) {
+// List returns a process and its descendants, parents first.
+func List(pid int) []int { return walk(pid, nil, func(int) bool { return true }) }
+
+// walk appends the processes for which visit reports true to tree, and descends into them.
+func walk(pid int, tree []int, visit func(pid int) bool) []int {
+	if !visit(pid) {
 		return tree
 	}
 	tree = append(tree, pid)
@@ -27,7 +32,7 @@ func stop(pid int, tree []int) []int {
 	for _, t := range threads {
 		tid, _ := strconv.Atoi(t.Name())
 		for _, child := range Children(pid, tid) {
-			tree = stop(child, tree)
+			tree = walk(child, tree, visit)
 		}
 	}
 	return tree

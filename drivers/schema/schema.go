@@ -22,6 +22,7 @@ var schemas = map[string]sheaf.ConfigSchema{
 		{Name: "command", Kind: sheaf.ConfigString, Required: true,
 			Doc: "the program: an absolute path, or a name that is looked up in PATH"},
 		{Name: "args", Kind: sheaf.ConfigStrings, Doc: "its arguments"},
+		{Name: sheaf.WorkDirArgument, Kind: sheaf.ConfigString, Doc: "an existing directory of the node to run in; default: an empty one"},
 	}},
 	"mock": {Driver: "mock", Attributes: []sheaf.ConfigAttribute{
 		{Name: "duration", Kind: sheaf.ConfigString, Doc: "how long an execution takes, as in \"5ms\"; default none"},

@@ -24,8 +24,24 @@ func ForJob(j *sheaf.Job) (required int, feature string) {
 
 // commandsFeature names a feature of the job that requires [Commands], or returns "".
 func commandsFeature(j *sheaf.Job) string {
-	if _, set := j.Task.Config["work_dir"]; set && j.Task.Driver == "exec" {
-		return "tasks with work_dir"
+	tasks := []*sheaf.Task{&j.Task}
+	if j.Reduce != nil {
+		tasks = append(tasks, &j.Reduce.Task)
+	}
+	for _, t := range tasks {
+		if _, set := t.Config[sheaf.WorkDirArgument]; set && t.Driver == "exec" {
+			return "tasks with work_dir"
+		}
+		if len(t.Resources.Unlimited) > 0 {
+			return "tasks with unlimited resources"
+		}
+	}
+	if j.Split.Batched() {
+		return "batches of items"
+	}
+	if j.Split != nil &&
+		sheaf.RefersToAny(&j.Task, func(name string) bool { return name == "item.paths" || sheaf.IsFirstReference(name) }) {
+		return "jobs with ${item.paths} or ${partition.row.…}"
 	}
 	return ""
 }

@@ -1,0 +1,110 @@
+package split
+
+import (
+	"hash/maphash"
+	"slices"
+
+	"github.com/sheaf-run/agent/data/shard"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// maxBatchBytes bounds the memory for the rows of one partition. Linux passes at most 6 MiB to a program, and a task need not use
+// every column.
+const maxBatchBytes = 32 << 20
+
+// rowOverhead is what each row counts in addition to its values: Linux counts as much for each argument.
+const rowOverhead = 9
+
+// rowBatcher collects rows in shards. The key of a shard is its first row. In a batch, each row is a datum with the row as its key,
+// and the first datum has the inputs.
+type rowBatcher struct {
+	split      *sheaf.Split
+	sink       func(*shard.View) error
+	view       shard.View
+	inputs     int // number of their atoms
+	partitions int
+	rows       int
+
+	valueBytes, keyBytes int64 // of the open batch
+
+	column int    // of group_by, or -1
+	group  string // of the open batch
+	seed   maphash.Seed
+	groups map[uint64]struct{} // hashes of the groups so far
+}
+
+func newRowBatcher(s *sheaf.Split, whole *shard.View, sink func(*shard.View) error) *rowBatcher {
+	return &rowBatcher{
+		split: s, sink: sink, view: shard.View{Atoms: slices.Clone(whole.Atoms), Bytes: whole.Bytes}, inputs: len(whole.Atoms),
+		column: slices.Index(s.Columns(), s.GroupBy), seed: maphash.MakeSeed(), groups: map[uint64]struct{}{},
+	}
+}
+
+// add adds the next row, which has that key.
+func (b *rowBatcher) add(row []string, key string) error {
+	v := &b.view
+	b.rows++
+	if !b.split.Batched() {
+		v.Index, v.Key = b.partitions, key
+		b.partitions++
+		return b.sink(v)
+	}
+	var size int64
+	for _, value := range row {
+		size += int64(len(value))
+	}
+	if b.endsBefore(row, size) {
+		if err := b.flush(); err != nil {
+			return err
+		}
+	}
+	if len(v.Keys) > 0 {
+		v.Atoms = append(v.Atoms, placeholderAtoms()...)
+	} else if err := b.beginGroup(row); err != nil {
+		return err
+	}
+	v.Keys, v.Ends = append(v.Keys, key), append(v.Ends, int32(len(v.Atoms)))
+	b.valueBytes, b.keyBytes = b.valueBytes+size, b.keyBytes+int64(len(key))+rowOverhead
+	if b.keyBytes > maxBatchBytes {
+		return sheaf.TooLarge.Errorf("the rows of partition %d are too long for a command line", b.partitions).WithField("split.rows").
+			WithLimit(sheaf.Size(maxBatchBytes).String()).WithHint("use smaller batches or groups")
+	}
+	return nil
+}
+
+// endsBefore reports whether a row belongs to the next batch.
+func (b *rowBatcher) endsBefore(row []string, size int64) bool {
+	if b.column >= 0 {
+		return row[b.column] != b.group
+	}
+	s := b.split
+	return s.BatchSize > 0 && len(b.view.Keys) >= s.BatchSize || s.MaxBytes > 0 && b.valueBytes+size > int64(s.MaxBytes)
+}
+
+// beginGroup rejects a group that has appeared before: its tasks would each see a part, and take it for the whole.
+func (b *rowBatcher) beginGroup(row []string) error {
+	if b.column < 0 {
+		return nil
+	}
+	b.group = row[b.column]
+	sum := maphash.String(b.seed, b.group)
+	if _, seen := b.groups[sum]; seen {
+		return sheaf.Invalid.Errorf("the rows of group %q are not consecutive: row %d continues it", b.group, b.rows).
+			WithField("split.group_by").WithHintf("sort the rows by %q", b.split.GroupBy)
+	}
+	b.groups[sum] = struct{}{}
+	return nil
+}
+
+// flush emits the open batch, if there is one.
+func (b *rowBatcher) flush() error {
+	v := &b.view
+	if len(v.Keys) == 0 {
+		return nil
+	}
+	v.Index, v.Key = b.partitions, v.Keys[0]
+	b.partitions++
+	err := b.sink(v)
+	v.Atoms, v.Keys, v.Ends, b.valueBytes, b.keyBytes = v.Atoms[:b.inputs], v.Keys[:0], v.Ends[:0], 0, 0
+	return err
+}

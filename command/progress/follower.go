@@ -1,0 +1,265 @@
+package progress
+
+import (
+	"context"
+	"errors"
+	"io"
+	"sync"
+	"time"
+
+	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/internal/wait"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+const (
+	// maxHeldBytes bounds the logs that wait in memory for an earlier partition. Further ones are read again at their turn.
+	maxHeldBytes = 64 << 20
+	// liveDelay is how long the first unfinished partition runs before its output is followed. Following costs more than a
+	// short task does.
+	liveDelay = 50 * time.Millisecond
+	// logChunk is the size of one read of a long log, in bytes.
+	logChunk = 256 << 10
+)
+
+// Follower delivers the ended partitions of a run and their output. Its callbacks are never called concurrently, and an error of
+// one of them ends Follow.
+type Follower struct {
+	Client *api.Client
+	Run    string
+
+	Unordered bool // deliver output as partitions end, not by index
+	Live      bool // deliver the output of the first unfinished partition while it runs; only for runs without retries
+
+	// Ended, if set, receives each partition as soon as it has ended.
+	Ended func(api.Ended) error
+	// Output receives all output, partition by partition. It must not keep data.
+	Output func(partition int, stderr bool, data []byte) error
+	// Printed, if set, receives a partition after its last output. It may lack the logs.
+	Printed func(api.Ended) error
+	// BeforeLongLog, if set, is called before a long log is copied.
+	BeforeLongLog func()
+
+	mu        sync.Mutex // held during callbacks, and for the fields below
+	next      int        // the first partition that is not printed
+	held      map[int]*heldPartition
+	heldBytes int
+	live      [2]int64           // bytes of stdout and stderr of next that were delivered while it ran
+	stopLive  context.CancelFunc // nil unless next is being followed
+	buf       []byte
+}
+
+// heldPartition is a partition that waits for an earlier one. It is small, because millions may wait.
+type heldPartition struct {
+	rest      *api.Ended // only if it failed, or has logs in memory
+	startedMs int64
+	peakKiB   uint32
+	cpuMs     uint32
+	duration  uint32
+	attempt   uint32
+	exitCode  int16
+	state     sheaf.PartitionState
+	more      bool
+}
+
+// Follow returns when all partitions have ended or the run was stopped, and everything is delivered.
+func (f *Follower) Follow(parent context.Context) error {
+	ctx, cancel := context.WithCancelCause(parent)
+	defer cancel(nil)
+	f.held = map[int]*heldPartition{}
+	liveCtx, endLive := context.WithCancel(ctx)
+	var live sync.WaitGroup
+	if f.Live && !f.Unordered {
+		live.Go(func() { f.runLive(liveCtx, cancel) })
+	}
+	delivered := false
+	add := func(e api.Ended) error {
+		delivered = true
+		return f.add(ctx, e)
+	}
+	err := f.Client.Ended(ctx, f.Run, api.EndedOptions{Logs: true}, add)
+	if sheaf.ClassOf(err) == sheaf.NotFound && !delivered { // the agent may be too old for the stream
+		err = pollEnded(ctx, f.Client, f.Run, add)
+	}
+	endLive()
+	live.Wait()
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	for err == nil && len(f.held) > 0 { // the partitions between them were cancelled
+		f.advance()
+		err = f.printHeld(ctx)
+	}
+	return err
+}
+
+func (f *Follower) add(ctx context.Context, e api.Ended) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.Ended != nil {
+		if err := f.Ended(e); err != nil {
+			return err
+		}
+	}
+	if !f.Unordered && e.Partition != f.next {
+		f.hold(e)
+		return nil
+	}
+	if err := f.print(ctx, e); err != nil || f.Unordered {
+		return err
+	}
+	f.advance()
+	return f.printHeld(ctx)
+}
+
+func (f *Follower) hold(e api.Ended) {
+	size := len(e.Stdout) + len(e.Stderr)
+	if size > 0 && f.heldBytes+size > maxHeldBytes {
+		e.Stdout, e.Stderr, e.More, size = nil, nil, true, 0
+	}
+	h := &heldPartition{peakKiB: uint32(e.PeakMem >> 10), cpuMs: uint32(e.CPUMs), duration: uint32(e.DurationMs), attempt: e.Attempt,
+		exitCode: int16(e.ExitCode), state: e.State, more: e.More, startedMs: e.Started.UnixMilli()}
+	if size > 0 || e.State == sheaf.PartitionFailed {
+		rest := e
+		h.rest = &rest
+	}
+	f.held[e.Partition] = h
+	f.heldBytes += size
+}
+
+// printHeld prints the partitions whose turn has come.
+func (f *Follower) printHeld(ctx context.Context) error {
+	for h := f.held[f.next]; h != nil; h = f.held[f.next] {
+		e := api.Ended{Partition: f.next, State: h.state, Attempt: h.attempt, ExitCode: int(h.exitCode), More: h.more,
+			Started: time.UnixMilli(h.startedMs).UTC(), DurationMs: int64(h.duration), CPUMs: int64(h.cpuMs),
+			PeakMem: int64(h.peakKiB) << 10}
+		if h.rest != nil {
+			e = *h.rest
+		}
+		delete(f.held, f.next)
+		f.heldBytes -= len(e.Stdout) + len(e.Stderr)
+		if err := f.print(ctx, e); err != nil {
+			return err
+		}
+		f.advance()
+	}
+	return nil
+}
+
+// advance moves on to the next partition.
+func (f *Follower) advance() {
+	if f.stopLive != nil {
+		f.stopLive()
+	}
+	f.next, f.live, f.stopLive = f.next+1, [2]int64{}, nil
+}
+
+// print delivers the output of an ended partition that was not delivered live.
+func (f *Follower) print(ctx context.Context, e api.Ended) error {
+	if e.More && f.BeforeLongLog != nil {
+		f.BeforeLongLog()
+	}
+	for i, data := range [2][]byte{e.Stdout, e.Stderr} {
+		var offset int64
+		if e.Attempt == 1 {
+			offset = f.live[i]
+		}
+		if offset < int64(len(data)) {
+			if err := f.Output(e.Partition, i == 1, data[offset:]); err != nil {
+				return err
+			}
+		}
+		if e.More {
+			o := api.LogOptions{Attempt: e.Attempt, Stderr: i == 1, Offset: max(offset, int64(len(data)))}
+			if err := f.copyLog(ctx, e.Partition, o); err != nil {
+				return err
+			}
+		}
+	}
+	if f.Printed == nil {
+		return nil
+	}
+	return f.Printed(e)
+}
+
+// copyLog delivers the rest of a log. It resumes a broken transfer for RetryTimeout.
+func (f *Follower) copyLog(ctx context.Context, partition int, o api.LogOptions) error {
+	if f.buf == nil {
+		f.buf = make([]byte, logChunk)
+	}
+	for progressAt := time.Now(); ; {
+		var outputErr error
+		err := f.readLog(ctx, partition, o, f.buf, func(data []byte) error {
+			outputErr = f.Output(partition, o.Stderr, data)
+			o.Offset, progressAt = o.Offset+int64(len(data)), time.Now()
+			return outputErr
+		})
+		if outputErr != nil || sheaf.ClassOf(err) != sheaf.Unavailable || time.Since(progressAt) > RetryTimeout {
+			return err
+		}
+		if err := wait.Sleep(ctx, RetryDelay); err != nil {
+			return err
+		}
+	}
+}
+
+// readLog passes a log to handle, in chunks.
+func (f *Follower) readLog(ctx context.Context, partition int, o api.LogOptions, buf []byte, handle func([]byte) error) error {
+	body, err := f.Client.Log(ctx, f.Run, partition, o)
+	if err != nil {
+		return err
+	}
+	defer body.Close()
+	for {
+		n, err := body.Read(buf)
+		if n > 0 {
+			if err := handle(buf[:n]); err != nil {
+				return err
+			}
+		}
+		if errors.Is(err, io.EOF) {
+			return nil
+		} else if err != nil {
+			return sheaf.Unavailable.Errorf("read the log of partition %d", partition).WithCause(err)
+		}
+	}
+}
+
+// runLive follows the logs of each partition that stays the first unfinished one for liveDelay.
+func (f *Follower) runLive(ctx context.Context, fail context.CancelCauseFunc) {
+	var followers sync.WaitGroup
+	defer followers.Wait()
+	for previous := 0; wait.Sleep(ctx, liveDelay) == nil; {
+		f.mu.Lock()
+		if partition := f.next; partition == previous && f.stopLive == nil {
+			partitionCtx, stop := context.WithCancel(ctx)
+			f.stopLive = stop
+			for stream := range 2 {
+				followers.Go(func() { f.followLive(partitionCtx, partition, stream, fail) })
+			}
+		}
+		previous = f.next
+		f.mu.Unlock()
+	}
+}
+
+// followLive delivers a log of the first attempt of a running partition. What it misses is delivered when the partition has ended.
+func (f *Follower) followLive(ctx context.Context, partition, stream int, fail context.CancelCauseFunc) {
+	o, buf := api.LogOptions{Attempt: 1, Stderr: stream == 1, Follow: true}, make([]byte, logChunk/4)
+	deliver := func(data []byte) error {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		o.Offset += int64(len(data))
+		f.live[stream] = o.Offset
+		err := f.Output(partition, o.Stderr, data)
+		if err != nil {
+			fail(err)
+		}
+		return err
+	}
+	for f.readLog(ctx, partition, o, buf, deliver) != nil && wait.Sleep(ctx, liveDelay) == nil { // it may not have started
+	}
+}

@@ -1,0 +1,137 @@
+package exec
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	osexec "os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/sheaf-run/agent/drivers/proctree"
+	"github.com/sheaf-run/agent/internal/launcher"
+)
+
+// guard is a process that kills the tasks if this process is killed. The kernel kills only the programs themselves, and not their
+// children. The guard waits for the end of a pipe, and then reads the running executions from a file in memory.
+//
+// A nil guard does nothing.
+type guard struct {
+	pipe  *os.File
+	table *os.File // an entry for each slot: the program's pid and its identifying variables, each followed by a NUL
+	wait  func() error
+}
+
+const (
+	// guardEntrySize is the size of an entry in bytes. It holds the longest IDs.
+	guardEntrySize = 512
+	// guardScript waits in a shell, which starts in a twentieth of the time of the agent's binary. A line means an orderly end.
+	guardScript = `trap '' HUP INT QUIT TERM; read line || exec "$@"`
+	// guardRounds bounds the searches for processes, which may fork meanwhile.
+	guardRounds = 10
+)
+
+// GuardName is the name under which the agent's binary runs [GuardMain], as in "agent plugin exec-guard".
+const GuardName = "exec-guard"
+
+// startGuard starts the guard. command must call [GuardMain].
+func startGuard(command []string) (*guard, error) {
+	fd, err := unix.MemfdCreate("sheaf-tasks", unix.MFD_CLOEXEC)
+	if err != nil {
+		return nil, fmt.Errorf("create the table of tasks: %w", err)
+	}
+	g := &guard{table: os.NewFile(uintptr(fd), "tasks")}
+	r, w, err := os.Pipe()
+	if err != nil {
+		return nil, errors.Join(err, g.table.Close())
+	}
+	defer r.Close()
+	g.pipe = w
+	if isExecutable("/bin/sh") {
+		command = append([]string{"/bin/sh", "-c", guardScript, "sheaf-guard"}, command...)
+	}
+	cmd := &osexec.Cmd{Path: command[0], Args: command, Env: []string{}, Dir: "/", Stdin: r, ExtraFiles: []*os.File{g.table},
+		SysProcAttr: &syscall.SysProcAttr{Setsid: true}}
+	if g.wait, err = launcher.StartHelper(cmd); err != nil {
+		return nil, errors.Join(err, w.Close(), g.table.Close())
+	}
+	return g, nil
+}
+
+// record sets the entry of a slot. A pid of 0 is not known yet, and no variables clear the entry.
+func (g *guard) record(slot, pid int, env []string) {
+	if g == nil {
+		return
+	}
+	var entry [guardEntrySize]byte
+	b := append(strconv.AppendInt(entry[:0], int64(pid), 10), 0)
+	for _, v := range env {
+		if strings.HasPrefix(v, "SHEAF_EXECUTION_ID=") || strings.HasPrefix(v, "SHEAF_NODE_ID=") {
+			b = append(append(b, v...), 0)
+		}
+	}
+	_, _ = g.table.WriteAt(entry[:], int64(slot)*guardEntrySize) // fails only without memory
+}
+
+// close dismisses the guard.
+func (g *guard) close() {
+	if g == nil {
+		return
+	}
+	_, _ = g.pipe.WriteString("\n") // fails if the guard was killed
+	_ = errors.Join(g.pipe.Close(), g.table.Close(), g.wait())
+}
+
+// GuardMain is the main function of the process that [Local.Guard] starts. It returns the exit code.
+func GuardMain() int {
+	if n, _ := os.Stdin.Read(make([]byte, 1)); n > 0 {
+		return 0
+	}
+	table, err := io.ReadAll(os.NewFile(3, "tasks"))
+	if err != nil {
+		return 1
+	}
+	sessions, marks := map[int]bool{}, [][]string(nil)
+	for entry := range slices.Chunk(table, guardEntrySize) {
+		fields := strings.Split(string(bytes.TrimRight(entry, "\x00")), "\x00")
+		if pid, _ := strconv.Atoi(fields[0]); pid > 0 {
+			sessions[pid] = true
+		}
+		if len(fields) > 1 {
+			marks = append(marks, fields[1:])
+		}
+	}
+	killed := map[int]bool{}
+	for range guardRounds {
+		before := len(killed)
+		processes, _ := filepath.Glob("/proc/[0-9]*")
+		for _, p := range processes {
+			if pid, _ := strconv.Atoi(filepath.Base(p)); !killed[pid] && belongs(pid, sessions, marks) {
+				killed[pid] = true
+				proctree.Kill(pid)
+			}
+		}
+		if len(killed) == before {
+			break
+		}
+	}
+	return 0
+}
+
+// belongs reports whether a process is in one of the sessions, or was started with all variables of one of the marks.
+func belongs(pid int, sessions map[int]bool, marks [][]string) bool {
+	if session, err := unix.Getsid(pid); err == nil && sessions[session] {
+		return true
+	}
+	env := processEnv(pid)
+	return slices.ContainsFunc(marks, func(variables []string) bool {
+		return !slices.ContainsFunc(variables, func(v string) bool { return !bytes.Contains(env, []byte("\x00"+v+"\x00")) })
+	})
+}

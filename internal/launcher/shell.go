@@ -1,0 +1,17 @@
+package launcher
+
+import "os"
+
+// Shell makes the exec tasks of a local agent behave like commands of its caller's shell. They are children of the agent's
+// process, so they also have its umask, resource limits and priority.
+type Shell struct {
+	// Env has the variables that tasks inherit, as NAME=value. Those of the job take precedence. They never leave the process.
+	Env []string
+	// Stdin, if set, is the stdin of tasks. They then stay in the caller's process group, so that they can use its terminal.
+	// It suits only a job with one task.
+	Stdin *os.File
+	// Cores is the number of cores that the node offers, and may exceed those of the machine. 0 is what the caller may use.
+	Cores int
+	// BeforeAttempt, if set, is called before each attempt starts, concurrently for several tasks. An error fails the attempt.
+	BeforeAttempt func(partition int) error
+}
