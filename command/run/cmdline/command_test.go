@@ -45,7 +45,7 @@ func tasks(t failer, c *Command, plan *items.Plan) (all [][]string) {
 	}
 	var partitions [][][]string
 	previous := ""
-	for _, row := range split.Rows.Values {
+	for row := range split.Rows.All() {
 		if key := row[len(row)-1]; split.GroupBy == "" || key != previous {
 			partitions, previous = append(partitions, nil), key
 		}
@@ -61,7 +61,7 @@ func tasks(t failer, c *Command, plan *items.Plan) (all [][]string) {
 						if name == sheaf.RowReference(column) {
 							repeated = true
 							return rows[i][k], true
-						} else if name == "partition."+sheaf.RowReference(column) {
+						} else if name == sheaf.FirstReference(column) {
 							return rows[0][k], true
 						}
 					}
@@ -100,7 +100,8 @@ func TestArguments(t *testing.T) {
 	}{
 		{one, "p|{}|{/}|{//}|{.}|{/.}|{#}|{1/.}", "p|d/a.tar.gz|a.tar.gz|d|d/a.tar|a.tar|1|a.tar"},
 		{one, "p|-v", "p|-v|d/a.tar.gz"},
-		{one, "p|{{}}|{{/.}}|{{{.}}}|{{.Name}}|{print $1}|${}|a{2}|{key}|{01}|\xff{/}", "p|{}|{/.}|{{.}}|{{.Name}}|{print $1}|${}|a{2}|{key}|{01}|\xffa.tar.gz"},
+		{one, "p|{{}}|{{/.}}|{{{.}}}|{{.Name}}|{print $1}|${}|a{2}|{key}|{01}|\xff{/}",
+			"p|{}|{/.}|{{.}}|{{.Name}}|{print $1}|${}|a{2}|{key}|{01}|\xffa.tar.gz"},
 		{one, "./my tool", "./my tool|d/a.tar.gz"},
 		{one, `sh|-c|cat "$1"`, `sh|-c|cat "$1"|sh|d/a.tar.gz`},
 		{one, "sh|-c|cat $0", "sh|-c|cat $0|d/a.tar.gz"},
@@ -111,7 +112,8 @@ func TestArguments(t *testing.T) {
 		{table("1", "a; b"), "{}", "bash|-o|pipefail|-c|a; b"},
 		{table("1", "a; b"), "sh|-c|{}", "sh|-c|a; b"},
 		{table("id,sample", "7,x/y.fq"), "p|{}|={}|{sample.}|{2/.}|{end}", "p|7|x/y.fq|=7 x/y.fq|x/y|y|{end}"},
-		{items.Options{Args: all, OutDir: "o"}, "p|{out}|{out.}.x|{out//}|{out/}", "p|tmp/a.tar.gz|tmp/a.tar.x|tmp|a.tar.gz\np|tmp/e/b.txt|tmp/e/b.x|tmp/e|b.txt"},
+		{items.Options{Args: all, OutDir: "o"}, "p|{out}|{out.}.x|{out//}|{out/}",
+			"p|tmp/a.tar.gz|tmp/a.tar.x|tmp|a.tar.gz\np|tmp/e/b.txt|tmp/e/b.x|tmp/e|b.txt"},
 		{items.Options{Args: all, BatchSize: 2, OutDir: "o"}, "p|-i={}|{out}|{#}", "p|-i=d/a.tar.gz|-i=d/e/b.txt|tmp|1"},
 		{items.Options{Args: all, BatchSize: 2, OutDir: "o"}, "p|{out}/all|{out}.npy", "p|tmp/1/all|tmp/1.npy"},
 		{items.Options{Args: []string{"r/*"}, GroupBy: "(.*)_", OutDir: "o"}, "p|{key/}|{}|{out}", "p|s|r/s_1.fq|r/s_2.fq|tmp/r%2Fs"},

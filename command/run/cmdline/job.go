@@ -91,7 +91,7 @@ func (c *Command) template(w word) string {
 		case c.list.Kind == items.Staged:
 			b.WriteString(c.stagedReference(p))
 		case c.several() && !p.perMember():
-			b.WriteString("${partition." + sheaf.RowReference(name) + "}")
+			b.WriteString("${" + sheaf.FirstReference(name) + "}")
 		default:
 			b.WriteString("${" + sheaf.RowReference(name) + "}")
 		}
@@ -150,7 +150,7 @@ func (c *Command) Split(plan *items.Plan, outDir func(partition int) string) (*s
 				return nil, sheaf.TooLarge.Errorf("the placeholders of %.60q are too long", plan.Name(partition)).
 					WithLimitf("%d bytes", sheaf.MaxRowKey).WithHint("put long values into files, and list their names")
 			}
-			split.Rows.Values = append(split.Rows.Values, slices.Clone(row))
+			split.Rows.Append(row)
 			first = false
 		}
 	}

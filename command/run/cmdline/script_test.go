@@ -68,7 +68,8 @@ func surround(t *rapid.T, script, shell string) string {
 }
 
 var awkward = rapid.Map(rapid.SliceOfN(rapid.SampledFrom([]string{
-	"a", "7", " ", "'", `"`, `\`, "\n", "\t", "-", "-n", "*", "?", "[a]", "~", "#", "!", "&", ";", "|", "=", ",", "%s", "{", "}", "{.}", "$x", "${x}",
+	"a", "7", " ", "'", `"`, `\`, "\n", "\t", "-", "-n", "*", "?", "[a]", "~", "#", "!", "&", ";", "|", "=", ",", "%s",
+	"{", "}", "{.}", "$x", "${x}",
 	"$(touch code)", "`touch code`", "; touch code;", "a[$(touch code)]", "\nE\n", ">code", "é", "\xff", "\x81", "\x01", "\x1b",
 }), 0, 4), func(s []string) string { return strings.Join(s, "") })
 

@@ -41,7 +41,8 @@ func TestGlobsMatchBash(t *testing.T) {
 		}
 	}
 	inTree(t, files...)
-	segment := rapid.SampledFrom([]string{"*", "**", "**", "a", "a*", "?", "*.x", ".*", "[ab]*", "[!a]*", "[[:upper:]]*", "*.{x,y}", "{a,b}",
+	segment := rapid.SampledFrom([]string{"*", "**", "**", "a", "a*", "?", "*.x", ".*", "[ab]*", "[!a]*", "[[:upper:]]*", "*.{x,y}",
+		"{a,b}",
 		`\[a\].?`, `b\ c`, "?.x", "{1..2}", "."})
 	rapid.Check(t, func(t *rapid.T) {
 		glob := strings.Join(rapid.SliceOfN(segment, 1, 4).Draw(t, "segments"), "/")
@@ -87,7 +88,8 @@ func describe(l *List) string {
 }
 
 func TestRead(t *testing.T) {
-	inTree(t, "p/a.jpg", "p/x/b.jpg", "p/small/a.jpg", "p/x/loop -> ..", "p/y -> ../q", "p/old.jpg -> small/a.jpg", "q/c.jpg", "-d/e", "[a]",
+	inTree(t, "p/a.jpg", "p/x/b.jpg", "p/small/a.jpg", "p/x/loop -> ..", "p/y -> ../q", "p/old.jpg -> small/a.jpg", "q/c.jpg", "-d/e",
+		"[a]",
 		"r/s_R2", "r/s_R1", "r/t_R1", "r/t_R2", "r/u_R1")
 	stdin := func(s string, o Options) Options { o.Stdin = strings.NewReader(s); return o }
 	args := strings.Fields
