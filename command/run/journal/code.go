@@ -1,0 +1,123 @@
+package journal
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/zeebo/xxh3"
+)
+
+// Code is what the result of every task depends on.
+type Code struct {
+	Command []string // as the user typed it
+	With    []string // paths that all tasks read
+	Env     []string // NAME=VALUE of the variables that flags set; only hashes are stored
+	OutDir  string   // has no code
+}
+
+// role is the reason why something is code.
+type role int64
+
+const (
+	roleSource   role = iota // a source file of the project
+	roleData                 // another file that the command names
+	roleProgram              // a program or script that the command names
+	roleWith                 // a file or directory
+	roleVariable             // its path is its name after a $
+)
+
+// codeFile is a part of the code, as it was when a run began.
+type codeFile struct {
+	Path      string
+	Role      role
+	Generated bool // it first appeared during a run
+	Written   bool // it changed during the run. Stamp is its state at the end, or zero if the run was killed
+	Stamp     stamp
+}
+
+// scanCode finds and stamps the code, and describes how it differs from that of the earlier run, or returns "".
+func (j *Journal) scanCode() (change string) {
+	h := &j.earlier
+	roles, complete := findCode(j.opts.Code, j.plan)
+	if !complete {
+		j.notes = append(j.notes, "the directory has too many files to compare all source files; those that the command names are compared")
+	}
+	origins := j.origins()
+	var changes []string
+	var ignored examples
+	for _, path := range slices.Sorted(maps.Keys(roles)) {
+		old := cmp.Or(h.code[path], &codeFile{})
+		files := statFiles([]string{path}, roles[path] == roleWith)
+		f := &codeFile{Path: path, Role: roles[path], Generated: old.Generated}
+		f.Stamp = files.read(old.Stamp, f.Role == roleSource || f.Role == roleProgram)
+		j.code = append(j.code, f)
+		switch mayBeOutput := f.Role == roleSource || f.Role == roleData; {
+		case h.file == nil, f.Role == roleData && f.Generated:
+		case old.Written && (old.Stamp == stamp{} || old.Stamp.Content == f.Stamp.Content):
+			ignored.add(path)
+		case old.Path != "" && old.Stamp.Content == f.Stamp.Content:
+		case mayBeOutput && h.changedDuringRun(path) && (old.Path == "" || f.Role == roleSource && (f.Generated || origins.explain(path))):
+			f.Generated = true
+		case old.Path != "":
+			changes = append(changes, strconv.Quote(path)+" was modified")
+		case f.Role != roleSource || files.changed > h.Runs[len(h.Runs)-1].Start: // an older file was an item, or beyond the limits
+			changes = append(changes, strconv.Quote(path)+" is new")
+		}
+		if f.Role == roleData && !f.Generated {
+			j.watched = append(j.watched, f)
+		}
+	}
+	variables := map[string]string{}
+	for _, assignment := range j.opts.Code.Env {
+		name, value, _ := strings.Cut(assignment, "=")
+		variables[name] = value
+	}
+	for _, name := range slices.Sorted(maps.Keys(variables)) {
+		f := &codeFile{Path: "$" + name, Role: roleVariable, Stamp: stamp{Content: xxh3.HashString(variables[name])}}
+		j.code, roles[f.Path] = append(j.code, f), roleVariable
+		if old := h.code[f.Path]; h.file != nil && (old == nil || old.Stamp != f.Stamp) {
+			changes = append(changes, "-env "+name+" is different")
+		}
+	}
+	for _, path := range slices.Sorted(maps.Keys(h.code)) {
+		switch _, found := roles[path]; {
+		case found, h.code[path].Generated:
+		case h.code[path].Role == roleVariable:
+			changes = append(changes, "-env "+path[1:]+" is no longer set")
+		case isMissing(path):
+			changes = append(changes, strconv.Quote(path)+" was deleted")
+		case h.code[path].Role != roleSource:
+			changes = append(changes, strconv.Quote(path)+" is no longer used")
+		}
+	}
+	j.notes = ignored.appendTo(j.notes, "ignoring changes to %s during the earlier run; if you made them, run without -resume", "file")
+	switch len(changes) {
+	case 0:
+		return ""
+	case 1:
+		return changes[0]
+	}
+	return fmt.Sprintf("%s, and %d more", changes[0], len(changes)-1)
+}
+
+// watchCode notes the data files that have changed since the run began, such as a log that the command names. When the run has ended, it
+// notes their state, so that a later change counts.
+func (j *Journal) watchCode(ended bool) {
+	for _, f := range j.watched {
+		if f.Written && !ended {
+			continue
+		}
+		files := statFiles([]string{f.Path}, false)
+		if !f.Written && files.stamp.Visible == f.Stamp.Visible && files.changed <= j.started {
+			continue
+		}
+		if f.Written, f.Stamp = true, (stamp{}); ended {
+			f.Stamp = files.read(stamp{}, false)
+		}
+		j.append(f)
+	}
+}

@@ -1,0 +1,256 @@
+package journal
+
+import (
+	"bytes"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/zeebo/xxh3"
+)
+
+const (
+	// maxEntries bounds the directory entries, other than items, that are searched for source files: a run in a home directory or
+	// among data must start quickly. The search is breadth-first, so it finds the nearest files.
+	maxEntries = 50_000
+	// maxProbes bounds the files that are checked for a #! line.
+	maxProbes = 2000
+	// maxSourceBytes is the size of the largest source file that the command does not name. Larger ones are data, such as SQL dumps.
+	maxSourceBytes = 4 << 20
+	// shebangBytes is as much of a #! line as Linux reads.
+	shebangBytes = 256
+)
+
+var (
+	sourceExts = []string{
+		".awk", ".bash", ".cjs", ".go", ".groovy", ".jar", ".java", ".jl", ".jq", ".js", ".ksh", ".lua", ".m", ".mjs", ".php", ".pl",
+		".pm", ".py", ".pyx", ".pyz", ".r", ".rb", ".rmd", ".scala", ".sed", ".sh", ".so", ".sql", ".tcl", ".ts", ".zsh",
+	}
+	// packageDirs and directories with one of packageMarkers hold installed packages and caches.
+	packageDirs    = []string{"node_modules", "__pycache__", "site-packages"}
+	packageMarkers = []string{"pyvenv.cfg", "conda-meta", "CACHEDIR.TAG"}
+	// modulePaths are variables that name directories with modules.
+	modulePaths = []string{"PYTHONPATH", "PERL5LIB", "RUBYLIB"}
+	// The words of a script, with and without regard to quotes. ">" is a word too.
+	wordPatterns = []*regexp.Regexp{
+		regexp.MustCompile(`>|"[^"]*"|'[^']*'|(?:\\.|[^\s;|&()<>'"=` + "`" + `])+`),
+		regexp.MustCompile(`>|[^\s;|&()<>'"=:,@` + "`" + `]+`),
+	}
+	escapedCharacter = regexp.MustCompile(`\\(.)`)
+)
+
+// codeSearch finds the files that are code.
+type codeSearch struct {
+	code   Code
+	cwd    string
+	roles  map[string]role
+	dirs   []string // to be searched for source files
+	items  []uint64 // sorted hashes of their paths
+	probes int
+}
+
+// findCode returns the paths of the code, and whether the search was complete.
+func findCode(code Code, plan Plan) (roles map[string]role, complete bool) {
+	s := codeSearch{code: code, roles: map[string]role{}, dirs: []string{"."}}
+	s.cwd, _ = os.Getwd() // without it, absolute paths stay absolute
+	for _, arg := range append(slices.Clone(code.Command), code.Env...) {
+		s.addWord(arg)
+		for _, pattern := range wordPatterns {
+			previous := ""
+			for _, word := range pattern.FindAllString(arg, -1) {
+				if previous != ">" && previous != "tee" {
+					s.addWord(s.expand(word))
+				}
+				if previous != "tee" || word != "-a" {
+					previous = word
+				}
+			}
+		}
+	}
+	for _, path := range code.With {
+		s.roles[s.clean(path)] = roleWith
+	}
+	for _, name := range modulePaths {
+		for _, dir := range filepath.SplitList(s.getenv(name)) {
+			s.dirs = append(s.dirs, s.clean(dir))
+		}
+	}
+	if plan.Files {
+		s.items = make([]uint64, plan.Items)
+		for i := range s.items {
+			s.items[i] = xxh3.HashString(s.clean(plan.Name(i)))
+		}
+		slices.Sort(s.items)
+	}
+	complete = s.searchDirs()
+	return s.roles, complete
+}
+
+func (s *codeSearch) getenv(name string) string {
+	for _, assignment := range slices.Backward(s.code.Env) {
+		if value, ok := strings.CutPrefix(assignment, name+"="); ok {
+			return value
+		}
+	}
+	return os.Getenv(name)
+}
+
+// expand removes the quotes of a word of a script, and replaces variables and ~.
+func (s *codeSearch) expand(word string) string {
+	if rest, ok := strings.CutPrefix(word, "~/"); ok {
+		word = "$HOME/" + rest
+	}
+	return os.Expand(escapedCharacter.ReplaceAllString(strings.Trim(word, `"'`), "$1"), s.getenv)
+}
+
+// clean returns the shortest form of a path, relative if it is below the working directory.
+func (s *codeSearch) clean(path string) string {
+	if path = filepath.Clean(path); path == s.cwd {
+		return "."
+	}
+	if rest, ok := strings.CutPrefix(path, s.cwd); ok && s.cwd != "" && os.IsPathSeparator(rest[0]) {
+		return rest[1:]
+	}
+	return path
+}
+
+// addWord adds the file and the program that a word of the command names, if there are any.
+func (s *codeSearch) addWord(word string) {
+	if len(word) > 2 && word[0] == '-' { // as in -fscript.awk
+		s.addFile(word[2:], true)
+	}
+	if s.addFile(word, true); word == "" || strings.Contains(word, "/") {
+		return
+	}
+	for _, dir := range filepath.SplitList(s.getenv("PATH")) {
+		path := filepath.Join(dir, word)
+		if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() && info.Mode()&0o111 != 0 {
+			s.addFile(path, false)
+			return
+		}
+	}
+}
+
+// addFile adds a file that the command uses. The directory of a script that it names by its path has the script's modules.
+func (s *codeSearch) addFile(path string, byPath bool) {
+	path = s.clean(path)
+	info, err := os.Stat(path)
+	if _, known := s.roles[path]; known || err != nil || !info.Mode().IsRegular() || isWithin(path, "/dev", "/proc", "/sys") ||
+		s.code.OutDir != "" && s.clean(s.code.OutDir) != "." && isWithin(path, s.clean(s.code.OutDir)) && !hasSourceExt(path) {
+		return
+	}
+	head := readHead(path)
+	shebang, isScript := bytes.CutPrefix(head, []byte("#!"))
+	isScript = isScript || hasSourceExt(path)
+	if s.roles[path] = roleData; isScript || bytes.HasPrefix(head, []byte("\x7fELF")) {
+		s.roles[path] = roleProgram
+	}
+	if dir := filepath.Dir(path); isScript && byPath && !isWithin(dir, "/usr", "/bin") && dir != filepath.Clean(os.TempDir()) {
+		s.dirs = append(s.dirs, dir)
+	}
+	if len(shebang) < len(head) {
+		line, _, _ := bytes.Cut(shebang, []byte("\n"))
+		for _, word := range strings.Fields(string(line)) {
+			s.addWord(word)
+		}
+	}
+}
+
+func isWithin(path string, dirs ...string) bool {
+	return slices.ContainsFunc(dirs, func(dir string) bool {
+		return path == dir || strings.HasPrefix(path, dir+string(filepath.Separator))
+	})
+}
+
+func hasSourceExt(path string) bool {
+	return slices.Contains(sourceExts, strings.ToLower(filepath.Ext(path)))
+}
+
+// readHead returns the first bytes of a regular file.
+func readHead(path string) []byte {
+	f, err := os.OpenFile(path, os.O_RDONLY|noPoll, 0)
+	if err != nil {
+		return nil
+	}
+	defer func() { _ = f.Close() }() // only read
+	head := make([]byte, shebangBytes)
+	n, _ := io.ReadFull(f, head)
+	return head[:n]
+}
+
+// searchDirs adds the source files, and reports whether it stayed within its limit.
+func (s *codeSearch) searchDirs() (complete bool) {
+	visited := map[string]bool{}
+	if s.code.OutDir != "" && s.clean(s.code.OutDir) != "." {
+		visited[s.clean(s.code.OutDir)] = true
+	}
+	budget := maxEntries
+	for ; len(s.dirs) > 0 && budget > 0; s.dirs = s.dirs[1:] {
+		if dir := s.dirs[0]; !visited[dir] {
+			visited[dir] = true
+			budget -= s.searchDir(dir)
+		}
+	}
+	return len(s.dirs) == 0
+}
+
+// searchDir adds the source files and subdirectories of a directory, and returns what that cost.
+func (s *codeSearch) searchDir(dir string) (cost int) {
+	f, err := os.Open(dir)
+	if err != nil {
+		return 1
+	}
+	defer func() { _ = f.Close() }() // only read
+	var candidates []fs.DirEntry
+	for err == nil {
+		var entries []fs.DirEntry
+		entries, err = f.ReadDir(namesPerEntry)
+		for _, e := range entries {
+			if dir != "." && slices.Contains(packageMarkers, e.Name()) {
+				return cost + 1
+			}
+			if _, isItem := slices.BinarySearch(s.items, xxh3.HashString(filepath.Join(dir, e.Name()))); isItem {
+				continue
+			}
+			if cost++; e.Name()[0] != '.' && (cost <= maxEntries || e.IsDir() || hasSourceExt(e.Name())) {
+				candidates = append(candidates, e)
+			}
+		}
+	}
+	slices.SortFunc(candidates, func(a, b fs.DirEntry) int { return strings.Compare(a.Name(), b.Name()) })
+	for _, e := range candidates {
+		path := filepath.Join(dir, e.Name())
+		if _, known := s.roles[path]; known || slices.Contains(packageDirs, e.Name()) {
+			continue
+		}
+		if e.IsDir() || e.Type() == fs.ModeSymlink && dir == "." && isDir(path) { // deeper links may form cycles
+			s.dirs = append(s.dirs, path)
+		} else if s.isSource(path) {
+			s.roles[path] = roleSource
+		}
+	}
+	return cost + 1
+}
+
+func isDir(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.IsDir()
+}
+
+func (s *codeSearch) isSource(path string) bool {
+	byExt := hasSourceExt(path)
+	if !byExt {
+		if s.probes++; s.probes > maxProbes {
+			return false
+		}
+	}
+	info, err := os.Stat(path)
+	if err != nil || !info.Mode().IsRegular() || info.Size() > maxSourceBytes {
+		return false
+	}
+	return byExt || (info.Mode()&0o111 != 0 || filepath.Ext(path) == "") && bytes.HasPrefix(readHead(path), []byte("#!"))
+}

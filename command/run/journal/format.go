@@ -1,0 +1,261 @@
+package journal
+
+import (
+	"bufio"
+	"encoding/binary"
+	"errors"
+	"hash/crc32"
+	"io"
+)
+
+// A journal is magic and a sequence of entries. An entry is its length, a checksum of the length, a checksum of the rest, its
+// kind and its fields. A run writes a new journal under another name, renames it, and then only appends. So kill -9 can
+// leave nothing worse than an incomplete last entry.
+const (
+	magic       = "sheaf journal 1\n"
+	frameBytes  = 12
+	bufferBytes = 256 << 10
+)
+
+// Kinds of entries.
+const (
+	kindHeader  = iota + 1
+	kindNames   // some items of the run's list
+	kindCode    // a codeFile; it replaces an earlier one of the same path
+	kindSuccess // a success
+	kindEnd     // the time at which the run ended
+)
+
+var (
+	errCorrupt = errors.New("its content is invalid")
+	castagnoli = crc32.MakeTable(crc32.Castagnoli)
+)
+
+// header is the first entry.
+type header struct {
+	Generation int64    // names the file that has the stdout
+	Runs       []period // when this command ran; the last is the run that wrote the journal, and has no end
+	Changed    string   // the change of code that made successes outdated
+}
+
+// period is a time span in nanoseconds since 1970.
+type period struct{ Start, End int64 }
+
+// success describes a task that succeeded.
+type success struct {
+	Signature uint64 // of its partition
+	Void      bool   // it no longer counts, and is kept only for the names of its items and outputs
+	Outdated  bool   // the code has changed since
+	Stdout    extent
+	Outputs   []string
+	Members   []member
+}
+
+// extent is a part of the file that has the stdout. A Size of -1 means that the stdout was not kept.
+type extent struct {
+	Offset, Size int64
+	Sum          uint64
+}
+
+// member is an item of a task, in its state after the task.
+type member struct {
+	Name     string
+	Repeat   int64 // how many earlier items of the list have the same name
+	Modified bool  // the task changed or deleted it
+	Stamp    stamp
+}
+
+// codec encodes or decodes fields, so that one function defines both directions.
+type codec struct {
+	buf      []byte
+	decoding bool
+	invalid  bool
+}
+
+func (c *codec) take(n int64) []byte {
+	if n < 0 || n > int64(len(c.buf)) {
+		c.invalid = true
+		return nil
+	}
+	b := c.buf[:n]
+	c.buf = c.buf[n:]
+	return b
+}
+
+func (c *codec) int(v *int64) {
+	if !c.decoding {
+		c.buf = binary.AppendVarint(c.buf, *v)
+		return
+	}
+	var n int
+	*v, n = binary.Varint(c.buf)
+	c.invalid = c.invalid || n == 0
+	c.take(int64(n))
+}
+
+func (c *codec) hash(v *uint64) {
+	if !c.decoding {
+		c.buf = binary.LittleEndian.AppendUint64(c.buf, *v)
+	} else if b := c.take(8); b != nil {
+		*v = binary.LittleEndian.Uint64(b)
+	}
+}
+
+func (c *codec) bool(v *bool) {
+	var n int64
+	if *v {
+		n = 1
+	}
+	c.int(&n)
+	*v = n != 0
+}
+
+func (c *codec) string(v *string) {
+	n := int64(len(*v))
+	if c.int(&n); c.decoding {
+		*v = string(c.take(n))
+	} else {
+		c.buf = append(c.buf, *v...)
+	}
+}
+
+func list[T any](c *codec, v *[]T, element func(*T)) {
+	n := int64(len(*v))
+	if c.int(&n); c.decoding {
+		if n < 0 || n > int64(len(c.buf)) {
+			c.invalid, n = true, 0
+		}
+		*v = make([]T, n)
+	}
+	for i := range *v {
+		element(&(*v)[i])
+	}
+}
+
+// entry is the content of an entry.
+type entry interface {
+	kind() byte
+	fields(*codec)
+}
+
+type (
+	names   []string
+	endTime int64
+)
+
+func (*header) kind() byte   { return kindHeader }
+func (*names) kind() byte    { return kindNames }
+func (*codeFile) kind() byte { return kindCode }
+func (*success) kind() byte  { return kindSuccess }
+func (*endTime) kind() byte  { return kindEnd }
+
+func (h *header) fields(c *codec) {
+	c.int(&h.Generation)
+	list(c, &h.Runs, func(p *period) {
+		c.int(&p.Start)
+		c.int(&p.End)
+	})
+	c.string(&h.Changed)
+}
+
+func (n *names) fields(c *codec) { list(c, (*[]string)(n), c.string) }
+
+func (t *endTime) fields(c *codec) { c.int((*int64)(t)) }
+
+func (f *codeFile) fields(c *codec) {
+	c.string(&f.Path)
+	c.int((*int64)(&f.Role))
+	c.bool(&f.Generated)
+	c.bool(&f.Written)
+	f.Stamp.fields(c)
+}
+
+func (s *success) fields(c *codec) {
+	c.hash(&s.Signature)
+	c.bool(&s.Void)
+	c.bool(&s.Outdated)
+	c.int(&s.Stdout.Offset)
+	c.int(&s.Stdout.Size)
+	c.hash(&s.Stdout.Sum)
+	list(c, &s.Outputs, c.string)
+	list(c, &s.Members, func(m *member) {
+		c.string(&m.Name)
+		c.int(&m.Repeat)
+		c.bool(&m.Modified)
+		m.Stamp.fields(c)
+	})
+}
+
+func (s *stamp) fields(c *codec) {
+	c.hash(&s.Visible)
+	c.hash(&s.Inode)
+	c.hash(&s.Content)
+}
+
+// appendEntry appends an entry with its frame.
+func appendEntry(buf []byte, e entry) []byte {
+	c := codec{buf: append(append(buf, make([]byte, frameBytes)...), e.kind())}
+	e.fields(&c)
+	frame, body := c.buf[len(buf):], c.buf[len(buf)+frameBytes:]
+	binary.LittleEndian.PutUint32(frame, uint32(len(body)))
+	binary.LittleEndian.PutUint32(frame[4:], crc32.Checksum(frame[:4], castagnoli))
+	binary.LittleEndian.PutUint32(frame[8:], crc32.Checksum(body, castagnoli))
+	return c.buf
+}
+
+// readEntries visits the entries of a journal of the given size, and returns the size of its valid part. An incomplete last entry is
+// no error.
+func readEntries(file io.ReaderAt, size int64, visit func(entry)) (valid int64, err error) {
+	r := bufio.NewReaderSize(io.NewSectionReader(file, 0, size), bufferBytes)
+	body := make([]byte, len(magic))
+	if _, err := io.ReadFull(r, body); err != nil || string(body) != magic {
+		return 0, errCorrupt
+	}
+	var frame [frameBytes]byte
+	for valid = int64(len(magic)); size-valid >= frameBytes; valid += frameBytes + int64(len(body)) {
+		if _, err := io.ReadFull(r, frame[:]); err != nil {
+			return valid, err
+		}
+		length := int64(binary.LittleEndian.Uint32(frame[:]))
+		if length == 0 || crc32.Checksum(frame[:4], castagnoli) != binary.LittleEndian.Uint32(frame[4:]) {
+			return valid, errCorrupt
+		}
+		if length > size-valid-frameBytes {
+			break
+		}
+		body = append(body[:0], make([]byte, length)...)
+		if _, err := io.ReadFull(r, body); err != nil {
+			return valid, err
+		}
+		e := decodeEntry(body)
+		if e == nil || crc32.Checksum(body, castagnoli) != binary.LittleEndian.Uint32(frame[8:]) {
+			return valid, errCorrupt
+		}
+		visit(e)
+	}
+	return valid, nil
+}
+
+// decodeEntry returns nil if the bytes are invalid.
+func decodeEntry(body []byte) entry {
+	var e entry
+	switch body[0] {
+	case kindHeader:
+		e = new(header)
+	case kindNames:
+		e = new(names)
+	case kindCode:
+		e = new(codeFile)
+	case kindSuccess:
+		e = new(success)
+	case kindEnd:
+		e = new(endTime)
+	default:
+		return nil
+	}
+	c := codec{buf: body[1:], decoding: true}
+	if e.fields(&c); c.invalid {
+		return nil
+	}
+	return e
+}

@@ -1,0 +1,257 @@
+// Package journal records which items of `agent run` have succeeded, so that a later run of the command does only the rest.
+//
+// The caller opens the journal, lets it amend the list of items, divides the list as a run from nothing would, and starts the
+// journal with that plan. It then runs what is pending, replays the stdout of the rest, and records each success after its outputs
+// are in place. The journal survives kill -9 at any moment: a task without an entry runs again. Its methods must not be called
+// concurrently.
+package journal
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+const (
+	journalFile = "journal"
+	// heartbeatInterval is how often a run updates the journal's modification time, which shows when a killed run ended.
+	heartbeatInterval = 250 * time.Millisecond
+	// killSlack is how long after the last heartbeat the tasks of a killed run may have written files.
+	killSlack = time.Second
+	// maxExamples is how many names a message lists.
+	maxExamples = 3
+)
+
+// Mode selects the items that run.
+type Mode int
+
+// The modes.
+const (
+	All        Mode = iota
+	Resume          // those that are new, changed or unfinished, or whose outputs are gone; all if the code has changed
+	OnlyFailed      // those of the earlier run that have no success
+)
+
+// Options configure a journal.
+type Options struct {
+	Mode   Mode
+	Code   Code
+	DryRun bool // nothing is written
+	// Notify prints a line about what runs and why, and Warn one about a result that may not be what the user expects.
+	Notify, Warn func(message string)
+}
+
+// Journal is the journal of one command.
+type Journal struct {
+	opts Options
+	dir  string
+
+	earlier  history
+	restored map[string]bool // items that Amend put back into the list
+	notes    []string        // follow the first line
+	warnings []string
+
+	plan    Plan
+	done    []bool          // by item
+	repeats map[int32]int64 // member.Repeat by item, where it is not 0
+	started int64
+	code    []*codeFile
+	watched []*codeFile // the part of code that tasks may write to
+	stdout  stdoutStore
+	outputs map[uint64]bool // hashes of the outputs that count; nil if no others can exist
+
+	file          *os.File // nil if nothing more can be recorded
+	buf           []byte
+	stopHeartbeat func()
+}
+
+// history is the journal of the earlier run. It is read again whenever entries are needed, because it may have millions.
+type history struct {
+	header
+	file        *os.File // nil if there is none
+	size        int64
+	code        map[string]*codeFile
+	stdoutBytes int64
+}
+
+// Open reads the journal in a directory, which the caller has locked. The part of it that is corrupt is discarded with a warning.
+func Open(dir string, opts Options) (*Journal, error) {
+	j := &Journal{opts: opts, dir: dir, stdout: stdoutStore{limit: maxStdoutBytes}}
+	path := filepath.Join(dir, journalFile)
+	switch err := j.earlier.load(path); {
+	case err == nil, errors.Is(err, fs.ErrNotExist):
+	case j.earlier.file != nil:
+		opts.Warn(fmt.Sprintf("discarded the end of %s, which is corrupt; the items in that part count as unfinished", path))
+	default:
+		opts.Warn(fmt.Sprintf("discarded the state of the earlier run: %s is corrupt or unreadable: %v", path, err))
+	}
+	if j.earlier.file == nil && opts.Mode == OnlyFailed {
+		return nil, sheaf.NotFound.New("-only-failed: no earlier run of this command in this directory is known").WithField("only-failed").
+			WithHint("use the same directory, items and command as before, or omit -only-failed to run everything")
+	}
+	return j, nil
+}
+
+func (h *history) load(path string) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	var end int64
+	complete := false // the code follows the list, and ends with an entry without a path
+	info, err := f.Stat()
+	if err == nil {
+		end, h.code = info.ModTime().Add(killSlack).UnixNano(), map[string]*codeFile{}
+		h.size, err = readEntries(f, info.Size(), func(e entry) {
+			switch e := e.(type) {
+			case *header:
+				h.header = *e
+			case *codeFile:
+				if complete = complete || e.Path == ""; e.Path != "" {
+					h.code[e.Path] = e
+				}
+			case *success:
+				h.stdoutBytes += max(e.Stdout.Size, 0)
+			case *endTime:
+				end = int64(*e)
+			}
+		})
+	}
+	if !complete || len(h.Runs) == 0 {
+		*h = history{}
+		_ = f.Close() // only read
+		if err == nil {
+			err = errCorrupt
+		}
+		return err
+	}
+	h.file, h.Runs[len(h.Runs)-1].End = f, min(end, time.Now().UnixNano())
+	return err
+}
+
+// visit calls name for each item of the earlier list, and then finished for each success. Either may be nil.
+func (h *history) visit(name func(string), finished func(*success)) {
+	if h.file == nil {
+		return
+	}
+	// This part was valid before. If it cannot be read now, the remaining items count as unfinished.
+	_, _ = readEntries(h.file, h.size, func(e entry) {
+		if list, ok := e.(*names); ok && name != nil {
+			for _, n := range *list {
+				name(n)
+			}
+		} else if s, ok := e.(*success); ok && finished != nil {
+			finished(s)
+		}
+	})
+}
+
+func (h *history) close() {
+	if h.file != nil {
+		_ = h.file.Close() // only read
+	}
+	*h = history{}
+}
+
+// Record notes that the pending items of a partition have succeeded. What was written to Stdout since the previous call is their
+// stdout, and outputs are the paths of their {out} files. If the journal cannot be written, the run continues with a warning.
+func (j *Journal) Record(partition int, outputs []string) {
+	if j.file == nil {
+		return
+	}
+	s := success{Signature: j.signature(partition), Outputs: outputs, Stdout: j.stdout.finish()}
+	first, end := j.plan.Range(partition)
+	for i := first; i < end; i++ {
+		if j.done[i] {
+			continue
+		}
+		files := statFiles(j.plan.Paths(i), j.plan.Files)
+		modified := files.changed > j.started || j.plan.Files && files.stamp.Visible == 0
+		s.Members = append(s.Members, member{j.plan.Name(i), j.repeats[int32(i)], modified, files.read(stamp{}, modified)})
+	}
+	j.addOutputs(outputs)
+	j.watchCode(false)
+	j.append(&s)
+}
+
+func (j *Journal) append(e entry) {
+	if j.file == nil {
+		return
+	}
+	j.buf = appendEntry(j.buf[:0], e)
+	if _, err := j.file.Write(j.buf); err != nil {
+		j.opts.Warn(fmt.Sprintf("cannot record finished items, so -resume would run them again: %v", err))
+		_ = j.file.Close() // the error was reported
+		j.file = nil
+	}
+}
+
+// heartbeat updates the journal's modification time until stop is called.
+func (j *Journal) heartbeat() (stop func()) {
+	quit, stopped := make(chan struct{}), make(chan struct{})
+	go func() {
+		defer close(stopped)
+		ticker := time.NewTicker(heartbeatInterval)
+		defer ticker.Stop()
+		for {
+			select {
+			case now := <-ticker.C:
+				_ = os.Chtimes(filepath.Join(j.dir, journalFile), now, now) // appending reports a disk that fails
+			case <-quit:
+				return
+			}
+		}
+	}()
+	return func() {
+		close(quit)
+		<-stopped
+	}
+}
+
+// Close ends the run. No task may be running any more.
+func (j *Journal) Close() {
+	if j.stopHeartbeat != nil {
+		j.stopHeartbeat()
+	}
+	j.watchCode(true)
+	end := endTime(time.Now().UnixNano())
+	if j.append(&end); j.file != nil {
+		if err := j.file.Close(); err != nil {
+			j.opts.Warn(fmt.Sprintf("cannot record finished items, so -resume may run them again: %v", err))
+		}
+	}
+	j.earlier.close()
+	j.stdout.close()
+}
+
+// examples counts names and keeps the first few.
+type examples struct {
+	count int
+	names []string
+}
+
+func (e *examples) add(name string) {
+	if e.count++; e.count <= maxExamples {
+		e.names = append(e.names, strconv.Quote(strings.ReplaceAll(name, "\x00", " ")))
+	}
+}
+
+// appendTo appends a message, unless there are no names. The format has a verb for the counted noun; the names follow it.
+func (e *examples) appendTo(messages []string, format, noun string) []string {
+	if e.count == 0 {
+		return messages
+	}
+	message := fmt.Sprintf(format, output.Count(e.count, noun)) + ": " + strings.Join(e.names, ", ")
+	if e.count > maxExamples {
+		message += ", …"
+	}
+	return append(messages, message)
+}

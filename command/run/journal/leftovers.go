@@ -1,0 +1,50 @@
+package journal
+
+import (
+	"os"
+	"path/filepath"
+
+	"github.com/zeebo/xxh3"
+)
+
+func isMissing(path string) bool {
+	_, err := os.Lstat(path)
+	return err != nil
+}
+
+func (j *Journal) addOutputs(paths []string) {
+	if j.outputs != nil {
+		for _, path := range paths {
+			j.outputs[xxh3.HashString(path)] = true
+		}
+	}
+}
+
+// isLeftover reports whether an output of a void success still exists, and no success that counts has written it.
+func (j *Journal) isLeftover(path string) bool {
+	return !j.outputs[xxh3.HashString(path)] && !isMissing(path)
+}
+
+// WarnLeftovers warns about the outputs of earlier runs that a run from nothing would not have written. Call it when all partitions have
+// ended.
+func (j *Journal) WarnLeftovers() {
+	if j.outputs == nil || j.file == nil {
+		return
+	}
+	var h history
+	_ = h.load(filepath.Join(j.dir, journalFile)) // the next run reports what is corrupt
+	defer h.close()
+	var leftovers examples
+	h.visit(nil, func(s *success) {
+		for _, path := range s.Outputs {
+			if s.Void && j.isLeftover(path) {
+				leftovers.add(path)
+				j.addOutputs([]string{path})
+			}
+		}
+	})
+	for _, warning := range leftovers.appendTo(nil, "kept %s that earlier runs wrote for items that are now deleted or different",
+		"output") {
+		j.opts.Warn(warning)
+	}
+}

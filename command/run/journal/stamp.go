@@ -1,0 +1,127 @@
+package journal
+
+import (
+	"encoding/binary"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/zeebo/xxh3"
+)
+
+const (
+	// maxHashedBytes is the size of the largest file that is always read. A larger one is identified by its inode and change time.
+	maxHashedBytes = 1 << 20
+	// fineTick and coarseTick are the resolutions of change times with and without fractions of a second. Within one tick, another
+	// write may leave the change time as it is.
+	fineTick   = 20 * time.Millisecond
+	coarseTick = 2 * time.Second
+)
+
+// stamp is the state of some files. It is zero if none exists. See "Stamps" in RATIONALE.md.
+type stamp struct {
+	Visible uint64 // of sizes and modification times
+	Inode   uint64 // of inodes and change times; while both stay, so does the content. 0 if they are too recent to prove that
+	Content uint64
+}
+
+// fileSet is a list of regular files, as they were when it was built.
+type fileSet struct {
+	files   []setFile
+	changed int64 // the latest change time
+	stamp   stamp // without Content
+}
+
+type setFile struct {
+	path  string
+	size  int64
+	inode uint64
+}
+
+// statFiles finds the regular files among paths and, with trees, in the directories among them.
+func statFiles(paths []string, trees bool) fileSet {
+	var s fileSet
+	for _, path := range paths {
+		switch info, err := os.Stat(path); {
+		case err != nil:
+		case info.Mode().IsRegular():
+			s.add(path, info)
+		case info.IsDir() && trees:
+			s.stamp.Visible = mix(s.stamp.Visible) // an empty directory exists too
+			_ = filepath.WalkDir(path+string(filepath.Separator), func(name string, e fs.DirEntry, err error) error {
+				if err == nil && !e.IsDir() {
+					if info, err := os.Stat(name); err == nil && info.Mode().IsRegular() {
+						s.add(name, info)
+					}
+				}
+				return nil // tasks cannot read it either
+			})
+		}
+	}
+	tick := fineTick
+	if s.changed%int64(time.Second) == 0 {
+		tick = coarseTick
+	}
+	if time.Since(time.Unix(0, s.changed)) < tick {
+		s.stamp.Inode = 0
+	}
+	return s
+}
+
+func (s *fileSet) add(path string, info fs.FileInfo) {
+	number, changed := inodeState(info)
+	inode := mix(number, uint64(changed))
+	s.files, s.changed = append(s.files, setFile{path, info.Size(), inode}), max(s.changed, changed)
+	s.stamp.Visible = mix(s.stamp.Visible, xxh3.HashString(path), uint64(info.Size()), uint64(info.ModTime().UnixNano()))
+	s.stamp.Inode = mix(s.stamp.Inode, inode)
+}
+
+// read returns the complete stamp. It reads large files only if whole is set, and none if they are provably as in known.
+func (s *fileSet) read(known stamp, whole bool) stamp {
+	result := s.stamp
+	if result.Inode != 0 && result.Inode == known.Inode && result.Visible == known.Visible {
+		return known
+	}
+	for _, f := range s.files {
+		sum := f.inode
+		if whole || f.size <= maxHashedBytes {
+			if content, err := hashFile(f.path); err == nil {
+				sum = content
+			}
+		}
+		result.Content = mix(result.Content, xxh3.HashString(f.path), sum)
+	}
+	return result
+}
+
+type hasher struct {
+	xxh3.Hasher
+	buf [64 << 10]byte
+}
+
+var hashers = sync.Pool{New: func() any { return new(hasher) }}
+
+func hashFile(path string) (uint64, error) {
+	f, err := os.OpenFile(path, os.O_RDONLY|noPoll, 0)
+	if err != nil {
+		return 0, err
+	}
+	defer func() { _ = f.Close() }() // only read
+	h, _ := hashers.Get().(*hasher)
+	defer hashers.Put(h)
+	h.Reset()
+	_, err = io.CopyBuffer(h, struct{ io.Reader }{f}, h.buf[:]) // File.WriteTo would allocate a buffer
+	return h.Sum64(), err
+}
+
+// mix hashes up to four numbers.
+func mix(values ...uint64) uint64 {
+	var buf [32]byte
+	for i, v := range values {
+		binary.LittleEndian.PutUint64(buf[8*i:], v)
+	}
+	return xxh3.Hash(buf[:])
+}
