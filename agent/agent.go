@@ -52,6 +52,8 @@ type Options struct {
 	Shell *launcher.Shell
 	// ServerDir is where the server of an agent without a data directory keeps its state. If empty, that is in memory.
 	ServerDir string
+	// ClientDir is where the first client of such an agent keeps its data. If empty, that is in a temporary directory.
+	ClientDir string
 }
 
 // Agent is one process of a cluster.

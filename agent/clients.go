@@ -144,6 +144,7 @@ func (a *Agent) clientConfig(i int, name, address string, dialer wire.Dialer) (c
 	}
 	if i == 0 {
 		conf.Joined = a.onClientJoined
+		conf.DataDir, conf.Unsynced = a.opts.ClientDir, a.opts.ClientDir != ""
 		conf.DeviceDirs = append([]string{"/etc/cdi", "/var/run/cdi"}, cc.DeviceDirs...) // further clients would share the devices
 	}
 	if a.conf.DataDir != "" {

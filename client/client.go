@@ -76,6 +76,9 @@ func New(cfg Config) (*Client, error) {
 		return nil, err
 	}
 	c := &Client{cfg: cfg, dir: cfg.DataDir, disk: new(durable.Disk), ready: make(chan struct{})}
+	if cfg.Unsynced {
+		c.disk = durable.Temporary()
+	}
 	if c.dir == "" {
 		if c.tempDir, err = scratch.New(); err != nil {
 			return nil, err
@@ -132,7 +135,11 @@ func (c *Client) openCheckpoint() (err error) {
 		c.checkpoint, err = checkpoint.OpenTemporary()
 		return err
 	}
-	corruption, file, err := checkpoint.Open(filepath.Join(c.dir, checkpointName))
+	open := checkpoint.Open
+	if c.cfg.Unsynced {
+		open = checkpoint.OpenUnsynced
+	}
+	corruption, file, err := open(filepath.Join(c.dir, checkpointName))
 	if corruption != nil {
 		c.cfg.Logger.Warn("moved a corrupt checkpoint aside; killing the executions of the previous process", "error", corruption)
 	}

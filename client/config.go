@@ -63,6 +63,8 @@ type Config struct {
 	// DataDir holds everything that outlives a restart: the node's ID, durable results, checkpoints. If it is
 	// empty, Run uses a temporary directory and removes it.
 	DataDir string
+	// Unsynced means that DataDir has to survive only the end of the process, not a power failure.
+	Unsynced bool
 
 	// Resources override the fingerprint's measurements, field by field.
 	Resources sheaf.Resources

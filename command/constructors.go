@@ -9,7 +9,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/connection"
 	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/localagent"
 )
 
 // apiFunc is the body of a command that calls the API. arg is the command's first argument, or "".
@@ -37,31 +39,40 @@ func (e *env) partitionCommand(use, short, long string,
 	run func(ctx context.Context, client *api.Client, run string, index int) error,
 ) *cobra.Command {
 	return newCommand(use, short, long, func(c *cobra.Command, args []string) error {
-		id, index, err := e.conn.ResolvePartition(args[0])
+		name, index, err := connection.ParsePartition(args[0])
 		if err != nil {
 			return err
 		}
-		client, err := e.conn.Client()
-		if err != nil {
-			return err
-		}
-		return run(c.Context(), client, id, index)
+		return withRun(c.Context(), e, name, func(ctx context.Context, client *api.Client, id string) error {
+			return run(ctx, client, id, index)
+		})
 	})
 }
 
 // runCommand returns a command whose argument names a run. It resolves `last`, which is also the default of an optional argument.
 func (e *env) runCommand(use, short, long string, run apiFunc) *cobra.Command {
 	return newCommand(use, short, long, func(c *cobra.Command, args []string) error {
-		id, err := e.conn.ResolveRun(append(args, "last")[0])
-		if err != nil {
-			return err
-		}
-		client, err := e.conn.Client()
-		if err != nil {
-			return err
-		}
-		return run(c.Context(), client, id)
+		return withRun(c.Context(), e, append(args, "last")[0], run)
 	})
+}
+
+// withRun resolves the name of a run, and calls use with a client for the agent that has it. For the last local run, that is its own.
+func withRun(ctx context.Context, e *env, name string, use apiFunc) error {
+	if last := e.conn.LocalRun(name); last != nil {
+		e.conn.Used.Store(true)
+		return localagent.Inspect(ctx, last, localagent.Options{Version: e.version, Log: e.ui.Stderr}, func(client *api.Client) error {
+			return use(ctx, client, string(last.Run))
+		})
+	}
+	id, err := e.conn.ResolveRun(name)
+	if err != nil {
+		return err
+	}
+	client, err := e.conn.Client()
+	if err != nil {
+		return err
+	}
+	return use(ctx, client, id)
 }
 
 // argumentNames describes arguments in errors, unless "one" and the lower-case placeholder will do.

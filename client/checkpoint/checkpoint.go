@@ -52,8 +52,15 @@ type File struct{ db *bbolt.DB }
 // Open opens the file at path and creates it if it does not exist. If another process holds the file, the
 // error is a Conflict. A corrupt file is moved aside and reported as the first result: the drivers can find
 // its executions too.
-func Open(path string) (corruption error, f *File, err error) {
-	f, err = open(path)
+func Open(path string) (corruption error, f *File, err error) { return openOrReplace(path, true) }
+
+// OpenUnsynced is like Open, but the file may not survive a power failure.
+func OpenUnsynced(path string) (corruption error, f *File, err error) {
+	return openOrReplace(path, false)
+}
+
+func openOrReplace(path string, sync bool) (corruption error, f *File, err error) {
+	f, err = open(path, sync)
 	if err == nil || sheaf.ClassOf(err) == sheaf.Conflict {
 		return nil, f, err
 	}
@@ -64,18 +71,21 @@ func Open(path string) (corruption error, f *File, err error) {
 	if err := os.Rename(path, path+".damaged"); err != nil {
 		return corruption, nil, fmt.Errorf("set the damaged checkpoint aside: %w", err)
 	}
-	f, err = open(path)
+	f, err = open(path, sync)
 	return corruption, f, err
 }
 
-func open(path string) (*File, error) {
-	db, err := bbolt.Open(path, 0o600, &bbolt.Options{Timeout: openTimeout, NoFreelistSync: true})
+func open(path string, sync bool) (*File, error) {
+	db, err := bbolt.Open(path, 0o600, &bbolt.Options{Timeout: openTimeout, NoFreelistSync: true, NoSync: !sync, NoGrowSync: !sync})
 	if errors.Is(err, bolterrors.ErrTimeout) {
 		return nil, sheaf.Conflict.Errorf("another process uses %s", filepath.Dir(path)).
 			WithHint("stop it, or give this agent a data directory of its own")
 	}
 	if err != nil {
 		return nil, fmt.Errorf("open checkpoint %s: %w", path, err)
+	}
+	if !sync {
+		return initialize(db)
 	}
 	if err := durable.SyncDir(filepath.Dir(path)); err != nil { // the file may be new
 		return nil, fmt.Errorf("open checkpoint %s: %w", path, errors.Join(err, db.Close()))

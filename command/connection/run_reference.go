@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/statedir"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -39,6 +40,19 @@ func readLastScope(name, run string) string {
 	return ""
 }
 
+// LocalRun returns the last local run if name refers to it, or nil. `last` does, unless a run was submitted to a cluster since, or flags
+// select an agent.
+func (s *Settings) LocalRun(name string) *statedir.Last {
+	last := statedir.FindLast()
+	if last == nil || s.Flags.Address != "" || s.Flags.Region != "" || name != "last" && name != string(last.Run) {
+		return nil
+	}
+	if info, err := os.Stat(configFile(lastRunFile)); name == "last" && err == nil && info.ModTime().After(last.Submitted) {
+		return nil
+	}
+	return last
+}
+
 // ResolveRun resolves `last`, and selects its region and namespace unless flags do. The API resolves all other names.
 func (s *Settings) ResolveRun(name string) (string, error) {
 	if name != "last" {
@@ -59,8 +73,8 @@ func (s *Settings) ResolveRun(name string) (string, error) {
 	return run, nil
 }
 
-// ResolvePartition resolves JOB/17. Without a partition, index is -1.
-func (s *Settings) ResolvePartition(ref string) (run string, index int, err error) {
+// ParsePartition splits JOB/17. Without a partition, index is -1.
+func ParsePartition(ref string) (run string, index int, err error) {
 	name, number, found := strings.Cut(ref, "/")
 	index = -1
 	if found {
@@ -68,6 +82,5 @@ func (s *Settings) ResolvePartition(ref string) (run string, index int, err erro
 			return "", 0, exit.Usagef("invalid partition %q: write it as %s/17", number, name)
 		}
 	}
-	run, err = s.ResolveRun(name)
-	return run, index, err
+	return name, index, nil
 }

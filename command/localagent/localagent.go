@@ -8,6 +8,7 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"time"
 
 	"github.com/sheaf-run/agent/agent"
@@ -25,11 +26,16 @@ type Options struct {
 	Log          io.Writer // receives the agent's errors
 	ServerOnDisk bool      // keep the server's state in a temporary directory instead of memory
 	Shell        *Shell    // nil isolates tasks from the caller, as on a cluster
+	// DataDir, if set, keeps the agent's state for a later one. Little is synced: it survives kill -9, but perhaps not a power failure.
+	DataDir string
+
+	noDrivers bool
 }
 
 // Agent is a running temporary agent.
 type Agent struct {
-	Client *api.Client
+	Client  *api.Client
+	Address string // of its API
 	// OpenOutput opens a file of a committed output directly.
 	OpenOutput func(run sheaf.RunID, partition int, attempt uint32, output, path string) (*os.File, error)
 }
@@ -37,8 +43,10 @@ type Agent struct {
 // Run starts an agent for a job, calls use, and stops the agent. The agent outlives ctx, so that use can stop its run cleanly.
 func Run(ctx context.Context, job *sheaf.Job, opts Options, use func(*Agent) error) error {
 	defer terminateOnHangup()()
-	serverDir := ""
-	if opts.ServerOnDisk {
+	serverDir, clientDir := "", ""
+	if opts.DataDir != "" {
+		serverDir, clientDir = filepath.Join(opts.DataDir, "server"), filepath.Join(opts.DataDir, "client")
+	} else if opts.ServerOnDisk {
 		dir, remove, err := agent.TempDir()
 		if err != nil {
 			return fmt.Errorf("start the local agent: %w", err)
@@ -47,8 +55,13 @@ func Run(ctx context.Context, job *sheaf.Job, opts Options, use func(*Agent) err
 		serverDir = dir
 	}
 	log := slog.New(slog.NewTextHandler(opts.Log, &slog.HandlerOptions{Level: slog.LevelError}))
-	a, err := agent.New(agent.DevConfig("", agent.Ports{}),
-		agent.Options{Version: opts.Version, Dev: true, Clients: 1, Logger: log, Job: job, ServerDir: serverDir, Shell: opts.Shell})
+	conf := agent.DevConfig("", agent.Ports{})
+	if opts.noDrivers {
+		conf.Client.Drivers = []string{}
+	}
+	a, err := agent.New(conf,
+		agent.Options{Version: opts.Version, Dev: true, Clients: 1, Logger: log, Job: job, ServerDir: serverDir, ClientDir: clientDir,
+			Shell: opts.Shell})
 	if err != nil {
 		return err
 	}
@@ -66,7 +79,7 @@ func Run(ctx context.Context, job *sheaf.Job, opts Options, use func(*Agent) err
 	}
 	client, err := api.New(api.Config{Address: a.HTTPAddress()})
 	if err == nil {
-		err = exit.WithGrace(ctx, interruptGrace, nil, func() error { return use(&Agent{client, a.OpenOutput}) })
+		err = exit.WithGrace(ctx, interruptGrace, nil, func() error { return use(&Agent{client, a.HTTPAddress(), a.OpenOutput}) })
 		client.Close()
 	}
 	stop()

@@ -48,7 +48,8 @@ func (d *Dir) prune(now time.Time, limit limits) {
 	for i, lock := range locks {
 		path := filepath.Join(runs, strings.TrimSuffix(lock.Name(), lockSuffix))
 		size := treeSize(path)
-		exceeds := now.Sub(lock.ModTime()) > limit.age || i >= limit.count || size > smallBytes && total+size > limit.bytes
+		exceeds := isObsolete(path) || now.Sub(lock.ModTime()) > limit.age || i >= limit.count ||
+			size > smallBytes && total+size > limit.bytes
 		if !exceeds || path == d.Path || !remove(path) {
 			total += size
 		}

@@ -20,8 +20,9 @@ import (
 
 const (
 	// runsDir has a directory per command, and beside it a lock file whose modification time is the last use.
-	runsDir    = "runs"
-	lockSuffix = ".lock"
+	runsDir         = "runs"
+	lockSuffix      = ".lock"
+	temporaryPrefix = "tmp-"
 	// lockTimeout covers a process that is exiting, or that prunes.
 	lockTimeout = 250 * time.Millisecond
 	lockPoll    = 10 * time.Millisecond
@@ -32,9 +33,9 @@ var ErrLocked = errors.New("its state is locked")
 
 // Dir is the locked state directory of one command.
 type Dir struct {
-	Path      string
-	lock      *os.File
-	temporary bool
+	Path       string
+	lock       *os.File
+	superseded string // a temporary directory that had the last run before this one
 }
 
 // Open creates and locks the directory of a command in the working directory. The strings of key identify the command; only their
@@ -51,13 +52,20 @@ func Open(key ...string) (*Dir, error) {
 	return create(hex.EncodeToString(sum[:12]))
 }
 
-// OpenTemporary returns an empty directory that no later command finds again, except as that of the last run.
+// OpenTemporary returns an empty directory that is kept only as long as it has the last run.
 func OpenTemporary() (*Dir, error) {
-	d, err := create(fmt.Sprintf("tmp-%d-%d", os.Getpid(), time.Now().UnixNano()))
-	if err == nil {
-		d.temporary = true
+	return create(fmt.Sprintf("%s%d-%d", temporaryPrefix, os.Getpid(), time.Now().UnixNano()))
+}
+
+func isTemporary(name string) bool { return strings.HasPrefix(name, temporaryPrefix) }
+
+// isObsolete reports whether a directory is temporary, and not that of the last run.
+func isObsolete(path string) bool {
+	if !isTemporary(filepath.Base(path)) {
+		return false
 	}
-	return d, err
+	last := readLast(filepath.Dir(path))
+	return last == nil || last.Dir != filepath.Base(path)
 }
 
 func create(name string) (*Dir, error) {
@@ -159,9 +167,12 @@ func isAt(f *os.File, path string) bool {
 func (d *Dir) Close() {
 	now := time.Now()
 	_ = os.Chtimes(d.lock.Name(), now, now) // otherwise its age counts from the start of the run
-	if d.temporary {
-		_ = os.Remove(d.Path) // if it is empty
+	if d.superseded != "" {
+		remove(d.superseded)
 	}
 	d.prune(now, defaultLimits)
 	_ = d.lock.Close() // its content is only for messages
+	if isObsolete(d.Path) {
+		remove(d.Path)
+	}
 }

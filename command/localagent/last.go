@@ -1,0 +1,76 @@
+package localagent
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/statedir"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+const (
+	// probeTimeout is how long the agent of a local run has to reply.
+	probeTimeout = 2 * time.Second
+	// busyTimeout is how long to wait for another command that reads the last run.
+	busyTimeout = 10 * time.Second
+)
+
+// Inspect calls use with a client for the agent of the last local run. If that has stopped, Inspect starts it again without drivers, so
+// that no task runs.
+func Inspect(ctx context.Context, last *statedir.Last, opts Options, use func(*api.Client) error) error {
+	dir, err := last.Open()
+	for deadline := time.Now().Add(busyTimeout); errors.Is(err, statedir.ErrLocked); dir, err = last.Open() {
+		if client := connect(ctx, last); client != nil {
+			defer client.Close()
+			return use(client)
+		}
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		if time.Now().After(deadline) {
+			return sheaf.Conflict.Errorf("another command is using the data of the local run %s", last.Run).WithHint("wait for it to end")
+		}
+	}
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	opts.DataDir, opts.noDrivers = dir.AgentDir(), true
+	started := false
+	err = Run(ctx, nil, opts, func(a *Agent) error {
+		started = true
+		client, err := api.New(api.Config{Address: a.Address, Namespace: last.Namespace})
+		if err != nil {
+			return err
+		}
+		defer client.Close()
+		if run, _, err := client.Run(ctx, string(last.Run), api.Read{}); err == nil && !run.Status.Terminal() { // it was killed
+			if _, err := client.Stop(ctx, string(last.Run)); err != nil {
+				return err
+			}
+		}
+		return use(client)
+	})
+	if err != nil && !started && ctx.Err() == nil {
+		return sheaf.Unavailable.Errorf("cannot read the data of the local run %s", last.Run).WithCause(err).
+			WithHint("run the command again")
+	}
+	return err
+}
+
+// connect returns a client for the agent of a run that is still in progress, or nil.
+func connect(ctx context.Context, last *statedir.Last) *api.Client {
+	client, err := api.New(api.Config{Address: last.Address, Namespace: last.Namespace})
+	if err != nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	if _, _, err := client.Run(ctx, string(last.Run), api.Read{}); err != nil {
+		client.Close()
+		return nil
+	}
+	return client
+}

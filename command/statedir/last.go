@@ -1,0 +1,73 @@
+package statedir
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// lastFile describes the last local run. It is in runsDir.
+const lastFile = "last"
+
+// Last is the user's last local run.
+type Last struct {
+	Run       sheaf.RunID
+	Namespace string
+	Address   string // of its agent, as long as that runs
+	Dir       string // the name of its directory
+	Submitted time.Time
+
+	runs string
+}
+
+// AgentDir returns the data directory for the local agent.
+func (d *Dir) AgentDir() string { return filepath.Join(d.Path, "agent") }
+
+// SaveLast records that a run of the agent at address, whose data is in AgentDir, is the last one. It ignores errors, because they must not
+// fail the run.
+func (d *Dir) SaveLast(run sheaf.RunStub, address string) {
+	runs := filepath.Dir(d.Path)
+	if previous := readLast(runs); previous != nil && previous.Dir != filepath.Base(d.Path) && isTemporary(previous.Dir) {
+		d.superseded = filepath.Join(runs, previous.Dir)
+	}
+	data, _ := json.Marshal(Last{Run: run.ID, Namespace: run.Namespace, Address: address, Dir: filepath.Base(d.Path),
+		Submitted: time.Now()})
+	if path := filepath.Join(d.Path, lastFile); os.WriteFile(path, data, 0o600) == nil {
+		_ = os.Rename(path, filepath.Join(runs, lastFile))
+	}
+}
+
+func readLast(runs string) *Last {
+	last := &Last{runs: runs}
+	data, err := os.ReadFile(filepath.Join(runs, lastFile))
+	if err != nil || json.Unmarshal(data, last) != nil || !filepath.IsLocal(last.Dir) || last.Dir == "." {
+		return nil
+	}
+	return last
+}
+
+// FindLast returns the last local run, or nil.
+func FindLast() *Last {
+	var newest *Last
+	for _, root := range roots() {
+		if checkOwner(root) != nil {
+			continue
+		}
+		if last := readLast(filepath.Join(root, runsDir)); last != nil && (newest == nil || last.Submitted.After(newest.Submitted)) {
+			newest = last
+		}
+	}
+	return newest
+}
+
+// Open locks the directory of the run.
+func (l *Last) Open() (*Dir, error) {
+	path := filepath.Join(l.runs, l.Dir)
+	if _, err := os.Stat((&Dir{Path: path}).AgentDir()); err != nil {
+		return nil, sheaf.NotFound.Errorf("the data of the local run %s has been deleted", l.Run).WithHint("run the command again")
+	}
+	return open(path, lockTimeout)
+}
