@@ -310,8 +310,8 @@ func (c Config) Finalize() (Config, error) {
 }
 
 func (c Config) check() error {
-	for what, name := range map[string]string{"name": c.Name, "region": c.Region, "datacenter": c.Datacenter} {
-		if err := sheaf.CheckName(what, name); err != nil {
+	for field, name := range map[string]string{"name": c.Name, "region": c.Region, "datacenter": c.Datacenter} {
+		if err := sheaf.CheckName(field, name); err != nil {
 			return err
 		}
 	}

@@ -13,12 +13,12 @@ type Namespace struct {
 	Name        string `json:"name"`
 	Description string `json:"description,omitempty"`
 	Modified    uint64 `json:"modified,omitempty"` // index of the last change
-	// Closed says that the authoritative region has deleted the namespace, and this region still has runs or secrets in
-	// it. It takes no new jobs.
+	// Closed means that the authoritative region has deleted the namespace, and this region still has runs or secrets in it. It
+	// takes no new jobs.
 	Closed bool `json:"closed,omitempty"`
 }
 
-// Policy is a named list of rights.
+// Policy is a named list of permissions.
 type Policy struct {
 	Name        string `json:"name"`
 	Description string `json:"description,omitempty"`
@@ -31,8 +31,8 @@ type TokenType string
 
 // The types of tokens.
 const (
-	TokenClient     TokenType = "client"     // the rights of its policies
-	TokenManagement TokenType = "management" // every right, including policies and tokens
+	TokenClient     TokenType = "client"     // the permissions of its policies
+	TokenManagement TokenType = "management" // every permission, including policies and tokens
 )
 
 // Token is a token without its secret. The accessor identifies it and grants nothing.

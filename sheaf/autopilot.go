@@ -7,10 +7,10 @@ import (
 
 // Autopilot holds the settings for promoting and removing servers automatically.
 type Autopilot struct {
-	// CleanupDeadServers removes servers that are gone for good, as long as the remaining servers keep a quorum.
+	// CleanupDeadServers removes dead servers, as long as the remaining servers keep a quorum.
 	CleanupDeadServers bool `json:"cleanup_dead_servers"`
-	// DeadServerAfter is how long a server must be missing from gossip before it counts as gone for good. A server
-	// that another one replaced counts as gone at once.
+	// DeadServerAfter is how long a server must be missing from gossip before it counts as dead. A server that another one
+	// replaced counts as gone immediately.
 	DeadServerAfter Duration `json:"dead_server_after"`
 	// LastContactThreshold is the maximum time since a healthy server heard from the leader.
 	LastContactThreshold Duration `json:"last_contact_threshold"`

@@ -12,7 +12,7 @@ type OutputConflict struct {
 	Path       string `json:"path"`                // relative to the output; bytes
 	Partitions [2]int `json:"partitions"`          // ascending
 	Directory  bool   `json:"directory,omitempty"` // the path is a file in one partition and a directory in the other
-	Message    string `json:"message,omitempty"`   // the same in words, with a remedy
+	Message    string `json:"message,omitempty"`   // a description with a remedy
 }
 
 // maxShownPath limits how many bytes of a path a message shows. File systems limit names to about as much, so the path

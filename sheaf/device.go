@@ -42,7 +42,7 @@ func (d Device) LeastMemory() (Size, error) {
 // Suits reports whether a device of the node has the kind, the model and the memory that d requests.
 func (d Device) Suits(available NodeDevice) bool { return CurrentDeviceRule.Suits(d, available) }
 
-// Times returns how many tasks can have the requested devices at once, if all devices in has are free.
+// Times returns how many tasks can use the requested devices concurrently, if all available devices are free.
 func (d Device) Times(available []NodeDevice) int { return CurrentDeviceRule.Times(d, available) }
 
 // DeviceRule is a version of the rule that matches requests to devices. The scheduler, the state machine and the client
@@ -55,7 +55,7 @@ const (
 	FirstDeviceRule              // any substring names a model, and a sixteenth of the memory may be missing
 )
 
-// A device may report this part of its nominal memory less. Error correction takes a sixteenth, and the driver up to
+// A device may report less than its nominal memory, by up to 1/divisor. Error correction takes a sixteenth, and the driver up to
 // some hundred MiB more: a card of 24 GB reports from 22,731 MiB. A twelfth would let 11 GiB pass for 12.
 const (
 	memoryToleranceDivisor      = 13
@@ -193,8 +193,8 @@ func (n *Node) Devices() []NodeDevice {
 // maxDevices is more than any machine has. It keeps sums of counts from a node's description in range.
 const maxDevices = 1 << 20
 
-// CPUFor returns the MHz that a task with these needs takes on a node. A task that asks for cores takes as many of the
-// node's cores, whatever their clock.
+// CPUFor returns the MHz that a task with these needs takes on a node. A task that requests cores takes as many of the node's
+// cores, whatever their clock.
 func (n *Node) CPUFor(need Resources) int {
 	if need.Cores == 0 {
 		return need.CPU

@@ -30,7 +30,7 @@ func TestDeviceTimes(t *testing.T) {
 		{Device{Name: "example.com/other", Count: 1}, 0},
 	} {
 		if got := c.want.Times(node); got != c.times {
-			t.Errorf("%s: %d times, want %d", c.want, got, c.times)
+			t.Errorf("%s: got %d times, want %d", c.want, got, c.times)
 		}
 	}
 }
@@ -67,14 +67,14 @@ func TestRealCards(t *testing.T) {
 func TestCPUForCores(t *testing.T) {
 	n := &Node{Resources: Resources{CPU: 12000}, Attributes: map[string]string{CoreMHzAttribute: "3000"}}
 	if got := n.CPUFor(Resources{CPU: 100, Cores: 2}); got != 6000 {
-		t.Errorf("2 cores are %d MHz", got)
+		t.Errorf("2 cores: got %d MHz, want 6000", got)
 	}
 	if got := n.CPUFor(Resources{CPU: 100}); got != 100 {
-		t.Errorf("100 MHz are %d MHz", got)
+		t.Errorf("100 MHz: got %d MHz, want 100", got)
 	}
 	n.Attributes = nil
 	if got := n.CPUFor(Resources{Cores: 1}); got != 12000 {
-		t.Errorf("the only core that is known is %d MHz", got)
+		t.Errorf("1 core without the attribute: got %d MHz, want 12000", got)
 	}
 }
 
@@ -89,7 +89,7 @@ func FuzzDevices(f *testing.F) {
 		second := n.Devices()
 		n.Attributes[DevicesAttribute] = FormatDevices(second)
 		if third := n.Devices(); len(first) != len(second) || !reflect.DeepEqual(second, third) {
-			t.Errorf("%q is %v, then %v, then %v", text, first, second, third)
+			t.Errorf("%q: got %v, then %v, then %v, want a stable round trip", text, first, second, third)
 		}
 		Device{Name: "x", Count: 1}.Times(first)
 	})

@@ -14,7 +14,7 @@ func (d Duration) String() string { return time.Duration(d).String() }
 // MarshalJSON writes Go's notation.
 func (d Duration) MarshalJSON() ([]byte, error) { return json.Marshal(d.String()) }
 
-// UnmarshalJSON reads Go's notation. It refuses a bare number, because its unit is ambiguous.
+// UnmarshalJSON reads Go's notation. It rejects a bare number, because its unit is ambiguous.
 func (d *Duration) UnmarshalJSON(b []byte) error {
 	var s string
 	if err := json.Unmarshal(b, &s); err != nil {

@@ -41,7 +41,7 @@ type Entry struct {
 	MTime    int64  // modification time of a file in ns since 1970; 0 if unknown. Without a Tag it is part of the identity
 	Link     string // of a link to a directory: its target in a source that holds the whole tree; "." is the root
 	Tag      string // "sha256:…" or "etag:…", if the source has one for the file
-	Stamp    uint64 // tells apart files with the same identity, for reuse and triggers; 0 if the listing has none
+	Stamp    uint64 // distinguishes files with the same identity, for reuse and triggers; 0 if the listing has none
 }
 
 // Identity returns the identity of the file's content, as in [Atom].

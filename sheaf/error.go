@@ -11,12 +11,12 @@ type Class string
 // The classes. An error without a class is Internal.
 const (
 	Internal    Class = "internal"      // a bug in Sheaf
-	Invalid     Class = "invalid"       // the input is wrong; retrying does not help
+	Invalid     Class = "invalid"       // the input is invalid; retrying does not help
 	NotFound    Class = "not_found"     // does not exist, or the caller may not read it
 	Conflict    Class = "conflict"      // not possible in the current state
 	NotLeader   Class = "not_leader"    // the server is not the leader
 	Unavailable Class = "unavailable"   // may work if retried
-	Denied      Class = "denied"        // the caller lacks the right
+	Denied      Class = "denied"        // the caller does not have the permission
 	NoIdentity  Class = "no_identity"   // no token, or an invalid one
 	TooLarge    Class = "too_large"     // exceeds a size limit
 	Unsupported Class = "not_supported" // valid, but not supported in this version

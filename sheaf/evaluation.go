@@ -10,7 +10,7 @@ const (
 	EvaluationQueued  EvaluationStatus = "queued"  // waits for an evaluator
 	EvaluationWaiting EvaluationStatus = "waiting" // waits for a point in time
 	EvaluationRunning EvaluationStatus = "running" // an evaluator is processing it
-	EvaluationFailing EvaluationStatus = "failing" // it failed and will be retried after a pause
+	EvaluationFailing EvaluationStatus = "failing" // it failed and will be retried after a backoff
 	EvaluationAside   EvaluationStatus = "aside"   // failed too often: retried when its run changes, or minutes later
 )
 
@@ -23,5 +23,5 @@ type Evaluation struct {
 	Status    EvaluationStatus `json:"status"`
 	Failures  int              `json:"failures,omitempty"` // consecutive
 	Cause     string           `json:"cause,omitempty"`    // of the last failure
-	Due       *time.Time       `json:"due,omitempty"`      // time of the next try
+	Due       *time.Time       `json:"due,omitempty"`      // time of the next attempt
 }

@@ -15,7 +15,7 @@ const (
 	TopicNamespace Topic = "namespace" // namespaces are created, change and are deleted
 	TopicACL       Topic = "acl"       // policies and tokens, without their content
 	TopicSecret    Topic = "secret"    // secrets, without their content
-	TopicRegion    Topic = "region"    // other regions of the federation answer, and no longer
+	TopicRegion    Topic = "region"    // other regions of the federation become reachable or unreachable
 )
 
 // Topics lists all topics, in the order of their events within one log entry.
@@ -40,7 +40,7 @@ type Event struct {
 	Partitions Ranges `json:"partitions"` // the partitions; if More is set, only the first of them
 	More       bool   `json:"more"`
 	Reason     string `json:"reason"`
-	// By names the token or certificate of the person who asked for the change. It is empty if nobody did, and on servers
-	// that did not carry out the request.
+	// By names the token or certificate of the user who requested the change. It is empty if nobody did, and on servers that did
+	// not serve the request.
 	By string `json:"by"`
 }

@@ -25,9 +25,9 @@ const (
 	FailPrepare             // the image or module could not be prepared
 	FailStage               // its inputs could not be staged, or changed after the split
 	FailOutput              // its outputs could not be stored
-	FailDriver              // the driver refused or failed to start it
+	FailDriver              // the driver rejected or failed to start it
 	FailLosses              // lost too often
-	FailRegion              // its region did not answer for too long, or could not run it
+	FailRegion              // its region was unreachable for too long, or could not run it
 )
 
 var failureKindNames = [...]string{"", "exit", "signal", "timeout", "memory", "pids", "disk", "prepare", "stage", "output", "driver",
@@ -41,5 +41,5 @@ func (k FailureKind) String() string {
 	return "unknown"
 }
 
-// Retryable reports whether another try may succeed. It is false once an execution was lost too often.
+// Retryable reports whether another attempt may succeed. It is false once an execution was lost too often.
 func (k FailureKind) Retryable() bool { return k != FailLosses }

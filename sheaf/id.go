@@ -31,15 +31,14 @@ func NewExecutionID(run RunID, partition int, attempt uint32) ExecutionID {
 	return ExecutionID(string(run) + "." + strconv.Itoa(partition) + "." + strconv.FormatUint(uint64(attempt), 10))
 }
 
-// CheckName returns an error if s is not a valid name. Names begin with an ASCII letter or digit, continue with
-// letters, digits, '.', '_' and '-', and have at most [MaxNameLen] bytes. what describes the named thing in the error
-// ("job", "input").
-func CheckName(what, s string) error {
+// CheckName returns an error if s is not a valid name. Names begin with an ASCII letter or digit, continue with letters, digits,
+// '.', '_' and '-', and have at most [MaxNameLen] bytes. kind names the object in the error ("job", "input").
+func CheckName(kind, s string) error {
 	switch {
 	case s == "":
-		return Invalid.New(what + " name is empty").WithField(what).WithHint("give it a name that begins with a letter or digit")
+		return Invalid.New(kind + " name is empty").WithField(kind).WithHint("give it a name that begins with a letter or digit")
 	case len(s) > MaxNameLen:
-		return Invalid.Errorf("%s name %q is %d bytes long", what, s[:24]+"…", len(s)).WithField(what).WithLimit(strconv.Itoa(MaxNameLen)).
+		return Invalid.Errorf("%s name %q is %d bytes long", kind, s[:24]+"…", len(s)).WithField(kind).WithLimit(strconv.Itoa(MaxNameLen)).
 			WithHint("shorten it")
 	}
 	for i := 0; i < len(s); i++ {
@@ -49,7 +48,7 @@ func CheckName(what, s string) error {
 			continue
 		}
 		r, _ := utf8.DecodeRuneInString(s[i:])
-		return Invalid.Errorf("%s name %q may not hold %+q at byte %d", what, s, r, i).WithField(what).
+		return Invalid.Errorf("%s name %q may not hold %+q at byte %d", kind, s, r, i).WithField(kind).
 			WithHint("names begin with a letter or digit and go on with [a-zA-Z0-9._-]")
 	}
 	return nil

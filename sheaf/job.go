@@ -36,7 +36,7 @@ type Job struct {
 	Periodic    *Periodic         `json:"periodic,omitempty"`
 	Trigger     *Trigger          `json:"trigger,omitempty"`
 	Parameters  []JobParameter    `json:"parameters,omitempty"`
-	// Templated means that texts outside the tasks may contain ${param.…} and ${schedule.…}, which the next start fills in.
+	// Templated means that strings outside the tasks may contain ${param.…} and ${schedule.…}, which the next start fills in.
 	Templated   bool       `json:"templated,omitempty"`
 	ScheduledAt *time.Time `json:"scheduled_at,omitempty"` // in the job of a run: the time that ${schedule.…} stood for
 	// finished runs of this job that retention leaves; 0: the servers' retention alone decides
@@ -107,7 +107,7 @@ const WorkingDir = "."
 
 // Retry says how often and after what delay a failed partition is retried.
 type Retry struct {
-	Attempts  int      `json:"attempts"` // total number of tries, 1..100
+	Attempts  int      `json:"attempts"` // total number of attempts, 1..100
 	Delay     Duration `json:"delay"`
 	Backoff   string   `json:"backoff"`
 	MaxDelay  Duration `json:"max_delay"`
@@ -119,7 +119,7 @@ type Failure struct {
 	Tolerate  Threshold    `json:"tolerate"`             // the run fails if more partitions fail
 	StopAfter *Threshold   `json:"stop_after,omitempty"` // cancel the rest if more partitions fail
 	OnExit    []ExitPolicy `json:"on_exit,omitempty"`
-	// KeepOutput keeps the outputs of failed tries for a day.
+	// KeepOutput keeps the outputs of failed attempts for a day.
 	KeepOutput bool `json:"keep_output,omitempty"`
 }
 

@@ -6,8 +6,8 @@ import (
 	"unicode/utf8"
 )
 
-// lineScanner reads the usual lines of a manifest, some eight times as fast as encoding/json: those of [File.AppendJSON] with
-// names that need no escapes. At anything else it gives up, and the caller uses encoding/json.
+// lineScanner reads the typical lines of a manifest, some eight times as fast as encoding/json: those of [File.AppendJSON] with
+// names that need no escapes. On anything else it fails, and the caller falls back to encoding/json.
 type lineScanner struct {
 	rest   []byte
 	failed bool
@@ -51,7 +51,7 @@ func (s *lineScanner) part() (p Part) {
 	return p
 }
 
-// skip passes over a text if it comes next.
+// skip consumes a string if it comes next.
 func (s *lineScanner) skip(next string) bool {
 	if len(s.rest) < len(next) || string(s.rest[:len(next)]) != next {
 		return false
@@ -75,7 +75,7 @@ func (s *lineScanner) quotedString(key string) []byte {
 	return value
 }
 
-// number reads a key and a whole number from 0 to most.
+// number reads a key and an integer from 0 to limit.
 func (s *lineScanner) number(key string, limit int64) (n int64) {
 	const safeDigits = 18 // cannot overflow
 	s.expect(key)

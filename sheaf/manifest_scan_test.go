@@ -16,12 +16,12 @@ var typicalFile = File{
 func TestTypicalLinesAreScanned(t *testing.T) {
 	for _, want := range []File{typicalFile, {}, {Parts: []Part{{}, {Partition: 1}}}} {
 		if got, ok := scanFile(append(want.AppendJSON(nil), '\n')); !ok || !reflect.DeepEqual(got, want) {
-			t.Errorf("scanned %+v, %t; want %+v", got, ok, want)
+			t.Errorf("got %+v, %t, want %+v", got, ok, want)
 		}
 	}
 }
 
-// FuzzScanFile: the scanner gives up, or agrees with encoding/json.
+// FuzzScanFile: the scanner fails, or agrees with encoding/json.
 func FuzzScanFile(f *testing.F) {
 	line := string(typicalFile.AppendJSON(nil))
 	for _, change := range [][2]string{
@@ -34,7 +34,7 @@ func FuzzScanFile(f *testing.F) {
 		got, ok := scanFile(line)
 		var want File
 		if err := want.decodeJSON(line); ok && (err != nil || !reflect.DeepEqual(got, want)) {
-			t.Errorf("%q: scanned %+v, want %+v, %v", line, got, want, err)
+			t.Errorf("got %q: scanned %+v, want %+v, %v", line, got, want, err)
 		}
 	})
 }

@@ -16,15 +16,15 @@ func TestFileJSONKeepsNames(t *testing.T) {
 			t.Fatalf("%q: %v", name, err)
 		}
 		if !json.Valid(f.AppendJSON(nil)) {
-			t.Errorf("%q: AppendJSON wrote %s", name, f.AppendJSON(nil))
+			t.Errorf("%q: got %s from AppendJSON, want valid JSON", name, f.AppendJSON(nil))
 		}
 		var got File
 		if err := json.Unmarshal(b, &got); err != nil || !reflect.DeepEqual(got, f) {
-			t.Errorf("%q came back as %+v (%v) from %s", name, got, err, b)
+			t.Errorf("%q: got %+v (%v) from %s, want the same file", name, got, err, b)
 		}
 		again := got.AppendJSON(nil)
 		if string(again) != string(f.AppendJSON(nil)) {
-			t.Errorf("%q: not one form: %s and %s", name, again, b)
+			t.Errorf("%q: got %s and %s, want one canonical form", name, again, b)
 		}
 	}
 }
@@ -35,7 +35,7 @@ func FuzzFileJSON(f *testing.F) {
 		in := File{Path: path, Link: link, Parts: []Part{{Path: part}}}
 		var got File
 		if err := json.Unmarshal(in.AppendJSON(nil), &got); err != nil || !reflect.DeepEqual(got, in) {
-			t.Fatalf("%+v came back as %+v (%v)", in, got, err)
+			t.Fatalf("%+v: got %+v (%v), want the same file", in, got, err)
 		}
 	})
 }

@@ -11,12 +11,12 @@ const regionNodePrefix = "region."
 // RegionNode returns the ID under which a region is listed among the nodes of a run.
 func RegionNode(region string) NodeID { return NodeID(regionNodePrefix + region) }
 
-// RegionOfNode returns the region that a node's ID stands for, if it stands for one.
+// RegionOfNode returns the region that a node's ID represents, if any.
 func RegionOfNode(id NodeID) (region string, ok bool) {
 	return strings.CutPrefix(string(id), regionNodePrefix)
 }
 
-// IsRegionNode reports whether a node's ID stands for a region.
+// IsRegionNode reports whether a node's ID represents a region.
 func IsRegionNode(id NodeID) bool { return strings.HasPrefix(string(id), regionNodePrefix) }
 
 // Multiregion distributes a run over regions of a federation.
@@ -29,7 +29,7 @@ type Multiregion struct {
 // RegionCount is the share of a region.
 type RegionCount struct {
 	Name  string `json:"name"`
-	Count int    `json:"count,omitempty"` // 0 in all of them: partitions go where there is room
+	Count int    `json:"count,omitempty"` // 0 in all of them: partitions go where there is capacity
 }
 
 // What happens to the share of a region that has been silent for longer than the grace.
@@ -72,8 +72,7 @@ func (j *Job) ShareOf(region string, partitions int) *Job {
 	return &share
 }
 
-// InputsIn returns the inputs that name one of the regions, without its name. "" stands for inputs that every region can
-// read.
+// InputsIn returns the inputs that name one of the regions, without its name. "" selects inputs that every region can read.
 func (j *Job) InputsIn(regions ...string) []Input {
 	var list []Input
 	for _, in := range j.Inputs {

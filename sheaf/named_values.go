@@ -33,7 +33,7 @@ func (s *Split) NameValues(key string) NamedValues {
 	return named
 }
 
-// String returns them for people, as in `lr=0.1 name="a b"`.
+// String returns them for display, as in `lr=0.1 name="a b"`.
 func (v NamedValues) String() string {
 	var b strings.Builder
 	for i, x := range v {
@@ -87,7 +87,7 @@ func (v *NamedValues) UnmarshalJSON(data []byte) error {
 			t, err := d.Token()
 			s, ok := t.(string)
 			if err != nil || !ok {
-				return fmt.Errorf("the values of a row are not texts: %.40s", data)
+				return fmt.Errorf("the values of a row are not strings: %.40s", data)
 			}
 			*dst = s
 		}

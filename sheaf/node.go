@@ -29,9 +29,9 @@ type Node struct {
 	Registered time.Time         `json:"registered"`
 	Drain      *NodeDrain        `json:"drain,omitempty"` // nil unless the node is or was drained
 	// Avoided explains why the scheduler currently prefers other nodes; "" if it does not. It is not part of the
-	// replicated state: only the leader knows it, so only the leader's answers have it.
+	// replicated state: only the leader knows it, so only the leader's responses have it.
 	Avoided string `json:"avoided,omitempty"`
-	// Refuses explains why the node takes no work at present, for example with a full disk. Only the leader knows it.
+	// Rejects explains why the node takes no work at present, for example with a full disk. Only the leader knows it.
 	Refuses string `json:"refuses,omitempty"`
 	// Load is the work that is assigned to the node, as a share of its capacity. Above 1, partitions wait there.
 	Load float64 `json:"load,omitempty"`

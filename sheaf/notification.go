@@ -2,7 +2,7 @@ package sheaf
 
 import "time"
 
-// Notification is the body of the request that tells a receiver about an event of a job.
+// Notification is the body of the request that notifies a receiver of an event of a job.
 type Notification struct {
 	// ID identifies the event. A receiver may get a notification more than once, with the same ID.
 	ID        string           `json:"id"`

@@ -13,17 +13,17 @@ func TestOrigin(t *testing.T) {
 	}
 	for _, x := range same {
 		if sheaf.Origin(x[0]) != sheaf.Origin(x[1]) {
-			t.Errorf("%s and %s differ", x[0], x[1])
+			t.Errorf("%s and %s: got different origins, want the same", x[0], x[1])
 		}
 	}
 	other := [][2]string{{"s3://photos/", "s3://photo/"}, {"s3://a/", "https://a/"}, {"car:///a.car", "car:///b.car"},
 		{"s3://a/", "file:///a"}}
 	for _, x := range other {
 		if sheaf.Origin(x[0]) == sheaf.Origin(x[1]) {
-			t.Errorf("%s and %s are the same", x[0], x[1])
+			t.Errorf("%s and %s: got the same origin, want different ones", x[0], x[1])
 		}
 	}
 	if got := sheaf.Origin("s3://photos/"); len(got) != 16 {
-		t.Errorf("%q", got)
+		t.Errorf("got %q, want 16 digits", got)
 	}
 }

@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// Open reads bytes of the part as they stand in the merged file, from an offset on; length 0 reads to its end. open reads
-// the partition's file in the same way.
+// Open reads bytes of the part as they appear in the merged file, from an offset on; length 0 reads to its end. open reads the
+// partition's file in the same way.
 func (p Part) Open(offset, length int64, open func(offset, length int64) (io.ReadCloser, error)) (io.ReadCloser, error) {
 	if p.Offset == 0 && !p.Newline {
 		return open(offset, length)
@@ -22,7 +22,7 @@ func (p Part) Open(offset, length int64, open func(offset, length int64) (io.Rea
 	}
 	body := io.NopCloser(io.Reader(strings.NewReader("")))
 	if offset < last {
-		limit := int64(0) // to the end, so that readers notice a file that is too long
+		limit := int64(0) // to the end, so that readers detect a file that is too long
 		if end < last {
 			limit = end - offset
 		}
@@ -40,7 +40,7 @@ func (p Part) Open(offset, length int64, open func(offset, length int64) (io.Rea
 	}{io.MultiReader(body, strings.NewReader("\n")), body}, nil
 }
 
-// Hash returns a hash for all bytes of a part as they stand in the merged file f. Its sum is the part's SHA256 if the
+// Hash returns a hash for all bytes of a part as they appear in the merged file f. Its sum is the part's SHA256 if the
 // partition's file is intact.
 func (f *File) Hash(p Part) hash.Hash {
 	h := sha256.New()

@@ -66,7 +66,7 @@ type Partition struct {
 	Row      NamedValues    `json:"row,omitempty"` // its row or combination, if the job has such
 	State    PartitionState `json:"state"`
 	Attempt  uint32         `json:"attempt"`  // of the latest execution; 0 if there was none
-	Failures int            `json:"failures"` // tries that count against retry.attempts
+	Failures int            `json:"failures"` // attempts that count against retry.attempts
 	Losses   int            `json:"losses"`   // in this generation
 	Node     NodeID         `json:"node,omitempty"`
 	ExitCode *int           `json:"exit_code,omitempty"`

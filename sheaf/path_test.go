@@ -11,7 +11,7 @@ func TestPathWithin(t *testing.T) {
 		{"/", "/a", false},
 	} {
 		if PathWithin(c.path, c.dir) != c.want {
-			t.Errorf("%s in %s: want %v", c.path, c.dir, c.want)
+			t.Errorf("%s in %s: got the opposite, want %v", c.path, c.dir, c.want)
 		}
 	}
 }

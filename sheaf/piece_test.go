@@ -10,10 +10,10 @@ func TestPieceIdentity(t *testing.T) {
 	} {
 		got, err := ParsePiece(p.String())
 		if err != nil || got != p || !IsPiece(p.String()) {
-			t.Errorf("%s gives %+v (%v), want %+v", p.String(), got, err, p)
+			t.Errorf("%s: got %+v (%v), want %+v", p.String(), got, err, p)
 		}
 		if content, everywhere := PieceContent(p.String()); everywhere != (p.SHA256 != "") || everywhere && content != "sha256:"+p.SHA256 {
-			t.Errorf("%s has the content %q, %t", p.String(), content, everywhere)
+			t.Errorf("%s: got content %q, %t, want the digest only if it is known", p.String(), content, everywhere)
 		}
 	}
 	for _, bad := range []string{"stat:5:7", "piece:a", "piece:?of=x", "piece:../a?of=x", "piece:%2e%2e?of=x", "piece:a%2fb?of=x",
@@ -22,7 +22,7 @@ func TestPieceIdentity(t *testing.T) {
 			t.Errorf("%s: %v", bad, err)
 		}
 		if IdentityText(bad) != bad {
-			t.Errorf("%s becomes %s", bad, IdentityText(bad))
+			t.Errorf("%s: got %s, want it unchanged", bad, IdentityText(bad))
 		}
 	}
 }

@@ -1,6 +1,10 @@
 package sheaf
 
-import "strings"
+import (
+	"slices"
+	"strconv"
+	"strings"
+)
 
 // Constraints and affinities refer to properties of a node: node.id, node.name, node.class, node.datacenter,
 // node.region, node.attr.NAME as measured or configured, node.driver.NAME ("true" if the driver is healthy, else
@@ -11,10 +15,8 @@ var NodeProperties = []string{"node.id", "node.name", "node.class", "node.datace
 
 // IsNodeProperty reports whether a constraint may refer to ${name}.
 func IsNodeProperty(name string) bool {
-	for _, p := range NodeProperties {
-		if p == name {
-			return true
-		}
+	if slices.Contains(NodeProperties, name) {
+		return true
 	}
 	for _, prefix := range [...]string{"node.attr.", "node.driver."} {
 		if rest, ok := strings.CutPrefix(name, prefix); ok && rest != "" {
@@ -55,10 +57,7 @@ func (n *Node) Property(name string) (string, bool) {
 			v, ok := d.Attributes[attr]
 			return v, ok
 		}
-		if d.Healthy {
-			return "true", true
-		}
-		return "false", true
+		return strconv.FormatBool(d.Healthy), true
 	}
 	return "", false
 }

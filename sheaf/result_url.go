@@ -5,8 +5,8 @@ import "strings"
 // resultScheme begins the URL of an output of a run's result.
 const resultScheme = "job://"
 
-// CutResult splits job://NAME/OUTPUT. of is the name of a job, or the ID of a run if the source is pinned to one. ok
-// is false for other sources.
+// CutResult splits job://NAME/OUTPUT. producer is the name of a job, or the ID of a run if the source is pinned to one. ok is
+// false for other sources.
 func CutResult(source string) (producer, output string, ok bool) {
 	rest, ok := strings.CutPrefix(source, resultScheme)
 	if !ok {

@@ -20,15 +20,15 @@ func TestRowKey(t *testing.T) {
 		`\\x41`:                  {`\x41`},
 	} {
 		if key := RowKey(values); key != want {
-			t.Errorf("%q has key %q, want %q", values, key, want)
+			t.Errorf("%q: got %q, want %q", values, key, want)
 		}
 		if got := RowValues(want); !slices.Equal(got, values) {
-			t.Errorf("key %q gives %q, want %q", want, got, values)
+			t.Errorf("key %q: got %q, want %q", want, got, values)
 		}
 	}
 	for key, want := range map[string]string{`\q\`: `\q\`, `\x4`: `\x4`, `\xZZ`: `\xZZ`} { // written by nobody
 		if got := RowValues(key); !slices.Equal(got, []string{want}) {
-			t.Errorf("key %q gives %q", key, got)
+			t.Errorf("key %q: got %q, want %q", key, got, want)
 		}
 	}
 }
@@ -38,10 +38,10 @@ func checkRowKey(t *testing.T, values []string) {
 	t.Helper()
 	key := RowKey(values)
 	if got := RowValues(key); !slices.Equal(got, values) {
-		t.Fatalf("%q comes back as %q from key %q", values, got, key)
+		t.Fatalf("%q: got %q from key %q, want the same values", values, got, key)
 	}
 	if !utf8.ValidString(key) || strings.ContainsAny(key, "\n\r\x00\x1b") || strings.Count(key, "\t") != len(values)-1 {
-		t.Fatalf("%q has key %q", values, key)
+		t.Fatalf("%q: got key %q, want one line of UTF-8", values, key)
 	}
 }
 

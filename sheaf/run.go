@@ -82,7 +82,7 @@ type ErrorGroup struct {
 	Partitions Ranges `json:"partitions"`
 	Count      int    `json:"count"`
 	Example    string `json:"example,omitempty"` // last lines of one partition's stderr
-	// ExamplePartition is the partition that Message and Example are from. Without it, they stand for the group.
+	// ExamplePartition is the partition that Message and Example are from. Without it, they describe the group.
 	ExamplePartition *int `json:"example_partition,omitempty"`
 	// Inputs names the files of the group's first partitions, for callers who may read outputs.
 	Inputs []FailedInput `json:"inputs,omitempty"`

@@ -13,12 +13,12 @@ type RunRegion struct {
 	// not. Only the home's leader knows it.
 	Answers     bool       `json:"answers"`
 	SilentSince *time.Time `json:"silent_since,omitempty"`
-	Slots       int        `json:"slots,omitempty"`    // how many partitions it runs at once; 0 if unknown
+	Slots       int        `json:"slots,omitempty"`    // how many partitions it runs concurrently; 0 if unknown
 	GivenUp     bool       `json:"given_up,omitempty"` // the run gives it no more partitions
 	Problem     string     `json:"problem,omitempty"`  // why it gets no partitions at present, or no more
 }
 
-// NameOfNode returns how people call a node: "region eu" for the ID that stands for a region, and the ID itself for others.
+// NameOfNode returns the display name of a node: "region eu" for the ID of a region, and the ID itself for others.
 func NameOfNode(id NodeID) string {
 	if region, ok := RegionOfNode(id); ok {
 		return "region " + region

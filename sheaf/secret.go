@@ -81,10 +81,8 @@ func GrantedTo(patterns []string, job string) bool {
 // SecretNames returns the names of the secrets that a job uses, each once, in the order of first use.
 func (j *Job) SecretNames() []string {
 	var names []string
-	seen := map[string]bool{}
 	add := func(name string) {
-		if name != "" && !seen[name] {
-			seen[name] = true
+		if name != "" && !slices.Contains(names, name) {
 			names = append(names, name)
 		}
 	}
@@ -103,7 +101,7 @@ func (j *Job) SecretNames() []string {
 	return names
 }
 
-// Notifies reports whether a receiver asks for an event of the job.
+// Notifies reports whether a receiver subscribes to an event of the job.
 func (j *Job) Notifies(event string) bool {
 	return j != nil && slices.ContainsFunc(j.Notify, func(n Notify) bool { return slices.Contains(n.On, event) })
 }

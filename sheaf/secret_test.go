@@ -34,12 +34,12 @@ func TestSecretsAreRedacted(t *testing.T) {
 		for _, form := range []string{"hunter2", fmt.Sprintf("%x", "hunter2"), fmt.Sprintf("%X", "hunter2"), "104 117 110", "aHVudGVy",
 			"0x68, 0x75"} {
 			if strings.Contains(text, form) {
-				t.Errorf("%q shows the secret", text)
+				t.Errorf("got %q, want the secret redacted", text)
 			}
 		}
 	}
 	if !strings.Contains(shown[0], "(redacted)") || string(s.Reveal()) != "hunter2hunter2" {
-		t.Errorf("log is %s", shown[0])
+		t.Errorf("got log %s, want (redacted) in it", shown[0])
 	}
 }
 
@@ -55,7 +55,7 @@ func TestGrants(t *testing.T) {
 		{[]string{"job-?"}, "job-12", false},
 	} {
 		if got := GrantedTo(c.patterns, c.job); got != c.want {
-			t.Errorf("GrantedTo(%q, %q) = %v", c.patterns, c.job, got)
+			t.Errorf("GrantedTo(%q, %q): got %v, want %v", c.patterns, c.job, got, c.want)
 		}
 	}
 }
@@ -67,9 +67,9 @@ func TestSecretNames(t *testing.T) {
 		Reduce: &Reduce{Task: Task{Secrets: []TaskSecret{{Name: "c"}, {Name: "a"}}, Config: map[string]any{RegistrySecret: 1.0}}},
 	}
 	if got := j.SecretNames(); !slices.Equal(got, []string{"b", "a", "r", "c"}) {
-		t.Errorf("it uses %v", got)
+		t.Errorf("got %v, want [b a r c]", got)
 	}
 	if got := (&Job{}).SecretNames(); len(got) != 0 {
-		t.Errorf("nothing uses %v", got)
+		t.Errorf("empty job: got %v, want no names", got)
 	}
 }

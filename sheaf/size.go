@@ -18,7 +18,7 @@ var sizeUnits = []struct {
 	{"kb", 1e3}, {"mb", 1e6}, {"gb", 1e9}, {"tb", 1e12}, {"pb", 1e15}, {"eb", 1e18}, {"b", 1},
 }
 
-// ParseSize parses "512MiB", "1GB", "1.5 GiB" or "10B". It refuses a number without a unit, because only the caller
+// ParseSize parses "512MiB", "1GB", "1.5 GiB" or "10B". It rejects a number without a unit, because only the caller
 // knows the default unit.
 func ParseSize(s string) (Size, error) {
 	t := strings.ToLower(strings.TrimSpace(s))
@@ -52,7 +52,7 @@ func (s Size) String() string {
 	return strconv.FormatInt(v, 10) + binaryUnits[i]
 }
 
-// Rounded returns the size for people: with one decimal, in the largest binary unit that is not above the size.
+// Rounded returns the size for display: with one decimal, in the largest binary unit that is not above the size.
 func (s Size) Rounded() string {
 	v, i := float64(s), 0
 	for ; i < len(binaryUnits)-1 && math.Abs(v) >= 1024; i++ {

@@ -18,11 +18,11 @@ type Standing struct {
 	Skipped   []Skipped  `json:"skipped,omitempty"`
 	// Job is the job as submitted; only when a single job is read.
 	Job *Job `json:"job,omitempty"`
-	// Undelivered says why its receivers did not get notifications; only when a single job is read.
+	// Undelivered explains why its receivers did not get notifications; only when a single job is read.
 	Undelivered string `json:"undelivered,omitempty"`
-	// Delayed says why the cluster makes no starts on schedule at the moment, or is empty.
+	// Delayed explains why the cluster makes no starts on schedule at the moment, or is empty.
 	Delayed string `json:"delayed,omitempty"`
-	// StartedBy says how the latest run came to start.
+	// StartedBy describes what started the latest run.
 	StartedBy *StartedBy      `json:"started_by,omitempty"`
 	Inputs    []StandingInput `json:"inputs,omitempty"`
 	OnChange  []string        `json:"on_change,omitempty"` // names of the inputs that start a run when their data change
@@ -38,21 +38,21 @@ type StandingInput struct {
 	Source string `json:"source"`
 }
 
-// Watch describes the leader's latest look at the data of a job with a trigger.
+// Watch describes the leader's latest poll of the data of a job with a trigger.
 type Watch struct {
-	Looked  *time.Time `json:"looked,omitempty"`  // at the data; nil if this leader has not yet
-	Next    *time.Time `json:"next,omitempty"`    // when it looks again; nil if it waits for a result, or the job is paused
+	Looked  *time.Time `json:"looked,omitempty"`  // time of the poll; nil if this leader has not polled yet
+	Next    *time.Time `json:"next,omitempty"`    // when it polls again; nil if it waits for a result, or the job is paused
 	Changed *time.Time `json:"changed,omitempty"` // since when the data differ from those of the latest start
 	Problem string     `json:"problem,omitempty"` // why the data could not be seen, or start nothing
 }
 
-// Skipped is a start that made no run.
+// Skipped is a start that created no run.
 type Skipped struct {
 	Due    time.Time `json:"due"`
 	Reason string    `json:"reason"`
 }
 
-// StartedBy says how a standing job came to start a run.
+// StartedBy describes why a standing job started a run.
 type StartedBy struct {
 	Version uint64 `json:"version"`       // of the standing job
 	DueMs   int64  `json:"due,omitempty"` // the scheduled time, Unix milliseconds; 0 for other starts
@@ -60,8 +60,8 @@ type StartedBy struct {
 	Changed []string `json:"changed,omitempty"`
 }
 
-// Repeats reports whether a start by request is the one that made a run of job, so that it makes no other. params has the
-// values that it sets.
+// Repeats reports whether a start by request is the one that created a run of job, which makes the request idempotent. params has
+// the values that it sets.
 func (s *StartedBy) Repeats(job *Job, namespace, name string, params map[string]string) bool {
 	return s != nil && job.Namespace == namespace && job.Name == name && maps.Equal(job.GivenParameters(), params)
 }
@@ -82,22 +82,22 @@ func AnotherStart(id RunID) error {
 	return Conflict.Errorf("run %s exists, and another job or other values started it", id).WithField("id").WithHint("choose another ID")
 }
 
-// Values of Notify.On: what a receiver is told about.
+// Values of Notify.On: the events that a receiver gets.
 const (
 	NotifySucceeded = "succeeded"
 	NotifyFailed    = "failed"
 	NotifyRecovered = "recovered" // a run succeeded after one that failed
-	NotifyLate      = "late"      // a scheduled start was skipped, was made up for, or found an earlier run unfinished
+	NotifyLate      = "late"      // a scheduled start was skipped, was caught up, or found an earlier run unfinished
 )
 
-// Values of Periodic.Overlap: what happens at a start while an earlier run goes on.
+// Values of Periodic.Overlap: what happens at a start while an earlier run continues.
 const (
 	OverlapAllow   = "allow"
 	OverlapSkip    = "skip"
 	OverlapReplace = "replace"
 )
 
-// Values of Periodic.CatchUp: which starts are made up for that no leader could make in time.
+// Values of Periodic.CatchUp: which missed starts are caught up.
 const (
 	CatchUpNone = "none"
 	CatchUpLast = "last"
@@ -107,7 +107,7 @@ const (
 // Stands reports whether the cluster keeps the job and starts its runs.
 func (j *Job) Stands() bool { return j.Periodic != nil || j.Trigger != nil }
 
-// OverlapRule returns the rule for a start while an earlier run goes on.
+// OverlapRule returns the rule for a start while an earlier run continues.
 func (p *Periodic) OverlapRule() string {
 	switch {
 	case p.Overlap != "":

@@ -9,14 +9,14 @@ import (
 )
 
 const (
-	// MaxParameterValue is the maximum length of a parameter's value in bytes. A value stands in every text that names it, and
-	// longer text belongs into an input.
+	// MaxParameterValue is the maximum length of a parameter's value in bytes. A value is copied into every string that refers to
+	// it, and longer data belongs in an input.
 	MaxParameterValue = 4 << 10
 	// maxSubstitutedBytes limits how many bytes of values a start fills into a job, which has to fit in a log entry of 1 MiB.
 	maxSubstitutedBytes = 1 << 20
 )
 
-// ScheduledAtVariable is the variable that tells a task the time for which its run was started.
+// ScheduledAtVariable is the variable that holds the time for which its run was started.
 const ScheduledAtVariable = "SHEAF_SCHEDULED_AT"
 
 // StartTime is the time of a start, in the time zone of the job.
@@ -101,9 +101,9 @@ func (j *Job) parameterHint() string {
 	return "its parameters: " + strings.Join(names, ", ")
 }
 
-// Fill returns the job of a run that starts at a time: each ${param.…} and ${schedule.…} is replaced by its value, which
-// stays text wherever it stands. Tasks also get the parameters as variables. With reuse, the task of the partitions does not get
-// those that only other parts of the job use, because partitions would otherwise run again for each new value.
+// Fill returns the job of a run that starts at a time: each ${param.…} and ${schedule.…} is replaced by its value, which is
+// always a literal. Tasks also get the parameters as variables. With reuse, the task of the partitions does not get those that
+// only other parts of the job use, because partitions would otherwise run again for each new value.
 func (j *Job) Fill(start StartTime) (*Job, error) {
 	if !j.Templated && len(j.Parameters) == 0 {
 		return j, nil
@@ -112,7 +112,7 @@ func (j *Job) Fill(start StartTime) (*Job, error) {
 	return f.run()
 }
 
-// Sample is like [Job.Fill], but uses sample values where a parameter has none, and ignores mistakes. The rules for jobs
+// Sample is like [Job.Fill], but uses sample values where a parameter has none, and ignores errors. The rules for jobs
 // check it.
 func (j *Job) Sample(start StartTime) *Job {
 	f := &substituter{job: j, start: start, values: map[string]string{}, sample: true}
@@ -137,7 +137,7 @@ func (f *substituter) run() (*Job, error) {
 	}
 	for _, p := range parameters {
 		out.AddVariable(j, ParameterVariable(p.Name), *p.Value)
-		if j.Reuse && !j.usesParameter(p.Name) { // only a program can be meant to read it
+		if j.Reuse && !j.usesParameter(p.Name) { // no string refers to it, so a program must read it
 			out.Task.addVariable(ParameterVariable(p.Name), *p.Value)
 		}
 	}
@@ -248,7 +248,7 @@ func (f *substituter) parameters() ([]JobParameter, error) {
 	return list, f.err
 }
 
-// WrongParameterValue says why a text cannot be the value of a parameter, or returns "".
+// WrongParameterValue explains why a string cannot be the value of a parameter, or returns "".
 func WrongParameterValue(value string) string {
 	switch {
 	case len(value) > MaxParameterValue:
@@ -292,7 +292,7 @@ func (f *substituter) lookup(path, name string) string {
 	return value
 }
 
-// substitute is a [textChange].
+// substitute is a [stringMapper].
 func (f *substituter) substitute(path string, kind stringKind, s string) string {
 	if indexStartReference(s) < 0 || f.err != nil {
 		return s
@@ -303,12 +303,12 @@ func (f *substituter) substitute(path string, kind stringKind, s string) string 
 	return f.expand(path, kind, s)
 }
 
-// expand fills in a text outside the tasks, or a file.
+// expand fills in a string outside the tasks, or a file.
 func (f *substituter) expand(path string, kind stringKind, s string) string {
 	var b strings.Builder
 	for {
-		text, name, rest := CutStartReference(s)
-		b.WriteString(text)
+		literal, name, rest := CutStartReference(s)
+		b.WriteString(literal)
 		if name == "" {
 			break
 		}

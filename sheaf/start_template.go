@@ -7,7 +7,7 @@ import (
 )
 
 // A job may refer to the values of a start: ${param.NAME} and ${schedule.NAME}. Config and env of a task have the form
-// that [Expand] reads. Other texts, such as sources and globs, have another one: only these references and their escaped
+// that [Expand] reads. Other strings, such as sources and globs, have another one: only these references and their escaped
 // form, "$${param.NAME}", have a meaning, and any other "${" is plain text.
 
 // startPrefixes begin the references that a start fills in.
@@ -40,7 +40,7 @@ func indexStartReference(s string) int {
 	return first
 }
 
-// stringKind says what surrounds a value that a start fills in.
+// stringKind is the context of a reference, which determines how its value is escaped.
 type stringKind int
 
 const (
@@ -51,10 +51,10 @@ const (
 	globString
 )
 
-// stringMapper returns a new text for the one at a JSON path.
+// stringMapper returns the replacement for the string at a JSON path.
 type stringMapper func(path string, kind stringKind, s string) string
 
-// mapStrings returns a copy of the job with other texts: those that may refer to values of a start.
+// mapStrings returns a copy of the job with fn applied to the strings that may refer to values of a start.
 func (j *Job) mapStrings(fn stringMapper) *Job {
 	out := *j
 	if j.Templated {
@@ -146,7 +146,7 @@ func mapConfig(path string, v any, fn stringMapper) any {
 // StartReference is a reference in a job to a value of its start.
 type StartReference struct{ Path, Name string }
 
-// StartReferences returns the references in the job's texts that a start fills in, in no particular order.
+// StartReferences returns the references in the job's strings that a start fills in, in no particular order.
 func (j *Job) StartReferences() []StartReference {
 	var found []StartReference
 	j.mapStrings(func(path string, kind stringKind, s string) string {
@@ -167,7 +167,7 @@ func (j *Job) StartReferences() []StartReference {
 	return found
 }
 
-// SettleTemplates sets Templated if a start has to fill in anything, and clears it otherwise. The texts keep their meaning.
+// SettleTemplates sets Templated if a start has to fill in anything, and clears it otherwise. The strings keep their meaning.
 func (j *Job) SettleTemplates() {
 	isTemplate := func(f JobFile) bool { return f.Template }
 	refers := slices.ContainsFunc(j.Task.Files, isTemplate) || j.Reduce != nil && slices.ContainsFunc(j.Reduce.Task.Files, isTemplate)
@@ -187,7 +187,7 @@ func (j *Job) SettleTemplates() {
 	j.Templated = refers
 }
 
-// startReferencesIn returns the references in a text of a task that a start fills in.
+// startReferencesIn returns the references in a string of a task that a start fills in.
 func startReferencesIn(s string) []string {
 	names, _ := TemplateReferences(s) // the rules report an unclosed one
 	return slices.DeleteFunc(names, func(name string) bool { return !IsStartReference(name) })

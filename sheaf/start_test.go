@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// templatedJob returns a job whose texts all refer to the parameter x.
+// templatedJob returns a job whose strings all refer to the parameter x.
 func templatedJob() *Job {
 	none := ""
 	return &Job{
@@ -64,18 +64,18 @@ func TestFill(t *testing.T) {
 		{"time", run.ScheduledAt.Format(time.RFC3339), "2026-12-21T23:30:00Z"},
 	} {
 		if tt.got != tt.want {
-			t.Errorf("%s is %s, want %s", tt.what, tt.got, tt.want)
+			t.Errorf("%s: got %s, want %s", tt.what, tt.got, tt.want)
 		}
 	}
 	if again, err := run.Fill(StartTime{}); err != nil || again.Meta["m"] != run.Meta["m"] || again.Task.Env["A"] != run.Task.Env["A"] {
-		t.Errorf("a run's job is filled in again: %+v, %v", again, err)
+		t.Errorf("filling in a run's job: got %+v, %v, want no change", again, err)
 	}
 	if after, _ := json.Marshal(job); string(after) != string(before) {
-		t.Errorf("the job was changed to %s", after)
+		t.Errorf("got job %s after Fill, want it unchanged", after)
 	}
 }
 
-// TestFillKeepsValues: no value becomes a reference when the task runs, whatever stands around it.
+// TestFillKeepsValues: no value becomes a reference when the task runs, whatever surrounds it.
 func TestFillKeepsValues(t *testing.T) {
 	piece := rapid.SampledFrom([]string{"$", "{", "}", "${", "$${", "node.name", "param.x", "é", " "})
 	text := rapid.Map(rapid.SliceOfN(piece, 0, 6), func(s []string) string { return strings.Join(s, "") })
@@ -92,12 +92,12 @@ func TestFillKeepsValues(t *testing.T) {
 		}
 		got, err := Expand(run.Task.Env["A"], func(string) (string, bool) { return "", false })
 		if err != nil || got != before+value+after {
-			r.Errorf("%q became %q, %v", before+value+after, got, err)
+			r.Errorf("%q: got %q, %v, want it unchanged", before+value+after, got, err)
 		}
 		plain := EscapeStart(before) + "${param.x}" + EscapeStart(after)
 		f := &substituter{values: map[string]string{"param.x": value}}
 		if got := f.expand("", plainString, plain); got != before+value+after || f.err != nil {
-			r.Errorf("%q became %q outside a task, %v", before+value+after, got, f.err)
+			r.Errorf("%q outside a task: got %q, %v, want it unchanged", before+value+after, got, f.err)
 		}
 	})
 }
@@ -120,21 +120,21 @@ func TestFillRejects(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := job.Fill(StartTime{At: time.Now(), Previous: time.Now()}); err == nil || !strings.Contains(err.Error(), tt.want) {
-			t.Errorf("%.20q: %v, want %s", tt.x, err, tt.want)
+			t.Errorf("%.20q: got %v, want %s", tt.x, err, tt.want)
 		}
 	}
 	if _, err := templatedJob().SetParameters(map[string]string{"y": "1"}); err == nil ||
 		!strings.Contains(err.(*Error).Hint, "x, un-used") { //nolint:errorlint // it is one
-		t.Errorf("an unknown parameter: %v", err)
+		t.Errorf("an unknown parameter: got %v, want a hint with the known ones", err)
 	}
 	if _, err := templatedJob().Fill(StartTime{}); err == nil || !strings.Contains(err.Error(), "needs values for its parameters: x") {
-		t.Errorf("a missing value: %v", err)
+		t.Errorf("a missing value: got %v, want an error that names it", err)
 	}
 	value := strings.Repeat("x", MaxParameterValue)
 	large := &Job{Meta: map[string]string{"m": strings.Repeat("${param.x}", 1000)}, Templated: true,
 		Parameters: []JobParameter{{Name: "x", Value: &value}}}
 	if _, err := large.Fill(StartTime{}); err == nil || !strings.Contains(err.Error(), "too large") {
-		t.Errorf("4 MiB of values: %v", err)
+		t.Errorf("4 MiB of values: got %v, want an error about the size", err)
 	}
 }
 
@@ -149,7 +149,7 @@ func TestReuseNamesVariables(t *testing.T) {
 		job.Reuse = tt.reuse
 		job.Task.Files = []JobFile{{Path: "run.sh", Data: []byte(tt.text)}}
 		if _, got := mustFill(t, job, "1").Task.Env["SHEAF_PARAM_X"]; got != tt.want {
-			t.Errorf("reuse %v, %q: the task has the variable: %v", tt.reuse, tt.text, got)
+			t.Errorf("reuse %v, %q: the task has the variable: got %v, want %v", tt.reuse, tt.text, got, tt.want)
 		}
 	}
 }

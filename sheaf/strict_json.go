@@ -13,7 +13,7 @@ import (
 // maxJSONDepth is more than any of our types needs; encoding/json alone allows 10,000.
 const maxJSONDepth = 64
 
-// DecodeStrict decodes one JSON value into v. Unlike encoding/json it refuses unknown keys, duplicate keys, invalid
+// DecodeStrict decodes one JSON value into v. Unlike encoding/json it rejects unknown keys, duplicate keys, invalid
 // UTF-8, nesting beyond 64 levels and trailing data. Errors are Invalid and name the key.
 func DecodeStrict(data []byte, v any) error {
 	if !utf8.Valid(data) {
@@ -36,8 +36,7 @@ func checkKeys(data []byte) error {
 	dec.UseNumber()
 	type level struct {
 		keys map[string]bool // nil in an array
-		key  string
-		next bool // the next token is a key
+		next bool            // the next token is a key
 	}
 	var stack []level
 	for {
@@ -53,7 +52,7 @@ func checkKeys(data []byte) error {
 				if stack[top].keys[key] {
 					return Invalid.Errorf("key %q is given twice", key).WithField(key).WithHint("give it once")
 				}
-				stack[top].keys[key], stack[top].key, stack[top].next = true, key, false
+				stack[top].keys[key], stack[top].next = true, false
 				continue
 			}
 		}

@@ -50,10 +50,10 @@ func TestTaskFacts(t *testing.T) {
 		after := TaskFacts(job(tc.change), image, 11)
 		changed := ChangedFacts(before, after)
 		if (tc.want == "") != (TaskKey(before) == TaskKey(after)) {
-			t.Errorf("%q: the keys are %x and %x", tc.want, TaskKey(before), TaskKey(after))
+			t.Errorf("%q: got keys %x and %x, want them to differ only with a changed fact", tc.want, TaskKey(before), TaskKey(after))
 		}
 		if tc.want == "" && len(changed) > 0 || tc.want != "" && !slices.Contains(changed, tc.want) {
-			t.Errorf("changed are %q, not %q", changed, tc.want)
+			t.Errorf("got changed facts %q, want %q", changed, tc.want)
 		}
 	}
 }
@@ -71,7 +71,7 @@ func TestRefersTo(t *testing.T) {
 		{Task{Config: map[string]any{"n": 1.0, "args": []any{"${partition.count}"}}}, false},
 	} {
 		if got := RefersTo(&tc.task, "partition.index"); got != tc.want {
-			t.Errorf("%+v: %v", tc.task, got)
+			t.Errorf("%+v: got %v, want %v", tc.task, got, tc.want)
 		}
 	}
 }

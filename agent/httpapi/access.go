@@ -24,12 +24,12 @@ const defaultRecheckInterval = 5 * time.Second
 // farFuture is longer than any request lasts.
 const farFuture = 1000 * time.Hour
 
-// access is the rights of a request's caller and the capability that the endpoint needs.
+// access is the permissions of a request's caller and the capability that the endpoint needs.
 type access struct {
 	acl        *acl.ACL
 	anonymous  bool
 	capability Capability
-	secret     string // that the caller presents; "" for none
+	secret     string // the token that the caller presents; "" for none
 	region     string // that the request came from; "" for this one
 	route      string // see proxy.HeaderRoute
 	forwarded  bool   // by another agent
@@ -42,12 +42,12 @@ func accessFrom(ctx context.Context) access {
 	return acc
 }
 
-// aclFrom returns the rights of a request's caller. Handlers omit from their replies everything that these do not allow.
+// aclFrom returns the permissions of a request's caller. Handlers omit from their replies everything that these do not allow.
 func aclFrom(ctx context.Context) *acl.ACL { return accessFrom(ctx).acl }
 
-// authorize runs before every endpoint, before a byte of the request's body or parameters is read: it refuses callers
+// authorize runs before every endpoint, before a byte of the request's body or parameters is read: it rejects callers
 // without the endpoint's capability, stores the caller for aclFrom, and cancels the request when the caller loses the
-// rights.
+// permissions.
 func (a *API) authorize(e endpoint) func(huma.Context, func(huma.Context)) {
 	return func(hc huma.Context, next func(huma.Context)) {
 		ctx, cancel := context.WithCancelCause(hc.Context())
@@ -91,7 +91,7 @@ func parseToken(header, authorization string) string {
 	return strings.TrimSpace(t)
 }
 
-// checkEndpoint checks as much of a caller's rights as is possible before the handler reads the request.
+// checkEndpoint checks as much of a caller's permissions as is possible before the handler reads the request.
 func (c *caller) checkEndpoint(e endpoint, namespace string) error {
 	if !c.acl.AllowsSomewhere(e.capability) {
 		return c.missingCapabilityError(e.capability, "")
@@ -102,7 +102,7 @@ func (c *caller) checkEndpoint(e endpoint, namespace string) error {
 	return nil
 }
 
-// missingCapabilityError returns the error for a caller without a capability. It asks a caller without a token for one.
+// missingCapabilityError returns the error for a caller without a capability. An anonymous caller gets 401.
 func (c *caller) missingCapabilityError(needs Capability, namespace string) error {
 	suffix := ""
 	if namespace != "" {
@@ -125,7 +125,7 @@ func checkNamespace(ctx context.Context, namespace string) error {
 	return (&caller{acl: acc.acl, anonymous: acc.anonymous}).missingCapabilityError(acc.capability, namespace)
 }
 
-// recheck checks a caller's token repeatedly until stop is called, and cancels the request if the caller's rights have
+// recheck checks a caller's token repeatedly until stop is called, and cancels the request if the caller's permissions have
 // changed since it began.
 func (a *API) recheck(ctx context.Context, secret string, previous *caller, cancel context.CancelCauseFunc) (stop func()) {
 	var timer *time.Timer
@@ -136,7 +136,7 @@ func (a *API) recheck(ctx context.Context, secret string, previous *caller, canc
 		case ctx.Err() != nil:
 			return
 		case err != nil && errors.As(err, &domainErr) && domainErr.Class == sheaf.Unavailable && previous.fresh():
-			// No server answers. The rights learned earlier remain valid for a while.
+			// No server responds. The permissions learned earlier remain valid for a while.
 		case err != nil:
 			cancel(err)
 			return
@@ -152,7 +152,7 @@ func (a *API) recheck(ctx context.Context, secret string, previous *caller, canc
 	return func() { timer.Stop() }
 }
 
-// revokedOr returns why a request failed: the loss of the caller's rights if that cancelled it, else err.
+// revokedOr returns why a request failed: the loss of the caller's permissions if that cancelled it, else err.
 func revokedOr(ctx context.Context, err error) error {
 	if cause := revocationError(ctx); cause != nil {
 		return cause
@@ -160,7 +160,7 @@ func revokedOr(ctx context.Context, err error) error {
 	return err
 }
 
-// revocationError returns the error that cancelled a request because the caller lost its rights, or nil.
+// revocationError returns the error that cancelled a request because the caller lost its permissions, or nil.
 func revocationError(ctx context.Context) error {
 	var domainErr *sheaf.Error
 	if ctx.Err() != nil && errors.As(context.Cause(ctx), &domainErr) {
@@ -188,11 +188,11 @@ func (a *API) requireACLs() error {
 	if a.ACL {
 		return nil
 	}
-	return sheaf.Conflict.New("ACLs are disabled on this agent: everyone has all rights").WithField("acl").
+	return sheaf.Conflict.New("ACLs are disabled on this agent: everyone has all permissions").WithField("acl").
 		WithHint("set acl { enabled = true } in the configuration of every agent")
 }
 
 // notFoundError returns the error for something that does not exist or that this caller may not see.
-func notFoundError(what, name, hint string) error {
-	return sheaf.NotFound.Errorf("there is no %s %q", what, name).WithField(what).WithHint(hint)
+func notFoundError(kind, name, hint string) error {
+	return sheaf.NotFound.Errorf("there is no %s %q", kind, name).WithField(kind).WithHint(hint)
 }

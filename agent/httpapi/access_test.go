@@ -95,7 +95,7 @@ func rulesFor(c acl.Capability) string {
 	return fmt.Sprintf("%s { capabilities = [%q] }", block, c)
 }
 
-// TestEveryEndpointIsGuarded walks through the table of endpoints, so it covers new ones: each refuses requests without
+// TestEveryEndpointIsGuarded walks through the table of endpoints, so it covers new ones: each rejects requests without
 // a token, with an unknown or an expired one, and with every capability but its own.
 func TestEveryEndpointIsGuarded(t *testing.T) { startAgentWithACLs(t).testEndpointACLs(t) }
 
@@ -127,12 +127,12 @@ func (s *testAgent) testEndpointACLs(t *testing.T) {
 		status, _, body := s.callAs("GET", "/v1/jobs", "", short.Secret)
 		if status == http.StatusUnauthorized {
 			if !strings.Contains(body, "the token expired at") {
-				t.Errorf("an expired token is refused as %s", body)
+				t.Errorf("expired token: got %s, want its expiry in the error", body)
 			}
 			break
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("a token of a second lives on: %d", status)
+			t.Fatalf("token with a TTL of 1s: got status %d, want 401", status)
 		}
 	}
 	seen := 0
@@ -147,7 +147,7 @@ func (s *testAgent) testEndpointACLs(t *testing.T) {
 		if e.Capability == acl.Anyone {
 			open = append(open, endpoint)
 			if status, _, body := s.callAs(e.Method, path, "", ""); status == http.StatusUnauthorized || status == http.StatusForbidden {
-				t.Errorf("%s is for anyone, and refused: %d %s", endpoint, status, body)
+				t.Errorf("%s is open to anyone: got %d %s, want no 401 or 403", endpoint, status, body)
 			}
 			continue
 		}
@@ -157,7 +157,7 @@ func (s *testAgent) testEndpointACLs(t *testing.T) {
 			status, header, body := s.callAs(e.Method, path, "", secret)
 			if status != http.StatusUnauthorized || header.Get("WWW-Authenticate") == "" ||
 				header.Get("Content-Type") != "application/problem+json" || !strings.Contains(body, `"hint"`) {
-				t.Errorf("%s with %s: %d %s", endpoint, name, status, body)
+				t.Errorf("%s with %s: got %d %s, want a 401 problem with a hint", endpoint, name, status, body)
 			}
 		}
 		for c, secret := range tokens {
@@ -166,20 +166,20 @@ func (s *testAgent) testEndpointACLs(t *testing.T) {
 			switch {
 			case c == acl.ManageACL || c == e.Capability:
 				if rejected {
-					t.Errorf("%s needs %s, and a token with %s is refused: %d %s", endpoint, e.Capability, c, status, body)
+					t.Errorf("%s needs %s: with %s got %d %s, want access", endpoint, e.Capability, c, status, body)
 				}
 			case status != http.StatusForbidden || !strings.Contains(body, "lacks "+string(e.Capability)):
-				t.Errorf("%s needs %s, and with %s it answers %d %s", endpoint, e.Capability, c, status, body)
+				t.Errorf("%s needs %s: with %s got %d %s, want 403", endpoint, e.Capability, c, status, body)
 			}
 		}
 	}
 	slices.Sort(open)
 	if want := []string{"GET /livez", "GET /readyz", "GET /v1/acl/self", "GET /v1/agent/health", "GET /v1/openapi.json", "GET /v1/regions",
 		"POST /v1/acl/bootstrap"}; !slices.Equal(open, want) {
-		t.Errorf("for anyone are %v; want %v", open, want)
+		t.Errorf("got open endpoints %v, want %v", open, want)
 	}
 	if seen < 30 {
-		t.Fatalf("saw %d guarded endpoints: the test looks at the wrong table", seen)
+		t.Fatalf("got %d guarded endpoints, want at least 30", seen)
 	}
 }
 
@@ -194,10 +194,10 @@ func TestNamespacesAreIsolated(t *testing.T) {
 	}
 	if _, err := root.BootstrapACL(ctx, firstSecret); sheaf.ClassOf(err) != sheaf.Conflict ||
 		!strings.Contains(err.Error(), "reset index") {
-		t.Errorf("the first token is made twice: %v", err)
+		t.Errorf("second bootstrap: got %v, want a conflict", err)
 	}
 	if strings.Contains(created.Accessor, created.Secret) || len(created.Secret) < 40 {
-		t.Errorf("made %+v", created)
+		t.Errorf("got token %+v, want a long secret that is not in the accessor", created)
 	}
 	root = s.clientFor(created.Secret)
 	for _, ns := range []string{"red", "blue"} {
@@ -222,7 +222,7 @@ func TestNamespacesAreIsolated(t *testing.T) {
 	for _, c := range []struct {
 		secret, id, namespace string
 		status                int
-		says                  string
+		wantBody              string
 	}{
 		{redToken, "red-1", "red", 200, ""},
 		{redToken, "blue-0", "blue", 403, `lacks submit-jobs in namespace \"blue\"`},
@@ -231,8 +231,8 @@ func TestNamespacesAreIsolated(t *testing.T) {
 		{created.Secret, "blue-1", "blue", 200, ""},
 		{readerToken, "red-2", "red", 403, "lacks submit-jobs"},
 	} {
-		if status, body := submit(c.secret, c.id, c.namespace); status != c.status || !strings.Contains(body, c.says) {
-			t.Errorf("submit %s to %s: %d %s", c.id, c.namespace, status, body)
+		if status, body := submit(c.secret, c.id, c.namespace); status != c.status || !strings.Contains(body, c.wantBody) {
+			t.Errorf("submit %s to %s: got %d %s, want %d", c.id, c.namespace, status, body, c.status)
 		}
 	}
 	in := func(namespace string) api.Read {
@@ -259,10 +259,10 @@ func TestNamespacesAreIsolated(t *testing.T) {
 		{s.clientFor(""), "*", "no_identity"},
 	} {
 		if got := list(c.who, c.name); got != c.want {
-			t.Errorf("listing %q gives %q, want %q", c.name, got, c.want)
+			t.Errorf("listing %q: got %q, want %q", c.name, got, c.want)
 		}
 	}
-	// Callers without read access get the same answer whether the run exists or not, whatever name they use.
+	// Callers without read access get the same response whether the run exists or not, whatever name they use.
 	for _, path := range []string{"", "/summary", "/partitions", "/errors", "/explain"} {
 		for _, ref := range []string{"blue-1", "blue", "noop", "nowhere"} {
 			_, err := get(ctx, t, s.base, red, "/v1/job/"+ref+path+"?namespace=blue")
@@ -272,33 +272,33 @@ func TestNamespacesAreIsolated(t *testing.T) {
 		}
 	}
 	if err := root.Delete(ctx, "blue-1"); sheaf.ClassOf(err) != sheaf.NotFound {
-		t.Errorf("a run of another namespace than that asked for: %v", err)
+		t.Errorf("run of another namespace: got %v, want not found", err)
 	}
 	names, _, err := red.Namespaces(ctx, api.Read{})
 	if err != nil || len(names) != 1 || names[0].Name != "red" {
-		t.Errorf("red sees namespaces %v, %v", names, err)
+		t.Errorf("namespaces of red: got %v, %v, want only red", names, err)
 	}
 	if _, err := red.Namespace(ctx, "blue"); sheaf.ClassOf(err) != sheaf.NotFound {
-		t.Errorf("red is told of blue: %v", err)
+		t.Errorf("namespace blue as red: got %v, want not found", err)
 	}
 	// A caller that may only read the run is told that it lacks the capability.
 	status, _, body := s.callAs("POST", "/v1/job/red-1/stop?namespace=red", "{}", readerToken)
 	if status != http.StatusForbidden || !strings.Contains(body, "submit-jobs") {
-		t.Errorf("who may only look stops a run: %d %s", status, body)
+		t.Errorf("stop with read-jobs only: got %d %s, want 403", status, body)
 	}
 	// A policy gives anonymous callers access.
 	if err := root.PutPolicy(ctx, sheaf.AnonymousPolicy, api.PolicyRequest{Rules: `namespace "red" { policy = "read" }`}); err != nil {
 		t.Fatal(err)
 	}
 	if got := list(s.clientFor(""), "*"); got != "red-1" {
-		t.Errorf("anonymous sees %q", got)
+		t.Errorf("anonymous list: got %q, want red-1", got)
 	}
 	if status, body := submit("", "x", "red"); status != http.StatusUnauthorized {
-		t.Errorf("anonymous submits: %d %s", status, body)
+		t.Errorf("anonymous submit: got %d %s, want 401", status, body)
 	}
 	self, err := s.clientFor("").ACLSelf(ctx)
 	if err != nil || self.Token != nil || len(self.Policies) != 1 {
-		t.Errorf("anonymous is %+v, %v", self, err)
+		t.Errorf("anonymous self: got %+v, %v, want one policy and no token", self, err)
 	}
 }
 
@@ -351,7 +351,7 @@ func (s *testAgent) testStreamRevocation(t *testing.T) {
 	secret := s.grant("reader", `namespace "*" { policy = "read" }`)
 	self, err := s.clientFor(secret).ACLSelf(ctx)
 	if err != nil || self.Token == nil {
-		t.Fatalf("%+v, %v", self, err)
+		t.Fatalf("got %+v, %v, want a token", self, err)
 	}
 	open := func(path string) *http.Response {
 		req, err := http.NewRequestWithContext(ctx, http.MethodGet, s.url(path), nil)
@@ -369,7 +369,7 @@ func (s *testAgent) testStreamRevocation(t *testing.T) {
 	defer events.Body.Close()
 	lines := bufio.NewScanner(events.Body)
 	if events.StatusCode != http.StatusOK {
-		t.Fatalf("events: %d", events.StatusCode)
+		t.Fatalf("events: got %d, want 200", events.StatusCode)
 	}
 	_, m, err := s.clientFor(secret).Runs(ctx, api.Read{})
 	if err != nil {
@@ -389,17 +389,17 @@ func (s *testAgent) testStreamRevocation(t *testing.T) {
 		last = lines.Text()
 	}
 	if !strings.Contains(last, "no_identity") {
-		t.Errorf("the stream ended with %q, %v", last, lines.Err())
+		t.Errorf("got last line %q, %v, want no_identity", last, lines.Err())
 	}
 	if err := <-waited; sheaf.ClassOf(err) != sheaf.NoIdentity {
-		t.Errorf("the waiting read ended with %v", err)
+		t.Errorf("blocking read: got %v, want no_identity", err)
 	}
 	if _, err := s.clientFor(secret).ACLSelf(ctx); sheaf.ClassOf(err) != sheaf.NoIdentity {
-		t.Errorf("a deleted token still is somebody: %v", err)
+		t.Errorf("deleted token: got %v, want no_identity", err)
 	}
 }
 
-// TestWithoutACLs: requests that would only seem to protect the cluster are refused.
+// TestWithoutACLs: requests that would only seem to protect the cluster are rejected.
 func TestWithoutACLs(t *testing.T) {
 	s := startAgent(t)
 	c := s.clientFor("")

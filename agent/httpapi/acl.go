@@ -28,7 +28,7 @@ func (a *API) bootstrapACL(ctx context.Context, in *struct{ Body api.BootstrapRe
 	return &Body[api.NewToken]{Body: api.NewToken{Token: t, Secret: secret}}, err
 }
 
-// selfACL tells callers who they are. It needs no capability, but refuses invalid tokens.
+// selfACL returns the caller's identity. It needs no capability, but rejects invalid tokens.
 func (a *API) selfACL(ctx context.Context, in *struct {
 	Token  string `header:"X-Sheaf-Token" maxLength:"256"`
 	Bearer string `header:"Authorization" maxLength:"300"`
@@ -46,7 +46,7 @@ func (a *API) selfACL(ctx context.Context, in *struct {
 		Capabilities: capabilities(who.acl, in.Namespace)}}, nil
 }
 
-// capabilities lists the caller's rights in a namespace, or with "*" those in any namespace.
+// capabilities lists the caller's permissions in a namespace, or with "*" those in any namespace.
 func capabilities(who *acl.ACL, namespace string) []string {
 	all := []string{}
 	for _, c := range append(slices.Clone(acl.Namespaced), acl.Global...) {

@@ -7,7 +7,7 @@ import (
 
 type admitErrKey struct{}
 
-// withAdmitError stores in ctx why a connection is a stranger's; see Config.Admit.
+// withAdmitError stores in ctx the error of admitting a connection; see Config.Admit.
 func (a *API) withAdmitError(ctx context.Context, c net.Conn) context.Context {
 	if a.Admit == nil {
 		return ctx
@@ -18,7 +18,7 @@ func (a *API) withAdmitError(ctx context.Context, c net.Conn) context.Context {
 	return ctx
 }
 
-// admitError returns why a request is a stranger's, or nil if it is not.
+// admitError returns the error of admitting a request's connection, or nil.
 func admitError(ctx context.Context) error {
 	err, _ := ctx.Value(admitErrKey{}).(error)
 	return err

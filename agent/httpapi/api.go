@@ -45,11 +45,11 @@ type Config struct {
 	Logger  *slog.Logger
 	// ACL requires callers to present tokens. Without it, everyone may do everything.
 	ACL bool
-	// Audit records a request that changes something or was refused; nil records none.
+	// Audit records a request that changes something or was rejected; nil records none.
 	Audit func(audit.Record)
-	// Admit returns an error for a connection of a stranger, or is nil if there are no strangers. Without ACL, the API
-	// refuses all requests of strangers, and with ACL only their attempts to create the first token. Admit is called once
-	// for each connection, when it is accepted.
+	// Admit returns an error for an untrusted connection; nil trusts all. Without ACL, the API rejects all requests on untrusted
+	// connections, and with ACL only attempts to create the first token. Admit is called once for each connection, when it is
+	// accepted.
 	Admit func(net.Conn) error
 	// Recheck is how often the token of a long request is checked again; default 5 s.
 	Recheck time.Duration
@@ -59,8 +59,8 @@ type Config struct {
 	Settings func() map[string]any
 	// Leave removes this agent from the cluster and stops it.
 	Leave func(context.Context) error
-	// LeaderTLS is the TLS configuration for requests to other agents; nil without keys. HTTPS says that this agent
-	// serves HTTPS and forwards requests only over HTTPS.
+	// LeaderTLS is the TLS configuration for requests to other agents; nil without keys. HTTPS means that this agent serves HTTPS
+	// and forwards requests only over HTTPS.
 	LeaderTLS *tls.Config
 	HTTPS     bool
 	// AgentTLS returns the TLS configuration for requests to the agent with this name, client or server; nil without

@@ -18,9 +18,9 @@ import (
 )
 
 const (
-	// nodeConcurrency is how many nodes are asked for attempts at once.
+	// nodeConcurrency is how many nodes are queried concurrently.
 	nodeConcurrency = 64
-	// attemptsTimeout bounds a node's answer, because the caller waits for the whole list.
+	// attemptsTimeout bounds a node's response, because the caller waits for the whole list.
 	attemptsTimeout = 3 * time.Second
 )
 
@@ -40,8 +40,8 @@ func (a *API) listTries(ctx context.Context, in *struct {
 	return &Body[api.TriesReply]{headers, a.attempts(ctx, snap, r, snap.Partition(r, n))}, nil
 }
 
-// attempts asks the nodes for the ended attempts at a partition. The state holds only the latest attempt. The others
-// matter only to people, so they stay with their logs on the nodes that ran them.
+// attempts queries the nodes for the ended attempts at a partition. The state holds only the latest attempt. The others matter
+// only for debugging, so they stay with their logs on the nodes that ran them.
 func (a *API) attempts(ctx context.Context, snap *state.Snapshot, r *state.Run, p sheaf.Partition) api.TriesReply {
 	producerRun, producerIndex := producer(r, p)
 	out := api.TriesReply{Tries: []api.Try{}}
@@ -107,13 +107,13 @@ func toAPIAttempt(n *state.Node, t *wire.Try) api.Try {
 	return out
 }
 
-// earlierAttemptReasons says how the attempts before the latest one ended.
+// earlierAttemptReasons describes how the attempts before the latest one ended.
 func (a *API) earlierAttemptReasons(ctx context.Context, snap *state.Snapshot, r *state.Run, p sheaf.Partition) []api.Reason {
 	var list []api.Reason
-	var kept []string
+	var keptAttempts []string
 	for _, t := range a.attempts(ctx, snap, r, p).Tries {
 		if t.KeptFiles > 0 {
-			kept = append(kept, fmt.Sprint(t.Attempt))
+			keptAttempts = append(keptAttempts, fmt.Sprint(t.Attempt))
 		}
 		if t.Attempt == p.Attempt || t.Outcome == "succeeded" {
 			continue
@@ -124,11 +124,11 @@ func (a *API) earlierAttemptReasons(ctx context.Context, snap *state.Snapshot, r
 		}
 		list = append(list, api.Reason{What: state.AppendCause(msg, state.CauseLine(t.Stderr)), Node: t.Node, Name: t.NodeName})
 	}
-	if len(kept) > 0 {
-		slices.Reverse(kept)
+	if len(keptAttempts) > 0 {
+		slices.Reverse(keptAttempts)
 		list = append(list,
 			api.Reason{What: fmt.Sprintf("the output of attempt %s is kept for a day: `agent job results %s -failed -partition %d -o DIR`",
-				strings.Join(kept, ", "), r.ID, p.Index)})
+				strings.Join(keptAttempts, ", "), r.ID, p.Index)})
 	}
 	return list
 }

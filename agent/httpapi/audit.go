@@ -25,8 +25,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// Every request that changes something, and every refused one, gets one record, written by the agent that carried it
-// out or refused it. Agents that pass a request on tell that agent who sent it.
+// Every request that changes something, and every rejected one, gets one record, written by the agent that served or rejected it.
+// Agents that forward a request add its sender in a header.
 
 const (
 	// headerRequestID identifies a request in the audit logs of all agents. Callers may choose it.
@@ -40,7 +40,7 @@ type auditEntry struct {
 	audit.Record
 	sender    func() sender
 	endpoint  *endpoint // nil until the request has reached one
-	forwarded bool      // another agent has answered, and records the request
+	forwarded bool      // another agent has responded, and records the request
 }
 
 type auditEntryKey struct{}
@@ -65,12 +65,12 @@ func (a *API) auditMiddleware(next http.Handler) http.Handler {
 		w.Header().Set(headerRequestID, j.Request)
 		out := &statusRecorder{ResponseWriter: w}
 		next.ServeHTTP(out, r.WithContext(context.WithValue(r.Context(), auditEntryKey{}, j)))
-		out.defaultStatus() // without a word from the handler, the status is 200
+		out.defaultStatus() // if the handler wrote nothing, the status is 200
 		if a.Audit == nil || j.forwarded {
 			return
 		}
 		rejected := out.status == http.StatusUnauthorized || out.status == http.StatusForbidden
-		if j.endpoint == nil { // answered before it got there
+		if j.endpoint == nil { // a middleware responded
 			_, endpointURL := proxy.SplitRegion(r.URL)
 			if j.endpoint = a.endpointAt(r.Method, endpointURL); j.endpoint == nil {
 				if !rejected {
@@ -96,7 +96,7 @@ func (a *API) auditMiddleware(next http.Handler) http.Handler {
 	})
 }
 
-// newAuditEntry returns the journey of a request that has just arrived.
+// newAuditEntry returns the entry of a request that has just arrived.
 func (a *API) newAuditEntry(r *http.Request) *auditEntry {
 	j := &auditEntry{}
 	if j.Request = r.Header.Get(headerRequestID); sheaf.CheckName("request", j.Request) != nil {
@@ -128,8 +128,8 @@ func (a *API) requestSender(r *http.Request) (s sender) {
 	return s
 }
 
-// fromAgent reports whether a request comes from an agent, which says truly who sent it: from a server of another
-// region, which has shown its certificate, or from the address of an agent of this region.
+// fromAgent reports whether a request comes from an agent, whose origin header is trusted: from a server of another region, which
+// has presented its certificate, or from the address of an agent of this region.
 func (a *API) fromAgent(r *http.Request, address string) bool {
 	if r.Context().Value(remoteRegionKey{}) != nil {
 		return true
@@ -143,7 +143,7 @@ func (a *API) fromAgent(r *http.Request, address string) bool {
 // remoteRegionKey marks the context of requests from other regions.
 type remoteRegionKey struct{}
 
-// setForwardHeaders adds to a request for another agent what that agent's audit log needs.
+// setForwardHeaders adds the request ID and the sender to a request for another agent, for that agent's audit log.
 func (j *auditEntry) setForwardHeaders(h http.Header) {
 	if s := j.sender(); s.address != "" {
 		h.Set(headerRequestID, j.Request)
@@ -162,7 +162,7 @@ func (a *API) endpointAt(method string, u *url.URL) *endpoint {
 	return nil
 }
 
-// auditEndpoint runs before every endpoint, and notes that the request has reached it.
+// auditEndpoint runs before every endpoint, and records that the request has reached it.
 func auditEndpoint(e endpoint) func(huma.Context, func(huma.Context)) {
 	return func(hc huma.Context, next func(huma.Context)) {
 		u := hc.URL()
@@ -174,7 +174,7 @@ func auditEndpoint(e endpoint) func(huma.Context, func(huma.Context)) {
 // objectKinds names the objects in paths.
 var objectKinds = map[string]string{"{job}": "run", "{name}": "policy", "{accessor}": "token"}
 
-// setEndpoint notes the endpoint, and the object in the path: the last one, or the path itself as the name of a setting.
+// setEndpoint records the endpoint, and the object in the path: the last one, or the path itself as the name of a setting.
 func (j *auditEntry) setEndpoint(e *endpoint, u *url.URL) {
 	j.endpoint, j.Method, j.Endpoint = e, e.method, e.path
 	j.Kind, j.Object = "setting", strings.TrimPrefix(e.path, "/v1/")
@@ -194,7 +194,7 @@ func (j *auditEntry) setEndpoint(e *endpoint, u *url.URL) {
 	}
 }
 
-// setCaller notes the caller.
+// setCaller records the caller.
 func (j *auditEntry) setCaller(who *caller) {
 	if who != nil && who.token != nil {
 		j.Token, j.TokenName = who.token.Accessor, who.token.Name
@@ -209,14 +209,14 @@ func (j *auditEntry) requester() string {
 	return cmp.Or(j.TokenName, j.Token, j.sender().certificate)
 }
 
-// setObject notes the object of a request that its path does not name, or not by its ID.
+// setObject records the object of a request that its path does not name, or not by its ID.
 func (j *auditEntry) setObject(kind, object, namespace string) {
 	if object != "" {
 		j.Kind, j.Object, j.Namespace = kind, object, namespace
 	}
 }
 
-// setChange copies the object and the change from the body of a request and from its answer, which may be nil. Bodies with
+// setChange copies the object and the change from the body of a request and from its response, which may be nil. Bodies with
 // secrets, jobs and rules are left out.
 func (j *auditEntry) setChange(in, out any) {
 	if j.endpoint == nil || !j.endpoint.mutates() {
@@ -253,7 +253,7 @@ func (j *auditEntry) setChange(in, out any) {
 	}
 }
 
-// bodyField returns the field Body of a request's or answer's type.
+// bodyField returns the field Body of a request or response.
 func bodyField(x any) any {
 	v := reflect.ValueOf(x)
 	if v.Kind() != reflect.Pointer || v.IsNil() || v.Elem().Kind() != reflect.Struct {
@@ -268,7 +268,7 @@ func bodyField(x any) any {
 // maxErrorPrefix is enough of an error response to hold its code.
 const maxErrorPrefix = 512
 
-// statusRecorder remembers the status of a response, and how an error begins.
+// statusRecorder records the status of a response, and the first bytes of an error.
 type statusRecorder struct {
 	http.ResponseWriter
 	status      int

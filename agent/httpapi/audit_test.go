@@ -41,7 +41,7 @@ func (l *auditLog) next() (records []audit.Record) {
 	for line := range strings.Lines(string(b)) {
 		var r audit.Record
 		if err := json.Unmarshal([]byte(line), &r); err != nil {
-			l.t.Fatalf("%v: %s", err, line)
+			l.t.Fatalf("decode a record: %v: %s", err, line)
 		}
 		records = append(records, r)
 	}
@@ -82,7 +82,7 @@ func (s *testAgent) callWithHeader(header, value, method, path, body string) *ht
 // readOnlyEndpoints are the endpoints that change nothing although their method is not GET.
 var readOnlyEndpoints = []string{"POST /v1/jobs/parse", "POST /v1/jobs/plan", "POST /v1/inputs/preview"}
 
-// TestEveryChangeIsAudited walks through the table of endpoints, so it covers new ones: every refused request has one
+// TestEveryChangeIsAudited walks through the table of endpoints, so it covers new ones: every rejected request has one
 // record, and so has every request that may change something.
 func TestEveryChangeIsAudited(t *testing.T) {
 	log := newAuditLog(t)
@@ -92,7 +92,7 @@ func TestEveryChangeIsAudited(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := log.next(); len(got) != 1 || got[0].Kind != "token" || got[0].Object != created.Accessor || got[0].Result != audit.Done {
-		t.Errorf("the first token: %+v", got)
+		t.Errorf("bootstrap: got %+v, want one record with the accessor", got)
 	}
 	paths := strings.NewReplacer("{job}", "nope", "{n}", "0", "{node}", "nope", "{name}", "nope", "{accessor}", "nope", "{namespace}",
 		"nope", "{secret}", "nope", "{profile}", "heap")
@@ -103,7 +103,7 @@ func TestEveryChangeIsAudited(t *testing.T) {
 			status, header, _ := s.callAs(e.Method, path, "", "")
 			if got := log.next(); len(got) != 1 || got[0].Result != audit.Rejected || got[0].Endpoint != e.Path || got[0].Object == "" ||
 				got[0].Status != status || got[0].Code != "no_identity" || got[0].Request != header.Get("X-Request-Id") {
-				t.Errorf("%s without a token: %+v", endpoint, got)
+				t.Errorf("%s without a token: got %+v, want one record of the rejection", endpoint, got)
 			}
 		}
 		if e.Method == http.MethodGet || slices.Contains(readOnlyEndpoints, endpoint) {
@@ -114,25 +114,25 @@ func TestEveryChangeIsAudited(t *testing.T) {
 		got := log.next()
 		if len(got) != 1 || got[0].Result == audit.Rejected || (got[0].Result == audit.Done) != (status < 400) ||
 			got[0].Endpoint != e.Path || got[0].Object == "" || e.Capability != acl.Anyone && got[0].Token != created.Accessor {
-			t.Errorf("%s: %d %s\n%+v", endpoint, status, body, got)
+			t.Errorf("%s: %d %s\ngot %+v, want one matching record", endpoint, status, body, got)
 		}
 	}
 	if changing < 25 {
-		t.Errorf("saw only %d endpoints that change something", changing)
+		t.Errorf("got %d mutating endpoints, want at least 25", changing)
 	}
 	for _, path := range []string{"/v1/jobs", "/v1/acl/tokens"} {
 		s.callAs("GET", path, "", firstSecret)
 	}
 	s.callAs("POST", "/v1/jobs/plan", mockJob("j", 1), firstSecret)
 	if got := log.next(); len(got) != 0 {
-		t.Errorf("reads are recorded: %s", formatRecords(got))
+		t.Errorf("reads: got %s, want no records", formatRecords(got))
 	}
 	if b, _ := os.ReadFile(log.file); strings.Contains(string(b), firstSecret) {
-		t.Error("the log holds the secret of a token")
+		t.Error("got the secret of a token in the log, want only its accessor")
 	}
 }
 
-// TestAuditedObjects: a record names the run, node or setting, and what was asked for.
+// TestAuditedObjects: a record names the run, node or setting, and the requested change.
 func TestAuditedObjects(t *testing.T) {
 	log := newAuditLog(t)
 	s := startAgent(t, log.configure)
@@ -156,14 +156,14 @@ func TestAuditedObjects(t *testing.T) {
 			t.Errorf("%s %s: %d %s\ngot  %s\nwant %s", c.method, c.path, status, body, got, c.want)
 		}
 	}
-	// Refused before it reaches an endpoint.
+	// Rejected before it reaches an endpoint.
 	s.callWithHeader("Origin", "http://elsewhere.example", "DELETE", "/v1/job/r-1", "")
 	if got, want := formatRecords(log.next()), `refused DELETE /v1/job/{job} run "r-1"  from="" `; got != want {
 		t.Errorf("a foreign origin: got %s, want %s", got, want)
 	}
 }
 
-// TestAuditedOnce: a request that one region passes on to another has one record, in the region that carried it out.
+// TestAuditedOnce: a request that one region forwards to another has one record, in the region that served it.
 func TestAuditedOnce(t *testing.T) {
 	euLog, usLog := newAuditLog(t), newAuditLog(t)
 	p := freePort(t)
@@ -180,17 +180,17 @@ func TestAuditedOnce(t *testing.T) {
 		resp := us.callWithHeader("X-Request-Id", "mine-1", c.method, c.path, c.body)
 		inEU, inUS := euLog.next(), usLog.next()
 		if formatRecords(inEU) != c.want || len(inUS) != 0 {
-			t.Errorf("%s %s: %d\neu has %s\nus has %s\nwant %s",
+			t.Errorf("%s %s: got %d\neu has %s\nus has %s\nwant %s",
 				c.method, c.path, resp.StatusCode, formatRecords(inEU), formatRecords(inUS), c.want)
 			continue
 		}
 		if r := inEU[0]; r.Request != "mine-1" || r.Address != "127.0.0.1" || r.Region != "eu" ||
 			resp.Header.Get("X-Request-Id") != "mine-1" {
-			t.Errorf("%+v", r)
+			t.Errorf("got %+v, want the caller's request ID and address, in region eu", r)
 		}
 	}
 	if status, _, _ := us.call("DELETE", "/v1/region/mars/job/r-1", ""); status != 404 {
-		t.Errorf("an unknown region answers %d", status)
+		t.Errorf("unknown region: got %d, want 404", status)
 	}
 	if got, want := formatRecords(usLog.next()), `failed DELETE /v1/job/{job} run "r-1"  from="" `; got != want {
 		t.Errorf("an unknown region: got %s, want %s", got, want)
@@ -229,11 +229,11 @@ func TestEventsNameTheRequester(t *testing.T) {
 		}
 	}
 	if first, last := got[0], got[len(got)-1]; first != `RunRegistered pending by "ann"` || last != `RunDeleted succeeded by "ann"` {
-		t.Errorf("the events are %q", got)
+		t.Errorf("got events %q, want the first and the last by ann", got)
 	}
 	for _, e := range got[1 : len(got)-1] {
 		if !strings.HasSuffix(e, `by ""`) {
-			t.Errorf("%s, though nobody asked for it", e)
+			t.Errorf("got %s, want no requester", e)
 		}
 	}
 }

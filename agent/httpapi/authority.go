@@ -19,8 +19,8 @@ const (
 	authorityTimeout = 5 * time.Second
 )
 
-// ownedByAuthority reports whether the authoritative region must write a policy or namespace. from is the cluster that
-// the existing one is from. What only this region has can be deleted here.
+// ownedByAuthority reports whether the authoritative region must write a policy or namespace. from is the cluster that the
+// existing one is from. An object that exists only in this region can be deleted here.
 func (a *API) ownedByAuthority(from string, deletes bool) bool {
 	authority := a.Server.Snapshot().Authority()
 	return a.Server.AuthoritativeRegion() != "" && authority != "" && (!deletes || from == authority)
@@ -39,7 +39,7 @@ func (a *API) tokenOwnedByAuthority(accessor string) bool {
 	return t != nil && t.From == snap.Authority()
 }
 
-// forwardToAuthority sends a write to the authoritative region, with the caller's token, and reads the answer into out.
+// forwardToAuthority sends a write to the authoritative region, with the caller's token, and reads the response into out.
 func (a *API) forwardToAuthority(ctx context.Context, method, path string, body, out any) error {
 	who, region := accessFrom(ctx), a.Server.AuthoritativeRegion()
 	if who.region != "" {
@@ -64,7 +64,7 @@ func (a *API) forwardToAuthority(ctx context.Context, method, path string, body,
 	defer cancel()
 	resp, err := a.proxy.CallRegion(ctx, region, method, path, who.secret, nil, content)
 	if err != nil {
-		return unavailable(err, "it may have been done: look before you try again")
+		return unavailable(err, "the change may have been applied: check before you retry")
 	}
 	auditEntryFrom(ctx).forwarded = true
 	err = resp.Decode(out)
@@ -77,7 +77,7 @@ func (a *API) forwardToAuthority(ctx context.Context, method, path string, body,
 	return err
 }
 
-// effectivePolicies returns the names of a token's policies that count. A token from another region never gets the rights
+// effectivePolicies returns the names of a token's policies that count. A token from another region never gets the permissions
 // of a policy that only this region has.
 func effectivePolicies(snap *state.Snapshot, t *state.Token) []string {
 	if t.From == "" || t.From != snap.Authority() {
@@ -92,7 +92,7 @@ func effectivePolicies(snap *state.Snapshot, t *state.Token) []string {
 	return names
 }
 
-// getAuthority says in which region access rules are written, and why this one does not follow it, if it does not.
+// getAuthority reports in which region access rules are written, and why this one does not follow it, if it does not.
 func (a *API) getAuthority(_ context.Context, _ *struct{}) (*Body[api.ACLAuthority], error) {
 	out := api.ACLAuthority{Region: a.Server.AuthoritativeRegion(), Follows: a.Server.Snapshot().Authority() != ""}
 	if out.Region == "" {

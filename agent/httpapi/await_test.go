@@ -5,14 +5,14 @@ import (
 	"time"
 )
 
-// await asks until the answer is good. Regions find each other over the network, which tells a test nothing.
+// await polls until check succeeds. Regions discover each other over the network, so a test has no event to wait for.
 func await(t testing.TB, what string, check func() (done bool, state any)) {
 	t.Helper()
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) { // polls other regions
 		if done, state := check(); done {
 			return
 		} else if time.Now().After(deadline) {
-			t.Fatalf("waited in vain until %s: %v", what, state)
+			t.Fatalf("timed out waiting until %s: %v", what, state)
 		}
 	}
 }

@@ -24,7 +24,7 @@ type ReadParams struct {
 	Stale bool   `query:"stale" doc:"any server may answer from its own state"`
 }
 
-// ReadHeaders say how fresh a response is.
+// ReadHeaders report how fresh a response is.
 type ReadHeaders struct {
 	Index       string `header:"X-Sheaf-Index"`
 	KnownLeader string `header:"X-Sheaf-KnownLeader"`
@@ -57,9 +57,9 @@ func (a *API) verifyRead(ctx context.Context, stale bool) error {
 	return a.Server.VerifyRead(ctx)
 }
 
-// snapshotForRead returns a snapshot for a read: one that holds every acknowledged write or, with stale, the server's current one.
-// With an index, view waits until look reports a higher one; look returns the index of the requested data and a channel
-// that closes when the data changes.
+// snapshotForRead returns a snapshot for a read: one that holds every acknowledged write or, with stale, the server's current
+// one. With an index, it waits until watch reports a higher one; watch returns the index of the requested data and a channel that
+// closes when the data changes.
 func (a *API) snapshotForRead(ctx context.Context, p ReadParams,
 	look func(*state.Snapshot) (index uint64, changed <-chan struct{})) (*state.Snapshot, ReadHeaders, error) {
 	after, wait, err := p.parse()

@@ -16,7 +16,7 @@ import (
 	"github.com/sheaf-run/agent/agent"
 )
 
-// startBlockingReads opens n blocking reads that nothing should answer, and returns a function that ends them all. Reads refused
+// startBlockingReads opens n blocking reads that should never return, and returns a function that ends them all. Reads rejected
 // for lack of a slot are retried.
 func (s *testAgent) startBlockingReads(path string, n int) (end func()) {
 	ctx, cancel := context.WithCancel(context.Background())
@@ -33,13 +33,13 @@ func (s *testAgent) startBlockingReads(path string, n int) (end func()) {
 				resp, err := client.Do(req)
 				if err != nil {
 					if ctx.Err() == nil {
-						s.t.Errorf("a read that should wait: %v", err)
+						s.t.Errorf("blocking read: got %v, want it to wait", err)
 					}
 					return
 				}
 				resp.Body.Close()
 				if resp.StatusCode != http.StatusTooManyRequests && ctx.Err() == nil {
-					s.t.Errorf("a read that should wait was answered %s", resp.Status)
+					s.t.Errorf("blocking read: got %s, want it to wait", resp.Status)
 					return
 				}
 			}
@@ -52,17 +52,17 @@ func (s *testAgent) startBlockingReads(path string, n int) (end func()) {
 	}
 }
 
-// waitUntilFull waits until all slots are taken and the agent refuses another read.
+// waitUntilFull waits until all slots are taken and the agent rejects another read.
 func (s *testAgent) waitUntilFull(path string) {
 	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); {
 		if status, h, _ := s.call("GET", path+"&wait=1ms", ""); status == http.StatusTooManyRequests {
 			if h.Get("Retry-After") == "" {
-				s.t.Error("who is refused is not told when to come back")
+				s.t.Error("got 429 without Retry-After, want the header")
 			}
 			return
 		}
 	}
-	s.t.Fatal("the reads do not wait")
+	s.t.Fatal("timed out waiting until all slots are taken")
 }
 
 // measureBlockingReads opens n blocking reads and checks that the agent keeps working with bounded memory. The memory includes the
@@ -95,23 +95,23 @@ func memoryInUse() int64 {
 func (s *testAgent) runByPolling(id string) {
 	s.t.Helper()
 	if status, _, body := s.call("PUT", "/v1/jobs", `{"id":"`+id+`","job":`+mockJob("noop", 3)+`}`); status != http.StatusOK {
-		s.t.Fatalf("submit while reads wait: %d %s", status, body)
+		s.t.Fatalf("submit during blocking reads: got %d %s, want 200", status, body)
 	}
 	for deadline := time.Now().Add(time.Minute); ; {
 		if _, _, body := s.call("GET", "/v1/job/"+id+"/grid", ""); body == "333" {
 			return
 		}
 		if time.Now().After(deadline) {
-			s.t.Fatal("the run did not end while reads wait")
+			s.t.Fatal("timed out waiting for the run during blocking reads")
 		}
 	}
 }
 
-// TestManyWaitingReads: as many reads as there are slots wait without being woken by other work, one more is refused,
+// TestManyWaitingReads: as many reads as there are slots wait without being woken by other work, one more is rejected,
 // and each costs tens of kilobytes, client and agent together.
 func TestManyWaitingReads(t *testing.T) {
 	if perRead := measureBlockingReads(t, 500); perRead > 256<<10 {
-		t.Errorf("%.0f bytes for each", perRead)
+		t.Errorf("got %.0f bytes per read, want at most 256 KiB", perRead)
 	}
 }
 
@@ -123,7 +123,7 @@ func BenchmarkWaitingReads(b *testing.B) {
 }
 
 // TestTenThousandBlockingReads sends them from one address, within the default limits. Some wait, the others are
-// refused, and callers from other addresses notice nothing.
+// rejected, and callers from other addresses notice nothing.
 func TestTenThousandBlockingReads(t *testing.T) {
 	s := startAgent(t)
 	s.runMockJob("first", 1)
@@ -147,7 +147,7 @@ func TestTenThousandBlockingReads(t *testing.T) {
 		case err != nil:
 			dropped.Add(1) // at the end, also the waiting ones
 		default:
-			t.Errorf("a read that should wait was answered %q", line)
+			t.Errorf("blocking read: got %q, want it to wait", line)
 		}
 		c.Close()
 	}
@@ -173,12 +173,13 @@ func TestTenThousandBlockingReads(t *testing.T) {
 	const perAddress = 1024
 	for deadline := time.Now().Add(time.Minute); rejected.Load()+dropped.Load() < reads-perAddress; {
 		if time.Now().After(deadline) {
-			t.Fatalf("of %d reads %d were refused and %d cut off: more than %d wait", reads, rejected.Load(), dropped.Load(), perAddress)
+			t.Fatalf("of %d reads, got %d rejected and %d dropped, want at most %d waiting",
+				reads, rejected.Load(), dropped.Load(), perAddress)
 		}
 		<-time.After(10 * time.Millisecond)
 	}
 	if rejected.Load() == 0 {
-		t.Error("none was told that it is one too many")
+		t.Error("got no 429, want some")
 	}
 	otherDialer := &net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}}
 	transport := &http.Transport{DialContext: otherDialer.DialContext}
@@ -187,7 +188,7 @@ func TestTenThousandBlockingReads(t *testing.T) {
 	other.runByPolling("second")
 	waited := reads - rejected.Load() - dropped.Load()
 	if waited == 0 {
-		t.Error("none waits")
+		t.Error("got no waiting read, want some")
 	}
 	close(conns)
 	for c := range conns {
@@ -202,7 +203,7 @@ func TestTenThousandBlockingReads(t *testing.T) {
 			}
 		}
 		if time.Now().After(deadline) {
-			t.Fatal("refused after all were closed")
+			t.Fatal("got rejections after all connections were closed, want 200")
 		}
 	}
 }

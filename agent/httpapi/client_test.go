@@ -26,10 +26,10 @@ type endpointRecorder struct {
 	current string
 }
 
-// ServeHTTP answers everything with an empty response. The test ignores the client's results.
+// ServeHTTP always sends an empty response. The test ignores the client's results.
 func (a *endpointRecorder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if rest, ok := strings.CutPrefix(r.URL.Path, "/v1/region/eu/"); !ok {
-		a.t.Errorf("Client.%s asks %s, which is not in its region", a.current, r.URL.Path)
+		a.t.Errorf("Client.%s requests %s, which is not in its region", a.current, r.URL.Path)
 	} else if r.URL.Path = "/v1/" + rest; rest == "livez" || rest == "readyz" {
 		r.URL.Path = "/" + rest
 	}
@@ -38,7 +38,7 @@ func (a *endpointRecorder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	defer a.mu.Unlock()
 	row, ok := a.rows[pattern]
 	if !ok {
-		a.t.Errorf("Client.%s asks %s %s, which is no endpoint", a.current, r.Method, r.URL.Path)
+		a.t.Errorf("Client.%s requests %s %s, which is not an endpoint", a.current, r.Method, r.URL.Path)
 		return
 	}
 	if !slices.Contains(a.callers[pattern], a.current) {
@@ -91,7 +91,7 @@ func TestClientHasEveryEndpoint(t *testing.T) {
 	for _, row := range httpapi.Table() {
 		if pattern := row.Method + " " + row.Path; len(a.callers[pattern]) == 0 {
 			t.Errorf(
-				"no method of api.Client asks %s: add one in package api, or, if it takes arguments that this test cannot make up, teach sample() to",
+				"no method of api.Client calls %s: add one, or extend sample() if it cannot build the arguments",
 				pattern)
 		}
 	}

@@ -90,13 +90,13 @@ func (a *API) openAPI(w http.ResponseWriter, _ *http.Request, _ *struct{}) error
 	return json.NewEncoder(w).Encode(a.document())
 }
 
-// livez answers as long as the process runs.
+// livez succeeds as long as the process runs.
 func (*API) livez(w http.ResponseWriter, _ *http.Request, _ *struct{}) error {
 	_, _ = w.Write([]byte("ok\n"))
 	return nil
 }
 
-// readyz answers 200 once the agent can do its work, else 503 with the reasons.
+// readyz returns 200 once the agent can do its work, else 503 with the reasons.
 func (a *API) readyz(w http.ResponseWriter, _ *http.Request, _ *struct{}) error {
 	if h := a.Health(); !h.Ready {
 		return sheaf.Unavailable.New("not ready: " + strings.Join(h.Reasons, "; "))

@@ -17,7 +17,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// Capability is a right that an endpoint requires of its callers.
+// Capability is a permission that an endpoint requires of its callers.
 type Capability = acl.Capability
 
 // The capabilities; see package acl.
@@ -50,12 +50,11 @@ var (
 	// inRun: the caller needs it in the namespace of the run that {job} names. Handlers find the run with lookup or
 	// findRun, which check this; runs that the caller may not read are not found.
 	inRun = scope{"run"}
-	// inList: the handler omits items that aclOf(ctx) does not allow. A single namespace in ?namespace= has already
-	// been checked.
+	// inList: the handler omits items that aclFrom(ctx) does not allow. A single namespace in ?namespace= has already been checked.
 	inList = scope{"list"}
 	// somewhere: any namespace is enough; nothing remains.
 	somewhere = scope{"somewhere"}
-	// inBody: the namespace is in the body or the path; the handler calls allow.
+	// inBody: the namespace is in the body or the path; the handler calls checkNamespace.
 	inBody = scope{"body"}
 )
 
@@ -159,7 +158,7 @@ func (a *API) operation(e endpoint) huma.Operation {
 // with every request.
 var commonParams = []string{"namespace", "region", "stale"}
 
-// rejectUnknownParams refuses query parameters that the endpoint does not have. Ignoring a mistyped filter could, for
+// rejectUnknownParams rejects query parameters that the endpoint does not have. Ignoring a mistyped filter could, for
 // example, delete a whole list instead of a part.
 func (a *API) rejectUnknownParams(hc huma.Context, next func(huma.Context)) {
 	var known []string

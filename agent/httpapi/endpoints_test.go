@@ -38,7 +38,7 @@ type testAgent struct {
 	t      testing.TB
 	base   string
 	http   *http.Client
-	region string // if set, base is an agent of another region, which passes requests on to this one
+	region string // if set, base is an agent of another region, which forwards requests to this one
 }
 
 // url returns the URL of an endpoint.
@@ -68,14 +68,14 @@ func startAgent(t testing.TB, edits ...func(*agent.Config)) *testAgent {
 		transport.CloseIdleConnections()
 		stop()
 		if err := <-done; err != nil {
-			t.Errorf("the agent ended with %v", err)
+			t.Errorf("got %v from Run, want no error", err)
 		}
 	})
 	select {
 	case <-a.Ready():
 	case err := <-done:
 		done <- err
-		t.Fatalf("the agent ended at once: %v", err)
+		t.Fatalf("the agent exited before it was ready: %v", err)
 	}
 	return &testAgent{t: t, base: a.HTTPAddress(), http: &http.Client{Transport: transport}}
 }
@@ -120,24 +120,24 @@ func (s *testAgent) runMockJob(id string, count int) {
 func (s *testAgent) runJob(id, job string) {
 	s.t.Helper()
 	if code, _, body := s.call("PUT", "/v1/jobs", fmt.Sprintf(`{"id":%q,"job":%s}`, id, job)); code != 200 {
-		s.t.Fatalf("submit: %d %s", code, body)
+		s.t.Fatalf("submit: got %d %s, want 200", code, body)
 	}
 	for index := "0"; ; {
 		code, h, body := s.call("GET", "/v1/job/"+id+"?wait=2m&index="+index, "")
 		if code != 200 {
-			s.t.Fatalf("read: %d %s", code, body)
+			s.t.Fatalf("read: got %d %s, want 200", code, body)
 		}
 		if strings.Contains(body, `"status":"succeeded"`) {
 			return
 		}
 		if h.Get("X-Sheaf-Index") == index {
-			s.t.Fatalf("the run did not end: %s", body)
+			s.t.Fatalf("got %s, want the run to succeed", body)
 		}
 		index = h.Get("X-Sheaf-Index")
 	}
 }
 
-// TestEndpoints calls every endpoint of a real agent, also with requests that it must refuse.
+// TestEndpoints calls every endpoint of a real agent, also with requests that it must reject.
 func TestEndpoints(t *testing.T) { startAgent(t).testEndpoints(t) }
 
 // TestEndpointsAcrossRegions is TestEndpoints through an agent of another region.
@@ -150,7 +150,7 @@ func (s *testAgent) testEndpoints(t *testing.T) {
 	for _, c := range []struct {
 		method, path, body string
 		status             int
-		says               string // part of the body
+		wantBody           string // part of the body
 	}{
 		{"GET", "/v1/jobs", "", 200, `"id":"first"`},
 		{"GET", "/v1/jobs?prefix=sec", "", 200, `[{"id":"second"`},
@@ -227,11 +227,11 @@ func (s *testAgent) testEndpoints(t *testing.T) {
 		{"DELETE", "/v1/job/second", "", 404, ""},
 	} {
 		status, header, body := s.call(c.method, c.path, c.body)
-		if status != c.status || !strings.Contains(body, c.says) {
-			t.Errorf("%s %s %.80s: %d, want %d\n got: %.300s\nwant: %s", c.method, c.path, c.body, status, c.status, body, c.says)
+		if status != c.status || !strings.Contains(body, c.wantBody) {
+			t.Errorf("%s %s %.80s: %d, want %d\n got: %.300s\nwant: %s", c.method, c.path, c.body, status, c.status, body, c.wantBody)
 		}
 		if status >= 400 && header.Get("Content-Type") != "application/problem+json" {
-			t.Errorf("%s %s: refused as %q", c.method, c.path, header.Get("Content-Type"))
+			t.Errorf("%s %s: got Content-Type %q, want a problem", c.method, c.path, header.Get("Content-Type"))
 		}
 	}
 	t.Run("pages", s.testPages)
@@ -258,7 +258,7 @@ func (s *testAgent) testPages(t *testing.T) {
 		}
 	}
 	if fmt.Sprint(got) != "[0 1 2]" {
-		t.Errorf("got %v", got)
+		t.Errorf("got %v, want [0 1 2]", got)
 	}
 }
 
@@ -271,7 +271,7 @@ func (z *zeros) Read(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// testBodyLimits: an endless body is refused early, and one that is not JSON before it is read.
+// testBodyLimits: an endless body is rejected early, and one that is not JSON before it is read.
 func (s *testAgent) testBodyLimits(t *testing.T) {
 	for _, path := range []string{"PUT /v1/jobs", "POST /v1/inputs/preview", "POST /v1/jobs/parse"} {
 		method, path, _ := strings.Cut(path, " ")
@@ -283,15 +283,15 @@ func (s *testAgent) testBodyLimits(t *testing.T) {
 		req.Header.Set("Content-Type", "application/json")
 		resp, err := s.http.Do(req)
 		if err != nil {
-			continue // the connection closed during the transfer: also refused
+			continue // the connection closed during the transfer: also rejected
 		}
 		b, _ := io.ReadAll(resp.Body)
 		resp.Body.Close()
 		if resp.StatusCode != http.StatusRequestEntityTooLarge || !bytes.Contains(b, []byte(`"limit":"`)) {
-			t.Errorf("%s %s: %d %s", method, path, resp.StatusCode, b)
+			t.Errorf("%s %s: got %d %s, want 413 with a limit", method, path, resp.StatusCode, b)
 		}
 		if z.read > 256<<20 {
-			t.Errorf("%s %s: %d bytes were taken", method, path, z.read)
+			t.Errorf("%s %s: got %d bytes read, want at most 256 MiB", method, path, z.read)
 		}
 	}
 }
@@ -306,12 +306,12 @@ func (s *testAgent) testBlockingReads(t *testing.T) {
 	}()
 	s.runMockJob("third", 1)
 	if body := <-woken; !strings.Contains(body, `"third"`) {
-		t.Errorf("woken without the change: %s", body)
+		t.Errorf("blocking read: got %s, want the new run", body)
 	}
 	_, h, _ = s.call("GET", "/v1/job/third", "")
 	index := h.Get("X-Sheaf-Index")
 	if _, h, _ = s.call("GET", "/v1/job/third?wait="+(10*time.Millisecond).String()+"&index="+index, ""); h.Get("X-Sheaf-Index") != index {
-		t.Errorf("a run that is over changed from %s to %s", index, h.Get("X-Sheaf-Index"))
+		t.Errorf("index of a finished run: was %s, got %s, want no change", index, h.Get("X-Sheaf-Index"))
 	}
 }
 
@@ -322,7 +322,7 @@ func (s *testAgent) testOpenAPI(t *testing.T) {
 		Paths map[string]map[string]json.RawMessage
 	}
 	if err := json.Unmarshal([]byte(body), &doc); err != nil || h.Get("Content-Type") != "application/json" {
-		t.Fatalf("%v, %s", err, h.Get("Content-Type"))
+		t.Fatalf("got %v, %s, want a JSON document", err, h.Get("Content-Type"))
 	}
 	for _, want := range []string{"GET /v1/jobs", "PUT /v1/jobs", "DELETE /v1/job/{job}", "GET /v1/job/{job}/logs",
 		"POST /v1/inputs/preview", "GET /v1/metrics"} {
@@ -341,12 +341,12 @@ func (s *testAgent) testMetrics(t *testing.T) {
 		"sheaf_server_leader 1", "sheaf_partitions_per_second",
 	} {
 		if !strings.Contains(body, want) {
-			t.Errorf("%s is missing", want)
+			t.Errorf("got no metric %s, want it", want)
 		}
 	}
 	for _, never := range []string{`partition="`, `run="`, `"first"`} {
 		if strings.Contains(body, never) {
-			t.Errorf("%s is there", never)
+			t.Errorf("got %s in the metrics, want no such label", never)
 		}
 	}
 }

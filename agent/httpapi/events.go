@@ -17,7 +17,7 @@ import (
 const (
 	// defaultHeartbeat is the interval between heartbeats of an idle stream.
 	defaultHeartbeat = 10 * time.Second
-	// eventPage is how many events are read at once. It keeps a line below a megabyte.
+	// eventPage is how many events are read per batch. It keeps a line below a megabyte.
 	eventPage = 500
 	// writeTimeout ends a stream whose reader has stopped reading.
 	writeTimeout = 30 * time.Second
@@ -36,12 +36,12 @@ type eventParams struct {
 	Topic       string `query:"topic" maxLength:"128" doc:"topics, separated by commas; default: all that the caller may read"`
 	Filter      string `query:"filter" doc:"HCL expression over the fields of an event"`
 	Index       string `query:"index" doc:"start after this log entry; 0 includes all events kept; default: only new events"`
-	Namespace   string `query:"namespace" maxLength:"64" doc:"only events in this namespace, and those without a namespace; default: all that the caller may read"`
+	Namespace   string `query:"namespace" maxLength:"64" doc:"only events in this namespace or in none; default: all readable ones"`
 	LastEventID string `header:"Last-Event-ID" maxLength:"20" doc:"index, as a browser's EventSource sends it"`
 	Accept      string `header:"Accept" doc:"text/event-stream for server-sent events"`
 }
 
-// events streams the cluster's events. Any server can answer, because all servers derive the same events.
+// events streams the cluster's events. Any server can serve them, because all servers derive the same events.
 func (a *API) events(w http.ResponseWriter, r *http.Request, in *eventParams) error {
 	f, err := newEventFilter(r.Context(), in)
 	if err != nil {
@@ -65,7 +65,7 @@ func (a *API) events(w http.ResponseWriter, r *http.Request, in *eventParams) er
 	out := newEventWriter(w, strings.Contains(in.Accept, "text/event-stream"))
 	heartbeat := time.NewTicker(a.Limits.Heartbeat)
 	defer heartbeat.Stop()
-	// The first line is sent at once and tells the caller from which index on the stream is complete.
+	// The first line is sent immediately. It has the index from which the stream is complete.
 	for first := true; ; first = false {
 		found, until, gap := log.Since(after, f.topics, eventPage)
 		line := api.EventLine{Index: until}
@@ -157,7 +157,7 @@ func topicList() string {
 	return strings.Join(names, ", ")
 }
 
-// apply returns the events that the caller asked for and may see.
+// apply returns the events that the caller requested and may see.
 func (f eventFilter) apply(all []sheaf.Event, visible func(context.Context, sheaf.Event) sheaf.Event) ([]sheaf.Event, error) {
 	callerACL := aclFrom(f.ctx)
 	var matching []sheaf.Event
@@ -203,7 +203,7 @@ func (e *eventWriter) begin() {
 	e.w.Header().Set("Content-Type", kind)
 }
 
-// write sends a line at once. It fails if the reader does not read for writeTimeout.
+// write sends a line and flushes it. It fails if the reader does not read for writeTimeout.
 func (e *eventWriter) write(line any) error {
 	e.begin()
 	b, err := json.Marshal(line)
@@ -231,7 +231,6 @@ func (e *eventWriter) fail(err error) error {
 	if err == nil || !e.sent {
 		return err
 	}
-	p := toProblem(err)
-	_ = e.write(api.StreamError{Error: p.Code.New(p.Detail).WithField(p.Field).WithLimit(p.Limit).WithHint(p.Hint)})
+	_ = e.write(toStreamError(err))
 	return nil
 }

@@ -53,19 +53,19 @@ func TestEventsAreFiltered(t *testing.T) {
 		}
 		keys := []string{}
 		for _, e := range got {
-			for _, topic := range f.topics { // the event log is asked only for these
+			for _, topic := range f.topics { // only these are read from the event log
 				if e.Topic == topic {
 					keys = append(keys, e.Key)
 				}
 			}
 		}
 		if fmt.Sprint(keys) != c.want {
-			t.Errorf("%s: %v, want %s", c.name, keys, c.want)
+			t.Errorf("%s: got %v, want %s", c.name, keys, c.want)
 		}
 	}
 	for _, topic := range sheaf.Topics {
 		if topicCapabilities[topic] == "" {
-			t.Errorf("topic %q names no capability in topicNeeds: nobody gets its events", topic)
+			t.Errorf("topic %q has no entry in topicCapabilities, so nobody gets its events", topic)
 		}
 	}
 }

@@ -23,8 +23,8 @@ type FileRead struct {
 	Preconditions
 	Output  string `query:"output" maxLength:"64" doc:"name of the output"`
 	Path    string `query:"path" maxLength:"4096" doc:"path within the output"`
-	Node    string `query:"node" maxLength:"64" doc:"ID of the node that keeps the output of a failed attempt; default: the node of the partition's latest execution"`
-	Range   string `header:"Range" maxLength:"256" doc:"one range, for example bytes=1000-, bytes=0-99 or bytes=-100; for several ranges, the whole file is sent"`
+	Node    string `query:"node" maxLength:"64" doc:"ID of the node with a failed attempt's output; default: that of the latest execution"`
+	Range   string `header:"Range" maxLength:"256" doc:"one range, as in bytes=1000-, bytes=0-99 or bytes=-100; several get the whole file"`
 	IfRange string `header:"If-Range" maxLength:"256" doc:"an ETag: if it does not match, the whole file is sent instead of the range"`
 }
 
@@ -161,7 +161,7 @@ func (a *API) file(w http.ResponseWriter, r *http.Request, in *FileRead) error {
 		panic(http.ErrAbortHandler)
 	}
 	if err := copyStream(w, p.Node, stream.Recv, (*wire.FilePiece).GetData); err != nil {
-		panic(http.ErrAbortHandler) // the data already sent cannot be taken back
+		panic(http.ErrAbortHandler) // the data already sent cannot be retracted
 	}
 	return nil
 }

@@ -139,12 +139,11 @@ func ctyObject(v reflect.Value, only []string) (cty.Value, error) {
 	return cty.ObjectVal(parts), nil
 }
 
-// toCty converts simple values directly and all others through their JSON form. If only is not nil, an object may lack
-// its other attributes.
+// toCty converts simple values directly and all others through their JSON form. If only is not nil, an object may omit its other
+// attributes.
 func toCty(v reflect.Value, only []string) (cty.Value, error) {
-	switch x := v.Interface().(type) {
-	case json.Marshaler, encoding.TextMarshaler:
-		_ = x // these types define their own JSON form
+	switch v.Interface().(type) {
+	case json.Marshaler, encoding.TextMarshaler: // these types define their own JSON form
 	default:
 		switch v.Kind() {
 		case reflect.String:

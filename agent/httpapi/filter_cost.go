@@ -20,8 +20,8 @@ const (
 	maxFilterExponent = 1024
 )
 
-func tooComplex(what, limit string) error {
-	return sheaf.Invalid.New("the filter is too complex: " + what).WithField("filter").WithLimit(limit).
+func tooComplex(reason, limit string) error {
+	return sheaf.Invalid.New("the filter is too complex: " + reason).WithField("filter").WithLimit(limit).
 		WithHint(`write a simple expression such as status == "failed"`)
 }
 

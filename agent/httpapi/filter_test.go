@@ -38,12 +38,12 @@ func TestFilters(t *testing.T) {
 			continue
 		}
 		if got, err := f.Match(run); err != nil || got != want {
-			t.Errorf("%s: %v, %v; want %v", src, got, err, want)
+			t.Errorf("%s: got %v, %v, want %v", src, got, err, want)
 		}
 	}
 	for _, bad := range []string{`status ==`, strings.Repeat("(", 5000), `[for x in y : x]`, strings.Repeat("a", 2000)} {
 		if _, err := ParseFilter(bad); sheaf.ClassOf(err) != sheaf.Invalid {
-			t.Errorf("%.30q passed: %v", bad, err)
+			t.Errorf("%.30q: got %v, want an invalid error", bad, err)
 		}
 	}
 	for _, bad := range []string{`status`, `nope == 1`, `priority + 1`, `file("/etc/shadow") == ""`} {
@@ -113,7 +113,7 @@ func TestPagesCoverAListOnce(t *testing.T) {
 		for {
 			page, next, err := Page(t.Context(), p, slices.Values(all), func(i item) string { return i.ID })
 			if err != nil || len(page) > 4 {
-				t.Fatalf("page of %d: %v", len(page), err)
+				t.Fatalf("got a page of %d, %v, want at most 4 items", len(page), err)
 			}
 			got = append(got, page...)
 			if next == "" {
@@ -125,13 +125,13 @@ func TestPagesCoverAListOnce(t *testing.T) {
 			slices.Reverse(got)
 		}
 		if !slices.Equal(got, all) {
-			t.Errorf("reverse %v: got %v", reverse, got)
+			t.Errorf("reverse %v: got %v, want every item once", reverse, got)
 		}
 	}
 	if _, _, err := Page(t.Context(), PageParams{NextToken: "forged!"}, slices.Values(all), func(i item) string {
 		return i.ID
 	}); sheaf.ClassOf(err) != sheaf.Invalid {
-		t.Errorf("a forged token passed: %v", err)
+		t.Errorf("forged token: got %v, want an invalid error", err)
 	}
 }
 
@@ -147,7 +147,7 @@ func TestListStopsOnDisconnect(t *testing.T) {
 		}
 	}
 	if _, _, err := Page(ctx, PageParams{}, endless, strconv.Itoa); sheaf.ClassOf(err) != sheaf.TimedOut || seen > 4 {
-		t.Errorf("after %d items: %v", seen, err)
+		t.Errorf("after %d items: got %v, want a timeout within 4", seen, err)
 	}
 }
 

@@ -22,7 +22,7 @@ type folderToken struct {
 	Size   int64
 }
 
-// folder lists a page of a directory of the merged result. It streams a part of the manifest, and keeps only that page.
+// directory lists a page of a directory of the merged result. It streams a part of the manifest, and keeps only that page.
 func (a *API) folder(ctx context.Context, in *struct {
 	RunRead
 	Path      string `query:"path" maxLength:"4200" doc:"name of an output and a directory within it; empty lists the outputs"`
@@ -139,7 +139,7 @@ func (p *folderPage) add(f sheaf.File) bool {
 	return true
 }
 
-// precedes reports whether a name lies before the page, given that all earlier ones do. Outputs are not sorted by name.
+// precedes reports whether a name sorts before the page, given that all earlier ones do. Outputs are not sorted by name.
 func (p *folderPage) precedes(key string) bool {
 	if p.dir == "" {
 		return p.from != "" && key != p.from

@@ -8,8 +8,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// TestFolderPages: the pages of a directory are the same whether the node sends the wanted lines or, like an earlier
-// version, all of them, and whether the totals are passed on or counted again.
+// TestFolderPages: the pages of a directory are the same whether the node sends the wanted lines or, like an old node, all of
+// them, and whether the totals are passed on or counted again.
 func TestFolderPages(t *testing.T) {
 	manifest := strings.Fields("z/a-1 z/a.txt z/a/1 z/a/2/x z/a0 z/b z/\xff/\xff z/\xff\xff b/a b/c/d")
 	for _, tc := range []struct{ dir, prefix, want string }{
@@ -40,7 +40,7 @@ func TestFolderPages(t *testing.T) {
 					}
 				}
 				if len(p.Entries) > size || p.next != "" && len(p.Entries) < size {
-					t.Fatalf("%+v: a page has %d entries instead of %d", tc, len(p.Entries), size)
+					t.Fatalf("%+v: got a page of %d entries, want %d", tc, len(p.Entries), size)
 				}
 				for _, e := range p.Entries {
 					got += fmt.Sprintf("%s:%d ", e.Name, e.Files)
@@ -48,7 +48,8 @@ func TestFolderPages(t *testing.T) {
 				last = p
 			}
 			if got += fmt.Sprint("= ", last.Names, last.Files); got != tc.want {
-				t.Errorf("%q %q, %d a page, earlier %t, recount %t: %q, want %q", tc.dir, tc.prefix, size, oldNode, recount, got, tc.want)
+				t.Errorf("%q %q, %d a page, earlier %t, recount %t: got %q, want %q",
+					tc.dir, tc.prefix, size, oldNode, recount, got, tc.want)
 			}
 		}
 	}

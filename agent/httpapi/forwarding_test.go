@@ -33,8 +33,8 @@ func startGossip(t *testing.T, self gossip.Member, join ...string) *gossip.Pool 
 	return p
 }
 
-// TestClientForwardsToFederatedServers: a client answers for its own region, by both names, and passes other regions only to
-// servers that know them.
+// TestClientForwardsToFederatedServers: a client serves its own region, by both names, and forwards other regions only to servers
+// that know them.
 func TestClientForwardsToFederatedServers(t *testing.T) {
 	server := func(name, federation string, handle http.HandlerFunc, join ...string) *gossip.Pool {
 		s := httptest.NewServer(handle)
@@ -47,7 +47,7 @@ func TestClientForwardsToFederatedServers(t *testing.T) {
 		fmt.Fprintf(w, "s2 %s %s", r.URL.Path, r.Header.Get(proxy.HeaderForwardedBy))
 	})
 	oldServer := server("s1", "", func(_ http.ResponseWriter, r *http.Request) {
-		t.Errorf("an earlier server is asked %s", r.URL.Path)
+		t.Errorf("got a request for %s on the server without a federation, want none", r.URL.Path)
 	}, federatedServer.Address())
 	client := startGossip(t, gossip.Member{Name: "client"}, federatedServer.Address(), oldServer.Address())
 	for changed := client.Changed(); len(client.Servers()) < 2; changed = client.Changed() {
@@ -68,13 +68,13 @@ func TestClientForwardsToFederatedServers(t *testing.T) {
 		w := httptest.NewRecorder()
 		h.ServeHTTP(w, r)
 		if got := strings.TrimSpace(w.Body.String()); w.Code != 200 || got != want {
-			t.Errorf("%s: %d %s, want %s", path, w.Code, got, want)
+			t.Errorf("%s: got %d %s, want %s", path, w.Code, got, want)
 		}
 	}
 }
 
-// TestOldClientInFront: an agent of an earlier version passes on requests that concern itself if their path names
-// a region. The server must not carry them out: it could leave the cluster in the client's place.
+// TestOldClientInFront: an agent of 0.1.0 forwards requests that concern itself if their path names a region. The server must not
+// serve them: it could leave the cluster instead of the client.
 func TestOldClientInFront(t *testing.T) {
 	left := false
 	a := bareAPI()
@@ -90,7 +90,7 @@ func TestOldClientInFront(t *testing.T) {
 		a.Handler().ServeHTTP(w, r)
 		if w.Code != want || left != (forwardedBy == "") ||
 			forwardedBy != "" && !strings.Contains(w.Body.String(), "there is nothing at POST /v1/region/global/agent/leave") {
-			t.Errorf("passed on by %q: %d %s, left: %t", forwardedBy, w.Code, w.Body, left)
+			t.Errorf("forwarded by %q: got %d %s, left: %t, want %d", forwardedBy, w.Code, w.Body, left, want)
 		}
 		left = false
 	}

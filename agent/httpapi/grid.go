@@ -16,9 +16,9 @@ import (
 const (
 	// firstCell is the byte for 0 in a grid. It makes grids readable as text.
 	firstCell = '0'
-	// unchangedCell stands for a partition that has not changed since the index that the caller named.
+	// unchangedCell marks a partition that has not changed since the index that the caller named.
 	unchangedCell = '-'
-	// nodeCells is how many bytes tell nodes apart in a grid.
+	// nodeCells is how many byte values distinguish nodes in a grid.
 	nodeCells = 48
 	// sizeChunkBatch is the number of manifest chunks that are in memory while sizes are read.
 	sizeChunkBatch = 64
@@ -27,9 +27,9 @@ const (
 // grid sends one byte for each partition, or with packed each byte once for as many partitions in a row as have it.
 func (a *API) grid(w http.ResponseWriter, r *http.Request, in *struct {
 	RunRead
-	By     string `query:"by" enum:"state,duration,memory,bytes,attempts,node" doc:"the column to show; default: state. Durations in ms, memory in KiB and bytes of input are the number of their binary digits"`
-	Packed bool   `query:"packed" doc:"send each byte once, followed by the number of partitions in a row that have it, as an unsigned varint"`
-	Since  string `query:"since" maxLength:"20" doc:"the index of an earlier grid of the same length: partitions that have not changed since may be sent as '-'"`
+	By     string `query:"by" enum:"state,duration,memory,bytes,attempts,node" doc:"default: state; ms, KiB and input bytes as bit lengths"`
+	Packed bool   `query:"packed" doc:"run-length encoding: each byte is followed by its count, as an unsigned varint"`
+	Since  string `query:"since" maxLength:"20" doc:"index of an earlier grid of the same length; unchanged partitions may be sent as '-'"`
 }) error {
 	since, err := intParam("since", in.Since)
 	if err != nil {
@@ -72,8 +72,8 @@ var cellFuncs = map[string]func(table.Row) byte{
 	},
 }
 
-// rowCells writes a column of a run's partitions, or their states if of is nil. It reads only the pages that may have
-// changed since the index known.
+// rowCells writes a column of a run's partitions, or their states if cellFunc is nil. It reads only the pages that may have
+// changed since sinceIndex.
 func rowCells(out *cells, run *state.Run, cellFunc func(table.Row) byte, running sheaf.Ranges, sinceIndex uint64) {
 	cell := func(i int) byte {
 		row := run.Row(i)

@@ -48,12 +48,12 @@ func TestGridSince(t *testing.T) {
 			}
 			for i := range n {
 				if want := cellAt(run.Row(i), by, first <= i && i <= last); shown[i] != want {
-					t.Fatalf("by %s at index %d: partition %d is %c, want %c", by, index, i, shown[i], want)
+					t.Fatalf("by %s at index %d: partition %d: got %c, want %c", by, index, i, shown[i], want)
 				}
 			}
 		}
 		if skipped == 0 {
-			t.Errorf("by %s: every cell was sent each time", by)
+			t.Errorf("by %s: got every cell each time, want unchanged ones skipped", by)
 		}
 	}
 }

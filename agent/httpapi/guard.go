@@ -13,7 +13,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// guard refuses requests that a malicious page can make a browser send: a foreign Host (DNS rebinding), a foreign
+// guard rejects requests that a malicious page can make a browser send: a foreign Host (DNS rebinding), a foreign
 // Origin, or a body that is not JSON (a form).
 func (a *API) guard(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -33,7 +33,7 @@ func (a *API) guard(next http.Handler) http.Handler {
 			writeProblem(w, a.log, err)
 			return
 		}
-		if err := admitError(r.Context()); err != nil && !a.ACL { // with ACL, a stranger's token decides
+		if err := admitError(r.Context()); err != nil && !a.ACL { // with ACL, the token decides
 			h.Set("Connection", "close")
 			writeProblem(w, a.log, err)
 			return
@@ -69,7 +69,7 @@ func (a *API) checkRequest(r *http.Request) error {
 	return nil
 }
 
-// unsupportedMediaError refuses a body because of a header, before reading any of it.
+// unsupportedMediaError rejects a body because of a header, before reading any of it.
 func unsupportedMediaError(header, value, hint string) error {
 	const status = http.StatusUnsupportedMediaType
 	return &Problem{Title: http.StatusText(status), Status: status, Code: sheaf.Unsupported,

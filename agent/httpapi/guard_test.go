@@ -11,7 +11,7 @@ import (
 	"github.com/sheaf-run/agent/api"
 )
 
-// bareAPI returns the API of an agent that is not a server and knows no others: enough to test requests that are refused
+// bareAPI returns the API of an agent that is not a server and knows no others: enough to test requests that are rejected
 // before any lookup.
 func bareAPI() *API {
 	return New(Config{
@@ -47,10 +47,10 @@ func TestForeignRequestsAreRejected(t *testing.T) {
 		w := httptest.NewRecorder()
 		h.ServeHTTP(w, r)
 		if w.Code != c.status {
-			t.Errorf("%s: %d, want %d: %s", c.name, w.Code, c.status, w.Body)
+			t.Errorf("%s: got %d, want %d: %s", c.name, w.Code, c.status, w.Body)
 		}
 		if c.status >= 400 && w.Header().Get("Content-Type") != "application/problem+json" {
-			t.Errorf("%s: refused as %q", c.name, w.Header().Get("Content-Type"))
+			t.Errorf("%s: got Content-Type %q, want a problem", c.name, w.Header().Get("Content-Type"))
 		}
 	}
 }
@@ -87,7 +87,7 @@ func TestForeignRequestsByAnyMethod(t *testing.T) {
 			w := httptest.NewRecorder()
 			h.ServeHTTP(w, r)
 			if w.Code != c.status {
-				t.Errorf("%s with foreign %s: %d, want %d: %s", method, name, w.Code, c.status, w.Body)
+				t.Errorf("%s with foreign %s: got %d, want %d: %s", method, name, w.Code, c.status, w.Body)
 			}
 		}
 	}
@@ -98,18 +98,20 @@ func TestForeignRequestsByAnyMethod(t *testing.T) {
 func TestServerLimits(t *testing.T) {
 	s := bareAPI().HTTPServer()
 	if s.ReadHeaderTimeout != headerTimeout || s.IdleTimeout != proxy.IdleTimeout || s.MaxHeaderBytes != maxHeaderBytes {
-		t.Errorf("header %s, idle %s, %d bytes", s.ReadHeaderTimeout, s.IdleTimeout, s.MaxHeaderBytes)
+		t.Errorf("got header timeout %s, idle timeout %s, %d header bytes, want the defaults",
+			s.ReadHeaderTimeout, s.IdleTimeout, s.MaxHeaderBytes)
 	}
 	for _, c := range []struct{ files, configured, connections, perAddress int }{{0, 0, 8192, 1024}, {1 << 20, 0, 8192, 1024},
 		{1024, 0, 256, 64}, {2, 0, 1, 1}, {1024, 1000, 1000, 1024}} {
 		if got := (Limits{Files: c.files, Connections: c.configured}).withDefaults(); got.Connections != c.connections ||
 			got.PerAddress != c.perAddress {
-			t.Errorf("%d files, configured %d: %d connections, %d an address", c.files, c.configured, got.Connections, got.PerAddress)
+			t.Errorf("%d files, configured %d: got %d connections, %d per address, want %d and %d",
+				c.files, c.configured, got.Connections, got.PerAddress, c.connections, c.perAddress)
 		}
 	}
 	for _, e := range endpoints {
 		if e.maxBody > 0 && bareAPI().operation(e).BodyReadTimeout != bodyReadTimeout {
-			t.Errorf("%s %s: a body may take %s", e.method, e.path, bareAPI().operation(e).BodyReadTimeout)
+			t.Errorf("%s %s: got a body timeout of %s, want %s", e.method, e.path, bareAPI().operation(e).BodyReadTimeout, bodyReadTimeout)
 		}
 	}
 }
@@ -118,14 +120,14 @@ func TestEveryEndpointHasACapability(t *testing.T) {
 	seen := map[string]bool{}
 	for _, e := range endpoints {
 		if e.capability == "" || e.summary == "" {
-			t.Errorf("%s %s needs nothing, or says nothing", e.method, e.path)
+			t.Errorf("%s %s has no capability or no summary", e.method, e.path)
 		}
 		if seen[e.method+e.path] {
-			t.Errorf("%s %s is there twice", e.method, e.path)
+			t.Errorf("%s %s is listed twice", e.method, e.path)
 		}
 		seen[e.method+e.path] = true
 		if (e.method == http.MethodGet || e.method == http.MethodDelete) != (e.maxBody == 0) {
-			t.Errorf("%s %s takes a body of %d bytes", e.method, e.path, e.maxBody)
+			t.Errorf("%s %s: got a body limit of %d bytes, want 0 only for GET and DELETE", e.method, e.path, e.maxBody)
 		}
 	}
 }

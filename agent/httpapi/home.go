@@ -15,10 +15,10 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// A run over several regions is answered by its home region, whichever region is asked. The others have only a share of
-// it. A run that a region does not know at all may also belong to another one.
+// A run over several regions is served by its home region, whichever region gets the request. The others have only a share of it.
+// A run that a region does not know at all may also belong to another one.
 
-// forwardToHome passes requests about runs of other regions on to their home region. That region checks the caller's rights.
+// forwardToHome forwards requests about runs of other regions to their home region. That region checks the caller's permissions.
 func (a *API) forwardToHome(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		ref, pathFor, ok := parseRunPath(r.URL)
@@ -76,11 +76,11 @@ func (a *API) findHome(r *http.Request, ref string) (sheaf.RunID, string, error)
 	if local == nil || local.Job.Namespace != namespace {
 		who, err := a.readerACL(r)
 		if err != nil {
-			return "", "", nil //nolint:nilerr // the endpoint refuses the caller
+			return "", "", nil //nolint:nilerr // the endpoint rejects the caller
 		}
 		if local, err = findRun(snap, namespace, ref, who); err != nil {
 			if sheaf.ClassOf(err) != sheaf.NotFound || snap.Tombstone(sheaf.RunID(ref)) != nil || !a.maySearchRegions(r, ref) {
-				return "", "", nil //nolint:nilerr // the endpoint says so
+				return "", "", nil //nolint:nilerr // the endpoint reports it
 			}
 			home, err := a.proxy.FindHome(r.Context(), ref, namespace, requestSecret(r))
 			return sheaf.RunID(ref), home, err
@@ -95,7 +95,7 @@ func (a *API) findHome(r *http.Request, ref string) (sheaf.RunID, string, error)
 	return local.ID, local.Share.Home, nil
 }
 
-// notHomeError returns the error for a region that is taken for the home of a run, but has only a share of it.
+// notHomeError returns the error for a region that is considered the home of a run, but has only a share of it.
 func notHomeError(local *state.Run) error {
 	return sheaf.Conflict.Errorf("run %s belongs to region %q, and that region does not know it as its own", local.ID, local.Share.Home).
 		WithField("job").WithHint("that region may have been restored from an older snapshot: see `agent region list`")
@@ -106,7 +106,7 @@ func requestSecret(r *http.Request) string {
 	return parseToken(r.Header.Get(api.HeaderToken), r.Header.Get("Authorization"))
 }
 
-// readerACL returns the rights of a request's sender in this region.
+// readerACL returns the permissions of a request's sender in this region.
 func (a *API) readerACL(r *http.Request) (*acl.ACL, error) {
 	if !a.ACL {
 		return acl.Management, nil
@@ -121,8 +121,8 @@ func (a *API) readerACL(r *http.Request) (*acl.ACL, error) {
 	return who.acl, nil
 }
 
-// maySearchRegions reports whether a run that this region does not know may be looked for in others. That needs its whole
-// ID. If the caller has named a region, only that one counts.
+// maySearchRegions reports whether a run that this region does not know may be searched for in others. That needs its full ID. If
+// the caller has named a region, only that one counts.
 func (a *API) maySearchRegions(r *http.Request, ref string) bool {
 	return a.Regions != nil && r.Header.Get(proxy.HeaderRoute) == "" && r.Header.Get(headerCallerRegion) == "" &&
 		sheaf.CheckName("run", ref) == nil && a.verifyRead(r.Context(), r.URL.Query().Get("stale") == "true") == nil &&
@@ -137,9 +137,9 @@ func (a *API) homeTransport(run sheaf.RunID, home string) (http.RoundTripper, er
 	}
 	transport, err := a.Regions.To(home)
 	if err != nil {
-		said := toProblem(err)
-		return nil, sheaf.Unavailable.Errorf("run %s belongs to region %q, which does not answer: %s", run, home, said.Detail).
-			WithField("region").WithHint(said.Hint)
+		problem := toProblem(err)
+		return nil, sheaf.Unavailable.Errorf("run %s belongs to region %q, which does not answer: %s", run, home, problem.Detail).
+			WithField("region").WithHint(problem.Hint)
 	}
 	return transport, nil
 }
@@ -162,7 +162,7 @@ func (a *API) submitAtHome(ctx context.Context, in submitBody, job *sheaf.Job) (
 		var err error
 		home, err = a.proxy.FindHome(ctx, string(in.ID), job.Namespace, who.secret)
 		if sheaf.ClassOf(err) == sheaf.NotFound {
-			return nil, nil // a region that does not answer prevents no new runs
+			return nil, nil // a region that does not respond prevents no new runs
 		}
 		if home == "" || err != nil {
 			return nil, err

@@ -25,7 +25,7 @@ func (s *testAgent) awaitLevel() {
 	})
 }
 
-// request is a request with the expected status and a part of the expected answer.
+// request is a request with the expected status and a part of the expected response.
 type request struct {
 	method, path, body string
 	status             int
@@ -36,12 +36,12 @@ func (s *testAgent) checkRequests(t *testing.T, all []request) {
 	t.Helper()
 	for _, c := range all {
 		if status, _, body := s.call(c.method, c.path, c.body); status != c.status || !strings.Contains(body, c.wantBody) {
-			t.Errorf("%s %s: %d %.400s\nwant %d and %s", c.method, c.path, status, body, c.status, c.wantBody)
+			t.Errorf("%s %s: got %d %.400s\nwant %d and %s", c.method, c.path, status, body, c.status, c.wantBody)
 		}
 	}
 }
 
-// TestOneRunInAllRegions: every region answers for a run over several regions as its home does, and lists it once.
+// TestOneRunInAllRegions: every region serves a run over several regions as its home does, and lists it once.
 func TestOneRunInAllRegions(t *testing.T) {
 	eu, us := federated(t)
 	eu.awaitLevel()
@@ -98,7 +98,7 @@ func TestOneRunInAllRegions(t *testing.T) {
 	})
 }
 
-// TestPlanOverRegions: a plan says what each region would run, and why one would get nothing.
+// TestPlanOverRegions: a plan reports what each region would run, and why one would get nothing.
 func TestPlanOverRegions(t *testing.T) {
 	eu, us := federated(t)
 	eu.awaitLevel()
@@ -116,7 +116,7 @@ func TestPlanOverRegions(t *testing.T) {
 			`,"constraints":[{"attribute":"${node.class}","operator":"=","value":"gpu"}]`): `"problem":"no node can run it: `,
 	} {
 		if status, _, got := eu.call("POST", "/v1/jobs/plan", body); status != 200 || !strings.Contains(got, want) {
-			t.Errorf("%s: %d %s\nwant %s", body, status, got, want)
+			t.Errorf("%s: got %d %s\nwant %s", body, status, got, want)
 		}
 	}
 }
@@ -147,14 +147,14 @@ func TestRestoredRegion(t *testing.T) {
 	}
 	status(true)
 	if _, _, body := eu.call("POST", "/v1/jobs/plan", multiregionJob("x")); !strings.Contains(body, "run `agent region accept eu` here") {
-		t.Errorf("the plan does not say that region us refuses: %s", body)
+		t.Errorf("got plan %s, want it to report that region us rejects the run", body)
 	}
 	us.checkRequests(t, []request{{"POST", "/v1/regions/accept", `{"region":"eu"}`, 204, ""}})
 	status(false)
 	eu.runJob("again", multiregionJob("spread"))
 }
 
-// TestHomeIsUnreachable: while the home of a run does not answer, the others say so. Once it is removed, its runs are gone.
+// TestHomeIsUnreachable: while the home of a run does not respond, the others report that. Once it is removed, its runs are gone.
 func TestHomeIsUnreachable(t *testing.T) {
 	p := freePort(t)
 	us := startAgent(t, bootstrapFederation("us", p))
@@ -180,8 +180,8 @@ func TestHomeIsUnreachable(t *testing.T) {
 	})
 }
 
-// TestHomeChecksTheToken: a run over several regions is open to the tokens that its home accepts. The region
-// that is asked does not check them.
+// TestHomeChecksTheToken: a run over several regions is open to the tokens that its home accepts. The forwarding region does not
+// check them.
 func TestHomeChecksTheToken(t *testing.T) {
 	eu, us := federated(t, withACLs)
 	root := eu.clientFor(firstSecret)
@@ -211,7 +211,7 @@ func TestHomeChecksTheToken(t *testing.T) {
 		{"POST", "/v1/job/both/stop", "{}", firstSecret, 200},
 	} {
 		if status, _, body := us.callAs(c.method, c.path, c.body, c.secret); status != c.status {
-			t.Errorf("%s %s with %q: %d %s, want %d", c.method, c.path, c.secret, status, body, c.status)
+			t.Errorf("%s %s with %q: got %d %s, want %d", c.method, c.path, c.secret, status, body, c.status)
 		}
 	}
 }

@@ -21,27 +21,27 @@ import (
 
 // Limits of the cache of callers.
 const (
-	// callerCacheTTL is how long an agent that is not a server trusts a server's answer about a token.
+	// callerCacheTTL is how long an agent that is not a server trusts a server's response about a token.
 	callerCacheTTL = 30 * time.Second
 	// maxCacheEntries is how many tokens are cached, and how many joined sets of policies. When a cache is full, it is
 	// emptied.
 	maxCacheEntries = 1024
-	// identifyTimeout bounds a server's answer about a token.
+	// identifyTimeout bounds a server's response about a token.
 	identifyTimeout = 5 * time.Second
-	// maxSelfResponseBytes bounds the size of a server's answer about a token: 64 policies of 48 KiB.
+	// maxSelfResponseBytes bounds the size of a server's response about a token: 64 policies of 48 KiB.
 	maxSelfResponseBytes = 8 << 20
-	// maxTokenLen is longer than any secret; longer tokens are refused without hashing them.
+	// maxTokenLen is longer than any secret; longer tokens are rejected without hashing them.
 	maxTokenLen = 256
 )
 
 // caller is the sender of a request.
 type caller struct {
 	acl       *acl.ACL
-	policyKey string // identifies the policies that acl was built from: equal rights mean an equal ACL
+	policyKey string // identifies the policies that acl was built from: equal keys mean an equal ACL
 	anonymous bool
 	token     *sheaf.Token
 	policies  []sheaf.Policy
-	expires   time.Time // how long to trust this if no server answers; zero on servers
+	expires   time.Time // how long to trust this if no server responds; zero on servers
 }
 
 func (c *caller) fresh() bool { return time.Now().Before(c.expires) }
@@ -53,8 +53,8 @@ type identityCache struct {
 	callers map[[32]byte]*caller // only on agents that are not servers
 }
 
-// identify finds the caller that a secret belongs to. A server looks in its state. Other agents ask a server, and
-// refuse the caller if none answers.
+// identify finds the caller that a secret belongs to. A server reads its state. Other agents query a server, and reject the
+// caller if none responds.
 func (a *API) identify(ctx context.Context, secret string) (*caller, error) {
 	if len(secret) > maxTokenLen {
 		return nil, unknownToken()
@@ -83,10 +83,11 @@ func (a *API) identify(ctx context.Context, secret string) (*caller, error) {
 
 func unknownToken() error {
 	return sheaf.NoIdentity.New("the token is not known").WithField(api.HeaderToken).
-		WithHint("it may be deleted or belong to another cluster: check SHEAF_TOKEN, -token and the token file in the configuration folder")
+		WithHint("it may be deleted or belong to another cluster: " +
+			"check SHEAF_TOKEN, -token and the token file in the configuration directory")
 }
 
-// withPolicies sets the caller's rights from the policies with these names, ignoring those that do not exist.
+// withPolicies sets the caller's permissions from the policies with these names, ignoring those that do not exist.
 func (a *API) withPolicies(snap *state.Snapshot, c *caller, names []string) (*caller, error) {
 	c.policies = []sheaf.Policy{}
 	for _, name := range names {
@@ -145,7 +146,7 @@ func (x *identityCache) put(key [32]byte, c *caller) {
 	x.callers[key] = c
 }
 
-// identifyRemote asks a server for the caller that a secret belongs to.
+// identifyRemote queries a server for the caller that a secret belongs to.
 func (a *API) identifyRemote(ctx context.Context, secret string) (*caller, error) {
 	key := sha256.Sum256([]byte(secret))
 	if c := a.identities.get(key); c != nil {
@@ -171,7 +172,7 @@ func (a *API) identifyRemote(ctx context.Context, secret string) (*caller, error
 func (a *API) fetchSelf(ctx context.Context, secret string) (*api.ACLSelf, error) {
 	unavailable := func(err error) (*api.ACLSelf, error) {
 		return nil, sheaf.Unavailable.New("no server can verify the token").WithCause(err).
-			WithHint("try again; agents refuse all requests until a server answers")
+			WithHint("try again; agents reject all requests until a server responds")
 	}
 	ctx, cancel := context.WithTimeout(ctx, identifyTimeout)
 	defer cancel()

@@ -11,15 +11,15 @@ import (
 )
 
 // fill returns the job of a run that starts at a time, with the values of its parameters and of the schedule.
-func fill(job *sheaf.Job, at time.Time) (*sheaf.Job, error) {
-	run, err := periodic.Fill(job, at)
+func fill(job *sheaf.Job, start time.Time) (*sheaf.Job, error) {
+	run, err := periodic.Fill(job, start)
 	if err != nil || run == job {
 		return run, err
 	}
 	return run, jobspec.Check(run, nil) // values may make a URL too long, for example
 }
 
-// fillNow is fill for a job that a request only asks about.
+// fillNow is fill for a job that is only planned or previewed.
 func (a *API) fillNow(job *sheaf.Job) (*sheaf.Job, error) {
 	return fill(job, time.UnixMilli(a.Server.AccessMs()))
 }
@@ -27,9 +27,9 @@ func (a *API) fillNow(job *sheaf.Job) (*sheaf.Job, error) {
 // submitFilled submits a job that is filled in now. If the run exists, it is compared with the job at the time of that run,
 // so that a repeated request yields the same run.
 func (a *API) submitFilled(ctx context.Context, id sheaf.RunID, job *sheaf.Job, opts server.SubmitOptions) (server.RunResult, error) {
-	at := time.UnixMilli(a.Server.AccessMs())
+	start := time.UnixMilli(a.Server.AccessMs())
 	for {
-		fillTime := at
+		fillTime := start
 		if r := a.Server.Snapshot().Run(id); r != nil && r.Job.ScheduledAt != nil {
 			fillTime = *r.Job.ScheduledAt
 		}
@@ -38,7 +38,7 @@ func (a *API) submitFilled(ctx context.Context, id sheaf.RunID, job *sheaf.Job, 
 			return server.RunResult{}, err
 		}
 		got, err := a.Server.SubmitWith(ctx, id, *run, opts)
-		if sheaf.ClassOf(err) != sheaf.Conflict || !fillTime.Equal(at) || run.ScheduledAt == nil {
+		if sheaf.ClassOf(err) != sheaf.Conflict || !fillTime.Equal(start) || run.ScheduledAt == nil {
 			return got, err
 		}
 		r := a.Server.Snapshot().Run(id)

@@ -220,13 +220,6 @@ func (a *API) listRuns(ctx context.Context, in *struct {
 	return &Body[[]sheaf.RunStub]{headers, page}, err
 }
 
-func orDefault(namespace string) string {
-	if namespace == "" {
-		return "default"
-	}
-	return namespace
-}
-
 // stub returns a run's stub. It counts partitions that clients report running separately from those that wait on their
 // node.
 func (a *API) stub(ctx context.Context, r *state.Run) sheaf.RunStub {
@@ -238,7 +231,7 @@ func (a *API) stub(ctx context.Context, r *state.Run) sheaf.RunStub {
 	return s
 }
 
-// lookup finds the run of a read, and waits for it to change if the request asks for that.
+// lookup finds the run of a read, and waits for it to change if the read is blocking.
 func (a *API) lookup(ctx context.Context, p ReadParams, in RunParams) (*state.Snapshot, *state.Run, ReadHeaders, error) {
 	first := p
 	first.Index = ""
@@ -250,7 +243,7 @@ func (a *API) lookup(ctx context.Context, p ReadParams, in RunParams) (*state.Sn
 	if err != nil {
 		return nil, nil, headers, err
 	}
-	p.Stale = true // the view above has already verified the read
+	p.Stale = true // the call above has already verified the read
 	if snap, headers, err = a.snapshotForRead(ctx, p, watchRun(r.ID)); err != nil {
 		return nil, nil, headers, err
 	}

@@ -65,8 +65,8 @@ func (s semaphore) acquire() (release func(), err error) {
 	}
 }
 
-// Limit bounds the connections of a listener, before TLS. Requests on connections over the limit get 429; connections
-// over twice the limit are closed at once.
+// Limit bounds the connections of a listener, before TLS. Requests on connections over the limit get 429; connections over twice
+// the limit are closed immediately.
 func (a *API) Limit(l net.Listener) net.Listener {
 	return &limitedListener{Listener: l, limits: a.Limits, perAddress: map[string]int{}}
 }
@@ -122,7 +122,7 @@ type limitedConn struct {
 	net.Conn
 	listener *limitedListener
 	address  string
-	limitErr error // why its requests are refused; nil if they are not
+	limitErr error // why its requests are rejected; nil if they are not
 	once     sync.Once
 }
 
@@ -141,7 +141,7 @@ func (c *limitedConn) Close() error {
 
 type limitErrKey struct{}
 
-// connContext stores in ctx why requests of a connection are refused.
+// connContext stores in ctx why requests of a connection are rejected.
 func (a *API) connContext(ctx context.Context, c net.Conn) context.Context {
 	if t, ok := c.(*tls.Conn); ok {
 		c = t.NetConn()

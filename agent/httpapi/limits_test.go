@@ -58,7 +58,7 @@ func TestConnectionsAreBounded(t *testing.T) {
 				want = http.StatusTooManyRequests
 			}
 			if resp.StatusCode != want || (want != http.StatusOK) != resp.Close {
-				t.Errorf("connection %d: %s, close %v", i, resp.Status, resp.Close)
+				t.Errorf("connection %d: got %s, close %v, want %d", i, resp.Status, resp.Close, want)
 			}
 		}
 		for _, c := range open {
@@ -69,7 +69,7 @@ func TestConnectionsAreBounded(t *testing.T) {
 				break // the agent accepts connections again
 			}
 			if time.Now().After(deadline) {
-				t.Fatal("refused after all were closed")
+				t.Fatal("got rejections after all connections were closed, want 200")
 			}
 		}
 	}
@@ -92,7 +92,7 @@ func TestSlowHeader(t *testing.T) {
 	}
 	b, err := io.ReadAll(c)
 	if errors.Is(err, os.ErrDeadlineExceeded) || bytes.Contains(b, []byte("200 OK")) {
-		t.Errorf("the connection was kept: %q, %v", b, err)
+		t.Errorf("got %q, %v, want the connection closed", b, err)
 	}
 	c.Close()
 }
@@ -106,15 +106,15 @@ func TestLongHeader(t *testing.T) {
 	req.Header.Set("X-Long", strings.Repeat("x", 1<<20))
 	resp, err := s.http.Do(req)
 	if err != nil {
-		return // the connection closed during the transfer: also refused
+		return // the connection closed during the transfer: also rejected
 	}
 	resp.Body.Close()
 	if resp.StatusCode != http.StatusRequestHeaderFieldsTooLarge {
-		t.Errorf("got %s", resp.Status)
+		t.Errorf("got %s, want 431", resp.Status)
 	}
 }
 
-// TestCompressedBodies: a compressed body is refused because of its header.
+// TestCompressedBodies: a compressed body is rejected because of its header.
 func TestCompressedBodies(t *testing.T) {
 	s := startAgent(t)
 	var bomb bytes.Buffer
@@ -139,7 +139,7 @@ func TestCompressedBodies(t *testing.T) {
 		body, _ := io.ReadAll(resp.Body)
 		resp.Body.Close()
 		if resp.StatusCode != http.StatusUnsupportedMediaType || !bytes.Contains(body, []byte(`"field":"Content-Encoding"`)) {
-			t.Errorf("%s: %s %s", encoding, resp.Status, body)
+			t.Errorf("%s: got %s %s, want 415", encoding, resp.Status, body)
 		}
 	}
 }
@@ -154,11 +154,11 @@ func TestHeadersForBrowsers(t *testing.T) {
 			"Cache-Control": "no-store",
 		} {
 			if !strings.HasPrefix(h.Get(name), want) {
-				t.Errorf("%s: %s is %q", path, name, h.Get(name))
+				t.Errorf("%s: %s: got %q, want %q", path, name, h.Get(name), want)
 			}
 		}
 		if h.Get("Access-Control-Allow-Origin") != "" {
-			t.Errorf("%s: another page may read it", path)
+			t.Errorf("%s: got a CORS header, want none", path)
 		}
 	}
 	for _, method := range []string{"GET", "PUT", "POST", "DELETE", "OPTIONS", "HEAD"} {
@@ -173,7 +173,7 @@ func TestHeadersForBrowsers(t *testing.T) {
 		}
 		resp.Body.Close()
 		if resp.StatusCode != http.StatusForbidden {
-			t.Errorf("%s from another page: %s", method, resp.Status)
+			t.Errorf("%s from another origin: got %s, want 403", method, resp.Status)
 		}
 	}
 }

@@ -42,7 +42,7 @@ func (a *API) mergedFile(w http.ResponseWriter, r *http.Request, in *struct {
 				return missing
 			}
 			file = &f
-			// Without a Content-Length, a caller also notices an error behind the last byte.
+			// Without a Content-Length, a caller also detects an error after the last byte.
 			headers.write(w)
 			w.Header().Set("Content-Type", "application/octet-stream")
 			return nil
@@ -51,7 +51,7 @@ func (a *API) mergedFile(w http.ResponseWriter, r *http.Request, in *struct {
 	})
 	switch {
 	case err != nil && body.started:
-		panic(http.ErrAbortHandler) // the data already sent cannot be taken back
+		panic(http.ErrAbortHandler) // the data already sent cannot be retracted
 	case err == nil && file == nil:
 		return missing
 	}

@@ -9,14 +9,14 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// missingMounts warns of inputs and outputs whose paths a task uses although nodes that can run the job make no mounts.
+// missingMounts warns of inputs and outputs whose paths a task uses although nodes that can run the job do not support mounts.
 // There, the program finds no files at such a path and may still succeed.
 func missingMounts(job *sheaf.Job, snap *state.Snapshot) []string {
 	named := jobspec.NamedMounts(job)
 	if len(named) == 0 {
 		return nil
 	}
-	without := map[string]int{} // nodes without mounts, by driver
+	nodesWithoutMounts := map[string]int{} // nodes without mounts, by driver
 	needs := match.ForJob(job)
 	for n := range snap.Nodes() {
 		if len(needs.Feasible([]*sheaf.Node{&n.Node}, snap.Level())) == 0 {
@@ -24,13 +24,13 @@ func missingMounts(job *sheaf.Job, snap *state.Snapshot) []string {
 		}
 		for _, d := range n.Drivers {
 			if d.Attributes["driver."+d.Name+".mounts"] == "none" {
-				without[d.Name]++
+				nodesWithoutMounts[d.Name]++
 			}
 		}
 	}
 	var warnings []string
 	for _, m := range named {
-		if n := without[m.Driver]; n > 0 {
+		if n := nodesWithoutMounts[m.Driver]; n > 0 {
 			nodes := "1 node has"
 			if n > 1 {
 				nodes = fmt.Sprintf("%d nodes have", n)

@@ -37,11 +37,13 @@ func TestMissingMounts(t *testing.T) {
 	}{
 		{"*", "ls /out",
 			[]string{
-				`task "t" uses the path /out, but 2 nodes have no mounts: use the variable SHEAF_OUTPUT_RES, which holds the right path on every node`,
+				`task "t" uses the path /out, but 2 nodes have no mounts: ` +
+					`use the variable SHEAF_OUTPUT_RES, which holds the right path on every node`,
 			}},
 		{"a", "ls /out",
 			[]string{
-				`task "t" uses the path /out, but 1 node has no mounts: use the variable SHEAF_OUTPUT_RES, which holds the right path on every node`,
+				`task "t" uses the path /out, but 1 node has no mounts: ` +
+					`use the variable SHEAF_OUTPUT_RES, which holds the right path on every node`,
 			}},
 		{"b", "ls /out", nil},
 		{"*", "ls $SHEAF_OUTPUT_RES", nil},
@@ -51,7 +53,7 @@ func TestMissingMounts(t *testing.T) {
 			Task: sheaf.Task{Name: "t", Driver: "exec", Config: map[string]any{"args": []any{"-c", c.arg}}},
 		}
 		if got := missingMounts(job, m.Store().Snapshot()); !slices.Equal(got, c.want) {
-			t.Errorf("%s in %s: %q, want %q", c.arg, c.datacenter, got, c.want)
+			t.Errorf("%s in %s: got %q, want %q", c.arg, c.datacenter, got, c.want)
 		}
 	}
 }

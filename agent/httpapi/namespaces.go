@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -116,3 +117,5 @@ func (a *API) checkJobNamespace(ctx context.Context, job *sheaf.Job) error {
 	}
 	return nil
 }
+
+func orDefault(namespace string) string { return cmp.Or(namespace, sheaf.DefaultNamespace) }

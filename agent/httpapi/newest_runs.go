@@ -28,7 +28,7 @@ func (p RunsParams) includes(ctx context.Context, namespace string, status sheaf
 		(namespace == orDefault(p.Namespace) || p.Namespace == state.AllNamespaces && aclFrom(ctx).Allows(ReadJobs, namespace))
 }
 
-// viewRuns checks the caller's rights, and waits for a change of the runs if the request asks for that.
+// viewRuns checks the caller's permissions, and waits for a change of the runs if the read is blocking.
 func (a *API) viewRuns(ctx context.Context, read ReadParams, p RunsParams) (*state.Snapshot, ReadHeaders, error) {
 	if p.Namespace != state.AllNamespaces {
 		if err := checkNamespace(ctx, orDefault(p.Namespace)); err != nil {
@@ -47,7 +47,7 @@ func (a *API) readRuns(ctx context.Context, p RunsParams, prefix, expression str
 	q := runlist.Query{Namespace: orDefault(p.Namespace), Name: p.Name, Prefix: prefix}
 	match := func(*state.Run) (bool, error) { return true, nil }
 	if filter != nil {
-		// A filter must not see runs that its caller may not read: its errors would tell of them.
+		// A filter must not see runs that its caller may not read: its errors would reveal them.
 		callerACL := aclFrom(ctx)
 		q.Filter = strconv.Quote(expression) + p.Status
 		for n := range a.Server.Snapshot().Namespaces() {
@@ -72,7 +72,7 @@ func (a *API) readRuns(ctx context.Context, p RunsParams, prefix, expression str
 	return err
 }
 
-// runKind is a namespace and a status. Runs are counted by kind, so that rights are checked once for each.
+// runKind is a namespace and a status. Runs are counted by kind, so that permissions are checked once for each.
 type runKind struct {
 	namespace unique.Handle[string]
 	status    unique.Handle[sheaf.RunStatus]
@@ -124,7 +124,8 @@ func (a *API) runTotals(ctx context.Context, in *struct {
 	type count struct{ all, lastDay int }
 	counts := map[runKind]*count{}
 	err = a.readRuns(ctx, in.RunsParams, in.Prefix, in.Filter, func(snap *state.Snapshot, all []runlist.Entry) {
-		yesterday := max(snap.TimeMs(), a.Server.AccessMs()) - (24 * time.Hour).Milliseconds() // an idle log's time stands still
+		// the log's time does not advance while it is idle
+		yesterday := max(snap.TimeMs(), a.Server.AccessMs()) - (24 * time.Hour).Milliseconds()
 		var last runKind
 		var c *count
 		for i := range all {

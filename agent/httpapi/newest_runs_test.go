@@ -19,12 +19,12 @@ func TestNewestRuns(t *testing.T) {
 		code, h, body := s.call("GET", "/v1/jobs?newest=true&per_page=1&next_token="+next, "")
 		var page []sheaf.RunStub
 		if err := json.Unmarshal([]byte(body), &page); err != nil || code != 200 || len(page) != 1 {
-			t.Fatalf("%d %s", code, body)
+			t.Fatalf("got %d %s, want one run", code, body)
 		}
 		next, ids = h.Get("X-Sheaf-NextToken"), ids+string(page[0].ID)
 	}
 	if ids != "acb" || next != "" {
-		t.Errorf("the newest runs are %q, want acb; then %q", ids, next)
+		t.Errorf("got runs %q and next token %q, want acb and none", ids, next)
 	}
 	for path, want := range map[string]string{
 		"/v1/jobs?newest=true&prefix=x":                       `[]`,
@@ -40,13 +40,13 @@ func TestNewestRuns(t *testing.T) {
 		"/v1/job/a/grid?packed=true&by=attempts":              "1\xc9\x01",
 	} {
 		if code, _, body := s.call("GET", path, ""); code != 200 || body != want && body != want+"\n" {
-			t.Errorf("GET %s: %d %q, want %q", path, code, body, want)
+			t.Errorf("GET %s: got %d %q, want %q", path, code, body, want)
 		}
 	}
 	if _, _, body := s.call("GET", "/v1/jobs?ids=c,gone,a,c", ""); strings.Count(body, `"id":`) != 2 || strings.Contains(body, `"id":"b"`) {
-		t.Errorf("the runs a and c: %s", body)
+		t.Errorf("the runs a and c: got %s, want only these two", body)
 	}
 	if code, _, body := s.call("GET", "/v1/jobs?newest=true&next_token=azphLTE", ""); code != 400 {
-		t.Errorf("the token of another list: %d %s", code, body)
+		t.Errorf("the token of another list: got %d %s, want 400", code, body)
 	}
 }

@@ -161,7 +161,7 @@ func (s *testAgent) document(t *testing.T) *document {
 	}
 	for _, ref := range regexp.MustCompile(`"\$ref":"#/components/schemas/([^"]*)"`).FindAllSubmatch(raw, -1) {
 		if _, ok := d.Components.Schemas[string(ref[1])]; !ok {
-			t.Errorf("%s leads nowhere", ref[0])
+			t.Errorf("%s does not resolve", ref[0])
 		}
 	}
 	return d
@@ -175,14 +175,14 @@ func TestDocumentIsComplete(t *testing.T) {
 	s := startAgent(t)
 	d := s.document(t)
 	if !strings.HasPrefix(d.OpenAPI, "3.") || d.Components.SecuritySchemes["token"] == nil {
-		t.Errorf("version %q, security schemes %v", d.OpenAPI, d.Components.SecuritySchemes)
+		t.Errorf("got version %q, security schemes %v, want 3.x with a token scheme", d.OpenAPI, d.Components.SecuritySchemes)
 	}
 	ids, described := map[string]bool{}, 0
 	for _, item := range d.Paths {
 		described += len(item)
 	}
 	if rows := len(httpapi.Table()); described != rows {
-		t.Errorf("%d operations are described, the table has %d", described, rows)
+		t.Errorf("got %d operations in the document, want %d", described, rows)
 	}
 	for _, row := range httpapi.Table() {
 		location := row.Method + " " + row.Path
@@ -192,11 +192,12 @@ func TestDocumentIsComplete(t *testing.T) {
 			continue
 		}
 		if op.OperationID == "" || ids[op.OperationID] || op.Summary == "" || op.Capability != string(row.Capability) {
-			t.Errorf("%s: ID %q, summary %q, capability %q", location, op.OperationID, op.Summary, op.Capability)
+			t.Errorf("%s: got ID %q, summary %q, capability %q, want those of the table",
+				location, op.OperationID, op.Summary, op.Capability)
 		}
 		ids[op.OperationID] = true
 		if (row.Capability == httpapi.Anyone) != (len(op.Security) == 0) {
-			t.Errorf("%s: needs %s, security %v", location, row.Capability, op.Security)
+			t.Errorf("%s needs %s: got security %v, want it only on guarded endpoints", location, row.Capability, op.Security)
 		}
 		var params []string
 		for _, p := range op.Parameters {
@@ -211,7 +212,7 @@ func TestDocumentIsComplete(t *testing.T) {
 			}
 		}
 		if strings.Contains(row.Path, "{job}") && !slices.Contains(params, "query namespace") {
-			t.Errorf("%s: a run is found in a namespace, which the endpoint does not take", location)
+			t.Errorf("%s: got no namespace parameter, want one for finding the run", location)
 		}
 		if op.Responses["default"].Content["application/problem+json"].Schema == nil {
 			t.Errorf("%s: its errors are not described", location)
@@ -227,7 +228,7 @@ func TestDocumentIsComplete(t *testing.T) {
 // samples are the values of path and query parameters. An endpoint that needs other parameters fails the test.
 var samples = map[string]string{"job": "first", "n": "0", "node": "dev", "partition": "0", "path": "out/x"}
 
-// expectedErrors are endpoints that a dev agent without ACLs, secrets or outputs refuses, with the status.
+// expectedErrors are endpoints that a dev agent without ACLs, secrets or outputs rejects, with the status.
 var expectedErrors = map[string]int{
 	"/v1/job/{job}/file":   http.StatusBadRequest, // the run has no outputs
 	"/v1/operator/keyring": http.StatusConflict,   // gossip is not encrypted
@@ -266,7 +267,7 @@ func TestResponsesMatchTheDocument(t *testing.T) {
 		missing := strings.Contains(path, "//") || strings.HasSuffix(path, "/") ||
 			status == http.StatusNotFound && strings.Contains(row.Path, "{")
 		if status != http.StatusOK && !missing && (!expectsError || status != want) && !strings.HasPrefix(row.Path, "/v1/acl/") {
-			t.Errorf("GET %s: %d %.300s", path, status, strings.Join(lines, "\n"))
+			t.Errorf("GET %s: got %d %.300s, want 200", path, status, strings.Join(lines, "\n"))
 			continue
 		}
 		if kind == "" && len(lines) == 0 { // an empty stream
@@ -274,7 +275,7 @@ func TestResponsesMatchTheDocument(t *testing.T) {
 		}
 		media, ok := reply.Content[kind]
 		if !ok {
-			t.Errorf("GET %s: %d is sent as %q, which is not described", path, status, kind)
+			t.Errorf("GET %s: got status %d as %q, want a described media type", path, status, kind)
 			continue
 		}
 		if !strings.Contains(kind, "json") || row.Path == "/v1/openapi.json" {
@@ -290,7 +291,7 @@ func TestResponsesMatchTheDocument(t *testing.T) {
 		}
 	}
 	if called < 20 {
-		t.Errorf("only %d endpoints were called", called)
+		t.Errorf("got %d endpoints called, want at least 20", called)
 	}
 }
 

@@ -9,11 +9,12 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/server"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// maxSnapshot bounds a snapshot to restore: the disk must have room for two copies.
+// maxSnapshot bounds a snapshot to restore: the disk must have space for two copies.
 const maxSnapshot = 64 << 30
 
 // maxProfile is the longest duration of a CPU profile, in seconds.
@@ -46,7 +47,7 @@ func (a *API) levels(context.Context, *struct{}) (*Body[api.Levels], error) {
 	return &Body[api.Levels]{Body: out}, nil
 }
 
-// levelWaitReason says why a server keeps the log from the newest level, and what to do.
+// levelWaitReason explains why a server keeps the log from the newest level, and what to do.
 func levelWaitReason(w server.LevelBlocker) string {
 	switch {
 	case w.Limited:
@@ -152,10 +153,7 @@ func (a *API) profile(w http.ResponseWriter, r *http.Request, in *struct {
 			return sheaf.Conflict.New("another CPU profile is in progress").WithCause(err).WithHint("try again later")
 		}
 		defer pprof.StopCPUProfile()
-		select {
-		case <-time.After(time.Duration(min(max(in.Seconds, 1), maxProfile)) * time.Second):
-		case <-r.Context().Done():
-		}
+		_ = wait.Sleep(r.Context(), time.Duration(min(max(in.Seconds, 1), maxProfile))*time.Second) // a disconnect ends the profile early
 		return nil
 	}
 	p := pprof.Lookup(in.Profile)

@@ -61,14 +61,13 @@ func (p PageParams) number() (int, error) {
 // size returns the number of items of a full page.
 func (p PageParams) size() int { return min(cmp.Or(p.PerPage, defaultPerPage), maxPerPage) }
 
-// skips reports whether a key lies before the page that begins at from.
+// skips reports whether a key sorts before the page that begins at from.
 func (p PageParams) skips(key, from string) bool {
 	return from != "" && (!p.Reverse && key < from || p.Reverse && key > from)
 }
 
-// Page returns one page of items, which must be in ascending order of key, and the token of the next page. It looks at
-// all items before the page, and Reverse collects all items first, so it suits only short lists. For others there is
-// [PageFrom].
+// Page returns one page of items, which must be in ascending order of key, and the token of the next page. It scans all items
+// before the page, and Reverse collects all items first, so it suits only short lists. For others there is [PageFrom].
 func Page[T any](ctx context.Context, p PageParams, items iter.Seq[T], key func(T) string) (page []T, next string, err error) {
 	return PageFrom(ctx, p, func(from string) iter.Seq[T] {
 		if p.Reverse {

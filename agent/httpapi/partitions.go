@@ -258,7 +258,7 @@ func awaitedRegions(regions []sheaf.RunRegion) []api.Reason {
 			msg = fmt.Sprintf("has not answered since %s, and %d partitions wait for it",
 				x.SilentSince.Format(time.TimeOnly), p.Pending+p.Assigned+p.Running)
 		case p.Pending > 0 && p.Assigned+p.Running > 0:
-			msg = fmt.Sprintf("%d partitions wait for room there, and it has %d", p.Pending, p.Assigned+p.Running)
+			msg = fmt.Sprintf("%d partitions wait for capacity there, and %d are assigned or running", p.Pending, p.Assigned+p.Running)
 		default:
 			continue
 		}
@@ -268,7 +268,7 @@ func awaitedRegions(regions []sheaf.RunRegion) []api.Reason {
 	return list
 }
 
-// displayName returns how people call a node. Regions are listed among the nodes of a run.
+// displayName returns the display name of a node. Regions are listed among the nodes of a run.
 func displayName(n *state.Node) string {
 	if n.Remote != "" {
 		return sheaf.NameOfNode(n.ID)

@@ -120,7 +120,7 @@ func (a *API) planInRegion(ctx context.Context, r *api.PlanRegion, share *sheaf.
 	return reply, err
 }
 
-// estimateShares spreads partitions over the regions in proportion to their room.
+// estimateShares spreads partitions over the regions in proportion to their free slots.
 func estimateShares(regions []api.PlanRegion, partitions int) {
 	capacity := 0
 	for _, r := range regions {
@@ -140,7 +140,7 @@ func estimateShares(regions []api.PlanRegion, partitions int) {
 	}
 }
 
-// shareRejection says why this region would not run a share of another region's job, or "".
+// shareRejection explains why this region would not run a share of another region's job, or "".
 func (a *API) shareRejection(home string, share *sheaf.Job) string {
 	if err := a.Server.RegionRejection(home); err != nil {
 		return err.Error()

@@ -20,7 +20,7 @@ func (p *Preconditions) handle(a *API, w http.ResponseWriter) bool {
 		writeProblem(w, a.log, &Problem{
 			Title: http.StatusText(http.StatusPreconditionFailed), Status: http.StatusPreconditionFailed, Code: sheaf.Conflict,
 			Field:  "If-Match",
-			Detail: "the file has the ETag " + tag, Hint: "ask for the file again without If-Match",
+			Detail: "the file has the ETag " + tag, Hint: "request the file again without If-Match",
 		})
 		return true
 	}

@@ -19,7 +19,7 @@ func TestContainsETag(t *testing.T) {
 		{``, false, false},
 	} {
 		if s, w := containsETag(c.list, `"a"`, false), containsETag(c.list, `"a"`, true); s != c.strong || w != c.weak {
-			t.Errorf("%s: %v and %v, want %v and %v", c.list, s, w, c.strong, c.weak)
+			t.Errorf("%s: got %v and %v, want %v and %v", c.list, s, w, c.strong, c.weak)
 		}
 	}
 }

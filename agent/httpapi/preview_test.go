@@ -46,13 +46,14 @@ func TestPreviewOfLargePartition(t *testing.T) {
 			}
 			if len(got) == 0 && (line.Atoms[0].Path != "/in/"+name(0) || line.Atoms[len(line.Atoms)-1].Path != "/in/"+name(files-2) ||
 				brief && line.Count != files-1) {
-				t.Errorf("brief %v: the first partition has %d atoms, from %s", brief, line.Count, line.Atoms[0].Path)
+				t.Errorf("brief %v: got %d atoms from %s in the first partition, want all files but the last",
+					brief, line.Count, line.Atoms[0].Path)
 			}
 			got = append(got, len(line.Atoms))
 			return nil
 		})
 		if err != nil || total.Atoms != files || fmt.Sprint(got) != fmt.Sprint(want) {
-			t.Errorf("brief %v: %v atoms, want %v; %+v, %v", brief, got, want, total, err)
+			t.Errorf("brief %v: got %v atoms, want %v; %+v, %v", brief, got, want, total, err)
 		}
 	}
 }

@@ -100,7 +100,7 @@ func toProblem(err error) *Problem {
 // writeProblem sends an error response from a raw handler.
 func writeProblem(w http.ResponseWriter, log *slog.Logger, err error) {
 	p := toProblem(err)
-	if p.Status >= http.StatusInternalServerError && !errors.Is(err, context.Canceled) { // else the caller gave up
+	if p.Status >= http.StatusInternalServerError && !errors.Is(err, context.Canceled) { // else the caller disconnected
 		log.Warn("request failed", "error", err)
 	}
 	w.Header().Set("Content-Type", "application/problem+json")
@@ -112,7 +112,7 @@ func writeProblem(w http.ResponseWriter, log *slog.Logger, err error) {
 	}
 }
 
-// setLocation copies from huma's error where and why it refused a request: a parameter by its name, or a key of the body.
+// setLocation copies from huma's error where and why it rejected a request: a parameter by its name, or a key of the body.
 func (p *Problem) setLocation(d *huma.ErrorDetail) {
 	_, name, ok := strings.Cut(d.Location, ".")
 	if p.Field = d.Location; ok {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -25,11 +26,11 @@ const (
 	shardBatchSize    = 256  // partitions whose atoms are read together
 )
 
-// provenance lists the partitions that made a file of the result, or all files below a directory, and what they read.
-// It streams the manifest and keeps only the listed parts and one bit per partition.
+// provenance lists the partitions that produced a file of the result, or all files below a directory, and what they read. It
+// streams the manifest and keeps only the listed parts and one bit per partition.
 func (a *API) provenance(w http.ResponseWriter, r *http.Request, in *struct {
 	RunRead
-	Path  string `query:"path" required:"true" maxLength:"4200" doc:"name of the output and path within it; or stdout, stderr, or a path below partitions/ in the result's folder"`
+	Path  string `query:"path" required:"true" maxLength:"4200" doc:"OUTPUT/PATH, stdout, stderr, or a path below partitions/"`
 	Parts string `query:"parts" maxLength:"6" doc:"maximum number of parts; default: 100, at most 10000"`
 	Atoms string `query:"atoms" maxLength:"7" doc:"maximum number of atoms per part; default: 100"`
 }) error {
@@ -191,7 +192,7 @@ func (o *provenanceBuilder) addPart(p sheaf.Part) error {
 
 // prune drops all but the lowest partitions.
 func (o *provenanceBuilder) prune() {
-	partitions := o.lowest()
+	partitions := slices.Sorted(maps.Keys(o.sums))
 	o.last = 0
 	for i, p := range partitions {
 		if i < o.maxParts {
@@ -203,20 +204,11 @@ func (o *provenanceBuilder) prune() {
 	}
 }
 
-func (o *provenanceBuilder) lowest() []int {
-	all := make([]int, 0, len(o.sums))
-	for p := range o.sums {
-		all = append(all, p)
-	}
-	slices.Sort(all)
-	return all
-}
-
 // end completes the first line.
 func (o *provenanceBuilder) end() {
 	if o.dir {
 		o.file.Files = o.files
-		for i, p := range o.lowest() {
+		for i, p := range slices.Sorted(maps.Keys(o.sums)) {
 			if i < o.maxParts {
 				o.parts = append(o.parts, *o.sums[p])
 			}
@@ -244,7 +236,7 @@ func (o *provenanceBuilder) end() {
 	}
 }
 
-// writeParts writes the listed parts, each with the execution that made it and the atoms that it read.
+// writeParts writes the listed parts, each with the execution that produced it and the atoms that it read.
 func (a *API) writeParts(ctx context.Context, o *provenanceBuilder, atoms int, out *ndjsonWriter) error {
 	for from := 0; from < len(o.parts); {
 		if p := &o.parts[from]; o.run.IsReduce(p.Partition) { // it read the merged outputs, which have their own provenance

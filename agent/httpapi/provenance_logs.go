@@ -33,7 +33,7 @@ func parseLogPath(job *sheaf.Job, path string) (logFile, bool) {
 	return logFile{clean, i}, len(parts) == 2 || slices.Contains(append(logs, "exit_code"), parts[2])
 }
 
-// addLogFile collects the partitions that a printed file comes from: those that ended, in order.
+// addLogFile collects the partitions that a log file comes from: those that ended, in order.
 func (o *provenanceBuilder) addLogFile(x logFile) error {
 	t, image := &o.run.Job.Task, o.run.Image
 	if o.run.IsReduce(x.partition) {

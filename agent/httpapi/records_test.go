@@ -34,6 +34,6 @@ func TestRecordsOfManyFiles(t *testing.T) {
 		return nil
 	})
 	if err != nil || listed != files || lines < 2 {
-		t.Errorf("%d files in %d lines, %v", listed, lines, err)
+		t.Errorf("got %d files in %d lines, %v, want %d files in several lines", listed, lines, err, files)
 	}
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// forgetTimeout bounds how long another server may take to forget a region, or to say which ones are not accepted.
+// forgetTimeout bounds how long another server may take to forget a region, or to list the rejected ones.
 const forgetTimeout = 2 * time.Second
 
 // acceptRegion accepts that a region continues from a restored snapshot, or as another cluster.
@@ -52,7 +52,7 @@ func (a *API) otherRegion(name string) (federation.Region, error) {
 		WithHint("known: " + strings.Join(names, ", "))
 }
 
-// removeRegion ends all claims of a region for good, and makes the servers of this one forget it.
+// removeRegion ends all claims of a region permanently, and makes the servers of this one forget it.
 func (a *API) removeRegion(ctx context.Context, in *struct{ Body api.RegionRemoval }) (*Body[api.RegionClaims], error) {
 	x, err := a.otherRegion(in.Body.Region)
 	if err != nil {
@@ -135,8 +135,7 @@ func (a *API) forgetRegion(_ context.Context, in *struct{ Body api.RegionRequest
 	return &struct{}{}, a.Server.ForgetRegion(in.Body.Region)
 }
 
-// regionRejections returns why this region takes no work of others, by region. Only the leader knows it, so that other
-// servers ask it.
+// regionRejections returns why this region rejects the work of others, by region. Only the leader knows it, so other servers query it.
 func (a *API) regionRejections(ctx context.Context) map[string]string {
 	reasons := map[string]string{}
 	if a.Server == nil || a.Regions == nil {

@@ -26,21 +26,21 @@ func (a *API) regionStatus(ctx context.Context, _ *struct{}) (*Body[[]api.Region
 		for _, x := range a.Regions.List() {
 			r := toAPIRegion(x)
 			r.NotAccepted = rejections[x.Name]
-			if own := a.Self().Region; !x.Self && x.Name == own {
-				r.Problem = fmt.Sprintf("requests from here do not get there, because this region calls itself %q, too", own)
+			if local := a.Self().Region; !x.Self && x.Name == local {
+				r.Problem = fmt.Sprintf("requests from here do not get there, because this region calls itself %q, too", local)
 			}
 			out = append(out, r)
 		}
 		return &Body[[]api.Region]{Body: out}, nil
 	}
-	own := api.Region{Name: a.Self().Region, OwnName: a.Self().Region, Here: true, Reachable: true, Servers: []api.RegionServer{}}
+	local := api.Region{Name: a.Self().Region, OwnName: a.Self().Region, Here: true, Reachable: true, Servers: []api.RegionServer{}}
 	leader, _ := a.Server.Leader()
 	for _, m := range a.proxy.LocalServers() {
-		own.Cluster = m.Cluster
-		own.Servers = append(own.Servers,
+		local.Cluster = m.Cluster
+		local.Servers = append(local.Servers,
 			api.RegionServer{Name: m.Name, Address: m.Address, Version: m.Version, Reachable: true, Leader: m.Address == leader})
 	}
-	return &Body[[]api.Region]{Body: append(out, own)}, nil
+	return &Body[[]api.Region]{Body: append(out, local)}, nil
 }
 
 func toAPIRegion(x federation.Region) api.Region {

@@ -37,7 +37,7 @@ func (a *API) locateExecution(ctx context.Context, in ExecutionRead) (*state.Run
 	return run, p, conn, err
 }
 
-// dialPartitionNode connects to the node of a partition's latest execution, or returns why there is none to ask.
+// dialPartitionNode connects to the node of a partition's latest execution, or returns why there is none.
 func (a *API) dialPartitionNode(snap *state.Snapshot, run *state.Run, p sheaf.Partition) (wire.NodesClient, error) {
 	// A node that has reported an output as missing may still have its logs and other files.
 	if lost := a.Server.OutputLoss(snap, run, p.Index); lost != nil && (p.Node == "" || lost.Class == sheaf.Unavailable) {
@@ -73,7 +73,7 @@ func producer(run *state.Run, p sheaf.Partition) (sheaf.RunID, int) {
 	return run.ID, p.Index
 }
 
-// results streams the manifest of the merged result from the node that made it.
+// results streams the manifest of the merged result from the node that built it.
 func (a *API) results(w http.ResponseWriter, r *http.Request, in *struct {
 	RunRead
 	Preconditions
@@ -113,8 +113,8 @@ func withLossHint(run *state.Run, err error) error {
 	return err
 }
 
-// openMergedManifest opens the manifest of a run's merged result on the node that made it. paths, unless nil, names the wanted lines;
-// a node of an earlier version sends all.
+// openMergedManifest opens the manifest of a run's merged result on the node that built it. paths, unless nil, names the wanted
+// lines; a node of an earlier version sends all.
 func (a *API) openMergedManifest(ctx context.Context, snap *state.Snapshot, run *state.Run,
 	paths *wire.ResultPaths) (grpc.ServerStreamingClient[wire.ResultPiece], sheaf.NodeID, error) {
 	if !run.Result.Sealed {
@@ -133,8 +133,8 @@ func (a *API) openMergedManifest(ctx context.Context, snap *state.Snapshot, run 
 	return stream, node.ID, nodeError(node.ID, err)
 }
 
-// copyStream copies a node's stream to the response. After the first bytes, an error can only break the connection, so that
-// no caller takes a partial response for a complete one.
+// copyStream copies a node's stream to the response. After the first bytes, an error can only break the connection, so that no
+// caller mistakes a partial response for a complete one.
 func copyStream[T any](w http.ResponseWriter, node sheaf.NodeID, recv func() (T, error), data func(T) []byte) error {
 	flush := http.NewResponseController(w)
 	for sent := false; ; sent = true {
@@ -155,7 +155,7 @@ func copyStream[T any](w http.ResponseWriter, node sheaf.NodeID, recv func() (T,
 	}
 }
 
-// logs sends a partition's stdout or stderr so far, and follows it if asked.
+// logs sends a partition's stdout or stderr so far, and follows it on request.
 func (a *API) logs(w http.ResponseWriter, r *http.Request, in *struct {
 	ExecutionRead
 	Stderr bool   `query:"stderr" doc:"return stderr instead of stdout"`

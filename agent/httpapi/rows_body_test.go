@@ -50,11 +50,13 @@ func TestCutter(t *testing.T) {
 			`{"job": {"name":"x","split": {"rows": {"values": null , "columns":["a","b"]}}}, "id":"r"}`,
 			[][]string{{"1", `a"b`}, {"é", "é\n"}}},
 		`{"job":{"split":{"rows":{"values":[]}}}}`: {`{"job":{"split":{"rows":{"values":null}}}}`, nil},
-		`{"values":[["1"]],"job":{"values":[["2"]],"x":[{"split":[]},"]"]}}`: {`{"values":[["1"]],"job":{"values":[["2"]],"x":[{"split":[]},"]"]}}`,
+		`{"values":[["1"]],"job":{"values":[["2"]],` +
+			`"x":[{"split":[]},"]"]}}`: {`{"values":[["1"]],"job":{"values":[["2"]],"x":[{"split":[]},"]"]}}`,
 			nil},
 		`{"job":{"split":{"rows":{"values":[["1"]],"values":[["2"]]}}}}`: {`{"job":{"split":{"rows":{"values":null,"values":[["2"]]}}}}`,
 			[][]string{{"1"}}},
-		`{"job":{"split":{"rows":{"values":"text","count":12,"file":null}}}}`: {`{"job":{"split":{"rows":{"values":"text","count":12,"file":null}}}}`,
+		`{"job":{"split":{"rows":{"values":"text",` +
+			`"count":12,"file":null}}}}`: {`{"job":{"split":{"rows":{"values":"text","count":12,"file":null}}}}`,
 			nil},
 		`{"job":`: {`{"job":`, nil},
 		`]`:       {`]`, nil},
@@ -65,7 +67,7 @@ func TestCutter(t *testing.T) {
 			"byte by byte": iotest.OneByteReader(strings.NewReader(body))} {
 			rest, values, _ := extractTable(t, in, 1<<20)
 			if rest != want.rest || !reflect.DeepEqual(values, want.values) {
-				t.Errorf("%s, %s: rest %s, values %q", body, name, rest, values)
+				t.Errorf("%s, %s: got rest %s, values %q, want %s, %q", body, name, rest, values, want.rest, want.values)
 			}
 		}
 	}
@@ -90,7 +92,7 @@ func TestTableExtractorRejects(t *testing.T) {
 	} {
 		_, _, err := extractTable(t, strings.NewReader(`{"job":{"split":{"rows":{"values":`+values+`}}}}`), 1<<20)
 		if err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%.40s: %v, want %q", values, err, want)
+			t.Errorf("%.40s: got %v, want %q", values, err, want)
 		}
 	}
 }
@@ -101,7 +103,7 @@ var longValue = strings.Repeat("x", 7*sheaf.MaxRowKey)
 func TestCutterIsBounded(t *testing.T) {
 	c := &cutter{in: bufio.NewReader(strings.NewReader(`{"job":"` + longValue + `"}`)), max: 1000}
 	if err := c.value([]string{"job"}); err == nil || len(c.rest) != 1000 {
-		t.Errorf("%d bytes are held, %v", len(c.rest), err)
+		t.Errorf("got %d bytes buffered, %v, want 1000 and an error", len(c.rest), err)
 	}
 }
 
@@ -120,7 +122,7 @@ func FuzzCutter(f *testing.F) {
 		}
 		var remainder any
 		if err := json.Unmarshal([]byte(rest), &remainder); err != nil {
-			t.Fatalf("%q leaves %q: %v", body, rest, err)
+			t.Fatalf("%q: got rest %q (%v), want valid JSON", body, rest, err)
 		}
 		node := remainder
 		for _, key := range []string{"job", "split", "rows"} {
@@ -136,7 +138,7 @@ func FuzzCutter(f *testing.F) {
 		}
 		node.(map[string]any)["values"] = back
 		if !reflect.DeepEqual(remainder, want) {
-			t.Errorf("%q is read as %v", body, remainder)
+			t.Errorf("%q: got %v, want the same document", body, remainder)
 		}
 	})
 }

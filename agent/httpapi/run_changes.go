@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"context"
+	"strings"
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/server"
@@ -52,15 +53,11 @@ func (a *API) listEvaluations(ctx context.Context, in *struct {
 	items := func(yield func(sheaf.Evaluation) bool) {
 		for _, e := range a.Server.Evaluations() {
 			if (in.Namespace == "*" || e.Namespace == orDefault(in.Namespace)) && callerACL.Allows(ReadJobs, e.Namespace) &&
-				hasPrefix(e.Run, in.Prefix) && !yield(e) {
+				strings.HasPrefix(string(e.Run), in.Prefix) && !yield(e) {
 				return
 			}
 		}
 	}
 	page, next, err := Page(ctx, in.PageParams, items, func(e sheaf.Evaluation) string { return string(e.Run) })
 	return &Body[[]sheaf.Evaluation]{ReadHeaders{NextToken: next}, page}, err
-}
-
-func hasPrefix(id sheaf.RunID, prefix string) bool {
-	return len(id) >= len(prefix) && string(id[:len(prefix)]) == prefix
 }

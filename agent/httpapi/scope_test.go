@@ -42,10 +42,12 @@ var requestBodies = map[string]string{
 const hiddenJob = `{"name":"hidden","namespace":"red","count":2,"task":{"name":"t","driver":"mock","config":{"duration":"1h"}}}`
 
 // hiddenStanding is a job that the cluster keeps.
-const hiddenStanding = `{"name":"nope","namespace":"red","count":1,"task":{"name":"t","driver":"mock","config":{"duration":"1h"}},"periodic":{"cron":"@yearly"}}`
+const hiddenStanding = `{"name":"nope","namespace":"red","count":1,"task":{"name":"t","driver":"mock","config":{"duration":"1h"}},` +
+	`"periodic":{"cron":"@yearly"}}`
 
 // hiddenRetries is a job whose partitions fail and are retried after an hour.
-const hiddenRetries = `{"name":"hidden","namespace":"red","count":1,"retry":{"attempts":3,"delay":"1h","max_delay":"1h"},"task":{"name":"t","driver":"mock","config":{"exit_code":1}}}`
+const hiddenRetries = `{"name":"hidden","namespace":"red","count":1,"retry":{"attempts":3,"delay":"1h","max_delay":"1h"},` +
+	`"task":{"name":"t","driver":"mock","config":{"exit_code":1}}}`
 
 // send sends an endpoint's request about things in namespace red.
 func (s *testAgent) send(row httpapi.Row, namespace, secret string) (int, string) {
@@ -93,7 +95,7 @@ func (s *testAgent) send(row httpapi.Row, namespace, secret string) (int, string
 }
 
 // TestEveryEndpointIsolatesNamespaces walks through the table: a caller that holds an endpoint's capability in one
-// namespace is refused in another, and learns nothing about its contents.
+// namespace is rejected in another, and learns nothing about its contents.
 func TestEveryEndpointIsolatesNamespaces(t *testing.T) {
 	startAgentWithACLs(t).testNamespaceIsolation(t)
 }
@@ -118,11 +120,11 @@ func (s *testAgent) testNamespaceIsolation(t *testing.T) {
 		t.Fatal(err)
 	}
 	if status, _, body := s.callAs("PUT", "/v1/jobs", `{"id":"hidden-1","job":`+hiddenJob+`}`, firstSecret); status != http.StatusOK {
-		t.Fatalf("submit: %d %s", status, body)
+		t.Fatalf("submit: got %d %s, want 200", status, body)
 	}
 	if status, _, body := s.callAs("PUT", "/v1/jobs", `{"id":"hidden-waits","job":`+hiddenRetries+`}`,
 		firstSecret); status != http.StatusOK {
-		t.Fatalf("submit: %d %s", status, body)
+		t.Fatalf("submit: got %d %s, want 200", status, body)
 	}
 	await(t, "the cluster keeps a job", func() (bool, any) { // once the level of its log allows it
 		status, _, body := s.callAs("PUT", "/v1/standing", `{"job":`+hiddenStanding+`}`, firstSecret)
@@ -137,7 +139,7 @@ func (s *testAgent) testNamespaceIsolation(t *testing.T) {
 			break
 		}
 		if time.Now().After(deadline) {
-			t.Fatal("nothing waits for its placement")
+			t.Fatal("timed out waiting for the evaluation")
 		}
 	}
 	for index := uint64(0); ; { // until there is something to hide on the node, too
@@ -182,22 +184,24 @@ func (s *testAgent) testNamespaceIsolation(t *testing.T) {
 			// Unreadable things look missing. Endpoints that read nothing may name the missing capability.
 			if hidden := row.Scope == "run" || row.Method == http.MethodGet; hidden && status != http.StatusNotFound ||
 				!hidden && status != http.StatusForbidden {
-				t.Errorf("%s in red, with %s in blue: %d %s", endpoint, row.Capability, status, body)
+				t.Errorf("%s in red, with %s in blue: got %d %s, want it rejected", endpoint, row.Capability, status, body)
 			}
 			if row.Capability == acl.ReadJobs {
 				continue
 			}
 			if status, body := s.send(row, "red", readRed[row.Capability]); status != http.StatusForbidden &&
 				(status != http.StatusNotFound || row.Method != http.MethodGet || row.Scope != "body") {
-				t.Errorf("%s in red, with read-jobs there and %s in blue: %d %s", endpoint, row.Capability, status, body)
+				t.Errorf("%s in red, with read-jobs there and %s in blue: got %d %s, want it rejected",
+					endpoint, row.Capability, status, body)
 			}
 		case "list":
 			if status, body := s.send(row, "red", inBlue[row.Capability]); status != http.StatusForbidden && row.Path != "/v1/events" {
-				t.Errorf("%s in red, with %s in blue: %d %s", endpoint, row.Capability, status, body)
+				t.Errorf("%s in red, with %s in blue: got %d %s, want it rejected", endpoint, row.Capability, status, body)
 			}
 			if status, body := s.send(row, "*", inBlue[row.Capability]); row.Method == http.MethodGet &&
 				(status != http.StatusOK || strings.Contains(body, hiddenName)) {
-				t.Errorf("%s in all namespaces, with %s in blue: %d %s", endpoint, row.Capability, status, body)
+				t.Errorf("%s in all namespaces, with %s in blue: got %d %s, want 200 without red's names",
+					endpoint, row.Capability, status, body)
 			}
 		default:
 			// An agent's log may name runs; it is only for operators.
@@ -207,13 +211,13 @@ func (s *testAgent) testNamespaceIsolation(t *testing.T) {
 			if status, body := s.send(row, "*", inBlue[row.Capability]); status == http.StatusForbidden ||
 				strings.Contains(body, hiddenName) ||
 				strings.Contains(body, `"red"`) {
-				t.Errorf("%s tells of namespace red, or is refused: %d %s", endpoint, status, body)
+				t.Errorf("%s: got %d %s, want access without any trace of namespace red", endpoint, status, body)
 			}
 		}
 	}
 	for scope, minimum := range map[string]int{"run": 15, "body": 5, "list": 4, "everywhere": 10, "somewhere": 1} {
 		if seen[scope] < minimum {
-			t.Errorf("only %d endpoints are tried of scope %s", seen[scope], scope)
+			t.Errorf("got %d endpoints of scope %s, want at least %d", seen[scope], scope, minimum)
 		}
 	}
 	// The same requests are valid: a caller with the capability in red succeeds. Requests that delete run last.
@@ -227,7 +231,7 @@ func (s *testAgent) testNamespaceIsolation(t *testing.T) {
 			missing := status == http.StatusNotFound && (row.Capability != acl.ReadOutputs || strings.Contains(body, "no run or job"))
 			if status == http.StatusUnauthorized || status == http.StatusForbidden ||
 				status == http.StatusBadRequest && !strings.HasSuffix(row.Path, "/file") || missing {
-				t.Errorf("%s %s in red, with %s there: %d %s", row.Method, row.Path, row.Capability, status, body)
+				t.Errorf("%s %s in red, with %s there: got %d %s, want access", row.Method, row.Path, row.Capability, status, body)
 			}
 		}
 	}
@@ -279,7 +283,7 @@ func TestOnlyTheTableRegistersHandlers(t *testing.T) {
 	}
 	for endpoint := range allowed {
 		if found[endpoint] == 0 {
-			t.Errorf("%s is not there any more: this test looks in the wrong place", endpoint)
+			t.Errorf("got no call %s, want one: update this test", endpoint)
 		}
 	}
 }

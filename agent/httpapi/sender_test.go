@@ -8,7 +8,7 @@ import (
 	"github.com/sheaf-run/agent/agent/httpapi/proxy"
 )
 
-// TestSenderIsNotForged: only an agent can say that a request comes from elsewhere.
+// TestSenderIsNotForged: only an agent can name another origin for a request.
 func TestSenderIsNotForged(t *testing.T) {
 	r := httptest.NewRequest(http.MethodDelete, "/v1/job/r", nil)
 	r.RemoteAddr = "192.0.2.7:1234"
@@ -17,7 +17,7 @@ func TestSenderIsNotForged(t *testing.T) {
 	r.Header.Set(headerCallerRegion, "eu")
 	a := &API{}
 	if s := a.requestSender(r); s.address != "192.0.2.7" || s.certificate != "" || s.region != "" || len(s.via) != 0 {
-		t.Errorf("the sender is %+v", s)
+		t.Errorf("got sender %+v, want the remote address and nothing from the headers", s)
 	}
 	headers := map[string]string{}
 	h := httptest.NewRecorder().Header()
@@ -26,6 +26,6 @@ func TestSenderIsNotForged(t *testing.T) {
 		headers[name] = h.Get(name)
 	}
 	if headers[headerOrigin] != "192.0.2.7" || headers[headerRequestID] == "" {
-		t.Errorf("other agents are told %v", headers)
+		t.Errorf("got headers %v, want the remote address and a request ID", headers)
 	}
 }

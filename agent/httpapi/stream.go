@@ -93,8 +93,13 @@ func (l *ndjsonWriter) end(err error) error {
 	if !l.sent {
 		return err
 	}
+	return l.enc.Encode(toStreamError(err))
+}
+
+// toStreamError converts an error to the last line of a stream.
+func toStreamError(err error) api.StreamError {
 	p := toProblem(err)
-	return l.enc.Encode(api.StreamError{Error: p.Code.New(p.Detail).WithField(p.Field).WithLimit(p.Limit).WithHint(p.Hint)})
+	return api.StreamError{Error: &sheaf.Error{Class: p.Code, Msg: p.Detail, Field: p.Field, Limit: p.Limit, Hint: p.Hint}}
 }
 
 // nodeError converts a node's gRPC error to a sheaf.Error.
@@ -114,5 +119,5 @@ func nodeError(node sheaf.NodeID, err error) error {
 	case codes.DataLoss:
 		class = sheaf.Internal
 	}
-	return class.Errorf("ask node %s: %s", node, s.Message())
+	return class.Errorf("query node %s: %s", node, s.Message())
 }

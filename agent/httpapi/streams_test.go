@@ -64,21 +64,21 @@ func TestEvents(t *testing.T) {
 	for _, want := range []string{"NodeRegistered", "RunRegistered", "PartitionsPlaced", "PartitionsSucceeded",
 		"RunStatusChanged succeeded"} {
 		if !strings.Contains(types(all), want) {
-			t.Errorf("no %s in %s", want, types(all))
+			t.Errorf("want %s, got %s", want, types(all))
 		}
 	}
 	runs, _ := collect(t, c, api.EventOptions{After: &zero, Topics: []sheaf.Topic{sheaf.TopicRun},
 		Filter: `was == "running" || type == "RunDeleted"`}, "RunDeleted")
 	if got := types(runs); got != "RunStatusChanged succeeded, RunDeleted succeeded" {
-		t.Errorf("filtered: %s", got)
+		t.Errorf("filtered: got %s, want the last two events of the run", got)
 	}
 	rest, _ := collect(t, c, api.EventOptions{After: &runs[0].Index, Topics: []sheaf.Topic{sheaf.TopicRun}}, "RunDeleted")
 	if got := types(rest); got != "RunDeleted succeeded" {
-		t.Errorf("resumed: %s", got)
+		t.Errorf("resumed: got %s, want only RunDeleted", got)
 	}
 	if got, _ := collect(t, c, api.EventOptions{After: &zero, Namespace: "other"}, "NodeRegistered"); slices.ContainsFunc(got,
 		func(e sheaf.Event) bool { return e.Namespace != "" }) {
-		t.Errorf("of another namespace: %s", types(got))
+		t.Errorf("other namespace: got %s, want no namespaced events", types(got))
 	}
 
 	// Heartbeats arrive without events, and only new events are sent.
@@ -88,7 +88,7 @@ func TestEvents(t *testing.T) {
 			t.Fatal(err)
 		}
 		if len(line.Events) > 0 || line.Index < runs[1].Index {
-			t.Fatalf("%+v", line)
+			t.Fatalf("got %+v, want a heartbeat without events", line)
 		}
 		if beats++; beats == 3 {
 			break
@@ -103,7 +103,7 @@ func TestEvents(t *testing.T) {
 		"/v1/agent/monitor?agent=foo": `there is no agent`,
 	} {
 		if status, _, body := s.call("GET", path, ""); status < 400 || !strings.Contains(body, want) {
-			t.Errorf("%s: %d %s", path, status, body)
+			t.Errorf("%s: got %d %s, want an error with %s", path, status, body, want)
 		}
 	}
 }
@@ -129,7 +129,7 @@ func TestServerSentEvents(t *testing.T) {
 		}
 		defer resp.Body.Close()
 		if got := resp.Header.Get("Content-Type"); got != "text/event-stream" {
-			t.Fatalf("sent as %s", got)
+			t.Fatalf("got Content-Type %s, want text/event-stream", got)
 		}
 		for in := bufio.NewScanner(resp.Body); in.Scan() && in.Text() != ""; {
 			if n, ok := strings.CutPrefix(in.Text(), "id: "); ok {
@@ -141,10 +141,10 @@ func TestServerSentEvents(t *testing.T) {
 	}
 	text, id := read("")
 	if !strings.Contains(text, `data: {"index":`) || !strings.Contains(text, "RunRegistered") || id == "" {
-		t.Errorf("got %s", text)
+		t.Errorf("got %s, want RunRegistered as an event with an ID", text)
 	}
 	if text, _ := read(id); strings.Contains(text, "RunRegistered") {
-		t.Errorf("resumed after %s: %s", id, text)
+		t.Errorf("resumed after %s: got %s, want no earlier events", id, text)
 	}
 }
 
@@ -166,7 +166,7 @@ func TestMonitor(t *testing.T) {
 	t.Error("the stream ended")
 }
 
-// TestWaitsAreBounded: reads that wait are refused above the limit, and accepted again later.
+// TestWaitsAreBounded: reads that wait are rejected above the limit, and accepted again later.
 func TestWaitsAreBounded(t *testing.T) {
 	s := startAgent(t, func(c *agent.Config) { c.HTTP = &agent.HTTPConfig{MaxWaits: 3} })
 	s.runMockJob("first", 1)
@@ -190,23 +190,23 @@ func TestWaitsAreBounded(t *testing.T) {
 	}
 	for range 17 {
 		if got := <-ended; got != http.StatusTooManyRequests {
-			t.Errorf("refused with %d", got)
+			t.Errorf("got status %d, want 429", got)
 		}
 	}
 	if status, _, body := s.call("GET", "/v1/jobs", ""); status != http.StatusOK {
-		t.Errorf("a read that does not wait: %d %s", status, body)
+		t.Errorf("non-blocking read: got %d %s, want 200", status, body)
 	}
 	if status, header, body := s.call("GET", "/v1/events", ""); status != http.StatusTooManyRequests || header.Get("Retry-After") == "" ||
 		!strings.Contains(body, `"limit":"3 at once"`) {
-		t.Errorf("a stream beyond: %d %s", status, body)
+		t.Errorf("stream over the limit: got %d %s, want 429 with its limit", status, body)
 	}
 	cancel()
 	for range 3 {
 		if got := <-ended; got != 0 {
-			t.Errorf("a waiting read ended with %d", got)
+			t.Errorf("blocking read: got status %d, want it cancelled", got)
 		}
 	}
-	// The agent notices that they have disconnected; then there is room again.
+	// The slots are free once the agent detects the disconnects.
 	for {
 		status, _, _ := s.call("GET", fmt.Sprintf("/v1/job/first?wait=10ms&index=%s", h.Get("X-Sheaf-Index")), "")
 		if status == http.StatusOK {

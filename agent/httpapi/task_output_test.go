@@ -54,7 +54,7 @@ func (s *testAgent) eventually(t *testing.T, method, path, body, want string) {
 	await(t, method+" "+path+" returns "+want, func() (bool, any) {
 		status, got := s.callFully(method, path, body, firstSecret)
 		if status == http.StatusBadRequest {
-			t.Fatalf("%s %s: got %s", method, path, got)
+			t.Fatalf("%s %s: got %s, want no 400", method, path, got)
 		}
 		return strings.Contains(got, want), got
 	})

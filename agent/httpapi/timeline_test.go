@@ -70,25 +70,25 @@ func TestTimeline(t *testing.T) {
 	s, r := finishedRun(t, 5)
 	got := buildTimeline(s, r, 10)
 	if got.Start.UnixMilli() != 1000 || got.End.UnixMilli() != 1050 || got.BucketMs != 0 || len(got.Lanes) != 2 {
-		t.Fatalf("%+v", got)
+		t.Fatalf("got an unexpected timeline: %+v", got)
 	}
 	a, b := got.Lanes[0], got.Lanes[1]
 	if want := "[{0 0 10 false} {2 20 10 false} {4 40 10 true}]"; fmt.Sprint(a.Tries) != want || a.Name != "host-a" || a.Failed != 1 ||
 		a.Now != 0 {
-		t.Errorf("%+v, want %s", a, want)
+		t.Errorf("got %+v, want %s", a, want)
 	}
 	if b.Ended != 2 || b.Now != 1 {
-		t.Errorf("%+v", b)
+		t.Errorf("got an unexpected timeline: %+v", b)
 	}
 
 	got = buildTimeline(s, r, 4)
 	a, b = got.Lanes[0], got.Lanes[1]
 	if got.BucketMs != 1 || len(a.Busy) != timelineBuckets || a.Tries != nil || a.Busy[5] != 1 || a.Busy[15] != 0 || b.Busy[15] != 1 ||
 		slices.Max(a.Busy) != 1 {
-		t.Errorf("%+v", got)
+		t.Errorf("got an unexpected timeline: %+v", got)
 	}
 	if s, r = finishedRun(t, 0); buildTimeline(s, r, 4).Start != nil {
-		t.Error("nothing has ended")
+		t.Error("no ended partition: got a start, want none")
 	}
 }
 
@@ -98,10 +98,10 @@ func TestLongTimeline(t *testing.T) {
 	got := buildTimeline(s, r, 100)
 	for _, l := range got.Lanes {
 		if l.Ended != 500 || slices.Max(l.Busy) < 2 {
-			t.Errorf("%+v", l)
+			t.Errorf("got an unexpected timeline: %+v", l)
 		}
 	}
 	if span := got.End.Sub(*got.Start).Milliseconds(); got.BucketMs*timelineBuckets < span || got.Others != 0 {
-		t.Errorf("%d ms a stretch do not cover %d ms", got.BucketMs, span)
+		t.Errorf("got buckets of %d ms, want them to cover %d ms", got.BucketMs, span)
 	}
 }

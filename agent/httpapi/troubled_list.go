@@ -8,10 +8,10 @@ import (
 	"strings"
 )
 
-// TroubledParams are the parameters of lists whose items may need somebody's attention.
+// TroubledParams are the parameters of lists whose items may need attention.
 type TroubledParams struct {
 	PageParams
-	TroubledFirst bool `query:"troubled_first" doc:"list the items that need attention first, and count them and all items in headers; the counts ignore filter"`
+	TroubledFirst bool `query:"troubled_first" doc:"list items that need attention first; headers count them and all items, unfiltered"`
 }
 
 // CountedBody is a page with the totals of its list, if they were requested.

@@ -29,7 +29,7 @@ type Regions interface {
 	To(region string) (http.RoundTripper, error)
 }
 
-// HeaderRoute says why a request about a run was routed to a region, which prevents forwarding loops.
+// HeaderRoute explains why a request about a run was routed to a region, which prevents forwarding loops.
 const HeaderRoute = "X-Sheaf-Asked"
 
 // Values of HeaderRoute.

@@ -30,7 +30,7 @@ func startGossip(t *testing.T, self gossip.Member, join ...string) *gossip.Pool 
 	return p
 }
 
-// TestClientWaitsForAServer: a client that knows no server holds a request until one appears, and refuses it if none
+// TestClientWaitsForAServer: a client that knows no server holds a request until one appears, and rejects it if none
 // does in time.
 func TestClientWaitsForAServer(t *testing.T) {
 	client := startGossip(t, gossip.Member{Name: "client"})
@@ -38,7 +38,7 @@ func TestClientWaitsForAServer(t *testing.T) {
 	expired := make(chan time.Time)
 	close(expired)
 	if m, err := u.next(t.Context(), expired, nil); sheaf.ClassOf(err) != sheaf.Unavailable {
-		t.Errorf("without a server %+v is asked, %v", m, err)
+		t.Errorf("without a server: got %+v, %v, want an unavailable error", m, err)
 	}
 	type answer struct {
 		m   gossip.Member
@@ -51,6 +51,6 @@ func TestClientWaitsForAServer(t *testing.T) {
 	}()
 	startGossip(t, gossip.Member{Name: "server", Server: "s", Address: "127.0.0.1:1", HTTP: "127.0.0.1:2"}, client.Address())
 	if got := <-results; got.err != nil || got.m.Name != "server" {
-		t.Errorf("%+v is asked, %v", got.m, got.err)
+		t.Errorf("got %+v, %v, want the server", got.m, got.err)
 	}
 }
