@@ -140,7 +140,7 @@ func (a *API) bind(list ...endpoint) huma.API {
 	hc.DocsPath, hc.OpenAPIPath, hc.SchemasPath = "", "", ""
 	hc.CreateHooks, hc.Transformers = nil, nil
 	format := huma.DefaultJSONFormat
-	format.Unmarshal = sheaf.DecodeStrict
+	format.Unmarshal = decodeBody
 	hc.Formats = map[string]huma.Format{"application/json": format, "json": format}
 	h := humago.New(http.NewServeMux(), hc)
 	h.OpenAPI().Components.SecuritySchemes = map[string]*huma.SecurityScheme{

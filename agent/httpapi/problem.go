@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -8,7 +9,6 @@ import (
 	"log/slog"
 	"maps"
 	"net/http"
-	"regexp"
 	"strings"
 	"syscall"
 
@@ -122,19 +122,21 @@ func (p *Problem) setLocation(d *huma.ErrorDetail) {
 		p.Detail = fmt.Sprintf("%s %q: %s", p.Field, fmt.Sprint(d.Value), d.Message)
 		return
 	}
-	if m := keyPattern.FindStringSubmatch(d.Message); m != nil {
-		p.Field = m[1]
-	}
-	if m := limitPattern.FindStringSubmatch(d.Message); m != nil {
-		p.Limit = m[1]
+	var cause sheaf.Error
+	if json.Unmarshal([]byte(d.Message), &cause) == nil { // from decodeBody
+		p.Detail, p.Field, p.Limit = cause.Msg, cmp.Or(cause.Field, p.Field), cause.Limit
 	}
 }
 
-// Patterns for the field and the limit in the strict decoder's message, because huma passes on only the message.
-var (
-	keyPattern   = regexp.MustCompile(`^key "([^"]*)"`)
-	limitPattern = regexp.MustCompile(`\(limit ([^()]*)\)$`)
-)
+// decodeBody decodes a request body strictly. huma keeps only the message of an error, so the message is the problem as JSON.
+func decodeBody(data []byte, v any) error {
+	err := sheaf.DecodeStrict(data, v)
+	if err == nil {
+		return nil
+	}
+	encoded, _ := json.Marshal(toProblem(err)) // has only strings and an int
+	return errors.New(string(encoded))
+}
 
 // humaProblem replaces huma's own errors, for parameters that do not parse and bodies that cannot be read.
 func humaProblem(status int, msg string, errs ...error) huma.StatusError {
