@@ -64,15 +64,15 @@ func (b *block) addSweepParameter(s *sheaf.Split, path, name string, v cty.Value
 		list = v.AsValueSlice()
 	}
 	for _, x := range list {
-		s2, ok := asString(x)
+		value, ok := asString(x)
 		if !ok {
 			field := fmt.Sprintf("%s[%d]", path, len(s.Sweep))
 			rng, _ := b.locate(field)
 			b.report(rng, sheaf.Invalid.Errorf("a value of parameter %s is %s", quoted(name), describeType(x)).WithField(field).
 				WithHintf(`write strings or numbers, as in %s = [0.1, 0.01] or %s = "1..20"`, mapKey(name), mapKey(name)))
-			s2 = "" // keeps the parameter, so that references to it cause no further errors
+			value = "" // keeps the parameter, so that references to it cause no further errors
 		}
-		p.Values = append(p.Values, s2)
+		p.Values = append(p.Values, value)
 	}
 	s.Sweep = append(s.Sweep, p)
 }

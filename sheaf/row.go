@@ -191,10 +191,10 @@ func (s *Split) TupleInputs() []string {
 	if s == nil || !s.Each || s.Combine == nil {
 		return nil
 	}
-	times := map[string]int{}
-	s.Combine.count(times, 1)
+	counts := map[string]int{}
+	s.Combine.count(counts, 1)
 	var names []string
-	for name, n := range times {
+	for name, n := range counts {
 		if n == 1 {
 			names = append(names, name)
 		}
@@ -204,15 +204,15 @@ func (s *Split) TupleInputs() []string {
 }
 
 // count adds how many files each input can have in a tuple. A group has any number.
-func (c *Combine) count(times map[string]int, each int) {
+func (c *Combine) count(counts map[string]int, weight int) {
 	if c.Over != nil {
-		times[c.Over.Input] += each
+		counts[c.Over.Input] += weight
 	}
 	if c.Kind == "group" {
-		each++
+		weight++
 	}
 	for i := range c.Of {
-		c.Of[i].count(times, each)
+		c.Of[i].count(counts, weight)
 	}
 }
 

@@ -8,15 +8,15 @@ type Task struct {
 	Config      map[string]any    `json:"config,omitempty"`
 	Env         map[string]string `json:"env,omitempty"`
 	Secrets     []TaskSecret      `json:"secrets,omitempty"`
-	Files       []JobFile         `json:"files,omitempty"`   // travel with the job
-	Timeout     Duration          `json:"timeout,omitempty"` // of one try; 0 means none
+	Files       []JobFile         `json:"files,omitempty"`   // embedded in the job
+	Timeout     Duration          `json:"timeout,omitempty"` // of one attempt; 0 means none
 	KillSignal  string            `json:"kill_signal,omitempty"`
 	KillTimeout Duration          `json:"kill_timeout"`
 	Network     string            `json:"network"`
 	Resources   Resources         `json:"resources"`
 }
 
-// JobFile is a file that travels with the job. The task finds it in its working directory.
+// JobFile is a file that is embedded in the job. The task finds it in its working directory.
 type JobFile struct {
 	Path       string `json:"path"` // relative, clean
 	Data       []byte `json:"data"`

@@ -7,7 +7,7 @@ import (
 // Strings of a job's config, env and constraints may contain run-time references such as ${partition.index}. In a Job,
 // "${name}" is a reference and "$${" a literal "${". Package jobspec writes this form, and Expand reads it.
 
-// References lists the names that may be used in ${…} by every job. Names below "node.attr." are open.
+// References lists the names that may be used in ${…} by every job. Any name below "node.attr." is allowed, too.
 var References = []string{"partition.index", "partition.count", "job.id", "job.name", "execution.id", "attempt", "node.name"}
 
 // ItemReferences lists the names for the item of a partition; see [Split.HasItem]. The first two are known in all jobs

@@ -96,7 +96,7 @@ func (c *caller) checkEndpoint(e endpoint, namespace string) error {
 	if !c.acl.AllowsSomewhere(e.capability) {
 		return c.missingCapabilityError(e.capability, "")
 	}
-	if e.scope == inList && namespace != "" && namespace != "*" && !c.acl.Allows(e.capability, namespace) {
+	if e.scope == scopeList && namespace != "" && namespace != "*" && !c.acl.Allows(e.capability, namespace) {
 		return c.missingCapabilityError(e.capability, namespace)
 	}
 	return nil

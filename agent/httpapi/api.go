@@ -92,7 +92,7 @@ func New(conf Config) *API {
 	huma.NewError = humaProblem
 	conf.Limits = conf.Limits.withDefaults()
 	a := &API{Config: conf, mux: http.NewServeMux(), log: conf.Logger, waits: make(semaphore, conf.Limits.Waits),
-		tables: make(chan struct{}, maxTables)}
+		tables: make(chan struct{}, maxConcurrentTables)}
 	if a.Recheck == 0 {
 		a.Recheck = defaultRecheckInterval
 	}

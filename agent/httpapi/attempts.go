@@ -24,7 +24,7 @@ const (
 	attemptsTimeout = 3 * time.Second
 )
 
-func (a *API) listTries(ctx context.Context, in *struct {
+func (a *API) listAttempts(ctx context.Context, in *struct {
 	RunParams
 	ReadParams
 	N string `path:"n" maxLength:"12"`

@@ -45,17 +45,17 @@ type scope struct{ name string }
 // The scopes. Before a handler runs, the caller is known to hold the capability in at least one namespace. Each scope
 // says what remains to check.
 var (
-	// everywhere: the endpoint concerns no namespace; nothing remains.
-	everywhere = scope{"everywhere"}
-	// inRun: the caller needs it in the namespace of the run that {job} names. Handlers find the run with lookup or
+	// scopeGlobal: the endpoint concerns no namespace; nothing remains.
+	scopeGlobal = scope{"everywhere"}
+	// scopeRun: the caller needs it in the namespace of the run that {job} names. Handlers find the run with lookup or
 	// findRun, which check this; runs that the caller may not read are not found.
-	inRun = scope{"run"}
-	// inList: the handler omits items that aclFrom(ctx) does not allow. A single namespace in ?namespace= has already been checked.
-	inList = scope{"list"}
-	// somewhere: any namespace is enough; nothing remains.
-	somewhere = scope{"somewhere"}
-	// inBody: the namespace is in the body or the path; the handler calls checkNamespace.
-	inBody = scope{"body"}
+	scopeRun = scope{"run"}
+	// scopeList: the handler omits items that aclFrom(ctx) does not allow. A single namespace in ?namespace= has already been checked.
+	scopeList = scope{"list"}
+	// scopeAnyNamespace: any namespace is enough; nothing remains.
+	scopeAnyNamespace = scope{"somewhere"}
+	// scopeBody: the namespace is in the body or the path; the handler calls checkNamespace.
+	scopeBody = scope{"body"}
 )
 
 // bodyReadTimeout ends requests whose bodies arrive too slowly.
@@ -69,17 +69,17 @@ type endpoint struct {
 	summary      string
 	maxBody      int64 // bytes; 0 allows no body
 	bind         func(*API, huma.API, endpoint)
-	table        []string // path of a job's rows in the body, which do not count for maxBody
+	rowsPath     []string // path of a job's rows in the body, which do not count for maxBody
 }
 
-// withTable returns the endpoint with the path of a job's rows in its body.
-func (e endpoint) withTable(path ...string) endpoint {
-	e.table = path
+// withRows returns the endpoint with the path of a job's rows in its body.
+func (e endpoint) withRows(path ...string) endpoint {
+	e.rowsPath = path
 	return e
 }
 
-// typed returns an endpoint whose request and response huma decodes and encodes.
-func typed[I, O any](method, path string, capability Capability, scope scope, summary string, maxBody int64,
+// jsonEndpoint returns an endpoint whose request and response huma decodes and encodes.
+func jsonEndpoint[I, O any](method, path string, capability Capability, scope scope, summary string, maxBody int64,
 	h func(*API, context.Context, *I) (*O, error)) endpoint {
 	return endpoint{method: method, path: path, capability: capability, scope: scope, summary: summary, maxBody: maxBody,
 		bind: func(a *API, router huma.API, e endpoint) {
@@ -100,15 +100,17 @@ type rawResponse struct {
 	item        reflect.Type // nil for bytes
 }
 
-// linesOf describes NDJSON with one T per line.
-func linesOf[T any]() rawResponse { return rawResponse{"application/x-ndjson", reflect.TypeFor[T]()} }
+// ndjsonResponse describes NDJSON with one T per line.
+func ndjsonResponse[T any]() rawResponse {
+	return rawResponse{"application/x-ndjson", reflect.TypeFor[T]()}
+}
 
-// bytesAs describes a response of bytes with a media type.
-func bytesAs(kind string) rawResponse { return rawResponse{contentType: kind} }
+// bytesResponse describes a response of bytes with a media type.
+func bytesResponse(kind string) rawResponse { return rawResponse{contentType: kind} }
 
-// raw returns an endpoint that writes its response itself. Its parameters are decoded and documented like those of a
-// typed one. The handler may return an error only if it has written nothing.
-func raw[I any](method, path string, capability Capability, scope scope, summary string, maxBody int64, response rawResponse,
+// rawEndpoint returns an endpoint that writes its response itself. Its parameters are decoded and documented like those of a JSON
+// endpoint. The handler may return an error only if it has written nothing.
+func rawEndpoint[I any](method, path string, capability Capability, scope scope, summary string, maxBody int64, response rawResponse,
 	h func(*API, http.ResponseWriter, *http.Request, *I) error) endpoint {
 	return endpoint{method: method, path: path, capability: capability, scope: scope, summary: summary, maxBody: maxBody,
 		bind: func(a *API, router huma.API, e endpoint) {
@@ -145,8 +147,8 @@ func (a *API) operation(e endpoint) huma.Operation {
 		Extensions:  map[string]any{"x-sheaf-capability": string(e.capability)},
 		Middlewares: huma.Middlewares{auditEndpoint(e), a.authorize(e), a.rejectUnknownParams},
 	}
-	if e.table != nil {
-		op.Middlewares = append(op.Middlewares, a.takesTable(e.table...))
+	if e.rowsPath != nil {
+		op.Middlewares = append(op.Middlewares, a.extractRows(e.rowsPath...))
 	}
 	if e.capability != Anyone {
 		op.Security = []map[string][]string{{"token": {}}, {"bearer": {}}}

@@ -21,8 +21,8 @@ import (
 // failedOutputsTimeout bounds the response of a node, because the caller waits for all of them.
 const failedOutputsTimeout = 30 * time.Second
 
-// failed lists the outputs of failed attempts that nodes keep. The state has only the latest attempts, so it queries every node.
-func (a *API) failed(w http.ResponseWriter, r *http.Request, in *struct {
+// listFailedOutputs lists the outputs of failed attempts that nodes keep. The state has only the latest attempts, so it queries every node.
+func (a *API) listFailedOutputs(w http.ResponseWriter, r *http.Request, in *struct {
 	RunRead
 	Partitions string `query:"partitions" maxLength:"65536" doc:"only these partitions, for example 3,7-9"`
 }) error {

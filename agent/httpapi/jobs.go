@@ -86,7 +86,7 @@ func (a *API) submit(ctx context.Context, in *struct {
 		return nil, sheaf.Invalid.New("the job has a schedule, so it is not a single run").WithField("periodic").
 			WithHint("send it to PUT /v1/standing, or leave periodic out")
 	}
-	table, err := tableOf(ctx, job)
+	table, err := requestRows(ctx, job)
 	if err != nil {
 		return nil, err
 	}

@@ -48,7 +48,7 @@ func (a *API) preview(w http.ResponseWriter, r *http.Request, in *struct {
 	if err := mayReadResults(r.Context(), parsed); err != nil {
 		return err
 	}
-	table, err := tableOf(r.Context(), parsed)
+	table, err := requestRows(r.Context(), parsed)
 	if err != nil {
 		return err
 	}

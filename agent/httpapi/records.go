@@ -68,7 +68,7 @@ func (a *API) records(w http.ResponseWriter, r *http.Request, in *struct {
 	return out.end(reader.Flush(r.Context()))
 }
 
-// recordError converts the error of a node that was asked for records.
+// recordError converts the error of a node that was queried for records.
 func recordError(node sheaf.NodeID, err error) error {
 	if errors.Is(err, outputs.ErrRecordMissing) {
 		return sheaf.Unavailable.Errorf("node %s keeps fewer records than it committed", node)

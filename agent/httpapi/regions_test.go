@@ -143,17 +143,17 @@ func TestUnreachableRegion(t *testing.T) {
 	}
 }
 
-// everywhere is a federation whose regions all are the server at one address.
-type everywhere struct {
+// fakeFederation is a federation whose regions all are the server at one address.
+type fakeFederation struct {
 	*http.Transport
 	address string
 }
 
-func (everywhere) Name() string                           { return "us" }
-func (everywhere) List() []federation.Region              { return nil }
-func (e everywhere) To(string) (http.RoundTripper, error) { return e, nil }
+func (fakeFederation) Name() string                           { return "us" }
+func (fakeFederation) List() []federation.Region              { return nil }
+func (e fakeFederation) To(string) (http.RoundTripper, error) { return e, nil }
 
-func (e everywhere) RoundTrip(r *http.Request) (*http.Response, error) {
+func (e fakeFederation) RoundTrip(r *http.Request) (*http.Response, error) {
 	r = r.Clone(r.Context())
 	r.URL.Scheme, r.URL.Host, r.Host = "http", e.address, ""
 	return e.Transport.RoundTrip(r)
@@ -195,7 +195,7 @@ func TestForwardingIsTransparent(t *testing.T) {
 		}
 	}))
 	defer other.Close()
-	to := everywhere{&http.Transport{DisableCompression: true}, other.Listener.Addr().String()}
+	to := fakeFederation{&http.Transport{DisableCompression: true}, other.Listener.Addr().String()}
 	defer to.CloseIdleConnections()
 	front := httptest.NewServer(httpapi.New(httpapi.Config{
 		Self: func() api.Self { return api.Self{Name: "front", Region: "global"} }, Logger: slog.New(slog.DiscardHandler), Regions: to,

@@ -23,51 +23,51 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// The values of a table are not part of the job in the log, and may be much longer. They are taken out of a request's
-// body while it arrives.
+// The values of a table are not part of the job in the log, and may be much longer. They are extracted from a request's body
+// while it arrives.
 
 const (
 	// maxRowsBody is the limit of a body with a table, in bytes. It leaves 25 bytes for each of 10 million rows.
 	maxRowsBody = 256 << 20
-	// maxTables is how many large tables are read at once; further ones wait. They are compressed in memory.
-	maxTables = 4
-	// smallTable is the size in bytes from which a table counts as large.
-	smallTable = 1 << 20
-	// maxPreviewRows is the limit of a table for a preview, in bytes. A message between agents also has room for the job.
+	// maxConcurrentTables is how many large tables are read concurrently; further ones wait. They are compressed in memory.
+	maxConcurrentTables = 4
+	// largeTableBytes is the size in bytes from which a table counts as large.
+	largeTableBytes = 1 << 20
+	// maxPreviewRows is the limit of a table for a preview, in bytes. A message between agents must also fit the job.
 	maxPreviewRows = 6 << 20
-	// deadlineEvery is how many bytes must arrive within bodyReadTimeout.
-	deadlineEvery = 1 << 20
+	// bytesPerDeadline is how many bytes must arrive within bodyReadTimeout.
+	bytesPerDeadline = 1 << 20
 )
 
 type tableKey struct{}
 
-// tableOf returns the table of a job in a request's body, and completes the job with its size and digest. It is nil if
+// requestRows returns the table of a job in a request's body, and completes the job with its size and digest. It is nil if
 // the job has no rows.
-func tableOf(ctx context.Context, job *sheaf.Job) (*rows.Encoded, error) {
+func requestRows(ctx context.Context, job *sheaf.Job) (*rows.Encoded, error) {
 	if job.Split == nil || job.Split.Rows == nil {
 		return nil, nil
 	}
 	t, _ := ctx.Value(tableKey{}).(*rows.Encoded)
-	is := job.Split.Rows
-	if t == nil && len(is.Values) > 0 { // the key is spelled with escapes
+	jobRows := job.Split.Rows
+	if t == nil && len(jobRows.Values) > 0 { // the key is spelled with escapes
 		var err error
-		if t, err = rows.Encode(is); err != nil {
+		if t, err = rows.Encode(jobRows); err != nil {
 			return nil, err
 		}
 	}
 	if t == nil || t.Count == 0 {
 		e := sheaf.Invalid.New("the table has no rows").WithField("split.rows.values").
-			WithHint("send them as values: a list of texts for each row")
-		if is.Count > 0 {
-			e.Msg = fmt.Sprintf("the job has only the number of its rows, %d, and not the rows", is.Count)
+			WithHint("send them as values: a list of strings for each row")
+		if jobRows.Count > 0 {
+			e.Msg = fmt.Sprintf("the job has only the number of its rows, %d, and not the rows", jobRows.Count)
 		}
 		return nil, e
 	}
-	if t.Columns != len(is.Columns) {
-		return nil, sheaf.Invalid.Errorf("the table has %d columns, and its rows have %d values", len(is.Columns), t.Columns).
+	if t.Columns != len(jobRows.Columns) {
+		return nil, sheaf.Invalid.Errorf("the table has %d columns, and its rows have %d values", len(jobRows.Columns), t.Columns).
 			WithField("split.rows.columns").WithHint("name each column once")
 	}
-	split, table := *job.Split, *is
+	split, table := *job.Split, *jobRows
 	table.Values, table.Count, table.Digest = nil, t.Count, t.Digest
 	split.Rows, job.Split = &table, &split
 	return t, nil
@@ -75,15 +75,15 @@ func tableOf(ctx context.Context, job *sheaf.Job) (*rows.Encoded, error) {
 
 // jobWithRows returns a job as it was submitted, with the values of its table.
 func jobWithRows(job sheaf.Job, table *rows.Encoded) (json.RawMessage, error) {
-	split, is := *job.Split, *job.Split.Rows
-	marker := rand.Text() // takes the place of the rows, which would need many times their size as strings
-	is.Count, is.Digest, is.Values = 0, "", [][]string{{marker}}
-	split.Rows, job.Split = &is, &split
-	text, err := json.Marshal(job)
+	split, jobRows := *job.Split, *job.Split.Rows
+	marker := rand.Text() // is a placeholder for the rows, which would need many times their size as strings
+	jobRows.Count, jobRows.Digest, jobRows.Values = 0, "", [][]string{{marker}}
+	split.Rows, job.Split = &jobRows, &split
+	data, err := json.Marshal(job)
 	if err != nil {
 		return nil, err
 	}
-	before, after, _ := bytes.Cut(text, []byte(`["`+marker+`"]`))
+	before, after, _ := bytes.Cut(data, []byte(`["`+marker+`"]`))
 	out, c := slices.Clone(before), rows.NewChecker()
 	for _, k := range table.Chunks {
 		if err := c.Chunk(k.Data, k.First, k.Count, func(row []string) error {
@@ -113,25 +113,25 @@ func previewRows(table *rows.Encoded) ([][]byte, error) {
 	return chunks, nil
 }
 
-// takesTable is a middleware that takes the values at a path of the body out of it.
-func (a *API) takesTable(path ...string) func(huma.Context, func(huma.Context)) {
+// extractRows is a middleware that extracts the rows at a path from the body.
+func (a *API) extractRows(path ...string) func(huma.Context, func(huma.Context)) {
 	return func(hc huma.Context, next func(huma.Context)) {
 		r, w := humago.Unwrap(hc)
 		deadline := http.NewResponseController(w)
-		more := func() { _ = deadline.SetReadDeadline(time.Now().Add(bodyReadTimeout)) } // fails only in tests without a connection
-		c := &cutter{in: bufio.NewReaderSize(http.MaxBytesReader(w, &paced{r.Body, 0, more}, maxRowsBody), 64<<10),
+		extend := func() { _ = deadline.SetReadDeadline(time.Now().Add(bodyReadTimeout)) } // fails only in tests without a connection
+		c := &rowExtractor{in: bufio.NewReaderSize(http.MaxBytesReader(w, &deadlineReader{r.Body, 0, extend}, maxRowsBody), 64<<10),
 			max: int(hc.Operation().MaxBodyBytes)}
-		c.large = func() error {
+		c.acquire = func() error {
 			select {
 			case a.tables <- struct{}{}:
-				more()
+				extend()
 				return nil
 			case <-hc.Context().Done():
 				return hc.Context().Err()
 			}
 		}
 		defer func() {
-			if c.counted {
+			if c.acquired {
 				<-a.tables
 			}
 		}()
@@ -142,18 +142,18 @@ func (a *API) takesTable(path ...string) func(huma.Context, func(huma.Context)) 
 				hc = huma.WithValue(hc, tableKey{}, t)
 			}
 		}
-		var refused *sheaf.Error
-		var long *http.MaxBytesError
-		if errors.As(err, &long) {
-			refused = sheaf.TooLarge.New("the job with its rows is too large").WithField("split.rows.values").
+		var rejection *sheaf.Error
+		var tooLong *http.MaxBytesError
+		if errors.As(err, &tooLong) {
+			rejection = sheaf.TooLarge.New("the job with its rows is too large").WithField("split.rows.values").
 				WithLimitf("%d MiB", maxRowsBody>>20).WithHint("divide the rows among several runs, or put long values into files")
 		}
-		if refused != nil || errors.As(err, &refused) {
+		if rejection != nil || errors.As(err, &rejection) {
 			w.Header().Set("Connection", "close") // the rest of the body is not read
-			writeProblem(w, a.log, refused)
+			writeProblem(w, a.log, rejection)
 			return
 		}
-		// Mistakes in the rest are found when it is decoded.
+		// Errors in the rest are found when it is decoded.
 		r.Body = struct {
 			io.Reader
 			io.Closer
@@ -162,42 +162,42 @@ func (a *API) takesTable(path ...string) func(huma.Context, func(huma.Context)) 
 	}
 }
 
-// paced extends the deadline of a body as long as it arrives fast enough.
-type paced struct {
+// deadlineReader extends the deadline of a body as long as it arrives fast enough.
+type deadlineReader struct {
 	io.ReadCloser
-	left int
-	more func()
+	remaining int
+	extend    func()
 }
 
-func (p *paced) Read(b []byte) (int, error) {
-	if p.left <= 0 {
-		p.left = deadlineEvery
-		p.more()
+func (p *deadlineReader) Read(b []byte) (int, error) {
+	if p.remaining <= 0 {
+		p.remaining = bytesPerDeadline
+		p.extend()
 	}
 	n, err := p.ReadCloser.Read(b)
-	p.left -= n
+	p.remaining -= n
 	return n, err
 }
 
-// cutter copies JSON to rest, except for the table in it. It stops at the first byte that it does not understand, or
+// rowExtractor copies JSON to rest, except for the table in it. It stops at the first byte that it does not understand, or
 // after max bytes.
-type cutter struct {
-	in      *bufio.Reader
-	rest    []byte
-	max     int
-	table   *rows.Encoder
-	text    []byte // of a value
-	row     []string
-	size    int          // of the table so far
-	large   func() error // waits until a large table may be read
-	counted bool         // large has returned
+type rowExtractor struct {
+	in       *bufio.Reader
+	rest     []byte
+	max      int
+	table    *rows.Encoder
+	buf      []byte // of a value
+	row      []string
+	size     int          // of the table so far
+	acquire  func() error // waits until a large table may be read
+	acquired bool         // acquire has returned
 }
 
 // errStop ends the copy: the decoder of the rest reports why.
 var errStop = errors.New("the JSON is not understood, or too long")
 
 // next copies the next byte that is not white space.
-func (c *cutter) next() (byte, error) {
+func (c *rowExtractor) next() (byte, error) {
 	for {
 		b, err := c.byte()
 		if err != nil || b != ' ' && b != '\n' && b != '\t' && b != '\r' {
@@ -206,7 +206,7 @@ func (c *cutter) next() (byte, error) {
 	}
 }
 
-func (c *cutter) byte() (byte, error) {
+func (c *rowExtractor) byte() (byte, error) {
 	if len(c.rest) >= c.max {
 		return 0, errStop
 	}
@@ -218,7 +218,7 @@ func (c *cutter) byte() (byte, error) {
 }
 
 // value copies a value. path leads to the table in it; it is nil if the value has none.
-func (c *cutter) value(path []string) error {
+func (c *rowExtractor) value(path []string) error {
 	first, err := c.next()
 	if err != nil {
 		return err
@@ -226,7 +226,7 @@ func (c *cutter) value(path []string) error {
 	return c.valueFrom(first, path)
 }
 
-func (c *cutter) valueFrom(first byte, path []string) error {
+func (c *rowExtractor) valueFrom(first byte, path []string) error {
 	switch {
 	case path != nil && len(path) == 0 && first == '[' && c.table == nil:
 		c.rest = append(c.rest[:len(c.rest)-1], "null"...)
@@ -243,26 +243,26 @@ func (c *cutter) valueFrom(first byte, path []string) error {
 		if b == ',' {
 			continue
 		}
-		at := len(c.rest)
+		keyStart := len(c.rest)
 		if err := c.skip(b); err != nil {
 			return err
 		}
-		key := string(c.rest[at : len(c.rest)-1])
+		key := string(c.rest[keyStart : len(c.rest)-1])
 		if b, err = c.next(); err != nil || b != ':' {
 			return errors.Join(err, errStop)
 		}
-		below := []string(nil)
+		subpath := []string(nil)
 		if key == path[0] {
-			below = path[1:]
+			subpath = path[1:]
 		}
-		if err := c.value(below); err != nil {
+		if err := c.value(subpath); err != nil {
 			return err
 		}
 	}
 }
 
 // skip copies the value that begins with first unchanged.
-func (c *cutter) skip(first byte) error {
+func (c *rowExtractor) skip(first byte) error {
 	depth, quoted := 0, false
 	for b := first; ; {
 		switch {
@@ -293,15 +293,15 @@ func (c *cutter) skip(first byte) error {
 	}
 }
 
-// rows reads the rows of the table, behind its first bracket.
-func (c *cutter) rows() error {
+// rows reads the rows of the table, after its first bracket.
+func (c *rowExtractor) rows() error {
 	for n := 1; ; n++ {
 		b, err := c.token(n)
 		if err != nil || b == ']' && n == 1 {
 			return err
 		}
 		if b != '[' {
-			return c.mistake(n, "is not a list of texts")
+			return c.rowError(n, "is not a list of strings")
 		}
 		c.row = c.row[:0]
 		length := -1 // of the row's key, at least
@@ -317,7 +317,7 @@ func (c *cutter) rows() error {
 				return err
 			}
 			if length += 1 + len(v); length > sheaf.MaxRowKey {
-				return longRow(n)
+				return rowTooLongError(n)
 			}
 			c.row = append(c.row, v)
 			if b, err = c.token(n); err != nil {
@@ -327,7 +327,7 @@ func (c *cutter) rows() error {
 				break
 			}
 			if b != ',' {
-				return c.mistake(n, "has no comma between its values")
+				return c.rowError(n, "has no comma between its values")
 			}
 		}
 		if err := c.table.Add(c.row); err != nil {
@@ -337,27 +337,27 @@ func (c *cutter) rows() error {
 			return err
 		}
 		if b != ',' {
-			return c.mistake(n, "is followed by neither a comma nor the end of the list")
+			return c.rowError(n, "is followed by neither a comma nor the end of the list")
 		}
 	}
 }
 
-func (c *cutter) mistake(row int, what string) error {
-	return sheaf.Invalid.Errorf("row %d %s", row, what).WithField(fmt.Sprintf("split.rows.values[%d]", row-1)).
+func (c *rowExtractor) rowError(row int, problem string) error {
+	return sheaf.Invalid.Errorf("row %d %s", row, problem).WithField(fmt.Sprintf("split.rows.values[%d]", row-1)).
 		WithHint(`write each row as in ["0.1", "3"]`)
 }
 
-func longRow(row int) error {
+func rowTooLongError(row int) error {
 	return sheaf.TooLarge.Errorf("row %d is too long", row).WithField(fmt.Sprintf("split.rows.values[%d]", row-1)).
 		WithLimitf("%d bytes", sheaf.MaxRowKey).WithHint("put long values into files, and their names into the table")
 }
 
 // token reads the next byte of the table that is not white space.
-func (c *cutter) token(row int) (byte, error) {
+func (c *rowExtractor) token(row int) (byte, error) {
 	for {
 		b, err := c.in.ReadByte()
 		if errors.Is(err, io.EOF) {
-			return 0, c.mistake(row, "is cut off")
+			return 0, c.rowError(row, "is cut off")
 		}
 		if err != nil {
 			return 0, err
@@ -370,11 +370,11 @@ func (c *cutter) token(row int) (byte, error) {
 }
 
 // cell reads a value that begins with the byte first: a string, or {"base64": "…"} for bytes that are not UTF-8.
-func (c *cutter) cell(row int, first byte) (string, error) {
+func (c *rowExtractor) cell(row int, first byte) (string, error) {
 	if first == '"' {
 		return c.string(row)
 	}
-	invalid := c.mistake(row, fmt.Sprintf("has a value that is not a text: value %d", len(c.row)+1))
+	invalid := c.rowError(row, fmt.Sprintf("has a value that is not a string: value %d", len(c.row)+1))
 	if first != '{' {
 		return "", invalid
 	}
@@ -398,19 +398,19 @@ func (c *cutter) cell(row int, first byte) (string, error) {
 	return string(b), nil
 }
 
-// string reads a string of the table, behind its first quote.
-func (c *cutter) string(row int) (string, error) {
-	c.text = append(c.text[:0], '"')
+// string reads a string of the table, after its first quote.
+func (c *rowExtractor) string(row int) (string, error) {
+	c.buf = append(c.buf[:0], '"')
 	plain := true
 	for {
 		b, err := c.in.ReadByte()
 		if errors.Is(err, io.EOF) {
-			return "", c.mistake(row, "is cut off")
+			return "", c.rowError(row, "is cut off")
 		}
 		if err != nil {
 			return "", err
 		}
-		c.text = append(c.text, b)
+		c.buf = append(c.buf, b)
 		if b == '"' {
 			break
 		}
@@ -419,32 +419,32 @@ func (c *cutter) string(row int) (string, error) {
 		}
 		if b == '\\' {
 			if b, err = c.in.ReadByte(); err != nil {
-				return "", c.mistake(row, "is cut off")
+				return "", c.rowError(row, "is cut off")
 			}
-			c.text = append(c.text, b)
+			c.buf = append(c.buf, b)
 		}
-		if len(c.text) > 6*sheaf.MaxRowKey { // each byte of a value may be written as \u00XX
-			return "", longRow(row)
+		if len(c.buf) > 6*sheaf.MaxRowKey { // each byte of a value may be written as \u00XX
+			return "", rowTooLongError(row)
 		}
 	}
-	if c.size += len(c.text); c.size > smallTable && !c.counted {
-		if err := c.large(); err != nil {
+	if c.size += len(c.buf); c.size > largeTableBytes && !c.acquired {
+		if err := c.acquire(); err != nil {
 			return "", err
 		}
-		c.counted = true
+		c.acquired = true
 	}
 	if plain {
-		return string(c.text[1 : len(c.text)-1]), nil
+		return string(c.buf[1 : len(c.buf)-1]), nil
 	}
 	var s string
-	if !utf8.Valid(c.text) {
-		return "", c.mistake(row, "is not valid UTF-8")
+	if !utf8.Valid(c.buf) {
+		return "", c.rowError(row, "is not valid UTF-8")
 	}
-	if escape := rows.LoneSurrogate(c.text); escape != "" {
-		return "", c.mistake(row, "has the lone surrogate "+escape+", which is not UTF-8 text")
+	if escape := rows.LoneSurrogate(c.buf); escape != "" {
+		return "", c.rowError(row, "has the lone surrogate "+escape+", which is not UTF-8 text")
 	}
-	if err := json.Unmarshal(c.text, &s); err != nil {
-		return "", c.mistake(row, "has an invalid text: "+err.Error())
+	if err := json.Unmarshal(c.buf, &s); err != nil {
+		return "", c.rowError(row, "has an invalid string: "+err.Error())
 	}
 	return s, nil
 }

@@ -17,7 +17,7 @@ import (
 // extractTable takes the table out of a body, and returns the rest with the values.
 func extractTable(t *testing.T, in io.Reader, limit int) (rest string, values [][]string, err error) {
 	t.Helper()
-	c := &cutter{in: bufio.NewReader(in), max: limit, large: func() error { return nil }}
+	c := &rowExtractor{in: bufio.NewReader(in), max: limit, acquire: func() error { return nil }}
 	err = c.value([]string{"job", "split", "rows", "values"})
 	remainder, readErr := io.ReadAll(c.in)
 	if readErr != nil {
@@ -41,7 +41,7 @@ func extractTable(t *testing.T, in io.Reader, limit int) (rest string, values []
 	return string(c.rest) + string(remainder), values, err
 }
 
-func TestCutter(t *testing.T) {
+func TestRowExtractor(t *testing.T) {
 	for body, want := range map[string]struct {
 		rest   string
 		values [][]string
@@ -73,18 +73,18 @@ func TestCutter(t *testing.T) {
 	}
 }
 
-func TestTableExtractorRejects(t *testing.T) {
+func TestRowExtractorRejects(t *testing.T) {
 	for values, want := range map[string]string{
 		`[["1"],["2"`:            "row 2 has no comma between its values",
 		`[["1"],["2`:             "row 2 is cut off",
-		`[["1"],[2]]`:            "row 2 has a value that is not a text: value 1",
-		`[["1","2"],["1",null]]`: "row 2 has a value that is not a text: value 2",
-		`[["1"],{"a":"1"}]`:      "row 2 is not a list of texts",
+		`[["1"],[2]]`:            "row 2 has a value that is not a string: value 1",
+		`[["1","2"],["1",null]]`: "row 2 has a value that is not a string: value 2",
+		`[["1"],{"a":"1"}]`:      "row 2 is not a list of strings",
 		`[["1"],["1","2"]]`:      "row 2 has 2 values, and the table has 1 columns",
 		`[["1"],[]]`:             "row 2 has 0 values",
 		`[["1"]["2"]]`:           "row 1 is followed by neither a comma",
 		`[["1" "2"]]`:            "row 1 has no comma",
-		`[["\x"]]`:               "row 1 has an invalid text",
+		`[["\x"]]`:               "row 1 has an invalid string",
 		"[[\"\xff\"]]":           "row 1 is not valid UTF-8",
 		`[["caf\udce9"]]`:        `row 1 has the lone surrogate \udce9`,
 		`[[` + strings.Repeat(`"",`, 2*sheaf.MaxRowKey): "row 1 is too long", // before its end is read
@@ -99,16 +99,16 @@ func TestTableExtractorRejects(t *testing.T) {
 
 var longValue = strings.Repeat("x", 7*sheaf.MaxRowKey)
 
-// TestCutterIsBounded: without a table, no more than max bytes are held.
-func TestCutterIsBounded(t *testing.T) {
-	c := &cutter{in: bufio.NewReader(strings.NewReader(`{"job":"` + longValue + `"}`)), max: 1000}
+// TestRowExtractorIsBounded: without a table, no more than max bytes are held.
+func TestRowExtractorIsBounded(t *testing.T) {
+	c := &rowExtractor{in: bufio.NewReader(strings.NewReader(`{"job":"` + longValue + `"}`)), max: 1000}
 	if err := c.value([]string{"job"}); err == nil || len(c.rest) != 1000 {
 		t.Errorf("got %d bytes buffered, %v, want 1000 and an error", len(c.rest), err)
 	}
 }
 
-// FuzzCutter: together, the table and the rest are the body.
-func FuzzCutter(f *testing.F) {
+// FuzzRowExtractor: together, the table and the rest are the body.
+func FuzzRowExtractor(f *testing.F) {
 	f.Add([]byte(`{"job":{"split":{"rows":{"values":[["1","a\"b"],["\u00e9","é"]],"columns":["a"]}}}}`))
 	f.Add([]byte(`{"job":{"a":[{"b":"]}"}],"split":{"rows":{"values":[]}}},"id":-1.5e3}`))
 	f.Fuzz(func(t *testing.T, body []byte) {

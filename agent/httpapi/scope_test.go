@@ -242,7 +242,7 @@ func TestOnlyTheTableRegistersHandlers(t *testing.T) {
 	allowed := map[string]int{
 		"api.go Handle":        2, // the web page, which anyone may load, and the way to it
 		"api.go HandleFunc":    2, // the rows of the table; unknown paths, "/"
-		"endpoint.go Register": 2, // typed and raw
+		"endpoint.go Register": 2, // jsonEndpoint and rawEndpoint
 	}
 	files, err := os.ReadDir(".")
 	if err != nil {

@@ -13,8 +13,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// folderToken is the content of a page token. Only the first page reads the whole directory, and passes its totals on.
-type folderToken struct {
+// directoryToken is the content of a page token. Only the first page reads the whole directory, and passes its totals on.
+type directoryToken struct {
 	From   []byte // the page's first name, with a slash if it is a directory
 	Result string // the beginning of the digest of the result that the totals are of
 	Names  int
@@ -23,7 +23,7 @@ type folderToken struct {
 }
 
 // directory lists a page of a directory of the merged result. It streams a part of the manifest, and keeps only that page.
-func (a *API) folder(ctx context.Context, in *struct {
+func (a *API) listDirectory(ctx context.Context, in *struct {
 	RunRead
 	Path      string `query:"path" maxLength:"4200" doc:"name of an output and a directory within it; empty lists the outputs"`
 	Prefix    string `query:"prefix" maxLength:"256" doc:"only names with this prefix"`
@@ -35,7 +35,7 @@ func (a *API) folder(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	var cursor folderToken
+	var cursor directoryToken
 	if key != "" && json.Unmarshal([]byte(key), &cursor) != nil {
 		return nil, errForeignPageToken
 	}
@@ -43,7 +43,7 @@ func (a *API) folder(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	page := &folderPage{
+	page := &directoryPage{
 		Folder: api.Folder{Entries: []api.FolderEntry{}},
 		dir:    strings.TrimPrefix(strings.Trim(in.Path, "/")+"/", "/"), prefix: in.Prefix, from: string(cursor.From), size: p.size(),
 	}
@@ -64,7 +64,7 @@ func (a *API) folder(ctx context.Context, in *struct {
 		return nil, withLossHint(run, err)
 	}
 	if page.next != "" {
-		next, err := json.Marshal(folderToken{[]byte(page.next), result, page.Names, page.Files, page.Size})
+		next, err := json.Marshal(directoryToken{[]byte(page.next), result, page.Names, page.Files, page.Size})
 		if err != nil {
 			return nil, err
 		}
@@ -73,12 +73,12 @@ func (a *API) folder(ctx context.Context, in *struct {
 	return &Body[api.Folder]{headers, page.Folder}, nil
 }
 
-// folderPage gathers a page from the files of a manifest, in which those of a directory follow each other.
-type folderPage struct {
+// directoryPage gathers a page from the files of a manifest, in which those of a directory follow each other.
+type directoryPage struct {
 	api.Folder
 	dir     string // with its output and a final slash; "" for the list of outputs
 	prefix  string
-	from    string // the first name, as in folderToken
+	from    string // the first name, as in directoryToken
 	size    int    // of a full page
 	counted bool   // the totals are known
 
@@ -87,7 +87,7 @@ type folderPage struct {
 }
 
 // paths returns the part of the manifest that the page needs; nil for all of it.
-func (p *folderPage) paths() *wire.ResultPaths {
+func (p *directoryPage) paths() *wire.ResultPaths {
 	output, within, ok := strings.Cut(p.dir, "/")
 	if !ok {
 		return nil
@@ -110,7 +110,7 @@ func prefixEnd(prefix string) []byte {
 }
 
 // add takes the next file, and reports whether more are needed.
-func (p *folderPage) add(f sheaf.File) bool {
+func (p *directoryPage) add(f sheaf.File) bool {
 	rel, ok := strings.CutPrefix(f.Output+"/"+f.Path, p.dir)
 	if !ok || !strings.HasPrefix(rel, p.prefix) {
 		return true
@@ -140,7 +140,7 @@ func (p *folderPage) add(f sheaf.File) bool {
 }
 
 // precedes reports whether a name sorts before the page, given that all earlier ones do. Outputs are not sorted by name.
-func (p *folderPage) precedes(key string) bool {
+func (p *directoryPage) precedes(key string) bool {
 	if p.dir == "" {
 		return p.from != "" && key != p.from
 	}

@@ -8,9 +8,9 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// TestFolderPages: the pages of a directory are the same whether the node sends the wanted lines or, like an old node, all of
+// TestDirectoryPages: the pages of a directory are the same whether the node sends the wanted lines or, like an old node, all of
 // them, and whether the totals are passed on or counted again.
-func TestFolderPages(t *testing.T) {
+func TestDirectoryPages(t *testing.T) {
 	manifest := strings.Fields("z/a-1 z/a.txt z/a/1 z/a/2/x z/a0 z/b z/\xff/\xff z/\xff\xff b/a b/c/d")
 	for _, tc := range []struct{ dir, prefix, want string }{
 		{"", "", "z:8 b:2 = 2 10"},
@@ -24,9 +24,9 @@ func TestFolderPages(t *testing.T) {
 	} {
 		for variant := range 12 {
 			size, oldNode, recount := 1+variant%3, variant/3%2 == 1, variant >= 6
-			got, last := "", &folderPage{}
+			got, last := "", &directoryPage{}
 			for first := true; first || last.next != ""; first = false {
-				p := &folderPage{dir: tc.dir, prefix: tc.prefix, from: last.next, size: size, counted: !first && !recount}
+				p := &directoryPage{dir: tc.dir, prefix: tc.prefix, from: last.next, size: size, counted: !first && !recount}
 				if p.counted {
 					p.Names, p.Files = last.Names, last.Files
 				}
