@@ -12,59 +12,64 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// Amend returns the files that a run from nothing would have found, given those that exist now: without the files that tasks
-// wrote, and with the items that tasks deleted. For OnlyFailed it returns the list of the earlier run. It returns false if the
-// list is right as it is.
-func (j *Journal) Amend(count int, name func(int) string) (amended []string, changed bool) {
+// unknownFormat is the note about the items that OnlyFailed skips.
+const unknownFormat = "skipping %s that the earlier run did not have"
+
+// Amend returns the paths or lines that a run from nothing would have found, given those that were found now: without the files that tasks
+// wrote, and with the items that tasks deleted. For OnlyFailed it returns the list of the earlier run. gone has the paths among them that
+// are finished, but no longer exist.
+func (j *Journal) Amend(found []string) (amended []string, gone map[string]bool) {
 	h := &j.earlier
-	if j.opts.Mode == All || h.file == nil {
-		return nil, false
+	if j.opts.Mode == All || h.file == nil || !h.Files && j.opts.Mode == Resume {
+		return found, nil
 	}
-	listed := make(map[uint64]bool, count) // true if the earlier list has it too
-	for i := range count {
-		listed[xxh3.HashString(name(i))] = false
+	listed := make(map[uint64]bool, len(found)) // true if the earlier list has it too
+	for _, n := range found {
+		listed[xxh3.HashString(n)] = false
 	}
 	var missing []string
+	absent := map[string]bool{}
 	j.restored = map[string]bool{}
 	h.visit(func(n string) {
 		if _, ok := listed[xxh3.HashString(n)]; ok {
 			listed[xxh3.HashString(n)] = true
 		} else {
-			missing, j.restored[n] = append(missing, n), false
+			missing, absent[n] = append(missing, n), true
 		}
 	}, func(s *success) {
 		for _, m := range s.Members {
-			if _, ok := j.restored[m.Name]; ok && !s.Void && (j.opts.Mode == OnlyFailed || m.Stamp.Visible == 0 && isGone(m.Name)) {
+			known := absent[m.Name] || listed[xxh3.HashString(m.Name)]
+			if known && h.Files && !s.Void && (m.isDeleted() || j.opts.Mode == OnlyFailed) && isGone(m.Name) {
 				j.restored[m.Name] = true
 			}
 		}
 	})
 	var deleted examples
 	for _, n := range missing {
-		if !j.restored[n] && isGone(n) {
+		if !j.restored[n] && h.Files && isGone(n) {
 			deleted.add(n)
-			delete(j.restored, n)
+			delete(absent, n)
 		} else if !j.restored[n] && j.opts.Mode != OnlyFailed {
-			delete(j.restored, n)
+			delete(absent, n)
 		}
 	}
-	j.notes = deleted.appendTo(j.notes, "no longer found %s of the earlier run; what their tasks wrote is not deleted", "item")
-	skipped := j.skipNew(count, name, listed)
-	if len(skipped) == 0 && len(j.restored) == 0 {
-		return nil, false
+	j.notes = deleted.appendTo(j.notes, "cannot find %s of the earlier run; any files that their tasks wrote remain", "item")
+	skipped := j.skipNew(found, listed)
+	if len(skipped) == 0 && len(absent) == 0 {
+		return found, j.restored
 	}
-	// A restored item follows the item that it followed before, and any new ones that sort before it.
+	// A missing item follows the item that it followed before, and any new ones that sort before it.
 	next := 0
 	advance := func(while func(n string, known bool) bool) {
-		for ; next < count && (skipped[next] || while(name(next), listed[xxh3.HashString(name(next))])); next++ {
+		for ; next < len(found) && (skipped[next] || while(found[next], listed[xxh3.HashString(found[next])])); next++ {
 			if !skipped[next] {
-				amended = append(amended, name(next))
+				amended = append(amended, found[next])
 			}
 		}
 	}
 	passed := map[string]bool{}
 	h.visit(func(earlier string) {
-		if _, ok := j.restored[earlier]; !ok {
+		if !absent[earlier] {
 			passed[earlier] = true
 			return
 		}
@@ -72,7 +77,7 @@ func (j *Journal) Amend(count int, name func(int) string) (amended []string, cha
 		amended = append(amended, earlier)
 	}, nil)
 	advance(func(string, bool) bool { return true })
-	return amended, true
+	return amended, j.restored
 }
 
 func isGone(path string) bool {
@@ -81,12 +86,12 @@ func isGone(path string) bool {
 }
 
 // skipNew returns the new items that must not run.
-func (j *Journal) skipNew(count int, name func(int) string, listed map[uint64]bool) map[int]bool {
+func (j *Journal) skipNew(found []string, listed map[uint64]bool) map[int]bool {
 	skipped := map[int]bool{}
 	var written, unrelated, added examples
 	origins := j.origins()
-	for i := range count {
-		switch n := name(i); {
+	for i, n := range found {
+		switch {
 		case listed[xxh3.HashString(n)]:
 		case j.opts.Mode == OnlyFailed:
 			skipped[i] = true
@@ -99,7 +104,7 @@ func (j *Journal) skipNew(count int, name func(int) string, listed map[uint64]bo
 			unrelated.add(n)
 		}
 	}
-	j.notes = added.appendTo(j.notes, "skipping %s that the earlier run did not have", "item")
+	j.notes = added.appendTo(j.notes, unknownFormat, "item")
 	j.notes = written.appendTo(j.notes, "skipping %s that tasks of an earlier run wrote; touch one to make it an item", "file")
 	j.warnings = unrelated.appendTo(j.warnings, "%s appeared during an earlier run; if tasks wrote them, use a narrower glob", "new item")
 	return skipped

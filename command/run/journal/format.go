@@ -33,6 +33,7 @@ var (
 
 // header is the first entry.
 type header struct {
+	Files      bool     // the items are files
 	Generation int64    // names the file that has the stdout
 	Runs       []period // when this command ran; the last is the run that wrote the journal, and has no end
 	Changed    string   // the change of code that made successes outdated
@@ -43,7 +44,7 @@ type period struct{ Start, End int64 }
 
 // success describes a task that succeeded.
 type success struct {
-	Signature uint64 // of its partition
+	Signature uint64 // of its first unit
 	Void      bool   // it no longer counts, and is kept only for the names of its items and outputs
 	Outdated  bool   // the code has changed since
 	Stdout    extent
@@ -150,6 +151,7 @@ func (*success) kind() byte  { return kindSuccess }
 func (*endTime) kind() byte  { return kindEnd }
 
 func (h *header) fields(c *codec) {
+	c.bool(&h.Files)
 	c.int(&h.Generation)
 	list(c, &h.Runs, func(p *period) {
 		c.int(&p.Start)

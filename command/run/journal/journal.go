@@ -1,7 +1,7 @@
 // Package journal records which items of `agent run` have succeeded, so that a later run of the command does only the rest.
 //
-// The caller opens the journal, lets it amend the list of items, divides the list as a run from nothing would, and starts the
-// journal with that plan. It then runs what is pending, replays the stdout of the rest, and records each success after its outputs
+// The caller opens the journal, lets it amend the list of items, and starts the journal with the plan of a run from
+// nothing. It then runs what is pending, replays the stdout of the rest, and records each success after its outputs
 // are in place. The journal survives kill -9 at any moment: a task without an entry runs again. Its methods must not be called
 // concurrently.
 package journal
@@ -9,6 +9,7 @@ package journal
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -55,12 +56,13 @@ type Journal struct {
 	dir  string
 
 	earlier  history
-	restored map[string]bool // items that Amend put back into the list
+	restored map[string]bool // finished items that no longer exist, but are in the list
 	notes    []string        // follow the first line
 	warnings []string
 
 	plan    Plan
-	done    []bool          // by item
+	states  []State         // by item
+	printed bool            // tasks of the earlier run wrote to stdout
 	repeats map[int32]int64 // member.Repeat by item, where it is not 0
 	started int64
 	code    []*codeFile
@@ -161,22 +163,21 @@ func (h *history) close() {
 	*h = history{}
 }
 
-// Record notes that the pending items of a partition have succeeded. What was written to Stdout since the previous call is their
-// stdout, and outputs are the paths of their {out} files. If the journal cannot be written, the run continues with a warning.
-func (j *Journal) Record(partition int, outputs []string) {
+// Record notes that the task of some units has succeeded. outputs are the paths of its {out} files, and stdout writes its stdout. If the
+// journal cannot be written, the run continues with a warning.
+func (j *Journal) Record(units []int32, outputs []string, stdout func(io.Writer) error) {
 	if j.file == nil {
 		return
 	}
-	s := success{Signature: j.signature(partition), Outputs: outputs, Stdout: j.stdout.finish()}
-	first, end := j.plan.Range(partition)
-	for i := first; i < end; i++ {
-		if j.done[i] {
-			continue
+	s := success{Signature: j.signature(int(units[0])), Outputs: outputs}
+	for _, unit := range units {
+		for i, end := j.plan.Range(int(unit)); i < end; i++ {
+			files := statFiles(j.plan.Paths(i), j.plan.Files)
+			modified := j.plan.Files && (files.changed > j.started || files.stamp.Visible == 0)
+			s.Members = append(s.Members, member{j.plan.Name(i), j.repeats[int32(i)], modified, files.read(stamp{}, modified)})
 		}
-		files := statFiles(j.plan.Paths(i), j.plan.Files)
-		modified := files.changed > j.started || j.plan.Files && files.stamp.Visible == 0
-		s.Members = append(s.Members, member{j.plan.Name(i), j.repeats[int32(i)], modified, files.read(stamp{}, modified)})
 	}
+	s.Stdout = j.stdout.add(stdout)
 	j.addOutputs(outputs)
 	j.watchCode(false)
 	j.append(&s)

@@ -19,42 +19,58 @@ import (
 const (
 	// maxRuns bounds the periods in the header. Beyond it, the oldest two are joined.
 	maxRuns = 256
-	// maxUnlisted bounds the successes that are kept for items that the list no longer has, to about 100 MB.
-	maxUnlisted = 1 << 20
 	// namesPerEntry keeps entries small.
 	namesPerEntry = 1024
 )
 
-// Plan is the work of a run from nothing: a list of items, divided into partitions of consecutive items.
+// Plan is the work of a run from nothing: a list of items, divided into units of consecutive items. A unit is a single item, or a group
+// that only runs as a whole.
 type Plan struct {
-	Items, Partitions int
+	Items, Units int
 	// Name identifies an item: its path, its URL and version, or its values.
 	Name func(item int) string
 	// Paths returns the local files that an item consists of. Those that do not exist are ignored.
 	Paths func(item int) []string
-	// Range returns the items of a partition.
-	Range func(partition int) (first, end int)
-	// Key returns what else the command line of a partition depends on, such as its number or {out}. Mostly that is "".
-	Key func(partition int) string
-	// Files means that the items are files or directories, and their names are their paths.
-	Files bool
-	// Groups means that a task needs all items of its partition. Otherwise the rest of a batch may run without its finished items.
-	Groups bool
+	// Range returns the items of a unit.
+	Range func(unit int) (first, end int)
+	// Key returns what else the command line of a unit depends on, such as its number or {out}. Mostly that is "".
+	Key func(unit int) string
+
+	Files   bool // the items are files or directories, and their names are their paths
+	Groups  bool // the units are groups
+	Batches bool // the units are single items, and a task gets any number of them
 }
 
-// Done reports whether an item has a success from an earlier run that still counts.
-func (j *Journal) Done(item int) bool { return j.done[item] }
+// State is the state of a unit when the run starts.
+type State uint8
+
+// The states.
+const (
+	Pending State = iota
+	Done          // an earlier run has finished it
+	Skipped       // it is new, and the mode is OnlyFailed
+)
+
+// State returns the state of a unit.
+func (j *Journal) State(unit int) State {
+	first, _ := j.plan.Range(unit)
+	return j.states[first]
+}
+
+// NeedsAdjacency reports whether the items of a batch must be adjacent in the list, so that its stdout has a place among that of others.
+func (j *Journal) NeedsAdjacency() bool { return j.printed }
 
 // Start decides which items are done, reports that, and replaces the journal by one that has only what still counts.
 func (j *Journal) Start(plan Plan) error {
-	j.plan, j.done = plan, make([]bool, plan.Items)
+	j.plan, j.states, j.printed = plan, make([]State, plan.Items), j.earlier.stdoutBytes > 0
 	r := revision{Journal: j}
 	r.indexItems()
+	r.skipUnknown()
 	r.changed = j.scanCode()
 	if err := r.write(); err != nil {
 		return fmt.Errorf("write the state of the run: %w", err)
 	}
-	slices.SortFunc(j.stdout.replays, func(a, b replay) int { return a.item - b.item })
+	slices.SortFunc(j.stdout.replays, func(a, b replay) int { return int(a.item - b.item) })
 	r.report()
 	j.earlier.close()
 	if !r.hasLeftovers {
@@ -74,10 +90,6 @@ type revision struct {
 	changed string       // how the code has changed, if it has
 	out     *bufio.Writer
 
-	lastSignature struct { // of the partition with a number of 1 less
-		partition int
-		value     uint64
-	}
 	unlisted                   int
 	outdated, hasLeftovers     bool
 	lostStdout, cannotRunAgain examples
@@ -101,6 +113,31 @@ func (r *revision) indexItems() {
 	}
 }
 
+// skipUnknown skips the units that the earlier run did not have, if the mode is OnlyFailed.
+func (r *revision) skipUnknown() {
+	if r.opts.Mode != OnlyFailed {
+		return
+	}
+	known := make([]bool, r.plan.Items)
+	r.earlier.visit(func(name string) {
+		for repeat, i := int64(1), r.find(name, 0); i >= 0 && !known[i]; repeat++ {
+			known[i], i = true, r.find(name, repeat)
+		}
+	}, nil)
+	var added examples
+	for unit := range r.plan.Units {
+		first, end := r.plan.Range(unit)
+		if slices.Contains(known[first:end], true) {
+			continue
+		}
+		for i := first; i < end; i++ {
+			r.states[i] = Skipped
+			added.add(r.plan.Name(i))
+		}
+	}
+	r.notes = added.appendTo(r.notes, unknownFormat, "item")
+}
+
 // find returns the position of an item in the list, or -1.
 func (r *revision) find(name string, repeat int64) int {
 	hash := xxh3.HashString(name)
@@ -111,20 +148,20 @@ func (r *revision) find(name string, repeat int64) int {
 	return int(r.index[i].item)
 }
 
-// signature identifies the command line of a partition.
-func (j *Journal) signature(partition int) uint64 {
-	sum := xxh3.HashString(j.plan.Key(partition))
-	for i, end := j.plan.Range(partition); i < end; i++ {
+// signature identifies the command line of a unit.
+func (j *Journal) signature(unit int) uint64 {
+	sum := xxh3.HashString(j.plan.Key(unit))
+	for i, end := j.plan.Range(unit); i < end; i++ {
 		sum = mix(sum, xxh3.HashString(j.plan.Name(i)))
 	}
 	return sum
 }
 
-func (r *revision) partition(item int) int {
-	if r.plan.Partitions == r.plan.Items {
+func (r *revision) unit(item int) int {
+	if r.plan.Units == r.plan.Items {
 		return item
 	}
-	return sort.Search(r.plan.Partitions, func(p int) bool {
+	return sort.Search(r.plan.Units, func(p int) bool {
 		_, end := r.plan.Range(p)
 		return end > item
 	})
@@ -133,7 +170,7 @@ func (r *revision) partition(item int) int {
 // write writes the new journal and renames it into place.
 func (r *revision) write() (err error) {
 	h := &r.earlier
-	next := header{Runs: slices.Clone(h.Runs), Changed: cmp.Or(r.changed, h.Changed)}
+	next := header{Files: r.plan.Files, Runs: slices.Clone(h.Runs), Changed: cmp.Or(r.changed, h.Changed)}
 	discard := r.opts.Mode == All || r.opts.Mode == Resume && r.changed != ""
 	if next.Generation, err = r.stdout.open(r.dir, h, discard, r.opts.DryRun); err != nil {
 		return err
@@ -155,7 +192,10 @@ func (r *revision) write() (err error) {
 	r.put(&next)
 	var chunk names
 	for i := range r.plan.Items {
-		if chunk = append(chunk, r.plan.Name(i)); len(chunk) == namesPerEntry || i == r.plan.Items-1 {
+		if r.states[i] != Skipped {
+			chunk = append(chunk, r.plan.Name(i))
+		}
+		if len(chunk) == namesPerEntry || i == r.plan.Items-1 {
 			r.put(&chunk)
 			chunk = chunk[:0]
 		}
@@ -186,170 +226,17 @@ func (r *revision) put(e entry) {
 	}
 }
 
-func (r *revision) reviseAll() {
-	r.outputs = map[uint64]bool{}
-	hasVoid := false
-	r.earlier.visit(nil, func(s *success) {
-		if hasVoid = hasVoid || s.Void; !s.Void {
-			r.revise(s)
-		}
-	})
-	if !hasVoid || r.opts.Mode == All {
-		return
-	}
-	r.earlier.visit(nil, func(s *success) {
-		if s.Void {
-			s.Outputs = slices.DeleteFunc(s.Outputs, func(path string) bool { return !r.isLeftover(path) })
-			r.void(s)
-		}
-	})
-}
-
-// revise decides which members of a success are done, and writes what is still needed of it.
-func (r *revision) revise(s *success) {
-	s.Outdated = s.Outdated || r.changed != ""
-	items := make([]int, len(s.Members))
-	for i, m := range s.Members {
-		if items[i] = r.find(m.Name, m.Repeat); items[i] >= 0 {
-			r.seen[items[i]] = true
-		}
-	}
-	if slices.Max(append(items, -1)) < 0 {
-		r.keepUnlisted(s)
-		return
-	}
-	if r.opts.Mode == All {
-		return
-	}
-	r.outdated = r.outdated || s.Outdated
-	valid := r.opts.Mode == OnlyFailed || !s.Outdated && !slices.ContainsFunc(s.Outputs, isMissing)
-	done, count := make([]bool, len(items)), 0
-	for i := range s.Members {
-		if done[i] = items[i] >= 0 && valid && r.isUnchanged(&s.Members[i], items[i]); done[i] {
-			count++
-		}
-	}
-	valid = count > 0 && r.stillCounts(s, items, count == len(items))
-	if valid || slices.ContainsFunc(s.Members, func(m member) bool { return r.restored[m.Name] }) {
-		if s.Stdout = r.stdout.adopt(s.Stdout); s.Stdout.Size < 0 && valid {
-			valid = false
-			r.lostStdout.add(s.Members[0].Name)
-		}
-	}
-	var kept []member
-	first := -1
-	for i, m := range s.Members {
-		switch {
-		case valid && done[i]:
-		case items[i] >= 0 && r.restored[m.Name] && m.Stamp.Visible == 0:
-			r.cannotRunAgain.add(m.Name)
-		default:
-			continue
-		}
-		if kept, r.done[items[i]] = append(kept, m), true; first < 0 {
-			first = items[i]
-		}
-	}
-	if first < 0 {
-		r.void(s)
-		return
-	}
-	if s.Stdout.Size > 0 {
-		r.stdout.replays = append(r.stdout.replays, replay{first, s.Stdout.Offset, s.Stdout.Size})
-	}
-	if len(kept) < len(s.Members) { // the names of the others explain files that tasks wrote
-		r.void(&success{Members: s.Members})
-	}
-	s.Members = kept
-	r.addOutputs(s.Outputs)
-	r.put(s)
-}
-
-// isUnchanged compares an item with its state after its task, and refreshes the stamp.
-func (r *revision) isUnchanged(m *member, item int) bool {
-	if r.opts.Mode == OnlyFailed {
-		return true
-	}
-	files := statFiles(r.plan.Paths(item), r.plan.Files)
-	if files.stamp.Visible != m.Stamp.Visible {
-		return false
-	}
-	now := files.read(m.Stamp, m.Modified)
-	if now.Content != m.Stamp.Content {
-		return false
-	}
-	m.Stamp = now
-	return true
-}
-
-// stillCounts reports whether a success counts for its unchanged members. It does if its partition is the same. Otherwise its stdout
-// and outputs are not those of a run from nothing, so it must have none, unless running again would modify items twice.
-func (r *revision) stillCounts(s *success, items []int, allUnchanged bool) bool {
-	partition := r.partition(slices.Max(items))
-	if last := &r.lastSignature; allUnchanged && last.partition != partition+1 {
-		last.partition, last.value = partition+1, r.signature(partition)
-	}
-	switch {
-	case allUnchanged && r.lastSignature.value == s.Signature:
-		return true
-	case r.plan.Groups:
-		return false
-	case r.opts.Mode == OnlyFailed, s.modifiedItems():
-		return true
-	}
-	return s.Stdout.Size == 0 && len(s.Outputs) == 0 && r.plan.Key(partition) == ""
-}
-
-func (s *success) modifiedItems() bool {
-	return slices.ContainsFunc(s.Members, func(m member) bool { return m.Modified && !s.Void })
-}
-
-// keepUnlisted handles a success whose items this run does not have. They may come back, as when the shell expands another glob. By then
-// another partition may have replaced their outputs.
-func (r *revision) keepUnlisted(s *success) {
-	needed := s.modifiedItems() && s.Members[0].Stamp.Visible != 0
-	switch {
-	case r.opts.Mode == All && !needed && len(s.Outputs) == 0:
-	case len(s.Outputs) > 0 || s.Stdout.Size != 0 && !needed:
-		r.void(s)
-	case r.unlisted < maxUnlisted:
-		r.unlisted++
-		s.Stdout = r.stdout.adopt(s.Stdout)
-		r.put(s)
-	}
-}
-
-// void keeps the names of a success's outputs and unlisted items.
-func (r *revision) void(s *success) {
-	v := success{Void: true, Outputs: s.Outputs}
-	for _, m := range s.Members {
-		if r.find(m.Name, 0) < 0 {
-			v.Members = append(v.Members, member{Name: m.Name})
-		}
-	}
-	if len(v.Members) > 0 {
-		if r.unlisted++; r.unlisted > maxUnlisted {
-			return
-		}
-	}
-	if len(v.Members)+len(v.Outputs) > 0 {
-		r.hasLeftovers = r.hasLeftovers || len(v.Outputs) > 0
-		r.put(&v)
-	}
-}
-
 // report prints how many items are done, and what the user should know about the others.
 func (r *revision) report() {
 	if r.opts.Mode == All {
 		return
 	}
-	done := 0
-	for _, ok := range r.done {
-		if ok {
-			done++
-		}
+	var counts [Skipped + 1]int
+	for _, state := range r.states {
+		counts[state]++
 	}
-	line := fmt.Sprintf("%s of %s done, %s to run", output.Comma(done), output.Count(r.plan.Items, "item"), output.Comma(r.plan.Items-done))
+	line := fmt.Sprintf("%s of %s done, %s to run", output.Comma(counts[Done]), output.Count(counts[Done]+counts[Pending], "item"),
+		output.Comma(counts[Pending]))
 	switch change := cmp.Or(r.changed, r.earlier.Changed); {
 	case r.earlier.file == nil:
 		line += ": no earlier run of this command in this directory is known"

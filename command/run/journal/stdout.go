@@ -6,7 +6,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"sort"
 	"strconv"
 	"strings"
 )
@@ -31,7 +30,7 @@ type stdoutStore struct {
 
 // replay is stdout of an earlier run, which is printed in the place of an item.
 type replay struct {
-	item         int
+	item, count  int32
 	offset, size int64
 }
 
@@ -84,8 +83,11 @@ func (s *stdoutStore) adopt(e extent) extent {
 	}
 	s.reader.Reset(struct{ io.Reader }{io.NewSectionReader(s.earlier, e.Offset, e.Size)})
 	if s.earlier != s.file {
-		_, _ = s.reader.WriteTo(s) // the comparison notices an error
-		if copied := s.finish(); copied.Size == e.Size && copied.Sum == e.Sum {
+		copied := s.add(func(w io.Writer) error {
+			_, err := s.reader.WriteTo(w)
+			return err
+		})
+		if copied.Size == e.Size && copied.Sum == e.Sum {
 			return copied
 		}
 		return extent{Size: -1}
@@ -98,27 +100,26 @@ func (s *stdoutStore) adopt(e extent) extent {
 	return e
 }
 
-// Write adds to the current extent. It never fails: stdout that cannot be kept is marked as such.
-func (s *stdoutStore) Write(p []byte) (int, error) {
-	e := &s.current
-	if e.Size < 0 || len(p) == 0 {
-		return len(p), nil
+// add keeps what write writes, if it fits.
+func (s *stdoutStore) add(write func(io.Writer) error) extent {
+	s.current = extent{Offset: s.current.Offset + s.current.Size}
+	if write(s) != nil {
+		s.current.Size = 0
+		return extent{Size: -1}
 	}
-	if s.file == nil || e.Size+int64(len(p)) > s.limit {
-		e.Size = -1
-	} else if _, err := s.file.WriteAt(p, e.Offset+e.Size); err != nil {
-		e.Size = -1
-	} else {
-		e.Size, e.Sum = e.Size+int64(len(p)), uint64(crc32.Update(uint32(e.Sum), castagnoli, p))
-	}
-	return len(p), nil
+	s.limit -= s.current.Size
+	return s.current
 }
 
-// finish returns the current extent and begins the next.
-func (s *stdoutStore) finish() extent {
-	e := s.current
-	s.current, s.limit = extent{Offset: e.Offset + max(e.Size, 0)}, s.limit-max(e.Size, 0)
-	return e
+// Write adds to the current extent.
+func (s *stdoutStore) Write(p []byte) (int, error) {
+	e := &s.current
+	if e.Size+int64(len(p)) > s.limit {
+		return 0, io.ErrShortWrite
+	}
+	n, err := s.file.WriteAt(p, e.Offset+e.Size)
+	e.Size, e.Sum = e.Size+int64(n), uint64(crc32.Update(uint32(e.Sum), castagnoli, p[:n]))
+	return n, err
 }
 
 func (s *stdoutStore) close() {
@@ -130,23 +131,15 @@ func (s *stdoutStore) close() {
 	}
 }
 
-// Stdout returns the writer for the stdout of the success that is recorded next. It never fails.
-func (j *Journal) Stdout() io.Writer { return &j.stdout }
-
-// Replay returns the stdout that the finished items of a partition printed in earlier runs, or nil if there is none.
-func (j *Journal) Replay(partition int) io.Reader {
-	first, end := j.plan.Range(partition)
-	replays := j.stdout.replays
-	var parts []io.Reader
-	for i := sort.Search(len(replays), func(i int) bool { return replays[i].item >= first }); i < len(replays) &&
-		replays[i].item < end; i++ {
-		parts = append(parts, io.NewSectionReader(j.stdout.file, replays[i].offset, replays[i].size))
+// Replay calls emit, in the order of the list, for each finished task that printed something, has not been replayed, and begins before an
+// item. The task had count items, starting with first.
+func (j *Journal) Replay(before int, emit func(first, count int, stdout io.Reader) error) error {
+	s := &j.stdout
+	for ; len(s.replays) > 0 && int(s.replays[0].item) < before; s.replays = s.replays[1:] {
+		r := s.replays[0]
+		if err := emit(int(r.item), int(r.count), io.NewSectionReader(s.file, r.offset, r.size)); err != nil {
+			return err
+		}
 	}
-	switch len(parts) {
-	case 0:
-		return nil
-	case 1:
-		return parts[0]
-	}
-	return io.MultiReader(parts...)
+	return nil
 }

@@ -1,0 +1,178 @@
+package journal
+
+import "slices"
+
+// maxUnlisted bounds the successes that are kept for items that the list no longer has, to about 100 MB.
+const maxUnlisted = 1 << 20
+
+// reviseAll decides which successes of the earlier run still count, and writes what is needed of them.
+func (r *revision) reviseAll() {
+	r.outputs = map[uint64]bool{}
+	hasVoid := false
+	r.earlier.visit(nil, func(s *success) {
+		if hasVoid = hasVoid || s.Void; !s.Void {
+			r.revise(s)
+		}
+	})
+	if !hasVoid || r.opts.Mode == All {
+		return
+	}
+	r.earlier.visit(nil, func(s *success) {
+		if s.Void {
+			s.Outputs = slices.DeleteFunc(s.Outputs, func(path string) bool { return !r.isLeftover(path) })
+			r.void(s)
+		}
+	})
+}
+
+func (r *revision) revise(s *success) {
+	s.Outdated = s.Outdated || r.changed != ""
+	items, listed := make([]int, len(s.Members)), false // -1 for those that the list does not have
+	for i, m := range s.Members {
+		if items[i] = r.find(m.Name, m.Repeat); items[i] >= 0 && r.states[items[i]] != Pending {
+			items[i] = -1 // another success counts for it
+		} else if items[i] >= 0 {
+			r.seen[items[i]], listed = true, true
+		}
+	}
+	if !listed {
+		r.keepUnlisted(s)
+		return
+	}
+	if r.opts.Mode == All {
+		return
+	}
+	r.outdated = r.outdated || s.Outdated
+	done := r.doneMembers(s, items)
+	if !slices.Contains(done, true) {
+		r.void(s)
+		return
+	}
+	var kept, dropped []member
+	first := r.plan.Items
+	for i, m := range s.Members {
+		if done[i] {
+			kept, r.states[items[i]], first = append(kept, m), Done, min(first, items[i])
+		} else {
+			dropped = append(dropped, m)
+		}
+	}
+	if s.Stdout.Size > 0 {
+		r.stdout.replays = append(r.stdout.replays, replay{int32(first), int32(len(kept)), s.Stdout.Offset, s.Stdout.Size})
+	}
+	r.void(&success{Members: dropped})
+	s.Members = kept
+	r.addOutputs(s.Outputs)
+	r.put(s)
+}
+
+// doneMembers returns which members of a success need not run again. If there are any, it adopts the stdout.
+func (r *revision) doneMembers(s *success, items []int) []bool {
+	done, deleted := make([]bool, len(items)), make([]bool, len(items))
+	valid := r.opts.Mode == OnlyFailed || !s.Outdated && !slices.ContainsFunc(s.Outputs, isMissing)
+	for i := range s.Members {
+		m := &s.Members[i]
+		done[i] = items[i] >= 0 && valid && r.isUnchanged(m, items[i])
+		deleted[i] = items[i] >= 0 && m.isDeleted() && r.restored[m.Name]
+	}
+	valid = slices.Contains(done, true) && r.stillCounts(s, items, done)
+	if r.plan.Groups && (slices.Contains(deleted, false) || !r.isSameUnit(s, items)) {
+		clear(deleted) // its task reports the missing files
+	}
+	if valid || slices.Contains(deleted, true) {
+		s.Stdout = r.stdout.adopt(s.Stdout)
+	}
+	if valid && s.Stdout.Size >= 0 {
+		return done
+	}
+	if valid {
+		r.lostStdout.add(s.Members[0].Name)
+	}
+	for i, m := range s.Members {
+		if deleted[i] {
+			r.cannotRunAgain.add(m.Name)
+		}
+	}
+	return deleted
+}
+
+// isUnchanged compares an item with its state after its task, and refreshes the stamp.
+func (r *revision) isUnchanged(m *member, item int) bool {
+	if r.opts.Mode == OnlyFailed {
+		return true
+	}
+	files := statFiles(r.plan.Paths(item), r.plan.Files)
+	if files.stamp.Visible != m.Stamp.Visible {
+		return false
+	}
+	now := files.read(m.Stamp, m.Modified)
+	if now.Content != m.Stamp.Content {
+		return false
+	}
+	m.Stamp = now
+	return true
+}
+
+// stillCounts reports whether a success counts for its unchanged members. Nobody knows which part of a task's stdout and outputs belongs
+// to which member, so they count for all or none, unless running again would modify items twice.
+func (r *revision) stillCounts(s *success, items []int, unchanged []bool) bool {
+	all := !slices.Contains(unchanged, false)
+	switch {
+	case r.plan.Groups:
+		return all && r.isSameUnit(s, items)
+	case r.opts.Mode == OnlyFailed, s.modifiedItems():
+		return true
+	case !r.plan.Batches:
+		return all && r.isSameUnit(s, items)
+	case s.Stdout.Size == 0:
+		return all || len(s.Outputs) == 0
+	}
+	return all && slices.IsSorted(items) && items[len(items)-1]-items[0] == len(items)-1
+}
+
+// isSameUnit reports whether the items, which are all in the list, are a unit with the same command line as before.
+func (r *revision) isSameUnit(s *success, items []int) bool {
+	unit := r.unit(items[0])
+	first, end := r.plan.Range(unit)
+	return len(items) == end-first && slices.Min(items) == first && slices.Max(items) == end-1 && r.signature(unit) == s.Signature
+}
+
+func (s *success) modifiedItems() bool {
+	return slices.ContainsFunc(s.Members, func(m member) bool { return m.Modified })
+}
+
+func (m *member) isDeleted() bool { return m.Modified && m.Stamp.Visible == 0 }
+
+// keepUnlisted handles a success whose items this run does not have. They may come back, as when the shell expands another glob. By then
+// another task may have replaced their outputs.
+func (r *revision) keepUnlisted(s *success) {
+	needed := slices.ContainsFunc(s.Members, func(m member) bool { return m.Modified && !m.isDeleted() })
+	switch {
+	case r.opts.Mode == All && !needed && len(s.Outputs) == 0:
+	case len(s.Outputs) > 0 || s.Stdout.Size != 0 && !needed:
+		r.void(s)
+	case r.unlisted < maxUnlisted:
+		r.unlisted++
+		s.Stdout = r.stdout.adopt(s.Stdout)
+		r.put(s)
+	}
+}
+
+// void keeps the names of a success's outputs, and those of its unlisted items, which explain the files that their tasks wrote.
+func (r *revision) void(s *success) {
+	v := success{Void: true, Outputs: s.Outputs}
+	for _, m := range s.Members {
+		if r.plan.Files && r.find(m.Name, 0) < 0 {
+			v.Members = append(v.Members, member{Name: m.Name})
+		}
+	}
+	if len(v.Members) > 0 {
+		if r.unlisted++; r.unlisted > maxUnlisted {
+			return
+		}
+	}
+	if len(v.Members)+len(v.Outputs) > 0 {
+		r.hasLeftovers = r.hasLeftovers || len(v.Outputs) > 0
+		r.put(&v)
+	}
+}
