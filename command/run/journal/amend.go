@@ -18,21 +18,22 @@ const unknownFormat = "skipping %s that the earlier run did not have"
 // Amend returns the paths or lines that a run from nothing would have found, given those that were found now: without the files that tasks
 // wrote, and with the items that tasks deleted. For OnlyFailed it returns the list of the earlier run. gone has the paths among them that
 // are finished, but no longer exist.
-func (j *Journal) Amend(found []string) (amended []string, gone map[string]bool) {
+func (j *Journal) Amend(found []string) (amended []string, gone map[string]bool, err error) {
 	h := &j.earlier
 	if j.opts.Mode == All || h.file == nil || !h.Files && j.opts.Mode == Resume {
-		return found, nil
+		return found, nil, nil
 	}
 	listed := make(map[uint64]bool, len(found)) // true if the earlier list has it too
 	for _, n := range found {
 		listed[xxh3.HashString(n)] = false
 	}
 	var missing []string
+	overlaps := len(found) == 0
 	absent := map[string]bool{}
 	j.restored = map[string]bool{}
 	h.visit(func(n string) {
 		if _, ok := listed[xxh3.HashString(n)]; ok {
-			listed[xxh3.HashString(n)] = true
+			listed[xxh3.HashString(n)], overlaps = true, true
 		} else {
 			missing, absent[n] = append(missing, n), true
 		}
@@ -44,6 +45,9 @@ func (j *Journal) Amend(found []string) (amended []string, gone map[string]bool)
 			}
 		}
 	})
+	if j.opts.Mode == OnlyFailed && !overlaps && len(j.restored) == 0 { // as when the shell has expanded another glob
+		return nil, nil, noEarlierRun()
+	}
 	var deleted examples
 	for _, n := range missing {
 		if !j.restored[n] && h.Files && isGone(n) {
@@ -56,7 +60,7 @@ func (j *Journal) Amend(found []string) (amended []string, gone map[string]bool)
 	j.notes = deleted.appendTo(j.notes, "cannot find %s of the earlier run; any files that their tasks wrote remain", "item")
 	skipped := j.skipNew(found, listed)
 	if len(skipped) == 0 && len(absent) == 0 {
-		return found, j.restored
+		return found, j.restored, nil
 	}
 	// A missing item follows the item that it followed before, and any new ones that sort before it.
 	next := 0
@@ -77,11 +81,11 @@ func (j *Journal) Amend(found []string) (amended []string, gone map[string]bool)
 		amended = append(amended, earlier)
 	}, nil)
 	advance(func(string, bool) bool { return true })
-	return amended, j.restored
+	return amended, j.restored, nil
 }
 
 func isGone(path string) bool {
-	_, err := os.Stat(path)
+	_, err := os.Lstat(path)
 	return errors.Is(err, fs.ErrNotExist)
 }
 

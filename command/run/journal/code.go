@@ -88,7 +88,7 @@ func (j *Journal) scanCode() (change string) {
 		case found, h.code[path].Generated:
 		case h.code[path].Role == roleVariable:
 			changes = append(changes, "-env "+path[1:]+" is no longer set")
-		case isMissing(path):
+		case isGone(path):
 			changes = append(changes, strconv.Quote(path)+" was deleted")
 		case h.code[path].Role != roleSource:
 			changes = append(changes, strconv.Quote(path)+" is no longer used")

@@ -46,6 +46,8 @@ type Options struct {
 	Mode   Mode
 	Code   Code
 	DryRun bool // nothing is written
+	// KeepOutput is called by Start with the name of each output of a finished item.
+	KeepOutput func(name string)
 	// Notify prints a line about what runs and why, and Warn one about a result that may not be what the user expects.
 	Notify, Warn func(message string)
 }
@@ -96,10 +98,14 @@ func Open(dir string, opts Options) (*Journal, error) {
 		opts.Warn(fmt.Sprintf("discarded the state of the earlier run: %s is corrupt or unreadable: %v", path, err))
 	}
 	if j.earlier.file == nil && opts.Mode == OnlyFailed {
-		return nil, sheaf.NotFound.New("-only-failed: no earlier run of this command in this directory is known").WithField("only-failed").
-			WithHint("use the same directory, items and command as before, or omit -only-failed to run everything")
+		return nil, noEarlierRun()
 	}
 	return j, nil
+}
+
+func noEarlierRun() error {
+	return sheaf.NotFound.New("-only-failed: no earlier run of this command on these items is known in this directory").
+		WithHint("use the same directory, items and command as before, or omit -only-failed to run everything")
 }
 
 func (h *history) load(path string) error {
@@ -163,7 +169,7 @@ func (h *history) close() {
 	*h = history{}
 }
 
-// Record notes that the task of some units has succeeded. outputs are the paths of its {out} files, and stdout writes its stdout. If the
+// Record notes that the task of some units has succeeded. outputs are the names of its files below Code.OutDir, and stdout writes its stdout. If the
 // journal cannot be written, the run continues with a warning.
 func (j *Journal) Record(units []int32, outputs []string, stdout func(io.Writer) error) {
 	if j.file == nil {
@@ -173,7 +179,7 @@ func (j *Journal) Record(units []int32, outputs []string, stdout func(io.Writer)
 	for _, unit := range units {
 		for i, end := j.plan.Range(int(unit)); i < end; i++ {
 			files := statFiles(j.plan.Paths(i), j.plan.Files)
-			modified := j.plan.Files && (files.changed > j.started || files.stamp.Visible == 0)
+			modified := j.plan.Files && (files.changed > j.started || files.stamp.Visible == 0 && isGone(j.plan.Name(i)))
 			s.Members = append(s.Members, member{j.plan.Name(i), j.repeats[int32(i)], modified, files.read(stamp{}, modified)})
 		}
 	}

@@ -7,8 +7,10 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-func isMissing(path string) bool {
-	_, err := os.Lstat(path)
+func (j *Journal) outputPath(name string) string { return filepath.Join(j.opts.Code.OutDir, name) }
+
+func (j *Journal) isOutputGone(name string) bool {
+	_, err := os.Lstat(j.outputPath(name))
 	return err != nil
 }
 
@@ -22,7 +24,7 @@ func (j *Journal) addOutputs(paths []string) {
 
 // isLeftover reports whether an output of a void success still exists, and no success that counts has written it.
 func (j *Journal) isLeftover(path string) bool {
-	return !j.outputs[xxh3.HashString(path)] && !isMissing(path)
+	return !j.outputs[xxh3.HashString(path)] && !j.isOutputGone(path)
 }
 
 // WarnLeftovers warns about the outputs of earlier runs that a run from nothing would not have written. Call it when all partitions have
@@ -38,7 +40,7 @@ func (j *Journal) WarnLeftovers() {
 	h.visit(nil, func(s *success) {
 		for _, path := range s.Outputs {
 			if s.Void && j.isLeftover(path) {
-				leftovers.add(path)
+				leftovers.add(j.outputPath(path))
 				j.addOutputs([]string{path})
 			}
 		}

@@ -63,13 +63,16 @@ func (r *revision) revise(s *success) {
 	r.void(&success{Members: dropped})
 	s.Members = kept
 	r.addOutputs(s.Outputs)
+	for _, name := range s.Outputs {
+		r.opts.KeepOutput(name)
+	}
 	r.put(s)
 }
 
 // doneMembers returns which members of a success need not run again. If there are any, it adopts the stdout.
 func (r *revision) doneMembers(s *success, items []int) []bool {
 	done, deleted := make([]bool, len(items)), make([]bool, len(items))
-	valid := r.opts.Mode == OnlyFailed || !s.Outdated && !slices.ContainsFunc(s.Outputs, isMissing)
+	valid := r.opts.Mode == OnlyFailed || !s.Outdated && !slices.ContainsFunc(s.Outputs, r.isOutputGone)
 	for i := range s.Members {
 		m := &s.Members[i]
 		done[i] = items[i] >= 0 && valid && r.isUnchanged(m, items[i])
