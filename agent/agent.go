@@ -48,6 +48,8 @@ type Options struct {
 	// Job is the only job that the agent will run, if not nil: the agent starts no other drivers than the job's, and keeps their
 	// processes for it. The client runs at most as many concurrent executions as the job's parallelism allows.
 	Job *sheaf.Job
+	// MoreJobs are the other jobs of Job's pipeline. The servers then enforce the parallelism of each.
+	MoreJobs []*sheaf.Job
 	// Shell, if set, makes the exec tasks of Job behave like commands of the caller's shell.
 	Shell *launcher.Shell
 	// ServerDir is where the server of an agent without a data directory keeps its state. If empty, that is in memory.

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -154,11 +155,12 @@ func (a *Agent) clientConfig(i int, name, address string, dialer wire.Dialer) (c
 		}
 	}
 	conf.KeepDrivers, conf.Shell = a.opts.Job != nil, a.opts.Shell
-	if job := a.opts.Job; job != nil && job.Parallelism != nil {
+	if job := a.opts.Job; job != nil && job.Parallelism != nil && a.opts.MoreJobs == nil {
 		conf.MaxConcurrent = job.Parallelism.Constant
 	}
 	for _, d := range cc.Drivers {
-		if a.opts.Job != nil && !usesDriver(a.opts.Job, d) {
+		uses := func(job *sheaf.Job) bool { return usesDriver(job, d) }
+		if a.opts.Job != nil && !uses(a.opts.Job) && !slices.ContainsFunc(a.opts.MoreJobs, uses) {
 			continue
 		}
 		conf.Drivers = append(conf.Drivers, client.Driver{Name: d, Command: []string{exe, "plugin", d}, Env: cc.driverEnv(d),

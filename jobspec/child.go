@@ -31,13 +31,14 @@ const (
 type childRequest struct {
 	Source  Source
 	Options Options
+	MaxJobs int
 	// Dir and Home replace those of Source, because JSON strings lose bytes that are not UTF-8.
 	Dir, Home []byte
 }
 
 // childResponse is the output of a child.
 type childResponse struct {
-	Job         *sheaf.Job
+	Jobs        []*sheaf.Job
 	Warnings    Warnings
 	Diagnostics Diagnostics
 	Fault       string // a bug: the panic of Eval
@@ -73,9 +74,9 @@ func handleChildRequest(req childRequest) (a childResponse) {
 			a = childResponse{Fault: fmt.Sprint(x)}
 		}
 	}()
-	job, warnings, err := Eval(req.Source, req.Options)
+	jobs, warnings, err := evalJobs(req.Source, req.Options, req.MaxJobs)
 	if err == nil {
-		return childResponse{Job: job, Warnings: warnings}
+		return childResponse{Jobs: jobs, Warnings: warnings}
 	}
 	if !errors.As(err, &a.Diagnostics) {
 		a.Fault = err.Error()
@@ -85,13 +86,13 @@ func handleChildRequest(req childRequest) (a childResponse) {
 
 // runChild evaluates a jobspec in a child process. A child that exits without a response has reached one of its limits, which is
 // the fault of the source.
-func runChild(ctx context.Context, src Source, opts Options) (*sheaf.Job, Warnings, error) {
+func runChild(ctx context.Context, src Source, opts Options, limit int) ([]*sheaf.Job, Warnings, error) {
 	argv, err := opts.childCommand()
 	if err != nil {
 		return nil, nil, fmt.Errorf("find this executable: %w", err)
 	}
 	opts.Exec = nil
-	body, err := json.Marshal(childRequest{Source: src, Options: opts, Dir: []byte(src.Dir), Home: []byte(src.Home)})
+	body, err := json.Marshal(childRequest{Source: src, Options: opts, MaxJobs: limit, Dir: []byte(src.Dir), Home: []byte(src.Home)})
 	if err != nil {
 		return nil, nil, fmt.Errorf("encode the jobspec: %w", err)
 	}
@@ -136,10 +137,10 @@ func runChild(ctx context.Context, src Source, opts Options) (*sheaf.Job, Warnin
 	if len(a.Diagnostics) > 0 {
 		return nil, nil, a.Diagnostics
 	}
-	if a.Job == nil {
+	if len(a.Jobs) == 0 {
 		return nil, nil, errors.New("the process that evaluates jobspecs returned no job")
 	}
-	return a.Job, a.Warnings, nil
+	return a.Jobs, a.Warnings, nil
 }
 
 func limitDiagnostic(src Source, msg, limit string) Diagnostic {

@@ -180,8 +180,8 @@ func (d *decoder) evalMarked(path string, e hclsyntax.Expression) (v cty.Value, 
 	return v, true
 }
 
-// evaluate reads HCL that [checkComplexity] has accepted. The job is valid only if there are no diagnostics.
-func evaluate(src Source, opts Options) (*sheaf.Job, Warnings, Diagnostics) {
+// evaluate reads HCL that [checkComplexity] has accepted. Its jobs, at most limit, are valid only if there are no diagnostics.
+func evaluate(src Source, opts Options, limit int) ([]*sheaf.Job, Warnings, Diagnostics) {
 	d := &decoder{
 		file: src.Name, dir: src.Dir, home: src.Home, schemas: opts.Drivers,
 		sources: map[string][]byte{}, encodedSources: map[string]encodedSource{},
@@ -197,17 +197,26 @@ func evaluate(src Source, opts Options) (*sheaf.Job, Warnings, Diagnostics) {
 	if body == nil {
 		return nil, nil, d.diags.truncate()
 	}
-	job := d.document(body, opts)
+	job, others := d.document(body, opts, limit)
+	d.complete(job, opts.Local)
+	d.warnMixedNormalization(src)
+	d.warnSchedule(job)
+	jobs := d.pipeline(job, others, opts.Local)
+	d.warnChangedNumbers()
+	return jobs, d.warnings, d.diags.truncate()
+}
+
+// complete sets the defaults of the job that was just read, and checks it.
+func (d *decoder) complete(job *sheaf.Job, local bool) {
 	for _, p := range explicitZeroErrors(job, d.isSet) {
 		if rng, _ := d.locate(p.Field); !d.hasError(p.Field) {
 			d.report(rng, p)
 		}
 	}
 	applyDefaults(job, d.isSet)
+	if local {
+		localDefaults(job, d.isSet)
+	}
 	d.resolve(job)
 	d.validate(job)
-	d.warnMixedNormalization(src)
-	d.warnChangedNumbers()
-	d.warnSchedule(job)
-	return job, d.warnings, d.diags.truncate()
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// document reads an entire jobspec: variables, locals and the job.
-func (d *decoder) document(body *hclsyntax.Body, opts Options) *sheaf.Job {
+// document reads an entire jobspec: variables, locals and the first job. It returns the other job blocks, of at most limit in all.
+func (d *decoder) document(body *hclsyntax.Body, opts Options, limit int) (_ *sheaf.Job, others []*hclsyntax.Block) {
 	file := &block{decoder: d, kind: "a jobspec", body: body, knownArgs: map[string]bool{},
 		knownBlocks: map[string]bool{"variable": true, "locals": true, "job": true}}
 	d.ctx = d.scope(body, opts)
@@ -22,6 +22,11 @@ func (d *decoder) document(body *hclsyntax.Body, opts Options) *sheaf.Job {
 	for _, x := range body.Blocks {
 		switch {
 		case x.Type != "job":
+		case first != nil && len(others)+1 < limit:
+			others = append(others, x)
+		case first != nil && limit > 1:
+			d.report(x.DefRange(), sheaf.Invalid.New("there are too many job blocks").WithField("job").WithLimit(fmt.Sprint(limit)).
+				WithHint("move some of them to another file"))
 		case first != nil:
 			d.report(x.DefRange(), sheaf.Invalid.New("there is a second job block").WithField("job").WithLimit("1").
 				WithHint("write each job into a file of its own"))
@@ -42,7 +47,7 @@ func (d *decoder) document(body *hclsyntax.Body, opts Options) *sheaf.Job {
 	if first == nil {
 		d.failedPaths["name"], d.failedPaths["task"] = true, true
 	}
-	return job
+	return job, others
 }
 
 // job reads the job block.
@@ -113,6 +118,7 @@ func (b *block) job(j *sheaf.Job) {
 	b.eachBlock("notify", "notify", 0, func(in *block) {
 		j.Notify = append(j.Notify, in.notify())
 	})
+	b.shell(j)
 	b.reportUnknown()
 }
 

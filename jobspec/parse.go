@@ -32,20 +32,35 @@ type Options struct {
 	// Exec is the command line of the child process that evaluates HCL. The default is this executable with
 	// [ChildArg].
 	Exec []string
+
+	// Local sets the defaults of `agent run FILE`: reuse, one attempt, one core, and no limits for exec. Jobs cannot depend on
+	// jobs outside the file.
+	Local bool
 }
 
 // Parse parses a jobspec, HCL or JSON, sets the defaults and checks the job. A source that begins with '{' is JSON. The error has
 // the type [Diagnostics] if the source has errors; any other error means that it could not be evaluated. Files of a task whose
 // Data is nil are next to the jobspec: the caller reads them, and calls [Check].
 func Parse(ctx context.Context, src Source, opts Options) (*sheaf.Job, Warnings, error) {
+	return onlyJob(parse(ctx, src, opts, 1))
+}
+
+func onlyJob(jobs []*sheaf.Job, warnings Warnings, err error) (*sheaf.Job, Warnings, error) {
+	if len(jobs) == 0 {
+		return nil, warnings, err
+	}
+	return jobs[0], warnings, err
+}
+
+// parse parses a jobspec with at most limit jobs.
+func parse(ctx context.Context, src Source, opts Options, limit int) ([]*sheaf.Job, Warnings, error) {
 	data, ds := normalize(src.Name, src.Data, MaxJob)
 	if len(ds) > 0 {
 		return nil, nil, ds
 	}
 	src.Data = data
 	if isJSON(data) {
-		job, ds := decodeFile(src, opts.Drivers)
-		return job, unusedVariableWarnings(opts), resultError(job, ds)
+		return parseJSONFile(src, opts)
 	}
 	ds = checkComplexity(src.Name, data)
 	opts.VarFiles = slices.DeleteFunc(slices.Clone(opts.VarFiles), func(f Source) bool { // an empty file sets nothing
@@ -64,29 +79,41 @@ func Parse(ctx context.Context, src Source, opts Options) (*sheaf.Job, Warnings,
 	if len(ds) > 0 {
 		return nil, nil, ds
 	}
-	return runChild(ctx, src, opts)
+	return runChild(ctx, src, opts, limit)
 }
 
 // Eval is like [Parse], but evaluates HCL in this process. It is meant for the child process and for tests: a malicious source
 // can consume any amount of memory and time.
 func Eval(src Source, opts Options) (*sheaf.Job, Warnings, error) {
+	return onlyJob(evalJobs(src, opts, 1))
+}
+
+func evalJobs(src Source, opts Options, limit int) ([]*sheaf.Job, Warnings, error) {
 	data, ds := normalize(src.Name, src.Data, MaxJob)
 	if len(ds) > 0 {
 		return nil, nil, ds
 	}
 	src.Data = data
 	if isJSON(data) {
-		job, ds := decodeFile(src, opts.Drivers)
-		return job, unusedVariableWarnings(opts), resultError(job, ds)
+		return parseJSONFile(src, opts)
 	}
 	if ds := append(checkComplexity(src.Name, data), checkVariables(opts)...); len(ds) > 0 {
 		return nil, nil, ds
 	}
-	job, warnings, ds := evaluate(src, opts)
-	if err := resultError(job, ds); err != nil {
+	jobs, warnings, ds := evaluate(src, opts, limit)
+	if err := ds.orNil(); err != nil {
 		return nil, nil, err
 	}
-	return job, warnings, nil
+	return jobs, warnings, nil
+}
+
+func parseJSONFile(src Source, opts Options) ([]*sheaf.Job, Warnings, error) {
+	job, ds := decodeFile(src, opts.Drivers)
+	err := resultError(job, ds)
+	if err == nil && opts.Local {
+		localDefaults(job, func(path string) bool { return Sets(src, strings.Split(path, ".")...) })
+	}
+	return []*sheaf.Job{job}, unusedVariableWarnings(opts), err
 }
 
 // ParseJSON parses the JSON form of a job strictly, sets the defaults and checks the job. The error has the type

@@ -20,6 +20,9 @@ import (
 // interruptGrace is how long the caller may take after Ctrl-C. It has to cancel its partitions first.
 const interruptGrace = 3 * time.Second
 
+// maxRunAge disables the retention by age. The owner of a data directory decides when its outputs are obsolete.
+const maxRunAge = "876000h"
+
 // Options configure the agent.
 type Options struct {
 	Version      string
@@ -28,6 +31,8 @@ type Options struct {
 	Shell        *Shell    // nil isolates tasks from the caller, as on a cluster
 	// DataDir, if set, keeps the agent's state for a later one. Little is synced: it survives kill -9, but perhaps not a power failure.
 	DataDir string
+	// MoreJobs are the other jobs of the job's pipeline.
+	MoreJobs []*sheaf.Job
 
 	noDrivers bool
 }
@@ -56,12 +61,13 @@ func Run(ctx context.Context, job *sheaf.Job, opts Options, use func(*Agent) err
 	}
 	log := slog.New(slog.NewTextHandler(opts.Log, &slog.HandlerOptions{Level: slog.LevelError}))
 	conf := agent.DevConfig("", agent.Ports{})
+	conf.Server.Retention = &agent.RetentionConfig{Age: maxRunAge}
 	if opts.noDrivers {
 		conf.Client.Drivers = []string{}
 	}
 	a, err := agent.New(conf,
 		agent.Options{Version: opts.Version, Dev: true, Clients: 1, Logger: log, Job: job, ServerDir: serverDir, ClientDir: clientDir,
-			Shell: opts.Shell})
+			MoreJobs: opts.MoreJobs, Shell: opts.Shell})
 	if err != nil {
 		return err
 	}

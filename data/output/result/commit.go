@@ -60,7 +60,13 @@ func (d *destination) commit(ctx context.Context) error {
 	if info, err := lstat(d.root, installingList); info == nil {
 		return err
 	}
-	if err := d.install(".", topLevel); err != nil {
+	names := topLevel
+	if next, err = readPrior(d.root, installingList); err != nil {
+		return err
+	} else if next != nil {
+		names = next.topLevel()
+	}
+	if err := d.install(".", names); err != nil {
 		return err
 	}
 	if err := d.move(installingList, listName); err != nil {
@@ -267,7 +273,7 @@ func (d *destination) openStaging(run sheaf.RunID) (*os.Root, error) {
 // reusable reports whether the directory has outputs that may share their files with the next result, because they will be deleted.
 func (d *destination) reusable(next header) (bool, error) {
 	_, _, keep, err := d.results(next)
-	return !keep && isRealDir(d.root, outputsDir), err
+	return !keep && (next.BareOutputs != nil || isRealDir(d.root, outputsDir)), err
 }
 
 // stageExisting stages the directory's file of this name if it has this size. The caller checks its content.

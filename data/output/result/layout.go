@@ -12,7 +12,15 @@ func (w *writer) destPath(f *sheaf.File, p string) string {
 	if w.src.Flat != nil && w.src.Flat(f.Output) {
 		p = flatten(p)
 	}
-	return path.Join(outputsDir, f.Output, p)
+	return path.Join(w.outputDir(f.Output), p)
+}
+
+// outputDir returns the path of an output in the result directory.
+func (w *writer) outputDir(output string) string {
+	if w.src.BareOutputs != nil {
+		return output
+	}
+	return outputsDir + "/" + output
 }
 
 // flatten moves the partition's number from the beginning of a path to that of the file's name: 7/a/b.txt becomes a/7-b.txt.

@@ -18,7 +18,19 @@ type header struct {
 	Run           sheaf.RunID `json:"run"`
 	Incomplete    bool        `json:"incomplete,omitempty"` // see [Source], like the next one
 	NoneSucceeded bool        `json:"none_succeeded,omitempty"`
+	BareOutputs   []string    `json:"bare_outputs,omitempty"`
 }
+
+// topLevel returns the names that the result may have in its directory, except for its list.
+func (h *header) topLevel() []string {
+	if h.BareOutputs != nil {
+		return h.BareOutputs
+	}
+	return topLevel
+}
+
+// holdsOutputs reports whether a name of topLevel is a directory with files of outputs.
+func (h *header) holdsOutputs(name string) bool { return h.BareOutputs != nil || name == outputsDir }
 
 const (
 	// filesKey ends the first line of manifest.json.

@@ -115,7 +115,7 @@ func (w *writer) addToList(j *download) error {
 		w.src.Progress(w.sum)
 	}
 	e := entry{Size: j.line.Size, SHA256: j.sum, Link: j.line.Link}
-	if original := "outputs/" + j.line.Output + "/" + j.line.Path; original != j.name {
+	if original := w.outputDir(j.line.Output) + "/" + j.line.Path; original != j.name {
 		e.Original = original
 		w.sum.Renamed++
 	}

@@ -113,7 +113,7 @@ func (e *priorResult) each(topOnly bool, fn func(name string, listed entry) erro
 		case n == 0, string(line) == "]}\n", topOnly && bytes.IndexByte(line, '/') >= 0:
 			continue
 		}
-		name, listed, ok := parseEntry(line)
+		name, listed, ok := e.parseEntry(line)
 		if !ok {
 			e.edited = true
 			continue
@@ -126,7 +126,7 @@ func (e *priorResult) each(topOnly bool, fn func(name string, listed entry) erro
 }
 
 // parseEntry parses a line of a list, which may be cut within its parts. It rejects names that no result contains.
-func parseEntry(line []byte) (name string, e entry, ok bool) {
+func (h *header) parseEntry(line []byte) (name string, e entry, ok bool) {
 	if head, _, joined := bytes.Cut(line, []byte(partsKey)); joined {
 		line = append(head, '}')
 	}
@@ -135,7 +135,8 @@ func parseEntry(line []byte) (name string, e entry, ok bool) {
 	}
 	name, e.Link = cmp.Or(e.Path, string(e.PathB64)), cmp.Or(e.Link, string(e.LinkB64))
 	top, _, nested := strings.Cut(name, "/")
-	return name, e, name == path.Clean(name) && slices.Contains(topLevel, top) && nested == (top == outputsDir || top == partitionsDir)
+	return name, e, name == path.Clean(name) && slices.Contains(h.topLevel(), top) &&
+		nested == (h.holdsOutputs(top) || top == partitionsDir)
 }
 
 // unknownSize is the size in the entry of a results.csv that versions up to 0.2 wrote: their lists omit it.

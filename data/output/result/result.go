@@ -64,6 +64,9 @@ type Source struct {
 	// Flat, if not nil, reports which outputs have a directory for each partition in the manifest. Write then puts the
 	// partition's number into the names of their files, and writes one file about all partitions.
 	Flat func(output string) bool
+	// BareOutputs, if not nil, has the names of all outputs. Write then puts them directly into the directory, which leaves no space
+	// for logs: Partitions, Table and Reduce must be nil.
+	BareOutputs []string
 	// Table, if not nil, writes results.csv while Partitions is read.
 	Table Table
 	// Reduce, if not nil, copies a log of the run's reduce to w.
@@ -189,7 +192,8 @@ func (w *writer) stage(ctx context.Context, rules *nameRules) (err error) {
 		rules = &found
 	}
 	w.names = newNameMapper(*rules)
-	head := header{Run: w.src.Run, Incomplete: w.src.Incomplete, NoneSucceeded: w.src.Incomplete && w.src.NoneSucceeded}
+	head := header{Run: w.src.Run, Incomplete: w.src.Incomplete, NoneSucceeded: w.src.Incomplete && w.src.NoneSucceeded,
+		BareOutputs: w.src.BareOutputs}
 	if w.reuse, err = w.dest.reusable(head); err != nil {
 		return err
 	}
@@ -198,7 +202,7 @@ func (w *writer) stage(ctx context.Context, rules *nameRules) (err error) {
 		return err
 	}
 	defer func() { _ = w.spool.Close() }()
-	if err := w.reset(fmt.Sprintf("%s %s flat=%t\n", w.src.Run, digest, w.src.Flat != nil)); err != nil {
+	if err := w.reset(head, fmt.Sprintf("%s %s flat=%t\n", w.src.Run, digest, w.src.Flat != nil)); err != nil {
 		return err
 	}
 	if w.list, err = newList(w.root, head); err != nil {
@@ -221,10 +225,10 @@ func (w *writer) stage(ctx context.Context, rules *nameRules) (err error) {
 }
 
 // reset removes the files of an interrupted writer, except outputs with the same tag and incomplete files.
-func (w *writer) reset(tag string) error {
+func (w *writer) reset(head header, tag string) error {
 	old, _ := w.root.ReadFile(tagName) // without a tag nothing is kept
-	for _, name := range topLevel {
-		if name == outputsDir && string(old) == tag {
+	for _, name := range head.topLevel() {
+		if head.holdsOutputs(name) && string(old) == tag {
 			continue
 		}
 		if err := w.root.RemoveAll(name); err != nil {

@@ -1,0 +1,209 @@
+package jobspec
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/hashicorp/hcl/v2"
+	"github.com/hashicorp/hcl/v2/hclsyntax"
+
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// maxJobs is the maximum number of jobs in a file. A command follows all their runs concurrently.
+const maxJobs = 100
+
+// ParsePipeline is like [Parse], but accepts several job blocks, which share the variables and locals of the file. Each job
+// follows those that it depends on; otherwise the order is that of the file.
+func ParsePipeline(ctx context.Context, src Source, opts Options) ([]*sheaf.Job, Warnings, error) {
+	return parse(ctx, src, opts, maxJobs)
+}
+
+// Dependencies returns the names of the jobs and runs that a job reads or comes after.
+func Dependencies(job *sheaf.Job) []string {
+	var names []string
+	for _, dep := range dependencies(job) {
+		if !slices.Contains(names, dep.name) {
+			names = append(names, dep.name)
+		}
+	}
+	return names
+}
+
+// dependency is a reference to another job.
+type dependency struct {
+	field, name string
+	output      string // "" for after
+}
+
+func dependencies(job *sheaf.Job) (deps []dependency) {
+	for i, in := range job.Inputs {
+		if name, output, ok := sheaf.CutResult(in.Source); ok {
+			deps = append(deps, dependency{fmt.Sprintf("inputs[%d].source", i), name, output})
+		}
+	}
+	for i, name := range job.After {
+		deps = append(deps, dependency{field: fmt.Sprintf("after[%d]", i), name: name})
+	}
+	return deps
+}
+
+// jobBlock is a job with the positions of its values.
+type jobBlock struct {
+	*sheaf.Job
+	positions map[string]hcl.Range
+}
+
+// pipeline reads the job blocks after the first, checks how all jobs fit together, and sorts them.
+func (d *decoder) pipeline(first *sheaf.Job, others []*hclsyntax.Block, local bool) []*sheaf.Job {
+	blocks := []jobBlock{{first, d.positions}}
+	for _, x := range others {
+		d.positions, d.failedPaths, d.sensitivePaths = map[string]hcl.Range{}, map[string]bool{}, map[string]bool{}
+		d.parameters = nil
+		job := &sheaf.Job{}
+		if b := d.block(x, ""); b.checkLabels(x, 1) {
+			b.job(job)
+			d.complete(job, local)
+			d.warnSchedule(job)
+			blocks = append(blocks, jobBlock{job, d.positions})
+		}
+	}
+	if len(d.diags) > 0 || len(blocks) == 1 && !local {
+		return []*sheaf.Job{first}
+	}
+	s := &jobSorter{decoder: d, local: local, byName: map[string]jobBlock{}}
+	for _, b := range blocks {
+		s.add(b, first)
+	}
+	for _, b := range blocks {
+		s.visit(b)
+	}
+	slices.SortStableFunc(d.diags, comparePositions)
+	return s.sorted
+}
+
+// jobSorter sorts jobs topologically.
+type jobSorter struct {
+	*decoder
+	local  bool // no other jobs exist than those of the file
+	byName map[string]jobBlock
+	names  []string
+	stack  []string // being visited, outermost first
+	sorted []*sheaf.Job
+}
+
+func (s *jobSorter) diagnostic(b jobBlock, field string, p *sheaf.Error) Diagnostic {
+	s.positions = b.positions
+	rng, _ := s.locate(field)
+	return s.diagnosticAt(rng, p.WithField(field))
+}
+
+func (s *jobSorter) fail(b jobBlock, field string, p *sheaf.Error) {
+	s.diags = append(s.diags, s.diagnostic(b, field, p))
+}
+
+func (s *jobSorter) add(b jobBlock, first *sheaf.Job) {
+	if _, ok := s.byName[b.Name]; ok {
+		s.fail(b, "name", sheaf.Invalid.Errorf("there are two jobs named %s", quoted(b.Name)).WithHint("rename one of them"))
+		return
+	}
+	s.byName[b.Name], s.names = b, append(s.names, b.Name)
+	for _, setting := range []struct {
+		field   string
+		differs bool
+	}{{"namespace", b.Namespace != first.Namespace}, {"region", b.Region != first.Region}} {
+		if setting.differs {
+			s.fail(b, setting.field, sheaf.Invalid.Errorf("jobs %s and %s differ in their %s", quoted(first.Name), quoted(b.Name),
+				setting.field).WithHintf("set the same %s in all jobs of the file", setting.field))
+		}
+	}
+	if b.Stands() {
+		field := "periodic"
+		if b.Periodic == nil {
+			field = "trigger"
+		}
+		s.fail(b, field, sheaf.Invalid.Errorf("a job of a pipeline runs once, and cannot have a %s block", field).
+			WithHint("put the job into a file of its own, and submit that with agent job run"))
+	}
+}
+
+func (s *jobSorter) visit(b jobBlock) {
+	if slices.Contains(s.sorted, b.Job) {
+		return
+	}
+	s.stack = append(s.stack, b.Name)
+	for _, dep := range dependencies(b.Job) {
+		producer, ok := s.byName[dep.name]
+		if !ok {
+			s.reportExternal(b, dep)
+			continue
+		}
+		if i := slices.Index(s.stack, dep.name); i >= 0 {
+			s.fail(b, dep.field, sheaf.Invalid.Errorf("jobs depend on each other in a cycle: %s → %s", strings.Join(s.stack[i:], " → "),
+				dep.name).WithHint("remove one of these dependencies"))
+			continue
+		}
+		s.checkOutput(b, dep, producer.Job)
+		s.visit(producer)
+	}
+	s.stack = s.stack[:len(s.stack)-1]
+	s.sorted = append(s.sorted, b.Job)
+}
+
+// reportExternal reports a dependency that is not in the file. A cluster may have that job, so there it is only an error if it
+// looks like a misspelling.
+func (s *jobSorter) reportExternal(b jobBlock, dep dependency) {
+	others := slices.DeleteFunc(slices.Clone(s.names), func(name string) bool { return name == b.Name })
+	p := sheaf.Invalid.Errorf("the file has no job %s", quoted(dep.name))
+	switch {
+	case s.local && len(others) == 0:
+		s.fail(b, dep.field, p.WithHint("add its job block to the file"))
+	case s.local, Nearest(dep.name, others) != "":
+		s.fail(b, dep.field, p.WithHint(didYouMean(dep.name, others)))
+	case len(s.warnings) < maxDiagnostics:
+		s.warnings = append(s.warnings, s.diagnostic(b, dep.field, &sheaf.Error{Msg: p.Msg + ", so the cluster must have a run of it"}))
+	}
+}
+
+func (s *jobSorter) checkOutput(b jobBlock, dep dependency, producer *sheaf.Job) {
+	var names []string
+	for _, out := range producer.Results() {
+		names = append(names, out.Name)
+	}
+	if dep.output == "" || slices.Contains(names, dep.output) {
+		return
+	}
+	hint := fmt.Sprintf("add output %s { … } to it", quoted(dep.output))
+	if len(names) > 0 {
+		hint = didYouMean(dep.output, names)
+	}
+	s.fail(b, dep.field, sheaf.Invalid.Errorf("job %s has no output %s", quoted(dep.name), quoted(dep.output)).WithHint(hint))
+}
+
+// localDefaults replaces the defaults of a cluster with those of a shell: see [Options.Local].
+func localDefaults(j *sheaf.Job, isSet func(path string) bool) {
+	if !isSet("reuse") && j.Type == sheaf.JobBatch {
+		j.Reuse = true
+	}
+	if !isSet("retry.attempts") {
+		j.Retry.Attempts = 1
+	}
+	localResources("task.resources.", &j.Task, isSet)
+	if j.Reduce != nil {
+		localResources("reduce.task.resources.", &j.Reduce.Task, isSet)
+	}
+}
+
+func localResources(prefix string, t *sheaf.Task, isSet func(path string) bool) {
+	r := &t.Resources
+	if !isSet(prefix+"cpu") && !isSet(prefix+"cores") {
+		r.Cores = 1
+	}
+	for _, name := range []string{"memory", "disk", "pids"} {
+		if t.Driver == "exec" && !isSet(prefix+name) && !slices.Contains(r.Unlimited, name) {
+			r.Unlimited = append(r.Unlimited, name)
+		}
+	}
+}
