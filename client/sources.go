@@ -21,6 +21,9 @@ import (
 // the cache. results opens the results of other runs. throttle records the hosts that throttle this node.
 func (c *Client) sources(results *results.Reader, throttle *httpio.Throttle) (source.Config, *cache.Cache, error) {
 	s := source.Config{StagingDir: c.dir}
+	if c.cfg.Shell != nil {
+		s.TaskEnv = c.cfg.Shell.Env
+	}
 	for _, r := range c.cfg.FileRoots {
 		s.Files = append(s.Files, source.Root{Path: r.Path})
 		c.nodeSources = append(c.nodeSources, sheaf.NodeSource{Scheme: "file", Root: r.Path, Shared: r.Shared, Writable: r.Writable})

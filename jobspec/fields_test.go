@@ -110,7 +110,7 @@ func observeJobField(t *testing.T, path string) (got decision) {
 	// The jobs are not valid, so the diagnostics do not matter.
 	before, after, value = jobPair(path)
 	src := Write(after)
-	parsed, _, _ := evaluate(Source{Name: "job.hcl", Data: src}, Options{})
+	parsed, _, _ := evaluate(Source{Name: "job.hcl", Data: src}, Options{}, 1)
 	if parsed == nil {
 		t.Fatalf("%s: the printed jobspec cannot be parsed:\n%s", path, src)
 	}

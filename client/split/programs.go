@@ -106,12 +106,13 @@ type script struct {
 
 func (p *programScanner) find(ctx context.Context) error {
 	t := &p.job.Task
-	search, set := t.Env["PATH"]
+	search, set := p.lookupEnv("PATH")
 	if !set {
 		search = defaultPath
 	}
 	p.path = absoluteDirs(search)
-	p.moduleDirs = absoluteDirs(t.Env["PYTHONPATH"])
+	modules, _ := p.lookupEnv("PYTHONPATH")
+	p.moduleDirs = absoluteDirs(modules)
 	command, _ := t.Config["command"].(string)
 	if !slices.Contains(shells, path.Base(command)) {
 		if err := p.add(ctx, p.resolve(command), roleProgram); err != nil {
@@ -154,6 +155,19 @@ func (p *programScanner) find(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// lookupEnv returns a variable that the task sets or inherits.
+func (p *programScanner) lookupEnv(name string) (value string, set bool) {
+	if value, set = p.job.Task.Env[name]; set {
+		return value, true
+	}
+	for _, assignment := range p.sources.TaskEnv {
+		if value, set = strings.CutPrefix(assignment, name+"="); set {
+			return value, true
+		}
+	}
+	return "", false
 }
 
 // absoluteDirs returns the absolute directories in a list such as PATH.

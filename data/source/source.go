@@ -111,6 +111,9 @@ type Config struct {
 	// that keeps their size, modification time and samples.
 	StagingDir string
 
+	// TaskEnv has the variables that exec tasks inherit on this node, as NAME=value. They say where a task's programs are.
+	TaskEnv []string
+
 	// Others has the openers of all other schemes.
 	Others map[string]Opener
 }

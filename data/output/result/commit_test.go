@@ -390,7 +390,8 @@ func FuzzParseEntry(f *testing.F) {
 	f.Add([]byte(`{"path_b64":"b3V0cHV0cy8uLi8uLi94","size":1},` + "\n"))
 	f.Fuzz(func(t *testing.T, line []byte) {
 		parseHeader(bytes.Clone(line))
-		if name, _, ok := parseEntry(line); ok && (!filepath.IsLocal(name) || name == listName || strings.HasPrefix(name, ".")) {
+		if name, _, ok := new(header).parseEntry(line); ok &&
+			(!filepath.IsLocal(name) || name == listName || strings.HasPrefix(name, ".")) {
 			t.Errorf("got the name %q, want one that a result can have", name)
 		}
 	})
