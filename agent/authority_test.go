@@ -71,7 +71,7 @@ func TestAccessInTwoRegions(t *testing.T) {
 	}
 	root := in("us", global.Secret)
 	check("a policy from us", root.PutPolicy(ctx, "team", api.PolicyRequest{Rules: rules}), "", "")
-	check("a policy with a mistake", root.PutPolicy(ctx, "team", api.PolicyRequest{Rules: "x"}), sheaf.Invalid, `region "eu"`)
+	check("an invalid policy", root.PutPolicy(ctx, "team", api.PolicyRequest{Rules: "x"}), sheaf.Invalid, `region "eu"`)
 	check("a namespace from us", root.PutNamespace(ctx, "lab", api.NamespaceRequest{}), "", "")
 	for region := range agents {
 		p, err := in(region, global.Secret).Policy(ctx, "team")

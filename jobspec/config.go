@@ -112,9 +112,9 @@ type configNumber struct {
 	literals *literalScope
 }
 
-func (n configNumber) String() string {
+func (n configNumber) render() string {
 	if literal := n.literals.find(n.value); literal != nil {
-		return literal.String()
+		return literal.render()
 	}
 	return formatNumber(n.value.AsBigFloat())
 }
@@ -126,7 +126,7 @@ func (d *decoder) toFloats(path string, v any) any {
 		f, ok := exactFloat(v.value.AsBigFloat())
 		if !ok {
 			rng, _ := d.locate(path)
-			d.report(rng, inexactNumberError(path, v.String()))
+			d.report(rng, inexactNumberError(path, v.render()))
 		}
 		return f
 	case []any:
@@ -166,7 +166,7 @@ func toConfigValue(v cty.Value, parent *literalScope) (any, *sheaf.Error) {
 		return nil, nil
 	case t == cty.String:
 		if n := scope.find(v); n != nil {
-			return n.String(), nil
+			return n.render(), nil
 		}
 		return sheaf.EscapeTemplate(decodeNonNFC(v.AsString())), nil
 	case t == cty.Bool:
@@ -209,7 +209,7 @@ func scalarString(v any) (string, bool) {
 	case bool:
 		return strconv.FormatBool(v), true
 	case configNumber:
-		return v.String(), true
+		return v.render(), true
 	}
 	return "", false
 }

@@ -119,7 +119,7 @@ func TestHostileValues(t *testing.T) {
 		_, err := ParseJSON(withValue(t, c.field, c.value), drivers)
 		var ds Diagnostics
 		if !errors.As(err, &ds) || len(ds) != 1 {
-			t.Errorf("%s = %.40s: got %v, want one mistake", c.field, c.value, err)
+			t.Errorf("%s = %.40s: got %v, want one error", c.field, c.value, err)
 			continue
 		}
 		p := ds[0].Problem

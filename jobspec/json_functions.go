@@ -20,7 +20,7 @@ var jsonEncode = function.New(&function.Spec{
 		v := replaceLiterals(args[0], nil, func(n *numberLiteral, v cty.Value) cty.Value {
 			switch {
 			case v.Type() == cty.String:
-				return cty.StringVal(n.String())
+				return cty.StringVal(n.render())
 			case strings.ContainsAny(n.source, "eE"):
 			case json.Valid([]byte(n.source)):
 				return cty.StringVal(encodingMark + n.source + encodingMark)

@@ -51,8 +51,9 @@ func newNumberLiteral(v cty.Value, source string) *numberLiteral {
 	return n
 }
 
-// String returns the number as text. A number with an exponent is written in digits, as programs expect it.
-func (n *numberLiteral) String() string {
+// render returns the number as a string, and records if that differs from the source. A number with an exponent is written in digits, as
+// programs expect it.
+func (n *numberLiteral) render() string {
 	if !n.computed && !strings.ContainsAny(n.source, "eE") {
 		return n.source
 	}
@@ -271,7 +272,7 @@ func (s *literalScope) find(v cty.Value) *numberLiteral {
 
 // literalsToStrings returns v with its number literals as strings.
 func literalsToStrings(v cty.Value) cty.Value {
-	return replaceLiterals(v, nil, func(n *numberLiteral, _ cty.Value) cty.Value { return cty.StringVal(n.String()) })
+	return replaceLiterals(v, nil, func(n *numberLiteral, _ cty.Value) cty.Value { return cty.StringVal(n.render()) })
 }
 
 // replaceLiterals replaces each number in v that has a literal with the result of replace. parent has the literals of the enclosing values.

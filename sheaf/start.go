@@ -31,17 +31,17 @@ var scheduleValues = []struct {
 	value func(s StartTime) time.Time
 	form  func(t time.Time) string
 }{
-	{"schedule.time", StartTime.at, FormatScheduled},
-	{"schedule.date", StartTime.at, formatter(time.DateOnly)},
-	{"schedule.year", StartTime.at, formatter("2006")},
-	{"schedule.month", StartTime.at, formatter("01")},
-	{"schedule.day", StartTime.at, formatter("02")},
-	{"schedule.hour", StartTime.at, formatter("15")},
+	{"schedule.time", StartTime.current, FormatScheduled},
+	{"schedule.date", StartTime.current, formatter(time.DateOnly)},
+	{"schedule.year", StartTime.current, formatter("2006")},
+	{"schedule.month", StartTime.current, formatter("01")},
+	{"schedule.day", StartTime.current, formatter("02")},
+	{"schedule.hour", StartTime.current, formatter("15")},
 	{"schedule.previous", StartTime.previous, FormatScheduled},
 	{"schedule.previous_date", StartTime.previous, formatter(time.DateOnly)},
 }
 
-func (s StartTime) at() time.Time       { return s.At }
+func (s StartTime) current() time.Time  { return s.At }
 func (s StartTime) previous() time.Time { return s.Previous }
 
 func formatter(l string) func(time.Time) string {

@@ -103,16 +103,16 @@ func (c *caller) checkEndpoint(e endpoint, namespace string) error {
 }
 
 // missingCapabilityError returns the error for a caller without a capability. An anonymous caller gets 401.
-func (c *caller) missingCapabilityError(needs Capability, namespace string) error {
+func (c *caller) missingCapabilityError(capability Capability, namespace string) error {
 	suffix := ""
 	if namespace != "" {
 		suffix = fmt.Sprintf(" in namespace %q", namespace)
 	}
 	if c.anonymous {
-		return sheaf.NoIdentity.Errorf("the request needs a token with %s%s", needs, suffix).WithField(api.HeaderToken).
+		return sheaf.NoIdentity.Errorf("the request needs a token with %s%s", capability, suffix).WithField(api.HeaderToken).
 			WithHint("set SHEAF_TOKEN or -token; an administrator can create a token with `agent acl token create`")
 	}
-	return sheaf.Denied.Errorf("the token lacks %s%s", needs, suffix).WithField(api.HeaderToken).
+	return sheaf.Denied.Errorf("the token lacks %s%s", capability, suffix).WithField(api.HeaderToken).
 		WithHint("`agent acl token self` shows what it may do")
 }
 

@@ -57,27 +57,27 @@ func (a *API) ended(w http.ResponseWriter, r *http.Request, in *struct {
 	for id, lastBatch := run.ID, (time.Time{}); ; snap = a.Server.Snapshot() {
 		run, changed := snap.WatchRun(id)
 		if run == nil {
-			return out.lines.end(sheaf.NotFound.Errorf("run %q was deleted", id))
+			return out.lines.finish(sheaf.NotFound.Errorf("run %q was deleted", id))
 		}
 		err := scan.next(run, func(batch []int) error {
 			lastBatch = time.Now()
 			return out.send(ctx, snap, run, batch)
 		})
 		if err != nil {
-			return out.lines.end(err)
+			return out.lines.finish(err)
 		}
 		if run.Status.Terminal() || scan.sent != nil && scan.left == 0 {
-			return out.lines.end(out.write(api.EndedLine{Done: true}))
+			return out.lines.finish(out.write(api.EndedLine{Done: true}))
 		}
 		_ = wait.Sleep(ctx, min(endedDelay, time.Duration(scan.left)*endedDelayPerPartition)-time.Since(lastBatch)) // see below
 		select {
 		case <-ctx.Done():
-			return out.lines.end(revocationError(ctx))
+			return out.lines.finish(revocationError(ctx))
 		case <-changed:
 		case <-snap.Abandoned():
 		case <-beat.C:
 			if err := out.write(api.EndedLine{}); err != nil {
-				return out.lines.end(err)
+				return out.lines.finish(err)
 			}
 		}
 	}

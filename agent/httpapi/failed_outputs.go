@@ -72,7 +72,7 @@ func (a *API) listFailedOutputs(w http.ResponseWriter, r *http.Request, in *stru
 	if err == nil && unreachable > 0 {
 		err = out.write(api.FailedOutput{Silent: unreachable})
 	}
-	return out.end(err)
+	return out.finish(err)
 }
 
 func (a *API) readFailedOutputs(ctx context.Context, n *state.Node, req *wire.ReadFailedRequest, fn func(api.FailedOutput) error) error {

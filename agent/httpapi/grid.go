@@ -55,7 +55,7 @@ func (a *API) grid(w http.ResponseWriter, r *http.Request, in *struct {
 	}
 	headers.write(w)
 	w.Header().Set("Content-Type", "application/octet-stream")
-	_, _ = w.Write(out.end())
+	_, _ = w.Write(out.flush())
 	return nil
 }
 
@@ -143,13 +143,13 @@ type cells struct {
 
 func (c *cells) add(value byte, n int) {
 	if value != c.last {
-		c.end()
+		c.flush()
 	}
 	c.last, c.count = value, c.count+n
 }
 
-// end completes the body and returns it.
-func (c *cells) end() []byte {
+// flush completes the body and returns it.
+func (c *cells) flush() []byte {
 	if c.count > 0 && c.packed {
 		c.body = binary.AppendUvarint(append(c.body, c.last), uint64(c.count))
 	} else {

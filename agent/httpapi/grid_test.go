@@ -39,7 +39,7 @@ func TestGridSince(t *testing.T) {
 			var out cells
 			rowCells(&out, run, cellFuncs[by], sheaf.Ranges{{First: first, Last: last}}, known)
 			known = index
-			for i, c := range out.end() {
+			for i, c := range out.flush() {
 				if c == unchangedCell {
 					skipped++
 				} else {

@@ -140,7 +140,7 @@ func TestRestoredRegion(t *testing.T) {
 	}
 	status := func(want bool) {
 		t.Helper()
-		await(t, fmt.Sprintf("region eu is refused: %t", want), func() (bool, any) {
+		await(t, fmt.Sprintf("region eu is rejected: %t", want), func() (bool, any) {
 			_, _, body := us.call("GET", "/v1/regions/status", "")
 			return strings.Contains(body, `"not_accepted":"region eu continues from a restored snapshot`) == want, body
 		})

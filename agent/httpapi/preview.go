@@ -90,14 +90,15 @@ func (a *API) preview(w http.ResponseWriter, r *http.Request, in *struct {
 	for {
 		reply, err := stream.Recv()
 		if errors.Is(err, io.EOF) {
-			return out.end(nil)
+			return out.finish(nil)
 		}
 		if err != nil {
-			return out.end(nodeError(node, err))
+			return out.finish(nodeError(node, err))
 		}
 		if chunk := reply.GetChunk(); chunk != nil {
 			if size += len(chunk); size > maxDiff {
-				return out.end(sheaf.TooLarge.New("the manifest is too large to compare").WithField("diff").WithLimitf("%d bytes", maxDiff).
+				return out.finish(sheaf.TooLarge.New("the manifest is too large to compare").WithField("diff").
+					WithLimitf("%d bytes", maxDiff).
 					WithHint("plan without -diff"))
 			}
 			manifest = append(manifest, chunk)
@@ -115,7 +116,7 @@ func (a *API) preview(w http.ResponseWriter, r *http.Request, in *struct {
 					Reasons: l.Reasons}})
 			})
 			if err != nil {
-				return out.end(err)
+				return out.finish(err)
 			}
 		}
 		if out.open {

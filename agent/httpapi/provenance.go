@@ -53,11 +53,11 @@ func (a *API) provenance(w http.ResponseWriter, r *http.Request, in *struct {
 		}
 		headers.write(w)
 		out := newNDJSONWriter(w)
-		o.end()
+		o.finish()
 		if err := out.write(api.ProvenanceLine{File: &o.file}); err != nil {
 			return err
 		}
-		return out.end(a.writeParts(r.Context(), o, int(atoms), out))
+		return out.finish(a.writeParts(r.Context(), o, int(atoms), out))
 	}
 	name, path, _ := strings.Cut(in.Path, "/")
 	if err := o.begin(name, strings.TrimSuffix(path, "/")); err != nil {
@@ -81,11 +81,11 @@ func (a *API) provenance(w http.ResponseWriter, r *http.Request, in *struct {
 	}
 	headers.write(w)
 	out := newNDJSONWriter(w)
-	o.end()
+	o.finish()
 	if err := out.write(api.ProvenanceLine{File: &o.file}); err != nil {
 		return err
 	}
-	return out.end(a.writeParts(r.Context(), o, int(atoms), out))
+	return out.finish(a.writeParts(r.Context(), o, int(atoms), out))
 }
 
 func countParam(name, s string, def, limit int64) (int64, error) {
@@ -204,8 +204,8 @@ func (o *provenanceBuilder) prune() {
 	}
 }
 
-// end completes the first line.
-func (o *provenanceBuilder) end() {
+// finish completes the first line.
+func (o *provenanceBuilder) finish() {
 	if o.dir {
 		o.file.Files = o.files
 		for i, p := range slices.Sorted(maps.Keys(o.sums)) {

@@ -61,11 +61,11 @@ func (a *API) records(w http.ResponseWriter, r *http.Request, in *struct {
 			item := outputs.RecordRef{Node: p.Node, Run: producerRun, Partition: producerIndex, Attempt: p.Attempt, Tag: i,
 				Optional: p.State == sheaf.PartitionFailed}
 			if err := reader.Add(r.Context(), item); err != nil {
-				return out.end(err)
+				return out.finish(err)
 			}
 		}
 	}
-	return out.end(reader.Flush(r.Context()))
+	return out.finish(reader.Flush(r.Context()))
 }
 
 // recordError converts the error of a node that was queried for records.

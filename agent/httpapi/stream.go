@@ -80,9 +80,9 @@ func (l *ndjsonWriter) close(part []byte, end string) error {
 	return err
 }
 
-// end finishes the stream, with err if it is not nil. Within a line it cannot report an error, so it breaks the
+// finish finishes the stream, with err if it is not nil. Within a line it cannot report an error, so it breaks the
 // connection.
-func (l *ndjsonWriter) end(err error) error {
+func (l *ndjsonWriter) finish(err error) error {
 	if l.open {
 		panic(http.ErrAbortHandler)
 	}
