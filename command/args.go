@@ -1,6 +1,9 @@
 package command
 
 import (
+	"os"
+	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -17,6 +20,10 @@ func normalizeArgs(c *cobra.Command, args []string) []string {
 		arg := args[i]
 		if arg == "--" {
 			return append(normalized, args[i:]...)
+		}
+		if rewritten := rewriteArg(c, arg); rewritten != "" {
+			normalized = append(normalized, rewritten)
+			continue
 		}
 		name, hasValue := flagName(arg)
 		if name == "" {
@@ -35,6 +42,31 @@ func normalizeArgs(c *cobra.Command, args []string) []string {
 		normalized = append(normalized, args[i])
 	}
 	return normalized
+}
+
+// takesPaths is the annotation of a command whose arguments are paths and globs, which may begin with a dash.
+const takesPaths = "paths"
+
+// attachedNumber matches a flag of one letter with its number, as in -j4.
+var attachedNumber = regexp.MustCompile(`^-([a-z])([0-9]+)$`)
+
+// rewriteArg returns the long form of -j4 and -0, and ./-x for a path -x that is no flag. It returns "" for other arguments.
+func rewriteArg(c *cobra.Command, arg string) string {
+	if m := attachedNumber.FindStringSubmatch(arg); m != nil && c.Flag(m[1]) != nil {
+		return "--" + m[1] + "=" + m[2]
+	}
+	if arg == "-0" && c.Flag("0") != nil {
+		return "--0"
+	}
+	name, _, _ := strings.Cut(strings.TrimLeft(arg, "-"), "=")
+	if c.Annotations[takesPaths] == "" || !strings.HasPrefix(arg, "-") || c.Flag(name) != nil ||
+		slices.Contains([]string{"", "h", "help"}, name) {
+		return ""
+	}
+	if _, err := os.Lstat(arg); err == nil || strings.ContainsAny(name, "*?[") {
+		return "./" + arg
+	}
+	return ""
 }
 
 // flagName returns the name in -name, --name or -name=value, or "" for any other argument and for -h.

@@ -57,6 +57,7 @@ func newEnv(version string, ui *output.UI) *env {
 
 // setArgs connects the root command to its arguments and streams.
 func setArgs(root *cobra.Command, ui *output.UI, args []string) {
+	ui.Args = args
 	root.SetArgs(normalizeArgs(root, args))
 	root.SetOut(completionOutput(args, ui.Stdout))
 	root.SetErr(ui.Stderr)
@@ -72,7 +73,7 @@ func report(ui *output.UI, err error) int {
 
 func (e *env) root() *cobra.Command {
 	root := newGroup("agent", "Run data-parallel batch work on many machines",
-		e.dev(), e.start(), e.format(), e.showVersion(), completionCommand(e.ui), manualCommand(e.version),
+		e.run(), e.dev(), e.start(), e.format(), e.showVersion(), completionCommand(e.ui), manualCommand(e.version),
 		e.events(), e.monitor(), e.top(),
 		newGroup("job", "Manage jobs and their runs",
 			e.jobInit(), e.jobValidate(), e.jobPlan(), e.jobRun(), e.jobStatus(), e.jobList(), e.jobInspect(),

@@ -20,6 +20,8 @@ func TestNormalizeArgs(t *testing.T) {
 		"job run -glob -v2.txt -local":  "job run --glob -v2.txt --local",
 		"-t -x job run --o -out -local": "--t -x job run --o -out --local",
 		"job run -o=-local -o -- f":     "job run --o=-local --o -- f",
+		"run -j4 -n1 -0 -j4x -- -j4":    "run --j=4 --n=1 --0 --j4x -- -j4",
+		"run -*.txt -tag":               "run ./-*.txt --tag",
 		"job run -o -local f.hcl":       "job run --o", // so that the missing value is reported
 	} {
 		if got := strings.Join(normalizeArgs(commandTree(), strings.Fields(in)), " "); got != want {
@@ -35,8 +37,8 @@ func TestUsageErrors(t *testing.T) {
 	}{
 		{"jobb", "did you mean `agent job`"},
 		{"job rum", "did you mean `agent job run`"},
-		{"run x.hcl", "did you mean `agent job run`"},
-		{"run -o result x.hcl", "did you mean `agent job run`"},
+		{"status x", "did you mean `agent job status`"},
+		{"results -o result x", "did you mean `agent job results`"},
 		{"drain node", "did you mean `agent node drain`"},
 		{"job", "needs a command"},
 		{"job -version", "unknown flag"},

@@ -207,7 +207,12 @@ var runLocalAgent = localagent.Run
 
 // withLocalAgent runs a temporary agent for a job while use runs.
 func (e *env) withLocalAgent(ctx context.Context, job *sheaf.Job, use func(*localagent.Agent) error) error {
-	opts := localagent.Options{Version: e.version, Log: e.ui.Stderr, ServerOnDisk: flagjob.TableSize(job) > largeTableBytes}
+	return e.withAgent(ctx, job, localagent.Options{}, use)
+}
+
+// withAgent is like withLocalAgent, with further options.
+func (e *env) withAgent(ctx context.Context, job *sheaf.Job, opts localagent.Options, use func(*localagent.Agent) error) error {
+	opts.Version, opts.Log, opts.ServerOnDisk = e.version, e.ui.Stderr, flagjob.TableSize(job) > largeTableBytes
 	if opts.ServerOnDisk {
 		paceCollector(largeTableGCPercent)
 	} else {

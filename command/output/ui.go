@@ -36,6 +36,9 @@ type UI struct {
 	Stdout io.Writer // results
 	Stderr io.Writer // progress, hints and warnings
 
+	// Args is the command line as it was typed, without the program.
+	Args []string
+
 	JSON     bool   // -json
 	Template string // -t
 	Quiet    bool   // -q

@@ -97,11 +97,11 @@ func (d *terminalDisplay) writeAbove(w io.Writer, lines string) error {
 func (d *terminalDisplay) lines() []string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return Lines(d.ui, d.summary, terminalWidth(d.ui.Stderr), time.Now())
+	return Lines(d.ui, d.summary, TerminalWidth(d.ui.Stderr), time.Now())
 }
 
-// terminalWidth returns the terminal's width in columns.
-func terminalWidth(w io.Writer) int {
+// TerminalWidth returns the terminal's width in columns.
+func TerminalWidth(w io.Writer) int {
 	if f, ok := w.(*os.File); ok {
 		if columns, _, err := term.GetSize(int(f.Fd())); err == nil && columns > 0 {
 			return columns

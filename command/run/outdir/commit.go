@@ -21,7 +21,7 @@ type commit struct {
 	moves []string // files, and whole directories that the output directory does not have yet
 }
 
-// Commit moves everything that a partition has written into place, and returns the names of its files. name is that of Prepare. All
+// Commit moves everything that a partition has written into place, and returns the names of its files. name is its {out}. All
 // paths are checked before the first is moved.
 func (d *Dir) Commit(partition int, name string) (files []string, err error) {
 	c := commit{dir: d, partition: partition, root: d.Staging(partition), name: name}

@@ -83,8 +83,8 @@ func (d *Dir) Path(name string) string { return join(d.path, name) }
 // Staging returns the directory that stands for the output directory while a partition runs. It is valid after Open.
 func (d *Dir) Staging(partition int) string { return join(d.staging, strconv.Itoa(partition)) }
 
-// Prepare gives an attempt at a partition an empty staging directory with the parents of name, or with name itself if isDir is set.
-func (d *Dir) Prepare(partition int, name string, isDir bool) error {
+// Prepare gives an attempt at a partition an empty staging directory with these directories below it.
+func (d *Dir) Prepare(partition int, dirs ...string) error {
 	root := d.Staging(partition)
 	err := os.Mkdir(root, 0o777)
 	if errors.Is(err, fs.ErrExist) { // an earlier attempt failed
@@ -92,13 +92,12 @@ func (d *Dir) Prepare(partition int, name string, isDir bool) error {
 			err = os.Mkdir(root, 0o777)
 		}
 	}
-	if !isDir {
-		name = filepath.Dir(name)
+	for _, dir := range dirs {
+		if err == nil && dir != "." {
+			err = os.MkdirAll(join(root, dir), 0o777)
+		}
 	}
-	if err != nil || name == "." || name == "" {
-		return err
-	}
-	return os.MkdirAll(join(root, name), 0o777)
+	return err
 }
 
 // Discard removes what a failed partition has written. Close reports what it cannot remove.

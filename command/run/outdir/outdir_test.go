@@ -55,7 +55,7 @@ func open(t *testing.T, path string) *Dir {
 // attempt runs a script in a partition's staging directory.
 func attempt(t *testing.T, d *Dir, partition int, name, script string) {
 	t.Helper()
-	if err := d.Prepare(partition, name, false); err != nil {
+	if err := d.Prepare(partition, filepath.Dir(name)); err != nil {
 		t.Fatal(err)
 	}
 	shell(t, d.Staging(partition), script)

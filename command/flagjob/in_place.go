@@ -1,0 +1,82 @@
+package flagjob
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/userfile"
+	"github.com/sheaf-run/agent/data/rows"
+	"github.com/sheaf-run/agent/drivers/schema"
+	"github.com/sheaf-run/agent/jobspec"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// InPlace describes a job whose tasks run in the caller's working directory.
+type InPlace struct {
+	Program string            // names the job
+	Argv    []string          // templates
+	Env     map[string]string // templates
+	Inputs  []sheaf.Input
+	Split   *sheaf.Split
+}
+
+// Build returns the job. configure changes it after the defaults are set, and before it is checked.
+func (p InPlace) Build(configure func(*sheaf.Job)) (*sheaf.Job, error) {
+	dir, err := os.Getwd()
+	if err != nil {
+		return nil, fmt.Errorf("find the working directory: %w", err)
+	}
+	if !utf8.ValidString(dir) { // a job is JSON
+		dir = "."
+	}
+	args := make([]any, len(p.Argv)-1)
+	for i := range args {
+		args[i] = p.Argv[i+1]
+	}
+	name := deriveName(filepath.Base(p.Program))
+	job := &sheaf.Job{Name: name, Inputs: p.Inputs, Split: p.Split, Task: sheaf.Task{Name: name, Driver: "exec", Env: p.Env,
+		Config: map[string]any{"command": p.Argv[0], "args": args, "work_dir": sheaf.EscapeTemplate(dir)}}}
+	jobspec.Defaults(job)
+	configure(job)
+	if err := jobspec.Check(job, schema.BuiltIn()); err != nil {
+		return nil, FormatDiagnostics(err)
+	}
+	return job, nil
+}
+
+// ReadRows reads the table of -rows. The name - stands for stdin.
+func (b *Builder) ReadRows(ctx context.Context, name string, o rows.Options) (*sheaf.Rows, error) {
+	f := rowFlags{file: name, dialect: o.Settings}
+	if err := f.check(nil); err != nil {
+		return nil, err
+	}
+	o.Settings = f.dialect
+	return b.readTable(ctx, name, userfile.ExpandHome(name), o)
+}
+
+// ParseSweep parses the values of -sweep.
+func (b *Builder) ParseSweep(args []string) ([]sheaf.Parameter, error) {
+	f := itemFlags{sweeps: args}
+	sweep, err := f.parameters()
+	b.UI.Warn(f.warnings...)
+	b.UI.Warn(sweepWarnings(&sheaf.Split{Sweep: sweep})...)
+	return sweep, err
+}
+
+// ParseSize parses the value of a flag. A single letter is a binary unit, as in Slurm and GNU tools: 2G is 2GiB.
+func ParseSize(flag, value string) (sheaf.Size, error) {
+	text := strings.ToLower(strings.TrimSpace(value))
+	if number := strings.TrimSuffix(text, "i"); number != "" && strings.ContainsAny(number[len(number)-1:], "kmgt") {
+		text = number + "ib"
+	}
+	size, err := sheaf.ParseSize(text)
+	if err != nil {
+		return 0, exit.Usagef("-%s %q: write a size such as 512MiB or 2G", flag, value)
+	}
+	return size, nil
+}

@@ -1,0 +1,31 @@
+package command
+
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/sheaf-run/agent/command/run"
+)
+
+const runHelp = `Runs a command once for each item, in parallel, in your directory and with your variables. It needs no cluster.
+Items are files (quote a glob), lines on stdin, -rows or -sweep. Without items the command runs once, and its exit code is that of agent.
+Output is printed in the order of the items. Ctrl-C stops the tasks and keeps what has finished.
+
+In the command:
+  {}      the item; it is appended if the command has no placeholder
+  {.} {/} {//} {/.}  the item without its extension; its name; its directory; its name without the extension
+  {NAME}  a column of -rows, or a parameter of -sweep
+  {out}   the item's own path below -o; files appear there only when their task has succeeded
+A command of one argument runs in bash. Values are always data, never code.`
+
+func (e *env) run() *cobra.Command {
+	r := &run.Runner{UI: e.ui, Builder: e.newBuilder(), WithAgent: e.withAgent}
+	c := newCommand("run [ITEM...] [flags] -- CMD...", "Run a command on many files", runHelp, r.Run)
+	c.Args = nil
+	c.Annotations = map[string]string{takesPaths: "true"}
+	c.Example = "  agent run 'pdfs/**/*.pdf' -- pdftotext {}\n" +
+		"  agent run 'photos/**/*.jpg' -o small -- convert {} -resize 50% {out}\n" +
+		"  agent run -sweep C=0.1,10 -sweep gamma=0.001,0.01 -o runs -- python train.py {C} {gamma} {out}/\n" +
+		"  find . -name '*.wav' | agent run -- ./transcribe {}"
+	r.Bind(c.Flags())
+	return c
+}

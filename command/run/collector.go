@@ -1,0 +1,153 @@
+package run
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+
+	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/progress"
+	"github.com/sheaf-run/agent/command/resulttable"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// errOutput stops a run whose outputs cannot be committed. Further tasks would most likely fail the same way.
+var errOutput = errors.New("an output cannot be moved into place")
+
+// collector receives the partitions of a run as they end: it commits their {out}, prints their output, and counts them.
+type collector struct {
+	*Runner
+	console *console
+	stop    context.CancelCauseFunc // stops the run
+
+	// These belong to the partition whose output is being printed.
+	tag                    string
+	stdoutLine, stderrLine resulttable.LastLine
+
+	// After Ctrl-C, finish may run while follow is blocked on stdout. So mu is never held during a write to the console.
+	mu           sync.Mutex
+	finished     bool
+	counts       sheaf.PartitionCounts
+	failures     failures
+	commitErrors map[int]error // of partitions that are not printed yet
+	stdoutErr    error
+	table        *resultTable // nil without results.csv
+	last         api.Ended    // the last partition that has ended
+	summary      sheaf.RunSummary
+}
+
+func (r *Runner) newCollector() *collector {
+	c := &collector{Runner: r, console: newConsole(r.UI), commitErrors: map[int]error{}}
+	if r.plan != nil {
+		c.counts.Total = r.plan.Len()
+	}
+	if r.hasTable() {
+		c.table = newResultTable(r.list.Len())
+	}
+	return c
+}
+
+// follow returns when the run has ended. When ctx is done it stops the run, and still collects the partitions that have finished.
+func (c *collector) follow(ctx context.Context, s submission) error {
+	output.IgnoreSIGPIPE()
+	followCtx, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
+	defer cancel(nil)
+	ctx, c.stop = context.WithCancelCause(ctx)
+	defer c.stop(nil)
+	defer context.AfterFunc(ctx, func() {
+		if _, err := s.client.Stop(followCtx, s.id); err != nil && sheaf.ClassOf(err) != sheaf.Conflict { // it may have ended
+			cancel(fmt.Errorf("stop the run: %w", err))
+		}
+	})()
+	if !c.once() {
+		c.console.setCounts(c.counts)
+		defer c.console.showBar(ctx)()
+	}
+	f := progress.Follower{Client: s.client, Run: s.id, Unordered: c.outputFlags.unordered && !c.once(), Live: c.failureFlags.retries == 0,
+		Ended: c.ended, Output: c.output, Printed: c.printed, BeforeLongLog: s.beforeLongLog}
+	if err := f.Follow(followCtx); err != nil {
+		return err
+	}
+	summary, _, err := s.client.Summary(followCtx, s.id, api.Read{})
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.summary = summary
+	return err
+}
+
+// ended commits or discards the {out} of a partition, as soon as it has ended.
+func (c *collector) ended(e api.Ended) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.finished {
+		return context.Canceled
+	}
+	c.last = e
+	if e.State == sheaf.PartitionFailed {
+		c.counts.Failed++
+		if c.command.UsesOut() {
+			c.out.Discard(e.Partition)
+		}
+	} else if _, err := c.commitOut(e.Partition); err != nil {
+		c.counts.Failed++
+		c.commitErrors[e.Partition] = err
+		c.stop(errOutput)
+	} else {
+		c.counts.Succeeded++
+	}
+	c.console.setCounts(c.counts)
+	return nil
+}
+
+// output prints a chunk of a partition's output.
+func (c *collector) output(partition int, stderr bool, data []byte) error {
+	switch {
+	case stderr:
+		_, _ = c.stderrLine.Write(data) // it never fails
+	case c.table != nil:
+		_, _ = c.stdoutLine.Write(data)
+	}
+	if c.outputFlags.tag && c.tag == "" && !c.once() {
+		c.tag = output.Escape(c.label(partition)) + "\t"
+	}
+	c.checkStdout(c.console.write(stderr, c.tag, data))
+	return nil
+}
+
+// checkStdout stops the run if a write to stdout has failed. The partitions that have finished by then are still committed.
+func (c *collector) checkStdout(err error) {
+	if err == nil {
+		return
+	}
+	c.stop(err)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.stdoutErr = err
+}
+
+// printed records the outcome of a partition after its last output.
+func (c *collector) printed(e api.Ended) error {
+	if !c.once() {
+		c.checkStdout(c.console.endLines(c.outputFlags.tag))
+	}
+	lastLine, message := c.stdoutLine.String(), c.stderrLine.String()
+	c.tag, c.stdoutLine, c.stderrLine = "", resulttable.LastLine{}, resulttable.LastLine{}
+
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if err := c.commitErrors[e.Partition]; err != nil {
+		e.State = sheaf.PartitionFailed
+		c.failures.add(failure{partition: e.Partition, label: c.label(e.Partition), cause: errOutput.Error(), message: err.Error()})
+	} else if e.State == sheaf.PartitionFailed {
+		cause, hint := c.describeFailure(e)
+		c.failures.add(failure{partition: e.Partition, label: c.label(e.Partition), cause: cause, message: message, hint: hint})
+	}
+	if c.table != nil {
+		for _, item := range c.plan.Items(e.Partition) {
+			c.table.results[item] = result{lastLine, int16(e.ExitCode), e.State}
+		}
+	}
+	return nil
+}

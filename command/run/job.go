@@ -1,0 +1,85 @@
+package run
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os/exec"
+	"strings"
+
+	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/flagjob"
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// Exit codes of a shell for a program that it cannot start.
+const (
+	notExecutable = 126
+	notFound      = 127
+)
+
+// buildJob returns the job that runs the plan.
+func (r *Runner) buildJob() (*sheaf.Job, error) {
+	split, err := r.command.Split(r.plan, func(partition int) string { return r.out.Staging(partition) })
+	if err != nil {
+		return nil, err
+	}
+	spec := flagjob.InPlace{Program: r.command.Typed()[0], Argv: r.command.Argv(), Env: r.command.Env(), Inputs: r.list.Inputs,
+		Split: split}
+	return spec.Build(func(job *sheaf.Job) {
+		job.Task.Resources = r.target.resources()
+		job.Task.Resources.Devices = r.taskFlags.devices()
+		r.failureFlags.apply(job)
+	})
+}
+
+// checkProgram reports a missing program once, instead of once for each item.
+func (r *Runner) checkProgram() error {
+	name := r.command.Typed()[0]
+	if _, ownPath := r.taskFlags.env["PATH"]; ownPath || r.command.Argv()[0] != sheaf.EscapeTemplate(name) {
+		return nil // the tasks report it
+	}
+	_, err := exec.LookPath(name)
+	code, message := notFound, fmt.Sprintf("cannot run %q: command not found", name)
+	switch {
+	case err == nil, errors.Is(err, exec.ErrDot):
+		return nil
+	case errors.Is(err, fs.ErrPermission):
+		code, message = notExecutable, fmt.Sprintf("cannot run %q: it is not executable\nchmod +x %s", name, output.ShellQuote(name))
+	case !strings.Contains(name, "/"):
+		if _, err := exec.LookPath("./" + name); err == nil || errors.Is(err, fs.ErrPermission) {
+			message += "\nfor the file in this directory, write " + output.ShellQuote("./"+name)
+		}
+	case !errors.Is(err, fs.ErrNotExist):
+		code, message = notExecutable, fmt.Sprintf("cannot run %q: %v", name, errors.Unwrap(err))
+	}
+	if !r.once() {
+		code = exit.Usage
+	}
+	return &exit.Error{Code: code, Msg: message}
+}
+
+// label names the items of a partition.
+func (r *Runner) label(partition int) string {
+	if r.plan == nil {
+		return fmt.Sprintf("partition %d", partition)
+	}
+	return r.plan.Name(partition)
+}
+
+// printCommands prints the command of each partition, for -dry-run.
+func (r *Runner) printCommands() error {
+	w := bufio.NewWriter(r.UI.Stdout)
+	if r.plan == nil {
+		fmt.Fprintln(w, r.command.Render(nil, 0))
+	}
+	for partition := 0; r.plan != nil && partition < r.plan.Len(); partition++ {
+		fmt.Fprintln(w, r.command.Render(r.plan, partition))
+	}
+	if err := w.Flush(); err != nil {
+		return fmt.Errorf("write to standard output: %w", err)
+	}
+	return nil
+}

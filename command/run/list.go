@@ -1,0 +1,68 @@
+package run
+
+import (
+	"context"
+	"io"
+	"maps"
+	"os"
+	"slices"
+
+	"golang.org/x/term"
+
+	"github.com/sheaf-run/agent/command/run/cmdline"
+	"github.com/sheaf-run/agent/command/run/items"
+	"github.com/sheaf-run/agent/command/userfile"
+)
+
+// listItems lists the items that the arguments before "--" and the flags name, or else those on stdin if the command uses any.
+func (r *Runner) listItems(ctx context.Context, args, command []string) (list *items.List, err error) {
+	f := &r.itemFlags
+	o := items.Options{Args: args, Null: f.table.Null, BatchSize: f.batchSize, MaxBytes: int64(f.maxBytes), GroupBy: f.groupBy,
+		Uneven: f.uneven, OutDir: r.outputFlags.dir}
+	if o.Sweep, err = r.Builder.ParseSweep(f.sweeps); err != nil {
+		return nil, err
+	}
+	words := slices.AppendSeq(slices.Clone(command), maps.Values(r.taskFlags.env))
+	switch {
+	case f.rows != "":
+		r.fromStdin = f.rows == "-"
+		if o.Rows, err = r.Builder.ReadRows(ctx, f.rows, f.table); err != nil {
+			return nil, err
+		}
+	case len(args) == 0 && len(o.Sweep) == 0 && !isTerminal(r.UI.Stdin) && (f.needItems() || cmdline.HasPlaceholder(words...)):
+		r.fromStdin, o.Stdin = true, r.UI.Stdin
+	}
+	if list, err = items.Read(ctx, o); err != nil {
+		return nil, err
+	}
+	r.UI.Warn(list.Warnings...)
+	if o.Stdin != nil && list.Len() == 0 {
+		r.UI.Warn("standard input has no items, so nothing runs")
+	}
+	return list, nil
+}
+
+func isTerminal(stdin io.Reader) bool {
+	f, ok := stdin.(*os.File)
+	return ok && term.IsTerminal(int(f.Fd()))
+}
+
+// warnUnreadStdin warns if data was piped into the command, and neither the command nor its task has read it.
+func (r *Runner) warnUnreadStdin() {
+	in, ok := r.UI.Stdin.(*os.File)
+	if !ok || r.fromStdin {
+		return
+	}
+	info, err := in.Stat()
+	if err != nil {
+		return
+	}
+	offset, _ := in.Seek(0, io.SeekCurrent) // it matters only for files
+	switch unread := info.Mode().IsRegular() && info.Size() > 0 && offset == 0 ||
+		info.Mode()&os.ModeNamedPipe != 0 && userfile.HasData(in); {
+	case unread && r.once():
+		r.UI.Warn("the command ran once, and left data on standard input unread\nto run it for each line, add {} to it")
+	case unread:
+		r.UI.Warn("standard input has data, but tasks with items do not get it\nredirect it from /dev/null")
+	}
+}

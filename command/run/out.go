@@ -1,0 +1,101 @@
+package run
+
+import (
+	"errors"
+	"fmt"
+	"os"
+
+	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/resultdir"
+	"github.com/sheaf-run/agent/command/run/items"
+	"github.com/sheaf-run/agent/command/run/outdir"
+)
+
+// hasTable reports whether the run writes results.csv.
+func (r *Runner) hasTable() bool {
+	return r.outputFlags.dir != "" && (r.list.Kind == items.Rows || r.list.Kind == items.Sweep)
+}
+
+// openOutDir opens the directory of -o, and protects the user's inputs in it.
+func (r *Runner) openOutDir() error {
+	dir := r.outputFlags.dir
+	if dir == "" {
+		return nil
+	}
+	if err := resultdir.CheckWritable(dir); err != nil {
+		return err
+	}
+	out := outdir.New(items.GuardDash(dir))
+	for item := range r.list.Len() {
+		for _, file := range r.list.Files(item) {
+			out.Protect(file)
+		}
+	}
+	if table := r.itemFlags.rows; table != "" && table != "-" {
+		out.Protect(table)
+	}
+	if r.hasTable() {
+		if _, taken := out.Owner(resultsName); taken {
+			return exit.Usagef("the table of results would replace %q, which has the rows\nname another directory with -o",
+				r.itemFlags.rows)
+		}
+		out.Reserve(resultsName, outdir.Table)
+	}
+	if err := out.Open(); err != nil {
+		return exit.Usagef("write to -o %q: %v", dir, err)
+	}
+	r.out = out
+	return nil
+}
+
+func (r *Runner) closeOutDir() {
+	if r.out == nil {
+		return
+	}
+	if err := r.out.Close(); err != nil {
+		r.UI.Warnf("cannot remove unfinished outputs: %v\nthe next run with this -o removes them", err)
+	}
+}
+
+// outDirs returns the directories below -o that a partition's task expects.
+func (r *Runner) outDirs(partition int) []string {
+	if r.plan == nil {
+		return nil
+	}
+	return r.command.OutDirs(r.plan, partition)
+}
+
+// prepareOut gives an attempt an empty place for its {out}.
+func (r *Runner) prepareOut(partition int) error {
+	return r.out.Prepare(partition, r.outDirs(partition)...)
+}
+
+// commitOut moves the files of a successful partition into place, and returns their names below -o.
+func (r *Runner) commitOut(partition int) ([]string, error) {
+	if !r.command.UsesOut() {
+		return nil, nil
+	}
+	name := ""
+	if r.plan != nil {
+		name = r.plan.Out(partition)
+	}
+	files, err := r.out.Commit(partition, name)
+	conflict, ok := errors.AsType[*outdir.ConflictError](err)
+	if !ok {
+		return files, err
+	}
+	switch conflict.Owner {
+	case outdir.Item:
+		return nil, fmt.Errorf("output %q would replace an item", conflict.Path)
+	case outdir.Table:
+		return nil, fmt.Errorf("output %q would replace the table of results", conflict.Path)
+	case outdir.Earlier:
+		return nil, fmt.Errorf("two tasks write %q: the other one ran earlier", conflict.Path)
+	}
+	return nil, fmt.Errorf("two tasks write %q: the other one is that of %q", conflict.Path, r.label(conflict.Owner))
+}
+
+// writeResults writes results.csv.
+func (r *Runner) writeResults(table *resultTable) error {
+	return r.out.WriteFile(resultsName, func(f *os.File) error { return table.write(f, r.list) })
+}

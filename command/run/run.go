@@ -1,0 +1,126 @@
+// Package run implements `agent run`: a command on many items, with the defaults of a shell.
+//
+// Data flows one way. The flags select the items (package items), the command gets their values (package cmdline), and a plan divides
+// them among the partitions of an ordinary job. A target runs the job, and reports each partition as it ends. Its {out} is then
+// committed (package outdir), and its output is printed in order. A summary follows once the target has stopped all tasks.
+package run
+
+import (
+	"context"
+	"errors"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/flagjob"
+	"github.com/sheaf-run/agent/command/localagent"
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/run/cmdline"
+	"github.com/sheaf-run/agent/command/run/items"
+	"github.com/sheaf-run/agent/command/run/outdir"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// AgentFunc runs a local agent for a job while use runs.
+type AgentFunc func(ctx context.Context, job *sheaf.Job, opts localagent.Options, use func(*localagent.Agent) error) error
+
+// Runner is one invocation of `agent run`. Set the exported fields, bind the flags, and call Run once they are parsed.
+type Runner struct {
+	UI        *output.UI
+	Builder   *flagjob.Builder
+	WithAgent AgentFunc
+
+	itemFlags    itemFlags
+	taskFlags    taskFlags
+	failureFlags failureFlags
+	outputFlags  outputFlags
+
+	// The steps of Run set these, in this order.
+	target    target
+	fromStdin bool // the items are read from stdin
+	list      *items.List
+	command   *cmdline.Command
+	plan      *items.Plan // the job's partitions; nil for a staged list
+	out       *outdir.Dir // nil without -o
+}
+
+// Bind adds the flags.
+func (r *Runner) Bind(flags *pflag.FlagSet) {
+	r.itemFlags.bind(flags)
+	r.taskFlags.bind(flags)
+	r.failureFlags.bind(flags)
+	r.outputFlags.bind(flags)
+}
+
+// Run runs the command after "--" on the items before it.
+func (r *Runner) Run(c *cobra.Command, args []string) error {
+	ctx, dash := c.Context(), c.ArgsLenAtDash()
+	if dash < 0 || dash == len(args) {
+		return exit.Usagef("`%s` needs -- and a command\nas in: %[1]s '*.log' -- gzip {}", c.CommandPath())
+	}
+	err := r.checkFlags(c.Flags())
+	if err != nil {
+		return err
+	}
+	if r.list, err = r.listItems(ctx, args[:dash], args[dash:]); err != nil {
+		return err
+	}
+	if r.command, err = cmdline.Parse(args[dash:], r.list, cmdline.Options{Env: r.taskFlags.env}); err != nil {
+		return err
+	}
+	r.warnIgnored(c)
+	if r.list.Kind != items.Staged {
+		r.plan = r.command.Plan(nil)
+	}
+	if r.outputFlags.dryRun {
+		return r.printCommands()
+	}
+	defer r.warnUnreadStdin()
+	return r.execute(ctx)
+}
+
+func (r *Runner) checkFlags(flags *pflag.FlagSet) (err error) {
+	if r.target, err = r.newTarget(); err != nil {
+		return err
+	}
+	return errors.Join(r.itemFlags.check(flags), r.taskFlags.check(r.UI, flags), r.failureFlags.check(flags))
+}
+
+// once reports whether there are no items, so that the command runs once.
+func (r *Runner) once() bool { return r.list.Kind == items.None }
+
+// warnIgnored warns about flags that have no effect on these items.
+func (r *Runner) warnIgnored(c *cobra.Command) {
+	r.UI.WarnIgnored(c, "with `agent run`, which prints the output of its tasks", "json", "t")
+	if r.outputFlags.dryRun {
+		r.UI.WarnIgnored(c, "with -dry-run", "j", "cores", "gpus", "memory", "retries", "timeout", "tolerate", "stop-after", "unordered",
+			"tag")
+	}
+	if r.once() {
+		r.UI.WarnIgnored(c, "without items: the command runs once", "j", "tolerate", "stop-after", "unordered", "tag")
+	}
+	if !r.fromStdin && r.itemFlags.rows == "" {
+		r.UI.WarnIgnored(c, "unless the items come from stdin or -rows", "0")
+	}
+}
+
+// execute runs the planned partitions, and returns the outcome.
+func (r *Runner) execute(ctx context.Context) (err error) {
+	if err := r.checkProgram(); err != nil {
+		return err
+	}
+	if err := r.openOutDir(); err != nil {
+		return err
+	}
+	defer r.closeOutDir()
+	c := r.newCollector()
+	if r.plan == nil || r.plan.Len() > 0 {
+		var job *sheaf.Job
+		if job, err = r.buildJob(); err != nil {
+			return err
+		}
+		err = r.target.run(ctx, job, c.follow)
+	}
+	return c.finish(ctx, err)
+}
