@@ -25,9 +25,10 @@ const (
 
 // Dir is an output directory. Prepare and Discard may be called concurrently for different partitions; other methods may not.
 type Dir struct {
-	path    string // as the user typed it
-	staging string
-	lock    *os.File
+	path       string // as the user typed it
+	staging    string
+	absStaging string // Prepare runs on the threads that start tasks, which have their own working directories
+	lock       *os.File
 	owners
 }
 
@@ -54,6 +55,9 @@ func (d *Dir) Open() error {
 			return err
 		}
 		d.staging = join(d.path, filepath.Base(created))
+		if d.absStaging = resolve(d.staging); d.absStaging == "" {
+			continue
+		}
 		if d.lock, err = lock(join(d.staging, lockName)); !errors.Is(err, errLocked) && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
@@ -85,7 +89,7 @@ func (d *Dir) Staging(partition int) string { return join(d.staging, strconv.Ito
 
 // Prepare gives an attempt at a partition an empty staging directory with these directories below it.
 func (d *Dir) Prepare(partition int, dirs ...string) error {
-	root := d.Staging(partition)
+	root := join(d.absStaging, strconv.Itoa(partition))
 	err := os.Mkdir(root, 0o777)
 	if errors.Is(err, fs.ErrExist) { // an earlier attempt failed
 		if err = removeAll(root); err == nil {
