@@ -30,9 +30,16 @@ var pageSetups = map[string]pageSetup{
 	},
 	"quickstart": {
 		after: map[string]string{
-			"Files":            "[ $(wc -l < result/outputs/counts/words.txt) -gt 10 ]",
-			"When things fail": "agent job wait last || [ $? = 3 ]",
-			"Without an agent": "cmp result/outputs/counts/words.txt result2/outputs/counts/words.txt",
+			"A command on many files": "[ $(ls packed | wc -l) = 3 ]",
+			"Files":                   "[ $(wc -l < result/outputs/counts/words.txt) -gt 10 ]",
+			"When things fail":        "agent job wait last || [ $? = 3 ]",
+			"Without an agent":        "cmp result/outputs/counts/words.txt result2/outputs/counts/words.txt",
+		},
+	},
+	"run": {
+		after: map[string]string{
+			"Items":   "[ $(wc -l < joined/a.fq) = 8 ]",
+			"Outputs": "gzip -t 'small/web/b c.log.gz' && grep -x 0.1,1,succeeded,0,0.91, runs/results.csv",
 		},
 	},
 	"jobspec": {example: true, rejectedJob: "later", workDir: "/srv/jobs/",
