@@ -76,7 +76,7 @@ func ParseSize(flag, value string) (sheaf.Size, error) {
 	}
 	size, err := sheaf.ParseSize(text)
 	if err != nil {
-		return 0, exit.Usagef("-%s %q: write a size such as 512MiB or 2G", flag, value)
+		return 0, exit.Usagef("-%s %q: write a size such as 512MiB or 2GiB", flag, value)
 	}
 	return size, nil
 }

@@ -29,9 +29,9 @@ func (l *limitFlags) bind(f *pflag.FlagSet) {
 // apply changes the job by the flags that are set. The caller checks the job.
 func (l *limitFlags) apply(j *sheaf.Job, flags *pflag.FlagSet) error {
 	if l.memory != "" {
-		size, err := sheaf.ParseSize(l.memory)
+		size, err := ParseSize("memory", l.memory)
 		if err != nil {
-			return exit.Usagef("-memory %q: write a size such as 512MiB or 2GiB", l.memory)
+			return err
 		}
 		j.Task.Resources.Memory = size
 	}
