@@ -2,13 +2,16 @@ package command
 
 import (
 	"context"
+	"errors"
 	"runtime"
 
 	"github.com/spf13/cobra"
 
+	"github.com/sheaf-run/agent/command/connection"
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/flagjob"
 	"github.com/sheaf-run/agent/command/localagent"
+	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/plan"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -20,9 +23,13 @@ func (e *env) jobPlan() *cobra.Command {
 	c := newCommand("plan FILE", "Show what a job would run",
 		"Shows a job's number of partitions, their sizes, the first of them, and everything that would delay the job.\n"+
 			"For a job over several regions, it shows what each of them would run, and why one would get nothing.\n"+
+			"For a file with several jobs, it draws their graph and shows how much of each would run.\n"+
 			"If no agent responds, the plan is for this machine.",
 		func(c *cobra.Command, args []string) error {
 			job, err := b.Load(c.Context(), args[0])
+			if file, ok := errors.AsType[*flagjob.PipelineError](err); ok {
+				return planPipeline(e, b, c, args[0], file.Jobs)
+			}
 			if err != nil {
 				return err
 			}
@@ -77,31 +84,41 @@ func (e *env) inputPreview() *cobra.Command {
 // withPlanner calls use with a planner for the job's home region. If no address is configured and no agent responds at the default
 // one, it starts a temporary agent.
 func (e *env) withPlanner(ctx context.Context, b *flagjob.Builder, job *sheaf.Job, use func(*plan.Planner) error) error {
-	client, err := e.conn.Client()
+	local, err := plansLocally(ctx, e.ui, e.conn)
 	if err != nil {
 		return err
 	}
 	p := &plan.Planner{UI: e.ui, Conn: e.conn}
-	if e.conn.Config().Address == "" && e.conn.Flags.Region == "" {
-		probe, err := e.conn.RegionClient("")
-		if err != nil {
-			return err
-		}
-		defer probe.Close()
-		if err := probe.Alive(ctx); sheaf.ClassOf(err) == sheaf.Unavailable {
-			if runtime.GOOS != "linux" {
-				return err
-			}
-			e.ui.Hintf("no agent answers at %s: reading the files on this machine", client.Address())
-			return e.withLocalAgent(ctx, job, func(a *localagent.Agent) error {
-				p.Client = a.Client
-				return use(p)
-			})
-		}
+	if local {
+		return e.withLocalAgent(ctx, job, func(a *localagent.Agent) error {
+			p.Client = a.Client
+			return use(p)
+		})
 	}
 	e.applyNamespace(b, job)
 	if p.Client, err = e.conn.HomeClient(ctx, job); err != nil {
 		return err
 	}
 	return use(p)
+}
+
+// plansLocally reports whether no address is configured and no agent responds at the default one.
+func plansLocally(ctx context.Context, ui *output.UI, conn *connection.Settings) (bool, error) {
+	client, err := conn.Client()
+	if err != nil || conn.Config().Address != "" || conn.Flags.Region != "" {
+		return false, err
+	}
+	probe, err := conn.RegionClient("")
+	if err != nil {
+		return false, err
+	}
+	defer probe.Close()
+	if err = probe.Alive(ctx); sheaf.ClassOf(err) != sheaf.Unavailable {
+		return false, nil
+	}
+	if runtime.GOOS != "linux" {
+		return false, err
+	}
+	ui.Hintf("no agent answers at %s: reading the files on this machine", client.Address())
+	return true, nil
 }

@@ -1,20 +1,25 @@
 package command
 
 import (
+	"errors"
+
 	"github.com/spf13/cobra"
 
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/flagjob"
 	"github.com/sheaf-run/agent/command/localagent"
+	"github.com/sheaf-run/agent/command/pipeline"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 func (e *env) jobRun() *cobra.Command {
 	r := e.newRunner()
+	var only []string
 	c := newCommand("run FILE | run [-image IMG|-wasm FILE] [flags] -- CMD...", "Run a job",
 		"Submits a jobspec (- reads stdin), shows the run's progress, and exits with its outcome. Ctrl-C detaches: the run continues.\n"+
 			"-local needs no cluster: it starts a temporary agent for the run, and Ctrl-C cancels it. Without a file, flags and a "+
 			"command define the job.\n"+
+			"A file may have several jobs: all of them are submitted, or none.\n"+
 			"With a file, flags override it: -input replaces the input with the same mount, -output and -env those with the same name.\n\n"+
 			flagjob.PlaceholderHelp,
 		func(c *cobra.Command, args []string) error {
@@ -27,7 +32,13 @@ func (e *env) jobRun() *cobra.Command {
 			}
 			b.ResultDir, b.Local = r.dir, r.local
 			job, err := b.Build(c, args)
+			if file, ok := errors.AsType[*flagjob.PipelineError](err); ok {
+				return runPipeline(e, r, c, file.Jobs, only)
+			}
 			if err != nil {
+				return err
+			}
+			if _, err := pipeline.Select([]*sheaf.Job{job}, only); err != nil {
 				return err
 			}
 			if err := r.checkFlags(c); err != nil {
@@ -80,6 +91,7 @@ func (e *env) jobRun() *cobra.Command {
 	f.BoolVar(&r.flat, "flat", false, "with -o, "+flatHelp)
 	f.BoolVar(&r.unordered, "unordered", false, "print the output of each partition when it ends, not in the order of partitions")
 	f.BoolVar(&r.now, "now", false, "for a job with a schedule: start a run now, too")
+	f.StringArrayVar(&only, "only", nil, "of a file with several jobs, run this `JOB` and those that it needs")
 	return c
 }
 

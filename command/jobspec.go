@@ -78,12 +78,23 @@ func (e *env) jobValidate() *cobra.Command {
 	b := e.newBuilder()
 	c := newCommand("validate FILE", "Check a jobspec offline", "Checks a jobspec without an agent; - reads stdin.",
 		func(c *cobra.Command, args []string) error {
-			job, err := b.Load(c.Context(), args[0])
+			jobs, err := b.LoadAll(c.Context(), args[0], false)
 			if err != nil {
 				return err
 			}
-			b.WarnJob(job)
-			return e.ui.Resultf(job, job.Name, "%s: job %q is valid", args[0], job.Name)
+			var names []string
+			for _, job := range jobs {
+				b.WarnJob(job)
+				names = append(names, job.Name)
+			}
+			if len(jobs) == 1 {
+				return e.ui.Resultf(jobs[0], names[0], "%s: job %q is valid", args[0], names[0])
+			}
+			if ok, err := e.ui.Encode(jobs, names...); ok {
+				return err
+			}
+			e.ui.Printf("%s: %d jobs are valid: %s\n", args[0], len(jobs), strings.Join(names, ", "))
+			return nil
 		})
 	b.BindVariables(c)
 	return c

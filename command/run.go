@@ -15,17 +15,21 @@ In the command:
   {.} {/} {//} {/.}  the item without its extension; its name; its directory; its name without the extension
   {NAME}  a column of -rows, or a parameter of -sweep
   {out}   the item's own path below -o; files appear there only when their task has succeeded
-A command of one argument runs in bash. Values are always data, never code.`
+A command of one argument runs in bash. Values are always data, never code.
+
+With a jobspec instead of a command, it runs the jobs of that file, and of those only what changed. -o then writes DIR/JOB/OUTPUT/.`
 
 func (e *env) run() *cobra.Command {
-	r := &run.Runner{UI: e.ui, Builder: e.newBuilder(), WithAgent: e.withAgent}
-	c := newCommand("run [ITEM...] [flags] -- CMD...", "Run a command on many files", runHelp, r.Run)
+	r := &run.Runner{UI: e.ui, Builder: e.newBuilder(), WithAgent: e.withAgent, Conn: e.conn}
+	c := newCommand("run [ITEM...] [flags] -- CMD... | run FILE", "Run a command on many files", runHelp, r.Run)
 	c.Args = nil
 	c.Annotations = map[string]string{takesPaths: "true"}
 	c.Example = "  agent run 'pdfs/**/*.pdf' -- pdftotext {}\n" +
 		"  agent run 'photos/**/*.jpg' -o small -- convert {} -resize 50% {out}\n" +
 		"  agent run -sweep C=0.1,10 -sweep gamma=0.001,0.01 -o runs -- python train.py {C} {gamma} {out}/\n" +
-		"  find . -name '*.wav' | agent run -- ./transcribe {}"
+		"  find . -name '*.wav' | agent run -- ./transcribe {}\n" +
+		"  agent run pipeline.hcl -o out"
 	r.Bind(c.Flags())
+	r.BindFile(c)
 	return c
 }

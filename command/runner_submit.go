@@ -33,6 +33,11 @@ func (r *runner) runID(job string) sheaf.RunID { return cmp.Or(sheaf.RunID(r.id)
 // createRun sends a request that creates the run id, and repeats it while its outcome is unknown, for example because the
 // leader was lost. The ID makes the request idempotent.
 func (r *runner) createRun(ctx context.Context, id sheaf.RunID, send func() (api.SubmitReply, error)) (api.SubmitReply, error) {
+	return r.resubmit(ctx, send, func(err error) error { return r.warnMaybeCreated(id, err) })
+}
+
+// resubmit repeats send while its outcome is unknown. If it stays unknown, the error passes through onUnknown.
+func (r *runner) resubmit(ctx context.Context, send func() (api.SubmitReply, error), onUnknown func(error) error) (api.SubmitReply, error) {
 	delays := backoff.NewExponentialBackOff()
 	var deadline time.Time
 	for {
@@ -45,17 +50,17 @@ func (r *runner) createRun(ctx context.Context, id sheaf.RunID, send func() (api
 			reply.Created = reply.Created || !deadline.IsZero() // by an earlier attempt
 			return reply, nil
 		case ctx.Err() != nil:
-			return reply, r.warnMaybeCreated(id, err)
+			return reply, onUnknown(err)
 		case !transient, apiErr.Unsent && deadline.IsZero():
 			return reply, err
 		case deadline.IsZero():
 			deadline = time.Now().Add(resubmitTimeout)
 			r.ui.Hintf("%v; submitting again", err)
 		case time.Now().After(deadline):
-			return reply, r.warnMaybeCreated(id, err)
+			return reply, onUnknown(err)
 		}
 		if err := wait.Sleep(ctx, delays.NextBackOff()); err != nil {
-			return reply, r.warnMaybeCreated(id, err)
+			return reply, onUnknown(err)
 		}
 	}
 }

@@ -114,7 +114,7 @@ func observeJobField(t *testing.T, path string) (got decision) {
 	if parsed == nil {
 		t.Fatalf("%s: the printed jobspec cannot be parsed:\n%s", path, src)
 	}
-	got.print = !slices.Equal(src, Write(before)) && reflect.DeepEqual(fieldAt(parsed, path).Interface(), value)
+	got.print = !slices.Equal(src, Write(before)) && reflect.DeepEqual(fieldAt(parsed[0], path).Interface(), value)
 	return got
 }
 

@@ -38,6 +38,8 @@ type Options struct {
 	Partial    bool         // the unmerged outputs, for runs without a merged result
 	Partitions sheaf.Ranges // of a partial result; nil means all
 	Flat       bool         // no directory per partition
+	// BareOutputs, if set, has the names of all outputs. Only they are written, directly into the directory.
+	BareOutputs []string
 }
 
 // Write writes a run's result to a directory.
@@ -63,19 +65,23 @@ func (d *Downloader) Write(ctx context.Context, run, dir string, o Options) erro
 			r, err := c.File(ctx, id, p, f.Output, partPath(f, p), offset)
 			return r, d.withRetryHint(err, s)
 		},
-		Partitions: d.streamPartitions(ctx, s, o.Partitions, &lostLogs),
+		BareOutputs: o.BareOutputs,
 	}
 	d.useLocalFiles(&src)
-	if o.Partitions == nil && progress.ReduceEnded(s) {
-		src.Reduce = d.copyReduceLog(s)
-	}
-	table, err := newTable(ctx, c, s.ID, o.Partitions)
-	if err != nil {
-		return err
-	}
-	if table != nil {
-		defer table.stop()
-		src.Partitions, src.Table = table.observe(src.Partitions), table
+	logs := ""
+	if o.BareOutputs == nil {
+		logs, src.Partitions = ", plus the logs", d.streamPartitions(ctx, s, o.Partitions, &lostLogs)
+		if o.Partitions == nil && progress.ReduceEnded(s) {
+			src.Reduce = d.copyReduceLog(s)
+		}
+		table, err := newTable(ctx, c, s.ID, o.Partitions)
+		if err != nil {
+			return err
+		}
+		if table != nil {
+			defer table.stop()
+			src.Partitions, src.Table = table.observe(src.Partitions), table
+		}
 	}
 	if !o.Partial {
 		src.SHA256 = s.ResultSHA
@@ -112,7 +118,7 @@ func (d *Downloader) Write(ctx context.Context, run, dir string, o Options) erro
 		d.UI.Warn(output.Count(sum.Unlinked, "link") +
 			" missing: this system or your permissions do not allow symbolic links; manifest.json lists them")
 	}
-	d.UI.Hintf("%s: %s of output, %s, plus the logs", dir, output.Count(sum.Files, "file"), output.Bytes(sum.Bytes))
+	d.UI.Hintf("%s: %s of output, %s%s", dir, output.Count(sum.Files, "file"), output.Bytes(sum.Bytes), logs)
 	return nil
 }
 

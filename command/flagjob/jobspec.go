@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/userfile"
 	"github.com/sheaf-run/agent/drivers/schema"
 	"github.com/sheaf-run/agent/jobspec"
@@ -34,14 +35,29 @@ func (b *Builder) BindVariables(c *cobra.Command) {
 // maxSourceBytes bounds how much of a file is read. Package jobspec enforces the documented limit.
 const maxSourceBytes = 8 << 20
 
-// Load reads the jobspec in a file, or from stdin for "-".
+// Load reads the jobspec in a file, or from stdin for "-". If it has several jobs, the error wraps a [PipelineError].
 func (b *Builder) Load(ctx context.Context, path string) (*sheaf.Job, error) {
+	jobs, err := b.LoadAll(ctx, path, false)
+	if err != nil {
+		return nil, err
+	}
+	if len(jobs) > 1 {
+		return nil, &exit.Error{Code: exit.Usage, Err: &PipelineError{Jobs: jobs}}
+	}
+	return jobs[0], nil
+}
+
+// LoadAll is like Load, but returns all jobs of the file, each after its dependencies. For local, see [jobspec.Options].
+func (b *Builder) LoadAll(ctx context.Context, path string, local bool) ([]*sheaf.Job, error) {
 	v := b.vars
 	src, err := ReadSource(path, b.UI.Stdin)
 	if err != nil {
 		return nil, err
 	}
-	opts := jobspec.Options{Drivers: schema.BuiltIn(), Vars: map[string]string{}, Env: os.Environ()}
+	if path == "-" && b.flags.jobspec != nil { // it is loaded again, with other defaults
+		src = *b.flags.jobspec
+	}
+	opts := jobspec.Options{Drivers: schema.BuiltIn(), Vars: map[string]string{}, Env: os.Environ(), Local: local}
 	for _, assignment := range v.vars {
 		name, value, ok := strings.Cut(assignment, "=")
 		if !ok {
@@ -60,25 +76,41 @@ func (b *Builder) Load(ctx context.Context, path string) (*sheaf.Job, error) {
 		}
 		opts.VarFiles = append(opts.VarFiles, file)
 	}
-	job, warnings, err := jobspec.Parse(ctx, src, opts)
+	jobs, warnings, err := jobspec.ParsePipeline(ctx, src, opts)
 	if b.Drivers != nil && isUnknownDriver(err) {
 		opts.Drivers = b.Drivers(ctx)
-		job, warnings, err = jobspec.Parse(ctx, src, opts)
+		jobs, warnings, err = jobspec.ParsePipeline(ctx, src, opts)
 	}
 	for _, w := range warnings {
 		b.UI.Warn(strings.TrimRight(w.Text(), "\n"))
-	}
-	if err == nil {
-		err = b.attachNamedFiles(job, src.Dir)
-	}
-	if err == nil {
-		err = jobspec.Check(job, opts.Drivers)
 	}
 	if err != nil {
 		return nil, FormatDiagnostics(err)
 	}
 	b.flags.jobspec = &src
-	return job, b.loadTable(ctx, job, src.Dir, opts.Drivers)
+	for _, job := range jobs {
+		if err := b.readJobFiles(ctx, job, src, opts.Drivers); err != nil && len(jobs) > 1 {
+			return nil, exit.Errorf(exit.Code(err), "job %q: %s", job.Name, output.WithHint(err))
+		} else if err != nil {
+			return nil, err
+		}
+	}
+	return jobs, nil
+}
+
+// readJobFiles adds the files next to a jobspec that its job refers to.
+func (b *Builder) readJobFiles(ctx context.Context, job *sheaf.Job, src jobspec.Source, drivers map[string]sheaf.ConfigSchema) error {
+	err := b.attachScriptFiles(job, src.Dir, filepath.Base(src.Name))
+	if err == nil {
+		err = b.attachNamedFiles(job, src.Dir)
+	}
+	if err == nil {
+		err = jobspec.Check(job, drivers)
+	}
+	if err != nil {
+		return FormatDiagnostics(err)
+	}
+	return b.loadTable(ctx, job, src.Dir, drivers)
 }
 
 // isUnknownDriver reports whether parsing failed because the driver is not built in.

@@ -44,9 +44,15 @@ const (
 )
 
 func newTerminalDisplay(ui *output.UI) *terminalDisplay {
-	d := &terminalDisplay{ui: ui, progress: mpb.New(mpb.WithOutput(carriageReturnWriter{ui.Stderr}), mpb.WithAutoRefresh())}
+	d := &terminalDisplay{ui: ui}
+	return d.start(d.lines)
+}
+
+// start begins to redraw the result of lines, which has at least one.
+func (d *terminalDisplay) start(lines func() []string) *terminalDisplay {
+	d.progress = mpb.New(mpb.WithOutput(carriageReturnWriter{d.ui.Stderr}), mpb.WithAutoRefresh())
 	otherLines := mpb.BarFillerFunc(func(w io.Writer, _ decor.Statistics) error {
-		for _, line := range d.lines()[1:] {
+		for _, line := range lines()[1:] {
 			if _, err := fmt.Fprintln(w, line); err != nil {
 				return err
 			}
@@ -54,7 +60,7 @@ func newTerminalDisplay(ui *output.UI) *terminalDisplay {
 		return nil
 	})
 	firstLine := mpb.BarFillerFunc(func(w io.Writer, _ decor.Statistics) error {
-		_, err := io.WriteString(w, d.lines()[0])
+		_, err := io.WriteString(w, lines()[0])
 		return err
 	})
 	d.bar = d.progress.MustAdd(1, firstLine, mpb.BarFillerTrim(), mpb.BarExtender(otherLines, false), mpb.BarRemoveOnComplete())

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/sheaf-run/agent/command/connection"
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/flagjob"
 	"github.com/sheaf-run/agent/command/localagent"
@@ -30,11 +31,13 @@ type Runner struct {
 	UI        *output.UI
 	Builder   *flagjob.Builder
 	WithAgent AgentFunc
+	Conn      *connection.Settings
 
 	itemFlags    itemFlags
 	taskFlags    taskFlags
 	failureFlags failureFlags
 	outputFlags  outputFlags
+	fileFlags    fileFlags
 
 	// The steps of Run set these, in this order.
 	target    target
@@ -53,9 +56,13 @@ func (r *Runner) Bind(flags *pflag.FlagSet) {
 	r.outputFlags.bind(flags)
 }
 
-// Run runs the command after "--" on the items before it.
+// Run runs the command after "--" on the items before it, or else the jobs of a file.
 func (r *Runner) Run(c *cobra.Command, args []string) error {
 	ctx, dash := c.Context(), c.ArgsLenAtDash()
+	if dash < 0 && len(args) == 1 && isJobspec(args[0]) {
+		return r.runFile(c, args[0])
+	}
+	r.UI.WarnIgnored(c, "without a jobspec", fileOnlyFlags...)
 	if dash < 0 || dash == len(args) {
 		return exit.Usagef("`%s` needs -- and a command\nas in: %[1]s '*.log' -- gzip {}", c.CommandPath())
 	}

@@ -1,4 +1,4 @@
-package command
+package plan
 
 import (
 	"strings"
@@ -12,7 +12,7 @@ func TestJobGraph(t *testing.T) {
 	reads := func(name, producer string) sheaf.StandingInput {
 		return sheaf.StandingInput{Name: name, Source: sheaf.ResultURL(producer, "out")}
 	}
-	g := newGraph([]sheaf.Standing{
+	g := NewGraph([]sheaf.Standing{
 		{Name: "index", Inputs: []sheaf.StandingInput{reads("t", "thumbs"), reads("w", "words")}, OnChange: []string{"t"}},
 		{Name: "mail", Inputs: []sheaf.StandingInput{reads("i", "index")}, OnChange: []string{"i"}},
 		{Name: "thumbs", Inputs: []sheaf.StandingInput{{Name: "photos", Source: `s3://a"b\N/`}}, OnChange: []string{"photos"}},
@@ -20,7 +20,7 @@ func TestJobGraph(t *testing.T) {
 		{Name: "words", Inputs: []sheaf.StandingInput{reads("l", "gone")}},
 	})
 	var text, dot strings.Builder
-	if err := g.writeTree(&text); err != nil {
+	if err := g.WriteTree(&text); err != nil {
 		t.Fatal(err)
 	}
 	if want := `s3://a"b\N/
@@ -34,7 +34,7 @@ job://gone/out
 `; text.String() != want {
 		t.Errorf("got\n%s\nwant\n%s", text.String(), want)
 	}
-	if err := g.writeDot(&dot); err != nil {
+	if err := g.WriteDot(&dot); err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range []string{

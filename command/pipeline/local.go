@@ -1,0 +1,177 @@
+package pipeline
+
+import (
+	"context"
+	"errors"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/connection"
+	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/flagjob"
+	"github.com/sheaf-run/agent/command/localagent"
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/statedir"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// Local runs the jobs of a file on this machine, with an agent whose data stays in the state directory.
+type Local struct {
+	UI   *output.UI
+	Conn *connection.Settings
+	// Start runs an agent while use runs.
+	Start func(ctx context.Context, job *sheaf.Job, opts localagent.Options, use func(*localagent.Agent) error) error
+
+	Dir   string // of -o
+	Cores int    // 0: all that the caller may use
+	Rerun bool
+
+	file string       // identifies the state
+	all  []*sheaf.Job // of the file
+	jobs []*sheaf.Job // to run
+}
+
+// Load reads the file, and selects the jobs of -only.
+func (l *Local) Load(ctx context.Context, b *flagjob.Builder, file string, only []string) (err error) {
+	l.file = file
+	if l.all, err = b.LoadAll(ctx, file, true); err != nil {
+		return err
+	}
+	l.jobs, err = Prepare(b, l.all, only)
+	return err
+}
+
+// Run runs what has changed since the last time.
+func (l *Local) Run(ctx context.Context) error {
+	if err := CheckDir(l.UI, l.jobs, l.Dir); err != nil {
+		return err
+	}
+	return l.open(ctx, func(p *Pipeline, state *statedir.Dir, agent *localagent.Agent) error {
+		runs, err := p.RunLocal(ctx, func(run sheaf.RunStub) { state.SaveLast(run, agent.Address) })
+		if ctx.Err() != nil {
+			return exit.Errorf(exit.Interrupted, "interrupted: finished partitions are kept\nrun the same command again to continue")
+		}
+		if err != nil {
+			return err
+		}
+		err = errors.Join(p.Finish(ctx, l.Conn, runs, l.Dir), l.prune(ctx, p, runs))
+		if err == nil && l.Dir == "" && slices.ContainsFunc(l.jobs, func(job *sheaf.Job) bool { return len(job.Results()) > 0 }) {
+			l.UI.Hintf("to get the outputs, run the command again with -o DIR: finished partitions are reused")
+		}
+		return err
+	})
+}
+
+// Plan prints what Run would run.
+func (l *Local) Plan(ctx context.Context) error {
+	return l.open(ctx, func(p *Pipeline, _ *statedir.Dir, _ *localagent.Agent) error { return p.Plan(ctx) })
+}
+
+// open locks the state of the file, starts its agent, and stops the runs that a killed command has left.
+func (l *Local) open(ctx context.Context, use func(*Pipeline, *statedir.Dir, *localagent.Agent) error) error {
+	file, err := filepath.Abs(l.file)
+	if err != nil {
+		return err
+	}
+	state, err := statedir.Open("pipeline", file)
+	if err != nil {
+		return err
+	}
+	defer state.Close()
+	for _, job := range l.jobs {
+		job.Namespace = sheaf.DefaultNamespace // the only one of a local agent
+	}
+	opts := localagent.Options{DataDir: state.AgentDir(), MoreJobs: l.jobs[1:], Shell: &localagent.Shell{Env: os.Environ(), Cores: l.Cores}}
+	_, statErr := os.Stat(opts.DataDir)
+	started := make(chan struct{}, 1)
+	run := func(agent *localagent.Agent) error {
+		started <- struct{}{}
+		p := &Pipeline{UI: l.UI, Client: agent.Client, Jobs: l.jobs, Rerun: l.Rerun, Local: true}
+		earlier, err := p.allRuns(ctx)
+		if err == nil {
+			err = p.stopAll(ctx, earlier)
+		}
+		if err != nil {
+			return err
+		}
+		return use(p, state, agent)
+	}
+	err = l.Start(ctx, l.jobs[0], opts, run)
+	if err == nil || len(started) > 0 || statErr != nil || ctx.Err() != nil {
+		return err
+	}
+	// The state is at fault only if an agent starts without it.
+	probe := opts
+	probe.DataDir = ""
+	if l.Start(ctx, l.jobs[0], probe, func(*localagent.Agent) error { return nil }) != nil {
+		return err
+	}
+	l.UI.Warnf("the state of earlier runs is corrupt and was discarded, so everything runs: %v", err)
+	if err := statedir.RemoveAll(opts.DataDir); err != nil {
+		return err
+	}
+	return l.Start(ctx, l.jobs[0], opts, run)
+}
+
+// RunLocal submits the jobs to a local agent and follows them. An interrupt stops the runs. It passes the run that is most worth
+// inspecting to setLast: the last one, and in the end the first that failed.
+func (p *Pipeline) RunLocal(ctx context.Context, setLast func(sheaf.RunStub)) ([]sheaf.RunSummary, error) {
+	if err := p.Submit(ctx, false, func(req api.SubmitRequest) (api.SubmitReply, error) { return p.Client.Submit(ctx, req) }); err != nil {
+		return nil, err
+	}
+	setLast(p.Runs[len(p.Runs)-1])
+	runs, err := p.Watch(ctx)
+	if err != nil {
+		return nil, errors.Join(err, p.stopAll(context.WithoutCancel(ctx), p.Runs))
+	}
+	if i := slices.IndexFunc(runs, func(s sheaf.RunSummary) bool { return s.Status != sheaf.RunSucceeded }); i >= 0 {
+		setLast(runs[i].RunStub)
+	}
+	return runs, nil
+}
+
+func (p *Pipeline) stopAll(ctx context.Context, runs []sheaf.RunStub) (err error) {
+	for _, run := range slices.Backward(runs) {
+		if !run.Status.Terminal() {
+			err = errors.Join(err, p.stop(ctx, run.ID))
+		}
+	}
+	return err
+}
+
+// allRuns returns the runs of the agent, oldest first.
+func (p *Pipeline) allRuns(ctx context.Context) ([]sheaf.RunStub, error) {
+	var runs []sheaf.RunStub
+	for params := (url.Values{}); ; {
+		page, meta, err := p.Client.Runs(ctx, api.Read{Params: params})
+		if runs = append(runs, page...); err != nil || meta.NextToken == "" {
+			slices.SortStableFunc(runs, func(a, b sheaf.RunStub) int { return a.Submitted.Compare(b.Submitted) })
+			return runs, err
+		}
+		params.Set("next_token", meta.NextToken)
+	}
+}
+
+// prune deletes the earlier runs of the jobs that have just succeeded, and the runs of jobs that the file no longer has. The agent
+// keeps those whose outputs are in use.
+func (l *Local) prune(ctx context.Context, p *Pipeline, latest []sheaf.RunSummary) error {
+	runs, err := p.allRuns(ctx)
+	if err != nil {
+		return err
+	}
+	for _, run := range slices.Backward(runs) {
+		superseded := slices.ContainsFunc(latest, func(s sheaf.RunSummary) bool {
+			return s.Name == run.Name && s.ID != run.ID && s.Status == sheaf.RunSucceeded
+		})
+		if !superseded && slices.ContainsFunc(l.all, func(job *sheaf.Job) bool { return job.Name == run.Name }) {
+			continue
+		}
+		if err := p.Client.Delete(ctx, string(run.ID)); err != nil && sheaf.ClassOf(err) != sheaf.Conflict {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,150 @@
+package pipeline
+
+import (
+	"context"
+	"fmt"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/plan"
+	"github.com/sheaf-run/agent/jobspec"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// jobPlan is what a job would run, and an element of the JSON output of a plan.
+type jobPlan struct {
+	Job   string   `json:"job"`
+	Needs []string `json:"needs,omitempty"`
+	// WaitsFor has the jobs whose new results the job would read. Its partitions are not known before those exist.
+	WaitsFor   []string `json:"waits_for,omitempty"`
+	Partitions int      `json:"partitions"`
+	Run        int      `json:"run"`              // number of partitions that would run
+	Reason     string   `json:"reason,omitempty"` // of the first of them
+
+	sameResult bool // as that of the job's last run
+}
+
+// Plan draws the graph of the jobs, and prints what each would run.
+func (p *Pipeline) Plan(ctx context.Context) error {
+	var plans []jobPlan
+	var names []string
+	for _, job := range p.Jobs {
+		r := jobPlan{Job: job.Name, Needs: jobspec.Dependencies(job)}
+		reads := jobspec.Dependencies(&sheaf.Job{Inputs: job.Inputs})
+		for _, earlier := range plans {
+			if !earlier.sameResult && slices.Contains(reads, earlier.Job) {
+				r.WaitsFor = append(r.WaitsFor, earlier.Job)
+			}
+		}
+		if r.WaitsFor == nil {
+			if err := p.diff(ctx, p.withoutOrder(job), &r); err != nil {
+				return &exit.Error{Code: exit.Code(err), Msg: fmt.Sprintf("job %q: %s", job.Name, output.WithHint(err))}
+			}
+		}
+		plans, names = append(plans, r), append(names, job.Name)
+	}
+	if ok, err := p.UI.Encode(plans, names...); ok {
+		return err
+	}
+	if err := plan.NewGraph(graphNodes(p.Jobs)).WriteTree(p.UI.Stdout); err != nil {
+		return err
+	}
+	p.UI.Println()
+	rows := [][]string{{"JOB", "WOULD RUN"}}
+	for i, r := range plans {
+		rows = append(rows, []string{r.Job, r.describe(p.Jobs[i])})
+	}
+	return p.UI.Table(rows)
+}
+
+// diff counts the partitions of a job whose inputs exist.
+func (p *Pipeline) diff(ctx context.Context, job sheaf.Job, r *jobPlan) error {
+	placement, err := p.Client.Plan(ctx, job)
+	if err == nil {
+		err = plan.CheckPlacement(placement)
+	}
+	if err != nil {
+		return err
+	}
+	p.UI.WarnEscaped(placement.Warnings...)
+	if !job.Splits() {
+		if r.Partitions = job.Count; job.Type == sheaf.JobOps {
+			r.Partitions = placement.Eligible
+		}
+		r.Run = r.Partitions
+		return nil
+	}
+	total, err := p.Client.Diff(ctx, job, func(line api.DiffLine) error {
+		if line.From == "" && r.Run == 0 {
+			r.Reason = strings.Join(line.Reasons, "; ")
+		}
+		if line.From == "" || !job.Reuse || p.Rerun {
+			r.Run += line.Last - line.First + 1
+		}
+		return nil
+	})
+	if r.Partitions = total.Partitions; err != nil || r.Run > 0 {
+		return err
+	}
+	// Without anything to run, the result still changes if an input was deleted.
+	if last, _, err := p.Client.Summary(ctx, job.Name, api.Read{}); err == nil {
+		r.sameResult = last.Status == sheaf.RunSucceeded && last.Partitions.Total == r.Partitions && job.Reduce == nil
+	}
+	return nil
+}
+
+func (r *jobPlan) describe(job *sheaf.Job) string {
+	reduce := ""
+	if job.Reduce != nil {
+		reduce = ", and its reduce"
+	}
+	switch {
+	case r.WaitsFor != nil && job.Reuse:
+		return "what the new result of " + strings.Join(r.WaitsFor, " and ") + " changes" + reduce
+	case r.WaitsFor != nil:
+		return "all partitions, after " + strings.Join(r.WaitsFor, " and ") + reduce
+	case r.Run == 0 && job.Reduce == nil:
+		return "nothing: " + output.Count(r.Partitions, "partition") + " reused"
+	}
+	s := output.Comma(r.Run) + " of " + output.Count(r.Partitions, "partition") + reduce
+	if r.Reason != "" && job.Reuse {
+		s += ": " + r.Reason
+	}
+	return s
+}
+
+// graphNodes describes jobs as the graph needs them: every dependency is an input, and files have short paths.
+func graphNodes(jobs []*sheaf.Job) (nodes []sheaf.Standing) {
+	for _, job := range jobs {
+		node := sheaf.Standing{Name: job.Name}
+		for _, in := range job.Inputs {
+			if _, _, isResult := sheaf.CutResult(in.Source); !isResult {
+				node.Inputs = append(node.Inputs, sheaf.StandingInput{Name: in.Name, Source: shortSource(in.Source)})
+			}
+		}
+		for _, name := range jobspec.Dependencies(job) {
+			node.Inputs = append(node.Inputs, sheaf.StandingInput{Name: name, Source: sheaf.ResultURL(name, "…")})
+		}
+		nodes = append(nodes, node)
+	}
+	return nodes
+}
+
+// shortSource returns a source below the working directory as a relative path. It begins with ./, so that it is no job's name.
+func shortSource(source string) string {
+	u, err := url.Parse(source)
+	if err != nil || u.Scheme != "file" {
+		return source
+	}
+	cwd, _ := os.Getwd() // without it, no path is relative
+	if rel, err := filepath.Rel(cwd, u.Path); err == nil && filepath.IsLocal(rel) {
+		return "./" + filepath.ToSlash(rel)
+	}
+	return u.Path
+}

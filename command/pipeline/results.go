@@ -1,0 +1,125 @@
+package pipeline
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+
+	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/connection"
+	"github.com/sheaf-run/agent/command/download"
+	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/progress"
+	"github.com/sheaf-run/agent/command/resultdir"
+	"github.com/sheaf-run/agent/jobspec"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// CheckDir checks before anything runs that the outputs of the jobs can be written to dir, and that no job reads them from there.
+func CheckDir(ui *output.UI, jobs []*sheaf.Job, dir string) error {
+	if dir == "" {
+		return nil
+	}
+	writers := slices.DeleteFunc(slices.Clone(jobs), func(job *sheaf.Job) bool { return len(job.Results()) == 0 })
+	if len(writers) == 0 {
+		ui.Warn("-o has no effect: no job has an output")
+	}
+	for _, writer := range writers {
+		if slices.Contains(outputNames(writer), "manifest.json") {
+			return exit.Usagef("job %q: -o cannot write an output named manifest.json\nrename the output", writer.Name)
+		}
+		for _, reader := range jobs {
+			if err := resultdir.CheckJob(ui, reader, filepath.Join(dir, writer.Name), false, false); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func outputNames(job *sheaf.Job) (names []string) {
+	for _, out := range job.Results() {
+		names = append(names, out.Name)
+	}
+	return names
+}
+
+// Watch shows the progress of all runs until they have ended.
+func (p *Pipeline) Watch(ctx context.Context) ([]sheaf.RunSummary, error) {
+	return progress.WatchAll(ctx, p.UI, p.Client, p.Runs)
+}
+
+// Finish writes the outputs of the successful runs to dir, if it is set, prints how each run ended, and returns the outcome.
+func (p *Pipeline) Finish(ctx context.Context, conn *connection.Settings, runs []sheaf.RunSummary, dir string) error {
+	var err, outcome error
+	var ids, unfinished []string
+	d := download.Downloader{UI: p.UI, Conn: conn, Client: p.Client}
+	for i, s := range runs {
+		job := p.Jobs[i]
+		if ids = append(ids, string(s.ID)); outcome == nil {
+			outcome = exit.ForRun(s.RunStub)
+		}
+		if names := outputNames(job); dir != "" && names != nil && s.Status == sheaf.RunSucceeded {
+			err = errors.Join(err, d.Write(ctx, string(s.ID), filepath.Join(dir, job.Name), download.Options{BareOutputs: names}))
+		}
+	}
+	for i, s := range runs {
+		if p.Local && !p.UI.Structured() && s.Status == sheaf.RunSucceeded && err == nil {
+			err = p.printLogs(ctx, s)
+		}
+		progress.FetchLogGaps(ctx, p.Client, &runs[i])
+	}
+	if progress.IsClosedPipe(err) {
+		err = nil
+	}
+	if ok, printErr := p.UI.Encode(runs, ids...); ok {
+		return errors.Join(err, printErr, outcome)
+	}
+	for i, s := range runs {
+		job, runArgs := p.Jobs[i], ""
+		if !p.Local {
+			runArgs = conn.RunArgs(s.ID)
+		}
+		needs := jobspec.Dependencies(job)
+		if j := slices.IndexFunc(unfinished, func(name string) bool { return slices.Contains(needs, name) }); j >= 0 {
+			fmt.Fprintf(p.UI.Stderr, "%s did not run: it needs %s\n", job.Name, unfinished[j])
+		} else {
+			progress.PrintOutcome(p.UI, p.UI.Stderr, s, runArgs)
+		}
+		if s.Status == sheaf.RunSucceeded {
+			continue
+		}
+		unfinished = append(unfinished, job.Name)
+		if old := filepath.Join(dir, job.Name); dir != "" && resultdir.FilesUnder(old, old) != nil {
+			p.UI.Warnf("%s is out of date: it has the outputs of an earlier run", old)
+		}
+	}
+	return errors.Join(err, outcome)
+}
+
+// printLogs prints the stdout of a run's partitions in order, and the stderr of those that were not reused.
+func (p *Pipeline) printLogs(ctx context.Context, s sheaf.RunSummary) error {
+	reused := make([]bool, s.Partitions.Total)
+	f := progress.Follower{Client: p.Client, Run: string(s.ID),
+		Ended: func(e api.Ended) error {
+			if e.Partition < len(reused) {
+				reused[e.Partition] = e.State == sheaf.PartitionReused
+			}
+			return nil
+		},
+		Output: func(partition int, stderr bool, data []byte) (err error) {
+			if !stderr {
+				_, err = p.UI.Stdout.Write(data)
+			} else if partition >= len(reused) || !reused[partition] {
+				_, err = p.UI.Stderr.Write(data)
+			}
+			return err
+		}}
+	if err := f.Follow(ctx); err != nil {
+		return err
+	}
+	return progress.PrintReduce(ctx, p.UI, p.Client, s)
+}

@@ -1,0 +1,173 @@
+// Package pipeline runs the jobs of one file together: it submits all or none of them, follows them, and writes their outputs.
+package pipeline
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/flagjob"
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/plan"
+	"github.com/sheaf-run/agent/jobspec"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// cleanupTimeout bounds the removal of the runs of a rejected pipeline, which continues after Ctrl-C.
+const cleanupTimeout = 30 * time.Second
+
+// Pipeline is the jobs of a file, and the agent that runs them.
+type Pipeline struct {
+	UI     *output.UI
+	Client *api.Client
+	Jobs   []*sheaf.Job // each after its dependencies
+	Rerun  bool         // reuse nothing
+	// Local means that the agent exists only for this command: no other nodes will join, and Ctrl-C stops the runs.
+	Local bool
+
+	Runs []sheaf.RunStub // of Jobs, set by Submit
+}
+
+// Prepare selects the jobs of -only, sets their parameters, and warns about likely errors.
+func Prepare(b *flagjob.Builder, jobs []*sheaf.Job, only []string) ([]*sheaf.Job, error) {
+	jobs, err := Select(jobs, only)
+	if err != nil {
+		return nil, err
+	}
+	for _, job := range jobs {
+		b.WarnJob(job)
+	}
+	return b.Params.ApplyAll(jobs)
+}
+
+// Select returns the named jobs and those that they need. Without names it returns all.
+func Select(jobs []*sheaf.Job, names []string) ([]*sheaf.Job, error) {
+	if len(names) == 0 {
+		return jobs, nil
+	}
+	var known []string
+	for _, job := range jobs {
+		known = append(known, job.Name)
+	}
+	for _, name := range names {
+		if slices.Contains(known, name) {
+			continue
+		}
+		if near := jobspec.Nearest(name, known); near != "" {
+			return nil, exit.Usagef("-only %q: the file has no such job\ndid you mean %q?", name, near)
+		}
+		return nil, exit.Usagef("-only %q: the file has no such job\nits jobs are %q", name, known)
+	}
+	needed := slices.Clone(names)
+	for _, job := range slices.Backward(jobs) {
+		if slices.Contains(needed, job.Name) {
+			needed = append(needed, jobspec.Dependencies(job)...)
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(jobs), func(job *sheaf.Job) bool { return !slices.Contains(needed, job.Name) }), nil
+}
+
+// Submit creates a run of every job through send, or of none. The runs are held until all exist; with hold they stay so.
+func (p *Pipeline) Submit(ctx context.Context, hold bool, send func(api.SubmitRequest) (api.SubmitReply, error)) error {
+	var sent []sheaf.RunID
+	for _, job := range p.Jobs {
+		req := api.SubmitRequest{ID: sheaf.NewRunID(job.Name), Hold: true, Rerun: p.Rerun, Job: p.pin(job)}
+		err := p.checkPlacement(ctx, req.Job)
+		if err == nil {
+			var reply api.SubmitReply
+			reply, err = send(req)
+			if p.Runs = append(p.Runs, reply.Run); err == nil || mayHaveSucceeded(err) {
+				sent = append(sent, req.ID)
+			}
+			p.UI.WarnEscaped(reply.Warning)
+		}
+		if err != nil {
+			p.withdraw(ctx, sent)
+			return &exit.Error{Code: exit.Code(err), Msg: fmt.Sprintf("job %q: %s", job.Name, output.WithHint(err))}
+		}
+	}
+	if hold {
+		return nil
+	}
+	for i, run := range slices.Backward(p.Runs) { // nothing starts before its dependents are released
+		released, err := p.Client.Release(ctx, string(run.ID))
+		if err == nil {
+			p.Runs[i] = released
+		} else if sheaf.ClassOf(err) != sheaf.Conflict { // it has not ended already
+			p.withdraw(ctx, sent)
+			return fmt.Errorf("release run %s: %w", run.ID, err)
+		}
+	}
+	return nil
+}
+
+// pin returns a job that comes after this pipeline's runs of its dependencies, and so reads their results, whatever else is
+// submitted meanwhile.
+func (p *Pipeline) pin(job *sheaf.Job) sheaf.Job {
+	pinned := p.withoutOrder(job)
+	needs := jobspec.Dependencies(job)
+	for _, run := range p.Runs {
+		if slices.Contains(needs, run.Name) {
+			pinned.After = append(pinned.After, string(run.ID))
+		}
+	}
+	return pinned
+}
+
+// withoutOrder returns a job that comes after no other job of the pipeline.
+func (p *Pipeline) withoutOrder(job *sheaf.Job) sheaf.Job {
+	j := *job
+	j.After = slices.DeleteFunc(slices.Clone(j.After), p.has)
+	return j
+}
+
+func (p *Pipeline) has(name string) bool {
+	return slices.ContainsFunc(p.Jobs, func(job *sheaf.Job) bool { return job.Name == name })
+}
+
+// checkPlacement prints the agent's warnings about a job. A local job that cannot be placed is an error: it would wait forever.
+func (p *Pipeline) checkPlacement(ctx context.Context, job sheaf.Job) error {
+	placement, err := p.Client.Plan(ctx, job)
+	if err != nil {
+		return ctx.Err() // the submission reports other errors
+	}
+	p.UI.WarnEscaped(placement.Warnings...)
+	if p.Local {
+		return plan.CheckPlacement(placement)
+	}
+	return nil
+}
+
+// withdraw stops and deletes runs, dependents first.
+func (p *Pipeline) withdraw(ctx context.Context, runs []sheaf.RunID) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
+	defer cancel()
+	p.Runs = nil
+	for _, id := range slices.Backward(runs) {
+		err := p.stop(ctx, id)
+		if err == nil {
+			err = p.Client.Delete(ctx, string(id))
+		}
+		if err != nil && sheaf.ClassOf(err) != sheaf.NotFound {
+			p.UI.Warnf("run %s may be left behind: %v\nagent job stop %[1]s", id, err)
+		}
+	}
+}
+
+// mayHaveSucceeded reports whether a failed request may have taken effect.
+func mayHaveSucceeded(err error) bool {
+	e, ok := errors.AsType[*sheaf.Error](err)
+	return !ok || !e.Unsent && (e.Class == sheaf.Unavailable || e.Class == sheaf.TimedOut || e.Class == sheaf.Internal)
+}
+
+// stop cancels a run, unless it has ended.
+func (p *Pipeline) stop(ctx context.Context, id sheaf.RunID) error {
+	if _, err := p.Client.Stop(ctx, string(id)); sheaf.ClassOf(err) != sheaf.Conflict {
+		return err
+	}
+	return nil
+}

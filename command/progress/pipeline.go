@@ -1,0 +1,92 @@
+package progress
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// maxRunLines is the number of runs that a terminal shows at a time: it cannot redraw more lines than its height.
+const maxRunLines = 16
+
+// WatchAll shows the progress of several runs in one display until all have ended, and returns their last summaries.
+func WatchAll(ctx context.Context, ui *output.UI, c *api.Client, runs []sheaf.RunStub) ([]sheaf.RunSummary, error) {
+	b := &board{ui: ui}
+	for _, run := range runs {
+		b.runs = append(b.runs, sheaf.RunSummary{RunStub: run})
+	}
+	refresh, terminal := lineRefresh, !ui.Structured() && output.IsTerminal(ui.Stderr)
+	if terminal {
+		refresh = terminalRefresh
+		defer (&terminalDisplay{ui: ui}).start(b.lines).close()
+	}
+	g, ctx := errgroup.WithContext(ctx)
+	for i, run := range runs {
+		row := &boardRow{board: b, index: i}
+		if !terminal {
+			row.log = &lineDisplay{ui: ui}
+		}
+		g.Go(func() error {
+			_, err := poll(ctx, c, string(run.ID), row, refresh)
+			return err
+		})
+	}
+	err := g.Wait()
+	return b.runs, err
+}
+
+// board has the latest summaries of several runs.
+type board struct {
+	ui   *output.UI
+	mu   sync.Mutex
+	runs []sheaf.RunSummary
+}
+
+// boardRow is the display of one run of a board.
+type boardRow struct {
+	*board
+	index int
+	log   *lineDisplay // nil on a terminal
+}
+
+func (r *boardRow) update(s sheaf.RunSummary) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.runs[r.index] = s
+	if r.log != nil && s.Status != sheaf.RunFailed { // the outcome distinguishes failed runs from those that could not start
+		r.log.update(s)
+	}
+}
+
+func (r *boardRow) close() {}
+
+// lines returns a line for each run. If there are too many, it begins at the first that has not ended.
+func (b *board) lines() []string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	first := max(0, slices.IndexFunc(b.runs, func(s sheaf.RunSummary) bool { return !s.Status.Terminal() }))
+	runs := b.runs[min(first, max(0, len(b.runs)-maxRunLines)):]
+	runs = runs[:min(len(runs), maxRunLines)]
+	nameWidth, width := 0, TerminalWidth(b.ui.Stderr)-1
+	for _, s := range runs {
+		nameWidth = max(nameWidth, len(s.Name))
+	}
+	var lines []string
+	for _, s := range runs {
+		name := s.Name + strings.Repeat(" ", nameWidth-len(s.Name)) + "  "
+		if columns := min(width/4, maxBar); s.Partitions.Total > 0 && len(name)+2*columns < width {
+			rest := output.Truncate("  "+progressLine(s), width-len(name)-columns)
+			lines = append(lines, name+Bar(b.ui, b.ui.Stderr, s.Partitions, columns)+rest)
+		} else {
+			lines = append(lines, output.Truncate(name+progressLine(s), width))
+		}
+	}
+	return lines
+}

@@ -1,0 +1,68 @@
+package run
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/pipeline"
+)
+
+var (
+	// fileOnlyFlags apply only to `agent run FILE`.
+	fileOnlyFlags = []string{"only", "rerun", "var", "var-file", "param"}
+	// sharedFlags apply to a file and to a command. A file always resumes.
+	sharedFlags = []string{"o", "j", "on", "dry-run", "resume", "json", "t", "q"}
+)
+
+// fileFlags are the flags for the jobs of a file.
+type fileFlags struct {
+	only  []string
+	rerun bool
+}
+
+// BindFile adds the flags of `agent run FILE`.
+func (r *Runner) BindFile(c *cobra.Command) {
+	c.Flags().StringArrayVar(&r.fileFlags.only, "only", nil, "with a jobspec: run this `JOB` and those that it needs")
+	c.Flags().BoolVar(&r.fileFlags.rerun, "rerun", false, "with a jobspec: reuse no outputs of earlier runs")
+	r.Builder.BindVariables(c)
+	r.Builder.Params.Bind(c)
+}
+
+// isJobspec reports whether an argument without a command names a jobspec. Any other is an item whose command is missing.
+func isJobspec(arg string) bool {
+	if ext := filepath.Ext(arg); ext != "" {
+		return ext == ".hcl" || ext == ".json"
+	}
+	info, err := os.Stat(arg)
+	return arg == "-" || err == nil && !info.IsDir() && info.Mode()&0o111 == 0
+}
+
+// runFile runs the jobs of a jobspec.
+func (r *Runner) runFile(c *cobra.Command, file string) (err error) {
+	c.LocalNonPersistentFlags().VisitAll(func(f *pflag.Flag) {
+		if f.Changed && !slices.Contains(fileOnlyFlags, f.Name) && !slices.Contains(sharedFlags, f.Name) {
+			err = exit.Usagef("-%s needs -- and a command\nfor the jobs of %s, set it in the file", f.Name, file)
+		}
+	})
+	if err == nil {
+		err = r.checkFlags(c.Flags())
+	}
+	if err != nil {
+		return err
+	}
+	r.UI.WarnIgnored(c, "with a jobspec, which always reuses finished partitions", "resume")
+	l := &pipeline.Local{UI: r.UI, Conn: r.Conn, Start: r.WithAgent, Dir: r.outputFlags.dir, Cores: r.taskFlags.jobs,
+		Rerun: r.fileFlags.rerun}
+	if err := l.Load(c.Context(), r.Builder, file, r.fileFlags.only); err != nil {
+		return err
+	}
+	if r.outputFlags.dryRun {
+		return l.Plan(c.Context())
+	}
+	return l.Run(c.Context())
+}

@@ -1,0 +1,108 @@
+package jobspec
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// shellJob returns a job of four lines, whose second is extra.
+func shellJob(name, extra string) string {
+	return fmt.Sprintf("job %q {\n  %s\n  shell = \"true\"\n  output \"out\" {}\n}\n", name, extra)
+}
+
+func readsJob(source string) string { return fmt.Sprintf(`input "in" { source = "job://%s" }`, source) }
+
+func pipelineSource(text string) Source {
+	return Source{Name: "p.hcl", Dir: "/work", Data: []byte(text)}
+}
+
+func TestPipelineOrderAndSharedValues(t *testing.T) {
+	text := shellJob("report", readsJob("clean/out")) + shellJob("clean", `after = [local.first]`) + shellJob("other", "count = var.n") +
+		shellJob("fetch", "count = var.n") + "variable \"n\" { type = number }\nlocals { first = \"fetch\" }\n"
+	jobs, warnings, err := ParsePipeline(t.Context(), pipelineSource(text), Options{Vars: map[string]string{"n": "7"}})
+	if err != nil || len(warnings) > 0 {
+		t.Fatalf("got %v and warnings %v, want neither", err, warnings)
+	}
+	var got []string
+	for _, job := range jobs {
+		got = append(got, fmt.Sprint(job.Name, job.Count))
+	}
+	if want := []string{"fetch7", "clean1", "report1", "other7"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	if _, _, err := Eval(pipelineSource(text), Options{Vars: map[string]string{"n": "7"}}); err == nil {
+		t.Error("Eval: got no error, want one about the second job")
+	}
+}
+
+func TestPipelineDiagnostics(t *testing.T) {
+	for _, tc := range []struct {
+		text  string
+		local bool
+		want  string
+	}{
+		{shellJob("a", `after = ["b"]`) + shellJob("b", readsJob("a/out")), false,
+			"p.hcl:7:25: jobs depend on each other in a cycle: a → b → a"},
+		{shellJob("a", `after = ["a"]`) + shellJob("b", ""), false, "p.hcl:2:12: jobs depend on each other in a cycle: a → a"},
+		{shellJob("align", "") + shellJob("b", readsJob("allign/out")), false, `p.hcl:7:25: the file has no job "allign"`},
+		{shellJob("b", `after = ["elsewhere"]`), true, `p.hcl:2:12: the file has no job "elsewhere"`},
+		{shellJob("a", "") + shellJob("b", readsJob("a/outs")), false, `p.hcl:7:25: job "a" has no output "outs"`},
+		{shellJob("a", "") + shellJob("a", ""), false, `p.hcl:6:5: there are two jobs named "a"`},
+		{shellJob("a", "") + shellJob("b", `namespace = "x"`), false, "p.hcl:7:15: jobs \"a\" and \"b\" differ in their namespace"},
+		{shellJob("a", `periodic { cron = "@daily" }`) + shellJob("b", ""), false, "p.hcl:2:3: a job of a pipeline runs once"},
+		{shellJob("a", "count = 0") + shellJob("b", "count = -1"), false, "p.hcl:7:11: count is -1"},
+		{shellJob("a", `task "t" { driver = "wasm" }`), false, "p.hcl:3:11: shell and the task's driver and config exclude each other"},
+		{strings.Repeat(shellJob("a", ""), maxJobs+1), false, "p.hcl:501:1: there are too many job blocks"},
+	} {
+		_, _, err := evalJobs(pipelineSource(tc.text), Options{Local: tc.local}, maxJobs)
+		if err == nil || !strings.Contains(err.Error(), tc.want) {
+			t.Errorf("got %v, want %s", err, tc.want)
+		}
+	}
+	_, warnings, err := evalJobs(pipelineSource(shellJob("a", `after = ["elsewhere"]`)+shellJob("b", "")), Options{}, maxJobs)
+	if err != nil || len(warnings) != 1 || warnings[0].Line != 2 {
+		t.Errorf("a job of the cluster: got %v and warnings %v, want one warning in line 2", err, warnings)
+	}
+}
+
+func TestLocalDefaultsKeepExplicitSettings(t *testing.T) {
+	text := shellJob("a", "") + shellJob("b", "reuse = false\nretry { attempts = 3 }\ntask \"t\" {\nresources { memory = 128 }\n}")
+	jobs, _, err := evalJobs(pipelineSource(text), Options{Local: true}, maxJobs)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, want := range []string{"true 1 [memory disk pids]", "false 3 [disk pids]"} {
+		if got := fmt.Sprint(jobs[i].Reuse, jobs[i].Retry.Attempts, jobs[i].Task.Resources.Unlimited); got != want {
+			t.Errorf("job %s: got %s, want %s", jobs[i].Name, got, want)
+		}
+	}
+}
+
+// TestShellValuesAreData: whatever surrounds a reference, the script either gets its exact value or is rejected.
+func TestShellValuesAreData(t *testing.T) {
+	const value = "-a  'b' \"c\" $(echo d) `echo e` * \\f"
+	for script, accepted := range map[string]bool{
+		`printf %s, @`: true, `printf %s, "@"`: true, `printf %s, '@'`: true, `x=@; printf %s, "$x"`: true,
+		`printf %s, "$(printf %s @)"`: true, `printf %s, "$(printf %s '@')"`: true, "tr -d '\\n' <<E\n@,\nE": true,
+		"cat <<'E'\n@\nE": false, `echo $((@))`: false, `echo $'@'`: false, `echo \@`: false, `[[ @ -eq 1 ]]`: false, `a[@x]=1`: false,
+	} {
+		rewritten, _, problem := referencesToVariables(strings.ReplaceAll(sheaf.EscapeTemplate(script), "@", "${item.name}"))
+		if (problem == nil) != accepted {
+			t.Errorf("%s: got error %v, want accepted = %t", script, problem, accepted)
+		}
+		if problem != nil {
+			continue
+		}
+		cmd := exec.CommandContext(t.Context(), "bash", "-c", rewritten)
+		cmd.Env = append(os.Environ(), valueVariable(0)+"="+value)
+		if got, err := cmd.CombinedOutput(); string(got) != value+"," {
+			t.Errorf("%s: got %q (%v), want %q", rewritten, got, err, value+",")
+		}
+	}
+}
