@@ -80,7 +80,7 @@ func TestDocs(t *testing.T) {
 		if strings.Contains(text, `driver = "example"`) {
 			known = nil // only a plugin can check its own config
 		}
-		_, _, err := Eval(source(text), Options{Drivers: known})
+		_, _, err := evalJobs(source(text), Options{Drivers: known}, maxJobs)
 		var ds Diagnostics
 		if errors.As(err, &ds) && strings.Contains(text, `job "later"`) {
 			unsupported++

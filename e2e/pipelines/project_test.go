@@ -1,0 +1,105 @@
+package pipelines
+
+import (
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/sheaf-run/agent/e2e/harness"
+)
+
+func TestMain(m *testing.M) { harness.Suite{}.Main(m) }
+
+const nobody = 65534
+
+// project is a user's directory, with a state directory of its own. Tasks append their names to the file $RAN.
+type project struct {
+	t         *testing.T
+	dir, home string
+}
+
+func newProject(t *testing.T) *project {
+	t.Helper()
+	dir, err := os.MkdirTemp(harness.Dir, "p")
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := &project{t: t, dir: filepath.Join(dir, "my project"), home: filepath.Join(dir, "my home")}
+	harness.WriteFile(t, filepath.Join(p.home, "ran"), "")
+	p.own(filepath.Join(p.home, "ran"))
+	return p
+}
+
+// own gives a file and the directories around it to the user.
+func (p *project) own(path string) {
+	for ; os.Geteuid() == 0 && path != harness.Dir; path = filepath.Dir(path) {
+		if err := os.Chown(path, nobody, nobody); err != nil {
+			p.t.Fatal(err)
+		}
+	}
+}
+
+func (p *project) write(name, content string) {
+	path := filepath.Join(p.dir, name)
+	harness.WriteFile(p.t, path, content)
+	if p.own(path); strings.HasPrefix(content, "#!") {
+		if err := os.Chmod(path, 0o755); err != nil {
+			p.t.Fatal(err)
+		}
+	}
+}
+
+func (p *project) command(state string, args ...string) *exec.Cmd {
+	cmd := exec.Command(harness.Binary, args...)
+	cmd.Dir = p.dir
+	cmd.Env = []string{"HOME=" + p.home, "TMPDIR=" + filepath.Dir(p.home), "XDG_STATE_HOME=" + filepath.Join(p.home, state),
+		"RAN=" + filepath.Join(p.home, "ran"), "PATH=" + filepath.Join(p.dir, "bin") + ":/usr/bin:/bin"}
+	if os.Geteuid() == 0 {
+		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
+	}
+	return cmd
+}
+
+// run runs a command that must exit with a code, and returns its output.
+func (p *project) run(state string, code int, args ...string) string {
+	p.t.Helper()
+	cmd := p.command(state, args...)
+	out, err := cmd.CombinedOutput()
+	if got := cmd.ProcessState.ExitCode(); got != code {
+		p.t.Fatalf("agent %q: got exit code %d (%v), want %d\n%s", args, got, err, code, out)
+	}
+	return string(out)
+}
+
+// ran returns the names of the tasks that have started since the last call, sorted.
+func (p *project) ran() []string {
+	names := strings.FieldsFunc(harness.ReadFile(p.t, p.home, "ran"), func(r rune) bool { return r == '\n' })
+	harness.WriteFile(p.t, filepath.Join(p.home, "ran"), "")
+	slices.Sort(names)
+	return names
+}
+
+// tree returns the contents of the files below a directory, by path. Directories end with a slash.
+func (p *project) tree(dir string) map[string]string {
+	p.t.Helper()
+	root, files := filepath.Join(p.dir, dir), map[string]string{}
+	err := fs.WalkDir(os.DirFS(root), ".", func(name string, d fs.DirEntry, err error) error {
+		switch {
+		case err != nil, d.Name() == "manifest.json": // it names the run
+		case d.IsDir():
+			files[name+"/"] = ""
+		default:
+			files[name] = harness.ReadFile(p.t, root, name)
+		}
+		return err
+	})
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	return files
+}
