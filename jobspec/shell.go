@@ -91,7 +91,7 @@ func shellPrelude(j *sheaf.Job) string {
 	prelude, names := "set -euo pipefail; ", ""
 	for _, name := range slices.Sorted(maps.Keys(links)) { // valid names need no quotes
 		prelude += fmt.Sprintf(`ln -s "$%s%s" %s; `, links[name], sheaf.VariableName(name), name)
-		names += ` "$sheaf_dir"/` + name
+		names += ` "$sheaf_dir/` + name + `"`
 	}
 	if names != "" { // the links are no files of the task
 		prelude += `sheaf_dir=$PWD; trap 'rm -f` + names + `' EXIT; `

@@ -78,7 +78,7 @@ func (r *reader) runJob(i int) {
 	b := r.blocks[i]
 	name, outputs := jobNames(b)
 	if b.file != "" {
-		if !r.mentionedLater(i, "job run "+b.file) && !r.mentionedLater(i, "job run -local "+b.file) {
+		if !r.mentionedLater(i, " run "+b.file) && !r.mentionedLater(i, "job run -local "+b.file) {
 			r.s.t.Errorf("%s:%d: no later command runs %s", b.page, b.line, b.file)
 		}
 		r.writeFile(i)
