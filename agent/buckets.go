@@ -5,7 +5,9 @@ package agent
 import (
 	"errors"
 	"fmt"
+	"os"
 	"path"
+	"strconv"
 
 	"github.com/sheaf-run/agent/client"
 	"github.com/sheaf-run/agent/data/source/s3"
@@ -41,6 +43,15 @@ func (c *ClientConfig) sources(dst *client.Config) error {
 	}
 	dst.CacheBytes = int64(size)
 	return nil
+}
+
+// addUserSources lets an agent that serves only its own user read what that user's other tools read.
+func addUserSources(dst *client.Config) {
+	instanceRole, _ := strconv.ParseBool(os.Getenv("SHEAF_INSTANCE_ROLE")) // anything else is false
+	dst.Buckets = append(dst.Buckets, s3.UserBuckets(instanceRole))
+	for i := range dst.Web {
+		dst.Web[i].Private, dst.Web[i].Proxy = true, true
+	}
 }
 
 // bucket checks the block. Exactly one source of credentials must be set, and its files must be readable at startup.

@@ -178,6 +178,9 @@ func (a *Agent) clientConfig(i int, name, address string, dialer wire.Dialer) (c
 		return client.Config{}, err
 	}
 	err = cc.sources(&conf)
+	if a.opts.Dev && !a.opts.Open && (a.conf.ACL == nil || !a.conf.ACL.Enabled) {
+		addUserSources(&conf)
+	}
 	return conf, err
 }
 

@@ -11,6 +11,7 @@ import (
 // Item is the item of a partition: a file, or the values of a row. Its zero value is for tasks without items.
 type Item struct {
 	path  string
+	name  string // a path that ends in its name; on the host, the root of an input has another
 	key   string
 	row   []string
 	tuple map[string]string // path by input
@@ -34,7 +35,8 @@ func (t *Task) Item(s *sheaf.Shard, mounts []*driverpb.Mount) Item {
 			i.tuple[a.Input] = hostPath(a.Path, mounts)
 		}
 	default:
-		i.key, i.path = s.Key, hostPath(s.Data[0].Atoms[0].Path, mounts)
+		i.key, i.name = s.Key, s.Data[0].Atoms[0].Path
+		i.path = hostPath(i.name, mounts)
 	}
 	switch {
 	case t.columns > 0 && t.batched:
@@ -43,7 +45,7 @@ func (t *Task) Item(s *sheaf.Shard, mounts []*driverpb.Mount) Item {
 		}
 	case t.columns == 0 && t.config.repeats():
 		for _, a := range s.Atoms() {
-			i.all = append(i.all, Item{key: s.Key, path: hostPath(a.Path, mounts)})
+			i.all = append(i.all, Item{key: s.Key, path: hostPath(a.Path, mounts), name: a.Path})
 		}
 	}
 	return i
@@ -56,7 +58,7 @@ func (t *Task) rowItem(key string) Item {
 		i.row = append(i.row, "") // the manifest is corrupt
 	}
 	if t.columns == 1 {
-		i.path = i.row[0]
+		i.path, i.name = i.row[0], i.row[0]
 	}
 	if t.groupColumn >= 0 {
 		i.key = i.row[t.groupColumn]
@@ -92,31 +94,4 @@ func hostPath(p string, mounts []*driverpb.Mount) string {
 		}
 	}
 	return host
-}
-
-// baseName returns a path without its directory.
-func baseName(p string) string {
-	p = strings.TrimRight(p, "/")
-	return p[strings.LastIndexByte(p, '/')+1:]
-}
-
-// dirName returns the directory of a path. It does not clean it, because a value may be a URL.
-func dirName(p string) string {
-	switch i := strings.LastIndexByte(strings.TrimRight(p, "/"), '/'); {
-	case i < 0 && !strings.HasPrefix(p, "/"):
-		return "."
-	case i <= 0:
-		return "/"
-	default:
-		return p[:i]
-	}
-}
-
-// stem returns a path or name without its extension. A name such as ".profile" has none.
-func stem(p string) string {
-	name := p[strings.LastIndexByte(p, '/')+1:]
-	if dot := strings.LastIndexByte(name, '.'); dot > 0 {
-		return p[:len(p)-len(name)+dot]
-	}
-	return p
 }

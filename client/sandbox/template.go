@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sheaf-run/agent/internal/modifier"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -239,13 +240,13 @@ func (v *values) get(p part) string {
 	case refPath:
 		return item.path
 	case refName:
-		return baseName(item.path)
+		return modifier.Name.Apply(item.name)
 	case refDir:
-		return dirName(item.path)
+		return modifier.Dir.Apply(item.path)
 	case refStem:
-		return stem(item.path)
+		return modifier.Stem.Apply(item.path)
 	case refNameStem:
-		return stem(baseName(item.path))
+		return modifier.NameStem.Apply(item.name)
 	case refKey:
 		return item.key
 	case refColumn:

@@ -70,6 +70,10 @@ func (b *Builder) addFiles(j *sheaf.Job) error {
 			return err
 		}
 	}
+	if path := findRelativePath(j); path != "" {
+		b.fileHints = append(b.fileHints, fmt.Sprintf("the rows name %q here, but tasks run in an empty directory; "+
+			"list absolute paths, or use `agent run`, which runs them in this one", path))
+	}
 	if name := missingProgram(j); b.Local && name != "" {
 		return exit.Usagef("command %q does not exist: there is neither such a file beside the job nor a program in PATH", name)
 	}

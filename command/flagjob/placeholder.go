@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/sheaf-run/agent/internal/modifier"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -37,20 +38,17 @@ func (p *placeholders) active() bool {
 	return p.split != nil && (p.split.HasItem() || p.columns != nil)
 }
 
-// itemPlaceholders are the placeholders for parts of a file's path, or of a single value.
-var itemPlaceholders = map[string]string{
-	"/": "item.name", "//": "item.dir", ".": "item.stem", "/.": "item.name_stem",
-}
+// isModifier reports whether a placeholder is a part of a file's path, or of a single value.
+func isModifier(name string) bool { return slices.Contains(modifier.All, modifier.Modifier(name)) }
 
 // reference returns the template for the placeholder with this content.
 func (p *placeholders) reference(name string) (string, bool) {
 	if column, ok := p.column(name); ok {
 		return "${" + sheaf.RowReference(column) + "}", true
 	}
-	if column, modifier, _ := p.cutModifier(name); column != "" && len(p.columns) == 1 { // the only column is the item
-		name = modifier
+	if column, m, _ := p.cutModifier(name); column != "" && len(p.columns) == 1 { // the only column is the item
+		name = string(m)
 	}
-	ref, ok := itemPlaceholders[name]
 	switch {
 	case name == "":
 		return strings.Join(p.valueReferences(), " "), true
@@ -58,8 +56,8 @@ func (p *placeholders) reference(name string) (string, bool) {
 		return "${item.number}", true
 	case name == "key" && p.split.GroupBy != "":
 		return "${item.key}", true
-	case ok && p.split.HasItem():
-		return "${" + ref + "}", true
+	case isModifier(name) && p.split.HasItem():
+		return "${" + modifier.Modifier(name).Reference() + "}", true
 	}
 	return "", false
 }
@@ -75,16 +73,15 @@ func (p *placeholders) column(name string) (string, bool) {
 	return "", false
 }
 
-// cutModifier splits a name such as "1/." into a column and a key of itemPlaceholders. column is "" if it names none.
-func (p *placeholders) cutModifier(name string) (column, modifier string, ok bool) {
-	for _, modifier := range []string{"/.", "//", "/", "."} {
-		if base, found := strings.CutSuffix(name, modifier); found {
-			column, known := p.column(base)
-			_, err := strconv.Atoi(base)
-			return column, modifier, known || base == "" || err == nil || columnName.MatchString(base)
-		}
+// cutModifier splits a name such as "1/." into a column and a modifier. column is "" if it names none.
+func (p *placeholders) cutModifier(name string) (column string, m modifier.Modifier, ok bool) {
+	base, m := modifier.Cut(name)
+	if m == modifier.None {
+		return "", m, false
 	}
-	return "", "", false
+	column, known := p.column(base)
+	_, err := strconv.Atoi(base)
+	return column, m, known || base == "" || err == nil || columnName.MatchString(base)
 }
 
 // displayName returns the placeholder for a reference.
@@ -92,9 +89,9 @@ func (p *placeholders) displayName(ref string) string {
 	if column, ok := sheaf.ReferredColumn(ref); ok && !slices.Equal(p.columns, []string{"1"}) {
 		return "{" + column + "}"
 	}
-	for name, r := range itemPlaceholders {
-		if r == ref {
-			return "{" + name + "}"
+	for _, m := range modifier.All {
+		if m.Reference() == ref {
+			return "{" + string(m) + "}"
 		}
 	}
 	if ref == "item.key" {

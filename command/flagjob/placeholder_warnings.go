@@ -75,12 +75,11 @@ func (p *placeholders) dollarWarning(name, command string) string {
 
 // inactiveWarning explains a placeholder in a job whose partitions have no item.
 func (p *placeholders) inactiveWarning(name, arg, command string) string {
-	_, modifier := itemPlaceholders[name]
 	word := slices.ContainsFunc(strings.Fields(arg), func(w string) bool {
 		w = strings.Trim(w, `"';`)
 		return w == "{}" || strings.HasPrefix(w, "{}.") || strings.HasSuffix(w, "/{}") || strings.HasSuffix(w, "={}")
 	})
-	intended := modifier || name == "#" || name == "" && word || name == "key" && p.split != nil && p.split.GroupBy != ""
+	intended := isModifier(name) || name == "#" || name == "" && word || name == "key" && p.split != nil && p.split.GroupBy != ""
 	if !intended || usesBraces.MatchString(command) {
 		return ""
 	}
@@ -96,6 +95,9 @@ func (p *placeholders) activeWarning(name, before, command string) string {
 	number := err == nil && n > 0
 	column, _, modified := p.cutModifier(name)
 	switch {
+	case number && n <= len(p.columns) && p.columns[n-1] != name && slices.Contains(p.columns, name):
+		return fmt.Sprintf("{%s} is the column named %q, which is column %d, and not column %d, named %q\n"+
+			"add -no-header if the first line has values", name, name, slices.Index(p.columns, name)+1, n, p.columns[n-1])
 	case replaced && number:
 		named := !slices.Contains(p.columns, name)
 		mixed := named && slices.ContainsFunc(p.columns, func(c string) bool { return strings.Contains(command, "{"+c+"}") })

@@ -1,33 +1,112 @@
 package items
 
 import (
+	"fmt"
+	"path"
 	"regexp"
+	"strconv"
 	"strings"
+
+	"mvdan.cc/sh/v3/expand"
+	"mvdan.cc/sh/v3/syntax"
 
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// urlMount is where a job has the files of its URL.
+// urlMount is where a job has the files of its URLs.
 const urlMount = "/in"
 
 var urlScheme = regexp.MustCompile(`^[a-z][a-z0-9+.-]*://`)
 
 func isURL(arg string) bool { return urlScheme.MatchString(arg) && !exists(arg) }
 
-// setURLs sets the input and the split that find the files of a URL.
+func isWebURL(url string) bool {
+	return strings.HasPrefix(url, "http://") || strings.HasPrefix(url, "https://")
+}
+
+// cutGlob splits a URL before the first name with a wildcard. glob is "" if there is none.
+func cutGlob(url string) (source, glob string) {
+	i := strings.IndexAny(url, "*?[{")
+	if isWebURL(url) || i < 0 || strings.HasPrefix(url[i:], "?versionId=") {
+		return url, ""
+	}
+	i = strings.LastIndexByte(url[:i], '/') + 1
+	return url[:i], url[i:]
+}
+
+// expandURLs expands the braces in the URLs of web servers, which cannot be listed.
+func expandURLs(args []string) (urls []string, err error) {
+	for _, arg := range args {
+		name, _, _ := strings.Cut(arg, "?")
+		switch {
+		case !isURL(arg):
+			return nil, sheaf.Invalid.Errorf("the path %q cannot be combined with URLs", arg).WithHint("use a run for each kind")
+		case !isWebURL(arg):
+			urls = append(urls, arg)
+			continue
+		case strings.Contains(name, "*"):
+			return nil, sheaf.Invalid.Errorf("cannot expand %q: a web server does not list its files", arg).
+				WithHint("name them, as in 'https://host/part{1..9}.csv', or append #list to the URL of a list")
+		}
+		word := &syntax.Word{Parts: []syntax.WordPart{&syntax.Lit{Value: arg}}}
+		syntax.SplitBraces(word)
+		for url, err := range expand.BracesSeq(nil, word) {
+			if err != nil {
+				return nil, sheaf.Invalid.Errorf("cannot expand %q: %v", arg, err)
+			}
+			urls = append(urls, url.Lit())
+		}
+	}
+	return urls, nil
+}
+
+// setURLs sets the inputs and the split that find the files of URLs.
 func (l *List) setURLs() error {
 	o := &l.options
-	if len(o.Args) > 1 {
-		return sheaf.Invalid.New("a URL cannot be combined with other items").
-			WithHint("write one URL with a glob, as in 's3://bucket/{a,b}/*.jpg'")
+	urls, err := expandURLs(o.Args)
+	if err != nil {
+		return err
 	}
-	source, glob := o.Args[0], "**"
-	if i := strings.IndexAny(source, "*[{"); i >= 0 {
-		i = strings.LastIndexByte(source[:i], '/') + 1
-		source, glob = source[:i], source[i:]
+	l.Kind = Staged
+	l.Split = &sheaf.Split{BasePath: urlMount, Glob: "/**", Match: sheaf.MatchFiles, Each: o.GroupBy == "", GroupBy: o.GroupBy,
+		BatchSize: o.BatchSize, MaxBytes: sheaf.Size(o.MaxBytes)}
+	for i, url := range urls {
+		source, glob := cutGlob(url)
+		in := sheaf.Input{Name: "input", Source: source, Mount: urlMount}
+		switch {
+		case glob != "" && len(urls) > 1:
+			return sheaf.Invalid.Errorf("the glob %q cannot be combined with other URLs", url).
+				WithHint("write one glob, as in 's3://bucket/{a,b}/*.jpg'")
+		case strings.HasSuffix(glob, "/"):
+			l.Split.Glob, l.Split.Match = "/"+glob, sheaf.MatchDirs
+		case glob != "":
+			l.Split.Glob = "/" + glob
+		case len(urls) > 1: // padded, because the split sorts the paths
+			number := fmt.Sprintf("%0*d", len(strconv.Itoa(len(urls))), i+1)
+			in.Name, in.Mount = in.Name+number, urlMount+"/"+number
+		}
+		l.Inputs = append(l.Inputs, in)
 	}
-	l.Kind, l.Inputs = Staged, []sheaf.Input{{Name: "input", Source: source, Mount: urlMount}}
-	l.Split = &sheaf.Split{Glob: "/" + glob, Match: sheaf.MatchFiles, Each: o.GroupBy == "", GroupBy: o.GroupBy, BatchSize: o.BatchSize,
-		MaxBytes: sheaf.Size(o.MaxBytes)}
+	if o.GroupBy != "" && !o.Uneven {
+		l.Warnings = append(l.Warnings, "with URLs, groups of unusual size are not detected\nadd -uneven if that is acceptable")
+	}
 	return nil
+}
+
+// Locate returns the URL of a file that the split of a Staged list has found, and its path below the fixed part of that URL.
+func (l *List) Locate(file string) (url, relative string) {
+	for _, in := range l.Inputs {
+		relative, ok := strings.CutPrefix(file, in.Mount+"/")
+		switch {
+		case !ok:
+		case isWebURL(in.Source) && strings.Contains(in.Source, "#"):
+			return relative, relative
+		case isWebURL(in.Source), path.Base(in.Source) == relative && !strings.HasSuffix(in.Source, "/"):
+			url, _, _ = strings.Cut(in.Source, "?") // a query may be secret
+			return url, relative
+		default:
+			return strings.TrimSuffix(in.Source, "/") + "/" + relative, relative
+		}
+	}
+	return file, path.Base(file)
 }

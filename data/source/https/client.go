@@ -70,7 +70,12 @@ func newClient(o Options) (*client, error) {
 		}
 		d := dialer{allowPrivate: h.Private, connect: o.connect,
 			resolve: net.DefaultResolver.LookupNetIP}
+		var proxy func(*http.Request) (*url.URL, error)
+		if h.Proxy {
+			proxy = d.proxy()
+		}
 		c.hosts = append(c.hosts, &hostClient{h, &http.Transport{
+			Proxy:       proxy,
 			DialContext: d.dial, TLSClientConfig: conf, TLSHandshakeTimeout: dialTimeout, ForceAttemptHTTP2: true, DisableCompression: true,
 			ResponseHeaderTimeout: headerTimeout, IdleConnTimeout: 30 * time.Second, MaxConnsPerHost: maxHostConns,
 			MaxIdleConnsPerHost:    maxHostConns,

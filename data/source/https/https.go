@@ -1,8 +1,8 @@
 // Package https reads inputs from web servers: a file, the members of an archive, or the files in a list of URLs.
 //
 // The agent's configuration determines which hosts may be used, and whether they may have private addresses. The package
-// resolves a name once and dials the address that it checked. It checks each redirect in the same way. It uses no
-// proxy from the environment, keeps no cookies, and never sends one host's credentials to another.
+// resolves a name once and dials the address that it checked. It checks each redirect in the same way. It uses
+// a proxy only if told to, keeps no cookies, and never sends one host's credentials to another.
 //
 // A file is identified by its size and its ETag or, without one, its modification time. Every response must match, so
 // a replaced file is detected and never mixed with the old one. Interrupted transfers resume where they stopped.
@@ -27,6 +27,7 @@ import (
 type Host struct {
 	Pattern string            // matches names without port, as in path.Match; "*" is every host
 	Private bool              // allow loopback and private addresses
+	Proxy   bool              // use the proxy of the environment; one at a private address needs Private
 	CAs     []byte            // PEM certificates, trusted instead of the system's
 	Headers map[string]string // sent with each request, only to these hosts
 }

@@ -46,6 +46,8 @@ type credentialChain struct {
 	profile   profile
 	dial      func(ctx context.Context, network, address string) (net.Conn, error) // nil is the default
 	selected  string
+	// unconfigured is set if the last read found no provider that is configured.
+	unconfigured bool
 }
 
 // unconfiguredError is the reason why a provider has no credentials, if it has not failed.
@@ -89,6 +91,7 @@ func (c *credentialChain) read(credCtx *credentials.CredContext) (credentials.Va
 	if c.selected != "" {
 		providers = []string{c.selected}
 	}
+	c.unconfigured = false
 	var skipped []string
 	for _, provider := range providers {
 		got, err := c.retrieve(ctx, provider)
@@ -109,6 +112,7 @@ func (c *credentialChain) read(credCtx *credentials.CredContext) (credentials.Va
 		}
 		return v, nil
 	}
+	c.unconfigured = c.selected == ""
 	return credentials.Value{}, sheaf.Denied.New("no credentials found: " + strings.Join(skipped, "; ")).WithField("client.s3.credentials").
 		WithHint("provide them in one of these places, or name another in the client's s3 block")
 }

@@ -55,6 +55,8 @@ func (c *Client) deniedHint(permission string) string {
 	}
 	hint := "grant " + permission + " to the credentials in the client's s3 block"
 	switch {
+	case c.config.user:
+		return "choose credentials with " + permission + " by AWS_PROFILE, or set SHEAF_INSTANCE_ROLE=1 for the role of this machine"
 	case c.config.Anonymous:
 		return "replace anonymous in the client's s3 block with credentials that have " + permission
 	case c.google || !strings.HasPrefix(permission, "s3:"):

@@ -42,6 +42,8 @@ type Bucket struct {
 	Transport   http.RoundTripper        // nil uses the library's default
 	Throttle    *httpio.Throttle         // tracks rate-limited services; nil retries without it
 	Writable    bool                     // runs may publish results there
+
+	user bool // the settings are the user's own, not those of a configuration
 }
 
 const defaultEndpoint = "https://s3.amazonaws.com"
