@@ -26,6 +26,9 @@ func (r *Runner) buildJob() (*sheaf.Job, error) {
 	if err != nil {
 		return nil, err
 	}
+	if r.plan == nil && r.out != nil {
+		r.command.SetStagedOut(sheaf.EscapeTemplate(r.outLink("")) + "${partition.index}")
+	}
 	spec := flagjob.InPlace{Program: r.command.Typed()[0], Argv: r.command.Argv(), Env: r.command.Env(), Inputs: r.list.Inputs,
 		Split: split}
 	return spec.Build(func(job *sheaf.Job) {
@@ -64,7 +67,7 @@ func (r *Runner) checkProgram() error {
 // label names the items of a partition.
 func (r *Runner) label(partition int) string {
 	if r.plan == nil {
-		return fmt.Sprintf("partition %d", partition)
+		return r.urlLabel(partition)
 	}
 	return r.plan.Name(partition)
 }

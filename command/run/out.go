@@ -57,17 +57,12 @@ func (r *Runner) closeOutDir() {
 	}
 }
 
-// outDirs returns the directories below -o that a partition's task expects.
-func (r *Runner) outDirs(partition int) []string {
-	if r.plan == nil {
-		return nil
-	}
-	return r.command.OutDirs(r.plan, partition)
-}
-
 // prepareOut gives an attempt an empty place for its {out}.
 func (r *Runner) prepareOut(partition int) error {
-	return r.out.Prepare(partition, r.outDirs(partition)...)
+	if r.plan == nil {
+		return r.prepareURLOut(partition)
+	}
+	return r.out.Prepare(partition, r.command.OutDirs(r.plan, partition)...)
 }
 
 // commitOut moves the files of a successful partition into place, and returns their names below -o.

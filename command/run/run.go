@@ -46,6 +46,7 @@ type Runner struct {
 	command   *cmdline.Command
 	plan      *items.Plan // the job's partitions; nil for a staged list
 	out       *outdir.Dir // nil without -o
+	findURLs  urlFinder   // set when the job is submitted
 }
 
 // Bind adds the flags.

@@ -62,7 +62,9 @@ func (t localTarget) run(ctx context.Context, job *sheaf.Job, follow func(contex
 		}
 		untune := launcher.Tune() // before any task starts
 		defer untune()
-		reply, err := a.Client.Submit(ctx, api.SubmitRequest{ID: sheaf.NewRunID(job.Name), Job: *job})
+		id := sheaf.NewRunID(job.Name)
+		t.findURLs = newURLFinder(ctx, a.Client, string(id))
+		reply, err := a.Client.Submit(ctx, api.SubmitRequest{ID: id, Job: *job})
 		if err != nil {
 			return err
 		}

@@ -3,6 +3,7 @@ package cmdline
 import (
 	"path"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/sheaf-run/agent/command/run/items"
@@ -81,17 +82,42 @@ func outValue(dir, out string, m modifier.Modifier) string {
 	return items.GuardDash(strings.TrimSuffix(dir, "/") + "/" + out)
 }
 
-// stagedOut returns the template of {out} if the job's own split finds the items.
+// SetStagedOut sets the template of the directory that contains {out}, for a Staged list, before Argv and Env. It must lead to the first of
+// StagedOutDirs.
+func (c *Command) SetStagedOut(template string) { c.options.StagedOut = template }
+
+// StagedOutDirs is OutDirs for a Staged list. file is the partition's first, below the fixed part of its URL.
+func (c *Command) StagedOutDirs(file string, partition int) []string {
+	switch {
+	case c.stagedByNumber():
+		file = strconv.Itoa(partition + 1)
+	case c.list.Batched():
+		file = ""
+	}
+	return c.outDirs(file)
+}
+
+// stagedByNumber reports whether the {out} of a Staged list is the number of the partition.
+func (c *Command) stagedByNumber() bool {
+	return c.list.Split.Records != "" || c.list.Batched() && slices.ContainsFunc(c.outs, outUse.isFixed)
+}
+
+// stagedOut returns the template of {out} for a Staged list.
 func (c *Command) stagedOut(m modifier.Modifier) string {
-	if c.options.StagedOut == "" {
-		return ""
+	dir, name := c.options.StagedOut+"/", "${"+modifier.Name.Reference()+"}"
+	if m == modifier.Stem || m == modifier.NameStem {
+		name = "${" + modifier.NameStem.Reference() + "}"
 	}
-	name, stem := "${item.number}", "${item.number}"
-	if c.list.Split.Records == "" && !c.several() {
-		name, stem = "${item.name}", "${item.name_stem}"
+	switch {
+	case m == modifier.Dir || c.list.Batched() && !c.stagedByNumber():
+		return dir + "."
+	case c.stagedByNumber():
+		name = "${item.number}"
 	}
-	return map[modifier.Modifier]string{modifier.None: c.options.StagedOut + "/" + name, modifier.Stem: c.options.StagedOut + "/" + stem,
-		modifier.Dir: c.options.StagedOut, modifier.Name: name, modifier.NameStem: stem}[m]
+	if m == modifier.Name || m == modifier.NameStem {
+		return name
+	}
+	return dir + name
 }
 
 // checkOut returns the errors of -o and {out} that are known before the run.
@@ -103,6 +129,9 @@ func (c *Command) checkOut() error {
 		return sheaf.Invalid.New(`a column named "out" cannot be combined with -o, which defines {out}`).WithHint("rename the column")
 	case l.OutDir() == "" && c.usesOut:
 		return sheaf.Invalid.New("{out} needs -o").WithHint("add -o DIR, or write {{out}} for a literal {out}")
+	case l.Kind == items.Staged && l.Grouped() && c.usesOut:
+		return sheaf.Invalid.New("{out} cannot be used with groups of URLs").
+			WithHint("leave out -o, and write to a path such as results/{key}")
 	case l.OutDir() != "" && !c.usesOut && l.Kind != items.Rows && l.Kind != items.Sweep:
 		return sheaf.Invalid.New("-o needs {out} in the command").
 			WithHint("write {out} where the command names its output, or 'COMMAND {} > {out}' to save its stdout")

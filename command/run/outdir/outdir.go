@@ -87,6 +87,9 @@ func (d *Dir) Path(name string) string { return join(d.path, name) }
 // Staging returns the directory that stands for the output directory while a partition runs. It is valid after Open.
 func (d *Dir) Staging(partition int) string { return join(d.staging, strconv.Itoa(partition)) }
 
+// Hidden returns the absolute path of a name beside the staging directories, which Close removes. It is valid after Open.
+func (d *Dir) Hidden(name string) string { return join(d.absStaging, name) }
+
 // Prepare gives an attempt at a partition an empty staging directory with these directories below it.
 func (d *Dir) Prepare(partition int, dirs ...string) error {
 	root := join(d.absStaging, strconv.Itoa(partition))
