@@ -66,8 +66,8 @@ func (r result) String() string {
 		r.failed, strings.Join(r.printed, ""), strings.Join(r.files, ""), strings.ReplaceAll(r.errors, "\n", "\n  "))
 }
 
-// logFile are files with what tasks printed: of sbatch, of hq, and of the agent with -o.
-var logFile = regexp.MustCompile(`^(slurm-.*\.out|job-1/.*\.stdout|[^/]*/stdout)$`)
+// logFile are files with what tasks printed: of sbatch and of hq.
+var logFile = regexp.MustCompile(`^(slurm-.*\.out|job-1/.*\.stdout)$`)
 
 // run runs a command in a copy of testdata/folder.
 func run(t *testing.T, command string) result {
@@ -80,6 +80,12 @@ func run(t *testing.T, command string) result {
 		tried), 0o755); err != nil {
 		t.Fatal(err)
 	}
+	return runIn(t, dir, command)
+}
+
+// runIn runs a command in a directory.
+func runIn(t *testing.T, dir, command string) result {
+	t.Helper()
 	before := readTree(t, dir)
 	fakeBin, err := filepath.Abs("testdata/bin")
 	if err != nil {
@@ -90,26 +96,27 @@ func run(t *testing.T, command string) result {
 	c := exec.CommandContext(t.Context(), "bash", "-c", command)
 	c.Dir, c.Stdout, c.Stderr = dir, &out, &errs
 	// All commands share a home directory, where GNU parallel caches facts about the machine.
-	c.Env = append(os.Environ(), "HOME="+harness.Dir, "PATH="+filepath.Dir(harness.Binary)+":"+fakeBin+":"+os.Getenv("PATH"))
+	c.Env = append(os.Environ(), "HOME="+harness.Dir, "XDG_STATE_HOME="+t.TempDir(), "LC_ALL=C",
+		"PATH="+filepath.Dir(harness.Binary)+":"+fakeBin+":"+os.Getenv("PATH"))
 	err = c.Run()
 	if exitErr := new(exec.ExitError); err != nil && !errors.As(err, &exitErr) {
 		t.Fatal(err)
 	}
 	r := result{failed: err != nil, printed: lines(out.String()), errors: errs.String()}
 	for name, content := range readTree(t, dir) {
-		if _, old := before[name]; old {
+		if old, ok := before[name]; ok && old == content {
 			continue
 		}
-		parts := strings.Split(name, "/")
-		switch {
-		case logFile.MatchString(name):
+		if logFile.MatchString(name) {
 			r.printed = append(r.printed, lines(content)...)
-			continue
-		case !strings.Contains(command, "agent "):
-		case len(parts) < 4 || parts[1] != "outputs":
-			continue
+		} else {
+			r.files = append(r.files, name+": "+content)
 		}
-		r.files = append(r.files, parts[len(parts)-1]+": "+content)
+	}
+	for name := range before {
+		if _, err := os.Lstat(filepath.Join(dir, name)); err != nil {
+			r.files = append(r.files, name+" was removed")
+		}
 	}
 	slices.Sort(r.files)
 	return r

@@ -31,7 +31,7 @@ func readRows(t *testing.T, page string) (rows []row) {
 			continue
 		}
 		theirs, ours := code.FindStringSubmatch(strings.TrimSpace(cells[1])), code.FindStringSubmatch(strings.TrimSpace(cells[2]))
-		if theirs != nil && ours != nil && strings.Contains(ours[1], "agent job run ") {
+		if theirs != nil && ours != nil && strings.Contains(ours[1], "agent run ") {
 			rows = append(rows, row{strings.TrimSpace(cells[0]), unescape(theirs[1]), unescape(ours[1])})
 		}
 	}
