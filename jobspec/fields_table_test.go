@@ -105,6 +105,7 @@ var fieldDecisions = map[string]decision{
 	"Split.Sweep.Values":       {level.Items, inShards, verbatim, notInPoolKey, copied, printed},
 	"Split.Records":            {level.Items, inShards, verbatim, notInPoolKey, copied, printed},
 	"Split.Header":             {level.Items, inShards, verbatim, notInPoolKey, copied, printed},
+	"Split.Stdin":              {level.Commands, inTaskKey, verbatim, notInPoolKey, copied, printed},
 	"Split.Separator":          {level.Recovery, inShards, verbatim, notInPoolKey, copied, printed},
 	"Split.Quotes":             {level.Recovery, inShards, verbatim, notInPoolKey, copied, printed},
 
@@ -204,6 +205,10 @@ var fieldDecisions = map[string]decision{
 	"Start.Mounts.Target":     {poolKey: notInPoolKey}, // containerd adds the mount points to its key
 	"Start.Mounts.ReadOnly":   {poolKey: notInPoolKey},
 	"Start.Mounts.Secret":     {poolKey: notInPoolKey},
+	"Start.Stdin.Path":        {poolKey: notInPoolKey},
+	"Start.Stdin.Header":      {poolKey: notInPoolKey},
+	"Start.Stdin.Offset":      {poolKey: notInPoolKey},
+	"Start.Stdin.Length":      {poolKey: notInPoolKey},
 	"Start.WorkDir":           {poolKey: notInPoolKey},
 	"Start.CpuMhz":            {poolKey: inPoolKey},
 	"Start.MemoryBytes":       {poolKey: inPoolKey},

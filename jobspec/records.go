@@ -10,6 +10,7 @@ import (
 func (b *block) records(s *sheaf.Split) {
 	b.stringArg("records", &s.Records)
 	b.intArg("header", &s.Header)
+	b.boolArg("stdin", &s.Stdin)
 	b.stringArg("separator", &s.Separator)
 	b.stringArg("quotes", &s.Quotes)
 }
@@ -42,7 +43,11 @@ func (c *checker) records(s *sheaf.Split) {
 		}
 		return
 	}
-	c.oneOf("split.records", "records", s.Records, sheaf.RecordsCSV, sheaf.RecordsLines, sheaf.RecordsJSONL)
+	c.oneOf("split.records", "records", s.Records, sheaf.RecordsCSV, sheaf.RecordsLines, sheaf.RecordsJSONL,
+		sheaf.RecordsFASTA, sheaf.RecordsFASTQ, sheaf.RecordsParquet)
+	if s.Header != 0 && (s.Records == sheaf.RecordsFASTA || s.Records == sheaf.RecordsFASTQ || s.Records == sheaf.RecordsParquet) {
+		c.fail("split.header", fmt.Sprintf("header is set, but records = %s has no header lines", quoted(s.Records)), "", "leave it out")
+	}
 	for _, x := range []struct {
 		name, hint string
 		set        bool
@@ -62,9 +67,28 @@ func (c *checker) records(s *sheaf.Split) {
 	}
 }
 
+// stdin checks a job whose tasks read their piece from standard input.
+func (c *checker) stdin(j *sheaf.Job) {
+	switch s := j.Split; {
+	case !s.Stdin:
+	case s.Records == "":
+		c.fail("split.stdin", "stdin is set without records", "", `add records = "lines", or leave stdin out`)
+	case s.Records == sheaf.RecordsParquet:
+		c.fail("split.stdin", "a Parquet file cannot be read from standard input, because readers begin at its end", "",
+			"leave stdin out, and pass ${item.path} to the program")
+	case s.BatchSize > 1:
+		c.fail("split.stdin", "stdin cannot be used together with batch_size: a task reads one piece", "",
+			"leave batch_size out, and raise max_bytes")
+	case j.Task.Driver != "exec":
+		c.fail("split.stdin", fmt.Sprintf("driver %s cannot provide standard input; only exec can", quoted(j.Task.Driver)), "",
+			`leave stdin out, and read the file ${item.path}, as in sh -c 'PROGRAM < "$SHEAF_ITEM"'`)
+	}
+}
+
 func (w *writer) records(s *sheaf.Split) {
 	w.stringArg("records", s.Records, "")
 	w.intArg("header", s.Header, 0)
+	w.boolArg("stdin", s.Stdin, false)
 	w.stringArg("separator", s.Separator, "")
 	w.stringArg("quotes", s.Quotes, "")
 }

@@ -50,6 +50,7 @@ func (c *checker) split(j *sheaf.Job) {
 		c.basePath("split.base_path", "base_path", s.BasePath)
 	}
 	c.records(s)
+	c.stdin(j)
 	c.rows(s)
 	reported := map[string]bool{}
 	for _, p := range c.errs {

@@ -22,7 +22,20 @@ type Piece struct {
 	From, To, Skip int64
 
 	SHA256 string // of the piece as tasks read it, in hexadecimal digits; empty if unknown
+
+	// RowGroups is set in a piece of a Parquet file. Then Length is the size of the piece with its own footer, Offset is where
+	// its first page is in the file, and the bytes From to To-1 of the file describe its row groups.
+	RowGroups RowGroups
 }
+
+// RowGroups locates the row groups of a [Piece] in a Parquet file.
+type RowGroups struct {
+	FirstRow, Rows   int64 // FirstRow counts from 0
+	ListFrom, ListTo int64 // the list of all row groups in the file's footer
+}
+
+// IsParquet reports whether the piece is one of a Parquet file.
+func (p *Piece) IsParquet() bool { return p.RowGroups.ListTo > 0 }
 
 // Compressions of a [Piece].
 const (
@@ -50,6 +63,14 @@ func (p *Piece) String() string {
 		number("&from=", p.From)
 		number("&to=", p.To)
 		number("&skip=", p.Skip)
+	}
+	if p.IsParquet() {
+		number("&from=", p.From)
+		number("&to=", p.To)
+		number("&first_row=", p.RowGroups.FirstRow)
+		number("&rows=", p.RowGroups.Rows)
+		number("&list_from=", p.RowGroups.ListFrom)
+		number("&list_to=", p.RowGroups.ListTo)
 	}
 	if p.SHA256 != "" {
 		b = append(append(b, "&sha256="...), p.SHA256...)
@@ -81,7 +102,8 @@ func ParsePiece(identity string) (Piece, error) {
 		return bad()
 	}
 	for name, n := range map[string]*int64{"offset": &p.Offset, "length": &p.Length, "header": &p.Header, "from": &p.From, "to": &p.To,
-		"skip": &p.Skip} {
+		"skip": &p.Skip, "first_row": &p.RowGroups.FirstRow, "rows": &p.RowGroups.Rows, "list_from": &p.RowGroups.ListFrom,
+		"list_to": &p.RowGroups.ListTo} {
 		if text := fields.Get(name); text != "" {
 			if *n, err = strconv.ParseInt(text, 10, 64); err != nil || *n < 0 {
 				return bad()
@@ -109,6 +131,9 @@ func IdentityText(identity string) string {
 	p, err := ParsePiece(identity)
 	if err != nil {
 		return identity
+	}
+	if g := p.RowGroups; p.IsParquet() {
+		return fmt.Sprintf("%d rows from row %d of %s (%s)", g.Rows, g.FirstRow, p.File, p.Identity)
 	}
 	unpacked := ""
 	if p.Compression != "" {

@@ -22,6 +22,7 @@ type Split struct {
 	Sweep   []Parameter `json:"sweep,omitempty"`   // one combination of values per partition
 	Records string      `json:"records,omitempty"` // cuts files between records into pieces of at most MaxBytes
 	Header  int         `json:"header,omitempty"`  // number of lines that each piece of a file begins with
+	Stdin   bool        `json:"stdin,omitempty"`   // with Records: tasks read their piece from standard input, not from a file
 
 	// Separator and Quotes set the dialect of the table in Rows, or of CSV records. If empty, they are detected.
 	Separator string `json:"separator,omitempty"` // one ASCII character
@@ -41,6 +42,10 @@ const (
 	RecordsCSV   = "csv" // a quoted field may contain newlines
 	RecordsLines = "lines"
 	RecordsJSONL = "jsonl"
+	RecordsFASTA = "fasta"
+	RecordsFASTQ = "fastq"
+
+	RecordsParquet = "parquet" // a record is a row group
 )
 
 // Rows is a table with a row for each partition. All values are text.

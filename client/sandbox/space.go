@@ -95,7 +95,8 @@ type Request struct {
 type Space struct {
 	Mounts  []*driverpb.Mount
 	Outputs []output.Dir
-	Scratch string // "" if there is none
+	Scratch string          // "" if there is none
+	Stdin   *driverpb.Stdin // nil if it is empty
 
 	run      sheaf.RunID
 	skeleton rmtree.Skeleton // stays for the next execution; nil if nothing does
@@ -155,6 +156,9 @@ func (s *Space) create(ctx context.Context, q Request) error {
 		}
 		for _, m := range s.tree.Mounts {
 			s.Mounts = append(s.Mounts, &driverpb.Mount{Source: m.Host, Target: m.Target, ReadOnly: true})
+		}
+		if in := s.tree.Stdin; in != nil {
+			s.Stdin = &driverpb.Stdin{Path: []byte(in.Host), Header: in.Header, Offset: in.Offset, Length: in.Length}
 		}
 		if !q.Stager.Links {
 			s.copies = inputState(s.tree.Mounts)

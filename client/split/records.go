@@ -1,7 +1,6 @@
 package split
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,9 +9,6 @@ import (
 	"path"
 	"strings"
 
-	"github.com/dustin/go-humanize"
-
-	"github.com/sheaf-run/agent/data/decompress"
 	"github.com/sheaf-run/agent/data/records"
 	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/data/source"
@@ -24,11 +20,6 @@ const (
 	cutConcurrency = 8
 	// maxQueuedFiles is how many files may wait for an earlier one to be cut.
 	maxQueuedFiles = 1024
-	// magicBytes is how much of a file identifies its compression.
-	magicBytes = 4
-	// maxSmallCuts is the maximum number of cuts to find one by one in pieces below smallPiece bytes. Each reads 64 KiB, so reading the
-	// file once is faster.
-	maxSmallCuts, smallPiece = 1024, 64 << 10
 	// maxBatchPieces bounds the pieces of one partition, which are in memory together, to some 200 MB.
 	maxBatchPieces = 1 << 19
 )
@@ -49,7 +40,15 @@ func listRecords(ctx context.Context, job *sheaf.Job, tree *source.Tree, sink fu
 		s.Match = sheaf.MatchFiles
 	}
 	files.Split = &s
-	stats, err := list(ctx, &files, tree, p.add)
+	rule, err := shard.Compile(&files)
+	if err != nil {
+		cancel()
+		return shard.Stats{}, err
+	}
+	if job.Split.Match == "" {
+		rule.WarnOfSkippedDirs()
+	}
+	stats, err := listByRule(ctx, &files, rule, tree, newPublishedFilter(&files, rule.Encloses), p.add)
 	for err == nil && len(p.queue) > 0 {
 		err = p.emitNext()
 	}
@@ -64,7 +63,7 @@ func listRecords(ctx context.Context, job *sheaf.Job, tree *source.Tree, sink fu
 	if err != nil {
 		return shard.Stats{}, err
 	}
-	p.stats.Listed, p.stats.Warnings = stats.Listed, append(stats.Warnings, p.warnings()...)
+	p.stats.Listed, p.stats.Warnings = stats.Listed, append(stats.Warnings, p.report.Warnings()...)
 	return p.stats, nil
 }
 
@@ -85,12 +84,7 @@ type recordSplitter struct {
 	pieceNames map[uint64]bool
 	seed       maphash.Seed
 
-	dialectWarnings []string // about the first file that has any
-	ambiguousFiles  int      // how many files have any
-
-	coarseFiles int // compressed files that cannot be cut as the job wants
-	example     string
-	largest     int64
+	report records.Report
 }
 
 // queuedFile is a listed file.
@@ -115,7 +109,7 @@ func (f *queuedFile) close() {
 func (p *recordSplitter) add(v *shard.View) error {
 	for _, a := range v.Atoms {
 		f := &queuedFile{key: v.Key, atom: a, done: make(chan struct{})}
-		f.needsCut = a.Size > p.rule.MaxBytes || decompress.TrimSuffix(a.Path) != a.Path
+		f.needsCut = p.rule.NeedsCut(a.Path, a.Size)
 		if err := p.reserveNames(f); err != nil {
 			return err
 		}
@@ -126,6 +120,7 @@ func (p *recordSplitter) add(v *shard.View) error {
 		}
 		p.queue = append(p.queue, f)
 		if !f.needsCut {
+			p.checkText(&a)
 			close(f.done)
 			continue
 		}
@@ -143,6 +138,22 @@ func (p *recordSplitter) add(v *shard.View) error {
 	return nil
 }
 
+// checkText notes a file that stays whole although it is not text. Only local files are opened for that: a request for each small
+// object would slow the split down.
+func (p *recordSplitter) checkText(a *shard.Atom) {
+	if a.Size == 0 || p.rule.Kind == sheaf.RecordsParquet {
+		return
+	}
+	format := records.FormatByName(a.Path)
+	if identity := a.Identity(); format == "" && strings.HasPrefix(identity, "stat:") {
+		if in, err := p.tree.Open(p.ctx, a.Path, identity); err == nil { // staging reports an unreadable file
+			format = records.FormatByContent(in)
+			_ = in.Close() // only read
+		}
+	}
+	p.report.NoteBinary(a.Path, format)
+}
+
 // emitNext emits the first waiting file.
 func (p *recordSplitter) emitNext() error {
 	f := p.queue[0]
@@ -156,34 +167,20 @@ func (p *recordSplitter) emitNext() error {
 	if f.err != nil {
 		return fmt.Errorf("cut %q between records: %w", f.atom.Path, f.err)
 	}
-	if len(f.warnings) > 0 {
-		if p.ambiguousFiles++; p.ambiguousFiles == 1 {
-			for _, d := range f.warnings {
-				p.dialectWarnings = append(p.dialectWarnings, fmt.Sprintf("%q: %s", f.atom.Path, strings.ReplaceAll(d, "\n", "; ")))
-			}
-		}
-	}
-	stem, ext := pieceName(f.atom.Path)
-	i, largest := 0, int64(0) // of compressed pieces
+	p.report.NoteDialect(f.atom.Path, f.warnings)
+	stem, ext := records.PieceName(f.atom.Path)
+	i := 0
 	err := f.pieces.Each(func(piece *sheaf.Piece) error {
 		if len(p.view.Atoms) >= maxBatchPieces && len(p.view.Atoms) < p.batch {
 			return sheaf.TooLarge.New("a partition has too many pieces").WithField("split.batch_size").
 				WithLimitf("%d pieces", maxBatchPieces).WithHint("lower batch_size, and raise max_bytes")
 		}
-		if piece.Compression != "" {
-			largest = max(largest, piece.Size())
-		}
+		p.report.NotePiece(f.atom.Path, piece, p.rule.MaxBytes)
 		piece.File, piece.Identity = path.Base(f.atom.Path), f.atom.Identity()
 		a := shard.Atom{Path: fmt.Sprintf("%s.%06d%s", stem, i, ext), Input: f.atom.Input, Size: piece.Size(), Tag: piece.String()}
 		i++
 		return p.addAtom(f.key, a)
 	})
-	if largest > 2*p.rule.MaxBytes {
-		if p.coarseFiles++; p.coarseFiles == 1 {
-			p.example = f.atom.Path
-		}
-		p.largest = max(p.largest, largest)
-	}
 	if err == nil && f.pieces.Count > len(f.pieces.Buffered) { // the file was read again
 		err = f.in.Check()
 	}
@@ -237,53 +234,15 @@ func (p *recordSplitter) cutFile(f *queuedFile) error {
 		return sheaf.Unsupported.New("its server sends only whole files, and each piece would transfer it again").
 			WithField("split.records").WithHint("copy it to a directory or a bucket, or leave records out")
 	}
-	err = records.ErrIrregular
-	dense := p.rule.MaxBytes < smallPiece && f.atom.Size/p.rule.MaxBytes > maxSmallCuts
-	if !dense && p.rule.Kind != sheaf.RecordsCSV && !p.rule.Digests && decompress.TrimSuffix(f.atom.Path) == f.atom.Path {
-		err = p.cutBySeeking(f, in)
-	}
-	if errors.Is(err, records.ErrIrregular) {
-		open := func() io.ReadCloser { return source.Range(p.ctx, in, 0, f.atom.Size) }
-		f.pieces, f.warnings, err = records.Cut(p.ctx, records.File{Name: f.atom.Path, Size: f.atom.Size, Open: open}, p.rule)
-	}
+	file := records.Source{Name: f.atom.Path, Size: f.atom.Size, ReaderAt: in,
+		Range: func(from, to int64) io.ReadCloser { return source.Range(p.ctx, in, from, to) }}
+	f.pieces, f.warnings, err = records.Find(p.ctx, file, p.rule)
 	return errors.Join(err, in.Check())
-}
-
-// cutBySeeking finds the pieces of a file of lines without reading all of it, if it is not compressed.
-func (p *recordSplitter) cutBySeeking(f *queuedFile, in io.ReaderAt) (err error) {
-	head := make([]byte, magicBytes)
-	if _, err := in.ReadAt(head, 0); err != nil && !errors.Is(err, io.EOF) {
-		return err
-	}
-	if decompress.Detect(head) != "" {
-		return records.ErrIrregular
-	}
-	f.pieces, err = records.Collect(p.rule, func(yield func(*sheaf.Piece) error) error {
-		return records.Near(in, f.atom.Size, p.rule, func(piece *sheaf.Piece) error { return cmp.Or(p.ctx.Err(), yield(piece)) })
-	})
-	return err
-}
-
-func (p *recordSplitter) warnings() []string {
-	if p.ambiguousFiles > 1 {
-		p.dialectWarnings = append(p.dialectWarnings, fmt.Sprintf("the dialect of %d files is in doubt; only the first is named",
-			p.ambiguousFiles))
-	}
-	if p.coarseFiles == 0 {
-		return p.dialectWarnings
-	}
-	files := "1 compressed file"
-	if p.coarseFiles > 1 {
-		files = fmt.Sprintf("%d compressed files", p.coarseFiles)
-	}
-	return append(p.dialectWarnings, fmt.Sprintf("%s such as %q can be cut only where a gzip member or zstd frame begins, "+
-		"so the largest piece has %s; compress with bgzip or pzstd for pieces of %s",
-		files, p.example, humanize.IBytes(uint64(p.largest)), humanize.IBytes(uint64(p.rule.MaxBytes))))
 }
 
 // reserveNames fails if the pieces of a file could have the name of another matched file, or of its pieces.
 func (p *recordSplitter) reserveNames(f *queuedFile) error {
-	stem, ext := pieceName(f.atom.Path)
+	stem, ext := records.PieceName(f.atom.Path)
 	if !f.needsCut {
 		i := strings.LastIndexByte(stem, '.')
 		if i < 0 || len(stem)-i <= 6 || strings.Trim(stem[i+1:], "0123456789") != "" {
@@ -299,14 +258,4 @@ func (p *recordSplitter) reserveNames(f *queuedFile) error {
 			WithField("split.glob").WithHint("match only one of them with the glob")
 	}
 	return nil
-}
-
-// pieceName returns the parts before and after the number in the path of a file's pieces.
-func pieceName(file string) (stem, ext string) {
-	file = decompress.TrimSuffix(file)
-	ext = path.Ext(file)
-	if stem = file[:len(file)-len(ext)]; strings.HasSuffix(stem, "/") { // ".profile" has no extension
-		return file, ""
-	}
-	return stem, ext
 }

@@ -129,7 +129,7 @@ func (w *Worker) start(x *execution.Execution) {
 	s.ConfigJson, s.Env = d.task.Expand(index, attempt, x.ID, executionItem(d, x))
 	s.Env = d.secrets.set.Env(s.Env)
 	if t, ok := x.Data.(*task); ok && t.space != nil {
-		s.Mounts, s.WorkDir = t.space.Mounts, t.space.Scratch
+		s.Mounts, s.WorkDir, s.Stdin = t.space.Mounts, t.space.Scratch, t.space.Stdin
 		if len(d.secrets.mounts) > 0 {
 			s.Mounts = append(slices.Clone(s.Mounts), d.secrets.mounts...)
 		}

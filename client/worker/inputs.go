@@ -38,6 +38,7 @@ func (w *Worker) ensureInputs(d *runData) *inputs {
 	}
 	in := &inputs{stager: &stage.Stager{Links: !d.driverState.hostPaths, ShardMount: sandbox.ShardMount}, whole: shard.Whole(d.job.Inputs)}
 	if d.job.Split != nil && d.job.Split.Columns() == nil {
+		in.stager.Stdin = d.job.Split.Stdin && !d.reduce
 		in.stager.ShardFile = func(to io.Writer, s sheaf.Shard) error {
 			_, err := to.Write(shard.AppendShardFile(nil, &s))
 			return err

@@ -3,7 +3,6 @@ package flagjob
 import (
 	"github.com/spf13/cobra"
 
-	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -15,7 +14,8 @@ type recordFlags struct {
 }
 
 func (f *recordFlags) bind(c *cobra.Command) {
-	c.Flags().StringVar(&f.kind, "records", "", "cut large files between records of this `KIND`: csv, lines or jsonl")
+	c.Flags().StringVar(&f.kind, "records", "",
+		"cut large files between records of this `KIND`: csv, lines, jsonl, fasta, fastq or parquet")
 	c.Flags().StringVar(&f.maxBytes, "max-bytes", "",
 		"`SIZE` of a partition's files, or with -records, of a piece; default for pieces: 64MiB")
 	c.Flags().IntVar(&f.header, "header", 0, "with -records, begin each piece with the first `N` lines of its file")
@@ -30,9 +30,9 @@ func (f *recordFlags) apply(s *sheaf.Split) error {
 		s.Records, s.BatchSize = f.kind, max(s.BatchSize, 1)
 	}
 	if f.maxBytes != "" {
-		size, err := sheaf.ParseSize(f.maxBytes)
+		size, err := ParseSize("max-bytes", f.maxBytes)
 		if err != nil {
-			return exit.Usagef("-max-bytes %q: write a size such as 64MiB", f.maxBytes)
+			return err
 		}
 		s.MaxBytes = size
 	}

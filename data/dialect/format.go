@@ -6,6 +6,9 @@ import (
 	"regexp"
 )
 
+// Parquet is what [BinaryFormat] returns for a Parquet file.
+const Parquet = "a Parquet file"
+
 // binaryFormats are the formats that users mistake for tables, by their first bytes. A pattern must not match text: a
 // column may be called PAR1 or BZh.
 var binaryFormats = []struct {
@@ -21,7 +24,7 @@ var binaryFormats = []struct {
 	{"\x04\x22\x4d\x18", nil, "compressed by lz4"},
 	{"PK\x03\x04", nil, "a spreadsheet or a zip archive"},
 	{"\xd0\xcf\x11\xe0\xa1\xb1", nil, "a spreadsheet"},
-	{"PAR1", regexp.MustCompile(`^[\x00-\x08\x0e-\x1e]`), "a Parquet file"},
+	{"PAR1", regexp.MustCompile(`^[\x00-\x08\x0e-\x1e]`), Parquet},
 	{"ARROW1\x00\x00", nil, "an Arrow file"},
 	{"SQLite format 3\x00", nil, "an SQLite database"},
 }

@@ -90,7 +90,7 @@ type collector struct {
 	root     *os.Root // of dir, for resolving links; nil before the first
 	hash     hash.Hash
 	buf      []byte
-	head     []byte // first bytes of the last file read, if its header is needed
+	head     []byte // first bytes of the last file read
 	tail     []byte // last bytes of that file
 }
 
@@ -208,6 +208,8 @@ func (h *collector) addFile(dirfd int, p, name string) error {
 	if h.dir.Header > 0 && n > 0 {
 		f.Header = Header(h.head, n, h.dir.Header, p)
 		f.NoNewline = LacksNewline(f.Header, h.tail)
+	} else if n > 0 {
+		f.Header = parquetHeader(h.head)
 	}
 	h.manifest.Files = append(h.manifest.Files, f)
 	return nil
@@ -264,6 +266,8 @@ func (h *collector) digest(fd int, size int64) (string, int64, error) {
 		if h.dir.Header > 0 {
 			h.head = append(h.head, h.buf[:min(k, MaxHeader-len(h.head))]...)
 			h.tail = append(h.tail[:copy(h.tail, h.tail[max(len(h.tail)-TailSize, 0):])], h.buf[max(k-TailSize, 0):k]...)
+		} else if n == 0 {
+			h.head = append(h.head, h.buf[:min(k, parquetPrefix)]...)
 		}
 		n += int64(k)
 		if n == size && k < len(h.buf) {

@@ -39,6 +39,18 @@ func Header(prefix []byte, size int64, lines int, name string) string {
 	return ""
 }
 
+// parquetPrefix is the number of bytes that identify a Parquet file.
+const parquetPrefix = 5
+
+// parquetHeader returns the bytes that identify a Parquet file, or "" for another file. Manifests always have them as the file's
+// header, so that a merge by concat can reject the file without reading it.
+func parquetHeader(prefix []byte) string {
+	if bytes.HasPrefix(prefix, []byte("PAR1")) && dialect.BinaryFormat(prefix) == dialect.Parquet {
+		return string(prefix)
+	}
+	return ""
+}
+
 // plainHeader returns the length of a header that needs no detection, or -1.
 func plainHeader(prefix []byte, lines int) int {
 	if bytes.HasPrefix(prefix, []byte("\xff\xfe")) || bytes.HasPrefix(prefix, []byte("\xfe\xff")) { // UTF-16

@@ -15,17 +15,18 @@ type Cutter struct {
 	rule  Rule
 	yield func(*sheaf.Piece) error
 
-	pos      int64 // end of the content so far
-	bomLen   int64 // length of the byte order mark that the file begins with
-	newline  byte
-	quotes   quotes
-	scanner  *dialect.Scanner // replaces quotes in a detected dialect
-	headers  int              // records of the header that are still to come
-	header   int64            // length of the header
-	capacity int64            // maximum bytes of records in a piece
-	start    boundary         // of the current piece
-	last     boundary         // the last boundary at which the current piece can end
-	pieces   int
+	pos       int64 // end of the content so far
+	bomLen    int64 // length of the byte order mark that the file begins with
+	newline   byte
+	quotes    quotes
+	scanner   *dialect.Scanner // replaces quotes in a detected dialect
+	sequences *sequenceScanner // for FASTA and FASTQ
+	headers   int              // records of the header that are still to come
+	header    int64            // length of the header
+	capacity  int64            // maximum bytes of records in a piece
+	start     boundary         // of the current piece
+	last      boundary         // the last boundary at which the current piece can end
+	pieces    int
 
 	// For a compressed file: where the current member begins, and whether no boundary was found in it yet.
 	compressed bool
@@ -53,6 +54,9 @@ func NewCutter(rule Rule, yield func(*sheaf.Piece) error) *Cutter {
 		if c.newline = d.LineEnd; rule.Kind == sheaf.RecordsCSV {
 			c.scanner = dialect.NewScanner(*d)
 		}
+	}
+	if fastq := rule.Kind == sheaf.RecordsFASTQ; fastq || rule.Kind == sheaf.RecordsFASTA {
+		c.sequences = &sequenceScanner{fastq: fastq, newline: c.newline, line: 1}
 	}
 	if rule.Digests {
 		c.digests = newDigests()
@@ -113,6 +117,9 @@ func (c *Cutter) add(b []byte) error {
 	begin := c.pos
 	c.pos += int64(len(b))
 	c.digests.end(c.last.offset, c.headers > 0)
+	if c.sequences != nil { // it counts lines itself, and a chromosome may be longer than MaxRecord
+		return nil
+	}
 	if c.recordEnd > begin {
 		c.line = c.lines + int64(bytes.Count(b[:c.recordEnd-begin], []byte{c.newline})) + 1
 	}
@@ -128,6 +135,9 @@ func (c *Cutter) add(b []byte) error {
 
 // scan finds the ends of records in b.
 func (c *Cutter) scan(b []byte) error {
+	if c.sequences != nil {
+		return c.scanSequences(b)
+	}
 	if c.rule.Kind != sheaf.RecordsCSV {
 		return c.scanUnquoted(b, 0, len(b))
 	}
@@ -248,7 +258,7 @@ func (c *Cutter) boundaryAt(offset int64) boundary {
 	return boundary{offset: offset, from: c.member.from, skip: offset - c.member.offset, read: c.member.read}
 }
 
-// candidate adds a boundary at which a compressed file can be cut.
+// candidate adds a boundary at which the file can be cut.
 func (c *Cutter) candidate(m boundary) error {
 	if m.offset-c.start.offset > c.capacity && c.last.offset > c.start.offset {
 		if err := c.cut(c.last, nil); err != nil {
@@ -286,6 +296,11 @@ func (c *Cutter) Close(read int64) error {
 	if c.quotes.inside || c.scanner != nil && c.scanner.InQuotes() {
 		return sheaf.Invalid.Errorf("it ends within a quoted field, in the record at line %d", c.line).WithField("split.records").
 			WithHint(`add the missing quote; or write records = "lines" if quotes have no meaning in this file`)
+	}
+	if c.sequences != nil {
+		if err := c.sequences.close(); err != nil {
+			return err
+		}
 	}
 	if c.headers > 0 || c.pos == 0 { // the file is shorter than the header
 		c.headers = 0

@@ -29,7 +29,7 @@ const (
 
 // Rule describes how to cut files.
 type Rule struct {
-	Kind      string // sheaf.RecordsCSV, RecordsLines or RecordsJSONL
+	Kind      string // a value of sheaf.Split.Records
 	Header    int    // number of records that each piece begins with
 	MaxBytes  int64  // of a piece with its header
 	Digests   bool   // compute the digests of the pieces
@@ -71,7 +71,11 @@ func checkPrefix(b []byte) error {
 	unreadable := func(format, hint string) error {
 		return sheaf.Invalid.New("it is " + format + ", which cannot be cut between records").WithField("split.records").WithHint(hint)
 	}
-	if format := dialect.BinaryFormat(b); format != "" {
+	switch format := dialect.BinaryFormat(b); format {
+	case "":
+	case dialect.Parquet:
+		return unreadable(format, `set records to "parquet" to cut it between its row groups`)
+	default:
 		return unreadable(format, "convert it to text, plain or compressed by bgzip; or leave records out, so that each file is read whole")
 	}
 	if e := dialect.DetectEncoding(b); e.Width > 1 {

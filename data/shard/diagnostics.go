@@ -115,8 +115,20 @@ func (s *diagnostics) warnings(numDropped int64) []string {
 		pluralize(s.macOS.n, "matched file is", "matched files are"), &s.macOS)
 	add(s.archived.n, "%s archived and cannot be read unless restored: %s; use aws s3api restore-object, or a glob that excludes them",
 		pluralize(s.archived.n, "object is", "objects are"), &s.archived)
+	if s.rule.warnOfDirs {
+		add(s.otherKind.n, "%s skipped, because records cuts only files: %s; %s",
+			pluralize(s.otherKind.n, "matched directory was", "matched directories were"), &s.otherKind, s.deepGlobHint())
+	}
 	add(numDropped, "%s no group and dropped", pluralize(numDropped, "matched path was in", "matched paths were in"))
 	return w
+}
+
+// deepGlobHint names the glob that also matches the files in matched directories.
+func (s *diagnostics) deepGlobHint() string {
+	if dir, ok := strings.CutSuffix("/"+strings.TrimPrefix(s.rule.globText, "/"), "/*"); ok {
+		return fmt.Sprintf("the glob %q includes the files in directories", dir+"/**")
+	}
+	return fmt.Sprintf("the glob %q matches the files in directories", s.rule.globText+"/**")
 }
 
 // emptyError returns the error for a split without atoms.
@@ -148,6 +160,9 @@ func (s *diagnostics) emptyError(numDropped int64) error {
 		e.Msg = fmt.Sprintf("%s takes %s only and matched none, but %s: %s",
 			s.pattern(), kind, pluralize(s.otherKind.n, "other path", "other paths"), &s.otherKind)
 		e.Hint = fmt.Sprintf(`set match = %q to take %s`, sheaf.MatchAny, other)
+		if s.rule.warnOfDirs {
+			e.Field, e.Hint = s.rule.field+".glob", s.deepGlobHint()
+		}
 		if s.rule.glob.dirsOnly {
 			e.Hint = "leave out the slash at the end of the glob to take " + other
 		}

@@ -15,6 +15,8 @@ import (
 
 // Rule is a job's compiled split.
 type Rule struct {
+	warnOfDirs bool // see WarnOfSkippedDirs
+
 	inputs    []sheaf.Input
 	base      string // absolute, clean
 	baseDepth int    // number of names in base
@@ -172,6 +174,10 @@ func (r *Rule) setPatterns() error {
 	}
 	return nil
 }
+
+// WarnOfSkippedDirs makes the split warn about directories that the glob matches, and whose files it does not. It is for callers
+// that chose sheaf.MatchFiles themselves.
+func (r *Rule) WarnOfSkippedDirs() { r.warnOfDirs = !r.glob.deep }
 
 func checkMatch(match string) error {
 	switch match {

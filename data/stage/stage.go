@@ -73,6 +73,8 @@ type Stager struct {
 	ShardFile func(w io.Writer, shard sheaf.Shard) error
 	// ShardMount is the directory for the shard file in the task's tree, if ShardFile is set.
 	ShardMount string
+	// Stdin provides the shard's only file or piece as [Tree.Stdin] instead of staging it.
+	Stdin bool
 }
 
 // ShardName is the shard file's name in its mount.
@@ -92,6 +94,7 @@ type Tree struct {
 	// Skeleton lists the paths in its directory that every shard of the run needs. They may be there before Stage, if the
 	// directories are otherwise empty.
 	Skeleton []string
+	Stdin    *Stdin // nil unless [Stager.Stdin] is set
 
 	dir    string
 	linked []linkedFile
@@ -108,7 +111,7 @@ func (s *Stager) Stage(ctx context.Context, dir string, shard sheaf.Shard, input
 	if len(shard.Data) == 0 {
 		return &Tree{}, nil
 	}
-	l := &layout{ctx: ctx, links: s.Links, tree: &Tree{dir: dir}, inputs: make([]*inputDir, len(inputs)), hostDirFD: noDir,
+	l := &layout{ctx: ctx, links: s.Links, stdin: s.Stdin, tree: &Tree{dir: dir}, inputs: make([]*inputDir, len(inputs)), hostDirFD: noDir,
 		fetched: map[string]fetchedFile{}}
 	err := l.stage(shard, inputs)
 	if err == nil && s.ShardFile != nil {
@@ -175,6 +178,7 @@ func truncateHere(f *os.File) error {
 type layout struct {
 	ctx       context.Context
 	links     bool
+	stdin     bool
 	tree      *Tree
 	inputs    []*inputDir
 	files     int
@@ -197,8 +201,10 @@ func (l *layout) stage(sh sheaf.Shard, inputs []Input) error {
 		l.tree.Skeleton = append(l.tree.Skeleton, filepath.Base(input.host))
 	}
 	atoms := outermost(sh.Atoms())
-	if err := l.fetchAtoms(mounts, atoms); err != nil {
-		return err
+	if !l.stdin {
+		if err := l.fetchAtoms(mounts, atoms); err != nil {
+			return err
+		}
 	}
 	for _, a := range atoms {
 		if err := l.stageAtom(mounts, a); err != nil {
@@ -258,6 +264,9 @@ func (l *layout) stageAtom(inputs []sheaf.Input, a *sheaf.Atom) error {
 	locations := shard.Locate(inputs, a)
 	if len(locations) == 0 {
 		return sheaf.Invalid.Errorf("%q is not in any input", a.Path)
+	}
+	if l.stdin {
+		return l.stageStdin(l.inputs[locations[0].Input], locations[0].Rel, a)
 	}
 	if sheaf.IsPiece(a.Identity) {
 		return l.stagePiece(l.inputs[locations[0].Input], locations[0].Rel, a)

@@ -52,6 +52,9 @@ func (w *wholeAtom) verify() error {
 // their content with the originals. Copies are independent of the originals and were checked while they were created.
 // The error has class Conflict and names the file.
 func (t *Tree) Verify() error {
+	if err := t.Stdin.verify(); err != nil {
+		return err
+	}
 	base, fd, last := noDir, noDir, ""
 	defer func() {
 		closeDir(base)

@@ -609,6 +609,7 @@ type Start struct {
 	// Variables that are not UTF-8, which env cannot carry. Package drivers/plugin moves them here and back.
 	ExactEnv      [][]byte `protobuf:"bytes,12,rep,name=exact_env,json=exactEnv,proto3" json:"exact_env,omitempty"`
 	Devices       *Devices `protobuf:"bytes,13,opt,name=devices,proto3" json:"devices,omitempty"` // that only this execution uses; absent if there are none
+	Stdin         *Stdin   `protobuf:"bytes,20,opt,name=stdin,proto3" json:"stdin,omitempty"`     // absent: it is empty. Only the exec driver gets it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -730,6 +731,13 @@ func (x *Start) GetExactEnv() [][]byte {
 func (x *Start) GetDevices() *Devices {
 	if x != nil {
 		return x.Devices
+	}
+	return nil
+}
+
+func (x *Start) GetStdin() *Stdin {
+	if x != nil {
+		return x.Stdin
 	}
 	return nil
 }
@@ -1535,6 +1543,75 @@ func (x *Fault) GetRetryAfterMs() uint32 {
 	return 0
 }
 
+// Stdin is the standard input of an execution: the first header bytes of a file on the host, then length bytes from offset on.
+type Stdin struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Path          []byte                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	Header        int64                  `protobuf:"varint,2,opt,name=header,proto3" json:"header,omitempty"`
+	Offset        int64                  `protobuf:"varint,3,opt,name=offset,proto3" json:"offset,omitempty"`
+	Length        int64                  `protobuf:"varint,4,opt,name=length,proto3" json:"length,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Stdin) Reset() {
+	*x = Stdin{}
+	mi := &file_driver_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Stdin) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Stdin) ProtoMessage() {}
+
+func (x *Stdin) ProtoReflect() protoreflect.Message {
+	mi := &file_driver_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Stdin.ProtoReflect.Descriptor instead.
+func (*Stdin) Descriptor() ([]byte, []int) {
+	return file_driver_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *Stdin) GetPath() []byte {
+	if x != nil {
+		return x.Path
+	}
+	return nil
+}
+
+func (x *Stdin) GetHeader() int64 {
+	if x != nil {
+		return x.Header
+	}
+	return 0
+}
+
+func (x *Stdin) GetOffset() int64 {
+	if x != nil {
+		return x.Offset
+	}
+	return 0
+}
+
+func (x *Stdin) GetLength() int64 {
+	if x != nil {
+		return x.Length
+	}
+	return 0
+}
+
 var File_driver_proto protoreflect.FileDescriptor
 
 const file_driver_proto_rawDesc = "" +
@@ -1580,7 +1657,7 @@ const file_driver_proto_rawDesc = "" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x16\n" +
 	"\x06target\x18\x02 \x01(\tR\x06target\x12\x1b\n" +
 	"\tread_only\x18\x03 \x01(\bR\breadOnly\x12\x16\n" +
-	"\x06secret\x18\x04 \x01(\bR\x06secret\"\x8c\x03\n" +
+	"\x06secret\x18\x04 \x01(\bR\x06secret\"\xba\x03\n" +
 	"\x05Start\x12\x1c\n" +
 	"\texecution\x18\x01 \x01(\tR\texecution\x12\x16\n" +
 	"\x06handle\x18\x02 \x01(\tR\x06handle\x12\x1f\n" +
@@ -1596,7 +1673,8 @@ const file_driver_proto_rawDesc = "" +
 	" \x01(\tR\aworkDir\x12\x14\n" +
 	"\x05share\x18\v \x01(\tR\x05share\x12\x1b\n" +
 	"\texact_env\x18\f \x03(\fR\bexactEnv\x122\n" +
-	"\adevices\x18\r \x01(\v2\x18.sheaf.driver.v1.DevicesR\adevices\"P\n" +
+	"\adevices\x18\r \x01(\v2\x18.sheaf.driver.v1.DevicesR\adevices\x12,\n" +
+	"\x05stdin\x18\x14 \x01(\v2\x16.sheaf.driver.v1.StdinR\x05stdin\"P\n" +
 	"\aDevices\x12\x14\n" +
 	"\x05names\x18\x01 \x03(\tR\x05names\x12\x1d\n" +
 	"\n" +
@@ -1654,7 +1732,12 @@ const file_driver_proto_rawDesc = "" +
 	"\x05field\x18\x03 \x01(\tR\x05field\x12\x14\n" +
 	"\x05limit\x18\x04 \x01(\tR\x05limit\x12\x12\n" +
 	"\x04hint\x18\x05 \x01(\tR\x04hint\x12$\n" +
-	"\x0eretry_after_ms\x18\x06 \x01(\rR\fretryAfterMs2\x8f\x03\n" +
+	"\x0eretry_after_ms\x18\x06 \x01(\rR\fretryAfterMs\"c\n" +
+	"\x05Stdin\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\fR\x04path\x12\x16\n" +
+	"\x06header\x18\x02 \x01(\x03R\x06header\x12\x16\n" +
+	"\x06offset\x18\x03 \x01(\x03R\x06offset\x12\x16\n" +
+	"\x06length\x18\x04 \x01(\x03R\x06length2\x8f\x03\n" +
 	"\x06Driver\x12X\n" +
 	"\vFingerprint\x12#.sheaf.driver.v1.FingerprintRequest\x1a$.sheaf.driver.v1.FingerprintResponse\x12L\n" +
 	"\aPrepare\x12\x1f.sheaf.driver.v1.PrepareRequest\x1a .sheaf.driver.v1.PrepareResponse\x12L\n" +
@@ -1674,7 +1757,7 @@ func file_driver_proto_rawDescGZIP() []byte {
 	return file_driver_proto_rawDescData
 }
 
-var file_driver_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
+var file_driver_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
 var file_driver_proto_goTypes = []any{
 	(*FingerprintRequest)(nil),  // 0: sheaf.driver.v1.FingerprintRequest
 	(*FingerprintResponse)(nil), // 1: sheaf.driver.v1.FingerprintResponse
@@ -1698,36 +1781,38 @@ var file_driver_proto_goTypes = []any{
 	(*Commands)(nil),            // 19: sheaf.driver.v1.Commands
 	(*Events)(nil),              // 20: sheaf.driver.v1.Events
 	(*Fault)(nil),               // 21: sheaf.driver.v1.Fault
-	nil,                         // 22: sheaf.driver.v1.FingerprintResponse.AttributesEntry
+	(*Stdin)(nil),               // 22: sheaf.driver.v1.Stdin
+	nil,                         // 23: sheaf.driver.v1.FingerprintResponse.AttributesEntry
 }
 var file_driver_proto_depIdxs = []int32{
-	22, // 0: sheaf.driver.v1.FingerprintResponse.attributes:type_name -> sheaf.driver.v1.FingerprintResponse.AttributesEntry
+	23, // 0: sheaf.driver.v1.FingerprintResponse.attributes:type_name -> sheaf.driver.v1.FingerprintResponse.AttributesEntry
 	7,  // 1: sheaf.driver.v1.RecoverRequest.known:type_name -> sheaf.driver.v1.Known
 	9,  // 2: sheaf.driver.v1.Start.mounts:type_name -> sheaf.driver.v1.Mount
 	11, // 3: sheaf.driver.v1.Start.devices:type_name -> sheaf.driver.v1.Devices
-	10, // 4: sheaf.driver.v1.Command.start:type_name -> sheaf.driver.v1.Start
-	12, // 5: sheaf.driver.v1.Command.stop:type_name -> sheaf.driver.v1.Stop
-	14, // 6: sheaf.driver.v1.Command.flow:type_name -> sheaf.driver.v1.Flow
-	15, // 7: sheaf.driver.v1.Event.started:type_name -> sheaf.driver.v1.Started
-	16, // 8: sheaf.driver.v1.Event.log:type_name -> sheaf.driver.v1.Log
-	17, // 9: sheaf.driver.v1.Event.exited:type_name -> sheaf.driver.v1.Exited
-	13, // 10: sheaf.driver.v1.Commands.commands:type_name -> sheaf.driver.v1.Command
-	18, // 11: sheaf.driver.v1.Events.events:type_name -> sheaf.driver.v1.Event
-	0,  // 12: sheaf.driver.v1.Driver.Fingerprint:input_type -> sheaf.driver.v1.FingerprintRequest
-	2,  // 13: sheaf.driver.v1.Driver.Prepare:input_type -> sheaf.driver.v1.PrepareRequest
-	4,  // 14: sheaf.driver.v1.Driver.Release:input_type -> sheaf.driver.v1.ReleaseRequest
-	6,  // 15: sheaf.driver.v1.Driver.Recover:input_type -> sheaf.driver.v1.RecoverRequest
-	19, // 16: sheaf.driver.v1.Driver.Execute:input_type -> sheaf.driver.v1.Commands
-	1,  // 17: sheaf.driver.v1.Driver.Fingerprint:output_type -> sheaf.driver.v1.FingerprintResponse
-	3,  // 18: sheaf.driver.v1.Driver.Prepare:output_type -> sheaf.driver.v1.PrepareResponse
-	5,  // 19: sheaf.driver.v1.Driver.Release:output_type -> sheaf.driver.v1.ReleaseResponse
-	8,  // 20: sheaf.driver.v1.Driver.Recover:output_type -> sheaf.driver.v1.RecoverResponse
-	20, // 21: sheaf.driver.v1.Driver.Execute:output_type -> sheaf.driver.v1.Events
-	17, // [17:22] is the sub-list for method output_type
-	12, // [12:17] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	22, // 4: sheaf.driver.v1.Start.stdin:type_name -> sheaf.driver.v1.Stdin
+	10, // 5: sheaf.driver.v1.Command.start:type_name -> sheaf.driver.v1.Start
+	12, // 6: sheaf.driver.v1.Command.stop:type_name -> sheaf.driver.v1.Stop
+	14, // 7: sheaf.driver.v1.Command.flow:type_name -> sheaf.driver.v1.Flow
+	15, // 8: sheaf.driver.v1.Event.started:type_name -> sheaf.driver.v1.Started
+	16, // 9: sheaf.driver.v1.Event.log:type_name -> sheaf.driver.v1.Log
+	17, // 10: sheaf.driver.v1.Event.exited:type_name -> sheaf.driver.v1.Exited
+	13, // 11: sheaf.driver.v1.Commands.commands:type_name -> sheaf.driver.v1.Command
+	18, // 12: sheaf.driver.v1.Events.events:type_name -> sheaf.driver.v1.Event
+	0,  // 13: sheaf.driver.v1.Driver.Fingerprint:input_type -> sheaf.driver.v1.FingerprintRequest
+	2,  // 14: sheaf.driver.v1.Driver.Prepare:input_type -> sheaf.driver.v1.PrepareRequest
+	4,  // 15: sheaf.driver.v1.Driver.Release:input_type -> sheaf.driver.v1.ReleaseRequest
+	6,  // 16: sheaf.driver.v1.Driver.Recover:input_type -> sheaf.driver.v1.RecoverRequest
+	19, // 17: sheaf.driver.v1.Driver.Execute:input_type -> sheaf.driver.v1.Commands
+	1,  // 18: sheaf.driver.v1.Driver.Fingerprint:output_type -> sheaf.driver.v1.FingerprintResponse
+	3,  // 19: sheaf.driver.v1.Driver.Prepare:output_type -> sheaf.driver.v1.PrepareResponse
+	5,  // 20: sheaf.driver.v1.Driver.Release:output_type -> sheaf.driver.v1.ReleaseResponse
+	8,  // 21: sheaf.driver.v1.Driver.Recover:output_type -> sheaf.driver.v1.RecoverResponse
+	20, // 22: sheaf.driver.v1.Driver.Execute:output_type -> sheaf.driver.v1.Events
+	18, // [18:23] is the sub-list for method output_type
+	13, // [13:18] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_driver_proto_init() }
@@ -1751,7 +1836,7 @@ func file_driver_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_driver_proto_rawDesc), len(file_driver_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   23,
+			NumMessages:   24,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -49,7 +49,11 @@ func (c *child) hasUncollectedFiles(clean bool) bool {
 func (t *slot) execute(e *execution) bool {
 	x := &driverpb.Exited{Execution: e.start.GetExecution(), ExitCode: -1}
 	startTime := time.Now()
-	c, err := t.start(e)
+	var c *child
+	feed, err := startFeeder(t.session.driver.shell(), e.start)
+	if err == nil {
+		c, err = t.start(e, feed)
+	}
 	reusable := true
 	if err != nil {
 		x.NotStarted, x.Error = true, err.Error()
@@ -57,6 +61,9 @@ func (t *slot) execute(e *execution) bool {
 		startTime = c.startTime
 		t.follow(e, c, x)
 		reusable = !c.orphansLeft
+	}
+	if err := feed.stop(); err != nil {
+		x.Error = cmp.Or(x.Error, err.Error())
 	}
 	t.session.guard.record(t.number, 0, nil)
 	t.leaveView(reusable)
@@ -75,8 +82,8 @@ func (t *slot) execute(e *execution) bool {
 	return keepSlot
 }
 
-// start forks the program into the slot's group and its view.
-func (t *slot) start(e *execution) (*child, error) {
+// start forks the program into the slot's group and its view. feed may be nil.
+func (t *slot) start(e *execution, feed *feeder) (*child, error) {
 	cfg, err := t.config(e.start.GetConfigJson())
 	if err != nil {
 		return nil, err
@@ -89,6 +96,9 @@ func (t *slot) start(e *execution) (*child, error) {
 	inPlace, foreground := cfg.WorkDir != "", shell != nil && shell.Stdin != nil
 	if foreground {
 		stdin = shell.Stdin
+	}
+	if feed != nil {
+		stdin = feed.reader
 	}
 	if err := beforeAttempt(shell, e.start.GetEnv()); err != nil {
 		return nil, err
@@ -207,11 +217,19 @@ func beforeAttempt(shell *launcher.Shell, env []string) error {
 	if shell == nil || shell.BeforeAttempt == nil {
 		return nil
 	}
-	partition, err := strconv.Atoi(getenv(env, "SHEAF_PARTITION_INDEX"))
+	partition, err := partitionIndex(env)
 	if err != nil {
-		return fmt.Errorf("read the partition's index: %w", err)
+		return err
 	}
 	return shell.BeforeAttempt(partition)
+}
+
+func partitionIndex(env []string) (int, error) {
+	partition, err := strconv.Atoi(getenv(env, "SHEAF_PARTITION_INDEX"))
+	if err != nil {
+		return 0, fmt.Errorf("read the partition's index: %w", err)
+	}
+	return partition, nil
 }
 
 // config parses a config block, unless it is that of the slot's last execution.

@@ -14,4 +14,14 @@ type Shell struct {
 	Cores int
 	// BeforeAttempt, if set, is called before each attempt starts, concurrently for several tasks. An error fails the attempt.
 	BeforeAttempt func(partition int) error
+	// OpenStdin, if set, returns the stdin of an attempt. It is called like BeforeAttempt.
+	OpenStdin func(partition int) (FileRange, error)
+}
+
+// FileRange is the first Header bytes of a file, followed by Length bytes from Offset on.
+type FileRange struct {
+	File                   *os.File // its offset is not used, so several ranges may share it
+	Header, Offset, Length int64
+	// Release is called when the task has ended. An error fails the attempt.
+	Release func() error
 }

@@ -24,6 +24,14 @@ func ForJob(j *sheaf.Job) (required int, feature string) {
 
 // commandsFeature names a feature of the job that requires [Commands], or returns "".
 func commandsFeature(j *sheaf.Job) string {
+	if s := j.Split; s != nil {
+		switch {
+		case s.Stdin:
+			return "jobs with stdin"
+		case s.Records == sheaf.RecordsFASTA || s.Records == sheaf.RecordsFASTQ || s.Records == sheaf.RecordsParquet:
+			return "jobs with " + s.Records + " records"
+		}
+	}
 	tasks := []*sheaf.Task{&j.Task}
 	if j.Reduce != nil {
 		tasks = append(tasks, &j.Reduce.Task)

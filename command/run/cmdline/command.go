@@ -16,6 +16,7 @@ import (
 type Options struct {
 	Env      map[string]string // of -env; the values may have placeholders
 	NoAppend bool              // a command without a placeholder does not get {}
+	Pipe     bool              // the items are on stdin, so {} names no file
 	// StagedOut is the template of the directory in which a partition of a Staged list writes its {out}.
 	StagedOut string
 }
@@ -51,11 +52,15 @@ func Parse(args []string, list *items.List, o Options) (*Command, error) {
 	if s.err != nil {
 		return nil, s.err
 	}
+	if o.Pipe && slices.ContainsFunc(slices.Concat(c.words(c.typed)...), part.isPath) {
+		return nil, sheaf.Invalid.New("{} names no file with -pipe: the piece is on stdin").
+			WithHint("write /dev/stdin, or {/} for the piece's name; or replace -pipe by -records KIND, which gives each task a file")
+	}
 	oneArgument := len(args) == 1 && c.needsShell(c.typed[0])
 	if oneArgument {
 		c.typed = append(defaultShell(), c.typed[0])
 	}
-	if list.Kind != items.None && !o.NoAppend && !slices.ContainsFunc(c.words(c.typed), word.hasPlaceholder) {
+	if list.Kind != items.None && !o.NoAppend && !o.Pipe && !slices.ContainsFunc(c.words(c.typed), word.hasPlaceholder) {
 		if err := c.appendItem(s.scan("{}"), oneArgument); err != nil {
 			return nil, err
 		}

@@ -161,11 +161,15 @@ func (c *Command) Split(plan *items.Plan, outDir func(partition int) string) (*s
 type position struct {
 	item, member int
 	outDir       string
+	shown        bool // to people: a piece has its name, not its temporary file
 }
 
 func (c *Command) value(p part, at position) string {
 	switch p.source {
 	case fromColumn:
+		if c.list.Kind == items.Pieces && p.modifier == modifier.None && !at.shown {
+			return c.list.Piece(at.item).Path
+		}
 		return p.modifier.Apply(c.list.Values(at.member)[p.column])
 	case fromRow:
 		values := slices.Clone(c.list.Values(at.member))

@@ -54,6 +54,9 @@ func (w word) hasPlaceholder() bool {
 // perMember reports whether each member of a batch or group has a value of its own.
 func (p part) perMember() bool { return p.source == fromColumn || p.source == fromRow }
 
+// isPath reports whether the part is a whole value, without a modifier.
+func (p part) isPath() bool { return p.source == fromColumn && p.modifier == modifier.None }
+
 // isItem reports whether the word is nothing but {}.
 func (w word) isItem() bool { return len(w) == 1 && w[0].source != literal && w[0].text == "{}" }
 

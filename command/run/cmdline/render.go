@@ -31,7 +31,7 @@ func (c *Command) Render(plan *items.Plan, partition int) string {
 		return quoteAll(c.Typed())
 	}
 	values := func(w word) (list []string) {
-		at := position{item: int(plan.Items(partition)[0]), outDir: c.list.OutDir()}
+		at := position{item: int(plan.Items(partition)[0]), outDir: c.list.OutDir(), shown: true}
 		for at.member = range plan.Members(partition) {
 			if list = append(list, c.expand(w, at)); !c.repeats(w) {
 				break
@@ -57,6 +57,10 @@ func (c *Command) Render(plan *items.Plan, partition int) string {
 	line := quoteAll(args)
 	if first := args[0]; quote(first) == first && (strings.Contains(first, "=") || slices.Contains(shellWords, first)) {
 		line = "env " + line
+	}
+	if c.list.Kind == items.Pieces {
+		piece := c.list.Piece(int(plan.Items(partition)[0]))
+		line = piece.Before + line + piece.After
 	}
 	if !c.usesOut {
 		return line

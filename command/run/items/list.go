@@ -24,7 +24,8 @@ const (
 	Lines              // lines of stdin
 	Rows               // rows of a table
 	Sweep              // combinations of parameters
-	Staged             // the job's own split finds the items, so the list is empty: URLs, pieces
+	Pieces             // parts of files on this machine, or of stdin
+	Staged             // the job's own split finds the items, so the list is empty: URLs
 )
 
 // Options say where the items come from. At most one of Args, Stdin, Rows and Sweep may be set.
@@ -60,6 +61,8 @@ type List struct {
 	base    string         // common directory of the listed paths, absolute
 	workDir string         // absolute
 	inOut   map[string]int // members that are stored below -o, by their path there
+
+	pieces []pieceItem
 
 	keys     []string // of each group or numbered batch
 	starts   []int32  // first member of each of them, and the end of the last
@@ -180,6 +183,9 @@ func (l *List) Values(member int) []string {
 
 // Files returns the paths of an item, or nil if the items are not files. The caller must not change them.
 func (l *List) Files(item int) []string {
+	if l.Kind == Pieces {
+		return l.pieces[item].files
+	}
 	if l.Kind != Files {
 		return nil
 	}
@@ -210,6 +216,9 @@ func (l *List) Key(item int) string { return l.keys[item] }
 func (l *List) ID(item int) string {
 	first, end := l.Members(item)
 	id := strings.Join(l.values[first*len(l.Columns):end*len(l.Columns)], "\x00")
+	if l.Kind == Pieces {
+		return id + "\x00" + l.pieces[item].ID
+	}
 	if l.keys != nil {
 		return l.keys[item] + "\x00" + id
 	}

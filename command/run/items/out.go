@@ -71,6 +71,8 @@ func (l *List) Out(item int) string {
 		return ""
 	case l.keys != nil:
 		return escapeName(l.keys[item])
+	case l.Kind == Pieces:
+		return l.pieces[item].out
 	case l.Kind == Sweep:
 		return l.assignments(item, escapeName)
 	case l.Kind != Files:

@@ -52,6 +52,26 @@ func (r rule) checkHeader(g *group, it *item) error {
 		WithHint("write the same header in every partition, or remove header from the output")
 }
 
+func isParquet(header string) bool {
+	return header != "" && dialect.BinaryFormat([]byte(header)) == dialect.Parquet
+}
+
+// checkParquet rejects the concatenation of a Parquet file with another file: readers would see only the last footer.
+func (r rule) checkParquet(g *group, it *item) error {
+	switch {
+	case it.file.Size == 0:
+	case g.item.file.Size == 0 && g.headerPartition == 0: // the first file with content
+		if r.header == 0 {
+			g.item.file.Header, g.headerPartition = it.file.Header, it.partition+1
+		}
+	case isParquet(it.file.Header) || isParquet(g.item.file.Header):
+		return sheaf.Conflict.Errorf("merge output %q: %q is a Parquet file, which is unreadable after concatenation",
+			r.name, output.Clip(it.file.Path)).WithField("output." + r.name).
+			WithHint(`write merge = "none", or name each file after its partition; Parquet readers take a directory as one table`)
+	}
+	return nil
+}
+
 // quoteHeader formats a header for a message.
 func quoteHeader(header string) string {
 	if header == "" {

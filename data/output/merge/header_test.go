@@ -134,3 +134,28 @@ func TestDifferentHeaders(t *testing.T) {
 		}
 	}
 }
+
+// Concatenated Parquet files were unreadable, and the run succeeded.
+func TestConcatRejectsParquet(t *testing.T) {
+	const parquet = "PAR1\x15"
+	for _, c := range []struct {
+		headers  []string // "-" is an empty file
+		rejected bool
+	}{
+		{[]string{parquet, parquet}, true}, {[]string{"-", parquet, ""}, true}, {[]string{"", parquet}, true},
+		{[]string{"-", parquet, "-"}, false}, {[]string{"", "-", ""}, false},
+	} {
+		var list []Partition
+		for i, header := range c.headers {
+			f := sheaf.File{Output: "o", Path: "t", Size: 20, SHA256: emptyDigest, Header: header}
+			if header == "-" {
+				f.Size, f.Header = 0, ""
+			}
+			list = append(list, Partition{Index: i, Attempt: 1, Node: "n", Files: []sheaf.File{f}})
+		}
+		_, _, err := runMerge(t, []sheaf.Output{{Name: "o", Merge: sheaf.MergeConcat}}, list, 0)
+		if (err != nil) != c.rejected || err != nil && !strings.Contains(err.Error(), "is a Parquet file") {
+			t.Errorf("%q: got %v, want rejected: %v", c.headers, err, c.rejected)
+		}
+	}
+}

@@ -183,7 +183,7 @@ func (m *merger) addPartition(byName map[string]int, p *Partition, dst *sorter) 
 			}
 			if m.rules[o].header > 0 {
 				output.TrimHeader(&it.file, m.rules[o].header)
-			} else {
+			} else if m.rules[o].merge != sheaf.MergeConcat || !isParquet(f.Header) {
 				it.file.Header, it.file.NoNewline = "", false
 			}
 			links.annotate(&it)

@@ -120,6 +120,9 @@ func (m *merger) addDuplicate(g *group, it *item, keep func(*item) error) error 
 		if it.file.Link != "" {
 			return nil
 		}
+		if err := r.checkParquet(g, it); err != nil {
+			return err
+		}
 		if r.header > 0 {
 			if err := r.checkHeader(g, it); err != nil {
 				return err

@@ -1,0 +1,251 @@
+package pieces
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+
+	"github.com/zeebo/xxh3"
+
+	"github.com/sheaf-run/agent/data/records"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// spoolBuffer is the size of the reads from a stream.
+const spoolBuffer = 1 << 20
+
+// file is a file or stream that is cut.
+type file struct {
+	name   string
+	item   int         // in the list of files; -1 for stdin
+	info   os.FileInfo // of the file when it was first opened
+	spool  *os.File    // the content, if it is a stream or was decompressed as a whole
+	digest string      // of a stream
+
+	size       int64 // of the file or its spool
+	compressed bool
+	kind       string
+	header     int
+
+	pieces   []sheaf.Piece
+	warnings []string
+}
+
+// createTemp returns a file without a name, so that nothing is left of it after a kill.
+func createTemp() (*os.File, error) {
+	f, err := os.CreateTemp("", "sheaf-spool-")
+	if err != nil {
+		return nil, tempError(err)
+	}
+	if err := os.Remove(f.Name()); err != nil {
+		return nil, errors.Join(tempError(err), f.Close())
+	}
+	return f, nil
+}
+
+func tempError(err error) error {
+	return sheaf.Unavailable.Errorf("write a temporary file: %v", err).WithHint("set TMPDIR to a directory with enough free space")
+}
+
+// tempWriter marks the errors of writing to a temporary file.
+type tempWriter struct{ file *os.File }
+
+func (w tempWriter) Write(b []byte) (int, error) {
+	n, err := w.file.Write(b)
+	if err != nil {
+		err = tempError(err)
+	}
+	return n, err
+}
+
+// spoolStream copies a stream to a temporary file. If ctx ends, a read may be left waiting until the process exits.
+func (f *file) spoolStream(ctx context.Context, in io.Reader) (err error) {
+	if f.spool, err = createTemp(); err != nil {
+		return err
+	}
+	var size int64
+	hash, done := xxh3.New(), make(chan error, 1)
+	to := io.MultiWriter(tempWriter{f.spool}, hash)
+	go func() {
+		var err error
+		size, err = io.CopyBuffer(to, struct{ io.Reader }{in}, make([]byte, spoolBuffer))
+		done <- err
+	}()
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case err := <-done:
+		f.size, f.digest = size, fmt.Sprintf("%x", hash.Sum128().Bytes())
+		return err
+	}
+}
+
+// open opens the content. It fails if the file has changed since it was first opened.
+func (f *file) open() (*os.File, error) {
+	if f.spool != nil {
+		return f.spool, nil
+	}
+	in, err := os.Open(f.name)
+	if err != nil {
+		return nil, err
+	}
+	if err := f.checkUnchanged(in); err != nil {
+		return nil, errors.Join(err, in.Close())
+	}
+	return in, nil
+}
+
+func (f *file) checkUnchanged(in *os.File) error {
+	now, err := in.Stat()
+	if err == nil && (now.Size() != f.info.Size() || !now.ModTime().Equal(f.info.ModTime())) {
+		return sheaf.Conflict.Errorf("%q changed while its pieces were read", f.name).
+			WithHint("run the command on a file that does not change, or pipe the file into it")
+	}
+	return err
+}
+
+// release closes what open returned. It fails if the file has changed.
+func (f *file) release(in *os.File) error {
+	if in == f.spool {
+		return nil
+	}
+	return errors.Join(f.checkUnchanged(in), in.Close())
+}
+
+func (f *file) source(in *os.File) records.Source {
+	return records.Source{Name: f.name, Size: f.size, ReaderAt: in,
+		Range: func(from, to int64) io.ReadCloser { return io.NopCloser(io.NewSectionReader(in, from, to-from)) }}
+}
+
+// stat records the state of a file, or spools it if it is a pipe, as that of <(…).
+func (f *file) stat(ctx context.Context) (err error) {
+	if f.info, err = os.Stat(f.name); err != nil {
+		return err
+	}
+	if f.info.IsDir() {
+		return sheaf.Invalid.New("it is a directory").WithHint("match only files; 'DIR/**' matches those in a directory")
+	}
+	if f.size = f.info.Size(); f.info.Mode().IsRegular() && f.size > 0 { // files in /proc have content, but no size
+		return nil
+	}
+	in, err := os.Open(f.name)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = in.Close() }() // only read
+	if f.info.Mode().IsRegular() {
+		if n, _ := in.Read(make([]byte, 1)); n == 0 { // an empty file needs no spool
+			return nil
+		}
+		return f.spoolStream(ctx, io.NewSectionReader(in, 0, 1<<62))
+	}
+	return f.spoolStream(ctx, in)
+}
+
+// inspect finds the format of a file, one of so many.
+func (f *file) inspect(ctx context.Context, o *Options, files int) error {
+	if f.spool == nil {
+		if err := f.stat(ctx); err != nil {
+			return err
+		}
+	}
+	in, err := f.open()
+	if err != nil {
+		return err
+	}
+	src := f.source(in)
+	defer func() {
+		if in != f.spool { // also a spool that its decompressed content has replaced
+			_ = in.Close() // only read
+		}
+	}()
+	if f.kind = o.Kind; f.kind == "" {
+		if f.kind, err = records.DetectKind(ctx, src); err != nil {
+			return err
+		}
+	}
+	if err := f.applyOptions(o); err != nil {
+		return err
+	}
+	compression, inBlocks := src.Compression()
+	// An ordinary compressed file is one piece. That is fine only if other files keep the other tasks busy.
+	if f.compressed = compression != ""; !f.compressed || inBlocks || files >= o.Tasks && files > 1 {
+		return nil
+	}
+	content, err := createTemp()
+	if err != nil {
+		return err
+	}
+	f.spool, f.compressed = content, false
+	if err := src.Decompress(ctx, tempWriter{content}); err != nil {
+		return err
+	}
+	f.size, err = content.Seek(0, io.SeekCurrent)
+	return err
+}
+
+// applyOptions sets the header, and rejects the options that do not suit the kind of records.
+func (f *file) applyOptions(o *Options) error {
+	if o.Header != nil {
+		f.header = *o.Header
+	} else if f.kind == sheaf.RecordsCSV {
+		f.header = 1
+	}
+	switch {
+	case f.kind == sheaf.RecordsParquet && o.Pipe:
+		return sheaf.Invalid.New("a Parquet file cannot be read from stdin, because readers begin at its end").
+			WithHint("replace -pipe by -records parquet, and write {} for the piece")
+	case f.header > 0 && (f.kind == sheaf.RecordsParquet || f.kind == sheaf.RecordsFASTA || f.kind == sheaf.RecordsFASTQ):
+		return sheaf.Invalid.Errorf("-header is set, but %s has no header lines", f.kind).WithHint("leave it out")
+	case f.kind != sheaf.RecordsCSV && (o.Separator != "" || o.Quotes != ""):
+		return sheaf.Invalid.Errorf("-separator and -quotes are for CSV, but its records are %s", f.kind).WithHint("add -records csv")
+	}
+	return nil
+}
+
+// find finds the pieces of a file. An empty file has none.
+func (f *file) find(ctx context.Context, o *Options, maxBytes int64) (err error) {
+	if f.size == 0 && f.kind != sheaf.RecordsParquet {
+		return nil
+	}
+	in, err := f.open()
+	if err != nil {
+		return err
+	}
+	defer func() { err = cmp.Or(f.release(in), err) }()
+	src := f.source(in)
+	if !f.compressed {
+		stem, ext := records.PieceName(f.name) // a name with .gz would prevent seeking
+		src.Name = stem + ext
+	}
+	found, warnings, err := records.Find(ctx, src,
+		records.Rule{Kind: f.kind, Header: f.header, MaxBytes: maxBytes, MaxPieces: maxPieces, Settings: o.Settings})
+	if err != nil {
+		return err
+	}
+	f.warnings = warnings
+	return found.Each(func(p *sheaf.Piece) error {
+		f.pieces = append(f.pieces, *p)
+		return nil
+	})
+}
+
+// flagNames turns the arguments of a jobspec in a hint into flags.
+var flagNames = strings.NewReplacer(`write records = "lines"`, "add -records lines", `set records to "parquet"`, "use -records parquet",
+	"set records to", "set -records to", "leave records out", "leave -pipe and -records out", "max_bytes", "-max-bytes",
+	"correct header", "correct -header")
+
+// withFlagHint rewrites an error of package records for a user who typed flags.
+func withFlagHint(err error) error {
+	var e *sheaf.Error
+	if !errors.As(err, &e) || !strings.HasPrefix(e.Field, "split.") {
+		return err
+	}
+	rewritten := *e
+	rewritten.Field, rewritten.Hint, rewritten.Limit = "", flagNames.Replace(e.Hint), flagNames.Replace(e.Limit)
+	return &rewritten
+}

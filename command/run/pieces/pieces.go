@@ -1,0 +1,276 @@
+// Package pieces cuts the files of `agent run`, or its stdin, between records. The pieces become ordinary items, so {out}, -resume and
+// the summary treat them as they treat files. A piece of a plain file on a task's stdin is never copied; others are written to a
+// temporary file for as long as their task runs.
+package pieces
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strconv"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/run/items"
+	"github.com/sheaf-run/agent/data/dialect"
+	"github.com/sheaf-run/agent/data/records"
+	"github.com/sheaf-run/agent/internal/launcher"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+const (
+	// piecesPerTask is how many pieces the default size gives each task that runs at a time, so that all end at about the same time.
+	piecesPerTask = 4
+	// minDefaultBytes is the smallest default size: a few lines stay together. With a header it is minTableBytes, so that the header fits.
+	minDefaultBytes, minTableBytes = 4 << 10, 64 << 10
+	// compressionRatio estimates the content of a compressed file for the default size. It is typical of sequences and tables.
+	compressionRatio = 4
+	// cutConcurrency is how many files are read concurrently to find their records.
+	cutConcurrency = 8
+	// maxPieces bounds the memory of the list to some 500 MB.
+	maxPieces = 1_000_000
+)
+
+// Options say how to cut.
+type Options struct {
+	Pipe     bool   // tasks read their piece from stdin; otherwise {} is a file
+	Kind     string // of the records; "" detects it for each file
+	MaxBytes int64  // 0 chooses a size that keeps all tasks busy
+	Header   *int   // lines that each piece begins with; nil is 1 for CSV, and 0 otherwise
+	dialect.Settings
+	Tasks int       // how many run at a time
+	Stdin io.Reader // cut if the list has no files
+}
+
+// Set holds the pieces of a run. Its methods may be called concurrently for different items.
+type Set struct {
+	Warnings []string
+
+	options Options
+	list    *items.List
+	files   []*file
+	pieces  []*sheaf.Piece // by item
+	dir     string         // for the files of {}; "" with Pipe
+}
+
+// Cut replaces the files of a list by their pieces. The caller must close the set.
+func Cut(ctx context.Context, list *items.List, o Options) (*Set, error) {
+	s := &Set{options: o, list: list}
+	if err := s.cut(ctx); err != nil {
+		return nil, errors.Join(err, s.Close())
+	}
+	return s, nil
+}
+
+func (s *Set) cut(ctx context.Context) (err error) {
+	if err := s.addFiles(ctx); err != nil {
+		return err
+	}
+	maxBytes := cmp.Or(s.options.MaxBytes, s.defaultSize())
+	if err := s.eachFile(ctx, func(ctx context.Context, f *file) error { return f.find(ctx, &s.options, maxBytes) }); err != nil {
+		return err
+	}
+	if !s.options.Pipe {
+		if s.dir, err = os.MkdirTemp("", "sheaf-pieces-"); err != nil {
+			return tempError(err)
+		}
+		if s.dir, err = filepath.Abs(s.dir); err != nil {
+			return err
+		}
+	}
+	return s.listPieces(maxBytes)
+}
+
+// addFiles inspects the files of the list, or spools stdin.
+func (s *Set) addFiles(ctx context.Context) error {
+	if s.list.Kind == items.None {
+		f := &file{name: "stdin", item: -1}
+		s.files = append(s.files, f)
+		if err := f.spoolStream(ctx, s.options.Stdin); err != nil {
+			return err
+		}
+	} else {
+		for i := range s.list.Len() {
+			s.files = append(s.files, &file{name: s.list.Files(i)[0], item: i})
+		}
+	}
+	return s.eachFile(ctx, func(ctx context.Context, f *file) error { return f.inspect(ctx, &s.options, len(s.files)) })
+}
+
+func (s *Set) eachFile(ctx context.Context, do func(context.Context, *file) error) error {
+	g, groupCtx := errgroup.WithContext(ctx)
+	g.SetLimit(cutConcurrency)
+	for _, f := range s.files {
+		g.Go(func() error {
+			if err := groupCtx.Err(); err != nil {
+				return err
+			}
+			if err := do(groupCtx, f); err != nil {
+				return fmt.Errorf("cut %q: %w", f.name, withFlagHint(err))
+			}
+			return nil
+		})
+	}
+	return g.Wait()
+}
+
+// defaultSize returns a size of pieces that keeps all tasks busy.
+func (s *Set) defaultSize() int64 {
+	total, smallest := int64(0), int64(minDefaultBytes)
+	for _, f := range s.files {
+		if total += f.size; f.compressed {
+			total += (compressionRatio - 1) * f.size
+		}
+		if f.header > 0 {
+			smallest = minTableBytes
+		}
+	}
+	size := total / int64(piecesPerTask*max(s.options.Tasks, 1))
+	return min(max(size+size/64, smallest), records.DefaultMaxBytes) // pieces are not quite full, and the rest should not be one more
+}
+
+// listPieces puts the pieces into the list.
+func (s *Set) listPieces(maxBytes int64) error {
+	var list []items.Piece
+	var pieces []*sheaf.Piece
+	var report records.Report
+	owners := map[string]string{} // the file whose pieces have a name
+	for _, f := range s.files {
+		stem, ext := records.PieceName(filepath.ToSlash(f.name))
+		if other, taken := owners[stem+"\x00"+ext]; taken && other != f.name {
+			return sheaf.Invalid.Errorf("the pieces of %q and %q would have the same names", other, f.name).
+				WithHint("leave one of them out")
+		}
+		owners[stem+"\x00"+ext] = f.name
+		report.NoteDialect(f.name, f.warnings)
+		stem, ext = records.PieceName(filepath.Base(f.name))
+		for n := range f.pieces {
+			if len(list) == maxPieces {
+				return sheaf.TooLarge.New("there are too many pieces").WithLimitf("%d pieces", maxPieces).WithHint("raise -max-bytes")
+			}
+			p := &f.pieces[n]
+			if s.options.MaxBytes > 0 || p.Size() > records.DefaultMaxBytes {
+				report.NotePiece(f.name, p, maxBytes)
+			}
+			item := items.Piece{File: f.item, Name: fmt.Sprintf("%s.%06d%s", stem, n, ext),
+				ID: fmt.Sprintf("%s %d %d %d", f.digest, p.Header, p.Offset, p.Length)}
+			if s.dir != "" {
+				item.Path = filepath.Join(s.dir, strconv.Itoa(len(list)), item.Name)
+			}
+			item.Before, item.After = s.describe(f, p)
+			list, pieces = append(list, item), append(pieces, p)
+		}
+	}
+	s.list.SetPieces(list)
+	s.pieces, s.Warnings = pieces, report.Warnings()
+	return nil
+}
+
+// describe returns the text around a command that shows where its piece comes from: a pipe that works when pasted, or else a comment.
+func (s *Set) describe(f *file, p *sheaf.Piece) (before, after string) {
+	name := output.ShellQuote(f.name)
+	switch {
+	case p.IsParquet():
+		return "", fmt.Sprintf(" # %d rows from row %d of %q", p.RowGroups.Rows, p.RowGroups.FirstRow, f.name)
+	case !s.options.Pipe || f.spool != nil || f.compressed || !isPrintable(f.name):
+		return "", fmt.Sprintf(" # %d bytes from byte %d of %q", p.Length, p.Offset, f.name)
+	case p.Offset == p.Header:
+		return fmt.Sprintf("head -c %d %s | ", p.Size(), name), ""
+	}
+	before = fmt.Sprintf("tail -c +%d %s | head -c %d", p.Offset+1, name, p.Length)
+	if p.Header > 0 {
+		before = fmt.Sprintf("{ head -c %d %s; %s; }", p.Header, name, before)
+	}
+	return before + " | ", ""
+}
+
+func isPrintable(s string) bool {
+	for _, r := range s {
+		if r == '\uFFFD' || !strconv.IsPrint(r) {
+			return false
+		}
+	}
+	return true
+}
+
+func (s *Set) file(item int) *file { return s.files[max(s.list.Piece(item).File, 0)] }
+
+// OpenStdin returns the stdin of an item's task.
+func (s *Set) OpenStdin(ctx context.Context, item int) (launcher.FileRange, error) {
+	f, p := s.file(item), s.pieces[item]
+	in, err := f.open()
+	if err != nil {
+		return launcher.FileRange{}, err
+	}
+	if p.Compression == "" {
+		return launcher.FileRange{File: in, Header: p.Header, Offset: p.Offset, Length: p.Length,
+			Release: func() error { return f.release(in) }}, nil
+	}
+	out, err := createTemp()
+	if err != nil {
+		return launcher.FileRange{}, errors.Join(err, f.release(in))
+	}
+	if err := errors.Join(records.Write(ctx, tempWriter{out}, f.source(in), p), f.release(in)); err != nil {
+		return launcher.FileRange{}, errors.Join(fmt.Errorf("decompress %q: %w", f.name, err), out.Close())
+	}
+	return launcher.FileRange{File: out, Length: p.Size(), Release: out.Close}, nil
+}
+
+// Stage writes the file that {} stands for, before each attempt of an item.
+func (s *Set) Stage(ctx context.Context, item int) (err error) {
+	f, path := s.file(item), s.list.Piece(item).Path
+	if path == "" {
+		return nil
+	}
+	in, err := f.open()
+	if err != nil {
+		return err
+	}
+	defer func() { err = cmp.Or(f.release(in), err) }()
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return tempError(err)
+	}
+	out, err := os.Create(path)
+	if err != nil {
+		return tempError(err)
+	}
+	if err := errors.Join(records.Write(ctx, tempWriter{out}, f.source(in), s.pieces[item]), out.Close()); err != nil {
+		return fmt.Errorf("write a piece of %q: %w", f.name, err)
+	}
+	return nil
+}
+
+// Finish removes the file of an item whose task has ended. Whatever else the task wrote there stays, and Close reports it.
+func (s *Set) Finish(item int) {
+	if path := s.list.Piece(item).Path; path != "" {
+		_, _ = os.Remove(path), os.Remove(filepath.Dir(path)) // the task may have removed it
+	}
+}
+
+// Close removes the temporary files. It returns an error if tasks wrote their results next to them. s may be nil.
+func (s *Set) Close() error {
+	if s == nil {
+		return nil
+	}
+	for _, f := range s.files {
+		if f.spool != nil {
+			_ = f.spool.Close() // it has no name
+		}
+	}
+	if s.dir == "" {
+		return nil
+	}
+	for item := range s.pieces {
+		s.Finish(item)
+	}
+	if err := os.Remove(s.dir); err != nil {
+		return sheaf.Invalid.Errorf("the command wrote files next to its pieces, which are temporary: they are in %s", s.dir).
+			WithHint("add -o DIR, and name the output with {out}")
+	}
+	return nil
+}

@@ -1,0 +1,66 @@
+package stage
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// Stdin is the standard input of a task: the first Header bytes of a file on this host, then Length bytes from Offset on.
+type Stdin struct {
+	Host                   string
+	Header, Offset, Length int64
+
+	path, identity string // of the original file; empty if Host is a copy
+}
+
+// stageStdin provides a piece or a whole file as standard input. It copies only what is remote or compressed.
+func (l *layout) stageStdin(input *inputDir, rel string, a *sheaf.Atom) (err error) {
+	dir, name := splitPath(rel)
+	piece := sheaf.Piece{File: name, Identity: a.Identity, Length: a.Size}
+	if sheaf.IsPiece(a.Identity) {
+		if piece, err = sheaf.ParsePiece(a.Identity); err != nil {
+			return err
+		}
+	}
+	rel = joinPath(dir, piece.File)
+	if host, ok := input.in.Source.Local(rel); ok && piece.Compression == "" && strings.HasPrefix(piece.Identity, "stat:") {
+		l.tree.Stdin = &Stdin{Host: host, Header: piece.Header, Offset: piece.Offset, Length: piece.Length,
+			path: input.treePath(rel), identity: piece.Identity}
+		return l.tree.Stdin.verify()
+	}
+	f, err := l.openPart(input, rel, piece.Identity)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = f.Close() }() // only read
+	dst, err := os.OpenFile(filepath.Join(l.tree.dir, "stdin"), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(l.writePiece(dst, f, &piece), f.Check(), dst.Close()); err != nil {
+		return fmt.Errorf("read %q: %w", a.Path, err)
+	}
+	l.tree.Bytes += piece.Size()
+	l.tree.Stdin = &Stdin{Host: dst.Name(), Length: piece.Size()}
+	return nil
+}
+
+// verify checks that the original file is still that of the split. s may be nil.
+func (s *Stdin) verify() error {
+	if s == nil || s.identity == "" {
+		return nil
+	}
+	var st unix.Stat_t
+	if err := unix.Lstat(s.Host, &st); err != nil {
+		return stageError(s.path, err)
+	}
+	_, err := checkIdentity(s.path, s.identity, &st)
+	return err
+}
