@@ -32,14 +32,24 @@ func TestMain(m *testing.M) {
 	if handled, code := builtin.PluginMain(os.Args[1:]); handled {
 		os.Exit(code)
 	}
+	state, err := os.MkdirTemp("", "state-") // of local runs
+	if err == nil {
+		err = os.Setenv("XDG_STATE_HOME", state)
+	}
+	if err != nil {
+		panic(err)
+	}
 	// memberlist's last probe over TCP outlives Shutdown.
-	leaktest.Main(m, goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode"))
+	code := leaktest.Run(m, goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode"))
+	_ = os.RemoveAll(state) // it only takes space
+	os.Exit(code)
 }
 
 // startDev runs `agent dev` with these flags until the test ends, and points the environment at it.
 func startDev(t *testing.T, flags ...string) {
 	t.Helper()
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
+	t.Setenv("XDG_STATE_HOME", t.TempDir())
 	t.Setenv("SHEAF_ADDR",
 		startAgent(t,
 			append([]string{"dev", "-http-port", "0", "-rpc-port", "0", "-gossip-port", "0", "-log-level", "error"}, flags...)...))

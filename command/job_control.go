@@ -79,6 +79,12 @@ func (e *env) jobRetry() *cobra.Command {
 			req.Failed = !req.Lost && req.Partitions == nil
 			return client.Retry(ctx, run, req)
 		})
+	c.PreRunE = func(_ *cobra.Command, args []string) error {
+		if last := e.conn.LocalRun(args[0]); last != nil {
+			return exit.Usagef("cannot retry %s: it is a local run\nrepeat its command with -only-failed after `agent run`", last.Run)
+		}
+		return nil
+	}
 	c.Flags().BoolVar(&req.Failed, "failed", false, "retry the failed and cancelled partitions (default)")
 	c.Flags().BoolVar(&req.Lost, "lost", false, "retry the partitions whose outputs were lost")
 	c.Flags().StringVar(&partitions, "partition", "", "retry the partitions in `LIST`, for example 3,7-9")

@@ -25,6 +25,7 @@ type collector struct {
 	// These belong to the partition whose output is being printed.
 	tag                    string
 	stdoutLine, stderrLine resulttable.LastLine
+	replayBuffer           []byte
 
 	// After Ctrl-C, finish may run while follow is blocked on stdout. So mu is never held during a write to the console.
 	mu           sync.Mutex
@@ -46,6 +47,7 @@ func (r *Runner) newCollector() *collector {
 	if r.hasTable() {
 		c.table = newResultTable(r.list.Len())
 	}
+	c.countFinished()
 	return c
 }
 
@@ -66,7 +68,9 @@ func (c *collector) follow(ctx context.Context, s submission) error {
 		defer c.console.showBar(ctx)()
 	}
 	f := progress.Follower{Client: s.client, Run: s.id, Unordered: c.outputFlags.unordered && !c.once(), Live: c.failureFlags.retries == 0,
-		Ended: c.ended, Output: c.output, Printed: c.printed, BeforeLongLog: s.beforeLongLog}
+		Ended: func(e api.Ended) error {
+			return c.ended(followCtx, s, e)
+		}, Output: c.output, Printed: c.printed, BeforeLongLog: s.beforeLongLog}
 	if err := f.Follow(followCtx); err != nil {
 		return err
 	}
@@ -77,8 +81,8 @@ func (c *collector) follow(ctx context.Context, s submission) error {
 	return err
 }
 
-// ended commits or discards the {out} of a partition, as soon as it has ended.
-func (c *collector) ended(e api.Ended) error {
+// ended commits or discards the {out} of a partition, as soon as it has ended, and records a success.
+func (c *collector) ended(ctx context.Context, s submission, e api.Ended) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.finished {
@@ -90,12 +94,13 @@ func (c *collector) ended(e api.Ended) error {
 		if c.command.UsesOut() {
 			c.out.Discard(e.Partition)
 		}
-	} else if _, err := c.commitOut(e.Partition); err != nil {
+	} else if outputs, err := c.commitOut(e.Partition); err != nil {
 		c.counts.Failed++
 		c.commitErrors[e.Partition] = err
 		c.stop(errOutput)
 	} else {
 		c.counts.Succeeded++
+		c.record(ctx, s, e, outputs)
 	}
 	c.console.setCounts(c.counts)
 	return nil
@@ -103,6 +108,7 @@ func (c *collector) ended(e api.Ended) error {
 
 // output prints a chunk of a partition's output.
 func (c *collector) output(partition int, stderr bool, data []byte) error {
+	c.replayBefore(partition)
 	switch {
 	case stderr:
 		_, _ = c.stderrLine.Write(data) // it never fails

@@ -32,6 +32,9 @@ func (r *Runner) listItems(ctx context.Context, args, command []string) (list *i
 	case len(args) == 0 && len(o.Sweep) == 0 && !isTerminal(r.UI.Stdin) && (f.needItems() || cmdline.HasPlaceholder(words...)):
 		r.fromStdin, o.Stdin = true, r.UI.Stdin
 	}
+	if err := r.prepareResume(&o, command); err != nil {
+		return nil, err
+	}
 	if list, err = items.Read(ctx, o); err != nil {
 		return nil, err
 	}

@@ -12,6 +12,9 @@ var rerunFlag = regexp.MustCompile(`^--?(resume|only-failed)(=|$)`)
 
 // hintRerun prints the user's command with a flag added.
 func (r *Runner) hintRerun(purpose, flag string) {
+	if r.journal == nil {
+		return
+	}
 	if line := rerunCommand(r.UI.Args, flag); len(line) <= maxCommandBytes {
 		r.UI.Hintf("%s: %s", purpose, line)
 	} else { // the shell has expanded a glob

@@ -19,7 +19,9 @@ import (
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/cmdline"
 	"github.com/sheaf-run/agent/command/run/items"
+	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/outdir"
+	"github.com/sheaf-run/agent/command/statedir"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -37,11 +39,14 @@ type Runner struct {
 	taskFlags    taskFlags
 	failureFlags failureFlags
 	outputFlags  outputFlags
+	resumeFlags  resumeFlags
 	fileFlags    fileFlags
 
 	// The steps of Run set these, in this order.
 	target    target
-	fromStdin bool // the items are read from stdin
+	state     *statedir.Dir    // of the command; nil if the run cannot be resumed
+	journal   *journal.Journal // likewise
+	fromStdin bool             // the items are read from stdin
 	list      *items.List
 	command   *cmdline.Command
 	plan      *items.Plan // the job's partitions; nil for a staged list
@@ -55,6 +60,7 @@ func (r *Runner) Bind(flags *pflag.FlagSet) {
 	r.taskFlags.bind(flags)
 	r.failureFlags.bind(flags)
 	r.outputFlags.bind(flags)
+	r.resumeFlags.bind(flags)
 }
 
 // Run runs the command after "--" on the items before it, or else the jobs of a file.
@@ -71,6 +77,7 @@ func (r *Runner) Run(c *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
+	defer r.closeJournal()
 	if r.list, err = r.listItems(ctx, args[:dash], args[dash:]); err != nil {
 		return err
 	}
@@ -78,10 +85,10 @@ func (r *Runner) Run(c *cobra.Command, args []string) error {
 		return err
 	}
 	r.warnIgnored(c)
-	if r.list.Kind != items.Staged {
-		r.plan = r.command.Plan(nil)
-	}
 	if r.outputFlags.dryRun {
+		if err := r.planItems(); err != nil {
+			return err
+		}
 		return r.printCommands()
 	}
 	defer r.warnUnreadStdin()
@@ -92,7 +99,7 @@ func (r *Runner) checkFlags(flags *pflag.FlagSet) (err error) {
 	if r.target, err = r.newTarget(); err != nil {
 		return err
 	}
-	return errors.Join(r.itemFlags.check(flags), r.taskFlags.check(r.UI, flags), r.failureFlags.check(flags))
+	return errors.Join(r.itemFlags.check(flags), r.taskFlags.check(r.UI, flags), r.failureFlags.check(flags), r.resumeFlags.check())
 }
 
 // once reports whether there are no items, so that the command runs once.
@@ -113,7 +120,7 @@ func (r *Runner) warnIgnored(c *cobra.Command) {
 	}
 }
 
-// execute runs the planned partitions, and returns the outcome.
+// execute plans and runs the partitions, and returns the outcome.
 func (r *Runner) execute(ctx context.Context) (err error) {
 	if err := r.checkProgram(); err != nil {
 		return err
@@ -122,6 +129,9 @@ func (r *Runner) execute(ctx context.Context) (err error) {
 		return err
 	}
 	defer r.closeOutDir()
+	if err := r.planItems(); err != nil {
+		return err
+	}
 	c := r.newCollector()
 	if r.plan == nil || r.plan.Len() > 0 {
 		var job *sheaf.Job
@@ -130,5 +140,6 @@ func (r *Runner) execute(ctx context.Context) (err error) {
 		}
 		err = r.target.run(ctx, job, c.follow)
 	}
+	c.endReplay(ctx)
 	return c.finish(ctx, err)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/sheaf-run/agent/command/localagent"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/plan"
+	"github.com/sheaf-run/agent/command/statedir"
 	"github.com/sheaf-run/agent/internal/launcher"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -56,7 +57,13 @@ func (t localTarget) run(ctx context.Context, job *sheaf.Job, follow func(contex
 	if t.command.UsesOut() {
 		shell.BeforeAttempt = t.prepareOut
 	}
-	return t.WithAgent(ctx, job, localagent.Options{Shell: shell}, func(a *localagent.Agent) error {
+	opts := localagent.Options{Shell: shell}
+	state, err := statedir.OpenTemporary()
+	if err == nil { // otherwise only `last` does not work
+		defer state.Close()
+		opts.DataDir = state.AgentDir()
+	}
+	return t.WithAgent(ctx, job, opts, func(a *localagent.Agent) error {
 		if err := t.checkFit(ctx, a.Client, job); err != nil {
 			return err
 		}
@@ -67,6 +74,9 @@ func (t localTarget) run(ctx context.Context, job *sheaf.Job, follow func(contex
 		reply, err := a.Client.Submit(ctx, api.SubmitRequest{ID: id, Job: *job})
 		if err != nil {
 			return err
+		}
+		if state != nil {
+			state.SaveLast(reply.Run, a.Address)
 		}
 		return follow(ctx, submission{client: a.Client, id: string(reply.Run.ID), beforeLongLog: untune})
 	})

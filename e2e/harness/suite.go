@@ -87,6 +87,9 @@ func (s Suite) run(m *testing.M) (code int, err error) {
 	if err := errors.Join(os.Chmod(Dir, 0o755), Build(Binary, Module)); err != nil {
 		return 0, err
 	}
+	if err := os.Setenv("XDG_STATE_HOME", filepath.Join(Dir, "state")); err != nil { // local runs write there
+		return 0, err
+	}
 	if s.Containerd {
 		if Containerd, err = containerdtest.Start(); err != nil {
 			return 0, err

@@ -16,7 +16,10 @@ const exitTimeout = time.Minute
 
 // Main runs a package's tests and exits. It fails if the tests pass but goroutines are still running, except for
 // ignored ones.
-func Main(m *testing.M, ignore ...goleak.Option) {
+func Main(m *testing.M, ignore ...goleak.Option) { os.Exit(Run(m, ignore...)) }
+
+// Run is like Main, but returns the exit code.
+func Run(m *testing.M, ignore ...goleak.Option) int {
 	code := m.Run()
 	if code == 0 {
 		if err := findLeaks(exitTimeout, ignore...); err != nil {
@@ -24,7 +27,7 @@ func Main(m *testing.M, ignore ...goleak.Option) {
 			code = 1
 		}
 	}
-	os.Exit(code)
+	return code
 }
 
 // findLeaks waits until no goroutine is running, for at most the given time, and returns an error with the remaining ones.

@@ -62,15 +62,16 @@ type Journal struct {
 	notes    []string        // follow the first line
 	warnings []string
 
-	plan    Plan
-	states  []State         // by item
-	printed bool            // tasks of the earlier run wrote to stdout
-	repeats map[int32]int64 // member.Repeat by item, where it is not 0
-	started int64
-	code    []*codeFile
-	watched []*codeFile // the part of code that tasks may write to
-	stdout  stdoutStore
-	outputs map[uint64]bool // hashes of the outputs that count; nil if no others can exist
+	plan     Plan
+	states   []State         // by item
+	finished int             // successes that count
+	printed  bool            // tasks of the earlier run wrote to stdout
+	repeats  map[int32]int64 // member.Repeat by item, where it is not 0
+	started  int64
+	code     []*codeFile
+	watched  []*codeFile // the part of code that tasks may write to
+	stdout   stdoutStore
+	outputs  map[uint64]bool // hashes of the outputs that count; nil if no others can exist
 
 	file          *os.File // nil if nothing more can be recorded
 	buf           []byte
@@ -169,8 +170,8 @@ func (h *history) close() {
 	*h = history{}
 }
 
-// Record notes that the task of some units has succeeded. outputs are the names of its files below Code.OutDir, and stdout writes its stdout. If the
-// journal cannot be written, the run continues with a warning.
+// Record notes that the task of some units has succeeded. outputs are the names of its files below Code.OutDir, and stdout writes its
+// stdout. If the journal cannot be written, the run continues with a warning.
 func (j *Journal) Record(units []int32, outputs []string, stdout func(io.Writer) error) {
 	if j.file == nil {
 		return

@@ -62,6 +62,7 @@ func (r *revision) revise(s *success) {
 	}
 	r.void(&success{Members: dropped})
 	s.Members = kept
+	r.finished++
 	r.addOutputs(s.Outputs)
 	for _, name := range s.Outputs {
 		r.opts.KeepOutput(name)

@@ -272,3 +272,6 @@ func (r *revision) suspects() (found examples) {
 	}, nil)
 	return found
 }
+
+// FinishedTasks returns the number of tasks that the items which are done have had.
+func (j *Journal) FinishedTasks() int { return j.finished }

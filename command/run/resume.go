@@ -1,0 +1,265 @@
+package run
+
+import (
+	"context"
+	"errors"
+	"io"
+	"math"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/resulttable"
+	"github.com/sheaf-run/agent/command/run/items"
+	"github.com/sheaf-run/agent/command/run/journal"
+	"github.com/sheaf-run/agent/command/run/outdir"
+	"github.com/sheaf-run/agent/command/statedir"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// resumeFlags choose which items run again.
+type resumeFlags struct{ resume, onlyFailed bool }
+
+func (f *resumeFlags) bind(flags *pflag.FlagSet) {
+	flags.BoolVar(&f.resume, "resume", false, "run only items that are new, changed or unfinished, or all if the code has changed")
+	flags.BoolVar(&f.onlyFailed, "only-failed", false, "run only the items that the previous run of this command did not finish")
+}
+
+func (f *resumeFlags) check() error {
+	if f.resume && f.onlyFailed {
+		return exit.Usagef("-resume and -only-failed cannot be combined\n-resume runs the failed items too")
+	}
+	return nil
+}
+
+func (f *resumeFlags) mode() journal.Mode {
+	switch {
+	case f.resume:
+		return journal.Resume
+	case f.onlyFailed:
+		return journal.OnlyFailed
+	}
+	return journal.All
+}
+
+// stateKey returns what identifies the command among the runs in this directory. It leaves out paths and values, because the next run may
+// have others, and flags that do not change results. specific reports whether it identifies the items too.
+func (r *Runner) stateKey(args, command []string) (key []string, specific bool) {
+	f := &r.itemFlags
+	var globs []string
+	for _, arg := range args {
+		if _, err := os.Lstat(arg); err == nil || !strings.ContainsAny(arg, "*?[{") {
+			globs = nil
+			break
+		}
+		globs = append(globs, arg)
+	}
+	key = []string{"run", strings.Join(command, "\x00"), strings.Join(globs, "\x00"), filepath.Clean(r.outputFlags.dir), f.groupBy, f.rows,
+		strconv.FormatBool(f.batchSize > 1 || f.maxBytes > 0)}
+	for _, sweep := range f.sweeps {
+		name, _, _ := strings.Cut(sweep, "=")
+		key = append(key, name)
+	}
+	return key, len(globs) > 0 || f.rows != "" && f.rows != "-"
+}
+
+// openJournal locks the state of the command and reads its journal. A run of everything continues without one if it
+// has to.
+func (r *Runner) openJournal(args, command []string) (err error) {
+	mode := r.resumeFlags.mode()
+	if mode == journal.All && r.outputFlags.dryRun {
+		return nil
+	}
+	key, specific := r.stateKey(args, command)
+	if r.state, err = statedir.Open(key...); err != nil {
+		if mode != journal.All || specific && errors.Is(err, statedir.ErrLocked) {
+			return err
+		}
+		r.UI.Warnf("this run cannot be resumed: %v", err)
+		return nil
+	}
+	code := journal.Code{Command: command, OutDir: r.outputFlags.dir}
+	for name, value := range r.taskFlags.env {
+		code.Env = append(code.Env, name+"="+value)
+	}
+	r.journal, err = journal.Open(r.state.Path, journal.Options{Mode: mode, Code: code, DryRun: r.outputFlags.dryRun,
+		Notify: func(message string) { r.UI.Hintf("%s", output.Escape(message)) }, Warn: func(message string) { r.UI.WarnEscaped(message) },
+		KeepOutput: func(name string) {
+			if r.out != nil {
+				r.out.Reserve(name, outdir.Earlier)
+			}
+		}})
+	return err
+}
+
+// prepareResume opens the journal if the command has items that it can know, and lets it amend them.
+func (r *Runner) prepareResume(o *items.Options, command []string) error {
+	mode := r.resumeFlags.mode()
+	unlisted := len(o.Args) == 0 && o.Rows == nil && len(o.Sweep) == 0 && o.Stdin == nil
+	switch {
+	case unlisted && mode == journal.OnlyFailed:
+		r.fromStdin, o.Stdin = true, strings.NewReader("") // the journal has the list that was piped into the earlier run
+	case unlisted && mode == journal.Resume:
+		return exit.Usagef("-resume needs items, but this command runs once\nomit the flag, or name files before --")
+	case unlisted:
+		return nil
+	}
+	if err := r.openJournal(o.Args, command); err != nil || mode == journal.All {
+		return err
+	}
+	return nil
+}
+
+func (r *Runner) closeJournal() {
+	if r.journal != nil {
+		r.journal.Close()
+	}
+	if r.state != nil {
+		r.state.Close()
+	}
+	r.journal, r.state = nil, nil
+}
+
+// planItems plans the items that have to run.
+func (r *Runner) planItems() error {
+	if r.list.Kind == items.Staged {
+		if r.closeJournal(); r.resumeFlags.mode() != journal.All {
+			return exit.Usagef("-resume and -only-failed do not work with URLs\nomit the flag to run everything")
+		}
+		return nil
+	}
+	if r.journal != nil {
+		if err := r.journal.Start(r.journalPlan()); err != nil && r.resumeFlags.mode() != journal.All {
+			return err
+		} else if err != nil {
+			r.UI.Warnf("this run cannot be resumed: %v", err)
+		}
+	}
+	if r.resumeFlags.mode() == journal.All {
+		r.plan = r.command.Plan(nil)
+		return nil
+	}
+	r.plan = r.command.Plan(func(item int) bool { return r.journal.State(item) == journal.Pending })
+	if r.journal.NeedsAdjacency() {
+		r.plan.CutAtGaps()
+	}
+	return nil
+}
+
+// journalPlan describes the list to the journal, whose items are the list's members and whose units are the list's items.
+func (r *Runner) journalPlan() journal.Plan {
+	l := r.list
+	p := journal.Plan{Units: l.Len(), Range: l.Members, Files: l.Kind == items.Files, Paths: l.Values,
+		Groups: l.Grouped() || l.Numbered(), Batches: l.Batched() && !l.Numbered(),
+		Name: func(member int) string { return strings.Join(l.Values(member), "\x00") }}
+	if p.Units > 0 {
+		_, p.Items = l.Members(p.Units - 1)
+	}
+	usesNumber, usesOut := r.command.UsesNumber(), r.command.UsesOut()
+	p.Key = func(item int) (key string) {
+		if usesOut {
+			key = l.Out(item)
+		}
+		if usesNumber {
+			key += "\x00" + strconv.Itoa(item)
+		}
+		return key
+	}
+	return p
+}
+
+// record notes the success of a partition whose outputs are in place.
+func (c *collector) record(ctx context.Context, s submission, e api.Ended, outputs []string) {
+	if c.journal == nil {
+		return
+	}
+	c.journal.Record(c.plan.Items(e.Partition), outputs, func(w io.Writer) error {
+		if _, err := w.Write(e.Stdout); err != nil || !e.More {
+			return err
+		}
+		rest, err := s.client.Log(ctx, s.id, e.Partition, api.LogOptions{Attempt: e.Attempt, Offset: int64(len(e.Stdout))})
+		if err != nil {
+			return err
+		}
+		_, err = io.Copy(w, rest)
+		return errors.Join(err, rest.Close())
+	})
+}
+
+// endReplay prints the stdout of the finished items after the last partition, unless the run was stopped.
+func (c *collector) endReplay(ctx context.Context) {
+	c.mu.Lock()
+	complete := ctx.Err() == nil && c.stdoutErr == nil && c.unfinished() == 0
+	c.mu.Unlock()
+	if complete && c.journal != nil {
+		output.IgnoreSIGPIPE()
+		c.replayBefore(c.plan.Len())
+		c.journal.WarnLeftovers()
+	}
+}
+
+// countFinished counts what earlier runs have finished, and enters it into the table of results.
+func (c *collector) countFinished() {
+	if c.resumeFlags.mode() == journal.All {
+		return
+	}
+	c.counts.Reused = c.journal.FinishedTasks()
+	c.counts.Total += c.counts.Reused
+	for item := 0; c.table != nil && item < c.list.Len(); item++ {
+		if c.journal.State(item) == journal.Done {
+			c.table.results[item] = result{state: sheaf.PartitionSucceeded}
+		}
+	}
+}
+
+// replayBefore prints the stdout of the finished items that precede a partition, or of all if there is no such partition.
+func (c *collector) replayBefore(partition int) {
+	if c.resumeFlags.mode() == journal.All {
+		return
+	}
+	before := math.MaxInt
+	if partition < c.plan.Len() && !c.outputFlags.unordered {
+		before, _ = c.list.Members(int(c.plan.Items(partition)[0]))
+	}
+	c.checkStdout(c.journal.Replay(before, c.replay))
+}
+
+// replay prints the stdout of a finished task that had count members, starting with first.
+func (c *collector) replay(first, count int, stdout io.Reader) error {
+	item, tag := c.list.Item(first), ""
+	if c.outputFlags.tag {
+		tag = output.Escape(c.list.TaskName(first, count)) + "\t"
+	}
+	if c.replayBuffer == nil {
+		c.replayBuffer = make([]byte, 64<<10)
+	}
+	var line resulttable.LastLine
+	for {
+		n, readErr := stdout.Read(c.replayBuffer)
+		if c.table != nil {
+			_, _ = line.Write(c.replayBuffer[:n]) // it never fails
+		}
+		if err := c.console.write(false, tag, c.replayBuffer[:n]); err != nil {
+			return err
+		}
+		if errors.Is(readErr, io.EOF) {
+			break
+		} else if readErr != nil {
+			return readErr
+		}
+	}
+	if c.table != nil {
+		c.mu.Lock()
+		for last := c.list.Item(first + count - 1); item <= last; item++ {
+			c.table.results[item].lastLine = line.String()
+		}
+		c.mu.Unlock()
+	}
+	return c.console.endLines(c.outputFlags.tag)
+}
