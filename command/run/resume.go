@@ -113,6 +113,7 @@ func (r *Runner) prepareResume(o *items.Options, command []string) error {
 	if err := r.openJournal(o.Args, command); err != nil || mode == journal.All {
 		return err
 	}
+	o.Amend = r.journal.Amend
 	return nil
 }
 

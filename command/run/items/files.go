@@ -29,25 +29,33 @@ func (l *List) readArgs(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, arg := range l.options.Args {
+	args, unmatched := slices.Clone(l.options.Args), map[int]error{}
+	for i, arg := range args {
 		if _, err := os.Lstat(arg); err != nil {
 			arg = userfile.ExpandHome(arg)
+			args[i] = arg
 		}
 		_, err := os.Lstat(arg)
 		switch {
 		case err == nil:
 			l.values, l.skips = append(l.values, GuardDash(arg)), append(l.skips, listedPath)
 		case !isGlob(arg):
-			return sheaf.Invalid.Errorf("cannot use %q as an item: %v", arg, cause(err)).
+			unmatched[i] = sheaf.Invalid.Errorf("cannot use %q as an item: %v", arg, cause(err)).
 				WithHint("name files or quoted globs before --, and the command after it; for other values use -sweep NAME=A,B")
 		default:
-			if err := l.expand(ctx, arg, out); err != nil {
-				return err
-			}
+			unmatched[i] = l.expand(ctx, arg, out)
+		}
+		if err := unmatched[i]; err != nil && (l.options.Amend == nil || sheaf.ClassOf(err) != sheaf.Invalid) {
+			return err
 		}
 	}
 	if len(l.options.Args) > 1 || strings.Contains(l.options.Args[0], "{") || strings.Count(l.options.Args[0], "**") > 1 {
 		l.dropDuplicates()
+	}
+	if l.options.Amend != nil {
+		if err := l.amendFiles(args, unmatched); err != nil {
+			return err
+		}
 	}
 	return l.inspectFiles(ctx, out)
 }
@@ -178,7 +186,11 @@ func (l *List) longLineError(line int) error {
 
 // detectFiles turns lines into files if all of them exist.
 func (l *List) detectFiles(ctx context.Context) error {
-	missing := slices.IndexFunc(l.values, func(path string) bool { return ctx.Err() != nil || !exists(path) })
+	gone, err := l.amendLines()
+	if err != nil {
+		return err
+	}
+	missing := slices.IndexFunc(l.values, func(path string) bool { return ctx.Err() != nil || !gone[path] && !exists(path) })
 	if missing > 0 && l.options.OutDir != "" {
 		l.Warnings = append(l.Warnings, fmt.Sprintf("%q is not a file, so the items are lines and {out} is the number of the line",
 			l.values[missing]))

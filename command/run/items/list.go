@@ -40,7 +40,8 @@ type Options struct {
 	MaxBytes  int64 // -max-bytes: of the files of a batch, or of its values if they are not files
 	GroupBy   string
 	Uneven    bool
-	OutDir    string // -o
+	OutDir    string    // -o
+	Amend     AmendFunc // optional
 }
 
 // List holds the items of a run. An item has one member, or several if it is a group. A member has a value in each column.
