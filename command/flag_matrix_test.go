@@ -37,6 +37,11 @@ var flagSamples = map[string]string{
 	"separator": ";", "quotes": "none", "state": "failed", "sort": "duration",
 }
 
+// runSamples has the values for the flags that only `agent run` has, or that have another meaning or default there.
+var runSamples = map[string]string{
+	"n": "2", "on": "cluster", "gpus": "99", "retries": "1", "timeout": "1m", "tolerate": "1", "stop-after": "1",
+}
+
 // unobservableFlags flags have no effect that a test without a terminal can see.
 var unobservableFlags = []string{"help", "no-color"}
 
@@ -72,6 +77,7 @@ var runModes = []string{
 }
 
 var otherModes = map[string][]string{
+	"run":            {"data/*.txt -- cat", "-- true", "-dry-run -- echo {}", "-dry-run -o kept -rows t.csv -- echo {a} {out}"},
 	"job plan":       {"plain.json", "glob.json", "-diff glob.json", "sweep.json", "standing.json", "regions.json"},
 	"job validate":   {"plain.json"},
 	"input preview":  {"glob.json"},
@@ -105,6 +111,7 @@ var expectedNoOps = regexp.MustCompile(strings.Join([]string{
 	`^partition list -sort `,                 // the order may be that of the numbers
 	`^job (logs -f|status -watch) `,          // the run has ended
 	`^job results -parti(al|tion) .*-failed`, // there are no failed attempts
+	`^run -(unordered|q) `,                   // the tasks end in order, and there is no terminal
 	// -q only silences hints here.
 	`-q .*-json |^(job run|standing start) -q .*(-detach|-hold)|^job results -q -(o|failed) |^(job init|gossip keygen) -q`,
 	// -stale permits stale reads, and these commands need no read.
@@ -176,6 +183,8 @@ func (r *recorder) checkCell(t *testing.T, name, mode string, f *pflag.Flag, bas
 		var ok bool
 		if value, ok = flagSamples[f.Name]; name == "job init" && f.Name == "template" {
 			value = "count"
+		} else if sample, own := runSamples[f.Name]; name == "run" && own {
+			value = sample
 		} else if !ok {
 			t.Fatalf("%s: flag -%s has no entry in flagSamples", name, f.Name)
 		}
@@ -273,7 +282,7 @@ func TestFlagsMeanTheSameWithJobspec(t *testing.T) {
 
 // TestEveryCommandRejectsSurplusArguments: a command without a check of its arguments would ignore them.
 func TestEveryCommandRejectsSurplusArguments(t *testing.T) {
-	takesAny := []string{"agent fmt", "agent job run", "agent help"}
+	takesAny := []string{"agent fmt", "agent run", "agent job run", "agent help"}
 	var visit func(c *cobra.Command)
 	visit = func(c *cobra.Command) {
 		for _, sub := range c.Commands() {

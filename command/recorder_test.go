@@ -45,6 +45,7 @@ type localAddressKey struct{}
 func startRecorder(t *testing.T, files map[string]string) *recorder {
 	t.Helper()
 	startDev(t)
+	t.Setenv("XDG_STATE_HOME", t.TempDir())
 	t.Chdir(writeTree(t, files))
 	got := runCLI(t.Context(), "job", "run", "-json", "-id", finishedRun, writeFile(t, "finished.json", `{"name": "finished", "count": 2,
 		"task": {"name": "t", "driver": "exec", "config": {"command": "sh", "args": ["-c", "echo a; echo b; echo c >&2; echo d > f"]}},
@@ -64,16 +65,25 @@ func startRecorder(t *testing.T, files map[string]string) *recorder {
 	}
 	original := runLocalAgent
 	t.Cleanup(func() { runLocalAgent = original })
-	runLocalAgent = func(ctx context.Context, job *sheaf.Job, _ localagent.Options, use func(*localagent.Agent) error) error {
+	runLocalAgent = func(ctx context.Context, job *sheaf.Job, opts localagent.Options, use func(*localagent.Agent) error) error {
 		address := ctx.Value(localAddressKey{}).(string) + "/local"
 		if job.Parallelism != nil { // the agent enforces this limit, and the submission has none
 			address += fmt.Sprint(job.Parallelism.Constant)
+		}
+		if opts.Shell != nil {
+			address += fmt.Sprint(opts.Shell.Cores)
 		}
 		c, err := api.New(api.Config{Address: address})
 		if err != nil {
 			return err
 		}
 		defer c.Close()
+		if opts.Shell != nil { // `agent run` needs its own tasks, so the recorder only sees the job
+			if _, err := c.Submit(ctx, api.SubmitRequest{ID: finishedRun, Job: *job}); err != nil {
+				return err
+			}
+			return original(ctx, job, opts, use)
+		}
 		return use(&localagent.Agent{Client: c})
 	}
 	return r
