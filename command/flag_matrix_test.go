@@ -34,7 +34,7 @@ var flagSamples = map[string]string{
 	"memory": "1GiB", "cores": "2", "j": "3", "task-timeout": "1m", "retries": "0", "file": "v.vars",
 	"o": "result", "id": "mine", "timeout": "1ns", "partitions": "1", "n": "1", "partition": "1", "provenance": "stdout",
 	"attempt": "2", "tail": "1", "filter": `name == "other"`, "per-page": "1", "page-token": "zzz", "priority": "9", "parallelism": "2",
-	"separator": ";", "quotes": "none", "state": "failed", "sort": "duration",
+	"only": "other", "separator": ";", "quotes": "none", "state": "failed", "sort": "duration",
 }
 
 // runSamples has the values for the flags that only `agent run` has, or that have another meaning or default there.
@@ -103,7 +103,8 @@ var otherModes = map[string][]string{
 // expectedNoOps lists the cells in which a flag selects the default, or has an effect that the finished run cannot show.
 var expectedNoOps = regexp.MustCompile(strings.Join([]string{
 	`^job run -exec .*-- `,                   // the default driver
-	`^job run -quotes .*-rows t.csv`,         // the table has no quotes
+	`^run -group-by .*-- echo {}`,            // each line is a group of its own
+	`^(job )?run -quotes .*-rows t.csv`,      // the table has no quotes
 	`^job inspect -json `,                    // the default format
 	`^job retry -failed `,                    // the default selection
 	`^job run -unordered -local ([^-]|-- )`,  // all partitions have ended
