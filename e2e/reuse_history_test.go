@@ -45,6 +45,9 @@ func TestReuseEqualsRerun(t *testing.T) {
 		{"records", "split {\nglob = \"/**/[a-z].txt\"\nrecords = \"lines\"\nmax_bytes = \"1MiB\"\n}", [][]edit{fileEdits[:3]}},
 		{"whole", "count = 2", [][]edit{fileEdits, linkEdits}},
 		{"rows", `split { sweep = { x = ["1", "CELL"] } }`, [][]edit{fileEdits[:2], rowEdits}},
+		{"broadcast", broadcastSplit + `split { glob = "/*.sh" }`, [][]edit{fileEdits[:6], linkEdits}},
+		{"broadcast-rows", `split { sweep = { x = ["1", "CELL"] } }`, [][]edit{fileEdits[:2], rowEdits}},
+		{"broadcast-web", "count = 2", [][]edit{webEdits[:2]}},
 		{"web", `split { glob = "/*.txt" }`, [][]edit{webEdits}},
 		{"bucket", `split { glob = "/*.txt" }`, [][]edit{bucketEdits}},
 		{"module", "", [][]edit{moduleEdits}},
@@ -56,6 +59,12 @@ func TestReuseEqualsRerun(t *testing.T) {
 			own.T = t
 			h := newHistory(&own, c.name, filepath.Join(root, c.name), c.split)
 			h.web, h.url, h.s3 = web, s.URL, s3.client(t)
+			if strings.HasPrefix(c.name, "broadcast") {
+				h.put("items/a.sh", "a")
+				h.put("items/b.sh", "b")
+				h.split = strings.ReplaceAll(h.split, "DIR", h.dir)
+				h.template = strings.Replace(historyJob, `"/in"`, "\"/in\"\nbroadcast = true", 1)
+			}
 			c.edits[0][0].apply(h) // the first edit of a kind also sets it up
 			var edits []edit
 			for _, group := range c.edits {
@@ -74,7 +83,7 @@ func TestReuseEqualsRerun(t *testing.T) {
 			}
 			// Staging has changed the files' change times, and the task appends to a file that it names.
 			stderr := h.a.Run(h.arguments(h.name)...).Stderr
-			if got, want := strings.Contains(stderr, "-rerun"), h.template == historyJob; got != want {
+			if got, want := strings.Contains(stderr, "-rerun"), strings.Contains(h.template, "DIR/tool"); got != want {
 				t.Errorf("got a hint at -rerun: %v, want one only for exec\n%s", got, stderr)
 			}
 			if p := own.Status(h.lastRun()).Partitions; p.Reused != p.Total {
@@ -83,6 +92,9 @@ func TestReuseEqualsRerun(t *testing.T) {
 		})
 	}
 }
+
+// broadcastSplit adds the input to divide when the edited one is broadcast.
+const broadcastSplit = "input \"items\" {\nsource = \"DIR/items\"\nmount = \"/items\"\n}\n"
 
 // edit is a change between two runs.
 type edit struct {

@@ -72,10 +72,11 @@ var fieldDecisions = map[string]decision{
 	"ScheduledAt": {level.First, viaTask, verbatim, notInPoolKey, copied, notPrinted},  // set by a start
 	"Keep":        {level.Starts, afterRun, verbatim, notInPoolKey, homeOnly, printed},
 
-	"Inputs.Name":   {level.First, inTaskKey, verbatim, notInPoolKey, copied, printed},
-	"Inputs.Source": {level.First, inShards, filledIn, notInPoolKey, copied, printed},
-	"Inputs.Mount":  {level.First, inTaskKey, verbatim, notInPoolKey, copied, printed},
-	"Inputs.Region": {level.Regions, placement, verbatim, notInPoolKey, filtered, printed},
+	"Inputs.Name":      {level.First, inTaskKey, verbatim, notInPoolKey, copied, printed},
+	"Inputs.Source":    {level.First, inShards, filledIn, notInPoolKey, copied, printed},
+	"Inputs.Mount":     {level.First, inTaskKey, verbatim, notInPoolKey, copied, printed},
+	"Inputs.Broadcast": {level.Commands, inTaskKey, verbatim, notInPoolKey, copied, printed},
+	"Inputs.Region":    {level.Regions, placement, verbatim, notInPoolKey, filtered, printed},
 
 	"Split.BasePath":           {level.First, inShards, verbatim, notInPoolKey, copied, printed},
 	"Split.Glob":               {level.First, inShards, filledIn, notInPoolKey, copied, printed},

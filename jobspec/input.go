@@ -12,6 +12,7 @@ func (b *block) input() sheaf.Input {
 	b.startTemplateArg("source", &in.Source)
 	b.pathArg("mount", &in.Mount)
 	b.stringArg("region", &in.Region)
+	b.boolArg("broadcast", &in.Broadcast)
 	b.reportUnknown()
 	return in
 }
@@ -51,5 +52,6 @@ func (w *writer) input(in sheaf.Input) {
 	w.startTemplateArg("source", in.Source)
 	w.stringArg("mount", in.Mount, "")
 	w.stringArg("region", in.Region, "")
+	w.boolArg("broadcast", in.Broadcast, false)
 	w.close()
 }

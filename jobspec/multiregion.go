@@ -82,6 +82,10 @@ func (c *checker) multiregion(j *sheaf.Job) {
 		c.fail("reuse", "reuse does not work over several regions yet", "", "leave out reuse or multiregion")
 	}
 	for i, in := range j.Inputs {
+		if in.Broadcast {
+			c.fail(fmt.Sprintf("inputs[%d].broadcast", i), "broadcast inputs do not work over several regions yet", "",
+				"leave out multiregion, and submit the job to each region")
+		}
 		if _, _, result := sheaf.CutResult(in.Source); result {
 			c.fail(fmt.Sprintf("inputs[%d].source", i), "a run over several regions cannot read the result of another run yet", "",
 				"publish that result, and read it from there")

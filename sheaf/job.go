@@ -85,6 +85,8 @@ type Input struct {
 	Source string `json:"source"`           // a URL
 	Mount  string `json:"mount"`            // absolute, clean, no trailing slash
 	Region string `json:"region,omitempty"` // the only region that reads it; "" means that every region can
+	// Broadcast gives every partition the whole input. The split ignores it, and each node stages it once.
+	Broadcast bool `json:"broadcast,omitempty"`
 }
 
 // Parallelism limits the number of concurrent executions of a run. Exactly one field is set.

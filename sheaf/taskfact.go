@@ -40,6 +40,9 @@ func TaskFacts(job *Job, image string, partitions int) []TaskFact {
 	}
 	for _, in := range job.Inputs {
 		add("input."+in.Name+".mount", in.Mount)
+		if in.Broadcast {
+			add("input."+in.Name+".broadcast", true)
+		}
 	}
 	for _, out := range job.Outputs {
 		add("output."+out.Name+".path", out.Path)

@@ -60,7 +60,8 @@ func (a *API) addInputs(ctx context.Context, r *state.Run, g *sheaf.ErrorGroup) 
 		left -= n
 		err := a.Server.Shards(ctx, r, x.First, n, 1, func(read outputs.ShardInfo) error {
 			if len(read.Atoms) > 0 {
-				g.Inputs = append(g.Inputs, sheaf.FailedInput{Partition: read.Partition, Path: read.Atoms[0].Path, More: read.Total - 1})
+				more := read.Total - 1 - len(r.Job.Broadcasts())
+				g.Inputs = append(g.Inputs, sheaf.FailedInput{Partition: read.Partition, Path: read.Atoms[0].Path, More: more})
 			}
 			return nil
 		})

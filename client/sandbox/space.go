@@ -7,7 +7,9 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -26,13 +28,16 @@ import (
 //	<run>/<partition>.<attempt>/shard     the task's list of them
 //	<run>/<partition>.<attempt>/scratch   the task's own
 //	<run>/files                           those that travel with the job
+//	<run>/broadcast-<n>/in0, …            the broadcast inputs
 //	<run>/spare-<n>                       emptied, for the next execution
 type Root struct {
 	dir      string
 	released atomic.Uint64
 
-	mu     sync.Mutex
-	spares []spare // oldest first
+	mu         sync.Mutex
+	spares     []spare // oldest first
+	broadcasts map[sheaf.RunID]*broadcasts
+	inherited  map[sheaf.RunID][]string // directories of broadcast inputs that executions of an earlier process use
 }
 
 // OpenRoot opens the directory and creates it if it does not exist.
@@ -40,7 +45,7 @@ func OpenRoot(dir string) (*Root, error) {
 	if err := os.MkdirAll(dir, 0o711); err != nil {
 		return nil, fmt.Errorf("create the directory of executions: %w", err)
 	}
-	return &Root{dir: dir}, nil
+	return &Root{dir: dir, broadcasts: map[sheaf.RunID]*broadcasts{}, inherited: map[sheaf.RunID][]string{}}, nil
 }
 
 // AttemptName is the name that Clean passes to keep.
@@ -62,8 +67,15 @@ func (r *Root) Clean(keep func(run sheaf.RunID, attempt string) bool) error {
 			errs = append(errs, err)
 			continue
 		}
+		id := sheaf.RunID(run.Name())
+		running := slices.ContainsFunc(attempts, func(a fs.DirEntry) bool { return keep(id, a.Name()) })
 		for _, a := range attempts {
-			if !keep(sheaf.RunID(run.Name()), a.Name()) {
+			switch {
+			case running && strings.HasPrefix(a.Name(), broadcastPrefix):
+				r.mu.Lock()
+				r.inherited[id] = append(r.inherited[id], filepath.Join(path, a.Name()))
+				r.mu.Unlock()
+			case !keep(id, a.Name()):
 				errs = append(errs, rmtree.Tree(filepath.Join(path, a.Name())))
 			}
 		}
@@ -82,7 +94,8 @@ type Request struct {
 	Store              *store.Run
 	Outputs            []sheaf.Output
 	Inputs             []stage.Input
-	Shard              sheaf.Shard
+	Shard              sheaf.Shard // without the broadcast inputs
+	Broadcasts         sheaf.Shard
 	Whole              bool // the shard is all inputs: they are mounted in place if possible
 	Stager             *stage.Stager
 	// Reusable is set if other executions of the run need the same directories, as partitions do.
@@ -103,6 +116,7 @@ type Space struct {
 	dir      string
 	copies   uint64      // state of the inputs if they are writable copies; see inputState
 	tree     *stage.Tree // nil if nothing was staged, or by an earlier process
+	shared   *sharedTree // nil without broadcast inputs
 }
 
 // ErrOutputs marks a Make that failed at the output directories, and not at the inputs.
@@ -116,7 +130,7 @@ func (r *Root) Create(ctx context.Context, q Request) (*Space, error) {
 			return nil, err
 		}
 	}
-	if err := s.create(ctx, q); err != nil {
+	if err := r.create(ctx, s, q); err != nil {
 		return nil, errors.Join(err, s.remove())
 	}
 	if q.Reusable && s.skeleton == nil {
@@ -129,7 +143,7 @@ func (r *Root) Create(ctx context.Context, q Request) (*Space, error) {
 	return s, nil
 }
 
-func (s *Space) create(ctx context.Context, q Request) error {
+func (r *Root) create(ctx context.Context, s *Space, q Request) error {
 	s.Scratch = filepath.Join(s.dir, "scratch")
 	if s.skeleton == nil {
 		if err := os.MkdirAll(s.Scratch, 0o755); err != nil {
@@ -140,6 +154,15 @@ func (s *Space) create(ctx context.Context, q Request) error {
 		var err error
 		if q.Inputs, err = q.Gather(ctx, filepath.Join(s.dir, "merged")); err != nil {
 			return err
+		}
+	}
+	if len(q.Broadcasts.Data) > 0 {
+		var err error
+		if q.Inputs, err = r.addBroadcasts(ctx, s, q); err != nil {
+			return err
+		}
+		for _, m := range s.shared.mounts {
+			s.Mounts = append(s.Mounts, &driverpb.Mount{Source: m.Host, Target: m.Target, ReadOnly: true})
 		}
 	}
 	if len(q.Inputs) > 0 {
@@ -191,6 +214,11 @@ func (r *Root) Reattach(run sheaf.RunID, partition, attempt uint32, outputs []ou
 
 // Verify checks that no input changed since the split; see stage.Tree.Verify.
 func (s *Space) Verify() error {
+	if s.shared != nil {
+		if err := s.shared.watch.Check(); err != nil {
+			return err
+		}
+	}
 	if s.tree == nil {
 		return nil
 	}
@@ -200,7 +228,13 @@ func (s *Space) Verify() error {
 // remove removes everything except the output directories, which belong to the store.
 func (s *Space) remove() error {
 	s.tree = nil // its files are below dir
-	return rmtree.Tree(s.dir)
+	return errors.Join(s.releaseShared(), rmtree.Tree(s.dir))
+}
+
+func (s *Space) releaseShared() error {
+	shared := s.shared
+	s.shared = nil
+	return shared.release()
 }
 
 // Used returns the bytes on disk below the outputs and the scratch directory. Files that vanish meanwhile

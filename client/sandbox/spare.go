@@ -28,6 +28,9 @@ type spare struct {
 // Release removes the files of an ended execution, except its outputs, which belong to the store. exited is set if its program has
 // certainly exited: that of a lost execution may still write to its directories.
 func (r *Root) Release(s *Space, exited bool) error {
+	if err := s.releaseShared(); err != nil {
+		return errors.Join(err, s.remove())
+	}
 	if !exited || s.skeleton == nil || s.skeleton.Strip(s.dir) != nil {
 		return s.remove()
 	}
@@ -74,8 +77,9 @@ func (r *Root) reuse(s *Space) error {
 	return nil
 }
 
-// DropSpares removes the spare spaces of a run.
-func (r *Root) DropSpares(run sheaf.RunID) (err error) {
+// DropSpares removes the spare spaces of a run, and its broadcast inputs.
+func (r *Root) DropSpares(run sheaf.RunID) error {
+	err := r.dropBroadcasts(run)
 	for x, ok := r.takeSpare(run); ok; x, ok = r.takeSpare(run) {
 		err = errors.Join(err, rmtree.Tree(x.dir))
 	}

@@ -49,6 +49,7 @@ func (n *Nodes) Preview(req *wire.PreviewRequest, stream grpc.ServerStreamingSer
 			return nil
 		}
 		sent++
+		v, _ = v.CutBroadcasts(len(job.Broadcasts()))
 		if req.GetBrief() {
 			line = shard.AppendBrief(line[:0], v)
 		} else {

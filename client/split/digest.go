@@ -26,8 +26,10 @@ func Digest(ctx context.Context, job *sheaf.Job, input string, sources source.Co
 	// start the next run.
 	sources.StagingDir = ""
 	sum, stamps := sha256.New(), sha256.New()
-	for _, rule := range watchedSplits(job, job.Inputs[i]) {
-		singleJob := &sheaf.Job{Inputs: job.Inputs[i : i+1], Split: &rule, Reuse: true}
+	in := job.Inputs[i]
+	in.Broadcast = false // or the rule would ignore it
+	for _, rule := range watchedSplits(job.WithoutBroadcasts(), job.Inputs[i]) {
+		singleJob := &sheaf.Job{Inputs: []sheaf.Input{in}, Split: &rule, Reuse: true}
 		prints := shard.NewFingerprinter(singleJob)
 		stats, err := listForTrigger(ctx, job, singleJob, sources, func(v *shard.View) error {
 			print := prints.Fingerprint(v)
@@ -48,7 +50,7 @@ func watchedSplits(job *sheaf.Job, in sheaf.Input) []sheaf.Split {
 	var found []sheaf.Split
 	s := job.Split
 	switch {
-	case s == nil || s.Columns() != nil || s.Rows != nil:
+	case in.Broadcast || s == nil || s.Columns() != nil || s.Rows != nil:
 	case s.Combine != nil:
 		found = appendOverSplits(s.Combine, in, nil)
 	default:

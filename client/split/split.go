@@ -20,6 +20,8 @@ type Rows func(ctx context.Context, yield func(row []string) error) error
 // or errors of the source.
 func List(ctx context.Context, job *sheaf.Job, rows Rows, sources source.Config, sink func(*shard.View) error) (shard.Stats, error) {
 	switch {
+	case len(job.Broadcasts()) > 0:
+		return listWithBroadcasts(ctx, job, rows, sources, sink)
 	case job.Split == nil:
 		return listCount(ctx, job, sources, sink)
 	case job.Split.Columns() != nil:

@@ -12,7 +12,11 @@ func executionItem(d *runData, x *execution.Execution) sandbox.Item {
 	if t, ok := x.Data.(*task); ok && t.space != nil && d.driverState.hostPaths {
 		mounts = t.space.Mounts
 	}
-	return d.task.Item(x.Shard, mounts)
+	if x.Shard == nil {
+		return sandbox.Item{}
+	}
+	own, _ := x.Shard.CutBroadcasts(d.job)
+	return d.task.Item(&own, mounts)
 }
 
 // readsWhole reports whether every partition reads all inputs as they are, although it has a shard.

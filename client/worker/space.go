@@ -22,12 +22,16 @@ func (w *Worker) spaceRequest(r *execution.Run, partition, attempt uint32, shard
 	in := w.ensureInputs(d)
 	req := sandbox.Request{
 		Run: r.BaseID(), Partition: partition, Attempt: attempt, Store: d.store,
-		Outputs: d.job.Outputs, Shard: in.whole, Whole: true, Stager: in.stager, Reusable: r.Kind() != wire.Kind_KIND_REDUCE,
+		Outputs: d.job.Outputs, Whole: true, Stager: in.stager, Reusable: r.Kind() != wire.Kind_KIND_REDUCE,
 	}
-	if shard != nil && !d.readsWhole() {
-		req.Shard, req.Whole = *shard, false
-		if s := d.job.Split; s.Batched() && s.Columns() != nil {
-			req.Shard.Data = shard.Data[:1] // the other rows have no files
+	req.Shard, req.Broadcasts = in.whole.CutBroadcasts(d.job)
+	if shard != nil {
+		var own sheaf.Shard
+		if own, req.Broadcasts = shard.CutBroadcasts(d.job); !d.readsWhole() {
+			req.Shard, req.Whole = own, false
+			if s := d.job.Split; s.Batched() && s.Columns() != nil {
+				req.Shard.Data = own.Data[:1] // the other rows have no files
+			}
 		}
 	}
 	if len(d.job.Inputs) > 0 {

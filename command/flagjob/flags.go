@@ -27,6 +27,7 @@ type jobFlags struct {
 	name        string
 	count       int
 	inputs      []string
+	with        []string
 	glob        string
 	basePath    string
 	batchSize   int
@@ -48,6 +49,8 @@ func (f *jobFlags) bind(c *cobra.Command) {
 	flags.StringVar(&f.name, "name", "", "the job's `NAME`")
 	flags.IntVar(&f.count, "count", 0, "run `N` partitions; not with -glob")
 	flags.StringArrayVar(&f.inputs, "input", nil, "`SOURCE:MOUNT`, a folder or URL, and its path for the task")
+	flags.StringArrayVar(&f.with, "with", nil,
+		"give every partition all of `SOURCE[:MOUNT]`, a directory, file or URL; -glob ignores it; default mount: /NAME")
 	flags.StringVar(&f.glob, "glob", "", "split the inputs by this `GLOB`")
 	flags.StringVar(&f.basePath, "base-path", "", "`PATH` that the glob is relative to")
 	flags.IntVar(&f.batchSize, "batch-size", 0, "`N` files per partition")
@@ -97,6 +100,9 @@ func (f *jobFlags) newJob(command []string, flags *pflag.FlagSet) (*sheaf.Job, e
 			return nil, err
 		}
 		j.Inputs = append(j.Inputs, input)
+	}
+	if err := f.addBroadcasts(j, command); err != nil {
+		return nil, err
 	}
 	for _, out := range f.outputs {
 		name, path, ok := strings.Cut(out, ":")

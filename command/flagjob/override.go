@@ -38,6 +38,9 @@ func (f *jobFlags) override(j *sheaf.Job, flags *pflag.FlagSet) error {
 	if err := f.overrideSplit(j, flags); err != nil {
 		return err
 	}
+	if err := f.addBroadcasts(j, nil); err != nil {
+		return err
+	}
 	for _, arg := range f.outputs {
 		name, dir, ok := strings.Cut(arg, ":")
 		if !ok {
@@ -88,7 +91,7 @@ func (f *jobFlags) overrideSplit(j *sheaf.Job, flags *pflag.FlagSet) error {
 		return exit.Usagef("-base-path, -batch-size, -max-bytes, -header and -group-by need a split: the jobspec has none; add -glob")
 	case j.Split == nil && j.Count > 1:
 		return exit.Usagef("-glob, -each and -records cannot be combined with count: the jobspec has count = %d", j.Count)
-	case j.Split == nil && len(j.Inputs) == 0:
+	case j.Split == nil && len(j.WithoutBroadcasts().Inputs) == 0:
 		return exit.Usagef("-glob, -each and -records need files: add -input SOURCE:MOUNT, as in -input ./data:/in")
 	case j.Split == nil:
 		j.Count, j.Split = 0, &sheaf.Split{BatchSize: 1, Glob: allFilesGlob}

@@ -129,8 +129,11 @@ func (p *Planner) printSplit(job *sheaf.Job, r *report) error {
 				output.Bytes(s.LargestBytes), float64(s.LargestBytes)*float64(s.Partitions)/float64(s.Bytes))
 		}
 		p.UI.Println()
-	case len(job.Inputs) > 0:
+	case len(job.Inputs) > len(job.Broadcasts()):
 		p.UI.Printf("  each of them gets all files of %s\n", inputs)
+	}
+	for _, in := range job.Broadcasts() {
+		p.UI.Printf("  each of them gets all files of broadcast input %q at %s\n", in.Name, in.Mount)
 	}
 	for _, raw := range r.First {
 		if err := p.printPartition(" ", raw, job.Split); err != nil {

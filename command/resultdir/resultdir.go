@@ -112,12 +112,13 @@ func checkResultAsInput(ui *output.UI, job *sheaf.Job, dir string) error {
 		if !ok {
 			continue
 		}
-		file, err := findResultFile(dir, func(name string) bool { return rule == nil || rule.Reads(path.Join(treePath, name)) })
+		whole := rule == nil || in.Broadcast
+		file, err := findResultFile(dir, func(name string) bool { return whole || rule.Reads(path.Join(treePath, name)) })
 		switch {
 		case err != nil:
 			return err
 		case file == "":
-		case rule == nil:
+		case whole:
 			ui.Warnf("%q is within input %q: tasks see the earlier result there; name a folder outside of the input with -o",
 				dir, in.Name)
 		default:
@@ -149,7 +150,7 @@ func WarnPublishedInput(ui *output.UI, job *sheaf.Job) {
 	}
 	rule := inputRule(job)
 	for _, in := range job.Inputs {
-		if treePath, ok := source.TreePath(in, job.Publish.To); ok && (rule == nil || rule.Encloses(treePath)) {
+		if treePath, ok := source.TreePath(in, job.Publish.To); ok && (rule == nil || in.Broadcast || rule.Encloses(treePath)) {
 			ui.Warnf("publish.to is within input %q: tasks see the results of earlier runs in %s; publish outside of the input",
 				in.Name, treePath)
 		}

@@ -136,7 +136,7 @@ func (c *combination) compileOver(r *Rule, o *sheaf.Over, path string, byKey boo
 	}
 	index := slices.IndexFunc(r.inputs, func(in sheaf.Input) bool { return in.Name == o.Input })
 	if index < 0 {
-		return nil, invalid(path+".input", fmt.Sprintf("there is no input %q", o.Input), "name an input of the job")
+		return nil, invalid(path+".input", fmt.Sprintf("there is no input %q", o.Input), "name an input of the job that is not broadcast")
 	}
 	leaf := &selector{rule: &Rule{inputs: r.inputs[index : index+1], field: path, onlyInput: int32(index)}}
 	err := relocateErrors(path, leaf.rule.setGlob(r.inputs[index].Mount, o.Glob, o.Match))

@@ -65,7 +65,7 @@ func compile(job *sheaf.Job) (*Rule, []*sheaf.Error) {
 		return nil, userErrors(invalid("split", "the job has no split", "add one, or use count"))
 	}
 	r := &Rule{
-		inputs: job.Inputs, batch: s.BatchSize, maxBytes: int64(s.MaxBytes), partitions: s.Partitions, stable: s.Stable,
+		inputs: job.WithoutBroadcasts().Inputs, batch: s.BatchSize, maxBytes: int64(s.MaxBytes), partitions: s.Partitions, stable: s.Stable,
 		groupRest: s.GroupRest, allowEmpty: s.AllowEmpty, field: "split", onlyInput: everyInput,
 	}
 	if s.Columns() != nil || s.Rows != nil {
@@ -80,6 +80,9 @@ func compile(job *sheaf.Job) (*Rule, []*sheaf.Error) {
 		return r, userErrors(invalid("split", "split has nothing to split: the job has no input",
 			`add an input "NAME" { source = "…", mount = "…" } with each argument on a line of its own, or write count instead of split`),
 			err)
+	case len(r.inputs) == 0:
+		return r, userErrors(invalid("split", "split has nothing to split: all inputs of the job are broadcast",
+			"leave out broadcast for the input whose files to divide, or write count instead of split"), err)
 	case s.Combine != nil:
 		return r, userErrors(err, r.compileCombination(s))
 	}

@@ -44,6 +44,9 @@ func commandsFeature(j *sheaf.Job) string {
 			return "tasks with unlimited resources"
 		}
 	}
+	if len(j.Broadcasts()) > 0 {
+		return "broadcast inputs"
+	}
 	if j.Split.Batched() {
 		return "batches of items"
 	}

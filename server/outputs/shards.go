@@ -25,7 +25,7 @@ type ShardInfo struct {
 // ScanShards calls yield for each of the run's partitions first to first+count-1, in order, with at most maxAtoms of its
 // atoms. It holds the chunks of these partitions in memory.
 func ScanShards(ctx context.Context, chunks Chunks, r *state.Run, first, count, maxAtoms int, yield func(ShardInfo) error) error {
-	if !r.Job.Splits() || len(r.Job.Inputs) == 0 && r.Job.Split.Columns() == nil {
+	if !hasShards(r.Job) {
 		atoms := shardAtoms(shard.Whole(r.Job.Inputs))
 		for i := range count {
 			if err := yield(ShardInfo{Partition: first + i, Atoms: atoms[:min(len(atoms), maxAtoms)], Total: len(atoms)}); err != nil {
@@ -34,8 +34,37 @@ func ScanShards(ctx context.Context, chunks Chunks, r *state.Run, first, count, 
 		}
 		return nil
 	}
+	data, err := ShardChunks(ctx, chunks, r, first, count)
+	if err != nil {
+		return err
+	}
+	hasRows := r.Job.Split.Columns() != nil
+	return shard.Scan(data, first, count, func(v *shard.View) error {
+		read := ShardInfo{Partition: v.Index, Key: v.Key, Bytes: v.Bytes}
+		for i := range v.Atoms {
+			a := &v.Atoms[i]
+			if a.Input == "" && (hasRows || r.Job.Split == nil) { // a placeholder
+				continue
+			}
+			if read.Total++; read.Total <= maxAtoms {
+				read.Atoms = append(read.Atoms, sheaf.Atom{Path: a.Path, Input: a.Input, Size: a.Size, Dir: a.Dir, Identity: a.Identity()})
+			}
+		}
+		return yield(read)
+	})
+}
+
+func hasShards(job *sheaf.Job) bool {
+	return job.Splits() && (len(job.Inputs) > 0 || job.Split.Columns() != nil)
+}
+
+// ShardChunks returns the chunks that contain the run's partitions first to first+count-1, or none if they have no shards.
+func ShardChunks(ctx context.Context, chunks Chunks, r *state.Run, first, count int) ([][]byte, error) {
+	if !hasShards(r.Job) {
+		return nil, nil
+	}
 	if end := first + count; !r.Manifest.Sealed || first < 0 || count < 1 || end > int(r.Manifest.Partitions) {
-		return sheaf.Internal.Errorf("the manifest of run %s has %d partitions, and %d+%d were requested",
+		return nil, sheaf.Internal.Errorf("the manifest of run %s has %d partitions, and %d+%d were requested",
 			r.ID, r.Manifest.Partitions, first, count)
 	}
 	index := r.Manifest.Chunks
@@ -45,26 +74,15 @@ func ScanShards(ctx context.Context, chunks Chunks, r *state.Run, first, count, 
 	data := make([][]byte, 0, to-from)
 	for seq := from; seq < to; seq++ {
 		if err := ctx.Err(); err != nil {
-			return err
+			return nil, err
 		}
 		b, err := chunks.Chunk(r, seq)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		data = append(data, b)
 	}
-	return shard.Scan(data, first, count, func(v *shard.View) error {
-		read := ShardInfo{Partition: v.Index, Key: v.Key, Total: len(v.Atoms), Bytes: v.Bytes}
-		if len(r.Job.Inputs) == 0 {
-			read.Total = 0
-			return yield(read)
-		}
-		for i := range v.Atoms[:min(len(v.Atoms), maxAtoms)] {
-			a := &v.Atoms[i]
-			read.Atoms = append(read.Atoms, sheaf.Atom{Path: a.Path, Input: a.Input, Size: a.Size, Dir: a.Dir, Identity: a.Identity()})
-		}
-		return yield(read)
-	})
+	return data, nil
 }
 
 func shardAtoms(s sheaf.Shard) []sheaf.Atom {

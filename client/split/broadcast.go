@@ -1,0 +1,30 @@
+package split
+
+import (
+	"context"
+
+	"github.com/sheaf-run/agent/data/shard"
+	"github.com/sheaf-run/agent/data/source"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// listWithBroadcasts lists a job's broadcast inputs once, splits the others, and ends each shard with the broadcast inputs.
+func listWithBroadcasts(ctx context.Context, job *sheaf.Job, rows Rows, sources source.Config,
+	sink func(*shard.View) error) (shard.Stats, error) {
+	whole := *job
+	whole.Inputs = job.Broadcasts()
+	for i := range whole.Inputs {
+		whole.Inputs[i].Broadcast = false
+	}
+	listed, atoms, err := listWholeInputs(ctx, &whole, sources)
+	if err != nil {
+		return shard.Stats{}, err
+	}
+	var extended shard.View
+	stats, err := List(ctx, job.WithoutBroadcasts(), rows, sources, func(v *shard.View) error {
+		extended.WithBroadcasts(v, atoms)
+		return sink(&extended)
+	})
+	stats.Warnings = append(stats.Warnings, listed.Warnings...)
+	return stats, err
+}

@@ -1,0 +1,186 @@
+package stage
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+const (
+	// maxPolledEntries is the size up to which a watch compares all entries at each check. Larger trees use inotify, of which a user
+	// has only 128 instances.
+	maxPolledEntries = 32
+	// rescanFactor limits the time that a watch with inotify spends on comparing all entries to 2%. It must do so from time to time,
+	// because inotify misses writes from other machines.
+	rescanFactor = 50
+
+	changeEvents = unix.IN_MODIFY | unix.IN_ATTRIB | unix.IN_CLOSE_WRITE | unix.IN_CREATE | unix.IN_DELETE | unix.IN_MOVE |
+		unix.IN_DELETE_SELF | unix.IN_MOVE_SELF
+)
+
+// Watch detects changes to mounts that many executions share. Its methods may be called concurrently.
+type Watch struct {
+	mounts  []Mount
+	entries map[string]entryState // by path in the tree
+
+	mu       sync.Mutex
+	events   int // inotify descriptor, or noDir
+	nextScan time.Time
+	changed  error
+}
+
+// entryState is the state of a watched file. For a directory only the type is set.
+type entryState struct {
+	mode fs.FileMode
+	fileState
+}
+
+// NewWatch records the state of mounts. Call Close when done.
+func NewWatch(mounts []Mount) (*Watch, error) {
+	w := &Watch{mounts: mounts, entries: map[string]entryState{}, events: noDir}
+	var dirs []string
+	err := w.scan(func(host, treePath string, state entryState) error {
+		if w.entries[treePath] = state; state.mode.IsDir() {
+			dirs = append(dirs, host)
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	if len(w.entries) > maxPolledEntries {
+		w.subscribe(dirs) // the first check scans, and finds changes before this point
+	}
+	return w, nil
+}
+
+// subscribe sets up inotify. If that fails, each check scans.
+func (w *Watch) subscribe(dirs []string) {
+	fd, err := unix.InotifyInit1(unix.IN_NONBLOCK | unix.IN_CLOEXEC)
+	if err != nil {
+		return
+	}
+	for _, dir := range dirs {
+		if _, err := unix.InotifyAddWatch(fd, dir, changeEvents); err != nil {
+			closeDir(fd)
+			return
+		}
+	}
+	w.events = fd
+}
+
+func (w *Watch) scan(visit func(host, treePath string, state entryState) error) error {
+	for _, m := range w.mounts {
+		err := filepath.WalkDir(m.Host, func(host string, d fs.DirEntry, err error) error {
+			treePath := path.Join(m.Target, host[len(m.Host):])
+			if err != nil {
+				return stageError(treePath, err)
+			}
+			if d.IsDir() {
+				return visit(host, treePath, entryState{mode: fs.ModeDir})
+			}
+			info, err := d.Info()
+			if err != nil {
+				return stageError(treePath, err)
+			}
+			return visit(host, treePath, entryState{info.Mode(), fileState{info.Size(), info.ModTime().UnixNano()}})
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Check returns an error that names a changed file. After the first error it always fails.
+func (w *Watch) Check() error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	start := time.Now()
+	if w.changed == nil && (w.drainEvents() || start.After(w.nextScan)) {
+		w.changed = w.compare()
+		w.nextScan = start.Add(rescanFactor * time.Since(start))
+	}
+	return w.changed
+}
+
+// drainEvents reports whether something may have changed since the last call.
+func (w *Watch) drainEvents() (dirty bool) {
+	if w.events == noDir {
+		return true
+	}
+	var buf [4096]byte
+	for {
+		if _, err := unix.Read(w.events, buf[:]); err != nil {
+			return dirty || !errors.Is(err, unix.EAGAIN)
+		}
+		dirty = true
+	}
+}
+
+func (w *Watch) compare() error {
+	seen := make(map[string]bool, len(w.entries))
+	err := w.scan(func(_, treePath string, state entryState) error {
+		seen[treePath] = true
+		switch before, known := w.entries[treePath]; {
+		case !known:
+			return broadcastChanged(treePath, "was added")
+		case before != state:
+			return broadcastChanged(treePath, "was modified")
+		}
+		return nil
+	})
+	if err != nil || len(seen) == len(w.entries) {
+		return err
+	}
+	removed := ""
+	for treePath := range w.entries {
+		if !seen[treePath] && (removed == "" || treePath < removed) {
+			removed = treePath
+		}
+	}
+	return broadcastChanged(removed, "was removed")
+}
+
+func broadcastChanged(treePath, change string) error {
+	return sheaf.Conflict.Errorf("a broadcast input %s: %q %s", sheaf.MsgChangedSinceSplit, treePath, change).
+		WithHint("all partitions share these files: do not change them while the job runs, and let tasks write elsewhere")
+}
+
+// Close releases the watch's descriptor.
+func (w *Watch) Close() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	closeDir(w.events)
+	w.events = noDir
+}
+
+// Protect removes the write permissions from a tree of copies: files get mode 0444, directories and programs 0555.
+func Protect(dir string) error {
+	err := filepath.WalkDir(dir, func(name string, d fs.DirEntry, err error) error {
+		if err != nil || d.Type() == fs.ModeSymlink {
+			return err
+		}
+		info, err := d.Info()
+		if err != nil {
+			return err
+		}
+		if info.Mode()&0o111 != 0 {
+			return os.Chmod(name, 0o555)
+		}
+		return os.Chmod(name, 0o444)
+	})
+	if err != nil {
+		return fmt.Errorf("make a broadcast input read-only: %w", err)
+	}
+	return nil
+}

@@ -1,0 +1,47 @@
+package stage
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+)
+
+// TestWatch: every kind of change is found by the next check, with and without inotify, and a new link elsewhere is no change.
+func TestWatch(t *testing.T) {
+	for name, change := range map[string]func(file string) error{
+		"write":  func(file string) error { return os.WriteFile(file, []byte("x"), 0o644) },
+		"touch":  func(file string) error { return os.Chtimes(file, time.Unix(1, 0), time.Unix(1, 0)) },
+		"chmod":  func(file string) error { return os.Chmod(file, 0o700) },
+		"remove": os.Remove,
+		"rename": func(file string) error { return os.Rename(file, file+".old") },
+		"add":    func(file string) error { return os.Mkdir(file+".index", 0o755) },
+	} {
+		for _, files := range []int{1, 2 * maxPolledEntries} {
+			dir := t.TempDir()
+			err := os.Mkdir(filepath.Join(dir, "sub"), 0o755)
+			for i := range files {
+				err = errors.Join(err, os.WriteFile(filepath.Join(dir, "sub", fmt.Sprint(i)), nil, 0o644))
+			}
+			w, watchErr := NewWatch([]Mount{{Host: dir, Target: "/ref"}})
+			if err = errors.Join(err, watchErr); err != nil {
+				t.Fatal(err)
+			}
+			file := filepath.Join(dir, "sub", "0")
+			if err := errors.Join(os.Link(file, filepath.Join(t.TempDir(), "link")), w.Check()); err != nil {
+				t.Fatal(err)
+			}
+			w.nextScan = time.Now().Add(time.Hour)
+			if err := change(file); err != nil {
+				t.Fatal(err)
+			}
+			if err := w.Check(); err == nil || !strings.Contains(err.Error(), "/ref/sub/0") {
+				t.Errorf("%s among %d files: got %v, want an error that names the file", name, files, err)
+			}
+			w.Close()
+		}
+	}
+}
