@@ -291,7 +291,8 @@ func (c *Client) Run(ctx context.Context) (err error) {
 	c.running.Store(&components{w, fileCache, st})
 	defer c.running.Store(nil)
 
-	c.nodes.Open(serve.Source{Store: st, Sources: sources, Follow: w.Follow, Keys: keys, ReportMissing: w.ReportMissing,
+	c.nodes.Open(serve.Source{Store: st, Sources: sources, TempDir: c.scratchDir(), Follow: w.Follow, Keys: keys,
+		ReportMissing:       w.ReportMissing,
 		ReportMissingResult: w.ReportMissingResult})
 	defer c.nodes.Close()
 	// The worker and the session outlive ctx until the queue is returned.

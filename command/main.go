@@ -79,7 +79,7 @@ func (e *env) root() *cobra.Command {
 			e.jobInit(), e.jobValidate(), e.jobPlan(), e.jobRun(), e.jobStatus(), e.jobList(), e.jobInspect(),
 			e.jobStop(), e.jobHold(), e.jobRelease(), e.jobUpdate(), e.jobDelete(), e.jobRetry(), e.jobWait(),
 			e.jobResults(), e.jobLogs(), e.jobExplain(), e.jobHistory(), e.jobTimeline(), e.jobGraph(), e.jobConvert()),
-		newGroup("partition", "Inspect the partitions of a run", e.partitionList(), e.partitionStatus()),
+		newGroup("partition", "Inspect the partitions of a run", e.partitionList(), e.partitionStatus(), partitionCheckout(e)),
 		newGroup("eval", "Inspect evaluations", e.evalList()),
 		newGroup("input", "Preview and pack inputs", e.inputPreview(), e.inputPack()),
 		newGroup("node", "Manage clients",

@@ -166,6 +166,11 @@ func (s *Server) stdoutComplete(ctx context.Context, snap *state.Snapshot) reuse
 	return (&outputs.GapFinder{Snapshot: snap, Node: s.Node}).StdoutComplete(ctx)
 }
 
+// ShardChunks returns the chunks of a run's manifest that contain a partition, or none if the run has no split.
+func (s *Server) ShardChunks(ctx context.Context, run *state.Run, partition int) ([][]byte, error) {
+	return outputs.ShardChunks(ctx, s.store, run, partition, 1)
+}
+
 // Shards calls each for count partitions of a run, starting at first, with the data that they read. It lists at
 // most atoms atoms of each.
 func (s *Server) Shards(ctx context.Context, run *state.Run, first, count, atoms int, each func(outputs.ShardInfo) error) error {

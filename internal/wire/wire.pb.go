@@ -4105,6 +4105,75 @@ func (x *PreviewTotal) GetWarnings() []string {
 	return nil
 }
 
+// CheckoutRequest requests the tar archive of a partition; see internal/checkout.
+type CheckoutRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	PartitionJson []byte                 `protobuf:"bytes,1,opt,name=partition_json,json=partitionJson,proto3" json:"partition_json,omitempty"` // a checkout.Request
+	Chunks        [][]byte               `protobuf:"bytes,2,rep,name=chunks,proto3" json:"chunks,omitempty"`                                    // of the shard manifest, if the run has one
+	Reads         []string               `protobuf:"bytes,3,rep,name=reads,proto3" json:"reads,omitempty"`                                      // runs whose results are inputs
+	Grants        [][]byte               `protobuf:"bytes,4,rep,name=grants,proto3" json:"grants,omitempty"`                                    // data tokens for them
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckoutRequest) Reset() {
+	*x = CheckoutRequest{}
+	mi := &file_wire_proto_msgTypes[45]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckoutRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckoutRequest) ProtoMessage() {}
+
+func (x *CheckoutRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_wire_proto_msgTypes[45]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckoutRequest.ProtoReflect.Descriptor instead.
+func (*CheckoutRequest) Descriptor() ([]byte, []int) {
+	return file_wire_proto_rawDescGZIP(), []int{45}
+}
+
+func (x *CheckoutRequest) GetPartitionJson() []byte {
+	if x != nil {
+		return x.PartitionJson
+	}
+	return nil
+}
+
+func (x *CheckoutRequest) GetChunks() [][]byte {
+	if x != nil {
+		return x.Chunks
+	}
+	return nil
+}
+
+func (x *CheckoutRequest) GetReads() []string {
+	if x != nil {
+		return x.Reads
+	}
+	return nil
+}
+
+func (x *CheckoutRequest) GetGrants() [][]byte {
+	if x != nil {
+		return x.Grants
+	}
+	return nil
+}
+
 // SurveyRequest requests the digests of a job's inputs: of the files that its split would match.
 type SurveyRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -4118,7 +4187,7 @@ type SurveyRequest struct {
 
 func (x *SurveyRequest) Reset() {
 	*x = SurveyRequest{}
-	mi := &file_wire_proto_msgTypes[45]
+	mi := &file_wire_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4130,7 +4199,7 @@ func (x *SurveyRequest) String() string {
 func (*SurveyRequest) ProtoMessage() {}
 
 func (x *SurveyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[45]
+	mi := &file_wire_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4143,7 +4212,7 @@ func (x *SurveyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SurveyRequest.ProtoReflect.Descriptor instead.
 func (*SurveyRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{45}
+	return file_wire_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *SurveyRequest) GetJobJson() []byte {
@@ -4186,7 +4255,7 @@ type SurveyReply struct {
 
 func (x *SurveyReply) Reset() {
 	*x = SurveyReply{}
-	mi := &file_wire_proto_msgTypes[46]
+	mi := &file_wire_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4198,7 +4267,7 @@ func (x *SurveyReply) String() string {
 func (*SurveyReply) ProtoMessage() {}
 
 func (x *SurveyReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[46]
+	mi := &file_wire_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4211,7 +4280,7 @@ func (x *SurveyReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SurveyReply.ProtoReflect.Descriptor instead.
 func (*SurveyReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{46}
+	return file_wire_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *SurveyReply) GetDigest() [][]byte {
@@ -4250,7 +4319,7 @@ type ReadLogRequest struct {
 
 func (x *ReadLogRequest) Reset() {
 	*x = ReadLogRequest{}
-	mi := &file_wire_proto_msgTypes[47]
+	mi := &file_wire_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4262,7 +4331,7 @@ func (x *ReadLogRequest) String() string {
 func (*ReadLogRequest) ProtoMessage() {}
 
 func (x *ReadLogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[47]
+	mi := &file_wire_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4275,7 +4344,7 @@ func (x *ReadLogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogRequest.ProtoReflect.Descriptor instead.
 func (*ReadLogRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{47}
+	return file_wire_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ReadLogRequest) GetRun() string {
@@ -4340,7 +4409,7 @@ type LogPiece struct {
 
 func (x *LogPiece) Reset() {
 	*x = LogPiece{}
-	mi := &file_wire_proto_msgTypes[48]
+	mi := &file_wire_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4352,7 +4421,7 @@ func (x *LogPiece) String() string {
 func (*LogPiece) ProtoMessage() {}
 
 func (x *LogPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[48]
+	mi := &file_wire_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4365,7 +4434,7 @@ func (x *LogPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogPiece.ProtoReflect.Descriptor instead.
 func (*LogPiece) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{48}
+	return file_wire_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *LogPiece) GetOffset() uint64 {
@@ -4411,7 +4480,7 @@ type ReadRecordsRequest struct {
 
 func (x *ReadRecordsRequest) Reset() {
 	*x = ReadRecordsRequest{}
-	mi := &file_wire_proto_msgTypes[49]
+	mi := &file_wire_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4423,7 +4492,7 @@ func (x *ReadRecordsRequest) String() string {
 func (*ReadRecordsRequest) ProtoMessage() {}
 
 func (x *ReadRecordsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[49]
+	mi := &file_wire_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4436,7 +4505,7 @@ func (x *ReadRecordsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadRecordsRequest.ProtoReflect.Descriptor instead.
 func (*ReadRecordsRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{49}
+	return file_wire_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ReadRecordsRequest) GetRun() string {
@@ -4510,7 +4579,7 @@ type ReadRecordsReply struct {
 
 func (x *ReadRecordsReply) Reset() {
 	*x = ReadRecordsReply{}
-	mi := &file_wire_proto_msgTypes[50]
+	mi := &file_wire_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4522,7 +4591,7 @@ func (x *ReadRecordsReply) String() string {
 func (*ReadRecordsReply) ProtoMessage() {}
 
 func (x *ReadRecordsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[50]
+	mi := &file_wire_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4535,7 +4604,7 @@ func (x *ReadRecordsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadRecordsReply.ProtoReflect.Descriptor instead.
 func (*ReadRecordsReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{50}
+	return file_wire_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ReadRecordsReply) GetPartition() uint32 {
@@ -4675,7 +4744,7 @@ type ReadTriesRequest struct {
 
 func (x *ReadTriesRequest) Reset() {
 	*x = ReadTriesRequest{}
-	mi := &file_wire_proto_msgTypes[51]
+	mi := &file_wire_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4687,7 +4756,7 @@ func (x *ReadTriesRequest) String() string {
 func (*ReadTriesRequest) ProtoMessage() {}
 
 func (x *ReadTriesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[51]
+	mi := &file_wire_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4700,7 +4769,7 @@ func (x *ReadTriesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadTriesRequest.ProtoReflect.Descriptor instead.
 func (*ReadTriesRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{51}
+	return file_wire_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ReadTriesRequest) GetRun() string {
@@ -4726,7 +4795,7 @@ type ReadTriesReply struct {
 
 func (x *ReadTriesReply) Reset() {
 	*x = ReadTriesReply{}
-	mi := &file_wire_proto_msgTypes[52]
+	mi := &file_wire_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4738,7 +4807,7 @@ func (x *ReadTriesReply) String() string {
 func (*ReadTriesReply) ProtoMessage() {}
 
 func (x *ReadTriesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[52]
+	mi := &file_wire_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4751,7 +4820,7 @@ func (x *ReadTriesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadTriesReply.ProtoReflect.Descriptor instead.
 func (*ReadTriesReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{52}
+	return file_wire_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ReadTriesReply) GetTries() []*Try {
@@ -4780,7 +4849,7 @@ type Try struct {
 
 func (x *Try) Reset() {
 	*x = Try{}
-	mi := &file_wire_proto_msgTypes[53]
+	mi := &file_wire_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4792,7 +4861,7 @@ func (x *Try) String() string {
 func (*Try) ProtoMessage() {}
 
 func (x *Try) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[53]
+	mi := &file_wire_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4805,7 +4874,7 @@ func (x *Try) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Try.ProtoReflect.Descriptor instead.
 func (*Try) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{53}
+	return file_wire_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Try) GetAttempt() uint32 {
@@ -4890,7 +4959,7 @@ type ReadFailedRequest struct {
 
 func (x *ReadFailedRequest) Reset() {
 	*x = ReadFailedRequest{}
-	mi := &file_wire_proto_msgTypes[54]
+	mi := &file_wire_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4902,7 +4971,7 @@ func (x *ReadFailedRequest) String() string {
 func (*ReadFailedRequest) ProtoMessage() {}
 
 func (x *ReadFailedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[54]
+	mi := &file_wire_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4915,7 +4984,7 @@ func (x *ReadFailedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadFailedRequest.ProtoReflect.Descriptor instead.
 func (*ReadFailedRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{54}
+	return file_wire_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ReadFailedRequest) GetRun() string {
@@ -4951,7 +5020,7 @@ type FailedOutput struct {
 
 func (x *FailedOutput) Reset() {
 	*x = FailedOutput{}
-	mi := &file_wire_proto_msgTypes[55]
+	mi := &file_wire_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4963,7 +5032,7 @@ func (x *FailedOutput) String() string {
 func (*FailedOutput) ProtoMessage() {}
 
 func (x *FailedOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[55]
+	mi := &file_wire_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4976,7 +5045,7 @@ func (x *FailedOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailedOutput.ProtoReflect.Descriptor instead.
 func (*FailedOutput) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{55}
+	return file_wire_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *FailedOutput) GetPartition() uint32 {
@@ -5010,7 +5079,7 @@ type ReadGapsRequest struct {
 
 func (x *ReadGapsRequest) Reset() {
 	*x = ReadGapsRequest{}
-	mi := &file_wire_proto_msgTypes[56]
+	mi := &file_wire_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5022,7 +5091,7 @@ func (x *ReadGapsRequest) String() string {
 func (*ReadGapsRequest) ProtoMessage() {}
 
 func (x *ReadGapsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[56]
+	mi := &file_wire_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5035,7 +5104,7 @@ func (x *ReadGapsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadGapsRequest.ProtoReflect.Descriptor instead.
 func (*ReadGapsRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{56}
+	return file_wire_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ReadGapsRequest) GetRun() string {
@@ -5059,7 +5128,7 @@ type Gaps struct {
 
 func (x *Gaps) Reset() {
 	*x = Gaps{}
-	mi := &file_wire_proto_msgTypes[57]
+	mi := &file_wire_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5071,7 +5140,7 @@ func (x *Gaps) String() string {
 func (*Gaps) ProtoMessage() {}
 
 func (x *Gaps) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[57]
+	mi := &file_wire_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5084,7 +5153,7 @@ func (x *Gaps) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Gaps.ProtoReflect.Descriptor instead.
 func (*Gaps) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{57}
+	return file_wire_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Gaps) GetPartition() []uint32 {
@@ -5139,7 +5208,7 @@ type ReadFileRequest struct {
 
 func (x *ReadFileRequest) Reset() {
 	*x = ReadFileRequest{}
-	mi := &file_wire_proto_msgTypes[58]
+	mi := &file_wire_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5151,7 +5220,7 @@ func (x *ReadFileRequest) String() string {
 func (*ReadFileRequest) ProtoMessage() {}
 
 func (x *ReadFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[58]
+	mi := &file_wire_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5164,7 +5233,7 @@ func (x *ReadFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadFileRequest.ProtoReflect.Descriptor instead.
 func (*ReadFileRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{58}
+	return file_wire_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ReadFileRequest) GetRun() string {
@@ -5242,7 +5311,7 @@ type FilePiece struct {
 
 func (x *FilePiece) Reset() {
 	*x = FilePiece{}
-	mi := &file_wire_proto_msgTypes[59]
+	mi := &file_wire_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5254,7 +5323,7 @@ func (x *FilePiece) String() string {
 func (*FilePiece) ProtoMessage() {}
 
 func (x *FilePiece) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[59]
+	mi := &file_wire_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5267,7 +5336,7 @@ func (x *FilePiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilePiece.ProtoReflect.Descriptor instead.
 func (*FilePiece) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{59}
+	return file_wire_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *FilePiece) GetData() []byte {
@@ -5302,7 +5371,7 @@ type ReadResultRequest struct {
 
 func (x *ReadResultRequest) Reset() {
 	*x = ReadResultRequest{}
-	mi := &file_wire_proto_msgTypes[60]
+	mi := &file_wire_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5314,7 +5383,7 @@ func (x *ReadResultRequest) String() string {
 func (*ReadResultRequest) ProtoMessage() {}
 
 func (x *ReadResultRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[60]
+	mi := &file_wire_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5327,7 +5396,7 @@ func (x *ReadResultRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadResultRequest.ProtoReflect.Descriptor instead.
 func (*ReadResultRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{60}
+	return file_wire_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ReadResultRequest) GetRun() string {
@@ -5363,7 +5432,7 @@ type ResultPaths struct {
 
 func (x *ResultPaths) Reset() {
 	*x = ResultPaths{}
-	mi := &file_wire_proto_msgTypes[61]
+	mi := &file_wire_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5375,7 +5444,7 @@ func (x *ResultPaths) String() string {
 func (*ResultPaths) ProtoMessage() {}
 
 func (x *ResultPaths) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[61]
+	mi := &file_wire_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5388,7 +5457,7 @@ func (x *ResultPaths) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultPaths.ProtoReflect.Descriptor instead.
 func (*ResultPaths) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{61}
+	return file_wire_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ResultPaths) GetOutput() string {
@@ -5422,7 +5491,7 @@ type ResultPiece struct {
 
 func (x *ResultPiece) Reset() {
 	*x = ResultPiece{}
-	mi := &file_wire_proto_msgTypes[62]
+	mi := &file_wire_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5434,7 +5503,7 @@ func (x *ResultPiece) String() string {
 func (*ResultPiece) ProtoMessage() {}
 
 func (x *ResultPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[62]
+	mi := &file_wire_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5447,7 +5516,7 @@ func (x *ResultPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultPiece.ProtoReflect.Descriptor instead.
 func (*ResultPiece) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{62}
+	return file_wire_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ResultPiece) GetData() []byte {
@@ -5470,7 +5539,7 @@ type KeyringRequest struct {
 
 func (x *KeyringRequest) Reset() {
 	*x = KeyringRequest{}
-	mi := &file_wire_proto_msgTypes[63]
+	mi := &file_wire_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5482,7 +5551,7 @@ func (x *KeyringRequest) String() string {
 func (*KeyringRequest) ProtoMessage() {}
 
 func (x *KeyringRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[63]
+	mi := &file_wire_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5495,7 +5564,7 @@ func (x *KeyringRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyringRequest.ProtoReflect.Descriptor instead.
 func (*KeyringRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{63}
+	return file_wire_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *KeyringRequest) GetOperation() string {
@@ -5530,7 +5599,7 @@ type KeyringResponse struct {
 
 func (x *KeyringResponse) Reset() {
 	*x = KeyringResponse{}
-	mi := &file_wire_proto_msgTypes[64]
+	mi := &file_wire_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5542,7 +5611,7 @@ func (x *KeyringResponse) String() string {
 func (*KeyringResponse) ProtoMessage() {}
 
 func (x *KeyringResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[64]
+	mi := &file_wire_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5555,7 +5624,7 @@ func (x *KeyringResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyringResponse.ProtoReflect.Descriptor instead.
 func (*KeyringResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{64}
+	return file_wire_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *KeyringResponse) GetIds() []string {
@@ -5581,7 +5650,7 @@ type StatsRequest struct {
 
 func (x *StatsRequest) Reset() {
 	*x = StatsRequest{}
-	mi := &file_wire_proto_msgTypes[65]
+	mi := &file_wire_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5593,7 +5662,7 @@ func (x *StatsRequest) String() string {
 func (*StatsRequest) ProtoMessage() {}
 
 func (x *StatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[65]
+	mi := &file_wire_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5606,7 +5675,7 @@ func (x *StatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsRequest.ProtoReflect.Descriptor instead.
 func (*StatsRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{65}
+	return file_wire_proto_rawDescGZIP(), []int{66}
 }
 
 // StatsResponse is the state of a server's log.
@@ -5624,7 +5693,7 @@ type StatsResponse struct {
 
 func (x *StatsResponse) Reset() {
 	*x = StatsResponse{}
-	mi := &file_wire_proto_msgTypes[66]
+	mi := &file_wire_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5636,7 +5705,7 @@ func (x *StatsResponse) String() string {
 func (*StatsResponse) ProtoMessage() {}
 
 func (x *StatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[66]
+	mi := &file_wire_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5649,7 +5718,7 @@ func (x *StatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse.ProtoReflect.Descriptor instead.
 func (*StatsResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{66}
+	return file_wire_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *StatsResponse) GetLastContactMs() int64 {
@@ -5704,7 +5773,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_wire_proto_msgTypes[67]
+	mi := &file_wire_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5716,7 +5785,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[67]
+	mi := &file_wire_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5729,7 +5798,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{67}
+	return file_wire_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *LeaveRequest) GetServer() string {
@@ -5747,7 +5816,7 @@ type LeaveResponse struct {
 
 func (x *LeaveResponse) Reset() {
 	*x = LeaveResponse{}
-	mi := &file_wire_proto_msgTypes[68]
+	mi := &file_wire_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5759,7 +5828,7 @@ func (x *LeaveResponse) String() string {
 func (*LeaveResponse) ProtoMessage() {}
 
 func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[68]
+	mi := &file_wire_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5772,7 +5841,7 @@ func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveResponse.ProtoReflect.Descriptor instead.
 func (*LeaveResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{68}
+	return file_wire_proto_rawDescGZIP(), []int{69}
 }
 
 // SharedPolicy, SharedNamespace and SharedToken are access rules that the regions of a federation share.
@@ -5787,7 +5856,7 @@ type SharedPolicy struct {
 
 func (x *SharedPolicy) Reset() {
 	*x = SharedPolicy{}
-	mi := &file_wire_proto_msgTypes[69]
+	mi := &file_wire_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5799,7 +5868,7 @@ func (x *SharedPolicy) String() string {
 func (*SharedPolicy) ProtoMessage() {}
 
 func (x *SharedPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[69]
+	mi := &file_wire_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5812,7 +5881,7 @@ func (x *SharedPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedPolicy.ProtoReflect.Descriptor instead.
 func (*SharedPolicy) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{69}
+	return file_wire_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *SharedPolicy) GetName() string {
@@ -5846,7 +5915,7 @@ type SharedNamespace struct {
 
 func (x *SharedNamespace) Reset() {
 	*x = SharedNamespace{}
-	mi := &file_wire_proto_msgTypes[70]
+	mi := &file_wire_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5858,7 +5927,7 @@ func (x *SharedNamespace) String() string {
 func (*SharedNamespace) ProtoMessage() {}
 
 func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[70]
+	mi := &file_wire_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5871,7 +5940,7 @@ func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedNamespace.ProtoReflect.Descriptor instead.
 func (*SharedNamespace) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{70}
+	return file_wire_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *SharedNamespace) GetName() string {
@@ -5903,7 +5972,7 @@ type SharedToken struct {
 
 func (x *SharedToken) Reset() {
 	*x = SharedToken{}
-	mi := &file_wire_proto_msgTypes[71]
+	mi := &file_wire_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5915,7 +5984,7 @@ func (x *SharedToken) String() string {
 func (*SharedToken) ProtoMessage() {}
 
 func (x *SharedToken) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[71]
+	mi := &file_wire_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5928,7 +5997,7 @@ func (x *SharedToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedToken.ProtoReflect.Descriptor instead.
 func (*SharedToken) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{71}
+	return file_wire_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *SharedToken) GetAccessor() string {
@@ -5996,7 +6065,7 @@ type AccessChanges struct {
 
 func (x *AccessChanges) Reset() {
 	*x = AccessChanges{}
-	mi := &file_wire_proto_msgTypes[72]
+	mi := &file_wire_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6008,7 +6077,7 @@ func (x *AccessChanges) String() string {
 func (*AccessChanges) ProtoMessage() {}
 
 func (x *AccessChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[72]
+	mi := &file_wire_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6021,7 +6090,7 @@ func (x *AccessChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessChanges.ProtoReflect.Descriptor instead.
 func (*AccessChanges) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{72}
+	return file_wire_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *AccessChanges) GetDeleteTokens() []string {
@@ -6082,7 +6151,7 @@ type AccessFollower struct {
 
 func (x *AccessFollower) Reset() {
 	*x = AccessFollower{}
-	mi := &file_wire_proto_msgTypes[73]
+	mi := &file_wire_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6094,7 +6163,7 @@ func (x *AccessFollower) String() string {
 func (*AccessFollower) ProtoMessage() {}
 
 func (x *AccessFollower) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[73]
+	mi := &file_wire_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6107,7 +6176,7 @@ func (x *AccessFollower) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessFollower.ProtoReflect.Descriptor instead.
 func (*AccessFollower) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{73}
+	return file_wire_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *AccessFollower) GetNames() []string {
@@ -6152,7 +6221,7 @@ type AccessUpdate struct {
 
 func (x *AccessUpdate) Reset() {
 	*x = AccessUpdate{}
-	mi := &file_wire_proto_msgTypes[74]
+	mi := &file_wire_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6164,7 +6233,7 @@ func (x *AccessUpdate) String() string {
 func (*AccessUpdate) ProtoMessage() {}
 
 func (x *AccessUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[74]
+	mi := &file_wire_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6177,7 +6246,7 @@ func (x *AccessUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessUpdate.ProtoReflect.Descriptor instead.
 func (*AccessUpdate) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{74}
+	return file_wire_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *AccessUpdate) GetCluster() string {
@@ -6226,7 +6295,7 @@ type CopyManifestRequest struct {
 
 func (x *CopyManifestRequest) Reset() {
 	*x = CopyManifestRequest{}
-	mi := &file_wire_proto_msgTypes[75]
+	mi := &file_wire_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6238,7 +6307,7 @@ func (x *CopyManifestRequest) String() string {
 func (*CopyManifestRequest) ProtoMessage() {}
 
 func (x *CopyManifestRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[75]
+	mi := &file_wire_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6251,7 +6320,7 @@ func (x *CopyManifestRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyManifestRequest.ProtoReflect.Descriptor instead.
 func (*CopyManifestRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{75}
+	return file_wire_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *CopyManifestRequest) GetRun() string {
@@ -6290,7 +6359,7 @@ type ListInputsRequest struct {
 
 func (x *ListInputsRequest) Reset() {
 	*x = ListInputsRequest{}
-	mi := &file_wire_proto_msgTypes[76]
+	mi := &file_wire_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6302,7 +6371,7 @@ func (x *ListInputsRequest) String() string {
 func (*ListInputsRequest) ProtoMessage() {}
 
 func (x *ListInputsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[76]
+	mi := &file_wire_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6315,7 +6384,7 @@ func (x *ListInputsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInputsRequest.ProtoReflect.Descriptor instead.
 func (*ListInputsRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{76}
+	return file_wire_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *ListInputsRequest) GetRun() string {
@@ -6378,7 +6447,7 @@ type RelayedRecords struct {
 
 func (x *RelayedRecords) Reset() {
 	*x = RelayedRecords{}
-	mi := &file_wire_proto_msgTypes[77]
+	mi := &file_wire_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6390,7 +6459,7 @@ func (x *RelayedRecords) String() string {
 func (*RelayedRecords) ProtoMessage() {}
 
 func (x *RelayedRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[77]
+	mi := &file_wire_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6403,7 +6472,7 @@ func (x *RelayedRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayedRecords.ProtoReflect.Descriptor instead.
 func (*RelayedRecords) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{77}
+	return file_wire_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *RelayedRecords) GetRegion() string {
@@ -6430,7 +6499,7 @@ type RelayedFile struct {
 
 func (x *RelayedFile) Reset() {
 	*x = RelayedFile{}
-	mi := &file_wire_proto_msgTypes[78]
+	mi := &file_wire_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6442,7 +6511,7 @@ func (x *RelayedFile) String() string {
 func (*RelayedFile) ProtoMessage() {}
 
 func (x *RelayedFile) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[78]
+	mi := &file_wire_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6455,7 +6524,7 @@ func (x *RelayedFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayedFile.ProtoReflect.Descriptor instead.
 func (*RelayedFile) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{78}
+	return file_wire_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *RelayedFile) GetRegion() string {
@@ -6821,7 +6890,12 @@ const file_wire_proto_rawDesc = "" +
 	"\x0esmallest_bytes\x18\x04 \x01(\x04R\rsmallestBytes\x12#\n" +
 	"\rlargest_bytes\x18\x05 \x01(\x04R\flargestBytes\x12\x16\n" +
 	"\x06listed\x18\x06 \x01(\x04R\x06listed\x12\x1a\n" +
-	"\bwarnings\x18\a \x03(\tR\bwarnings\"p\n" +
+	"\bwarnings\x18\a \x03(\tR\bwarnings\"~\n" +
+	"\x0fCheckoutRequest\x12%\n" +
+	"\x0epartition_json\x18\x01 \x01(\fR\rpartitionJson\x12\x16\n" +
+	"\x06chunks\x18\x02 \x03(\fR\x06chunks\x12\x14\n" +
+	"\x05reads\x18\x03 \x03(\tR\x05reads\x12\x16\n" +
+	"\x06grants\x18\x04 \x03(\fR\x06grants\"p\n" +
 	"\rSurveyRequest\x12\x19\n" +
 	"\bjob_json\x18\x01 \x01(\fR\ajobJson\x12\x16\n" +
 	"\x06inputs\x18\x02 \x03(\tR\x06inputs\x12\x14\n" +
@@ -7037,7 +7111,7 @@ const file_wire_proto_rawDesc = "" +
 	"\vReadOutputs\x12!.sheaf.wire.v1.ReadOutputsRequest\x1a\x16.sheaf.wire.v1.Outputs0\x01\x12Q\n" +
 	"\n" +
 	"SealResult\x12 .sheaf.wire.v1.SealResultRequest\x1a!.sheaf.wire.v1.SealResultResponse\x12T\n" +
-	"\vReadSecrets\x12!.sheaf.wire.v1.ReadSecretsRequest\x1a\".sheaf.wire.v1.ReadSecretsResponse2\xa3\x05\n" +
+	"\vReadSecrets\x12!.sheaf.wire.v1.ReadSecretsRequest\x1a\".sheaf.wire.v1.ReadSecretsResponse2\xed\x05\n" +
 	"\x05Nodes\x12G\n" +
 	"\aPreview\x12\x1d.sheaf.wire.v1.PreviewRequest\x1a\x1b.sheaf.wire.v1.PreviewReply0\x01\x12C\n" +
 	"\aReadLog\x12\x1d.sheaf.wire.v1.ReadLogRequest\x1a\x17.sheaf.wire.v1.LogPiece0\x01\x12S\n" +
@@ -7049,7 +7123,8 @@ const file_wire_proto_rawDesc = "" +
 	"\bReadFile\x12\x1e.sheaf.wire.v1.ReadFileRequest\x1a\x18.sheaf.wire.v1.FilePiece0\x01\x12L\n" +
 	"\n" +
 	"ReadResult\x12 .sheaf.wire.v1.ReadResultRequest\x1a\x1a.sheaf.wire.v1.ResultPiece0\x01\x12B\n" +
-	"\x06Survey\x12\x1c.sheaf.wire.v1.SurveyRequest\x1a\x1a.sheaf.wire.v1.SurveyReply2R\n" +
+	"\x06Survey\x12\x1c.sheaf.wire.v1.SurveyRequest\x1a\x1a.sheaf.wire.v1.SurveyReply\x12H\n" +
+	"\bCheckout\x12\x1e.sheaf.wire.v1.CheckoutRequest\x1a\x1a.sheaf.wire.v1.ResultPiece0\x012R\n" +
 	"\x06Agents\x12H\n" +
 	"\aKeyring\x12\x1d.sheaf.wire.v1.KeyringRequest\x1a\x1e.sheaf.wire.v1.KeyringResponse2\x8f\x01\n" +
 	"\x05Peers\x12B\n" +
@@ -7080,7 +7155,7 @@ func file_wire_proto_rawDescGZIP() []byte {
 }
 
 var file_wire_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_wire_proto_msgTypes = make([]protoimpl.MessageInfo, 79)
+var file_wire_proto_msgTypes = make([]protoimpl.MessageInfo, 80)
 var file_wire_proto_goTypes = []any{
 	(Kind)(0),                   // 0: sheaf.wire.v1.Kind
 	(Verdict)(0),                // 1: sheaf.wire.v1.Verdict
@@ -7129,40 +7204,41 @@ var file_wire_proto_goTypes = []any{
 	(*PreviewRequest)(nil),      // 44: sheaf.wire.v1.PreviewRequest
 	(*PreviewReply)(nil),        // 45: sheaf.wire.v1.PreviewReply
 	(*PreviewTotal)(nil),        // 46: sheaf.wire.v1.PreviewTotal
-	(*SurveyRequest)(nil),       // 47: sheaf.wire.v1.SurveyRequest
-	(*SurveyReply)(nil),         // 48: sheaf.wire.v1.SurveyReply
-	(*ReadLogRequest)(nil),      // 49: sheaf.wire.v1.ReadLogRequest
-	(*LogPiece)(nil),            // 50: sheaf.wire.v1.LogPiece
-	(*ReadRecordsRequest)(nil),  // 51: sheaf.wire.v1.ReadRecordsRequest
-	(*ReadRecordsReply)(nil),    // 52: sheaf.wire.v1.ReadRecordsReply
-	(*ReadTriesRequest)(nil),    // 53: sheaf.wire.v1.ReadTriesRequest
-	(*ReadTriesReply)(nil),      // 54: sheaf.wire.v1.ReadTriesReply
-	(*Try)(nil),                 // 55: sheaf.wire.v1.Try
-	(*ReadFailedRequest)(nil),   // 56: sheaf.wire.v1.ReadFailedRequest
-	(*FailedOutput)(nil),        // 57: sheaf.wire.v1.FailedOutput
-	(*ReadGapsRequest)(nil),     // 58: sheaf.wire.v1.ReadGapsRequest
-	(*Gaps)(nil),                // 59: sheaf.wire.v1.Gaps
-	(*ReadFileRequest)(nil),     // 60: sheaf.wire.v1.ReadFileRequest
-	(*FilePiece)(nil),           // 61: sheaf.wire.v1.FilePiece
-	(*ReadResultRequest)(nil),   // 62: sheaf.wire.v1.ReadResultRequest
-	(*ResultPaths)(nil),         // 63: sheaf.wire.v1.ResultPaths
-	(*ResultPiece)(nil),         // 64: sheaf.wire.v1.ResultPiece
-	(*KeyringRequest)(nil),      // 65: sheaf.wire.v1.KeyringRequest
-	(*KeyringResponse)(nil),     // 66: sheaf.wire.v1.KeyringResponse
-	(*StatsRequest)(nil),        // 67: sheaf.wire.v1.StatsRequest
-	(*StatsResponse)(nil),       // 68: sheaf.wire.v1.StatsResponse
-	(*LeaveRequest)(nil),        // 69: sheaf.wire.v1.LeaveRequest
-	(*LeaveResponse)(nil),       // 70: sheaf.wire.v1.LeaveResponse
-	(*SharedPolicy)(nil),        // 71: sheaf.wire.v1.SharedPolicy
-	(*SharedNamespace)(nil),     // 72: sheaf.wire.v1.SharedNamespace
-	(*SharedToken)(nil),         // 73: sheaf.wire.v1.SharedToken
-	(*AccessChanges)(nil),       // 74: sheaf.wire.v1.AccessChanges
-	(*AccessFollower)(nil),      // 75: sheaf.wire.v1.AccessFollower
-	(*AccessUpdate)(nil),        // 76: sheaf.wire.v1.AccessUpdate
-	(*CopyManifestRequest)(nil), // 77: sheaf.wire.v1.CopyManifestRequest
-	(*ListInputsRequest)(nil),   // 78: sheaf.wire.v1.ListInputsRequest
-	(*RelayedRecords)(nil),      // 79: sheaf.wire.v1.RelayedRecords
-	(*RelayedFile)(nil),         // 80: sheaf.wire.v1.RelayedFile
+	(*CheckoutRequest)(nil),     // 47: sheaf.wire.v1.CheckoutRequest
+	(*SurveyRequest)(nil),       // 48: sheaf.wire.v1.SurveyRequest
+	(*SurveyReply)(nil),         // 49: sheaf.wire.v1.SurveyReply
+	(*ReadLogRequest)(nil),      // 50: sheaf.wire.v1.ReadLogRequest
+	(*LogPiece)(nil),            // 51: sheaf.wire.v1.LogPiece
+	(*ReadRecordsRequest)(nil),  // 52: sheaf.wire.v1.ReadRecordsRequest
+	(*ReadRecordsReply)(nil),    // 53: sheaf.wire.v1.ReadRecordsReply
+	(*ReadTriesRequest)(nil),    // 54: sheaf.wire.v1.ReadTriesRequest
+	(*ReadTriesReply)(nil),      // 55: sheaf.wire.v1.ReadTriesReply
+	(*Try)(nil),                 // 56: sheaf.wire.v1.Try
+	(*ReadFailedRequest)(nil),   // 57: sheaf.wire.v1.ReadFailedRequest
+	(*FailedOutput)(nil),        // 58: sheaf.wire.v1.FailedOutput
+	(*ReadGapsRequest)(nil),     // 59: sheaf.wire.v1.ReadGapsRequest
+	(*Gaps)(nil),                // 60: sheaf.wire.v1.Gaps
+	(*ReadFileRequest)(nil),     // 61: sheaf.wire.v1.ReadFileRequest
+	(*FilePiece)(nil),           // 62: sheaf.wire.v1.FilePiece
+	(*ReadResultRequest)(nil),   // 63: sheaf.wire.v1.ReadResultRequest
+	(*ResultPaths)(nil),         // 64: sheaf.wire.v1.ResultPaths
+	(*ResultPiece)(nil),         // 65: sheaf.wire.v1.ResultPiece
+	(*KeyringRequest)(nil),      // 66: sheaf.wire.v1.KeyringRequest
+	(*KeyringResponse)(nil),     // 67: sheaf.wire.v1.KeyringResponse
+	(*StatsRequest)(nil),        // 68: sheaf.wire.v1.StatsRequest
+	(*StatsResponse)(nil),       // 69: sheaf.wire.v1.StatsResponse
+	(*LeaveRequest)(nil),        // 70: sheaf.wire.v1.LeaveRequest
+	(*LeaveResponse)(nil),       // 71: sheaf.wire.v1.LeaveResponse
+	(*SharedPolicy)(nil),        // 72: sheaf.wire.v1.SharedPolicy
+	(*SharedNamespace)(nil),     // 73: sheaf.wire.v1.SharedNamespace
+	(*SharedToken)(nil),         // 74: sheaf.wire.v1.SharedToken
+	(*AccessChanges)(nil),       // 75: sheaf.wire.v1.AccessChanges
+	(*AccessFollower)(nil),      // 76: sheaf.wire.v1.AccessFollower
+	(*AccessUpdate)(nil),        // 77: sheaf.wire.v1.AccessUpdate
+	(*CopyManifestRequest)(nil), // 78: sheaf.wire.v1.CopyManifestRequest
+	(*ListInputsRequest)(nil),   // 79: sheaf.wire.v1.ListInputsRequest
+	(*RelayedRecords)(nil),      // 80: sheaf.wire.v1.RelayedRecords
+	(*RelayedFile)(nil),         // 81: sheaf.wire.v1.RelayedFile
 }
 var file_wire_proto_depIdxs = []int32{
 	0,  // 0: sheaf.wire.v1.Executions.kind:type_name -> sheaf.wire.v1.Kind
@@ -7214,14 +7290,14 @@ var file_wire_proto_depIdxs = []int32{
 	1,  // 46: sheaf.wire.v1.SealResultResponse.verdict:type_name -> sheaf.wire.v1.Verdict
 	43, // 47: sheaf.wire.v1.ReadSecretsResponse.secrets:type_name -> sheaf.wire.v1.SecretValue
 	46, // 48: sheaf.wire.v1.PreviewReply.total:type_name -> sheaf.wire.v1.PreviewTotal
-	55, // 49: sheaf.wire.v1.ReadTriesReply.tries:type_name -> sheaf.wire.v1.Try
-	63, // 50: sheaf.wire.v1.ReadResultRequest.paths:type_name -> sheaf.wire.v1.ResultPaths
-	71, // 51: sheaf.wire.v1.AccessChanges.put_policies:type_name -> sheaf.wire.v1.SharedPolicy
-	72, // 52: sheaf.wire.v1.AccessChanges.put_namespaces:type_name -> sheaf.wire.v1.SharedNamespace
-	73, // 53: sheaf.wire.v1.AccessChanges.put_tokens:type_name -> sheaf.wire.v1.SharedToken
-	74, // 54: sheaf.wire.v1.AccessUpdate.changes:type_name -> sheaf.wire.v1.AccessChanges
-	51, // 55: sheaf.wire.v1.RelayedRecords.request:type_name -> sheaf.wire.v1.ReadRecordsRequest
-	60, // 56: sheaf.wire.v1.RelayedFile.request:type_name -> sheaf.wire.v1.ReadFileRequest
+	56, // 49: sheaf.wire.v1.ReadTriesReply.tries:type_name -> sheaf.wire.v1.Try
+	64, // 50: sheaf.wire.v1.ReadResultRequest.paths:type_name -> sheaf.wire.v1.ResultPaths
+	72, // 51: sheaf.wire.v1.AccessChanges.put_policies:type_name -> sheaf.wire.v1.SharedPolicy
+	73, // 52: sheaf.wire.v1.AccessChanges.put_namespaces:type_name -> sheaf.wire.v1.SharedNamespace
+	74, // 53: sheaf.wire.v1.AccessChanges.put_tokens:type_name -> sheaf.wire.v1.SharedToken
+	75, // 54: sheaf.wire.v1.AccessUpdate.changes:type_name -> sheaf.wire.v1.AccessChanges
+	52, // 55: sheaf.wire.v1.RelayedRecords.request:type_name -> sheaf.wire.v1.ReadRecordsRequest
+	61, // 56: sheaf.wire.v1.RelayedFile.request:type_name -> sheaf.wire.v1.ReadFileRequest
 	6,  // 57: sheaf.wire.v1.Servers.Register:input_type -> sheaf.wire.v1.RegisterRequest
 	8,  // 58: sheaf.wire.v1.Servers.Session:input_type -> sheaf.wire.v1.FromClient
 	33, // 59: sheaf.wire.v1.Servers.PutManifest:input_type -> sheaf.wire.v1.PutManifestRequest
@@ -7230,54 +7306,56 @@ var file_wire_proto_depIdxs = []int32{
 	39, // 62: sheaf.wire.v1.Servers.SealResult:input_type -> sheaf.wire.v1.SealResultRequest
 	41, // 63: sheaf.wire.v1.Servers.ReadSecrets:input_type -> sheaf.wire.v1.ReadSecretsRequest
 	44, // 64: sheaf.wire.v1.Nodes.Preview:input_type -> sheaf.wire.v1.PreviewRequest
-	49, // 65: sheaf.wire.v1.Nodes.ReadLog:input_type -> sheaf.wire.v1.ReadLogRequest
-	51, // 66: sheaf.wire.v1.Nodes.ReadRecords:input_type -> sheaf.wire.v1.ReadRecordsRequest
-	53, // 67: sheaf.wire.v1.Nodes.ReadTries:input_type -> sheaf.wire.v1.ReadTriesRequest
-	58, // 68: sheaf.wire.v1.Nodes.ReadGaps:input_type -> sheaf.wire.v1.ReadGapsRequest
-	56, // 69: sheaf.wire.v1.Nodes.ReadFailed:input_type -> sheaf.wire.v1.ReadFailedRequest
-	60, // 70: sheaf.wire.v1.Nodes.ReadFile:input_type -> sheaf.wire.v1.ReadFileRequest
-	62, // 71: sheaf.wire.v1.Nodes.ReadResult:input_type -> sheaf.wire.v1.ReadResultRequest
-	47, // 72: sheaf.wire.v1.Nodes.Survey:input_type -> sheaf.wire.v1.SurveyRequest
-	65, // 73: sheaf.wire.v1.Agents.Keyring:input_type -> sheaf.wire.v1.KeyringRequest
-	67, // 74: sheaf.wire.v1.Peers.Stats:input_type -> sheaf.wire.v1.StatsRequest
-	69, // 75: sheaf.wire.v1.Peers.Leave:input_type -> sheaf.wire.v1.LeaveRequest
-	75, // 76: sheaf.wire.v1.Regions.FollowAccess:input_type -> sheaf.wire.v1.AccessFollower
-	6,  // 77: sheaf.wire.v1.Regions.Register:input_type -> sheaf.wire.v1.RegisterRequest
-	8,  // 78: sheaf.wire.v1.Regions.Session:input_type -> sheaf.wire.v1.FromClient
-	77, // 79: sheaf.wire.v1.Regions.CopyManifest:input_type -> sheaf.wire.v1.CopyManifestRequest
-	78, // 80: sheaf.wire.v1.Regions.ListInputs:input_type -> sheaf.wire.v1.ListInputsRequest
-	47, // 81: sheaf.wire.v1.Regions.SurveyInputs:input_type -> sheaf.wire.v1.SurveyRequest
-	79, // 82: sheaf.wire.v1.Relays.ReadRecords:input_type -> sheaf.wire.v1.RelayedRecords
-	80, // 83: sheaf.wire.v1.Relays.ReadFile:input_type -> sheaf.wire.v1.RelayedFile
-	7,  // 84: sheaf.wire.v1.Servers.Register:output_type -> sheaf.wire.v1.RegisterResponse
-	23, // 85: sheaf.wire.v1.Servers.Session:output_type -> sheaf.wire.v1.FromServer
-	34, // 86: sheaf.wire.v1.Servers.PutManifest:output_type -> sheaf.wire.v1.PutManifestResponse
-	31, // 87: sheaf.wire.v1.Servers.ReadManifest:output_type -> sheaf.wire.v1.ManifestChunk
-	38, // 88: sheaf.wire.v1.Servers.ReadOutputs:output_type -> sheaf.wire.v1.Outputs
-	40, // 89: sheaf.wire.v1.Servers.SealResult:output_type -> sheaf.wire.v1.SealResultResponse
-	42, // 90: sheaf.wire.v1.Servers.ReadSecrets:output_type -> sheaf.wire.v1.ReadSecretsResponse
-	45, // 91: sheaf.wire.v1.Nodes.Preview:output_type -> sheaf.wire.v1.PreviewReply
-	50, // 92: sheaf.wire.v1.Nodes.ReadLog:output_type -> sheaf.wire.v1.LogPiece
-	52, // 93: sheaf.wire.v1.Nodes.ReadRecords:output_type -> sheaf.wire.v1.ReadRecordsReply
-	54, // 94: sheaf.wire.v1.Nodes.ReadTries:output_type -> sheaf.wire.v1.ReadTriesReply
-	59, // 95: sheaf.wire.v1.Nodes.ReadGaps:output_type -> sheaf.wire.v1.Gaps
-	57, // 96: sheaf.wire.v1.Nodes.ReadFailed:output_type -> sheaf.wire.v1.FailedOutput
-	61, // 97: sheaf.wire.v1.Nodes.ReadFile:output_type -> sheaf.wire.v1.FilePiece
-	64, // 98: sheaf.wire.v1.Nodes.ReadResult:output_type -> sheaf.wire.v1.ResultPiece
-	48, // 99: sheaf.wire.v1.Nodes.Survey:output_type -> sheaf.wire.v1.SurveyReply
-	66, // 100: sheaf.wire.v1.Agents.Keyring:output_type -> sheaf.wire.v1.KeyringResponse
-	68, // 101: sheaf.wire.v1.Peers.Stats:output_type -> sheaf.wire.v1.StatsResponse
-	70, // 102: sheaf.wire.v1.Peers.Leave:output_type -> sheaf.wire.v1.LeaveResponse
-	76, // 103: sheaf.wire.v1.Regions.FollowAccess:output_type -> sheaf.wire.v1.AccessUpdate
-	7,  // 104: sheaf.wire.v1.Regions.Register:output_type -> sheaf.wire.v1.RegisterResponse
-	23, // 105: sheaf.wire.v1.Regions.Session:output_type -> sheaf.wire.v1.FromServer
-	33, // 106: sheaf.wire.v1.Regions.CopyManifest:output_type -> sheaf.wire.v1.PutManifestRequest
-	33, // 107: sheaf.wire.v1.Regions.ListInputs:output_type -> sheaf.wire.v1.PutManifestRequest
-	48, // 108: sheaf.wire.v1.Regions.SurveyInputs:output_type -> sheaf.wire.v1.SurveyReply
-	52, // 109: sheaf.wire.v1.Relays.ReadRecords:output_type -> sheaf.wire.v1.ReadRecordsReply
-	61, // 110: sheaf.wire.v1.Relays.ReadFile:output_type -> sheaf.wire.v1.FilePiece
-	84, // [84:111] is the sub-list for method output_type
-	57, // [57:84] is the sub-list for method input_type
+	50, // 65: sheaf.wire.v1.Nodes.ReadLog:input_type -> sheaf.wire.v1.ReadLogRequest
+	52, // 66: sheaf.wire.v1.Nodes.ReadRecords:input_type -> sheaf.wire.v1.ReadRecordsRequest
+	54, // 67: sheaf.wire.v1.Nodes.ReadTries:input_type -> sheaf.wire.v1.ReadTriesRequest
+	59, // 68: sheaf.wire.v1.Nodes.ReadGaps:input_type -> sheaf.wire.v1.ReadGapsRequest
+	57, // 69: sheaf.wire.v1.Nodes.ReadFailed:input_type -> sheaf.wire.v1.ReadFailedRequest
+	61, // 70: sheaf.wire.v1.Nodes.ReadFile:input_type -> sheaf.wire.v1.ReadFileRequest
+	63, // 71: sheaf.wire.v1.Nodes.ReadResult:input_type -> sheaf.wire.v1.ReadResultRequest
+	48, // 72: sheaf.wire.v1.Nodes.Survey:input_type -> sheaf.wire.v1.SurveyRequest
+	47, // 73: sheaf.wire.v1.Nodes.Checkout:input_type -> sheaf.wire.v1.CheckoutRequest
+	66, // 74: sheaf.wire.v1.Agents.Keyring:input_type -> sheaf.wire.v1.KeyringRequest
+	68, // 75: sheaf.wire.v1.Peers.Stats:input_type -> sheaf.wire.v1.StatsRequest
+	70, // 76: sheaf.wire.v1.Peers.Leave:input_type -> sheaf.wire.v1.LeaveRequest
+	76, // 77: sheaf.wire.v1.Regions.FollowAccess:input_type -> sheaf.wire.v1.AccessFollower
+	6,  // 78: sheaf.wire.v1.Regions.Register:input_type -> sheaf.wire.v1.RegisterRequest
+	8,  // 79: sheaf.wire.v1.Regions.Session:input_type -> sheaf.wire.v1.FromClient
+	78, // 80: sheaf.wire.v1.Regions.CopyManifest:input_type -> sheaf.wire.v1.CopyManifestRequest
+	79, // 81: sheaf.wire.v1.Regions.ListInputs:input_type -> sheaf.wire.v1.ListInputsRequest
+	48, // 82: sheaf.wire.v1.Regions.SurveyInputs:input_type -> sheaf.wire.v1.SurveyRequest
+	80, // 83: sheaf.wire.v1.Relays.ReadRecords:input_type -> sheaf.wire.v1.RelayedRecords
+	81, // 84: sheaf.wire.v1.Relays.ReadFile:input_type -> sheaf.wire.v1.RelayedFile
+	7,  // 85: sheaf.wire.v1.Servers.Register:output_type -> sheaf.wire.v1.RegisterResponse
+	23, // 86: sheaf.wire.v1.Servers.Session:output_type -> sheaf.wire.v1.FromServer
+	34, // 87: sheaf.wire.v1.Servers.PutManifest:output_type -> sheaf.wire.v1.PutManifestResponse
+	31, // 88: sheaf.wire.v1.Servers.ReadManifest:output_type -> sheaf.wire.v1.ManifestChunk
+	38, // 89: sheaf.wire.v1.Servers.ReadOutputs:output_type -> sheaf.wire.v1.Outputs
+	40, // 90: sheaf.wire.v1.Servers.SealResult:output_type -> sheaf.wire.v1.SealResultResponse
+	42, // 91: sheaf.wire.v1.Servers.ReadSecrets:output_type -> sheaf.wire.v1.ReadSecretsResponse
+	45, // 92: sheaf.wire.v1.Nodes.Preview:output_type -> sheaf.wire.v1.PreviewReply
+	51, // 93: sheaf.wire.v1.Nodes.ReadLog:output_type -> sheaf.wire.v1.LogPiece
+	53, // 94: sheaf.wire.v1.Nodes.ReadRecords:output_type -> sheaf.wire.v1.ReadRecordsReply
+	55, // 95: sheaf.wire.v1.Nodes.ReadTries:output_type -> sheaf.wire.v1.ReadTriesReply
+	60, // 96: sheaf.wire.v1.Nodes.ReadGaps:output_type -> sheaf.wire.v1.Gaps
+	58, // 97: sheaf.wire.v1.Nodes.ReadFailed:output_type -> sheaf.wire.v1.FailedOutput
+	62, // 98: sheaf.wire.v1.Nodes.ReadFile:output_type -> sheaf.wire.v1.FilePiece
+	65, // 99: sheaf.wire.v1.Nodes.ReadResult:output_type -> sheaf.wire.v1.ResultPiece
+	49, // 100: sheaf.wire.v1.Nodes.Survey:output_type -> sheaf.wire.v1.SurveyReply
+	65, // 101: sheaf.wire.v1.Nodes.Checkout:output_type -> sheaf.wire.v1.ResultPiece
+	67, // 102: sheaf.wire.v1.Agents.Keyring:output_type -> sheaf.wire.v1.KeyringResponse
+	69, // 103: sheaf.wire.v1.Peers.Stats:output_type -> sheaf.wire.v1.StatsResponse
+	71, // 104: sheaf.wire.v1.Peers.Leave:output_type -> sheaf.wire.v1.LeaveResponse
+	77, // 105: sheaf.wire.v1.Regions.FollowAccess:output_type -> sheaf.wire.v1.AccessUpdate
+	7,  // 106: sheaf.wire.v1.Regions.Register:output_type -> sheaf.wire.v1.RegisterResponse
+	23, // 107: sheaf.wire.v1.Regions.Session:output_type -> sheaf.wire.v1.FromServer
+	33, // 108: sheaf.wire.v1.Regions.CopyManifest:output_type -> sheaf.wire.v1.PutManifestRequest
+	33, // 109: sheaf.wire.v1.Regions.ListInputs:output_type -> sheaf.wire.v1.PutManifestRequest
+	49, // 110: sheaf.wire.v1.Regions.SurveyInputs:output_type -> sheaf.wire.v1.SurveyReply
+	53, // 111: sheaf.wire.v1.Relays.ReadRecords:output_type -> sheaf.wire.v1.ReadRecordsReply
+	62, // 112: sheaf.wire.v1.Relays.ReadFile:output_type -> sheaf.wire.v1.FilePiece
+	85, // [85:113] is the sub-list for method output_type
+	57, // [57:85] is the sub-list for method input_type
 	57, // [57:57] is the sub-list for extension type_name
 	57, // [57:57] is the sub-list for extension extendee
 	0,  // [0:57] is the sub-list for field type_name
@@ -7328,7 +7406,7 @@ func file_wire_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_wire_proto_rawDesc), len(file_wire_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   79,
+			NumMessages:   80,
 			NumExtensions: 0,
 			NumServices:   6,
 		},

@@ -362,6 +362,7 @@ const (
 	Nodes_ReadFile_FullMethodName    = "/sheaf.wire.v1.Nodes/ReadFile"
 	Nodes_ReadResult_FullMethodName  = "/sheaf.wire.v1.Nodes/ReadResult"
 	Nodes_Survey_FullMethodName      = "/sheaf.wire.v1.Nodes/Survey"
+	Nodes_Checkout_FullMethodName    = "/sheaf.wire.v1.Nodes/Checkout"
 )
 
 // NodesClient is the client API for Nodes service.
@@ -379,6 +380,7 @@ type NodesClient interface {
 	ReadFile(ctx context.Context, in *ReadFileRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[FilePiece], error)
 	ReadResult(ctx context.Context, in *ReadResultRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ResultPiece], error)
 	Survey(ctx context.Context, in *SurveyRequest, opts ...grpc.CallOption) (*SurveyReply, error)
+	Checkout(ctx context.Context, in *CheckoutRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ResultPiece], error)
 }
 
 type nodesClient struct {
@@ -542,6 +544,25 @@ func (c *nodesClient) Survey(ctx context.Context, in *SurveyRequest, opts ...grp
 	return out, nil
 }
 
+func (c *nodesClient) Checkout(ctx context.Context, in *CheckoutRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ResultPiece], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Nodes_ServiceDesc.Streams[7], Nodes_Checkout_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[CheckoutRequest, ResultPiece]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Nodes_CheckoutClient = grpc.ServerStreamingClient[ResultPiece]
+
 // NodesServer is the server API for Nodes service.
 // All implementations must embed UnimplementedNodesServer
 // for forward compatibility.
@@ -557,6 +578,7 @@ type NodesServer interface {
 	ReadFile(*ReadFileRequest, grpc.ServerStreamingServer[FilePiece]) error
 	ReadResult(*ReadResultRequest, grpc.ServerStreamingServer[ResultPiece]) error
 	Survey(context.Context, *SurveyRequest) (*SurveyReply, error)
+	Checkout(*CheckoutRequest, grpc.ServerStreamingServer[ResultPiece]) error
 	mustEmbedUnimplementedNodesServer()
 }
 
@@ -593,6 +615,9 @@ func (UnimplementedNodesServer) ReadResult(*ReadResultRequest, grpc.ServerStream
 }
 func (UnimplementedNodesServer) Survey(context.Context, *SurveyRequest) (*SurveyReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method Survey not implemented")
+}
+func (UnimplementedNodesServer) Checkout(*CheckoutRequest, grpc.ServerStreamingServer[ResultPiece]) error {
+	return status.Error(codes.Unimplemented, "method Checkout not implemented")
 }
 func (UnimplementedNodesServer) mustEmbedUnimplementedNodesServer() {}
 func (UnimplementedNodesServer) testEmbeddedByValue()               {}
@@ -728,6 +753,17 @@ func _Nodes_Survey_Handler(srv interface{}, ctx context.Context, dec func(interf
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Nodes_Checkout_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(CheckoutRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(NodesServer).Checkout(m, &grpc.GenericServerStream[CheckoutRequest, ResultPiece]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Nodes_CheckoutServer = grpc.ServerStreamingServer[ResultPiece]
+
 // Nodes_ServiceDesc is the grpc.ServiceDesc for Nodes service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -778,6 +814,11 @@ var Nodes_ServiceDesc = grpc.ServiceDesc{
 		{
 			StreamName:    "ReadResult",
 			Handler:       _Nodes_ReadResult_Handler,
+			ServerStreams: true,
+		},
+		{
+			StreamName:    "Checkout",
+			Handler:       _Nodes_Checkout_Handler,
 			ServerStreams: true,
 		},
 	},

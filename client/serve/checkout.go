@@ -1,0 +1,50 @@
+package serve
+
+import (
+	"bufio"
+	"encoding/json"
+
+	"google.golang.org/grpc"
+
+	packer "github.com/sheaf-run/agent/client/checkout"
+	"github.com/sheaf-run/agent/internal/checkout"
+	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// Checkout implements the service.
+func (n *Nodes) Checkout(req *wire.CheckoutRequest, stream grpc.ServerStreamingServer[wire.ResultPiece]) error {
+	ctx, s, done, err := n.gate.enter(stream.Context())
+	if err != nil {
+		return err
+	}
+	defer done()
+	if err := s.serversOnly(stream.Context()); err != nil {
+		return toStatus(err)
+	}
+	var partition checkout.Request
+	if err := json.Unmarshal(req.GetPartitionJson(), &partition); err != nil || partition.Job == nil {
+		return toStatus(sheaf.Invalid.New("the partition cannot be read").WithCause(err))
+	}
+	w := bufio.NewWriterSize(pieceWriter{stream}, pieceLen)
+	if err := packer.Write(withGrants(ctx, req), w, &partition, req.GetChunks(), s.Sources, s.TempDir); err != nil {
+		return toStatus(err)
+	}
+	return w.Flush()
+}
+
+// pieceWriter sends its data in messages of at most pieceLen bytes.
+type pieceWriter struct {
+	stream grpc.ServerStreamingServer[wire.ResultPiece]
+}
+
+func (w pieceWriter) Write(data []byte) (n int, err error) {
+	for n < len(data) {
+		end := min(len(data), n+pieceLen)
+		if err := w.stream.Send(&wire.ResultPiece{Data: data[n:end]}); err != nil {
+			return n, err
+		}
+		n = end
+	}
+	return n, nil
+}

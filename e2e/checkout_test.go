@@ -1,0 +1,212 @@
+package e2e
+
+import (
+	"flag"
+	"fmt"
+	"io/fs"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/drivers/containerd/containerdtest"
+	"github.com/sheaf-run/agent/e2e/harness"
+)
+
+var checkoutSeed = flag.Uint64("checkout-seed", 1, "seed of TestCheckoutRepeatsPartition")
+
+var oddNames = []string{"$HOME `id`${x}", "-rf", "a b", "caf\xe9", "it's \"quoted\"", "new\nline", "{}", "a=b", "*", `back\slash`}
+
+// reportScript prints and stores all that a task sees.
+const reportScript = `printf '[%s]' "$@" "${SHEAF_ITEM-}" "${SHEAF_ROW_X-}" "$ODD" "${INHERITED-}" "$SHEAF_PARTITION_INDEX/$SHEAF_PARTITION_COUNT"
+echo "$SHEAF_EXECUTION_ID $SHEAF_NODE_NAME"; cat; cat "${SHEAF_SHARD_FILE-/dev/null}"
+cd /; find in ref -type f -exec cksum {} + | sort | tee "/out/$SHEAF_PARTITION_INDEX"
+`
+
+// runCheckout runs the script of a checkout, and returns its stdout.
+func runCheckout(t *testing.T, dir string, env ...string) string {
+	t.Helper()
+	cmd := exec.Command(filepath.Join(dir, "run.sh"))
+	var stderr strings.Builder
+	cmd.Env, cmd.Stderr = append(os.Environ(), env...), &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("run.sh: %v\n%s\n%s", err, stderr.String(), read(t, dir, "run.sh"))
+	}
+	return string(out)
+}
+
+func checkoutFiles(t *testing.T, dir string) map[string]string {
+	t.Helper()
+	files := map[string]string{}
+	err := filepath.WalkDir(dir, func(name string, d fs.DirEntry, err error) error {
+		if err == nil && !d.IsDir() {
+			files[name[len(dir):]] = read(t, name)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return files
+}
+
+// TestCheckoutRepeatsPartition: for each kind of split over odd names, run.sh gives the stdout and the outputs of its partition.
+func TestCheckoutRepeatsPartition(t *testing.T) {
+	r := rand.New(rand.NewPCG(*checkoutSeed, 0))
+	a, root := harness.StartDev(t), t.TempDir()
+	odd := func() string { return oddNames[r.IntN(len(oddNames))] }
+	for i := range 6 {
+		write(t, filepath.Join(root, "in", fmt.Sprint(i%2), odd()+fmt.Sprint(i)), strings.Repeat(fmt.Sprintln(r.Int()), 100))
+		write(t, filepath.Join(root, "ref", odd(), odd()), fmt.Sprint(r.Int()))
+	}
+	write(t, filepath.Join(root, "report.sh"), reportScript)
+	a.MustRun("job", "run", "-id", "made", "-output", "o:/o", "--", "sh", "-c", "echo result >/o/file")
+	for i, c := range []struct{ split, args string }{
+		{"count = 2", `"x"`},
+		{"split {\nglob = \"/*/*\"\neach = true\n}", `"${item.path}", "${item.dir}", "${item.name}"`},
+		{"split {\nglob = \"/*/*\"\neach = true\nbatch_size = 4\n}", `"${item.paths}"`},
+		{"split {\nglob = \"/*/\"\n}", `""`},
+		{"split {\nglob = \"/*/*\"\ngroup_by = \"/(.)/\"\n}", `"-"`},
+		{"split {\nglob = \"/*/*\"\nrecords = \"lines\"\nmax_bytes = \"1KiB\"\n}", `"${item.path}"`},
+		{"split {\nglob = \"/*/*\"\nrecords = \"lines\"\nmax_bytes = \"1KiB\"\nstdin = true\n}", `"stdin"`},
+		{`split { sweep = { x = ["it's", "$(id)", "a\nb"] } }`, `"${row.x}"`},
+		{"split {\nsweep = { x = [\"1\", \"2\", \"3\"] }\nbatch_size = 2\n}", `"${row.x}"`},
+	} {
+		ref := []string{filepath.Join(root, "ref"), "job://made/o"}[r.IntN(2)]
+		script := "report.sh"
+		if strings.Contains(c.split, "stdin") { // the piece is not among the task's files
+			script = "stdin.sh"
+			write(t, filepath.Join(root, script), strings.Replace(reportScript, "find in", "find", 1))
+		}
+		id := fmt.Sprint("case", i)
+		write(t, filepath.Join(root, "job.hcl"), fmt.Sprintf(`job "j" {
+  reuse = %t
+  input "ref" {
+    source    = %q
+    mount     = "/ref"
+    broadcast = true
+  }
+  input "in" {
+    source = "./in"
+    mount  = "/in"
+  }
+  %s
+  task "t" {
+    driver = "exec"
+    config {
+      command = "sh"
+      args    = ["script", %s]
+    }
+    env = { ODD = "'\"$x\n\\" }
+    file "script" { source = %q }
+  }
+  output "out" { path = "/out" }
+}`, r.IntN(2) == 0, ref, c.split, c.args, script))
+		a.MustRun("job", "run", "-id", id, filepath.Join(root, "job.hcl"))
+		p := fmt.Sprint(r.IntN(a.Status(id).Partitions.Total))
+		dir, result := filepath.Join(t.TempDir(), odd()), t.TempDir()
+		if got := a.Run("partition", "checkout", id+"/"+p, dir); got.Code != 0 || strings.Contains(got.Stderr, "changed") {
+			t.Fatalf("%s: got %+v, want a checkout without warnings", c.split, got)
+		}
+		a.MustRun("job", "results", id, "-o", result)
+		if got, want := runCheckout(t, dir, "INHERITED=1"), a.MustRun("job", "logs", id, "-partition", p); got != want {
+			t.Errorf("seed %d, %s: got\n%s\nwant\n%s", *checkoutSeed, c.split, got, want)
+		}
+		want := map[string]string{"/" + p: read(t, result, "outputs", "out", p)}
+		if got := checkoutFiles(t, filepath.Join(dir, "root", "out")); !maps.Equal(got, want) || !strings.Contains(got["/"+p], "ref/") {
+			t.Errorf("seed %d, %s: got outputs %q, want %q with the broadcast input", *checkoutSeed, c.split, got, want)
+		}
+	}
+}
+
+// TestCheckoutGuards: a checkout reports changed inputs, has no secrets, and replaces nothing.
+func TestCheckoutGuards(t *testing.T) {
+	a, in, dir := harness.StartDev(t), t.TempDir(), t.TempDir()
+	for _, name := range []string{"changed", "gone", "same"} {
+		write(t, filepath.Join(in, name), name)
+	}
+	if _, err := a.API.PutSecret(t.Context(), "default", "key", api.SecretPut{Value: []byte("hunter2"), Jobs: []string{"*"}}); err != nil {
+		t.Fatal(err)
+	}
+	a.MustRun("job", "run", "-id", "r", "-input", in+":/in", "-glob", "/*", "-batch-size", "3", jobspec(t, `job "j" {
+  task "t" {
+    driver = "exec"
+    config {
+      command = "sh"
+      args    = ["-c", "echo $KEY; cat /in/*"]
+    }
+    secret "key" { env = "KEY" }
+  }
+}`))
+	write(t, filepath.Join(in, "changed"), "new")
+	if err := os.Remove(filepath.Join(in, "gone")); err != nil {
+		t.Fatal(err)
+	}
+	r := a.Run("partition", "checkout", "r/0", dir)
+	if r.Code != 0 || !strings.Contains(r.Stderr, "/in/changed") || !strings.Contains(r.Stderr, "/in/gone") ||
+		strings.Contains(r.Stderr, "same") {
+		t.Fatalf("got %+v, want warnings about two files", r)
+	}
+	before := checkoutFiles(t, dir)
+	if strings.Contains(fmt.Sprint(before), "hunter2") {
+		t.Errorf("got the secret in %q", before)
+	}
+	if r := a.Run("partition", "checkout", "r/0", dir); r.Code != 2 || !maps.Equal(checkoutFiles(t, dir), before) {
+		t.Errorf("into a directory with files: got %+v, want exit code 2 and no change", r)
+	}
+	if got, want := runCheckout(t, dir, "KEY=mine"), "mine\nnewsame"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// TestCheckoutCallsRuntime: the script of a container or a module passes the partition to its runtime.
+func TestCheckoutCallsRuntime(t *testing.T) {
+	a, root := harness.StartDev(t), t.TempDir()
+	write(t, filepath.Join(root, "in", "a b"), "")
+	write(t, filepath.Join(root, "m.wasm"), (&history{}).nextModule())
+	runtime := filepath.Join(root, "runtime")
+	write(t, runtime, "#!/bin/sh\nprintf '[%s]' \"$@\"\n")
+	if err := os.Chmod(runtime, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		flag, value string
+		want        []string
+	}{
+		{"-image", "docker-archive:" + containerdtest.DockerArchive(t, containerdtest.Busybox(t)),
+			[]string{"[-v][DIR/root/in:/in:ro]", "[-e][SHEAF_ITEM=/in/a b]", "[busybox][cat][/in/a b]"}},
+		{"-wasm", filepath.Join(root, "m.wasm"),
+			[]string{"[--dir][DIR/root/in::/in]", "[--env][SHEAF_ITEM=/in/a b]", "[DIR/program/m.wasm][cat][/in/a b]"}},
+	} {
+		dir := t.TempDir()
+		a.MustRun("job", "run", c.flag, c.value, "-input", root+"/in:/in", "-each", "--", "cat", "{}")
+		a.MustRun("partition", "checkout", "last/0", dir)
+		got := strings.ReplaceAll(runCheckout(t, dir, "DOCKER="+runtime, "WASMTIME="+runtime, "IMAGE=busybox"), dir, "DIR")
+		for _, want := range c.want {
+			if !strings.Contains(got, want) {
+				t.Errorf("%s: got %s, want %s in it", c.flag, got, want)
+			}
+		}
+	}
+}
+
+// runUnprivileged runs the agent as another user than root, in a directory that this user owns.
+func runUnprivileged(t *testing.T, dir string, args ...string) (stdout, stderr string, err error) {
+	t.Helper()
+	const nobody = 65534
+	if err := os.Chown(dir, nobody, nobody); err != nil {
+		t.Fatal(err)
+	}
+	cmd := exec.Command(harness.Binary, args...)
+	var errs strings.Builder
+	cmd.Dir, cmd.Env, cmd.Stderr = dir, []string{"PATH=" + os.Getenv("PATH"), "HOME=" + dir, "PRIVATE=hunter2"}, &errs
+	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
+	out, err := cmd.Output()
+	return string(out), errs.String(), err
+}
