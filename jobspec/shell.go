@@ -17,20 +17,17 @@ import (
 // The argument shell is a shorthand: it becomes an ordinary exec task that runs bash, so servers and clients do not know it.
 
 const (
-	// shellName is $0 of the script. It marks the task for [ShellScript].
+	// shellName is $0 of the script. It marks the task for [IsShell].
 	shellName = "sheaf-shell"
 	// valueMarker stands for a run-time reference while a script is parsed. It is a Unicode noncharacter, and to the parser an
 	// ordinary letter of a word.
 	valueMarker = "\uFDD0"
 )
 
-// ShellScript returns the script of a task that was written as the argument shell, or "".
-func ShellScript(t *sheaf.Task) string {
-	if args, _ := t.Config["args"].([]any); t.Driver == "exec" && len(args) == 3 && args[2] == shellName {
-		script, _ := args[1].(string)
-		return script
-	}
-	return ""
+// IsShell reports whether a task was written as the argument shell.
+func IsShell(t *sheaf.Task) bool {
+	args, _ := t.Config["args"].([]any)
+	return t.Driver == "exec" && len(args) == 3 && args[2] == shellName
 }
 
 // shell reads the argument shell, after the blocks of the job.

@@ -89,7 +89,7 @@ func (b *Builder) LoadAll(ctx context.Context, path string, local bool) ([]*shea
 	}
 	b.flags.jobspec = &src
 	for _, job := range jobs {
-		if err := b.readJobFiles(ctx, job, src, opts.Drivers); err != nil && len(jobs) > 1 {
+		if err := b.readJobFiles(ctx, job, src, opts); err != nil && len(jobs) > 1 {
 			return nil, exit.Errorf(exit.Code(err), "job %q: %s", job.Name, output.WithHint(err))
 		} else if err != nil {
 			return nil, err
@@ -99,18 +99,20 @@ func (b *Builder) LoadAll(ctx context.Context, path string, local bool) ([]*shea
 }
 
 // readJobFiles adds the files next to a jobspec that its job refers to.
-func (b *Builder) readJobFiles(ctx context.Context, job *sheaf.Job, src jobspec.Source, drivers map[string]sheaf.ConfigSchema) error {
-	err := b.attachScriptFiles(job, src.Dir, filepath.Base(src.Name))
-	if err == nil {
-		err = b.attachNamedFiles(job, src.Dir)
+func (b *Builder) readJobFiles(ctx context.Context, job *sheaf.Job, src jobspec.Source, opts jobspec.Options) error {
+	err := b.attachNamedFiles(job, src.Dir)
+	for _, t := range jobTasks(job) {
+		if err == nil && (opts.Local && t.Driver == "exec" || jobspec.IsShell(t)) {
+			err = b.attachScriptFiles(job, t, src)
+		}
 	}
 	if err == nil {
-		err = jobspec.Check(job, drivers)
+		err = jobspec.Check(job, opts.Drivers)
 	}
 	if err != nil {
 		return FormatDiagnostics(err)
 	}
-	return b.loadTable(ctx, job, src.Dir, drivers)
+	return b.loadTable(ctx, job, src.Dir, opts.Drivers)
 }
 
 // isUnknownDriver reports whether parsing failed because the driver is not built in.

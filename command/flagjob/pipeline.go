@@ -1,6 +1,7 @@
 package flagjob
 
 import (
+	"bytes"
 	"fmt"
 	"os"
 	"path"
@@ -46,69 +47,83 @@ func (f *Params) ApplyAll(jobs []*sheaf.Job) ([]*sheaf.Job, error) {
 	return filled, nil
 }
 
-// pathWord matches what may be a file's name in a script: a word, or a quoted string with spaces.
-var pathWord = regexp.MustCompile(`[^\s;|&()<>'"=:,{}\x60]+|"[^"\n]* [^"\n]*"|'[^'\n]* [^'\n]*'`)
+var (
+	// pathWord matches what may be a file's name in a script: a word, or a quoted string with spaces.
+	pathWord = regexp.MustCompile(`[^\s;|&()<>'"=:,{}\x60]+|"[^"\n]* [^"\n]*"|'[^'\n]* [^'\n]*'`)
+	// pythonImport matches "import a, b.c", "from a import b", and the option "-m a.b".
+	pythonImport = regexp.MustCompile(`(?:\bfrom\s+([\w.]+)\s+)?\bimport\s+(\([^)]*\)|[\w., ]+)|\s-m\s+([\w.]+)`)
+)
 
-// attachScriptFiles adds the files in dir that the script of a job names, and those that these scripts name or import in turn. A task
-// finds them under their relative paths, and reuse compares them. skip is the jobspec: editing one job must not affect the others.
-func (b *Builder) attachScriptFiles(j *sheaf.Job, dir, skip string) error {
-	t := &j.Task
-	text, _ := literal(jobspec.ShellScript(t)) // its references are in variables
-	if text == "" {
-		return nil
+// attachScriptFiles adds the files next to a jobspec that the arguments of a task name, and those that its scripts name or import in
+// turn. The task finds them under their relative paths, and reuse compares them.
+func (b *Builder) attachScriptFiles(j *sheaf.Job, t *sheaf.Task, src jobspec.Source) error {
+	skip := []string{filepath.Base(src.Name)} // editing one job must not affect the others
+	if jobspec.IsShell(t) {
+		for _, in := range j.Inputs {
+			skip = append(skip, in.Name)
+		}
+		for _, out := range j.Outputs {
+			skip = append(skip, out.Name)
+		}
 	}
-	linked := []string{skip}
-	for _, in := range j.Inputs {
-		linked = append(linked, in.Name)
+	args, _ := t.Config["args"].([]any)
+	names := namedPaths(".", fmt.Sprintln(args...))
+	for _, arg := range args {
+		names = append(names, path.Clean(fmt.Sprint(arg)))
 	}
-	for _, out := range j.Outputs {
-		linked = append(linked, out.Name)
-	}
-	type script struct{ dir, text string }
-	for queue := []script{{".", text}}; len(queue) > 0; queue = queue[1:] {
-		for _, name := range namedPaths(queue[0].dir, queue[0].text) {
-			top, _, _ := strings.Cut(name, "/")
-			if slices.Contains(linked, top) || slices.ContainsFunc(t.Files, func(f sheaf.JobFile) bool { return f.Path == name }) {
-				continue
+	for scanned := 0; ; names = names[1:] {
+		for ; scanned < len(t.Files); scanned++ {
+			if f := t.Files[scanned]; bytes.HasPrefix(f.Data, []byte("#!")) || isScript(filepath.Join(src.Dir, f.Path)) {
+				names = append(names, namedPaths(path.Dir(f.Path), string(f.Data))...)
 			}
-			hostPath := filepath.Join(dir, filepath.FromSlash(name))
-			info, err := os.Stat(hostPath)
-			if err != nil || !info.Mode().IsRegular() {
-				continue
-			}
-			if info.Size() > jobspec.MaxFileBytes {
-				b.UI.Warnf("job %q names %s, which is too large to be sent with it\nif the task reads it, make it an input", j.Name, name)
-				linked = append(linked, name)
-				continue
-			}
+		}
+		if len(names) == 0 {
+			return nil
+		}
+		name := names[0]
+		top, _, _ := strings.Cut(name, "/")
+		if !filepath.IsLocal(name) || slices.Contains(skip, top) || slices.Contains(skip, name) ||
+			slices.ContainsFunc(t.Files, func(f sheaf.JobFile) bool { return f.Path == name }) {
+			continue
+		}
+		hostPath := filepath.Join(src.Dir, filepath.FromSlash(name))
+		switch info, err := os.Stat(hostPath); {
+		case err != nil || !info.Mode().IsRegular():
+		case info.Size() > jobspec.MaxFileBytes || inVirtualEnv(hostPath):
+			b.UI.Warnf("job %q names %s, which cannot be sent with it\nmake it an input, or write its absolute path", j.Name, name)
+			skip = append(skip, name)
+		default:
 			files, err := readFiles(hostPath, name)
 			if err != nil {
-				return exit.Usagef("file %q of job %q: %s", name, j.Name, output.WithHint(err))
+				return exit.Usagef("file %q of the job: %s", name, output.WithHint(err))
 			}
-			if t.Files = append(t.Files, files[0]); isScript(hostPath) {
-				queue = append(queue, script{path.Dir(name), string(files[0].Data)})
+			t.Files = append(t.Files, files[0])
+		}
+	}
+}
+
+// namedPaths returns the paths that a script in dir may refer to, as files or as Python modules.
+func namedPaths(dir, text string) []string {
+	var words []string
+	for _, match := range pathWord.FindAllString(text, -1) {
+		inner := strings.Trim(match, `"'`)
+		words = append(append(words, inner), pathWord.FindAllString(inner, -1)...)
+	}
+	for _, m := range pythonImport.FindAllStringSubmatch(text, -1) {
+		for _, name := range pathWord.FindAllString(m[2]+m[3], -1) {
+			module := strings.Repeat("../", max(0, len(m[1])-len(strings.TrimLeft(m[1], "."))-1))
+			for _, part := range strings.FieldsFunc(m[1]+"."+name, func(r rune) bool { return r == '.' }) {
+				module = path.Join(module, part)
+				words = append(words, module+".py", module+"/__init__.py", module+"/__main__.py")
 			}
 		}
 	}
-	return nil
-}
-
-// namedPaths returns the local paths that the words of a script in dir may refer to, as files or as Python modules.
-func namedPaths(dir, text string) []string {
 	var paths []string
-	for _, match := range pathWord.FindAllString(text, -1) {
-		words := []string{match}
-		if inner := strings.Trim(match, `"'`); inner != match {
-			words = append(pathWord.FindAllString(inner, -1), inner)
-		}
-		for _, word := range words {
-			module := strings.Trim(strings.ReplaceAll(word, ".", "/"), "/")
-			if !path.IsAbs(word) {
-				paths = append(paths, path.Clean(word), path.Join(dir, word), path.Join(dir, module+".py"),
-					path.Join(dir, module, "__init__.py"))
-			}
+	for _, word := range words {
+		if !path.IsAbs(word) {
+			paths = append(paths, path.Clean(word), path.Join(dir, word))
 		}
 	}
 	slices.Sort(paths)
-	return slices.DeleteFunc(slices.Compact(paths), func(p string) bool { return !filepath.IsLocal(p) })
+	return slices.Compact(paths)
 }
