@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/e2e/harness"
-	"github.com/sheaf-run/agent/sheaf"
 )
 
 const chain = `
@@ -43,8 +42,7 @@ func TestClusterRunsAllJobsOrNone(t *testing.T) {
 	if r := a.Run("job", "run", file, "-var", "word=no"); r.Code != 2 || !strings.Contains(r.Stderr, `job "last"`) {
 		t.Errorf("got exit code %d and\n%s\nwant 2 and the rejected job", r.Code, r.Stderr)
 	}
-	var runs []sheaf.RunStub
-	if a.RunJSON(&runs, "job", "list"); len(runs) > 0 {
+	if runs := a.MustRun("job", "list", "-q"); runs != "" {
 		t.Errorf("got the runs %v, want none", runs)
 	}
 
