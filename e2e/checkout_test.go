@@ -23,8 +23,8 @@ var checkoutSeed = flag.Uint64("checkout-seed", 1, "seed of TestCheckoutRepeatsP
 var oddNames = []string{"$HOME `id`${x}", "-rf", "a b", "caf\xe9", "it's \"quoted\"", "new\nline", "{}", "a=b", "*", `back\slash`}
 
 // reportScript prints and stores all that a task sees.
-const reportScript = `printf '[%s]' "$@" "${SHEAF_ITEM-}" "${SHEAF_ROW_X-}" "$ODD" "${INHERITED-}" "$SHEAF_PARTITION_INDEX/$SHEAF_PARTITION_COUNT"
-echo "$SHEAF_EXECUTION_ID $SHEAF_NODE_NAME"; cat; cat "${SHEAF_SHARD_FILE-/dev/null}"
+const reportScript = `printf '[%s]' "$@" "${SHEAF_ITEM-}" "${SHEAF_ROW_X-}" "$ODD" "${INHERITED-}"
+echo "$SHEAF_PARTITION_INDEX/$SHEAF_PARTITION_COUNT $SHEAF_EXECUTION_ID $SHEAF_NODE_NAME"; cat; cat "${SHEAF_SHARD_FILE-/dev/null}"
 cd /; find in ref -type f -exec cksum {} + | sort | tee "/out/$SHEAF_PARTITION_INDEX"
 `
 
@@ -192,6 +192,42 @@ func TestCheckoutCallsRuntime(t *testing.T) {
 			if !strings.Contains(got, want) {
 				t.Errorf("%s: got %s, want %s in it", c.flag, got, want)
 			}
+		}
+	}
+}
+
+// TestCheckoutOfLocalRun: after `agent run`, a checkout needs no agent, has a copy of its item, and writes {out} to its own directory.
+func TestCheckoutOfLocalRun(t *testing.T) {
+	dir := harness.TempDir(t)
+	for _, name := range oddNames[:6] {
+		write(t, filepath.Join(dir, "in", name), name)
+	}
+	write(t, filepath.Join(dir, "ref"), "1")
+	run := func(args ...string) string {
+		stdout, stderr, err := runUnprivileged(t, dir, args...)
+		if err != nil {
+			t.Fatalf("%q: %v\n%s", args, err, stderr)
+		}
+		return stdout
+	}
+	command := []string{"run", "in/*", "-resume", "-with", "ref", "-o", "o", "--", `cat {} re? | tee {out}.txt`}
+	run(command...)
+	write(t, filepath.Join(dir, "ref"), "22")
+	if got, want := run(command...), strings.Join(oddNames[:6], "22")+"22"; got != want {
+		t.Errorf("after a change of -with: got %q, want %q", got, want)
+	}
+	for p, name := range oddNames[:6] {
+		if p%3 != 0 {
+			continue
+		}
+		debug := filepath.Join(dir, fmt.Sprint("debug ", p))
+		run("partition", "checkout", fmt.Sprint("last/", p), debug)
+		got := []string{runCheckout(t, debug), read(t, debug, "out", name+".txt"), read(t, debug, "work", "in", name) + "22"}
+		if want := name + "22"; got[0] != want || got[1] != want || got[2] != want {
+			t.Errorf("got stdout, output and item %q, want %q", got, want)
+		}
+		if script := read(t, debug, "run.sh"); strings.Contains(script, "hunter2") {
+			t.Errorf("got an inherited variable in\n%s", script)
 		}
 	}
 }

@@ -89,6 +89,9 @@ func mayCheckOut(ctx context.Context, run *state.Run, n int) error {
 	switch {
 	case run.IsReduce(n):
 		return sheaf.Unsupported.New("a reduce cannot be checked out").WithHint("check out one of the run's other partitions")
+	case job.Meta[checkout.TemporaryPiecesMeta] != "":
+		return sheaf.Unsupported.New("the pieces of -pipe and -records were removed with their run").
+			WithHint("repeat the command with -dry-run: it prints a command for each piece")
 	case run.Share != nil:
 		return sheaf.Unsupported.New("this region runs only a share of the run").WithHint("send the request to the run's home region")
 	case slices.ContainsFunc(job.Inputs, func(in sheaf.Input) bool { return in.Region != "" }):

@@ -35,6 +35,7 @@ func TestDigestFollowsTheSplit(t *testing.T) {
 		"combination":  {&sheaf.Split{Combine: cross}, false},
 		"beside":       {&sheaf.Split{BasePath: "/model", Glob: "/*.bin"}, true},
 		"sweep":        {&sheaf.Split{Sweep: []sheaf.Parameter{{Name: "a", Values: []string{"1"}}}}, true},
+		"broadcast":    {&sheaf.Split{Glob: "/*.bin", BatchSize: 1}, true},
 		"no split":     {nil, true},
 		"nothing fits": {&sheaf.Split{BasePath: "/photos", Glob: "/*.png"}, false},
 	} {
@@ -44,6 +45,7 @@ func TestDigestFollowsTheSplit(t *testing.T) {
 			}
 			write("photos/a.jpg", "one")
 			write("model/m.bin", "model")
+			inputs[0].Broadcast = name == "broadcast"
 			job := &sheaf.Job{Inputs: inputs, Split: tc.split}
 			poll := func() ([]byte, int64) {
 				t.Helper()

@@ -22,6 +22,9 @@ const (
 // can contain this byte.
 const Root = "\x00"
 
+// TemporaryPiecesMeta is the key in a job's meta that marks pieces which the command line cut and provided. They end with the run.
+const TemporaryPiecesMeta = "temporary_pieces"
+
 // Manifest describes a partition. Values that may not be UTF-8 are byte slices.
 type Manifest struct {
 	Run       sheaf.RunID `json:"run"`
