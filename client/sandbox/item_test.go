@@ -47,6 +47,7 @@ func TestFileReferences(t *testing.T) {
 		{"/in/new\nline \"$x\" ${y}\\", nil, []string{"/in/new\nline \"$x\" ${y}\\", "new\nline \"$x\" ${y}\\", "/in",
 			"/in/new\nline \"$x\" ${y}\\.png", "new\nline \"$x\" ${y}\\", "2024", "#5"}},
 		{"/in/a.txt", mounts, []string{"/host/0/a.txt", "a.txt", "/host/0", "/host/0/a.png", "a", "2024", "#5"}},
+		{"/in", mounts, []string{"/host/0", "in", "/host", "/host/0.png", "in", "2024", "#5"}},
 		{"/in/deep/a.txt", mounts, []string{"/host/1/a.txt", "a.txt", "/host/1", "/host/1/a.png", "a", "2024", "#5"}},
 	} {
 		args, env := expand(t, j, fileShard(tt.path), tt.mounts...)

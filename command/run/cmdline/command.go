@@ -14,25 +14,23 @@ import (
 
 // Options are the settings of a command besides its arguments.
 type Options struct {
-	Env      map[string]string // of -env; the values may have placeholders
-	NoAppend bool              // a command without a placeholder does not get {}
-	Pipe     bool              // the items are on stdin, so {} names no file
-	// StagedOut is the template of the directory in which a partition of a Staged list writes its {out}.
-	StagedOut string
+	Env  map[string]string // of -env; the values may have placeholders
+	Pipe bool              // the items are on stdin, so {} names no file
 }
 
 // Command is a command with placeholders, for the items of one list.
 type Command struct {
-	list    *items.List
-	options Options
-	typed   []word // the arguments with the shell of a one-argument command, and with an appended {}
-	args    []word // those of the task
-	env     map[string]word
-	script  *script // nil unless typed has a script with placeholders
-	usesOut bool
-	outs    []outUse
-	columns []part // of the job's rows
-	budget  items.Budget
+	list      *items.List
+	options   Options
+	typed     []word // the arguments with the shell of a one-argument command, and with an appended {}
+	args      []word // those of the task
+	env       map[string]word
+	script    *script // nil unless typed has a script with placeholders
+	stagedDir string  // see SetStagedOut
+	usesOut   bool
+	outs      []outUse
+	columns   []part // of the job's rows
+	budget    items.Budget
 }
 
 // Parse reads a command and checks it against all items. It may turn the batches of the list into items, so the caller
@@ -60,7 +58,7 @@ func Parse(args []string, list *items.List, o Options) (*Command, error) {
 	if oneArgument {
 		c.typed = append(defaultShell(), c.typed[0])
 	}
-	if list.Kind != items.None && !o.NoAppend && !o.Pipe && !slices.ContainsFunc(c.words(c.typed), word.hasPlaceholder) {
+	if list.Kind != items.None && !o.Pipe && !slices.ContainsFunc(c.words(c.typed), word.hasPlaceholder) {
 		if err := c.appendItem(s.scan("{}"), oneArgument); err != nil {
 			return nil, err
 		}

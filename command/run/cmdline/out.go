@@ -84,7 +84,7 @@ func outValue(dir, out string, m modifier.Modifier) string {
 
 // SetStagedOut sets the template of the directory that contains {out}, for a Staged list, before Argv and Env. It must lead to the first of
 // StagedOutDirs.
-func (c *Command) SetStagedOut(template string) { c.options.StagedOut = template }
+func (c *Command) SetStagedOut(template string) { c.stagedDir = template }
 
 // StagedOutDirs is OutDirs for a Staged list. file is the partition's first, below the fixed part of its URL.
 func (c *Command) StagedOutDirs(file string, partition int) []string {
@@ -104,7 +104,7 @@ func (c *Command) stagedByNumber() bool {
 
 // stagedOut returns the template of {out} for a Staged list.
 func (c *Command) stagedOut(m modifier.Modifier) string {
-	dir, name := c.options.StagedOut+"/", "${"+modifier.Name.Reference()+"}"
+	dir, name := c.stagedDir+"/", "${"+modifier.Name.Reference()+"}"
 	if m == modifier.Stem || m == modifier.NameStem {
 		name = "${" + modifier.NameStem.Reference() + "}"
 	}

@@ -101,11 +101,6 @@ func Read(ctx context.Context, o Options) (*List, error) {
 	return l, err
 }
 
-// NewStaged returns the list of a job whose own split finds the items.
-func NewStaged(split *sheaf.Split, outDir string) *List {
-	return &List{Kind: Staged, Columns: []string{"1"}, Split: split, options: Options{OutDir: outDir}}
-}
-
 func (o *Options) check() error {
 	var given []string
 	for name, set := range map[string]bool{"files": len(o.Args) > 0, "-rows": o.Rows != nil, "-sweep": len(o.Sweep) > 0,
