@@ -38,6 +38,9 @@ func TaskFacts(job *Job, image string, partitions int) []TaskFact {
 		sum := sha256.Sum256(f.Data)
 		facts = append(facts, TaskFact{"file " + f.Path, fmt.Sprintf("%x %t", sum, f.Executable)})
 	}
+	if job.Split != nil && job.Split.Stdin {
+		add("split.stdin", true)
+	}
 	for _, in := range job.Inputs {
 		add("input."+in.Name+".mount", in.Mount)
 		if in.Broadcast {

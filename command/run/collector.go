@@ -89,6 +89,7 @@ func (c *collector) ended(ctx context.Context, s submission, e api.Ended) error 
 		return context.Canceled
 	}
 	c.last = e
+	c.finishPiece(e.Partition)
 	if e.State == sheaf.PartitionFailed {
 		c.counts.Failed++
 		if c.command.UsesOut() {

@@ -24,26 +24,27 @@ type itemFlags struct {
 
 func (f *itemFlags) bind(flags *pflag.FlagSet) {
 	flags.IntVar(&f.batchSize, "n", 0, "give each task `N` items")
-	flags.StringVar(&f.maxBytesText, "max-bytes", "", "give each task items up to this total `SIZE`, such as 64M")
+	flags.StringVar(&f.maxBytesText, "max-bytes", "", "give each task items, or a piece, up to this total `SIZE`, such as 64M")
 	flags.StringVar(&f.groupBy, "group-by", "", "give each task the files whose paths have the same captures of this `REGEX`")
 	flags.BoolVar(&f.uneven, "uneven", false, "with -group-by, allow groups of different sizes")
 	flags.BoolVar(&f.table.Null, "0", false, "items on stdin end with NUL bytes, as from find -print0")
 	flags.StringVar(&f.rows, "rows", "",
 		"run a task for each row of this `FILE`: CSV, TSV or JSON Lines, or one value per line in any other file and in - (stdin)")
 	flags.BoolVar(&f.table.NoHeader, "no-header", false, "with -rows, the first line has no names: the columns are called 1, 2 and so on")
-	flags.StringVar(&f.table.Separator, "separator", "", "with -rows, the `CHARACTER` between values, or tab; default: detected")
+	flags.StringVar(&f.table.Separator, "separator", "",
+		"with -rows or pieces of CSV, the `CHARACTER` between values, or tab; default: detected")
 	flags.StringVar(&f.table.Quotes, "quotes", "",
-		"with -rows, the `KIND` of quoting: double, backslash, escape or none; default: detected")
+		"with -rows or pieces of CSV, the `KIND` of quoting: double, backslash, escape or none; default: detected")
 	flags.StringArrayVar(&f.sweeps, "sweep", nil, "run a task for each combination of values, `NAME=VALUE,VALUE`; 1..20 is a range")
 }
 
-func (f *itemFlags) check(flags *pflag.FlagSet) (err error) {
+func (f *itemFlags) check(flags *pflag.FlagSet, pieces bool) (err error) {
 	if flags.Changed("n") && f.batchSize < 1 {
 		return exit.Usagef("-n %d: must be at least 1", f.batchSize)
 	}
 	for _, name := range []string{"no-header", "separator", "quotes"} {
-		if f.rows == "" && flags.Changed(name) {
-			return exit.Usagef("-%s needs -rows", name)
+		if f.rows == "" && !pieces && flags.Changed(name) {
+			return exit.Usagef("-%s needs -rows, -pipe or -records", name)
 		}
 	}
 	if f.maxBytesText == "" {

@@ -16,6 +16,9 @@ import (
 
 // listItems lists the items that the arguments before "--" and the flags name, or else those on stdin if the command uses any.
 func (r *Runner) listItems(ctx context.Context, args, command []string) (list *items.List, err error) {
+	if r.pieceFlags.isSet() {
+		return r.listPieces(ctx, args, command)
+	}
 	f := &r.itemFlags
 	o := items.Options{Args: args, Null: f.table.Null, BatchSize: f.batchSize, MaxBytes: int64(f.maxBytes), GroupBy: f.groupBy,
 		Uneven: f.uneven, OutDir: r.outputFlags.dir}

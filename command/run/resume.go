@@ -159,6 +159,9 @@ func (r *Runner) journalPlan() journal.Plan {
 	p := journal.Plan{Units: l.Len(), Range: l.Members, Files: l.Kind == items.Files, Paths: l.Values,
 		Groups: l.Grouped() || l.Numbered(), Batches: l.Batched() && !l.Numbered(),
 		Name: func(member int) string { return strings.Join(l.Values(member), "\x00") }}
+	if l.Kind == items.Pieces {
+		p.Name = l.ID
+	}
 	if p.Units > 0 {
 		_, p.Items = l.Members(p.Units - 1)
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/outdir"
+	"github.com/sheaf-run/agent/command/run/pieces"
 	"github.com/sheaf-run/agent/command/statedir"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -36,6 +37,7 @@ type Runner struct {
 	Conn      *connection.Settings
 
 	itemFlags    itemFlags
+	pieceFlags   pieceFlags
 	taskFlags    taskFlags
 	failureFlags failureFlags
 	outputFlags  outputFlags
@@ -48,6 +50,7 @@ type Runner struct {
 	journal   *journal.Journal // likewise
 	fromStdin bool             // the items are read from stdin
 	list      *items.List
+	pieces    *pieces.Set // nil unless the items are pieces of local files
 	command   *cmdline.Command
 	plan      *items.Plan // the job's partitions; nil for a staged list
 	out       *outdir.Dir // nil without -o
@@ -57,6 +60,7 @@ type Runner struct {
 // Bind adds the flags.
 func (r *Runner) Bind(flags *pflag.FlagSet) {
 	r.itemFlags.bind(flags)
+	r.pieceFlags.bind(flags)
 	r.taskFlags.bind(flags)
 	r.failureFlags.bind(flags)
 	r.outputFlags.bind(flags)
@@ -78,10 +82,11 @@ func (r *Runner) Run(c *cobra.Command, args []string) error {
 		return err
 	}
 	defer r.closeJournal()
+	defer r.closePieces()
 	if r.list, err = r.listItems(ctx, args[:dash], args[dash:]); err != nil {
 		return err
 	}
-	if r.command, err = cmdline.Parse(args[dash:], r.list, cmdline.Options{Env: r.taskFlags.env}); err != nil {
+	if r.command, err = cmdline.Parse(args[dash:], r.list, cmdline.Options{Pipe: r.pieceFlags.pipe, Env: r.taskFlags.env}); err != nil {
 		return err
 	}
 	r.warnIgnored(c)
@@ -99,7 +104,8 @@ func (r *Runner) checkFlags(flags *pflag.FlagSet) (err error) {
 	if r.target, err = r.newTarget(); err != nil {
 		return err
 	}
-	return errors.Join(r.itemFlags.check(flags), r.taskFlags.check(r.UI, flags), r.failureFlags.check(flags), r.resumeFlags.check())
+	return errors.Join(r.itemFlags.check(flags, r.pieceFlags.isSet()), r.pieceFlags.check(flags, &r.itemFlags),
+		r.taskFlags.check(r.UI, flags), r.failureFlags.check(flags), r.resumeFlags.check())
 }
 
 // once reports whether there are no items, so that the command runs once.
@@ -141,5 +147,6 @@ func (r *Runner) execute(ctx context.Context) (err error) {
 		err = r.target.run(ctx, job, c.follow)
 	}
 	c.endReplay(ctx)
+	r.warnStalePieces()
 	return c.finish(ctx, err)
 }

@@ -57,6 +57,7 @@ func (t localTarget) run(ctx context.Context, job *sheaf.Job, follow func(contex
 	if t.command.UsesOut() {
 		shell.BeforeAttempt = t.prepareOut
 	}
+	t.providePieces(ctx, shell)
 	opts := localagent.Options{Shell: shell}
 	state, err := statedir.OpenTemporary()
 	if err == nil { // otherwise only `last` does not work

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"strings"
 
 	"github.com/zeebo/xxh3"
@@ -21,10 +22,11 @@ const spoolBuffer = 1 << 20
 // file is a file or stream that is cut.
 type file struct {
 	name   string
+	path   string      // absolute: the threads that start tasks have their own working directory
 	item   int         // in the list of files; -1 for stdin
 	info   os.FileInfo // of the file when it was first opened
 	spool  *os.File    // the content, if it is a stream or was decompressed as a whole
-	digest string      // of a stream
+	digest string      // identifies the content: a hash of a stream, or the size and time of a file
 
 	size       int64 // of the file or its spool
 	compressed bool
@@ -89,7 +91,7 @@ func (f *file) open() (*os.File, error) {
 	if f.spool != nil {
 		return f.spool, nil
 	}
-	in, err := os.Open(f.name)
+	in, err := os.Open(f.path)
 	if err != nil {
 		return nil, err
 	}
@@ -126,13 +128,21 @@ func (f *file) stat(ctx context.Context) (err error) {
 	if f.info, err = os.Stat(f.name); err != nil {
 		return err
 	}
+	if f.path = f.name; !filepath.IsAbs(f.name) {
+		dir, err := os.Getwd()
+		if err != nil {
+			return err
+		}
+		f.path = dir + string(filepath.Separator) + f.name // not cleaned: .. may follow a link
+	}
 	if f.info.IsDir() {
 		return sheaf.Invalid.New("it is a directory").WithHint("match only files; 'DIR/**' matches those in a directory")
 	}
+	f.digest = sheaf.StatIdentity(f.info.Size(), f.info.ModTime().UnixNano())
 	if f.size = f.info.Size(); f.info.Mode().IsRegular() && f.size > 0 { // files in /proc have content, but no size
 		return nil
 	}
-	in, err := os.Open(f.name)
+	in, err := os.Open(f.path)
 	if err != nil {
 		return err
 	}

@@ -158,7 +158,7 @@ func (s *Set) listPieces(maxBytes int64) error {
 				report.NotePiece(f.name, p, maxBytes)
 			}
 			item := items.Piece{File: f.item, Name: fmt.Sprintf("%s.%06d%s", stem, n, ext),
-				ID: fmt.Sprintf("%s %d %d %d", f.digest, p.Header, p.Offset, p.Length)}
+				ID: fmt.Sprintf("%s %d %d %d %t", f.digest, p.Header, p.Offset, p.Length, s.options.Pipe)}
 			if s.dir != "" {
 				item.Path = filepath.Join(s.dir, strconv.Itoa(len(list)), item.Name)
 			}
@@ -269,8 +269,7 @@ func (s *Set) Close() error {
 		s.Finish(item)
 	}
 	if err := os.Remove(s.dir); err != nil {
-		return sheaf.Invalid.Errorf("the command wrote files next to its pieces, which are temporary: they are in %s", s.dir).
-			WithHint("add -o DIR, and name the output with {out}")
+		return fmt.Errorf("the command wrote files next to its temporary pieces, in %s", s.dir)
 	}
 	return nil
 }

@@ -1,0 +1,164 @@
+package run
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/spf13/pflag"
+
+	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/localagent"
+	"github.com/sheaf-run/agent/command/run/items"
+	"github.com/sheaf-run/agent/command/run/pieces"
+	"github.com/sheaf-run/agent/data/records"
+	"github.com/sheaf-run/agent/internal/launcher"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// maxHeaderLines is the limit of a jobspec's header.
+const maxHeaderLines = 1000
+
+// pieceFlags cut files between their records.
+type pieceFlags struct {
+	pipe        bool
+	kind        string
+	headerLines int
+
+	header *int // nil lets the kind decide
+}
+
+func (f *pieceFlags) bind(flags *pflag.FlagSet) {
+	flags.BoolVar(&f.pipe, "pipe", false, "cut the files, or stdin, between records, and give each task a piece on its stdin")
+	flags.StringVar(&f.kind, "records", "",
+		"cut between records of this `KIND`: lines, csv, jsonl, fasta, fastq or parquet; without -pipe, {} is the piece")
+	flags.IntVar(&f.headerLines, "header", 0, "begin each piece with the first `N` lines of its file; default: 1 for CSV")
+}
+
+// isSet reports whether the items are pieces.
+func (f *pieceFlags) isSet() bool { return f.pipe || f.kind != "" }
+
+func (f *pieceFlags) check(flags *pflag.FlagSet, others *itemFlags) error {
+	if !f.isSet() {
+		if flags.Changed("header") {
+			return exit.Usagef("-header needs -pipe or -records")
+		}
+		return nil
+	}
+	for _, name := range []string{"n", "group-by", "uneven", "rows", "sweep", "0"} {
+		if flags.Changed(name) {
+			return exit.Usagef("-%s cannot be combined with -pipe and -records\nset the size of the pieces with -max-bytes", name)
+		}
+	}
+	switch kinds := []string{"", sheaf.RecordsLines, sheaf.RecordsCSV, sheaf.RecordsJSONL, sheaf.RecordsFASTA, sheaf.RecordsFASTQ,
+		sheaf.RecordsParquet}; {
+	case !slices.Contains(kinds, f.kind):
+		return exit.Usagef("-records %q: write lines, csv, jsonl, fasta, fastq or parquet", f.kind)
+	case f.headerLines < 0 || f.headerLines > maxHeaderLines:
+		return exit.Usagef("-header %d: must be from 0 to %d", f.headerLines, maxHeaderLines)
+	case others.table.NoHeader && f.headerLines > 0:
+		return exit.Usagef("-header and -no-header cannot be combined")
+	}
+	if flags.Changed("header") || others.table.NoHeader {
+		f.header = &f.headerLines
+	}
+	if s := &others.table.Separator; *s == "tab" || *s == `\t` {
+		*s = "\t"
+	}
+	if err := sheaf.CheckDialect(others.table.Separator, others.table.Quotes); err != nil {
+		return err
+	}
+	return nil
+}
+
+// listPieces lists the files, and cuts them or stdin into pieces.
+func (r *Runner) listPieces(ctx context.Context, args, command []string) (*items.List, error) {
+	if len(args) == 0 && isTerminal(r.UI.Stdin) {
+		return nil, exit.Usagef("-pipe and -records need something to cut\nname files before --, or pipe data into the command")
+	}
+	r.fromStdin = len(args) == 0
+	list, err := items.Read(ctx, items.Options{Args: args, OutDir: r.outputFlags.dir})
+	if err != nil {
+		return nil, err
+	}
+	r.UI.Warn(list.Warnings...)
+	f := &r.pieceFlags
+	o := pieces.Options{Pipe: f.pipe, Kind: f.kind, MaxBytes: int64(r.itemFlags.maxBytes), Header: f.header,
+		Settings: r.itemFlags.table.Settings, Tasks: cmp.Or(r.taskFlags.jobs, localagent.Cores()/r.taskFlags.cores), Stdin: r.UI.Stdin}
+	if list.Kind == items.Staged {
+		return list, cutURLs(list, args[0], o)
+	}
+	if err := r.openJournal(args, command); err != nil {
+		return nil, err
+	}
+	if r.pieces, err = pieces.Cut(ctx, list, o); err != nil {
+		return nil, err
+	}
+	r.UI.Warn(r.pieces.Warnings...)
+	if list.Len() == 0 {
+		r.UI.Warn("the input is empty, so nothing runs")
+	}
+	return list, nil
+}
+
+// cutURLs lets the job's own split cut the files of a URL.
+func cutURLs(list *items.List, url string, o pieces.Options) error {
+	s := list.Split
+	if s.Records = cmp.Or(o.Kind, records.KindByName(url)); s.Records == "" {
+		return exit.Usagef("the format of %q does not follow from its name\nadd -records lines, or another kind", url)
+	}
+	if o.Header != nil {
+		s.Header = *o.Header
+	} else if s.Records == sheaf.RecordsCSV {
+		s.Header = 1
+	}
+	s.Each, s.BatchSize, s.Stdin, s.MaxBytes, s.Separator, s.Quotes = false, 1, o.Pipe, sheaf.Size(o.MaxBytes), o.Separator, o.Quotes
+	return nil
+}
+
+// providePieces makes the tasks of a local agent get their pieces.
+func (r *Runner) providePieces(ctx context.Context, shell *localagent.Shell) {
+	if r.pieces == nil {
+		return
+	}
+	ctx = context.WithoutCancel(ctx) // Ctrl-C stops the tasks, and does not fail them
+	if r.pieceFlags.pipe {
+		shell.OpenStdin = func(partition int) (launcher.FileRange, error) {
+			return r.pieces.OpenStdin(ctx, r.pieceIndex(partition))
+		}
+		return
+	}
+	next := shell.BeforeAttempt
+	shell.BeforeAttempt = func(partition int) error {
+		if err := r.pieces.Stage(ctx, r.pieceIndex(partition)); err != nil || next == nil {
+			return err
+		}
+		return next(partition)
+	}
+}
+
+func (r *Runner) pieceIndex(partition int) int { return int(r.plan.Items(partition)[0]) }
+
+// finishPiece frees the disk space of a partition that has ended.
+func (r *Runner) finishPiece(partition int) {
+	if r.pieces != nil {
+		r.pieces.Finish(r.pieceIndex(partition))
+	}
+}
+
+// closePieces removes the temporary files.
+func (r *Runner) closePieces() {
+	if err := r.pieces.Close(); err != nil {
+		r.UI.Warn(err.Error() + "\nadd -o DIR, and name the output with {out}")
+	}
+}
+
+// warnStalePieces warns about outputs of an earlier run that had more pieces: a glob over -o would count their records twice.
+func (r *Runner) warnStalePieces() {
+	if r.pieces == nil || !r.command.UsesOut() {
+		return
+	}
+	if name := r.pieces.StaleOutput(r.outputFlags.dir); name != "" {
+		r.UI.Warnf("%q is left from a run with more pieces, so -o has some records twice\nempty the directory, and run again", name)
+	}
+}
