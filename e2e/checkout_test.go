@@ -65,7 +65,6 @@ func TestCheckoutRepeatsPartition(t *testing.T) {
 		write(t, filepath.Join(root, "in", fmt.Sprint(i%2), odd()+fmt.Sprint(i)), strings.Repeat(fmt.Sprintln(r.Int()), 100))
 		write(t, filepath.Join(root, "ref", odd(), odd()), fmt.Sprint(r.Int()))
 	}
-	write(t, filepath.Join(root, "report.sh"), reportScript)
 	a.MustRun("job", "run", "-id", "made", "-output", "o:/o", "--", "sh", "-c", "echo result >/o/file")
 	for i, c := range []struct{ split, args string }{
 		{"count = 2", `"x"`},
@@ -79,10 +78,9 @@ func TestCheckoutRepeatsPartition(t *testing.T) {
 		{"split {\nsweep = { x = [\"1\", \"2\", \"3\"] }\nbatch_size = 2\n}", `"${row.x}"`},
 	} {
 		ref := []string{filepath.Join(root, "ref"), "job://made/o"}[r.IntN(2)]
-		script := "report.sh"
+		script := strings.ReplaceAll(reportScript, "${", "$${")
 		if strings.Contains(c.split, "stdin") { // the piece is not among the task's files
-			script = "stdin.sh"
-			write(t, filepath.Join(root, script), strings.Replace(reportScript, "find in", "find", 1))
+			script = strings.Replace(script, "find in", "find", 1)
 		}
 		id := fmt.Sprint("case", i)
 		write(t, filepath.Join(root, "job.hcl"), fmt.Sprintf(`job "j" {
@@ -104,7 +102,7 @@ func TestCheckoutRepeatsPartition(t *testing.T) {
       args    = ["script", %s]
     }
     env = { ODD = "'\"$x\n\\" }
-    file "script" { source = %q }
+    file "script" { content = %q }
   }
   output "out" { path = "/out" }
 }`, r.IntN(2) == 0, ref, c.split, c.args, script))

@@ -24,16 +24,25 @@ import (
 )
 
 // resumeFlags choose which items run again.
-type resumeFlags struct{ resume, onlyFailed bool }
+type resumeFlags struct {
+	resume, onlyFailed bool
+	with               []string // count as code
+}
 
 func (f *resumeFlags) bind(flags *pflag.FlagSet) {
 	flags.BoolVar(&f.resume, "resume", false, "run only items that are new, changed or unfinished, or all if the code has changed")
 	flags.BoolVar(&f.onlyFailed, "only-failed", false, "run only the items that the previous run of this command did not finish")
+	flags.StringArrayVar(&f.with, "with", nil, "all tasks read this file or directory `PATH`: after a change, -resume runs every item")
 }
 
 func (f *resumeFlags) check() error {
 	if f.resume && f.onlyFailed {
 		return exit.Usagef("-resume and -only-failed cannot be combined\n-resume runs the failed items too")
+	}
+	for _, path := range f.with {
+		if _, err := os.Stat(path); err != nil {
+			return exit.Usagef("-with %q: %v\nname a file or directory of this machine", path, errors.Unwrap(err))
+		}
 	}
 	return nil
 }
@@ -84,7 +93,7 @@ func (r *Runner) openJournal(args, command []string) (err error) {
 		r.UI.Warnf("this run cannot be resumed: %v", err)
 		return nil
 	}
-	code := journal.Code{Command: command, OutDir: r.outputFlags.dir}
+	code := journal.Code{Command: command, With: r.resumeFlags.with, OutDir: r.outputFlags.dir}
 	for name, value := range r.taskFlags.env {
 		code.Env = append(code.Env, name+"="+value)
 	}

@@ -34,6 +34,7 @@ var methods = map[string]callers{
 
 	Nodes_Preview_FullMethodName:     servers,
 	Nodes_Survey_FullMethodName:      servers,
+	Nodes_Checkout_FullMethodName:    servers,
 	Nodes_ReadLog_FullMethodName:     servers,
 	Nodes_ReadRecords_FullMethodName: agents,
 	Nodes_ReadTries_FullMethodName:   servers,
