@@ -47,11 +47,12 @@ type Run struct {
 	Regions []sheaf.RunRegion `json:"regions,omitempty"`
 }
 
-// RetryRequest selects partitions to run again. Exactly one of the fields is set.
+// RetryRequest selects partitions to run again. Exactly one of Failed, Lost and Partitions is set.
 type RetryRequest struct {
 	Failed     bool         `json:"failed,omitempty"`
 	Lost       bool         `json:"lost,omitempty"`
 	Partitions sheaf.Ranges `json:"partitions,omitempty"`
+	Memory     sheaf.Size   `json:"memory,omitempty"` // if set, the memory of each task from now on
 }
 
 // Reason is one cause of a delay or of a state.

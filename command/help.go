@@ -10,7 +10,7 @@ import (
 	"github.com/sheaf-run/agent/command/exit"
 )
 
-func init() { cobra.AddTemplateFunc("oneDash", oneDash) }
+func init() { cobra.AddTemplateFunc("flagSections", flagSections) }
 
 // flagLine matches a line of flag usages, with the text behind the dashes and the description.
 var flagLine = regexp.MustCompile(`^ {2}(-h, | {4})--(.*?) {3,}(.*)$`)
@@ -33,10 +33,11 @@ func oneDash(usages string) string {
 	return strings.Join(lines, "\n")
 }
 
-// oneDashUsage rewrites cobra's usage template to show flags with a single dash.
+// oneDashUsage rewrites cobra's usage template to show flags by topic, and with a single dash.
 func oneDashUsage(usage string) string {
 	return strings.NewReplacer(
-		".LocalFlags.FlagUsages", "oneDash .LocalFlags.FlagUsages", ".InheritedFlags.FlagUsages", "oneDash .InheritedFlags.FlagUsages",
+		"Global Flags:\n{{.InheritedFlags.FlagUsages", `{{flagSections "`+globalFlags+`" .InheritedFlags`,
+		"Flags:\n{{.LocalFlags.FlagUsages", `{{flagSections "Flags" .LocalFlags`,
 		"--help", "-help",
 	).Replace(usage)
 }

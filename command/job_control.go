@@ -7,6 +7,7 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/flagjob"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -65,7 +66,7 @@ func (e *env) jobUpdate() *cobra.Command {
 
 func (e *env) jobRetry() *cobra.Command {
 	var req api.RetryRequest
-	var partitions string
+	var partitions, memory string
 	c := e.changeCommand("retry JOB", "Run partitions again",
 		"Runs partitions again in the same run: the failed and cancelled ones, the given ones, or those whose outputs were lost.\n"+
 			"They read the files that the split listed. If an input has changed since then, submit the job again instead.",
@@ -75,6 +76,11 @@ func (e *env) jobRetry() *cobra.Command {
 			}
 			if req.Failed && req.Lost || req.Partitions != nil && (req.Failed || req.Lost) {
 				return sheaf.RunStub{}, exit.Usagef("-failed, -lost and -partition cannot be combined: set one of them")
+			}
+			if memory != "" {
+				if req.Memory, err = flagjob.ParseMemory("memory", memory); err != nil {
+					return sheaf.RunStub{}, err
+				}
 			}
 			req.Failed = !req.Lost && req.Partitions == nil
 			return client.Retry(ctx, run, req)
@@ -88,6 +94,7 @@ func (e *env) jobRetry() *cobra.Command {
 	c.Flags().BoolVar(&req.Failed, "failed", false, "retry the failed and cancelled partitions (default)")
 	c.Flags().BoolVar(&req.Lost, "lost", false, "retry the partitions whose outputs were lost")
 	c.Flags().StringVar(&partitions, "partition", "", "retry the partitions in `LIST`, for example 3,7-9")
+	c.Flags().StringVar(&memory, "memory", "", "give each task this `SIZE` of memory from now on, for example 4G; the run must have ended")
 	return c
 }
 

@@ -103,7 +103,8 @@ func (e *env) root() *cobra.Command {
 				e.autopilotGet(), e.autopilotSet(), e.autopilotState()),
 			newGroup("snapshot", "Back up and restore the cluster's state", e.snapshotSave(), e.snapshotInspect(), e.snapshotRestore())),
 	)
-	root.Long = "Sheaf splits files into partitions, runs a program on each, and merges the outputs.\n\n" + exit.Help
+	root.Long = rootHelp + "\n\n" + exit.Help
+	groupCommands(root)
 	root.SilenceErrors, root.SilenceUsage = true, true
 	root.PersistentPreRunE, root.PersistentPostRun = e.prepareFlags, e.warnUnusedFlags
 	root.CompletionOptions.DisableDefaultCmd = true

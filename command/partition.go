@@ -37,7 +37,7 @@ func (e *env) partitionList() *cobra.Command {
 				}
 				pages.params.Set("state", state)
 			}
-			table := e.ui.NewList("PARTITION", "STATE", "ATTEMPT", "EXIT", "NODE", "TOOK", "REASON")
+			table := e.ui.NewList("PARTITION", "STATE", "ATTEMPT", "EXIT", "NODE", "TOOK", "CPU", "MEMORY", "REASON")
 			add := func(partitions []sheaf.Partition) error {
 				for _, p := range partitions {
 					row := partitionRow(p)
@@ -74,7 +74,7 @@ func (e *env) partitionList() *cobra.Command {
 func partitionRow(p sheaf.Partition) []string {
 	return []string{
 		strconv.Itoa(p.Index), p.State.String(), fmt.Sprint(p.Attempt), formatExitCode(p.ExitCode), output.NodeID(p.Node),
-		formatElapsed(p), p.Reason,
+		formatElapsed(p), formatCPUTime(p), formatPeakMemory(p), p.Reason,
 	}
 }
 
@@ -98,6 +98,22 @@ func formatElapsed(p sheaf.Partition) string {
 		return output.RoundDuration(d).String()
 	}
 	return ""
+}
+
+// formatCPUTime returns the CPU time of a partition's last attempt, or "" if it is unknown.
+func formatCPUTime(p sheaf.Partition) string {
+	if p.CPUMs == 0 {
+		return ""
+	}
+	return output.RoundDuration(time.Duration(p.CPUMs) * time.Millisecond).String()
+}
+
+// formatPeakMemory returns the peak memory of a partition's last attempt, or "" if it is unknown.
+func formatPeakMemory(p sheaf.Partition) string {
+	if p.PeakMem == 0 {
+		return ""
+	}
+	return sheaf.Size(p.PeakMem).Rounded()
 }
 
 func formatExitCode(code *int) string {
@@ -128,6 +144,8 @@ func (e *env) partitionStatus() *cobra.Command {
 			rows = appendField(rows, "exit code", formatExitCode(p.ExitCode))
 			rows = appendField(rows, "reason", p.Reason)
 			rows = appendField(rows, "took", formatElapsed(p))
+			rows = appendField(rows, "cpu time", formatCPUTime(p))
+			rows = appendField(rows, "peak memory", formatPeakMemory(p))
 			if m := p.MadeBy; m != nil {
 				rows = appendField(rows, "output of",
 					fmt.Sprintf("partition %d of run %s, reused because its task and shard are the same", m.Partition, m.Run))

@@ -88,6 +88,7 @@ const maxSize sheaf.Size = math.MaxInt64
 var sizeRanges = map[string]sizeRange{
 	"split.max_bytes":       {1, maxSize},
 	"task.resources.memory": {4 << 20, 64 << 40}, // from a container's own process to the largest machine
+	"retry.max_memory":      {4 << 20, 64 << 40},
 	"task.resources.disk":   {1 << 20, 1 << 50},
 }
 

@@ -31,7 +31,7 @@ var allDatacenters = []string{"*"}
 // Defaults sets the defaults of a job in place, for every zero value with a different default. Retry gets defaults
 // only if all of it is zero, because zero delays and other_node = false are valid values.
 func Defaults(job *sheaf.Job) {
-	allZero := job.Retry == sheaf.Retry{}
+	allZero := job.Retry == sheaf.Retry{MaxMemory: job.Retry.MaxMemory}
 	applyDefaults(job, func(path string) bool {
 		switch path {
 		case "retry.delay", "retry.max_delay", "retry.other_node":

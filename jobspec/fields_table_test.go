@@ -150,6 +150,7 @@ var fieldDecisions = map[string]decision{
 	"Retry.Delay":     {level.First, placement, verbatim, notInPoolKey, copied, printed},
 	"Retry.Backoff":   {level.First, placement, verbatim, notInPoolKey, copied, printed},
 	"Retry.MaxDelay":  {level.First, placement, verbatim, notInPoolKey, copied, printed},
+	"Retry.MaxMemory": {level.Commands, placement, verbatim, notInPoolKey, copied, printed},
 	"Retry.OtherNode": {level.First, placement, verbatim, notInPoolKey, copied, printed},
 
 	"Failure.Tolerate.Count":    {level.First, afterRun, verbatim, notInPoolKey, homeOnly, printed},

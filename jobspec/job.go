@@ -173,6 +173,7 @@ func (c *checker) job(j *sheaf.Job) {
 	c.outputs("outputs", j.Outputs)
 	c.overlap(j)
 	c.retry(&j.Retry)
+	c.maxMemory(j)
 	c.failure(&j.Failure)
 	c.placement(j)
 	c.lifecycleBlocks(j)

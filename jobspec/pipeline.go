@@ -190,7 +190,9 @@ func localDefaults(j *sheaf.Job, isSet func(path string) bool) {
 	if !isSet("retry.attempts") {
 		j.Retry.Attempts = 1
 	}
-	localResources("task.resources.", &j.Task, isSet)
+	localResources("task.resources.", &j.Task, func(path string) bool {
+		return isSet(path) || path == memoryPath && j.Retry.MaxMemory > 0 // only a limit can grow
+	})
 	if j.Reduce != nil {
 		localResources("reduce.task.resources.", &j.Reduce.Task, isSet)
 	}

@@ -30,7 +30,7 @@ func TestLostMergedManifest(t *testing.T) {
 	outputs := func(j *sheaf.Job) { j.Outputs = []sheaf.Output{{Name: "out", Path: "/out", Merge: sheaf.MergeUnion}} }
 	retry := func(id sheaf.RunID) {
 		t.Helper()
-		if _, err := h.Retry(t.Context(), id, server.RetryLost, nil); err != nil {
+		if _, err := h.Retry(t.Context(), id, server.RetryLost, nil, 0); err != nil {
 			t.Fatal(err)
 		}
 		if r := h.awaitStatus(t, id, sheaf.RunSucceeded); r.Generation != 2 || !r.Result.Sealed {
@@ -48,7 +48,7 @@ func TestLostMergedManifest(t *testing.T) {
 	a.connect(nil)
 	h.submit(t, "r", job(count(3), outputs))
 	h.awaitStatus(t, "r", sheaf.RunSucceeded)
-	if _, err := h.Retry(t.Context(), "r", server.RetryLost, nil); sheaf.ClassOf(err) != sheaf.Conflict {
+	if _, err := h.Retry(t.Context(), "r", server.RetryLost, nil, 0); sheaf.ClassOf(err) != sheaf.Conflict {
 		t.Errorf("a retry where nothing is lost: got %v, want Conflict", err)
 	}
 	a.out <- &wire.FromClient{Body: &wire.FromClient_Lacking{Lacking: &wire.Lacking{Outputs: &wire.Executions{Run: "r"}, MergeAttempt: 1,

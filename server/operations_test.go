@@ -97,7 +97,7 @@ func (s *site) loseClient() {
 func (s *site) retry(kind server.RetryKind, partitions sheaf.Ranges) {
 	s.t.Helper()
 	s.outcome.Store(uint32(sheaf.OutcomeSucceeded))
-	s.must(s.home.Retry(s.t.Context(), "r", kind, partitions))
+	s.must(s.home.Retry(s.t.Context(), "r", kind, partitions, 0))
 	s.home.awaitStatus(s.t, "r", sheaf.RunSucceeded)
 	s.awaitLost(0, "")
 }
@@ -153,7 +153,7 @@ var runOperations = map[string]func(*site){
 		s.must(s.home.Cancel(s.t.Context(), "r"))
 		s.worker.awaitStatus(s.t, "r", sheaf.RunCancelled)
 		s.outcome.Store(uint32(sheaf.OutcomeSucceeded))
-		s.must(s.home.Retry(s.t.Context(), "r", server.RetryFailed, nil))
+		s.must(s.home.Retry(s.t.Context(), "r", server.RetryFailed, nil, 0))
 		s.must(s.home.Change(s.t.Context(), "r", server.RunChange{Paused: ptr(false)}))
 		s.await(sheaf.RunSucceeded)
 	},
@@ -306,7 +306,7 @@ func TestRunsEndWithoutTheirRegion(t *testing.T) {
 			if r := s.home.awaitStatus(t, id, sheaf.RunFailed); !strings.Contains(r.Error, "region "+region+" did not answer") {
 				t.Errorf("got error %q, want one about region %s", r.Error, region)
 			}
-			s.must(s.home.Retry(t.Context(), id, server.RetryFailed, nil))
+			s.must(s.home.Retry(t.Context(), id, server.RetryFailed, nil, 0))
 		}
 	}
 }

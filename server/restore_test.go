@@ -47,7 +47,7 @@ func TestRestoreOfWrongSnapshot(t *testing.T) {
 	f.reportsMissing = true
 	restore(right)
 	h.awaitRun(t, "r", "all outputs count as lost", func(r *state.Run) bool { return r.Lost.Len() == 3 })
-	if _, err := h.Retry(t.Context(), "r", server.RetryLost, nil); err != nil {
+	if _, err := h.Retry(t.Context(), "r", server.RetryLost, nil, 0); err != nil {
 		t.Fatal(err)
 	}
 	r := h.awaitStatus(t, "r", sheaf.RunSucceeded)

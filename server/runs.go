@@ -211,9 +211,9 @@ func (s *Server) Change(ctx context.Context, id sheaf.RunID, change RunChange) (
 	return done, err
 }
 
-// Retry runs partitions again in a new generation. A Conflict explains why this is not possible.
-func (s *Server) Retry(ctx context.Context, id sheaf.RunID, kind RetryKind, partitions sheaf.Ranges) (RunResult, error) {
-	c := &fsm.RetryRun{Run: string(id)}
+// Retry runs partitions again in a new generation, with that much memory unless it is 0. A Conflict explains why this is not possible.
+func (s *Server) Retry(ctx context.Context, id sheaf.RunID, kind RetryKind, partitions sheaf.Ranges, memory sheaf.Size) (RunResult, error) {
+	c := &fsm.RetryRun{Run: string(id), Memory: int64(memory)}
 	switch kind {
 	case RetryFailed:
 		c.Which = fsm.RetryRun_WHICH_FAILED

@@ -94,7 +94,7 @@ func TestPoisonEndsTheRunWithItsCause(t *testing.T) {
 		t.Errorf("got explanation %+v, %v; want three failures and a summary", e, err)
 	}
 	// A retry runs only that partition, in the next generation.
-	if _, err := h.Retry(t.Context(), "r", server.RetryFailed, nil); err != nil {
+	if _, err := h.Retry(t.Context(), "r", server.RetryFailed, nil, 0); err != nil {
 		t.Fatal(err)
 	}
 	r = h.awaitRun(t, "r", "the retry", func(r *state.Run) bool { return r.Generation == 2 && r.Status.Terminal() })

@@ -36,7 +36,11 @@ func (d Device) LeastMemory() (Size, error) {
 	if d.Memory == "" {
 		return 0, nil
 	}
-	return ParseSize(strings.TrimPrefix(strings.TrimSpace(d.Memory), ">="))
+	text := strings.TrimSpace(d.Memory)
+	if !strings.HasSuffix(strings.ToLower(text), "b") { // the job keeps this string, and older versions cannot read "40G"
+		return 0, Invalid.Errorf("invalid size %q", d.Memory).WithHint(`write the whole unit, as in "40GiB"`)
+	}
+	return ParseSize(strings.TrimPrefix(text, ">="))
 }
 
 // Suits reports whether a device of the node has the kind, the model and the memory that d requests.

@@ -114,6 +114,8 @@ type Retry struct {
 	Backoff   string   `json:"backoff"`
 	MaxDelay  Duration `json:"max_delay"`
 	OtherNode bool     `json:"other_node"` // prefer a node on which it has not failed
+	// MaxMemory, if set, is the limit up to which the task's memory is doubled for partitions that were killed for memory.
+	MaxMemory Size `json:"max_memory,omitempty"`
 }
 
 // Failure says how failed partitions affect the run.

@@ -61,6 +61,7 @@ type RunSummary struct {
 	Reduce       *Partition      `json:"reduce,omitempty"`        // once the job's partitions have ended; its index is their number
 	Gaps         []LogGap        `json:"gaps,omitempty"`          // in stdout and stderr, if requested
 	GapsUnknown  string          `json:"gaps_unknown,omitempty"`  // why there may be more gaps
+	Usage        *Usage          `json:"usage,omitempty"`         // with the gaps
 	// tasks left files in their working directory that are not kept; with the gaps
 	LeftFiles  bool           `json:"left_files,omitempty"`
 	KeepOutput bool           `json:"keep_output,omitempty"` // the outputs of failed attempts are kept for a day

@@ -16,10 +16,11 @@ var sizeUnits = []struct {
 }{
 	{"kib", 1 << 10}, {"mib", 1 << 20}, {"gib", 1 << 30}, {"tib", 1 << 40}, {"pib", 1 << 50}, {"eib", 1 << 60},
 	{"kb", 1e3}, {"mb", 1e6}, {"gb", 1e9}, {"tb", 1e12}, {"pb", 1e15}, {"eb", 1e18}, {"b", 1},
+	{"ki", 1 << 10}, {"mi", 1 << 20}, {"gi", 1 << 30}, {"ti", 1 << 40}, {"k", 1 << 10}, {"m", 1 << 20}, {"g", 1 << 30}, {"t", 1 << 40},
 }
 
-// ParseSize parses "512MiB", "1GB", "1.5 GiB" or "10B". It rejects a number without a unit, because only the caller
-// knows the default unit.
+// ParseSize parses "512MiB", "1GB", "1.5 GiB" or "10B". A single letter is a binary unit, as in Slurm and GNU tools: "2G" is 2GiB.
+// It rejects a number without a unit, because only the caller knows the default unit.
 func ParseSize(s string) (Size, error) {
 	t := strings.ToLower(strings.TrimSpace(s))
 	for _, u := range sizeUnits {

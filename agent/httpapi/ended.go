@@ -144,7 +144,7 @@ func (s *endedScan) next(run *state.Run, send func(batch []int) error) error {
 // isFinal reports whether a partition has ended with a result, and will not run again by itself.
 func isFinal(run *state.Run, i int) bool {
 	row := run.Row(i)
-	return row.State.Terminal() && row.State != sheaf.PartitionCancelled
+	return row.State.Terminal() && row.State != sheaf.PartitionCancelled && !run.AwaitsMemory(row)
 }
 
 // endedWriter writes the lines of the stream.

@@ -270,7 +270,7 @@ func (a *API) getRun(ctx context.Context, in *RunRead) (*Body[api.Run], error) {
 
 func (a *API) summary(ctx context.Context, in *struct {
 	RunRead
-	Gaps bool `query:"gaps" doc:"also report missing output in logs, which requires requests to the nodes"`
+	Gaps bool `query:"gaps" doc:"also report usage, and missing output in logs, which requires requests to the nodes"`
 }) (*Body[sheaf.RunSummary], error) {
 	snap, r, headers, err := a.lookup(ctx, in.ReadParams, in.RunParams)
 	if err != nil {
@@ -316,7 +316,7 @@ func (a *API) summary(ctx context.Context, in *struct {
 		if out.Gaps, unknown = f.RunGaps(ctx, r); unknown != nil {
 			out.GapsUnknown = unknown.Error()
 		}
-		out.LeftFiles = f.LeftFiles(ctx, r)
+		out.LeftFiles, out.Usage = f.LeftFiles(ctx, r), r.Usage()
 	}
 	return &Body[sheaf.RunSummary]{headers, out}, nil
 }
@@ -350,7 +350,12 @@ func (a *API) retry(ctx context.Context, in *struct {
 	if kinds != 1 {
 		return nil, sheaf.Invalid.Errorf("%d of these are given", kinds).WithField("failed, lost, partitions").WithHint("set exactly one")
 	}
-	got, err := a.Server.Retry(ctx, r.ID, kind, in.Body.Partitions)
+	if in.Body.Memory != 0 {
+		if err := jobspec.CheckMemory(in.Body.Memory); err != nil {
+			return nil, err
+		}
+	}
+	got, err := a.Server.Retry(ctx, r.ID, kind, in.Body.Partitions, in.Body.Memory)
 	return &Body[sheaf.RunStub]{Body: a.visibleRun(ctx, got.Run)}, err
 }
 

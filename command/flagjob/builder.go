@@ -68,6 +68,7 @@ func (b *Builder) Build(c *cobra.Command, args []string) (*sheaf.Job, error) {
 	case b.FromFlags() && len(args) > 0 && dash != 0:
 		err = exit.Usagef("unexpected argument %q: the command goes after --, and -image, -wasm and -exec take no jobspec", args[0])
 	case b.FromFlags():
+		b.UI.JobFromFlags = true
 		job, err = b.flags.newJob(args, c.Flags())
 	case dash > 0 || len(args) != 1:
 		err = exit.Usagef("`%s` takes one file, or -- and a command\nusage: %s", c.CommandPath(), c.UseLine())

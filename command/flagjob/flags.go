@@ -116,7 +116,7 @@ func (f *jobFlags) newJob(command []string, flags *pflag.FlagSet) (*sheaf.Job, e
 		return nil, err
 	}
 	if err := jobspec.Check(j, schema.BuiltIn()); err != nil {
-		return nil, FormatDiagnostics(err)
+		return nil, flagDiagnostics(err, flags.Changed)
 	}
 	f.collectWarnings(p, command, flags)
 	f.warn(p.stdinWarning(j))

@@ -2,10 +2,10 @@ package flagjob
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"unicode/utf8"
 
 	"github.com/sheaf-run/agent/command/exit"
@@ -44,7 +44,7 @@ func (p InPlace) Build(configure func(*sheaf.Job)) (*sheaf.Job, error) {
 	jobspec.Defaults(job)
 	configure(job)
 	if err := jobspec.Check(job, schema.BuiltIn()); err != nil {
-		return nil, FormatDiagnostics(err)
+		return nil, flagDiagnostics(err, func(flag string) bool { return flag == "memory" || flag == "max-memory" })
 	}
 	return job, nil
 }
@@ -68,13 +68,21 @@ func (b *Builder) ParseSweep(args []string) ([]sheaf.Parameter, error) {
 	return sweep, err
 }
 
-// ParseSize parses the value of a flag. A single letter is a binary unit, as in Slurm and GNU tools: 2G is 2GiB.
-func ParseSize(flag, value string) (sheaf.Size, error) {
-	text := strings.ToLower(strings.TrimSpace(value))
-	if number := strings.TrimSuffix(text, "i"); number != "" && strings.ContainsAny(number[len(number)-1:], "kmgt") {
-		text = number + "ib"
+// ParseMemory parses the value of a flag that has the memory of a task.
+func ParseMemory(flag, value string) (sheaf.Size, error) {
+	size, err := ParseSize(flag, value)
+	if err != nil {
+		return 0, err
 	}
-	size, err := sheaf.ParseSize(text)
+	if e, ok := errors.AsType[*sheaf.Error](jobspec.CheckMemory(size)); ok {
+		return 0, exit.Usagef("-%s %s: must be %s", flag, value, e.Limit)
+	}
+	return size, nil
+}
+
+// ParseSize parses the value of a flag.
+func ParseSize(flag, value string) (sheaf.Size, error) {
+	size, err := sheaf.ParseSize(value)
 	if err != nil {
 		return 0, exit.Usagef("-%s %q: write a size such as 512MiB or 2GiB", flag, value)
 	}

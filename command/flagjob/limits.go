@@ -12,6 +12,7 @@ import (
 // limitFlags limit a job's tasks. Each replaces the setting of a jobspec.
 type limitFlags struct {
 	memory      string
+	maxMemory   string
 	cores       int
 	parallelism int
 	timeout     time.Duration
@@ -19,11 +20,13 @@ type limitFlags struct {
 }
 
 func (l *limitFlags) bind(f *pflag.FlagSet) {
-	f.StringVar(&l.memory, "memory", "", "`SIZE` of the memory for each task, for example 2GiB")
-	f.IntVar(&l.cores, "cores", 0, "reserve `N` cores for each task, whatever their clock")
+	f.StringVar(&l.memory, "memory", "", "`SIZE` of the memory for each task, for example 2G; default: 128MiB")
+	f.StringVar(&l.maxMemory, "max-memory", "", "double the memory up to this `SIZE` for partitions that are killed for memory")
+	f.IntVar(&l.cores, "cores", 0, "reserve `N` cores for each task, whatever their clock; default: a share of one")
 	f.IntVar(&l.parallelism, "j", 0, "run at most `N` tasks concurrently; default: as many as fit")
-	f.DurationVar(&l.timeout, "task-timeout", 0, "kill a task that runs longer than this; it counts as failed")
-	f.IntVar(&l.retries, "retries", 0, "run a failed partition up to `N` more times")
+	f.DurationVar(&l.timeout, "task-timeout", 0,
+		"kill a task that runs longer than this `DURATION`; it counts as failed; default: no limit")
+	f.IntVar(&l.retries, "retries", 0, "run a failed partition up to `N` more times; default: 2")
 }
 
 // apply changes the job by the flags that are set. The caller checks the job.
@@ -34,6 +37,13 @@ func (l *limitFlags) apply(j *sheaf.Job, flags *pflag.FlagSet) error {
 			return err
 		}
 		j.Task.Resources.Memory = size
+	}
+	if l.maxMemory != "" {
+		size, err := ParseMemory("max-memory", l.maxMemory)
+		if err != nil {
+			return err
+		}
+		j.Retry.MaxMemory = size
 	}
 	if flags.Changed("cores") {
 		if l.cores < 1 {

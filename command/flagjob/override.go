@@ -60,7 +60,7 @@ func (f *jobFlags) override(j *sheaf.Job, flags *pflag.FlagSet) error {
 		return err
 	}
 	if err := jobspec.Check(j, nil); err != nil {
-		return FormatDiagnostics(err)
+		return flagDiagnostics(err, flags.Changed)
 	}
 	f.collectWarnings(p, nil, flags)
 	return nil

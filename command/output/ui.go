@@ -46,6 +46,8 @@ type UI struct {
 
 	// Rewriter, if set, adapts the command lines in hints, warnings and errors, so that they work when pasted.
 	Rewriter func(string) string
+	// JobFromFlags records that flags define the job, so that hints name flags instead of the arguments of a jobspec.
+	JobFromFlags bool
 	// FormatUsed records that the command supports -json and -t.
 	FormatUsed bool
 

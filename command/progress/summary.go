@@ -31,7 +31,7 @@ func PrintOutcome(ui *output.UI, w io.Writer, s sheaf.RunSummary, runArgs string
 	}
 	fmt.Fprintf(w, "%s %s%s: %s\n", s.ID, ui.Color(w, string(s.Status), style), elapsed, output.PartitionCounts(s.Partitions))
 	if s.Error != "" {
-		fmt.Fprintln(w, output.Indent(s.Error, "  "))
+		fmt.Fprintln(w, output.Indent(ui.NameFlags(s.Error), "  "))
 	}
 	printEach(w, " ", regionLines(s, len(s.Regions), time.Now())...)
 	printEach(w, "published:", s.Published)
@@ -46,7 +46,10 @@ func PrintOutcome(ui *output.UI, w io.Writer, s sheaf.RunSummary, runArgs string
 		ui.Hintf("files that tasks leave in their working directory are not kept, nor those that they write to their inputs: " +
 			"write to an output, or to the working directory with -collect")
 	}
-	printFailures(w, s)
+	printFailures(ui, w, s)
+	for _, hint := range usageHints(ui, s, runArgs) {
+		ui.Hintf("%s", hint)
+	}
 	if len(s.Failures) == 0 || runArgs == "" {
 		return
 	}
@@ -66,6 +69,7 @@ func PrintStatus(ui *output.UI, s sheaf.RunSummary, runArgs string) {
 	w := ui.Stdout
 	if s.Status.Terminal() {
 		PrintOutcome(ui, w, s, runArgs)
+		printUsage(w, s.Usage)
 		printEach(w, "parameters:", FormatParameters(s.Parameters))
 		return
 	}
@@ -101,8 +105,12 @@ func PrintStatus(ui *output.UI, s sheaf.RunSummary, runArgs string) {
 		ui.Printf("%s on nodes that are down: the run waits for them before it merges, or makes them again\n",
 			output.Count(s.Unreached, "output"))
 	}
+	printUsage(w, s.Usage)
 	PrintLogGaps(w, s)
-	printFailures(w, s)
+	printFailures(ui, w, s)
+	if u := s.Usage; u != nil && u.Killed > 0 && u.MaxMemory > u.Memory {
+		ui.Printf("%s killed for memory will get more when the others have ended\n", output.Count(u.Killed, "partition"))
+	}
 	printEach(w, "warning:", s.Warnings...)
 }
 
@@ -127,7 +135,7 @@ func FormatParameters(list []sheaf.JobParameter) string {
 }
 
 // printFailures prints the groups of failures, each with its items and the stderr of one partition.
-func printFailures(w io.Writer, s sheaf.RunSummary) {
+func printFailures(ui *output.UI, w io.Writer, s sheaf.RunSummary) {
 	for _, g := range s.Failures {
 		row := ""
 		if g.Row != nil {
@@ -137,7 +145,7 @@ func printFailures(w io.Writer, s sheaf.RunSummary) {
 			}
 		}
 		partitions := output.Shorten(g.Partitions.String(), maxRangesBytes)
-		fmt.Fprintf(w, "  %s × partition %s%s: %s\n", output.Comma(g.Count), partitions, row, output.Escape(g.Message))
+		fmt.Fprintf(w, "  %s × partition %s%s: %s\n", output.Comma(g.Count), partitions, row, output.Escape(ui.NameFlags(g.Message)))
 		if len(g.Inputs) > 0 {
 			fmt.Fprintln(w, "    input:", failedInputs(g))
 		}
@@ -180,7 +188,7 @@ func exampleFailure(groups []sheaf.ErrorGroup) int {
 	return 0
 }
 
-// FetchLogGaps adds to a summary how many bytes are missing from the partitions' logs.
+// FetchLogGaps adds to a summary how many bytes are missing from the partitions' logs, and their usage.
 func FetchLogGaps(ctx context.Context, c *api.Client, s *sheaf.RunSummary) {
 	withGaps, _, err := c.Summary(ctx, string(s.ID), api.Read{Params: url.Values{"gaps": {"true"}}})
 	switch {
@@ -188,7 +196,7 @@ func FetchLogGaps(ctx context.Context, c *api.Client, s *sheaf.RunSummary) {
 	case err != nil:
 		s.GapsUnknown = err.Error()
 	default:
-		s.Gaps, s.GapsUnknown, s.LeftFiles = withGaps.Gaps, withGaps.GapsUnknown, withGaps.LeftFiles
+		s.Gaps, s.GapsUnknown, s.LeftFiles, s.Usage = withGaps.Gaps, withGaps.GapsUnknown, withGaps.LeftFiles, withGaps.Usage
 	}
 }
 

@@ -67,7 +67,8 @@ func (c *collector) follow(ctx context.Context, s submission) error {
 		c.console.setCounts(c.counts)
 		defer c.console.showBar(ctx)()
 	}
-	f := progress.Follower{Client: s.client, Run: s.id, Unordered: c.outputFlags.unordered && !c.once(), Live: c.failureFlags.retries == 0,
+	f := progress.Follower{Client: s.client, Run: s.id, Unordered: c.outputFlags.unordered && !c.once(),
+		Live: c.failureFlags.retries == 0 && c.taskFlags.maxMemory == 0,
 		Ended: func(e api.Ended) error {
 			return c.ended(followCtx, s, e)
 		}, Output: c.output, Printed: c.printed, BeforeLongLog: s.beforeLongLog}

@@ -22,8 +22,9 @@ type failureFlags struct {
 }
 
 func (f *failureFlags) bind(flags *pflag.FlagSet) {
-	flags.IntVar(&f.retries, "retries", 0, "run a failed task up to `N` more times")
-	flags.DurationVar(&f.timeout, "timeout", 0, "kill a task that runs longer than this `DURATION`, such as 90s; it counts as failed")
+	flags.IntVar(&f.retries, "retries", 0, "run a failed task up to `N` more times; default: 0")
+	flags.DurationVar(&f.timeout, "timeout", 0,
+		"kill a task that runs longer than this `DURATION`, such as 90s; it counts as failed; default: no limit")
 	flags.StringVar(&f.tolerateText, "tolerate", "", "exit with code 0 if at most `N` tasks fail, or a share such as 1%")
 	flags.StringVar(&f.stopAfterText, "stop-after", "", "stop the run once `N` tasks have failed, or more than a share such as 1%")
 }

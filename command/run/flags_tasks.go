@@ -7,7 +7,6 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/sheaf-run/agent/command/exit"
-	"github.com/sheaf-run/agent/command/flagjob"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -21,14 +20,16 @@ const (
 
 // taskFlags say where tasks run and what each gets.
 type taskFlags struct {
-	on          string
-	jobs        int
-	cores, gpus int
-	memoryText  string
-	envText     []string
+	on            string
+	jobs          int
+	cores, gpus   int
+	memoryText    string
+	maxMemoryText string
+	envText       []string
 
-	memory sheaf.Size // 0 means no limit
-	env    map[string]string
+	memory    sheaf.Size // 0 means no limit
+	maxMemory sheaf.Size
+	env       map[string]string
 }
 
 func (f *taskFlags) bind(flags *pflag.FlagSet) {
@@ -37,10 +38,12 @@ func (f *taskFlags) bind(flags *pflag.FlagSet) {
 	flags.IntVar(&f.cores, "cores", 1, "reserve `N` cores for each task")
 	flags.IntVar(&f.gpus, "gpus", 0, "give each task `N` GPUs of its own")
 	flags.StringVar(&f.memoryText, "memory", "", "kill a task that uses more memory than this `SIZE`, such as 2G; default: no limit")
+	flags.StringVar(&f.maxMemoryText, "max-memory", "",
+		"run tasks that exceed -memory (default here: 512MiB) again with twice as much, up to this `SIZE`")
 	flags.StringArrayVar(&f.envText, "env", nil, "set `NAME=VALUE` for the tasks, in addition to your variables")
 }
 
-func (f *taskFlags) check(ui *output.UI, flags *pflag.FlagSet) (err error) {
+func (f *taskFlags) check(ui *output.UI, flags *pflag.FlagSet) error {
 	switch {
 	case flags.Changed("j") && (f.jobs < 1 || f.jobs > maxJobs):
 		return exit.Usagef("-j %d: must be 1 to %s", f.jobs, output.Comma(maxJobs))
@@ -49,13 +52,8 @@ func (f *taskFlags) check(ui *output.UI, flags *pflag.FlagSet) (err error) {
 	case f.gpus < 0:
 		return exit.Usagef("-gpus %d: must not be negative", f.gpus)
 	}
-	if f.memoryText != "" {
-		if f.memory, err = flagjob.ParseSize("memory", f.memoryText); err != nil {
-			return err
-		}
-		if f.memory == 0 {
-			ui.Warn("-memory has no effect with the value 0")
-		}
+	if err := f.checkMemory(ui); err != nil {
+		return err
 	}
 	return f.checkEnv(ui)
 }

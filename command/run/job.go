@@ -22,6 +22,9 @@ const (
 
 // buildJob returns the job that runs the plan.
 func (r *Runner) buildJob() (*sheaf.Job, error) {
+	if err := r.checkStdinForGrowth(); err != nil {
+		return nil, err
+	}
 	split, err := r.command.Split(r.plan, func(partition int) string { return r.out.Staging(partition) })
 	if err != nil {
 		return nil, err
@@ -35,6 +38,7 @@ func (r *Runner) buildJob() (*sheaf.Job, error) {
 		job.Task.Resources = r.target.resources()
 		job.Task.Resources.Devices = r.taskFlags.devices()
 		r.failureFlags.apply(job)
+		job.Retry.MaxMemory = r.taskFlags.maxMemory
 	})
 }
 

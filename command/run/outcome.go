@@ -19,10 +19,7 @@ func (r *Runner) describeFailure(e api.Ended) (cause, hint string) {
 	case sheaf.FailTimeout.String():
 		return fmt.Sprintf("killed after -timeout %s", r.failureFlags.timeout), ""
 	case sheaf.FailMemory.String():
-		if r.taskFlags.memory == 0 {
-			return "killed: the machine is out of memory", "run fewer tasks concurrently with -j"
-		}
-		return "killed: over -memory " + r.taskFlags.memoryText, "raise -memory"
+		return r.taskFlags.describeMemoryKill()
 	}
 	return cmp.Or(e.Reason, fmt.Sprintf("exit code %d", e.ExitCode)), ""
 }

@@ -115,7 +115,8 @@ func (r *Runner) once() bool { return r.list.Kind == items.None }
 func (r *Runner) warnIgnored(c *cobra.Command) {
 	r.UI.WarnIgnored(c, "with `agent run`, which prints the output of its tasks", "json", "t")
 	if r.outputFlags.dryRun {
-		r.UI.WarnIgnored(c, "with -dry-run", "j", "cores", "gpus", "memory", "retries", "timeout", "tolerate", "stop-after", "unordered",
+		r.UI.WarnIgnored(c, "with -dry-run", "j", "cores", "gpus", "memory", "max-memory", "retries", "timeout", "tolerate", "stop-after",
+			"unordered",
 			"tag")
 	}
 	if r.once() {

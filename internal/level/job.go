@@ -47,6 +47,9 @@ func commandsFeature(j *sheaf.Job) string {
 	if len(j.Broadcasts()) > 0 {
 		return "broadcast inputs"
 	}
+	if j.Retry.MaxMemory > 0 {
+		return "jobs with max_memory"
+	}
 	if j.Split.Batched() {
 		return "batches of items"
 	}

@@ -61,7 +61,7 @@ func (s *step) endAttempt(r *state.RunTxn, i int, attempt uint32, n *state.Node,
 		row.DurationMs, row.CPUMs, row.PeakKiB = ending.durationMs, ending.cpuMs, ending.peakKiB
 		r.Failed(i, state.ErrorItem{
 			Kind: ending.kind, ExitCode: ending.exitCode, Message: ending.message, Stderr: ending.stderr,
-			Retried: other != nil || !lastAttempt(r.Job, policy, int(row.Failures)),
+			Retried: other != nil || !lastAttempt(r.Job, policy, int(row.Failures)) && !s.waitsToGrow(r, ending),
 		})
 	}
 	if other != nil {
@@ -96,7 +96,7 @@ func (s *step) retryOrFail(r *state.RunTxn, i int, row table.Row, policy string,
 			reason = l.reason
 		}
 		r.Failed(i, state.ErrorItem{Kind: sheaf.FailLosses, ExitCode: -1, Message: s.lostTooOften(reason)})
-	case lastAttempt(r.Job, policy, int(row.Failures)):
+	case lastAttempt(r.Job, policy, int(row.Failures)), s.waitsToGrow(r, ending):
 		row.State = sheaf.PartitionFailed
 	default:
 		row.StartedMs = 0
@@ -105,6 +105,9 @@ func (s *step) retryOrFail(r *state.RunTxn, i int, row table.Row, policy string,
 		}
 	}
 	t.Set(i, row)
+	if r.AwaitsMemory(row) {
+		r.Change().AwaitingMemory++
+	}
 	if row.State == sheaf.PartitionFailed {
 		s.applyFailurePolicy(r, policy)
 	}
@@ -121,7 +124,7 @@ func (s *step) applyFailurePolicy(r *state.RunTxn, policy string) {
 	switch {
 	case policy == sheaf.ActionFailJob:
 		s.stop(r, state.StopExit, "")
-	case r.Job.Failure.StopAfter != nil && t.Counts()[sheaf.PartitionFailed] > r.Job.Failure.StopAfter.Of(t.Len()):
+	case r.Job.Failure.StopAfter != nil && t.Counts()[sheaf.PartitionFailed]-r.AwaitingMemory > r.Job.Failure.StopAfter.Of(t.Len()):
 		s.stop(r, state.StopAfter, "")
 	}
 }

@@ -2061,6 +2061,7 @@ type RetryRun struct {
 	Which         RetryRun_Which         `protobuf:"varint,2,opt,name=which,proto3,enum=sheaf.fsm.v1.RetryRun_Which" json:"which,omitempty"`
 	First         []uint32               `protobuf:"varint,3,rep,packed,name=first,proto3" json:"first,omitempty"` // ranges for WHICH_PARTITIONS
 	Count         []uint32               `protobuf:"varint,4,rep,packed,name=count,proto3" json:"count,omitempty"`
+	Memory        int64                  `protobuf:"varint,5,opt,name=memory,proto3" json:"memory,omitempty"` // bytes for each task from now on; 0 changes nothing
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2121,6 +2122,13 @@ func (x *RetryRun) GetCount() []uint32 {
 		return x.Count
 	}
 	return nil
+}
+
+func (x *RetryRun) GetMemory() int64 {
+	if x != nil {
+		return x.Memory
+	}
+	return 0
 }
 
 // InvalidateOutput records that committed outputs are lost and must be produced again. It affects only outputs whose
@@ -4310,12 +4318,13 @@ const file_command_proto_rawDesc = "" +
 	"reconciled\x18\x05 \x01(\bR\n" +
 	"reconciled\"\x1d\n" +
 	"\tCancelRun\x12\x10\n" +
-	"\x03run\x18\x01 \x01(\tR\x03run\"\xbd\x01\n" +
+	"\x03run\x18\x01 \x01(\tR\x03run\"\xd5\x01\n" +
 	"\bRetryRun\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x122\n" +
 	"\x05which\x18\x02 \x01(\x0e2\x1c.sheaf.fsm.v1.RetryRun.WhichR\x05which\x12\x14\n" +
 	"\x05first\x18\x03 \x03(\rR\x05first\x12\x14\n" +
-	"\x05count\x18\x04 \x03(\rR\x05count\"?\n" +
+	"\x05count\x18\x04 \x03(\rR\x05count\x12\x16\n" +
+	"\x06memory\x18\x05 \x01(\x03R\x06memory\"?\n" +
 	"\x05Which\x12\x10\n" +
 	"\fWHICH_FAILED\x10\x00\x12\x14\n" +
 	"\x10WHICH_PARTITIONS\x10\x01\x12\x0e\n" +

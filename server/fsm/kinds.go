@@ -40,7 +40,7 @@ var kinds = [...]kind{
 	newKind(10, (*step).commitPartitions, anyLevel, (*CommitPartitions).effects),
 	newKind(11, (*step).release, anyLevel, (*Release).effects),
 	newKind(12, (*step).cancelRun, anyLevel, changesRun),
-	newKind(13, (*step).retryRun, anyLevel, (*RetryRun).effects),
+	newKind(13, (*step).retryRun, (*RetryRun).level, (*RetryRun).effects),
 	newKind(14, (*step).invalidateOutput, anyLevel, (*InvalidateOutput).effects),
 	newKind(15, (*step).sealResult, anyLevel, (*SealResult).effects),
 	newKind(16, (*step).setImageDigest, anyLevel, noEffects),

@@ -55,6 +55,13 @@ func (c *DeleteRun) level() (uint32, string) {
 	return level.First, ""
 }
 
+func (c *RetryRun) level() (uint32, string) {
+	if c.Memory != 0 {
+		return level.Commands, "retries with other memory"
+	}
+	return level.First, ""
+}
+
 func (c *RegisterJob) level() (uint32, string) {
 	if required, feature := jobJSONLevel(c.JobJson); required > level.Regions {
 		return required, feature

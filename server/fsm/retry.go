@@ -33,6 +33,11 @@ func (s *step) retryRun(c *RetryRun) error {
 	if err := s.restoreDependencies(r); err != nil {
 		return err
 	}
+	if c.Memory > 0 {
+		if err := s.retryMemory(r, sheaf.Size(c.Memory)); err != nil {
+			return err
+		}
+	}
 	if r.Partitions == nil {
 		return s.retrySplit(r, c)
 	}
@@ -63,6 +68,10 @@ func (s *step) retryRun(c *RetryRun) error {
 		if !remerge {
 			return nothingToRetry(r, c)
 		}
+		if c.Memory > 0 {
+			return sheaf.Invalid.Errorf("no partition of run %s runs again, and the memory applies only to partitions", c.Run).
+				WithField("memory").WithHint("retry without it; to give the reduce more memory, submit the job again")
+		}
 		if s.reduceLost(r) {
 			reduced = reduced.Reset()
 		}
@@ -78,6 +87,7 @@ func (s *step) retryRun(c *RetryRun) error {
 		}
 	}
 	row.Status = sheaf.RunRunning
+	recountAwaitingMemory(r)
 	if remerge {
 		if reduced.Done {
 			row.Reduce = reduced

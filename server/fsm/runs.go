@@ -220,7 +220,7 @@ func (s *step) advance(r *state.RunTxn) {
 	if r.Status != sheaf.RunRunning && r.Status != sheaf.RunPending || r.Partitions == nil {
 		return
 	}
-	if c := r.Counts(); c.Pending+c.Assigned > 0 {
+	if c := r.Counts(); c.Pending+c.Assigned > 0 || s.growMemory(r) {
 		return
 	}
 	if r.HasOutputs() && r.Stop != state.StopConflict { // outputs that are known to conflict need no merge attempt

@@ -38,6 +38,9 @@ func parseNumber(s string) (float64, bool) {
 	if v, err := strconv.ParseFloat(s, 64); err == nil {
 		return v, true
 	}
+	if last := s[len(s)-1]; last != 'b' && last != 'B' {
+		return 0, false // "2G" is a string: the state machines of all versions must agree
+	}
 	v, err := sheaf.ParseSize(s)
 	return float64(v), err == nil
 }

@@ -75,6 +75,8 @@ func (c *client) outcome(x execution) result {
 	switch {
 	case poison || roll%9 == 0:
 		r.outcome, r.kind, r.code = sheaf.OutcomeFailed, sheaf.FailExit, int32(1+roll>>8%4)
+	case c.exceedsMemory(x):
+		r.outcome, r.kind, r.code = sheaf.OutcomeFailed, sheaf.FailMemory, 137
 	case roll%41 == 0:
 		r.outcome = sheaf.OutcomeLost
 	case roll%53 == 0 && !w.faultsStopped:

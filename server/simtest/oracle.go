@@ -14,6 +14,7 @@ import (
 
 // oracle keeps its own model of the log's decisions, based on the documented rules, and compares it with the state after every command.
 type oracle struct {
+	retried  uint64 // index of the last RetryRun
 	w        *world
 	runs     map[string]*shadowRun
 	sessions map[string]uint64
@@ -107,6 +108,7 @@ func (o *oracle) applied(c *fsm.Command, r fsm.Reply, before, after *state.Snaps
 				s.committed, s.valid = b.SealManifest.Seal.SplitAttempt, nil
 			}
 		case *fsm.Command_RetryRun:
+			o.retried = after.Index()
 			o.restarted(before.Run(sheaf.RunID(b.RetryRun.Run)), after.Run(sheaf.RunID(b.RetryRun.Run)))
 			o.checkInvalidation(sheaf.RunID(b.RetryRun.Run), before, after)
 			o.history.reset(b.RetryRun.Run, before, after)

@@ -41,6 +41,7 @@ func (o *oracle) compare(before, after *state.Snapshot, run *state.Run) {
 		o.runs[string(run.ID)] = r
 	}
 	previous := before.Run(run.ID)
+	o.checkMemory(previous, run)
 	if run.Stopping() || run.Status.Terminal() {
 		o.history.masked(run, previous)
 		for i := range r.parts {

@@ -39,6 +39,7 @@ type Outcome struct {
 	Backups     int
 	Retracted   int
 	Retries     int
+	Grown       int // times that the memory of a run grew
 	Invalidated int // outputs that were invalidated
 	Changes     int // to the scheduling of runs
 	Bounded     int // placements of runs with a limit

@@ -43,6 +43,7 @@ func TestSeeds(t *testing.T) {
 		all.Changes += out.Changes
 		all.Bounded += out.Bounded
 		all.Ops += out.Ops
+		all.Grown += out.Grown
 		all.Unblocked += out.Unblocked
 		all.Reused += out.Reused
 		all.Unchanged += out.Unchanged
@@ -59,8 +60,8 @@ func TestSeeds(t *testing.T) {
 	if *seed < 0 {
 		for label, n := range map[string]int{"commits": all.Commits, "merges": all.Merges, "reduces": all.Reduces, "losses": all.Losses,
 			"backups": all.Backups, "retractions": all.Retracted, "retries": all.Retries, "invalidations": all.Invalidated,
-			"restores": all.Restores,
-			"changes":  all.Changes, "bounded placements": all.Bounded, "placements on given nodes": all.Ops,
+			"restores": all.Restores, "growth of memory": all.Grown,
+			"changes": all.Changes, "bounded placements": all.Bounded, "placements on given nodes": all.Ops,
 			"unblocked runs": all.Unblocked,
 			"reused outputs": all.Reused, "unchanged results": all.Unchanged, "results published": all.Published,
 			"publications inherited": all.Inherited} {

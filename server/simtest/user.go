@@ -68,6 +68,9 @@ func (u *user) act() {
 		if c.Which == fsm.RetryRun_WHICH_PARTITIONS {
 			c.First, c.Count = []uint32{uint32(w.rng.IntN(6))}, []uint32{uint32(w.rng.IntN(5))}
 		}
+		if w.seededHash("retry %d", w.now)%4 == 0 {
+			c.Memory = 2 << 20
+		}
 		w.out.Retries++
 		u.propose(fsm.NewCommand(c))
 	case 12:
@@ -214,6 +217,9 @@ func (u *user) submit() {
 		job.Failure.OnExit = []sheaf.ExitPolicy{
 			{Codes: []int{1}, Action: []string{sheaf.ActionRetry, sheaf.ActionFailPartition, sheaf.ActionIgnore}[w.rng.IntN(3)]},
 			{Codes: []int{2}, Action: []string{sheaf.ActionRetry, sheaf.ActionFailJob}[w.rng.IntN(2)]}}
+	}
+	if job.Type != sheaf.JobOps && w.seededHash("memory %s", sub.id)%3 == 0 {
+		job.Retry.MaxMemory = 3 << 20
 	}
 	if w.chance(6) {
 		job.Timeout = sheaf.Duration(time.Duration(1+w.rng.IntN(8)) * time.Second)

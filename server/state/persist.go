@@ -225,6 +225,9 @@ func (l *loader) begin(data []byte) error {
 	}
 	l.run.internJob(l.mem)
 	l.run.pin()
+	if l.run.Memory > 0 {
+		l.run.SetMemory(l.run.Memory)
+	}
 	if rec.Partitions != 0 {
 		l.pages = table.NewDecoder(max(rec.Partitions, 0))
 	}

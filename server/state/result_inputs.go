@@ -28,11 +28,11 @@ func (r *Run) pin() {
 	}
 }
 
-// SpecJSON returns the job for clients: as submitted, but with the results that it reads pinned to runs, and without
-// inputs that only other regions can read.
+// SpecJSON returns the job for clients: as submitted, but with its current memory, with the results that it reads pinned to runs, and
+// without inputs that only other regions can read.
 func (r *Run) SpecJSON() []byte {
 	job := r.LocalJob()
-	if len(r.Reads) == 0 && job == r.Job {
+	if len(r.Reads) == 0 && r.Memory == 0 && job == r.Job {
 		return r.JobJSON
 	}
 	b, err := json.Marshal(job)

@@ -15,7 +15,7 @@ type Run struct {
 	Created    uint64          `json:"created"`  // raft index
 	Modified   uint64          `json:"modified"` // raft index of the last change of the run or a partition
 	Status     sheaf.RunStatus `json:"status"`
-	Generation uint32          `json:"generation"` // from 1; raised by every retry
+	Generation uint32          `json:"generation"` // from 1; raised by every retry, and when the memory grows
 	Stop       StopReason      `json:"stop,omitempty"`
 
 	// Partitions is nil until their number is known.
@@ -37,6 +37,10 @@ type Run struct {
 
 	// Adjustments holds changes to the run's scheduling since its submission.
 	Adjustments Adjustments `json:"adjusted,omitzero"`
+	// Memory, if set, has replaced the memory of the task in Job. AwaitingMemory counts the partitions for which [Run.AwaitsMemory]
+	// holds, while the run is running.
+	Memory         sheaf.Size `json:"memory,omitempty"`
+	AwaitingMemory int        `json:"awaitingMemory,omitempty"`
 	// After lists the runs that this one comes after: its job names them, and submission resolved the names. WaitsFor lists those among
 	// them that have not succeeded yet.
 	After    []sheaf.RunID `json:"after,omitempty"`

@@ -1,0 +1,39 @@
+package output
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+)
+
+// settingFlags has the flags that set arguments of a jobspec.
+var settingFlags = map[string]string{
+	"resources.memory": "-memory", "resources.cores": "-cores", "retry.max_memory": "-max-memory", "retry.attempts": "-retries",
+	"parallelism.constant": "-j", "count": "-count", "name": "-name",
+	"split.glob": "-glob", "split.base_path": "-base-path", "split.batch_size": "-batch-size", "split.max_bytes": "-max-bytes",
+	"split.group_by": "-group-by", "split.records": "-records", "split.header": "-header",
+}
+
+// SettingFlag returns the flag for the path of an argument in a jobspec, or "".
+func SettingFlag(path string) string { return settingFlags[strings.TrimPrefix(path, "task.")] }
+
+// Setting returns what the user would write to set an argument of the form BLOCK.NAME: its flag if flags define the job, and otherwise HCL.
+func (ui *UI) Setting(path, value string) string {
+	if flag := SettingFlag(path); ui.JobFromFlags && flag != "" {
+		return flag + " " + value
+	}
+	if _, err := strconv.Atoi(value); err != nil {
+		value = strconv.Quote(value)
+	}
+	block, name, _ := strings.Cut(path, ".")
+	return fmt.Sprintf("%s { %s = %s }", block, name, value)
+}
+
+// NameFlags replaces the arguments that a node's message names with their flags, if flags define the job.
+func (ui *UI) NameFlags(message string) string {
+	if !ui.JobFromFlags {
+		return message
+	}
+	const memory = "resources.memory" // the others that nodes name have no flag
+	return strings.ReplaceAll(message, memory, settingFlags[memory])
+}

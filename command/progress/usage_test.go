@@ -1,0 +1,37 @@
+package progress
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+func TestUsageHints(t *testing.T) {
+	for _, tc := range []struct {
+		usage     sheaf.Usage
+		flags     bool
+		run, want string // "" for no hint
+	}{
+		{sheaf.Usage{Memory: 128 << 20, PeakMem: 2 << 20}, false, "r", ""},
+		{sheaf.Usage{PeakMem: 2 << 30}, false, "r", ""},
+		{sheaf.Usage{Memory: 8 << 30}, false, "r", ""},
+		{sheaf.Usage{Memory: 8 << 30, PeakMem: 300 << 20}, false, "r", `resources { memory = "512MiB" }`},
+		{sheaf.Usage{Memory: 8 << 30, PeakMem: 300 << 20}, true, "r", "-memory 512MiB"},
+		{sheaf.Usage{Memory: 1 << 30, PeakMem: 1000 << 20}, true, "r", "-memory 2GiB"},
+		{sheaf.Usage{Memory: 1 << 30, PeakMem: 600 << 20, MemoryChanged: true}, true, "r", "-memory 1GiB"},
+		{sheaf.Usage{Memory: 1 << 30, Killed: 1}, false, "r", "agent job retry r -memory 2GiB"},
+		{sheaf.Usage{Memory: 1 << 30, Killed: 1}, false, "r", `retry { max_memory = "8GiB" }`},
+		{sheaf.Usage{Memory: 1 << 30, Killed: 1}, true, "", "-max-memory 8GiB"},
+		{sheaf.Usage{Cores: 8, Partitions: 1, CPUMs: 9000, DurationMs: 10000}, false, "r", "resources { cores = 1 }"},
+		{sheaf.Usage{Cores: 1, Partitions: 1, CPUMs: 40000, DurationMs: 10000}, true, "r", "-cores 4"},
+		{sheaf.Usage{Cores: 8, Partitions: 1, CPUMs: 9, DurationMs: 10}, true, "r", ""},
+	} {
+		s := sheaf.RunSummary{RunStub: sheaf.RunStub{Status: sheaf.RunSucceeded}, Usage: &tc.usage}
+		got := strings.Join(usageHints(&output.UI{JobFromFlags: tc.flags}, s, tc.run), "\n")
+		if !strings.Contains(got, tc.want) || tc.want == "" && got != "" {
+			t.Errorf("%+v: got %q, want %q", tc.usage, got, tc.want)
+		}
+	}
+}
