@@ -58,6 +58,14 @@ func TestPipelineDiagnostics(t *testing.T) {
 		{shellJob("a", `periodic { cron = "@daily" }`) + shellJob("b", ""), false, "p.hcl:2:3: a job of a pipeline runs once"},
 		{shellJob("a", "count = 0") + shellJob("b", "count = -1"), false, "p.hcl:7:11: count is -1"},
 		{shellJob("a", `task "t" { driver = "wasm" }`), false, "p.hcl:3:11: shell and the task's driver and config exclude each other"},
+		{`job "a" {
+  input "in" { source = "in" }
+  shell = "cat ${item.path}"
+  split {
+    glob     = "*"
+    group_by = "(.)"
+  }
+}`, false, "p.hcl:3:11: ${item.path} has several values"},
 		{strings.Repeat(shellJob("a", ""), maxJobs+1), false, "p.hcl:501:1: there are too many job blocks"},
 	} {
 		_, _, err := evalJobs(pipelineSource(tc.text), Options{Local: tc.local}, maxJobs)

@@ -65,11 +65,26 @@ func (b *block) shell(j *sheaf.Job) {
 			t.Env = map[string]string{}
 		}
 		t.Env[valueVariable(i)] = "${" + ref + "}"
-		if s := j.Split; s != nil && s.Rows == nil && s.Sweep == nil && strings.HasPrefix(ref, "item.") && !b.isSet("split.each") {
-			s.Each = true
+		if strings.HasPrefix(ref, "item.") && !b.isSet("split.each") {
+			enableItems(j.Split)
+		}
+		if j.Split.Repeats(ref) {
+			b.reportArg("shell", fmt.Sprintf("${%s} has several values in a partition, but a script takes one", hclReference(ref)), "",
+				"write INPUT/*: a task sees only the files of its partition; ${item.key} is the key of its group")
+			return
 		}
 	}
 	t.Config["args"] = []any{"-c", sheaf.EscapeTemplate(prelude + script), shellName}
+}
+
+// enableItems gives the partitions of a split of files an item, and leaves them as they are: a group stays whole.
+func enableItems(s *sheaf.Split) {
+	if s == nil || s.HasItem() || s.Rows != nil || s.Sweep != nil {
+		return
+	}
+	if s.Each = true; s.GroupBy != "" && s.BatchSize == 0 {
+		s.BatchSize = int(intRangeFor("split.batch_size").max)
+	}
 }
 
 // shellPrelude sets the default paths of a job's inputs and outputs, and returns the commands that link them into the working
@@ -113,9 +128,6 @@ func referencesToVariables(template string) (script string, refs []string, probl
 		return "", nil, sheaf.Invalid.New("shell is empty").WithHint("write the commands of the task")
 	case strings.Count(text, valueMarker) != len(uses):
 		return "", nil, sheaf.Invalid.New("the script contains the noncharacter U+FDD0").WithHint("remove it")
-	case slices.Contains(uses, "item.paths"):
-		return "", nil, sheaf.Invalid.New("${item.paths} cannot be used in shell").
-			WithHint("write INPUT/*: a task sees only the files of its partition")
 	case len(uses) == 0:
 		return text, nil, nil
 	}

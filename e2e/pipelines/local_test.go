@@ -195,3 +195,26 @@ func interrupt(t *testing.T, p *project, signal syscall.Signal, args []string) {
 		t.Errorf("got exit code %d, want 130\n%s", got, process.Log())
 	}
 }
+
+// TestGroupsStayWhole: ${item.key} in a script once gave each file of a group its own partition.
+func TestGroupsStayWhole(t *testing.T) {
+	t.Parallel()
+	p := newProject(t)
+	for _, name := range []string{"a b_R1", "a b_R2", "c_R1", "c_R2"} {
+		p.write("reads/"+name, name+"\n")
+	}
+	p.write("p.hcl", `job "pairs" {
+  input "reads" { source = "reads" }
+  split {
+    glob     = "*"
+    group_by = "([^/]*)_R[12]"
+  }
+  shell = "cat reads/${item.key}_R{1,2} > both/${item.key}"
+  output "both" {}
+}`)
+	p.run("state", 0, "run", "p.hcl", "-o", "out")
+	want := map[string]string{"./": "", "a b": "a b_R1\na b_R2\n", "c": "c_R1\nc_R2\n"}
+	if got := p.tree("out/pairs/both"); !maps.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
