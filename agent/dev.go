@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"context"
 	"fmt"
 	"net"
 	"os"
@@ -68,6 +69,9 @@ func (a *Agent) gossipKeys() (key []byte, keyringFile string, err error) {
 
 // ClientDir returns the data directory of the agent's first client, which is temporary if the agent has none.
 func (a *Agent) ClientDir() string { return a.clients[0].Dir() }
+
+// Busy reports whether the agent's first client has a task that has not exited.
+func (a *Agent) Busy(ctx context.Context) bool { return a.clients[0].Busy(ctx) }
 
 // OpenOutput opens a file of an attempt's output that the agent's first client keeps.
 func (a *Agent) OpenOutput(run sheaf.RunID, partition int, attempt uint32, output, path string) (*os.File, error) {

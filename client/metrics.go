@@ -81,3 +81,13 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	value(metricCacheRequest, prometheus.CounterValue, float64(s.Hits), "hit")
 	value(metricCacheRequest, prometheus.CounterValue, float64(s.Misses), "miss")
 }
+
+// Busy reports whether an execution holds a reservation, for example because it was cancelled and has not exited yet.
+func (c *Client) Busy(ctx context.Context) bool {
+	running := c.running.Load()
+	if running == nil {
+		return false
+	}
+	usage, err := running.worker.Usage(ctx)
+	return err == nil && usage.Running > 0
+}

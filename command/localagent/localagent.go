@@ -14,11 +14,15 @@ import (
 	"github.com/sheaf-run/agent/agent"
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 // interruptGrace is how long the caller may take after Ctrl-C. It has to cancel its partitions first.
 const interruptGrace = 3 * time.Second
+
+// cleanupGrace is how long stopped tasks may take to exit. It fits into interruptGrace. cleanupPoll is how often they are checked.
+const cleanupGrace, cleanupPoll = 2 * time.Second, 5 * time.Millisecond
 
 // maxRunAge disables the retention by age. The owner of a data directory decides when its outputs are obsolete.
 const maxRunAge = "876000h"
@@ -43,6 +47,17 @@ type Agent struct {
 	Address string // of its API
 	// OpenOutput opens a file of a committed output directly.
 	OpenOutput func(run sheaf.RunID, partition int, attempt uint32, output, path string) (*os.File, error)
+
+	busy func(context.Context) bool
+}
+
+// AwaitTasks gives the tasks of a stopped run time to clean up after SIGTERM, as gzip does. Stopping the agent kills them.
+func (a *Agent) AwaitTasks(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupGrace)
+	defer cancel()
+	for ctx.Err() == nil && a.busy(ctx) {
+		_ = wait.Sleep(ctx, cleanupPoll) // the loop checks ctx
+	}
 }
 
 // Run starts an agent for a job, calls use, and stops the agent. The agent outlives ctx, so that use can stop its run cleanly.
@@ -85,7 +100,7 @@ func Run(ctx context.Context, job *sheaf.Job, opts Options, use func(*Agent) err
 	}
 	client, err := api.New(api.Config{Address: a.HTTPAddress()})
 	if err == nil {
-		err = exit.WithGrace(ctx, interruptGrace, nil, func() error { return use(&Agent{client, a.HTTPAddress(), a.OpenOutput}) })
+		err = exit.WithGrace(ctx, interruptGrace, nil, func() error { return use(&Agent{client, a.HTTPAddress(), a.OpenOutput, a.Busy}) })
 		client.Close()
 	}
 	stop()

@@ -79,6 +79,7 @@ func (t localTarget) run(ctx context.Context, job *sheaf.Job, follow func(contex
 		if state != nil {
 			state.SaveLast(reply.Run, a.Address)
 		}
+		defer a.AwaitTasks(ctx)
 		return follow(ctx, submission{client: a.Client, id: string(reply.Run.ID), beforeLongLog: untune})
 	})
 }

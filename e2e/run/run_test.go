@@ -5,6 +5,8 @@ import "testing"
 func TestShellDefaults(t *testing.T) {
 	runScenarios(t, []scenario{
 		{"names", `agent run 'in/**/*.txt' -j4 -- cat; cd in; agent run *.txt -n1 -- 'cat "{}"' 2>&1`, "1\n2\n3\n4\n5\n1\n2\n3\n4\n"},
+		{"name of a flag", `echo 1 > a; echo 2 > -q; agent run -q a -- cat 2>&1 | head -1`,
+			"warning: -q counts as a flag, although a file has that name\n"},
 		{"stdin", `find in -type f -print0 | sort -z | agent run -0 -n 2 -- 'cat {} | xargs'`, "1 2\n3 4\n5\n"},
 		{"caller", `umask 027; A=mine agent run -sweep x=1 -env 'B={x}!' -- 'echo $A $B $(umask) ${PWD##*/}'`, "mine 1! 0027 work\n"},
 		{"in place", `agent run 'in/**/*.txt' -- rm; find in -type f`, ""},
@@ -53,6 +55,10 @@ func TestOutDirectory(t *testing.T) {
 			ls -A out`, "5\nz.txt\n"},
 		{"ctrl-c", interrupted + `kill -INT %1; wait %1; echo $?; ls -Aq out | wc -l; kill -0 $(cat pid) || cut -c1-38 err`,
 			"130\n4\ninterrupted: 4 of 5 done\nto continue: agent run -resume 'in/**/\n"},
+		{"cleanup after ctrl-c", `set -m; agent run -sweep x=1,2 -j2 -tag -o o -- '[ {x} = 2 ] && { echo whole | tee {out}; exit; }
+			trap "sleep 0.1; rm half; exit" TERM; printf half | tee half; sleep 600 & wait' >got &
+			await 'grep -qs half got && [ -e o/x=2 ]'; kill -INT %1; wait %1; ls; cat got o/results.csv`,
+			"got\nin\no\nx=1\thalf\nx=2\twhole\nx,status,exit_code,last_line\n1,cancelled,,\n2,succeeded,0,whole\n"},
 		{"kill -9",
 			interrupted + `kill -KILL %1; wait %1; ls -q out | wc -l; agent run 'in/**/*.txt' -o out -- cp {} {out}; diff -r in out`,
 			"4\n"},
