@@ -23,6 +23,7 @@ type collector struct {
 	stop    context.CancelCauseFunc // stops the run
 
 	// These belong to the partition whose output is being printed.
+	printing               int
 	tag                    string
 	stdoutLine, stderrLine resulttable.LastLine
 	replayBuffer           []byte
@@ -75,6 +76,7 @@ func (c *collector) follow(ctx context.Context, s submission) error {
 	if err := f.Follow(followCtx); err != nil {
 		return err
 	}
+	c.endOutput()
 	summary, _, err := s.client.Summary(followCtx, s.id, api.Read{})
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -110,6 +112,7 @@ func (c *collector) ended(ctx context.Context, s submission, e api.Ended) error 
 
 // output prints a chunk of a partition's output.
 func (c *collector) output(partition int, stderr bool, data []byte) error {
+	c.beginOutput(partition)
 	c.replayBefore(partition)
 	switch {
 	case stderr:
@@ -122,6 +125,22 @@ func (c *collector) output(partition int, stderr bool, data []byte) error {
 	}
 	c.checkStdout(c.console.write(stderr, c.tag, data))
 	return nil
+}
+
+// beginOutput ends the output of an earlier partition that was printed live and then cancelled, so that it never reached printed.
+func (c *collector) beginOutput(partition int) {
+	if partition != c.printing {
+		c.endOutput()
+		c.printing = partition
+	}
+}
+
+// endOutput ends the output of the current partition.
+func (c *collector) endOutput() {
+	if !c.once() {
+		c.checkStdout(c.console.endLines(c.outputFlags.tag))
+	}
+	c.tag, c.stdoutLine, c.stderrLine = "", resulttable.LastLine{}, resulttable.LastLine{}
 }
 
 // checkStdout stops the run if a write to stdout has failed. The partitions that have finished by then are still committed.
@@ -137,11 +156,9 @@ func (c *collector) checkStdout(err error) {
 
 // printed records the outcome of a partition after its last output.
 func (c *collector) printed(e api.Ended) error {
-	if !c.once() {
-		c.checkStdout(c.console.endLines(c.outputFlags.tag))
-	}
+	c.beginOutput(e.Partition)
 	lastLine, message := c.stdoutLine.String(), c.stderrLine.String()
-	c.tag, c.stdoutLine, c.stderrLine = "", resulttable.LastLine{}, resulttable.LastLine{}
+	c.endOutput()
 
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -1,10 +1,14 @@
 package run
 
 import (
+	"os"
+	"slices"
+
 	"github.com/spf13/pflag"
 
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/flagjob"
+	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/data/rows"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -59,4 +63,16 @@ func (f *itemFlags) check(flags *pflag.FlagSet, pieces bool) (err error) {
 // needItems reports whether a flag is set that has no meaning without items.
 func (f *itemFlags) needItems() bool {
 	return f.batchSize > 0 || f.maxBytes > 0 || f.groupBy != "" || f.table.Null
+}
+
+// warnFilesTakenAsFlags warns if the shell may have expanded a glob to a file such as -q, which would silently be left out.
+func (r *Runner) warnFilesTakenAsFlags(items []string) {
+	for _, arg := range r.UI.Args[:max(slices.Index(r.UI.Args, "--"), 0)] {
+		if len(arg) < 2 || arg[0] != '-' {
+			continue
+		}
+		if _, err := os.Lstat(arg); err == nil && !slices.Contains(items, "./"+arg) && r.outputFlags.dir != arg {
+			r.UI.Warnf("%s counts as a flag, although a file has that name\nto include the file, quote the glob", output.Escape(arg))
+		}
+	}
 }

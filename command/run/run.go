@@ -90,6 +90,7 @@ func (r *Runner) Run(c *cobra.Command, args []string) error {
 		return err
 	}
 	r.warnIgnored(c)
+	r.warnFilesTakenAsFlags(args[:dash])
 	if r.outputFlags.dryRun {
 		if err := r.planItems(); err != nil {
 			return err
