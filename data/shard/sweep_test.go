@@ -62,13 +62,12 @@ func TestInvalidSweeps(t *testing.T) {
 	}
 }
 
-// TestItemsExclude: one partition per item leaves no choice to the settings that make larger ones.
+// TestItemsExclude: settings that contradict the items are rejected.
 func TestItemsExclude(t *testing.T) {
 	inputs := []sheaf.Input{{Name: "in", Source: "file:///x", Mount: "/in"}}
 	sweep := parameters("a=1,2")
 	for field, s := range map[string]sheaf.Split{
-		"split.batch_size": {Glob: "/*", Each: true, BatchSize: 2},
-		"split.max_bytes":  {Glob: "/*", Each: true, MaxBytes: 1},
+		"split.group_by":   {Sweep: sweep, GroupBy: "b"},
 		"split.partitions": {Glob: "/*", Each: true, Partitions: 1},
 		"split.stable":     {Glob: "/*", Each: true, BatchSize: 1, Stable: true},
 		"split.glob":       {Glob: "/*", Sweep: sweep},

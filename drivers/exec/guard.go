@@ -16,7 +16,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/sheaf-run/agent/drivers/proctree"
-	"github.com/sheaf-run/agent/internal/launcher"
 )
 
 // guard is a process that kills the tasks if this process is killed. The kernel kills only the programs themselves, and not their
@@ -59,7 +58,7 @@ func startGuard(command []string) (*guard, error) {
 	}
 	cmd := &osexec.Cmd{Path: command[0], Args: command, Env: []string{}, Dir: "/", Stdin: r, ExtraFiles: []*os.File{g.table},
 		SysProcAttr: &syscall.SysProcAttr{Setsid: true}}
-	if g.wait, err = launcher.StartHelper(cmd); err != nil {
+	if g.wait, err = proctree.StartHelper(cmd); err != nil {
 		return nil, errors.Join(err, w.Close(), g.table.Close())
 	}
 	return g, nil

@@ -17,7 +17,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/sheaf-run/agent/drivers/proctree"
-	"github.com/sheaf-run/agent/internal/launcher"
 )
 
 // orphanReaper terminates leftover processes of programs on machines without cgroups. The kernel makes this process the
@@ -73,7 +72,7 @@ func (s *orphanReaper) reap() []int {
 	ownSession, _ := unix.Getsid(0)
 	return slices.DeleteFunc(proctree.Children(self, self), func(pid int) bool {
 		// Programs start in their own sessions: others have started the processes in this one.
-		if session, err := unix.Getsid(pid); err != nil || session == ownSession || launcher.IsHelper(pid) {
+		if session, err := unix.Getsid(pid); err != nil || session == ownSession || proctree.IsHelper(pid) {
 			return true
 		}
 		ended, err := syscall.Wait4(pid, nil, syscall.WNOHANG, nil)
@@ -165,7 +164,7 @@ func (m orphanMatcher) matches(orphan int) bool {
 			continue // its children are the orphans
 		}
 		for _, running := range proctree.Children(self, tid) {
-			if running != m.program && !launcher.IsHelper(running) && statField(running, statStartTime) <= startTime {
+			if running != m.program && !proctree.IsHelper(running) && statField(running, statStartTime) <= startTime {
 				return false
 			}
 		}

@@ -15,8 +15,6 @@ import (
 	"github.com/hashicorp/go-plugin/runner"
 
 	"github.com/sheaf-run/agent/drivers/proctree"
-
-	"github.com/sheaf-run/agent/internal/launcher"
 )
 
 // outputGrace is how long output of an exited process may still arrive. After it only orphans can hold its
@@ -78,7 +76,7 @@ func (r *procRunner) Start(context.Context) error {
 		// Its own session: no terminal, and a Ctrl-C for the agent does not reach it.
 		SysProcAttr: &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGKILL},
 	}
-	wait, err := launcher.StartHelper(r.cmd)
+	wait, err := proctree.StartHelper(r.cmd)
 	if err != nil {
 		outR.Close()
 		errR.Close()

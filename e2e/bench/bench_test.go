@@ -39,10 +39,7 @@ func TestSmoke(t *testing.T) {
 	if err := harness.Build(agent, harness.Module); err != nil {
 		t.Fatal(err)
 	}
-	state := filepath.Join(dir, "state")
-	if err := os.Mkdir(state, 0o755); err != nil {
-		t.Fatal(err)
-	}
+	state := harness.TempDir(t) // another user works there too
 	var out bytes.Buffer
 	b := &bench{binary: agent, scale: smokeScale, out: &out, profileDir: filepath.Join(dir, "profiles"),
 		plot: filepath.Join(dir, "plot.svg")}

@@ -124,6 +124,19 @@ func (s runCost) mean(n int) string {
 		s.wall.Seconds()/float64(n), s.cpu.Seconds()/float64(n), s.switches/int64(n))
 }
 
+// measureCommand runs a command that must succeed.
+func measureCommand(cmd *exec.Cmd) (runCost, error) {
+	start := time.Now()
+	if stderr, err := cmd.CombinedOutput(); err != nil {
+		return runCost{}, fmt.Errorf("%s: %w: %s", cmd, err, tail(string(stderr)))
+	}
+	cost := runCost{wall: time.Since(start), cpu: cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()}
+	if u, ok := cmd.ProcessState.SysUsage().(*syscall.Rusage); ok {
+		cost.switches = u.Nvcsw + u.Nivcsw
+	}
+	return cost, nil
+}
+
 // runXargsCase runs a case once and checks the number of files that it outputs.
 func (b *bench) runXargsCase(ctx context.Context, e xargsCase, xargs bool) (runCost, error) {
 	files, err := filepath.Glob(filepath.Join(e.dir, "*"))
@@ -143,16 +156,9 @@ func (b *bench) runXargsCase(ctx context.Context, e xargsCase, xargs bool) (runC
 		cmd.Stdin = strings.NewReader(strings.Join(files, "\n"))
 		written = filepath.Join(out, "*")
 	}
-	start := time.Now()
-	if stderr, err := cmd.CombinedOutput(); err != nil {
-		return runCost{}, fmt.Errorf("%s: %w: %s", cmd, err, tail(string(stderr)))
-	}
-	elapsed := runCost{wall: time.Since(start), cpu: cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()}
-	if u, ok := cmd.ProcessState.SysUsage().(*syscall.Rusage); ok {
-		elapsed.switches = u.Nvcsw + u.Nivcsw
-	}
-	if !e.output {
-		return elapsed, nil
+	elapsed, err := measureCommand(cmd)
+	if err != nil || !e.output {
+		return elapsed, err
 	}
 	outputs, err := filepath.Glob(written)
 	if want := (len(files) + e.batchSize - 1) / e.batchSize; err == nil && len(outputs) != want {

@@ -32,6 +32,7 @@ var parts = []part{
 	{"split", "a million files on disk split", (*bench).split},
 	{"runs", "many runs of one partition", (*bench).runs},
 	{"local", "work on files with -local, vs. xargs", (*bench).local},
+	{"run", "agent run without root, vs. xargs and GNU parallel", (*bench).shellRun},
 	{"results", "large results of a local run, vs. a rename", (*bench).results},
 	{"growth", "the cost of an item at ten times the usual size", (*bench).growth},
 	{"remote", "files that take a second to fetch", (*bench).remote},
