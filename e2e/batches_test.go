@@ -113,9 +113,10 @@ func testFileBatches(t *testing.T, a *harness.Agent) {
 		write(t, filepath.Join(dir, name), "x")
 	}
 	for setting, args := range map[string]string{
-		"batch_size = 2": "/in/${item.name}", "max_bytes = 2": "${item.path}", "batch_size = 9\ngroup_by = \"/(.)\"": "${item.paths}",
+		"each = true\nbatch_size = 2": "/in/${item.name}", "each = true\nmax_bytes = 2": "${item.path}",
+		`group_by = "/(.)"`: "${item.paths}",
 	} {
-		blocks := fmt.Sprintf("input \"in\" {\nsource = %q\nmount = \"/in\"\n}\nsplit {\nglob = \"/*\"\neach = true\n%s\n}",
+		blocks := fmt.Sprintf("input \"in\" {\nsource = %q\nmount = \"/in\"\n}\nsplit {\nglob = \"/*\"\n%s\n}",
 			"file://"+dir, setting)
 		got := stdouts(t, a, submitExec(t, a, execJobspec(blocks, "printf", `["<%s>", "`+args+`"]`), nil))
 		if want := []string{"</in/a 1></in/a2>", "</in/b\xe9>"}; !slices.Equal(got, want) {

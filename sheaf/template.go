@@ -32,6 +32,8 @@ func (j *Job) References() []string {
 		names = append(names, ItemReferences...)
 	case columns != nil || j.Split != nil && j.Split.Each:
 		names = append(names, ItemReferences[:2]...)
+	case j.Split != nil && j.Split.GroupBy != "" && j.Split.Combine == nil:
+		names = append(names, "item.number", "item.key", "item.paths")
 	}
 	for _, input := range j.Split.TupleInputs() {
 		names = append(names, TupleReference(input))

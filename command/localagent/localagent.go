@@ -109,3 +109,6 @@ func Run(ctx context.Context, job *sheaf.Job, opts Options, use func(*Agent) err
 	}
 	return err
 }
+
+// Cores returns the number of cores that the caller may use.
+func Cores() int { return agent.Cores() }

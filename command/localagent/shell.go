@@ -6,16 +6,12 @@ import (
 	"os/signal"
 	"syscall"
 
-	"github.com/sheaf-run/agent/agent"
 	"github.com/sheaf-run/agent/internal/launcher"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 // Shell makes exec tasks behave like commands of the caller's shell.
 type Shell = launcher.Shell
-
-// Cores returns the number of cores that the caller may use.
-func Cores() int { return agent.Cores() }
 
 // ShellResources returns the resources of a task that needs that many cores, and has no limit but that of its memory, if it is not 0.
 // It reserves the minimum of everything else, so that only the cores decide how many tasks run concurrently.

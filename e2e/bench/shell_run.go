@@ -16,7 +16,6 @@ import (
 const (
 	nobody       = 65534
 	pipeBytes    = 1_000_000_000
-	resumeItems  = 100_000
 	millionItems = 1_000_000
 )
 
@@ -60,13 +59,6 @@ func (b *bench) shellRun(ctx context.Context) error {
 		}
 	}
 	if err := s.duration(ctx, "run.true", "agent run -- true", `$agent run -- true`, 120); err != nil {
-		return err
-	}
-	resume := fmt.Sprintf(`seq %d | $agent run -resume -- true {}`, b.scaled(resumeItems))
-	if _, err := s.measure(ctx, resume); err != nil {
-		return err
-	}
-	if err := s.duration(ctx, "run.resume", "-resume of finished items", resume, 2000); err != nil {
 		return err
 	}
 	return s.startMillion(ctx)

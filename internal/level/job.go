@@ -50,6 +50,10 @@ func commandsFeature(j *sheaf.Job) string {
 	if j.Retry.MaxMemory > 0 {
 		return "jobs with max_memory"
 	}
+	if s := j.Split; s != nil && s.GroupBy != "" && !s.Each && s.Records == "" &&
+		sheaf.RefersToAny(&j.Task, func(name string) bool { return name == "item.key" || name == "item.number" }) {
+		return "references to groups"
+	}
 	if j.Split.Batched() {
 		return "batches of items"
 	}

@@ -17,15 +17,20 @@ type commit struct {
 	root      string // its staging directory
 	name      string // of its {out}
 
-	files []string
-	moves []string // files, and whole directories that the output directory does not have yet
+	files      []string
+	moves      []string // files, and whole directories that the output directory does not have yet
+	leavesDirs bool     // the staging directory has directories, which may stay after the moves
 }
 
 // Commit moves everything that a partition has written into place, and returns the names of its files. name is its {out}. All
 // paths are checked before the first is moved.
 func (d *Dir) Commit(partition int, name string) (files []string, err error) {
 	c := commit{dir: d, partition: partition, root: d.Staging(partition), name: name}
-	defer d.Discard(partition)
+	defer func() {
+		if err != nil || c.leavesDirs || !d.recycle(partition) {
+			d.Discard(partition)
+		}
+	}()
 	if _, err := c.scan("", true); err != nil {
 		return nil, err
 	}
@@ -49,6 +54,7 @@ func (c *commit) scan(dir string, exists bool) (written bool, err error) {
 	}
 	for _, e := range entries {
 		name := path.Join(dir, e.Name())
+		c.leavesDirs = c.leavesDirs || e.IsDir()
 		var target fs.FileInfo
 		if exists {
 			target = c.existing(name, e.IsDir())

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync/atomic"
 )
 
 const (
@@ -21,6 +22,9 @@ const (
 	lockName = "lock"
 	// maxCreateAttempts limits how often a new staging directory may be lost to the cleanup of runs that start concurrently.
 	maxCreateAttempts = 10
+	// maxSpares limits the emptied staging directories that wait for the next partitions. Renaming one costs a fraction of
+	// removing it and creating another. Partitions commit in batches of about that many.
+	maxSpares = 256
 )
 
 // Dir is an output directory. Prepare and Discard may be called concurrently for different partitions; other methods may not.
@@ -29,11 +33,15 @@ type Dir struct {
 	staging    string
 	absStaging string // Prepare runs on the threads that start tasks, which have their own working directories
 	lock       *os.File
+	spares     chan int      // committed partitions whose staging directories are as new
+	dirMode    atomic.Uint32 // of a new staging directory
 	owners
 }
 
 // New returns the output directory at a path. It changes nothing on disk.
-func New(path string) *Dir { return &Dir{path: path, owners: newOwners(path)} }
+func New(path string) *Dir {
+	return &Dir{path: path, owners: newOwners(path), spares: make(chan int, maxSpares)}
+}
 
 // Open creates the directory and this run's staging directory. It removes those of runs that have died.
 func (d *Dir) Open() error {
@@ -93,7 +101,7 @@ func (d *Dir) Hidden(name string) string { return join(d.absStaging, name) }
 // Prepare gives an attempt at a partition an empty staging directory with these directories below it.
 func (d *Dir) Prepare(partition int, dirs ...string) error {
 	root := join(d.absStaging, strconv.Itoa(partition))
-	err := os.Mkdir(root, 0o777)
+	err := d.create(root)
 	if errors.Is(err, fs.ErrExist) { // an earlier attempt failed
 		if err = removeAll(root); err == nil {
 			err = os.Mkdir(root, 0o777)
@@ -105,6 +113,37 @@ func (d *Dir) Prepare(partition int, dirs ...string) error {
 		}
 	}
 	return err
+}
+
+// create creates a staging directory, from a spare one if possible.
+func (d *Dir) create(root string) error {
+	select {
+	case spare := <-d.spares:
+		if os.Rename(d.Hidden(strconv.Itoa(spare)), root) == nil { // fails if root exists; Close then removes the spare
+			return nil
+		}
+	default:
+	}
+	err := os.Mkdir(root, 0o777)
+	if err == nil && d.dirMode.Load() == 0 {
+		if info, err := os.Lstat(root); err == nil {
+			d.dirMode.Store(uint32(info.Mode()))
+		}
+	}
+	return err
+}
+
+// recycle keeps the empty staging directory of a partition for another one, and reports whether it did.
+func (d *Dir) recycle(partition int) bool {
+	if info, err := os.Lstat(d.Staging(partition)); err != nil || uint32(info.Mode()) != d.dirMode.Load() {
+		return false
+	}
+	select {
+	case d.spares <- partition:
+		return true
+	default:
+		return false
+	}
 }
 
 // Discard removes what a failed partition has written. Close reports what it cannot remove.
