@@ -1,8 +1,10 @@
 package e2e
 
 import (
+	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"io/fs"
 	"maps"
 	"math/rand/v2"
@@ -39,6 +41,19 @@ func runCheckout(t *testing.T, dir string, env ...string) string {
 		t.Fatalf("run.sh: %v\n%s\n%s", err, stderr.String(), read(t, dir, "run.sh"))
 	}
 	return string(out)
+}
+
+func partitionStdout(t *testing.T, a *harness.Agent, run string, partition int) string {
+	t.Helper()
+	log, err := a.API.Log(t.Context(), run, partition, api.LogOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	data, err := io.ReadAll(log)
+	if err = errors.Join(err, log.Close()); err != nil {
+		t.Fatal(err)
+	}
+	return string(data)
 }
 
 func checkoutFiles(t *testing.T, dir string) map[string]string {
@@ -107,13 +122,14 @@ func TestCheckoutRepeatsPartition(t *testing.T) {
   output "out" { path = "/out" }
 }`, r.IntN(2) == 0, ref, c.split, c.args, script))
 		a.MustRun("job", "run", "-id", id, filepath.Join(root, "job.hcl"))
-		p := fmt.Sprint(r.IntN(a.Status(id).Partitions.Total))
+		index := r.IntN(a.Status(id).Partitions.Total)
+		p := fmt.Sprint(index)
 		dir, result := filepath.Join(t.TempDir(), odd()), t.TempDir()
 		if got := a.Run("partition", "checkout", id+"/"+p, dir); got.Code != 0 || strings.Contains(got.Stderr, "changed") {
 			t.Fatalf("%s: got %+v, want a checkout without warnings", c.split, got)
 		}
 		a.MustRun("job", "results", id, "-o", result)
-		if got, want := runCheckout(t, dir, "INHERITED=1"), a.MustRun("job", "logs", id, "-partition", p); got != want {
+		if got, want := runCheckout(t, dir, "INHERITED=1"), partitionStdout(t, a, id, index); got != want {
 			t.Errorf("seed %d, %s: got\n%s\nwant\n%s", *checkoutSeed, c.split, got, want)
 		}
 		want := map[string]string{"/" + p: read(t, result, "outputs", "out", p)}

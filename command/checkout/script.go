@@ -158,7 +158,7 @@ func (s *script) mountNamespace() {
 	for _, dir := range slices.Sorted(maps.Keys(parents)) {
 		s.linef("  mirror %s", word(dir))
 	}
-	s.linef("%s", `  set -- unshare --root="$view" --wd="$view$work"`+"\nfi\n")
+	s.linef("%s", `  set -- unshare --root="$view" --wd="$work"`+"\nfi\n")
 }
 
 func (s *script) sortedMounts() []checkout.Mount {

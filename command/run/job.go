@@ -11,6 +11,7 @@ import (
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/flagjob"
 	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/internal/checkout"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -38,6 +39,9 @@ func (r *Runner) buildJob() (*sheaf.Job, error) {
 		job.Task.Resources = r.target.resources()
 		job.Task.Resources.Devices = r.taskFlags.devices()
 		r.failureFlags.apply(job)
+		if r.pieces != nil {
+			job.Meta = map[string]string{checkout.TemporaryPiecesMeta: "true"}
+		}
 		job.Retry.MaxMemory = r.taskFlags.maxMemory
 	})
 }
