@@ -37,7 +37,7 @@ func Inspect(ctx context.Context, last *statedir.Last, opts Options, use func(*a
 		return err
 	}
 	defer dir.Close()
-	opts.DataDir, opts.noDrivers = dir.AgentDir(), true
+	opts.DataDir, opts.NoDrivers = dir.AgentDir(), true
 	started := false
 	err = Run(ctx, nil, opts, func(a *Agent) error {
 		started = true

@@ -37,8 +37,8 @@ type Options struct {
 	DataDir string
 	// MoreJobs are the other jobs of the job's pipeline.
 	MoreJobs []*sheaf.Job
-
-	noDrivers bool
+	// NoDrivers keeps tasks from running, also those of the unfinished runs in DataDir.
+	NoDrivers bool
 }
 
 // Agent is a running temporary agent.
@@ -77,7 +77,7 @@ func Run(ctx context.Context, job *sheaf.Job, opts Options, use func(*Agent) err
 	log := slog.New(slog.NewTextHandler(opts.Log, &slog.HandlerOptions{Level: slog.LevelError}))
 	conf := agent.DevConfig("", agent.Ports{})
 	conf.Server.Retention = &agent.RetentionConfig{Age: maxRunAge}
-	if opts.noDrivers {
+	if opts.NoDrivers {
 		conf.Client.Drivers = []string{}
 	}
 	a, err := agent.New(conf,

@@ -18,6 +18,9 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
+// unfinishedFile exists in the state directory as long as its agent may have runs that have not ended.
+const unfinishedFile = "unfinished"
+
 // Local runs the jobs of a file on this machine, with an agent whose data stays in the state directory.
 type Local struct {
 	UI   *output.UI
@@ -50,14 +53,18 @@ func (l *Local) Run(ctx context.Context) error {
 		return err
 	}
 	return l.open(ctx, func(p *Pipeline, state *statedir.Dir, agent *localagent.Agent) error {
-		runs, err := p.RunLocal(ctx, func(run sheaf.RunStub) { state.SaveLast(run, agent.Address) })
+		marker := filepath.Join(state.Path, unfinishedFile)
+		if err := os.WriteFile(marker, nil, 0o600); err != nil {
+			return err
+		}
+		runs, err := p.runLocal(ctx, func(run sheaf.RunStub) { state.SaveLast(run, agent.Address) })
 		if ctx.Err() != nil {
 			return exit.Errorf(exit.Interrupted, "interrupted: finished partitions are kept\nrun the same command again to continue")
 		}
 		if err != nil {
 			return err
 		}
-		err = errors.Join(p.Finish(ctx, l.Conn, runs, l.Dir), l.prune(ctx, p, runs))
+		err = errors.Join(os.Remove(marker), p.Finish(ctx, l.Conn, runs, l.Dir), l.prune(ctx, p, runs))
 		if err == nil && l.Dir == "" && slices.ContainsFunc(l.jobs, func(job *sheaf.Job) bool { return len(job.Results()) > 0 }) {
 			l.UI.Hintf("to get the outputs, run the command again with -o DIR: finished partitions are reused")
 		}
@@ -70,7 +77,7 @@ func (l *Local) Plan(ctx context.Context) error {
 	return l.open(ctx, func(p *Pipeline, _ *statedir.Dir, _ *localagent.Agent) error { return p.Plan(ctx) })
 }
 
-// open locks the state of the file, starts its agent, and stops the runs that a killed command has left.
+// open locks the state of the file, and runs its agent while use runs.
 func (l *Local) open(ctx context.Context, use func(*Pipeline, *statedir.Dir, *localagent.Agent) error) error {
 	file, err := filepath.Abs(l.file)
 	if err != nil {
@@ -90,16 +97,11 @@ func (l *Local) open(ctx context.Context, use func(*Pipeline, *statedir.Dir, *lo
 	run := func(agent *localagent.Agent) error {
 		started <- struct{}{}
 		p := &Pipeline{UI: l.UI, Client: agent.Client, Jobs: l.jobs, Rerun: l.Rerun, Local: true}
-		earlier, err := p.allRuns(ctx)
-		if err == nil {
-			err = p.stopAll(ctx, earlier)
-		}
-		if err != nil {
-			return err
-		}
 		return use(p, state, agent)
 	}
-	err = l.Start(ctx, l.jobs[0], opts, run)
+	if err = l.stopUnfinished(ctx, state); err == nil {
+		err = l.Start(ctx, l.jobs[0], opts, run)
+	}
 	if err == nil || len(started) > 0 || statErr != nil || ctx.Err() != nil {
 		return err
 	}
@@ -116,9 +118,28 @@ func (l *Local) open(ctx context.Context, use func(*Pipeline, *statedir.Dir, *lo
 	return l.Start(ctx, l.jobs[0], opts, run)
 }
 
-// RunLocal submits the jobs to a local agent and follows them. An interrupt stops the runs. It passes the run that is most worth
+// stopUnfinished stops the runs that a killed command has left. An agent with drivers would continue them as soon as it starts.
+func (l *Local) stopUnfinished(ctx context.Context, state *statedir.Dir) error {
+	marker := filepath.Join(state.Path, unfinishedFile)
+	if _, err := os.Stat(marker); errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	return l.Start(ctx, l.jobs[0], localagent.Options{DataDir: state.AgentDir(), NoDrivers: true}, func(agent *localagent.Agent) error {
+		p := &Pipeline{Client: agent.Client}
+		runs, err := p.allRuns(ctx)
+		if err == nil {
+			err = p.stopAll(ctx, runs)
+		}
+		if err != nil {
+			return err
+		}
+		return os.Remove(marker)
+	})
+}
+
+// runLocal submits the jobs to a local agent and follows them. An interrupt stops the runs. It passes the run that is most worth
 // inspecting to setLast: the last one, and in the end the first that failed.
-func (p *Pipeline) RunLocal(ctx context.Context, setLast func(sheaf.RunStub)) ([]sheaf.RunSummary, error) {
+func (p *Pipeline) runLocal(ctx context.Context, setLast func(sheaf.RunStub)) ([]sheaf.RunSummary, error) {
 	if err := p.Submit(ctx, false, func(req api.SubmitRequest) (api.SubmitReply, error) { return p.Client.Submit(ctx, req) }); err != nil {
 		return nil, err
 	}
