@@ -1,0 +1,2 @@
+// Package resume tests what `agent run` remembers between runs, with the real binary and without root.
+package resume

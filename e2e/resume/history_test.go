@@ -1,0 +1,238 @@
+package resume
+
+import (
+	"flag"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/sheaf-run/agent/e2e/harness"
+)
+
+var (
+	firstSeed = flag.Uint64("seed", 1, "the first seed of TestHistories")
+	seeds     = flag.Uint64("seeds", 1, "the number of histories for each command")
+)
+
+// workScript is the task. It fails for the item $FAIL, and blocks halfway for the item $BLOCK.
+const workScript = `#!/bin/sh
+. ./lib.sh
+mode=$1 out=$2
+shift 2
+pause() {
+	for f; do
+		echo "$f" >>"$CALLS"
+		[ "$f" != "$FAIL" ] || exit 1
+		[ "$f" != "$BLOCK" ] || { echo blocked >&2; : >"$HOME/blocked"; exec sleep 600; }
+	done
+}
+case $mode in
+file) echo "$version" >"$out"; pause "$@"; cat "$@" >>"$out"; echo end >>"$out" ;;
+dir) for f; do echo "$version" >"$out/${f##*/}"; done; pause "$@"; for f; do { cat "$f"; echo end; } >>"$out/${f##*/}"; done ;;
+beside) echo "$version" >"${1%.txt}.small.txt"; pause "$@"; cat "$1" >>"${1%.txt}.small.txt" ;;
+*) pause "$@" ;;
+esac
+for f; do
+	[ $mode = dir ] || echo "$version $f $(cat "$f")"
+	case $mode in
+	number) echo "$out" ;;
+	modify) echo shrunk >>"$f" ;;
+	consume) mv "$f" "$f.done.txt" ;;
+	esac
+done
+`
+
+// scenario is a command whose tasks are deterministic.
+type scenario struct {
+	name, line string // FLAGS stands for further flags
+	// destructive tasks change their items. Nothing can repeat them after a change of code, or repair one that is killed halfway.
+	destructive bool
+	// renumbers means that a change of the list gives outputs other names.
+	renumbers bool
+}
+
+var scenarios = []scenario{
+	{name: "out", line: `agent run FLAGS 'in/**/*.txt' -o out -- ./work.sh file {out} {}`},
+	{name: "beside", line: `agent run FLAGS 'in/**/*.txt' -tag -- ./work.sh beside - {}`},
+	{name: "batches", line: `agent run FLAGS in/*/*.txt -n 3 -- ./work.sh print - {}`},
+	{name: "batches with out", line: `agent run FLAGS 'in/**/*.txt' -n 3 -o out -- ./work.sh dir {out}/ {}`, renumbers: true},
+	{name: "groups", line: `agent run FLAGS 'in/**/*.txt' -group-by '(\d)\d[^/]*$' -uneven -o out -- ./work.sh file {out} {}`},
+	{name: "numbers", line: `agent run FLAGS -- ./work.sh number {#} {} < <(find in -type f | sort)`},
+	{name: "rows",
+		line: `(echo path; find in -type f | sort) >../rows.csv; ` +
+			`agent run FLAGS -rows ../rows.csv -o out -- ./work.sh file {out} {path}`,
+		renumbers: true},
+	{name: "modify", line: `agent run FLAGS 'in/**/*.txt' -- ./work.sh modify - {}`, destructive: true},
+	{name: "consume", line: `agent run FLAGS 'in/**/*.txt' -- ./work.sh consume - {}`, destructive: true},
+}
+
+// TestHistories: after any history of interrupts, kills, failures and edits, -resume leaves the result of a run from nothing.
+func TestHistories(t *testing.T) {
+	for i, s := range scenarios {
+		for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
+			t.Run(fmt.Sprintf("%s/seed %d", s.name, seed), func(t *testing.T) {
+				t.Parallel()
+				h := &history{scenario: s, random: rand.New(rand.NewPCG(seed, uint64(i))),
+					inputs: map[string]string{"work.sh": workScript, "lib.sh": "version=100\n"}}
+				h.project = newProject(t, h.inputs)
+				h.play()
+			})
+		}
+	}
+}
+
+// history is a sequence of random events in a project.
+type history struct {
+	scenario
+	*project
+	random  *rand.Rand
+	inputs  map[string]string // the user's files, as the user wrote them
+	used    map[int]bool      // the numbers in the names of items
+	edits   int
+	started bool
+	deleted bool
+}
+
+func (h *history) play() {
+	for range 7 {
+		h.addItem()
+	}
+	for range 4 {
+		h.attempt()
+		for range h.random.IntN(4) {
+			h.edit()
+		}
+	}
+	got := h.mustRun(h.withFlags("-resume"))
+	fresh := newProject(h.t, h.inputs)
+	want := fresh.mustRun(h.withFlags(""))
+	if got.Stdout != want.Stdout {
+		h.t.Errorf("got stdout\n%s\nwant\n%s", got.Stdout, want.Stdout)
+	}
+	gotTree, wantTree := h.tree(), fresh.tree()
+	for name, content := range wantTree {
+		if gotTree[name] != content {
+			h.t.Errorf("%s: got %q, want %q", name, gotTree[name], content)
+		}
+	}
+	for name := range gotTree {
+		_, wanted := wantTree[name]
+		reported := !strings.HasPrefix(name, "out/") || strings.Contains(got.Stderr, "that earlier runs wrote")
+		if !wanted && (!h.deleted && !h.renumbers || !reported || strings.Contains(name, ".sheaf") || strings.Count(name, ".") > 3) {
+			h.t.Errorf("got the file %s, want none", name)
+		}
+	}
+	if again := h.mustRun(h.withFlags("-resume")); len(again.calls) > 0 || again.Stdout != want.Stdout {
+		h.t.Errorf("a further -resume: got calls %q and stdout\n%s\nwant no calls and\n%s", again.calls, again.Stdout, want.Stdout)
+	}
+}
+
+func (h *history) withFlags(flags string) string { return strings.Replace(h.line, "FLAGS", flags, 1) }
+
+func (h *history) set(name, content string) {
+	h.t.Logf("write %s", name)
+	h.inputs[name] = content
+	h.write(name, content)
+}
+
+// content returns a new content, which has the size of all others.
+func (h *history) content() string {
+	h.edits++
+	return fmt.Sprintf("content %03d\n", h.edits)
+}
+
+func (h *history) addItem() {
+	if h.used == nil {
+		h.used = map[int]bool{}
+	}
+	n := 10 + h.random.IntN(40)
+	for h.used[n] {
+		n = 10 + h.random.IntN(40)
+	}
+	h.used[n] = true
+	h.set(fmt.Sprintf("in/%c/%d%s.txt", 'a'+n%2, n, []string{"", " x", "$(y)'"}[n%3]), h.content())
+}
+
+// pickItem returns an item that exists, or "".
+func (h *history) pickItem() string {
+	names := slices.DeleteFunc(slices.Sorted(maps.Keys(h.inputs)), func(name string) bool {
+		return !strings.HasPrefix(name, "in/") || !h.exists(name)
+	})
+	if len(names) == 0 {
+		return ""
+	}
+	return names[h.random.IntN(len(names))]
+}
+
+func (h *history) edit() {
+	switch item, event := h.pickItem(), h.random.IntN(9); {
+	case event < 2 || item == "" || len(h.inputs) < 5:
+		h.addItem()
+	case event < 5:
+		h.set(item, h.content())
+	case event < 7:
+		h.t.Logf("delete %s", item)
+		h.check(os.Remove(h.path(item)))
+		delete(h.inputs, item)
+		h.deleted = true
+	case event == 7 && !h.destructive:
+		h.edits++
+		h.set("lib.sh", fmt.Sprintf("version=%d\n", 100+h.edits))
+	default:
+		if outputs, _ := filepath.Glob(h.path("out/[^.]*")); len(outputs) > 0 {
+			h.t.Logf("delete %s", outputs[0])
+			h.check(os.RemoveAll(outputs[0]))
+		}
+	}
+}
+
+// attempt runs the command to its end, to a failure, or until it gets a signal.
+func (h *history) attempt() {
+	flags := []string{"-resume", "-resume", "-resume", "-only-failed"}[h.random.IntN(4)]
+	if !h.started {
+		flags, h.started = "", true
+	}
+	item := h.pickItem()
+	switch h.random.IntN(6) {
+	case 0:
+		h.mustRun(h.withFlags(flags))
+	case 1:
+		h.run(h.withFlags(flags), "FAIL="+item)
+	case 2, 3:
+		h.interrupt(flags, item, syscall.SIGINT)
+	default:
+		h.interrupt(flags, item, syscall.SIGKILL)
+	}
+	for name, content := range h.tree() {
+		if strings.HasPrefix(name, "out/") && !strings.HasSuffix(content, "end\n") && content != "staging" && name != "out/results.csv" {
+			h.t.Errorf("%s: got %q, want a whole file", name, content)
+		}
+	}
+}
+
+// interrupt sends a signal when the task of an item is halfway, if it runs. Other tasks are at any point, unless they are destructive.
+func (h *history) interrupt(flags, item string, signal syscall.Signal) {
+	marker := filepath.Join(h.root, "blocked")
+	_ = os.Remove(marker) // it may not exist
+	if flags += " -j 3"; h.destructive {
+		flags = strings.Replace(flags, "3", "1", 1)
+	}
+	cmd := h.command(h.withFlags(flags), "BLOCK="+item)
+	process, err := harness.StartProcess(cmd, filepath.Join(h.root, "log"))
+	h.check(err)
+	defer process.Kill()
+	harness.WaitFor(h.t, "the task to block", func() bool {
+		_, err := os.Stat(marker)
+		// Its output is printed once all earlier tasks are recorded.
+		return !process.Running() || err == nil && (!h.destructive || strings.Contains(process.Log(), "blocked"))
+	})
+	_ = cmd.Process.Signal(signal) // it may have ended
+	harness.WaitFor(h.t, "the command to exit", func() bool { return !process.Running() })
+	h.t.Logf("$ %s, %s at %s: %s\n%s", h.withFlags(flags), signal, item, process.State(), process.Log())
+}

@@ -1,0 +1,131 @@
+package resume
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/sheaf-run/agent/e2e/harness"
+)
+
+// step is a line of bash with what it must do.
+type step struct {
+	line   string
+	calls  string // separated by spaces
+	stdout string // "" is not compared
+	stderr string // a part of it
+	code   int
+}
+
+// task logs its arguments, prints them, and fails for files that say so.
+const task = `#!/bin/sh
+for f; do echo "$f" >>"$CALLS"; echo "<$f>"; done
+! grep -qs bad "$@"
+`
+
+func TestSteps(t *testing.T) {
+	const run, resume, onlyFailed = `agent run '*.txt' -- ./task`, `agent run '*.txt' -resume -- ./task`,
+		`agent run '*.txt' -only-failed -- ./task`
+	const all, printed = "a.txt b.txt c.txt", "<a.txt>\n<b.txt>\n<c.txt>\n"
+	for name, steps := range map[string][]step{
+		"only failed": {
+			{line: onlyFailed, code: 2, stderr: "no earlier run"},
+			{line: "echo bad >b.txt; " + run, calls: all, code: 3, stderr: "-only-failed"},
+			{line: "echo >a.txt; echo >b.txt; echo >d.txt; echo >>task; " + onlyFailed, calls: "b.txt", stdout: printed, stderr: `"d.txt"`},
+			{line: resume, calls: "a.txt c.txt d.txt", stderr: `1 of 4 items done, 3 to run: the code changed ("task" was modified)`},
+			{line: run, calls: all + " d.txt"},
+		},
+		"only failed without the list": {
+			{line: `echo bad >b.txt; printf 'x\nb.txt\nx\n' | agent run -- ./task {}`, calls: "b.txt x x", code: 3},
+			{line: `echo >b.txt; agent run -only-failed -- ./task {}`, calls: "b.txt", stdout: "<x>\n<b.txt>\n<x>\n"},
+		},
+		"a listed file that its task deleted": {
+			{line: `ls *.txt >../list; agent run -o out -- 'mv {} {out}; echo {}' <../list`},
+			{line: `agent run -o out -resume -- 'mv {} {out}; echo {}' <../list`, stdout: "a.txt\nb.txt\nc.txt\n", stderr: "3 of 3"},
+			{line: `agent run a.txt b.txt c.txt -o out -resume -- 'mv {} {out}; echo {}'`, stderr: "3 of 3"},
+			{line: `agent run a.txt typo.txt -o out -resume -- 'mv {} {out}; echo {}'`, code: 2, stderr: "typo.txt"},
+		},
+		"dry run": {
+			{line: run, calls: all},
+			{line: `echo >>b.txt; agent run '*.txt' -resume -dry-run -- ./task`, stdout: "./task b.txt\n"},
+			{line: `agent run '*.txt' -dry-run -- ./task`},
+			{line: resume, calls: "b.txt", stdout: printed},
+		},
+		"variables": {
+			{line: `X=1 agent run '*.txt' -env Y=secret-1 -- ./task`, calls: all},
+			{line: `X=2 agent run '*.txt' -env Y=secret-1 -j 1 -resume -- ./task`},
+			{line: `agent run '*.txt' -env Y=secret-2 -resume -- ./task`, calls: all, stderr: "-env Y"},
+		},
+		"results": {
+			{line: `agent run -sweep n=1,2 -o out -- './task {n}; echo "{\"x\": {n}}"'`, calls: "1 2"},
+			{line: `(agent run -sweep n=1,3,2 -o out -resume -- './task {n}; echo "{\"x\": {n}}"' >/dev/null); ` +
+				`cut -d, -f1-4 out/results.csv | tail -3`,
+				calls: "3", stdout: "1,succeeded,0,1\n3,succeeded,0,3\n2,succeeded,0,2\n"},
+		},
+		"pieces": {
+			{line: `seq 4000 >big; agent run big -pipe -max-bytes 8K -- 'echo >>"$CALLS"; cat' | cmp - big; rm "$CALLS"`},
+			{line: `agent run big -pipe -max-bytes 8K -resume -- 'echo >>"$CALLS"; cat' | cmp - big`},
+			{line: `sed -i s/^7$/8/ big; agent run big -pipe -max-bytes 8K -resume -- 'echo >>"$CALLS"; cat' | cmp - big; rm "$CALLS"`},
+		},
+		"corrupt state": {
+			{line: run, calls: all},
+			{line: `for f in ~/.local/state/sheaf/runs/*/journal; do echo junk >$f; done; ` + resume, calls: all, stderr: "discarded"},
+			{line: `rm ~/.local/state/sheaf/runs/*/stdout-*; ` + resume, calls: all, stdout: printed},
+		},
+		"home is not writable": {
+			{line: "HOME=/proc/none " + run, calls: all},
+			{line: "HOME=/proc/none " + resume, stdout: printed},
+			{line: "HOME=/proc/none agent job logs last/1 | cut -d' ' -f2", stdout: "<b.txt>\n"},
+		},
+		"last": {
+			{line: "echo bad >b.txt; " + run, calls: all, code: 3},
+			{line: "agent job status -t '{{.status}} {{.partitions.failed}}' last", stdout: "failed 1\n"},
+			{line: "agent job logs last/2 | cut -d' ' -f2", stdout: "<c.txt>\n"},
+			{line: "agent job retry last", code: 2, stderr: "-only-failed"},
+			{line: "(agent partition checkout last/1 ../debug) >&2 && ! ../debug/run.sh", calls: "b.txt", stdout: "<b.txt>\n"},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			p := newProject(t, map[string]string{"task": task, "a.txt": "a", "b.txt": "b", "c.txt": "c"})
+			for _, s := range steps {
+				got := p.run(s.line)
+				if got.Code != s.code || !slices.Equal(got.calls, strings.Fields(s.calls)) || !strings.Contains(got.Stderr, s.stderr) ||
+					s.stdout != "" && got.Stdout != s.stdout {
+					t.Fatalf("got %+v, want %+v", got, s)
+				}
+			}
+		})
+	}
+}
+
+// TestWhileRunningAndKilled: a command runs only once at a time, and `last` works during a run and after kill -9 without starting tasks.
+func TestWhileRunningAndKilled(t *testing.T) {
+	t.Parallel()
+	const line = `agent run '*.txt' -j 1 -- 'echo {} | tee -a "$CALLS"; [ {} = a.txt ] || exec sleep 600'`
+	p := newProject(t, map[string]string{"a.txt": "a", "b.txt": "b", "c.txt": "c"})
+	process, err := harness.StartProcess(p.command(line), filepath.Join(p.root, "log"))
+	p.check(err)
+	defer process.Kill()
+	harness.WaitFor(t, "the second task", func() bool { return strings.Contains(process.Log(), "b.txt") })
+	if got := p.run(line); got.Code != 2 || !strings.Contains(got.Stderr, "already running") {
+		t.Errorf("the same command: got %+v, want an error", got)
+	}
+	const status = "agent job status -t '{{.status}} {{.partitions.succeeded}}' last"
+	if got := p.mustRun(status).Stdout; got != "running 1\n" {
+		t.Errorf("during the run: got %q, want running 1", got)
+	}
+	process.Kill()
+	if got := p.mustRun(status); got.Stdout != "cancelled 1\n" || len(got.calls) > 0 {
+		t.Errorf("after the kill: got %+v, want cancelled 1 and no calls", got)
+	}
+	if got := p.mustRun("agent job logs last/0 | cut -d' ' -f2").Stdout; got != "a.txt\n" {
+		t.Errorf("logs after the kill: got %q, want a.txt", got)
+	}
+	info, err := os.Stat(filepath.Join(p.root, ".local/state/sheaf"))
+	if p.check(err); info.Mode().Perm() != 0o700 {
+		t.Errorf("got mode %v of the state directory, want 0700", info.Mode())
+	}
+}
