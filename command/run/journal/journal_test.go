@@ -217,6 +217,20 @@ func TestTruncatedJournal(t *testing.T) {
 	}
 }
 
+// The file of an unfinished task must not become an item after its own item was deleted, however many runs follow.
+func TestProductOfADeletedItem(t *testing.T) {
+	f := newFixture(t, "true")
+	f.run(All, func(item string) { f.write("small-"+item, "") })
+	path := filepath.Join(f.state, journalFile)
+	whole, err := os.ReadFile(path)
+	f.check(err)
+	f.check(os.WriteFile(path, whole[:bytes.LastIndex(whole, []byte("b.txt"))], 0o600))
+	f.check(os.Remove("b.txt"))
+	for range 3 {
+		f.wantResume("", "skipping 2 files")
+	}
+}
+
 // No flipped bit makes a run wrong, or goes unreported.
 func TestCorruption(t *testing.T) {
 	f := newFixture(t)

@@ -9,7 +9,11 @@ const maxUnlisted = 1 << 20
 func (r *revision) reviseAll() {
 	r.outputs = map[uint64]bool{}
 	hasVoid := false
-	r.earlier.visit(nil, func(s *success) {
+	r.earlier.visit(func(name string) {
+		if r.opts.Mode != All { // a task that did not succeed may have written files too
+			r.void(&success{Members: []member{{Name: name}}})
+		}
+	}, func(s *success) {
 		if hasVoid = hasVoid || s.Void; !s.Void {
 			r.revise(s)
 		}
