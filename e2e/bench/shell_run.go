@@ -61,6 +61,9 @@ func (b *bench) shellRun(ctx context.Context) error {
 	if err := s.duration(ctx, "run.true", "agent run -- true", `$agent run -- true`, 120); err != nil {
 		return err
 	}
+	if err := b.resume(ctx); err != nil {
+		return err
+	}
 	return s.startMillion(ctx)
 }
 
