@@ -121,7 +121,8 @@ func makeTargetParts(t *testing.T, target string) []string {
 // packages, and the peers.
 func smokeParts(t *testing.T) []string {
 	return slices.DeleteFunc(append(makeTargetParts(t, "bench"), makeTargetParts(t, "bench-scale")...), func(name string) bool {
-		return name == "peers" || slices.ContainsFunc(packageBenchmarks, func(u packageBenchmark) bool { return u.part == name })
+		return name == "peers" || name == "pipe" ||
+			slices.ContainsFunc(packageBenchmarks, func(u packageBenchmark) bool { return u.part == name })
 	})
 }
 

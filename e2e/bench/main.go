@@ -33,6 +33,7 @@ var parts = []part{
 	{"runs", "many runs of one partition", (*bench).runs},
 	{"local", "work on files with -local, vs. xargs", (*bench).local},
 	{"run", "agent run without root, vs. xargs and GNU parallel", (*bench).shellRun},
+	{"pipe", "a large file piped into wc -l, vs. GNU parallel", (*bench).pipe},
 	{"results", "large results of a local run, vs. a rename", (*bench).results},
 	{"growth", "the cost of an item at ten times the usual size", (*bench).growth},
 	{"remote", "files that take a second to fetch", (*bench).remote},
