@@ -51,6 +51,6 @@ func helpCommand() *cobra.Command {
 			}
 			return found.Help()
 		})
-	c.Args = nil
+	c.Args, c.GroupID = nil, commandGroups[0].title
 	return c
 }

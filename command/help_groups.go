@@ -22,7 +22,7 @@ func (g helpGroup) has(name string) bool { return slices.Contains(strings.Fields
 
 // commandGroups groups the commands of the root. The last group takes all that the others do not name.
 var commandGroups = []helpGroup{
-	{"Everyday commands:", "run job partition input fmt top version help"},
+	{"Everyday commands:", "run job partition input fmt top version"},
 	{"Cluster commands:", "dev start node server region standing secret namespace events monitor eval"},
 	{"Administration commands:", ""},
 }
@@ -32,7 +32,6 @@ func groupCommands(root *cobra.Command) {
 	for _, g := range commandGroups {
 		root.AddGroup(&cobra.Group{ID: g.title, Title: g.title})
 	}
-	root.SetHelpCommandGroupID(commandGroups[0].title)
 	for _, c := range root.Commands() {
 		i := slices.IndexFunc(commandGroups, func(g helpGroup) bool { return g.names == "" || g.has(c.Name()) })
 		c.GroupID = commandGroups[i].title

@@ -56,7 +56,8 @@ func usageHints(ui *output.UI, s sheaf.RunSummary, runArgs string) (hints []stri
 		return killedHints(ui, s, runArgs)
 	case s.Status != sheaf.RunSucceeded || s.Partitions.Reused > 0 || peak == 0: // the others may need more
 	case u.MemoryChanged:
-		hints = append(hints, fmt.Sprintf("some partitions needed more memory: %s saves their failed attempts", memory(u.Memory)))
+		hints = append(hints, fmt.Sprintf("some partitions needed more memory: %s saves their failed attempts",
+			memory(min(u.Memory, headroom(peak)))))
 	case u.Memory >= wasteFactor*peak && u.Memory-peak >= minWaste:
 		hints = append(hints, fmt.Sprintf("tasks used at most %s of %s: with %s, more of them fit on a node",
 			peak.Rounded(), u.Memory.Rounded(), memory(headroom(peak))))

@@ -1,6 +1,7 @@
 package fsm_test
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 	"strings"
@@ -120,6 +121,14 @@ func TestRetryWithMemory(t *testing.T) {
 		t.Errorf("more than the node has: got %v, want invalid", err)
 	}
 	c.mustApply(retry(50))
+	var image bytes.Buffer
+	if _, err := c.Image().WriteTo(&image); err != nil {
+		t.Fatal(err)
+	}
+	c.Machine = fsm.New(state.New(&state.MemoryChunks{}))
+	if err := c.Restore(&image); err != nil {
+		t.Fatal(err)
+	}
 	if got, want := c.finish(5, 45), "1@50 succeeded"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
