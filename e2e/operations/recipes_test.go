@@ -1,0 +1,171 @@
+package operations
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/sheaf-run/agent/e2e/harness"
+)
+
+const (
+	recipesFile = "../../docs/recipes.md"
+	nobody      = 65534 // the user and group that follow the recipes
+)
+
+var conda = flag.String("conda", "", "run the recipes with the real programs, and pyarrow from the conda environment in this `directory`")
+
+// recipes has a script for each section of the page. `example N` runs the section's Nth block. The functions are those of
+// testdata/recipes.
+var recipes = map[string]string{
+	"Align paired reads": `reference 1; each pair reads/ ''
+		example 1; aligned ref/genome.fa '-ax sr' all.bam
+		pair 'reads/a b' 9; ls -i bams > ../before
+		example 1; aligned ref/genome.fa '-ax sr' all.bam
+		[ "$(ls -i bams | grep -vxFf ../before | sed 's/^ *[0-9]* //')" = 'a b.bam' ]
+		sed -i '2s/^/ACGT/' ref/genome.fa
+		example 1; aligned ref/genome.fa '-ax sr' all.bam
+		rm reads/plain_R2.fq.gz; mark bams
+		example 1 || true; reported plain_R1; [ -z "$(newer bams)" ]`,
+	"Resize a tree of pictures": `each picture photos/ .jpg; each picture 'photos/-x y/' .jpg; touch photos/notes.txt
+		example 1; resized`,
+	"Extract text from PDFs": `each pdf pdfs/2019/ .pdf; echo junk > 'pdfs/2019/scan 3.pdf'
+		example 1; reported '1 of 7 failed'; reported 'pdfs/2019/scan 3.pdf'
+		pdf 'pdfs/2019/scan 3.pdf' 7; mark pdfs
+		example 2; [ "$(newer pdfs)" = 'pdfs/2019/scan 3.txt' ]; extracted`,
+	"A Python project": `python_project; each table data/ .csv
+		example 1; for f in data/*.csv; do python main.py "$f"; done | printed`,
+	"An R script": `r_project; each table data/ .csv
+		example 1; for f in data/*.csv; do Rscript fit.R "$f"; done | printed`,
+	"Group a large JSONL or Parquet file": `events > events.jsonl; parquet_project
+		example 1; jq .user events.jsonl | sort | uniq -c | printed
+		example 2; python users.py events.parquet | sort | uniq -c | printed`,
+	"A parameter sweep": `sweep_project; example 1; trained`,
+	// The program holds its memory for a second, because without cgroups the use is sampled.
+	"Tasks whose memory differs tenfold": `sample() { echo $(($2 == 2 ? large_mib : large_mib / 10)) > "$1"; }; each sample samples/ ''
+		program assemble <<< 'echo >> "../attempts.$(cat "$1")"; { head -c $(cat "$1")M /dev/zero; sleep 1; } | tail | wc -c'
+		example 1; [ $(wc -l < ../attempts.$large_mib) = $((large_mib > 256 ? 2 : 1)) ]; grep -q MiB ../stdout
+		sed -i '7,$d' ../stdout; for f in samples/*; do echo $(($(cat "$f") << 20)); done | printed`,
+	"Debug one failed task": `each table tables/ ''; echo broken > tables/-n; program check <<< 'cat "$1"; grep -q value "$1"'
+		example 1; reported './check tables/-n'; grep -E '^1 .*failed' ../stdout
+		example 2; tail -1 ../stdout | grep -x broken`,
+}
+
+// TestRecipes follows the page without root, on files with awkward names, and compares each result with that of the plain programs.
+func TestRecipes(t *testing.T) {
+	blocks, _ := readPage(t, recipesFile)
+	examples := map[string][]string{}
+	for _, b := range blocks {
+		if _, ok := recipes[b.section]; !ok || b.kind != "sh" {
+			t.Errorf("%s:%d: got a block of kind %q in %q, want commands in a section that has a script", b.page, b.line, b.kind, b.section)
+		}
+		examples[b.section] = append(examples[b.section], b.text)
+	}
+	for section, script := range recipes {
+		t.Run(section, func(t *testing.T) { follow(t, script, examples[section]...) })
+	}
+}
+
+// TestOneLiners does the same for the commands that introduce agent run, and for a command with each kind of item.
+func TestOneLiners(t *testing.T) {
+	blocks, _ := readPage(t, "../../docs/run.md")
+	t.Run("run.md", func(t *testing.T) {
+		// A name with a newline cannot be a line of stdin.
+		follow(t, `each log logs/ .log; each log 'logs/z -/' .log; logs=(logs/*.log logs/*/*.log)
+			program train <<< 'echo "$1 $2" > "$3/model"'
+			example 1; for f in "${logs[@]}"; do wc -l "$f"; done | printed
+			example 2; gunzip -r small; diff -r logs small
+			example 3; grep -H error "${logs[@]}" | printed
+			find logs -name 'new*' -delete
+			example 4; find logs -name '*.log' -exec sha256sum {} + | printed
+			example 5; for C in 0.1 10; do for seed in 1 2 3; do grep -x "$C $seed" runs/C=$C,seed=$seed/model; done; done`,
+			strings.Split(strings.TrimSpace(blocks[0].text), "\n")...)
+	})
+	for _, c := range []struct{ name, command, script string }{
+		{"beside the input", `agent run 'pdfs/**/*.pdf' -- pdftotext {}`, `each pdf pdfs/2019/ .pdf; example 1; extracted`},
+		{"resume", `agent run 'data/*.csv' -resume -- python main.py {}`,
+			`python_project; . .venv/bin/activate; each table data/ .csv; plain() { for f in data/*.csv; do python main.py "$f"; done; }
+			example 1; plain | printed
+			table data/-n.csv 9; example 1; plain | printed; reported '5 of 6'
+			sed -i 's/sum(int/max(int/; s/cksum/wc/' stats/sums.py; example 1; plain | printed; reported stats/sums.py`},
+		{"batches", `agent run 'texts/*' -n 50 -- ./embed.py {}`,
+			`for n in {1..10}; do each log texts/ $n; done; program embed.py <<< 'echo $#; cksum "$@"'; texts=(texts/*)
+			example 1; { ./embed.py "${texts[@]:0:50}"; ./embed.py "${texts[@]:50}"; } | printed`},
+		{"groups", `agent run 'reads/*.fq.gz' -group-by '([^/]*)_R[12]' -with ref -o bams -- ` +
+			`'minimap2 -a ref/g.mmi {} | samtools sort -o {out}.bam'`,
+			`reference 1; each pair reads/ ''; minimap2 -d ref/g.mmi ref/genome.fa
+			example 1; aligned ref/g.mmi -a bams/*.bam; for name in "${names[@]}"; do [ -s "bams/$name.bam" ]; done`},
+		{"pieces", `agent run big.fastq -pipe -- seqtk seq -A > big.fasta`,
+			`reference 1; for n in {1..20}; do fastq $n 1; done > big.fastq; example 1; seqtk seq -A < big.fastq | cmp - big.fasta`},
+		{"lines", `find . -name '*.wav' | agent run -- ./transcribe {}`,
+			`unset 'names[5]'; each log ./ .wav; program transcribe <<< 'cksum "$1"'
+			example 1; find . -name '*.wav' -exec ./transcribe {} \; | printed`},
+		{"leading dashes", `agent run '*.jpg' -o small -- convert {} -resize 50% {out}`,
+			`each picture ./ .jpg; example 1; for f in *.jpg; do convert "./$f" -resize 50% ../want.jpg; cmp ../want.jpg "small/$f"; done`},
+	} {
+		t.Run(c.name, func(t *testing.T) { follow(t, c.script, c.command) })
+	}
+	t.Run("pipeline", func(t *testing.T) {
+		blocks, _ := readPage(t, "../../docs/pipelines.md")
+		follow(t, "cat > align.hcl <<'END'\n"+blocks[0].text+`END
+			reference 1; each pair reads/ ''; example 1; aligned ref/genome.fa '-ax sr' out/merge/merged/all.bam`,
+			"agent run align.hcl -o out")
+	})
+}
+
+// follow runs a script in a new directory, without root. The script must run each of the examples.
+func follow(t *testing.T, script string, examples ...string) {
+	t.Helper()
+	t.Parallel()
+	dir := harness.TempDir(t)
+	programs := "real.sh"
+	if *conda == "" {
+		programs = "stand-ins.sh"
+	}
+	var prelude strings.Builder
+	for _, name := range []string{"common.sh", programs} {
+		b, err := os.ReadFile("testdata/recipes/" + name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		prelude.Write(b)
+	}
+	for i, example := range examples {
+		if !strings.Contains(script, fmt.Sprint("example ", i+1)) {
+			t.Errorf("got a script without example %d, want it to run\n%s", i+1, example)
+		}
+		fmt.Fprintf(&prelude, "example%d() {\n", i+1)
+		for line := range strings.Lines(example) {
+			fmt.Fprintln(&prelude, exitCode.ReplaceAllString(strings.TrimSpace(line), "&& ends=0 || ends=$$?; [ $$ends = $1 ]"))
+		}
+		fmt.Fprintln(&prelude, "}")
+	}
+	prelude.WriteString("example() { example$1 > ../stdout 2> ../stderr; }\n")
+	parquet, err := os.ReadFile("../../data/parquet/testdata/duckdb.parquet")
+	if err := errors.Join(err, os.WriteFile(filepath.Join(dir, "events.parquet"), parquet, 0o644),
+		os.Chown(dir, nobody, nobody)); err != nil {
+		t.Fatal(err)
+	}
+
+	ctx, cancel := context.WithTimeout(t.Context(), 2*harness.Timeout)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, "bash", "-E", "-c", prelude.String()+script+"\n[ ! -e hacked ]")
+	cmd.Dir, cmd.WaitDelay = dir, harness.Timeout
+	cmd.Env = []string{"PATH=" + filepath.Dir(harness.Binary) + ":/usr/bin:/bin", "LANG=C.UTF-8", "CONDA=" + *conda}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
+	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
+	out, err := cmd.CombinedOutput()
+	stdout, _ := os.ReadFile(filepath.Join(dir, "stdout"))
+	stderr, _ := os.ReadFile(filepath.Join(dir, "stderr"))
+	t.Logf("the last example printed\n%.2000s%.2000s", stdout, stderr)
+	if err != nil {
+		t.Errorf("got %v, want success\n%s\n--- printed\n%s", err, script, out)
+	}
+}

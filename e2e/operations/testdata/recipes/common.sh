@@ -1,0 +1,79 @@
+# Precedes each recipe, and is followed by real.sh or stand-ins.sh. These define how to create each kind of file.
+set -euo pipefail
+trap 'echo "line $LINENO failed: $BASH_COMMAND" >&2' ERR
+mkdir home tmp bin work
+export HOME=$PWD/home TMPDIR=$PWD/tmp PATH=$PWD/bin:$PATH
+cd work
+
+names=(plain 'a b' "it's \"quoted\"" '$(touch hacked)' '-n' $'new\nline')
+
+# each COMMAND PREFIX SUFFIX calls COMMAND with a path and a number for each name.
+each() {
+  mkdir -p "$(dirname "$2x")"
+  for i in "${!names[@]}"; do "$1" "$2${names[i]}$3" $((i + 1)); done
+}
+
+# program PATH creates a shell script from stdin.
+program() { { echo '#!/bin/bash'; cat; } > "$1"; chmod +x "$1"; }
+
+# printed compares the stdout of the last example with stdin, which must not be empty.
+printed() { cat > ../want; [ -s ../want ] && diff ../want ../stdout; }
+
+# reported finds a string in the stderr of the last example.
+reported() { grep -qF -- "$1" ../stderr; }
+
+# newer lists the files below a directory that changed since `mark`.
+mark() { find "$1" -type f -exec touch -d 2001-01-01 {} +; }
+newer() { find "$1" -type f -newermt 2001-01-02; }
+
+table() { printf 'name,value\nÄrger,%d\nzebra,20\nApfel,3\n' "$2" > "$1"; }
+log() { printf 'start\nerror %d\n' "$2" > "$1"; }
+pair() { fastq "$2" 1 | gzip > "$1_R1.fq.gz"; fastq "$2" 2 | gzip > "$1_R2.fq.gz"; }
+events() { seq "$rows" | awk '{ printf "{\"user\": %d, \"n\": %d}\n", $1 * $1 % 97, $1 }'; }
+
+# fastq SEED MATE prints one end of 50 fragments of the reference.
+fastq() {
+  awk -v seed="$1" -v mate="$2" 'NR == 2 { for (i = 0; i < 50; i++) {
+    read = substr($0, 1 + 300 * i + seed + 200 * (mate - 1), 100); quality = read; gsub(/./, "I", quality)
+    printf "@r%d.%d\n%s\n+\n%s\n", seed, i, read, quality } }' ref/genome.fa
+}
+
+reference() {
+  mkdir -p ref
+  awk -v seed="$1" 'BEGIN { srand(seed); print ">g"; for (i = 0; i < 20000; i++) printf "%s", substr("ACGT", 1 + int(4 * rand()), 1)
+    print "" }' > ref/genome.fa
+}
+
+# aligned REFERENCE FLAGS BAM... compares alignments with those of the plain programs.
+aligned() {
+  for r1 in reads/*_R1.fq.gz; do minimap2 $2 "$1" "$r1" "${r1%1.fq.gz}2.fq.gz" | samtools sort | samtools view; done | sort > ../want
+  [ "$(wc -l < ../want)" -ge 600 ]
+  for bam in "${@:3}"; do samtools view "$bam"; done | sort | diff ../want -
+}
+
+# resized compares small/ with the pictures of the plain program.
+resized() {
+  for f in photos/*.jpg photos/*/*.jpg; do
+    mkdir -p "../plain/$(dirname "$f")"
+    convert "$f" -resize 50% "../plain/$f"
+  done
+  diff -r ../plain/photos small
+}
+
+# extracted compares the text beside each PDF with that of the plain program.
+extracted() {
+  for f in pdfs/*/*.pdf; do
+    grep -q Page "${f%.pdf}.txt"
+    pdftotext "$f" - | cmp - "${f%.pdf}.txt"
+  done
+}
+
+# trained compares the models and scores in runs/ with those of the plain program.
+trained() {
+  for C in 0.1 10; do for gamma in 0.001 0.01; do
+    score=$(python train.py $C $gamma .. | tail -1 | tr -dc 0-9.)
+    grep -Fx "$C,$gamma,succeeded,0,$score," runs/results.csv
+    cmp ../model.pkl "runs/C=$C,gamma=$gamma/model.pkl"
+  done; done
+  grep -x C,gamma,status,exit_code,score,last_line runs/results.csv
+}

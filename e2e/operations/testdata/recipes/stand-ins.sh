@@ -1,0 +1,53 @@
+# Small programs that take the arguments of the real ones, and files for them. Their Python and R are bash.
+rows=5000 large_mib=3
+
+program ../bin/convert <<< '{ echo "$2 $3"; cat "$1"; } > "$4"'
+program ../bin/pdftotext <<< 'if [ "$2" = - ]; then grep Page "$1"; else grep -q Page "$1" && cp "$1" "${1%.pdf}.txt"; fi'
+program ../bin/seqtk <<< "awk 'NR % 4 == 1 { print \">\" substr(\$0, 2) } NR % 4 == 2'"
+program ../bin/Rscript <<< 'exec bash "$@"'
+program ../bin/minimap2 <<'END'
+if [ "$1" = -d ]; then exec cp "$3" "$2"; fi
+zcat "${@: -2}" | sed "s/^/$(cksum < "${@: -3:1}") /"
+END
+program ../bin/samtools <<'END'
+case $1 in
+sort) if [ $# = 1 ]; then sort; else sort > "$3"; fi ;;
+view) cat "${@:2}" ;;
+merge) [ "$2" != -f ] || shift; cat "${@:3}" > "$2" ;;
+esac
+END
+
+picture() { echo "$2" > "$1"; }
+pdf() { echo "Page $2" > "$1"; }
+
+virtualenv() {
+  mkdir -p .venv/bin
+  program .venv/bin/python <<< 'exec bash "$@"'
+  echo 'PATH=$PWD/.venv/bin:$PATH' > .venv/bin/activate
+}
+
+python_project() {
+  virtualenv
+  mkdir stats
+  echo 'total() { cksum "$1"; }' > stats/sums.py
+  echo '. stats/sums.py; total "$1"' > main.py
+}
+
+r_project() {
+  echo 'describe() { wc -m "$1"; }' > helper.R
+  echo '. ./helper.R; describe "$1"' > fit.R
+}
+
+# The test provides events.parquet, which fits one piece. The program prints the names in its footer.
+parquet_project() {
+  virtualenv
+  . .venv/bin/activate
+  cp ../events.parquet .
+  echo 'grep -ao "word\|PAR1" "$1"' > users.py
+}
+
+sweep_project() {
+  virtualenv
+  . .venv/bin/activate
+  echo 'echo "$1 $2" > "$3/model.pkl"; echo "{\"score\": $2}"' > train.py
+}
