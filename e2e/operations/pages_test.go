@@ -38,8 +38,10 @@ var pageSetups = map[string]pageSetup{
 	},
 	"run": {
 		after: map[string]string{
-			"Items":   "[ $(wc -l < joined/a.fq) = 8 ]",
-			"Outputs": "gzip -t 'small/web/b c.log.gz' && grep -x 0.1,1,succeeded,0,0.91, runs/results.csv",
+			"Pieces of a large file": "cat reads/*.fq | cmp - big.fasta && ls clean/*.parquet",
+			"Resuming":               "cmp data/a.csv all.txt",
+			"Items":                  "[ $(wc -l < joined/a.fq) = 8 ]",
+			"Outputs":                "gzip -t 'small/web/b c.log.gz' && grep -x 0.1,1,succeeded,0,0.91, runs/results.csv",
 		},
 	},
 	"jobspec": {example: true, rejectedJob: "later", workDir: "/srv/jobs/",
@@ -94,6 +96,7 @@ var builds = map[string]struct{ pkg, goos, goarch string }{
 
 // copies are the files of this repository that machines get.
 var copies = map[string]string{
+	"run/root/events.parquet":                  "../../data/parquet/testdata/duckdb.parquet",
 	"install/etc/sheaf.d/sheaf.hcl":            "../../packaging/sheaf.hcl",
 	"install/etc/systemd/system/sheaf.service": "../../packaging/sheaf.service",
 }

@@ -25,7 +25,7 @@ var conda = flag.String("conda", "", "run the recipes with the real programs, an
 // recipes has a script for each section of the page. `example N` runs the section's Nth block. The functions are those of
 // testdata/recipes.
 var recipes = map[string]string{
-	"Align paired reads": `reference 1; each pair reads/ ''
+	"Align paired reads": `reference 1; pairs
 		example 1; aligned ref/genome.fa '-ax sr' all.bam
 		pair 'reads/a b' 9; ls -i bams > ../before
 		example 1; aligned ref/genome.fa '-ax sr' all.bam
@@ -51,7 +51,7 @@ var recipes = map[string]string{
 	// The program holds its memory for a second, because without cgroups the use is sampled.
 	"Tasks whose memory differs tenfold": `sample() { echo $(($2 == 2 ? large_mib : large_mib / 10)) > "$1"; }; each sample samples/ ''
 		program assemble <<< 'echo >> "../attempts.$(cat "$1")"; { head -c $(cat "$1")M /dev/zero; sleep 1; } | tail | wc -c'
-		example 1; [ $(wc -l < ../attempts.$large_mib) = $((large_mib > 256 ? 2 : 1)) ]; grep -q MiB ../stdout
+		example 1; [ $(wc -l < ../attempts.$large_mib) = $((large_mib > 256 ? 2 : 1)) ]; sed -n 8p ../stdout | grep 'MiB.*samples/'
 		sed -i '7,$d' ../stdout; for f in samples/*; do echo $(($(cat "$f") << 20)); done | printed`,
 	"Debug one failed task": `each table tables/ ''; echo broken > tables/-n; program check <<< 'cat "$1"; grep -q value "$1"'
 		example 1; reported './check tables/-n'; grep -E '^1 .*failed' ../stdout
@@ -100,7 +100,7 @@ func TestOneLiners(t *testing.T) {
 			example 1; { ./embed.py "${texts[@]:0:50}"; ./embed.py "${texts[@]:50}"; } | printed`},
 		{"groups", `agent run 'reads/*.fq.gz' -group-by '([^/]*)_R[12]' -with ref -o bams -- ` +
 			`'minimap2 -a ref/g.mmi {} | samtools sort -o {out}.bam'`,
-			`reference 1; each pair reads/ ''; minimap2 -d ref/g.mmi ref/genome.fa
+			`reference 1; pairs; minimap2 -d ref/g.mmi ref/genome.fa
 			example 1; aligned ref/g.mmi -a bams/*.bam; for name in "${names[@]}"; do [ -s "bams/$name.bam" ]; done`},
 		{"pieces", `agent run big.fastq -pipe -- seqtk seq -A > big.fasta`,
 			`reference 1; for n in {1..20}; do fastq $n 1; done > big.fastq; example 1; seqtk seq -A < big.fastq | cmp - big.fasta`},
@@ -115,7 +115,7 @@ func TestOneLiners(t *testing.T) {
 	t.Run("pipeline", func(t *testing.T) {
 		blocks, _ := readPage(t, "../../docs/pipelines.md")
 		follow(t, "cat > align.hcl <<'END'\n"+blocks[0].text+`END
-			reference 1; each pair reads/ ''; example 1; aligned ref/genome.fa '-ax sr' out/merge/merged/all.bam`,
+			reference 1; pairs; example 1; aligned ref/genome.fa '-ax sr' out/merge/merged/all.bam`,
 			"agent run align.hcl -o out")
 	})
 }
@@ -164,8 +164,7 @@ func follow(t *testing.T, script string, examples ...string) {
 	out, err := cmd.CombinedOutput()
 	stdout, _ := os.ReadFile(filepath.Join(dir, "stdout"))
 	stderr, _ := os.ReadFile(filepath.Join(dir, "stderr"))
-	t.Logf("the last example printed\n%.2000s%.2000s", stdout, stderr)
 	if err != nil {
-		t.Errorf("got %v, want success\n%s\n--- printed\n%s", err, script, out)
+		t.Errorf("got %v, want success\n%s\n--- printed\n%s--- the last example printed\n%s%s", err, script, out, stdout, stderr)
 	}
 }

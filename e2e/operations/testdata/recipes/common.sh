@@ -47,7 +47,7 @@ reference() {
 # aligned REFERENCE FLAGS BAM... compares alignments with those of the plain programs.
 aligned() {
   for r1 in reads/*_R1.fq.gz; do minimap2 $2 "$1" "$r1" "${r1%1.fq.gz}2.fq.gz" | samtools sort | samtools view; done | sort > ../want
-  [ "$(wc -l < ../want)" -ge 600 ]
+  [ "$(wc -l < ../want)" -ge 500 ]
   for bam in "${@:3}"; do samtools view "$bam"; done | sort | diff ../want -
 }
 

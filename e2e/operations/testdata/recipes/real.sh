@@ -3,6 +3,9 @@ rows=1000000 large_mib=300
 
 picture() { convert -size 64x48 -seed "$2" plasma: jpg:- > "$1"; }
 
+# minimap2 copies its arguments into a line of the header, so it cannot take a name with a newline.
+pairs() { unset 'names[5]'; each pair reads/ ''; }
+
 pdf() {
   Rscript -e "pdf('../page.pdf'); plot.new(); title('Page $2')"
   mv ../page.pdf "$1"

@@ -18,6 +18,7 @@ esac
 END
 
 picture() { echo "$2" > "$1"; }
+pairs() { each pair reads/ ''; }
 pdf() { echo "Page $2" > "$1"; }
 
 virtualenv() {
