@@ -24,7 +24,7 @@ LONG_TEST = $(GO) test -tags $(TAGS) -count 1 -v
 
 .PHONY: help build demo test test-quick test-tools check lint generate time-zones pictures system-packages
 .PHONY: simtest e2e-single e2e-buckets e2e-table cluster-test region-test upgrade-test power-test vm-test windows-test
-.PHONY: bench bench-peers bench-scale command-lines packages packages-test
+.PHONY: recipes-test bench bench-peers bench-scale command-lines packages packages-test
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*##/\t/' | column -ts $$'\t'
 
@@ -128,6 +128,9 @@ e2e-buckets: system-packages $(TOOLS)/versitygw ## run 20,000 objects through ea
 
 e2e-table: system-packages $(TOOLS)/versitygw ## split a table of 5 GiB; takes minutes and 16 GB of disk
 	$(AS_ROOT) SHEAF_TABLE_MIB=5120 $(LONG_TEST) -timeout 120m -run 'TestHugeTable' ./e2e
+
+recipes-test: ## follow docs/recipes.md with the real programs, from Debian and conda-forge; needs micromamba
+	$(AS_ROOT) e2e/operations/with-real-programs $(LONG_TEST) -timeout 30m ./e2e/operations -run 'TestRecipes|TestOneLiners'
 
 windows-test: build ## run the Windows command line under Wine, against a local agent; takes minutes
 	@./e2e/wine/install

@@ -46,7 +46,7 @@ var recipes = map[string]string{
 		example 1; for f in data/*.csv; do Rscript fit.R "$f"; done | printed`,
 	"Group a large JSONL or Parquet file": `events > events.jsonl; parquet_project
 		example 1; jq .user events.jsonl | sort | uniq -c | printed
-		example 2; python users.py events.parquet | sort | uniq -c | printed`,
+		example 2; ./users.py events.parquet | sort | uniq -c | printed`,
 	"A parameter sweep": `sweep_project; example 1; trained`,
 	// The program holds its memory for a second, because without cgroups the use is sampled.
 	"Tasks whose memory differs tenfold": `sample() { echo $(($2 == 2 ? large_mib : large_mib / 10)) > "$1"; }; each sample samples/ ''

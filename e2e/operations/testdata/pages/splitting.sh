@@ -11,3 +11,9 @@ PROGRAM
 program train <<'PROGRAM'
 echo "trained with $*"
 PROGRAM
+mkdir -p ref reads
+echo index > ref/g.mmi
+echo read > reads/a.fq
+program minimap2 <<'PROGRAM'
+cat "$2" "$3"
+PROGRAM

@@ -37,9 +37,11 @@ parquet_project() {
   python -c 'import pyarrow.json as j, pyarrow.parquet as p
 p.write_table(j.read_json("events.jsonl"), "events.parquet", row_group_size=50000)'
   cat > users.py <<'END'
+#!/usr/bin/env python
 import sys, pyarrow.parquet
 print(*pyarrow.parquet.read_table(sys.argv[1])["user"].to_pylist(), sep="\n")
 END
+  chmod +x users.py
 }
 
 sweep_project() {

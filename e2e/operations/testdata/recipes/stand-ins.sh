@@ -41,10 +41,8 @@ r_project() {
 
 # The test provides events.parquet, which fits one piece. The program prints the names in its footer.
 parquet_project() {
-  virtualenv
-  . .venv/bin/activate
   cp ../events.parquet .
-  echo 'grep -ao "word\|PAR1" "$1"' > users.py
+  program users.py <<< 'grep -ao "word\|PAR1" "$1"'
 }
 
 sweep_project() {
