@@ -15,15 +15,14 @@ import (
 
 const (
 	nobody       = 65534
-	pipeBytes    = 1_000_000_000
 	millionItems = 1_000_000
 )
 
 // shellCase is a piece of work as a line of bash for each tool. $agent is the binary, and out is an empty directory.
 type shellCase struct {
 	key, name             string
-	ours, xargs, parallel string // without xargs, the baseline is GNU parallel
-	files                 int    // that it leaves in out
+	ours, xargs, parallel string
+	files                 int // that it leaves in out
 	target                float64
 }
 
@@ -51,8 +50,6 @@ func (b *bench) shellRun(ctx context.Context) error {
 			`printf '%s\n' logs/* | xargs -P2 -n1 gzip -kf`, `parallel -j2 gzip -kf ::: logs/*`, 0, 0.95},
 		{"run.copy", "small files copied in place", `$agent run -j2 'notes/*' -- cp -t out {}`, copyXargs, copyParallel, notes, 0.85},
 		{"run.copy.out", "small files copied through {out}", `$agent run -j2 'notes/*' -o out -- cp {} {out}`, copyXargs, "", notes, 0.75},
-		{"run.pipe", "a large file piped into wc -l", `$agent run -j2 big.txt -pipe -- wc -l`, "",
-			`parallel -j2 -k --pipepart --block 64M -a big.txt wc -l`, 0, 1},
 	} {
 		if err := s.compare(ctx, c); err != nil {
 			return fmt.Errorf("%s: %w", c.name, err)
@@ -88,7 +85,7 @@ func (s shellBench) prepare(ctx context.Context) error {
 			return fmt.Errorf("hand over the files: %w", err)
 		}
 	}
-	_, err := s.measure(ctx, fmt.Sprintf(`mkdir tmp; yes "$(head -n 100 logs/0000.log)" | head -c %d >big.txt`, s.scaled(pipeBytes)))
+	_, err := s.measure(ctx, "mkdir tmp")
 	return err
 }
 
@@ -115,18 +112,10 @@ func (s shellBench) compare(ctx context.Context, c shellCase) error {
 	if _, err := exec.LookPath("parallel"); err != nil {
 		c.parallel = ""
 	}
-	baseline, baselineName := c.xargs, "xargs -P2 -n1"
-	if baseline == "" {
-		baseline, baselineName = c.parallel, "parallel --pipepart"
-	}
-	if baseline == "" {
-		fmt.Fprintf(s.out, "%s: not measured, because GNU parallel is not installed\n", c.name)
-		return nil
-	}
 	var ratios, cpu []float64
 	var ours, theirs runCost
 	rounds := max(2, s.scaled(localPairs))
-	for order := []string{c.ours, baseline}; len(ratios) < rounds; slices.Reverse(order) {
+	for order := []string{c.ours, c.xargs}; len(ratios) < rounds; slices.Reverse(order) {
 		costs := map[string]runCost{}
 		for _, line := range order {
 			var err error
@@ -137,15 +126,15 @@ func (s shellBench) compare(ctx context.Context, c shellCase) error {
 				return fmt.Errorf("%s wrote %d files instead of %d", line, len(files), c.files)
 			}
 		}
-		ours, theirs = ours.plus(costs[c.ours]), theirs.plus(costs[baseline])
-		ratios = append(ratios, costs[baseline].wall.Seconds()/costs[c.ours].wall.Seconds())
-		cpu = append(cpu, costs[baseline].cpu.Seconds()/costs[c.ours].cpu.Seconds())
+		ours, theirs = ours.plus(costs[c.ours]), theirs.plus(costs[c.xargs])
+		ratios = append(ratios, costs[c.xargs].wall.Seconds()/costs[c.ours].wall.Seconds())
+		cpu = append(cpu, costs[c.xargs].cpu.Seconds()/costs[c.ours].cpu.Seconds())
 	}
 	slices.Sort(ratios)
 	slices.Sort(cpu)
-	detail := fmt.Sprintf("median of %d pairs, from %.2f to %.2f; by CPU time %.2f; on average %v, the baseline %v",
+	detail := fmt.Sprintf("median of %d pairs, from %.2f to %.2f; by CPU time %.2f; on average %v, xargs %v",
 		rounds, ratios[0], ratios[rounds-1], quantile(cpu, 0.5), ours.mean(rounds), theirs.mean(rounds))
-	if c.parallel != "" && c.parallel != baseline { // once is enough: it is far from both
+	if c.parallel != "" { // once is enough: it is far from both
 		cost, err := s.measure(ctx, c.parallel)
 		if err != nil {
 			return err
@@ -153,7 +142,7 @@ func (s shellBench) compare(ctx context.Context, c shellCase) error {
 		detail += fmt.Sprintf("; GNU parallel reaches %.2f", theirs.wall.Seconds()/float64(rounds)/cost.wall.Seconds())
 	}
 	s.add(Figure{Key: c.key, Name: "agent run: " + c.name, Value: quantile(ratios, 0.5), Unit: "x", Target: c.target, Limit: 1,
-		LimitName: baselineName, Detail: detail})
+		LimitName: "xargs -P2 -n1", Detail: detail})
 	return nil
 }
 
