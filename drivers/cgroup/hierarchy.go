@@ -47,6 +47,9 @@ func parseHierarchies(mountinfo, groups string) hierarchies {
 	for line := range strings.Lines(groups) {
 		_, rest, _ := strings.Cut(strings.TrimSpace(line), ":")
 		names, group, _ := strings.Cut(rest, ":")
+		if sheaf.PathWithin(group, "/..") {
+			continue // the process has entered a cgroup namespace, as with nsenter, but none of its groups
+		}
 		for name := range strings.SplitSeq(names, ",") {
 			own[name] = group
 		}

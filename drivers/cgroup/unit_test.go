@@ -244,6 +244,10 @@ func TestHierarchies(t *testing.T) {
 	if got := parseHierarchies("160 158 0:26 /../.. /sys/fs/cgroup rw - cgroup2 cgroup2 rw\n", "0::/\n"); len(got) != 0 {
 		t.Errorf("tree outside the cgroup namespace: got %v, want none", got)
 	}
+	got = parseHierarchies("160 158 0:26 / /sys/fs/cgroup/pids rw - cgroup cgroup rw,pids\n", "8:pids:/../other\n")
+	if own := got["pids"].ownGroup; own != "" {
+		t.Errorf("process outside the cgroup namespace: got its group %q, want none", own)
+	}
 }
 
 func TestWeights(t *testing.T) {
