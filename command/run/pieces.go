@@ -91,6 +91,7 @@ func (r *Runner) listPieces(ctx context.Context, args, command []string) (*items
 	if err := r.openJournal(args, command); err != nil {
 		return nil, err
 	}
+	o.EarlierBytes = r.journal.PieceBytes()
 	if r.pieces, err = pieces.Cut(ctx, list, o); err != nil {
 		return nil, err
 	}

@@ -169,7 +169,7 @@ func (r *Runner) journalPlan() journal.Plan {
 		Groups: l.Grouped() || l.Numbered(), Batches: l.Batched() && !l.Numbered(),
 		Name: func(member int) string { return strings.Join(l.Values(member), "\x00") }}
 	if l.Kind == items.Pieces {
-		p.Name = l.ID
+		p.Name, p.Paths, p.PieceBytes = l.ID, l.Files, r.pieces.MaxBytes
 	}
 	if p.Units > 0 {
 		_, p.Items = l.Members(p.Units - 1)

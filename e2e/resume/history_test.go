@@ -201,7 +201,9 @@ func (h *history) attempt() {
 	item := h.pickItem()
 	switch h.random.IntN(6) {
 	case 0:
-		h.mustRun(h.withFlags(flags))
+		if got := h.run(h.withFlags(flags)); got.Code != 0 && (!h.deleted || !strings.Contains(got.Stderr, "the list lacks")) {
+			h.t.Fatalf("got exit code %d, want 0", got.Code)
+		}
 	case 1:
 		h.run(h.withFlags(flags), "FAIL="+item)
 	case 2, 3:

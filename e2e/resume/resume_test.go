@@ -29,6 +29,7 @@ func TestSteps(t *testing.T) {
 	const run, resume, onlyFailed = `agent run '*.txt' -- ./task`, `agent run '*.txt' -resume -- ./task`,
 		`agent run '*.txt' -only-failed -- ./task`
 	const all, printed = "a.txt b.txt c.txt", "<a.txt>\n<b.txt>\n<c.txt>\n"
+	const filter = ` -pipe -- awk '/bad/ { exit 1 } { print }'`
 	for name, steps := range map[string][]step{
 		"only failed": {
 			{line: onlyFailed, code: 2, stderr: "no earlier run"},
@@ -68,6 +69,23 @@ func TestSteps(t *testing.T) {
 			{line: `seq 4000 >big; agent run big -pipe -max-bytes 8K -- 'echo >>"$CALLS"; cat' | cmp - big; rm "$CALLS"`},
 			{line: `agent run big -pipe -max-bytes 8K -resume -- 'echo >>"$CALLS"; cat' | cmp - big`},
 			{line: `sed -i s/^7$/8/ big; agent run big -pipe -max-bytes 8K -resume -- 'echo >>"$CALLS"; cat' | cmp - big; rm "$CALLS"`},
+		},
+		"only failed pieces": {
+			{line: `seq 20000 >big; sed s/^9000$/badx/ big >in; agent run in -j 2` + filter, code: 3},
+			{line: `agent run in -j 1 -only-failed` + filter, code: 3, stderr: "7 of 8 items done"},
+			{line: `touch -r in time; cat big >in; touch -r time in; agent run in -only-failed` + filter + `| cmp - big`},
+			{line: `echo 1 | tee -a big >>in; agent run in -only-failed` + filter + `| cmp - big`, stderr: "all new pieces run"},
+		},
+		"only failed pieces of stdin": {
+			{line: `echo bad | agent run` + filter, code: 3},
+			{line: `agent run -only-failed` + filter, code: 2, stderr: "the input is empty"},
+			{line: `echo good | agent run -only-failed` + filter, stdout: "good\n"},
+		},
+		"only failed rows": {
+			{line: `echo bad >b.txt; agent run -sweep f=a.txt,b.txt -- ./task {f}`, calls: "a.txt b.txt", code: 3},
+			{line: `agent run -only-failed -sweep f=a.txt -- ./task {f}`, code: 2, stderr: "lacks 1 item"},
+			{line: `agent run -only-failed -sweep f=a.txt,c.txt -- ./task {f}`, calls: "c.txt", stdout: "<a.txt>\n<c.txt>\n"},
+			{line: `agent run -only-failed -sweep f=x,y -- ./task {f}`, code: 2, stderr: "no earlier run"},
 		},
 		"corrupt state": {
 			{line: run, calls: all},

@@ -37,6 +37,7 @@ type header struct {
 	Generation int64    // names the file that has the stdout
 	Runs       []period // when this command ran; the last is the run that wrote the journal, and has no end
 	Changed    string   // the change of code that made successes outdated
+	PieceBytes int64    // see Plan
 }
 
 // period is a time span in nanoseconds since 1970.
@@ -158,6 +159,7 @@ func (h *header) fields(c *codec) {
 		c.int(&p.End)
 	})
 	c.string(&h.Changed)
+	c.int(&h.PieceBytes)
 }
 
 func (n *names) fields(c *codec) { list(c, (*[]string)(n), c.string) }

@@ -94,7 +94,7 @@ func (r *revision) doneMembers(s *success, items []int) []bool {
 		return done
 	}
 	if valid {
-		r.lostStdout.add(s.Members[0].Name)
+		r.lostStdout.add(r.label(s.Members[0].Name))
 	}
 	for i, m := range s.Members {
 		if deleted[i] {
@@ -106,7 +106,7 @@ func (r *revision) doneMembers(s *success, items []int) []bool {
 
 // isUnchanged compares an item with its state after its task, and refreshes the stamp.
 func (r *revision) isUnchanged(m *member, item int) bool {
-	if r.opts.Mode == OnlyFailed {
+	if r.opts.Mode == OnlyFailed && r.plan.PieceBytes == 0 { // pieces of two versions of a file must not be mixed
 		return true
 	}
 	files := statFiles(r.plan.Paths(item), r.plan.Files)

@@ -9,11 +9,13 @@ import (
 	"path/filepath"
 	"slices"
 	"sort"
+	"strings"
 	"time"
 
 	"github.com/zeebo/xxh3"
 
 	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 const (
@@ -39,6 +41,9 @@ type Plan struct {
 	Files   bool // the items are files or directories, and their names are their paths
 	Groups  bool // the units are groups
 	Batches bool // the units are single items, and a task gets any number of them
+
+	// PieceBytes is the size at which files were cut, if the items are pieces. Their names then end with a NUL and their place.
+	PieceBytes int64
 }
 
 // State is the state of a unit when the run starts.
@@ -60,12 +65,30 @@ func (j *Journal) State(unit int) State {
 // NeedsAdjacency reports whether the items of a batch must be adjacent in the list, so that its stdout has a place among that of others.
 func (j *Journal) NeedsAdjacency() bool { return j.printed }
 
+// PieceBytes returns the size of the pieces of the run that this one continues, or 0. j may be nil.
+func (j *Journal) PieceBytes() int64 {
+	if j == nil || j.opts.Mode == All {
+		return 0
+	}
+	return j.earlier.PieceBytes
+}
+
+// label returns the part of an item's name that the user knows.
+func (j *Journal) label(name string) string {
+	if j.plan.PieceBytes > 0 {
+		name, _, _ = strings.Cut(name, "\x00")
+	}
+	return name
+}
+
 // Start decides which items are done, reports that, and replaces the journal by one that has only what still counts.
 func (j *Journal) Start(plan Plan) error {
 	j.plan, j.states, j.printed = plan, make([]State, plan.Items), j.earlier.stdoutBytes > 0
 	r := revision{Journal: j}
 	r.indexItems()
-	r.skipUnknown()
+	if err := r.skipUnknown(); err != nil {
+		return err
+	}
 	r.changed = j.scanCode()
 	if err := r.write(); err != nil {
 		return fmt.Errorf("write the state of the run: %w", err)
@@ -113,17 +136,46 @@ func (r *revision) indexItems() {
 	}
 }
 
-// skipUnknown skips the units that the earlier run did not have, if the mode is OnlyFailed.
-func (r *revision) skipUnknown() {
+// skipUnknown skips the units that the earlier run did not have, if the mode is OnlyFailed. New pieces run, because they are parts of the
+// same input, and so do new rows if one that failed is gone, because they may be its correction. It returns an error if the run would
+// succeed only because it lacks the items that failed.
+func (r *revision) skipUnknown() error {
 	if r.opts.Mode != OnlyFailed {
-		return
+		return nil
 	}
 	known := make([]bool, r.plan.Items)
+	lost := map[uint64]int{} // by the hash of a name that the list no longer has: how many such items had no success
 	r.earlier.visit(func(name string) {
+		if !r.plan.Files && r.find(name, 0) < 0 { // Amend has reported deleted files
+			lost[xxh3.HashString(name)]++
+		}
 		for repeat, i := int64(1), r.find(name, 0); i >= 0 && !known[i]; repeat++ {
 			known[i], i = true, r.find(name, repeat)
 		}
-	}, nil)
+	}, func(s *success) {
+		for _, m := range s.Members {
+			if hash := xxh3.HashString(m.Name); !s.Void {
+				if lost[hash]--; lost[hash] <= 0 {
+					delete(lost, hash)
+				}
+			}
+		}
+	})
+	switch isCut, hasNew := r.plan.PieceBytes > 0, slices.Contains(known, false); {
+	case isCut && r.plan.Items == 0:
+		return sheaf.Invalid.New("-only-failed: the input is empty").WithHint("name the same files, or pipe the same data, as before")
+	case isCut && hasNew:
+		r.notes = append(r.notes, "the input or the size of its pieces has changed, so all new pieces run")
+		return nil
+	case len(lost) > 0 && hasNew:
+		r.notes = append(r.notes, "items that did not succeed have changed or are gone, so all new items run")
+		return nil
+	case len(lost) > 0:
+		return sheaf.Invalid.Errorf("-only-failed: the list lacks %s that the earlier run did not finish", output.Count(len(lost), "item")).
+			WithHint("use the same items as before, or -resume to continue without them")
+	case hasNew && !slices.Contains(known, true):
+		return noEarlierRun()
+	}
 	var added examples
 	for unit := range r.plan.Units {
 		first, end := r.plan.Range(unit)
@@ -136,6 +188,7 @@ func (r *revision) skipUnknown() {
 		}
 	}
 	r.notes = added.appendTo(r.notes, unknownFormat, "item")
+	return nil
 }
 
 // find returns the position of an item in the list, or -1.
@@ -170,7 +223,7 @@ func (r *revision) unit(item int) int {
 // write writes the new journal and renames it into place.
 func (r *revision) write() (err error) {
 	h := &r.earlier
-	next := header{Files: r.plan.Files, Runs: slices.Clone(h.Runs), Changed: cmp.Or(r.changed, h.Changed)}
+	next := header{Files: r.plan.Files, PieceBytes: r.plan.PieceBytes, Runs: slices.Clone(h.Runs), Changed: cmp.Or(r.changed, h.Changed)}
 	discard := r.opts.Mode == All || r.opts.Mode == Resume && r.changed != ""
 	if next.Generation, err = r.stdout.open(r.dir, h, discard, r.opts.DryRun); err != nil {
 		return err

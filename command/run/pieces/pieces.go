@@ -34,6 +34,8 @@ const (
 	cutConcurrency = 8
 	// maxPieces bounds the memory of the list to some 500 MB.
 	maxPieces = 1_000_000
+	// maxEarlierPieces is how many pieces the size of an earlier run may give. More mean that the input has outgrown it.
+	maxEarlierPieces = 10_000
 )
 
 // Options say how to cut.
@@ -45,11 +47,14 @@ type Options struct {
 	dialect.Settings
 	Tasks int       // how many run at a time
 	Stdin io.Reader // cut if the list has no files
+
+	EarlierBytes int64 // the size of the pieces of the run that this one continues, or 0
 }
 
 // Set holds the pieces of a run. Its methods may be called concurrently for different items.
 type Set struct {
 	Warnings []string
+	MaxBytes int64 // the size at which the files were cut
 
 	options Options
 	list    *items.List
@@ -72,6 +77,7 @@ func (s *Set) cut(ctx context.Context) (err error) {
 		return err
 	}
 	maxBytes := cmp.Or(s.options.MaxBytes, s.defaultSize())
+	s.MaxBytes = maxBytes
 	if err := s.eachFile(ctx, func(ctx context.Context, f *file) error { return f.find(ctx, &s.options, maxBytes) }); err != nil {
 		return err
 	}
@@ -119,7 +125,7 @@ func (s *Set) eachFile(ctx context.Context, do func(context.Context, *file) erro
 	return g.Wait()
 }
 
-// defaultSize returns a size of pieces that keeps all tasks busy.
+// defaultSize returns the size of the earlier pieces, or else one that keeps all tasks busy.
 func (s *Set) defaultSize() int64 {
 	total, smallest := int64(0), int64(minDefaultBytes)
 	for _, f := range s.files {
@@ -129,6 +135,9 @@ func (s *Set) defaultSize() int64 {
 		if f.header > 0 {
 			smallest = minTableBytes
 		}
+	}
+	if earlier := s.options.EarlierBytes; earlier >= smallest && total/earlier <= maxEarlierPieces {
+		return earlier
 	}
 	size := total / int64(piecesPerTask*max(s.options.Tasks, 1))
 	return min(max(size+size/64, smallest), records.DefaultMaxBytes) // pieces are not quite full, and the rest should not be one more
