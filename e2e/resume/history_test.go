@@ -186,8 +186,12 @@ func (h *history) edit() {
 		h.set("lib.sh", fmt.Sprintf("version=%d\n", 100+h.edits))
 	default:
 		if outputs, _ := filepath.Glob(h.path("out/[^.]*")); len(outputs) > 0 {
-			h.t.Logf("delete %s", outputs[0])
-			h.check(os.RemoveAll(outputs[0]))
+			h.t.Logf("delete or overwrite %s", outputs[0])
+			if info, err := os.Stat(outputs[0]); err == nil && !info.IsDir() && h.edits%2 == 0 {
+				h.check(os.WriteFile(outputs[0], []byte("another end\n"), 0o644))
+			} else {
+				h.check(os.RemoveAll(outputs[0]))
+			}
 		}
 	}
 }

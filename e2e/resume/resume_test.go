@@ -87,6 +87,12 @@ func TestSteps(t *testing.T) {
 			{line: `agent run -only-failed -sweep f=a.txt,c.txt -- ./task {f}`, calls: "c.txt", stdout: "<a.txt>\n<c.txt>\n"},
 			{line: `agent run -only-failed -sweep f=x,y -- ./task {f}`, code: 2, stderr: "no earlier run"},
 		},
+		"changed outputs": {
+			{line: `agent run '*.txt' -o out -- './task {} >{out}'`, calls: all},
+			{line: `agent run a.txt -o out -- 'echo other {} >{out}'`},
+			{line: `: >out/b.txt; touch out/c.txt; agent run '*.txt' -o out -resume -- './task {} >{out}'`, calls: "a.txt b.txt",
+				stderr: "2 tasks whose output has changed"},
+		},
 		"corrupt state": {
 			{line: run, calls: all},
 			{line: `for f in ~/.local/state/sheaf/runs/*/journal; do echo junk >$f; done; ` + resume, calls: all, stderr: "discarded"},

@@ -50,6 +50,7 @@ type success struct {
 	Outdated  bool   // the code has changed since
 	Stdout    extent
 	Outputs   []string
+	Written   stamp // of the outputs
 	Members   []member
 }
 
@@ -182,6 +183,7 @@ func (s *success) fields(c *codec) {
 	c.int(&s.Stdout.Size)
 	c.hash(&s.Stdout.Sum)
 	list(c, &s.Outputs, c.string)
+	s.Written.fields(c)
 	list(c, &s.Members, func(m *member) {
 		c.string(&m.Name)
 		c.int(&m.Repeat)

@@ -37,7 +37,7 @@ type Mode int
 // The modes.
 const (
 	All        Mode = iota
-	Resume          // those that are new, changed or unfinished, or whose outputs are gone; all if the code has changed
+	Resume          // those that are new, changed or unfinished, or whose outputs are gone or changed; all if the code has changed
 	OnlyFailed      // those of the earlier run that have no success
 )
 
@@ -176,7 +176,7 @@ func (j *Journal) Record(units []int32, outputs []string, stdout func(io.Writer)
 	if j.file == nil {
 		return
 	}
-	s := success{Signature: j.signature(int(units[0])), Outputs: outputs}
+	s := success{Signature: j.signature(int(units[0])), Outputs: outputs, Written: j.stampOutputs(outputs, stamp{})}
 	for _, unit := range units {
 		for i, end := j.plan.Range(int(unit)); i < end; i++ {
 			files := statFiles(j.plan.Paths(i), j.plan.Files)

@@ -14,6 +14,15 @@ func (j *Journal) isOutputGone(name string) bool {
 	return err != nil
 }
 
+func (j *Journal) stampOutputs(names []string, known stamp) stamp {
+	paths := make([]string, len(names))
+	for i, name := range names {
+		paths[i] = j.outputPath(name)
+	}
+	files := statFiles(paths, false)
+	return files.read(known, false)
+}
+
 func (j *Journal) addOutputs(paths []string) {
 	if j.outputs != nil {
 		for _, path := range paths {

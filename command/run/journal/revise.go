@@ -77,7 +77,7 @@ func (r *revision) revise(s *success) {
 // doneMembers returns which members of a success need not run again. If there are any, it adopts the stdout.
 func (r *revision) doneMembers(s *success, items []int) []bool {
 	done, deleted := make([]bool, len(items)), make([]bool, len(items))
-	valid := r.opts.Mode == OnlyFailed || !s.Outdated && !slices.ContainsFunc(s.Outputs, r.isOutputGone)
+	valid := r.opts.Mode == OnlyFailed || !s.Outdated && r.hasOutputs(s)
 	for i := range s.Members {
 		m := &s.Members[i]
 		done[i] = items[i] >= 0 && valid && r.isUnchanged(m, items[i])
@@ -102,6 +102,20 @@ func (r *revision) doneMembers(s *success, items []int) []bool {
 		}
 	}
 	return deleted
+}
+
+// hasOutputs reports whether the outputs of a success are as its task left them, and refreshes their stamp.
+func (r *revision) hasOutputs(s *success) bool {
+	if slices.ContainsFunc(s.Outputs, r.isOutputGone) {
+		return false
+	}
+	now := r.stampOutputs(s.Outputs, s.Written)
+	if now.Content != s.Written.Content {
+		r.overwritten.add(r.label(s.Members[0].Name))
+		return false
+	}
+	s.Written = now
+	return true
 }
 
 // isUnchanged compares an item with its state after its task, and refreshes the stamp.

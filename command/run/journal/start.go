@@ -116,6 +116,7 @@ type revision struct {
 	unlisted                   int
 	outdated, hasLeftovers     bool
 	lostStdout, cannotRunAgain examples
+	overwritten                examples
 }
 
 type indexEntry struct {
@@ -300,6 +301,7 @@ func (r *revision) report() {
 	}
 	r.opts.Notify(line)
 	r.notes = r.lostStdout.appendTo(r.notes, "repeating %s whose stdout was not kept (the limit is 1 GiB per run)", "task")
+	r.notes = r.overwritten.appendTo(r.notes, "repeating %s whose output has changed since", "task")
 	for _, note := range r.notes {
 		r.opts.Notify(note)
 	}
