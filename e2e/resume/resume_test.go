@@ -29,6 +29,7 @@ func TestSteps(t *testing.T) {
 	const run, resume, onlyFailed = `agent run '*.txt' -- ./task`, `agent run '*.txt' -resume -- ./task`,
 		`agent run '*.txt' -only-failed -- ./task`
 	const all, printed = "a.txt b.txt c.txt", "<a.txt>\n<b.txt>\n<c.txt>\n"
+	const derived = `agent run '*.txt' -resume -- 'echo "$(cat {.}.meta)" "ref/{.}".fa | tee -a {//}/log; ./task {}'`
 	const filter = ` -pipe -- awk '/bad/ { exit 1 } { print }'`
 	for name, steps := range map[string][]step{
 		"only failed": {
@@ -92,6 +93,22 @@ func TestSteps(t *testing.T) {
 			{line: `agent run a.txt -o out -- 'echo other {} >{out}'`},
 			{line: `: >out/b.txt; touch out/c.txt; agent run '*.txt' -o out -resume -- './task {} >{out}'`, calls: "a.txt b.txt",
 				stderr: "2 tasks whose output has changed"},
+		},
+		"files named after items": {
+			{line: `mkdir ref; touch a.meta ref/b.fa; ` + derived, calls: all},
+			{line: derived},
+			{line: `echo >a.meta; rm ref/b.fa; ` + derived, calls: "a.txt b.txt"},
+			{line: `echo >c.meta; ` + derived, calls: "c.txt"},
+		},
+		"a directory that tasks write to": {
+			{line: `mkdir res; touch res/a.txt; agent run '*.txt' -resume -- './task {}; cp {} res'`, calls: all},
+			{line: `agent run '*.txt' -resume -- './task {}; cp {} res'`},
+		},
+		"functions": {
+			{line: `f() { g $1; }; g() { ./task $1; }; export -f f g; agent run a.txt -resume -- 'f {}'`, calls: "a.txt"},
+			{line: `f() { g $1; }; g() { ./task $1; }; export -f f g; agent run a.txt -resume -- 'f {}'`},
+			{line: `f() { g $1; }; g() { ./task $1 x; }; export -f f g; agent run a.txt -resume -- 'f {}'`, calls: "a.txt x",
+				stderr: "g()"},
 		},
 		"corrupt state": {
 			{line: run, calls: all},

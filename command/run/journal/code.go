@@ -28,7 +28,12 @@ const (
 	roleProgram              // a program or script that the command names
 	roleWith                 // a file or directory
 	roleVariable             // its path is its name after a $
+	roleListed               // a file in a directory or glob that the command names
+	roleFunction             // an exported function of bash; its path is its name before ()
 )
+
+// ignoredFormat is the note about files that are taken for logs.
+const ignoredFormat = "ignoring changes to %s during the earlier run; if you made them, run without -resume"
 
 // codeFile is a part of the code, as it was when a run began.
 type codeFile struct {
@@ -42,8 +47,10 @@ type codeFile struct {
 // scanCode finds and stamps the code, and describes how it differs from that of the earlier run, or returns "".
 func (j *Journal) scanCode() (change string) {
 	h := &j.earlier
-	roles, complete := findCode(j.opts.Code, j.plan)
-	if !complete {
+	search := findCode(j.opts.Code, j.plan)
+	roles := search.roles
+	j.notes = search.tooLarge.appendTo(j.notes, "not comparing %s with too many files; use -with if tasks read them", "path")
+	if !search.complete {
 		j.notes = append(j.notes, "the directory has too many files to compare all source files; those that the command names are compared")
 	}
 	origins := j.origins()
@@ -55,13 +62,16 @@ func (j *Journal) scanCode() (change string) {
 		f := &codeFile{Path: path, Role: roles[path], Generated: old.Generated}
 		f.Stamp = files.read(old.Stamp, f.Role == roleSource || f.Role == roleProgram)
 		j.code = append(j.code, f)
-		switch mayBeOutput := f.Role == roleSource || f.Role == roleData; {
-		case h.file == nil, f.Role == roleData && f.Generated:
+		switch mayBeOutput := f.Role == roleSource || f.Role == roleData || f.Role == roleListed; {
+		case h.file == nil, (f.Role == roleData || f.Role == roleListed) && f.Generated:
 		case old.Written && (old.Stamp == stamp{} || old.Stamp.Content == f.Stamp.Content):
 			ignored.add(path)
 		case old.Path != "" && old.Stamp.Content == f.Stamp.Content:
 		case mayBeOutput && h.changedDuringRun(path) && (old.Path == "" || f.Role == roleSource && (f.Generated || origins.explain(path))):
 			f.Generated = true
+		case f.Role == roleListed && old.Path == "" && origins.has(path): // it was an item
+		case f.Role == roleListed && h.Runs[len(h.Runs)-1].has(files.changed):
+			ignored.add(path)
 		case old.Path != "":
 			changes = append(changes, strconv.Quote(path)+" was modified")
 		case f.Role != roleSource || files.changed > h.Runs[len(h.Runs)-1].Start: // an older file was an item, or beyond the limits
@@ -83,6 +93,13 @@ func (j *Journal) scanCode() (change string) {
 			changes = append(changes, "-env "+name+" is different")
 		}
 	}
+	for _, name := range slices.Sorted(maps.Keys(search.functions)) {
+		f := &codeFile{Path: name + "()", Role: roleFunction, Stamp: stamp{Content: xxh3.HashString(search.functions[name])}}
+		j.code, roles[f.Path] = append(j.code, f), roleFunction
+		if old := h.code[f.Path]; h.file != nil && (old == nil || old.Stamp != f.Stamp) {
+			changes = append(changes, "the function "+f.Path+" is different")
+		}
+	}
 	for _, path := range slices.Sorted(maps.Keys(h.code)) {
 		switch _, found := roles[path]; {
 		case found, h.code[path].Generated:
@@ -90,11 +107,11 @@ func (j *Journal) scanCode() (change string) {
 			changes = append(changes, "-env "+path[1:]+" is no longer set")
 		case isGone(path):
 			changes = append(changes, strconv.Quote(path)+" was deleted")
-		case h.code[path].Role != roleSource:
+		case h.code[path].Role != roleSource && h.code[path].Role != roleListed:
 			changes = append(changes, strconv.Quote(path)+" is no longer used")
 		}
 	}
-	j.notes = ignored.appendTo(j.notes, "ignoring changes to %s during the earlier run; if you made them, run without -resume", "file")
+	j.notes = ignored.appendTo(j.notes, ignoredFormat, "file")
 	switch len(changes) {
 	case 0:
 		return ""

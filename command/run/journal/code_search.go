@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -51,25 +52,20 @@ type codeSearch struct {
 	dirs   []string // to be searched for source files
 	items  []uint64 // sorted hashes of their paths
 	probes int
+
+	words     map[string]bool   // of the command
+	functions map[string]string // the bodies of the exported functions of bash that it calls
+	complete  bool              // all directories were searched for source files
+	tooLarge  examples          // directories and globs that are not compared
 }
 
-// findCode returns the paths of the code, and whether the search was complete.
-func findCode(code Code, plan Plan) (roles map[string]role, complete bool) {
-	s := codeSearch{code: code, roles: map[string]role{}, dirs: []string{"."}}
+// findCode returns the finished search.
+func findCode(code Code, plan Plan) *codeSearch {
+	s := &codeSearch{code: code, roles: map[string]role{}, dirs: []string{"."}, words: map[string]bool{}, functions: map[string]string{}}
 	s.cwd, _ = os.Getwd() // without it, absolute paths stay absolute
 	for _, arg := range append(slices.Clone(code.Command), code.Env...) {
 		s.addWord(arg)
-		for _, pattern := range wordPatterns {
-			previous := ""
-			for _, word := range pattern.FindAllString(arg, -1) {
-				if previous != ">" && previous != "tee" {
-					s.addWord(s.expand(word))
-				}
-				if previous != "tee" || word != "-a" {
-					previous = word
-				}
-			}
-		}
+		s.addScript(arg)
 	}
 	for _, path := range code.With {
 		s.roles[s.clean(path)] = roleWith
@@ -86,8 +82,31 @@ func findCode(code Code, plan Plan) (roles map[string]role, complete bool) {
 		}
 		slices.Sort(s.items)
 	}
-	complete = s.searchDirs()
-	return s.roles, complete
+	s.complete = s.searchDirs()
+	for _, word := range slices.Sorted(maps.Keys(s.words)) {
+		s.addListed(word)
+	}
+	return s
+}
+
+// addScript adds the words of a script, except for the files that it writes to.
+func (s *codeSearch) addScript(script string) {
+	for _, pattern := range wordPatterns {
+		previous := ""
+		for _, word := range pattern.FindAllString(script, -1) {
+			if previous != ">" && previous != "tee" {
+				s.addWord(s.expand(word))
+			}
+			if previous != "tee" || word != "-a" {
+				previous = word
+			}
+		}
+	}
+}
+
+func (s *codeSearch) isItem(path string) bool {
+	_, found := slices.BinarySearch(s.items, xxh3.HashString(path))
+	return found
 }
 
 func (s *codeSearch) getenv(name string) string {
@@ -118,8 +137,16 @@ func (s *codeSearch) clean(path string) string {
 	return path
 }
 
-// addWord adds the file and the program that a word of the command names, if there are any.
+// addWord adds the file, program and function that a word of the command names, if there are any.
 func (s *codeSearch) addWord(word string) {
+	if s.words[word] {
+		return
+	}
+	s.words[word] = true
+	if body := s.getenv("BASH_FUNC_" + word + "%%"); body != "" {
+		s.functions[word] = body
+		s.addScript(body)
+	}
 	if len(word) > 2 && word[0] == '-' { // as in -fscript.awk
 		s.addFile(word[2:], true)
 	}
@@ -213,7 +240,7 @@ func (s *codeSearch) searchDir(dir string) (cost int) {
 			if dir != "." && slices.Contains(packageMarkers, e.Name()) {
 				return cost + 1
 			}
-			if _, isItem := slices.BinarySearch(s.items, xxh3.HashString(filepath.Join(dir, e.Name()))); isItem {
+			if s.isItem(filepath.Join(dir, e.Name())) {
 				continue
 			}
 			if cost++; e.Name()[0] != '.' && (cost <= maxEntries || e.IsDir() || hasSourceExt(e.Name())) {

@@ -66,6 +66,14 @@ type member struct {
 	Repeat   int64 // how many earlier items of the list have the same name
 	Modified bool  // the task changed or deleted it
 	Stamp    stamp
+	Named    []namedFile // those of Plan.Named that exist
+}
+
+// namedFile is a file that the command derives from an item, in its state after the task.
+type namedFile struct {
+	Index   int64 // in Plan.Named
+	Written bool  // it changed during the run
+	Stamp   stamp
 }
 
 // codec encodes or decodes fields, so that one function defines both directions.
@@ -189,6 +197,11 @@ func (s *success) fields(c *codec) {
 		c.int(&m.Repeat)
 		c.bool(&m.Modified)
 		m.Stamp.fields(c)
+		list(c, &m.Named, func(f *namedFile) {
+			c.int(&f.Index)
+			c.bool(&f.Written)
+			f.Stamp.fields(c)
+		})
 	})
 }
 

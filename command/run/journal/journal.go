@@ -181,7 +181,8 @@ func (j *Journal) Record(units []int32, outputs []string, stdout func(io.Writer)
 		for i, end := j.plan.Range(int(unit)); i < end; i++ {
 			files := statFiles(j.plan.Paths(i), j.plan.Files)
 			modified := j.plan.Files && (files.changed > j.started || files.stamp.Visible == 0 && isGone(j.plan.Name(i)))
-			s.Members = append(s.Members, member{j.plan.Name(i), j.repeats[int32(i)], modified, files.read(stamp{}, modified)})
+			s.Members = append(s.Members, member{j.plan.Name(i), j.repeats[int32(i)], modified, files.read(stamp{}, modified),
+				j.stampNamed(i)})
 		}
 	}
 	s.Stdout = j.stdout.add(stdout)

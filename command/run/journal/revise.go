@@ -132,7 +132,7 @@ func (r *revision) isUnchanged(m *member, item int) bool {
 		return false
 	}
 	m.Stamp = now
-	return true
+	return m.isDeleted() || r.hasSameNamed(m, item)
 }
 
 // stillCounts reports whether a success counts for its unchanged members. Nobody knows which part of a task's stdout and outputs belongs

@@ -33,6 +33,8 @@ type Plan struct {
 	Name func(item int) string
 	// Paths returns the local files that an item consists of. Those that do not exist are ignored.
 	Paths func(item int) []string
+	// Named returns the paths that the command derives from an item. It may be nil.
+	Named func(item int) []string
 	// Range returns the items of a unit.
 	Range func(unit int) (first, end int)
 	// Key returns what else the command line of a unit depends on, such as its number or {out}. Mostly that is "".
@@ -116,7 +118,7 @@ type revision struct {
 	unlisted                   int
 	outdated, hasLeftovers     bool
 	lostStdout, cannotRunAgain examples
-	overwritten                examples
+	overwritten, shared        examples
 }
 
 type indexEntry struct {
@@ -302,6 +304,7 @@ func (r *revision) report() {
 	r.opts.Notify(line)
 	r.notes = r.lostStdout.appendTo(r.notes, "repeating %s whose stdout was not kept (the limit is 1 GiB per run)", "task")
 	r.notes = r.overwritten.appendTo(r.notes, "repeating %s whose output has changed since", "task")
+	r.notes = r.shared.appendTo(r.notes, ignoredFormat, "file")
 	for _, note := range r.notes {
 		r.opts.Notify(note)
 	}

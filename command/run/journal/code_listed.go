@@ -1,0 +1,83 @@
+package journal
+
+import (
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"unicode"
+)
+
+// maxListed bounds the entries, other than items, of a directory or glob that the command names: each small file is read.
+const maxListed = 2000
+
+// addListed adds the files of the directory or glob that a word of the command names. Words such as . and * mostly mean something else.
+func (s *codeSearch) addListed(word string) {
+	if !strings.ContainsFunc(word, func(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) }) {
+		return
+	}
+	roots := []string{word}
+	if !isDir(word) {
+		if !strings.ContainsAny(word, "*?[") {
+			return
+		}
+		roots, _ = filepath.Glob(word) // an invalid one is no glob
+	}
+	var found []string
+	entries := 0
+	for _, root := range roots {
+		if root = s.clean(root); !s.isListable(root) {
+			continue
+		}
+		if isDir(root) {
+			root += string(filepath.Separator) // it may be a link
+		}
+		_ = filepath.WalkDir(root, func(path string, e fs.DirEntry, err error) error {
+			if err != nil {
+				return nil //nolint:nilerr // tasks cannot read it either
+			}
+			hidden := path != root && (e.Name()[0] == '.' || slices.Contains(packageDirs, e.Name()))
+			if path = filepath.Clean(path); hidden || s.isItem(path) || s.isOut(path) {
+				if e.IsDir() {
+					return fs.SkipDir
+				}
+				return nil
+			}
+			if entries++; entries > maxListed {
+				return fs.SkipAll
+			}
+			found = append(found, path)
+			return nil
+		})
+		if entries > maxListed {
+			s.tooLarge.add(word)
+			return
+		}
+	}
+	for _, path := range found {
+		if _, known := s.roles[path]; !known && isInput(path) {
+			s.roles[path] = roleListed
+		}
+	}
+}
+
+// isListable reports whether a path can be an input as a whole, unlike the directories around the project and those of the system.
+func (s *codeSearch) isListable(path string) bool {
+	abs, err := filepath.Abs(path)
+	return err == nil && !isWithin(s.cwd, abs) && !isWithin(abs, "/dev", "/proc", "/sys") &&
+		!slices.Contains([]string{"/", "/tmp", "/var/tmp", "/bin", "/usr/bin", filepath.Clean(os.TempDir())}, abs)
+}
+
+func (s *codeSearch) isOut(path string) bool {
+	return s.code.OutDir != "" && isWithin(path, s.clean(s.code.OutDir))
+}
+
+// isInput reports whether a path is a regular file to which the output of this process is not redirected.
+func isInput(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.Mode().IsRegular() && !slices.ContainsFunc([]*os.File{os.Stdout, os.Stderr}, func(f *os.File) bool {
+		stream, err := f.Stat()
+		return err == nil && os.SameFile(info, stream)
+	})
+}
