@@ -215,6 +215,9 @@ func (c *collector) endReplay(ctx context.Context) {
 		c.replayBefore(c.plan.Len())
 		c.journal.WarnLeftovers()
 	}
+	if c.journal != nil {
+		c.journal.NoteModified()
+	}
 }
 
 // countFinished counts what earlier runs have finished, and enters it into the table of results.

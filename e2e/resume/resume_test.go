@@ -110,6 +110,11 @@ func TestSteps(t *testing.T) {
 			{line: `f() { g $1; }; g() { ./task $1 x; }; export -f f g; agent run a.txt -resume -- 'f {}'`, calls: "a.txt x",
 				stderr: "g()"},
 		},
+		"an item changes during its task": {
+			{line: `agent run a.txt -- './task {}; echo >>{}'`, calls: "a.txt", stderr: "1 finished item changed"},
+			{line: `agent run a.txt -resume -- './task {}; echo >>{}'`, stderr: "1 finished item changed"},
+			{line: `touch a.txt; agent run a.txt -resume -- './task {}; echo >>{}'`, calls: "a.txt"},
+		},
 		"corrupt state": {
 			{line: run, calls: all},
 			{line: `for f in ~/.local/state/sheaf/runs/*/journal; do echo junk >$f; done; ` + resume, calls: all, stderr: "discarded"},

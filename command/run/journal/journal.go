@@ -61,6 +61,7 @@ type Journal struct {
 	restored map[string]bool // finished items that no longer exist, but are in the list
 	notes    []string        // follow the first line
 	warnings []string
+	modified examples // items that changed during the run in which they succeeded, and are not yet reported
 
 	plan     Plan
 	states   []State         // by item
@@ -181,6 +182,9 @@ func (j *Journal) Record(units []int32, outputs []string, stdout func(io.Writer)
 		for i, end := j.plan.Range(int(unit)); i < end; i++ {
 			files := statFiles(j.plan.Paths(i), j.plan.Files)
 			modified := j.plan.Files && (files.changed > j.started || files.stamp.Visible == 0 && isGone(j.plan.Name(i)))
+			if modified && files.stamp.Visible != 0 {
+				j.modified.add(j.plan.Name(i))
+			}
 			s.Members = append(s.Members, member{j.plan.Name(i), j.repeats[int32(i)], modified, files.read(stamp{}, modified),
 				j.stampNamed(i)})
 		}
@@ -189,6 +193,15 @@ func (j *Journal) Record(units []int32, outputs []string, stdout func(io.Writer)
 	j.addOutputs(outputs)
 	j.watchCode(false)
 	j.append(&s)
+}
+
+// NoteModified tells which finished items changed during their run. Nobody knows whether their tasks did that, or read an older version.
+func (j *Journal) NoteModified() {
+	for _, note := range j.modified.appendTo(nil, "%s changed during the run; if not by their tasks, touch them and use -resume",
+		"finished item") {
+		j.opts.Notify(note)
+	}
+	j.modified = examples{}
 }
 
 func (j *Journal) append(e entry) {

@@ -57,6 +57,9 @@ func (r *revision) revise(s *success) {
 	for i, m := range s.Members {
 		if done[i] {
 			kept, r.states[items[i]], first = append(kept, m), Done, min(first, items[i])
+			if m.Modified && !m.isDeleted() {
+				r.modified.add(m.Name)
+			}
 		} else {
 			dropped = append(dropped, m)
 		}

@@ -308,6 +308,7 @@ func (r *revision) report() {
 	for _, note := range r.notes {
 		r.opts.Notify(note)
 	}
+	r.NoteModified()
 	r.warnings = r.cannotRunAgain.appendTo(r.warnings, "cannot repeat %s that tasks deleted", "item")
 	suspects := r.suspects()
 	r.warnings = suspects.appendTo(r.warnings, "repeating %s that changed during the earlier run; tasks that did not finish may "+
