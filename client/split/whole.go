@@ -139,7 +139,12 @@ func listWholeInputs(ctx context.Context, job *sheaf.Job, sources source.Config)
 	for _, in := range job.Inputs {
 		singleJob := *job
 		singleJob.Split = &sheaf.Split{BasePath: in.Mount, Glob: "/", BatchSize: 1}
-		s, err := list(ctx, &singleJob, tree, func(v *shard.View) error {
+		rule, err := shard.Compile(&singleJob)
+		if err != nil {
+			return stats, nil, err
+		}
+		rule.IgnoreOtherInputs()
+		s, err := listByRule(ctx, &singleJob, rule, tree, newPublishedFilter(&singleJob, rule.Encloses), func(v *shard.View) error {
 			atoms = append(atoms, v.Atoms...)
 			return nil
 		})

@@ -143,3 +143,17 @@ func TestInvalidRows(t *testing.T) {
 		}
 	}
 }
+
+// TestWholeInputsHaveNoWarning: a job that reads all of several inputs leaves none of them out.
+func TestWholeInputsHaveNoWarning(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, "a"), []byte("x"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	job := tableJob(dir, []string{"n"}, []string{"1"})
+	job.Inputs = append(job.Inputs, sheaf.Input{Name: "other", Source: "file://" + dir, Mount: "/other"})
+	stats, atoms, err := listWholeInputs(t.Context(), job, source.Config{Files: []source.Root{{Path: "/"}}})
+	if err != nil || len(atoms) != 2 || len(stats.Warnings) > 0 {
+		t.Errorf("got %d atoms and the warnings %q, %v, want 2 and none", len(atoms), stats.Warnings, err)
+	}
+}

@@ -342,3 +342,6 @@ func Whole(inputs []sheaf.Input) sheaf.Shard {
 	}
 	return s
 }
+
+// IgnoreOtherInputs drops the warning about inputs outside the base path, for callers that list each input on its own.
+func (r *Rule) IgnoreOtherInputs() { r.inputsOutsideBase = nil }
