@@ -91,6 +91,7 @@ type programScanner struct {
 	checked    map[string]bool // whether a path is a directory
 	hashed     map[string]bool
 	mayWrite   map[string]bool // paths in variables and output options
+	skipped    []string        // files that did not count where they were first named
 	scripts    []script        // not searched yet
 	readIndex  bool
 	modifiedMs int64
@@ -99,9 +100,10 @@ type programScanner struct {
 
 // script is shell or program source that may name other programs.
 type script struct {
-	path    string // "" for the job's command, arguments, variables and files
-	content string
-	words   []string
+	path     string // "" for the job's command, arguments, variables and files
+	content  string
+	words    []string
+	expanded bool // its variables were replaced with their values
 }
 
 func (p *programScanner) find(ctx context.Context) error {
@@ -149,12 +151,14 @@ func (p *programScanner) find(ctx context.Context) error {
 			p.mayWrite[m[1]] = true
 		}
 	}
+	var searched []script
 	for p.scripts = append(p.scripts, jobScript); len(p.scripts) > 0; p.scripts = p.scripts[1:] {
 		if err := p.search(ctx, p.scripts[0]); err != nil {
 			return err
 		}
+		searched = append(searched, p.scripts[0])
 	}
-	return nil
+	return p.searchExpanded(ctx, searched)
 }
 
 // lookupEnv returns a variable that the task sets or inherits.
@@ -223,6 +227,9 @@ func (p *programScanner) search(ctx context.Context, s script) error {
 			!slices.ContainsFunc(s.words[i+1:min(i+3, len(s.words))], writeMode.MatchString):
 			fileRole = roleData
 		case path.IsAbs(word):
+			fileRole = roleMayWrite
+		}
+		if s.expanded && fileRole == roleData && p.sources.TaskEnv == nil { // on a cluster, variables often say where to write
 			fileRole = roleMayWrite
 		}
 		switch {
@@ -362,6 +369,7 @@ func (p *programScanner) add(ctx context.Context, name string, fileRole role) er
 	}
 	executable := info.Mode()&0o111 != 0
 	if fileRole < roleData && !executable {
+		p.skipped = append(p.skipped, name)
 		if fileRole == roleMayWrite {
 			p.warn(untrackedWarning, name)
 		}
@@ -408,7 +416,7 @@ func (p *programScanner) hash(ctx context.Context, name string, fileRole role, m
 	}
 	p.sum.Write(sum.Sum(nil))
 	if program && isScript(head) {
-		p.scripts = append(p.scripts, script{name, string(head), words(string(head))})
+		p.scripts = append(p.scripts, script{path: name, content: string(head), words: words(string(head))})
 		p.variables(name, head)
 	}
 	return nil

@@ -24,12 +24,22 @@ func TestPrograms(t *testing.T) {
 	for _, c := range []struct {
 		line    []string // the command and its arguments
 		env     map[string]string
+		home    bool // the task inherits HOME=DIR
 		edited  string
 		noticed bool
 		warning string
 	}{
 		{line: []string{"DIR/tool"}, edited: "tool", noticed: true},
 		{line: []string{"DIR/tool"}, edited: "plain"},
+		{line: []string{"sh", "-c", "cat ~/plain"}, home: true, edited: "plain", noticed: true},
+		{line: []string{"sh", "-c", "$HOME/tool"}, home: true, edited: "tool", noticed: true},
+		{line: []string{"sh", "-c", `cat "$${HOME}"/plain`}, home: true, edited: "plain", noticed: true},
+		{line: []string{"sh", "-c", ". ~/outer.sh"}, home: true, edited: "inner.sh", noticed: true},
+		{line: []string{"sh", "-c", "python3 ~/main.py"}, home: true, edited: "util.py", noticed: true},
+		{line: []string{"sh", "-c", "D=~/pkg; cat $D/../plain"}, home: true, edited: "plain", noticed: true},
+		{line: []string{"sh", "-c", "cat ~/pl*"}, home: true, edited: "plain", warning: "does not notice"},
+		{line: []string{"sh", "-c", "echo >>~/log; cat $PWD/log"}, home: true, edited: "log"},
+		{line: []string{"sh", "-c", "cat $AT/plain"}, env: map[string]string{"AT": "DIR"}, edited: "plain", warning: "does not notice"},
 		{line: []string{"helper"}, env: map[string]string{"PATH": "DIR/bin"}, edited: "bin/helper", noticed: true},
 		{line: []string{"sh", "-c", "true && helper x"}, env: map[string]string{"PATH": "DIR/bin"}, edited: "bin/helper", noticed: true},
 		{line: []string{"sh", "-e", "DIR/plain"}, edited: "plain", noticed: true},
@@ -102,12 +112,16 @@ func TestPrograms(t *testing.T) {
 		for name, value := range c.env {
 			job.Task.Env[name] = strings.ReplaceAll(value, "DIR", dir)
 		}
-		before, warnings, err := Fingerprinter(t.Context(), job, source.Config{})
+		var sources source.Config
+		if c.home {
+			sources.TaskEnv = []string{"HOME=" + dir, "PWD=" + dir}
+		}
+		before, warnings, err := Fingerprinter(t.Context(), job, sources)
 		if got := strings.Join(warnings, "\n"); err != nil || !strings.Contains(got, c.warning) || (got == "") != (c.warning == "") {
 			t.Fatalf("%q: got the warnings %q, %v, want %q", c.line, got, err, c.warning)
 		}
 		put(c.edited, "#2")
-		after, _, err := Fingerprinter(t.Context(), job, source.Config{})
+		after, _, err := Fingerprinter(t.Context(), job, sources)
 		if err != nil {
 			t.Fatal(err)
 		}

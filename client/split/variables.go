@@ -1,0 +1,81 @@
+package split
+
+import (
+	"context"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// maxExpandedBytes bounds what the values of variables add to one script.
+const maxExpandedBytes = 1 << 20
+
+var (
+	// variableUse matches $A, ${A} and ${A:-b}, with the quote that ends "$A"/b; or ~/ at the start of a word.
+	variableUse = regexp.MustCompile(`\$+(?:(\w+)|\{(\w+)(?::?[-?][^}]*)?\})("/)?|(^|[\s=:<>(;|&"'])~/`)
+	// taskVariables have other values in a task than in the environment that it inherits, or are searched separately.
+	taskVariables = []string{"PWD", "OLDPWD", "TMPDIR", "PATH", "_"}
+	pathEscaper   = strings.NewReplacer(" ", `\ `, "(", `\(`, ")", `\)`, "&", `\&`)
+)
+
+// searchExpanded searches scripts again with the values of their variables. It comes last, so that it changes the digest only if it finds
+// further files.
+func (p *programScanner) searchExpanded(ctx context.Context, searched []script) error {
+	for _, name := range p.skipped {
+		delete(p.checked, name)
+	}
+	p.scripts = searched
+	for i := 0; i < len(p.scripts); i++ {
+		s := p.scripts[i]
+		content := p.expand(s.content)
+		if content == s.content && i < len(searched) {
+			continue
+		}
+		for _, m := range assignedPath.FindAllStringSubmatch(content, -1) {
+			p.mayWrite[m[1]] = true
+		}
+		if err := p.search(ctx, script{path: s.path, content: content, words: words(content), expanded: true}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// expand replaces ~/ and the variables whose values are known: those of the task, and absolute paths that earlier lines assign.
+func (p *programScanner) expand(content string) string {
+	assigned, added := map[string]string{}, 0
+	replace := func(use string) string {
+		m := variableUse.FindStringSubmatch(use)
+		name, before, after := m[1]+m[2], m[4], strings.TrimPrefix(m[3], `"`)
+		if name == "" {
+			name, after = "HOME", "/"
+		}
+		value, known := assigned[name]
+		if !known && !slices.Contains(taskVariables, name) {
+			value, known = p.lookupEnv(name)
+			if !known && name == "HOME" { // the driver passes on that of the agent
+				value, known = os.LookupEnv(name)
+			}
+			if strings.HasPrefix(value, "/") {
+				value = pathEscaper.Replace(value)
+			}
+		}
+		if added += len(value); !known || added > maxExpandedBytes {
+			return use
+		}
+		return before + value + after
+	}
+	var b strings.Builder
+	for line := range strings.Lines(content) {
+		for statement := range strings.SplitAfterSeq(line, ";") {
+			statement = variableUse.ReplaceAllStringFunc(statement, replace)
+			for _, m := range assignedPath.FindAllStringSubmatch(statement, -1) {
+				name, _, _ := strings.Cut(strings.TrimLeft(m[0], " \t\r\n;"), "=")
+				assigned[name] = m[1]
+			}
+			b.WriteString(statement)
+		}
+	}
+	return b.String()
+}
