@@ -50,6 +50,12 @@ func (f *Params) ApplyAll(jobs []*sheaf.Job) ([]*sheaf.Job, error) {
 var (
 	// pathWord matches what may be a file's name in a script: a word, or a quoted string with spaces.
 	pathWord = regexp.MustCompile(`[^\s;|&()<>'"=:,{}\x60]+|"[^"\n]* [^"\n]*"|'[^'\n]* [^'\n]*'`)
+	// pathSuffix matches a path after an expansion, as in $(dirname "$0")/a.sh and $PWD/a.sh.
+	pathSuffix = regexp.MustCompile(`(?:[)}\x60]|\$\w+)"?/([^\s;|&()<>'"=:,{}\x60]+)`)
+	// shortOptions matches the letters that a path may be attached to, as in -fa.awk.
+	shortOptions = regexp.MustCompile(`^-[A-Za-z]{1,8}`)
+	// shellScript matches the start of a script for a shell.
+	shellScript = regexp.MustCompile(`^#!.*\b(ba|da|k|z)?sh\b`)
 	// pythonImport matches "import a, b.c", "from a import b", and the option "-m a.b".
 	pythonImport = regexp.MustCompile(`(?:\bfrom\s+([\w.]+)\s+)?\bimport\s+(\([^)]*\)|[\w., ]+)|\s-m\s+([\w.]+)`)
 )
@@ -68,19 +74,46 @@ func (b *Builder) attachScriptFiles(j *sheaf.Job, t *sheaf.Task, src jobspec.Sou
 	}
 	args, _ := t.Config["args"].([]any)
 	names := namedPaths(".", fmt.Sprintln(args...))
+	var globs, created []string
+	addGlobs := func(dir, text string) {
+		g, c := scriptGlobs(dir, text)
+		globs, created = append(globs, g...), append(created, c...)
+	}
 	for _, arg := range args {
 		names = append(names, path.Clean(fmt.Sprint(arg)))
+		addGlobs(".", strings.ReplaceAll(fmt.Sprint(arg), "$${", "${"))
 	}
-	for scanned := 0; ; names = names[1:] {
+	results := relativeDir(src.Dir, b.ResultDir)
+	skipped := func(name string) bool { // by a glob
+		within := func(dir string) bool { return sheaf.PathWithin("/"+name, "/"+dir) }
+		return slices.ContainsFunc(skip, within) || slices.ContainsFunc(created, within) || results != "" && within(results)
+	}
+	warn := func(name string) {
+		b.UI.Warnf("job %q names %s, which cannot be sent with it\nmake it an input, or write its absolute path", j.Name, name)
+		skip = append(skip, name)
+	}
+	for scanned := 0; ; {
 		for ; scanned < len(t.Files); scanned++ {
 			if f := t.Files[scanned]; bytes.HasPrefix(f.Data, []byte("#!")) || isScript(filepath.Join(src.Dir, f.Path)) {
 				names = append(names, namedPaths(path.Dir(f.Path), string(f.Data))...)
+				if ext := path.Ext(f.Path); ext == ".sh" || ext == ".bash" || shellScript.Match(f.Data) {
+					addGlobs(path.Dir(f.Path), string(f.Data))
+				}
 			}
 		}
-		if len(names) == 0 {
-			return nil
+		if len(names) == 0 { // globs and directories get the space that single files leave
+			if len(globs) == 0 {
+				return nil
+			}
+			glob := globs[0]
+			globs = slices.DeleteFunc(globs, func(other string) bool { return other == glob })
+			if filepath.IsLocal(glob) && glob != "." && !skipped(glob) && !attachGlob(t, src.Dir, glob, skipped) {
+				warn(glob)
+			}
+			continue
 		}
 		name := names[0]
+		names = names[1:]
 		top, _, _ := strings.Cut(name, "/")
 		if !filepath.IsLocal(name) || slices.Contains(skip, top) || slices.Contains(skip, name) ||
 			slices.ContainsFunc(t.Files, func(f sheaf.JobFile) bool { return f.Path == name }) {
@@ -90,8 +123,7 @@ func (b *Builder) attachScriptFiles(j *sheaf.Job, t *sheaf.Task, src jobspec.Sou
 		switch info, err := os.Stat(hostPath); {
 		case err != nil || !info.Mode().IsRegular():
 		case info.Size() > jobspec.MaxFileBytes || inVirtualEnv(hostPath):
-			b.UI.Warnf("job %q names %s, which cannot be sent with it\nmake it an input, or write its absolute path", j.Name, name)
-			skip = append(skip, name)
+			warn(name)
 		default:
 			files, err := readFiles(hostPath, name)
 			if err != nil {
@@ -108,6 +140,12 @@ func namedPaths(dir, text string) []string {
 	for _, match := range pathWord.FindAllString(text, -1) {
 		inner := strings.Trim(match, `"'`)
 		words = append(append(words, inner), pathWord.FindAllString(inner, -1)...)
+		for i := 2; i <= len(shortOptions.FindString(inner)); i++ {
+			words = append(words, inner[i:])
+		}
+	}
+	for _, m := range pathSuffix.FindAllStringSubmatch(text, -1) {
+		words = append(words, m[1])
 	}
 	for _, m := range pythonImport.FindAllStringSubmatch(text, -1) {
 		for _, name := range pathWord.FindAllString(m[2]+m[3], -1) {

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/sheaf-run/agent/command/output"
@@ -42,5 +43,52 @@ func TestScriptFilesAreAttached(t *testing.T) {
 	want := []string{"my table.txt", "src/helper.py", "src/main.py", "src/pkg/__init__.py", "src/pkg/b.py", "src/pkg/sub/a.py"}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// TestGlobsAndDirectoriesAreAttached: however a script names files, they are sent, or there is a warning.
+func TestGlobsAndDirectoriesAreAttached(t *testing.T) {
+	dir, half := t.TempDir(), strings.Repeat("x", jobspec.MaxFileBytes/2+1)
+	for name, content := range map[string]string{
+		"conf/a.cfg": "", "conf/b.txt": "", "p.awk": "", "lib/c.sh": "", "lib/r.sh": `. "$(dirname "$0")/c.sh"`,
+		"big/1": half, "big/2": half, "out/old": "",
+	} {
+		path := filepath.Join(dir, name)
+		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(path, []byte(content), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for script, want := range map[string]string{
+		"for f in conf/*.cfg; do cat $f; done": "conf/a.cfg",
+		`cat "conf/$${x}.cfg"`:                 "conf/a.cfg",
+		"[ -d conf ]":                          "conf/a.cfg conf/b.txt",
+		"tool --dir=conf/":                     "conf/a.cfg conf/b.txt",
+		"bash lib/r.sh":                        "lib/c.sh lib/r.sh",
+		"awk -fp.awk":                          "p.awk",
+		"cat $PWD/p.awk":                       "p.awk",
+		"cat big/*":                            "warning",
+		"ls big":                               "warning",
+		"mkdir conf; ls conf/* out * . # lib":  "",
+		"echo big; find -name '*.awk'":         "",
+	} {
+		var stderr strings.Builder
+		job := &sheaf.Job{Task: sheaf.Task{Driver: "exec", Config: map[string]any{"args": []any{"-c", script}}}}
+		b := &Builder{UI: &output.UI{Stderr: &stderr}, ResultDir: filepath.Join(dir, "out")}
+		if err := b.attachScriptFiles(job, &job.Task, jobspec.Source{Name: "p.hcl", Dir: dir}); err != nil {
+			t.Fatal(err)
+		}
+		var got []string
+		for _, f := range job.Task.Files {
+			got = append(got, f.Path)
+		}
+		if slices.Sort(got); stderr.Len() > 0 {
+			got = append(got, "warning")
+		}
+		if strings.Join(got, " ") != want {
+			t.Errorf("%s: got %q, want %q", script, got, want)
+		}
 	}
 }

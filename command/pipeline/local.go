@@ -39,7 +39,7 @@ type Local struct {
 
 // Load reads the file, and selects the jobs of -only.
 func (l *Local) Load(ctx context.Context, b *flagjob.Builder, file string, only []string) (err error) {
-	l.file = file
+	l.file, b.ResultDir = file, l.Dir
 	if l.all, err = b.LoadAll(ctx, file, true); err != nil {
 		return err
 	}
