@@ -36,10 +36,15 @@ func (t *slot) follow(e *execution, c *child, x *driverpb.Exited) {
 	c.waiter.unwatch(c.pidfd)
 	closeFD(c.pidfd)
 	c.pidfd = -1
+	status, usage, err := e.wait(c.pid)
+	if c.inPlace && t.session.driver.shell() != nil {
+		if signal := t.awaitBackground(e, c); signal != 0 && status == 0 {
+			status = syscall.WaitStatus(signal) // its files may be incomplete, so it has not succeeded
+		}
+	}
 	if c.sampler != nil {
 		x.PeakMemoryBytes, x.OutOfMemory = c.sampler.stop()
 	}
-	status, usage, err := e.wait(c.pid)
 	c.orphansLeft = !t.killLeftovers(e, c)
 	e.window.Open()
 	lateBytes := 0
@@ -119,14 +124,19 @@ func (t *slot) read(e *execution, c *child, i int) int {
 		c.close(i)
 		return 0
 	}
+	t.sendLog(e, c, i == 1, t.buf[:n])
+	return n
+}
+
+// sendLog sends a copy of a program's output.
+func (t *slot) sendLog(e *execution, c *child, stderr bool, data []byte) {
 	t.sendStarted(e, c)
-	if e.window.Take(t.session.ctx, int64(n)) != nil {
-		return n // the event stream is closed
+	if e.window.Take(t.session.ctx, int64(len(data))) != nil {
+		return // the event stream is closed
 	}
 	t.session.send(&driverpb.Event{Body: &driverpb.Event_Log{Log: &driverpb.Log{
-		Execution: e.start.GetExecution(), Stderr: i == 1, Data: append([]byte(nil), t.buf[:n]...),
+		Execution: e.start.GetExecution(), Stderr: stderr, Data: append([]byte(nil), data...),
 	}}})
-	return n
 }
 
 // closeFD closes a descriptor without unwritten data.
