@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -35,6 +36,9 @@ type Options struct {
 	dialect.Settings      // if one is set, a file of any name is a table with separators
 	NoHeader         bool // the first row has values; the columns are called 1, 2 and so on
 	Null             bool // values end with NUL bytes, not with lines
+
+	// Names are columns that the caller would use. A file of any name whose first line has one of them is a table.
+	Names []string
 }
 
 // Read reads a table in the format that its name implies: CSV, tab-separated values (.tsv, .tab), or an object on each line (.jsonl,
@@ -109,13 +113,18 @@ func (r *reader) read(ctx context.Context, in io.Reader, o Options) error {
 			return err
 		}
 	}
+	prefix, _ = r.in.Peek(blockSize) // open has reported its errors
+	hasHeader := false
+	if !separated && !objects && !o.NoHeader {
+		hasHeader, objects = findNames(prefix, o.Names)
+		objects = objects && !dialect.IsTable(name)
+	}
 	switch {
-	case separated || dialect.IsTable(name):
+	case separated || hasHeader || dialect.IsTable(name):
 		return r.readCSV(name, o)
-	case kind == ".json":
+	case kind == ".json" && !objects:
 		return r.invalid(0, "is not a table", "write an object on each line, and name the file .jsonl: `jq -c '.[]'` does that")
 	}
-	prefix, _ = r.in.Peek(blockSize) // open has reported its errors
 	end := dialect.LineEnd(prefix)
 	if bytes.HasPrefix(prefix, []byte(dialect.ByteOrderMark)) {
 		_, _ = r.in.Discard(len(dialect.ByteOrderMark)) // they are buffered
@@ -127,6 +136,19 @@ func (r *reader) read(ctx context.Context, in io.Reader, o Options) error {
 		r.warn("-no-header has no effect on JSON Lines")
 	}
 	return r.readJSONLines(end)
+}
+
+// findNames reports whether the first line has one of the names, as a column of a header or as a key of a JSON object.
+func findNames(prefix []byte, names []string) (inHeader, inObject bool) {
+	line, _, _ := bytes.Cut(bytes.TrimPrefix(prefix, []byte(dialect.ByteOrderMark)), []byte{dialect.LineEnd(prefix)})
+	if bytes.HasPrefix(line, []byte("{")) {
+		var object map[string]json.RawMessage
+		return false, json.Unmarshal(line, &object) == nil && slices.ContainsFunc(names, func(name string) bool {
+			return object[name] != nil
+		})
+	}
+	fields := strings.FieldsFunc(string(line), func(r rune) bool { return strings.ContainsRune(",\t;|", r) })
+	return slices.ContainsFunc(fields, func(field string) bool { return slices.Contains(names, strings.Trim(field, "\" \r")) }), false
 }
 
 // open continues with another reader, and returns its first bytes.
