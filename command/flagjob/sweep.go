@@ -8,6 +8,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -63,6 +64,9 @@ func sweepWarnings(s *sheaf.Split) (warnings []string) {
 	for _, p := range s.Sweep {
 		for _, v := range p.Values {
 			if unsupportedRange.MatchString(v) && !plainRange.MatchString(v) || isArrayRange(v) {
+				if _, err := shard.NewSweep([]sheaf.Parameter{{Name: p.Name, Values: []string{v}}}); err != nil {
+					break // it is reported as an error
+				}
 				warnings = append(warnings, fmt.Sprintf("%q of sweep parameter %s is one value, not a range\n"+
 					"write a range of whole numbers as in 1..20, or list the values", v, output.Escape(p.Name)))
 				break
