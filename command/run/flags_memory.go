@@ -34,15 +34,19 @@ func (f *taskFlags) checkMemory(ui *output.UI) (err error) {
 	return err
 }
 
-// checkStdinForGrowth rejects -max-memory for a task that reads the caller's data: its next attempt would get only the rest.
-func (r *Runner) checkStdinForGrowth() error {
+// checkStdinForRetries rejects -retries and -max-memory for a task that reads the caller's data: its next attempt would get only the rest.
+func (r *Runner) checkStdinForRetries() error {
 	stdin, ok := r.UI.Stdin.(*os.File)
-	if !ok || r.taskFlags.maxMemory == 0 || !r.once() {
+	if !ok || r.taskFlags.maxMemory == 0 && r.failureFlags.retries == 0 || !r.once() {
 		return nil
 	}
+	flag := "-max-memory"
+	if r.failureFlags.retries > 0 {
+		flag = "-retries"
+	}
 	if info, err := stdin.Stat(); err == nil && info.Mode()&fs.ModeCharDevice == 0 {
-		return exit.Usagef("-max-memory runs the command again, but its stdin can be read only once\n" +
-			"give the command a file to open, and redirect stdin from /dev/null")
+		return exit.Usagef("%s runs the command again, but its stdin can be read only once\n"+
+			"give the command a file to open, and redirect stdin from /dev/null", flag)
 	}
 	return nil
 }

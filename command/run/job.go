@@ -23,7 +23,7 @@ const (
 
 // buildJob returns the job that runs the plan.
 func (r *Runner) buildJob() (*sheaf.Job, error) {
-	if err := r.checkStdinForGrowth(); err != nil {
+	if err := r.checkStdinForRetries(); err != nil {
 		return nil, err
 	}
 	split, err := r.command.Split(r.plan, func(partition int) string { return r.out.Staging(partition) })
@@ -49,7 +49,7 @@ func (r *Runner) buildJob() (*sheaf.Job, error) {
 // checkProgram reports a missing program once, instead of once for each item.
 func (r *Runner) checkProgram() error {
 	name := r.command.Typed()[0]
-	if _, ownPath := r.taskFlags.env["PATH"]; ownPath || r.command.Argv()[0] != sheaf.EscapeTemplate(name) {
+	if _, ownPath := r.command.Env()["PATH"]; ownPath || r.command.Argv()[0] != sheaf.EscapeTemplate(name) {
 		return nil // the tasks report it
 	}
 	_, err := exec.LookPath(name)

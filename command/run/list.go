@@ -29,6 +29,7 @@ func (r *Runner) listItems(ctx context.Context, args, command []string) (list *i
 	switch {
 	case f.rows != "":
 		r.fromStdin = f.rows == "-"
+		f.table.Names = cmdline.Names(words...)
 		if o.Rows, err = r.Builder.ReadRows(ctx, f.rows, f.table); err != nil {
 			return nil, err
 		}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"syscall"
 
 	"github.com/sheaf-run/agent/api"
@@ -12,6 +13,9 @@ import (
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/sheaf"
 )
+
+// brokenPipe is the exit code of a shell whose command was killed by SIGPIPE.
+const brokenPipe = 141
 
 // describeFailure returns how a task ended and what to do about it, in terms of flags.
 func (r *Runner) describeFailure(e api.Ended) (cause, hint string) {
@@ -21,7 +25,10 @@ func (r *Runner) describeFailure(e api.Ended) (cause, hint string) {
 	case sheaf.FailMemory.String():
 		return r.taskFlags.describeMemoryKill()
 	}
-	return cmp.Or(e.Reason, fmt.Sprintf("exit code %d", e.ExitCode)), ""
+	if e.ExitCode == brokenPipe && slices.Contains(r.command.Typed(), "pipefail") {
+		hint = "SIGPIPE: a reader such as head left the pipeline early; if that is intended, begin the script with set +o pipefail;"
+	}
+	return cmp.Or(e.Reason, fmt.Sprintf("exit code %d", e.ExitCode)), hint
 }
 
 // finish writes results.csv, prints the summary, and returns the outcome of the command. runErr is the error of the target.
@@ -75,12 +82,12 @@ func (c *collector) unfinished() int {
 // taskOutcome returns the outcome of a command without items that has failed: that of its only task.
 func (c *collector) taskOutcome() error {
 	e := c.last
-	cause, _ := c.describeFailure(e)
+	cause, hint := c.describeFailure(e)
 	switch err := c.commitErrors[e.Partition]; {
 	case err != nil:
 		return &exit.Error{Code: exit.RunFailed, Err: err}
 	case e.Failure == sheaf.FailExit.String():
-		return &exit.Error{Code: e.ExitCode}
+		return &exit.Error{Code: e.ExitCode, Msg: hint}
 	case e.Failure == sheaf.FailTimeout.String():
 		return &exit.Error{Code: exit.TimedOut, Msg: cause}
 	case e.ExitCode > 0:

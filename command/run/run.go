@@ -74,6 +74,9 @@ func (r *Runner) Run(c *cobra.Command, args []string) error {
 		return r.runFile(c, args[0])
 	}
 	r.UI.WarnIgnored(c, "without a jobspec", fileOnlyFlags...)
+	if err := checkParallelSyntax(c.CommandPath(), args[max(dash, 0):]); err != nil {
+		return err
+	}
 	if dash < 0 || dash == len(args) {
 		return exit.Usagef("`%s` needs -- and a command\nas in: %[1]s '*.log' -- gzip {}", c.CommandPath())
 	}
@@ -89,6 +92,7 @@ func (r *Runner) Run(c *cobra.Command, args []string) error {
 	if r.command, err = cmdline.Parse(args[dash:], r.list, cmdline.Options{Pipe: r.pieceFlags.pipe, Env: r.taskFlags.env}); err != nil {
 		return err
 	}
+	r.UI.Warn(r.command.Warnings()...)
 	r.warnIgnored(c)
 	r.warnFilesTakenAsFlags(args[:dash])
 	if r.outputFlags.dryRun {

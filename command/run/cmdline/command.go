@@ -31,6 +31,8 @@ type Command struct {
 	outs      []outUse
 	columns   []part // of the job's rows
 	budget    items.Budget
+	makesOut  bool // the script creates the directory {out} itself
+	warnings  []string
 }
 
 // Parse reads a command and checks it against all items. It may turn the batches of the list into items, so the caller
@@ -40,13 +42,15 @@ func Parse(args []string, list *items.List, o Options) (*Command, error) {
 		return nil, sheaf.Invalid.New("the command is empty").WithHint("write it after --, as in: agent run '*.log' -- gzip {}")
 	}
 	c := &Command{list: list, options: o, env: map[string]word{}}
-	s := newScanner(list)
-	for _, arg := range args {
-		c.typed = append(c.typed, s.scan(arg))
-	}
+	s := newScanner(list, strings.Join(args, " "))
 	for name, value := range o.Env {
 		c.env[name] = s.scan(value)
 	}
+	args = c.cutAssignments(s, args)
+	for _, arg := range args {
+		c.typed = append(c.typed, s.scan(arg))
+	}
+	c.warnings = s.warnings
 	if s.err != nil {
 		return nil, s.err
 	}
@@ -73,8 +77,8 @@ func Parse(args []string, list *items.List, o Options) (*Command, error) {
 		typed = append(typed, c.splitRow(w)...)
 	}
 	c.typed = typed
-	for _, step := range []func() error{c.rewriteScript, c.checkSingleValues, c.setBudget, c.checkOut, c.checkIntegers,
-		c.setColumns} {
+	for _, step := range []func() error{c.rewriteScript, c.checkSingleValues, c.callFunction, c.setBudget, c.checkOut,
+		c.checkPositions, c.checkIntegers, c.setColumns} {
 		if err := step(); err != nil {
 			return nil, err
 		}

@@ -177,6 +177,10 @@ func (c *Command) value(p part, at position) string {
 			values[i] = p.modifier.Apply(v)
 		}
 		return strings.Join(values, " ")
+	case fromPosition:
+		if first, end := c.list.Members(at.item); p.column < end-first {
+			return p.modifier.Apply(c.list.Values(first + p.column)[0])
+		}
 	case fromNumber:
 		return strconv.Itoa(at.item + 1)
 	case fromKey:

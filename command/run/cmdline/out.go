@@ -2,6 +2,7 @@ package cmdline
 
 import (
 	"path"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -10,6 +11,9 @@ import (
 	"github.com/sheaf-run/agent/internal/modifier"
 	"github.com/sheaf-run/agent/sheaf"
 )
+
+// mkdirOut matches a command that would fail if {out} existed.
+var mkdirOut = regexp.MustCompile(`\bmkdir\s+["']?\{out\}/?["']?([\s;&|)]|$)`)
 
 // outUse is a path that begins with {out}.
 type outUse struct {
@@ -60,7 +64,7 @@ func (c *Command) outDirs(out string) []string {
 	dirs := []string{path.Dir(out)}
 	for _, use := range c.outs {
 		suffix := use.suffix.String()
-		if !strings.HasPrefix(suffix, "/") && (suffix != "" || !c.list.Batched()) {
+		if c.makesOut && use.modifier == modifier.None || !strings.HasPrefix(suffix, "/") && (suffix != "" || !c.list.Batched()) {
 			continue
 		}
 		if dir := path.Clean(use.modifier.Apply(out)); !slices.Contains(dirs, dir) {
@@ -124,6 +128,7 @@ func (c *Command) stagedOut(m modifier.Modifier) string {
 func (c *Command) checkOut() error {
 	l := c.list
 	c.usesOut = c.uses(fromOut)
+	c.makesOut = mkdirOut.MatchString(strings.Join(c.Typed(), " "))
 	switch {
 	case l.OutDir() != "" && slices.Contains(l.Columns, "out"):
 		return sheaf.Invalid.New(`a column named "out" cannot be combined with -o, which defines {out}`).WithHint("rename the column")
@@ -139,8 +144,8 @@ func (c *Command) checkOut() error {
 	for i, w := range c.words(c.typed) {
 		c.outs = append(c.outs, findOuts(w, c.script != nil && i == c.script.index)...)
 	}
-	// Batches share -o, unless they would all write the same name there.
-	if fixed := slices.ContainsFunc(c.outs, outUse.isFixed); fixed || c.uses(fromNumber) {
+	// Batches share -o, unless they would all write the same name there. Positions need batches that stay the same in a resumed run.
+	if fixed := slices.ContainsFunc(c.outs, outUse.isFixed); fixed || c.uses(fromNumber) || c.uses(fromPosition) {
 		l.NumberBatches(c.budget, fixed)
 	}
 	if l.Kind == items.None || l.Kind == items.Staged || l.Batched() {

@@ -17,9 +17,10 @@ import (
 type source uint8
 
 const (
-	literal    source = iota
-	fromColumn        // {NAME}, {1}, and {} if there is one column
-	fromRow           // {} if there are several columns
+	literal      source = iota
+	fromColumn          // {NAME}, {1}, and {} if there is one column
+	fromRow             // {} if there are several columns
+	fromPosition        // {1} and {2} in a batch or group with one column
 	fromNumber
 	fromKey
 	fromOut
@@ -29,7 +30,7 @@ const (
 type part struct {
 	text     string // the literal, or the placeholder as it was typed
 	source   source
-	column   int
+	column   int // or the position, from 0
 	modifier modifier.Modifier
 }
 
@@ -65,9 +66,18 @@ type scanner struct {
 	columns []string // nil if there are no items
 	grouped bool
 	err     error // the first placeholder that is misspelled or ambiguous
+
+	kind       items.Kind
+	positional bool // numbers name the members of a partition, not columns
+	hasCode    bool // see braceLanguages
+	hasItem    bool // the command has {}
+	warnings   []string
 }
 
-func newScanner(l *items.List) *scanner { return &scanner{columns: l.Columns, grouped: l.Grouped()} }
+func newScanner(l *items.List, command string) *scanner {
+	return &scanner{columns: l.Columns, grouped: l.Grouped(), kind: l.Kind, positional: len(l.Columns) == 1 && (l.Batched() || l.Grouped()),
+		hasCode: braceLanguages.MatchString(command), hasItem: strings.Contains(command, "{}")}
+}
 
 // HasPlaceholder reports whether a command would use lines of stdin as items.
 func HasPlaceholder(args ...string) bool {
@@ -103,11 +113,15 @@ func (s *scanner) scan(arg string) word {
 			done = end
 		case ok:
 			s.checkAmbiguity(p)
+			if p.source == fromPosition && s.hasItem && repeatable.MatchString(arg[:open]) {
+				s.warnf("%s is replaced by item %d of each task\nin a regular expression, write {%[1]s}", p.text, p.column+1)
+			}
 			text.WriteString(arg[done:open])
 			flush()
 			w, done = append(w, p), end
 		case !doubled:
 			s.checkSpelling(content)
+			s.warnLiteral(arg[:open], content)
 		}
 	}
 	text.WriteString(arg[done:])
@@ -123,6 +137,8 @@ func (s *scanner) resolve(content string) (part, bool) {
 	}
 	p := part{text: "{" + content + "}", source: fromColumn, column: slices.Index(s.columns, name), modifier: mod}
 	switch n := columnNumber(name); {
+	case s.positional && n >= 1 && (n == 1 || p.column < 0):
+		p.source, p.column = fromPosition, n-1
 	case name != "" && p.column >= 0:
 		return p, true
 	case name == "out":

@@ -83,11 +83,14 @@ func (l *List) dropDuplicates() {
 	for i := 1; i < len(order); i++ {
 		duplicate[order[i]] = strings.TrimPrefix(l.values[order[i]], "./") == strings.TrimPrefix(l.values[order[i-1]], "./")
 	}
-	n := 0
+	n, warned := 0, false
 	for m := range l.values {
 		if !duplicate[m] {
 			l.values[n], l.skips[n] = l.values[m], l.skips[m]
 			n++
+		} else if l.skips[m] == listedPath && !warned {
+			warned = true
+			l.Warnings = append(l.Warnings, fmt.Sprintf("%q is named more than once, but each path is one item", l.values[m]))
 		}
 	}
 	l.values, l.skips = l.values[:n], l.skips[:n]

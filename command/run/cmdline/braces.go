@@ -1,0 +1,76 @@
+package cmdline
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/sheaf-run/agent/command/run/items"
+	"github.com/sheaf-run/agent/internal/modifier"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+var (
+	braces = regexp.MustCompile(`\{[^{}]+\}`)
+	// braceLanguages matches commands with code in which a word in braces is ordinary.
+	braceLanguages = regexp.MustCompile(`\b([gmn]?awk|(go)?jq|yq|mlr|perl|ruby)\b|\bf["']|\.format\(`)
+	// repeatable matches what a regular expression would repeat with {2}.
+	repeatable = regexp.MustCompile(`[\])\pL\pN.]$`)
+)
+
+// maxWarnings limits the warnings about one command, so that its output stays in sight.
+const maxWarnings = 5
+
+// Names returns the words in braces that would be placeholders if a table had such columns.
+func Names(args ...string) (names []string) {
+	for _, arg := range args {
+		for _, m := range braces.FindAllStringIndex(arg, -1) {
+			name, _ := modifier.Cut(arg[m[0]+1 : m[1]-1])
+			if name != "" && name != "#" && name != "out" && columnNumber(name) == 0 && !strings.HasSuffix(arg[:m[0]], "$") &&
+				!slices.Contains(awkStatements, name) {
+				names = append(names, name)
+			}
+		}
+	}
+	return names
+}
+
+// Warnings returns what the command may do differently than its author expects.
+func (c *Command) Warnings() []string { return c.warnings }
+
+func (s *scanner) warnf(format string, args ...any) {
+	if w := fmt.Sprintf(format, args...); len(s.warnings) < maxWarnings && !slices.Contains(s.warnings, w) {
+		s.warnings = append(s.warnings, w)
+	}
+}
+
+// warnLiteral warns about braces that stay, although they look like a placeholder. before is the argument up to them.
+func (s *scanner) warnLiteral(before, content string) {
+	name, _ := modifier.Cut(content)
+	switch {
+	case s.columns == nil:
+	case content == "%":
+		s.warnf("{%%} is passed as it is: there are no job slots\n{#} is the number of the item, and -gpus gives each task its own GPUs")
+	case len(content) > 1 && content[0] == '=' && strings.HasSuffix(content, "="):
+		s.warnf(
+			"{= =} is passed as it is: Perl expressions are not evaluated\nuse {.}, {/}, {//} or {/.}, or compute the value in a script")
+	case s.kind != items.Rows && s.kind != items.Sweep, s.hasCode, slices.Contains(awkStatements, name):
+	case identifier.MatchString(name) && strings.TrimRight(before, "%@^") == before && !strings.Contains(before, `\`): // curl, git, TeX
+		s.warnf("{%s} is not a placeholder, and is passed as it is\nthe columns are %.200q", content, s.columns)
+	}
+}
+
+// checkPositions returns an error if a batch or group is too small for a placeholder such as {2}.
+func (c *Command) checkPositions() error {
+	for _, p := range slices.Concat(c.words(c.args)...) {
+		for item := 0; p.source == fromPosition && item < c.list.Len(); item++ {
+			if first, end := c.list.Members(item); p.column >= end-first {
+				return sheaf.Invalid.Errorf("%s has no value in the task of %q, which gets only %d of the items", p.text, c.list.Name(item),
+					end-first).
+					WithHint(fmt.Sprintf("add the missing items, or write {} for all of a task; for a literal %s write {%[1]s}", p.text))
+			}
+		}
+	}
+	return nil
+}
