@@ -238,6 +238,9 @@ var expectedErrors = map[string]int{
 func TestResponsesMatchTheDocument(t *testing.T) {
 	s := startAgent(t)
 	s.runMockJob("first", 3)
+	s.eventually(t, "PUT", "/v1/jobs",
+		`{"id":"command","hold":true,"job":{"name":"c","count":1,"task":{"name":"t","driver":"exec","config":{"command":"true"}}}}`,
+		`"run"`)
 	d := s.document(t)
 	called := 0
 	for _, row := range httpapi.Table() {
@@ -246,6 +249,9 @@ func TestResponsesMatchTheDocument(t *testing.T) {
 		}
 		op := d.Paths[row.Path]["get"]
 		path := pathParam.ReplaceAllStringFunc(row.Path, func(m string) string { return samples[strings.Trim(m, "{}")] })
+		if strings.HasSuffix(path, "/checkout") { // tasks of the mock driver have no command line
+			path = strings.Replace(path, samples["job"], "command", 1)
+		}
 		sep := "?"
 		for _, p := range op.Parameters {
 			if p.In == "query" && (p.Required || p.Name == "index" && row.Path == "/v1/events") {

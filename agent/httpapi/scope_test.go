@@ -49,10 +49,17 @@ const hiddenStanding = `{"name":"nope","namespace":"red","count":1,"task":{"name
 const hiddenRetries = `{"name":"hidden","namespace":"red","count":1,"retry":{"attempts":3,"delay":"1h","max_delay":"1h"},` +
 	`"task":{"name":"t","driver":"mock","config":{"exit_code":1}}}`
 
+// hiddenCommand is a job that can be checked out, unlike those of the mock driver.
+const hiddenCommand = `{"name":"hidden","namespace":"red","count":1,"task":{"name":"t","driver":"exec","config":{"command":"true"}}}`
+
 // send sends an endpoint's request about things in namespace red.
 func (s *testAgent) send(row httpapi.Row, namespace, secret string) (int, string) {
 	s.t.Helper()
-	path := strings.NewReplacer("{job}", "hidden-1", "{n}", "0", "{node}", "dev", "{secret}", hiddenName, "{namespace}", "red", "{name}",
+	run := "hidden-1"
+	if strings.HasSuffix(row.Path, "/checkout") {
+		run = "hidden-command"
+	}
+	path := strings.NewReplacer("{job}", run, "{n}", "0", "{node}", "dev", "{secret}", hiddenName, "{namespace}", "red", "{name}",
 		"nope", "{accessor}", "nope").Replace(row.Path)
 	sep := "?"
 	for _, p := range row.Operation.Parameters {
@@ -126,6 +133,10 @@ func (s *testAgent) testNamespaceIsolation(t *testing.T) {
 		firstSecret); status != http.StatusOK {
 		t.Fatalf("submit: got %d %s, want 200", status, body)
 	}
+	await(t, "the cluster holds a run", func() (bool, any) { // once the level of its log allows it
+		status, _, body := s.callAs("PUT", "/v1/jobs", `{"id":"hidden-command","hold":true,"job":`+hiddenCommand+`}`, firstSecret)
+		return status == http.StatusOK, body
+	})
 	await(t, "the cluster keeps a job", func() (bool, any) { // once the level of its log allows it
 		status, _, body := s.callAs("PUT", "/v1/standing", `{"job":`+hiddenStanding+`}`, firstSecret)
 		return status == http.StatusOK, body
