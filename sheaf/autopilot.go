@@ -42,16 +42,16 @@ const (
 // Check returns an error for the first setting that is out of range.
 func (a Autopilot) Check() error {
 	for _, d := range []struct {
-		field string
-		value Duration
-		least time.Duration
+		field   string
+		value   Duration
+		minimum time.Duration
 	}{
 		{"dead_server_after", a.DeadServerAfter, 0},
 		{"last_contact_threshold", a.LastContactThreshold, 100 * time.Millisecond},
 		{"server_stabilization_time", a.ServerStabilizationTime, 0},
 	} {
-		if v := time.Duration(d.value); v < d.least || v > maxAutopilotTime {
-			return Invalid.Errorf("%s is %v", d.field, v).WithField(d.field).WithLimitf("%v to %v", d.least, maxAutopilotTime)
+		if v := time.Duration(d.value); v < d.minimum || v > maxAutopilotTime {
+			return Invalid.Errorf("%s is %v", d.field, v).WithField(d.field).WithLimitf("%v to %v", d.minimum, maxAutopilotTime)
 		}
 	}
 	if a.MaxTrailingLogs == 0 {
