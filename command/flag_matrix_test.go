@@ -34,7 +34,7 @@ var flagSamples = map[string]string{
 	"memory": "1GiB", "max-memory": "2G", "cores": "2", "j": "3", "task-timeout": "1m", "retries": "0", "file": "v.vars",
 	"o": "result", "id": "mine", "timeout": "1ns", "partitions": "1", "n": "1", "partition": "1", "provenance": "stdout",
 	"attempt": "2", "tail": "1", "filter": `name == "other"`, "per-page": "1", "page-token": "zzz", "priority": "9", "parallelism": "2",
-	"only": "other", "separator": ";", "quotes": "none", "state": "failed", "sort": "duration",
+	"only": "other", "separator": ";", "quotes": "none", "state": "failed", "sort": "duration", "with": "more",
 }
 
 // runSamples has the values for the flags that only `agent run` has, or that have another meaning or default there.

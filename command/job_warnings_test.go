@@ -86,7 +86,8 @@ func TestEveryReferenceIsFilledOrRejected(t *testing.T) {
 		for _, ref := range slices.Concat(sheaf.References, sheaf.ItemReferences, []string{"row.name", "row.1", "param.p"}) {
 			for _, position := range []string{"ARG", "ENV", "PATH"} {
 				_, err := readBack(strings.Replace(template, position, "${"+ref+"}", 1))
-				if want := position != "PATH" && slices.Contains(job.References(), ref); (err == nil) != want {
+				fits := position == "ARG" || position == "ENV" && !job.Split.Repeats(ref) // only an argument can be repeated
+				if want := fits && slices.Contains(job.References(), ref); (err == nil) != want {
 					t.Errorf("${%s} in %s with %s: got %v, want accepted %t", ref, position, split, err, want)
 				}
 			}

@@ -8,7 +8,7 @@ import (
 )
 
 // verbs begin the summaries of commands. A new command may need another.
-const verbs = " Accept Add Adopt Back Cancel Change Check Collect Configure Convert Create Delete Download Drain Draw" +
+const verbs = " Accept Add Adopt Back Cancel Change Check Collect Configure Convert Copy Create Delete Download Drain Draw" +
 	" Explain Find Follow Force Forget Format Give Inspect Install Join Leave Let List Maintain Make" +
 	" Manage Move Pack Pause Preview Print Re-encrypt Recover Remove Replace Reset Restart Restore Resume" +
 	" Retry Rotate Run Save Say Seal Set Show Start Stop Store Submit Switch Take Transfer Verify Wait" +
