@@ -113,6 +113,8 @@ var expectedNoOps = regexp.MustCompile(strings.Join([]string{
 	`^job (logs -f|status -watch) `,          // the run has ended
 	`^job results -parti(al|tion) .*-failed`, // there are no failed attempts
 	`^run -(unordered|q) `,                   // the tasks end in order, and there is no terminal
+	// -with shows in the next run with -resume, and -resume needs an earlier run.
+	`^run (-with more data/|-resume -dry-run )`,
 	// -q only silences hints here.
 	`-q .*-json |^(job run|standing start) -q .*(-detach|-hold)|^job results -q -(o|failed) |^(job init|gossip keygen) -q`,
 	// -stale permits stale reads, and these commands need no read.

@@ -83,7 +83,7 @@ func (c *checker) multiregion(j *sheaf.Job) {
 	}
 	for i, in := range j.Inputs {
 		if in.Broadcast {
-			c.fail(fmt.Sprintf("inputs[%d].broadcast", i), "broadcast inputs do not work over several regions yet", "",
+			c.fail(fmt.Sprintf("inputs[%d].broadcast", i), "broadcast inputs (-with) do not work over several regions yet", "",
 				"leave out multiregion, and submit the job to each region")
 		}
 		if _, _, result := sheaf.CutResult(in.Source); result {

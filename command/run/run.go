@@ -123,9 +123,12 @@ func (r *Runner) warnIgnored(c *cobra.Command) {
 		r.UI.WarnIgnored(c, "with -dry-run", "j", "cores", "gpus", "memory", "max-memory", "retries", "timeout", "tolerate", "stop-after",
 			"unordered",
 			"tag")
+		if !r.resumeFlags.resume && !r.resumeFlags.onlyFailed {
+			r.UI.WarnIgnored(c, "with -dry-run, unless you add -resume", "with")
+		}
 	}
 	if r.once() {
-		r.UI.WarnIgnored(c, "without items: the command runs once", "j", "tolerate", "stop-after", "unordered", "tag")
+		r.UI.WarnIgnored(c, "without items: the command runs once", "j", "tolerate", "stop-after", "unordered", "tag", "with")
 	}
 	if !r.fromStdin && r.itemFlags.rows == "" {
 		r.UI.WarnIgnored(c, "unless the items come from stdin or -rows", "0")
