@@ -55,6 +55,11 @@ func TestSteps(t *testing.T) {
 			{line: `agent run '*.txt' -dry-run -- ./task`},
 			{line: resume, calls: "b.txt", stdout: printed},
 		},
+		"with": {
+			{line: `echo 1 >ref; agent run '*.txt' -with ref -- ./task`, calls: all},
+			{line: `agent run '*.txt' -with ref -resume -- ./task`, stderr: "3 of 3"},
+			{line: `echo 2 >>ref; agent run '*.txt' -with ref -resume -- ./task`, calls: all, stderr: "the code changed"},
+		},
 		"variables": {
 			{line: `X=1 agent run '*.txt' -env Y=secret-1 -- ./task`, calls: all},
 			{line: `X=2 agent run '*.txt' -env Y=secret-1 -j 1 -resume -- ./task`},
