@@ -15,14 +15,14 @@ import (
 const (
 	// maxBackgroundPoll bounds the delay until the end of a background process, or a Stop, is noticed.
 	maxBackgroundPoll = 50 * time.Millisecond
-	// backgroundNoticeDelay is the wait after which the user is told what it is for.
+	// backgroundNoticeDelay is the wait after which the user is reported what it is for.
 	backgroundNoticeDelay = 5 * time.Second
 )
 
 // awaitBackground forwards output after a program has exited, until its pipes are closed and its session is empty. A shell does not
 // wait for >(gzip > FILE), and killing that would truncate the file. It returns the signal of a Stop that cut the wait short, or 0.
 func (t *slot) awaitBackground(e *execution, c *child) syscall.Signal {
-	begin, told := time.Now(), false
+	begin, reported := time.Now(), false
 	for interval := time.Millisecond; ; interval = min(2*interval, maxBackgroundPoll) {
 		t.poll(e, c, 0)
 		if c.pipes == [2]int{-1, -1} && len(t.background(e, c)) == 0 {
@@ -31,8 +31,8 @@ func (t *slot) awaitBackground(e *execution, c *child) syscall.Signal {
 		if signal := e.stopSignal(); signal != 0 {
 			return signal
 		}
-		if !told && time.Since(begin) > backgroundNoticeDelay {
-			told = true
+		if !reported && time.Since(begin) > backgroundNoticeDelay {
+			reported = true
 			t.sendLog(e, c, true, []byte(backgroundNotice(t.background(e, c))))
 		}
 		t.poll(e, c, int(interval.Milliseconds()))
