@@ -15,7 +15,7 @@ import (
 const (
 	// maxBackgroundPoll bounds the delay until the end of a background process, or a Stop, is noticed.
 	maxBackgroundPoll = 50 * time.Millisecond
-	// backgroundNoticeDelay is the wait after which the user is reported what it is for.
+	// backgroundNoticeDelay is the wait after which the user is told what it is for.
 	backgroundNoticeDelay = 5 * time.Second
 )
 
