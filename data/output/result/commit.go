@@ -22,12 +22,13 @@ const (
 	// FailedDir may have a result of its own, with the outputs of the run's failed attempts. It is removed with the run's result.
 	FailedDir = "failed"
 
-	// stagingDir is the directory in which a result is built. The name of its list records the progress of the commit.
+	// stagingDir is the directory in which a result is built. The name of its list records the progress of the commit. Its other
+	// files begin with a dot, which the name of an output cannot.
 	stagingDir = ".sheaf-partial"
 	// readyList: the staged result is complete, and the earlier one is being removed.
-	readyList = stagingDir + "/ready.json"
+	readyList = stagingDir + "/.ready.json"
 	// installingList: the earlier result is gone, and the staged files are being moved into place.
-	installingList = stagingDir + "/installing.json"
+	installingList = stagingDir + "/.installing.json"
 	// legacyStaging has the incomplete files of versions up to 0.2.
 	legacyStaging = ".partial"
 )

@@ -36,6 +36,7 @@ type modelRun struct {
 	files      *fakeRun
 	layout     Layout
 	incomplete bool
+	bare       string // the name of the output in the layout without outputs/
 	want       map[string]string
 }
 
@@ -43,6 +44,11 @@ func drawRun(t *rapid.T, n int) *modelRun {
 	r := &modelRun{id: sheaf.RunID(fmt.Sprint("run-", n)), files: &fakeRun{}, incomplete: rapid.Bool().Draw(t, "failed")}
 	r.layout = Layout{Outputs: true, Logs: true, Flat: rapid.Bool().Draw(t, "flat"), Table: rapid.Bool().Draw(t, "table")}
 	r.want = map[string]string{"stdout": string(r.id), "stderr": ""}
+	r.bare = rapid.SampledFrom([]string{"", "", "", "o", "o", "result", "tag"}).Draw(t, "bare")
+	prefix := "outputs/o/"
+	if r.bare != "" {
+		prefix = r.bare + "/"
+	}
 	// "a" and "d/e" are files in some runs, and directories in others.
 	for _, choices := range [][]string{{"", "a", "a/x"}, {"", "b"}, {"", "d/e", "d/e/f", "d/g"}} {
 		name := rapid.SampledFrom(choices).Draw(t, "file")
@@ -51,10 +57,10 @@ func drawRun(t *rapid.T, n int) *modelRun {
 		}
 		content := rapid.SampledFrom([]string{string(r.id), "constant"}).Draw(t, "content") + " " + name
 		r.files.file(name, content)
-		r.want["outputs/o/"+name] = content
+		r.want[prefix+name] = content
 		if name == "b" && rapid.Bool().Draw(t, "link") {
 			r.files.link("l", "b")
-			r.want["outputs/o/l"] = "-> b"
+			r.want[prefix+"l"] = "-> b"
 		}
 	}
 	index := rapid.IntRange(0, 1).Draw(t, "partition")
@@ -70,6 +76,13 @@ func drawRun(t *rapid.T, n int) *modelRun {
 	if r.layout.Table {
 		r.want[outcomesName] = "table of " + string(r.id)
 	}
+	if r.bare != "" {
+		r.layout = Layout{Outputs: true}
+		for i := range r.files.files {
+			r.files.files[i].Output = r.bare
+		}
+		maps.DeleteFunc(r.want, func(name, _ string) bool { return !strings.HasPrefix(name, prefix) })
+	}
 	return r
 }
 
@@ -77,6 +90,9 @@ func (r *modelRun) source() Source {
 	r.files.parts[0].Stdout = strings.NewReader(string(r.id))
 	src := r.files.source()
 	src.Run, src.Incomplete = r.id, r.incomplete
+	if r.bare != "" {
+		src.BareOutputs, src.Partitions = []string{r.bare}, nil
+	}
 	if r.layout.Flat {
 		src.Flat = func(string) bool { return false }
 	}
@@ -235,6 +251,7 @@ func (m *dirModel) edit(t *rapid.T) {
 	name := rapid.SampledFrom([]string{
 		"stdout", outcomesName, tableName, "notes", ".partial/x", "kept-1", "outputs/o/a", "outputs/o/a/x", "outputs/o/b", "outputs/o/l",
 		"outputs/o/d/e", "outputs/o/d/mine", "partitions/0/stderr", PreviousDir + "/outputs/o/b", listName,
+		"o/a", "o/b", "o/l", "o/d/mine",
 	}).Draw(t, "path")
 	file, content := filepath.Join(m.dir, name), fmt.Sprintf("user%d.", len(m.user))
 	old, isOld := snapshot(t, m.dir)[name]

@@ -40,14 +40,15 @@ func (w *writer) createLink(f *sheaf.File, name string) error {
 	} else if err != nil {
 		return fmt.Errorf("create link %q of output %q: %w", output.Clip(f.Path), f.Output, err)
 	}
-	top := strings.SplitN(name, "/", 3) // outputs, the output, and the path in it
-	outputRoot, err := w.root.OpenRoot(top[0] + "/" + top[1])
+	depth := strings.Count(w.outputDir(f.Output), "/") + 1
+	names := strings.SplitN(name, "/", depth+1) // the output's directory, which may have another name here, and the path in it
+	outputRoot, err := w.root.OpenRoot(path.Join(names[:depth]...))
 	if err != nil {
 		return err
 	}
 	defer func() { _ = outputRoot.Close() }()
 	// Other links may lead the path out of the output.
-	if _, err := outputRoot.Stat(top[2]); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if _, err := outputRoot.Stat(names[depth]); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		_ = w.root.Remove(name)
 		return errOutside
 	}

@@ -111,9 +111,9 @@ const Workers = 8
 // Names in the staging directory, besides those of the result.
 const (
 	// spoolName is a temporary copy of the merged manifest, which may be too large for memory.
-	spoolName = "result"
+	spoolName = ".result"
 	// tagName identifies the run, the merged manifest and the layout of the staged outputs.
-	tagName = "tag"
+	tagName = ".tag"
 )
 
 // Write writes the result to the directory dir and creates it if needed. It waits for other writers of that directory. The error
