@@ -44,9 +44,11 @@ linters:
       rules:
         sheaf:
           files: ["**/sheaf/*.go", "!$test"]
+          list-mode: lax
+          allow: [github.com/sheaf-run/agent/internal/schemes]
           deny:
             - pkg: github.com/sheaf-run/agent
-              desc: the domain imports nothing of ours
+              desc: the domain imports nothing of ours but the table of schemes
         scheduler:
           files: ["**/server/scheduler/*.go", "!$test"]
           list-mode: lax
@@ -97,4 +99,8 @@ linters:
       - {path: _test\.go, linters: [errcheck, bodyclose, revive]}
       # What is closed or removed for good after use, and deadlines of connections that may be gone.
       - {linters: [errcheck], text: "(Close|SetReadDeadline|SetWriteDeadline|os.Remove|os.RemoveAll)` is not checked"}
+      # decode and decodeLines close the body, which the linter cannot follow.
+      - {path: ^api/, linters: [bodyclose]}
+      # The expected output of an example cannot be wrapped.
+      - {path: example_test\.go, linters: [lll], source: "^\t// \\{"}
       - {path: drivers/driverpb, linters: [revive]}

@@ -50,7 +50,7 @@ func TestPipelineDiagnostics(t *testing.T) {
 		{shellJob("a", `after = ["b"]`) + shellJob("b", readsJob("a/out")), false,
 			"p.hcl:7:25: jobs depend on each other in a cycle: a → b → a"},
 		{shellJob("a", `after = ["a"]`) + shellJob("b", ""), false, "p.hcl:2:12: jobs depend on each other in a cycle: a → a"},
-		{shellJob("align", "") + shellJob("b", readsJob("allign/out")), false, `p.hcl:7:25: the file has no job "allign"`},
+		{shellJob("align", "") + shellJob("b", readsJob("aligm/out")), false, `p.hcl:7:25: the file has no job "aligm"`},
 		{shellJob("b", `after = ["elsewhere"]`), true, `p.hcl:2:12: the file has no job "elsewhere"`},
 		{shellJob("a", "") + shellJob("b", readsJob("a/outs")), false, `p.hcl:7:25: job "a" has no output "outs"`},
 		{shellJob("a", "") + shellJob("a", ""), false, `p.hcl:6:5: there are two jobs named "a"`},

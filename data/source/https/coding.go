@@ -70,8 +70,8 @@ func (c *client) codingToDecode(ctx context.Context, u *url.URL, encoding string
 }
 
 // isDoubleCompressed reports whether the server compressed an already compressed file once more.
-func (spec *client) isDoubleCompressed(ctx context.Context, u *url.URL, encoding, magic string) (bool, error) {
-	resp, err := spec.get(ctx, u, http.Header{"Range": {fmt.Sprintf("bytes=0-%d", sniffBytes-1)}})
+func (c *client) isDoubleCompressed(ctx context.Context, u *url.URL, encoding, magic string) (bool, error) {
+	resp, err := c.get(ctx, u, http.Header{"Range": {fmt.Sprintf("bytes=0-%d", sniffBytes-1)}})
 	if err != nil {
 		return false, err
 	}
