@@ -275,3 +275,19 @@ func FuzzScanner(f *testing.F) {
 		}
 	})
 }
+
+// With single files, the count in a regular expression became the item without a warning.
+func TestCountInRegularExpressionIsReported(t *testing.T) {
+	inTree(t, "a", "b")
+	for _, batchSize := range []int{0, 2} {
+		for pattern, want := range map[string]int{"^a{1}": 1, "^a{{1}}": 0, "--file={1}": 0} {
+			c, err := parse(t, items.Options{Args: []string{"*"}, BatchSize: batchSize}, "grep", "-E", pattern, "{}")
+			if err != nil {
+				t.Fatal(err)
+			}
+			if got := c.Warnings(); len(got) != want {
+				t.Errorf("%q in batches of %d: got the warnings %q, want %d", pattern, batchSize, got, want)
+			}
+		}
+	}
+}

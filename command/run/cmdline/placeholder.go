@@ -113,8 +113,8 @@ func (s *scanner) scan(arg string) word {
 			done = end
 		case ok:
 			s.checkAmbiguity(p)
-			if p.source == fromPosition && s.hasItem && repeatable.MatchString(arg[:open]) {
-				s.warnf("%s is replaced by item %d of each task\nin a regular expression, write {%[1]s}", p.text, p.column+1)
+			if n := columnNumber(content); n >= 1 && s.hasItem && repeatable.MatchString(arg[:open]) {
+				s.warnf("%s is replaced by value %d of each task\nin a regular expression, write {%[1]s}", p.text, n)
 			}
 			text.WriteString(arg[done:open])
 			flush()
