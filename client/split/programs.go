@@ -202,6 +202,7 @@ func (p *programScanner) search(ctx context.Context, s script) error {
 		dirs = append(dirs, path.Dir(s.path))
 		p.addModuleDir(dirs[0])
 	}
+	p.addModulePath(s)
 	var workDir string // after the last cd
 	for i := 1; i < len(s.words); i++ {
 		switch word, previous := s.words[i], s.words[i-1]; {
@@ -266,6 +267,11 @@ func (p *programScanner) search(ctx context.Context, s script) error {
 			}
 			if err := p.add(ctx, name, fileRole); err != nil {
 				return err
+			}
+			if fileRole == roleProgram && p.checked[name] { // Python runs directories too
+				if err := p.add(ctx, path.Join(name, "__main__.py"), roleProgram); err != nil {
+					return err
+				}
 			}
 			if previous != ">" &&
 				(fileRole == roleData || fileRole == roleMayWrite || fileRole == roleProgram && s.path == "" && path.IsAbs(word)) {

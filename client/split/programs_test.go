@@ -13,6 +13,7 @@ import (
 // TestPrograms: an edit of a program on the node went unnoticed by reuse. An edit of a log must stay so.
 func TestPrograms(t *testing.T) {
 	files := map[string]string{
+		"continued.py": "import os, \\\n  util\n", "bom.py": "\ufeffimport util\n", "app/__main__.py": "import part\n", "app/part.py": "",
 		"tool": "#!/bin/sh\n", "bin/helper": "\x7fELF\x00", "plain": "echo\n",
 		"main.py": "import util\nfrom pkg.deep import x\n", "util.py": "\n",
 		"imports.py": "import os, util as u\nfrom pkg import (\n  x,\n  sibling)\n", "pkg/__init__.py": "\n",
@@ -65,6 +66,13 @@ func TestPrograms(t *testing.T) {
 		{line: []string{"python3", "DIR/imports.py"}, edited: "pkg/deep.py", noticed: true},
 		{line: []string{"python3", "DIR/imports.py"}, edited: "far.py", noticed: true},
 		{line: []string{"python3", "-m", "pkg.deep"}, env: map[string]string{"PYTHONPATH": "DIR"}, edited: "pkg/deep.py", noticed: true},
+		{line: []string{"sh", "-c", "PYTHONPATH=DIR python3 -c 'import util'"}, edited: "util.py", noticed: true},
+		{line: []string{"sh", "-c", `export PYTHONPATH="$PYTHONPATH:DIR"; python3 -m util`}, edited: "util.py", noticed: true},
+		{line: []string{"python3", "-c", "import sys; sys.path.insert(0, 'DIR'); import util"}, edited: "util.py", noticed: true},
+		{line: []string{"python3", "DIR/continued.py"}, edited: "util.py", noticed: true},
+		{line: []string{"python3", "DIR/bom.py"}, edited: "util.py", noticed: true},
+		{line: []string{"python3", "DIR/pkg/link.py"}, edited: "util.py", noticed: true},
+		{line: []string{"python3", "DIR/app"}, edited: "app/part.py", noticed: true},
 		{line: []string{"sh", "-c", "cd DIR; python3 -c 'import util'"}, edited: "util.py", noticed: true},
 		{line: []string{"python3", "DIR/opens.py"}, edited: "plain", noticed: true, warning: "/log"},
 		{line: []string{"python3", "DIR/opens.py"}, edited: "log", warning: "/log"},
@@ -100,6 +108,9 @@ func TestPrograms(t *testing.T) {
 		}
 		for name := range files {
 			put(name, "#1")
+		}
+		if err := os.Symlink("../bom.py", filepath.Join(dir, "pkg/link.py")); err != nil {
+			t.Fatal(err)
 		}
 		var line []any
 		for _, word := range c.line {

@@ -3,6 +3,7 @@ package split
 import (
 	"context"
 	"path"
+	"path/filepath"
 	"regexp"
 	"strings"
 )
@@ -11,12 +12,29 @@ var (
 	// importStatement matches "import a.b, c as d" and "from ..a import b, c", also with the names in parentheses.
 	importStatement = regexp.MustCompile(`(?m)(?:^|[;:"'])\s*(?:from\s+([\w.]+)\s+)?import\s+(\([^)]*\)|[\w.,* \t]+)`)
 	moduleName      = regexp.MustCompile(`[\w.]+`)
+	// modulePath matches the directories in PYTHONPATH=/a:/b and sys.path.insert(0, "/a").
+	modulePath = regexp.MustCompile(`(?:PYTHONPATH=|sys\.path\.\w+\((?:\d+,\s*)?)(?:"([^"\n]*)"|'([^'\n]*)'|([^\s;]+))`)
+	// logicalLines removes what Python ignores: a byte order mark, and line ends after a backslash.
+	logicalLines = strings.NewReplacer("\ufeff", "", "\\\n", " ", "\\\r\n", " ")
 )
+
+// addModulePath adds the directories that a script puts on Python's search path. If the script is a link, Python searches
+// beside its target.
+func (p *programScanner) addModulePath(s script) {
+	if target, err := filepath.EvalSymlinks(s.path); err == nil && s.path != "" {
+		p.addModuleDir(path.Dir(target))
+	}
+	for _, m := range modulePath.FindAllStringSubmatch(s.content, -1) {
+		for _, dir := range absoluteDirs(m[1] + m[2] + m[3]) {
+			p.addModuleDir(path.Clean(dir))
+		}
+	}
+}
 
 // addImports hashes the Python modules that a script in dir imports from there, from the PYTHONPATH, or from the directory of
 // another script. Installed packages are not searched.
 func (p *programScanner) addImports(ctx context.Context, dir, script string) error {
-	for _, m := range importStatement.FindAllStringSubmatch(script, -1) {
+	for _, m := range importStatement.FindAllStringSubmatch(logicalLines.Replace(script), -1) {
 		roots, parent := p.moduleDirs, strings.TrimLeft(m[1], ".")
 		if dots := len(m[1]) - len(parent); dots > 0 {
 			roots = []string{path.Join(dir, strings.Repeat("../", dots-1))}
