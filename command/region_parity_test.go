@@ -60,6 +60,11 @@ func TestCommandsOverRegions(t *testing.T) {
 		{"input preview -json " + files, 0, `{"index":2,"key":""`},
 		{"input preview " + job("none", inputs+`split { glob = "/*/none" }`, ""), 2, "matches no file in any region"},
 		{"input preview " + groups, 0, "separate group in each region"},
+		{"job plan " + job("unlisted", strings.Replace(inputs, filepath.Join(dir, "eu"), filepath.Join(dir, "eu", "missing"), 1)+
+			`split { glob = "/*/*" }`, ""), 2, "region eu: "},
+		{"job run " + job("base", inputs+"split {\nbase_path = \"/b\"\nglob = \"/*\"\n}", ""), 2, "none of the inputs of region eu"},
+		{"job run " + job("mixed", inputs+"input \"s\" {\nsource = \"file:///s\"\nmount = \"/s\"\n}\n"+`split { glob = "/" }`, ""), 2,
+			"with and without a region"},
 		{"job plan " + groups, 0, "separate group in each region"},
 		{"job run -hold -id groups " + groups, 0, "separate group in each region"},
 		{"job status groups", 0, "separate group in each region"},

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -111,6 +112,12 @@ func (c *checker) inputRegions(j *sheaf.Job) {
 		case j.Split.Columns() != nil:
 			c.fail(path, fmt.Sprintf("every row and combination reads input %s, in every region", quoted(in.Name)), "", "leave out region")
 		}
+	}
+	if len(c.errs) > 0 { // CheckRegions needs valid mounts
+		return
+	}
+	if err := shard.CheckRegions(j); err != nil {
+		c.errs = append(c.errs, err)
 	}
 }
 

@@ -67,7 +67,7 @@ func (p *Planner) splitByRegion(ctx context.Context, job *sheaf.Job, regions []a
 			continue
 		}
 		if r.Partitions, err = count(r.Name, r.Name); err != nil {
-			return 0, previewError(err)
+			return 0, previewError(fmt.Errorf("region %s: %w", r.Name, err))
 		}
 	}
 	unpinned, err = count("", home)

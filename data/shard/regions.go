@@ -36,6 +36,38 @@ func ListingJob(job *sheaf.Job, region string) *sheaf.Job {
 	return &clone
 }
 
+// CheckRegions returns an error if the split of an otherwise valid job cannot work, because each region splits its inputs separately.
+func CheckRegions(job *sheaf.Job) *sheaf.Error {
+	regions := InputRegions(job)
+	if job.Split == nil || len(regions) == 1 {
+		return nil
+	}
+	rule, found := compile(job)
+	if len(found) > 0 {
+		return nil // Check reports them
+	}
+	for _, region := range regions {
+		inputs := job.InputsIn(region)
+		if slices.ContainsFunc(inputs, func(in sheaf.Input) bool { return !slices.Contains(rule.inputsOutsideBase, in.Name) }) {
+			continue
+		}
+		which := "of region " + region
+		if region == "" {
+			which = "without a region"
+		}
+		return sheaf.Invalid.Errorf("base_path %q covers none of the inputs %s, which are split separately", rule.base, which).
+			WithField("split.base_path").
+			WithHint(fmt.Sprintf("remove them, or choose a base_path that also covers %q", inputs[0].Mount))
+	}
+	// A region stages such a directory with both kinds of inputs, but each kind was listed without the other.
+	if dir := sharedAtom(job, func(a, b string) bool { return (a == "") != (b == "") }); dir != "" {
+		return sheaf.Invalid.Errorf("the glob makes one atom of inputs with and without a region, in directory %q", dir).
+			WithField("split.glob").
+			WithHint("write a glob that matches the mounts or what is below them, or give each of these inputs a region")
+	}
+	return nil
+}
+
 // RegionWarnings reports how the result of a job may differ from that in one region, because each region splits its inputs separately.
 func RegionWarnings(job *sheaf.Job) (warnings []string) {
 	regions := InputRegions(job)
@@ -51,12 +83,10 @@ func RegionWarnings(job *sheaf.Job) (warnings []string) {
 		warnings = append(warnings,
 			fmt.Sprintf("%spartitions = %d applies to each: the run has up to %d partitions", separately, n, n*len(regions)))
 	}
-	inputs := slices.Clone(job.Inputs)
-	slices.SortFunc(inputs, func(a, b sheaf.Input) int { return strings.Compare(a.Mount+"/", b.Mount+"/") })
-	if dir := sharedAtom(job, inputs); dir != "" {
+	if dir := sharedAtom(job, func(a, b string) bool { return a != b }); dir != "" {
 		warnings = append(warnings, fmt.Sprintf("%sthe glob makes a partition of each region's part of directory %q", separately, dir))
 	}
-	inPathOrder := slices.IsSortedFunc(inputs, func(a, b sheaf.Input) int {
+	inPathOrder := slices.IsSortedFunc(inputsByMount(job), func(a, b sheaf.Input) int {
 		return slices.Index(regions, a.Region) - slices.Index(regions, b.Region)
 	})
 	if !inPathOrder && dependsOnOrder(job) {
@@ -66,19 +96,23 @@ func RegionWarnings(job *sheaf.Job) (warnings []string) {
 	return warnings
 }
 
-// sharedAtom returns a directory that is an atom or within one, and that contains inputs of several regions, or "". inputs is sorted by
-// mount.
-func sharedAtom(job *sheaf.Job, inputs []sheaf.Input) string {
+func inputsByMount(job *sheaf.Job) []sheaf.Input {
+	return slices.SortedFunc(slices.Values(job.Inputs), func(a, b sheaf.Input) int { return strings.Compare(a.Mount+"/", b.Mount+"/") })
+}
+
+// sharedAtom returns a directory that is an atom or within one, and that contains inputs whose regions differ, or "".
+func sharedAtom(job *sheaf.Job, differ func(a, b string) bool) string {
 	rule, err := Compile(job)
 	if err != nil {
 		return "" // the submission reports it
 	}
+	inputs := inputsByMount(job)
 	for i, in := range inputs[1:] {
 		dir := inputs[i].Mount
 		for path.Dir(dir) != dir && !strings.HasPrefix(in.Mount+"/", dir+"/") {
 			dir = path.Dir(dir)
 		}
-		if in.Region != inputs[i].Region && rule.Encloses(dir) {
+		if differ(in.Region, inputs[i].Region) && rule.Encloses(dir) {
 			return dir
 		}
 	}
