@@ -13,6 +13,8 @@ import (
 // TestPrograms: an edit of a program on the node went unnoticed by reuse. An edit of a log must stay so.
 func TestPrograms(t *testing.T) {
 	files := map[string]string{
+		"commented.py": "from app import (\n  a,  # parser (v2)\n  part,\n)\n", "dynamic.py": "importlib.import_module('util')\n",
+		"star.py": "from all import *\n", "all/__init__.py": "__all__ = ['listed']\n", "all/listed.py": "",
 		"continued.py": "import os, \\\n  util\n", "bom.py": "\ufeffimport util\n", "app/__main__.py": "import part\n", "app/part.py": "",
 		"tool": "#!/bin/sh\n", "bin/helper": "\x7fELF\x00", "plain": "echo\n",
 		"main.py": "import util\nfrom pkg.deep import x\n", "util.py": "\n",
@@ -70,6 +72,9 @@ func TestPrograms(t *testing.T) {
 		{line: []string{"sh", "-c", `export PYTHONPATH="$PYTHONPATH:DIR"; python3 -m util`}, edited: "util.py", noticed: true},
 		{line: []string{"python3", "-c", "import sys; sys.path.insert(0, 'DIR'); import util"}, edited: "util.py", noticed: true},
 		{line: []string{"python3", "DIR/continued.py"}, edited: "util.py", noticed: true},
+		{line: []string{"python3", "DIR/commented.py"}, edited: "app/part.py", noticed: true},
+		{line: []string{"python3", "DIR/star.py"}, edited: "all/listed.py", noticed: true},
+		{line: []string{"python3", "DIR/dynamic.py"}, edited: "util.py", noticed: true},
 		{line: []string{"python3", "DIR/bom.py"}, edited: "util.py", noticed: true},
 		{line: []string{"python3", "DIR/pkg/link.py"}, edited: "util.py", noticed: true},
 		{line: []string{"python3", "DIR/app"}, edited: "app/part.py", noticed: true},

@@ -10,8 +10,12 @@ import (
 
 var (
 	// importStatement matches "import a.b, c as d" and "from ..a import b, c", also with the names in parentheses.
-	importStatement = regexp.MustCompile(`(?m)(?:^|[;:"'])\s*(?:from\s+([\w.]+)\s+)?import\s+(\([^)]*\)|[\w.,* \t]+)`)
+	importStatement = regexp.MustCompile(`(?m)(?:^|[;:"'])\s*(?:from\s+([\w.]+)\s+)?import\s+(\((?:[^)#]|#.*)*\)|[\w.,* \t]+)`)
 	moduleName      = regexp.MustCompile(`[\w.]+`)
+	// dynamicImport matches import_module("a.b") and __import__("a").
+	dynamicImport = regexp.MustCompile(`(?:import_module|__import__)\(\s*["']([\w.]+)["']`)
+	// exportList matches the names in __all__, which "from a import *" imports from the directory of package a.
+	exportList = regexp.MustCompile(`__all__\s*\+?=\s*[\[(]((?:[^\])#]|#.*)*)`)
 	// modulePath matches the directories in PYTHONPATH=/a:/b and sys.path.insert(0, "/a").
 	modulePath = regexp.MustCompile(`(?:PYTHONPATH=|sys\.path\.\w+\((?:\d+,\s*)?)(?:"([^"\n]*)"|'([^'\n]*)'|([^\s;]+))`)
 	// logicalLines removes what Python ignores: a byte order mark, and line ends after a backslash.
@@ -46,6 +50,18 @@ func (p *programScanner) addImports(ctx context.Context, dir, script string) err
 		}
 		if err := p.addModule(ctx, roots, parent); err != nil { // from a import *
 			return err
+		}
+	}
+	for _, m := range dynamicImport.FindAllStringSubmatch(script, -1) {
+		if err := p.addModule(ctx, p.moduleDirs, m[1]); err != nil {
+			return err
+		}
+	}
+	for _, m := range exportList.FindAllStringSubmatch(script, -1) {
+		for _, name := range moduleName.FindAllString(m[1], -1) {
+			if err := p.addModule(ctx, []string{dir}, name); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
