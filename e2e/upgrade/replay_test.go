@@ -18,7 +18,7 @@ import (
 func TestLogsApplyIdentically(t *testing.T) {
 	var logs [][][]byte
 	for seed := range harness.Scale[uint64](30, 500) {
-		out, err := simtest.Run(seed)
+		out, err := simtest.RunAtLevel(seed, level.Starts)
 		if err != nil {
 			t.Fatal(err)
 		}

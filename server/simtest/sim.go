@@ -10,6 +10,7 @@ import (
 	"hash/fnv"
 	"math/rand/v2"
 
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/simtest/timeline"
 	"github.com/sheaf-run/agent/server/state"
@@ -70,6 +71,7 @@ func (v *Violation) Error() string {
 
 // world is a simulation.
 type world struct {
+	maxLevel      uint32 // of the features that users use
 	rng           *rand.Rand
 	now           int64 // simulated ms since 1970
 	events        timeline.Timeline
@@ -90,8 +92,12 @@ type world struct {
 }
 
 // Run simulates one seed. The error is a *Violation.
-func Run(seed uint64) (out Outcome, err error) {
-	w := &world{rng: rand.New(rand.NewPCG(seed, 0x5bea)), now: 1_000_000, hash: fnv.New64a(), chunks: &state.MemoryChunks{}}
+func Run(seed uint64) (Outcome, error) { return RunAtLevel(seed, level.Newest) }
+
+// RunAtLevel is like [Run], with users who use no features above a level.
+func RunAtLevel(seed uint64, maxLevel uint32) (out Outcome, err error) {
+	w := &world{maxLevel: maxLevel, rng: rand.New(rand.NewPCG(seed, 0x5bea)), now: 1_000_000, hash: fnv.New64a(),
+		chunks: &state.MemoryChunks{}}
 	w.out.Seed = seed
 	w.machine = fsm.New(state.New(w.chunks))
 	w.oracle = newOracle(w)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/sheaf"
@@ -68,7 +69,7 @@ func (u *user) act() {
 		if c.Which == fsm.RetryRun_WHICH_PARTITIONS {
 			c.First, c.Count = []uint32{uint32(w.rng.IntN(6))}, []uint32{uint32(w.rng.IntN(5))}
 		}
-		if w.seededHash("retry %d", w.now)%4 == 0 {
+		if w.maxLevel >= level.Commands && w.seededHash("retry %d", w.now)%4 == 0 {
 			c.Memory = 2 << 20
 		}
 		w.out.Retries++
@@ -218,7 +219,7 @@ func (u *user) submit() {
 			{Codes: []int{1}, Action: []string{sheaf.ActionRetry, sheaf.ActionFailPartition, sheaf.ActionIgnore}[w.rng.IntN(3)]},
 			{Codes: []int{2}, Action: []string{sheaf.ActionRetry, sheaf.ActionFailJob}[w.rng.IntN(2)]}}
 	}
-	if job.Type != sheaf.JobOps && w.seededHash("memory %s", sub.id)%3 == 0 {
+	if w.maxLevel >= level.Commands && job.Type != sheaf.JobOps && w.seededHash("memory %s", sub.id)%3 == 0 {
 		job.Retry.MaxMemory = 3 << 20
 	}
 	if w.chance(6) {
