@@ -126,14 +126,15 @@ func below(tree map[string]string, prefix string) map[string]string {
 	return tree
 }
 
-// gated runs its partitions in turn. The second fails or waits if $RAN.gate says so.
+// gated runs its partitions in turn. The second fails or waits while the directory $RAN.fail or $RAN.wait exists. A file would
+// count as code.
 const gated = `
 job "first" {
   split { sweep = { n = "1..2" } }
   parallelism { constant = 1 }
   shell = <<-EOT
     echo ${row.n} >> "$RAN"
-    if [ ${row.n} = 2 ]; then . "$RAN.gate"; fi
+    if [ ${row.n} = 2 ]; then [ ! -d "$RAN.fail" ] || exit 7; [ ! -d "$RAN.wait" ] || exec sleep 600; fi
     echo ${row.n} > parts/${row.n}
   EOT
   output "parts" {}
@@ -156,16 +157,23 @@ func TestFinishedWorkIsKept(t *testing.T) {
 		t.Run(signal.String(), func(t *testing.T) {
 			p, args := newProject(t), []string{"run", "p.hcl", "-only", "second", "-o", "out"}
 			p.write("p.hcl", gated)
-			if gate := filepath.Join(p.home, "ran.gate"); signal == 0 {
-				harness.WriteFile(t, gate, "exit 7")
+			gate := filepath.Join(p.home, "ran.wait")
+			if signal == 0 {
+				gate = filepath.Join(p.home, "ran.fail")
+			}
+			if err := os.Mkdir(gate, 0o755); err != nil {
+				t.Fatal(err)
+			}
+			if signal == 0 {
 				if out, want := p.run("state", 3, args...), "second did not run: it needs first"; !strings.Contains(out, want) {
 					t.Errorf("got\n%s\nwant %q", out, want)
 				}
 			} else {
-				harness.WriteFile(t, gate, "exec sleep 600")
 				interrupt(t, p, signal, args)
 			}
-			harness.WriteFile(t, filepath.Join(p.home, "ran.gate"), "")
+			if err := os.Remove(gate); err != nil {
+				t.Fatal(err)
+			}
 			p.ran()
 			if out, want := p.run("state", 0, "run", "p.hcl", "-dry-run"), "1 of 2 partitions"; !strings.Contains(out, want) {
 				t.Errorf("got the plan\n%s\nwant %q", out, want)
