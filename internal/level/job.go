@@ -4,6 +4,9 @@ import "github.com/sheaf-run/agent/sheaf"
 
 // ForJob returns the level that a job requires, and the feature that requires it. Older versions would ignore that feature.
 func ForJob(j *sheaf.Job) (required int, feature string) {
+	if feature = travelFeature(j); feature != "" {
+		return Travel, feature
+	}
 	if feature = commandsFeature(j); feature != "" {
 		return Commands, feature
 	}
@@ -20,6 +23,11 @@ func ForJob(j *sheaf.Job) (required int, feature string) {
 		return Regions, "runs over several regions"
 	}
 	return First, ""
+}
+
+// travelFeature names a feature of the job that requires [Travel], or returns "".
+func travelFeature(*sheaf.Job) string {
+	return ""
 }
 
 // commandsFeature names a feature of the job that requires [Commands], or returns "".

@@ -11,7 +11,9 @@ const (
 	Starts   = 3 // jobs with triggers, parameters, their own retention or notifications
 	Recovery = 4 // failure groups by cause, recovery of lost outputs in other regions, and the job settings that [ForJob] lists
 	Commands = 5 // tasks in place, batches of items, and the other job settings that [ForJob] lists
+	Travel   = 6 // uploads, and tasks with a workspace, a setup or a worker
+	Pools    = 7 // transient clients, join tokens, pools and checkpoints
 )
 
 // Newest is the highest level that this version supports.
-const Newest = Commands
+const Newest = Pools
