@@ -28,6 +28,8 @@ type Node struct {
 	Sources    []NodeSource      `json:"sources,omitempty"`
 	Registered time.Time         `json:"registered"`
 	Drain      *NodeDrain        `json:"drain,omitempty"` // nil unless the node is or was drained
+	// Transient is nil for a lasting client.
+	Transient *NodeTransient `json:"transient,omitempty"`
 	// Avoided explains why the scheduler currently prefers other nodes; "" if it does not. It is not part of the
 	// replicated state: only the leader knows it, so only the leader's responses have it.
 	Avoided string `json:"avoided,omitempty"`
@@ -35,6 +37,14 @@ type Node struct {
 	Refuses string `json:"refuses,omitempty"`
 	// Load is the work that is assigned to the node, as a share of its capacity. Above 1, partitions wait there.
 	Load float64 `json:"load,omitempty"`
+}
+
+// NodeTransient describes a client that joined with a token and expects to disappear. It stores no results.
+type NodeTransient struct {
+	Pool       string     `json:"pool"`
+	Namespaces []string   `json:"namespaces"`      // it gets work only of these
+	Token      string     `json:"token"`           // ID of the join token; not its secret
+	Until      *time.Time `json:"until,omitempty"` // end of its allocation; nil if unknown
 }
 
 // NodeDrain is the drain of a node. The node gets no new work, running executions continue until the deadline, and

@@ -1418,6 +1418,7 @@ type NodeLost struct {
 	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	Session       uint64                 `protobuf:"varint,2,opt,name=session,proto3" json:"session,omitempty"`
 	Reason        string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	Left          bool                   `protobuf:"varint,4,opt,name=left,proto3" json:"left,omitempty"` // level 7: a transient client has left in order. Its executions end at no cost, and it is forgotten
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1471,6 +1472,13 @@ func (x *NodeLost) GetReason() string {
 		return x.Reason
 	}
 	return ""
+}
+
+func (x *NodeLost) GetLeft() bool {
+	if x != nil {
+		return x.Left
+	}
+	return false
 }
 
 // RegisterJob creates a run. The same run with the same bytes yields the existing run; with other bytes it is a
@@ -4268,11 +4276,12 @@ const file_command_proto_rawDesc = "" +
 	"\x06region\x18\x03 \x01(\tR\x06region\"D\n" +
 	"\x12SetNodeEligibility\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x1a\n" +
-	"\beligible\x18\x02 \x01(\bR\beligible\"P\n" +
+	"\beligible\x18\x02 \x01(\bR\beligible\"d\n" +
 	"\bNodeLost\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\asession\x18\x02 \x01(\x04R\asession\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xa3\x01\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x12\n" +
+	"\x04left\x18\x04 \x01(\bR\x04left\"\xa3\x01\n" +
 	"\vRegisterJob\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x19\n" +
 	"\bjob_json\x18\x02 \x01(\fR\ajobJson\x12\x12\n" +

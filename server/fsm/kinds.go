@@ -32,7 +32,7 @@ var kinds = [...]kind{
 	newKind(2, (*step).bootstrap, anyLevel, noEffects),
 	newKind(3, (*step).registerNode, (*RegisterNode).level, changesNodes),
 	newKind(4, (*step).setNodeEligibility, anyLevel, changesNodes),
-	newKind(5, (*step).nodeLost, anyLevel, changesNodesAndAnyRun),
+	newKind(5, (*step).nodeLost, (*NodeLost).level, changesNodesAndAnyRun),
 	newKind(6, (*step).registerJob, (*RegisterJob).level, changesRun),
 	newKind(7, (*step).putChunk, anyLevel, (*PutChunk).effects),
 	newKind(8, (*step).sealManifest, anyLevel, (*SealManifest).effects),

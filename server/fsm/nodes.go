@@ -46,6 +46,9 @@ func (s *step) registerNode(c *RegisterNode) error {
 			WithHint("give this node another name, or stop the other one and wait until it is down")
 	}
 	if old := s.Node(n.ID); old != nil {
+		if (old.Transient == nil) != (n.Transient == nil) {
+			return sheaf.Conflict.Errorf("node %s cannot change between lasting and transient", n.ID).WithField("node")
+		}
 		n.Number, n.Session, n.Eligible, n.Registered, n.Drain = old.Number, old.Session+1, old.Eligible, old.Registered, old.Drain
 		if s.hasExecutions(n.Number) {
 			n.Joined = false
@@ -126,7 +129,13 @@ func (s *step) nodeLost(c *NodeLost) error {
 	n := *old
 	n.Status, n.Joined, n.LostMs = sheaf.NodeDown, false, s.TimeMs()
 	s.PutNode(&n)
-	ending := endLoss{"node " + string(n.ID) + " was lost"}
+	var ending attemptEnd = endFree{}
+	reason := "node " + string(n.ID) + " was lost"
+	if c.Left && n.Transient != nil {
+		defer s.DeleteNode(&n)
+	} else {
+		ending = endLoss{reason}
+	}
 	for _, id := range s.LiveRuns() {
 		before := s.Peek(id)
 		for _, k := range runKinds {
@@ -136,7 +145,7 @@ func (s *step) nodeLost(c *NodeLost) error {
 		}
 		ended := s.endPartitionsOn(id, &n, ending) != nil
 		if before.PartitionFor(n.Number) >= 0 {
-			s.failBound(s.Run(id), &n, sheaf.FailLosses, ending.reason)
+			s.failBound(s.Run(id), &n, sheaf.FailLosses, reason)
 			ended = true
 		}
 		if ended {

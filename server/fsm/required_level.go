@@ -27,7 +27,18 @@ func regionsLevel[T any](T) (uint32, string) { return level.Regions, "runs over 
 func (*FollowAccess) level() (uint32, string)   { return level.Regions, "shared access rules" }
 func (*ConfirmNotices) level() (uint32, string) { return level.Starts, "notifications" }
 
+func (c *NodeLost) level() (uint32, string) {
+	if c.Left {
+		return level.Pools, "transient clients"
+	}
+	return level.First, ""
+}
+
 func (c *RegisterNode) level() (uint32, string) {
+	var n sheaf.Node
+	if json.Unmarshal(c.NodeJson, &n) == nil && n.Transient != nil {
+		return level.Pools, "transient clients"
+	}
 	if c.Region != "" {
 		return regionsLevel(c)
 	}
