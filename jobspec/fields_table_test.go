@@ -140,6 +140,14 @@ var fieldDecisions = map[string]decision{
 	"Task.Resources.Devices.Model":  {level.Items, placement, verbatim, inPoolKey, copied, printed},
 	"Task.Resources.Devices.Mixed":  {level.Items, placement, verbatim, inPoolKey, copied, printed},
 
+	"Task.Workspace.Project": {level.Travel, inTaskKey, verbatim, inPoolKey, copied, printed},
+	"Task.Workspace.Shared":  {level.Travel, inTaskKey, verbatim, inPoolKey, copied, printed},
+	"Task.Workspace.Items":   {level.Travel, inTaskKey, verbatim, inPoolKey, copied, printed},
+	"Task.Workspace.Dir":     {level.Travel, inTaskKey, verbatim, inPoolKey, copied, printed},
+	"Task.Workspace.Files":   {level.Travel, inTaskKey, filledIn, inPoolKey, copied, printed},
+	"Task.Workspace.Dirs":    {level.Travel, inTaskKey, filledIn, inPoolKey, copied, printed},
+	"Task.Workspace.Stdin":   {level.Travel, inTaskKey, filledIn, inPoolKey, copied, printed},
+
 	"Outputs.Name":       {level.First, inTaskKey, verbatim, notInPoolKey, copied, printed},
 	"Outputs.Path":       {level.First, inTaskKey, verbatim, notInPoolKey, copied, printed},
 	"Outputs.Merge":      {level.First, afterRun, verbatim, notInPoolKey, copied, printed},

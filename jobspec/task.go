@@ -17,6 +17,7 @@ func (b *block) task(t *sheaf.Task) {
 	b.templateMapArg("env", &t.Env)
 	b.eachBlock("secret", "secrets", 1, func(in *block) { t.Secrets = append(t.Secrets, in.secret()) })
 	b.eachBlock("file", "files", 1, func(in *block) { t.Files = append(t.Files, in.file()) })
+	b.singleBlock("workspace", 0, func(in *block) { t.Workspace = in.workspace() })
 	b.durationArg("timeout", &t.Timeout)
 	b.stringArg("kill_signal", &t.KillSignal)
 	b.durationArg("kill_timeout", &t.KillTimeout)
@@ -119,6 +120,7 @@ func (w *writer) task(t *sheaf.Task) {
 		w.secret(x)
 	}
 	w.files(t.Files)
+	w.workspace(t.Workspace)
 	w.durationArg("timeout", t.Timeout, 0)
 	w.stringArg("kill_signal", t.KillSignal, defaultKillSignal)
 	w.durationArg("kill_timeout", t.KillTimeout, defaultKillTimeout)

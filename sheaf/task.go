@@ -14,6 +14,8 @@ type Task struct {
 	KillTimeout Duration          `json:"kill_timeout"`
 	Network     string            `json:"network"`
 	Resources   Resources         `json:"resources"`
+
+	Workspace *Workspace `json:"workspace,omitempty"`
 }
 
 // JobFile is a file that is embedded in the job. The task finds it in its working directory.

@@ -38,6 +38,9 @@ func TaskFacts(job *Job, image string, partitions int) []TaskFact {
 		sum := sha256.Sum256(f.Data)
 		facts = append(facts, TaskFact{"file " + f.Path, fmt.Sprintf("%x %t", sum, f.Executable)})
 	}
+	if t.Workspace != nil {
+		add("task.workspace", t.Workspace)
+	}
 	if job.Split != nil && job.Split.Stdin {
 		add("split.stdin", true)
 	}
@@ -105,7 +108,7 @@ func RefersTo(t *Task, name string) bool {
 	return RefersToAny(t, func(found string) bool { return found == name })
 }
 
-// RefersToAny reports whether a task's config or variables contain a reference whose name matches.
+// RefersToAny reports whether a task's config, variables or workspace contain a reference whose name matches.
 func RefersToAny(t *Task, match func(name string) bool) bool {
 	for _, v := range t.Env {
 		if refersTo(v, match) {
@@ -117,7 +120,7 @@ func RefersToAny(t *Task, match func(name string) bool) bool {
 			return true
 		}
 	}
-	return false
+	return refersTo(t.Workspace.templates(), match)
 }
 
 func refersTo(v any, match func(string) bool) bool {

@@ -26,7 +26,10 @@ func ForJob(j *sheaf.Job) (required int, feature string) {
 }
 
 // travelFeature names a feature of the job that requires [Travel], or returns "".
-func travelFeature(*sheaf.Job) string {
+func travelFeature(j *sheaf.Job) string {
+	if j.Task.Workspace != nil || j.Reduce != nil && j.Reduce.Task.Workspace != nil {
+		return "tasks with a workspace"
+	}
 	return ""
 }
 

@@ -1,0 +1,70 @@
+package sheaf
+
+import (
+	"fmt"
+	"slices"
+)
+
+// Workspace makes a task start in a private copy of a directory tree. The roots of up to three inputs are laid over each other: items
+// hide shared files, and those hide the project's. New and changed files become the output whose path is [WorkingDir].
+type Workspace struct {
+	Project string `json:"project,omitempty"` // a broadcast input, of which each slot has a writable copy
+	Shared  string `json:"shared,omitempty"`  // a broadcast input, of which each node has one read-only copy
+	Items   string `json:"items,omitempty"`   // an input, of which a partition gets only Files and Stdin
+	Dir     string `json:"dir,omitempty"`     // the working directory within the tree; relative and clean
+
+	// These are templates of paths relative to the working directory. They are filled in for each item of a partition, and empty
+	// values are skipped.
+	Files []string `json:"files,omitempty"` // files and directories of Items
+	Dirs  []string `json:"dirs,omitempty"`  // directories to create
+	Stdin string   `json:"stdin,omitempty"` // a file of Items that is the standard input, and is not in the tree
+}
+
+// templates returns the strings that may have run-time references. w may be nil.
+func (w *Workspace) templates() []string {
+	if w == nil {
+		return nil
+	}
+	return slices.Concat(w.Files, w.Dirs, []string{w.Stdin})
+}
+
+func (w *Workspace) mapStrings(path string, fn stringMapper) *Workspace {
+	if w == nil {
+		return nil
+	}
+	out := *w
+	out.Files, out.Dirs, out.Stdin = slices.Clone(w.Files), slices.Clone(w.Dirs), fn(path+".stdin", taskString, w.Stdin)
+	for i, s := range w.Files {
+		out.Files[i] = fn(fmt.Sprintf("%s.files[%d]", path, i), taskString, s)
+	}
+	for i, s := range w.Dirs {
+		out.Dirs[i] = fn(fmt.Sprintf("%s.dirs[%d]", path, i), taskString, s)
+	}
+	return &out
+}
+
+// WorkspaceChangesFile is the file in a workspace's output that has [WorkspaceChanges] as JSON. It exists only if there are any.
+const WorkspaceChangesFile = ".sheaf-changes.json"
+
+// WorkspaceChanges lists the changes to a workspace that an output cannot hold. Paths are relative to the root of the tree.
+type WorkspaceChanges struct {
+	Deleted      int             `json:"deleted,omitempty"`       // number of files
+	FirstDeleted []byte          `json:"first_deleted,omitempty"` // path of one of them
+	Dirs         [][]byte        `json:"dirs,omitempty"`          // new and empty
+	Links        []WorkspaceLink `json:"links,omitempty"`         // new or changed
+}
+
+// WorkspaceLink is a symbolic link. Its target is relative if it is within the tree.
+type WorkspaceLink struct {
+	Path   []byte `json:"path"`
+	Target []byte `json:"target"`
+}
+
+// IsCache reports whether a directory with this name is the cache of a tool. Caches are never part of a workspace's output.
+func IsCache(name string) bool {
+	switch name {
+	case "__pycache__", ".pytest_cache", ".mypy_cache", ".ruff_cache", ".ipynb_checkpoints", ".cache":
+		return true
+	}
+	return false
+}
