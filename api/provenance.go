@@ -35,6 +35,7 @@ type ProvenanceFile struct {
 	Driver string         `json:"driver"`
 	Config map[string]any `json:"config,omitempty"`
 	Image  string         `json:"image_digest,omitempty"` // of the image or module
+	Setup  string         `json:"setup_digest,omitempty"` // of the setup's command and files
 }
 
 // ProvenancePart is one partition's contribution to a file, or to the files below a directory.

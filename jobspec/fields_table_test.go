@@ -140,6 +140,9 @@ var fieldDecisions = map[string]decision{
 	"Task.Resources.Devices.Model":  {level.Items, placement, verbatim, inPoolKey, copied, printed},
 	"Task.Resources.Devices.Mixed":  {level.Items, placement, verbatim, inPoolKey, copied, printed},
 
+	"Task.Setup.Command": {level.Travel, inTaskKey, verbatim, inPoolKey, copied, printed},
+	"Task.Setup.Files":   {level.Travel, inTaskKey, verbatim, inPoolKey, copied, printed},
+
 	"Task.Workspace.Project": {level.Travel, inTaskKey, verbatim, inPoolKey, copied, printed},
 	"Task.Workspace.Shared":  {level.Travel, inTaskKey, verbatim, inPoolKey, copied, printed},
 	"Task.Workspace.Items":   {level.Travel, inTaskKey, verbatim, inPoolKey, copied, printed},

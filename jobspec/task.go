@@ -18,6 +18,7 @@ func (b *block) task(t *sheaf.Task) {
 	b.eachBlock("secret", "secrets", 1, func(in *block) { t.Secrets = append(t.Secrets, in.secret()) })
 	b.eachBlock("file", "files", 1, func(in *block) { t.Files = append(t.Files, in.file()) })
 	b.singleBlock("workspace", 0, func(in *block) { t.Workspace = in.workspace() })
+	b.singleBlock("setup", 0, func(in *block) { in.setup(t, b) })
 	b.durationArg("timeout", &t.Timeout)
 	b.stringArg("kill_signal", &t.KillSignal)
 	b.durationArg("kill_timeout", &t.KillTimeout)
@@ -43,6 +44,7 @@ func (c *checker) task(path string, t *sheaf.Task) {
 	c.execLimits(path, t)
 	c.secrets(path+".secrets", t)
 	c.files(path+".files", t.Files)
+	c.setup(path+".setup", t)
 	c.timeout(path+".timeout", t.Timeout)
 	c.oneOf(path+".kill_signal", "kill_signal", t.KillSignal, killSignals...)
 	c.duration(path+".kill_timeout", "kill_timeout", t.KillTimeout, minKillTimeout, MaxDelay)
@@ -66,7 +68,7 @@ func (c *checker) workDir(path string, t *sheaf.Task, outputs []sheaf.Output) {
 	case !set || t.Driver != "exec":
 	case dir != "." && !strings.HasPrefix(dir, "/") && !strings.HasPrefix(dir, "${"):
 		c.fail(path, fmt.Sprintf("work_dir %s is not absolute", quoted(dir)), "", `write it from the root, as in "/data/project"`)
-	case len(t.Files) > 0:
+	case len(t.WorkingFiles()) > 0:
 		c.fail(path, "work_dir cannot be used together with files that travel with the job", "",
 			"put the files into that directory, or leave out work_dir")
 	case slices.ContainsFunc(outputs, func(o sheaf.Output) bool { return o.Path == sheaf.WorkingDir }):
@@ -120,6 +122,7 @@ func (w *writer) task(t *sheaf.Task) {
 		w.secret(x)
 	}
 	w.files(t.Files)
+	w.setup(t.Setup)
 	w.workspace(t.Workspace)
 	w.durationArg("timeout", t.Timeout, 0)
 	w.stringArg("kill_signal", t.KillSignal, defaultKillSignal)

@@ -54,7 +54,7 @@ func (c *checker) workspace(j *sheaf.Job) {
 	switch {
 	case j.Task.Driver != "exec":
 		c.fail(path, fmt.Sprintf("driver %s does not support a workspace", quoted(j.Task.Driver)), "", "use exec")
-	case len(j.Task.Files) > 0:
+	case len(j.Task.WorkingFiles()) > 0:
 		c.fail(path, "a workspace cannot be used together with files that travel with the job", "", "put the files into its project")
 	case !slices.ContainsFunc(j.Outputs, func(o sheaf.Output) bool { return o.Path == sheaf.WorkingDir }):
 		c.fail(path, "a workspace needs an output for its new and changed files", "", `add output "files" { path = "." }`)

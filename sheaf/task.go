@@ -16,6 +16,7 @@ type Task struct {
 	Resources   Resources         `json:"resources"`
 
 	Workspace *Workspace `json:"workspace,omitempty"`
+	Setup     *Setup     `json:"setup,omitempty"`
 }
 
 // JobFile is a file that is embedded in the job. The task finds it in its working directory.

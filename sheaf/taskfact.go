@@ -35,8 +35,10 @@ func TaskFacts(job *Job, image string, partitions int) []TaskFact {
 		add("task.secret."+s.Name, s)
 	}
 	for _, f := range t.Files {
-		sum := sha256.Sum256(f.Data)
-		facts = append(facts, TaskFact{"file " + f.Path, fmt.Sprintf("%x %t", sum, f.Executable)})
+		facts = append(facts, fileFact(f))
+	}
+	if t.Setup != nil {
+		facts = append(facts, TaskFact{"task.setup", t.SetupDigest()})
 	}
 	if t.Workspace != nil {
 		add("task.workspace", t.Workspace)
@@ -70,6 +72,10 @@ func TaskFacts(job *Job, image string, partitions int) []TaskFact {
 		return slices.Compare([]byte(a.Name+"\x00"+a.Value), []byte(b.Name+"\x00"+b.Value))
 	})
 	return facts
+}
+
+func fileFact(f JobFile) TaskFact {
+	return TaskFact{"file " + f.Path, fmt.Sprintf("%x %t", sha256.Sum256(f.Data), f.Executable)}
 }
 
 // TaskKey returns a digest of the facts. Jobs with equal keys produce equal outputs from equal shards, as far as the

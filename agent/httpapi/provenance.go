@@ -138,7 +138,7 @@ func (o *provenanceBuilder) begin(name, path string) error {
 	}
 	o.file = api.ProvenanceFile{
 		Run: o.run.ID, Job: o.run.Job.Name, Output: name, Merge: results[i].Merge, Path: path,
-		Task: t.Name, Driver: t.Driver, Config: t.Config, Image: image,
+		Task: t.Name, Driver: t.Driver, Config: t.Config, Image: image, Setup: t.SetupDigest(),
 	}
 	o.sums, o.seen, o.last = map[int]*api.ProvenancePart{}, map[int]int{}, sheaf.MaxPartitions
 	return nil

@@ -57,7 +57,7 @@ func (d *Downloader) Provenance(ctx context.Context, run, path string, maxParts 
 	fields = append(fields,
 		[2]string{"run", fmt.Sprintf("%s of job %q", f.Run, f.Job)}, [2]string{"output", outputLine},
 		[2]string{"partitions", partitions}, [2]string{"task", fmt.Sprintf("%s, by driver %s", f.Task, f.Driver)},
-		[2]string{"config", strings.TrimSuffix(config.String(), "\n")}, [2]string{"image", f.Image},
+		[2]string{"config", strings.TrimSuffix(config.String(), "\n")}, [2]string{"image", f.Image}, [2]string{"setup", f.Setup},
 	)
 	for _, field := range fields {
 		if field[1] != "" {

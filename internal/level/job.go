@@ -30,6 +30,9 @@ func travelFeature(j *sheaf.Job) string {
 	if j.Task.Workspace != nil || j.Reduce != nil && j.Reduce.Task.Workspace != nil {
 		return "tasks with a workspace"
 	}
+	if j.Task.Setup != nil || j.Reduce != nil && j.Reduce.Task.Setup != nil {
+		return "tasks with a setup"
+	}
 	return ""
 }
 

@@ -158,7 +158,7 @@ func jobWork(job *sheaf.Job) work {
 		env := map[string]string{}
 		maps.Copy(env, t.Env)
 		delete(env, sheaf.ScheduledAtVariable) // each start of a standing job sets it
-		w.tasks[i] = sheaf.Task{Config: t.Config, Env: env, Files: t.Files}
+		w.tasks[i] = sheaf.Task{Config: t.Config, Env: env, Files: t.Files, Setup: t.Setup}
 	}
 	return w
 }
