@@ -166,7 +166,8 @@ func (r *Runner) planItems() error {
 func (r *Runner) journalPlan() journal.Plan {
 	l := r.list
 	p := journal.Plan{Units: l.Len(), Range: l.Members, Files: l.Kind == items.Files, Paths: l.Values, Named: r.command.NamedPaths(),
-		Groups: l.Grouped() || l.Numbered(), Batches: l.Batched() && !l.Numbered(),
+		WorkDir: r.command.WorkDirWords(),
+		Groups:  l.Grouped() || l.Numbered(), Batches: l.Batched() && !l.Numbered(),
 		Name: func(member int) string { return strings.Join(l.Values(member), "\x00") }}
 	if l.Kind == items.Pieces {
 		p.Name, p.Paths, p.PieceBytes = l.ID, l.Files, r.pieces.MaxBytes

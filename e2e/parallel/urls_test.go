@@ -43,7 +43,7 @@ func startBucket(t *testing.T, keys ...string) string {
 // TestURLs: files in buckets and on web servers are items, and are read with the user's own settings.
 func TestURLs(t *testing.T) {
 	home := t.TempDir()
-	bucket := startBucket(t, "private/a 1.txt", "private/b.bin", "private/x/c.txt", "public/d.txt")
+	bucket := startBucket(t, "private/a 1.txt", "private/b.bin", "private/._a.txt", "private/x/c.txt", "public/d.txt")
 	harness.WriteFile(t, filepath.Join(home, "aws"), fmt.Sprintf("[default]\nendpoint_url = %s\nregion = us-east-1\n[profile work]\n"+
 		"endpoint_url = %[1]s\nregion = us-east-1\naws_access_key_id = mine\naws_secret_access_key = secret\n", bucket))
 	web := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -65,6 +65,8 @@ func TestURLs(t *testing.T) {
 		{command: work + "-n 2 -o o -- 'cat {} | wc -l; cp {} {out}'", printed: "2\n",
 			files: "o/a 1.txt: private/a 1.txt\no/c.txt: private/x/c.txt\n"},
 		{command: work + "-- grep -q x/", errors: "s3://data/private/a 1.txt"},
+		{command: "AWS_PROFILE=work agent run 's3://data/private/*b.bin' -- cat", printed: "private/b.bin\n"},
+		{command: "AWS_PROFILE=work agent run 's3://data/private/**' -- cat", printed: "private/a 1.txt\nprivate/b.bin\nprivate/x/c.txt\n"},
 		{command: "agent run s3://data/public/d.txt -- cat", printed: "public/d.txt\n"},
 		{command: "agent run 's3://data/private/*' -- cat", errors: "AWS_PROFILE"},
 		{command: "AWS_PROFILE=work agent run 's3://data/private/*.png' -- cat", errors: "nothing"},

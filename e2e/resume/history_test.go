@@ -53,21 +53,22 @@ type scenario struct {
 	name, line string // FLAGS stands for further flags
 	// destructive tasks change their items. Nothing can repeat them after a change of code, or repair one that is killed halfway.
 	destructive bool
-	// renumbers means that a change of the list gives outputs other names.
-	renumbers bool
+	// parts means that tasks read further files that are named after their items.
+	parts bool
 }
 
 var scenarios = []scenario{
 	{name: "out", line: `agent run FLAGS 'in/**/*.txt' -o out -- ./work.sh file {out} {}`},
 	{name: "beside", line: `agent run FLAGS 'in/**/*.txt' -tag -- ./work.sh beside - {}`},
 	{name: "batches", line: `agent run FLAGS in/*/*.txt -n 3 -- ./work.sh print - {}`},
-	{name: "batches with out", line: `agent run FLAGS 'in/**/*.txt' -n 3 -o out -- ./work.sh dir {out}/ {}`, renumbers: true},
+	{name: "batches with out", line: `agent run FLAGS 'in/**/*.txt' -n 3 -o out -- ./work.sh dir {out}/ {}`},
 	{name: "groups", line: `agent run FLAGS 'in/**/*.txt' -group-by '(\d)\d[^/]*$' -uneven -o out -- ./work.sh file {out} {}`},
 	{name: "numbers", line: `agent run FLAGS -- ./work.sh number {#} {} < <(find in -type f | sort)`},
 	{name: "rows",
 		line: `(echo path; find in -type f | sort) >../rows.csv; ` +
-			`agent run FLAGS -rows ../rows.csv -o out -- ./work.sh file {out} {path}`,
-		renumbers: true},
+			`agent run FLAGS -rows ../rows.csv -o out -- ./work.sh file {out} {path}`},
+	{name: "parts", line: `agent run FLAGS 'in/**/*.txt' -- './work.sh print - {} && { cat {.}_*.part {//}/conf/* 2>/dev/null; :; }'`,
+		parts: true},
 	{name: "modify", line: `agent run FLAGS 'in/**/*.txt' -- ./work.sh modify - {}`, destructive: true},
 	{name: "consume", line: `agent run FLAGS 'in/**/*.txt' -- ./work.sh consume - {}`, destructive: true},
 }
@@ -106,10 +107,16 @@ func (h *history) play() {
 	for range 4 {
 		h.attempt()
 		for range h.random.IntN(4) {
-			h.edit()
+			if h.edit(); h.parts {
+				h.editPart()
+			}
 		}
 	}
 	got := h.mustRun(h.withFlags("-resume"))
+	if _, removal, found := strings.Cut(got.Stderr, "to remove them: "); found {
+		removal, _, _ = strings.Cut(removal, "\n")
+		h.mustRun(removal)
+	}
 	fresh := newProject(h.t, h.inputs)
 	want := fresh.mustRun(h.withFlags(""))
 	if got.Stdout != want.Stdout {
@@ -123,8 +130,7 @@ func (h *history) play() {
 	}
 	for name := range gotTree {
 		_, wanted := wantTree[name]
-		reported := !strings.HasPrefix(name, "out/") || strings.Contains(got.Stderr, "that earlier runs wrote")
-		if !wanted && (!h.deleted && !h.renumbers || !reported || strings.Contains(name, ".sheaf") || strings.Count(name, ".") > 3) {
+		if !wanted && (!h.deleted || strings.HasPrefix(name, "out/") || strings.Contains(name, ".sheaf") || strings.Count(name, ".") > 3) {
 			h.t.Errorf("got the file %s, want none", name)
 		}
 	}
@@ -162,7 +168,7 @@ func (h *history) addItem() {
 // pickItem returns an item that exists, or "".
 func (h *history) pickItem() string {
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(h.inputs)), func(name string) bool {
-		return !strings.HasPrefix(name, "in/") || !h.exists(name)
+		return !strings.HasSuffix(name, ".txt") || !h.exists(name)
 	})
 	if len(names) == 0 {
 		return ""
@@ -194,6 +200,18 @@ func (h *history) edit() {
 			}
 		}
 	}
+}
+
+// editPart writes or deletes a file that the task of an item finds by a glob.
+func (h *history) editPart() {
+	item := h.pickItem()
+	name := []string{strings.TrimSuffix(item, ".txt") + "_1.part", filepath.Dir(item) + "/conf/x"}[h.random.IntN(2)]
+	if !h.exists(name) || h.random.IntN(2) == 0 {
+		h.set(name, h.content())
+		return
+	}
+	h.check(os.Remove(h.path(name)))
+	delete(h.inputs, name)
 }
 
 // attempt runs the command to its end, to a failure, or until it gets a signal.

@@ -30,6 +30,7 @@ func TestSteps(t *testing.T) {
 		`agent run '*.txt' -only-failed -- ./task`
 	const all, printed = "a.txt b.txt c.txt", "<a.txt>\n<b.txt>\n<c.txt>\n"
 	const derived = `agent run '*.txt' -resume -- 'echo "$(cat {.}.meta)" "ref/{.}".fa | tee -a {//}/log; ./task {}'`
+	const globbed = `agent run '*.txt' -resume -- 'ls -R {.}_*.in {.}.d {.}.{fa,fq} 2>&1; ./task {}'`
 	const filter = ` -pipe -- awk '/bad/ { exit 1 } { print }'`
 	for name, steps := range map[string][]step{
 		"only failed": {
@@ -104,6 +105,55 @@ func TestSteps(t *testing.T) {
 			{line: derived},
 			{line: `echo >a.meta; rm ref/b.fa; ` + derived, calls: "a.txt b.txt"},
 			{line: `echo >c.meta; ` + derived, calls: "c.txt"},
+		},
+		"globs and directories named after items": {
+			{line: `mkdir -p b.d/x; touch a_1.in b.d/x/y c.fa; ` + globbed, calls: all},
+			{line: `touch other; ` + globbed},
+			{line: `touch a_2.in; echo >b.d/x/y; ` + globbed, calls: "a.txt b.txt", stderr: `"a_*.in"`},
+			{line: `rm a_1.in; echo >c.fa; ` + globbed, calls: "a.txt c.txt"},
+			{line: `touch $(seq -f %g.x 100) b_{1..70}.in; ` + globbed, calls: "b.txt"},
+			{line: `rm b_7.in; ` + globbed, calls: "b.txt"},
+			{line: `touch c_{1..2001}.in; ` + globbed, stderr: "not comparing"},
+		},
+		"a directory in a row": {
+			{line: `mkdir x y; agent run -sweep d=x,y -- ./task {d}`, calls: "x y"},
+			{line: `touch y/new; agent run -sweep d=x,y -resume -- ./task {d}`, calls: "y"},
+		},
+		"outputs in the directory of the item": {
+			{line: `agent run '*.txt' -j 1 -- './task {}; ls {//}; touch {}.out'`, calls: all},
+			{line: `touch d.txt; agent run '*.txt' -resume -- './task {}; ls {//}; touch {}.out'`, calls: "d.txt"},
+			{line: `agent run '*.txt' -resume -- './task {}; ls {//}; touch {}.out'`},
+		},
+		"the working directory": {
+			{line: `agent run '*.txt' -- './task {}; cat *'`, calls: all},
+			{line: `agent run '*.txt' -resume -- './task {}; cat *'`},
+			{line: `echo >conf; agent run '*.txt' -resume -- './task {}; cat *'`, calls: all, stderr: `"conf" is new`},
+			{line: `agent run '*.txt' -- './task {}; grep -r a .'`, calls: all},
+			{line: `echo >>conf; agent run '*.txt' -resume -- './task {}; grep -r a .'`, calls: all, stderr: `"conf" was modified`},
+		},
+		"only failed after the file is deleted": {
+			{line: "echo bad >b.txt; " + run, calls: all, code: 3},
+			{line: "rm b.txt; " + onlyFailed, code: 2, stderr: `did not finish: "b.txt"`},
+			{line: resume, stdout: "<a.txt>\n<c.txt>\n"},
+		},
+		"leftovers": {
+			{line: `agent run '*.txt' -o out -- cp {} {out}`},
+			{line: `rm a.txt; agent run '*.txt' -o out -- cp {} {out}`, stderr: `"out/a.txt"`},
+			{line: `agent run '*.txt' -o out -- cp {} {out}`, stderr: `"out/a.txt"`},
+			{line: `agent run '*.txt' -o out -resume -- cp {} {out} 2>&1 | sed -n 's/.*to remove them: //p' | sh; ls out`,
+				stdout: "b.txt\nc.txt\n"},
+		},
+		"a task is killed after it changed the file of its row": {
+			{line: `(agent run -sweep f=a.txt -- 'echo >>{f}; [ -e ok ] || kill -9 $PPID'); touch ok`},
+			{line: `agent run -sweep f=a.txt -resume -- 'echo >>{f}; [ -e ok ] || kill -9 $PPID'`, stderr: `modified them: "a.txt"`},
+		},
+		"pieces of a killed run": {
+			{line: `(agent run a.txt -records lines -- 'test -s {} && kill -9 $PPID'); find ~ -name a.000000.txt | wc -l`, stdout: "1\n"},
+			{line: `(agent run b.txt -records lines -- true {}); find ~ -name '?.000000.txt' | wc -l`, stdout: "0\n"},
+		},
+		"results of batches": {
+			{line: `(agent run -sweep n=1..3 -n 2 -o out -- true {n}); cut -d, -f1,2 out/results.csv | tail -n +2`,
+				stdout: "1,succeeded\n2,succeeded\n3,succeeded\n"},
 		},
 		"a directory that tasks write to": {
 			{line: `mkdir res; touch res/a.txt; agent run '*.txt' -resume -- './task {}; cp {} res'`, calls: all},

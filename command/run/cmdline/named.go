@@ -1,13 +1,21 @@
 package cmdline
 
 import (
+	"cmp"
 	"os"
+	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
+
+	"mvdan.cc/sh/v3/pattern"
+	"mvdan.cc/sh/v3/syntax"
+
+	"github.com/sheaf-run/agent/command/run/items"
 )
 
-// NamedPaths returns a function that lists the paths that the command may derive from a member, such as {.}.meta and ref/{n}.fa. All
-// members have equally many. Targets of > and paths with {out} are left out.
+// NamedPaths returns a function that lists the paths that the command may derive from a member, such as {.}.meta and ref/{n}_*.fa, as
+// globs. All members have equally many. Targets of > and paths with {out} are left out.
 func (c *Command) NamedPaths() func(member int) []string {
 	var paths []word
 	for _, w := range c.words(c.typed) {
@@ -16,6 +24,9 @@ func (c *Command) NamedPaths() func(member int) []string {
 			candidates = append(candidates, w)
 		}
 		for _, path := range candidates {
+			if len(path) == 1 && path[0].isPath() && c.list.Kind != items.Files && c.list.Kind != items.Pieces {
+				path = word{path[0], {text: "/."}} // the value may name a directory
+			}
 			if path.hasPlaceholder() && (len(path) > 1 || !path[0].isPath()) &&
 				!slices.ContainsFunc(path, func(p part) bool { return p.source == fromOut }) &&
 				!slices.ContainsFunc(paths, func(other word) bool { return other.String() == path.String() }) {
@@ -25,10 +36,67 @@ func (c *Command) NamedPaths() func(member int) []string {
 	}
 	return func(member int) (names []string) {
 		for _, path := range paths {
-			names = append(names, c.expand(path, position{item: c.list.Item(member), member: member, shown: true}))
+			at, glob := position{item: c.list.Item(member), member: member, shown: true}, ""
+			names = append(names, pattern.QuoteMeta(c.expand(path, at), 0))
+			if !slices.ContainsFunc(path, func(p part) bool { return p.source == literal && strings.ContainsAny(p.text, "*?[") }) {
+				continue
+			}
+			for _, p := range path {
+				if p.source != literal {
+					p.text = pattern.QuoteMeta(c.value(p, at), 0)
+				}
+				glob += p.text
+			}
+			names = append(names, glob)
 		}
 		return names
 	}
+}
+
+// treeReader matches the start of a command that reads the directory which follows.
+var treeReader = regexp.MustCompile(`^(find|du|ls|tree|rg|ag|zip|tar -*[a-z]*c[a-z]*|[ef]?grep( .*)? (-[a-zA-Z]*[rR]\w*|--recursive))( |$)`)
+
+// WorkDirWords returns the words, such as * and ., by which the command reads the working directory. Those of `jq .` and `expr 2 '*' 3` do
+// not count.
+func (c *Command) WorkDirWords() (words []string) {
+	addDot := func(args []string) {
+		if i := slices.IndexFunc(args, func(arg string) bool { return arg == "." || arg == "./" }); i > 0 && args[i-1] != "-C" &&
+			treeReader.MatchString(filepath.Base(args[0])+" "+strings.Join(args[1:], " ")) {
+			words = append(words, ".")
+		}
+	}
+	args := wordStrings(c.typed)
+	addDot(args)
+	call, ok := findShell(args)
+	if !ok {
+		return words
+	}
+	text := args[call.script]
+	if c.script != nil {
+		text = c.script.text
+	}
+	file, err := parseScript(text)
+	if err != nil {
+		return words
+	}
+	addGlobs := func(list []*syntax.Word) (literals []string) {
+		for _, w := range list {
+			if literals = append(literals, w.Lit()); strings.Contains(w.Lit(), "*") && strings.Trim(w.Lit(), "*?./") == "" {
+				words = append(words, w.Lit())
+			}
+		}
+		return literals
+	}
+	syntax.Walk(file, func(n syntax.Node) bool {
+		switch n := n.(type) {
+		case *syntax.CallExpr:
+			addDot(addGlobs(n.Args))
+		case *syntax.WordIter:
+			addGlobs(n.Items)
+		}
+		return true
+	})
+	return words
 }
 
 // splitPaths divides a script or an option into words, roughly as a shell does. A wrong word does no harm: it names no file.
@@ -42,9 +110,18 @@ func (c *Command) splitPaths(w word) (paths []word) {
 		if len(path) == 0 && strings.HasPrefix(s, "~/") {
 			s = "$HOME" + s[1:]
 		}
-		if text = text[:0]; s != "" {
-			path = append(path, part{text: os.Expand(s, c.getenv)})
+		if text = text[:0]; s == "" {
+			return
 		}
+		unknown := "*" // the script's own variables, and alternatives in braces, may be anything
+		if len(path) == 0 && s[0] == '$' {
+			unknown = ""
+		}
+		s = os.Expand(s, func(name string) string { return cmp.Or(c.getenv(name), unknown) })
+		if before, _, found := strings.Cut(s, "{"); found && len(path) > 0 {
+			s = before + "*"
+		}
+		path = append(path, part{text: s})
 	}
 	endPath := func() {
 		if endText(); len(path) > 0 {

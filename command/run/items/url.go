@@ -34,6 +34,27 @@ func cutGlob(url string) (source, glob string) {
 	return url[:i], url[i:]
 }
 
+// skipDotfiles returns the glob of a split in which, as in a shell, a wildcard does not match the leading dot of a name. A split cannot
+// keep ** out of hidden directories.
+func skipDotfiles(glob string) string {
+	if path.Base(glob) == "**" && !strings.HasSuffix(glob, "/") {
+		glob += "/*"
+	}
+	names := strings.Split(glob, "/")
+	for i, name := range names {
+		switch rest, star := strings.CutPrefix(name, "*"); {
+		case strings.HasPrefix(name, "?"):
+			names[i] = "[!.]" + name[1:]
+		case !star, strings.HasPrefix(rest, "*"):
+		case rest == "" || rest[0] == '.':
+			names[i] = "[!.]" + name
+		default:
+			names[i] = "{[!.]*,}" + rest
+		}
+	}
+	return strings.Join(names, "/")
+}
+
 // expandURLs expands the braces in the URLs of web servers, which cannot be listed.
 func expandURLs(args []string) (urls []string, err error) {
 	for _, arg := range args {
@@ -78,9 +99,9 @@ func (l *List) setURLs() error {
 			return sheaf.Invalid.Errorf("the glob %q cannot be combined with other URLs", url).
 				WithHint("write one glob, as in 's3://bucket/{a,b}/*.jpg'")
 		case strings.HasSuffix(glob, "/"):
-			l.Split.Glob, l.Split.Match = "/"+glob, sheaf.MatchDirs
+			l.Split.Glob, l.Split.Match = "/"+skipDotfiles(glob), sheaf.MatchDirs
 		case glob != "":
-			l.Split.Glob = "/" + glob
+			l.Split.Glob = "/" + skipDotfiles(glob)
 		case len(urls) > 1: // padded, because the split sorts the paths
 			number := fmt.Sprintf("%0*d", len(strconv.Itoa(len(urls))), i+1)
 			in.Name, in.Mount = in.Name+number, urlMount+"/"+number

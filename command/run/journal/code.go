@@ -49,7 +49,8 @@ func (j *Journal) scanCode() (change string) {
 	h := &j.earlier
 	search := findCode(j.opts.Code, j.plan)
 	roles := search.roles
-	j.notes = search.tooLarge.appendTo(j.notes, "not comparing %s with too many files; use -with if tasks read them", "path")
+	j.named = namedFinder{search: search, listings: map[string][]string{}, sets: map[string]namedSet{}}
+	j.notes = search.tooLarge.appendTo(j.notes, tooLargeFormat, "path")
 	if !search.complete {
 		j.notes = append(j.notes, "the directory has too many files to compare all source files; those that the command names are compared")
 	}

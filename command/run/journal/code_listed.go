@@ -6,17 +6,16 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"unicode"
 )
 
 // maxListed bounds the entries, other than items, of a directory or glob that the command names: each small file is read.
 const maxListed = 2000
 
-// addListed adds the files of the directory or glob that a word of the command names. Words such as . and * mostly mean something else.
+// tooLargeFormat is the note about directories and globs beyond maxListed.
+const tooLargeFormat = "not comparing %s with too many files; use -with if tasks read them"
+
+// addListed adds the files of the directory or glob that a word of the command names.
 func (s *codeSearch) addListed(word string) {
-	if !strings.ContainsFunc(word, func(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) }) {
-		return
-	}
 	roots := []string{word}
 	if !isDir(word) {
 		if !strings.ContainsAny(word, "*?[") {
@@ -27,10 +26,10 @@ func (s *codeSearch) addListed(word string) {
 	var found []string
 	entries := 0
 	for _, root := range roots {
-		if root = s.clean(root); !s.isListable(root) {
+		if root = s.clean(root); word != "." && (!s.isListable(root) || word[0] == '*' && root[0] == '.') {
 			continue
 		}
-		if isDir(root) {
+		if root != "." && isDir(root) {
 			root += string(filepath.Separator) // it may be a link
 		}
 		_ = filepath.WalkDir(root, func(path string, e fs.DirEntry, err error) error {

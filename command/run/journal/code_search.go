@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/zeebo/xxh3"
 )
@@ -84,6 +85,12 @@ func findCode(code Code, plan Plan) *codeSearch {
 	}
 	s.complete = s.searchDirs()
 	for _, word := range slices.Sorted(maps.Keys(s.words)) {
+		// . and * have many meanings
+		if strings.ContainsFunc(word, func(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) }) {
+			s.addListed(word)
+		}
+	}
+	for _, word := range plan.WorkDir {
 		s.addListed(word)
 	}
 	return s

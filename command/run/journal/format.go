@@ -69,9 +69,10 @@ type member struct {
 	Named    []namedFile // those of Plan.Named that exist
 }
 
-// namedFile is a file that the command derives from an item, in its state after the task.
+// namedFile is a file, directory or glob that the command derives from an item, in its state after the task.
 type namedFile struct {
 	Index   int64 // in Plan.Named
+	Count   int64 // of its files
 	Written bool  // it changed during the run
 	Stamp   stamp
 }
@@ -199,6 +200,7 @@ func (s *success) fields(c *codec) {
 		m.Stamp.fields(c)
 		list(c, &m.Named, func(f *namedFile) {
 			c.int(&f.Index)
+			c.int(&f.Count)
 			c.bool(&f.Written)
 			f.Stamp.fields(c)
 		})

@@ -71,6 +71,7 @@ type Journal struct {
 	started  int64
 	code     []*codeFile
 	watched  []*codeFile // the part of code that tasks may write to
+	named    namedFinder
 	stdout   stdoutStore
 	outputs  map[uint64]bool // hashes of the outputs that count; nil if no others can exist
 

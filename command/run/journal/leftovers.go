@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 
 	"github.com/zeebo/xxh3"
+
+	"github.com/sheaf-run/agent/command/output"
 )
 
 func (j *Journal) outputPath(name string) string { return filepath.Join(j.opts.Code.OutDir, name) }
@@ -45,17 +47,33 @@ func (j *Journal) WarnLeftovers() {
 	var h history
 	_ = h.load(filepath.Join(j.dir, journalFile)) // the next run reports what is corrupt
 	defer h.close()
-	var leftovers examples
+	var leftovers []string
 	h.visit(nil, func(s *success) {
 		for _, path := range s.Outputs {
 			if s.Void && j.isLeftover(path) {
-				leftovers.add(j.outputPath(path))
+				leftovers = append(leftovers, j.outputPath(path))
 				j.addOutputs([]string{path})
 			}
 		}
 	})
-	for _, warning := range leftovers.appendTo(nil, "kept %s that earlier runs wrote for items that are now deleted or different",
-		"output") {
+	j.warnFiles(leftovers, "kept %s that earlier runs wrote, but that a new run on these items would not", "output",
+		"leftovers", "to remove them: xargs -0 rm -f")
+}
+
+// warnFiles warns about files, unless there are none. It saves all their paths under listName, as the stdin of the hint's command.
+func (j *Journal) warnFiles(paths []string, format, noun, listName, hint string) {
+	var shown examples
+	var list []byte
+	for _, path := range paths {
+		if shown.add(path); !filepath.IsAbs(path) {
+			path = j.named.search.cwd + string(filepath.Separator) + path // Join would resolve .. without regard to links
+		}
+		list = append(append(list, path...), 0)
+	}
+	for _, warning := range shown.appendTo(nil, format, noun) {
 		j.opts.Warn(warning)
+		if file := filepath.Join(j.dir, listName); !j.opts.DryRun && j.named.search.cwd != "" && os.WriteFile(file, list, 0o600) == nil {
+			j.opts.Notify(hint + " <" + output.ShellQuote(file))
+		}
 	}
 }

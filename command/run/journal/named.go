@@ -1,8 +1,147 @@
 package journal
 
-import "slices"
+import (
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
 
-func (j *Journal) namedPaths(item int) []string {
+	"mvdan.cc/sh/v3/pattern"
+)
+
+// maxReread is the number of entries up to which a directory or glob is read again after each task. Larger ones are read once in a run,
+// because all items may share them.
+const maxReread = 64
+
+// namedSet is what a glob of Plan.Named stands for.
+type namedSet struct {
+	fileSet
+	several bool  // it is a directory or has wildcards, so its files are not read
+	stale   bool  // tasks may have changed it since it was listed
+	count   int64 // of its files
+	entries int   // that were visited, other than items
+}
+
+// namedFinder expands the globs of Plan.Named.
+type namedFinder struct {
+	search   *codeSearch
+	listings map[string][]string // of large directories
+	sets     map[string]namedSet // large ones
+	tooLarge examples
+}
+
+func (n *namedFinder) find(glob string) namedSet {
+	s, ok := n.sets[glob]
+	if ok {
+		return s
+	}
+	s.several = pattern.HasMeta(glob, 0)
+	var files []string
+	for _, match := range n.expand(glob, &s) {
+		switch info, err := os.Stat(match); {
+		case err != nil:
+		case info.IsDir():
+			s.several, files = true, n.addTree(files, n.search.clean(match), &s)
+		case info.Mode().IsRegular() && !s.several:
+			s.add(match, info)
+		case isInput(match):
+			files = append(files, match)
+		}
+	}
+	if s.entries > maxListed {
+		n.tooLarge.add(unescape(glob))
+	} else if len(files) > 0 {
+		s.fileSet = statFiles(files, false)
+	}
+	s.count = int64(len(s.files))
+	if s.several {
+		for _, f := range s.files {
+			s.stamp.Content = mix(s.stamp.Content, f.inode)
+		}
+		s.files = nil
+	}
+	if s.entries > maxReread || s.stale && !pattern.HasMeta(glob, 0) {
+		s.stale = true
+		n.sets[glob] = s
+	}
+	return s
+}
+
+func (s *namedSet) read(known stamp) stamp {
+	if s.several {
+		return s.stamp
+	}
+	return s.fileSet.read(known, false)
+}
+
+func unescape(glob string) string {
+	if !strings.Contains(glob, `\`) {
+		return glob
+	}
+	return escapedCharacter.ReplaceAllString(glob, "$1")
+}
+
+// expand returns the paths that a glob may match. Its cost does not grow with the names that lack its prefix.
+func (n *namedFinder) expand(glob string, s *namedSet) (matches []string) {
+	if !pattern.HasMeta(glob, 0) {
+		return []string{unescape(glob)}
+	}
+	dirs, base := path.Split(strings.TrimRight(glob, "/"))
+	prefix := base[:strings.IndexAny(base+"*", `*?[\`)]
+	base = strings.ReplaceAll(base, "[!", "[^")
+	for _, dir := range n.expand(dirs, s) {
+		names := n.list(filepath.Clean(dir), s)
+		for i, _ := slices.BinarySearch(names, prefix); i < len(names) && strings.HasPrefix(names[i], prefix); i++ {
+			if s.entries++; s.entries > maxListed {
+				return nil
+			}
+			if ok, _ := path.Match(base, names[i]); ok && (names[i][0] != '.' || prefix != "") { // an invalid glob matches nothing
+				matches = append(matches, filepath.Join(dir, names[i]))
+			}
+		}
+	}
+	return matches
+}
+
+// addTree adds the files below a directory, except for items and -o.
+func (n *namedFinder) addTree(files []string, dir string, s *namedSet) []string {
+	if dir != "." && !n.search.isListable(dir) { // such as the root
+		return files
+	}
+	for _, name := range n.list(dir, s) {
+		file := filepath.Join(dir, name)
+		if name[0] == '.' || slices.Contains(packageDirs, name) || n.search.isItem(file) || n.search.isOut(file) {
+			continue
+		}
+		if s.entries++; s.entries > maxListed { // this also ends cycles of links
+			break
+		}
+		if isDir(file) {
+			files = n.addTree(files, file, s)
+		} else if isInput(file) {
+			files = append(files, file)
+		}
+	}
+	return files
+}
+
+// list returns the sorted names in a directory.
+func (n *namedFinder) list(dir string, s *namedSet) []string {
+	names, ok := n.listings[dir]
+	if !ok {
+		entries, _ := os.ReadDir(dir) // tasks cannot read it either
+		for _, e := range entries {
+			names = append(names, e.Name())
+		}
+	}
+	if len(names) > maxReread {
+		n.listings[dir], s.stale = names, true
+	}
+	return names
+}
+
+func (j *Journal) namedGlobs(item int) []string {
 	if j.plan.Named == nil {
 		return nil
 	}
@@ -11,9 +150,9 @@ func (j *Journal) namedPaths(item int) []string {
 
 // stampNamed returns the state of the files that the command derives from an item.
 func (j *Journal) stampNamed(item int) (named []namedFile) {
-	for i, path := range j.namedPaths(item) {
-		if files := statFiles([]string{path}, false); len(files.files) > 0 {
-			named = append(named, namedFile{int64(i), files.changed > j.started, files.read(stamp{}, false)})
+	for i, glob := range j.namedGlobs(item) {
+		if s := j.named.find(glob); s.count > 0 || s.several {
+			named = append(named, namedFile{int64(i), s.count, s.stale || s.changed > j.started, s.read(stamp{})})
 		}
 	}
 	return named
@@ -21,22 +160,23 @@ func (j *Journal) stampNamed(item int) (named []namedFile) {
 
 // hasSameNamed compares the files that the command derives from an item with their state after its task, and refreshes their stamps.
 func (r *revision) hasSameNamed(m *member, item int) bool {
-	for i, path := range r.namedPaths(item) {
+	for i, glob := range r.namedGlobs(item) {
 		old := &namedFile{}
 		if k := slices.IndexFunc(m.Named, func(f namedFile) bool { return f.Index == int64(i) }); k >= 0 {
 			old = &m.Named[k]
 		}
-		files := statFiles([]string{path}, false)
-		now := files.read(old.Stamp, false)
+		s := r.named.find(glob)
+		now := s.read(old.Stamp)
 		switch {
-		case now.Content == old.Stamp.Content:
+		case now.Content == old.Stamp.Content, s.entries > maxListed:
 		case old.Written && m.Modified: // an output is not worth modifying the item twice
-		case old.Written && slices.ContainsFunc(r.earlier.Runs, func(p period) bool { return p.has(files.changed) }):
-			r.shared.add(path) // later tasks wrote to it too, as to a log
+		case old.Written && s.count >= old.Count && slices.ContainsFunc(r.earlier.Runs, func(p period) bool { return p.has(s.changed) }):
+			r.shared.add(unescape(glob)) // later tasks wrote to it too, as to a log
 		default:
+			r.derived.add(unescape(glob))
 			return false
 		}
-		old.Stamp = now
+		old.Stamp, old.Count = now, s.count
 	}
 	return true
 }

@@ -1,13 +1,17 @@
 package journal
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/zeebo/xxh3"
+)
 
 // maxUnlisted bounds the successes that are kept for items that the list no longer has, to about 100 MB.
 const maxUnlisted = 1 << 20
 
 // reviseAll decides which successes of the earlier run still count, and writes what is needed of them.
 func (r *revision) reviseAll() {
-	r.outputs = map[uint64]bool{}
+	r.outputs, r.voided = map[uint64]bool{}, map[uint64]bool{}
 	hasVoid := false
 	r.earlier.visit(func(name string) {
 		if r.opts.Mode != All { // a task that did not succeed may have written files too
@@ -18,11 +22,14 @@ func (r *revision) reviseAll() {
 			r.revise(s)
 		}
 	})
-	if !hasVoid || r.opts.Mode == All {
+	if !hasVoid {
 		return
 	}
 	r.earlier.visit(nil, func(s *success) {
 		if s.Void {
+			if r.opts.Mode == All {
+				s.Members = nil // whatever their tasks wrote is an item now
+			}
 			s.Outputs = slices.DeleteFunc(s.Outputs, func(path string) bool { return !r.isLeftover(path) })
 			r.void(s)
 		}
@@ -44,6 +51,7 @@ func (r *revision) revise(s *success) {
 		return
 	}
 	if r.opts.Mode == All {
+		r.void(&success{Outputs: s.Outputs})
 		return
 	}
 	r.outdated = r.outdated || s.Outdated
@@ -185,7 +193,12 @@ func (r *revision) keepUnlisted(s *success) {
 
 // void keeps the names of a success's outputs, and those of its unlisted items, which explain the files that their tasks wrote.
 func (r *revision) void(s *success) {
-	v := success{Void: true, Outputs: s.Outputs}
+	v := success{Void: true}
+	for _, name := range s.Outputs {
+		if hash := xxh3.HashString(name); !r.voided[hash] {
+			v.Outputs, r.voided[hash] = append(v.Outputs, name), true
+		}
+	}
 	for _, m := range s.Members {
 		if r.plan.Files && r.find(m.Name, 0) < 0 {
 			v.Members = append(v.Members, member{Name: m.Name})

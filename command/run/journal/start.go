@@ -33,8 +33,10 @@ type Plan struct {
 	Name func(item int) string
 	// Paths returns the local files that an item consists of. Those that do not exist are ignored.
 	Paths func(item int) []string
-	// Named returns the paths that the command derives from an item. It may be nil.
+	// Named returns the paths that the command derives from an item, as globs. It may be nil.
 	Named func(item int) []string
+	// WorkDir has the words, such as * and ., by which the command reads the working directory.
+	WorkDir []string
 	// Range returns the items of a unit.
 	Range func(unit int) (first, end int)
 	// Key returns what else the command line of a unit depends on, such as its number or {out}. Mostly that is "".
@@ -115,10 +117,11 @@ type revision struct {
 	changed string       // how the code has changed, if it has
 	out     *bufio.Writer
 
-	unlisted                   int
-	outdated, hasLeftovers     bool
-	lostStdout, cannotRunAgain examples
-	overwritten, shared        examples
+	unlisted                     int
+	outdated, hasLeftovers       bool
+	lostStdout, cannotRunAgain   examples
+	overwritten, shared, derived examples
+	voided                       map[uint64]bool // hashes of the outputs of void successes
 }
 
 type indexEntry struct {
@@ -149,7 +152,7 @@ func (r *revision) skipUnknown() error {
 	known := make([]bool, r.plan.Items)
 	lost := map[uint64]int{} // by the hash of a name that the list no longer has: how many such items had no success
 	r.earlier.visit(func(name string) {
-		if !r.plan.Files && r.find(name, 0) < 0 { // Amend has reported deleted files
+		if r.find(name, 0) < 0 {
 			lost[xxh3.HashString(name)]++
 		}
 		for repeat, i := int64(1), r.find(name, 0); i >= 0 && !known[i]; repeat++ {
@@ -170,11 +173,17 @@ func (r *revision) skipUnknown() error {
 	case isCut && hasNew:
 		r.notes = append(r.notes, "the input or the size of its pieces has changed, so all new pieces run")
 		return nil
-	case len(lost) > 0 && hasNew:
+	case len(lost) > 0 && hasNew && !r.plan.Files:
 		r.notes = append(r.notes, "items that did not succeed have changed or are gone, so all new items run")
 		return nil
 	case len(lost) > 0:
-		return sheaf.Invalid.Errorf("-only-failed: the list lacks %s that the earlier run did not finish", output.Count(len(lost), "item")).
+		var missing examples
+		r.earlier.visit(func(name string) {
+			if lost[xxh3.HashString(name)] > 0 {
+				missing.add(name)
+			}
+		}, nil)
+		return sheaf.Invalid.New(missing.appendTo(nil, "-only-failed: the list lacks %s that the earlier run did not finish", "item")[0]).
 			WithHint("use the same items as before, or -resume to continue without them")
 	case hasNew && !slices.Contains(known, true):
 		return noEarlierRun()
@@ -304,32 +313,38 @@ func (r *revision) report() {
 	r.opts.Notify(line)
 	r.notes = r.lostStdout.appendTo(r.notes, "repeating %s whose stdout was not kept (the limit is 1 GiB per run)", "task")
 	r.notes = r.overwritten.appendTo(r.notes, "repeating %s whose output has changed since", "task")
+	r.notes = r.derived.appendTo(r.notes, "repeating %s whose other files have changed", "item")
 	r.notes = r.shared.appendTo(r.notes, ignoredFormat, "file")
+	r.notes = r.named.tooLarge.appendTo(r.notes, tooLargeFormat, "path")
 	for _, note := range r.notes {
 		r.opts.Notify(note)
 	}
 	r.NoteModified()
 	r.warnings = r.cannotRunAgain.appendTo(r.warnings, "cannot repeat %s that tasks deleted", "item")
-	suspects := r.suspects()
-	r.warnings = suspects.appendTo(r.warnings, "repeating %s that changed during the earlier run; tasks that did not finish may "+
-		"have modified them", "item")
 	for _, warning := range r.warnings {
 		r.opts.Warn(warning)
 	}
+	r.warnFiles(r.suspects(), "repeating %s that changed during the earlier run; tasks that did not finish may have modified them", "item",
+		"modified", "to list them: xargs -0 ls -d")
 }
 
 // suspects returns the items without a success that were modified during the earlier run. Nobody knows whether their tasks were complete.
-func (r *revision) suspects() (found examples) {
-	if !r.plan.Files || r.earlier.file == nil {
-		return found
+func (r *revision) suspects() (found []string) {
+	if r.plan.PieceBytes > 0 || r.earlier.file == nil {
+		return nil
 	}
 	last := r.earlier.Runs[len(r.earlier.Runs)-1]
 	r.earlier.visit(func(name string) {
-		if i := r.find(name, 0); i >= 0 && !r.seen[i] && last.has(statFiles([]string{name}, false).changed) {
-			found.add(name)
+		if i := r.find(name, 0); i >= 0 && !r.seen[i] {
+			for _, path := range r.plan.Paths(i) {
+				if last.has(statFiles([]string{path}, r.plan.Files).changed) {
+					found = append(found, path)
+				}
+			}
 		}
 	}, nil)
-	return found
+	slices.Sort(found)
+	return slices.Compact(found)
 }
 
 // FinishedTasks returns the number of tasks that the items which are done have had.

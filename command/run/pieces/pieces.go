@@ -6,6 +6,7 @@ package pieces
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -17,6 +18,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/items"
+	"github.com/sheaf-run/agent/command/run/outdir"
 	"github.com/sheaf-run/agent/data/dialect"
 	"github.com/sheaf-run/agent/data/records"
 	"github.com/sheaf-run/agent/internal/launcher"
@@ -60,6 +62,7 @@ type Set struct {
 	list    *items.List
 	files   []*file
 	pieces  []*sheaf.Piece // by item
+	temp    *outdir.Dir    // has dir; the next run removes that of a killed one
 	dir     string         // for the files of {}; "" with Pipe
 }
 
@@ -72,7 +75,7 @@ func Cut(ctx context.Context, list *items.List, o Options) (*Set, error) {
 	return s, nil
 }
 
-func (s *Set) cut(ctx context.Context) (err error) {
+func (s *Set) cut(ctx context.Context) error {
 	if err := s.addFiles(ctx); err != nil {
 		return err
 	}
@@ -82,12 +85,14 @@ func (s *Set) cut(ctx context.Context) (err error) {
 		return err
 	}
 	if !s.options.Pipe {
-		if s.dir, err = os.MkdirTemp("", "sheaf-pieces-"); err != nil {
+		if _, err := os.Stat(os.TempDir()); err != nil {
 			return tempError(err)
 		}
-		if s.dir, err = filepath.Abs(s.dir); err != nil {
-			return err
+		s.temp = outdir.New(os.TempDir())
+		if err := s.temp.Open(); err != nil {
+			return tempError(err)
 		}
+		s.dir = s.temp.Hidden("pieces")
 	}
 	return s.listPieces(maxBytes)
 }
@@ -277,8 +282,14 @@ func (s *Set) Close() error {
 	for item := range s.pieces {
 		s.Finish(item)
 	}
-	if err := os.Remove(s.dir); err != nil {
-		return fmt.Errorf("the command wrote files next to its temporary pieces, in %s", s.dir)
+	if err := os.Remove(s.dir); err == nil || errors.Is(err, os.ErrNotExist) {
+		return s.temp.Close()
 	}
-	return nil
+	kept := filepath.Join(os.TempDir(), "sheaf-pieces-"+rand.Text())
+	if os.Rename(s.dir, kept) != nil {
+		kept = s.dir
+	} else {
+		_ = s.temp.Close() // the next run removes it
+	}
+	return fmt.Errorf("the command wrote files next to its temporary pieces, in %s", kept)
 }

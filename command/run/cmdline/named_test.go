@@ -1,0 +1,43 @@
+package cmdline
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"mvdan.cc/sh/v3/pattern"
+)
+
+func TestWorkDirWords(t *testing.T) {
+	for script, want := range map[string]string{
+		"cat * {}": "*", "for f in ./*.*; do diff $f {}; done": "./*.*", "grep -rn {} .": ".", "tar czf {}.tgz .": ".",
+		"jq . {}": "", `expr {} '*' 2 \* $((2 * 3))`: "", "tar xf {} -C .": "", "grep . {}": "", "case {} in *) ;; esac": "",
+	} {
+		c, err := parse(t, table("1", "a"), script)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := strings.Join(c.WorkDirWords(), " "); got != want {
+			t.Errorf("%s: got %q, want %q", script, got, want)
+		}
+	}
+}
+
+// FuzzNamedPaths checks that all members have equally many paths, and that a value never makes one a glob.
+func FuzzNamedPaths(f *testing.F) {
+	for _, script := range []string{`cat {.}_*.txt "{//}/conf" >{}.log`, `x="$(cat ~/{/.}.{a,b})" y {}_$i`, `cat ) '{}`, `ls {}[ \{}`} {
+		f.Add(script)
+	}
+	f.Fuzz(func(t *testing.T, script string) {
+		c, err := parse(t, table("1", "d/a.x", `d*/[a]?\.x`), "tool", script)
+		if err != nil {
+			return
+		}
+		plain, special := c.NamedPaths()(0), c.NamedPaths()(1)
+		if !strings.ContainsAny(script, `\[$`) &&
+			!slices.EqualFunc(plain, special, func(a, b string) bool { return pattern.HasMeta(a, 0) == pattern.HasMeta(b, 0) }) ||
+			len(plain) != len(special) {
+			t.Errorf("%q: got %q, want the same globs as in %q", script, special, plain)
+		}
+	})
+}
