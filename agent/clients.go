@@ -155,6 +155,9 @@ func (a *Agent) clientConfig(i int, name, address string, dialer wire.Dialer) (c
 		}
 	}
 	conf.KeepDrivers, conf.Shell = a.opts.Job != nil, a.opts.Shell
+	if dir, err := os.UserCacheDir(); err == nil && filepath.IsAbs(dir) && a.opts.Job != nil { // environments outlive a local run
+		conf.SetupDir = filepath.Join(dir, "sheaf", "setup")
+	}
 	if job := a.opts.Job; job != nil && job.Parallelism != nil && a.opts.MoreJobs == nil {
 		conf.MaxConcurrent = job.Parallelism.Constant
 	}

@@ -270,7 +270,7 @@ func (c *Client) Run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	keys := &datatoken.Keys{}
+	keys, environments := &datatoken.Keys{}, c.environments(fp.Attributes)
 	w := worker.New(worker.Config{
 		Node: sandbox.Node{NodeID: c.id, NodeName: c.cfg.Name, Region: c.cfg.Region, Datacenter: c.cfg.Datacenter,
 			Attributes: fp.Attributes},
@@ -279,6 +279,7 @@ func (c *Client) Run(ctx context.Context) (err error) {
 		DriverDir: filepath.Join(c.dir, "drivers"),
 		Store:     st, Checkpoint: c.checkpoint, Spaces: spaces, Secrets: secret.NewFiles(string(c.id)), Sources: sources,
 		Destinations: c.publishConfig(throttle), TempDir: c.scratchDir(), PrefetchBytes: c.cfg.CacheBytes / 4,
+		Environments: environments, SetupHost: c.setupHost(),
 		CachedBytes: fileCache.BytesByOrigin,
 		Paused:      throttle.Paused,
 		Peer:        peers.node, PeerAt: peers.atAddress, Keys: keys, Logger: c.cfg.Logger,
@@ -341,7 +342,7 @@ func (c *Client) Run(ctx context.Context) (err error) {
 		})
 		return nil
 	})
-	gc := c.newDiskGC(st, fileCache, w)
+	gc := c.newDiskGC(st, fileCache, environments, w)
 	g.Go(func() error {
 		_ = gc.Run(ctx) // ends only with ctx
 		return nil

@@ -92,8 +92,10 @@ type Config struct {
 	Web         []https.Host // readable by jobs; tried in this order
 	Gateways    []string     // URLs of IPFS gateways, readable by jobs; tried in this order
 
-	// CacheBytes bounds the cache of files fetched from elsewhere; 0 is DefaultCache.
+	// CacheBytes bounds the cache of files fetched from elsewhere, and separately the environments of setups; 0 is DefaultCache.
 	CacheBytes int64
+	// SetupDir, if set, has the environments of setups instead of DataDir. Clients of one user may share it.
+	SetupDir string
 
 	// DiskLimits sets how full the disk of DataDir may get before the client frees space; zero fields are DefaultDiskLimits.
 	// GCInterval is the interval between checks; 0 is DefaultGCInterval.

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/client/diskgc"
+	"github.com/sheaf-run/agent/client/setup"
 	"github.com/sheaf-run/agent/client/worker"
 	"github.com/sheaf-run/agent/data/cache"
 	"github.com/sheaf-run/agent/data/output/store"
@@ -12,17 +13,22 @@ import (
 )
 
 // newDiskGC returns the garbage collector for the data directory's disk. fileCache may be nil.
-func (c *Client) newDiskGC(st *store.Store, fileCache *cache.Cache, w *worker.Worker) *diskgc.Collector {
+func (c *Client) newDiskGC(st *store.Store, fileCache *cache.Cache, environments *setup.Store, w *worker.Worker) *diskgc.Collector {
 	k := &diskgc.Collector{
 		Limits: c.cfg.DiskLimits, Interval: c.cfg.GCInterval, Logger: c.cfg.Logger,
 		Measure: func() (diskgc.Usage, error) { return diskgc.Measure(c.dir) },
 		Shrink: func(ctx context.Context, bytes int64) (int64, error) {
 			freed, err := st.DropFailed(ctx, time.Time{}, bytes)
-			if err != nil || freed >= bytes || fileCache == nil {
+			if err == nil && freed < bytes && fileCache != nil {
+				var fetched int64
+				fetched, err = fileCache.Shrink(bytes - freed)
+				freed += fetched
+			}
+			if err != nil || freed >= bytes || c.cfg.SetupDir != "" { // that may be on another disk
 				return freed, err
 			}
-			fetched, err := fileCache.Shrink(bytes - freed)
-			return freed + fetched, err
+			built, err := environments.Shrink(bytes - freed)
+			return freed + built, err
 		},
 		Sizes: func(ctx context.Context) ([]diskgc.RunUsage, error) { return runSizes(ctx, st) },
 		RequestDeletion: func(bytes, files int64, runs []diskgc.RunUsage) {

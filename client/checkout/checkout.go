@@ -116,6 +116,9 @@ func describe(req *checkout.Request, own *sheaf.Shard) (*checkout.Manifest, erro
 	for _, f := range job.Task.Files {
 		m.Files = append(m.Files, f.Path)
 	}
+	if s := job.Task.Setup; s != nil {
+		m.Setup = s.Command
+	}
 	return m, nil
 }
 

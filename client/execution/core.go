@@ -277,6 +277,9 @@ func (c *Core) RunEnd(id sheaf.RunID, deleted bool, now time.Time) {
 	c.forget(r)
 }
 
+// Finished reports whether the run has ended.
+func (r *Run) Finished() bool { return r.finished }
+
 // Deleted reports whether the run's data is no longer wanted.
 func (r *Run) Deleted() bool { return r.deleted }
 

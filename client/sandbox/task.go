@@ -122,7 +122,7 @@ func Compile(run sheaf.RunID, job *sheaf.Job, n int, node Node) (*Task, error) {
 			vars[name] = v
 		}
 	}
-	if _, set := vars[noBytecode]; !set && len(job.Task.Files) > 0 {
+	if _, set := vars[noBytecode]; !set && len(job.Task.WorkingFiles()) > 0 {
 		vars[noBytecode] = "1"
 	}
 	if slices.Contains(job.Compat, "bacalhau") {

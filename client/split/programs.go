@@ -20,6 +20,7 @@ import (
 
 	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/data/source"
+	"github.com/sheaf-run/agent/internal/launcher"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -38,8 +39,6 @@ const (
 	maxProgramWarnings = 5
 	// untrackedWarning is the format of the warning about a path that is not compared.
 	untrackedWarning = "reuse does not notice changes to %q; if the task reads it, make it an input or a file of the job"
-	// defaultPath is the driver's PATH for a task that sets none.
-	defaultPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 	// wordCharacter matches a character that does not end a path in a shell or an option.
 	wordCharacter = "[^ \t\r\n;|&()<>'\"`=:,!]"
 )
@@ -110,7 +109,7 @@ func (p *programScanner) find(ctx context.Context) error {
 	t := &p.job.Task
 	search, set := p.lookupEnv("PATH")
 	if !set {
-		search = defaultPath
+		search = launcher.DefaultPath
 	}
 	p.path = absoluteDirs(search)
 	modules, _ := p.lookupEnv("PYTHONPATH")

@@ -140,6 +140,9 @@ func (w *Worker) start(x *execution.Execution) {
 	if len(d.files) > 0 {
 		s.Mounts = append(slices.Clip(s.Mounts), d.files...)
 	}
+	if d.environment != nil {
+		d.environment.Apply(s, w.cfg.SetupHost.TaskPath)
+	}
 	res := d.job.Task.Resources.Limits()
 	s.CpuMhz, s.MemoryBytes, s.Pids, s.Network = int64(res.CPU), int64(res.Memory), int64(res.Pids), d.job.Task.Network
 	if len(x.Devices) > 0 {

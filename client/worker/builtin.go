@@ -19,7 +19,8 @@ func (w *Worker) startBuiltin(x *execution.Execution) {
 	ctx, cancel := context.WithCancel(w.ctx)
 	x.Data = &builtin{cancel: cancel}
 	d := runState(x.Run)
-	if x.Kind == wire.Kind_KIND_SPLIT && d.job.Reuse && d.spec.GetImageDigest() == "" && !w.core.Ready(x.Run) {
+	// A task with a setup has no image, and its environment is not needed if everything is reused.
+	if x.Kind == wire.Kind_KIND_SPLIT && d.job.Reuse && d.job.Task.Setup == nil && d.spec.GetImageDigest() == "" && !w.core.Ready(x.Run) {
 		d.digestWaiters = append(d.digestWaiters, func(err error) {
 			if err != nil {
 				cancel()

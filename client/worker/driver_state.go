@@ -146,6 +146,7 @@ func (w *Worker) streamEnded(e *driverState, end driver.StreamEnd) {
 	}
 	e.phase = driverClosed
 	w.unprepare(e)
+	w.loseBuilds(e)
 	if w.ctx.Err() != nil {
 		return
 	}

@@ -57,6 +57,7 @@ func (w *Worker) handleEvent(ev *driverpb.Event) {
 func (w *Worker) handleLog(l *driverpb.Log) {
 	x := w.core.Find(l.GetExecution())
 	if x == nil || x.Phase != execution.Running {
+		w.buildLog(l)
 		return
 	}
 	t := ensureTask(x)
@@ -90,6 +91,7 @@ func storeKey(partition, attempt uint32) store.Key {
 func (w *Worker) handleExit(ev *driverpb.Exited) {
 	x := w.core.Find(ev.GetExecution())
 	if x == nil || x.Phase != execution.Running || x.Exited {
+		w.buildExited(ev)
 		return
 	}
 	if ev.GetLeftFiles() {

@@ -13,6 +13,7 @@ import (
 	"github.com/sheaf-run/agent/client/execution"
 	"github.com/sheaf-run/agent/client/sandbox"
 	"github.com/sheaf-run/agent/client/secret"
+	"github.com/sheaf-run/agent/client/setup"
 	"github.com/sheaf-run/agent/data/output/store"
 	"github.com/sheaf-run/agent/drivers"
 	"github.com/sheaf-run/agent/drivers/driverpb"
@@ -41,11 +42,12 @@ type runData struct {
 	prepareCalls   int           // number of prepare calls; only the response to the latest counts
 	crashes        int
 	specSaved      bool
-	poolKey        string            // executions with the same value may run in one sandbox in turn; "" if each has its own
-	secrets        secrets           // from the last preparation
-	files          []*driverpb.Mount // the job's, in the working directory; from the last preparation
-	readingSecrets bool              // its secrets are being read to mask logs
-	reduce         bool              // the run is the reduce of a run
+	poolKey        string             // executions with the same value may run in one sandbox in turn; "" if each has its own
+	secrets        secrets            // from the last preparation
+	files          []*driverpb.Mount  // the job's, in the working directory; from the last preparation
+	environment    *setup.Environment // from the last preparation; nil without a setup
+	readingSecrets bool               // its secrets are being read to mask logs
+	reduce         bool               // the run is the reduce of a run
 }
 
 func runState(r *execution.Run) *runData { return r.Data.(*runData) }
@@ -154,6 +156,10 @@ func (w *Worker) prepare(r *execution.Run) {
 		if err == nil {
 			files, err = w.cfg.Spaces.WriteFiles(r.ID, job.Task.Files)
 		}
+		var environment *setup.Environment
+		if err == nil {
+			environment, err = w.acquireEnvironment(ctx, r, job, files)
+		}
 		var resp *driverpb.PrepareResponse
 		if err == nil {
 			req.RegistryCredentials = loaded.set.Registry(&job.Task)
@@ -162,13 +168,18 @@ func (w *Worker) prepare(r *execution.Run) {
 		err = loaded.maskError(err)
 		w.post(func() {
 			if call != d.prepareCalls {
+				environment.Release()
 				return // the driver's process has ended since, and the handle with it
 			}
 			if loaded.set != nil {
 				d.secrets = loaded
 			}
 			if files != nil {
-				d.files = files
+				d.files = workingFiles(&job.Task, files)
+			}
+			if environment != nil {
+				d.environment.Release()
+				d.environment = environment
 			}
 			d.preparing = false
 			w.prepared(r, resp, err)
@@ -196,6 +207,10 @@ func (w *Worker) fetchAndPrepare(ctx context.Context, e *driverState, job *sheaf
 func (w *Worker) prepared(r *execution.Run, resp *driverpb.PrepareResponse, err error) {
 	d := runState(r)
 	if w.ctx.Err() != nil {
+		return
+	}
+	if errors.Is(err, context.Canceled) && r.Finished() { // the node is not at fault
+		w.core.PrepareFailed(r)
 		return
 	}
 	if err != nil && driver.Crashed(err) {
@@ -257,6 +272,8 @@ func (w *Worker) forget(r *execution.Run) {
 	d := runState(r)
 	d.inputs.close()
 	d.inputs = nil
+	d.environment.Release()
+	d.environment = nil
 	w.reader.Forget(r.ID)
 	w.forgetSpaces(r.BaseID())
 	if len(d.job.Task.Files) > 0 {

@@ -101,7 +101,7 @@ func (w *Worker) collect(x *execution.Execution) {
 	t := ensureTask(x)
 	d := runState(x.Run)
 	wanted := x.Result.KeepsOutput() && x.Stop != execution.StopKilled
-	limit, files, keeps := int64(d.job.Task.Resources.Limits().Disk), d.job.Task.Files, keepsFailed(x)
+	limit, files, keeps := int64(d.job.Task.Resources.Limits().Disk), d.job.Task.WorkingFiles(), keepsFailed(x)
 	ctx := w.ctx
 	w.goDisk(func() {
 		h := collectResult{}

@@ -22,6 +22,7 @@ import (
 	"github.com/sheaf-run/agent/client/sandbox"
 	"github.com/sheaf-run/agent/client/secret"
 	"github.com/sheaf-run/agent/client/session"
+	"github.com/sheaf-run/agent/client/setup"
 	"github.com/sheaf-run/agent/data/output/store"
 	"github.com/sheaf-run/agent/data/publish"
 	"github.com/sheaf-run/agent/data/source"
@@ -67,6 +68,8 @@ type Config struct {
 	Checkpoint   *checkpoint.File
 	Spaces       *sandbox.Root
 	Secrets      *secret.Files
+	Environments *setup.Store
+	SetupHost    setup.Host
 	Sources      source.Config
 	Destinations publish.Config
 	TempDir      string // for spools
@@ -114,6 +117,8 @@ type Worker struct {
 	fx           execution.Effects
 	now          time.Time
 	driverStates map[string]*driverState
+	builds       map[string]*build                      // by execution
+	setupCancels map[*context.CancelFunc]*execution.Run // of the runs that wait for an environment
 	upstream     upstream
 	diskWatch    diskWatch
 	orphans      orphanSet
@@ -138,7 +143,7 @@ func New(cfg Config) *Worker {
 		transfers: make(chan struct{}, maxTransfers), searches: make(chan struct{}, 1),
 		core: execution.New(execution.NewAccountant(execution.NewNeed(cfg.Resources), cfg.Slots).
 			WithMaxConcurrent(cfg.MaxConcurrent)),
-		driverStates: map[string]*driverState{},
+		driverStates: map[string]*driverState{}, builds: map[string]*build{}, setupCancels: map[*context.CancelFunc]*execution.Run{},
 	}
 	w.core.SetPrefetchLimit(cfg.PrefetchBytes)
 	w.setDevices(cfg.Devices)
@@ -277,6 +282,7 @@ func (w *Worker) drain(limit int) {
 
 func (w *Worker) tick() {
 	w.core.Tick(w.now, func(r *execution.Run) time.Duration { return runState(r).grace() })
+	w.cancelSetups()
 	w.suspendIdle()
 	w.checkHealth()
 	w.sendDeleted()

@@ -11,6 +11,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/internal/checkout"
+	"github.com/sheaf-run/agent/internal/launcher"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -96,7 +97,10 @@ func inTree(p string) string { return `"$dir"/` + output.ShellQuote(checkout.Roo
 
 func (s *script) exec() {
 	s.linef(`root=$dir/%s work=$dir/%s`, checkout.RootDir, checkout.WorkDir)
-	options := []string{`env -i PATH=` + defaultPath + ` HOME="${HOME:-$dir}" TMPDIR="${TMPDIR:-/tmp}"`}
+	if s.Setup != "" {
+		s.linef(buildEnvironment, output.ShellQuote(s.Setup))
+	}
+	options := []string{`env -i PATH=` + launcher.DefaultPath + ` HOME="${HOME:-$dir}" TMPDIR="${TMPDIR:-/tmp}"`}
 	if dir := s.Config.WorkDir; dir != "" {
 		s.linef("# The task ran in place. On other machines, work/ has the files that it names.")
 		s.linef(`if [ -d %s ]; then work=%[1]s; fi`, word(dir))
@@ -108,14 +112,26 @@ func (s *script) exec() {
 	}
 	s.linef(`cd "$work"`)
 	task := words(slices.Concat([][]byte{s.Config.Program}, s.Config.Args)...)
-	if bytes.ContainsRune(s.Config.Program, '=') { // env would take it for a variable
+	if s.Setup != "" {
+		options, task = append(options, `SHEAF_SETUP_DIR="$dir/setup"`), append([]string{enterEnvironment}, task...)
+	} else if bytes.ContainsRune(s.Config.Program, '=') { // env would take it for a variable
 		task = append([]string{`/bin/sh -c 'exec "$@"' sh`}, task...)
 	}
 	s.command(append(options, s.variables("")...), task)
 }
 
-// defaultPath is the PATH that the exec driver sets.
-const defaultPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+// buildEnvironment runs a setup at the first use of the checkout.
+const buildEnvironment = `if [ ! -e "$dir/setup.built" ]; then
+  rm -rf "$dir/setup"; mkdir "$dir/setup"
+  (cd "$work"; SHEAF_SETUP_DIR=$dir/setup sh -ec %s </dev/null >&2)
+  : >"$dir/setup.built"
+fi`
+
+// enterEnvironment runs its arguments in the environment that a setup has built.
+const enterEnvironment = `/bin/sh -c 'if [ -f "$SHEAF_SETUP_DIR/sheaf.env" ]; then
+    while IFS= read -r v; do case $v in ""|"#"*) ;; *) printenv "${v%%=*}" >/dev/null || export "$v" ;; esac
+    done <"$SHEAF_SETUP_DIR/sheaf.env"
+  fi; PATH=$SHEAF_SETUP_DIR/bin:$PATH; exec "$@"' sh`
 
 // enterNamespace restarts the script in a mount namespace. mirror shows the entries of a host's directory in the task's view, except
 // those that the view already has.

@@ -7,10 +7,9 @@ import (
 	"slices"
 	"strings"
 	"sync"
-)
 
-// defaultPath is the PATH if a task's environment has none.
-const defaultPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+	"github.com/sheaf-run/agent/internal/launcher"
+)
 
 // environment returns the program's environment: the given variables, and the defaults that are missing there.
 func environment(taskEnv, defaults []string) (env []string, path string) {
@@ -21,7 +20,7 @@ func environment(taskEnv, defaults []string) (env []string, path string) {
 			env = append(env, v)
 		}
 	}
-	return env, cmp.Or(getenv(env, "PATH"), defaultPath)
+	return env, cmp.Or(getenv(env, "PATH"), launcher.DefaultPath)
 }
 
 // getenv returns the value of a variable, or "".
@@ -55,7 +54,7 @@ func defaultEnv(tmp string) []string {
 	if home == "" {
 		home = cmp.Or(tmp, "/tmp")
 	}
-	list := []string{"PATH=" + defaultPath, "HOME=" + home}
+	list := []string{"PATH=" + launcher.DefaultPath, "HOME=" + home}
 	if tmp != "" {
 		list = append(list, "TMPDIR="+tmp)
 	}

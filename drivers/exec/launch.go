@@ -214,7 +214,7 @@ func (t *slot) start(e *execution, feed *feeder) (*child, error) {
 
 // beforeAttempt calls the caller's hook, if there is one.
 func beforeAttempt(shell *launcher.Shell, env []string) error {
-	if shell == nil || shell.BeforeAttempt == nil {
+	if shell == nil || shell.BeforeAttempt == nil || isSetup(env) {
 		return nil
 	}
 	partition, err := partitionIndex(env)
@@ -222,6 +222,11 @@ func beforeAttempt(shell *launcher.Shell, env []string) error {
 		return err
 	}
 	return shell.BeforeAttempt(partition)
+}
+
+// isSetup reports whether an execution with these variables builds an environment, and so has no partition.
+func isSetup(env []string) bool {
+	return getenv(env, "SHEAF_PARTITION_INDEX") == "" && getenv(env, "SHEAF_SETUP_DIR") != ""
 }
 
 func partitionIndex(env []string) (int, error) {

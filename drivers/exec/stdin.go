@@ -32,7 +32,7 @@ func openStdin(shell *launcher.Shell, start *driverpb.Start) (launcher.FileRange
 		return launcher.FileRange{File: file, Header: in.GetHeader(), Offset: in.GetOffset(), Length: in.GetLength(), Release: file.Close},
 			err
 	}
-	if shell == nil || shell.OpenStdin == nil {
+	if shell == nil || shell.OpenStdin == nil || isSetup(start.GetEnv()) {
 		return launcher.FileRange{}, nil
 	}
 	partition, err := partitionIndex(start.GetEnv())

@@ -40,6 +40,7 @@ type Manifest struct {
 	Secrets []sheaf.TaskSecret `json:"secrets,omitempty"` // without their values
 	Files   []string           `json:"files,omitempty"`   // in WorkDir
 	Stdin   []byte             `json:"stdin,omitempty"`   // a path in the tree
+	Setup   string             `json:"setup,omitempty"`   // its command
 
 	Mounts        []Mount `json:"mounts,omitempty"`
 	WorkDirOutput bool    `json:"work_dir_output,omitempty"` // the working directory is an output

@@ -2,6 +2,9 @@ package launcher
 
 import "os"
 
+// DefaultPath is the PATH of exec tasks that neither set nor inherit one.
+const DefaultPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+
 // Shell makes the exec tasks of a local agent behave like commands of its caller's shell. They are children of the agent's
 // process, so they also have its umask, resource limits and priority.
 type Shell struct {
@@ -14,6 +17,8 @@ type Shell struct {
 	Cores int
 	// BeforeAttempt, if set, is called before each attempt starts, concurrently for several tasks. An error fails the attempt.
 	BeforeAttempt func(partition int) error
+	// OnSetup, if set, is called when an environment has to be built.
+	OnSetup func()
 	// OpenStdin, if set, returns the stdin of an attempt. It is called like BeforeAttempt.
 	OpenStdin func(partition int) (FileRange, error)
 }

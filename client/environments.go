@@ -1,0 +1,30 @@
+package client
+
+import (
+	"cmp"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/sheaf-run/agent/client/setup"
+	"github.com/sheaf-run/agent/internal/launcher"
+)
+
+// environments returns the store of what setups build, for a node with these attributes.
+func (c *Client) environments(attributes map[string]string) *setup.Store {
+	return &setup.Store{Dir: cmp.Or(c.cfg.SetupDir, filepath.Join(c.dir, "setup")), MaxBytes: c.cfg.CacheBytes, Logger: c.cfg.Logger,
+		Platform: attributes["cpu.arch"] + " " + attributes["os.distribution"] + " " + attributes["os.version"]}
+}
+
+func (c *Client) setupHost() setup.Host {
+	h := setup.Host{Environ: os.Environ(), TaskPath: launcher.DefaultPath, SharesCache: c.cfg.SetupDir != ""}
+	if shell := c.cfg.Shell; shell != nil {
+		h.OnBuild = shell.OnSetup
+		for _, v := range shell.Env {
+			if path, ok := strings.CutPrefix(v, "PATH="); ok && path != "" {
+				h.TaskPath = path
+			}
+		}
+	}
+	return h
+}

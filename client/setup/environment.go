@@ -1,0 +1,107 @@
+package setup
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/sheaf-run/agent/drivers/driverpb"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+const (
+	// variablesFile is the file of an environment that has variables for its tasks.
+	variablesFile = "sheaf.env"
+	// maxVariableBytes limits that file to half of what the kernel allows for one variable.
+	maxVariableBytes = 64 << 10
+)
+
+// Environment is a built environment. It is not evicted until it is released.
+type Environment struct {
+	Dir       string
+	mount     *driverpb.Mount
+	variables []string // NAME=value
+	lock      *os.File
+}
+
+func newEnvironment(dir string, lock *os.File) (*Environment, error) {
+	variables, err := readVariables(dir)
+	if err != nil {
+		return nil, err
+	}
+	touch(lock)
+	return &Environment{Dir: dir, mount: &driverpb.Mount{Source: dir, Target: dir, ReadOnly: true}, variables: variables, lock: lock}, nil
+}
+
+func touch(lock *os.File) {
+	now := time.Now()
+	_ = os.Chtimes(lock.Name(), now, now) // it only decides the order of eviction
+}
+
+// readVariables reads the variables that a setup has left for its tasks. Of those with one name, the last counts.
+func readVariables(dir string) (variables []string, err error) {
+	f, err := os.OpenFile(filepath.Join(dir, variablesFile), os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	defer func() { _ = f.Close() }() // read-only
+	data, err := io.ReadAll(io.LimitReader(f, maxVariableBytes+1))
+	if err != nil {
+		return nil, err
+	}
+	if len(data) > maxVariableBytes {
+		return nil, fmt.Errorf("%s is larger than the limit of %d KiB", variablesFile, maxVariableBytes>>10)
+	}
+	for i, line := range strings.Split(string(data), "\n") {
+		if line = strings.TrimSuffix(line, "\r"); line == "" || line[0] == '#' {
+			continue
+		}
+		name, _, ok := strings.Cut(line, "=")
+		switch {
+		case !ok || name == "" || strings.ContainsAny(name, " \t") || strings.Contains(line, "\x00"):
+			return nil, fmt.Errorf("%s:%d: the line is not NAME=value", variablesFile, i+1)
+		case name == "PATH" || strings.HasPrefix(name, "SHEAF_"):
+			return nil, fmt.Errorf("%s:%d: Sheaf sets %s itself; link programs into $%s/bin",
+				variablesFile, i+1, name, sheaf.SetupDirVariable)
+		}
+		variables = append(slices.DeleteFunc(variables, hasName(name)), line)
+	}
+	return variables, nil
+}
+
+func hasName(name string) func(variable string) bool {
+	return func(v string) bool { return len(v) > len(name) && v[len(name)] == '=' && v[:len(name)] == name }
+}
+
+// Apply gives the environment to an execution. path is its PATH, unless it has its own.
+func (e *Environment) Apply(s *driverpb.Start, path string) {
+	if i := slices.IndexFunc(s.Env, hasName("PATH")); i >= 0 {
+		path = s.Env[i][len("PATH="):]
+	}
+	s.Env = slices.DeleteFunc(slices.DeleteFunc(s.Env, hasName("PATH")), hasName(sheaf.SetupDirVariable))
+	for _, v := range e.variables {
+		if !slices.ContainsFunc(s.Env, hasName(v[:strings.IndexByte(v, '=')])) {
+			s.Env = append(s.Env, v)
+		}
+	}
+	s.Env = append(s.Env, "PATH="+e.Dir+"/bin:"+path, sheaf.SetupDirVariable+"="+e.Dir)
+	slices.Sort(s.Env)
+	s.Mounts = append(slices.Clip(s.Mounts), e.mount)
+}
+
+// Release allows the eviction of an environment, which may be nil.
+func (e *Environment) Release() {
+	if e != nil {
+		touch(e.lock)
+		_ = e.lock.Close() // nothing was written
+	}
+}

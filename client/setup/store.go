@@ -1,0 +1,217 @@
+// Package setup keeps the environments that the setup blocks of tasks build on a node.
+//
+// All state is on disk, so that several agents can share a directory. For each key there is:
+//
+//	KEY.lock     flocked: shared while the environment is in use, exclusive to build or remove it; its time is the last use
+//	KEY/env-N/   the environment
+//	KEY/built    names env-N; written last, after a sync
+//
+// Each build has a new N, so an installer that outlived a killed agent cannot write into the next build.
+package setup
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/sheaf-run/agent/data/rmtree"
+	"github.com/sheaf-run/agent/internal/durable"
+	"github.com/sheaf-run/agent/internal/wait"
+)
+
+const (
+	lockSuffix = ".lock"
+	markerName = "built"
+	// lockPoll is the interval of attempts to lock. A blocking flock could not be cancelled.
+	lockPoll = 50 * time.Millisecond
+)
+
+// Store is a directory of environments. Its methods may be called concurrently.
+type Store struct {
+	Dir      string // absolute; created at the first use
+	Platform string // what the programs of an environment depend on
+	MaxBytes int64  // above it, unused environments are removed after each build
+	Logger   *slog.Logger
+}
+
+// marker is the content of the file that marks an environment as built.
+type marker struct {
+	Name  string `json:"name"`
+	Bytes int64  `json:"bytes"`
+}
+
+// BuildFunc fills dir. scratch is an empty directory that is removed afterwards.
+type BuildFunc func(ctx context.Context, dir, scratch string) error
+
+// Acquire returns the environment of a namespace's setup, and calls build if there is none. The caller must release it.
+func (s *Store) Acquire(ctx context.Context, namespace, digest string, build BuildFunc) (*Environment, error) {
+	if err := os.MkdirAll(s.Dir, 0o711); err != nil {
+		return nil, fmt.Errorf("create the directory of environments: %w", err)
+	}
+	// An environment contains its own path, so one in a moved directory must not match.
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q", s.Dir, s.Platform, namespace, digest))
+	home := filepath.Join(s.Dir, fmt.Sprintf("%x", sum[:12]))
+	for {
+		if env, err := s.tryAcquire(ctx, home, build); env != nil || err != nil {
+			return env, err
+		}
+		if err := wait.Sleep(ctx, lockPoll); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// tryAcquire returns nil if someone else is building or removing the environment.
+func (s *Store) tryAcquire(ctx context.Context, home string, build BuildFunc) (env *Environment, err error) {
+	lock, err := os.OpenFile(home+lockSuffix, os.O_RDWR|os.O_CREATE, 0o600)
+	if err != nil {
+		return nil, fmt.Errorf("lock the environment: %w", err)
+	}
+	defer func() {
+		if env == nil {
+			_ = lock.Close() // nothing was written
+		}
+	}()
+	if locked, err := tryLock(lock, unix.LOCK_SH); !locked {
+		return nil, err
+	}
+	if m, ok := readMarker(home); ok && isIntact(filepath.Join(home, m.Name)) {
+		return newEnvironment(filepath.Join(home, m.Name), lock)
+	}
+	if locked, err := tryLock(lock, unix.LOCK_EX); !locked {
+		return nil, err
+	}
+	m, ok := readMarker(home) // changing a lock is not atomic
+	if !ok || !isIntact(filepath.Join(home, m.Name)) {
+		if m, err = create(ctx, home, build); err != nil {
+			return nil, errors.Join(err, remove(home))
+		}
+	}
+	if locked, err := tryLock(lock, unix.LOCK_SH); !locked {
+		return nil, err
+	}
+	if _, err := s.evict(func(total, _ int64) bool { return total > s.MaxBytes }); err != nil {
+		s.Logger.Warn("cannot remove unused environments", "error", err)
+	}
+	return newEnvironment(filepath.Join(home, m.Name), lock)
+}
+
+// tryLock locks a file, unless someone else has locked or removed it.
+func tryLock(f *os.File, how int) (bool, error) {
+	if err := unix.Flock(int(f.Fd()), how|unix.LOCK_NB); errors.Is(err, unix.EWOULDBLOCK) {
+		return false, nil
+	} else if err != nil {
+		return false, fmt.Errorf("lock %s: %w", f.Name(), err)
+	}
+	opened, err := f.Stat()
+	if err != nil {
+		return false, err
+	}
+	named, err := os.Stat(f.Name())
+	return err == nil && os.SameFile(opened, named), nil
+}
+
+func readMarker(home string) (m marker, ok bool) {
+	data, err := os.ReadFile(filepath.Join(home, markerName))
+	return m, err == nil && json.Unmarshal(data, &m) == nil && filepath.IsLocal(m.Name)
+}
+
+// isIntact reports whether an environment still exists, and so does the interpreter outside of it that a virtualenv links to.
+func isIntact(dir string) bool {
+	path := filepath.Join(dir, "bin", "python")
+	if _, err := os.Lstat(path); err != nil {
+		path = dir
+	}
+	_, err := os.Stat(path)
+	return err == nil
+}
+
+// create builds an environment. The caller holds the exclusive lock.
+func create(ctx context.Context, home string, build BuildFunc) (m marker, err error) {
+	if err := removeMarker(home); err != nil {
+		return m, err
+	}
+	_ = rmtree.Tree(home) // an orphan may still write there; eviction removes the rest
+	if err := os.MkdirAll(home, 0o711); err != nil {
+		return m, err
+	}
+	dir, err := os.MkdirTemp(home, "env-")
+	if err != nil {
+		return m, err
+	}
+	scratch, err := os.MkdirTemp(home, "tmp-")
+	if err != nil {
+		return m, err
+	}
+	if err := errors.Join(build(ctx, dir, scratch), rmtree.Tree(scratch)); err != nil {
+		return m, err
+	}
+	if _, err := readVariables(dir); err != nil {
+		return m, err
+	}
+	m.Name = filepath.Base(dir)
+	if m.Bytes, err = seal(dir); err != nil {
+		return m, fmt.Errorf("make the environment read-only: %w", err)
+	}
+	data, err := json.Marshal(m)
+	if err != nil {
+		return m, err
+	}
+	return m, durable.WriteFile(filepath.Join(home, markerName), data)
+}
+
+// seal makes a tree read-only and durable, and returns its size.
+func seal(dir string) (bytes int64, err error) {
+	err = filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
+		if err != nil || d.Type() == fs.ModeSymlink {
+			return err
+		}
+		info, err := d.Info()
+		if err != nil {
+			return err
+		}
+		bytes += info.Size()
+		if path == dir { // tasks may change their user
+			return os.Chmod(path, 0o555)
+		}
+		return os.Chmod(path, info.Mode()&^0o222)
+	})
+	if err != nil {
+		return 0, err
+	}
+	f, err := os.Open(dir)
+	if err != nil {
+		return 0, err
+	}
+	return bytes, errors.Join(unix.Syncfs(int(f.Fd())), f.Close()) // one call instead of one for each of many thousand files
+}
+
+// removeMarker durably marks an environment as not built.
+func removeMarker(home string) error {
+	if err := os.Remove(filepath.Join(home, markerName)); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	return durable.SyncDir(home)
+}
+
+// remove deletes an environment and its lock, which the caller holds exclusively.
+func remove(home string) error {
+	if err := removeMarker(home); err != nil {
+		return err
+	}
+	if err := rmtree.Tree(home); err != nil {
+		return err
+	}
+	return os.Remove(home + lockSuffix)
+}
