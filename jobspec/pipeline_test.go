@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sheaf-run/agent/internal/shellscript"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -98,7 +99,9 @@ func TestShellValuesAreData(t *testing.T) {
 	for script, accepted := range map[string]bool{
 		`printf %s, @`: true, `printf %s, "@"`: true, `printf %s, '@'`: true, `x=@; printf %s, "$x"`: true,
 		`printf %s, "$(printf %s @)"`: true, `printf %s, "$(printf %s '@')"`: true, "tr -d '\\n' <<E\n@,\nE": true,
-		"cat <<'E'\n@\nE": false, `echo $((@))`: false, `echo $'@'`: false, `echo \@`: false, `[[ @ -eq 1 ]]`: false, `a[@x]=1`: false,
+		"tr -d '\\n' <<'E'\n@,\nE": true, `printf %s, $'@'`: true, `printf %s, \@`: true, `sh -c 'printf %s, @'`: true,
+		`eval echo @`: false, `sh -c "echo $0 @"`: false, `declare -i x=@`: false, "sh <<E\n@\nE": false,
+		`echo $((@))`: false, `[[ @ -eq 1 ]]`: false, `a[@x]=1`: false,
 	} {
 		rewritten, _, problem := referencesToVariables(strings.ReplaceAll(sheaf.EscapeTemplate(script), "@", "${item.name}"))
 		if (problem == nil) != accepted {
@@ -113,4 +116,20 @@ func TestShellValuesAreData(t *testing.T) {
 			t.Errorf("%s: got %q (%v), want %q", rewritten, got, err, value+",")
 		}
 	}
+}
+
+// FuzzShell checks that any script is rejected, or becomes a valid one that uses the variable of each reference.
+func FuzzShell(f *testing.F) {
+	for _, script := range []string{`a "${item.name}" '${item.key}' $(b ${item.name})`, "sh -c 'a ${row.x}' <<'E'\n${row.y}\nE"} {
+		f.Add(script)
+	}
+	f.Fuzz(func(t *testing.T, template string) {
+		script, refs, problem := referencesToVariables(template)
+		if problem != nil || len(refs) == 0 {
+			return
+		}
+		if _, err := shellscript.Parse(script); err != nil || !strings.Contains(script, valueVariable(len(refs)-1)) {
+			t.Errorf("%q: got %q, %v, want a valid script with %d variables", template, script, err, len(refs))
+		}
+	})
 }

@@ -2,15 +2,13 @@ package jobspec
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strconv"
 	"strings"
 
-	"mvdan.cc/sh/v3/syntax"
-
+	"github.com/sheaf-run/agent/internal/shellscript"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -19,9 +17,8 @@ import (
 const (
 	// shellName is $0 of the script. It marks the task for [IsShell].
 	shellName = "sheaf-shell"
-	// valueMarker stands for a run-time reference while a script is parsed. It is a Unicode noncharacter, and to the parser an
-	// ordinary letter of a word.
-	valueMarker = "\uFDD0"
+	// valuePrefix begins the names of the variables that have the values of run-time references.
+	valuePrefix = "SHEAF_VALUE_"
 )
 
 // IsShell reports whether a task was written as the argument shell.
@@ -111,95 +108,42 @@ func shellPrelude(j *sheaf.Job) string {
 	return prelude
 }
 
-func valueVariable(i int) string { return "SHEAF_VALUE_" + strconv.Itoa(i+1) }
+func valueVariable(i int) string { return valuePrefix + strconv.Itoa(i+1) }
 
-// referencesToVariables replaces the run-time references of a script with variables, quoted to suit their place, so that a value is
-// one word and never code. It returns the reference of each variable.
+// referencesToVariables replaces the run-time references of a script with variables, so that a value is one word and never code. It
+// returns the reference of each variable.
 func referencesToVariables(template string) (script string, refs []string, problem *sheaf.Error) {
 	var uses []string
 	text, err := sheaf.Expand(template, func(name string) (string, bool) {
 		uses = append(uses, name)
-		return valueMarker, true
+		return "\x00", true
 	})
 	switch {
 	case err != nil:
 		return "", nil, withField("shell", err)
 	case strings.TrimSpace(text) == "":
 		return "", nil, sheaf.Invalid.New("shell is empty").WithHint("write the commands of the task")
-	case strings.Count(text, valueMarker) != len(uses):
-		return "", nil, sheaf.Invalid.New("the script contains the noncharacter U+FDD0").WithHint("remove it")
+	case strings.Count(text, "\x00") != len(uses):
+		return "", nil, sheaf.Invalid.New("the script contains a NUL byte").WithHint("remove it")
 	case len(uses) == 0:
 		return text, nil, nil
 	}
-	file, err := syntax.NewParser().Parse(strings.NewReader(text), "")
+	var parts shellscript.Word
+	for i, piece := range strings.Split(text, "\x00") {
+		if parts = append(parts, shellscript.Part{Text: piece}); i < len(uses) {
+			parts = append(parts, shellscript.Part{Text: "${" + hclReference(uses[i]) + "}", ID: slices.Index(uses, uses[i]) + 1})
+		}
+	}
+	s, err := shellscript.Rewrite(parts, shellscript.Options{Bash: true, Prefix: valuePrefix})
 	if err != nil {
-		if e, ok := errors.AsType[syntax.ParseError](err); ok {
-			err = fmt.Errorf("line %d: %s", e.Pos.Line(), e.Text)
-		}
-		return "", nil, sheaf.Invalid.Errorf("cannot parse the script: %s", strings.ReplaceAll(err.Error(), valueMarker, "${…}")).
-			WithHint("correct it, or put it into a file and pass the values as its arguments")
+		return "", nil, withField("shell", err)
 	}
-	var b strings.Builder
-	offset := 0
-	for i, piece := range strings.Split(text, valueMarker) {
-		b.WriteString(piece)
-		if offset += len(piece); i == len(uses) {
-			break
-		}
-		format := expansionFormat(file, uint(offset))
-		if format == "" || (len(piece)-len(strings.TrimRight(piece, `\`)))%2 == 1 && format != singleQuotedFormat {
-			return "", nil, sheaf.Invalid.Errorf("${%s} cannot be used at this place of a script", hclReference(uses[i])).
-				WithHintf(`assign it first, as in x=${%s}, and write $x there`, hclReference(uses[i]))
-		}
-		if !slices.Contains(refs, uses[i]) {
-			refs = append(refs, uses[i])
-		}
-		fmt.Fprintf(&b, format, valueVariable(slices.Index(refs, uses[i])))
-		offset += len(valueMarker)
+	if len(s.Integers) > 0 { // the values are not known yet
+		return "", nil, sheaf.Invalid.Errorf("%s cannot be used where the shell evaluates it as a number", s.Integers[0].Text).
+			WithHintf(`assign it first, as in x=%s, and write $x there`, s.Integers[0].Text)
 	}
-	return b.String(), refs, nil
-}
-
-// The forms of a variable's expansion that yield its value as part of one word.
-const (
-	unquotedFormat     = `"${%s}"`
-	doubleQuotedFormat = `${%s}`
-	singleQuotedFormat = `'"${%s}"'`
-)
-
-// expansionFormat returns the form of an expansion at an offset of a script, or "" if the shell would not expand it there, or
-// would evaluate its value.
-func expansionFormat(file *syntax.File, offset uint) string {
-	format, unsafe := unquotedFormat, false
-	contains := func(n syntax.Node) bool { return n.Pos().Offset() <= offset && offset < n.End().Offset() }
-	syntax.Walk(file, func(n syntax.Node) bool {
-		switch n := n.(type) {
-		case *syntax.Redirect:
-			if n.Hdoc != nil && contains(n.Hdoc) {
-				delimiter := n.Word.Lit()
-				format, unsafe = doubleQuotedFormat, unsafe || delimiter == "" || strings.Contains(delimiter, `\`)
-			}
-		case *syntax.DblQuoted:
-			if contains(n) {
-				format = doubleQuotedFormat
-			}
-		case *syntax.SglQuoted:
-			if contains(n) {
-				format, unsafe = singleQuotedFormat, unsafe || n.Dollar
-			}
-		case *syntax.CmdSubst:
-			if contains(n) {
-				format = unquotedFormat
-			}
-		case *syntax.ArithmExp, *syntax.ArithmCmd, *syntax.CStyleLoop, *syntax.LetClause, *syntax.ParamExp, *syntax.TestClause:
-			unsafe = unsafe || contains(n)
-		case *syntax.Assign:
-			unsafe = unsafe || n.Index != nil && contains(n.Index)
-		}
-		return true
-	})
-	if unsafe {
-		return ""
+	for _, w := range s.Singles {
+		refs = append(refs, uses[w[0].ID-1])
 	}
-	return format
+	return s.Body(), refs, nil
 }

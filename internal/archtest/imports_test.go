@@ -20,7 +20,7 @@ const module = "github.com/sheaf-run/agent/"
 var mayImport = map[string][]string{
 	"sheaf":              {"internal/schemes"},
 	"api":                {"sheaf"},
-	"jobspec":            {"sheaf", "internal/schemes", "data/shard", "internal/cron"},
+	"jobspec":            {"sheaf", "internal/schemes", "data/shard", "internal/cron", "internal/shellscript"},
 	"jobspec/bacalhau":   {"sheaf", "jobspec"},
 	"data/source":        {"sheaf", "internal/schemes", "internal/wait", "data/source", "data/symlink", "data/decompress"},
 	"data/shard":         {"sheaf"},

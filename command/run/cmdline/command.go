@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/command/run/items"
+	"github.com/sheaf-run/agent/internal/shellscript"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -68,9 +69,9 @@ func Parse(args []string, list *items.List, o Options) (*Command, error) {
 		}
 	}
 	var typed []word
-	call, hasScript := findShell(c.Typed())
+	call, hasScript := shellscript.FindShell(c.Typed())
 	for i, w := range c.typed {
-		if hasScript && i == call.script && w.isItem() && w[0].source == fromRow {
+		if hasScript && i == call.Script && w.isItem() && w[0].source == fromRow {
 			return nil, sheaf.Invalid.New("the script is nothing but {}, but the rows have several columns").
 				WithHint("list the commands in a file with one on each line")
 		}
@@ -120,7 +121,7 @@ func (c *Command) appendItem(item word, oneArgument bool) error {
 	text := c.typed[last].String()
 	if oneArgument {
 		text = strings.TrimRight(text, " \t\n")
-		if !takesArgument(text) {
+		if !shellscript.TakesArgument(text) {
 			return sheaf.Invalid.Errorf("the command %q has no placeholder, and {} cannot be appended to it", text).
 				WithHint("write {} where the item belongs")
 		}
@@ -128,9 +129,9 @@ func (c *Command) appendItem(item word, oneArgument bool) error {
 		return nil
 	}
 	// The first argument after a script is its $0, which "$1" and "$@" would miss.
-	if call, ok := findShell(wordStrings(c.typed)); ok && call.script == last && !strings.Contains(text, "$0") &&
+	if call, ok := shellscript.FindShell(wordStrings(c.typed)); ok && call.Script == last && !strings.Contains(text, "$0") &&
 		!strings.Contains(text, "${0") {
-		c.typed = append(c.typed, literalWord(call.name))
+		c.typed = append(c.typed, literalWord(call.Name))
 	}
 	c.typed = append(c.typed, item)
 	return nil
@@ -165,19 +166,14 @@ func (c *Command) repeats(w word) bool { return c.several() && slices.ContainsFu
 // checkSingleValues rejects several values where only one fits.
 func (c *Command) checkSingleValues() error {
 	if c.repeats(c.args[0]) {
-		return severalValuesError(c.args[0], "the program")
+		return shellscript.SeveralValuesError(c.args[0], "the program")
 	}
 	for _, name := range c.envNames() {
 		if c.repeats(c.env[name]) {
-			return severalValuesError(c.env[name], "the variable "+name)
+			return shellscript.SeveralValuesError(c.env[name], "the variable "+name)
 		}
 	}
 	return nil
-}
-
-func severalValuesError(w word, where string) error {
-	return sheaf.Invalid.Errorf("%q has a value for each item of a batch or group, but %s takes only one", w.String(), where).
-		WithHint(`use it as an argument, or loop in a script: for f in {}; do … "$f"; done`)
 }
 
 // Plan returns the partitions of the items that keep accepts, or of all items if it is nil.

@@ -210,7 +210,7 @@ func (c *Command) setBudget() error {
 	}
 	words := c.words(c.args)
 	if c.script != nil { // one command of the script may use a value several times
-		words = append(words, c.script.repeatedUses...)
+		words = append(words, c.script.words(c.script.RepeatedUses)...)
 	}
 	var varying []part
 	constant := 0 // bytes of each member that do not depend on it

@@ -12,6 +12,7 @@ import (
 	"mvdan.cc/sh/v3/syntax"
 
 	"github.com/sheaf-run/agent/command/run/items"
+	"github.com/sheaf-run/agent/internal/shellscript"
 )
 
 // NamedPaths returns a function that lists the paths that the command may derive from a member, such as {.}.meta and ref/{n}_*.fa, as
@@ -67,15 +68,11 @@ func (c *Command) WorkDirWords() (words []string) {
 	}
 	args := wordStrings(c.typed)
 	addDot(args)
-	call, ok := findShell(args)
+	call, ok := shellscript.FindShell(args)
 	if !ok {
 		return words
 	}
-	text := args[call.script]
-	if c.script != nil {
-		text = c.script.text
-	}
-	file, err := parseScript(text)
+	file, err := shellscript.Parse(args[call.Script])
 	if err != nil {
 		return words
 	}

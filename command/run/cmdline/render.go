@@ -10,18 +10,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/items"
-)
-
-// style is how a value is written into a script for people to read.
-type style uint8
-
-const (
-	notShown style = iota // the script is shown as the task gets it
-	asArgument
-	asNextArgument
-	alwaysQuoted
-	inSingleQuotes
-	inDoubleQuotes
+	"github.com/sheaf-run/agent/internal/shellscript"
 )
 
 // Render returns the command of a partition as a line for a shell. {out} is the final path below -o. Without a plan, Render
@@ -40,9 +29,11 @@ func (c *Command) Render(plan *items.Plan, partition int) string {
 		return list
 	}
 	words := c.args
-	if text, ok := c.script.show(values); ok {
-		words = slices.Clone(c.typed)
-		words[c.script.index] = literalWord(text)
+	if s := c.script; s != nil {
+		if text, ok := s.Show(func(w shellscript.Word) []string { return values(s.word(w)) }, output.ShellQuote); ok {
+			words = slices.Clone(c.typed)
+			words[s.index] = literalWord(text)
+		}
 	}
 	var args []string
 	for _, name := range c.envNames() {
@@ -74,43 +65,6 @@ func (c *Command) Render(plan *items.Plan, partition int) string {
 
 // shellWords are programs for which a shell would use a keyword with other options.
 var shellWords = []string{"time"}
-
-// show returns the script with its values in it. ok is false if that is not possible.
-func (s *script) show(values func(word) []string) (text string, ok bool) {
-	if s == nil {
-		return "", false
-	}
-	edits := slices.Clone(s.edits)
-	for i, e := range edits {
-		if e.value == nil {
-			continue
-		}
-		list := values(e.value)
-		switch e.style {
-		case asArgument, asNextArgument:
-			for k, v := range list {
-				list[k] = output.ShellQuote(v)
-				if v == "" {
-					list[k] = "''"
-				}
-			}
-			if edits[i].text = strings.Join(list, " "); e.style == asNextArgument {
-				edits[i].text = " " + edits[i].text
-			}
-		case alwaysQuoted:
-			edits[i].text = singleQuote(list[0])
-		case inSingleQuotes:
-			edits[i].text = strings.ReplaceAll(list[0], "'", `'\''`)
-		case inDoubleQuotes:
-			edits[i].text = doubleQuoteEscaper.Replace(list[0])
-		default:
-			return "", false
-		}
-	}
-	return apply(s.text, edits), true
-}
-
-var doubleQuoteEscaper = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "$", `\$`, "`", "\\`")
 
 func quoteAll(args []string) string {
 	quoted := make([]string, len(args))

@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/sheaf-run/agent/command/run/items"
+	"github.com/sheaf-run/agent/internal/shellscript"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -49,7 +50,7 @@ var doubleQuote = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "$", `\$`, "`", "\\`
 
 // surround puts a script into a random construct that does not change what it prints.
 func surround(t *rapid.T, script, shell string) string {
-	quoted := rapid.SampledFrom([]string{singleQuote(script), `"` + doubleQuote(script) + `"`}).Draw(t, "quotes")
+	quoted := rapid.SampledFrom([]string{shellscript.SingleQuote(script), `"` + doubleQuote(script) + `"`}).Draw(t, "quotes")
 	choices := []string{
 		"(\n" + script + "\n)",
 		"x=$(\n" + script + "\nprintf .); printf %s \"${x%.}\"",
@@ -124,7 +125,7 @@ func TestScriptsInRealShells(t *testing.T) {
 func FuzzScript(f *testing.F) {
 	for _, fragment := range fragments {
 		f.Add(fragment.script, false)
-		f.Add("sh -c "+singleQuote(fragment.script), true)
+		f.Add("sh -c "+shellscript.SingleQuote(fragment.script), true)
 	}
 	f.Fuzz(func(t *testing.T, script string, batch bool) {
 		o := table("1", "1", "2")
@@ -137,7 +138,7 @@ func FuzzScript(f *testing.F) {
 		}
 		cmd.Render(cmd.Plan(nil), 0)
 		got := cmd.args[2].String()
-		if _, err := parseScript(got); err != nil || strings.Contains(got, markerStart) {
+		if _, err := shellscript.Parse(got); err != nil || strings.Contains(got, "\uFDD0") {
 			t.Errorf("%q: got %q, %v, want a valid script", script, got, err)
 		}
 	})

@@ -1,4 +1,4 @@
-package cmdline
+package shellscript
 
 import (
 	"fmt"
@@ -70,7 +70,7 @@ func (v *visitor) walk(root syntax.Node, in scope) {
 	syntax.Walk(root, func(n syntax.Node) bool {
 		switch n := n.(type) {
 		case *syntax.Comment:
-			v.eachMarker(n.Text, func(start, end int, w word) {
+			v.eachMarker(n.Text, func(start, end int, w Word) {
 				v.edits = append(v.edits, edit{start: start, end: end, text: strings.ReplaceAll(w.String(), "\n", " ")})
 			})
 		case *syntax.Stmt:
@@ -130,7 +130,7 @@ func (v *visitor) arithmetic(in scope, list ...syntax.ArithmExpr) {
 }
 
 // eachMarker passes on the range and the placeholder of each marker in a piece of the script.
-func (v *visitor) eachMarker(piece string, yield func(start, end int, w word)) {
+func (v *visitor) eachMarker(piece string, yield func(start, end int, w Word)) {
 	for _, m := range markerPattern.FindAllString(piece, -1) {
 		start := strings.Index(v.text, m) // markers are unique
 		if start < 0 {                    // the parser joined it from several lines
@@ -145,7 +145,7 @@ func (v *visitor) parts(parts []syntax.WordPart, in scope) {
 	for _, p := range parts {
 		switch p := p.(type) {
 		case *syntax.Lit:
-			v.eachMarker(p.Value, func(start, end int, w word) { v.replace(start, end, w, in) })
+			v.eachMarker(p.Value, func(start, end int, w Word) { v.replace(start, end, w, in) })
 		case *syntax.SglQuoted:
 			v.singleQuoted(p, in)
 		case *syntax.DblQuoted:
@@ -168,13 +168,13 @@ func (v *visitor) parts(parts []syntax.WordPart, in scope) {
 }
 
 // value returns the expansion of a placeholder with one value, without quotes.
-func (v *visitor) value(w word, in scope) string {
+func (v *visitor) value(w Word, in scope) string {
 	s := v.shell.script
-	if s.command.repeats(w) {
-		v.fail(severalValuesError(w, "this place of the script"))
+	if w.repeats() {
+		v.fail(SeveralValuesError(w, "this place of the script"))
 	}
 	if in.integer {
-		s.integers = append(s.integers, w[0])
+		s.Integers = append(s.Integers, w[0])
 	}
 	v.shell.export = v.shell.export || in.function
 	return v.shell.single(w)
@@ -192,7 +192,7 @@ var (
 )
 
 // replace replaces a marker that is not within single quotes.
-func (v *visitor) replace(start, end int, w word, in scope) {
+func (v *visitor) replace(start, end int, w Word, in scope) {
 	e := edit{start: start, end: end, text: v.value(w, in), value: w}
 	switch in.quoting {
 	case unquoted:
@@ -227,7 +227,7 @@ func (v *visitor) singleQuoted(q *syntax.SglQuoted, in scope) {
 	case q.Dollar && !v.shell.bash:
 		v.reject(q.Value, "within $'…' in a script of sh", "move it out of the quotes, or use bash")
 	}
-	v.eachMarker(q.Value, func(start, end int, w word) {
+	v.eachMarker(q.Value, func(start, end int, w Word) {
 		e := edit{start: start, end: end, text: `'"` + v.value(w, in) + `"'`, value: w, style: inSingleQuotes}
 		if q.Dollar {
 			if e.text = strings.TrimSuffix(e.text, "'") + "$'"; v.escaped(start) {
@@ -270,22 +270,26 @@ func (v *visitor) parameter(p *syntax.ParamExp, in scope) {
 // arguments visits words that may become several.
 func (v *visitor) arguments(words []*syntax.Word, in scope) {
 	s := v.shell.script
-	var used []word
+	var used []Word
 	for _, w := range words {
 		text, ok := constant(w)
 		value := s.word(text)
 		start, end := int(w.Pos().Offset()), int(w.End().Offset())
-		if !ok || !s.command.repeats(value) && (len(value) != 1 || value[0].source != fromRow) {
+		if !ok || !value.repeats() && !value.isRow() {
 			inner := in
 			inner.simple = ok && w.Lit() != "" && !strings.ContainsAny(v.text[min(end, len(v.text)):min(end+1, len(v.text))], "<>")
 			v.parts(w.Parts, inner)
 			continue
 		}
-		if in.function && strings.Contains(s.text, "export -f") && s.command.repeats(value) {
+		if in.function && strings.Contains(s.text, "export -f") && value.repeats() {
 			v.reject(text, "for several items in an exported function", `pass it as the function's arguments, and write "$@" there`)
 		}
 		v.shell.export = v.shell.export || in.function
-		for i, column := range s.command.splitRow(value) {
+		columns := []Word{value}
+		if value.isRow() {
+			columns = s.options.SplitRow(value[0])
+		}
+		for i, column := range columns {
 			e := edit{start: start, end: end, text: v.shell.words(column), value: column, style: asArgument}
 			if i > 0 {
 				e.start, e.text, e.style = end, " "+e.text, asNextArgument
@@ -295,8 +299,8 @@ func (v *visitor) arguments(words []*syntax.Word, in scope) {
 			}
 			v.edits = append(v.edits, e)
 		}
-		if slices.ContainsFunc(used, func(other word) bool { return slices.Equal(other, value) }) {
-			s.repeatedUses = append(s.repeatedUses, value)
+		if slices.ContainsFunc(used, func(other Word) bool { return slices.Equal(other, value) }) {
+			s.RepeatedUses = append(s.RepeatedUses, value)
 		}
 		used = append(used, value)
 	}
@@ -335,20 +339,20 @@ func (v *visitor) call(c *syntax.CallExpr, in scope) {
 		first++
 	}
 	v.checkBuiltin(args[first:], c.Args[first:])
-	if call, ok := findOtherShell(args[first:]); ok && hasMarker(v.source(c.Args[first+call.script])) {
-		v.fail(otherShellError(call.name))
+	if call, ok := FindOtherShell(args[first:]); ok && hasMarker(v.source(c.Args[first+call.Script])) {
+		v.fail(OtherShellError(call.Name))
 	}
 	v.parts(c.Args[0].Parts, in)
 	rest := c.Args[1:]
-	call, ok := findShell(args)
+	call, ok := FindShell(args)
 	if args[first] == "trap" && first+2 < len(args) {
-		call, ok = shellCall{name: "trap", script: first + 1}, true
-		if args[call.script] == "--" {
-			call.script++
+		call, ok = Call{Name: "trap", Script: first + 1}, true
+		if args[call.Script] == "--" {
+			call.Script++
 		}
 	}
-	if ok && hasMarker(v.source(c.Args[call.script])) && v.nested(c, args, call, in) {
-		rest = slices.Delete(slices.Clone(rest), call.script-1, call.script)
+	if ok && hasMarker(v.source(c.Args[call.Script])) && v.nested(c, args, call, in) {
+		rest = slices.Delete(slices.Clone(rest), call.Script-1, call.Script)
 	}
 	v.arguments(rest, in)
 }
@@ -372,24 +376,24 @@ func (v *visitor) checkBuiltin(args []string, words []*syntax.Word) {
 }
 
 // nested rewrites a script within the script. It returns false if that is nothing but {}, and so an ordinary argument.
-func (v *visitor) nested(c *syntax.CallExpr, args []string, call shellCall, in scope) bool {
-	w, text, s := c.Args[call.script], args[call.script], v.shell.script
+func (v *visitor) nested(c *syntax.CallExpr, args []string, call Call, in scope) bool {
+	w, text, s := c.Args[call.Script], args[call.Script], v.shell.script
 	switch {
 	case text == unknownWord:
-		v.reject(v.source(w), "in a script for "+call.name+" that the outer shell expands", "put the inner script in single quotes")
+		v.reject(v.source(w), "in a script for "+call.Name+" that the outer shell expands", "put the inner script in single quotes")
 	case in.backquotes:
 		v.reject(text, "in a script between backquotes", "write $(…) instead of `…`")
 	case v.shell.depth == maxDepth:
 		v.reject(text, fmt.Sprintf("more than %d scripts deep", maxDepth), "put a script into a file")
-	case call.name != "trap" && s.word(text).isItem() && !s.command.repeats(s.word(text)):
+	case call.Name != "trap" && s.word(text).isItem() && !s.word(text).repeats():
 		return false
 	}
 	if v.err != nil {
 		return true
 	}
 	inner := v.shell
-	if call.name != "trap" {
-		inner = &shell{script: s, bash: call.name == "bash", depth: v.shell.depth + 1}
+	if call.Name != "trap" {
+		inner = &shell{script: s, bash: call.Name == "bash", depth: v.shell.depth + 1}
 	}
 	edits, err := inner.findEdits(text, scope{function: in.function && inner == v.shell})
 	if err != nil {
@@ -398,11 +402,11 @@ func (v *visitor) nested(c *syntax.CallExpr, args []string, call shellCall, in s
 	}
 	e := edit{start: int(w.Pos().Offset()), end: int(w.End().Offset()), text: apply(text, edits), value: s.word(text)}
 	if inner == v.shell {
-		e.text = singleQuote(e.text)
+		e.text = SingleQuote(e.text)
 		v.edits = append(v.edits, e)
 		return true
 	}
-	e.text = singleQuote(inner.program(e.text, ""))
+	e.text = SingleQuote(inner.program(e.text, ""))
 	var values string
 	for _, single := range inner.singles {
 		values += " " + v.shell.words(single)
@@ -414,14 +418,14 @@ func (v *visitor) nested(c *syntax.CallExpr, args []string, call shellCall, in s
 		values += " " + v.shell.words(list)
 	}
 	v.shell.export = v.shell.export || in.function
-	name := call.script + 1
+	name := call.Script + 1
 	switch {
-	case name == len(args) && call.adder != "":
-		v.fail(addedArgumentsError(call))
-	case name == len(args) || call.adder == "find" && args[name] == ";":
-		e.text += " " + call.name + values
-	case !isOneWord(c.Args[name], v.source(c.Args[name])) || s.command.repeats(s.word(v.source(c.Args[name]))):
-		v.reject(text, "in a script whose $0 may be several words", "write a name, such as "+call.name+", as the first argument after it")
+	case name == len(args) && call.Adder != "":
+		v.fail(AddedArgumentsError(call))
+	case name == len(args) || call.Adder == "find" && args[name] == ";":
+		e.text += " " + call.Name + values
+	case !isOneWord(c.Args[name], v.source(c.Args[name])) || s.word(v.source(c.Args[name])).repeats():
+		v.reject(text, "in a script whose $0 may be several words", "write a name, such as "+call.Name+", as the first argument after it")
 	default:
 		end := int(c.Args[name].End().Offset())
 		v.edits = append(v.edits, edit{start: end, end: end, text: values})
@@ -445,7 +449,7 @@ func (v *visitor) checkStdin(s *syntax.Stmt) {
 	}
 	args := v.constants(call.Args)
 	i := slices.IndexFunc(args, func(arg string) bool { return slices.Contains(posixShells, path.Base(arg)) })
-	if _, hasScript := findShell(args); i < 0 || hasScript || textTools.MatchString(path.Base(args[0])) ||
+	if _, hasScript := FindShell(args); i < 0 || hasScript || textTools.MatchString(path.Base(args[0])) ||
 		i+1 < len(args) && !shellOption.MatchString(args[i+1]) {
 		return
 	}
@@ -496,7 +500,7 @@ func (v *visitor) redirect(r *syntax.Redirect, in scope) {
 			v.edits = append(v.edits, edit{start: offset + i, end: offset + i + 1, text: `\` + body[i:i+1]})
 		}
 	}
-	v.eachMarker(body, func(start, end int, w word) {
+	v.eachMarker(body, func(start, end int, w Word) {
 		v.edits = append(v.edits, edit{start: start, end: end, text: v.value(w, in), value: w})
 	})
 }

@@ -1,4 +1,4 @@
-package cmdline
+package shellscript
 
 import (
 	"path"
@@ -20,33 +20,33 @@ var (
 	shellOption    = regexp.MustCompile(`^[-+][-a-zA-Z]*$`)
 )
 
-// shellCall is a shell with a script among the arguments of a command.
-type shellCall struct {
-	name   string // of the shell, without its directory
-	script int    // index of the argument
-	adder  string // the program before it that adds arguments, if any
+// Call is a shell with a script among the arguments of a command.
+type Call struct {
+	Name   string // of the shell, without its directory
+	Script int    // index of the argument
+	Adder  string // the program before it that adds arguments, if any
 }
 
-// findShell finds a shell with -c, also after a wrapper such as timeout, sudo or docker.
-func findShell(args []string) (shellCall, bool) {
+// FindShell finds a shell with -c, also after a wrapper such as timeout, sudo or docker.
+func FindShell(args []string) (Call, bool) {
 	if len(args) == 0 || textTools.MatchString(path.Base(args[0])) {
-		return shellCall{}, false
+		return Call{}, false
 	}
-	var call shellCall
+	var call Call
 	for i, arg := range args {
-		call.name = path.Base(arg)
-		if slices.Contains(argumentAdders, call.name) {
-			call.adder = call.name
+		call.Name = path.Base(arg)
+		if slices.Contains(argumentAdders, call.Name) {
+			call.Adder = call.Name
 		}
-		if !slices.Contains(posixShells, call.name) {
+		if !slices.Contains(posixShells, call.Name) {
 			continue
 		}
 		if n := scriptIndex(args[i+1:]); n >= 0 {
-			call.script = i + 1 + n
+			call.Script = i + 1 + n
 			return call, true
 		}
 	}
-	return shellCall{}, false
+	return Call{}, false
 }
 
 // scriptIndex returns the index of the script among the arguments of a shell, or -1 if it has no -c.
@@ -71,28 +71,28 @@ func scriptIndex(args []string) int {
 	return i
 }
 
-// findOtherShell finds a script for one of otherShells.
-func findOtherShell(args []string) (shellCall, bool) {
+// FindOtherShell finds a script for one of otherShells.
+func FindOtherShell(args []string) (Call, bool) {
 	i := slices.Index(args, "-c")
 	if i < 1 || i+1 == len(args) || !slices.Contains(otherShells, path.Base(args[0])) {
-		return shellCall{}, false
+		return Call{}, false
 	}
 	// The -c of flock follows its file. A later one belongs to the command that it runs.
 	if name := path.Base(args[0]); name != "flock" || i == 2 || i > 2 && strings.HasPrefix(args[i-2], "-") {
-		return shellCall{name: name, script: i + 1}, true
+		return Call{Name: name, Script: i + 1}, true
 	}
-	return shellCall{}, false
+	return Call{}, false
 }
 
-// parseScript reads all scripts as bash does, because sh may be bash.
-func parseScript(text string) (*syntax.File, error) {
+// Parse reads all scripts as bash does, because sh may be bash.
+func Parse(text string) (*syntax.File, error) {
 	return syntax.NewParser(syntax.KeepComments(true)).Parse(strings.NewReader(text), "")
 }
 
-// takesArgument reports whether a word that is appended to a script becomes an argument of its last command.
-func takesArgument(script string) bool {
+// TakesArgument reports whether a word that is appended to a script becomes an argument of its last command.
+func TakesArgument(script string) bool {
 	last := marker(0)
-	file, err := parseScript(script + " " + last)
+	file, err := Parse(script + " " + last)
 	if err != nil {
 		return false
 	}
@@ -142,5 +142,5 @@ func constant(w *syntax.Word) (string, bool) {
 	return b.String(), true
 }
 
-// singleQuote quotes a string without adding a backslash.
-func singleQuote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'"'"'`) + "'" }
+// SingleQuote quotes a string without adding a backslash.
+func SingleQuote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'"'"'`) + "'" }
