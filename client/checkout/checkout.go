@@ -28,6 +28,10 @@ import (
 // staged in a temporary directory below tmp.
 func Write(ctx context.Context, w io.Writer, req *checkout.Request, chunks [][]byte, sources source.Config, tmp string) (err error) {
 	job := req.Job
+	if job.Task.Workspace != nil {
+		return sheaf.Unsupported.New("a partition with a workspace cannot be checked out").
+			WithHint("run its command in the directory from which it was submitted")
+	}
 	all := shard.Whole(job.Inputs)
 	if len(chunks) > 0 {
 		list, err := shard.Decode(chunks, req.Partition, 1)

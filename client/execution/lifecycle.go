@@ -83,7 +83,9 @@ func (c *Core) finish(e *Execution) {
 		return
 	}
 	e.transition(Collecting)
-	c.release(e, false)
+	if !e.Run.Workspace {
+		c.release(e, false)
+	}
 	c.fx.Collect = append(c.fx.Collect, e)
 }
 

@@ -38,6 +38,8 @@ type sharedTree struct {
 	mounts []stage.Mount
 	watch  *stage.Watch
 	users  atomic.Int64 // its spaces, and its run while it is current
+
+	workspaces workspacePool // unused if the task has none
 }
 
 func (t *sharedTree) release() error {
@@ -45,7 +47,7 @@ func (t *sharedTree) release() error {
 		return nil
 	}
 	t.watch.Close()
-	return rmtree.Tree(t.dir)
+	return errors.Join(t.workspaces.close(), rmtree.Tree(t.dir))
 }
 
 // addBroadcasts gives a space the run's broadcast inputs, and returns the other inputs.
@@ -80,7 +82,7 @@ func (b *broadcasts) acquire(ctx context.Context, create func() (*sharedTree, er
 	if b.dropped {
 		return nil, context.Canceled
 	}
-	if stale := b.current; stale != nil && stale.watch.Check() != nil {
+	if stale := b.current; stale != nil && (stale.workspaces.spoiled.Load() || stale.watch.Check() != nil) {
 		b.current = nil
 		if err := stale.release(); err != nil {
 			return nil, err
@@ -120,13 +122,21 @@ func (t *sharedTree) stage(ctx context.Context, q Request, inputs []stage.Input)
 	if err := os.Chmod(t.dir, 0o755); err != nil {
 		return err
 	}
+	var err error
+	if q.Workspace != nil {
+		if q.Broadcasts, inputs, err = t.stageWorkspace(ctx, q, inputs); err != nil {
+			return err
+		}
+	}
 	tree, err := (&stage.Stager{Links: q.Stager.Links}).Stage(ctx, t.dir, q.Broadcasts, inputs)
 	if err != nil {
 		return err
 	}
-	if !q.Stager.Links {
-		if err := stage.Protect(t.dir); err != nil {
-			return err
+	for _, m := range tree.Mounts {
+		if !q.Stager.Links {
+			if err := stage.Protect(m.Host); err != nil {
+				return err
+			}
 		}
 	}
 	t.mounts = tree.Mounts

@@ -18,6 +18,7 @@ import (
 	"github.com/sheaf-run/agent/data/output/store"
 	"github.com/sheaf-run/agent/data/rmtree"
 	"github.com/sheaf-run/agent/data/stage"
+	"github.com/sheaf-run/agent/data/workspace"
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -29,10 +30,12 @@ import (
 //	<run>/<partition>.<attempt>/scratch   the task's own
 //	<run>/files                           those that travel with the job
 //	<run>/broadcast-<n>/in0, …            the broadcast inputs
+//	<run>/broadcast-<n>/workspaces/<n>    copies of those that belong to a workspace
 //	<run>/spare-<n>                       emptied, for the next execution
 type Root struct {
 	dir      string
 	released atomic.Uint64
+	owners   sync.Map // the *workspacePool of each Request.Owner
 
 	mu         sync.Mutex
 	spares     []spare // oldest first
@@ -99,7 +102,10 @@ type Request struct {
 	Whole              bool // the shard is all inputs: they are mounted in place if possible
 	Stager             *stage.Stager
 	// Reusable is set if other executions of the run need the same directories, as partitions do.
-	Reusable bool
+	Reusable  bool
+	Workspace *sheaf.Workspace // from [Task.Workspace]
+	// Owner, if set, gets the same workspace each time, and nobody else gets it until [Root.ReleaseOwner].
+	Owner string
 	// Gather, if set, creates the inputs in a directory of the space.
 	Gather func(ctx context.Context, dir string) ([]stage.Input, error)
 }
@@ -116,7 +122,13 @@ type Space struct {
 	dir      string
 	copies   uint64      // state of the inputs if they are writable copies; see inputState
 	tree     *stage.Tree // nil if nothing was staged, or by an earlier process
-	shared   *sharedTree // nil without broadcast inputs
+	shared   *sharedTree // nil without broadcast inputs and a workspace
+
+	workspace      *workspace.Tree // nil if there is none, or once it is collected
+	workspaceDir   string          // its root
+	workspaceBytes int64           // its disk space before the task
+	owner          string
+	stdin          *stage.Tree // the workspace's
 }
 
 // ErrOutputs marks a Make that failed at the output directories, and not at the inputs.
@@ -156,7 +168,7 @@ func (r *Root) create(ctx context.Context, s *Space, q Request) error {
 			return err
 		}
 	}
-	if len(q.Broadcasts.Data) > 0 {
+	if len(q.Broadcasts.Data) > 0 || q.Workspace != nil {
 		var err error
 		if q.Inputs, err = r.addBroadcasts(ctx, s, q); err != nil {
 			return err
@@ -164,6 +176,12 @@ func (r *Root) create(ctx context.Context, s *Space, q Request) error {
 		for _, m := range s.shared.mounts {
 			s.Mounts = append(s.Mounts, &driverpb.Mount{Source: m.Host, Target: m.Target, ReadOnly: true})
 		}
+	}
+	if q.Workspace != nil {
+		if err := r.addWorkspace(ctx, s, q); err != nil {
+			return err
+		}
+		q.Shard, q.Inputs = withoutWorkspace(q.Workspace, q.Shard, q.Inputs)
 	}
 	if len(q.Inputs) > 0 {
 		var err error
@@ -198,7 +216,11 @@ func (r *Root) create(ctx context.Context, s *Space, q Request) error {
 		}
 		for i := range dirs {
 			dirs[i].Target, dirs[i].Header = q.Outputs[i].Path, q.Outputs[i].Header
-			s.Mounts = append(s.Mounts, &driverpb.Mount{Source: dirs[i].Host, Target: dirs[i].Target})
+			m := &driverpb.Mount{Source: dirs[i].Host, Target: dirs[i].Target}
+			if m.Target == sheaf.WorkingDir && q.Workspace != nil {
+				m.Source = filepath.Join(s.workspaceDir, q.Workspace.Dir)
+			}
+			s.Mounts = append(s.Mounts, m)
 		}
 		s.Outputs = dirs
 	}
@@ -219,6 +241,11 @@ func (s *Space) Verify() error {
 			return err
 		}
 	}
+	if s.stdin != nil {
+		if err := s.stdin.Verify(); err != nil {
+			return err
+		}
+	}
 	if s.tree == nil {
 		return nil
 	}
@@ -231,13 +258,16 @@ func (s *Space) remove() error {
 	return errors.Join(s.releaseShared(), rmtree.Tree(s.dir))
 }
 
-func (s *Space) releaseShared() error {
+func (s *Space) releaseShared() (err error) {
+	if s.workspace != nil { // its state is unknown
+		err = s.workspace.Remove()
+	}
 	shared := s.shared
-	s.shared = nil
-	return shared.release()
+	s.shared, s.workspace = nil, nil
+	return errors.Join(err, shared.release())
 }
 
-// Used returns the bytes on disk below the outputs and the scratch directory. Files that vanish meanwhile
+// Used returns the bytes on disk below the outputs and the scratch directory, and those added to the workspace. Files that vanish meanwhile
 // don't count. It stops counting past limit.
 func (s *Space) Used(limit int64) int64 {
 	var used int64
@@ -258,6 +288,11 @@ func (s *Space) Used(limit int64) int64 {
 			return fs.SkipAll
 		}
 		return nil
+	}
+	if s.workspaceDir != "" {
+		used = -s.workspaceBytes
+		_ = filepath.WalkDir(s.workspaceDir, count)
+		used = max(used, 0)
 	}
 	_ = filepath.WalkDir(s.Scratch, count)
 	for _, o := range s.Outputs {

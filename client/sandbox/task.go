@@ -40,6 +40,9 @@ type Task struct {
 	tuples      bool // the item is a tuple of files
 	batched     bool // a partition may have several items
 	groupColumn int  // the column by which rows are grouped, or -1
+
+	workspace          *sheaf.Workspace // nil if there is none
+	files, dirs, stdin []template       // its paths
 }
 
 // Compile compiles the task of a run of n partitions. Unknown references are Invalid errors, and so are two
@@ -77,6 +80,9 @@ func Compile(run sheaf.RunID, job *sheaf.Job, n int, node Node) (*Task, error) {
 	if t.config.constant() {
 		t.constantConfig = t.config.appendTo(nil, nil)
 	}
+	if err := t.compileWorkspace(job.Task.Workspace, refs); err != nil {
+		return nil, fmt.Errorf("workspace of task %q: %w", job.Task.Name, err)
+	}
 	vars := map[string]string{
 		"SHEAF_PARTITION_INDEX": "${partition.index}",
 		"SHEAF_EXECUTION_ID":    "${execution.id}",
@@ -100,6 +106,9 @@ func Compile(run sheaf.RunID, job *sheaf.Job, n int, node Node) (*Task, error) {
 	}
 	addItem(vars, job.Split)
 	for _, in := range job.Inputs {
+		if inWorkspace(job.Task.Workspace, in.Name) {
+			continue
+		}
 		if err := addPath(vars, "SHEAF_INPUT_", "input", in.Name, in.Mount); err != nil {
 			return nil, err
 		}
@@ -209,10 +218,7 @@ func (t *Task) Raw() []byte { return t.raw }
 // Expand returns the config and the environment of one execution. The config may be shared with other
 // executions: do not change it.
 func (t *Task) Expand(partition, attempt uint32, id string, item Item) (config []byte, env []string) {
-	v := values{index: strconv.FormatUint(uint64(partition), 10), execution: id, attempt: strconv.FormatUint(uint64(attempt), 10)}
-	if t.items {
-		v.number, v.item = strconv.FormatUint(uint64(partition)+1, 10), item
-	}
+	v := t.values(partition, attempt, id, item)
 	if config = t.constantConfig; config == nil {
 		config = t.config.appendTo(make([]byte, 0, t.config.size+64), &v)
 	}
@@ -225,6 +231,14 @@ func (t *Task) Expand(partition, attempt uint32, id string, item Item) (config [
 		env[i] = f
 	}
 	return config, env
+}
+
+func (t *Task) values(partition, attempt uint32, id string, item Item) values {
+	v := values{index: strconv.FormatUint(uint64(partition), 10), execution: id, attempt: strconv.FormatUint(uint64(attempt), 10)}
+	if t.items {
+		v.number, v.item = strconv.FormatUint(uint64(partition)+1, 10), item
+	}
+	return v
 }
 
 func marshalConfig(config map[string]any) ([]byte, error) {

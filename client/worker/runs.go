@@ -107,7 +107,8 @@ func coreSpec(spec *wire.RunSpec, job *sheaf.Job) execution.Spec {
 	s.DeviceRule = level.DeviceRule(spec.GetLevel(), level.Newest)
 	// of records, only a part of a file is read
 	s.Remote = s.Shards && (job.Split == nil || job.Split.Records == "") && hasRemoteInputs(job)
-	s.Local = s.Shards && s.Stages && !hasRemoteInputs(job)
+	s.Workspace = job.Task.Workspace != nil
+	s.Local = s.Shards && s.Stages && !hasRemoteInputs(job) && !s.Workspace // staging ahead would need more workspaces
 	for _, p := range job.Failure.OnExit {
 		s.OnExit = append(s.OnExit, p.Codes...)
 		if p.Action == sheaf.ActionIgnore {

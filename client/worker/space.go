@@ -25,14 +25,17 @@ func (w *Worker) spaceRequest(r *execution.Run, partition, attempt uint32, shard
 		Outputs: d.job.Outputs, Whole: true, Stager: in.stager, Reusable: r.Kind() != wire.Kind_KIND_REDUCE,
 	}
 	req.Shard, req.Broadcasts = in.whole.CutBroadcasts(d.job)
+	var own sheaf.Shard
 	if shard != nil {
-		var own sheaf.Shard
 		if own, req.Broadcasts = shard.CutBroadcasts(d.job); !d.readsWhole() {
 			req.Shard, req.Whole = own, false
 			if s := d.job.Split; s.Batched() && s.Columns() != nil {
 				req.Shard.Data = own.Data[:1] // the other rows have no files
 			}
 		}
+	}
+	if d.job.Task.Workspace != nil {
+		req.Workspace = d.task.Workspace(partition, attempt, string(sheaf.NewExecutionID(req.Run, int(partition), attempt)), &own)
 	}
 	if len(d.job.Inputs) > 0 {
 		req.Gather = w.gatherInputs(d)
@@ -102,10 +105,15 @@ func (w *Worker) collect(x *execution.Execution) {
 	d := runState(x.Run)
 	wanted := x.Result.KeepsOutput() && x.Stop != execution.StopKilled
 	limit, files, keeps := int64(d.job.Task.Resources.Limits().Disk), d.job.Task.WorkingFiles(), keepsFailed(x)
-	ctx := w.ctx
+	ctx, exited := w.ctx, x.Result.Outcome != sheaf.OutcomeLost
 	w.goDisk(func() {
 		h := collectResult{}
-		if t.space != nil {
+		if t.space != nil && exited { // also after a failure, so that the next execution can use the workspace
+			if err := t.space.CollectWorkspace(ctx); err != nil && wanted {
+				h = collectResult{kind: sheaf.FailOutput, err: errors.New(withHint(err))}
+			}
+		}
+		if t.space != nil && h.err == nil {
 			h = collect(ctx, t.space, files, wanted, limit)
 			h.leftovers = wanted && t.space.WroteToInputs()
 		}

@@ -34,6 +34,7 @@ var mayImport = map[string][]string{
 	"data/sparse":        {},
 	"data/symlink":       {},
 	"data/stage":         {"sheaf", "data/source", "data/shard", "data/records", "data/rmtree", "data/sparse"},
+	"data/workspace":     {"sheaf", "data/rmtree", "data/sparse"},
 	"data/output":        {"sheaf", "data/output", "data/rmtree", "data/symlink", "data/sparse", "internal/durable", "data/dialect"},
 	"data/publish":       {"sheaf", "data/output", "data/sparse", "data/source/s3", "data/source/car"},
 	"drivers":            {"sheaf", "drivers/driverpb"},

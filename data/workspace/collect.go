@@ -1,0 +1,212 @@
+package workspace
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// comparison finds what a task has changed in a tree.
+type comparison struct {
+	*Tree
+	ctx     context.Context
+	missing map[string]bool // entries that the task has found, and that the comparison has not met yet
+	files   []changedFile
+	changes sheaf.WorkspaceChanges
+}
+
+type changedFile struct {
+	path   string
+	state  state
+	linked bool // it has other names, through which it could change later
+}
+
+// Collect moves the new and changed files into the directory out, and writes [sheaf.WorkspaceChangesFile] there if there are other
+// changes. After an error the tree must be removed.
+func (t *Tree) Collect(ctx context.Context, out string) error {
+	c := &comparison{Tree: t, ctx: ctx, missing: map[string]bool{}}
+	if err := c.compare(); err != nil {
+		return err
+	}
+	for _, f := range c.files {
+		if err := errors.Join(ctx.Err(), c.move(f, path.Join(out, f.path))); err != nil {
+			return fmt.Errorf("collect %q: %w", f.path, err)
+		}
+	}
+	return writeChanges(&c.changes, path.Join(out, sheaf.WorkspaceChangesFile))
+}
+
+// selectPaths returns the paths from which to compare, and sets missing to the known entries at and below them.
+func (c *comparison) selectPaths() map[string]bool {
+	paths, complete := c.watcher.drain()
+	for p := range paths {
+		// If a directory itself has changed, the paths of other events may be wrong, or lead through a link.
+		complete = complete && !c.template.isDir(p)
+	}
+	for p := range c.own {
+		c.missing[p] = true
+	}
+	if !complete {
+		for p := range c.placed {
+			c.missing[p] = true
+		}
+		return map[string]bool{".": true}
+	}
+	maps.Copy(paths, c.stale) // the partition's own entries have no watches
+	for p := range paths {
+		if _, known := c.placed[p]; known {
+			c.missing[p] = true
+		}
+	}
+	return paths
+}
+
+func (c *comparison) compare() error {
+	for p := range c.selectPaths() {
+		if _, err := c.visit(p); err != nil {
+			return err
+		}
+	}
+	for p := range c.missing {
+		if err := c.template.entries[p].checkShared(p); err != nil {
+			return err
+		}
+		c.markStale(p)
+		if e, _ := c.lookup(p); !e.isDir() {
+			if c.changes.Deleted++; c.changes.Deleted == 1 || p < string(c.changes.FirstDeleted) {
+				c.changes.FirstDeleted = []byte(p)
+			}
+		}
+	}
+	return nil
+}
+
+// visit compares the entry at p and all below it. It reports whether there is one that counts.
+func (c *comparison) visit(p string) (bool, error) {
+	st, err := lstat(c.host(p))
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	} else if err != nil {
+		return false, err
+	}
+	now := newState(st)
+	before, known := c.lookup(p)
+	if now.isDir() {
+		return c.visitDir(p, now, known && before.isDir())
+	}
+	o := c.template.entries[p]
+	if err := o.checkShared(p); err != nil {
+		return false, err
+	}
+	if known && !before.isDir() {
+		delete(c.missing, p)
+		if _, own := c.own[p]; before.state == now || !own && o.shared && before.sameContent(now) {
+			return true, nil
+		}
+	}
+	c.markStale(p)
+	switch {
+	case p == "." || p == sheaf.WorkspaceChangesFile:
+		return false, sheaf.Invalid.Errorf("the task has written a file at %q, which is reserved", p).WithHint("choose another name")
+	case now.kind() == unix.S_IFREG:
+		c.files = append(c.files, changedFile{p, now, st.Nlink > 1})
+	case now.kind() == unix.S_IFLNK:
+		return true, c.addLink(p)
+	default: // FIFOs and sockets have no content
+		return false, nil
+	}
+	return true, nil
+}
+
+func (c *comparison) visitDir(p string, now state, known bool) (bool, error) {
+	if err := c.ctx.Err(); err != nil {
+		return false, err
+	}
+	mode := uint32(dirMode)
+	if known {
+		delete(c.missing, p)
+		before, _ := c.lookup(p)
+		mode = before.mode & 0o7777
+	} else if c.markStale(p); sheaf.IsCache(path.Base(p)) {
+		return false, nil
+	}
+	if now.mode&0o7777 != mode { // also lets files be moved out of it
+		if err := unix.Chmod(c.host(p), mode); err != nil {
+			return false, &fs.PathError{Op: "chmod", Path: p, Err: err}
+		}
+	}
+	if c.template.isDir(p) { // it may be a new one
+		c.watcher.add(p, c.host(p), unix.S_IFDIR)
+	}
+	entries, err := os.ReadDir(c.host(p))
+	if err != nil {
+		return false, err
+	}
+	empty := true
+	for _, e := range entries {
+		counts, err := c.visit(path.Join(p, e.Name()))
+		if err != nil {
+			return false, err
+		}
+		empty = empty && !counts
+	}
+	if empty && !known {
+		c.changes.Dirs = append(c.changes.Dirs, []byte(p))
+	}
+	return true, nil
+}
+
+func (c *comparison) addLink(p string) error {
+	target, err := os.Readlink(c.host(p))
+	if err != nil {
+		return err
+	}
+	if path.IsAbs(target) {
+		root, err := filepath.EvalSymlinks(c.dir) // as the task sees it
+		if err == nil && sheaf.PathWithin(path.Clean(target), root) {
+			target, err = filepath.Rel(path.Join(root, path.Dir(p)), target)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	c.changes.Links = append(c.changes.Links, sheaf.WorkspaceLink{Path: []byte(p), Target: []byte(target)})
+	return nil
+}
+
+func (c *comparison) move(f changedFile, to string) error {
+	if err := os.MkdirAll(path.Dir(to), dirMode); err != nil {
+		return err
+	}
+	if !f.linked {
+		if err := unix.Rename(c.host(f.path), to); !errors.Is(err, unix.EXDEV) {
+			return err
+		}
+	}
+	return copyFile(c.host(f.path), to, f.state.mode&0o777, f.state.mtime)
+}
+
+func writeChanges(changes *sheaf.WorkspaceChanges, to string) error {
+	if changes.Deleted+len(changes.Dirs)+len(changes.Links) == 0 {
+		return nil
+	}
+	slices.SortFunc(changes.Dirs, bytes.Compare)
+	slices.SortFunc(changes.Links, func(a, b sheaf.WorkspaceLink) int { return bytes.Compare(a.Path, b.Path) })
+	data, err := json.Marshal(changes)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(to, data, 0o644)
+}

@@ -1,0 +1,205 @@
+// Package workspace keeps private, writable copies of a directory tree for the tasks of a run.
+//
+// A [Template] lists the files that every task finds. A [Tree] is a copy of it that serves one partition after another: [Tree.Add] and
+// [Tree.Mkdir] give it the partition's own files, [Tree.Collect] moves out what the task has changed, and [Tree.Reset] restores the rest.
+// These steps take time by the number of changes, not by the size of the tree: inotify says where to look. Without it, they compare every
+// entry.
+package workspace
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/sheaf-run/agent/data/sparse"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// ErrSharedChanged means that a task has changed a file that all trees of its template share. The template is then unusable.
+var ErrSharedChanged = errors.New("a shared file was changed")
+
+// Template lists the entries of a tree. It does not change, so trees may use it concurrently.
+type Template struct {
+	entries map[string]*original // by path; the root is "."
+	order   []string             // parents first, and the project before shared files
+}
+
+// original is an entry of a template.
+type original struct {
+	host   string
+	state  state
+	target string // of a link
+	shared bool   // a file that trees link to
+}
+
+// state has the attributes that show whether an entry has changed.
+type state struct {
+	mode               uint32
+	inode              uint64
+	size, mtime, ctime int64
+}
+
+func newState(st *unix.Stat_t) state {
+	return state{st.Mode, st.Ino, st.Size, st.Mtim.Nano(), st.Ctim.Nano()}
+}
+
+func (s state) kind() uint32 { return s.mode & unix.S_IFMT }
+func (s state) isDir() bool  { return s.kind() == unix.S_IFDIR }
+
+// sameContent ignores ctime, which each new hard link changes.
+func (s state) sameContent(other state) bool {
+	s.ctime = other.ctime
+	return s == other
+}
+
+func lstat(host string) (*unix.Stat_t, error) {
+	var st unix.Stat_t
+	if err := unix.Lstat(host, &st); err != nil {
+		return nil, &fs.PathError{Op: "stat", Path: host, Err: err}
+	}
+	return &st, nil
+}
+
+// NewTemplate lists two directories, either of which may be "". Trees get copies of the files in project, and hard links to those in
+// shared, which hide the former. workDir is a directory that every tree has.
+func NewTemplate(project, shared, workDir string) (*Template, error) {
+	t := &Template{entries: map[string]*original{}}
+	err := t.addDirs(".")
+	if err == nil && project != "" {
+		err = t.addTree(project, false)
+	}
+	if err == nil && shared != "" {
+		err = t.addTree(shared, true)
+	}
+	if err == nil {
+		err = t.addDirs(path.Clean(workDir))
+	}
+	return t, err
+}
+
+func (t *Template) addDirs(dir string) error {
+	if dir != "." {
+		if err := t.addDirs(path.Dir(dir)); err != nil {
+			return err
+		}
+	}
+	return t.add(dir, &original{state: state{mode: unix.S_IFDIR}})
+}
+
+func (t *Template) addTree(root string, shared bool) error {
+	return filepath.WalkDir(root, func(host string, _ fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		st, err := lstat(host)
+		if err != nil {
+			return err
+		}
+		o := &original{host: host, state: newState(st), shared: shared && st.Mode&unix.S_IFMT == unix.S_IFREG}
+		if o.state.kind() == unix.S_IFLNK {
+			if o.target, err = os.Readlink(host); err != nil {
+				return err
+			}
+		}
+		return t.add(path.Clean("./"+strings.TrimPrefix(host, root)), o)
+	})
+}
+
+func (t *Template) add(p string, o *original) error {
+	if earlier := t.entries[p]; earlier == nil {
+		t.order = append(t.order, p)
+	} else if earlier.state.isDir() != o.state.isDir() {
+		return kindConflict(p)
+	}
+	t.entries[p] = o
+	return nil
+}
+
+func kindConflict(p string) error {
+	return sheaf.Invalid.Errorf("%q would be both a file and a directory of the workspace", p).WithField("task.workspace")
+}
+
+// isDir reports whether the template has a directory at p.
+func (t *Template) isDir(p string) bool { return t.entries[p] != nil && t.entries[p].state.isDir() }
+
+// resolve returns the directory that a link of the template leads to, or p if it is no such link.
+func (t *Template) resolve(p string) string {
+	if o := t.entries[p]; o != nil && o.target != "" {
+		if to := path.Join(path.Dir(p), o.target); t.isDir(to) {
+			return to
+		}
+	}
+	return p
+}
+
+// checkShared returns an error if a shared file is no longer as it was listed.
+func (o *original) checkShared(p string) error {
+	if o == nil || !o.shared {
+		return nil
+	}
+	if st, err := lstat(o.host); err == nil && o.state.sameContent(newState(st)) {
+		return nil
+	}
+	return sheaf.Conflict.Errorf("a task has changed %q, which all tasks share", p).WithCause(ErrSharedChanged).
+		WithHint("let tasks change a copy of it")
+}
+
+// create puts the entry at a path of the host.
+func (o *original) create(host string) error {
+	switch {
+	case o.state.isDir():
+		return os.Mkdir(host, dirMode)
+	case o.target != "":
+		return os.Symlink(o.target, host)
+	case o.shared:
+		return os.Link(o.host, host)
+	}
+	return copyFile(o.host, host, writableMode(o.state.mode), o.state.mtime)
+}
+
+const dirMode = 0o755
+
+// writableMode returns the permissions of a private copy. Those of the original may be a cache's.
+func writableMode(mode uint32) uint32 {
+	if mode&0o111 != 0 {
+		return 0o755
+	}
+	return 0o644
+}
+
+// copyFile copies a regular file, and keeps its holes.
+func copyFile(from, to string, mode uint32, mtime int64) error {
+	in, err := unix.Open(from, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return &fs.PathError{Op: "open", Path: from, Err: err}
+	}
+	src := os.NewFile(uintptr(in), from)
+	defer src.Close()
+	var st unix.Stat_t
+	if err := unix.Fstat(in, &st); err != nil {
+		return &fs.PathError{Op: "stat", Path: from, Err: err}
+	}
+	out, err := unix.Open(to, unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL|unix.O_CLOEXEC, mode)
+	if err != nil {
+		return &fs.PathError{Op: "create", Path: to, Err: err}
+	}
+	dst := os.NewFile(uintptr(out), to)
+	if w := (sparse.Writer{File: dst}); st.Blocks*512 < st.Size {
+		_, err = io.Copy(&w, src)
+		err = errors.Join(err, w.Flush())
+	} else {
+		_, err = io.CopyN(dst, src, st.Size) // shares the blocks if the file system can
+	}
+	if err := errors.Join(err, unix.Fchmod(out, mode), dst.Close(), os.Chtimes(to, time.Time{}, time.Unix(0, mtime))); err != nil {
+		return fmt.Errorf("copy %s: %w", from, err)
+	}
+	return nil
+}

@@ -1,0 +1,204 @@
+package workspace
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"os"
+	"path"
+	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/sheaf-run/agent/data/rmtree"
+)
+
+// clockTick is more than the granularity of timestamps in file systems.
+const clockTick = 20 * time.Millisecond
+
+// Tree is a private copy of a template. Its methods must not be called concurrently.
+type Tree struct {
+	dir      string
+	template *Template
+	watcher  *watcher
+	placed   map[string]placed // the template's entries
+	own      map[string]placed // the partition's entries, which hide those
+	stale    map[string]bool   // paths that Reset restores or removes
+	bytes    int64
+}
+
+// placed is an entry as the task finds it.
+type placed struct {
+	state
+	bytes int64 // on disk
+}
+
+// New creates a tree at dir, which must not exist. After an error nothing is left of it.
+func New(ctx context.Context, dir string, template *Template) (*Tree, error) {
+	t := &Tree{dir: dir, template: template, watcher: newWatcher(len(template.order)), placed: make(map[string]placed, len(template.order)),
+		own: map[string]placed{}, stale: map[string]bool{}}
+	for _, p := range template.order {
+		if err := errors.Join(ctx.Err(), t.place(p)); err != nil {
+			return nil, errors.Join(err, t.Remove())
+		}
+	}
+	t.watcher.drain() // no task has run yet
+	return t, nil
+}
+
+// Dir returns the root of the tree.
+func (t *Tree) Dir() string { return t.dir }
+
+// Bytes returns the disk space of the tree before its task has started.
+func (t *Tree) Bytes() int64 { return t.bytes }
+
+// Remove deletes the tree.
+func (t *Tree) Remove() error {
+	t.watcher.close()
+	return rmtree.Tree(t.dir)
+}
+
+func (t *Tree) host(p string) string { return path.Join(t.dir, p) }
+
+// place creates an entry of the template.
+func (t *Tree) place(p string) error {
+	o := t.template.entries[p]
+	if err := o.create(t.host(p)); err != nil {
+		return err
+	}
+	if err := t.record(t.placed, p, !o.shared); err != nil {
+		return err
+	}
+	t.watcher.add(p, t.host(p), o.state.kind())
+	return o.checkShared(p) // later changes cause events
+}
+
+// record stores the state of an entry. It makes a private file writable, and so old that a write changes its time.
+func (t *Tree) record(in map[string]placed, p string, private bool) error {
+	host := t.host(p)
+	st, err := lstat(host)
+	if err != nil {
+		return err
+	}
+	if private && st.Mode&unix.S_IFMT == unix.S_IFREG {
+		recent, readOnly := time.Since(time.Unix(st.Mtim.Unix())).Abs() < clockTick, st.Mode&0o200 == 0
+		if recent {
+			err = os.Chtimes(host, time.Time{}, time.Now().Add(-clockTick))
+		}
+		if readOnly {
+			err = errors.Join(err, unix.Chmod(host, writableMode(st.Mode)))
+		}
+		if err == nil && (recent || readOnly) {
+			st, err = lstat(host)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	t.bytes += st.Blocks*512 - in[p].bytes
+	in[p] = placed{newState(st), st.Blocks * 512}
+	return nil
+}
+
+// Add moves the content of a directory into the tree for one partition. It must be on the same file system.
+func (t *Tree) Add(from string) error { return t.merge(from, ".") }
+
+func (t *Tree) merge(from, dir string) error {
+	entries, err := os.ReadDir(from)
+	if err != nil {
+		return err
+	}
+	for _, e := range entries {
+		p, host := path.Join(dir, e.Name()), path.Join(from, e.Name())
+		switch {
+		case e.IsDir():
+			if p, err = t.ensureDir(p); err == nil {
+				err = t.merge(host, p)
+			}
+		case t.template.isDir(p):
+			err = kindConflict(p)
+		default:
+			t.markStale(p)
+			if err = os.Rename(host, t.host(p)); err == nil {
+				err = t.record(t.own, p, true)
+			}
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Mkdir creates a directory and its parents for one partition. dir is clean, and within the tree.
+func (t *Tree) Mkdir(dir string) error {
+	_, err := t.mkdir(dir)
+	return err
+}
+
+func (t *Tree) mkdir(dir string) (string, error) {
+	if t.template.isDir(dir) {
+		return dir, nil
+	}
+	parent, err := t.mkdir(path.Dir(dir))
+	if err != nil {
+		return "", err
+	}
+	return t.ensureDir(path.Join(parent, path.Base(dir)))
+}
+
+// ensureDir creates a directory whose parent exists, and returns its path with links resolved.
+func (t *Tree) ensureDir(p string) (string, error) {
+	p = t.template.resolve(p)
+	if e, known := t.lookup(p); known && e.isDir() {
+		return p, nil
+	} else if known {
+		return "", kindConflict(p)
+	}
+	t.markStale(p)
+	if err := os.Mkdir(t.host(p), dirMode); err != nil {
+		return "", err
+	}
+	return p, t.record(t.own, p, true)
+}
+
+// lookup returns the entry that the task has found at p.
+func (t *Tree) lookup(p string) (placed, bool) {
+	if e, ok := t.own[p]; ok {
+		return e, true
+	}
+	e, ok := t.placed[p]
+	return e, ok
+}
+
+// markStale has Reset restore or remove a path. Below a directory that the template lacks, that directory stands for it.
+func (t *Tree) markStale(p string) {
+	if t.template.isDir(path.Dir(p)) {
+		t.stale[p] = true
+	}
+}
+
+// Reset makes the tree equal to its template again, after [Tree.Collect] has succeeded or if no task has run. After an error the tree
+// must be removed.
+func (t *Tree) Reset() error {
+	stale := slices.Sorted(maps.Keys(t.stale)) // parents first, except for the root
+	if i := slices.Index(stale, "."); i > 0 {
+		stale = slices.Insert(slices.Delete(stale, i, i+1), 0, ".")
+	}
+	for _, p := range stale {
+		if err := rmtree.Tree(t.host(p)); err != nil {
+			return err
+		}
+		if t.template.entries[p] != nil {
+			if err := t.place(p); err != nil {
+				return err
+			}
+		}
+	}
+	for _, e := range t.own {
+		t.bytes -= e.bytes
+	}
+	t.own, t.stale = map[string]placed{}, map[string]bool{}
+	return nil
+}

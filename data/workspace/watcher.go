@@ -1,0 +1,85 @@
+package workspace
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"path"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	// maxScannedEntries is the size up to which comparing all entries costs too little to spend one of a user's 128 inotify instances.
+	maxScannedEntries = 32
+	// maxFileWatches bounds a tree's share of the user's watches. A directory's watch reports all changes of its files, except those
+	// through a hard link elsewhere: only these need a watch on the file.
+	maxFileWatches = 10_000
+
+	watchedEvents = unix.IN_MODIFY | unix.IN_ATTRIB | unix.IN_CLOSE_WRITE | unix.IN_CREATE | unix.IN_DELETE | unix.IN_MOVE |
+		unix.IN_DELETE_SELF | unix.IN_MOVE_SELF | unix.IN_DONT_FOLLOW
+)
+
+// watcher reports which paths of a tree may have changed.
+type watcher struct {
+	fd      int // -1 without inotify
+	paths   map[int32]string
+	watches map[string]int32
+	buf     []byte
+}
+
+func newWatcher(entries int) *watcher {
+	w := &watcher{fd: -1}
+	if entries <= maxScannedEntries {
+		return w
+	}
+	if fd, err := unix.InotifyInit1(unix.IN_NONBLOCK | unix.IN_CLOEXEC); err == nil {
+		w.fd, w.paths, w.watches, w.buf = fd, map[int32]string{}, map[string]int32{}, make([]byte, 16<<10)
+	}
+	return w
+}
+
+// add watches an entry, in place of the one that had its path. If that fails, the watcher gives up.
+func (w *watcher) add(p, host string, kind uint32) {
+	old, replaces := w.watches[p]
+	if w.fd < 0 || kind == unix.S_IFLNK || kind == unix.S_IFREG && !replaces && len(w.watches) >= maxFileWatches {
+		return
+	}
+	wd, err := unix.InotifyAddWatch(w.fd, host, watchedEvents)
+	if err != nil {
+		w.close()
+		return
+	}
+	if replaces && old != int32(wd) && w.paths[old] == p { // the task may have swapped two directories
+		_, _ = unix.InotifyRmWatch(w.fd, uint32(old)) // fails if its file is deleted
+		delete(w.paths, old)
+	}
+	w.paths[int32(wd)], w.watches[p] = p, int32(wd)
+}
+
+// drain returns the paths with events since the last call. If complete is false, any path may have changed.
+func (w *watcher) drain() (paths map[string]bool, complete bool) {
+	paths, complete = map[string]bool{}, true
+	for w.fd >= 0 {
+		n, err := unix.Read(w.fd, w.buf)
+		if err != nil {
+			return paths, complete && errors.Is(err, unix.EAGAIN)
+		}
+		for b := w.buf[:n]; len(b) > 0; {
+			wd, mask := int32(binary.NativeEndian.Uint32(b)), binary.NativeEndian.Uint32(b[4:])
+			end := unix.SizeofInotifyEvent + int(binary.NativeEndian.Uint32(b[12:]))
+			if p, ok := w.paths[wd]; ok {
+				paths[path.Join(p, string(bytes.TrimRight(b[unix.SizeofInotifyEvent:end], "\x00")))] = true
+			}
+			complete, b = complete && mask&unix.IN_Q_OVERFLOW == 0, b[end:]
+		}
+	}
+	return paths, false
+}
+
+func (w *watcher) close() {
+	if w.fd >= 0 {
+		_ = unix.Close(w.fd)
+	}
+	*w = watcher{fd: -1}
+}
