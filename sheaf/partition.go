@@ -63,7 +63,8 @@ type PartitionCounts struct {
 // Partition is a partition as the API returns it.
 type Partition struct {
 	Index    int            `json:"index"`
-	Row      NamedValues    `json:"row,omitempty"` // its row or combination, if the job has such
+	Row      NamedValues    `json:"row,omitempty"`   // its row or combination, if the job has such
+	Batch    []NamedValues  `json:"batch,omitempty"` // all rows of its batch, if they were requested
 	State    PartitionState `json:"state"`
 	Attempt  uint32         `json:"attempt"`  // of the latest execution; 0 if there was none
 	Failures int            `json:"failures"` // attempts that count against retry.attempts

@@ -31,7 +31,7 @@ func (a *API) failureGroups(ctx context.Context, r *state.Run) ([]sheaf.ErrorGro
 		g := entry.Group
 		if len(g.Partitions) > 0 {
 			first := []sheaf.Partition{{Index: g.Partitions[0].First}}
-			if err := a.addRowValues(ctx, r, first); err != nil {
+			if err := a.addRowValues(ctx, r, first, false); err != nil {
 				return nil, err
 			}
 			g.Row = first[0].Row

@@ -8,8 +8,9 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// addRowValues adds the values of their rows or combinations to partitions of a run, which are in ascending order.
-func (a *API) addRowValues(ctx context.Context, r *state.Run, list []sheaf.Partition) error {
+// addRowValues adds the values of their rows or combinations to partitions of a run, which are in ascending order. Only with
+// batches does it add more than the first row of each.
+func (a *API) addRowValues(ctx context.Context, r *state.Run, list []sheaf.Partition, batches bool) error {
 	if r.Job.Split.Columns() == nil || !r.Manifest.Sealed {
 		return nil
 	}
@@ -20,7 +21,11 @@ func (a *API) addRowValues(ctx context.Context, r *state.Run, list []sheaf.Parti
 		}
 		first := list[0].Index
 		err := a.Server.Shards(ctx, r, first, n, 0, func(read outputs.ShardInfo) error {
-			list[read.Partition-first].Row = r.Job.Split.NameValues(read.Key)
+			p := &list[read.Partition-first]
+			p.Row = r.Job.Split.NameValues(read.Key)
+			for i := 0; batches && i < len(read.Batch); i++ {
+				p.Batch = append(p.Batch, r.Job.Split.NameValues(read.Batch[i].Key))
+			}
 			return nil
 		})
 		if err != nil {

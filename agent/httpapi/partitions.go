@@ -38,6 +38,7 @@ func (a *API) listPartitions(ctx context.Context, in *struct {
 	PageParams
 	State      string `query:"state" maxLength:"16" doc:"only partitions in this state"`
 	Partitions string `query:"partitions" maxLength:"65536" doc:"only these partitions, for example 3,7-9"`
+	Batch      bool   `query:"batch" doc:"add all rows of each batch"`
 }) (*Body[[]sheaf.Partition], error) {
 	snap, r, headers, err := a.lookup(ctx, in.ReadParams, in.RunParams)
 	if err != nil {
@@ -87,7 +88,7 @@ func (a *API) listPartitions(ctx context.Context, in *struct {
 	page, next, err := Page(ctx, params, rows, func(p sheaf.Partition) string { return strconv.Itoa(p.Index) })
 	headers.NextToken = next
 	if err == nil {
-		err = a.addRowValues(ctx, r, page)
+		err = a.addRowValues(ctx, r, page, in.Batch)
 	}
 	return &Body[[]sheaf.Partition]{headers, page}, err
 }
@@ -141,7 +142,7 @@ func (a *API) getPartition(ctx context.Context, in *struct {
 		return nil, err
 	}
 	one := []sheaf.Partition{asRunning(snap.Partition(r, n), a.runningPartitions(r))}
-	err = a.addRowValues(ctx, r, one)
+	err = a.addRowValues(ctx, r, one, false)
 	return &Body[sheaf.Partition]{headers, one[0]}, err
 }
 

@@ -14,8 +14,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// pageSize is the number of partitions per request.
-const pageSize = "1000"
+// pageSize is the number of partitions per request. batchPageSize is lower, because a batch may have megabytes of rows.
+const pageSize, batchPageSize = "1000", "50"
 
 // tableWriter writes the table of results while the logs of the partitions are downloaded, in their order.
 type tableWriter struct {
@@ -37,7 +37,7 @@ func newTable(ctx context.Context, c *api.Client, run sheaf.RunID, partitions sh
 		return nil, nil
 	}
 	t := &tableWriter{}
-	t.next, t.stop = iter.Pull2(listPartitions(ctx, c, run, partitions))
+	t.next, t.stop = iter.Pull2(listPartitions(ctx, c, run, partitions, details.Job.Split.Batched()))
 	t.header = resulttable.Header(columns, nil)
 	return t, nil
 }
@@ -49,9 +49,13 @@ func (t *tableWriter) Begin(w io.Writer) error {
 }
 
 // listPartitions returns the partitions of a run, in order.
-func listPartitions(ctx context.Context, c *api.Client, run sheaf.RunID, partitions sheaf.Ranges) iter.Seq2[sheaf.Partition, error] {
+func listPartitions(ctx context.Context, c *api.Client, run sheaf.RunID, partitions sheaf.Ranges,
+	batched bool) iter.Seq2[sheaf.Partition, error] {
 	return func(yield func(sheaf.Partition, error) bool) {
 		q := url.Values{"per_page": {pageSize}}
+		if batched {
+			q = url.Values{"per_page": {batchPageSize}, "batch": {"true"}}
+		}
 		if partitions != nil {
 			q.Set("partitions", partitions.String())
 		}
@@ -114,22 +118,31 @@ func (t *tableWriter) writeUpTo(index int, lastLine string) error {
 		if p.Index == index {
 			line = lastLine
 		}
-		if err := t.writeRow(p, line); err != nil {
+		if err := t.writePartition(p, line); err != nil {
 			return err
 		}
 	}
 }
 
-func (t *tableWriter) writeRow(p *sheaf.Partition, lastLine string) error {
-	var cells []string
-	for _, v := range p.Row {
-		cells = append(cells, v.Value)
-	}
+func (t *tableWriter) writePartition(p *sheaf.Partition, lastLine string) error {
 	code := ""
 	if p.ExitCode != nil {
 		code = strconv.Itoa(*p.ExitCode)
 	}
-	return t.rows.Write(append(cells, p.State.String(), code, lastLine))
+	rows := p.Batch
+	if len(rows) == 0 {
+		rows = []sheaf.NamedValues{p.Row}
+	}
+	for _, row := range rows {
+		var cells []string
+		for _, v := range row {
+			cells = append(cells, v.Value)
+		}
+		if err := t.rows.Write(append(cells, p.State.String(), code, lastLine)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // End writes the rows that are left.

@@ -154,6 +154,9 @@ func TestSteps(t *testing.T) {
 		"results of batches": {
 			{line: `(agent run -sweep n=1..3 -n 2 -o out -- true {n}); cut -d, -f1,2 out/results.csv | tail -n +2`,
 				stdout: "1,succeeded\n2,succeeded\n3,succeeded\n"},
+			{line: `(printf '1\n2\n3\n3\n4\n' | agent job run -local -rows - -batch-size 2 -o job -- echo {}) >&2; ` +
+				`tail -n +2 job/results.csv`,
+				stdout: "1,succeeded,0,1 2\n2,succeeded,0,1 2\n3,succeeded,0,3 3\n3,succeeded,0,3 3\n4,succeeded,0,4\n"},
 		},
 		"a directory that tasks write to": {
 			{line: `mkdir res; touch res/a.txt; agent run '*.txt' -resume -- './task {}; cp {} res'`, calls: all},

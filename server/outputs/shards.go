@@ -17,6 +17,7 @@ type Chunks interface {
 type ShardInfo struct {
 	Partition int
 	Key       string
+	Batch     []sheaf.Datum // a datum for each row, if the job has batches of rows
 	Atoms     []sheaf.Atom
 	Total     int
 	Bytes     int64 // of all atoms; 0 without a split
@@ -41,6 +42,9 @@ func ScanShards(ctx context.Context, chunks Chunks, r *state.Run, first, count, 
 	hasRows := r.Job.Split.Columns() != nil
 	return shard.Scan(data, first, count, func(v *shard.View) error {
 		read := ShardInfo{Partition: v.Index, Key: v.Key, Bytes: v.Bytes}
+		if hasRows && r.Job.Split.Batched() {
+			read.Batch = v.Shard().Data
+		}
 		for i := range v.Atoms {
 			a := &v.Atoms[i]
 			if a.Input == "" && (hasRows || r.Job.Split == nil) { // a placeholder
