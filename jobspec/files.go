@@ -44,6 +44,8 @@ func (b *block) file() sheaf.JobFile {
 		f.Data = append([]byte{}, data...)
 	}
 	b.boolArg("executable", &f.Executable)
+	b.stringArg("source", &f.Source)
+	b.stringArg("sha256", &f.SHA256)
 	b.reportUnknown()
 	return f
 }
@@ -91,7 +93,12 @@ func (c *checker) files(field string, files []sheaf.JobFile) {
 			c.fail(path+".path", fmt.Sprintf("there are two files %s", quoted(f.Path)), "", "leave one of them out")
 		}
 		seen[f.Path] = true
-		if f.Data == nil && !c.allowUnreadFiles {
+		if _, _, ok := sheaf.CutUpload(f.Source); f.Source+f.SHA256 != "" &&
+			(!ok || !sheaf.IsSHA256(f.SHA256) || f.Data != nil || f.Template) {
+			c.fail(path+".source", fmt.Sprintf("file %s needs either content, or the URL of an upload and a sha256", quoted(f.Path)), "",
+				"leave out source and sha256: agent job run uploads large files")
+		}
+		if f.Data == nil && f.Source == "" && !c.allowUnreadFiles {
 			c.fail(path+".data", fmt.Sprintf("file %s has no data", quoted(f.Path)), "", "send its content in base64")
 		}
 	}
@@ -192,6 +199,8 @@ func (w *writer) files(files []sheaf.JobFile) {
 		}
 		w.boolArg("template", f.Template, false)
 		w.boolArg("executable", f.Executable, false)
+		w.stringArg("source", f.Source, "")
+		w.stringArg("sha256", f.SHA256, "")
 		w.close()
 	}
 }

@@ -13,6 +13,7 @@ func (b *block) input() sheaf.Input {
 	b.pathArg("mount", &in.Mount)
 	b.stringArg("region", &in.Region)
 	b.boolArg("broadcast", &in.Broadcast)
+	b.boolArg("upload", &in.Upload)
 	b.reportUnknown()
 	return in
 }
@@ -27,6 +28,10 @@ func (c *checker) inputs(inputs []sheaf.Input) {
 		path := fmt.Sprintf("inputs[%d]", i)
 		c.name(path+".name", "input", in.Name)
 		c.locationURL(path+".source", "source", in.Source)
+		if in.Upload && scheme(in.Source) != "file" {
+			c.fail(path+".upload", fmt.Sprintf("source %s is not a path on this machine, so it cannot be uploaded", quoted(in.Source)), "",
+				"leave out upload")
+		}
 		c.mountPath(path+".mount", "mount", in.Mount, "/input")
 		names = append(names, in.Name)
 	}
@@ -53,5 +58,6 @@ func (w *writer) input(in sheaf.Input) {
 	w.stringArg("mount", in.Mount, "")
 	w.stringArg("region", in.Region, "")
 	w.boolArg("broadcast", in.Broadcast, false)
+	w.boolArg("upload", in.Upload, false)
 	w.close()
 }

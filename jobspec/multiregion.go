@@ -82,6 +82,10 @@ func (c *checker) multiregion(j *sheaf.Job) {
 	if j.Reuse {
 		c.fail("reuse", "reuse does not work over several regions yet", "", "leave out reuse or multiregion")
 	}
+	if len(j.Uploads()) > 0 || slices.ContainsFunc(j.Inputs, func(in sheaf.Input) bool { return in.Upload }) {
+		c.fail("multiregion", "an upload belongs to one region, so a run over several regions cannot read it", "",
+			"copy the files to a bucket, or leave out multiregion")
+	}
 	for i, in := range j.Inputs {
 		if in.Broadcast {
 			c.fail(fmt.Sprintf("inputs[%d].broadcast", i), "broadcast inputs (-with) do not work over several regions yet", "",

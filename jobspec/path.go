@@ -150,6 +150,11 @@ func (c *checker) locationURL(field, name, s string) {
 				c.fail(field, fmt.Sprintf("%s %s names no output of a job", name, quoted(s)), "",
 					"write it as in "+known.Example+"; the glob selects files below it")
 			}
+		case kind == "upload":
+			if _, _, ok := sheaf.CutUpload(s); !ok {
+				c.fail(field, fmt.Sprintf("%s %s names no upload", name, quoted(s)), "",
+					"write the URL that `agent input upload` prints; the glob selects files below it")
+			}
 		case onClients && u.Host != "" && u.Host != "localhost":
 			c.fail(field, fmt.Sprintf("%s %s names a host", name, quoted(s)), "",
 				"write three slashes and an absolute path, as in "+known.Example)
@@ -174,6 +179,9 @@ func (d *decoder) resolve(job *sheaf.Job) {
 		source, restore := &job.Inputs[i].Source, func(s string) string { return s }
 		if job.Templated {
 			*source, restore = sheaf.ShieldReferences(*source)
+		}
+		if job.Inputs[i].Upload && scheme(*source) == "" && *source != "" {
+			*source = WindowsPath(d.dir, expandHome(*source, d.home))
 		}
 		d.resolveURL(fmt.Sprintf("inputs[%d].source", i), source)
 		*source = restore(*source)
@@ -226,7 +234,7 @@ func (d *decoder) resolveURL(field string, s *string) {
 func (d *decoder) makeAbsolute(field string, p *string) bool {
 	*p = expandHome(*p, d.home)
 	if !strings.HasPrefix(*p, "/") {
-		msg, hint := "", "write a path that the clients can read, such as /srv/data, or copy the files to a bucket"
+		msg, hint := "", "add upload = true to the input, or write a path that the clients can read, such as /srv/data"
 		switch onWindows := d.dir != "" && !strings.HasPrefix(d.dir, "/"); {
 		case isWindowsPath(*p, onWindows):
 			msg = fmt.Sprintf("path %s is on Windows, but clients run on Linux", quoted(*p))
@@ -244,6 +252,22 @@ func (d *decoder) makeAbsolute(field string, p *string) bool {
 	}
 	*p = path.Clean(*p)
 	return true
+}
+
+// WindowsPath returns a path on Windows, relative to dir, in the form that file URLs have: /C:/data, or /UNC/host/share. If dir is
+// not on Windows, it returns p.
+func WindowsPath(dir, p string) string {
+	if dir == "" || strings.HasPrefix(dir, "/") {
+		return p
+	}
+	if !isWindowsPath(p, true) {
+		p = dir + "/" + p
+	}
+	p = strings.ReplaceAll(p, `\`, "/")
+	if share, ok := strings.CutPrefix(p, "//"); ok {
+		return "/UNC/" + share
+	}
+	return "/" + p
 }
 
 // isWindowsPath reports whether a path begins with a drive or a network share. Elsewhere, C:/ may be a directory.

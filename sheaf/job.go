@@ -87,6 +87,9 @@ type Input struct {
 	Region string `json:"region,omitempty"` // the only region that reads it; "" means that every region can
 	// Broadcast gives every partition the whole input. The split ignores it, and each node stages it once.
 	Broadcast bool `json:"broadcast,omitempty"`
+	// Upload means that Source is on the submitter's machine. The command line uploads it and submits the upload's URL instead;
+	// servers reject a job that still has it.
+	Upload bool `json:"upload,omitempty"`
 }
 
 // Parallelism limits the number of concurrent executions of a run. Exactly one field is set.

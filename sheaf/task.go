@@ -25,6 +25,9 @@ type JobFile struct {
 	Data       []byte `json:"data"`
 	Executable bool   `json:"executable,omitempty"`
 	Template   bool   `json:"template,omitempty"` // a start fills in ${param.…} and ${schedule.…}
+	// Source is the URL of an upload that has the content at Path, instead of Data. SHA256 is then the content's digest, in hex.
+	Source string `json:"source,omitempty"`
+	SHA256 string `json:"sha256,omitempty"`
 }
 
 // Resources are the resources that one execution needs, or that a node has.

@@ -75,7 +75,7 @@ func TaskFacts(job *Job, image string, partitions int) []TaskFact {
 }
 
 func fileFact(f JobFile) TaskFact {
-	return TaskFact{"file " + f.Path, fmt.Sprintf("%x %t", sha256.Sum256(f.Data), f.Executable)}
+	return TaskFact{"file " + f.Path, fmt.Sprintf("%s %t", f.Digest(), f.Executable)}
 }
 
 // TaskKey returns a digest of the facts. Jobs with equal keys produce equal outputs from equal shards, as far as the

@@ -31,6 +31,7 @@ var All = []Scheme{
 	{Name: "ipfs", Example: "ipfs://CID", Package: "ipfs", Root: Unrestricted, TaskFiles: true},
 	{Name: "car", Example: "car:///data/photos.car", Package: "car", Root: Directory, ReadAs: "file", TaskFiles: true},
 	{Name: "job", Example: "job://NAME/OUTPUT", Root: Unrestricted},
+	{Name: "upload", Example: "upload://NAMESPACE/DIGEST", Root: Unrestricted, TaskFiles: true},
 }
 
 // RootKind says what the Root of a node's source means, and so which URLs the node accepts. The zero value accepts none.

@@ -35,6 +35,8 @@ var methods = map[string]callers{
 	Nodes_Preview_FullMethodName:     servers,
 	Nodes_Survey_FullMethodName:      servers,
 	Nodes_Checkout_FullMethodName:    servers,
+	Nodes_PutPack_FullMethodName:     servers,
+	Nodes_Space_FullMethodName:       servers,
 	Nodes_ReadLog_FullMethodName:     servers,
 	Nodes_ReadRecords_FullMethodName: agents,
 	Nodes_ReadTries_FullMethodName:   servers,

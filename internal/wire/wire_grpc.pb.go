@@ -363,6 +363,8 @@ const (
 	Nodes_ReadResult_FullMethodName  = "/sheaf.wire.v1.Nodes/ReadResult"
 	Nodes_Survey_FullMethodName      = "/sheaf.wire.v1.Nodes/Survey"
 	Nodes_Checkout_FullMethodName    = "/sheaf.wire.v1.Nodes/Checkout"
+	Nodes_PutPack_FullMethodName     = "/sheaf.wire.v1.Nodes/PutPack"
+	Nodes_Space_FullMethodName       = "/sheaf.wire.v1.Nodes/Space"
 )
 
 // NodesClient is the client API for Nodes service.
@@ -381,6 +383,8 @@ type NodesClient interface {
 	ReadResult(ctx context.Context, in *ReadResultRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ResultPiece], error)
 	Survey(ctx context.Context, in *SurveyRequest, opts ...grpc.CallOption) (*SurveyReply, error)
 	Checkout(ctx context.Context, in *CheckoutRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ResultPiece], error)
+	PutPack(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[PackPiece, PutPackReply], error)
+	Space(ctx context.Context, in *SpaceRequest, opts ...grpc.CallOption) (*SpaceReply, error)
 }
 
 type nodesClient struct {
@@ -563,6 +567,29 @@ func (c *nodesClient) Checkout(ctx context.Context, in *CheckoutRequest, opts ..
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Nodes_CheckoutClient = grpc.ServerStreamingClient[ResultPiece]
 
+func (c *nodesClient) PutPack(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[PackPiece, PutPackReply], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Nodes_ServiceDesc.Streams[8], Nodes_PutPack_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[PackPiece, PutPackReply]{ClientStream: stream}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Nodes_PutPackClient = grpc.ClientStreamingClient[PackPiece, PutPackReply]
+
+func (c *nodesClient) Space(ctx context.Context, in *SpaceRequest, opts ...grpc.CallOption) (*SpaceReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SpaceReply)
+	err := c.cc.Invoke(ctx, Nodes_Space_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // NodesServer is the server API for Nodes service.
 // All implementations must embed UnimplementedNodesServer
 // for forward compatibility.
@@ -579,6 +606,8 @@ type NodesServer interface {
 	ReadResult(*ReadResultRequest, grpc.ServerStreamingServer[ResultPiece]) error
 	Survey(context.Context, *SurveyRequest) (*SurveyReply, error)
 	Checkout(*CheckoutRequest, grpc.ServerStreamingServer[ResultPiece]) error
+	PutPack(grpc.ClientStreamingServer[PackPiece, PutPackReply]) error
+	Space(context.Context, *SpaceRequest) (*SpaceReply, error)
 	mustEmbedUnimplementedNodesServer()
 }
 
@@ -618,6 +647,12 @@ func (UnimplementedNodesServer) Survey(context.Context, *SurveyRequest) (*Survey
 }
 func (UnimplementedNodesServer) Checkout(*CheckoutRequest, grpc.ServerStreamingServer[ResultPiece]) error {
 	return status.Error(codes.Unimplemented, "method Checkout not implemented")
+}
+func (UnimplementedNodesServer) PutPack(grpc.ClientStreamingServer[PackPiece, PutPackReply]) error {
+	return status.Error(codes.Unimplemented, "method PutPack not implemented")
+}
+func (UnimplementedNodesServer) Space(context.Context, *SpaceRequest) (*SpaceReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method Space not implemented")
 }
 func (UnimplementedNodesServer) mustEmbedUnimplementedNodesServer() {}
 func (UnimplementedNodesServer) testEmbeddedByValue()               {}
@@ -764,6 +799,31 @@ func _Nodes_Checkout_Handler(srv interface{}, stream grpc.ServerStream) error {
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Nodes_CheckoutServer = grpc.ServerStreamingServer[ResultPiece]
 
+func _Nodes_PutPack_Handler(srv interface{}, stream grpc.ServerStream) error {
+	return srv.(NodesServer).PutPack(&grpc.GenericServerStream[PackPiece, PutPackReply]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Nodes_PutPackServer = grpc.ClientStreamingServer[PackPiece, PutPackReply]
+
+func _Nodes_Space_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SpaceRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(NodesServer).Space(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Nodes_Space_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(NodesServer).Space(ctx, req.(*SpaceRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Nodes_ServiceDesc is the grpc.ServiceDesc for Nodes service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -778,6 +838,10 @@ var Nodes_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Survey",
 			Handler:    _Nodes_Survey_Handler,
+		},
+		{
+			MethodName: "Space",
+			Handler:    _Nodes_Space_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{
@@ -820,6 +884,11 @@ var Nodes_ServiceDesc = grpc.ServiceDesc{
 			StreamName:    "Checkout",
 			Handler:       _Nodes_Checkout_Handler,
 			ServerStreams: true,
+		},
+		{
+			StreamName:    "PutPack",
+			Handler:       _Nodes_PutPack_Handler,
+			ClientStreams: true,
 		},
 	},
 	Metadata: "wire.proto",

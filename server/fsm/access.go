@@ -209,6 +209,11 @@ func (s *step) deleteNamespace(n *state.Namespace) error {
 	for _, x := range s.StandingIn(n.Name) {
 		s.DeleteStanding(x)
 	}
+	for _, u := range s.Uploads() {
+		if u.Namespace() == n.Name {
+			s.DeleteUpload(u)
+		}
+	}
 	s.DeleteNamespace(n)
 	return nil
 }

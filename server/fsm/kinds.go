@@ -66,6 +66,7 @@ var kinds = [...]kind{
 	newKind(50, (*step).writeStanding, (*WriteStanding).level, (*WriteStanding).effects),
 	newKind(51, (*step).startStanding, (*StartStanding).level, changesRun),
 	newKind(52, (*step).confirmNotices, (*ConfirmNotices).level, noEffects),
+	newKind(53, (*step).writeUpload, (*WriteUpload).level, (*WriteUpload).effects),
 }
 
 // newKind returns the row for commands with a body of type T.
@@ -127,6 +128,7 @@ func (*WriteACL) isBody()           {}
 func (*WriteNamespace) isBody()     {}
 func (*WriteSecret) isBody()        {}
 func (*WriteStanding) isBody()      {}
+func (*WriteUpload) isBody()        {}
 
 // bodyOneof describes Command.body. Descriptors are not available yet while package variables are initialized.
 var bodyOneof = sync.OnceValue(func() protoreflect.OneofDescriptor {
@@ -235,7 +237,7 @@ func messageFields(d protoreflect.MessageDescriptor) []protoreflect.FieldDescrip
 func Encode(c *Command) ([]byte, error) {
 	limit := MaxCommand
 	_, body := c.body()
-	if _, ok := body.(jobCarrier); ok {
+	if _, ok := body.(jobCarrier); ok || c.GetWriteUpload() != nil {
 		limit = MaxRegisterJob
 	}
 	b, err := proto.MarshalOptions{Deterministic: true}.Marshal(c)

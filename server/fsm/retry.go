@@ -30,6 +30,9 @@ func (s *step) retryRun(c *RetryRun) error {
 				WithHint("submit the job again: it reads the newest result")
 		}
 	}
+	if err := s.useUploads(r.Job); err != nil {
+		return err
+	}
 	if err := s.restoreDependencies(r); err != nil {
 		return err
 	}

@@ -79,6 +79,9 @@ func (s *step) registerJob(c *RegisterJob) error {
 	if err := s.Pin(r); err != nil {
 		return err
 	}
+	if err := s.useUploads(job); err != nil {
+		return err
+	}
 	row := s.InsertRun(r)
 	if reason := s.failedDependency(r.WaitsFor); reason != "" {
 		s.stop(row, state.StopAfterRun, reason)

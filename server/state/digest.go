@@ -43,6 +43,9 @@ func (s *Snapshot) Digest() string {
 	for x := range s.Notifications() {
 		row(x)
 	}
+	for x := range s.Uploads() {
+		row(x)
+	}
 	for x := range s.Policies() {
 		row(x)
 	}

@@ -36,6 +36,7 @@ const (
 	kindNamespace    = 32
 	kindStanding     = 40
 	kindNotification = 41
+	kindUpload       = 42
 	kindEnd          = 255
 )
 

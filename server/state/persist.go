@@ -74,6 +74,11 @@ func (s *Snapshot) sections(f *frameWriter, chunks ChunkStore) error {
 			return err
 		}
 	}
+	for x := range s.Uploads() {
+		if err := f.json(kindUpload, x); err != nil {
+			return err
+		}
+	}
 	if err := s.accessSections(f); err != nil {
 		return err
 	}
@@ -185,6 +190,8 @@ func (l *loader) load(kind byte, data []byte) error {
 		return insert(l.mem, tableStanding, data, new(Standing))
 	case kindNotification:
 		return insert(l.mem, tableNotifications, data, new(Notification))
+	case kindUpload:
+		return insert(l.mem, tableUploads, data, new(Upload))
 	case kindPolicy:
 		return insert(l.mem, tablePolicies, data, new(Policy))
 	case kindToken:

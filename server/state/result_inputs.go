@@ -59,6 +59,9 @@ func (t *Txn) Pin(r *Run) error {
 // Pinned returns the job with the results that it reads pinned, as if it were submitted now.
 func (s *Snapshot) Pinned(job sheaf.Job) (sheaf.Job, []sheaf.RunID, error) {
 	mem := s.db.Txn(false)
+	if _, err := resolveUploads(mem, &job); err != nil {
+		return job, nil, err
+	}
 	var after []*Run
 	for _, name := range job.After {
 		dependency := s.Run(sheaf.RunID(name))

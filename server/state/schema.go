@@ -22,6 +22,7 @@ const (
 	tableNamespaces    = "namespaces"
 	tableStanding      = "standing"
 	tableNotifications = "notices"
+	tableUploads       = "uploads"
 
 	byID     = "id"
 	byLive   = "live"   // unfinished runs, in order of creation
@@ -126,6 +127,9 @@ func newDB() *memdb.MemDB {
 		),
 		tableNotifications: table(tableNotifications,
 			index(byID, keyFunc[*Notification](func(n *Notification) ([]byte, bool) { return notificationKey(n.Number), true }), false),
+		),
+		tableUploads: table(tableUploads,
+			index(byID, keyFunc[*Upload](func(u *Upload) ([]byte, bool) { return nameKey(u.URL), true }), false),
 		),
 		tableSecrets: table(tableSecrets,
 			index(byID, keyFunc[*Secret](func(x *Secret) ([]byte, bool) { return secretKey(x.Namespace, x.Name), true }), false),

@@ -1,0 +1,94 @@
+package upload
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"runtime"
+	"sync"
+	"time"
+)
+
+// fileStat is what shows that a file has changed. It is zero for entries that are not local files, except for their size.
+type fileStat struct {
+	size, mtime  int64
+	ctime, inode int64 // ctime is mtime where the system has none
+}
+
+// The resolutions of file times: those of kernels, and of file systems that store whole seconds.
+const (
+	fineResolution   = 20 * time.Millisecond
+	coarseResolution = 2 * time.Second
+)
+
+// settled reports whether any change after now would give the file another stat.
+func (s fileStat) settled(now time.Time) bool {
+	if s.ctime%int64(10*time.Millisecond) == 0 {
+		return now.Sub(time.Unix(0, s.ctime)) > coarseResolution
+	}
+	return now.Sub(time.Unix(0, s.ctime)) > fineResolution
+}
+
+// looksExecutable reports whether the beginning of a file makes it executable. Only Windows needs this: it has no such permission.
+func looksExecutable(head []byte) bool {
+	return runtime.GOOS == "windows" && (bytes.HasPrefix(head, []byte("#!")) || bytes.HasPrefix(head, []byte("\x7fELF")))
+}
+
+// bufferBytes is large enough to make system calls negligible, and small enough for a CPU's cache.
+const bufferBytes = 256 << 10
+
+var buffers = sync.Pool{New: func() any { return new([bufferBytes]byte) }}
+
+// read passes the section's bytes to consume. It returns a *changedError unless the file is still unchanged afterwards.
+func (s section) read(ctx context.Context, unchanged func(fileStat) bool, consume func([]byte) error) error {
+	o := s.member.origin
+	name, open := s.member.Path, o.Open
+	if open == nil {
+		name = o.localPath(name)
+		open = func() (io.ReadCloser, error) { return os.OpenFile(name, openFlags, 0) }
+	}
+	failure := func(err error) error {
+		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+			return &changedError{name}
+		}
+		return readError(name, err)
+	}
+	r, err := open()
+	if err != nil {
+		return failure(err)
+	}
+	defer r.Close()
+	if seeker, ok := r.(io.Seeker); ok && s.offset > 0 {
+		_, err = seeker.Seek(s.offset, io.SeekCurrent)
+	} else if s.offset > 0 {
+		_, err = io.CopyN(io.Discard, r, s.offset)
+	}
+	if err != nil {
+		return failure(err)
+	}
+	buffer := buffers.Get().(*[bufferBytes]byte)
+	defer buffers.Put(buffer)
+	for left := s.size; left > 0; left -= bufferBytes {
+		b := buffer[:min(left, bufferBytes)]
+		if _, err := io.ReadFull(r, b); err != nil {
+			return failure(err)
+		}
+		if err := errors.Join(ctx.Err(), consume(b)); err != nil {
+			return err
+		}
+	}
+	if o.Open != nil {
+		return nil
+	}
+	info, err := r.(*os.File).Stat()
+	if err != nil {
+		return failure(err)
+	}
+	if !unchanged(statOf(info)) {
+		return &changedError{name}
+	}
+	return nil
+}

@@ -1,0 +1,15 @@
+package upload
+
+import (
+	"io/fs"
+	"os"
+	"syscall"
+)
+
+// openFlags do not wait if a FIFO has replaced the file.
+const openFlags = os.O_RDONLY | syscall.O_NONBLOCK
+
+func statOf(info fs.FileInfo) fileStat {
+	st := info.Sys().(*syscall.Stat_t)
+	return fileStat{info.Size(), info.ModTime().UnixNano(), st.Ctim.Nano(), int64(st.Ino)}
+}

@@ -1,0 +1,256 @@
+package upload
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/sheaf-run/agent/data/source"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// Tree says what to upload.
+type Tree struct {
+	Root    string // a directory, or one file
+	Files   []File // in any order; nil means all of Root
+	NoTimes bool   // leave out modification times, so that the URL depends only on names and contents
+}
+
+// File is a file, link or directory to upload. A link whose target is a file outside the list is sent as that file.
+type File struct {
+	Path    string // in the upload: relative, clean, "/"-separated
+	From    string // the local path, if it is not Path below the root. If it is a link, it is followed
+	Shallow bool   // a directory without its content
+
+	// Open, if set, provides Size bytes of content instead of a local file. It is called several times, and concurrently.
+	Open func() (io.ReadCloser, error)
+	Size int64
+	Exec bool
+}
+
+// origin is a listed File, or the whole root.
+type origin struct {
+	File
+	local string // absolute
+	dir   bool
+	link  bool
+	// Links below it must stay within base, a local directory without links, whose path in the upload is baseName.
+	base, baseName string
+}
+
+// key returns the path by which the origin is sorted.
+func (o *origin) key() string {
+	if o.dir && o.Path != "" {
+		return o.Path + "/"
+	}
+	return o.Path
+}
+
+// localPath returns the local path of an entry at or below the origin.
+func (o *origin) localPath(name string) string {
+	if rest := strings.Trim(name[len(o.Path):], "/"); rest != "" {
+		return o.local + string(filepath.Separator) + filepath.FromSlash(rest)
+	}
+	return o.local
+}
+
+// origins are sorted by key. Only a shallow directory has others below it.
+type origins []*origin
+
+// find returns the origin that provides a path, or nil.
+func (list origins) find(name string) *origin {
+	i, found := slices.BinarySearchFunc(list, name, func(o *origin, name string) int { return strings.Compare(o.key(), name) })
+	switch {
+	case found:
+		return list[i]
+	case i > 0 && list[i-1].dir && !list[i-1].Shallow && strings.HasPrefix(name, list[i-1].key()):
+		return list[i-1]
+	}
+	return nil
+}
+
+// origins checks the tree's list and sorts it.
+func (t Tree) origins() (origins, error) {
+	root, err := realPath(cmp.Or(t.Root, "."))
+	if err != nil {
+		return nil, err
+	}
+	files := t.Files
+	if files == nil {
+		if info, err := os.Stat(root); err == nil && info.IsDir() {
+			return origins{{local: root, dir: true, base: root}}, nil
+		}
+		files = []File{{Path: filepath.Base(t.Root), From: root}}
+	}
+	all := make(origins, len(files))
+	for i, f := range files {
+		if all[i], err = newOrigin(root, f); err != nil {
+			return nil, err
+		}
+	}
+	slices.SortStableFunc(all, func(a, b *origin) int { return strings.Compare(a.key(), b.key()) })
+	var list origins
+	for i, o := range all {
+		if n := len(list); n > 0 && list[n-1].key() == o.key() {
+			list[n-1].Shallow = list[n-1].Shallow && o.Shallow
+		}
+		if other := list.find(o.key()); other != nil {
+			if other.localPath(o.Path) != o.local {
+				return nil, twoSourcesError(o.Path)
+			}
+			continue
+		}
+		next, _ := slices.BinarySearchFunc(all[i:], o.Path+"/", func(o *origin, name string) int { return strings.Compare(o.key(), name) })
+		if isParent := !o.dir && i+next < len(all) && strings.HasPrefix(all[i+next].key(), o.Path+"/"); !isParent {
+			list = append(list, o)
+		} else if !o.link { // a link yields to the files that are listed through it
+			return nil, twoSourcesError(o.Path)
+		}
+	}
+	return list, nil
+}
+
+func twoSourcesError(name string) error {
+	return sheaf.Invalid.Errorf("cannot upload two different files as %q", name).WithHint("rename one of them")
+}
+
+func newOrigin(root string, f File) (o *origin, err error) {
+	if err := source.CheckPath(f.Path); err != nil {
+		return nil, err
+	}
+	o = &origin{File: f, local: filepath.Join(root, filepath.FromSlash(f.Path)), base: root}
+	if f.Open != nil {
+		o.local = ""
+		return o, nil
+	}
+	if f.From != "" {
+		if o.local, err = realPath(f.From); err != nil {
+			return nil, err
+		}
+		o.base, o.baseName = o.local, f.Path
+	}
+	info, err := os.Lstat(o.local)
+	if err != nil {
+		return nil, readError(o.local, err)
+	}
+	o.dir, o.link = info.IsDir(), info.Mode()&fs.ModeSymlink != 0
+	return o, nil
+}
+
+// realPath returns the absolute path without links.
+func realPath(name string) (string, error) {
+	abs, err := filepath.Abs(name)
+	if err == nil {
+		abs, err = filepath.EvalSymlinks(abs)
+	}
+	if err != nil {
+		return "", readError(name, err)
+	}
+	return abs, nil
+}
+
+// readError describes a local file that cannot be read.
+func readError(name string, err error) error {
+	if pathErr, ok := errors.AsType[*fs.PathError](err); ok {
+		err = pathErr.Err
+	}
+	return sheaf.Invalid.Errorf("cannot upload %q", name).WithCause(err).WithField("upload")
+}
+
+// walk calls visit with the path of each entry, in bytewise order. The path of a directory ends with a slash; those with content
+// are left out, and so is the local directory skip. It holds the names of one directory per level in memory.
+func (list origins) walk(skip string, visit func(*origin, string) error) error {
+	for _, o := range list {
+		if err := o.walk(o.key(), skip, visit); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (o *origin) walk(name, skip string, visit func(*origin, string) error) error {
+	if o.Shallow || name != "" && !strings.HasSuffix(name, "/") {
+		return visit(o, name)
+	}
+	local := o.localPath(name)
+	if local == skip {
+		return nil
+	}
+	names, err := readNames(local)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return &changedError{local}
+	case err != nil:
+		return readError(local, err)
+	case len(names) == 0 && name != "":
+		return visit(o, name)
+	}
+	for _, child := range names {
+		if err := o.walk(name+child, skip, visit); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// readNames returns the sorted names in a directory. Those of directories end with a slash.
+func readNames(dir string) (names []string, err error) {
+	f, err := os.Open(dir)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	for {
+		entries, err := f.ReadDir(source.BatchEntries)
+		for _, e := range entries {
+			if names = append(names, e.Name()); e.IsDir() {
+				names[len(names)-1] += "/"
+			}
+		}
+		if errors.Is(err, io.EOF) {
+			slices.Sort(names)
+			return names, nil
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+}
+
+// linkTarget returns the relative target with which a link is uploaded, or "" if its target's content is sent instead. problem
+// is set if the link leaves the directory.
+func (list origins) linkTarget(o *origin, name string) (target, problem string, err error) {
+	local := o.localPath(name)
+	if target, err = os.Readlink(local); err != nil {
+		return "", "", err
+	}
+	spelled := target
+	if !filepath.IsAbs(target) {
+		spelled = filepath.Join(filepath.Dir(local), target)
+	}
+	resolved, err := filepath.EvalSymlinks(local)
+	if err != nil {
+		resolved = spelled // it dangles
+	}
+	rel, err := filepath.Rel(o.base, resolved)
+	if err != nil || !filepath.IsLocal(rel) {
+		return "", fmt.Sprintf("is a link to %q, outside the directory", target), nil
+	}
+	to := path.Join(o.baseName, filepath.ToSlash(rel))
+	if info, err := os.Stat(local); err == nil && info.Mode().IsRegular() && list.find(to) == nil {
+		return "", "", nil
+	}
+	next := path.Join(path.Dir(name), filepath.ToSlash(target))
+	if filepath.IsAbs(target) || !filepath.IsLocal(next) || next != to && list.find(next) == nil {
+		target, err = filepath.Rel(filepath.FromSlash(path.Dir(name)), filepath.FromSlash(to))
+		return filepath.ToSlash(target), "", err
+	}
+	return filepath.ToSlash(target), "", nil
+}
