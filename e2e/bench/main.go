@@ -33,6 +33,7 @@ var parts = []part{
 	{"runs", "many runs of one partition", (*bench).runs},
 	{"local", "work on files with -local, vs. xargs", (*bench).local},
 	{"run", "agent run without root, vs. xargs and GNU parallel", (*bench).shellRun},
+	{"project", "programs that do nothing in a project of 2,000 files, vs. without one", (*bench).project},
 	{"pipe", "a large file piped into wc -l, vs. GNU parallel", (*bench).pipe},
 	{"results", "large results of a local run, vs. a rename", (*bench).results},
 	{"growth", "the cost of an item at ten times the usual size", (*bench).growth},
