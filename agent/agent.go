@@ -222,7 +222,7 @@ func (a *Agent) buildComponents() error {
 			ID: self.Server, Region: a.conf.Region, Address: rpc, Expect: self.Expect,
 			DataDir: cmp.Or(dataPath(a.conf.DataDir, "server"), a.opts.ServerDir), Temporary: a.conf.DataDir == "",
 			Raft: a.mux.Raft(), Dialer: a.dialer, Gossip: pool, Logger: a.log.With("part", "server"),
-			Keys: keys, MaxLevel: a.conf.Server.MaxLevel, ACL: a.conf.ACL != nil && a.conf.ACL.Enabled,
+			Keys: keys, AuditJoin: a.auditJoin, MaxLevel: a.conf.Server.MaxLevel, ACL: a.conf.ACL != nil && a.conf.ACL.Enabled,
 		}); err != nil {
 			return err
 		}
@@ -377,7 +377,13 @@ func (a *Agent) runListeners(ctx context.Context) error {
 		g.Go(func() error { return a.diskUsage.Run(ctx) })
 	}
 	g.Go(func() error { return serveGRPC(ctx, a.grpc, a.mux.GRPC()) })
+	if a.server != nil {
+		g.Go(func() error { a.server.AcceptTransient(ctx, a.mux.Transient()); return nil })
+	} else {
+		a.mux.Transient().Close()
+	}
 	for _, s := range a.extraClients {
+		s.mux.Transient().Close()
 		g.Go(func() error { return s.mux.Run(ctx) })
 		g.Go(func() error { return serveGRPC(ctx, s.grpc, s.mux.GRPC()) })
 	}

@@ -3,12 +3,16 @@
 package agent
 
 import (
+	"context"
 	"runtime"
 
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 func (a *Agent) buildClients(string) error { return errNeedsLinux }
+
+// Join runs a transient client, which needs Linux.
+func Join(context.Context, JoinOptions) error { return errNeedsLinux }
 
 // AdoptNode needs a client's data directory, so it works only on Linux.
 func AdoptNode(string) (sheaf.NodeID, error) { return "", errNeedsLinux }

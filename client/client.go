@@ -121,7 +121,9 @@ func (c *Client) open() error {
 		return fmt.Errorf("read the node's identity: %w", err)
 	}
 	if id == "" {
-		id = randomID()
+		if id = randomID(); c.cfg.Transient != nil {
+			id = string(c.cfg.Transient.Node)
+		}
 		if err := c.checkpoint.SetValue(nodeKey, id); err != nil {
 			return fmt.Errorf("store the node's identity: %w", err)
 		}
@@ -252,7 +254,7 @@ func (c *Client) Run(ctx context.Context) (err error) {
 	}
 	limits := c.enforceLimits(ctx)
 	fp, err := fingerprint.Measure(fingerprint.Options{DataDir: c.dir, Override: c.cfg.Resources, Reserve: c.cfg.Reserve, Limits: limits,
-		Extra: c.cfg.Attributes})
+		Extra: c.cfg.Attributes, Allocation: c.cfg.Allocation})
 	if err != nil {
 		return err
 	}
@@ -261,6 +263,9 @@ func (c *Client) Run(ctx context.Context) (err error) {
 		fp.Resources.CPU = node.CPUFor(sheaf.Resources{Cores: cmp.Or(shell.Cores, fingerprint.Cores())})
 	}
 	reader := devices.New(c.cfg.DeviceDirs, c.cfg.Logger)
+	if list, ok := os.LookupEnv("CUDA_VISIBLE_DEVICES"); ok && c.cfg.Transient != nil {
+		reader.Restrict(list)
+	}
 	inventory := reader.Read(ctx)
 	peers := newPeers(c.cfg)
 	defer peers.close()
@@ -285,7 +290,7 @@ func (c *Client) Run(ctx context.Context) (err error) {
 		Peer:        peers.node, PeerAt: peers.atAddress, Keys: keys, Logger: c.cfg.Logger,
 	})
 	h := &handler{Worker: w, client: c, fingerprint: fp, devices: inventory}
-	s := session.New(session.Config{Servers: c.cfg.Discovery.Servers, Dial: c.cfg.Dialer.Server, BootID: randomID(), Handler: h,
+	s := session.New(session.Config{Servers: c.cfg.Discovery.Servers, Dial: c.cfg.dialServer, BootID: randomID(), Handler: h,
 		Logger: c.cfg.Logger})
 	w.Attach(s)
 	resultReader.Leader = s.Leader
@@ -305,6 +310,9 @@ func (c *Client) Run(ctx context.Context) (err error) {
 	var once sync.Once
 	g.Go(func() error {
 		defer stop()
+		if c.cfg.Transient != nil {
+			return c.runTransient(ctx, interrupted, w)
+		}
 		select {
 		case <-interrupted:
 		case <-ctx.Done():
@@ -327,6 +335,7 @@ func (c *Client) Run(ctx context.Context) (err error) {
 	g.Go(func() error {
 		select {
 		case <-ready:
+			defer c.leave(ctx)
 			return s.Run(ctx)
 		case <-ctx.Done():
 			return nil

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/client/diskgc"
+	"github.com/sheaf-run/agent/client/fingerprint"
 	"github.com/sheaf-run/agent/data/source/https"
 	"github.com/sheaf-run/agent/data/source/s3"
 	"github.com/sheaf-run/agent/internal/launcher"
@@ -101,6 +102,11 @@ type Config struct {
 	// GCInterval is the interval between checks; 0 is DefaultGCInterval.
 	DiskLimits diskgc.Limits
 	GCInterval time.Duration
+
+	// Transient is nil for a lasting client.
+	Transient *Transient
+	// Allocation limits the measured resources.
+	Allocation fingerprint.Allocation
 
 	Discovery Discovery
 	// Joined is called with the cluster's ID each time that the servers have registered the node. It may be

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"sync"
+	"time"
 
 	"google.golang.org/grpc"
 
@@ -41,6 +42,10 @@ func (h *handler) setDrivers(list []sheaf.NodeDriver) {
 // Receive passes the leader's message on. The first one is the welcome: the node is known and may get work.
 func (h *handler) Receive(ctx context.Context, m *wire.FromServer) error {
 	h.client.welcomed.Do(func() { close(h.client.ready) })
+	if t := h.client.cfg.Transient; t != nil && m.GetAssign() != nil {
+		now := time.Now()
+		t.assigned.Store(&now)
+	}
 	return h.Worker.Receive(ctx, m)
 }
 
@@ -59,6 +64,10 @@ func (p *peers) node(id sheaf.NodeID) (wire.NodesClient, func(), error) {
 	if region, ok := sheaf.RegionOfNode(id); ok {
 		return p.region(region)
 	}
+	if p.cfg.Transient != nil {
+		conn, err := p.dial(leaderAddress, p.cfg.dialServer)
+		return wire.NewNodesClient(relayedConn{conn, id}), func() {}, err
+	}
 	address, ok := p.cfg.Discovery.NodeAddress(id)
 	if !ok {
 		return nil, nil, sheaf.Unavailable.Errorf("node %s is not reachable: the region has no member with that ID", id)
@@ -73,7 +82,7 @@ func (p *peers) region(region string) (wire.NodesClient, func(), error) {
 	if len(servers) == 0 {
 		return nil, nil, sheaf.Unavailable.Errorf("outputs are stored in region %s, and no server is known that can read them", region)
 	}
-	conn, err := p.dial(servers[0], p.cfg.Dialer.Server)
+	conn, err := p.dial(servers[0], p.cfg.dialServer)
 	if err != nil {
 		return nil, nil, err
 	}

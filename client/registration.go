@@ -49,7 +49,7 @@ func (h *handler) describe() ([]byte, error) {
 	n := sheaf.Node{
 		ID: h.client.id, Name: c.Name, Region: c.Region, Datacenter: c.Datacenter, Class: c.Class, Address: c.Address,
 		Status: sheaf.NodeReady, Eligible: true, Resources: h.fingerprint.Resources, Attributes: attributes,
-		Drivers: drivers,
+		Drivers: drivers, Transient: c.Transient.describe(),
 	}
 	n.Sources = h.client.nodeSources
 	b, err := json.Marshal(n)

@@ -248,6 +248,9 @@ func (s *Server) Node(id sheaf.NodeID) (wire.NodesClient, error) {
 	if n == nil {
 		return nil, sheaf.NotFound.Errorf("there is no node %s", id)
 	}
+	if n.Transient != nil {
+		return s.gateway.Node(&n.Node)
+	}
 	return s.nodes.Client(&n.Node)
 }
 

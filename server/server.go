@@ -26,6 +26,7 @@ import (
 	"github.com/sheaf-run/agent/server/consensus"
 	"github.com/sheaf-run/agent/server/events"
 	"github.com/sheaf-run/agent/server/fsm"
+	"github.com/sheaf-run/agent/server/gateway"
 	"github.com/sheaf-run/agent/server/leader"
 	"github.com/sheaf-run/agent/server/leader/liveness"
 	"github.com/sheaf-run/agent/server/leader/retention"
@@ -60,6 +61,8 @@ type Config struct {
 	ACL    bool // the API checks tokens
 	// MaxLevel keeps the log of the cluster at this level or below; see package level. nil allows every level.
 	MaxLevel *int
+	// AuditJoin records that a transient client has joined or was rejected. It may be nil.
+	AuditJoin func(gateway.Attempt)
 }
 
 // Heartbeat defines when a node counts as lost. Zero fields use the defaults.
@@ -97,6 +100,7 @@ type Server struct {
 	timings    *timings
 	requesters *requesters
 	nodes      *rpc.Nodes
+	gateway    *gateway.Gateway
 	peers      *peers
 	progress   progressCache
 
@@ -176,6 +180,7 @@ func New(c Config) (*Server, error) {
 		return nil, err
 	}
 	s.service = rpc.NewService(c.Region, s.currentHub, s.store, s.keys)
+	s.gateway = s.newGateway()
 	return s, nil
 }
 
@@ -183,7 +188,11 @@ func New(c Config) (*Server, error) {
 func (s *Server) Register(r grpc.ServiceRegistrar) {
 	wire.RegisterServersServer(r, s.service)
 	wire.RegisterPeersServer(r, peerService{server: s})
-	wire.RegisterRelaysServer(r, &relay.Clients{Snapshot: s.store.Snapshot, Region: s.connectRegion})
+	wire.RegisterRelaysServer(r, s.relays())
+}
+
+func (s *Server) relays() wire.RelaysServer {
+	return &relay.Clients{Snapshot: s.store.Snapshot, Region: s.connectRegion}
 }
 
 // Run takes part in the cluster until ctx ends. An error is fatal for the process.
@@ -258,6 +267,9 @@ func (s *Server) runTerm(ctx context.Context, number uint64) error {
 		s.term.Store(t)
 		s.node.NotifyChanged()
 		wg.Go(func() { s.replicateACLs(ctx, t) })
+		wg.Go(func() {
+			s.gateway.Lead(ctx, gateway.Leader{NowMs: t.Clock.NowMs, Verify: s.node.VerifyLeader, Leave: t.Liveness.Leave})
+		})
 	})
 }
 

@@ -226,7 +226,8 @@ func (j *auditEntry) setChange(in, out any) {
 	switch b := bodyField(in).(type) {
 	case submitBody:
 		j.setObject("run", string(b.ID), j.Namespace)
-	case api.ChangeRequest, api.RetryRequest, api.DrainRequest, api.EligibilityRequest, api.AutopilotConfig, api.TokenRequest:
+	case api.ChangeRequest, api.RetryRequest, api.DrainRequest, api.EligibilityRequest, api.AutopilotConfig, api.TokenRequest,
+		api.JoinTokenRequest:
 		change = b
 	case api.KeyringChange:
 		change = map[string]string{"operation": b.Operation}
@@ -245,6 +246,8 @@ func (j *auditEntry) setChange(in, out any) {
 		j.setObject("run", string(b.Run.ID), b.Run.Namespace)
 	case api.NewToken:
 		j.setObject("token", b.Accessor, "")
+	case api.NewJoinToken:
+		j.setObject("join_token", b.ID, "")
 	}
 	if change != nil {
 		if b, err := json.Marshal(change); err == nil {

@@ -84,6 +84,12 @@ var endpoints = []endpoint{
 		maxSmallBody, (*API).drainNode),
 	jsonEndpoint("POST", "/v1/node/{node}/eligibility", WriteNodes, scopeGlobal, "Set whether a node gets new work",
 		maxSmallBody, (*API).setEligibility),
+	// A join token reveals the secrets of its namespaces, so creating one grants permissions.
+	jsonEndpoint("POST", "/v1/join-tokens", ManageACL, scopeGlobal, "Create a join token; only this response contains its secret",
+		maxSmallBody, (*API).createJoinToken),
+	jsonEndpoint("GET", "/v1/join-tokens", ReadNodes, scopeGlobal, "List join tokens, without their secrets", 0, (*API).listJoinTokens),
+	jsonEndpoint("DELETE", "/v1/join-token/{join_token}", WriteNodes, scopeGlobal, "Revoke a join token, and disconnect its clients",
+		0, (*API).revokeJoinToken),
 	// Anyone may list the regions' names: callers need them to name a region, and their permissions differ by region.
 	jsonEndpoint("GET", "/v1/regions", Anyone, scopeGlobal, "List the names of the regions", 0, (*API).regionNames),
 	jsonEndpoint("GET", "/v1/regions/status", ReadAgent, scopeGlobal,

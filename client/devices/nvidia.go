@@ -38,7 +38,7 @@ var (
 	migMemory = regexp.MustCompile(`(\d+)gb`) // the memory in a MIG profile, such as "3g.20gb"
 )
 
-// probeNVIDIA adds the models, memory and UUIDs of NVIDIA's devices, and removes cards in MIG mode.
+// probeNVIDIA adds the models, memory and UUIDs of NVIDIA's devices, and removes cards in MIG mode and hidden ones.
 func (r *Reader) probeNVIDIA(ctx context.Context, v *Inventory) {
 	isNVIDIA := func(d *device) bool { return strings.HasPrefix(d.Kind, "nvidia.com/") }
 	if !slices.ContainsFunc(v.devices, isNVIDIA) {
@@ -63,8 +63,8 @@ func (r *Reader) probeNVIDIA(ctx context.Context, v *Inventory) {
 	// The tools list a card in MIG mode alongside its instances.
 	var usable []*device
 	for _, d := range v.devices {
-		if isNVIDIA(d) && !isMIGInstance(d) &&
-			slices.ContainsFunc(v.devices, func(p *device) bool { return isNVIDIA(p) && isMIGInstance(p) && isInstanceOf(p, d) }) {
+		if isNVIDIA(d) && (r.isHidden(d, findCard(cards, d)) || !isMIGInstance(d) &&
+			slices.ContainsFunc(v.devices, func(p *device) bool { return isNVIDIA(p) && isMIGInstance(p) && isInstanceOf(p, d) })) {
 			for _, name := range d.Names {
 				delete(v.byName, name)
 			}

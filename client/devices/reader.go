@@ -30,6 +30,8 @@ type Reader struct {
 	dirs []string // later ones take precedence
 	log  *slog.Logger
 
+	visible []string // see Restrict; nil: all
+
 	root      string // of /proc and /sys; "" except in tests
 	smi       func(ctx context.Context, args ...string) (string, error)
 	cards     map[string]card // NVIDIA's, as last reported, by UUID

@@ -36,6 +36,8 @@ type Options struct {
 	Reserve  sheaf.Resources   // subtracted from measured values, not from overrides
 	Limits   bool              // the kernel enforces the limits of tasks
 	Extra    map[string]string // additional attributes
+	// Allocation limits the measured values, like a cgroup.
+	Allocation Allocation
 }
 
 // Fingerprint is a node's resources and attributes.
@@ -49,6 +51,12 @@ func Measure(o Options) (Fingerprint, error) {
 	allowed, err := cgroup.Allowed()
 	if err != nil {
 		return Fingerprint{}, err
+	}
+	if cores := float64(o.Allocation.Cores); cores > 0 {
+		allowed.CPUs = min(usableCPUs(allowed.CPUs), cores)
+	}
+	if memory := int64(o.Allocation.Memory); memory > 0 && (allowed.Memory <= 0 || memory < allowed.Memory) {
+		allowed.Memory = memory
 	}
 	mhz := machineMHz()
 	r, err := resources(o, allowed, mhz)

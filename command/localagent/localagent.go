@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net"
 	"os"
 	"path/filepath"
 	"time"
@@ -47,6 +48,9 @@ type Agent struct {
 	Address string // of its API
 	// OpenOutput opens a file of a committed output directly.
 	OpenOutput func(run sheaf.RunID, partition int, attempt uint32, output, path string) (*os.File, error)
+	// ServePipe and ServeTransient accept transient clients; see [agent.Agent]. Client creates their tokens.
+	ServePipe      func(ctx context.Context, pipe io.ReadWriteCloser, token string) error
+	ServeTransient func(context.Context, net.Listener) error
 
 	busy func(context.Context) bool
 }
@@ -100,7 +104,9 @@ func Run(ctx context.Context, job *sheaf.Job, opts Options, use func(*Agent) err
 	}
 	client, err := api.New(api.Config{Address: a.HTTPAddress()})
 	if err == nil {
-		err = exit.WithGrace(ctx, interruptGrace, nil, func() error { return use(&Agent{client, a.HTTPAddress(), a.OpenOutput, a.Busy}) })
+		err = exit.WithGrace(ctx, interruptGrace, nil, func() error {
+			return use(&Agent{client, a.HTTPAddress(), a.OpenOutput, a.ServePipe, a.ServeTransient, a.Busy})
+		})
 		client.Close()
 	}
 	stop()

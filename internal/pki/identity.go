@@ -24,6 +24,8 @@ const (
 	Server Role = "server"
 	Client Role = "client"
 	CLI    Role = "cli" // a person or program that uses the HTTP API; it cannot use RPC
+	// Transient is a client that has joined with a token. No certificate can have this role.
+	Transient Role = "transient"
 )
 
 var roles = []Role{Server, Client, CLI}

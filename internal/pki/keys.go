@@ -139,6 +139,29 @@ func (k *Keys) Expires() time.Time { return k.material.Load().cert.Leaf.NotAfter
 // CAExpires returns when the first of the trusted CAs expires.
 func (k *Keys) CAExpires() time.Time { return firstExpiry(k.material.Load().cas) }
 
+// CAs returns the certificates of the trusted CAs, in DER.
+func (k *Keys) CAs() (certs [][]byte) {
+	for _, ca := range k.material.Load().cas {
+		certs = append(certs, ca.Raw)
+	}
+	return certs
+}
+
+// NewVerifier returns a function like [Keys.Verify] for a party that has only the result of [Keys.CAs].
+func NewVerifier(cas [][]byte) (func([]*x509.Certificate, x509.ExtKeyUsage) (Identity, error), error) {
+	roots := x509.NewCertPool()
+	for _, der := range cas {
+		ca, err := x509.ParseCertificate(der)
+		if err != nil {
+			return nil, fmt.Errorf("read the CA's certificate: %w", err)
+		}
+		roots.AddCert(ca)
+	}
+	return func(chain []*x509.Certificate, usage x509.ExtKeyUsage) (Identity, error) {
+		return verify(chain, roots, time.Now(), usage)
+	}, nil
+}
+
 // firstExpiry returns when the first of some certificates expires, or zero without any.
 func firstExpiry(certs []*x509.Certificate) (first time.Time) {
 	for _, c := range certs {

@@ -19,18 +19,20 @@ var (
 	// agents may be called by every agent. The method itself sees the message and checks that a client acts for its
 	// own node, or has a token for another node's data.
 	agents = callers{pki.Server, pki.Client}
+	// executors includes transient clients, which reach the methods of nodes only through the relay.
+	executors = callers{pki.Server, pki.Client, pki.Transient}
 )
 
 // methods lists the roles that may call each method of each service. A method without a row is rejected, so that a new
 // method requires a decision.
 var methods = map[string]callers{
-	Servers_Register_FullMethodName:     agents,
-	Servers_Session_FullMethodName:      agents,
-	Servers_PutManifest_FullMethodName:  agents,
-	Servers_ReadManifest_FullMethodName: agents,
-	Servers_ReadOutputs_FullMethodName:  agents,
+	Servers_Register_FullMethodName:     executors,
+	Servers_Session_FullMethodName:      executors,
+	Servers_PutManifest_FullMethodName:  executors,
+	Servers_ReadManifest_FullMethodName: executors,
+	Servers_ReadOutputs_FullMethodName:  executors,
 	Servers_SealResult_FullMethodName:   agents,
-	Servers_ReadSecrets_FullMethodName:  agents,
+	Servers_ReadSecrets_FullMethodName:  executors,
 
 	Nodes_Preview_FullMethodName:     servers,
 	Nodes_Survey_FullMethodName:      servers,
@@ -38,17 +40,17 @@ var methods = map[string]callers{
 	Nodes_PutPack_FullMethodName:     servers,
 	Nodes_Space_FullMethodName:       servers,
 	Nodes_ReadLog_FullMethodName:     servers,
-	Nodes_ReadRecords_FullMethodName: agents,
+	Nodes_ReadRecords_FullMethodName: executors,
 	Nodes_ReadTries_FullMethodName:   servers,
 	Nodes_ReadGaps_FullMethodName:    servers,
 	Nodes_ReadFailed_FullMethodName:  servers,
-	Nodes_ReadFile_FullMethodName:    agents,
-	Nodes_ReadResult_FullMethodName:  agents,
+	Nodes_ReadFile_FullMethodName:    executors,
+	Nodes_ReadResult_FullMethodName:  executors,
 
 	Agents_Keyring_FullMethodName: servers,
 
-	Relays_ReadRecords_FullMethodName: agents,
-	Relays_ReadFile_FullMethodName:    agents,
+	Relays_ReadRecords_FullMethodName: executors,
+	Relays_ReadFile_FullMethodName:    executors,
 
 	Peers_Stats_FullMethodName: servers,
 	Peers_Leave_FullMethodName: servers,
@@ -65,7 +67,7 @@ func authorize(ctx context.Context, method string) error {
 	if !secured || slices.Contains(allowed, caller.Role) {
 		return nil
 	}
-	return status.Errorf(codes.PermissionDenied, "%s may not call %s: its certificate has the role %s", caller, method, caller.Role)
+	return status.Errorf(codes.PermissionDenied, "%s may not call %s: it has the role %s", caller, method, caller.Role)
 }
 
 func authorizeCall(ctx context.Context, req any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {

@@ -63,8 +63,10 @@ func (d Dialer) AgentTLS(name string) *tls.Config {
 }
 
 // verifyServer accepts a server of this region.
-func (d Dialer) verifyServer(id pki.Identity) error {
-	if region := d.Keys.Identity().Region; id.Role != pki.Server || id.Region != region {
+func (d Dialer) verifyServer(id pki.Identity) error { return checkServer(id, d.Keys.Identity().Region) }
+
+func checkServer(id pki.Identity, region string) error {
+	if id.Role != pki.Server || id.Region != region {
 		return fmt.Errorf("the certificate there is for %s, not for a server of region %s", id, region)
 	}
 	return nil

@@ -20,15 +20,16 @@ const (
 )
 
 // acceptTLS returns the server configuration of the RPC port. Callers need a certificate of the same region, and raft
-// accepts only servers.
+// accepts only servers. Transient clients authenticate later, with their tokens.
 func acceptTLS(keys *pki.Keys) *tls.Config {
-	return AcceptTLS(keys, func(s tls.ConnectionState) error {
+	conf := AcceptTLS(keys, func(s tls.ConnectionState) error {
 		id, err := verifyRegion(keys, s)
 		if err == nil && s.NegotiatedProtocol == raftProtocol && id.Role != pki.Server {
 			return fmt.Errorf("%s is not a server, and only servers may use raft", id)
 		}
 		return err
 	}, grpcProtocol, raftProtocol)
+	return acceptTransientTLS(conf, keys)
 }
 
 // AcceptTLS returns the server configuration of a port for agents. Callers must present a certificate, which verify
@@ -98,13 +99,22 @@ func DialTLS(keys *pki.Keys, verify func(tls.ConnectionState) error, protocols .
 }
 
 // PeerIdentity returns the identity of the caller of ctx, from its certificate. ok is false without TLS, which is possible
-// on loopback in dev mode, and with "insecure".
+// on loopback in dev mode, and with "insecure". A transient client has an identity even then, also in the calls that a server relays for
+// it.
 func PeerIdentity(ctx context.Context) (pki.Identity, bool) {
 	p, ok := peer.FromContext(ctx)
 	if !ok {
 		return pki.Identity{}, false
 	}
+	if info, ok := p.AuthInfo.(transientAuthInfo); ok {
+		return info.peer.Identity, true
+	}
 	info, ok := p.AuthInfo.(tlsAuthInfo)
+	if !ok || info.identity.Role == pki.Server {
+		if id, relayed := relayedIdentity(ctx, info.identity.Region); relayed {
+			return id, true
+		}
+	}
 	return info.identity, ok
 }
 
@@ -124,6 +134,9 @@ type muxCredentials struct {
 
 // ServerHandshake returns the result of the Mux's handshake.
 func (muxCredentials) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	if transient, ok := conn.(*TransientConn); ok {
+		return conn, transientAuthInfo{peer: transient.Peer}, nil
+	}
 	secured, ok := conn.(*tls.Conn)
 	if !ok {
 		return conn, plainAuthInfo{credentials.CommonAuthInfo{SecurityLevel: credentials.NoSecurity}}, nil

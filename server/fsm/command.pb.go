@@ -124,7 +124,7 @@ func (x RetryRun_Which) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use RetryRun_Which.Descriptor instead.
 func (RetryRun_Which) EnumDescriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{20, 0}
+	return file_command_proto_rawDescGZIP(), []int{21, 0}
 }
 
 type WriteSecret_What int32
@@ -176,7 +176,7 @@ func (x WriteSecret_What) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use WriteSecret_What.Descriptor instead.
 func (WriteSecret_What) EnumDescriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{29, 0}
+	return file_command_proto_rawDescGZIP(), []int{30, 0}
 }
 
 // Command is one entry of the log.
@@ -224,6 +224,7 @@ type Command struct {
 	//	*Command_WriteStanding
 	//	*Command_StartStanding
 	//	*Command_ConfirmNotices
+	//	*Command_WriteJoinToken
 	//	*Command_WriteUpload
 	Body          isCommand_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
@@ -607,6 +608,15 @@ func (x *Command) GetConfirmNotices() *ConfirmNotices {
 	return nil
 }
 
+func (x *Command) GetWriteJoinToken() *WriteJoinToken {
+	if x != nil {
+		if x, ok := x.Body.(*Command_WriteJoinToken); ok {
+			return x.WriteJoinToken
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetWriteUpload() *WriteUpload {
 	if x != nil {
 		if x, ok := x.Body.(*Command_WriteUpload); ok {
@@ -768,6 +778,10 @@ type Command_ConfirmNotices struct {
 	ConfirmNotices *ConfirmNotices `protobuf:"bytes,52,opt,name=confirm_notices,json=confirmNotices,proto3,oneof"`
 }
 
+type Command_WriteJoinToken struct {
+	WriteJoinToken *WriteJoinToken `protobuf:"bytes,70,opt,name=write_join_token,json=writeJoinToken,proto3,oneof"`
+}
+
 type Command_WriteUpload struct {
 	WriteUpload *WriteUpload `protobuf:"bytes,53,opt,name=write_upload,json=writeUpload,proto3,oneof"`
 }
@@ -845,6 +859,8 @@ func (*Command_WriteStanding) isCommand_Body() {}
 func (*Command_StartStanding) isCommand_Body() {}
 
 func (*Command_ConfirmNotices) isCommand_Body() {}
+
+func (*Command_WriteJoinToken) isCommand_Body() {}
 
 func (*Command_WriteUpload) isCommand_Body() {}
 
@@ -1434,7 +1450,8 @@ type RegisterNode struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	NodeJson      []byte                 `protobuf:"bytes,1,opt,name=node_json,json=nodeJson,proto3" json:"node_json,omitempty"` // sheaf.Node; Session, Status, Eligible and Registered are ignored
 	BootId        string                 `protobuf:"bytes,2,opt,name=boot_id,json=bootId,proto3" json:"boot_id,omitempty"`
-	Region        string                 `protobuf:"bytes,3,opt,name=region,proto3" json:"region,omitempty"` // not empty: the node represents this region of the federation, and boot_id is its cluster's ID
+	Region        string                 `protobuf:"bytes,3,opt,name=region,proto3" json:"region,omitempty"`                        // not empty: the node represents this region of the federation, and boot_id is its cluster's ID
+	KeyDigest     string                 `protobuf:"bytes,4,opt,name=key_digest,json=keyDigest,proto3" json:"key_digest,omitempty"` // of a transient client: the SHA-256 of its key, in hexadecimal
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1490,6 +1507,98 @@ func (x *RegisterNode) GetRegion() string {
 	return ""
 }
 
+func (x *RegisterNode) GetKeyDigest() string {
+	if x != nil {
+		return x.KeyDigest
+	}
+	return ""
+}
+
+// WriteJoinToken creates or revokes a token with which transient clients join.
+type WriteJoinToken struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Revoke        bool                   `protobuf:"varint,2,opt,name=revoke,proto3" json:"revoke,omitempty"` // all further fields are ignored
+	Pool          string                 `protobuf:"bytes,3,opt,name=pool,proto3" json:"pool,omitempty"`
+	Namespaces    []string               `protobuf:"bytes,4,rep,name=namespaces,proto3" json:"namespaces,omitempty"`
+	SecretDigest  []byte                 `protobuf:"bytes,5,opt,name=secret_digest,json=secretDigest,proto3" json:"secret_digest,omitempty"` // SHA-256
+	TtlMs         int64                  `protobuf:"varint,6,opt,name=ttl_ms,json=ttlMs,proto3" json:"ttl_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WriteJoinToken) Reset() {
+	*x = WriteJoinToken{}
+	mi := &file_command_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WriteJoinToken) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WriteJoinToken) ProtoMessage() {}
+
+func (x *WriteJoinToken) ProtoReflect() protoreflect.Message {
+	mi := &file_command_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WriteJoinToken.ProtoReflect.Descriptor instead.
+func (*WriteJoinToken) Descriptor() ([]byte, []int) {
+	return file_command_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *WriteJoinToken) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *WriteJoinToken) GetRevoke() bool {
+	if x != nil {
+		return x.Revoke
+	}
+	return false
+}
+
+func (x *WriteJoinToken) GetPool() string {
+	if x != nil {
+		return x.Pool
+	}
+	return ""
+}
+
+func (x *WriteJoinToken) GetNamespaces() []string {
+	if x != nil {
+		return x.Namespaces
+	}
+	return nil
+}
+
+func (x *WriteJoinToken) GetSecretDigest() []byte {
+	if x != nil {
+		return x.SecretDigest
+	}
+	return nil
+}
+
+func (x *WriteJoinToken) GetTtlMs() int64 {
+	if x != nil {
+		return x.TtlMs
+	}
+	return 0
+}
+
 type SetNodeEligibility struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
@@ -1500,7 +1609,7 @@ type SetNodeEligibility struct {
 
 func (x *SetNodeEligibility) Reset() {
 	*x = SetNodeEligibility{}
-	mi := &file_command_proto_msgTypes[9]
+	mi := &file_command_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1512,7 +1621,7 @@ func (x *SetNodeEligibility) String() string {
 func (*SetNodeEligibility) ProtoMessage() {}
 
 func (x *SetNodeEligibility) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[9]
+	mi := &file_command_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1525,7 +1634,7 @@ func (x *SetNodeEligibility) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNodeEligibility.ProtoReflect.Descriptor instead.
 func (*SetNodeEligibility) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{9}
+	return file_command_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *SetNodeEligibility) GetNode() string {
@@ -1556,7 +1665,7 @@ type NodeLost struct {
 
 func (x *NodeLost) Reset() {
 	*x = NodeLost{}
-	mi := &file_command_proto_msgTypes[10]
+	mi := &file_command_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1568,7 +1677,7 @@ func (x *NodeLost) String() string {
 func (*NodeLost) ProtoMessage() {}
 
 func (x *NodeLost) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[10]
+	mi := &file_command_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1581,7 +1690,7 @@ func (x *NodeLost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeLost.ProtoReflect.Descriptor instead.
 func (*NodeLost) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{10}
+	return file_command_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *NodeLost) GetNode() string {
@@ -1628,7 +1737,7 @@ type RegisterJob struct {
 
 func (x *RegisterJob) Reset() {
 	*x = RegisterJob{}
-	mi := &file_command_proto_msgTypes[11]
+	mi := &file_command_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1640,7 +1749,7 @@ func (x *RegisterJob) String() string {
 func (*RegisterJob) ProtoMessage() {}
 
 func (x *RegisterJob) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[11]
+	mi := &file_command_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1653,7 +1762,7 @@ func (x *RegisterJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterJob.ProtoReflect.Descriptor instead.
 func (*RegisterJob) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{11}
+	return file_command_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *RegisterJob) GetRun() string {
@@ -1715,7 +1824,7 @@ type Share struct {
 
 func (x *Share) Reset() {
 	*x = Share{}
-	mi := &file_command_proto_msgTypes[12]
+	mi := &file_command_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1727,7 +1836,7 @@ func (x *Share) String() string {
 func (*Share) ProtoMessage() {}
 
 func (x *Share) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[12]
+	mi := &file_command_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1740,7 +1849,7 @@ func (x *Share) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Share.ProtoReflect.Descriptor instead.
 func (*Share) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{12}
+	return file_command_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Share) GetHome() string {
@@ -1808,7 +1917,7 @@ type PutChunk struct {
 
 func (x *PutChunk) Reset() {
 	*x = PutChunk{}
-	mi := &file_command_proto_msgTypes[13]
+	mi := &file_command_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1820,7 +1929,7 @@ func (x *PutChunk) String() string {
 func (*PutChunk) ProtoMessage() {}
 
 func (x *PutChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[13]
+	mi := &file_command_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1833,7 +1942,7 @@ func (x *PutChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutChunk.ProtoReflect.Descriptor instead.
 func (*PutChunk) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{13}
+	return file_command_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *PutChunk) GetChunk() *wire.ManifestChunk {
@@ -1852,7 +1961,7 @@ type SealManifest struct {
 
 func (x *SealManifest) Reset() {
 	*x = SealManifest{}
-	mi := &file_command_proto_msgTypes[14]
+	mi := &file_command_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1864,7 +1973,7 @@ func (x *SealManifest) String() string {
 func (*SealManifest) ProtoMessage() {}
 
 func (x *SealManifest) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[14]
+	mi := &file_command_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1877,7 +1986,7 @@ func (x *SealManifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealManifest.ProtoReflect.Descriptor instead.
 func (*SealManifest) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{14}
+	return file_command_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *SealManifest) GetSeal() *wire.ManifestSeal {
@@ -1898,7 +2007,7 @@ type ApplyPlan struct {
 
 func (x *ApplyPlan) Reset() {
 	*x = ApplyPlan{}
-	mi := &file_command_proto_msgTypes[15]
+	mi := &file_command_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1910,7 +2019,7 @@ func (x *ApplyPlan) String() string {
 func (*ApplyPlan) ProtoMessage() {}
 
 func (x *ApplyPlan) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[15]
+	mi := &file_command_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1923,7 +2032,7 @@ func (x *ApplyPlan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyPlan.ProtoReflect.Descriptor instead.
 func (*ApplyPlan) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{15}
+	return file_command_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ApplyPlan) GetPlacements() []*Placement {
@@ -1949,7 +2058,7 @@ type Placement struct {
 
 func (x *Placement) Reset() {
 	*x = Placement{}
-	mi := &file_command_proto_msgTypes[16]
+	mi := &file_command_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1961,7 +2070,7 @@ func (x *Placement) String() string {
 func (*Placement) ProtoMessage() {}
 
 func (x *Placement) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[16]
+	mi := &file_command_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1974,7 +2083,7 @@ func (x *Placement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Placement.ProtoReflect.Descriptor instead.
 func (*Placement) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{16}
+	return file_command_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Placement) GetRun() string {
@@ -2036,7 +2145,7 @@ type CommitPartitions struct {
 
 func (x *CommitPartitions) Reset() {
 	*x = CommitPartitions{}
-	mi := &file_command_proto_msgTypes[17]
+	mi := &file_command_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2048,7 +2157,7 @@ func (x *CommitPartitions) String() string {
 func (*CommitPartitions) ProtoMessage() {}
 
 func (x *CommitPartitions) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[17]
+	mi := &file_command_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2061,7 +2170,7 @@ func (x *CommitPartitions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitPartitions.ProtoReflect.Descriptor instead.
 func (*CommitPartitions) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{17}
+	return file_command_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *CommitPartitions) GetResults() []*wire.Results {
@@ -2085,7 +2194,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_command_proto_msgTypes[18]
+	mi := &file_command_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2097,7 +2206,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[18]
+	mi := &file_command_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2110,7 +2219,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{18}
+	return file_command_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Release) GetNode() string {
@@ -2158,7 +2267,7 @@ type CancelRun struct {
 
 func (x *CancelRun) Reset() {
 	*x = CancelRun{}
-	mi := &file_command_proto_msgTypes[19]
+	mi := &file_command_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2170,7 +2279,7 @@ func (x *CancelRun) String() string {
 func (*CancelRun) ProtoMessage() {}
 
 func (x *CancelRun) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[19]
+	mi := &file_command_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2183,7 +2292,7 @@ func (x *CancelRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelRun.ProtoReflect.Descriptor instead.
 func (*CancelRun) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{19}
+	return file_command_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *CancelRun) GetRun() string {
@@ -2207,7 +2316,7 @@ type RetryRun struct {
 
 func (x *RetryRun) Reset() {
 	*x = RetryRun{}
-	mi := &file_command_proto_msgTypes[20]
+	mi := &file_command_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2219,7 +2328,7 @@ func (x *RetryRun) String() string {
 func (*RetryRun) ProtoMessage() {}
 
 func (x *RetryRun) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[20]
+	mi := &file_command_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2232,7 +2341,7 @@ func (x *RetryRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryRun.ProtoReflect.Descriptor instead.
 func (*RetryRun) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{20}
+	return file_command_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RetryRun) GetRun() string {
@@ -2284,7 +2393,7 @@ type InvalidateOutput struct {
 
 func (x *InvalidateOutput) Reset() {
 	*x = InvalidateOutput{}
-	mi := &file_command_proto_msgTypes[21]
+	mi := &file_command_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2296,7 +2405,7 @@ func (x *InvalidateOutput) String() string {
 func (*InvalidateOutput) ProtoMessage() {}
 
 func (x *InvalidateOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[21]
+	mi := &file_command_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2309,7 +2418,7 @@ func (x *InvalidateOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InvalidateOutput.ProtoReflect.Descriptor instead.
 func (*InvalidateOutput) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{21}
+	return file_command_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *InvalidateOutput) GetOutputs() *wire.Executions {
@@ -2342,7 +2451,7 @@ type SealResult struct {
 
 func (x *SealResult) Reset() {
 	*x = SealResult{}
-	mi := &file_command_proto_msgTypes[22]
+	mi := &file_command_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2354,7 +2463,7 @@ func (x *SealResult) String() string {
 func (*SealResult) ProtoMessage() {}
 
 func (x *SealResult) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[22]
+	mi := &file_command_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2367,7 +2476,7 @@ func (x *SealResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealResult.ProtoReflect.Descriptor instead.
 func (*SealResult) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{22}
+	return file_command_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *SealResult) GetRequest() *wire.SealResultRequest {
@@ -2390,7 +2499,7 @@ type SetImageDigest struct {
 
 func (x *SetImageDigest) Reset() {
 	*x = SetImageDigest{}
-	mi := &file_command_proto_msgTypes[23]
+	mi := &file_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2402,7 +2511,7 @@ func (x *SetImageDigest) String() string {
 func (*SetImageDigest) ProtoMessage() {}
 
 func (x *SetImageDigest) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[23]
+	mi := &file_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2415,7 +2524,7 @@ func (x *SetImageDigest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetImageDigest.ProtoReflect.Descriptor instead.
 func (*SetImageDigest) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{23}
+	return file_command_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *SetImageDigest) GetRun() string {
@@ -2463,7 +2572,7 @@ type NodePrepareFailed struct {
 
 func (x *NodePrepareFailed) Reset() {
 	*x = NodePrepareFailed{}
-	mi := &file_command_proto_msgTypes[24]
+	mi := &file_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2475,7 +2584,7 @@ func (x *NodePrepareFailed) String() string {
 func (*NodePrepareFailed) ProtoMessage() {}
 
 func (x *NodePrepareFailed) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[24]
+	mi := &file_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2488,7 +2597,7 @@ func (x *NodePrepareFailed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodePrepareFailed.ProtoReflect.Descriptor instead.
 func (*NodePrepareFailed) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{24}
+	return file_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *NodePrepareFailed) GetRun() string {
@@ -2549,7 +2658,7 @@ type AdvanceTime struct {
 
 func (x *AdvanceTime) Reset() {
 	*x = AdvanceTime{}
-	mi := &file_command_proto_msgTypes[25]
+	mi := &file_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2561,7 +2670,7 @@ func (x *AdvanceTime) String() string {
 func (*AdvanceTime) ProtoMessage() {}
 
 func (x *AdvanceTime) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[25]
+	mi := &file_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2574,7 +2683,7 @@ func (x *AdvanceTime) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdvanceTime.ProtoReflect.Descriptor instead.
 func (*AdvanceTime) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{25}
+	return file_command_proto_rawDescGZIP(), []int{26}
 }
 
 // DeleteRun deletes a finished run and leaves a tombstone.
@@ -2591,7 +2700,7 @@ type DeleteRun struct {
 
 func (x *DeleteRun) Reset() {
 	*x = DeleteRun{}
-	mi := &file_command_proto_msgTypes[26]
+	mi := &file_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2603,7 +2712,7 @@ func (x *DeleteRun) String() string {
 func (*DeleteRun) ProtoMessage() {}
 
 func (x *DeleteRun) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[26]
+	mi := &file_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2616,7 +2725,7 @@ func (x *DeleteRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRun.ProtoReflect.Descriptor instead.
 func (*DeleteRun) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{26}
+	return file_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *DeleteRun) GetRun() string {
@@ -2650,7 +2759,7 @@ type ReapRuns struct {
 
 func (x *ReapRuns) Reset() {
 	*x = ReapRuns{}
-	mi := &file_command_proto_msgTypes[27]
+	mi := &file_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2662,7 +2771,7 @@ func (x *ReapRuns) String() string {
 func (*ReapRuns) ProtoMessage() {}
 
 func (x *ReapRuns) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[27]
+	mi := &file_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2675,7 +2784,7 @@ func (x *ReapRuns) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReapRuns.ProtoReflect.Descriptor instead.
 func (*ReapRuns) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{27}
+	return file_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ReapRuns) GetRuns() []string {
@@ -2699,7 +2808,7 @@ type ChangeRun struct {
 
 func (x *ChangeRun) Reset() {
 	*x = ChangeRun{}
-	mi := &file_command_proto_msgTypes[28]
+	mi := &file_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2711,7 +2820,7 @@ func (x *ChangeRun) String() string {
 func (*ChangeRun) ProtoMessage() {}
 
 func (x *ChangeRun) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[28]
+	mi := &file_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2724,7 +2833,7 @@ func (x *ChangeRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeRun.ProtoReflect.Descriptor instead.
 func (*ChangeRun) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{28}
+	return file_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ChangeRun) GetRun() string {
@@ -2771,7 +2880,7 @@ type WriteSecret struct {
 
 func (x *WriteSecret) Reset() {
 	*x = WriteSecret{}
-	mi := &file_command_proto_msgTypes[29]
+	mi := &file_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2783,7 +2892,7 @@ func (x *WriteSecret) String() string {
 func (*WriteSecret) ProtoMessage() {}
 
 func (x *WriteSecret) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[29]
+	mi := &file_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2796,7 +2905,7 @@ func (x *WriteSecret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteSecret.ProtoReflect.Descriptor instead.
 func (*WriteSecret) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{29}
+	return file_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *WriteSecret) GetWhat() WriteSecret_What {
@@ -2853,7 +2962,7 @@ type SetOperator struct {
 
 func (x *SetOperator) Reset() {
 	*x = SetOperator{}
-	mi := &file_command_proto_msgTypes[30]
+	mi := &file_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2865,7 +2974,7 @@ func (x *SetOperator) String() string {
 func (*SetOperator) ProtoMessage() {}
 
 func (x *SetOperator) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[30]
+	mi := &file_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2878,7 +2987,7 @@ func (x *SetOperator) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetOperator.ProtoReflect.Descriptor instead.
 func (*SetOperator) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{30}
+	return file_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *SetOperator) GetIfIndex() uint64 {
@@ -2909,7 +3018,7 @@ type Autopilot struct {
 
 func (x *Autopilot) Reset() {
 	*x = Autopilot{}
-	mi := &file_command_proto_msgTypes[31]
+	mi := &file_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2921,7 +3030,7 @@ func (x *Autopilot) String() string {
 func (*Autopilot) ProtoMessage() {}
 
 func (x *Autopilot) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[31]
+	mi := &file_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2934,7 +3043,7 @@ func (x *Autopilot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Autopilot.ProtoReflect.Descriptor instead.
 func (*Autopilot) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{31}
+	return file_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Autopilot) GetCleanupDeadServers() bool {
@@ -2996,7 +3105,7 @@ type ChangeNode struct {
 
 func (x *ChangeNode) Reset() {
 	*x = ChangeNode{}
-	mi := &file_command_proto_msgTypes[32]
+	mi := &file_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3008,7 +3117,7 @@ func (x *ChangeNode) String() string {
 func (*ChangeNode) ProtoMessage() {}
 
 func (x *ChangeNode) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[32]
+	mi := &file_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3021,7 +3130,7 @@ func (x *ChangeNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeNode.ProtoReflect.Descriptor instead.
 func (*ChangeNode) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{32}
+	return file_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ChangeNode) GetNode() string {
@@ -3116,7 +3225,7 @@ type MoveOutputs struct {
 
 func (x *MoveOutputs) Reset() {
 	*x = MoveOutputs{}
-	mi := &file_command_proto_msgTypes[33]
+	mi := &file_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3128,7 +3237,7 @@ func (x *MoveOutputs) String() string {
 func (*MoveOutputs) ProtoMessage() {}
 
 func (x *MoveOutputs) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[33]
+	mi := &file_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3141,7 +3250,7 @@ func (x *MoveOutputs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveOutputs.ProtoReflect.Descriptor instead.
 func (*MoveOutputs) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{33}
+	return file_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *MoveOutputs) GetOutputs() *wire.Executions {
@@ -3190,7 +3299,7 @@ type WriteACL struct {
 
 func (x *WriteACL) Reset() {
 	*x = WriteACL{}
-	mi := &file_command_proto_msgTypes[34]
+	mi := &file_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3202,7 +3311,7 @@ func (x *WriteACL) String() string {
 func (*WriteACL) ProtoMessage() {}
 
 func (x *WriteACL) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[34]
+	mi := &file_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3215,7 +3324,7 @@ func (x *WriteACL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteACL.ProtoReflect.Descriptor instead.
 func (*WriteACL) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{34}
+	return file_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *WriteACL) GetBootstrap() bool {
@@ -3278,7 +3387,7 @@ type ACLPolicy struct {
 
 func (x *ACLPolicy) Reset() {
 	*x = ACLPolicy{}
-	mi := &file_command_proto_msgTypes[35]
+	mi := &file_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3290,7 +3399,7 @@ func (x *ACLPolicy) String() string {
 func (*ACLPolicy) ProtoMessage() {}
 
 func (x *ACLPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[35]
+	mi := &file_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3303,7 +3412,7 @@ func (x *ACLPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ACLPolicy.ProtoReflect.Descriptor instead.
 func (*ACLPolicy) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{35}
+	return file_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ACLPolicy) GetName() string {
@@ -3342,7 +3451,7 @@ type ACLToken struct {
 
 func (x *ACLToken) Reset() {
 	*x = ACLToken{}
-	mi := &file_command_proto_msgTypes[36]
+	mi := &file_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3354,7 +3463,7 @@ func (x *ACLToken) String() string {
 func (*ACLToken) ProtoMessage() {}
 
 func (x *ACLToken) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[36]
+	mi := &file_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3367,7 +3476,7 @@ func (x *ACLToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ACLToken.ProtoReflect.Descriptor instead.
 func (*ACLToken) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{36}
+	return file_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ACLToken) GetAccessor() string {
@@ -3432,7 +3541,7 @@ type WriteNamespace struct {
 
 func (x *WriteNamespace) Reset() {
 	*x = WriteNamespace{}
-	mi := &file_command_proto_msgTypes[37]
+	mi := &file_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3444,7 +3553,7 @@ func (x *WriteNamespace) String() string {
 func (*WriteNamespace) ProtoMessage() {}
 
 func (x *WriteNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[37]
+	mi := &file_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3457,7 +3566,7 @@ func (x *WriteNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteNamespace.ProtoReflect.Descriptor instead.
 func (*WriteNamespace) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{37}
+	return file_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *WriteNamespace) GetName() string {
@@ -3496,7 +3605,7 @@ type AdoptOutputs struct {
 
 func (x *AdoptOutputs) Reset() {
 	*x = AdoptOutputs{}
-	mi := &file_command_proto_msgTypes[38]
+	mi := &file_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3508,7 +3617,7 @@ func (x *AdoptOutputs) String() string {
 func (*AdoptOutputs) ProtoMessage() {}
 
 func (x *AdoptOutputs) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[38]
+	mi := &file_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3521,7 +3630,7 @@ func (x *AdoptOutputs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdoptOutputs.ProtoReflect.Descriptor instead.
 func (*AdoptOutputs) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{38}
+	return file_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *AdoptOutputs) GetRun() string {
@@ -3570,7 +3679,7 @@ type NoteConflict struct {
 
 func (x *NoteConflict) Reset() {
 	*x = NoteConflict{}
-	mi := &file_command_proto_msgTypes[39]
+	mi := &file_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3582,7 +3691,7 @@ func (x *NoteConflict) String() string {
 func (*NoteConflict) ProtoMessage() {}
 
 func (x *NoteConflict) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[39]
+	mi := &file_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3595,7 +3704,7 @@ func (x *NoteConflict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteConflict.ProtoReflect.Descriptor instead.
 func (*NoteConflict) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{39}
+	return file_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *NoteConflict) GetRun() string {
@@ -3664,7 +3773,7 @@ type RaiseLevel struct {
 
 func (x *RaiseLevel) Reset() {
 	*x = RaiseLevel{}
-	mi := &file_command_proto_msgTypes[40]
+	mi := &file_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3676,7 +3785,7 @@ func (x *RaiseLevel) String() string {
 func (*RaiseLevel) ProtoMessage() {}
 
 func (x *RaiseLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[40]
+	mi := &file_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3689,7 +3798,7 @@ func (x *RaiseLevel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseLevel.ProtoReflect.Descriptor instead.
 func (*RaiseLevel) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{40}
+	return file_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *RaiseLevel) GetLevel() uint32 {
@@ -3717,7 +3826,7 @@ type FollowAccess struct {
 
 func (x *FollowAccess) Reset() {
 	*x = FollowAccess{}
-	mi := &file_command_proto_msgTypes[41]
+	mi := &file_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3729,7 +3838,7 @@ func (x *FollowAccess) String() string {
 func (*FollowAccess) ProtoMessage() {}
 
 func (x *FollowAccess) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[41]
+	mi := &file_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3742,7 +3851,7 @@ func (x *FollowAccess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowAccess.ProtoReflect.Descriptor instead.
 func (*FollowAccess) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{41}
+	return file_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *FollowAccess) GetCluster() string {
@@ -3790,7 +3899,7 @@ type ChangeShare struct {
 
 func (x *ChangeShare) Reset() {
 	*x = ChangeShare{}
-	mi := &file_command_proto_msgTypes[42]
+	mi := &file_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3802,7 +3911,7 @@ func (x *ChangeShare) String() string {
 func (*ChangeShare) ProtoMessage() {}
 
 func (x *ChangeShare) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[42]
+	mi := &file_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3815,7 +3924,7 @@ func (x *ChangeShare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeShare.ProtoReflect.Descriptor instead.
 func (*ChangeShare) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{42}
+	return file_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ChangeShare) GetRun() string {
@@ -3881,7 +3990,7 @@ type RegionSilent struct {
 
 func (x *RegionSilent) Reset() {
 	*x = RegionSilent{}
-	mi := &file_command_proto_msgTypes[43]
+	mi := &file_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3893,7 +4002,7 @@ func (x *RegionSilent) String() string {
 func (*RegionSilent) ProtoMessage() {}
 
 func (x *RegionSilent) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[43]
+	mi := &file_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3906,7 +4015,7 @@ func (x *RegionSilent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegionSilent.ProtoReflect.Descriptor instead.
 func (*RegionSilent) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{43}
+	return file_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *RegionSilent) GetRun() string {
@@ -3948,7 +4057,7 @@ type RemoveRegion struct {
 
 func (x *RemoveRegion) Reset() {
 	*x = RemoveRegion{}
-	mi := &file_command_proto_msgTypes[44]
+	mi := &file_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3960,7 +4069,7 @@ func (x *RemoveRegion) String() string {
 func (*RemoveRegion) ProtoMessage() {}
 
 func (x *RemoveRegion) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[44]
+	mi := &file_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3973,7 +4082,7 @@ func (x *RemoveRegion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRegion.ProtoReflect.Descriptor instead.
 func (*RemoveRegion) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{44}
+	return file_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *RemoveRegion) GetRegion() string {
@@ -3995,7 +4104,7 @@ type AcceptRegion struct {
 
 func (x *AcceptRegion) Reset() {
 	*x = AcceptRegion{}
-	mi := &file_command_proto_msgTypes[45]
+	mi := &file_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4007,7 +4116,7 @@ func (x *AcceptRegion) String() string {
 func (*AcceptRegion) ProtoMessage() {}
 
 func (x *AcceptRegion) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[45]
+	mi := &file_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4020,7 +4129,7 @@ func (x *AcceptRegion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptRegion.ProtoReflect.Descriptor instead.
 func (*AcceptRegion) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{45}
+	return file_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *AcceptRegion) GetRegion() string {
@@ -4056,7 +4165,7 @@ type WriteUpload_BeginPack struct {
 
 func (x *WriteUpload_BeginPack) Reset() {
 	*x = WriteUpload_BeginPack{}
-	mi := &file_command_proto_msgTypes[46]
+	mi := &file_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4068,7 +4177,7 @@ func (x *WriteUpload_BeginPack) String() string {
 func (*WriteUpload_BeginPack) ProtoMessage() {}
 
 func (x *WriteUpload_BeginPack) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[46]
+	mi := &file_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4117,7 +4226,7 @@ type WriteUpload_CommitPack struct {
 
 func (x *WriteUpload_CommitPack) Reset() {
 	*x = WriteUpload_CommitPack{}
-	mi := &file_command_proto_msgTypes[47]
+	mi := &file_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4129,7 +4238,7 @@ func (x *WriteUpload_CommitPack) String() string {
 func (*WriteUpload_CommitPack) ProtoMessage() {}
 
 func (x *WriteUpload_CommitPack) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[47]
+	mi := &file_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4178,7 +4287,7 @@ type WriteUpload_Put struct {
 
 func (x *WriteUpload_Put) Reset() {
 	*x = WriteUpload_Put{}
-	mi := &file_command_proto_msgTypes[48]
+	mi := &file_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4190,7 +4299,7 @@ func (x *WriteUpload_Put) String() string {
 func (*WriteUpload_Put) ProtoMessage() {}
 
 func (x *WriteUpload_Put) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[48]
+	mi := &file_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4237,7 +4346,7 @@ type WriteUpload_Expire struct {
 
 func (x *WriteUpload_Expire) Reset() {
 	*x = WriteUpload_Expire{}
-	mi := &file_command_proto_msgTypes[49]
+	mi := &file_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4249,7 +4358,7 @@ func (x *WriteUpload_Expire) String() string {
 func (*WriteUpload_Expire) ProtoMessage() {}
 
 func (x *WriteUpload_Expire) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[49]
+	mi := &file_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4283,7 +4392,7 @@ type ChangeNode_Drain struct {
 
 func (x *ChangeNode_Drain) Reset() {
 	*x = ChangeNode_Drain{}
-	mi := &file_command_proto_msgTypes[50]
+	mi := &file_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4295,7 +4404,7 @@ func (x *ChangeNode_Drain) String() string {
 func (*ChangeNode_Drain) ProtoMessage() {}
 
 func (x *ChangeNode_Drain) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[50]
+	mi := &file_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4308,7 +4417,7 @@ func (x *ChangeNode_Drain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeNode_Drain.ProtoReflect.Descriptor instead.
 func (*ChangeNode_Drain) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{32, 0}
+	return file_command_proto_rawDescGZIP(), []int{33, 0}
 }
 
 func (x *ChangeNode_Drain) GetDeadlineMs() int64 {
@@ -4328,7 +4437,7 @@ type ChangeNode_EndDrain struct {
 
 func (x *ChangeNode_EndDrain) Reset() {
 	*x = ChangeNode_EndDrain{}
-	mi := &file_command_proto_msgTypes[51]
+	mi := &file_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4340,7 +4449,7 @@ func (x *ChangeNode_EndDrain) String() string {
 func (*ChangeNode_EndDrain) ProtoMessage() {}
 
 func (x *ChangeNode_EndDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[51]
+	mi := &file_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4353,7 +4462,7 @@ func (x *ChangeNode_EndDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeNode_EndDrain.ProtoReflect.Descriptor instead.
 func (*ChangeNode_EndDrain) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{32, 1}
+	return file_command_proto_rawDescGZIP(), []int{33, 1}
 }
 
 func (x *ChangeNode_EndDrain) GetCancel() bool {
@@ -4373,7 +4482,7 @@ type ChangeNode_Purge struct {
 
 func (x *ChangeNode_Purge) Reset() {
 	*x = ChangeNode_Purge{}
-	mi := &file_command_proto_msgTypes[52]
+	mi := &file_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4385,7 +4494,7 @@ func (x *ChangeNode_Purge) String() string {
 func (*ChangeNode_Purge) ProtoMessage() {}
 
 func (x *ChangeNode_Purge) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[52]
+	mi := &file_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4398,7 +4507,7 @@ func (x *ChangeNode_Purge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeNode_Purge.ProtoReflect.Descriptor instead.
 func (*ChangeNode_Purge) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{32, 2}
+	return file_command_proto_rawDescGZIP(), []int{33, 2}
 }
 
 func (x *ChangeNode_Purge) GetForce() bool {
@@ -4419,7 +4528,7 @@ type ChangeNode_Tell struct {
 
 func (x *ChangeNode_Tell) Reset() {
 	*x = ChangeNode_Tell{}
-	mi := &file_command_proto_msgTypes[53]
+	mi := &file_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4431,7 +4540,7 @@ func (x *ChangeNode_Tell) String() string {
 func (*ChangeNode_Tell) ProtoMessage() {}
 
 func (x *ChangeNode_Tell) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[53]
+	mi := &file_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4444,7 +4553,7 @@ func (x *ChangeNode_Tell) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeNode_Tell.ProtoReflect.Descriptor instead.
 func (*ChangeNode_Tell) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{32, 3}
+	return file_command_proto_rawDescGZIP(), []int{33, 3}
 }
 
 func (x *ChangeNode_Tell) GetAvoided() bool {
@@ -4475,7 +4584,7 @@ type AdoptOutputs_Source struct {
 
 func (x *AdoptOutputs_Source) Reset() {
 	*x = AdoptOutputs_Source{}
-	mi := &file_command_proto_msgTypes[54]
+	mi := &file_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4487,7 +4596,7 @@ func (x *AdoptOutputs_Source) String() string {
 func (*AdoptOutputs_Source) ProtoMessage() {}
 
 func (x *AdoptOutputs_Source) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[54]
+	mi := &file_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4500,7 +4609,7 @@ func (x *AdoptOutputs_Source) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdoptOutputs_Source.ProtoReflect.Descriptor instead.
 func (*AdoptOutputs_Source) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{38, 0}
+	return file_command_proto_rawDescGZIP(), []int{39, 0}
 }
 
 func (x *AdoptOutputs_Source) GetRun() string {
@@ -4536,7 +4645,7 @@ var File_command_proto protoreflect.FileDescriptor
 const file_command_proto_rawDesc = "" +
 	"\n" +
 	"\rcommand.proto\x12\fsheaf.fsm.v1\x1a\n" +
-	"wire.proto\"\xcf\x13\n" +
+	"wire.proto\"\x99\x14\n" +
 	"\aCommand\x12\x17\n" +
 	"\atime_ms\x18\x01 \x01(\x03R\x06timeMs\x127\n" +
 	"\tbootstrap\x18\x02 \x01(\v2\x17.sheaf.fsm.v1.BootstrapH\x00R\tbootstrap\x12A\n" +
@@ -4583,7 +4692,8 @@ const file_command_proto_rawDesc = "" +
 	"\raccept_region\x18+ \x01(\v2\x1a.sheaf.fsm.v1.AcceptRegionH\x00R\facceptRegion\x12D\n" +
 	"\x0ewrite_standing\x182 \x01(\v2\x1b.sheaf.fsm.v1.WriteStandingH\x00R\rwriteStanding\x12D\n" +
 	"\x0estart_standing\x183 \x01(\v2\x1b.sheaf.fsm.v1.StartStandingH\x00R\rstartStanding\x12G\n" +
-	"\x0fconfirm_notices\x184 \x01(\v2\x1c.sheaf.fsm.v1.ConfirmNoticesH\x00R\x0econfirmNotices\x12>\n" +
+	"\x0fconfirm_notices\x184 \x01(\v2\x1c.sheaf.fsm.v1.ConfirmNoticesH\x00R\x0econfirmNotices\x12H\n" +
+	"\x10write_join_token\x18F \x01(\v2\x1c.sheaf.fsm.v1.WriteJoinTokenH\x00R\x0ewriteJoinToken\x12>\n" +
 	"\fwrite_upload\x185 \x01(\v2\x19.sheaf.fsm.v1.WriteUploadH\x00R\vwriteUploadB\x06\n" +
 	"\x04body\"\xbd\x04\n" +
 	"\vWriteUpload\x12D\n" +
@@ -4652,11 +4762,22 @@ const file_command_proto_rawDesc = "" +
 	"\tBootstrap\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x16\n" +
-	"\x06region\x18\x02 \x01(\tR\x06region\"\\\n" +
+	"\x06region\x18\x02 \x01(\tR\x06region\"{\n" +
 	"\fRegisterNode\x12\x1b\n" +
 	"\tnode_json\x18\x01 \x01(\fR\bnodeJson\x12\x17\n" +
 	"\aboot_id\x18\x02 \x01(\tR\x06bootId\x12\x16\n" +
-	"\x06region\x18\x03 \x01(\tR\x06region\"D\n" +
+	"\x06region\x18\x03 \x01(\tR\x06region\x12\x1d\n" +
+	"\n" +
+	"key_digest\x18\x04 \x01(\tR\tkeyDigest\"\xa8\x01\n" +
+	"\x0eWriteJoinToken\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
+	"\x06revoke\x18\x02 \x01(\bR\x06revoke\x12\x12\n" +
+	"\x04pool\x18\x03 \x01(\tR\x04pool\x12\x1e\n" +
+	"\n" +
+	"namespaces\x18\x04 \x03(\tR\n" +
+	"namespaces\x12#\n" +
+	"\rsecret_digest\x18\x05 \x01(\fR\fsecretDigest\x12\x15\n" +
+	"\x06ttl_ms\x18\x06 \x01(\x03R\x05ttlMs\"D\n" +
 	"\x12SetNodeEligibility\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x1a\n" +
 	"\beligible\x18\x02 \x01(\bR\beligible\"d\n" +
@@ -4893,7 +5014,7 @@ func file_command_proto_rawDescGZIP() []byte {
 }
 
 var file_command_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_command_proto_msgTypes = make([]protoimpl.MessageInfo, 55)
+var file_command_proto_msgTypes = make([]protoimpl.MessageInfo, 56)
 var file_command_proto_goTypes = []any{
 	(WriteStanding_What)(0),        // 0: sheaf.fsm.v1.WriteStanding.What
 	(RetryRun_Which)(0),            // 1: sheaf.fsm.v1.RetryRun.Which
@@ -4907,139 +5028,141 @@ var file_command_proto_goTypes = []any{
 	(*NoticeProblem)(nil),          // 9: sheaf.fsm.v1.NoticeProblem
 	(*Bootstrap)(nil),              // 10: sheaf.fsm.v1.Bootstrap
 	(*RegisterNode)(nil),           // 11: sheaf.fsm.v1.RegisterNode
-	(*SetNodeEligibility)(nil),     // 12: sheaf.fsm.v1.SetNodeEligibility
-	(*NodeLost)(nil),               // 13: sheaf.fsm.v1.NodeLost
-	(*RegisterJob)(nil),            // 14: sheaf.fsm.v1.RegisterJob
-	(*Share)(nil),                  // 15: sheaf.fsm.v1.Share
-	(*PutChunk)(nil),               // 16: sheaf.fsm.v1.PutChunk
-	(*SealManifest)(nil),           // 17: sheaf.fsm.v1.SealManifest
-	(*ApplyPlan)(nil),              // 18: sheaf.fsm.v1.ApplyPlan
-	(*Placement)(nil),              // 19: sheaf.fsm.v1.Placement
-	(*CommitPartitions)(nil),       // 20: sheaf.fsm.v1.CommitPartitions
-	(*Release)(nil),                // 21: sheaf.fsm.v1.Release
-	(*CancelRun)(nil),              // 22: sheaf.fsm.v1.CancelRun
-	(*RetryRun)(nil),               // 23: sheaf.fsm.v1.RetryRun
-	(*InvalidateOutput)(nil),       // 24: sheaf.fsm.v1.InvalidateOutput
-	(*SealResult)(nil),             // 25: sheaf.fsm.v1.SealResult
-	(*SetImageDigest)(nil),         // 26: sheaf.fsm.v1.SetImageDigest
-	(*NodePrepareFailed)(nil),      // 27: sheaf.fsm.v1.NodePrepareFailed
-	(*AdvanceTime)(nil),            // 28: sheaf.fsm.v1.AdvanceTime
-	(*DeleteRun)(nil),              // 29: sheaf.fsm.v1.DeleteRun
-	(*ReapRuns)(nil),               // 30: sheaf.fsm.v1.ReapRuns
-	(*ChangeRun)(nil),              // 31: sheaf.fsm.v1.ChangeRun
-	(*WriteSecret)(nil),            // 32: sheaf.fsm.v1.WriteSecret
-	(*SetOperator)(nil),            // 33: sheaf.fsm.v1.SetOperator
-	(*Autopilot)(nil),              // 34: sheaf.fsm.v1.Autopilot
-	(*ChangeNode)(nil),             // 35: sheaf.fsm.v1.ChangeNode
-	(*MoveOutputs)(nil),            // 36: sheaf.fsm.v1.MoveOutputs
-	(*WriteACL)(nil),               // 37: sheaf.fsm.v1.WriteACL
-	(*ACLPolicy)(nil),              // 38: sheaf.fsm.v1.ACLPolicy
-	(*ACLToken)(nil),               // 39: sheaf.fsm.v1.ACLToken
-	(*WriteNamespace)(nil),         // 40: sheaf.fsm.v1.WriteNamespace
-	(*AdoptOutputs)(nil),           // 41: sheaf.fsm.v1.AdoptOutputs
-	(*NoteConflict)(nil),           // 42: sheaf.fsm.v1.NoteConflict
-	(*RaiseLevel)(nil),             // 43: sheaf.fsm.v1.RaiseLevel
-	(*FollowAccess)(nil),           // 44: sheaf.fsm.v1.FollowAccess
-	(*ChangeShare)(nil),            // 45: sheaf.fsm.v1.ChangeShare
-	(*RegionSilent)(nil),           // 46: sheaf.fsm.v1.RegionSilent
-	(*RemoveRegion)(nil),           // 47: sheaf.fsm.v1.RemoveRegion
-	(*AcceptRegion)(nil),           // 48: sheaf.fsm.v1.AcceptRegion
-	(*WriteUpload_BeginPack)(nil),  // 49: sheaf.fsm.v1.WriteUpload.BeginPack
-	(*WriteUpload_CommitPack)(nil), // 50: sheaf.fsm.v1.WriteUpload.CommitPack
-	(*WriteUpload_Put)(nil),        // 51: sheaf.fsm.v1.WriteUpload.Put
-	(*WriteUpload_Expire)(nil),     // 52: sheaf.fsm.v1.WriteUpload.Expire
-	(*ChangeNode_Drain)(nil),       // 53: sheaf.fsm.v1.ChangeNode.Drain
-	(*ChangeNode_EndDrain)(nil),    // 54: sheaf.fsm.v1.ChangeNode.EndDrain
-	(*ChangeNode_Purge)(nil),       // 55: sheaf.fsm.v1.ChangeNode.Purge
-	(*ChangeNode_Tell)(nil),        // 56: sheaf.fsm.v1.ChangeNode.Tell
-	(*AdoptOutputs_Source)(nil),    // 57: sheaf.fsm.v1.AdoptOutputs.Source
-	(*wire.ManifestChunk)(nil),     // 58: sheaf.wire.v1.ManifestChunk
-	(*wire.ManifestSeal)(nil),      // 59: sheaf.wire.v1.ManifestSeal
-	(wire.Kind)(0),                 // 60: sheaf.wire.v1.Kind
-	(*wire.Results)(nil),           // 61: sheaf.wire.v1.Results
-	(*wire.Executions)(nil),        // 62: sheaf.wire.v1.Executions
-	(*wire.SealResultRequest)(nil), // 63: sheaf.wire.v1.SealResultRequest
-	(*wire.AccessChanges)(nil),     // 64: sheaf.wire.v1.AccessChanges
+	(*WriteJoinToken)(nil),         // 12: sheaf.fsm.v1.WriteJoinToken
+	(*SetNodeEligibility)(nil),     // 13: sheaf.fsm.v1.SetNodeEligibility
+	(*NodeLost)(nil),               // 14: sheaf.fsm.v1.NodeLost
+	(*RegisterJob)(nil),            // 15: sheaf.fsm.v1.RegisterJob
+	(*Share)(nil),                  // 16: sheaf.fsm.v1.Share
+	(*PutChunk)(nil),               // 17: sheaf.fsm.v1.PutChunk
+	(*SealManifest)(nil),           // 18: sheaf.fsm.v1.SealManifest
+	(*ApplyPlan)(nil),              // 19: sheaf.fsm.v1.ApplyPlan
+	(*Placement)(nil),              // 20: sheaf.fsm.v1.Placement
+	(*CommitPartitions)(nil),       // 21: sheaf.fsm.v1.CommitPartitions
+	(*Release)(nil),                // 22: sheaf.fsm.v1.Release
+	(*CancelRun)(nil),              // 23: sheaf.fsm.v1.CancelRun
+	(*RetryRun)(nil),               // 24: sheaf.fsm.v1.RetryRun
+	(*InvalidateOutput)(nil),       // 25: sheaf.fsm.v1.InvalidateOutput
+	(*SealResult)(nil),             // 26: sheaf.fsm.v1.SealResult
+	(*SetImageDigest)(nil),         // 27: sheaf.fsm.v1.SetImageDigest
+	(*NodePrepareFailed)(nil),      // 28: sheaf.fsm.v1.NodePrepareFailed
+	(*AdvanceTime)(nil),            // 29: sheaf.fsm.v1.AdvanceTime
+	(*DeleteRun)(nil),              // 30: sheaf.fsm.v1.DeleteRun
+	(*ReapRuns)(nil),               // 31: sheaf.fsm.v1.ReapRuns
+	(*ChangeRun)(nil),              // 32: sheaf.fsm.v1.ChangeRun
+	(*WriteSecret)(nil),            // 33: sheaf.fsm.v1.WriteSecret
+	(*SetOperator)(nil),            // 34: sheaf.fsm.v1.SetOperator
+	(*Autopilot)(nil),              // 35: sheaf.fsm.v1.Autopilot
+	(*ChangeNode)(nil),             // 36: sheaf.fsm.v1.ChangeNode
+	(*MoveOutputs)(nil),            // 37: sheaf.fsm.v1.MoveOutputs
+	(*WriteACL)(nil),               // 38: sheaf.fsm.v1.WriteACL
+	(*ACLPolicy)(nil),              // 39: sheaf.fsm.v1.ACLPolicy
+	(*ACLToken)(nil),               // 40: sheaf.fsm.v1.ACLToken
+	(*WriteNamespace)(nil),         // 41: sheaf.fsm.v1.WriteNamespace
+	(*AdoptOutputs)(nil),           // 42: sheaf.fsm.v1.AdoptOutputs
+	(*NoteConflict)(nil),           // 43: sheaf.fsm.v1.NoteConflict
+	(*RaiseLevel)(nil),             // 44: sheaf.fsm.v1.RaiseLevel
+	(*FollowAccess)(nil),           // 45: sheaf.fsm.v1.FollowAccess
+	(*ChangeShare)(nil),            // 46: sheaf.fsm.v1.ChangeShare
+	(*RegionSilent)(nil),           // 47: sheaf.fsm.v1.RegionSilent
+	(*RemoveRegion)(nil),           // 48: sheaf.fsm.v1.RemoveRegion
+	(*AcceptRegion)(nil),           // 49: sheaf.fsm.v1.AcceptRegion
+	(*WriteUpload_BeginPack)(nil),  // 50: sheaf.fsm.v1.WriteUpload.BeginPack
+	(*WriteUpload_CommitPack)(nil), // 51: sheaf.fsm.v1.WriteUpload.CommitPack
+	(*WriteUpload_Put)(nil),        // 52: sheaf.fsm.v1.WriteUpload.Put
+	(*WriteUpload_Expire)(nil),     // 53: sheaf.fsm.v1.WriteUpload.Expire
+	(*ChangeNode_Drain)(nil),       // 54: sheaf.fsm.v1.ChangeNode.Drain
+	(*ChangeNode_EndDrain)(nil),    // 55: sheaf.fsm.v1.ChangeNode.EndDrain
+	(*ChangeNode_Purge)(nil),       // 56: sheaf.fsm.v1.ChangeNode.Purge
+	(*ChangeNode_Tell)(nil),        // 57: sheaf.fsm.v1.ChangeNode.Tell
+	(*AdoptOutputs_Source)(nil),    // 58: sheaf.fsm.v1.AdoptOutputs.Source
+	(*wire.ManifestChunk)(nil),     // 59: sheaf.wire.v1.ManifestChunk
+	(*wire.ManifestSeal)(nil),      // 60: sheaf.wire.v1.ManifestSeal
+	(wire.Kind)(0),                 // 61: sheaf.wire.v1.Kind
+	(*wire.Results)(nil),           // 62: sheaf.wire.v1.Results
+	(*wire.Executions)(nil),        // 63: sheaf.wire.v1.Executions
+	(*wire.SealResultRequest)(nil), // 64: sheaf.wire.v1.SealResultRequest
+	(*wire.AccessChanges)(nil),     // 65: sheaf.wire.v1.AccessChanges
 }
 var file_command_proto_depIdxs = []int32{
 	10, // 0: sheaf.fsm.v1.Command.bootstrap:type_name -> sheaf.fsm.v1.Bootstrap
 	11, // 1: sheaf.fsm.v1.Command.register_node:type_name -> sheaf.fsm.v1.RegisterNode
-	12, // 2: sheaf.fsm.v1.Command.set_node_eligibility:type_name -> sheaf.fsm.v1.SetNodeEligibility
-	13, // 3: sheaf.fsm.v1.Command.node_lost:type_name -> sheaf.fsm.v1.NodeLost
-	14, // 4: sheaf.fsm.v1.Command.register_job:type_name -> sheaf.fsm.v1.RegisterJob
-	16, // 5: sheaf.fsm.v1.Command.put_chunk:type_name -> sheaf.fsm.v1.PutChunk
-	17, // 6: sheaf.fsm.v1.Command.seal_manifest:type_name -> sheaf.fsm.v1.SealManifest
-	18, // 7: sheaf.fsm.v1.Command.apply_plan:type_name -> sheaf.fsm.v1.ApplyPlan
-	20, // 8: sheaf.fsm.v1.Command.commit_partitions:type_name -> sheaf.fsm.v1.CommitPartitions
-	21, // 9: sheaf.fsm.v1.Command.release:type_name -> sheaf.fsm.v1.Release
-	22, // 10: sheaf.fsm.v1.Command.cancel_run:type_name -> sheaf.fsm.v1.CancelRun
-	23, // 11: sheaf.fsm.v1.Command.retry_run:type_name -> sheaf.fsm.v1.RetryRun
-	24, // 12: sheaf.fsm.v1.Command.invalidate_output:type_name -> sheaf.fsm.v1.InvalidateOutput
-	25, // 13: sheaf.fsm.v1.Command.seal_result:type_name -> sheaf.fsm.v1.SealResult
-	26, // 14: sheaf.fsm.v1.Command.set_image_digest:type_name -> sheaf.fsm.v1.SetImageDigest
-	27, // 15: sheaf.fsm.v1.Command.node_prepare_failed:type_name -> sheaf.fsm.v1.NodePrepareFailed
-	28, // 16: sheaf.fsm.v1.Command.advance_time:type_name -> sheaf.fsm.v1.AdvanceTime
-	29, // 17: sheaf.fsm.v1.Command.delete_run:type_name -> sheaf.fsm.v1.DeleteRun
-	30, // 18: sheaf.fsm.v1.Command.reap_runs:type_name -> sheaf.fsm.v1.ReapRuns
-	31, // 19: sheaf.fsm.v1.Command.change_run:type_name -> sheaf.fsm.v1.ChangeRun
-	32, // 20: sheaf.fsm.v1.Command.write_secret:type_name -> sheaf.fsm.v1.WriteSecret
-	33, // 21: sheaf.fsm.v1.Command.set_operator:type_name -> sheaf.fsm.v1.SetOperator
-	35, // 22: sheaf.fsm.v1.Command.change_node:type_name -> sheaf.fsm.v1.ChangeNode
-	36, // 23: sheaf.fsm.v1.Command.move_outputs:type_name -> sheaf.fsm.v1.MoveOutputs
-	37, // 24: sheaf.fsm.v1.Command.write_acl:type_name -> sheaf.fsm.v1.WriteACL
-	40, // 25: sheaf.fsm.v1.Command.write_namespace:type_name -> sheaf.fsm.v1.WriteNamespace
-	41, // 26: sheaf.fsm.v1.Command.adopt_outputs:type_name -> sheaf.fsm.v1.AdoptOutputs
-	42, // 27: sheaf.fsm.v1.Command.note_conflict:type_name -> sheaf.fsm.v1.NoteConflict
-	43, // 28: sheaf.fsm.v1.Command.raise_level:type_name -> sheaf.fsm.v1.RaiseLevel
-	44, // 29: sheaf.fsm.v1.Command.follow_access:type_name -> sheaf.fsm.v1.FollowAccess
-	45, // 30: sheaf.fsm.v1.Command.change_share:type_name -> sheaf.fsm.v1.ChangeShare
-	46, // 31: sheaf.fsm.v1.Command.region_silent:type_name -> sheaf.fsm.v1.RegionSilent
-	47, // 32: sheaf.fsm.v1.Command.remove_region:type_name -> sheaf.fsm.v1.RemoveRegion
-	48, // 33: sheaf.fsm.v1.Command.accept_region:type_name -> sheaf.fsm.v1.AcceptRegion
+	13, // 2: sheaf.fsm.v1.Command.set_node_eligibility:type_name -> sheaf.fsm.v1.SetNodeEligibility
+	14, // 3: sheaf.fsm.v1.Command.node_lost:type_name -> sheaf.fsm.v1.NodeLost
+	15, // 4: sheaf.fsm.v1.Command.register_job:type_name -> sheaf.fsm.v1.RegisterJob
+	17, // 5: sheaf.fsm.v1.Command.put_chunk:type_name -> sheaf.fsm.v1.PutChunk
+	18, // 6: sheaf.fsm.v1.Command.seal_manifest:type_name -> sheaf.fsm.v1.SealManifest
+	19, // 7: sheaf.fsm.v1.Command.apply_plan:type_name -> sheaf.fsm.v1.ApplyPlan
+	21, // 8: sheaf.fsm.v1.Command.commit_partitions:type_name -> sheaf.fsm.v1.CommitPartitions
+	22, // 9: sheaf.fsm.v1.Command.release:type_name -> sheaf.fsm.v1.Release
+	23, // 10: sheaf.fsm.v1.Command.cancel_run:type_name -> sheaf.fsm.v1.CancelRun
+	24, // 11: sheaf.fsm.v1.Command.retry_run:type_name -> sheaf.fsm.v1.RetryRun
+	25, // 12: sheaf.fsm.v1.Command.invalidate_output:type_name -> sheaf.fsm.v1.InvalidateOutput
+	26, // 13: sheaf.fsm.v1.Command.seal_result:type_name -> sheaf.fsm.v1.SealResult
+	27, // 14: sheaf.fsm.v1.Command.set_image_digest:type_name -> sheaf.fsm.v1.SetImageDigest
+	28, // 15: sheaf.fsm.v1.Command.node_prepare_failed:type_name -> sheaf.fsm.v1.NodePrepareFailed
+	29, // 16: sheaf.fsm.v1.Command.advance_time:type_name -> sheaf.fsm.v1.AdvanceTime
+	30, // 17: sheaf.fsm.v1.Command.delete_run:type_name -> sheaf.fsm.v1.DeleteRun
+	31, // 18: sheaf.fsm.v1.Command.reap_runs:type_name -> sheaf.fsm.v1.ReapRuns
+	32, // 19: sheaf.fsm.v1.Command.change_run:type_name -> sheaf.fsm.v1.ChangeRun
+	33, // 20: sheaf.fsm.v1.Command.write_secret:type_name -> sheaf.fsm.v1.WriteSecret
+	34, // 21: sheaf.fsm.v1.Command.set_operator:type_name -> sheaf.fsm.v1.SetOperator
+	36, // 22: sheaf.fsm.v1.Command.change_node:type_name -> sheaf.fsm.v1.ChangeNode
+	37, // 23: sheaf.fsm.v1.Command.move_outputs:type_name -> sheaf.fsm.v1.MoveOutputs
+	38, // 24: sheaf.fsm.v1.Command.write_acl:type_name -> sheaf.fsm.v1.WriteACL
+	41, // 25: sheaf.fsm.v1.Command.write_namespace:type_name -> sheaf.fsm.v1.WriteNamespace
+	42, // 26: sheaf.fsm.v1.Command.adopt_outputs:type_name -> sheaf.fsm.v1.AdoptOutputs
+	43, // 27: sheaf.fsm.v1.Command.note_conflict:type_name -> sheaf.fsm.v1.NoteConflict
+	44, // 28: sheaf.fsm.v1.Command.raise_level:type_name -> sheaf.fsm.v1.RaiseLevel
+	45, // 29: sheaf.fsm.v1.Command.follow_access:type_name -> sheaf.fsm.v1.FollowAccess
+	46, // 30: sheaf.fsm.v1.Command.change_share:type_name -> sheaf.fsm.v1.ChangeShare
+	47, // 31: sheaf.fsm.v1.Command.region_silent:type_name -> sheaf.fsm.v1.RegionSilent
+	48, // 32: sheaf.fsm.v1.Command.remove_region:type_name -> sheaf.fsm.v1.RemoveRegion
+	49, // 33: sheaf.fsm.v1.Command.accept_region:type_name -> sheaf.fsm.v1.AcceptRegion
 	5,  // 34: sheaf.fsm.v1.Command.write_standing:type_name -> sheaf.fsm.v1.WriteStanding
 	6,  // 35: sheaf.fsm.v1.Command.start_standing:type_name -> sheaf.fsm.v1.StartStanding
 	8,  // 36: sheaf.fsm.v1.Command.confirm_notices:type_name -> sheaf.fsm.v1.ConfirmNotices
-	4,  // 37: sheaf.fsm.v1.Command.write_upload:type_name -> sheaf.fsm.v1.WriteUpload
-	49, // 38: sheaf.fsm.v1.WriteUpload.begin_pack:type_name -> sheaf.fsm.v1.WriteUpload.BeginPack
-	50, // 39: sheaf.fsm.v1.WriteUpload.commit_pack:type_name -> sheaf.fsm.v1.WriteUpload.CommitPack
-	51, // 40: sheaf.fsm.v1.WriteUpload.put:type_name -> sheaf.fsm.v1.WriteUpload.Put
-	52, // 41: sheaf.fsm.v1.WriteUpload.expire:type_name -> sheaf.fsm.v1.WriteUpload.Expire
-	0,  // 42: sheaf.fsm.v1.WriteStanding.what:type_name -> sheaf.fsm.v1.WriteStanding.What
-	7,  // 43: sheaf.fsm.v1.StartStanding.data:type_name -> sheaf.fsm.v1.InputDigest
-	9,  // 44: sheaf.fsm.v1.ConfirmNotices.problems:type_name -> sheaf.fsm.v1.NoticeProblem
-	15, // 45: sheaf.fsm.v1.RegisterJob.share:type_name -> sheaf.fsm.v1.Share
-	58, // 46: sheaf.fsm.v1.PutChunk.chunk:type_name -> sheaf.wire.v1.ManifestChunk
-	59, // 47: sheaf.fsm.v1.SealManifest.seal:type_name -> sheaf.wire.v1.ManifestSeal
-	19, // 48: sheaf.fsm.v1.ApplyPlan.placements:type_name -> sheaf.fsm.v1.Placement
-	60, // 49: sheaf.fsm.v1.Placement.kind:type_name -> sheaf.wire.v1.Kind
-	61, // 50: sheaf.fsm.v1.CommitPartitions.results:type_name -> sheaf.wire.v1.Results
-	62, // 51: sheaf.fsm.v1.Release.free:type_name -> sheaf.wire.v1.Executions
-	62, // 52: sheaf.fsm.v1.Release.lost:type_name -> sheaf.wire.v1.Executions
-	1,  // 53: sheaf.fsm.v1.RetryRun.which:type_name -> sheaf.fsm.v1.RetryRun.Which
-	62, // 54: sheaf.fsm.v1.InvalidateOutput.outputs:type_name -> sheaf.wire.v1.Executions
-	63, // 55: sheaf.fsm.v1.SealResult.request:type_name -> sheaf.wire.v1.SealResultRequest
-	60, // 56: sheaf.fsm.v1.SetImageDigest.kind:type_name -> sheaf.wire.v1.Kind
-	60, // 57: sheaf.fsm.v1.NodePrepareFailed.kind:type_name -> sheaf.wire.v1.Kind
-	2,  // 58: sheaf.fsm.v1.WriteSecret.what:type_name -> sheaf.fsm.v1.WriteSecret.What
-	34, // 59: sheaf.fsm.v1.SetOperator.autopilot:type_name -> sheaf.fsm.v1.Autopilot
-	53, // 60: sheaf.fsm.v1.ChangeNode.drain:type_name -> sheaf.fsm.v1.ChangeNode.Drain
-	54, // 61: sheaf.fsm.v1.ChangeNode.end_drain:type_name -> sheaf.fsm.v1.ChangeNode.EndDrain
-	55, // 62: sheaf.fsm.v1.ChangeNode.purge:type_name -> sheaf.fsm.v1.ChangeNode.Purge
-	56, // 63: sheaf.fsm.v1.ChangeNode.tell:type_name -> sheaf.fsm.v1.ChangeNode.Tell
-	62, // 64: sheaf.fsm.v1.MoveOutputs.outputs:type_name -> sheaf.wire.v1.Executions
-	38, // 65: sheaf.fsm.v1.WriteACL.put_policies:type_name -> sheaf.fsm.v1.ACLPolicy
-	39, // 66: sheaf.fsm.v1.WriteACL.put_tokens:type_name -> sheaf.fsm.v1.ACLToken
-	57, // 67: sheaf.fsm.v1.AdoptOutputs.sources:type_name -> sheaf.fsm.v1.AdoptOutputs.Source
-	64, // 68: sheaf.fsm.v1.FollowAccess.changes:type_name -> sheaf.wire.v1.AccessChanges
-	62, // 69: sheaf.fsm.v1.ChangeShare.assign:type_name -> sheaf.wire.v1.Executions
-	62, // 70: sheaf.fsm.v1.ChangeShare.drop:type_name -> sheaf.wire.v1.Executions
-	58, // 71: sheaf.fsm.v1.ChangeShare.chunk:type_name -> sheaf.wire.v1.ManifestChunk
-	59, // 72: sheaf.fsm.v1.ChangeShare.seal:type_name -> sheaf.wire.v1.ManifestSeal
-	73, // [73:73] is the sub-list for method output_type
-	73, // [73:73] is the sub-list for method input_type
-	73, // [73:73] is the sub-list for extension type_name
-	73, // [73:73] is the sub-list for extension extendee
-	0,  // [0:73] is the sub-list for field type_name
+	12, // 37: sheaf.fsm.v1.Command.write_join_token:type_name -> sheaf.fsm.v1.WriteJoinToken
+	4,  // 38: sheaf.fsm.v1.Command.write_upload:type_name -> sheaf.fsm.v1.WriteUpload
+	50, // 39: sheaf.fsm.v1.WriteUpload.begin_pack:type_name -> sheaf.fsm.v1.WriteUpload.BeginPack
+	51, // 40: sheaf.fsm.v1.WriteUpload.commit_pack:type_name -> sheaf.fsm.v1.WriteUpload.CommitPack
+	52, // 41: sheaf.fsm.v1.WriteUpload.put:type_name -> sheaf.fsm.v1.WriteUpload.Put
+	53, // 42: sheaf.fsm.v1.WriteUpload.expire:type_name -> sheaf.fsm.v1.WriteUpload.Expire
+	0,  // 43: sheaf.fsm.v1.WriteStanding.what:type_name -> sheaf.fsm.v1.WriteStanding.What
+	7,  // 44: sheaf.fsm.v1.StartStanding.data:type_name -> sheaf.fsm.v1.InputDigest
+	9,  // 45: sheaf.fsm.v1.ConfirmNotices.problems:type_name -> sheaf.fsm.v1.NoticeProblem
+	16, // 46: sheaf.fsm.v1.RegisterJob.share:type_name -> sheaf.fsm.v1.Share
+	59, // 47: sheaf.fsm.v1.PutChunk.chunk:type_name -> sheaf.wire.v1.ManifestChunk
+	60, // 48: sheaf.fsm.v1.SealManifest.seal:type_name -> sheaf.wire.v1.ManifestSeal
+	20, // 49: sheaf.fsm.v1.ApplyPlan.placements:type_name -> sheaf.fsm.v1.Placement
+	61, // 50: sheaf.fsm.v1.Placement.kind:type_name -> sheaf.wire.v1.Kind
+	62, // 51: sheaf.fsm.v1.CommitPartitions.results:type_name -> sheaf.wire.v1.Results
+	63, // 52: sheaf.fsm.v1.Release.free:type_name -> sheaf.wire.v1.Executions
+	63, // 53: sheaf.fsm.v1.Release.lost:type_name -> sheaf.wire.v1.Executions
+	1,  // 54: sheaf.fsm.v1.RetryRun.which:type_name -> sheaf.fsm.v1.RetryRun.Which
+	63, // 55: sheaf.fsm.v1.InvalidateOutput.outputs:type_name -> sheaf.wire.v1.Executions
+	64, // 56: sheaf.fsm.v1.SealResult.request:type_name -> sheaf.wire.v1.SealResultRequest
+	61, // 57: sheaf.fsm.v1.SetImageDigest.kind:type_name -> sheaf.wire.v1.Kind
+	61, // 58: sheaf.fsm.v1.NodePrepareFailed.kind:type_name -> sheaf.wire.v1.Kind
+	2,  // 59: sheaf.fsm.v1.WriteSecret.what:type_name -> sheaf.fsm.v1.WriteSecret.What
+	35, // 60: sheaf.fsm.v1.SetOperator.autopilot:type_name -> sheaf.fsm.v1.Autopilot
+	54, // 61: sheaf.fsm.v1.ChangeNode.drain:type_name -> sheaf.fsm.v1.ChangeNode.Drain
+	55, // 62: sheaf.fsm.v1.ChangeNode.end_drain:type_name -> sheaf.fsm.v1.ChangeNode.EndDrain
+	56, // 63: sheaf.fsm.v1.ChangeNode.purge:type_name -> sheaf.fsm.v1.ChangeNode.Purge
+	57, // 64: sheaf.fsm.v1.ChangeNode.tell:type_name -> sheaf.fsm.v1.ChangeNode.Tell
+	63, // 65: sheaf.fsm.v1.MoveOutputs.outputs:type_name -> sheaf.wire.v1.Executions
+	39, // 66: sheaf.fsm.v1.WriteACL.put_policies:type_name -> sheaf.fsm.v1.ACLPolicy
+	40, // 67: sheaf.fsm.v1.WriteACL.put_tokens:type_name -> sheaf.fsm.v1.ACLToken
+	58, // 68: sheaf.fsm.v1.AdoptOutputs.sources:type_name -> sheaf.fsm.v1.AdoptOutputs.Source
+	65, // 69: sheaf.fsm.v1.FollowAccess.changes:type_name -> sheaf.wire.v1.AccessChanges
+	63, // 70: sheaf.fsm.v1.ChangeShare.assign:type_name -> sheaf.wire.v1.Executions
+	63, // 71: sheaf.fsm.v1.ChangeShare.drop:type_name -> sheaf.wire.v1.Executions
+	59, // 72: sheaf.fsm.v1.ChangeShare.chunk:type_name -> sheaf.wire.v1.ManifestChunk
+	60, // 73: sheaf.fsm.v1.ChangeShare.seal:type_name -> sheaf.wire.v1.ManifestSeal
+	74, // [74:74] is the sub-list for method output_type
+	74, // [74:74] is the sub-list for method input_type
+	74, // [74:74] is the sub-list for extension type_name
+	74, // [74:74] is the sub-list for extension extendee
+	0,  // [0:74] is the sub-list for field type_name
 }
 
 func init() { file_command_proto_init() }
@@ -5085,6 +5208,7 @@ func file_command_proto_init() {
 		(*Command_WriteStanding)(nil),
 		(*Command_StartStanding)(nil),
 		(*Command_ConfirmNotices)(nil),
+		(*Command_WriteJoinToken)(nil),
 		(*Command_WriteUpload)(nil),
 	}
 	file_command_proto_msgTypes[1].OneofWrappers = []any{
@@ -5093,8 +5217,8 @@ func file_command_proto_init() {
 		(*WriteUpload_Put_)(nil),
 		(*WriteUpload_Expire_)(nil),
 	}
-	file_command_proto_msgTypes[28].OneofWrappers = []any{}
-	file_command_proto_msgTypes[32].OneofWrappers = []any{
+	file_command_proto_msgTypes[29].OneofWrappers = []any{}
+	file_command_proto_msgTypes[33].OneofWrappers = []any{
 		(*ChangeNode_Drain_)(nil),
 		(*ChangeNode_EndDrain_)(nil),
 		(*ChangeNode_Purge_)(nil),
@@ -5106,7 +5230,7 @@ func file_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_command_proto_rawDesc), len(file_command_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   55,
+			NumMessages:   56,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

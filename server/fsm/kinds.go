@@ -66,6 +66,7 @@ var kinds = [...]kind{
 	newKind(50, (*step).writeStanding, (*WriteStanding).level, (*WriteStanding).effects),
 	newKind(51, (*step).startStanding, (*StartStanding).level, changesRun),
 	newKind(52, (*step).confirmNotices, (*ConfirmNotices).level, noEffects),
+	newKind(70, (*step).writeJoinToken, (*WriteJoinToken).level, noEffects),
 	newKind(53, (*step).writeUpload, (*WriteUpload).level, (*WriteUpload).effects),
 }
 
@@ -125,6 +126,7 @@ func (*SetNodeEligibility) isBody() {}
 func (*SetOperator) isBody()        {}
 func (*StartStanding) isBody()      {}
 func (*WriteACL) isBody()           {}
+func (*WriteJoinToken) isBody()     {}
 func (*WriteNamespace) isBody()     {}
 func (*WriteSecret) isBody()        {}
 func (*WriteStanding) isBody()      {}

@@ -35,6 +35,9 @@ func (s *step) registerNode(c *RegisterNode) error {
 	if err := s.checkRegion(n, c.Region); err != nil {
 		return err
 	}
+	if err := s.bindKey(n, c.KeyDigest); err != nil {
+		return err
+	}
 	n.Remote = c.Region
 	n.Status, n.Session, n.Eligible = sheaf.NodeReady, 1, true
 	n.Registered = time.UnixMilli(s.TimeMs()).UTC()

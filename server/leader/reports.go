@@ -40,7 +40,7 @@ func (t *Term) Heartbeat(node sheaf.NodeID, p *wire.Pulse) {
 	if region, ok := sheaf.RegionOfNode(node); ok && t.regionHeartbeat(region, p) {
 		changed = true
 	}
-	if t.liveness.ClearSuspicion(node) || changed {
+	if t.Liveness.ClearSuspicion(node) || changed {
 		t.nodesChanged()
 		return
 	}
@@ -78,12 +78,13 @@ func (t *Term) Connected(node sheaf.NodeID, connected bool) {
 		return
 	}
 	if connected {
-		if t.liveness.ClearSuspicion(node) {
+		if t.Liveness.ClearSuspicion(node) {
 			t.nodesChanged()
 		}
 		t.retractor.CheckAll()
 	} else {
 		t.retention.Disconnected(node)
+		t.Liveness.Disconnected(node)
 	}
 	if t.Drainer.Active() {
 		t.Drainer.Wake()
@@ -110,7 +111,7 @@ func (t *Term) renew(node sheaf.NodeID, from time.Time) {
 		t.Regions.Registered(region)
 		return
 	}
-	t.liveness.Renew(node, from)
+	t.Liveness.Renew(node, from)
 }
 
 // liveRun returns a run after a report about it was recorded, or nil if the run has ended. A report may arrive after the components

@@ -84,6 +84,7 @@ type Term struct {
 	Tracker   *tracker.Tracker
 	Evaluator *placement.Evaluator
 	Health    *nodehealth.Monitor
+	Liveness  *liveness.Monitor
 	Drainer   *drain.Drainer
 	Recovery  *recovery.Controller
 	Conflicts *conflict.Detector
@@ -92,7 +93,6 @@ type Term struct {
 	Regions   *multiregion.Monitor
 	Links     *link.Links // nil outside of a federation
 
-	liveness  *liveness.Monitor
 	retractor *placement.Retractor
 	tails     *tail.Controller
 	retention *retention.Reaper
@@ -121,7 +121,7 @@ func New(c Config) *Term {
 		Renew: t.renew, NowMs: env.Clock.NowMs, Observer: t, Unstarted: t.Tracker.Unstarted, Logger: c.Logger, Restored: c.Restored,
 	})
 	plans := planner.New(t, env.Snapshot, t.placed)
-	t.liveness = liveness.NewMonitor(env, liveness.Config{
+	t.Liveness = liveness.NewMonitor(env, liveness.Config{
 		Timeout: c.Lease + c.Grace, Hub: t.Hub, Gossip: c.Gossip, Unstarted: t.Tracker.Unstarted, OnLost: t.nodeLost,
 		OnBack: t.nodesChanged,
 	})
@@ -130,11 +130,11 @@ func New(c Config) *Term {
 	t.lister = multiregion.NewLister(env, t.Hub, c.Federation)
 	t.Evaluator = &placement.Evaluator{
 		Env: env, Broker: t.Broker, Planner: plans, Tracker: t.Tracker, Health: t.Health, Regions: t.Regions, Lister: t.lister,
-		Suspected: t.liveness.Suspected, OutputsGrace: c.OutputsGrace,
+		Suspected: t.Liveness.Suspected, OutputsGrace: c.OutputsGrace,
 	}
 	t.retractor = placement.NewRetractor(env, t.Hub, t.Regions)
 	t.tails = tail.New(env, t.Hub, t.Tracker, t.Evaluator, plans)
-	t.Drainer = drain.New(env, t.Hub, t.liveness.Suspected)
+	t.Drainer = drain.New(env, t.Hub, t.Liveness.Suspected)
 	t.Conflicts = conflict.NewDetector(env, c.Node)
 	t.retention = retention.New(env, t.Hub, c.Retention)
 	t.adopter = reuse.NewAdopter(env, c.Store, c.StdoutComplete)
@@ -148,7 +148,7 @@ func New(c Config) *Term {
 	}
 	t.Recovery = recovery.New(env, t.Hub, t.Regions, t.Links, c.OutputsGrace)
 	t.components = append(t.components,
-		t.Hub, plans, t.liveness, t.Health, t.Regions, t.Evaluator, t.retractor, t.tails, t.Drainer, t.Conflicts, t.retention, t.adopter,
+		t.Hub, plans, t.Liveness, t.Health, t.Regions, t.Evaluator, t.retractor, t.tails, t.Drainer, t.Conflicts, t.retention, t.adopter,
 		t.Triggers, t.Schedules, t.deadlines, t.Recovery,
 		notify.NewDispatcher(env, c.Post), tokenReaper{env}, levelRaiser{env, c.SupportedLevel},
 	)

@@ -22,6 +22,9 @@ func authorizeNode(ctx context.Context, snap *state.Snapshot, id sheaf.NodeID) e
 	if n == nil {
 		return sheaf.Denied.Errorf("%s acts for node %s, which is not registered", caller, id).WithField("node")
 	}
+	if (n.Transient != nil) != (caller.Role == pki.Transient) {
+		return sheaf.Denied.Errorf("%s may not act for node %s, which has another role", caller, id).WithField("node")
+	}
 	return checkNodeName(caller, n.Name, id)
 }
 

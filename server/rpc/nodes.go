@@ -34,6 +34,15 @@ func NewNodes(dialer wire.Dialer) *Nodes {
 // Client returns the service of a node at its current address. The first call connects; while the node is unreachable, calls fail
 // immediately.
 func (p *Nodes) Client(n *sheaf.Node) (wire.NodesClient, error) {
+	conn, err := p.Conn(n)
+	if err != nil {
+		return nil, err
+	}
+	return wire.NewNodesClient(conn), nil
+}
+
+// Conn returns the connection of [Nodes.Client].
+func (p *Nodes) Conn(n *sheaf.Node) (grpc.ClientConnInterface, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
@@ -54,7 +63,7 @@ func (p *Nodes) Client(n *sheaf.Node) (wire.NodesClient, error) {
 		c = &nodeConn{n.Address, conn}
 		p.conns[n.ID] = c
 	}
-	return wire.NewNodesClient(c.conn), nil
+	return c.conn, nil
 }
 
 // Run keeps the connections until ctx ends, then closes them.

@@ -35,6 +35,9 @@ func (s *session) handle(ctx context.Context, m *wire.FromClient) error {
 	if err := context.Cause(ctx); err != nil {
 		return err
 	}
+	if err := s.authorizeMessage(m); err != nil {
+		return err
+	}
 	switch b := m.Body.(type) {
 	case *wire.FromClient_Results:
 		return s.handleResults(ctx, b.Results)
@@ -53,7 +56,9 @@ func (s *session) handle(ctx context.Context, m *wire.FromClient) error {
 	case *wire.FromClient_Deleted:
 		s.hub.Observer.Deleted(s.node, b.Deleted.GetRuns())
 	case *wire.FromClient_Crowded:
-		s.hub.Observer.DiskPressure(s.node, b.Crowded)
+		if s.transient == nil { // the leader would delete runs, which frees nothing there
+			s.hub.Observer.DiskPressure(s.node, b.Crowded)
+		}
 	case *wire.FromClient_Hello:
 		return sheaf.Invalid.New("the session sent a second hello")
 	default:
@@ -72,6 +77,11 @@ func (s *session) handleResults(ctx context.Context, r *wire.Results) error {
 	}
 	if len(r.Partition) == 0 {
 		return nil
+	}
+	if p := s.lateDigests[preparedKey{r.Run, r.Kind}]; p != nil {
+		if err := s.handlePrepared(ctx, p); err != nil {
+			return err
+		}
 	}
 	return s.hub.committer.add(ctx, r, s)
 }
@@ -129,12 +139,17 @@ func (s *session) handlePrepared(ctx context.Context, p *wire.PrepareResult) err
 	if s.hub.Snapshot().Level() < level.Recovery { // older servers halt at unknown fields
 		p.Warning, p.RetryAfterMs = "", 0
 	}
-	c := &fsm.Command{}
-	switch {
-	case p.Error != "":
+	if p.Error != "" {
 		s.mu.Lock()
 		s.resendSpecs[sheaf.RunID(p.Run)] = true // the run may be pinned to an image by now
 		s.mu.Unlock()
+	}
+	if !s.mayReportPrepared(p) {
+		return nil
+	}
+	c := &fsm.Command{}
+	switch {
+	case p.Error != "":
 		c.Body = &fsm.Command_NodePrepareFailed{NodePrepareFailed: &fsm.NodePrepareFailed{
 			Run: p.Run, Node: string(s.node), Session: s.number, Error: p.Error, Invalid: p.Invalid, Kind: p.Kind,
 			RetryAfterMs: p.RetryAfterMs,

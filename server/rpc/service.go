@@ -73,6 +73,10 @@ func (s *Service) register(ctx context.Context, req *wire.RegisterRequest) (*wir
 	if err := authorizeRegistration(ctx, h.Snapshot(), &n); err != nil {
 		return nil, err
 	}
+	command, err := registration(ctx, h.Snapshot(), &n, req)
+	if err != nil {
+		return nil, err
+	}
 	old := h.Snapshot().Node(n.ID)
 	if h.hasOtherBoot(n.ID, req.BootId) {
 		if hasMoved(old, &n) && req.LastSession == old.Session {
@@ -85,7 +89,7 @@ func (s *Service) register(ctx context.Context, req *wire.RegisterRequest) (*wir
 		return nil, err
 	}
 	now := time.Now()
-	reply, err := h.propose(ctx, fsm.NewCommand(&fsm.RegisterNode{NodeJson: req.NodeJson, BootId: req.BootId}))
+	reply, err := h.propose(ctx, fsm.NewCommand(command))
 	if err != nil {
 		return nil, fmt.Errorf("register node %s: %w", n.ID, err)
 	}

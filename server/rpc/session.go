@@ -42,6 +42,9 @@ type session struct {
 	cancel context.CancelCauseFunc
 	done   chan struct{} // closed by Hub.removeSession
 
+	transient   *sheaf.NodeTransient                // nil for a lasting client
+	lateDigests map[preparedKey]*wire.PrepareResult // guarded by handling: see mayReportPrepared
+
 	open      bool   // guarded by Hub.mu: reconciled, so messages may be sent
 	stream    uint64 // guarded by Hub.mu: its number in the core; 0 before Hello
 	dirCopied bool   // guarded by Hub.mu: see Hub.markCopied
@@ -114,6 +117,13 @@ func (h *Hub) serve(st stream, region string) error {
 		wakeup: make(chan struct{}, 1), drained: make(chan struct{}, 1), specs: map[sheaf.RunID]specVersion{},
 		knownRuns: map[sheaf.RunID]bool{},
 		endedRuns: map[sheaf.RunID]bool{}, changedSpecs: map[sheaf.RunID]bool{}, resendSpecs: map[sheaf.RunID]bool{},
+		lateDigests: map[preparedKey]*wire.PrepareResult{},
+	}
+	if n := h.Snapshot().Node(s.node); n != nil {
+		s.transient = n.Transient
+	}
+	if err := s.authorizeHello(hello); err != nil {
+		return err
 	}
 	if err := h.addSession(ctx, s); err != nil {
 		return err

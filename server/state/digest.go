@@ -55,6 +55,9 @@ func (s *Snapshot) Digest() string {
 	for x := range scan[*Namespace](s, tableNamespaces, byID, nil) {
 		row(x)
 	}
+	for x := range s.JoinTokens() {
+		row(x)
+	}
 	sum := h.Sum128().Bytes()
 	return hex.EncodeToString(sum[:])
 }

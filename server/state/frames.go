@@ -37,6 +37,7 @@ const (
 	kindStanding     = 40
 	kindNotification = 41
 	kindUpload       = 42
+	kindJoinToken    = 50
 	kindEnd          = 255
 )
 

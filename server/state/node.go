@@ -12,6 +12,8 @@ type Node struct {
 	LostMs   int64  `json:"lost,omitempty"` // cluster time at which it was declared lost; 0 while ready
 	// NewBoot is set if the node's agent has restarted. Its assigned executions were delivered to an earlier start, if at all.
 	NewBoot bool `json:"newBoot,omitempty"`
+	// KeyDigest is the SHA-256 of the key with which a transient client has joined, in hexadecimal.
+	KeyDigest string `json:"keyDigest,omitempty"`
 	// Remote is the name of the region that this row represents, in the federation. It is empty for a client. A region gets partitions and
 	// returns results like a node.
 	Remote string `json:"remote,omitempty"`

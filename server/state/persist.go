@@ -79,6 +79,11 @@ func (s *Snapshot) sections(f *frameWriter, chunks ChunkStore) error {
 			return err
 		}
 	}
+	for x := range s.JoinTokens() {
+		if err := f.json(kindJoinToken, x); err != nil {
+			return err
+		}
+	}
 	if err := s.accessSections(f); err != nil {
 		return err
 	}
@@ -192,6 +197,8 @@ func (l *loader) load(kind byte, data []byte) error {
 		return insert(l.mem, tableNotifications, data, new(Notification))
 	case kindUpload:
 		return insert(l.mem, tableUploads, data, new(Upload))
+	case kindJoinToken:
+		return insert(l.mem, tableJoinTokens, data, new(JoinToken))
 	case kindPolicy:
 		return insert(l.mem, tablePolicies, data, new(Policy))
 	case kindToken:

@@ -19,6 +19,7 @@ const (
 	tableSecrets       = "secrets"
 	tablePolicies      = "policies"
 	tableTokens        = "tokens"
+	tableJoinTokens    = "join_tokens"
 	tableNamespaces    = "namespaces"
 	tableStanding      = "standing"
 	tableNotifications = "notices"
@@ -108,6 +109,9 @@ func newDB() *memdb.MemDB {
 		tableTokens: table(tableTokens,
 			index(byID, keyFunc[*Token](func(t *Token) ([]byte, bool) { return nameKey(t.Accessor), true }), false),
 			index(bySecret, keyFunc[*Token](func(t *Token) ([]byte, bool) { return t.Secret[:], true }), false),
+		),
+		tableJoinTokens: table(tableJoinTokens,
+			index(byID, keyFunc[*JoinToken](func(t *JoinToken) ([]byte, bool) { return nameKey(t.ID), true }), false),
 		),
 		tableNamespaces: table(tableNamespaces,
 			index(byID, keyFunc[*Namespace](func(n *Namespace) ([]byte, bool) { return nameKey(n.Name), true }), false),

@@ -1,6 +1,6 @@
 // Package liveness decides when the leader declares a node lost. It tracks the leases that this leader granted, on a
-// monotonic clock. Only an expired lease makes a node lost, never gossip or a broken connection. The loss is a log
-// entry, so results that the node committed before it count.
+// monotonic clock. Only an expired lease makes a node lost, never gossip; a broken connection shortens only the lease of a transient node.
+// The loss is a log entry, so results that the node committed before it count.
 package liveness
 
 import (
@@ -19,6 +19,8 @@ const (
 	// Grace is added to the lease before a node is declared lost. It allows for a slow clock on the node and for the
 	// delay of its last message. Lease and grace together stay below the 15 s within which lost work runs again.
 	Grace = 3 * time.Second
+	// ReturnTimeout is how long a transient node may take to connect again: enough for a server that forwards it to fail.
+	ReturnTimeout = 3 * time.Second
 )
 
 // Table records until when each node counts as alive. It has no clock of its own.
@@ -39,6 +41,13 @@ func NewTable(nodes []sheaf.NodeID, period time.Duration, now time.Time) *Table 
 
 // Renew grants a node a full lease.
 func (t *Table) Renew(node sheaf.NodeID, now time.Time) { t.expiry[node] = now.Add(t.period) }
+
+// Shorten ends a node's period at the given time, unless it ends earlier.
+func (t *Table) Shorten(node sheaf.NodeID, end time.Time) {
+	if expiry, ok := t.expiry[node]; ok && end.Before(expiry) {
+		t.expiry[node] = end
+	}
+}
 
 // Remove forgets a node that is down or gone.
 func (t *Table) Remove(node sheaf.NodeID) { delete(t.expiry, node) }
@@ -63,7 +72,7 @@ const retryDelay = time.Second
 type LeaseTimer struct {
 	mu    sync.Mutex
 	table *Table
-	added chan struct{} // of size 1: the table was empty and has a node again
+	added chan struct{} // of size 1: the next expiry may be earlier than Run expects
 }
 
 // NewLeaseTimer returns a LeaseTimer that grants each node one full period, lease and grace, from now.
@@ -80,6 +89,14 @@ func (w *LeaseTimer) Renew(node sheaf.NodeID, t time.Time) {
 	if first {
 		wait.Notify(w.added)
 	}
+}
+
+// Shorten is [Table.Shorten].
+func (w *LeaseTimer) Shorten(node sheaf.NodeID, end time.Time) {
+	w.mu.Lock()
+	w.table.Shorten(node, end)
+	w.mu.Unlock()
+	wait.Notify(w.added)
 }
 
 // Run calls lost for each expired node, until ctx ends. If lost fails, it retries, unless the node has renewed its

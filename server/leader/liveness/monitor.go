@@ -69,18 +69,48 @@ func (m *Monitor) Run(ctx context.Context) error {
 	return m.leases.Run(ctx, m.declareLost)
 }
 
+// Disconnected records that a node's session has ended. A transient node gets no placements until it returns, and is lost unless it does
+// so within ReturnTimeout.
+func (m *Monitor) Disconnected(node sheaf.NodeID) {
+	if n := m.Snapshot().Node(node); n != nil && n.Transient != nil && n.Status == sheaf.NodeReady {
+		m.suspect(node)
+		m.leases.Shorten(node, time.Now().Add(ReturnTimeout))
+	}
+}
+
+// Leave forgets a transient node whose client has stopped in order.
+func (m *Monitor) Leave(ctx context.Context, id sheaf.NodeID) error {
+	n := m.Snapshot().Node(id)
+	if n == nil {
+		return nil
+	}
+	m.suspect(id)
+	if _, err := m.Propose(ctx, &fsm.NodeLost{Node: string(id), Session: n.Session, Left: true}); err != nil {
+		return err
+	}
+	m.Logger.Info("transient client left", "node", id, "name", n.Name)
+	m.config.OnLost(id)
+	return nil
+}
+
 // declareLost logs the loss of a node, so that its work goes elsewhere.
 func (m *Monitor) declareLost(ctx context.Context, id sheaf.NodeID) error {
 	n := m.Snapshot().Node(id)
 	if n == nil || n.Status == sheaf.NodeDown {
+		m.ClearSuspicion(id)
 		return nil
 	}
-	m.Logger.Warn("node is lost: no message from it", "node", id, "for", m.config.Timeout)
+	reason := fmt.Sprintf("not heard from for %v", m.config.Timeout)
+	if n.Transient != nil {
+		reason = "the transient client vanished"
+		m.Logger.Info("transient client vanished", "node", id, "name", n.Name)
+	} else {
+		m.Logger.Warn("node is lost: no message from it", "node", id, "for", m.config.Timeout)
+	}
 	m.suspect(id) // so that it gets none of the freed partitions
 	if err := m.freeUnstarted(ctx, n); err != nil {
 		m.Logger.Warn("cannot free the queue of a lost node", "node", id, "error", err)
 	}
-	reason := fmt.Sprintf("not heard from for %v", m.config.Timeout)
 	if _, err := m.Propose(ctx, &fsm.NodeLost{Node: string(id), Session: n.Session, Reason: reason}); err != nil {
 		m.Logger.Warn("cannot declare a node lost", "node", id, "error", err)
 		return err

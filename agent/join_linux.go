@@ -1,0 +1,141 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"os"
+	"reflect"
+	"strings"
+	"time"
+
+	"github.com/sheaf-run/agent/client"
+	"github.com/sheaf-run/agent/client/fingerprint"
+	"github.com/sheaf-run/agent/internal/tunnel"
+	"github.com/sheaf-run/agent/internal/wait"
+	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+const (
+	// joinTimeout is how long a new client retries: longer than an election, and short enough to report a wrong address promptly.
+	joinTimeout = 5 * time.Second
+	// allocationMargin is the time between the end of the grace period and the end of a Slurm allocation, for checkpoints and pushes.
+	allocationMargin = 10 * time.Second
+)
+
+// Join runs a transient client until it has left. When ctx is done, it leaves in order.
+func Join(ctx context.Context, opts JoinOptions) error {
+	conf, err := transientConfig(opts.Config)
+	if err != nil {
+		return err
+	}
+	t := &client.Transient{Idle: opts.Idle, Until: opts.Until, Grace: opts.Grace, ServerTimeout: opts.ServerTimeout}
+	a := &Agent{conf: conf, opts: Options{Version: opts.Version}, log: opts.Logger}
+	cc, err := a.clientConfig(0, "", "", wire.Dialer{})
+	if err != nil {
+		return err
+	}
+	var pipe *tunnel.Pipe
+	var token tunnel.Token
+	if opts.Pipe == nil {
+		token, err = tunnel.ParseToken(opts.Token)
+	} else if pipe, token, err = openPipe(ctx, opts); err == nil {
+		t.Abort = pipe.Closed()
+	}
+	if err == nil {
+		t.Dialer, err = tunnel.NewDialer(token, pipe)
+	}
+	var reply tunnel.Reply
+	if err == nil {
+		reply, err = join(ctx, t.Dialer)
+	}
+	if ctx.Err() != nil {
+		return nil //nolint:nilerr // it has nothing to hand over
+	} else if err != nil {
+		return err
+	}
+	if len(token.CAs) == 0 && pipe == nil {
+		opts.Logger.Warn("the cluster has no TLS: the token and all data cross the network unencrypted")
+	}
+	t.Node, t.Pool = reply.Node, reply.Pool
+	cc.Name, cc.Region, cc.Transient, cc.Discovery, cc.Joined = reply.Name, token.Region, t, t, nil
+	cc.Allocation = fingerprint.SlurmAllocation(os.Getenv)
+	if end := cc.Allocation.End; !end.IsZero() { // half of a short allocation is left for starting tasks
+		t.Grace = min(t.Grace, max(time.Until(end)/4, 0))
+		if last := end.Add(-t.Grace - min(allocationMargin, time.Until(end)/4)); t.Until.IsZero() || last.Before(t.Until) {
+			t.Until = last
+		}
+	}
+	c, err := client.New(cc)
+	if err != nil {
+		return err
+	}
+	stopped := make(chan error, 1)
+	go func() { stopped <- c.Run(ctx) }()
+	select {
+	case err := <-stopped:
+		return err
+	case <-c.Ready():
+	}
+	if opts.Ready != nil {
+		opts.Ready(reply.Name, reply.Pool)
+	}
+	return <-stopped
+}
+
+// openPipe is [tunnel.OpenPipe] with a context: nothing interrupts a read from stdin.
+func openPipe(ctx context.Context, opts JoinOptions) (*tunnel.Pipe, tunnel.Token, error) {
+	var pipe *tunnel.Pipe
+	var token tunnel.Token
+	opened := make(chan error, 1)
+	go func() {
+		var err error
+		pipe, token, err = tunnel.OpenPipe(opts.Pipe)
+		opened <- err
+	}()
+	select {
+	case err := <-opened:
+		return pipe, token, err
+	case <-ctx.Done():
+		return nil, tunnel.Token{}, ctx.Err()
+	}
+}
+
+// join has the leader check the token and name the node.
+func join(ctx context.Context, d *tunnel.Dialer) (tunnel.Reply, error) {
+	for attempt, start := 0, time.Now(); ; attempt++ {
+		conn, reply, err := d.Dial(ctx, tunnel.Join)
+		if err == nil {
+			_ = conn.Close() // the leader may have closed it first
+			return reply, nil
+		}
+		if sheaf.ClassOf(err) == sheaf.Denied || time.Since(start) > joinTimeout ||
+			wait.Sleep(ctx, wait.Backoff(50*time.Millisecond, time.Second, attempt)) != nil {
+			return reply, err
+		}
+	}
+}
+
+// transientConfig rejects the settings that a transient client would ignore, and fills in its defaults.
+func transientConfig(c Config) (Config, error) {
+	fields := reflect.ValueOf(c)
+	for i := range fields.NumField() {
+		name, _, _ := strings.Cut(fields.Type().Field(i).Tag.Get("hcl"), ",")
+		if !fields.Field(i).IsZero() && name != "client" && name != "datacenter" && name != "log_level" {
+			return c, sheaf.Invalid.Errorf("a transient client has no setting %q", name).WithField(name).
+				WithHint("keep only client, datacenter and log_level; the token names the cluster, and TMPDIR the scratch directory")
+		}
+	}
+	cc := *cmp.Or(c.Client, &ClientConfig{})
+	c.Name, c.Client, cc.Enabled = "transient", &cc, true
+	if cc.Drivers == nil {
+		cc.Drivers = []string{"exec", "wasm", "containerd"}
+	}
+	for _, r := range cc.FileRoots {
+		if !r.Shared {
+			return c, sheaf.Invalid.Errorf("file_root %q is not shared: a transient client offers only shared directories", r.Path).
+				WithField("client.file_root").WithHint("set shared = true if every client sees the same files there, or upload them")
+		}
+	}
+	return c.Finalize()
+}

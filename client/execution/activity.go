@@ -1,0 +1,28 @@
+package execution
+
+import "time"
+
+// Activity is what keeps a transient client from leaving.
+type Activity struct {
+	Unfinished bool      // an execution has begun, and its result has no verdict yet
+	Waiting    bool      // an execution has not begun
+	Lease      time.Time // end of the last lease
+}
+
+// Activity returns the node's present activity.
+func (c *Core) Activity() Activity {
+	a := Activity{Unfinished: len(c.live) > 0 || c.builtins > 0, Waiting: c.Waiting() > 0, Lease: c.lease}
+	for _, r := range c.runs {
+		a.Unfinished = a.Unfinished || len(r.unacked) > 0
+	}
+	return a
+}
+
+// Evict stops all running executions. They report no result: the node's departure frees them.
+func (c *Core) Evict(now time.Time) {
+	for e := range c.live {
+		if e.Phase != Storing {
+			c.stop(e, StopKilled, now)
+		}
+	}
+}

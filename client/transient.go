@@ -1,0 +1,218 @@
+package client
+
+import (
+	"context"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
+
+	"github.com/sheaf-run/agent/client/execution"
+	"github.com/sheaf-run/agent/client/worker"
+	"github.com/sheaf-run/agent/internal/tunnel"
+	"github.com/sheaf-run/agent/internal/wait"
+	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+const (
+	// activityInterval is the interval between checks whether to leave.
+	activityInterval = 50 * time.Millisecond
+	// evictTimeout is how long tasks that were stopped at the end of the grace period may take to exit, and their checkpoints to be pushed.
+	evictTimeout = 2 * time.Minute
+	// leaveTimeout limits the last message to the leader. Without it the node is lost a moment later.
+	leaveTimeout = 2 * time.Second
+	// baseRedial and maxRedial bound the backoff of the connection over which the leader reads logs.
+	baseRedial, maxRedial = 30 * time.Millisecond, time.Second
+	// leaderAddress stands for the only address that a transient client knows: all its connections end at the leader.
+	leaderAddress = "leader"
+)
+
+// Transient configures a client that has joined with a token and expects to disappear. When the context of [Client.Run] is done, it
+// leaves in order: it returns its queue, lets its tasks finish within Grace, and has its node forgotten.
+type Transient struct {
+	Dialer *tunnel.Dialer
+	Node   sheaf.NodeID // as the leader has chosen it
+	Pool   string
+
+	Idle  time.Duration // it leaves after so long without work; 0: never
+	Until time.Time     // it leaves at this time; zero: never
+	Grace time.Duration
+	// ServerTimeout is how long it may be without a lease. Then it kills its tasks and fails.
+	ServerTimeout time.Duration
+	// Abort makes it kill its tasks and stop when it is closed. It may be nil.
+	Abort <-chan struct{}
+
+	assigned atomic.Pointer[time.Time] // when work last arrived
+	leaving  atomic.Bool               // it has stopped in order
+}
+
+// Servers implements Discovery.
+func (*Transient) Servers() []string { return []string{leaderAddress} }
+
+// NodeAddress implements Discovery: the leader relays calls to other nodes.
+func (*Transient) NodeAddress(sheaf.NodeID) (string, bool) { return "", false }
+
+// describe returns the part of the node's description for which the client is responsible, or nil if t is nil.
+func (t *Transient) describe() *sheaf.NodeTransient {
+	if t == nil {
+		return nil
+	}
+	d := &sheaf.NodeTransient{Pool: t.Pool}
+	if !t.Until.IsZero() {
+		end := t.Until.Add(t.Grace).UTC()
+		d.Until = &end
+	}
+	return d
+}
+
+// dialServer returns a new connection to a server.
+func (c Config) dialServer(address string) (*grpc.ClientConn, error) {
+	if c.Transient == nil {
+		return c.Dialer.Server(address)
+	}
+	return wire.DialThrough(leaderAddress, func(ctx context.Context) (net.Conn, error) {
+		conn, _, err := c.Transient.Dialer.Dial(ctx, tunnel.Call)
+		return conn, err
+	})
+}
+
+// relayedConn makes the leader relay calls to a node.
+type relayedConn struct {
+	*grpc.ClientConn
+	node sheaf.NodeID
+}
+
+// NewStream implements grpc.ClientConnInterface.
+func (c relayedConn) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string,
+	opts ...grpc.CallOption) (grpc.ClientStream, error) {
+	c.ResetConnectBackoff() // the caller has its own backoff, and usually has just heard from a new leader
+	return c.ClientConn.NewStream(metadata.AppendToOutgoingContext(ctx, wire.RelayToHeader, string(c.node)), desc, method, opts...)
+}
+
+// runTransient serves the leader's calls, and returns when the client must stop.
+func (c *Client) runTransient(ctx context.Context, interrupted <-chan struct{}, w *worker.Worker) error {
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error { return c.serveLeader(ctx) })
+	g.Go(func() error {
+		defer stop()
+		return c.awaitLeave(ctx, interrupted, w)
+	})
+	return g.Wait()
+}
+
+// serveLeader keeps a connection over which the leader calls this node. It fails if the leader rejects the token.
+func (c *Client) serveLeader(ctx context.Context) error {
+	server, conns := grpc.NewServer(wire.ServerOptions()...), wire.NewConnListener()
+	wire.RegisterNodesServer(server, &c.nodes)
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer server.Stop()
+	wg.Go(func() { _ = server.Serve(conns) }) // returns after Stop
+	for failures := 0; ctx.Err() == nil; failures++ {
+		conn, _, err := c.cfg.Transient.Dialer.Dial(ctx, tunnel.Serve)
+		if sheaf.ClassOf(err) == sheaf.Denied {
+			return err
+		}
+		if err == nil {
+			failures = 0
+			watched := wire.Watch(conn)
+			conns.Deliver(watched)
+			select {
+			case <-watched.Closed():
+			case <-ctx.Done():
+			}
+		}
+		_ = wait.Sleep(ctx, wait.Backoff(baseRedial, maxRedial, failures)) // the loop checks ctx
+	}
+	return nil
+}
+
+// awaitLeave waits for a reason to leave, and then for the node's work to end.
+func (c *Client) awaitLeave(ctx context.Context, interrupted <-chan struct{}, w *worker.Worker) error {
+	t, log, started := c.cfg.Transient, c.cfg.Logger, time.Now()
+	tick := time.NewTicker(activityInterval)
+	defer tick.Stop()
+	var graceEnd time.Time // zero until it leaves
+	busy, evicted, signalled := started, false, false
+	for {
+		select {
+		case <-tick.C:
+		case <-interrupted:
+			interrupted, signalled = nil, true
+		case <-t.Abort:
+			return nil
+		case <-ctx.Done():
+			return nil
+		}
+		a, err := w.Activity(ctx)
+		if err != nil {
+			return nil //nolint:nilerr // the worker has stopped, and reports why
+		}
+		now := time.Now()
+		if a.Unfinished || a.Waiting {
+			busy = now
+		} else if assigned := t.assigned.Load(); assigned != nil && assigned.After(busy) {
+			busy = *assigned
+		}
+		if now.Sub(started) > t.ServerTimeout && now.Sub(a.Lease) > t.ServerTimeout {
+			return sheaf.Unavailable.Errorf("no contact with the servers for %v", t.ServerTimeout).
+				WithHint("check the network and the servers; -server-timeout sets how long to wait")
+		}
+		switch {
+		case graceEnd.IsZero():
+			if reason := t.leaveReason(signalled, busy, now); reason != "" {
+				log.Info("leaving", "reason", reason, "grace", t.Grace)
+				graceEnd = now.Add(t.Grace)
+				w.ReturnQueue(ctx)
+			}
+		case !a.Unfinished || evicted && evictionFailed(a, graceEnd, now):
+			t.leaving.Store(true)
+			return nil
+		case !evicted && now.After(graceEnd):
+			log.Info("stopping the tasks that have not finished within the grace period")
+			evicted = true
+			w.Evict()
+		}
+	}
+}
+
+// leaveReason returns why the client leaves, or "" if it stays. busy is when it last had work.
+func (t *Transient) leaveReason(signalled bool, busy, now time.Time) string {
+	switch {
+	case signalled:
+		return "signal"
+	case !t.Until.IsZero() && !now.Before(t.Until):
+		return "time is up"
+	case t.Idle > 0 && now.Sub(busy) >= t.Idle:
+		return "idle"
+	}
+	return ""
+}
+
+// evictionFailed reports whether waiting longer for stopped tasks and their pushes is pointless.
+func evictionFailed(a execution.Activity, graceEnd, now time.Time) bool {
+	return now.After(a.Lease) || now.Sub(graceEnd) > evictTimeout
+}
+
+// leave has the leader forget the node, if it has stopped in order. The session must have ended, or it would register again.
+func (c *Client) leave(ctx context.Context) {
+	t := c.cfg.Transient
+	if t == nil || !t.leaving.Load() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaveTimeout)
+	defer cancel()
+	conn, _, err := t.Dialer.Dial(ctx, tunnel.Leave)
+	if err != nil {
+		c.cfg.Logger.Warn("cannot notify the servers: they will consider this node lost", "error", err)
+		return
+	}
+	_ = conn.Close()
+}
