@@ -68,9 +68,8 @@ func (s *orphanReaper) close() {
 
 // reap reaps the exited orphans and returns the others.
 func (s *orphanReaper) reap() []int {
-	self := os.Getpid()
 	ownSession, _ := unix.Getsid(0)
-	return slices.DeleteFunc(proctree.Children(self, self), func(pid int) bool {
+	return slices.DeleteFunc(proctree.Orphans(), func(pid int) bool {
 		// Programs start in their own sessions: others have started the processes in this one.
 		if session, err := unix.Getsid(pid); err != nil || session == ownSession || proctree.IsHelper(pid) {
 			return true
@@ -85,7 +84,7 @@ func (s *orphanReaper) inSession(session int) []int {
 	if s == nil {
 		return nil
 	}
-	return slices.DeleteFunc(proctree.Children(os.Getpid(), os.Getpid()), func(pid int) bool {
+	return slices.DeleteFunc(proctree.Orphans(), func(pid int) bool {
 		id, err := unix.Getsid(pid)
 		return err != nil || id != session
 	})

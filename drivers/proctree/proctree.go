@@ -3,10 +3,13 @@ package proctree
 
 import (
 	"errors"
+	"io"
+	"math"
 	"os"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 )
 
@@ -41,7 +44,32 @@ func walk(pid int, tree []int, visit func(pid int) bool) []int {
 // Children lists the child processes of one thread of a process. An orphan becomes a child of the first
 // thread of its new parent.
 func Children(pid, tid int) []int {
-	list, _ := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/task/" + strconv.Itoa(tid) + "/children")
+	list, _ := os.ReadFile(childrenPath(pid, tid))
+	return parsePIDs(list)
+}
+
+// Orphans lists the children of this process's first thread. It is called after every task, so it keeps the file open.
+func Orphans() []int {
+	orphans.Lock()
+	defer orphans.Unlock()
+	if orphans.file == nil {
+		orphans.file, _ = os.Open(childrenPath(os.Getpid(), os.Getpid())) // if it is nil, the read fails
+	}
+	list, _ := io.ReadAll(io.NewSectionReader(orphans.file, 0, math.MaxInt64))
+	return parsePIDs(list)
+}
+
+// orphans is locked while the file is read: a read at offset 0 makes the kernel start the list again.
+var orphans struct {
+	sync.Mutex
+	file *os.File
+}
+
+func childrenPath(pid, tid int) string {
+	return "/proc/" + strconv.Itoa(pid) + "/task/" + strconv.Itoa(tid) + "/children"
+}
+
+func parsePIDs(list []byte) []int {
 	var pids []int
 	for field := range strings.FieldsSeq(string(list)) {
 		if child, err := strconv.Atoi(field); err == nil {

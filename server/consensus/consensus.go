@@ -31,7 +31,7 @@ import (
 type Config struct {
 	Identity  Identity     // see ReadIdentity; in memory, Server and Region are enough
 	DataDir   string       // empty keeps everything in memory
-	Temporary bool         // DataDir does not outlive the process, so the log is not synced
+	Temporary bool         // DataDir does not outlive the process, so it is not synced
 	Address   string       // host:port of this server's raft, for other servers
 	Listener  net.Listener // raft's part of the RPC listener
 	Machine   Machine
@@ -299,7 +299,7 @@ func (n *Node) open() (closeAll func(), configuration *raft.Configuration, err e
 	}
 	if !n.config.Identity.Opened {
 		n.config.Identity.Opened = true
-		if err := n.config.Identity.write(n.config.DataDir); err != nil {
+		if err := n.config.Identity.write(n.disk(), n.config.DataDir); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -364,7 +364,7 @@ func (n *Node) writeIdentity(cluster string, format int) error {
 	}
 	identity := n.config.Identity
 	identity.Cluster, identity.Format = cluster, format
-	return identity.write(n.config.DataDir)
+	return identity.write(n.disk(), n.config.DataDir)
 }
 
 func crc(s string) uint32 { return crc32.Checksum([]byte(s), castagnoli) }

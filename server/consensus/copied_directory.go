@@ -37,7 +37,7 @@ func MarkCopy(dataDir, original string) error {
 		return err
 	}
 	identity.CopyOf = original
-	if err := identity.write(dataDir); err != nil {
+	if err := identity.write(nil, dataDir); err != nil {
 		return err
 	}
 	return copiedDirError(dataDir, original)

@@ -61,7 +61,7 @@ func ReadIdentity(dataDir, id, region string) (Identity, error) {
 			id = NewID()
 		}
 		identity := Identity{Format: dirFormat(level.First), Server: id, Region: region}
-		return identity, identity.write(dataDir)
+		return identity, identity.write(nil, dataDir)
 	}
 	if err != nil {
 		return Identity{}, fmt.Errorf("read the server's identity: %w", err)
@@ -94,9 +94,10 @@ func (identity Identity) checksum() string {
 		crc(fmt.Sprintf("%d %q %q %q %t", identity.Format, identity.Server, identity.Region, identity.Cluster, identity.Opened)))
 }
 
-func (identity Identity) write(dataDir string) error {
+// write stores the identity. A nil disk syncs it.
+func (identity Identity) write(disk *durable.Disk, dataDir string) error {
 	dir := filepath.Join(dataDir, "raft")
-	if err := durable.MkdirAll(dir, 0o700); err != nil {
+	if err := disk.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("create the raft directory: %w", err)
 	}
 	data, err := json.Marshal(struct {
@@ -106,8 +107,16 @@ func (identity Identity) write(dataDir string) error {
 	if err != nil {
 		return fmt.Errorf("encode the server's identity: %w", err)
 	}
-	if err := durable.WriteFile(filepath.Join(dir, "identity.json"), append(data, '\n')); err != nil {
+	if err := disk.WriteFile(filepath.Join(dir, "identity.json"), append(data, '\n')); err != nil {
 		return fmt.Errorf("write the server's identity: %w", err)
+	}
+	return nil
+}
+
+// disk returns what syncs the node's small files.
+func (n *Node) disk() *durable.Disk {
+	if n.config.Temporary {
+		return durable.Temporary()
 	}
 	return nil
 }

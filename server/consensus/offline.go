@@ -28,7 +28,7 @@ func (n *Node) writeServers(c raft.Configuration) {
 	}
 	data, err := json.MarshalIndent(configPeers(c), "", "  ")
 	if err == nil {
-		err = durable.WriteFile(filepath.Join(n.config.DataDir, "raft", serversName), append(data, '\n'))
+		err = n.disk().WriteFile(filepath.Join(n.config.DataDir, "raft", serversName), append(data, '\n'))
 	}
 	if err != nil {
 		n.config.Logger.Warn("cannot write the list of servers", "error", err)
@@ -78,7 +78,8 @@ func Reset(dataDir, newID string, force bool) (moved string, err error) {
 	if identity.Region == "" {
 		return moved, nil // the identity file is corrupt: it starts as a new server and finds its cluster by gossip
 	}
-	return moved, Identity{Format: dirFormat(level.First), Server: newID, Region: identity.Region, Cluster: identity.Cluster}.write(dataDir)
+	return moved, Identity{Format: dirFormat(level.First), Server: newID, Region: identity.Region, Cluster: identity.Cluster}.write(nil,
+		dataDir)
 }
 
 // StoredID returns the ID of the server that owns a data directory, or "" if it is unknown.
@@ -151,7 +152,7 @@ func Recover(dataDir string, peers []Peer, machine Machine, log *slog.Logger) (A
 	n.writeServers(c)
 	if identity.CopyOf != "" { // the operator chose this copy to continue
 		identity.CopyOf = ""
-		if err := identity.write(dataDir); err != nil {
+		if err := identity.write(nil, dataDir); err != nil {
 			return Archive{}, err
 		}
 	}
