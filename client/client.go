@@ -276,7 +276,12 @@ func (c *Client) Run(ctx context.Context) (err error) {
 		return err
 	}
 	keys, environments := &datatoken.Keys{}, c.environments(fp.Attributes)
+	var beforeAttempt func(int) error
+	if c.cfg.Shell != nil {
+		beforeAttempt = c.cfg.Shell.BeforeAttempt
+	}
 	w := worker.New(worker.Config{
+		BeforeAttempt: beforeAttempt,
 		Node: sandbox.Node{NodeID: c.id, NodeName: c.cfg.Name, Region: c.cfg.Region, Datacenter: c.cfg.Datacenter,
 			Attributes: fp.Attributes},
 		Resources: fp.Resources, Slots: c.cfg.Slots, MaxConcurrent: c.cfg.MaxConcurrent, Devices: inventory, Drivers: c.plugins(),

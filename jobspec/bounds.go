@@ -58,6 +58,7 @@ var intRanges = map[string]intRange{
 	"split.header":                 {1, 1000},
 	"outputs.header":               {1, 1000},
 	"parallelism.constant":         {1, sheaf.MaxPartitions},
+	"task.worker.max_partitions":   {0, sheaf.MaxPartitions},
 	"task.resources.cpu":           {1, 10_000_000}, // MHz, 3,000 cores
 	"task.resources.cores":         {1, 100_000},
 	"task.resources.pids":          {1, 4_194_304}, // the kernel's limit

@@ -99,6 +99,9 @@ func taskDefaults(path string, t *sheaf.Task, isSet func(string) bool) {
 	setDefault(isSet, path+".kill_signal", &t.KillSignal, defaultKillSignal)
 	setDefault(isSet, path+".kill_timeout", &t.KillTimeout, defaultKillTimeout)
 	setDefault(isSet, path+".network", &t.Network, sheaf.NetworkNone)
+	if t.Worker != nil {
+		setDefault(isSet, path+".worker.start_timeout", &t.Worker.StartTimeout, defaultStartTimeout)
+	}
 	secretDefaults(path+".secrets", t.Secrets, isSet)
 	path += ".resources"
 	setDefault(isSet, path+".cpu", &t.Resources.CPU, defaultCPU)

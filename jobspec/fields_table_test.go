@@ -143,6 +143,12 @@ var fieldDecisions = map[string]decision{
 	"Task.Setup.Command": {level.Travel, inTaskKey, verbatim, inPoolKey, copied, printed},
 	"Task.Setup.Files":   {level.Travel, inTaskKey, verbatim, inPoolKey, copied, printed},
 
+	"Task.Worker.StartTimeout":  {level.Travel, placement, verbatim, inPoolKey, copied, printed},
+	"Task.Worker.MaxPartitions": {level.Travel, placement, verbatim, inPoolKey, copied, printed},
+	"Task.Worker.Items":         {level.Travel, inTaskKey, filledIn, inPoolKey, copied, printed},
+	"Task.Worker.Row":           {level.Travel, inTaskKey, filledIn, inPoolKey, copied, printed},
+	"Task.Worker.Out":           {level.Travel, inTaskKey, filledIn, inPoolKey, copied, printed},
+
 	"Task.Workspace.Project": {level.Travel, inTaskKey, verbatim, inPoolKey, copied, printed},
 	"Task.Workspace.Shared":  {level.Travel, inTaskKey, verbatim, inPoolKey, copied, printed},
 	"Task.Workspace.Items":   {level.Travel, inTaskKey, verbatim, inPoolKey, copied, printed},
@@ -222,6 +228,8 @@ var fieldDecisions = map[string]decision{
 	"Start.Stdin.Header":      {poolKey: notInPoolKey},
 	"Start.Stdin.Offset":      {poolKey: notInPoolKey},
 	"Start.Stdin.Length":      {poolKey: notInPoolKey},
+	"Start.Worker.Stdout":     {poolKey: notInPoolKey}, // a worker's sandbox is not kept
+	"Start.Worker.Stderr":     {poolKey: notInPoolKey},
 	"Start.WorkDir":           {poolKey: notInPoolKey},
 	"Start.CpuMhz":            {poolKey: inPoolKey},
 	"Start.MemoryBytes":       {poolKey: inPoolKey},
@@ -243,6 +251,7 @@ var fieldSamples = map[string]any{
 
 // fieldSetups has the other settings that a field, or all fields of a block, need to take effect.
 var fieldSetups = map[string]func(*sheaf.Job){
+	"Task.Worker":     func(j *sheaf.Job) { j.Task.Worker = &sheaf.Worker{} },
 	"Inputs.Region":   func(j *sheaf.Job) { j.Multiregion = &sheaf.Multiregion{} },
 	"Task.Files.Data": func(j *sheaf.Job) { j.Task.Files = []sheaf.JobFile{{Template: true}} },
 	"Reduce.Task.Files.Data": func(j *sheaf.Job) {

@@ -94,9 +94,9 @@ func (w *writer) sweep(list []sheaf.Parameter) {
 	w.arg("sweep", b.String())
 }
 
-// defaultIsolation returns [sheaf.IsolationRun] for jobs with a partition per item: they have many short ones.
+// defaultIsolation returns [sheaf.IsolationRun] for jobs with a worker or a partition per item: they have many short ones.
 func defaultIsolation(j *sheaf.Job) string {
-	if s := j.Split; s != nil && (s.Each || s.Rows != nil || len(s.Sweep) > 0) {
+	if s := j.Split; j.Task.Worker != nil || s != nil && (s.Each || s.Rows != nil || len(s.Sweep) > 0) {
 		return sheaf.IsolationRun
 	}
 	return sheaf.IsolationPartition

@@ -17,6 +17,7 @@ func (b *block) task(t *sheaf.Task) {
 	b.templateMapArg("env", &t.Env)
 	b.eachBlock("secret", "secrets", 1, func(in *block) { t.Secrets = append(t.Secrets, in.secret()) })
 	b.eachBlock("file", "files", 1, func(in *block) { t.Files = append(t.Files, in.file()) })
+	b.singleBlock("worker", 0, func(in *block) { t.Worker = in.worker() })
 	b.singleBlock("workspace", 0, func(in *block) { t.Workspace = in.workspace() })
 	b.singleBlock("setup", 0, func(in *block) { in.setup(t, b) })
 	b.durationArg("timeout", &t.Timeout)
@@ -123,6 +124,7 @@ func (w *writer) task(t *sheaf.Task) {
 	}
 	w.files(t.Files)
 	w.setup(t.Setup)
+	w.worker(t.Worker)
 	w.workspace(t.Workspace)
 	w.durationArg("timeout", t.Timeout, 0)
 	w.stringArg("kill_signal", t.KillSignal, defaultKillSignal)

@@ -114,6 +114,7 @@ func (t Task) mapStrings(path string, fn stringMapper) Task {
 		t.Config, _ = mapConfig(path+".config", t.Config, fn).(map[string]any)
 	}
 	t.Env = mapValues(path+".env", taskString, t.Env, fn)
+	t.Worker = t.Worker.mapStrings(path+".worker", fn)
 	t.Workspace = t.Workspace.mapStrings(path+".workspace", fn)
 	t.Files = append([]JobFile(nil), t.Files...)
 	for i, f := range t.Files {

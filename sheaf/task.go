@@ -16,6 +16,7 @@ type Task struct {
 	Resources   Resources         `json:"resources"`
 
 	Workspace *Workspace `json:"workspace,omitempty"`
+	Worker    *Worker    `json:"worker,omitempty"`
 	Setup     *Setup     `json:"setup,omitempty"`
 }
 

@@ -40,6 +40,9 @@ func TaskFacts(job *Job, image string, partitions int) []TaskFact {
 	if t.Setup != nil {
 		facts = append(facts, TaskFact{"task.setup", t.SetupDigest()})
 	}
+	if t.Worker != nil {
+		add("task.worker", t.Worker.templates())
+	}
 	if t.Workspace != nil {
 		add("task.workspace", t.Workspace)
 	}
@@ -114,7 +117,7 @@ func RefersTo(t *Task, name string) bool {
 	return RefersToAny(t, func(found string) bool { return found == name })
 }
 
-// RefersToAny reports whether a task's config, variables or workspace contain a reference whose name matches.
+// RefersToAny reports whether a task's config, variables, workspace or worker contain a reference whose name matches.
 func RefersToAny(t *Task, match func(name string) bool) bool {
 	for _, v := range t.Env {
 		if refersTo(v, match) {
@@ -126,7 +129,7 @@ func RefersToAny(t *Task, match func(name string) bool) bool {
 			return true
 		}
 	}
-	return refersTo(t.Workspace.templates(), match)
+	return refersTo(t.Workspace.templates(), match) || refersTo(t.Worker.templates(), match)
 }
 
 func refersTo(v any, match func(string) bool) bool {

@@ -86,6 +86,9 @@ func (a *Accountant) Fits(n Need) bool {
 	return n.fitsIn(a.total.minus(a.used))
 }
 
+// fitsDisk reports whether the disk of n is free now.
+func (a *Accountant) fitsDisk(n Need) bool { return a.slots > 0 || n.Disk <= a.total.Disk-a.used.Disk }
+
 // CanEverFit reports whether n fits on the node when nothing else runs.
 func (a *Accountant) CanEverFit(n Need) bool { return a.slots > 0 || n.fitsIn(a.total) }
 

@@ -41,8 +41,9 @@ type Core struct {
 	batchDelay time.Duration
 	lastReport time.Time // when running executions were last checked for reports
 	live       map[*Execution]struct{}
-	builtins   int // splits and merges under way
-	storing    int // executions of partitions in phase Storing
+	workers    []*Worker // oldest first
+	builtins   int       // splits and merges under way
+	storing    int       // executions of partitions in phase Storing
 
 	prefetchBytes, maxPrefetchBytes int64 // bytes fetched or staged for waiting partitions, and their limit
 

@@ -13,6 +13,7 @@ type Effects struct {
 	Unstage        []*Execution // killed meanwhile: cancel its staging soon, since it may be waiting for a host
 	Start          []*Execution // hand it to its driver: Started, Exited
 	Stop           []*Execution // have its driver stop it; Execution.Stop has the reason
+	StopWorker     []*Worker    // end its process: WorkerStopped
 	Collect        []*Execution // digest the outputs of a success, then remove the rest: Collected, CollectFailed
 	Store          []*Execution // write its Result durably: Stored
 	Send           []*Result    // durable: send when there is a session: Acked
@@ -38,13 +39,14 @@ type Fetch struct {
 func (f *Effects) Empty() bool {
 	return len(f.Prepare)+len(f.Fetch)+len(f.CancelPrefetch)+len(f.Prefetch)+len(f.StageAhead)+len(f.Stage)+len(f.Unstage)+len(f.Start)+
 		len(f.Stop)+len(f.Collect)+len(f.Store)+len(f.Send)+len(f.Keep)+len(f.Drop)+len(f.StartBuiltin)+len(f.CancelBuiltin)+len(f.Forget)+
-		len(f.Reports)+len(f.Save)+len(f.Watch)+len(f.Hung) == 0
+		len(f.Reports)+len(f.Save)+len(f.Watch)+len(f.Hung)+len(f.StopWorker) == 0
 }
 
 // reset empties the batches and keeps their memory.
 func (f *Effects) reset() {
 	truncate(&f.Prepare, &f.Forget)
 	truncate(&f.Fetch)
+	truncate(&f.StopWorker)
 	truncate(&f.CancelPrefetch, &f.Prefetch, &f.StageAhead)
 	truncate(&f.Stage, &f.Unstage, &f.Start, &f.Stop, &f.Collect, &f.Store, &f.StartBuiltin, &f.CancelBuiltin, &f.Reports, &f.Save,
 		&f.Watch, &f.Hung)

@@ -15,7 +15,7 @@ type Phase uint8
 
 // The phases, in order. A phase without work may be skipped.
 const (
-	Staging    Phase = iota // its directories are being created
+	Staging    Phase = iota // its directories are being created, or its worker is starting
 	Running                 // its driver runs it
 	Collecting              // its outputs are being digested or removed, and its directories removed
 	Storing                 // its record is being written to disk
@@ -54,6 +54,7 @@ type Execution struct {
 	Prefetch   *Prefetch    // the work that started while it waited, or nil
 	Need       Need         // reserved; all but the disk is released when it ends, the disk when it is durable
 	Devices    []string     // names of the devices that only it uses; see [Device]
+	Worker     *Worker      // nil if its run has none
 	Begun      time.Time    // when it left the queue
 	Started    time.Time    // when the start was sent to the driver; zero before
 	Stop       Stop
@@ -117,7 +118,7 @@ const (
 // transitions lists the phases that may follow each.
 var transitions = [...][]Phase{
 	Staging:    {Running, Collecting, Storing},
-	Running:    {Collecting, Storing},
+	Running:    {Staging, Collecting, Storing},
 	Collecting: {Storing},
 	Storing:    {Durable},
 	Durable:    nil,

@@ -20,6 +20,7 @@ type Spec struct {
 	Local      bool          // its shards are staged from this machine's disks alone
 	Stages     bool          // has inputs or outputs, whose directories are created before and collected or removed after
 	Workspace  bool          // an execution keeps its slot until it is collected, so that the next one can use its workspace
+	WorkerKey  string        // equal for runs that may use each other's workers; "" if it has none
 	Limits     sheaf.Resources
 	DeviceRule sheaf.DeviceRule
 	OnExit     []int // exit codes that the job's on_exit names

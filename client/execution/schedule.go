@@ -16,7 +16,8 @@ func (c *Core) schedule(now time.Time) {
 		c.openGate(r)
 		c.fillWindow(r, now)
 	}
-	if !c.account.Full() && c.storing < maxStoring {
+	if (!c.account.Full() || len(c.workers) > 0) && c.storing < maxStoring {
+		c.evictWorker(now)
 		c.beginWaiting(now)
 	}
 	c.prefetch()
@@ -57,6 +58,9 @@ func (c *Core) choose(now time.Time) *Run {
 			continue
 		}
 		need := c.nextNeed(r)
+		if c.idleWorker(r) != nil && c.account.fitsDisk(need) {
+			return r // it takes nothing from the others
+		}
 		if c.account.CanEverFit(need) && !c.devicesAvailable(r, now) {
 			continue
 		}
@@ -149,14 +153,23 @@ func (c *Core) start(e *Execution, now time.Time) {
 }
 
 func (c *Core) reserve(e *Execution) {
-	c.account.Reserve(e.Need)
 	e.holdsCompute, e.holdsDisk = true, true
+	e.share = c.dominantShare(e.Run, e.Need)
+	e.Run.used += e.share
+	if e.Run.WorkerKey != "" {
+		c.bindWorker(e)
+		return
+	}
+	c.account.Reserve(e.Need)
 	if e.Devices == nil { // otherwise it was re-attached with them
 		e.Devices = c.devices.pick(e.Run.Limits.Devices, e.Run.DeviceRule, false)
 	}
 	c.devices.reserve(e.Devices)
-	e.share = max(e.Need.share(c.account.total), c.devices.share(e.Run.Limits.Devices))
-	e.Run.used += e.share
+}
+
+// dominantShare returns the fraction of the node that an execution of r uses.
+func (c *Core) dominantShare(r *Run, need Need) float64 {
+	return max(need.share(c.account.total), c.devices.share(r.Limits.Devices))
 }
 
 // release returns the reservations of e: all but the disk when its program has exited, and the disk when its outputs are in their
@@ -168,8 +181,12 @@ func (c *Core) release(e *Execution, disk bool) {
 		if e.holdsDisk {
 			part.Disk = 0
 		}
-		c.account.Release(part)
-		c.devices.release(e.Devices)
+		if e.Worker != nil {
+			e.Worker.busy = false
+		} else {
+			c.account.Release(part)
+			c.devices.release(e.Devices)
+		}
 		r := e.Run
 		if r.used -= e.share; r.used < 1e-9 {
 			r.used = 0

@@ -49,6 +49,7 @@ func (c *Core) Tick(now time.Time, grace func(*Run) time.Duration) {
 			c.fx.Watch = append(c.fx.Watch, e)
 		}
 	}
+	c.expireWorkers(now)
 	c.startBuiltins(now)
 }
 

@@ -43,7 +43,7 @@ func (t *Task) Item(s *sheaf.Shard, mounts []*driverpb.Mount) Item {
 		for _, d := range s.Data {
 			i.all = append(i.all, t.rowItem(d.Key))
 		}
-	case t.columns == 0 && t.config.repeats():
+	case t.columns == 0 && (t.config.repeats() || t.request != nil):
 		for _, a := range s.Atoms() {
 			i.all = append(i.all, Item{key: s.Key, path: hostPath(a.Path, mounts), name: a.Path})
 		}

@@ -31,6 +31,7 @@ import (
 //	<run>/files                           those that travel with the job
 //	<run>/broadcast-<n>/in0, …            the broadcast inputs
 //	<run>/broadcast-<n>/workspaces/<n>    copies of those that belong to a workspace
+//	+workers/<n>                          a [WorkerSpace]
 //	<run>/spare-<n>                       emptied, for the next execution
 type Root struct {
 	dir      string
@@ -120,6 +121,7 @@ type Space struct {
 	run      sheaf.RunID
 	skeleton rmtree.Skeleton // stays for the next execution; nil if nothing does
 	dir      string
+	moves    []move      // set by [WorkerSpace.Bind]
 	copies   uint64      // state of the inputs if they are writable copies; see inputState
 	tree     *stage.Tree // nil if nothing was staged, or by an earlier process
 	shared   *sharedTree // nil without broadcast inputs and a workspace

@@ -43,6 +43,8 @@ type Task struct {
 
 	workspace          *sheaf.Workspace // nil if there is none
 	files, dirs, stdin []template       // its paths
+
+	request *requestTemplate // nil without a worker
 }
 
 // Compile compiles the task of a run of n partitions. Unknown references are Invalid errors, and so are two
@@ -141,7 +143,10 @@ func Compile(run sheaf.RunID, job *sheaf.Job, n int, node Node) (*Task, error) {
 			}
 		}
 	}
-	return t, t.setEnv(vars, refs)
+	if err := t.setEnv(vars, refs); err != nil {
+		return t, err
+	}
+	return t, t.compileWorker(job, refs)
 }
 
 // noBytecode keeps Python from writing files next to the modules that travel with a job: the working directory may be an

@@ -49,6 +49,9 @@ func (w *Worker) perform(fx *execution.Effects) {
 	for _, x := range fx.Stop {
 		w.stop(x)
 	}
+	for _, reservation := range fx.StopWorker {
+		w.stopWorker(reservation)
+	}
 	if len(fx.Start)+len(fx.Stop) > 0 {
 		for _, e := range w.driverStates {
 			w.flushCommands(e)
@@ -115,6 +118,9 @@ func (w *Worker) start(x *execution.Execution) {
 		w.core.Lost(x, "its driver's process ended before it started", w.now)
 		return
 	}
+	if x.Worker != nil {
+		w.slotFor(x).space.Bind(ensureTask(x).space)
+	}
 	c := &startCommand{}
 	s := &c.start
 	s.Execution, s.Handle, s.Share = x.ID, d.handle, d.poolKey
@@ -153,6 +159,10 @@ func (w *Worker) start(x *execution.Execution) {
 			return
 		}
 	}
+	if x.Worker != nil {
+		w.startInWorker(x, s)
+		return
+	}
 	c.body.Start = s
 	c.command.Body = &c.body
 	d.driverState.batch = append(d.driverState.batch, &c.command)
@@ -163,6 +173,10 @@ func (w *Worker) stop(x *execution.Execution) {
 	d := runState(x.Run)
 	if t, ok := x.Data.(*task); ok && t.logWriter != nil {
 		t.logWriter.stopWaiting()
+	}
+	if x.Worker != nil {
+		w.stopInWorker(x)
+		return
 	}
 	d.driverState.batch = append(d.driverState.batch, &driverpb.Command{Body: &driverpb.Command_Stop{Stop: &driverpb.Stop{
 		Execution: x.ID, Signal: d.job.Task.KillSignal, GraceMs: d.grace().Milliseconds(),

@@ -120,7 +120,7 @@ func (w *Worker) opened(e *driverState, before []*execution.Execution, found []s
 
 func (w *Worker) markLost(list []*execution.Execution, lost func(*execution.Execution) bool, reason string) {
 	for _, x := range list {
-		if x.Phase == execution.Running && !x.Exited && lost(x) {
+		if x.Phase == execution.Running && !x.Exited && x.Worker == nil && lost(x) { // those of workers end with their process
 			w.endLogs(x, func() { w.core.Lost(x, reason, w.now) })
 		}
 	}
@@ -147,6 +147,7 @@ func (w *Worker) streamEnded(e *driverState, end driver.StreamEnd) {
 	e.phase = driverClosed
 	w.unprepare(e)
 	w.loseBuilds(e)
+	w.loseProcesses(e)
 	if w.ctx.Err() != nil {
 		return
 	}
@@ -179,6 +180,11 @@ func (w *Worker) suspendIdle() {
 func (e *driverState) busy(w *Worker) bool {
 	if len(e.pending) > 0 || e.preparing(w) {
 		return true
+	}
+	for _, p := range w.processes {
+		if p.driver == e.driver {
+			return true
+		}
 	}
 	for x := range w.core.Executions {
 		if runState(x.Run).driverState == e {

@@ -5,6 +5,7 @@ import (
 	"github.com/sheaf-run/agent/client/sandbox"
 	"github.com/sheaf-run/agent/client/secret"
 	"github.com/sheaf-run/agent/data/output/store"
+	"github.com/sheaf-run/agent/drivers"
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -20,6 +21,7 @@ type task struct {
 	logs      *store.Logs
 	printed   int               // bytes that the loop has written to its logs
 	masks     [2]*secret.Masker // of stdout and stderr, in runs with secrets; used by the log writer if there is one
+	window    drivers.Window    // limits the output that is read ahead from a worker
 	logWriter *logWriter        // nil unless the execution prints much
 
 	unmasked      []logPiece // output that cannot be masked yet
@@ -42,6 +44,9 @@ func ensureTask(x *execution.Execution) *task {
 // handleEvent handles a driver's event. A driver is trusted only with its own executions: events for others are
 // ignored.
 func (w *Worker) handleEvent(ev *driverpb.Event) {
+	if len(w.processes) > 0 && w.processEvent(ev) {
+		return
+	}
 	switch b := ev.GetBody().(type) {
 	case *driverpb.Event_Started:
 		if len(b.Started.GetState()) > 0 {

@@ -33,15 +33,15 @@ type logPiece struct {
 // logWriter writes the output of one execution off the loop, so that a slow disk delays only the task that prints much. It starts
 // when the logs outgrow the memory that a record may use.
 type logWriter struct {
-	w         *Worker
-	x         *execution.Execution // owned by the loop
-	id        string
-	driver    *driver.Driver
-	logs      *store.Logs
-	masks     *[2]*secret.Masker
-	set       *secret.Set
-	size      int   // bytes written
-	stdoutErr error // why some of stdout was not stored
+	w           *Worker
+	x           *execution.Execution // owned by the loop
+	id          string
+	acknowledge func(bytes int)
+	logs        *store.Logs
+	masks       *[2]*secret.Masker
+	set         *secret.Set
+	size        int   // bytes written
+	stdoutErr   error // why some of stdout was not stored
 
 	mu      sync.Mutex
 	changed *sync.Cond // signals changes of the fields below
@@ -104,7 +104,12 @@ func (w *Worker) endLogs(x *execution.Execution, onDone func()) {
 
 func (w *Worker) newLogWriter(x *execution.Execution, t *task) *logWriter {
 	d := runState(x.Run)
-	p := &logWriter{w: w, x: x, id: x.ID, driver: d.driverState.driver, logs: t.logs, masks: &t.masks, set: d.secrets.set, size: t.printed}
+	p := &logWriter{w: w, x: x, id: x.ID, logs: t.logs, masks: &t.masks, set: d.secrets.set, size: t.printed}
+	taskDriver := d.driverState.driver
+	p.acknowledge = func(bytes int) { acknowledge(taskDriver, p.id, bytes) }
+	if x.Worker != nil {
+		p.acknowledge = func(bytes int) { t.window.Ack(int64(bytes)) }
+	}
 	p.changed = sync.NewCond(&p.mu)
 	ctx := w.ctx
 	w.jobs.Go(func() { p.run(ctx) })
@@ -155,7 +160,7 @@ func (p *logWriter) run(ctx context.Context) {
 				}
 			}
 			if unacked += len(x.data); unacked >= flowAckBytes {
-				acknowledge(p.driver, p.id, unacked)
+				p.acknowledge(unacked)
 				unacked = 0
 			}
 			p.update(func() { p.queued -= len(x.data) })

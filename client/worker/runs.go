@@ -40,6 +40,7 @@ type runData struct {
 	preparing      bool
 	digestWaiters  []func(error) // splits that wait for digest
 	prepareCalls   int           // number of prepare calls; only the response to the latest counts
+	failedStarts   failedStarts  // of its workers
 	crashes        int
 	specSaved      bool
 	poolKey        string             // executions with the same value may run in one sandbox in turn; "" if each has its own
@@ -85,6 +86,9 @@ func (w *Worker) addRun(spec *wire.RunSpec) (*execution.Run, error) {
 		return nil, err
 	}
 	d := runState(r)
+	if d.spec.GetGeneration() != spec.GetGeneration() {
+		d.failedStarts = failedStarts{}
+	}
 	d.spec, d.job, d.specSaved = spec, job, false
 	d.driverState = w.driverStates[job.Task.Driver]
 	d.poolKey = sandbox.PoolKey(job)
@@ -104,6 +108,7 @@ func coreSpec(spec *wire.RunSpec, job *sheaf.Job) execution.Spec {
 		Shards: job.Split != nil || job.Splits() && len(job.Inputs) > 0, Stages: len(job.Inputs) > 0 || len(job.Outputs) > 0 ||
 			secret.HasFiles(&job.Task), Limits: job.Task.Resources,
 	}
+	s.WorkerKey = sandbox.WorkerKey(job)
 	s.DeviceRule = level.DeviceRule(spec.GetLevel(), level.Newest)
 	// of records, only a part of a file is read
 	s.Remote = s.Shards && (job.Split == nil || job.Split.Records == "") && hasRemoteInputs(job)
@@ -142,6 +147,10 @@ func (w *Worker) prepare(r *execution.Run) {
 	if e.phase != driverOpen {
 		e.pending = append(e.pending, r)
 		w.open(e)
+		return
+	}
+	if err := d.checkWorkers(); err != nil {
+		w.prepared(r, nil, err)
 		return
 	}
 	d.preparing = true

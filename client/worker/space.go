@@ -52,6 +52,9 @@ func (w *Worker) stage(x *execution.Execution) {
 		}
 	}
 	req := w.spaceRequest(x.Run, x.Partition, x.Attempt, x.Shard)
+	if x.Worker != nil {
+		req.Owner = w.slotFor(x).space.Dir
+	}
 	spawn := w.goDisk
 	if x.Kind == wire.Kind_KIND_REDUCE { // takes long and waits for other nodes
 		req.Gather, spawn = w.gather(x), w.jobs.Go
@@ -105,12 +108,18 @@ func (w *Worker) collect(x *execution.Execution) {
 	d := runState(x.Run)
 	wanted := x.Result.KeepsOutput() && x.Stop != execution.StopKilled
 	limit, files, keeps := int64(d.job.Task.Resources.Limits().Disk), d.job.Task.WorkingFiles(), keepsFailed(x)
+	inWorkspace := wanted && x.Worker != nil && x.Run.Workspace
 	ctx, exited := w.ctx, x.Result.Outcome != sheaf.OutcomeLost
 	w.goDisk(func() {
 		h := collectResult{}
 		if t.space != nil && exited { // also after a failure, so that the next execution can use the workspace
 			if err := t.space.CollectWorkspace(ctx); err != nil && wanted {
 				h = collectResult{kind: sheaf.FailOutput, err: errors.New(withHint(err))}
+			} else if inWorkspace {
+				if err := checkWorkspaceClosed(t.space); err != nil {
+					h = collectResult{kind: sheaf.FailOutput, err: err}
+					w.post(func() { w.killProcess(w.slotFor(x).process) })
+				}
 			}
 		}
 		if t.space != nil && h.err == nil {
@@ -211,7 +220,11 @@ func (w *Worker) watchDisk(list []*execution.Execution) {
 		t := ensureTask(x)
 		limit := int64(runState(x.Run).job.Task.Resources.Limits().Disk)
 		if t.space != nil && limit > 0 {
-			all = append(all, watched{x.ID, t.space, limit})
+			space := t.space
+			if x.Worker != nil {
+				space = w.slotFor(x).space.Usage(space)
+			}
+			all = append(all, watched{x.ID, space, limit})
 		}
 	}
 	w.diskWatch.busy, w.diskWatch.last = true, w.now

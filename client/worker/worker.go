@@ -83,6 +83,8 @@ type Config struct {
 	Peer func(id sheaf.NodeID) (client wire.NodesClient, done func(), err error)
 	// PeerAt connects to the service of the node at an address.
 	PeerAt func(address string) (wire.NodesClient, error)
+	// BeforeAttempt is called before a worker gets a partition; see launcher.Shell. It may be nil.
+	BeforeAttempt func(partition int) error
 	// Keys are updated from the leader's messages.
 	Keys   *datatoken.Keys
 	Logger *slog.Logger
@@ -117,6 +119,8 @@ type Worker struct {
 	fx           execution.Effects
 	now          time.Time
 	driverStates map[string]*driverState
+	processes    map[string]*workerProcess // by execution
+	processCount int
 	builds       map[string]*build                      // by execution
 	setupCancels map[*context.CancelFunc]*execution.Run // of the runs that wait for an environment
 	upstream     upstream
@@ -143,6 +147,7 @@ func New(cfg Config) *Worker {
 		transfers: make(chan struct{}, maxTransfers), searches: make(chan struct{}, 1),
 		core: execution.New(execution.NewAccountant(execution.NewNeed(cfg.Resources), cfg.Slots).
 			WithMaxConcurrent(cfg.MaxConcurrent)),
+		processes:    map[string]*workerProcess{},
 		driverStates: map[string]*driverState{}, builds: map[string]*build{}, setupCancels: map[*context.CancelFunc]*execution.Run{},
 	}
 	w.core.SetPrefetchLimit(cfg.PrefetchBytes)

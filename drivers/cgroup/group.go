@@ -82,6 +82,9 @@ func (t *Tree) Existing(path string, slack int64) (*Group, error) {
 	return g, nil
 }
 
+// Path returns the group's path, for [Existing].
+func (g *Group) Path() string { return g.path }
+
 func (g *Group) open() error {
 	names := map[**os.File]string{&g.pidsCurrent: g.file("pids", "pids.current"), &g.pidsEvents: g.file("pids", "pids.events")}
 	if g.tree.v2 {

@@ -118,7 +118,8 @@ func (d *Driver) Fingerprint(ctx context.Context) (*driverpb.FingerprintResponse
 		return out, nil
 	}
 	out.Healthy = true
-	out.Attributes = map[string]string{"version": v.Version, "driver.containerd.snapshotter": snapshotter}
+	out.Attributes = map[string]string{"version": v.Version, "driver.containerd.snapshotter": snapshotter,
+		"driver.containerd.workers": "true"}
 	return out, nil
 }
 

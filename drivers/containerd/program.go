@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -70,10 +72,15 @@ func (w *worker) runProgram(j *job) {
 	}
 	w.group.Reset()
 	e.startTime = time.Now()
+	env := slices.DeleteFunc(w.template.env(w.hostname, e.start.GetEnv()), func(v string) bool {
+		return slices.ContainsFunc(w.deviceEnv, func(d string) bool { return strings.HasPrefix(v, d[:strings.IndexByte(d, '=')+1]) })
+	})
+	stdout, stderr := e.logs.Or(out[1], errs[1])
 	err := w.conn.Start(&supervisor.Program{
-		Args: w.template.args(conf), Env: w.template.env(w.hostname, e.start.GetEnv()), Dir: e.dir,
+		Args: w.template.args(conf), Env: append(env, w.deviceEnv...), Dir: e.dir,
 		UID: user.UID, GID: user.GID, Groups: user.AdditionalGids,
-	}, out[1], errs[1])
+	}, stdout, stderr)
+	e.logs.Close() // so that the client sees their end
 	closeAll(out[1], errs[1])
 	if _, rejected := errors.AsType[*supervisor.RefusedError](err); rejected {
 		closeAll(out[0], errs[0])
@@ -137,7 +144,11 @@ func (f *runningProgram) follow() error {
 		}
 		if news.Began {
 			f.started = true
-			f.w.session.emit(&driverpb.Event{Body: &driverpb.Event_Started{Started: &driverpb.Started{Execution: f.e.id}}})
+			started := &driverpb.Started{Execution: f.e.id}
+			if f.e.logs != nil {
+				started.Cgroup = f.w.group.Path()
+			}
+			f.w.session.emit(&driverpb.Event{Body: &driverpb.Event_Started{Started: started}})
 			done = make(chan struct{})
 			f.w.session.wg.Go(func() { f.w.forwardSignals(f.e, done) })
 		}

@@ -32,7 +32,8 @@ type execution struct {
 	start     *driverpb.Start // nil if it was recovered
 	dir       string          // its working directory in the container
 	window    drivers.Window
-	pid       uint32 // its container's PID 1, as seen by the host
+	logs      *drivers.WorkerLogs // nil unless it is a worker
+	pid       uint32              // its container's PID 1, as seen by the host
 	startTime time.Time
 	stop      *stopRequest
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
 
+	"github.com/sheaf-run/agent/drivers"
 	"github.com/sheaf-run/agent/drivers/cgroup"
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/drivers/mount"
@@ -46,7 +47,8 @@ type worker struct {
 	user        specs.User // the programs' user
 	template    *template
 	hostname    string
-	hostNetwork bool // it uses the host's network
+	deviceEnv   []string // variables of its devices
+	hostNetwork bool     // it uses the host's network
 
 	conn       *supervisor.Conn
 	group      *cgroup.Group
@@ -111,6 +113,13 @@ func (s *session) newWorker(pool string, start *driverpb.Start, mounts []detache
 	if err != nil {
 		return nil, err
 	}
+	env, groups := spec.Process.Env, w.user.AdditionalGids
+	spec.Process.Env = nil
+	if err := addDevices(spec, start.GetDevices()); err != nil { // only a worker has any
+		return nil, err
+	}
+	w.deviceEnv, w.user.AdditionalGids = spec.Process.Env, slices.Concat(groups, spec.Process.User.AdditionalGids)
+	spec.Process.Env = slices.Concat(env, w.deviceEnv) // hooks read them
 	w.hostname = spec.Hostname
 	pid, err := launchPooled(ctx, conn, t, spec, w.container, dir, map[string]string{labelOwner: owner})
 	if err != nil {
@@ -287,6 +296,11 @@ func (s *session) runPooled(e *execution) *driverpb.Exited {
 	if err := chownMounts(e.start, s.imageUser(e.start)); err != nil {
 		return notStarted(err)
 	}
+	var err error
+	if e.logs, err = drivers.OpenWorkerLogs(e.start); err != nil {
+		return notStarted(err)
+	}
+	defer e.logs.Close()
 	for range maxIdle + 1 { // all pooled containers may have ended meanwhile, for example by hand
 		mounts, err := detachMounts(e.start)
 		if err != nil {
@@ -303,9 +317,9 @@ func (s *session) runPooled(e *execution) *driverpb.Exited {
 		<-j.done
 		closeMounts(mounts)
 		switch {
-		case j.reusable:
+		case j.reusable && e.logs == nil:
 			s.release(w)
-		case j.exitedCleanly:
+		case j.exitedCleanly && e.logs == nil: // the devices of a worker are free only without its container
 			s.mu.Lock()
 			s.retire(w)
 			s.mu.Unlock()

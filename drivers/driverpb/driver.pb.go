@@ -610,6 +610,7 @@ type Start struct {
 	ExactEnv      [][]byte `protobuf:"bytes,12,rep,name=exact_env,json=exactEnv,proto3" json:"exact_env,omitempty"`
 	Devices       *Devices `protobuf:"bytes,13,opt,name=devices,proto3" json:"devices,omitempty"` // that only this execution uses; absent if there are none
 	Stdin         *Stdin   `protobuf:"bytes,20,opt,name=stdin,proto3" json:"stdin,omitempty"`     // absent: it is empty. Only the exec driver gets it
+	Worker        *Worker  `protobuf:"bytes,21,opt,name=worker,proto3" json:"worker,omitempty"`   // only for a driver with the attribute driver.NAME.workers
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -742,6 +743,68 @@ func (x *Start) GetStdin() *Stdin {
 	return nil
 }
 
+func (x *Start) GetWorker() *Worker {
+	if x != nil {
+		return x.Worker
+	}
+	return nil
+}
+
+// Worker marks an execution as a worker: a program that handles many partitions, which the client gives it directly. The driver
+// sends no Log for it, does not keep its sandbox, and ends it when Execute returns.
+type Worker struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// FIFOs on the host that become the program's stdout and stderr. No process may copy between the program and them.
+	Stdout        string `protobuf:"bytes,1,opt,name=stdout,proto3" json:"stdout,omitempty"`
+	Stderr        string `protobuf:"bytes,2,opt,name=stderr,proto3" json:"stderr,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Worker) Reset() {
+	*x = Worker{}
+	mi := &file_driver_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Worker) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Worker) ProtoMessage() {}
+
+func (x *Worker) ProtoReflect() protoreflect.Message {
+	mi := &file_driver_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Worker.ProtoReflect.Descriptor instead.
+func (*Worker) Descriptor() ([]byte, []int) {
+	return file_driver_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *Worker) GetStdout() string {
+	if x != nil {
+		return x.Stdout
+	}
+	return ""
+}
+
+func (x *Worker) GetStderr() string {
+	if x != nil {
+		return x.Stderr
+	}
+	return ""
+}
+
 // Devices are devices of the node, from CDI specifications.
 type Devices struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -754,7 +817,7 @@ type Devices struct {
 
 func (x *Devices) Reset() {
 	*x = Devices{}
-	mi := &file_driver_proto_msgTypes[11]
+	mi := &file_driver_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -766,7 +829,7 @@ func (x *Devices) String() string {
 func (*Devices) ProtoMessage() {}
 
 func (x *Devices) ProtoReflect() protoreflect.Message {
-	mi := &file_driver_proto_msgTypes[11]
+	mi := &file_driver_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -779,7 +842,7 @@ func (x *Devices) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Devices.ProtoReflect.Descriptor instead.
 func (*Devices) Descriptor() ([]byte, []int) {
-	return file_driver_proto_rawDescGZIP(), []int{11}
+	return file_driver_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Devices) GetNames() []string {
@@ -815,7 +878,7 @@ type Stop struct {
 
 func (x *Stop) Reset() {
 	*x = Stop{}
-	mi := &file_driver_proto_msgTypes[12]
+	mi := &file_driver_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -827,7 +890,7 @@ func (x *Stop) String() string {
 func (*Stop) ProtoMessage() {}
 
 func (x *Stop) ProtoReflect() protoreflect.Message {
-	mi := &file_driver_proto_msgTypes[12]
+	mi := &file_driver_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -840,7 +903,7 @@ func (x *Stop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stop.ProtoReflect.Descriptor instead.
 func (*Stop) Descriptor() ([]byte, []int) {
-	return file_driver_proto_rawDescGZIP(), []int{12}
+	return file_driver_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Stop) GetExecution() string {
@@ -878,7 +941,7 @@ type Command struct {
 
 func (x *Command) Reset() {
 	*x = Command{}
-	mi := &file_driver_proto_msgTypes[13]
+	mi := &file_driver_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -890,7 +953,7 @@ func (x *Command) String() string {
 func (*Command) ProtoMessage() {}
 
 func (x *Command) ProtoReflect() protoreflect.Message {
-	mi := &file_driver_proto_msgTypes[13]
+	mi := &file_driver_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -903,7 +966,7 @@ func (x *Command) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Command.ProtoReflect.Descriptor instead.
 func (*Command) Descriptor() ([]byte, []int) {
-	return file_driver_proto_rawDescGZIP(), []int{13}
+	return file_driver_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Command) GetBody() isCommand_Body {
@@ -974,7 +1037,7 @@ type Flow struct {
 
 func (x *Flow) Reset() {
 	*x = Flow{}
-	mi := &file_driver_proto_msgTypes[14]
+	mi := &file_driver_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -986,7 +1049,7 @@ func (x *Flow) String() string {
 func (*Flow) ProtoMessage() {}
 
 func (x *Flow) ProtoReflect() protoreflect.Message {
-	mi := &file_driver_proto_msgTypes[14]
+	mi := &file_driver_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -999,7 +1062,7 @@ func (x *Flow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flow.ProtoReflect.Descriptor instead.
 func (*Flow) Descriptor() ([]byte, []int) {
-	return file_driver_proto_rawDescGZIP(), []int{14}
+	return file_driver_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Flow) GetExecution() string {
@@ -1019,14 +1082,15 @@ func (x *Flow) GetBytes() int64 {
 type Started struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Execution     string                 `protobuf:"bytes,1,opt,name=execution,proto3" json:"execution,omitempty"`
-	State         []byte                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"` // for RecoverRequest; empty if the execution cannot outlive the driver
+	State         []byte                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`   // for RecoverRequest; empty if the execution cannot outlive the driver
+	Cgroup        string                 `protobuf:"bytes,3,opt,name=cgroup,proto3" json:"cgroup,omitempty"` // of a worker, below the mounts of the cgroup tree; empty if it has none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Started) Reset() {
 	*x = Started{}
-	mi := &file_driver_proto_msgTypes[15]
+	mi := &file_driver_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1038,7 +1102,7 @@ func (x *Started) String() string {
 func (*Started) ProtoMessage() {}
 
 func (x *Started) ProtoReflect() protoreflect.Message {
-	mi := &file_driver_proto_msgTypes[15]
+	mi := &file_driver_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1051,7 +1115,7 @@ func (x *Started) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Started.ProtoReflect.Descriptor instead.
 func (*Started) Descriptor() ([]byte, []int) {
-	return file_driver_proto_rawDescGZIP(), []int{15}
+	return file_driver_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Started) GetExecution() string {
@@ -1068,6 +1132,13 @@ func (x *Started) GetState() []byte {
 	return nil
 }
 
+func (x *Started) GetCgroup() string {
+	if x != nil {
+		return x.Cgroup
+	}
+	return ""
+}
+
 type Log struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Execution     string                 `protobuf:"bytes,1,opt,name=execution,proto3" json:"execution,omitempty"`
@@ -1079,7 +1150,7 @@ type Log struct {
 
 func (x *Log) Reset() {
 	*x = Log{}
-	mi := &file_driver_proto_msgTypes[16]
+	mi := &file_driver_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1091,7 +1162,7 @@ func (x *Log) String() string {
 func (*Log) ProtoMessage() {}
 
 func (x *Log) ProtoReflect() protoreflect.Message {
-	mi := &file_driver_proto_msgTypes[16]
+	mi := &file_driver_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1104,7 +1175,7 @@ func (x *Log) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Log.ProtoReflect.Descriptor instead.
 func (*Log) Descriptor() ([]byte, []int) {
-	return file_driver_proto_rawDescGZIP(), []int{16}
+	return file_driver_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Log) GetExecution() string {
@@ -1149,7 +1220,7 @@ type Exited struct {
 
 func (x *Exited) Reset() {
 	*x = Exited{}
-	mi := &file_driver_proto_msgTypes[17]
+	mi := &file_driver_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1161,7 +1232,7 @@ func (x *Exited) String() string {
 func (*Exited) ProtoMessage() {}
 
 func (x *Exited) ProtoReflect() protoreflect.Message {
-	mi := &file_driver_proto_msgTypes[17]
+	mi := &file_driver_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1174,7 +1245,7 @@ func (x *Exited) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Exited.ProtoReflect.Descriptor instead.
 func (*Exited) Descriptor() ([]byte, []int) {
-	return file_driver_proto_rawDescGZIP(), []int{17}
+	return file_driver_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Exited) GetExecution() string {
@@ -1275,7 +1346,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_driver_proto_msgTypes[18]
+	mi := &file_driver_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1287,7 +1358,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_driver_proto_msgTypes[18]
+	mi := &file_driver_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1300,7 +1371,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_driver_proto_rawDescGZIP(), []int{18}
+	return file_driver_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Event) GetBody() isEvent_Body {
@@ -1371,7 +1442,7 @@ type Commands struct {
 
 func (x *Commands) Reset() {
 	*x = Commands{}
-	mi := &file_driver_proto_msgTypes[19]
+	mi := &file_driver_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1383,7 +1454,7 @@ func (x *Commands) String() string {
 func (*Commands) ProtoMessage() {}
 
 func (x *Commands) ProtoReflect() protoreflect.Message {
-	mi := &file_driver_proto_msgTypes[19]
+	mi := &file_driver_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1396,7 +1467,7 @@ func (x *Commands) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commands.ProtoReflect.Descriptor instead.
 func (*Commands) Descriptor() ([]byte, []int) {
-	return file_driver_proto_rawDescGZIP(), []int{19}
+	return file_driver_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Commands) GetCommands() []*Command {
@@ -1423,7 +1494,7 @@ type Events struct {
 
 func (x *Events) Reset() {
 	*x = Events{}
-	mi := &file_driver_proto_msgTypes[20]
+	mi := &file_driver_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1435,7 +1506,7 @@ func (x *Events) String() string {
 func (*Events) ProtoMessage() {}
 
 func (x *Events) ProtoReflect() protoreflect.Message {
-	mi := &file_driver_proto_msgTypes[20]
+	mi := &file_driver_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1448,7 +1519,7 @@ func (x *Events) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Events.ProtoReflect.Descriptor instead.
 func (*Events) Descriptor() ([]byte, []int) {
-	return file_driver_proto_rawDescGZIP(), []int{20}
+	return file_driver_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Events) GetEvents() []*Event {
@@ -1473,7 +1544,7 @@ type Fault struct {
 
 func (x *Fault) Reset() {
 	*x = Fault{}
-	mi := &file_driver_proto_msgTypes[21]
+	mi := &file_driver_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1485,7 +1556,7 @@ func (x *Fault) String() string {
 func (*Fault) ProtoMessage() {}
 
 func (x *Fault) ProtoReflect() protoreflect.Message {
-	mi := &file_driver_proto_msgTypes[21]
+	mi := &file_driver_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1498,7 +1569,7 @@ func (x *Fault) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fault.ProtoReflect.Descriptor instead.
 func (*Fault) Descriptor() ([]byte, []int) {
-	return file_driver_proto_rawDescGZIP(), []int{21}
+	return file_driver_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Fault) GetClass() string {
@@ -1556,7 +1627,7 @@ type Stdin struct {
 
 func (x *Stdin) Reset() {
 	*x = Stdin{}
-	mi := &file_driver_proto_msgTypes[22]
+	mi := &file_driver_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1568,7 +1639,7 @@ func (x *Stdin) String() string {
 func (*Stdin) ProtoMessage() {}
 
 func (x *Stdin) ProtoReflect() protoreflect.Message {
-	mi := &file_driver_proto_msgTypes[22]
+	mi := &file_driver_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1581,7 +1652,7 @@ func (x *Stdin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stdin.ProtoReflect.Descriptor instead.
 func (*Stdin) Descriptor() ([]byte, []int) {
-	return file_driver_proto_rawDescGZIP(), []int{22}
+	return file_driver_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Stdin) GetPath() []byte {
@@ -1657,7 +1728,7 @@ const file_driver_proto_rawDesc = "" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x16\n" +
 	"\x06target\x18\x02 \x01(\tR\x06target\x12\x1b\n" +
 	"\tread_only\x18\x03 \x01(\bR\breadOnly\x12\x16\n" +
-	"\x06secret\x18\x04 \x01(\bR\x06secret\"\xba\x03\n" +
+	"\x06secret\x18\x04 \x01(\bR\x06secret\"\xeb\x03\n" +
 	"\x05Start\x12\x1c\n" +
 	"\texecution\x18\x01 \x01(\tR\texecution\x12\x16\n" +
 	"\x06handle\x18\x02 \x01(\tR\x06handle\x12\x1f\n" +
@@ -1674,7 +1745,11 @@ const file_driver_proto_rawDesc = "" +
 	"\x05share\x18\v \x01(\tR\x05share\x12\x1b\n" +
 	"\texact_env\x18\f \x03(\fR\bexactEnv\x122\n" +
 	"\adevices\x18\r \x01(\v2\x18.sheaf.driver.v1.DevicesR\adevices\x12,\n" +
-	"\x05stdin\x18\x14 \x01(\v2\x16.sheaf.driver.v1.StdinR\x05stdin\"P\n" +
+	"\x05stdin\x18\x14 \x01(\v2\x16.sheaf.driver.v1.StdinR\x05stdin\x12/\n" +
+	"\x06worker\x18\x15 \x01(\v2\x17.sheaf.driver.v1.WorkerR\x06worker\"8\n" +
+	"\x06Worker\x12\x16\n" +
+	"\x06stdout\x18\x01 \x01(\tR\x06stdout\x12\x16\n" +
+	"\x06stderr\x18\x02 \x01(\tR\x06stderr\"P\n" +
 	"\aDevices\x12\x14\n" +
 	"\x05names\x18\x01 \x03(\tR\x05names\x12\x1d\n" +
 	"\n" +
@@ -1691,10 +1766,11 @@ const file_driver_proto_rawDesc = "" +
 	"\x04body\":\n" +
 	"\x04Flow\x12\x1c\n" +
 	"\texecution\x18\x01 \x01(\tR\texecution\x12\x14\n" +
-	"\x05bytes\x18\x02 \x01(\x03R\x05bytes\"=\n" +
+	"\x05bytes\x18\x02 \x01(\x03R\x05bytes\"U\n" +
 	"\aStarted\x12\x1c\n" +
 	"\texecution\x18\x01 \x01(\tR\texecution\x12\x14\n" +
-	"\x05state\x18\x02 \x01(\fR\x05state\"O\n" +
+	"\x05state\x18\x02 \x01(\fR\x05state\x12\x16\n" +
+	"\x06cgroup\x18\x03 \x01(\tR\x06cgroup\"O\n" +
 	"\x03Log\x12\x1c\n" +
 	"\texecution\x18\x01 \x01(\tR\texecution\x12\x16\n" +
 	"\x06stderr\x18\x02 \x01(\bR\x06stderr\x12\x12\n" +
@@ -1757,7 +1833,7 @@ func file_driver_proto_rawDescGZIP() []byte {
 	return file_driver_proto_rawDescData
 }
 
-var file_driver_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
+var file_driver_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
 var file_driver_proto_goTypes = []any{
 	(*FingerprintRequest)(nil),  // 0: sheaf.driver.v1.FingerprintRequest
 	(*FingerprintResponse)(nil), // 1: sheaf.driver.v1.FingerprintResponse
@@ -1770,49 +1846,51 @@ var file_driver_proto_goTypes = []any{
 	(*RecoverResponse)(nil),     // 8: sheaf.driver.v1.RecoverResponse
 	(*Mount)(nil),               // 9: sheaf.driver.v1.Mount
 	(*Start)(nil),               // 10: sheaf.driver.v1.Start
-	(*Devices)(nil),             // 11: sheaf.driver.v1.Devices
-	(*Stop)(nil),                // 12: sheaf.driver.v1.Stop
-	(*Command)(nil),             // 13: sheaf.driver.v1.Command
-	(*Flow)(nil),                // 14: sheaf.driver.v1.Flow
-	(*Started)(nil),             // 15: sheaf.driver.v1.Started
-	(*Log)(nil),                 // 16: sheaf.driver.v1.Log
-	(*Exited)(nil),              // 17: sheaf.driver.v1.Exited
-	(*Event)(nil),               // 18: sheaf.driver.v1.Event
-	(*Commands)(nil),            // 19: sheaf.driver.v1.Commands
-	(*Events)(nil),              // 20: sheaf.driver.v1.Events
-	(*Fault)(nil),               // 21: sheaf.driver.v1.Fault
-	(*Stdin)(nil),               // 22: sheaf.driver.v1.Stdin
-	nil,                         // 23: sheaf.driver.v1.FingerprintResponse.AttributesEntry
+	(*Worker)(nil),              // 11: sheaf.driver.v1.Worker
+	(*Devices)(nil),             // 12: sheaf.driver.v1.Devices
+	(*Stop)(nil),                // 13: sheaf.driver.v1.Stop
+	(*Command)(nil),             // 14: sheaf.driver.v1.Command
+	(*Flow)(nil),                // 15: sheaf.driver.v1.Flow
+	(*Started)(nil),             // 16: sheaf.driver.v1.Started
+	(*Log)(nil),                 // 17: sheaf.driver.v1.Log
+	(*Exited)(nil),              // 18: sheaf.driver.v1.Exited
+	(*Event)(nil),               // 19: sheaf.driver.v1.Event
+	(*Commands)(nil),            // 20: sheaf.driver.v1.Commands
+	(*Events)(nil),              // 21: sheaf.driver.v1.Events
+	(*Fault)(nil),               // 22: sheaf.driver.v1.Fault
+	(*Stdin)(nil),               // 23: sheaf.driver.v1.Stdin
+	nil,                         // 24: sheaf.driver.v1.FingerprintResponse.AttributesEntry
 }
 var file_driver_proto_depIdxs = []int32{
-	23, // 0: sheaf.driver.v1.FingerprintResponse.attributes:type_name -> sheaf.driver.v1.FingerprintResponse.AttributesEntry
+	24, // 0: sheaf.driver.v1.FingerprintResponse.attributes:type_name -> sheaf.driver.v1.FingerprintResponse.AttributesEntry
 	7,  // 1: sheaf.driver.v1.RecoverRequest.known:type_name -> sheaf.driver.v1.Known
 	9,  // 2: sheaf.driver.v1.Start.mounts:type_name -> sheaf.driver.v1.Mount
-	11, // 3: sheaf.driver.v1.Start.devices:type_name -> sheaf.driver.v1.Devices
-	22, // 4: sheaf.driver.v1.Start.stdin:type_name -> sheaf.driver.v1.Stdin
-	10, // 5: sheaf.driver.v1.Command.start:type_name -> sheaf.driver.v1.Start
-	12, // 6: sheaf.driver.v1.Command.stop:type_name -> sheaf.driver.v1.Stop
-	14, // 7: sheaf.driver.v1.Command.flow:type_name -> sheaf.driver.v1.Flow
-	15, // 8: sheaf.driver.v1.Event.started:type_name -> sheaf.driver.v1.Started
-	16, // 9: sheaf.driver.v1.Event.log:type_name -> sheaf.driver.v1.Log
-	17, // 10: sheaf.driver.v1.Event.exited:type_name -> sheaf.driver.v1.Exited
-	13, // 11: sheaf.driver.v1.Commands.commands:type_name -> sheaf.driver.v1.Command
-	18, // 12: sheaf.driver.v1.Events.events:type_name -> sheaf.driver.v1.Event
-	0,  // 13: sheaf.driver.v1.Driver.Fingerprint:input_type -> sheaf.driver.v1.FingerprintRequest
-	2,  // 14: sheaf.driver.v1.Driver.Prepare:input_type -> sheaf.driver.v1.PrepareRequest
-	4,  // 15: sheaf.driver.v1.Driver.Release:input_type -> sheaf.driver.v1.ReleaseRequest
-	6,  // 16: sheaf.driver.v1.Driver.Recover:input_type -> sheaf.driver.v1.RecoverRequest
-	19, // 17: sheaf.driver.v1.Driver.Execute:input_type -> sheaf.driver.v1.Commands
-	1,  // 18: sheaf.driver.v1.Driver.Fingerprint:output_type -> sheaf.driver.v1.FingerprintResponse
-	3,  // 19: sheaf.driver.v1.Driver.Prepare:output_type -> sheaf.driver.v1.PrepareResponse
-	5,  // 20: sheaf.driver.v1.Driver.Release:output_type -> sheaf.driver.v1.ReleaseResponse
-	8,  // 21: sheaf.driver.v1.Driver.Recover:output_type -> sheaf.driver.v1.RecoverResponse
-	20, // 22: sheaf.driver.v1.Driver.Execute:output_type -> sheaf.driver.v1.Events
-	18, // [18:23] is the sub-list for method output_type
-	13, // [13:18] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	12, // 3: sheaf.driver.v1.Start.devices:type_name -> sheaf.driver.v1.Devices
+	23, // 4: sheaf.driver.v1.Start.stdin:type_name -> sheaf.driver.v1.Stdin
+	11, // 5: sheaf.driver.v1.Start.worker:type_name -> sheaf.driver.v1.Worker
+	10, // 6: sheaf.driver.v1.Command.start:type_name -> sheaf.driver.v1.Start
+	13, // 7: sheaf.driver.v1.Command.stop:type_name -> sheaf.driver.v1.Stop
+	15, // 8: sheaf.driver.v1.Command.flow:type_name -> sheaf.driver.v1.Flow
+	16, // 9: sheaf.driver.v1.Event.started:type_name -> sheaf.driver.v1.Started
+	17, // 10: sheaf.driver.v1.Event.log:type_name -> sheaf.driver.v1.Log
+	18, // 11: sheaf.driver.v1.Event.exited:type_name -> sheaf.driver.v1.Exited
+	14, // 12: sheaf.driver.v1.Commands.commands:type_name -> sheaf.driver.v1.Command
+	19, // 13: sheaf.driver.v1.Events.events:type_name -> sheaf.driver.v1.Event
+	0,  // 14: sheaf.driver.v1.Driver.Fingerprint:input_type -> sheaf.driver.v1.FingerprintRequest
+	2,  // 15: sheaf.driver.v1.Driver.Prepare:input_type -> sheaf.driver.v1.PrepareRequest
+	4,  // 16: sheaf.driver.v1.Driver.Release:input_type -> sheaf.driver.v1.ReleaseRequest
+	6,  // 17: sheaf.driver.v1.Driver.Recover:input_type -> sheaf.driver.v1.RecoverRequest
+	20, // 18: sheaf.driver.v1.Driver.Execute:input_type -> sheaf.driver.v1.Commands
+	1,  // 19: sheaf.driver.v1.Driver.Fingerprint:output_type -> sheaf.driver.v1.FingerprintResponse
+	3,  // 20: sheaf.driver.v1.Driver.Prepare:output_type -> sheaf.driver.v1.PrepareResponse
+	5,  // 21: sheaf.driver.v1.Driver.Release:output_type -> sheaf.driver.v1.ReleaseResponse
+	8,  // 22: sheaf.driver.v1.Driver.Recover:output_type -> sheaf.driver.v1.RecoverResponse
+	21, // 23: sheaf.driver.v1.Driver.Execute:output_type -> sheaf.driver.v1.Events
+	19, // [19:24] is the sub-list for method output_type
+	14, // [14:19] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_driver_proto_init() }
@@ -1820,12 +1898,12 @@ func file_driver_proto_init() {
 	if File_driver_proto != nil {
 		return
 	}
-	file_driver_proto_msgTypes[13].OneofWrappers = []any{
+	file_driver_proto_msgTypes[14].OneofWrappers = []any{
 		(*Command_Start)(nil),
 		(*Command_Stop)(nil),
 		(*Command_Flow)(nil),
 	}
-	file_driver_proto_msgTypes[18].OneofWrappers = []any{
+	file_driver_proto_msgTypes[19].OneofWrappers = []any{
 		(*Event_Started)(nil),
 		(*Event_Log)(nil),
 		(*Event_Exited)(nil),
@@ -1836,7 +1914,7 @@ func file_driver_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_driver_proto_rawDesc), len(file_driver_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   24,
+			NumMessages:   25,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -140,7 +140,7 @@ func (d *Driver) cleanup() {
 
 // Fingerprint always reports a healthy driver; its attributes list which limits are enforced.
 func (d *Driver) Fingerprint(context.Context) (*driverpb.FingerprintResponse, error) {
-	attrs := map[string]string{"driver.exec.cgroup": "none", "driver.exec.mounts": "none"}
+	attrs := map[string]string{"driver.exec.cgroup": "none", "driver.exec.mounts": "none", "driver.exec.workers": "true"}
 	if tree, err := cgroup.Find(); err == nil {
 		attrs["driver.exec.cgroup"] = fmt.Sprintf("v%d", tree.Version())
 	}

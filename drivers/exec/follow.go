@@ -37,7 +37,7 @@ func (t *slot) follow(e *execution, c *child, x *driverpb.Exited) {
 	closeFD(c.pidfd)
 	c.pidfd = -1
 	status, usage, err := e.wait(c.pid)
-	if c.inPlace && t.session.driver.shell() != nil {
+	if c.inPlace && t.session.driver.shell() != nil && e.start.GetWorker() == nil {
 		if signal := t.awaitBackground(e, c); signal != 0 && status == 0 {
 			status = syscall.WaitStatus(signal) // its files may be incomplete, so it has not succeeded
 		}
@@ -70,7 +70,11 @@ func (t *slot) follow(e *execution, c *child, x *driverpb.Exited) {
 func (t *slot) sendStarted(e *execution, c *child) {
 	if !c.startedSent {
 		c.startedSent = true
-		t.session.send(&driverpb.Event{Body: &driverpb.Event_Started{Started: &driverpb.Started{Execution: e.start.GetExecution()}}})
+		started := &driverpb.Started{Execution: e.start.GetExecution()}
+		if t.group != nil && e.start.GetWorker() != nil {
+			started.Cgroup = t.group.Path()
+		}
+		t.session.send(&driverpb.Event{Body: &driverpb.Event_Started{Started: started}})
 	}
 }
 
@@ -80,7 +84,7 @@ const inlineWait = 20 * time.Millisecond
 // followInline follows a new program without the waiter, which takes four more context switches, and reports whether it has
 // ended. The thread keeps one of Go's processors meanwhile.
 func (t *slot) followInline(e *execution, c *child) (ended bool) {
-	if !t.mayBlock || t.session.oversubscribed() {
+	if !t.mayBlock || e.start.GetWorker() != nil || t.session.oversubscribed() {
 		return false
 	}
 	for !ended && time.Since(c.startTime) < inlineWait {

@@ -100,7 +100,12 @@ func (t *slot) start(e *execution, feed *feeder) (*child, error) {
 	if feed != nil {
 		stdin = feed.reader
 	}
-	if err := beforeAttempt(shell, e.start.GetEnv()); err != nil {
+	logs, err := drivers.OpenWorkerLogs(e.start)
+	defer logs.Close()
+	if logs == nil && err == nil { // for workers, the client calls it
+		err = beforeAttempt(shell, e.start.GetEnv())
+	}
+	if err != nil {
 		return nil, err
 	}
 	if t.group != nil {
@@ -183,7 +188,8 @@ func (t *slot) start(e *execution, feed *feeder) (*child, error) {
 	}
 	t.session.guard.record(t.number, 0, e.start.GetEnv())
 	c.startTime = time.Now()
-	attr := &syscall.ProcAttr{Dir: dir, Env: env, Files: []uintptr{stdin.Fd(), uintptr(out[1]), uintptr(errs[1])}, Sys: sys}
+	stdout, stderr := logs.Or(out[1], errs[1])
+	attr := &syscall.ProcAttr{Dir: dir, Env: env, Files: []uintptr{stdin.Fd(), uintptr(stdout), uintptr(stderr)}, Sys: sys}
 	c.pid, err = syscall.ForkExec(program, append([]string{cfg.Command}, cfg.Args...), attr)
 	if errors.Is(err, syscall.ENOEXEC) && isText(program, dir) { // shells run such scripts themselves
 		c.pid, err = syscall.ForkExec("/bin/sh", append([]string{"sh", program}, cfg.Args...), attr)

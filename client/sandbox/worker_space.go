@@ -1,0 +1,191 @@
+package sandbox
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/sheaf-run/agent/data/output"
+	"github.com/sheaf-run/agent/data/rmtree"
+	"github.com/sheaf-run/agent/drivers/driverpb"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// workersDir has the spaces of workers. No run can have this name.
+const workersDir = "+workers"
+
+// WorkerSpace is the directories of a worker, whose mounts cannot change while it runs. It has a fixed directory for each directory of
+// an execution's [Space]. The files of each execution are renamed into them, and afterwards back.
+type WorkerSpace struct {
+	Dir     string
+	Scratch string
+}
+
+// move is a directory of an execution, and the fixed one in which its worker sees the content.
+type move struct {
+	own, fixed, target string
+	output             bool
+}
+
+// NewWorkerSpace returns a space that does not exist yet.
+func (r *Root) NewWorkerSpace() *WorkerSpace {
+	dir := filepath.Join(r.dir, workersDir, strconv.FormatUint(r.released.Add(1), 10))
+	return &WorkerSpace{Dir: dir, Scratch: filepath.Join(dir, "scratch")}
+}
+
+// Bind points the mounts of an execution's own directories at the fixed ones. Further calls change nothing. s may be nil.
+func (w *WorkerSpace) Bind(s *Space) {
+	if s == nil || s.moves != nil {
+		return
+	}
+	for i, m := range s.Mounts {
+		isOutput := slices.ContainsFunc(s.Outputs, func(o output.Dir) bool { return o.Host == m.GetSource() })
+		if !isOutput && !sheaf.PathWithin(m.GetSource(), s.dir) {
+			continue
+		}
+		fixed := filepath.Join(w.Dir, strconv.Itoa(i))
+		s.moves = append(s.moves, move{own: m.GetSource(), fixed: fixed, target: m.GetTarget(), output: isOutput})
+		s.Mounts[i] = &driverpb.Mount{Source: fixed, Target: m.GetTarget(), ReadOnly: m.GetReadOnly()}
+	}
+}
+
+// HasSharedMounts reports whether a bound space has mounts that stay for a worker's life, such as broadcast inputs.
+func (s *Space) HasSharedMounts() bool { return s != nil && len(s.moves) < len(s.Mounts) }
+
+// Create creates the directories for a bound space like s. mounts are all of the worker's.
+func (w *WorkerSpace) Create(s *Space, mounts []*driverpb.Mount) error {
+	err := errors.Join(os.MkdirAll(w.Scratch, 0o755), os.Chmod(w.Dir, 0o700))
+	for _, m := range s.boundMoves() {
+		err = errors.Join(err, os.Mkdir(m.fixed, 0o777), os.Chmod(m.fixed, 0o777))
+		for _, nested := range m.nested(mounts) {
+			if info, statErr := os.Lstat(filepath.Join(m.own, nested)); statErr == nil && info.IsDir() { // a staged mount point
+				err = errors.Join(err, os.MkdirAll(filepath.Join(m.fixed, nested), 0o755))
+			}
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("create the directories of a worker: %w", err)
+	}
+	return nil
+}
+
+// Remove removes the directories. The space may be created again.
+func (w *WorkerSpace) Remove() error { return rmtree.Tree(w.Dir) }
+
+// Usage returns a space whose Used measures what the worker writes during the execution of s.
+func (w *WorkerSpace) Usage(s *Space) *Space {
+	usage := &Space{Scratch: w.Scratch, workspaceDir: s.workspaceDir, workspaceBytes: s.workspaceBytes}
+	for _, m := range s.boundMoves() {
+		if m.output {
+			usage.Outputs = append(usage.Outputs, output.Dir{Host: m.fixed})
+		}
+	}
+	return usage
+}
+
+func (s *Space) boundMoves() []move {
+	if s == nil {
+		return nil
+	}
+	return s.moves
+}
+
+// MoveIn gives the files of a bound space to its worker, which has these mounts. s may be nil.
+func (s *Space) MoveIn(mounts []*driverpb.Mount) error {
+	for _, m := range s.boundMoves() {
+		if err := moveContent(m.own, m.fixed, m.nested(mounts)); err != nil {
+			return fmt.Errorf("give %s to the worker: %w", m.target, err)
+		}
+	}
+	return nil
+}
+
+// MoveOut reverses MoveIn, and takes the worker's outputs.
+func (s *Space) MoveOut(mounts []*driverpb.Mount) (err error) {
+	for _, m := range s.boundMoves() {
+		if moveErr := moveContent(m.fixed, m.own, m.nested(mounts)); moveErr != nil {
+			err = errors.Join(err, fmt.Errorf("take %s from the worker: %w", m.target, moveErr))
+		}
+	}
+	return err
+}
+
+// nested returns the relative paths of the mounts below m, such as the job's files in a working directory.
+func (m move) nested(mounts []*driverpb.Mount) (paths []string) {
+	for _, other := range mounts {
+		target := other.GetTarget()
+		if rest, ok := strings.CutPrefix(target, m.target+"/"); ok {
+			paths = append(paths, rest)
+		} else if m.target == sheaf.WorkingDir && target != m.target && !path.IsAbs(target) {
+			paths = append(paths, target)
+		}
+	}
+	return paths
+}
+
+// moveContent renames the entries of one directory into another, except the paths in keep.
+func moveContent(from, to string, keep []string) error {
+	return moveBelow(unix.AT_FDCWD, from, unix.AT_FDCWD, to, keep)
+}
+
+// moveBelow follows no links, because the worker may create them meanwhile.
+func moveBelow(fromParent int, from string, toParent int, to string, keep []string) error {
+	const flags = unix.O_RDONLY | unix.O_DIRECTORY | unix.O_NOFOLLOW | unix.O_CLOEXEC
+	src, err := unix.Openat(fromParent, from, flags, 0)
+	if err != nil {
+		return &fs.PathError{Op: "open", Path: from, Err: err}
+	}
+	dir := os.NewFile(uintptr(src), from)
+	defer dir.Close()
+	names, err := dir.Readdirnames(-1)
+	if err != nil || len(names) == 0 {
+		return err
+	}
+	dst, err := unix.Openat(toParent, to, flags, 0)
+	if err != nil {
+		return &fs.PathError{Op: "open", Path: to, Err: err}
+	}
+	defer unix.Close(dst)
+	for _, name := range names {
+		var below []string
+		for _, k := range keep {
+			if rest, ok := strings.CutPrefix(k, name+"/"); ok {
+				below = append(below, rest)
+			}
+		}
+		switch {
+		case slices.Contains(keep, name):
+		case below != nil:
+			_ = unix.Mkdirat(dst, name, 0o755) // it may exist; opening it reports other errors
+			err = moveBelow(src, name, dst, name, below)
+		default:
+			err = moveEntry(src, dst, name)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func moveEntry(src, dst int, name string) error {
+	err := unix.Renameat(src, name, dst, name)
+	var st unix.Stat_t
+	if errors.Is(err, unix.EACCES) && unix.Fstatat(src, name, &st, unix.AT_SYMLINK_NOFOLLOW) == nil && st.Mode&unix.S_IFMT == unix.S_IFDIR {
+		// Only root can move a read-only directory.
+		mode := st.Mode &^ unix.S_IFMT
+		err = errors.Join(unix.Fchmodat(src, name, mode|0o200, 0), unix.Renameat(src, name, dst, name), unix.Fchmodat(dst, name, mode, 0))
+	}
+	if err != nil {
+		return &fs.PathError{Op: "rename", Path: name, Err: err}
+	}
+	return nil
+}

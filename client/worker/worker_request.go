@@ -1,0 +1,177 @@
+package worker
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/sheaf-run/agent/client/execution"
+	"github.com/sheaf-run/agent/client/sandbox"
+	"github.com/sheaf-run/agent/client/workerproc"
+	"github.com/sheaf-run/agent/drivers"
+	"github.com/sheaf-run/agent/drivers/driverpb"
+	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// workerRequest is an execution on its way to the goroutine of a process.
+type workerRequest struct {
+	*workerproc.Request
+	x         *execution.Execution // owned by the loop
+	partition int
+	space     *sandbox.Space // may be nil
+	hostOut   string         // the path of Out on the host, if the task runs in place
+	window    *drivers.Window
+}
+
+// errOutOfMemory means that a process of a worker was killed, although the worker has replied.
+var errOutOfMemory = errors.New("out of memory")
+
+// sendRequest gives x to an idle process. s would start it as a plain task.
+func (w *Worker) sendRequest(p *workerProcess, x *execution.Execution, s *driverpb.Start) {
+	d, t := runState(x.Run), ensureTask(x)
+	var shard *sheaf.Shard
+	if x.Shard != nil {
+		own, _ := x.Shard.CutBroadcasts(d.job)
+		shard = &own
+	}
+	var mounts []*driverpb.Mount
+	if d.driverState.hostPaths {
+		mounts = s.Mounts
+	}
+	attempt := x.Attempt
+	if d.spec.GetShare() {
+		attempt = wire.AtHome(attempt)
+	}
+	q := &workerRequest{Request: d.task.WorkerRequest(x.Partition, attempt, x.ID, shard, mounts), x: x, partition: int(x.Partition),
+		space: t.space, window: &t.window}
+	for _, v := range s.Env {
+		if !p.env[v] {
+			name, value, _ := strings.Cut(v, "=")
+			q.Env = append(q.Env, workerproc.Field{Name: name, Value: value})
+		}
+	}
+	if dir, inPlace := d.job.Task.Config[sheaf.WorkDirArgument].(string); inPlace && d.job.Task.Worker.Out != "" {
+		if q.hostOut = q.Out; !filepath.IsAbs(q.Out) {
+			q.hostOut = filepath.Join(dir, q.Out)
+		}
+	}
+	p.requests <- q
+}
+
+// serveRequest runs an execution in a process. After an error the process has ended, or the client shuts down.
+func (w *Worker) serveRequest(p *workerProcess, q *workerRequest) error {
+	log := func(stderr bool, data []byte) {
+		if q.window.Take(w.ctx, int64(len(data))) == nil {
+			l := &driverpb.Log{Execution: q.ID, Stderr: stderr, Data: bytes.Clone(data)}
+			w.post(func() { w.handleLog(l) })
+		}
+	}
+	begin := time.Now()
+	exited := &driverpb.Exited{Execution: q.ID, ExitCode: -1, StartedUnixMs: begin.UnixMilli()}
+	err := p.conn.CheckIdle(func(_ bool, data []byte) { log(true, data) }) // it belongs to no partition's result
+	if err != nil {
+		err = fmt.Errorf("%w; %w", err, workerproc.ErrUnread)
+	} else if startErr := w.beforeRequest(p, q); startErr != nil {
+		exited.NotStarted, exited.Error = true, startErr.Error()
+	} else {
+		err = p.exchange(q, log, exited)
+	}
+	exited.DurationMs = time.Since(begin).Milliseconds()
+	if err != nil && !w.awaitKill(p) {
+		return err
+	}
+	moveErr := q.space.MoveOut(p.mounts)
+	if err == nil && moveErr != nil {
+		err = moveErr
+		w.awaitKill(p)
+	}
+	switch {
+	case errors.Is(err, workerproc.ErrUnread) && moveErr == nil:
+		exited = nil
+	case errors.Is(err, workerproc.ErrExited):
+		copyExit(exited, p.exited)
+	case err != nil && !errors.Is(err, errOutOfMemory):
+		exited.ExitCode, exited.Error = -1, err.Error()
+	}
+	reusable := err == nil
+	w.post(func() { w.requestEnded(p, q.x, exited, reusable) })
+	return err
+}
+
+func (w *Worker) beforeRequest(p *workerProcess, q *workerRequest) error {
+	if w.cfg.BeforeAttempt != nil {
+		if err := w.cfg.BeforeAttempt(q.partition); err != nil {
+			return err
+		}
+	}
+	return q.space.MoveIn(p.mounts)
+}
+
+// exchange fills in the result of a request. An error means that the process must not get another.
+func (p *workerProcess) exchange(q *workerRequest, log workerproc.LogFunc, x *driverpb.Exited) error {
+	reply, err := p.conn.Exchange(q.Request, log)
+	if err != nil {
+		return err
+	}
+	x.ExitCode, x.Error = reply.ExitCode, reply.Error
+	if p.group != nil {
+		x.PeakMemoryBytes = p.group.Peak()
+		if x.OutOfMemory = p.group.Events().OOMKills > p.oomKills; x.OutOfMemory {
+			return errOutOfMemory
+		}
+	}
+	if q.space != nil {
+		for _, o := range p.slot.space.Usage(q.space).Outputs {
+			err = errors.Join(err, checkClosed(o.Host, o.Host))
+		}
+	}
+	if q.hostOut != "" {
+		dir := filepath.Dir(q.hostOut)
+		err = errors.Join(err, checkClosed(dir, q.hostOut))
+		if filepath.Base(q.Out) != "." && isMissing(q.hostOut) { // as in {out}.txt
+			names, _ := os.ReadDir(dir)
+			for _, e := range names {
+				if strings.HasPrefix(e.Name(), filepath.Base(q.hostOut)+".") {
+					err = errors.Join(err, checkClosed(dir, filepath.Join(dir, e.Name())))
+				}
+			}
+		}
+	}
+	if err != nil && reply.ExitCode != 0 {
+		return fmt.Errorf("exit code %d: %s; %w", reply.ExitCode, reply.Error, err)
+	}
+	return err
+}
+
+func isMissing(path string) bool {
+	_, err := os.Lstat(path)
+	return err != nil
+}
+
+// checkClosed returns an error if a file at or below a path is open for writing. It names the file relative to dir.
+func checkClosed(dir, path string) error {
+	if file := workerproc.FindOpenFile(path); file != "" {
+		return fmt.Errorf("output file %q was still open for writing at the worker's reply: close it first",
+			strings.TrimPrefix(file, dir+"/"))
+	}
+	return nil
+}
+
+// checkWorkspaceClosed is checkClosed for the files that were collected from a worker's workspace. The worker is still idle.
+func checkWorkspaceClosed(s *sandbox.Space) (err error) {
+	for _, o := range s.Outputs {
+		err = errors.Join(err, checkClosed(o.Host, o.Host))
+	}
+	return err
+}
+
+// copyExit gives an execution the cause of its worker's exit.
+func copyExit(x, process *driverpb.Exited) {
+	x.ExitCode, x.Signal, x.OutOfMemory, x.OutOfPids = process.ExitCode, process.Signal, process.OutOfMemory, process.OutOfPids
+	x.PeakMemoryBytes, x.Error = process.PeakMemoryBytes, "the worker exited before its reply"
+}
