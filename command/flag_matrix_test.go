@@ -39,7 +39,7 @@ var flagSamples = map[string]string{
 
 // runSamples has the values for the flags that only `agent run` has, or that have another meaning or default there.
 var runSamples = map[string]string{
-	"n": "2", "on": "cluster", "gpus": "99", "retries": "1", "timeout": "1m", "tolerate": "1", "stop-after": "1",
+	"n": "2", "on": "cluster", "gpus": "99", "retries": "1", "timeout": "1m", "tolerate": "1", "stop-after": "1", "conda": "missing.yml",
 }
 
 // unobservableFlags flags have no effect that a test without a terminal can see.

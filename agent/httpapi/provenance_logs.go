@@ -40,7 +40,7 @@ func (o *provenanceBuilder) addLogFile(x logFile) error {
 		t, image = &o.run.Job.Reduce.Task, o.run.Reduce.Image
 	}
 	o.file = api.ProvenanceFile{Run: o.run.ID, Job: o.run.Job.Name, Merge: sheaf.MergeConcat, Path: x.path, Task: t.Name, Driver: t.Driver,
-		Config: t.Config, Image: image}
+		Config: t.Config, Image: image, Setup: t.SetupDigest()}
 	add := func(i int) {
 		o.producers[i/64] |= 1 << (i % 64)
 		if o.file.Parts++; len(o.parts) < o.maxParts {

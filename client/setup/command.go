@@ -42,8 +42,9 @@ type Host struct {
 
 // Start returns the execution that builds a task's environment in dir. files are the mounts of all files of the task.
 func (h Host) Start(id string, task *sheaf.Task, files []*driverpb.Mount, dir, scratch string) (*driverpb.Start, error) {
-	// A task of a local agent may have the caller's stdin, which the setup must leave to it.
-	config, err := json.Marshal(map[string]any{"command": "/bin/sh", "args": []string{"-ec", "exec </dev/null; " + task.Setup.Command}})
+	// A task of a local agent may have the caller's stdin, which the setup must leave to it. One pipe keeps its messages in order.
+	config, err := json.Marshal(map[string]any{"command": "/bin/sh",
+		"args": []string{"-ec", "exec </dev/null 2>&1; " + task.Setup.Command}})
 	if err != nil {
 		return nil, err
 	}

@@ -49,7 +49,8 @@ func (r *Runner) buildJob() (*sheaf.Job, error) {
 // checkProgram reports a missing program once, instead of once for each item.
 func (r *Runner) checkProgram() error {
 	name := r.command.Typed()[0]
-	if _, ownPath := r.command.Env()["PATH"]; ownPath || r.command.Argv()[0] != sheaf.EscapeTemplate(name) {
+	if _, ownPath := r.command.Env()["PATH"]; ownPath || r.setupFlags.isSet() && !strings.Contains(name, "/") ||
+		r.command.Argv()[0] != sheaf.EscapeTemplate(name) {
 		return nil // the tasks report it
 	}
 	_, err := exec.LookPath(name)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"syscall"
 
 	"github.com/sheaf-run/agent/api"
@@ -63,7 +64,7 @@ func (c *collector) finish(ctx context.Context, runErr error) error {
 	case c.once() && c.counts.Failed > 0:
 		return c.taskOutcome()
 	case c.summary.Error != "" && c.counts.Failed == 0:
-		return exit.Errorf(exit.RunFailed, "%s", output.Escape(c.summary.Error))
+		return exit.Errorf(exit.RunFailed, "%s", strings.TrimSpace(output.Indent(c.summary.Error, "  ")))
 	case c.unfinished() > 0, len(c.commitErrors) > 0, c.counts.Failed > c.failureFlags.policy.Tolerate.Of(c.total()):
 		return &exit.Error{Code: exit.RunFailed}
 	}

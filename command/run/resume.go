@@ -7,6 +7,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -75,6 +76,9 @@ func (r *Runner) stateKey(args, command []string) (key []string, specific bool) 
 		name, _, _ := strings.Cut(sweep, "=")
 		key = append(key, name)
 	}
+	if r.setupFlags.isSet() {
+		key = append(key, r.setupFlags.name())
+	}
 	return key, len(globs) > 0 || f.rows != "" && f.rows != "-"
 }
 
@@ -93,7 +97,7 @@ func (r *Runner) openJournal(args, command []string) (err error) {
 		r.UI.Warnf("this run cannot be resumed: %v", err)
 		return nil
 	}
-	code := journal.Code{Command: command, With: r.resumeFlags.with, OutDir: r.outputFlags.dir}
+	code := journal.Code{Command: command, With: slices.Concat(r.resumeFlags.with, r.setupFlags.paths), OutDir: r.outputFlags.dir}
 	for name, value := range r.taskFlags.env {
 		code.Env = append(code.Env, name+"="+value)
 	}

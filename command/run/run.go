@@ -42,6 +42,7 @@ type Runner struct {
 	failureFlags failureFlags
 	outputFlags  outputFlags
 	resumeFlags  resumeFlags
+	setupFlags   setupFlags
 	fileFlags    fileFlags
 
 	// The steps of Run set these, in this order.
@@ -65,6 +66,7 @@ func (r *Runner) Bind(flags *pflag.FlagSet) {
 	r.failureFlags.bind(flags)
 	r.outputFlags.bind(flags)
 	r.resumeFlags.bind(flags)
+	r.setupFlags.bind(flags)
 }
 
 // Run runs the command after "--" on the items before it, or else the jobs of a file.
@@ -82,6 +84,9 @@ func (r *Runner) Run(c *cobra.Command, args []string) error {
 	}
 	err := r.checkFlags(c.Flags())
 	if err != nil {
+		return err
+	}
+	if err := r.loadSetup(c.Flags(), args[dash:]); err != nil {
 		return err
 	}
 	defer r.closeJournal()
@@ -124,11 +129,14 @@ func (r *Runner) warnIgnored(c *cobra.Command) {
 			"unordered",
 			"tag")
 		if !r.resumeFlags.resume && !r.resumeFlags.onlyFailed {
-			r.UI.WarnIgnored(c, "with -dry-run, unless you add -resume", "with")
+			r.UI.WarnIgnored(c, "with -dry-run, unless you add -resume", "with", "python", "conda")
 		}
 	}
 	if r.once() {
-		r.UI.WarnIgnored(c, "without items: the command runs once", "j", "tolerate", "stop-after", "unordered", "tag", "with")
+		r.UI.WarnIgnored(c, "without items: the command runs once", "j", "tolerate", "stop-after", "unordered", "tag")
+		if !r.setupFlags.isSet() { // it may name the installer
+			r.UI.WarnIgnored(c, "without items: the command runs once", "with")
+		}
 	}
 	if !r.fromStdin && r.itemFlags.rows == "" {
 		r.UI.WarnIgnored(c, "unless the items come from stdin or -rows", "0")
@@ -153,6 +161,7 @@ func (r *Runner) execute(ctx context.Context) (err error) {
 		if job, err = r.buildJob(); err != nil {
 			return err
 		}
+		r.applySetup(job)
 		err = r.target.run(ctx, job, c.follow)
 	}
 	c.endReplay(ctx)

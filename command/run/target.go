@@ -12,6 +12,7 @@ import (
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/plan"
 	"github.com/sheaf-run/agent/command/statedir"
+	"github.com/sheaf-run/agent/command/upload"
 	"github.com/sheaf-run/agent/internal/launcher"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -50,7 +51,7 @@ func (t localTarget) resources() sheaf.Resources {
 }
 
 func (t localTarget) run(ctx context.Context, job *sheaf.Job, follow func(context.Context, submission) error) error {
-	shell := &localagent.Shell{Env: os.Environ(), Cores: t.taskFlags.jobs * t.taskFlags.cores}
+	shell := &localagent.Shell{Env: os.Environ(), Cores: t.taskFlags.jobs * t.taskFlags.cores, OnSetup: t.reportSetup}
 	if t.once() {
 		shell.Stdin, _ = t.UI.Stdin.(*os.File)
 	}
@@ -65,6 +66,9 @@ func (t localTarget) run(ctx context.Context, job *sheaf.Job, follow func(contex
 		opts.DataDir = state.AgentDir()
 	}
 	return t.WithAgent(ctx, job, opts, func(a *localagent.Agent) error {
+		if err := upload.Resolve(ctx, a.Client, job, nil); err != nil { // a large lock file
+			return err
+		}
 		if err := t.checkFit(ctx, a.Client, job); err != nil {
 			return err
 		}

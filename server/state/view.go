@@ -2,6 +2,7 @@ package state
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/sheaf-run/agent/data/shard"
@@ -209,9 +210,13 @@ func (s *Snapshot) reduceUnreachable(r *Run) bool {
 	return r.Reduce.Lost || n == nil || n.Status == sheaf.NodeDown
 }
 
-// Warnings returns the warnings of a run: those of its split, and those about its images.
+// Warnings returns the warnings of a run: those of its split, and those about its images and its setup.
 func (r *Run) Warnings() []string {
 	all := slices.Concat(shard.RegionWarnings(r.Job), r.Manifest.Warnings, []string{r.ImageWarning, r.ReduceImageWarning})
+	if r.Job.Task.Setup != nil && len(r.Prepare) > 0 && r.Counts().Succeeded > 0 { // otherwise it may become the run's error
+		lines := strings.Split(r.Prepare[0].Error, "\n") // a warning is one line, and an installer prints the cause last
+		all = append(all, strings.Join(slices.Delete(lines, 1, max(1, len(lines)-1)), ": "))
+	}
 	return slices.DeleteFunc(all, func(w string) bool { return w == "" })
 }
 

@@ -1,0 +1,185 @@
+// Package preset turns the package lists of a project into the setup of a task.
+package preset
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/userfile"
+	"github.com/sheaf-run/agent/jobspec"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+const (
+	// maxListBytes limits a package list. The lock files of the largest projects have a few MiB.
+	maxListBytes = 32 << 20
+	// installerDir has the user's own installer in the setup's working directory.
+	installerDir = ".sheaf-bin"
+)
+
+// Preset is a setup that runs one installer.
+type Preset struct {
+	Installer string // the program's name
+	Files     []File
+
+	dir    string // has the package lists
+	script string
+}
+
+// File is a file that the installer needs.
+type File struct {
+	Path    string // in the setup's working directory
+	From    string // on this machine; "" if it has Content
+	Content []byte
+}
+
+// Command returns the command of the setup. If installer is the path of a program on this machine, the setup uses that: in place, or
+// else as one more of its files.
+func (p *Preset) Command(installer string, inPlace bool) (string, error) {
+	search := ""
+	if installer != "" && inPlace {
+		dir, err := filepath.Abs(filepath.Dir(installer))
+		if err != nil {
+			return "", err
+		}
+		search = "PATH=" + output.ShellQuote(dir) + ":$PATH\n"
+	} else if installer != "" {
+		p.Files = append(p.Files, File{Path: installerDir + "/" + p.Installer, From: installer})
+		search = "PATH=$PWD/" + installerDir + ":$PATH\n"
+	}
+	return search + fmt.Sprintf(`command -v %s >/dev/null || {
+  echo "%[1]s is not installed: put it into the PATH of the agent, or send your own with -with DIR/%[1]s"; exit 127
+}
+`, p.Installer) + p.script, nil
+}
+
+// add adds a file of p.dir, or the files of a directory. It reports false if it was added before.
+func (p *Preset) add(name string) (added bool, err error) {
+	from := filepath.Join(p.dir, filepath.FromSlash(name))
+	if !filepath.IsLocal(filepath.FromSlash(name)) {
+		return false, sheaf.Invalid.Errorf("%q is outside of the directory %q", name, p.dir).WithHint("copy it there")
+	}
+	if name = path.Clean(name); slices.ContainsFunc(p.Files, func(f File) bool { return f.Path == name }) {
+		return false, nil
+	}
+	info, err := os.Stat(from)
+	switch {
+	case err != nil:
+		return false, fmt.Errorf("%q: %w", from, errors.Unwrap(err))
+	case info.IsDir():
+		return true, p.addPackages(name, from)
+	case !info.Mode().IsRegular():
+		return false, fmt.Errorf("%q is not a regular file", from)
+	case len(p.Files) >= jobspec.MaxFiles:
+		return false, fmt.Errorf("the installer needs more than the limit of %s files", output.Comma(jobspec.MaxFiles))
+	}
+	p.Files = append(p.Files, File{Path: name, From: from})
+	return true, nil
+}
+
+// packageFile matches the name of a wheel or a source distribution.
+var packageFile = regexp.MustCompile(`\.(whl|tar\.gz|zip)$`)
+
+// addPackages adds the packages in a directory.
+func (p *Preset) addPackages(name, from string) error {
+	entries, err := os.ReadDir(from)
+	for _, e := range entries {
+		if err == nil && !e.IsDir() && packageFile.MatchString(e.Name()) {
+			_, err = p.add(path.Join(name, e.Name()))
+		}
+	}
+	return err
+}
+
+// addOptional adds those of the files that exist.
+func (p *Preset) addOptional(names ...string) error {
+	for _, name := range names {
+		if _, err := p.add(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return nil
+}
+
+// read returns the text of a package list.
+func (p *Preset) read(name string) (string, error) {
+	from := filepath.Join(p.dir, filepath.FromSlash(name))
+	data, err := userfile.ReadFile(from, maxListBytes+1)
+	if err == nil && len(data) > maxListBytes {
+		err = fmt.Errorf("%q is larger than the limit of %d MiB", from, maxListBytes>>20)
+	}
+	return toText(data), err
+}
+
+func toText(data []byte) string {
+	return strings.ReplaceAll(string(userfile.ToUTF8(data)), "\r\n", "\n")
+}
+
+var (
+	// requirementOption matches a line of a requirements file that may name a file.
+	requirementOption = regexp.MustCompile(`^(-[rcfe]|--requirement|--constraint|--find-links|--editable)[ =]*(.*)`)
+	comment           = regexp.MustCompile(`(^|\s)#.*`)
+	// localDirectory matches a requirement such as ".", ".[test]" or "./lib".
+	localDirectory = regexp.MustCompile(`^\.\.?($|[/\[])`)
+)
+
+// addList adds a list of requirements, and the files that it names by relative paths. In YAML, requirements are items of a list.
+func (p *Preset) addList(name string, yaml bool) error {
+	if added, err := p.add(name); !added || err != nil {
+		return err
+	}
+	text, err := p.read(name)
+	if err != nil {
+		return err
+	}
+	number := 0
+	for line := range strings.Lines(text) {
+		number++
+		line, ok := strings.TrimSpace(comment.ReplaceAllString(line, "")), true
+		if yaml {
+			line, ok = strings.CutPrefix(line, "- ")
+			line = strings.Trim(line, ` "'`)
+		}
+		if !ok {
+			continue
+		}
+		if err := p.addRequirement(path.Dir(name), line); err != nil {
+			return fmt.Errorf("%s:%d: %w", filepath.Join(p.dir, name), number, err)
+		}
+	}
+	return nil
+}
+
+// addRequirement adds the files of one line of a list in dir.
+func (p *Preset) addRequirement(dir, line string) (err error) {
+	option, value := "", line
+	if m := requirementOption.FindStringSubmatch(line); m != nil {
+		option, value = "-"+strings.TrimLeft(m[1], "-")[:1], strings.Trim(m[2], `"'`)
+	} else if _, location, ok := strings.Cut(line, " @ "); ok {
+		value = location
+	}
+	value, _, _ = strings.Cut(value, " ;") // a marker
+	switch value = strings.TrimSpace(strings.TrimSuffix(value, `\`)); {
+	case path.IsAbs(value) || strings.ContainsAny(value, ":$"): // the node's file, or a URL
+	case option == "-r" || option == "-c":
+		err = p.addList(path.Join(dir, value), false)
+	case option == "-f":
+		if _, err = p.add(path.Join(dir, value)); errors.Is(err, fs.ErrNotExist) {
+			_, err = p.add(value)
+		}
+	case packageFile.MatchString(value):
+		_, err = p.add(value)
+	case option == "-e" || localDirectory.MatchString(value):
+		err = sheaf.Invalid.Errorf("%q installs a directory, which the installer does not get", line).
+			WithHint("list its dependencies instead; tasks import your own code from the project")
+	}
+	return err
+}

@@ -1,0 +1,84 @@
+package preset
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func project(t *testing.T, files map[string]string) string {
+	dir := t.TempDir()
+	for name, content := range files {
+		name = filepath.Join(dir, name)
+		if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(name, []byte(content), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return dir
+}
+
+// TestFiles: a file that the installer reads but the preset misses would fail the build, or change without a new one.
+func TestFiles(t *testing.T) {
+	type files = map[string]string
+	const header = "# /// script\n# dependencies = []\n#\n# ///\n"
+	for _, c := range []struct {
+		files files
+		want  string // the paths, or a part of the error
+	}{
+		{files{"requirements.txt": "a==1 # -r no.txt\nb @ https://x/b.whl\n-e git+https://x\n-f /w", ".python-version": ""},
+			"[requirements.txt .python-version]"},
+		{files{"requirements.txt": "\ufeff-r r/a.txt\r\n--constraint=c.txt\r\n", "r/a.txt": "-rb.txt\n-r ../requirements.txt",
+			"r/b.txt": "",
+			"c.txt":   ""}, "[requirements.txt r/a.txt r/b.txt c.txt]"},
+		{files{"requirements.txt": "\xff\xfe-\x00r\x00 \x00a\x00", "a": ""}, "[requirements.txt a]"},
+		{files{"requirements.txt": "--find-links w\nv @ ./v.whl ; os_name == 'posix'", "w/a.whl": "", "w/README": "", "v.whl": ""},
+			"[requirements.txt w/a.whl v.whl]"},
+		{files{"requirements.txt": "a\n-e ."}, `requirements.txt:2: "-e ." installs a directory`},
+		{files{"requirements.txt": "-r ../a.txt"}, "outside of the directory"},
+		{files{"requirements.txt": "-r a.txt"}, "requirements.txt:1: "},
+		{files{"uv.lock": "name = \"a\"\nversion = \"1\"\nsource = { path = \"a.whl\" }\nname = \"p\"\nsource = { editable = \".\" }",
+			"a.whl": "", "pyproject.toml": "", "requirements.txt": "", "uv.toml": ""}, "[uv.lock pyproject.toml a.whl uv.toml]"},
+		{files{"uv.lock": ""}, "pyproject.toml"},
+		{files{"pyproject.toml": ""}, "has no uv.lock"},
+		{files{"main.py": strings.ReplaceAll("#!/bin/x\n"+header, "\n", "\r\n"), "main.py.lock": "", "uv.lock": ""},
+			"[script.py script.py.lock]"},
+		{files{"main.py": "# /// script\nprint(1)\n# ///\n"}, "found no uv.lock"},
+		{files{"e/env.yml": "dependencies:\n  - python\n  - pip:\n    - \"-r pip.txt\"\n", "e/pip.txt": ""}, "[env.yml pip.txt]"},
+	} {
+		dir := project(t, c.files)
+		p, err := Python(dir, []string{"python main.py {} | sort"})
+		if _, conda := c.files["e/env.yml"]; conda {
+			p, err = Conda(filepath.Join(dir, "e", "env.yml"))
+		}
+		got := fmt.Sprint(err)
+		if err == nil {
+			var paths []string
+			for _, f := range p.Files {
+				paths = append(paths, f.Path)
+			}
+			got = fmt.Sprint(paths)
+		}
+		if !strings.Contains(got, c.want) {
+			t.Errorf("%q: got %s, want %s", c.files, got, c.want)
+		}
+	}
+}
+
+func FuzzRequirements(f *testing.F) {
+	for _, seed := range []string{"-r requirements.txt\n-f .\n", "a @ ./a.whl ; x\\\n--editable=.[x]", "-c ../x\n-r"} {
+		f.Add(seed)
+	}
+	f.Fuzz(func(t *testing.T, list string) {
+		p, err := Python(project(t, map[string]string{"requirements.txt": list, "a.whl": ""}), nil)
+		for i := 0; err == nil && i < len(p.Files); i++ {
+			if !filepath.IsLocal(p.Files[i].Path) {
+				t.Errorf("got file %q, want one of the project", p.Files[i].Path)
+			}
+		}
+	})
+}

@@ -1,0 +1,128 @@
+package preset
+
+import (
+	"fmt"
+	"os"
+	"path"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"unicode"
+
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/userfile"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+const (
+	// maxScriptBytes is how much of a file is searched for a header.
+	maxScriptBytes = 1 << 20
+	// uvSettings make uv copy files and compile them, because the environment becomes read-only.
+	uvSettings = `export UV_LINK_MODE=copy UV_COMPILE_BYTECODE=1 VIRTUAL_ENV="$SHEAF_SETUP_DIR" UV_PROJECT_ENVIRONMENT="$SHEAF_SETUP_DIR"
+`
+	activate = `echo "VIRTUAL_ENV=$SHEAF_SETUP_DIR" >> "$SHEAF_SETUP_DIR/sheaf.env"
+`
+)
+
+var (
+	// scriptHeader is the pattern of PEP 723.
+	scriptHeader = regexp.MustCompile(`(?m)^# /// script\n(#( .*)?\n)+# ///$`)
+	// lockedSource matches a package of uv.lock, with the kind and location of its source.
+	lockedSource = regexp.MustCompile(`(?m)^name = "(.*)"\n(?:version = .*\n)?source = \{ (\w+) = "(.*?)"`)
+)
+
+// Python returns the preset for a command in dir.
+func Python(dir string, command []string) (*Preset, error) {
+	p := &Preset{Installer: "uv", dir: dir}
+	var err error
+	switch script, header := findScript(dir, command); {
+	case script != "":
+		p.useScript(script, header)
+	case exists(filepath.Join(dir, "uv.lock")):
+		err = p.useLock()
+	case exists(filepath.Join(dir, "requirements.txt")):
+		p.script = "uv venv --quiet \"$SHEAF_SETUP_DIR\"\nuv pip install --quiet --python \"$SHEAF_SETUP_DIR\" -r requirements.txt\n"
+		err = p.addList("requirements.txt", false)
+	case exists(filepath.Join(dir, "pyproject.toml")):
+		err = sheaf.Invalid.New("pyproject.toml has no uv.lock").WithHint("run: uv lock")
+	default:
+		err = sheaf.Invalid.New("found no uv.lock, no requirements.txt, and no script with a `# /// script` header in the command").
+			WithHint("to list the packages of your environment, run: pip freeze > requirements.txt")
+	}
+	if err != nil {
+		return nil, err
+	}
+	p.script = uvSettings + p.script + activate
+	return p, p.addOptional(".python-version", "uv.toml")
+}
+
+func exists(name string) bool {
+	_, err := os.Lstat(name)
+	return err == nil
+}
+
+// findScript returns the first file that a command names and that has a header, and the header.
+func findScript(dir string, command []string) (script, header string) {
+	for _, arg := range command {
+		words := strings.FieldsFunc(arg, func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune(`;|&()<>"'`, r) })
+		for _, name := range append([]string{arg}, words...) {
+			if !filepath.IsAbs(name) {
+				name = filepath.Join(dir, name)
+			}
+			if info, err := os.Stat(name); err != nil || !info.Mode().IsRegular() {
+				continue
+			}
+			data, _ := userfile.ReadFile(name, maxScriptBytes) // the task reports a script that cannot be read
+			if header := scriptHeader.FindString(toText(data)); header != "" {
+				return name, header + "\n"
+			}
+		}
+	}
+	return "", ""
+}
+
+// useScript sends only the header of a script, so that editing its code builds nothing.
+func (p *Preset) useScript(script, header string) {
+	p.Files = append(p.Files, File{Path: "script.py", Content: []byte(header)})
+	p.script = "uv sync --quiet --active --script script.py"
+	if exists(script + ".lock") {
+		p.Files = append(p.Files, File{Path: "script.py.lock", From: script + ".lock"})
+		p.script += " --frozen"
+	}
+	p.script += "\n"
+}
+
+// useLock installs the packages of uv.lock. Those in the project's directories are imported from there, as if they were editable.
+func (p *Preset) useLock() error {
+	for _, name := range []string{"uv.lock", "pyproject.toml"} {
+		if _, err := p.add(name); err != nil {
+			return err
+		}
+	}
+	lock, err := p.read("uv.lock")
+	if err != nil {
+		return err
+	}
+	p.script = "uv sync --quiet --frozen"
+	var modulePath []string
+	for _, m := range lockedSource.FindAllStringSubmatch(lock, -1) {
+		switch name, kind, location := m[1], m[2], m[3]; {
+		case path.IsAbs(location) || strings.Contains(location, ":"): // the node's file, or a URL
+		case kind == "editable" || kind == "directory":
+			p.script += " --no-install-package " + output.ShellQuote(name)
+			if exists(filepath.Join(p.dir, location, "src")) {
+				location = path.Join(location, "src")
+			}
+			modulePath = append(modulePath, location)
+		case kind == "path" || kind == "registry":
+			if _, err := p.add(location); err != nil {
+				return fmt.Errorf("package %s of uv.lock: %w", name, err)
+			}
+		}
+	}
+	p.script += "\n"
+	if len(modulePath) > 0 {
+		p.script += "echo " + output.ShellQuote("PYTHONPATH="+strings.Join(modulePath, ":")) + " >> \"$SHEAF_SETUP_DIR/sheaf.env\"\n"
+	}
+	return nil
+}

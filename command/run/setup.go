@@ -1,0 +1,127 @@
+package run
+
+import (
+	"cmp"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/run/preset"
+	"github.com/sheaf-run/agent/command/userfile"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// maxSetupBytes limits the files of a preset, which are held in memory. An installer has about 50 MiB.
+const maxSetupBytes = 256 << 20
+
+// setupFlags choose the software of the tasks.
+type setupFlags struct {
+	python bool
+	conda  string
+
+	setup sheaf.Setup
+	files []sheaf.JobFile
+	paths []string // of the files, on this machine
+}
+
+func (f *setupFlags) bind(flags *pflag.FlagSet) {
+	flags.BoolVar(&f.python, "python", false, "give tasks the packages of uv.lock, requirements.txt or the script's header; needs uv")
+	flags.StringVar(&f.conda, "conda", "", "give tasks the conda environment that this `FILE` describes; needs micromamba")
+}
+
+func (f *setupFlags) isSet() bool { return f.python || f.conda != "" }
+
+// name returns the flag that is set.
+func (f *setupFlags) name() string {
+	if f.python {
+		return "-python"
+	}
+	return "-conda"
+}
+
+// loadSetup reads the files of the preset, if a flag names one.
+func (r *Runner) loadSetup(flags *pflag.FlagSet, command []string) error {
+	f := &r.setupFlags
+	var p *preset.Preset
+	var err error
+	switch {
+	case flags.Changed("conda") && f.conda == "":
+		return exit.Usagef("-conda is empty\nname a file such as environment.yml")
+	case f.python && f.conda != "":
+		return exit.Usagef("-python and -conda cannot be combined\nlist the Python packages under pip: in %s", output.Escape(f.conda))
+	case f.python:
+		p, err = preset.Python(".", command)
+	case f.conda != "":
+		p, err = preset.Conda(userfile.ExpandHome(f.conda))
+	default:
+		r.suggestSetup()
+		return nil
+	}
+	if err == nil {
+		err = f.load(p, r.resumeFlags.with, r.taskFlags.on == localName)
+	}
+	if err != nil {
+		return exit.Usagef("%s: %s", f.name(), output.WithHint(err))
+	}
+	if program := filepath.ToSlash(command[0]); strings.Contains(program, "/") && strings.HasPrefix(filepath.Base(program), "python") {
+		r.UI.Warnf("%s does not see the packages of %s\nwrite python instead", output.Escape(command[0]), f.name())
+	}
+	return nil
+}
+
+// load reads the files of a preset. The installer may be among the paths of -with.
+func (f *setupFlags) load(p *preset.Preset, with []string, local bool) (err error) {
+	var installer string
+	for _, path := range with {
+		if info, err := os.Stat(path); err == nil && !info.IsDir() && filepath.Base(path) == p.Installer {
+			installer = path
+		}
+	}
+	if f.setup.Command, err = p.Command(installer, local); err != nil {
+		return err
+	}
+	left := int64(maxSetupBytes)
+	for _, file := range p.Files {
+		if file.From != "" {
+			if file.Content, err = userfile.ReadFile(file.From, left+1); err != nil {
+				return err
+			}
+			f.paths = append(f.paths, file.From)
+		}
+		if left -= int64(len(file.Content)); left < 0 {
+			return sheaf.Invalid.Errorf("with %q, the installer's files exceed the limit of %d MiB", file.From, maxSetupBytes>>20).
+				WithHint("serve large packages from an index")
+		}
+		f.setup.Files = append(f.setup.Files, file.Path)
+		f.files = append(f.files, sheaf.JobFile{Path: file.Path, Data: append([]byte{}, file.Content...),
+			Executable: installer != "" && file.From == installer})
+	}
+	return nil
+}
+
+// applySetup adds the preset to a job.
+func (r *Runner) applySetup(job *sheaf.Job) {
+	if f := &r.setupFlags; f.isSet() {
+		job.Task.Setup, job.Task.Files = &f.setup, append(job.Task.Files, f.files...)
+	}
+}
+
+// suggestSetup points out that the caller's environment does not reach other machines. Conda's base is active in most of its users' shells.
+func (r *Runner) suggestSetup() {
+	virtualEnv, conda := os.Getenv("VIRTUAL_ENV"), os.Getenv("CONDA_PREFIX")
+	flag := "-python"
+	if virtualEnv == "" {
+		flag = "-conda environment.yml"
+	}
+	if r.taskFlags.on != localName && (virtualEnv != "" || conda != "" && os.Getenv("CONDA_DEFAULT_ENV") != "base") {
+		r.UI.Hintf("the active environment %s does not travel; to build it on the nodes, add %s",
+			output.Escape(cmp.Or(virtualEnv, conda)), flag)
+	}
+}
+
+// reportSetup explains why the tasks of a local run do not start yet.
+func (r *Runner) reportSetup() { r.UI.Hintf("building the environment; later runs reuse it") }
