@@ -116,3 +116,60 @@ echo $1 >out/$1/result
 	}
 	check(dir + "/user")
 }
+
+// TestWorkspaceOfWorker: one process serves all partitions, and finds its directory restored for each.
+func TestWorkspaceOfWorker(t *testing.T) {
+	dir := harness.TempDir(t)
+	write(t, dir+"/project/state", "0\n")
+	write(t, dir+"/items/a", "a")
+	write(t, dir+"/items/b", "b")
+	write(t, dir+"/project/worker.sh", `exec 3<"$SHEAF_WORKER_IN" 4>"$SHEAF_WORKER_OUT"
+echo '{"ready":1}' >&4
+while read -r line <&3; do
+  n=$((n+1)); echo $n $(ls) $(cat state); echo 1 >state; : >done-$n
+  echo "$line" | sed 's/.*"id":\("[^"]*"\).*/{"id":\1,"exit_code":0}/' >&4
+done`)
+	write(t, dir+"/job.hcl", `
+job "worker" {
+  input "project" {
+    source    = "project"
+    mount     = "/project"
+    broadcast = true
+  }
+  input "items" {
+    source = "items"
+    mount  = "/items"
+  }
+  split {
+    sweep = { file = ["a", "b"] }
+  }
+  parallelism {
+    constant = 1
+  }
+  task "t" {
+    driver = "exec"
+    config {
+      command = "sh"
+      args    = ["worker.sh"]
+    }
+    worker {
+    }
+    workspace {
+      project = "project"
+      items   = "items"
+      files   = ["${row.file}"]
+    }
+  }
+  output "files" {
+    path  = "."
+    merge = "none"
+  }
+}`)
+	if _, stderr, err := runUnprivileged(t, dir, "job", "run", "-local", "-o", "out", "job.hcl"); err != nil {
+		t.Fatalf("%v\n%s", err, stderr)
+	}
+	got := read(t, dir, "out/stdout") + read(t, dir, "out/outputs/files/1/state") + read(t, dir, "out/outputs/files/1/done-2")
+	if want := "1 a state worker.sh 0\n2 b state worker.sh 0\n1\n"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

@@ -3,17 +3,14 @@ package sandbox
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"os"
-	"path"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
 
-	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/data/stage"
 	"github.com/sheaf-run/agent/data/workspace"
 	"github.com/sheaf-run/agent/drivers/driverpb"
@@ -233,50 +230,6 @@ func (r *Root) addWorkspace(ctx context.Context, s *Space, q Request) (err error
 	}
 	s.workspaceDir, s.workspaceBytes = s.workspace.Dir(), s.workspace.Bytes()
 	return err
-}
-
-// treePaths converts paths in the working directory to paths in the workspace, sorted and without repetitions.
-func treePaths(w *sheaf.Workspace, values ...string) (paths []string, err error) {
-	for _, v := range values {
-		if v == "" {
-			continue
-		}
-		p := path.Join(w.Dir, v)
-		if path.IsAbs(v) || !filepath.IsLocal(p) {
-			return nil, sheaf.Invalid.Errorf("%q is outside the workspace", v).WithField("task.workspace").WithHint("use a relative path")
-		}
-		paths = append(paths, p)
-	}
-	slices.Sort(paths)
-	return slices.Compact(paths), nil
-}
-
-// stageItems stages some paths of a workspace's input of items.
-func stageItems(ctx context.Context, stager *stage.Stager, dir string, q Request, paths []string) (*stage.Tree, error) {
-	in := q.Inputs[slices.IndexFunc(q.Inputs, func(in stage.Input) bool { return in.Name == q.Workspace.Items })]
-	src, ok := in.Source.(source.Source)
-	if !ok {
-		return nil, sheaf.Unsupported.Errorf("input %q cannot provide items", in.Name)
-	}
-	atoms := make([]sheaf.Atom, len(paths))
-	for i, p := range paths {
-		e := sheaf.Entry{Kind: sheaf.EntryDir}
-		if p != "." {
-			var err error
-			if e, err = src.Stat(ctx, p); err != nil {
-				return nil, fmt.Errorf("find item %q: %w", p, err)
-			}
-		}
-		switch atoms[i] = (sheaf.Atom{Path: path.Join(in.Mount, p), Input: in.Name}); {
-		case e.Kind == sheaf.EntryFile:
-			atoms[i].Size, atoms[i].Identity = e.Size, e.Identity()
-		case e.Kind == sheaf.EntryDir && !stager.Stdin:
-			atoms[i].Dir = true
-		default:
-			return nil, sheaf.Invalid.Errorf("item %q is a %s", p, e.Kind).WithField("task.workspace").WithHint("name a file")
-		}
-	}
-	return stager.Stage(ctx, dir, sheaf.Shard{Index: int(q.Partition), Data: []sheaf.Datum{{Atoms: atoms}}}, []stage.Input{in})
 }
 
 // CollectWorkspace moves the changes in the space's workspace, if it has one, to its output, and frees the workspace. The program must

@@ -18,6 +18,7 @@ const maxPrefetches = 8
 func (w *Worker) prefetch(a *execution.Prefetch) {
 	d := runState(a.Run)
 	in, job := w.ensureInputs(d), d.job
+	workspace := w.spaceRequest(a.Run, a.Partition, a.Attempt, a.Shard).Workspace
 	ctx, cancel := context.WithCancel(w.ctx)
 	a.Stop = cancel
 	w.goLimited(in.prefetches, func() {
@@ -27,7 +28,7 @@ func (w *Worker) prefetch(a *execution.Prefetch) {
 		}
 		list, err := in.open(job, w.cfg.Sources)
 		if err == nil {
-			err = stage.FetchAhead(ctx, *a.Shard, list)
+			err = errors.Join(stage.FetchAhead(ctx, *a.Shard, list), sandbox.PrefetchItems(ctx, workspace, list))
 		}
 		if err != nil && ctx.Err() == nil {
 			w.log.Debug("cannot prefetch the inputs of a waiting partition", "run", a.Run.ID, "partition", a.Shard.Index, "error", err)
