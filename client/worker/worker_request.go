@@ -57,7 +57,7 @@ func (w *Worker) sendRequest(p *workerProcess, x *execution.Execution, s *driver
 	}
 	if dir, inPlace := d.job.Task.Config[sheaf.WorkDirArgument].(string); inPlace && d.job.Task.Worker.Out != "" {
 		if q.hostOut = q.Out; !filepath.IsAbs(q.Out) {
-			q.hostOut = filepath.Join(dir, q.Out)
+			q.hostOut = dir + "/" + q.Out // not cleaned: it may end with a link and a dot
 		}
 	}
 	p.requests <- q
@@ -131,16 +131,7 @@ func (p *workerProcess) exchange(q *workerRequest, log workerproc.LogFunc, x *dr
 		}
 	}
 	if q.hostOut != "" {
-		dir := filepath.Dir(q.hostOut)
-		err = errors.Join(err, checkClosed(dir, q.hostOut))
-		if filepath.Base(q.Out) != "." && isMissing(q.hostOut) { // as in {out}.txt
-			names, _ := os.ReadDir(dir)
-			for _, e := range names {
-				if strings.HasPrefix(e.Name(), filepath.Base(q.hostOut)+".") {
-					err = errors.Join(err, checkClosed(dir, filepath.Join(dir, e.Name())))
-				}
-			}
-		}
+		err = errors.Join(err, checkOutClosed(q.hostOut))
 	}
 	if err != nil && reply.ExitCode != 0 {
 		return fmt.Errorf("exit code %d: %s; %w", reply.ExitCode, reply.Error, err)
@@ -148,9 +139,23 @@ func (p *workerProcess) exchange(q *workerRequest, log workerproc.LogFunc, x *dr
 	return err
 }
 
-func isMissing(path string) bool {
-	_, err := os.Lstat(path)
-	return err != nil
+// checkOutClosed is checkClosed for the out of a request. If that was not written, the worker has changed or added an extension.
+func checkOutClosed(out string) (err error) {
+	const maxSiblings = 256 // a directory that all partitions share would take ever longer
+	dir, prefix := filepath.Dir(out), strings.TrimSuffix(filepath.Base(out), filepath.Ext(out))+"."
+	if _, err := os.Lstat(out); err == nil {
+		return checkClosed(dir, out)
+	}
+	if f, openErr := os.Open(dir); openErr == nil {
+		defer f.Close()
+		names, _ := f.Readdirnames(maxSiblings) // it may be empty
+		for _, name := range names {
+			if strings.HasPrefix(name, prefix) {
+				err = errors.Join(err, checkClosed(dir, filepath.Join(dir, name)))
+			}
+		}
+	}
+	return err
 }
 
 // checkClosed returns an error if a file at or below a path is open for writing. It names the file relative to dir.
