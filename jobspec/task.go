@@ -23,6 +23,7 @@ func (b *block) task(t *sheaf.Task) {
 	b.durationArg("timeout", &t.Timeout)
 	b.stringArg("kill_signal", &t.KillSignal)
 	b.durationArg("kill_timeout", &t.KillTimeout)
+	b.boolArg("checkpoint", &t.Checkpoint)
 	b.stringArg("network", &t.Network)
 	b.singleBlock("resources", 0, func(in *block) { in.resources(&t.Resources) })
 	b.reportUnknown()
@@ -49,6 +50,7 @@ func (c *checker) task(path string, t *sheaf.Task) {
 	c.timeout(path+".timeout", t.Timeout)
 	c.oneOf(path+".kill_signal", "kill_signal", t.KillSignal, killSignals...)
 	c.duration(path+".kill_timeout", "kill_timeout", t.KillTimeout, minKillTimeout, MaxDelay)
+	c.checkpoint(path, t)
 	c.oneOf(path+".network", "network", t.Network, sheaf.NetworkNone, sheaf.NetworkHost, sheaf.NetworkBridge)
 	c.resources(path+".resources", &t.Resources)
 	if t.Driver != "exec" && len(t.Resources.Unlimited) > 0 {
@@ -58,6 +60,19 @@ func (c *checker) task(path string, t *sheaf.Task) {
 	if t.Driver == "wasm" && len(t.Resources.Devices) > 0 {
 		c.fail(path+".resources.devices[0]", "driver \"wasm\" does not support devices", "",
 			"use exec or containerd, or leave out the device block")
+	}
+}
+
+// checkpoint checks a task that continues from checkpoints. That of a reduce would outlive the outputs from which it was computed.
+func (c *checker) checkpoint(path string, t *sheaf.Task) {
+	_, set := t.Env[sheaf.CheckpointVariable]
+	switch {
+	case !t.Checkpoint:
+	case path != "task":
+		c.fail(path+".checkpoint", "a reduce cannot have a checkpoint", "", "leave it out, or make the reduce a job of its own")
+	case set:
+		c.fail(path+".env."+sheaf.CheckpointVariable, "env name "+quoted(sheaf.CheckpointVariable)+" is reserved: checkpoint sets it", "",
+			"leave it out")
 	}
 }
 
@@ -129,6 +144,7 @@ func (w *writer) task(t *sheaf.Task) {
 	w.durationArg("timeout", t.Timeout, 0)
 	w.stringArg("kill_signal", t.KillSignal, defaultKillSignal)
 	w.durationArg("kill_timeout", t.KillTimeout, defaultKillTimeout)
+	w.boolArg("checkpoint", t.Checkpoint, false)
 	w.stringArg("network", t.Network, sheaf.NetworkNone)
 	w.resources(t.Resources)
 	w.close()

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/server/fsm"
-	"github.com/sheaf-run/agent/server/leader/drain"
 	"github.com/sheaf-run/agent/server/leader/placement"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
@@ -76,7 +75,7 @@ func (s *Server) DrainProgress(id sheaf.NodeID) (sheaf.DrainProgress, error) {
 		return sheaf.DrainProgress{}, sheaf.NotFound.Errorf("there is no node %s", id)
 	}
 	p := sheaf.DrainProgress{Node: n.Node, Waiting: []string{}}
-	p.Running, p.Outputs = drain.Remaining(snap, n)
+	p.Running, p.Outputs = snap.Remaining(n)
 	if t := s.term.Load(); t != nil {
 		p.Waiting = append(p.Waiting, t.Drainer.WaitReasons(n, p.Running)...)
 	}

@@ -12,6 +12,7 @@ type Task struct {
 	Timeout     Duration          `json:"timeout,omitempty"` // of one attempt; 0 means none
 	KillSignal  string            `json:"kill_signal,omitempty"`
 	KillTimeout Duration          `json:"kill_timeout"`
+	Checkpoint  bool              `json:"checkpoint,omitempty"` // see CheckpointVariable
 	Network     string            `json:"network"`
 	Resources   Resources         `json:"resources"`
 

@@ -17,12 +17,3 @@ func (c *Core) Activity() Activity {
 	}
 	return a
 }
-
-// Evict stops all running executions. They report no result: the node's departure frees them.
-func (c *Core) Evict(now time.Time) {
-	for e := range c.live {
-		if e.Phase != Storing {
-			c.stop(e, StopKilled, now)
-		}
-	}
-}

@@ -6,10 +6,10 @@ import (
 )
 
 const (
-	// maxResults and maxText bound one message of results: about 64 KiB of columns and as much text, which is the limit for a command
-	// in the servers' log.
+	// maxResults bounds one message of results: about 64 KiB of columns, which is the limit for a command in the servers' log.
 	maxResults = 1024
-	maxText    = 48 << 10
+	// MaxText ends such a message once its texts have as many bytes.
+	MaxText = 48 << 10
 )
 
 // Columns encodes results as messages, one or more for each run, generation and kind, for a node's session.
@@ -30,7 +30,7 @@ func Columns(list []*Result, node sheaf.NodeID, session uint64) []*wire.Results 
 			open[g] = c
 			all = append(all, c.Results)
 		}
-		if c.add(r); len(c.Partition) >= maxResults || c.text >= maxText {
+		if c.add(r); len(c.Partition) >= maxResults || c.text >= MaxText {
 			delete(open, g)
 		}
 	}

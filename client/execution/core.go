@@ -50,6 +50,7 @@ type Core struct {
 	lease           time.Time // nothing begins after this time
 	awaitingWelcome bool      // from Hello until Welcome nothing begins, so that the listing stays true
 	rejecting       bool      // the node accepts no work at present
+	backlogged      bool      // too many results wait to be pushed
 	ratesUpdated    time.Time // when rates were last updated
 	rate            rate
 	minPass         float64 // the minimum pass of the runs that began recently: new runs start here

@@ -16,7 +16,7 @@ var emptyDigest = sha256.Sum256(nil)
 // Staged reports that the directories of e exist.
 func (c *Core) Staged(e *Execution, now time.Time) {
 	switch {
-	case !c.expectPhase(e, Staging):
+	case !c.expectPhase(e, Staging), e.Stop == StopEvicted:
 		c.cancelUnstarted(e)
 	case e.Run.gate != gateOpen: // the driver died meanwhile
 		e.Run.ready = append(e.Run.ready, e)
@@ -30,6 +30,9 @@ func (c *Core) Staged(e *Execution, now time.Time) {
 func (c *Core) cancelUnstarted(e *Execution) {
 	e.Result = newResult(e)
 	e.Result.fail(sheaf.OutcomeFailed, sheaf.FailNone, "cancelled before it started")
+	if e.Stop == StopEvicted {
+		e.Result.evict()
+	}
 	c.finish(e)
 }
 
@@ -38,6 +41,9 @@ func (c *Core) StageFailed(e *Execution, kind sheaf.FailureKind, msg string) {
 	c.expectPhase(e, Staging)
 	e.Result = newResult(e)
 	e.Result.fail(sheaf.OutcomeFailed, kind, msg)
+	if e.Stop == StopEvicted {
+		e.Result.evict()
+	}
 	c.store(e)
 }
 
@@ -89,12 +95,10 @@ func (c *Core) finish(e *Execution) {
 	c.fx.Collect = append(c.fx.Collect, e)
 }
 
-// Collected delivers the digest of e's output manifest. It is ignored if e's outputs are not kept.
+// Collected delivers the digest of e's output manifest. If its outputs are not kept, it is that of its checkpoint, or zero.
 func (c *Core) Collected(e *Execution, digest [32]byte) {
 	c.expectPhase(e, Collecting)
-	if e.Result.KeepsOutput() {
-		e.Result.Digest = digest
-	}
+	e.Result.Digest = digest
 	c.store(e)
 }
 
@@ -154,13 +158,16 @@ func (c *Core) Acked(a *wire.Answers) {
 		if res == nil {
 			continue
 		}
+		if slices.Contains(a.Saved, uint32(i)) {
+			verdict = wire.Verdict_VERDICT_ALREADY // its checkpoint stays
+		}
 		switch verdict {
 		case wire.Verdict_VERDICT_COMMITTED, wire.Verdict_VERDICT_ALREADY:
 			delete(r.unacked, k)
 			c.fx.Keep = append(c.fx.Keep, res)
 		case wire.Verdict_VERDICT_RECORDED:
 			delete(r.unacked, k)
-			if res.Orphan || res.Ignored { // a failure or loss leaves no output
+			if res.Orphan || res.Ignored || res.Digest != [32]byte{} { // a failure or loss leaves no output
 				c.fx.Drop = append(c.fx.Drop, res)
 			} else {
 				c.fx.Keep = append(c.fx.Keep, res)

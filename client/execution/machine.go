@@ -36,8 +36,9 @@ const (
 	StopNone Stop = iota
 	StopTimeout
 	StopDisk
-	StopStdout // its stdout cannot be kept
-	StopKilled // superseded or cancelled
+	StopStdout  // its stdout cannot be kept
+	StopEvicted // its node is going away
+	StopKilled  // superseded or cancelled
 )
 
 // Execution is one attempt that has begun and is not durable yet. The core owns all of it except Data, which
@@ -98,6 +99,12 @@ type Result struct {
 	// Orphan results belong to attempts whose output was found without a record when this process started.
 	// They query whether the output is committed, and are not listed in Hello.
 	Orphan bool
+	// Recovered results were stored by an earlier process.
+	Recovered bool
+	// Rejected results have outputs that no holder accepts; see [Result.Reject].
+	Rejected bool
+	// Bytes is the size of its files and logs, on a transient client.
+	Bytes int64
 }
 
 // KeepsOutput reports whether the outputs are kept until the result is acked.

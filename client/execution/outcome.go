@@ -23,6 +23,10 @@ func fillResult(e *Execution, x *driverpb.Exited, r *Result) {
 	if r.StartedMs == 0 && !e.Started.IsZero() {
 		r.StartedMs = e.Started.UnixMilli()
 	}
+	if e.Stop == StopEvicted {
+		r.evict()
+		return
+	}
 	kind, msg := failureCause(e, x)
 	selfInflicted := kind == sheaf.FailSignal || kind == sheaf.FailMemory && x.ExitCode == 0
 	if selfInflicted && slices.Contains(e.Run.OnExit, int(x.ExitCode)) {

@@ -16,7 +16,7 @@ func (c *Core) schedule(now time.Time) {
 		c.openGate(r)
 		c.fillWindow(r, now)
 	}
-	if (!c.account.Full() || len(c.workers) > 0) && c.storing < maxStoring {
+	if (!c.account.Full() || len(c.workers) > 0) && c.storing < maxStoring && !c.backlogged {
 		c.evictWorker(now)
 		c.beginWaiting(now)
 	}

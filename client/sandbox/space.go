@@ -297,6 +297,7 @@ func (s *Space) Used(limit int64) int64 {
 		used = max(used, 0)
 	}
 	_ = filepath.WalkDir(s.Scratch, count)
+	_ = filepath.WalkDir(s.CheckpointDir(), count)
 	for _, o := range s.Outputs {
 		if used > limit {
 			break

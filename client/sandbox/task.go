@@ -106,6 +106,9 @@ func Compile(run sheaf.RunID, job *sheaf.Job, n int, node Node) (*Task, error) {
 	if job.Split != nil && refs.columns == nil {
 		vars["SHEAF_SHARD_FILE"] = path.Join(ShardMount, stage.ShardName)
 	}
+	if job.Task.Checkpoint {
+		vars[sheaf.CheckpointVariable] = sheaf.CheckpointMount
+	}
 	addItem(vars, job.Split)
 	for _, in := range job.Inputs {
 		if inWorkspace(job.Task.Workspace, in.Name) {
@@ -203,7 +206,8 @@ func (t *Task) setEnv(vars map[string]string, refs *resolver) error {
 func HostPaths(env []string, mounts []*driverpb.Mount) {
 	for i, e := range env {
 		name, value, _ := strings.Cut(e, "=")
-		if name != "SHEAF_SHARD_FILE" && !strings.HasPrefix(name, "SHEAF_INPUT_") && !strings.HasPrefix(name, "SHEAF_OUTPUT_") &&
+		if name != "SHEAF_SHARD_FILE" && name != sheaf.CheckpointVariable && !strings.HasPrefix(name, "SHEAF_INPUT_") &&
+			!strings.HasPrefix(name, "SHEAF_OUTPUT_") &&
 			!strings.HasPrefix(name, secret.FileVariable) {
 			continue
 		}

@@ -1,25 +1,20 @@
-// Package transfer copies committed outputs, with their records and logs, from another node into this node's
-// store, for example because the other node is drained. It checks everything against the digests in the log,
-// and reports only durable copies. The servers' log decides which node holds an output.
+// Package transfer copies outputs, with their records and logs, between nodes: a [Transfer] pulls committed ones from a node that is
+// drained, and a transient client calls [Push] to hand new ones to a holder's [Receiver]. It checks everything against its digest, and
+// reports only durable copies. The servers' log decides which node holds an output.
 package transfer
 
 import (
 	"context"
 	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
-	"os"
-	"path"
-	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/sheaf-run/agent/data/output"
 	"github.com/sheaf-run/agent/data/output/store"
-	"github.com/sheaf-run/agent/data/sparse"
 	"github.com/sheaf-run/agent/internal/datatoken"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/sheaf"
@@ -32,6 +27,7 @@ const maxConcurrentFiles = 8
 type Transfer struct {
 	Fetch *wire.Fetch
 	Store *store.Store
+	Locks *Locks
 	// Peer connects to the service of the node at an address.
 	Peer func(address string) (wire.NodesClient, error)
 }
@@ -66,6 +62,11 @@ func (t *Transfer) do(ctx context.Context, reply *wire.Fetched) error {
 	if err != nil || len(items) == 0 {
 		return err
 	}
+	unlock, err := t.Locks.Lock(ctx, sheaf.RunID(o.GetRun()), itemKeys(items))
+	if err != nil {
+		return err
+	}
+	defer unlock()
 	stored, err := t.copyRecords(ctx, st, peer, items)
 	if len(stored) == 0 {
 		return err
@@ -75,11 +76,7 @@ func (t *Transfer) do(ctx context.Context, reply *wire.Fetched) error {
 	if serr := t.Store.Sync(); serr != nil {
 		return errors.Join(err, serr)
 	}
-	keys := make([]store.Key, len(stored))
-	for i, w := range stored {
-		keys[i] = w.key
-	}
-	if aerr := st.Ack(keys); aerr != nil {
+	if aerr := st.Ack(itemKeys(stored)); aerr != nil {
 		return errors.Join(err, aerr)
 	}
 	for _, w := range stored {
@@ -93,7 +90,15 @@ func (t *Transfer) do(ctx context.Context, reply *wire.Fetched) error {
 // item is an attempt to copy.
 type item struct {
 	key    store.Key
-	digest [32]byte // zero for a failed attempt
+	digest [32]byte // zero for a failed attempt without a checkpoint
+}
+
+func itemKeys(items []item) []store.Key {
+	keys := make([]store.Key, len(items))
+	for i, w := range items {
+		keys[i] = w.key
+	}
+	return keys
 }
 
 func (t *Transfer) items() ([]item, error) {
@@ -156,7 +161,7 @@ func (t *Transfer) copyRecords(ctx context.Context, st *store.Run, peer wire.Nod
 	req := &wire.ReadRecordsRequest{Run: t.Fetch.Outputs.Run, Logs: true}
 	var requested []item
 	for _, w := range list {
-		if rec, err := st.Record(w.key.Partition, w.key.Attempt); err == nil && rec.Digest == w.digest {
+		if rec, err := st.Record(w.key.Partition, w.key.Attempt); err == nil && rec.Digest == w.digest && st.HasFiles(rec) {
 			stored = append(stored, w) // already here: an earlier reply was lost
 			continue
 		}
@@ -244,80 +249,15 @@ func (t *Transfer) copyFiles(ctx context.Context, st *store.Run, peer wire.Nodes
 	if err != nil || len(list.Files) == 0 {
 		return err
 	}
-	var names []string
-	for _, f := range list.Files {
-		if !slices.Contains(names, f.Output) {
-			names = append(names, f.Output)
-		}
-	}
-	dirs, err := st.OutputDirs(k, names)
+	roots, err := createRoots(st, k, list.Files)
 	if err != nil {
 		return err
 	}
-	roots := map[string]*os.Root{}
-	for _, d := range dirs {
-		root, err := os.OpenRoot(d.Host)
-		if err != nil {
-			return err
-		}
-		defer func() { _ = root.Close() }()
-		roots[d.Name] = root
-	}
+	defer roots.close()
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(maxConcurrentFiles)
 	for _, f := range list.Files {
-		g.Go(func() error {
-			if err := t.copyFile(ctx, roots[f.Output], peer, k, f); err != nil {
-				return fmt.Errorf("file %q of output %q: %w", output.Clip(f.Path), f.Output, err)
-			}
-			return nil
-		})
+		g.Go(func() error { return writeFile(roots[f.Output], f, remoteFile(ctx, peer, t.Fetch.Outputs.Run, k, f)) })
 	}
 	return g.Wait()
-}
-
-func (t *Transfer) copyFile(ctx context.Context, root *os.Root, peer wire.NodesClient, k store.Key, f sheaf.File) error {
-	if err := root.MkdirAll(path.Dir(f.Path), 0o755); err != nil {
-		return err
-	}
-	if f.Link != "" {
-		return root.Symlink(f.Link, f.Path) // readers follow it within a root, too
-	}
-	to, err := root.OpenFile(f.Path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-	if err != nil {
-		return err
-	}
-	defer to.Close()
-	stream, err := peer.ReadFile(ctx, &wire.ReadFileRequest{Run: t.Fetch.Outputs.Run, Partition: uint32(k.Partition), Attempt: k.Attempt,
-		Output: f.Output, Path: []byte(f.Path)})
-	if err != nil {
-		return err
-	}
-	w, sum, size := &sparse.Writer{File: to}, sha256.New(), int64(0)
-	for {
-		p, err := stream.Recv()
-		if errors.Is(err, io.EOF) {
-			break
-		}
-		if err != nil {
-			return err
-		}
-		if size += int64(len(p.GetData())); size > f.Size {
-			return fmt.Errorf("it has more than its %d bytes", f.Size)
-		}
-		sum.Write(p.GetData())
-		if _, err := w.Write(p.GetData()); err != nil {
-			return err
-		}
-	}
-	if got := hex.EncodeToString(sum.Sum(nil)); size != f.Size || got != f.SHA256 {
-		return fmt.Errorf("it has %d bytes with the digest %s, not %d with %s", size, got, f.Size, f.SHA256)
-	}
-	if err := w.Flush(); err != nil {
-		return err
-	}
-	if err := to.Chmod(os.FileMode(f.Mode) & 0o777); err != nil {
-		return err
-	}
-	return to.Close()
 }

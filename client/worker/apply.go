@@ -62,6 +62,7 @@ func (w *Worker) perform(fx *execution.Effects) {
 	}
 	w.records.add(fx.Store, fx.Keep, fx.Drop)
 	w.orphansAcked(fx.Keep, fx.Drop)
+	w.countRecovered(fx.Keep, fx.Drop)
 	w.sendResults(fx.Send)
 	for _, x := range fx.StartBuiltin {
 		w.startBuiltin(x)
@@ -120,6 +121,10 @@ func (w *Worker) start(x *execution.Execution) {
 	}
 	if x.Worker != nil {
 		w.slotFor(x).space.Bind(ensureTask(x).space)
+	}
+	if t, ok := x.Data.(*task); ok && t.restored.lost != "" {
+		w.handleLog(&driverpb.Log{Execution: x.ID, Stderr: true,
+			Data: []byte("[… starting without a checkpoint: " + t.restored.lost + " …]\n")})
 	}
 	c := &startCommand{}
 	s := &c.start

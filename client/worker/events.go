@@ -18,6 +18,8 @@ type task struct {
 	manifest  []byte // encoded manifest of its outputs
 	leftovers bool   // it left files that are not kept
 
+	restored restored // its checkpoint
+
 	logs      *store.Logs
 	printed   int               // bytes that the loop has written to its logs
 	masks     [2]*secret.Masker // of stdout and stderr, in runs with secrets; used by the log writer if there is one

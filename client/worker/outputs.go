@@ -23,7 +23,7 @@ func (w *Worker) transfer(f *wire.Fetch) {
 			return
 		}
 		defer func() { <-w.transfers }()
-		t := &transfer.Transfer{Fetch: f, Store: w.cfg.Store, Peer: w.cfg.PeerAt}
+		t := &transfer.Transfer{Fetch: f, Store: w.cfg.Store, Peer: w.cfg.PeerAt, Locks: &w.holder.locks}
 		reply := t.Do(ctx)
 		if ctx.Err() != nil {
 			return

@@ -75,6 +75,7 @@ func (w *Worker) receive(m *wire.FromServer) {
 		w.upstream.lease = time.Duration(b.Welcome.GetLeaseMs()) * time.Millisecond
 		w.cfg.Keys.Add(b.Welcome.GetDataKey(), b.Welcome.GetTimeMs())
 		w.core.Welcome(b.Welcome, w.now)
+		w.repeatHeld()
 		w.repeatPrepared()
 		w.sendPrepared()
 		w.heartbeat(true)
@@ -89,7 +90,15 @@ func (w *Worker) receive(m *wire.FromServer) {
 		dropped := w.core.Retract(sheaf.RunID(t.GetRun()), t.GetGeneration(), t.GetMost())
 		w.send(&wire.FromClient{Body: &wire.FromClient_TakenBack{TakenBack: &wire.TakenBack{Id: t.GetId(), Dropped: dropped}}})
 	case *wire.FromServer_Answers:
+		if b.Answers.GetExecutor() != "" {
+			w.heldAnswered(b.Answers)
+			return
+		}
 		w.core.Acked(b.Answers)
+	case *wire.FromServer_Discard:
+		w.discard(b.Discard)
+	case *wire.FromServer_Evict:
+		w.evict(sheaf.RunID(b.Evict.GetRun()))
 	case *wire.FromServer_Lease:
 		w.upstream.lease = time.Duration(b.Lease.GetLeaseMs()) * time.Millisecond
 		w.core.Lease(w.now.Add(w.upstream.lease))

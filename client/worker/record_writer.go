@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/client/execution"
+	"github.com/sheaf-run/agent/client/transfer"
 	"github.com/sheaf-run/agent/data/output/store"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
@@ -32,6 +33,7 @@ type recordWriter struct {
 	ended   []*execution.Execution
 	acks    map[*runData][]store.Key
 	deletes []deletion
+	then    func()        // called after deletes
 	wake    chan struct{} // of size 1
 }
 
@@ -67,7 +69,7 @@ func (d *recordWriter) add(ended []*execution.Execution, keep, drop []*execution
 		if !r.Orphan { // it has no record
 			d.acks[run] = append(d.acks[run], storeKey(r.Partition, r.Attempt))
 		}
-		if len(run.job.Outputs) > 0 || run.spec == nil || r.Orphan {
+		if len(run.job.Outputs) > 0 || run.job.Task.Checkpoint || run.spec == nil || r.Orphan {
 			d.deletes = append(d.deletes, deletion{run.store, storeKey(r.Partition, r.Attempt)})
 		}
 	}
@@ -77,6 +79,14 @@ func (d *recordWriter) add(ended []*execution.Execution, keep, drop []*execution
 	} else if first {
 		time.AfterFunc(linger, func() { wait.Notify(d.wake) })
 	}
+}
+
+// afterDeletions calls f once the outputs that were dropped so far are deleted. It may be called once.
+func (d *recordWriter) afterDeletions(f func()) {
+	d.mu.Lock()
+	d.then = f
+	d.mu.Unlock()
+	wait.Notify(d.wake)
 }
 
 // run writes until ctx is done, and then the rest of the queue. An error means that the disk cannot be trusted
@@ -91,6 +101,8 @@ func (d *recordWriter) run(ctx context.Context) error {
 		ended, d.ended = d.ended, ended[:0]
 		acks, d.acks = d.acks, acks
 		deletes, d.deletes = d.deletes, deletes[:0]
+		then := d.then
+		d.then = nil
 		d.mu.Unlock()
 		if len(ended)+len(acks)+len(deletes) == 0 && ctx.Err() != nil {
 			return nil
@@ -106,6 +118,9 @@ func (d *recordWriter) run(ctx context.Context) error {
 			if err := x.run.DeleteOutput(x.key); err != nil {
 				d.w.log.Warn("cannot delete output", "partition", x.key.Partition, "attempt", x.key.Attempt, "error", err)
 			}
+		}
+		if then != nil {
+			then()
 		}
 		for run, keys := range acks {
 			if err := run.store.Ack(keys); err != nil {
@@ -160,6 +175,11 @@ func (d *recordWriter) write(ctx context.Context, ended []*execution.Execution) 
 		return fmt.Errorf("make %d records durable: %w", len(ended), err)
 	}
 	list := slices.Clone(ended)
+	if d.w.cfg.Transient {
+		for _, x := range list {
+			x.Result.Bytes = transfer.Size(runState(x.Run).store, storeKey(x.Partition, x.Attempt))
+		}
+	}
 	d.w.post(func() {
 		if full {
 			d.w.setRejecting(nil)

@@ -195,11 +195,12 @@ func (w *Worker) recoverResults() error {
 			Outcome: rec.Outcome, Failure: rec.Failure, ExitCode: rec.ExitCode,
 			StartedMs: rec.Started.UnixMilli(), DurationMs: uint32(rec.Duration.Milliseconds()),
 			CPUMs: uint32(rec.CPU.Milliseconds()), PeakKiB: uint32(rec.PeakMemory >> 10), Digest: rec.Digest,
-			Ignored: rec.Outcome == sheaf.OutcomeFailed && rec.Digest != [32]byte{},
+			Ignored: rec.Outcome == sheaf.OutcomeFailed && rec.Digest != [32]byte{}, Recovered: true,
 		}
 		if rec.Outcome != sheaf.OutcomeSucceeded {
 			res.Text = &execution.Text{Message: rec.Message, Stderr: w.stderrTail(runState(r).store, rec)}
 		}
+		w.holder.recovering++
 		w.core.AdoptResult(res)
 		return nil
 	})

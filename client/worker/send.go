@@ -46,6 +46,9 @@ func (w *Worker) send(m *wire.FromClient) {
 // sendResults sends durable results, one message a run. Without a stream it does nothing: after the next
 // Welcome the core has them sent again.
 func (w *Worker) sendResults(list []*execution.Result) {
+	if w.cfg.Transient && len(list) > 0 {
+		list = w.push(list)
+	}
 	if len(list) == 0 || w.upstream.out == nil || !w.upstream.welcomed {
 		return
 	}
@@ -113,6 +116,9 @@ func (w *Worker) setRejecting(err error) {
 	w.heartbeat(true)
 }
 
+// rejection returns why the node takes no work, or "".
+func (w *Worker) rejection() string { return cmp.Or(w.upstream.rejection, w.pusher.backlog) }
+
 // heartbeat reports rates and requests the next lease: every third of a lease, and sooner when a rate changes much or force is set.
 func (w *Worker) heartbeat(force bool) {
 	if w.upstream.out == nil || !w.upstream.welcomed {
@@ -120,13 +126,13 @@ func (w *Worker) heartbeat(force bool) {
 	}
 	since := w.now.Sub(w.upstream.lastHeartbeat)
 	pauses := w.pauses()
-	due := since >= max(w.upstream.lease/3, minHeartbeatInterval) || w.upstream.reportedRejection != w.upstream.rejection ||
+	due := since >= max(w.upstream.lease/3, minHeartbeatInterval) || w.upstream.reportedRejection != w.rejection() ||
 		since >= minRateReportInterval && w.upstream.pauses != len(pauses)
 	if !force && !due && (since < minRateReportInterval || !w.ratesChanged()) {
 		return
 	}
 	w.upstream.sequence++
-	p := &wire.Pulse{Sequence: w.upstream.sequence, Rate: w.core.Rate(), Error: w.upstream.rejection, Held: w.cachedBytes(), Pauses: pauses}
+	p := &wire.Pulse{Sequence: w.upstream.sequence, Rate: w.core.Rate(), Error: w.rejection(), Held: w.cachedBytes(), Pauses: pauses}
 	w.upstream.rates = map[sheaf.RunID]float64{}
 	for r := range w.core.Runs {
 		if !r.Active() || r.Kind() != wire.Kind_KIND_PARTITION {
@@ -135,7 +141,7 @@ func (w *Worker) heartbeat(force bool) {
 		p.Runs = append(p.Runs, &wire.RunRate{Run: string(r.ID), Rate: r.Rate(), Slots: uint32(w.core.Slots(r))})
 		w.upstream.rates[r.ID] = r.Rate()
 	}
-	w.upstream.lastHeartbeat, w.upstream.reportedRejection, w.upstream.pauses = w.now, w.upstream.rejection, len(pauses)
+	w.upstream.lastHeartbeat, w.upstream.reportedRejection, w.upstream.pauses = w.now, w.rejection(), len(pauses)
 	w.send(&wire.FromClient{Body: &wire.FromClient_Pulse{Pulse: p}})
 }
 

@@ -62,6 +62,10 @@ func (w *Worker) stage(x *execution.Execution) {
 	if in := runState(x.Run).inputs; in.fetches != nil {
 		spawn = func(job func()) { w.goLimited(in.fetches, job) }
 	}
+	restores := runState(x.Run).job.Task.Checkpoint
+	if restores && x.Attempt > 1 { // may wait for other nodes
+		spawn = w.jobs.Go
+	}
 	ctx, cancel := context.WithCancel(w.ctx)
 	ensureTask(x).unstage = cancel
 	if x.Prefetch != nil { // the staging now waits for it, and nobody does afterwards
@@ -69,11 +73,17 @@ func (w *Worker) stage(x *execution.Execution) {
 	}
 	spawn(func() {
 		space, err := w.cfg.Spaces.Create(ctx, req)
+		var from restored
+		if err == nil && restores {
+			if from, err = w.restoreCheckpoint(ctx, req, space); err != nil {
+				err = errors.Join(err, w.cfg.Spaces.Release(space, false))
+			}
+		}
 		w.post(func() {
 			cancel()
 			switch {
 			case err == nil:
-				ensureTask(x).space = space
+				ensureTask(x).space, ensureTask(x).restored = space, from
 				w.core.Staged(x, w.now)
 			case isNoSpace(err) && ctx.Err() == nil && x.Stop != execution.StopKilled:
 				w.stageLater(x, err)
@@ -110,6 +120,7 @@ func (w *Worker) collect(x *execution.Execution) {
 	limit, files, keeps := int64(d.job.Task.Resources.Limits().Disk), d.job.Task.WorkingFiles(), keepsFailed(x)
 	inWorkspace := wanted && x.Worker != nil && x.Run.Workspace
 	ctx, exited := w.ctx, x.Result.Outcome != sheaf.OutcomeLost
+	saves := savesCheckpoint(x) && t.space != nil
 	w.goDisk(func() {
 		h := collectResult{}
 		if t.space != nil && exited { // also after a failure, so that the next execution can use the workspace
@@ -131,6 +142,10 @@ func (w *Worker) collect(x *execution.Execution) {
 				w.log.Warn("cannot delete output", "execution", x.ID, "error", err)
 			}
 		}
+		var unsaved error
+		if saves {
+			h.manifest, h.digest, unsaved = saveCheckpoint(ctx, d.store, storeKey(x.Partition, x.Attempt), t, limit)
+		}
 		if t.space != nil {
 			if err := w.cfg.Spaces.Release(t.space, wanted); err != nil {
 				w.log.Warn("cannot remove directories", "execution", x.ID, "error", err)
@@ -143,6 +158,10 @@ func (w *Worker) collect(x *execution.Execution) {
 			if h.err != nil {
 				w.core.CollectFailed(x, h.kind, h.err.Error())
 				return
+			}
+			if unsaved != nil {
+				text := x.Result.Text
+				text.Message = execution.Clip(text.Message+"; its checkpoint cannot be saved: "+unsaved.Error(), execution.MaxMessage)
 			}
 			t.manifest, t.leftovers = h.manifest, t.leftovers || h.leftovers
 			w.core.Collected(x, h.digest)

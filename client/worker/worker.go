@@ -85,6 +85,8 @@ type Config struct {
 	PeerAt func(address string) (wire.NodesClient, error)
 	// BeforeAttempt is called before a worker gets a partition; see launcher.Shell. It may be nil.
 	BeforeAttempt func(partition int) error
+	// Transient makes the worker push its results to other nodes, instead of storing them.
+	Transient bool
 	// Keys are updated from the leader's messages.
 	Keys   *datatoken.Keys
 	Logger *slog.Logger
@@ -125,6 +127,8 @@ type Worker struct {
 	setupCancels map[*context.CancelFunc]*execution.Run // of the runs that wait for an environment
 	upstream     upstream
 	diskWatch    diskWatch
+	pusher       pusher
+	holder       holder
 	orphans      orphanSet
 	unknown      unknownRuns
 	devices      *devices.Inventory
@@ -152,6 +156,8 @@ func New(cfg Config) *Worker {
 	}
 	w.core.SetPrefetchLimit(cfg.PrefetchBytes)
 	w.setDevices(cfg.Devices)
+	w.pusher = pusher{unpushed: map[*execution.Result]bool{}, failed: map[string]time.Time{}}
+	w.holder = holder{slots: make(chan struct{}, maxReceives), recovered: make(chan struct{}), pending: map[heldKey]heldItem{}}
 	w.records, w.deletions = newRecordWriter(w), newSerialQueue()
 	w.checkpoints = newCheckpointWriter(cfg.Checkpoint, cfg.Logger)
 	w.reader = manifest.New(func(ctx context.Context) (wire.ServersClient, error) {
@@ -187,6 +193,7 @@ func (w *Worker) Run(ctx context.Context, announce func([]sheaf.NodeDriver)) err
 
 	err := w.recover(loopCtx)
 	if err == nil {
+		w.countRecovered(nil, nil)
 		w.announce = announce
 		announce(w.drivers())
 		err = w.loop(loopCtx)
@@ -264,7 +271,7 @@ func (w *Worker) loop(ctx context.Context) error {
 // finds it idle, so that a series of short runs cannot postpone the next tick indefinitely.
 func (w *Worker) tickInterval() time.Duration {
 	w.idle = w.idle && w.core.Idle() && w.upstream.welcomed && len(w.upstream.deleted) == 0 &&
-		w.upstream.reportedRejection == w.upstream.rejection
+		w.upstream.reportedRejection == w.rejection()
 	if !w.idle {
 		return activeTickInterval
 	}

@@ -115,6 +115,9 @@ func Allows(c *wire.DataClaims, run sheaf.RunID, outputs *wire.Executions) error
 	if c.Run != string(run) {
 		return denied(fmt.Sprintf("it is for run %s, not for %s", c.Run, run), "")
 	}
+	if c.Push {
+		return denied("it is for a push", "")
+	}
 	if c.Outputs == nil {
 		return nil
 	}
@@ -124,21 +127,12 @@ func Allows(c *wire.DataClaims, run sheaf.RunID, outputs *wire.Executions) error
 	for i, first := range outputs.First {
 		end := uint64(first) + uint64(outputs.Count[i])
 		for p := uint64(first); p < end; p++ { // stops at the first one that is not in c
-			if p > math.MaxUint32 || !containsAttempt(c.Outputs, uint32(p), outputs.Attempt[i]) {
+			if p > math.MaxUint32 || !c.Outputs.Contains(uint32(p), outputs.Attempt[i]) {
 				return denied(fmt.Sprintf("it is not for attempt %d at partition %d", outputs.Attempt[i], p), "")
 			}
 		}
 	}
 	return nil
-}
-
-func containsAttempt(e *wire.Executions, p, attempt uint32) bool {
-	for i, first := range e.First {
-		if p >= first && p-first < e.Count[i] && e.Attempt[i] == attempt {
-			return true
-		}
-	}
-	return false
 }
 
 // NewContext returns a context whose calls send the token.

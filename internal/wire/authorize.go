@@ -34,6 +34,10 @@ var methods = map[string]callers{
 	Servers_SealResult_FullMethodName:   agents,
 	Servers_ReadSecrets_FullMethodName:  executors,
 
+	Servers_FindHolder_FullMethodName:     executors,
+	Servers_FindCheckpoint_FullMethodName: executors,
+	Servers_DrainSelf_FullMethodName:      agents,
+
 	Nodes_Preview_FullMethodName:     servers,
 	Nodes_Survey_FullMethodName:      servers,
 	Nodes_Checkout_FullMethodName:    servers,
@@ -45,6 +49,7 @@ var methods = map[string]callers{
 	Nodes_ReadGaps_FullMethodName:    servers,
 	Nodes_ReadFailed_FullMethodName:  servers,
 	Nodes_ReadFile_FullMethodName:    executors,
+	Nodes_Push_FullMethodName:        executors,
 	Nodes_ReadResult_FullMethodName:  executors,
 
 	Agents_Keyring_FullMethodName: servers,

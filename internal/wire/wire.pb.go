@@ -90,6 +90,7 @@ const (
 	Verdict_VERDICT_SUPERSEDED Verdict = 4 // no longer valid: delete the output
 	Verdict_VERDICT_CANCELLED  Verdict = 5 // the run was cancelled: delete the output
 	Verdict_VERDICT_RECORDED   Verdict = 6 // a failure or loss was recorded
+	Verdict_VERDICT_PUSH       Verdict = 7 // the attempt is valid, but this node may not hold its output: push it to another
 )
 
 // Enum value maps for Verdict.
@@ -102,6 +103,7 @@ var (
 		4: "VERDICT_SUPERSEDED",
 		5: "VERDICT_CANCELLED",
 		6: "VERDICT_RECORDED",
+		7: "VERDICT_PUSH",
 	}
 	Verdict_value = map[string]int32{
 		"VERDICT_UNKNOWN":    0,
@@ -111,6 +113,7 @@ var (
 		"VERDICT_SUPERSEDED": 4,
 		"VERDICT_CANCELLED":  5,
 		"VERDICT_RECORDED":   6,
+		"VERDICT_PUSH":       7,
 	}
 )
 
@@ -139,6 +142,55 @@ func (x Verdict) Number() protoreflect.EnumNumber {
 // Deprecated: Use Verdict.Descriptor instead.
 func (Verdict) EnumDescriptor() ([]byte, []int) {
 	return file_wire_proto_rawDescGZIP(), []int{1}
+}
+
+type DrainSelfRequest_Step int32
+
+const (
+	DrainSelfRequest_STEP_POLL  DrainSelfRequest_Step = 0
+	DrainSelfRequest_STEP_BEGIN DrainSelfRequest_Step = 1
+	DrainSelfRequest_STEP_END   DrainSelfRequest_Step = 2
+)
+
+// Enum value maps for DrainSelfRequest_Step.
+var (
+	DrainSelfRequest_Step_name = map[int32]string{
+		0: "STEP_POLL",
+		1: "STEP_BEGIN",
+		2: "STEP_END",
+	}
+	DrainSelfRequest_Step_value = map[string]int32{
+		"STEP_POLL":  0,
+		"STEP_BEGIN": 1,
+		"STEP_END":   2,
+	}
+)
+
+func (x DrainSelfRequest_Step) Enum() *DrainSelfRequest_Step {
+	p := new(DrainSelfRequest_Step)
+	*p = x
+	return p
+}
+
+func (x DrainSelfRequest_Step) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (DrainSelfRequest_Step) Descriptor() protoreflect.EnumDescriptor {
+	return file_wire_proto_enumTypes[2].Descriptor()
+}
+
+func (DrainSelfRequest_Step) Type() protoreflect.EnumType {
+	return &file_wire_proto_enumTypes[2]
+}
+
+func (x DrainSelfRequest_Step) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use DrainSelfRequest_Step.Descriptor instead.
+func (DrainSelfRequest_Step) EnumDescriptor() ([]byte, []int) {
+	return file_wire_proto_rawDescGZIP(), []int{47, 0}
 }
 
 // Executions lists executions of one run as ranges: element i of the columns stands for the partitions first[i] ..
@@ -245,8 +297,10 @@ type Results struct {
 	DurationMs    []uint32               `protobuf:"varint,12,rep,packed,name=duration_ms,json=durationMs,proto3" json:"duration_ms,omitempty"`
 	CpuMs         []uint32               `protobuf:"varint,13,rep,packed,name=cpu_ms,json=cpuMs,proto3" json:"cpu_ms,omitempty"`
 	PeakMemoryKib []uint32               `protobuf:"varint,14,rep,packed,name=peak_memory_kib,json=peakMemoryKib,proto3" json:"peak_memory_kib,omitempty"`
-	Digest        []byte                 `protobuf:"bytes,15,opt,name=digest,proto3" json:"digest,omitempty"` // 32 bytes each: sha256 of the output's manifest; zeros if the execution failed
+	Digest        []byte                 `protobuf:"bytes,15,opt,name=digest,proto3" json:"digest,omitempty"` // 32 bytes each: sha256 of the output's manifest; for a failure or stop, of its checkpoint's, or zeros
 	Text          []*Text                `protobuf:"bytes,16,rep,name=text,proto3" json:"text,omitempty"`     // messages of failed executions
+	// Level 7. Not empty: this transient client ran the executions, and node holds their outputs and logs durably.
+	Executor      string `protobuf:"bytes,17,opt,name=executor,proto3" json:"executor,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -393,6 +447,13 @@ func (x *Results) GetText() []*Text {
 	return nil
 }
 
+func (x *Results) GetExecutor() string {
+	if x != nil {
+		return x.Executor
+	}
+	return ""
+}
+
 // Text has the message and the last lines of stderr of a failed item of Results.
 type Text struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -464,6 +525,8 @@ type Answers struct {
 	Attempt       []uint32               `protobuf:"varint,5,rep,packed,name=attempt,proto3" json:"attempt,omitempty"`
 	Verdict       []byte                 `protobuf:"bytes,6,opt,name=verdict,proto3" json:"verdict,omitempty"` // Verdict each
 	Index         uint64                 `protobuf:"varint,7,opt,name=index,proto3" json:"index,omitempty"`
+	Executor      string                 `protobuf:"bytes,8,opt,name=executor,proto3" json:"executor,omitempty"`   // as in Results
+	Saved         []uint32               `protobuf:"varint,9,rep,packed,name=saved,proto3" json:"saved,omitempty"` // indexes of the recorded results whose checkpoint is now the partition's, ascending: keep it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -545,6 +608,20 @@ func (x *Answers) GetIndex() uint64 {
 		return x.Index
 	}
 	return 0
+}
+
+func (x *Answers) GetExecutor() string {
+	if x != nil {
+		return x.Executor
+	}
+	return ""
+}
+
+func (x *Answers) GetSaved() []uint32 {
+	if x != nil {
+		return x.Saved
+	}
+	return nil
 }
 
 type RegisterRequest struct {
@@ -1846,6 +1923,8 @@ type FromServer struct {
 	//	*FromServer_End
 	//	*FromServer_Fetch
 	//	*FromServer_Expected
+	//	*FromServer_Discard
+	//	*FromServer_Evict
 	Body          isFromServer_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1978,6 +2057,24 @@ func (x *FromServer) GetExpected() *Expected {
 	return nil
 }
 
+func (x *FromServer) GetDiscard() *Executions {
+	if x != nil {
+		if x, ok := x.Body.(*FromServer_Discard); ok {
+			return x.Discard
+		}
+	}
+	return nil
+}
+
+func (x *FromServer) GetEvict() *Evict {
+	if x != nil {
+		if x, ok := x.Body.(*FromServer_Evict); ok {
+			return x.Evict
+		}
+	}
+	return nil
+}
+
 type isFromServer_Body interface {
 	isFromServer_Body()
 }
@@ -2022,6 +2119,14 @@ type FromServer_Expected struct {
 	Expected *Expected `protobuf:"bytes,10,opt,name=expected,proto3,oneof"`
 }
 
+type FromServer_Discard struct {
+	Discard *Executions `protobuf:"bytes,20,opt,name=discard,proto3,oneof"` // their checkpoints are no longer needed: delete them
+}
+
+type FromServer_Evict struct {
+	Evict *Evict `protobuf:"bytes,21,opt,name=evict,proto3,oneof"`
+}
+
 func (*FromServer_Welcome) isFromServer_Body() {}
 
 func (*FromServer_Run) isFromServer_Body() {}
@@ -2042,6 +2147,55 @@ func (*FromServer_Fetch) isFromServer_Body() {}
 
 func (*FromServer_Expected) isFromServer_Body() {}
 
+func (*FromServer_Discard) isFromServer_Body() {}
+
+func (*FromServer_Evict) isFromServer_Body() {}
+
+// Evict makes a node return the queued executions of a run, and stop the others in order, so that they save their checkpoints.
+type Evict struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Run           string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Evict) Reset() {
+	*x = Evict{}
+	mi := &file_wire_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Evict) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Evict) ProtoMessage() {}
+
+func (x *Evict) ProtoReflect() protoreflect.Message {
+	mi := &file_wire_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Evict.ProtoReflect.Descriptor instead.
+func (*Evict) Descriptor() ([]byte, []int) {
+	return file_wire_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *Evict) GetRun() string {
+	if x != nil {
+		return x.Run
+	}
+	return ""
+}
+
 // Expected lists committed outputs that are on this node according to the log. The node checks them and responds with
 // Lacking for those that are missing, corrupt or different.
 type Expected struct {
@@ -2056,7 +2210,7 @@ type Expected struct {
 
 func (x *Expected) Reset() {
 	*x = Expected{}
-	mi := &file_wire_proto_msgTypes[22]
+	mi := &file_wire_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2068,7 +2222,7 @@ func (x *Expected) String() string {
 func (*Expected) ProtoMessage() {}
 
 func (x *Expected) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[22]
+	mi := &file_wire_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2081,7 +2235,7 @@ func (x *Expected) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Expected.ProtoReflect.Descriptor instead.
 func (*Expected) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{22}
+	return file_wire_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Expected) GetOutputs() *Executions {
@@ -2130,7 +2284,7 @@ type Fetch struct {
 
 func (x *Fetch) Reset() {
 	*x = Fetch{}
-	mi := &file_wire_proto_msgTypes[23]
+	mi := &file_wire_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2142,7 +2296,7 @@ func (x *Fetch) String() string {
 func (*Fetch) ProtoMessage() {}
 
 func (x *Fetch) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[23]
+	mi := &file_wire_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2155,7 +2309,7 @@ func (x *Fetch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fetch.ProtoReflect.Descriptor instead.
 func (*Fetch) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{23}
+	return file_wire_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Fetch) GetId() uint64 {
@@ -2231,7 +2385,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_wire_proto_msgTypes[24]
+	mi := &file_wire_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2243,7 +2397,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[24]
+	mi := &file_wire_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2256,7 +2410,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{24}
+	return file_wire_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Welcome) GetTerm() uint64 {
@@ -2323,7 +2477,7 @@ type Lease struct {
 
 func (x *Lease) Reset() {
 	*x = Lease{}
-	mi := &file_wire_proto_msgTypes[25]
+	mi := &file_wire_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2335,7 +2489,7 @@ func (x *Lease) String() string {
 func (*Lease) ProtoMessage() {}
 
 func (x *Lease) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[25]
+	mi := &file_wire_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2348,7 +2502,7 @@ func (x *Lease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lease.ProtoReflect.Descriptor instead.
 func (*Lease) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{25}
+	return file_wire_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Lease) GetSequence() uint64 {
@@ -2384,7 +2538,7 @@ type TakeBack struct {
 
 func (x *TakeBack) Reset() {
 	*x = TakeBack{}
-	mi := &file_wire_proto_msgTypes[26]
+	mi := &file_wire_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2396,7 +2550,7 @@ func (x *TakeBack) String() string {
 func (*TakeBack) ProtoMessage() {}
 
 func (x *TakeBack) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[26]
+	mi := &file_wire_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2409,7 +2563,7 @@ func (x *TakeBack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeBack.ProtoReflect.Descriptor instead.
 func (*TakeBack) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{26}
+	return file_wire_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *TakeBack) GetId() uint64 {
@@ -2466,7 +2620,7 @@ type RunSpec struct {
 
 func (x *RunSpec) Reset() {
 	*x = RunSpec{}
-	mi := &file_wire_proto_msgTypes[27]
+	mi := &file_wire_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2478,7 +2632,7 @@ func (x *RunSpec) String() string {
 func (*RunSpec) ProtoMessage() {}
 
 func (x *RunSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[27]
+	mi := &file_wire_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2491,7 +2645,7 @@ func (x *RunSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunSpec.ProtoReflect.Descriptor instead.
 func (*RunSpec) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{27}
+	return file_wire_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *RunSpec) GetRun() string {
@@ -2615,7 +2769,7 @@ type RunEnd struct {
 
 func (x *RunEnd) Reset() {
 	*x = RunEnd{}
-	mi := &file_wire_proto_msgTypes[28]
+	mi := &file_wire_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2627,7 +2781,7 @@ func (x *RunEnd) String() string {
 func (*RunEnd) ProtoMessage() {}
 
 func (x *RunEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[28]
+	mi := &file_wire_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2640,7 +2794,7 @@ func (x *RunEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunEnd.ProtoReflect.Descriptor instead.
 func (*RunEnd) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{28}
+	return file_wire_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *RunEnd) GetRun() string {
@@ -2695,7 +2849,7 @@ type ManifestChunk struct {
 
 func (x *ManifestChunk) Reset() {
 	*x = ManifestChunk{}
-	mi := &file_wire_proto_msgTypes[29]
+	mi := &file_wire_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2707,7 +2861,7 @@ func (x *ManifestChunk) String() string {
 func (*ManifestChunk) ProtoMessage() {}
 
 func (x *ManifestChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[29]
+	mi := &file_wire_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2720,7 +2874,7 @@ func (x *ManifestChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ManifestChunk.ProtoReflect.Descriptor instead.
 func (*ManifestChunk) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{29}
+	return file_wire_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ManifestChunk) GetRun() string {
@@ -2799,7 +2953,7 @@ type ManifestSeal struct {
 
 func (x *ManifestSeal) Reset() {
 	*x = ManifestSeal{}
-	mi := &file_wire_proto_msgTypes[30]
+	mi := &file_wire_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2811,7 +2965,7 @@ func (x *ManifestSeal) String() string {
 func (*ManifestSeal) ProtoMessage() {}
 
 func (x *ManifestSeal) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[30]
+	mi := &file_wire_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2824,7 +2978,7 @@ func (x *ManifestSeal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ManifestSeal.ProtoReflect.Descriptor instead.
 func (*ManifestSeal) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{30}
+	return file_wire_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ManifestSeal) GetRun() string {
@@ -2917,7 +3071,7 @@ type PutManifestRequest struct {
 
 func (x *PutManifestRequest) Reset() {
 	*x = PutManifestRequest{}
-	mi := &file_wire_proto_msgTypes[31]
+	mi := &file_wire_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2929,7 +3083,7 @@ func (x *PutManifestRequest) String() string {
 func (*PutManifestRequest) ProtoMessage() {}
 
 func (x *PutManifestRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[31]
+	mi := &file_wire_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2942,7 +3096,7 @@ func (x *PutManifestRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutManifestRequest.ProtoReflect.Descriptor instead.
 func (*PutManifestRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{31}
+	return file_wire_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *PutManifestRequest) GetBody() isPutManifestRequest_Body {
@@ -2997,7 +3151,7 @@ type PutManifestResponse struct {
 
 func (x *PutManifestResponse) Reset() {
 	*x = PutManifestResponse{}
-	mi := &file_wire_proto_msgTypes[32]
+	mi := &file_wire_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3009,7 +3163,7 @@ func (x *PutManifestResponse) String() string {
 func (*PutManifestResponse) ProtoMessage() {}
 
 func (x *PutManifestResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[32]
+	mi := &file_wire_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3022,7 +3176,7 @@ func (x *PutManifestResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutManifestResponse.ProtoReflect.Descriptor instead.
 func (*PutManifestResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{32}
+	return file_wire_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *PutManifestResponse) GetContiguous() uint32 {
@@ -3051,7 +3205,7 @@ type ReadManifestRequest struct {
 
 func (x *ReadManifestRequest) Reset() {
 	*x = ReadManifestRequest{}
-	mi := &file_wire_proto_msgTypes[33]
+	mi := &file_wire_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3063,7 +3217,7 @@ func (x *ReadManifestRequest) String() string {
 func (*ReadManifestRequest) ProtoMessage() {}
 
 func (x *ReadManifestRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[33]
+	mi := &file_wire_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3076,7 +3230,7 @@ func (x *ReadManifestRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadManifestRequest.ProtoReflect.Descriptor instead.
 func (*ReadManifestRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{33}
+	return file_wire_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ReadManifestRequest) GetRun() string {
@@ -3116,13 +3270,15 @@ type DataClaims struct {
 	HolderName    string                 `protobuf:"bytes,3,opt,name=holder_name,json=holderName,proto3" json:"holder_name,omitempty"` // the name in its certificate
 	Outputs       *Executions            `protobuf:"bytes,4,opt,name=outputs,proto3" json:"outputs,omitempty"`                         // the outputs; if missing, all of the run
 	ExpiresMs     int64                  `protobuf:"varint,5,opt,name=expires_ms,json=expiresMs,proto3" json:"expires_ms,omitempty"`   // cluster time
+	Push          bool                   `protobuf:"varint,20,opt,name=push,proto3" json:"push,omitempty"`                             // the token allows to push these outputs, and to read nothing
+	PushBytes     int64                  `protobuf:"varint,21,opt,name=push_bytes,json=pushBytes,proto3" json:"push_bytes,omitempty"`  // limit of the files of each pushed attempt; 0 for none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DataClaims) Reset() {
 	*x = DataClaims{}
-	mi := &file_wire_proto_msgTypes[34]
+	mi := &file_wire_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3134,7 +3290,7 @@ func (x *DataClaims) String() string {
 func (*DataClaims) ProtoMessage() {}
 
 func (x *DataClaims) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[34]
+	mi := &file_wire_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3147,7 +3303,7 @@ func (x *DataClaims) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DataClaims.ProtoReflect.Descriptor instead.
 func (*DataClaims) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{34}
+	return file_wire_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *DataClaims) GetRun() string {
@@ -3185,6 +3341,20 @@ func (x *DataClaims) GetExpiresMs() int64 {
 	return 0
 }
 
+func (x *DataClaims) GetPush() bool {
+	if x != nil {
+		return x.Push
+	}
+	return false
+}
+
+func (x *DataClaims) GetPushBytes() int64 {
+	if x != nil {
+		return x.PushBytes
+	}
+	return 0
+}
+
 type ReadOutputsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Run           string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
@@ -3201,7 +3371,7 @@ type ReadOutputsRequest struct {
 
 func (x *ReadOutputsRequest) Reset() {
 	*x = ReadOutputsRequest{}
-	mi := &file_wire_proto_msgTypes[35]
+	mi := &file_wire_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3213,7 +3383,7 @@ func (x *ReadOutputsRequest) String() string {
 func (*ReadOutputsRequest) ProtoMessage() {}
 
 func (x *ReadOutputsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[35]
+	mi := &file_wire_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3226,7 +3396,7 @@ func (x *ReadOutputsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOutputsRequest.ProtoReflect.Descriptor instead.
 func (*ReadOutputsRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{35}
+	return file_wire_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ReadOutputsRequest) GetRun() string {
@@ -3319,7 +3489,7 @@ type Outputs struct {
 
 func (x *Outputs) Reset() {
 	*x = Outputs{}
-	mi := &file_wire_proto_msgTypes[36]
+	mi := &file_wire_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3331,7 +3501,7 @@ func (x *Outputs) String() string {
 func (*Outputs) ProtoMessage() {}
 
 func (x *Outputs) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[36]
+	mi := &file_wire_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3344,7 +3514,7 @@ func (x *Outputs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outputs.ProtoReflect.Descriptor instead.
 func (*Outputs) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{36}
+	return file_wire_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Outputs) GetPartition() []uint32 {
@@ -3491,7 +3661,7 @@ type SealResultRequest struct {
 
 func (x *SealResultRequest) Reset() {
 	*x = SealResultRequest{}
-	mi := &file_wire_proto_msgTypes[37]
+	mi := &file_wire_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3503,7 +3673,7 @@ func (x *SealResultRequest) String() string {
 func (*SealResultRequest) ProtoMessage() {}
 
 func (x *SealResultRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[37]
+	mi := &file_wire_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3516,7 +3686,7 @@ func (x *SealResultRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealResultRequest.ProtoReflect.Descriptor instead.
 func (*SealResultRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{37}
+	return file_wire_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *SealResultRequest) GetRun() string {
@@ -3598,7 +3768,7 @@ type SealResultResponse struct {
 
 func (x *SealResultResponse) Reset() {
 	*x = SealResultResponse{}
-	mi := &file_wire_proto_msgTypes[38]
+	mi := &file_wire_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3610,7 +3780,7 @@ func (x *SealResultResponse) String() string {
 func (*SealResultResponse) ProtoMessage() {}
 
 func (x *SealResultResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[38]
+	mi := &file_wire_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3623,7 +3793,7 @@ func (x *SealResultResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealResultResponse.ProtoReflect.Descriptor instead.
 func (*SealResultResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{38}
+	return file_wire_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *SealResultResponse) GetVerdict() Verdict {
@@ -3645,7 +3815,7 @@ type ReadSecretsRequest struct {
 
 func (x *ReadSecretsRequest) Reset() {
 	*x = ReadSecretsRequest{}
-	mi := &file_wire_proto_msgTypes[39]
+	mi := &file_wire_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3657,7 +3827,7 @@ func (x *ReadSecretsRequest) String() string {
 func (*ReadSecretsRequest) ProtoMessage() {}
 
 func (x *ReadSecretsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[39]
+	mi := &file_wire_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3670,7 +3840,7 @@ func (x *ReadSecretsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadSecretsRequest.ProtoReflect.Descriptor instead.
 func (*ReadSecretsRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{39}
+	return file_wire_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ReadSecretsRequest) GetRun() string {
@@ -3703,7 +3873,7 @@ type ReadSecretsResponse struct {
 
 func (x *ReadSecretsResponse) Reset() {
 	*x = ReadSecretsResponse{}
-	mi := &file_wire_proto_msgTypes[40]
+	mi := &file_wire_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3715,7 +3885,7 @@ func (x *ReadSecretsResponse) String() string {
 func (*ReadSecretsResponse) ProtoMessage() {}
 
 func (x *ReadSecretsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[40]
+	mi := &file_wire_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3728,7 +3898,7 @@ func (x *ReadSecretsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadSecretsResponse.ProtoReflect.Descriptor instead.
 func (*ReadSecretsResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{40}
+	return file_wire_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ReadSecretsResponse) GetSecrets() []*SecretValue {
@@ -3750,7 +3920,7 @@ type SecretValue struct {
 
 func (x *SecretValue) Reset() {
 	*x = SecretValue{}
-	mi := &file_wire_proto_msgTypes[41]
+	mi := &file_wire_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3762,7 +3932,7 @@ func (x *SecretValue) String() string {
 func (*SecretValue) ProtoMessage() {}
 
 func (x *SecretValue) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[41]
+	mi := &file_wire_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3775,7 +3945,7 @@ func (x *SecretValue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretValue.ProtoReflect.Descriptor instead.
 func (*SecretValue) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{41}
+	return file_wire_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *SecretValue) GetName() string {
@@ -3799,6 +3969,409 @@ func (x *SecretValue) GetValue() []byte {
 	return nil
 }
 
+// FindHolderRequest asks where a transient client should push ended executions.
+type FindHolderRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	Session       uint64                 `protobuf:"varint,2,opt,name=session,proto3" json:"session,omitempty"`
+	Ended         *Executions            `protobuf:"bytes,3,opt,name=ended,proto3" json:"ended,omitempty"`
+	Avoid         []string               `protobuf:"bytes,4,rep,name=avoid,proto3" json:"avoid,omitempty"` // holders to which a push has failed recently; they are chosen only if there is no other
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FindHolderRequest) Reset() {
+	*x = FindHolderRequest{}
+	mi := &file_wire_proto_msgTypes[43]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FindHolderRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FindHolderRequest) ProtoMessage() {}
+
+func (x *FindHolderRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_wire_proto_msgTypes[43]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FindHolderRequest.ProtoReflect.Descriptor instead.
+func (*FindHolderRequest) Descriptor() ([]byte, []int) {
+	return file_wire_proto_rawDescGZIP(), []int{43}
+}
+
+func (x *FindHolderRequest) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *FindHolderRequest) GetSession() uint64 {
+	if x != nil {
+		return x.Session
+	}
+	return 0
+}
+
+func (x *FindHolderRequest) GetEnded() *Executions {
+	if x != nil {
+		return x.Ended
+	}
+	return nil
+}
+
+func (x *FindHolderRequest) GetAvoid() []string {
+	if x != nil {
+		return x.Avoid
+	}
+	return nil
+}
+
+type FindHolderResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Valid         *Executions            `protobuf:"bytes,1,opt,name=valid,proto3" json:"valid,omitempty"` // the others need no push: the log has decided on them. If there are none, nothing else is set
+	Holder        string                 `protobuf:"bytes,2,opt,name=holder,proto3" json:"holder,omitempty"`
+	Token         []byte                 `protobuf:"bytes,3,opt,name=token,proto3" json:"token,omitempty"` // a data token to push the valid ones
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FindHolderResponse) Reset() {
+	*x = FindHolderResponse{}
+	mi := &file_wire_proto_msgTypes[44]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FindHolderResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FindHolderResponse) ProtoMessage() {}
+
+func (x *FindHolderResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_wire_proto_msgTypes[44]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FindHolderResponse.ProtoReflect.Descriptor instead.
+func (*FindHolderResponse) Descriptor() ([]byte, []int) {
+	return file_wire_proto_rawDescGZIP(), []int{44}
+}
+
+func (x *FindHolderResponse) GetValid() *Executions {
+	if x != nil {
+		return x.Valid
+	}
+	return nil
+}
+
+func (x *FindHolderResponse) GetHolder() string {
+	if x != nil {
+		return x.Holder
+	}
+	return ""
+}
+
+func (x *FindHolderResponse) GetToken() []byte {
+	if x != nil {
+		return x.Token
+	}
+	return nil
+}
+
+// FindCheckpointRequest asks for the checkpoint from which an attempt continues.
+type FindCheckpointRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Run           string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
+	Node          string                 `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
+	Partition     uint32                 `protobuf:"varint,3,opt,name=partition,proto3" json:"partition,omitempty"`
+	Attempt       uint32                 `protobuf:"varint,4,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FindCheckpointRequest) Reset() {
+	*x = FindCheckpointRequest{}
+	mi := &file_wire_proto_msgTypes[45]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FindCheckpointRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FindCheckpointRequest) ProtoMessage() {}
+
+func (x *FindCheckpointRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_wire_proto_msgTypes[45]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FindCheckpointRequest.ProtoReflect.Descriptor instead.
+func (*FindCheckpointRequest) Descriptor() ([]byte, []int) {
+	return file_wire_proto_rawDescGZIP(), []int{45}
+}
+
+func (x *FindCheckpointRequest) GetRun() string {
+	if x != nil {
+		return x.Run
+	}
+	return ""
+}
+
+func (x *FindCheckpointRequest) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *FindCheckpointRequest) GetPartition() uint32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *FindCheckpointRequest) GetAttempt() uint32 {
+	if x != nil {
+		return x.Attempt
+	}
+	return 0
+}
+
+type FindCheckpointResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Attempt       uint32                 `protobuf:"varint,1,opt,name=attempt,proto3" json:"attempt,omitempty"` // that saved it; 0 if there is none
+	Holder        string                 `protobuf:"bytes,2,opt,name=holder,proto3" json:"holder,omitempty"`    // empty if its node is down or forgotten
+	Digest        []byte                 `protobuf:"bytes,3,opt,name=digest,proto3" json:"digest,omitempty"`    // sha256 of its manifest
+	Token         []byte                 `protobuf:"bytes,4,opt,name=token,proto3" json:"token,omitempty"`      // a data token to read it
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FindCheckpointResponse) Reset() {
+	*x = FindCheckpointResponse{}
+	mi := &file_wire_proto_msgTypes[46]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FindCheckpointResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FindCheckpointResponse) ProtoMessage() {}
+
+func (x *FindCheckpointResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_wire_proto_msgTypes[46]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FindCheckpointResponse.ProtoReflect.Descriptor instead.
+func (*FindCheckpointResponse) Descriptor() ([]byte, []int) {
+	return file_wire_proto_rawDescGZIP(), []int{46}
+}
+
+func (x *FindCheckpointResponse) GetAttempt() uint32 {
+	if x != nil {
+		return x.Attempt
+	}
+	return 0
+}
+
+func (x *FindCheckpointResponse) GetHolder() string {
+	if x != nil {
+		return x.Holder
+	}
+	return ""
+}
+
+func (x *FindCheckpointResponse) GetDigest() []byte {
+	if x != nil {
+		return x.Digest
+	}
+	return nil
+}
+
+func (x *FindCheckpointResponse) GetToken() []byte {
+	if x != nil {
+		return x.Token
+	}
+	return nil
+}
+
+// DrainSelfRequest drains the calling client before it shuts down, or ends such a drain after it has started again.
+type DrainSelfRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	Step          DrainSelfRequest_Step  `protobuf:"varint,2,opt,name=step,proto3,enum=sheaf.wire.v1.DrainSelfRequest_Step" json:"step,omitempty"`
+	DeadlineMs    int64                  `protobuf:"varint,3,opt,name=deadline_ms,json=deadlineMs,proto3" json:"deadline_ms,omitempty"` // for STEP_BEGIN: from now
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DrainSelfRequest) Reset() {
+	*x = DrainSelfRequest{}
+	mi := &file_wire_proto_msgTypes[47]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DrainSelfRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DrainSelfRequest) ProtoMessage() {}
+
+func (x *DrainSelfRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_wire_proto_msgTypes[47]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DrainSelfRequest.ProtoReflect.Descriptor instead.
+func (*DrainSelfRequest) Descriptor() ([]byte, []int) {
+	return file_wire_proto_rawDescGZIP(), []int{47}
+}
+
+func (x *DrainSelfRequest) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *DrainSelfRequest) GetStep() DrainSelfRequest_Step {
+	if x != nil {
+		return x.Step
+	}
+	return DrainSelfRequest_STEP_POLL
+}
+
+func (x *DrainSelfRequest) GetDeadlineMs() int64 {
+	if x != nil {
+		return x.DeadlineMs
+	}
+	return 0
+}
+
+type DrainSelfResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Draining      bool                   `protobuf:"varint,1,opt,name=draining,proto3" json:"draining,omitempty"`
+	Eligible      bool                   `protobuf:"varint,2,opt,name=eligible,proto3" json:"eligible,omitempty"`
+	Executions    uint64                 `protobuf:"varint,3,opt,name=executions,proto3" json:"executions,omitempty"` // that are left
+	Outputs       uint64                 `protobuf:"varint,4,opt,name=outputs,proto3" json:"outputs,omitempty"`
+	Targets       bool                   `protobuf:"varint,5,opt,name=targets,proto3" json:"targets,omitempty"` // another node can take outputs
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DrainSelfResponse) Reset() {
+	*x = DrainSelfResponse{}
+	mi := &file_wire_proto_msgTypes[48]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DrainSelfResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DrainSelfResponse) ProtoMessage() {}
+
+func (x *DrainSelfResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_wire_proto_msgTypes[48]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DrainSelfResponse.ProtoReflect.Descriptor instead.
+func (*DrainSelfResponse) Descriptor() ([]byte, []int) {
+	return file_wire_proto_rawDescGZIP(), []int{48}
+}
+
+func (x *DrainSelfResponse) GetDraining() bool {
+	if x != nil {
+		return x.Draining
+	}
+	return false
+}
+
+func (x *DrainSelfResponse) GetEligible() bool {
+	if x != nil {
+		return x.Eligible
+	}
+	return false
+}
+
+func (x *DrainSelfResponse) GetExecutions() uint64 {
+	if x != nil {
+		return x.Executions
+	}
+	return 0
+}
+
+func (x *DrainSelfResponse) GetOutputs() uint64 {
+	if x != nil {
+		return x.Outputs
+	}
+	return 0
+}
+
+func (x *DrainSelfResponse) GetTargets() bool {
+	if x != nil {
+		return x.Targets
+	}
+	return false
+}
+
 type PreviewRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	JobJson       []byte                 `protobuf:"bytes,1,opt,name=job_json,json=jobJson,proto3" json:"job_json,omitempty"`
@@ -3815,7 +4388,7 @@ type PreviewRequest struct {
 
 func (x *PreviewRequest) Reset() {
 	*x = PreviewRequest{}
-	mi := &file_wire_proto_msgTypes[42]
+	mi := &file_wire_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3827,7 +4400,7 @@ func (x *PreviewRequest) String() string {
 func (*PreviewRequest) ProtoMessage() {}
 
 func (x *PreviewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[42]
+	mi := &file_wire_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3840,7 +4413,7 @@ func (x *PreviewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewRequest.ProtoReflect.Descriptor instead.
 func (*PreviewRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{42}
+	return file_wire_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *PreviewRequest) GetJobJson() []byte {
@@ -3915,7 +4488,7 @@ type PreviewReply struct {
 
 func (x *PreviewReply) Reset() {
 	*x = PreviewReply{}
-	mi := &file_wire_proto_msgTypes[43]
+	mi := &file_wire_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3927,7 +4500,7 @@ func (x *PreviewReply) String() string {
 func (*PreviewReply) ProtoMessage() {}
 
 func (x *PreviewReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[43]
+	mi := &file_wire_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3940,7 +4513,7 @@ func (x *PreviewReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewReply.ProtoReflect.Descriptor instead.
 func (*PreviewReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{43}
+	return file_wire_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *PreviewReply) GetBody() isPreviewReply_Body {
@@ -4029,7 +4602,7 @@ type PreviewTotal struct {
 
 func (x *PreviewTotal) Reset() {
 	*x = PreviewTotal{}
-	mi := &file_wire_proto_msgTypes[44]
+	mi := &file_wire_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4041,7 +4614,7 @@ func (x *PreviewTotal) String() string {
 func (*PreviewTotal) ProtoMessage() {}
 
 func (x *PreviewTotal) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[44]
+	mi := &file_wire_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4054,7 +4627,7 @@ func (x *PreviewTotal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewTotal.ProtoReflect.Descriptor instead.
 func (*PreviewTotal) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{44}
+	return file_wire_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *PreviewTotal) GetPartitions() uint32 {
@@ -4119,7 +4692,7 @@ type CheckoutRequest struct {
 
 func (x *CheckoutRequest) Reset() {
 	*x = CheckoutRequest{}
-	mi := &file_wire_proto_msgTypes[45]
+	mi := &file_wire_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4131,7 +4704,7 @@ func (x *CheckoutRequest) String() string {
 func (*CheckoutRequest) ProtoMessage() {}
 
 func (x *CheckoutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[45]
+	mi := &file_wire_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4144,7 +4717,7 @@ func (x *CheckoutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckoutRequest.ProtoReflect.Descriptor instead.
 func (*CheckoutRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{45}
+	return file_wire_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *CheckoutRequest) GetPartitionJson() []byte {
@@ -4188,7 +4761,7 @@ type SurveyRequest struct {
 
 func (x *SurveyRequest) Reset() {
 	*x = SurveyRequest{}
-	mi := &file_wire_proto_msgTypes[46]
+	mi := &file_wire_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4200,7 +4773,7 @@ func (x *SurveyRequest) String() string {
 func (*SurveyRequest) ProtoMessage() {}
 
 func (x *SurveyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[46]
+	mi := &file_wire_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4213,7 +4786,7 @@ func (x *SurveyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SurveyRequest.ProtoReflect.Descriptor instead.
 func (*SurveyRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{46}
+	return file_wire_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *SurveyRequest) GetJobJson() []byte {
@@ -4256,7 +4829,7 @@ type SurveyReply struct {
 
 func (x *SurveyReply) Reset() {
 	*x = SurveyReply{}
-	mi := &file_wire_proto_msgTypes[47]
+	mi := &file_wire_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4268,7 +4841,7 @@ func (x *SurveyReply) String() string {
 func (*SurveyReply) ProtoMessage() {}
 
 func (x *SurveyReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[47]
+	mi := &file_wire_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4281,7 +4854,7 @@ func (x *SurveyReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SurveyReply.ProtoReflect.Descriptor instead.
 func (*SurveyReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{47}
+	return file_wire_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *SurveyReply) GetDigest() [][]byte {
@@ -4320,7 +4893,7 @@ type ReadLogRequest struct {
 
 func (x *ReadLogRequest) Reset() {
 	*x = ReadLogRequest{}
-	mi := &file_wire_proto_msgTypes[48]
+	mi := &file_wire_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4332,7 +4905,7 @@ func (x *ReadLogRequest) String() string {
 func (*ReadLogRequest) ProtoMessage() {}
 
 func (x *ReadLogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[48]
+	mi := &file_wire_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4345,7 +4918,7 @@ func (x *ReadLogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogRequest.ProtoReflect.Descriptor instead.
 func (*ReadLogRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{48}
+	return file_wire_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ReadLogRequest) GetRun() string {
@@ -4410,7 +4983,7 @@ type LogPiece struct {
 
 func (x *LogPiece) Reset() {
 	*x = LogPiece{}
-	mi := &file_wire_proto_msgTypes[49]
+	mi := &file_wire_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4422,7 +4995,7 @@ func (x *LogPiece) String() string {
 func (*LogPiece) ProtoMessage() {}
 
 func (x *LogPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[49]
+	mi := &file_wire_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4435,7 +5008,7 @@ func (x *LogPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogPiece.ProtoReflect.Descriptor instead.
 func (*LogPiece) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{49}
+	return file_wire_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *LogPiece) GetOffset() uint64 {
@@ -4481,7 +5054,7 @@ type ReadRecordsRequest struct {
 
 func (x *ReadRecordsRequest) Reset() {
 	*x = ReadRecordsRequest{}
-	mi := &file_wire_proto_msgTypes[50]
+	mi := &file_wire_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4493,7 +5066,7 @@ func (x *ReadRecordsRequest) String() string {
 func (*ReadRecordsRequest) ProtoMessage() {}
 
 func (x *ReadRecordsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[50]
+	mi := &file_wire_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4506,7 +5079,7 @@ func (x *ReadRecordsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadRecordsRequest.ProtoReflect.Descriptor instead.
 func (*ReadRecordsRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{50}
+	return file_wire_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ReadRecordsRequest) GetRun() string {
@@ -4580,7 +5153,7 @@ type ReadRecordsReply struct {
 
 func (x *ReadRecordsReply) Reset() {
 	*x = ReadRecordsReply{}
-	mi := &file_wire_proto_msgTypes[51]
+	mi := &file_wire_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4592,7 +5165,7 @@ func (x *ReadRecordsReply) String() string {
 func (*ReadRecordsReply) ProtoMessage() {}
 
 func (x *ReadRecordsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[51]
+	mi := &file_wire_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4605,7 +5178,7 @@ func (x *ReadRecordsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadRecordsReply.ProtoReflect.Descriptor instead.
 func (*ReadRecordsReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{51}
+	return file_wire_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ReadRecordsReply) GetPartition() uint32 {
@@ -4745,7 +5318,7 @@ type ReadTriesRequest struct {
 
 func (x *ReadTriesRequest) Reset() {
 	*x = ReadTriesRequest{}
-	mi := &file_wire_proto_msgTypes[52]
+	mi := &file_wire_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4757,7 +5330,7 @@ func (x *ReadTriesRequest) String() string {
 func (*ReadTriesRequest) ProtoMessage() {}
 
 func (x *ReadTriesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[52]
+	mi := &file_wire_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4770,7 +5343,7 @@ func (x *ReadTriesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadTriesRequest.ProtoReflect.Descriptor instead.
 func (*ReadTriesRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{52}
+	return file_wire_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ReadTriesRequest) GetRun() string {
@@ -4796,7 +5369,7 @@ type ReadTriesReply struct {
 
 func (x *ReadTriesReply) Reset() {
 	*x = ReadTriesReply{}
-	mi := &file_wire_proto_msgTypes[53]
+	mi := &file_wire_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4808,7 +5381,7 @@ func (x *ReadTriesReply) String() string {
 func (*ReadTriesReply) ProtoMessage() {}
 
 func (x *ReadTriesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[53]
+	mi := &file_wire_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4821,7 +5394,7 @@ func (x *ReadTriesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadTriesReply.ProtoReflect.Descriptor instead.
 func (*ReadTriesReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{53}
+	return file_wire_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ReadTriesReply) GetTries() []*Try {
@@ -4850,7 +5423,7 @@ type Try struct {
 
 func (x *Try) Reset() {
 	*x = Try{}
-	mi := &file_wire_proto_msgTypes[54]
+	mi := &file_wire_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4862,7 +5435,7 @@ func (x *Try) String() string {
 func (*Try) ProtoMessage() {}
 
 func (x *Try) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[54]
+	mi := &file_wire_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4875,7 +5448,7 @@ func (x *Try) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Try.ProtoReflect.Descriptor instead.
 func (*Try) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{54}
+	return file_wire_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Try) GetAttempt() uint32 {
@@ -4960,7 +5533,7 @@ type ReadFailedRequest struct {
 
 func (x *ReadFailedRequest) Reset() {
 	*x = ReadFailedRequest{}
-	mi := &file_wire_proto_msgTypes[55]
+	mi := &file_wire_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4972,7 +5545,7 @@ func (x *ReadFailedRequest) String() string {
 func (*ReadFailedRequest) ProtoMessage() {}
 
 func (x *ReadFailedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[55]
+	mi := &file_wire_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4985,7 +5558,7 @@ func (x *ReadFailedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadFailedRequest.ProtoReflect.Descriptor instead.
 func (*ReadFailedRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{55}
+	return file_wire_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ReadFailedRequest) GetRun() string {
@@ -5021,7 +5594,7 @@ type FailedOutput struct {
 
 func (x *FailedOutput) Reset() {
 	*x = FailedOutput{}
-	mi := &file_wire_proto_msgTypes[56]
+	mi := &file_wire_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5033,7 +5606,7 @@ func (x *FailedOutput) String() string {
 func (*FailedOutput) ProtoMessage() {}
 
 func (x *FailedOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[56]
+	mi := &file_wire_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5046,7 +5619,7 @@ func (x *FailedOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailedOutput.ProtoReflect.Descriptor instead.
 func (*FailedOutput) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{56}
+	return file_wire_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *FailedOutput) GetPartition() uint32 {
@@ -5080,7 +5653,7 @@ type ReadGapsRequest struct {
 
 func (x *ReadGapsRequest) Reset() {
 	*x = ReadGapsRequest{}
-	mi := &file_wire_proto_msgTypes[57]
+	mi := &file_wire_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5092,7 +5665,7 @@ func (x *ReadGapsRequest) String() string {
 func (*ReadGapsRequest) ProtoMessage() {}
 
 func (x *ReadGapsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[57]
+	mi := &file_wire_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5105,7 +5678,7 @@ func (x *ReadGapsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadGapsRequest.ProtoReflect.Descriptor instead.
 func (*ReadGapsRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{57}
+	return file_wire_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ReadGapsRequest) GetRun() string {
@@ -5129,7 +5702,7 @@ type Gaps struct {
 
 func (x *Gaps) Reset() {
 	*x = Gaps{}
-	mi := &file_wire_proto_msgTypes[58]
+	mi := &file_wire_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5141,7 +5714,7 @@ func (x *Gaps) String() string {
 func (*Gaps) ProtoMessage() {}
 
 func (x *Gaps) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[58]
+	mi := &file_wire_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5154,7 +5727,7 @@ func (x *Gaps) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Gaps.ProtoReflect.Descriptor instead.
 func (*Gaps) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{58}
+	return file_wire_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *Gaps) GetPartition() []uint32 {
@@ -5209,7 +5782,7 @@ type ReadFileRequest struct {
 
 func (x *ReadFileRequest) Reset() {
 	*x = ReadFileRequest{}
-	mi := &file_wire_proto_msgTypes[59]
+	mi := &file_wire_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5221,7 +5794,7 @@ func (x *ReadFileRequest) String() string {
 func (*ReadFileRequest) ProtoMessage() {}
 
 func (x *ReadFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[59]
+	mi := &file_wire_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5234,7 +5807,7 @@ func (x *ReadFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadFileRequest.ProtoReflect.Descriptor instead.
 func (*ReadFileRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{59}
+	return file_wire_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *ReadFileRequest) GetRun() string {
@@ -5312,7 +5885,7 @@ type FilePiece struct {
 
 func (x *FilePiece) Reset() {
 	*x = FilePiece{}
-	mi := &file_wire_proto_msgTypes[60]
+	mi := &file_wire_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5324,7 +5897,7 @@ func (x *FilePiece) String() string {
 func (*FilePiece) ProtoMessage() {}
 
 func (x *FilePiece) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[60]
+	mi := &file_wire_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5337,7 +5910,7 @@ func (x *FilePiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilePiece.ProtoReflect.Descriptor instead.
 func (*FilePiece) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{60}
+	return file_wire_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *FilePiece) GetData() []byte {
@@ -5372,7 +5945,7 @@ type ReadResultRequest struct {
 
 func (x *ReadResultRequest) Reset() {
 	*x = ReadResultRequest{}
-	mi := &file_wire_proto_msgTypes[61]
+	mi := &file_wire_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5384,7 +5957,7 @@ func (x *ReadResultRequest) String() string {
 func (*ReadResultRequest) ProtoMessage() {}
 
 func (x *ReadResultRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[61]
+	mi := &file_wire_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5397,7 +5970,7 @@ func (x *ReadResultRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadResultRequest.ProtoReflect.Descriptor instead.
 func (*ReadResultRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{61}
+	return file_wire_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ReadResultRequest) GetRun() string {
@@ -5433,7 +6006,7 @@ type ResultPaths struct {
 
 func (x *ResultPaths) Reset() {
 	*x = ResultPaths{}
-	mi := &file_wire_proto_msgTypes[62]
+	mi := &file_wire_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5445,7 +6018,7 @@ func (x *ResultPaths) String() string {
 func (*ResultPaths) ProtoMessage() {}
 
 func (x *ResultPaths) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[62]
+	mi := &file_wire_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5458,7 +6031,7 @@ func (x *ResultPaths) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultPaths.ProtoReflect.Descriptor instead.
 func (*ResultPaths) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{62}
+	return file_wire_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ResultPaths) GetOutput() string {
@@ -5492,7 +6065,7 @@ type ResultPiece struct {
 
 func (x *ResultPiece) Reset() {
 	*x = ResultPiece{}
-	mi := &file_wire_proto_msgTypes[63]
+	mi := &file_wire_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5504,7 +6077,7 @@ func (x *ResultPiece) String() string {
 func (*ResultPiece) ProtoMessage() {}
 
 func (x *ResultPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[63]
+	mi := &file_wire_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5517,7 +6090,7 @@ func (x *ResultPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultPiece.ProtoReflect.Descriptor instead.
 func (*ResultPiece) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{63}
+	return file_wire_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ResultPiece) GetData() []byte {
@@ -5541,7 +6114,7 @@ type PackPiece struct {
 
 func (x *PackPiece) Reset() {
 	*x = PackPiece{}
-	mi := &file_wire_proto_msgTypes[64]
+	mi := &file_wire_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5553,7 +6126,7 @@ func (x *PackPiece) String() string {
 func (*PackPiece) ProtoMessage() {}
 
 func (x *PackPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[64]
+	mi := &file_wire_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5566,7 +6139,7 @@ func (x *PackPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PackPiece.ProtoReflect.Descriptor instead.
 func (*PackPiece) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{64}
+	return file_wire_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *PackPiece) GetData() []byte {
@@ -5607,7 +6180,7 @@ type PutPackReply struct {
 
 func (x *PutPackReply) Reset() {
 	*x = PutPackReply{}
-	mi := &file_wire_proto_msgTypes[65]
+	mi := &file_wire_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5619,7 +6192,7 @@ func (x *PutPackReply) String() string {
 func (*PutPackReply) ProtoMessage() {}
 
 func (x *PutPackReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[65]
+	mi := &file_wire_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5632,7 +6205,7 @@ func (x *PutPackReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutPackReply.ProtoReflect.Descriptor instead.
 func (*PutPackReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{65}
+	return file_wire_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *PutPackReply) GetOutputDigest() []byte {
@@ -5650,7 +6223,7 @@ type SpaceRequest struct {
 
 func (x *SpaceRequest) Reset() {
 	*x = SpaceRequest{}
-	mi := &file_wire_proto_msgTypes[66]
+	mi := &file_wire_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5662,7 +6235,7 @@ func (x *SpaceRequest) String() string {
 func (*SpaceRequest) ProtoMessage() {}
 
 func (x *SpaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[66]
+	mi := &file_wire_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5675,7 +6248,7 @@ func (x *SpaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpaceRequest.ProtoReflect.Descriptor instead.
 func (*SpaceRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{66}
+	return file_wire_proto_rawDescGZIP(), []int{73}
 }
 
 type SpaceReply struct {
@@ -5687,7 +6260,7 @@ type SpaceReply struct {
 
 func (x *SpaceReply) Reset() {
 	*x = SpaceReply{}
-	mi := &file_wire_proto_msgTypes[67]
+	mi := &file_wire_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5699,7 +6272,7 @@ func (x *SpaceReply) String() string {
 func (*SpaceReply) ProtoMessage() {}
 
 func (x *SpaceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[67]
+	mi := &file_wire_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5712,7 +6285,7 @@ func (x *SpaceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpaceReply.ProtoReflect.Descriptor instead.
 func (*SpaceReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{67}
+	return file_wire_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *SpaceReply) GetBytes() uint64 {
@@ -5720,6 +6293,129 @@ func (x *SpaceReply) GetBytes() uint64 {
 		return x.Bytes
 	}
 	return 0
+}
+
+// PushRequest is a message of a push, by which a transient client hands ended executions to a holder. The first message has run and
+// results. The data of all messages form one stream of bytes with the manifests, files and logs; see package client/transfer.
+type PushRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Run           string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
+	Results       *Results               `protobuf:"bytes,2,opt,name=results,proto3" json:"results,omitempty"`
+	Data          []byte                 `protobuf:"bytes,3,opt,name=data,proto3" json:"data,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PushRequest) Reset() {
+	*x = PushRequest{}
+	mi := &file_wire_proto_msgTypes[75]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PushRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PushRequest) ProtoMessage() {}
+
+func (x *PushRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_wire_proto_msgTypes[75]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PushRequest.ProtoReflect.Descriptor instead.
+func (*PushRequest) Descriptor() ([]byte, []int) {
+	return file_wire_proto_rawDescGZIP(), []int{75}
+}
+
+func (x *PushRequest) GetRun() string {
+	if x != nil {
+		return x.Run
+	}
+	return ""
+}
+
+func (x *PushRequest) GetResults() *Results {
+	if x != nil {
+		return x.Results
+	}
+	return nil
+}
+
+func (x *PushRequest) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+// PushReply has the verdicts on the first results of a push: on all of them unless there is an error.
+type PushReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Answers       *Answers               `protobuf:"bytes,1,opt,name=answers,proto3" json:"answers,omitempty"`
+	Error         string                 `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
+	Invalid       bool                   `protobuf:"varint,3,opt,name=invalid,proto3" json:"invalid,omitempty"` // the error concerns the first result without a verdict, and no holder would accept it
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PushReply) Reset() {
+	*x = PushReply{}
+	mi := &file_wire_proto_msgTypes[76]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PushReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PushReply) ProtoMessage() {}
+
+func (x *PushReply) ProtoReflect() protoreflect.Message {
+	mi := &file_wire_proto_msgTypes[76]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PushReply.ProtoReflect.Descriptor instead.
+func (*PushReply) Descriptor() ([]byte, []int) {
+	return file_wire_proto_rawDescGZIP(), []int{76}
+}
+
+func (x *PushReply) GetAnswers() *Answers {
+	if x != nil {
+		return x.Answers
+	}
+	return nil
+}
+
+func (x *PushReply) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+func (x *PushReply) GetInvalid() bool {
+	if x != nil {
+		return x.Invalid
+	}
+	return false
 }
 
 // KeyringRequest reads or changes an agent's gossip keys. Only install sends a key itself, in base64. All others use
@@ -5735,7 +6431,7 @@ type KeyringRequest struct {
 
 func (x *KeyringRequest) Reset() {
 	*x = KeyringRequest{}
-	mi := &file_wire_proto_msgTypes[68]
+	mi := &file_wire_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5747,7 +6443,7 @@ func (x *KeyringRequest) String() string {
 func (*KeyringRequest) ProtoMessage() {}
 
 func (x *KeyringRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[68]
+	mi := &file_wire_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5760,7 +6456,7 @@ func (x *KeyringRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyringRequest.ProtoReflect.Descriptor instead.
 func (*KeyringRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{68}
+	return file_wire_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *KeyringRequest) GetOperation() string {
@@ -5795,7 +6491,7 @@ type KeyringResponse struct {
 
 func (x *KeyringResponse) Reset() {
 	*x = KeyringResponse{}
-	mi := &file_wire_proto_msgTypes[69]
+	mi := &file_wire_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5807,7 +6503,7 @@ func (x *KeyringResponse) String() string {
 func (*KeyringResponse) ProtoMessage() {}
 
 func (x *KeyringResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[69]
+	mi := &file_wire_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5820,7 +6516,7 @@ func (x *KeyringResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyringResponse.ProtoReflect.Descriptor instead.
 func (*KeyringResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{69}
+	return file_wire_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *KeyringResponse) GetIds() []string {
@@ -5846,7 +6542,7 @@ type StatsRequest struct {
 
 func (x *StatsRequest) Reset() {
 	*x = StatsRequest{}
-	mi := &file_wire_proto_msgTypes[70]
+	mi := &file_wire_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5858,7 +6554,7 @@ func (x *StatsRequest) String() string {
 func (*StatsRequest) ProtoMessage() {}
 
 func (x *StatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[70]
+	mi := &file_wire_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5871,7 +6567,7 @@ func (x *StatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsRequest.ProtoReflect.Descriptor instead.
 func (*StatsRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{70}
+	return file_wire_proto_rawDescGZIP(), []int{79}
 }
 
 // StatsResponse is the state of a server's log.
@@ -5889,7 +6585,7 @@ type StatsResponse struct {
 
 func (x *StatsResponse) Reset() {
 	*x = StatsResponse{}
-	mi := &file_wire_proto_msgTypes[71]
+	mi := &file_wire_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5901,7 +6597,7 @@ func (x *StatsResponse) String() string {
 func (*StatsResponse) ProtoMessage() {}
 
 func (x *StatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[71]
+	mi := &file_wire_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5914,7 +6610,7 @@ func (x *StatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse.ProtoReflect.Descriptor instead.
 func (*StatsResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{71}
+	return file_wire_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *StatsResponse) GetLastContactMs() int64 {
@@ -5969,7 +6665,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_wire_proto_msgTypes[72]
+	mi := &file_wire_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5981,7 +6677,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[72]
+	mi := &file_wire_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5994,7 +6690,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{72}
+	return file_wire_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *LeaveRequest) GetServer() string {
@@ -6012,7 +6708,7 @@ type LeaveResponse struct {
 
 func (x *LeaveResponse) Reset() {
 	*x = LeaveResponse{}
-	mi := &file_wire_proto_msgTypes[73]
+	mi := &file_wire_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6024,7 +6720,7 @@ func (x *LeaveResponse) String() string {
 func (*LeaveResponse) ProtoMessage() {}
 
 func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[73]
+	mi := &file_wire_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6037,7 +6733,7 @@ func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveResponse.ProtoReflect.Descriptor instead.
 func (*LeaveResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{73}
+	return file_wire_proto_rawDescGZIP(), []int{82}
 }
 
 // SharedPolicy, SharedNamespace and SharedToken are access rules that the regions of a federation share.
@@ -6052,7 +6748,7 @@ type SharedPolicy struct {
 
 func (x *SharedPolicy) Reset() {
 	*x = SharedPolicy{}
-	mi := &file_wire_proto_msgTypes[74]
+	mi := &file_wire_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6064,7 +6760,7 @@ func (x *SharedPolicy) String() string {
 func (*SharedPolicy) ProtoMessage() {}
 
 func (x *SharedPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[74]
+	mi := &file_wire_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6077,7 +6773,7 @@ func (x *SharedPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedPolicy.ProtoReflect.Descriptor instead.
 func (*SharedPolicy) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{74}
+	return file_wire_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *SharedPolicy) GetName() string {
@@ -6111,7 +6807,7 @@ type SharedNamespace struct {
 
 func (x *SharedNamespace) Reset() {
 	*x = SharedNamespace{}
-	mi := &file_wire_proto_msgTypes[75]
+	mi := &file_wire_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6123,7 +6819,7 @@ func (x *SharedNamespace) String() string {
 func (*SharedNamespace) ProtoMessage() {}
 
 func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[75]
+	mi := &file_wire_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6136,7 +6832,7 @@ func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedNamespace.ProtoReflect.Descriptor instead.
 func (*SharedNamespace) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{75}
+	return file_wire_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *SharedNamespace) GetName() string {
@@ -6168,7 +6864,7 @@ type SharedToken struct {
 
 func (x *SharedToken) Reset() {
 	*x = SharedToken{}
-	mi := &file_wire_proto_msgTypes[76]
+	mi := &file_wire_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6180,7 +6876,7 @@ func (x *SharedToken) String() string {
 func (*SharedToken) ProtoMessage() {}
 
 func (x *SharedToken) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[76]
+	mi := &file_wire_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6193,7 +6889,7 @@ func (x *SharedToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedToken.ProtoReflect.Descriptor instead.
 func (*SharedToken) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{76}
+	return file_wire_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *SharedToken) GetAccessor() string {
@@ -6261,7 +6957,7 @@ type AccessChanges struct {
 
 func (x *AccessChanges) Reset() {
 	*x = AccessChanges{}
-	mi := &file_wire_proto_msgTypes[77]
+	mi := &file_wire_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6273,7 +6969,7 @@ func (x *AccessChanges) String() string {
 func (*AccessChanges) ProtoMessage() {}
 
 func (x *AccessChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[77]
+	mi := &file_wire_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6286,7 +6982,7 @@ func (x *AccessChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessChanges.ProtoReflect.Descriptor instead.
 func (*AccessChanges) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{77}
+	return file_wire_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *AccessChanges) GetDeleteTokens() []string {
@@ -6347,7 +7043,7 @@ type AccessFollower struct {
 
 func (x *AccessFollower) Reset() {
 	*x = AccessFollower{}
-	mi := &file_wire_proto_msgTypes[78]
+	mi := &file_wire_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6359,7 +7055,7 @@ func (x *AccessFollower) String() string {
 func (*AccessFollower) ProtoMessage() {}
 
 func (x *AccessFollower) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[78]
+	mi := &file_wire_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6372,7 +7068,7 @@ func (x *AccessFollower) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessFollower.ProtoReflect.Descriptor instead.
 func (*AccessFollower) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{78}
+	return file_wire_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *AccessFollower) GetNames() []string {
@@ -6417,7 +7113,7 @@ type AccessUpdate struct {
 
 func (x *AccessUpdate) Reset() {
 	*x = AccessUpdate{}
-	mi := &file_wire_proto_msgTypes[79]
+	mi := &file_wire_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6429,7 +7125,7 @@ func (x *AccessUpdate) String() string {
 func (*AccessUpdate) ProtoMessage() {}
 
 func (x *AccessUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[79]
+	mi := &file_wire_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6442,7 +7138,7 @@ func (x *AccessUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessUpdate.ProtoReflect.Descriptor instead.
 func (*AccessUpdate) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{79}
+	return file_wire_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *AccessUpdate) GetCluster() string {
@@ -6491,7 +7187,7 @@ type CopyManifestRequest struct {
 
 func (x *CopyManifestRequest) Reset() {
 	*x = CopyManifestRequest{}
-	mi := &file_wire_proto_msgTypes[80]
+	mi := &file_wire_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6503,7 +7199,7 @@ func (x *CopyManifestRequest) String() string {
 func (*CopyManifestRequest) ProtoMessage() {}
 
 func (x *CopyManifestRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[80]
+	mi := &file_wire_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6516,7 +7212,7 @@ func (x *CopyManifestRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyManifestRequest.ProtoReflect.Descriptor instead.
 func (*CopyManifestRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{80}
+	return file_wire_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *CopyManifestRequest) GetRun() string {
@@ -6555,7 +7251,7 @@ type ListInputsRequest struct {
 
 func (x *ListInputsRequest) Reset() {
 	*x = ListInputsRequest{}
-	mi := &file_wire_proto_msgTypes[81]
+	mi := &file_wire_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6567,7 +7263,7 @@ func (x *ListInputsRequest) String() string {
 func (*ListInputsRequest) ProtoMessage() {}
 
 func (x *ListInputsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[81]
+	mi := &file_wire_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6580,7 +7276,7 @@ func (x *ListInputsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInputsRequest.ProtoReflect.Descriptor instead.
 func (*ListInputsRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{81}
+	return file_wire_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *ListInputsRequest) GetRun() string {
@@ -6643,7 +7339,7 @@ type RelayedRecords struct {
 
 func (x *RelayedRecords) Reset() {
 	*x = RelayedRecords{}
-	mi := &file_wire_proto_msgTypes[82]
+	mi := &file_wire_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6655,7 +7351,7 @@ func (x *RelayedRecords) String() string {
 func (*RelayedRecords) ProtoMessage() {}
 
 func (x *RelayedRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[82]
+	mi := &file_wire_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6668,7 +7364,7 @@ func (x *RelayedRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayedRecords.ProtoReflect.Descriptor instead.
 func (*RelayedRecords) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{82}
+	return file_wire_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *RelayedRecords) GetRegion() string {
@@ -6695,7 +7391,7 @@ type RelayedFile struct {
 
 func (x *RelayedFile) Reset() {
 	*x = RelayedFile{}
-	mi := &file_wire_proto_msgTypes[83]
+	mi := &file_wire_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6707,7 +7403,7 @@ func (x *RelayedFile) String() string {
 func (*RelayedFile) ProtoMessage() {}
 
 func (x *RelayedFile) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[83]
+	mi := &file_wire_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6720,7 +7416,7 @@ func (x *RelayedFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayedFile.ProtoReflect.Descriptor instead.
 func (*RelayedFile) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{83}
+	return file_wire_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *RelayedFile) GetRegion() string {
@@ -6752,7 +7448,7 @@ const file_wire_proto_rawDesc = "" +
 	"\x04kind\x18\x03 \x01(\x0e2\x13.sheaf.wire.v1.KindR\x04kind\x12\x14\n" +
 	"\x05first\x18\x04 \x03(\rR\x05first\x12\x14\n" +
 	"\x05count\x18\x05 \x03(\rR\x05count\x12\x18\n" +
-	"\aattempt\x18\x06 \x03(\rR\aattempt\"\xdb\x03\n" +
+	"\aattempt\x18\x06 \x03(\rR\aattempt\"\xf7\x03\n" +
 	"\aResults\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x1e\n" +
 	"\n" +
@@ -6774,11 +7470,12 @@ const file_wire_proto_rawDesc = "" +
 	"\x06cpu_ms\x18\r \x03(\rR\x05cpuMs\x12&\n" +
 	"\x0fpeak_memory_kib\x18\x0e \x03(\rR\rpeakMemoryKib\x12\x16\n" +
 	"\x06digest\x18\x0f \x01(\fR\x06digest\x12'\n" +
-	"\x04text\x18\x10 \x03(\v2\x13.sheaf.wire.v1.TextR\x04text\"L\n" +
+	"\x04text\x18\x10 \x03(\v2\x13.sheaf.wire.v1.TextR\x04text\x12\x1a\n" +
+	"\bexecutor\x18\x11 \x01(\tR\bexecutor\"L\n" +
 	"\x04Text\x12\x12\n" +
 	"\x04item\x18\x01 \x01(\rR\x04item\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x16\n" +
-	"\x06stderr\x18\x03 \x01(\tR\x06stderr\"\xcc\x01\n" +
+	"\x06stderr\x18\x03 \x01(\tR\x06stderr\"\xfe\x01\n" +
 	"\aAnswers\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x1e\n" +
 	"\n" +
@@ -6788,7 +7485,9 @@ const file_wire_proto_rawDesc = "" +
 	"\tpartition\x18\x04 \x03(\rR\tpartition\x12\x18\n" +
 	"\aattempt\x18\x05 \x03(\rR\aattempt\x12\x18\n" +
 	"\averdict\x18\x06 \x01(\fR\averdict\x12\x14\n" +
-	"\x05index\x18\a \x01(\x04R\x05index\"\xa3\x01\n" +
+	"\x05index\x18\a \x01(\x04R\x05index\x12\x1a\n" +
+	"\bexecutor\x18\b \x01(\tR\bexecutor\x12\x14\n" +
+	"\x05saved\x18\t \x03(\rR\x05saved\"\xa3\x01\n" +
 	"\x0fRegisterRequest\x12\x1b\n" +
 	"\tnode_json\x18\x01 \x01(\fR\bnodeJson\x12\x17\n" +
 	"\aboot_id\x18\x02 \x01(\tR\x06bootId\x12\x1d\n" +
@@ -6882,7 +7581,7 @@ const file_wire_proto_rawDesc = "" +
 	"\ainvalid\x18\x04 \x01(\bR\ainvalid\x12'\n" +
 	"\x04kind\x18\x05 \x01(\x0e2\x13.sheaf.wire.v1.KindR\x04kind\x12\x18\n" +
 	"\awarning\x18\x06 \x01(\tR\awarning\x12$\n" +
-	"\x0eretry_after_ms\x18\a \x01(\rR\fretryAfterMs\"\x84\x04\n" +
+	"\x0eretry_after_ms\x18\a \x01(\rR\fretryAfterMs\"\xe9\x04\n" +
 	"\n" +
 	"FromServer\x122\n" +
 	"\awelcome\x18\x01 \x01(\v2\x16.sheaf.wire.v1.WelcomeH\x00R\awelcome\x12*\n" +
@@ -6895,8 +7594,12 @@ const file_wire_proto_rawDesc = "" +
 	"\x03end\x18\b \x01(\v2\x15.sheaf.wire.v1.RunEndH\x00R\x03end\x12,\n" +
 	"\x05fetch\x18\t \x01(\v2\x14.sheaf.wire.v1.FetchH\x00R\x05fetch\x125\n" +
 	"\bexpected\x18\n" +
-	" \x01(\v2\x17.sheaf.wire.v1.ExpectedH\x00R\bexpectedB\x06\n" +
-	"\x04body\"\xa3\x01\n" +
+	" \x01(\v2\x17.sheaf.wire.v1.ExpectedH\x00R\bexpected\x125\n" +
+	"\adiscard\x18\x14 \x01(\v2\x19.sheaf.wire.v1.ExecutionsH\x00R\adiscard\x12,\n" +
+	"\x05evict\x18\x15 \x01(\v2\x14.sheaf.wire.v1.EvictH\x00R\x05evictB\x06\n" +
+	"\x04body\"\x19\n" +
+	"\x05Evict\x12\x10\n" +
+	"\x03run\x18\x01 \x01(\tR\x03run\"\xa3\x01\n" +
 	"\bExpected\x123\n" +
 	"\aoutputs\x18\x01 \x01(\v2\x19.sheaf.wire.v1.ExecutionsR\aoutputs\x12\x18\n" +
 	"\adigests\x18\x02 \x01(\fR\adigests\x12#\n" +
@@ -6994,7 +7697,7 @@ const file_wire_proto_rawDesc = "" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12#\n" +
 	"\rsplit_attempt\x18\x02 \x01(\rR\fsplitAttempt\x12\x14\n" +
 	"\x05first\x18\x03 \x01(\rR\x05first\x12\x14\n" +
-	"\x05count\x18\x04 \x01(\rR\x05count\"\xab\x01\n" +
+	"\x05count\x18\x04 \x01(\rR\x05count\"\xde\x01\n" +
 	"\n" +
 	"DataClaims\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x16\n" +
@@ -7003,7 +7706,10 @@ const file_wire_proto_rawDesc = "" +
 	"holderName\x123\n" +
 	"\aoutputs\x18\x04 \x01(\v2\x19.sheaf.wire.v1.ExecutionsR\aoutputs\x12\x1d\n" +
 	"\n" +
-	"expires_ms\x18\x05 \x01(\x03R\texpiresMs\"\xe6\x01\n" +
+	"expires_ms\x18\x05 \x01(\x03R\texpiresMs\x12\x12\n" +
+	"\x04push\x18\x14 \x01(\bR\x04push\x12\x1d\n" +
+	"\n" +
+	"push_bytes\x18\x15 \x01(\x03R\tpushBytes\"\xe6\x01\n" +
 	"\x12ReadOutputsRequest\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x1e\n" +
 	"\n" +
@@ -7061,7 +7767,44 @@ const file_wire_proto_rawDesc = "" +
 	"\vSecretValue\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x14\n" +
-	"\x05value\x18\x03 \x01(\fR\x05value\"\xcd\x01\n" +
+	"\x05value\x18\x03 \x01(\fR\x05value\"\x88\x01\n" +
+	"\x11FindHolderRequest\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
+	"\asession\x18\x02 \x01(\x04R\asession\x12/\n" +
+	"\x05ended\x18\x03 \x01(\v2\x19.sheaf.wire.v1.ExecutionsR\x05ended\x12\x14\n" +
+	"\x05avoid\x18\x04 \x03(\tR\x05avoid\"s\n" +
+	"\x12FindHolderResponse\x12/\n" +
+	"\x05valid\x18\x01 \x01(\v2\x19.sheaf.wire.v1.ExecutionsR\x05valid\x12\x16\n" +
+	"\x06holder\x18\x02 \x01(\tR\x06holder\x12\x14\n" +
+	"\x05token\x18\x03 \x01(\fR\x05token\"u\n" +
+	"\x15FindCheckpointRequest\x12\x10\n" +
+	"\x03run\x18\x01 \x01(\tR\x03run\x12\x12\n" +
+	"\x04node\x18\x02 \x01(\tR\x04node\x12\x1c\n" +
+	"\tpartition\x18\x03 \x01(\rR\tpartition\x12\x18\n" +
+	"\aattempt\x18\x04 \x01(\rR\aattempt\"x\n" +
+	"\x16FindCheckpointResponse\x12\x18\n" +
+	"\aattempt\x18\x01 \x01(\rR\aattempt\x12\x16\n" +
+	"\x06holder\x18\x02 \x01(\tR\x06holder\x12\x16\n" +
+	"\x06digest\x18\x03 \x01(\fR\x06digest\x12\x14\n" +
+	"\x05token\x18\x04 \x01(\fR\x05token\"\xb6\x01\n" +
+	"\x10DrainSelfRequest\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x128\n" +
+	"\x04step\x18\x02 \x01(\x0e2$.sheaf.wire.v1.DrainSelfRequest.StepR\x04step\x12\x1f\n" +
+	"\vdeadline_ms\x18\x03 \x01(\x03R\n" +
+	"deadlineMs\"3\n" +
+	"\x04Step\x12\r\n" +
+	"\tSTEP_POLL\x10\x00\x12\x0e\n" +
+	"\n" +
+	"STEP_BEGIN\x10\x01\x12\f\n" +
+	"\bSTEP_END\x10\x02\"\x9f\x01\n" +
+	"\x11DrainSelfResponse\x12\x1a\n" +
+	"\bdraining\x18\x01 \x01(\bR\bdraining\x12\x1a\n" +
+	"\beligible\x18\x02 \x01(\bR\beligible\x12\x1e\n" +
+	"\n" +
+	"executions\x18\x03 \x01(\x04R\n" +
+	"executions\x12\x18\n" +
+	"\aoutputs\x18\x04 \x01(\x04R\aoutputs\x12\x18\n" +
+	"\atargets\x18\x05 \x01(\bR\atargets\"\xcd\x01\n" +
 	"\x0ePreviewRequest\x12\x19\n" +
 	"\bjob_json\x18\x01 \x01(\fR\ajobJson\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\rR\x05limit\x12\x1a\n" +
@@ -7219,7 +7962,15 @@ const file_wire_proto_rawDesc = "" +
 	"\fSpaceRequest\"\"\n" +
 	"\n" +
 	"SpaceReply\x12\x14\n" +
-	"\x05bytes\x18\x01 \x01(\x04R\x05bytes\"P\n" +
+	"\x05bytes\x18\x01 \x01(\x04R\x05bytes\"e\n" +
+	"\vPushRequest\x12\x10\n" +
+	"\x03run\x18\x01 \x01(\tR\x03run\x120\n" +
+	"\aresults\x18\x02 \x01(\v2\x16.sheaf.wire.v1.ResultsR\aresults\x12\x12\n" +
+	"\x04data\x18\x03 \x01(\fR\x04data\"m\n" +
+	"\tPushReply\x120\n" +
+	"\aanswers\x18\x01 \x01(\v2\x16.sheaf.wire.v1.AnswersR\aanswers\x12\x14\n" +
+	"\x05error\x18\x02 \x01(\tR\x05error\x12\x18\n" +
+	"\ainvalid\x18\x03 \x01(\bR\ainvalid\"P\n" +
 	"\x0eKeyringRequest\x12\x1c\n" +
 	"\toperation\x18\x01 \x01(\tR\toperation\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x0e\n" +
@@ -7301,7 +8052,7 @@ const file_wire_proto_rawDesc = "" +
 	"KIND_SPLIT\x10\x01\x12\x0e\n" +
 	"\n" +
 	"KIND_MERGE\x10\x02\x12\x0f\n" +
-	"\vKIND_REDUCE\x10\x03*\xa3\x01\n" +
+	"\vKIND_REDUCE\x10\x03*\xb5\x01\n" +
 	"\aVerdict\x12\x13\n" +
 	"\x0fVERDICT_UNKNOWN\x10\x00\x12\x15\n" +
 	"\x11VERDICT_COMMITTED\x10\x01\x12\x13\n" +
@@ -7309,7 +8060,8 @@ const file_wire_proto_rawDesc = "" +
 	"\x0eVERDICT_RESEND\x10\x03\x12\x16\n" +
 	"\x12VERDICT_SUPERSEDED\x10\x04\x12\x15\n" +
 	"\x11VERDICT_CANCELLED\x10\x05\x12\x14\n" +
-	"\x10VERDICT_RECORDED\x10\x062\xbe\x04\n" +
+	"\x10VERDICT_RECORDED\x10\x06\x12\x10\n" +
+	"\fVERDICT_PUSH\x10\a2\xc0\x06\n" +
 	"\aServers\x12K\n" +
 	"\bRegister\x12\x1e.sheaf.wire.v1.RegisterRequest\x1a\x1f.sheaf.wire.v1.RegisterResponse\x12C\n" +
 	"\aSession\x12\x19.sheaf.wire.v1.FromClient\x1a\x19.sheaf.wire.v1.FromServer(\x010\x01\x12X\n" +
@@ -7318,7 +8070,11 @@ const file_wire_proto_rawDesc = "" +
 	"\vReadOutputs\x12!.sheaf.wire.v1.ReadOutputsRequest\x1a\x16.sheaf.wire.v1.Outputs0\x01\x12Q\n" +
 	"\n" +
 	"SealResult\x12 .sheaf.wire.v1.SealResultRequest\x1a!.sheaf.wire.v1.SealResultResponse\x12T\n" +
-	"\vReadSecrets\x12!.sheaf.wire.v1.ReadSecretsRequest\x1a\".sheaf.wire.v1.ReadSecretsResponse2\xf2\x06\n" +
+	"\vReadSecrets\x12!.sheaf.wire.v1.ReadSecretsRequest\x1a\".sheaf.wire.v1.ReadSecretsResponse\x12Q\n" +
+	"\n" +
+	"FindHolder\x12 .sheaf.wire.v1.FindHolderRequest\x1a!.sheaf.wire.v1.FindHolderResponse\x12]\n" +
+	"\x0eFindCheckpoint\x12$.sheaf.wire.v1.FindCheckpointRequest\x1a%.sheaf.wire.v1.FindCheckpointResponse\x12N\n" +
+	"\tDrainSelf\x12\x1f.sheaf.wire.v1.DrainSelfRequest\x1a .sheaf.wire.v1.DrainSelfResponse2\xb2\a\n" +
 	"\x05Nodes\x12G\n" +
 	"\aPreview\x12\x1d.sheaf.wire.v1.PreviewRequest\x1a\x1b.sheaf.wire.v1.PreviewReply0\x01\x12C\n" +
 	"\aReadLog\x12\x1d.sheaf.wire.v1.ReadLogRequest\x1a\x17.sheaf.wire.v1.LogPiece0\x01\x12S\n" +
@@ -7331,7 +8087,8 @@ const file_wire_proto_rawDesc = "" +
 	"\n" +
 	"ReadResult\x12 .sheaf.wire.v1.ReadResultRequest\x1a\x1a.sheaf.wire.v1.ResultPiece0\x01\x12B\n" +
 	"\x06Survey\x12\x1c.sheaf.wire.v1.SurveyRequest\x1a\x1a.sheaf.wire.v1.SurveyReply\x12H\n" +
-	"\bCheckout\x12\x1e.sheaf.wire.v1.CheckoutRequest\x1a\x1a.sheaf.wire.v1.ResultPiece0\x01\x12B\n" +
+	"\bCheckout\x12\x1e.sheaf.wire.v1.CheckoutRequest\x1a\x1a.sheaf.wire.v1.ResultPiece0\x01\x12>\n" +
+	"\x04Push\x12\x1a.sheaf.wire.v1.PushRequest\x1a\x18.sheaf.wire.v1.PushReply(\x01\x12B\n" +
 	"\aPutPack\x12\x18.sheaf.wire.v1.PackPiece\x1a\x1b.sheaf.wire.v1.PutPackReply(\x01\x12?\n" +
 	"\x05Space\x12\x1b.sheaf.wire.v1.SpaceRequest\x1a\x19.sheaf.wire.v1.SpaceReply2R\n" +
 	"\x06Agents\x12H\n" +
@@ -7363,219 +8120,244 @@ func file_wire_proto_rawDescGZIP() []byte {
 	return file_wire_proto_rawDescData
 }
 
-var file_wire_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_wire_proto_msgTypes = make([]protoimpl.MessageInfo, 84)
+var file_wire_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
+var file_wire_proto_msgTypes = make([]protoimpl.MessageInfo, 93)
 var file_wire_proto_goTypes = []any{
-	(Kind)(0),                   // 0: sheaf.wire.v1.Kind
-	(Verdict)(0),                // 1: sheaf.wire.v1.Verdict
-	(*Executions)(nil),          // 2: sheaf.wire.v1.Executions
-	(*Results)(nil),             // 3: sheaf.wire.v1.Results
-	(*Text)(nil),                // 4: sheaf.wire.v1.Text
-	(*Answers)(nil),             // 5: sheaf.wire.v1.Answers
-	(*RegisterRequest)(nil),     // 6: sheaf.wire.v1.RegisterRequest
-	(*RegisterResponse)(nil),    // 7: sheaf.wire.v1.RegisterResponse
-	(*FromClient)(nil),          // 8: sheaf.wire.v1.FromClient
-	(*Lacking)(nil),             // 9: sheaf.wire.v1.Lacking
-	(*Fetched)(nil),             // 10: sheaf.wire.v1.Fetched
-	(*Crowded)(nil),             // 11: sheaf.wire.v1.Crowded
-	(*Kept)(nil),                // 12: sheaf.wire.v1.Kept
-	(*Deleted)(nil),             // 13: sheaf.wire.v1.Deleted
-	(*Hello)(nil),               // 14: sheaf.wire.v1.Hello
-	(*TakenBack)(nil),           // 15: sheaf.wire.v1.TakenBack
-	(*Pulse)(nil),               // 16: sheaf.wire.v1.Pulse
-	(*Outages)(nil),             // 17: sheaf.wire.v1.Outages
-	(*Outage)(nil),              // 18: sheaf.wire.v1.Outage
-	(*Pause)(nil),               // 19: sheaf.wire.v1.Pause
-	(*Held)(nil),                // 20: sheaf.wire.v1.Held
-	(*RunRate)(nil),             // 21: sheaf.wire.v1.RunRate
-	(*PrepareResult)(nil),       // 22: sheaf.wire.v1.PrepareResult
-	(*FromServer)(nil),          // 23: sheaf.wire.v1.FromServer
-	(*Expected)(nil),            // 24: sheaf.wire.v1.Expected
-	(*Fetch)(nil),               // 25: sheaf.wire.v1.Fetch
-	(*Welcome)(nil),             // 26: sheaf.wire.v1.Welcome
-	(*Lease)(nil),               // 27: sheaf.wire.v1.Lease
-	(*TakeBack)(nil),            // 28: sheaf.wire.v1.TakeBack
-	(*RunSpec)(nil),             // 29: sheaf.wire.v1.RunSpec
-	(*RunEnd)(nil),              // 30: sheaf.wire.v1.RunEnd
-	(*ManifestChunk)(nil),       // 31: sheaf.wire.v1.ManifestChunk
-	(*ManifestSeal)(nil),        // 32: sheaf.wire.v1.ManifestSeal
-	(*PutManifestRequest)(nil),  // 33: sheaf.wire.v1.PutManifestRequest
-	(*PutManifestResponse)(nil), // 34: sheaf.wire.v1.PutManifestResponse
-	(*ReadManifestRequest)(nil), // 35: sheaf.wire.v1.ReadManifestRequest
-	(*DataClaims)(nil),          // 36: sheaf.wire.v1.DataClaims
-	(*ReadOutputsRequest)(nil),  // 37: sheaf.wire.v1.ReadOutputsRequest
-	(*Outputs)(nil),             // 38: sheaf.wire.v1.Outputs
-	(*SealResultRequest)(nil),   // 39: sheaf.wire.v1.SealResultRequest
-	(*SealResultResponse)(nil),  // 40: sheaf.wire.v1.SealResultResponse
-	(*ReadSecretsRequest)(nil),  // 41: sheaf.wire.v1.ReadSecretsRequest
-	(*ReadSecretsResponse)(nil), // 42: sheaf.wire.v1.ReadSecretsResponse
-	(*SecretValue)(nil),         // 43: sheaf.wire.v1.SecretValue
-	(*PreviewRequest)(nil),      // 44: sheaf.wire.v1.PreviewRequest
-	(*PreviewReply)(nil),        // 45: sheaf.wire.v1.PreviewReply
-	(*PreviewTotal)(nil),        // 46: sheaf.wire.v1.PreviewTotal
-	(*CheckoutRequest)(nil),     // 47: sheaf.wire.v1.CheckoutRequest
-	(*SurveyRequest)(nil),       // 48: sheaf.wire.v1.SurveyRequest
-	(*SurveyReply)(nil),         // 49: sheaf.wire.v1.SurveyReply
-	(*ReadLogRequest)(nil),      // 50: sheaf.wire.v1.ReadLogRequest
-	(*LogPiece)(nil),            // 51: sheaf.wire.v1.LogPiece
-	(*ReadRecordsRequest)(nil),  // 52: sheaf.wire.v1.ReadRecordsRequest
-	(*ReadRecordsReply)(nil),    // 53: sheaf.wire.v1.ReadRecordsReply
-	(*ReadTriesRequest)(nil),    // 54: sheaf.wire.v1.ReadTriesRequest
-	(*ReadTriesReply)(nil),      // 55: sheaf.wire.v1.ReadTriesReply
-	(*Try)(nil),                 // 56: sheaf.wire.v1.Try
-	(*ReadFailedRequest)(nil),   // 57: sheaf.wire.v1.ReadFailedRequest
-	(*FailedOutput)(nil),        // 58: sheaf.wire.v1.FailedOutput
-	(*ReadGapsRequest)(nil),     // 59: sheaf.wire.v1.ReadGapsRequest
-	(*Gaps)(nil),                // 60: sheaf.wire.v1.Gaps
-	(*ReadFileRequest)(nil),     // 61: sheaf.wire.v1.ReadFileRequest
-	(*FilePiece)(nil),           // 62: sheaf.wire.v1.FilePiece
-	(*ReadResultRequest)(nil),   // 63: sheaf.wire.v1.ReadResultRequest
-	(*ResultPaths)(nil),         // 64: sheaf.wire.v1.ResultPaths
-	(*ResultPiece)(nil),         // 65: sheaf.wire.v1.ResultPiece
-	(*PackPiece)(nil),           // 66: sheaf.wire.v1.PackPiece
-	(*PutPackReply)(nil),        // 67: sheaf.wire.v1.PutPackReply
-	(*SpaceRequest)(nil),        // 68: sheaf.wire.v1.SpaceRequest
-	(*SpaceReply)(nil),          // 69: sheaf.wire.v1.SpaceReply
-	(*KeyringRequest)(nil),      // 70: sheaf.wire.v1.KeyringRequest
-	(*KeyringResponse)(nil),     // 71: sheaf.wire.v1.KeyringResponse
-	(*StatsRequest)(nil),        // 72: sheaf.wire.v1.StatsRequest
-	(*StatsResponse)(nil),       // 73: sheaf.wire.v1.StatsResponse
-	(*LeaveRequest)(nil),        // 74: sheaf.wire.v1.LeaveRequest
-	(*LeaveResponse)(nil),       // 75: sheaf.wire.v1.LeaveResponse
-	(*SharedPolicy)(nil),        // 76: sheaf.wire.v1.SharedPolicy
-	(*SharedNamespace)(nil),     // 77: sheaf.wire.v1.SharedNamespace
-	(*SharedToken)(nil),         // 78: sheaf.wire.v1.SharedToken
-	(*AccessChanges)(nil),       // 79: sheaf.wire.v1.AccessChanges
-	(*AccessFollower)(nil),      // 80: sheaf.wire.v1.AccessFollower
-	(*AccessUpdate)(nil),        // 81: sheaf.wire.v1.AccessUpdate
-	(*CopyManifestRequest)(nil), // 82: sheaf.wire.v1.CopyManifestRequest
-	(*ListInputsRequest)(nil),   // 83: sheaf.wire.v1.ListInputsRequest
-	(*RelayedRecords)(nil),      // 84: sheaf.wire.v1.RelayedRecords
-	(*RelayedFile)(nil),         // 85: sheaf.wire.v1.RelayedFile
+	(Kind)(0),                      // 0: sheaf.wire.v1.Kind
+	(Verdict)(0),                   // 1: sheaf.wire.v1.Verdict
+	(DrainSelfRequest_Step)(0),     // 2: sheaf.wire.v1.DrainSelfRequest.Step
+	(*Executions)(nil),             // 3: sheaf.wire.v1.Executions
+	(*Results)(nil),                // 4: sheaf.wire.v1.Results
+	(*Text)(nil),                   // 5: sheaf.wire.v1.Text
+	(*Answers)(nil),                // 6: sheaf.wire.v1.Answers
+	(*RegisterRequest)(nil),        // 7: sheaf.wire.v1.RegisterRequest
+	(*RegisterResponse)(nil),       // 8: sheaf.wire.v1.RegisterResponse
+	(*FromClient)(nil),             // 9: sheaf.wire.v1.FromClient
+	(*Lacking)(nil),                // 10: sheaf.wire.v1.Lacking
+	(*Fetched)(nil),                // 11: sheaf.wire.v1.Fetched
+	(*Crowded)(nil),                // 12: sheaf.wire.v1.Crowded
+	(*Kept)(nil),                   // 13: sheaf.wire.v1.Kept
+	(*Deleted)(nil),                // 14: sheaf.wire.v1.Deleted
+	(*Hello)(nil),                  // 15: sheaf.wire.v1.Hello
+	(*TakenBack)(nil),              // 16: sheaf.wire.v1.TakenBack
+	(*Pulse)(nil),                  // 17: sheaf.wire.v1.Pulse
+	(*Outages)(nil),                // 18: sheaf.wire.v1.Outages
+	(*Outage)(nil),                 // 19: sheaf.wire.v1.Outage
+	(*Pause)(nil),                  // 20: sheaf.wire.v1.Pause
+	(*Held)(nil),                   // 21: sheaf.wire.v1.Held
+	(*RunRate)(nil),                // 22: sheaf.wire.v1.RunRate
+	(*PrepareResult)(nil),          // 23: sheaf.wire.v1.PrepareResult
+	(*FromServer)(nil),             // 24: sheaf.wire.v1.FromServer
+	(*Evict)(nil),                  // 25: sheaf.wire.v1.Evict
+	(*Expected)(nil),               // 26: sheaf.wire.v1.Expected
+	(*Fetch)(nil),                  // 27: sheaf.wire.v1.Fetch
+	(*Welcome)(nil),                // 28: sheaf.wire.v1.Welcome
+	(*Lease)(nil),                  // 29: sheaf.wire.v1.Lease
+	(*TakeBack)(nil),               // 30: sheaf.wire.v1.TakeBack
+	(*RunSpec)(nil),                // 31: sheaf.wire.v1.RunSpec
+	(*RunEnd)(nil),                 // 32: sheaf.wire.v1.RunEnd
+	(*ManifestChunk)(nil),          // 33: sheaf.wire.v1.ManifestChunk
+	(*ManifestSeal)(nil),           // 34: sheaf.wire.v1.ManifestSeal
+	(*PutManifestRequest)(nil),     // 35: sheaf.wire.v1.PutManifestRequest
+	(*PutManifestResponse)(nil),    // 36: sheaf.wire.v1.PutManifestResponse
+	(*ReadManifestRequest)(nil),    // 37: sheaf.wire.v1.ReadManifestRequest
+	(*DataClaims)(nil),             // 38: sheaf.wire.v1.DataClaims
+	(*ReadOutputsRequest)(nil),     // 39: sheaf.wire.v1.ReadOutputsRequest
+	(*Outputs)(nil),                // 40: sheaf.wire.v1.Outputs
+	(*SealResultRequest)(nil),      // 41: sheaf.wire.v1.SealResultRequest
+	(*SealResultResponse)(nil),     // 42: sheaf.wire.v1.SealResultResponse
+	(*ReadSecretsRequest)(nil),     // 43: sheaf.wire.v1.ReadSecretsRequest
+	(*ReadSecretsResponse)(nil),    // 44: sheaf.wire.v1.ReadSecretsResponse
+	(*SecretValue)(nil),            // 45: sheaf.wire.v1.SecretValue
+	(*FindHolderRequest)(nil),      // 46: sheaf.wire.v1.FindHolderRequest
+	(*FindHolderResponse)(nil),     // 47: sheaf.wire.v1.FindHolderResponse
+	(*FindCheckpointRequest)(nil),  // 48: sheaf.wire.v1.FindCheckpointRequest
+	(*FindCheckpointResponse)(nil), // 49: sheaf.wire.v1.FindCheckpointResponse
+	(*DrainSelfRequest)(nil),       // 50: sheaf.wire.v1.DrainSelfRequest
+	(*DrainSelfResponse)(nil),      // 51: sheaf.wire.v1.DrainSelfResponse
+	(*PreviewRequest)(nil),         // 52: sheaf.wire.v1.PreviewRequest
+	(*PreviewReply)(nil),           // 53: sheaf.wire.v1.PreviewReply
+	(*PreviewTotal)(nil),           // 54: sheaf.wire.v1.PreviewTotal
+	(*CheckoutRequest)(nil),        // 55: sheaf.wire.v1.CheckoutRequest
+	(*SurveyRequest)(nil),          // 56: sheaf.wire.v1.SurveyRequest
+	(*SurveyReply)(nil),            // 57: sheaf.wire.v1.SurveyReply
+	(*ReadLogRequest)(nil),         // 58: sheaf.wire.v1.ReadLogRequest
+	(*LogPiece)(nil),               // 59: sheaf.wire.v1.LogPiece
+	(*ReadRecordsRequest)(nil),     // 60: sheaf.wire.v1.ReadRecordsRequest
+	(*ReadRecordsReply)(nil),       // 61: sheaf.wire.v1.ReadRecordsReply
+	(*ReadTriesRequest)(nil),       // 62: sheaf.wire.v1.ReadTriesRequest
+	(*ReadTriesReply)(nil),         // 63: sheaf.wire.v1.ReadTriesReply
+	(*Try)(nil),                    // 64: sheaf.wire.v1.Try
+	(*ReadFailedRequest)(nil),      // 65: sheaf.wire.v1.ReadFailedRequest
+	(*FailedOutput)(nil),           // 66: sheaf.wire.v1.FailedOutput
+	(*ReadGapsRequest)(nil),        // 67: sheaf.wire.v1.ReadGapsRequest
+	(*Gaps)(nil),                   // 68: sheaf.wire.v1.Gaps
+	(*ReadFileRequest)(nil),        // 69: sheaf.wire.v1.ReadFileRequest
+	(*FilePiece)(nil),              // 70: sheaf.wire.v1.FilePiece
+	(*ReadResultRequest)(nil),      // 71: sheaf.wire.v1.ReadResultRequest
+	(*ResultPaths)(nil),            // 72: sheaf.wire.v1.ResultPaths
+	(*ResultPiece)(nil),            // 73: sheaf.wire.v1.ResultPiece
+	(*PackPiece)(nil),              // 74: sheaf.wire.v1.PackPiece
+	(*PutPackReply)(nil),           // 75: sheaf.wire.v1.PutPackReply
+	(*SpaceRequest)(nil),           // 76: sheaf.wire.v1.SpaceRequest
+	(*SpaceReply)(nil),             // 77: sheaf.wire.v1.SpaceReply
+	(*PushRequest)(nil),            // 78: sheaf.wire.v1.PushRequest
+	(*PushReply)(nil),              // 79: sheaf.wire.v1.PushReply
+	(*KeyringRequest)(nil),         // 80: sheaf.wire.v1.KeyringRequest
+	(*KeyringResponse)(nil),        // 81: sheaf.wire.v1.KeyringResponse
+	(*StatsRequest)(nil),           // 82: sheaf.wire.v1.StatsRequest
+	(*StatsResponse)(nil),          // 83: sheaf.wire.v1.StatsResponse
+	(*LeaveRequest)(nil),           // 84: sheaf.wire.v1.LeaveRequest
+	(*LeaveResponse)(nil),          // 85: sheaf.wire.v1.LeaveResponse
+	(*SharedPolicy)(nil),           // 86: sheaf.wire.v1.SharedPolicy
+	(*SharedNamespace)(nil),        // 87: sheaf.wire.v1.SharedNamespace
+	(*SharedToken)(nil),            // 88: sheaf.wire.v1.SharedToken
+	(*AccessChanges)(nil),          // 89: sheaf.wire.v1.AccessChanges
+	(*AccessFollower)(nil),         // 90: sheaf.wire.v1.AccessFollower
+	(*AccessUpdate)(nil),           // 91: sheaf.wire.v1.AccessUpdate
+	(*CopyManifestRequest)(nil),    // 92: sheaf.wire.v1.CopyManifestRequest
+	(*ListInputsRequest)(nil),      // 93: sheaf.wire.v1.ListInputsRequest
+	(*RelayedRecords)(nil),         // 94: sheaf.wire.v1.RelayedRecords
+	(*RelayedFile)(nil),            // 95: sheaf.wire.v1.RelayedFile
 }
 var file_wire_proto_depIdxs = []int32{
 	0,  // 0: sheaf.wire.v1.Executions.kind:type_name -> sheaf.wire.v1.Kind
 	0,  // 1: sheaf.wire.v1.Results.kind:type_name -> sheaf.wire.v1.Kind
-	4,  // 2: sheaf.wire.v1.Results.text:type_name -> sheaf.wire.v1.Text
+	5,  // 2: sheaf.wire.v1.Results.text:type_name -> sheaf.wire.v1.Text
 	0,  // 3: sheaf.wire.v1.Answers.kind:type_name -> sheaf.wire.v1.Kind
-	14, // 4: sheaf.wire.v1.FromClient.hello:type_name -> sheaf.wire.v1.Hello
-	3,  // 5: sheaf.wire.v1.FromClient.results:type_name -> sheaf.wire.v1.Results
-	2,  // 6: sheaf.wire.v1.FromClient.running:type_name -> sheaf.wire.v1.Executions
-	15, // 7: sheaf.wire.v1.FromClient.taken_back:type_name -> sheaf.wire.v1.TakenBack
-	16, // 8: sheaf.wire.v1.FromClient.pulse:type_name -> sheaf.wire.v1.Pulse
-	22, // 9: sheaf.wire.v1.FromClient.prepared:type_name -> sheaf.wire.v1.PrepareResult
-	9,  // 10: sheaf.wire.v1.FromClient.lacking:type_name -> sheaf.wire.v1.Lacking
-	10, // 11: sheaf.wire.v1.FromClient.fetched:type_name -> sheaf.wire.v1.Fetched
-	13, // 12: sheaf.wire.v1.FromClient.deleted:type_name -> sheaf.wire.v1.Deleted
-	11, // 13: sheaf.wire.v1.FromClient.crowded:type_name -> sheaf.wire.v1.Crowded
-	2,  // 14: sheaf.wire.v1.Lacking.outputs:type_name -> sheaf.wire.v1.Executions
-	2,  // 15: sheaf.wire.v1.Fetched.kept:type_name -> sheaf.wire.v1.Executions
-	12, // 16: sheaf.wire.v1.Crowded.runs:type_name -> sheaf.wire.v1.Kept
-	2,  // 17: sheaf.wire.v1.Hello.queued:type_name -> sheaf.wire.v1.Executions
-	2,  // 18: sheaf.wire.v1.Hello.executing:type_name -> sheaf.wire.v1.Executions
-	2,  // 19: sheaf.wire.v1.Hello.finished:type_name -> sheaf.wire.v1.Executions
-	2,  // 20: sheaf.wire.v1.TakenBack.dropped:type_name -> sheaf.wire.v1.Executions
-	21, // 21: sheaf.wire.v1.Pulse.runs:type_name -> sheaf.wire.v1.RunRate
-	20, // 22: sheaf.wire.v1.Pulse.held:type_name -> sheaf.wire.v1.Held
-	19, // 23: sheaf.wire.v1.Pulse.pauses:type_name -> sheaf.wire.v1.Pause
-	17, // 24: sheaf.wire.v1.Pulse.outages:type_name -> sheaf.wire.v1.Outages
-	18, // 25: sheaf.wire.v1.Outages.list:type_name -> sheaf.wire.v1.Outage
-	2,  // 26: sheaf.wire.v1.Outage.outputs:type_name -> sheaf.wire.v1.Executions
+	15, // 4: sheaf.wire.v1.FromClient.hello:type_name -> sheaf.wire.v1.Hello
+	4,  // 5: sheaf.wire.v1.FromClient.results:type_name -> sheaf.wire.v1.Results
+	3,  // 6: sheaf.wire.v1.FromClient.running:type_name -> sheaf.wire.v1.Executions
+	16, // 7: sheaf.wire.v1.FromClient.taken_back:type_name -> sheaf.wire.v1.TakenBack
+	17, // 8: sheaf.wire.v1.FromClient.pulse:type_name -> sheaf.wire.v1.Pulse
+	23, // 9: sheaf.wire.v1.FromClient.prepared:type_name -> sheaf.wire.v1.PrepareResult
+	10, // 10: sheaf.wire.v1.FromClient.lacking:type_name -> sheaf.wire.v1.Lacking
+	11, // 11: sheaf.wire.v1.FromClient.fetched:type_name -> sheaf.wire.v1.Fetched
+	14, // 12: sheaf.wire.v1.FromClient.deleted:type_name -> sheaf.wire.v1.Deleted
+	12, // 13: sheaf.wire.v1.FromClient.crowded:type_name -> sheaf.wire.v1.Crowded
+	3,  // 14: sheaf.wire.v1.Lacking.outputs:type_name -> sheaf.wire.v1.Executions
+	3,  // 15: sheaf.wire.v1.Fetched.kept:type_name -> sheaf.wire.v1.Executions
+	13, // 16: sheaf.wire.v1.Crowded.runs:type_name -> sheaf.wire.v1.Kept
+	3,  // 17: sheaf.wire.v1.Hello.queued:type_name -> sheaf.wire.v1.Executions
+	3,  // 18: sheaf.wire.v1.Hello.executing:type_name -> sheaf.wire.v1.Executions
+	3,  // 19: sheaf.wire.v1.Hello.finished:type_name -> sheaf.wire.v1.Executions
+	3,  // 20: sheaf.wire.v1.TakenBack.dropped:type_name -> sheaf.wire.v1.Executions
+	22, // 21: sheaf.wire.v1.Pulse.runs:type_name -> sheaf.wire.v1.RunRate
+	21, // 22: sheaf.wire.v1.Pulse.held:type_name -> sheaf.wire.v1.Held
+	20, // 23: sheaf.wire.v1.Pulse.pauses:type_name -> sheaf.wire.v1.Pause
+	18, // 24: sheaf.wire.v1.Pulse.outages:type_name -> sheaf.wire.v1.Outages
+	19, // 25: sheaf.wire.v1.Outages.list:type_name -> sheaf.wire.v1.Outage
+	3,  // 26: sheaf.wire.v1.Outage.outputs:type_name -> sheaf.wire.v1.Executions
 	0,  // 27: sheaf.wire.v1.PrepareResult.kind:type_name -> sheaf.wire.v1.Kind
-	26, // 28: sheaf.wire.v1.FromServer.welcome:type_name -> sheaf.wire.v1.Welcome
-	29, // 29: sheaf.wire.v1.FromServer.run:type_name -> sheaf.wire.v1.RunSpec
-	2,  // 30: sheaf.wire.v1.FromServer.assign:type_name -> sheaf.wire.v1.Executions
-	2,  // 31: sheaf.wire.v1.FromServer.kill:type_name -> sheaf.wire.v1.Executions
-	28, // 32: sheaf.wire.v1.FromServer.take_back:type_name -> sheaf.wire.v1.TakeBack
-	5,  // 33: sheaf.wire.v1.FromServer.answers:type_name -> sheaf.wire.v1.Answers
-	27, // 34: sheaf.wire.v1.FromServer.lease:type_name -> sheaf.wire.v1.Lease
-	30, // 35: sheaf.wire.v1.FromServer.end:type_name -> sheaf.wire.v1.RunEnd
-	25, // 36: sheaf.wire.v1.FromServer.fetch:type_name -> sheaf.wire.v1.Fetch
-	24, // 37: sheaf.wire.v1.FromServer.expected:type_name -> sheaf.wire.v1.Expected
-	2,  // 38: sheaf.wire.v1.Expected.outputs:type_name -> sheaf.wire.v1.Executions
-	2,  // 39: sheaf.wire.v1.Fetch.outputs:type_name -> sheaf.wire.v1.Executions
-	2,  // 40: sheaf.wire.v1.Welcome.kill:type_name -> sheaf.wire.v1.Executions
-	2,  // 41: sheaf.wire.v1.Welcome.start:type_name -> sheaf.wire.v1.Executions
-	2,  // 42: sheaf.wire.v1.Welcome.report:type_name -> sheaf.wire.v1.Executions
-	31, // 43: sheaf.wire.v1.PutManifestRequest.chunk:type_name -> sheaf.wire.v1.ManifestChunk
-	32, // 44: sheaf.wire.v1.PutManifestRequest.seal:type_name -> sheaf.wire.v1.ManifestSeal
-	2,  // 45: sheaf.wire.v1.DataClaims.outputs:type_name -> sheaf.wire.v1.Executions
-	1,  // 46: sheaf.wire.v1.SealResultResponse.verdict:type_name -> sheaf.wire.v1.Verdict
-	43, // 47: sheaf.wire.v1.ReadSecretsResponse.secrets:type_name -> sheaf.wire.v1.SecretValue
-	46, // 48: sheaf.wire.v1.PreviewReply.total:type_name -> sheaf.wire.v1.PreviewTotal
-	56, // 49: sheaf.wire.v1.ReadTriesReply.tries:type_name -> sheaf.wire.v1.Try
-	64, // 50: sheaf.wire.v1.ReadResultRequest.paths:type_name -> sheaf.wire.v1.ResultPaths
-	76, // 51: sheaf.wire.v1.AccessChanges.put_policies:type_name -> sheaf.wire.v1.SharedPolicy
-	77, // 52: sheaf.wire.v1.AccessChanges.put_namespaces:type_name -> sheaf.wire.v1.SharedNamespace
-	78, // 53: sheaf.wire.v1.AccessChanges.put_tokens:type_name -> sheaf.wire.v1.SharedToken
-	79, // 54: sheaf.wire.v1.AccessUpdate.changes:type_name -> sheaf.wire.v1.AccessChanges
-	52, // 55: sheaf.wire.v1.RelayedRecords.request:type_name -> sheaf.wire.v1.ReadRecordsRequest
-	61, // 56: sheaf.wire.v1.RelayedFile.request:type_name -> sheaf.wire.v1.ReadFileRequest
-	6,  // 57: sheaf.wire.v1.Servers.Register:input_type -> sheaf.wire.v1.RegisterRequest
-	8,  // 58: sheaf.wire.v1.Servers.Session:input_type -> sheaf.wire.v1.FromClient
-	33, // 59: sheaf.wire.v1.Servers.PutManifest:input_type -> sheaf.wire.v1.PutManifestRequest
-	35, // 60: sheaf.wire.v1.Servers.ReadManifest:input_type -> sheaf.wire.v1.ReadManifestRequest
-	37, // 61: sheaf.wire.v1.Servers.ReadOutputs:input_type -> sheaf.wire.v1.ReadOutputsRequest
-	39, // 62: sheaf.wire.v1.Servers.SealResult:input_type -> sheaf.wire.v1.SealResultRequest
-	41, // 63: sheaf.wire.v1.Servers.ReadSecrets:input_type -> sheaf.wire.v1.ReadSecretsRequest
-	44, // 64: sheaf.wire.v1.Nodes.Preview:input_type -> sheaf.wire.v1.PreviewRequest
-	50, // 65: sheaf.wire.v1.Nodes.ReadLog:input_type -> sheaf.wire.v1.ReadLogRequest
-	52, // 66: sheaf.wire.v1.Nodes.ReadRecords:input_type -> sheaf.wire.v1.ReadRecordsRequest
-	54, // 67: sheaf.wire.v1.Nodes.ReadTries:input_type -> sheaf.wire.v1.ReadTriesRequest
-	59, // 68: sheaf.wire.v1.Nodes.ReadGaps:input_type -> sheaf.wire.v1.ReadGapsRequest
-	57, // 69: sheaf.wire.v1.Nodes.ReadFailed:input_type -> sheaf.wire.v1.ReadFailedRequest
-	61, // 70: sheaf.wire.v1.Nodes.ReadFile:input_type -> sheaf.wire.v1.ReadFileRequest
-	63, // 71: sheaf.wire.v1.Nodes.ReadResult:input_type -> sheaf.wire.v1.ReadResultRequest
-	48, // 72: sheaf.wire.v1.Nodes.Survey:input_type -> sheaf.wire.v1.SurveyRequest
-	47, // 73: sheaf.wire.v1.Nodes.Checkout:input_type -> sheaf.wire.v1.CheckoutRequest
-	66, // 74: sheaf.wire.v1.Nodes.PutPack:input_type -> sheaf.wire.v1.PackPiece
-	68, // 75: sheaf.wire.v1.Nodes.Space:input_type -> sheaf.wire.v1.SpaceRequest
-	70, // 76: sheaf.wire.v1.Agents.Keyring:input_type -> sheaf.wire.v1.KeyringRequest
-	72, // 77: sheaf.wire.v1.Peers.Stats:input_type -> sheaf.wire.v1.StatsRequest
-	74, // 78: sheaf.wire.v1.Peers.Leave:input_type -> sheaf.wire.v1.LeaveRequest
-	80, // 79: sheaf.wire.v1.Regions.FollowAccess:input_type -> sheaf.wire.v1.AccessFollower
-	6,  // 80: sheaf.wire.v1.Regions.Register:input_type -> sheaf.wire.v1.RegisterRequest
-	8,  // 81: sheaf.wire.v1.Regions.Session:input_type -> sheaf.wire.v1.FromClient
-	82, // 82: sheaf.wire.v1.Regions.CopyManifest:input_type -> sheaf.wire.v1.CopyManifestRequest
-	83, // 83: sheaf.wire.v1.Regions.ListInputs:input_type -> sheaf.wire.v1.ListInputsRequest
-	48, // 84: sheaf.wire.v1.Regions.SurveyInputs:input_type -> sheaf.wire.v1.SurveyRequest
-	84, // 85: sheaf.wire.v1.Relays.ReadRecords:input_type -> sheaf.wire.v1.RelayedRecords
-	85, // 86: sheaf.wire.v1.Relays.ReadFile:input_type -> sheaf.wire.v1.RelayedFile
-	7,  // 87: sheaf.wire.v1.Servers.Register:output_type -> sheaf.wire.v1.RegisterResponse
-	23, // 88: sheaf.wire.v1.Servers.Session:output_type -> sheaf.wire.v1.FromServer
-	34, // 89: sheaf.wire.v1.Servers.PutManifest:output_type -> sheaf.wire.v1.PutManifestResponse
-	31, // 90: sheaf.wire.v1.Servers.ReadManifest:output_type -> sheaf.wire.v1.ManifestChunk
-	38, // 91: sheaf.wire.v1.Servers.ReadOutputs:output_type -> sheaf.wire.v1.Outputs
-	40, // 92: sheaf.wire.v1.Servers.SealResult:output_type -> sheaf.wire.v1.SealResultResponse
-	42, // 93: sheaf.wire.v1.Servers.ReadSecrets:output_type -> sheaf.wire.v1.ReadSecretsResponse
-	45, // 94: sheaf.wire.v1.Nodes.Preview:output_type -> sheaf.wire.v1.PreviewReply
-	51, // 95: sheaf.wire.v1.Nodes.ReadLog:output_type -> sheaf.wire.v1.LogPiece
-	53, // 96: sheaf.wire.v1.Nodes.ReadRecords:output_type -> sheaf.wire.v1.ReadRecordsReply
-	55, // 97: sheaf.wire.v1.Nodes.ReadTries:output_type -> sheaf.wire.v1.ReadTriesReply
-	60, // 98: sheaf.wire.v1.Nodes.ReadGaps:output_type -> sheaf.wire.v1.Gaps
-	58, // 99: sheaf.wire.v1.Nodes.ReadFailed:output_type -> sheaf.wire.v1.FailedOutput
-	62, // 100: sheaf.wire.v1.Nodes.ReadFile:output_type -> sheaf.wire.v1.FilePiece
-	65, // 101: sheaf.wire.v1.Nodes.ReadResult:output_type -> sheaf.wire.v1.ResultPiece
-	49, // 102: sheaf.wire.v1.Nodes.Survey:output_type -> sheaf.wire.v1.SurveyReply
-	65, // 103: sheaf.wire.v1.Nodes.Checkout:output_type -> sheaf.wire.v1.ResultPiece
-	67, // 104: sheaf.wire.v1.Nodes.PutPack:output_type -> sheaf.wire.v1.PutPackReply
-	69, // 105: sheaf.wire.v1.Nodes.Space:output_type -> sheaf.wire.v1.SpaceReply
-	71, // 106: sheaf.wire.v1.Agents.Keyring:output_type -> sheaf.wire.v1.KeyringResponse
-	73, // 107: sheaf.wire.v1.Peers.Stats:output_type -> sheaf.wire.v1.StatsResponse
-	75, // 108: sheaf.wire.v1.Peers.Leave:output_type -> sheaf.wire.v1.LeaveResponse
-	81, // 109: sheaf.wire.v1.Regions.FollowAccess:output_type -> sheaf.wire.v1.AccessUpdate
-	7,  // 110: sheaf.wire.v1.Regions.Register:output_type -> sheaf.wire.v1.RegisterResponse
-	23, // 111: sheaf.wire.v1.Regions.Session:output_type -> sheaf.wire.v1.FromServer
-	33, // 112: sheaf.wire.v1.Regions.CopyManifest:output_type -> sheaf.wire.v1.PutManifestRequest
-	33, // 113: sheaf.wire.v1.Regions.ListInputs:output_type -> sheaf.wire.v1.PutManifestRequest
-	49, // 114: sheaf.wire.v1.Regions.SurveyInputs:output_type -> sheaf.wire.v1.SurveyReply
-	53, // 115: sheaf.wire.v1.Relays.ReadRecords:output_type -> sheaf.wire.v1.ReadRecordsReply
-	62, // 116: sheaf.wire.v1.Relays.ReadFile:output_type -> sheaf.wire.v1.FilePiece
-	87, // [87:117] is the sub-list for method output_type
-	57, // [57:87] is the sub-list for method input_type
-	57, // [57:57] is the sub-list for extension type_name
-	57, // [57:57] is the sub-list for extension extendee
-	0,  // [0:57] is the sub-list for field type_name
+	28, // 28: sheaf.wire.v1.FromServer.welcome:type_name -> sheaf.wire.v1.Welcome
+	31, // 29: sheaf.wire.v1.FromServer.run:type_name -> sheaf.wire.v1.RunSpec
+	3,  // 30: sheaf.wire.v1.FromServer.assign:type_name -> sheaf.wire.v1.Executions
+	3,  // 31: sheaf.wire.v1.FromServer.kill:type_name -> sheaf.wire.v1.Executions
+	30, // 32: sheaf.wire.v1.FromServer.take_back:type_name -> sheaf.wire.v1.TakeBack
+	6,  // 33: sheaf.wire.v1.FromServer.answers:type_name -> sheaf.wire.v1.Answers
+	29, // 34: sheaf.wire.v1.FromServer.lease:type_name -> sheaf.wire.v1.Lease
+	32, // 35: sheaf.wire.v1.FromServer.end:type_name -> sheaf.wire.v1.RunEnd
+	27, // 36: sheaf.wire.v1.FromServer.fetch:type_name -> sheaf.wire.v1.Fetch
+	26, // 37: sheaf.wire.v1.FromServer.expected:type_name -> sheaf.wire.v1.Expected
+	3,  // 38: sheaf.wire.v1.FromServer.discard:type_name -> sheaf.wire.v1.Executions
+	25, // 39: sheaf.wire.v1.FromServer.evict:type_name -> sheaf.wire.v1.Evict
+	3,  // 40: sheaf.wire.v1.Expected.outputs:type_name -> sheaf.wire.v1.Executions
+	3,  // 41: sheaf.wire.v1.Fetch.outputs:type_name -> sheaf.wire.v1.Executions
+	3,  // 42: sheaf.wire.v1.Welcome.kill:type_name -> sheaf.wire.v1.Executions
+	3,  // 43: sheaf.wire.v1.Welcome.start:type_name -> sheaf.wire.v1.Executions
+	3,  // 44: sheaf.wire.v1.Welcome.report:type_name -> sheaf.wire.v1.Executions
+	33, // 45: sheaf.wire.v1.PutManifestRequest.chunk:type_name -> sheaf.wire.v1.ManifestChunk
+	34, // 46: sheaf.wire.v1.PutManifestRequest.seal:type_name -> sheaf.wire.v1.ManifestSeal
+	3,  // 47: sheaf.wire.v1.DataClaims.outputs:type_name -> sheaf.wire.v1.Executions
+	1,  // 48: sheaf.wire.v1.SealResultResponse.verdict:type_name -> sheaf.wire.v1.Verdict
+	45, // 49: sheaf.wire.v1.ReadSecretsResponse.secrets:type_name -> sheaf.wire.v1.SecretValue
+	3,  // 50: sheaf.wire.v1.FindHolderRequest.ended:type_name -> sheaf.wire.v1.Executions
+	3,  // 51: sheaf.wire.v1.FindHolderResponse.valid:type_name -> sheaf.wire.v1.Executions
+	2,  // 52: sheaf.wire.v1.DrainSelfRequest.step:type_name -> sheaf.wire.v1.DrainSelfRequest.Step
+	54, // 53: sheaf.wire.v1.PreviewReply.total:type_name -> sheaf.wire.v1.PreviewTotal
+	64, // 54: sheaf.wire.v1.ReadTriesReply.tries:type_name -> sheaf.wire.v1.Try
+	72, // 55: sheaf.wire.v1.ReadResultRequest.paths:type_name -> sheaf.wire.v1.ResultPaths
+	4,  // 56: sheaf.wire.v1.PushRequest.results:type_name -> sheaf.wire.v1.Results
+	6,  // 57: sheaf.wire.v1.PushReply.answers:type_name -> sheaf.wire.v1.Answers
+	86, // 58: sheaf.wire.v1.AccessChanges.put_policies:type_name -> sheaf.wire.v1.SharedPolicy
+	87, // 59: sheaf.wire.v1.AccessChanges.put_namespaces:type_name -> sheaf.wire.v1.SharedNamespace
+	88, // 60: sheaf.wire.v1.AccessChanges.put_tokens:type_name -> sheaf.wire.v1.SharedToken
+	89, // 61: sheaf.wire.v1.AccessUpdate.changes:type_name -> sheaf.wire.v1.AccessChanges
+	60, // 62: sheaf.wire.v1.RelayedRecords.request:type_name -> sheaf.wire.v1.ReadRecordsRequest
+	69, // 63: sheaf.wire.v1.RelayedFile.request:type_name -> sheaf.wire.v1.ReadFileRequest
+	7,  // 64: sheaf.wire.v1.Servers.Register:input_type -> sheaf.wire.v1.RegisterRequest
+	9,  // 65: sheaf.wire.v1.Servers.Session:input_type -> sheaf.wire.v1.FromClient
+	35, // 66: sheaf.wire.v1.Servers.PutManifest:input_type -> sheaf.wire.v1.PutManifestRequest
+	37, // 67: sheaf.wire.v1.Servers.ReadManifest:input_type -> sheaf.wire.v1.ReadManifestRequest
+	39, // 68: sheaf.wire.v1.Servers.ReadOutputs:input_type -> sheaf.wire.v1.ReadOutputsRequest
+	41, // 69: sheaf.wire.v1.Servers.SealResult:input_type -> sheaf.wire.v1.SealResultRequest
+	43, // 70: sheaf.wire.v1.Servers.ReadSecrets:input_type -> sheaf.wire.v1.ReadSecretsRequest
+	46, // 71: sheaf.wire.v1.Servers.FindHolder:input_type -> sheaf.wire.v1.FindHolderRequest
+	48, // 72: sheaf.wire.v1.Servers.FindCheckpoint:input_type -> sheaf.wire.v1.FindCheckpointRequest
+	50, // 73: sheaf.wire.v1.Servers.DrainSelf:input_type -> sheaf.wire.v1.DrainSelfRequest
+	52, // 74: sheaf.wire.v1.Nodes.Preview:input_type -> sheaf.wire.v1.PreviewRequest
+	58, // 75: sheaf.wire.v1.Nodes.ReadLog:input_type -> sheaf.wire.v1.ReadLogRequest
+	60, // 76: sheaf.wire.v1.Nodes.ReadRecords:input_type -> sheaf.wire.v1.ReadRecordsRequest
+	62, // 77: sheaf.wire.v1.Nodes.ReadTries:input_type -> sheaf.wire.v1.ReadTriesRequest
+	67, // 78: sheaf.wire.v1.Nodes.ReadGaps:input_type -> sheaf.wire.v1.ReadGapsRequest
+	65, // 79: sheaf.wire.v1.Nodes.ReadFailed:input_type -> sheaf.wire.v1.ReadFailedRequest
+	69, // 80: sheaf.wire.v1.Nodes.ReadFile:input_type -> sheaf.wire.v1.ReadFileRequest
+	71, // 81: sheaf.wire.v1.Nodes.ReadResult:input_type -> sheaf.wire.v1.ReadResultRequest
+	56, // 82: sheaf.wire.v1.Nodes.Survey:input_type -> sheaf.wire.v1.SurveyRequest
+	55, // 83: sheaf.wire.v1.Nodes.Checkout:input_type -> sheaf.wire.v1.CheckoutRequest
+	78, // 84: sheaf.wire.v1.Nodes.Push:input_type -> sheaf.wire.v1.PushRequest
+	74, // 85: sheaf.wire.v1.Nodes.PutPack:input_type -> sheaf.wire.v1.PackPiece
+	76, // 86: sheaf.wire.v1.Nodes.Space:input_type -> sheaf.wire.v1.SpaceRequest
+	80, // 87: sheaf.wire.v1.Agents.Keyring:input_type -> sheaf.wire.v1.KeyringRequest
+	82, // 88: sheaf.wire.v1.Peers.Stats:input_type -> sheaf.wire.v1.StatsRequest
+	84, // 89: sheaf.wire.v1.Peers.Leave:input_type -> sheaf.wire.v1.LeaveRequest
+	90, // 90: sheaf.wire.v1.Regions.FollowAccess:input_type -> sheaf.wire.v1.AccessFollower
+	7,  // 91: sheaf.wire.v1.Regions.Register:input_type -> sheaf.wire.v1.RegisterRequest
+	9,  // 92: sheaf.wire.v1.Regions.Session:input_type -> sheaf.wire.v1.FromClient
+	92, // 93: sheaf.wire.v1.Regions.CopyManifest:input_type -> sheaf.wire.v1.CopyManifestRequest
+	93, // 94: sheaf.wire.v1.Regions.ListInputs:input_type -> sheaf.wire.v1.ListInputsRequest
+	56, // 95: sheaf.wire.v1.Regions.SurveyInputs:input_type -> sheaf.wire.v1.SurveyRequest
+	94, // 96: sheaf.wire.v1.Relays.ReadRecords:input_type -> sheaf.wire.v1.RelayedRecords
+	95, // 97: sheaf.wire.v1.Relays.ReadFile:input_type -> sheaf.wire.v1.RelayedFile
+	8,  // 98: sheaf.wire.v1.Servers.Register:output_type -> sheaf.wire.v1.RegisterResponse
+	24, // 99: sheaf.wire.v1.Servers.Session:output_type -> sheaf.wire.v1.FromServer
+	36, // 100: sheaf.wire.v1.Servers.PutManifest:output_type -> sheaf.wire.v1.PutManifestResponse
+	33, // 101: sheaf.wire.v1.Servers.ReadManifest:output_type -> sheaf.wire.v1.ManifestChunk
+	40, // 102: sheaf.wire.v1.Servers.ReadOutputs:output_type -> sheaf.wire.v1.Outputs
+	42, // 103: sheaf.wire.v1.Servers.SealResult:output_type -> sheaf.wire.v1.SealResultResponse
+	44, // 104: sheaf.wire.v1.Servers.ReadSecrets:output_type -> sheaf.wire.v1.ReadSecretsResponse
+	47, // 105: sheaf.wire.v1.Servers.FindHolder:output_type -> sheaf.wire.v1.FindHolderResponse
+	49, // 106: sheaf.wire.v1.Servers.FindCheckpoint:output_type -> sheaf.wire.v1.FindCheckpointResponse
+	51, // 107: sheaf.wire.v1.Servers.DrainSelf:output_type -> sheaf.wire.v1.DrainSelfResponse
+	53, // 108: sheaf.wire.v1.Nodes.Preview:output_type -> sheaf.wire.v1.PreviewReply
+	59, // 109: sheaf.wire.v1.Nodes.ReadLog:output_type -> sheaf.wire.v1.LogPiece
+	61, // 110: sheaf.wire.v1.Nodes.ReadRecords:output_type -> sheaf.wire.v1.ReadRecordsReply
+	63, // 111: sheaf.wire.v1.Nodes.ReadTries:output_type -> sheaf.wire.v1.ReadTriesReply
+	68, // 112: sheaf.wire.v1.Nodes.ReadGaps:output_type -> sheaf.wire.v1.Gaps
+	66, // 113: sheaf.wire.v1.Nodes.ReadFailed:output_type -> sheaf.wire.v1.FailedOutput
+	70, // 114: sheaf.wire.v1.Nodes.ReadFile:output_type -> sheaf.wire.v1.FilePiece
+	73, // 115: sheaf.wire.v1.Nodes.ReadResult:output_type -> sheaf.wire.v1.ResultPiece
+	57, // 116: sheaf.wire.v1.Nodes.Survey:output_type -> sheaf.wire.v1.SurveyReply
+	73, // 117: sheaf.wire.v1.Nodes.Checkout:output_type -> sheaf.wire.v1.ResultPiece
+	79, // 118: sheaf.wire.v1.Nodes.Push:output_type -> sheaf.wire.v1.PushReply
+	75, // 119: sheaf.wire.v1.Nodes.PutPack:output_type -> sheaf.wire.v1.PutPackReply
+	77, // 120: sheaf.wire.v1.Nodes.Space:output_type -> sheaf.wire.v1.SpaceReply
+	81, // 121: sheaf.wire.v1.Agents.Keyring:output_type -> sheaf.wire.v1.KeyringResponse
+	83, // 122: sheaf.wire.v1.Peers.Stats:output_type -> sheaf.wire.v1.StatsResponse
+	85, // 123: sheaf.wire.v1.Peers.Leave:output_type -> sheaf.wire.v1.LeaveResponse
+	91, // 124: sheaf.wire.v1.Regions.FollowAccess:output_type -> sheaf.wire.v1.AccessUpdate
+	8,  // 125: sheaf.wire.v1.Regions.Register:output_type -> sheaf.wire.v1.RegisterResponse
+	24, // 126: sheaf.wire.v1.Regions.Session:output_type -> sheaf.wire.v1.FromServer
+	35, // 127: sheaf.wire.v1.Regions.CopyManifest:output_type -> sheaf.wire.v1.PutManifestRequest
+	35, // 128: sheaf.wire.v1.Regions.ListInputs:output_type -> sheaf.wire.v1.PutManifestRequest
+	57, // 129: sheaf.wire.v1.Regions.SurveyInputs:output_type -> sheaf.wire.v1.SurveyReply
+	61, // 130: sheaf.wire.v1.Relays.ReadRecords:output_type -> sheaf.wire.v1.ReadRecordsReply
+	70, // 131: sheaf.wire.v1.Relays.ReadFile:output_type -> sheaf.wire.v1.FilePiece
+	98, // [98:132] is the sub-list for method output_type
+	64, // [64:98] is the sub-list for method input_type
+	64, // [64:64] is the sub-list for extension type_name
+	64, // [64:64] is the sub-list for extension extendee
+	0,  // [0:64] is the sub-list for field type_name
 }
 
 func init() { file_wire_proto_init() }
@@ -7606,12 +8388,14 @@ func file_wire_proto_init() {
 		(*FromServer_End)(nil),
 		(*FromServer_Fetch)(nil),
 		(*FromServer_Expected)(nil),
+		(*FromServer_Discard)(nil),
+		(*FromServer_Evict)(nil),
 	}
-	file_wire_proto_msgTypes[31].OneofWrappers = []any{
+	file_wire_proto_msgTypes[32].OneofWrappers = []any{
 		(*PutManifestRequest_Chunk)(nil),
 		(*PutManifestRequest_Seal)(nil),
 	}
-	file_wire_proto_msgTypes[43].OneofWrappers = []any{
+	file_wire_proto_msgTypes[50].OneofWrappers = []any{
 		(*PreviewReply_PartitionJson)(nil),
 		(*PreviewReply_Total)(nil),
 		(*PreviewReply_Chunk)(nil),
@@ -7622,8 +8406,8 @@ func file_wire_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_wire_proto_rawDesc), len(file_wire_proto_rawDesc)),
-			NumEnums:      2,
-			NumMessages:   84,
+			NumEnums:      3,
+			NumMessages:   93,
 			NumExtensions: 0,
 			NumServices:   6,
 		},

@@ -22,13 +22,16 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Servers_Register_FullMethodName     = "/sheaf.wire.v1.Servers/Register"
-	Servers_Session_FullMethodName      = "/sheaf.wire.v1.Servers/Session"
-	Servers_PutManifest_FullMethodName  = "/sheaf.wire.v1.Servers/PutManifest"
-	Servers_ReadManifest_FullMethodName = "/sheaf.wire.v1.Servers/ReadManifest"
-	Servers_ReadOutputs_FullMethodName  = "/sheaf.wire.v1.Servers/ReadOutputs"
-	Servers_SealResult_FullMethodName   = "/sheaf.wire.v1.Servers/SealResult"
-	Servers_ReadSecrets_FullMethodName  = "/sheaf.wire.v1.Servers/ReadSecrets"
+	Servers_Register_FullMethodName       = "/sheaf.wire.v1.Servers/Register"
+	Servers_Session_FullMethodName        = "/sheaf.wire.v1.Servers/Session"
+	Servers_PutManifest_FullMethodName    = "/sheaf.wire.v1.Servers/PutManifest"
+	Servers_ReadManifest_FullMethodName   = "/sheaf.wire.v1.Servers/ReadManifest"
+	Servers_ReadOutputs_FullMethodName    = "/sheaf.wire.v1.Servers/ReadOutputs"
+	Servers_SealResult_FullMethodName     = "/sheaf.wire.v1.Servers/SealResult"
+	Servers_ReadSecrets_FullMethodName    = "/sheaf.wire.v1.Servers/ReadSecrets"
+	Servers_FindHolder_FullMethodName     = "/sheaf.wire.v1.Servers/FindHolder"
+	Servers_FindCheckpoint_FullMethodName = "/sheaf.wire.v1.Servers/FindCheckpoint"
+	Servers_DrainSelf_FullMethodName      = "/sheaf.wire.v1.Servers/DrainSelf"
 )
 
 // ServersClient is the client API for Servers service.
@@ -45,6 +48,9 @@ type ServersClient interface {
 	ReadOutputs(ctx context.Context, in *ReadOutputsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[Outputs], error)
 	SealResult(ctx context.Context, in *SealResultRequest, opts ...grpc.CallOption) (*SealResultResponse, error)
 	ReadSecrets(ctx context.Context, in *ReadSecretsRequest, opts ...grpc.CallOption) (*ReadSecretsResponse, error)
+	FindHolder(ctx context.Context, in *FindHolderRequest, opts ...grpc.CallOption) (*FindHolderResponse, error)
+	FindCheckpoint(ctx context.Context, in *FindCheckpointRequest, opts ...grpc.CallOption) (*FindCheckpointResponse, error)
+	DrainSelf(ctx context.Context, in *DrainSelfRequest, opts ...grpc.CallOption) (*DrainSelfResponse, error)
 }
 
 type serversClient struct {
@@ -149,6 +155,36 @@ func (c *serversClient) ReadSecrets(ctx context.Context, in *ReadSecretsRequest,
 	return out, nil
 }
 
+func (c *serversClient) FindHolder(ctx context.Context, in *FindHolderRequest, opts ...grpc.CallOption) (*FindHolderResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(FindHolderResponse)
+	err := c.cc.Invoke(ctx, Servers_FindHolder_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *serversClient) FindCheckpoint(ctx context.Context, in *FindCheckpointRequest, opts ...grpc.CallOption) (*FindCheckpointResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(FindCheckpointResponse)
+	err := c.cc.Invoke(ctx, Servers_FindCheckpoint_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *serversClient) DrainSelf(ctx context.Context, in *DrainSelfRequest, opts ...grpc.CallOption) (*DrainSelfResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DrainSelfResponse)
+	err := c.cc.Invoke(ctx, Servers_DrainSelf_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // ServersServer is the server API for Servers service.
 // All implementations must embed UnimplementedServersServer
 // for forward compatibility.
@@ -163,6 +199,9 @@ type ServersServer interface {
 	ReadOutputs(*ReadOutputsRequest, grpc.ServerStreamingServer[Outputs]) error
 	SealResult(context.Context, *SealResultRequest) (*SealResultResponse, error)
 	ReadSecrets(context.Context, *ReadSecretsRequest) (*ReadSecretsResponse, error)
+	FindHolder(context.Context, *FindHolderRequest) (*FindHolderResponse, error)
+	FindCheckpoint(context.Context, *FindCheckpointRequest) (*FindCheckpointResponse, error)
+	DrainSelf(context.Context, *DrainSelfRequest) (*DrainSelfResponse, error)
 	mustEmbedUnimplementedServersServer()
 }
 
@@ -193,6 +232,15 @@ func (UnimplementedServersServer) SealResult(context.Context, *SealResultRequest
 }
 func (UnimplementedServersServer) ReadSecrets(context.Context, *ReadSecretsRequest) (*ReadSecretsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReadSecrets not implemented")
+}
+func (UnimplementedServersServer) FindHolder(context.Context, *FindHolderRequest) (*FindHolderResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method FindHolder not implemented")
+}
+func (UnimplementedServersServer) FindCheckpoint(context.Context, *FindCheckpointRequest) (*FindCheckpointResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method FindCheckpoint not implemented")
+}
+func (UnimplementedServersServer) DrainSelf(context.Context, *DrainSelfRequest) (*DrainSelfResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method DrainSelf not implemented")
 }
 func (UnimplementedServersServer) mustEmbedUnimplementedServersServer() {}
 func (UnimplementedServersServer) testEmbeddedByValue()                 {}
@@ -305,6 +353,60 @@ func _Servers_ReadSecrets_Handler(srv interface{}, ctx context.Context, dec func
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Servers_FindHolder_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(FindHolderRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ServersServer).FindHolder(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Servers_FindHolder_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ServersServer).FindHolder(ctx, req.(*FindHolderRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Servers_FindCheckpoint_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(FindCheckpointRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ServersServer).FindCheckpoint(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Servers_FindCheckpoint_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ServersServer).FindCheckpoint(ctx, req.(*FindCheckpointRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Servers_DrainSelf_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DrainSelfRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ServersServer).DrainSelf(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Servers_DrainSelf_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ServersServer).DrainSelf(ctx, req.(*DrainSelfRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Servers_ServiceDesc is the grpc.ServiceDesc for Servers service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -323,6 +425,18 @@ var Servers_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ReadSecrets",
 			Handler:    _Servers_ReadSecrets_Handler,
+		},
+		{
+			MethodName: "FindHolder",
+			Handler:    _Servers_FindHolder_Handler,
+		},
+		{
+			MethodName: "FindCheckpoint",
+			Handler:    _Servers_FindCheckpoint_Handler,
+		},
+		{
+			MethodName: "DrainSelf",
+			Handler:    _Servers_DrainSelf_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{
@@ -363,6 +477,7 @@ const (
 	Nodes_ReadResult_FullMethodName  = "/sheaf.wire.v1.Nodes/ReadResult"
 	Nodes_Survey_FullMethodName      = "/sheaf.wire.v1.Nodes/Survey"
 	Nodes_Checkout_FullMethodName    = "/sheaf.wire.v1.Nodes/Checkout"
+	Nodes_Push_FullMethodName        = "/sheaf.wire.v1.Nodes/Push"
 	Nodes_PutPack_FullMethodName     = "/sheaf.wire.v1.Nodes/PutPack"
 	Nodes_Space_FullMethodName       = "/sheaf.wire.v1.Nodes/Space"
 )
@@ -383,6 +498,7 @@ type NodesClient interface {
 	ReadResult(ctx context.Context, in *ReadResultRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ResultPiece], error)
 	Survey(ctx context.Context, in *SurveyRequest, opts ...grpc.CallOption) (*SurveyReply, error)
 	Checkout(ctx context.Context, in *CheckoutRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ResultPiece], error)
+	Push(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[PushRequest, PushReply], error)
 	PutPack(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[PackPiece, PutPackReply], error)
 	Space(ctx context.Context, in *SpaceRequest, opts ...grpc.CallOption) (*SpaceReply, error)
 }
@@ -567,9 +683,22 @@ func (c *nodesClient) Checkout(ctx context.Context, in *CheckoutRequest, opts ..
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Nodes_CheckoutClient = grpc.ServerStreamingClient[ResultPiece]
 
+func (c *nodesClient) Push(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[PushRequest, PushReply], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Nodes_ServiceDesc.Streams[8], Nodes_Push_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[PushRequest, PushReply]{ClientStream: stream}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Nodes_PushClient = grpc.ClientStreamingClient[PushRequest, PushReply]
+
 func (c *nodesClient) PutPack(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[PackPiece, PutPackReply], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Nodes_ServiceDesc.Streams[8], Nodes_PutPack_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Nodes_ServiceDesc.Streams[9], Nodes_PutPack_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -606,6 +735,7 @@ type NodesServer interface {
 	ReadResult(*ReadResultRequest, grpc.ServerStreamingServer[ResultPiece]) error
 	Survey(context.Context, *SurveyRequest) (*SurveyReply, error)
 	Checkout(*CheckoutRequest, grpc.ServerStreamingServer[ResultPiece]) error
+	Push(grpc.ClientStreamingServer[PushRequest, PushReply]) error
 	PutPack(grpc.ClientStreamingServer[PackPiece, PutPackReply]) error
 	Space(context.Context, *SpaceRequest) (*SpaceReply, error)
 	mustEmbedUnimplementedNodesServer()
@@ -647,6 +777,9 @@ func (UnimplementedNodesServer) Survey(context.Context, *SurveyRequest) (*Survey
 }
 func (UnimplementedNodesServer) Checkout(*CheckoutRequest, grpc.ServerStreamingServer[ResultPiece]) error {
 	return status.Error(codes.Unimplemented, "method Checkout not implemented")
+}
+func (UnimplementedNodesServer) Push(grpc.ClientStreamingServer[PushRequest, PushReply]) error {
+	return status.Error(codes.Unimplemented, "method Push not implemented")
 }
 func (UnimplementedNodesServer) PutPack(grpc.ClientStreamingServer[PackPiece, PutPackReply]) error {
 	return status.Error(codes.Unimplemented, "method PutPack not implemented")
@@ -799,6 +932,13 @@ func _Nodes_Checkout_Handler(srv interface{}, stream grpc.ServerStream) error {
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Nodes_CheckoutServer = grpc.ServerStreamingServer[ResultPiece]
 
+func _Nodes_Push_Handler(srv interface{}, stream grpc.ServerStream) error {
+	return srv.(NodesServer).Push(&grpc.GenericServerStream[PushRequest, PushReply]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Nodes_PushServer = grpc.ClientStreamingServer[PushRequest, PushReply]
+
 func _Nodes_PutPack_Handler(srv interface{}, stream grpc.ServerStream) error {
 	return srv.(NodesServer).PutPack(&grpc.GenericServerStream[PackPiece, PutPackReply]{ServerStream: stream})
 }
@@ -884,6 +1024,11 @@ var Nodes_ServiceDesc = grpc.ServiceDesc{
 			StreamName:    "Checkout",
 			Handler:       _Nodes_Checkout_Handler,
 			ServerStreams: true,
+		},
+		{
+			StreamName:    "Push",
+			Handler:       _Nodes_Push_Handler,
+			ClientStreams: true,
 		},
 		{
 			StreamName:    "PutPack",

@@ -203,14 +203,14 @@ func (c *Core) Retracted(node sheaf.NodeID, t *wire.TakenBack) []*fsm.Release {
 }
 
 // Answered records that the client has received the verdicts on its results. These executions are no longer at the
-// node, except for results that it must send again.
+// node, except for results that it must send or push again.
 func (c *Core) Answered(node sheaf.NodeID, a *wire.Answers) {
 	b := c.nodes[node]
 	if b == nil {
 		return
 	}
 	for i, v := range a.Verdict {
-		if v != byte(wire.Verdict_VERDICT_RESEND) && v != byte(wire.Verdict_VERDICT_UNKNOWN) {
+		if v != byte(wire.Verdict_VERDICT_RESEND) && v != byte(wire.Verdict_VERDICT_PUSH) && v != byte(wire.Verdict_VERDICT_UNKNOWN) {
 			b.removeSent(a.Run, item{a.Kind, a.Partition[i], a.Attempt[i]})
 		}
 	}

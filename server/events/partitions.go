@@ -118,7 +118,7 @@ func (d *deriver) results(x *wire.Results, a *wire.Answers) {
 	}
 	for _, o := range outcomes {
 		event := runEvent(r, sheaf.TopicPartition, o.eventType)
-		event.Node = sheaf.NodeID(x.Node)
+		event.Node = sheaf.NodeID(x.RanOn())
 		var all sheaf.Ranges
 		for i, v := range a.Verdict {
 			if wire.Verdict(v) != o.verdict || o.outcome != 0 && sheaf.Outcome(x.Outcome[i]) != o.outcome {

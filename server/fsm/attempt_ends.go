@@ -21,7 +21,10 @@ type attemptEnd interface{ isAttemptEnd() }
 type endFree struct{}
 
 // endLoss ends an attempt and counts a loss.
-type endLoss struct{ reason string }
+type endLoss struct {
+	reason  string
+	stopped bool // in order, by its client
+}
 
 // endFailure ends an attempt through the fault of its program or its client.
 type endFailure struct {
@@ -53,7 +56,11 @@ func (s *step) endAttempt(r *state.RunTxn, i int, attempt uint32, n *state.Node,
 	switch ending := ending.(type) {
 	case endFree:
 	case endLoss:
-		row.Losses++
+		if !ending.interrupts(n) {
+			row.Losses++
+		} else if s.countInterruption(r, i) {
+			row.Losses = MaxLosses
+		}
 	case *endFailure:
 		policy = exitAction(r.Job, ending)
 		row.Failures++
@@ -192,8 +199,12 @@ func (s *step) endExec(r *state.RunTxn, k wire.Kind, ending attemptEnd) {
 		e.Drop()
 	case endLoss:
 		e.Drop()
-		e.Losses++
-		if e.Losses >= MaxLosses {
+		if ending.interrupts(s.NodeByNumber(e.Node)) {
+			e.Interruptions++
+		} else {
+			e.Losses++
+		}
+		if e.Losses >= MaxLosses || e.Interruptions >= MaxInterruptions {
 			s.failExec(r, k, name+" was "+s.lostTooOften(ending.reason))
 		}
 	case *endFailure:

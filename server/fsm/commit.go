@@ -9,27 +9,6 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// CheckResults reports why results are malformed. The state machine answers malformed results without a verdict, so
-// check them before they go into the log.
-func CheckResults(x *wire.Results) error {
-	n := len(x.Partition)
-	if len(x.Attempt) != n || len(x.Outcome) != n || len(x.Failure) != n || len(x.ExitCode) != n ||
-		len(x.StartedMs) != n || len(x.DurationMs) != n || len(x.CpuMs) != n || len(x.PeakMemoryKib) != n || len(x.Digest) != 32*n {
-		return sheaf.Invalid.Errorf("results of run %s: the columns differ in length", x.Run)
-	}
-	for i, o := range x.Outcome {
-		if o < byte(sheaf.OutcomeSucceeded) || o > byte(sheaf.OutcomeLost) {
-			return sheaf.Invalid.Errorf("results of run %s: partition %d has outcome %d", x.Run, x.Partition[i], o)
-		}
-	}
-	for _, t := range x.Text {
-		if int(t.Item) >= n {
-			return sheaf.Invalid.Errorf("results of run %s: a text belongs to item %d of %d", x.Run, t.Item, n)
-		}
-	}
-	return nil
-}
-
 // commitPartitions answers every result of every client, in order.
 func (s *step) commitPartitions(c *CommitPartitions) error {
 	s.reply.Answers = make([]*wire.Answers, len(c.Results))
@@ -43,21 +22,22 @@ func (s *step) commitPartitions(c *CommitPartitions) error {
 type batch struct {
 	*wire.Results
 	r              *state.RunTxn
-	node           *state.Node    // nil if unknown
-	currentSession bool           // the session is the node's current one
+	node           *state.Node    // that ran them; nil if unknown
+	holder         *state.Node    // that reports them and stores their outputs; the same unless they were pushed
+	currentSession bool           // the session is the holder's current one
 	messages       map[int]string // messages, by item; only looked up, never ranged over
 	stderrs        map[int]string // stderr
 }
 
 func (s *step) commit(x *wire.Results) *wire.Answers {
-	a := &wire.Answers{Run: x.Run, Generation: x.Generation, Kind: x.Kind, Index: s.Index()}
-	if CheckResults(x) != nil {
+	a := &wire.Answers{Run: x.Run, Generation: x.Generation, Kind: x.Kind, Index: s.Index(), Executor: x.Executor}
+	if x.Check() != nil {
 		return a
 	}
 	a.Partition, a.Attempt = x.Partition, x.Attempt
 	a.Verdict = make([]byte, len(x.Partition))
-	b := &batch{Results: x, r: s.Run(sheaf.RunID(x.Run)), node: s.Node(sheaf.NodeID(x.Node))}
-	b.currentSession = b.node != nil && b.node.Session == x.Session
+	b := &batch{Results: x, r: s.Run(sheaf.RunID(x.Run))}
+	s.resolveNodes(b)
 	for _, t := range x.Text {
 		if b.messages == nil {
 			b.messages, b.stderrs = map[int]string{}, map[int]string{}
@@ -76,6 +56,9 @@ func (s *step) commit(x *wire.Results) *wire.Answers {
 			v = s.commitExec(b, x.Kind, i)
 		}
 		a.Verdict[i] = byte(v)
+		if x.Kind == wire.Kind_KIND_PARTITION && s.holdsCheckpoint(b, i) {
+			a.Saved = append(a.Saved, uint32(i))
+		}
 	}
 	if b.r != nil {
 		s.advance(b.r)
@@ -93,7 +76,7 @@ func (s *step) commitOne(b *batch, i int) wire.Verdict {
 	t := r.Table()
 	row := t.Row(p)
 	if row.State == sheaf.PartitionSucceeded && row.Attempt == attempt {
-		return wire.Verdict_VERDICT_ALREADY
+		return b.committedVerdict(row.Node)
 	}
 	if r.Stopping() {
 		return invalidVerdict(r)
@@ -113,8 +96,15 @@ func (s *step) commitOne(b *batch, i int) wire.Verdict {
 	if !b.currentSession {
 		return wire.Verdict_VERDICT_RESEND
 	}
+	if b.needsPush(i) {
+		return wire.Verdict_VERDICT_PUSH
+	}
 	if outcome == sheaf.OutcomeLost {
-		s.endAttempt(r, p, attempt, b.node, s.lostOnClient(b.messages[i]))
+		var ending attemptEnd = s.clientLoss(b, i)
+		if s.saveCheckpoint(b, i) {
+			ending = endFree{}
+		}
+		s.endAttempt(r, p, attempt, b.node, ending)
 		return wire.Verdict_VERDICT_RECORDED
 	}
 	if outcome == sheaf.OutcomeFailed {
@@ -125,7 +115,9 @@ func (s *step) commitOne(b *batch, i int) wire.Verdict {
 			return wire.Verdict_VERDICT_RECORDED
 		}
 		if exitAction(r.Job, f) != sheaf.ActionIgnore {
+			s.saveCheckpoint(b, i)
 			s.endAttempt(r, p, attempt, b.node, f)
+			keepLogsAtHolder(b, p)
 			return wire.Verdict_VERDICT_RECORDED
 		}
 	}
@@ -137,10 +129,11 @@ func (s *step) commitOne(b *batch, i int) wire.Verdict {
 			s.DeleteBackup(r, other)
 		}
 	}
-	row.State, row.Attempt, row.Node, row.Failure = sheaf.PartitionSucceeded, attempt, b.node.Number, sheaf.FailNone
+	s.dropCarryover(r, p)
+	row.State, row.Attempt, row.Node, row.Failure = sheaf.PartitionSucceeded, attempt, b.holder.Number, sheaf.FailNone
 	row.ExitCode, row.StartedMs, row.DurationMs = b.ExitCode[i], b.StartedMs[i], b.DurationMs[i]
 	row.CPUMs, row.PeakKiB = b.CpuMs[i], b.PeakMemoryKib[i]
-	row.Output = table.Digest(b.Digest[32*i : 32*i+32])
+	row.Output = b.digest(i)
 	t.Set(p, row)
 	return wire.Verdict_VERDICT_COMMITTED
 }
@@ -176,7 +169,7 @@ func (s *step) commitExec(b *batch, kind wire.Kind, i int) wire.Verdict {
 	outcome := sheaf.Outcome(b.Outcome[i])
 	switch {
 	case e.Done && e.Attempt == attempt:
-		return wire.Verdict_VERDICT_ALREADY
+		return b.committedVerdict(e.Node)
 	case r.Status == sheaf.RunCancelled || kind == wire.Kind_KIND_REDUCE && r.Stopping():
 		return wire.Verdict_VERDICT_CANCELLED
 	case !e.Active && e.Attempt == attempt && outcome == sheaf.OutcomeFailed:
@@ -185,6 +178,8 @@ func (s *step) commitExec(b *batch, kind wire.Kind, i int) wire.Verdict {
 		return wire.Verdict_VERDICT_SUPERSEDED
 	case !b.currentSession:
 		return wire.Verdict_VERDICT_RESEND
+	case b.needsPush(i):
+		return wire.Verdict_VERDICT_PUSH
 	}
 	if kind == wire.Kind_KIND_REDUCE &&
 		(outcome == sheaf.OutcomeSucceeded || outcome == sheaf.OutcomeFailed && exitAction(r.Job, b.failure(i)) == sheaf.ActionIgnore) {
@@ -193,7 +188,7 @@ func (s *step) commitExec(b *batch, kind wire.Kind, i int) wire.Verdict {
 	}
 	switch outcome {
 	case sheaf.OutcomeLost:
-		s.endExec(r, kind, s.lostOnClient(b.messages[i]))
+		s.endExec(r, kind, s.clientLoss(b, i))
 	case sheaf.OutcomeSucceeded:
 		s.endExec(r, kind, &endFailure{kind: sheaf.FailDriver, exitCode: -1, message: s.text(textNotSealed)})
 	default:
@@ -203,10 +198,15 @@ func (s *step) commitExec(b *batch, kind wire.Kind, i int) wire.Verdict {
 			s.markPrepare(r, b.node, f.message, false)
 			break
 		}
+		if b.holder != b.node {
+			r.Change().Reduce.Node = b.holder.Number // it has the logs
+		}
 		s.endExec(r, kind, f)
 	}
 	return wire.Verdict_VERDICT_RECORDED
 }
+
+func (b *batch) digest(i int) table.Digest { return table.Digest(b.Digest[32*i : 32*i+32]) }
 
 func (b *batch) message(i int, fallback string) string {
 	if t := b.messages[i]; t != "" {

@@ -104,6 +104,8 @@ func (s *step) moveOutputs(c *MoveOutputs) error {
 		return sheaf.NotFound.Errorf("there is no node %s", c.From)
 	case to == nil || to.Status != sheaf.NodeReady:
 		return sheaf.Conflict.Errorf("node %s is not ready", c.To)
+	case to.Transient != nil:
+		return sheaf.Conflict.Errorf("node %s is transient, and stores no outputs", c.To)
 	case from.Number == to.Number:
 		return sheaf.Invalid.Errorf("node %s has these outputs already", c.To)
 	}
@@ -126,6 +128,7 @@ func (s *step) moveOutputs(c *MoveOutputs) error {
 		}
 		end := min(int(first)+int(o.Count[i]), t.Len())
 		for p := int(first); p < end; p++ {
+			s.moveCheckpoint(r, p, o.Attempt[i], from, to)
 			row := t.Row(p)
 			if (row.State == sheaf.PartitionSucceeded || row.State == sheaf.PartitionFailed) && row.Attempt == o.Attempt[i] &&
 				row.Node == from.Number {

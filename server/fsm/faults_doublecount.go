@@ -8,4 +8,5 @@ const (
 	faultDoubleCount = true
 	faultNoEpoch     = false
 	faultLostRelease = false
+	faultNoPush      = false
 )

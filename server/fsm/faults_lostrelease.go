@@ -8,4 +8,5 @@ const (
 	faultDoubleCount = false
 	faultNoEpoch     = false
 	faultLostRelease = true
+	faultNoPush      = false
 )

@@ -8,4 +8,5 @@ const (
 	faultDoubleCount = false
 	faultNoEpoch     = true
 	faultLostRelease = false
+	faultNoPush      = false
 )

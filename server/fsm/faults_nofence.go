@@ -8,4 +8,5 @@ const (
 	faultDoubleCount = false
 	faultNoEpoch     = false
 	faultLostRelease = false
+	faultNoPush      = false
 )

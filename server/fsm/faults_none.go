@@ -1,4 +1,4 @@
-//go:build !planted_nofence && !planted_doublecount && !planted_lostrelease && !planted_noepoch
+//go:build !planted_nofence && !planted_doublecount && !planted_lostrelease && !planted_noepoch && !planted_nopush
 
 package fsm
 
@@ -8,4 +8,5 @@ const (
 	faultDoubleCount = false
 	faultNoEpoch     = false
 	faultLostRelease = false
+	faultNoPush      = false
 )

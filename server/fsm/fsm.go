@@ -144,6 +144,7 @@ type Reply struct {
 	Sealed     bool               // PutChunk, SealManifest: the manifest is sealed
 	Placed     []PlacementResult  // ApplyPlan: one for each placement, in order
 	Answers    []*wire.Answers    // CommitPartitions: one for each Results, in order
+	Discarded  []state.Carryover  // CommitPartitions: their checkpoints are no longer needed
 	Verdict    wire.Verdict       // PutChunk, SealManifest, SealResult; set with Err too
 	Ended      []*wire.Executions // NodePrepareFailed, Release: the executions that the command ended
 	// any: runs that waited for a run which the command ended, and now run or have failed; runs that were replaced

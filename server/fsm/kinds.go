@@ -37,7 +37,7 @@ var kinds = [...]kind{
 	newKind(7, (*step).putChunk, anyLevel, (*PutChunk).effects),
 	newKind(8, (*step).sealManifest, anyLevel, (*SealManifest).effects),
 	newKind(9, (*step).applyPlan, anyLevel, (*ApplyPlan).effects),
-	newKind(10, (*step).commitPartitions, anyLevel, (*CommitPartitions).effects),
+	newKind(10, (*step).commitPartitions, (*CommitPartitions).level, (*CommitPartitions).effects),
 	newKind(11, (*step).release, anyLevel, (*Release).effects),
 	newKind(12, (*step).cancelRun, anyLevel, changesRun),
 	newKind(13, (*step).retryRun, (*RetryRun).level, (*RetryRun).effects),

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"encoding/json"
+	"slices"
 	"time"
 
 	"github.com/sheaf-run/agent/internal/wire"
@@ -39,6 +40,9 @@ func (s *step) registerNode(c *RegisterNode) error {
 		return err
 	}
 	n.Remote = c.Region
+	if n.Transient != nil {
+		restrictSources(n)
+	}
 	n.Status, n.Session, n.Eligible = sheaf.NodeReady, 1, true
 	n.Registered = time.UnixMilli(s.TimeMs()).UTC()
 	n.BootID = c.BootId
@@ -82,26 +86,19 @@ func (s *step) nameConflict(n *state.Node) *state.Node {
 
 // hasExecutions reports whether an execution is valid on a node.
 func (s *step) hasExecutions(node uint32) bool {
-	for _, id := range s.LiveRuns() {
-		r := s.Peek(id)
-		if r.Split.Active && r.Split.Node == node || r.Merge.Active && r.Merge.Node == node || r.Reduce.Active && r.Reduce.Node == node {
-			return true
-		}
-		if r.Partitions == nil || r.Stopping() {
-			continue
-		}
-		if r.Partitions.OnNode(node).Assigned > 0 {
-			return true
-		}
-		if r.Backups > 0 {
-			for _, b := range s.Backups(id) {
-				if b.Node == node {
-					return true
-				}
-			}
-		}
+	return slices.ContainsFunc(s.LiveRuns(), func(id sheaf.RunID) bool { return s.isAssigned(s.Peek(id), node) })
+}
+
+// isAssigned reports whether an execution of a run is valid on a node.
+func (s *step) isAssigned(r *state.Run, node uint32) bool {
+	if r.Split.Active && r.Split.Node == node || r.Merge.Active && r.Merge.Node == node || r.Reduce.Active && r.Reduce.Node == node {
+		return true
 	}
-	return false
+	if r.Partitions == nil || r.Stopping() {
+		return false
+	}
+	return r.Partitions.OnNode(node).Assigned > 0 ||
+		r.Backups > 0 && slices.ContainsFunc(s.Backups(r.ID), func(b *state.Backup) bool { return b.Node == node })
 }
 
 func (s *step) setNodeEligibility(c *SetNodeEligibility) error {
@@ -137,7 +134,7 @@ func (s *step) nodeLost(c *NodeLost) error {
 	if c.Left && n.Transient != nil {
 		defer s.DeleteNode(&n)
 	} else {
-		ending = endLoss{reason}
+		ending = endLoss{reason: reason}
 	}
 	for _, id := range s.LiveRuns() {
 		before := s.Peek(id)

@@ -45,6 +45,7 @@ func (s *step) place(p *Placement) PlacementResult {
 	}
 	if placed.Executions != nil {
 		s.markStarted(r)
+		s.noteSharedFiles(r, n, p.Kind)
 	}
 	return placed
 }
@@ -68,6 +69,9 @@ func (s *step) placementError(r *state.RunTxn, n *state.Node, p *Placement) stri
 		return fmt.Sprintf("the node's session is %d, not %d", n.Session, p.Session)
 	case len(p.First) != len(p.Count):
 		return "the ranges are malformed"
+	}
+	if reason := transientError(r, n, p.Kind); reason != "" {
+		return reason
 	}
 	if reason := r.Excludes(n); reason != "" && (p.Kind == wire.Kind_KIND_PARTITION || n.Remote != "") {
 		return reason

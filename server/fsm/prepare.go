@@ -23,6 +23,8 @@ func (s *step) nodePrepareFailed(c *NodePrepareFailed) error {
 		return sheaf.Conflict.Errorf("session %d of node %s is over", c.Session, c.Node)
 	case r.Status.Terminal() || (c.Kind == wire.Kind_KIND_REDUCE) != (r.Status == sheaf.RunReducing):
 		return nil
+	case s.Level() >= level.Pools && n.Remote == "" && !s.isAssigned(r.Run, n.Number):
+		return sheaf.Conflict.Errorf("node %s has no execution of run %s", c.Node, c.Run)
 	}
 	if r.Status == sheaf.RunReducing && r.Reduce.Active && r.Reduce.Node == n.Number {
 		s.reply.Ended = []*wire.Executions{state.SingleExecution(r.Run, wire.Kind_KIND_REDUCE, r.Reduce.Attempt)}
@@ -99,6 +101,7 @@ func (s *step) preparableLocally(r *state.RunTxn) bool {
 	}
 	return slices.ContainsFunc(s.Nodes(), func(n *state.Node) bool {
 		return r.Excludes(n) == "" && n.Status == sheaf.NodeReady && n.Eligible && !exhausted[n.Number] &&
+			transientError(r, n, wire.Kind_KIND_PARTITION) == "" &&
 			slices.ContainsFunc(n.Drivers, func(d sheaf.NodeDriver) bool { return d.Name == currentTask(r.Run).Driver && d.Healthy })
 	})
 }

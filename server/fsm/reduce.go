@@ -3,7 +3,6 @@ package fsm
 import (
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/state"
-	"github.com/sheaf-run/agent/server/state/table"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -45,7 +44,7 @@ func (s *step) commitReduce(b *batch, i int) {
 	row := b.r.Change()
 	e := &row.Reduce
 	e.Active, e.Done, e.Lost, e.Failure = false, true, false, sheaf.FailNone
-	e.Output = table.Digest(b.Digest[32*i : 32*i+32])
+	e.Output, e.Node = b.digest(i), b.holder.Number
 	e.ExitCode, e.Started, e.DurationMs, e.CPUMs, e.PeakKiB = b.ExitCode[i], b.StartedMs[i], b.DurationMs[i], b.CpuMs[i], b.PeakMemoryKib[i]
 	s.startReduceOrMerge(b.r)
 }

@@ -27,7 +27,7 @@ func (s *step) release(c *Release) error {
 		}
 	}
 	for _, e := range c.Lost {
-		s.endExecutions(e, old, endLoss{"node " + c.Node + s.text(textRestarted)})
+		s.endExecutions(e, old, endLoss{reason: "node " + c.Node + s.text(textRestarted)})
 	}
 	return nil
 }

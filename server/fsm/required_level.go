@@ -6,6 +6,7 @@ import (
 
 	"github.com/sheaf-run/agent/internal/cron"
 	"github.com/sheaf-run/agent/internal/level"
+	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -26,6 +27,13 @@ func regionsLevel[T any](T) (uint32, string) { return level.Regions, "runs over 
 
 func (*FollowAccess) level() (uint32, string)   { return level.Regions, "shared access rules" }
 func (*ConfirmNotices) level() (uint32, string) { return level.Starts, "notifications" }
+
+func (c *CommitPartitions) level() (uint32, string) {
+	if slices.ContainsFunc(c.Results, func(r *wire.Results) bool { return r.Executor != "" }) {
+		return level.Pools, "transient clients"
+	}
+	return level.First, ""
+}
 
 func (c *NodeLost) level() (uint32, string) {
 	if c.Left {

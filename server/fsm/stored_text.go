@@ -33,7 +33,7 @@ func (s *step) lostTooOften(reason string) string { return s.text(textLostTooOft
 
 // lostOnClient returns a loss that a client reported. Its message may be empty.
 func (s *step) lostOnClient(message string) endLoss {
-	return endLoss{s.text(textLossPrefix) + cmp.Or(message, s.text(textClientRestarted))}
+	return endLoss{reason: s.text(textLossPrefix) + cmp.Or(message, s.text(textClientRestarted))}
 }
 
 // causeLine returns the line of stderr that a run's error quotes.

@@ -119,6 +119,7 @@ func New(c Config) *Term {
 	t.Hub = rpc.NewHub(rpc.HubConfig{
 		Term: c.Number, Lease: c.Lease, Log: t, Snapshot: env.Snapshot, Verify: c.Log.VerifyLeader, Barrier: c.Log.Barrier,
 		Renew: t.renew, NowMs: env.Clock.NowMs, Observer: t, Unstarted: t.Tracker.Unstarted, Logger: c.Logger, Restored: c.Restored,
+		Holders: func(snap *state.Snapshot) []*state.Node { return t.Evaluator.Holders(snap) },
 	})
 	plans := planner.New(t, env.Snapshot, t.placed)
 	t.Liveness = liveness.NewMonitor(env, liveness.Config{
@@ -150,7 +151,7 @@ func New(c Config) *Term {
 	t.components = append(t.components,
 		t.Hub, plans, t.Liveness, t.Health, t.Regions, t.Evaluator, t.retractor, t.tails, t.Drainer, t.Conflicts, t.retention, t.adopter,
 		t.Triggers, t.Schedules, t.deadlines, t.Recovery,
-		notify.NewDispatcher(env, c.Post), tokenReaper{env}, levelRaiser{env, c.SupportedLevel},
+		notify.NewDispatcher(env, c.Post), tokenReaper{env}, &nodeReaper{control.NewLoop(env)}, levelRaiser{env, c.SupportedLevel},
 	)
 	return t
 }

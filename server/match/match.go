@@ -18,6 +18,7 @@ type Code string
 
 // The codes, in the order in which they are tested; the first one that applies is reported.
 const (
+	Transient     Code = "transient" // the work is not for this transient client
 	Datacenter    Code = "datacenter"
 	NoDriver      Code = "no_driver"
 	Unhealthy     Code = "unhealthy_driver"
@@ -63,6 +64,9 @@ func ForJob(job *sheaf.Job) *Requirement {
 // Check returns which requirement of the job's tasks a node does not meet. The code is empty if it meets all. logLevel is the level of the
 // cluster's log.
 func (r *Requirement) Check(n *sheaf.Node, logLevel uint32) (Code, string) {
+	if code, reason := CheckTransient(n, r.job); code != "" {
+		return code, reason
+	}
 	if !r.anyDatacenter && !slices.ContainsFunc(r.job.Datacenters, func(pattern string) bool {
 		ok, err := path.Match(pattern, n.Datacenter)
 		return ok && err == nil

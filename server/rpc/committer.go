@@ -35,7 +35,7 @@ type committer struct {
 	log         Applier
 	queue       chan resultPart
 	onApplied   func(r *wire.Results, a *wire.Answers)
-	sendAnswers func(batch []resultPart, answers []*wire.Answers)
+	sendAnswers func(batch []resultPart, reply *fsm.Reply)
 }
 
 // resultPart is a subset of one client's results that fits in a command.
@@ -45,11 +45,11 @@ type resultPart struct {
 	session *session
 }
 
-func newCommitter(log Applier, applied func(*wire.Results, *wire.Answers), sendAnswers func([]resultPart, []*wire.Answers)) *committer {
+func newCommitter(log Applier, applied func(*wire.Results, *wire.Answers), sendAnswers func([]resultPart, *fsm.Reply)) *committer {
 	return &committer{log: log, queue: make(chan resultPart, maxQueuedParts), onApplied: applied, sendAnswers: sendAnswers}
 }
 
-// add queues results that have passed CheckResults. It blocks while too many are in flight.
+// add queues results that have passed Check. It blocks while too many are in flight.
 func (c *committer) add(ctx context.Context, r *wire.Results, sess *session) error {
 	for _, x := range splitResults(r) {
 		select {
@@ -142,7 +142,7 @@ func (c *committer) commit(ctx context.Context, batch []resultPart) {
 		c.onApplied(p.results, reply.Answers[i])
 	}
 	if err == nil {
-		c.sendAnswers(batch, reply.Answers)
+		c.sendAnswers(batch, &reply)
 	}
 }
 
@@ -165,26 +165,10 @@ func splitResults(r *wire.Results) []*wire.Results {
 	for i := range n {
 		b := itemBytes + size[uint32(i)]
 		if i > lo && bytes+b > maxPartBytes {
-			parts = append(parts, sliceResults(r, lo, i))
+			parts = append(parts, r.Slice(lo, i))
 			lo, bytes = i, 0
 		}
 		bytes += b
 	}
-	return append(parts, sliceResults(r, lo, n))
-}
-
-// sliceResults returns the items lo to hi of r. It shares their columns.
-func sliceResults(r *wire.Results, lo, hi int) *wire.Results {
-	p := &wire.Results{
-		Run: r.Run, Generation: r.Generation, Kind: r.Kind, Node: r.Node, Session: r.Session,
-		Partition: r.Partition[lo:hi], Attempt: r.Attempt[lo:hi], Outcome: r.Outcome[lo:hi], Failure: r.Failure[lo:hi],
-		ExitCode: r.ExitCode[lo:hi], StartedMs: r.StartedMs[lo:hi], DurationMs: r.DurationMs[lo:hi],
-		CpuMs: r.CpuMs[lo:hi], PeakMemoryKib: r.PeakMemoryKib[lo:hi], Digest: r.Digest[32*lo : 32*hi],
-	}
-	for _, t := range r.Text {
-		if int(t.Item) >= lo && int(t.Item) < hi {
-			p.Text = append(p.Text, &wire.Text{Item: t.Item - uint32(lo), Message: t.Message, Stderr: t.Stderr})
-		}
-	}
-	return p
+	return append(parts, r.Slice(lo, n))
 }

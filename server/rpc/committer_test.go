@@ -46,7 +46,7 @@ func TestSplitResults(t *testing.T) {
 		r := results(5, n, rapid.IntRange(0, 4).Draw(t, "every"), rapid.IntRange(0, 3000).Draw(t, "size"))
 		next, texts := 5, 0
 		for _, p := range splitResults(r) {
-			if err := fsm.CheckResults(p); err != nil {
+			if err := p.Check(); err != nil {
 				t.Fatal(err)
 			}
 			if size := proto.Size(p); size > maxCommitBytes {

@@ -54,7 +54,9 @@ type HubConfig struct {
 	Observer Observer
 	// Unstarted returns the executions in lost that a node cannot have started before it restarted. It may be nil.
 	Unstarted func(node sheaf.NodeID, lost *wire.Executions) *wire.Executions
-	Logger    *slog.Logger
+	// Holders returns the nodes to which transient clients may push results.
+	Holders func(*state.Snapshot) []*state.Node
+	Logger  *slog.Logger
 	// NowMs returns the cluster time.
 	NowMs func() int64
 	// Restored is set if an operator restored a snapshot just before this term. Nodes may lack outputs that it names.
@@ -121,10 +123,14 @@ func (h *Hub) Placed(node sheaf.NodeID, e *wire.Executions) {
 
 // sendAnswers records the verdicts on the results of many clients, and sends each client its own. It locks the core once
 // for all of them: a thousand senders compete for the lock, and each acquisition may wait for all of them.
-func (h *Hub) sendAnswers(batch []resultPart, answers []*wire.Answers) {
+func (h *Hub) sendAnswers(batch []resultPart, reply *fsm.Reply) {
+	answers := reply.Answers
+	defer h.discard(reply.Discarded)
 	h.mu.Lock()
 	for i, p := range batch {
-		if h.sessions[p.session.node] == p.session {
+		if executor := p.results.Executor; executor != "" {
+			h.core.Answered(sheaf.NodeID(executor), answers[i])
+		} else if h.sessions[p.session.node] == p.session {
 			h.core.Answered(p.session.node, answers[i])
 		}
 	}

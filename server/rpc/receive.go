@@ -72,7 +72,10 @@ func (s *session) handleResults(ctx context.Context, r *wire.Results) error {
 	if sheaf.NodeID(r.Node) != s.node {
 		return sheaf.Denied.Errorf("node %s reports results of node %q", s.node, r.Node)
 	}
-	if err := fsm.CheckResults(r); err != nil {
+	if r.Executor != "" && s.hub.Snapshot().Level() < level.Pools {
+		return sheaf.Denied.Errorf("node %s reports results of node %q", s.node, r.Executor)
+	}
+	if err := r.Check(); err != nil {
 		return err
 	}
 	if len(r.Partition) == 0 {

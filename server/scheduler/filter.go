@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/sheaf-run/agent/server/match"
 	"github.com/sheaf-run/agent/sheaf"
@@ -125,6 +126,9 @@ func rejectNode(r *Request, n *Node, required *match.Requirement) (Code, string)
 			return code, reason
 		}
 	}
+	if code, reason := rejectTransient(r, n); code != "" {
+		return code, reason
+	}
 	if r.Kind == Merge && r.Publish != "" {
 		if code, reason := rejectPublisher(r, n); code != "" {
 			return code, reason
@@ -139,6 +143,18 @@ func rejectNode(r *Request, n *Node, required *match.Requirement) (Code, string)
 	return "", ""
 }
 
+// rejectTransient returns why a transient client cannot do work whose requirements it meets.
+func rejectTransient(r *Request, n *Node) (Code, string) {
+	switch {
+	case n.Transient == nil || r.Kind == Split:
+	case r.Kind == Merge:
+		return Transient, "is transient, and merges no results"
+	case n.TimeLeft != 0 && time.Duration(r.Job.Task.Timeout) > n.TimeLeft:
+		return Transient, fmt.Sprintf("leaves before the task's timeout of %v would pass", r.Job.Task.Timeout)
+	}
+	return "", ""
+}
+
 // rejectPublisher returns why a node cannot publish the result.
 func rejectPublisher(r *Request, n *Node) (Code, string) {
 	if code, reason := match.CheckDestination(n.Node, r.Publish); code != "" {
@@ -148,14 +164,6 @@ func rejectPublisher(r *Request, n *Node) (Code, string) {
 		return Pinned, fmt.Sprintf("the result was written by node %s, in a directory that is not shared", r.Writer)
 	}
 	return "", ""
-}
-
-// readsPrivateFiles reports whether the node reads an input from files that may look different on other nodes.
-func readsPrivateFiles(n *Node, inputs []match.Input) bool {
-	return slices.ContainsFunc(inputs, func(x match.Input) bool {
-		s, ok := x.Source(n.Node)
-		return ok && s.Scheme == "file" && !s.Shared
-	})
 }
 
 // applyPin keeps a run on one view of its files. After a node has listed them (the pin), only that node may work on the
@@ -178,10 +186,10 @@ func applyPin(r *Request, candidates []candidate, inputs []match.Input, rejected
 // applyLocalPin is applyPin for the nodes of this region.
 func applyLocalPin(r *Request, candidates []candidate, inputs []match.Input, rejected *reasonSet) []candidate {
 	pinIndex := slices.IndexFunc(r.Nodes, func(n Node) bool { return n.ID == r.Pin })
-	exclusive := pinIndex >= 0 && readsPrivateFiles(&r.Nodes[pinIndex], inputs)
+	exclusive := pinIndex >= 0 && match.ReadsPrivateFiles(r.Nodes[pinIndex].Node, inputs)
 	if r.Pin == "" && r.Kind == Partitions {
 		// No node has listed the files yet: the first node to work becomes the pin, unless the files are shared.
-		shared := slices.IndexFunc(candidates, func(c candidate) bool { return !readsPrivateFiles(c.Node, inputs) })
+		shared := slices.IndexFunc(candidates, func(c candidate) bool { return !match.ReadsPrivateFiles(c.Node.Node, inputs) })
 		if shared < 0 && len(candidates) > 1 {
 			first := pick(Split, candidates).ID
 			return slices.DeleteFunc(candidates, func(c candidate) bool {
@@ -199,10 +207,10 @@ func applyLocalPin(r *Request, candidates []candidate, inputs []match.Input, rej
 		switch {
 		case c.ID == r.Pin:
 			return false
-		case exclusive || pinIndex < 0 && r.Pin != "":
+		case exclusive || pinIndex < 0 && r.Pin != "" && r.Pin != SharedPin:
 			rejected.add(Pinned, fmt.Sprintf("the run's files were listed by node %s and are not shared", r.Pin), c.ID)
 			return true
-		case readsPrivateFiles(c.Node, inputs) && len(candidates) > 1:
+		case match.ReadsPrivateFiles(c.Node.Node, inputs) && (len(candidates) > 1 || r.Pin == SharedPin):
 			rejected.add(Pinned, "its directories are not shared, and the run uses shared ones", c.ID)
 			return true
 		}

@@ -18,6 +18,7 @@ const (
 	Ineligible    Code = "ineligible" // an operator has excluded it from new work
 	Joining       Code = "joining"    // registered, but not reconciled yet
 	Outdated      Code = "outdated"   // its version does not support the run
+	Transient          = match.Transient
 	Datacenter         = match.Datacenter
 	NoDriver           = match.NoDriver
 	Unhealthy          = match.Unhealthy

@@ -29,6 +29,8 @@ type Node struct {
 	PrepareError string // why this run cannot be prepared there; empty if it can
 	Outdated     bool   // the run needs a newer version of the client
 	LogLevel     uint32 // the level of the cluster's log
+	// TimeLeft is the time until a transient client leaves, negative if it is overdue; 0 if that is unknown.
+	TimeLeft time.Duration
 	// Region is set if the node represents another region. Its own servers decide which of its nodes suit the job.
 	Region bool
 
@@ -53,6 +55,9 @@ type Retry struct {
 	Range sheaf.Range
 	Node  sheaf.NodeID
 }
+
+// SharedPin is the Pin of a run that follows the files of shared directories, and no particular node.
+const SharedPin sheaf.NodeID = "(shared)"
 
 // Request describes the needs of one run at one moment. For a reduce, Job is the result of sheaf.Job.Reducing.
 type Request struct {

@@ -34,12 +34,16 @@ type result struct {
 	code    int32
 	digest  [32]byte
 	sentMs  int64 // on this stream; 0 means not sent yet
+	// A holder has the results of transient clients until it crashes.
+	executor *client
+	written  bool // by this push
 }
 
 // client is a model of a node's agent that follows the protocol.
 type client struct {
-	w  *world
-	id sheaf.NodeID
+	w         *world
+	id        sheaf.NodeID
+	transient *sheaf.NodeTransient
 
 	// Survives a crash.
 	results     []result
@@ -94,6 +98,7 @@ func (c *client) register() {
 	c.registration++
 	registration := c.registration
 	node, err := json.Marshal(sheaf.Node{ID: c.id, Name: string(c.id), Region: "here", Datacenter: "d", Address: "127.0.0.1:1",
+		Transient: c.transient,
 		Resources: sheaf.Resources{CPU: 4000, Memory: 4 << 30, Disk: 4 << 30, Pids: 1000},
 		Drivers:   []sheaf.NodeDriver{{Name: "mock", Healthy: true}}})
 	if err != nil {
@@ -124,9 +129,11 @@ func (c *client) hello() {
 	for i := range c.results {
 		c.results[i].sentMs = 0
 	}
-	finished := make([]execution, len(c.results))
-	for i, r := range c.results {
-		finished[i] = r.execution
+	var finished []execution
+	for _, r := range c.results {
+		if r.executor == nil {
+			finished = append(finished, r.execution)
+		}
 	}
 	h := &wire.Hello{Node: string(c.id), Session: c.session, BootId: c.bootID(),
 		Queued: toColumns(c.queue), Executing: toColumns(c.running), Finished: toColumns(finished)}

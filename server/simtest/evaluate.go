@@ -1,6 +1,7 @@
 package simtest
 
 import (
+	"slices"
 	"time"
 
 	"github.com/sheaf-run/agent/internal/wire"
@@ -99,6 +100,10 @@ func (l *leader) plan(r *state.Run) []*fsm.Placement {
 	for n := range snap.Nodes() {
 		reason, _ := r.PrepareBlocked(n.Number, snap.TimeMs())
 		x := scheduler.Node{Node: &n.Node, Joined: n.Joined, PrepareError: reason, Assigned: snap.AssignedOn(r, n.Number), Slots: 2}
+		if n.Transient != nil && !w.faultsStopped && w.chance(8) { // the state machine must reject what is not for a transient client
+			lasting := n.Node
+			lasting.Transient, x.Node = nil, &lasting
+		}
 		for other := range snap.LiveRuns() {
 			x.Load += float64(snap.AssignedOn(other, n.Number)) / 4
 		}
@@ -204,7 +209,8 @@ func (l *leader) mitigate(snap *state.Snapshot) {
 			if !w.chance(4) {
 				continue
 			}
-			to := snap.Node(w.clients[w.rng.IntN(len(w.clients))].id)
+			all := slices.Concat(w.clients, w.aliveTransients())
+			to := snap.Node(all[w.rng.IntN(len(all))].id)
 			if to != nil && to.Number != row.Node && to.Placeable() {
 				l.place([]*fsm.Placement{{Run: string(r.ID), Node: string(to.ID), Session: to.Session, First: []uint32{uint32(i)},
 					Count: []uint32{1}, Backup: true}}, func(n int) { w.out.Backups += n })

@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"hash/fnv"
+	"slices"
 
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/sheaf"
@@ -85,6 +86,9 @@ func (c *client) outcome(x execution) result {
 	if r.outcome != sheaf.OutcomeSucceeded {
 		r.digest = [32]byte{}
 	}
+	if r.outcome == sheaf.OutcomeFailed && r.kind != sheaf.FailPrepare {
+		return c.withCheckpoint(r)
+	}
 	return r
 }
 
@@ -95,7 +99,7 @@ func (c *client) end(x execution, r result) {
 	if len(c.running) == before {
 		return // it was killed meanwhile
 	}
-	if r.outcome == sheaf.OutcomeSucceeded && (x.kind == wire.Kind_KIND_PARTITION || x.kind == wire.Kind_KIND_REDUCE) {
+	if r.digest != [32]byte{} {
 		c.outputs[x] = true
 	}
 	c.results = append(c.results, r)
@@ -120,9 +124,16 @@ func (c *client) flush() {
 			c.w.out.Duplicates++
 		}
 		r.sentMs = c.w.now
-		key := fmt.Sprint(r.run, r.execution.kind)
+		if c.push(*r) {
+			continue
+		}
+		executor := ""
+		if r.executor != nil {
+			executor = string(r.executor.id)
+		}
+		key := fmt.Sprint(r.run, r.execution.kind, executor)
 		if batches[key] == nil {
-			batches[key] = &wire.Results{Run: r.run, Kind: r.execution.kind, Node: string(c.id), Session: c.session}
+			batches[key] = &wire.Results{Run: r.run, Kind: r.execution.kind, Node: string(c.id), Session: c.session, Executor: executor}
 			order = append(order, batches[key])
 		}
 		appendResult(batches[key], *r, c.w.now)
@@ -162,13 +173,24 @@ func appendResult(x *wire.Results, r result, now int64) {
 func (c *client) answered(a *wire.Answers) {
 	for i, v := range a.Verdict {
 		x := execution{a.Run, a.Kind, a.Partition[i], a.Attempt[i]}
+		saved := slices.Contains(a.Saved, uint32(i))
+		if a.Executor != "" && wire.Verdict(v) != wire.Verdict_VERDICT_RESEND {
+			c.heldAnswered(x, wire.Verdict(v), saved)
+			continue
+		}
+		if !slices.ContainsFunc(c.results, func(r result) bool { return r.execution == x && (r.executor != nil) == (a.Executor != "") }) &&
+			c.w.hasPools() {
+			continue // a repeated answer; the attempt may have been pushed here since
+		}
 		switch wire.Verdict(v) {
 		case wire.Verdict_VERDICT_COMMITTED, wire.Verdict_VERDICT_ALREADY, wire.Verdict_VERDICT_RECORDED:
 			c.forget(x)
 		case wire.Verdict_VERDICT_SUPERSEDED, wire.Verdict_VERDICT_CANCELLED:
 			c.forget(x)
-			delete(c.outputs, x)
-		case wire.Verdict_VERDICT_RESEND:
+			if !saved {
+				delete(c.outputs, x)
+			}
+		case wire.Verdict_VERDICT_RESEND, wire.Verdict_VERDICT_PUSH:
 			for k := range c.results {
 				if c.results[k].execution == x {
 					c.results[k].sentMs = 0

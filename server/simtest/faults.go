@@ -2,6 +2,7 @@ package simtest
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/sheaf"
@@ -64,6 +65,7 @@ func (w *world) crashClient(c *client) {
 	w.out.Crashes++
 	c.alive, c.stream, c.welcomed, c.session = false, cutStream(c.stream), false, 0
 	c.queue = nil
+	c.results = slices.DeleteFunc(c.results, func(r result) bool { return r.executor != nil })
 	clear(c.publishing)
 	var survived []execution
 	for _, x := range c.running {
@@ -158,6 +160,9 @@ func (w *world) unfinished() string {
 	}
 	if len(w.coroutines)+w.bucket.sweeps > 0 {
 		return fmt.Sprintf("%d clients are busy at the bucket, with %d sweeps to do", len(w.coroutines), w.bucket.sweeps)
+	}
+	if n := len(w.aliveTransients()); n > 0 {
+		return fmt.Sprintf("%d transient clients are left", n)
 	}
 	for _, c := range w.clients {
 		if !c.alive || c.stream == nil || !c.welcomed {

@@ -30,6 +30,7 @@ type step struct {
 	attempt uint32
 	outcome sheaf.Outcome
 	prepare bool
+	pushed  bool // commit: by a holder, whose copy is superseded if another one counts
 	redo    bool // reset: a committed output is invalidated
 	retry   bool // reset: by a retry, which removes the mask
 }
@@ -73,7 +74,7 @@ func (h *history) ended(x execution) {
 
 // applied records verdicts. Until the client receives them, each may have been decided at any time since the result
 // was sent.
-func (h *history) applied(c *fsm.CommitPartitions, answers []*wire.Answers) {
+func (h *history) applied(c *fsm.CommitPartitions, answers []*wire.Answers, ranOn map[execution]string) {
 	if !h.on {
 		return
 	}
@@ -83,8 +84,11 @@ func (h *history) applied(c *fsm.CommitPartitions, answers []*wire.Answers) {
 		}
 		h.last[x] = nil
 		for k, p := range x.Partition {
+			if ranOn[execution{x.Run, x.Kind, p, x.Attempt[k]}] != x.RanOn() {
+				continue // a holder's question about an orphan
+			}
 			op := &porcupine.Operation{
-				Input: step{kind: "commit", attempt: x.Attempt[k], outcome: sheaf.Outcome(x.Outcome[k]),
+				Input: step{kind: "commit", attempt: x.Attempt[k], pushed: x.Executor != "", outcome: sheaf.Outcome(x.Outcome[k]),
 					prepare: sheaf.FailureKind(x.Failure[k]) == sheaf.FailPrepare},
 				Call: h.sends[x], Output: wire.Verdict(answers[i].Verdict[k]), Return: math.MaxInt64,
 			}
@@ -204,7 +208,7 @@ var model = porcupine.Model{
 			ok := valid && r.committed == 0
 			r.committed, r.valid = in.attempt, [2]uint32{}
 			return ok, r
-		case wire.Verdict_VERDICT_RESEND:
+		case wire.Verdict_VERDICT_RESEND, wire.Verdict_VERDICT_PUSH:
 			return valid, r
 		case wire.Verdict_VERDICT_RECORDED:
 			r.drop(in.attempt)
@@ -212,7 +216,7 @@ var model = porcupine.Model{
 		case wire.Verdict_VERDICT_CANCELLED:
 			return r.masked && r.committed != in.attempt, r
 		case wire.Verdict_VERDICT_SUPERSEDED:
-			return !valid && r.committed != in.attempt, r
+			return !valid && (r.committed != in.attempt || in.pushed), r
 		}
 		return false, r
 	},

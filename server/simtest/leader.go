@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/dispatch"
 	"github.com/sheaf-run/agent/server/fsm"
@@ -50,6 +51,9 @@ func (w *world) elect() {
 	}
 	if w.snap().Cluster().ID == "" {
 		l.propose(fsm.NewCommand(&fsm.Bootstrap{ClusterId: "c1", Region: "here"}), nil)
+	}
+	if w.hasPools() {
+		l.propose(fsm.NewCommand(&fsm.RaiseLevel{Level: level.Pools}), nil)
 	}
 	for _, name := range namespaces {
 		if w.snap().Namespace(name) == nil {
@@ -234,7 +238,7 @@ func (l *leader) tick() {
 			l.lastContact[n.ID] = w.now
 			l.propose(fsm.NewCommand(&fsm.NodeLost{Node: string(n.ID), Session: n.Session,
 				Reason: "silent"}), func(r fsm.Reply) {
-				if current := w.snap().Node(n.ID); current.Status == sheaf.NodeDown {
+				if current := w.snap().Node(n.ID); current == nil || current.Status == sheaf.NodeDown {
 					l.core.Lost(n.ID)
 					if s := l.streamOf(n.ID); s != nil {
 						s.cut()
@@ -270,7 +274,7 @@ func (l *leader) commit(x *wire.Results, from *stream) {
 			func(r fsm.Reply) {
 				for i, a := range r.Answers {
 					if s := streams[i]; s != nil {
-						l.core.Answered(s.node, a)
+						l.core.Answered(sheaf.NodeID(results[i].RanOn()), a)
 						seen := l.w.oracle.history.seen(results[i])
 						s.down(func(c *client) {
 							seen()

@@ -19,6 +19,7 @@ type oracle struct {
 	runs     map[string]*shadowRun
 	sessions map[string]uint64
 	history  *history
+	ranOn    map[execution]string
 	// succeeded has the runs that ever succeeded. nodes has the partition of an ops run that each node executes.
 	succeeded map[string]bool
 	nodes     map[string]map[string]uint32
@@ -34,12 +35,14 @@ type shadowRun struct {
 type shadow struct {
 	fence         uint32
 	valid         []placement
+	holder        string          // of the committed output
 	committed     uint32          // attempt; 0 means none
 	failed        map[uint32]bool // attempts with a recorded failure
 	failures      int             // number of different failures since the last reset
-	losses        int
-	adopted       bool   // the output was reused
-	invalidations uint16 // number of times that a committed output was invalidated
+	losses        int             // on lasting clients
+	checkpoint    uint32          // attempt
+	adopted       bool            // the output was reused
+	invalidations uint16          // number of times that a committed output was invalidated
 	commits       map[uint16]uint32
 }
 
@@ -51,7 +54,7 @@ type placement struct {
 
 func newOracle(w *world) *oracle {
 	return &oracle{succeeded: map[string]bool{}, nodes: map[string]map[string]uint32{}, w: w, runs: map[string]*shadowRun{},
-		sessions: map[string]uint64{}, history: newHistory(w.out.Seed)}
+		sessions: map[string]uint64{}, history: newHistory(w.out.Seed), ranOn: map[execution]string{}}
 }
 
 // shadow returns the model's entry for an execution, or nil if the partition does not exist.
@@ -91,7 +94,7 @@ func (o *oracle) applied(c *fsm.Command, r fsm.Reply, before, after *state.Snaps
 			for i, x := range b.CommitPartitions.Results {
 				o.answered(x, r.Answers[i], after)
 			}
-			o.history.applied(b.CommitPartitions, r.Answers)
+			o.history.applied(b.CommitPartitions, r.Answers, o.ranOn)
 		case *fsm.Command_Release:
 			o.released(b.Release, r)
 		case *fsm.Command_NodePrepareFailed:
@@ -126,6 +129,11 @@ func (o *oracle) applied(c *fsm.Command, r fsm.Reply, before, after *state.Snaps
 		}
 	} else if before.Digest() != after.Digest() && before.TimeMs() == after.TimeMs() {
 		o.w.fail("a rejected command changed the state: %v", r.Err)
+	}
+	for n := range before.Nodes() {
+		if after.Node(n.ID) == nil {
+			delete(o.sessions, string(n.ID))
+		}
 	}
 	o.w.out.Unblocked += len(r.Freed)
 	for run := range after.Runs() {
@@ -174,6 +182,7 @@ func (o *oracle) placed(c *fsm.ApplyPlan, r fsm.Reply) {
 			}
 			s.fence = x.attempt
 			s.valid = append(s.valid, placement{x.attempt, p.Node})
+			o.ranOn[x] = p.Node
 			o.history.placed(x)
 		})
 	}
@@ -192,13 +201,13 @@ func (o *oracle) answered(x *wire.Results, a *wire.Answers, after *state.Snapsho
 			}
 			continue
 		}
-		validIndex := s.find(x.Attempt[i], x.Node)
+		validIndex := s.find(x.Attempt[i], x.RanOn())
 		outcome := sheaf.Outcome(x.Outcome[i])
 		violation := ""
 		switch v {
 		case wire.Verdict_VERDICT_ALREADY:
-			if s.committed != x.Attempt[i] {
-				violation = "is not committed"
+			if s.committed != x.Attempt[i] || x.Executor != "" && s.holder != x.Node {
+				violation = "is not committed there"
 			}
 		case wire.Verdict_VERDICT_COMMITTED:
 			if validIndex < 0 || !currentSession || s.committed != 0 || x.Kind != wire.Kind_KIND_PARTITION &&
@@ -213,14 +222,19 @@ func (o *oracle) answered(x *wire.Results, a *wire.Answers, after *state.Snapsho
 				s.commits = map[uint16]uint32{}
 			}
 			s.commits[s.invalidations] = x.Attempt[i]
-			s.committed, s.valid = x.Attempt[i], nil
+			o.checkHeld(x, i, after)
+			s.committed, s.valid, s.holder, s.checkpoint = x.Attempt[i], nil, x.Node, 0
 			o.w.out.Commits++
 		case wire.Verdict_VERDICT_RESEND:
 			if validIndex < 0 || currentSession {
 				violation = "is invalid, or of the current session"
 			}
+		case wire.Verdict_VERDICT_PUSH:
+			if validIndex < 0 || !o.w.isTransient(x.RanOn()) {
+				violation = "is invalid, or of a lasting client"
+			}
 		case wire.Verdict_VERDICT_SUPERSEDED:
-			if validIndex >= 0 || s.committed == x.Attempt[i] {
+			if validIndex >= 0 || s.committed == x.Attempt[i] && (x.Executor == "" || s.holder == x.Node) {
 				violation = "is valid"
 			}
 		case wire.Verdict_VERDICT_CANCELLED:
@@ -229,6 +243,11 @@ func (o *oracle) answered(x *wire.Results, a *wire.Answers, after *state.Snapsho
 			}
 			s.valid = nil
 		case wire.Verdict_VERDICT_RECORDED:
+			if validIndex >= 0 && [32]byte(x.Digest[32*i:]) != [32]byte{} && x.Attempt[i] > s.checkpoint {
+				o.checkHeld(x, i, after)
+				s.checkpoint = x.Attempt[i]
+				o.w.out.Saved++
+			}
 			violation = o.recorded(s, x, i, validIndex, outcome, currentSession)
 		default:
 			violation = "must have a verdict"
@@ -249,7 +268,9 @@ func (o *oracle) recorded(s *shadow, x *wire.Results, i, validIndex int, outcome
 		return "is not valid"
 	case outcome == sheaf.OutcomeLost:
 		s.end(validIndex)
-		s.losses++
+		if !o.w.isTransient(x.RanOn()) {
+			s.losses++
+		}
 	case sheaf.FailureKind(x.Failure[i]) == sheaf.FailPrepare && x.Kind == wire.Kind_KIND_PARTITION:
 		s.end(validIndex)
 	default:
@@ -283,7 +304,7 @@ func (o *oracle) ended(e *wire.Executions, node string, lost bool) {
 			o.w.fail("%v ended on %s, where it was not valid", x, node)
 		}
 		s.end(validIndex)
-		if lost {
+		if lost && !o.w.isTransient(node) {
 			s.losses++
 			o.w.out.Losses++
 		}
@@ -303,7 +324,9 @@ func (o *oracle) nodeLost(c *fsm.NodeLost, before *state.Snapshot) {
 				if s.valid[i].node == c.Node {
 					o.history.ended(execution{string(run.ID), k, uint32(p), s.valid[i].attempt})
 					s.end(i)
-					s.losses++
+					if n.Transient == nil {
+						s.losses++
+					}
 				}
 			}
 		}

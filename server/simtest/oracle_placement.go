@@ -19,6 +19,7 @@ func (o *oracle) scheduled(c *fsm.ApplyPlan, r fsm.Reply, before *state.Snapshot
 		if run.Reuse.Pending && p.Kind == wire.Kind_KIND_PARTITION {
 			o.w.fail("run %s has not been compared, but %v was placed", p.Run, r.Placed[i].Executions)
 		}
+		o.checkTransientPlacement(p, run)
 		if run.Paused() {
 			o.w.fail("run %s is held, and %v was placed", p.Run, r.Placed[i].Executions)
 		}

@@ -142,6 +142,7 @@ func (o *oracle) compareRow(after *state.Snapshot, run *state.Run, i int, row ta
 	if row.State == sheaf.PartitionSucceeded != (s.committed != 0) || s.committed != 0 && row.Attempt != s.committed {
 		w.fail("partition %d of %s is %v by attempt %d; committed is %d", i, run.ID, row.State, row.Attempt, s.committed)
 	}
+	o.checkCheckpoint(after, run, i, s)
 	if row.State == sheaf.PartitionReused != s.adopted {
 		w.fail("partition %d of %s is %v, expected %+v", i, run.ID, row.State, s)
 	}
@@ -223,7 +224,7 @@ func (o *oracle) final() {
 		for i, row := range run.Partitions.In(sheaf.PartitionSucceeded) {
 			c := w.client(snap.NodeByNumber(row.Node).ID)
 			x := execution{string(run.ID), wire.Kind_KIND_PARTITION, uint32(i), row.Attempt}
-			if row.Output != table.Digest(nonce(x, c.id)) && row.Output != (table.Digest{}) {
+			if row.Output != table.Digest(nonce(x, sheaf.NodeID(o.ranOn[x]))) && row.Output != (table.Digest{}) {
 				w.fail("%v is committed with another execution's output", x)
 			}
 			if row.Output != (table.Digest{}) && !c.outputs[x] && !c.lostOutputs[x] {
@@ -234,7 +235,8 @@ func (o *oracle) final() {
 			w.out.Reduces++
 			c := w.client(snap.NodeByNumber(e.Node).ID)
 			x := execution{string(run.ID), wire.Kind_KIND_REDUCE, uint32(run.Partitions.Len()), e.Attempt}
-			if e.Output != (table.Digest{}) && (e.Output != table.Digest(nonce(x, c.id)) || !c.outputs[x] && !c.lostOutputs[x]) {
+			if e.Output != (table.Digest{}) &&
+				(e.Output != table.Digest(nonce(x, sheaf.NodeID(o.ranOn[x]))) || !c.outputs[x] && !c.lostOutputs[x]) {
 				w.fail("%v is committed with another execution's output, or %s has deleted it", x, c.id)
 			}
 		}

@@ -12,6 +12,7 @@ func TestPlantedFaultsAreFound(t *testing.T) {
 	for _, c := range []struct{ tag, finding string }{
 		{"planted_nofence", "may not commit"},
 		{"planted_doublecount", "different ones were reported"},
+		{"planted_nopush", "counts before a lasting client has it"},
 		{"planted_lostrelease", "after 300 s without faults"},
 	} {
 		t.Run(c.tag, func(t *testing.T) {

@@ -50,6 +50,9 @@ type Outcome struct {
 	Unblocked   int // runs freed by the run that they come after
 	Published   int // manifests
 	Inherited   int // results published by another attempt than the one that sealed them
+	Vanished    int // transient clients
+	Pushed      int // results that a holder reported, and that counted
+	Saved       int // checkpoints
 	Restores    int // leaders that started from a snapshot
 	Digest      string
 	Log         [][]byte // the entries, in order
@@ -77,11 +80,12 @@ type world struct {
 	events        timeline.Timeline
 	machine       *fsm.Machine
 	chunks        *state.MemoryChunks
-	log           [][]byte // entry i has index i+1
-	image         []byte   // the latest snapshot
-	imageIndex    int      // number of entries in it
-	leader        *leader  // nil if there is none
-	clients       []*client
+	log           [][]byte  // entry i has index i+1
+	image         []byte    // the latest snapshot
+	imageIndex    int       // number of entries in it
+	leader        *leader   // nil if there is none
+	clients       []*client // lasting
+	transients    []*client
 	oracle        *oracle
 	user          *user
 	bucket        *bucket
@@ -147,6 +151,10 @@ func (w *world) begin() {
 	}
 	w.user.start()
 	w.faults()
+	if w.hasPools() {
+		w.launch()
+		w.drainBriefly()
+	}
 }
 
 func (w *world) store() *state.Store { return w.machine.Store() }

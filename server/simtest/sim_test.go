@@ -49,6 +49,9 @@ func TestSeeds(t *testing.T) {
 		all.Unchanged += out.Unchanged
 		all.Published += out.Published
 		all.Inherited += out.Inherited
+		all.Vanished += out.Vanished
+		all.Pushed += out.Pushed
+		all.Saved += out.Saved
 	}
 	t.Logf(
 		"%d seeds: %d commands, %d commits, %d merges, %d crashes, %d duplicates, %d losses, %d backups, "+
@@ -57,6 +60,7 @@ func TestSeeds(t *testing.T) {
 		n, all.Commands, all.Commits, all.Merges, all.Crashes, all.Duplicates, all.Losses, all.Backups, all.Retracted, all.Retries,
 		all.Invalidated, all.Restores, all.Changes, all.Bounded, all.Ops, all.Unblocked, all.Reused, all.Unchanged, all.Published,
 		all.Inherited)
+	t.Logf("%d transient clients, %d pushed results, %d checkpoints", all.Vanished, all.Pushed, all.Saved)
 	if *seed < 0 {
 		for label, n := range map[string]int{"commits": all.Commits, "merges": all.Merges, "reduces": all.Reduces, "losses": all.Losses,
 			"backups": all.Backups, "retractions": all.Retracted, "retries": all.Retries, "invalidations": all.Invalidated,
@@ -64,7 +68,7 @@ func TestSeeds(t *testing.T) {
 			"changes": all.Changes, "bounded placements": all.Bounded, "placements on given nodes": all.Ops,
 			"unblocked runs": all.Unblocked,
 			"reused outputs": all.Reused, "unchanged results": all.Unchanged, "results published": all.Published,
-			"publications inherited": all.Inherited} {
+			"publications inherited": all.Inherited, "pushed results": all.Pushed, "checkpoints": all.Saved} {
 			if n == 0 {
 				t.Errorf("got no %s in any seed, want some", label)
 			}

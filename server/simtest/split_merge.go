@@ -191,7 +191,7 @@ func (c *client) isRunning(x execution) bool {
 }
 
 func (w *world) client(id sheaf.NodeID) *client {
-	for _, c := range w.clients {
+	for _, c := range slices.Concat(w.clients, w.transients) {
 		if c.id == id {
 			return c
 		}

@@ -222,6 +222,7 @@ func (u *user) submit() {
 	if w.maxLevel >= level.Commands && job.Type != sheaf.JobOps && w.seededHash("memory %s", sub.id)%3 == 0 {
 		job.Retry.MaxMemory = 3 << 20
 	}
+	job.Task.Checkpoint = w.hasPools() && !job.Reuse && w.seededHash("checkpoint %s", sub.id)%2 == 0
 	if w.chance(6) {
 		job.Timeout = sheaf.Duration(time.Duration(1+w.rng.IntN(8)) * time.Second)
 	}

@@ -194,3 +194,14 @@ func (r *Run) PrepareExhausted(node uint32) bool {
 func (r *RunTxn) HasOutputs() bool {
 	return len(r.Job.Outputs) > 0 && r.Table().Counts()[sheaf.PartitionSucceeded]+r.Table().Counts()[sheaf.PartitionReused] > 0
 }
+
+// Remaining returns how many executions are assigned to a node, and how many outputs it stores.
+func (s *Snapshot) Remaining(n *Node) (executions, outputs int) {
+	for r := range s.LiveRuns() {
+		executions += s.AssignedOn(r, n.Number)
+	}
+	for r := range s.Runs() {
+		outputs += r.OutputsOn(n.Number)
+	}
+	return executions, outputs
+}

@@ -31,6 +31,9 @@ func (s *Snapshot) Digest() string {
 	for x := range scan[*Backup](s, tableBackups, byID, nil) {
 		row(x)
 	}
+	for x := range scan[*Carryover](s, tableCarryovers, byID, nil) {
+		row(x)
+	}
 	for x := range s.Tombstones() {
 		row(x)
 	}

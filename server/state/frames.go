@@ -30,6 +30,7 @@ const (
 	kindBackup       = 6
 	kindTombstone    = 7
 	kindRows         = 8 // a chunk of a table
+	kindCarryover    = 12
 	kindSecret       = 20
 	kindPolicy       = 30
 	kindToken        = 31

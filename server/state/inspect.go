@@ -32,7 +32,7 @@ type Section struct {
 // kindNames maps the kinds of sections to readable names.
 var kindNames = map[byte]string{
 	kindMeta: "meta", kindNode: "nodes", kindRun: "runs", kindPage: "partitions", kindChunk: "manifests",
-	kindBackup: "backups", kindTombstone: "tombstones", kindJoinToken: "join_tokens", kindUpload: "uploads",
+	kindBackup: "backups", kindCarryover: "carryovers", kindTombstone: "tombstones", kindJoinToken: "join_tokens", kindUpload: "uploads",
 	kindSecret: "secrets", kindStanding: "standing", kindPolicy: "acl_policies", kindToken: "acl_tokens", kindNamespace: "namespaces",
 }
 

@@ -54,6 +54,11 @@ func (s *Snapshot) sections(f *frameWriter, chunks ChunkStore) error {
 			return err
 		}
 	}
+	for c := range scan[*Carryover](s, tableCarryovers, byID, nil) {
+		if err := f.json(kindCarryover, c); err != nil {
+			return err
+		}
+	}
 	for t := range s.Tombstones() {
 		if err := f.json(kindTombstone, t); err != nil {
 			return err
@@ -187,6 +192,8 @@ func (l *loader) load(kind byte, data []byte) error {
 		return insert(l.mem, tableNodes, data, new(Node))
 	case kindBackup:
 		return insert(l.mem, tableBackups, data, new(Backup))
+	case kindCarryover:
+		return insert(l.mem, tableCarryovers, data, new(Carryover))
 	case kindTombstone:
 		return insert(l.mem, tableTombstones, data, new(Tombstone))
 	case kindSecret:

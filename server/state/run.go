@@ -22,6 +22,10 @@ type Run struct {
 	Partitions *table.Table `json:"-"`
 	// Backups is the number of partitions that have a second valid attempt.
 	Backups int `json:"backups,omitempty"`
+	// Carryovers is the number of partitions that have a [Carryover].
+	Carryovers int `json:"carryovers,omitempty"`
+	// SharedFiles is set if the run reads files, and only from shared directories. So it does not depend on the node that listed them.
+	SharedFiles bool `json:"sharedFiles,omitempty"`
 
 	Split    Exec     `json:"split"`
 	Merge    Exec     `json:"merge"`
@@ -139,6 +143,8 @@ type Exec struct {
 	Failures    uint32 `json:"failures,omitempty"`  // in this generation
 	Losses      uint32 `json:"losses,omitempty"`    // in this generation
 	NotBeforeMs int64  `json:"notBefore,omitempty"` // cluster time before which it is not placed again
+	// Interruptions is like that of a [Carryover].
+	Interruptions uint32 `json:"interruptions,omitempty"`
 }
 
 // Valid reports whether this attempt on this node may still commit.

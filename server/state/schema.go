@@ -14,6 +14,7 @@ const (
 	tableRuns          = "runs"
 	tableNodes         = "nodes"
 	tableBackups       = "backups"
+	tableCarryovers    = "carryovers"
 	tableTombstones    = "tombstones"
 	tableTouched       = "touched"
 	tableSecrets       = "secrets"
@@ -102,6 +103,9 @@ func newDB() *memdb.MemDB {
 		),
 		tableBackups: table(tableBackups,
 			index(byID, keyFunc[*Backup](func(b *Backup) ([]byte, bool) { return backupKey(b.Run, b.Partition), true }), false),
+		),
+		tableCarryovers: table(tableCarryovers,
+			index(byID, keyFunc[*Carryover](func(c *Carryover) ([]byte, bool) { return backupKey(c.Run, c.Partition), true }), false),
 		),
 		tablePolicies: table(tablePolicies,
 			index(byID, keyFunc[*Policy](func(p *Policy) ([]byte, bool) { return nameKey(p.Name), true }), false),

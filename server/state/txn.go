@@ -158,6 +158,9 @@ func (t *Txn) DeleteRun(r *RunTxn, tombstone *Tombstone) {
 	for _, b := range t.Backups(r.ID) {
 		must(t.mem.Delete(tableBackups, b))
 	}
+	for _, c := range listIn[*Carryover](t, tableCarryovers, byID, nameKey(r.ID)) {
+		must(t.mem.Delete(tableCarryovers, c))
+	}
 	must(t.mem.Delete(tableRuns, t.Peek(r.ID)))
 	t.touchRun(r.Run)
 	must(t.mem.Insert(tableTombstones, tombstone))

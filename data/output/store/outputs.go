@@ -160,17 +160,18 @@ func (r *Run) OpenWithSize(k Key, outputName, path string) (*os.File, int64, err
 		return nil, 0, err
 	}
 	// The root is above the output's directory, since a task that runs as root can replace that directory by a link.
-	root, err := os.OpenRoot(r.attemptDir("out", k))
-	if errors.Is(err, fs.ErrNotExist) {
-		if failedRoot, err2 := os.OpenRoot(r.attemptDir(failedDir, k)); err2 == nil {
-			root, err = failedRoot, nil
+	open := func(kind string) (*os.File, error) {
+		root, err := os.OpenRoot(r.attemptDir(kind, k))
+		if err != nil {
+			return nil, err
 		}
+		defer func() { _ = root.Close() }()
+		return root.OpenFile(outputName+"/"+path, os.O_RDONLY|unix.O_NONBLOCK, 0)
 	}
-	if err != nil {
-		return nil, 0, r.openError(k, outputName, path, err)
+	f, err := open("out")
+	if errors.Is(err, fs.ErrNotExist) {
+		f, err = open(failedDir)
 	}
-	defer func() { _ = root.Close() }()
-	f, err := root.OpenFile(outputName+"/"+path, os.O_RDONLY|unix.O_NONBLOCK, 0)
 	if err != nil {
 		return nil, 0, r.openError(k, outputName, path, err)
 	}

@@ -22,7 +22,7 @@ type Record struct {
 	Message    string        // reason of a failure; truncated to MaxMessage bytes
 
 	Manifest []byte            // of the outputs, from output.Manifest.Encode; empty without files
-	Digest   [sha256.Size]byte // of Manifest; zeros unless the attempt succeeded
+	Digest   [sha256.Size]byte // of Manifest; zeros unless the attempt succeeded or saved a checkpoint
 
 	Stdout, Stderr LogInfo // set by Append from the attempt's logs
 	Acked          bool    // set when reading

@@ -26,7 +26,7 @@ const retryDelay = time.Second
 type Hub interface {
 	Connected(node sheaf.NodeID) bool
 	Fetch(node, from *sheaf.Node, f *wire.Fetch) bool
-	Free(ctx context.Context, node sheaf.NodeID) error
+	Evict(ctx context.Context, node sheaf.NodeID, overdue time.Duration) error
 	Retract(ctx context.Context, node sheaf.NodeID, run sheaf.RunID, limit int) error
 }
 
@@ -52,6 +52,8 @@ type Drainer struct {
 type progress struct {
 	retractedAt map[sheaf.RunID]time.Time
 	logsCopied  map[sheaf.RunID]bool // those of failed attempts; set even if the copy failed
+	// checkpoints has the attempts of those that were copied, also in vain: a task can start again without one.
+	checkpoints map[outputKey]uint32
 }
 
 // New returns the drainer of a term. Nodes that are suspected of being dead get no outputs.
@@ -64,17 +66,6 @@ func New(env control.Env, hub Hub, suspected func(sheaf.NodeID) bool) *Drainer {
 
 // Active reports whether a node is being drained, so that any change is a reason to call Wake.
 func (d *Drainer) Active() bool { return d.active.Load() }
-
-// Remaining returns how many executions are assigned to a node, and how many outputs it stores.
-func Remaining(snap *state.Snapshot, n *state.Node) (executions, outputs int) {
-	for r := range snap.LiveRuns() {
-		executions += snap.AssignedOn(r, n.Number)
-	}
-	for r := range snap.Runs() {
-		outputs += r.OutputsOn(n.Number)
-	}
-	return executions, outputs
-}
 
 // WaitReasons lists the reasons why a node with that many running executions is not drained yet.
 func (d *Drainer) WaitReasons(n *state.Node, running int) (waits []string) {
@@ -134,15 +125,16 @@ func (d *Drainer) drainAll(ctx context.Context) (next time.Duration, err error) 
 // drainNode takes the next steps to empty a node, and returns when to check again; 0 means after the next event.
 func (d *Drainer) drainNode(ctx context.Context, snap *state.Snapshot, n *state.Node) (next time.Duration, err error) {
 	if d.nodes[n.ID] == nil {
-		d.nodes[n.ID] = &progress{map[sheaf.RunID]time.Time{}, map[sheaf.RunID]bool{}}
+		d.nodes[n.ID] = &progress{map[sheaf.RunID]time.Time{}, map[sheaf.RunID]bool{}, map[outputKey]uint32{}}
 	}
-	running, outputs := Remaining(snap, n)
+	running, outputs := snap.Remaining(n)
 	if running > 0 && n.Drain.Deadline != nil {
 		if next = d.Clock.Until(n.Drain.Deadline.UnixMilli()); next == 0 {
-			if err := d.hub.Free(ctx, n.ID); err != nil {
+			overdue := time.Duration(d.Clock.NowMs()-n.Drain.Deadline.UnixMilli()) * time.Millisecond
+			if err := d.hub.Evict(ctx, n.ID, overdue); err != nil {
 				return 0, err
 			}
-			d.Logger.Info("killing executions on a node whose drain deadline has passed", "node", n.ID, "executions", running)
+			d.Logger.Info("stopping executions on a node whose drain deadline has passed", "node", n.ID, "executions", running)
 			return retryDelay, nil
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/control"
 	"github.com/sheaf-run/agent/server/fsm"
@@ -79,7 +80,7 @@ func (d *Drainer) startMoves(snap *state.Snapshot, n *state.Node) (next time.Dur
 	}
 	targets := 0
 	for target := range snap.Nodes() {
-		if !target.Placeable() || target.ID == n.ID || d.suspected(target.ID) || !d.hub.Connected(target.ID) {
+		if !target.Placeable() || target.Transient != nil || target.ID == n.ID || d.suspected(target.ID) || !d.hub.Connected(target.ID) {
 			continue
 		}
 		targets++
@@ -90,7 +91,7 @@ func (d *Drainer) startMoves(snap *state.Snapshot, n *state.Node) (next time.Dur
 		if busy[target.ID] {
 			continue
 		}
-		fetch := d.nextBatch(snap, n, inFlight)
+		fetch := d.nextBatch(snap, n, target, inFlight)
 		if fetch == nil {
 			return next, moving
 		}
@@ -107,8 +108,8 @@ func (d *Drainer) startMoves(snap *state.Snapshot, n *state.Node) (next time.Dur
 	return next, moving
 }
 
-// nextBatch returns the next outputs to copy from a node, or nil, and adds them to inFlight.
-func (d *Drainer) nextBatch(snap *state.Snapshot, n *state.Node, inFlight map[outputKey]bool) *wire.Fetch {
+// nextBatch returns the next outputs to copy from a node to a target, or nil, and adds them to inFlight.
+func (d *Drainer) nextBatch(snap *state.Snapshot, n, target *state.Node, inFlight map[outputKey]bool) *wire.Fetch {
 	for r := range snap.Runs() {
 		fetch := &wire.Fetch{Outputs: &wire.Executions{Run: string(r.ID), Generation: r.Generation}}
 		if key := (outputKey{r.ID, mergedManifest}); r.Result.Sealed && r.Result.Node == n.Number && !inFlight[key] {
@@ -136,9 +137,22 @@ func (d *Drainer) nextBatch(snap *state.Snapshot, n *state.Node, inFlight map[ou
 			if copied := d.nodes[n.ID].logsCopied; len(fetch.Digest) == 0 && r.Status.Terminal() && !copied[r.ID] && r.Counts().Failed > 0 {
 				copied[r.ID] = true
 				for p, row := range r.Partitions.In(sheaf.PartitionFailed) {
-					if row.Node == n.Number && row.Attempt > 0 && !add(p, row) {
+					if row.Node == n.Number && row.Attempt > 0 && !hasCheckpoint(snap, r, p, row) && !add(p, row) {
 						break
 					}
+				}
+			}
+		}
+		if r.Carryovers > 0 && len(fetch.Digest) == 0 && level.ForNode(target.Attributes) >= level.Pools {
+			copied := d.nodes[n.ID].checkpoints
+			for c := range snap.Carryovers(r.ID) {
+				key, saved := outputKey{r.ID, int(c.Partition)}, c.Checkpoint
+				if saved.Node != n.Number || copied[key] == saved.Attempt || inFlight[key] {
+					continue
+				}
+				copied[key] = saved.Attempt
+				if !add(key.partition, table.Row{Attempt: saved.Attempt, Output: saved.Digest}) {
+					break
 				}
 			}
 		}
@@ -147,6 +161,12 @@ func (d *Drainer) nextBatch(snap *state.Snapshot, n *state.Node, inFlight map[ou
 		}
 	}
 	return nil
+}
+
+// hasCheckpoint reports whether the last attempt of a row has saved a checkpoint on its node. Its logs move with that.
+func hasCheckpoint(snap *state.Snapshot, r *state.Run, p int, row table.Row) bool {
+	c := snap.Carryover(r.ID, uint32(p))
+	return c != nil && c.Checkpoint.Attempt == row.Attempt && c.Checkpoint.Node == row.Node
 }
 
 // commitMoves logs the finished copies: from then on the new node stores the outputs.

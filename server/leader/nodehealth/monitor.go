@@ -37,7 +37,7 @@ func (m *Monitor) Ended(results *wire.Results, answers *wire.Answers, now time.T
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	before := m.ledger.Charges()
-	run, node := sheaf.RunID(results.Run), sheaf.NodeID(results.Node)
+	run, node := sheaf.RunID(results.Run), sheaf.NodeID(results.RanOn())
 	m.ledger.Succeeded(run, node, bytes.Count(answers.Verdict, []byte{byte(wire.Verdict_VERDICT_COMMITTED)}), now)
 	pending, prepareFailed := m.ledger.HasPending(run), false
 	for i, verdict := range answers.Verdict {

@@ -261,6 +261,9 @@ func pinnedNode(snap *state.Snapshot, r *state.Run) sheaf.NodeID {
 			}
 		}
 	}
+	if r.SharedFiles && (!r.Job.Splits() || number != 0 && snap.NodeByNumber(number) == nil) {
+		return scheduler.SharedPin
+	}
 	if number == 0 {
 		return ""
 	}

@@ -48,7 +48,8 @@ func (e *Evaluator) Explain(snap *state.Snapshot, r *state.Run) (explanation sch
 	if limit := parallelism(snap, r); limit > 0 && need.Ready > 0 && r.InFlight() >= limit {
 		addf("%d of its executions are under way, and its parallelism allows %d", r.InFlight(), limit)
 	}
-	waits = slices.Concat(waits, e.throttleWaits(snap, r), e.Lister.WaitReasons(snap, r), e.Regions.WaitReasons(snap, r))
+	waits = slices.Concat(waits, e.throttleWaits(snap, r), e.pushWaits(snap, r), e.Lister.WaitReasons(snap, r),
+		e.Regions.WaitReasons(snap, r))
 	if req, _, ok := e.request(snap, r, need, nowMs); ok {
 		plan := multiregion.Schedule(snap, r, req)
 		explanation = plan.Explanation
@@ -116,6 +117,24 @@ func boundNodeWaits(snap *state.Snapshot, r *state.Run) (waits []string) {
 			}
 			waits = append(waits, fmt.Sprintf("partition %d can run only on node %s, which is %s", p, name, condition))
 		}
+	}
+	return waits
+}
+
+// pushWaits lists the reasons why a run's work on transient clients is held up.
+func (e *Evaluator) pushWaits(snap *state.Snapshot, r *state.Run) (waits []string) {
+	assigned := false
+	for n := range snap.Nodes() {
+		if n.Transient == nil || snap.AssignedOn(r, n.Number) == 0 {
+			continue
+		}
+		assigned = true
+		if reason := e.Tracker.Rejection(n.ID); reason != "" && len(waits) < maxListed {
+			waits = append(waits, fmt.Sprintf("node %s starts no tasks: %s", n.Name, reason))
+		}
+	}
+	if assigned && len(e.Holders(snap)) == 0 {
+		waits = append(waits, "no lasting client accepts the results of transient clients: start one, or check `agent node status`")
 	}
 	return waits
 }

@@ -62,7 +62,7 @@ func (e *Evaluator) FindReader(job *sheaf.Job, required int) (sheaf.NodeID, erro
 	}
 	denied := ""
 	for n := range e.Snapshot().Nodes() {
-		if n.Status != sheaf.NodeReady || level.ForNode(n.Attributes) < required {
+		if n.Status != sheaf.NodeReady || n.Transient != nil || level.ForNode(n.Attributes) < required {
 			continue
 		}
 		reason, ok := rejected[n.ID]

@@ -20,7 +20,7 @@ func (e *Evaluator) describeNodes(snap *state.Snapshot, job *sheaf.Job, r *state
 		index[n.Number] = len(nodes)
 		nodes = append(nodes, scheduler.Node{
 			Node: &n.Node, Joined: n.Joined, Suspected: e.Suspected(n.ID), Outdated: level.ForNode(n.Attributes) < required,
-			LogLevel: snap.Level(),
+			LogLevel: snap.Level(), TimeLeft: timeLeft(n),
 		})
 	}
 	if len(nodes) > 1 {
@@ -56,6 +56,25 @@ func (e *Evaluator) describeNodes(snap *state.Snapshot, job *sheaf.Job, r *state
 		}
 	}
 	return nodes
+}
+
+// timeLeft returns the time until a transient client leaves; 0 if that is unknown.
+func timeLeft(n *state.Node) time.Duration {
+	if n.Transient == nil || n.Transient.Until == nil {
+		return 0
+	}
+	return time.Until(*n.Transient.Until)
+}
+
+// Holders returns the nodes to which transient clients may push results, by ID.
+func (e *Evaluator) Holders(snap *state.Snapshot) (holders []*state.Node) {
+	for n := range snap.Nodes() {
+		if n.CanHold() && n.Placeable() && level.ForNode(n.Attributes) >= level.Pools && !e.Suspected(n.ID) &&
+			e.Tracker.Rejection(n.ID) == "" {
+			holders = append(holders, n)
+		}
+	}
+	return holders
 }
 
 // clientLevel returns the level that a client must support to work on r, a run of job. r is nil for a job that has no run. Clients of

@@ -139,7 +139,7 @@ func (t *Tracker) Ended(results *wire.Results, answers *wire.Answers, now time.T
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	r := t.run(sheaf.RunID(results.Run))
-	n := r.node(sheaf.NodeID(results.Node))
+	n := r.node(sheaf.NodeID(results.RanOn()))
 	committed, failed := 0, 0
 	for i, verdict := range answers.Verdict {
 		r.finish(results.Partition[i], results.Attempt[i], wire.Verdict(verdict) == wire.Verdict_VERDICT_COMMITTED, now)

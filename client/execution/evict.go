@@ -1,0 +1,35 @@
+package execution
+
+import (
+	"time"
+
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// Evict stops all executions in order, because the node is going away; see [Core.EvictRun].
+func (c *Core) Evict(now time.Time) {
+	for _, r := range c.runs {
+		c.EvictRun(r, now)
+	}
+}
+
+// EvictRun stops the executions of a run in order. Each is reported as stopped however its task exits, with its checkpoint if it has one.
+func (c *Core) EvictRun(r *Run, now time.Time) {
+	for _, e := range r.live {
+		if e.Phase == Staging || e.Phase == Running && !e.Exited {
+			c.stop(e, StopEvicted, now)
+		}
+	}
+}
+
+// evict makes r the result of a stop in order. The servers recognize it as a loss by a signal.
+func (r *Result) evict() { r.fail(sheaf.OutcomeLost, sheaf.FailSignal, "stopped: its node is leaving") }
+
+// Reject replaces a result whose outputs cannot be stored by a failure.
+func (r *Result) Reject(reason string) {
+	r.fail(sheaf.OutcomeFailed, sheaf.FailOutput, reason)
+	r.Rejected = true
+}
+
+// SetBacklogged sets whether so many results wait to be pushed that no execution may begin.
+func (c *Core) SetBacklogged(backlogged bool) { c.backlogged = backlogged }

@@ -1,0 +1,232 @@
+package transfer
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"time"
+
+	"github.com/sheaf-run/agent/data/output"
+	"github.com/sheaf-run/agent/data/output/store"
+	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// maxPushedManifest limits a pushed manifest. That of an attempt with the maximum number of files is smaller.
+const maxPushedManifest = wire.MaxManifest / 4
+
+// Receiver stores one push. Its sender is trusted only with the content of its own results.
+type Receiver struct {
+	Results *wire.Results // they have passed Check
+	Limit   int64         // bytes of the files of each attempt; 0 for none
+	// Next returns the data of the next message, or io.EOF.
+	Next func() ([]byte, error)
+
+	in  *bufio.Reader
+	run *store.Run
+}
+
+// Keys returns the attempts of the push.
+func (r *Receiver) Keys() []store.Key {
+	keys := make([]store.Key, len(r.Results.Partition))
+	for i := range keys {
+		keys[i] = resultKey(r.Results, i)
+	}
+	return keys
+}
+
+// Receive stores results in order, up to the first error. The caller holds their locks. written has an element for each result that is
+// durable: false if the store had it already. An error of the class Invalid or TooLarge is the fault of the next result.
+func (r *Receiver) Receive(to *store.Store) (written []bool, err error) {
+	if r.run, err = to.Run(sheaf.RunID(r.Results.Run)); err != nil {
+		return nil, err
+	}
+	r.in = bufio.NewReader(&messageReader{next: func() ([]byte, error) {
+		data, err := r.Next()
+		if errors.Is(err, io.EOF) { // the format says where the data ends
+			err = sheaf.Unavailable.New("the push ended early")
+		}
+		return data, err
+	}})
+	keys := r.Keys()
+	for i, k := range keys {
+		var wrote bool
+		if wrote, err = r.attempt(i); err != nil {
+			err = fmt.Errorf("partition %d, attempt %d: %w", k.Partition, k.Attempt, err)
+			break
+		}
+		written = append(written, wrote)
+	}
+	if len(written) == 0 {
+		return nil, err
+	}
+	if err := to.Sync(); err != nil {
+		return nil, err
+	}
+	// After a restart the executor pushes again what has no verdict.
+	if err := r.run.Ack(keys[:len(written)]); err != nil {
+		return nil, err
+	}
+	return written, err
+}
+
+// attempt stores result i, or skips its data if it is here already.
+func (r *Receiver) attempt(i int) (written bool, err error) {
+	x, k := r.Results, resultKey(r.Results, i)
+	rec := store.Record{
+		Partition: k.Partition, Attempt: k.Attempt, Generation: x.Generation, Outcome: sheaf.Outcome(x.Outcome[i]),
+		Failure: sheaf.FailureKind(x.Failure[i]), ExitCode: x.ExitCode[i], Started: time.UnixMilli(x.StartedMs[i]),
+		Duration: time.Duration(x.DurationMs[i]) * time.Millisecond, CPU: time.Duration(x.CpuMs[i]) * time.Millisecond,
+		PeakMemory: int64(x.PeakMemoryKib[i]) << 10, Digest: [32]byte(x.Digest[32*i:]),
+	}
+	for _, t := range x.Text {
+		if int(t.Item) == i {
+			rec.Message = t.Message
+		}
+	}
+	old, err := r.run.Record(k.Partition, k.Attempt)
+	recorded := err == nil
+	if recorded && old.Digest != rec.Digest {
+		return false, sheaf.Invalid.New("this node has another output of that attempt")
+	}
+	written = !recorded || !r.run.HasFiles(old)
+	var logs *store.Logs
+	defer func() {
+		if err != nil && logs != nil {
+			logs.Discard()
+		}
+		if err != nil && written {
+			err = errors.Join(err, r.run.DeleteOutput(k))
+		}
+	}()
+	if rec.Manifest, err = r.outputs(k, rec.Digest, written, !recorded); err != nil {
+		return written, err
+	}
+	if !recorded {
+		if logs, err = r.run.Logs(k); err != nil {
+			return written, err
+		}
+	}
+	for _, stderr := range []bool{false, true} {
+		if err := r.log(logs, stderr); err != nil {
+			return written, err
+		}
+	}
+	if !written {
+		return false, nil
+	}
+	return true, r.run.Append(rec, logs)
+}
+
+// outputs reads the files of an attempt, and returns its manifest. It stores its outputs with write, and its failed ones with keepFailed.
+func (r *Receiver) outputs(k store.Key, digest [32]byte, write, keepFailed bool) ([]byte, error) {
+	_, failed, err := r.manifest()
+	if err == nil {
+		err = r.files(k, failed, keepFailed)
+	}
+	if err == nil && keepFailed && len(failed.Files) > 0 {
+		err = r.run.KeepFailed(k, failed)
+	}
+	if err != nil {
+		return nil, err
+	}
+	encoded, m, err := r.manifest()
+	if err != nil {
+		return nil, err
+	}
+	if got := output.Digest(encoded); got != digest && (len(encoded) > 0 || digest != [32]byte{}) {
+		return nil, sheaf.Invalid.Errorf("its manifest has the digest %x, not %x", got, digest)
+	}
+	return encoded, r.files(k, m, write)
+}
+
+// number reads a number of at most limit.
+func (r *Receiver) number(what string, limit int64) (int64, error) {
+	n, err := binary.ReadUvarint(r.in)
+	if err == nil && n > uint64(limit) {
+		err = sheaf.TooLarge.Errorf("%s has %d bytes", what, n).WithLimitf("%d bytes", limit)
+	}
+	return int64(n), err
+}
+
+func (r *Receiver) manifest() ([]byte, output.Manifest, error) {
+	n, err := r.number("its manifest", maxPushedManifest)
+	if err != nil || n == 0 {
+		return nil, output.Manifest{}, err
+	}
+	var b bytes.Buffer // grows only as the bytes arrive
+	if _, err := io.CopyN(&b, r.in, n); err != nil {
+		return nil, output.Manifest{}, err
+	}
+	m, err := output.Decode(b.Bytes())
+	if err != nil {
+		return nil, m, sheaf.Invalid.New("its manifest cannot be read").WithCause(err)
+	}
+	left := int64(math.MaxInt64 - 1)
+	if r.Limit > 0 {
+		left = r.Limit + output.MaxHoles
+	}
+	for _, f := range m.Files {
+		if left -= f.Size; f.Size < 0 || left < 0 {
+			return nil, m, sheaf.TooLarge.New("its files are larger than the task's disk").WithLimit(sheaf.Size(r.Limit).String())
+		}
+	}
+	return b.Bytes(), m, nil
+}
+
+// files reads the files of a manifest, and stores them if write is set.
+func (r *Receiver) files(k store.Key, m output.Manifest, write bool) (err error) {
+	var roots outputRoots
+	if write && len(m.Files) > 0 {
+		if roots, err = createRoots(r.run, k, m.Files); err != nil {
+			return err
+		}
+		defer roots.close()
+	}
+	for _, f := range m.Files {
+		if write {
+			err = writeFile(roots[f.Output], f, io.LimitReader(r.in, f.Size))
+		} else if f.Link == "" {
+			_, err = io.CopyN(io.Discard, r.in, f.Size)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// log reads a log, and stores it unless logs is nil. The store limits what it keeps.
+func (r *Receiver) log(logs *store.Logs, stderr bool) error {
+	to, kept := io.Discard, int64(store.MaxStdout)
+	if logs != nil {
+		to = writerFunc(func(b []byte) (int, error) { return logs.Write(stderr, b) })
+	}
+	buf := buffers.Get().(*[bufferSize]byte)
+	defer buffers.Put(buf)
+	left, err := r.number("its log", math.MaxInt64)
+	for err == nil && left > 0 {
+		var gap, n int64
+		if gap, err = r.number("a gap in its log", left); err != nil {
+			return err
+		}
+		if n, err = r.number("its log", min(left-gap, kept)); err != nil {
+			return err
+		}
+		if gap+n == 0 {
+			return sheaf.Invalid.New("its log has an empty piece")
+		}
+		if logs != nil {
+			if err := logs.Skip(stderr, gap, min(left-gap, kept)); err != nil {
+				return err
+			}
+		}
+		left, kept = left-gap-n, kept-n
+		_, err = io.CopyBuffer(to, io.LimitReader(r.in, n), buf[:])
+	}
+	return err
+}

@@ -1,0 +1,66 @@
+package state
+
+import (
+	"iter"
+
+	"github.com/sheaf-run/agent/server/state/table"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// Carryover is what the interrupted attempts at a partition leave to the next one. Few partitions have one, so it is no column. It is
+// deleted when the partition succeeds.
+type Carryover struct {
+	Run        sheaf.RunID `json:"run"`
+	Partition  uint32      `json:"partition"`
+	Checkpoint Checkpoint  `json:"checkpoint,omitzero"`
+	// Interruptions counts losses on transient clients and stops without a new checkpoint, in this Generation of the run.
+	Interruptions uint32 `json:"interruptions,omitempty"`
+	Generation    uint32 `json:"generation,omitempty"`
+}
+
+// Checkpoint is the saved state of a task.
+type Checkpoint struct {
+	Attempt uint32       `json:"attempt"` // that saved it; 0 if there is none
+	Node    uint32       `json:"node"`    // number of the lasting client that stores it
+	Digest  table.Digest `json:"digest"`  // of its manifest
+}
+
+// Carryover returns that of a partition, or nil.
+func (s *Snapshot) Carryover(run sheaf.RunID, partition uint32) *Carryover {
+	return first[*Carryover](s, tableCarryovers, byID, backupKey(run, partition))
+}
+
+// Carryovers returns those of a run, by partition.
+func (s *Snapshot) Carryovers(run sheaf.RunID) iter.Seq[*Carryover] {
+	return scan[*Carryover](s, tableCarryovers, byID, nameKey(run))
+}
+
+// Carryover returns a copy of that of a partition. If there is none, it has only its key.
+func (t *Txn) Carryover(r *RunTxn, partition uint32) Carryover {
+	if r.Carryovers > 0 {
+		if c := firstIn[*Carryover](t, tableCarryovers, byID, backupKey(r.ID, partition)); c != nil {
+			return *c
+		}
+	}
+	return Carryover{Run: r.ID, Partition: partition}
+}
+
+// PutCarryover stores c, which belongs to r.
+func (t *Txn) PutCarryover(r *RunTxn, c Carryover) {
+	t.DeleteCarryover(r, c.Partition)
+	r.Change().Carryovers++
+	must(t.mem.Insert(tableCarryovers, &c))
+}
+
+// DeleteCarryover removes that of a partition, if there is one.
+func (t *Txn) DeleteCarryover(r *RunTxn, partition uint32) {
+	if c := firstIn[*Carryover](t, tableCarryovers, byID, backupKey(r.ID, partition)); c != nil {
+		r.Change().Carryovers--
+		must(t.mem.Delete(tableCarryovers, c))
+	}
+}
+
+// CanHold reports whether transient clients may push results to the node.
+func (n *Node) CanHold() bool {
+	return n.Transient == nil && n.Remote == "" && n.Status == sheaf.NodeReady && n.Drain == nil
+}
