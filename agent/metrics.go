@@ -51,8 +51,8 @@ func (c stateCollector) Collect(out chan<- prometheus.Metric) {
 	var all sheaf.PartitionCounts
 	running, ready, rate := 0, 0, 0.0
 	for r := range c.server.Snapshot().Runs() {
-		if r.Share != nil {
-			continue // its home region counts it
+		if r.Share != nil || r.IsPack() {
+			continue // its home region counts a share
 		}
 		runs[r.Status]++
 		p := r.Counts()

@@ -303,8 +303,8 @@ func (c *Client) Run(ctx context.Context) (err error) {
 	defer c.running.Store(nil)
 
 	c.nodes.Open(serve.Source{Store: st, Sources: sources, TempDir: c.scratchDir(), Follow: w.Follow, Keys: keys,
-		ReportMissing:       w.ReportMissing,
-		ReportMissingResult: w.ReportMissingResult})
+		ReportMissing: w.ReportMissing,
+		FreeSpace:     c.freeSpace, ReportMissingResult: w.ReportMissingResult})
 	defer c.nodes.Close()
 	// The worker and the session outlive ctx until the queue is returned.
 	interrupted := ctx.Done()

@@ -42,6 +42,12 @@ func (c *Client) newDiskGC(st *store.Store, fileCache *cache.Cache, environments
 	return k
 }
 
+// freeSpace returns how many bytes the data directory can take within the limit of its disk.
+func (c *Client) freeSpace() (int64, error) {
+	usage, err := diskgc.Measure(c.dir)
+	return c.cfg.DiskLimits.Available(usage), err
+}
+
 // runSizes measures all runs of the store.
 func runSizes(ctx context.Context, st *store.Store) ([]diskgc.RunUsage, error) {
 	ids, err := st.Runs()

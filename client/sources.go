@@ -41,7 +41,7 @@ func (c *Client) sources(results *results.Reader, throttle *httpio.Throttle) (so
 		"https": https.Options{Hosts: c.cfg.Web, Cache: fileCache, Limits: archive.Limits{Bytes: c.cfg.CacheBytes, Dir: dir}},
 		"ipfs":  c.cfg.Gateways,
 	}
-	s.Others = map[string]source.Opener{"job": withCache(fileCache, results.Open)}
+	s.Others = map[string]source.Opener{"job": withCache(fileCache, results.Open), "upload": results.OpenUpload}
 	for _, scheme := range schemes.All {
 		if provide := builtin.Providers[scheme.Name]; provide != nil {
 			open, roots, err := provide(source.Env{Files: s.Files, Throttle: throttle, Settings: settings[scheme.Name]})
@@ -51,7 +51,7 @@ func (c *Client) sources(results *results.Reader, throttle *httpio.Throttle) (so
 			s.Others[scheme.Name], c.nodeSources = withCache(fileCache, open), append(c.nodeSources, roots...)
 		}
 	}
-	c.nodeSources = append(c.nodeSources, sheaf.NodeSource{Scheme: "job", Shared: true})
+	c.nodeSources = append(c.nodeSources, sheaf.NodeSource{Scheme: "job", Shared: true}, sheaf.NodeSource{Scheme: "upload", Shared: true})
 	results.Cache = fileCache
 	return s, fileCache, nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/flagjob"
 	"github.com/sheaf-run/agent/command/pipeline"
+	"github.com/sheaf-run/agent/command/upload"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -71,6 +72,11 @@ func connectPipeline(e *env, b *flagjob.Builder, c *cobra.Command, jobs []*sheaf
 		e.conn.Flags.Namespace = jobs[0].Namespace
 	}
 	client, err := e.conn.HomeClient(c.Context(), jobs[0])
+	for _, job := range jobs {
+		if err == nil {
+			err = upload.Resolve(c.Context(), client, job, uploadProgress(e.ui))
+		}
+	}
 	return &pipeline.Pipeline{UI: e.ui, Client: client, Jobs: jobs}, err
 }
 

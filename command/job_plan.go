@@ -13,6 +13,7 @@ import (
 	"github.com/sheaf-run/agent/command/localagent"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/plan"
+	"github.com/sheaf-run/agent/command/upload"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -92,11 +93,17 @@ func (e *env) withPlanner(ctx context.Context, b *flagjob.Builder, job *sheaf.Jo
 	if local {
 		return e.withLocalAgent(ctx, job, func(a *localagent.Agent) error {
 			p.Client = a.Client
+			if err := upload.ResolveLocal(ctx, p.Client, job); err != nil {
+				return err
+			}
 			return use(p)
 		})
 	}
 	e.applyNamespace(b, job)
 	if p.Client, err = e.conn.HomeClient(ctx, job); err != nil {
+		return err
+	}
+	if err := upload.Resolve(ctx, p.Client, job, uploadProgress(e.ui)); err != nil { // clients list the files
 		return err
 	}
 	return use(p)

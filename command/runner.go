@@ -19,6 +19,7 @@ import (
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/plan"
 	"github.com/sheaf-run/agent/command/progress"
+	"github.com/sheaf-run/agent/command/upload"
 	"github.com/sheaf-run/agent/data/output/result"
 	"github.com/sheaf-run/agent/internal/launcher"
 	"github.com/sheaf-run/agent/jobspec"
@@ -71,6 +72,9 @@ func (r *runner) runOnCluster(ctx context.Context, job *sheaf.Job) error {
 	if err != nil {
 		return err
 	}
+	if err := r.upload(ctx, client, job); err != nil {
+		return err
+	}
 	if len(jobspec.NamedMounts(job)) > 0 || len(jobspec.NodeAttributes(job)) > 0 || r.detach && readsResults(job) {
 		if placement, err := client.Plan(ctx, *job); err == nil { // the submission reports errors
 			r.ui.WarnEscaped(placement.Warnings...)
@@ -81,6 +85,16 @@ func (r *runner) runOnCluster(ctx context.Context, job *sheaf.Job) error {
 		return err
 	}
 	return r.follow(ctx, client, reply)
+}
+
+// upload sends the files that a job needs from this machine.
+func (r *runner) upload(ctx context.Context, client *api.Client, job *sheaf.Job) error {
+	if r.builder.Uploads() {
+		if err := upload.ResolvePrograms(ctx, client, job, uploadProgress(r.ui)); err != nil {
+			return err
+		}
+	}
+	return upload.Resolve(ctx, client, job, uploadProgress(r.ui))
 }
 
 // readsResults reports whether a job reads the result of another run.
@@ -139,6 +153,9 @@ func (r *runner) runLocal(ctx context.Context, agent *localagent.Agent, job *she
 		unlimited := *job
 		unlimited.Parallelism = nil
 		job = &unlimited
+	}
+	if err := upload.ResolveLocal(ctx, client, job); err != nil {
+		return err
 	}
 	placement, err := client.Plan(ctx, *job)
 	if err == nil {

@@ -97,6 +97,9 @@ func (r *runner) submitStanding(c *cobra.Command, job *sheaf.Job) error {
 	if err != nil {
 		return err
 	}
+	if err := r.upload(c.Context(), client, job); err != nil {
+		return err
+	}
 	standing, err := client.PutStanding(c.Context(), *job)
 	if err != nil {
 		return err

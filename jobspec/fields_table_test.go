@@ -1,6 +1,7 @@
 package jobspec
 
 import (
+	"strings"
 	"time"
 
 	"github.com/sheaf-run/agent/internal/level"
@@ -76,6 +77,7 @@ var fieldDecisions = map[string]decision{
 	"Inputs.Source":    {level.First, inShards, filledIn, notInPoolKey, copied, printed},
 	"Inputs.Mount":     {level.First, inTaskKey, verbatim, notInPoolKey, copied, printed},
 	"Inputs.Broadcast": {level.Commands, inTaskKey, verbatim, notInPoolKey, copied, printed},
+	"Inputs.Upload":    {level.First, inShards, verbatim, notInPoolKey, copied, printed}, // never reaches the log
 	"Inputs.Region":    {level.Regions, placement, verbatim, notInPoolKey, filtered, printed},
 
 	"Split.BasePath":           {level.First, inShards, verbatim, notInPoolKey, copied, printed},
@@ -124,6 +126,8 @@ var fieldDecisions = map[string]decision{
 	"Task.Files.Data":               {level.Items, inTaskKey, filledIn, inPoolKey, copied, printed},
 	"Task.Files.Executable":         {level.Items, inTaskKey, verbatim, inPoolKey, copied, printed},
 	"Task.Files.Template":           {level.Items, viaTask, verbatim, inPoolKey, copied, printed},
+	"Task.Files.Source":             {level.Travel, inTaskKey, verbatim, inPoolKey, copied, printed}, // its value is not in the key
+	"Task.Files.SHA256":             {level.Travel, inTaskKey, verbatim, inPoolKey, copied, printed},
 	"Task.Timeout":                  {level.First, placement, verbatim, inPoolKey, copied, printed},
 	"Task.KillSignal":               {level.First, placement, verbatim, inPoolKey, copied, printed},
 	"Task.KillTimeout":              {level.First, placement, verbatim, inPoolKey, copied, printed},
@@ -241,8 +245,11 @@ var fieldDecisions = map[string]decision{
 	"Start.Devices.Env":       {poolKey: notInPoolKey},
 }
 
+var sampleUpload = sheaf.UploadURL("default", strings.Repeat("0", 64))
+
 // fieldSamples has values for the fields where an arbitrary string or number has no meaning.
 var fieldSamples = map[string]any{
+	"Task.Files.Source":  sampleUpload,
 	"ScheduledAt":        new(time.Unix(7, 0)),
 	"Split.Combine.Kind": "union",
 	"Split.Combine.Of":   []sheaf.Combine{{Kind: "over", Over: &sheaf.Over{Input: "other"}}},
@@ -251,8 +258,12 @@ var fieldSamples = map[string]any{
 
 // fieldSetups has the other settings that a field, or all fields of a block, need to take effect.
 var fieldSetups = map[string]func(*sheaf.Job){
-	"Task.Worker":     func(j *sheaf.Job) { j.Task.Worker = &sheaf.Worker{} },
-	"Inputs.Region":   func(j *sheaf.Job) { j.Multiregion = &sheaf.Multiregion{} },
+	"Task.Worker":       func(j *sheaf.Job) { j.Task.Worker = &sheaf.Worker{} },
+	"Inputs.Region":     func(j *sheaf.Job) { j.Multiregion = &sheaf.Multiregion{} },
+	"Task.Files.SHA256": func(j *sheaf.Job) { j.Task.Files = []sheaf.JobFile{{Source: sampleUpload}} },
+	"Reduce.Task.Files.SHA256": func(j *sheaf.Job) {
+		j.Reduce = &sheaf.Reduce{Task: sheaf.Task{Files: []sheaf.JobFile{{Source: sampleUpload}}}}
+	},
 	"Task.Files.Data": func(j *sheaf.Job) { j.Task.Files = []sheaf.JobFile{{Template: true}} },
 	"Reduce.Task.Files.Data": func(j *sheaf.Job) {
 		j.Reduce = &sheaf.Reduce{Task: sheaf.Task{Files: []sheaf.JobFile{{Template: true}}}}

@@ -147,12 +147,14 @@ type FileSize struct {
 }
 
 // CheckFileSizes returns an error that names the largest files if they have more than [MaxFileBytes] together.
-func CheckFileSizes(files []FileSize) error {
+func CheckFileSizes(files []FileSize) error { return checkFileSizes(files, MaxFileBytes) }
+
+func checkFileSizes(files []FileSize, limit int64) error {
 	total := int64(0)
 	for _, f := range files {
 		total += f.Bytes
 	}
-	if total <= MaxFileBytes {
+	if total <= limit {
 		return nil
 	}
 	const named = 3
@@ -162,8 +164,8 @@ func CheckFileSizes(files []FileSize) error {
 		largest = append(largest, fmt.Sprintf("%s with %s", quoted(f.Path), formatThousands(f.Bytes)))
 	}
 	return sheaf.Invalid.Errorf("the files that travel with the job have %s bytes, the largest of them %s",
-		formatThousands(total), strings.Join(largest, ", ")).WithLimit(formatThousands(MaxFileBytes) + " bytes in all").
-		WithHint("make large files an input, as in -input ./data:/in")
+		formatThousands(total), strings.Join(largest, ", ")).WithLimit(formatThousands(limit) + " bytes in all").
+		WithHint("make large files an input, as in -upload -input ./data:/in")
 }
 
 // outputPath checks the path of an output after the others.

@@ -17,6 +17,8 @@ const (
 	MaxPackBytes = 32 << 20
 	// MaxPacks is the maximum number of packs of an upload. Their digests fit in one entry of the log.
 	MaxPacks = 30_000
+	// MaxTaskFileBytes is the maximum size of a task's files if they are uploaded. The command line and nodes read them into memory.
+	MaxTaskFileBytes = 128 << 20
 )
 
 // HintUploadAgain is the remedy for an upload that is lost.

@@ -127,16 +127,16 @@ func findRun(s *state.Snapshot, namespace, ref string, callerACL *acl.ACL) (*sta
 	if !callerACL.Allows(acl.ReadJobs, namespace) {
 		return nil, missing
 	}
-	if r := s.Run(sheaf.RunID(ref)); r != nil && r.Job.Namespace == namespace {
+	if r := s.Run(sheaf.RunID(ref)); r != nil && r.Job.Namespace == namespace && !r.IsPack() {
 		return r, nil
 	}
-	if r := s.LatestRun(namespace, ref); r != nil {
+	if r := s.LatestRun(namespace, ref); r != nil && !r.IsPack() {
 		return r, nil
 	}
 	var found []*state.Run
 	if ref != "" {
 		for r := range s.RunsWithPrefix(ref) {
-			if r.Job.Namespace == namespace {
+			if r.Job.Namespace == namespace && !r.IsPack() {
 				found = append(found, r)
 			}
 			if len(found) > 3 {

@@ -51,7 +51,7 @@ func (a *API) checkoutPartition(w http.ResponseWriter, r *http.Request, in *stru
 	if req.Chunks, err = a.Server.ShardChunks(r.Context(), run, n); err != nil {
 		return err
 	}
-	for _, producer := range run.Reads {
+	for _, producer := range state.Granted(run.Job, run.Reads) {
 		grant, err := a.Server.Grant(node.ID, producer)
 		if err != nil {
 			return err

@@ -56,8 +56,8 @@ func (a *API) checkRequest(r *http.Request) error {
 	if r.ContentLength != 0 && r.Method != http.MethodGet {
 		kind, _, err := mime.ParseMediaType(r.Header.Get("Content-Type"))
 		_, endpoint := proxy.SplitRegion(r.URL)
-		if err == nil && kind == "application/octet-stream" && endpoint.Path == "/v1/operator/snapshot" {
-			kind = "application/json" // the only body that is not JSON; a form cannot send this type either
+		if err == nil && kind == "application/octet-stream" && (endpoint.Path == "/v1/operator/snapshot" || endpoint.Path == packPath) {
+			kind = "application/json" // the only bodies that are not JSON; a form cannot send this type either
 		}
 		if err != nil || kind != "application/json" {
 			return unsupportedMediaError("Content-Type", r.Header.Get("Content-Type"), "send application/json")

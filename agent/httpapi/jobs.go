@@ -65,6 +65,11 @@ func (a *API) readJob(ctx context.Context, raw json.RawMessage, in InNamespace) 
 	if err != nil {
 		return nil, err
 	}
+	if i := slices.IndexFunc(job.Inputs, func(in sheaf.Input) bool { return in.Upload }); i >= 0 {
+		return nil, sheaf.Invalid.Errorf("input %q has not been uploaded", job.Inputs[i].Name).
+			WithField(fmt.Sprintf("inputs[%d].upload", i)).
+			WithHint("submit with `agent job run`, or replace source and upload by the URL that `agent input upload` prints")
+	}
 	if in.Namespace != "" && in.Namespace != state.AllNamespaces && job.Namespace == sheaf.DefaultNamespace {
 		job.Namespace = in.Namespace
 	}

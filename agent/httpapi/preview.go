@@ -11,6 +11,7 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/reuse"
+	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -69,7 +70,7 @@ func (a *API) preview(w http.ResponseWriter, r *http.Request, in *struct {
 	if previewReq.Rows, err = previewRows(table); err != nil {
 		return err
 	}
-	for _, run := range reads {
+	for _, run := range state.Granted(parsed, reads) {
 		grant, err := a.Server.Grant(node, run)
 		if err != nil {
 			return err

@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/sheaf-run/agent/client/results"
 	"github.com/sheaf-run/agent/client/sandbox"
 	"github.com/sheaf-run/agent/data/rmtree"
 	"github.com/sheaf-run/agent/data/shard"
@@ -70,6 +71,9 @@ func Write(ctx context.Context, w io.Writer, req *checkout.Request, chunks [][]b
 			return fmt.Errorf("fetch the module: %w", err)
 		}
 		mounts = append(mounts, module)
+	}
+	if job, err = results.WithTaskFiles(ctx, job, sources); err != nil {
+		return err
 	}
 	return writeArchive(&archive{tar.NewWriter(w)}, m, job, &own, mounts)
 }

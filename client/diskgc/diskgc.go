@@ -37,6 +37,11 @@ func (l Limits) excess(u Usage) (bytes, files int64) {
 	return above(u.Bytes, u.FreeBytes, l.Disk), above(u.Files, u.FreeFiles, l.Inodes)
 }
 
+// Available returns how many bytes can be added within the limit.
+func (l Limits) Available(u Usage) int64 {
+	return max(int64(float64(u.Bytes+u.FreeBytes)*float64(l.Disk)/100)-u.Bytes, 0)
+}
+
 // RunUsage is the disk space that a run uses.
 type RunUsage struct {
 	Run          sheaf.RunID

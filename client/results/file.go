@@ -84,6 +84,9 @@ func (x *result) locate(ctx context.Context, partition int, refresh bool) (locat
 }
 
 func (x *result) lostError(partition int) error {
+	if _, _, ok := sheaf.CutUpload(string(x.run)); ok {
+		return sheaf.Unavailable.Errorf("no node has pack %d", partition)
+	}
 	return sheaf.Unavailable.Errorf("run %s no longer has the output of partition %d", x.run, partition).
 		WithHintf("`agent job retry -lost %s` recomputes it", x.run)
 }
@@ -144,6 +147,10 @@ func (x *result) read(ctx context.Context, loc location, f *sheaf.File, p sheaf.
 		}
 		return st.OpenFile(store.Key{Partition: loc.partition, Attempt: loc.attempt}, f.Output, name, offset, length)
 	}
+	return x.readFromPeer(ctx, loc, f.Output, name, offset, length)
+}
+
+func (x *result) readFromPeer(ctx context.Context, loc location, output, name string, offset, length int64) (io.ReadCloser, error) {
 	peer, done, err := x.reader.Peer(loc.node)
 	if err != nil {
 		return nil, unreachableError{err}
@@ -151,7 +158,7 @@ func (x *result) read(ctx context.Context, loc location, f *sheaf.File, p sheaf.
 	ctx, cancel := context.WithCancel(datatoken.NewContext(ctx, loc.token))
 	r := &remoteFile{node: loc.node, release: func() { cancel(); done() }}
 	stream, err := peer.ReadFile(ctx, &wire.ReadFileRequest{Run: string(loc.run), Partition: uint32(loc.partition), Attempt: loc.attempt,
-		Output: f.Output, Path: []byte(name), Offset: uint64(offset), Length: uint64(length)})
+		Output: output, Path: []byte(name), Offset: uint64(offset), Length: uint64(length)})
 	if err != nil {
 		r.release()
 		return nil, nodeError(loc.node, err)

@@ -110,9 +110,9 @@ func unchanged(root *os.Root, f sheaf.JobFile) bool {
 	if info.Size() == 0 {
 		return true
 	}
-	if info.Size() != int64(len(f.Data)) {
+	if f.Source == "" && info.Size() != int64(len(f.Data)) || info.Size() > sheaf.MaxTaskFileBytes {
 		return false
 	}
 	current, err := root.ReadFile(f.Path)
-	return err == nil && bytes.Equal(current, f.Data)
+	return err == nil && (bytes.Equal(current, f.Data) || f.Source != "" && sheaf.JobFile{Data: current}.Digest() == f.SHA256)
 }

@@ -1,6 +1,6 @@
 // Package serve is the service that a client offers to servers and to other clients: logs, records and files
-// of local executions, merged manifests, and previews of splits. It reads the durable store and changes
-// nothing.
+// of local executions, merged manifests, and previews of splits. It changes the durable store only by adding
+// packs of uploads.
 package serve
 
 import (
@@ -48,6 +48,8 @@ type Source struct {
 	ReportMissing func(run sheaf.RunID, partition int, attempt uint32, reason string)
 	// ReportMissingResult reports that the merged manifest of an attempt is missing.
 	ReportMissingResult func(run sheaf.RunID, attempt uint32)
+	// FreeSpace returns how many bytes of uploads the store can take.
+	FreeSpace func() (int64, error)
 
 	manifests *manifestCache
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/sheaf-run/agent/client/driver"
 	"github.com/sheaf-run/agent/client/execution"
+	"github.com/sheaf-run/agent/client/results"
 	"github.com/sheaf-run/agent/client/sandbox"
 	"github.com/sheaf-run/agent/client/secret"
 	"github.com/sheaf-run/agent/client/setup"
@@ -162,6 +163,9 @@ func (w *Worker) prepare(r *execution.Run) {
 	ctx, call, job := w.ctx, d.prepareCalls, d.job
 	w.jobs.Go(func() {
 		loaded, err := w.prepareSecrets(ctx, r, job)
+		if err == nil {
+			job, err = results.WithTaskFiles(ctx, job, w.cfg.Sources)
+		}
 		var files []*driverpb.Mount
 		if err == nil {
 			files, err = w.cfg.Spaces.WriteFiles(r.ID, job.Task.Files)

@@ -84,6 +84,9 @@ func (b *Builder) Build(c *cobra.Command, args []string) (*sheaf.Job, error) {
 	if err := b.rows.apply(job); err != nil {
 		return nil, err
 	}
+	if err := b.applyUpload(job); err != nil {
+		return nil, err
+	}
 	return job, b.addFiles(job)
 }
 
@@ -110,6 +113,11 @@ func (b *Builder) WarnFlags(c *cobra.Command, job *sheaf.Job) {
 	} else { // without a jobspec, duplicates are errors
 		b.warnOverridden("output", f.outputs, func(s string) string { return s[:max(0, strings.Index(s, ":"))] })
 		b.warnOverridden("input", f.inputs, func(s string) string { return path.Clean(s[strings.LastIndex(s, ":/")+1:]) })
+	}
+	if b.Local {
+		b.UI.WarnIgnored(c, "with -local", "upload")
+	} else if !hasLocalFiles(job) {
+		b.UI.WarnIgnored(c, "on this job: it names no files of this machine", "upload")
 	}
 	if f.batchSize == 0 {
 		b.UI.WarnIgnored(c, "with the value 0", "batch-size")

@@ -25,7 +25,7 @@ func readFiles(hostPath, taskPath string, skip ...string) ([]sheaf.JobFile, erro
 	if err := r.walk(hostPath, taskPath, info); err != nil {
 		return nil, err
 	}
-	if err := jobspec.CheckFileSizes(r.sizes); err != nil {
+	if err := jobspec.CheckUploadedSizes(r.sizes); err != nil {
 		return nil, err
 	}
 	files := make([]sheaf.JobFile, len(r.sizes))
@@ -96,8 +96,8 @@ func (r *fileReader) walk(hostPath, taskPath string, info fs.FileInfo) error {
 
 // readLimited reads a file that may have grown since it was found.
 func readLimited(hostPath string) ([]byte, error) {
-	data, err := userfile.ReadFile(hostPath, jobspec.MaxFileBytes+1)
-	if err == nil && len(data) > jobspec.MaxFileBytes {
+	data, err := userfile.ReadFile(hostPath, sheaf.MaxTaskFileBytes+1)
+	if err == nil && len(data) > sheaf.MaxTaskFileBytes {
 		err = fmt.Errorf("%s is being written to", hostPath)
 	}
 	return data, err

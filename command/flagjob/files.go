@@ -30,7 +30,7 @@ type fileFlags struct {
 
 func (f *fileFlags) bind(flags *pflag.FlagSet) {
 	flags.StringArrayVar(&f.paths, "file", nil,
-		"send a file or folder with the job: the task finds `PATH` in its working directory; 512 KiB in all")
+		"send a file or folder with the job: the task finds `PATH` in its working directory; 128 MiB in all")
 	flags.BoolVar(&f.collect, "collect", false, "keep the files that tasks leave in their working directory, as the output files")
 }
 
@@ -82,7 +82,7 @@ func (b *Builder) addFiles(j *sheaf.Job) error {
 			Name: CollectedOutput, Path: sheaf.WorkingDir, Merge: sheaf.MergeUnion, OnConflict: sheaf.ConflictError,
 		})
 	}
-	if err := jobspec.Check(j, nil); err != nil {
+	if err := jobspec.CheckLocal(j, nil); err != nil {
 		return FormatDiagnostics(err)
 	}
 	return nil
@@ -141,7 +141,7 @@ func checkCommandNotReplaced(t *sheaf.Task, dir string) error {
 func (b *Builder) attachNamedFiles(j *sheaf.Job, dir string) error {
 	for _, t := range jobTasks(j) {
 		for i, f := range t.Files {
-			if f.Data != nil {
+			if f.Data != nil || f.Source != "" {
 				continue
 			}
 			files, err := readFiles(filepath.Join(dir, filepath.FromSlash(f.Path)), f.Path)
@@ -202,9 +202,10 @@ func (b *Builder) attachProgram(t *sheaf.Task, dir string) error {
 			"each node runs its own file at this path")
 		return nil
 	}
-	if info.Size() > jobspec.MaxFileBytes {
+	if info.Size() > jobspec.MaxFileBytes && !b.flags.upload {
 		t.Config["command"] = sheaf.EscapeTemplate(filepath.ToSlash(hostPath))
-		b.fileHints = append(b.fileHints, hostPath+" is too large to travel with the job: each node runs its own file at this path")
+		b.fileHints = append(b.fileHints, hostPath+" is too large to travel with the job: each node runs its own file at this path; "+
+			"-upload sends it")
 		return nil
 	}
 	if !filepath.IsLocal(filepath.FromSlash(taskPath)) { // outside of dir

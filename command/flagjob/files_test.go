@@ -28,8 +28,11 @@ func describeFiles(files []sheaf.JobFile) string {
 func TestAttachPath(t *testing.T) {
 	dir := writeTree(t, map[string]string{
 		"run.sh*": "r", "lib/a": "a", "lib/sub/b": "b", "lib/.git/objects": "no", "lib/link": "-> ../run.sh", "lib/dir": "-> sub",
-		"loop/again": "-> .", "broken/link": "-> nowhere", "large/big": strings.Repeat("x", jobspec.MaxFileBytes+1), "large/small": "s",
+		"loop/again": "-> .", "broken/link": "-> nowhere", "large/big": "b", "large/small": "s",
 	})
+	if err := os.Truncate(filepath.Join(dir, "large/big"), sheaf.MaxTaskFileBytes+1); err != nil {
+		t.Fatal(err)
+	}
 	other := writeTree(t, map[string]string{"x/y": "y"})
 	for _, tt := range []struct{ path, want, wantErr string }{
 		{"run.sh", "run.sh=r*", ""},
@@ -40,7 +43,7 @@ func TestAttachPath(t *testing.T) {
 		{"none", "", "none: no such file"},
 		{"loop", "", "link to a folder around it"},
 		{"broken", "", "broken/link: no such file"},
-		{"large", "", `"large/big" with 524,289`},
+		{"large", "", `"large/big" with 134,217,729`},
 		{"/dev/null", "", "neither a file nor a folder"},
 	} {
 		var task sheaf.Task

@@ -2,7 +2,6 @@ package flagjob
 
 import (
 	"errors"
-	"fmt"
 	"path"
 	"path/filepath"
 	"slices"
@@ -24,6 +23,7 @@ type jobFlags struct {
 	jobspec     *jobspec.Source // that the flags override
 	image, wasm string
 	exec        bool
+	upload      bool
 	name        string
 	count       int
 	inputs      []string
@@ -51,6 +51,7 @@ func (f *jobFlags) bind(c *cobra.Command) {
 	flags.StringArrayVar(&f.inputs, "input", nil, "`SOURCE:MOUNT`, a folder or URL, and its path for the task")
 	flags.StringArrayVar(&f.with, "with", nil,
 		"give every partition all of `SOURCE[:MOUNT]`, a directory, file or URL; -glob ignores it; default mount: /NAME")
+	flags.BoolVar(&f.upload, "upload", false, "send the inputs, module and image archive that are paths from this machine to the cluster")
 	flags.StringVar(&f.glob, "glob", "", "split the inputs by this `GLOB`")
 	flags.StringVar(&f.basePath, "base-path", "", "`PATH` that the glob is relative to")
 	flags.IntVar(&f.batchSize, "batch-size", 0, "`N` files per partition")
@@ -223,11 +224,8 @@ func toURL(location string) (string, error) {
 			return "", err
 		}
 	}
-	if !strings.HasPrefix(location, "/") { // on Windows
-		return "",
-			fmt.Errorf(
-				"%s is on this machine, but clients run on Linux: write a URL, or a path that the clients can read, such as /srv/data",
-				location)
+	if !strings.HasPrefix(location, "/") {
+		location = jobspec.WindowsPath(location, location)
 	}
 	return sheaf.FileURL(path.Clean(location)), nil
 }

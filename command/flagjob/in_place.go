@@ -43,7 +43,7 @@ func (p InPlace) Build(configure func(*sheaf.Job)) (*sheaf.Job, error) {
 		Config: map[string]any{"command": p.Argv[0], "args": args, "work_dir": sheaf.EscapeTemplate(dir)}}}
 	jobspec.Defaults(job)
 	configure(job)
-	if err := jobspec.Check(job, schema.BuiltIn()); err != nil {
+	if err := jobspec.CheckLocal(job, schema.BuiltIn()); err != nil {
 		return nil, flagDiagnostics(err, func(flag string) bool { return flag == "memory" || flag == "max-memory" })
 	}
 	return job, nil

@@ -107,7 +107,7 @@ func (b *Builder) readJobFiles(ctx context.Context, job *sheaf.Job, src jobspec.
 		}
 	}
 	if err == nil {
-		err = jobspec.Check(job, opts.Drivers)
+		err = jobspec.CheckLocal(job, opts.Drivers)
 	}
 	if err != nil {
 		return FormatDiagnostics(err)

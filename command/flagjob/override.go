@@ -28,6 +28,7 @@ func (f *jobFlags) override(j *sheaf.Job, flags *pflag.FlagSet) error {
 		}
 		if index := slices.IndexFunc(j.Inputs, func(other sheaf.Input) bool { return other.Mount == path.Clean(in.Mount) }); index >= 0 {
 			j.Inputs[index].Source = in.Source
+			j.Inputs[index].Upload = j.Inputs[index].Upload && strings.HasPrefix(in.Source, "file://")
 			continue
 		}
 		for n := 2; slices.ContainsFunc(j.Inputs, func(other sheaf.Input) bool { return other.Name == in.Name }); n++ {
@@ -59,7 +60,7 @@ func (f *jobFlags) override(j *sheaf.Job, flags *pflag.FlagSet) error {
 	if err := f.limits.apply(j, flags); err != nil {
 		return err
 	}
-	if err := jobspec.Check(j, nil); err != nil {
+	if err := jobspec.CheckLocal(j, nil); err != nil {
 		return flagDiagnostics(err, flags.Changed)
 	}
 	f.collectWarnings(p, nil, flags)

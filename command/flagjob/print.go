@@ -7,6 +7,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/upload"
 	"github.com/sheaf-run/agent/command/userfile"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
@@ -29,6 +30,13 @@ func (b *Builder) Print(job *sheaf.Job) error {
 		if err := prepareRows(job, b.rows, jobspecDir); err != nil {
 			return err
 		}
+	}
+	if large := jobspec.LargeFiles(job); len(large) > 0 {
+		return exit.Usagef("-print: file %q is too large for a jobspec\nprint the job without it, and add a file block with no content",
+			large[0].Path)
+	}
+	if b.flags.upload && len(upload.LocalPrograms(job)) > 0 {
+		b.UI.Warn("a jobspec cannot upload its module or image archive\nrun it with -upload, too")
 	}
 	spec := jobspec.Write(job)
 	if job.Split != nil && job.Split.Rows != nil && len(spec) > jobspec.MaxJob {

@@ -123,7 +123,7 @@ func (b *Builder) loadTable(ctx context.Context, job *sheaf.Job, dir string, dri
 		return err
 	}
 	job.Split.Rows = t
-	if err := jobspec.Check(job, drivers); err != nil {
+	if err := jobspec.CheckLocal(job, drivers); err != nil {
 		return FormatDiagnostics(err)
 	}
 	return nil

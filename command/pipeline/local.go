@@ -15,6 +15,7 @@ import (
 	"github.com/sheaf-run/agent/command/localagent"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/statedir"
+	"github.com/sheaf-run/agent/command/upload"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -96,6 +97,11 @@ func (l *Local) open(ctx context.Context, use func(*Pipeline, *statedir.Dir, *lo
 	started := make(chan struct{}, 1)
 	run := func(agent *localagent.Agent) error {
 		started <- struct{}{}
+		for _, job := range l.jobs {
+			if err := upload.ResolveLocal(ctx, agent.Client, job); err != nil {
+				return err
+			}
+		}
 		p := &Pipeline{UI: l.UI, Client: agent.Client, Jobs: l.jobs, Rerun: l.Rerun, Local: true}
 		return use(p, state, agent)
 	}

@@ -2,7 +2,6 @@ package upload
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -19,21 +18,32 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// Resolve uploads what a job needs from this machine, and makes the job refer to the uploads: its inputs with Upload, and the
-// files of its tasks that do not fit in a job. progress may be nil.
-func Resolve(ctx context.Context, client *api.Client, job *sheaf.Job, progress func(label string) func(Progress)) error {
+// jobSender uploads the files of one job.
+type jobSender struct {
+	client   *api.Client
+	progress func(label string) func(Progress) // may be nil
+}
+
+func newJobSender(client *api.Client, job *sheaf.Job, progress func(string) func(Progress)) jobSender {
 	if job.Namespace != sheaf.DefaultNamespace && job.Namespace != "" {
 		client = client.InNamespace(job.Namespace)
 	}
-	send := func(label string, tree Tree) (string, error) {
-		var onProgress func(Progress)
-		if progress != nil {
-			onProgress = progress(label)
-		}
-		result, err := Send(ctx, client, tree, onProgress)
-		return result.URL, err
+	return jobSender{client, progress}
+}
+
+func (s jobSender) send(ctx context.Context, label string, tree Tree) (string, error) {
+	var onProgress func(Progress)
+	if s.progress != nil {
+		onProgress = s.progress(label)
 	}
-	job.Inputs = slices.Clone(job.Inputs)
+	result, err := Send(ctx, s.client, tree, onProgress)
+	return result.URL, err
+}
+
+// Resolve uploads what a job needs from this machine, and makes the job refer to the uploads: its inputs with Upload, and the
+// files of its tasks that do not fit in a job. progress may be nil.
+func Resolve(ctx context.Context, client *api.Client, job *sheaf.Job, progress func(label string) func(Progress)) error {
+	s := newJobSender(client, job, progress)
 	for i := range job.Inputs {
 		in := &job.Inputs[i]
 		if !in.Upload {
@@ -43,49 +53,76 @@ func Resolve(ctx context.Context, client *api.Client, job *sheaf.Job, progress f
 			return sheaf.Invalid.Errorf("cannot upload input %q: its source depends on ${%s}", in.Name, name).WithField("upload").
 				WithHint("upload the directory above, and use the value in the glob")
 		}
-		source, err := send("input "+in.Name, Tree{Root: LocalPath(in.Source)})
+		if job.Trigger != nil && slices.Contains(job.Trigger.OnChange, in.Name) {
+			return sheaf.Invalid.Errorf("cannot upload input %q: an upload never changes, so it would trigger no run", in.Name).
+				WithField("upload").WithHint("leave it out of on_change, or let the clients read it")
+		}
+		source, err := s.send(ctx, "input "+in.Name, Tree{Root: LocalPath(in.Source)})
 		if err != nil {
 			return err
 		}
 		in.Source, in.Upload = source, false
 	}
-	for _, t := range job.Tasks() {
-		if err := resolveFiles(t, jobspec.MaxFileBytes/len(job.Tasks()), send); err != nil {
+	for _, f := range jobspec.LargeFiles(job) {
+		data := f.Data
+		file := File{Path: f.Path, Size: int64(len(data)), Open: func() (io.ReadCloser, error) {
+			return io.NopCloser(bytes.NewReader(data)), nil
+		}}
+		source, err := s.send(ctx, "file "+f.Path, Tree{Files: []File{file}})
+		if err != nil {
 			return err
 		}
+		f.SHA256, f.Source, f.Data = f.Digest(), source, nil
 	}
 	return nil
 }
 
-// resolveFiles uploads the largest files of a task, until the others have at most limit bytes.
-func resolveFiles(t *sheaf.Task, limit int, send func(string, Tree) (string, error)) error {
-	t.Files = slices.Clone(t.Files)
-	var bySize []*sheaf.JobFile
-	for i := range t.Files {
-		if limit -= len(t.Files[i].Data); !t.Files[i].Template {
-			bySize = append(bySize, &t.Files[i])
+// ResolveLocal is [Resolve] for an agent on this machine, which reads inputs in place.
+func ResolveLocal(ctx context.Context, client *api.Client, job *sheaf.Job) error {
+	for i := range job.Inputs {
+		job.Inputs[i].Upload = false
+	}
+	return Resolve(ctx, client, job, nil)
+}
+
+// eachProgram calls visit for each module and image archive of a job that is a path, with a function that replaces it by a URL.
+func eachProgram(job *sheaf.Job, visit func(source string, replace func(url string))) {
+	for _, t := range job.Tasks() {
+		for _, argument := range []string{"module", "image"} {
+			template, _ := t.Config[argument].(string)
+			source, err := sheaf.Expand(template, func(string) (string, bool) { return "", false })
+			prefix := ""
+			if argument == "image" {
+				prefix, source, _ = sheaf.CutArchive(source)
+			}
+			if err == nil && (strings.HasPrefix(source, "file://") || strings.HasPrefix(source, "/")) {
+				visit(source, func(url string) { t.Config[argument] = prefix + url })
+			}
 		}
 	}
-	slices.SortStableFunc(bySize, func(a, b *sheaf.JobFile) int { return cmp.Compare(len(b.Data), len(a.Data)) })
-	var files []File
-	for _, f := range bySize {
-		if data := f.Data; limit < 0 && len(data) > 0 {
-			limit += len(data)
-			files = append(files, File{Path: f.Path, Size: int64(len(data)),
-				Open: func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(data)), nil }})
+}
+
+// LocalPrograms returns the modules and image archives of a job that are paths or file URLs.
+func LocalPrograms(job *sheaf.Job) (sources []string) {
+	eachProgram(job, func(source string, _ func(string)) { sources = append(sources, source) })
+	return sources
+}
+
+// ResolvePrograms uploads the [LocalPrograms] of a job, and makes it refer to the uploads. Their URLs depend only on their
+// contents, so that outputs are reused.
+func ResolvePrograms(ctx context.Context, client *api.Client, job *sheaf.Job, progress func(label string) func(Progress)) (err error) {
+	s := newJobSender(client, job, progress)
+	eachProgram(job, func(source string, replace func(string)) {
+		if err != nil {
+			return
 		}
-	}
-	if files == nil {
-		return nil
-	}
-	source, err := send("the files of task "+t.Name, Tree{Files: files})
-	if err != nil {
-		return err
-	}
-	for _, f := range bySize[:len(files)] {
-		f.SHA256, f.Source, f.Data = f.Digest(), source, nil
-	}
-	return nil
+		var url string
+		tree := Tree{Files: []File{{Path: "program", From: LocalPath(source)}}, NoTimes: true}
+		if url, err = s.send(ctx, filepath.Base(source), tree); err == nil {
+			replace(url)
+		}
+	})
+	return err
 }
 
 // LocalPath returns the path on this machine that a file URL names; see [jobspec.WindowsPath].

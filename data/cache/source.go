@@ -15,6 +15,7 @@ import (
 type Source struct {
 	source.Source
 	URL   string // names the source in keys
+	Scope string // if set, files with a digest are shared only with sources of the same scope
 	Cache *Cache
 
 	initOnce sync.Once
@@ -84,6 +85,9 @@ func (s *Source) get(ctx context.Context, rel string, e *sheaf.Entry, body io.Re
 		}
 	}
 	key := NewKey(location, e.Identity(), e.Size)
+	if key.Source == "" {
+		key.Source = s.Scope
+	}
 	key.Origin, key.Exec = sheaf.Origin(s.URL), e.Exec
 	if e.Tag != "" { // otherwise the identity already contains it
 		key.Modified = e.MTime

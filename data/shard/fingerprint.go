@@ -52,6 +52,8 @@ func NewFingerprinter(job *sheaf.Job) *Fingerprinter {
 		f.sources[in.Name] = in.Source
 		if _, output, ok := sheaf.CutResult(in.Source); ok {
 			f.sources[in.Name] = sheaf.ResultURL("", output) // of any run: all atoms have digests
+		} else if _, _, ok := sheaf.CutUpload(in.Source); ok {
+			f.sources[in.Name] = sheaf.UploadURL("", "") // likewise
 		}
 	}
 	return f

@@ -141,7 +141,7 @@ func wrapFSError(step, field string, err error) error {
 	}
 	switch {
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENOTDIR):
-		class, hint = sheaf.NotFound, "check the path: it must exist on each client that reads it"
+		class, hint = sheaf.NotFound, "check the path: it must exist on each client that reads it; -upload sends it from your machine"
 	case errors.Is(err, fs.ErrPermission):
 		class, hint = sheaf.Denied, "let the agent's user read it"
 	}

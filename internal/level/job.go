@@ -27,6 +27,9 @@ func ForJob(j *sheaf.Job) (required int, feature string) {
 
 // travelFeature names a feature of the job that requires [Travel], or returns "".
 func travelFeature(j *sheaf.Job) string {
+	if len(j.Uploads()) > 0 {
+		return "uploads"
+	}
 	if j.Task.Worker != nil || j.Reduce != nil && j.Reduce.Task.Worker != nil {
 		return "tasks with a worker"
 	}

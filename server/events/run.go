@@ -1,6 +1,8 @@
 package events
 
 import (
+	"cmp"
+
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -16,6 +18,8 @@ func runEvent(r *state.Run, topic sheaf.Topic, eventType string) sheaf.Event {
 // run adds the events for a change of a run. The method command reports changes of its partitions.
 func (d *deriver) run(before, after *state.Run) {
 	switch {
+	case cmp.Or(before, after).IsPack():
+		return
 	case before == nil:
 		e := runEvent(after, sheaf.TopicRun, "RunRegistered")
 		e.Count = after.Counts().Total

@@ -34,6 +34,9 @@ func (s *Service) readOutputs(req *wire.ReadOutputsRequest, st grpc.ServerStream
 	snap := s.store.Snapshot()
 	o := &outputStream{hub: h, store: s.store, snap: snap, req: req, send: st.Send}
 	o.run, o.reader = snap.Run(sheaf.RunID(req.Run)), snap.Node(sheaf.NodeID(req.Node))
+	if _, _, ok := sheaf.CutUpload(req.Run); ok {
+		return o.sendUpload(st.Context())
+	}
 	if err := o.authorize(st.Context()); err != nil {
 		return err
 	}
@@ -103,18 +106,19 @@ func checkAttempt(r *state.Run, req *wire.ReadOutputsRequest) error {
 // mayReadResult reports whether the reader may use the run's result as an input: it executes partitions of an active run
 // that reads the result, or has a token that this leader issued for a preview.
 func (o *outputStream) mayReadResult(ctx context.Context) bool {
-	if o.reader == nil {
+	return o.reader != nil && (o.hasGrant(ctx, o.run.ID) || o.snap.MayRead(o.reader.Number, o.run.ID))
+}
+
+// hasGrant reports whether the call has a token of this leader with which the reader may read a run or an upload.
+func (o *outputStream) hasGrant(ctx context.Context, run sheaf.RunID) bool {
+	token := datatoken.FromContext(ctx)
+	if token == nil {
 		return false
 	}
-	if token := datatoken.FromContext(ctx); token != nil {
-		keys := &datatoken.Keys{}
-		keys.Add(o.hub.tokens.Public(), o.hub.NowMs())
-		c, err := keys.Check(token)
-		if err == nil && c.Holder == string(o.reader.ID) && datatoken.Allows(c, o.run.ID, nil) == nil {
-			return true
-		}
-	}
-	return o.snap.MayRead(o.reader.Number, o.run.ID)
+	keys := &datatoken.Keys{}
+	keys.Add(o.hub.tokens.Public(), o.hub.NowMs())
+	c, err := keys.Check(token)
+	return err == nil && c.Holder == string(o.reader.ID) && datatoken.Allows(c, run, nil) == nil
 }
 
 // Grant returns a token that allows a node to read the result of a run, for the preview of a job with that input.

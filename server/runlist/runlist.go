@@ -158,7 +158,7 @@ func (l *list) update(ctx context.Context, snap *state.Snapshot, q Query, match 
 
 // Selects reports whether a run belongs to the list if it passes the filter.
 func (q Query) Selects(r *state.Run) bool {
-	return r.Share == nil && (q.Name == "" || r.Job.Name == q.Name) && strings.HasPrefix(string(r.ID), q.Prefix) &&
+	return r.Share == nil && !r.IsPack() && (q.Name == "" || r.Job.Name == q.Name) && strings.HasPrefix(string(r.ID), q.Prefix) &&
 		(q.Namespace == state.AllNamespaces || r.Job.Namespace == q.Namespace)
 }
 

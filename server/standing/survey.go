@@ -151,7 +151,7 @@ func (p *Poller) surveyLocal(
 	if err != nil {
 		return nil, err
 	}
-	for _, run := range reads {
+	for _, run := range state.Granted(job, reads) {
 		req.Reads, req.Grants = append(req.Reads, string(run)), append(req.Grants, p.cluster.Grant(&n.Node, run))
 	}
 	conn, err := p.cluster.Node(n.ID)

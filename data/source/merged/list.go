@@ -80,6 +80,9 @@ func (idx *index) entry(f *os.File, meta *sheaf.File) (*sheaf.File, sheaf.Entry,
 			}
 			return nil, e, nil
 		}
+		if idx.linkTargets {
+			e.Link = target
+		}
 	}
 	e.Size, e.Tag, e.Exec, e.MTime = meta.Size, fileIdentity(meta), meta.Mode&0o111 != 0, entryMTime(meta.Modified)
 	return meta, e, nil
@@ -179,7 +182,7 @@ func (l *listing) file(f *os.File, meta *sheaf.File) error {
 		}
 	}
 	l.last = meta.Path
-	if !l.inScope(meta.Path) {
+	if !l.inScope(meta.Path) || strings.HasSuffix(meta.Path, "/") {
 		return l.ctx.Err()
 	}
 	_, e, err := l.index.entry(f, meta)

@@ -1,6 +1,8 @@
 // Package merged provides the merged result of a run as a source: the files of one output, as listed in the merged
 // manifest. The manifest stays on disk; every 64th path is indexed in memory. The caller provides the parts of each
 // file, which are verified by their digests. A result never changes.
+//
+// In the manifest of an upload, a path that ends with a slash is a directory, which may be empty.
 package merged
 
 import (
@@ -36,6 +38,12 @@ type Config struct {
 
 	// Open reads a part of a file from an offset on. Length 0 reads to its end.
 	Open func(ctx context.Context, f *sheaf.File, p sheaf.Part, offset, length int64) (io.ReadCloser, error)
+
+	// LinkTargets gives links to files a Link, like those to directories.
+	LinkTargets bool
+
+	// Corrupt, if set, returns the error for a part that differs from its digest.
+	Corrupt func(ctx context.Context, f *sheaf.File, p sheaf.Part) error
 }
 
 // Source is one output of a result.
@@ -57,7 +65,8 @@ type index struct {
 	end    int64 // of the output's lines
 	// lateDirs lists, in order, directories whose content comes after files that sort after the directory itself: a.txt
 	// comes between a and a/b.
-	lateDirs []string
+	lateDirs    []string
+	linkTargets bool
 }
 
 // block is a range of lines and the path of the first.
@@ -90,7 +99,7 @@ func (s *Source) open(ctx context.Context) (*os.File, *index, error) {
 		release()
 		return nil, nil, fmt.Errorf("read the merged manifest: %w", err)
 	}
-	s.file, s.release = f, release
+	s.file, s.release, s.index.linkTargets = f, release, s.cfg.LinkTargets
 	return s.file, &s.index, nil
 }
 
@@ -128,7 +137,7 @@ func buildIndex(ctx context.Context, f *os.File, output string) (index, error) {
 		if meta.PathB64 != nil {
 			path = string(meta.PathB64)
 		}
-		if err := source.CheckPath(path); err != nil {
+		if err := source.CheckPath(strings.TrimSuffix(path, "/")); err != nil {
 			return idx, err
 		}
 		if n > 0 && path <= last {

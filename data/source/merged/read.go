@@ -33,15 +33,16 @@ func (s *Source) Open(ctx context.Context, rel, identity string) (source.File, e
 	if err != nil {
 		return nil, err
 	}
-	return &file{ctx: ctx, open: s.cfg.Open, meta: meta, entry: e}, nil
+	return &file{ctx: ctx, open: s.cfg.Open, corrupt: s.cfg.Corrupt, meta: meta, entry: e}, nil
 }
 
 // file is an open file of a result.
 type file struct {
-	ctx   context.Context // of Open, since Read has none
-	open  func(ctx context.Context, f *sheaf.File, p sheaf.Part, offset, length int64) (io.ReadCloser, error)
-	meta  *sheaf.File
-	entry sheaf.Entry
+	ctx     context.Context // of Open, since Read has none
+	open    func(ctx context.Context, f *sheaf.File, p sheaf.Part, offset, length int64) (io.ReadCloser, error)
+	corrupt func(ctx context.Context, f *sheaf.File, p sheaf.Part) error
+	meta    *sheaf.File
+	entry   sheaf.Entry
 
 	next      int           // index of the next part
 	body      io.ReadCloser // the current part; nil between parts
@@ -78,12 +79,12 @@ func (f *file) Read(b []byte) (int, error) {
 		n, err := f.body.Read(b)
 		f.sum.Write(b[:n])
 		if f.remaining -= int64(n); f.remaining < 0 {
-			return 0, corruptError(f.meta, p)
+			return 0, f.corruptError(p)
 		}
 		switch {
 		case errors.Is(err, io.EOF):
 			if got := hex.EncodeToString(f.sum.Sum(nil)); f.remaining != 0 || got != p.SHA256 {
-				return 0, corruptError(f.meta, p)
+				return 0, f.corruptError(p)
 			}
 			err = f.closePart()
 		case err != nil:
@@ -99,8 +100,11 @@ func (f *file) wrapError(p sheaf.Part, err error) error {
 	return fmt.Errorf("read %q, from partition %d: %w", f.entry.Path, p.Partition, err)
 }
 
-func corruptError(f *sheaf.File, p sheaf.Part) error {
-	return sheaf.Unavailable.Errorf("%q is corrupt: the output of partition %d differs from the committed one", f.Path, p.Partition).
+func (f *file) corruptError(p sheaf.Part) error {
+	if f.corrupt != nil {
+		return f.corrupt(f.ctx, f.meta, p)
+	}
+	return sheaf.Unavailable.Errorf("%q is corrupt: the output of partition %d differs from the committed one", f.meta.Path, p.Partition).
 		WithHint("run `agent job retry -lost` for that run")
 }
 

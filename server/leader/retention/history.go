@@ -30,7 +30,7 @@ type finishedRun struct {
 func newHistory(snap *state.Snapshot, policy Policy, gap clock.Gap) *history {
 	h := &history{Policy: policy, gap: gap, endedMs: map[sheaf.RunID]int64{}}
 	for r := range snap.Runs() {
-		if r.Status.Terminal() && r.Share == nil {
+		if r.Status.Terminal() && r.Share == nil && !r.IsPack() {
 			h.endedMs[r.ID] = r.EndedMs
 			h.order = append(h.order, finishedRun{r.ID, r.EndedMs})
 		}

@@ -45,10 +45,12 @@ type Hub interface {
 // Reaper enforces the retention of one term.
 type Reaper struct {
 	control.Loop
-	hub        Hub
-	history    *history
-	tombstones tombstones
-	anyKeep    atomic.Bool // some job may have keep; without one, a pass need not check the job of each run
+	hub            Hub
+	history        *history
+	tombstones     tombstones
+	anyKeep        atomic.Bool // some job may have keep; without one, a pass need not check the job of each run
+	anyPacks       atomic.Bool // there may be uploads
+	uploadsExpired time.Time   // of the last pass over them; only Run uses it
 
 	mu        sync.Mutex
 	pressured map[sheaf.NodeID]*wire.Crowded // nodes whose disks are too full, until the next pass
@@ -66,11 +68,23 @@ func New(env control.Env, hub Hub, policy Policy) *Reaper {
 		r.tombstones.add(x)
 	}
 	r.anyKeep.Store(anyJobHasKeep(snap))
+	for run := range snap.Runs() {
+		if run.IsPack() {
+			r.anyPacks.Store(true)
+			break
+		}
+	}
 	return r
 }
 
 // RunChanged records whether a run has finished.
 func (r *Reaper) RunChanged(run *state.Run) {
+	if run.IsPack() {
+		if !r.anyPacks.Swap(true) {
+			r.Wake()
+		}
+		return
+	}
 	if !run.Status.Terminal() {
 		r.history.remove(run.ID)
 		return
@@ -130,6 +144,11 @@ func (r *Reaper) reap(ctx context.Context) (next time.Duration, err error) {
 	if err := r.relieveDiskPressure(ctx); err != nil {
 		return 0, err
 	}
+	delay, err := r.expireUploads(ctx)
+	if err != nil {
+		return 0, err
+	}
+	next = scheduler.Sooner(next, delay)
 	r.sendDeletions()
 	for {
 		runs, delay := r.tombstones.takeExpired(r.Clock.NowMs(), tombstoneTTL, batchSize)

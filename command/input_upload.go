@@ -1,0 +1,36 @@
+package command
+
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/upload"
+	"github.com/sheaf-run/agent/command/userfile"
+)
+
+func inputUpload(e *env) *cobra.Command {
+	return newCommand("upload DIR", "Upload a directory or file",
+		"Sends a directory or a file to the cluster, and prints a source URL that jobs of the namespace can read.\n"+
+			"It sends only what earlier uploads lack, so repeating it continues an interrupted upload.\n"+
+			"The upload is kept while a run or a standing job refers to it, and a day longer.",
+		func(c *cobra.Command, args []string) error {
+			client, err := e.conn.Client()
+			if err != nil {
+				return err
+			}
+			root := userfile.ExpandHome(args[0])
+			got, err := upload.Send(c.Context(), client, upload.Tree{Root: root}, upload.Printer(e.ui.Stderr, output.Escape(root)))
+			if err != nil {
+				return err
+			}
+			if !e.ui.Structured() {
+				e.ui.Hintf("%s, %s; sent %s", output.Count(got.Files, "file"), output.Bytes(got.Bytes), output.Bytes(got.SentBytes))
+			}
+			return e.ui.Resultf(got, got.URL, "%s", got.URL)
+		})
+}
+
+// uploadProgress returns the printers for the uploads of a job.
+func uploadProgress(ui *output.UI) func(string) func(upload.Progress) {
+	return func(label string) func(upload.Progress) { return upload.Printer(ui.Stderr, label) }
+}

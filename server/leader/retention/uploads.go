@@ -1,0 +1,34 @@
+package retention
+
+import (
+	"context"
+	"time"
+
+	"github.com/sheaf-run/agent/server/fsm"
+)
+
+const (
+	// UploadInterval is the time between two passes over the uploads, and so the precision of their last use.
+	UploadInterval = time.Hour
+	// uploadTTL keeps an upload for at least a day after the last reference to it has gone.
+	uploadTTL = 24*time.Hour + UploadInterval
+)
+
+// expireUploads has the log delete unused uploads if a pass is due, and returns the time until the next.
+func (r *Reaper) expireUploads(ctx context.Context) (time.Duration, error) {
+	if !r.anyPacks.Load() {
+		return 0, nil
+	}
+	if left := UploadInterval - time.Since(r.uploadsExpired); left > 0 {
+		return left, nil
+	}
+	now := r.Clock.NowMs()
+	before := now - uploadTTL.Milliseconds()
+	before -= (uploadTTL - r.history.gap.Age(now, before)).Milliseconds() // time that does not count
+	if _, err := r.Propose(ctx,
+		&fsm.WriteUpload{Step: &fsm.WriteUpload_Expire_{Expire: &fsm.WriteUpload_Expire{BeforeMs: before}}}); err != nil {
+		return 0, err
+	}
+	r.uploadsExpired = time.Now()
+	return UploadInterval, nil
+}
