@@ -23,7 +23,7 @@ type order struct {
 
 // TestUpgrade: a cluster of each release is upgraded machine by machine while it works. No run is lost or fails.
 // The level of the log stays until all servers support the next one, and until then each can go back. Afterwards the
-// cluster joins a federation.
+// cluster takes a transient client and joins a federation.
 func TestUpgrade(t *testing.T) {
 	orders := []order{
 		{name: "servers first, leader first"},
@@ -77,11 +77,12 @@ func upgradeAll(t *testing.T, from *release, o order) {
 	u.upgradeLastServer(u.nextServer(o), first)
 	switch {
 	case o.clientsFirst:
+		u.checkTransientClient()
 		u.joinFederation(old)
 	case from.level < level.Regions || harness.Long:
-		u.upgradeClients(func() { u.joinFederation(old) })
+		u.upgradeClients(func() { u.checkTransientClient(); u.joinFederation(old) })
 	default:
-		u.upgradeClients(func() { u.checkDowngradeRejected(u.Servers[0]) })
+		u.upgradeClients(func() { u.checkTransientClient(); u.checkDowngradeRejected(u.Servers[0]) })
 	}
 
 	u.checkStable()
@@ -133,6 +134,7 @@ func (u *rollingUpgrade) checkMixedLeaders(upgraded *harness.Agent) {
 	})
 	u.checkStable()
 	u.transferLeadership(upgraded)
+	u.checkNoJoinTokens(upgraded)
 	u.checkSnapshotRejected(u.newerSnapshot)
 	u.checkStable()
 }

@@ -55,6 +55,7 @@ var laterScript = []string{
 	"level 3", "secret put default hook sealed-2", "job n1 count=1 notify=failed,recovered", "place n1 n3 0", "result n1 n3 0@1=exit:7",
 	"confirm 2 1=refused",
 	"standing watch thumbs", "start thumbs thumbs-1 changed=photos:1",
+	"level 7", "join-token t1 spot default,team 24h",
 }
 
 // runGolden runs a script and returns its log.

@@ -231,6 +231,14 @@ func (s *script) command(f []string, arg func(int) string) *fsm.Command {
 	case "namespace":
 		return &fsm.Command{Body: &fsm.Command_WriteNamespace{WriteNamespace: &fsm.WriteNamespace{Name: arg(2),
 			Description: strings.Join(f[min(len(f), 3):], " "), Delete: arg(1) == "delete"}}}
+	case "join-token": // ID POOL NAMESPACES TTL, or ID revoke
+		ttl, _ := time.ParseDuration(arg(4))
+		return fsm.NewCommand(&fsm.WriteJoinToken{Id: arg(1), Revoke: arg(2) == "revoke", Pool: arg(2),
+			Namespaces:   strings.Split(arg(3), ","),
+			SecretDigest: make([]byte, 32), TtlMs: ttl.Milliseconds()})
+	case "join": // NODE TOKEN KEY
+		return fsm.NewCommand(&fsm.RegisterNode{BootId: "a", KeyDigest: arg(3),
+			NodeJson: fmt.Appendf(nil, `{"id":%q,"name":%[1]q,"transient":{"token":%q}}`, arg(1), arg(2))})
 	case "secret":
 		feature := map[string]fsm.WriteSecret_What{"put": fsm.WriteSecret_WHAT_PUT, "grant": fsm.WriteSecret_WHAT_GRANT,
 			"reseal": fsm.WriteSecret_WHAT_RESEAL, "delete": fsm.WriteSecret_WHAT_DELETE}[arg(1)]

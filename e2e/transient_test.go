@@ -1,0 +1,272 @@
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/localagent"
+	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// outputJob returns a job with an output "out" whose task runs a script. blocks are further HCL.
+func outputJob(name, blocks, script string) string {
+	return fmt.Sprintf(`job %q {
+  %s
+  task "t" {
+    driver = "exec"
+    config {
+      command = "sh"
+      args    = ["-c", %q]
+    }
+  }
+  output "out" {
+    path = "/out"
+  }
+}`, name, blocks, script)
+}
+
+// gatedJob returns a job whose task prints a line and runs until open is called.
+func gatedJob(t *testing.T, name string) (hcl string, open func()) {
+	gate := filepath.Join(harness.TempDir(t), "gate")
+	return outputJob(name, "", "echo waiting; until [ -e "+gate+" ]; do sleep 0.05; done"), func() { write(t, gate, "") }
+}
+
+// startProxy starts an HTTP proxy with a password that connects every CONNECT request to address.
+func startProxy(t *testing.T, address string) (url string) {
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method != http.MethodConnect || r.Header.Get("Proxy-Authorization") != "Basic dXNlcjp3b3Jk" {
+			w.WriteHeader(http.StatusProxyAuthRequired)
+			return
+		}
+		to, err := net.Dial("tcp", address)
+		if err != nil {
+			w.WriteHeader(http.StatusBadGateway)
+			return
+		}
+		defer to.Close()
+		from, _, err := http.NewResponseController(w).Hijack()
+		if err != nil {
+			return
+		}
+		defer from.Close()
+		fmt.Fprint(from, "HTTP/1.1 200 OK\r\n\r\n")
+		go func() { _, _ = io.Copy(to, from); to.Close() }()
+		_, _ = io.Copy(from, to)
+	}))
+	t.Cleanup(proxy.Close)
+	return strings.Replace(proxy.URL, "//", "//user:word@", 1)
+}
+
+// TestTransientClients: clients without root join a cluster with TLS and ACLs whose only lasting client has no drivers.
+func TestTransientClients(t *testing.T) {
+	t.Parallel()
+	shared := &harness.SharedT{T: t}
+	c := harness.StartCluster(shared, harness.ClusterConfig{Servers: 3, Clients: 1, TLS: true, ACL: true, ClientSettings: "drivers = []"})
+	cli := c.Clients[0]
+	var token string
+	harness.WaitFor(t, "the level allows join tokens", func() bool {
+		r := cli.Run("pool", "token", "spot")
+		token = r.Stdout
+		return r.Code == 0
+	})
+	startGated := func(t *testing.T, run string) (open func()) {
+		hcl, open := gatedJob(t, run)
+		c.Submit(run, hcl)
+		harness.WaitFor(t, "the log of the running task is readable", func() bool {
+			return cli.Run("job", "logs", run+"/0").Stdout == "waiting\n"
+		})
+		return open
+	}
+	checkFree := func(t *testing.T, run string) {
+		if p := c.Partition(run, 0); p.Failures != 0 || p.State != sheaf.PartitionSucceeded {
+			t.Errorf("got %+v, want a success without failures", p)
+		}
+	}
+
+	shared.Subtest("through a proxy and a follower, with results as inputs", func(t *testing.T) {
+		proxy := startProxy(t, c.OtherServers(c.Leader())[0].RPCAddress())
+		public := cli.JoinToken("spot", "-server", "sheaf.invalid:7611")
+		spawn := func(proxy string) *harness.Transient {
+			return harness.SpawnTransient(t, func(cmd *exec.Cmd) {
+				cmd.Stdin = strings.NewReader(public)
+				cmd.Env = append(cmd.Env, "HTTPS_PROXY="+proxy, "SLURM_CPUS_ON_NODE=1", "SLURM_MEM_PER_CPU=900",
+					"SLURM_JOB_END_TIME=9000000000")
+			}, "-token-file", "-")
+		}
+		client := spawn(proxy).WaitReady()
+		n := c.Nodes()[client.Name]
+		if n.Transient == nil || n.Transient.Pool != "spot" || n.Transient.Until == nil || n.Resources.Memory != 900<<20 ||
+			n.Attributes["cpu.cores"] != "1" || n.Address != "" {
+			t.Errorf("got node %+v, want one of pool spot with the resources and the end of its allocation", n)
+		}
+		c.Submit("first", outputJob("first", "count = 4", `seq 100000 > $SHEAF_OUTPUT_OUT/$SHEAF_PARTITION_INDEX`))
+		c.WaitSuccess("first")
+		if err := client.Stop(); err != nil {
+			t.Fatal(err)
+		}
+		client.WaitExit(0, "leaving")
+		client = spawn(proxy).WaitReady()
+		c.Submit("second",
+			outputJob("second", "input \"in\" {\nsource = \"job://first/out\"\nmount = \"/in\"\n}", `cat $SHEAF_INPUT_IN/* | wc -l`))
+		c.WaitSuccess("second")
+		if err := client.Stop(); err != nil {
+			t.Fatal(err)
+		}
+		if got := cli.MustRun("job", "logs", "second/0"); got != "400000\n" {
+			t.Errorf("got %q, want the number of lines of the first job's result", got)
+		}
+	})
+
+	shared.Subtest("SIGTERM lets a task finish", func(t *testing.T) {
+		client := harness.Join(t, token, "-grace", "10m")
+		open := startGated(t, "finishes")
+		_ = syscall.Kill(client.PID(), syscall.SIGTERM)
+		harness.WaitFor(t, "the node takes no work", func() bool { return c.Nodes()[client.Name].Refuses != "" })
+		open()
+		client.WaitExit(0, "leaving")
+		c.WaitSuccess("finishes")
+		if n, ok := c.Nodes()[client.Name]; ok {
+			t.Errorf("got node %+v, want it forgotten", n)
+		}
+	})
+
+	shared.Subtest("a task outlasts the grace period, a vanished client and a revoked one", func(t *testing.T) {
+		client := harness.Join(t, token, "-grace", "0s")
+		open := startGated(t, "moves")
+		runsOn := func(client *harness.Transient) {
+			harness.WaitFor(t, "the task is on "+client.Name, func() bool {
+				return c.Partition("moves", 0).Node == c.Nodes()[client.Name].ID
+			})
+		}
+		_ = syscall.Kill(client.PID(), syscall.SIGTERM)
+		client.WaitExit(0, "grace period")
+		client = harness.Join(t, token)
+		runsOn(client)
+		client.Kill()
+		var own api.NewJoinToken
+		cli.RunJSON(&own, "pool", "token", "other", "-json")
+		client = harness.Join(t, own.Token)
+		runsOn(client)
+		cli.MustRun("pool", "revoke", own.ID)
+		client.WaitExit(1, "revoked")
+		open()
+		harness.Join(t, token)
+		c.WaitSuccess("moves")
+		checkFree(t, "moves")
+		var audit string
+		for _, s := range c.Servers {
+			audit += read(t, s.DataDir, "audit", "audit.log")
+		}
+		for _, want := range []string{`"result":"done","status":200,"token":"` + own.ID + `","address":"127.0.0.1"`,
+			`"result":"refused","status":403,"code":"denied","token":"` + own.ID, `"kind":"join_token","object":"` + own.ID} {
+			if !strings.Contains(audit, want) {
+				t.Errorf("got audit log\n%s\nwant %s", audit, want)
+			}
+		}
+	})
+
+	shared.Subtest("a client keeps its task when the leader fails", func(t *testing.T) {
+		client := harness.Join(t, token)
+		open := startGated(t, "stays")
+		session := c.Nodes()[client.Name].Session
+		c.Leader().Kill()
+		harness.WaitFor(t, "the client returns", func() bool { return c.Nodes()[client.Name].Session > session })
+		harness.WaitFor(t, "the new leader reads the log", func() bool { return cli.Run("job", "logs", "stays/0").Stdout == "waiting\n" })
+		open()
+		c.WaitSuccess("stays")
+		checkFree(t, "stays")
+	})
+}
+
+// TestTransientClientsOfDevAgents: a private dev agent has TLS with keys in memory, and an open one has no TLS.
+func TestTransientClientsOfDevAgents(t *testing.T) {
+	t.Parallel()
+	for _, flags := range [][]string{nil, {"-open"}} {
+		t.Run(fmt.Sprint(flags), func(t *testing.T) {
+			t.Parallel()
+			dev := harness.StartDev(t, flags...)
+			dev.MustRun("node", "eligibility", "-disable", "dev")
+			token := dev.JoinToken("lab")
+			harness.Join(t, token, "-idle", "1ms").WaitExit(0, "idle")
+			harness.Join(t, "\ufeff"+token[:40]+"\r\n"+token[40:], "-until", "1s").WaitExit(0, "time is up")
+			client := harness.Join(t, token, "-server-timeout", "1s")
+			if got := dev.MustRun("job", "run", "-exec", "--", "id", "-u"); !strings.Contains(got, "65534") {
+				t.Errorf("got %q, want the transient client's user", got)
+			}
+			if flags == nil {
+				return
+			}
+			dev.Stop()
+			late := harness.SpawnTransient(t, func(cmd *exec.Cmd) { cmd.Stdin = strings.NewReader(token) }, "-token-file", "-")
+			late.WaitExit(1, dev.RPCAddress()+": dial tcp")
+			client.WaitExit(1, "no contact with the servers")
+		})
+	}
+}
+
+// TestTransientClientsOfACommand: a temporary agent serves one client over a pipe and one on a port of its own.
+func TestTransientClientsOfACommand(t *testing.T) {
+	t.Parallel()
+	opts := localagent.Options{Log: t.Output(), NoDrivers: true}
+	err := localagent.Run(t.Context(), nil, opts, func(a *localagent.Agent) error {
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			return err
+		}
+		token, err := a.Client.CreateJoinToken(ctx, api.JoinTokenRequest{Pool: "ssh", Servers: []string{l.Addr().String()}})
+		if err != nil {
+			return err
+		}
+		served := make(chan error, 2)
+		go func() { served <- a.ServeTransient(ctx, l) }()
+		harness.Join(t, token.Token, "-idle", "1ms").WaitExit(0, "idle")
+
+		ends, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
+		if err != nil {
+			return err
+		}
+		if err := syscall.SetNonblock(ends[0], true); err != nil { // so that Close interrupts Read
+			return err
+		}
+		near, far := os.NewFile(uintptr(ends[0]), "near"), os.NewFile(uintptr(ends[1]), "far")
+		fmt.Fprint(far, "Welcome to the cluster!\nquota: 3%")
+		go func() { served <- a.ServePipe(ctx, near, token.Token) }()
+		client := harness.SpawnTransient(t, func(cmd *exec.Cmd) { cmd.Stdin, cmd.Stdout = far, far }, "-stdio")
+		far.Close()
+		client.WaitReady()
+		cli, result := harness.Command{Env: []string{"SHEAF_ADDR=" + a.Address, "XDG_CONFIG_HOME=" + t.TempDir()}}, t.TempDir()
+		cli.MustRun(t, "job", "run", "-o", result, jobspec(t, outputJob("big", "", `head -c 20000000 /dev/urandom > $SHEAF_OUTPUT_OUT/f`)))
+		if got := len(read(t, result, "out", "f")); got != 20000000 {
+			t.Errorf("got %d bytes, want 20000000", got)
+		}
+		hcl, _ := gatedJob(t, "killed")
+		cli.MustRun(t, "job", "run", "-detach", "-id", "killed", jobspec(t, hcl))
+		harness.WaitFor(t, "the task's log is readable", func() bool {
+			r := cli.Run("job", "logs", "killed/0")
+			return r.Stdout == "waiting\n"
+		})
+		cancel()
+		client.WaitExit(0, "")
+		if err := <-served; err != nil {
+			return err
+		}
+		return <-served
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
