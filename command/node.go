@@ -57,6 +57,13 @@ func (e *env) nodeStatus() *cobra.Command {
 				{"disk", formatMiB(n.Resources.Disk)},
 				{"pids", fmt.Sprint(n.Resources.Pids)},
 			}
+			if t := n.Transient; t != nil {
+				rows = append(rows, []string{"pool", t.Pool}, []string{"namespaces", strings.Join(t.Namespaces, ", ")},
+					[]string{"join token", t.Token})
+				if t.Until != nil {
+					rows = append(rows, []string{"until", t.Until.Format(time.RFC3339)})
+				}
+			}
 			rows = appendField(rows, "refusing", n.Refuses)
 			if n.Avoided != "" {
 				rows = append(rows, []string{"avoided", "others are preferred: " + n.Avoided})
