@@ -10,7 +10,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/sheaf-run/agent/agent"
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/connection"
 	"github.com/sheaf-run/agent/command/exit"
@@ -84,7 +83,7 @@ func poolRevoke(e *env) *cobra.Command {
 }
 
 func poolJoin(e *env) *cobra.Command {
-	opts := agent.JoinOptions{Version: e.version}
+	opts := joinOptions{Version: e.version}
 	var tokenFile, until string
 	var files []string
 	var stdio bool
@@ -105,7 +104,7 @@ func poolJoin(e *env) *cobra.Command {
 			if opts.Until, err = parseUntil(until, time.Now()); err != nil {
 				return err
 			}
-			if opts.Config, err = agent.LoadConfig(files); err != nil {
+			if opts.Config, err = loadConfig(files); err != nil {
 				return err
 			}
 			if opts.Logger, err = newLogger(e.ui.Stderr, opts.Config.LogLevel); err != nil {
@@ -124,7 +123,7 @@ func poolJoin(e *env) *cobra.Command {
 			e.hostsAgent.Store(true)
 			paceCollector(usualGCPercent)
 			output.IgnoreSIGPIPE() // the client must clean up after the end of its pipe
-			return agent.Join(c.Context(), opts)
+			return joinPool(c.Context(), opts)
 		})
 	f := c.Flags()
 	f.StringVar(&tokenFile, "token-file", "", "read the join token from `FILE`; - is stdin")

@@ -194,6 +194,11 @@ func hintDev(ui *output.UI, conf agent.Config, opts agent.Options, a *agent.Agen
 // Functions that work on a file or on the data directory of a stopped agent. Other files do not import package agent.
 var resetServer, recoverServer, inspectSnapshot, adoptNode = agent.ResetServer, agent.RecoverServer, agent.InspectSnapshot, agent.AdoptNode
 
+// What `agent pool join` needs of package agent.
+var loadConfig, joinPool = agent.LoadConfig, agent.Join
+
+type joinOptions = agent.JoinOptions
+
 const (
 	// largeTableBytes is the size of a table from which a local run keeps its server's state on disk. In memory, the log, the
 	// manifests and a snapshot would each hold the table twice.

@@ -60,7 +60,7 @@ func (s *testAgent) send(row httpapi.Row, namespace, secret string) (int, string
 		run = "hidden-command"
 	}
 	path := strings.NewReplacer("{job}", run, "{n}", "0", "{node}", "dev", "{secret}", hiddenName, "{namespace}", "red", "{name}",
-		"nope", "{accessor}", "nope").Replace(row.Path)
+		"nope", "{accessor}", "nope", "{join_token}", "nope").Replace(row.Path)
 	sep := "?"
 	for _, p := range row.Operation.Parameters {
 		switch {
