@@ -292,7 +292,7 @@ func (c *Client) Run(ctx context.Context) (err error) {
 		Environments: environments, SetupHost: c.setupHost(),
 		CachedBytes: fileCache.BytesByOrigin,
 		Paused:      throttle.Paused,
-		Peer:        peers.node, PeerAt: peers.atAddress, Keys: keys, Logger: c.cfg.Logger,
+		Peer:        peers.node, PeerAt: peers.atAddress, Transient: c.cfg.Transient != nil, Keys: keys, Logger: c.cfg.Logger,
 	})
 	h := &handler{Worker: w, client: c, fingerprint: fp, devices: inventory}
 	s := session.New(session.Config{Servers: c.cfg.Discovery.Servers, Dial: c.cfg.dialServer, BootID: randomID(), Handler: h,
@@ -302,7 +302,7 @@ func (c *Client) Run(ctx context.Context) (err error) {
 	c.running.Store(&components{w, fileCache, st})
 	defer c.running.Store(nil)
 
-	c.nodes.Open(serve.Source{Store: st, Sources: sources, TempDir: c.scratchDir(), Follow: w.Follow, Keys: keys,
+	c.nodes.Open(serve.Source{Store: st, Sources: sources, TempDir: c.scratchDir(), Follow: w.Follow, Hold: w.Hold, Keys: keys,
 		ReportMissing: w.ReportMissing,
 		FreeSpace:     c.freeSpace, ReportMissingResult: w.ReportMissingResult})
 	defer c.nodes.Close()

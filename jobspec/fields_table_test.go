@@ -130,6 +130,7 @@ var fieldDecisions = map[string]decision{
 	"Task.Files.SHA256":             {level.Travel, inTaskKey, verbatim, inPoolKey, copied, printed},
 	"Task.Timeout":                  {level.First, placement, verbatim, inPoolKey, copied, printed},
 	"Task.KillSignal":               {level.First, placement, verbatim, inPoolKey, copied, printed},
+	"Task.Checkpoint":               {level.Pools, placement, verbatim, inPoolKey, copied, printed},
 	"Task.KillTimeout":              {level.First, placement, verbatim, inPoolKey, copied, printed},
 	"Task.Network":                  {level.First, inTaskKey, verbatim, inPoolKey, copied, printed},
 	"Task.Resources.CPU":            {level.First, placement, verbatim, inPoolKey, copied, printed},

@@ -23,7 +23,14 @@ func (c *Core) EvictRun(r *Run, now time.Time) {
 }
 
 // evict makes r the result of a stop in order. The servers recognize it as a loss by a signal.
-func (r *Result) evict() { r.fail(sheaf.OutcomeLost, sheaf.FailSignal, "stopped: its node is leaving") }
+func (r *Result) evict() {
+	r.fail(sheaf.OutcomeLost, sheaf.FailSignal, "stopped before it had finished")
+}
+
+// Stopped reports whether r is the result of a stop in order.
+func (r *Result) Stopped() bool {
+	return r.Outcome == sheaf.OutcomeLost && r.Failure == sheaf.FailSignal
+}
 
 // Reject replaces a result whose outputs cannot be stored by a failure.
 func (r *Result) Reject(reason string) {

@@ -113,7 +113,7 @@ func (c *Core) CollectFailed(e *Execution, kind sheaf.FailureKind, msg string) {
 func (c *Core) store(e *Execution) {
 	e.transition(Storing)
 	c.storing++
-	e.Result.Unwanted = e.Stop == StopKilled
+	e.Result.Unwanted = e.Stop == StopKilled && !(e.Result.Stopped() && e.Result.Digest != [32]byte{})
 	e.Shard = nil
 	c.release(e, false)
 	c.fx.Store = append(c.fx.Store, e)
@@ -189,7 +189,7 @@ func (c *Core) stop(e *Execution, reason Stop, now time.Time) {
 	}
 	first := e.Stop == StopNone
 	e.Stop = reason
-	if e.Phase == Storing {
+	if e.Phase == Storing && !e.Result.Stopped() {
 		e.Result.Unwanted = true
 	}
 	if e.Phase == Staging {

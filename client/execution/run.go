@@ -21,6 +21,7 @@ type Spec struct {
 	Stages     bool          // has inputs or outputs, whose directories are created before and collected or removed after
 	Workspace  bool          // an execution keeps its slot until it is collected, so that the next one can use its workspace
 	WorkerKey  string        // equal for runs that may use each other's workers; "" if it has none
+	Checkpoint bool          // its tasks save checkpoints, also when they are killed: their run may be retried
 	Limits     sheaf.Resources
 	DeviceRule sheaf.DeviceRule
 	OnExit     []int // exit codes that the job's on_exit names

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/sheaf-run/agent/client/transfer"
 	"github.com/sheaf-run/agent/data/output"
 	"github.com/sheaf-run/agent/data/output/store"
 	"github.com/sheaf-run/agent/data/source"
@@ -44,6 +45,8 @@ type Source struct {
 	Follow func(ctx context.Context, run sheaf.RunID, partition, attempt uint32) bool
 	// Keys check the data tokens of other clients.
 	Keys *datatoken.Keys
+	// Hold stores a push, and returns the verdicts on its results.
+	Hold func(context.Context, *transfer.Receiver) (*wire.PushReply, error)
 	// ReportMissing reports that an attempt's record or files are missing or corrupt.
 	ReportMissing func(run sheaf.RunID, partition int, attempt uint32, reason string)
 	// ReportMissingResult reports that the merged manifest of an attempt is missing.

@@ -115,6 +115,9 @@ func coreSpec(spec *wire.RunSpec, job *sheaf.Job) execution.Spec {
 	s.Remote = s.Shards && (job.Split == nil || job.Split.Records == "") && hasRemoteInputs(job)
 	s.Workspace = job.Task.Workspace != nil
 	s.Local = s.Shards && s.Stages && !hasRemoteInputs(job) && !s.Workspace // staging ahead would need more workspaces
+	if job.Task.Checkpoint {                                                // it is restored when the execution begins
+		s.Checkpoint, s.Stages, s.Local = true, true, false
+	}
 	for _, p := range job.Failure.OnExit {
 		s.OnExit = append(s.OnExit, p.Codes...)
 		if p.Action == sheaf.ActionIgnore {

@@ -102,8 +102,8 @@ func (w *Worker) copyCheckpoint(ctx context.Context, req sandbox.Request, found 
 
 // savesCheckpoint reports whether x, which has ended, leaves a checkpoint. The task of a lost execution may still be writing.
 func savesCheckpoint(x *execution.Execution) bool {
-	return runState(x.Run).job.Task.Checkpoint && !x.Result.KeepsOutput() && x.Stop != execution.StopKilled && !x.Started.IsZero() &&
-		(x.Result.Outcome == sheaf.OutcomeFailed || x.Result.Failure == sheaf.FailSignal)
+	return x.Run.Checkpoint && !x.Started.IsZero() &&
+		(x.Result.Stopped() || x.Result.Outcome == sheaf.OutcomeFailed && !x.Result.Ignored && x.Stop != execution.StopKilled)
 }
 
 // saveCheckpoint moves the checkpoint of an ended task into the store, and returns its manifest. An empty one is saved only if it replaces

@@ -5,14 +5,14 @@ import (
 	"github.com/sheaf-run/agent/server/state/table"
 )
 
-// saveCheckpoint records the checkpoint of item i, a valid attempt that has failed or was stopped, unless a later attempt has saved one.
+// saveCheckpoint records the checkpoint of item i, an attempt that has failed or was stopped, unless it or a later one has saved one.
 // It reports whether the checkpoint differs from the previous one.
 func (s *step) saveCheckpoint(b *batch, i int) (advanced bool) {
 	if !b.r.Job.Task.Checkpoint || b.digest(i) == (table.Digest{}) || b.holder.Remote != "" {
 		return false
 	}
 	c := s.Carryover(b.r, b.Partition[i])
-	if c.Checkpoint.Attempt > b.Attempt[i] {
+	if c.Checkpoint.Attempt >= b.Attempt[i] {
 		return false
 	}
 	s.discardCheckpoint(c)

@@ -78,10 +78,14 @@ func (s *step) commitOne(b *batch, i int) wire.Verdict {
 	if row.State == sheaf.PartitionSucceeded && row.Attempt == attempt {
 		return b.committedVerdict(row.Node)
 	}
+	outcome := sheaf.Outcome(b.Outcome[i])
 	if r.Stopping() {
+		if outcome == sheaf.OutcomeLost && b.node != nil && b.currentSession && r.MaySaveAfterStop(row, attempt, b.node.Number) &&
+			!b.needsPush(i) {
+			s.saveCheckpoint(b, i)
+		}
 		return invalidVerdict(r)
 	}
-	outcome := sheaf.Outcome(b.Outcome[i])
 	if row.State != sheaf.PartitionAssigned && row.Attempt == attempt && row.State != sheaf.PartitionSucceeded &&
 		outcome == sheaf.OutcomeFailed && row.Failures > 0 {
 		if faultDoubleCount {

@@ -57,7 +57,7 @@ func (s *Service) findHolder(ctx context.Context, req *wire.FindHolderRequest) (
 	}
 	r, valid := snap.Run(sheaf.RunID(e.Run)), &wire.Executions{Run: e.Run, Kind: e.Kind}
 	for i, p := range e.First {
-		if r != nil && (e.Kind == wire.Kind_KIND_REDUCE) == r.IsReduce(int(p)) && snap.Valid(r, e.Kind, int(p), e.Attempt[i], n.Number) {
+		if mayPush(snap, r, e.Kind, int(p), e.Attempt[i], n) {
 			state.AppendExecution(valid, int(p), e.Attempt[i])
 		}
 	}
@@ -76,6 +76,15 @@ func (s *Service) findHolder(ctx context.Context, req *wire.FindHolderRequest) (
 		Run: e.Run, Holder: string(n.ID), HolderName: n.Name, Outputs: valid, ExpiresMs: h.NowMs() + datatoken.Lifetime.Milliseconds(),
 		Push: true, PushBytes: int64(task.Resources.Limits().Disk),
 	})}, nil
+}
+
+// mayPush reports whether the log still wants the output or checkpoint of an attempt on a node. r may be nil.
+func mayPush(snap *state.Snapshot, r *state.Run, kind wire.Kind, partition int, attempt uint32, n *state.Node) bool {
+	if r == nil || r.Partitions == nil || (kind == wire.Kind_KIND_REDUCE) != r.IsReduce(partition) {
+		return false
+	}
+	return snap.Valid(r, kind, partition, attempt, n.Number) ||
+		partition < r.Partitions.Len() && r.MaySaveAfterStop(r.Partitions.Row(partition), attempt, n.Number)
 }
 
 // chooseHolder spreads executors and runs over the holders by rendezvous hashing, so that a repeated push finds its earlier copy. It

@@ -189,6 +189,9 @@ func (c *client) assign(e *wire.Executions) {
 func (c *client) kill(e *wire.Executions) {
 	each(e, func(x execution) {
 		c.queue = without(c.queue, x)
+		if r := c.stopped(x); r.digest != [32]byte{} {
+			c.end(x, r)
+		}
 		c.running = without(c.running, x)
 	})
 	c.startQueued()

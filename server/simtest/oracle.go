@@ -241,6 +241,11 @@ func (o *oracle) answered(x *wire.Results, a *wire.Answers, after *state.Snapsho
 			if s.committed == x.Attempt[i] || !run.Stopping() {
 				violation = "is not of a stopped run"
 			}
+			if slices.Contains(a.Saved, uint32(i)) && x.Attempt[i] > s.checkpoint &&
+				o.ranOn[execution{x.Run, x.Kind, p, x.Attempt[i]}] == x.RanOn() {
+				o.checkHeld(x, i, after)
+				s.checkpoint = x.Attempt[i]
+			}
 			s.valid = nil
 		case wire.Verdict_VERDICT_RECORDED:
 			if validIndex >= 0 && [32]byte(x.Digest[32*i:]) != [32]byte{} && x.Attempt[i] > s.checkpoint {

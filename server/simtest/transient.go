@@ -61,13 +61,18 @@ func (c *client) vanish() {
 func (c *client) leave() {
 	for _, x := range slices.Clone(c.running) {
 		if x.kind != wire.Kind_KIND_SPLIT {
-			c.end(x, c.withCheckpoint(result{execution: x, outcome: sheaf.OutcomeLost, kind: sheaf.FailSignal, code: -1}))
+			c.end(x, c.stopped(x))
 		}
 	}
 	c.w.after(c.w.between(1, 400), func() {
 		c.w.user.propose(fsm.NewCommand(&fsm.NodeLost{Node: string(c.id), Session: c.session, Left: true}))
 		c.vanish()
 	})
+}
+
+// stopped returns the result of a task that is stopped in order.
+func (c *client) stopped(x execution) result {
+	return c.withCheckpoint(result{execution: x, outcome: sheaf.OutcomeLost, kind: sheaf.FailSignal, code: -1})
 }
 
 // withCheckpoint adds a checkpoint to most failures and stops of a job that has them.
@@ -90,7 +95,7 @@ func (c *client) push(r result) bool {
 	w.call(c, func(*leader) {
 		snap := w.snap()
 		run, n := snap.Run(sheaf.RunID(r.run)), snap.Node(c.id)
-		if run == nil || n == nil || !snap.Valid(run, r.execution.kind, int(r.partition), r.attempt, n.Number) {
+		if run == nil || n == nil || !run.Stopping() && !snap.Valid(run, r.execution.kind, int(r.partition), r.attempt, n.Number) {
 			w.respond(c, func() { c.forget(r.execution) })
 			return
 		}

@@ -64,3 +64,9 @@ func (t *Txn) DeleteCarryover(r *RunTxn, partition uint32) {
 func (n *Node) CanHold() bool {
 	return n.Transient == nil && n.Remote == "" && n.Status == sheaf.NodeReady && n.Drain == nil
 }
+
+// MaySaveAfterStop reports whether an attempt on a node may still save a checkpoint, because it was valid when its run stopped. row is
+// that of its partition.
+func (r *Run) MaySaveAfterStop(row table.Row, attempt, node uint32) bool {
+	return r.Job.Task.Checkpoint && r.Stopping() && row.State == sheaf.PartitionAssigned && row.Attempt == attempt && row.Node == node
+}
