@@ -1,6 +1,7 @@
 package jobspec
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 	"strings"
@@ -51,6 +52,8 @@ func (c *checker) setup(path string, t *sheaf.Task) {
 	case relative && !strings.ContainsAny(name, "\t\n;&|<>()$`\\\"'*?[") && !s.Uses(name):
 		c.fail(path+".command", fmt.Sprintf("setup runs %s, which is not among its files", quoted(program)), "",
 			fmt.Sprintf("add %s to files", quoted(name)))
+	case relative:
+		c.setupScript(path+".command", t, name)
 	}
 	if len(s.Files) > MaxFiles {
 		c.fail(path+".files", fmt.Sprintf("setup has %s files", formatThousands(int64(len(s.Files)))), formatThousands(MaxFiles),
@@ -61,6 +64,19 @@ func (c *checker) setup(path string, t *sheaf.Task) {
 		if !hasFile(t, name) {
 			c.fail(fmt.Sprintf("%s.files[%d]", path, i), fmt.Sprintf("file %s of setup is not a file of the task", quoted(name)), "",
 				"add it to the task's files")
+		}
+	}
+}
+
+// setupScript checks that the file which a setup runs can be started.
+func (c *checker) setupScript(path string, t *sheaf.Task, name string) {
+	for _, f := range t.Files {
+		switch line, _, _ := bytes.Cut(f.Data, []byte("\n")); {
+		case f.Path != name || f.Data == nil:
+		case !f.Executable:
+			c.fail(path, fmt.Sprintf("file %s of setup is not executable", quoted(name)), "", "run chmod +x on it, or write sh before it")
+		case bytes.HasPrefix(line, []byte("#!")) && bytes.HasSuffix(line, []byte("\r")):
+			c.fail(path, fmt.Sprintf("file %s of setup has Windows line endings", quoted(name)), "", "save it with Unix line endings")
 		}
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -26,6 +27,7 @@ import (
 	"github.com/sheaf-run/agent/data/rmtree"
 	"github.com/sheaf-run/agent/internal/durable"
 	"github.com/sheaf-run/agent/internal/wait"
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 const (
@@ -55,7 +57,8 @@ type BuildFunc func(ctx context.Context, dir, scratch string) error
 // Acquire returns the environment of a namespace's setup, and calls build if there is none. The caller must release it.
 func (s *Store) Acquire(ctx context.Context, namespace, digest string, build BuildFunc) (*Environment, error) {
 	if err := os.MkdirAll(s.Dir, 0o711); err != nil {
-		return nil, fmt.Errorf("create the directory of environments: %w", err)
+		return nil, sheaf.Internal.New("cannot create the directory of environments").WithCause(err).
+			WithHint("for a local run, set XDG_CACHE_HOME to a directory that you can write to")
 	}
 	// An environment contains its own path, so one in a moved directory must not match.
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q", s.Dir, s.Platform, namespace, digest))
@@ -180,6 +183,9 @@ func seal(dir string) (bytes int64, err error) {
 			return err
 		}
 		bytes += info.Size()
+		if st, ok := info.Sys().(*syscall.Stat_t); ok && !d.IsDir() && st.Nlink > 1 { // it may also be a file of the user
+			return nil
+		}
 		if path == dir { // tasks may change their user
 			return os.Chmod(path, 0o555)
 		}
