@@ -3,14 +3,17 @@ package client
 import (
 	"context"
 	"net"
+	"os"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sys/unix"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 
+	"github.com/sheaf-run/agent/client/devices"
 	"github.com/sheaf-run/agent/client/execution"
 	"github.com/sheaf-run/agent/client/worker"
 	"github.com/sheaf-run/agent/internal/tunnel"
@@ -79,6 +82,21 @@ func (c Config) dialServer(address string) (*grpc.ClientConn, error) {
 		conn, _, err := c.Transient.Dialer.Dial(ctx, tunnel.Call)
 		return conn, err
 	})
+}
+
+// deviceReader returns the reader of the node's devices. A transient client has those of its allocation.
+func (c *Client) deviceReader() *devices.Reader {
+	r := devices.New(c.cfg.DeviceDirs, c.cfg.Logger)
+	if c.cfg.Transient == nil {
+		return r
+	}
+	if list, ok := os.LookupEnv("CUDA_VISIBLE_DEVICES"); ok {
+		r.Restrict(list)
+	}
+	if unix.Access(c.sockets()["containerd"], unix.W_OK) != nil { // containers would start without their devices
+		r.Discover()
+	}
+	return r
 }
 
 // relayedConn makes the leader relay calls to a node.
@@ -156,7 +174,7 @@ func (c *Client) awaitLeave(ctx context.Context, interrupted <-chan struct{}, w 
 			return nil //nolint:nilerr // the worker has stopped, and reports why
 		}
 		now := time.Now()
-		if a.Unfinished || a.Waiting {
+		if a.Unfinished || a.Waiting || a.Lease.IsZero() { // without a first lease it could not get work
 			busy = now
 		} else if assigned := t.assigned.Load(); assigned != nil && assigned.After(busy) {
 			busy = *assigned

@@ -200,7 +200,8 @@ func TestTransientClientsOfDevAgents(t *testing.T) {
 			dev.MustRun("node", "eligibility", "-disable", "dev")
 			token := dev.JoinToken("lab")
 			harness.Join(t, token, "-idle", "1ms").WaitExit(0, "idle")
-			harness.Join(t, "\ufeff"+token[:40]+"\r\n"+token[40:], "-until", "1s").WaitExit(0, "time is up")
+			mailed := func(cmd *exec.Cmd) { cmd.Stdin = strings.NewReader("\ufeff" + token[:40] + "\r\n" + token[40:]) }
+			harness.SpawnTransient(t, mailed, "-token-file", "-", "-until", "300ms").WaitExit(0, "time is up")
 			client := harness.Join(t, token, "-server-timeout", "1s")
 			if got := dev.MustRun("job", "run", "-exec", "--", "id", "-u"); !strings.Contains(got, "65534") {
 				t.Errorf("got %q, want the transient client's user", got)

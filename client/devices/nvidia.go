@@ -40,7 +40,7 @@ var (
 
 // probeNVIDIA adds the models, memory and UUIDs of NVIDIA's devices, and removes cards in MIG mode and hidden ones.
 func (r *Reader) probeNVIDIA(ctx context.Context, v *Inventory) {
-	isNVIDIA := func(d *device) bool { return strings.HasPrefix(d.Kind, "nvidia.com/") }
+	r.addDiscovered(ctx, v)
 	if !slices.ContainsFunc(v.devices, isNVIDIA) {
 		r.checkAt = time.Time{}
 		return
@@ -74,6 +74,8 @@ func (r *Reader) probeNVIDIA(ctx context.Context, v *Inventory) {
 	}
 	v.devices = usable
 }
+
+func isNVIDIA(d *device) bool { return strings.HasPrefix(d.Kind, "nvidia.com/") }
 
 // shortName returns the name of a device within its kind.
 func shortName(qualified string) string {

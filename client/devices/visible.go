@@ -1,9 +1,38 @@
 package devices
 
 import (
+	"context"
 	"slices"
 	"strings"
+
+	"tags.cncf.io/container-device-interface/pkg/cdi"
+	specs "tags.cncf.io/container-device-interface/specs-go"
+
+	"github.com/sheaf-run/agent/client/execution"
+	"github.com/sheaf-run/agent/sheaf"
 )
+
+// Discover makes the reader offer the cards that nvidia-smi lists, unless a specification describes NVIDIA's devices. Users without root
+// cannot install one. Such devices work only outside containers, where a variable selects them.
+func (r *Reader) Discover() { r.discover = true }
+
+// addDiscovered adds the devices of [Reader.Discover].
+func (r *Reader) addDiscovered(ctx context.Context, v *Inventory) {
+	if !r.discover || slices.ContainsFunc(v.devices, isNVIDIA) {
+		return
+	}
+	spec, cards := &cdi.Spec{Spec: &specs.Spec{Kind: "nvidia.com/gpu"}}, r.nvidiaCards(ctx)
+	slices.SortFunc(cards, func(a, b card) int { return naturalOrder(a.index, b.index) })
+	for _, c := range cards {
+		if c.index == "" { // the kernel knows it, but a cgroup hides it
+			continue
+		}
+		d := &device{spec: spec, edits: &specs.ContainerEdits{}, Device: execution.Device{
+			Names: []string{spec.Kind + "=" + c.index, spec.Kind + "=" + c.uuid}, NodeDevice: sheaf.NodeDevice{Kind: spec.Kind, Count: 1},
+		}}
+		v.devices, v.byName[d.Names[0]], v.byName[d.Names[1]] = append(v.devices, d), d, d
+	}
+}
 
 // Restrict hides NVIDIA's devices unless list, a value of CUDA_VISIBLE_DEVICES, names them: the others belong to other allocations.
 func (r *Reader) Restrict(list string) {
