@@ -262,10 +262,7 @@ func (c *Client) Run(ctx context.Context) (err error) {
 		node := sheaf.Node{Resources: fp.Resources, Attributes: fp.Attributes}
 		fp.Resources.CPU = node.CPUFor(sheaf.Resources{Cores: cmp.Or(shell.Cores, fingerprint.Cores())})
 	}
-	reader := devices.New(c.cfg.DeviceDirs, c.cfg.Logger)
-	if list, ok := os.LookupEnv("CUDA_VISIBLE_DEVICES"); ok && c.cfg.Transient != nil {
-		reader.Restrict(list)
-	}
+	reader := c.deviceReader()
 	inventory := reader.Read(ctx)
 	peers := newPeers(c.cfg)
 	defer peers.close()

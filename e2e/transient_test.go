@@ -142,6 +142,24 @@ func TestTransientClients(t *testing.T) {
 		}
 	})
 
+	shared.Subtest("SIGTERM for all processes costs no attempt", func(t *testing.T) {
+		client := harness.Join(t, token, "-grace", "10m")
+		c.Submit("terminated", outputJob("terminated", "", `[ $SHEAF_ATTEMPT != 1 ] || { echo $$; exec sleep 1000; }`))
+		var pid int
+		harness.WaitFor(t, "the task runs", func() bool {
+			_, err := fmt.Sscan(cli.Run("job", "logs", "terminated/0").Stdout, &pid)
+			return err == nil
+		})
+		_, _ = syscall.Kill(pid, syscall.SIGTERM), syscall.Kill(client.PID(), syscall.SIGTERM)
+		client.WaitExit(0, "leaving")
+		client = harness.Join(t, token)
+		c.WaitSuccess("terminated")
+		checkFree(t, "terminated")
+		if err := client.Stop(); err != nil {
+			t.Fatal(err)
+		}
+	})
+
 	shared.Subtest("a task outlasts the grace period, a vanished client and a revoked one", func(t *testing.T) {
 		client := harness.Join(t, token, "-grace", "0s")
 		open := startGated(t, "moves")
@@ -162,8 +180,11 @@ func TestTransientClients(t *testing.T) {
 		cli.MustRun("pool", "revoke", own.ID)
 		client.WaitExit(1, "revoked")
 		open()
-		harness.Join(t, token)
+		client = harness.Join(t, token)
 		c.WaitSuccess("moves")
+		if err := client.Stop(); err != nil {
+			t.Fatal(err)
+		}
 		checkFree(t, "moves")
 		var audit string
 		for _, s := range c.Servers {

@@ -16,9 +16,14 @@ func (c *Core) Evict(now time.Time) {
 // EvictRun stops the executions of a run in order. Each is reported as stopped however its task exits, with its checkpoint if it has one.
 func (c *Core) EvictRun(r *Run, now time.Time) {
 	for _, e := range r.live {
-		if e.Phase == Staging || e.Phase == Running && !e.Exited {
-			c.stop(e, StopEvicted, now)
-		}
+		c.EvictExecution(e, now)
+	}
+}
+
+// EvictExecution is like [Core.EvictRun], for one execution.
+func (c *Core) EvictExecution(e *Execution, now time.Time) {
+	if e.Phase == Staging || e.Phase == Running && !e.Exited {
+		c.stop(e, StopEvicted, now)
 	}
 }
 

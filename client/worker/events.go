@@ -17,6 +17,7 @@ type task struct {
 	space     *sandbox.Space
 	manifest  []byte // encoded manifest of its outputs
 	leftovers bool   // it left files that are not kept
+	exitHeld  bool   // see holdTerminated
 
 	restored restored // its checkpoint
 
@@ -99,6 +100,9 @@ func (w *Worker) handleExit(ev *driverpb.Exited) {
 	x := w.core.Find(ev.GetExecution())
 	if x == nil || x.Phase != execution.Running || x.Exited {
 		w.buildExited(ev)
+		return
+	}
+	if w.holdTerminated(x, ev) {
 		return
 	}
 	if ev.GetLeftFiles() {

@@ -2,8 +2,11 @@ package worker
 
 import (
 	"context"
+	"syscall"
+	"time"
 
 	"github.com/sheaf-run/agent/client/execution"
+	"github.com/sheaf-run/agent/drivers/driverpb"
 )
 
 // Activity returns the node's present activity.
@@ -17,3 +20,24 @@ func (w *Worker) Activity(ctx context.Context) (a execution.Activity, err error)
 
 // Evict stops the running tasks in order, so that they continue on other nodes.
 func (w *Worker) Evict() { w.post(func() { w.core.Evict(w.now) }) }
+
+// terminationWindow is how far apart SIGTERM may reach a task and its client.
+const terminationWindow = time.Second
+
+// holdTerminated delays the exit of a task that SIGTERM has killed on a transient client, and reports whether it does. Slurm and systemd
+// signal all processes of a job, in any order. If the client is leaving a moment later, the task was stopped and has not failed.
+func (w *Worker) holdTerminated(x *execution.Execution, ev *driverpb.Exited) bool {
+	if !w.cfg.Transient || x.Stop != execution.StopNone || ev.GetExitCode() != 128+int32(syscall.SIGTERM) || ensureTask(x).exitHeld {
+		return false
+	}
+	ensureTask(x).exitHeld = true
+	time.AfterFunc(terminationWindow, func() {
+		w.post(func() {
+			if w.shutdown != nil {
+				w.core.EvictExecution(x, w.now)
+			}
+			w.handleExit(ev)
+		})
+	})
+	return true
+}
