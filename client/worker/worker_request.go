@@ -98,6 +98,9 @@ func (w *Worker) serveRequest(p *workerProcess, q *workerRequest) error {
 	case err != nil && !errors.Is(err, errOutOfMemory):
 		exited.ExitCode, exited.Error = -1, err.Error()
 	}
+	if exited.GetError() != "" && !exited.OutOfMemory { // people look there, and a result's message is short
+		log(true, []byte(strings.TrimSuffix(exited.Error, "\n")+"\n"))
+	}
 	reusable := err == nil
 	w.post(func() { w.requestEnded(p, q.x, exited, reusable) })
 	return err

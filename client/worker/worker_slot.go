@@ -76,7 +76,11 @@ func (w *Worker) startInWorker(x *execution.Execution, s *driverpb.Start) {
 			w.abandon(slot)
 		}
 	}
-	if p == nil {
+	switch {
+	case p != nil:
+	case runState(x.Run).failedStarts.err != nil:
+		w.resume(slot)
+	default:
 		if err := w.startProcess(slot, x, s); err != nil {
 			w.startFailed(x.Run, err.Error())
 			w.resume(slot)
@@ -113,6 +117,10 @@ func (w *Worker) resume(slot *workerSlot) {
 func (w *Worker) abandon(slot *workerSlot) {
 	x := slot.waiting
 	slot.waiting = nil
+	if x.Exited { // its logs have ended before
+		w.core.Staged(x, w.now)
+		return
+	}
 	w.writeStartLog(slot, x)
 	w.endLogs(x, func() { w.core.Staged(x, w.now) })
 }
@@ -170,8 +178,9 @@ func (w *Worker) processEnded(p *workerProcess, output []byte, failure string) {
 func (w *Worker) requestEnded(p *workerProcess, x *execution.Execution, exited *driverpb.Exited, reusable bool) {
 	d := runState(x.Run)
 	if exited != nil {
-		p.handled++
-		d.failedStarts.count = 0
+		if p.handled++; p.handled == 1 {
+			d.failedStarts.count = 0
+		}
 	}
 	if !reusable {
 		p.failed = true

@@ -43,6 +43,7 @@ func (r *Runner) buildJob() (*sheaf.Job, error) {
 			job.Meta = map[string]string{checkout.TemporaryPiecesMeta: "true"}
 		}
 		job.Retry.MaxMemory = r.taskFlags.maxMemory
+		r.applyWorker(job)
 	})
 }
 

@@ -33,7 +33,8 @@ func (r *Runner) listItems(ctx context.Context, args, command []string) (list *i
 		if o.Rows, err = r.Builder.ReadRows(ctx, f.rows, f.table); err != nil {
 			return nil, err
 		}
-	case len(args) == 0 && len(o.Sweep) == 0 && !isTerminal(r.UI.Stdin) && (f.needItems() || cmdline.HasPlaceholder(words...)):
+	case len(args) == 0 && len(o.Sweep) == 0 && !isTerminal(r.UI.Stdin) &&
+		(f.needItems() || r.workerFlags.enabled || cmdline.HasPlaceholder(words...)):
 		r.fromStdin, o.Stdin = true, r.UI.Stdin
 	}
 	if err := r.prepareResume(&o, command); err != nil {

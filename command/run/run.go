@@ -43,6 +43,7 @@ type Runner struct {
 	outputFlags  outputFlags
 	resumeFlags  resumeFlags
 	setupFlags   setupFlags
+	workerFlags  workerFlags
 	fileFlags    fileFlags
 
 	// The steps of Run set these, in this order.
@@ -63,6 +64,7 @@ func (r *Runner) Bind(flags *pflag.FlagSet) {
 	r.itemFlags.bind(flags)
 	r.pieceFlags.bind(flags)
 	r.taskFlags.bind(flags)
+	r.workerFlags.bind(flags)
 	r.failureFlags.bind(flags)
 	r.outputFlags.bind(flags)
 	r.resumeFlags.bind(flags)
@@ -94,7 +96,8 @@ func (r *Runner) Run(c *cobra.Command, args []string) error {
 	if r.list, err = r.listItems(ctx, args[:dash], args[dash:]); err != nil {
 		return err
 	}
-	if r.command, err = cmdline.Parse(args[dash:], r.list, cmdline.Options{Pipe: r.pieceFlags.pipe, Env: r.taskFlags.env}); err != nil {
+	if r.command, err = cmdline.Parse(args[dash:], r.list,
+		cmdline.Options{Worker: r.workerFlags.enabled, Pipe: r.pieceFlags.pipe, Env: r.taskFlags.env}); err != nil {
 		return err
 	}
 	r.UI.Warn(r.command.Warnings()...)

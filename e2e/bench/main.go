@@ -33,6 +33,7 @@ var parts = []part{
 	{"runs", "many runs of one partition", (*bench).runs},
 	{"local", "work on files with -local, vs. xargs", (*bench).local},
 	{"run", "agent run without root, vs. xargs and GNU parallel", (*bench).shellRun},
+	{"workers", "agent run -worker with Python, vs. multiprocessing.Pool", (*bench).workers},
 	{"project", "programs that do nothing in a project of 2,000 files, vs. without one", (*bench).project},
 	{"pipe", "a large file piped into wc -l, vs. GNU parallel", (*bench).pipe},
 	{"results", "large results of a local run, vs. a rename", (*bench).results},

@@ -3,6 +3,7 @@ package main
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -34,15 +35,11 @@ type shellBench struct {
 
 // shellRun measures `agent run` as a user without root types it.
 func (b *bench) shellRun(ctx context.Context) error {
-	dir, err := os.MkdirTemp(filepath.Dir(b.root), "sheaf-bench-run-") // only the owner may enter b.root
+	s, err := b.newShellBench(ctx)
 	if err != nil {
-		return fmt.Errorf("create a directory: %w", err)
-	}
-	defer os.RemoveAll(dir)
-	s := shellBench{b, dir}
-	if err := s.prepare(ctx); err != nil {
 		return err
 	}
+	defer os.RemoveAll(s.dir)
 	notes := b.scaled(localNotes)
 	const copyXargs, copyParallel = `printf '%s\n' notes/* | xargs -P2 -n1 cp -t out`, `parallel -j2 cp -t out ::: notes/*`
 	for _, c := range []shellCase{
@@ -62,6 +59,19 @@ func (b *bench) shellRun(ctx context.Context) error {
 		return err
 	}
 	return s.startMillion(ctx)
+}
+
+// newShellBench prepares a directory, which the caller must remove.
+func (b *bench) newShellBench(ctx context.Context) (shellBench, error) {
+	dir, err := os.MkdirTemp(filepath.Dir(b.root), "sheaf-bench-run-") // only the owner may enter b.root
+	if err != nil {
+		return shellBench{}, fmt.Errorf("create a directory: %w", err)
+	}
+	s := shellBench{b, dir}
+	if err := s.prepare(ctx); err != nil {
+		return s, errors.Join(err, os.RemoveAll(dir))
+	}
+	return s, nil
 }
 
 // prepare creates the files, and a copy of the binary that the user may run.

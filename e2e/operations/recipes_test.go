@@ -42,6 +42,9 @@ var recipes = map[string]string{
 		example 2; [ "$(newer pdfs)" = 'pdfs/2019/scan 3.txt' ]; extracted`,
 	"A Python project": `python_project; each table data/ .csv
 		example 1; for f in data/*.csv; do python main.py "$f"; done | printed`,
+	"Inference with a large model": `inference_project; each log clips/ .wav; each log clips/ .ogg
+		example 1; [ $(wc -l < ../loads) -le 2 ]; [ $(sort -u ../loads) = $(stat -c %i model.bin) ]
+		for f in clips/*; do cmp "$f" "labels/${f#*/}"; done`,
 	"An R script": `r_project; each table data/ .csv
 		example 1; for f in data/*.csv; do Rscript fit.R "$f"; done | printed`,
 	"Group a large JSONL or Parquet file": `events > events.jsonl; parquet_project

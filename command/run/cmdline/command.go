@@ -15,8 +15,9 @@ import (
 
 // Options are the settings of a command besides its arguments.
 type Options struct {
-	Env  map[string]string // of -env; the values may have placeholders
-	Pipe bool              // the items are on stdin, so {} names no file
+	Env    map[string]string // of -env; the values may have placeholders
+	Worker bool              // the command is a worker, which gets the items in requests
+	Pipe   bool              // the items are on stdin, so {} names no file
 }
 
 // Command is a command with placeholders, for the items of one list.
@@ -26,8 +27,9 @@ type Command struct {
 	typed     []word // the arguments with the shell of a one-argument command, and with an appended {}
 	args      []word // those of the task
 	env       map[string]word
-	script    *script // nil unless typed has a script with placeholders
-	stagedDir string  // see SetStagedOut
+	script    *script  // nil unless typed has a script with placeholders
+	request   *request // nil unless it is a worker
+	stagedDir string   // see SetStagedOut
 	usesOut   bool
 	outs      []outUse
 	columns   []part // of the job's rows
@@ -54,6 +56,11 @@ func Parse(args []string, list *items.List, o Options) (*Command, error) {
 	c.warnings = s.warnings
 	if s.err != nil {
 		return nil, s.err
+	}
+	if o.Worker {
+		if err := c.setRequest(s); err != nil {
+			return nil, err
+		}
 	}
 	if o.Pipe && slices.ContainsFunc(slices.Concat(c.words(c.typed)...), part.isPath) {
 		return nil, sheaf.Invalid.New("{} names no file with -pipe: the piece is on stdin").
@@ -87,13 +94,13 @@ func Parse(args []string, list *items.List, o Options) (*Command, error) {
 	return c, nil
 }
 
-// words returns arguments followed by the values of variables.
+// words returns arguments followed by the values of variables, and of a worker's requests.
 func (c *Command) words(args []word) []word {
 	words := slices.Clone(args)
 	for _, name := range c.envNames() {
 		words = append(words, c.env[name])
 	}
-	return words
+	return append(words, c.request.words()...)
 }
 
 // needsShell reports whether the only argument of a command is a script.

@@ -49,6 +49,9 @@ func (c *Command) Render(plan *items.Plan, partition int) string {
 	if first := args[0]; quote(first) == first && (strings.Contains(first, "=") || slices.Contains(shellWords, first)) {
 		line = "env " + line
 	}
+	if c.request != nil {
+		line = c.renderRequest(values) + line
+	}
 	if c.list.Kind == items.Pieces {
 		piece := c.list.Piece(int(plan.Items(partition)[0]))
 		line = piece.Before + line + piece.After

@@ -31,6 +31,21 @@ log() { printf 'start\nerror %d\n' "$2" > "$1"; }
 pair() { fastq "$2" 1 | gzip > "$1_R1.fq.gz"; fastq "$2" 2 | gzip > "$1_R2.fq.gz"; }
 events() { seq "$rows" | awk '{ printf "{\"user\": %d, \"n\": %d}\n", $1 * $1 % 97, $1 }'; }
 
+# The worker notes which file it has loaded. large_mib is 300 for the real programs.
+inference_project() {
+  truncate -s "$((large_mib * 1024 / 300))M" model.bin
+  cat > infer.py <<'END'
+import json, os, shutil
+model = open("model.bin", "rb").read()
+print(os.stat("model.bin").st_ino, file=open("../loads", "a"), flush=True)
+with open(os.environ["SHEAF_WORKER_IN"]) as requests, open(os.environ["SHEAF_WORKER_OUT"], "w") as replies:
+    print('{"ready":1}', file=replies, flush=True)
+    for request in map(json.loads, requests):
+        shutil.copy(request["items"][0], request["out"])
+        print(json.dumps({"id": request["id"], "exit_code": 0}), file=replies, flush=True)
+END
+}
+
 # fastq SEED MATE prints one end of 50 fragments of the reference.
 fastq() {
   awk -v seed="$1" -v mate="$2" 'NR == 2 { for (i = 0; i < 50; i++) {

@@ -1,0 +1,33 @@
+package run
+
+import (
+	"crypto/rand"
+
+	"github.com/spf13/pflag"
+
+	"github.com/sheaf-run/agent/jobspec"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// invocationMeta is a key of the job's meta with a random value. It keeps the next command from using the workers of this one, which
+// have loaded code that the user may have edited since.
+const invocationMeta = "sheaf.invocation"
+
+// workerFlags make the command a worker.
+type workerFlags struct{ enabled bool }
+
+func (f *workerFlags) bind(flags *pflag.FlagSet) {
+	flags.BoolVar(&f.enabled, "worker", false, "start the command once for each slot, and send it the items as JSON lines")
+}
+
+// applyWorker adds the worker block to a job, if the command is a worker.
+func (r *Runner) applyWorker(job *sheaf.Job) {
+	if job.Task.Worker = r.command.Worker(); job.Task.Worker == nil {
+		return
+	}
+	if job.Meta == nil {
+		job.Meta = map[string]string{}
+	}
+	job.Meta[invocationMeta], job.Isolation = rand.Text(), sheaf.IsolationRun
+	jobspec.Defaults(job)
+}

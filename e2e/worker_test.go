@@ -1,0 +1,210 @@
+package e2e
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/sheaf-run/agent/drivers/containerd/containerdtest"
+	"github.com/sheaf-run/agent/e2e/harness"
+)
+
+// faultyWorker does what the name of its item says. It counts the partitions that it has handled.
+const faultyWorker = `
+model=$(cat "$SHEAF_INPUT_MODEL/weights") || exit
+echo loading
+exec 4>"$SHEAF_WORKER_OUT" 3<"$SHEAF_WORKER_IN"
+echo '{"ready":1}' >&4
+field() { value=${line#*\"$1\":}; value=${value#*\"}; value=${value%%\"*}; }
+n=0
+while read -r line <&3; do
+  field id; id=$value; field out; out=$value; field items; item=$value; name=${item##*/}; n=$((n + 1)); code=0
+  [ "$(ls -A "${item%/*}")" = "$name" ] && [ -z "$(ls -A "$out")" ] || echo "$name found files of others"
+  mkdir "$out/$name"; cat "$item" >"$out/$name/copy"; chmod 555 "$out/$name"
+  case $name in
+  *crash) kill -SEGV $$ ;;
+  *exit) exit 0 ;;
+  *hang) sleep 600 ;;
+  *garbage) echo 'Traceback' >&4 ;;
+  *id) id=other ;;
+  *leak) exec 5>"$out/open" ;;
+  *memory) x=$(head -c 500000000 /dev/zero | tr '\0' x) ;;
+  *child) head -c 500000000 /dev/zero | tail -n 1 >/dev/null ;;
+  *fail) code=7 ;;
+  esac
+  echo "$name $model $n"
+  echo "{\"id\":\"$id\",\"exit_code\":$code}" >&4
+  case $name in *quit) exit 0 ;; esac
+done
+`
+
+const workerJob = `
+job "worker" {
+  input "items" {
+    source = "items"
+    mount  = "/in"
+  }
+  input "model" {
+    source    = "model"
+    mount     = "/model"
+    broadcast = true
+  }
+  split {
+    glob = "/*"
+    each = true
+  }
+  parallelism {
+    constant = 1
+  }
+  retry {
+    attempts = 1
+  }
+  failure {
+    tolerate = "100%%"
+  }
+  task "t" {
+    driver = %q
+    config {
+      %s
+    }
+    file "worker.sh" {}
+    worker {
+      max_partitions = 3
+    }
+    resources {
+      memory = "48MiB"
+    }
+  }
+  output "out" {
+    path = "/out"
+  }
+}`
+
+// TestWorkerFaults: each fault costs only its partition. All others are committed once, with their own files and logs.
+func TestWorkerFaults(t *testing.T) {
+	// The items in order, each with the number of partitions that its worker has had then, or with its failure.
+	items := [][2]string{
+		{"ok", "1"}, {"ok", "2"}, {"ok", "3"}, {"ok", "1"}, {"crash", "139"}, {"ok", "1"}, {"fail", "failed   7"}, {"ok", "3"},
+		{"exit", "exited before its reply"}, {"garbage", `wrote "Traceback"`}, {"id", "the id of the request"},
+		{"leak", `"open" was still open`}, {"quit", "1"}, {"ok", "1"}, {"memory", "reason       memory"}, {"child", "reason       memory"},
+		{"ok", "1"},
+	}
+	shared := &harness.SharedT{T: t}
+	a := harness.StartDev(shared)
+	const execConfig = "command = \"sh\"\nargs = [\"worker.sh\"]"
+	image := fmt.Sprintf("image = %q\nargs = [\"sh\", \"worker.sh\"]",
+		"docker-archive:"+containerdtest.DockerArchive(t, containerdtest.Busybox(t)))
+	for name, config := range map[string]string{"exec": execConfig, "containerd": image, "unprivileged": execConfig} {
+		shared.Subtest(name, func(t *testing.T) {
+			items, dir, driver := items, harness.TempDir(t), strings.Replace(name, "unprivileged", "exec", 1)
+			if name == "unprivileged" { // it has no memory limit
+				items = items[:len(items)-3]
+			}
+			write(t, dir+"/worker.sh", faultyWorker)
+			write(t, dir+"/model/weights", "w")
+			write(t, dir+"/job.hcl", fmt.Sprintf(workerJob, driver, config))
+			wantStdout, wantFiles := "", map[string]string{}
+			for i, item := range items {
+				file := fmt.Sprintf("%02d-%s", i, item[0])
+				write(t, filepath.Join(dir, "items", file), file)
+				if len(item[1]) == 1 {
+					wantStdout, wantFiles[file] = wantStdout+file+" w "+item[1]+"\n", file
+				}
+			}
+			out := dir + "/result"
+			if name == "unprivileged" {
+				if _, stderr, err := runUnprivileged(t, dir, "job", "run", "-local", "-o", out, "job.hcl"); err != nil {
+					t.Fatalf("got %v, want success\n%s", err, stderr)
+				}
+			} else {
+				a.MustRun("job", "run", "-id", name, "-o", out, dir+"/job.hcl")
+				for i, p := range a.Partitions(name) {
+					status := a.MustRun("partition", "status", fmt.Sprint(name, "/", i))
+					if want := items[i][1]; p.Attempt != 1 || len(want) > 1 && !strings.Contains(status, want) {
+						t.Errorf("%s: got\n%s\nwant one attempt, and %q", items[i][0], status, want)
+					}
+				}
+				if got := a.MustRun("job", "logs", "-stderr", name+"/0"); got != "loading\n" {
+					t.Errorf("got %q on the stderr of the first partition, want the output of the start", got)
+				}
+			}
+			if got := read(t, out, "stdout"); got != wantStdout {
+				t.Errorf("got stdout\n%swant\n%s", got, wantStdout)
+			}
+			got := map[string]string{}
+			entries, err := os.ReadDir(out + "/outputs/out")
+			for _, e := range entries {
+				got[e.Name()] = read(t, out, "outputs/out", e.Name(), "copy")
+			}
+			if err != nil || !maps.Equal(got, wantFiles) {
+				t.Errorf("got files %q, %v, want %q", got, err, wantFiles)
+			}
+		})
+	}
+}
+
+// identifyingWorker prints what distinguishes its process, and its card, for each partition. With $HANG, its first attempt hangs.
+const identifyingWorker = `
+name=$(cat /proc/sys/kernel/random/uuid)
+echo '{"ready":1}' >"$SHEAF_WORKER_OUT"
+while read -r line; do
+  case $HANG$line in 1*'"SHEAF_ATTEMPT":"1"'*) sleep 600 ;; esac
+  id=${line#*:}
+  test -c /dev/card && echo "$name $CARD"
+  echo "{\"id\":${id%%,*},\"exit_code\":0}" >"$SHEAF_WORKER_OUT"
+done <"$SHEAF_WORKER_IN"
+`
+
+// TestWorkersHoldDevices: the next run of a job gets its idle workers with their devices, and another job gets the devices. A worker
+// that hangs is replaced.
+func TestWorkersHoldDevices(t *testing.T) {
+	dir := t.TempDir()
+	write(t, dir+"/cdi/example.yaml", fmt.Sprintf(cdiSpec, t.TempDir()))
+	write(t, dir+"/worker.sh", identifyingWorker)
+	a := startCombined(t, `drivers = ["containerd"]`, fmt.Sprintf("device_dirs = [%q]", dir+"/cdi"))
+	image := containerdtest.DockerArchive(t, containerdtest.Busybox(t))
+	// run returns the distinct lines that the partitions have printed.
+	run := func(count int, settings string) []string {
+		t.Helper()
+		write(t, dir+"/job.hcl", fmt.Sprintf(`
+job "cards" {
+  count = %d
+  retry {
+    delay = "1ms"
+  }
+  task "t" {
+    driver = "containerd"
+    config {
+      image = "docker-archive:%s"
+      args  = ["sh", "worker.sh"]
+    }
+    file "worker.sh" {}
+    worker {}
+    resources {
+      device "example.com/card" {
+        count = 2
+      }
+    }
+    %s
+  }
+}`, count, image, settings))
+		out := filepath.Join(t.TempDir(), "out")
+		a.MustRun("job", "run", "-o", out, dir+"/job.hcl")
+		lines := slices.Collect(strings.Lines(read(t, out, "stdout")))
+		if len(lines) != count || len(strings.Fields(lines[0])) != 2 {
+			t.Fatalf("got %q, want %d lines with a card", lines, count)
+		}
+		return slices.Compact(lines)
+	}
+	first, second := run(20, ""), run(5, "")
+	if len(first) != 1 || !slices.Equal(first, second) {
+		t.Errorf("got workers %q and then %q, want one for both runs", first, second)
+	}
+	if other := run(1, "env = { HANG = \"1\" }\ntimeout = \"2s\""); slices.Equal(other, first) {
+		t.Errorf("got worker %q for another task, want a new one", other)
+	}
+}
