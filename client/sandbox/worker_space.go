@@ -32,7 +32,7 @@ type WorkerSpace struct {
 // move is a directory of an execution, and the fixed one in which its worker sees the content.
 type move struct {
 	own, fixed, target string
-	output             bool
+	writable           bool
 }
 
 // NewWorkerSpace returns a space that does not exist yet.
@@ -52,7 +52,7 @@ func (w *WorkerSpace) Bind(s *Space) {
 			continue
 		}
 		fixed := filepath.Join(w.Dir, strconv.Itoa(i))
-		s.moves = append(s.moves, move{own: m.GetSource(), fixed: fixed, target: m.GetTarget(), output: isOutput})
+		s.moves = append(s.moves, move{own: m.GetSource(), fixed: fixed, target: m.GetTarget(), writable: !m.GetReadOnly()})
 		s.Mounts[i] = &driverpb.Mount{Source: fixed, Target: m.GetTarget(), ReadOnly: m.GetReadOnly()}
 	}
 }
@@ -80,11 +80,11 @@ func (w *WorkerSpace) Create(s *Space, mounts []*driverpb.Mount) error {
 // Remove removes the directories. The space may be created again.
 func (w *WorkerSpace) Remove() error { return rmtree.Tree(w.Dir) }
 
-// Usage returns a space whose Used measures what the worker writes during the execution of s.
+// Usage returns a space with the directories to which the worker writes during the execution of s.
 func (w *WorkerSpace) Usage(s *Space) *Space {
-	usage := &Space{Scratch: w.Scratch, workspaceDir: s.workspaceDir, workspaceBytes: s.workspaceBytes}
+	usage := &Space{dir: w.Dir, Scratch: w.Scratch, workspaceDir: s.workspaceDir, workspaceBytes: s.workspaceBytes}
 	for _, m := range s.boundMoves() {
-		if m.output {
+		if m.writable {
 			usage.Outputs = append(usage.Outputs, output.Dir{Host: m.fixed})
 		}
 	}

@@ -112,6 +112,11 @@ func (w *Worker) beforeRequest(p *workerProcess, q *workerRequest) error {
 			return err
 		}
 	}
+	if q.hostOut != "" && q.hostOut == q.Out {
+		if err := os.MkdirAll(filepath.Dir(q.Out), 0o777); err != nil {
+			return err
+		}
+	}
 	return q.space.MoveIn(p.mounts)
 }
 

@@ -50,6 +50,9 @@ func (c *Command) setRequest(s *scanner) error {
 	}
 	if c.list.OutDir() != "" {
 		r.out = word{{text: "{out}", source: fromOut}}
+		if c.list.Batched() { // it is the directory that all items share
+			r.out = append(r.out, part{text: "/"})
+		}
 	}
 	c.request = r
 	return nil
