@@ -143,6 +143,11 @@ func (a *Agent) clientConfig(i int, name, address string, dialer wire.Dialer) (c
 		Resources: resources, Reserve: reserve, Slots: cc.Slots, Attributes: a.attributes(cc),
 		Discovery: discovery{a}, Dialer: dialer, Logger: a.log.With("part", "client"),
 	}
+	err = parseDurations("client", time.Millisecond,
+		map[string]durationSetting{"drain_on_shutdown": {cc.DrainOnShutdown, &conf.DrainOnShutdown}})
+	if err != nil {
+		return client.Config{}, err
+	}
 	if i == 0 {
 		conf.Joined = a.onClientJoined
 		conf.DataDir, conf.Unsynced = a.opts.ClientDir, a.opts.ClientDir != ""

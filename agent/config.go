@@ -124,6 +124,8 @@ type ClientConfig struct {
 	Containerd *ContainerdConfig `hcl:"containerd,block"`
 	PluginDir  string            `hcl:"plugin_dir,optional"` // directory of the plugins' programs
 	Plugins    []PluginConfig    `hcl:"plugin,block"`
+
+	DrainOnShutdown string `hcl:"drain_on_shutdown,optional"` // deadline of a drain before the client stops
 }
 
 // ACLConfig configures access control for the API.

@@ -305,9 +305,12 @@ func (c *Client) Run(ctx context.Context) (err error) {
 	defer c.nodes.Close()
 	// The worker and the session outlive ctx until the queue is returned.
 	interrupted := ctx.Done()
+	running, cancel := context.WithCancel(ctx)
+	defer cancel()
 	ctx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
 	g, ctx := errgroup.WithContext(ctx)
+	context.AfterFunc(ctx, cancel)
 	ready := make(chan struct{})
 	var once sync.Once
 	g.Go(func() error {
@@ -315,6 +318,8 @@ func (c *Client) Run(ctx context.Context) (err error) {
 		if c.cfg.Transient != nil {
 			return c.runTransient(ctx, interrupted, w)
 		}
+		drain := selfDrain{c, s}
+		drain.resume(running)
 		select {
 		case <-interrupted:
 		case <-ctx.Done():
@@ -322,6 +327,7 @@ func (c *Client) Run(ctx context.Context) (err error) {
 		}
 		select {
 		case <-c.ready:
+			drain.run(ctx)
 			w.ReturnQueue(ctx)
 		default:
 		}

@@ -86,6 +86,8 @@ type Config struct {
 
 	Attributes map[string]string // added to the fingerprint's
 	Drivers    []Driver
+	// DrainOnShutdown, if positive, makes a lasting client drain itself before it stops. It is the deadline for its tasks.
+	DrainOnShutdown time.Duration
 	// KeepDrivers keeps the driver processes running after startup, because work for them is certain to come.
 	KeepDrivers bool
 	FileRoots   []FileRoot

@@ -41,22 +41,11 @@ type bulkChange struct {
 
 // extend adds -filter and -yes to a command about one run.
 func (b *bulkChange) extend(c *cobra.Command) *cobra.Command {
-	checkArgs, runSingle := c.Args, c.RunE
+	runSingle := c.RunE
 	c.Flags().StringVar(&b.filter, "filter", "",
 		b.verb+" all runs that match this `EXPRESSION` over the fields of `agent job list -json`, for example 'name == \"resize\"'")
 	c.Flags().BoolVar(&b.yes, "yes", false, "do not ask for confirmation, with -filter")
-	c.Args = func(c *cobra.Command, args []string) error {
-		if !c.Flags().Changed("filter") {
-			return checkArgs(c, args)
-		}
-		if len(args) > 0 {
-			return exit.Usagef("`%s` takes a run or -filter, not both", c.CommandPath())
-		}
-		if b.filter == "" {
-			return exit.Usagef("-filter is empty: to %s all runs, use -filter true", b.verb)
-		}
-		return nil
-	}
+	acceptFilter(c, b.verb, "run")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if !c.Flags().Changed("filter") {
 			return runSingle(c, args)
@@ -64,6 +53,22 @@ func (b *bulkChange) extend(c *cobra.Command) *cobra.Command {
 		return b.run(c.Context())
 	}
 	return c
+}
+
+// acceptFilter lets a command take its flag -filter instead of its argument.
+func acceptFilter(c *cobra.Command, verb, noun string) {
+	checkArgs := c.Args
+	c.Args = func(c *cobra.Command, args []string) error {
+		switch filter := c.Flags().Lookup("filter"); {
+		case !filter.Changed:
+			return checkArgs(c, args)
+		case len(args) > 0:
+			return exit.Usagef("`%s` takes a %s or -filter, not both", c.CommandPath(), noun)
+		case filter.Value.String() == "":
+			return exit.Usagef("-filter is empty: to %s all %ss, use -filter true", verb, noun)
+		}
+		return nil
+	}
 }
 
 // run changes the runs that match when it starts. Runs that are submitted later stay as they are.

@@ -124,22 +124,6 @@ func (e *env) nodeEligibility() *cobra.Command {
 	return c
 }
 
-func (e *env) nodePurge() *cobra.Command {
-	var force bool
-	c := e.apiCommand("purge NODE", "Remove a node that is down",
-		"Removes a node that is down from the cluster. If it holds the only copies of outputs, this needs -force, and the "+
-			"outputs are lost.",
-		func(ctx context.Context, client *api.Client, node string) error {
-			n, err := client.PurgeNode(ctx, node, force)
-			if err != nil {
-				return err
-			}
-			return printNodeState(e.ui, n, "removed")
-		})
-	c.Flags().BoolVar(&force, "force", false, "remove it even if it holds the only copies of outputs")
-	return c
-}
-
 // printNodeState prints the new state of a node.
 func printNodeState(ui *output.UI, n sheaf.Node, state string) error {
 	return ui.Resultf(n, string(n.ID), "%s %s: %s", n.ID, n.Name, state)

@@ -300,12 +300,8 @@ func (a *API) summary(ctx context.Context, in *struct {
 	if r.Result.Sealed {
 		out.ResultSHA = hex.EncodeToString(r.Result.Digest[:])
 	}
-	if r.Result.Published && r.Job.Publish != nil {
-		folder := strings.TrimSuffix(r.Job.Publish.To, "/") + "/" + string(r.ID)
-		out.Published = folder + "/manifest.json"
-		if c := r.Result.Car; c.Root != "" {
-			out.Published, out.PublishedCID = fmt.Sprintf("%s/%d/result.car", folder, c.Attempt), c.Root
-		}
+	if out.Published = r.PublishedURL(); out.Published != "" {
+		out.PublishedCID = r.Result.Car.Root
 		if r.Result.Superseded {
 			out.Warnings = append(out.Warnings, "the published copy is the result from before the retry: a run publishes once; "+
 				"`agent job results` has the current one, and a new run publishes again")

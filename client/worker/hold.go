@@ -18,6 +18,8 @@ const (
 	maxReceives = 64
 	// verdictTimeout is how long an executor waits for the log before it tries another holder: longer than an election.
 	verdictTimeout = 15 * time.Second
+	// fullHolderDelay is how long a node rejects work after a push has filled its disk. Each further push may send much in vain.
+	fullHolderDelay = 10 * time.Second
 )
 
 // holder is the state of the results that transient clients have pushed to this node.
@@ -105,6 +107,9 @@ func (w *Worker) receivePush(ctx context.Context, r *transfer.Receiver) (written
 	written, err = r.Receive(w.cfg.Store)
 	if errors.Is(err, store.ErrBroken) {
 		w.post(func() { w.fail(err) })
+	} else if isNoSpace(err) { // the leader names other holders meanwhile
+		w.post(func() { w.setRejecting(err) })
+		time.AfterFunc(fullHolderDelay, func() { w.post(func() { w.setRejecting(nil) }) })
 	}
 	return written, err
 }

@@ -52,12 +52,13 @@ type Agent struct {
 	ServePipe      func(ctx context.Context, pipe io.ReadWriteCloser, token string) error
 	ServeTransient func(context.Context, net.Listener) error
 
-	busy func(context.Context) bool
+	busy      func(context.Context) bool
+	saveGrace time.Duration
 }
 
 // AwaitTasks gives the tasks of a stopped run time to clean up after SIGTERM, as gzip does. Stopping the agent kills them.
 func (a *Agent) AwaitTasks(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupGrace)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupGrace+a.saveGrace)
 	defer cancel()
 	for ctx.Err() == nil && a.busy(ctx) {
 		_ = wait.Sleep(ctx, cleanupPoll) // the loop checks ctx
@@ -104,8 +105,8 @@ func Run(ctx context.Context, job *sheaf.Job, opts Options, use func(*Agent) err
 	}
 	client, err := api.New(api.Config{Address: a.HTTPAddress()})
 	if err == nil {
-		err = exit.WithGrace(ctx, interruptGrace, nil, func() error {
-			return use(&Agent{client, a.HTTPAddress(), a.OpenOutput, a.ServePipe, a.ServeTransient, a.Busy})
+		err = exit.WithGrace(ctx, interruptGrace+saveGrace(job), nil, func() error {
+			return use(&Agent{client, a.HTTPAddress(), a.OpenOutput, a.ServePipe, a.ServeTransient, a.Busy, saveGrace(job)})
 		})
 		client.Close()
 	}
@@ -114,6 +115,14 @@ func Run(ctx context.Context, job *sheaf.Job, opts Options, use func(*Agent) err
 		return sheaf.Internal.New("the local agent failed").WithCause(agentErr)
 	}
 	return err
+}
+
+// saveGrace returns how much longer than others the stopped tasks of a job may take, to save their checkpoints. job may be nil.
+func saveGrace(job *sheaf.Job) time.Duration {
+	if job == nil || job.Task.Env[sheaf.CheckpointVariable] == "" && !job.Task.Checkpoint {
+		return 0
+	}
+	return time.Duration(job.Task.KillTimeout)
 }
 
 // Cores returns the number of cores that the caller may use.

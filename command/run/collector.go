@@ -105,6 +105,7 @@ func (c *collector) ended(ctx context.Context, s submission, e api.Ended) error 
 	} else {
 		c.counts.Succeeded++
 		c.record(ctx, s, e, outputs)
+		c.checkpoints.remove(e.Partition)
 	}
 	c.console.setCounts(c.counts)
 	return nil

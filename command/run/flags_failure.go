@@ -15,6 +15,7 @@ const maxRetries = 99
 // failureFlags say when a task has failed, and what follows.
 type failureFlags struct {
 	retries                     int
+	checkpoint                  bool
 	timeout                     time.Duration
 	tolerateText, stopAfterText string
 
@@ -23,6 +24,7 @@ type failureFlags struct {
 
 func (f *failureFlags) bind(flags *pflag.FlagSet) {
 	flags.IntVar(&f.retries, "retries", 0, "run a failed task up to `N` more times; default: 0")
+	flags.BoolVar(&f.checkpoint, "checkpoint", false, "give each task $SHEAF_CHECKPOINT_DIR, which a retry or -resume finds as it was left")
 	flags.DurationVar(&f.timeout, "timeout", 0,
 		"kill a task that runs longer than this `DURATION`, such as 90s; it counts as failed; default: no limit")
 	flags.StringVar(&f.tolerateText, "tolerate", "", "exit with code 0 if at most `N` tasks fail, or a share such as 1%")
@@ -62,4 +64,7 @@ func parseThreshold(flag, value string) (sheaf.Threshold, error) {
 func (f *failureFlags) apply(job *sheaf.Job) {
 	job.Failure, job.Task.Timeout = f.policy, sheaf.Duration(f.timeout)
 	job.Retry.Attempts, job.Backups = f.retries+1, false
+	if f.checkpoint {
+		job.Task.Checkpoint, job.Task.KillTimeout = true, sheaf.Duration(checkpointGrace)
+	}
 }

@@ -47,16 +47,17 @@ type Runner struct {
 	fileFlags    fileFlags
 
 	// The steps of Run set these, in this order.
-	target    target
-	state     *statedir.Dir    // of the command; nil if the run cannot be resumed
-	journal   *journal.Journal // likewise
-	fromStdin bool             // the items are read from stdin
-	list      *items.List
-	pieces    *pieces.Set // nil unless the items are pieces of local files
-	command   *cmdline.Command
-	plan      *items.Plan // the job's partitions; nil for a staged list
-	out       *outdir.Dir // nil without -o
-	findURLs  urlFinder   // set when the job is submitted
+	target      target
+	state       *statedir.Dir    // of the command; nil if the run cannot be resumed
+	journal     *journal.Journal // likewise
+	fromStdin   bool             // the items are read from stdin
+	list        *items.List
+	pieces      *pieces.Set // nil unless the items are pieces of local files
+	command     *cmdline.Command
+	plan        *items.Plan      // the job's partitions; nil for a staged list
+	out         *outdir.Dir      // nil without -o
+	checkpoints localCheckpoints // empty unless they are kept on this machine
+	findURLs    urlFinder        // set when the job is submitted
 }
 
 // Bind adds the flags.
@@ -128,7 +129,8 @@ func (r *Runner) once() bool { return r.list.Kind == items.None }
 func (r *Runner) warnIgnored(c *cobra.Command) {
 	r.UI.WarnIgnored(c, "with `agent run`, which prints the output of its tasks", "json", "t")
 	if r.outputFlags.dryRun {
-		r.UI.WarnIgnored(c, "with -dry-run", "j", "cores", "gpus", "memory", "max-memory", "retries", "timeout", "tolerate", "stop-after",
+		r.UI.WarnIgnored(c, "with -dry-run", "j", "cores", "gpus", "memory", "max-memory", "retries", "checkpoint", "timeout", "tolerate",
+			"stop-after",
 			"unordered",
 			"tag")
 		if !r.resumeFlags.resume && !r.resumeFlags.onlyFailed {

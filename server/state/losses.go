@@ -2,6 +2,7 @@ package state
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -16,7 +17,23 @@ func (r *Run) Arguments() string {
 
 // LossError returns an error about a lost part of the run's result, with the remedy.
 func (r *Run) LossError(class sheaf.Class, msg string) *sheaf.Error {
-	return class.New(msg).WithHint("`agent job retry -lost " + r.Arguments() + "` makes it again")
+	hint := "`agent job retry -lost " + r.Arguments() + "` makes it again"
+	if url := r.PublishedURL(); url != "" && !r.Result.Superseded {
+		hint = "the result was published at " + url + "; " + hint
+	}
+	return class.New(msg).WithHint(hint)
+}
+
+// PublishedURL returns the URL of the run's published manifest or CAR file, or "".
+func (r *Run) PublishedURL() string {
+	if !r.Result.Published || r.Job.Publish == nil {
+		return ""
+	}
+	dir := strings.TrimSuffix(r.Job.Publish.To, "/") + "/" + string(r.ID)
+	if c := r.Result.Car; c.Root != "" {
+		return fmt.Sprintf("%s/%d/result.car", dir, c.Attempt)
+	}
+	return dir + "/manifest.json"
 }
 
 // OutputLoss returns why the committed output of a partition, or of the reduce, cannot be read, or nil. It finds the outputs that

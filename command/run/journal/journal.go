@@ -63,17 +63,18 @@ type Journal struct {
 	warnings []string
 	modified examples // items that changed during the run in which they succeeded, and are not yet reported
 
-	plan     Plan
-	states   []State         // by item
-	finished int             // successes that count
-	printed  bool            // tasks of the earlier run wrote to stdout
-	repeats  map[int32]int64 // member.Repeat by item, where it is not 0
-	started  int64
-	code     []*codeFile
-	watched  []*codeFile // the part of code that tasks may write to
-	named    namedFinder
-	stdout   stdoutStore
-	outputs  map[uint64]bool // hashes of the outputs that count; nil if no others can exist
+	plan       Plan
+	states     []State         // by item
+	finished   int             // successes that count
+	printed    bool            // tasks of the earlier run wrote to stdout
+	repeats    map[int32]int64 // member.Repeat by item, where it is not 0
+	started    int64
+	startsOver bool
+	code       []*codeFile
+	watched    []*codeFile // the part of code that tasks may write to
+	named      namedFinder
+	stdout     stdoutStore
+	outputs    map[uint64]bool // hashes of the outputs that count; nil if no others can exist
 
 	file          *os.File // nil if nothing more can be recorded
 	buf           []byte

@@ -94,6 +94,7 @@ func (j *Journal) Start(plan Plan) error {
 		return err
 	}
 	r.changed = j.scanCode()
+	j.startsOver = j.opts.Mode == All || r.changed != "" || j.earlier.file == nil
 	if err := r.write(); err != nil {
 		return fmt.Errorf("write the state of the run: %w", err)
 	}

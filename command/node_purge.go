@@ -1,0 +1,82 @@
+package command
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// nodePurger removes nodes that are down.
+type nodePurger struct {
+	ui     *output.UI
+	force  bool
+	filter string
+	yes    bool
+}
+
+func (e *env) nodePurge() *cobra.Command {
+	p := &nodePurger{ui: e.ui}
+	c := e.apiCommand("purge NODE", "Remove a node that is down",
+		"Removes a node that is down from the cluster. If it holds the only copies of outputs, this needs -force, and the "+
+			"outputs are lost.",
+		func(ctx context.Context, client *api.Client, node string) error {
+			if p.filter != "" {
+				return p.purgeMatching(ctx, client)
+			}
+			n, err := client.PurgeNode(ctx, node, p.force)
+			if err != nil {
+				return err
+			}
+			return printNodeState(e.ui, n, "removed")
+		})
+	c.Flags().BoolVar(&p.force, "force", false, "remove it even if it holds the only copies of outputs")
+	c.Flags().StringVar(&p.filter, "filter", "",
+		"remove all nodes that are down and match this `EXPRESSION` over the fields of `agent node list -json`, for example 'class == \"old\"'")
+	c.Flags().BoolVar(&p.yes, "yes", false, "do not ask for confirmation, with -filter")
+	acceptFilter(c, "remove", "node")
+	return c
+}
+
+// purgeMatching removes the nodes that match the filter and are down. It continues after a failure.
+func (p *nodePurger) purgeMatching(ctx context.Context, client *api.Client) error {
+	nodes, err := pager[sheaf.Node]{pageFlags: pageFlags{filter: p.filter},
+		fetch: func(r api.Read) ([]sheaf.Node, api.Meta, error) { return client.Nodes(ctx, r) }}.all(p.ui)
+	if err != nil {
+		return err
+	}
+	nodes = slices.DeleteFunc(nodes, func(n sheaf.Node) bool { return n.Status != sheaf.NodeDown })
+	if len(nodes) > 0 && !p.yes {
+		for _, n := range nodes {
+			fmt.Fprintf(p.ui.Stderr, "%s  %s\n", n.ID, output.Escape(n.Name))
+		}
+		if err := p.ui.Confirm(fmt.Sprintf("remove %s?", output.Count(len(nodes), "node"))); err != nil {
+			return err
+		}
+	}
+	var ids []string
+	var errs []error
+	nodes = slices.DeleteFunc(nodes, func(n sheaf.Node) bool {
+		_, err := client.PurgeNode(ctx, string(n.ID), p.force)
+		if err != nil {
+			errs = append(errs, fmt.Errorf("%s: %w", n.Name, err))
+		} else {
+			ids = append(ids, string(n.ID))
+		}
+		return err != nil
+	})
+	ok, err := p.ui.Encode(nodes, ids...)
+	if !ok {
+		p.ui.Printf("%s removed\n", output.Count(len(nodes), "node"))
+	}
+	if len(errs) > 0 {
+		return sheaf.ClassOf(errs[0]).Errorf("%s could not be removed", output.Count(len(errs), "node")).WithCause(errors.Join(errs...))
+	}
+	return err
+}

@@ -1,0 +1,93 @@
+package run
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strconv"
+	"time"
+
+	"github.com/sheaf-run/agent/command/localagent"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// checkpointGrace is how long a task with -checkpoint may take to save its state after SIGTERM. It is the default of Kubernetes and Slurm.
+const checkpointGrace = 30 * time.Second
+
+// localCheckpoints is the directory in which the checkpoints of a local run stay, beside its journal. Tasks write to them directly, so that
+// they survive kill -9. The number of a partition differs between runs:
+//
+//	KEY/checkpoint     of the task with that journal.TaskKey
+//	run/PARTITION      a link to KEY, for this run
+type localCheckpoints string
+
+// keepCheckpoints makes the checkpoints of a local job outlive its run, if that can be resumed.
+func (r *Runner) keepCheckpoints(job *sheaf.Job, shell *localagent.Shell) error {
+	if r.journal == nil || r.plan == nil {
+		if job.Task.Checkpoint && job.Retry.Attempts == 1 && job.Retry.MaxMemory == 0 {
+			r.UI.Warnf("-checkpoint has no effect: this run cannot be resumed\nname items before --, or add -retries")
+		}
+		return nil
+	}
+	dir := localCheckpoints(filepath.Join(r.state.Path, "checkpoints"))
+	stale := dir.link("")
+	if r.journal.StartsOver() {
+		stale = string(dir)
+	}
+	if err := os.RemoveAll(stale); err != nil {
+		return fmt.Errorf("remove the checkpoints of the earlier run: %w", err)
+	}
+	if !job.Task.Checkpoint {
+		return nil
+	}
+	if err := os.MkdirAll(dir.link(""), 0o700); err != nil {
+		return fmt.Errorf("create the directory of checkpoints: %w", err)
+	}
+	r.checkpoints, job.Task.Checkpoint = dir, false
+	if job.Task.Env == nil {
+		job.Task.Env = map[string]string{}
+	}
+	job.Task.Env[sheaf.CheckpointVariable] = sheaf.EscapeTemplate(dir.link("")) + "/${partition.index}/checkpoint"
+	next := shell.BeforeAttempt
+	shell.BeforeAttempt = func(partition int) error {
+		if err := dir.prepare(partition, r.journal.TaskKey(r.plan.Items(partition))); err != nil || next == nil {
+			return err
+		}
+		return next(partition)
+	}
+	return nil
+}
+
+func (d localCheckpoints) link(partition string) string {
+	return filepath.Join(string(d), "run", partition)
+}
+
+// prepare creates the checkpoint directory of a partition, unless it exists.
+func (d localCheckpoints) prepare(partition int, key string) error {
+	link := d.link(strconv.Itoa(partition))
+	err := os.Symlink(filepath.Join("..", key), link)
+	if err == nil {
+		err = os.Mkdir(filepath.Join(string(d), key), 0o700)
+	}
+	if err == nil || errors.Is(err, fs.ErrExist) {
+		err = os.MkdirAll(filepath.Join(link, "checkpoint"), 0o700)
+	}
+	if err != nil {
+		return fmt.Errorf("create its checkpoint directory: %w", err)
+	}
+	return nil
+}
+
+// remove removes the checkpoint of a partition that has succeeded. d may be empty. What remains after an error goes with the journal.
+func (d localCheckpoints) remove(partition int) {
+	if d == "" {
+		return
+	}
+	link := d.link(strconv.Itoa(partition))
+	if target, err := os.Readlink(link); err == nil {
+		_ = os.RemoveAll(filepath.Join(string(d), filepath.Base(target)))
+		_ = os.Remove(link)
+	}
+}
