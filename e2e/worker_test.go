@@ -36,7 +36,7 @@ while read -r line <&3; do
   *child) head -c 500000000 /dev/zero | tail -n 1 >/dev/null ;;
   *fail) code=7 ;;
   esac
-  echo "$name $model $n"
+  case $name in *ok | *quit) echo "$name $model $n" ;; esac
   echo "{\"id\":\"$id\",\"exit_code\":$code}" >&4
   case $name in *quit) exit 0 ;; esac
 done
@@ -89,7 +89,7 @@ func TestWorkerFaults(t *testing.T) {
 	// The items in order, each with the number of partitions that its worker has had then, or with its failure.
 	items := [][2]string{
 		{"ok", "1"}, {"ok", "2"}, {"ok", "3"}, {"ok", "1"}, {"crash", "139"}, {"ok", "1"}, {"fail", "failed   7"}, {"ok", "3"},
-		{"exit", "exited before its reply"}, {"garbage", `wrote "Traceback"`}, {"id", "the id of the request"},
+		{"exit", "reason       driver"}, {"garbage", `wrote "Traceback"`}, {"id", "the id of the request"},
 		{"leak", `"open" was still open`}, {"quit", "1"}, {"ok", "1"}, {"memory", "reason       memory"}, {"child", "reason       memory"},
 		{"ok", "1"},
 	}
@@ -128,7 +128,13 @@ func TestWorkerFaults(t *testing.T) {
 						t.Errorf("%s: got\n%s\nwant one attempt, and %q", items[i][0], status, want)
 					}
 				}
-				if got := a.MustRun("job", "logs", "-stderr", name+"/0"); got != "loading\n" {
+				if name == "exec" {
+					a.MustRun("partition", "checkout", name+"/1", dir+"/checkout")
+					if got := runCheckout(t, dir+"/checkout"); !strings.Contains(got, "01-ok w 1\n") {
+						t.Errorf("got %q from a checkout, want the output of its partition", got)
+					}
+				}
+				if got := a.MustRun("job", "logs", "-stderr", name+"/0"); !strings.HasSuffix(got, "| loading\n") {
 					t.Errorf("got %q on the stderr of the first partition, want the output of the start", got)
 				}
 			}

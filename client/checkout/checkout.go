@@ -11,6 +11,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/sheaf-run/agent/client/results"
@@ -107,6 +108,12 @@ func describe(req *checkout.Request, own *sheaf.Shard) (*checkout.Manifest, erro
 	}
 	if err := drivers.DecodeConfig(job.Task.Driver, raw, &config); err != nil {
 		return nil, err
+	}
+	if job.Task.Worker != nil {
+		request := task.WorkerRequest(uint32(req.Partition), req.Attempt, id, own, mounts)
+		request.AddEnv(env, task.Varies)
+		m.Request = []byte(strings.NewReplacer(`\\`, `\\`, `\u0000`, checkout.Root).Replace(string(request.AppendLine(nil))))
+		env = append(slices.DeleteFunc(env, task.Varies), sheaf.WorkerInVariable+"=/dev/stdin", sheaf.WorkerOutVariable+"=/dev/stderr")
 	}
 	m.Env = toBytes(env)
 	m.Config = checkout.Config{Program: []byte(config.Command + config.Image + config.Module), Entrypoint: toBytes(config.Entrypoint),

@@ -49,12 +49,7 @@ func (w *Worker) sendRequest(p *workerProcess, x *execution.Execution, s *driver
 	}
 	q := &workerRequest{Request: d.task.WorkerRequest(x.Partition, attempt, x.ID, shard, mounts), x: x, partition: int(x.Partition),
 		space: t.space, window: &t.window}
-	for _, v := range s.Env {
-		if !p.env[v] {
-			name, value, _ := strings.Cut(v, "=")
-			q.Env = append(q.Env, workerproc.Field{Name: name, Value: value})
-		}
-	}
+	q.AddEnv(s.Env, d.task.Varies)
 	if dir, inPlace := d.job.Task.Config[sheaf.WorkDirArgument].(string); inPlace && d.job.Task.Worker.Out != "" {
 		if q.hostOut = q.Out; !filepath.IsAbs(q.Out) {
 			q.hostOut = dir + "/" + q.Out // not cleaned: it may end with a link and a dot
@@ -96,10 +91,8 @@ func (w *Worker) serveRequest(p *workerProcess, q *workerRequest) error {
 	case errors.Is(err, workerproc.ErrExited):
 		copyExit(exited, p.exited)
 	case err != nil && !errors.Is(err, errOutOfMemory):
-		exited.ExitCode, exited.Error = -1, err.Error()
-	}
-	if exited.GetError() != "" && !exited.OutOfMemory { // people look there, and a result's message is short
-		log(true, []byte(strings.TrimSuffix(exited.Error, "\n")+"\n"))
+		exited.ExitCode, exited.Error = -1, "its worker was killed"
+		log(true, []byte(err.Error()+"\n"))
 	}
 	reusable := err == nil
 	w.post(func() { w.requestEnded(p, q.x, exited, reusable) })
@@ -126,7 +119,9 @@ func (p *workerProcess) exchange(q *workerRequest, log workerproc.LogFunc, x *dr
 	if err != nil {
 		return err
 	}
-	x.ExitCode, x.Error = reply.ExitCode, reply.Error
+	if x.ExitCode = reply.ExitCode; reply.Error != "" { // failures are shown and grouped by their last line of stderr
+		log(true, []byte(strings.TrimSuffix(reply.Error, "\n")+"\n"))
+	}
 	if p.group != nil {
 		x.PeakMemoryBytes = p.group.Peak()
 		if x.OutOfMemory = p.group.Events().OOMKills > p.oomKills; x.OutOfMemory {
@@ -140,9 +135,6 @@ func (p *workerProcess) exchange(q *workerRequest, log workerproc.LogFunc, x *dr
 	}
 	if q.hostOut != "" {
 		err = errors.Join(err, checkOutClosed(q.hostOut))
-	}
-	if err != nil && reply.ExitCode != 0 {
-		return fmt.Errorf("exit code %d: %s; %w", reply.ExitCode, reply.Error, err)
 	}
 	return err
 }
@@ -186,5 +178,7 @@ func checkWorkspaceClosed(s *sandbox.Space) (err error) {
 // copyExit gives an execution the cause of its worker's exit.
 func copyExit(x, process *driverpb.Exited) {
 	x.ExitCode, x.Signal, x.OutOfMemory, x.OutOfPids = process.ExitCode, process.Signal, process.OutOfMemory, process.OutOfPids
-	x.PeakMemoryBytes, x.Error = process.PeakMemoryBytes, "the worker exited before its reply"
+	if x.PeakMemoryBytes, x.Error = process.PeakMemoryBytes, process.Error; x.ExitCode == 0 {
+		x.Error = "its worker exited before its reply"
+	}
 }

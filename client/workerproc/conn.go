@@ -142,7 +142,7 @@ func (c *Conn) CheckIdle(log LogFunc) error {
 
 // Exchange sends a request and waits for its reply. log gets all that the worker has printed before the reply.
 func (c *Conn) Exchange(r *Request, log LogFunc) (Reply, error) {
-	c.request = r.appendLine(c.request[:0])
+	c.request = r.AppendLine(c.request[:0])
 	if c.unsent = c.request; !c.send() {
 		c.watchRequests(unix.EPOLLOUT)
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"strings"
 	"unicode/utf8"
 )
 
@@ -23,8 +24,18 @@ type Request struct {
 	Env, Inputs, Outputs []Field
 }
 
-// appendLine appends the request as a line of JSON.
-func (r *Request) appendLine(b []byte) []byte {
+// AddEnv adds those variables, as NAME=value, that are wanted.
+func (r *Request) AddEnv(env []string, wanted func(string) bool) {
+	for _, v := range env {
+		if wanted(v) {
+			name, value, _ := strings.Cut(v, "=")
+			r.Env = append(r.Env, Field{name, value})
+		}
+	}
+}
+
+// AppendLine appends the request as a line of JSON.
+func (r *Request) AppendLine(b []byte) []byte {
 	b = appendString(append(b, `{"id":`...), r.ID)
 	b = appendList(append(b, `,"items":`...), "[]", r.Items, appendString)
 	if r.Rows != nil {

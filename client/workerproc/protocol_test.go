@@ -76,7 +76,7 @@ func FuzzRequest(f *testing.F) {
 	f.Add("a\"\\\n\x00\u2028é\ufffd")
 	f.Add("\xff\xed\xb3\xbf")
 	f.Fuzz(func(t *testing.T, s string) {
-		line := (&Request{ID: s, Items: []string{s, s}, Rows: [][]Field{{{s, s}}}}).appendLine(nil)
+		line := (&Request{ID: s, Items: []string{s, s}, Rows: [][]Field{{{s, s}}}}).AppendLine(nil)
 		var got struct {
 			Items []string
 			Rows  []map[string]string

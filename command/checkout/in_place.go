@@ -77,6 +77,9 @@ func redirectOut(root *os.Root, m *checkout.Manifest) error {
 			err = errors.Join(err, root.MkdirAll(filepath.Join(outDir, below), 0o777))
 		}
 	}
+	if m.Request != nil {
+		m.Request = bytes.ReplaceAll(m.Request, hidden, []byte(outMarker))
+	}
 	for _, list := range [][][]byte{m.Config.Args, m.Env} {
 		for i := range list {
 			list[i] = bytes.ReplaceAll(list[i], hidden, []byte(outMarker))

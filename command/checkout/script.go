@@ -89,6 +89,11 @@ func (s *script) command(options, task []string) {
 	if s.Stdin != nil {
 		stdin = inTree(string(s.Stdin))
 	}
+	if s.Request != nil {
+		s.linef("# The task is a worker. It gets one request, and replies on stderr.")
+		stdin = `"$dir/request.json"`
+		s.linef("printf %%s %s >%s", word(string(s.Request)), stdin)
+	}
 	s.linef("exec %s \\\n  %s <%s", strings.Join(options, " \\\n  "), strings.Join(task, " "), stdin)
 }
 

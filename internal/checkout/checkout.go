@@ -41,6 +41,7 @@ type Manifest struct {
 	Files   []string           `json:"files,omitempty"`   // in WorkDir
 	Stdin   []byte             `json:"stdin,omitempty"`   // a path in the tree
 	Setup   string             `json:"setup,omitempty"`   // its command
+	Request []byte             `json:"request,omitempty"` // the line that a worker gets
 
 	Mounts        []Mount `json:"mounts,omitempty"`
 	WorkDirOutput bool    `json:"work_dir_output,omitempty"` // the working directory is an output
