@@ -9,5 +9,11 @@ type Usage struct {
 
 // Usage returns the present use of the node.
 func (c *Core) Usage() Usage {
-	return Usage{Total: c.account.total, Reserved: c.account.used, Running: c.account.reservations, Waiting: c.Waiting()}
+	u := Usage{Total: c.account.total, Reserved: c.account.used, Running: c.account.reservations, Waiting: c.Waiting()}
+	for _, w := range c.workers {
+		if !w.busy {
+			u.Running--
+		}
+	}
+	return u
 }

@@ -87,8 +87,8 @@ func TestIdleWorkers(t *testing.T) {
 	n := newWorkerNode(t, 2)
 	n.add("a", "key", 1, 20)
 	n.run(10 * time.Second)
-	if n.loads["a"] != 2 || n.done["a"] != 20 || n.account.used != (Need{CPU: 2}) {
-		t.Fatalf("got loads %v, partitions %v, %+v in use, want 2, 20, and both cores", n.loads, n.done, n.account.used)
+	if n.loads["a"] != 2 || n.done["a"] != 20 || n.account.used != (Need{CPU: 2}) || n.Usage().Running != 0 {
+		t.Fatalf("got loads %v, partitions %v, %+v, want 2, 20, and both cores reserved but idle", n.loads, n.done, n.Usage())
 	}
 	n.RunEnd("a", false, n.now)
 	n.add("next", "key", 1, 20)
