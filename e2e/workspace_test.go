@@ -109,8 +109,11 @@ echo $1 >out/$1/result
 			t.Errorf("%s: got originals %q, want them unchanged", filepath.Base(out), got)
 		}
 	}
-	harness.StartDev(t).MustRun("job", "run", "-o", dir+"/root", dir+"/job.hcl")
-	check(dir + "/root")
+	a := harness.StartDev(t)
+	for _, out := range []string{dir + "/first", dir + "/cached"} { // the first run must not have changed the cache
+		a.MustRun("job", "run", "-upload", "-o", out, dir+"/job.hcl")
+		check(out)
+	}
 	if _, stderr, err := runUnprivileged(t, dir, "job", "run", "-local", "-o", "user", "job.hcl"); err != nil {
 		t.Fatalf("without root: %v\n%s", err, stderr)
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/sheaf-run/agent/command/upload"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -19,7 +20,7 @@ const (
 	projectTarget     = 0.8
 )
 
-// project measures what a project costs partitions that do nothing. Each run copies it anew.
+// project measures what an uploaded project costs partitions that do nothing. Each run copies it anew.
 func (b *bench) project(ctx context.Context) error {
 	a, err := b.startDev(ctx, "project")
 	if err != nil {
@@ -44,9 +45,13 @@ func (b *bench) project(ctx context.Context) error {
 	}
 	without.Task.Resources.Cores, without.Task.Workspace = 1, &sheaf.Workspace{}
 	without.Outputs = []sheaf.Output{{Name: "files", Path: sheaf.WorkingDir, Merge: sheaf.MergeNone, OnConflict: sheaf.ConflictError}}
+	sent, err := upload.Send(ctx, a.api, upload.Tree{Root: dir}, nil)
+	if err != nil {
+		return fmt.Errorf("upload the project: %w", err)
+	}
 	with := without
 	with.Task.Workspace = &sheaf.Workspace{Project: "project"}
-	with.Inputs = []sheaf.Input{{Name: "project", Source: "file://" + dir, Mount: "/project", Broadcast: true}}
+	with.Inputs = []sheaf.Input{{Name: "project", Source: sent.URL, Mount: "/project", Broadcast: true}}
 
 	var ratios []float64
 	var sums [2]time.Duration
