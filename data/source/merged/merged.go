@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	// blockLines is the maximum number of manifest lines read to find one path; this takes some 100 µs.
+	// blockLines is the maximum number of manifest lines read to find one path.
 	blockLines = 64
 	// maxLine is the longest line of a manifest, in bytes: a file joined from a million parts.
 	maxLine = 256 << 20
@@ -162,7 +162,7 @@ func buildIndex(ctx context.Context, f *os.File, output string) (index, error) {
 
 func newLineScanner(r io.Reader) *bufio.Scanner {
 	lines := bufio.NewScanner(r)
-	lines.Buffer(make([]byte, 0, 64<<10), maxLine)
+	lines.Buffer(make([]byte, 0, 16<<10), maxLine)
 	return lines
 }
 
@@ -178,8 +178,11 @@ func (idx *index) scanFrom(f *os.File, path string, next func(*sheaf.File) (more
 	offset := idx.blocks[i].offset
 	lines := newLineScanner(io.NewSectionReader(f, offset, idx.end-offset))
 	for lines.Scan() {
+		if p, ok := plainPath(lines.Bytes()); ok && string(p) < path {
+			continue
+		}
 		var meta sheaf.File
-		if err := json.Unmarshal(lines.Bytes(), &meta); err != nil {
+		if err := meta.UnmarshalJSON(lines.Bytes()); err != nil {
 			return fmt.Errorf("read the merged manifest: %w", err)
 		}
 		if meta.Path < path {
@@ -190,6 +193,14 @@ func (idx *index) scanFrom(f *os.File, path string, next func(*sheaf.File) (more
 		}
 	}
 	return lines.Err()
+}
+
+// plainPath returns the path in a line without decoding it, unless the line may have it escaped or in Base64.
+func plainPath(line []byte) (path []byte, ok bool) {
+	_, rest, _ := bytes.Cut(line, []byte(",")) // the name of an output has none
+	rest, ok = bytes.CutPrefix(rest, []byte(`"path":"`))
+	path, _, _ = bytes.Cut(rest, []byte(`"`))
+	return path, ok && bytes.IndexByte(path, '\\') < 0
 }
 
 // find returns the file at a path, or nil.
