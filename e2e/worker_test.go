@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/sheaf-run/agent/drivers/containerd/containerdtest"
@@ -212,5 +213,46 @@ job "cards" {
 	}
 	if other := run(1, "env = { HANG = \"1\" }\ntimeout = \"2s\""); slices.Equal(other, first) {
 		t.Errorf("got worker %q for another task, want a new one", other)
+	}
+}
+
+// TestWorkerLosesItsDriver: its partition runs again without a charge, and no partition counts twice.
+func TestWorkerLosesItsDriver(t *testing.T) {
+	dir := t.TempDir()
+	write(t, dir+"/worker.sh", `echo '{"ready":1}' >"$SHEAF_WORKER_OUT"
+while read -r line; do
+  id=${line#*:}; id=${id%%,*}
+  case $id in *.1.1\") : >`+dir+`/hangs; sleep 600 ;; esac
+  echo "$id" | cut -d. -f2
+  echo "{\"id\":$id,\"exit_code\":0}" >"$SHEAF_WORKER_OUT"
+done <"$SHEAF_WORKER_IN"`)
+	a := startCombined(t, execOnly)
+	a.MustRun("job", "run", "-detach", "-id", "lost", jobspec(t, fmt.Sprintf(`
+job "lost" {
+  count = 4
+  retry {
+    attempts = 1
+  }
+  task "t" {
+    driver = "exec"
+    config {
+      command = "sh"
+      args    = [%q]
+    }
+    worker {}
+  }
+}`, dir+"/worker.sh")))
+	harness.WaitFor(t, "a worker hangs", func() bool { _, err := os.Stat(dir + "/hangs"); return err == nil })
+	pid := pluginPID(a, "exec")
+	if pid == 0 {
+		t.Fatal("got no process of the driver, want one")
+	}
+	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
+		t.Fatal(err)
+	}
+	a.WaitRun("lost", "it ends", harness.Finished)
+	a.MustRun("job", "results", "lost", "-o", dir+"/out")
+	if got := read(t, dir, "out/stdout"); got != "0\n1\n2\n3\n" {
+		t.Errorf("got %q, want each partition once", got)
 	}
 }

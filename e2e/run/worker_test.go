@@ -37,6 +37,8 @@ func TestWorker(t *testing.T) {
 			ls out; grep -c 'x=2.txt" was still open' err`, "results.csv\nx=1.txt\nx=3.txt\n1\n"},
 		{"memory", `agent run -sweep x=1..3 -j1 -memory 32M -worker -- ./w '[ $item != 2 ] || tail /dev/zero; echo $item' 2>err | grep -v 2
 			grep -c 'over -memory 32M' err; grep '^. of' err`, "1\n3\n1\n1 of 3 failed\n"},
+		{"hang", `START='sleep 1.1' agent run -sweep x=1..3 -j1 -timeout 1s -worker -- ./w '[ $item != 2 ] || sleep 600; echo $item' 2>err
+			grep -c 'after -timeout' err`, "1\n3\n1\n"},
 		{"failed starts", `START='echo no model >&2; exit 4' agent run -sweep x=1..9 -j1 -worker -- ./w 2>err; echo $?; wc -l < starts
 			grep -c 'failed to start 3 times.*code 4' err; grep -q 'no model' err || cat err`, "3\n3\n1\n"},
 		{"second start", `START='[ $(wc -l < starts) = 3 ] || exit' agent run -sweep x=1,2 -j1 -worker -- ./w 'echo $item'`, "1\n2\n"},
