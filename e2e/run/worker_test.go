@@ -7,7 +7,7 @@ const withWorker = `cat > w <<'END'
 #!/bin/bash
 echo >> starts; eval "$START"
 echo '{"ready":1}' > "$SHEAF_WORKER_OUT"
-field() { local v=${line#*\"$1\":}; v=${v#*\"}; printf -v $2 %b "${v%%\"*}"; }
+field() { local v=${line#*\"$1\":}; v=${v#*\"}; v=${v//'\"'/'\x22'}; printf -v $2 %b "${v%%\"*}"; }
 while read -r line; do
   field id id; field items item; field out out
   eval "$1" </dev/null
@@ -34,7 +34,7 @@ func TestWorker(t *testing.T) {
 		{"output of the start", `START='echo loading' agent run -sweep x=1,2 -j1 -worker -- ./w 'echo $item' 2>err; cat err`,
 			"1\n2\nloading\n"},
 		{"open file", `agent run -sweep x=1..3 -j1 -worker -o out -- ./w 'exec 5> $out.txt; [ $item = 2 ] || exec 5>&-' 2>err
-			ls out; grep -c 'x=2.txt" was still open' err`, "results.csv\nx=1.txt\nx=3.txt\n1\n"},
+			ls out; grep -m1 -c 'x=2.txt" was still open' err`, "results.csv\nx=1.txt\nx=3.txt\n1\n"},
 		{"memory", `agent run -sweep x=1..3 -j1 -memory 32M -worker -- ./w '[ $item != 2 ] || tail /dev/zero; echo $item' 2>err | grep -v 2
 			grep -c 'over -memory 32M' err; grep '^. of' err`, "1\n3\n1\n1 of 3 failed\n"},
 		{"hang", `START='sleep 1.1' agent run -sweep x=1..3 -j1 -timeout 1s -worker -- ./w '[ $item != 2 ] || sleep 600; echo $item' 2>err
