@@ -39,7 +39,8 @@ var flagSamples = map[string]string{
 
 // runSamples has the values for the flags that only `agent run` has, or that have another meaning or default there.
 var runSamples = map[string]string{
-	"n": "2", "on": "cluster", "gpus": "99", "retries": "1", "timeout": "1m", "tolerate": "1", "stop-after": "1", "conda": "missing.yml",
+	"project": "more",
+	"n":       "2", "on": "moon", "gpus": "99", "retries": "1", "timeout": "1m", "tolerate": "1", "stop-after": "1", "conda": "missing.yml",
 }
 
 // unobservableFlags flags have no effect that a test without a terminal can see.

@@ -43,7 +43,7 @@ var flagTopics = []helpGroup{
 	{"Program", "image wasm exec name env file with worker"},
 	{"Items", "input glob base-path each n batch-size max-bytes group-by uneven pipe records header count sweep rows 0 null no-header " +
 		"separator quotes"},
-	{"Resources", "on local j cores gpus memory max-memory"},
+	{"Resources", "on project shared-fs local j cores gpus memory max-memory"},
 	{"Failures and timeouts", "retries tolerate stop-after task-timeout timeout"},
 	{"Output", "o output collect flat unordered tag json q t no-color"},
 	{"Running", "resume only-failed rerun dry-run print detach hold now id"},

@@ -1,12 +1,16 @@
 package command
 
 import (
+	"context"
+
 	"github.com/spf13/cobra"
 
+	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/run"
 )
 
 const runHelp = `Runs a command once for each item, in parallel, in your directory and with your variables. It needs no cluster.
+With -on cluster it runs there instead: your project and items travel to the nodes, and new files come back.
 Items are files (quote a glob), lines on stdin, -rows or -sweep. Without items the command runs once, and its exit code is that of agent.
 Output is printed in the order of the items. Ctrl-C stops the tasks and keeps what has finished.
 
@@ -20,7 +24,11 @@ A command of one argument runs in bash. Values are always data, never code.
 With a jobspec instead of a command, it runs the jobs of that file, and of those only what changed. -o then writes DIR/JOB/OUTPUT/.`
 
 func (e *env) run() *cobra.Command {
-	r := &run.Runner{UI: e.ui, Builder: e.newBuilder(), WithAgent: e.withAgent, Conn: e.conn}
+	r := &run.Runner{UI: e.ui, Builder: e.newBuilder(), WithAgent: e.withAgent, Conn: e.conn, Linger: func() { e.hostsAgent.Store(true) }}
+	r.Submit = func(ctx context.Context, client *api.Client, req api.SubmitRequest) (api.SubmitReply, error) {
+		send := func() (api.SubmitReply, error) { return client.Submit(ctx, req) }
+		return e.newRunner().resubmit(ctx, send, func(err error) error { return err })
+	}
 	c := newCommand("run [ITEM...] [flags] -- CMD... | run FILE", "Run a command on many files", runHelp, r.Run)
 	c.Args = nil
 	c.Annotations = map[string]string{takesPaths: "true"}

@@ -26,7 +26,7 @@ type Pipeline struct {
 	Client *api.Client
 	Jobs   []*sheaf.Job // each after its dependencies
 	Rerun  bool         // reuse nothing
-	// Local means that the agent exists only for this command: no other nodes will join, and Ctrl-C stops the runs.
+	// Local means that the runs belong to this command: it prints their logs, and does not wait for nodes to join.
 	Local bool
 
 	Runs []sheaf.RunStub // of Jobs, set by Submit

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
@@ -18,6 +20,8 @@ const (
 	// liveDelay is how long the first unfinished partition runs before its output is followed. Following costs more than a
 	// short task does.
 	liveDelay = 50 * time.Millisecond
+	// maxBatch bounds the partitions that wait for Prefetch.
+	maxBatch = 256
 	// logChunk is the size of one read of a long log, in bytes.
 	logChunk = 256 << 10
 )
@@ -31,6 +35,8 @@ type Follower struct {
 	Unordered bool // deliver output as partitions end, not by index
 	Live      bool // deliver the output of the first unfinished partition while it runs; only for runs without retries
 
+	// Prefetch, if set, receives several ended partitions before Ended receives each of them. It may be called during Output.
+	Prefetch func(context.Context, []api.Ended)
 	// Ended, if set, receives each partition as soon as it has ended.
 	Ended func(api.Ended) error
 	// Output receives all output, partition by partition. It must not keep data.
@@ -77,7 +83,7 @@ func (f *Follower) Follow(parent context.Context) error {
 		delivered = true
 		return f.add(ctx, e)
 	}
-	err := f.Client.Ended(ctx, f.Run, api.EndedOptions{Logs: true}, add)
+	err := f.stream(ctx, add)
 	if sheaf.ClassOf(err) == sheaf.NotFound && !delivered { // the agent may be too old for the stream
 		err = pollEnded(ctx, f.Client, f.Run, add)
 	}
@@ -91,6 +97,47 @@ func (f *Follower) Follow(parent context.Context) error {
 		err = f.printHeld(ctx)
 	}
 	return err
+}
+
+// stream passes the ended partitions to add. Those that end while Prefetch runs form its next batch.
+func (f *Follower) stream(ctx context.Context, add func(api.Ended) error) error {
+	if f.Prefetch == nil {
+		return f.Client.Ended(ctx, f.Run, api.EndedOptions{Logs: true}, add)
+	}
+	group, ctx := errgroup.WithContext(ctx)
+	queue := make(chan api.Ended, maxBatch)
+	var streamErr error // the partitions before it are still delivered
+	group.Go(func() error {
+		defer close(queue)
+		streamErr = f.Client.Ended(ctx, f.Run, api.EndedOptions{Logs: true}, func(e api.Ended) error {
+			select {
+			case queue <- e:
+				return nil
+			case <-ctx.Done():
+				return ctx.Err()
+			}
+		})
+		return nil
+	})
+	group.Go(func() error {
+		for first := range queue {
+			batch := []api.Ended{first}
+			for range len(queue) {
+				batch = append(batch, <-queue)
+			}
+			f.Prefetch(ctx, batch)
+			for _, e := range batch {
+				if err := add(e); err != nil {
+					return err
+				}
+			}
+		}
+		return nil
+	})
+	if err := group.Wait(); err != nil {
+		return err
+	}
+	return streamErr
 }
 
 func (f *Follower) add(ctx context.Context, e api.Ended) error {

@@ -10,6 +10,7 @@ import (
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/progress"
 	"github.com/sheaf-run/agent/command/resulttable"
+	"github.com/sheaf-run/agent/command/run/project"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -72,7 +73,7 @@ func (c *collector) follow(ctx context.Context, s submission) error {
 		Live: c.failureFlags.retries == 0 && c.taskFlags.maxMemory == 0,
 		Ended: func(e api.Ended) error {
 			return c.ended(followCtx, s, e)
-		}, Output: c.output, Printed: c.printed, BeforeLongLog: s.beforeLongLog}
+		}, Output: c.output, Printed: c.printed, Prefetch: s.prefetch, BeforeLongLog: s.beforeLongLog}
 	if err := f.Follow(followCtx); err != nil {
 		return err
 	}
@@ -98,17 +99,29 @@ func (c *collector) ended(ctx context.Context, s submission, e api.Ended) error 
 		if c.command.UsesOut() {
 			c.out.Discard(e.Partition)
 		}
-	} else if outputs, err := c.commitOut(e.Partition); err != nil {
+	} else if outputs, err := c.commit(s, e); err != nil {
 		c.counts.Failed++
 		c.commitErrors[e.Partition] = err
-		c.stop(errOutput)
+		if _, kept := errors.AsType[*project.KeptError](err); !kept { // that concerns only this partition
+			c.stop(errOutput)
+		}
 	} else {
 		c.counts.Succeeded++
-		c.record(ctx, s, e, outputs)
+		if s.isStale == nil || !s.isStale(e.Partition) {
+			c.record(ctx, s, e, outputs)
+		}
 		c.checkpoints.remove(e.Partition)
 	}
 	c.console.setCounts(c.counts)
 	return nil
+}
+
+// commit moves the files of a successful partition into place, and returns the names of those below -o.
+func (c *collector) commit(s submission, e api.Ended) ([]string, error) {
+	if s.receive == nil {
+		return c.commitOut(e.Partition)
+	}
+	return s.receive(e, func() ([]string, error) { return c.commitOut(e.Partition) })
 }
 
 // output prints a chunk of a partition's output.

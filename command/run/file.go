@@ -1,6 +1,8 @@
 package run
 
 import (
+	"context"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -8,15 +10,18 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/pipeline"
+	"github.com/sheaf-run/agent/command/upload"
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 var (
 	// fileOnlyFlags apply only to `agent run FILE`.
 	fileOnlyFlags = []string{"only", "rerun", "var", "var-file", "param"}
 	// sharedFlags apply to a file and to a command. A file always resumes.
-	sharedFlags = []string{"o", "j", "on", "dry-run", "resume", "json", "t", "q"}
+	sharedFlags = []string{"o", "j", "on", "shared-fs", "dry-run", "resume", "json", "t", "q"}
 )
 
 // fileFlags are the flags for the jobs of a file.
@@ -45,7 +50,8 @@ func isJobspec(arg string) bool {
 // runFile runs the jobs of a jobspec.
 func (r *Runner) runFile(c *cobra.Command, file string) (err error) {
 	c.LocalNonPersistentFlags().VisitAll(func(f *pflag.Flag) {
-		if f.Changed && !slices.Contains(fileOnlyFlags, f.Name) && !slices.Contains(sharedFlags, f.Name) {
+		if f.Changed && !slices.Contains(fileOnlyFlags, f.Name) && !slices.Contains(sharedFlags, f.Name) &&
+			(f.Name != "env" || r.taskFlags.on == localName) {
 			err = exit.Usagef("-%s needs -- and a command\nfor the jobs of %s, set it in the file", f.Name, file)
 		}
 	})
@@ -56,6 +62,10 @@ func (r *Runner) runFile(c *cobra.Command, file string) (err error) {
 		return err
 	}
 	r.UI.WarnIgnored(c, "with a jobspec, which always reuses finished partitions", "resume")
+	if t, ok := r.target.(*clusterTarget); ok {
+		return t.runPipeline(c.Context(), file)
+	}
+	r.warnIgnoredRemote(c)
 	l := &pipeline.Local{UI: r.UI, Conn: r.Conn, Start: r.WithAgent, Dir: r.outputFlags.dir, Cores: r.taskFlags.jobs,
 		Rerun: r.fileFlags.rerun}
 	if err := l.Load(c.Context(), r.Builder, file, r.fileFlags.only); err != nil {
@@ -65,4 +75,47 @@ func (r *Runner) runFile(c *cobra.Command, file string) (err error) {
 		return l.Plan(c.Context())
 	}
 	return l.Run(c.Context())
+}
+
+// runPipeline runs the jobs of a jobspec on the cluster, with the defaults that they have on this machine.
+func (t *clusterTarget) runPipeline(ctx context.Context, file string) error {
+	t.Builder.ResultDir = t.outputFlags.dir
+	jobs, err := t.Builder.LoadAll(ctx, file, true)
+	if err == nil {
+		jobs, err = pipeline.Prepare(t.Builder, jobs, t.fileFlags.only)
+	}
+	if err == nil {
+		err = pipeline.CheckDir(t.UI, jobs, t.outputFlags.dir)
+	}
+	if err == nil && !t.remoteFlags.sharedFS {
+		err = pipeline.MarkUploads(jobs)
+	}
+	if err != nil {
+		return err
+	}
+	env, err := t.forwardedEnv()
+	if err != nil {
+		return err
+	}
+	maps.Copy(env, t.taskFlags.env)
+	if name := jobs[0].Namespace; name != sheaf.DefaultNamespace { // further requests have to find the runs
+		t.Conn.Flags.Namespace = name
+	}
+	if t.client, err = t.connect(ctx); err != nil {
+		return err
+	}
+	for _, job := range jobs {
+		t.adapt(job, env)
+		if err := upload.Resolve(ctx, t.client, job, t.uploadProgress); err != nil {
+			return err
+		}
+	}
+	p := &pipeline.Pipeline{UI: t.UI, Client: t.client, Jobs: jobs, Rerun: t.fileFlags.rerun, Local: true}
+	if t.outputFlags.dryRun {
+		return p.Plan(ctx)
+	}
+	t.Linger()
+	return p.RunAttached(ctx, t.Conn, t.outputFlags.dir, func(req api.SubmitRequest) (api.SubmitReply, error) {
+		return t.Submit(ctx, t.client, req)
+	})
 }

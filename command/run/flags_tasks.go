@@ -33,14 +33,14 @@ type taskFlags struct {
 }
 
 func (f *taskFlags) bind(flags *pflag.FlagSet) {
-	flags.StringVar(&f.on, "on", localName, "`TARGET` that runs the tasks; only local so far")
-	flags.IntVar(&f.jobs, "j", 0, "run `N` tasks concurrently; default: one per core")
+	flags.StringVar(&f.on, "on", localName, "`TARGET` that runs the tasks: local, or cluster, which gets your files")
+	flags.IntVar(&f.jobs, "j", 0, "run `N` tasks concurrently, on all nodes together; default: one per core")
 	flags.IntVar(&f.cores, "cores", 1, "reserve `N` cores for each task")
 	flags.IntVar(&f.gpus, "gpus", 0, "give each task `N` GPUs of its own")
 	flags.StringVar(&f.memoryText, "memory", "", "kill a task that uses more memory than this `SIZE`, such as 2G; default: no limit")
 	flags.StringVar(&f.maxMemoryText, "max-memory", "",
 		"run tasks that exceed -memory (default here: 512MiB) again with twice as much, up to this `SIZE`")
-	flags.StringArrayVar(&f.envText, "env", nil, "set `NAME=VALUE` for the tasks, in addition to your variables")
+	flags.StringArrayVar(&f.envText, "env", nil, "set `NAME=VALUE` for the tasks; with -on, a NAME alone sends your value")
 }
 
 func (f *taskFlags) check(ui *output.UI, flags *pflag.FlagSet) error {

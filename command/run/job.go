@@ -2,10 +2,12 @@ package run
 
 import (
 	"bufio"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os/exec"
+	"runtime"
 	"strings"
 
 	"github.com/sheaf-run/agent/command/exit"
@@ -22,21 +24,17 @@ const (
 )
 
 // buildJob returns the job that runs the plan.
-func (r *Runner) buildJob() (*sheaf.Job, error) {
+func (r *Runner) buildJob(ctx context.Context) (*sheaf.Job, error) {
 	if err := r.checkStdinForRetries(); err != nil {
 		return nil, err
 	}
-	split, err := r.command.Split(r.plan, func(partition int) string { return r.out.Staging(partition) })
+	spec := flagjob.InPlace{Program: r.command.Typed()[0], Inputs: r.list.Inputs}
+	configure, err := r.target.describe(ctx, &spec)
 	if err != nil {
 		return nil, err
 	}
-	if r.plan == nil && r.out != nil {
-		r.command.SetStagedOut(sheaf.EscapeTemplate(r.outLink("")) + "${partition.index}")
-	}
-	spec := flagjob.InPlace{Program: r.command.Typed()[0], Argv: r.command.Argv(), Env: r.command.Env(), Inputs: r.list.Inputs,
-		Split: split}
 	return spec.Build(func(job *sheaf.Job) {
-		job.Task.Resources = r.target.resources()
+		configure(job)
 		job.Task.Resources.Devices = r.taskFlags.devices()
 		r.failureFlags.apply(job)
 		if r.pieces != nil {
@@ -47,12 +45,22 @@ func (r *Runner) buildJob() (*sheaf.Job, error) {
 	})
 }
 
+// describeCommand sets the command of a job, and the rows with its values.
+func (r *Runner) describeCommand(spec *flagjob.InPlace) (err error) {
+	spec.Split, err = r.command.Split(r.plan, func(partition int) string { return r.out.Staging(partition) })
+	spec.Argv, spec.Env = r.command.Argv(), r.command.Env()
+	return err
+}
+
 // checkProgram reports a missing program once, instead of once for each item.
 func (r *Runner) checkProgram() error {
 	name := r.command.Typed()[0]
 	if _, ownPath := r.command.Env()["PATH"]; ownPath || r.setupFlags.isSet() && !strings.Contains(name, "/") ||
 		r.command.Argv()[0] != sheaf.EscapeTemplate(name) {
 		return nil // the tasks report it
+	}
+	if r.taskFlags.on != localName && (!strings.Contains(name, "/") || name[0] == '/' || runtime.GOOS == "windows") {
+		return nil // it is a program of the nodes, or only they know whether it runs
 	}
 	_, err := exec.LookPath(name)
 	code, message := notFound, fmt.Sprintf("cannot run %q: command not found", name)

@@ -84,7 +84,8 @@ func (r *Runner) listPieces(ctx context.Context, args, command []string) (*items
 	r.UI.Warn(list.Warnings...)
 	f := &r.pieceFlags
 	o := pieces.Options{Pipe: f.pipe, Kind: f.kind, MaxBytes: int64(r.itemFlags.maxBytes), Header: f.header,
-		Settings: r.itemFlags.table.Settings, Tasks: cmp.Or(r.taskFlags.jobs, localagent.Cores()/r.taskFlags.cores), Stdin: r.UI.Stdin}
+		Settings: r.itemFlags.table.Settings, Tasks: cmp.Or(r.taskFlags.jobs, r.target.concurrency()), Stdin: r.UI.Stdin,
+		Shared: r.remoteFlags.sharedFS && r.taskFlags.on != localName && !r.outputFlags.dryRun}
 	if list.Kind == items.Staged {
 		return list, cutURLs(list, args[0], o)
 	}

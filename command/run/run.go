@@ -35,6 +35,9 @@ type Runner struct {
 	Builder   *flagjob.Builder
 	WithAgent AgentFunc
 	Conn      *connection.Settings
+	Submit    SubmitFunc
+	// Linger lets the command take as long as it needs after Ctrl-C, to stop a remote run and fetch what has finished.
+	Linger func()
 
 	itemFlags    itemFlags
 	pieceFlags   pieceFlags
@@ -44,6 +47,7 @@ type Runner struct {
 	resumeFlags  resumeFlags
 	setupFlags   setupFlags
 	workerFlags  workerFlags
+	remoteFlags  remoteFlags
 	fileFlags    fileFlags
 
 	// The steps of Run set these, in this order.
@@ -69,6 +73,7 @@ func (r *Runner) Bind(flags *pflag.FlagSet) {
 	r.failureFlags.bind(flags)
 	r.outputFlags.bind(flags)
 	r.resumeFlags.bind(flags)
+	r.remoteFlags.bind(flags)
 	r.setupFlags.bind(flags)
 }
 
@@ -91,6 +96,13 @@ func (r *Runner) Run(c *cobra.Command, args []string) error {
 	}
 	if err := r.loadSetup(c.Flags(), args[dash:]); err != nil {
 		return err
+	}
+	// The size of pieces depends on the target.
+	if !r.outputFlags.dryRun {
+		if err := r.target.open(ctx); err != nil {
+			return err
+		}
+		defer r.target.close()
 	}
 	defer r.closeJournal()
 	defer r.closePieces()
@@ -119,7 +131,7 @@ func (r *Runner) checkFlags(flags *pflag.FlagSet) (err error) {
 		return err
 	}
 	return errors.Join(r.itemFlags.check(flags, r.pieceFlags.isSet()), r.pieceFlags.check(flags, &r.itemFlags),
-		r.taskFlags.check(r.UI, flags), r.failureFlags.check(flags), r.resumeFlags.check())
+		r.taskFlags.check(r.UI, flags), r.failureFlags.check(flags), r.resumeFlags.check(), r.checkRemoteFlags())
 }
 
 // once reports whether there are no items, so that the command runs once.
@@ -127,7 +139,9 @@ func (r *Runner) once() bool { return r.list.Kind == items.None }
 
 // warnIgnored warns about flags that have no effect on these items.
 func (r *Runner) warnIgnored(c *cobra.Command) {
-	r.UI.WarnIgnored(c, "with `agent run`, which prints the output of its tasks", "json", "t")
+	if r.warnIgnoredRemote(c); !r.remoteFlags.detach {
+		r.UI.WarnIgnored(c, "with `agent run`, which prints the output of its tasks", "json", "t")
+	}
 	if r.outputFlags.dryRun {
 		r.UI.WarnIgnored(c, "with -dry-run", "j", "cores", "gpus", "memory", "max-memory", "retries", "checkpoint", "timeout", "tolerate",
 			"stop-after",
@@ -139,7 +153,7 @@ func (r *Runner) warnIgnored(c *cobra.Command) {
 	}
 	if r.once() {
 		r.UI.WarnIgnored(c, "without items: the command runs once", "j", "tolerate", "stop-after", "unordered", "tag")
-		if !r.setupFlags.isSet() { // it may name the installer
+		if !r.setupFlags.isSet() && !r.uploadsFiles() { // it may name the installer
 			r.UI.WarnIgnored(c, "without items: the command runs once", "with")
 		}
 	}
@@ -157,17 +171,23 @@ func (r *Runner) execute(ctx context.Context) (err error) {
 		return err
 	}
 	defer r.closeOutDir()
+	if r.remoteFlags.detach {
+		r.closeJournal()
+	}
 	if err := r.planItems(); err != nil {
 		return err
 	}
 	c := r.newCollector()
 	if r.plan == nil || r.plan.Len() > 0 {
 		var job *sheaf.Job
-		if job, err = r.buildJob(); err != nil {
+		if job, err = r.buildJob(ctx); err != nil {
 			return err
 		}
 		r.applySetup(job)
 		err = r.target.run(ctx, job, c.follow)
+	}
+	if r.remoteFlags.detach {
+		return err
 	}
 	c.endReplay(ctx)
 	r.warnStalePieces()

@@ -8,6 +8,7 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/flagjob"
 	"github.com/sheaf-run/agent/command/localagent"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/plan"
@@ -22,9 +23,14 @@ const localName = "local"
 
 // target is where the tasks run.
 type target interface {
-	// resources returns what each task reserves.
-	resources() sheaf.Resources
-	// run submits a job and calls follow. When it returns, no task is running.
+	// open checks that the target can run tasks. Only concurrency may be called before it, and close must follow its success.
+	open(ctx context.Context) error
+	close()
+	// concurrency returns how many tasks run at a time without -j.
+	concurrency() int
+	// describe completes the description of the plan's job, and makes its files available. configure finishes the job.
+	describe(ctx context.Context, spec *flagjob.InPlace) (configure func(*sheaf.Job), err error)
+	// run submits a job and calls follow. When it returns, no local task is running, and remote ones were told to stop.
 	run(ctx context.Context, job *sheaf.Job, follow func(context.Context, submission) error) error
 }
 
@@ -34,20 +40,42 @@ type submission struct {
 	id     string
 	// beforeLongLog, if set, is called before a long log is copied.
 	beforeLongLog func()
+
+	// These are nil if tasks write directly to their places.
+	prefetch func(context.Context, []api.Ended)
+	// receive brings the files of a successful partition to this machine, calls commitOut, and returns its result.
+	receive func(e api.Ended, commitOut func() ([]string, error)) ([]string, error)
+	// isStale reports whether a received partition has read an older version of one of its items.
+	isStale func(partition int) bool
 }
 
 func (r *Runner) newTarget() (target, error) {
-	if r.taskFlags.on != localName {
-		return nil, exit.Usagef("-on %q: the only target so far is local\nto run on a cluster, use `agent job run`", r.taskFlags.on)
+	switch r.taskFlags.on {
+	case localName:
+		return localTarget{r}, nil
+	case clusterName:
+		return r.newClusterTarget(func(context.Context) (*api.Client, error) { return r.Conn.Client() }), nil
 	}
-	return localTarget{r}, nil
+	return nil, exit.Usagef("-on %q: there is no such target\nwrite local or cluster", r.taskFlags.on)
 }
 
 // localTarget runs tasks in place, through an agent in this process.
 type localTarget struct{ *Runner }
 
-func (t localTarget) resources() sheaf.Resources {
-	return localagent.ShellResources(t.taskFlags.cores, t.taskFlags.memory)
+func (t localTarget) open(context.Context) error { return nil }
+
+func (t localTarget) close() {}
+
+func (t localTarget) concurrency() int { return localagent.Cores() / t.taskFlags.cores }
+
+func (t localTarget) describe(_ context.Context, spec *flagjob.InPlace) (func(*sheaf.Job), error) {
+	if t.plan == nil && t.out != nil {
+		t.command.SetOutDir(sheaf.EscapeTemplate(t.outLink("")) + "${partition.index}")
+	}
+	configure := func(job *sheaf.Job) {
+		job.Task.Resources = localagent.ShellResources(t.taskFlags.cores, t.taskFlags.memory)
+	}
+	return configure, t.describeCommand(spec)
 }
 
 func (t localTarget) run(ctx context.Context, job *sheaf.Job, follow func(context.Context, submission) error) error {
@@ -59,6 +87,9 @@ func (t localTarget) run(ctx context.Context, job *sheaf.Job, follow func(contex
 		shell.BeforeAttempt = t.prepareOut
 	}
 	t.providePieces(ctx, shell)
+	if err := t.keepCheckpoints(job, shell); err != nil {
+		return err
+	}
 	opts := localagent.Options{Shell: shell}
 	state, err := statedir.OpenTemporary()
 	if err == nil { // otherwise only `last` does not work
@@ -98,6 +129,7 @@ func (t localTarget) checkFit(ctx context.Context, client *api.Client, job *shea
 	}
 	probe := *job // without the rows, which may be many
 	probe.Count, probe.Split, probe.Inputs, probe.Task.Env, probe.Task.Config = 1, nil, nil, nil, map[string]any{"command": "true"}
+	probe.Task.Worker = nil
 	placement, err := client.Plan(ctx, probe)
 	if err != nil {
 		return err

@@ -18,7 +18,7 @@ func TestShellDefaults(t *testing.T) {
 		{"once with a timeout", `agent run -timeout 50ms -- sleep 600 2>&1; echo $?`, "error: killed after -timeout 50ms\n124\n"},
 		{"unread stdin", `{ echo x; touch sent; } | { await '[ -e sent ]'; agent run -- true 2>&1; } | grep -c ^warning:`, "1\n"},
 		{"dry run", `agent run 'in/**/*.txt' -o out -dry-run -- cp {} {out} > cmds; ls; sh cmds; diff -r in out`, "cmds\nin\n"},
-		{"other target", `agent run -on cluster -- true 2>&1 | head -1`, "error: -on \"cluster\": the only target so far is local\n"},
+		{"other target", `agent run -on moon -- true 2>&1 | head -1`, "error: -on \"moon\": there is no such target\n"},
 		{"too large", `agent run -memory 60T -- true 2>&1 | head -1`, "error: this machine cannot run a task with -memory 60T\n"},
 	})
 }

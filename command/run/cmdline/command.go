@@ -22,20 +22,21 @@ type Options struct {
 
 // Command is a command with placeholders, for the items of one list.
 type Command struct {
-	list      *items.List
-	options   Options
-	typed     []word // the arguments with the shell of a one-argument command, and with an appended {}
-	args      []word // those of the task
-	env       map[string]word
-	script    *script  // nil unless typed has a script with placeholders
-	request   *request // nil unless it is a worker
-	stagedDir string   // see SetStagedOut
-	usesOut   bool
-	outs      []outUse
-	columns   []part // of the job's rows
-	budget    items.Budget
-	makesOut  bool // the script creates the directory {out} itself
-	warnings  []string
+	list     *items.List
+	options  Options
+	typed    []word // the arguments with the shell of a one-argument command, and with an appended {}
+	args     []word // those of the task
+	env      map[string]word
+	script   *script                  // nil unless typed has a script with placeholders
+	request  *request                 // nil unless it is a worker
+	outDir   string                   // see SetOutDir
+	rewrite  func(path string) string // see SetRewrite
+	usesOut  bool
+	outs     []outUse
+	columns  []part // of the job's rows
+	budget   items.Budget
+	makesOut bool // the script creates the directory {out} itself
+	warnings []string
 }
 
 // Parse reads a command and checks it against all items. It may turn the batches of the list into items, so the caller

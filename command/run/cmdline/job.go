@@ -85,6 +85,9 @@ func (c *Command) template(w word) string {
 	var b strings.Builder
 	for i, p := range w {
 		name := columnName(slices.Index(c.columns, columnKey(p)))
+		if p.source == fromOut && c.list.Kind != items.Staged && p.modifier != modifier.Name && p.modifier != modifier.NameStem {
+			b.WriteString(c.outDir)
+		}
 		switch {
 		case !needsColumn(w, i):
 			b.WriteString(sheaf.EscapeTemplate(p.text))
@@ -117,7 +120,7 @@ func (c *Command) stagedReference(p part) string {
 }
 
 // Split returns the job's split, with a row for each member. outDir returns the directory that stands for -o in a partition; it is
-// called only if the command has {out}. For a Staged list, Split returns the list's own.
+// called only if the command has {out}, and SetOutDir was not. For a Staged list, Split returns the list's own.
 func (c *Command) Split(plan *items.Plan, outDir func(partition int) string) (*sheaf.Split, error) {
 	if c.list.Kind == items.Staged {
 		return c.list.Split, nil
@@ -132,7 +135,9 @@ func (c *Command) Split(plan *items.Plan, outDir func(partition int) string) (*s
 	row := make([]string, len(split.Rows.Columns))
 	for partition := range plan.Len() {
 		at, first := position{item: int(plan.Items(partition)[0])}, true
-		if c.UsesOut() {
+		if c.outDir != "" {
+			at.outDir = "/" // the value follows the template
+		} else if c.UsesOut() {
 			at.outDir = outDir(partition)
 		}
 		if c.several() {
@@ -168,9 +173,9 @@ func (c *Command) value(p part, at position) string {
 	switch p.source {
 	case fromColumn:
 		if c.list.Kind == items.Pieces && p.modifier == modifier.None && !at.shown {
-			return c.list.Piece(at.item).Path
+			return c.taskPath(c.list.Piece(at.item).Path, at)
 		}
-		return p.modifier.Apply(c.list.Values(at.member)[p.column])
+		return p.modifier.Apply(c.taskPath(c.list.Values(at.member)[p.column], at))
 	case fromRow:
 		values := slices.Clone(c.list.Values(at.member))
 		for i, v := range values {
@@ -179,7 +184,7 @@ func (c *Command) value(p part, at position) string {
 		return strings.Join(values, " ")
 	case fromPosition:
 		if first, end := c.list.Members(at.item); p.column < end-first {
-			return p.modifier.Apply(c.list.Values(first + p.column)[0])
+			return p.modifier.Apply(c.taskPath(c.list.Values(first + p.column)[0], at))
 		}
 	case fromNumber:
 		return strconv.Itoa(at.item + 1)

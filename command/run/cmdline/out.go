@@ -86,9 +86,9 @@ func outValue(dir, out string, m modifier.Modifier) string {
 	return items.GuardDash(strings.TrimSuffix(dir, "/") + "/" + out)
 }
 
-// SetStagedOut sets the template of the directory that contains {out}, for a Staged list, before Argv and Env. It must lead to the first of
-// StagedOutDirs.
-func (c *Command) SetStagedOut(template string) { c.stagedDir = template }
+// SetOutDir sets the template of the directory that stands for -o, before Split, Argv and Env. For a Staged list it must lead to the first
+// of StagedOutDirs.
+func (c *Command) SetOutDir(template string) { c.outDir = template }
 
 // StagedOutDirs is OutDirs for a Staged list. file is the partition's first, below the fixed part of its URL.
 func (c *Command) StagedOutDirs(file string, partition int) []string {
@@ -108,7 +108,7 @@ func (c *Command) stagedByNumber() bool {
 
 // stagedOut returns the template of {out} for a Staged list.
 func (c *Command) stagedOut(m modifier.Modifier) string {
-	dir, name := c.stagedDir+"/", "${"+modifier.Name.Reference()+"}"
+	dir, name := c.outDir+"/", "${"+modifier.Name.Reference()+"}"
 	if m == modifier.Stem || m == modifier.NameStem {
 		name = "${" + modifier.NameStem.Reference() + "}"
 	}

@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// stagingPrefix begins the name of each run's staging directory.
-	stagingPrefix = ".sheaf-out-"
+	// StagingPrefix begins the name of each run's staging directory.
+	StagingPrefix = ".sheaf-out-"
 	// lockName is the file in a staging directory that its run keeps locked.
 	lockName = "lock"
 	// maxCreateAttempts limits how often a new staging directory may be lost to the cleanup of runs that start concurrently.
@@ -53,12 +53,12 @@ func (d *Dir) Open() error {
 		return err
 	}
 	for _, e := range entries {
-		if e.IsDir() && strings.HasPrefix(e.Name(), stagingPrefix) {
+		if e.IsDir() && strings.HasPrefix(e.Name(), StagingPrefix) {
 			removeAbandoned(join(d.path, e.Name()))
 		}
 	}
 	for range maxCreateAttempts {
-		created, err := os.MkdirTemp(d.path, stagingPrefix)
+		created, err := os.MkdirTemp(d.path, StagingPrefix)
 		if err != nil {
 			return err
 		}
@@ -71,6 +71,15 @@ func (d *Dir) Open() error {
 		}
 	}
 	return fmt.Errorf("create a directory in %s: other runs keep removing it", d.path)
+}
+
+// Share gives the staging directory the permissions of the directory, for tasks that run as another user of its group.
+func (d *Dir) Share() error {
+	info, err := os.Stat(d.path)
+	if err != nil {
+		return err
+	}
+	return os.Chmod(d.staging, info.Mode())
 }
 
 // removeAbandoned removes a staging directory unless its run is alive. What it cannot remove is left to the next run.

@@ -43,6 +43,7 @@ const (
 // Options say how to cut.
 type Options struct {
 	Pipe     bool   // tasks read their piece from stdin; otherwise {} is a file
+	Shared   bool   // tasks run on other machines, so all pieces have files, which are in the working directory
 	Kind     string // of the records; "" detects it for each file
 	MaxBytes int64  // 0 chooses a size that keeps all tasks busy
 	Header   *int   // lines that each piece begins with; nil is 1 for CSV, and 0 otherwise
@@ -83,6 +84,14 @@ func (s *Set) cut(ctx context.Context) error {
 	s.MaxBytes = maxBytes
 	if err := s.eachFile(ctx, func(ctx context.Context, f *file) error { return f.find(ctx, &s.options, maxBytes) }); err != nil {
 		return err
+	}
+	if s.options.Shared {
+		s.temp = outdir.New(".")
+		if err := s.temp.Open(); err != nil {
+			return fmt.Errorf("create a directory for the pieces: %w", err)
+		}
+		s.dir = s.temp.Hidden("pieces")
+		return cmp.Or(s.temp.Share(), s.listPieces(maxBytes))
 	}
 	if !s.options.Pipe {
 		if _, err := os.Stat(os.TempDir()); err != nil {
@@ -236,27 +245,19 @@ func (s *Set) OpenStdin(ctx context.Context, item int) (launcher.FileRange, erro
 }
 
 // Stage writes the file that {} stands for, before each attempt of an item.
-func (s *Set) Stage(ctx context.Context, item int) (err error) {
-	f, path := s.file(item), s.list.Piece(item).Path
+func (s *Set) Stage(ctx context.Context, item int) error {
+	path := s.list.Piece(item).Path
 	if path == "" {
 		return nil
 	}
-	in, err := f.open()
-	if err != nil {
-		return err
-	}
-	defer func() { err = cmp.Or(f.release(in), err) }()
-	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+	if err := os.MkdirAll(filepath.Dir(path), 0o777); err != nil { // the hidden directory above decides who may read it
 		return tempError(err)
 	}
 	out, err := os.Create(path)
 	if err != nil {
 		return tempError(err)
 	}
-	if err := errors.Join(records.Write(ctx, tempWriter{out}, f.source(in), s.pieces[item]), out.Close()); err != nil {
-		return fmt.Errorf("write a piece of %q: %w", f.name, err)
-	}
-	return nil
+	return errors.Join(s.Write(ctx, tempWriter{out}, item), out.Close())
 }
 
 // Finish removes the file of an item whose task has ended. Whatever else the task wrote there stays, and Close reports it.

@@ -1,0 +1,45 @@
+package pipeline
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/connection"
+	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// MarkUploads makes the jobs read the inputs of this machine from uploads.
+func MarkUploads(jobs []*sheaf.Job) error {
+	for _, job := range jobs {
+		if job.Publish != nil && strings.HasPrefix(job.Publish.To, "file:") {
+			return exit.Usagef("job %q would publish to a directory of a node, not of this machine\n"+
+				"publish to a bucket, or get the outputs with -o", job.Name)
+		}
+		for i, in := range job.Inputs {
+			job.Inputs[i].Upload = in.Upload || strings.HasPrefix(in.Source, "file:")
+		}
+	}
+	return nil
+}
+
+// RunAttached submits the jobs through send, follows them, and writes their outputs to dir, if it is set. An interrupt stops the runs.
+func (p *Pipeline) RunAttached(ctx context.Context, conn *connection.Settings, dir string,
+	send func(api.SubmitRequest) (api.SubmitReply, error)) error {
+	if err := p.Submit(ctx, false, send); err != nil {
+		return err
+	}
+	conn.SaveLastRun(p.Runs[len(p.Runs)-1])
+	runs, err := p.Watch(ctx)
+	if err == nil {
+		return p.Finish(ctx, conn, runs, dir)
+	}
+	stopCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
+	defer cancel()
+	if stopErr := p.stopAll(stopCtx, p.Runs); stopErr != nil || ctx.Err() == nil {
+		return errors.Join(err, stopErr)
+	}
+	return exit.Errorf(exit.Interrupted, "interrupted: finished partitions are kept\nrun the same command again to continue")
+}

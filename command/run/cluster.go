@@ -1,0 +1,327 @@
+package run
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/connection"
+	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/flagjob"
+	"github.com/sheaf-run/agent/command/localagent"
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/plan"
+	"github.com/sheaf-run/agent/command/progress"
+	"github.com/sheaf-run/agent/command/run/outdir"
+	"github.com/sheaf-run/agent/command/upload"
+	"github.com/sheaf-run/agent/internal/wait"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+const (
+	// clusterName is the value of -on for the cluster that the connection flags select.
+	clusterName = "cluster"
+	// unfinishedFile in the state directory has the ID of a remote run for as long as that may be running.
+	unfinishedFile = "unfinished"
+	// stopTimeout bounds the request that stops a run, which continues after Ctrl-C.
+	stopTimeout = 10 * time.Second
+	// waitingDelay is the interval at which a run that has not started is checked for the reason.
+	waitingDelay = 5 * time.Second
+)
+
+// SubmitFunc submits a run, and repeats the request while its outcome is unknown.
+type SubmitFunc func(ctx context.Context, client *api.Client, req api.SubmitRequest) (api.SubmitReply, error)
+
+// transport is how remote tasks get the caller's files, and how theirs get back.
+type transport interface {
+	// describe is that of target.
+	describe(ctx context.Context, spec *flagjob.InPlace) (configure func(*sheaf.Job), err error)
+	// attach adds the handling of ended partitions to a submission.
+	attach(s *submission)
+	close()
+}
+
+// clusterTarget runs tasks on the nodes of a cluster.
+type clusterTarget struct {
+	*Runner
+	connect   func(context.Context) (*api.Client, error)
+	transport transport
+
+	// open sets these.
+	client *api.Client
+	need   sheaf.Resources
+	slots  int
+
+	scratch *outdir.Dir // a hidden directory in the working directory; nil until it is needed
+}
+
+func (r *Runner) newClusterTarget(connect func(context.Context) (*api.Client, error)) *clusterTarget {
+	t := &clusterTarget{Runner: r, connect: connect}
+	if t.transport = (&uploads{clusterTarget: t}); r.remoteFlags.sharedFS {
+		t.transport = sharedFS{t}
+	}
+	return t
+}
+
+func (t *clusterTarget) namespace() string {
+	if name := t.Conn.Config().Namespace; name != "" && name != connection.All {
+		return name
+	}
+	return sheaf.DefaultNamespace
+}
+
+// open returns an error if no node can run a task. The run would wait forever.
+func (t *clusterTarget) open(ctx context.Context) (err error) {
+	if t.client, err = t.connect(ctx); err != nil {
+		return err
+	}
+	f := &t.taskFlags
+	nodes, meta, err := t.client.Nodes(ctx, api.Read{})
+	if err != nil && sheaf.ClassOf(err) != sheaf.Denied { // submitting needs no permission to list nodes
+		return err
+	}
+	nodes = slices.DeleteFunc(nodes, func(n sheaf.Node) bool {
+		return n.Status != sheaf.NodeReady || !slices.ContainsFunc(n.Drivers, func(d sheaf.NodeDriver) bool {
+			return d.Name == "exec" && d.Healthy
+		})
+	})
+	if err == nil && len(nodes) == 0 && meta.NextToken == "" {
+		return exit.Errorf(exit.Unplaced, "no node of the cluster offers the driver exec, which `agent run` needs\n"+
+			"enable it in the configuration of a client; `agent node list` shows the nodes")
+	}
+	t.need = localagent.ShellResources(f.cores, f.memory)
+	t.need.Devices = f.devices()
+	if f.memory == 0 {
+		t.need.Memory = max(t.need.Memory, memoryShare(nodes, f.cores))
+	}
+	t.slots, err = t.probe(ctx, nil)
+	return err
+}
+
+// probe returns how many tasks with these inputs the nodes can run at a time, or an error if they can run none.
+func (t *clusterTarget) probe(ctx context.Context, inputs []sheaf.Input) (slots int, err error) {
+	job, err := flagjob.InPlace{Program: "true", Argv: []string{"true"}, Inputs: inputs}.Build(func(job *sheaf.Job) {
+		job.Namespace, job.Task.Resources = t.namespace(), t.need
+		if !t.remoteFlags.sharedFS {
+			useWorkspace(job, &sheaf.Workspace{})
+		}
+	})
+	if err != nil {
+		return 0, err
+	}
+	placement, err := t.client.Plan(ctx, *job)
+	if err != nil {
+		return 0, err
+	}
+	return placement.Slots, plan.CheckPlacement(placement)
+}
+
+// memoryShare returns the memory that belongs to some cores, on the node that has the least for each core.
+func memoryShare(nodes []sheaf.Node, cores int) (share sheaf.Size) {
+	for _, n := range nodes {
+		if cpu := n.CPUFor(sheaf.Resources{Cores: cores}); cpu > 0 && cpu <= n.Resources.CPU {
+			size := (n.Resources.Memory >> 20) * sheaf.Size(cpu) / sheaf.Size(n.Resources.CPU) << 20
+			share = min(cmp.Or(share, size), size)
+		}
+	}
+	return share
+}
+
+func (t *clusterTarget) concurrency() int { return max(t.slots, 1) }
+
+func (t *clusterTarget) describe(ctx context.Context, spec *flagjob.InPlace) (func(*sheaf.Job), error) {
+	env, err := t.forwardedEnv()
+	if err == nil && len(spec.Inputs) > 0 { // URLs
+		_, err = t.probe(ctx, spec.Inputs)
+	}
+	if err != nil {
+		return nil, err
+	}
+	configure, err := t.transport.describe(ctx, spec)
+	if err != nil {
+		return nil, err
+	}
+	maps.Copy(env, t.command.Functions())
+	return func(job *sheaf.Job) {
+		job.Task.Resources = t.need
+		t.adapt(job, env)
+		configure(job)
+	}, nil
+}
+
+// adapt applies -namespace and -j to a job, and gives its exec tasks those of the caller's variables that they do not set.
+func (t *clusterTarget) adapt(job *sheaf.Job, env map[string]string) {
+	job.Namespace = t.namespace()
+	if t.taskFlags.jobs > 0 {
+		job.Parallelism = &sheaf.Parallelism{Constant: t.taskFlags.jobs}
+	}
+	for _, task := range job.Tasks() {
+		if task.Driver != "exec" {
+			continue
+		}
+		merged := map[string]string{}
+		for name, value := range env {
+			merged[name] = sheaf.EscapeTemplate(value)
+		}
+		maps.Copy(merged, task.Env)
+		task.Env = merged
+	}
+}
+
+// forwardedEnv returns the caller's variables that remote tasks get.
+func (r *Runner) forwardedEnv() (map[string]string, error) {
+	env := map[string]string{}
+	for _, variable := range os.Environ() {
+		name, value, _ := strings.Cut(variable, "=")
+		if name != "LANG" && name != "TZ" && !strings.HasPrefix(name, "LC_") && !slices.Contains(r.taskFlags.envText, name) {
+			continue
+		}
+		if !utf8.ValidString(value) { // a job is JSON
+			return nil, exit.Usagef("cannot send the variable %s: its value is not UTF-8\nset it with -env %[1]s=VALUE",
+				output.Escape(name))
+		}
+		env[name] = value
+	}
+	return env, nil
+}
+
+func (t *clusterTarget) run(ctx context.Context, job *sheaf.Job, follow func(context.Context, submission) error) (err error) {
+	id := sheaf.NewRunID(job.Name)
+	t.findURLs = newURLFinder(ctx, t.client, string(id))
+	if err := upload.Resolve(ctx, t.client, job, t.uploadProgress); err != nil {
+		return err
+	}
+	if err := t.replaceUnfinished(ctx, id); err != nil {
+		return err
+	}
+	t.Linger()
+	reply, err := t.Submit(ctx, t.client, api.SubmitRequest{ID: id, Job: *job})
+	if err == nil {
+		t.Conn.SaveLastRun(reply.Run)
+		t.UI.WarnEscaped(reply.Warning)
+		if t.remoteFlags.detach {
+			return t.printDetached(reply.Run)
+		}
+		s := submission{client: t.client, id: string(id)}
+		t.transport.attach(&s)
+		waitCtx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		go t.explainWaiting(waitCtx, s.id)
+		err = follow(ctx, s)
+	}
+	if e, ok := errors.AsType[*sheaf.Error](err); err != nil && (reply.Run.ID != "" || !ok || !e.Unsent) {
+		if stopErr := t.stop(ctx, string(id)); stopErr != nil && sheaf.ClassOf(stopErr) != sheaf.Denied {
+			t.UI.Warnf("run %s may continue: %v\nagent job stop %s", id, stopErr, t.Conn.RunArgs(id))
+			return err
+		}
+	}
+	if t.state != nil {
+		_ = os.Remove(filepath.Join(t.state.Path, unfinishedFile)) // otherwise the next run finds that this one has ended
+	}
+	return err
+}
+
+// uploadProgress returns the function that shows the progress of an upload.
+func (r *Runner) uploadProgress(label string) func(upload.Progress) {
+	if r.UI.Quiet {
+		return nil
+	}
+	return upload.Printer(r.UI.Stderr, label)
+}
+
+// stop stops a run, unless it has ended or does not exist.
+func (t *clusterTarget) stop(ctx context.Context, id string) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
+	defer cancel()
+	if _, err := t.client.Stop(ctx, id); sheaf.ClassOf(err) != sheaf.Conflict && sheaf.ClassOf(err) != sheaf.NotFound {
+		return err
+	}
+	return nil
+}
+
+// replaceUnfinished stops the run that a killed command has left, whose results nobody collects, and records the next one.
+func (t *clusterTarget) replaceUnfinished(ctx context.Context, next sheaf.RunID) error {
+	if t.state == nil {
+		return nil
+	}
+	name := filepath.Join(t.state.Path, unfinishedFile)
+	if id, _ := os.ReadFile(name); len(id) > 0 { // usually there is none
+		if err := t.stop(ctx, string(id)); err != nil {
+			t.UI.Warnf("run %s of a killed command may continue: %v", output.Escape(string(id)), err)
+		}
+	}
+	return os.WriteFile(name, []byte(next), 0o600)
+}
+
+func (t *clusterTarget) printDetached(run sheaf.RunStub) error {
+	if ok, err := t.UI.Encode(run, string(run.ID)); ok {
+		return err
+	}
+	_, err := fmt.Fprintln(t.UI.Stdout, run.ID)
+	t.UI.Hintf("to follow it: agent job status -watch %s", t.Conn.RunArgs(run.ID))
+	return err
+}
+
+// explainWaiting says once why no task has started, as on a busy cluster.
+func (t *clusterTarget) explainWaiting(ctx context.Context, id string) {
+	for wait.Sleep(ctx, waitingDelay) == nil {
+		s, _, err := t.client.Summary(ctx, id, api.Read{})
+		if p := s.Partitions; p.Running+p.Succeeded+p.Failed > 0 {
+			return
+		}
+		if err == nil && len(s.Waiting) > 0 {
+			t.UI.Hintf("waiting: %s", output.Escape(strings.Join(s.Waiting, "; ")))
+			return
+		}
+	}
+}
+
+// openScratch returns a hidden directory on the file system of the working directory, if that is writable. The next run removes it after
+// a kill.
+func (t *clusterTarget) openScratch() (*outdir.Dir, error) {
+	if t.scratch != nil {
+		return t.scratch, nil
+	}
+	dir := outdir.New(".")
+	err := dir.Open()
+	if err != nil && !t.remoteFlags.sharedFS {
+		dir = outdir.New(os.TempDir())
+		err = dir.Open()
+	}
+	if err == nil && t.remoteFlags.sharedFS {
+		err = dir.Share()
+	}
+	if err != nil {
+		return nil, fmt.Errorf("create a temporary directory: %w", err)
+	}
+	t.scratch = dir
+	return dir, nil
+}
+
+func (t *clusterTarget) close() {
+	t.transport.close()
+	if t.scratch != nil {
+		_ = t.scratch.Close() // otherwise the next run removes it
+	}
+}
+
+// retry repeats a read while its data is unavailable, as during an election, or while a lost partition runs again.
+func retry(ctx context.Context, read func() error) error {
+	for start := time.Now(); ; {
+		err := read()
+		class := sheaf.ClassOf(err)
+		if class != sheaf.Unavailable && class != sheaf.TimedOut || time.Since(start) > progress.RetryTimeout ||
+			wait.Sleep(ctx, progress.RetryDelay) != nil {
+			return err
+		}
+	}
+}

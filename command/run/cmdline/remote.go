@@ -1,0 +1,146 @@
+package cmdline
+
+import (
+	"maps"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+
+	"mvdan.cc/sh/v3/pattern"
+
+	"github.com/sheaf-run/agent/command/run/items"
+	"github.com/sheaf-run/agent/internal/modifier"
+	"github.com/sheaf-run/agent/internal/shellscript"
+)
+
+// Name is a word of a command that may name files.
+type Name struct {
+	Text        string
+	Glob        string // "" unless the command has wildcards in it
+	Overwritten bool   // it is only a target of >
+}
+
+// pathWord is a Name with its placeholders.
+type pathWord struct {
+	word
+	overwritten bool
+}
+
+// SetRewrite sets a function that replaces the path of each file or piece in the values of the task, before Split.
+func (c *Command) SetRewrite(rewrite func(path string) string) { c.rewrite = rewrite }
+
+// taskPath returns a value of a member as its task gets it.
+func (c *Command) taskPath(value string, at position) string {
+	if c.rewrite != nil && !at.shown && (c.list.Kind == items.Files || c.list.Kind == items.Pieces) {
+		return c.rewrite(value)
+	}
+	return value
+}
+
+// Names returns the words of the command that are the same for all members, and a function that lists the others, except for {} and {out}.
+func (c *Command) Names() (fixed []Name, ofMember func(member int) []Name) {
+	words := c.words(c.typed)
+	for _, body := range c.Functions() {
+		words = append(words, literalWord(body))
+	}
+	var varying []pathWord
+	for _, p := range c.pathWords(words) {
+		switch {
+		case !p.hasPlaceholder():
+			fixed = append(fixed, c.name(p, position{}))
+		case c.list.Kind == items.Staged, slices.ContainsFunc(p.word, func(p part) bool { return p.source == fromOut }):
+		case len(p.word) > 1 || !p.word[0].isPath() || c.list.Kind != items.Files && c.list.Kind != items.Pieces:
+			varying = append(varying, p)
+		}
+	}
+	call, hasScript := shellscript.FindShell(c.Typed())
+	itemsAreScripts := hasScript && c.typed[call.Script].isItem() && c.list.Kind != items.Files
+	return fixed, func(member int) (names []Name) {
+		at, words := position{item: c.list.Item(member), member: member}, varying
+		if itemsAreScripts {
+			words = c.pathWords([]word{literalWord(c.expand(c.typed[call.Script], at))})
+		}
+		for _, p := range words {
+			names = append(names, c.name(p, at))
+		}
+		return names
+	}
+}
+
+// pathWords returns arguments and their words, each once.
+func (c *Command) pathWords(args []word) (list []pathWord) {
+	seen := map[string]bool{}
+	add := func(overwritten bool, words ...word) {
+		for _, w := range words {
+			if key := w.String(); !seen[key] {
+				seen[key], list = true, append(list, pathWord{w, overwritten})
+			}
+		}
+	}
+	for _, w := range args {
+		add(false, w)
+		add(false, c.splitPaths(replaceLiterals(w, ">>", " "))...)
+		// within lists and other languages
+		add(false, c.splitPaths(replaceLiterals(w, ">>", " ", ":", " ", "@", " ", `"`, " ", "'", " "))...)
+		if text := w.String(); !w.hasPlaceholder() && len(text) > 2 && text[0] == '-' { // as in -fscript.awk
+			add(false, literalWord(text[2:]))
+		}
+	}
+	for _, w := range args {
+		add(true, c.splitPaths(replaceLiterals(w, ">", " "))...)
+	}
+	return list
+}
+
+func replaceLiterals(w word, oldNew ...string) word {
+	w, replacer := slices.Clone(w), strings.NewReplacer(oldNew...)
+	for i, p := range w {
+		if p.source == literal {
+			w[i].text = replacer.Replace(p.text)
+		}
+	}
+	return w
+}
+
+func (c *Command) name(w pathWord, at position) Name {
+	n := Name{Text: c.expand(w.word, at), Overwritten: w.overwritten}
+	if !slices.ContainsFunc(w.word, func(p part) bool { return p.source == literal && strings.ContainsAny(p.text, "*?[") }) {
+		return n
+	}
+	for _, p := range w.word {
+		if p.source != literal {
+			p.text = pattern.QuoteMeta(c.value(p, at), 0)
+		}
+		n.Glob += p.text
+	}
+	return n
+}
+
+var functionCall = regexp.MustCompile(`\w[\w.:-]*`)
+
+// Functions returns the variables with the exported functions of bash that the command calls, directly or not.
+func (c *Command) Functions() map[string]string {
+	found := map[string]string{}
+	for texts := c.Typed(); len(texts) > 0; texts = texts[1:] {
+		for _, name := range functionCall.FindAllString(texts[0], -1) {
+			name = "BASH_FUNC_" + name + "%%"
+			if body := os.Getenv(name); body != "" && found[name] == "" {
+				found[name], texts = body, append(texts, body)
+			}
+		}
+	}
+	maps.DeleteFunc(found, func(name, _ string) bool { return c.env[name] != nil })
+	return found
+}
+
+// StagedOutDirTemplates is StagedOutDirs as templates, for a directory that the tasks see directly.
+func (c *Command) StagedOutDirTemplates() []string {
+	dirs := []string{c.outDir}
+	for _, use := range c.outs {
+		if strings.HasPrefix(use.suffix.String(), "/") && (!c.makesOut || use.modifier != modifier.None) {
+			dirs = append(dirs, c.stagedOut(use.modifier))
+		}
+	}
+	return dirs
+}

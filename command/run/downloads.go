@@ -1,0 +1,275 @@
+package run
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/run/items"
+	"github.com/sheaf-run/agent/command/run/project"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+const (
+	// downloadStreams is how many files are downloaded concurrently, to hide the latency of small ones.
+	downloadStreams = 16
+	// maxChangesBytes limits the list of a task's links and empty directories.
+	maxChangesBytes = 64 << 20
+)
+
+// download is the output of a partition on its way into place.
+type download struct {
+	record  api.Record
+	changes sheaf.WorkspaceChanges
+	files   []project.Returned // those of {out} too
+	errs    []error            // by file, or of the whole partition
+	stale   bool               // the user has changed one of its items since it was sent
+}
+
+func (t *uploads) attach(s *submission) {
+	s.prefetch = func(ctx context.Context, batch []api.Ended) { t.downloads = t.prefetch(ctx, s.id, batch) }
+	s.receive = t.receive
+	s.isStale = func(partition int) bool { return t.downloads[partition].stale }
+}
+
+// prefetch downloads the outputs of the partitions that have succeeded.
+func (t *uploads) prefetch(ctx context.Context, run string, batch []api.Ended) map[int]*download {
+	downloads := map[int]*download{}
+	var partitions sheaf.Ranges
+	for _, e := range batch {
+		if e.State != sheaf.PartitionFailed {
+			partitions, downloads[e.Partition] = partitions.Union(sheaf.Ranges{}.Add(e.Partition)), nil
+		}
+	}
+	if len(downloads) == 0 {
+		return nil
+	}
+	err := retry(ctx, func() error {
+		clear(downloads)
+		return t.client.Records(ctx, run, partitions, false, func(r api.Record) error {
+			if d := downloads[r.Partition]; d != nil {
+				d.record.Files = append(d.record.Files, r.Files...)
+			} else {
+				downloads[r.Partition] = &download{record: r}
+			}
+			return nil
+		})
+	})
+	var group errgroup.Group
+	group.SetLimit(downloadStreams)
+	for _, e := range batch {
+		switch d := downloads[e.Partition]; {
+		case e.State == sheaf.PartitionFailed:
+		case err != nil:
+			downloads[e.Partition] = &download{errs: []error{err}}
+		case d == nil || d.record.ExitCode != 0:
+			downloads[e.Partition] = &download{errs: []error{errors.New("the output was lost with its node")}}
+		default:
+			t.start(ctx, &group, run, d)
+		}
+	}
+	_ = group.Wait() // each download has its errors
+	return downloads
+}
+
+// start starts the downloads of a partition's files.
+func (t *uploads) start(ctx context.Context, group *errgroup.Group, run string, d *download) {
+	d.files, d.errs = make([]project.Returned, len(d.record.Files)), make([]error, len(d.record.Files))
+	for i, f := range d.record.Files {
+		part := sheaf.Part{Partition: d.record.Partition, Attempt: d.record.Attempt, Size: f.Size, SHA256: f.SHA256}
+		open := func(offset int64) (io.ReadCloser, error) {
+			return t.client.File(ctx, run, part, f.Output, f.Path, offset)
+		}
+		if f.Output != changesOutput {
+			continue
+		}
+		if f.Path == sheaf.WorkspaceChangesFile {
+			group.Go(func() error {
+				var data strings.Builder
+				if d.errs[i] = copyFile(ctx, &data, f, maxChangesBytes, open); d.errs[i] == nil {
+					d.errs[i] = json.Unmarshal([]byte(data.String()), &d.changes)
+				}
+				return nil
+			})
+			continue
+		}
+		file, dir := project.Returned{SHA256: f.SHA256, Mode: fs.FileMode(f.Mode).Perm(), Link: f.Link}, t.out
+		file.Path, d.errs[i] = t.tree.Path(f.Path)
+		if _, isOut := cutOut(file.Path); d.errs[i] == nil && (!isOut || dir == nil) {
+			dir, d.errs[i] = t.openScratch()
+		}
+		if d.errs[i] == nil && f.Link == "" {
+			file.Staged = dir.Hidden(fmt.Sprintf("file-%d-%d", d.record.Partition, i))
+			group.Go(func() error {
+				d.errs[i] = saveFile(ctx, file.Staged, f, open)
+				return nil
+			})
+		}
+		d.files[i] = file
+	}
+}
+
+// saveFile downloads a file. It gets the caller's umask in place of the usual one of a node.
+func saveFile(ctx context.Context, name string, f sheaf.File, open func(offset int64) (io.ReadCloser, error)) error {
+	mode := fs.FileMode(f.Mode).Perm()
+	if mode == 0o644 || mode == 0o755 {
+		mode |= 0o022
+	}
+	out, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(copyFile(ctx, out, f, f.Size, open), out.Close()); err != nil {
+		return fmt.Errorf("download %q: %w", f.Path, err)
+	}
+	return os.Chtimes(name, time.Time{}, f.Modified)
+}
+
+// copyFile writes and verifies a file of at most limit bytes. It continues a broken transfer.
+func copyFile(ctx context.Context, w io.Writer, f sheaf.File, limit int64, open func(offset int64) (io.ReadCloser, error)) error {
+	hash := sha256.New()
+	for offset := int64(0); offset < min(f.Size, limit); {
+		err := retry(ctx, func() error {
+			body, err := open(offset)
+			if err != nil {
+				return err
+			}
+			defer func() { _ = body.Close() }() // only read
+			n, err := io.CopyN(io.MultiWriter(w, hash), body, min(f.Size, limit)-offset)
+			offset += n
+			if _, isWrite := errors.AsType[*fs.PathError](err); isWrite {
+				return err
+			} else if err != nil && n == 0 {
+				return sheaf.Unavailable.New("the transfer broke").WithCause(err)
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	if hex.EncodeToString(hash.Sum(nil)) != f.SHA256 {
+		return errors.New("its content does not match its digest")
+	}
+	return nil
+}
+
+// cutOut returns the name of a path below the remote directory of {out}.
+func cutOut(p string) (string, bool) { return strings.CutPrefix(p, remoteOutDir+"/") }
+
+// receive moves the files of a partition into place: all of them, or none if one would destroy something.
+func (t *uploads) receive(e api.Ended, commitOut func() ([]string, error)) (outputs []string, err error) {
+	d := t.downloads[e.Partition]
+	defer func() {
+		for _, f := range d.files {
+			if f.Staged != "" {
+				_ = os.Remove(f.Staged) // usually it was moved
+			}
+		}
+	}()
+	files, err := t.listFiles(d)
+	if err != nil {
+		return nil, err
+	}
+	var out, returned []project.Returned
+	for _, f := range files {
+		if _, isOut := cutOut(f.Path); isOut && t.command.UsesOut() {
+			out = append(out, f)
+		} else if f.Path != "" && f.Path != remoteOutDir {
+			returned = append(returned, f)
+		}
+	}
+	var stems []string
+	if t.plan != nil && !t.once() {
+		for member := range t.plan.Members(e.Partition) {
+			for _, value := range t.list.Values(member) {
+				stem, _, _ := strings.Cut(filepath.Base(value), ".")
+				stems = append(stems, stem)
+				d.stale = d.stale || t.list.Kind != items.Pieces && t.tree.Changed(value)
+			}
+		}
+	}
+	if returned, err = t.receiver.Check(returned, stems); err != nil {
+		if conflict, ok := errors.AsType[*project.ConflictError](err); ok {
+			return nil, fmt.Errorf("%w: those of %q and %q", err, t.label(conflict.Other), t.label(e.Partition))
+		}
+		return nil, err
+	}
+	if err := t.stageOut(e.Partition, out); err != nil {
+		return nil, err
+	}
+	if outputs, err = commitOut(); err != nil {
+		return nil, err
+	}
+	if deleted, err := t.tree.Path(string(d.changes.FirstDeleted)); err == nil && !strings.HasPrefix(deleted, remotePiecesDir+"/") {
+		t.deleted, t.oneDelete = t.deleted+d.changes.Deleted, deleted
+	}
+	return outputs, t.receiver.Move(e.Partition, returned)
+}
+
+// listFiles returns the downloaded files of a partition, followed by its empty directories and its links.
+func (t *uploads) listFiles(d *download) (files []project.Returned, err error) {
+	for _, err := range d.errs {
+		if err != nil {
+			return nil, err
+		}
+	}
+	files = d.files
+	add := func(name, link []byte) {
+		p, pathErr := t.tree.Path(string(name))
+		files, err = append(files, project.Returned{Path: p, Link: string(link)}), errors.Join(err, pathErr)
+	}
+	for _, dir := range d.changes.Dirs {
+		add(dir, nil)
+	}
+	for _, link := range d.changes.Links {
+		add(link.Path, link.Target)
+	}
+	return files, err
+}
+
+// stageOut lays out the {out} of a partition as a local task would have.
+func (t *uploads) stageOut(partition int, files []project.Returned) error {
+	if !t.command.UsesOut() {
+		return nil
+	}
+	dir, err := t.openOutStaging(partition)
+	if err != nil {
+		return err
+	}
+	links, root := map[string]bool{}, t.out.Hidden(strconv.Itoa(partition))
+	for _, f := range files {
+		name, _ := cutOut(f.Path)
+		for parent := path.Dir(name); parent != "."; parent = path.Dir(parent) {
+			if links[parent] {
+				return fmt.Errorf("the task returned %q, which is below one of its links", name)
+			}
+		}
+		staged := filepath.Join(dir, filepath.FromSlash(name))
+		final := filepath.ToSlash(strings.TrimPrefix(staged, root)[1:])
+		if _, taken := t.out.Owner(final); !taken && t.tree.ChangedSinceStart(t.out.Path(final)) { // the commit reports a taken one
+			return &project.KeptError{Path: t.out.Path(final), Reason: project.ChangedReason}
+		}
+		if links[name] = f.Link != ""; f.Link != "" && !path.IsAbs(f.Link) && !filepath.IsLocal(path.Join(path.Dir(name), f.Link)) {
+			f.Link = t.tree.LinkTo(path.Join(path.Dir(f.Path), f.Link), filepath.Dir(staged))
+		}
+		if err := f.Place(staged); err != nil {
+			return err
+		}
+	}
+	return nil
+}

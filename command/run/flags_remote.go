@@ -1,0 +1,67 @@
+package run
+
+import (
+	"errors"
+	"os"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/sheaf-run/agent/command/exit"
+)
+
+// remoteFlags say how tasks on other machines find their files.
+type remoteFlags struct {
+	projects []string
+	sharedFS bool
+	detach   bool
+}
+
+func (f *remoteFlags) bind(flags *pflag.FlagSet) {
+	flags.StringArrayVar(&f.projects, "project", nil,
+		"with -on: send this `DIR` with the command, whatever its size; default: . up to 100 MiB")
+	flags.BoolVar(&f.sharedFS, "shared-fs", false, "with -on: the nodes see your files, so tasks run in your directory and nothing is sent")
+	flags.BoolVar(&f.detach, "detach", false, "with -shared-fs: submit the run, print its ID, and exit")
+}
+
+// uploadsFiles reports whether the tasks see only the files that are sent to them.
+func (r *Runner) uploadsFiles() bool { return r.taskFlags.on != localName && !r.remoteFlags.sharedFS }
+
+// checkRemoteFlags rejects the combinations that would lose results.
+func (r *Runner) checkRemoteFlags() error {
+	f := &r.remoteFlags
+	for _, dir := range f.projects {
+		if info, err := os.Stat(dir); err != nil {
+			return exit.Usagef("-project %q: %v\nname a directory of this machine", dir, errors.Unwrap(err))
+		} else if !info.IsDir() {
+			return exit.Usagef("-project %q: it is not a directory\nsend a file with -with", dir)
+		}
+	}
+	switch {
+	case !f.detach:
+	case r.taskFlags.on != clusterName || !f.sharedFS:
+		return exit.Usagef("-detach needs -on cluster and -shared-fs: otherwise this command has to stay for the results")
+	case r.outputFlags.dir != "":
+		return exit.Usagef("-detach cannot be combined with -o: this command moves the outputs into place\nlet the tasks write their files")
+	case r.pieceFlags.isSet():
+		return exit.Usagef("-detach cannot be combined with -pipe and -records: this command keeps the pieces")
+	case r.resumeFlags.resume || r.resumeFlags.onlyFailed:
+		return exit.Usagef("-detach cannot be combined with -resume and -only-failed: this command records what has finished\n" +
+			"to run the failed partitions again, use `agent job retry`")
+	}
+	return nil
+}
+
+// warnIgnoredRemote warns about the flags that have no effect on the target.
+func (r *Runner) warnIgnoredRemote(c *cobra.Command) {
+	switch {
+	case r.taskFlags.on == localName:
+		r.UI.WarnIgnored(c, "without -on: tasks run in your directory", "project", "shared-fs")
+	case r.outputFlags.dryRun:
+		r.UI.WarnIgnored(c, "with -dry-run", "on", "project", "shared-fs", "detach")
+	case r.remoteFlags.detach:
+		r.UI.WarnIgnored(c, "with -detach", "project", "unordered", "tag", "with")
+	case r.remoteFlags.sharedFS:
+		r.UI.WarnIgnored(c, "with -shared-fs", "project")
+	}
+}

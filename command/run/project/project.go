@@ -1,0 +1,221 @@
+package project
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/git-pkgs/gitignore"
+
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+const (
+	// maxBytes and maxFiles limit a project that the user has not named. A larger directory is rarely all code.
+	maxBytes, maxFiles = 100 << 20, 10_000
+	// maxCountedFiles limits the search for the largest entries, so that a command in a home directory fails quickly.
+	maxCountedFiles = 10 * maxFiles
+	// maxExamples is how many names a message lists.
+	maxExamples = 3
+	// maxKeyBytes is the size of the largest file that is checked for a private key.
+	maxKeyBytes = 16 << 10
+)
+
+var (
+	ignoreFiles = []string{".gitignore", ".sheafignore"} // the later one overrides
+	toolDirs    = []string{".git", ".hg", ".svn", ".bzr", ".jj", "node_modules", ".cache"}
+	// A directory with one of these files is an environment, or a cache.
+	environmentMarkers = []string{"pyvenv.cfg", "conda-meta"}
+	cacheMarkers       = []string{"CACHEDIR.TAG"}
+
+	secretName = regexp.MustCompile(`^(\.env\..*|.*\.(env|p12|pfx|ppk)|\.(envrc|ssh|gnupg|aws|netrc|pgpass|git-credentials))$`)
+	sampleName = regexp.MustCompile(`example|sample|template`)
+	keyExts    = []string{"", ".pem", ".key", ".p8", ".asc", ".json"}
+	privateKey = regexp.MustCompile(`-----BEGIN [A-Z0-9 ]*PRIVATE KEY( BLOCK)?-----(\s|\\n)`)
+)
+
+// AddProject adds a directory without what its ignore files exclude, and without what tasks do not need. If limited, a large one is an
+// error.
+func (t *Tree) AddProject(dir string, limited bool) error {
+	p, err := t.reach(dir)
+	if err != nil {
+		return err
+	}
+	if levelsUp(p) > 0 {
+		t.outside[p] = true
+	}
+	w := walker{Tree: t, root: p, layer: Private}
+	if w.rules, err = newRules(t.local(p), limited); err != nil {
+		return sendError(p, err)
+	}
+	err = w.walk()
+	if limited && (errors.Is(err, errTooMany) || err == nil) {
+		return w.checkSize(err != nil)
+	}
+	return err
+}
+
+// checkSize returns an error that names the largest entries if the project exceeds a limit.
+func (w *walker) checkSize(incomplete bool) error {
+	type total struct{ files, bytes int64 }
+	totals, files := map[string]total{}, 0
+	for _, p := range w.added {
+		if e := w.entries[p]; !e.mode.IsDir() {
+			top := strings.SplitAfterN(p, "/", 2)[0]
+			totals[top] = total{totals[top].files + 1, totals[top].bytes + e.size}
+			files++
+		}
+	}
+	if files <= maxFiles && w.bytes <= maxBytes && !incomplete {
+		return nil
+	}
+	share := func(name string) int64 { return max(totals[name].bytes, totals[name].files*(maxBytes/maxFiles)) }
+	names := slices.SortedFunc(maps.Keys(totals), func(a, b string) int {
+		return cmp.Or(cmp.Compare(share(b), share(a)), cmp.Compare(a, b))
+	})
+	names = names[:min(len(names), maxExamples)]
+	for i, name := range names {
+		names[i] = fmt.Sprintf("%q (%s, %s)", name, output.Count(int(totals[name].files), "file"), output.Bytes(totals[name].bytes))
+	}
+	size := output.Count(files, "file") + " and " + output.Bytes(w.bytes)
+	if incomplete {
+		size = "more than " + size
+	}
+	return sheaf.TooLarge.Errorf("this directory has %s to send; the largest entries are %s", size, strings.Join(names, ", ")).
+		WithLimitf("%s files and %s", output.Comma(maxFiles), output.Bytes(int64(maxBytes))).
+		WithHint("name the directory of your code with -project DIR, list the rest in .sheafignore, or send it all with -project .")
+}
+
+// rules are the ignore files that apply to a project.
+type rules struct {
+	matcher *gitignore.Matcher
+	top     string // the patterns are relative to it
+	limited bool
+}
+
+// newRules returns the rules that a directory inherits from its repository. One that is ignored as a whole inherits none.
+func newRules(dir string, limited bool) (*rules, error) {
+	own := &rules{matcher: gitignore.New(""), top: dir, limited: limited}
+	r := *own
+	var ancestors []string
+	for !hasMarker(r.top, []string{".git"}) {
+		if filepath.Dir(r.top) == r.top {
+			return own, nil
+		}
+		r.top = filepath.Dir(r.top)
+		ancestors = append(ancestors, r.top)
+	}
+	r.matcher = gitignore.New("")
+	if data, err := os.ReadFile(filepath.Join(r.top, ".git", "info", "exclude")); err == nil { // .git may be a file
+		r.matcher.AddPatterns(data, "")
+	}
+	for _, ancestor := range slices.Backward(ancestors) {
+		if err := r.load(ancestor); err != nil {
+			return nil, err
+		}
+	}
+	if r.top != dir && r.matcher.MatchPath(r.relative(dir), true) {
+		return own, nil
+	}
+	return &r, nil
+}
+
+func (r *rules) relative(name string) string {
+	return strings.TrimPrefix(filepath.ToSlash(name[len(r.top):]), "/")
+}
+
+// load reads the ignore files of a directory.
+func (r *rules) load(dir string) error {
+	for _, name := range ignoreFiles {
+		if info, err := os.Stat(filepath.Join(dir, name)); err != nil || !info.Mode().IsRegular() {
+			continue
+		}
+		data, err := os.ReadFile(filepath.Join(dir, name))
+		if err != nil {
+			return fmt.Errorf("read %s: %w", name, errors.Unwrap(err))
+		}
+		r.matcher.AddPatterns(bytes.TrimPrefix(data, []byte("\uFEFF")), r.relative(dir))
+	}
+	return nil
+}
+
+func (r *rules) excludes(name string, info fs.FileInfo) bool {
+	return r.matcher.MatchPath(r.relative(name), info.IsDir()) || info.Name() == ".git" || sheaf.IsCache(info.Name()) ||
+		info.IsDir() && isToolDir(name)
+}
+
+// isToolDir reports whether a directory belongs to version control, is an environment, or is a cache.
+func isToolDir(dir string) bool {
+	name := filepath.Base(dir)
+	return slices.Contains(toolDirs, name) || sheaf.IsCache(name) || hasMarker(dir, environmentMarkers) || hasMarker(dir, cacheMarkers)
+}
+
+func hasMarker(dir string, markers []string) bool {
+	return slices.ContainsFunc(markers, func(marker string) bool {
+		_, err := os.Lstat(filepath.Join(dir, marker))
+		return err == nil
+	})
+}
+
+// isSecret reports whether a file or directory has variables or private keys.
+func isSecret(name string, info fs.FileInfo) bool {
+	base := filepath.Base(name)
+	if secretName.MatchString(base) && !sampleName.MatchString(base) {
+		return true
+	}
+	if !info.Mode().IsRegular() || info.Size() > maxKeyBytes || !slices.Contains(keyExts, strings.ToLower(filepath.Ext(base))) {
+		return false
+	}
+	data, _ := os.ReadFile(name) // the upload reports errors
+	return privateKey.Match(data)
+}
+
+// Warnings describes what tasks do not see although the user may expect it.
+func (t *Tree) Warnings() (list []string) {
+	list = t.secrets.appendTo(list, "files with variables or private keys stay on this machine: %s\n"+
+		"send them with -with PATH, or list them in .sheafignore")
+	list = t.links.appendTo(list, "links that are broken or leave the project stay on this machine: %s\n"+
+		"send their targets with -with PATH, or list them in .sheafignore")
+	list = t.special.appendTo(list, "sockets, pipes and devices stay on this machine: %s")
+	list = t.environments.appendTo(list, "environments stay on this machine: %s\n"+
+		"add -python or -conda FILE, and name the program without its directory")
+	return t.absolute.appendTo(list, "absolute paths mean the files of the node, and nothing comes back from there: %s\n"+
+		"for the files of this machine, write relative paths")
+}
+
+// examples counts names and keeps the first few.
+type examples struct {
+	count int
+	names []string
+}
+
+func (e *examples) add(name string) {
+	if name = strconv.Quote(name); slices.Contains(e.names, name) {
+		return
+	}
+	if e.count++; e.count <= maxExamples {
+		e.names = append(e.names, name)
+	}
+}
+
+// appendTo appends a message, unless there are no names. The format has a verb for them.
+func (e *examples) appendTo(messages []string, format string) []string {
+	if e.count == 0 {
+		return messages
+	}
+	names := strings.Join(e.names, ", ")
+	if e.count > maxExamples {
+		names += " and " + output.Comma(e.count-maxExamples) + " more"
+	}
+	return append(messages, fmt.Sprintf(format, names))
+}

@@ -1,0 +1,97 @@
+package run
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+
+	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/flagjob"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// sharedFS runs tasks in the caller's directory, which the nodes see at the same path. Each attempt has its own hidden directory for
+// {out}, because one that was given up may still be writing.
+type sharedFS struct{ *clusterTarget }
+
+func (t sharedFS) describe(ctx context.Context, spec *flagjob.InPlace) (configure func(*sheaf.Job), err error) {
+	outDir := ""
+	if t.command.UsesOut() {
+		if err := t.out.Share(); err != nil {
+			return nil, err
+		}
+		outDir = sheaf.EscapeTemplate(t.out.Hidden("attempt-")) + "${partition.index}-${attempt}"
+		t.command.SetOutDir(outDir)
+	}
+	stdin, err := t.spoolStdin(ctx)
+	if err != nil {
+		return nil, err
+	}
+	pieces, err := t.writePieces(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := t.describeCommand(spec); err != nil {
+		return nil, err
+	}
+	if stdin = sheaf.EscapeTemplate(stdin); t.pieceFlags.pipe && t.pieces != nil {
+		stdin = t.addPartitionColumns(spec.Split, "stdin", "", func(partition int) []string { return pieces[partition : partition+1] })[0]
+	}
+	spec.Argv = t.wrap(spec.Argv, t.outDirTemplates(spec.Split, outDir), stdin)
+	return func(*sheaf.Job) {}, nil
+}
+
+// writePieces writes the piece of each partition to a file that the nodes see, and returns their names.
+func (t sharedFS) writePieces(ctx context.Context) (names []string, err error) {
+	if t.pieces == nil {
+		return nil, nil
+	}
+	for partition := range t.plan.Len() {
+		item := t.pieceIndex(partition)
+		if err := t.pieces.Stage(ctx, item); err != nil {
+			return nil, err
+		}
+		names = append(names, t.list.Piece(item).Path)
+	}
+	return names, nil
+}
+
+// wrap returns a command that creates directories and opens stdin before it becomes argv. All are templates.
+func (t sharedFS) wrap(argv, dirs []string, stdin string) []string {
+	if len(dirs) == 0 && stdin == "" || t.workerFlags.enabled { // the client creates the directory for a worker
+		return argv
+	}
+	shell, script, args := "sh", `exec "$@"`, dirs
+	if len(t.command.Functions()) > 0 { // other shells drop them
+		shell = "bash"
+	}
+	if stdin != "" {
+		script, args = `exec <"$1" && shift && `+script, append(args, stdin)
+	}
+	for range dirs {
+		script = `mkdir -p "$1" && shift && ` + script
+	}
+	return slices.Concat([]string{shell, "-c", script, shell}, args, argv)
+}
+
+func (t sharedFS) attach(s *submission) {
+	s.receive = func(e api.Ended, commitOut func() ([]string, error)) ([]string, error) {
+		if !t.command.UsesOut() {
+			return nil, nil
+		}
+		dir, err := t.openOutStaging(e.Partition)
+		if err == nil {
+			attempt := t.out.Hidden("attempt-" + strconv.Itoa(e.Partition) + "-" + strconv.Itoa(int(e.Attempt)))
+			err = errors.Join(os.RemoveAll(dir), os.Rename(attempt, dir))
+		}
+		if err != nil {
+			return nil, fmt.Errorf("take the {out} of the task from the shared file system: %w", err)
+		}
+		return commitOut()
+	}
+}
+
+func (t sharedFS) close() {}

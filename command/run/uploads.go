@@ -1,0 +1,223 @@
+package run
+
+import (
+	"context"
+	"io"
+	"path"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/sheaf-run/agent/command/flagjob"
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/run/cmdline"
+	"github.com/sheaf-run/agent/command/run/items"
+	"github.com/sheaf-run/agent/command/run/project"
+	"github.com/sheaf-run/agent/command/statedir"
+	"github.com/sheaf-run/agent/command/upload"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+const (
+	// These directories exist only in the working directory of a remote task.
+	remoteOutDir, remotePiecesDir = ".sheaf-out", ".sheaf-pieces"
+	// changesOutput is the output with the new and changed files of a task.
+	changesOutput = "files"
+	// maxOwnPaths limits the columns that a member's paths add to every row. Further paths, as of a glob, go to all tasks.
+	maxOwnPaths = 16
+)
+
+// uploads sends the project and the items to the nodes, and receives the files that tasks have created or changed.
+type uploads struct {
+	*clusterTarget
+	tree     *project.Tree
+	history  *project.History
+	receiver *project.Receiver
+
+	downloads map[int]*download // of the partitions that are not committed yet
+	deleted   int
+	oneDelete string // an example
+}
+
+// useWorkspace makes the tasks of a job start in a workspace instead of the caller's directory.
+func useWorkspace(job *sheaf.Job, w *sheaf.Workspace) {
+	delete(job.Task.Config, sheaf.WorkDirArgument)
+	job.Task.Workspace = w
+	job.Outputs = []sheaf.Output{{Name: changesOutput, Path: sheaf.WorkingDir, Merge: sheaf.MergeNone, OnConflict: sheaf.ConflictError}}
+}
+
+func (t *uploads) describe(ctx context.Context, spec *flagjob.InPlace) (configure func(*sheaf.Job), err error) {
+	stdin, err := t.spoolStdin(ctx)
+	if err != nil {
+		return nil, err
+	}
+	t.openHistory()
+	if t.tree, err = project.New(t.history); err != nil {
+		return nil, err
+	}
+	t.command.SetRewrite(func(name string) string {
+		if t.pieces != nil && t.pieces.Dir() != "" && strings.HasPrefix(name, t.pieces.Dir()) {
+			return remotePiecesDir + filepath.ToSlash(name[len(t.pieces.Dir()):])
+		}
+		return t.tree.Relative(name)
+	})
+	t.command.SetOutDir(remoteOutDir)
+	own, err := t.selectFiles(ctx)
+	if err != nil {
+		return nil, err
+	}
+	t.UI.Warn(t.tree.Warnings()...)
+	t.receiver = t.tree.NewReceiver()
+	if err := t.describeCommand(spec); err != nil {
+		return nil, err
+	}
+	w := &sheaf.Workspace{Dir: t.tree.WorkDir(), Dirs: t.outDirTemplates(spec.Split, remoteOutDir)}
+	for _, column := range addColumns(spec.Split, "file", own) {
+		w.Files = append(w.Files, "${"+sheaf.RowReference(column)+"}")
+	}
+	generated, err := t.addGenerated(ctx, spec.Split, w, stdin)
+	if err != nil {
+		return nil, err
+	}
+	for _, layer := range []struct {
+		name  string
+		input *string
+		files []upload.File
+	}{{"project", &w.Project, t.tree.Files(project.Private)}, {"shared", &w.Shared, t.tree.Files(project.Shared)},
+		{"items", &w.Items, append(t.tree.Files(project.Own), generated...)}} {
+		if len(layer.files) == 0 {
+			continue
+		}
+		sent, err := upload.Send(ctx, t.client, upload.Tree{Root: t.tree.Root(), Files: layer.files},
+			t.uploadProgress("the "+layer.name+" files"))
+		if err != nil {
+			return nil, err
+		}
+		*layer.input = layer.name
+		spec.Inputs = append(slices.Clip(spec.Inputs), sheaf.Input{Name: layer.name, Source: sent.URL, Mount: "/sheaf-" + layer.name,
+			Broadcast: layer.input != &w.Items})
+	}
+	return func(job *sheaf.Job) { useWorkspace(job, w) }, nil
+}
+
+// openHistory opens the list of the files that earlier runs have returned. Without it, they travel.
+func (t *uploads) openHistory() {
+	if state, err := statedir.Open("returned"); err == nil {
+		defer state.Close()
+		t.history, _ = project.OpenHistory(state.Path)
+	}
+}
+
+// selectFiles fills the tree, and returns the paths that each member of the plan needs for itself.
+func (t *uploads) selectFiles(ctx context.Context) (own [][]string, err error) {
+	tree := t.tree
+	if dir := t.outputFlags.dir; dir != "" {
+		if tree.Omit(dir); filepath.IsLocal(dir) {
+			tree.AddTarget(dir + "/")
+		}
+	}
+	for item := range t.list.Len() {
+		for _, file := range t.list.Files(item) {
+			tree.Omit(file)
+		}
+	}
+	for _, name := range t.resumeFlags.with {
+		if err := tree.AddWith(name); err != nil {
+			return nil, err
+		}
+	}
+	fixed, ofMember := t.command.Names()
+	for _, name := range fixed {
+		if name.Overwritten {
+			tree.AddTarget(name.Text)
+		} else if err := tree.AddNamed(name.Text, name.Glob); err != nil {
+			return nil, err
+		}
+	}
+	for partition := 0; t.plan != nil && !t.once() && partition < t.plan.Len(); partition++ {
+		for member := range t.plan.Members(partition) {
+			paths, err := t.selectOwn(member, ofMember(member))
+			if err != nil {
+				return nil, err
+			}
+			own = append(own, paths)
+		}
+		if ctx.Err() != nil {
+			return nil, ctx.Err()
+		}
+	}
+	for _, dir := range t.remoteFlags.projects {
+		if err := tree.AddProject(dir, false); err != nil {
+			return nil, err
+		}
+	}
+	if len(t.remoteFlags.projects) == 0 {
+		err = tree.AddProject(".", true)
+	}
+	return own, err
+}
+
+// selectOwn adds a member's file, and those that the command derives from it.
+func (t *uploads) selectOwn(member int, names []cmdline.Name) (own []string, err error) {
+	item := ""
+	if t.list.Kind == items.Files {
+		item = t.tree.Relative(t.list.Values(member)[0])
+		if own, err = t.tree.AddItem(item); err != nil {
+			return nil, err
+		}
+	}
+	for _, name := range names {
+		if name.Overwritten {
+			t.tree.AddTarget(name.Text)
+			continue
+		}
+		paths, err := t.tree.AddOwn(name.Text, name.Glob, item, maxOwnPaths-len(own))
+		if err != nil {
+			return nil, err
+		}
+		own = append(own, paths...)
+	}
+	return slices.Compact(own), nil
+}
+
+// addGenerated gives the tasks their pieces, or the spooled stdin, and returns these as files of the items' upload.
+func (t *uploads) addGenerated(ctx context.Context, split *sheaf.Split, w *sheaf.Workspace, stdin string) (files []upload.File, err error) {
+	if stdin != "" {
+		w.Stdin = path.Join(remotePiecesDir, "stdin")
+		return []upload.File{{Path: t.tree.Name(w.Stdin), From: stdin}}, nil
+	}
+	if t.pieces == nil {
+		return nil, nil
+	}
+	name := func(item int) string { return path.Join(remotePiecesDir, strconv.Itoa(item), t.list.Piece(item).Name) }
+	for partition := range t.plan.Len() {
+		item := t.pieceIndex(partition)
+		size, err := t.pieces.Size(ctx, item)
+		if err != nil {
+			return nil, err
+		}
+		files = append(files, upload.File{Path: t.tree.Name(name(item)), Size: size,
+			Open: func() (io.ReadCloser, error) { return t.pieces.Open(ctx, item), nil }})
+	}
+	piece := t.addPartitionColumns(split, "piece", "", func(partition int) []string {
+		return []string{name(t.pieceIndex(partition))}
+	})
+	if t.pieceFlags.pipe {
+		w.Stdin = piece[0]
+	} else {
+		w.Files = append(w.Files, piece...)
+	}
+	return files, nil
+}
+
+func (t *uploads) close() {
+	t.history.Close()
+	if t.receiver != nil {
+		t.UI.Warn(t.receiver.Warnings()...)
+	}
+	if t.deleted > 0 {
+		t.UI.Warnf("deletions do not come back: tasks deleted %s that you still have, such as %q",
+			output.Count(t.deleted, "file"), t.oneDelete)
+	}
+}

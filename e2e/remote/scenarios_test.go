@@ -1,0 +1,141 @@
+package remote
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/sheaf-run/agent/e2e/harness"
+)
+
+// In a command, gate shows that the task has started, and then holds it until the script creates $SIGNALS/go. The % keeps -resume from
+// taking these files for code.
+const gate = `touch ${SIGNALS%/}/started; until [ -e ${SIGNALS%/}/go ]; do sleep 0.02; done`
+
+// holdThird lets the tasks of the items 1 and 2 finish, and holds that of 3.
+const holdThird = `set -m; echo 1 > 1.in; echo 2 > 2.in; echo 3 > 3.in
+	args=('*.in' -env SIGNALS -o out -- 'echo {} >> ${SIGNALS%/}/ran; cat {} | tee {out}; [ {} != 3.in ] || { ` + gate + `; }')
+	agent run -on cluster "${args[@]}" > first 2> err &
+	await '[ -e $SIGNALS/started -a -e out/1.in -a -e out/2.in ] && grep -q 2 first'; `
+
+// worker creates two items, and the worker w, which copies its item to {out}.
+const worker = `echo 1 > a; echo 2 > b; cat > w <<'END'
+exec 3< "$SHEAF_WORKER_IN" 4> "$SHEAF_WORKER_OUT"; echo '{"ready":1}' >&4
+field() { echo "$line" | sed -E "s/.*\"$1\":\[?\"([^\"]*).*/\1/"; }
+while read -r line <&3; do cp "$(field items)" "$(field out)"; echo "{\"id\":\"$(field id)\",\"exit_code\":$?}" >&4; done
+END
+`
+
+// scenarios have a script, and what it prints on stdout. Those with shared run in a directory that the nodes see.
+var scenarios = []struct {
+	name, script, want string
+	shared             bool
+}{
+	{name: "hidden", script: `remote -- "ls $PWD" 2>&1 | grep -c 'absolute paths\|No such file'`, want: "2\n"},
+	{name: "variables", script: `A=1 B=2 TZ=UTC remote -env A -- 'echo $A ${B-no} $TZ $LC_ALL ${SHEAF_TOKEN-no}'`, want: "1 no UTC C no\n"},
+	{name: "exit code", script: `remote -- sh -c 'exit 7'; echo $?; remote -- ./none; echo $?; remote -- none; echo $?`,
+		want: "7\n127\n3\n"},
+	{name: "what stays behind",
+		script: `mkdir -p .git v/bin node_modules/m sub; touch .git/HEAD v/pyvenv.cfg node_modules/m/i a.in b.in {,sub/}{x,y}
+		echo x > .gitignore; echo y > sub/.sheafignore; echo A=1 > .env; echo '-----BEGIN EC PRIVATE KEY-----' > id; ln -s /etc/passwd link
+		remote a.in b.in -- 'echo {#} $(find . -type f -o -type l | sort)' 2> ../err; grep -c '".env", "id"\|"link"' ../err
+		remote -with .env -with link -- 'cat .env; head -c4 link'`,
+		want: "1 ./.gitignore ./a.in ./sub/.sheafignore ./y\n2 ./.gitignore ./b.in ./sub/.sheafignore ./y\n2\nA=1\nroot"},
+	{name: "returned earlier", script: `remote -- touch a b c; echo mine > b; remote -- ls; remote -- ls c`, want: "b\nc\n"},
+	{name: "too large",
+		script: `mkdir data src; truncate -s 101M data/x; touch src/f; remote -- true 2>&1 | grep -o '"data/" (1 file\|-project DIR'
+		remote -project src -- find . -type f`, want: "\"data/\" (1 file\n-project DIR\n./src/f\n"},
+	{name: "absolute items", script: `mkdir ../far; echo 1 > ../far/a; echo 2 > b; remote $(realpath ../far/a b) -- 'echo {}; cp {} {}.out'
+		cat ../far/a.out b.out`, want: "../far/a\nb\n1\n2\n"},
+	{name: "conflict", script: `remote -sweep x=1,2 -j1 -- 'echo {x} > same' 2>&1 | grep -o 'for "same".*'; cat same`,
+		want: "for \"same\": those of \"x=1\" and \"x=2\"\n1\n"},
+	{name: "newer files", script: `echo 1 | tee 1 2 3 4 > /dev/null
+		remote 1 2 3 4 -env SIGNALS -o out -- '` + gate + `; case {} in 1) echo x >> 1;; 2) echo x > new;; esac; echo x > {out}' 2> ../err &
+		await '[ -e $SIGNALS/started ]'; echo mine | tee 1 new out/3 > /dev/null; touch $SIGNALS/go; wait $!; echo $?
+		cat 1 new out/*; grep -c '3 of 4 failed' ../err`, want: "3\nmine\nmine\nmine\nx\n1\n"},
+	{name: "changed item", script: `echo old > a; remote a -env SIGNALS -- '` + gate + `; cat {}' & await '[ -e $SIGNALS/started ]'
+		echo newer > a; touch $SIGNALS/go; wait; remote a -resume -env SIGNALS -- '` + gate + `; cat {}'`, want: "old\nnewer\n"},
+	{name: "unseen file", script: `echo '*.db' > .gitignore; echo old > my.db; echo 'echo new >> my.db' > add
+		remote -- sh add 2>&1 | grep -c 'did not travel'; remote -with my.db -- sh add; cat my.db`, want: "1\nold\nnew\n"},
+	{name: "unseen directory",
+		script: `mkdir .git; echo old > .git/HEAD; remote -- 'mkdir -p .git; echo new > .git/$(echo HEAD)' 2>&1 | grep -c 'not come back'
+		cat .git/HEAD`, want: "1\nold\n"},
+	{name: "deletions", script: `touch a b; remote a b -- gzip 2>&1 | grep -o 'deleted 2 files'; ls`,
+		want: "deleted 2 files\na\na.gz\nb\nb.gz\n"},
+	{name: "retries", script: `echo 1 > a; remote a -retries 1 -- 'echo 2 >> {}; [ $SHEAF_ATTEMPT = 2 ]'; cat a`, want: "1\n2\n"},
+	{name: "total", script: `remote -sweep x=1..4 -j1 -env SIGNALS -- 'mkdir $SIGNALS/only; sleep 0.0{x}; rmdir $SIGNALS/only'
+		echo $?`,
+		want: "0\n"},
+	{name: "too many cores", script: `remote -cores 4000 -- true; echo $?`, want: "5\n"},
+	{name: "only failed", script: `echo 1 > a; echo 2 > b; remote a b -- 'grep 1 {} | tee {}.out'; rm a.out; echo 11 > b
+		remote -only-failed a b -- 'grep 1 {} | tee {}.out'; ls`, want: "1\n1\n11\na\nb\nb.out\n"},
+	{name: "ctrl-c", script: holdThird + `kill -INT %1; wait %1; echo $?; ls -A out; touch $SIGNALS/go
+		remote -resume "${args[@]}"; sort $SIGNALS/ran | xargs`, want: "130\n1.in\n2.in\n1\n2\n3\n1.in 2.in 3.in 3.in\n"},
+	{name: "kill -9", script: holdThird + `kill -KILL %1; wait %1; killed=$(agent job status -q last); rm $SIGNALS/started
+		remote -resume "${args[@]}" > ../second & await '[ -e $SIGNALS/started ]'; agent job status -t '{{.status}}' $killed; touch $SIGNALS/go; wait
+		cat ../second; ls -A . out | xargs`, want: "cancelled\n1\n2\n3\n.: 1.in 2.in 3.in err first out out: 1.in 2.in 3.in\n"},
+	{name: "urls", script: `echo 'cat "$1"' > show; remote 'URL/{a,b}.txt' -o out -- 'sh show {} > {out.}.copy'; cat out/*`,
+		want: "/a.txt/b.txt"},
+	{name: "url that no node reads", script: `remote https://localhost:1/a -- cat; echo $?`, want: "5\n"},
+	{name: "worker", script: worker + `remote a b -worker -o out -- sh w; cat out/*`, want: "1\n2\n"},
+	{name: "shared worker", shared: true, script: worker + `remote -shared-fs a b -worker -o out -- sh w; cat out/*`, want: "1\n2\n"},
+	{name: "parquet", script: `cp PARQUET t.parquet; cmp <(agent run t.parquet -records parquet -- 'cksum < {}') \
+		<(remote t.parquet -records parquet -- 'cksum < {}' | tee got); wc -l < got`, want: "1\n"},
+	{name: "pipeline", script: `mkdir in; echo a > in/1; echo b > in/2; echo 'tr a-z A-Z' > upper.sh; cat > p.hcl <<'END'
+job "upper" {
+  input "texts" { source = "in" }
+  split { glob = "*" }
+  output "big" {}
+  shell = "sh upper.sh < ${item.path} > big/${item.name}"
+}
+job "join" {
+  input "big" { source = "job://upper/big" }
+  output "all" {}
+  shell = "cat big/* | tee all/text"
+}
+END
+		agent run p.hcl -o here; remote p.hcl -o there; diff -r -x '.*' -x manifest.json here there
+		echo c > in/2; remote p.hcl -dry-run | grep -o '1 of 2'`,
+		want: "A\nB\nA\nB\n1 of 2\n"},
+
+	{name: "srun", shared: true, script: `echo in | remote -shared-fs -- 'cat > got; [ $PWD = '$PWD' ] && exit 7'; echo $?; cat got; ls -A`,
+		want: "7\nin\ngot\n"},
+	{name: "sbatch", shared: true,
+		script: `id=$(remote -shared-fs -detach -env SIGNALS -- '` + gate + `; echo done > got'); ls; touch $SIGNALS/go
+		agent job wait $id; cat got; remote -detach -- true; echo $?`, want: "done\n2\n"},
+	{name: "signal", shared: true, script: `set -m; agent run -on cluster -shared-fs -- 'echo $$ > pid; exec sleep 600' & await '[ -s pid ]'
+		kill %1; wait %1; echo $?; await '! kill -0 $(cat pid)'`, want: "130\n"},
+	{name: "shared out", shared: true, script: `mkdir -p in/sub; echo 1 > in/a; echo 2 > in/sub/b
+		remote -shared-fs 'in/**/[ab]' -retries 1 -o out -- 'cat {} >> {out}; [ $SHEAF_ATTEMPT = 2 ]'; diff -r in out
+		remote -shared-fs 'in/**/[ab]' -n 2 -o all -- 'cat {} > {out}/x'; cat all/1/x
+		remote -shared-fs 'URL/{a,b}.txt' -o web -- cp {} {out}; cat web/*`, want: "1\n2\n/a.txt/b.txt"},
+	{name: "shared pieces", shared: true, script: `seq 3000 > n; remote -shared-fs n -pipe -- cat | cmp - n
+		remote -shared-fs n -records lines -- cat | cmp - n; ls -A`, want: "n\n"},
+}
+
+func (s *site) testScenarios(t *testing.T) {
+	parquet := filepath.Join(s.home, "t.parquet")
+	harness.WriteFile(t, parquet, harness.ReadFile(t, "../../data/parquet/testdata/duckdb.parquet"))
+	names := strings.NewReplacer("URL", s.url, "PARQUET", parquet)
+	for _, c := range scenarios {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			parent := s.home
+			if c.shared {
+				parent = s.Shared
+			}
+			if got, stderr := s.shell(t, s.newDir(t, parent), names.Replace(c.script)); got != c.want {
+				t.Errorf("%s\ngot\n%s\nwant\n%s\nstderr:\n%s", c.script, got, c.want, stderr)
+			}
+		})
+	}
+}
+
+func TestNoExec(t *testing.T) {
+	t.Parallel()
+	c := harness.StartCluster(t, harness.ClusterConfig{Servers: 1, Clients: 1, ClientSettings: `drivers = ["wasm"]`})
+	if got := c.Servers[0].Run("run", "-on", "cluster", "--", "true"); got.Code != 5 ||
+		!strings.Contains(got.Stderr, "offers the driver exec") {
+		t.Errorf("got %+v, want exit code 5 and the missing driver", got)
+	}
+}
