@@ -69,8 +69,9 @@ func Run(args ...string) Result { return Command{}.Run(args...) }
 
 // Env returns the environment variables that point a command at the agent.
 func (a *Agent) Env() []string {
-	// The command line remembers the last run in XDG_CONFIG_HOME.
-	return []string{"SHEAF_ADDR=" + a.Address, "SHEAF_CACERT=" + a.CACert, "SHEAF_TOKEN=" + a.Token, "XDG_CONFIG_HOME=" + a.dir}
+	// The command line remembers the last run in XDG_CONFIG_HOME, and the files of uploads in XDG_CACHE_HOME.
+	return []string{"SHEAF_ADDR=" + a.Address, "SHEAF_CACERT=" + a.CACert, "SHEAF_TOKEN=" + a.Token, "XDG_CONFIG_HOME=" + a.dir,
+		"XDG_CACHE_HOME=" + a.dir}
 }
 
 // Run runs a command against the agent.

@@ -32,7 +32,7 @@ func TestKills(t *testing.T) {
 	}
 	for _, size := range harness.Scale([]shape{{"short", 24, 4 << 20}}, []shape{{"many", 200_000, 100}, {"large", 4, 10 << 30 / 4}}) {
 		t.Run(size.name, func(t *testing.T) {
-			c := harness.StartCluster(t, harness.ClusterConfig{Servers: 3, Clients: 1, TLS: true, ACL: true})
+			c := harness.StartCluster(t, harness.ClusterConfig{Servers: 3, Clients: 1, TLS: true, ACL: true, ClientSettings: execOnly})
 			u, dir := newUser(t, c), harness.TempDir(t)
 			for i := range size.files {
 				writeRandom(t, filepath.Join(dir, fmt.Sprint(size.name, i%50), fmt.Sprint(i)), size.bytes)

@@ -12,6 +12,8 @@ import (
 	"github.com/sheaf-run/agent/e2e/harness"
 )
 
+const execOnly = `drivers = ["exec"]`
+
 func TestMain(m *testing.M) { harness.Suite{}.Main(m) }
 
 // user runs commands against all servers of a cluster.

@@ -19,7 +19,7 @@ const describeTree = `export LC_ALL=C; find -L . -type d | sort; find -L . -type
 
 func TestUploads(t *testing.T) {
 	t.Parallel()
-	c := harness.StartCluster(t, harness.ClusterConfig{Servers: 1, Clients: 2, TLS: true, ACL: true})
+	c := harness.StartCluster(t, harness.ClusterConfig{Servers: 1, Clients: 2, TLS: true, ACL: true, ClientSettings: execOnly})
 	for _, test := range []struct {
 		name string
 		run  func(*testing.T, *harness.Cluster)

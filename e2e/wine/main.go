@@ -89,6 +89,8 @@ func (w *windows) install(ctx context.Context) error {
 	definition := "LIBRARY bcryptprimitives.dll\nEXPORTS\n  ProcessPrng = advapi32.SystemFunction036\n"
 	if err := errors.Join(
 		os.WriteFile(filepath.Join(w.dir, "random.def"), []byte(definition), 0o600),
+		os.MkdirAll(filepath.Join(w.dir, "up/sub"), 0o700),
+		os.WriteFile(filepath.Join(w.dir, "up/sub/tool"), []byte("#!/bin/sh\necho uploaded\n"), 0o600),
 		os.WriteFile(filepath.Join(w.dir, "empty.s"), nil, 0o600),
 		os.WriteFile(filepath.Join(w.dir, "job.hcl"), []byte(strings.ReplaceAll(job, "\n", "\r\n")), 0o600),
 	); err != nil {

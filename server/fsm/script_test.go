@@ -53,6 +53,7 @@ import (
 //	standing put NAME NEXT [RULE [EVENT,…]] · standing pause|delete NAME · standing resume NAME NEXT   a job with a schedule
 //	standing watch NAME [JOB,…]                      a job with a trigger, for new results of these jobs or files
 //	start NAME RUN|- [due=MS] [next=MS] [late=MS] [skip=WHY] [data|changed=INPUT:DIGEST,…]
+//	upload … · uploads                               see script.upload
 //	time +1s · show R · nodes · settings · access · schedules
 type script struct {
 	t     *testing.T
@@ -112,6 +113,8 @@ func (s *script) line(line string) string {
 			fmt.Fprintf(&b, "%s/%s %s version=%d jobs=%s\n", x.Namespace, x.Name, x.Sealed, x.Version, strings.Join(x.Jobs, ","))
 		}
 		return b.String()
+	case "uploads":
+		return s.uploads()
 	case "schedules":
 		return s.schedules()
 	case "notices":
@@ -138,6 +141,8 @@ func (s *script) command(f []string, arg func(int) string) *fsm.Command {
 			NodeJson: fmt.Appendf(nil, `{"id":%q,"name":%q,"drivers":[{"name":"mock","healthy":true}]}`, arg(1), arg(1))}}}
 	case "standing":
 		return s.writeStanding(arg)
+	case "upload":
+		return s.upload(arg)
 	case "start":
 		return s.startStanding(f)
 	case "confirm":

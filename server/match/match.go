@@ -84,7 +84,8 @@ func (r *Requirement) Check(n *sheaf.Node, logLevel uint32) (Code, string) {
 	for _, x := range r.inputs {
 		if _, ok := x.Source(n); !ok {
 			if x.Scheme == "file" {
-				return NoSource, fmt.Sprintf("may not read %s of %s: no directory in its configuration contains it", x.Path, x.Label)
+				return NoSource, fmt.Sprintf("may not read %s of %s: no directory in its configuration contains it "+
+					"(-upload sends it from your machine)", x.Path, x.Label)
 			}
 			return NoSource, fmt.Sprintf("cannot read %s:// of %s", x.Scheme, x.Label)
 		}

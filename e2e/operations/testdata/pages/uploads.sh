@@ -1,0 +1,3 @@
+mkdir data
+echo one > data/a.txt
+echo two > data/b.txt
