@@ -28,6 +28,7 @@ var requestBodies = map[string]string{
 	"PUT /v1/jobs":                   `{"id":"hidden-2","job":` + hiddenJob + `}`,
 	"POST /v1/jobs/plan":             hiddenJob,
 	"POST /v1/inputs/preview":        `{"job":` + hiddenJob + `}`,
+	"PUT /v1/uploads":                `{"indexes":1,"packs":[{"size":1,"sha256":"` + strings.Repeat("0", 64) + `"}]}`,
 	"PUT /v1/standing":               `{"job":` + hiddenStanding + `}`,
 	"PATCH /v1/standing/{name}":      `{"paused":true}`,
 	"POST /v1/standing/{name}/start": `{}`,

@@ -40,6 +40,9 @@ func (r *Reader) OpenUpload(rawURL string) (source.Source, error) {
 func (u *upload) openPack(ctx context.Context, n int, offset, length int64) (io.ReadCloser, error) {
 	r, err := u.openFile(ctx, packFile, sheaf.Part{Partition: n, Attempt: 1}, offset, length)
 	if err != nil && ctx.Err() == nil {
+		if !isUnreachable(err) {
+			u.verify(ctx, n)
+		}
 		return nil, u.lost(err)
 	}
 	return r, err
@@ -56,22 +59,22 @@ func (u *upload) open(ctx context.Context, _ *sheaf.File, p sheaf.Part, offset, 
 	return u.openPack(ctx, p.Partition, p.Offset+offset, length)
 }
 
-// corrupt reads the whole pack of a corrupt part. Its node then verifies it and reports the loss, so that it is sent again.
 func (u *upload) corrupt(ctx context.Context, f *sheaf.File, p sheaf.Part) error {
-	if r, err := u.readRemote(ctx, p.Partition); err == nil {
-		_, _ = io.Copy(io.Discard, r) // fails if the pack is corrupt
-		_ = r.Close()
-	}
+	u.verify(ctx, p.Partition)
 	return u.lost(fmt.Errorf("%q is corrupt", f.Path))
 }
 
-// readRemote reads a pack through the service of its node, even if that is this one.
-func (u *upload) readRemote(ctx context.Context, n int) (io.ReadCloser, error) {
+// verify reads a whole pack through the service of its node, even if that is this one. The node then reports a missing or corrupt
+// pack to the servers, so that it is sent again.
+func (u *upload) verify(ctx context.Context, n int) {
 	loc, err := u.locate(ctx, n, false)
 	if err != nil {
-		return nil, err
+		return
 	}
-	return u.readFromPeer(ctx, loc, packFile.Output, packFile.Path, 0, 0)
+	if r, err := u.readFromPeer(ctx, loc, packFile.Output, packFile.Path, 0, 0); err == nil {
+		_, _ = io.Copy(io.Discard, r) // fails if the pack is corrupt
+		_ = r.Close()
+	}
 }
 
 func (u *upload) manifest(ctx context.Context) (path string, release func(), err error) {

@@ -49,6 +49,7 @@ var pageSetups = map[string]pageSetup{
 			printf %s drowssap | agent secret put db-password -job load
 			printf %s key | agent secret put tls-key -job load
 			printf %s team:drowssap | agent secret put registry -job load`}},
+	"uploads":   {agent: "agent dev"},
 	"splitting": {example: true},
 	"results": {example: true,
 		after: map[string]string{"Publishing": "[ $(cat /opt/buckets/results/thumbnails/*/*/outputs/pictures/* | wc -l) = 100 ]"}},
