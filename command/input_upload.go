@@ -9,7 +9,7 @@ import (
 )
 
 func inputUpload(e *env) *cobra.Command {
-	return newCommand("upload DIR", "Upload a directory or file",
+	return newCommand("upload DIR", "Copy a directory or file to the cluster",
 		"Sends a directory or a file to the cluster, and prints a source URL that jobs of the namespace can read.\n"+
 			"It sends only what earlier uploads lack, so repeating it continues an interrupted upload.\n"+
 			"The upload is kept while a run or a standing job refers to it, and a day longer.",

@@ -81,7 +81,7 @@ func (e *env) root() *cobra.Command {
 			e.jobResults(), e.jobLogs(), e.jobExplain(), e.jobHistory(), e.jobTimeline(), e.jobGraph(), e.jobConvert()),
 		newGroup("partition", "Inspect the partitions of a run", e.partitionList(), e.partitionStatus(), partitionCheckout(e)),
 		newGroup("eval", "Inspect evaluations", e.evalList()),
-		newGroup("input", "Preview, pack and upload inputs", e.inputPreview(), e.inputPack(), inputUpload(e)),
+		newGroup("input", "Preview inputs, pack them or upload them", e.inputPreview(), e.inputPack(), inputUpload(e)),
 		newGroup("node", "Manage clients",
 			e.nodeList(), e.nodeStatus(), e.nodeDrain(), e.nodeEligibility(), e.nodePurge(), e.nodeAdopt()),
 		newGroup("region", "Manage the regions of the federation", e.regionList(), e.regionAccept(), e.regionRemove()),
