@@ -38,7 +38,8 @@ func (e *env) nodePurge() *cobra.Command {
 		})
 	c.Flags().BoolVar(&p.force, "force", false, "remove it even if it holds the only copies of outputs")
 	c.Flags().StringVar(&p.filter, "filter", "",
-		"remove all nodes that are down and match this `EXPRESSION` over the fields of `agent node list -json`, for example 'class == \"old\"'")
+		"remove all nodes that are down and match this `EXPRESSION` over the fields of `agent node list -json`, "+
+			"for example 'class == \"old\"'")
 	c.Flags().BoolVar(&p.yes, "yes", false, "do not ask for confirmation, with -filter")
 	acceptFilter(c, "remove", "node")
 	return c

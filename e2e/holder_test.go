@@ -46,7 +46,10 @@ func TestCheckpointTravels(t *testing.T) {
 	continuesWith := func(want string) {
 		t.Helper()
 		got := ""
-		if !harness.Eventually(time.Minute, func() bool { got = cli.Run("job", "logs", "long/0").Stdout; return got == want }) {
+		if !harness.Eventually(time.Minute, func() bool {
+			got = cli.Run("job", "logs", "long/0").Stdout
+			return strings.HasSuffix(got, "| "+want+"\n")
+		}) {
 			t.Fatalf("got the steps %q, want %q\n%s", got, want, cli.Run("job", "explain", "long/0").Stdout)
 		}
 	}
@@ -143,7 +146,7 @@ func TestResultsOutliveTransientClients(t *testing.T) {
 			t.Fatalf("partition %d: got %d bytes and %d failures, want %d bytes and none", i, len(got), p.Failures, len(want))
 		}
 	}
-	if got := c.Leader().MustRun("job", "logs", "churn/7"); got != "7\n" {
+	if got := c.Leader().MustRun("job", "logs", "churn/7"); !strings.HasSuffix(got, "| 7\n") {
 		t.Errorf("got the log %q, want %q", got, "7\n")
 	}
 }
@@ -153,8 +156,9 @@ func TestResultsOutliveTransientClients(t *testing.T) {
 func TestResultsWaitForAHolder(t *testing.T) {
 	t.Parallel()
 	data, published := harness.TempDir(t), harness.TempDir(t)
-	c := harness.StartCluster(t, harness.ClusterConfig{Servers: 1, Clients: 1,
-		ClientSettings: fmt.Sprintf("drivers = []\nfile_root %q {\nwritable = true\n}", published)})
+	c := harness.StartCluster(t,
+		harness.ClusterConfig{Servers: 1, Clients: 1, ServerSettings: "heartbeat {\nlease = \"2s\"\ngrace = \"1s\"\n}",
+			ClientSettings: fmt.Sprintf("drivers = []\nfile_root %q {\nwritable = true\n}", published)})
 	cli, config := c.Servers[0], filepath.Join(harness.TempDir(t), "client.hcl")
 	token := awaitJoinToken(t, cli)
 	for _, name := range []string{"a", "b"} {
@@ -168,7 +172,7 @@ func TestResultsWaitForAHolder(t *testing.T) {
     mount  = "/in"
   }
   split {
-    glob = "/in/*"
+    glob = "/*"
   }
   publish {
     to = "file://%s"

@@ -57,7 +57,7 @@ func (a *API) attempts(ctx context.Context, snap *state.Snapshot, r *state.Run, 
 			got, err := a.readAttempts(ctx, n, &wire.ReadTriesRequest{Run: string(producerRun), Partition: uint32(producerIndex)})
 			mu.Lock()
 			defer mu.Unlock()
-			if err != nil && sheaf.ClassOf(nodeError(n.ID, err)) != sheaf.NotFound {
+			if err != nil && n.Transient == nil && sheaf.ClassOf(nodeError(n.ID, err)) != sheaf.NotFound {
 				out.Silent++
 			}
 			for _, t := range got.GetTries() {
@@ -70,7 +70,17 @@ func (a *API) attempts(ctx context.Context, snap *state.Snapshot, r *state.Run, 
 		})
 	}
 	_ = g.Wait()
-	slices.SortFunc(out.Tries, func(a, b api.Try) int { return cmp.Compare(b.Attempt, a.Attempt) })
+	// A pushed or moved attempt is on two nodes. A transient client ran it, but only the other one will stay.
+	transient := func(t api.Try) int {
+		if n := snap.Node(t.Node); n != nil && n.Transient != nil {
+			return 1
+		}
+		return 0
+	}
+	slices.SortFunc(out.Tries, func(a, b api.Try) int {
+		return cmp.Or(cmp.Compare(b.Attempt, a.Attempt), cmp.Compare(transient(a), transient(b)), cmp.Compare(a.Node, b.Node))
+	})
+	out.Tries = slices.CompactFunc(out.Tries, func(a, b api.Try) bool { return a.Attempt == b.Attempt })
 	return out
 }
 

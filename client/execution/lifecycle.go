@@ -167,7 +167,8 @@ func (c *Core) Acked(a *wire.Answers) {
 			c.fx.Keep = append(c.fx.Keep, res)
 		case wire.Verdict_VERDICT_RECORDED:
 			delete(r.unacked, k)
-			if res.Orphan || res.Ignored || res.Digest != [32]byte{} { // a failure or loss leaves no output
+			// the outputs of an ignored failure, or a checkpoint
+			if res.Orphan || res.Outcome != sheaf.OutcomeSucceeded && res.Digest != [32]byte{} {
 				c.fx.Drop = append(c.fx.Drop, res)
 			} else {
 				c.fx.Keep = append(c.fx.Keep, res)

@@ -165,13 +165,13 @@ func (w *standingSim) finish(r *state.Run, succeed bool) {
 		p.Run, p.Node, p.Session = string(r.ID), "n", 1
 		w.apply(&fsm.ApplyPlan{Placements: []*fsm.Placement{p}})
 	}
+	assign(&fsm.Placement{First: []uint32{0}, Count: []uint32{1}})
 	if !succeed {
 		failed := &fsm.NodePrepareFailed{Run: string(r.ID), Node: "n", Session: 1, Invalid: true, Error: "no such image"}
 		w.apply(failed)
 		return
 	}
 	digest := sha256.Sum256([]byte(r.ID))
-	assign(&fsm.Placement{First: []uint32{0}, Count: []uint32{1}})
 	w.apply(&fsm.CommitPartitions{Results: []*wire.Results{{
 		Run: string(r.ID), Node: "n", Session: 1, Partition: []uint32{0}, Attempt: []uint32{1},
 		Outcome: []byte{byte(sheaf.OutcomeSucceeded)},
