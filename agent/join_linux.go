@@ -35,6 +35,9 @@ func Join(ctx context.Context, opts JoinOptions) error {
 	if err != nil {
 		return err
 	}
+	if opts.Launch != "" {
+		cc.Attributes[sheaf.LaunchAttribute] = opts.Launch
+	}
 	var pipe *tunnel.Pipe
 	var token tunnel.Token
 	if opts.Pipe == nil {

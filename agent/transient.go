@@ -24,6 +24,8 @@ type JoinOptions struct {
 	Pipe io.ReadWriteCloser
 	// Config may have a client block, a datacenter and a log level.
 	Config Config
+	// Launch names the launch that has started the client, if a launcher has.
+	Launch string
 
 	Idle          time.Duration // leave after so long without work; 0: never
 	Until         time.Time     // leave at this time; zero: shortly before the end of a Slurm allocation, or else never

@@ -20,7 +20,8 @@ import (
 )
 
 func poolCommands(e *env) *cobra.Command {
-	return newGroup("pool", "Add borrowed machines as transient clients", poolToken(e), poolTokens(e), poolRevoke(e), poolJoin(e))
+	return newGroup("pool", "Add borrowed machines as transient clients", poolToken(e), poolTokens(e), poolRevoke(e), poolJoin(e),
+		poolApply(e), poolList(e), poolStatus(e), poolDelete(e), poolRun(e))
 }
 
 func poolToken(e *env) *cobra.Command {
@@ -133,6 +134,7 @@ func poolJoin(e *env) *cobra.Command {
 		"leave at this `TIME`: a duration from now, or RFC 3339; default: shortly before a Slurm allocation ends, otherwise never")
 	f.DurationVar(&opts.Grace, "grace", 20*time.Second, "when leaving, how long tasks may take to finish before they are stopped")
 	f.DurationVar(&opts.ServerTimeout, "server-timeout", 10*time.Minute, "kill the tasks and fail after this long without a server")
+	f.StringVar(&opts.Launch, "launch", "", "for launchers: the `NAME` of the launch that has started this client")
 	f.BoolVar(&stdio, "stdio", false, "for launchers: get the token and reach the server over stdin and stdout, and stop at end of file")
 	return c
 }

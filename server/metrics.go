@@ -31,7 +31,10 @@ var (
 		nil, nil)
 	metricDropped = prometheus.NewDesc("sheaf_server_notifications_dropped_total",
 		"Notifications that were never delivered: after a day, or because too many waited.", nil, nil)
-	metricResults = prometheus.NewDesc("sheaf_server_results_total", "Results answered in this term by outcome; on the leader.",
+	metricPoolDesired = prometheus.NewDesc("sheaf_pool_desired_nodes", "Total number of nodes that a pool should have; on the leader.",
+		[]string{"pool"}, nil)
+	metricPoolNodes = prometheus.NewDesc("sheaf_pool_nodes", "Ready nodes of a pool; on the leader.", []string{"pool"}, nil)
+	metricResults   = prometheus.NewDesc("sheaf_server_results_total", "Results answered in this term by outcome; on the leader.",
 		[]string{"outcome"}, nil)
 )
 
@@ -44,7 +47,7 @@ type collector struct{ s *Server }
 func (c collector) Describe(out chan<- *prometheus.Desc) {
 	c.s.timings.Describe(out)
 	for _, d := range []*prometheus.Desc{metricLeader, metricIndex, metricLevel, metricNodes, metricRuns, metricAvoided,
-		metricDeadEvaluations,
+		metricDeadEvaluations, metricPoolDesired, metricPoolNodes,
 		metricResults, metricTolerance, metricVoters, metricContact, metricDrivers, metricNotifications, metricDropped} {
 		out <- d
 	}
@@ -95,6 +98,10 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 		return
 	}
 	gauge(metricLeader, 1)
+	for _, p := range t.Evaluator.Pools(func(string) bool { return false }) {
+		gauge(metricPoolDesired, p.Desired, p.Name)
+		gauge(metricPoolNodes, len(p.Nodes), p.Name)
+	}
 	gauge(metricAvoided, len(t.Health.Avoided()))
 	gauge(metricDeadEvaluations, len(t.Broker.Dead()))
 	if tolerance := c.s.Tolerance(); tolerance >= 0 {

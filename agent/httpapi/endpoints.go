@@ -94,6 +94,13 @@ var endpoints = []endpoint{
 	jsonEndpoint("GET", "/v1/join-tokens", ReadNodes, scopeGlobal, "List join tokens, without their secrets", 0, (*API).listJoinTokens),
 	jsonEndpoint("DELETE", "/v1/join-token/{join_token}", WriteNodes, scopeGlobal, "Revoke a join token, and disconnect its clients",
 		0, (*API).revokeJoinToken),
+	jsonEndpoint("GET", "/v1/pools", ReadNodes, scopeGlobal, "List pools with their demand", 0, (*API).listPools),
+	jsonEndpoint("GET", "/v1/pool/{pool}", ReadNodes, scopeGlobal, "Get a pool with its demand", 0, (*API).getPool),
+	// A pool's scripts run with the credentials of its launcher, and get its join tokens.
+	jsonEndpoint("PUT", "/v1/pool/{pool}", ManageACL, scopeGlobal, "Create or change a pool", maxSmallBody, (*API).putPool),
+	jsonEndpoint("DELETE", "/v1/pool/{pool}", WriteNodes, scopeGlobal, "Delete a pool; its nodes stay", 0, (*API).deletePool),
+	jsonEndpoint("PUT", launcherPath, WriteNodes, scopeGlobal, "Report what the launcher of a pool is doing",
+		maxSmallBody, (*API).reportLauncher),
 	// Anyone may list the regions' names: callers need them to name a region, and their permissions differ by region.
 	jsonEndpoint("GET", "/v1/regions", Anyone, scopeGlobal, "List the names of the regions", 0, (*API).regionNames),
 	jsonEndpoint("GET", "/v1/regions/status", ReadAgent, scopeGlobal,

@@ -124,7 +124,7 @@ func (x RetryRun_Which) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use RetryRun_Which.Descriptor instead.
 func (RetryRun_Which) EnumDescriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{21, 0}
+	return file_command_proto_rawDescGZIP(), []int{22, 0}
 }
 
 type WriteSecret_What int32
@@ -176,7 +176,7 @@ func (x WriteSecret_What) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use WriteSecret_What.Descriptor instead.
 func (WriteSecret_What) EnumDescriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{30, 0}
+	return file_command_proto_rawDescGZIP(), []int{31, 0}
 }
 
 // Command is one entry of the log.
@@ -225,6 +225,7 @@ type Command struct {
 	//	*Command_StartStanding
 	//	*Command_ConfirmNotices
 	//	*Command_WriteJoinToken
+	//	*Command_WritePool
 	//	*Command_WriteUpload
 	Body          isCommand_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
@@ -617,6 +618,15 @@ func (x *Command) GetWriteJoinToken() *WriteJoinToken {
 	return nil
 }
 
+func (x *Command) GetWritePool() *WritePool {
+	if x != nil {
+		if x, ok := x.Body.(*Command_WritePool); ok {
+			return x.WritePool
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetWriteUpload() *WriteUpload {
 	if x != nil {
 		if x, ok := x.Body.(*Command_WriteUpload); ok {
@@ -782,6 +792,10 @@ type Command_WriteJoinToken struct {
 	WriteJoinToken *WriteJoinToken `protobuf:"bytes,70,opt,name=write_join_token,json=writeJoinToken,proto3,oneof"`
 }
 
+type Command_WritePool struct {
+	WritePool *WritePool `protobuf:"bytes,71,opt,name=write_pool,json=writePool,proto3,oneof"`
+}
+
 type Command_WriteUpload struct {
 	WriteUpload *WriteUpload `protobuf:"bytes,53,opt,name=write_upload,json=writeUpload,proto3,oneof"`
 }
@@ -861,6 +875,8 @@ func (*Command_StartStanding) isCommand_Body() {}
 func (*Command_ConfirmNotices) isCommand_Body() {}
 
 func (*Command_WriteJoinToken) isCommand_Body() {}
+
+func (*Command_WritePool) isCommand_Body() {}
 
 func (*Command_WriteUpload) isCommand_Body() {}
 
@@ -1599,6 +1615,67 @@ func (x *WriteJoinToken) GetTtlMs() int64 {
 	return 0
 }
 
+// WritePool stores or deletes a pool.
+type WritePool struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Delete        bool                   `protobuf:"varint,2,opt,name=delete,proto3" json:"delete,omitempty"`
+	PoolJson      []byte                 `protobuf:"bytes,3,opt,name=pool_json,json=poolJson,proto3" json:"pool_json,omitempty"` // sheaf.Pool, with its defaults
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WritePool) Reset() {
+	*x = WritePool{}
+	mi := &file_command_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WritePool) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WritePool) ProtoMessage() {}
+
+func (x *WritePool) ProtoReflect() protoreflect.Message {
+	mi := &file_command_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WritePool.ProtoReflect.Descriptor instead.
+func (*WritePool) Descriptor() ([]byte, []int) {
+	return file_command_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *WritePool) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *WritePool) GetDelete() bool {
+	if x != nil {
+		return x.Delete
+	}
+	return false
+}
+
+func (x *WritePool) GetPoolJson() []byte {
+	if x != nil {
+		return x.PoolJson
+	}
+	return nil
+}
+
 type SetNodeEligibility struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
@@ -1609,7 +1686,7 @@ type SetNodeEligibility struct {
 
 func (x *SetNodeEligibility) Reset() {
 	*x = SetNodeEligibility{}
-	mi := &file_command_proto_msgTypes[10]
+	mi := &file_command_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1621,7 +1698,7 @@ func (x *SetNodeEligibility) String() string {
 func (*SetNodeEligibility) ProtoMessage() {}
 
 func (x *SetNodeEligibility) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[10]
+	mi := &file_command_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1634,7 +1711,7 @@ func (x *SetNodeEligibility) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNodeEligibility.ProtoReflect.Descriptor instead.
 func (*SetNodeEligibility) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{10}
+	return file_command_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *SetNodeEligibility) GetNode() string {
@@ -1665,7 +1742,7 @@ type NodeLost struct {
 
 func (x *NodeLost) Reset() {
 	*x = NodeLost{}
-	mi := &file_command_proto_msgTypes[11]
+	mi := &file_command_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1677,7 +1754,7 @@ func (x *NodeLost) String() string {
 func (*NodeLost) ProtoMessage() {}
 
 func (x *NodeLost) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[11]
+	mi := &file_command_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1690,7 +1767,7 @@ func (x *NodeLost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeLost.ProtoReflect.Descriptor instead.
 func (*NodeLost) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{11}
+	return file_command_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *NodeLost) GetNode() string {
@@ -1737,7 +1814,7 @@ type RegisterJob struct {
 
 func (x *RegisterJob) Reset() {
 	*x = RegisterJob{}
-	mi := &file_command_proto_msgTypes[12]
+	mi := &file_command_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1749,7 +1826,7 @@ func (x *RegisterJob) String() string {
 func (*RegisterJob) ProtoMessage() {}
 
 func (x *RegisterJob) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[12]
+	mi := &file_command_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1762,7 +1839,7 @@ func (x *RegisterJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterJob.ProtoReflect.Descriptor instead.
 func (*RegisterJob) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{12}
+	return file_command_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RegisterJob) GetRun() string {
@@ -1824,7 +1901,7 @@ type Share struct {
 
 func (x *Share) Reset() {
 	*x = Share{}
-	mi := &file_command_proto_msgTypes[13]
+	mi := &file_command_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1836,7 +1913,7 @@ func (x *Share) String() string {
 func (*Share) ProtoMessage() {}
 
 func (x *Share) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[13]
+	mi := &file_command_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1849,7 +1926,7 @@ func (x *Share) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Share.ProtoReflect.Descriptor instead.
 func (*Share) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{13}
+	return file_command_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Share) GetHome() string {
@@ -1917,7 +1994,7 @@ type PutChunk struct {
 
 func (x *PutChunk) Reset() {
 	*x = PutChunk{}
-	mi := &file_command_proto_msgTypes[14]
+	mi := &file_command_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1929,7 +2006,7 @@ func (x *PutChunk) String() string {
 func (*PutChunk) ProtoMessage() {}
 
 func (x *PutChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[14]
+	mi := &file_command_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1942,7 +2019,7 @@ func (x *PutChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutChunk.ProtoReflect.Descriptor instead.
 func (*PutChunk) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{14}
+	return file_command_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *PutChunk) GetChunk() *wire.ManifestChunk {
@@ -1961,7 +2038,7 @@ type SealManifest struct {
 
 func (x *SealManifest) Reset() {
 	*x = SealManifest{}
-	mi := &file_command_proto_msgTypes[15]
+	mi := &file_command_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1973,7 +2050,7 @@ func (x *SealManifest) String() string {
 func (*SealManifest) ProtoMessage() {}
 
 func (x *SealManifest) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[15]
+	mi := &file_command_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1986,7 +2063,7 @@ func (x *SealManifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealManifest.ProtoReflect.Descriptor instead.
 func (*SealManifest) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{15}
+	return file_command_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *SealManifest) GetSeal() *wire.ManifestSeal {
@@ -2007,7 +2084,7 @@ type ApplyPlan struct {
 
 func (x *ApplyPlan) Reset() {
 	*x = ApplyPlan{}
-	mi := &file_command_proto_msgTypes[16]
+	mi := &file_command_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2019,7 +2096,7 @@ func (x *ApplyPlan) String() string {
 func (*ApplyPlan) ProtoMessage() {}
 
 func (x *ApplyPlan) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[16]
+	mi := &file_command_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2032,7 +2109,7 @@ func (x *ApplyPlan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyPlan.ProtoReflect.Descriptor instead.
 func (*ApplyPlan) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{16}
+	return file_command_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ApplyPlan) GetPlacements() []*Placement {
@@ -2058,7 +2135,7 @@ type Placement struct {
 
 func (x *Placement) Reset() {
 	*x = Placement{}
-	mi := &file_command_proto_msgTypes[17]
+	mi := &file_command_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2070,7 +2147,7 @@ func (x *Placement) String() string {
 func (*Placement) ProtoMessage() {}
 
 func (x *Placement) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[17]
+	mi := &file_command_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2083,7 +2160,7 @@ func (x *Placement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Placement.ProtoReflect.Descriptor instead.
 func (*Placement) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{17}
+	return file_command_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Placement) GetRun() string {
@@ -2145,7 +2222,7 @@ type CommitPartitions struct {
 
 func (x *CommitPartitions) Reset() {
 	*x = CommitPartitions{}
-	mi := &file_command_proto_msgTypes[18]
+	mi := &file_command_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2157,7 +2234,7 @@ func (x *CommitPartitions) String() string {
 func (*CommitPartitions) ProtoMessage() {}
 
 func (x *CommitPartitions) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[18]
+	mi := &file_command_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2170,7 +2247,7 @@ func (x *CommitPartitions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitPartitions.ProtoReflect.Descriptor instead.
 func (*CommitPartitions) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{18}
+	return file_command_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *CommitPartitions) GetResults() []*wire.Results {
@@ -2194,7 +2271,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_command_proto_msgTypes[19]
+	mi := &file_command_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2206,7 +2283,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[19]
+	mi := &file_command_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2219,7 +2296,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{19}
+	return file_command_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Release) GetNode() string {
@@ -2267,7 +2344,7 @@ type CancelRun struct {
 
 func (x *CancelRun) Reset() {
 	*x = CancelRun{}
-	mi := &file_command_proto_msgTypes[20]
+	mi := &file_command_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2279,7 +2356,7 @@ func (x *CancelRun) String() string {
 func (*CancelRun) ProtoMessage() {}
 
 func (x *CancelRun) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[20]
+	mi := &file_command_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2292,7 +2369,7 @@ func (x *CancelRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelRun.ProtoReflect.Descriptor instead.
 func (*CancelRun) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{20}
+	return file_command_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *CancelRun) GetRun() string {
@@ -2316,7 +2393,7 @@ type RetryRun struct {
 
 func (x *RetryRun) Reset() {
 	*x = RetryRun{}
-	mi := &file_command_proto_msgTypes[21]
+	mi := &file_command_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2328,7 +2405,7 @@ func (x *RetryRun) String() string {
 func (*RetryRun) ProtoMessage() {}
 
 func (x *RetryRun) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[21]
+	mi := &file_command_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2341,7 +2418,7 @@ func (x *RetryRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryRun.ProtoReflect.Descriptor instead.
 func (*RetryRun) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{21}
+	return file_command_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RetryRun) GetRun() string {
@@ -2393,7 +2470,7 @@ type InvalidateOutput struct {
 
 func (x *InvalidateOutput) Reset() {
 	*x = InvalidateOutput{}
-	mi := &file_command_proto_msgTypes[22]
+	mi := &file_command_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2405,7 +2482,7 @@ func (x *InvalidateOutput) String() string {
 func (*InvalidateOutput) ProtoMessage() {}
 
 func (x *InvalidateOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[22]
+	mi := &file_command_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2418,7 +2495,7 @@ func (x *InvalidateOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InvalidateOutput.ProtoReflect.Descriptor instead.
 func (*InvalidateOutput) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{22}
+	return file_command_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *InvalidateOutput) GetOutputs() *wire.Executions {
@@ -2451,7 +2528,7 @@ type SealResult struct {
 
 func (x *SealResult) Reset() {
 	*x = SealResult{}
-	mi := &file_command_proto_msgTypes[23]
+	mi := &file_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2463,7 +2540,7 @@ func (x *SealResult) String() string {
 func (*SealResult) ProtoMessage() {}
 
 func (x *SealResult) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[23]
+	mi := &file_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2476,7 +2553,7 @@ func (x *SealResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealResult.ProtoReflect.Descriptor instead.
 func (*SealResult) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{23}
+	return file_command_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *SealResult) GetRequest() *wire.SealResultRequest {
@@ -2499,7 +2576,7 @@ type SetImageDigest struct {
 
 func (x *SetImageDigest) Reset() {
 	*x = SetImageDigest{}
-	mi := &file_command_proto_msgTypes[24]
+	mi := &file_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2511,7 +2588,7 @@ func (x *SetImageDigest) String() string {
 func (*SetImageDigest) ProtoMessage() {}
 
 func (x *SetImageDigest) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[24]
+	mi := &file_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2524,7 +2601,7 @@ func (x *SetImageDigest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetImageDigest.ProtoReflect.Descriptor instead.
 func (*SetImageDigest) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{24}
+	return file_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *SetImageDigest) GetRun() string {
@@ -2572,7 +2649,7 @@ type NodePrepareFailed struct {
 
 func (x *NodePrepareFailed) Reset() {
 	*x = NodePrepareFailed{}
-	mi := &file_command_proto_msgTypes[25]
+	mi := &file_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2584,7 +2661,7 @@ func (x *NodePrepareFailed) String() string {
 func (*NodePrepareFailed) ProtoMessage() {}
 
 func (x *NodePrepareFailed) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[25]
+	mi := &file_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2597,7 +2674,7 @@ func (x *NodePrepareFailed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodePrepareFailed.ProtoReflect.Descriptor instead.
 func (*NodePrepareFailed) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{25}
+	return file_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *NodePrepareFailed) GetRun() string {
@@ -2658,7 +2735,7 @@ type AdvanceTime struct {
 
 func (x *AdvanceTime) Reset() {
 	*x = AdvanceTime{}
-	mi := &file_command_proto_msgTypes[26]
+	mi := &file_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2670,7 +2747,7 @@ func (x *AdvanceTime) String() string {
 func (*AdvanceTime) ProtoMessage() {}
 
 func (x *AdvanceTime) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[26]
+	mi := &file_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2683,7 +2760,7 @@ func (x *AdvanceTime) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdvanceTime.ProtoReflect.Descriptor instead.
 func (*AdvanceTime) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{26}
+	return file_command_proto_rawDescGZIP(), []int{27}
 }
 
 // DeleteRun deletes a finished run and leaves a tombstone.
@@ -2700,7 +2777,7 @@ type DeleteRun struct {
 
 func (x *DeleteRun) Reset() {
 	*x = DeleteRun{}
-	mi := &file_command_proto_msgTypes[27]
+	mi := &file_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2712,7 +2789,7 @@ func (x *DeleteRun) String() string {
 func (*DeleteRun) ProtoMessage() {}
 
 func (x *DeleteRun) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[27]
+	mi := &file_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2725,7 +2802,7 @@ func (x *DeleteRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRun.ProtoReflect.Descriptor instead.
 func (*DeleteRun) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{27}
+	return file_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *DeleteRun) GetRun() string {
@@ -2759,7 +2836,7 @@ type ReapRuns struct {
 
 func (x *ReapRuns) Reset() {
 	*x = ReapRuns{}
-	mi := &file_command_proto_msgTypes[28]
+	mi := &file_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2771,7 +2848,7 @@ func (x *ReapRuns) String() string {
 func (*ReapRuns) ProtoMessage() {}
 
 func (x *ReapRuns) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[28]
+	mi := &file_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2784,7 +2861,7 @@ func (x *ReapRuns) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReapRuns.ProtoReflect.Descriptor instead.
 func (*ReapRuns) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{28}
+	return file_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ReapRuns) GetRuns() []string {
@@ -2808,7 +2885,7 @@ type ChangeRun struct {
 
 func (x *ChangeRun) Reset() {
 	*x = ChangeRun{}
-	mi := &file_command_proto_msgTypes[29]
+	mi := &file_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2820,7 +2897,7 @@ func (x *ChangeRun) String() string {
 func (*ChangeRun) ProtoMessage() {}
 
 func (x *ChangeRun) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[29]
+	mi := &file_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2833,7 +2910,7 @@ func (x *ChangeRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeRun.ProtoReflect.Descriptor instead.
 func (*ChangeRun) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{29}
+	return file_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ChangeRun) GetRun() string {
@@ -2880,7 +2957,7 @@ type WriteSecret struct {
 
 func (x *WriteSecret) Reset() {
 	*x = WriteSecret{}
-	mi := &file_command_proto_msgTypes[30]
+	mi := &file_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2892,7 +2969,7 @@ func (x *WriteSecret) String() string {
 func (*WriteSecret) ProtoMessage() {}
 
 func (x *WriteSecret) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[30]
+	mi := &file_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2905,7 +2982,7 @@ func (x *WriteSecret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteSecret.ProtoReflect.Descriptor instead.
 func (*WriteSecret) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{30}
+	return file_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *WriteSecret) GetWhat() WriteSecret_What {
@@ -2962,7 +3039,7 @@ type SetOperator struct {
 
 func (x *SetOperator) Reset() {
 	*x = SetOperator{}
-	mi := &file_command_proto_msgTypes[31]
+	mi := &file_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2974,7 +3051,7 @@ func (x *SetOperator) String() string {
 func (*SetOperator) ProtoMessage() {}
 
 func (x *SetOperator) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[31]
+	mi := &file_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2987,7 +3064,7 @@ func (x *SetOperator) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetOperator.ProtoReflect.Descriptor instead.
 func (*SetOperator) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{31}
+	return file_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *SetOperator) GetIfIndex() uint64 {
@@ -3018,7 +3095,7 @@ type Autopilot struct {
 
 func (x *Autopilot) Reset() {
 	*x = Autopilot{}
-	mi := &file_command_proto_msgTypes[32]
+	mi := &file_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3030,7 +3107,7 @@ func (x *Autopilot) String() string {
 func (*Autopilot) ProtoMessage() {}
 
 func (x *Autopilot) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[32]
+	mi := &file_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3043,7 +3120,7 @@ func (x *Autopilot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Autopilot.ProtoReflect.Descriptor instead.
 func (*Autopilot) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{32}
+	return file_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Autopilot) GetCleanupDeadServers() bool {
@@ -3105,7 +3182,7 @@ type ChangeNode struct {
 
 func (x *ChangeNode) Reset() {
 	*x = ChangeNode{}
-	mi := &file_command_proto_msgTypes[33]
+	mi := &file_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3117,7 +3194,7 @@ func (x *ChangeNode) String() string {
 func (*ChangeNode) ProtoMessage() {}
 
 func (x *ChangeNode) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[33]
+	mi := &file_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3130,7 +3207,7 @@ func (x *ChangeNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeNode.ProtoReflect.Descriptor instead.
 func (*ChangeNode) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{33}
+	return file_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ChangeNode) GetNode() string {
@@ -3225,7 +3302,7 @@ type MoveOutputs struct {
 
 func (x *MoveOutputs) Reset() {
 	*x = MoveOutputs{}
-	mi := &file_command_proto_msgTypes[34]
+	mi := &file_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3237,7 +3314,7 @@ func (x *MoveOutputs) String() string {
 func (*MoveOutputs) ProtoMessage() {}
 
 func (x *MoveOutputs) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[34]
+	mi := &file_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3250,7 +3327,7 @@ func (x *MoveOutputs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveOutputs.ProtoReflect.Descriptor instead.
 func (*MoveOutputs) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{34}
+	return file_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *MoveOutputs) GetOutputs() *wire.Executions {
@@ -3299,7 +3376,7 @@ type WriteACL struct {
 
 func (x *WriteACL) Reset() {
 	*x = WriteACL{}
-	mi := &file_command_proto_msgTypes[35]
+	mi := &file_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3311,7 +3388,7 @@ func (x *WriteACL) String() string {
 func (*WriteACL) ProtoMessage() {}
 
 func (x *WriteACL) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[35]
+	mi := &file_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3324,7 +3401,7 @@ func (x *WriteACL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteACL.ProtoReflect.Descriptor instead.
 func (*WriteACL) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{35}
+	return file_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *WriteACL) GetBootstrap() bool {
@@ -3387,7 +3464,7 @@ type ACLPolicy struct {
 
 func (x *ACLPolicy) Reset() {
 	*x = ACLPolicy{}
-	mi := &file_command_proto_msgTypes[36]
+	mi := &file_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3399,7 +3476,7 @@ func (x *ACLPolicy) String() string {
 func (*ACLPolicy) ProtoMessage() {}
 
 func (x *ACLPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[36]
+	mi := &file_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3412,7 +3489,7 @@ func (x *ACLPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ACLPolicy.ProtoReflect.Descriptor instead.
 func (*ACLPolicy) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{36}
+	return file_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ACLPolicy) GetName() string {
@@ -3451,7 +3528,7 @@ type ACLToken struct {
 
 func (x *ACLToken) Reset() {
 	*x = ACLToken{}
-	mi := &file_command_proto_msgTypes[37]
+	mi := &file_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3463,7 +3540,7 @@ func (x *ACLToken) String() string {
 func (*ACLToken) ProtoMessage() {}
 
 func (x *ACLToken) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[37]
+	mi := &file_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3476,7 +3553,7 @@ func (x *ACLToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ACLToken.ProtoReflect.Descriptor instead.
 func (*ACLToken) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{37}
+	return file_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ACLToken) GetAccessor() string {
@@ -3541,7 +3618,7 @@ type WriteNamespace struct {
 
 func (x *WriteNamespace) Reset() {
 	*x = WriteNamespace{}
-	mi := &file_command_proto_msgTypes[38]
+	mi := &file_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3553,7 +3630,7 @@ func (x *WriteNamespace) String() string {
 func (*WriteNamespace) ProtoMessage() {}
 
 func (x *WriteNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[38]
+	mi := &file_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3566,7 +3643,7 @@ func (x *WriteNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteNamespace.ProtoReflect.Descriptor instead.
 func (*WriteNamespace) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{38}
+	return file_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *WriteNamespace) GetName() string {
@@ -3605,7 +3682,7 @@ type AdoptOutputs struct {
 
 func (x *AdoptOutputs) Reset() {
 	*x = AdoptOutputs{}
-	mi := &file_command_proto_msgTypes[39]
+	mi := &file_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3617,7 +3694,7 @@ func (x *AdoptOutputs) String() string {
 func (*AdoptOutputs) ProtoMessage() {}
 
 func (x *AdoptOutputs) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[39]
+	mi := &file_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3630,7 +3707,7 @@ func (x *AdoptOutputs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdoptOutputs.ProtoReflect.Descriptor instead.
 func (*AdoptOutputs) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{39}
+	return file_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *AdoptOutputs) GetRun() string {
@@ -3679,7 +3756,7 @@ type NoteConflict struct {
 
 func (x *NoteConflict) Reset() {
 	*x = NoteConflict{}
-	mi := &file_command_proto_msgTypes[40]
+	mi := &file_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3691,7 +3768,7 @@ func (x *NoteConflict) String() string {
 func (*NoteConflict) ProtoMessage() {}
 
 func (x *NoteConflict) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[40]
+	mi := &file_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3704,7 +3781,7 @@ func (x *NoteConflict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteConflict.ProtoReflect.Descriptor instead.
 func (*NoteConflict) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{40}
+	return file_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *NoteConflict) GetRun() string {
@@ -3773,7 +3850,7 @@ type RaiseLevel struct {
 
 func (x *RaiseLevel) Reset() {
 	*x = RaiseLevel{}
-	mi := &file_command_proto_msgTypes[41]
+	mi := &file_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3785,7 +3862,7 @@ func (x *RaiseLevel) String() string {
 func (*RaiseLevel) ProtoMessage() {}
 
 func (x *RaiseLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[41]
+	mi := &file_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3798,7 +3875,7 @@ func (x *RaiseLevel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseLevel.ProtoReflect.Descriptor instead.
 func (*RaiseLevel) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{41}
+	return file_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *RaiseLevel) GetLevel() uint32 {
@@ -3826,7 +3903,7 @@ type FollowAccess struct {
 
 func (x *FollowAccess) Reset() {
 	*x = FollowAccess{}
-	mi := &file_command_proto_msgTypes[42]
+	mi := &file_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3838,7 +3915,7 @@ func (x *FollowAccess) String() string {
 func (*FollowAccess) ProtoMessage() {}
 
 func (x *FollowAccess) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[42]
+	mi := &file_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3851,7 +3928,7 @@ func (x *FollowAccess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowAccess.ProtoReflect.Descriptor instead.
 func (*FollowAccess) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{42}
+	return file_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *FollowAccess) GetCluster() string {
@@ -3899,7 +3976,7 @@ type ChangeShare struct {
 
 func (x *ChangeShare) Reset() {
 	*x = ChangeShare{}
-	mi := &file_command_proto_msgTypes[43]
+	mi := &file_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3911,7 +3988,7 @@ func (x *ChangeShare) String() string {
 func (*ChangeShare) ProtoMessage() {}
 
 func (x *ChangeShare) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[43]
+	mi := &file_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3924,7 +4001,7 @@ func (x *ChangeShare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeShare.ProtoReflect.Descriptor instead.
 func (*ChangeShare) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{43}
+	return file_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ChangeShare) GetRun() string {
@@ -3990,7 +4067,7 @@ type RegionSilent struct {
 
 func (x *RegionSilent) Reset() {
 	*x = RegionSilent{}
-	mi := &file_command_proto_msgTypes[44]
+	mi := &file_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4002,7 +4079,7 @@ func (x *RegionSilent) String() string {
 func (*RegionSilent) ProtoMessage() {}
 
 func (x *RegionSilent) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[44]
+	mi := &file_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4015,7 +4092,7 @@ func (x *RegionSilent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegionSilent.ProtoReflect.Descriptor instead.
 func (*RegionSilent) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{44}
+	return file_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *RegionSilent) GetRun() string {
@@ -4057,7 +4134,7 @@ type RemoveRegion struct {
 
 func (x *RemoveRegion) Reset() {
 	*x = RemoveRegion{}
-	mi := &file_command_proto_msgTypes[45]
+	mi := &file_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4069,7 +4146,7 @@ func (x *RemoveRegion) String() string {
 func (*RemoveRegion) ProtoMessage() {}
 
 func (x *RemoveRegion) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[45]
+	mi := &file_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4082,7 +4159,7 @@ func (x *RemoveRegion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRegion.ProtoReflect.Descriptor instead.
 func (*RemoveRegion) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{45}
+	return file_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *RemoveRegion) GetRegion() string {
@@ -4104,7 +4181,7 @@ type AcceptRegion struct {
 
 func (x *AcceptRegion) Reset() {
 	*x = AcceptRegion{}
-	mi := &file_command_proto_msgTypes[46]
+	mi := &file_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4116,7 +4193,7 @@ func (x *AcceptRegion) String() string {
 func (*AcceptRegion) ProtoMessage() {}
 
 func (x *AcceptRegion) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[46]
+	mi := &file_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4129,7 +4206,7 @@ func (x *AcceptRegion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptRegion.ProtoReflect.Descriptor instead.
 func (*AcceptRegion) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{46}
+	return file_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *AcceptRegion) GetRegion() string {
@@ -4165,7 +4242,7 @@ type WriteUpload_BeginPack struct {
 
 func (x *WriteUpload_BeginPack) Reset() {
 	*x = WriteUpload_BeginPack{}
-	mi := &file_command_proto_msgTypes[47]
+	mi := &file_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4177,7 +4254,7 @@ func (x *WriteUpload_BeginPack) String() string {
 func (*WriteUpload_BeginPack) ProtoMessage() {}
 
 func (x *WriteUpload_BeginPack) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[47]
+	mi := &file_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4226,7 +4303,7 @@ type WriteUpload_CommitPack struct {
 
 func (x *WriteUpload_CommitPack) Reset() {
 	*x = WriteUpload_CommitPack{}
-	mi := &file_command_proto_msgTypes[48]
+	mi := &file_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4238,7 +4315,7 @@ func (x *WriteUpload_CommitPack) String() string {
 func (*WriteUpload_CommitPack) ProtoMessage() {}
 
 func (x *WriteUpload_CommitPack) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[48]
+	mi := &file_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4287,7 +4364,7 @@ type WriteUpload_Put struct {
 
 func (x *WriteUpload_Put) Reset() {
 	*x = WriteUpload_Put{}
-	mi := &file_command_proto_msgTypes[49]
+	mi := &file_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4299,7 +4376,7 @@ func (x *WriteUpload_Put) String() string {
 func (*WriteUpload_Put) ProtoMessage() {}
 
 func (x *WriteUpload_Put) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[49]
+	mi := &file_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4346,7 +4423,7 @@ type WriteUpload_Expire struct {
 
 func (x *WriteUpload_Expire) Reset() {
 	*x = WriteUpload_Expire{}
-	mi := &file_command_proto_msgTypes[50]
+	mi := &file_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4358,7 +4435,7 @@ func (x *WriteUpload_Expire) String() string {
 func (*WriteUpload_Expire) ProtoMessage() {}
 
 func (x *WriteUpload_Expire) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[50]
+	mi := &file_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4392,7 +4469,7 @@ type ChangeNode_Drain struct {
 
 func (x *ChangeNode_Drain) Reset() {
 	*x = ChangeNode_Drain{}
-	mi := &file_command_proto_msgTypes[51]
+	mi := &file_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4404,7 +4481,7 @@ func (x *ChangeNode_Drain) String() string {
 func (*ChangeNode_Drain) ProtoMessage() {}
 
 func (x *ChangeNode_Drain) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[51]
+	mi := &file_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4417,7 +4494,7 @@ func (x *ChangeNode_Drain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeNode_Drain.ProtoReflect.Descriptor instead.
 func (*ChangeNode_Drain) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{33, 0}
+	return file_command_proto_rawDescGZIP(), []int{34, 0}
 }
 
 func (x *ChangeNode_Drain) GetDeadlineMs() int64 {
@@ -4437,7 +4514,7 @@ type ChangeNode_EndDrain struct {
 
 func (x *ChangeNode_EndDrain) Reset() {
 	*x = ChangeNode_EndDrain{}
-	mi := &file_command_proto_msgTypes[52]
+	mi := &file_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4449,7 +4526,7 @@ func (x *ChangeNode_EndDrain) String() string {
 func (*ChangeNode_EndDrain) ProtoMessage() {}
 
 func (x *ChangeNode_EndDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[52]
+	mi := &file_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4462,7 +4539,7 @@ func (x *ChangeNode_EndDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeNode_EndDrain.ProtoReflect.Descriptor instead.
 func (*ChangeNode_EndDrain) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{33, 1}
+	return file_command_proto_rawDescGZIP(), []int{34, 1}
 }
 
 func (x *ChangeNode_EndDrain) GetCancel() bool {
@@ -4482,7 +4559,7 @@ type ChangeNode_Purge struct {
 
 func (x *ChangeNode_Purge) Reset() {
 	*x = ChangeNode_Purge{}
-	mi := &file_command_proto_msgTypes[53]
+	mi := &file_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4494,7 +4571,7 @@ func (x *ChangeNode_Purge) String() string {
 func (*ChangeNode_Purge) ProtoMessage() {}
 
 func (x *ChangeNode_Purge) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[53]
+	mi := &file_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4507,7 +4584,7 @@ func (x *ChangeNode_Purge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeNode_Purge.ProtoReflect.Descriptor instead.
 func (*ChangeNode_Purge) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{33, 2}
+	return file_command_proto_rawDescGZIP(), []int{34, 2}
 }
 
 func (x *ChangeNode_Purge) GetForce() bool {
@@ -4528,7 +4605,7 @@ type ChangeNode_Tell struct {
 
 func (x *ChangeNode_Tell) Reset() {
 	*x = ChangeNode_Tell{}
-	mi := &file_command_proto_msgTypes[54]
+	mi := &file_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4540,7 +4617,7 @@ func (x *ChangeNode_Tell) String() string {
 func (*ChangeNode_Tell) ProtoMessage() {}
 
 func (x *ChangeNode_Tell) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[54]
+	mi := &file_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4553,7 +4630,7 @@ func (x *ChangeNode_Tell) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeNode_Tell.ProtoReflect.Descriptor instead.
 func (*ChangeNode_Tell) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{33, 3}
+	return file_command_proto_rawDescGZIP(), []int{34, 3}
 }
 
 func (x *ChangeNode_Tell) GetAvoided() bool {
@@ -4584,7 +4661,7 @@ type AdoptOutputs_Source struct {
 
 func (x *AdoptOutputs_Source) Reset() {
 	*x = AdoptOutputs_Source{}
-	mi := &file_command_proto_msgTypes[55]
+	mi := &file_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4596,7 +4673,7 @@ func (x *AdoptOutputs_Source) String() string {
 func (*AdoptOutputs_Source) ProtoMessage() {}
 
 func (x *AdoptOutputs_Source) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[55]
+	mi := &file_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4609,7 +4686,7 @@ func (x *AdoptOutputs_Source) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdoptOutputs_Source.ProtoReflect.Descriptor instead.
 func (*AdoptOutputs_Source) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{39, 0}
+	return file_command_proto_rawDescGZIP(), []int{40, 0}
 }
 
 func (x *AdoptOutputs_Source) GetRun() string {
@@ -4645,7 +4722,7 @@ var File_command_proto protoreflect.FileDescriptor
 const file_command_proto_rawDesc = "" +
 	"\n" +
 	"\rcommand.proto\x12\fsheaf.fsm.v1\x1a\n" +
-	"wire.proto\"\x99\x14\n" +
+	"wire.proto\"\xd3\x14\n" +
 	"\aCommand\x12\x17\n" +
 	"\atime_ms\x18\x01 \x01(\x03R\x06timeMs\x127\n" +
 	"\tbootstrap\x18\x02 \x01(\v2\x17.sheaf.fsm.v1.BootstrapH\x00R\tbootstrap\x12A\n" +
@@ -4693,7 +4770,9 @@ const file_command_proto_rawDesc = "" +
 	"\x0ewrite_standing\x182 \x01(\v2\x1b.sheaf.fsm.v1.WriteStandingH\x00R\rwriteStanding\x12D\n" +
 	"\x0estart_standing\x183 \x01(\v2\x1b.sheaf.fsm.v1.StartStandingH\x00R\rstartStanding\x12G\n" +
 	"\x0fconfirm_notices\x184 \x01(\v2\x1c.sheaf.fsm.v1.ConfirmNoticesH\x00R\x0econfirmNotices\x12H\n" +
-	"\x10write_join_token\x18F \x01(\v2\x1c.sheaf.fsm.v1.WriteJoinTokenH\x00R\x0ewriteJoinToken\x12>\n" +
+	"\x10write_join_token\x18F \x01(\v2\x1c.sheaf.fsm.v1.WriteJoinTokenH\x00R\x0ewriteJoinToken\x128\n" +
+	"\n" +
+	"write_pool\x18G \x01(\v2\x17.sheaf.fsm.v1.WritePoolH\x00R\twritePool\x12>\n" +
 	"\fwrite_upload\x185 \x01(\v2\x19.sheaf.fsm.v1.WriteUploadH\x00R\vwriteUploadB\x06\n" +
 	"\x04body\"\xbd\x04\n" +
 	"\vWriteUpload\x12D\n" +
@@ -4777,7 +4856,11 @@ const file_command_proto_rawDesc = "" +
 	"namespaces\x18\x04 \x03(\tR\n" +
 	"namespaces\x12#\n" +
 	"\rsecret_digest\x18\x05 \x01(\fR\fsecretDigest\x12\x15\n" +
-	"\x06ttl_ms\x18\x06 \x01(\x03R\x05ttlMs\"D\n" +
+	"\x06ttl_ms\x18\x06 \x01(\x03R\x05ttlMs\"T\n" +
+	"\tWritePool\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
+	"\x06delete\x18\x02 \x01(\bR\x06delete\x12\x1b\n" +
+	"\tpool_json\x18\x03 \x01(\fR\bpoolJson\"D\n" +
 	"\x12SetNodeEligibility\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x1a\n" +
 	"\beligible\x18\x02 \x01(\bR\beligible\"d\n" +
@@ -5014,7 +5097,7 @@ func file_command_proto_rawDescGZIP() []byte {
 }
 
 var file_command_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_command_proto_msgTypes = make([]protoimpl.MessageInfo, 56)
+var file_command_proto_msgTypes = make([]protoimpl.MessageInfo, 57)
 var file_command_proto_goTypes = []any{
 	(WriteStanding_What)(0),        // 0: sheaf.fsm.v1.WriteStanding.What
 	(RetryRun_Which)(0),            // 1: sheaf.fsm.v1.RetryRun.Which
@@ -5029,140 +5112,142 @@ var file_command_proto_goTypes = []any{
 	(*Bootstrap)(nil),              // 10: sheaf.fsm.v1.Bootstrap
 	(*RegisterNode)(nil),           // 11: sheaf.fsm.v1.RegisterNode
 	(*WriteJoinToken)(nil),         // 12: sheaf.fsm.v1.WriteJoinToken
-	(*SetNodeEligibility)(nil),     // 13: sheaf.fsm.v1.SetNodeEligibility
-	(*NodeLost)(nil),               // 14: sheaf.fsm.v1.NodeLost
-	(*RegisterJob)(nil),            // 15: sheaf.fsm.v1.RegisterJob
-	(*Share)(nil),                  // 16: sheaf.fsm.v1.Share
-	(*PutChunk)(nil),               // 17: sheaf.fsm.v1.PutChunk
-	(*SealManifest)(nil),           // 18: sheaf.fsm.v1.SealManifest
-	(*ApplyPlan)(nil),              // 19: sheaf.fsm.v1.ApplyPlan
-	(*Placement)(nil),              // 20: sheaf.fsm.v1.Placement
-	(*CommitPartitions)(nil),       // 21: sheaf.fsm.v1.CommitPartitions
-	(*Release)(nil),                // 22: sheaf.fsm.v1.Release
-	(*CancelRun)(nil),              // 23: sheaf.fsm.v1.CancelRun
-	(*RetryRun)(nil),               // 24: sheaf.fsm.v1.RetryRun
-	(*InvalidateOutput)(nil),       // 25: sheaf.fsm.v1.InvalidateOutput
-	(*SealResult)(nil),             // 26: sheaf.fsm.v1.SealResult
-	(*SetImageDigest)(nil),         // 27: sheaf.fsm.v1.SetImageDigest
-	(*NodePrepareFailed)(nil),      // 28: sheaf.fsm.v1.NodePrepareFailed
-	(*AdvanceTime)(nil),            // 29: sheaf.fsm.v1.AdvanceTime
-	(*DeleteRun)(nil),              // 30: sheaf.fsm.v1.DeleteRun
-	(*ReapRuns)(nil),               // 31: sheaf.fsm.v1.ReapRuns
-	(*ChangeRun)(nil),              // 32: sheaf.fsm.v1.ChangeRun
-	(*WriteSecret)(nil),            // 33: sheaf.fsm.v1.WriteSecret
-	(*SetOperator)(nil),            // 34: sheaf.fsm.v1.SetOperator
-	(*Autopilot)(nil),              // 35: sheaf.fsm.v1.Autopilot
-	(*ChangeNode)(nil),             // 36: sheaf.fsm.v1.ChangeNode
-	(*MoveOutputs)(nil),            // 37: sheaf.fsm.v1.MoveOutputs
-	(*WriteACL)(nil),               // 38: sheaf.fsm.v1.WriteACL
-	(*ACLPolicy)(nil),              // 39: sheaf.fsm.v1.ACLPolicy
-	(*ACLToken)(nil),               // 40: sheaf.fsm.v1.ACLToken
-	(*WriteNamespace)(nil),         // 41: sheaf.fsm.v1.WriteNamespace
-	(*AdoptOutputs)(nil),           // 42: sheaf.fsm.v1.AdoptOutputs
-	(*NoteConflict)(nil),           // 43: sheaf.fsm.v1.NoteConflict
-	(*RaiseLevel)(nil),             // 44: sheaf.fsm.v1.RaiseLevel
-	(*FollowAccess)(nil),           // 45: sheaf.fsm.v1.FollowAccess
-	(*ChangeShare)(nil),            // 46: sheaf.fsm.v1.ChangeShare
-	(*RegionSilent)(nil),           // 47: sheaf.fsm.v1.RegionSilent
-	(*RemoveRegion)(nil),           // 48: sheaf.fsm.v1.RemoveRegion
-	(*AcceptRegion)(nil),           // 49: sheaf.fsm.v1.AcceptRegion
-	(*WriteUpload_BeginPack)(nil),  // 50: sheaf.fsm.v1.WriteUpload.BeginPack
-	(*WriteUpload_CommitPack)(nil), // 51: sheaf.fsm.v1.WriteUpload.CommitPack
-	(*WriteUpload_Put)(nil),        // 52: sheaf.fsm.v1.WriteUpload.Put
-	(*WriteUpload_Expire)(nil),     // 53: sheaf.fsm.v1.WriteUpload.Expire
-	(*ChangeNode_Drain)(nil),       // 54: sheaf.fsm.v1.ChangeNode.Drain
-	(*ChangeNode_EndDrain)(nil),    // 55: sheaf.fsm.v1.ChangeNode.EndDrain
-	(*ChangeNode_Purge)(nil),       // 56: sheaf.fsm.v1.ChangeNode.Purge
-	(*ChangeNode_Tell)(nil),        // 57: sheaf.fsm.v1.ChangeNode.Tell
-	(*AdoptOutputs_Source)(nil),    // 58: sheaf.fsm.v1.AdoptOutputs.Source
-	(*wire.ManifestChunk)(nil),     // 59: sheaf.wire.v1.ManifestChunk
-	(*wire.ManifestSeal)(nil),      // 60: sheaf.wire.v1.ManifestSeal
-	(wire.Kind)(0),                 // 61: sheaf.wire.v1.Kind
-	(*wire.Results)(nil),           // 62: sheaf.wire.v1.Results
-	(*wire.Executions)(nil),        // 63: sheaf.wire.v1.Executions
-	(*wire.SealResultRequest)(nil), // 64: sheaf.wire.v1.SealResultRequest
-	(*wire.AccessChanges)(nil),     // 65: sheaf.wire.v1.AccessChanges
+	(*WritePool)(nil),              // 13: sheaf.fsm.v1.WritePool
+	(*SetNodeEligibility)(nil),     // 14: sheaf.fsm.v1.SetNodeEligibility
+	(*NodeLost)(nil),               // 15: sheaf.fsm.v1.NodeLost
+	(*RegisterJob)(nil),            // 16: sheaf.fsm.v1.RegisterJob
+	(*Share)(nil),                  // 17: sheaf.fsm.v1.Share
+	(*PutChunk)(nil),               // 18: sheaf.fsm.v1.PutChunk
+	(*SealManifest)(nil),           // 19: sheaf.fsm.v1.SealManifest
+	(*ApplyPlan)(nil),              // 20: sheaf.fsm.v1.ApplyPlan
+	(*Placement)(nil),              // 21: sheaf.fsm.v1.Placement
+	(*CommitPartitions)(nil),       // 22: sheaf.fsm.v1.CommitPartitions
+	(*Release)(nil),                // 23: sheaf.fsm.v1.Release
+	(*CancelRun)(nil),              // 24: sheaf.fsm.v1.CancelRun
+	(*RetryRun)(nil),               // 25: sheaf.fsm.v1.RetryRun
+	(*InvalidateOutput)(nil),       // 26: sheaf.fsm.v1.InvalidateOutput
+	(*SealResult)(nil),             // 27: sheaf.fsm.v1.SealResult
+	(*SetImageDigest)(nil),         // 28: sheaf.fsm.v1.SetImageDigest
+	(*NodePrepareFailed)(nil),      // 29: sheaf.fsm.v1.NodePrepareFailed
+	(*AdvanceTime)(nil),            // 30: sheaf.fsm.v1.AdvanceTime
+	(*DeleteRun)(nil),              // 31: sheaf.fsm.v1.DeleteRun
+	(*ReapRuns)(nil),               // 32: sheaf.fsm.v1.ReapRuns
+	(*ChangeRun)(nil),              // 33: sheaf.fsm.v1.ChangeRun
+	(*WriteSecret)(nil),            // 34: sheaf.fsm.v1.WriteSecret
+	(*SetOperator)(nil),            // 35: sheaf.fsm.v1.SetOperator
+	(*Autopilot)(nil),              // 36: sheaf.fsm.v1.Autopilot
+	(*ChangeNode)(nil),             // 37: sheaf.fsm.v1.ChangeNode
+	(*MoveOutputs)(nil),            // 38: sheaf.fsm.v1.MoveOutputs
+	(*WriteACL)(nil),               // 39: sheaf.fsm.v1.WriteACL
+	(*ACLPolicy)(nil),              // 40: sheaf.fsm.v1.ACLPolicy
+	(*ACLToken)(nil),               // 41: sheaf.fsm.v1.ACLToken
+	(*WriteNamespace)(nil),         // 42: sheaf.fsm.v1.WriteNamespace
+	(*AdoptOutputs)(nil),           // 43: sheaf.fsm.v1.AdoptOutputs
+	(*NoteConflict)(nil),           // 44: sheaf.fsm.v1.NoteConflict
+	(*RaiseLevel)(nil),             // 45: sheaf.fsm.v1.RaiseLevel
+	(*FollowAccess)(nil),           // 46: sheaf.fsm.v1.FollowAccess
+	(*ChangeShare)(nil),            // 47: sheaf.fsm.v1.ChangeShare
+	(*RegionSilent)(nil),           // 48: sheaf.fsm.v1.RegionSilent
+	(*RemoveRegion)(nil),           // 49: sheaf.fsm.v1.RemoveRegion
+	(*AcceptRegion)(nil),           // 50: sheaf.fsm.v1.AcceptRegion
+	(*WriteUpload_BeginPack)(nil),  // 51: sheaf.fsm.v1.WriteUpload.BeginPack
+	(*WriteUpload_CommitPack)(nil), // 52: sheaf.fsm.v1.WriteUpload.CommitPack
+	(*WriteUpload_Put)(nil),        // 53: sheaf.fsm.v1.WriteUpload.Put
+	(*WriteUpload_Expire)(nil),     // 54: sheaf.fsm.v1.WriteUpload.Expire
+	(*ChangeNode_Drain)(nil),       // 55: sheaf.fsm.v1.ChangeNode.Drain
+	(*ChangeNode_EndDrain)(nil),    // 56: sheaf.fsm.v1.ChangeNode.EndDrain
+	(*ChangeNode_Purge)(nil),       // 57: sheaf.fsm.v1.ChangeNode.Purge
+	(*ChangeNode_Tell)(nil),        // 58: sheaf.fsm.v1.ChangeNode.Tell
+	(*AdoptOutputs_Source)(nil),    // 59: sheaf.fsm.v1.AdoptOutputs.Source
+	(*wire.ManifestChunk)(nil),     // 60: sheaf.wire.v1.ManifestChunk
+	(*wire.ManifestSeal)(nil),      // 61: sheaf.wire.v1.ManifestSeal
+	(wire.Kind)(0),                 // 62: sheaf.wire.v1.Kind
+	(*wire.Results)(nil),           // 63: sheaf.wire.v1.Results
+	(*wire.Executions)(nil),        // 64: sheaf.wire.v1.Executions
+	(*wire.SealResultRequest)(nil), // 65: sheaf.wire.v1.SealResultRequest
+	(*wire.AccessChanges)(nil),     // 66: sheaf.wire.v1.AccessChanges
 }
 var file_command_proto_depIdxs = []int32{
 	10, // 0: sheaf.fsm.v1.Command.bootstrap:type_name -> sheaf.fsm.v1.Bootstrap
 	11, // 1: sheaf.fsm.v1.Command.register_node:type_name -> sheaf.fsm.v1.RegisterNode
-	13, // 2: sheaf.fsm.v1.Command.set_node_eligibility:type_name -> sheaf.fsm.v1.SetNodeEligibility
-	14, // 3: sheaf.fsm.v1.Command.node_lost:type_name -> sheaf.fsm.v1.NodeLost
-	15, // 4: sheaf.fsm.v1.Command.register_job:type_name -> sheaf.fsm.v1.RegisterJob
-	17, // 5: sheaf.fsm.v1.Command.put_chunk:type_name -> sheaf.fsm.v1.PutChunk
-	18, // 6: sheaf.fsm.v1.Command.seal_manifest:type_name -> sheaf.fsm.v1.SealManifest
-	19, // 7: sheaf.fsm.v1.Command.apply_plan:type_name -> sheaf.fsm.v1.ApplyPlan
-	21, // 8: sheaf.fsm.v1.Command.commit_partitions:type_name -> sheaf.fsm.v1.CommitPartitions
-	22, // 9: sheaf.fsm.v1.Command.release:type_name -> sheaf.fsm.v1.Release
-	23, // 10: sheaf.fsm.v1.Command.cancel_run:type_name -> sheaf.fsm.v1.CancelRun
-	24, // 11: sheaf.fsm.v1.Command.retry_run:type_name -> sheaf.fsm.v1.RetryRun
-	25, // 12: sheaf.fsm.v1.Command.invalidate_output:type_name -> sheaf.fsm.v1.InvalidateOutput
-	26, // 13: sheaf.fsm.v1.Command.seal_result:type_name -> sheaf.fsm.v1.SealResult
-	27, // 14: sheaf.fsm.v1.Command.set_image_digest:type_name -> sheaf.fsm.v1.SetImageDigest
-	28, // 15: sheaf.fsm.v1.Command.node_prepare_failed:type_name -> sheaf.fsm.v1.NodePrepareFailed
-	29, // 16: sheaf.fsm.v1.Command.advance_time:type_name -> sheaf.fsm.v1.AdvanceTime
-	30, // 17: sheaf.fsm.v1.Command.delete_run:type_name -> sheaf.fsm.v1.DeleteRun
-	31, // 18: sheaf.fsm.v1.Command.reap_runs:type_name -> sheaf.fsm.v1.ReapRuns
-	32, // 19: sheaf.fsm.v1.Command.change_run:type_name -> sheaf.fsm.v1.ChangeRun
-	33, // 20: sheaf.fsm.v1.Command.write_secret:type_name -> sheaf.fsm.v1.WriteSecret
-	34, // 21: sheaf.fsm.v1.Command.set_operator:type_name -> sheaf.fsm.v1.SetOperator
-	36, // 22: sheaf.fsm.v1.Command.change_node:type_name -> sheaf.fsm.v1.ChangeNode
-	37, // 23: sheaf.fsm.v1.Command.move_outputs:type_name -> sheaf.fsm.v1.MoveOutputs
-	38, // 24: sheaf.fsm.v1.Command.write_acl:type_name -> sheaf.fsm.v1.WriteACL
-	41, // 25: sheaf.fsm.v1.Command.write_namespace:type_name -> sheaf.fsm.v1.WriteNamespace
-	42, // 26: sheaf.fsm.v1.Command.adopt_outputs:type_name -> sheaf.fsm.v1.AdoptOutputs
-	43, // 27: sheaf.fsm.v1.Command.note_conflict:type_name -> sheaf.fsm.v1.NoteConflict
-	44, // 28: sheaf.fsm.v1.Command.raise_level:type_name -> sheaf.fsm.v1.RaiseLevel
-	45, // 29: sheaf.fsm.v1.Command.follow_access:type_name -> sheaf.fsm.v1.FollowAccess
-	46, // 30: sheaf.fsm.v1.Command.change_share:type_name -> sheaf.fsm.v1.ChangeShare
-	47, // 31: sheaf.fsm.v1.Command.region_silent:type_name -> sheaf.fsm.v1.RegionSilent
-	48, // 32: sheaf.fsm.v1.Command.remove_region:type_name -> sheaf.fsm.v1.RemoveRegion
-	49, // 33: sheaf.fsm.v1.Command.accept_region:type_name -> sheaf.fsm.v1.AcceptRegion
+	14, // 2: sheaf.fsm.v1.Command.set_node_eligibility:type_name -> sheaf.fsm.v1.SetNodeEligibility
+	15, // 3: sheaf.fsm.v1.Command.node_lost:type_name -> sheaf.fsm.v1.NodeLost
+	16, // 4: sheaf.fsm.v1.Command.register_job:type_name -> sheaf.fsm.v1.RegisterJob
+	18, // 5: sheaf.fsm.v1.Command.put_chunk:type_name -> sheaf.fsm.v1.PutChunk
+	19, // 6: sheaf.fsm.v1.Command.seal_manifest:type_name -> sheaf.fsm.v1.SealManifest
+	20, // 7: sheaf.fsm.v1.Command.apply_plan:type_name -> sheaf.fsm.v1.ApplyPlan
+	22, // 8: sheaf.fsm.v1.Command.commit_partitions:type_name -> sheaf.fsm.v1.CommitPartitions
+	23, // 9: sheaf.fsm.v1.Command.release:type_name -> sheaf.fsm.v1.Release
+	24, // 10: sheaf.fsm.v1.Command.cancel_run:type_name -> sheaf.fsm.v1.CancelRun
+	25, // 11: sheaf.fsm.v1.Command.retry_run:type_name -> sheaf.fsm.v1.RetryRun
+	26, // 12: sheaf.fsm.v1.Command.invalidate_output:type_name -> sheaf.fsm.v1.InvalidateOutput
+	27, // 13: sheaf.fsm.v1.Command.seal_result:type_name -> sheaf.fsm.v1.SealResult
+	28, // 14: sheaf.fsm.v1.Command.set_image_digest:type_name -> sheaf.fsm.v1.SetImageDigest
+	29, // 15: sheaf.fsm.v1.Command.node_prepare_failed:type_name -> sheaf.fsm.v1.NodePrepareFailed
+	30, // 16: sheaf.fsm.v1.Command.advance_time:type_name -> sheaf.fsm.v1.AdvanceTime
+	31, // 17: sheaf.fsm.v1.Command.delete_run:type_name -> sheaf.fsm.v1.DeleteRun
+	32, // 18: sheaf.fsm.v1.Command.reap_runs:type_name -> sheaf.fsm.v1.ReapRuns
+	33, // 19: sheaf.fsm.v1.Command.change_run:type_name -> sheaf.fsm.v1.ChangeRun
+	34, // 20: sheaf.fsm.v1.Command.write_secret:type_name -> sheaf.fsm.v1.WriteSecret
+	35, // 21: sheaf.fsm.v1.Command.set_operator:type_name -> sheaf.fsm.v1.SetOperator
+	37, // 22: sheaf.fsm.v1.Command.change_node:type_name -> sheaf.fsm.v1.ChangeNode
+	38, // 23: sheaf.fsm.v1.Command.move_outputs:type_name -> sheaf.fsm.v1.MoveOutputs
+	39, // 24: sheaf.fsm.v1.Command.write_acl:type_name -> sheaf.fsm.v1.WriteACL
+	42, // 25: sheaf.fsm.v1.Command.write_namespace:type_name -> sheaf.fsm.v1.WriteNamespace
+	43, // 26: sheaf.fsm.v1.Command.adopt_outputs:type_name -> sheaf.fsm.v1.AdoptOutputs
+	44, // 27: sheaf.fsm.v1.Command.note_conflict:type_name -> sheaf.fsm.v1.NoteConflict
+	45, // 28: sheaf.fsm.v1.Command.raise_level:type_name -> sheaf.fsm.v1.RaiseLevel
+	46, // 29: sheaf.fsm.v1.Command.follow_access:type_name -> sheaf.fsm.v1.FollowAccess
+	47, // 30: sheaf.fsm.v1.Command.change_share:type_name -> sheaf.fsm.v1.ChangeShare
+	48, // 31: sheaf.fsm.v1.Command.region_silent:type_name -> sheaf.fsm.v1.RegionSilent
+	49, // 32: sheaf.fsm.v1.Command.remove_region:type_name -> sheaf.fsm.v1.RemoveRegion
+	50, // 33: sheaf.fsm.v1.Command.accept_region:type_name -> sheaf.fsm.v1.AcceptRegion
 	5,  // 34: sheaf.fsm.v1.Command.write_standing:type_name -> sheaf.fsm.v1.WriteStanding
 	6,  // 35: sheaf.fsm.v1.Command.start_standing:type_name -> sheaf.fsm.v1.StartStanding
 	8,  // 36: sheaf.fsm.v1.Command.confirm_notices:type_name -> sheaf.fsm.v1.ConfirmNotices
 	12, // 37: sheaf.fsm.v1.Command.write_join_token:type_name -> sheaf.fsm.v1.WriteJoinToken
-	4,  // 38: sheaf.fsm.v1.Command.write_upload:type_name -> sheaf.fsm.v1.WriteUpload
-	50, // 39: sheaf.fsm.v1.WriteUpload.begin_pack:type_name -> sheaf.fsm.v1.WriteUpload.BeginPack
-	51, // 40: sheaf.fsm.v1.WriteUpload.commit_pack:type_name -> sheaf.fsm.v1.WriteUpload.CommitPack
-	52, // 41: sheaf.fsm.v1.WriteUpload.put:type_name -> sheaf.fsm.v1.WriteUpload.Put
-	53, // 42: sheaf.fsm.v1.WriteUpload.expire:type_name -> sheaf.fsm.v1.WriteUpload.Expire
-	0,  // 43: sheaf.fsm.v1.WriteStanding.what:type_name -> sheaf.fsm.v1.WriteStanding.What
-	7,  // 44: sheaf.fsm.v1.StartStanding.data:type_name -> sheaf.fsm.v1.InputDigest
-	9,  // 45: sheaf.fsm.v1.ConfirmNotices.problems:type_name -> sheaf.fsm.v1.NoticeProblem
-	16, // 46: sheaf.fsm.v1.RegisterJob.share:type_name -> sheaf.fsm.v1.Share
-	59, // 47: sheaf.fsm.v1.PutChunk.chunk:type_name -> sheaf.wire.v1.ManifestChunk
-	60, // 48: sheaf.fsm.v1.SealManifest.seal:type_name -> sheaf.wire.v1.ManifestSeal
-	20, // 49: sheaf.fsm.v1.ApplyPlan.placements:type_name -> sheaf.fsm.v1.Placement
-	61, // 50: sheaf.fsm.v1.Placement.kind:type_name -> sheaf.wire.v1.Kind
-	62, // 51: sheaf.fsm.v1.CommitPartitions.results:type_name -> sheaf.wire.v1.Results
-	63, // 52: sheaf.fsm.v1.Release.free:type_name -> sheaf.wire.v1.Executions
-	63, // 53: sheaf.fsm.v1.Release.lost:type_name -> sheaf.wire.v1.Executions
-	1,  // 54: sheaf.fsm.v1.RetryRun.which:type_name -> sheaf.fsm.v1.RetryRun.Which
-	63, // 55: sheaf.fsm.v1.InvalidateOutput.outputs:type_name -> sheaf.wire.v1.Executions
-	64, // 56: sheaf.fsm.v1.SealResult.request:type_name -> sheaf.wire.v1.SealResultRequest
-	61, // 57: sheaf.fsm.v1.SetImageDigest.kind:type_name -> sheaf.wire.v1.Kind
-	61, // 58: sheaf.fsm.v1.NodePrepareFailed.kind:type_name -> sheaf.wire.v1.Kind
-	2,  // 59: sheaf.fsm.v1.WriteSecret.what:type_name -> sheaf.fsm.v1.WriteSecret.What
-	35, // 60: sheaf.fsm.v1.SetOperator.autopilot:type_name -> sheaf.fsm.v1.Autopilot
-	54, // 61: sheaf.fsm.v1.ChangeNode.drain:type_name -> sheaf.fsm.v1.ChangeNode.Drain
-	55, // 62: sheaf.fsm.v1.ChangeNode.end_drain:type_name -> sheaf.fsm.v1.ChangeNode.EndDrain
-	56, // 63: sheaf.fsm.v1.ChangeNode.purge:type_name -> sheaf.fsm.v1.ChangeNode.Purge
-	57, // 64: sheaf.fsm.v1.ChangeNode.tell:type_name -> sheaf.fsm.v1.ChangeNode.Tell
-	63, // 65: sheaf.fsm.v1.MoveOutputs.outputs:type_name -> sheaf.wire.v1.Executions
-	39, // 66: sheaf.fsm.v1.WriteACL.put_policies:type_name -> sheaf.fsm.v1.ACLPolicy
-	40, // 67: sheaf.fsm.v1.WriteACL.put_tokens:type_name -> sheaf.fsm.v1.ACLToken
-	58, // 68: sheaf.fsm.v1.AdoptOutputs.sources:type_name -> sheaf.fsm.v1.AdoptOutputs.Source
-	65, // 69: sheaf.fsm.v1.FollowAccess.changes:type_name -> sheaf.wire.v1.AccessChanges
-	63, // 70: sheaf.fsm.v1.ChangeShare.assign:type_name -> sheaf.wire.v1.Executions
-	63, // 71: sheaf.fsm.v1.ChangeShare.drop:type_name -> sheaf.wire.v1.Executions
-	59, // 72: sheaf.fsm.v1.ChangeShare.chunk:type_name -> sheaf.wire.v1.ManifestChunk
-	60, // 73: sheaf.fsm.v1.ChangeShare.seal:type_name -> sheaf.wire.v1.ManifestSeal
-	74, // [74:74] is the sub-list for method output_type
-	74, // [74:74] is the sub-list for method input_type
-	74, // [74:74] is the sub-list for extension type_name
-	74, // [74:74] is the sub-list for extension extendee
-	0,  // [0:74] is the sub-list for field type_name
+	13, // 38: sheaf.fsm.v1.Command.write_pool:type_name -> sheaf.fsm.v1.WritePool
+	4,  // 39: sheaf.fsm.v1.Command.write_upload:type_name -> sheaf.fsm.v1.WriteUpload
+	51, // 40: sheaf.fsm.v1.WriteUpload.begin_pack:type_name -> sheaf.fsm.v1.WriteUpload.BeginPack
+	52, // 41: sheaf.fsm.v1.WriteUpload.commit_pack:type_name -> sheaf.fsm.v1.WriteUpload.CommitPack
+	53, // 42: sheaf.fsm.v1.WriteUpload.put:type_name -> sheaf.fsm.v1.WriteUpload.Put
+	54, // 43: sheaf.fsm.v1.WriteUpload.expire:type_name -> sheaf.fsm.v1.WriteUpload.Expire
+	0,  // 44: sheaf.fsm.v1.WriteStanding.what:type_name -> sheaf.fsm.v1.WriteStanding.What
+	7,  // 45: sheaf.fsm.v1.StartStanding.data:type_name -> sheaf.fsm.v1.InputDigest
+	9,  // 46: sheaf.fsm.v1.ConfirmNotices.problems:type_name -> sheaf.fsm.v1.NoticeProblem
+	17, // 47: sheaf.fsm.v1.RegisterJob.share:type_name -> sheaf.fsm.v1.Share
+	60, // 48: sheaf.fsm.v1.PutChunk.chunk:type_name -> sheaf.wire.v1.ManifestChunk
+	61, // 49: sheaf.fsm.v1.SealManifest.seal:type_name -> sheaf.wire.v1.ManifestSeal
+	21, // 50: sheaf.fsm.v1.ApplyPlan.placements:type_name -> sheaf.fsm.v1.Placement
+	62, // 51: sheaf.fsm.v1.Placement.kind:type_name -> sheaf.wire.v1.Kind
+	63, // 52: sheaf.fsm.v1.CommitPartitions.results:type_name -> sheaf.wire.v1.Results
+	64, // 53: sheaf.fsm.v1.Release.free:type_name -> sheaf.wire.v1.Executions
+	64, // 54: sheaf.fsm.v1.Release.lost:type_name -> sheaf.wire.v1.Executions
+	1,  // 55: sheaf.fsm.v1.RetryRun.which:type_name -> sheaf.fsm.v1.RetryRun.Which
+	64, // 56: sheaf.fsm.v1.InvalidateOutput.outputs:type_name -> sheaf.wire.v1.Executions
+	65, // 57: sheaf.fsm.v1.SealResult.request:type_name -> sheaf.wire.v1.SealResultRequest
+	62, // 58: sheaf.fsm.v1.SetImageDigest.kind:type_name -> sheaf.wire.v1.Kind
+	62, // 59: sheaf.fsm.v1.NodePrepareFailed.kind:type_name -> sheaf.wire.v1.Kind
+	2,  // 60: sheaf.fsm.v1.WriteSecret.what:type_name -> sheaf.fsm.v1.WriteSecret.What
+	36, // 61: sheaf.fsm.v1.SetOperator.autopilot:type_name -> sheaf.fsm.v1.Autopilot
+	55, // 62: sheaf.fsm.v1.ChangeNode.drain:type_name -> sheaf.fsm.v1.ChangeNode.Drain
+	56, // 63: sheaf.fsm.v1.ChangeNode.end_drain:type_name -> sheaf.fsm.v1.ChangeNode.EndDrain
+	57, // 64: sheaf.fsm.v1.ChangeNode.purge:type_name -> sheaf.fsm.v1.ChangeNode.Purge
+	58, // 65: sheaf.fsm.v1.ChangeNode.tell:type_name -> sheaf.fsm.v1.ChangeNode.Tell
+	64, // 66: sheaf.fsm.v1.MoveOutputs.outputs:type_name -> sheaf.wire.v1.Executions
+	40, // 67: sheaf.fsm.v1.WriteACL.put_policies:type_name -> sheaf.fsm.v1.ACLPolicy
+	41, // 68: sheaf.fsm.v1.WriteACL.put_tokens:type_name -> sheaf.fsm.v1.ACLToken
+	59, // 69: sheaf.fsm.v1.AdoptOutputs.sources:type_name -> sheaf.fsm.v1.AdoptOutputs.Source
+	66, // 70: sheaf.fsm.v1.FollowAccess.changes:type_name -> sheaf.wire.v1.AccessChanges
+	64, // 71: sheaf.fsm.v1.ChangeShare.assign:type_name -> sheaf.wire.v1.Executions
+	64, // 72: sheaf.fsm.v1.ChangeShare.drop:type_name -> sheaf.wire.v1.Executions
+	60, // 73: sheaf.fsm.v1.ChangeShare.chunk:type_name -> sheaf.wire.v1.ManifestChunk
+	61, // 74: sheaf.fsm.v1.ChangeShare.seal:type_name -> sheaf.wire.v1.ManifestSeal
+	75, // [75:75] is the sub-list for method output_type
+	75, // [75:75] is the sub-list for method input_type
+	75, // [75:75] is the sub-list for extension type_name
+	75, // [75:75] is the sub-list for extension extendee
+	0,  // [0:75] is the sub-list for field type_name
 }
 
 func init() { file_command_proto_init() }
@@ -5209,6 +5294,7 @@ func file_command_proto_init() {
 		(*Command_StartStanding)(nil),
 		(*Command_ConfirmNotices)(nil),
 		(*Command_WriteJoinToken)(nil),
+		(*Command_WritePool)(nil),
 		(*Command_WriteUpload)(nil),
 	}
 	file_command_proto_msgTypes[1].OneofWrappers = []any{
@@ -5217,8 +5303,8 @@ func file_command_proto_init() {
 		(*WriteUpload_Put_)(nil),
 		(*WriteUpload_Expire_)(nil),
 	}
-	file_command_proto_msgTypes[29].OneofWrappers = []any{}
-	file_command_proto_msgTypes[33].OneofWrappers = []any{
+	file_command_proto_msgTypes[30].OneofWrappers = []any{}
+	file_command_proto_msgTypes[34].OneofWrappers = []any{
 		(*ChangeNode_Drain_)(nil),
 		(*ChangeNode_EndDrain_)(nil),
 		(*ChangeNode_Purge_)(nil),
@@ -5230,7 +5316,7 @@ func file_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_command_proto_rawDesc), len(file_command_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   56,
+			NumMessages:   57,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -134,6 +134,7 @@ func (s *step) commitOne(b *batch, i int) wire.Verdict {
 		}
 	}
 	s.dropCarryover(r, p)
+	clearPoolFailures(r, b.node)
 	row.State, row.Attempt, row.Node, row.Failure = sheaf.PartitionSucceeded, attempt, b.holder.Number, sheaf.FailNone
 	row.ExitCode, row.StartedMs, row.DurationMs = b.ExitCode[i], b.StartedMs[i], b.DurationMs[i]
 	row.CPUMs, row.PeakKiB = b.CpuMs[i], b.PeakMemoryKib[i]

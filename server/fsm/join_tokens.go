@@ -55,7 +55,12 @@ func (s *step) checkJoinToken(c *WriteJoinToken) error {
 		return sheaf.Invalid.Errorf("the join token has %d namespaces", n).WithField("namespaces").
 			WithLimitf("1 to %d", sheaf.MaxJoinNamespaces)
 	}
-	for _, name := range c.Namespaces {
+	return s.checkNamespaces(c.Namespaces)
+}
+
+// checkNamespaces returns an error unless all namespaces of a join token or pool exist.
+func (s *step) checkNamespaces(names []string) error {
+	for _, name := range names {
 		if s.Namespace(name) == nil {
 			return sheaf.Invalid.Errorf("there is no namespace %.64q", name).WithField("namespaces").
 				WithHint("`agent namespace list` lists the existing ones")

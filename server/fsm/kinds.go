@@ -66,6 +66,7 @@ var kinds = [...]kind{
 	newKind(50, (*step).writeStanding, (*WriteStanding).level, (*WriteStanding).effects),
 	newKind(51, (*step).startStanding, (*StartStanding).level, changesRun),
 	newKind(52, (*step).confirmNotices, (*ConfirmNotices).level, noEffects),
+	newKind(71, (*step).writePool, (*WritePool).level, noEffects),
 	newKind(70, (*step).writeJoinToken, (*WriteJoinToken).level, noEffects),
 	newKind(53, (*step).writeUpload, (*WriteUpload).level, (*WriteUpload).effects),
 }
@@ -128,6 +129,7 @@ func (*StartStanding) isBody()      {}
 func (*WriteACL) isBody()           {}
 func (*WriteJoinToken) isBody()     {}
 func (*WriteNamespace) isBody()     {}
+func (*WritePool) isBody()          {}
 func (*WriteSecret) isBody()        {}
 func (*WriteStanding) isBody()      {}
 func (*WriteUpload) isBody()        {}

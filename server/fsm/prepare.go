@@ -64,9 +64,13 @@ func (s *step) markPrepare(r *state.RunTxn, n *state.Node, reason string, invali
 		return
 	}
 	m.Attempts++
+	attempts := m.Attempts
+	if n.Transient != nil {
+		attempts = max(attempts, s.countPoolFailure(marks, m, n.Transient.Pool))
+	}
 	m.Error = reason
 	m.NotBeforeMs = s.notBefore(r.Job.Retry, m.Attempts)
-	m.Exhausted = int(m.Attempts) >= r.Job.Retry.Attempts
+	m.Exhausted = int(attempts) >= r.Job.Retry.Attempts
 	r.Change().Prepare = marks
 	if r.Nodes != nil && r.Status != sheaf.RunReducing {
 		if m.Exhausted {

@@ -58,6 +58,9 @@ func (s *Snapshot) Digest() string {
 	for x := range scan[*Namespace](s, tableNamespaces, byID, nil) {
 		row(x)
 	}
+	for x := range s.Pools() {
+		row(x)
+	}
 	for x := range s.JoinTokens() {
 		row(x)
 	}

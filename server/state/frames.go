@@ -39,6 +39,7 @@ const (
 	kindNotification = 41
 	kindUpload       = 42
 	kindJoinToken    = 50
+	kindPool         = 55
 	kindEnd          = 255
 )
 

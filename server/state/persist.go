@@ -84,6 +84,11 @@ func (s *Snapshot) sections(f *frameWriter, chunks ChunkStore) error {
 			return err
 		}
 	}
+	for x := range s.Pools() {
+		if err := f.json(kindPool, x); err != nil {
+			return err
+		}
+	}
 	for x := range s.JoinTokens() {
 		if err := f.json(kindJoinToken, x); err != nil {
 			return err
@@ -204,6 +209,8 @@ func (l *loader) load(kind byte, data []byte) error {
 		return insert(l.mem, tableNotifications, data, new(Notification))
 	case kindUpload:
 		return insert(l.mem, tableUploads, data, new(Upload))
+	case kindPool:
+		return insert(l.mem, tablePools, data, new(Pool))
 	case kindJoinToken:
 		return insert(l.mem, tableJoinTokens, data, new(JoinToken))
 	case kindPolicy:

@@ -229,6 +229,9 @@ type PrepareMark struct {
 	NotBeforeMs int64  `json:"notBefore"` // cluster time; the run gets no placement there before it
 	Exhausted   bool   `json:"exhausted,omitempty"`
 	Error       string `json:"error"`
+	// Pool is set on the latest mark that counts against the pool of a transient node. PoolAttempts is that pool's count.
+	Pool         string `json:"pool,omitempty"`
+	PoolAttempts uint32 `json:"poolTries,omitempty"`
 }
 
 // Need describes the executions that a run needs placed.

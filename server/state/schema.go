@@ -21,6 +21,7 @@ const (
 	tablePolicies      = "policies"
 	tableTokens        = "tokens"
 	tableJoinTokens    = "join_tokens"
+	tablePools         = "pools"
 	tableNamespaces    = "namespaces"
 	tableStanding      = "standing"
 	tableNotifications = "notices"
@@ -113,6 +114,9 @@ func newDB() *memdb.MemDB {
 		tableTokens: table(tableTokens,
 			index(byID, keyFunc[*Token](func(t *Token) ([]byte, bool) { return nameKey(t.Accessor), true }), false),
 			index(bySecret, keyFunc[*Token](func(t *Token) ([]byte, bool) { return t.Secret[:], true }), false),
+		),
+		tablePools: table(tablePools,
+			index(byID, keyFunc[*Pool](func(p *Pool) ([]byte, bool) { return nameKey(p.Name), true }), false),
 		),
 		tableJoinTokens: table(tableJoinTokens,
 			index(byID, keyFunc[*JoinToken](func(t *JoinToken) ([]byte, bool) { return nameKey(t.ID), true }), false),

@@ -51,6 +51,7 @@ type Evaluator struct {
 	OutputsGrace time.Duration
 
 	loads loadCache
+	pools poolCache
 }
 
 // Enqueue requests an evaluation of a run if it needs work placed, now or at a known time.

@@ -65,6 +65,9 @@ func (e *Evaluator) Explain(snap *state.Snapshot, r *state.Run) (explanation sch
 		case req.Kind == scheduler.Partitions && len(plan.Placements) == 0:
 			addf("the nodes that can take it (%d of %d) are full: %s", explanation.Feasible, explanation.Nodes, explanation.Text())
 		}
+		if !explanation.Placeable() || len(plan.Placements) == 0 {
+			waits = append(waits, e.poolWaits(snap, r)...)
+		}
 	} else if r.Status == sheaf.RunRunning { // everything is placed: at least explain why these nodes were preferred
 		req := scheduler.Request{Job: r.LocalJob(), Nodes: e.describeNodes(snap, r.LocalJob(), r, nowMs)}
 		explanation.Preferred = scheduler.Schedule(req).Explanation.Preferred

@@ -14,7 +14,11 @@ func (e *Evaluator) DryRun(job *sheaf.Job) scheduler.Explanation {
 	snap := e.Snapshot()
 	explain := func(req scheduler.Request) scheduler.Explanation {
 		req.Nodes = e.describeNodes(snap, req.Job, nil, e.Clock.NowMs())
-		return scheduler.Schedule(req).Explanation
+		x := scheduler.Schedule(req).Explanation
+		if !x.Placeable() {
+			return withPools(snap, req, x)
+		}
+		return x
 	}
 	kind := scheduler.Partitions
 	switch {

@@ -1,0 +1,57 @@
+package httpapi
+
+import (
+	"context"
+
+	"github.com/sheaf-run/agent/internal/acl"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+const launcherPath = "/v1/pool/{pool}/launcher"
+
+// PoolParams name a pool.
+type PoolParams struct {
+	Pool string `path:"pool" maxLength:"64"`
+}
+
+// readableNamespaces returns whether the caller may read the jobs of a namespace.
+func readableNamespaces(ctx context.Context) func(string) bool {
+	return func(namespace string) bool { return aclFrom(ctx).Allows(acl.ReadJobs, namespace) }
+}
+
+func (a *API) listPools(ctx context.Context, _ *struct{}) (*Body[[]sheaf.PoolStatus], error) {
+	if err := a.verifyRead(ctx, false); err != nil {
+		return nil, err
+	}
+	pools, err := a.Server.Pools(readableNamespaces(ctx))
+	return &Body[[]sheaf.PoolStatus]{Body: pools}, err
+}
+
+func (a *API) getPool(ctx context.Context, in *PoolParams) (*Body[sheaf.PoolStatus], error) {
+	if err := a.verifyRead(ctx, false); err != nil {
+		return nil, err
+	}
+	pool, err := a.Server.Pool(in.Pool, readableNamespaces(ctx))
+	return &Body[sheaf.PoolStatus]{Body: pool}, err
+}
+
+func (a *API) putPool(ctx context.Context, in *struct {
+	PoolParams
+	Body sheaf.Pool
+}) (*struct{}, error) {
+	if in.Body.Name != in.Pool {
+		return nil, sheaf.Invalid.Errorf("the body describes pool %.64q, and the path names %q", in.Body.Name, in.Pool).WithField("name")
+	}
+	return nil, a.Server.PutPool(ctx, in.Body)
+}
+
+func (a *API) deletePool(ctx context.Context, in *PoolParams) (*struct{}, error) {
+	return nil, a.Server.DeletePool(ctx, in.Pool)
+}
+
+func (a *API) reportLauncher(_ context.Context, in *struct {
+	PoolParams
+	Body sheaf.LauncherReport
+}) (*struct{}, error) {
+	return nil, a.Server.ReportLauncher(in.Pool, in.Body)
+}

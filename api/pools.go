@@ -1,0 +1,36 @@
+package api
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+func poolPath(name string) string { return "/v1/pool/" + url.PathEscape(name) }
+
+// PutPool creates or replaces a pool.
+func (c *Client) PutPool(ctx context.Context, pool sheaf.Pool) error {
+	return c.send(ctx, http.MethodPut, poolPath(pool.Name), nil, pool)
+}
+
+// Pool returns a pool with its demand.
+func (c *Client) Pool(ctx context.Context, name string) (sheaf.PoolStatus, error) {
+	return call[sheaf.PoolStatus](ctx, c, http.MethodGet, poolPath(name), nil, nil)
+}
+
+// Pools lists all pools with their demand, by name.
+func (c *Client) Pools(ctx context.Context) ([]sheaf.PoolStatus, error) {
+	return call[[]sheaf.PoolStatus](ctx, c, http.MethodGet, "/v1/pools", nil, nil)
+}
+
+// DeletePool deletes a pool. Its nodes and join tokens stay.
+func (c *Client) DeletePool(ctx context.Context, name string) error {
+	return c.send(ctx, http.MethodDelete, poolPath(name), nil, nil)
+}
+
+// ReportLauncher tells the leader what the launcher of a pool is doing. The leader forgets a report after 90 seconds.
+func (c *Client) ReportLauncher(ctx context.Context, pool string, report sheaf.LauncherReport) error {
+	return c.send(ctx, http.MethodPut, poolPath(pool)+"/launcher", nil, report)
+}

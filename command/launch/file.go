@@ -1,0 +1,117 @@
+package launch
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/hcl/v2"
+	"github.com/hashicorp/hcl/v2/gohcl"
+	"github.com/hashicorp/hcl/v2/hclsyntax"
+
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// MaxFile bounds a file of pools. The servers accept 64 KiB for one.
+const MaxFile = 256 << 10
+
+type poolBlock struct {
+	Name       string    `hcl:"name,label"`
+	Range      hcl.Range `hcl:",def_range"`
+	Max        int       `hcl:"max"`
+	Namespaces []string  `hcl:"namespaces,optional"`
+	Lifetime   string    `hcl:"lifetime,optional"`
+	Idle       string    `hcl:"idle,optional"`
+	Node       struct {
+		Cores      int               `hcl:"cores"`
+		Memory     string            `hcl:"memory"`
+		Disk       string            `hcl:"disk,optional"`
+		Drivers    []string          `hcl:"drivers,optional"`
+		Datacenter string            `hcl:"datacenter,optional"`
+		Class      string            `hcl:"class,optional"`
+		Attributes map[string]string `hcl:"attributes,optional"`
+		Sources    []string          `hcl:"sources,optional"`
+		Devices    []struct {
+			Kind   string `hcl:"kind,label"`
+			Count  int    `hcl:"count"`
+			Model  string `hcl:"model,optional"`
+			Memory string `hcl:"memory,optional"`
+		} `hcl:"device,block"`
+	} `hcl:"node,block"`
+	Launcher *struct {
+		Kind   string   `hcl:"kind,label"`
+		Config string   `hcl:"config,optional"`
+		Start  string   `hcl:"start,optional"`
+		List   string   `hcl:"list,optional"`
+		Cancel string   `hcl:"cancel,optional"`
+		Sbatch []string `hcl:"sbatch,optional"`
+		Dir    string   `hcl:"dir,optional"`
+	} `hcl:"launcher,block"`
+}
+
+// ParsePools parses and validates the pool blocks of a file in HCL.
+func ParsePools(filename string, src []byte) ([]sheaf.Pool, error) {
+	var content struct {
+		Pools []poolBlock `hcl:"pool,block"`
+	}
+	file, diags := hclsyntax.ParseConfig([]byte(strings.ReplaceAll(string(src), "\r\n", "\n")), filename, hcl.InitialPos)
+	if !diags.HasErrors() {
+		diags = gohcl.DecodeBody(file.Body, nil, &content)
+	}
+	if diags.HasErrors() {
+		err := sheaf.Invalid.New(errors.Join(diags.Errs()...).Error())
+		if strings.Contains(string(src), "${") {
+			err = err.WithHint("in a script, write $NAME or $${NAME} for a variable of the shell")
+		}
+		return nil, err
+	}
+	if len(content.Pools) == 0 {
+		return nil, sheaf.Invalid.Errorf("%s has no pool block", filename).WithHint("`agent pool apply -help` shows an example")
+	}
+	var pools []sheaf.Pool
+	seen := map[string]bool{}
+	for _, block := range content.Pools {
+		pool, err := block.pool()
+		if err == nil && seen[pool.Name] {
+			err = sheaf.Invalid.New("the file has two pools of this name")
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%s:%d: pool %q: %w", filename, block.Range.Start.Line, block.Name, err)
+		}
+		pools, seen[pool.Name] = append(pools, pool), true
+	}
+	return pools, nil
+}
+
+func (b poolBlock) pool() (_ sheaf.Pool, err error) {
+	duration := func(field, value string) sheaf.Duration {
+		d, invalid := time.ParseDuration(value)
+		if value != "" && (invalid != nil || d <= 0) && err == nil {
+			err = sheaf.Invalid.Errorf("invalid %s %q", field, value).WithField(field).WithHint(`write a duration, such as "2h"`)
+		}
+		return sheaf.Duration(d)
+	}
+	size := func(field, value string) sheaf.Size {
+		if value == "" {
+			return 0
+		}
+		s, invalid := sheaf.ParseSize(value)
+		if (invalid != nil || strings.Trim(value, "0123456789.") == "") && err == nil {
+			err = sheaf.Invalid.Errorf("invalid %s %q", field, value).WithField(field).
+				WithHint(`write a size with its unit, such as "16GiB"`)
+		}
+		return s
+	}
+	n := b.Node
+	pool := sheaf.Pool{Name: b.Name, Max: b.Max, Namespaces: b.Namespaces, Lifetime: duration("lifetime", b.Lifetime),
+		Idle: duration("idle", b.Idle), Launcher: (*sheaf.PoolLauncher)(b.Launcher),
+		Node: sheaf.PoolNode{Cores: n.Cores, Memory: size("memory", n.Memory), Disk: size("disk", n.Disk), Drivers: n.Drivers,
+			Datacenter: n.Datacenter, Class: n.Class, Attributes: n.Attributes, Sources: n.Sources}}
+	for _, d := range n.Devices {
+		pool.Node.Devices = append(pool.Node.Devices,
+			sheaf.PoolDevice{Kind: d.Kind, Count: d.Count, Model: d.Model, Memory: size("memory", d.Memory)})
+	}
+	return pool, cmp.Or(err, pool.WithDefaults().Validate())
+}

@@ -1,0 +1,118 @@
+// Package launch starts the nodes that a pool needs. It runs with the user's own credentials, outside of the cluster.
+//
+// A [Loop] compares the pool's demand with the launches that a [Launcher] lists. It keeps no state that it cannot find again, so it may
+// be killed at any time. It never stops a node: a client exits by itself when it is idle.
+package launch
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/hcl/v2/hclwrite"
+	"github.com/zclconf/go-cty/cty"
+
+	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// Launcher starts nodes. Its methods are called concurrently.
+type Launcher interface {
+	// Start requests one node, and returns the name of the launch. The client must get that name as `agent pool join -launch`.
+	Start(ctx context.Context) (name string, err error)
+	// List returns the launches of the pool, including those of earlier processes. It may omit those that have ended.
+	List(ctx context.Context) ([]Launch, error)
+	// Cancel withdraws a launch, unless it has begun to run.
+	Cancel(ctx context.Context, name string) error
+}
+
+// Launch is a request for one node.
+type Launch struct {
+	Name    string
+	State   State
+	Message string // the scheduler's reason for the state
+}
+
+// State is the state of a launch.
+type State string
+
+// The states of a launch.
+const (
+	Queued   State = "queued"
+	Running  State = "running"
+	Done     State = "done" // its client has exited with 0
+	Failed   State = "failed"
+	Rejected State = "rejected" // queued, but it can never run
+)
+
+// Node describes the nodes that a launcher starts.
+type Node struct {
+	Group    string // labels the launches of the pool
+	Template sheaf.PoolNode
+	Lifetime time.Duration // 0: unlimited
+	Args     []string      // of `agent pool join`, besides -token-file, -config and -launch
+	Config   string        // content of the file for -config
+	// Token returns a join token. It must never appear in arguments or job scripts.
+	Token func(context.Context) (string, error)
+}
+
+// NodeFor describes the nodes of a pool.
+func NodeFor(p sheaf.PoolStatus, token func(context.Context) (string, error)) Node {
+	n := Node{Group: p.Group, Template: p.Node, Lifetime: time.Duration(p.Lifetime), Token: token, Config: clientConfig(p.Pool),
+		Args: []string{"-idle", time.Duration(p.Idle).String()}}
+	if n.Lifetime > 0 {
+		n.Args = append(n.Args, "-until", n.Lifetime.String())
+	}
+	if p.Launcher != nil && p.Launcher.Config != "" {
+		n.Config = p.Launcher.Config
+	}
+	return n
+}
+
+// clientConfig returns the configuration with which a client is like the template, as far as it does not measure that itself.
+func clientConfig(p sheaf.Pool) string {
+	var b strings.Builder
+	quote := func(s string) string { return string(hclwrite.TokensForValue(cty.StringVal(s)).Bytes()) }
+	fmt.Fprintf(&b, "datacenter = %s\nclient {\n  class = %s\n  drivers = [", quote(p.Node.Datacenter), quote(p.Node.Class))
+	for _, name := range p.Node.Drivers {
+		fmt.Fprintf(&b, "%s, ", quote(name))
+	}
+	b.WriteString("]\n  attributes = {\n")
+	for _, name := range slices.Sorted(maps.Keys(p.Node.Attributes)) {
+		fmt.Fprintf(&b, "    %s = %s\n", quote(name), quote(p.Node.Attributes[name]))
+	}
+	b.WriteString("  }\n")
+	for _, s := range p.Template().Sources {
+		switch s.Scheme {
+		case "file":
+			fmt.Fprintf(&b, "  file_root %s { shared = true }\n", quote(s.Root))
+		case "s3", "https":
+			fmt.Fprintf(&b, "  %s %s {}\n", s.Scheme, quote(s.Root))
+		}
+	}
+	return b.String() + "}\n"
+}
+
+// Tokens returns a function for [Node.Token] that creates a token when it is first called, and another one when half of that one's
+// lifetime has passed. req must have a TTL.
+func Tokens(client *api.Client, req api.JoinTokenRequest) func(context.Context) (string, error) {
+	var mu sync.Mutex
+	var token string
+	var renewal time.Time
+	return func(ctx context.Context) (string, error) {
+		mu.Lock()
+		defer mu.Unlock()
+		if time.Now().After(renewal) {
+			created, err := client.CreateJoinToken(ctx, req)
+			if err != nil {
+				return "", fmt.Errorf("create a join token: %w", err)
+			}
+			token, renewal = created.Token, time.Now().Round(0).Add(time.Duration(req.TTL)/2) // wall time, which includes a suspend
+		}
+		return token, nil
+	}
+}

@@ -1,0 +1,284 @@
+package launch
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/sheaf-run/agent/internal/wait"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+const (
+	// maxStarting is how many calls of Start run concurrently. A cloud's command line may take a minute for one.
+	maxStarting = 8
+	// listGrace is how long a new launch counts although it is not listed. The lists of clouds are eventually consistent.
+	listGrace = 30 * time.Second
+	// The launches are listed soon after a change, and then less and less often: Slurm's controller is shared by thousands of users.
+	minListInterval, maxListInterval = 2 * time.Second, time.Minute
+	// The delay after a failed launch doubles from baseBackoff to maxBackoff.
+	baseBackoff, maxBackoff = 5 * time.Second, 5 * time.Minute
+	// maxSurplus is how long queued launches are kept that no work needs, unless the pool's idle is shorter. The next run often follows
+	// immediately, and a cancelled launch has lost its place in the queue.
+	maxSurplus = time.Minute
+)
+
+// EventKind is the kind of an event.
+type EventKind string
+
+// The kinds of events.
+const (
+	EventStarted   EventKind = "started"
+	EventWaiting   EventKind = "waiting" // a queued launch has a new reason
+	EventJoined    EventKind = "joined"
+	EventCancelled EventKind = "cancelled"
+	EventFailed    EventKind = "failed"
+	EventPaused    EventKind = "paused"  // nothing is started until the pool is applied again
+	EventWarning   EventKind = "warning" // the servers or the launcher's list are unavailable, and are retried
+)
+
+// Event is something to show to the user.
+type Event struct {
+	Kind    EventKind
+	Launch  string // its name, if it has one
+	Message string
+}
+
+// entry is a launch that has not ended.
+type entry struct {
+	Launch
+	since  time.Time
+	round  int  // of the ledger when it began
+	listed bool // it has been in a list
+	// pending is set while its success is open. It is not set for a launch that was running when the ledger first listed it.
+	pending bool
+}
+
+// ledger is the pure core of a loop: it tracks launches and failures, and decides what to start and to cancel.
+type ledger struct {
+	maxFailures int
+	emit        func(Event)
+
+	pool     sheaf.PoolStatus
+	launches map[string]*entry
+	starting int // calls of Start in progress
+
+	// round increases with each failure that counts. Launches that began before it fail for the same cause, and do not count again.
+	round, failures int
+	message         string // of the last failure
+	notBefore       time.Time
+
+	listError         string // of the last list; nothing is started without knowing what exists
+	changed, nextList time.Time
+	surplusSince      time.Time
+}
+
+func (l *ledger) paused() bool { return l.failures >= l.maxFailures }
+
+// touch notes a change after which the list is likely to change too.
+func (l *ledger) touch(now time.Time) {
+	l.changed = now
+	if soon := now.Add(minListInterval); l.nextList.After(soon) {
+		l.nextList = soon
+	}
+}
+
+// fail records the failure of a launch that began in a round.
+func (l *ledger) fail(now time.Time, round int, name, message string) {
+	if round != l.round || l.paused() {
+		return
+	}
+	l.round, l.failures, l.message = l.round+1, l.failures+1, message
+	l.notBefore = now.Add(wait.Backoff(baseBackoff, maxBackoff, l.failures-1))
+	l.emit(Event{EventFailed, name, message})
+	if l.paused() {
+		l.emit(Event{EventPaused, name, message})
+	}
+}
+
+// observePool takes in the pool's status. A new version of the pool ends a pause.
+func (l *ledger) observePool(now time.Time, pool sheaf.PoolStatus) {
+	if pool.Version != l.pool.Version {
+		l.round, l.failures, l.notBefore = l.round+1, 0, time.Time{}
+	}
+	if len(pool.Nodes) < len(l.pool.Nodes) {
+		l.touch(now)
+	}
+	l.pool = pool
+	for _, n := range pool.Nodes {
+		e := l.launches[n.Launch]
+		if e == nil || !e.pending {
+			continue
+		}
+		e.State, e.pending = Running, false
+		if n.Mismatch != "" {
+			l.fail(now, e.round, e.Name, fmt.Sprintf("node %s differs from the template: %s", n.Name, n.Mismatch))
+			continue
+		}
+		l.failures, l.notBefore = 0, time.Time{}
+		l.emit(Event{EventJoined, e.Name, "as node " + n.Name})
+	}
+}
+
+// observeStart takes in the result of a call of Start that began in a round.
+func (l *ledger) observeStart(now time.Time, round int, name string, err error) {
+	l.starting--
+	l.touch(now)
+	if err != nil {
+		if l.failures == l.maxFailures-1 && l.failures > 0 && l.hasGoodNode() { // a quota: it must not pause a pool that works
+			l.failures--
+		}
+		l.fail(now, round, name, err.Error())
+		return
+	}
+	e := l.launches[name] // it may have been listed meanwhile
+	if e == nil {
+		e = &entry{Launch: Launch{Name: name, State: Queued}, since: now}
+		l.launches[name] = e
+	}
+	e.round, e.pending = round, true
+	l.emit(Event{Kind: EventStarted, Launch: name})
+}
+
+func (l *ledger) hasGoodNode() bool {
+	return slices.ContainsFunc(l.pool.Nodes, func(n sheaf.PoolMember) bool { return n.Mismatch == "" })
+}
+
+// listDue reports whether to list the launches. A pool at rest causes no calls.
+func (l *ledger) listDue(now time.Time) bool {
+	return !now.Before(l.nextList) && (len(l.launches) > 0 || l.pool.Desired > 0 && !l.paused() || l.nextList.IsZero())
+}
+
+// observeList takes in the result of List.
+func (l *ledger) observeList(now time.Time, list []Launch, err error) {
+	l.nextList = now.Add(min(max(now.Sub(l.changed)/2, minListInterval), maxListInterval))
+	if err != nil {
+		if err.Error() != l.listError {
+			l.emit(Event{Kind: EventWarning, Message: err.Error()})
+		}
+		l.listError = err.Error()
+		return
+	}
+	l.listError = ""
+	listed := map[string]bool{}
+	for _, x := range list {
+		listed[x.Name] = true
+		l.observeLaunch(now, x)
+	}
+	for _, name := range slices.Sorted(maps.Keys(l.launches)) {
+		if e := l.launches[name]; !listed[name] && (e.listed || !e.pending || now.Sub(e.since) > listGrace) {
+			l.observeLaunch(now, Launch{name, Failed, "it is no longer listed"})
+		}
+	}
+}
+
+func (l *ledger) observeLaunch(now time.Time, x Launch) {
+	e := l.launches[x.Name]
+	if x.State == Done || x.State == Failed {
+		delete(l.launches, x.Name)
+		if e != nil && e.pending && x.State == Failed {
+			l.fail(now, e.round, x.Name, "it ended before its node joined: "+cmp.Or(x.Message, "the launcher gives no reason"))
+		}
+		return
+	}
+	if e == nil {
+		e = &entry{since: now, round: l.round, pending: x.State != Running}
+		l.launches[x.Name] = e
+	}
+	if x.State == Queued && x.Message != "" && x.Message != e.Message {
+		l.emit(Event{EventWaiting, x.Name, x.Message})
+	}
+	if e.Launch, e.listed = x, true; x.State == Rejected && e.pending {
+		e.pending = false
+		l.fail(now, e.round, x.Name, "it can never run: "+x.Message)
+	}
+}
+
+// observeCancel takes in the result of Cancel. If the launch has begun to run meanwhile, the next list has it.
+func (l *ledger) observeCancel(now time.Time, name string, err error) {
+	l.touch(now)
+	if err != nil {
+		l.emit(Event{EventWarning, name, err.Error()})
+		return
+	}
+	delete(l.launches, name)
+	l.emit(Event{Kind: EventCancelled, Launch: name})
+}
+
+// supply returns the number of nodes that exist or are on their way, and how many launches have an open outcome.
+func (l *ledger) supply() (total, pending int) {
+	total, pending = len(l.launches)+l.starting, l.starting
+	for _, n := range l.pool.Nodes {
+		if l.launches[n.Launch] == nil { // started by somebody else
+			total++
+		}
+	}
+	for _, e := range l.launches {
+		if e.pending {
+			pending++
+		}
+	}
+	return total, pending
+}
+
+// toStart returns how many launches to start now, and counts them. After a failure it tries one at a time.
+func (l *ledger) toStart(now time.Time) int {
+	total, pending := l.supply()
+	n := min(l.pool.Desired-total, maxStarting-l.starting)
+	if l.failures > 0 {
+		n = min(n, 1-pending)
+	}
+	if n <= 0 || l.paused() || l.listError != "" || now.Before(l.notBefore) {
+		return 0
+	}
+	l.starting += n
+	return n
+}
+
+// toCancel returns the launches to cancel, after a list: those that can never run, and the newest queued ones that no work has needed
+// for a while.
+func (l *ledger) toCancel(now time.Time) (names []string) {
+	total, _ := l.supply()
+	surplus := total - l.pool.Desired
+	if surplus <= 0 || l.surplusSince.IsZero() {
+		l.surplusSince = time.Time{}
+		if surplus > 0 {
+			l.surplusSince = now
+			l.touch(now)
+		}
+	}
+	if now.Sub(l.surplusSince) < min(time.Duration(l.pool.Idle), maxSurplus) {
+		surplus = 0
+	}
+	for _, e := range l.newestFirst() {
+		if e.State == Rejected || e.State == Queued && surplus > 0 {
+			names, surplus = append(names, e.Name), surplus-1
+		}
+	}
+	return names
+}
+
+func (l *ledger) newestFirst() []*entry {
+	return slices.SortedFunc(maps.Values(l.launches), func(a, b *entry) int {
+		return cmp.Or(b.since.Compare(a.since), cmp.Compare(b.Name, a.Name))
+	})
+}
+
+// report describes the launcher for `pool status` and `job explain`.
+func (l *ledger) report() sheaf.LauncherReport {
+	r := sheaf.LauncherReport{Starting: l.starting, Failures: l.failures, Paused: l.paused()}
+	for _, e := range l.newestFirst() {
+		if e.State == Queued {
+			r.Queued, r.Message = r.Queued+1, cmp.Or(e.Message, r.Message)
+		} else if e.pending {
+			r.Starting++
+		}
+	}
+	if l.failures > 0 {
+		r.Message = l.message
+	}
+	r.Message = lastLines(cmp.Or(l.listError, r.Message))
+	return r
+}

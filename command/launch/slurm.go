@@ -1,0 +1,171 @@
+package launch
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/userfile"
+)
+
+// Slurm is the launcher that submits one batch job for each node. All jobs are named after the group, and a launch after its job's ID.
+type Slurm struct {
+	Node
+	Sbatch []string // further arguments, which override those that follow from the template
+	Binary string   // the agent, as the compute nodes see it
+	// Dir is an absolute path that the compute nodes share. It gets the token, the configuration and the logs of failed jobs.
+	Dir string
+
+	mu    sync.Mutex
+	token string // in its file
+}
+
+// writeFiles writes the files that a job reads when it begins to run, which may be days after its submission.
+func (s *Slurm) writeFiles(ctx context.Context) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	token, err := s.Token(ctx)
+	if _, missing := os.Stat(filepath.Join(s.Dir, "token")); err != nil || token == s.token && missing == nil {
+		return err
+	}
+	if err := os.MkdirAll(s.Dir, 0o700); err != nil {
+		return err
+	}
+	for name, content := range map[string]string{"token": token, "client.hcl": s.Config} {
+		err := userfile.Replace(filepath.Join(s.Dir, name), 0o600, name, func([]byte) bool { return true }, func(f *os.File) error {
+			_, err := f.WriteString(content)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	s.token = token
+	return nil
+}
+
+// script returns the batch script. Slurm sets SLURM_JOB_END_TIME only since 23.02.
+func (s *Slurm) script() string {
+	words := slices.Concat([]string{s.Binary, "pool", "join", "-token-file", filepath.Join(s.Dir, "token"), "-config",
+		filepath.Join(s.Dir, "client.hcl")}, s.Args)
+	for i, word := range words {
+		words[i] = output.ShellQuote(word)
+	}
+	return `#!/bin/sh
+export SLURM_JOB_END_TIME="${SLURM_JOB_END_TIME:-$(SLURM_TIME_FORMAT=%s squeue -h -j "$SLURM_JOB_ID" -o %e)}"
+exec ` + strings.Join(words, " ") + ` -launch "$SLURM_JOB_ID"` + "\n"
+}
+
+// sbatchArgs returns the arguments of sbatch. Later ones override earlier ones.
+func (s *Slurm) sbatchArgs() []string {
+	sets := func(prefixes ...string) bool { // for options that exclude each other
+		return slices.ContainsFunc(s.Sbatch, func(arg string) bool {
+			return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(arg, prefix) })
+		})
+	}
+	args, t := []string{"--no-requeue", "--chdir=" + s.Dir}, s.Template
+	if t.Cores > 0 && !sets("--cpus-per-gpu") {
+		args = append(args, fmt.Sprintf("--cpus-per-task=%d", t.Cores))
+	}
+	if t.Memory > 0 && !sets("--mem=", "--mem-per-") {
+		args = append(args, fmt.Sprintf("--mem=%dM", (t.Memory+1<<20-1)>>20))
+	}
+	gpus := 0
+	for _, d := range t.Devices {
+		if strings.HasSuffix(d.Kind, "/gpu") {
+			gpus += d.Count
+		}
+	}
+	if gpus > 0 && !sets("--gres", "--gpus", "-G") {
+		args = append(args, fmt.Sprintf("--gres=gpu:%d", gpus))
+	}
+	if s.Lifetime > 0 {
+		args = append(args, fmt.Sprintf("--time=%.0f", math.Ceil(s.Lifetime.Minutes())))
+	}
+	return slices.Concat(args, s.Sbatch, []string{"--parsable", "--nodes=1", "--ntasks=1", "--job-name=" + s.Group,
+		"--output=" + filepath.Join(strings.ReplaceAll(s.Dir, "%", "%%"), "%j.log")})
+}
+
+// jobID matches the output of sbatch --parsable. Wrappers of sites print further lines.
+var jobID = regexp.MustCompile(`(?m)^(\d+)(;.*)?$`)
+
+// Start implements Launcher.
+func (s *Slurm) Start(ctx context.Context) (string, error) {
+	if err := s.writeFiles(ctx); err != nil {
+		return "", err
+	}
+	out, err := runProgram(ctx, s.script(), nil, "sbatch", s.sbatchArgs()...)
+	if err != nil {
+		return "", fmt.Errorf("sbatch: %w", err)
+	}
+	match := jobID.FindStringSubmatch(out)
+	if match == nil {
+		return "", fmt.Errorf("sbatch printed no job ID: %s", lastLines(out))
+	}
+	return match[1], nil
+}
+
+// permanentReason matches the reasons for which a pending job never starts, although sbatch has accepted it.
+var permanentReason = regexp.MustCompile(
+	`^(Partition(Time|Node)Limit|PartitionConfig|Invalid(Account|QOS)|BadConstraints|(QOS|Assoc)Max\w+Per(Job|Node)\w*|QOSMin\w+)$`)
+
+// List implements Launcher.
+func (s *Slurm) List(ctx context.Context) (list []Launch, err error) {
+	out, err := runProgram(ctx, "", nil, "squeue", "--noheader", "--all", fmt.Sprintf("--user=%d", os.Getuid()), "--name="+s.Group,
+		"--states=all", "--format=%i %T %r")
+	if err != nil {
+		return nil, fmt.Errorf("squeue: %w", err)
+	}
+	for line := range strings.Lines(out) {
+		if f := strings.Fields(line); len(f) >= 3 && jobID.MatchString(f[0]) {
+			list = append(list, s.describe(f[0], f[1], strings.Join(f[2:], " ")))
+		}
+	}
+	if slices.ContainsFunc(list, func(x Launch) bool { return x.State == Queued }) {
+		err = s.writeFiles(ctx) // renews the token
+	}
+	return list, err
+}
+
+// describe returns the launch of a job. It removes the log of one that has succeeded.
+func (s *Slurm) describe(id, state, reason string) Launch {
+	log := filepath.Join(s.Dir, id+".log")
+	switch state {
+	case "PENDING":
+		if reason == "None" {
+			reason = ""
+		}
+		if permanentReason.MatchString(reason) {
+			return Launch{id, Rejected, "Slurm reports " + reason}
+		}
+		return Launch{id, Queued, reason}
+	case "COMPLETED":
+		_ = os.Remove(log) // an earlier list may have removed it
+		return Launch{Name: id, State: Done}
+	case "FAILED", "CANCELLED", "TIMEOUT", "NODE_FAIL", "BOOT_FAIL", "DEADLINE", "OUT_OF_MEMORY", "PREEMPTED", "REVOKED", "SPECIAL_EXIT":
+		message := fmt.Sprintf("Slurm reports %s (%s)", state, reason)
+		if f, err := os.Open(log); err == nil {
+			defer f.Close()
+			message += fmt.Sprintf(": %s (in %s)", fileTail(f, ""), log)
+		} else if state == "FAILED" {
+			message += fmt.Sprintf(", and there is no log: the compute nodes must share %s", s.Dir)
+		}
+		return Launch{id, Failed, message}
+	}
+	return Launch{Name: id, State: Running}
+}
+
+// Cancel implements Launcher.
+func (s *Slurm) Cancel(ctx context.Context, name string) error {
+	if _, err := runProgram(ctx, "", nil, "scancel", "--state=PENDING", name); err != nil {
+		return fmt.Errorf("scancel: %w", err)
+	}
+	return nil
+}

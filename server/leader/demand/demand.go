@@ -1,0 +1,242 @@
+// Package demand computes how many nodes each pool should have. It is pure: the scheduler's filter is applied to each pool's template,
+// and an execution takes one slot, as a fraction of a node.
+package demand
+
+import (
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/sheaf-run/agent/internal/level"
+	"github.com/sheaf-run/agent/server/match"
+	"github.com/sheaf-run/agent/server/scheduler"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// epsilon absorbs the rounding of sums of fractions. It is far below the smallest slot.
+const epsilon = 1e-6
+
+// Work is the work of one run in its present phase.
+type Work struct {
+	Run      sheaf.RunID
+	Job      *sheaf.Job // as in a [scheduler.Request]
+	Kind     scheduler.Kind
+	Pin      sheaf.NodeID
+	Assigned map[sheaf.NodeID]int // executions on nodes, running or queued
+	Ready    int                  // executions that may be placed now
+	Blocked  string               // why it has none that are ready, if it waits for something other than nodes
+	// Limit returns the run's parallelism with so many suitable nodes; 0 means no limit.
+	Limit func(nodes int) int
+	// PrepareError returns why the run gets no more nodes of a pool, or "".
+	PrepareError func(pool string) string
+	// Nodes describes the real nodes for this run.
+	Nodes func() []scheduler.Node
+}
+
+// Cluster is the input of [Compute].
+type Cluster struct {
+	Pools     []sheaf.Pool // by name
+	Nodes     map[sheaf.NodeID]*sheaf.Node
+	Work      []Work
+	HasHolder bool // a lasting client accepts results
+	LogLevel  uint32
+}
+
+// Pool is the demand for one pool.
+type Pool struct {
+	Needed   int                     // nodes, without the pool's limit
+	Counted  map[sheaf.RunID]bool    // runs whose waiting work counts for it
+	Excluded map[sheaf.RunID]string  // other runs that wait, with the reason
+	Mismatch map[sheaf.NodeID]string // its nodes that can take none of the work that counts
+
+	spec     sheaf.Pool
+	template scheduler.Node
+	load     float64
+	useful   map[sheaf.NodeID]bool
+}
+
+// NoHolder is the reason against all work while no node can store its results.
+const NoHolder = "no lasting client accepts results"
+
+// Template returns the template of a pool as the scheduler sees a node.
+func Template(p sheaf.Pool, logLevel uint32) scheduler.Node {
+	n := p.Template()
+	n.Attributes[level.Attribute] = strconv.Itoa(level.Newest)
+	return scheduler.Node{Node: n, Joined: true, LogLevel: logLevel, TimeLeft: time.Duration(p.Lifetime)}
+}
+
+type calculator struct {
+	Cluster
+	pools map[string]*Pool
+	used  map[sheaf.NodeID]float64 // share of each node outside of the pools
+}
+
+// Compute returns the demand by the name of the pool.
+func Compute(cluster Cluster) map[string]*Pool {
+	c := calculator{cluster, map[string]*Pool{}, map[sheaf.NodeID]float64{}}
+	for _, p := range c.Pools {
+		c.pools[p.Name] = &Pool{Counted: map[sheaf.RunID]bool{}, Excluded: map[sheaf.RunID]string{}, Mismatch: map[sheaf.NodeID]string{},
+			spec: p, template: Template(p, c.LogLevel), useful: map[sheaf.NodeID]bool{}}
+	}
+	running := make([]int, len(c.Work))
+	for i, w := range c.Work { // first, since only what it leaves is free
+		running[i] = c.addRunning(w)
+	}
+	for i, w := range c.Work {
+		c.addWaiting(w, running[i])
+	}
+	for _, p := range c.pools {
+		if c.HasHolder {
+			p.Needed = int(math.Ceil(p.load - epsilon))
+		}
+		maps.DeleteFunc(p.Mismatch, func(id sheaf.NodeID, _ string) bool { return p.useful[id] })
+	}
+	return c.pools
+}
+
+// poolOf returns the stored pool of a node, or nil.
+func (c *calculator) poolOf(n *sheaf.Node) *Pool {
+	if n.Transient == nil {
+		return nil
+	}
+	return c.pools[n.Transient.Pool]
+}
+
+// addRunning accounts for the assigned executions that their nodes can run now, and returns their number. The others are queued.
+func (c *calculator) addRunning(w Work) (running int) {
+	for id, assigned := range w.Assigned {
+		n := c.Nodes[id]
+		if n == nil { // another region
+			running += assigned
+			continue
+		}
+		slots, _ := match.Slots(n, w.Job.Task.Resources)
+		count := min(assigned, slots)
+		if p := c.poolOf(n); p != nil {
+			p.load += float64(count) / float64(p.slots(w))
+			p.useful[id] = true
+		} else if w.Kind != scheduler.Split { // a split takes no slot
+			count = c.take(id, slots, count)
+		}
+		running += count
+	}
+	return running
+}
+
+// take places up to count executions in the free part of a node, and returns how many fit.
+func (c *calculator) take(id sheaf.NodeID, slots, count int) int {
+	count = min(count, int((1-c.used[id])*float64(slots)+epsilon))
+	c.used[id] += float64(count) / float64(slots)
+	return count
+}
+
+// slots returns how many executions run on a new node of the pool.
+func (p *Pool) slots(w Work) int {
+	slots, _ := match.Slots(p.template.Node, w.Job.Task.Resources)
+	if one := w.Limit(1); one > 0 && w.Limit(sheaf.MaxPoolNodes) > one { // the parallelism is per node
+		return min(slots, one)
+	}
+	return slots
+}
+
+// addWaiting counts the executions of a run that are not running and have no room elsewhere for the first pool that suits them.
+func (c *calculator) addWaiting(w Work, running int) {
+	waiting := w.Ready - running
+	for _, assigned := range w.Assigned {
+		waiting += assigned
+	}
+	switch {
+	case w.Blocked != "":
+		c.exclude(w, w.Blocked)
+		return
+	case waiting == 0:
+		return
+	case !c.HasHolder:
+		c.exclude(w, NoHolder)
+		return
+	}
+	nodes := w.Nodes()
+	slots, reasons := scheduler.Feasible(scheduler.Request{Job: w.Job, Kind: w.Kind, Pin: w.Pin, Nodes: nodes})
+	p := c.choosePool(w, nodes)
+	if p == nil {
+		return
+	}
+	others := slices.DeleteFunc(slices.Sorted(maps.Keys(slots)), func(id sheaf.NodeID) bool {
+		return c.Nodes[id] == nil || c.poolOf(c.Nodes[id]) != nil
+	})
+	if limit := w.Limit(len(others) + p.spec.Max); limit > 0 {
+		if waiting = min(waiting, limit-running); waiting <= 0 {
+			c.exclude(w, fmt.Sprintf("its parallelism of %d is reached", limit))
+			return
+		}
+	}
+	for _, id := range others {
+		if w.Kind == scheduler.Split {
+			waiting = 0
+		}
+		fit, _ := match.Slots(c.Nodes[id], w.Job.Task.Resources)
+		waiting -= c.take(id, fit, waiting)
+	}
+	if waiting == 0 {
+		c.exclude(w, "other nodes have room for it")
+		return
+	}
+	c.exclude(w, "it counts for pool "+p.spec.Name)
+	delete(p.Excluded, w.Run)
+	p.Counted[w.Run] = true
+	p.load += float64(waiting) / float64(p.slots(w))
+	for _, n := range nodes {
+		if c.poolOf(n.Node) != p {
+			continue
+		}
+		if reason, ok := reasons[n.ID]; ok && !slices.Contains(passingCodes, reason.Code) {
+			p.Mismatch[n.ID] = reason.Text
+		} else {
+			p.useful[n.ID] = true
+		}
+	}
+}
+
+// passingCodes are the reasons against a node that do not show that it differs from its template.
+var passingCodes = []scheduler.Code{scheduler.Down, scheduler.Ineligible, scheduler.Joining, scheduler.Prepare}
+
+// choosePool returns the first pool whose template suits the work, or nil. It records the reasons against the others.
+func (c *calculator) choosePool(w Work, nodes []scheduler.Node) (first *Pool) {
+	req := scheduler.Request{Job: w.Job, Kind: w.Kind, Pin: w.Pin}
+	if i := slices.IndexFunc(nodes, func(n scheduler.Node) bool { return n.ID == w.Pin }); i >= 0 {
+		req.Nodes = append(req.Nodes, nodes[i])
+	}
+	for _, p := range c.Pools {
+		req.Nodes = append(req.Nodes, c.pools[p.Name].template)
+	}
+	_, reasons := scheduler.Feasible(req)
+	for _, spec := range c.Pools {
+		p := c.pools[spec.Name]
+		reason, rejected := reasons[p.template.ID]
+		switch {
+		case !slices.Contains(spec.Namespaces, w.Job.Namespace):
+			p.Excluded[w.Run] = fmt.Sprintf("the pool does not serve the namespace %q", w.Job.Namespace)
+		case rejected:
+			p.Excluded[w.Run] = "the template does not suit it: " + reason.Text
+		case w.PrepareError(spec.Name) != "":
+			p.Excluded[w.Run] = w.PrepareError(spec.Name)
+		case spec.Max == 0:
+			p.Excluded[w.Run] = "the pool's max is 0"
+		case first == nil:
+			first = p
+		}
+	}
+	return first
+}
+
+// exclude records a reason against the work for each pool that has none yet.
+func (c *calculator) exclude(w Work, reason string) {
+	for _, p := range c.pools {
+		if p.Excluded[w.Run] == "" {
+			p.Excluded[w.Run] = reason
+		}
+	}
+}

@@ -1,0 +1,251 @@
+package sheaf
+
+import (
+	"cmp"
+	"maps"
+	"net/url"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/sheaf-run/agent/internal/schemes"
+)
+
+const (
+	// MaxPools is the maximum number of pools of a region. The leader matches each waiting run against all of them.
+	MaxPools = 64
+	// MaxPoolNodes bounds the max of a pool, at the size of the largest clusters.
+	MaxPoolNodes = 10_000
+	// LaunchAttribute is the attribute of a transient node that names the launch that started it.
+	LaunchAttribute = "pool.launch"
+
+	// defaultPoolIdle bridges the gap between two runs, and is short next to a cloud's billing or a wait in Slurm's queue.
+	defaultPoolIdle = Duration(5 * time.Minute)
+	// minPoolIdle lets a new node receive its first work.
+	minPoolIdle = Duration(time.Second)
+	// minPoolLifetime is the shortest allocation that Slurm grants.
+	minPoolLifetime = Duration(time.Minute)
+	// templateMHz is the clock of a template's cores, unless it has CoreMHzAttribute.
+	templateMHz = 2000
+	// maxTemplateCount bounds the cores, their clock and the devices of a template, so that products stay in range.
+	maxTemplateCount = 1 << 15
+)
+
+// The kinds of launchers.
+const (
+	LauncherCommand = "command"
+	LauncherSlurm   = "slurm"
+)
+
+// Pool describes transient clients of one kind, so that the leader can tell how many of them the waiting work needs.
+type Pool struct {
+	Name       string   `json:"name"`
+	Max        int      `json:"max"`                  // nodes; 0 suspends the pool
+	Namespaces []string `json:"namespaces,omitempty"` // whose work counts; default: "default"
+	Lifetime   Duration `json:"lifetime,omitempty"`   // of a node; 0: unlimited
+	Idle       Duration `json:"idle,omitempty"`       // a node leaves after this long without work; default: 5m
+	Node       PoolNode `json:"node"`
+	// Launcher is nil if something other than `agent pool run` starts the nodes.
+	Launcher *PoolLauncher `json:"launcher,omitempty"`
+}
+
+// PoolNode is the template of a pool's nodes.
+type PoolNode struct {
+	Cores      int               `json:"cores"`
+	Memory     Size              `json:"memory"`
+	Disk       Size              `json:"disk,omitempty"` // 0: enough for any task
+	Devices    []PoolDevice      `json:"devices,omitempty"`
+	Drivers    []string          `json:"drivers,omitempty"`    // default: exec and wasm
+	Datacenter string            `json:"datacenter,omitempty"` // default: dc1
+	Class      string            `json:"class,omitempty"`
+	Attributes map[string]string `json:"attributes,omitempty"`
+	Sources    []string          `json:"sources,omitempty"` // such as file:///shared, s3://logs-* and https://*.example.org
+}
+
+// PoolDevice is a number of equal devices of a template.
+type PoolDevice struct {
+	Kind   string `json:"kind"`
+	Count  int    `json:"count"`
+	Model  string `json:"model,omitempty"`
+	Memory Size   `json:"memory,omitempty"` // of each
+}
+
+// PoolLauncher configures `agent pool run`. Servers only store it.
+type PoolLauncher struct {
+	Kind string `json:"kind"`
+	// Config is the configuration file of the clients; default: one that follows the template.
+	Config string `json:"config,omitempty"`
+
+	// Start, List and Cancel are the shell scripts of the kind "command".
+	Start  string `json:"start,omitempty"`
+	List   string `json:"list,omitempty"`
+	Cancel string `json:"cancel,omitempty"`
+
+	// Sbatch holds further arguments of sbatch, and Dir is a directory that the compute nodes share, for the kind "slurm".
+	Sbatch []string `json:"sbatch,omitempty"`
+	Dir    string   `json:"dir,omitempty"`
+}
+
+// PoolStatus is a pool with its demand, as the leader sees it.
+type PoolStatus struct {
+	Pool
+	Version uint64 `json:"version"` // increases whenever the pool is applied
+	// Group labels the launches of this pool of this cluster. It is a valid name in Slurm, Kubernetes and clouds.
+	Group    string          `json:"group"`
+	Desired  int             `json:"desired"` // total number of nodes that the pool should have
+	Needed   int             `json:"needed"`  // the same without the limit of Max
+	Nodes    []PoolMember    `json:"nodes"`   // those that are ready
+	Excluded []ExcludedRun   `json:"excluded,omitempty"`
+	Report   *LauncherReport `json:"report,omitempty"` // nil if no launcher is running
+	Summary  string          `json:"summary"`          // what is being started, or why nothing is
+}
+
+// PoolMember is a ready node of a pool.
+type PoolMember struct {
+	Name   string `json:"name"`
+	Launch string `json:"launch,omitempty"`
+	// Mismatch explains why the node can take none of the work that counts for its pool, although the template can.
+	Mismatch string `json:"mismatch,omitempty"`
+}
+
+// ExcludedRun is a run of a pool's namespaces whose waiting work does not count for it.
+type ExcludedRun struct {
+	Run       RunID  `json:"run"`
+	Namespace string `json:"namespace"`
+	Reason    string `json:"reason"`
+}
+
+// LauncherReport is what a launcher tells the leader about itself.
+type LauncherReport struct {
+	Queued   int    `json:"queued"`
+	Starting int    `json:"starting"`           // launches that run, and have not joined yet
+	Failures int    `json:"failures,omitempty"` // in a row
+	Paused   bool   `json:"paused,omitempty"`   // after too many failures
+	Stopped  bool   `json:"stopped,omitempty"`  // this is its last report
+	Message  string `json:"message,omitempty" maxLength:"4096"`
+}
+
+// WithDefaults returns the pool with its defaults filled in.
+func (p Pool) WithDefaults() Pool {
+	if len(p.Namespaces) == 0 {
+		p.Namespaces = []string{DefaultNamespace}
+	}
+	if len(p.Node.Drivers) == 0 {
+		p.Node.Drivers = []string{"exec", "wasm"}
+	}
+	p.Idle, p.Node.Datacenter = cmp.Or(p.Idle, defaultPoolIdle), cmp.Or(p.Node.Datacenter, "dc1")
+	return p
+}
+
+// Validate returns the first error of a pool that has its defaults.
+func (p Pool) Validate() error {
+	if err := CheckPoolName(p.Name); err != nil {
+		return err
+	}
+	switch {
+	case p.Max < 0 || p.Max > MaxPoolNodes:
+		return Invalid.Errorf("max %d is out of range", p.Max).WithField("max").WithLimitf("0 to %d", MaxPoolNodes)
+	case len(p.Namespaces) > MaxJoinNamespaces:
+		return Invalid.Errorf("the pool has %d namespaces", len(p.Namespaces)).WithField("namespaces").WithLimitf("%d", MaxJoinNamespaces)
+	case p.Idle < minPoolIdle:
+		return Invalid.Errorf("idle %v is too short", p.Idle).WithField("idle").WithLimitf("at least %v", minPoolIdle)
+	case p.Lifetime != 0 && p.Lifetime < minPoolLifetime:
+		return Invalid.Errorf("lifetime %v is too short", p.Lifetime).WithField("lifetime").WithLimitf("at least %v", minPoolLifetime)
+	}
+	return cmp.Or(p.Node.validate(), p.Launcher.validate())
+}
+
+func (n PoolNode) validate() error {
+	switch {
+	case n.Cores < 1 || n.Cores > maxTemplateCount:
+		return Invalid.Errorf("%d cores are out of range", n.Cores).WithField("node.cores").WithLimitf("1 to %d", maxTemplateCount)
+	case n.Memory <= 0:
+		return Invalid.New("the template has no memory").WithField("node.memory").WithHint(`for example: memory = "16GiB"`)
+	case n.Disk < 0:
+		return Invalid.New("the template's disk is negative").WithField("node.disk")
+	}
+	for _, d := range n.Devices {
+		if !strings.Contains(d.Kind, "/") || strings.ContainsAny(d.Kind, " ;") || d.Count < 1 || d.Count > maxTemplateCount ||
+			d.Memory < 0 {
+			return Invalid.Errorf("invalid device %q with count %d", d.Kind, d.Count).WithField("node.device").
+				WithHint(`for example: device "nvidia.com/gpu" { count = 1 }`)
+		}
+	}
+	for _, s := range n.Sources {
+		if _, ok := parsePoolSource(s); !ok {
+			return Invalid.Errorf("invalid source %q", s).WithField("node.sources").
+				WithHint("write file:///DIRECTORY, s3://BUCKET, https://HOST or ipfs://; buckets and hosts may contain *")
+		}
+	}
+	return CheckName("node.datacenter", n.Datacenter)
+}
+
+func (l *PoolLauncher) validate() error {
+	switch {
+	case l == nil:
+	case l.Kind != LauncherCommand && l.Kind != LauncherSlurm:
+		return Invalid.Errorf("unknown launcher %q", l.Kind).WithField("launcher").WithHint(`use "slurm" or "command"`)
+	case l.Kind == LauncherCommand && (l.Start == "" || l.List == "" || l.Cancel == ""):
+		return Invalid.New(`the launcher "command" needs the scripts start, list and cancel`).WithField("launcher")
+	case l.Kind == LauncherCommand && (len(l.Sbatch) > 0 || l.Dir != ""):
+		return Invalid.New(`the launcher "command" has no settings sbatch and dir`).WithField("launcher")
+	case l.Kind == LauncherSlurm && l.Start+l.List+l.Cancel != "":
+		return Invalid.New(`the launcher "slurm" has no scripts`).WithField("launcher").WithHint(`remove them, or use "command"`)
+	}
+	return nil
+}
+
+// parsePoolSource parses an entry of [PoolNode.Sources].
+func parsePoolSource(s string) (NodeSource, bool) {
+	scheme, root, ok := strings.Cut(s, "://")
+	source := NodeSource{Scheme: scheme, Root: strings.TrimSuffix(root, "/"), Shared: true}
+	switch x := schemes.Lookup(scheme); {
+	case !ok || x.ReadAs != "":
+	case x.Root == schemes.Directory:
+		dir, err := url.PathUnescape(root)
+		source.Root = path.Clean(dir)
+		return source, err == nil && path.IsAbs(dir)
+	case x.Root == schemes.Unrestricted:
+		return source, root == ""
+	case x.Root != 0:
+		_, err := path.Match(source.Root, "")
+		return source, err == nil && source.Root != "" && !strings.Contains(source.Root, "/")
+	}
+	return source, false
+}
+
+// Template returns a node as the pool's new nodes are expected to be.
+func (p Pool) Template() *Node {
+	t := p.Node
+	mhz, err := strconv.Atoi(t.Attributes[CoreMHzAttribute])
+	if err != nil || mhz <= 0 || mhz > maxTemplateCount {
+		mhz = templateMHz
+	}
+	n := &Node{
+		ID: NodeID("pool:" + p.Name), Name: p.Name, Datacenter: t.Datacenter, Class: t.Class, Status: NodeReady, Eligible: true,
+		Resources:  Resources{CPU: t.Cores * mhz, Memory: t.Memory, Disk: cmp.Or(t.Disk, 1<<60), Pids: 1 << 30},
+		Attributes: map[string]string{"os.name": "linux", "cpu.cores": strconv.Itoa(t.Cores)},
+		Sources:    []NodeSource{{Scheme: "job", Shared: true}, {Scheme: "upload", Shared: true}},
+		Transient:  &NodeTransient{Pool: p.Name, Namespaces: slices.Clone(p.Namespaces)},
+	}
+	maps.Copy(n.Attributes, t.Attributes)
+	n.Attributes[CoreMHzAttribute] = strconv.Itoa(mhz)
+	var devices []NodeDevice
+	for _, d := range t.Devices {
+		devices = append(devices, NodeDevice{Kind: Device{Name: d.Kind}.Kind(), Model: d.Model, Memory: d.Memory, Count: d.Count})
+	}
+	if len(devices) > 0 {
+		n.Attributes[DevicesAttribute] = FormatDevices(devices)
+	}
+	for _, name := range t.Drivers {
+		n.Drivers = append(n.Drivers, NodeDriver{Name: name, Healthy: true})
+	}
+	for _, s := range t.Sources {
+		if source, ok := parsePoolSource(s); ok {
+			n.Sources = append(n.Sources, source)
+		}
+	}
+	return n
+}
