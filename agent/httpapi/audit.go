@@ -53,9 +53,9 @@ func auditEntryFrom(ctx context.Context) *auditEntry {
 	return j
 }
 
-// mutates reports whether requests to an endpoint change something. The heartbeat of a launcher does not.
+// mutates reports whether requests to an endpoint change something.
 func (e endpoint) mutates() bool {
-	return e.method != http.MethodGet && e.capability != ReadJobs && e.capability != PreviewFiles && e.path != launcherPath
+	return e.method != http.MethodGet && e.capability != ReadJobs && e.capability != PreviewFiles
 }
 
 // auditMiddleware records requests in the audit log.

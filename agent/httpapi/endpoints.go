@@ -99,7 +99,7 @@ var endpoints = []endpoint{
 	// A pool's scripts run with the credentials of its launcher, and get its join tokens.
 	jsonEndpoint("PUT", "/v1/pool/{pool}", ManageACL, scopeGlobal, "Create or change a pool", maxSmallBody, (*API).putPool),
 	jsonEndpoint("DELETE", "/v1/pool/{pool}", WriteNodes, scopeGlobal, "Delete a pool; its nodes stay", 0, (*API).deletePool),
-	jsonEndpoint("PUT", launcherPath, WriteNodes, scopeGlobal, "Report what the launcher of a pool is doing",
+	jsonEndpoint("PUT", "/v1/pool/{pool}/launcher", WriteNodes, scopeGlobal, "Report what the launcher of a pool is doing",
 		maxSmallBody, (*API).reportLauncher),
 	// Anyone may list the regions' names: callers need them to name a region, and their permissions differ by region.
 	jsonEndpoint("GET", "/v1/regions", Anyone, scopeGlobal, "List the names of the regions", 0, (*API).regionNames),

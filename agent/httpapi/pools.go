@@ -7,8 +7,6 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-const launcherPath = "/v1/pool/{pool}/launcher"
-
 // PoolParams name a pool.
 type PoolParams struct {
 	Pool string `path:"pool" maxLength:"64"`

@@ -3,12 +3,13 @@ package launch
 import (
 	"context"
 	"os"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
 
-	"github.com/sheaf-run/agent/agent"
+	"github.com/hashicorp/hcl/v2"
+	"github.com/hashicorp/hcl/v2/hclsyntax"
+
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -47,13 +48,15 @@ func TestExamples(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		pool, config := pools[0].WithDefaults(), filepath.Join(t.TempDir(), "client.hcl")
+		pool := pools[0].WithDefaults()
 		pool.Node.Attributes = map[string]string{"a.b": "${x} \"%{y}\"\n"}
-		if err := os.WriteFile(config, []byte(clientConfig(pool)), 0o600); err != nil {
-			t.Fatal(err)
+		config, diags := hclsyntax.ParseConfig([]byte(clientConfig(pool)), "", hcl.InitialPos)
+		if diags.HasErrors() {
+			t.Fatal(diags)
 		}
-		if got, err := agent.LoadConfig([]string{config}); err != nil || got.Client.Attributes["a.b"] != pool.Node.Attributes["a.b"] {
-			t.Errorf("%s: got %v for\n%s\nwant the template's attributes", file, err, clientConfig(pool))
+		got, diags := config.Body.(*hclsyntax.Body).Blocks[0].Body.Attributes["attributes"].Expr.Value(nil)
+		if diags.HasErrors() || got.GetAttr("a.b").AsString() != pool.Node.Attributes["a.b"] {
+			t.Errorf("%s: got\n%s\nwant the template's attributes", file, clientConfig(pool))
 		}
 	}
 }
@@ -61,7 +64,8 @@ func TestExamples(t *testing.T) {
 func TestMessagesOmitTheToken(t *testing.T) {
 	c := Command{Node: Node{Token: func(context.Context) (string, error) { return "s3cret", nil }},
 		StartScript: "set -x; token=$(cat); echo out of quota >&2; false"}
-	if _, err := c.Start(t.Context()); err == nil || strings.Contains(err.Error(), "s3cret") || !strings.Contains(err.Error(), "out of quota") {
+	if _, err := c.Start(t.Context()); err == nil || strings.Contains(err.Error(), "s3cret") ||
+		!strings.Contains(err.Error(), "out of quota") {
 		t.Errorf("got %v, want the script's message without the token", err)
 	}
 }

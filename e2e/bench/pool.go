@@ -30,7 +30,8 @@ func (b *bench) pool(ctx context.Context) (err error) {
 		return err
 	}
 	job.Constraints = []sheaf.Constraint{{Attribute: "${node.class}", Operator: "=", Value: "pool"}}
-	pool := sheaf.Pool{Name: "bench", Max: 1, Idle: sheaf.Duration(time.Second), Node: sheaf.PoolNode{Cores: 1, Memory: 1 << 30, Class: "pool"}}
+	pool := sheaf.Pool{Name: "bench", Max: 1, Idle: sheaf.Duration(time.Second),
+		Node: sheaf.PoolNode{Cores: 1, Memory: 1 << 30, Class: "pool"}}
 	if err := a.api.PutPool(ctx, pool); err != nil {
 		return err
 	}

@@ -44,7 +44,7 @@ func TestCommandLauncher(t *testing.T) {
 		t.Errorf("got %d desired and %d needed nodes, want 2 and 8", p.Desired, p.Needed)
 	}
 	if got, want := s.metrics(), `sheaf_pool_desired_nodes{pool="spot"} 2`; !strings.Contains(got, want) {
-		t.Errorf("got metrics without %s", want)
+		t.Errorf("got metrics\n%s\nwant %s", got, want)
 	}
 	s.checkReader()
 
@@ -67,7 +67,7 @@ func TestCommandLauncher(t *testing.T) {
 }
 
 func (s *site) metrics() string {
-	req, _ := http.NewRequestWithContext(s.T.Context(), http.MethodGet, s.agent.Address+"/v1/metrics?format=prometheus", nil)
+	req, _ := http.NewRequestWithContext(s.T.Context(), http.MethodGet, s.agent.Address+"/v1/metrics", nil)
 	req.Header.Set("X-Sheaf-Token", s.Token)
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {

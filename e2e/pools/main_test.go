@@ -39,9 +39,7 @@ type site struct {
 }
 
 func startSite(t *testing.T) *site {
-	c := harness.NewCluster(t, harness.ClusterConfig{Servers: 1, Clients: 1, ACL: true})
-	c.Clients[0].Body = strings.Replace(c.Clients[0].Body, c.ClientBlock(), harness.ClientBlock("drivers = []"), 1)
-	c.Start()
+	c := harness.StartCluster(t, harness.ClusterConfig{Servers: 1, Clients: 1, ACL: true, ClientSettings: "drivers = []"})
 	s := &site{Cluster: c, agent: c.Servers[0], home: harness.TempDir(t)}
 	if err := os.Chown(s.home, nobody, nobody); err != nil {
 		t.Fatal(err)

@@ -32,7 +32,7 @@ spec:
         automountServiceAccountToken: false
         containers:
           - name: client
-            image: sheaf:latest
+            image: ghcr.io/sheaf-run/agent:VERSION
             args: [pool, join, -token-file, /join/token, -idle, 5m]
             resources: {limits: {cpu: "2", memory: 4Gi}}
             volumeMounts: [{name: join, mountPath: /join}, {name: scratch, mountPath: /tmp}]

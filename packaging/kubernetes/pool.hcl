@@ -26,7 +26,7 @@ pool "kubernetes" {
             automountServiceAccountToken: false
             containers:
               - name: client
-                image: sheaf:latest
+                image: ghcr.io/sheaf-run/agent:VERSION
                 args: [pool, join, -token-file, /join/token, -config, /join/client.hcl$(printf ', "%s"' $SHEAF_JOIN_ARGS)]
                 resources: {limits: {cpu: "2", memory: 4Gi}}
                 volumeMounts: [{name: join, mountPath: /join}, {name: scratch, mountPath: /tmp}]
