@@ -138,7 +138,8 @@ func (s *testAgent) testEndpointACLs(t *testing.T) {
 	seen := 0
 	var open []string
 	for _, e := range httpapi.Table() {
-		path := strings.NewReplacer("{job}", "nope", "{n}", "0", "{node}", "nope", "{name}", "nope", "{accessor}", "nope", "{join_token}",
+		path := strings.NewReplacer("{job}", "nope", "{n}", "0", "{pool}", "nope", "{node}", "nope", "{name}", "nope", "{accessor}", "nope",
+			"{join_token}",
 			"nope", "{namespace}",
 			"nope", "{secret}", "nope", "{profile}", "nope").Replace(e.Path)
 		if strings.Contains(path, "{") {

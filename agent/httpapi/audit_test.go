@@ -94,7 +94,8 @@ func TestEveryChangeIsAudited(t *testing.T) {
 	if got := log.next(); len(got) != 1 || got[0].Kind != "token" || got[0].Object != created.Accessor || got[0].Result != audit.Done {
 		t.Errorf("bootstrap: got %+v, want one record with the accessor", got)
 	}
-	paths := strings.NewReplacer("{job}", "nope", "{n}", "0", "{node}", "nope", "{name}", "nope", "{accessor}", "nope", "{join_token}",
+	paths := strings.NewReplacer("{job}", "nope", "{n}", "0", "{pool}", "nope", "{node}", "nope", "{name}", "nope", "{accessor}", "nope",
+		"{join_token}",
 		"nope", "{namespace}",
 		"nope", "{secret}", "nope", "{profile}", "heap")
 	changing := 0

@@ -60,7 +60,8 @@ func (s *testAgent) send(row httpapi.Row, namespace, secret string) (int, string
 	if strings.HasSuffix(row.Path, "/checkout") {
 		run = "hidden-command"
 	}
-	path := strings.NewReplacer("{job}", run, "{n}", "0", "{node}", "dev", "{secret}", hiddenName, "{namespace}", "red", "{name}",
+	path := strings.NewReplacer("{job}", run, "{n}", "0", "{pool}", "nope", "{node}", "dev", "{secret}", hiddenName, "{namespace}", "red",
+		"{name}",
 		"nope", "{accessor}", "nope", "{join_token}", "nope").Replace(row.Path)
 	sep := "?"
 	for _, p := range row.Operation.Parameters {
