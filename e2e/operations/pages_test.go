@@ -76,6 +76,7 @@ var pageSetups = map[string]pageSetup{
 		"Namespaces": "agent -namespace team-a job status job"}},
 	"bacalhau": {agent: "agent dev", after: map[string]string{"Coming from Bacalhau": "[ $(cat result/outputs/sums/*/* | wc -l) = 6 ]"}},
 	"devices":  {agent: "agent dev"},
+	"workers":  {after: map[string]string{"Workers": "grep -x 'seed 2' seeds/seed=2"}},
 	"drivers": {example: true, swap: func(s *site) [2]string {
 		return [2]string{"2c26b46b68ffc68ff99b453c1d30413413422d706483bfa0f98a5e886266e7ae",
 			strings.Fields(s.run("drivers", "sha256sum example"))[0]}
