@@ -167,7 +167,7 @@ bench-peers: ## install the Debian packages that make bench compares with
 
 bench: build bench-peers ## measure performance against targets, limits and peers; takes minutes
 	$(GO) run ./e2e/bench -agent bin/agent -plot docs/bench.svg \
-	  -only start,latency,wasm,exec,peers,mock,sizes,fair,runs,local,run,project,pipe,results,growth,remote,prefixes,objects,placement,files,containers,tails
+	  -only start,latency,wasm,exec,peers,mock,sizes,fair,runs,local,run,project,upload,pipe,results,growth,remote,prefixes,objects,placement,files,containers,tails
 
 bench-scale: build $(PAGE_TOOLS) ## measure with a thousand clients, a million files and ten million partitions
 	$(GO) run ./e2e/bench -agent bin/agent -only split,fleet,failover,submit,table,standing,page,reuse

@@ -68,6 +68,10 @@ func (s *testAgent) send(row httpapi.Row, namespace, secret string) (int, string
 		switch {
 		case p.Name == "namespace" && p.In == "query":
 			path += sep + "namespace=" + namespace
+		case p.Name == "sha256":
+			path += sep + "sha256=" + strings.Repeat("0", 64)
+		case p.Name == "size" && p.Required:
+			path += sep + "size=1"
 		case p.Required && p.In == "query":
 			path += sep + p.Name + "=0"
 		case p.Name == "index" && row.Path == "/v1/events":

@@ -35,6 +35,7 @@ var parts = []part{
 	{"run", "agent run without root, vs. xargs and GNU parallel", (*bench).shellRun},
 	{"workers", "agent run -worker with Python, vs. multiprocessing.Pool", (*bench).workers},
 	{"project", "programs that do nothing in a project of 2,000 files, vs. without one", (*bench).project},
+	{"upload", "uploads vs. rsync, and a repeated one vs. find", (*bench).upload},
 	{"pool", "from a pool without nodes to a finished run", (*bench).pool},
 	{"pipe", "a large file piped into wc -l, vs. GNU parallel", (*bench).pipe},
 	{"results", "large results of a local run, vs. a rename", (*bench).results},
