@@ -20,7 +20,8 @@ const (
 	nobody      = 65534 // the user and group that follow the recipes
 )
 
-var conda = flag.String("conda", "", "run the recipes with the real programs, and pyarrow from the conda environment in this `directory`")
+var conda = flag.String("conda", "",
+	"run the recipes with the real programs, and pyarrow, uv and micromamba from the conda environment in this `directory`")
 
 // recipes has a script for each section of the page. `example N` runs the section's Nth block. The functions are those of
 // testdata/recipes.
@@ -42,6 +43,17 @@ var recipes = map[string]string{
 		example 2; [ "$(newer pdfs)" = 'pdfs/2019/scan 3.txt' ]; extracted`,
 	"A Python project": `python_project; each table data/ .csv
 		example 1; for f in data/*.csv; do python main.py "$f"; done | printed`,
+	// The nodes get uv only after the first two runs.
+	"A Python project on a cluster": `python_project; each table data/ .csv; start_nodes; lock_packages 7
+		example 1 || true; reported 'uv is not installed'
+		agent run -on cluster -python -with "$installers/uv" data/*.csv -- python main.py > ../stdout; in_virtualenv | printed
+		ln -s "$installers"/{uv,micromamba} ../bin
+		check() {
+			lock_packages 7; "$@"; in_virtualenv | printed
+			table data/-n.csv $2$2; "$@"; in_virtualenv | printed; reported '5 of 6'
+			lock_packages 8; "$@"; in_virtualenv | printed; reported '0 of 6'
+		}
+		check example 1; check example 2; built_once`,
 	"Inference with a large model": `inference_project; each log clips/ .wav; each log clips/ .ogg
 		example 1; [ $(wc -l < ../loads) -le 2 ]; [ $(sort -u ../loads) = $(stat -c %i model.bin) ]
 		for f in clips/*; do cmp "$f" "labels/${f#*/}"; done`,

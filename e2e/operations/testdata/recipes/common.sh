@@ -92,3 +92,22 @@ trained() {
   done; done
   grep -x C,gamma,status,exit_code,score,last_line runs/results.csv
 }
+
+# start_nodes starts a cluster of three nodes, whose installers know no index on the internet.
+start_nodes() {
+  export UV_OFFLINE=1
+  (cd .. && exec agent dev -clients 3 -data-dir nodes -http-port 0 -rpc-port 0 -gossip-port 0 -log-level info > nodes.log 2>&1) &
+  nodes=$!
+  trap 'kill $nodes; wait $nodes' EXIT
+  until grep -qs '^ready at' ../nodes.log; do kill -0 $nodes; sleep 0.05; done
+  export SHEAF_ADDR=$(sed -n 's/^ready at \([^ ]*\).*/\1/p' ../nodes.log)
+}
+
+# built_once checks that no node has built an environment twice. The first run had no installer, so one build each has failed.
+built_once() {
+  sed -n 's|.*building an environment.* run=\([^ ]*\) .*directory=\(.*\)/env-.*|\1 \2|p' ../nodes.log |
+    awk 'NR == 1 { first = $1 } $1 != first { print $2 }' > ../builds
+  [ "$(wc -l < ../builds)" -ge 5 ] && [ -z "$(sort ../builds | uniq -d)" ]
+}
+
+in_virtualenv() { for f in data/*.csv; do .venv/bin/python main.py "$f"; done; }

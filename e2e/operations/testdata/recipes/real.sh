@@ -1,4 +1,4 @@
-# Files for the real programs. $CONDA is a conda environment with pyarrow.
+# Files for the real programs. $CONDA is a conda environment with pyarrow, uv and micromamba.
 rows=1000000 large_mib=300
 
 picture() { convert -size 64x48 -seed "$2" plasma: jpg:- > "$1"; }
@@ -55,4 +55,41 @@ model = svm.SVC(C=float(sys.argv[1]), gamma=float(sys.argv[2]), random_state=0).
 pickle.dump(model, open(sys.argv[3] + "/model.pkl", "wb"))
 print(json.dumps({"score": model.score(x[500:], y[500:])}))
 END
+}
+
+installers=$CONDA/bin
+
+# lock_packages FACTOR releases that version of only_here as a wheel and as a conda package, and makes the project depend on it.
+# The Python of the conda package is that of the system, so that its channel needs no other package.
+lock_packages() {
+  local root=$(dirname "$PWD")
+  python3 - "$1" "$root" <<'END'
+import hashlib, io, json, os, sys, tarfile, zipfile
+version, root = sys.argv[1:]
+module, info = f"factor = {version}\n", f"only_here-{version}.dist-info/"
+os.makedirs(root + "/wheels", exist_ok=True)
+os.makedirs(root + "/channel/noarch", exist_ok=True)
+with zipfile.ZipFile(f"{root}/wheels/only_here-{version}-py3-none-any.whl", "w") as wheel:
+    wheel.writestr("only_here.py", module)
+    wheel.writestr(info + "METADATA", f"Metadata-Version: 2.1\nName: only-here\nVersion: {version}\n")
+    wheel.writestr(info + "WHEEL", "Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: py3-none-any\n")
+    wheel.writestr(info + "RECORD", "")
+record = {"name": "only-here", "version": version, "build": "0", "build_number": 0, "depends": [], "subdir": "noarch"}
+files = {"lib/only_here.py": module, "bin/python": '#!/bin/sh\nexec /usr/bin/python3 "$@"\n',
+         "etc/conda/activate.d/only_here.sh": "export PYTHONPATH=$CONDA_PREFIX/lib\n"}
+name = f"only-here-{version}-0.tar.bz2"
+with tarfile.open(f"{root}/channel/noarch/{name}", "w:bz2") as package:
+    for path, text in {"info/index.json": json.dumps(record), "info/files": "\n".join(files), **files}.items():
+        entry = tarfile.TarInfo(path)
+        entry.size, entry.mode = len(text), 0o755
+        package.addfile(entry, io.BytesIO(text.encode()))
+data = open(f"{root}/channel/noarch/{name}", "rb").read()
+record.update(size=len(data), sha256=hashlib.sha256(data).hexdigest())
+json.dump({"packages": {name: record}}, open(root + "/channel/noarch/repodata.json", "w"))
+END
+  printf '[project]\nname = "job"\nversion = "1"\nrequires-python = ">=3.9"\ndependencies = ["only-here==%s"]\n' "$1" > pyproject.toml
+  "$installers/uv" lock --quiet --no-cache --no-index --find-links "$root/wheels"
+  printf 'channels: [file://%s/channel, nodefaults]\ndependencies:\n  - only-here=%s\n' "$root" "$1" > environment.yml
+  rm -rf .venv/lib/*/site-packages/__pycache__
+  echo "factor = $1" > .venv/lib/*/site-packages/only_here.py
 }

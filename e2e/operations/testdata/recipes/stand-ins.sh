@@ -50,3 +50,19 @@ sweep_project() {
   . .venv/bin/activate
   echo 'echo "$1 $2" > "$3/model.pkl"; echo "{\"score\": $2}"' > train.py
 }
+
+# The installers write a Python that prints the version of the packages first.
+installers=$(dirname "$PWD")/installers
+mkdir "$installers"
+program "$installers/uv" <<'END'
+mkdir -p "$SHEAF_SETUP_DIR/bin"
+printf '#!/bin/bash\necho %s; exec bash "$@"\n' "$(cat uv.lock environment.yml 2>/dev/null)" > "$SHEAF_SETUP_DIR/bin/python"
+chmod +x "$SHEAF_SETUP_DIR/bin/python"
+END
+program "$installers/micromamba" <<< "if [ \$1 = run ]; then echo CONDA_PREFIX=\$3; else $installers/uv; fi"
+
+lock_packages() {
+  echo "$1" | tee uv.lock > environment.yml
+  touch pyproject.toml
+  program .venv/bin/python <<< "echo $1; exec bash \"\$@\""
+}
