@@ -39,6 +39,7 @@ var parts = []part{
 	{"pool", "from a pool without nodes to a finished run", (*bench).pool},
 	{"pipe", "a large file piped into wc -l, vs. GNU parallel", (*bench).pipe},
 	{"results", "large results of a local run, vs. a rename", (*bench).results},
+	{"push", "outputs through a transient client, vs. a lasting one and a drain", (*bench).push},
 	{"growth", "the cost of an item at ten times the usual size", (*bench).growth},
 	{"remote", "files that take a second to fetch", (*bench).remote},
 	{"prefixes", "a million objects of a slow bucket listed", (*bench).prefixes},

@@ -4,7 +4,7 @@ import "github.com/sheaf-run/agent/sheaf"
 
 // ForJob returns the level that a job requires, and the feature that requires it. Older versions would ignore that feature.
 func ForJob(j *sheaf.Job) (required int, feature string) {
-	if j.Task.Checkpoint {
+	if j.Task.Checkpoint || j.Reduce != nil && j.Reduce.Task.Checkpoint {
 		return Pools, "tasks with a checkpoint"
 	}
 	if feature = travelFeature(j); feature != "" {

@@ -1,0 +1,45 @@
+package resume
+
+import (
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+
+	"github.com/sheaf-run/agent/e2e/harness"
+)
+
+// TestCheckpoints: after Ctrl-C a task may take its time to save, and -resume continues from that, also under another partition's number.
+// After a success, or a change of the code, it starts from nothing.
+func TestCheckpoints(t *testing.T) {
+	t.Parallel()
+	const task = `state=$SHEAF_CHECKPOINT_DIR/state; printf %s "$1" >> $state
+trap 'sleep 2.2; printf s >> $state; exit 0' TERM
+if [ "$1" = "$BLOCK" ]; then touch ../blocked; while :; do sleep 0.05; done; fi
+[ "$1" != "$FAIL" ] && cat $state && echo
+`
+	const line = `agent run -sweep x=a,b -j 1 -checkpoint -resume -- sh task.sh {x}`
+	p := newProject(t, map[string]string{"task.sh": task})
+	expect := func(want string) {
+		t.Helper()
+		if got := p.mustRun(line).Stdout; got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+	cmd := p.command(line, "BLOCK=b")
+	process, err := harness.StartProcess(cmd, filepath.Join(p.root, "log"))
+	p.check(err)
+	defer process.Kill()
+	harness.WaitFor(t, "the task blocks", func() bool {
+		_, err := os.Stat(filepath.Join(p.root, "blocked"))
+		return err == nil || !process.Running()
+	})
+	p.check(cmd.Process.Signal(syscall.SIGINT))
+	harness.WaitFor(t, "the command exits", func() bool { return !process.Running() })
+	expect("a\nbsb\n")
+
+	p.write("task.sh", task+"# changed\n")
+	p.run(line, "FAIL=a")
+	p.write("task.sh", task+"# changed again\n")
+	expect("a\nb\n")
+}
