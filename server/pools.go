@@ -19,13 +19,13 @@ func (s *Server) PutPool(ctx context.Context, pool sheaf.Pool) error {
 	if err != nil {
 		return fmt.Errorf("encode the pool: %w", err)
 	}
-	_, err = s.write(ctx, &fsm.WritePool{Name: pool.Name, PoolJson: encoded})
+	_, err = s.write(ctx, &fsm.SetOperator{Pool: &fsm.WritePool{Name: pool.Name, PoolJson: encoded}})
 	return err
 }
 
 // DeletePool deletes a pool. Its nodes and join tokens stay.
 func (s *Server) DeletePool(ctx context.Context, name string) error {
-	_, err := s.write(ctx, &fsm.WritePool{Name: name, Delete: true})
+	_, err := s.write(ctx, &fsm.SetOperator{Pool: &fsm.WritePool{Name: name, Delete: true}})
 	return err
 }
 

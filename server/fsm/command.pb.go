@@ -225,7 +225,6 @@ type Command struct {
 	//	*Command_StartStanding
 	//	*Command_ConfirmNotices
 	//	*Command_WriteJoinToken
-	//	*Command_WritePool
 	//	*Command_WriteUpload
 	Body          isCommand_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
@@ -618,15 +617,6 @@ func (x *Command) GetWriteJoinToken() *WriteJoinToken {
 	return nil
 }
 
-func (x *Command) GetWritePool() *WritePool {
-	if x != nil {
-		if x, ok := x.Body.(*Command_WritePool); ok {
-			return x.WritePool
-		}
-	}
-	return nil
-}
-
 func (x *Command) GetWriteUpload() *WriteUpload {
 	if x != nil {
 		if x, ok := x.Body.(*Command_WriteUpload); ok {
@@ -792,10 +782,6 @@ type Command_WriteJoinToken struct {
 	WriteJoinToken *WriteJoinToken `protobuf:"bytes,70,opt,name=write_join_token,json=writeJoinToken,proto3,oneof"`
 }
 
-type Command_WritePool struct {
-	WritePool *WritePool `protobuf:"bytes,71,opt,name=write_pool,json=writePool,proto3,oneof"`
-}
-
 type Command_WriteUpload struct {
 	WriteUpload *WriteUpload `protobuf:"bytes,53,opt,name=write_upload,json=writeUpload,proto3,oneof"`
 }
@@ -875,8 +861,6 @@ func (*Command_StartStanding) isCommand_Body() {}
 func (*Command_ConfirmNotices) isCommand_Body() {}
 
 func (*Command_WriteJoinToken) isCommand_Body() {}
-
-func (*Command_WritePool) isCommand_Body() {}
 
 func (*Command_WriteUpload) isCommand_Body() {}
 
@@ -3027,12 +3011,13 @@ func (x *WriteSecret) GetVersion() uint64 {
 	return 0
 }
 
-// SetOperator replaces settings of the servers themselves. Groups of settings that are not set keep their values.
+// SetOperator replaces settings of the servers themselves, or a pool. Groups of settings that are not set keep their values.
 type SetOperator struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// If not 0, apply only if the entry at this index was the last to change the settings.
 	IfIndex       uint64     `protobuf:"varint,1,opt,name=if_index,json=ifIndex,proto3" json:"if_index,omitempty"`
 	Autopilot     *Autopilot `protobuf:"bytes,2,opt,name=autopilot,proto3" json:"autopilot,omitempty"`
+	Pool          *WritePool `protobuf:"bytes,3,opt,name=pool,proto3" json:"pool,omitempty"` // if set, the other fields are ignored
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3077,6 +3062,13 @@ func (x *SetOperator) GetIfIndex() uint64 {
 func (x *SetOperator) GetAutopilot() *Autopilot {
 	if x != nil {
 		return x.Autopilot
+	}
+	return nil
+}
+
+func (x *SetOperator) GetPool() *WritePool {
+	if x != nil {
+		return x.Pool
 	}
 	return nil
 }
@@ -4722,7 +4714,7 @@ var File_command_proto protoreflect.FileDescriptor
 const file_command_proto_rawDesc = "" +
 	"\n" +
 	"\rcommand.proto\x12\fsheaf.fsm.v1\x1a\n" +
-	"wire.proto\"\xd3\x14\n" +
+	"wire.proto\"\x99\x14\n" +
 	"\aCommand\x12\x17\n" +
 	"\atime_ms\x18\x01 \x01(\x03R\x06timeMs\x127\n" +
 	"\tbootstrap\x18\x02 \x01(\v2\x17.sheaf.fsm.v1.BootstrapH\x00R\tbootstrap\x12A\n" +
@@ -4770,9 +4762,7 @@ const file_command_proto_rawDesc = "" +
 	"\x0ewrite_standing\x182 \x01(\v2\x1b.sheaf.fsm.v1.WriteStandingH\x00R\rwriteStanding\x12D\n" +
 	"\x0estart_standing\x183 \x01(\v2\x1b.sheaf.fsm.v1.StartStandingH\x00R\rstartStanding\x12G\n" +
 	"\x0fconfirm_notices\x184 \x01(\v2\x1c.sheaf.fsm.v1.ConfirmNoticesH\x00R\x0econfirmNotices\x12H\n" +
-	"\x10write_join_token\x18F \x01(\v2\x1c.sheaf.fsm.v1.WriteJoinTokenH\x00R\x0ewriteJoinToken\x128\n" +
-	"\n" +
-	"write_pool\x18G \x01(\v2\x17.sheaf.fsm.v1.WritePoolH\x00R\twritePool\x12>\n" +
+	"\x10write_join_token\x18F \x01(\v2\x1c.sheaf.fsm.v1.WriteJoinTokenH\x00R\x0ewriteJoinToken\x12>\n" +
 	"\fwrite_upload\x185 \x01(\v2\x19.sheaf.fsm.v1.WriteUploadH\x00R\vwriteUploadB\x06\n" +
 	"\x04body\"\xbd\x04\n" +
 	"\vWriteUpload\x12D\n" +
@@ -4973,10 +4963,11 @@ const file_command_proto_rawDesc = "" +
 	"\n" +
 	"WHAT_GRANT\x10\x01\x12\x0f\n" +
 	"\vWHAT_RESEAL\x10\x02\x12\x0f\n" +
-	"\vWHAT_DELETE\x10\x03\"_\n" +
+	"\vWHAT_DELETE\x10\x03\"\x8c\x01\n" +
 	"\vSetOperator\x12\x19\n" +
 	"\bif_index\x18\x01 \x01(\x04R\aifIndex\x125\n" +
-	"\tautopilot\x18\x02 \x01(\v2\x17.sheaf.fsm.v1.AutopilotR\tautopilot\"\xac\x02\n" +
+	"\tautopilot\x18\x02 \x01(\v2\x17.sheaf.fsm.v1.AutopilotR\tautopilot\x12+\n" +
+	"\x04pool\x18\x03 \x01(\v2\x17.sheaf.fsm.v1.WritePoolR\x04pool\"\xac\x02\n" +
 	"\tAutopilot\x120\n" +
 	"\x14cleanup_dead_servers\x18\x01 \x01(\bR\x12cleanupDeadServers\x12/\n" +
 	"\x14dead_server_after_ms\x18\x02 \x01(\x04R\x11deadServerAfterMs\x129\n" +
@@ -5206,30 +5197,30 @@ var file_command_proto_depIdxs = []int32{
 	6,  // 35: sheaf.fsm.v1.Command.start_standing:type_name -> sheaf.fsm.v1.StartStanding
 	8,  // 36: sheaf.fsm.v1.Command.confirm_notices:type_name -> sheaf.fsm.v1.ConfirmNotices
 	12, // 37: sheaf.fsm.v1.Command.write_join_token:type_name -> sheaf.fsm.v1.WriteJoinToken
-	13, // 38: sheaf.fsm.v1.Command.write_pool:type_name -> sheaf.fsm.v1.WritePool
-	4,  // 39: sheaf.fsm.v1.Command.write_upload:type_name -> sheaf.fsm.v1.WriteUpload
-	51, // 40: sheaf.fsm.v1.WriteUpload.begin_pack:type_name -> sheaf.fsm.v1.WriteUpload.BeginPack
-	52, // 41: sheaf.fsm.v1.WriteUpload.commit_pack:type_name -> sheaf.fsm.v1.WriteUpload.CommitPack
-	53, // 42: sheaf.fsm.v1.WriteUpload.put:type_name -> sheaf.fsm.v1.WriteUpload.Put
-	54, // 43: sheaf.fsm.v1.WriteUpload.expire:type_name -> sheaf.fsm.v1.WriteUpload.Expire
-	0,  // 44: sheaf.fsm.v1.WriteStanding.what:type_name -> sheaf.fsm.v1.WriteStanding.What
-	7,  // 45: sheaf.fsm.v1.StartStanding.data:type_name -> sheaf.fsm.v1.InputDigest
-	9,  // 46: sheaf.fsm.v1.ConfirmNotices.problems:type_name -> sheaf.fsm.v1.NoticeProblem
-	17, // 47: sheaf.fsm.v1.RegisterJob.share:type_name -> sheaf.fsm.v1.Share
-	60, // 48: sheaf.fsm.v1.PutChunk.chunk:type_name -> sheaf.wire.v1.ManifestChunk
-	61, // 49: sheaf.fsm.v1.SealManifest.seal:type_name -> sheaf.wire.v1.ManifestSeal
-	21, // 50: sheaf.fsm.v1.ApplyPlan.placements:type_name -> sheaf.fsm.v1.Placement
-	62, // 51: sheaf.fsm.v1.Placement.kind:type_name -> sheaf.wire.v1.Kind
-	63, // 52: sheaf.fsm.v1.CommitPartitions.results:type_name -> sheaf.wire.v1.Results
-	64, // 53: sheaf.fsm.v1.Release.free:type_name -> sheaf.wire.v1.Executions
-	64, // 54: sheaf.fsm.v1.Release.lost:type_name -> sheaf.wire.v1.Executions
-	1,  // 55: sheaf.fsm.v1.RetryRun.which:type_name -> sheaf.fsm.v1.RetryRun.Which
-	64, // 56: sheaf.fsm.v1.InvalidateOutput.outputs:type_name -> sheaf.wire.v1.Executions
-	65, // 57: sheaf.fsm.v1.SealResult.request:type_name -> sheaf.wire.v1.SealResultRequest
-	62, // 58: sheaf.fsm.v1.SetImageDigest.kind:type_name -> sheaf.wire.v1.Kind
-	62, // 59: sheaf.fsm.v1.NodePrepareFailed.kind:type_name -> sheaf.wire.v1.Kind
-	2,  // 60: sheaf.fsm.v1.WriteSecret.what:type_name -> sheaf.fsm.v1.WriteSecret.What
-	36, // 61: sheaf.fsm.v1.SetOperator.autopilot:type_name -> sheaf.fsm.v1.Autopilot
+	4,  // 38: sheaf.fsm.v1.Command.write_upload:type_name -> sheaf.fsm.v1.WriteUpload
+	51, // 39: sheaf.fsm.v1.WriteUpload.begin_pack:type_name -> sheaf.fsm.v1.WriteUpload.BeginPack
+	52, // 40: sheaf.fsm.v1.WriteUpload.commit_pack:type_name -> sheaf.fsm.v1.WriteUpload.CommitPack
+	53, // 41: sheaf.fsm.v1.WriteUpload.put:type_name -> sheaf.fsm.v1.WriteUpload.Put
+	54, // 42: sheaf.fsm.v1.WriteUpload.expire:type_name -> sheaf.fsm.v1.WriteUpload.Expire
+	0,  // 43: sheaf.fsm.v1.WriteStanding.what:type_name -> sheaf.fsm.v1.WriteStanding.What
+	7,  // 44: sheaf.fsm.v1.StartStanding.data:type_name -> sheaf.fsm.v1.InputDigest
+	9,  // 45: sheaf.fsm.v1.ConfirmNotices.problems:type_name -> sheaf.fsm.v1.NoticeProblem
+	17, // 46: sheaf.fsm.v1.RegisterJob.share:type_name -> sheaf.fsm.v1.Share
+	60, // 47: sheaf.fsm.v1.PutChunk.chunk:type_name -> sheaf.wire.v1.ManifestChunk
+	61, // 48: sheaf.fsm.v1.SealManifest.seal:type_name -> sheaf.wire.v1.ManifestSeal
+	21, // 49: sheaf.fsm.v1.ApplyPlan.placements:type_name -> sheaf.fsm.v1.Placement
+	62, // 50: sheaf.fsm.v1.Placement.kind:type_name -> sheaf.wire.v1.Kind
+	63, // 51: sheaf.fsm.v1.CommitPartitions.results:type_name -> sheaf.wire.v1.Results
+	64, // 52: sheaf.fsm.v1.Release.free:type_name -> sheaf.wire.v1.Executions
+	64, // 53: sheaf.fsm.v1.Release.lost:type_name -> sheaf.wire.v1.Executions
+	1,  // 54: sheaf.fsm.v1.RetryRun.which:type_name -> sheaf.fsm.v1.RetryRun.Which
+	64, // 55: sheaf.fsm.v1.InvalidateOutput.outputs:type_name -> sheaf.wire.v1.Executions
+	65, // 56: sheaf.fsm.v1.SealResult.request:type_name -> sheaf.wire.v1.SealResultRequest
+	62, // 57: sheaf.fsm.v1.SetImageDigest.kind:type_name -> sheaf.wire.v1.Kind
+	62, // 58: sheaf.fsm.v1.NodePrepareFailed.kind:type_name -> sheaf.wire.v1.Kind
+	2,  // 59: sheaf.fsm.v1.WriteSecret.what:type_name -> sheaf.fsm.v1.WriteSecret.What
+	36, // 60: sheaf.fsm.v1.SetOperator.autopilot:type_name -> sheaf.fsm.v1.Autopilot
+	13, // 61: sheaf.fsm.v1.SetOperator.pool:type_name -> sheaf.fsm.v1.WritePool
 	55, // 62: sheaf.fsm.v1.ChangeNode.drain:type_name -> sheaf.fsm.v1.ChangeNode.Drain
 	56, // 63: sheaf.fsm.v1.ChangeNode.end_drain:type_name -> sheaf.fsm.v1.ChangeNode.EndDrain
 	57, // 64: sheaf.fsm.v1.ChangeNode.purge:type_name -> sheaf.fsm.v1.ChangeNode.Purge
@@ -5294,7 +5285,6 @@ func file_command_proto_init() {
 		(*Command_StartStanding)(nil),
 		(*Command_ConfirmNotices)(nil),
 		(*Command_WriteJoinToken)(nil),
-		(*Command_WritePool)(nil),
 		(*Command_WriteUpload)(nil),
 	}
 	file_command_proto_msgTypes[1].OneofWrappers = []any{

@@ -54,7 +54,7 @@ var kinds = [...]kind{
 	newKind(25, (*step).writeACL, (*WriteACL).level, noEffects),
 	newKind(26, (*step).writeNamespace, anyLevel, (*WriteNamespace).effects),
 	newKind(27, (*step).writeSecret, anyLevel, noEffects),
-	newKind(28, (*step).setOperator, anyLevel, noEffects),
+	newKind(28, (*step).setOperator, (*SetOperator).level, noEffects),
 	newKind(30, (*step).adoptOutputs, anyLevel, changesRun),
 	newKind(33, (*step).noteConflict, anyLevel, changesRun),
 	newKind(34, (*step).raiseLevel, anyLevel, noEffects),
@@ -66,7 +66,6 @@ var kinds = [...]kind{
 	newKind(50, (*step).writeStanding, (*WriteStanding).level, (*WriteStanding).effects),
 	newKind(51, (*step).startStanding, (*StartStanding).level, changesRun),
 	newKind(52, (*step).confirmNotices, (*ConfirmNotices).level, noEffects),
-	newKind(71, (*step).writePool, (*WritePool).level, noEffects),
 	newKind(70, (*step).writeJoinToken, (*WriteJoinToken).level, noEffects),
 	newKind(53, (*step).writeUpload, (*WriteUpload).level, (*WriteUpload).effects),
 }
@@ -129,7 +128,6 @@ func (*StartStanding) isBody()      {}
 func (*WriteACL) isBody()           {}
 func (*WriteJoinToken) isBody()     {}
 func (*WriteNamespace) isBody()     {}
-func (*WritePool) isBody()          {}
 func (*WriteSecret) isBody()        {}
 func (*WriteStanding) isBody()      {}
 func (*WriteUpload) isBody()        {}

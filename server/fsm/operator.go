@@ -9,6 +9,9 @@ import (
 
 // setOperator replaces the settings that the command contains.
 func (s *step) setOperator(c *SetOperator) error {
+	if c.Pool != nil {
+		return s.writePool(c.Pool)
+	}
 	current := s.Operator()
 	if c.IfIndex != 0 && c.IfIndex != current.Modified {
 		return sheaf.Conflict.Errorf("the settings were changed at index %d, not %d", current.Modified, c.IfIndex)

@@ -9,7 +9,12 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-func (*WritePool) level() (uint32, string) { return level.Pools, "pools" }
+func (c *SetOperator) level() (uint32, string) {
+	if c.Pool != nil {
+		return level.Pools, "pools"
+	}
+	return level.First, ""
+}
 
 // writePool stores or deletes a pool. The leader has validated it.
 func (s *step) writePool(c *WritePool) error {

@@ -241,6 +241,13 @@ func (s *script) command(f []string, arg func(int) string) *fsm.Command {
 		return fsm.NewCommand(&fsm.WriteJoinToken{Id: arg(1), Revoke: arg(2) == "revoke", Pool: arg(2),
 			Namespaces:   strings.Split(arg(3), ","),
 			SecretDigest: make([]byte, 32), TtlMs: ttl.Milliseconds()})
+	case "pool": // NAME NAMESPACE, or NAME delete
+		return fsm.NewCommand(&fsm.SetOperator{Pool: &fsm.WritePool{Name: arg(1), Delete: arg(2) == "delete",
+			PoolJson: fmt.Appendf(nil, `{"name":%q,"max":1,"namespaces":[%q],"node":{"cores":1,"memory":"1GiB"}}`, arg(1), arg(2))}})
+	case "pool-node": // NODE POOL
+		return fsm.NewCommand(&fsm.RegisterNode{BootId: "a", NodeJson: fmt.Appendf(nil,
+			`{"id":%q,"name":%[1]q,"drivers":[{"name":"mock","healthy":true}],"transient":{"pool":%q,"namespaces":["default"]}}`,
+			arg(1), arg(2))})
 	case "join": // NODE TOKEN KEY
 		return fsm.NewCommand(&fsm.RegisterNode{BootId: "a", KeyDigest: arg(3),
 			NodeJson: fmt.Appendf(nil, `{"id":%q,"name":%[1]q,"transient":{"token":%q}}`, arg(1), arg(2))})
@@ -378,6 +385,10 @@ func (s *script) results(f []string) *wire.Results {
 		x.Session = uint64(number(session))
 	}
 	for _, item := range f[2:] {
+		if executor, ok := strings.CutPrefix(item, "executor="); ok {
+			x.Executor = executor
+			continue
+		}
 		if k, ok := strings.CutPrefix(item, "kind="); ok {
 			x.Kind = map[string]wire.Kind{"split": wire.Kind_KIND_SPLIT, "merge": wire.Kind_KIND_MERGE, "reduce": wire.Kind_KIND_REDUCE}[k]
 			continue
