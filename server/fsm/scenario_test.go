@@ -88,6 +88,12 @@ func formatReply(r fsm.Reply) string {
 		for i, p := range a.Partition {
 			fmt.Fprintf(&b, "%d@%d %s\n", p, a.Attempt[i], verdict(wire.Verdict(a.Verdict[i])))
 		}
+		for _, i := range a.Saved {
+			fmt.Fprintf(&b, "keep the checkpoint %d@%d\n", a.Partition[i], a.Attempt[i])
+		}
+	}
+	for _, c := range r.Discarded {
+		fmt.Fprintf(&b, "discard the checkpoint %d@%d\n", c.Partition, c.Checkpoint.Attempt)
 	}
 	if r.Verdict != 0 {
 		fmt.Fprintf(&b, "%s\n", verdict(r.Verdict))
@@ -300,6 +306,8 @@ func jobJSON(t *testing.T, options []string) []byte {
 			job["split"].(map[string]any)[k] = true
 		case "publish":
 			job["publish"] = map[string]any{"to": "s3://b/p"}
+		case "checkpoint":
+			job["task"].(map[string]any)["checkpoint"] = true
 		case "outputs":
 			outputs = append(outputs,
 				map[string]any{"name": "out", "path": "/out", "merge": sheaf.MergeUnion, "on_conflict": sheaf.ConflictError})

@@ -24,6 +24,7 @@ import (
 //	      [held] [rerun] [reuse] [env=V] [ops] [only=NODES] [after=R,…] [reads=NAME/OUTPUT,…] [parallelism=N] [coefficient=N]
 //	place R N 0-2 [backup] · split R N · merge R N
 //	result R N[@SESSION] 0@1=ok 1@1=exit:2 2@1=lost 3@1=prepare [kind=split|merge]
+//	result R HOLDER for=EXECUTOR … · result R N 0@1=stopped · 0@1=exit:1+TEXT   with a checkpoint, if the job has [checkpoint]
 //	free N R 0@1 … · gone N R 0@1 …  release
 //	cancel R · retry R failed|lost|1,3-4 · invalidate R 0@1 …
 //	chunk R N ATTEMPT SEQ FIRST COUNT [TEXT] · seal R N ATTEMPT CHUNKS PARTITIONS
@@ -248,9 +249,13 @@ func (s *script) command(f []string, arg func(int) string) *fsm.Command {
 		return fsm.NewCommand(&fsm.RegisterNode{BootId: "a", NodeJson: fmt.Appendf(nil,
 			`{"id":%q,"name":%[1]q,"drivers":[{"name":"mock","healthy":true}],"transient":{"pool":%q,"namespaces":["default"]}}`,
 			arg(1), arg(2))})
-	case "join": // NODE TOKEN KEY
+	case "join": // NODE TOKEN KEY [NAMESPACE]
+		namespaces := ""
+		if arg(4) != "" {
+			namespaces = fmt.Sprintf(`,"namespaces":[%q]`, arg(4))
+		}
 		return fsm.NewCommand(&fsm.RegisterNode{BootId: "a", KeyDigest: arg(3),
-			NodeJson: fmt.Appendf(nil, `{"id":%q,"name":%[1]q,"transient":{"token":%q}}`, arg(1), arg(2))})
+			NodeJson: fmt.Appendf(nil, `{"id":%q,"name":%[1]q,"transient":{"token":%q%s}}`, arg(1), arg(2), namespaces)})
 	case "secret":
 		feature := map[string]fsm.WriteSecret_What{"put": fsm.WriteSecret_WHAT_PUT, "grant": fsm.WriteSecret_WHAT_GRANT,
 			"reseal": fsm.WriteSecret_WHAT_RESEAL, "delete": fsm.WriteSecret_WHAT_DELETE}[arg(1)]
@@ -393,6 +398,11 @@ func (s *script) results(f []string) *wire.Results {
 			x.Kind = map[string]wire.Kind{"split": wire.Kind_KIND_SPLIT, "merge": wire.Kind_KIND_MERGE, "reduce": wire.Kind_KIND_REDUCE}[k]
 			continue
 		}
+		if executor, ok := strings.CutPrefix(item, "for="); ok {
+			x.Executor = executor
+			continue
+		}
+		item, checkpoint, saves := strings.Cut(item, "+")
 		name, outcome, _ := strings.Cut(item, "=")
 		p, a, _ := strings.Cut(name, "@")
 		kind, code, _ := strings.Cut(outcome, ":")
@@ -401,6 +411,8 @@ func (s *script) results(f []string) *wire.Results {
 		case "ok":
 		case "lost":
 			o, exit = sheaf.OutcomeLost, -1
+		case "stopped":
+			o, failure, exit, digest = sheaf.OutcomeLost, sheaf.FailSignal, -1, [32]byte{}
 		case "exit":
 			o, failure, exit = sheaf.OutcomeFailed, sheaf.FailExit, int32(number(code))
 		case "prepare":
@@ -421,6 +433,9 @@ func (s *script) results(f []string) *wire.Results {
 				message = "exit code " + code
 			}
 			x.Text = append(x.Text, &wire.Text{Item: uint32(len(x.Partition)), Message: message, Stderr: "begin\nsorry, " + p + "\n"})
+		}
+		if saves {
+			digest = sha256.Sum256([]byte(checkpoint))
 		}
 		x.Partition = append(x.Partition, number(p))
 		x.Attempt = append(x.Attempt, number(a))
