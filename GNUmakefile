@@ -24,7 +24,7 @@ LONG_TEST = $(GO) test -tags $(TAGS) -count 1 -v
 
 .PHONY: help build demo test test-quick test-tools check lint generate time-zones pictures system-packages
 .PHONY: simtest e2e-single e2e-buckets e2e-table cluster-test region-test upgrade-test upload-test power-test vm-test windows-test
-.PHONY: recipes-test bench bench-peers bench-scale command-lines packages packages-test
+.PHONY: remote-test recipes-test bench bench-peers bench-scale command-lines packages packages-test
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*##/\t/' | column -ts $$'\t'
 
@@ -65,7 +65,7 @@ test: build test-tools ## install what the tests need, then run all of them; use
 
 # The packages that test-quick leaves to test. In the others, a file whose tests need root has the build constraint !quick.
 NEED_ROOT  := agent agent/audit client client/scratch data/output data/output/store data/stage internal/peeruid \
-              drivers/cgroup drivers/containerd drivers/exec e2e e2e/cluster e2e/operations e2e/power e2e/regions
+              drivers/cgroup drivers/containerd drivers/exec e2e e2e/cluster e2e/operations e2e/power e2e/regions e2e/remote
 NEED_TOOLS := data/publish e2e/parallel
 SLOW       := drivers/wasm server server/simtest/regions e2e/bench e2e/tails e2e/upload e2e/upgrade e2e/run e2e/resume e2e/pipelines
 test-quick: ## run the tests that need neither root nor installed tools, in under 3 minutes
@@ -141,6 +141,9 @@ cluster-test: system-packages ## test three servers and five clients under every
 
 region-test: system-packages ## test three regions 80 ms apart under partitions, delays and kills; takes minutes
 	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/regions -long -logs $(CURDIR)/bin/logs
+
+remote-test: system-packages ## compare 1,000 random commands on this machine and with -on cluster; takes minutes
+	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/remote -long
 
 power-test: system-packages ## cut the power of a busy agent 50 times, on ext4 and xfs; takes minutes
 	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/power -long

@@ -2,10 +2,13 @@ package command
 
 import (
 	"context"
+	"os"
+	"os/signal"
 
 	"github.com/spf13/cobra"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/localagent"
 	"github.com/sheaf-run/agent/command/run"
 )
 
@@ -24,7 +27,12 @@ A command of one argument runs in bash. Values are always data, never code.
 With a jobspec instead of a command, it runs the jobs of that file, and of those only what changed. -o then writes DIR/JOB/OUTPUT/.`
 
 func (e *env) run() *cobra.Command {
-	r := &run.Runner{UI: e.ui, Builder: e.newBuilder(), WithAgent: e.withAgent, Conn: e.conn, Linger: func() { e.hostsAgent.Store(true) }}
+	r := &run.Runner{UI: e.ui, Builder: e.newBuilder(), WithAgent: e.withAgent, Conn: e.conn}
+	r.Linger = func(ctx context.Context) func() {
+		e.hostsAgent.Store(true)
+		context.AfterFunc(ctx, func() { signal.Reset(os.Interrupt) }) // a second Ctrl-C ends long downloads
+		return localagent.TerminateOnHangup()
+	}
 	r.Submit = func(ctx context.Context, client *api.Client, req api.SubmitRequest) (api.SubmitReply, error) {
 		send := func() (api.SubmitReply, error) { return client.Submit(ctx, req) }
 		return e.newRunner().resubmit(ctx, send, func(err error) error { return err })

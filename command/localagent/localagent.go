@@ -67,7 +67,7 @@ func (a *Agent) AwaitTasks(ctx context.Context) {
 
 // Run starts an agent for a job, calls use, and stops the agent. The agent outlives ctx, so that use can stop its run cleanly.
 func Run(ctx context.Context, job *sheaf.Job, opts Options, use func(*Agent) error) error {
-	defer terminateOnHangup()()
+	defer TerminateOnHangup()()
 	serverDir, clientDir := "", ""
 	if opts.DataDir != "" {
 		serverDir, clientDir = filepath.Join(opts.DataDir, "server"), filepath.Join(opts.DataDir, "client")

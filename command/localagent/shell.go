@@ -24,9 +24,9 @@ func ShellResources(cores int, memory sheaf.Size) sheaf.Resources {
 	return r
 }
 
-// terminateOnHangup turns SIGHUP into SIGTERM until stop is called, so that closing the terminal stops the tasks and removes their
+// TerminateOnHangup turns SIGHUP into SIGTERM until stop is called, so that closing the terminal stops the tasks and removes their
 // files. Under nohup it does nothing, and tasks ignore SIGHUP too.
-func terminateOnHangup() (stop func()) {
+func TerminateOnHangup() (stop func()) {
 	if signal.Ignored(syscall.SIGHUP) {
 		return func() {}
 	}

@@ -20,7 +20,6 @@ import (
 	"github.com/sheaf-run/agent/command/localagent"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/plan"
-	"github.com/sheaf-run/agent/command/progress"
 	"github.com/sheaf-run/agent/command/run/outdir"
 	"github.com/sheaf-run/agent/command/upload"
 	"github.com/sheaf-run/agent/internal/wait"
@@ -203,7 +202,7 @@ func (t *clusterTarget) run(ctx context.Context, job *sheaf.Job, follow func(con
 	if err := t.replaceUnfinished(ctx, id); err != nil {
 		return err
 	}
-	t.Linger()
+	defer t.Linger(ctx)()
 	reply, err := t.Submit(ctx, t.client, api.SubmitRequest{ID: id, Job: *job})
 	if err == nil {
 		t.Conn.SaveLastRun(reply.Run)
@@ -311,17 +310,5 @@ func (t *clusterTarget) close() {
 	t.transport.close()
 	if t.scratch != nil {
 		_ = t.scratch.Close() // otherwise the next run removes it
-	}
-}
-
-// retry repeats a read while its data is unavailable, as during an election, or while a lost partition runs again.
-func retry(ctx context.Context, read func() error) error {
-	for start := time.Now(); ; {
-		err := read()
-		class := sheaf.ClassOf(err)
-		if class != sheaf.Unavailable && class != sheaf.TimedOut || time.Since(start) > progress.RetryTimeout ||
-			wait.Sleep(ctx, progress.RetryDelay) != nil {
-			return err
-		}
 	}
 }

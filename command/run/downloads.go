@@ -1,6 +1,7 @@
 package run
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -9,9 +10,11 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -19,8 +22,10 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/progress"
 	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/command/run/project"
+	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -46,40 +51,78 @@ func (t *uploads) attach(s *submission) {
 	s.isStale = func(partition int) bool { return t.downloads[partition].stale }
 }
 
-// prefetch downloads the outputs of the partitions that have succeeded.
+// prefetch downloads the outputs of the partitions that have succeeded. It waits for those that are unavailable as long as the run
+// continues, because the run repeats a partition whose node is lost.
 func (t *uploads) prefetch(ctx context.Context, run string, batch []api.Ended) map[int]*download {
 	downloads := map[int]*download{}
-	var partitions sheaf.Ranges
+	var pending []int
 	for _, e := range batch {
 		if e.State != sheaf.PartitionFailed {
-			partitions, downloads[e.Partition] = partitions.Union(sheaf.Ranges{}.Add(e.Partition)), nil
+			pending = append(pending, e.Partition)
 		}
 	}
-	if len(downloads) == 0 {
-		return nil
+	slices.Sort(pending)
+	for lastRunning := time.Now(); len(pending) > 0; {
+		maps.Copy(downloads, t.fetch(ctx, run, pending))
+		if pending = slices.DeleteFunc(pending, func(partition int) bool {
+			return !downloads[partition].isUnavailable()
+		}); len(pending) == 0 {
+			break
+		}
+		s, _, err := t.client.Summary(ctx, run, api.Read{})
+		if err == nil && !s.Status.Terminal() {
+			lastRunning = time.Now()
+		}
+		if s.Status == sheaf.RunCancelled || time.Since(lastRunning) > progress.RetryTimeout ||
+			wait.Sleep(ctx, progress.RetryDelay) != nil {
+			break
+		}
+		for _, partition := range pending {
+			downloads[partition].discard()
+		}
 	}
-	err := retry(ctx, func() error {
-		clear(downloads)
-		return t.client.Records(ctx, run, partitions, false, func(r api.Record) error {
-			if d := downloads[r.Partition]; d != nil {
-				d.record.Files = append(d.record.Files, r.Files...)
-			} else {
-				downloads[r.Partition] = &download{record: r}
-			}
-			return nil
-		})
+	return downloads
+}
+
+// isUnavailable reports whether a later attempt at the download may succeed.
+func (d *download) isUnavailable() bool {
+	return slices.ContainsFunc(d.errs, func(err error) bool {
+		return slices.Contains([]sheaf.Class{sheaf.Unavailable, sheaf.TimedOut, sheaf.TooMany, sheaf.NotFound}, sheaf.ClassOf(err))
+	})
+}
+
+// discard removes the files that were not moved into place.
+func (d *download) discard() {
+	for _, f := range d.files {
+		if f.Staged != "" {
+			_ = os.Remove(f.Staged) // otherwise it goes with its directory
+		}
+	}
+}
+
+// fetch makes one attempt at downloading the outputs of partitions, which are sorted.
+func (t *uploads) fetch(ctx context.Context, run string, partitions []int) map[int]*download {
+	var ranges sheaf.Ranges
+	for _, partition := range partitions {
+		ranges = ranges.Add(partition)
+	}
+	downloads, complete := map[int]*download{}, map[int]bool{}
+	err := t.client.Records(ctx, run, ranges, false, func(r api.Record) error {
+		if d := downloads[r.Partition]; d != nil {
+			d.record.Files = append(d.record.Files, r.Files...)
+		} else {
+			downloads[r.Partition] = &download{record: r}
+		}
+		complete[r.Partition] = !r.More
+		return nil
 	})
 	var group errgroup.Group
 	group.SetLimit(downloadStreams)
-	for _, e := range batch {
-		switch d := downloads[e.Partition]; {
-		case e.State == sheaf.PartitionFailed:
-		case err != nil:
-			downloads[e.Partition] = &download{errs: []error{err}}
-		case d == nil || d.record.ExitCode != 0:
-			downloads[e.Partition] = &download{errs: []error{errors.New("the output was lost with its node")}}
-		default:
+	for _, partition := range partitions {
+		if d := downloads[partition]; complete[partition] && d.record.ExitCode == 0 {
 			t.start(ctx, &group, run, d)
+		} else {
+			downloads[partition] = &download{errs: []error{cmp.Or[error](err, sheaf.Unavailable.New("the output was lost with its node"))}}
 		}
 	}
 	_ = group.Wait() // each download has its errors
@@ -100,7 +143,7 @@ func (t *uploads) start(ctx context.Context, group *errgroup.Group, run string, 
 		if f.Path == sheaf.WorkspaceChangesFile {
 			group.Go(func() error {
 				var data strings.Builder
-				if d.errs[i] = copyFile(ctx, &data, f, maxChangesBytes, open); d.errs[i] == nil {
+				if d.errs[i] = copyFile(&data, f, maxChangesBytes, open); d.errs[i] == nil {
 					d.errs[i] = json.Unmarshal([]byte(data.String()), &d.changes)
 				}
 				return nil
@@ -115,7 +158,7 @@ func (t *uploads) start(ctx context.Context, group *errgroup.Group, run string, 
 		if d.errs[i] == nil && f.Link == "" {
 			file.Staged = dir.Hidden(fmt.Sprintf("file-%d-%d", d.record.Partition, i))
 			group.Go(func() error {
-				d.errs[i] = saveFile(ctx, file.Staged, f, open)
+				d.errs[i] = saveFile(file.Staged, f, open)
 				return nil
 			})
 		}
@@ -124,7 +167,7 @@ func (t *uploads) start(ctx context.Context, group *errgroup.Group, run string, 
 }
 
 // saveFile downloads a file. It gets the caller's umask in place of the usual one of a node.
-func saveFile(ctx context.Context, name string, f sheaf.File, open func(offset int64) (io.ReadCloser, error)) error {
+func saveFile(name string, f sheaf.File, open func(offset int64) (io.ReadCloser, error)) error {
 	mode := fs.FileMode(f.Mode).Perm()
 	if mode == 0o644 || mode == 0o755 {
 		mode |= 0o022
@@ -133,33 +176,27 @@ func saveFile(ctx context.Context, name string, f sheaf.File, open func(offset i
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(copyFile(ctx, out, f, f.Size, open), out.Close()); err != nil {
+	if err := errors.Join(copyFile(out, f, f.Size, open), out.Close()); err != nil {
 		return fmt.Errorf("download %q: %w", f.Path, err)
 	}
 	return os.Chtimes(name, time.Time{}, f.Modified)
 }
 
 // copyFile writes and verifies a file of at most limit bytes. It continues a broken transfer.
-func copyFile(ctx context.Context, w io.Writer, f sheaf.File, limit int64, open func(offset int64) (io.ReadCloser, error)) error {
+func copyFile(w io.Writer, f sheaf.File, limit int64, open func(offset int64) (io.ReadCloser, error)) error {
 	hash := sha256.New()
 	for offset := int64(0); offset < min(f.Size, limit); {
-		err := retry(ctx, func() error {
-			body, err := open(offset)
-			if err != nil {
-				return err
-			}
-			defer func() { _ = body.Close() }() // only read
-			n, err := io.CopyN(io.MultiWriter(w, hash), body, min(f.Size, limit)-offset)
-			offset += n
-			if _, isWrite := errors.AsType[*fs.PathError](err); isWrite {
-				return err
-			} else if err != nil && n == 0 {
-				return sheaf.Unavailable.New("the transfer broke").WithCause(err)
-			}
-			return nil
-		})
+		body, err := open(offset)
 		if err != nil {
 			return err
+		}
+		n, err := io.CopyN(io.MultiWriter(w, hash), body, min(f.Size, limit)-offset)
+		_ = body.Close() // only read
+		if _, isWrite := errors.AsType[*fs.PathError](err); isWrite {
+			return err
+		}
+		if offset += n; n == 0 {
+			return sheaf.Unavailable.New("the transfer broke").WithCause(err)
 		}
 	}
 	if hex.EncodeToString(hash.Sum(nil)) != f.SHA256 {
@@ -174,13 +211,7 @@ func cutOut(p string) (string, bool) { return strings.CutPrefix(p, remoteOutDir+
 // receive moves the files of a partition into place: all of them, or none if one would destroy something.
 func (t *uploads) receive(e api.Ended, commitOut func() ([]string, error)) (outputs []string, err error) {
 	d := t.downloads[e.Partition]
-	defer func() {
-		for _, f := range d.files {
-			if f.Staged != "" {
-				_ = os.Remove(f.Staged) // usually it was moved
-			}
-		}
-	}()
+	defer d.discard()
 	files, err := t.listFiles(d)
 	if err != nil {
 		return nil, err

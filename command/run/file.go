@@ -114,7 +114,7 @@ func (t *clusterTarget) runPipeline(ctx context.Context, file string) error {
 	if t.outputFlags.dryRun {
 		return p.Plan(ctx)
 	}
-	t.Linger()
+	defer t.Linger(ctx)()
 	return p.RunAttached(ctx, t.Conn, t.outputFlags.dir, func(req api.SubmitRequest) (api.SubmitReply, error) {
 		return t.Submit(ctx, t.client, req)
 	})

@@ -37,7 +37,7 @@ type Runner struct {
 	Conn      *connection.Settings
 	Submit    SubmitFunc
 	// Linger lets the command take as long as it needs after Ctrl-C, to stop a remote run and fetch what has finished.
-	Linger func()
+	Linger func(context.Context) (done func())
 
 	itemFlags    itemFlags
 	pieceFlags   pieceFlags

@@ -119,8 +119,10 @@ func (s *site) testDifferential(t *testing.T) {
 	count := harness.Scale(all, 20*all)
 	for i := range count {
 		seed := *firstSeed + i
-		if s.uid == 0 {
-			seed += count
+		if s.uid == 0 { // other seeds, and in the short form a third as many
+			if seed += count; !harness.Long && i%3 != 0 {
+				continue
+			}
 		}
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()

@@ -48,6 +48,7 @@ func TestWithRoot(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 0)
 	t.Run("differential", s.testDifferential)
+	t.Run("outage", s.testOutage)
 }
 
 func TestWithoutRoot(t *testing.T) {

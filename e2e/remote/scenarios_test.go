@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -72,7 +73,8 @@ var scenarios = []struct {
 	{name: "ctrl-c", script: holdThird + `kill -INT %1; wait %1; echo $?; ls -A out; touch $SIGNALS/go
 		remote -resume "${args[@]}"; sort $SIGNALS/ran | xargs`, want: "130\n1.in\n2.in\n1\n2\n3\n1.in 2.in 3.in 3.in\n"},
 	{name: "kill -9", script: holdThird + `kill -KILL %1; wait %1; killed=$(agent job status -q last); rm $SIGNALS/started
-		remote -resume "${args[@]}" > ../second & await '[ -e $SIGNALS/started ]'; agent job status -t '{{.status}}' $killed; touch $SIGNALS/go; wait
+		remote -resume "${args[@]}" > ../second & await '[ -e $SIGNALS/started ]'
+		agent job status -t '{{.status}}' $killed; touch $SIGNALS/go; wait
 		cat ../second; ls -A . out | xargs`, want: "cancelled\n1\n2\n3\n.: 1.in 2.in 3.in err first out out: 1.in 2.in 3.in\n"},
 	{name: "urls", script: `echo 'cat "$1"' > show; remote 'URL/{a,b}.txt' -o out -- 'sh show {} > {out.}.copy'; cat out/*`,
 		want: "/a.txt/b.txt"},
@@ -105,6 +107,8 @@ END
 		agent job wait $id; cat got; remote -detach -- true; echo $?`, want: "done\n2\n"},
 	{name: "signal", shared: true, script: `set -m; agent run -on cluster -shared-fs -- 'echo $$ > pid; exec sleep 600' & await '[ -s pid ]'
 		kill %1; wait %1; echo $?; await '! kill -0 $(cat pid)'`, want: "130\n"},
+	{name: "hangup", shared: true, script: `agent run -on cluster -shared-fs -- 'echo $$ > pid; exec sleep 600' & await '[ -s pid ]'
+		kill -HUP $!; wait $!; echo $?; await '! kill -0 $(cat pid)'`, want: "130\n"},
 	{name: "shared out", shared: true, script: `mkdir -p in/sub; echo 1 > in/a; echo 2 > in/sub/b
 		remote -shared-fs 'in/**/[ab]' -retries 1 -o out -- 'cat {} >> {out}; [ $SHEAF_ATTEMPT = 2 ]'; diff -r in out
 		remote -shared-fs 'in/**/[ab]' -n 2 -o all -- 'cat {} > {out}/x'; cat all/1/x
@@ -128,6 +132,31 @@ func (s *site) testScenarios(t *testing.T) {
 				t.Errorf("%s\ngot\n%s\nwant\n%s\nstderr:\n%s", c.script, got, c.want, stderr)
 			}
 		})
+	}
+}
+
+// testOutage kills the nodes after a task has succeeded, and before the command fetches its output.
+func (s *site) testOutage(t *testing.T) {
+	dir, done := s.newDir(t, s.home), make(chan string, 1)
+	go func() {
+		stdout, stderr := s.shell(t, dir, `set -m; agent run -on cluster -env SIGNALS -- '`+gate+`; echo made > new' &
+			await '[ -e $SIGNALS/started ]'; kill -STOP %1; touch $SIGNALS/go; agent job wait last; touch ../succeeded
+			await '[ -e ../killed ]'; kill -CONT %1; touch ../continued; wait -f %1; echo $?; cat new`)
+		t.Log(stderr)
+		done <- stdout
+	}()
+	await := func(name string) {
+		harness.WaitFor(t, "the script has "+name, func() bool { _, err := os.Stat(filepath.Join(dir, name)); return err == nil })
+	}
+	await("succeeded")
+	for _, a := range s.Clients {
+		a.Kill()
+	}
+	harness.WriteFile(t, filepath.Join(dir, "killed"), "")
+	await("continued")
+	s.Recover()
+	if got, want := <-done, "0\nmade\n"; got != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 
