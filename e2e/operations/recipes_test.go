@@ -55,7 +55,8 @@ var recipes = map[string]string{
 		}
 		check example 1; check example 2; built_once`,
 	"Inference with a large model": `inference_project; each log clips/ .wav; each log clips/ .ogg
-		example 1; [ $(wc -l < ../loads) -le 2 ]; [ $(sort -u ../loads) = $(stat -c %i model.bin) ]
+		example 1; [ $(wc -l < $SHARED/loads) -le 6 ]
+		[ -v ON ] || { [ $(wc -l < $SHARED/loads) -le 2 ] && [ $(sort -u $SHARED/loads) = $(stat -c %i model.bin) ]; }
 		for f in clips/*; do cmp "$f" "labels/${f#*/}"; done`,
 	"An R script": `r_project; each table data/ .csv
 		example 1; for f in data/*.csv; do Rscript fit.R "$f"; done | printed`,
@@ -65,8 +66,8 @@ var recipes = map[string]string{
 	"A parameter sweep": `sweep_project; example 1; trained`,
 	// The program holds its memory for a second, because without cgroups the use is sampled.
 	"Tasks whose memory differs tenfold": `sample() { echo $(($2 == 2 ? large_mib : large_mib / 10)) > "$1"; }; each sample samples/ ''
-		program assemble <<< 'echo >> "../attempts.$(cat "$1")"; { head -c $(cat "$1")M /dev/zero; sleep 1; } | tail | wc -c'
-		example 1; [ $(wc -l < ../attempts.$large_mib) = $((large_mib > 256 ? 2 : 1)) ]; sed -n 8p ../stdout | grep 'MiB.*samples/'
+		program assemble <<< 'echo >> "$SHARED/attempts.$(cat "$1")"; { head -c $(cat "$1")M /dev/zero; sleep 1; } | tail | wc -c'
+		example 1; [ $(wc -l < $SHARED/attempts.$large_mib) = $((large_mib > 256 ? 2 : 1)) ]; sed -n 8p ../stdout | grep 'MiB.*samples/'
 		sed -i '7,$d' ../stdout; for f in samples/*; do echo $(($(cat "$f") << 20)); done | printed`,
 	"Debug one failed task": `each table tables/ ''; echo broken > tables/-n; program check <<< 'cat "$1"; grep -q value "$1"'
 		example 1; reported './check tables/-n'; grep -E '^1 .*failed' ../stdout
@@ -74,7 +75,9 @@ var recipes = map[string]string{
 }
 
 // TestRecipes follows the page without root, on files with awkward names, and compares each result with that of the plain programs.
-func TestRecipes(t *testing.T) {
+func TestRecipes(t *testing.T) { onEachTarget(t, testRecipes) }
+
+func testRecipes(t *testing.T, on target) {
 	blocks, _ := readPage(t, recipesFile)
 	examples := map[string][]string{}
 	for _, b := range blocks {
@@ -84,16 +87,20 @@ func TestRecipes(t *testing.T) {
 		examples[b.section] = append(examples[b.section], b.text)
 	}
 	for section, script := range recipes {
-		t.Run(section, func(t *testing.T) { follow(t, script, examples[section]...) })
+		if on.env == nil || !strings.HasSuffix(section, "on a cluster") { // that one starts its own
+			t.Run(section, func(t *testing.T) { on.follow(t, script, examples[section]...) })
+		}
 	}
 }
 
 // TestOneLiners does the same for the commands that introduce agent run, and for a command with each kind of item.
-func TestOneLiners(t *testing.T) {
+func TestOneLiners(t *testing.T) { onEachTarget(t, testOneLiners) }
+
+func testOneLiners(t *testing.T, on target) {
 	blocks, _ := readPage(t, "../../docs/run.md")
 	t.Run("run.md", func(t *testing.T) {
 		// A name with a newline cannot be a line of stdin.
-		follow(t, `each log logs/ .log; each log 'logs/z -/' .log; logs=(logs/*.log logs/*/*.log)
+		on.follow(t, `each log logs/ .log; each log 'logs/z -/' .log; logs=(logs/*.log logs/*/*.log)
 			program train <<< 'echo "$1 $2" > "$3/model"'
 			example 1; for f in "${logs[@]}"; do wc -l "$f"; done | printed
 			example 2; gunzip -r small; diff -r logs small
@@ -125,21 +132,40 @@ func TestOneLiners(t *testing.T) {
 		{"leading dashes", `agent run '*.jpg' -o small -- convert {} -resize 50% {out}`,
 			`each picture ./ .jpg; example 1; for f in *.jpg; do convert "./$f" -resize 50% ../want.jpg; cmp ../want.jpg "small/$f"; done`},
 	} {
-		t.Run(c.name, func(t *testing.T) { follow(t, c.script, c.command) })
+		t.Run(c.name, func(t *testing.T) { on.follow(t, c.script, c.command) })
 	}
 	t.Run("pipeline", func(t *testing.T) {
 		blocks, _ := readPage(t, "../../docs/pipelines.md")
-		follow(t, "cat > align.hcl <<'END'\n"+blocks[0].text+`END
+		on.follow(t, "cat > align.hcl <<'END'\n"+blocks[0].text+`END
 			reference 1; pairs; example 1; aligned ref/genome.fa '-ax sr' out/merge/merged/all.bam`,
 			"agent run align.hcl -o out")
 	})
 }
 
+// target is where the tasks of the examples run.
+type target struct {
+	home, shared string   // directories that the tasks do not see, and that they see
+	env          []string // selects the cluster; nil for this machine
+}
+
+// onEachTarget runs a test with the examples as they are written, and with -on cluster added.
+func onEachTarget(t *testing.T, test func(*testing.T, target)) {
+	t.Run("local", func(t *testing.T) { test(t, target{home: harness.TempDir(t), shared: harness.TempDir(t)}) })
+	t.Run("cluster", func(t *testing.T) {
+		c, home := harness.StartRemoteCluster(t, nobody, "")
+		test(t, target{home: home, shared: c.Shared, env: append(c.UserEnv(), "ON=cluster")})
+	})
+}
+
 // follow runs a script in a new directory, without root. The script must run each of the examples.
-func follow(t *testing.T, script string, examples ...string) {
+func (on target) follow(t *testing.T, script string, examples ...string) {
 	t.Helper()
 	t.Parallel()
-	dir := harness.TempDir(t)
+	dir, err := os.MkdirTemp(on.home, "")
+	shared, sharedErr := os.MkdirTemp(on.shared, "")
+	if err := errors.Join(err, sharedErr, os.Chown(shared, nobody, nobody)); err != nil {
+		t.Fatal(err)
+	}
 	programs := "real.sh"
 	if *conda == "" {
 		programs = "stand-ins.sh"
@@ -173,7 +199,8 @@ func follow(t *testing.T, script string, examples ...string) {
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "bash", "-E", "-c", prelude.String()+script+"\n[ ! -e hacked ]")
 	cmd.Dir, cmd.WaitDelay = dir, harness.Timeout
-	cmd.Env = []string{"PATH=" + filepath.Dir(harness.Binary) + ":/usr/bin:/bin", "LANG=C.UTF-8", "CONDA=" + *conda}
+	cmd.Env = []string{"PATH=" + filepath.Dir(harness.Binary) + ":/usr/bin:/bin", "LANG=C.UTF-8", "CONDA=" + *conda, "SHARED=" + shared}
+	cmd.Env = append(cmd.Env, on.env...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	out, err := cmd.CombinedOutput()

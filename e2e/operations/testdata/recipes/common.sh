@@ -5,6 +5,14 @@ mkdir home tmp bin work
 export HOME=$PWD/home TMPDIR=$PWD/tmp PATH=$PWD/bin:$PATH
 cd work
 
+# With $ON, `agent run` gets -on. The nodes see only $SHARED, where the programs and the virtualenv are installed for them.
+agent() {
+  if [ ! -v ON ] || [ "$1" != run ]; then command agent "$@"; return; fi
+  local root=${PWD%/work}
+  [ -e "$SHARED/bin" ] || { mkdir "$SHARED/work"; cp -a ../bin "$SHARED"; [ ! -e .venv ] || cp -a .venv "$SHARED/work"; }
+  command agent run -on "$ON" -env SHARED -env "PATH=${PATH//$root/$SHARED}" "${@:2}"
+}
+
 names=(plain 'a b' "it's \"quoted\"" '$(touch hacked)' '-n' $'new\nline')
 
 # each COMMAND PREFIX SUFFIX calls COMMAND with a path and a number for each name.
@@ -37,7 +45,7 @@ inference_project() {
   cat > infer.py <<'END'
 import json, os, shutil
 model = open("model.bin", "rb").read()
-print(os.stat("model.bin").st_ino, file=open("../loads", "a"), flush=True)
+print(os.stat("model.bin").st_ino, file=open(os.environ["SHARED"] + "/loads", "a"), flush=True)
 with open(os.environ["SHEAF_WORKER_IN"]) as requests, open(os.environ["SHEAF_WORKER_OUT"], "w") as replies:
     print('{"ready":1}', file=replies, flush=True)
     for request in map(json.loads, requests):
