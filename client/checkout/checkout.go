@@ -30,10 +30,6 @@ import (
 // staged in a temporary directory below tmp.
 func Write(ctx context.Context, w io.Writer, req *checkout.Request, chunks [][]byte, sources source.Config, tmp string) (err error) {
 	job := req.Job
-	if job.Task.Workspace != nil {
-		return sheaf.Unsupported.New("a partition with a workspace cannot be checked out").
-			WithHint("run its command in the directory from which it was submitted")
-	}
 	all := shard.Whole(job.Inputs)
 	if len(chunks) > 0 {
 		list, err := shard.Decode(chunks, req.Partition, 1)
@@ -42,8 +38,8 @@ func Write(ctx context.Context, w io.Writer, req *checkout.Request, chunks [][]b
 		}
 		all = list[0]
 	}
-	own, _ := all.CutBroadcasts(job)
-	m, err := describe(req, &own)
+	own, broadcasts := all.CutBroadcasts(job)
+	m, workspace, err := describe(req, &own)
 	if err != nil {
 		return err
 	}
@@ -57,14 +53,21 @@ func Write(ctx context.Context, w io.Writer, req *checkout.Request, chunks [][]b
 		return err
 	}
 	defer closeInputs()
-	s := &stager{inputs: inputs, dir: filepath.Join(dir, "inputs"), submitted: req.Submitted}
-	mounts, err := s.stage(ctx, job, all)
+	var mounts []stage.Mount
+	if workspace != nil {
+		q := sandbox.Request{Run: req.Run, Inputs: inputs, Shard: own, Broadcasts: broadcasts, Stager: &stage.Stager{},
+			Workspace: workspace}
+		mounts, err = stageWorkspace(ctx, dir, q, m)
+	} else {
+		s := &stager{inputs: inputs, dir: filepath.Join(dir, "inputs"), submitted: req.Submitted}
+		mounts, err = s.stage(ctx, job, all)
+		m.Warnings = s.allWarnings()
+		for i := range mounts {
+			mounts[i].Target = checkout.RootDir + mounts[i].Target
+		}
+	}
 	if err != nil {
 		return err
-	}
-	m.Warnings = s.allWarnings()
-	for i := range mounts {
-		mounts[i].Target = checkout.RootDir + mounts[i].Target
 	}
 	if job.Task.Driver == "wasm" {
 		module, err := stageModule(ctx, m, sources, filepath.Join(dir, "module"))
@@ -79,13 +82,13 @@ func Write(ctx context.Context, w io.Writer, req *checkout.Request, chunks [][]b
 	return writeArchive(&archive{tar.NewWriter(w)}, m, job, &own, mounts)
 }
 
-// describe expands the task for the partition.
-func describe(req *checkout.Request, own *sheaf.Shard) (*checkout.Manifest, error) {
+// describe expands the task, and its workspace if it has one, for the partition.
+func describe(req *checkout.Request, own *sheaf.Shard) (*checkout.Manifest, *sheaf.Workspace, error) {
 	job, node := req.Job, &req.Node
 	task, err := sandbox.Compile(req.Run, job, req.Partitions, sandbox.Node{NodeID: node.ID, NodeName: node.Name, Region: node.Region,
 		Datacenter: node.Datacenter, Attributes: node.Attributes})
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	m := &checkout.Manifest{Run: req.Run, Partition: req.Partition, Submitted: req.Submitted, Driver: job.Task.Driver, Digest: req.Digest,
 		Network: job.Task.Network, Secrets: job.Task.Secrets, HostPaths: node.Attributes["driver."+job.Task.Driver+".mounts"] == "none"}
@@ -107,7 +110,7 @@ func describe(req *checkout.Request, own *sheaf.Shard) (*checkout.Manifest, erro
 		RegistrySecret         string `json:"registry_secret"`
 	}
 	if err := drivers.DecodeConfig(job.Task.Driver, raw, &config); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if job.Task.Worker != nil {
 		request := task.WorkerRequest(uint32(req.Partition), req.Attempt, id, own, mounts)
@@ -134,12 +137,14 @@ func describe(req *checkout.Request, own *sheaf.Shard) (*checkout.Manifest, erro
 	if s := job.Task.Setup; s != nil {
 		m.Setup = s.Command
 	}
-	return m, nil
+	return m, task.Workspace(uint32(req.Partition), req.Attempt, id, own), nil
 }
 
 func addMounts(m *checkout.Manifest, job *sheaf.Job) {
 	for _, in := range job.Inputs {
-		m.Mounts = append(m.Mounts, checkout.Mount{Path: in.Mount})
+		if isMounted(job, in.Name) {
+			m.Mounts = append(m.Mounts, checkout.Mount{Path: in.Mount})
+		}
 	}
 	if hasShardFile(job) {
 		m.Mounts = append(m.Mounts, checkout.Mount{Path: sandbox.ShardMount})

@@ -232,6 +232,9 @@ func (r *Root) addWorkspace(ctx context.Context, s *Space, q Request) (err error
 	return err
 }
 
+// WorkspaceDir returns the root of the space's workspace, or "" if it has none.
+func (s *Space) WorkspaceDir() string { return s.workspaceDir }
+
 // CollectWorkspace moves the changes in the space's workspace, if it has one, to its output, and frees the workspace. The program must
 // have exited.
 func (s *Space) CollectWorkspace(ctx context.Context) error {

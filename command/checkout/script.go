@@ -115,6 +115,9 @@ func (s *script) exec() {
 		s.mountNamespace()
 		options[0] = `"$@" ` + options[0]
 	}
+	if s.Dir != "" {
+		s.linef(`work=$work/%s`, word(s.Dir))
+	}
 	s.linef(`cd "$work"`)
 	task := words(slices.Concat([][]byte{s.Config.Program}, s.Config.Args)...)
 	if s.Setup != "" {

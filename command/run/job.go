@@ -37,7 +37,7 @@ func (r *Runner) buildJob(ctx context.Context) (*sheaf.Job, error) {
 		configure(job)
 		job.Task.Resources.Devices = r.taskFlags.devices()
 		r.failureFlags.apply(job)
-		if r.pieces != nil {
+		if r.pieces != nil && !r.uploadsFiles() {
 			job.Meta = map[string]string{checkout.TemporaryPiecesMeta: "true"}
 		}
 		job.Retry.MaxMemory = r.taskFlags.maxMemory

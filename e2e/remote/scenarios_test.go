@@ -83,6 +83,9 @@ var scenarios = []struct {
 	{name: "shared worker", shared: true, script: worker + `remote -shared-fs a b -worker -o out -- sh w; cat out/*`, want: "1\n2\n"},
 	{name: "parquet", script: `cp PARQUET t.parquet; cmp <(agent run t.parquet -records parquet -- 'cksum < {}') \
 		<(remote t.parquet -records parquet -- 'cksum < {}' | tee got); wc -l < got`, want: "1\n"},
+	{name: "checkout", script: `seq 2 > n; echo 3 > ../up; remote n -pipe -- 'cat - ../up; false' > /dev/null; rm n ../up
+		agent partition checkout last/0 d; sh d/run.sh; remote 'URL/a' -- cat > /dev/null; agent partition checkout last/0 e; sh e/run.sh`,
+		want: "1\n2\n3\n/a"},
 	{name: "pipeline", script: `mkdir in; echo a > in/1; echo b > in/2; echo 'tr a-z A-Z' > upper.sh; cat > p.hcl <<'END'
 job "upper" {
   input "texts" { source = "in" }

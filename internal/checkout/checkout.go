@@ -40,6 +40,7 @@ type Manifest struct {
 	Secrets []sheaf.TaskSecret `json:"secrets,omitempty"` // without their values
 	Files   []string           `json:"files,omitempty"`   // in WorkDir
 	Stdin   []byte             `json:"stdin,omitempty"`   // a path in the tree
+	Dir     string             `json:"dir,omitempty"`     // the working directory of a workspace, below WorkDir
 	Setup   string             `json:"setup,omitempty"`   // its command
 	Request []byte             `json:"request,omitempty"` // the line that a worker gets
 
