@@ -85,6 +85,17 @@ var readOnlyEndpoints = []string{"POST /v1/jobs/parse", "POST /v1/jobs/plan", "P
 // TestEveryChangeIsAudited walks through the table of endpoints, so it covers new ones: every rejected request has one
 // record, and so has every request that may change something.
 func TestEveryChangeIsAudited(t *testing.T) {
+	changing := 0
+	for rows := range slices.Chunk(httpapi.Table(), 80) { // an agent records only 100 rejections in a burst
+		changing += checkAudited(t, rows)
+	}
+	if changing < 25 {
+		t.Errorf("got %d mutating endpoints, want at least 25", changing)
+	}
+}
+
+// checkAudited calls endpoints of a new agent, and returns how many of them change something.
+func checkAudited(t *testing.T, rows []httpapi.Row) (changing int) {
 	log := newAuditLog(t)
 	s := startAgent(t, withACLs, log.configure)
 	created, err := s.clientFor(firstSecret).BootstrapACL(t.Context(), firstSecret)
@@ -98,8 +109,7 @@ func TestEveryChangeIsAudited(t *testing.T) {
 		"{join_token}",
 		"nope", "{namespace}",
 		"nope", "{secret}", "nope", "{profile}", "heap")
-	changing := 0
-	for _, e := range httpapi.Table() {
+	for _, e := range rows {
 		endpoint, path := e.Method+" "+e.Path, paths.Replace(e.Path)
 		if e.Capability != acl.Anyone {
 			status, header, _ := s.callAs(e.Method, path, "", "")
@@ -119,9 +129,6 @@ func TestEveryChangeIsAudited(t *testing.T) {
 			t.Errorf("%s: %d %s\ngot %+v, want one matching record", endpoint, status, body, got)
 		}
 	}
-	if changing < 25 {
-		t.Errorf("got %d mutating endpoints, want at least 25", changing)
-	}
 	for _, path := range []string{"/v1/jobs", "/v1/acl/tokens"} {
 		s.callAs("GET", path, "", firstSecret)
 	}
@@ -132,6 +139,7 @@ func TestEveryChangeIsAudited(t *testing.T) {
 	if b, _ := os.ReadFile(log.file); strings.Contains(string(b), firstSecret) {
 		t.Error("got the secret of a token in the log, want only its accessor")
 	}
+	return changing
 }
 
 // TestAuditedObjects: a record names the run, node or setting, and the requested change.

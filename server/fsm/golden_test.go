@@ -57,6 +57,7 @@ var laterScript = []string{
 	"standing watch thumbs", "start thumbs thumbs-1 changed=photos:1",
 	"level 7", "join-token t1 spot default,team 24h",
 	"upload begin pack-1 a",
+	"pool spot default",
 }
 
 // runGolden runs a script and returns its log.
