@@ -69,10 +69,10 @@ var recipes = map[string]string{
 		program assemble <<< 'echo >> "$SHARED/attempts.$(cat "$1")"; { head -c $(cat "$1")M /dev/zero; sleep 1; } | tail | wc -c'
 		example 1; [ $(wc -l < $SHARED/attempts.$large_mib) = $((large_mib > 256 ? 2 : 1)) ]; sed -n 8p ../stdout | grep 'MiB.*samples/'
 		sed -i '7,$d' ../stdout; for f in samples/*; do echo $(($(cat "$f") << 20)); done | printed`,
-	"Resume a long task": `each table models/ ''; touch ../fail
-		program simulate <<< 'state=$SHEAF_CHECKPOINT_DIR/step; cat "$1" >> "$state"; [ ! -e ../fail ] && cat "$state"'
-		example 1 || true; reported '6 of 6 failed'; rm ../fail; table models/plain 9
-		example 1; for f in models/*; do cat "$f"; [ "$f" = models/plain ] || cat "$f"; done | printed`,
+	// Each attempt adds a copy of its item to its checkpoint, and the second one succeeds.
+	"Resume a long task": `each table models/ ''
+		program simulate <<< 'state=$SHEAF_CHECKPOINT_DIR/step; cat "$1" >> "$state"; [ $(wc -l < "$state") -gt 4 ] && cat "$state"'
+		example 1; for f in models/*; do cat "$f" "$f"; done | printed`,
 	"Debug one failed task": `each table tables/ ''; echo broken > tables/-n; program check <<< 'cat "$1"; grep -q value "$1"'
 		example 1; reported './check tables/-n'; grep -E '^1 .*failed' ../stdout
 		example 2; tail -1 ../stdout | grep -x broken`,

@@ -10,7 +10,7 @@ import (
 )
 
 // TestCheckpoints: after Ctrl-C a task may take its time to save, and -resume continues from that, also under another partition's number.
-// After a success, or a change of the code, it starts from nothing.
+// After a change of the code or of its item, it starts from nothing.
 func TestCheckpoints(t *testing.T) {
 	t.Parallel()
 	const task = `state=$SHEAF_CHECKPOINT_DIR/state; printf %s "$1" >> $state
@@ -42,4 +42,13 @@ if [ "$1" = "$BLOCK" ]; then touch ../blocked; while :; do sleep 0.05; done; fi
 	p.run(line, "FAIL=a")
 	p.write("task.sh", task+"# changed again\n")
 	expect("a\nb\n")
+
+	const files = `agent run 'in/*' -checkpoint -resume -- 's=$SHEAF_CHECKPOINT_DIR/s; cat {} >> $s; [ -z "$FAIL" ] && cat $s'`
+	p.write("in/changed", "old ")
+	p.write("in/same", "same ")
+	p.run(files, "FAIL=1")
+	p.write("in/changed", "newer ")
+	if got, want := p.mustRun(files).Stdout, "newer same same "; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
 }
