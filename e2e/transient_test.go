@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -42,6 +43,9 @@ func gatedJob(t *testing.T, name string) (hcl string, open func()) {
 	gate := filepath.Join(harness.TempDir(t), "gate")
 	return outputJob(name, "", "echo waiting; until [ -e "+gate+" ]; do sleep 0.05; done"), func() { write(t, gate, "") }
 }
+
+// isWaiting reports whether `job logs` has printed the line of a gatedJob.
+func isWaiting(r harness.Result) bool { return strings.HasSuffix(r.Stdout, "waiting\n") }
 
 // startProxy starts an HTTP proxy with a password that connects every CONNECT request to address.
 func startProxy(t *testing.T, address string) (url string) {
@@ -85,7 +89,7 @@ func TestTransientClients(t *testing.T) {
 		hcl, open := gatedJob(t, run)
 		c.Submit(run, hcl)
 		harness.WaitFor(t, "the log of the running task is readable", func() bool {
-			return cli.Run("job", "logs", run+"/0").Stdout == "waiting\n"
+			return isWaiting(cli.Run("job", "logs", run+"/0"))
 		})
 		return open
 	}
@@ -124,7 +128,7 @@ func TestTransientClients(t *testing.T) {
 		if err := client.Stop(); err != nil {
 			t.Fatal(err)
 		}
-		if got := cli.MustRun("job", "logs", "second/0"); got != "400000\n" {
+		if got := cli.MustRun("job", "logs", "second/0"); !strings.HasSuffix(got, " 400000\n") {
 			t.Errorf("got %q, want the number of lines of the first job's result", got)
 		}
 	})
@@ -144,10 +148,11 @@ func TestTransientClients(t *testing.T) {
 
 	shared.Subtest("SIGTERM for all processes costs no attempt", func(t *testing.T) {
 		client := harness.Join(t, token, "-grace", "10m")
-		c.Submit("terminated", outputJob("terminated", "", `[ $SHEAF_ATTEMPT != 1 ] || { echo $$; exec sleep 1000; }`))
+		c.Submit("terminated", outputJob("terminated", "", `[ $SHEAF_ATTEMPT != 1 ] || { echo pid=$$; exec sleep 1000; }`))
 		var pid int
 		harness.WaitFor(t, "the task runs", func() bool {
-			_, err := fmt.Sscan(cli.Run("job", "logs", "terminated/0").Stdout, &pid)
+			_, line, _ := strings.Cut(cli.Run("job", "logs", "terminated/0").Stdout, "pid=")
+			_, err := fmt.Sscan(line, &pid)
 			return err == nil
 		})
 		_, _ = syscall.Kill(pid, syscall.SIGTERM), syscall.Kill(client.PID(), syscall.SIGTERM)
@@ -204,7 +209,7 @@ func TestTransientClients(t *testing.T) {
 		session := c.Nodes()[client.Name].Session
 		c.Leader().Kill()
 		harness.WaitFor(t, "the client returns", func() bool { return c.Nodes()[client.Name].Session > session })
-		harness.WaitFor(t, "the new leader reads the log", func() bool { return cli.Run("job", "logs", "stays/0").Stdout == "waiting\n" })
+		harness.WaitFor(t, "the new leader reads the log", func() bool { return isWaiting(cli.Run("job", "logs", "stays/0")) })
 		open()
 		c.WaitSuccess("stays")
 		checkFree(t, "stays")
@@ -218,13 +223,14 @@ func TestTransientClientsOfDevAgents(t *testing.T) {
 		t.Run(fmt.Sprint(flags), func(t *testing.T) {
 			t.Parallel()
 			dev := harness.StartDev(t, flags...)
-			dev.MustRun("node", "eligibility", "-disable", "dev")
 			token := dev.JoinToken("lab")
 			harness.Join(t, token, "-idle", "1ms").WaitExit(0, "idle")
 			mailed := func(cmd *exec.Cmd) { cmd.Stdin = strings.NewReader("\ufeff" + token[:40] + "\r\n" + token[40:]) }
 			harness.SpawnTransient(t, mailed, "-token-file", "-", "-until", "300ms").WaitExit(0, "time is up")
 			client := harness.Join(t, token, "-server-timeout", "1s")
-			if got := dev.MustRun("job", "run", "-exec", "--", "id", "-u"); !strings.Contains(got, "65534") {
+			placement := fmt.Sprintf("constraint {\nattribute = \"${node.name}\"\nvalue = %q\n}", client.Name)
+			dev.MustRun("job", "run", "-id", "user", jobspec(t, outputJob("user", placement, "id -u")))
+			if got := dev.MustRun("job", "logs", "user/0"); !strings.HasSuffix(got, "65534\n") {
 				t.Errorf("got %q, want the transient client's user", got)
 			}
 			if flags == nil {
@@ -241,54 +247,72 @@ func TestTransientClientsOfDevAgents(t *testing.T) {
 // TestTransientClientsOfACommand: a temporary agent serves one client over a pipe and one on a port of its own.
 func TestTransientClientsOfACommand(t *testing.T) {
 	t.Parallel()
-	opts := localagent.Options{Log: t.Output(), NoDrivers: true}
-	err := localagent.Run(t.Context(), nil, opts, func(a *localagent.Agent) error {
-		ctx, cancel := context.WithCancel(t.Context())
-		defer cancel()
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			return err
-		}
-		token, err := a.Client.CreateJoinToken(ctx, api.JoinTokenRequest{Pool: "ssh", Servers: []string{l.Addr().String()}})
-		if err != nil {
-			return err
-		}
-		served := make(chan error, 2)
-		go func() { served <- a.ServeTransient(ctx, l) }()
-		harness.Join(t, token.Token, "-idle", "1ms").WaitExit(0, "idle")
-
-		ends, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
-		if err != nil {
-			return err
-		}
-		if err := syscall.SetNonblock(ends[0], true); err != nil { // so that Close interrupts Read
-			return err
-		}
-		near, far := os.NewFile(uintptr(ends[0]), "near"), os.NewFile(uintptr(ends[1]), "far")
-		fmt.Fprint(far, "Welcome to the cluster!\nquota: 3%")
-		go func() { served <- a.ServePipe(ctx, near, token.Token) }()
-		client := harness.SpawnTransient(t, func(cmd *exec.Cmd) { cmd.Stdin, cmd.Stdout = far, far }, "-stdio")
-		far.Close()
-		client.WaitReady()
-		cli, result := harness.Command{Env: []string{"SHEAF_ADDR=" + a.Address, "XDG_CONFIG_HOME=" + t.TempDir()}}, t.TempDir()
-		cli.MustRun(t, "job", "run", "-o", result, jobspec(t, outputJob("big", "", `head -c 20000000 /dev/urandom > $SHEAF_OUTPUT_OUT/f`)))
-		if got := len(read(t, result, "out", "f")); got != 20000000 {
-			t.Errorf("got %d bytes, want 20000000", got)
-		}
-		hcl, _ := gatedJob(t, "killed")
-		cli.MustRun(t, "job", "run", "-detach", "-id", "killed", jobspec(t, hcl))
-		harness.WaitFor(t, "the task's log is readable", func() bool {
-			r := cli.Run("job", "logs", "killed/0")
-			return r.Stdout == "waiting\n"
-		})
-		cancel()
-		client.WaitExit(0, "")
-		if err := <-served; err != nil {
-			return err
-		}
-		return <-served
-	})
+	a := startLocalAgent(t)
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
+	}
+	token, err := a.Client.CreateJoinToken(ctx, api.JoinTokenRequest{Pool: "ssh", Servers: []string{l.Addr().String()}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	served := make(chan error, 2)
+	go func() { served <- a.ServeTransient(ctx, l) }()
+	harness.Join(t, token.Token, "-idle", "1ms").WaitExit(0, "idle")
+
+	ends, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := syscall.SetNonblock(ends[0], true); err != nil { // so that Close interrupts Read
+		t.Fatal(err)
+	}
+	near, far := os.NewFile(uintptr(ends[0]), "near"), os.NewFile(uintptr(ends[1]), "far")
+	fmt.Fprint(far, "Welcome to the cluster!\nquota: 3%")
+	go func() { served <- a.ServePipe(ctx, near, token.Token) }()
+	client := harness.SpawnTransient(t, func(cmd *exec.Cmd) { cmd.Stdin, cmd.Stdout = far, far }, "-stdio")
+	far.Close()
+	client.WaitReady()
+	cli, result := harness.Command{Env: []string{"SHEAF_ADDR=" + a.Address, "XDG_CONFIG_HOME=" + t.TempDir()}}, t.TempDir()
+	cli.MustRun(t, "job", "run", "-o", result, jobspec(t, outputJob("big", "", `head -c 20000000 /dev/urandom > $SHEAF_OUTPUT_OUT/f`)))
+	if got := len(read(t, result, "outputs", "out", "f")); got != 20000000 {
+		t.Errorf("got %d bytes, want 20000000", got)
+	}
+	hcl, _ := gatedJob(t, "killed")
+	cli.MustRun(t, "job", "run", "-detach", "-id", "killed", jobspec(t, hcl))
+	harness.WaitFor(t, "the task's log is readable", func() bool {
+		return isWaiting(cli.Run("job", "logs", "killed/0"))
+	})
+	cancel()
+	client.WaitExit(0, "")
+	if err := errors.Join(<-served, <-served); err != nil {
+		t.Error(err)
+	}
+}
+
+// startLocalAgent runs a temporary agent without drivers in this process until the test ends.
+func startLocalAgent(t *testing.T) *localagent.Agent {
+	started, stopped := make(chan *localagent.Agent), make(chan error, 1)
+	go func() {
+		opts := localagent.Options{Log: t.Output(), NoDrivers: true}
+		stopped <- localagent.Run(context.Background(), nil, opts, func(a *localagent.Agent) error {
+			started <- a
+			<-t.Context().Done()
+			return nil
+		})
+	}()
+	select {
+	case err := <-stopped:
+		t.Fatal(err)
+		return nil
+	case a := <-started:
+		t.Cleanup(func() {
+			if err := <-stopped; err != nil {
+				t.Error(err)
+			}
+		})
+		return a
 	}
 }

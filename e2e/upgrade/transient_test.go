@@ -50,7 +50,7 @@ func (u *rollingUpgrade) checkTransientClient() {
 		u.t.Fatal(err)
 	}
 	client.WaitExit(0, "leaving")
-	if got := u.Leader().MustRun("job", "logs", "borrowed/0"); strings.TrimSpace(got) != "read" {
+	if got := u.Leader().MustRun("job", "logs", "borrowed/0"); !strings.HasSuffix(got, "read\n") {
 		u.t.Errorf("got log %q, want %q", got, "read")
 	}
 }
