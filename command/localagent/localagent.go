@@ -125,5 +125,8 @@ func saveGrace(job *sheaf.Job) time.Duration {
 	return time.Duration(job.Task.KillTimeout)
 }
 
+// TempDir creates a directory on a disk, for [Options.DataDir].
+func TempDir() (path string, remove func() error, err error) { return agent.TempDir() }
+
 // Cores returns the number of cores that the caller may use.
 func Cores() int { return agent.Cores() }

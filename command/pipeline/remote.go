@@ -31,7 +31,6 @@ func (p *Pipeline) RunAttached(ctx context.Context, conn *connection.Settings, d
 	if err := p.Submit(ctx, false, send); err != nil {
 		return err
 	}
-	conn.SaveLastRun(p.Runs[len(p.Runs)-1])
 	runs, err := p.Watch(ctx)
 	if err == nil {
 		return p.Finish(ctx, conn, runs, dir)

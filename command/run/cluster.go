@@ -54,6 +54,7 @@ type clusterTarget struct {
 	*Runner
 	connect   func(context.Context) (*api.Client, error)
 	transport transport
+	temporary *temporaryCluster // nil for a standing cluster
 
 	// open sets these.
 	client *api.Client
@@ -72,7 +73,7 @@ func (r *Runner) newClusterTarget(connect func(context.Context) (*api.Client, er
 }
 
 func (t *clusterTarget) namespace() string {
-	if name := t.Conn.Config().Namespace; name != "" && name != connection.All {
+	if name := t.Conn.Config().Namespace; t.temporary == nil && name != "" && name != connection.All {
 		return name
 	}
 	return sheaf.DefaultNamespace
@@ -80,6 +81,11 @@ func (t *clusterTarget) namespace() string {
 
 // open returns an error if no node can run a task. The run would wait forever.
 func (t *clusterTarget) open(ctx context.Context) (err error) {
+	defer func() {
+		if err != nil {
+			t.temporary.close()
+		}
+	}()
 	if t.client, err = t.connect(ctx); err != nil {
 		return err
 	}
@@ -93,7 +99,7 @@ func (t *clusterTarget) open(ctx context.Context) (err error) {
 			return d.Name == "exec" && d.Healthy
 		})
 	})
-	if err == nil && len(nodes) == 0 && meta.NextToken == "" {
+	if err == nil && len(nodes) == 0 && meta.NextToken == "" && t.temporary == nil { // which may start from zero
 		return exit.Errorf(exit.Unplaced, "no node of the cluster offers the driver exec, which `agent run` needs\n"+
 			"enable it in the configuration of a client; `agent node list` shows the nodes")
 	}
@@ -205,7 +211,7 @@ func (t *clusterTarget) run(ctx context.Context, job *sheaf.Job, follow func(con
 	defer t.Linger(ctx)()
 	reply, err := t.Submit(ctx, t.client, api.SubmitRequest{ID: id, Job: *job})
 	if err == nil {
-		t.Conn.SaveLastRun(reply.Run)
+		t.saveLast(reply.Run)
 		t.UI.WarnEscaped(reply.Warning)
 		if t.remoteFlags.detach {
 			return t.printDetached(reply.Run)
@@ -215,7 +221,10 @@ func (t *clusterTarget) run(ctx context.Context, job *sheaf.Job, follow func(con
 		waitCtx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		go t.explainWaiting(waitCtx, s.id)
-		err = follow(ctx, s)
+		err = t.temporary.whileSupplied(ctx, func(ctx context.Context) error { return follow(ctx, s) })
+	}
+	if t.temporary != nil { // its runs end with it
+		return err
 	}
 	if e, ok := errors.AsType[*sheaf.Error](err); err != nil && (reply.Run.ID != "" || !ok || !e.Unsent) {
 		if stopErr := t.stop(ctx, string(id)); stopErr != nil && sheaf.ClassOf(stopErr) != sheaf.Denied {
@@ -227,6 +236,13 @@ func (t *clusterTarget) run(ctx context.Context, job *sheaf.Job, follow func(con
 		_ = os.Remove(filepath.Join(t.state.Path, unfinishedFile)) // otherwise the next run finds that this one has ended
 	}
 	return err
+}
+
+// saveLast makes `last` refer to a run that outlives this command.
+func (t *clusterTarget) saveLast(run sheaf.RunStub) {
+	if t.temporary == nil {
+		t.Conn.SaveLastRun(run)
+	}
 }
 
 // uploadProgress returns the function that shows the progress of an upload.
@@ -249,7 +265,7 @@ func (t *clusterTarget) stop(ctx context.Context, id string) error {
 
 // replaceUnfinished stops the run that a killed command has left, whose results nobody collects, and records the next one.
 func (t *clusterTarget) replaceUnfinished(ctx context.Context, next sheaf.RunID) error {
-	if t.state == nil {
+	if t.state == nil || t.temporary != nil {
 		return nil
 	}
 	name := filepath.Join(t.state.Path, unfinishedFile)
@@ -307,6 +323,7 @@ func (t *clusterTarget) openScratch() (*outdir.Dir, error) {
 }
 
 func (t *clusterTarget) close() {
+	t.temporary.close()
 	t.transport.close()
 	if t.scratch != nil {
 		_ = t.scratch.Close() // otherwise the next run removes it

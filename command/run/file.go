@@ -101,6 +101,7 @@ func (t *clusterTarget) runPipeline(ctx context.Context, file string) error {
 	if name := jobs[0].Namespace; name != sheaf.DefaultNamespace { // further requests have to find the runs
 		t.Conn.Flags.Namespace = name
 	}
+	defer t.temporary.close()
 	if t.client, err = t.connect(ctx); err != nil {
 		return err
 	}
@@ -115,7 +116,13 @@ func (t *clusterTarget) runPipeline(ctx context.Context, file string) error {
 		return p.Plan(ctx)
 	}
 	defer t.Linger(ctx)()
-	return p.RunAttached(ctx, t.Conn, t.outputFlags.dir, func(req api.SubmitRequest) (api.SubmitReply, error) {
-		return t.Submit(ctx, t.client, req)
+	return t.temporary.whileSupplied(ctx, func(ctx context.Context) error {
+		return p.RunAttached(ctx, t.Conn, t.outputFlags.dir, func(req api.SubmitRequest) (api.SubmitReply, error) {
+			reply, err := t.Submit(ctx, t.client, req)
+			if err == nil {
+				t.saveLast(reply.Run)
+			}
+			return reply, err
+		})
 	})
 }

@@ -1,0 +1,99 @@
+package run
+
+import (
+	"context"
+	"errors"
+	"sync"
+
+	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/launch"
+	"github.com/sheaf-run/agent/command/localagent"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// supplyFunc adds transient clients to a temporary cluster until ctx is done, and returns once they are gone. It calls ready when work
+// may be submitted. If it returns earlier, its error stops the run and becomes that of the command.
+type supplyFunc func(ctx context.Context, a *localagent.Agent, ready func()) error
+
+// temporaryCluster is a server and a lasting client without drivers in this process, with the nodes that supply adds.
+type temporaryCluster struct {
+	withAgent AgentFunc
+	supply    supplyFunc
+
+	// start sets these.
+	agent    *localagent.Agent
+	supplied context.Context // done when supply has returned, with its error as the cause
+	stop     func()          // returns when everything is gone
+}
+
+// newTemporaryTarget returns the target for a temporary cluster.
+func (r *Runner) newTemporaryTarget(supply supplyFunc) *clusterTarget {
+	c := &temporaryCluster{withAgent: r.WithAgent, supply: supply}
+	t := r.newClusterTarget(c.start)
+	t.temporary = c
+	return t
+}
+
+// start returns when the cluster takes work. The cluster outlives ctx, so that a run can be stopped in order: close must follow.
+func (c *temporaryCluster) start(ctx context.Context) (*api.Client, error) {
+	life, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	supplied, fail := context.WithCancelCause(context.WithoutCancel(ctx))
+	ready := make(chan struct{})
+	var running sync.WaitGroup
+	c.supplied, c.stop = supplied, func() { cancel(); running.Wait() }
+	running.Go(func() {
+		fail(c.withDataDir(func(dir string) error {
+			opts := localagent.Options{DataDir: dir, NoDrivers: true}
+			return c.withAgent(context.WithoutCancel(ctx), &sheaf.Job{}, opts, func(a *localagent.Agent) error {
+				c.agent = a
+				fail(c.supply(life, a, sync.OnceFunc(func() { close(ready) })))
+				<-life.Done() // what has finished is still collected
+				return nil
+			})
+		}))
+	})
+	select {
+	case <-ready:
+		return c.agent.Client, nil
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	case <-supplied.Done():
+		return nil, context.Cause(supplied)
+	}
+}
+
+// withDataDir calls use with a directory that is removed afterwards, also after kill -9.
+func (c *temporaryCluster) withDataDir(use func(dir string) error) error {
+	dir, remove, err := localagent.TempDir()
+	if err != nil {
+		return err
+	}
+	finish, err := launch.StartWatchdog(`chmod -R u+rwX "$1"; rm -rf "$1"`, dir)
+	if err != nil {
+		return errors.Join(err, remove())
+	}
+	defer func() { _, _ = remove(), finish() }() // otherwise the next local run removes it
+	return use(dir)
+}
+
+// whileSupplied calls use with a context that ends if the supply of nodes fails, and then returns that error. c may be nil.
+func (c *temporaryCluster) whileSupplied(ctx context.Context, use func(context.Context) error) error {
+	if c == nil {
+		return use(ctx)
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stop := context.AfterFunc(c.supplied, cancel)
+	err := use(ctx)
+	if !stop() {
+		return context.Cause(c.supplied)
+	}
+	return err
+}
+
+// close stops the nodes and the cluster. c may be nil.
+func (c *temporaryCluster) close() {
+	if c != nil && c.stop != nil {
+		c.stop()
+	}
+}
