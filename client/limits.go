@@ -6,12 +6,16 @@ import (
 	"os"
 
 	"github.com/sheaf-run/agent/drivers/cgroup"
+	"github.com/sheaf-run/agent/drivers/exec"
 )
 
 // enforceLimits prepares the machine for limited tasks, and reports whether their limits will hold. No driver may
 // have started yet.
 func (c *Client) enforceLimits(ctx context.Context) bool {
 	err := cgroup.Settle()
+	if err == nil {
+		err = exec.CheckLimits()
+	}
 	if err == nil {
 		return true
 	}

@@ -88,6 +88,8 @@ func (e *env) nodeStatus() *cobra.Command {
 				state := "healthy"
 				if !d.Healthy {
 					state = "not healthy: " + d.Reason
+				} else if missing := d.Attributes["driver."+d.Name+".missing"]; missing != "" {
+					state += ", missing protections: " + missing
 				}
 				rows = append(rows, []string{"driver " + d.Name, state})
 			}

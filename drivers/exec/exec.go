@@ -97,7 +97,7 @@ func (d *Driver) cgroups() (*cgroup.Area, error) {
 	if d.area != nil || d.areaErr != nil {
 		return d.area, d.areaErr
 	}
-	tree, err := cgroup.Find()
+	tree, err := findCgroups()
 	if err == nil {
 		d.area, err = tree.Area(d.areaOwner)
 	}
@@ -141,11 +141,19 @@ func (d *Driver) cleanup() {
 // Fingerprint always reports a healthy driver; its attributes list which limits are enforced.
 func (d *Driver) Fingerprint(context.Context) (*driverpb.FingerprintResponse, error) {
 	attrs := map[string]string{"driver.exec.cgroup": "none", "driver.exec.mounts": "none", "driver.exec.workers": "true"}
-	if tree, err := cgroup.Find(); err == nil {
+	var missing []string
+	if tree, err := findCgroups(); err == nil {
 		attrs["driver.exec.cgroup"] = fmt.Sprintf("v%d", tree.Version())
+	} else {
+		missing = append(missing, "limits of memory and processes (need cgroup v1, or v2 and Linux 5.7, with write access)")
 	}
 	if d.views.canMount() {
 		attrs["driver.exec.mounts"] = "private"
+	} else {
+		missing = append(missing, "private mounts and read-only inputs (need root and Linux 5.12)")
+	}
+	if len(missing) > 0 {
+		attrs["driver.exec.missing"] = strings.Join(missing, "; ")
 	}
 	return &driverpb.FingerprintResponse{Name: "exec", Healthy: true, Attributes: attrs}, nil
 }

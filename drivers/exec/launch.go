@@ -17,13 +17,14 @@ import (
 	"github.com/sheaf-run/agent/drivers/cgroup"
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/drivers/oomscore"
+	"github.com/sheaf-run/agent/drivers/proctree"
 	"github.com/sheaf-run/agent/internal/launcher"
 )
 
 // child is a started program.
 type child struct {
 	pid         int
-	pidfd       int
+	pidfd       int     // or its substitute from openExitFD
 	pipes       [2]int  // stdout, stderr; -1 at their end
 	writers     [2]int  // their other ends, open until the program has exited: that then wakes the slot once, not three times
 	waiter      *waiter // watches them; nil before
@@ -182,7 +183,10 @@ func (t *slot) start(e *execution, feed *feeder) (*child, error) {
 	}
 	c := &child{pidfd: -1, pipes: [2]int{out[0], errs[0]}, writers: [2]int{out[1], errs[1]}, dir: dir, workDir: in,
 		inPlace: inPlace, foreground: foreground}
-	sys := &syscall.SysProcAttr{Setsid: !foreground, Pdeathsig: syscall.SIGKILL, PidFD: &c.pidfd}
+	sys := &syscall.SysProcAttr{Setsid: !foreground, Pdeathsig: syscall.SIGKILL}
+	if hasPidfd() {
+		sys.PidFD = &c.pidfd
+	}
 	if t.group != nil {
 		t.group.Attach(sys)
 	}
@@ -195,9 +199,10 @@ func (t *slot) start(e *execution, feed *feeder) (*child, error) {
 		c.pid, err = syscall.ForkExec("/bin/sh", append([]string{"sh", program}, cfg.Args...), attr)
 	}
 	if err == nil && c.pidfd < 0 {
-		_ = syscall.Kill(c.pid, syscall.SIGKILL)
-		_, _, _ = e.wait(c.pid)
-		err = errors.New("the kernel does not support pidfds: update it to Linux 5.4 or later")
+		if c.pidfd, err = openExitFD(c.pid); err != nil {
+			proctree.Kill(c.pid)
+			_, _, _ = e.wait(c.pid)
+		}
 	}
 	if err != nil {
 		closeFD(out[0])

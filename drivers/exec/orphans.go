@@ -136,7 +136,7 @@ func (s *orphanReaper) kill(m orphanMatcher) (pidfds []int) {
 		if !m.matches(pid) || errors.Is(syscall.Kill(pid, 0), syscall.EPERM) { // such as a process started by sudo
 			continue
 		}
-		if fd, err := unix.PidfdOpen(pid, 0); err == nil {
+		if fd, err := openExitFD(pid); err == nil {
 			pidfds = append(pidfds, fd)
 		}
 		proctree.Kill(pid)

@@ -39,7 +39,7 @@ type viewCache struct {
 func newViewCache() *viewCache {
 	v := &viewCache{mountinfo: -1, templates: map[string]int{}}
 	v.canMount = sync.OnceValue(func() bool {
-		if os.Geteuid() != 0 {
+		if os.Geteuid() != 0 || !hasMountAPI() {
 			return false
 		}
 		fd, err := createTemplate(nil)

@@ -68,15 +68,15 @@ func New(o Options) drivers.Driver {
 
 // Fingerprint implements [drivers.Driver].
 func (d *Driver) Fingerprint(context.Context) (*driverpb.FingerprintResponse, error) {
-	return &driverpb.FingerprintResponse{
-		Name:    Name,
-		Healthy: true,
-		Attributes: map[string]string{
-			"driver.wasm.runtime": "wazero " + wazeroVersion(),
-			"driver.wasm.wasi":    "preview1",
-			"driver.wasm.signals": "none",
-		},
-	}, nil
+	attrs := map[string]string{
+		"driver.wasm.runtime": "wazero " + wazeroVersion(),
+		"driver.wasm.wasi":    "preview1",
+		"driver.wasm.signals": "none",
+	}
+	if !canConfine() {
+		attrs["driver.wasm.missing"] = "Landlock around the runtime (needs Linux 5.13)"
+	}
+	return &driverpb.FingerprintResponse{Name: Name, Healthy: true, Attributes: attrs}, nil
 }
 
 // wazeroVersion returns the wazero version of this binary.
