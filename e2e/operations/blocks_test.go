@@ -37,7 +37,7 @@ func (r *reader) actionFor(b block) func(i int) {
 		switch {
 		case slices.Contains(top, "job"):
 			return r.runJob
-		case strings.Contains(b.text, "policy = ") || strings.Contains(b.text, "capabilities = "):
+		case slices.Contains(top, "pool"), strings.Contains(b.text, "policy = ") || strings.Contains(b.text, "capabilities = "):
 			return r.writeFile
 		case len(top) > 0:
 			return func(i int) { r.startWithConfig(r.blocks[i]) }
@@ -174,12 +174,13 @@ func (r *reader) start(agent string) {
 }
 
 var (
+	poolCommand  = regexp.MustCompile(`^agent pool run\b[^#&]*`)
 	agentCommand = regexp.MustCompile(`^agent (dev|start)\b[^#&]*`)
 	exitCode     = regexp.MustCompile(`# exit code (\d+)$`)
 )
 
 // runCommands types the page's commands. All must succeed, except lines for which the page gives an exit code. An agent
-// that runs until stopped gets its own terminal.
+// or a launcher that runs until stopped gets its own terminal.
 func (r *reader) runCommands(i int) {
 	b := r.blocks[i]
 	r.printed = ""
@@ -201,6 +202,9 @@ func (r *reader) runCommands(i int) {
 		if agent := agentCommand.FindString(line); agent != "" {
 			flush()
 			r.start(strings.TrimSpace(agent))
+		} else if launcher := poolCommand.FindString(line); launcher != "" {
+			r.s.write(r.machine+"/etc/systemd/system/launcher.service", "[Service]\nExecStart=env HOME=/root "+launcher+"\n")
+			script += "systemctl start launcher\n"
 		} else if m := exitCode.FindStringSubmatch(line); m != nil {
 			script += fmt.Sprintf("ends=0\n%s\n[ $ends = %s ]\n", exitCode.ReplaceAllString(line, "|| ends=$?"), m[1])
 		} else {

@@ -49,7 +49,15 @@ var pageSetups = map[string]pageSetup{
 			printf %s drowssap | agent secret put db-password -job load
 			printf %s key | agent secret put tls-key -job load
 			printf %s team:drowssap | agent secret put registry -job load`}},
-	"uploads":   {agent: "agent dev"},
+	"uploads": {agent: "agent dev"},
+	"travel": {agent: "agent dev", after: map[string]string{
+		"Running a command on a cluster": "grep Page pdfs/2019/a.txt; grep ACGT bams/*; grep ACGT out/align/bams/all.bam",
+		"A shared file system":           `timeout 20 sh -c 'until [ $(wc -l < steps) = 2 ]; do sleep 0.1; done'`,
+	}},
+	"software": {agent: "agent dev"},
+	"pools": {agent: "agent dev", swap: func(*site) [2]string { return [2]string{"-idle 5m", "-idle 1s"} },
+		after: map[string]string{"Standing pools": `timeout 20 sh -c 'until [ -e /run/squeue-called ]; do sleep 0.1; done'
+			systemctl is-active launcher; systemctl stop launcher`}},
 	"splitting": {example: true},
 	"results": {example: true,
 		after: map[string]string{"Publishing": "[ $(cat /opt/buckets/results/thumbnails/*/*/outputs/pictures/* | wc -l) = 100 ]"}},
