@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"context"
 	"os"
+	"path/filepath"
 	"reflect"
 	"strings"
 	"time"
 
 	"github.com/sheaf-run/agent/client"
 	"github.com/sheaf-run/agent/client/fingerprint"
+	"github.com/sheaf-run/agent/internal/launcher"
 	"github.com/sheaf-run/agent/internal/tunnel"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/internal/wire"
@@ -21,16 +23,22 @@ const (
 	joinTimeout = 5 * time.Second
 	// allocationMargin is the time between the end of the grace period and the end of a Slurm allocation, for checkpoints and pushes.
 	allocationMargin = 10 * time.Second
+	// inPlaceMargin replaces it for `agent run`, which gives tasks 30 s to save their checkpoints.
+	inPlaceMargin = 45 * time.Second
 )
 
 // Join runs a transient client until it has left. When ctx is done, it leaves in order.
 func Join(ctx context.Context, opts JoinOptions) error {
+	if opts.InPlace && opts.Config.Client == nil {
+		opts.Config.Client = DevConfig("", Ports{}).Client
+		opts.Config.Client.Drivers = nil
+	}
 	conf, err := transientConfig(opts.Config)
 	if err != nil {
 		return err
 	}
 	t := &client.Transient{Idle: opts.Idle, Until: opts.Until, Grace: opts.Grace, ServerTimeout: opts.ServerTimeout}
-	a := &Agent{conf: conf, opts: Options{Version: opts.Version}, log: opts.Logger}
+	a := &Agent{conf: conf, opts: Options{Version: opts.Version, Dev: opts.InPlace}, log: opts.Logger}
 	cc, err := a.clientConfig(0, "", "", wire.Dialer{})
 	if err != nil {
 		return err
@@ -48,6 +56,9 @@ func Join(ctx context.Context, opts JoinOptions) error {
 	if err == nil {
 		t.Dialer, err = tunnel.NewDialer(token, pipe)
 	}
+	if err == nil && opts.InPlace && pipe == nil {
+		t.Abort, t.AbortGrace = t.Dialer.Tether(), inPlaceMargin
+	}
 	var reply tunnel.Reply
 	if err == nil {
 		reply, err = join(ctx, t.Dialer)
@@ -63,9 +74,14 @@ func Join(ctx context.Context, opts JoinOptions) error {
 	t.Node, t.Pool = reply.Node, reply.Pool
 	cc.Name, cc.Region, cc.Transient, cc.Discovery, cc.Joined = reply.Name, token.Region, t, t, nil
 	cc.Allocation = fingerprint.SlurmAllocation(os.Getenv)
+	margin := allocationMargin
+	if opts.InPlace {
+		margin = inPlaceMargin
+		runInPlace(&cc)
+	}
 	if end := cc.Allocation.End; !end.IsZero() { // half of a short allocation is left for starting tasks
 		t.Grace = min(t.Grace, max(time.Until(end)/4, 0))
-		if last := end.Add(-t.Grace - min(allocationMargin, time.Until(end)/4)); t.Until.IsZero() || last.Before(t.Until) {
+		if last := end.Add(-t.Grace - min(margin, time.Until(end)/4)); t.Until.IsZero() || last.Before(t.Until) {
 			t.Until = last
 		}
 	}
@@ -84,6 +100,17 @@ func Join(ctx context.Context, opts JoinOptions) error {
 		opts.Ready(reply.Name, reply.Pool)
 	}
 	return <-stopped
+}
+
+// runInPlace makes a client run tasks as that of a local run does.
+func runInPlace(cc *client.Config) {
+	cc.Shell = &launcher.Shell{Env: os.Environ(), Cores: cc.Allocation.Cores}
+	for i, d := range cc.Drivers {
+		cc.Drivers[i].InProcess = d.Name == "exec"
+	}
+	if dir, err := os.UserCacheDir(); err == nil && filepath.IsAbs(dir) { // environments outlive the allocation
+		cc.SetupDir = filepath.Join(dir, "sheaf", "setup")
+	}
 }
 
 // openPipe is [tunnel.OpenPipe] with a context: nothing interrupts a read from stdin.

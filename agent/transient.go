@@ -26,6 +26,9 @@ type JoinOptions struct {
 	Config Config
 	// Launch names the launch that has started the client, if a launcher has.
 	Launch string
+	// InPlace makes it the client of a command with which it shares its files. Tasks inherit the variables of this process, and may read
+	// what its user may. It stops them and exits when the command is gone.
+	InPlace bool
 
 	Idle          time.Duration // leave after so long without work; 0: never
 	Until         time.Time     // leave at this time; zero: shortly before the end of a Slurm allocation, or else never

@@ -49,6 +49,8 @@ type Transient struct {
 	ServerTimeout time.Duration
 	// Abort makes it kill its tasks and stop when it is closed. It may be nil.
 	Abort <-chan struct{}
+	// AbortGrace is how long the tasks may then take to exit after their kill_signal.
+	AbortGrace time.Duration
 
 	assigned atomic.Pointer[time.Time] // when work last arrived
 	leaving  atomic.Bool               // it has stopped in order
@@ -165,6 +167,7 @@ func (c *Client) awaitLeave(ctx context.Context, interrupted <-chan struct{}, w 
 		case <-interrupted:
 			interrupted, signalled = nil, true
 		case <-t.Abort:
+			stopTasks(ctx, w, t.AbortGrace)
 			return nil
 		case <-ctx.Done():
 			return nil
@@ -197,6 +200,22 @@ func (c *Client) awaitLeave(ctx context.Context, interrupted <-chan struct{}, w 
 			log.Info("stopping the tasks that have not finished within the grace period")
 			evicted = true
 			w.Evict()
+		}
+	}
+}
+
+// stopTasks stops the running tasks in order, and waits for at most grace until they have exited.
+func stopTasks(ctx context.Context, w *worker.Worker, grace time.Duration) {
+	if grace == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, grace)
+	defer cancel()
+	w.ReturnQueue(ctx)
+	w.Evict()
+	for {
+		if a, err := w.Activity(ctx); err != nil || !a.Running || wait.Sleep(ctx, activityInterval) != nil {
+			return
 		}
 	}
 }

@@ -39,8 +39,8 @@ var flagSamples = map[string]string{
 
 // runSamples has the values for the flags that only `agent run` has, or that have another meaning or default there.
 var runSamples = map[string]string{
-	"project": "more",
-	"n":       "2", "on": "moon", "gpus": "99", "retries": "1", "timeout": "1m", "tolerate": "1", "stop-after": "1", "conda": "missing.yml",
+	"project": "more", "nodes": "2", "walltime": "1h", "sbatch": "-pshort", "advertise": "login",
+	"n": "2", "on": "moon", "gpus": "99", "retries": "1", "timeout": "1m", "tolerate": "1", "stop-after": "1", "conda": "missing.yml",
 }
 
 // unobservableFlags flags have no effect that a test without a terminal can see.

@@ -22,6 +22,10 @@ type Slurm struct {
 	Binary string   // the agent, as the compute nodes see it
 	// Dir is an absolute path that the compute nodes share. It gets the token, the configuration and the logs of failed jobs.
 	Dir string
+	// Shared lists further paths that a compute node must see. Its client does not start otherwise.
+	Shared []string
+	// Temporary says that Dir is in a hidden directory that ends with the command. Messages then name neither.
+	Temporary bool
 
 	mu    sync.Mutex
 	token string // in its file
@@ -51,16 +55,22 @@ func (s *Slurm) writeFiles(ctx context.Context) error {
 	return nil
 }
 
-// script returns the batch script. Slurm sets SLURM_JOB_END_TIME only since 23.02.
-func (s *Slurm) script() string {
+// script returns the script that starts a client. launch is a word of the shell. Other shells than bash drop exported functions, such as
+// module. Slurm sets SLURM_JOB_END_TIME only since 23.02.
+func (s *Slurm) script(launch string) string {
 	words := slices.Concat([]string{s.Binary, "pool", "join", "-token-file", filepath.Join(s.Dir, "token"), "-config",
 		filepath.Join(s.Dir, "client.hcl")}, s.Args)
+	var probe strings.Builder
+	for _, path := range slices.Concat([]string{s.Binary, s.Dir}, s.Shared) {
+		fmt.Fprintf(&probe, "visible %s\n", output.ShellQuote(path))
+	}
 	for i, word := range words {
 		words[i] = output.ShellQuote(word)
 	}
-	return `#!/bin/sh
-export SLURM_JOB_END_TIME="${SLURM_JOB_END_TIME:-$(SLURM_TIME_FORMAT=%s squeue -h -j "$SLURM_JOB_ID" -o %e)}"
-exec ` + strings.Join(words, " ") + ` -launch "$SLURM_JOB_ID"` + "\n"
+	return `#!/bin/bash
+visible() { [ -e "$1" ] || { echo "node $SLURMD_NODENAME does not see $1: use a file system that the compute nodes share" >&2; exit 1; }; }
+` + probe.String() + `export SLURM_JOB_END_TIME="${SLURM_JOB_END_TIME:-$(SLURM_TIME_FORMAT=%s squeue -h -j "$SLURM_JOB_ID" -o %e)}"
+exec ` + strings.Join(words, " ") + " -launch " + launch + "\n"
 }
 
 // sbatchArgs returns the arguments of sbatch. Later ones override earlier ones.
@@ -101,7 +111,7 @@ func (s *Slurm) Start(ctx context.Context) (string, error) {
 	if err := s.writeFiles(ctx); err != nil {
 		return "", err
 	}
-	out, err := runProgram(ctx, s.script(), nil, "sbatch", s.sbatchArgs()...)
+	out, err := runProgram(ctx, s.script(`"$SLURM_JOB_ID"`), nil, "sbatch", s.sbatchArgs()...)
 	if err != nil {
 		return "", fmt.Errorf("sbatch: %w", err)
 	}
@@ -153,9 +163,14 @@ func (s *Slurm) describe(id, state, reason string) Launch {
 		message := fmt.Sprintf("Slurm reports %s (%s)", state, reason)
 		if f, err := os.Open(log); err == nil {
 			defer f.Close()
-			message += fmt.Sprintf(": %s (in %s)", fileTail(f, ""), log)
-		} else if state == "FAILED" {
-			message += fmt.Sprintf(", and there is no log: the compute nodes must share %s", s.Dir)
+			if message += ": " + fileTail(f, ""); !s.Temporary {
+				message += fmt.Sprintf(" (in %s)", log)
+			}
+		} else if dir := s.Dir; state == "FAILED" {
+			if s.Temporary {
+				dir = filepath.Dir(filepath.Dir(dir))
+			}
+			message += fmt.Sprintf(", and there is no log: the compute nodes must share %s", dir)
 		}
 		return Launch{id, Failed, message}
 	}

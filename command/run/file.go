@@ -21,13 +21,20 @@ var (
 	// fileOnlyFlags apply only to `agent run FILE`.
 	fileOnlyFlags = []string{"only", "rerun", "var", "var-file", "param"}
 	// sharedFlags apply to a file and to a command. A file always resumes.
-	sharedFlags = []string{"o", "j", "on", "shared-fs", "dry-run", "resume", "json", "t", "q"}
+	sharedFlags = []string{"o", "j", "on", "shared-fs", "dry-run", "resume", "json", "t", "q", "nodes", "walltime", "sbatch", "advertise"}
 )
 
 // fileFlags are the flags for the jobs of a file.
 type fileFlags struct {
 	only  []string
 	rerun bool
+
+	jobs []*sheaf.Job // set before a cluster is connected
+}
+
+// pipelineTarget is a target that runs the jobs of a file on other machines.
+type pipelineTarget interface {
+	runPipeline(ctx context.Context, file string) error
 }
 
 // BindFile adds the flags of `agent run FILE`.
@@ -62,7 +69,8 @@ func (r *Runner) runFile(c *cobra.Command, file string) (err error) {
 		return err
 	}
 	r.UI.WarnIgnored(c, "with a jobspec, which always reuses finished partitions", "resume")
-	if t, ok := r.target.(*clusterTarget); ok {
+	if t, ok := r.target.(pipelineTarget); ok {
+		r.warnIgnoredSlurm(c)
 		return t.runPipeline(c.Context(), file)
 	}
 	r.warnIgnoredRemote(c)
@@ -101,6 +109,7 @@ func (t *clusterTarget) runPipeline(ctx context.Context, file string) error {
 	if name := jobs[0].Namespace; name != sheaf.DefaultNamespace { // further requests have to find the runs
 		t.Conn.Flags.Namespace = name
 	}
+	t.fileFlags.jobs = jobs
 	defer t.temporary.close()
 	if t.client, err = t.connect(ctx); err != nil {
 		return err

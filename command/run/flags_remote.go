@@ -15,6 +15,7 @@ type remoteFlags struct {
 	projects []string
 	sharedFS bool
 	detach   bool
+	slurm    slurmFlags
 }
 
 func (f *remoteFlags) bind(flags *pflag.FlagSet) {
@@ -22,6 +23,7 @@ func (f *remoteFlags) bind(flags *pflag.FlagSet) {
 		"with -on: send this `DIR` with the command, whatever its size; default: . up to 100 MiB")
 	flags.BoolVar(&f.sharedFS, "shared-fs", false, "with -on: the nodes see your files, so tasks run in your directory and nothing is sent")
 	flags.BoolVar(&f.detach, "detach", false, "with -shared-fs: submit the run, print its ID, and exit")
+	f.slurm.bind(flags)
 }
 
 // uploadsFiles reports whether the tasks see only the files that are sent to them.
@@ -35,6 +37,11 @@ func (r *Runner) checkRemoteFlags() error {
 			return exit.Usagef("-project %q: %v\nname a directory of this machine", dir, errors.Unwrap(err))
 		} else if !info.IsDir() {
 			return exit.Usagef("-project %q: it is not a directory\nsend a file with -with", dir)
+		}
+	}
+	if r.taskFlags.on == slurmName {
+		if err := f.slurm.check(r.failureFlags.timeout); err != nil {
+			return err
 		}
 	}
 	switch {
@@ -54,6 +61,7 @@ func (r *Runner) checkRemoteFlags() error {
 
 // warnIgnoredRemote warns about the flags that have no effect on the target.
 func (r *Runner) warnIgnoredRemote(c *cobra.Command) {
+	r.warnIgnoredSlurm(c)
 	switch {
 	case r.taskFlags.on == localName:
 		r.UI.WarnIgnored(c, "without -on: tasks run in your directory", "project", "shared-fs")
@@ -61,6 +69,8 @@ func (r *Runner) warnIgnoredRemote(c *cobra.Command) {
 		r.UI.WarnIgnored(c, "with -dry-run", "on", "project", "shared-fs", "detach")
 	case r.remoteFlags.detach:
 		r.UI.WarnIgnored(c, "with -detach", "project", "unordered", "tag", "with")
+	case r.taskFlags.on == slurmName:
+		r.UI.WarnIgnored(c, "with -on slurm: tasks run in your directory", "project")
 	case r.remoteFlags.sharedFS:
 		r.UI.WarnIgnored(c, "with -shared-fs", "project")
 	}

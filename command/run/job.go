@@ -59,6 +59,11 @@ func (r *Runner) checkProgram() error {
 		r.command.Argv()[0] != sheaf.EscapeTemplate(name) {
 		return nil // the tasks report it
 	}
+	if r.taskFlags.on == slurmName && !strings.Contains(name, "/") {
+		if _, err := exec.LookPath(name); err != nil && !errors.Is(err, exec.ErrDot) { // better known before the wait in the queue
+			r.UI.Warnf("%q is not in PATH here: the tasks fail unless the compute nodes have it", name)
+		}
+	}
 	if r.taskFlags.on != localName && (!strings.Contains(name, "/") || name[0] == '/' || runtime.GOOS == "windows") {
 		return nil // it is a program of the nodes, or only they know whether it runs
 	}

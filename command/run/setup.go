@@ -117,7 +117,8 @@ func (r *Runner) suggestSetup() {
 	if virtualEnv == "" {
 		flag = "-conda environment.yml"
 	}
-	if r.taskFlags.on != localName && (virtualEnv != "" || conda != "" && os.Getenv("CONDA_DEFAULT_ENV") != "base") {
+	if r.taskFlags.on != localName && r.taskFlags.on != slurmName &&
+		(virtualEnv != "" || conda != "" && os.Getenv("CONDA_DEFAULT_ENV") != "base") {
 		r.UI.Hintf("the active environment %s does not travel; to build it on the nodes, add %s",
 			output.Escape(cmp.Or(virtualEnv, conda)), flag)
 	}

@@ -55,8 +55,10 @@ func (r *Runner) newTarget() (target, error) {
 		return localTarget{r}, nil
 	case clusterName:
 		return r.newClusterTarget(func(context.Context) (*api.Client, error) { return r.Conn.Client() }), nil
+	case slurmName:
+		return r.newSlurmTarget(), nil
 	}
-	return nil, exit.Usagef("-on %q: there is no such target\nwrite local or cluster", r.taskFlags.on)
+	return nil, exit.Usagef("-on %q: there is no such target\nwrite local, cluster or slurm", r.taskFlags.on)
 }
 
 // localTarget runs tasks in place, through an agent in this process.

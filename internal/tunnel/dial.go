@@ -14,7 +14,9 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"golang.org/x/net/http/httpproxy"
@@ -40,6 +42,9 @@ type Dialer struct {
 	tls   *tls.Config // nil without TLS
 	proxy func(*url.URL) (*url.URL, error)
 	first atomic.Int64 // index of the server to try first
+
+	gone     func()       // nil unless it is tethered
+	accepted atomic.Int64 // 1 + index of the last server that accepted a connection
 }
 
 // NewDialer returns a dialer with a new key. If pipe is not nil, all connections use it instead of the token's addresses.
@@ -55,6 +60,14 @@ func NewDialer(token Token, pipe *Pipe) (*Dialer, error) {
 		return nil, sheaf.Invalid.New("invalid join token").WithCause(err).WithField("token")
 	}
 	return d, nil
+}
+
+// Tether makes the dialer that of a temporary server on the local network, which never restarts. It then uses no proxy. The channel is
+// closed when an address that has worked refuses a connection. Call it before Dial.
+func (d *Dialer) Tether() (gone <-chan struct{}) {
+	closed := make(chan struct{})
+	d.gone, d.proxy = sync.OnceFunc(func() { close(closed) }), func(*url.URL) (*url.URL, error) { return nil, nil }
+	return closed
 }
 
 // Dial connects to the leader through any server. An error of class Denied is permanent.
@@ -78,6 +91,7 @@ func (d *Dialer) Dial(ctx context.Context, purpose Purpose) (net.Conn, Reply, er
 			WithHint("check that this is the RPC port of a server whose version supports pools")
 	} else if err = reply.Err(); err == nil {
 		d.first.Store(int64(server))
+		d.accepted.Store(int64(server) + 1)
 		return conn, reply, nil
 	}
 	d.first.Store(int64((server + 1) % len(d.token.Servers)))
@@ -128,11 +142,18 @@ func (d *Dialer) connect(ctx context.Context) (net.Conn, int, error) {
 			if a.err == nil {
 				return a.conn, a.server, nil
 			}
+			if d.gone != nil && d.accepted.Load() == int64(a.server)+1 && errors.Is(a.err, syscall.ECONNREFUSED) {
+				d.gone()
+			}
 			causes = append(causes, fmt.Sprintf("%s: %v", servers[a.server], a.err))
 		case <-stagger:
 		case <-ctx.Done():
 			return nil, 0, ctx.Err()
 		}
+	}
+	if d.gone != nil {
+		return nil, 0, sheaf.Unavailable.New("cannot reach the command: " + strings.Join(causes, "; ")).
+			WithHint("name an address and port that this machine can reach: agent run -advertise HOST:PORT")
 	}
 	return nil, 0, sheaf.Unavailable.New("cannot reach a server: " + strings.Join(causes, "; ")).
 		WithHint("set HTTPS_PROXY, or create a token with an address that this machine can reach: agent pool token POOL -server HOST:PORT")

@@ -1,0 +1,148 @@
+package launch
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+)
+
+// stepTimeout is how long srun may take to end its step after SIGTERM.
+const stepTimeout = 5 * time.Second
+
+// Allocation is the Slurm job in which this process runs.
+type Allocation struct {
+	ID   string
+	CPUs []int // of each node
+}
+
+// CurrentAllocation returns the allocation of this process, or nil.
+func CurrentAllocation() (*Allocation, error) {
+	a := &Allocation{ID: os.Getenv("SLURM_JOB_ID")}
+	if a.ID == "" {
+		return nil, nil
+	}
+	list := os.Getenv("SLURM_JOB_CPUS_PER_NODE") // as in 72(x2),36
+	for group := range strings.SplitSeq(list, ",") {
+		first, repeat, repeated := strings.Cut(strings.TrimSuffix(group, ")"), "(x")
+		if !repeated {
+			repeat = "1"
+		}
+		cpus, err := strconv.ParseUint(first, 10, 15)
+		nodes, repeatErr := strconv.ParseUint(repeat, 10, 15)
+		if err != nil || repeatErr != nil || cpus == 0 || nodes == 0 {
+			return nil, fmt.Errorf("read the size of Slurm job %q: SLURM_JOB_CPUS_PER_NODE is %q", a.ID, list)
+		}
+		a.CPUs = append(a.CPUs, slices.Repeat([]int{int(cpus)}, int(nodes))...)
+	}
+	return a, nil
+}
+
+// Srun is the launcher that starts one job step on each node of an allocation. Close must follow.
+type Srun struct {
+	Slurm      *Slurm // describes the clients
+	Allocation Allocation
+
+	mu    sync.Mutex
+	steps []*step
+}
+
+type step struct {
+	Launch
+	node int // its index in the allocation
+	kill context.CancelFunc
+	done chan struct{}
+}
+
+// Start implements Launcher.
+func (s *Srun) Start(ctx context.Context) (string, error) {
+	if err := s.Slurm.writeFiles(ctx); err != nil {
+		return "", err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	node := s.freeNode()
+	if node < 0 {
+		return "", errors.New("each node of the allocation has a client")
+	}
+	name := fmt.Sprintf("%s-%d", s.Allocation.ID, len(s.steps))
+	log, err := os.Create(filepath.Join(s.Slurm.Dir, name+".log"))
+	if err != nil {
+		return "", err
+	}
+	life, kill := context.WithCancel(context.WithoutCancel(ctx))
+	cmd := exec.CommandContext(life, "srun", "--nodes=1", "--ntasks=1", "--ntasks-per-node=1", fmt.Sprint("--relative=", node),
+		fmt.Sprint("--cpus-per-task=", s.Allocation.CPUs[node]), "--cpu-bind=none", "--mpi=none", "--export=ALL", "--input=none",
+		"--job-name="+s.Slurm.Group, "/bin/bash", "-c", s.Slurm.script(name))
+	// The step shares its CPUs with the one that runs this command. Versions that have no --overlap always do so, and ignore the variable.
+	cmd.Env = append(slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "SHEAF_TOKEN=") }),
+		"SLURM_OVERLAP=1")
+	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = log, log, stepTimeout
+	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
+	detach(cmd)
+	if err := cmd.Start(); err != nil {
+		kill()
+		return "", errors.Join(fmt.Errorf("srun: %w", err), log.Close())
+	}
+	x := &step{Launch{Name: name, State: Running}, node, kill, make(chan struct{})}
+	s.steps = append(s.steps, x)
+	go func() {
+		defer close(x.done)
+		defer log.Close()
+		defer kill()
+		err := cmd.Wait()
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if x.State = Done; err != nil {
+			x.State, x.Message = Failed, fmt.Sprintf("srun: %v: %s", err, fileTail(log, ""))
+		}
+	}()
+	return name, nil
+}
+
+// freeNode returns the node without a client that was tried least often, or -1.
+func (s *Srun) freeNode() int {
+	attempts, busy := map[int]int{}, map[int]bool{}
+	for _, x := range s.steps {
+		attempts[x.node]++
+		busy[x.node] = x.State == Running
+	}
+	best := -1
+	for node := range s.Allocation.CPUs {
+		if !busy[node] && (best < 0 || attempts[node] < attempts[best]) {
+			best = node
+		}
+	}
+	return best
+}
+
+// List implements Launcher.
+func (s *Srun) List(context.Context) (list []Launch, _ error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, x := range s.steps {
+		list = append(list, x.Launch)
+	}
+	return list, nil
+}
+
+// Cancel implements Launcher. No step is ever queued.
+func (*Srun) Cancel(context.Context, string) error { return nil }
+
+// Close ends the steps, and waits for them. It must not be called concurrently with Start.
+func (s *Srun) Close() {
+	for _, x := range s.steps {
+		x.kill()
+	}
+	for _, x := range s.steps {
+		<-x.done
+	}
+}

@@ -1,0 +1,138 @@
+package run
+
+import (
+	"cmp"
+	"net"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+	"mvdan.cc/sh/v3/shell"
+
+	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/launch"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// defaultNodes is enough to be worth the queue, and within the limits that sites set for a user.
+const defaultNodes = 10
+
+// slurmFlagNames apply only to -on slurm.
+var slurmFlagNames = []string{"nodes", "walltime", "sbatch", "advertise"}
+
+// reservedSbatch maps the options of sbatch that would break the launcher to their remedies.
+var reservedSbatch = []struct{ short, long, remedy string }{
+	{"-N", "--nodes", "each job has one node: set -nodes"},
+	{"-n", "--ntasks", "each job runs one client: for its cores, write -sbatch '-c N'"},
+	{"-a", "--array", "name the items before --"},
+	{"-J", "--job-name", "the jobs are found by their name"},
+	{"-o", "--output", "this command prints the output of the tasks"},
+	{"-e", "--error", "this command prints the output of the tasks"},
+	{"-D", "--chdir", "tasks run in your directory"},
+	{"-W", "--wait", "this command waits for the tasks"},
+	{"-M", "--clusters", "export SLURM_CLUSTERS instead"},
+	{"--wrap", "--wrap", "write the command after --"},
+}
+
+// slurmFlags describe the allocations of -on slurm.
+type slurmFlags struct {
+	set        *pflag.FlagSet
+	nodes      int
+	walltime   time.Duration
+	sbatchText []string
+	advertise  string
+
+	sbatch     []string
+	host, port string             // of -advertise; each may be empty
+	allocation *launch.Allocation // in which this command runs, or nil
+}
+
+func (f *slurmFlags) bind(flags *pflag.FlagSet) {
+	f.set = flags
+	flags.IntVar(&f.nodes, "nodes", 0, "with -on slurm: hold up to `N` allocations of one node each; default: -j, or else 10")
+	flags.DurationVar(&f.walltime, "walltime", 0,
+		"with -on slurm: the `DURATION` of each allocation, such as 2h, after which it is replaced; default: that of the partition")
+	flags.StringArrayVar(&f.sbatchText, "sbatch", nil, "with -on slurm: further `OPTIONS` of sbatch, such as '-p short -c 16'")
+	flags.StringVar(&f.advertise, "advertise", "",
+		"with -on slurm: the `HOST`, HOST:PORT or :PORT at which compute nodes reach this machine; default: any address, a random port")
+}
+
+func (f *slurmFlags) check(timeout time.Duration) (err error) {
+	switch {
+	case f.set.Changed("nodes") && (f.nodes < 1 || f.nodes > sheaf.MaxPoolNodes):
+		return exit.Usagef("-nodes %d: must be 1 to %d", f.nodes, sheaf.MaxPoolNodes)
+	case f.set.Changed("walltime") && f.walltime < time.Minute:
+		return exit.Usagef("-walltime %v: must be at least 1m", f.walltime)
+	case f.walltime > 0 && timeout >= f.walltime:
+		return exit.Usagef("-timeout %v does not fit into -walltime %v, so no task would start\nraise -walltime", timeout, f.walltime)
+	}
+	if f.allocation, err = launch.CurrentAllocation(); err != nil {
+		return exit.Usagef("%v\nto submit new jobs, unset SLURM_JOB_ID", err)
+	}
+	if err := f.parseAdvertise(); err != nil {
+		return err
+	}
+	return f.parseSbatch()
+}
+
+func (f *slurmFlags) parseAdvertise() (err error) {
+	if f.host, f.port, err = net.SplitHostPort(f.advertise); err != nil {
+		f.host, f.port = strings.Trim(f.advertise, "[]"), ""
+	}
+	_, err = strconv.ParseUint(cmp.Or(f.port, "0"), 10, 16)
+	if err != nil || strings.ContainsAny(f.host, "/, ") || strings.Contains(f.host, ":") && net.ParseIP(f.host) == nil {
+		return exit.Usagef("-advertise %q: write HOST, HOST:PORT or :PORT", f.advertise)
+	}
+	return nil
+}
+
+func (f *slurmFlags) parseSbatch() error {
+	for _, text := range f.sbatchText {
+		words, err := shell.Fields(text, nil)
+		if err != nil {
+			return exit.Usagef("-sbatch %q: %v\nquote its words as in a shell", text, err)
+		}
+		if len(words) > 0 && len(f.sbatch) == 0 && !strings.HasPrefix(words[0], "-") {
+			return exit.Usagef("-sbatch %q: it does not start with an option\nwrite it as in -sbatch '-p short -A lab'", text)
+		}
+		f.sbatch = append(f.sbatch, words...)
+	}
+	for _, o := range reservedSbatch {
+		if _, ok := f.sbatchOption(o.short, o.long); ok {
+			return exit.Usagef("-sbatch cannot have %s\n%s", o.long, o.remedy)
+		}
+	}
+	if _, ok := f.sbatchOption("-t", "--time"); ok && f.walltime > 0 {
+		return exit.Usagef("-walltime and --time in -sbatch cannot be combined\nkeep one of them")
+	}
+	return nil
+}
+
+// sbatchOption returns the last value of an option in -sbatch.
+func (f *slurmFlags) sbatchOption(short, long string) (value string, found bool) {
+	for i, word := range f.sbatch {
+		if word == short || word == long {
+			value, found = strings.Join(f.sbatch[i+1:min(i+2, len(f.sbatch))], ""), true
+		} else if rest, ok := strings.CutPrefix(word, long+"="); ok {
+			value, found = rest, true
+		} else if rest, ok := strings.CutPrefix(word, short); ok && short != long {
+			value, found = rest, true
+		}
+	}
+	return value, found
+}
+
+// warnIgnoredSlurm warns about the flags of Slurm that have no effect.
+func (r *Runner) warnIgnoredSlurm(c *cobra.Command) {
+	switch a := r.remoteFlags.slurm.allocation; {
+	case r.taskFlags.on != slurmName:
+		r.UI.WarnIgnored(c, "without -on slurm", slurmFlagNames...)
+	case r.outputFlags.dryRun:
+		r.UI.WarnIgnored(c, "with -dry-run", slurmFlagNames...)
+	case a != nil:
+		r.UI.WarnIgnored(c, "inside a Slurm job, whose nodes run the tasks\nto submit new jobs, unset SLURM_JOB_ID", "nodes", "walltime",
+			"sbatch")
+	}
+}

@@ -1,0 +1,381 @@
+package run
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/launch"
+	"github.com/sheaf-run/agent/command/localagent"
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/run/outdir"
+	"github.com/sheaf-run/agent/command/statedir"
+	"github.com/sheaf-run/agent/internal/wait"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+const (
+	// slurmName is the value of -on for Slurm, and the name of its pool.
+	slurmName = "slurm"
+	// slurmIdle is how long an allocation is kept without work. It bridges the jobs of a pipeline and the delay before a retry.
+	slurmIdle = time.Minute
+	// forever stands for no limit where a pool or a token needs one.
+	forever = 365 * 24 * time.Hour
+	// clientMemory is requested for the client, besides the memory of its tasks.
+	clientMemory = 256 << 20
+	// slowestCore converts the cpu of a jobspec to cores, as the template of a pool does.
+	slowestCore = 2000 // MHz
+	// anyMemory is the memory of a template when Slurm decides it.
+	anyMemory = 1 << 44
+	// exitTimeout is how long clients may take to exit before their jobs are cancelled.
+	exitTimeout = 6 * time.Second
+	// The delay between checks whether they have exited doubles from baseExitPoll to maxExitPoll.
+	baseExitPoll, maxExitPoll = 50 * time.Millisecond, 2 * time.Second
+	// workPoll is how often the pool is checked for its first work.
+	workPoll = 50 * time.Millisecond
+	// maxAddresses bounds the addresses in a token. A host with containers has many.
+	maxAddresses = 12
+)
+
+// slurmSupply adds the nodes of Slurm jobs to a temporary cluster.
+type slurmSupply struct {
+	*Runner
+
+	stop   func() // returns when the clients are gone
+	sbatch *launch.Slurm
+	srun   *launch.Srun // nil outside an allocation
+
+	mu        sync.Mutex // serializes Start
+	submitted atomic.Int64
+
+	limit, joined int    // nodes
+	reason        string // the last one for which a job was queued
+}
+
+// slurmTarget runs tasks in place on the nodes of Slurm jobs. They get the caller's variables and umask from Slurm, as any job does.
+type slurmTarget struct {
+	*clusterTarget
+	supply *slurmSupply
+}
+
+func (r *Runner) newSlurmTarget() target {
+	r.remoteFlags.sharedFS = true
+	s := &slurmSupply{Runner: r}
+	return slurmTarget{r.newTemporaryTarget(s.supply), s}
+}
+
+func (t slurmTarget) concurrency() int {
+	p, _, _ := t.supply.pool() // open reports the error
+	return max(p.Max*(p.Node.Cores/t.taskFlags.cores), 1)
+}
+
+// run keeps the checkpoints beside the journal, as a local run does. They then survive a node that fails, and reach -resume.
+func (t slurmTarget) run(ctx context.Context, job *sheaf.Job, follow func(context.Context, submission) error) error {
+	if t.journal != nil && t.plan != nil {
+		var shell localagent.Shell
+		err := t.keepCheckpoints(job, &shell)
+		for partition := 0; err == nil && shell.BeforeAttempt != nil && partition < t.plan.Len(); partition++ {
+			err = shell.BeforeAttempt(partition)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	defer t.Linger(ctx)()
+	defer t.supply.stop() // the tasks write to directories that are removed next
+	return t.clusterTarget.run(ctx, job, follow)
+}
+
+// largestTask returns what a node needs to run any one task.
+func (s *slurmSupply) largestTask() sheaf.PoolNode {
+	t := &s.taskFlags
+	n, gpus := sheaf.PoolNode{Cores: t.cores, Memory: max(t.memory, t.maxMemory), Drivers: []string{"exec"}}, t.gpus
+	for _, job := range s.fileFlags.jobs {
+		for _, task := range job.Tasks() {
+			r := task.Resources
+			n.Cores = max(n.Cores, r.Cores, (r.CPU+slowestCore-1)/slowestCore)
+			n.Memory = max(n.Memory, r.Memory, job.Retry.MaxMemory)
+			for _, d := range r.Devices {
+				gpus = max(gpus, d.Count)
+			}
+			if !slices.Contains(n.Drivers, task.Driver) {
+				n.Drivers = append(n.Drivers, task.Driver)
+			}
+		}
+	}
+	if gpus > 0 {
+		n.Devices = []sheaf.PoolDevice{{Kind: gpuKind, Count: gpus}}
+	}
+	return n
+}
+
+// pool returns the pool, and what each job requests: room for one task, unless -sbatch has more cores.
+func (s *slurmSupply) pool() (p sheaf.Pool, request sheaf.PoolNode, err error) {
+	f, request := &s.remoteFlags.slurm, s.largestTask()
+	p = sheaf.Pool{Name: slurmName, Max: cmp.Or(f.nodes, s.taskFlags.jobs, defaultNodes), Lifetime: sheaf.Duration(f.walltime),
+		Idle: sheaf.Duration(slurmIdle)}
+	cores := request.Cores
+	if a := f.allocation; a != nil {
+		p.Max, p.Lifetime, p.Idle, request.Cores = len(a.CPUs), 0, sheaf.Duration(forever), slices.Min(a.CPUs)
+		if request.Cores < cores {
+			return p, request, exit.Errorf(exit.Unplaced, "a task needs %d cores, but this Slurm job has only %d on a node\n"+
+				"request more with salloc -c %[1]d or sbatch -c %[1]d", cores, request.Cores)
+		}
+	} else if value, ok := f.sbatchOption("-c", "--cpus-per-task"); ok {
+		if request.Cores, err = strconv.Atoi(value); err != nil || request.Cores < cores {
+			return p, request, exit.Usagef("-sbatch: --cpus-per-task %q: must be at least %d, the cores of a task", value, cores)
+		}
+	}
+	if request.Memory > 0 {
+		request.Memory = max(request.Memory, cmp.Or(s.taskFlags.memory, request.Memory)*sheaf.Size(request.Cores/cores)) + clientMemory
+	}
+	p.Node = request
+	p.Node.Memory, p.Node.Sources = cmp.Or(request.Memory, anyMemory), []string{"file:///", "https://*", "s3://*"}
+	return p, request, nil
+}
+
+// supply is the supplyFunc.
+func (s *slurmSupply) supply(ctx context.Context, a *localagent.Agent, ready func()) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	done := make(chan struct{})
+	defer close(done)
+	s.stop = func() { cancel(); <-done }
+	if _, err := exec.LookPath("sbatch"); err != nil {
+		return exit.Errorf(exit.Unplaced, "-on slurm: cannot find sbatch\nrun this on a login node, or load Slurm's module")
+	}
+	pool, request, err := s.pool()
+	if err == nil {
+		err = a.Client.PutPool(ctx, pool)
+	}
+	if err != nil {
+		return err
+	}
+	status, err := a.Client.Pool(ctx, pool.Name)
+	if err != nil {
+		return err
+	}
+	listener, addresses, err := s.listen()
+	if err != nil {
+		return err
+	}
+	defer listener.Close()
+	binary, err := os.Executable()
+	if err != nil {
+		return fmt.Errorf("find the agent's own binary: %w", err)
+	}
+	node := launch.NodeFor(status,
+		launch.Tokens(a.Client, api.JoinTokenRequest{Pool: pool.Name, TTL: sheaf.Duration(24 * time.Hour), Servers: addresses}))
+	node.Template, node.Config, node.Args = request, "", append(node.Args, "-in-place", "-server-timeout", "45s")
+	s.sbatch = &launch.Slurm{Node: node, Sbatch: append([]string{"--export=ALL"}, s.remoteFlags.slurm.sbatch...), Binary: binary,
+		Temporary: true}
+	if allocation := s.remoteFlags.slurm.allocation; allocation != nil {
+		s.srun = &launch.Srun{Slurm: s.sbatch, Allocation: *allocation}
+	}
+	s.limit = pool.Max
+	ready()
+	if err := s.awaitWork(ctx, a.Client); err != nil {
+		return err
+	}
+	remove, err := s.openDir()
+	if err != nil {
+		return err
+	}
+	defer remove()
+	finish, err := launch.StartWatchdog(`scancel --user="$(id -u)" --name="$1"; status=$?; rm -rf "$2"; exit $status`, node.Group,
+		s.sbatch.Dir)
+	if err != nil {
+		return err
+	}
+	err = s.serve(ctx, a, listener)
+	s.awaitExit(context.WithoutCancel(ctx))
+	if cancelErr := finish(); cancelErr != nil && s.submitted.Load() > 0 {
+		s.UI.Warnf("cannot cancel the Slurm jobs: %v\nscancel --name=%s", cancelErr, node.Group)
+	}
+	return err
+}
+
+// awaitWork waits until a run needs nodes. By then the items are listed, which must not find the launcher's files, and -o exists.
+func (s *slurmSupply) awaitWork(ctx context.Context, client *api.Client) error {
+	for {
+		p, err := client.Pool(ctx, slurmName)
+		if err != nil || p.Desired > 0 {
+			return err
+		}
+		if err := wait.Sleep(ctx, workPoll); err != nil {
+			return err
+		}
+	}
+}
+
+// listen opens the port for the clients, and returns its addresses.
+func (s *slurmSupply) listen() (net.Listener, []string, error) {
+	f := &s.remoteFlags.slurm
+	listener, err := net.Listen("tcp", ":"+cmp.Or(f.port, "0"))
+	if err != nil {
+		return nil, nil, fmt.Errorf("open a port for the compute nodes: %w", err)
+	}
+	hosts := []string{f.host}
+	if f.host == "" {
+		hosts = hostAddresses()
+	}
+	_, port, _ := net.SplitHostPort(listener.Addr().String()) // it has a port
+	for i, host := range hosts {
+		hosts[i] = net.JoinHostPort(host, port)
+	}
+	return listener, hosts, nil
+}
+
+// hostAddresses returns the addresses at which other machines may reach this one, or else that of loopback.
+func hostAddresses() (hosts []string) {
+	addresses, _ := net.InterfaceAddrs() // the clients report that loopback does not work
+	for _, a := range addresses {
+		if network, ok := a.(*net.IPNet); ok && network.IP.IsGlobalUnicast() && len(hosts) < maxAddresses {
+			hosts = append(hosts, network.IP.String())
+		}
+	}
+	if len(hosts) == 0 {
+		return []string{"127.0.0.1"}
+	}
+	return hosts
+}
+
+// openDir chooses the launcher's directory. It is in the working directory if that is writable: a client that finds its token there has
+// shown that its node has the same directory, and not just one of that name, as /tmp is.
+func (s *slurmSupply) openDir() (remove func(), err error) {
+	cwd, err := os.Getwd()
+	if err != nil {
+		return nil, fmt.Errorf("find the working directory: %w", err)
+	}
+	if s.sbatch.Shared = []string{cwd}; s.out != nil {
+		s.sbatch.Shared = append(s.sbatch.Shared, s.out.Hidden(""))
+	}
+	if s.checkpoints != "" {
+		s.sbatch.Shared = append(s.sbatch.Shared, string(s.checkpoints))
+	}
+	if dir := outdir.New("."); dir.Open() == nil {
+		s.sbatch.Dir = dir.Hidden(slurmName)
+		return func() { _ = dir.Close() }, nil // otherwise the next run removes it
+	}
+	state, err := statedir.OpenTemporary()
+	if err != nil {
+		return nil, err
+	}
+	s.sbatch.Dir = filepath.Join(state.Path, slurmName)
+	return state.Close, nil
+}
+
+// serve launches and serves clients until ctx is done or the launches fail. The clients then exit, because the port is closed.
+func (s *slurmSupply) serve(ctx context.Context, a *localagent.Agent, listener net.Listener) error {
+	serving, stop := context.WithCancel(context.WithoutCancel(ctx))
+	launching, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	var served sync.WaitGroup
+	served.Go(func() { fail(a.ServeTransient(serving, listener)) })
+	defer served.Wait()
+	defer stop()
+	loop := launch.Loop{Client: a.Client, Pool: slurmName, NewLauncher: func(sheaf.PoolStatus) (launch.Launcher, error) { return s, nil },
+		OnEvent: func(e launch.Event) {
+			if err := s.observe(e); err != nil {
+				fail(err)
+			}
+		}}
+	if err := loop.Run(launching); err != nil {
+		return exit.Errorf(exit.Unplaced, "-on slurm: %s", output.Escape(err.Error()))
+	}
+	return context.Cause(launching)
+}
+
+func (s *slurmSupply) launcher() launch.Launcher {
+	if s.srun != nil {
+		return s.srun
+	}
+	return s.sbatch
+}
+
+// Start implements launch.Launcher. Jobs are submitted one at a time, so that a limit on their number is told from an invalid request.
+func (s *slurmSupply) Start(ctx context.Context) (string, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	name, err := s.launcher().Start(ctx)
+	if err == nil {
+		s.submitted.Add(1)
+	}
+	return name, err
+}
+
+// List implements launch.Launcher.
+func (s *slurmSupply) List(ctx context.Context) ([]launch.Launch, error) {
+	return s.launcher().List(ctx)
+}
+
+// Cancel implements launch.Launcher.
+func (s *slurmSupply) Cancel(ctx context.Context, name string) error {
+	return s.launcher().Cancel(ctx, name)
+}
+
+// observe reports an event, and returns an error if it ends the run. Once a node has joined, single failures are retried.
+func (s *slurmSupply) observe(e launch.Event) error {
+	message := output.Escape(e.Message)
+	if e.Launch != "" {
+		message = fmt.Sprintf("job %s: %s", e.Launch, message)
+	}
+	switch e.Kind {
+	case launch.EventJoined:
+		if s.joined++; s.joined == s.limit+1 && !s.failureFlags.checkpoint {
+			s.UI.Hintf(
+				"a Slurm job has ended and was replaced; its unfinished tasks start again\n" +
+					"for long tasks, raise -walltime or use -checkpoint")
+		}
+	case launch.EventWaiting:
+		if s.joined == 0 && e.Message != s.reason {
+			s.reason = e.Message
+			s.UI.Hintf("waiting in Slurm's queue: %s", message)
+		}
+	case launch.EventFailed, launch.EventPaused:
+		if e.Kind == launch.EventPaused || s.joined == 0 && (e.Launch != "" || s.submitted.Load() == 0) {
+			return exit.Errorf(exit.Unplaced, "-on slurm: %s", message)
+		}
+		s.UI.Warnf("-on slurm: %s", message)
+	case launch.EventWarning:
+		s.UI.Warnf("-on slurm: %s", message)
+	case launch.EventStarted, launch.EventCancelled:
+	}
+	return nil
+}
+
+// awaitExit gives the clients time to kill their tasks and remove their files. Slurm then records their jobs as completed.
+func (s *slurmSupply) awaitExit(ctx context.Context) {
+	timeout := exitTimeout
+	if s.failureFlags.checkpoint {
+		timeout += checkpointGrace
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	for polls := 0; s.submitted.Load() > 0; polls++ {
+		list, err := s.List(ctx)
+		for _, x := range list {
+			if x.State == launch.Queued {
+				_ = s.Cancel(ctx, x.Name) // the watchdog does it too
+			}
+		}
+		running := slices.ContainsFunc(list, func(x launch.Launch) bool { return x.State == launch.Running })
+		if err != nil || !running || wait.Sleep(ctx, wait.Backoff(baseExitPoll, maxExitPoll, polls)) != nil {
+			break
+		}
+	}
+	if s.srun != nil {
+		s.srun.Close()
+	}
+}
