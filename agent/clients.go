@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -160,8 +161,8 @@ func (a *Agent) clientConfig(i int, name, address string, dialer wire.Dialer) (c
 		}
 	}
 	conf.KeepDrivers, conf.Shell = a.opts.Job != nil, a.opts.Shell
-	if dir, err := os.UserCacheDir(); err == nil && filepath.IsAbs(dir) && a.opts.Job != nil { // environments outlive a local run
-		conf.SetupDir = filepath.Join(dir, "sheaf", "setup")
+	if dir, err := os.UserCacheDir(); err == nil && filepath.IsAbs(dir) && a.opts.Job != nil { // these outlive a local run
+		conf.SetupDir, conf.ImageDir = filepath.Join(dir, "sheaf", "setup"), filepath.Join(dir, "sheaf", "images")
 	}
 	if job := a.opts.Job; job != nil && job.Parallelism != nil && a.opts.MoreJobs == nil {
 		conf.MaxConcurrent = job.Parallelism.Constant
@@ -172,7 +173,7 @@ func (a *Agent) clientConfig(i int, name, address string, dialer wire.Dialer) (c
 			continue
 		}
 		conf.Drivers = append(conf.Drivers, client.Driver{Name: d, Command: []string{exe, "plugin", d}, Env: cc.driverEnv(d),
-			Socket: cc.driverSocket(d), InProcess: a.opts.Job != nil && d == "exec"})
+			Socket: cc.driverSocket(d), InProcess: a.opts.Job != nil && (d == "exec" || d == "apptainer")})
 	}
 	plugins, err := cc.plugins()
 	if err != nil {
@@ -190,6 +191,14 @@ func (a *Agent) clientConfig(i int, name, address string, dialer wire.Dialer) (c
 		addUserSources(&conf)
 	}
 	return conf, err
+}
+
+// withApptainer adds apptainer to the default drivers of a user's own client, if it is installed.
+func withApptainer(drivers ...string) []string {
+	if _, err := exec.LookPath("apptainer"); err != nil {
+		return drivers
+	}
+	return append(drivers, "apptainer")
 }
 
 // usesDriver reports whether a job has a task for a driver.
@@ -219,7 +228,7 @@ func (c *ClientConfig) driverSocket(driver string) string {
 
 // driverEnv returns the environment variables that pass configuration to a driver.
 func (c *ClientConfig) driverEnv(driver string) []string {
-	if driver != "containerd" || c.Containerd == nil {
+	if driver != "containerd" && driver != "apptainer" || c.Containerd == nil {
 		return nil
 	}
 	var env []string

@@ -25,7 +25,7 @@ func DevConfig(dataDir string, ports Ports) Config {
 		Name: "dev", DataDir: dataDir, Ports: &ports,
 		Server: &ServerConfig{Enabled: true, Notify: &NotifyConfig{Hosts: []string{"http://localhost:*", "http://127.0.0.1:*"}}},
 		Client: &ClientConfig{
-			Enabled: true, Drivers: []string{"wasm", "exec", "containerd", "mock"},
+			Enabled: true, Drivers: withApptainer("wasm", "exec", "containerd", "mock"),
 			FileRoots: []FileRoot{{Path: "/", Shared: true, Writable: true}}, HTTPS: []HTTPSConfig{{Pattern: "*"}},
 			GC: &GCConfig{DiskUsage: 100, InodeUsage: 100}, // a personal disk, full of unrelated files
 		},

@@ -38,6 +38,7 @@ import (
 	"github.com/sheaf-run/agent/data/rmtree"
 	"github.com/sheaf-run/agent/data/source/httpio"
 	"github.com/sheaf-run/agent/drivers"
+	"github.com/sheaf-run/agent/drivers/apptainer"
 	"github.com/sheaf-run/agent/drivers/exec"
 	"github.com/sheaf-run/agent/drivers/oomscore"
 	"github.com/sheaf-run/agent/drivers/plugin"
@@ -378,11 +379,16 @@ func (c *Client) inProcessDrivers() map[string]func() drivers.Driver {
 		if d.InProcess {
 			constructors[d.Name] = func() drivers.Driver {
 				e := exec.New()
+				var driver drivers.Driver = e
+				if d.Name == apptainer.Name {
+					a := apptainer.New()
+					a.CacheDir, e, driver = c.cfg.ImageDir, a.Driver, a
+				}
 				e.Local = &exec.Local{Shell: c.cfg.Shell, Guard: []string{d.Command[0], "plugin", exec.GuardName}}
 				if c.tempDir != nil { // the temporary files of tasks belong on the same disk
 					e.TempDir = filepath.Dir(c.dir)
 				}
-				return e
+				return driver
 			}
 		}
 	}

@@ -34,7 +34,7 @@ type Driver struct {
 	Env     []string // NAME=value, added to the few that every plugin gets
 	// Checksum is the sha256 of the program, checked at every start; nil for the agent's own.
 	Checksum []byte
-	// InProcess runs the driver in the client's process. Short programs then take much less time. Only the driver exec can do so.
+	// InProcess runs the driver in the client's process. Short programs then take much less time. Only exec and apptainer can.
 	InProcess bool
 	// Socket is the socket of a daemon that the driver needs; "" if there is none. While it is missing, the client does not start the
 	// driver to check its health.
@@ -99,6 +99,8 @@ type Config struct {
 	CacheBytes int64
 	// SetupDir, if set, has the environments of setups instead of DataDir. Clients of one user may share it.
 	SetupDir string
+	// ImageDir has the images of the driver apptainer, if that runs in process. Default: in its state directory.
+	ImageDir string
 
 	// DiskLimits sets how full the disk of DataDir may get before the client frees space; zero fields are DefaultDiskLimits.
 	// GCInterval is the interval between checks; 0 is DefaultGCInterval.

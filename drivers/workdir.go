@@ -15,6 +15,19 @@ type WorkingDir struct {
 	Files  []*driverpb.Mount // the job's own files; their targets are relative
 }
 
+// WorkspaceMount is the target of the mount with all of a workspace. Containers get it in addition to the working directory.
+const WorkspaceMount = "/run/sheaf-work"
+
+// InWorkspace returns the path of the working directory below [WorkspaceMount], or "" if the mounts have no workspace.
+func (d WorkingDir) InWorkspace(mounts []*driverpb.Mount) string {
+	for _, m := range mounts {
+		if m.GetTarget() == WorkspaceMount && sheaf.PathWithin(d.Output, m.GetSource()) {
+			return WorkspaceMount + d.Output[len(m.GetSource()):]
+		}
+	}
+	return ""
+}
+
 // CutWorkingDir separates the mounts in the working directory from those at absolute paths.
 func CutWorkingDir(mounts []*driverpb.Mount) (dir WorkingDir, others []*driverpb.Mount, err error) {
 	for i, m := range mounts {

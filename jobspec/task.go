@@ -53,7 +53,7 @@ func (c *checker) task(path string, t *sheaf.Task) {
 	c.checkpoint(path, t)
 	c.oneOf(path+".network", "network", t.Network, sheaf.NetworkNone, sheaf.NetworkHost, sheaf.NetworkBridge)
 	c.resources(path+".resources", &t.Resources)
-	if t.Driver != "exec" && len(t.Resources.Unlimited) > 0 {
+	if !runsProcesses(t) && len(t.Resources.Unlimited) > 0 {
 		c.fail(path+".resources.unlimited", fmt.Sprintf("driver %s does not support unlimited", quoted(t.Driver)), "",
 			"use exec, or raise the limits")
 	}
@@ -61,6 +61,11 @@ func (c *checker) task(path string, t *sheaf.Task) {
 		c.fail(path+".resources.devices[0]", "driver \"wasm\" does not support devices", "",
 			"use exec or containerd, or leave out the device block")
 	}
+}
+
+// runsProcesses reports whether a task is a process of Linux, on the host or in a container.
+func runsProcesses(t *sheaf.Task) bool {
+	return t.Driver == "exec" || t.Driver == "apptainer" || t.Driver == "containerd"
 }
 
 // checkpoint checks a task that continues from checkpoints. That of a reduce would outlive the outputs from which it was computed.
@@ -81,7 +86,7 @@ func (c *checker) workDir(path string, t *sheaf.Task, outputs []sheaf.Output) {
 	dir, set := t.Config[sheaf.WorkDirArgument].(string)
 	path += ".config." + sheaf.WorkDirArgument
 	switch {
-	case !set || t.Driver != "exec":
+	case !set || t.Driver != "exec" && t.Driver != "apptainer":
 	case dir != "." && !strings.HasPrefix(dir, "/") && !strings.HasPrefix(dir, "${"):
 		c.fail(path, fmt.Sprintf("work_dir %s is not absolute", quoted(dir)), "", `write it from the root, as in "/data/project"`)
 	case len(t.WorkingFiles()) > 0:

@@ -34,8 +34,8 @@ func (c *checker) worker(j *sheaf.Job) {
 		return
 	}
 	switch {
-	case t.Driver != "exec" && t.Driver != "containerd":
-		c.fail(path, fmt.Sprintf("driver %s does not support workers", quoted(t.Driver)), "", "use exec or containerd")
+	case !runsProcesses(t):
+		c.fail(path, fmt.Sprintf("driver %s does not support workers", quoted(t.Driver)), "", "use exec, apptainer or containerd")
 	case j.Isolation == sheaf.IsolationPartition:
 		c.fail("isolation", `isolation "partition" cannot be used with a worker, which handles many partitions`, "", "leave it out")
 	case j.Split != nil && j.Split.Stdin, t.Workspace != nil && t.Workspace.Stdin != "":

@@ -52,8 +52,10 @@ func (c *checker) workspace(j *sheaf.Job) {
 		return
 	}
 	switch {
-	case j.Task.Driver != "exec":
-		c.fail(path, fmt.Sprintf("driver %s does not support a workspace", quoted(j.Task.Driver)), "", "use exec")
+	case !runsProcesses(&j.Task):
+		c.fail(path, fmt.Sprintf("driver %s does not support a workspace", quoted(j.Task.Driver)), "", "use exec, apptainer or containerd")
+	case j.Task.Driver == "containerd" && w.Stdin != "":
+		c.fail(path+".stdin", `driver "containerd" does not support stdin`, "", "use apptainer, or pass the data as a file")
 	case len(j.Task.WorkingFiles()) > 0:
 		c.fail(path, "a workspace cannot be used together with files that travel with the job", "", "put the files into its project")
 	case !slices.ContainsFunc(j.Outputs, func(o sheaf.Output) bool { return o.Path == sheaf.WorkingDir }):

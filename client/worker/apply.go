@@ -6,6 +6,7 @@ import (
 
 	"github.com/sheaf-run/agent/client/execution"
 	"github.com/sheaf-run/agent/client/sandbox"
+	"github.com/sheaf-run/agent/drivers"
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/internal/wire"
 )
@@ -143,6 +144,9 @@ func (w *Worker) start(x *execution.Execution) {
 		s.Mounts, s.WorkDir, s.Stdin = t.space.Mounts, t.space.Scratch, t.space.Stdin
 		if len(d.secrets.mounts) > 0 {
 			s.Mounts = append(slices.Clone(s.Mounts), d.secrets.mounts...)
+		}
+		if root := t.space.WorkspaceDir(); root != "" && d.job.Task.Driver != "exec" {
+			s.Mounts = append(slices.Clip(s.Mounts), &driverpb.Mount{Source: root, Target: drivers.WorkspaceMount})
 		}
 		if d.driverState.hostPaths {
 			sandbox.HostPaths(s.Env, s.Mounts)

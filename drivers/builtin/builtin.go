@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/drivers"
+	"github.com/sheaf-run/agent/drivers/apptainer"
 	"github.com/sheaf-run/agent/drivers/containerd"
 	"github.com/sheaf-run/agent/drivers/exec"
 	"github.com/sheaf-run/agent/drivers/mock"
@@ -25,6 +26,7 @@ import (
 // constructors create the drivers in package schema. They start nothing: the agent also calls them in its own process, to
 // get a driver's fingerprint.
 var constructors = map[string]func() drivers.Driver{
+	"apptainer":  func() drivers.Driver { return apptainer.New() },
 	"containerd": func() drivers.Driver { return containerd.New() },
 	"exec":       func() drivers.Driver { return exec.New() },
 	"mock":       func() drivers.Driver { return mock.New() },
@@ -60,6 +62,9 @@ func PluginMain(args []string) (handled bool, exitCode int) {
 	}
 	if args[1] == containerSupervisor {
 		return true, supervisor.Main(args[2:])
+	}
+	if args[1] == apptainer.InitName {
+		return true, apptainer.InitMain()
 	}
 	if args[1] == exec.GuardName {
 		return true, exec.GuardMain()

@@ -16,7 +16,6 @@ import (
 	client "github.com/containerd/containerd/v2/client"
 	"github.com/containerd/containerd/v2/core/content"
 	"github.com/containerd/containerd/v2/core/images"
-	"github.com/containerd/containerd/v2/core/images/archive"
 	"github.com/containerd/errdefs"
 	"github.com/containerd/platforms"
 	v1 "github.com/opencontainers/image-spec/specs-go/v1"
@@ -47,37 +46,18 @@ func fromArchive(ctx context.Context, conn *client.Client, path string) (resolve
 // importArchive imports an archive unless this version of the file was imported before. It ignores the names in the
 // archive: they must not replace images of the same names from registries.
 func importArchive(ctx context.Context, conn *client.Client, path string) (images.Image, error) {
-	if strings.HasPrefix(path, "file://") {
-		u, err := url.Parse(path)
-		if err != nil {
-			return images.Image{}, invalid("the archive's location is not a URL", "give the plain path, or write a literal % as %25")
-		}
-		path = u.Path
-	}
-	if !filepath.IsAbs(path) {
-		return images.Image{}, invalid("the archive's path is not absolute", "write the whole path, from /")
-	}
-	f, err := os.Open(path)
+	f, name, err := openArchive(path)
 	if err != nil {
-		return images.Image{}, invalid("open the archive: "+err.Error(), "it must be on every node that runs the job")
+		return images.Image{}, err
 	}
 	defer f.Close()
-	info, err := f.Stat()
-	if err != nil || !info.Mode().IsRegular() {
-		return images.Image{}, invalid("the archive is not a file", "give the path of a tar file")
-	}
-	name, records, store := archiveName(path, info), conn.ImageService(), conn.ContentStore()
+	records, store := conn.ImageService(), conn.ContentStore()
 	if record, err := records.Get(ctx, name); err == nil {
 		return record, nil
 	}
-	tar, err := decompress(f)
+	index, err := importIndex(ctx, store, f)
 	if err != nil {
-		return images.Image{}, unreadableArchive(err)
-	}
-	defer tar.Close()
-	index, err := archive.ImportIndex(ctx, opaqueStore{store}, tar)
-	if err != nil {
-		return images.Image{}, unreadableArchive(err)
+		return images.Image{}, err
 	}
 	// The labels protect the content from garbage collection.
 	if err := images.Walk(ctx, images.SetChildrenLabels(store, presentChildren(store)), index); err != nil {
@@ -88,6 +68,30 @@ func importArchive(ctx context.Context, conn *client.Client, path string) (image
 		return records.Get(ctx, name)
 	}
 	return record, err
+}
+
+// openArchive opens an archive, and names this version of it.
+func openArchive(path string) (_ *os.File, name string, _ error) {
+	if strings.HasPrefix(path, "file://") {
+		u, err := url.Parse(path)
+		if err != nil {
+			return nil, "", invalid("the archive's location is not a URL", "give the plain path, or write a literal % as %25")
+		}
+		path = u.Path
+	}
+	if !filepath.IsAbs(path) {
+		return nil, "", invalid("the archive's path is not absolute", "write the whole path, from /")
+	}
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, "", invalid("open the archive: "+err.Error(), "it must be on every node that runs the job")
+	}
+	info, err := f.Stat()
+	if err != nil || !info.Mode().IsRegular() {
+		_ = f.Close() // nothing was written
+		return nil, "", invalid("the archive is not a file", "give the path of a tar file")
+	}
+	return f, archiveName(path, info), nil
 }
 
 // opaqueStore hides a store's other content from an import. containerd would substitute compressed layers that the node

@@ -62,15 +62,12 @@ func accessID(secret []byte) string {
 func (d *Driver) fromRegistry(
 	ctx context.Context, conn *client.Client, snapshotter, ref string, req *driverpb.PrepareRequest,
 ) (resolvedImage, error) {
-	parsed, err := reference.ParseDockerRef(ref)
+	secret := req.GetRegistryCredentials()
+	parsed, err := parseReference(ref, secret)
 	if err != nil {
-		return resolvedImage{}, invalid("this is not an image reference: "+err.Error(),
-			`write it as in "docker.io/library/alpine:3", or oci-archive:PATH`)
-	}
-	secret, domain, name := req.GetRegistryCredentials(), reference.Domain(parsed), parsed.String()
-	if _, err := parseCredentials(secret, domain); err != nil {
 		return resolvedImage{}, err
 	}
+	domain, name := reference.Domain(parsed), parsed.String()
 	if pinned := req.GetPinnedDigest(); pinned != "" { // the registry has granted this run access
 		tag := name
 		name = reference.TrimNamed(parsed).String() + "@" + pinned
@@ -115,6 +112,17 @@ func (d *Driver) fromRegistry(
 	}
 }
 
+// parseReference parses the reference of an image, and checks the job's secret for its registry.
+func parseReference(ref string, secret []byte) (reference.Named, error) {
+	parsed, err := reference.ParseDockerRef(ref)
+	if err != nil {
+		return nil, invalid("this is not an image reference: "+err.Error(),
+			`write it as in "docker.io/library/alpine:3", or oci-archive:PATH`)
+	}
+	_, err = parseCredentials(secret, reference.Domain(parsed))
+	return parsed, err
+}
+
 // cachedImage returns the node's copy of an image if it was pulled without a secret or with this one, or else nil.
 func cachedImage(ctx context.Context, conn *client.Client, name string, secret []byte) client.Image {
 	img, err := conn.GetImage(ctx, name)
@@ -139,9 +147,7 @@ func (d *Driver) pull(ctx context.Context, conn *client.Client, snapshotter, nam
 	if err != nil {
 		return nil, err
 	}
-	r := &resolver{external: d.registries.externalClient(), Resolver: docker.NewResolver(docker.ResolverOptions{
-		Hosts: func(string) ([]docker.RegistryHost, error) { return route.hosts, nil },
-	})}
+	r := d.registries.newResolver(route)
 	defer r.external.CloseIdleConnections()
 	img, err := conn.Pull(ctx, name, client.WithPullUnpack, client.WithPullSnapshotter(snapshotter), client.WithResolver(r),
 		client.WithImageHandler(images.HandlerFunc(r.visit)))
@@ -162,6 +168,12 @@ type resolver struct {
 	external *http.Client // for the URLs in descriptors
 	index    bool         // the name resolved to an index
 	manifest atomic.Bool  // a manifest suits this machine
+}
+
+func (r *registries) newResolver(route *route) *resolver {
+	return &resolver{external: r.externalClient(), Resolver: docker.NewResolver(docker.ResolverOptions{
+		Hosts: func(string) ([]docker.RegistryHost, error) { return route.hosts, nil },
+	})}
 }
 
 // Resolve rejects Docker's format from before 2017, which containerd 2 cannot unpack.

@@ -8,10 +8,12 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"unicode/utf8"
 
 	"github.com/opencontainers/runtime-spec/specs-go"
 
+	"github.com/sheaf-run/agent/drivers"
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/drivers/oomscore"
 	"github.com/sheaf-run/agent/sheaf"
@@ -173,6 +175,11 @@ func chownMounts(start *driverpb.Start, user specs.User) error {
 		if err := chown(m.GetSource(), m.GetTarget()); err != nil {
 			return err
 		}
+		if m.GetTarget() == drivers.WorkspaceMount {
+			if err := chownTree(m.GetSource(), user); err != nil {
+				return fmt.Errorf("give the workspace to the image's user: %w", err)
+			}
+		}
 		if !m.GetSecret() {
 			continue
 		}
@@ -187,6 +194,39 @@ func chownMounts(start *driverpb.Start, user specs.User) error {
 		}
 	}
 	return nil
+}
+
+// chownTree gives a user the directories and private files of a workspace. Files with more links are shared with other workspaces.
+func chownTree(dir string, user specs.User) error {
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	var walk func(name string) error
+	walk = func(name string) error {
+		info, err := root.Lstat(name)
+		if err != nil {
+			return err
+		}
+		if st, ok := info.Sys().(*syscall.Stat_t); ok && st.Uid != user.UID && (info.IsDir() || st.Nlink == 1) {
+			err = root.Lchown(name, int(user.UID), int(user.GID))
+		}
+		if err != nil || !info.IsDir() {
+			return err
+		}
+		f, err := root.Open(name)
+		if err != nil {
+			return err
+		}
+		names, err := f.Readdirnames(0)
+		err = errors.Join(err, f.Close())
+		for _, child := range names {
+			err = errors.Join(err, walk(filepath.Join(name, child)))
+		}
+		return err
+	}
+	return walk(".")
 }
 
 // trimRuncError turns runc's messages into ones that a user can act on.

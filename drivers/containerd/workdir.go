@@ -24,7 +24,9 @@ func (s *session) resolveWorkDir(e *execution) error {
 		return err
 	}
 	mounts = slices.Clip(mounts)
-	if in.Output != "" {
+	if dir := in.InWorkspace(mounts); dir != "" {
+		e.dir = dir
+	} else if in.Output != "" {
 		e.dir = outputWorkDir
 		mounts = append(mounts, &driverpb.Mount{Source: in.Output, Target: e.dir})
 	}

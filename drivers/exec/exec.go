@@ -75,6 +75,9 @@ type Driver struct {
 	// Local is set if the driver runs in the process of a local agent.
 	Local *Local
 
+	// Runtime, if set before the first use, starts the programs.
+	Runtime Runtime
+
 	views *viewCache // nil if this process cannot mount
 
 	mu        sync.Mutex
@@ -147,7 +150,7 @@ func (d *Driver) Fingerprint(context.Context) (*driverpb.FingerprintResponse, er
 	} else {
 		missing = append(missing, "limits of memory and processes (need cgroup v1, or v2 and Linux 5.7, with write access)")
 	}
-	if d.views.canMount() {
+	if d.Runtime != nil || d.views.canMount() {
 		attrs["driver.exec.mounts"] = "private"
 	} else {
 		missing = append(missing, "private mounts and read-only inputs (need root and Linux 5.12)")

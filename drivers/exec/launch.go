@@ -35,6 +35,7 @@ type child struct {
 	workDir     drivers.WorkingDir
 	inPlace     bool     // dir is the user's
 	foreground  bool     // it is in this process's session and group
+	command     *Command // nil without a Runtime
 	sampler     *sampler // nil with cgroups, and outside a local agent
 }
 
@@ -61,6 +62,7 @@ func (t *slot) execute(e *execution) bool {
 	} else {
 		startTime = c.startTime
 		t.follow(e, c, x)
+		c.finish(x)
 		reusable = !c.orphansLeft
 	}
 	if err := feed.stop(); err != nil {
@@ -93,7 +95,7 @@ func (t *slot) start(e *execution, feed *feeder) (*child, error) {
 	if err != nil {
 		return nil, err
 	}
-	shell := t.session.driver.shell()
+	shell, runtime := t.session.driver.shell(), t.session.driver.Runtime
 	inPlace, foreground := cfg.WorkDir != "", shell != nil && shell.Stdin != nil
 	if foreground {
 		stdin = shell.Stdin
@@ -127,7 +129,7 @@ func (t *slot) start(e *execution, feed *feeder) (*child, error) {
 	if inPlace && !filepath.IsAbs(dir) {
 		return nil, fmt.Errorf("work_dir %q is not absolute", cfg.WorkDir)
 	}
-	if !inPlace || shell == nil { // otherwise the task needs no directory of the slot
+	if !inPlace || shell == nil || runtime != nil { // otherwise the task needs no directory of the slot
 		if dir, err = t.prepareDirs(cmp.Or(dir, in.Output, e.start.GetWorkDir())); err != nil {
 			return nil, err
 		}
@@ -153,25 +155,6 @@ func (t *slot) start(e *execution, feed *feeder) (*child, error) {
 	} else if err := copyFiles(dir, in.Files); err != nil {
 		return nil, err
 	}
-	find := lookPath
-	if shell != nil {
-		defaults = shell.Env
-	}
-	if inPlace {
-		find = lookPathInPlace
-	}
-	env, path := environment(override(e.start.GetEnv(), e.start.GetDevices().GetEnv()), defaults)
-	if shell != nil {
-		env = override(env, []string{"PWD=" + dir})
-	}
-	program, err := find(cfg.Command, dir, path)
-	if err != nil && shell != nil { // the caller's variables are never shown
-		return nil, fmt.Errorf("command %q is not in PATH", cfg.Command)
-	}
-	if err != nil {
-		return nil, err
-	}
-
 	var out, errs [2]int
 	if err := unix.Pipe2(out[:], unix.O_CLOEXEC); err != nil {
 		return nil, fmt.Errorf("create pipe: %w", err)
@@ -193,10 +176,11 @@ func (t *slot) start(e *execution, feed *feeder) (*child, error) {
 	t.session.guard.record(t.number, 0, e.start.GetEnv())
 	c.startTime = time.Now()
 	stdout, stderr := logs.Or(out[1], errs[1])
-	attr := &syscall.ProcAttr{Dir: dir, Env: env, Files: []uintptr{stdin.Fd(), uintptr(stdout), uintptr(stderr)}, Sys: sys}
-	c.pid, err = syscall.ForkExec(program, append([]string{cfg.Command}, cfg.Args...), attr)
-	if errors.Is(err, syscall.ENOEXEC) && isText(program, dir) { // shells run such scripts themselves
-		c.pid, err = syscall.ForkExec("/bin/sh", append([]string{"sh", program}, cfg.Args...), attr)
+	attr := &syscall.ProcAttr{Dir: dir, Files: []uintptr{stdin.Fd(), uintptr(stdout), uintptr(stderr)}, Sys: sys}
+	if runtime != nil {
+		err = c.forkRuntime(runtime, Launch{Start: e.start, Dir: dir, Tmp: t.tmp.path, Stdio: attr.Files}, attr)
+	} else {
+		err = c.fork(e.start, cfg, shell, defaults, attr)
 	}
 	if err == nil && c.pidfd < 0 {
 		if c.pidfd, err = openExitFD(c.pid); err != nil {
@@ -208,11 +192,12 @@ func (t *slot) start(e *execution, feed *feeder) (*child, error) {
 		closeFD(out[0])
 		closeFD(errs[0])
 		c.closeWriters()
-		return nil, startError(cfg.Command, program, dir, err)
+		c.finish(&driverpb.Exited{NotStarted: true})
+		return nil, err
 	}
 	t.session.guard.record(t.number, c.pid, e.start.GetEnv())
 	t.raiseOOMScores(c.pid)
-	e.setPid(c.pid, foreground)
+	e.setPid(c.pid, foreground, runtime != nil)
 	if t.group == nil && t.session.driver.Local != nil {
 		var limit int64
 		if shell != nil { // other jobs have a limit by default, which must not begin to kill them
@@ -221,6 +206,37 @@ func (t *slot) start(e *execution, feed *feeder) (*child, error) {
 		c.sampler = startSampler(e, t.orphans, c.pid, limit)
 	}
 	return c, nil
+}
+
+// fork finds and starts a task's own program.
+func (c *child) fork(start *driverpb.Start, cfg *config, shell *launcher.Shell, defaults []string, attr *syscall.ProcAttr) error {
+	find := lookPath
+	if shell != nil {
+		defaults = shell.Env
+	}
+	if c.inPlace {
+		find = lookPathInPlace
+	}
+	var path string
+	attr.Env, path = environment(override(start.GetEnv(), start.GetDevices().GetEnv()), defaults)
+	if shell != nil {
+		attr.Env = override(attr.Env, []string{"PWD=" + c.dir})
+	}
+	program, err := find(cfg.Command, c.dir, path)
+	if err != nil && shell != nil { // the caller's variables are never shown
+		return fmt.Errorf("command %q is not in PATH", cfg.Command)
+	}
+	if err != nil {
+		return err
+	}
+	c.pid, err = syscall.ForkExec(program, append([]string{cfg.Command}, cfg.Args...), attr)
+	if errors.Is(err, syscall.ENOEXEC) && isText(program, c.dir) { // shells run such scripts themselves
+		c.pid, err = syscall.ForkExec("/bin/sh", append([]string{"sh", program}, cfg.Args...), attr)
+	}
+	if err != nil {
+		return startError(cfg.Command, program, c.dir, err)
+	}
+	return nil
 }
 
 // beforeAttempt calls the caller's hook, if there is one.
@@ -252,7 +268,7 @@ func partitionIndex(env []string) (int, error) {
 func (t *slot) config(configJSON []byte) (_ *config, err error) {
 	if t.parsed == nil || !bytes.Equal(configJSON, t.configJSON) {
 		t.configJSON = configJSON
-		t.parsed, err = parseConfig(configJSON)
+		t.parsed, err = t.session.driver.parse(configJSON)
 	}
 	return t.parsed, err
 }

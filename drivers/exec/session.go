@@ -44,6 +44,7 @@ type execution struct {
 
 	mu         sync.Mutex
 	foreground bool           // the program is in this process's group, and has none of its own
+	contained  bool           // the program is a Runtime's command
 	pid        int            // 0 before the fork and after the wait: only a living child gets signals
 	signal     syscall.Signal // requested by Stop; 0 is none yet
 	killTimer  *time.Timer    // fires after Stop's grace
@@ -204,10 +205,10 @@ func (e *execution) sendSignal(signal syscall.Signal) {
 }
 
 // setPid makes the child known to Stop, which may have come before it.
-func (e *execution) setPid(pid int, foreground bool) {
+func (e *execution) setPid(pid int, foreground, contained bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.pid, e.foreground = pid, foreground
+	e.pid, e.foreground, e.contained = pid, foreground, contained
 	if e.signal != 0 {
 		e.kill(e.signal)
 	}
@@ -215,11 +216,16 @@ func (e *execution) setPid(pid int, foreground bool) {
 
 // kill sends a signal to the running program's group, or to its descendants if it has no group of its own.
 func (e *execution) kill(signal syscall.Signal) {
-	if !e.foreground {
+	spareRuntime := e.contained && signal != syscall.SIGKILL // it would pass the signal on, and the task would get it twice
+	if !e.foreground && !spareRuntime {
 		_ = syscall.Kill(-e.pid, signal)
 		return
 	}
-	for _, pid := range proctree.List(e.pid) {
+	tree := proctree.List(e.pid)
+	if spareRuntime && len(tree) > 1 {
+		tree = tree[1:]
+	}
+	for _, pid := range tree {
 		_ = syscall.Kill(pid, signal)
 	}
 }

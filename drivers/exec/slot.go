@@ -73,7 +73,7 @@ func (t *slot) setUp() {
 	if t.group == nil {
 		t.orphans = t.session.orphanReaper()
 	}
-	if t.session.driver.views.canMount() {
+	if d := t.session.driver; d.Runtime == nil && d.views.canMount() {
 		fd, err := mount.Namespace()
 		if err == nil {
 			err = unix.Unshare(unix.CLONE_FS)

@@ -9,15 +9,21 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
+var containerAttributes = []sheaf.ConfigAttribute{
+	{Name: "image", Kind: sheaf.ConfigString, Required: true,
+		Doc: "a reference, `oci-archive:PATH` or `docker-archive:PATH`, where PATH may be a URL"},
+	{Name: "entrypoint", Kind: sheaf.ConfigStrings, Doc: "instead of the image's"},
+	{Name: "args", Kind: sheaf.ConfigStrings, Doc: "instead of the image's command"},
+	{Name: sheaf.RegistrySecret, Kind: sheaf.ConfigString,
+		Doc: "the secret that the registry wants: `user:password`, or the JSON of a docker config"},
+}
+
 var schemas = map[string]sheaf.ConfigSchema{
-	"containerd": {Driver: "containerd", StartsProgram: true, Attributes: []sheaf.ConfigAttribute{
-		{Name: "image", Kind: sheaf.ConfigString, Required: true,
-			Doc: "a reference, `oci-archive:PATH` or `docker-archive:PATH`, where PATH may be a URL"},
-		{Name: "entrypoint", Kind: sheaf.ConfigStrings, Doc: "instead of the image's"},
-		{Name: "args", Kind: sheaf.ConfigStrings, Doc: "instead of the image's command"},
-		{Name: sheaf.RegistrySecret, Kind: sheaf.ConfigString,
-			Doc: "the secret that the registry wants: `user:password`, or the JSON of a docker config"},
-	}},
+	"apptainer": {Driver: "apptainer", StartsProgram: true, Attributes: slices.Concat(containerAttributes, []sheaf.ConfigAttribute{
+		{Name: sheaf.WorkDirArgument, Kind: sheaf.ConfigString, Doc: "an existing directory of the node to mount and to run in"},
+		{Name: "host_paths", Kind: sheaf.ConfigStrings, Doc: "further paths of the node to mount at the same place, writable"},
+	})},
+	"containerd": {Driver: "containerd", StartsProgram: true, Attributes: containerAttributes},
 	"exec": {Driver: "exec", StartsProgram: true, Attributes: []sheaf.ConfigAttribute{
 		{Name: "command", Kind: sheaf.ConfigString, Required: true,
 			Doc: "the program: an absolute path, or a name that is looked up in PATH"},

@@ -54,6 +54,7 @@ var mayImport = map[string][]string{
 	"drivers/wasm": {"sheaf", "drivers", "drivers/driverpb", "drivers/cgroup", "drivers/oomscore"},
 	"drivers/containerd": {"sheaf", "drivers", "drivers/driverpb", "drivers/cgroup", "drivers/oomscore", "drivers/mount",
 		"drivers/reaper", "drivers/supervisor", "data/rmtree", "data/source/httpio"},
+	"drivers/apptainer":       {"sheaf", "drivers", "data/rmtree", "internal/launcher"},
 	"drivers/builtin":         {"sheaf", "drivers", "internal/launcher"},
 	"drivers/schema":          {"sheaf"},
 	"server":                  {"sheaf", "server", "internal", "data/rows"},

@@ -7,6 +7,11 @@ func ForJob(j *sheaf.Job) (required int, feature string) {
 	if j.Task.Checkpoint || j.Reduce != nil && j.Reduce.Task.Checkpoint {
 		return Pools, "tasks with a checkpoint"
 	}
+	for _, t := range j.Tasks() {
+		if t.Driver == "containerd" && (t.Workspace != nil || len(t.Resources.Unlimited) > 0) {
+			return Pools, "containers with a workspace or unlimited resources"
+		}
+	}
 	if feature = travelFeature(j); feature != "" {
 		return Travel, feature
 	}
