@@ -16,6 +16,8 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/containerd/log"
+
 	"github.com/sheaf-run/agent/drivers"
 	"github.com/sheaf-run/agent/drivers/containerd"
 	"github.com/sheaf-run/agent/drivers/driverpb"
@@ -70,6 +72,7 @@ type Driver struct {
 
 // New returns a driver. It starts nothing.
 func New() *Driver {
+	_ = log.SetLevel("fatal") // containerd's libraries would print errors that they also return, in a local run on the user's terminal
 	d := &Driver{Driver: exec.New(), fetcher: containerd.NewFetcher(), prepared: map[string]*image{}}
 	d.Runtime = runtime{d}
 	return d

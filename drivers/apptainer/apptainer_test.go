@@ -173,17 +173,22 @@ func TestImageIsFetchedOncePerDigest(t *testing.T) {
 	}))
 	defer server.Close()
 	repository := strings.TrimPrefix(server.URL, "http://") + "/tools"
-	push := func(tag, command string) string {
+	push := func(command string, tags ...string) string {
 		spec := containerdtest.Busybox(t)
 		spec.Entrypoint = []string{command}
 		img := containerdtest.Build(t, spec)
-		ref, err := name.ParseReference(repository + tag)
-		if err == nil {
-			err = remote.Write(ref, img, remote.WithAuth(&authn.Basic{Username: "ada", Password: "secret"}))
+		for _, tag := range tags {
+			ref, err := name.ParseReference(repository + tag)
+			if err == nil {
+				err = remote.Write(ref, img, remote.WithAuth(&authn.Basic{Username: "ada", Password: "secret"}))
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
 		}
-		digest, digestErr := img.Digest()
-		if err != nil || digestErr != nil {
-			t.Fatal(err, digestErr)
+		digest, err := img.Digest()
+		if err != nil {
+			t.Fatal(err)
 		}
 		return digest.String()
 	}
@@ -203,8 +208,7 @@ func TestImageIsFetchedOncePerDigest(t *testing.T) {
 			t.Errorf("%s: got %v, %v and %d fetched blobs, want %s and %d", tag, resp, err, blobs.Load(), digest, fetched)
 		}
 	}
-	first := push(":1", "true")
-	push(":alias", "true")
+	first := push("true", ":1", ":alias")
 	var concurrent sync.WaitGroup
 	for _, tag := range []string{":1", ":1", ":alias", "@" + first} {
 		concurrent.Go(func() { want(tag, "", first, 2) })
@@ -213,7 +217,7 @@ func TestImageIsFetchedOncePerDigest(t *testing.T) {
 	if _, err := prepare(":1", "", ""); sheaf.ClassOf(err) != sheaf.Invalid {
 		t.Errorf("without credentials: got %v, want class invalid", err)
 	}
-	second := push(":1", "false")
+	second := push("false", ":1")
 	want(":1", first, first, 2)
 	want(":1", "", second, 4)
 	down.Store(true)
