@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -191,14 +190,6 @@ func (a *Agent) clientConfig(i int, name, address string, dialer wire.Dialer) (c
 		addUserSources(&conf)
 	}
 	return conf, err
-}
-
-// withApptainer adds apptainer to the default drivers of a user's own client, if it is installed.
-func withApptainer(drivers ...string) []string {
-	if _, err := exec.LookPath("apptainer"); err != nil {
-		return drivers
-	}
-	return append(drivers, "apptainer")
 }
 
 // usesDriver reports whether a job has a task for a driver.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"os/exec"
 	"os/user"
 	"strconv"
 
@@ -104,4 +105,12 @@ func userName(uid int) string {
 		return u.Username
 	}
 	return fmt.Sprintf("user %d", uid)
+}
+
+// withApptainer adds apptainer to the default drivers of a user's own client, if it is installed.
+func withApptainer(drivers ...string) []string {
+	if _, err := exec.LookPath("apptainer"); err != nil {
+		return drivers
+	}
+	return append(drivers, "apptainer")
 }
