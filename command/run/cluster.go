@@ -324,6 +324,11 @@ func (t *clusterTarget) openScratch() (*outdir.Dir, error) {
 
 func (t *clusterTarget) close() {
 	t.temporary.close()
+	t.closeRun()
+}
+
+// closeRun removes what a run has left on this machine.
+func (t *clusterTarget) closeRun() {
 	t.transport.close()
 	if t.scratch != nil {
 		_ = t.scratch.Close() // otherwise the next run removes it

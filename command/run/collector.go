@@ -56,15 +56,10 @@ func (r *Runner) newCollector() *collector {
 // follow returns when the run has ended. When ctx is done it stops the run, and still collects the partitions that have finished.
 func (c *collector) follow(ctx context.Context, s submission) error {
 	output.IgnoreSIGPIPE()
-	followCtx, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
-	defer cancel(nil)
 	ctx, c.stop = context.WithCancelCause(ctx)
 	defer c.stop(nil)
-	defer context.AfterFunc(ctx, func() {
-		if _, err := s.client.Stop(followCtx, s.id); err != nil && sheaf.ClassOf(err) != sheaf.Conflict { // it may have ended
-			cancel(fmt.Errorf("stop the run: %w", err))
-		}
-	})()
+	followCtx, release := stopWhenDone(ctx, s)
+	defer release()
 	if !c.once() {
 		c.console.setCounts(c.counts)
 		defer c.console.showBar(ctx)()
@@ -83,6 +78,17 @@ func (c *collector) follow(ctx context.Context, s submission) error {
 	defer c.mu.Unlock()
 	c.summary = summary
 	return err
+}
+
+// stopWhenDone stops a run when ctx is done. The context that it returns lasts beyond that, unless the run cannot be stopped.
+func stopWhenDone(ctx context.Context, s submission) (followCtx context.Context, release func()) {
+	followCtx, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
+	unregister := context.AfterFunc(ctx, func() {
+		if _, err := s.client.Stop(followCtx, s.id); err != nil && sheaf.ClassOf(err) != sheaf.Conflict { // it may have ended
+			cancel(fmt.Errorf("stop the run: %w", err))
+		}
+	})
+	return followCtx, func() { unregister(); cancel(nil) }
 }
 
 // ended commits or discards the {out} of a partition, as soon as it has ended, and records a success.

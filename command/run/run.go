@@ -91,6 +91,9 @@ func (r *Runner) Run(c *cobra.Command, args []string) error {
 		return exit.Usagef("`%s` needs -- and a command\nas in: %[1]s '*.log' -- gzip {}", c.CommandPath())
 	}
 	err := r.checkFlags(c.Flags())
+	if err == nil && r.workerFlags.feed {
+		err = checkFeedFlags(c.Flags(), args[:dash])
+	}
 	if err != nil {
 		return err
 	}
@@ -103,6 +106,10 @@ func (r *Runner) Run(c *cobra.Command, args []string) error {
 			return err
 		}
 		defer r.target.close()
+	}
+	if r.workerFlags.feed {
+		r.warnIgnoredRemote(c)
+		return r.runFeed(ctx, args[dash:])
 	}
 	defer r.closeJournal()
 	defer r.closePieces()

@@ -1,6 +1,7 @@
 package run
 
 import (
+	"cmp"
 	"crypto/rand"
 
 	"github.com/spf13/pflag"
@@ -14,10 +15,14 @@ import (
 const invocationMeta = "sheaf.invocation"
 
 // workerFlags make the command a worker.
-type workerFlags struct{ enabled bool }
+type workerFlags struct {
+	enabled, feed bool
+	invocation    string // of all runs of a feed
+}
 
 func (f *workerFlags) bind(flags *pflag.FlagSet) {
 	flags.BoolVar(&f.enabled, "worker", false, "start the command once for each slot, and send it the items as JSON lines")
+	flags.BoolVar(&f.feed, "feed", false, "for programs: read lists of items from stdin, and report their tasks on stdout, as JSON lines")
 }
 
 // applyWorker adds the worker block to a job, if the command is a worker.
@@ -28,6 +33,6 @@ func (r *Runner) applyWorker(job *sheaf.Job) {
 	if job.Meta == nil {
 		job.Meta = map[string]string{}
 	}
-	job.Meta[invocationMeta], job.Isolation = rand.Text(), sheaf.IsolationRun
+	job.Meta[invocationMeta], job.Isolation = cmp.Or(r.workerFlags.invocation, rand.Text()), sheaf.IsolationRun
 	jobspec.Defaults(job)
 }

@@ -1,0 +1,58 @@
+"""Finds the binary, and translates keyword arguments to its flags."""
+
+import os
+import re
+import shutil
+import sysconfig
+from collections.abc import Mapping
+from datetime import timedelta
+from typing import Any
+
+from ._errors import SheafError
+
+_RENAMED = {"jobs": "j", "with_": "with", "variables": "var", "params": "param"}
+
+
+def find() -> str:
+    """Returns the path of `agent`. That of the wheel comes first, also if its environment is not activated."""
+    if path := os.environ.get("SHEAF_AGENT"):
+        if found := shutil.which(path):
+            return os.path.abspath(found)
+        raise SheafError(f"SHEAF_AGENT={path!r} is not a program")
+    if found := shutil.which("agent", path=sysconfig.get_path("scripts")) or shutil.which("agent"):
+        return os.path.abspath(found)
+    raise SheafError("cannot find the program `agent` in PATH\ninstall the wheel for this platform, which contains it, "
+                     "or get it from https://github.com/sheaf-run/agent; SHEAF_AGENT can name it")
+
+
+def flags(options: Mapping[str, Any]) -> list[str]:
+    """Returns the flags for options: max_memory="2G" is -max-memory=2G. Lists and dictionaries repeat their flag."""
+    result = []
+    for name, value in options.items():
+        if value is None or value is False or name == "token":
+            continue
+        if isinstance(value, timedelta):
+            value = value.total_seconds()
+        if name == "timeout" and isinstance(value, (int, float)):
+            value = f"{value:f}s"
+        elif name in ("memory", "max_memory") and isinstance(value, int):
+            value = f"{value}B"
+        elif isinstance(value, Mapping):
+            value = [f"{key}={_text(v)}" for key, v in value.items()]
+        flag = "-" + _RENAMED.get(name, name.replace("_", "-"))
+        result += [f"{flag}={_text(v)}" for v in (value if isinstance(value, (list, tuple)) else [value])]
+    return result
+
+
+def _text(value: object) -> str:
+    return str(value).lower() if isinstance(value, bool) else str(value)
+
+
+def environment(options: Mapping[str, Any]) -> dict[str, str]:
+    """Returns the variables of the binary. A token is passed there, because other users can read arguments."""
+    return {**os.environ, **({"SHEAF_TOKEN": options["token"]} if options.get("token") else {})}
+
+
+def message(stderr: str) -> str:
+    """Returns what the binary has printed as the message of an exception."""
+    return re.sub(r"(?m)^error: ", "", stderr).strip()

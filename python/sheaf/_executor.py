@@ -1,0 +1,201 @@
+"""sheaf.Executor."""
+
+import atexit
+import concurrent.futures
+import contextlib
+import itertools
+import os
+import pickle
+import threading
+import types
+from collections import deque
+from collections.abc import Callable
+from concurrent.futures import BrokenExecutor, Future
+from typing import Any, NamedTuple, ParamSpec, TypeVar
+
+from . import _worker
+from ._errors import SheafError, short
+from ._scratch import main_classes
+from ._session import Event, Session, load_error, unloadable, unpicklable
+
+P = ParamSpec("P")
+R = TypeVar("R")
+
+# A slot gets as many calls as it is expected to finish in this time, which hides the cost of a run. They can no longer be cancelled.
+_GATHER_MS = 250
+
+
+class _Call(NamedTuple):
+    future: "Future[Any]"
+    function: str  # its name
+    name: str  # with the arguments
+    file: str  # below the scratch directory
+
+
+class _Request:
+    def __init__(self, calls: list[_Call], slots: int) -> None:
+        self.calls, self.slots = dict(enumerate(calls)), slots  # the calls that have not ended
+
+
+class Executor(concurrent.futures.Executor):
+    """A `concurrent.futures.Executor`. `max_workers` is by default what the target offers. `options` are those of `sheaf.map`.
+
+    Unlike in a ProcessPoolExecutor, a crash fails only its own future.
+    """
+
+    def __init__(self, max_workers: int | None = None, **options: Any) -> None:
+        if max_workers is not None:
+            if max_workers <= 0:
+                raise ValueError("max_workers must be greater than 0")
+            options["jobs"] = max_workers
+        self._session = Session(options)
+        try:
+            self._session.start("calls")
+        except BaseException:
+            self._session.close()
+            raise
+        self._numbers = itertools.count()
+        self._lock = threading.Lock()  # for the next three
+        self._queue: deque[_Call] = deque()
+        self._closed = False
+        self._broken = ""
+        # These belong to the thread.
+        self._requests: dict[int, _Request] = {}
+        self._recent: dict[str, tuple[int, float]] = {}  # by function: its calls since the executor was last idle, and their duration
+        self._thread = threading.Thread(target=self._serve, name="sheaf.Executor", daemon=True)
+        self._thread.start()
+        atexit.register(self.shutdown)
+
+    def submit(self, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> "Future[R]":
+        future: Future[R] = Future()
+        function = str(getattr(fn, "__qualname__", type(fn).__qualname__))
+        name = f"{function}({', '.join([*map(short, args), *(f'{key}={short(value)}' for key, value in kwargs.items())])})"
+        data = b""
+        try:
+            keep = isinstance(fn, types.FunctionType) and not fn.__closure__
+            data = pickle.dumps((_worker.dumps(fn), keep, _worker.dumps((args, kwargs)), main_classes()))
+        except Exception as error:
+            future.set_exception(unpicklable(name, error))
+        with self._lock:
+            if self._broken:
+                raise BrokenExecutor(self._broken)
+            if self._closed:
+                raise RuntimeError("cannot schedule new futures after shutdown")
+            if data:
+                file = f"items/{next(self._numbers)}"
+                self._session.scratch.write(file, _worker.LENGTH.pack(len(data)) + data)
+                self._queue.append(_Call(future, function, name, file))
+        self._wake()
+        return future
+
+    def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
+        with self._lock:
+            self._closed = True
+            calls = list(self._queue) if cancel_futures else []
+        for call in calls:
+            call.future.cancel()
+        self._wake()
+        if wait and threading.current_thread() is not self._thread:
+            try:
+                self._thread.join()
+            except KeyboardInterrupt:
+                self._interrupt()
+                raise
+
+    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, traceback: types.TracebackType | None) -> None:
+        if isinstance(error, KeyboardInterrupt):
+            names = [call.name for request in list(self._requests.values()) for call in list(request.calls.values())]
+            if names and not error.args:
+                error.args = (f"the calls are cancelled; {names[0]} was running",)
+            self._interrupt()
+        self.shutdown()
+
+    def _interrupt(self) -> None:
+        self.shutdown(wait=False, cancel_futures=True)
+        self._session.stop()
+
+    def _wake(self) -> None:
+        self._session.events.put({"type": "wake"})
+
+    def _serve(self) -> None:
+        reason = "the executor has stopped"
+        try:
+            while True:
+                self._handle(self._session.events.get())
+                if not self._session.events.empty():
+                    continue
+                self._dispatch()
+                with self._lock:
+                    if not self._queue and not self._requests:
+                        self._recent.clear()
+                        if self._closed:
+                            return
+        except BaseException as error:
+            reason = self._broken = str(error) or repr(error)
+        finally:
+            with self._lock:
+                self._closed = True
+                queued, self._queue = self._queue, deque()
+            self._session.close()
+            running = [call for request in self._requests.values() for call in request.calls.values()]
+            for call in running + [call for call in queued if call.future.set_running_or_notify_cancel()]:
+                call.future.set_exception(BrokenExecutor(f"{call.name}: {reason}"))
+            atexit.unregister(self.shutdown)
+
+    def _dispatch(self) -> None:
+        """Gathers calls into a run on the free slots."""
+        free = self._session.slots - sum(min(request.slots, len(request.calls)) for request in self._requests.values())
+        calls: list[_Call] = []
+        room = float(free)  # in slots
+        while room > 0:
+            with self._lock:
+                if not self._queue:
+                    break
+                count, ms = self._recent.get(self._queue[0].function, (1, _GATHER_MS))
+                share = min(max(ms / _GATHER_MS, 1 / count), 1)
+                if share > room + 1e-9:
+                    break
+                call = self._queue.popleft()
+            if call.future.set_running_or_notify_cancel():
+                calls.append(call)
+                room -= share
+            else:
+                self._remove(call)
+        if calls:
+            slots = min(free, len(calls))
+            number = self._session.request((f"{self._session.scratch.name}/{call.file}" for call in calls), j=slots)
+            self._requests[number] = _Request(calls, slots)
+
+    def _handle(self, event: Event) -> None:
+        if event["type"] == "exit":
+            self._session.fail(event)
+        elif event["type"] == "done":
+            for call in self._requests.pop(event["id"]).calls.values():
+                call.future.set_exception(SheafError(f"{call.name}: {event.get('error', 'its run has ended without it')}"))
+                self._remove(call)
+        elif event["type"] == "ended":
+            calls, first = self._requests[event["id"]].calls, event.get("first", 0)
+            call, ms = calls[first], max(event.get("duration_ms", 0), 1)
+            count, mean = self._recent.get(call.function, (0, ms))
+            self._recent[call.function] = count + 1, max(ms, 0.9 * mean + 0.1 * ms)
+            self._session.show_logs(event)
+            self._resolve(call, event)
+            del calls[first]
+            self._session.discard(event)
+            self._remove(call)
+
+    def _resolve(self, call: _Call, ended: Event) -> None:
+        if "failure" in ended:
+            return call.future.set_exception(self._session.crash(ended, call.name))
+        record, = self._session.records(ended)
+        if record.status != _worker.RETURNED:
+            return call.future.set_exception(load_error(record, call.name))
+        try:
+            value = pickle.loads(record.payload)
+        except Exception as error:
+            return call.future.set_exception(unloadable(call.name, error))
+        call.future.set_result(value)
+
+    def _remove(self, call: _Call) -> None:
+        with contextlib.suppress(FileNotFoundError):
+            os.remove(self._session.scratch.path(call.file))

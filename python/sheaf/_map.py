@@ -1,0 +1,268 @@
+"""sheaf.map."""
+
+import contextlib
+import os
+import pickle
+import sys
+from array import array
+from collections import Counter
+from collections.abc import Callable, Generator, Iterable, Iterator
+from typing import TYPE_CHECKING, Any, Literal, TypeVar, overload
+
+from . import _worker
+from ._errors import Failure, SheafError, short
+from ._files import Files, list_files
+from ._items import Items, Locator, Paths, URLs, Values
+from ._session import Event, Session, load_error, show, unloadable, unpicklable
+from ._worker import Record
+
+if TYPE_CHECKING:
+    from ._resume import Store
+
+R = TypeVar("R")
+
+# The end of an item's prints that `resume` keeps.
+_MAX_KEPT_LOG_BYTES = 1 << 20
+
+
+@overload
+def map(function: type, items: Iterable[Any], /, *, ordered: bool = ..., errors: Literal["raise", "return"] = ...,  # type: ignore[misc]
+        batch_size: int | None = ..., resume: str | None = ..., progress: bool | None = ..., **options: Any) -> Generator[Any, None, None]:
+    ...
+
+
+@overload
+def map(function: Callable[[Any], R], items: Iterable[Any], /, *, ordered: bool = ..., errors: Literal["raise"] = ...,
+        batch_size: int | None = ..., resume: str | None = ..., progress: bool | None = ..., **options: Any) -> Generator[R, None, None]:
+    ...
+
+
+@overload
+def map(function: Callable[[Any], R], items: Iterable[Any], /, *, ordered: bool = ..., errors: Literal["return"],
+        batch_size: int | None = ..., resume: str | None = ..., progress: bool | None = ...,
+        **options: Any) -> Generator[R | Failure, None, None]:
+    ...
+
+
+def map(function: Any, items: Iterable[Any], /, *, ordered: bool = True, errors: str = "raise", batch_size: int | None = None,
+        resume: str | None = None, progress: bool | None = None, **options: Any) -> Generator[Any, None, None]:
+    """Calls a function on each item, and yields the results. Closing or dropping the iterator cancels the run.
+
+    function:   takes one item. A class whose instances are callable is instantiated once for each worker.
+    items:      picklable values, which are read first, or `sheaf.files(...)`.
+    ordered:    False yields results as they finish.
+    errors:     "return" yields a `Failure` for each item that fails, instead of raising its exception.
+    batch_size: the items that a worker gets at a time; automatic by default.
+    resume:     a key. Items that have succeeded under it, with the same source files, do not run again.
+    progress:   shows a progress bar; by default on a terminal and in a notebook.
+    options:    flags of `agent run`, such as on="slurm", jobs=8, gpus=1, memory="8G", retries=2, timeout=60 and python=True.
+    """
+    if not callable(function):
+        raise TypeError(f"the first argument must be a function or a class, not {short(function)}")
+    if errors not in ("raise", "return"):
+        raise ValueError(f'errors={errors!r}: write "raise" or "return"')
+    if batch_size is not None and batch_size < 1:
+        raise ValueError(f"batch_size={batch_size}: must be at least 1")
+    if batch_size not in (None, 1) and isinstance(items, Files) and items.are_urls:
+        raise ValueError("batch_size does not work with URLs: each is a task of its own")
+    if resume is not None and not isinstance(resume, str):
+        raise TypeError(f'resume={resume!r}: write a key, such as "v1"')
+    if batch_size is None and options.get("timeout"):  # it limits a batch
+        batch_size = 1
+
+    def run() -> Generator[Any, None, None]:
+        with contextlib.closing(_Run(Session(options), errors == "return")) as run:
+            run.prepare(function, items, resume, options)
+            run.start(batch_size, progress)
+            yield None
+            yield from run.results(ordered)
+
+    results = run()
+    next(results)  # from here on, closing it cleans up
+    return results
+
+
+class _Run:
+    """The state of a call of `map`. An index counts all items, and a position only those that have to run."""
+
+    items: Items
+
+    def __init__(self, session: Session, return_errors: bool) -> None:
+        self.session, self.return_errors = session, return_errors
+        self.open: dict[int, Locator] = {}  # by the ID of the request
+        self.ended: dict[int, tuple[range, Event]] = {}  # by first position, until they are yielded
+        self.error = ""
+        self.store: "Store | None" = None
+        self.keys: list[bytes] = []  # by index, with a store
+        self.bar: Any = None
+
+    def prepare(self, function: Any, items: Iterable[Any], resume: str | None, options: dict[str, Any]) -> None:
+        session = self.session
+        try:
+            session.scratch.write("lib/function", _worker.dumps(function))
+        except Exception as error:
+            raise unpicklable(f"the function {short(function)}", error)
+        if not isinstance(items, Files):
+            self.items = Values(session, items)
+            session.start(Values.kind)
+        elif items.are_urls:
+            self.items = URLs(session, items.patterns)
+            session.start(URLs.kind, resume is not None)
+        else:
+            session.start(Paths.kind)
+            self.items = Paths(session, list_files(session, items))
+        self.items.pending = range(sys.maxsize if self.items.count is None else self.items.count)
+        if resume is not None:
+            self.resume(function, [resume, self.items.kind, repr(items) if self.items.count is None else ""], options)
+
+    def resume(self, function: Any, identity: list[str], options: dict[str, Any]) -> None:
+        from . import _resume
+        shared = options.get("with_") or []
+        paths = [os.fspath(path) for path in (shared if isinstance(shared, (list, tuple)) else [shared])]
+        code = self.session.query(code=_resume.source_files(function) + paths) + _resume.digest(ascii(options.get("env")).encode())
+        self.store = _resume.Store(identity + _resume.identify(function), code)
+        if self.store.outdated:
+            show("stderr", "the code has changed, so every item runs again\n")
+        finished = self.store.keys()
+        if self.items.count is None:  # the workers compare the content
+            self.session.scratch.write("lib/finished", b"".join(_worker.LENGTH.pack(len(key)) + key for key in finished))
+            return
+        seen: Counter[bytes] = Counter()  # equal items have results of their own
+        for item in self.items.identities():
+            key = _resume.digest(item)
+            seen[key] += 1
+            self.keys.append(key if seen[key] == 1 else key + b"%d" % seen[key])
+        self.items.pending = array("Q", (index for index, key in enumerate(self.keys) if key not in finished))
+
+    def start(self, batch_size: int | None, progress: bool | None) -> None:
+        count = self.items.count
+        if self.items.pending:
+            self.send(range(len(self.items.pending)), batch_size)
+        if progress or progress is None and ("ipykernel" in sys.modules or sys.stderr and sys.stderr.isatty()):
+            from tqdm import tqdm
+            self.bar = tqdm(total=count, initial=0 if count is None else count - len(self.items.pending), unit=" items", delay=0.5)
+
+    def send(self, positions: range, batch_size: int | None) -> None:
+        number, locate = self.items.send(positions, batch_size)
+        self.open[number] = locate
+
+    def receive(self, closing: bool = False) -> None:
+        """Handles the next event."""
+        event = self.session.events.get()
+        if event["type"] != "ended":
+            self.open.pop(event["id"], None)
+            self.error = self.error or event.get("error", "")
+            return
+        positions = self.open[event["id"]](event)
+        if "failure" in event and len(positions) > 1:  # find the item, and get the results of the others
+            self.session.discard(event)
+            if not closing:
+                self.send(positions, 1)
+            return
+        if self.store and "failure" not in event:
+            self.store.put(self.successes(positions, event))
+        self.ended[positions.start] = positions, event
+        if self.bar is not None:
+            self.bar.update(len(positions))
+
+    def successes(self, positions: range, event: Event) -> Iterator[tuple[bytes, Record]]:
+        for position, record in zip(positions, self.session.records(event)):
+            if record.status == _worker.RETURNED:
+                if len(positions) == 1:
+                    stdout, stderr = (self.session.read_log(event, stream, _MAX_KEPT_LOG_BYTES) for stream in ("stdout", "stderr"))
+                    record = record._replace(stdout=stdout, stderr=stderr)
+                yield record.key or self.keys[self.items.pending[position]], record
+
+    def wait(self, position: int | None) -> tuple[range, Event] | None:
+        """Returns the partition that begins at a position, or else any. It is None after the last one."""
+        while self.open and not self.session.events.empty():
+            self.receive()
+        while not (self.ended if position is None else position in self.ended):
+            if self.error:
+                raise SheafError(self.error)
+            if not self.open:
+                return None
+            self.receive()
+        return self.ended.popitem()[1] if position is None else self.ended.pop(position)
+
+    def results(self, ordered: bool) -> Iterator[Any]:
+        items, pending = self.items, self.items.pending
+        taken = index = 0  # the positions that were yielded, and the first index that was not
+        if not ordered and self.store and items.count is not None:
+            running = set(pending)
+            yield from (self.replay(i) for i in range(items.count) if i not in running)
+        while True:
+            if ordered and items.count is not None:
+                yield from (self.replay(i) for i in range(index, pending[taken] if taken < len(pending) else items.count))
+            if taken == len(pending):
+                return
+            try:
+                partition = self.wait(taken if ordered else None)
+            except KeyboardInterrupt as interrupt:
+                what = items.name(pending[taken]) if ordered else f"any of the items after {taken:,} results"
+                interrupt.args = interrupt.args or (f"the run is cancelled; it was waiting for {what}",)
+                raise
+            if partition is None:
+                if items.count is None and not self.ended:
+                    return
+                raise SheafError(f"the run has ended after {taken:,} results, without the others")
+            positions, event = partition
+            if self.session.has_logs(event):
+                with self.printing():
+                    self.session.show_logs(event)
+            if "failure" in event:
+                outcomes: Iterable[Record | SheafError] = [self.session.crash(event, items.name(pending[positions.start]))]
+            else:
+                outcomes = self.session.records(event)
+            for position, outcome in zip(positions, outcomes, strict=True):
+                if ordered and index < pending[position] and position > taken:
+                    yield from (self.replay(i) for i in range(index, pending[position]))
+                index = pending[position] + 1
+                yield self.value(index - 1, outcome)
+            self.session.discard(event)
+            taken += len(positions)
+
+    def replay(self, index: int) -> Any:
+        assert self.store
+        return self.value(index, self.store.get(self.keys[index]))
+
+    def value(self, index: int, outcome: Record | SheafError) -> Any:
+        """Returns or raises the outcome of an item, after its prints."""
+        error: BaseException
+        if isinstance(outcome, SheafError):
+            error = outcome
+        else:
+            if outcome.status == _worker.SKIPPED and self.store:
+                outcome = self.store.get(outcome.key)
+            if outcome.stdout or outcome.stderr:
+                with self.printing():
+                    show("stdout", outcome.stdout.decode(errors="replace"))
+                    show("stderr", outcome.stderr.decode(errors="replace"))
+            if outcome.status == _worker.FATAL:
+                raise load_error(outcome, "the start of the worker for " + self.items.name(index))
+            if outcome.status == _worker.RAISED:
+                error = load_error(outcome, self.items.name(index))
+            else:
+                try:
+                    return pickle.loads(outcome.payload)
+                except Exception as cause:
+                    error = unloadable(self.items.name(index), cause)
+        if self.return_errors:
+            return Failure(index, self.items.item(index), error)
+        if isinstance(error, (SystemExit, StopIteration)):  # these would end the program or its loop without a word
+            raise SheafError(f"{self.items.name(index)} raised {error!r}") from error
+        raise error
+
+    def printing(self) -> Any:
+        return contextlib.nullcontext() if self.bar is None else self.bar.external_write_mode()
+
+    def close(self) -> None:
+        with contextlib.ExitStack() as stack:
+            stack.callback(self.session.close)
+            if self.bar is not None:
+                stack.callback(self.bar.close)
+            if self.store:
+                stack.callback(self.store.close)
+                self.session.stop()
+                while not self.session.events.empty():  # keep what has finished
+                    self.receive(closing=True)

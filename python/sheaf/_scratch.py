@@ -1,0 +1,99 @@
+"""The directory with the worker, the batches and the results of a session."""
+
+import contextlib
+import glob
+import json
+import os
+import shutil
+import sys
+import tempfile
+import time
+from typing import Any
+
+import cloudpickle
+
+from . import _worker
+
+_PREFIX = ".sheaf-python-"
+# An unlocked directory that is younger may be about to be locked.
+_MIN_ORPHAN_SECONDS = 60
+
+
+def main_classes() -> list[str]:
+    """Returns the names of the classes that the script or notebook defines."""
+    values = list(vars(sys.modules["__main__"]).items())
+    return [name for name, value in values if issubclass(type(value), type) and value.__qualname__ == name]
+
+
+def is_installed(path: str) -> bool:
+    """Reports whether a path belongs to Python or to an installed package, and not to the user's project."""
+    parts = os.path.abspath(path).split(os.sep)
+    standard = os.path.dirname(os.__file__)
+    return "site-packages" in parts or "dist-packages" in parts or path.startswith(standard) or not os.path.exists(path or ".")
+
+
+class Scratch:
+    """For other machines it is in the working directory, from where files travel or are shared."""
+
+    def __init__(self, local: bool, shared: bool) -> None:
+        parent = tempfile.gettempdir() if local else os.getcwd()
+        _remove_orphans(parent)
+        self.root = tempfile.mkdtemp(prefix=_PREFIX, dir=parent)
+        self.name = self.root if local else os.path.basename(self.root)  # for tasks
+        self._local, self._in_place = local, local or shared
+        self._lock = open(self.path(".gitignore"), "w")
+        _try_lock(self._lock.fileno())
+        print("*", file=self._lock, flush=True)
+        for name in "lib", "items", "results", "logs":
+            os.mkdir(self.path(name))
+        if shared and not local:  # the agent's user may write where it may in the working directory
+            for name in "", "results":
+                os.chmod(self.path(name), os.stat(parent).st_mode & 0o7777 | 0o700)
+
+    def path(self, *names: str) -> str:
+        return os.path.join(self.root, *names)
+
+    def write(self, name: str, data: bytes) -> str:
+        """Writes a file, and returns its name for tasks."""
+        with open(self.path(name), "wb") as file:
+            file.write(data)
+        return f"{self.name}/{name}"
+
+    def add_worker(self, **task: Any) -> str:
+        """Writes the worker with its settings, and returns its name for tasks."""
+        if self._in_place:
+            path = [os.path.abspath(entry) for entry in sys.path]
+        else:
+            path = [os.path.relpath(entry or ".") for entry in sys.path if not is_installed(entry)]
+        task.update(version="%d.%d" % sys.version_info[:2], path=path, main_classes=main_classes(), results=self.name + "/results")
+        self.write("lib/task.json", json.dumps(task).encode())
+        source, copy = os.path.dirname(cloudpickle.__file__), self.path("lib", "cloudpickle")
+        if self._local:
+            os.symlink(source, copy)
+        else:
+            shutil.copytree(source, copy, ignore=shutil.ignore_patterns("__pycache__"))
+        with open(_worker.__file__, "rb") as file:
+            return self.write("lib/sheaf-worker.py", file.read())
+
+    def remove(self) -> None:
+        self._lock.close()
+        shutil.rmtree(self.root, ignore_errors=True)
+
+
+def _try_lock(fd: int) -> bool:
+    if sys.platform == "win32":
+        return False
+    import fcntl
+    try:
+        fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except OSError:
+        return False
+    return True
+
+
+def _remove_orphans(parent: str) -> None:
+    """Removes the directories of killed interpreters."""
+    for path in glob.glob(os.path.join(glob.escape(parent), _PREFIX + "*")):
+        with contextlib.suppress(OSError), open(os.path.join(path, ".gitignore"), "r+") as lock:
+            if time.time() - os.fstat(lock.fileno()).st_mtime > _MIN_ORPHAN_SECONDS and _try_lock(lock.fileno()):
+                shutil.rmtree(path, ignore_errors=True)

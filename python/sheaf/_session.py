@@ -1,0 +1,219 @@
+"""A process of `agent run -feed`, which stops its tasks when its stdin ends: at the latest with this interpreter."""
+
+import atexit
+import base64
+import codecs
+import contextlib
+import itertools
+import json
+import os
+import pickle
+import queue
+import subprocess
+import sys
+import threading
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any, NoReturn
+
+from . import _agent, _worker
+from ._errors import CrashError, OutOfMemoryError, RemoteTraceback, SheafError, TaskTimeoutError
+from ._scratch import Scratch
+from ._worker import Record
+
+Event = dict[str, Any]
+
+# The end of a crashed task's stderr that its exception quotes.
+_MAX_QUOTED_BYTES = 2000
+_CRASHES = {"memory": OutOfMemoryError, "timeout": TaskTimeoutError, "return": SheafError}
+
+
+class Session:
+    """Runs lists of items with one worker on one target. `events` ends with one of the type "exit"."""
+
+    def __init__(self, options: Mapping[str, Any]) -> None:
+        self._options = dict(options)
+        self._program = _agent.find()
+        self._on = str(options.get("on") or "local")
+        self.local = self._on == "local"
+        self._shared = bool(options.get("shared_fs")) or self._on.startswith("slurm")
+        self.events: "queue.SimpleQueue[Event]" = queue.SimpleQueue()
+        self.slots = 1
+        self._ids = itertools.count(1)
+        self._pid = os.getpid()
+        self._process: subprocess.Popen[bytes] | None = None
+        self._readers: list[threading.Thread] = []
+        self._stdin_lock, self._stderr_lock = threading.Lock(), threading.Lock()
+        self._held: list[str] | None = []  # stderr until the binary is ready
+        self.scratch = Scratch(self.local, self._shared)
+        atexit.register(self.close)
+
+    def start(self, kind: str, resume: bool = False) -> None:
+        """Starts the binary, and returns when it takes requests."""
+        options = self._options
+        own = (self.local or self._shared) and not options.get("python") and not options.get("conda")
+        interpreter = options.pop("interpreter", None) or (sys.executable if own else "python3")
+        worker = self.scratch.add_worker(kind=kind, resume=resume, retries=int(options.get("retries") or 0))
+        flags = _agent.flags(options) + ([] if self.local or self._shared else ["-with", os.path.dirname(worker)])
+        # Ctrl-C is for this process to handle. ssh may need the terminal for a password.
+        self._process = subprocess.Popen([self._program, "run", "-feed", "-worker", *flags, "--", os.fspath(interpreter), worker],
+                                         stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE,
+                                         env=_agent.environment(options), start_new_session=not self._on.startswith("ssh:"))
+        for read in self._read_stderr, self._read_stdout:
+            self._readers.append(threading.Thread(target=read, args=(self._process,), name="sheaf", daemon=True))
+            self._readers[-1].start()
+        event = self.events.get()
+        if event["type"] != "ready":
+            self.fail(event)
+        self.slots = event.get("slots", 1)
+        with self._stderr_lock:
+            show("stderr", "".join(self._held or []))
+            self._held = None
+
+    def _read_stderr(self, process: "subprocess.Popen[bytes]") -> None:
+        assert process.stderr
+        with process.stderr:
+            for line in process.stderr:
+                with self._stderr_lock:
+                    if self._held is None:
+                        show("stderr", line.decode(errors="replace"))
+                    else:
+                        self._held.append(line.decode(errors="replace"))
+
+    def _read_stdout(self, process: "subprocess.Popen[bytes]") -> None:
+        assert process.stdout
+        try:
+            with process.stdout:
+                for line in process.stdout:
+                    event = json.loads(line)
+                    if event["type"] in ("stdout", "stderr"):
+                        with open(self._log(event, event["type"]), "ab") as log:
+                            log.write(base64.b64decode(event["data"]))
+                    else:
+                        self.events.put(event)
+            code = process.wait()
+            self._readers[0].join(1)  # a child of the binary may hold its stderr
+            error = _agent.message("".join(self._held or [])) or f"{self._program} exited with code {code}"
+        except Exception as e:
+            error = f"cannot read the output of {self._program}: {e}"
+        self.events.put({"type": "exit", "id": 0, "error": error})
+
+    def fail(self, event: Event) -> NoReturn:
+        raise SheafError(event["error"])
+
+    def request(self, paths: Iterable[str] | None = None, **fields: Any) -> int:
+        """Sends a request, and returns the ID that its events have."""
+        fields["id"] = number = next(self._ids)
+        if paths is not None:
+            fields["items"] = base64.b64encode(b"".join(os.fsencode(path) + b"\0" for path in paths)).decode()
+        assert self._process and self._process.stdin
+        with self._stdin_lock, contextlib.suppress(OSError, ValueError):  # then "exit" follows
+            self._process.stdin.write(json.dumps(fields).encode() + b"\n")
+            self._process.stdin.flush()
+        return number
+
+    def query(self, **fields: Any) -> bytes:
+        """Returns the data of a request that runs nothing. No other request may be open."""
+        self.request(**fields)
+        event = self.events.get()
+        if "error" in event:
+            self.fail(event)
+        return base64.b64decode(event.get("data", ""))
+
+    def _log(self, event: Event, stream: str) -> str:
+        return self.scratch.path("logs", f"{event['id']}-{event['partition']}.{stream}")
+
+    def _results(self, event: Event) -> str:
+        return self.scratch.path("results", _worker.result_name(event["run"], event["partition"], event.get("attempt")))
+
+    def records(self, ended: Event) -> Iterator[Record]:
+        """Returns the records of a partition that has succeeded."""
+        with open(self._results(ended), "rb") as file:
+            yield from _worker.read_records(file)
+
+    def show_logs(self, ended: Event) -> None:
+        for stream in "stdout", "stderr":
+            with contextlib.suppress(FileNotFoundError), open(self._log(ended, stream), "rb") as log:
+                for text in codecs.iterdecode(iter(lambda: log.read(1 << 16), b""), "utf-8", "replace"):
+                    show(stream, text)
+
+    def has_logs(self, ended: Event) -> bool:
+        return any(os.path.exists(self._log(ended, stream)) for stream in ("stdout", "stderr"))
+
+    def read_log(self, ended: Event, stream: str, limit: int) -> bytes:
+        """Returns at most the last `limit` bytes of a log."""
+        with contextlib.suppress(FileNotFoundError), open(self._log(ended, stream), "rb") as log:
+            log.seek(max(os.fstat(log.fileno()).st_size - limit, 0))
+            return log.read()
+        return b""
+
+    def crash(self, ended: Event, name: str) -> SheafError:
+        """Returns the exception for a partition that has failed."""
+        error = _CRASHES.get(ended["failure"], CrashError)(f"{name}: {ended['error']}")
+        if stderr := self.read_log(ended, "stderr", _MAX_QUOTED_BYTES):
+            error.__cause__ = RemoteTraceback("the end of its stderr:\n" + stderr.decode(errors="replace").rstrip())
+        return error
+
+    def discard(self, ended: Event) -> None:
+        """Removes the files of a partition."""
+        for path in self._results(ended), self._log(ended, "stdout"), self._log(ended, "stderr"):
+            with contextlib.suppress(FileNotFoundError):
+                os.remove(path)
+
+    def stop(self) -> None:
+        """Stops all runs, and waits until their tasks are gone."""
+        if process := self._process:
+            self.request(stop=True)  # a forked child may hold the pipe open
+            with self._stdin_lock, contextlib.suppress(OSError):
+                assert process.stdin
+                process.stdin.close()
+            process.wait()
+            if self._readers and self._readers[-1] is not threading.current_thread():  # the garbage collector may call this there
+                self._readers[-1].join()
+
+    def close(self) -> None:
+        if os.getpid() != self._pid:
+            return
+        atexit.unregister(self.close)
+        try:
+            self.stop()
+        finally:
+            self.scratch.remove()
+
+
+def show(stream: str, text: str) -> None:
+    """Prints to sys.stdout or sys.stderr, which a notebook replaces."""
+    if text and (file := getattr(sys, stream)):
+        try:
+            file.write(text)
+        except UnicodeEncodeError:
+            file.write(text.encode("ascii", "backslashreplace").decode())
+
+
+def load_error(record: Record, name: str) -> BaseException:
+    """Returns the exception of a call, with its traceback as the cause."""
+    text, pickled = pickle.loads(record.payload)
+    try:
+        error: BaseException = pickle.loads(pickled)
+    except Exception:
+        lines = text.rstrip().splitlines()
+        start = max((i + 1 for i, line in enumerate(lines) if line.startswith("  ")), default=0)
+        error = SheafError(f"{name}: " + "\n".join(lines[start:]))
+    hint = ""
+    if isinstance(error, ModuleNotFoundError):
+        hint = '\ninstall it on the nodes with python=True or conda="environment.yml"; send your own modules with project=[".", DIR]'
+    error.__cause__ = RemoteTraceback(f"{name} failed:\n{text.rstrip()}{hint}")
+    if hasattr(error, "add_note"):
+        error.add_note(f"in {name}{hint}")
+    return error
+
+
+def unpicklable(what: str, cause: Exception) -> pickle.PicklingError:
+    error = pickle.PicklingError(f"cannot pickle {what}: {cause}")
+    error.__cause__ = cause
+    return error
+
+
+def unloadable(name: str, cause: Exception) -> pickle.UnpicklingError:
+    error = pickle.UnpicklingError(f"cannot unpickle the result of {name}: {cause!r}")
+    error.__cause__ = cause
+    return error
