@@ -26,7 +26,7 @@ _MAX_KEPT_LOG_BYTES = 1 << 20
 
 
 @overload
-def map(function: type, items: Iterable[Any], /, *, ordered: bool = ..., errors: Literal["raise", "return"] = ...,  # type: ignore[misc]
+def map(function: type, items: Iterable[Any], /, *, ordered: bool = ..., errors: Literal["raise", "return"] = ...,
         batch_size: int | None = ..., resume: str | None = ..., progress: bool | None = ..., **options: Any) -> Generator[Any, None, None]:
     ...
 

@@ -16,7 +16,7 @@ import os
 import pickle
 import struct
 import sys
-from typing import IO, Any, Callable, Iterator, NamedTuple
+from typing import IO, Any, Iterator, NamedTuple
 
 LENGTH = struct.Struct("<Q")
 HEADER = struct.Struct("<BQQQB")  # the status, and the lengths of the other fields of a Record
@@ -110,7 +110,7 @@ class Worker:
         except BaseException as error:
             self.fatal = self.failure(FATAL, error)
 
-    def load(self) -> Callable[[Any], Any]:
+    def load(self) -> Any:
         ours, theirs = "%d.%d" % sys.version_info[:2], self.task["version"]
         if ours != theirs:
             raise RuntimeError(f"the node has Python {ours} ({sys.executable}), but the caller has {theirs}\n"
@@ -134,11 +134,10 @@ class Worker:
             with open(os.path.join(self.lib, "finished"), "rb") as file:
                 self.finished = set(read_pickles(file))
         with open(os.path.join(self.lib, "function"), "rb") as file:
-            function: Callable[..., Any] = pickle.load(file)
-        inner = function.func if isinstance(function, functools.partial) else function
-        if isinstance(inner, type) and any("__call__" in vars(base) for base in inner.__mro__):
-            function = function()
-        return function
+            function: Any = pickle.load(file)
+        inner = function.func if type(function) is functools.partial else function
+        has_instances = isinstance(inner, type) and any("__call__" in vars(base) for base in inner.__mro__)
+        return function() if has_instances else function
 
     def call(self, call: tuple[bytes, bool, bytes, list[str]]) -> Any:
         """Runs a call of an Executor."""

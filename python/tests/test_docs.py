@@ -1,0 +1,55 @@
+"""The examples of the manual, with each target in place of on="cluster"."""
+
+import re
+from pathlib import Path
+
+import pytest
+
+from conftest import run_script, write
+
+DOCS = Path(__file__).parents[2] / "docs"
+EXAMPLES = {f"{page}-{number}": code for page in ("python", "recipes")
+            for number, code in enumerate(re.findall(r"(?ms)^```python\n(.*?)^```", (DOCS / f"{page}.md").read_text()), 1)}
+CLIENT = [name for name, code in EXAMPLES.items() if "Client" in code]
+
+THUMBS = """
+    variable "size" { default = 1 }
+    job "thumbs" {
+      split {
+        sweep = { state = ["a", "b"] }
+      }
+      task "t" {
+        driver = "exec"
+        config {
+          command = "sh"
+          args    = ["-c", "echo ${var.size}; [ ${var.size} != 0 ] || sleep 1000; [ ${var.size} -gt 0 ]"]
+        }
+      }
+      retry { attempts = 1 }
+    }
+    """
+
+
+def run_example(name, on):
+    write("texts/a.txt", "one two")
+    write("texts/more/b.txt", "three")
+    write("clips/a.wav", "a")
+    write("model.bin", "one three")
+    write("mymodel.py", "def load(path): return len")
+    write("thumbs.hcl", THUMBS)
+    run_script(EXAMPLES[name].replace('on="cluster"', f"on={on!r}"))
+
+
+@pytest.mark.parametrize("name", [name for name in EXAMPLES if name not in CLIENT])
+def test_example(name, on):
+    run_example(name, on)
+
+
+@pytest.mark.parametrize("name", CLIENT)
+def test_client_example(name):
+    run_example(name, "cluster")
+
+
+def test_recipes_are_short():
+    lengths = [code.count("\n") for name, code in EXAMPLES.items() if name.startswith("recipes")]
+    assert len(lengths) == 2 and max(lengths) < 10

@@ -1,0 +1,132 @@
+import ctypes
+import os
+import pickle
+import sys
+import threading
+import time
+import traceback
+
+import pytest
+
+import sheaf
+from conftest import processes, run_script, write
+
+
+def make_function():
+    class Odd(Exception):
+        def __init__(self, a, b):
+            super().__init__(f"{a} and {b}")
+
+    def work(item):
+        if item == "raise":
+            raise KeyError("the key")
+        if item == "odd":
+            raise Odd(1, 2)
+        if item == "segfault":
+            ctypes.string_at(0)
+        if item == "exit":
+            os._exit(0)
+        if item == "memory":
+            data = b"x" * (400 << 20)
+            time.sleep(1000 + data[0])
+        if item == "import":
+            import missing_on_the_node  # noqa: F401
+        return threading.Lock() if item == "lock" else item
+
+    return work
+
+
+FAILURES = {"raise": (KeyError, 'raise KeyError("the key")|in work'), "odd": (sheaf.SheafError, "1 and 2"),
+            "segfault": (sheaf.CrashError, "SIGSEGV"), "exit": (sheaf.CrashError, "exit"), "memory": (sheaf.OutOfMemoryError, "-memory"),
+            "import": (ModuleNotFoundError, "python=True"), "lock": (pickle.PicklingError, "cannot pickle the result")}
+
+
+def describe(error):
+    return "".join(traceback.format_exception(error))
+
+
+def test_failures_name_their_item(on):
+    items = [item for name in FAILURES for item in (name, name.upper())]
+    results = list(sheaf.map(make_function(), items, on=on, errors="return", batch_size=4, memory="200M"))
+    assert results[1::2] == items[1::2]
+    for index, failure in list(enumerate(results))[::2]:
+        kind, texts = FAILURES[items[index]]
+        assert (failure.index, failure.item, type(failure.error)) == (index, items[index], kind)
+        assert f"item {index} ({items[index]!r})" in describe(failure.error)
+        assert any(text in describe(failure.error) for text in texts.split("|"))
+
+
+@pytest.mark.parametrize("item", ["raise", "segfault"])
+def test_earlier_results_come_before_the_exception(item):
+    results = sheaf.map(make_function(), ["a", "b", item, "c"], batch_size=4)
+    assert (next(results), next(results)) == ("a", "b")
+    with pytest.raises(FAILURES[item][0]):
+        next(results)
+    assert processes() == []
+
+
+def test_timeout():
+    with pytest.raises(sheaf.TaskTimeoutError, match=r"item 0 \(1000\)"):
+        list(sheaf.map(time.sleep, [1000], timeout=0.1))
+
+
+def test_retries():
+    def flaky(item):
+        if not os.path.exists(item):
+            os.mkdir(item)
+            os._exit(1) if item == "crash" else 1 / 0
+        return item
+
+    assert list(sheaf.map(flaky, ["crash", "raise"], retries=1)) == ["crash", "raise"]
+
+
+def test_exit_is_no_success():
+    with pytest.raises(sheaf.SheafError, match=r"item 0 \(0\) raised SystemExit"):
+        list(sheaf.map(sys.exit, [0]))
+
+
+def test_unpicklable_argument():
+    with pytest.raises(pickle.PicklingError, match=r"item 1 \(<unlocked"):
+        sheaf.map(str, [1, threading.Lock()])
+
+
+def test_missing_module_of_the_function(on):
+    write("gone.py", "def work(item): pass")
+    stdout = run_script(f"""
+        import os, sheaf, gone, traceback
+        os.remove("gone.py")
+        try:
+            list(sheaf.map(gone.work, ["first"], on={on!r}, errors="return"))
+        except ModuleNotFoundError as error:
+            print(error.__cause__)
+        """)
+    assert "item 0 ('first')" in stdout and "No module named 'gone'" in stdout
+
+
+def test_other_version_of_python(monkeypatch):
+    with monkeypatch.context() as patch:
+        patch.setattr(sys, "version_info", (3, 99, 0))
+        results = sheaf.map(os.mkdir, ["ran"], errors="return")
+    with pytest.raises(RuntimeError, match="but the caller has 3.99"):
+        list(results)
+    assert not os.path.exists("ran")
+
+
+def test_crash_at_the_start():
+    class Model:
+        def __init__(self):
+            os._exit(7)
+
+        def __call__(self, item):
+            pass
+
+    with pytest.raises(sheaf.SheafError, match="worker"):
+        list(sheaf.map(Model, [1]))
+
+
+@pytest.mark.parametrize("items, options, message", [
+    ([1], dict(memry="1G"), "memry"), ([1], dict(on="moon"), "moon"), ([1], dict(o="out"), "-o cannot"),
+    ([1], dict(gpus=99), "gpu"), ([1], dict(interpreter="python0"), "python0"), (sheaf.files("*.none"), {}, r"\*.none")])
+def test_invalid_options(items, options, message):
+    with pytest.raises(sheaf.SheafError, match="(?i)" + message):
+        list(sheaf.map(str, items, **options))
