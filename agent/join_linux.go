@@ -52,6 +52,14 @@ func Join(ctx context.Context, opts JoinOptions) error {
 		token, err = tunnel.ParseToken(opts.Token)
 	} else if pipe, token, err = openPipe(ctx, opts); err == nil {
 		t.Abort = pipe.Closed()
+		var leave context.CancelFunc
+		ctx, leave = context.WithCancel(ctx)
+		defer leave()
+		go func() {
+			if pipe.AwaitLeave() {
+				leave()
+			}
+		}()
 	}
 	if err == nil {
 		t.Dialer, err = tunnel.NewDialer(token, pipe)

@@ -17,6 +17,7 @@ type clientNode interface {
 	Dir() string
 	Busy(context.Context) bool
 	OpenOutput(run sheaf.RunID, partition int, attempt uint32, output, path string) (*os.File, error)
+	RestoreCheckpoint(ctx context.Context, run sheaf.RunID, partition int, attempt uint32, digest [32]byte, dir string) error
 }
 
 // errNeedsLinux is the error for running tasks on another system.

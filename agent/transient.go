@@ -42,9 +42,10 @@ type JoinOptions struct {
 }
 
 // ServePipe serves the transient client at the other end of a pipe, `agent pool join -stdio`, and sends it the token. It returns when the
-// pipe has ended or ctx is done, and closes the pipe. It fails if no client has responded. The agent must be a running server.
-func (a *Agent) ServePipe(ctx context.Context, pipe io.ReadWriteCloser, token string) error {
-	return tunnel.ServePipe(ctx, pipe, token, func(conn net.Conn) { a.server.ServeTransient(ctx, conn) })
+// pipe has ended or ctx is done, and closes the pipe. It fails if no client has responded. Closing leave makes the client leave in order.
+// The agent must be a running server.
+func (a *Agent) ServePipe(ctx context.Context, pipe io.ReadWriteCloser, token string, leave <-chan struct{}) error {
+	return tunnel.ServePipe(ctx, pipe, token, leave, func(conn net.Conn) { a.server.ServeTransient(ctx, conn) })
 }
 
 // ServeTransient accepts transient clients, and nobody else, on a further listener until ctx is done, and closes it. The agent must be a

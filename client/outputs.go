@@ -1,8 +1,10 @@
 package client
 
 import (
+	"context"
 	"os"
 
+	"github.com/sheaf-run/agent/client/transfer"
 	"github.com/sheaf-run/agent/data/output/store"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -10,14 +12,28 @@ import (
 // OpenOutput opens a file of an attempt's output on this client, while Run is running. The caller may move the file if nobody
 // needs this client's data afterwards.
 func (c *Client) OpenOutput(run sheaf.RunID, partition int, attempt uint32, output, path string) (*os.File, error) {
-	w := c.running.Load()
-	if w == nil {
-		return nil, sheaf.Unavailable.New("the client is not running")
-	}
-	st, err := w.store.Run(run)
+	st, err := c.storedRun(run)
 	if err != nil {
 		return nil, err
 	}
 	f, _, err := st.OpenWithSize(store.Key{Partition: partition, Attempt: attempt}, output, path)
 	return f, err
+}
+
+// RestoreCheckpoint copies a checkpoint on this client into an empty directory, while Run is running.
+func (c *Client) RestoreCheckpoint(ctx context.Context, run sheaf.RunID, partition int, attempt uint32, digest [32]byte, dir string) error {
+	st, err := c.storedRun(run)
+	if err != nil {
+		return err
+	}
+	saved := transfer.Checkpoint{Run: run, Key: store.Key{Partition: partition, Attempt: attempt}, Digest: digest, Store: st}
+	return saved.Restore(ctx, dir)
+}
+
+func (c *Client) storedRun(run sheaf.RunID) (*store.Run, error) {
+	w := c.running.Load()
+	if w == nil {
+		return nil, sheaf.Unavailable.New("the client is not running")
+	}
+	return w.store.Run(run)
 }

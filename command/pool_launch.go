@@ -103,11 +103,11 @@ func poolDelete(e *env) *cobra.Command {
 
 func poolRun(e *env) *cobra.Command {
 	var tokenFile string
-	var servers []string
+	var servers, binaries []string
 	c := e.apiCommand("run POOL", "Start the nodes that a pool needs",
 		"Runs the launcher of a stored pool with your own credentials, until it is interrupted. It starts nodes while work waits, "+
 			"and cancels queued launches that are no longer needed. Nodes leave by themselves when they are idle. "+
-			"Stopping it cancels nothing, and the next one finds the launches again.",
+			"Stopping it cancels nothing, and the next one finds the launches again; only nodes over SSH leave with it.",
 		func(ctx context.Context, client *api.Client, name string) error {
 			if tokenFile != "" && len(servers) > 0 {
 				return exit.Usagef("-server has no effect with -token-file: the token has the addresses")
@@ -116,6 +116,12 @@ func poolRun(e *env) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			agents, err := launch.OpenBinaries(binaries)
+			if err != nil {
+				return exit.Usagef("%v", err)
+			}
+			ssh := &launch.SSH{Connector: launch.Connector{Binaries: agents, Serve: tunnel.ForwardPipe, OnCopy: func(string) {}}}
+			defer ssh.Close()
 			loop := launch.Loop{Client: client, Pool: name, OnEvent: func(x launch.Event) { printLaunchEvent(e.ui, x) }}
 			loop.NewLauncher = func(p sheaf.PoolStatus) (launch.Launcher, error) {
 				node := launch.NodeFor(p, token)
@@ -123,7 +129,12 @@ func poolRun(e *env) *cobra.Command {
 					node.Token = launch.Tokens(client,
 						api.JoinTokenRequest{Pool: name, Namespaces: p.Namespaces, Servers: servers, TTL: sheaf.Duration(launchTokenTTL)})
 				}
-				launcher, err := newLauncher(p, node)
+				if p.Launcher != nil && p.Launcher.Kind == sheaf.LauncherSSH {
+					e.hostsAgent.Store(true) // its nodes take time to leave
+				} else if len(binaries) > 0 {
+					e.ui.Warnf(`-agent-binary has no effect without the launcher "ssh"`)
+				}
+				launcher, err := newLauncher(p, node, ssh)
 				if err == nil {
 					_, err = node.Token(ctx) // missing permissions show now, and not at the first launch
 				}
@@ -137,6 +148,7 @@ func poolRun(e *env) *cobra.Command {
 	c.Flags().StringVar(&tokenFile, "token-file", "", "give the nodes the join token in `FILE`; default: create tokens")
 	c.Flags().StringArrayVar(&servers, "server", nil,
 		"`HOST:PORT` at which the nodes reach a server's RPC port; may be repeated; default: all servers")
+	c.Flags().StringArrayVar(&binaries, "agent-binary", nil, "for SSH hosts of another architecture: the agent's `FILE`; may be repeated")
 	return c
 }
 
@@ -159,13 +171,16 @@ func tokenFromFile(e *env, file string) (func(context.Context) (string, error), 
 }
 
 // newLauncher returns the launcher that a pool configures.
-func newLauncher(p sheaf.PoolStatus, node launch.Node) (launch.Launcher, error) {
+func newLauncher(p sheaf.PoolStatus, node launch.Node, ssh *launch.SSH) (launch.Launcher, error) {
 	l := p.Launcher
 	switch {
 	case l == nil:
 		return nil, exit.Usagef("pool %s has no launcher\nadd a launcher block to its file, and apply it again", p.Name)
 	case l.Kind == sheaf.LauncherCommand:
 		return &launch.Command{Node: node, StartScript: l.Start, ListScript: l.List, CancelScript: l.Cancel}, nil
+	case l.Kind == sheaf.LauncherSSH:
+		ssh.Configure(node, l.Hosts)
+		return ssh, nil
 	case l.Kind != sheaf.LauncherSlurm:
 		return nil, exit.Usagef("this version has no launcher %q\nupgrade it", l.Kind)
 	}

@@ -13,7 +13,8 @@ import (
 )
 
 const runHelp = `Runs a command once for each item, in parallel, in your directory and with your variables. It needs no cluster.
-With -on cluster it runs there instead: your project and items travel to the nodes, and new files come back.
+With -on ssh:HOST,HOST or -on cluster it runs there instead: your project and items travel to the nodes, and new files come back.
+With -on slurm it runs in your directory, on nodes that it allocates.
 Items are files (quote a glob), lines on stdin, -rows or -sweep. Without items the command runs once, and its exit code is that of agent.
 Output is printed in the order of the items. Ctrl-C stops the tasks and keeps what has finished.
 
@@ -44,6 +45,7 @@ func (e *env) run() *cobra.Command {
 		"  agent run 'photos/**/*.jpg' -o small -- convert {} -resize 50% {out}\n" +
 		"  agent run -sweep C=0.1,10 -sweep gamma=0.001,0.01 -o runs -- python train.py {C} {gamma} {out}/\n" +
 		"  find . -name '*.wav' | agent run -- ./transcribe {}\n" +
+		"  agent run -on ssh:gpu1,gpu2 'scans/*.nii' -o masks -- python segment.py {} {out}\n" +
 		"  agent run pipeline.hcl -o out"
 	r.Bind(c.Flags())
 	r.BindFile(c)

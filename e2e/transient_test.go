@@ -271,7 +271,7 @@ func TestTransientClientsOfACommand(t *testing.T) {
 	}
 	near, far := os.NewFile(uintptr(ends[0]), "near"), os.NewFile(uintptr(ends[1]), "far")
 	fmt.Fprint(far, "Welcome to the cluster!\nquota: 3%")
-	go func() { served <- a.ServePipe(ctx, near, token.Token) }()
+	go func() { served <- a.ServePipe(ctx, near, token.Token, nil) }()
 	client := harness.SpawnTransient(t, func(cmd *exec.Cmd) { cmd.Stdin, cmd.Stdout = far, far }, "-stdio")
 	far.Close()
 	client.WaitReady()

@@ -37,6 +37,7 @@ const (
 const (
 	LauncherCommand = "command"
 	LauncherSlurm   = "slurm"
+	LauncherSSH     = "ssh"
 )
 
 // Pool describes transient clients of one kind, so that the leader can tell how many of them the waiting work needs.
@@ -86,6 +87,9 @@ type PoolLauncher struct {
 	// Sbatch holds further arguments of sbatch, and Dir is a directory that the compute nodes share, for the kind "slurm".
 	Sbatch []string `json:"sbatch,omitempty"`
 	Dir    string   `json:"dir,omitempty"`
+
+	// Hosts are the machines of the kind "ssh". Each runs one node.
+	Hosts []string `json:"hosts,omitempty"`
 }
 
 // PoolStatus is a pool with its demand, as the leader sees it.
@@ -153,6 +157,8 @@ func (p Pool) Validate() error {
 		return Invalid.Errorf("idle %v is too short", p.Idle).WithField("idle").WithLimitf("at least %v", minPoolIdle)
 	case p.Lifetime != 0 && p.Lifetime < minPoolLifetime:
 		return Invalid.Errorf("lifetime %v is too short", p.Lifetime).WithField("lifetime").WithLimitf("at least %v", minPoolLifetime)
+	case p.Launcher != nil && len(p.Launcher.Hosts) > 0 && p.Max > len(p.Launcher.Hosts):
+		return Invalid.Errorf("max %d exceeds the number of hosts", p.Max).WithField("max").WithLimitf("%d", len(p.Launcher.Hosts))
 	}
 	return cmp.Or(p.Node.validate(), p.Launcher.validate())
 }
@@ -185,14 +191,40 @@ func (n PoolNode) validate() error {
 func (l *PoolLauncher) validate() error {
 	switch {
 	case l == nil:
-	case l.Kind != LauncherCommand && l.Kind != LauncherSlurm:
-		return Invalid.Errorf("unknown launcher %q", l.Kind).WithField("launcher").WithHint(`use "slurm" or "command"`)
+	case l.Kind != LauncherCommand && l.Kind != LauncherSlurm && l.Kind != LauncherSSH:
+		return Invalid.Errorf("unknown launcher %q", l.Kind).WithField("launcher").WithHint(`use "slurm", "ssh" or "command"`)
+	case l.Kind == LauncherSSH && (l.Start+l.List+l.Cancel+l.Dir != "" || len(l.Sbatch) > 0):
+		return Invalid.New(`the launcher "ssh" has only the settings hosts and config`).WithField("launcher")
+	case l.Kind == LauncherSSH:
+		return CheckSSHHosts(l.Hosts)
+	case len(l.Hosts) > 0:
+		return Invalid.Errorf("the launcher %q has no hosts", l.Kind).WithField("launcher").WithHint(`remove them, or use "ssh"`)
 	case l.Kind == LauncherCommand && (l.Start == "" || l.List == "" || l.Cancel == ""):
 		return Invalid.New(`the launcher "command" needs the scripts start, list and cancel`).WithField("launcher")
 	case l.Kind == LauncherCommand && (len(l.Sbatch) > 0 || l.Dir != ""):
 		return Invalid.New(`the launcher "command" has no settings sbatch and dir`).WithField("launcher")
 	case l.Kind == LauncherSlurm && l.Start+l.List+l.Cancel != "":
 		return Invalid.New(`the launcher "slurm" has no scripts`).WithField("launcher").WithHint(`remove them, or use "command"`)
+	}
+	return nil
+}
+
+// CheckSSHHosts returns an error unless hosts lists destinations of ssh, each once.
+func CheckSSHHosts(hosts []string) error {
+	if len(hosts) == 0 {
+		return Invalid.New("no host is named").WithField("hosts")
+	}
+	seen := map[string]bool{}
+	for _, host := range hosts {
+		if host == "" || host[0] == '-' ||
+			strings.ContainsFunc(host, func(r rune) bool { return r <= ' ' || strings.ContainsRune("/'\"`$;&|<>()", r) }) {
+			return Invalid.Errorf("invalid host %q", host).WithField("hosts").
+				WithHint("write HOST, USER@HOST or HOST:PORT; other options belong in ~/.ssh/config")
+		}
+		if seen[host] {
+			return Invalid.Errorf("host %q is named twice", host).WithField("hosts").WithHint("name it once: its client uses all its cores")
+		}
+		seen[host] = true
 	}
 	return nil
 }

@@ -48,6 +48,7 @@ type poolBlock struct {
 		Cancel string   `hcl:"cancel,optional"`
 		Sbatch []string `hcl:"sbatch,optional"`
 		Dir    string   `hcl:"dir,optional"`
+		Hosts  []string `hcl:"hosts,optional"`
 	} `hcl:"launcher,block"`
 }
 

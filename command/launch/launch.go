@@ -73,25 +73,26 @@ func NodeFor(p sheaf.PoolStatus, token func(context.Context) (string, error)) No
 	return n
 }
 
+func quoteHCL(s string) string { return string(hclwrite.TokensForValue(cty.StringVal(s)).Bytes()) }
+
 // clientConfig returns the configuration with which a client is like the template, as far as it does not measure that itself.
 func clientConfig(p sheaf.Pool) string {
 	var b strings.Builder
-	quote := func(s string) string { return string(hclwrite.TokensForValue(cty.StringVal(s)).Bytes()) }
-	fmt.Fprintf(&b, "datacenter = %s\nclient {\n  class = %s\n  drivers = [", quote(p.Node.Datacenter), quote(p.Node.Class))
+	fmt.Fprintf(&b, "datacenter = %s\nclient {\n  class = %s\n  drivers = [", quoteHCL(p.Node.Datacenter), quoteHCL(p.Node.Class))
 	for _, name := range p.Node.Drivers {
-		fmt.Fprintf(&b, "%s, ", quote(name))
+		fmt.Fprintf(&b, "%s, ", quoteHCL(name))
 	}
 	b.WriteString("]\n  attributes = {\n")
 	for _, name := range slices.Sorted(maps.Keys(p.Node.Attributes)) {
-		fmt.Fprintf(&b, "    %s = %s\n", quote(name), quote(p.Node.Attributes[name]))
+		fmt.Fprintf(&b, "    %s = %s\n", quoteHCL(name), quoteHCL(p.Node.Attributes[name]))
 	}
 	b.WriteString("  }\n")
 	for _, s := range p.Template().Sources {
 		switch s.Scheme {
 		case "file":
-			fmt.Fprintf(&b, "  file_root %s { shared = true }\n", quote(s.Root))
+			fmt.Fprintf(&b, "  file_root %s { shared = true }\n", quoteHCL(s.Root))
 		case "s3", "https":
-			fmt.Fprintf(&b, "  %s %s {}\n", s.Scheme, quote(s.Root))
+			fmt.Fprintf(&b, "  %s %s {}\n", s.Scheme, quoteHCL(s.Root))
 		}
 	}
 	return b.String() + "}\n"

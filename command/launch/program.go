@@ -25,6 +25,14 @@ const (
 // in which it runs.
 var withheld = []string{"SHEAF_TOKEN", "SLURM_JOB_END_TIME", "SLURM_CPUS_ON_NODE", "SLURM_MEM_PER_NODE", "SLURM_MEM_PER_CPU"}
 
+// launchEnv returns the variables that launched programs inherit.
+func launchEnv() []string {
+	return slices.DeleteFunc(os.Environ(), func(entry string) bool {
+		key, _, _ := strings.Cut(entry, "=")
+		return slices.Contains(withheld, key)
+	})
+}
+
 // runProgram runs a program with further variables, and returns its stdout. An error has the end of its stderr. The output goes to
 // files, so that a process that it leaves in the background neither delays it nor dies of a closed pipe.
 func runProgram(ctx context.Context, stdin string, env []string, name string, args ...string) (string, error) {
@@ -42,10 +50,7 @@ func runProgram(ctx context.Context, stdin string, env []string, name string, ar
 	}
 	cmd := exec.CommandContext(ctx, name, args...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr, cmd.WaitDelay = strings.NewReader(stdin), files[0], files[1], stdinDelay
-	cmd.Env = append(slices.DeleteFunc(os.Environ(), func(entry string) bool {
-		key, _, _ := strings.Cut(entry, "=")
-		return slices.Contains(withheld, key)
-	}), env...)
+	cmd.Env = append(launchEnv(), env...)
 	if err := cmd.Run(); err != nil && !errors.Is(err, exec.ErrWaitDelay) {
 		if message := fileTail(files[1], strings.TrimSpace(stdin)); message != "" {
 			return "", fmt.Errorf("%w: %s", err, message)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"log/slog"
 	"net"
 	"os"
@@ -49,8 +50,10 @@ type Agent struct {
 	// OpenOutput opens a file of a committed output directly.
 	OpenOutput func(run sheaf.RunID, partition int, attempt uint32, output, path string) (*os.File, error)
 	// ServePipe and ServeTransient accept transient clients; see [agent.Agent]. Client creates their tokens.
-	ServePipe      func(ctx context.Context, pipe io.ReadWriteCloser, token string) error
+	ServePipe      func(ctx context.Context, pipe io.ReadWriteCloser, token string, leave <-chan struct{}) error
 	ServeTransient func(context.Context, net.Listener) error
+	// Checkpoints returns the checkpoints of a run, by partition.
+	Checkpoints func(sheaf.RunID) iter.Seq2[int, agent.RestoreFunc]
 
 	busy      func(context.Context) bool
 	saveGrace time.Duration
@@ -106,7 +109,7 @@ func Run(ctx context.Context, job *sheaf.Job, opts Options, use func(*Agent) err
 	client, err := api.New(api.Config{Address: a.HTTPAddress()})
 	if err == nil {
 		err = exit.WithGrace(ctx, interruptGrace+saveGrace(job), nil, func() error {
-			return use(&Agent{client, a.HTTPAddress(), a.OpenOutput, a.ServePipe, a.ServeTransient, a.Busy, saveGrace(job)})
+			return use(&Agent{client, a.HTTPAddress(), a.OpenOutput, a.ServePipe, a.ServeTransient, a.Checkpoints, a.Busy, saveGrace(job)})
 		})
 		client.Close()
 	}

@@ -31,21 +31,11 @@ func (r *Runner) keepCheckpoints(job *sheaf.Job, shell *localagent.Shell) error 
 		}
 		return nil
 	}
-	dir := localCheckpoints(filepath.Join(r.state.Path, "checkpoints"))
-	stale := dir.link("")
-	if r.journal.StartsOver() {
-		stale = string(dir)
+	if err := r.openCheckpoints(job.Task.Checkpoint); err != nil || !job.Task.Checkpoint {
+		return err
 	}
-	if err := os.RemoveAll(stale); err != nil {
-		return fmt.Errorf("remove the checkpoints of the earlier run: %w", err)
-	}
-	if !job.Task.Checkpoint {
-		return nil
-	}
-	if err := os.MkdirAll(dir.link(""), 0o700); err != nil {
-		return fmt.Errorf("create the directory of checkpoints: %w", err)
-	}
-	r.checkpoints, job.Task.Checkpoint = dir, false
+	dir := r.checkpoints
+	job.Task.Checkpoint = false
 	if job.Task.Env == nil {
 		job.Task.Env = map[string]string{}
 	}
@@ -57,6 +47,26 @@ func (r *Runner) keepCheckpoints(job *sheaf.Job, shell *localagent.Shell) error 
 		}
 		return next(partition)
 	}
+	return nil
+}
+
+// openCheckpoints removes the checkpoints that this run must not use. If enabled, it sets r.checkpoints. The run must have a journal.
+func (r *Runner) openCheckpoints(enabled bool) error {
+	dir := localCheckpoints(filepath.Join(r.state.Path, "checkpoints"))
+	stale := dir.link("")
+	if r.journal.StartsOver() {
+		stale = string(dir)
+	}
+	if err := os.RemoveAll(stale); err != nil {
+		return fmt.Errorf("remove the checkpoints of the earlier run: %w", err)
+	}
+	if !enabled {
+		return nil
+	}
+	if err := os.MkdirAll(dir.link(""), 0o700); err != nil {
+		return fmt.Errorf("create the directory of checkpoints: %w", err)
+	}
+	r.checkpoints = dir
 	return nil
 }
 

@@ -21,6 +21,7 @@ const (
 // taskFlags say where tasks run and what each gets.
 type taskFlags struct {
 	on            string
+	binaries      []string
 	jobs          int
 	cores, gpus   int
 	memoryText    string
@@ -33,7 +34,9 @@ type taskFlags struct {
 }
 
 func (f *taskFlags) bind(flags *pflag.FlagSet) {
-	flags.StringVar(&f.on, "on", localName, "`TARGET` that runs the tasks: local, or cluster, which gets your files")
+	flags.StringVar(&f.on, "on", localName, "`TARGET` that runs the tasks: local, ssh:HOST,HOST, slurm or cluster")
+	flags.StringArrayVar(&f.binaries, "agent-binary", nil,
+		"with -on ssh: the agent's `FILE` for hosts of another architecture; may be repeated")
 	flags.IntVar(&f.jobs, "j", 0, "run `N` tasks concurrently, on all nodes together; default: one per core")
 	flags.IntVar(&f.cores, "cores", 1, "reserve `N` cores for each task")
 	flags.IntVar(&f.gpus, "gpus", 0, "give each task `N` GPUs of its own")
@@ -51,6 +54,9 @@ func (f *taskFlags) check(ui *output.UI, flags *pflag.FlagSet) error {
 		return exit.Usagef("-cores %d: must be 1 to %s", f.cores, output.Comma(maxJobs))
 	case f.gpus < 0:
 		return exit.Usagef("-gpus %d: must not be negative", f.gpus)
+	}
+	if len(f.binaries) > 0 && !strings.HasPrefix(f.on, sshPrefix) {
+		ui.Warnf("-agent-binary has no effect without -on ssh:HOST")
 	}
 	if err := f.checkMemory(ui); err != nil {
 		return err

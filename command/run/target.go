@@ -50,6 +50,9 @@ type submission struct {
 }
 
 func (r *Runner) newTarget() (target, error) {
+	if hosts, ok := strings.CutPrefix(r.taskFlags.on, sshPrefix); ok {
+		return r.newSSHTarget(hosts)
+	}
 	switch r.taskFlags.on {
 	case localName:
 		return localTarget{r}, nil
@@ -58,7 +61,7 @@ func (r *Runner) newTarget() (target, error) {
 	case slurmName:
 		return r.newSlurmTarget(), nil
 	}
-	return nil, exit.Usagef("-on %q: there is no such target\nwrite local, cluster or slurm", r.taskFlags.on)
+	return nil, exit.Usagef("-on %q: there is no such target\nwrite local, ssh:HOST,HOST, slurm or cluster", r.taskFlags.on)
 }
 
 // localTarget runs tasks in place, through an agent in this process.

@@ -3,6 +3,7 @@ package run
 import (
 	"context"
 	"errors"
+	"maps"
 	"sync"
 
 	"github.com/sheaf-run/agent/api"
@@ -19,34 +20,55 @@ type supplyFunc func(ctx context.Context, a *localagent.Agent, ready func()) err
 type temporaryCluster struct {
 	withAgent AgentFunc
 	supply    supplyFunc
+	env       map[string]string                  // templates of the variables that exec tasks have unless they set them
+	afterRun  func(context.Context, sheaf.RunID) // may be nil
+	run       sheaf.RunID                        // the last one
 
 	// start sets these.
-	agent    *localagent.Agent
-	supplied context.Context // done when supply has returned, with its error as the cause
-	stop     func()          // returns when everything is gone
+	agent     *localagent.Agent
+	supplied  context.Context // done when supply has returned, with its error as the cause
+	stopNodes func()          // returns when supply has
+	stop      func()          // returns when everything is gone
 }
 
 // newTemporaryTarget returns the target for a temporary cluster.
 func (r *Runner) newTemporaryTarget(supply supplyFunc) *clusterTarget {
 	c := &temporaryCluster{withAgent: r.WithAgent, supply: supply}
 	t := r.newClusterTarget(c.start)
-	t.temporary = c
+	submit := r.Submit
+	t.temporary, r.Submit = c, func(ctx context.Context, client *api.Client, req api.SubmitRequest) (api.SubmitReply, error) {
+		c.addEnv(&req.Job)
+		c.run = req.ID
+		return submit(ctx, client, req)
+	}
 	return t
+}
+
+func (c *temporaryCluster) addEnv(job *sheaf.Job) {
+	for _, task := range job.Tasks() {
+		if task.Driver == "exec" && c.env != nil {
+			env := maps.Clone(c.env)
+			maps.Copy(env, task.Env)
+			task.Env = env
+		}
+	}
 }
 
 // start returns when the cluster takes work. The cluster outlives ctx, so that a run can be stopped in order: close must follow.
 func (c *temporaryCluster) start(ctx context.Context) (*api.Client, error) {
 	life, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	nodes, cancelNodes := context.WithCancel(life)
 	supplied, fail := context.WithCancelCause(context.WithoutCancel(ctx))
 	ready := make(chan struct{})
 	var running sync.WaitGroup
 	c.supplied, c.stop = supplied, func() { cancel(); running.Wait() }
+	c.stopNodes = func() { cancelNodes(); <-supplied.Done() }
 	running.Go(func() {
 		fail(c.withDataDir(func(dir string) error {
 			opts := localagent.Options{DataDir: dir, NoDrivers: true}
 			return c.withAgent(context.WithoutCancel(ctx), &sheaf.Job{}, opts, func(a *localagent.Agent) error {
 				c.agent = a
-				fail(c.supply(life, a, sync.OnceFunc(func() { close(ready) })))
+				fail(c.supply(nodes, a, sync.OnceFunc(func() { close(ready) })))
 				<-life.Done() // what has finished is still collected
 				return nil
 			})
@@ -80,6 +102,9 @@ func (c *temporaryCluster) withDataDir(use func(dir string) error) error {
 func (c *temporaryCluster) whileSupplied(ctx context.Context, use func(context.Context) error) error {
 	if c == nil {
 		return use(ctx)
+	}
+	if c.afterRun != nil {
+		defer c.afterRun(context.WithoutCancel(ctx), c.run)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -80,12 +80,16 @@ func (t *uploads) describe(ctx context.Context, spec *flagjob.InPlace) (configur
 	if err != nil {
 		return nil, err
 	}
+	checkpoints, err := t.sendCheckpoints(spec, w)
+	if err != nil {
+		return nil, err
+	}
 	for _, layer := range []struct {
 		name  string
 		input *string
 		files []upload.File
 	}{{"project", &w.Project, t.tree.Files(project.Private)}, {"shared", &w.Shared, t.tree.Files(project.Shared)},
-		{"items", &w.Items, append(t.tree.Files(project.Own), generated...)}} {
+		{"items", &w.Items, slices.Concat(t.tree.Files(project.Own), generated, checkpoints)}} {
 		if len(layer.files) == 0 {
 			continue
 		}

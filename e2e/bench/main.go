@@ -37,6 +37,7 @@ var parts = []part{
 	{"project", "programs that do nothing in a project of 2,000 files, vs. without one", (*bench).project},
 	{"upload", "uploads vs. rsync, and a repeated one vs. find", (*bench).upload},
 	{"pool", "from a pool without nodes to a finished run", (*bench).pool},
+	{"ssh", "agent run -on ssh, vs. parallel --sshlogin", (*bench).ssh},
 	{"pipe", "a large file piped into wc -l, vs. GNU parallel", (*bench).pipe},
 	{"results", "large results of a local run, vs. a rename", (*bench).results},
 	{"push", "outputs through a transient client, vs. a lasting one and a drain", (*bench).push},

@@ -16,7 +16,8 @@ import (
 )
 
 // A pipe starts with one line in each direction: the join token to the client, and pipeGreeting from it. Then yamux multiplexes the
-// client's connections. The pipe is not encrypted: it is a child's stdin and stdout, or an SSH channel.
+// client's connections; a stream in the other direction requests that it leave. The pipe is not encrypted: it is a child's stdin and
+// stdout, or an SSH channel.
 const (
 	pipeGreeting = "sheaf-pipe-1\n"
 	// maxPipeNoise limits what may precede the greeting, such as the output of a login script.
@@ -49,10 +50,16 @@ func OpenPipe(pipe io.ReadWriteCloser) (*Pipe, Token, error) {
 // Closed is closed at the end of the pipe.
 func (p *Pipe) Closed() <-chan struct{} { return p.session.CloseChan() }
 
+// AwaitLeave returns true when the other end requests that the client leave in order, and false at the end of the pipe.
+func (p *Pipe) AwaitLeave() bool {
+	_, err := p.session.Accept()
+	return err == nil
+}
+
 // ServePipe sends a join token to the client at the other end of a pipe, and calls serve concurrently for each of the client's
 // connections. It returns when ctx is done or the pipe has ended, and closes the pipe. Closing must interrupt a Read. The error is nil if
-// a client has responded.
-func ServePipe(ctx context.Context, pipe io.ReadWriteCloser, token string, serve func(net.Conn)) error {
+// a client has responded. Closing leave makes the client leave in order.
+func ServePipe(ctx context.Context, pipe io.ReadWriteCloser, token string, leave <-chan struct{}, serve func(net.Conn)) error {
 	defer func() { _ = pipe.Close() }()
 	defer context.AfterFunc(ctx, func() { _ = pipe.Close() })()
 	_, _ = io.WriteString(pipe, token+"\n") // if the other end has exited, its output explains more
@@ -77,6 +84,13 @@ func ServePipe(ctx context.Context, pipe io.ReadWriteCloser, token string, serve
 	var served sync.WaitGroup
 	defer served.Wait()
 	defer func() { _ = session.Close() }()
+	served.Go(func() {
+		select {
+		case <-leave:
+			_, _ = session.Open() // it fails only at the end of the pipe
+		case <-session.CloseChan():
+		}
+	})
 	for {
 		conn, err := session.Accept()
 		if err != nil {

@@ -52,7 +52,7 @@ func TestServePipeReportsWhatAnotherProgramPrinted(t *testing.T) {
 		_, _ = io.WriteString(far, "This account is not available.\n\n")
 		far.Close()
 	}()
-	if err := ServePipe(t.Context(), near, "token", nil); err == nil || !strings.Contains(err.Error(), "not available") {
+	if err := ServePipe(t.Context(), near, "token", nil, nil); err == nil || !strings.Contains(err.Error(), "not available") {
 		t.Errorf("got %v, want an error with the program's last line", err)
 	}
 }

@@ -9,7 +9,6 @@ import (
 	"crypto/subtle"
 	"crypto/tls"
 	"errors"
-	"io"
 	"log/slog"
 	"net"
 	"sync"
@@ -145,16 +144,7 @@ func (g *Gateway) forward(ctx context.Context, conn net.Conn, hello *tunnel.Hell
 		g.Logger.Debug("cannot forward a transient client", "leader", address, "error", err)
 		return nil, sheaf.Unavailable.New("the server cannot reach a leader that supports pools").WithHint("try again in a moment")
 	}
-	splice := func(to, from net.Conn) {
-		_, _ = io.Copy(to, from) // any error ends the connection, and the client dials again
-		_, _ = conn.Close(), leader.Close()
-	}
-	return func() {
-		var wg sync.WaitGroup
-		wg.Go(func() { splice(leader, conn) })
-		splice(conn, leader)
-		wg.Wait()
-	}, nil
+	return func() { tunnel.Splice(conn, leader) }, nil
 }
 
 // authenticate checks a client's token and key, and names its node.

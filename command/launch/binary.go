@@ -1,0 +1,75 @@
+package launch
+
+import (
+	"debug/elf"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"sync"
+
+	"github.com/zeebo/xxh3"
+)
+
+// machines lists what `uname -m` prints on the machines that run a binary.
+var machines = map[elf.Machine][]string{
+	elf.EM_X86_64: {"x86_64"}, elf.EM_AARCH64: {"aarch64", "arm64"}, elf.EM_RISCV: {"riscv64"}, elf.EM_PPC64: {"ppc64le"},
+	elf.EM_S390: {"s390x"}, elf.EM_LOONGARCH: {"loongarch64"}, elf.EM_ARM: {"armv7l", "armv8l"}, elf.EM_386: {"i686"},
+}
+
+// Binary is an agent for Linux that can be copied to hosts. It stays open, so that an upgrade of the file does not change it.
+type Binary struct {
+	file     *os.File
+	size     int64
+	machines []string
+	digest   func() (string, error)
+}
+
+// OpenBinaries opens agents for other architectures, and then this program, if it is one for Linux.
+func OpenBinaries(names []string) (list []*Binary, err error) {
+	for _, name := range names {
+		b, err := openBinary(name)
+		if err != nil {
+			return nil, fmt.Errorf("-agent-binary %q: %w", name, err)
+		}
+		list = append(list, b)
+	}
+	if b, err := openBinary("/proc/self/exe"); err == nil {
+		list = append(list, b)
+	}
+	return list, nil
+}
+
+func openBinary(name string) (*Binary, error) {
+	f, err := os.Open(name)
+	if err != nil {
+		return nil, errors.Unwrap(err)
+	}
+	info, statErr := f.Stat()
+	header, err := elf.NewFile(f)
+	if statErr != nil || err != nil || machines[header.Machine] == nil {
+		return nil, errors.Join(errors.New("it is not a program for Linux"), f.Close())
+	}
+	b := &Binary{file: f, size: info.Size(), machines: machines[header.Machine]}
+	b.digest = sync.OnceValues(func() (string, error) {
+		sum := xxh3.New()
+		_, err := io.Copy(sum, b.content())
+		return fmt.Sprintf("%x", sum.Sum128().Bytes()), err
+	})
+	return b, nil
+}
+
+func (b *Binary) content() io.Reader { return io.NewSectionReader(b.file, 0, b.size) }
+
+// selectBinary returns the first binary for a system and a machine, as uname prints them.
+func selectBinary(list []*Binary, system, machine string) (*Binary, error) {
+	if system != "Linux" {
+		return nil, fmt.Errorf("it runs %.40q, and clients need Linux", system)
+	}
+	if i := slices.IndexFunc(list, func(b *Binary) bool { return slices.Contains(b.machines, machine) }); i >= 0 {
+		return list[i], nil
+	}
+	return nil, fmt.Errorf("its architecture is %.40q, for which there is no agent\n"+
+		"get this version for Linux on that architecture, and add -agent-binary FILE", machine)
+}

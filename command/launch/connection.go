@@ -1,0 +1,307 @@
+package launch
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	_ "embed" // for bootstrap.sh
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"runtime"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/sheaf-run/agent/command/output"
+)
+
+const (
+	// LocalHost is the host that is this machine, without SSH.
+	LocalHost = "local"
+	// PathAttribute has the PATH of the login on a host, if its node has no configuration.
+	PathAttribute = "login.path"
+)
+
+const (
+	// connectTimeout limits TCP and the greeting of the SSH server.
+	connectTimeout = 10 * time.Second
+	// silenceTimeout is how long each end waits for a silent other one.
+	silenceTimeout = 45 * time.Second
+	// exitTimeout is how long ssh may take to exit after the end of its stdin, and killDelay after SIGTERM, at which it restores the
+	// terminal.
+	exitTimeout, killDelay = 3 * time.Second, 200 * time.Millisecond
+	// maxBanner limits the output of a login script.
+	maxBanner = 1 << 20
+	// replyPrefix starts the replies of bootstrap.sh.
+	replyPrefix = "sheaf-ssh: "
+	// sshFailed is the exit code for the errors of ssh itself.
+	sshFailed = 255
+)
+
+//go:embed bootstrap.sh
+var bootstrap string
+
+// errEnded is the error of a connection that has ended early. Its stderr explains more.
+var errEnded = errors.New("the connection has ended")
+
+// ServeFunc serves the client at the other end of a pipe until the pipe ends, and makes it leave in order when leave is closed.
+type ServeFunc func(ctx context.Context, pipe io.ReadWriteCloser, token string, leave <-chan struct{}) error
+
+// Connector starts clients with the system's ssh. Each reaches the servers through its SSH channel. Set the fields before use.
+type Connector struct {
+	Binaries []*Binary
+	Serve    ServeFunc
+	// OnCopy is called when a host does not have its binary yet.
+	OnCopy func(host string)
+
+	prompt sync.Mutex // of the terminal
+}
+
+// Connection is a running client on a host.
+type Connection struct {
+	cmd            *exec.Cmd
+	stdin          io.WriteCloser
+	stdout, stderr *os.File
+	exited         chan struct{}
+
+	leave, done chan struct{}
+	err         error // once done is closed
+}
+
+// Connect logs in to a host, and starts a client there. ctx bounds only that. If mayPrompt is set, ssh may ask for a password or to confirm
+// a key.
+func (c *Connector) Connect(ctx context.Context, host, name string, node Node, mayPrompt bool) (*Connection, error) {
+	token, err := node.Token(ctx)
+	if err != nil {
+		return nil, err
+	}
+	// Logins run concurrently, except those that need the terminal.
+	began := time.Now()
+	conn, facts, err := login(ctx, host, "-o", "BatchMode=yes", "-o", fmt.Sprintf("ConnectTimeout=%.0f", connectTimeout.Seconds()))
+	if e, ok := errors.AsType[*exitError](err); ok && e.code == sshFailed && time.Since(began) < connectTimeout && mayPrompt &&
+		canPrompt() {
+		c.prompt.Lock()
+		if err = ctx.Err(); err == nil {
+			conn, facts, err = login(ctx, host)
+		}
+		c.prompt.Unlock()
+	}
+	if err != nil {
+		return nil, err
+	}
+	if err := conn.during(ctx, func() error { return c.startClient(conn, host, name, node, facts) }); err != nil {
+		return nil, err
+	}
+	go func() {
+		defer close(conn.done)
+		err := c.Serve(context.WithoutCancel(ctx), pipe{conn}, token, conn.leave)
+		conn.err = cmp.Or(conn.close(exitTimeout), err)
+	}()
+	return conn, nil
+}
+
+func canPrompt() bool {
+	tty, err := os.Open("/dev/tty")
+	if err == nil {
+		_ = tty.Close() // not used
+	}
+	return err == nil || os.Getenv("SSH_ASKPASS") != ""
+}
+
+// hostFacts is what the shell on a host reports.
+type hostFacts struct{ system, machine, path string }
+
+// login starts a shell on a host.
+func login(ctx context.Context, host string, options ...string) (*Connection, hostFacts, error) {
+	cmd := exec.Command("sh")
+	if detach(cmd); host != LocalHost {
+		if _, err := exec.LookPath("ssh"); err != nil {
+			return nil, hostFacts{}, errors.New("ssh is not installed on this machine")
+		}
+		if strings.Count(host, ":") == 1 { // with a port
+			host = "ssh://" + host
+		}
+		// ssh needs the terminal, but must outlast Ctrl-C. The remote command is a word that every login shell understands.
+		cmd = exec.Command("sh", slices.Concat([]string{"-c", `trap '' HUP INT TERM; exec ssh "$@"`, "sh", "-T", "-x",
+			"-o", "ClearAllForwardings=yes", "-o", "RemoteCommand=none", "-o", "ServerAliveCountMax=3",
+			"-o", fmt.Sprintf("ServerAliveInterval=%.0f", silenceTimeout.Seconds()/3)}, options, []string{"--", host, "sh"})...)
+		dieWithParent(cmd)
+	}
+	conn, err := startConnection(cmd)
+	if err != nil {
+		return nil, hostFacts{}, err
+	}
+	var facts hostFacts
+	err = conn.during(ctx, func() error {
+		reply, err := conn.request(strings.NewReader(bootstrap + `reply "$(uname -s) $(uname -m) $PATH"` + "\n"))
+		facts.system, reply, _ = strings.Cut(reply, " ")
+		facts.machine, facts.path, _ = strings.Cut(reply, " ")
+		return err
+	})
+	return conn, facts, err
+}
+
+// startClient gives a host its binary, and starts that.
+func (c *Connector) startClient(conn *Connection, host, name string, node Node, facts hostFacts) error {
+	words := slices.Concat([]string{cmp.Or(node.Config, personalConfig(facts.path)), "-launch", name, "-server-timeout",
+		silenceTimeout.String()}, node.Args)
+	var binary *Binary
+	var err error
+	var id string
+	if host == LocalHost {
+		id, err = os.Executable()
+		words = append([]string{"run", id}, words...)
+	} else if binary, err = selectBinary(c.Binaries, facts.system, facts.machine); err == nil {
+		id, err = binary.digest()
+		words = append([]string{"start", id, strconv.FormatInt(binary.size, 10)}, words...)
+	}
+	if err != nil {
+		return err
+	}
+	for i, word := range words {
+		words[i] = output.ShellQuote(word)
+	}
+	reply, err := conn.request(strings.NewReader(strings.Join(words, " ") + "\n"))
+	for err == nil && reply == "send" && binary != nil {
+		c.OnCopy(host)
+		reply, err = conn.request(binary.content())
+	}
+	if err == nil && reply != "start" {
+		return errors.New(
+			"the agent cannot be stored there: ~/.cache, TMPDIR, /tmp, /var/tmp and /dev/shm are full, read-only or noexec\n" +
+				"free some space, or set TMPDIR in the shell's startup file on the host")
+	}
+	return err
+}
+
+// personalConfig returns the configuration of a client on a machine of the caller, whose disk is full of unrelated files.
+func personalConfig(path string) string {
+	return fmt.Sprintf(`log_level = "error"
+client {
+  attributes = { %q = %s }
+  https "*" { private = true }
+  gc {
+    disk_usage  = 100
+    inode_usage = 100
+  }
+}
+`, PathAttribute, quoteHCL(path))
+}
+
+func startConnection(cmd *exec.Cmd) (_ *Connection, err error) {
+	c := &Connection{cmd: cmd, exited: make(chan struct{}), leave: make(chan struct{}), done: make(chan struct{})}
+	if c.stderr, err = os.CreateTemp("", "sheaf-ssh-"); err != nil {
+		return nil, err
+	}
+	_ = os.Remove(c.stderr.Name()) // it stays open
+	var stdout *os.File
+	if c.stdout, stdout, err = os.Pipe(); err == nil {
+		defer stdout.Close()
+		c.stdin, err = cmd.StdinPipe()
+	}
+	if err == nil {
+		cmd.Stdout, cmd.Stderr, cmd.Env = stdout, c.stderr, launchEnv()
+		started := make(chan error)
+		go func() {
+			runtime.LockOSThread() // for dieWithParent
+			defer runtime.UnlockOSThread()
+			defer close(c.exited)
+			started <- cmd.Start()
+			_ = cmd.Wait() // close reads the state
+		}()
+		err = <-started
+	}
+	if err != nil {
+		_, _ = c.stderr.Close(), c.stdout.Close()
+		return nil, err
+	}
+	return c, nil
+}
+
+// during runs a step of the start. If that fails or ctx is done, it closes the connection.
+func (c *Connection) during(ctx context.Context, step func() error) error {
+	defer context.AfterFunc(ctx, func() { _ = pipe{c}.Close() })()
+	err := step()
+	switch {
+	case ctx.Err() != nil:
+		_ = c.close(killDelay)
+		return ctx.Err()
+	case errors.Is(err, errEnded):
+		return cmp.Or(c.close(exitTimeout), errors.New("the login does not run commands"))
+	case err != nil:
+		_ = c.close(exitTimeout)
+	}
+	return err
+}
+
+// request writes to the shell, and returns its reply. It reads nothing beyond that.
+func (c *Connection) request(content io.Reader) (string, error) {
+	_, _ = io.Copy(c.stdin, content) // if the other end has exited, its stderr explains more
+	lines := bufio.NewScanner(io.LimitReader(c.stdout, maxBanner))
+	lines.Buffer(nil, maxBanner+1)
+	for lines.Scan() {
+		if reply, ok := strings.CutPrefix(lines.Text(), replyPrefix); ok {
+			return reply, nil
+		}
+	}
+	return "", errEnded
+}
+
+// exitError is the failure of ssh, or of what it has run.
+type exitError struct {
+	code    int
+	message string
+}
+
+func (e *exitError) Error() string { return e.message }
+
+// close ends the input, gives the process some time to exit, and returns its error.
+func (c *Connection) close(timeout time.Duration) error {
+	defer c.stderr.Close()
+	defer c.stdout.Close()
+	_ = c.stdin.Close() // it may be closed
+	select {
+	case <-c.exited:
+	case <-time.After(timeout):
+		_ = c.cmd.Process.Signal(syscall.SIGTERM) // it may have exited
+		defer time.AfterFunc(killDelay, func() { _ = c.cmd.Process.Kill() }).Stop()
+		<-c.exited
+	}
+	state := c.cmd.ProcessState
+	if state.Success() {
+		return nil
+	}
+	message := output.Escape(strings.ReplaceAll(fileTail(c.stderr, ""), "\r", ""))
+	return &exitError{state.ExitCode(), cmp.Or(message, "the connection has ended with "+state.String())}
+}
+
+// Done is closed when the client has exited, or the connection has failed.
+func (c *Connection) Done() <-chan struct{} { return c.done }
+
+// Err returns nil if the client has left in order. Done must be closed.
+func (c *Connection) Err() error { return c.err }
+
+// Stop has the client leave in order, and waits for that. After the timeout its tasks are killed. Call it once.
+func (c *Connection) Stop(timeout time.Duration) {
+	close(c.leave)
+	defer time.AfterFunc(timeout, func() { _ = pipe{c}.Close() }).Stop()
+	<-c.done
+}
+
+// pipe is the stdin and stdout of a connection.
+type pipe struct{ *Connection }
+
+func (p pipe) Read(b []byte) (int, error) { return p.stdout.Read(b) }
+
+func (p pipe) Write(b []byte) (int, error) { return p.stdin.Write(b) }
+
+// Close ends the input and interrupts Read. The output stays open, so that the other end does not die of SIGPIPE.
+func (p pipe) Close() error {
+	return errors.Join(p.stdin.Close(), p.stdout.SetReadDeadline(time.Now()))
+}

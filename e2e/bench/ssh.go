@@ -1,0 +1,62 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/sheaf-run/agent/e2e/sshtest"
+)
+
+const (
+	sshTasks = 10_000
+	// sshPeerTasks is enough for the rate of GNU parallel, which logs in for each task.
+	sshPeerTasks = 300
+	sshTarget    = 10
+)
+
+// ssh measures programs that do nothing on two hosts with real SSH servers, from the start of the command to its exit.
+func (b *bench) ssh(ctx context.Context) error {
+	s, err := b.newShellBench(ctx)
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(s.dir)
+	dir := filepath.Join(s.dir, "hosts")
+	if err := os.Mkdir(dir, 0o755); err != nil {
+		return fmt.Errorf("create a directory: %w", err)
+	}
+	network, err := sshtest.Start(ctx, dir, []string{"", ""})
+	if err != nil {
+		return err
+	}
+	defer network.Stop()
+	for _, h := range network.Hosts { // GNU parallel cannot skip a banner
+		if err := os.Remove(filepath.Join(h.Dir, "home", ".bashrc")); err != nil {
+			return err
+		}
+	}
+	rate := func(n int, line string) (float64, error) {
+		cmd := s.command(ctx, fmt.Sprintf("PATH=$HOME/hosts/bin:$PATH; mkdir -p empty; cd empty; seq %d | %s", n, line))
+		network.Enter(cmd)
+		cost, err := measureCommand(cmd)
+		return float64(n) / cost.wall.Seconds(), err
+	}
+	var rates [4]float64
+	const ours = "../agent run -on ssh:h1,h2 -- true"
+	n, peer := b.scaled(sshTasks), b.scaled(sshPeerTasks)
+	for i, c := range []struct {
+		n    int
+		line string
+	}{{1, ours}, {1, ours}, {n, ours}, {peer, "parallel --sshlogin h1,h2 true"}} {
+		if rates[i], err = rate(c.n, c.line); err != nil {
+			return err
+		}
+	}
+	b.add(Figure{Key: "ssh", Name: fmt.Sprintf("%d no-op tasks with -on ssh", n), Value: rates[2] / rates[3], Unit: "x", Target: sshTarget,
+		Limit: 1, LimitName: "parallel --sshlogin",
+		Detail: fmt.Sprintf("%.0f/s, GNU parallel %.1f/s on %d tasks; one task takes %.2f s, and %.2f s when the agent is copied", rates[2],
+			rates[3], peer, 1/rates[1], 1/rates[0])})
+	return nil
+}
