@@ -97,7 +97,8 @@ func (r *Runner) openJournal(args, command []string) (err error) {
 		r.UI.Warnf("this run cannot be resumed: %v", err)
 		return nil
 	}
-	code := journal.Code{Command: command, With: slices.Concat(r.resumeFlags.with, r.setupFlags.paths), OutDir: r.outputFlags.dir}
+	code := journal.Code{Command: command, With: slices.Concat(r.resumeFlags.with, r.setupFlags.paths), OutDir: r.outputFlags.dir,
+		Rows: r.itemFlags.rows}
 	for name, value := range r.taskFlags.env {
 		code.Env = append(code.Env, name+"="+value)
 	}
@@ -175,6 +176,9 @@ func (r *Runner) journalPlan() journal.Plan {
 		Name: func(member int) string { return strings.Join(l.Values(member), "\x00") }}
 	if l.Kind == items.Pieces {
 		p.Name, p.Paths, p.PieceBytes = l.ID, l.Files, r.pieces.MaxBytes
+	}
+	if l.Kind == items.Rows || l.Kind == items.Sweep {
+		p.Columns = l.Columns
 	}
 	if p.Units > 0 {
 		_, p.Items = l.Members(p.Units - 1)

@@ -31,6 +31,8 @@ func TestSteps(t *testing.T) {
 	const all, printed = "a.txt b.txt c.txt", "<a.txt>\n<b.txt>\n<c.txt>\n"
 	const derived = `agent run '*.txt' -resume -- 'echo "$(cat {.}.meta)" "ref/{.}".fa | tee -a {//}/log; ./task {}'`
 	const globbed = `agent run '*.txt' -resume -- 'ls -R {.}_*.in {.}.d {.}.{fa,fq} 2>&1; ./task {}'`
+	const redirected = `agent run '*.txt' -resume -- './task {} >res/{/}; cat {} > {.}.up'`
+	const expanded = `agent run a.txt -resume -- 'cat r{1..1} "$(pwd)"/r2 ${C:-r3} $(pwd)/{.}.x{1..1}; ./task {}'`
 	const filter = ` -pipe -- awk '/bad/ { exit 1 } { print }'`
 	for name, steps := range map[string][]step{
 		"only failed": {
@@ -114,6 +116,42 @@ func TestSteps(t *testing.T) {
 			{line: `touch $(seq -f %g.x 100) b_{1..70}.in; ` + globbed, calls: "b.txt"},
 			{line: `rm b_7.in; ` + globbed, calls: "b.txt"},
 			{line: `touch c_{1..2001}.in; ` + globbed, stderr: "not comparing"},
+		},
+		"names of columns": {
+			{line: `printf 'a,b\n1,2\n' >r.csv; agent run -rows r.csv -- ./task {a}`, calls: "1"},
+			{line: `printf 'b,a\n1,2\n' >r.csv; agent run -rows r.csv -resume -- ./task {a}`, calls: "2", stderr: "the columns"},
+			{line: `echo '{"a":1,"b":2}' >r.jsonl; agent run -rows r.jsonl -n 2 -- ./task {a}`, calls: "1"},
+			{line: `echo '{"b":1,"a":2}' >r.jsonl; agent run -rows r.jsonl -n 2 -resume -- ./task {a}`, calls: "2"},
+		},
+		"targets of redirections": {
+			{line: `mkdir res; ` + redirected, calls: all},
+			{line: redirected},
+			{line: `rm res/a.txt; : >b.up; ` + redirected, calls: "a.txt b.txt"},
+		},
+		"expansions": {
+			{line: `touch r1 r2 r3 a.x1; ` + expanded, calls: "a.txt"},
+			{line: `echo >r1; ` + expanded, calls: "a.txt", stderr: `"r1" was modified`},
+			{line: `echo >r2; ` + expanded, calls: "a.txt", stderr: `"r2" was modified`},
+			{line: `echo >r3; ` + expanded, calls: "a.txt", stderr: `"r3" was modified`},
+			{line: `echo >a.x1; ` + expanded, calls: "a.txt"},
+		},
+		"a list of commands": {
+			{line: `printf './task 1; cat a.txt\n./task 2 >o; cat <b.txt\n' >list; agent run -- {} <list`, calls: "1 2"},
+			{line: `echo >>a.txt; agent run -resume -- {} <list`, calls: "1"},
+			{line: `rm o; agent run -resume -- {} <list`, calls: "2"},
+		},
+		"files that the command does not name": {
+			{line: `echo >conf; echo >old; ` + derived, calls: all},
+			{line: `echo 1 >conf; echo >a.meta; ` + derived, calls: "a.txt", stderr: "1 other file changed"},
+			{line: derived, stderr: `without -resume: "conf"` + "\n"},
+			{line: strings.Replace(derived, " -resume", "", 1), calls: all},
+			{line: derived + ` 2>&1 | grep -c 'other file'`, stdout: "0\n", code: 1},
+		},
+		"a file that is named like the glob": {
+			{line: `touch '*.txt' '[ab].txt'; agent run '*.txt' -- echo`, stdout: "*.txt\n[ab].txt\na.txt\nb.txt\nc.txt\n"},
+			{line: `agent run '\*.txt' -- echo`, stdout: "*.txt\n"},
+			{line: `agent run '[ab].txt' -- echo`, stdout: "[ab].txt\n", stderr: "no glob"},
+			{line: `agent run *.txt -- true 2>&1 | wc -l`, stdout: "0\n"},
 		},
 		"a directory in a row": {
 			{line: `mkdir x y; agent run -sweep d=x,y -- ./task {d}`, calls: "x y"},

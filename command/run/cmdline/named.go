@@ -16,26 +16,32 @@ import (
 )
 
 // NamedPaths returns a function that lists the paths that the command may derive from a member, such as {.}.meta and ref/{n}_*.fa, as
-// globs. All members have equally many. Targets of > and paths with {out} are left out.
+// globs. All members have equally many, unless they are commands. Paths with {out} are left out.
 func (c *Command) NamedPaths() func(member int) []string {
 	var paths []word
+	seen := map[string]bool{}
 	for _, w := range c.words(c.typed) {
 		candidates := c.splitPaths(w)
 		if c.script == nil || w.String() != c.typed[c.script.index].String() {
 			candidates = append(candidates, w)
+		} else {
+			candidates = append(candidates, c.expandPaths()...)
 		}
 		for _, path := range candidates {
 			if len(path) == 1 && path[0].isPath() && c.list.Kind != items.Files && c.list.Kind != items.Pieces {
 				path = word{path[0], {text: "/."}} // the value may name a directory
 			}
 			if path.hasPlaceholder() && (len(path) > 1 || !path[0].isPath()) &&
-				!slices.ContainsFunc(path, func(p part) bool { return p.source == fromOut }) &&
-				!slices.ContainsFunc(paths, func(other word) bool { return other.String() == path.String() }) {
-				paths = append(paths, path)
+				!slices.ContainsFunc(path, func(p part) bool { return p.source == fromOut }) && !seen[path.String()] {
+				paths, seen[path.String()] = append(paths, path), true
 			}
 		}
 	}
+	column, hasCommands := c.commandColumn()
 	return func(member int) (names []string) {
+		if hasCommands {
+			names = c.scriptPaths(c.list.Values(member)[column])
+		}
 		for _, path := range paths {
 			at, glob := position{item: c.list.Item(member), member: member, shown: true}, ""
 			names = append(names, pattern.QuoteMeta(c.expand(path, at), 0))
@@ -101,7 +107,6 @@ func (c *Command) splitPaths(w word) (paths []word) {
 	var path word
 	var text, outer []byte // outer has the quote around each open parenthesis
 	var quote byte
-	redirected := false
 	endText := func() {
 		s := string(text)
 		if len(path) == 0 && strings.HasPrefix(s, "~/") {
@@ -122,10 +127,7 @@ func (c *Command) splitPaths(w word) (paths []word) {
 	}
 	endPath := func() {
 		if endText(); len(path) > 0 {
-			if !redirected {
-				paths = append(paths, path)
-			}
-			path, redirected = nil, false
+			paths, path = append(paths, path), nil
 		}
 	}
 	for _, p := range w {
@@ -142,7 +144,7 @@ func (c *Command) splitPaths(w word) (paths []word) {
 				quote = b
 			case strings.IndexByte("\n;|&()<>=,`", b) >= 0, quote == 0 && (b == ' ' || b == '\t'):
 				endPath()
-				if redirected = b == '>' || redirected && b == ' '; b == '(' { // a command within quotes: "$(cat {.}.meta)"
+				if b == '(' { // a command within quotes: "$(cat {.}.meta)"
 					outer, quote = append(outer, quote), 0
 				} else if last := len(outer) - 1; b == ')' && last >= 0 {
 					outer, quote = outer[:last], outer[last]
@@ -159,6 +161,10 @@ func (c *Command) splitPaths(w word) (paths []word) {
 func (c *Command) getenv(name string) string {
 	if value, ok := c.options.Env[name]; ok {
 		return value
+	}
+	if name == "PWD" { // the variable may be stale
+		dir, _ := os.Getwd() // without it, such paths name nothing
+		return dir
 	}
 	return os.Getenv(name)
 }

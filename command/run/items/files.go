@@ -37,7 +37,7 @@ func (l *List) readArgs(ctx context.Context) error {
 		}
 		_, err := os.Lstat(arg)
 		switch {
-		case err == nil:
+		case err == nil && !l.meansGlob(ctx, arg, args, out):
 			l.values, l.skips = append(l.values, GuardDash(arg)), append(l.skips, listedPath)
 		case !isGlob(arg):
 			unmatched[i] = sheaf.Invalid.Errorf("cannot use %q as an item: %v", arg, cause(err)).

@@ -17,6 +17,7 @@ type Code struct {
 	With    []string // paths that all tasks read
 	Env     []string // NAME=VALUE of the variables that flags set; only hashes are stored
 	OutDir  string   // has no code
+	Rows    string   // the file that lists the items, if any
 }
 
 // role is the reason why something is code.
@@ -30,7 +31,11 @@ const (
 	roleVariable             // its path is its name after a $
 	roleListed               // a file in a directory or glob that the command names
 	roleFunction             // an exported function of bash; its path is its name before ()
+	roleColumns              // the names of the columns, in order; its path is columnsPath
 )
+
+// columnsPath is no path of a file.
+const columnsPath = "\x00columns"
 
 // ignoredFormat is the note about files that are taken for logs.
 const ignoredFormat = "ignoring changes to %s during the earlier run; if you made them, run without -resume"
@@ -47,7 +52,7 @@ type codeFile struct {
 // scanCode finds and stamps the code, and describes how it differs from that of the earlier run, or returns "".
 func (j *Journal) scanCode() (change string) {
 	h := &j.earlier
-	search := findCode(j.opts.Code, j.plan)
+	search := findCode(j.opts.Code, j.plan, j.opts.Mode == Resume)
 	roles := search.roles
 	j.named = namedFinder{search: search, listings: map[string][]string{}, sets: map[string]namedSet{}}
 	j.notes = search.tooLarge.appendTo(j.notes, tooLargeFormat, "path")
@@ -100,6 +105,11 @@ func (j *Journal) scanCode() (change string) {
 		if old := h.code[f.Path]; h.file != nil && (old == nil || old.Stamp != f.Stamp) {
 			changes = append(changes, "the function "+f.Path+" is different")
 		}
+	}
+	columns := &codeFile{Path: columnsPath, Role: roleColumns, Stamp: stamp{Content: xxh3.HashString(strings.Join(j.plan.Columns, "\x00"))}}
+	j.code, roles[columnsPath] = append(j.code, columns), roleColumns
+	if old := h.code[columnsPath]; old != nil && old.Stamp != columns.Stamp {
+		changes = append(changes, "the columns have other names or another order")
 	}
 	for _, path := range slices.Sorted(maps.Keys(h.code)) {
 		switch _, found := roles[path]; {

@@ -13,6 +13,8 @@ import (
 	"unicode"
 
 	"github.com/zeebo/xxh3"
+
+	"github.com/sheaf-run/agent/internal/shellscript"
 )
 
 const (
@@ -58,11 +60,16 @@ type codeSearch struct {
 	functions map[string]string // the bodies of the exported functions of bash that it calls
 	complete  bool              // all directories were searched for source files
 	tooLarge  examples          // directories and globs that are not compared
+
+	listOthers bool
+	others     []string        // files that are neither items nor source files
+	changed    map[string]bool // those of them that have changed unnoticed
 }
 
-// findCode returns the finished search.
-func findCode(code Code, plan Plan) *codeSearch {
+// findCode returns the finished search. With listOthers, it also lists the files that it passes.
+func findCode(code Code, plan Plan, listOthers bool) *codeSearch {
 	s := &codeSearch{code: code, roles: map[string]role{}, dirs: []string{"."}, words: map[string]bool{}, functions: map[string]string{}}
+	s.listOthers = listOthers
 	s.cwd, _ = os.Getwd() // without it, absolute paths stay absolute
 	for _, arg := range append(slices.Clone(code.Command), code.Env...) {
 		s.addWord(arg)
@@ -109,6 +116,11 @@ func (s *codeSearch) addScript(script string) {
 			}
 		}
 	}
+	for _, field := range shellscript.Fields(script, s.getenv) {
+		if !field.Written {
+			s.addWord(field.Text)
+		}
+	}
 }
 
 func (s *codeSearch) isItem(path string) bool {
@@ -117,6 +129,9 @@ func (s *codeSearch) isItem(path string) bool {
 }
 
 func (s *codeSearch) getenv(name string) string {
+	if name == "PWD" { // the variable may be stale
+		return s.cwd
+	}
 	for _, assignment := range slices.Backward(s.code.Env) {
 		if value, ok := strings.CutPrefix(assignment, name+"="); ok {
 			return value
@@ -265,6 +280,8 @@ func (s *codeSearch) searchDir(dir string) (cost int) {
 			s.dirs = append(s.dirs, path)
 		} else if s.isSource(path) {
 			s.roles[path] = roleSource
+		} else if s.listOthers && len(s.others) < maxOthers {
+			s.others = append(s.others, path)
 		}
 	}
 	return cost + 1

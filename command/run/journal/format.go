@@ -38,6 +38,7 @@ type header struct {
 	Runs       []period // when this command ran; the last is the run that wrote the journal, and has no end
 	Changed    string   // the change of code that made successes outdated
 	PieceBytes int64    // see Plan
+	Since      int64    // the start of the last run that started over
 }
 
 // period is a time span in nanoseconds since 1970.
@@ -170,6 +171,7 @@ func (h *header) fields(c *codec) {
 	})
 	c.string(&h.Changed)
 	c.int(&h.PieceBytes)
+	c.int(&h.Since)
 }
 
 func (n *names) fields(c *codec) { list(c, (*[]string)(n), c.string) }

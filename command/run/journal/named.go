@@ -55,6 +55,9 @@ func (n *namedFinder) find(glob string) namedSet {
 		s.fileSet = statFiles(files, false)
 	}
 	s.count = int64(len(s.files))
+	for _, f := range s.files {
+		n.search.markCompared(f.path)
+	}
 	if s.several {
 		for _, f := range s.files {
 			s.stamp.Content = mix(s.stamp.Content, f.inode)

@@ -35,6 +35,8 @@ type Plan struct {
 	Paths func(item int) []string
 	// Named returns the paths that the command derives from an item, as globs. It may be nil.
 	Named func(item int) []string
+	// Columns has the names of the values of an item, if the items are rows.
+	Columns []string
 	// WorkDir has the words, such as * and ., by which the command reads the working directory.
 	WorkDir []string
 	// Range returns the items of a unit.
@@ -95,6 +97,9 @@ func (j *Journal) Start(plan Plan) error {
 	}
 	r.changed = j.scanCode()
 	j.startsOver = j.opts.Mode == All || r.changed != "" || j.earlier.file == nil
+	if j.opts.Mode == Resume && !j.startsOver {
+		j.findChangedOthers()
+	}
 	if err := r.write(); err != nil {
 		return fmt.Errorf("write the state of the run: %w", err)
 	}
@@ -246,6 +251,9 @@ func (r *revision) write() (err error) {
 	}
 	r.started = time.Now().UnixNano()
 	next.Runs = append(next.Runs, period{Start: r.started})
+	if next.Since = h.Since; r.startsOver {
+		next.Since = r.started
+	}
 	path := filepath.Join(r.dir, journalFile)
 	var f *os.File
 	if !r.opts.DryRun {
@@ -316,6 +324,8 @@ func (r *revision) report() {
 	r.notes = r.overwritten.appendTo(r.notes, "repeating %s whose output has changed since", "task")
 	r.notes = r.derived.appendTo(r.notes, "repeating %s whose other files have changed", "item")
 	r.notes = r.shared.appendTo(r.notes, ignoredFormat, "file")
+	others := r.changedOthers()
+	r.notes = others.appendTo(r.notes, othersFormat, "other file")
 	r.notes = r.named.tooLarge.appendTo(r.notes, tooLargeFormat, "path")
 	for _, note := range r.notes {
 		r.opts.Notify(note)

@@ -1,0 +1,68 @@
+package cmdline
+
+import (
+	"slices"
+	"strings"
+	"unicode"
+
+	"mvdan.cc/sh/v3/pattern"
+
+	"github.com/sheaf-run/agent/command/run/items"
+	"github.com/sheaf-run/agent/internal/shellscript"
+)
+
+// firstMarker is the first of the private-use characters that stand for the placeholders of a script while it is expanded.
+const firstMarker = '\U000F0000'
+
+// expandPaths returns the words of the command's script as the shell expands them, with their placeholders.
+func (c *Command) expandPaths() (paths []word) {
+	if c.script == nil {
+		return nil
+	}
+	script, text := c.typed[c.script.index], ""
+	for i, p := range script {
+		if p.source != literal {
+			p.text = string(firstMarker + rune(i))
+		}
+		text += p.text
+	}
+	for _, field := range shellscript.Fields(text, c.getenv) {
+		var path word
+		done := 0
+		for at, r := range field.Text {
+			if i := int(r - firstMarker); i >= 0 && i < len(script) {
+				path, done = append(path, part{text: field.Text[done:at]}, script[i]), at+len(string(r))
+			}
+		}
+		path = append(path, part{text: field.Text[done:]})
+		paths = append(paths, slices.DeleteFunc(path, func(p part) bool { return p.text == "" }))
+	}
+	return paths
+}
+
+// commandColumn returns the column whose values are scripts, as in a list of commands.
+func (c *Command) commandColumn() (column int, ok bool) {
+	call, ok := shellscript.FindShell(c.Typed())
+	if !ok || c.list.Kind == items.Files || c.list.Kind == items.Pieces {
+		return 0, false
+	}
+	script := c.typed[call.Script]
+	if len(script) != 1 {
+		return 0, false
+	}
+	return script[0].column, script[0].isPath()
+}
+
+// scriptPaths returns the paths that a script without placeholders names, as globs.
+func (c *Command) scriptPaths(script string) (globs []string) {
+	for _, field := range shellscript.Fields(script, c.getenv) {
+		// . and * have many meanings
+		if !strings.ContainsFunc(field.Text, func(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) }) {
+			continue
+		}
+		if globs = append(globs, pattern.QuoteMeta(field.Text, 0)); pattern.HasMeta(field.Text, 0) {
+			globs = append(globs, field.Text)
+		}
+	}
+	return globs
+}

@@ -1,0 +1,152 @@
+package shellscript
+
+import (
+	"io"
+	"slices"
+	"strings"
+
+	"mvdan.cc/sh/v3/expand"
+	"mvdan.cc/sh/v3/syntax"
+)
+
+const (
+	// maxFields bounds the words that are found in a script: each costs a lookup, and braces multiply.
+	maxFields = 2000
+	// maxFieldBytes is the length of the longest path.
+	maxFieldBytes = 4096
+)
+
+// Field is a word of a script after its expansion.
+type Field struct {
+	Text    string
+	Written bool // it is the target of > or tee
+}
+
+// Braces returns the alternatives of a word such as a.{b,c} or a{1..3}.
+func Braces(text string) []string {
+	var words []string
+	for _, w := range alternatives(&syntax.Word{Parts: []syntax.WordPart{&syntax.Lit{Value: text}}}) {
+		words = append(words, w.Lit())
+	}
+	return words
+}
+
+func alternatives(w *syntax.Word) (words []*syntax.Word) {
+	word := *w // SplitBraces replaces its parts
+	syntax.SplitBraces(&word)
+	for alternative, err := range expand.BracesSeq(nil, &word) {
+		if err != nil || len(words) == maxFields {
+			break
+		}
+		words = append(words, alternative)
+	}
+	return words
+}
+
+// Fields returns the words of a script that may name files, as far as they are known without running it: it expands braces, ~, $(pwd), and
+// the variables of getenv and of its assignments, but no globs. Text that is no script has none.
+func Fields(script string, getenv func(name string) string) []Field {
+	e := &expander{assigned: map[string]string{}}
+	e.config = &expand.Config{
+		Env: expand.FuncEnviron(func(name string) string {
+			if value, ok := e.assigned[name]; ok {
+				return value
+			}
+			return getenv(name)
+		}),
+		CmdSubst: func(w io.Writer, _ *syntax.CmdSubst) error { // isKnown accepts only pwd
+			_, err := io.WriteString(w, getenv("PWD"))
+			return err
+		},
+	}
+	e.addScript(script, 0)
+	return e.fields
+}
+
+type expander struct {
+	config   *expand.Config
+	assigned map[string]string
+	fields   []Field
+}
+
+func (e *expander) addScript(script string, depth int) {
+	file, err := Parse(script)
+	if err != nil || depth > maxDepth {
+		return
+	}
+	syntax.Walk(file, func(n syntax.Node) bool {
+		switch n := n.(type) {
+		case *syntax.Assign:
+			if n.Name != nil && n.Value != nil && isKnown(n.Value) {
+				if value, err := expand.Literal(e.config, n.Value); err == nil && len(value) <= maxFieldBytes {
+					e.assigned[n.Name.Value] = value
+					e.add(value, false)
+				}
+			}
+		case *syntax.Redirect:
+			if n.Hdoc == nil && n.Op != syntax.WordHdoc {
+				e.addWords(n.Op != syntax.RdrIn, n.Word)
+			}
+		case *syntax.WordIter:
+			e.addWords(false, n.Items...)
+		case *syntax.CallExpr:
+			if len(n.Args) == 0 || n.Args[0].Lit() == "mkdir" {
+				break
+			}
+			args := e.addWords(n.Args[0].Lit() == "tee", n.Args...)
+			if call, ok := FindShell(args); ok {
+				e.addScript(args[call.Script], depth+1)
+			}
+		}
+		return len(e.fields) < maxFields
+	})
+}
+
+func (e *expander) addWords(written bool, words ...*syntax.Word) (args []string) {
+	for _, w := range words {
+		if !isKnown(w) {
+			continue
+		}
+		for text, err := range expand.FieldsSeq(e.config, w) {
+			if err != nil || len(e.fields) >= maxFields {
+				break
+			}
+			args = append(args, text)
+			e.add(text, written)
+		}
+	}
+	return args
+}
+
+func (e *expander) add(text string, written bool) {
+	if text == "" || len(text) > maxFieldBytes {
+		return
+	}
+	e.fields = append(e.fields, Field{text, written})
+	if _, value, _ := strings.Cut(text, "="); value != "" { // as in --config=a.yaml
+		e.fields = append(e.fields, Field{value, written})
+	}
+}
+
+// isKnown reports whether the value of a word depends on nothing but variables and the working directory.
+func isKnown(w *syntax.Word) bool {
+	known := true
+	syntax.Walk(w, func(n syntax.Node) bool {
+		switch n := n.(type) {
+		case *syntax.ArithmExp, *syntax.ProcSubst, *syntax.ExtGlob:
+			known = false
+		case *syntax.ParamExp:
+			known = known && n.Param != nil && !n.Excl && n.Index == nil && n.Slice == nil && n.Repl == nil &&
+				(n.Exp == nil || n.Exp.Op != syntax.OtherParamOps)
+		case *syntax.CmdSubst:
+			known = known && len(n.Stmts) == 1 && slices.ContainsFunc(n.Stmts, isPwd)
+		}
+		return known
+	})
+	return known
+}
+
+func isPwd(s *syntax.Stmt) bool {
+	call, ok := s.Cmd.(*syntax.CallExpr)
+	return ok && len(call.Args) > 0 && call.Args[0].Lit() == "pwd"
+}
