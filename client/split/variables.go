@@ -3,9 +3,12 @@ package split
 import (
 	"context"
 	"os"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/sheaf-run/agent/internal/shellscript"
 )
 
 // maxExpandedBytes bounds what the values of variables add to one script.
@@ -16,7 +19,9 @@ var (
 	variableUse = regexp.MustCompile(`\$+(?:(\w+)|\{(\w+)(?::?[-?][^}]*)?\})("/)?|(^|[\s=:<>(;|&"'])~/`)
 	// taskVariables have other values in a task than in the environment that it inherits, or are searched separately.
 	taskVariables = []string{"PWD", "OLDPWD", "TMPDIR", "PATH", "_"}
-	pathEscaper   = strings.NewReplacer(" ", `\ `, "(", `\(`, ")", `\)`, "&", `\&`)
+	// bracedPath matches an absolute path with alternatives, as in /ref.{fa,fai} and /r{1..2}, after the character before it.
+	bracedPath  = regexp.MustCompile(`(?:^|[\s=<("])/(?:\\[ ()&]|[^\s;|&()<>'"])*\{[^\s{}]*(?:,|\.\.)[^\s;|&()<>'"]*`)
+	pathEscaper = strings.NewReplacer(" ", `\ `, "(", `\(`, ")", `\)`, "&", `\&`)
 )
 
 // searchExpanded searches scripts again with the values of their variables. It comes last, so that it changes the digest only if it finds
@@ -28,7 +33,7 @@ func (p *programScanner) searchExpanded(ctx context.Context, searched []script) 
 	p.scripts = searched
 	for i := 0; i < len(p.scripts); i++ {
 		s := p.scripts[i]
-		content := p.expand(s.content)
+		content := p.expandBraces(p.expand(s.content))
 		if content == s.content && i < len(searched) {
 			continue
 		}
@@ -40,6 +45,31 @@ func (p *programScanner) searchExpanded(ctx context.Context, searched []script) 
 		}
 	}
 	return nil
+}
+
+// expandBraces replaces absolute paths with braces by their alternatives, for the tasks of a shell. For others it only warns, because
+// their stored fingerprints lack these files.
+func (p *programScanner) expandBraces(content string) string {
+	added := 0
+	return bracedPath.ReplaceAllStringFunc(content, func(match string) string {
+		before, rest, _ := strings.Cut(match, "/")
+		if added > maxExpandedBytes {
+			return match
+		}
+		names := shellscript.Braces("/" + rest)
+		list := strings.Join(names, " ")
+		if added += len(list); p.sources.TaskEnv != nil {
+			return before + list
+		}
+		if slices.ContainsFunc(names, func(name string) bool {
+			name = path.Clean(unescaper.Replace(name))
+			info, err := os.Stat(name)
+			return err == nil && info.Mode().IsRegular() && !p.hashed[name] && !isSystemPath(name) && !isMounted(p.job, name)
+		}) {
+			p.warn(untrackedWarning, "/"+rest)
+		}
+		return match
+	})
 }
 
 // expand replaces ~/ and the variables whose values are known: those of the task, and absolute paths that earlier lines assign.
