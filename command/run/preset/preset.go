@@ -131,7 +131,7 @@ var (
 	localDirectory = regexp.MustCompile(`^\.\.?($|[/\[])`)
 )
 
-// addList adds a list of requirements, and the files that it names by relative paths. In YAML, requirements are items of a list.
+// addList adds a list of requirements, and the files that it names. In YAML, requirements are items of a list.
 func (p *Preset) addList(name string, yaml bool) error {
 	if added, err := p.add(name); !added || err != nil {
 		return err
@@ -140,9 +140,8 @@ func (p *Preset) addList(name string, yaml bool) error {
 	if err != nil {
 		return err
 	}
-	number := 0
-	for line := range strings.Lines(text) {
-		number++
+	own, lines := len(p.Files)-1, strings.Split(text, "\n")
+	for i, line := range lines {
 		line, ok := strings.TrimSpace(comment.ReplaceAllString(line, "")), true
 		if yaml {
 			line, ok = strings.CutPrefix(line, "- ")
@@ -151,14 +150,25 @@ func (p *Preset) addList(name string, yaml bool) error {
 		if !ok {
 			continue
 		}
-		if err := p.addRequirement(path.Dir(name), line); err != nil {
-			return fmt.Errorf("%s:%d: %w", filepath.Join(p.dir, name), number, err)
+		sent := line
+		if strings.HasPrefix(line, "-") || !packageRequirement.MatchString(line) {
+			err = p.addRequirement(path.Dir(name), line)
+		} else {
+			sent, err = p.addPackage(p.dir, line)
 		}
+		if err != nil {
+			return fmt.Errorf("%s:%d: %w", filepath.Join(p.dir, name), i+1, err)
+		}
+		lines[i] = strings.Replace(lines[i], line, sent, 1)
+	}
+	if sent := strings.Join(lines, "\n"); sent != text {
+		p.addCopy(p.Files[own].From) // so that it counts as code
+		p.Files[own].From, p.Files[own].Content = "", []byte(sent)
 	}
 	return nil
 }
 
-// addRequirement adds the files of one line of a list in dir.
+// addRequirement adds the files of a line of a list in dir that names no package file.
 func (p *Preset) addRequirement(dir, line string) (err error) {
 	option, value := "", line
 	if m := requirementOption.FindStringSubmatch(line); m != nil {
@@ -167,16 +177,16 @@ func (p *Preset) addRequirement(dir, line string) (err error) {
 		value = location
 	}
 	value, _, _ = strings.Cut(value, " ;") // a marker
-	switch value = strings.TrimSpace(strings.TrimSuffix(value, `\`)); {
-	case path.IsAbs(value) || strings.ContainsAny(value, ":$"): // the node's file, or a URL
+	switch value = localPath(strings.TrimSpace(strings.TrimSuffix(value, `\`))); {
+	case value == "":
+	case path.IsAbs(value):
+		p.watch(value)
 	case option == "-r" || option == "-c":
 		err = p.addList(path.Join(dir, value), false)
 	case option == "-f":
 		if _, err = p.add(path.Join(dir, value)); errors.Is(err, fs.ErrNotExist) {
 			_, err = p.add(value)
 		}
-	case packageFile.MatchString(value):
-		_, err = p.add(value)
 	case option == "-e" || localDirectory.MatchString(value):
 		err = sheaf.Invalid.Errorf("%q installs a directory, which the installer does not get", line).
 			WithHint("list its dependencies instead; tasks import your own code from the project")

@@ -15,7 +15,7 @@ func project(t *testing.T, files map[string]string) string {
 		if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
 			t.Fatal(err)
 		}
-		if err := os.WriteFile(name, []byte(content), 0o644); err != nil {
+		if err := os.WriteFile(name, []byte(strings.ReplaceAll(content, "DIR", dir)), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -38,6 +38,14 @@ func TestFiles(t *testing.T) {
 		{files{"requirements.txt": "\xff\xfe-\x00r\x00 \x00a\x00", "a": ""}, "[requirements.txt a]"},
 		{files{"requirements.txt": "--find-links w\nv @ ./v.whl ; os_name == 'posix'", "w/a.whl": "", "w/README": "", "v.whl": ""},
 			"[requirements.txt w/a.whl v.whl]"},
+		{files{"requirements.txt": "a@file:a.whl\nb[x] @ file://${PWD}/b.whl#sha256=1\nc.whl[x] --hash=1\n/none/d.whl", "a.whl": "",
+			"b.whl": "", "c.whl": ""},
+			"[requirements.txt a.whl b.whl c.whl]"},
+		{files{"requirements.txt": "DIR/a.whl\nb @ file://DIR/b%2B.whl\n-f DIR", "a.whl": "", "b+.whl": ""},
+			"[requirements.txt .sheaf-files/1/a.whl .sheaf-files/2/b+.whl .sheaf-files/3 .sheaf-files/4/requirements.txt]"},
+		{files{"main.py": "# /// script\n# dependencies = ['b @ file://DIR/b.whl']\n# a = { path = \"w/a.whl\" }\n# ///\n", "w/a.whl": "",
+			"b.whl": ""},
+			"[.sheaf-files/0/b.whl w/a.whl script.py]"},
 		{files{"requirements.txt": "a\n-e ."}, `requirements.txt:2: "-e ." installs a directory`},
 		{files{"requirements.txt": "-r ../a.txt"}, "outside of the directory"},
 		{files{"requirements.txt": "-r a.txt"}, "requirements.txt:1: "},

@@ -37,7 +37,7 @@ func Python(dir string, command []string) (*Preset, error) {
 	var err error
 	switch script, header := findScript(dir, command); {
 	case script != "":
-		p.useScript(script, header)
+		err = p.useScript(script, header)
 	case exists(filepath.Join(dir, "uv.lock")):
 		err = p.useLock()
 	case exists(filepath.Join(dir, "requirements.txt")):
@@ -82,7 +82,14 @@ func findScript(dir string, command []string) (script, header string) {
 }
 
 // useScript sends only the header of a script, so that editing its code builds nothing.
-func (p *Preset) useScript(script, header string) {
+func (p *Preset) useScript(script, header string) (err error) {
+	header = quotedString.ReplaceAllStringFunc(header, func(quoted string) string {
+		sent, addErr := p.addPackage(filepath.Dir(script), quoted[1:len(quoted)-1])
+		if addErr != nil {
+			err = fmt.Errorf("the header of %s: %w", script, addErr)
+		}
+		return quoted[:1] + sent + quoted[:1]
+	})
 	p.Files = append(p.Files, File{Path: "script.py", Content: []byte(header)})
 	p.script = "uv sync --quiet --active --script script.py"
 	if exists(script + ".lock") {
@@ -90,6 +97,7 @@ func (p *Preset) useScript(script, header string) {
 		p.script += " --frozen"
 	}
 	p.script += "\n"
+	return err
 }
 
 // useLock installs the packages of uv.lock. Those in the project's directories are imported from there, as if they were editable.
@@ -107,6 +115,8 @@ func (p *Preset) useLock() error {
 	var modulePath []string
 	for _, m := range lockedSource.FindAllStringSubmatch(lock, -1) {
 		switch name, kind, location := m[1], m[2], m[3]; {
+		case path.IsAbs(location) && (kind == "path" || kind == "registry"):
+			p.watch(location)
 		case path.IsAbs(location) || strings.Contains(location, ":"): // the node's file, or a URL
 		case kind == "editable" || kind == "directory":
 			p.script += " --no-install-package " + output.ShellQuote(name)

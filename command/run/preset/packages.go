@@ -1,0 +1,89 @@
+package preset
+
+import (
+	"fmt"
+	"net/url"
+	"os"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// copiesDir has the copies of files that the installer would not find under their own paths.
+const copiesDir = ".sheaf-files"
+
+var (
+	// packageRequirement matches a requirement with the location of a package file, which a name may precede, and extras, a hash or a
+	// marker may follow.
+	packageRequirement = regexp.MustCompile(`^(?:[\w.-]+\s*(?:\[[^\]]*\])?\s*@\s*)?(.*?\.(?:whl|tar\.gz|zip))(?:[\[#;\s].*)?$`)
+	// workingDirectory matches the variables by which a location refers to the directory of the installer.
+	workingDirectory = regexp.MustCompile(`^/?\$\{(PWD|PROJECT_ROOT)\}/`)
+	// quotedString matches a string of TOML.
+	quotedString = regexp.MustCompile(`"[^"\n]*"|'[^'\n]*'`)
+)
+
+// localPath returns the path that a location names, or "" if it is a remote URL or depends on the node's variables.
+func localPath(location string) string {
+	if rest, ok := strings.CutPrefix(location, "file:"); ok {
+		location = strings.TrimPrefix(strings.TrimPrefix(rest, "//localhost"), "//")
+		if decoded, err := url.PathUnescape(location); err == nil {
+			location = decoded
+		}
+	}
+	if location = workingDirectory.ReplaceAllString(location, ""); strings.ContainsAny(location, ":$") {
+		return ""
+	}
+	return location
+}
+
+// addCopy adds a file under a new path, and returns that.
+func (p *Preset) addCopy(from string) string {
+	name := fmt.Sprintf("%s/%d/%s", copiesDir, len(p.Files), filepath.Base(from))
+	p.Files = append(p.Files, File{Path: name, From: from})
+	return name
+}
+
+// addPackage adds the package file that a requirement in dir names, if any, and returns the requirement by which the installer finds it.
+// An absolute path that this machine lacks is the node's.
+func (p *Preset) addPackage(dir, requirement string) (string, error) {
+	m := packageRequirement.FindStringSubmatch(requirement)
+	if m == nil {
+		return requirement, nil
+	}
+	name := localPath(m[1])
+	from := name
+	if !path.IsAbs(name) {
+		from = filepath.Join(dir, name)
+	}
+	switch {
+	case name == "", path.IsAbs(name) && !exists(name):
+		return requirement, nil
+	case filepath.IsLocal(name):
+		_, err := (&Preset{dir: dir}).add(name)
+		if name = path.Clean(name); err == nil && !slices.ContainsFunc(p.Files, func(f File) bool { return f.Path == name }) {
+			p.Files = append(p.Files, File{Path: name, From: from})
+		}
+		return requirement, err
+	}
+	return strings.Replace(requirement, m[1], "./"+p.addCopy(from), 1), nil
+}
+
+// watch makes the build depend on a file or a directory of packages that the installer reads in place, if this machine has it.
+func (p *Preset) watch(name string) {
+	if info, err := os.Stat(name); err == nil && info.Mode().IsRegular() {
+		p.addCopy(name)
+		return
+	}
+	var listing []byte // a directory of packages may be too large to send
+	entries, _ := os.ReadDir(name)
+	for _, e := range entries {
+		if info, err := os.Stat(filepath.Join(name, e.Name())); err == nil && packageFile.MatchString(e.Name()) {
+			listing = fmt.Appendln(listing, e.Name(), info.Size(), info.ModTime().UnixNano())
+		}
+	}
+	if listing != nil {
+		p.Files = append(p.Files, File{Path: fmt.Sprintf("%s/%d", copiesDir, len(p.Files)), Content: listing})
+	}
+}
