@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -65,17 +66,37 @@ func readVariables(dir string) (variables []string, err error) {
 		if line = strings.TrimSuffix(line, "\r"); line == "" || line[0] == '#' {
 			continue
 		}
-		name, _, ok := strings.Cut(line, "=")
+		name, value, ok := strings.Cut(line, "=")
 		switch {
 		case !ok || name == "" || strings.ContainsAny(name, " \t") || strings.Contains(line, "\x00"):
 			return nil, fmt.Errorf("%s:%d: the line is not NAME=value", variablesFile, i+1)
 		case name == "PATH" || strings.HasPrefix(name, "SHEAF_"):
 			return nil, fmt.Errorf("%s:%d: Sheaf sets %s itself; link programs into $%s/bin",
 				variablesFile, i+1, name, sheaf.SetupDirVariable)
+		case quotedValue.MatchString(value):
+			return nil, fmt.Errorf("%s:%d: values are literal, so the quotes would be part of %s; omit them", variablesFile, i+1, name)
+		case needsExpansion(value, string(data)):
+			return nil,
+				fmt.Errorf(`%s:%d: values are literal, so %s would not be expanded; let the setup do that, as in echo "LIB=$%s/lib"`,
+					variablesFile, i+1, name, sheaf.SetupDirVariable)
 		}
 		variables = append(slices.DeleteFunc(variables, hasName(name)), line)
 	}
 	return variables, nil
+}
+
+var (
+	quotedValue = regexp.MustCompile(`^("[^"]*"|'[^']*')$`)
+	// commonExpansion matches the expansions that people expect of a shell.
+	commonExpansion = regexp.MustCompile(`^~/|\$\{?(SHEAF_|(PATH|HOME|PWD|USER|TMPDIR)\b)|\$\(`)
+	variableUse     = regexp.MustCompile(`\$\{?(\w+)`)
+)
+
+// needsExpansion reports whether a value of a file was written for a shell. Other dollar signs may be meant, as in $ORIGIN.
+func needsExpansion(value, file string) bool {
+	return commonExpansion.MatchString(value) || slices.ContainsFunc(variableUse.FindAllStringSubmatch(value, -1), func(m []string) bool {
+		return strings.HasPrefix(file, m[1]+"=") || strings.Contains(file, "\n"+m[1]+"=")
+	})
 }
 
 func hasName(name string) func(variable string) bool {

@@ -93,7 +93,8 @@ func TestDamagedEnvironmentIsBuiltAgain(t *testing.T) {
 
 func TestFailedBuildLeavesNothing(t *testing.T) {
 	s := newTestStore(t)
-	for want, content := range map[string]string{"broken": "", "sheaf.env:2": "A=1\nexport B=2", "sets PATH": "PATH=/x"} {
+	for want, content := range map[string]string{"broken": "", "sheaf.env:2": "A=1\nexport B=2", "sets PATH": "PATH=/x",
+		"quotes": `A="a b"`, "D would not": "A=$ORIGIN\nD=${A}/x", "E would not": "E=$SHEAF_SETUP_DIR/lib"} {
 		_, err := s.Acquire(t.Context(), "a", "1", func(_ context.Context, dir, _ string) error {
 			if content == "" {
 				return errors.New("broken")
