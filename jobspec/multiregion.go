@@ -35,6 +35,18 @@ func multiregionDefaults(j *sheaf.Job, isSet func(string) bool) {
 	}
 }
 
+// uploadedFile returns the path of a file of a job's tasks that is an upload, or "".
+func uploadedFile(j *sheaf.Job) string {
+	for _, t := range j.Tasks() {
+		for _, f := range t.Files {
+			if _, _, ok := sheaf.CutUpload(f.Source); ok {
+				return f.Path
+			}
+		}
+	}
+	return ""
+}
+
 func (c *checker) multiregion(j *sheaf.Job) {
 	m := j.Multiregion
 	if len(m.Regions) == 0 {
@@ -82,7 +94,11 @@ func (c *checker) multiregion(j *sheaf.Job) {
 	if j.Reuse {
 		c.fail("reuse", "reuse does not work over several regions yet", "", "leave out reuse or multiregion")
 	}
-	if len(j.Uploads()) > 0 || slices.ContainsFunc(j.Inputs, func(in sheaf.Input) bool { return in.Upload }) {
+	if name := uploadedFile(j); name != "" {
+		c.fail("multiregion", fmt.Sprintf("file %q is too large for a run over several regions, whose files may have %d KiB together",
+			name, MaxFileBytes>>10), "",
+			"let the task or its setup download the file, or leave out multiregion")
+	} else if len(j.Uploads()) > 0 || slices.ContainsFunc(j.Inputs, func(in sheaf.Input) bool { return in.Upload }) {
 		c.fail("multiregion", "an upload belongs to one region, so a run over several regions cannot read it", "",
 			"copy the files to a bucket, or leave out multiregion")
 	}

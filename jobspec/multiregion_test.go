@@ -38,6 +38,10 @@ func TestRejectedOverRegions(t *testing.T) {
 		"runs in one region":        func(j *sheaf.Job) { j.Type, j.Count = sheaf.JobOps, 0 },
 		"of a job with count reads": func(j *sheaf.Job) { j.Inputs = []sheaf.Input{input("a", "s3://b/a", "eu")} },
 		"and the job has a split":   func(j *sheaf.Job) { j.Split, j.Multiregion.Regions[0].Count = &sheaf.Split{Glob: "/*"}, 1 },
+		`file "big" is too large`: func(j *sheaf.Job) {
+			digest := strings.Repeat("0", 64)
+			j.Task.Files = []sheaf.JobFile{{Path: "big", Source: sheaf.UploadURL(sheaf.DefaultNamespace, digest), SHA256: digest}}
+		},
 		"inputs of different regions": func(j *sheaf.Job) {
 			j.Split, j.Inputs = &sheaf.Split{Combine: &sheaf.Combine{}},
 				[]sheaf.Input{input("a", "s3://b/a", "eu"), input("b", "s3://b/b", "us")}
