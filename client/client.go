@@ -44,6 +44,7 @@ import (
 	"github.com/sheaf-run/agent/drivers/plugin"
 	"github.com/sheaf-run/agent/internal/datatoken"
 	"github.com/sheaf-run/agent/internal/durable"
+	"github.com/sheaf-run/agent/internal/launcher"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -274,12 +275,9 @@ func (c *Client) Run(ctx context.Context) (err error) {
 		return err
 	}
 	keys, environments := &datatoken.Keys{}, c.environments(fp.Attributes)
-	var beforeAttempt func(int) error
-	if c.cfg.Shell != nil {
-		beforeAttempt = c.cfg.Shell.BeforeAttempt
-	}
+	shell := cmp.Or(c.cfg.Shell, &launcher.Shell{})
 	w := worker.New(worker.Config{
-		BeforeAttempt: beforeAttempt,
+		BeforeAttempt: shell.BeforeAttempt, OnLateOutput: shell.OnLateOutput,
 		Node: sandbox.Node{NodeID: c.id, NodeName: c.cfg.Name, Region: c.cfg.Region, Datacenter: c.cfg.Datacenter,
 			Attributes: fp.Attributes},
 		Resources: fp.Resources, Slots: c.cfg.Slots, MaxConcurrent: c.cfg.MaxConcurrent, Devices: inventory, Drivers: c.plugins(),

@@ -85,6 +85,8 @@ type Config struct {
 	PeerAt func(address string) (wire.NodesClient, error)
 	// BeforeAttempt is called before a worker gets a partition; see launcher.Shell. It may be nil.
 	BeforeAttempt func(partition int) error
+	// OnLateOutput is that of launcher.Shell. It may be nil.
+	OnLateOutput func(stdout, stderr []byte, lost int)
 	// Transient makes the worker push its results to other nodes, instead of storing them.
 	Transient bool
 	// Keys are updated from the leader's messages.

@@ -25,6 +25,8 @@ const (
 	protocolMount = "/run/sheaf-worker"
 	// maxStartLog is how much of the end of a start's output is kept. Progress bars may print without end.
 	maxStartLog = 256 << 10
+	// maxLateOutput is how much of each stream is kept after the last reply. It is held in memory.
+	maxLateOutput = 4 << 20
 	// shutdownGrace is how long idle workers may take to exit when the client does.
 	shutdownGrace = 2 * time.Second
 )
@@ -209,9 +211,10 @@ func (w *Worker) serveRequests(p *workerProcess) error {
 				return err
 			}
 		case <-p.gone:
+			w.readLateOutput(p)
 			return w.rejectRequests(p)
 		case <-w.ctx.Done():
-			p.conn.Finish(func(bool, []byte) {})
+			w.readLateOutput(p)
 			return nil
 		}
 	}
@@ -234,18 +237,29 @@ func (w *Worker) rejectRequests(p *workerProcess) error {
 
 // finishProcess waits for the exit of a process that has no more requests.
 func (w *Worker) finishProcess(p *workerProcess) {
-	lost := 0
-	p.conn.Finish(func(stderr bool, data []byte) {
-		if !stderr {
-			lost += len(data)
-		}
-	})
-	if lost > 0 {
-		w.log.Warn("a worker printed to stdout after its last reply", "run", p.run.ID, "bytes", lost, "remedy", "flush before each reply")
-	}
+	w.readLateOutput(p)
 	select {
 	case <-p.gone:
 	case <-w.ctx.Done():
+	}
+}
+
+// readLateOutput ends the requests of a process, and reports what it prints from then on. That belongs to no partition.
+func (w *Worker) readLateOutput(p *workerProcess) {
+	var stdout, stderr []byte
+	lost := 0
+	p.conn.Finish(func(isStderr bool, data []byte) {
+		stream := &stdout
+		if isStderr {
+			stream = &stderr
+		}
+		n := min(len(data), maxLateOutput-len(*stream))
+		*stream, lost = append(*stream, data[:n]...), lost+len(data)-n
+	})
+	if w.cfg.OnLateOutput != nil {
+		w.cfg.OnLateOutput(stdout, stderr, lost)
+	} else if len(stdout) > 0 {
+		w.log.Warn("a worker printed to stdout after its last reply", "run", p.run.ID, "remedy", "flush before each reply")
 	}
 }
 

@@ -19,6 +19,8 @@ type Shell struct {
 	BeforeAttempt func(partition int) error
 	// OnSetup, if set, is called when an environment has to be built.
 	OnSetup func()
+	// OnLateOutput, if set, gets what a worker printed after its last reply, and the number of further bytes, which were dropped.
+	OnLateOutput func(stdout, stderr []byte, lost int)
 	// OpenStdin, if set, returns the stdin of an attempt. It is called like BeforeAttempt.
 	OpenStdin func(partition int) (FileRange, error)
 }
