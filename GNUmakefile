@@ -24,7 +24,7 @@ LONG_TEST = $(GO) test -tags $(TAGS) -count 1 -v
 
 .PHONY: help build demo test test-quick test-tools check lint generate time-zones pictures system-packages
 .PHONY: simtest e2e-single e2e-buckets e2e-table cluster-test region-test upgrade-test upload-test power-test vm-test windows-test
-.PHONY: remote-test recipes-test bench bench-peers bench-scale command-lines packages packages-test
+.PHONY: pool-test remote-test recipes-test bench bench-peers bench-scale command-lines packages packages-test
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*##/\t/' | column -ts $$'\t'
 
@@ -144,6 +144,10 @@ region-test: system-packages ## test three regions 80 ms apart under partitions,
 
 remote-test: system-packages ## compare 1,000 random commands on this machine and with -on cluster; takes minutes
 	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/remote -long
+
+pool-test: system-packages ## test containers without root, with Apptainer from conda-forge; needs micromamba
+	$(AS_ROOT) e2e/pools/with-apptainer $(LONG_TEST) -tags $(TAGS),apptainer -timeout 30m ./drivers/apptainer
+	$(AS_ROOT) e2e/pools/with-apptainer $(LONG_TEST) -tags $(TAGS),apptainer -timeout 30m ./e2e/pools -run Apptainer
 
 power-test: system-packages ## cut the power of a busy agent 50 times, on ext4 and xfs; takes minutes
 	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/power -long

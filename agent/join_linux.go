@@ -114,10 +114,10 @@ func Join(ctx context.Context, opts JoinOptions) error {
 func runInPlace(cc *client.Config) {
 	cc.Shell = &launcher.Shell{Env: os.Environ(), Cores: cc.Allocation.Cores}
 	for i, d := range cc.Drivers {
-		cc.Drivers[i].InProcess = d.Name == "exec"
+		cc.Drivers[i].InProcess = d.Name == "exec" || d.Name == "apptainer"
 	}
-	if dir, err := os.UserCacheDir(); err == nil && filepath.IsAbs(dir) { // environments outlive the allocation
-		cc.SetupDir = filepath.Join(dir, "sheaf", "setup")
+	if dir, err := os.UserCacheDir(); err == nil && filepath.IsAbs(dir) { // these outlive the allocation
+		cc.SetupDir, cc.ImageDir = filepath.Join(dir, "sheaf", "setup"), filepath.Join(dir, "sheaf", "images")
 	}
 }
 
@@ -167,7 +167,7 @@ func transientConfig(c Config) (Config, error) {
 	cc := *cmp.Or(c.Client, &ClientConfig{})
 	c.Name, c.Client, cc.Enabled = "transient", &cc, true
 	if cc.Drivers == nil {
-		cc.Drivers = []string{"exec", "wasm", "containerd"}
+		cc.Drivers = withApptainer("exec", "wasm", "containerd")
 	}
 	for _, r := range cc.FileRoots {
 		if !r.Shared {

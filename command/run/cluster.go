@@ -94,14 +94,15 @@ func (t *clusterTarget) open(ctx context.Context) (err error) {
 	if err != nil && sheaf.ClassOf(err) != sheaf.Denied { // submitting needs no permission to list nodes
 		return err
 	}
+	driver := t.chooseDriver(nodes)
 	nodes = slices.DeleteFunc(nodes, func(n sheaf.Node) bool {
 		return n.Status != sheaf.NodeReady || !slices.ContainsFunc(n.Drivers, func(d sheaf.NodeDriver) bool {
-			return d.Name == "exec" && d.Healthy
+			return d.Name == driver && d.Healthy
 		})
 	})
 	if err == nil && len(nodes) == 0 && meta.NextToken == "" && t.temporary == nil { // which may start from zero
-		return exit.Errorf(exit.Unplaced, "no node of the cluster offers the driver exec, which `agent run` needs\n"+
-			"enable it in the configuration of a client; `agent node list` shows the nodes")
+		return exit.Errorf(exit.Unplaced, "no node of the cluster offers the driver %s, which `agent run` needs\n"+
+			"enable it in the configuration of a client; `agent node list` shows the nodes", t.neededDrivers())
 	}
 	t.need = localagent.ShellResources(f.cores, f.memory)
 	t.need.Devices = f.devices()
@@ -116,6 +117,7 @@ func (t *clusterTarget) open(ctx context.Context) (err error) {
 func (t *clusterTarget) probe(ctx context.Context, inputs []sheaf.Input) (slots int, err error) {
 	job, err := flagjob.InPlace{Program: "true", Argv: []string{"true"}, Inputs: inputs}.Build(func(job *sheaf.Job) {
 		job.Namespace, job.Task.Resources = t.namespace(), t.need
+		t.applyImage(job, nil)
 		if !t.remoteFlags.sharedFS {
 			useWorkspace(job, &sheaf.Workspace{})
 		}
@@ -204,6 +206,11 @@ func (t *clusterTarget) run(ctx context.Context, job *sheaf.Job, follow func(con
 	t.findURLs = newURLFinder(ctx, t.client, string(id))
 	if err := upload.Resolve(ctx, t.client, job, t.uploadProgress); err != nil {
 		return err
+	}
+	if t.uploadsFiles() && t.taskFlags.on != containerd { // the archive of -image
+		if err := upload.ResolvePrograms(ctx, t.client, job, t.uploadProgress); err != nil {
+			return err
+		}
 	}
 	if err := t.replaceUnfinished(ctx, id); err != nil {
 		return err

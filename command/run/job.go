@@ -33,7 +33,15 @@ func (r *Runner) buildJob(ctx context.Context) (*sheaf.Job, error) {
 	if err != nil {
 		return nil, err
 	}
+	hostPaths, err := r.hostPaths()
+	if err == nil {
+		spec.Env, err = r.imageEnv(spec.Env)
+	}
+	if err != nil {
+		return nil, err
+	}
 	return spec.Build(func(job *sheaf.Job) {
+		r.applyImage(job, hostPaths)
 		configure(job)
 		job.Task.Resources.Devices = r.taskFlags.devices()
 		r.failureFlags.apply(job)
@@ -58,6 +66,9 @@ func (r *Runner) checkProgram() error {
 	if _, ownPath := r.command.Env()["PATH"]; ownPath || r.setupFlags.isSet() && !strings.Contains(name, "/") ||
 		r.command.Argv()[0] != sheaf.EscapeTemplate(name) {
 		return nil // the tasks report it
+	}
+	if r.setupFlags.image.driver != "" && (!strings.Contains(name, "/") || name[0] == '/') {
+		return nil // it is a program of the image
 	}
 	if r.taskFlags.on == slurmName && !strings.Contains(name, "/") {
 		if _, err := exec.LookPath(name); err != nil && !errors.Is(err, exec.ErrDot) { // better known before the wait in the queue

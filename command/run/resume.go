@@ -102,6 +102,9 @@ func (r *Runner) openJournal(args, command []string) (err error) {
 	for name, value := range r.taskFlags.env {
 		code.Env = append(code.Env, name+"="+value)
 	}
+	if image := r.setupFlags.image.image; image != "" {
+		code.Env = append(code.Env, "-image="+image)
+	}
 	r.journal, err = journal.Open(r.state.Path, journal.Options{Mode: mode, Code: code, DryRun: r.outputFlags.dryRun,
 		Notify: func(message string) { r.UI.Hintf("%s", output.Escape(message)) }, Warn: func(message string) { r.UI.WarnEscaped(message) },
 		KeepOutput: func(name string) {

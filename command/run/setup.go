@@ -22,6 +22,7 @@ const maxSetupBytes = 256 << 20
 type setupFlags struct {
 	python bool
 	conda  string
+	image  imageFlags
 
 	setup sheaf.Setup
 	files []sheaf.JobFile
@@ -29,6 +30,7 @@ type setupFlags struct {
 }
 
 func (f *setupFlags) bind(flags *pflag.FlagSet) {
+	f.image.bind(flags)
 	flags.BoolVar(&f.python, "python", false, "give tasks the packages of uv.lock, requirements.txt or the script's header; needs uv")
 	flags.StringVar(&f.conda, "conda", "", "give tasks the conda environment that this `FILE` describes; needs micromamba")
 }
@@ -43,12 +45,14 @@ func (f *setupFlags) name() string {
 	return "-conda"
 }
 
-// loadSetup reads the files of the preset, if a flag names one.
+// loadSetup checks the image or reads the files of the preset, if a flag names one.
 func (r *Runner) loadSetup(flags *pflag.FlagSet, command []string) error {
 	f := &r.setupFlags
 	var p *preset.Preset
 	var err error
 	switch {
+	case flags.Changed("image"):
+		return r.checkImage()
 	case flags.Changed("conda") && f.conda == "":
 		return exit.Usagef("-conda is empty\nname a file such as environment.yml")
 	case f.python && f.conda != "":

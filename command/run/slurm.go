@@ -100,7 +100,7 @@ func (t slurmTarget) run(ctx context.Context, job *sheaf.Job, follow func(contex
 // largestTask returns what a node needs to run any one task.
 func (s *slurmSupply) largestTask() sheaf.PoolNode {
 	t := &s.taskFlags
-	n, gpus := sheaf.PoolNode{Cores: t.cores, Memory: max(t.memory, t.maxMemory), Drivers: []string{"exec"}}, t.gpus
+	n, gpus := sheaf.PoolNode{Cores: t.cores, Memory: max(t.memory, t.maxMemory), Drivers: []string{s.chooseDriver(nil)}}, t.gpus
 	for _, job := range s.fileFlags.jobs {
 		for _, task := range job.Tasks() {
 			r := task.Resources

@@ -135,6 +135,7 @@ func (t localTarget) checkFit(ctx context.Context, client *api.Client, job *shea
 	probe := *job // without the rows, which may be many
 	probe.Count, probe.Split, probe.Inputs, probe.Task.Env, probe.Task.Config = 1, nil, nil, nil, map[string]any{"command": "true"}
 	probe.Task.Worker = nil
+	t.applyImage(&probe, nil)
 	placement, err := client.Plan(ctx, probe)
 	if err != nil {
 		return err

@@ -20,6 +20,7 @@ type supplyFunc func(ctx context.Context, a *localagent.Agent, ready func()) err
 type temporaryCluster struct {
 	withAgent AgentFunc
 	supply    supplyFunc
+	driver    string                             // if set, the lasting client runs tasks with it
 	env       map[string]string                  // templates of the variables that exec tasks have unless they set them
 	afterRun  func(context.Context, sheaf.RunID) // may be nil
 	run       sheaf.RunID                        // the last one
@@ -65,13 +66,14 @@ func (c *temporaryCluster) start(ctx context.Context) (*api.Client, error) {
 	c.stopNodes = func() { cancelNodes(); <-supplied.Done() }
 	running.Go(func() {
 		fail(c.withDataDir(func(dir string) error {
-			opts := localagent.Options{DataDir: dir, NoDrivers: true}
-			return c.withAgent(context.WithoutCancel(ctx), &sheaf.Job{}, opts, func(a *localagent.Agent) error {
-				c.agent = a
-				fail(c.supply(nodes, a, sync.OnceFunc(func() { close(ready) })))
-				<-life.Done() // what has finished is still collected
-				return nil
-			})
+			opts := localagent.Options{DataDir: dir, NoDrivers: c.driver == ""}
+			return c.withAgent(context.WithoutCancel(ctx), &sheaf.Job{Task: sheaf.Task{Driver: c.driver}}, opts,
+				func(a *localagent.Agent) error {
+					c.agent = a
+					fail(c.supply(nodes, a, sync.OnceFunc(func() { close(ready) })))
+					<-life.Done() // what has finished is still collected
+					return nil
+				})
 		}))
 	})
 	select {

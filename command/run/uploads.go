@@ -121,6 +121,9 @@ func (t *uploads) selectFiles(ctx context.Context) (own [][]string, err error) {
 			tree.AddTarget(dir + "/")
 		}
 	}
+	if archive := t.setupFlags.image.archive; archive != "" { // it travels by itself
+		tree.Omit(archive)
+	}
 	for item := range t.list.Len() {
 		for _, file := range t.list.Files(item) {
 			tree.Omit(file)

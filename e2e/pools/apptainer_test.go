@@ -1,0 +1,52 @@
+//go:build apptainer
+
+package pools
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/sheaf-run/agent/e2e/harness"
+)
+
+func TestApptainerLocal(t *testing.T) {
+	u := newImageUser(t, nobody)
+	u.checkFiles()
+	u.want("3\n", "-pipe", "lines", "--", "wc", "-l")
+	u.want("hidden\n", "--", "sh", "-c", `test -e "$0" || echo hidden`, filepath.Join(u.home, "image.tar"))
+	if got, err := u.run("--", "nope"); err == nil || !strings.Contains(got, `"nope" in the image`) {
+		t.Errorf("got %v and %q, want an error about the command", err, got)
+	}
+	// Items behind a link that leaves the directory, and outputs outside it.
+	elsewhere := newHome(t, nobody, map[string]string{"data/x.txt": "far"})
+	if err := os.Symlink(filepath.Join(elsewhere, "data"), filepath.Join(u.home, "work", "link")); err != nil {
+		t.Fatal(err)
+	}
+	u.want("", "link/*.txt", "-checkpoint", "-o", filepath.Join(elsewhere, "out"), "--",
+		"sh", "-c", `touch "$SHEAF_CHECKPOINT_DIR/x" && cat "$0" >"$1"`, "{}", "{out}")
+	if got := harness.ReadFile(t, elsewhere, "out", "x.txt"); got != "far" {
+		t.Errorf("got %q, want far", got)
+	}
+	if images, _ := filepath.Glob(filepath.Join(u.home, ".cache/sheaf/images/*/root")); len(images) != 1 {
+		t.Errorf("got images %v, want one", images)
+	}
+}
+
+func TestApptainerWorker(t *testing.T) {
+	const script = `exec 3>"$SHEAF_WORKER_OUT"; echo '{"ready":1}' >&3
+while read -r request; do
+  echo served; echo "{$(echo "$request" | grep -o '"id":[^,]*'),\"exit_code\":0}" >&3
+done <"$SHEAF_WORKER_IN"`
+	newImageUser(t, nobody).want("served\nserved\n", "-worker", "in/*.txt", "--", "sh", "-c", script)
+}
+
+func TestApptainerOnTransientClient(t *testing.T) {
+	s := startSite(t)
+	harness.Join(t, s.agent.JoinToken("hpc"))
+	u := newImageUser(t, nobody, s.agent.Env()...)
+	u.checkFiles("-on", "cluster")
+	u.want("3\n", "-on", "cluster", "-pipe", "lines", "--", "wc", "-l")
+	newImageUser(t, nobody, s.agent.Env()...).checkFiles("-on", "cluster", "-shared-fs")
+}
