@@ -91,6 +91,9 @@ func (t localTarget) run(ctx context.Context, job *sheaf.Job, follow func(contex
 	if t.command.UsesOut() {
 		shell.BeforeAttempt = t.prepareOut
 	}
+	var late lateOutput
+	shell.OnLateOutput = late.add
+	defer t.printLate(&late)
 	t.providePieces(ctx, shell)
 	if err := t.keepCheckpoints(job, shell); err != nil {
 		return err

@@ -33,6 +33,8 @@ func TestWorker(t *testing.T) {
 		{"much output", `agent run -sweep x=1,2 -j1 -worker -- ./w 'head -c 3000000 /dev/zero | tr "\0" $item' | tr -s 12; echo`, "12\n"},
 		{"output of the start", `START='echo loading' agent run -sweep x=1,2 -j1 -worker -- ./w 'echo $item' 2>err; cat err`,
 			"1\n2\nloading\n"},
+		{"output after the last reply", `agent run -sweep x=1,2 -j1 -worker -- sh -c './w "echo \$item" | sed s/^/x/' 2>err
+			grep -c 'after its last reply' err`, "x1\nx2\n1\n"},
 		{"open file", `agent run -sweep x=1..3 -j1 -worker -o out -- ./w 'exec 5> $out.txt; [ $item = 2 ] || exec 5>&-' 2>err
 			ls out; grep -m1 -c 'x=2.txt" was still open' err`, "results.csv\nx=1.txt\nx=3.txt\n1\n"},
 		{"memory", `agent run -sweep x=1..3 -j1 -memory 32M -worker -- ./w '[ $item != 2 ] || tail /dev/zero; echo $item' 2>err | grep -v 2

@@ -1,0 +1,37 @@
+package run
+
+import (
+	"sync"
+)
+
+// lateOutput collects what local workers print after their last replies. It belongs to no partition.
+type lateOutput struct {
+	mu             sync.Mutex
+	stdout, stderr []byte
+	lost           int // bytes
+}
+
+func (l *lateOutput) add(stdout, stderr []byte, lost int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.stdout, l.stderr, l.lost = append(l.stdout, stdout...), append(l.stderr, stderr...), l.lost+lost
+}
+
+// printLate prints the late output, once the workers have ended.
+func (r *Runner) printLate(l *lateOutput) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.stderr) > 0 {
+		_, _ = r.UI.Stderr.Write(l.stderr) // nowhere to report that
+	}
+	const remedy = "flush before each reply, also in filters such as sed (-u)"
+	if len(l.stdout) > 0 {
+		if _, err := r.UI.Stdout.Write(l.stdout); err != nil {
+			l.lost += len(l.stdout)
+		}
+		r.UI.Warnf("a worker printed after its last reply: that output comes last, and -resume does not repeat it\n" + remedy)
+	}
+	if l.lost > 0 {
+		r.UI.Warnf("%d bytes that workers printed after their last replies are lost\n"+remedy, l.lost)
+	}
+}
