@@ -4,11 +4,13 @@ package pools
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/e2e/slurmtest"
 )
 
 func TestApptainerLocal(t *testing.T) {
@@ -49,4 +51,19 @@ func TestApptainerOnTransientClient(t *testing.T) {
 	u.checkFiles("-on", "cluster")
 	u.want("3\n", "-on", "cluster", "-pipe", "lines", "--", "wc", "-l")
 	newImageUser(t, nobody, s.agent.Env()...).checkFiles("-on", "cluster", "-shared-fs")
+}
+
+func TestApptainerOnOldKernel(t *testing.T) {
+	u := newImageUser(t, nobody)
+	u.wrap = func(cmd *exec.Cmd, uid int) { onOldKernel(t, cmd, uid) }
+	u.checkFiles()
+}
+
+func TestApptainerOnSSH(t *testing.T) { newImageUser(t, nobody).checkFiles("-on", "ssh:local") }
+
+func TestApptainerOnSlurm(t *testing.T) {
+	slurm := slurmtest.StartIsolated(t, 1, 2)
+	u := newImageUser(t, nobody, slurm.Env)
+	u.wrap = slurm.Enter
+	u.checkFiles("-on", "slurm", "-nodes", "1")
 }

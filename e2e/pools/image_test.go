@@ -22,6 +22,7 @@ type imageUser struct {
 	uid  int
 	home string
 	env  []string
+	wrap func(cmd *exec.Cmd, uid int) // may be nil
 }
 
 func newImageUser(t *testing.T, uid int, env ...string) *imageUser {
@@ -38,6 +39,10 @@ func (u *imageUser) run(args ...string) (string, error) {
 	cmd := exec.Command(harness.Binary, append([]string{"run", "-image", "docker-archive:../image.tar"}, args...)...)
 	cmd.Dir, cmd.Env = filepath.Join(u.home, "work"), append(u.env, "PATH="+os.Getenv("PATH"), "HOME="+u.home, "LEAK=1", "GIVEN=given")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uint32(u.uid), Gid: uint32(u.uid)}}
+	if u.wrap != nil {
+		cmd.SysProcAttr = nil
+		u.wrap(cmd, u.uid)
+	}
 	out, err := cmd.CombinedOutput()
 	return string(out), err
 }
