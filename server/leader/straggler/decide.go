@@ -117,7 +117,7 @@ func Decide(r Request) Plan {
 	if r.Backups {
 		list, p.Recheck = findCandidates(&r)
 	}
-	if r.Durations.Len() == 0 || len(list) == 0 && r.Pending > 0 {
+	if r.Durations.Len() == 0 && len(r.Running) == 0 || len(list) == 0 && r.Pending > 0 {
 		return p
 	}
 	nodes := r.Nodes()
@@ -157,6 +157,9 @@ func compareNodes(a, b *Node) int {
 // planRetractions takes waiting executions from busy nodes for idle ones, starting where they would wait the longest.
 func planRetractions(r *Request, nodes []Node, free []sheaf.NodeID) []Retraction {
 	typical := r.Durations.mean()
+	if r.Durations.Len() == 0 { // at least
+		typical = float64(r.Running[0].Age.Milliseconds())
+	}
 	if len(free) == 0 || typical == 0 {
 		return nil
 	}

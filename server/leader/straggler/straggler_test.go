@@ -164,6 +164,15 @@ func TestRetractions(t *testing.T) {
 	}
 }
 
+func TestRetractionBeforeAnyResult(t *testing.T) {
+	p := straggler.Decide(straggler.Request{Durations: newSketch(), InFlight: 2,
+		Running: []straggler.Running{{Node: "a", Age: time.Minute}},
+		Nodes:   func() []straggler.Node { return append(busy("a"), idle("b")...) }})
+	if got, want := fmt.Sprint(p.Retractions), "[{a 1}]"; got != want {
+		t.Errorf("got retractions %s, want %s", got, want)
+	}
+}
+
 // TestDecisionInvariants: decisions stay within their limits for every run.
 func TestDecisionInvariants(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {

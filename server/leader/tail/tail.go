@@ -3,6 +3,7 @@
 package tail
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -25,6 +26,8 @@ const (
 	minInterval = 100 * time.Millisecond
 	// cooldownFactor is how many times the duration of a check the run is left alone after it.
 	cooldownFactor = 9
+	// queueInterval is the time between checks while work is queued on a transient node. Others of its pool may join at any time.
+	queueInterval = time.Second
 )
 
 // Hub is the part of the clients' sessions that a Controller uses.
@@ -52,7 +55,13 @@ type schedule struct {
 	requested   bool      // check at notBefore
 	notBefore   time.Time // end of the cooldown
 	due         time.Time // check at this time even without a request; zero means never
-	retractedAt int       // how many partitions had ended when work was last retracted; 0 means never
+	retractedAt stage     // when work was last retracted
+}
+
+// stage changes when a partition of a run ends, or a node that can run it joins.
+type stage struct {
+	ended  int
+	newest uint64 // the highest number of a node
 }
 
 // New returns the controller of a term.
@@ -129,16 +138,16 @@ func (c *Controller) takeDue(now time.Time) (runs []sheaf.RunID, next time.Durat
 	return runs, next
 }
 
-// mayRetract reports whether work may be retracted: once for each partition that ends, so that work which is placed on the same node
+// mayRetract reports whether work may be retracted: once in each stage, so that work which is placed on the same node
 // again does not cycle.
-func (c *Controller) mayRetract(run sheaf.RunID, ended int) bool {
+func (c *Controller) mayRetract(run sheaf.RunID, now stage) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s := c.runs[run]
-	if s == nil || s.retractedAt == ended {
+	if s == nil || s.retractedAt == now {
 		return false
 	}
-	s.retractedAt = ended
+	s.retractedAt = now
 	return true
 }
 
@@ -198,12 +207,24 @@ func (c *Controller) checkRun(ctx context.Context, id sheaf.RunID, now time.Time
 		return 0, nil
 	}
 	req.Backups, req.Pending, req.InFlight, req.ActiveBackups = r.Job.Backups, r.Need(c.Clock.NowMs()).Ready, r.InFlight(), r.Backups
-	req.Nodes = func() []straggler.Node { return c.describeNodes(snap, r) }
-	plan := straggler.Decide(req)
+	var nodes []straggler.Node
+	req.Nodes = func() []straggler.Node {
+		nodes = c.describeNodes(snap, r)
+		return nodes
+	}
+	plan, current := straggler.Decide(req), stage{ended: req.Durations.Len()}
+	for _, x := range nodes {
+		if n := snap.Node(x.ID); n != nil && x.Feasible {
+			current.newest = max(current.newest, uint64(n.Number))
+			if n.Transient != nil && x.Assigned > x.Slots {
+				plan.Recheck = min(cmp.Or(plan.Recheck, queueInterval), queueInterval)
+			}
+		}
+	}
 	if err := c.placeBackups(ctx, snap, id, plan.Backups); err != nil {
 		return 0, err
 	}
-	if len(plan.Retractions) == 0 || !c.mayRetract(id, req.Durations.Len()) {
+	if len(plan.Retractions) == 0 || !c.mayRetract(id, current) {
 		return plan.Recheck, nil
 	}
 	for _, x := range plan.Retractions {

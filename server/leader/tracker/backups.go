@@ -73,7 +73,7 @@ func (t *Tracker) Tail(run *state.Run, now time.Time) (req straggler.Request, ok
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	r := t.runs[run.ID]
-	if r == nil || r.durations.Len() == 0 {
+	if r == nil || r.durations.Len() == 0 && len(r.running) == 0 {
 		return req, false
 	}
 	durations := r.durations // a copy
