@@ -29,10 +29,6 @@ const (
 
 // Join runs a transient client until it has left. When ctx is done, it leaves in order.
 func Join(ctx context.Context, opts JoinOptions) error {
-	if opts.InPlace && opts.Config.Client == nil {
-		opts.Config.Client = DevConfig("", Ports{}).Client
-		opts.Config.Client.Drivers = nil
-	}
 	conf, err := transientConfig(opts.Config)
 	if err != nil {
 		return err
@@ -81,7 +77,7 @@ func Join(ctx context.Context, opts JoinOptions) error {
 	}
 	t.Node, t.Pool = reply.Node, reply.Pool
 	cc.Name, cc.Region, cc.Transient, cc.Discovery, cc.Joined = reply.Name, token.Region, t, t, nil
-	cc.Allocation = fingerprint.SlurmAllocation(os.Getenv)
+	cc.Allocation, t.SharedSignal = fingerprint.SlurmAllocation(os.Getenv), os.Getenv("SLURM_JOB_ID") != ""
 	margin := allocationMargin
 	if opts.InPlace {
 		margin = inPlaceMargin

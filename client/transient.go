@@ -47,6 +47,9 @@ type Transient struct {
 	Grace time.Duration
 	// ServerTimeout is how long it may be without a lease. Then it kills its tasks and fails.
 	ServerTimeout time.Duration
+	// SharedSignal says that SIGTERM reaches its tasks too, as under Slurm. They then get no grace: whatever their exit code, they were
+	// stopped and have not succeeded.
+	SharedSignal bool
 	// Abort makes it kill its tasks and stop when it is closed. It may be nil.
 	Abort <-chan struct{}
 	// AbortGrace is how long the tasks may then take to exit after their kill_signal.
@@ -160,12 +163,15 @@ func (c *Client) awaitLeave(ctx context.Context, interrupted <-chan struct{}, w 
 	tick := time.NewTicker(activityInterval)
 	defer tick.Stop()
 	var graceEnd time.Time // zero until it leaves
-	busy, evicted, signalled := started, false, false
+	busy, grace, evicted, signalled := started, t.Grace, false, false
 	for {
 		select {
 		case <-tick.C:
 		case <-interrupted:
-			interrupted, signalled = nil, true
+			if interrupted, signalled = nil, true; t.SharedSignal {
+				w.Evict()
+				grace = 0
+			}
 		case <-t.Abort:
 			stopTasks(ctx, w, t.AbortGrace)
 			return nil
@@ -189,8 +195,8 @@ func (c *Client) awaitLeave(ctx context.Context, interrupted <-chan struct{}, w 
 		switch {
 		case graceEnd.IsZero():
 			if reason := t.leaveReason(signalled, busy, now); reason != "" {
-				log.Info("leaving", "reason", reason, "grace", t.Grace)
-				graceEnd = now.Add(t.Grace)
+				log.Info("leaving", "reason", reason, "grace", grace)
+				graceEnd = now.Add(grace)
 				w.ReturnQueue(ctx)
 			}
 		case !a.Unfinished || evicted && evictionFailed(a, graceEnd, now):

@@ -7,6 +7,7 @@ import (
 
 	"github.com/sheaf-run/agent/client/execution"
 	"github.com/sheaf-run/agent/drivers/driverpb"
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 // Activity returns the node's present activity.
@@ -25,15 +26,20 @@ func (w *Worker) Evict() { w.post(func() { w.core.Evict(w.now) }) }
 const terminationWindow = time.Second
 
 // holdTerminated delays the exit of a task that SIGTERM has killed on a transient client, and reports whether it does. Slurm and systemd
-// signal all processes of a job, in any order. If the client is leaving a moment later, the task was stopped and has not failed.
+// signal all processes of a job, in any order. If the client is leaving a moment later, the task was stopped and has not failed. A task
+// with a checkpoint handles the signal and may exit with any code, so its exit is always delayed.
 func (w *Worker) holdTerminated(x *execution.Execution, ev *driverpb.Exited) bool {
-	if !w.cfg.Transient || x.Stop != execution.StopNone || ev.GetExitCode() != 128+int32(syscall.SIGTERM) || ensureTask(x).exitHeld {
+	if !w.cfg.Transient || x.Stop != execution.StopNone || ensureTask(x).exitHeld {
+		return false
+	}
+	task, killed := &runState(x.Run).job.Task, ev.GetExitCode() == 128+int32(syscall.SIGTERM)
+	if !killed && !task.Checkpoint && task.Env[sheaf.CheckpointVariable] == "" {
 		return false
 	}
 	ensureTask(x).exitHeld = true
 	time.AfterFunc(terminationWindow, func() {
 		w.post(func() {
-			if w.shutdown != nil {
+			if killed && w.shutdown != nil {
 				w.core.EvictExecution(x, w.now)
 			}
 			w.handleExit(ev)
