@@ -187,6 +187,9 @@ func (t *clusterTarget) adapt(job *sheaf.Job, env map[string]string) {
 // forwardedEnv returns the caller's variables that remote tasks get.
 func (r *Runner) forwardedEnv() (map[string]string, error) {
 	env := map[string]string{}
+	if r.taskFlags.on == slurmName { // its clients have them all
+		return env, nil
+	}
 	for _, variable := range os.Environ() {
 		name, value, _ := strings.Cut(variable, "=")
 		if name != "LANG" && name != "TZ" && !strings.HasPrefix(name, "LC_") && !slices.Contains(r.taskFlags.envText, name) {
@@ -295,7 +298,7 @@ func (t *clusterTarget) printDetached(run sheaf.RunStub) error {
 
 // explainWaiting says once why no task has started, as on a busy cluster.
 func (t *clusterTarget) explainWaiting(ctx context.Context, id string) {
-	for wait.Sleep(ctx, waitingDelay) == nil {
+	for t.taskFlags.on != slurmName && wait.Sleep(ctx, waitingDelay) == nil { // its launcher reports Slurm's reason
 		s, _, err := t.client.Summary(ctx, id, api.Read{})
 		if p := s.Partitions; p.Running+p.Succeeded+p.Failed > 0 {
 			return

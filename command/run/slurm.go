@@ -10,12 +10,14 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/flagjob"
 	"github.com/sheaf-run/agent/command/launch"
 	"github.com/sheaf-run/agent/command/localagent"
 	"github.com/sheaf-run/agent/command/output"
@@ -48,11 +50,25 @@ const (
 	maxAddresses = 12
 )
 
+// inPlaceConfig configures a client with some drivers. It reads what a local run does, and shares its disk with other users.
+const inPlaceConfig = `client {
+  drivers = ["%s"]
+  file_root "/" {
+    shared   = true
+    writable = true
+  }
+  https "*" {}
+  gc {
+    disk_usage  = 100
+    inode_usage = 100
+  }
+}
+`
+
 // slurmSupply adds the nodes of Slurm jobs to a temporary cluster.
 type slurmSupply struct {
 	*Runner
 
-	stop   func() // returns when the clients are gone
 	sbatch *launch.Slurm
 	srun   *launch.Srun // nil outside an allocation
 
@@ -80,6 +96,15 @@ func (t slurmTarget) concurrency() int {
 	return max(p.Max*(p.Node.Cores/t.taskFlags.cores), 1)
 }
 
+// describe wraps the command in bash, if in anything. Other shells drop the caller's exported functions, such as module.
+func (t slurmTarget) describe(ctx context.Context, spec *flagjob.InPlace) (func(*sheaf.Job), error) {
+	configure, err := t.clusterTarget.describe(ctx, spec)
+	if err == nil && len(spec.Argv) > len(t.command.Argv()) && spec.Argv[0] == "sh" {
+		spec.Argv[0] = "bash"
+	}
+	return configure, err
+}
+
 // run keeps the checkpoints beside the journal, as a local run does. They then survive a node that fails, and reach -resume.
 func (t slurmTarget) run(ctx context.Context, job *sheaf.Job, follow func(context.Context, submission) error) error {
 	if t.journal != nil && t.plan != nil {
@@ -93,7 +118,7 @@ func (t slurmTarget) run(ctx context.Context, job *sheaf.Job, follow func(contex
 		}
 	}
 	defer t.Linger(ctx)()
-	defer t.supply.stop() // the tasks write to directories that are removed next
+	defer t.temporary.stopNodes() // the tasks write to directories that are removed next
 	return t.clusterTarget.run(ctx, job, follow)
 }
 
@@ -147,11 +172,6 @@ func (s *slurmSupply) pool() (p sheaf.Pool, request sheaf.PoolNode, err error) {
 
 // supply is the supplyFunc.
 func (s *slurmSupply) supply(ctx context.Context, a *localagent.Agent, ready func()) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	done := make(chan struct{})
-	defer close(done)
-	s.stop = func() { cancel(); <-done }
 	if _, err := exec.LookPath("sbatch"); err != nil {
 		return exit.Errorf(exit.Unplaced, "-on slurm: cannot find sbatch\nrun this on a login node, or load Slurm's module")
 	}
@@ -177,7 +197,8 @@ func (s *slurmSupply) supply(ctx context.Context, a *localagent.Agent, ready fun
 	}
 	node := launch.NodeFor(status,
 		launch.Tokens(a.Client, api.JoinTokenRequest{Pool: pool.Name, TTL: sheaf.Duration(24 * time.Hour), Servers: addresses}))
-	node.Template, node.Config, node.Args = request, "", append(node.Args, "-in-place", "-server-timeout", "45s")
+	node.Config = fmt.Sprintf(inPlaceConfig, strings.Join(request.Drivers, `", "`))
+	node.Template, node.Args = request, append(node.Args, "-in-place", "-server-timeout", "45s")
 	s.sbatch = &launch.Slurm{Node: node, Sbatch: append([]string{"--export=ALL"}, s.remoteFlags.slurm.sbatch...), Binary: binary,
 		Temporary: true}
 	if allocation := s.remoteFlags.slurm.allocation; allocation != nil {
@@ -194,7 +215,7 @@ func (s *slurmSupply) supply(ctx context.Context, a *localagent.Agent, ready fun
 	}
 	defer remove()
 	finish, err := launch.StartWatchdog(`scancel --user="$(id -u)" --name="$1"; status=$?; rm -rf "$2"; exit $status`, node.Group,
-		s.sbatch.Dir)
+		filepath.Dir(s.sbatch.Dir))
 	if err != nil {
 		return err
 	}

@@ -38,6 +38,7 @@ var parts = []part{
 	{"upload", "uploads vs. rsync, and a repeated one vs. find", (*bench).upload},
 	{"pool", "from a pool without nodes to a finished run", (*bench).pool},
 	{"ssh", "agent run -on ssh, vs. parallel --sshlogin", (*bench).ssh},
+	{"slurm", "agent run -on slurm, vs. a job array", (*bench).onSlurm},
 	{"pipe", "a large file piped into wc -l, vs. GNU parallel", (*bench).pipe},
 	{"results", "large results of a local run, vs. a rename", (*bench).results},
 	{"push", "outputs through a transient client, vs. a lasting one and a drain", (*bench).push},

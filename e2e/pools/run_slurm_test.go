@@ -1,0 +1,98 @@
+package pools
+
+import (
+	"context"
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"syscall"
+	"testing"
+
+	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/e2e/slurmtest"
+)
+
+// slurmPrelude precedes each script. Each has its own account, by which it finds its jobs, and its own TMPDIR, by which it finds its
+// processes. clean checks that none of them and no file is left.
+const slurmPrelude = `set -u; mkdir home tmp work; export HOME=$PWD/home TMPDIR=$PWD/tmp SBATCH_ACCOUNT=a$$; cd work; touch x
+slurm() { agent run -on slurm "$@"; }
+await() { until eval "$1"; do sleep 0.1; done; }
+queue() { squeue -h -a -A $SBATCH_ACCOUNT -o %i "$@"; }
+processes() { grep -lsxzF "MARK=$TMPDIR" /proc/[0-9]*/environ; }
+left() { queue; processes; ls -A "$TMPDIR"; ls -A | grep sheaf; }
+clean() { await '[ -z "$(unset MARK; left)" ]'; echo clean; }
+fails() { "${@:2}" 2> ~/stderr; echo "exit $?"; grep -qE -- "$1" ~/stderr || cat ~/stderr; }
+export MARK=$TMPDIR
+count='n=$(cat $SHEAF_CHECKPOINT_DIR/n 2>/dev/null || echo 0); echo $n $SLURM_JOB_ID >> starts; [ $n = 0 ] || exit 0
+	trap "echo 7 > $SHEAF_CHECKPOINT_DIR/n; exit" TERM; touch started; sleep 600 & wait; : {}'
+`
+
+var slurmScenarios = []struct {
+	name, script, want string
+	long               bool
+}{
+	{name: "like a local run", want: "640\n1 s3cret x function\n2 s3cret x function\nin\nexit 7\nclean\n", script: `
+		umask 027; export SECRET=s3cret HTTPS_PROXY=http://127.0.0.1:1 SBATCH_EXPORT=NONE; f() { echo function; }; export -f f
+		printf '#!/bin/bash\necho $1 $SECRET $(printenv a.b) $(f) > $2\n' > task; chmod +x task
+		seq 2 | env a.b=x agent run -on slurm -q -nodes 2 -env SECRET -o out -- ./task {} {out}; stat -c %a out/1; cat out/*
+		echo in | fails '' slurm -- 'cat; grep -rls "$SECRET" .sheaf* $HOME $TMPDIR
+			scontrol write batch_script $SLURM_JOB_ID - | grep $SECRET; exit 7'; clean`},
+	{name: "request", want: "3 556M 5:00 short\n", script: `
+		slurm -walltime 5m -memory 100MiB -sbatch "-p 'short' -c3" -- 'squeue -h -j $SLURM_JOB_ID -o "%C %m %l %P"'`},
+	{name: "invalid requests", want: "exit 5\nexit 5\nclean\n", script: `
+		fails 'invalid partition specified: nowhere' slurm -sbatch '-p nowhere' -- true
+		fails PartitionTimeLimit slurm -sbatch '-p short' -walltime 1h -- true; clean`},
+	// The namespace has no route to this address.
+	{name: "unreachable", want: "exit 5\nclean\n", script: `
+		fails 'cannot reach the command: 192.0.2.1.*unreachable.*-advertise' slurm -advertise 192.0.2.1 -- true; clean`},
+	{name: "not shared", want: "exit 5\nexit 5\nclean\n", script: `
+		fails "node n. does not see $PRIVATE/out" slurm x -o $PRIVATE/out -- touch {out}
+		cd $PRIVATE; fails "must share $PRIVATE$" slurm -- true; clean`},
+	{name: "interrupt and resume", want: "130\nclean\n0\n7\n", script: `
+		set -m; agent run -on slurm -q x -checkpoint -- "$count" 2> ../stderr & set +m; await '[ -e started ]'
+		kill -INT -$!; wait $!; echo $?; clean
+		slurm -q x -checkpoint -resume -- "$count" 2> ../stderr; cut -d' ' -f1 starts`},
+	{name: "kill", want: "clean\nclean\n", script: `
+		agent run -on slurm -- 'touch started; sleep 600' & await '[ -e started ]'; disown; kill -9 $!; clean
+		agent run -on slurm -q -sbatch '-p closed' -- true & await '[ -n "$(queue)" ]'; disown; kill -9 $!; clean`},
+	{name: "preempted", want: "0\n0\n7\n2\n", script: `
+		slurm -q x -checkpoint -- "$count" & await '[ -e started ]'; scancel $(queue); wait $!; echo $?
+		cut -d' ' -f1 starts; cut -d' ' -f2 starts | uniq | wc -l`},
+	{name: "walltime", long: true, want: "0\n7\n2\nclean\n", script: `
+		slurm -q x -checkpoint -walltime 1m -- "$count"; cut -d' ' -f1 starts; cut -d' ' -f2 starts | uniq | wc -l; clean`},
+	// The tasks wait for each other, so they need all four cores.
+	{name: "inside an allocation", want: "n1 1\nn1 1\nn2 1\nn2 1\nclean\n", script: `
+		seq 4 > items; echo 'touch $1.up; until [ $(ls *.up | wc -l) = 4 ]; do sleep 0.1; done
+			echo $SLURMD_NODENAME $(squeue -h -A $SBATCH_ACCOUNT | wc -l)' > task
+		sbatch -Q -N2 -c2 -o log --wrap 'agent run -q -on slurm -- sh task {} < items'; await '[ -z "$(queue)" ]'; sort log; clean`},
+}
+
+// TestRunOnSlurm runs `agent run -on slurm` without root.
+func TestRunOnSlurm(t *testing.T) {
+	t.Parallel()
+	slurm := slurmtest.StartIsolated(t, 2, 16)
+	for _, s := range slurmScenarios {
+		if s.long && !harness.Long {
+			continue
+		}
+		t.Run(s.name, func(t *testing.T) {
+			t.Parallel()
+			dir := harness.TempDir(t)
+			private, err := os.MkdirTemp(slurm.Private, "")
+			if err := errors.Join(err, os.Chown(dir, nobody, nobody), os.Chown(private, nobody, nobody)); err != nil {
+				t.Fatal(err)
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), harness.Timeout)
+			defer cancel()
+			cmd := exec.CommandContext(ctx, "bash", "-c", slurmPrelude+s.script)
+			cmd.Dir, cmd.WaitDelay, cmd.SysProcAttr = dir, harness.Timeout, &syscall.SysProcAttr{Setsid: true}
+			cmd.Env = []string{"PATH=" + filepath.Dir(harness.Binary) + ":/usr/bin:/bin", "PRIVATE=" + private}
+			cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
+			slurm.Enter(cmd, nobody)
+			if got, err := cmd.CombinedOutput(); string(got) != s.want {
+				t.Errorf("got %v\n%s\nwant\n%s", err, got, s.want)
+			}
+		})
+	}
+}
