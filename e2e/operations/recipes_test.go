@@ -8,11 +8,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 
 	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/e2e/sshtest"
 )
 
 const (
@@ -92,7 +94,7 @@ func testRecipes(t *testing.T, on target) {
 	}
 	for section, script := range recipes {
 		if on.env == nil || !strings.HasSuffix(section, "on a cluster") { // that one starts its own
-			t.Run(section, func(t *testing.T) { on.follow(t, script, examples[section]...) })
+			on.run(t, section, script, examples[section]...)
 		}
 	}
 }
@@ -102,9 +104,8 @@ func TestOneLiners(t *testing.T) { onEachTarget(t, testOneLiners) }
 
 func testOneLiners(t *testing.T, on target) {
 	blocks, _ := readPage(t, "../../docs/run.md")
-	t.Run("run.md", func(t *testing.T) {
-		// A name with a newline cannot be a line of stdin.
-		on.follow(t, `each log logs/ .log; each log 'logs/z -/' .log; logs=(logs/*.log logs/*/*.log)
+	// A name with a newline cannot be a line of stdin.
+	on.run(t, "run.md", `each log logs/ .log; each log 'logs/z -/' .log; logs=(logs/*.log logs/*/*.log)
 			program train <<< 'echo "$1 $2" > "$3/model"'
 			example 1; for f in "${logs[@]}"; do wc -l "$f"; done | printed
 			example 2; gunzip -r small; diff -r logs small
@@ -112,8 +113,7 @@ func testOneLiners(t *testing.T, on target) {
 			find logs -name 'new*' -delete
 			example 4; find logs -name '*.log' -exec sha256sum {} + | printed
 			example 5; for C in 0.1 10; do for seed in 1 2 3; do grep -x "$C $seed" runs/C=$C,seed=$seed/model; done; done`,
-			strings.Split(strings.TrimSpace(blocks[0].text), "\n")...)
-	})
+		strings.Split(strings.TrimSpace(blocks[0].text), "\n")...)
 	for _, c := range []struct{ name, command, script string }{
 		{"beside the input", `agent run 'pdfs/**/*.pdf' -- pdftotext {}`, `each pdf pdfs/2019/ .pdf; example 1; extracted`},
 		{"resume", `agent run 'data/*.csv' -resume -- python main.py {}`,
@@ -136,29 +136,47 @@ func testOneLiners(t *testing.T, on target) {
 		{"leading dashes", `agent run '*.jpg' -o small -- convert {} -resize 50% {out}`,
 			`each picture ./ .jpg; example 1; for f in *.jpg; do convert "./$f" -resize 50% ../want.jpg; cmp ../want.jpg "small/$f"; done`},
 	} {
-		t.Run(c.name, func(t *testing.T) { on.follow(t, c.script, c.command) })
+		on.run(t, c.name, c.script, c.command)
 	}
-	t.Run("pipeline", func(t *testing.T) {
-		blocks, _ := readPage(t, "../../docs/pipelines.md")
-		on.follow(t, "cat > align.hcl <<'END'\n"+blocks[0].text+`END
+	blocks, _ = readPage(t, "../../docs/pipelines.md")
+	on.run(t, "pipeline", "cat > align.hcl <<'END'\n"+blocks[0].text+`END
 			reference 1; pairs; example 1; aligned ref/genome.fa '-ax sr' out/merge/merged/all.bam`,
-			"agent run align.hcl -o out")
-	})
+		"agent run align.hcl -o out")
 }
 
 // target is where the tasks of the examples run.
 type target struct {
-	home, shared string   // directories that the tasks do not see, and that they see
-	env          []string // selects the cluster; nil for this machine
+	home, shared string           // directories that the tasks do not see, and that they see
+	env          []string         // selects the cluster; nil for this machine
+	ssh          *sshtest.Network // nil unless the tasks run there
 }
 
-// onEachTarget runs a test with the examples as they are written, and with -on cluster added.
+// onEachTarget runs a test with the examples as they are written, and with -on cluster or -on ssh added.
 func onEachTarget(t *testing.T, test func(*testing.T, target)) {
 	t.Run("local", func(t *testing.T) { test(t, target{home: harness.TempDir(t), shared: harness.TempDir(t)}) })
 	t.Run("cluster", func(t *testing.T) {
 		c, home := harness.StartRemoteCluster(t, nobody, "")
 		test(t, target{home: home, shared: c.Shared, env: append(c.UserEnv(), "ON=cluster")})
 	})
+	t.Run("ssh", func(t *testing.T) {
+		home := harness.TempDir(t)
+		n, err := sshtest.Start(t.Context(), harness.TempDir(t), []string{"", "", ""}, home, harness.Binary)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(n.Stop)
+		test(t, target{home: home, shared: harness.TempDir(t), env: []string{"ON=ssh:h1,h2,h3"}, ssh: n})
+	})
+}
+
+// shortSSH lists the examples of the short form over SSH, where each command starts three clients.
+var shortSSH = []string{"Resize a tree of pictures", "Resume a long task", "pipeline"}
+
+// run follows a script in a subtest. Over SSH there is no `last` to debug.
+func (on target) run(t *testing.T, name, script string, examples ...string) {
+	if on.ssh == nil || slices.Contains(shortSSH, name) || harness.Long && !strings.Contains(strings.Join(examples, ""), " last") {
+		t.Run(name, func(t *testing.T) { on.follow(t, script, examples...) })
+	}
 }
 
 // follow runs a script in a new directory, without root. The script must run each of the examples.
@@ -207,6 +225,10 @@ func (on target) follow(t *testing.T, script string, examples ...string) {
 	cmd.Env = append(cmd.Env, on.env...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
+	if on.ssh != nil {
+		cmd.Env[0] = strings.Replace(cmd.Env[0], "=", "="+on.ssh.Bin+":", 1)
+		on.ssh.Enter(cmd)
+	}
 	out, err := cmd.CombinedOutput()
 	stdout, _ := os.ReadFile(filepath.Join(dir, "stdout"))
 	stderr, _ := os.ReadFile(filepath.Join(dir, "stderr"))

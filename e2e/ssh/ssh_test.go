@@ -1,0 +1,185 @@
+package ssh
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/e2e/sshtest"
+)
+
+func TestMain(m *testing.M) {
+	harness.Suite{Root: true, Tools: []string{"bash", "ip", "nsenter", "ssh", "sshd"}}.Main(m)
+}
+
+const (
+	noexecHome = `mount -t tmpfs -o noexec none home`
+	fullHome   = `mount -t tmpfs -o size=1m none home`
+	// noSpace keeps the host's directory, which is below /tmp.
+	noSpace = `for d in home tmp /var/tmp /dev/shm; do mount -t tmpfs -o noexec none $d; done
+		mount --rbind /tmp /tmp; mount -o remount,bind,noexec /tmp; cd "$PWD"`
+)
+
+// prelude precedes each script. $S is a directory that the hosts see too. `halt HOST` has the test kill a host. The % keeps -resume from
+// taking files for code.
+const prelude = `set -um; export HOME=$PWD/home TMPDIR=$PWD/tmp; mkdir home tmp work; cd work
+await() { until eval "$1"; do sleep 0.02; done; }
+halt() { touch $S/halt-$1; await "[ ! -e $S/halt-$1 ]"; }
+gate='touch ${S%/}/started-$(hostname); until [ -e ${S%/}/go ]; do sleep 0.02; done'
+echo 1 > 1.in; echo 2 > 2.in; echo 3 > 3.in
+third=('*.in' -j1 -env S -o out -- 'echo {} >> ${S%/}/ran; cat {} | tee {out}; [ {} != 3.in ] || { '"$gate"'; }')
+await_third() { await 'ls $S/started-* &> /dev/null && [ -e out/1.in -a -e out/2.in ] && grep -q 2 first'; }
+cat > train <<'END'
+state=$SHEAF_CHECKPOINT_DIR/hosts; trap 'sleep 0.1; hostname >> $state; exit 1' TERM
+[ -e $S/go ] && { cat $state; hostname; exit; }
+pid=$$; until tr '\0' ' ' < /proc/$pid/cmdline | grep -q 'pool join'; do pid=$(($(ps -o ppid= $pid))); done; echo $pid > $S/client
+touch $S/started-$(hostname); while :; do sleep 0.02; done
+END
+stop_client() { ssh -n $1 "kill $(cat $S/client)" &> /dev/null; }
+`
+
+// scenarios have hosts, a script, and what it prints on stdout. Afterwards no process and no temporary file may be left on any machine.
+var scenarios = []struct {
+	name         string
+	hosts        []string
+	script, want string
+}{
+	{"all hosts work", []string{"", noexecHome, fullHome}, `
+		agent run -on ssh:h1,h2,tester@h3:22,local -sweep x=1..4 -cores $(nproc) -env S -- "$gate" &
+		await '[ $(ls $S | wc -l) = 4 ]'; touch $S/go; wait -f %1; echo $?; ls $S | grep -c 'started-h[123]$'
+		ssh h1 'ls -i .cache/sheaf/agents; mkdir bin; cp /bin/echo bin/mine' > ../before
+		agent run -on ssh:h1 -- "mine from the PATH of the login; ls $PWD" 2> /dev/null
+		ssh h1 'ls -i .cache/sheaf/agents' | cmp - ../before`, "0\n3\nfrom the PATH of the login\n"},
+	{"errors", []string{"", noSpace},
+		`try() { agent run -on "$1" "${@:3}" -- touch ran 2> ../err; echo $? $(grep -c "$2" ../err); cat ../err >&2; }
+		try ssh:h1,nosuch.invalid 'nosuch.invalid: .*resolve'; try ssh:other@h1 'Permission denied'; try ssh:h1:23 refused
+		try ssh:h2 noexec; try ssh:h1,h1 twice; try ssh:-oX=y invalid; try ssh:h1 'not a program' -agent-binary train
+		ssh h1 'mkdir bin; printf "#!/bin/sh\n[ \$1 = -m ] && echo riscv64 || echo Linux" > bin/uname; chmod +x bin/uname' > /dev/null
+		try ssh:h1 'agent-binary'; [ ! -e ran ] || echo ran
+		{ head -c18 /bin/true; printf '\363\0'; tail -c+21 /bin/true; } > ../riscv; try ssh:h1 'h1: ' -agent-binary ../riscv
+		ssh h1 'cat .cache/sheaf/agents/*' | tail -c $(wc -c < ../riscv) | cmp - ../riscv`,
+		"1 1\n1 1\n1 1\n1 1\n2 1\n2 1\n2 1\n1 1\n1 1\n"},
+	{"ctrl-c", []string{""},
+		`agent run -on ssh:h1 "${third[@]}" > first & await_third; kill -INT %1; wait %1; echo $?; ls -A out; touch $S/go
+		agent run -on ssh:h1 -resume "${third[@]}"; xargs < $S/ran`, "130\n1.in\n2.in\n1\n2\n3\n1.in 2.in 3.in 3.in\n"},
+	{"kill -9", []string{noexecHome}, `agent run -on ssh:h1,local "${third[@]}" > first & await_third; kill -KILL %1; wait %1
+		await '[ -z "$(ls ../tmp)" ]'; touch $S/go; agent run -on ssh:local -resume "${third[@]}"; xargs < $S/ran
+		rm $S/*; agent run -on ssh:h1 -env S -- "$gate" & await '[ -e $S/started-h1 ]'; kill -KILL $!`, "1\n2\n3\n1.in 2.in 3.in 3.in\n"},
+	{"a host dies", []string{"", ""}, `agent run -on ssh:h1,h2 -sweep x=1..4 -cores $(nproc) -env S -- "$gate; echo {x}" 2> ../err &
+		await '[ -e $S/started-h1 ]'; halt h1; await 'grep -q "lost host h1" ../err'; touch $S/go; wait -f %1; echo $?; rm $S/*
+		agent run -on ssh:h2 "${third[@]}" > first 2> ../err & await_third; halt h2; wait -f $!; echo $?
+		grep -c 'no other is left\|-resume' ../err; ls out; cat ../err >&2`, "1\n2\n3\n4\n0\n1\n2\n1.in\n2.in\n"},
+	{"checkpoint passes to another host", []string{"", ""}, `agent run -on ssh:h1,h2 1.in -checkpoint -env S -- sh train > ../hosts &
+		await 'ls $S/started-* &> /dev/null'; host=$(ls $S | grep started); touch $S/go; stop_client ${host#*-}; wait -f %1; echo $?; sort ../hosts`,
+		"0\nh1\nh2\n"},
+	{"checkpoint passes to -resume", []string{"", ""}, `args=(1.in -checkpoint -resume -env S -- sh train)
+		for h in h1 h2; do agent run -on ssh:$h "${args[@]}" & await '[ -e $S/started-'$h' ]'; kill -INT %%; wait %%; done
+		touch $S/go; agent run -on ssh:h1 "${args[@]}"; find ../home -name hosts`, "h1\nh2\nh1\n"},
+	{"standing pool", []string{"", ""}, `agent dev -clients 1 -data-dir ../dev -http-port 0 -rpc-port 0 -gossip-port 0 &> ../log &
+		await 'grep -qs "^ready at" ../log'; export SHEAF_ADDR=$(sed -n 's/^ready at \([^ ]*\).*/\1/p' ../log)
+		agent pool apply - > /dev/null <<'END'
+pool "lab" {
+  max  = 2
+  idle = "1s"
+  node {
+    cores  = 1
+    memory = "1GiB"
+    class  = "lab"
+  }
+  launcher "ssh" { hosts = ["h1", "h2"] }
+}
+END
+		agent pool run lab & cat > job.hcl <<'END'
+job "where" {
+  constraint {
+    attribute = "${node.class}"
+    value     = "lab"
+  }
+  shell = "hostname"
+}
+END
+		for i in 1 2; do
+			agent job run job.hcl >&2; agent job logs last; await '[ $(agent pool status -t "{{len .nodes}}" lab) = 0 ]'
+		done; kill %2; wait %2; kill %1; wait`, "h1\nh2\n"},
+}
+
+func TestScenarios(t *testing.T) {
+	for _, c := range scenarios {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			home, shared := harness.TempDir(t), harness.TempDir(t)
+			for _, dir := range []string{home, shared} {
+				if err := os.Chown(dir, sshtest.User, sshtest.User); err != nil {
+					t.Fatal(err)
+				}
+			}
+			n, err := sshtest.Start(t.Context(), harness.TempDir(t), c.hosts, home, harness.Binary)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer n.Stop()
+			defer func() { // they run in process groups of their own
+				for pid := range n.Processes() {
+					_ = syscall.Kill(pid, syscall.SIGKILL) // it may have exited
+				}
+			}()
+			if got, stderr := runScript(t, n, home, shared, c.script); got != c.want {
+				t.Errorf("%s\ngot\n%s\nwant\n%s\nstderr:\n%s", c.script, got, c.want, stderr)
+			}
+			if !harness.Eventually(harness.Timeout, func() bool { return leftovers(n, home) == "" }) {
+				t.Errorf("got %s, want nothing left", leftovers(n, home))
+			}
+		})
+	}
+}
+
+// runScript runs a script as the user, and kills the hosts that it names.
+func runScript(t *testing.T, n *sshtest.Network, home, shared, script string) (stdout, stderr string) {
+	out := filepath.Join(home, "stdout")
+	cmd := exec.Command("bash", "-c", "exec > stdout; "+prelude+script)
+	cmd.Dir = home
+	cmd.Env = []string{"PATH=" + n.Bin + ":" + filepath.Dir(harness.Binary) + ":/usr/bin:/bin", "LC_ALL=C", "S=" + shared}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	n.Enter(cmd)
+	p, err := harness.StartProcess(cmd, filepath.Join(home, "stderr"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !harness.Eventually(2*harness.Timeout, func() bool {
+		for _, h := range n.Hosts {
+			request := filepath.Join(shared, "halt-"+filepath.Base(h.Dir))
+			if _, err := os.Stat(request); err == nil {
+				h.Kill()
+				_ = os.Remove(request) // otherwise the script does not end
+			}
+		}
+		return !p.Running()
+	}) {
+		t.Errorf("got %v, want the script to end", n.Processes())
+	}
+	return harness.ReadFile(t, out), p.Log()
+}
+
+// leftovers describes the user's processes and temporary files on all machines.
+func leftovers(n *sshtest.Network, home string) string {
+	patterns := []string{home + "/tmp/*"}
+	for _, h := range n.Hosts {
+		if dir := fmt.Sprintf("/proc/%d/root%s", h.PID(), h.Dir); h.Running() {
+			patterns = append(patterns, dir+"/tmp/*", dir+"/home/.cache/sheaf/agents/sheaf-*")
+		}
+	}
+	var list []string
+	for _, pattern := range patterns {
+		names, _ := filepath.Glob(pattern) // it is valid
+		list = append(list, names...)
+	}
+	for _, command := range n.Processes() {
+		list = append(list, command)
+	}
+	return strings.Join(list, "\n")
+}
