@@ -28,7 +28,7 @@ const (
 // prelude precedes each script. $S is a directory that the hosts see too. `halt HOST` has the test kill a host. The % keeps -resume from
 // taking files for code.
 const prelude = `set -um; export HOME=$PWD/home TMPDIR=$PWD/tmp; mkdir home tmp work; cd work
-await() { until eval "$1"; do sleep 0.02; done; }
+await() { until eval "$1"; do sleep 0.02; [ -n "$(jobs -r)" ] || eval "$1" || exit; done; }
 halt() { touch $S/halt-$1; await "[ ! -e $S/halt-$1 ]"; }
 gate='touch ${S%/}/started-$(hostname); until [ -e ${S%/}/go ]; do sleep 0.02; done'
 echo 1 > 1.in; echo 2 > 2.in; echo 3 > 3.in
@@ -50,7 +50,7 @@ var scenarios = []struct {
 	script, want string
 }{
 	{"all hosts work", []string{"", noexecHome, fullHome}, `
-		agent run -on ssh:h1,h2,tester@h3:22,local -sweep x=1..4 -cores $(nproc) -env S -- "$gate" &
+		agent run -on ssh:h1,h2,tester@h3:22,local -sweep x=1..4 -cores $(nproc) -env S -- "$gate; : {x}" &
 		await '[ $(ls $S | wc -l) = 4 ]'; touch $S/go; wait -f %1; echo $?; ls $S | grep -c 'started-h[123]$'
 		ssh h1 'ls -i .cache/sheaf/agents; mkdir bin; cp /bin/echo bin/mine' > ../before
 		agent run -on ssh:h1 -- "mine from the PATH of the login; ls $PWD" 2> /dev/null
@@ -68,7 +68,7 @@ var scenarios = []struct {
 		`agent run -on ssh:h1 "${third[@]}" > first & await_third; kill -INT %1; wait %1; echo $?; ls -A out; touch $S/go
 		agent run -on ssh:h1 -resume "${third[@]}"; xargs < $S/ran`, "130\n1.in\n2.in\n1\n2\n3\n1.in 2.in 3.in 3.in\n"},
 	{"kill -9", []string{noexecHome}, `agent run -on ssh:h1,local "${third[@]}" > first & await_third; kill -KILL %1; wait %1
-		await '[ -z "$(ls ../tmp)" ]'; touch $S/go; agent run -on ssh:local -resume "${third[@]}"; xargs < $S/ran
+		while [ -n "$(ls ../tmp)" ]; do sleep 0.02; done; touch $S/go; agent run -on ssh:local -resume "${third[@]}"; xargs < $S/ran
 		rm $S/*; agent run -on ssh:h1 -env S -- "$gate" & await '[ -e $S/started-h1 ]'; kill -KILL $!`, "1\n2\n3\n1.in 2.in 3.in 3.in\n"},
 	{"a host dies", []string{"", ""}, `agent run -on ssh:h1,h2 -sweep x=1..4 -cores $(nproc) -env S -- "$gate; echo {x}" 2> ../err &
 		await '[ -e $S/started-h1 ]'; halt h1; await 'grep -q "lost host h1" ../err'; touch $S/go; wait -f %1; echo $?; rm $S/*
@@ -104,7 +104,7 @@ job "where" {
 }
 END
 		for i in 1 2; do
-			agent job run job.hcl >&2; agent job logs last; await '[ $(agent pool status -t "{{len .nodes}}" lab) = 0 ]'
+			agent job run job.hcl >&2; agent job logs last/0; await '[ $(agent pool status -t "{{len .nodes}}" lab) = 0 ]'
 		done; kill %2; wait %2; kill %1; wait`, "h1\nh2\n"},
 }
 
