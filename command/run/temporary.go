@@ -4,11 +4,14 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"os"
 	"sync"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/launch"
 	"github.com/sheaf-run/agent/command/localagent"
+	"github.com/sheaf-run/agent/command/statedir"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -27,6 +30,7 @@ type temporaryCluster struct {
 
 	// start sets these.
 	agent     *localagent.Agent
+	state     *statedir.Dir   // for `last`; nil if there is none
 	supplied  context.Context // done when supply has returned, with its error as the cause
 	stopNodes func()          // returns when supply has
 	stop      func()          // returns when everything is gone
@@ -39,8 +43,11 @@ func (r *Runner) newTemporaryTarget(supply supplyFunc) *clusterTarget {
 	submit := r.Submit
 	t.temporary, r.Submit = c, func(ctx context.Context, client *api.Client, req api.SubmitRequest) (api.SubmitReply, error) {
 		c.addEnv(&req.Job)
-		c.run = req.ID
-		return submit(ctx, client, req)
+		reply, err := submit(ctx, client, req)
+		if c.run = req.ID; err == nil && c.state != nil {
+			c.state.SaveLast(reply.Run, c.agent.Address)
+		}
+		return reply, err
 	}
 	return t
 }
@@ -86,7 +93,7 @@ func (c *temporaryCluster) start(ctx context.Context) (*api.Client, error) {
 	}
 }
 
-// withDataDir calls use with a directory that is removed afterwards, also after kill -9.
+// withDataDir calls use with a directory that is removed afterwards, also after kill -9. A small one becomes that of the last local run.
 func (c *temporaryCluster) withDataDir(use func(dir string) error) error {
 	dir, remove, err := localagent.TempDir()
 	if err != nil {
@@ -96,8 +103,17 @@ func (c *temporaryCluster) withDataDir(use func(dir string) error) error {
 	if err != nil {
 		return errors.Join(err, remove())
 	}
-	defer func() { _, _ = remove(), finish() }() // otherwise the next local run removes it
-	return use(dir)
+	defer func() { _, _ = remove(), finish() }()             // otherwise the next local run removes it
+	if c.state, err = statedir.OpenTemporary(); err != nil { // then only `last` does not work
+		return use(dir)
+	}
+	defer c.state.Close()
+	_ = os.Symlink(dir, c.state.AgentDir()) // so that `last` finds the running agent
+	err = use(dir)
+	if _ = os.Remove(c.state.AgentDir()); c.run != "" {
+		c.state.KeepAgentDir(dir)
+	}
+	return err
 }
 
 // whileSupplied calls use with a context that ends if the supply of nodes fails, and then returns that error. c may be nil.
@@ -114,6 +130,9 @@ func (c *temporaryCluster) whileSupplied(ctx context.Context, use func(context.C
 	err := use(ctx)
 	if !stop() {
 		return context.Cause(c.supplied)
+	}
+	if exit.Code(err) == exit.Interrupted { // a pipeline's own message promises that its partitions are kept
+		return &exit.Error{Code: exit.Interrupted}
 	}
 	return err
 }

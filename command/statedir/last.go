@@ -3,6 +3,7 @@ package statedir
 import (
 	"encoding/json"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"time"
 
@@ -11,6 +12,9 @@ import (
 
 // lastFile describes the last local run. It is in runsDir.
 const lastFile = "last"
+
+// maxKeptBytes is little for the quota of a home directory, and quick to copy.
+const maxKeptBytes = 256 << 20
 
 // Last is the user's last local run.
 type Last struct {
@@ -25,6 +29,14 @@ type Last struct {
 
 // AgentDir returns the data directory for the local agent.
 func (d *Dir) AgentDir() string { return filepath.Join(d.Path, "agent") }
+
+// KeepAgentDir moves the data directory of a stopped agent to AgentDir, unless it exceeds maxKeptBytes. It ignores errors, after which
+// the run's data counts as deleted.
+func (d *Dir) KeepAgentDir(dir string) {
+	if treeSize(dir) <= maxKeptBytes && exec.Command("mv", dir, d.AgentDir()).Run() != nil { // it may be on another file system
+		_ = RemoveAll(d.AgentDir())
+	}
+}
 
 // SaveLast records that a run of the agent at address, whose data is in AgentDir, is the last one. It ignores errors, because they must not
 // fail the run.

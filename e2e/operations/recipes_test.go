@@ -170,11 +170,11 @@ func onEachTarget(t *testing.T, test func(*testing.T, target)) {
 }
 
 // shortSSH lists the examples of the short form over SSH, where each command starts three clients.
-var shortSSH = []string{"Resize a tree of pictures", "Resume a long task", "pipeline"}
+var shortSSH = []string{"Resize a tree of pictures", "Debug one failed task", "pipeline"}
 
-// run follows a script in a subtest. Over SSH there is no `last` to debug.
+// run follows a script in a subtest.
 func (on target) run(t *testing.T, name, script string, examples ...string) {
-	if on.ssh == nil || slices.Contains(shortSSH, name) || harness.Long && !strings.Contains(strings.Join(examples, ""), " last") {
+	if on.ssh == nil || slices.Contains(shortSSH, name) || harness.Long {
 		t.Run(name, func(t *testing.T) { on.follow(t, script, examples...) })
 	}
 }

@@ -51,7 +51,7 @@ var scenarios = []struct {
 }{
 	{"all hosts work", []string{"", noexecHome, fullHome}, `
 		agent run -on ssh:h1,h2,tester@h3:22,local -sweep x=1..4 -cores $(nproc) -env S -- "$gate; : {x}" &
-		await '[ $(ls $S | wc -l) = 4 ]'; touch $S/go; wait -f %1; echo $?; ls $S | grep -c 'started-h[123]$'
+		await '[ $(ls $S | wc -l) = 4 ]'; touch $S/go; wait $!; echo $?; ls $S | grep -c 'started-h[123]$'
 		ssh h1 'ls -i .cache/sheaf/agents; mkdir bin; cp /bin/echo bin/mine' > ../before
 		agent run -on ssh:h1 -- "mine from the PATH of the login; ls $PWD" 2> /dev/null
 		ssh h1 'ls -i .cache/sheaf/agents' | cmp - ../before`, "0\n3\nfrom the PATH of the login\n"},
@@ -65,20 +65,21 @@ var scenarios = []struct {
 		ssh h1 'cat .cache/sheaf/agents/*' | tail -c $(wc -c < ../riscv) | cmp - ../riscv`,
 		"1 1\n1 1\n1 1\n1 1\n2 1\n2 1\n2 1\n1 1\n1 1\n"},
 	{"ctrl-c", []string{""},
-		`agent run -on ssh:h1 "${third[@]}" > first & await_third; kill -INT %1; wait %1; echo $?; ls -A out; touch $S/go
+		`agent run -on ssh:h1 "${third[@]}" > first & await_third; kill -INT %1; wait $!; echo $?; ls -A out; touch $S/go
 		agent run -on ssh:h1 -resume "${third[@]}"; xargs < $S/ran`, "130\n1.in\n2.in\n1\n2\n3\n1.in 2.in 3.in 3.in\n"},
-	{"kill -9", []string{noexecHome}, `agent run -on ssh:h1,local "${third[@]}" > first & await_third; kill -KILL %1; wait %1
+	{"kill -9", []string{noexecHome}, `agent run -on ssh:h1,local "${third[@]}" > first & await_third; kill -KILL %1; wait $!
 		while [ -n "$(ls ../tmp)" ]; do sleep 0.02; done; touch $S/go; agent run -on ssh:local -resume "${third[@]}"; xargs < $S/ran
 		rm $S/*; agent run -on ssh:h1 -env S -- "$gate" & await '[ -e $S/started-h1 ]'; kill -KILL $!`, "1\n2\n3\n1.in 2.in 3.in 3.in\n"},
 	{"a host dies", []string{"", ""}, `agent run -on ssh:h1,h2 -sweep x=1..4 -cores $(nproc) -env S -- "$gate; echo {x}" 2> ../err &
-		await '[ -e $S/started-h1 ]'; halt h1; await 'grep -q "lost host h1" ../err'; touch $S/go; wait -f %1; echo $?; rm $S/*
-		agent run -on ssh:h2 "${third[@]}" > first 2> ../err & await_third; halt h2; wait -f $!; echo $?
+		await '[ -e $S/started-h1 ]'; halt h1; await 'grep -q "lost host h1" ../err'; touch $S/go; wait $!; echo $?; rm $S/*
+		agent run -on ssh:h2 "${third[@]}" > first 2> ../err & await_third; halt h2; wait $!; echo $?
 		grep -c 'no other is left\|-resume' ../err; ls out; cat ../err >&2`, "1\n2\n3\n4\n0\n1\n2\n1.in\n2.in\n"},
 	{"checkpoint passes to another host", []string{"", ""}, `agent run -on ssh:h1,h2 1.in -checkpoint -env S -- sh train > ../hosts &
-		await 'ls $S/started-* &> /dev/null'; host=$(ls $S | grep started); touch $S/go; stop_client ${host#*-}; wait -f %1; echo $?; sort ../hosts`,
+		await 'ls $S/started-* &> /dev/null'; host=$(ls $S | grep started); touch $S/go; stop_client ${host#*-}; wait $!; echo $?
+		sort ../hosts`,
 		"0\nh1\nh2\n"},
 	{"checkpoint passes to -resume", []string{"", ""}, `args=(1.in -checkpoint -resume -env S -- sh train)
-		for h in h1 h2; do agent run -on ssh:$h "${args[@]}" & await '[ -e $S/started-'$h' ]'; kill -INT %%; wait %%; done
+		for h in h1 h2; do agent run -on ssh:$h "${args[@]}" & await '[ -e $S/started-'$h' ]'; kill -INT %%; wait $!; done
 		touch $S/go; agent run -on ssh:h1 "${args[@]}"; find ../home -name hosts`, "h1\nh2\nh1\n"},
 	{"standing pool", []string{"", ""}, `agent dev -clients 1 -data-dir ../dev -http-port 0 -rpc-port 0 -gossip-port 0 &> ../log &
 		await 'grep -qs "^ready at" ../log'; export SHEAF_ADDR=$(sed -n 's/^ready at \([^ ]*\).*/\1/p' ../log)
@@ -104,8 +105,9 @@ job "where" {
 }
 END
 		for i in 1 2; do
-			agent job run job.hcl >&2; agent job logs last/0; await '[ $(agent pool status -t "{{len .nodes}}" lab) = 0 ]'
-		done; kill %2; wait %2; kill %1; wait`, "h1\nh2\n"},
+			agent job run job.hcl >&2; agent job logs last | cut -d' ' -f2
+			await '[ $(agent pool status -t "{{len .nodes}}" lab) = 0 ]'
+		done; kill %2; wait $!; kill %1; wait`, "h1\nh2\n"},
 }
 
 func TestScenarios(t *testing.T) {

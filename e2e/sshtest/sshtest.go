@@ -51,7 +51,8 @@ exec /usr/sbin/sshd -D -e -f /dev/null -h "$1/../host_key" -o "AuthorizedKeysFil
   -o 'PasswordAuthentication no' -o 'KbdInteractiveAuthentication no' -o 'MaxStartups 100' -o "SetEnv TMPDIR=$1/tmp"`
 
 // linkScript gets the host's number, its PID and the directory.
-const linkScript = `ip link set lo up; ip link add h$1 type veth peer name eth0 netns $2; ip address add 10.9.$1.1/24 dev h$1; ip link set h$1 up
+const linkScript = `ip link set lo up; ip link add h$1 type veth peer name eth0 netns $2; ip address add 10.9.$1.1/24 dev h$1
+ip link set h$1 up
 nsenter -t $2 -n sh -ec "ip link set lo up; ip address add 10.9.$1.2/24 dev eth0; ip link set eth0 up"
 printf 'Host h%d\nHostName 10.9.%d.2\n' $1 $1 >> "$3/config"`
 
