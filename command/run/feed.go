@@ -177,9 +177,7 @@ func (f *feed) handle(ctx context.Context, req feedRequest, done *feedEvent) (er
 	if err != nil {
 		return err
 	}
-	if r.applySetup(job); req.Jobs > 0 {
-		job.Parallelism = &sheaf.Parallelism{Constant: req.Jobs}
-	}
+	r.applySetup(job)
 	return r.target.run(ctx, job, func(ctx context.Context, s submission) error { return f.follow(ctx, r, req.ID, s) })
 }
 

@@ -10,17 +10,21 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
+// remoteTarget is any target but this machine.
+type remoteTarget interface{ cluster() *clusterTarget }
+
+func (t *clusterTarget) cluster() *clusterTarget { return t }
+
 // fork returns a Runner for one request, which shares the open target of the feed.
 func (f *feed) fork(jobs int) (r *Runner, release func()) {
 	r = new(*f.Runner)
 	r.Linger = func(context.Context) func() { return func() {} } // the feed does
-	cluster, ok := f.target.(*clusterTarget)
-	if !ok {
+	if _, ok := f.target.(localTarget); ok {
 		r.target = sharedLocalTarget{localTarget{r}, &f.local}
 		return r, func() {}
 	}
 	r.taskFlags.jobs = cmp.Or(jobs, r.taskFlags.jobs)
-	t := new(*cluster)
+	t := new(*f.target.(remoteTarget).cluster())
 	t.Runner, t.transport, r.target = r, &uploads{clusterTarget: t}, t
 	if r.remoteFlags.sharedFS {
 		t.transport = sharedFS{t}
