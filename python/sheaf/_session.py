@@ -202,7 +202,7 @@ def load_error(record: Record, name: str) -> BaseException:
     if isinstance(error, ModuleNotFoundError):
         hint = '\ninstall it on the nodes with python=True or conda="environment.yml"; send your own modules with project=[".", DIR]'
     error.__cause__ = RemoteTraceback(f"{name} failed:\n{text.rstrip()}{hint}")
-    if hasattr(error, "add_note"):
+    if hasattr(error, "add_note") and not isinstance(error, SheafError):
         error.add_note(f"in {name}{hint}")
     return error
 

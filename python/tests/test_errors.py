@@ -107,7 +107,7 @@ def test_other_version_of_python(monkeypatch):
     with monkeypatch.context() as patch:
         patch.setattr(sys, "version_info", (3, 99, 0))
         results = sheaf.map(os.mkdir, ["ran"], errors="return")
-    with pytest.raises(RuntimeError, match="but the caller has 3.99"):
+    with pytest.raises(sheaf.SheafError, match="but the caller has 3.99"):
         list(results)
     assert not os.path.exists("ran")
 
