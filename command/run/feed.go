@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 
 	"github.com/spf13/pflag"
@@ -148,7 +149,7 @@ func (f *feed) send(e feedEvent) error {
 // handle serves one request, and completes the event that ends it.
 func (f *feed) handle(ctx context.Context, req feedRequest, done *feedEvent) (err error) {
 	if req.Code != nil {
-		done.Data = journal.CodeDigest(journal.Code{Command: req.Code, With: f.setupFlags.paths})
+		done.Data = journal.CodeDigest(journal.Code{Command: req.Code, With: slices.Concat(req.Code, f.setupFlags.paths)})
 		return nil
 	}
 	r, release := f.fork(req.Jobs)

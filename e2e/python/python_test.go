@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/e2e/slurmtest"
+	"github.com/sheaf-run/agent/e2e/sshtest"
 )
 
 // debianPython has the packages of e2e/install-packages.
@@ -25,7 +27,7 @@ const debianPython = "/usr/bin/python3"
 const suiteTimeout = 10 * time.Minute
 
 func TestMain(m *testing.M) {
-	harness.Suite{Root: true, Tools: []string{debianPython, "git", "unshare", "setpriv", "nsenter"}}.Main(m)
+	harness.Suite{Root: true, Tools: []string{debianPython, "git", "unshare", "setpriv", "nsenter", "ssh", "sshd"}}.Main(m)
 }
 
 // installation is a Python that can import the package.
@@ -98,6 +100,17 @@ func (i installation) onTargets(t *testing.T, all bool) {
 		slurm := slurmtest.StartIsolated(t, 1, 2)
 		i.pytest(t, userDir(t, nobody), nil, func(cmd *exec.Cmd) { slurm.Enter(cmd, nobody) }, selected("slurm")...)
 	})
+	t.Run("ssh", func(t *testing.T) {
+		t.Parallel()
+		home := userDir(t, sshtest.User)
+		n, err := sshtest.Start(t.Context(), harness.TempDir(t), []string{""}, home, harness.Binary)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer n.Stop()
+		path := "PATH=" + n.Bin + ":" + filepath.Dir(harness.Binary) + ":/usr/bin:/bin"
+		i.pytest(t, home, []string{path}, n.Enter, selected("ssh:h1")...)
+	})
 }
 
 const nobody = 65534
@@ -136,7 +149,12 @@ func TestInstallations(t *testing.T) {
 			run(t, dir, debianPython, "-m", "venv", "--system-site-packages", "--without-pip", "venv")
 			requirement := "git+file://" + dir + "#subdirectory=python"
 			if source == "wheel" {
-				requirement = run(t, "../..", "packaging/wheel", "v1.2.3-rc1-4-g0123abc", "amd64", harness.Binary, dir)
+				binary := harness.Binary
+				if !harness.Long { // compressing it takes seconds
+					binary = filepath.Join(dir, "agent")
+					harness.WriteFile(t, binary, "#!/bin/sh\nexec "+harness.Binary+` "$@"`)
+				}
+				requirement = run(t, "../..", "packaging/wheel", "v1.2.3-rc1-4-g0123abc", runtime.GOARCH, binary, dir)
 			} else {
 				run(t, dir, "sh", "-ec", "git init -q; git add python; git -c user.name=test -c user.email=test@localhost commit -qm test")
 				i.env = []string{"PATH=" + filepath.Dir(harness.Binary) + ":/usr/bin:/bin"}

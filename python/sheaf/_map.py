@@ -5,7 +5,7 @@ import os
 import pickle
 import sys
 from array import array
-from collections import Counter
+from collections import Counter, OrderedDict
 from collections.abc import Callable, Generator, Iterable, Iterator
 from typing import TYPE_CHECKING, Any, Literal, TypeVar, overload
 
@@ -90,7 +90,7 @@ class _Run:
     def __init__(self, session: Session, return_errors: bool) -> None:
         self.session, self.return_errors = session, return_errors
         self.open: dict[int, Locator] = {}  # by the ID of the request
-        self.ended: dict[int, tuple[range, Event]] = {}  # by first position, until they are yielded
+        self.ended: OrderedDict[int, tuple[range, Event]] = OrderedDict()  # by first position, until they are yielded
         self.error = ""
         self.store: "Store | None" = None
         self.keys: list[bytes] = []  # by index, with a store
@@ -120,7 +120,7 @@ class _Run:
         shared = options.get("with_") or []
         paths = [os.fspath(path) for path in (shared if isinstance(shared, (list, tuple)) else [shared])]
         code = self.session.query(code=_resume.source_files(function) + paths) + _resume.digest(ascii(options.get("env")).encode())
-        self.store = _resume.Store(identity + _resume.identify(function), code)
+        self.store = _resume.Store([identity, _resume.identify(function, set())], code)
         if self.store.outdated:
             show("stderr", "the code has changed, so every item runs again\n")
         finished = self.store.keys()
@@ -183,7 +183,7 @@ class _Run:
             if not self.open:
                 return None
             self.receive()
-        return self.ended.popitem()[1] if position is None else self.ended.pop(position)
+        return self.ended.popitem(last=False)[1] if position is None else self.ended.pop(position)
 
     def results(self, ordered: bool) -> Iterator[Any]:
         items, pending = self.items, self.items.pending

@@ -1,6 +1,8 @@
 """The results that `resume` keeps, in a database that only the user can read."""
 
 import contextlib
+import datetime
+import enum
 import functools
 import hashlib
 import inspect
@@ -8,7 +10,9 @@ import os
 import sqlite3
 import sys
 import time
+import types
 from collections.abc import Iterable
+from typing import Any
 
 from ._errors import SheafError
 from ._scratch import is_installed
@@ -31,16 +35,46 @@ def source_files(function: object) -> list[str]:
     return [path for module in modules if (path := getattr(module, "__file__", None)) and not is_installed(path)]
 
 
-def identify(function: object) -> list[str]:
-    """Returns what tells a function from others with the same key. A notebook has no source file, but it has this."""
-    function = _unwrap(function)
-    parts = [str(getattr(function, name, "")) for name in ("__module__", "__qualname__")]
-    for member in vars(function).values() if isinstance(function, type) else [function]:
-        if inspect.isfunction(member):
-            parts.append(member.__code__.co_code.hex())
-            with contextlib.suppress(OSError):
-                parts.append(inspect.getsource(member))
-    return parts
+def identify(value: Any, seen: set[int]) -> object:
+    """Returns what tells a function from others with the same key, as far as that is equal in every process.
+
+    That is its code and the plain values that travel with it. Of other objects only the type counts.
+    """
+    if value is None or isinstance(value, (int, float, complex, str, bytes, os.PathLike, range, enum.Enum, datetime.date)):
+        return repr(value)
+    if id(value) in seen:
+        return ""
+    seen = seen | {id(value)}
+    name = [str(getattr(value, "__module__", "")), str(getattr(value, "__qualname__", ""))]
+    travels = name[0] == "__main__" or "<" in name[1]  # the others are imported from source files
+    parts: list[object]
+    if isinstance(value, (set, frozenset)):
+        return sorted(ascii(identify(member, seen)) for member in value)
+    elif isinstance(value, (list, tuple, dict)):
+        parts = list(value.items() if isinstance(value, dict) else value)
+    elif isinstance(value, functools.partial):
+        parts = [value.func, value.args, value.keywords]
+    elif isinstance(value, types.CodeType):
+        parts = [value.co_code, value.co_names, value.co_consts]
+    elif isinstance(value, (types.MethodType, staticmethod, classmethod)):
+        parts = [value.__func__, getattr(value, "__self__", None)]
+    elif isinstance(value, types.FunctionType) and travels:
+        used = {key: value.__globals__[key] for key in sorted(_names(value.__code__)) if key in value.__globals__}
+        parts = [value.__code__, value.__defaults__, value.__kwdefaults__, used]
+        for cell in value.__closure__ or ():
+            with contextlib.suppress(ValueError):  # it is empty
+                parts.append(cell.cell_contents)
+    elif isinstance(value, type) and travels:
+        parts = [value.__bases__, {key: v for key, v in vars(value).items() if not key.startswith("__") or callable(v)}]
+    elif isinstance(value, type) or inspect.isroutine(value):
+        return name
+    else:
+        parts = [type(value), getattr(value, "__dict__", None) if callable(value) or travels else None]
+    return name, [identify(part, seen) for part in parts]
+
+
+def _names(code: types.CodeType) -> set[str]:
+    return set(code.co_names).union(*(_names(inner) for inner in code.co_consts if isinstance(inner, types.CodeType)))
 
 
 def digest(data: bytes) -> bytes:
@@ -50,7 +84,7 @@ def digest(data: bytes) -> bytes:
 class Store:
     """The records of the items that have succeeded under one key, for one function in one directory. Other code empties it."""
 
-    def __init__(self, identity: list[str], code: bytes) -> None:
+    def __init__(self, identity: object, code: bytes) -> None:
         state = os.path.join(os.environ.get("XDG_STATE_HOME") or os.path.expanduser("~/.local/state"), "sheaf-python")
         os.makedirs(state, 0o700, exist_ok=True)
         if sys.platform != "win32" and ((info := os.stat(state)).st_uid != os.getuid() or info.st_mode & 0o022):

@@ -166,6 +166,8 @@ class Session:
             with self._stdin_lock, contextlib.suppress(OSError):
                 assert process.stdin
                 process.stdin.close()
+            if self._held is not None:  # it reads no requests yet
+                process.terminate()
             process.wait()
             if self._readers and self._readers[-1] is not threading.current_thread():  # the garbage collector may call this there
                 self._readers[-1].join()

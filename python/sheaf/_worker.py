@@ -134,10 +134,8 @@ class Worker:
             with open(os.path.join(self.lib, "finished"), "rb") as file:
                 self.finished = set(read_pickles(file))
         with open(os.path.join(self.lib, "function"), "rb") as file:
-            function: Any = pickle.load(file)
-        inner = function.func if type(function) is functools.partial else function
-        has_instances = isinstance(inner, type) and any("__call__" in vars(base) for base in inner.__mro__)
-        return function() if has_instances else function
+            function = pickle.load(file)
+        return function() if makes_callables(function) else function
 
     def call(self, call: tuple[bytes, bool, bytes, list[str]]) -> Any:
         """Runs a call of an Executor."""
@@ -210,6 +208,13 @@ class Worker:
             for item in items:
                 self.run(item, request).write(results)
             self.hold(False)
+
+
+def makes_callables(function: object) -> bool:
+    """Reports whether it is a class whose instances are callable, perhaps with arguments."""
+    if isinstance(function, functools.partial):
+        return makes_callables(function.func)
+    return isinstance(function, type) and any("__call__" in vars(base) for base in function.__mro__)
 
 
 @functools.lru_cache(maxsize=16)

@@ -1,3 +1,4 @@
+import functools
 import itertools
 import os
 import shutil
@@ -9,6 +10,7 @@ import pytest
 
 import sheaf
 from conftest import processes, run_script, start_script, wait_until, write
+from sheaf._resume import identify
 
 
 def test_script(on):
@@ -89,6 +91,35 @@ def test_resume(ordered):
         assert run("ab", key="v2") == "ab"
         write("module.py")
         assert run("ab") == "ab"
+
+
+def test_resume_tells_functions_apart():
+    def closure(n):
+        return lambda x: x * n
+
+    def functions():
+        return [lambda x: x * 2, lambda x: x * 3, lambda x: x + 3, closure(2), closure(3), closure({"a", "b"}), closure([closure(2)]),
+                closure([closure(3)]), functools.partial(pow, 2), functools.partial(pow, 3), abs, str, Path, Path("a").joinpath]
+
+    first, second = ([ascii(identify(function, set())) for function in functions()] for _ in range(2))
+    assert first == second and len(set(first)) == len(first) and "0x" not in "".join(first)
+
+
+def test_resume_in_another_process():
+    script = """
+        import dataclasses, os, sheaf
+        NAMES = {"a", "b", "c", "d"}
+        @dataclasses.dataclass
+        class Result:
+            random: bytes
+        def work(item):
+            print(len(NAMES))
+            return Result(os.urandom(8))
+        result, = sheaf.map(work, [1], resume="v1")
+        print(result, type(result) is Result)
+        """
+    first = run_script(script)
+    assert first.startswith("4\nResult") and first.endswith("True\n") and run_script(script) == first
 
 
 def test_resume_files():
