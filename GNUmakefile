@@ -24,7 +24,7 @@ LONG_TEST = $(GO) test -tags $(TAGS) -count 1 -v
 
 .PHONY: help build demo test test-quick test-tools check lint generate time-zones pictures system-packages
 .PHONY: simtest e2e-single e2e-buckets e2e-table cluster-test region-test upgrade-test upload-test power-test vm-test windows-test
-.PHONY: pool-test remote-test recipes-test bench bench-peers bench-scale command-lines packages packages-test
+.PHONY: pool-test remote-test python-test recipes-test bench bench-peers bench-scale command-lines packages packages-test
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*##/\t/' | column -ts $$'\t'
 
@@ -48,7 +48,7 @@ packages-test: ## install each package of `make packages` in a fresh system, and
 	$(AS_ROOT) packaging/test
 
 ARCHS   ?= amd64 arm64
-FORMATS ?= deb rpm tar image kubernetes
+FORMATS ?= deb rpm tar image kubernetes wheel
 
 $(TOOLS)/nfpm: tools/packaging/go.mod
 	cd tools/packaging && $(GO) build -o $@ github.com/goreleaser/nfpm/v2/cmd/nfpm
@@ -65,7 +65,8 @@ test: build test-tools ## install what the tests need, then run all of them; use
 
 # The packages that test-quick leaves to test. In the others, a file whose tests need root has the build constraint !quick.
 NEED_ROOT  := agent agent/audit client client/scratch data/output data/output/store data/stage internal/peeruid \
-              drivers/cgroup drivers/containerd drivers/exec e2e e2e/cluster e2e/operations e2e/pools e2e/power e2e/regions e2e/remote
+              drivers/cgroup drivers/containerd drivers/exec e2e e2e/cluster e2e/operations e2e/pools e2e/power e2e/python e2e/regions \
+              e2e/remote
 NEED_TOOLS := data/publish e2e/parallel
 SLOW       := drivers/wasm server server/simtest/regions e2e/bench e2e/tails e2e/upload e2e/upgrade e2e/run e2e/resume e2e/pipelines
 test-quick: ## run the tests that need neither root nor installed tools, in under 3 minutes
@@ -96,8 +97,10 @@ $(TOOLS)/gotestsum: tools/go.mod
 $(TOOLS)/versitygw: tools/versitygw/go.mod
 	cd tools/versitygw && $(GO) build -o $@ github.com/versity/versitygw/cmd/versitygw
 
-lint: $(TOOLS)/golangci-lint $(PAGE_TOOLS)
+lint: $(TOOLS)/golangci-lint $(PAGE_TOOLS) system-packages
 	$(TOOLS)/golangci-lint run
+	/usr/bin/python3 -m flake8 --config python/.flake8 $$(git ls-files '*.py') packaging/wheel
+	cd python && /usr/bin/python3 -m mypy
 	cd e2e/page && node_modules/.bin/tsc -p .
 	e2e/page/node_modules/.bin/eslint -c e2e/page/eslint.config.js ui/page e2e/page/*.*js
 
@@ -149,6 +152,9 @@ pool-test: system-packages ## test containers without root, with Apptainer from 
 	$(AS_ROOT) e2e/pools/with-apptainer $(LONG_TEST) -tags $(TAGS),apptainer -timeout 30m ./drivers/apptainer
 	$(AS_ROOT) e2e/pools/with-apptainer $(LONG_TEST) -tags $(TAGS),apptainer -timeout 30m ./e2e/pools -run Apptainer
 
+python-test: system-packages ## install the Python package from a wheel and from Git, and follow its page on every target and in Jupyter
+	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/python -long
+
 power-test: system-packages ## cut the power of a busy agent 50 times, on ext4 and xfs; takes minutes
 	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/power -long
 
@@ -174,7 +180,7 @@ bench-peers: ## install the Debian packages that make bench compares with
 
 bench: build bench-peers ## measure performance against targets, limits and peers; takes minutes
 	$(GO) run ./e2e/bench -agent bin/agent -plot docs/bench.svg \
-	  -only start,latency,wasm,exec,peers,mock,sizes,fair,runs,local,run,project,pool,upload,pipe,results,growth,remote,prefixes,objects,placement,files,containers,tails
+	  -only start,latency,wasm,exec,peers,mock,sizes,fair,runs,local,run,python,project,pool,upload,pipe,results,growth,remote,prefixes,objects,placement,files,containers,tails
 
 bench-scale: build $(PAGE_TOOLS) ## measure with a thousand clients, a million files and ten million partitions
 	$(GO) run ./e2e/bench -agent bin/agent -only split,fleet,failover,submit,table,standing,page,reuse

@@ -34,6 +34,7 @@ var parts = []part{
 	{"local", "work on files with -local, vs. xargs", (*bench).local},
 	{"run", "agent run without root, vs. xargs and GNU parallel", (*bench).shellRun},
 	{"workers", "agent run -worker with Python, vs. multiprocessing.Pool", (*bench).workers},
+	{"python", "sheaf.map, vs. the standard library and Dask", (*bench).python},
 	{"project", "programs that do nothing in a project of 2,000 files, vs. without one", (*bench).project},
 	{"upload", "uploads vs. rsync, and a repeated one vs. find", (*bench).upload},
 	{"pool", "from a pool without nodes to a finished run", (*bench).pool},

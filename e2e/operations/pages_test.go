@@ -114,7 +114,9 @@ var copies = map[string]string{
 // TestPages tests every page except the guides and the recipes as a reader would use it: it runs each job, starts an agent with each
 // configuration, and types each command, in the order of the page. The content of an example determines its kind.
 func TestPages(t *testing.T) {
-	files := slices.DeleteFunc(pages(t), func(f string) bool { return f == guideFile || f == regionsFile || f == recipesFile })
+	files := slices.DeleteFunc(pages(t), func(f string) bool {
+		return f == guideFile || f == regionsFile || f == recipesFile || filepath.Base(f) == "python.md" // see e2e/python
+	})
 	var machines []machine
 	for i, f := range files {
 		machines = append(machines, machine{machineName(f), "10.20.0." + string(rune('0'+i/10+1)) + string(rune('0'+i%10))})
