@@ -142,7 +142,8 @@ class Worker:
         function, keep, arguments, main_classes = call
         self.main_classes = set(main_classes)
         args, kwargs = pickle.loads(arguments)
-        return (load_and_keep if keep else pickle.loads)(function)(*args, **kwargs)
+        loaded = load_and_keep(function) if keep else pickle.loads(function)
+        return loaded(*args, **kwargs)
 
     def dumps(self, value: object) -> bytes:
         if type(value) in _PLAIN:
