@@ -52,6 +52,20 @@ type WorkspaceChanges struct {
 	FirstDeleted []byte          `json:"first_deleted,omitempty"` // path of one of them
 	Dirs         [][]byte        `json:"dirs,omitempty"`          // new and empty
 	Links        []WorkspaceLink `json:"links,omitempty"`         // new or changed
+
+	Replaced [][]byte        `json:"replaced,omitempty"`  // files of the output that took the place of another, as with sed -i
+	DirModes []WorkspaceMode `json:"dir_modes,omitempty"` // new directories that not everybody may read
+	Kept     [][]byte        `json:"kept,omitempty"`      // some of the files that a worker wrote at its start; no output has them
+}
+
+// WorkspaceModesFile is a file in the root of a workspace's project that has a list of [WorkspaceMode] as JSON. It gives private copies
+// other permissions than 0644 or 0755, which an input cannot. Tasks do not see it.
+const WorkspaceModesFile = ".sheaf-modes.json"
+
+// WorkspaceMode has the permissions of a file or directory.
+type WorkspaceMode struct {
+	Path []byte `json:"path"`
+	Mode uint32 `json:"mode"`
 }
 
 // WorkspaceLink is a symbolic link. Its target is relative if it is within the tree.

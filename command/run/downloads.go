@@ -224,17 +224,14 @@ func (t *uploads) receive(e api.Ended, commitOut func() ([]string, error)) (outp
 			returned = append(returned, f)
 		}
 	}
-	var stems []string
-	if t.plan != nil && !t.once() {
+	task := project.Task{Partition: e.Partition}
+	if e.Partition < len(t.tasks) {
+		task = t.tasks[e.Partition]
 		for member := range t.plan.Members(e.Partition) {
-			for _, value := range t.list.Values(member) {
-				stem, _, _ := strings.Cut(filepath.Base(value), ".")
-				stems = append(stems, stem)
-				d.stale = d.stale || t.list.Kind != items.Pieces && t.tree.Changed(value)
-			}
+			d.stale = d.stale || t.list.Kind != items.Pieces && slices.ContainsFunc(t.list.Values(member), t.tree.Changed)
 		}
 	}
-	if returned, err = t.receiver.Check(returned, stems); err != nil {
+	if returned, err = t.receiver.Check(task, returned); err != nil {
 		if conflict, ok := errors.AsType[*project.ConflictError](err); ok {
 			return nil, fmt.Errorf("%w: those of %q and %q", err, t.label(conflict.Other), t.label(e.Partition))
 		}
@@ -249,20 +246,36 @@ func (t *uploads) receive(e api.Ended, commitOut func() ([]string, error)) (outp
 	if deleted, err := t.tree.Path(string(d.changes.FirstDeleted)); err == nil && !strings.HasPrefix(deleted, remotePiecesDir+"/") {
 		t.deleted, t.oneDelete = t.deleted+d.changes.Deleted, deleted
 	}
-	return outputs, t.receiver.Move(e.Partition, returned)
+	for _, name := range d.changes.Kept {
+		if p, err := t.tree.Path(string(name)); err == nil {
+			t.receiver.NoteKept(p)
+		}
+	}
+	return outputs, t.receiver.Move(task, returned)
 }
 
-// listFiles returns the downloaded files of a partition, followed by its empty directories and its links.
+// listFiles returns the directories of a partition that have their own permissions, its files, its empty directories and its links.
 func (t *uploads) listFiles(d *download) (files []project.Returned, err error) {
 	for _, err := range d.errs {
 		if err != nil {
 			return nil, err
 		}
 	}
-	files = d.files
 	add := func(name, link []byte) {
 		p, pathErr := t.tree.Path(string(name))
 		files, err = append(files, project.Returned{Path: p, Link: string(link)}), errors.Join(err, pathErr)
+	}
+	for _, dir := range d.changes.DirModes {
+		add(dir.Path, nil)
+		files[len(files)-1].Mode = fs.FileMode(dir.Mode).Perm() | 0o700
+	}
+	replaced := map[string]bool{}
+	for _, name := range d.changes.Replaced {
+		replaced[string(name)] = true
+	}
+	for i, f := range d.files {
+		f.Replaced = replaced[d.record.Files[i].Path]
+		files = append(files, f)
 	}
 	for _, dir := range d.changes.Dirs {
 		add(dir, nil)

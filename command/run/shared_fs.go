@@ -59,9 +59,16 @@ func (t sharedFS) writePieces(ctx context.Context) (names []string, err error) {
 	return names, nil
 }
 
-// wrap returns a command that creates directories and opens stdin before it becomes argv. All are templates.
+// usualUmask is that of the nodes' tasks.
+const usualUmask = 0o022
+
+// wrap returns a command that sets the caller's umask, creates directories and opens stdin before it becomes argv. All are templates.
 func (t sharedFS) wrap(argv, dirs []string, stdin string) []string {
-	if len(dirs) == 0 && stdin == "" || t.workerFlags.enabled { // the client creates the directory for a worker
+	if t.workerFlags.enabled { // the client creates the directory for a worker
+		dirs, stdin = nil, ""
+	}
+	setsUmask := callerUmask != usualUmask && t.temporary == nil // the clients of a temporary cluster inherit it
+	if len(dirs) == 0 && stdin == "" && !setsUmask {
 		return argv
 	}
 	shell, script, args := "sh", `exec "$@"`, dirs
@@ -73,6 +80,9 @@ func (t sharedFS) wrap(argv, dirs []string, stdin string) []string {
 	}
 	for range dirs {
 		script = `mkdir -p "$1" && shift && ` + script
+	}
+	if setsUmask {
+		script = fmt.Sprintf("umask %03o && %s", callerUmask, script)
 	}
 	return slices.Concat([]string{shell, "-c", script, shell}, args, argv)
 }

@@ -34,6 +34,7 @@ type uploads struct {
 	tree     *project.Tree
 	history  *project.History
 	receiver *project.Receiver
+	tasks    []project.Task // by partition; empty for a command without items
 
 	downloads map[int]*download // of the partitions that are not committed yet
 	deleted   int
@@ -143,12 +144,18 @@ func (t *uploads) selectFiles(ctx context.Context) (own [][]string, err error) {
 		}
 	}
 	for partition := 0; t.plan != nil && !t.once() && partition < t.plan.Len(); partition++ {
+		var values []string
 		for member := range t.plan.Members(partition) {
+			values = append(values, t.list.Values(member)...)
 			paths, err := t.selectOwn(member, ofMember(member))
 			if err != nil {
 				return nil, err
 			}
 			own = append(own, paths)
+		}
+		t.tasks = append(t.tasks, project.Task{Partition: partition, Author: tree.Author(t.command.Typed(), values)})
+		if t.plan.Len() > 1 { // a single task may well add to one file in run after run
+			tree.Repeat(t.tasks[partition].Author)
 		}
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
@@ -160,9 +167,24 @@ func (t *uploads) selectFiles(ctx context.Context) (own [][]string, err error) {
 		}
 	}
 	if len(t.remoteFlags.projects) == 0 {
-		err = tree.AddProject(".", true)
+		if err := tree.AddProject(".", true); err != nil {
+			return nil, err
+		}
 	}
-	return own, err
+	t.completeOwn(own)
+	return own, nil
+}
+
+// completeOwn adds the files that are named after each member to its paths, and notes what each task sees.
+func (t *uploads) completeOwn(own [][]string) {
+	for partition := range t.tasks {
+		for member := range t.plan.Members(partition) {
+			if t.list.Kind == items.Files {
+				own[0] = append(own[0], t.tree.AddSiblings(t.list.Values(member)[0], maxOwnPaths-len(own[0]))...)
+			}
+			t.tasks[partition].Own, own = append(t.tasks[partition].Own, own[0]...), own[1:]
+		}
+	}
 }
 
 // selectOwn adds a member's file, and those that the command derives from it.

@@ -122,6 +122,9 @@ func (c *comparison) visit(p string) (bool, error) {
 		return false, sheaf.Invalid.Errorf("the task has written a file at %q, which is reserved", p).WithHint("choose another name")
 	case now.kind() == unix.S_IFREG:
 		c.files = append(c.files, changedFile{p, now, st.Nlink > 1})
+		if known && before.inode != now.inode {
+			c.changes.Replaced = append(c.changes.Replaced, []byte(p))
+		}
 	case now.kind() == unix.S_IFLNK:
 		return true, c.addLink(p)
 	default: // FIFOs and sockets have no content
@@ -141,6 +144,8 @@ func (c *comparison) visitDir(p string, now state, known bool) (bool, error) {
 		mode = before.mode & 0o7777
 	} else if c.markStale(p); sheaf.IsCache(path.Base(p)) {
 		return false, nil
+	} else if now.mode&0o055 != 0o055 {
+		c.changes.DirModes = append(c.changes.DirModes, sheaf.WorkspaceMode{Path: []byte(p), Mode: now.mode & 0o777})
 	}
 	if now.mode&0o7777 != mode { // also lets files be moved out of it
 		if err := unix.Chmod(c.host(p), mode); err != nil {
@@ -199,11 +204,13 @@ func (c *comparison) move(f changedFile, to string) error {
 }
 
 func writeChanges(changes *sheaf.WorkspaceChanges, to string) error {
-	if changes.Deleted+len(changes.Dirs)+len(changes.Links) == 0 {
+	if changes.Deleted+len(changes.Dirs)+len(changes.Links)+len(changes.Replaced)+len(changes.DirModes)+len(changes.Kept) == 0 {
 		return nil
 	}
 	slices.SortFunc(changes.Dirs, bytes.Compare)
 	slices.SortFunc(changes.Links, func(a, b sheaf.WorkspaceLink) int { return bytes.Compare(a.Path, b.Path) })
+	slices.SortFunc(changes.Replaced, bytes.Compare)
+	slices.SortFunc(changes.DirModes, func(a, b sheaf.WorkspaceMode) int { return bytes.Compare(a.Path, b.Path) })
 	data, err := json.Marshal(changes)
 	if err != nil {
 		return err

@@ -18,7 +18,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	harness.Suite{Root: true, Tools: []string{"bash", "unshare", "setpriv"}}.Main(m)
+	harness.Suite{Root: true, Tools: []string{"bash", "git", "unshare", "setpriv"}}.Main(m)
 }
 
 const nobody = 65534
@@ -55,6 +55,7 @@ func TestWithoutRoot(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, nobody)
 	t.Run("differential", s.testDifferential)
+	t.Run("histories", s.testHistories)
 	t.Run("scenarios", s.testScenarios)
 }
 

@@ -42,7 +42,20 @@ var scenarios = []struct {
 		remote a.in b.in -- 'echo {#} $(find . -type f -o -type l | sort)' 2> ../err; grep -c '".env", "id"\|"link"' ../err
 		remote -with .env -with link -- 'cat .env; head -c4 link'`,
 		want: "1 ./.gitignore ./a.in ./sub/.sheafignore ./y\n2 ./.gitignore ./b.in ./sub/.sheafignore ./y\n2\nA=1\nroot"},
-	{name: "returned earlier", script: `remote -- touch a b c; echo mine > b; remote -- ls; remote -- ls c`, want: "b\nc\n"},
+	{name: "returned earlier", script: `echo 'ls | xargs; echo $1 > $1.out' > s; touch a b
+		for i in 1 2; do remote a b -- sh s {}; done; remote -- ls`, want: "a s\nb s\na s\nb s\na\na.out\nb\nb.out\ns\n"},
+	{name: "large results", script: `echo 'seq $1 >> big' > add; remote -- sh add 1000; truncate -s 104857000 fill
+		remote -- sh add 5 2>&1 | grep -c 'results of earlier runs stay\|did not travel'; wc -l < big`, want: "2\n1000\n"},
+	{name: "another item", script: `echo 1 > a; echo 2 > b; echo 'echo 3 >> b' > add
+		remote a b -- '[ {} != a ] || sh add' 2>&1 | grep -c 'did not travel'; cat b`, want: "1\n2\n"},
+	{name: "same content", script: `touch 1 2; remote -sweep x=1,2 -- 'cat {x} >> log' 2>&1 | grep -c 'same content for "log"'`,
+		want: "1\n"},
+	{name: "forbidden sibling", script: `echo '*.log' > .sheafignore; echo old | tee a.txt > a.log; echo 'echo new >> a.log' > add
+		remote a.txt -- sh add 2>&1 | grep -c 'did not travel'; cat a.log`, want: "1\nold\n"},
+	{name: "read-only", script: `echo old > ../raw; chmod 444 ../raw; ln -s ../raw a
+		remote a -- 'echo new >> {}' 2>&1 | grep -c 'is read-only'; cat a`, want: "1\nold\n"},
+	{name: "file to directory", script: `echo old > a; remote a -- 'rm {}; mkdir {}; touch {}/x' 2>&1 | grep -c 'place of a file'; cat a`,
+		want: "1\nold\n"},
 	{name: "too large",
 		script: `mkdir data src; truncate -s 101M data/x; touch src/f; remote -- true 2>&1 | grep -o '"data/" (1 file\|-project DIR'
 		remote -project src -- find . -type f`, want: "\"data/\" (1 file\n-project DIR\n./src/f\n"},
@@ -105,6 +118,9 @@ END
 
 	{name: "srun", shared: true, script: `echo in | remote -shared-fs -- 'cat > got; [ $PWD = '$PWD' ] && exit 7'; echo $?; cat got; ls -A`,
 		want: "7\nin\ngot\n"},
+	{name: "umask", shared: true,
+		script: `umask 077; echo 1 > a; remote -shared-fs a -o o -- 'cat {} > {out}; cat {} > b'; stat -c %a o/a b`,
+		want:   "600\n600\n"},
 	{name: "sbatch", shared: true,
 		script: `id=$(remote -shared-fs -detach -env SIGNALS -- '` + gate + `; echo done > got'); ls; touch $SIGNALS/go
 		agent job wait $id; cat got; remote -detach -- true; echo $?`, want: "done\n2\n"},

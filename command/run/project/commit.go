@@ -1,6 +1,7 @@
 package project
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
@@ -10,8 +11,6 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"slices"
-	"strings"
 	"syscall"
 
 	"github.com/zeebo/xxh3"
@@ -26,6 +25,27 @@ type Returned struct {
 	SHA256 string // of the file
 	Mode   fs.FileMode
 	Link   string
+
+	Replaced bool // the task has put it in the place of the file that it found, instead of writing to that
+}
+
+// Task is the partition that returns files.
+type Task struct {
+	Partition int
+	Author    Author
+	Own       []string // the paths that it has requested
+}
+
+// saw reports whether a task has found a path in its directory. own has the paths of Task.Own.
+func (t *Tree) saw(own map[string]bool, p string) bool {
+	e, sent := t.entries[p]
+	if !sent || e.layer != Own {
+		return sent
+	}
+	for !own[p] && !isAncestor(p) {
+		p = path.Dir(p)
+	}
+	return own[p]
 }
 
 func (r Returned) isDir() bool { return r.Staged == "" && r.Link == "" }
@@ -57,10 +77,10 @@ type origin struct {
 
 // Receiver moves returned files into place. Its methods must not be called concurrently.
 type Receiver struct {
-	tree     *Tree
-	origins  map[xxh3.Uint128]origin // by the hash of the path
-	toolDirs map[string]bool         // whether a directory stayed behind as a whole, because of its kind
-	dropped  examples
+	tree                          *Tree
+	origins                       map[xxh3.Uint128]origin // by the hash of the path
+	toolDirs                      map[string]bool         // whether a directory stayed behind as a whole, because of its kind
+	dropped, merged, unseen, kept examples
 }
 
 // NewReceiver returns the receiver of the files that the tasks of a complete tree return.
@@ -77,10 +97,13 @@ func (t *Tree) NewReceiver() *Receiver {
 	return r
 }
 
-// Check returns the files of a partition that Move has to move, or an error if any of them must not be. A file that did not travel may
-// be replaced if its path contains one of stems, which are the names of the partition's items.
-func (r *Receiver) Check(files []Returned, stems []string) (moves []Returned, err error) {
-	links := map[string]bool{}
+// Check returns the files of a partition that Move has to move, or an error if any of them must not be. A file is replaced only if the
+// task has seen it, if the command truncates it, or if the same command has written all of it for the same items.
+func (r *Receiver) Check(task Task, files []Returned) (moves []Returned, err error) {
+	links, own := map[string]bool{}, map[string]bool{}
+	for _, p := range task.Own {
+		own[p] = true
+	}
 	for _, f := range files {
 		if f.Link != "" {
 			links[f.Path] = true
@@ -89,7 +112,7 @@ func (r *Receiver) Check(files []Returned, stems []string) (moves []Returned, er
 	for _, f := range files {
 		keep, err := r.checkParents(f.Path, links)
 		if keep && err == nil {
-			keep, err = r.check(f, stems)
+			keep, err = r.check(f, task.Author, r.tree.saw(own, f.Path))
 		}
 		if err != nil {
 			return nil, err
@@ -129,17 +152,20 @@ func (r *Receiver) checkParents(p string, links map[string]bool) (bool, error) {
 	return true, nil
 }
 
-func (r *Receiver) check(f Returned, stems []string) (move bool, err error) {
+func (r *Receiver) check(f Returned, author Author, seen bool) (move bool, err error) {
 	t := r.tree
 	if earlier, ok := r.origins[xxh3.HashString128(f.Path)]; ok {
 		if earlier.content != f.content() {
 			return false, &ConflictError{Path: f.Path, Other: int(earlier.partition)}
 		}
+		r.merged.add(f.Path)
 		return false, nil
 	}
 	info, err := os.Lstat(t.local(f.Path))
 	if errors.Is(err, fs.ErrNotExist) {
 		return true, nil
+	} else if errors.Is(err, syscall.ENOTDIR) {
+		return false, &KeptError{path.Dir(f.Path), "the task has made a directory in the place of a file; give it another name"}
 	} else if err != nil {
 		return false, err
 	}
@@ -149,16 +175,22 @@ func (r *Receiver) check(f Returned, stems []string) (move bool, err error) {
 	} else if f.isDir() || info.IsDir() || isDir && f.Link == "" {
 		return false, &KeptError{f.Path, "only one of it and the task's is a directory"}
 	}
-	_, sent := t.entries[f.Path]
+	earlier, _ := t.history.find(f.Path, info)
 	reason := ""
 	switch {
 	case t.isStream(info):
 		reason = "this command prints to it"
 	case t.ChangedSinceStart(f.Path):
 		reason = ChangedReason
-	case !sent && !t.targets[f.Path] && !t.history.has(f.Path, info) &&
-		!slices.ContainsFunc(stems, func(stem string) bool { return stem != "" && strings.Contains(f.Path, stem) }):
-		reason = "it did not travel, so the task began it anew; send it with -with, or remove it"
+	case !seen && !t.targets[f.Path] && !earlier.is(author):
+		reason = "it did not travel to this task, which began it anew; send it with -with, or remove it"
+		if f.equals(t.local(f.Path)) {
+			r.unseen.add(f.Path)
+			return false, nil
+		}
+		return false, &KeptError{f.Path, reason}
+	case f.Staged != "" && !f.Replaced && err == nil && target.Mode().IsRegular() && !canOpen(t.local(f.Path), os.O_WRONLY):
+		reason = "it is read-only, and the task has written to it; make it writable"
 	}
 	if reason != "" && !f.equals(t.local(f.Path)) {
 		return false, &KeptError{f.Path, reason}
@@ -201,29 +233,37 @@ func (r Returned) equals(name string) bool {
 }
 
 // Move moves the files that Check has returned into place.
-func (r *Receiver) Move(partition int, files []Returned) error {
+func (r *Receiver) Move(task Task, files []Returned) error {
 	t := r.tree
 	for _, f := range files {
 		name := t.local(f.Path)
 		before, err := os.Lstat(name)
 		_, sent := t.entries[f.Path]
-		isResult := !sent || err == nil && t.history.has(f.Path, before)
-		if err := f.replace(name); err != nil {
+		isResult, author := !sent, task.Author
+		if sent && err == nil {
+			_, isResult = t.history.find(f.Path, before)
+		}
+		if sent && !t.targets[f.Path] { // it may contain what others have written
+			author = 0
+		}
+		if err := t.replace(f); err != nil {
 			return fmt.Errorf("move %q into place: %w", f.Path, err)
 		}
 		if f.isDir() {
 			continue
 		}
-		r.origins[xxh3.HashString128(f.Path)] = origin{content: f.content(), partition: int32(partition), isLink: f.Link != ""}
+		r.origins[xxh3.HashString128(f.Path)] = origin{content: f.content(), partition: int32(task.Partition), isLink: f.Link != ""}
 		if after, err := os.Lstat(name); err == nil && isResult {
-			t.history.add(f.Path, after)
+			t.history.add(f.Path, after, author)
 		}
 	}
 	return nil
 }
 
-// replace is Place for a name that may exist. As in a task, a file is written through a link, and keeps its permissions.
-func (r Returned) replace(name string) error {
+// replace is Place for a path that may exist. As in a task, a file keeps its permissions, and is written through a link unless the task
+// has replaced that.
+func (t *Tree) replace(r Returned) error {
+	name := t.local(r.Path)
 	if r.Link != "" {
 		_ = os.Remove(name) // Place reports errors
 	}
@@ -231,15 +271,18 @@ func (r Returned) replace(name string) error {
 	if r.Staged == "" || err != nil {
 		return r.Place(name)
 	}
-	if name, err = filepath.EvalSymlinks(name); err != nil {
-		return err
+	if !r.Replaced {
+		if name, err = filepath.EvalSymlinks(name); err != nil {
+			return err
+		}
 	}
-	// The task began with one of two modes. Only what it changed is applied.
-	mode, start := old.Mode().Perm(), fs.FileMode(0o644)
-	if mode&0o100 != 0 {
-		start = 0o755
+	// Only what the task has changed is applied.
+	start := fs.FileMode(0o644)
+	if e, sent := t.entries[r.Path]; sent {
+		e.mode = old.Mode()
+		start = e.remoteMode()
 	}
-	mode = (mode | r.Mode&^start) &^ (start &^ r.Mode)
+	mode := (old.Mode().Perm() | r.Mode&^start) &^ (start &^ r.Mode)
 	if err := os.Chmod(r.Staged, mode); err != nil {
 		return err
 	}
@@ -249,7 +292,8 @@ func (r Returned) replace(name string) error {
 // Place creates the file, link or directory under a name of this machine.
 func (r Returned) Place(name string) error {
 	if r.isDir() {
-		return os.MkdirAll(name, 0o777)
+		// The owner needs access to move files there.
+		return errors.Join(os.MkdirAll(filepath.Dir(name), 0o777), os.MkdirAll(name, cmp.Or(r.Mode, 0o777)|0o700))
 	}
 	if err := os.MkdirAll(filepath.Dir(name), 0o777); err != nil {
 		return err
@@ -287,7 +331,20 @@ func copyAcross(from, to string) error {
 	return os.Rename(out.Name(), to)
 }
 
+// NoteKept notes a file that a worker has written at its start.
+func (r *Receiver) NoteKept(p string) {
+	if r.kept.count < maxExamples { // every partition names them again
+		r.kept.add(p)
+	}
+}
+
 // Warnings describes the files that were not moved into place although their partitions have succeeded.
 func (r *Receiver) Warnings() []string {
-	return r.dropped.appendTo(nil, "what tasks wrote to %s did not come back, because they did not see these directories")
+	list := r.merged.appendTo(nil, "several tasks returned the same content for %s, and you have it once\n"+
+		"no task sees what another one appends: print to stdout, or write one file for each item")
+	list = r.unseen.appendTo(list, "tasks did not see %s, and returned the content that you already have\n"+
+		"if they append to these files, send them with -with PATH")
+	list = r.kept.appendTo(list, "files that a worker wrote before it was ready do not come back, such as %s\n"+
+		"write results to {out} or to a new file for each item, and logs to stderr")
+	return r.dropped.appendTo(list, "what tasks wrote to %s did not come back, because they did not see these directories")
 }

@@ -5,23 +5,44 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/zeebo/xxh3"
 )
 
 const (
-	historyFile = "returned"
-	recordBytes = 8
-	// maxRecords bounds the history to some 100 MB of memory. The older half of a longer one is forgotten.
+	historyFile = "results"
+	recordBytes = 16
+	// maxRecords bounds the history to some 150 MB of memory. The older half of a longer one is forgotten.
 	maxRecords = 4 << 20
 )
 
 // History remembers which files the runs in a directory have returned. Each record is a hash of a file's path, size and modification
-// time, so a file that the user edits becomes the user's. Commands append to it concurrently. A nil History is empty.
+// time, and its author, so a file that the user edits becomes the user's. Commands append to it concurrently. A nil History is empty.
 type History struct {
-	records map[uint64]struct{}
+	records map[uint64]Author
 	file    *os.File
 }
+
+// Author identifies the partition that has written all of a file. It is 0 if there is none.
+type Author uint64
+
+// versionBits of an Author depend on the size and modification time of its items.
+const versionBits = 16
+
+// Author returns the author for a command and the values of a partition's items.
+func (t *Tree) Author(command, values []string) Author {
+	var version uint64
+	for _, name := range values {
+		e := t.entries[t.path(name)]
+		version = xxh3.HashStringSeed("version", version^uint64(e.modified)^uint64(e.size)<<32)
+	}
+	id := xxh3.HashStringSeed(strings.Join(values, "\x00"), xxh3.HashString(strings.Join(command, "\x00")))
+	return Author(id<<versionBits | version>>(64-versionBits))
+}
+
+// is reports whether two authors have the same command and items, even if the items have changed.
+func (a Author) is(other Author) bool { return a != 0 && a>>versionBits == other>>versionBits }
 
 // OpenHistory reads the history in a directory, which the caller has locked for the duration of the call.
 func OpenHistory(dir string) (*History, error) {
@@ -30,7 +51,7 @@ func OpenHistory(dir string) (*History, error) {
 	if err != nil {
 		return nil, err
 	}
-	h := &History{records: map[uint64]struct{}{}, file: file}
+	h := &History{records: map[uint64]Author{}, file: file}
 	data, err := os.ReadFile(name)
 	if end := len(data) / recordBytes * recordBytes; err == nil && (end < len(data) || end > maxRecords*recordBytes) {
 		data = data[max(end-maxRecords/2*recordBytes, 0):end]
@@ -41,7 +62,7 @@ func OpenHistory(dir string) (*History, error) {
 		return nil, err
 	}
 	for ; len(data) > 0; data = data[recordBytes:] {
-		h.records[binary.LittleEndian.Uint64(data)] = struct{}{}
+		h.records[binary.LittleEndian.Uint64(data)] = Author(binary.LittleEndian.Uint64(data[8:]))
 	}
 	return h, nil
 }
@@ -50,17 +71,19 @@ func record(p string, info fs.FileInfo) uint64 {
 	return xxh3.HashStringSeed(p, uint64(info.ModTime().UnixNano())^uint64(info.Size())<<32)
 }
 
-func (h *History) has(p string, info fs.FileInfo) bool {
-	if h == nil {
-		return false
+func (h *History) isEmpty() bool { return h == nil || len(h.records) == 0 }
+
+func (h *History) find(p string, info fs.FileInfo) (author Author, found bool) {
+	if !h.isEmpty() && !info.IsDir() {
+		author, found = h.records[record(p, info)]
 	}
-	_, found := h.records[record(p, info)]
-	return found
+	return author, found
 }
 
-func (h *History) add(p string, info fs.FileInfo) {
+func (h *History) add(p string, info fs.FileInfo, author Author) {
 	if h != nil {
-		_, _ = h.file.Write(binary.LittleEndian.AppendUint64(nil, record(p, info))) // without it, the file travels with later runs
+		data := binary.LittleEndian.AppendUint64(nil, record(p, info))
+		_, _ = h.file.Write(binary.LittleEndian.AppendUint64(data, uint64(author))) // without it, the file counts as the user's
 	}
 }
 

@@ -29,10 +29,12 @@ const (
 	maxExamples = 3
 	// maxKeyBytes is the size of the largest file that is checked for a private key.
 	maxKeyBytes = 16 << 10
+
+	ownIgnoreFile = ".sheafignore"
 )
 
 var (
-	ignoreFiles = []string{".gitignore", ".sheafignore"} // the later one overrides
+	ignoreFiles = []string{".gitignore", ownIgnoreFile} // the later one overrides
 	toolDirs    = []string{".git", ".hg", ".svn", ".bzr", ".jj", "node_modules", ".cache"}
 	// A directory with one of these files is an environment, or a cache.
 	environmentMarkers = []string{"pyvenv.cfg", "conda-meta"}
@@ -58,11 +60,18 @@ func (t *Tree) AddProject(dir string, limited bool) error {
 	if w.rules, err = newRules(t.local(p), limited); err != nil {
 		return sendError(p, err)
 	}
-	err = w.walk()
-	if limited && (errors.Is(err, errTooMany) || err == nil) {
-		return w.checkSize(err != nil)
+	t.rules = append(t.rules, w.rules)
+	if err = w.walk(); err == nil {
+		err = w.addTracked()
 	}
-	return err
+	if limited && (errors.Is(err, errTooMany) || err == nil) {
+		err = w.checkSize(err != nil)
+	}
+	if err != nil {
+		return err
+	}
+	w.searchIgnored()
+	return w.addResults()
 }
 
 // checkSize returns an error that names the largest entries if the project exceeds a limit.
@@ -99,13 +108,14 @@ func (w *walker) checkSize(incomplete bool) error {
 // rules are the ignore files that apply to a project.
 type rules struct {
 	matcher *gitignore.Matcher
-	top     string // the patterns are relative to it
+	own     *gitignore.Matcher // only .sheafignore
+	top     string             // the patterns are relative to it
 	limited bool
 }
 
 // newRules returns the rules that a directory inherits from its repository. One that is ignored as a whole inherits none.
 func newRules(dir string, limited bool) (*rules, error) {
-	own := &rules{matcher: gitignore.New(""), top: dir, limited: limited}
+	own := &rules{matcher: gitignore.New(""), own: gitignore.New(""), top: dir, limited: limited}
 	r := *own
 	var ancestors []string
 	for !hasMarker(r.top, []string{".git"}) {
@@ -115,7 +125,7 @@ func newRules(dir string, limited bool) (*rules, error) {
 		r.top = filepath.Dir(r.top)
 		ancestors = append(ancestors, r.top)
 	}
-	r.matcher = gitignore.New("")
+	r.matcher, r.own = gitignore.New(""), gitignore.New("")
 	if data, err := os.ReadFile(filepath.Join(r.top, ".git", "info", "exclude")); err == nil { // .git may be a file
 		r.matcher.AddPatterns(data, "")
 	}
@@ -144,7 +154,10 @@ func (r *rules) load(dir string) error {
 		if err != nil {
 			return fmt.Errorf("read %s: %w", name, errors.Unwrap(err))
 		}
-		r.matcher.AddPatterns(bytes.TrimPrefix(data, []byte("\uFEFF")), r.relative(dir))
+		data = bytes.TrimPrefix(data, []byte("\uFEFF"))
+		if r.matcher.AddPatterns(data, r.relative(dir)); name == ownIgnoreFile {
+			r.own.AddPatterns(data, r.relative(dir))
+		}
 	}
 	return nil
 }
@@ -152,6 +165,17 @@ func (r *rules) load(dir string) error {
 func (r *rules) excludes(name string, info fs.FileInfo) bool {
 	return r.matcher.MatchPath(r.relative(name), info.IsDir()) || info.Name() == ".git" || sheaf.IsCache(info.Name()) ||
 		info.IsDir() && isToolDir(name)
+}
+
+// forbids reports whether .sheafignore excludes a file or one of its directories. Unlike .gitignore, it has no exceptions.
+func (r *rules) forbids(name string, isDir bool) bool {
+	top := strings.TrimSuffix(r.top, string(filepath.Separator)) + string(filepath.Separator)
+	for ; len(name) > len(top) && strings.HasPrefix(name, top); name, isDir = filepath.Dir(name), true {
+		if r.own.MatchPath(r.relative(name), isDir) {
+			return true
+		}
+	}
+	return false
 }
 
 // isToolDir reports whether a directory belongs to version control, is an environment, or is a cache.
@@ -186,6 +210,8 @@ func (t *Tree) Warnings() (list []string) {
 		"send them with -with PATH, or list them in .sheafignore")
 	list = t.links.appendTo(list, "links that are broken or leave the project stay on this machine: %s\n"+
 		"send their targets with -with PATH, or list them in .sheafignore")
+	list = t.leftResults.appendTo(list, "results of earlier runs stay on this machine, because the project would be too large: %s\n"+
+		"send those that tasks read with -with PATH, or list them in .sheafignore")
 	list = t.special.appendTo(list, "sockets, pipes and devices stay on this machine: %s")
 	list = t.environments.appendTo(list, "environments stay on this machine: %s\n"+
 		"add -python or -conda FILE, and name the program without its directory")

@@ -125,7 +125,7 @@ func TestReturnedPathsAreConfined(t *testing.T) {
 		"w/../../x": false, "w/link/x": false} {
 		p, err := tree.Path(name)
 		if err == nil {
-			_, err = tree.NewReceiver().Check([]Returned{{Path: "link", Link: path.Join("..", "..")}, {Path: p, Staged: "staged"}}, nil)
+			_, err = tree.NewReceiver().Check(Task{}, []Returned{{Path: "link", Link: path.Join("..", "..")}, {Path: p, Staged: "staged"}})
 		}
 		if got := err == nil; got != want {
 			t.Errorf("%q: got %v, want it to be accepted: %t", name, err, want)

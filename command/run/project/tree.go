@@ -35,7 +35,8 @@ type entry struct {
 	followed       bool // it is the target of a link
 }
 
-// Tree is the files that travel. Call its methods in this order: AddWith and AddNamed, then AddOwn and Omit, then AddProject, then Files.
+// Tree is the files that travel. Call its methods in this order: AddWith and AddNamed, then AddOwn and Omit, then Repeat and AddProject,
+// then AddSiblings, then Files.
 type Tree struct {
 	workDir  string // absolute, without links
 	typedDir string // the same as the shell spells it
@@ -51,13 +52,18 @@ type Tree struct {
 	streams []fs.FileInfo   // the files that this process prints to
 	history *History
 
-	secrets, links, special, environments, absolute examples // what stays behind
+	rules    []*rules // of the projects
+	repeated map[Author]bool
+	siblings map[string]map[string][]string // files that do not travel, by directory and by name without extension
+
+	leftResults, secrets, links, special, environments, absolute examples // what stays behind
 }
 
 // New returns an empty tree for the working directory. history may be nil.
 func New(history *History) (*Tree, error) {
 	t := &Tree{started: time.Now(), history: history, entries: map[string]entry{}, omitted: map[string]bool{}, parents: map[string]bool{},
-		dirs: map[string]bool{}, targets: map[string]bool{}, outside: map[string]bool{}}
+		dirs: map[string]bool{}, targets: map[string]bool{}, outside: map[string]bool{}, repeated: map[Author]bool{},
+		siblings: map[string]map[string][]string{}}
 	var err error
 	if t.typedDir, err = os.Getwd(); err == nil {
 		t.workDir, err = filepath.EvalSymlinks(t.typedDir)
@@ -206,6 +212,15 @@ func (t *Tree) Files(layer Layer) (files []upload.File) {
 		}
 	}
 	return files
+}
+
+// remoteMode returns the permissions of a task's copy of a file.
+func (e entry) remoteMode() fs.FileMode {
+	switch {
+	case e.mode&0o100 != 0:
+		return 0o755
+	}
+	return 0o644
 }
 
 // Changed reports whether a file that was sent has changed on this machine since.

@@ -24,6 +24,11 @@ type walker struct {
 	added     []string
 	bytes     int64
 	ancestors []fs.FileInfo // the directories that are being read
+
+	// A project's walk leaves these for its end.
+	results     []result
+	ignoredDirs []string
+	ignoredAny  bool
 }
 
 // errTooMany ends the walk of a project that is far too large.
@@ -99,7 +104,22 @@ func (w *walker) addChild(p string, e fs.DirEntry) error {
 	} else if err != nil {
 		return sendError(p, err)
 	}
-	if w.rules != nil && !isAncestor(p) && (w.rules.excludes(w.local(p), info) || w.history.has(p, info)) || w.isStream(info) {
+	if w.rules != nil && !isAncestor(p) {
+		if w.rules.excludes(w.local(p), info) {
+			w.noteIgnored(p, info)
+			return nil
+		}
+		if _, isResult := w.history.find(p, info); isResult {
+			w.results = append(w.results, result{p, info})
+			return nil
+		}
+	}
+	return w.addIncluded(p, info)
+}
+
+// addIncluded adds an entry that no rule excludes.
+func (w *walker) addIncluded(p string, info fs.FileInfo) error {
+	if w.isStream(info) {
 		return nil
 	}
 	isLink := info.Mode()&fs.ModeSymlink != 0
