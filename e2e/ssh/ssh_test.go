@@ -25,14 +25,14 @@ const (
 		mount --rbind /tmp /tmp; mount -o remount,bind,noexec /tmp; cd "$PWD"`
 )
 
-// prelude precedes each script. $S is a directory that the hosts see too. `halt HOST` has the test kill a host. The % keeps -resume from
+// prelude precedes each script. $S is a directory that the hosts see too. `halt HOST` has the test kill a host. printenv keeps -resume from
 // taking files for code.
 const prelude = `set -um; export HOME=$PWD/home TMPDIR=$PWD/tmp; mkdir home tmp work; cd work
 await() { until eval "$1"; do sleep 0.02; [ -n "$(jobs -r)" ] || eval "$1" || exit; done; }
 halt() { touch $S/halt-$1; await "[ ! -e $S/halt-$1 ]"; }
-gate='touch ${S%/}/started-$(hostname); until [ -e ${S%/}/go ]; do sleep 0.02; done'
+gate='touch $(printenv S)/started-$(hostname); until [ -e $(printenv S)/go ]; do sleep 0.02; done'
 echo 1 > 1.in; echo 2 > 2.in; echo 3 > 3.in
-third=('*.in' -j1 -env S -o out -- 'echo {} >> ${S%/}/ran; cat {} | tee {out}; [ {} != 3.in ] || { '"$gate"'; }')
+third=('*.in' -j1 -env S -o out -- 'echo {} >> $(printenv S)/ran; cat {} | tee {out}; [ {} != 3.in ] || { '"$gate"'; }')
 await_third() { await 'ls $S/started-* &> /dev/null && [ -e out/1.in -a -e out/2.in ] && grep -q 2 first'; }
 cat > train <<'END'
 state=$SHEAF_CHECKPOINT_DIR/hosts; trap 'sleep 0.1; hostname >> $state; exit 1' TERM
