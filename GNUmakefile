@@ -148,7 +148,9 @@ region-test: system-packages ## test three regions 80 ms apart under partitions,
 remote-test: system-packages ## compare 1,000 random commands on this machine and with -on cluster; takes minutes
 	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/remote -long
 
-pool-test: system-packages ## test containers without root, with Apptainer from conda-forge; needs micromamba
+pool-test: system-packages ## test SSH, Slurm, and Apptainer from conda-forge at full length; needs micromamba
+	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/pools ./e2e/ssh -long
+	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/operations -run '(TestRecipes|TestOneLiners)/^(ssh|slurm)$$' -long
 	$(AS_ROOT) e2e/pools/with-apptainer $(LONG_TEST) -tags $(TAGS),apptainer -timeout 30m ./drivers/apptainer
 	$(AS_ROOT) e2e/pools/with-apptainer $(LONG_TEST) -tags $(TAGS),apptainer -timeout 30m ./e2e/pools -run Apptainer
 
@@ -180,7 +182,7 @@ bench-peers: ## install the Debian packages that make bench compares with
 
 bench: build bench-peers ## measure performance against targets, limits and peers; takes minutes
 	$(GO) run ./e2e/bench -agent bin/agent -plot docs/bench.svg \
-	  -only start,latency,wasm,exec,peers,mock,sizes,fair,runs,local,run,python,project,pool,upload,pipe,results,growth,remote,prefixes,objects,placement,files,containers,tails
+	  -only start,latency,wasm,exec,peers,mock,sizes,fair,runs,local,run,python,project,pool,slurm,upload,pipe,results,growth,remote,prefixes,objects,placement,files,containers,tails
 
 bench-scale: build $(PAGE_TOOLS) ## measure with a thousand clients, a million files and ten million partitions
 	$(GO) run ./e2e/bench -agent bin/agent -only split,fleet,failover,submit,table,standing,page,reuse

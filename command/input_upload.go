@@ -18,7 +18,6 @@ func inputUpload(e *env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			paceCollector(usualGCPercent)
 			root := userfile.ExpandHome(args[0])
 			got, err := upload.Send(c.Context(), client, upload.Tree{Root: root}, upload.Printer(e.ui.Stderr, output.Escape(root)))
 			if err != nil {

@@ -24,9 +24,8 @@ const (
 	stripeBytes = 1 << 30
 	// spaceTimeout bounds the wait for a node that does not report its free space.
 	spaceTimeout = 5 * time.Second
-	// packPiece is how many bytes of a pack a message has: whole pages, which with their header fit in a pooled buffer of a quarter of
-	// a stream's window.
-	packPiece = 252 << 10
+	// packPiece is the size of a message with bytes of a pack: a quarter of a stream's window.
+	packPiece = 256 << 10
 )
 
 // Pack is a piece of an upload.

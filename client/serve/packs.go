@@ -12,7 +12,6 @@ import (
 	"syscall"
 	"time"
 
-	"golang.org/x/sys/unix"
 	"google.golang.org/grpc"
 
 	"github.com/sheaf-run/agent/data/output"
@@ -89,11 +88,7 @@ func (s *Source) putPack(stream packStream, first *wire.PackPiece) ([]byte, erro
 	return digest[:], st.Ack([]store.Key{key}) // the caller reports it, not this node's session
 }
 
-const (
-	packMode = 0o600
-	// writebackBytes is how much of a pack is handed to the disk at a time.
-	writebackBytes = 4 << 20
-)
+const packMode = 0o600
 
 // receivePack writes the stream to a file, and verifies its size and digest.
 func receivePack(stream packStream, first *wire.PackPiece, name string) error {
@@ -102,13 +97,13 @@ func receivePack(stream packStream, first *wire.PackPiece, name string) error {
 		return err
 	}
 	defer f.Close()
-	w, sum, size := &writeback{file: f}, sha256.New(), uint64(0)
+	sum, size := sha256.New(), uint64(0)
 	for piece := first; ; {
 		if size += uint64(len(piece.GetData())); size > min(first.GetSize(), sheaf.MaxPackBytes) {
 			break
 		}
 		sum.Write(piece.GetData())
-		if _, err := w.Write(piece.GetData()); err != nil {
+		if _, err := f.Write(piece.GetData()); err != nil {
 			return err
 		}
 		if piece, err = stream.Recv(); errors.Is(err, io.EOF) {
@@ -122,20 +117,4 @@ func receivePack(stream packStream, first *wire.PackPiece, name string) error {
 			size, got, first.GetSize(), first.GetSha256())
 	}
 	return f.Close()
-}
-
-// writeback writes a file, and lets the disk work meanwhile, so that the sync at the end has little to wait for.
-type writeback struct {
-	file           *os.File
-	started, bytes int64
-}
-
-func (w *writeback) Write(b []byte) (int, error) {
-	n, err := w.file.Write(b)
-	if w.bytes += int64(n); w.bytes-w.started >= writebackBytes {
-		// This is only a hint, and some file systems do not support it. The sync reports failed writes.
-		_ = unix.SyncFileRange(int(w.file.Fd()), w.started, w.bytes-w.started, unix.SYNC_FILE_RANGE_WRITE)
-		w.started = w.bytes
-	}
-	return n, err
 }

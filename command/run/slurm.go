@@ -17,7 +17,6 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/exit"
-	"github.com/sheaf-run/agent/command/flagjob"
 	"github.com/sheaf-run/agent/command/launch"
 	"github.com/sheaf-run/agent/command/localagent"
 	"github.com/sheaf-run/agent/command/output"
@@ -94,15 +93,6 @@ func (r *Runner) newSlurmTarget() target {
 func (t slurmTarget) concurrency() int {
 	p, _, _ := t.supply.pool() // open reports the error
 	return max(p.Max*(p.Node.Cores/t.taskFlags.cores), 1)
-}
-
-// describe wraps the command in bash, if in anything. Other shells drop the caller's exported functions, such as module.
-func (t slurmTarget) describe(ctx context.Context, spec *flagjob.InPlace) (func(*sheaf.Job), error) {
-	configure, err := t.clusterTarget.describe(ctx, spec)
-	if err == nil && len(spec.Argv) > len(t.command.Argv()) && spec.Argv[0] == "sh" {
-		spec.Argv[0] = "bash"
-	}
-	return configure, err
 }
 
 // run keeps the checkpoints beside the journal, as a local run does. They then survive a node that fails, and reach -resume.

@@ -6,12 +6,15 @@ import (
 	"maps"
 	"os"
 	"sync"
+	"time"
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/launch"
 	"github.com/sheaf-run/agent/command/localagent"
 	"github.com/sheaf-run/agent/command/statedir"
+	"github.com/sheaf-run/agent/internal/level"
+	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -77,7 +80,11 @@ func (c *temporaryCluster) start(ctx context.Context) (*api.Client, error) {
 			return c.withAgent(context.WithoutCancel(ctx), &sheaf.Job{Task: sheaf.Task{Driver: c.driver}}, opts,
 				func(a *localagent.Agent) error {
 					c.agent = a
-					fail(c.supply(nodes, a, sync.OnceFunc(func() { close(ready) })))
+					err := awaitLevel(nodes, a.Client)
+					if err == nil {
+						err = c.supply(nodes, a, sync.OnceFunc(func() { close(ready) }))
+					}
+					fail(err)
 					<-life.Done() // what has finished is still collected
 					return nil
 				})
@@ -90,6 +97,19 @@ func (c *temporaryCluster) start(ctx context.Context) (*api.Client, error) {
 		return nil, ctx.Err()
 	case <-supplied.Done():
 		return nil, context.Cause(supplied)
+	}
+}
+
+// awaitLevel waits until a new server has raised its log to the level of pools.
+func awaitLevel(ctx context.Context, client *api.Client) error {
+	for polls := 0; ; polls++ {
+		levels, err := client.Levels(ctx)
+		if err != nil || levels.Level >= level.Pools {
+			return err
+		}
+		if err := wait.Sleep(ctx, wait.Backoff(time.Millisecond, time.Second, polls)); err != nil {
+			return err
+		}
 	}
 }
 

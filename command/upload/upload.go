@@ -217,8 +217,8 @@ func (s *sender) sendPack(ctx context.Context, p api.Pack, from packSource, node
 		_ = w.CloseWithError(err) // never fails
 		written <- err
 	}()
-	err = s.client.PutPack(ctx, p, node, bufio.NewReaderSize(r, bufferBytes)) // net/http alone would send 32 KiB at a time
-	_ = r.Close()                                                             // never fails
+	err = s.client.PutPack(ctx, p, node, r)
+	_ = r.Close() // never fails
 	readErr := <-written
 	switch {
 	case err == nil:

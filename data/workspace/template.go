@@ -198,17 +198,8 @@ func copyFile(from, to string, mode uint32, mtime int64) error {
 	} else {
 		_, err = io.CopyN(dst, src, st.Size) // shares the blocks if the file system can
 	}
-	if err := errors.Join(err, ensureMode(out, mode), dst.Close(), os.Chtimes(to, time.Time{}, time.Unix(0, mtime))); err != nil {
+	if err := errors.Join(err, unix.Fchmod(out, mode), dst.Close(), os.Chtimes(to, time.Time{}, time.Unix(0, mtime))); err != nil {
 		return fmt.Errorf("copy %s: %w", from, err)
 	}
 	return nil
-}
-
-// ensureMode undoes the umask. That is rarely needed, and a change costs the file system far more than a look.
-func ensureMode(fd int, mode uint32) error {
-	var st unix.Stat_t
-	if err := unix.Fstat(fd, &st); err != nil || st.Mode&0o7777 == mode {
-		return err
-	}
-	return unix.Fchmod(fd, mode)
 }

@@ -38,13 +38,12 @@ type placed struct {
 func New(ctx context.Context, dir string, template *Template) (*Tree, error) {
 	t := &Tree{dir: dir, template: template, watcher: newWatcher(len(template.order)), placed: make(map[string]placed, len(template.order)),
 		own: map[string]placed{}, stale: map[string]bool{}}
-	for _, step := range []func(string) error{t.create, t.watch} { // in this order, creating causes no events
-		for _, p := range template.order {
-			if err := errors.Join(ctx.Err(), step(p)); err != nil {
-				return nil, errors.Join(err, t.Remove())
-			}
+	for _, p := range template.order {
+		if err := errors.Join(ctx.Err(), t.place(p)); err != nil {
+			return nil, errors.Join(err, t.Remove())
 		}
 	}
+	t.watcher.drain() // no task has run yet
 	return t, nil
 }
 
@@ -62,24 +61,15 @@ func (t *Tree) Remove() error {
 
 func (t *Tree) host(p string) string { return path.Join(t.dir, p) }
 
-// place creates and watches an entry of the template.
+// place creates an entry of the template.
 func (t *Tree) place(p string) error {
-	if err := t.create(p); err != nil {
-		return err
-	}
-	return t.watch(p)
-}
-
-func (t *Tree) create(p string) error {
 	o := t.template.entries[p]
 	if err := o.create(t.host(p)); err != nil {
 		return err
 	}
-	return t.record(t.placed, p, !o.shared)
-}
-
-func (t *Tree) watch(p string) error {
-	o := t.template.entries[p]
+	if err := t.record(t.placed, p, !o.shared); err != nil {
+		return err
+	}
 	t.watcher.add(p, t.host(p), o.state.kind())
 	return o.checkShared(p) // later changes cause events
 }

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/e2e/slurmtest"
 	"github.com/sheaf-run/agent/e2e/sshtest"
 )
 
@@ -146,12 +147,13 @@ func testOneLiners(t *testing.T, on target) {
 
 // target is where the tasks of the examples run.
 type target struct {
-	home, shared string           // directories that the tasks do not see, and that they see
-	env          []string         // selects the cluster; nil for this machine
-	ssh          *sshtest.Network // nil unless the tasks run there
+	home, shared string             // directories that the tasks do not see, and that they see
+	env          []string           // selects the cluster; nil for this machine
+	ssh          *sshtest.Network   // nil unless the tasks run there
+	slurm        *slurmtest.Cluster // likewise
 }
 
-// onEachTarget runs a test with the examples as they are written, and with -on cluster or -on ssh added.
+// onEachTarget runs a test with the examples as they are written, and with each other value of -on added.
 func onEachTarget(t *testing.T, test func(*testing.T, target)) {
 	t.Run("local", func(t *testing.T) { test(t, target{home: harness.TempDir(t), shared: harness.TempDir(t)}) })
 	t.Run("cluster", func(t *testing.T) {
@@ -167,14 +169,18 @@ func onEachTarget(t *testing.T, test func(*testing.T, target)) {
 		t.Cleanup(n.Stop)
 		test(t, target{home: home, shared: harness.TempDir(t), env: []string{"ON=ssh:h1,h2,h3"}, ssh: n})
 	})
+	t.Run("slurm", func(t *testing.T) { // its nodes see home
+		test(t, target{home: harness.TempDir(t), shared: harness.TempDir(t), env: []string{"ON=slurm"},
+			slurm: slurmtest.StartIsolated(t, 2, 16)})
+	})
 }
 
-// shortSSH lists the examples of the short form over SSH, where each command starts three clients.
-var shortSSH = []string{"Resize a tree of pictures", "Debug one failed task", "pipeline"}
+// shortForm lists the examples of the short form over SSH and on Slurm, where each command starts its own clients.
+var shortForm = []string{"Resize a tree of pictures", "Debug one failed task", "pipeline"}
 
 // run follows a script in a subtest.
 func (on target) run(t *testing.T, name, script string, examples ...string) {
-	if on.ssh == nil || slices.Contains(shortSSH, name) || harness.Long {
+	if on.ssh == nil && on.slurm == nil || slices.Contains(shortForm, name) || harness.Long {
 		t.Run(name, func(t *testing.T) { on.follow(t, script, examples...) })
 	}
 }
@@ -228,6 +234,10 @@ func (on target) follow(t *testing.T, script string, examples ...string) {
 	if on.ssh != nil {
 		cmd.Env[0] = strings.Replace(cmd.Env[0], "=", "="+on.ssh.Bin+":", 1)
 		on.ssh.Enter(cmd)
+	}
+	if on.slurm != nil {
+		cmd.SysProcAttr.Credential = nil
+		on.slurm.Enter(cmd, nobody)
 	}
 	out, err := cmd.CombinedOutput()
 	stdout, _ := os.ReadFile(filepath.Join(dir, "stdout"))

@@ -62,7 +62,7 @@ JobCompType=jobcomp/none
 MaxArraySize=10001
 MaxJobCount=20000
 ReturnToService=2
-NodeName=n[1-%[6]d] NodeHostname=%[2]s NodeAddr=127.0.0.1 Port=[%[4]d-%[7]d] CPUs=%[5]d RealMemory=4096 State=UNKNOWN
+NodeName=n[1-%[6]d] NodeHostname=%[2]s NodeAddr=127.0.0.1 Port=[%[4]d-%[7]d] CPUs=%[5]d RealMemory=262144 State=UNKNOWN
 PartitionName=all Nodes=ALL Default=YES MaxTime=INFINITE State=UP
 PartitionName=short Nodes=ALL MaxTime=5 State=UP
 PartitionName=closed Nodes=ALL MaxTime=INFINITE State=DOWN

@@ -19,34 +19,29 @@ import (
 
 // Stat returns the entry of a file or directory.
 func (s *Source) Stat(ctx context.Context, rel string) (sheaf.Entry, error) {
-	_, e, err := s.lookup(ctx, rel)
-	return e, err
-}
-
-// lookup returns the entry at a path, and the file that has its content if there is one.
-func (s *Source) lookup(ctx context.Context, rel string) (*sheaf.File, sheaf.Entry, error) {
 	if err := source.CheckPath(rel); err != nil {
-		return nil, sheaf.Entry{}, err
+		return sheaf.Entry{}, err
 	}
 	f, idx, err := s.open(ctx)
 	if err != nil {
-		return nil, sheaf.Entry{}, err
+		return sheaf.Entry{}, err
 	}
 	meta, err := idx.find(f, rel)
 	if err != nil {
-		return nil, sheaf.Entry{}, err
+		return sheaf.Entry{}, err
 	}
 	if meta != nil {
-		return idx.entry(f, meta)
+		_, e, err := idx.entry(f, meta)
+		return e, err
 	}
 	dir, err := idx.isDir(f, rel)
 	if err == nil && !dir {
 		err = notFoundError(rel)
 	}
 	if err != nil {
-		return nil, sheaf.Entry{}, err
+		return sheaf.Entry{}, err
 	}
-	return nil, sheaf.Entry{Path: rel, Kind: sheaf.EntryDir}, nil
+	return sheaf.Entry{Path: rel, Kind: sheaf.EntryDir}, nil
 }
 
 func notFoundError(rel string) error {

@@ -5,9 +5,10 @@ mkdir home tmp bin work
 export HOME=$PWD/home TMPDIR=$PWD/tmp PATH=$PWD/bin:$PATH
 cd work
 
-# With $ON, `agent run` gets -on. The nodes see only $SHARED, where the programs and the virtualenv are installed for them.
+# With $ON, `agent run` gets -on. Except on Slurm, the nodes see only $SHARED, where the programs and the virtualenv are installed for them.
 agent() {
   if [ ! -v ON ] || [ "$1" != run ]; then command agent "$@"; return; fi
+  if [ "$ON" = slurm ]; then command agent run -on slurm -nodes 2 -sbatch -c2 "${@:2}"; return; fi
   local root=${PWD%/work}
   [ -e "$SHARED/bin" ] || { mkdir "$SHARED/work"; cp -a ../bin "$SHARED"; [ ! -e .venv ] || cp -a .venv "$SHARED/work"; }
   command agent run -on "$ON" -env SHARED -env "PATH=${PATH//$root/$SHARED}" "${@:2}"
