@@ -88,6 +88,9 @@ func testRecipes(t *testing.T, on target) {
 	blocks, _ := readPage(t, recipesFile)
 	examples := map[string][]string{}
 	for _, b := range blocks {
+		if b.kind == "python" { // e2e/python runs these
+			continue
+		}
 		if _, ok := recipes[b.section]; !ok || b.kind != "sh" {
 			t.Errorf("%s:%d: got a block of kind %q in %q, want commands in a section that has a script", b.page, b.line, b.kind, b.section)
 		}

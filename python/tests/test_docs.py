@@ -52,4 +52,4 @@ def test_client_example(name):
 
 def test_recipes_are_short():
     lengths = [code.count("\n") for name, code in EXAMPLES.items() if name.startswith("recipes")]
-    assert all(length < 10 for length in lengths)
+    assert len(lengths) == 2 and max(lengths) < 10
