@@ -156,8 +156,7 @@ func (s *sender) transfer(ctx context.Context, groups []*group) (string, error) 
 		}
 		apiErr, _ := errors.AsType[*sheaf.Error](err)
 		_, changed := errors.AsType[*changedError](err)
-		final := changed ||
-			apiErr != nil && (apiErr.Class != sheaf.Unavailable && apiErr.Class != sheaf.TimedOut || apiErr.Unsent && !reached)
+		final := changed || apiErr != nil && (!isOutage(apiErr.Class) || apiErr.Unsent && !reached)
 		if final || time.Since(lastProgress) > outageTimeout {
 			return "", err
 		}
@@ -166,6 +165,11 @@ func (s *sender) transfer(ctx context.Context, groups []*group) (string, error) 
 		}
 		retries++
 	}
+}
+
+// isOutage reports whether an error passes by itself. A server may lose the leadership while it receives a pack.
+func isOutage(class sheaf.Class) bool {
+	return class == sheaf.Unavailable || class == sheaf.TimedOut || class == sheaf.NotLeader
 }
 
 func (s *sender) sendPacks(ctx context.Context, packs []api.Pack, sources []packSource, missing []api.MissingPack) error {
