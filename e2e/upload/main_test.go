@@ -14,7 +14,7 @@ import (
 
 const execOnly = `drivers = ["exec"]`
 
-func TestMain(m *testing.M) { harness.Suite{}.Main(m) }
+func TestMain(m *testing.M) { harness.Suite{Root: true, Containerd: true}.Main(m) }
 
 // user runs commands against all servers of a cluster.
 type user struct {
