@@ -28,7 +28,7 @@ def make_function():
             os._exit(0)
         if item == "memory":
             data = b"x" * (400 << 20)
-            time.sleep(1000 + data[0])
+            time.sleep(data[0])
         if item == "import":
             import missing_on_the_node  # noqa: F401
         return threading.Lock() if item == "lock" else item
@@ -46,7 +46,8 @@ def describe(error):
 
 
 def test_failures_name_their_item(on):
-    items = [item for name in FAILURES for item in (name, name.upper())]
+    names = [name for name in FAILURES if name != "memory" or on in ("local", "slurm")]  # the other nodes have no cgroups
+    items = [item for name in names for item in (name, name.upper())]
     results = list(sheaf.map(make_function(), items, on=on, errors="return", batch_size=4, memory="200M"))
     assert results[1::2] == items[1::2]
     for index, failure in list(enumerate(results))[::2]:
