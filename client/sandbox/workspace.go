@@ -235,6 +235,14 @@ func (r *Root) addWorkspace(ctx context.Context, s *Space, q Request) (err error
 // WorkspaceDir returns the root of the space's workspace, or "" if it has none.
 func (s *Space) WorkspaceDir() string { return s.workspaceDir }
 
+// KeepWorkspace makes what a worker has written at its start outlast the partition. s may be nil, or have no workspace.
+func (s *Space) KeepWorkspace(ctx context.Context) error {
+	if s == nil || s.workspace == nil {
+		return nil
+	}
+	return s.shared.workspaces.check(s.workspace.Keep(ctx))
+}
+
 // CollectWorkspace moves the changes in the space's workspace, if it has one, to its output, and frees the workspace. The program must
 // have exited.
 func (s *Space) CollectWorkspace(ctx context.Context) error {

@@ -26,6 +26,7 @@ type workerRequest struct {
 	space     *sandbox.Space // may be nil
 	hostOut   string         // the path of Out on the host, if the task runs in place
 	window    *drivers.Window
+	first     bool // of its process
 }
 
 // errOutOfMemory means that a process of a worker was killed, although the worker has replied.
@@ -48,7 +49,7 @@ func (w *Worker) sendRequest(p *workerProcess, x *execution.Execution, s *driver
 		attempt = wire.AtHome(attempt)
 	}
 	q := &workerRequest{Request: d.task.WorkerRequest(x.Partition, attempt, x.ID, shard, mounts), x: x, partition: int(x.Partition),
-		space: t.space, window: &t.window}
+		space: t.space, window: &t.window, first: p.handled == 0}
 	q.AddEnv(s.Env, d.task.Varies)
 	if dir, inPlace := d.job.Task.Config[sheaf.WorkDirArgument].(string); inPlace && d.job.Task.Worker.Out != "" {
 		if q.hostOut = q.Out; !filepath.IsAbs(q.Out) {
@@ -102,6 +103,11 @@ func (w *Worker) serveRequest(p *workerProcess, q *workerRequest) error {
 func (w *Worker) beforeRequest(p *workerProcess, q *workerRequest) error {
 	if w.cfg.BeforeAttempt != nil {
 		if err := w.cfg.BeforeAttempt(q.partition); err != nil {
+			return err
+		}
+	}
+	if q.first {
+		if err := q.space.KeepWorkspace(w.ctx); err != nil {
 			return err
 		}
 	}

@@ -36,7 +36,7 @@ type changedFile struct {
 // Collect moves the new and changed files into the directory out, and writes [sheaf.WorkspaceChangesFile] there if there are other
 // changes. After an error the tree must be removed.
 func (t *Tree) Collect(ctx context.Context, out string) error {
-	c := &comparison{Tree: t, ctx: ctx, missing: map[string]bool{}}
+	c := &comparison{Tree: t, ctx: ctx, missing: map[string]bool{}, changes: sheaf.WorkspaceChanges{Kept: t.keptExamples}}
 	if err := c.compare(); err != nil {
 		return err
 	}
@@ -53,7 +53,7 @@ func (c *comparison) selectPaths() map[string]bool {
 	paths, complete := c.watcher.drain()
 	for p := range paths {
 		// If a directory itself has changed, the paths of other events may be wrong, or lead through a link.
-		complete = complete && !c.template.isDir(p)
+		complete = complete && !c.isDir(p)
 	}
 	for p := range c.own {
 		c.missing[p] = true
@@ -83,6 +83,9 @@ func (c *comparison) compare() error {
 		if err := c.template.entries[p].checkShared(p); err != nil {
 			return err
 		}
+		if c.kept[p] {
+			continue
+		}
 		c.markStale(p)
 		if e, _ := c.lookup(p); !e.isDir() {
 			if c.changes.Deleted++; c.changes.Deleted == 1 || p < string(c.changes.FirstDeleted) {
@@ -95,6 +98,9 @@ func (c *comparison) compare() error {
 
 // visit compares the entry at p and all below it. It reports whether there is one that counts.
 func (c *comparison) visit(p string) (bool, error) {
+	if c.kept[p] {
+		return true, nil
+	}
 	st, err := lstat(c.host(p))
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
@@ -122,7 +128,7 @@ func (c *comparison) visit(p string) (bool, error) {
 		return false, sheaf.Invalid.Errorf("the task has written a file at %q, which is reserved", p).WithHint("choose another name")
 	case now.kind() == unix.S_IFREG:
 		c.files = append(c.files, changedFile{p, now, st.Nlink > 1})
-		if known && before.inode != now.inode {
+		if known && (before.inode != now.inode || before.identity != identify(c.host(p))) {
 			c.changes.Replaced = append(c.changes.Replaced, []byte(p))
 		}
 	case now.kind() == unix.S_IFLNK:
@@ -152,7 +158,7 @@ func (c *comparison) visitDir(p string, now state, known bool) (bool, error) {
 			return false, &fs.PathError{Op: "chmod", Path: p, Err: err}
 		}
 	}
-	if c.template.isDir(p) { // it may be a new one
+	if c.isDir(p) { // it may be a new one
 		c.watcher.add(p, c.host(p), unix.S_IFDIR)
 	}
 	entries, err := os.ReadDir(c.host(p))

@@ -7,6 +7,7 @@
 package workspace
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -26,10 +27,14 @@ import (
 // ErrSharedChanged means that a task has changed a file that all trees of its template share. The template is then unusable.
 var ErrSharedChanged = errors.New("a shared file was changed")
 
+// maxModesBytes limits [sheaf.WorkspaceModesFile] to a few million paths.
+const maxModesBytes = 256 << 20
+
 // Template lists the entries of a tree. It does not change, so trees may use it concurrently.
 type Template struct {
 	entries map[string]*original // by path; the root is "."
 	order   []string             // parents first, and the project before shared files
+	modes   map[string]uint32    // of private copies, if they are not the usual ones
 }
 
 // original is an entry of a template.
@@ -60,6 +65,16 @@ func (s state) sameContent(other state) bool {
 	return s == other
 }
 
+// identify tells a file from a later one that has its inode number, which file systems reuse immediately.
+func identify(host string) string {
+	if handle, _, err := unix.NameToHandleAt(unix.AT_FDCWD, host, 0); err == nil {
+		return string(handle.Bytes())
+	}
+	var st unix.Statx_t
+	_ = unix.Statx(unix.AT_FDCWD, host, unix.AT_SYMLINK_NOFOLLOW, unix.STATX_BTIME, &st) // otherwise only the number tells
+	return fmt.Sprint(st.Btime.Sec, st.Btime.Nsec)
+}
+
 func lstat(host string) (*unix.Stat_t, error) {
 	var st unix.Stat_t
 	if err := unix.Lstat(host, &st); err != nil {
@@ -71,7 +86,7 @@ func lstat(host string) (*unix.Stat_t, error) {
 // NewTemplate lists two directories, either of which may be "". Trees get copies of the files in project, and hard links to those in
 // shared, which hide the former. workDir is a directory that every tree has.
 func NewTemplate(project, shared, workDir string) (*Template, error) {
-	t := &Template{entries: map[string]*original{}}
+	t := &Template{entries: map[string]*original{}, modes: map[string]uint32{}}
 	err := t.addDirs(".")
 	if err == nil && project != "" {
 		err = t.addTree(project, false)
@@ -99,6 +114,9 @@ func (t *Template) addTree(root string, shared bool) error {
 		if err != nil {
 			return err
 		}
+		if !shared && host == path.Join(root, sheaf.WorkspaceModesFile) {
+			return t.readModes(host)
+		}
 		st, err := lstat(host)
 		if err != nil {
 			return err
@@ -111,6 +129,22 @@ func (t *Template) addTree(root string, shared bool) error {
 		}
 		return t.add(path.Clean("./"+strings.TrimPrefix(host, root)), o)
 	})
+}
+
+func (t *Template) readModes(host string) error {
+	f, err := os.OpenFile(host, os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	var list []sheaf.WorkspaceMode
+	if err := json.NewDecoder(io.LimitReader(f, maxModesBytes)).Decode(&list); err != nil {
+		return sheaf.Invalid.Errorf("read %s of the project: %v", sheaf.WorkspaceModesFile, err).WithField("task.workspace")
+	}
+	for _, m := range list {
+		t.modes[string(m.Path)] = m.Mode&0o755 | 0o600
+	}
+	return nil
 }
 
 func (t *Template) add(p string, o *original) error {

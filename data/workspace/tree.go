@@ -26,18 +26,23 @@ type Tree struct {
 	own      map[string]placed // the partition's entries, which hide those
 	stale    map[string]bool   // paths that Reset restores or removes
 	bytes    int64
+
+	// See Keep.
+	kept, keptDirs map[string]bool
+	keptExamples   [][]byte
 }
 
 // placed is an entry as the task finds it.
 type placed struct {
 	state
-	bytes int64 // on disk
+	bytes    int64  // on disk
+	identity string // of a private file
 }
 
 // New creates a tree at dir, which must not exist. After an error nothing is left of it.
 func New(ctx context.Context, dir string, template *Template) (*Tree, error) {
 	t := &Tree{dir: dir, template: template, watcher: newWatcher(len(template.order)), placed: make(map[string]placed, len(template.order)),
-		own: map[string]placed{}, stale: map[string]bool{}}
+		own: map[string]placed{}, stale: map[string]bool{}, kept: map[string]bool{}, keptDirs: map[string]bool{}}
 	for _, p := range template.order {
 		if err := errors.Join(ctx.Err(), t.place(p)); err != nil {
 			return nil, errors.Join(err, t.Remove())
@@ -81,15 +86,21 @@ func (t *Tree) record(in map[string]placed, p string, private bool) error {
 	if err != nil {
 		return err
 	}
+	identity := ""
 	if private && st.Mode&unix.S_IFMT == unix.S_IFREG {
-		recent, readOnly := time.Since(time.Unix(st.Mtim.Unix())).Abs() < clockTick, st.Mode&0o200 == 0
+		identity = identify(host)
+		mode, chmod := t.template.modes[p]
+		if !chmod {
+			mode, chmod = writableMode(st.Mode), st.Mode&0o200 == 0
+		}
+		recent := time.Since(time.Unix(st.Mtim.Unix())).Abs() < clockTick
 		if recent {
 			err = os.Chtimes(host, time.Time{}, time.Now().Add(-clockTick))
 		}
-		if readOnly {
-			err = errors.Join(err, unix.Chmod(host, writableMode(st.Mode)))
+		if chmod {
+			err = errors.Join(err, unix.Chmod(host, mode))
 		}
-		if err == nil && (recent || readOnly) {
+		if err == nil && (recent || chmod) {
 			st, err = lstat(host)
 		}
 		if err != nil {
@@ -97,7 +108,7 @@ func (t *Tree) record(in map[string]placed, p string, private bool) error {
 		}
 	}
 	t.bytes += st.Blocks*512 - in[p].bytes
-	in[p] = placed{newState(st), st.Blocks * 512}
+	in[p] = placed{newState(st), st.Blocks * 512, identity}
 	return nil
 }
 
@@ -116,9 +127,10 @@ func (t *Tree) merge(from, dir string) error {
 			if p, err = t.ensureDir(p); err == nil {
 				err = t.merge(host, p)
 			}
-		case t.template.isDir(p):
+		case t.isDir(p):
 			err = kindConflict(p)
 		default:
+			delete(t.kept, p)
 			t.markStale(p)
 			if err = os.Rename(host, t.host(p)); err == nil {
 				err = t.record(t.own, p, true)
@@ -138,7 +150,7 @@ func (t *Tree) Mkdir(dir string) error {
 }
 
 func (t *Tree) mkdir(dir string) (string, error) {
-	if t.template.isDir(dir) {
+	if t.isDir(dir) {
 		return dir, nil
 	}
 	parent, err := t.mkdir(path.Dir(dir))
@@ -174,7 +186,7 @@ func (t *Tree) lookup(p string) (placed, bool) {
 
 // markStale has Reset restore or remove a path. Below a directory that the template lacks, that directory stands for it.
 func (t *Tree) markStale(p string) {
-	if t.template.isDir(path.Dir(p)) {
+	if t.isDir(path.Dir(p)) {
 		t.stale[p] = true
 	}
 }
@@ -187,6 +199,10 @@ func (t *Tree) Reset() error {
 		stale = slices.Insert(slices.Delete(stale, i, i+1), 0, ".")
 	}
 	for _, p := range stale {
+		if t.keptDirs[p] { // a task has removed it
+			delete(t.keptDirs, p)
+			delete(t.placed, p)
+		}
 		if err := rmtree.Tree(t.host(p)); err != nil {
 			return err
 		}

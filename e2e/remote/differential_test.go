@@ -40,15 +40,15 @@ var sources = []struct {
 
 // Commands for one file, and for any number of them.
 var (
-	singleCommands = []string{ // of the permissions of an item, only the executable bit travels
+	singleCommands = []string{
 		`-- 'tr a-z A-Z < {} > {.}.upper'`,
 		`-- 'cat {.}.meta'`,
 		`-- 'cat {.}.m*; echo more >> {.}.meta'`,
-		`-- 'mkdir -p {.}.d/empty; cp --no-preserve=mode {} {.}.d/copy; chmod +x {.}.d/copy; ln -s copy {.}.d/link'`,
-		`-- 'cp --no-preserve=mode {} ignored/copy-{#}'`,
-		`-o out -- cp --no-preserve=mode {} {out}`,
-		`-o ../out -- 'cp --no-preserve=mode {} {out.}.a; ln -sr tool {out.}.link'`,
-		`-o out -- 'cp --no-preserve=mode {} {out}/copy; mkdir {out}/empty'`,
+		`-- 'mkdir -p {.}.d/empty; cp {} {.}.d/copy; chmod +x {.}.d/copy; ln -s copy {.}.d/link'`,
+		`-- 'cp {} ignored/copy-{#}'`,
+		`-o out -- cp {} {out}`,
+		`-o ../out -- 'cp {} {out.}.a; ln -sr tool {out.}.link'`,
+		`-o out -- 'cp {} {out}/copy; mkdir {out}/empty'`,
 		`-- 'grep -c 3 {}'`,
 		`-- 'echo {} {/} {//} {/.} {#}; chmod +x {}'`,
 	}

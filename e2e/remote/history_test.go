@@ -11,7 +11,7 @@ import (
 
 // historyTree has items that are files and links, and scripts, so that no command names the files that they use.
 const historyTree = `mkdir data sel build ../store; echo a > data/a.txt; echo b > data/b.txt; echo c > ../store/raw
-chmod 444 ../store/raw; ln -s ../data/a.txt sel/a.txt; echo d > linked; ln -s ../linked sel/d.txt
+chmod 600 data/b.txt; chmod 444 ../store/raw; ln -s ../data/a.txt sel/a.txt; echo d > linked; ln -s ../linked sel/d.txt
 ln -s ../../store/raw sel/c.txt; echo mine > data/a.log; echo old > build/old; echo 5 > tracked.json
 git init -q --template=; git add tracked.json
 echo 'echo $2 >> ${1%.txt}.log' > item.sh; echo 'echo $1 >> all.db; cat all.db' > all.sh; echo 'cp $1 build/' > copy.sh
@@ -22,12 +22,12 @@ echo 'tail -q data/*.n data/*.json *.json build/*.txt 2> /dev/null; true' > read
 var historySteps = []string{
 	`agent run ON 'data/*.txt' -- sh item.sh {} STEP`,
 	`agent run ON -- sh all.sh STEP`,
-	`agent run ON 'sel/*.txt' -- 'sed -i s/$/STEP/ {}'`,
+	`agent run ON 'sel/*.txt' -- 'sed -i s/^/x/ {}; sed -i s/$/STEP/ {}'`,
 	`agent run ON 'data/*.txt' -- 'wc -c < {} > {.}.n'; agent run ON -- sh read.sh`,
 	`agent run ON sel/d.txt -- 'echo STEP >> {}'`,
 	`agent run ON 'data/*.txt' -- sh copy.sh {}; agent run ON -- sh read.sh`,
 	`agent run ON data/a.txt -- sh all.sh {}; agent run ON data/a.txt -- sh all.sh {}`,
-	`agent run ON 'sel/[ad].txt' -- 'tr a-z A-Z < {} > {}.t; mv {}.t {}'`,
+	`agent run ON 'sel/[ad].txt' -- 'v=$(cat {}); rm -f {}; echo $v STEP > {}'`,
 	`agent run ON 'data/*.txt' -- 'mkdir -m 700 {.}.STEP; cp {} {.}.STEP/'`,
 	`echo mine | tee -a data/b.txt >> data/b.log`,
 }

@@ -56,6 +56,11 @@ var scenarios = []struct {
 		remote a -- 'echo new >> {}' 2>&1 | grep -c 'is read-only'; cat a`, want: "1\nold\n"},
 	{name: "file to directory", script: `echo old > a; remote a -- 'rm {}; mkdir {}; touch {}/x' 2>&1 | grep -c 'place of a file'; cat a`,
 		want: "1\nold\n"},
+	{name: "start of a worker", script: worker + `mkdir d; mv a b d; echo old > cfg; touch gone
+		sed -i '1i exec 5> log; mkdir -p idx res .cache; echo built | tee idx/t > .cache/t; echo new > cfg; rm gone
+			s/cp .*out)"/echo >\&5; cat idx\/t .cache\/t cfg gone d\/* > res\/$(basename $(field items)) 2> \/dev\/null; true/' w
+		remote -worker -j1 'd/*' -- sh w 2>&1 | grep -c 'before it was ready'; cat res/* | xargs`,
+		want: "1\nbuilt built new 1 built built new 2\n"},
 	{name: "too large",
 		script: `mkdir data src; truncate -s 101M data/x; touch src/f; remote -- true 2>&1 | grep -o '"data/" (1 file\|-project DIR'
 		remote -project src -- find . -type f`, want: "\"data/\" (1 file\n-project DIR\n./src/f\n"},

@@ -5,11 +5,15 @@
 package project
 
 import (
+	"bytes"
+	"encoding/json"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -211,16 +215,39 @@ func (t *Tree) Files(layer Layer) (files []upload.File) {
 			files = append(files, upload.File{Path: path.Join(workDir, p), From: t.local(p), Shallow: true})
 		}
 	}
+	if layer == Private {
+		files = t.appendModes(files)
+	}
 	return files
 }
 
 // remoteMode returns the permissions of a task's copy of a file.
 func (e entry) remoteMode() fs.FileMode {
 	switch {
+	case e.mode.IsRegular() && e.mode&0o004 == 0 && e.layer != Shared:
+		return e.mode&0o750 | 0o600
 	case e.mode&0o100 != 0:
 		return 0o755
 	}
 	return 0o644
+}
+
+// appendModes appends the list of the files that not everybody may read, if there are any.
+func (t *Tree) appendModes(files []upload.File) []upload.File {
+	var modes []sheaf.WorkspaceMode
+	workDir := t.WorkDir()
+	for p, e := range t.entries {
+		if mode := e.remoteMode(); mode&0o004 == 0 {
+			modes = append(modes, sheaf.WorkspaceMode{Path: []byte(path.Join(workDir, p)), Mode: uint32(mode)})
+		}
+	}
+	if len(modes) == 0 {
+		return files
+	}
+	slices.SortFunc(modes, func(a, b sheaf.WorkspaceMode) int { return bytes.Compare(a.Path, b.Path) })
+	data, _ := json.Marshal(modes) // bytes and numbers
+	return append(files, upload.File{Path: sheaf.WorkspaceModesFile, Size: int64(len(data)),
+		Open: func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(data)), nil }})
 }
 
 // Changed reports whether a file that was sent has changed on this machine since.
