@@ -9,13 +9,13 @@ import (
 	"github.com/sheaf-run/agent/e2e/harness"
 )
 
-// In a command, gate shows that the task has started, and then holds it until the script creates $SIGNALS/go. The % keeps -resume from
+// In a command, gate shows that the task has started, and then holds it until the script creates $SIGNALS/go. printenv keeps -resume from
 // taking these files for code.
-const gate = `touch ${SIGNALS%/}/started; until [ -e ${SIGNALS%/}/go ]; do sleep 0.02; done`
+const gate = `touch $(printenv SIGNALS)/started; until [ -e $(printenv SIGNALS)/go ]; do sleep 0.02; done`
 
 // holdThird lets the tasks of the items 1 and 2 finish, and holds that of 3.
 const holdThird = `set -m; echo 1 > 1.in; echo 2 > 2.in; echo 3 > 3.in
-	args=('*.in' -env SIGNALS -o out -- 'echo {} >> ${SIGNALS%/}/ran; cat {} | tee {out}; [ {} != 3.in ] || { ` + gate + `; }')
+	args=('*.in' -env SIGNALS -o out -- 'echo {} >> $(printenv SIGNALS)/ran; cat {} | tee {out}; [ {} != 3.in ] || { ` + gate + `; }')
 	agent run -on cluster "${args[@]}" > first 2> err &
 	await '[ -e $SIGNALS/started -a -e out/1.in -a -e out/2.in ] && grep -q 2 first'; `
 
