@@ -123,7 +123,7 @@ class _Run:
         self.store = _resume.Store([identity, _resume.identify(function, set())], code)
         if self.store.outdated:
             show("stderr", "the code has changed, so every item runs again\n")
-        finished = self.store.keys()
+        finished = self.store.rows
         if self.items.count is None:  # the workers compare the content
             self.session.scratch.write("lib/finished", b"".join(_worker.LENGTH.pack(len(key)) + key for key in finished))
             return

@@ -98,15 +98,15 @@ class Store:
         self._db = sqlite3.connect(path, timeout=_LOCK_SECONDS, check_same_thread=False)
         with self._db:
             self._db.execute("PRAGMA synchronous = NORMAL")
-            self._db.execute("CREATE TABLE IF NOT EXISTS results (key PRIMARY KEY, code, payload, stdout, stderr)")
+            # An index of random keys would be rewritten by every commit, so it is kept in memory.
+            self._db.execute("CREATE TABLE IF NOT EXISTS results (key, code, payload, stdout, stderr)")
             self.outdated = self._db.execute("DELETE FROM results WHERE code != ?", (code,)).rowcount
         os.utime(path)
-
-    def keys(self) -> set[bytes]:
-        return {key for key, in self._db.execute("SELECT key FROM results WHERE code = ?", (self._code,))}
+        self.rows: dict[bytes, int] = dict(self._db.execute("SELECT key, rowid FROM results WHERE code = ?", (code,)))  # of earlier runs
 
     def get(self, key: bytes) -> Record:
-        row = self._db.execute("SELECT payload, stdout, stderr FROM results WHERE key = ? AND code = ?", (key, self._code)).fetchone()
+        row = self._db.execute("SELECT payload, stdout, stderr FROM results WHERE rowid = ? AND key = ? AND code = ?",
+                               (self.rows[key], key, self._code)).fetchone()
         if row is None:
             raise SheafError("cannot resume: a program with other code has replaced the results of this key meanwhile")
         return Record(0, *row)
@@ -115,7 +115,7 @@ class Store:
         with self._db:
             for key, record in records:
                 with contextlib.suppress(sqlite3.DataError, OverflowError):  # beyond 1 GB; it runs again
-                    self._db.execute("REPLACE INTO results VALUES (?, ?, ?, ?, ?)", (key, self._code, *record[1:4]))
+                    self._db.execute("INSERT INTO results VALUES (?, ?, ?, ?, ?)", (key, self._code, *record[1:4]))
 
     def close(self) -> None:
         self._db.close()
