@@ -39,6 +39,11 @@ var tableHandlers = map[string]func(*deriver, state.Change){
 	"policies":   nameOnly(sheaf.TopicACL, "Policy", func(x *state.Policy) (string, string) { return x.Name, "" }),
 	"tokens":     tokenChanged,
 	"namespaces": nameOnly(sheaf.TopicNamespace, "Namespace", func(x *state.Namespace) (string, string) { return x.Name, x.Name }),
+
+	"carryovers":  nil, // the checkpoints and interruptions of partitions are no events
+	"uploads":     nil, // uploads, pools and join tokens have no topic
+	"pools":       nil,
+	"join_tokens": nil,
 }
 
 // nameOnly returns a function for rows whose events contain only the row's name.
