@@ -1,6 +1,7 @@
 package server_test
 
 import (
+	"maps"
 	"slices"
 	"testing"
 	"time"
@@ -44,13 +45,25 @@ func TestPrepareWarningAndDelay(t *testing.T) {
 func TestOneImageForARun(t *testing.T) {
 	h := startHost(t, "", "")
 	f := newFakeClient(t, h, "a", never).connect(nil)
+	other := newFakeClient(t, h, "b", never).connect(nil)
 	h.submit(t, "r", job(func(j *sheaf.Job) {
+		count(1000)(j) // work for both nodes: only a node that has some may pin the run
 		j.Retry = sheaf.Retry{Attempts: 3, Delay: sheaf.Duration(time.Millisecond), Backoff: sheaf.BackoffConstant,
 			MaxDelay: sheaf.Duration(time.Second)}
 	}))
-	f.await("work", func() bool { return len(f.assigned) == 1 })
-	newFakeClient(t, h, "b", never).connect(nil).reportPrepared(&wire.PrepareResult{Run: "r", Digest: "sha256:new"})
+	var started []execution
+	f.await("work", func() bool {
+		started = slices.Collect(maps.Keys(f.assigned))
+		return len(started) > 0
+	})
+	other.await("work", func() bool { return len(other.assigned) > 0 })
+	other.reportPrepared(&wire.PrepareResult{Run: "r", Digest: "sha256:new"})
 	h.awaitRun(t, "r", "it is pinned", func(r *state.Run) bool { return r.Image != "" })
 	f.reportPrepared(&wire.PrepareResult{Run: "r", Digest: "sha256:old"})
-	f.await("the end of the execution with the other image", func() bool { return len(f.kills) == 1 })
+	f.await("the end of the executions with the other image", func() bool {
+		return !slices.ContainsFunc(started, func(e execution) bool {
+			e.generation = 0 // kills have no generation
+			return !f.kills[e]
+		})
+	})
 }
