@@ -55,8 +55,7 @@ func poolApply(e *env) *cobra.Command {
 
 func poolList(e *env) *cobra.Command {
 	return list[sheaf.PoolStatus]{
-		fetch: func(client *api.Client, ctx context.Context,
-			_ api.Read) ([]sheaf.PoolStatus, api.Meta, error) { //nolint:revive // a method's order
+		fetch: func(client *api.Client, ctx context.Context, _ api.Read) ([]sheaf.PoolStatus, api.Meta, error) {
 			pools, err := client.Pools(ctx)
 			return pools, api.Meta{}, err
 		},

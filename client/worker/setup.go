@@ -89,7 +89,7 @@ func (w *Worker) runBuild(ctx context.Context, r *execution.Run, start *driverpb
 		runState(r).driverState.driver.Send(&driverpb.Command{Body: &driverpb.Command_Stop{Stop: stop}})
 	})
 	select {
-	case <-b.ended:
+	case <-b.ended: //nolint:errcheck // it only says that the build was killed
 	case <-w.done: // the driver kills it
 	}
 	return context.Cause(ctx)

@@ -104,12 +104,14 @@ func (t *slot) start(e *execution, feed *feeder) (*child, error) {
 		stdin = feed.reader
 	}
 	logs, err := drivers.OpenWorkerLogs(e.start)
-	defer logs.Close()
-	if logs == nil && err == nil { // for workers, the client calls it
-		err = beforeAttempt(shell, e.start.GetEnv())
-	}
 	if err != nil {
 		return nil, err
+	}
+	defer logs.Close()
+	if logs == nil { // for workers, the client calls it
+		if err := beforeAttempt(shell, e.start.GetEnv()); err != nil {
+			return nil, err
+		}
 	}
 	if t.group != nil {
 		if err := t.group.Limit(cgroup.Limits{Memory: e.start.GetMemoryBytes(), Pids: e.start.GetPids(),
