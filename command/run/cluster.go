@@ -94,6 +94,9 @@ func (t *clusterTarget) open(ctx context.Context) (err error) {
 	if err != nil && sheaf.ClassOf(err) != sheaf.Denied { // submitting needs no permission to list nodes
 		return err
 	}
+	if err == nil && t.temporary == nil {
+		nodes = append(nodes, t.poolNodes(ctx)...)
+	}
 	driver := t.chooseDriver(nodes)
 	nodes = slices.DeleteFunc(nodes, func(n sheaf.Node) bool {
 		return n.Status != sheaf.NodeReady || !slices.ContainsFunc(n.Drivers, func(d sheaf.NodeDriver) bool {
@@ -111,6 +114,19 @@ func (t *clusterTarget) open(ctx context.Context) (err error) {
 	}
 	t.slots, err = t.probe(ctx, nil)
 	return err
+}
+
+// poolNodes returns a node without resources for each pool, which has its drivers also while it is at zero.
+func (t *clusterTarget) poolNodes(ctx context.Context) (nodes []sheaf.Node) {
+	pools, _ := t.client.Pools(ctx) // older servers have none
+	for _, p := range pools {
+		node := sheaf.Node{Status: sheaf.NodeReady}
+		for _, name := range p.WithDefaults().Node.Drivers {
+			node.Drivers = append(node.Drivers, sheaf.NodeDriver{Name: name, Healthy: true})
+		}
+		nodes = append(nodes, node)
+	}
+	return nodes
 }
 
 // probe returns how many tasks with these inputs the nodes can run at a time, or an error if they can run none.

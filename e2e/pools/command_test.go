@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"net/http"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -64,6 +65,24 @@ func TestCommandLauncher(t *testing.T) {
 	waitLog(t, launcher, "differs from the template: has no node.class")
 	s.agent.MustRun("pool", "delete", "spot")
 	waitLog(t, launcher, `there is no pool "spot"`)
+}
+
+// TestRunStartsPoolFromZero: no node has the driver until the run exists.
+func TestRunStartsPoolFromZero(t *testing.T) {
+	t.Parallel()
+	s := startSite(t)
+	s.apply("spot", "max = 1\n"+localLauncher, "")
+	launcher := s.launch("spot")
+	cmd := exec.Command(harness.Binary, "run", "-on", "cluster", "-sweep", "n=7", "--", "echo", "got {n}")
+	cmd.Dir, cmd.Env = harness.TempDir(t), s.env
+	if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "got 7\n") {
+		t.Errorf("got %v and\n%s\nwant the task's output", err, out)
+	}
+	launcher.Kill()
+	harness.WaitFor(t, "the client has exited", func() bool {
+		states, _ := filepath.Glob(filepath.Join(s.home, "*.state"))
+		return len(states) > 0 && !strings.Contains(harness.ReadFile(t, states[0]), "running")
+	})
 }
 
 func (s *site) metrics() string {
