@@ -18,7 +18,7 @@ import (
 
 // TestConfigurations: agents accept the configurations of servers and clients, which are safe on a cluster's network.
 func TestConfigurations(t *testing.T) {
-	for name, value := range map[string]string{"POD_NAME": "sheaf-server-1", "POD_IP": "10.1.2.3", "NODE_NAME": "node-1.example"} {
+	for name, value := range map[string]string{"POD_NAME": "sheaf-server-1", "POD_IP": "10.1.2.3"} {
 		t.Setenv(name, value)
 	}
 	keys := t.TempDir()
@@ -62,7 +62,7 @@ func TestConfigurations(t *testing.T) {
 	if c := found["server.hcl"]; c.Server == nil || c.Name != "sheaf-server-1" || c.TLS.Cert != keys+"/global-server-sheaf-server-1.pem" {
 		t.Errorf("got unexpected server configuration %+v", c)
 	}
-	if c := found["client.hcl"]; c.Client == nil || c.Name != "node-1.example" || c.Advertise != "10.1.2.3" {
+	if c := found["client.hcl"]; c.Client == nil || c.Client.Drivers == nil || len(c.Client.Drivers) > 0 || c.Advertise != "10.1.2.3" {
 		t.Errorf("got unexpected client configuration %+v", c)
 	}
 }

@@ -1,11 +1,11 @@
-# Sheaf on Kubernetes: three servers as a StatefulSet, and a client on every node as a DaemonSet. docs/kubernetes.md has
-# the commands that create the Secrets and the first token. `make packages` sets the version of the image.
+# Sheaf on Kubernetes: three servers, and a client that stores data. Tasks run in the pods of pool.hcl or keda.yaml.
+# docs/kubernetes.md has the commands that create the Secrets and the first token. `make packages` sets the version of the image.
 apiVersion: v1
 kind: Namespace
 metadata:
   name: sheaf
   labels:
-    pod-security.kubernetes.io/enforce: privileged # clients create containers and mounts
+    pod-security.kubernetes.io/warn: baseline
 ---
 apiVersion: v1
 kind: ConfigMap
@@ -43,28 +43,23 @@ data:
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: sheaf-client
+  name: sheaf-store
   namespace: sheaf
 data:
   client.hcl: |
-    name      = env("NODE_NAME")
+    name      = env("POD_NAME")
     data_dir  = "/var/lib/sheaf"
     bind      = "0.0.0.0"
     advertise = env("POD_IP")
     join      = ["sheaf-servers.sheaf.svc:7612"]
     client {
       enabled = true
-      reserve {
-        memory = "1GiB" # for the other pods of the node, with the processors that they need
-      }
-      containerd {
-        address = "/run/containerd/containerd.sock"
-      }
+      drivers = []
     }
     tls {
       ca   = "/etc/sheaf/keys/ca.pem"
-      cert = "/etc/sheaf/keys/global-client-${env("NODE_NAME")}.pem"
-      key  = "/etc/sheaf/keys/global-client-${env("NODE_NAME")}-key.pem"
+      cert = "/etc/sheaf/keys/global-client-${env("POD_NAME")}.pem"
+      key  = "/etc/sheaf/keys/global-client-${env("POD_NAME")}-key.pem"
     }
     gossip {
       key_file = "/etc/sheaf/keys/gossip.key"
@@ -73,7 +68,7 @@ data:
       enabled = true
     }
 ---
-# The API, for users and programs in the cluster.
+# The API, and the port that transient clients dial. Unlike the addresses of pods, this one lasts as long as a join token.
 apiVersion: v1
 kind: Service
 metadata:
@@ -85,6 +80,8 @@ spec:
   ports:
     - name: https
       port: 7610
+    - name: rpc
+      port: 7611
 ---
 # The addresses of the servers, also before they are ready: they wait for each other.
 apiVersion: v1
@@ -153,10 +150,6 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: status.podIP
-            - name: NODE_NAME
-              valueFrom:
-                fieldRef:
-                  fieldPath: spec.nodeName
           ports:
             - name: https
               containerPort: 7610
@@ -221,23 +214,35 @@ spec:
           requests:
             storage: 10Gi
 ---
-apiVersion: apps/v1
-kind: DaemonSet
+apiVersion: v1
+kind: Service
 metadata:
-  name: sheaf-client
+  name: sheaf-store
   namespace: sheaf
 spec:
+  clusterIP: None
+  selector:
+    app: sheaf-store
+---
+# The lasting client. It runs no tasks, and keeps all uploads, results and logs on its volume.
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: sheaf-store
+  namespace: sheaf
+spec:
+  serviceName: sheaf-store
+  replicas: 1
   selector:
     matchLabels:
-      app: sheaf-client
+      app: sheaf-store
   template:
     metadata:
       labels:
-        app: sheaf-client
+        app: sheaf-store
     spec:
       automountServiceAccountToken: false
       terminationGracePeriodSeconds: 90
-      hostPID: true # the agent finds the processes of its containers
       containers:
         - name: agent
           image: ghcr.io/sheaf-run/agent:VERSION
@@ -250,10 +255,6 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: status.podIP
-            - name: NODE_NAME
-              valueFrom:
-                fieldRef:
-                  fieldPath: spec.nodeName
           ports:
             - name: https
               containerPort: 7610
@@ -280,10 +281,16 @@ spec:
             timeoutSeconds: 5
           resources:
             requests:
-              cpu: 100m
-              memory: 128Mi
+              cpu: 500m
+              memory: 1Gi
+          # Root without capabilities: it owns the keys, which nobody else may read.
           securityContext:
-            privileged: true
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
+            seccompProfile:
+              type: RuntimeDefault
           volumeMounts:
             - name: configuration
               mountPath: /etc/sheaf.d
@@ -291,36 +298,23 @@ spec:
               mountPath: /etc/sheaf/keys
             - name: state
               mountPath: /var/lib/sheaf
-              mountPropagation: Bidirectional # containerd sees what the agent mounts for a task
-            - name: containerd
-              mountPath: /run/containerd
-            - name: containerd-root
-              mountPath: /var/lib/containerd # k3s: /var/lib/rancher/k3s/agent/containerd
-              mountPropagation: HostToContainer
-            - name: registries
-              mountPath: /etc/containerd/certs.d
-              readOnly: true
+            - name: tmp
+              mountPath: /tmp
       volumes:
         - name: configuration
           configMap:
-            name: sheaf-client
+            name: sheaf-store
         - name: keys
           secret:
-            secretName: sheaf-client
+            secretName: sheaf-store
             defaultMode: 0400
-        - name: state
-          hostPath:
-            path: /var/lib/sheaf # the same path as in the pod: containerd mounts it, too
-            type: DirectoryOrCreate
-        - name: containerd
-          hostPath:
-            path: /run/containerd # k3s: /run/k3s/containerd
-            type: Directory
-        - name: containerd-root
-          hostPath:
-            path: /var/lib/containerd # the same path as in the pod: the agent mounts snapshots by containerd's paths
-            type: Directory
-        - name: registries
-          hostPath:
-            path: /etc/containerd/certs.d # mirrors and CAs; k3s: /var/lib/rancher/k3s/agent/etc/containerd/certs.d
-            type: DirectoryOrCreate
+        - name: tmp
+          emptyDir: {}
+  volumeClaimTemplates:
+    - metadata:
+        name: state
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests:
+            storage: 100Gi

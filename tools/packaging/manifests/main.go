@@ -84,9 +84,6 @@ func references(objects []runtime.Object) error {
 				known[name+"/"+claim.Name] = true
 			}
 			matches(report, name, o.Spec.Selector, o.Spec.Template.Labels)
-		case *appsv1.DaemonSet:
-			pods[name] = o.Spec.Template
-			matches(report, name, o.Spec.Selector, o.Spec.Template.Labels)
 		}
 	}
 	for name, pod := range pods {
