@@ -149,11 +149,13 @@ region-test: system-packages ## test three regions 80 ms apart under partitions,
 remote-test: system-packages ## compare 1,000 random commands on this machine and with -on cluster; takes minutes
 	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/remote -long
 
-pool-test: system-packages ## test SSH, Slurm, and Apptainer from conda-forge at full length; needs micromamba
+pool-test: system-packages ## test SSH, Slurm, Apptainer and Kubernetes at full length; needs micromamba
 	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/pools ./e2e/ssh -long
 	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/operations -run '(TestRecipes|TestOneLiners)/^(ssh|slurm)$$' -long
-	$(AS_ROOT) e2e/pools/with-apptainer $(LONG_TEST) -tags $(TAGS),apptainer -timeout 30m ./drivers/apptainer
-	$(AS_ROOT) e2e/pools/with-apptainer $(LONG_TEST) -tags $(TAGS),apptainer -timeout 30m ./e2e/pools -run Apptainer
+	$(AS_ROOT) e2e/pools/with-conda apptainer apptainer $(LONG_TEST) -tags $(TAGS),apptainer -timeout 30m ./drivers/apptainer
+	$(AS_ROOT) e2e/pools/with-conda apptainer apptainer $(LONG_TEST) -tags $(TAGS),apptainer -timeout 30m ./e2e/pools -run Apptainer
+	$(AS_ROOT) e2e/pools/with-conda kube-apiserver 'kubernetes-server=1.34 kubernetes-client=1.34 etcd' \
+	  $(LONG_TEST) -tags $(TAGS),kubernetes -timeout 30m ./e2e/pools -run Kubernetes
 
 python-test: system-packages ## install the Python package from a wheel and from Git, and follow its page on every target and in Jupyter
 	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/python -long
