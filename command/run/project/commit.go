@@ -182,7 +182,7 @@ func (r *Receiver) check(f Returned, author Author, seen bool) (move bool, err e
 		reason = "this command prints to it"
 	case t.ChangedSinceStart(f.Path):
 		reason = ChangedReason
-	case !seen && !t.targets[f.Path] && !earlier.is(author):
+	case !seen && !t.targets[f.Path] && !earlier.sameWork(author):
 		reason = "it did not travel to this task, which began it anew; send it with -with, or remove it"
 		if f.equals(t.local(f.Path)) {
 			r.unseen.add(f.Path)

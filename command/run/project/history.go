@@ -41,8 +41,8 @@ func (t *Tree) Author(command, values []string) Author {
 	return Author(id<<versionBits | version>>(64-versionBits))
 }
 
-// is reports whether two authors have the same command and items, even if the items have changed.
-func (a Author) is(other Author) bool { return a != 0 && a>>versionBits == other>>versionBits }
+// sameWork reports whether two authors have the same command and items, even if the items have changed.
+func (a Author) sameWork(other Author) bool { return a != 0 && a>>versionBits == other>>versionBits }
 
 // OpenHistory reads the history in a directory, which the caller has locked for the duration of the call.
 func OpenHistory(dir string) (*History, error) {
