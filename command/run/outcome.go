@@ -103,6 +103,9 @@ func (c *collector) printSummary(interrupted bool) {
 	if c.counts.Failed > 0 {
 		fmt.Fprintln(w, c.UI.Color(w, fmt.Sprintf("%s of %s failed", output.Comma(c.counts.Failed), total), output.Red))
 		c.failures.print(w, func(partition int) string { return c.command.Render(c.plan, partition) })
+		if hint := c.command.FailureHint(); hint != "" {
+			c.UI.Hintf("%s", hint)
+		}
 	}
 	switch {
 	case interrupted || unfinished > 0:

@@ -33,6 +33,7 @@ func TestSteps(t *testing.T) {
 	const globbed = `agent run '*.txt' -resume -- 'ls -R {.}_*.in {.}.d {.}.{fa,fq} 2>&1; ./task {}'`
 	const redirected = `agent run '*.txt' -resume -- './task {} >res/{/}; cat {} > {.}.up'`
 	const expanded = `agent run a.txt -resume -- 'cat r{1..1} "$(pwd)"/r2 ${C:-r3} $(pwd)/{.}.x{1..1}; ./task {}'`
+	const editing = `agent run '*.txt' -j 1 -resume -- './task {}; if [ {} = b.txt -a -n "$EDIT" ]; then echo >>m.py; fi'`
 	const filter = ` -pipe -- awk '/bad/ { exit 1 } { print }'`
 	for name, steps := range map[string][]step{
 		"only failed": {
@@ -210,6 +211,30 @@ func TestSteps(t *testing.T) {
 			{line: `agent run a.txt -- './task {}; echo >>{}'`, calls: "a.txt", stderr: "1 finished item changed"},
 			{line: `agent run a.txt -resume -- './task {}; echo >>{}'`, stderr: "1 finished item changed"},
 			{line: `touch a.txt; agent run a.txt -resume -- './task {}; echo >>{}'`, calls: "a.txt"},
+		},
+		"code edited during a run and restored": {
+			{line: `touch m.py; EDIT=1 ` + editing, calls: all, stderr: "1 source file changed during the run"},
+			{line: `: >m.py; ` + editing + ` 2>&1 | grep -c 'm.py" was modified during'; grep -c '[bc]' "$CALLS"; rm "$CALLS"`,
+				stdout: "1\n2\n"},
+			{line: editing, stderr: "3 of 3"},
+		},
+		"code that tasks rewrite": {
+			{line: `touch m.py; agent run a.txt -resume -- './task {}; echo >m.tmp; mv m.tmp m.py'`, calls: "a.txt"},
+			{line: `agent run a.txt -resume -- './task {}; echo >m.tmp; mv m.tmp m.py'`, calls: "a.txt", stderr: "this run too"},
+			{line: `agent run a.txt -resume -- './task {}; echo >m.tmp; mv m.tmp m.py'`, stderr: "1 of 1"},
+		},
+		"a named file changes during its task": {
+			{line: `touch a.meta; agent run a.txt -- 'echo | tee {.}.meta {.}.new'`},
+			{line: `agent run a.txt -resume -- 'echo | tee {.}.meta {.}.new'`, stderr: `without -resume: "a.meta"` + "\n"},
+		},
+		"only failed rows that have moved": {
+			{line: `printf 'v\nx\n2\n' >r.csv; agent run -rows r.csv -o o -- 'expr {v} + 1 >{out}'`, code: 3},
+			{line: `printf 'v\n2\n1\n' >r.csv; agent run -rows r.csv -o o -only-failed -- 'expr {v} + 1 >{out}'`, code: 2,
+				stderr: "use -resume"},
+			{line: `(agent run -rows r.csv -o o -resume -- 'expr {v} + 1 >{out}'); cat o/1 o/2`, stdout: "3\n2\n"},
+		},
+		"braces in code": {
+			{line: `agent run a.txt -- false '.a // {}' {}`, code: 3, stderr: "write {{}}"},
 		},
 		"corrupt state": {
 			{line: run, calls: all},

@@ -39,6 +39,23 @@ func Names(args ...string) (names []string) {
 // Warnings returns what the command may do differently than its author expects.
 func (c *Command) Warnings() []string { return c.warnings }
 
+// FailureHint returns a likely reason why tasks fail, or "".
+func (c *Command) FailureHint() string { return c.hint }
+
+// bracesHint explains a {} that may be code, because it is inside an argument that is no path, and the item is an argument too.
+func bracesHint(args []word) string {
+	if !slices.ContainsFunc(args, word.isItem) {
+		return ""
+	}
+	for _, w := range args {
+		if slices.ContainsFunc(w, func(p part) bool { return p.source != literal && p.text == "{}" }) &&
+			slices.ContainsFunc(w, func(p part) bool { return p.source == literal && strings.ContainsAny(p.text, " =:|([") }) {
+			return fmt.Sprintf("{} is replaced by the item in %.200q too; for a literal {} write {{}}", w.String())
+		}
+	}
+	return ""
+}
+
 func (s *scanner) warnf(format string, args ...any) {
 	if w := fmt.Sprintf(format, args...); len(s.warnings) < maxWarnings && !slices.Contains(s.warnings, w) {
 		s.warnings = append(s.warnings, w)

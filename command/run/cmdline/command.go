@@ -37,6 +37,7 @@ type Command struct {
 	budget   items.Budget
 	makesOut bool // the script creates the directory {out} itself
 	warnings []string
+	hint     string // see FailureHint
 }
 
 // Parse reads a command and checks it against all items. It may turn the batches of the list into items, so the caller
@@ -54,7 +55,7 @@ func Parse(args []string, list *items.List, o Options) (*Command, error) {
 	for _, arg := range args {
 		c.typed = append(c.typed, s.scan(arg))
 	}
-	c.warnings = s.warnings
+	c.warnings, c.hint = s.warnings, bracesHint(c.typed)
 	if s.err != nil {
 		return nil, s.err
 	}

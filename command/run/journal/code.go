@@ -62,6 +62,7 @@ func (j *Journal) scanCode() (change string) {
 	origins := j.origins()
 	var changes []string
 	var ignored examples
+	sources := map[string]fileSet{}
 	for _, path := range slices.Sorted(maps.Keys(roles)) {
 		old := cmp.Or(h.code[path], &codeFile{})
 		files := statFiles([]string{path}, roles[path] == roleWith)
@@ -85,8 +86,11 @@ func (j *Journal) scanCode() (change string) {
 		}
 		if f.Role == roleData && !f.Generated {
 			j.watched = append(j.watched, f)
+		} else if f.Role == roleSource || f.Role == roleProgram {
+			sources[path] = files
 		}
 	}
+	j.watchSources(sources, origins)
 	variables := map[string]string{}
 	for _, assignment := range j.opts.Code.Env {
 		name, value, _ := strings.Cut(assignment, "=")

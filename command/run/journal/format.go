@@ -24,6 +24,7 @@ const (
 	kindCode    // a codeFile; it replaces an earlier one of the same path
 	kindSuccess // a success
 	kindEnd     // the time at which the run ended
+	kindCheck   // a codeCheck
 )
 
 var (
@@ -75,6 +76,7 @@ type namedFile struct {
 	Index   int64 // in Plan.Named
 	Count   int64 // of its files
 	Written bool  // it changed during the run
+	Edited  bool  // it also existed before, and is not known as an output
 	Stamp   stamp
 }
 
@@ -114,13 +116,20 @@ func (c *codec) hash(v *uint64) {
 	}
 }
 
-func (c *codec) bool(v *bool) {
+func (c *codec) bool(v *bool) { c.bools(v) }
+
+// bools packs flags into one number.
+func (c *codec) bools(flags ...*bool) {
 	var n int64
-	if *v {
-		n = 1
+	for i, v := range flags {
+		if *v {
+			n |= 1 << i
+		}
 	}
 	c.int(&n)
-	*v = n != 0
+	for i, v := range flags {
+		*v = n&(1<<i) != 0
+	}
 }
 
 func (c *codec) string(v *string) {
@@ -156,11 +165,17 @@ type (
 	endTime int64
 )
 
-func (*header) kind() byte   { return kindHeader }
-func (*names) kind() byte    { return kindNames }
-func (*codeFile) kind() byte { return kindCode }
-func (*success) kind() byte  { return kindSuccess }
-func (*endTime) kind() byte  { return kindEnd }
+func (*header) kind() byte    { return kindHeader }
+func (*names) kind() byte     { return kindNames }
+func (*codeFile) kind() byte  { return kindCode }
+func (*success) kind() byte   { return kindSuccess }
+func (*endTime) kind() byte   { return kindEnd }
+func (*codeCheck) kind() byte { return kindCheck }
+
+func (k *codeCheck) fields(c *codec) {
+	c.bool(&k.Valid)
+	list(c, &k.Edited, c.string)
+}
 
 func (h *header) fields(c *codec) {
 	c.bool(&h.Files)
@@ -203,7 +218,7 @@ func (s *success) fields(c *codec) {
 		list(c, &m.Named, func(f *namedFile) {
 			c.int(&f.Index)
 			c.int(&f.Count)
-			c.bool(&f.Written)
+			c.bools(&f.Written, &f.Edited)
 			f.Stamp.fields(c)
 		})
 	})
@@ -273,6 +288,8 @@ func decodeEntry(body []byte) entry {
 		e = new(success)
 	case kindEnd:
 		e = new(endTime)
+	case kindCheck:
+		e = new(codeCheck)
 	default:
 		return nil
 	}

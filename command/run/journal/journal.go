@@ -72,7 +72,9 @@ type Journal struct {
 	startsOver bool
 	code       []*codeFile
 	watched    []*codeFile // the part of code that tasks may write to
+	sources    sourceWatch
 	named      namedFinder
+	existed    map[namedKey]bool // named files that existed before their tasks; false for those that tasks wrote earlier
 	stdout     stdoutStore
 	outputs    map[uint64]bool // hashes of the outputs that count; nil if no others can exist
 
@@ -88,11 +90,16 @@ type history struct {
 	size        int64
 	code        map[string]*codeFile
 	stdoutBytes int64
+
+	successes, checked int      // all, and those that are known to have run with unchanged source files
+	edited             []string // the source files that changed during the run
+	ended              bool     // it was not killed
+	mixed              bool     // the successes after the checked ones may have run with other code
 }
 
 // Open reads the journal in a directory, which the caller has locked. The part of it that is corrupt is discarded with a warning.
 func Open(dir string, opts Options) (*Journal, error) {
-	j := &Journal{opts: opts, dir: dir, stdout: stdoutStore{limit: maxStdoutBytes}}
+	j := &Journal{opts: opts, dir: dir, existed: map[namedKey]bool{}, stdout: stdoutStore{limit: maxStdoutBytes}}
 	path := filepath.Join(dir, journalFile)
 	switch err := j.earlier.load(path); {
 	case err == nil, errors.Is(err, fs.ErrNotExist):
@@ -132,8 +139,13 @@ func (h *history) load(path string) error {
 				}
 			case *success:
 				h.stdoutBytes += max(e.Stdout.Size, 0)
+				h.successes++
+			case *codeCheck:
+				if h.edited = append(h.edited, e.Edited...); e.Valid {
+					h.checked = h.successes
+				}
 			case *endTime:
-				end = int64(*e)
+				end, h.ended = int64(*e), true
 			}
 		})
 	}
@@ -195,6 +207,7 @@ func (j *Journal) Record(units []int32, outputs []string, stdout func(io.Writer)
 	j.addOutputs(outputs)
 	j.watchCode(false)
 	j.append(&s)
+	j.checkSources(false)
 }
 
 // NoteModified tells which finished items changed during their run. Nobody knows whether their tasks did that, or read an older version.
@@ -246,6 +259,10 @@ func (j *Journal) Close() {
 		j.stopHeartbeat()
 	}
 	j.watchCode(true)
+	j.checkSources(true)
+	for _, warning := range j.sources.warnings() {
+		j.opts.Warn(warning)
+	}
 	end := endTime(time.Now().UnixNano())
 	if j.append(&end); j.file != nil {
 		if err := j.file.Close(); err != nil {

@@ -151,11 +151,41 @@ func (j *Journal) namedGlobs(item int) []string {
 	return j.plan.Named(item)
 }
 
+// namedKey identifies a path of Plan.Named.
+type namedKey struct{ item, index int32 }
+
+// noteOutputs notes the named files that the earlier task of an item has created.
+func (j *Journal) noteOutputs(m member, item int) {
+	for _, f := range m.Named {
+		if f.Written && !f.Edited {
+			j.existed[namedKey{int32(item), int32(f.Index)}] = false
+		}
+	}
+}
+
+// findExisting notes the other named files that exist before their tasks run. Tasks probably only read them.
+func (j *Journal) findExisting() {
+	for item, state := range j.states {
+		if state != Pending {
+			continue
+		}
+		for i, glob := range j.namedGlobs(item) {
+			key := namedKey{int32(item), int32(i)}
+			if _, isOutput := j.existed[key]; !isOutput && !pattern.HasMeta(glob, 0) && isInput(unescape(glob)) &&
+				!slices.Contains(j.plan.Paths(item), unescape(glob)) {
+				j.existed[key] = true
+			}
+		}
+	}
+}
+
 // stampNamed returns the state of the files that the command derives from an item.
 func (j *Journal) stampNamed(item int) (named []namedFile) {
 	for i, glob := range j.namedGlobs(item) {
 		if s := j.named.find(glob); s.count > 0 || s.several {
-			named = append(named, namedFile{int64(i), s.count, s.stale || s.changed > j.started, s.read(stamp{})})
+			changed := s.changed > j.started
+			named = append(named, namedFile{int64(i), s.count, s.stale || changed, changed && j.existed[namedKey{int32(item), int32(i)}],
+				s.read(stamp{})})
 		}
 	}
 	return named
@@ -171,6 +201,8 @@ func (r *revision) hasSameNamed(m *member, item int) bool {
 		s := r.named.find(glob)
 		now := s.read(old.Stamp)
 		switch {
+		case now.Content == old.Stamp.Content && old.Edited:
+			r.shared.add(unescape(glob))
 		case now.Content == old.Stamp.Content, s.entries > maxListed:
 		case old.Written && m.Modified: // an output is not worth modifying the item twice
 		case old.Written && s.count >= old.Count && slices.ContainsFunc(r.earlier.Runs, func(p period) bool { return p.has(s.changed) }):

@@ -12,12 +12,15 @@ const maxUnlisted = 1 << 20
 // reviseAll decides which successes of the earlier run still count, and writes what is needed of them.
 func (r *revision) reviseAll() {
 	r.outputs, r.voided = map[uint64]bool{}, map[uint64]bool{}
-	hasVoid := false
+	hasVoid, position := false, 0
 	r.earlier.visit(func(name string) {
 		if r.opts.Mode != All { // a task that did not succeed may have written files too
 			r.void(&success{Members: []member{{Name: name}}})
 		}
 	}, func(s *success) {
+		if position++; r.earlier.mixed && position > r.earlier.checked {
+			s.Outdated = true
+		}
 		if hasVoid = hasVoid || s.Void; !s.Void {
 			r.revise(s)
 		}
@@ -44,6 +47,7 @@ func (r *revision) revise(s *success) {
 			items[i] = -1 // another success counts for it
 		} else if items[i] >= 0 {
 			r.seen[items[i]], listed = true, true
+			r.noteOutputs(m, items[i])
 		}
 	}
 	if !listed {

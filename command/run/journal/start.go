@@ -95,6 +95,9 @@ func (j *Journal) Start(plan Plan) error {
 	if err := r.skipUnknown(); err != nil {
 		return err
 	}
+	if err := r.checkNumbers(); err != nil {
+		return err
+	}
 	r.changed = j.scanCode()
 	j.startsOver = j.opts.Mode == All || r.changed != "" || j.earlier.file == nil
 	if j.opts.Mode == Resume && !j.startsOver {
@@ -110,6 +113,7 @@ func (j *Journal) Start(plan Plan) error {
 		j.outputs = nil
 	}
 	if j.file != nil {
+		j.findExisting()
 		j.stopHeartbeat = j.heartbeat()
 	}
 	return nil
@@ -209,6 +213,28 @@ func (r *revision) skipUnknown() error {
 	return nil
 }
 
+// checkNumbers returns an error if the mode is OnlyFailed and a finished row has another number now, which its command line uses.
+func (r *revision) checkNumbers() error {
+	if p := r.plan; r.opts.Mode != OnlyFailed || p.Files || p.Groups || p.Batches || p.PieceBytes > 0 {
+		return nil
+	}
+	var moved examples
+	r.earlier.visit(nil, func(s *success) {
+		if s.Void || len(s.Members) != 1 {
+			return
+		}
+		m := s.Members[0]
+		if i := r.find(m.Name, m.Repeat); i >= 0 && r.plan.Key(r.unit(i)) != "" && r.signature(r.unit(i)) != s.Signature {
+			moved.add(m.Name)
+		}
+	})
+	if moved.count == 0 {
+		return nil
+	}
+	return sheaf.Invalid.New(moved.appendTo(nil, "-only-failed: {out} or {#} has changed for %s", "finished item")[0]).
+		WithHint("use -resume, which also runs the items that have moved in the list")
+}
+
 // find returns the position of an item in the list, or -1.
 func (r *revision) find(name string, repeat int64) int {
 	hash := xxh3.HashString(name)
@@ -279,6 +305,7 @@ func (r *revision) write() (err error) {
 	}
 	r.put(&codeFile{})
 	r.reviseAll()
+	r.put(&codeCheck{Valid: true})
 	if r.opts.DryRun {
 		return nil
 	}
