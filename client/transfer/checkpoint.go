@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"io/fs"
 	"os"
 
 	"golang.org/x/sync/errgroup"
@@ -24,8 +23,8 @@ type Checkpoint struct {
 	Peer   wire.NodesClient
 }
 
-// Restore copies the checkpoint into an empty directory and verifies it. Every user may change the copy, since the task may run as any.
-// If the checkpoint is corrupt, the error has the class Invalid.
+// Restore copies the checkpoint into an empty directory and verifies it. If the task may run as another user than the client, every
+// user gets the permissions of the owner. If the checkpoint is corrupt, the error has the class Invalid.
 func (c *Checkpoint) Restore(ctx context.Context, dir string) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -45,7 +44,7 @@ func (c *Checkpoint) Restore(ctx context.Context, dir string) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(maxConcurrentFiles)
 	for _, f := range m.Files {
-		f.Mode |= 0o666
+		f.Mode |= 0o600 // until applyMetadata
 		g.Go(func() error {
 			if c.Store == nil || f.Link != "" {
 				return writeFile(root, f, remoteFile(ctx, c.Peer, string(c.Run), c.Key, f))
@@ -60,12 +59,7 @@ func (c *Checkpoint) Restore(ctx context.Context, dir string) error {
 	if err := g.Wait(); err != nil {
 		return err
 	}
-	return fs.WalkDir(root.FS(), ".", func(name string, d fs.DirEntry, err error) error {
-		if err == nil && d.IsDir() {
-			err = root.Chmod(name, 0o777)
-		}
-		return err
-	})
+	return applyMetadata(root)
 }
 
 func (c *Checkpoint) manifest(ctx context.Context) ([]byte, error) {

@@ -113,6 +113,9 @@ func saveCheckpoint(ctx context.Context, st *store.Run, k store.Key, t *task, li
 	if err := t.space.Verify(); err != nil {
 		return nil, digest, err
 	}
+	if err := transfer.PrepareCheckpoint(ctx, dir); err != nil {
+		return nil, digest, err
+	}
 	m, err := output.Collect(ctx, []output.Dir{{Name: store.CheckpointOutput, Host: dir, Target: sheaf.CheckpointMount}},
 		output.Limits{Bytes: limit})
 	if err != nil || len(m.Files) == 0 && t.restored.attempt == 0 {
