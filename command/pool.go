@@ -13,6 +13,7 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/connection"
 	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/localagent"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/userfile"
 	"github.com/sheaf-run/agent/internal/tunnel"
@@ -124,6 +125,7 @@ func poolJoin(e *env) *cobra.Command {
 			e.hostsAgent.Store(true)
 			paceCollector(usualGCPercent)
 			output.IgnoreSIGPIPE() // the client must clean up after the end of its pipe
+			defer localagent.TerminateOnHangup()()
 			return joinPool(c.Context(), opts)
 		})
 	f := c.Flags()

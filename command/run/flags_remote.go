@@ -31,6 +31,10 @@ func (r *Runner) uploadsFiles() bool { return r.taskFlags.on != localName && !r.
 
 // checkRemoteFlags rejects the combinations that would lose results.
 func (r *Runner) checkRemoteFlags() error {
+	if r.taskFlags.on == clusterName && r.failureFlags.checkpoint && (r.resumeFlags.resume || r.resumeFlags.onlyFailed) {
+		r.UI.Warnf("tasks start without the checkpoints of earlier runs on the cluster: those pass only between the attempts of one run\n" +
+			"add -retries to continue after a failure")
+	}
 	f := &r.remoteFlags
 	for _, dir := range f.projects {
 		if info, err := os.Stat(dir); err != nil {
