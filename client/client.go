@@ -287,8 +287,8 @@ func (c *Client) Run(ctx context.Context) (err error) {
 		Destinations: c.publishConfig(throttle), TempDir: c.scratchDir(), PrefetchBytes: c.cfg.CacheBytes / 4,
 		Environments: environments, SetupHost: c.setupHost(),
 		CachedBytes: fileCache.BytesByOrigin,
-		Paused:      throttle.Paused,
-		Peer:        peers.node, PeerAt: peers.atAddress, Transient: c.cfg.Transient != nil, Keys: keys, Logger: c.cfg.Logger,
+		Paused:      throttle.Paused, SharedSignal: c.cfg.Transient != nil && c.cfg.Transient.SharedSignal,
+		Peer: peers.node, PeerAt: peers.atAddress, Transient: c.cfg.Transient != nil, Keys: keys, Logger: c.cfg.Logger,
 	})
 	h := &handler{Worker: w, client: c, fingerprint: fp, devices: inventory}
 	s := session.New(session.Config{Servers: c.cfg.Discovery.Servers, Dial: c.cfg.dialServer, BootID: randomID(), Handler: h,

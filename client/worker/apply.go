@@ -9,6 +9,7 @@ import (
 	"github.com/sheaf-run/agent/drivers"
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 // applyEffects applies effects until the core has none left.
@@ -160,6 +161,7 @@ func (w *Worker) start(x *execution.Execution) {
 	}
 	res := d.job.Task.Resources.Limits()
 	s.CpuMhz, s.MemoryBytes, s.Pids, s.Network = int64(res.CPU), int64(res.Memory), int64(res.Pids), d.job.Task.Network
+	s.SampleMemory = res.Memory > 0 && samplesMemory(&d.job.Task)
 	if len(x.Devices) > 0 {
 		s.Share = "" // an idle sandbox would keep the devices
 		var err error
@@ -175,6 +177,13 @@ func (w *Worker) start(x *execution.Execution) {
 	c.body.Start = s
 	c.command.Body = &c.body
 	d.driverState.batch = append(d.driverState.batch, &c.command)
+}
+
+// samplesMemory reports whether the memory limit of a task holds without cgroups too. That is so for the tasks of `agent run`. Others
+// may rely on exceeding their default limit on such nodes.
+func samplesMemory(t *sheaf.Task) bool {
+	_, inPlace := t.Config[sheaf.WorkDirArgument]
+	return inPlace || t.Workspace != nil || len(t.Resources.Unlimited) > 0
 }
 
 // stop queues the command that stops x.

@@ -89,6 +89,8 @@ type Config struct {
 	OnLateOutput func(stdout, stderr []byte, lost int)
 	// Transient makes the worker push its results to other nodes, instead of storing them.
 	Transient bool
+	// SharedSignal is that of client.Transient.
+	SharedSignal bool
 	// Keys are updated from the leader's messages.
 	Keys   *datatoken.Keys
 	Logger *slog.Logger

@@ -200,9 +200,9 @@ func (t *slot) start(e *execution, feed *feeder) (*child, error) {
 	t.session.guard.record(t.number, c.pid, e.start.GetEnv())
 	t.raiseOOMScores(c.pid)
 	e.setPid(c.pid, foreground, runtime != nil)
-	if t.group == nil && t.session.driver.Local != nil {
+	if t.group == nil && (t.session.driver.Local != nil || e.start.GetSampleMemory()) {
 		var limit int64
-		if shell != nil { // other jobs have a limit by default, which must not begin to kill them
+		if shell != nil || e.start.GetSampleMemory() { // other jobs have a limit by default, which must not begin to kill them
 			limit = e.start.GetMemoryBytes()
 		}
 		c.sampler = startSampler(e, t.orphans, c.pid, limit)

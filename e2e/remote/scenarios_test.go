@@ -85,6 +85,9 @@ var scenarios = []struct {
 	{name: "total", script: `remote -sweep x=1..4 -j1 -env SIGNALS -- 'mkdir $SIGNALS/only; sleep 0.0{x}; rmdir $SIGNALS/only'
 		echo $?`,
 		want: "0\n"},
+	{name: "memory", script: worker + `echo 'dd if=/dev/zero bs=100M count=1 | sleep $1' > hog; sed -i 's/do cp/do exec sh hog 20; cp/' w
+		remote -memory 50M -- sh hog 20 2>&1 | grep -c 'killed: over -memory 50M'
+		remote a -memory 50M -worker -o out -- sh w 2>&1 | grep -c 'killed: over -memory 50M'`, want: "1\n1\n"},
 	{name: "too many cores", script: `remote -cores 4000 -- true; echo $?`, want: "5\n"},
 	{name: "only failed", script: `echo 1 > a; echo 2 > b; remote a b -- 'grep 1 {} | tee {}.out'; rm a.out; echo 11 > b
 		remote -only-failed a b -- 'grep 1 {} | tee {}.out'; ls`, want: "1\n1\n11\na\nb\nb.out\n"},
