@@ -82,7 +82,9 @@ var scenarios = []struct {
 cd $SHEAF_CHECKPOINT_DIR; [ -e f ] && { ls -A; stat -c '%a %.9Y' d f; cat latest; exit; }
 mkdir -m 750 d; echo 5 > f; chmod 600 f; touch -d @1000.123456789 d f; ln -s $PWD/f latest; exit 1
 END
-		agent run -on ssh:h1 1.in -checkpoint -retries 1 -- sh keep`, "d\nf\nlatest\n750 1000.123456789\n600 1000.123456789\n5\n"},
+		agent run -on ssh:h1 1.in -checkpoint -retries 1 -- sh keep
+		for i in 1 2; do agent run -on ssh:h1 2.in -checkpoint -resume -- sh keep; done`,
+		"d\nf\nlatest\n750 1000.123456789\n600 1000.123456789\n5\nd\nf\nlatest\n750 1000.123456789\n600 1000.123456789\n5\n"},
 	{"checkpoint passes to -resume", []string{"", ""}, `args=(1.in -checkpoint -resume -env S -- sh train)
 		for h in h1 h2; do agent run -on ssh:$h "${args[@]}" & await '[ -e $S/started-'$h' ]'; kill -INT %%; wait $!; done
 		touch $S/go; agent run -on ssh:h1 "${args[@]}"; find ../home -name hosts`, "h1\nh2\nh1\n"},
