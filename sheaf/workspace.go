@@ -66,6 +66,11 @@ const WorkspaceModesFile = ".sheaf-modes.json"
 type WorkspaceMode struct {
 	Path []byte `json:"path"`
 	Mode uint32 `json:"mode"`
+
+	// Only in [WorkspaceModesFile]: Link makes Path a symbolic link with this target. With Item, that applies only to partitions that
+	// get a file at Path, and have the target too.
+	Link []byte `json:"link,omitempty"`
+	Item bool   `json:"item,omitempty"`
 }
 
 // WorkspaceLink is a symbolic link. Its target is relative if it is within the tree.

@@ -237,11 +237,15 @@ func (t *uploads) receive(e api.Ended, commitOut func() ([]string, error)) (outp
 		}
 		return nil, err
 	}
-	if err := t.stageOut(e.Partition, out); err != nil {
+	results, err := t.stageOut(e.Partition, out)
+	if err != nil {
 		return nil, err
 	}
 	if outputs, err = commitOut(); err != nil {
 		return nil, err
+	}
+	for _, name := range results {
+		t.tree.NoteResult(name)
 	}
 	if deleted, err := t.tree.Path(string(d.changes.FirstDeleted)); err == nil && !strings.HasPrefix(deleted, remotePiecesDir+"/") {
 		t.deleted, t.oneDelete = t.deleted+d.changes.Deleted, deleted
@@ -286,34 +290,35 @@ func (t *uploads) listFiles(d *download) (files []project.Returned, err error) {
 	return files, err
 }
 
-// stageOut lays out the {out} of a partition as a local task would have.
-func (t *uploads) stageOut(partition int, files []project.Returned) error {
+// stageOut lays out the {out} of a partition as a local task would have, and returns the names that its files will get.
+func (t *uploads) stageOut(partition int, files []project.Returned) (names []string, err error) {
 	if !t.command.UsesOut() {
-		return nil
+		return nil, nil
 	}
 	dir, err := t.openOutStaging(partition)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	links, root := map[string]bool{}, t.out.Hidden(strconv.Itoa(partition))
 	for _, f := range files {
 		name, _ := cutOut(f.Path)
 		for parent := path.Dir(name); parent != "."; parent = path.Dir(parent) {
 			if links[parent] {
-				return fmt.Errorf("the task returned %q, which is below one of its links", name)
+				return nil, fmt.Errorf("the task returned %q, which is below one of its links", name)
 			}
 		}
 		staged := filepath.Join(dir, filepath.FromSlash(name))
 		final := filepath.ToSlash(strings.TrimPrefix(staged, root)[1:])
 		if _, taken := t.out.Owner(final); !taken && t.tree.ChangedSinceStart(t.out.Path(final)) { // the commit reports a taken one
-			return &project.KeptError{Path: t.out.Path(final), Reason: project.ChangedReason}
+			return nil, &project.KeptError{Path: t.out.Path(final), Reason: project.ChangedReason}
 		}
 		if links[name] = f.Link != ""; f.Link != "" && !path.IsAbs(f.Link) && !filepath.IsLocal(path.Join(path.Dir(name), f.Link)) {
 			f.Link = t.tree.LinkTo(path.Join(path.Dir(f.Path), f.Link), filepath.Dir(staged))
 		}
 		if err := f.Place(staged); err != nil {
-			return err
+			return nil, err
 		}
+		names = append(names, t.out.Path(final))
 	}
-	return nil
+	return names, nil
 }

@@ -35,6 +35,9 @@ type Template struct {
 	entries map[string]*original // by path; the root is "."
 	order   []string             // parents first, and the project before shared files
 	modes   map[string]uint32    // of private copies, if they are not the usual ones
+
+	links     []sheaf.WorkspaceMode // that every tree has
+	itemLinks map[string]string     // targets, by the path of the item
 }
 
 // original is an entry of a template.
@@ -86,7 +89,7 @@ func lstat(host string) (*unix.Stat_t, error) {
 // NewTemplate lists two directories, either of which may be "". Trees get copies of the files in project, and hard links to those in
 // shared, which hide the former. workDir is a directory that every tree has.
 func NewTemplate(project, shared, workDir string) (*Template, error) {
-	t := &Template{entries: map[string]*original{}, modes: map[string]uint32{}}
+	t := &Template{entries: map[string]*original{}, modes: map[string]uint32{}, itemLinks: map[string]string{}}
 	err := t.addDirs(".")
 	if err == nil && project != "" {
 		err = t.addTree(project, false)
@@ -97,7 +100,20 @@ func NewTemplate(project, shared, workDir string) (*Template, error) {
 	if err == nil {
 		err = t.addDirs(path.Clean(workDir))
 	}
+	for i := 0; i < len(t.links) && err == nil; i++ {
+		err = t.addLink(string(t.links[i].Path), string(t.links[i].Link))
+	}
 	return t, err
+}
+
+func (t *Template) addLink(p, target string) error {
+	if !filepath.IsLocal(p) || path.Clean(p) != p {
+		return sheaf.Invalid.Errorf("the link %q is outside the workspace", p).WithField("task.workspace")
+	}
+	if err := t.addDirs(path.Dir(p)); err != nil {
+		return err
+	}
+	return t.add(p, &original{state: state{mode: unix.S_IFLNK}, target: target})
 }
 
 func (t *Template) addDirs(dir string) error {
@@ -142,7 +158,11 @@ func (t *Template) readModes(host string) error {
 		return sheaf.Invalid.Errorf("read %s of the project: %v", sheaf.WorkspaceModesFile, err).WithField("task.workspace")
 	}
 	for _, m := range list {
-		t.modes[string(m.Path)] = m.Mode&0o755 | 0o600
+		if t.modes[string(m.Path)] = m.Mode&0o755 | 0o600; m.Item {
+			t.itemLinks[string(m.Path)] = string(m.Link)
+		} else if len(m.Link) > 0 {
+			t.links = append(t.links, m)
+		}
 	}
 	return nil
 }

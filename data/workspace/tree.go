@@ -107,13 +107,39 @@ func (t *Tree) record(in map[string]placed, p string, private bool) error {
 			return err
 		}
 	}
+	if st.Mode&unix.S_IFMT == unix.S_IFLNK { // a link that replaces it may get its inode
+		old := unix.NsecToTimeval(time.Now().Add(-clockTick).UnixNano())
+		if err := unix.Lutimes(host, []unix.Timeval{old, old}); err != nil {
+			return &os.PathError{Op: "set the time of", Path: p, Err: err}
+		}
+		if st, err = lstat(host); err != nil {
+			return err
+		}
+	}
 	t.bytes += st.Blocks*512 - in[p].bytes
 	in[p] = placed{newState(st), st.Blocks * 512, identity}
 	return nil
 }
 
 // Add moves the content of a directory into the tree for one partition. It must be on the same file system.
-func (t *Tree) Add(from string) error { return t.merge(from, ".") }
+func (t *Tree) Add(from string) error {
+	if err := t.merge(from, "."); err != nil {
+		return err
+	}
+	for p, e := range t.own {
+		target := t.template.itemLinks[p]
+		if target == "" || e.kind() != unix.S_IFREG {
+			continue
+		}
+		if _, known := t.lookup(path.Join(path.Dir(p), target)); !known {
+			continue
+		}
+		if err := errors.Join(os.Remove(t.host(p)), os.Symlink(target, t.host(p)), t.record(t.own, p, true)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
 
 func (t *Tree) merge(from, dir string) error {
 	entries, err := os.ReadDir(from)

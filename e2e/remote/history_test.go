@@ -13,9 +13,11 @@ import (
 const historyTree = `mkdir data sel build ../store; echo a > data/a.txt; echo b > data/b.txt; echo c > ../store/raw
 chmod 600 data/b.txt; chmod 444 ../store/raw; ln -s ../data/a.txt sel/a.txt; echo d > linked; ln -s ../linked sel/d.txt
 ln -s ../../store/raw sel/c.txt; echo mine > data/a.log; echo old > build/old; echo 5 > tracked.json
+mkdir -p runs/old s/a s/b ../far; echo precious | tee runs/old/m > ../far/m; ln -s runs/old latest; ln -s ../far far
+echo 1 | tee m1 s/a/x > s/b/x; ln -s m1 best; ln -s x s/a/l; ln -s x s/b/l; echo 'echo 2 >> m1; cat best; echo 3 >> best' > both.sh
 git init -q --template=; git add tracked.json
 echo 'echo $2 >> ${1%.txt}.log' > item.sh; echo 'echo $1 >> all.db; cat all.db' > all.sh; echo 'cp $1 build/' > copy.sh
-echo 'tail -q data/*.n data/*.json *.json build/*.txt 2> /dev/null; true' > read.sh
+echo 'tail -q data/*.n data/*.json *.json build/*.txt build/*/*.txt 2> /dev/null; true' > read.sh
 `
 
 // historySteps are the commands of a history. STEP is their number in it.
@@ -29,13 +31,19 @@ var historySteps = []string{
 	`agent run ON data/a.txt -- sh all.sh {}; agent run ON data/a.txt -- sh all.sh {}`,
 	`agent run ON 'sel/[ad].txt' -- 'v=$(cat {}); rm -f {}; echo $v STEP > {}'`,
 	`agent run ON 'data/*.txt' -- 'mkdir -m 700 {.}.STEP; cp {} {.}.STEP/'`,
+	`agent run ON -- 'cat latest/m; mkdir runs/STEP && ln -sfn runs/STEP latest && echo STEP > latest/m'`,
+	`agent run ON -- 'echo 2 >> m1; cat best; echo 3 >> best'; agent run ON -- sh both.sh`,
+	`agent run ON 's/*/' -- 'echo STEP >> {}/x; cat {}/l; echo more >> {}/l'`,
+	`agent run ON -- 'echo STEP >> far/m; mkdir runs/fSTEP; ln -sfn runs/fSTEP far; echo new > far/m'`,
+	`agent run ON 'data/*.txt' -o build/STEP -- cp {} {out}; agent run ON -- sh read.sh`,
+	`agent run ON -- 'echo 1 > STEP.json'; echo edited >> STEP.json; agent run ON -- sh read.sh`,
 	`echo mine | tee -a data/b.txt >> data/b.log`,
 }
 
 // testHistories is testDifferential for several commands in one directory.
 func (s *site) testHistories(t *testing.T) {
 	const length = 4
-	for i := range harness.Scale(len(historySteps)/2, 10*len(historySteps)) {
+	for i := range harness.Scale((len(historySteps)+1)/2, 10*len(historySteps)) {
 		seed := *firstSeed + i
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()

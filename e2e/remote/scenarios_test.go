@@ -56,6 +56,10 @@ var scenarios = []struct {
 		remote a -- 'echo new >> {}' 2>&1 | grep -c 'is read-only'; cat a`, want: "1\nold\n"},
 	{name: "file to directory", script: `echo old > a; remote a -- 'rm {}; mkdir {}; touch {}/x' 2>&1 | grep -c 'place of a file'; cat a`,
 		want: "1\nold\n"},
+	{name: "link to directory", script: `mkdir r; echo old > r/m; ln -s r l
+		remote -- 'rm l; mkdir l; echo new > l/m' 2>&1 | grep -c 'place of a link'; cat r/m`, want: "1\nold\n"},
+	{name: "two names", script: `echo old > ../m; ln -s ../m a; ln -s ../m b
+		remote -- 'echo 1 >> a; echo 2 >> b' 2>&1 | grep -c 'same file on this machine'; cat a`, want: "1\nold\n"},
 	{name: "start of a worker", script: worker + `mkdir d; mv a b d; echo old > cfg; touch gone
 		sed -i '1i exec 5> log; mkdir -p idx res .cache; echo built | tee idx/t > .cache/t; echo new > cfg; rm gone
 			s/cp .*out)"/echo >\&5; cat idx\/t .cache\/t cfg gone d\/* > res\/$(basename $(field items)) 2> \/dev\/null; true/' w

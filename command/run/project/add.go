@@ -40,6 +40,9 @@ func (t *Tree) AddNamed(word, glob string) error {
 }
 
 func (t *Tree) addForAll(p string, layer Layer) error {
+	if p = t.follow(p, true); isAncestor(p) {
+		return nil
+	}
 	w := walker{Tree: t, root: p, layer: layer}
 	if err := w.walk(); err != nil || w.bytes <= maxPrivateBytes {
 		return err
@@ -59,6 +62,7 @@ func (t *Tree) AddItem(name string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+	p = t.follow(p, false)
 	if _, known := t.entries[p]; !known && !isAncestor(p) {
 		w := walker{Tree: t, root: p, layer: Own}
 		err = w.walk()
@@ -77,7 +81,7 @@ func (t *Tree) AddOwn(word, glob, item string, limit int) (own []string, err err
 		var added []string
 		switch {
 		case err != nil:
-		case strings.HasPrefix(t.path(item), p+"/"):
+		case strings.HasPrefix(t.path(item), t.realDir(p)+"/"):
 		case len(paths) > limit:
 			err = t.addForAll(p, Shared)
 		default:

@@ -80,7 +80,7 @@ func (w *walker) noteIgnored(p string, info fs.FileInfo) {
 	w.ignoredAny = true
 	if info.IsDir() && !isToolDir(w.local(p)) && !isSecret(w.local(p), info) {
 		w.ignoredDirs = append(w.ignoredDirs, p)
-	} else if _, isResult := w.history.find(p, info); isResult && !w.rules.forbids(w.local(p), false) {
+	} else if !info.IsDir() && w.history.hasPath(p) && !w.rules.forbids(w.local(p), false) {
 		w.results = append(w.results, result{p, info})
 	}
 }
@@ -103,6 +103,13 @@ func (w *walker) addResults() error {
 		}
 	}
 	return nil
+}
+
+// NoteResult notes a file that a task has returned through {out}.
+func (t *Tree) NoteResult(name string) {
+	if info, err := os.Lstat(name); err == nil && !info.IsDir() {
+		t.history.add(t.path(name), info, 0)
+	}
 }
 
 // Repeat notes a partition of this run. The files that it has created in an earlier run stay behind.

@@ -27,6 +27,8 @@ type Returned struct {
 	Link   string
 
 	Replaced bool // the task has put it in the place of the file that it found, instead of writing to that
+
+	destination string // Path with the links of this machine resolved; Check sets it
 }
 
 // Task is the partition that returns files.
@@ -62,6 +64,8 @@ func (e *ConflictError) Error() string {
 
 // ChangedReason is the reason of a KeptError for a file that the user has changed.
 const ChangedReason = "it has changed since the run was submitted"
+
+const replacedLinkReason = "the task has made a directory in the place of a link; remove the link first"
 
 // KeptError means that a returned file would destroy something that its task has not seen.
 type KeptError struct{ Path, Reason string }
@@ -109,8 +113,17 @@ func (r *Receiver) Check(task Task, files []Returned) (moves []Returned, err err
 			links[f.Path] = true
 		}
 	}
+	writers := map[string]string{} // by destination
 	for _, f := range files {
 		keep, err := r.checkParents(f.Path, links)
+		if keep && err == nil && !f.isDir() {
+			f.destination = r.tree.destination(f)
+			if other, taken := writers[f.destination]; taken {
+				return nil, &KeptError{f.Path, fmt.Sprintf("the task has also written %q, which is the same file on this machine; "+
+					"use only one of the two names", other)}
+			}
+			writers[f.destination] = f.Path
+		}
 		if keep && err == nil {
 			keep, err = r.check(f, task.Author, r.tree.saw(own, f.Path))
 		}
@@ -135,6 +148,9 @@ func (r *Receiver) checkParents(p string, links map[string]bool) (bool, error) {
 		if links[dir] || r.origins[xxh3.HashString128(dir)].isLink {
 			return false, fmt.Errorf("the task returned %q, which is below a link that a task returned", p)
 		}
+		if t.entries[dir].isLink() {
+			return false, &KeptError{dir, replacedLinkReason}
+		}
 		if _, known := r.toolDirs[dir]; !known {
 			_, sent := t.entries[dir]
 			info, err := os.Stat(t.local(dir))
@@ -154,7 +170,7 @@ func (r *Receiver) checkParents(p string, links map[string]bool) (bool, error) {
 
 func (r *Receiver) check(f Returned, author Author, seen bool) (move bool, err error) {
 	t := r.tree
-	if earlier, ok := r.origins[xxh3.HashString128(f.Path)]; ok {
+	if earlier, ok := r.origins[xxh3.HashString128(cmp.Or(f.destination, f.Path))]; ok {
 		if earlier.content != f.content() {
 			return false, &ConflictError{Path: f.Path, Other: int(earlier.partition)}
 		}
@@ -168,6 +184,9 @@ func (r *Receiver) check(f Returned, author Author, seen bool) (move bool, err e
 		return false, &KeptError{path.Dir(f.Path), "the task has made a directory in the place of a file; give it another name"}
 	} else if err != nil {
 		return false, err
+	}
+	if f.isDir() && t.entries[f.Path].isLink() {
+		return false, &KeptError{f.Path, replacedLinkReason}
 	}
 	target, err := os.Stat(t.local(f.Path))
 	if isDir := err == nil && target.IsDir(); f.isDir() && isDir {
@@ -252,7 +271,8 @@ func (r *Receiver) Move(task Task, files []Returned) error {
 		if f.isDir() {
 			continue
 		}
-		r.origins[xxh3.HashString128(f.Path)] = origin{content: f.content(), partition: int32(task.Partition), isLink: f.Link != ""}
+		o := origin{content: f.content(), partition: int32(task.Partition), isLink: f.Link != ""}
+		r.origins[xxh3.HashString128(f.Path)], r.origins[xxh3.HashString128(f.destination)] = o, o
 		if after, err := os.Lstat(name); err == nil && isResult {
 			t.history.add(f.Path, after, author)
 		}

@@ -18,7 +18,8 @@ const (
 )
 
 // History remembers which files the runs in a directory have returned. Each record is a hash of a file's path, size and modification
-// time, and its author, so a file that the user edits becomes the user's. Commands append to it concurrently. A nil History is empty.
+// time, and its author, so a file that the user edits has no author. A second record has only the path. Commands append to it concurrently.
+// A nil History is empty.
 type History struct {
 	records map[uint64]Author
 	file    *os.File
@@ -73,6 +74,14 @@ func record(p string, info fs.FileInfo) uint64 {
 
 func (h *History) isEmpty() bool { return h == nil || len(h.records) == 0 }
 
+// hasPath reports whether a run has returned a file at a path, whatever has happened to it since.
+func (h *History) hasPath(p string) (found bool) {
+	if h != nil {
+		_, found = h.records[xxh3.HashString(p)]
+	}
+	return found
+}
+
 func (h *History) find(p string, info fs.FileInfo) (author Author, found bool) {
 	if !h.isEmpty() && !info.IsDir() {
 		author, found = h.records[record(p, info)]
@@ -83,7 +92,10 @@ func (h *History) find(p string, info fs.FileInfo) (author Author, found bool) {
 func (h *History) add(p string, info fs.FileInfo, author Author) {
 	if h != nil {
 		data := binary.LittleEndian.AppendUint64(nil, record(p, info))
-		_, _ = h.file.Write(binary.LittleEndian.AppendUint64(data, uint64(author))) // without it, the file counts as the user's
+		for _, n := range []uint64{uint64(author), xxh3.HashString(p), 0} {
+			data = binary.LittleEndian.AppendUint64(data, n)
+		}
+		_, _ = h.file.Write(data) // without it, the file counts as the user's
 	}
 }
 

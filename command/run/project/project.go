@@ -53,7 +53,7 @@ func (t *Tree) AddProject(dir string, limited bool) error {
 	if err != nil {
 		return err
 	}
-	if levelsUp(p) > 0 {
+	if p = t.follow(p, false); levelsUp(p) > 0 {
 		t.outside[p] = true
 	}
 	w := walker{Tree: t, root: p, layer: Private}

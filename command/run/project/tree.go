@@ -49,14 +49,15 @@ type Tree struct {
 
 	entries map[string]entry
 	omitted map[string]bool // not part of the project
-	parents map[string]bool // directories that lead to an entry
+	parents map[string]bool // directories that lead to an entry, as they are spelled
 	dirs    map[string]bool // directories that must exist, even if they are empty
 	targets map[string]bool // files that the command overwrites by redirection
 	outside map[string]bool // directories outside workDir that tasks may return files to
 	streams []fs.FileInfo   // the files that this process prints to
 	history *History
 
-	rules    []*rules // of the projects
+	realDirs map[string]string // see realDir
+	rules    []*rules          // of the projects
 	repeated map[Author]bool
 	siblings map[string]map[string][]string // files that do not travel, by directory and by name without extension
 
@@ -67,7 +68,7 @@ type Tree struct {
 func New(history *History) (*Tree, error) {
 	t := &Tree{started: time.Now(), history: history, entries: map[string]entry{}, omitted: map[string]bool{}, parents: map[string]bool{},
 		dirs: map[string]bool{}, targets: map[string]bool{}, outside: map[string]bool{}, repeated: map[Author]bool{},
-		siblings: map[string]map[string][]string{}}
+		siblings: map[string]map[string][]string{}, realDirs: map[string]string{}}
 	var err error
 	if t.typedDir, err = os.Getwd(); err == nil {
 		t.workDir, err = filepath.EvalSymlinks(t.typedDir)
@@ -89,7 +90,7 @@ func (t *Tree) Relative(name string) string {
 	if !filepath.IsAbs(name) && !hasInnerParent(slashed) && levelsUp(path.Clean(slashed)) <= t.depth() {
 		return slashed
 	}
-	relative := t.path(name)
+	relative := t.literalPath(name)
 	if strings.HasSuffix(slashed, "/") {
 		relative += "/"
 	}
@@ -99,8 +100,8 @@ func (t *Tree) Relative(name string) string {
 	return relative
 }
 
-// path returns the path of a name. It is absolute only for a file on another drive.
-func (t *Tree) path(name string) string {
+// literalPath returns the path of a name. It is absolute only for a file on another drive.
+func (t *Tree) literalPath(name string) string {
 	if !filepath.IsAbs(name) && !strings.Contains(name, "..") {
 		return path.Clean(filepath.ToSlash(name))
 	}
@@ -162,8 +163,9 @@ func (t *Tree) reach(name string) (string, error) {
 	if levelsUp(p) > 0 && !isAncestor(p) {
 		t.outside[path.Dir(p)] = true
 	}
-	for dir := path.Dir(p); !isAncestor(dir) && !t.parents[dir]; dir = path.Dir(dir) {
-		t.parents[dir] = true
+	for dir := path.Dir(t.literalPath(name)); !isAncestor(dir) && !t.parents[dir]; dir = path.Dir(dir) {
+		t.parents[dir], t.up = true, max(t.up, levelsUp(dir))
+		t.follow(t.path(dir), false)
 	}
 	return p, nil
 }
@@ -185,7 +187,7 @@ func (t *Tree) Path(name string) (string, error) {
 	if !filepath.IsLocal(name) || path.Clean(name) != filepath.ToSlash(name) {
 		return "", fmt.Errorf("the task returned %q, which is no valid path on this machine", name)
 	}
-	return t.path(strings.Repeat("../", t.up) + name), nil
+	return t.literalPath(strings.Repeat("../", t.up) + name), nil
 }
 
 // LinkTo returns the target that leads a link in a directory of this machine to a path.
@@ -201,7 +203,7 @@ func (t *Tree) LinkTo(p, dir string) string {
 func (t *Tree) Files(layer Layer) (files []upload.File) {
 	workDir := t.WorkDir()
 	for p, e := range t.entries {
-		if e.layer != layer {
+		if e.layer != layer || layer != Own && t.linkText(p, e) != "" {
 			continue
 		}
 		f := upload.File{Path: path.Join(workDir, p), Shallow: e.mode.IsDir()}
@@ -226,19 +228,20 @@ func (e entry) remoteMode() fs.FileMode {
 	switch {
 	case e.mode.IsRegular() && e.mode&0o004 == 0 && e.layer != Shared:
 		return e.mode&0o750 | 0o600
-	case e.mode&0o100 != 0:
+	case e.mode&0o100 != 0 && !e.isLink():
 		return 0o755
 	}
 	return 0o644
 }
 
-// appendModes appends the list of the files that not everybody may read, if there are any.
+// appendModes appends the list of the links and of the files that not everybody may read, if there are any.
 func (t *Tree) appendModes(files []upload.File) []upload.File {
 	var modes []sheaf.WorkspaceMode
 	workDir := t.WorkDir()
 	for p, e := range t.entries {
-		if mode := e.remoteMode(); mode&0o004 == 0 {
-			modes = append(modes, sheaf.WorkspaceMode{Path: []byte(path.Join(workDir, p)), Mode: uint32(mode)})
+		if mode, link := e.remoteMode(), t.linkText(p, e); mode&0o004 == 0 || link != "" {
+			modes = append(modes, sheaf.WorkspaceMode{Path: []byte(path.Join(workDir, p)), Mode: uint32(mode), Link: []byte(link),
+				Item: link != "" && e.layer == Own})
 		}
 	}
 	if len(modes) == 0 {

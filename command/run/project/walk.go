@@ -83,7 +83,7 @@ func (w *walker) add(p string, info fs.FileInfo, followed bool) error {
 		return sendError(p, err)
 	}
 	for _, e := range list {
-		if err := w.addChild(w.path(path.Join(p, e.Name())), e); err != nil {
+		if err := w.addChild(w.literalPath(path.Join(p, e.Name())), e); err != nil {
 			return err
 		}
 	}
@@ -124,8 +124,21 @@ func (w *walker) addIncluded(p string, info fs.FileInfo) error {
 	}
 	isLink := info.Mode()&fs.ModeSymlink != 0
 	if isLink {
+		if known := w.entries[p]; known.isLink() && known.layer != Own && w.rules != nil {
+			return nil
+		}
 		if info = w.resolve(p, info); info == nil {
 			return nil
+		}
+		if info.IsDir() && (w.layer != Own || w.entries[p].isLink()) {
+			if to := w.follow(p, false); isAncestor(to) {
+				return nil
+			} else if to != p {
+				return w.addLinked(to, info)
+			}
+		}
+		if info.IsDir() {
+			w.realDirs[p] = p
 		}
 	}
 	if isSecret(w.local(p), info) {
@@ -133,6 +146,14 @@ func (w *walker) addIncluded(p string, info fs.FileInfo) error {
 		return nil
 	}
 	return w.add(p, info, isLink && info.Mode()&fs.ModeSymlink == 0)
+}
+
+// addLinked adds the directory that a link leads to. It is no part of an item, so all tasks get it.
+func (w *walker) addLinked(dir string, info fs.FileInfo) error {
+	if w.layer == Own {
+		return w.addForAll(dir, Private)
+	}
+	return w.add(dir, info, false)
 }
 
 // resolve returns what travels for a link: the link, its target, or nothing.
@@ -145,7 +166,7 @@ func (w *walker) resolve(p string, link fs.FileInfo) fs.FileInfo {
 	switch {
 	case err == nil && isSecret(target, info):
 		w.secrets.add(p)
-	case err == nil && filepath.IsLocal(inside) && dir == filepath.Dir(name) && !w.parents[p]:
+	case err == nil && filepath.IsLocal(inside) && dir == filepath.Dir(name):
 		return link
 	case err == nil && (w.rules == nil || filepath.IsLocal(inside)):
 		return info
