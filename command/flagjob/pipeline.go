@@ -92,9 +92,11 @@ func (b *Builder) attachScriptFiles(j *sheaf.Job, t *sheaf.Task, src jobspec.Sou
 		b.UI.Warnf("job %q names %s, which cannot be sent with it\nmake it an input, or write its absolute path", j.Name, name)
 		skip = append(skip, name)
 	}
+	var linked linkedScripts
 	for scanned := 0; ; {
 		for ; scanned < len(t.Files); scanned++ {
 			if f := t.Files[scanned]; bytes.HasPrefix(f.Data, []byte("#!")) || isScript(filepath.Join(src.Dir, f.Path)) {
+				linked.add(src.Dir, f.Path)
 				names = append(names, namedPaths(path.Dir(f.Path), string(f.Data))...)
 				if ext := path.Ext(f.Path); ext == ".sh" || ext == ".bash" || shellScript.Match(f.Data) {
 					addGlobs(path.Dir(f.Path), string(f.Data))
@@ -119,7 +121,10 @@ func (b *Builder) attachScriptFiles(j *sheaf.Job, t *sheaf.Task, src jobspec.Sou
 			slices.ContainsFunc(t.Files, func(f sheaf.JobFile) bool { return f.Path == name }) {
 			continue
 		}
-		hostPath := filepath.Join(src.Dir, filepath.FromSlash(name))
+		hostPath, hidden := linked.find(src.Dir, name)
+		if hidden != "" {
+			b.UI.Warnf("job %q gets %s, not %s, which is beside the real file of a linked script\nrename one of them", j.Name, name, hidden)
+		}
 		switch info, err := os.Stat(hostPath); {
 		case err != nil || !info.Mode().IsRegular():
 		case info.Size() > jobspec.MaxFileBytes || inVirtualEnv(hostPath):
