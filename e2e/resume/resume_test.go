@@ -34,6 +34,10 @@ func TestSteps(t *testing.T) {
 	const redirected = `agent run '*.txt' -resume -- './task {} >res/{/}; cat {} > {.}.up'`
 	const expanded = `agent run a.txt -resume -- 'cat r{1..1} "$(pwd)"/r2 ${C:-r3} $(pwd)/{.}.x{1..1}; ./task {}'`
 	const editing = `agent run '*.txt' -j 1 -resume -- './task {}; if [ {} = b.txt -a -n "$EDIT" ]; then echo >>m.py; fi'`
+	const flaky = `agent run '*.txt' -o out -- './task {} >{out}'`
+	const appending = `agent run '*.txt' -resume -- './task {} >>all 2>>err'`
+	const elsewhere = `(agent run a.txt -resume -- ./link); (PATH=~/p:$PATH agent run a.txt -resume -- env t); PATH=~/bin:$PATH; ` +
+		`(agent run a.txt -resume -- 'echo {} | xargs tool'); agent run a.txt -resume -- sh out.sh`
 	const filter = ` -pipe -- awk '/bad/ { exit 1 } { print }'`
 	for name, steps := range map[string][]step{
 		"only failed": {
@@ -181,6 +185,38 @@ func TestSteps(t *testing.T) {
 			{line: `agent run '*.txt' -o out -- cp {} {out}`, stderr: `"out/a.txt"`},
 			{line: `agent run '*.txt' -o out -resume -- cp {} {out} 2>&1 | sed -n 's/.*to remove them: //p' | sh; ls out`,
 				stdout: "b.txt\nc.txt\n"},
+		},
+		"outputs of items that fail later": {
+			{line: flaky, calls: all},
+			{line: `echo bad >b.txt; rm a.txt; ` + flaky, calls: "b.txt c.txt", code: 3, stderr: `from an earlier run: "out/b.txt"` + "\n"},
+			{line: flaky + ` 2>&1 | sed -n 's/.*to remove them: //p' | sh; ls out`, calls: "b.txt c.txt", stdout: "b.txt\nc.txt\n"},
+			{line: strings.Replace(flaky, " -- ", " -resume -- ", 1), calls: "b.txt", code: 3, stderr: `from an earlier run: "out/b.txt"`},
+			{line: `rm b.txt; ` + flaky, calls: "c.txt", stderr: `would not: "out/b.txt"`},
+		},
+		"modules of scripts elsewhere": {
+			{line: `mkdir ../p ../bin; cp task ../p/t; touch ../p/m.py; ln -s ../p/t link; ln -s ../p/t ../bin/tool; ` +
+				`echo 'tool $1' >../bin/in.sh; echo 'sh ../bin/in.sh $1' >out.sh; ` + elsewhere, calls: "a.txt a.txt a.txt a.txt"},
+			{line: elsewhere},
+			{line: `echo >../p/m.py; ` + elsewhere, calls: "a.txt a.txt a.txt a.txt", stderr: `m.py" was modified`},
+		},
+		"programs of a virtual environment": {
+			{line: `mkdir -p ../v/bin; touch ../v/pyvenv.cfg; cp task ../v/bin/t; PATH=~/v/bin:$PATH agent run a.txt -- t`, calls: "a.txt"},
+			{line: `cp task ../v/bin/other; PATH=~/v/bin:$PATH agent run a.txt -resume -- t`},
+		},
+		"a linked script in a pipeline": {
+			{line: `mkdir ../p; echo 'cat ?.py # import h' >../p/t.sh; echo one >../p/h.py; ln -s ../p/t.sh t.sh; ` +
+				`printf 'job "a" {\n shell = "sh t.sh | grep one"\n}\n' >p.hcl; agent run p.hcl`},
+			{line: `echo one more >h.py; agent run p.hcl`, stderr: "beside the real file"},
+		},
+		"unused files of a group": {
+			{line: `agent run '*.txt' -group-by txt -- ./task {1} {3}`, calls: "a.txt c.txt", stderr: `uses only 2; {2} is "b.txt"`},
+			{line: `agent run '*.txt' -group-by txt -- 'true {1} {}' 2>&1 | grep -c 'uses only'`, stdout: "0\n", code: 1},
+		},
+		"a file that tasks append to": {
+			{line: appending, calls: all},
+			{line: `rm err; ` + appending + ` 2>&1 | grep -c '"err"'`, stdout: "0\n", code: 1},
+			{line: `rm all; touch d.txt; ` + appending, calls: "d.txt", stderr: `-only-failed: "all"`},
+			{line: `echo >all; ` + appending, stderr: `-only-failed: "all"`},
 		},
 		"a task is killed after it changed the file of its row": {
 			{line: `(agent run -sweep f=a.txt -- 'echo >>{f}; [ -e ok ] || kill -9 $PPID'); touch ok`},

@@ -18,8 +18,9 @@ const (
 
 // Field is a word of a script after its expansion.
 type Field struct {
-	Text    string
-	Written bool // it is the target of > or tee
+	Text     string
+	Written  bool // it is the target of > or tee
+	Appended bool // stdout is appended to it, by >> or tee -a
 }
 
 // Braces returns the alternatives of a word such as a.{b,c} or a{1..3}.
@@ -85,7 +86,11 @@ func (e *expander) addScript(script string, depth int) {
 			}
 		case *syntax.Redirect:
 			if n.Hdoc == nil && n.Op != syntax.WordHdoc {
+				first := len(e.fields)
 				e.addWords(n.Op != syntax.RdrIn, n.Word)
+				if (n.Op == syntax.AppOut || n.Op == syntax.AppAll) && (n.N == nil || n.N.Value == "1") {
+					e.markAppended(first)
+				}
 			}
 		case *syntax.WordIter:
 			e.addWords(false, n.Items...)
@@ -93,7 +98,11 @@ func (e *expander) addScript(script string, depth int) {
 			if len(n.Args) == 0 || n.Args[0].Lit() == "mkdir" {
 				break
 			}
-			args := e.addWords(n.Args[0].Lit() == "tee", n.Args...)
+			first, isTee := len(e.fields), n.Args[0].Lit() == "tee"
+			args := e.addWords(isTee, n.Args...)
+			if isTee && (slices.Contains(args, "-a") || slices.Contains(args, "--append")) {
+				e.markAppended(first + 1)
+			}
 			if call, ok := FindShell(args); ok {
 				e.addScript(args[call.Script], depth+1)
 			}
@@ -118,13 +127,19 @@ func (e *expander) addWords(written bool, words ...*syntax.Word) (args []string)
 	return args
 }
 
+func (e *expander) markAppended(first int) {
+	for i := first; i < len(e.fields); i++ {
+		e.fields[i].Appended = true
+	}
+}
+
 func (e *expander) add(text string, written bool) {
 	if text == "" || len(text) > maxFieldBytes {
 		return
 	}
-	e.fields = append(e.fields, Field{text, written})
+	e.fields = append(e.fields, Field{Text: text, Written: written})
 	if _, value, _ := strings.Cut(text, "="); value != "" { // as in --config=a.yaml
-		e.fields = append(e.fields, Field{value, written})
+		e.fields = append(e.fields, Field{Text: value, Written: written})
 	}
 }
 

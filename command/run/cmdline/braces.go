@@ -89,5 +89,30 @@ func (c *Command) checkPositions() error {
 			}
 		}
 	}
+	c.warnUnusedPositions()
 	return nil
+}
+
+// warnUnusedPositions warns if the command passes some members of a batch or group by their position, and others not at all.
+func (c *Command) warnUnusedPositions() {
+	used, passesAny := map[int]bool{}, false
+	for _, p := range slices.Concat(c.words(c.typed)...) {
+		if p.perMember() {
+			return
+		}
+		if p.source == fromPosition {
+			used[p.column], passesAny = true, passesAny || p.modifier == modifier.None
+		}
+	}
+	for item := 0; passesAny && item < c.list.Len(); item++ {
+		first, end := c.list.Members(item)
+		for m := first; m < end; m++ {
+			if !used[m-first] {
+				c.warnings = append(c.warnings, fmt.Sprintf("the task of %q gets %d items, but the command uses only %d; {%d} is %q\n"+
+					"write {} for all of them, or change -group-by or -n", c.list.Name(item), end-first, len(used), m-first+1,
+					c.list.Values(m)[0]))
+				return
+			}
+		}
+	}
 }

@@ -32,6 +32,7 @@ const (
 	roleListed               // a file in a directory or glob that the command names
 	roleFunction             // an exported function of bash; its path is its name before ()
 	roleColumns              // the names of the columns, in order; its path is columnsPath
+	roleAppended             // no code, but a target of >>; its path follows appendedPrefix, and Stamp.Content is its size
 )
 
 // columnsPath is no path of a file.
@@ -139,6 +140,7 @@ func (j *Journal) scanCode() (change string) {
 // watchCode notes the data files that have changed since the run began, such as a log that the command names. When the run has ended, it
 // notes their state, so that a later change counts.
 func (j *Journal) watchCode(ended bool) {
+	j.watchAppended(ended)
 	for _, f := range j.watched {
 		if f.Written && !ended {
 			continue

@@ -56,6 +56,10 @@ type codeSearch struct {
 	items  []uint64 // sorted hashes of their paths
 	probes int
 
+	realCwd  string   // without links; set by resolve
+	scripts  []string // of shells, to be searched for other scripts
+	appended []string // the targets of >>
+
 	words     map[string]bool   // of the command
 	functions map[string]string // the bodies of the exported functions of bash that it calls
 	complete  bool              // all directories were searched for source files
@@ -90,6 +94,7 @@ func findCode(code Code, plan Plan, listOthers bool) *codeSearch {
 		}
 		slices.Sort(s.items)
 	}
+	s.searchScripts()
 	s.complete = s.searchDirs()
 	for _, word := range slices.Sorted(maps.Keys(s.words)) {
 		// . and * have many meanings
@@ -117,7 +122,7 @@ func (s *codeSearch) addScript(script string) {
 		}
 	}
 	for _, field := range shellscript.Fields(script, s.getenv) {
-		if !field.Written {
+		if s.noteAppended(field); !field.Written {
 			s.addWord(field.Text)
 		}
 	}
@@ -172,19 +177,13 @@ func (s *codeSearch) addWord(word string) {
 	if len(word) > 2 && word[0] == '-' { // as in -fscript.awk
 		s.addFile(word[2:], true)
 	}
-	if s.addFile(word, true); word == "" || strings.Contains(word, "/") {
-		return
-	}
-	for _, dir := range filepath.SplitList(s.getenv("PATH")) {
-		path := filepath.Join(dir, word)
-		if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() && info.Mode()&0o111 != 0 {
-			s.addFile(path, false)
-			return
-		}
+	s.addFile(word, true)
+	if path := s.lookPath(word); path != "" {
+		s.addFile(path, false)
 	}
 }
 
-// addFile adds a file that the command uses. The directory of a script that it names by its path has the script's modules.
+// addFile adds a file that the command uses. The directory of a script has the script's modules.
 func (s *codeSearch) addFile(path string, byPath bool) {
 	path = s.clean(path)
 	info, err := os.Stat(path)
@@ -200,6 +199,11 @@ func (s *codeSearch) addFile(path string, byPath bool) {
 	}
 	if dir := filepath.Dir(path); isScript && byPath && !isWithin(dir, "/usr", "/bin") && dir != filepath.Clean(os.TempDir()) {
 		s.dirs = append(s.dirs, dir)
+	} else if isScript && !byPath {
+		s.addModuleDir(dir)
+	}
+	if isScript {
+		s.followScript(path, head)
 	}
 	if len(shebang) < len(head) {
 		line, _, _ := bytes.Cut(shebang, []byte("\n"))
@@ -233,7 +237,7 @@ func readHead(path string) []byte {
 
 // searchDirs adds the source files, and reports whether it stayed within its limit.
 func (s *codeSearch) searchDirs() (complete bool) {
-	visited := map[string]bool{}
+	visited := map[string]bool{s.realCwd: true} // it is searched as ".", where items and -o are recognized
 	if s.code.OutDir != "" && s.clean(s.code.OutDir) != "." {
 		visited[s.clean(s.code.OutDir)] = true
 	}

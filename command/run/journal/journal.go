@@ -72,6 +72,7 @@ type Journal struct {
 	startsOver bool
 	code       []*codeFile
 	watched    []*codeFile // the part of code that tasks may write to
+	appended   []*codeFile // the targets of >>
 	sources    sourceWatch
 	named      namedFinder
 	existed    map[namedKey]bool // named files that existed before their tasks; false for those that tasks wrote earlier

@@ -3,6 +3,7 @@ package journal
 import (
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/zeebo/xxh3"
 
@@ -38,8 +39,8 @@ func (j *Journal) isLeftover(path string) bool {
 	return !j.outputs[xxh3.HashString(path)] && !j.isOutputGone(path)
 }
 
-// WarnLeftovers warns about the outputs of earlier runs that a run from nothing would not have written. Call it when all partitions have
-// ended.
+// WarnLeftovers warns about the outputs of earlier runs that a run from nothing would not have written, and about those of items
+// that have failed since. Call it when all partitions have ended.
 func (j *Journal) WarnLeftovers() {
 	if j.outputs == nil || j.file == nil {
 		return
@@ -47,15 +48,32 @@ func (j *Journal) WarnLeftovers() {
 	var h history
 	_ = h.load(filepath.Join(j.dir, journalFile)) // the next run reports what is corrupt
 	defer h.close()
-	var leftovers []string
-	h.visit(nil, func(s *success) {
-		for _, path := range s.Outputs {
-			if s.Void && j.isLeftover(path) {
-				leftovers = append(leftovers, j.outputPath(path))
-				j.addOutputs([]string{path})
+	failed := map[uint64]int{} // by the hash of a name: how many such items have no success
+	h.visit(func(name string) { failed[xxh3.HashString(name)]++ }, func(s *success) {
+		for _, m := range s.Members {
+			if !s.Void {
+				failed[xxh3.HashString(m.Name)]--
 			}
 		}
 	})
+	var leftovers []string
+	var earlier examples
+	h.visit(nil, func(s *success) {
+		hasFailed := slices.ContainsFunc(s.Members, func(m member) bool { return failed[xxh3.HashString(m.Name)] > 0 })
+		for _, path := range s.Outputs {
+			if !s.Void || !j.isLeftover(path) {
+				continue
+			}
+			if j.addOutputs([]string{path}); hasFailed {
+				earlier.add(j.outputPath(path))
+			} else {
+				leftovers = append(leftovers, j.outputPath(path))
+			}
+		}
+	})
+	for _, warning := range earlier.appendTo(nil, "items that failed still have %s from an earlier run", "output") {
+		j.opts.Warn(warning)
+	}
 	j.warnFiles(leftovers, "kept %s that earlier runs wrote, but that a new run on these items would not", "output",
 		"leftovers", "to remove them: xargs -0 rm -f")
 }

@@ -31,7 +31,7 @@ func (r *revision) reviseAll() {
 	r.earlier.visit(nil, func(s *success) {
 		if s.Void {
 			if r.opts.Mode == All {
-				s.Members = nil // whatever their tasks wrote is an item now
+				s.Members = r.listedMembers(s) // whatever the tasks of the others wrote is an item now
 			}
 			s.Outputs = slices.DeleteFunc(s.Outputs, func(path string) bool { return !r.isLeftover(path) })
 			r.void(s)
@@ -55,7 +55,7 @@ func (r *revision) revise(s *success) {
 		return
 	}
 	if r.opts.Mode == All {
-		r.void(&success{Outputs: s.Outputs})
+		r.void(&success{Outputs: s.Outputs, Members: r.listedMembers(s)})
 		return
 	}
 	r.outdated = r.outdated || s.Outdated
@@ -195,7 +195,12 @@ func (r *revision) keepUnlisted(s *success) {
 	}
 }
 
-// void keeps the names of a success's outputs, and those of its unlisted items, which explain the files that their tasks wrote.
+func (r *revision) listedMembers(s *success) []member {
+	return slices.DeleteFunc(slices.Clone(s.Members), func(m member) bool { return r.find(m.Name, 0) < 0 })
+}
+
+// void keeps the names of a success's outputs with the items that they belong to, and those of its unlisted items, which explain the files
+// that their tasks wrote.
 func (r *revision) void(s *success) {
 	v := success{Void: true}
 	for _, name := range s.Outputs {
@@ -203,12 +208,13 @@ func (r *revision) void(s *success) {
 			v.Outputs, r.voided[hash] = append(v.Outputs, name), true
 		}
 	}
+	hasUnlisted := false
 	for _, m := range s.Members {
-		if r.plan.Files && r.find(m.Name, 0) < 0 {
-			v.Members = append(v.Members, member{Name: m.Name})
+		if listed := r.find(m.Name, 0) >= 0; listed && len(v.Outputs) > 0 || !listed && r.plan.Files {
+			v.Members, hasUnlisted = append(v.Members, member{Name: m.Name}), hasUnlisted || !listed
 		}
 	}
-	if len(v.Members) > 0 {
+	if hasUnlisted {
 		if r.unlisted++; r.unlisted > maxUnlisted {
 			return
 		}

@@ -99,6 +99,7 @@ func (j *Journal) Start(plan Plan) error {
 		return err
 	}
 	r.changed = j.scanCode()
+	r.truncated = j.scanAppended()
 	j.startsOver = j.opts.Mode == All || r.changed != "" || j.earlier.file == nil
 	if j.opts.Mode == Resume && !j.startsOver {
 		j.findChangedOthers()
@@ -131,6 +132,7 @@ type revision struct {
 	outdated, hasLeftovers       bool
 	lostStdout, cannotRunAgain   examples
 	overwritten, shared, derived examples
+	truncated                    examples
 	voided                       map[uint64]bool // hashes of the outputs of void successes
 }
 
@@ -359,6 +361,9 @@ func (r *revision) report() {
 	}
 	r.NoteModified()
 	r.warnings = r.cannotRunAgain.appendTo(r.warnings, "cannot repeat %s that tasks deleted", "item")
+	if r.finished > 0 {
+		r.warnings = r.truncated.appendTo(r.warnings, truncatedFormat, "file")
+	}
 	for _, warning := range r.warnings {
 		r.opts.Warn(warning)
 	}

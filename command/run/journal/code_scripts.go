@@ -1,0 +1,130 @@
+package journal
+
+import (
+	"bytes"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/sheaf-run/agent/internal/shellscript"
+)
+
+const (
+	// maxScripts and maxScriptBytes bound the shell scripts that are searched for other scripts: each word costs a search of PATH.
+	maxScripts     = 64
+	maxScriptBytes = 256 << 10
+)
+
+var (
+	shellShebang = regexp.MustCompile(`^#!.*\b(ba|da|k|z)?sh\b`)
+	// systemDirs have no scripts of the user.
+	systemDirs = []string{"/usr", "/bin", "/sbin", "/lib", "/etc", "/nix", "/snap", "/dev", "/proc", "/sys"}
+)
+
+// lookPath returns the program that a word names in PATH, or "".
+func (s *codeSearch) lookPath(word string) string {
+	if word == "" || strings.Contains(word, "/") {
+		return ""
+	}
+	for _, dir := range filepath.SplitList(s.getenv("PATH")) {
+		path := filepath.Join(dir, word)
+		if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() && info.Mode()&0o111 != 0 {
+			return path
+		}
+	}
+	return ""
+}
+
+// resolve returns a path without links, relative if it is below the working directory, or "" if it is not the user's own.
+func (s *codeSearch) resolve(path string) string {
+	if s.realCwd == "" {
+		s.realCwd, _ = filepath.EvalSymlinks(s.cwd) // without it, relative paths stay relative
+	}
+	if !filepath.IsAbs(path) {
+		path = filepath.Join(s.realCwd, path)
+	}
+	path, err := filepath.EvalSymlinks(path)
+	if err != nil {
+		return ""
+	}
+	if inside, err := filepath.Rel(s.realCwd, path); err == nil && filepath.IsLocal(inside) {
+		path = inside
+	}
+	if isInstalled(path) {
+		return ""
+	}
+	return path
+}
+
+// isInstalled reports whether a path belongs to the system, a package, the programs of an environment, or a version manager.
+func isInstalled(path string) bool {
+	if isWithin(path, systemDirs...) {
+		return true
+	}
+	for ; path != filepath.Dir(path); path = filepath.Dir(path) {
+		name := filepath.Base(path)
+		if name == "shims" || slices.Contains(packageDirs, name) ||
+			name == "bin" && slices.ContainsFunc(packageMarkers, func(m string) bool {
+				return !isGone(filepath.Join(filepath.Dir(path), m))
+			}) {
+			return true
+		}
+	}
+	return false
+}
+
+// addModuleDir adds a directory in which a script may find its modules.
+func (s *codeSearch) addModuleDir(dir string) {
+	if dir = s.resolve(dir); dir != "" && dir != "/" && dir != filepath.Clean(os.TempDir()) {
+		s.dirs = append(s.dirs, dir)
+	}
+}
+
+// followScript adds the directory of a script's real file, where interpreters look for modules, and queues a shell script for
+// searchScripts.
+func (s *codeSearch) followScript(path string, head []byte) {
+	if info, err := os.Lstat(path); err == nil && info.Mode()&fs.ModeSymlink != 0 {
+		if target := s.resolve(path); target != "" {
+			s.addModuleDir(filepath.Dir(target))
+		}
+	}
+	if ext := filepath.Ext(path); (ext == ".sh" || ext == ".bash" || shellShebang.Match(head)) && s.resolve(path) != "" {
+		s.scripts = append(s.scripts, path)
+	}
+}
+
+// searchScripts adds the scripts that shell scripts name.
+func (s *codeSearch) searchScripts() {
+	seen := map[string]bool{}
+	for i := 0; i < min(len(s.scripts), maxScripts); i++ {
+		if info, err := os.Stat(s.scripts[i]); err != nil || info.Size() > maxScriptBytes {
+			continue
+		}
+		text, _ := os.ReadFile(s.scripts[i]) // tasks cannot read it either
+		for _, field := range shellscript.Fields(string(text), s.getenv) {
+			if s.noteAppended(field); !field.Written && !seen[field.Text] {
+				s.addCalled(field.Text)
+				s.addCalled(s.lookPath(field.Text))
+			}
+			seen[field.Text] = true
+		}
+	}
+}
+
+// addCalled adds a file that a shell script names, if it is a script of the user.
+func (s *codeSearch) addCalled(path string) {
+	path = s.clean(path)
+	info, err := os.Stat(path)
+	if _, known := s.roles[path]; known || err != nil || !info.Mode().IsRegular() || info.Size() > maxSourceBytes || s.isItem(path) ||
+		s.isOut(path) || s.resolve(path) == "" || filepath.Dir(path) == filepath.Clean(os.TempDir()) {
+		return
+	}
+	if head := readHead(path); hasSourceExt(path) || bytes.HasPrefix(head, []byte("#!")) {
+		s.roles[path] = roleSource
+		s.addModuleDir(filepath.Dir(path))
+		s.followScript(path, head)
+	}
+}
