@@ -55,6 +55,15 @@ func (c *Core) Started(id string, state []byte) {
 	}
 }
 
+// Hold reports that the task of e has exited, and that [Core.Exited] follows later. Until then e can be evicted, but does not time out.
+// With freeSlot, the next execution need not wait for that, unless it would use the worker or the workspace of e.
+func (c *Core) Hold(e *Execution, freeSlot bool) {
+	e.Held = true
+	if freeSlot && e.Worker == nil && !e.Run.Workspace {
+		c.release(e, false)
+	}
+}
+
 // Exited handles the driver's final report on an execution. It returns the execution, or nil if none of that ID runs here. For a
 // failure the caller sets the last stderr lines in its Result before the next Effects.
 func (c *Core) Exited(x *driverpb.Exited) *Execution {

@@ -60,6 +60,7 @@ type Execution struct {
 	Started    time.Time    // when the start was sent to the driver; zero before
 	Stop       Stop
 	StopSent   time.Time
+	Held       bool   // its task has exited, and the caller delays the report; see [Core.Hold]
 	Exited     bool   // its driver has reported its end, and its last output is being written
 	State      []byte // by which the driver finds it after a restart; empty if it cannot outlive the driver
 	Data       any

@@ -27,7 +27,7 @@ func (c *Core) Tick(now time.Time, grace func(*Run) time.Duration) {
 		c.report(now)
 	}
 	for e := range c.live {
-		if e.Phase != Running || e.Exited {
+		if e.Phase != Running || e.Exited || e.Held {
 			continue
 		}
 		age := now.Sub(e.Started)

@@ -17,7 +17,6 @@ type task struct {
 	space     *sandbox.Space
 	manifest  []byte // encoded manifest of its outputs
 	leftovers bool   // it left files that are not kept
-	exitHeld  bool   // see holdTerminated
 
 	restored restored // its checkpoint
 

@@ -27,7 +27,7 @@ const (
 	terminationWindow = time.Second
 	// minExitHold is the time that a client needs to act on a signal that has reached it together with its tasks.
 	minExitHold = 10 * time.Millisecond
-	// exitHoldDuty is the ratio of a task's duration to the delay of its exit, between these two. It bounds the loss of throughput.
+	// exitHoldDuty is the ratio of a task's duration to the delay of its exit, between these two. It bounds the added latency.
 	exitHoldDuty = 50
 )
 
@@ -36,7 +36,7 @@ const (
 // with a checkpoint handles the signal and may exit with any code, so its exit is always delayed. Any other task may trap it too, so
 // with a shared signal its exit is delayed briefly.
 func (w *Worker) holdTerminated(x *execution.Execution, ev *driverpb.Exited) bool {
-	if !w.cfg.Transient || x.Stop != execution.StopNone || ensureTask(x).exitHeld {
+	if !w.cfg.Transient || x.Stop != execution.StopNone || x.Held {
 		return false
 	}
 	task, killed := &runState(x.Run).job.Task, ev.GetExitCode() == 128+int32(syscall.SIGTERM)
@@ -47,7 +47,7 @@ func (w *Worker) holdTerminated(x *execution.Execution, ev *driverpb.Exited) boo
 		}
 		hold = min(max(time.Duration(ev.GetDurationMs())*time.Millisecond/exitHoldDuty, minExitHold), terminationWindow)
 	}
-	ensureTask(x).exitHeld = true
+	w.core.Hold(x, !killed)
 	time.AfterFunc(hold, func() {
 		w.post(func() {
 			if killed && w.shutdown != nil {
