@@ -21,7 +21,7 @@ func TestParsePoolsErrors(t *testing.T) {
 		{"max = 1", "max = -1", `p.hcl:1: pool "p": max -1 is out of range`},
 		{"max = 1", "max = 1\nidle = 5", `invalid idle "5"`},
 		{"max = 1", "max = 1\nlifetime = \"1s\"", "too short"},
-		{"max = 1", "max = 1\nlauncher \"ssh\" {}", "unknown launcher"},
+		{"max = 1", "max = 1\nlauncher \"telnet\" {}", "unknown launcher"},
 		{"max = 1", "max = 1\nlauncher \"command\" { start = \"x\" }", "needs the scripts"},
 		{"max = 1", "max = 1\nlauncher \"slurm\" { start = \"x\" }", "has no scripts"},
 		{`"1GiB"`, "1024", `invalid memory "1024"`},

@@ -44,7 +44,7 @@ type State string
 const (
 	Queued   State = "queued"
 	Running  State = "running"
-	Done     State = "done" // its client has exited with 0
+	Done     State = "done" // its client has exited with 0, or was stopped by the scheduler
 	Failed   State = "failed"
 	Rejected State = "rejected" // queued, but it can never run
 )

@@ -16,6 +16,8 @@ const (
 	maxStarting = 8
 	// listGrace is how long a new launch counts although it is not listed. The lists of clouds are eventually consistent.
 	listGrace = 30 * time.Second
+	// mismatchGrace is how long a new node may be unfit for the work. One that is preempted as it joins is so until it has left.
+	mismatchGrace = 5 * time.Second
 	// The launches are listed soon after a change, and then less and less often: Slurm's controller is shared by thousands of users.
 	minListInterval, maxListInterval = 2 * time.Second, time.Minute
 	// The delay after a failed launch doubles from baseBackoff to maxBackoff.
@@ -50,8 +52,9 @@ type Event struct {
 type entry struct {
 	Launch
 	since  time.Time
-	round  int  // of the ledger when it began
-	listed bool // it has been in a list
+	joined time.Time // when its node was first seen
+	round  int       // of the ledger when it began
+	listed bool      // it has been in a list
 	// pending is set while its success is open. It is not set for a launch that was running when the ledger first listed it.
 	pending bool
 }
@@ -112,7 +115,11 @@ func (l *ledger) observePool(now time.Time, pool sheaf.PoolStatus) {
 		if e == nil || !e.pending {
 			continue
 		}
-		e.State, e.pending = Running, false
+		e.State, e.joined = Running, cmp.Or(e.joined, now)
+		if n.Mismatch != "" && now.Sub(e.joined) < min(mismatchGrace, time.Duration(l.pool.Idle)/4) { // before it leaves as idle
+			continue
+		}
+		e.pending = false
 		if n.Mismatch != "" {
 			l.fail(now, e.round, e.Name, fmt.Sprintf("node %s differs from the template: %s", n.Name, n.Mismatch))
 			continue

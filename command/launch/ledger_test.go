@@ -117,3 +117,15 @@ func TestQuotaDoesNotPause(t *testing.T) {
 		t.Errorf("got %d launches after %d starts, want 2 new ones, and a backoff", len(s.launches), s.starts)
 	}
 }
+
+// TestPreemptedAsItJoins: a node that is already leaving when it is first seen is no failure.
+func TestPreemptedAsItJoins(t *testing.T) {
+	s := newSite(1, always(Running, nil))
+	s.run(3 * time.Second)
+	s.status.Nodes = []sheaf.PoolMember{{Launch: "1", Mismatch: "takes no work"}}
+	s.run(time.Second)
+	s.status.Nodes, s.launches[0].State = nil, Done
+	if s.run(10 * time.Second); s.failures != 0 || s.starts != 2 {
+		t.Errorf("got %d failures and %d starts, want 0 and 2", s.failures, s.starts)
+	}
+}

@@ -147,6 +147,12 @@ func (s *Slurm) List(ctx context.Context) (list []Launch, err error) {
 // describe returns the launch of a job. It removes the log of one that has succeeded.
 func (s *Slurm) describe(id, state, reason string) Launch {
 	log := filepath.Join(s.Dir, id+".log")
+	if state == "CANCELLED" || state == "PREEMPTED" {
+		// A job that was stopped while it ran has not failed. Its node may have joined and left between two reads of the pool.
+		if _, err := os.Stat(log); err == nil {
+			return Launch{Name: id, State: Done}
+		}
+	}
 	switch state {
 	case "PENDING":
 		if reason == "None" {
