@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/sheaf-run/agent/command/localagent"
@@ -17,7 +18,7 @@ import (
 const checkpointGrace = 30 * time.Second
 
 // localCheckpoints is the directory in which the checkpoints of a local run stay, beside its journal. Tasks write to them directly, so that
-// they survive kill -9. The number of a partition differs between runs:
+// they survive kill -9. The number of a partition differs between runs, so tasks get the path with the key, which they may save:
 //
 //	KEY/checkpoint     of the task with that journal.TaskKey
 //	run/PARTITION      a link to KEY, for this run
@@ -39,10 +40,15 @@ func (r *Runner) keepCheckpoints(job *sheaf.Job, shell *localagent.Shell) error 
 	if job.Task.Env == nil {
 		job.Task.Env = map[string]string{}
 	}
-	job.Task.Env[sheaf.CheckpointVariable] = sheaf.EscapeTemplate(dir.link("")) + "/${partition.index}/checkpoint"
+	keys := make([]string, r.plan.Len())
+	for partition := range keys {
+		keys[partition] = r.journal.TaskKey(r.plan.Items(partition))
+	}
+	key := r.addPartitionColumns(job.Split, "checkpoint", "/", func(partition int) []string { return keys[partition : partition+1] })
+	job.Task.Env[sheaf.CheckpointVariable] = sheaf.EscapeTemplate(string(dir)) + strings.Join(key, "") + "/checkpoint"
 	next := shell.BeforeAttempt
 	shell.BeforeAttempt = func(partition int) error {
-		if err := dir.prepare(partition, r.journal.TaskKey(r.plan.Items(partition))); err != nil || next == nil {
+		if err := dir.prepare(partition, keys[partition]); err != nil || next == nil {
 			return err
 		}
 		return next(partition)

@@ -10,10 +10,10 @@ import (
 )
 
 // TestCheckpoints: after Ctrl-C a task may take its time to save, and -resume continues from that, also under another partition's number.
-// After a change of the code or of its item, it starts from nothing.
+// An absolute link in it stays valid. After a change of the code or of its item, it starts from nothing.
 func TestCheckpoints(t *testing.T) {
 	t.Parallel()
-	const task = `state=$SHEAF_CHECKPOINT_DIR/state; printf %s "$1" >> $state
+	const task = `state=$SHEAF_CHECKPOINT_DIR/link; [ -L $state ] || ln -s $SHEAF_CHECKPOINT_DIR/state $state; printf %s "$1" >> $state
 trap 'sleep 2.2; printf s >> $state; exit 0' TERM
 if [ "$1" = "$BLOCK" ]; then touch ../blocked; while :; do sleep 0.05; done; fi
 [ "$1" != "$FAIL" ] && cat $state && echo
