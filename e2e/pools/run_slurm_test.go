@@ -8,13 +8,15 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/e2e/slurmtest"
 )
 
 // slurmPrelude precedes each script. Each has its own account, by which it finds its jobs, and its own TMPDIR, by which it finds its
-// processes. clean checks that none of them and no file is left.
+// processes. clean checks that none of them and no file is left. count loops, because Slurm signals children first: a shell that only
+// waited for its child could exit before its own signal.
 const slurmPrelude = `set -u; mkdir home tmp work; export HOME=$PWD/home TMPDIR=$PWD/tmp SBATCH_ACCOUNT=a$$; cd work; touch x
 slurm() { agent run -on slurm "$@"; }
 await() { until eval "$1"; do sleep 0.1; done; }
@@ -24,9 +26,12 @@ left() { queue; processes; ls -A "$TMPDIR"; ls -A | grep sheaf; }
 clean() { await '[ -z "$(unset MARK; left)" ]'; echo clean; }
 fails() { "${@:2}" 2> ~/stderr; echo "exit $?"; grep -qE -- "$1" ~/stderr || cat ~/stderr; }
 export MARK=$TMPDIR
-count='n=$(cat $SHEAF_CHECKPOINT_DIR/n 2>/dev/null || echo 0); echo $n $SLURM_JOB_ID >> starts; [ $n = 0 ] || exit 0
-	trap "echo 7 > $SHEAF_CHECKPOINT_DIR/n; exit" TERM; touch started; sleep 600 & wait; : {}'
+count='n=$(cat $SHEAF_CHECKPOINT_DIR/n 2>/dev/null || echo 0); echo $n $SLURM_JOB_ID >> starts; [ -e started ] && exit 0
+	trap "echo 7 > $SHEAF_CHECKPOINT_DIR/n; exit" TERM; : > started; while :; do sleep 1 & wait; done; : {}'
 `
+
+// scenarioTimeout bounds a scenario that is not long, and pipeTimeout the wait for the processes that it leaves behind.
+const scenarioTimeout, pipeTimeout = 90 * time.Second, 5 * time.Second
 
 var slurmScenarios = []struct {
 	name, script, want string
@@ -83,10 +88,14 @@ func TestRunOnSlurm(t *testing.T) {
 			if err := errors.Join(err, os.Chown(dir, nobody, nobody), os.Chown(private, nobody, nobody)); err != nil {
 				t.Fatal(err)
 			}
-			ctx, cancel := context.WithTimeout(t.Context(), harness.Timeout)
+			timeout := scenarioTimeout
+			if s.long {
+				timeout = harness.Timeout
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), timeout)
 			defer cancel()
 			cmd := exec.CommandContext(ctx, "bash", "-c", slurmPrelude+s.script)
-			cmd.Dir, cmd.WaitDelay, cmd.SysProcAttr = dir, harness.Timeout, &syscall.SysProcAttr{Setsid: true}
+			cmd.Dir, cmd.WaitDelay, cmd.SysProcAttr = dir, pipeTimeout, &syscall.SysProcAttr{Setsid: true}
 			cmd.Env = []string{"PATH=" + filepath.Dir(harness.Binary) + ":/usr/bin:/bin", "PRIVATE=" + private}
 			cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 			slurm.Enter(cmd, nobody)
