@@ -152,6 +152,10 @@ func TestSteps(t *testing.T) {
 			{line: strings.Replace(derived, " -resume", "", 1), calls: all},
 			{line: derived + ` 2>&1 | grep -c 'other file'`, stdout: "0\n", code: 1},
 		},
+		"a file that a script sources": {
+			{line: `echo K=1 >.env; echo '. ./.env; echo $K' >s.sh; agent run a.txt -resume -- sh s.sh`, stdout: "1\n"},
+			{line: `echo K=2 >.env; agent run a.txt -resume -- sh s.sh`, stdout: "2\n", stderr: `".env" was modified`},
+		},
 		"a file that is named like the glob": {
 			{line: `touch '*.txt' '[ab].txt'; agent run '*.txt' -- echo`, stdout: "*.txt\n[ab].txt\na.txt\nb.txt\nc.txt\n"},
 			{line: `agent run '\*.txt' -- echo`, stdout: "*.txt\n"},

@@ -104,25 +104,26 @@ func (s *codeSearch) searchScripts() {
 			continue
 		}
 		text, _ := os.ReadFile(s.scripts[i]) // tasks cannot read it either
+		sourced := false
 		for _, field := range shellscript.Fields(string(text), s.getenv) {
-			if s.noteAppended(field); !field.Written && !seen[field.Text] {
-				s.addCalled(field.Text)
-				s.addCalled(s.lookPath(field.Text))
+			if s.noteAppended(field); !field.Written && (sourced || !seen[field.Text]) {
+				s.addCalled(field.Text, sourced)
+				s.addCalled(s.lookPath(field.Text), sourced)
 			}
-			seen[field.Text] = true
+			seen[field.Text], sourced = true, field.Text == "." || field.Text == "source"
 		}
 	}
 }
 
-// addCalled adds a file that a shell script names, if it is a script of the user.
-func (s *codeSearch) addCalled(path string) {
+// addCalled adds a file that a shell script names, if it is a script of the user. One that it sources may have any name, as .env.
+func (s *codeSearch) addCalled(path string, sourced bool) {
 	path = s.clean(path)
 	info, err := os.Stat(path)
 	if _, known := s.roles[path]; known || err != nil || !info.Mode().IsRegular() || info.Size() > maxSourceBytes || s.isItem(path) ||
 		s.isOut(path) || s.resolve(path) == "" || filepath.Dir(path) == filepath.Clean(os.TempDir()) {
 		return
 	}
-	if head := readHead(path); hasSourceExt(path) || bytes.HasPrefix(head, []byte("#!")) {
+	if head := readHead(path); sourced || hasSourceExt(path) || bytes.HasPrefix(head, []byte("#!")) {
 		s.roles[path] = roleSource
 		s.addModuleDir(filepath.Dir(path))
 		s.followScript(path, head)
