@@ -236,6 +236,7 @@ var fieldDecisions = map[string]decision{
 	"Start.Worker.Stdout":     {poolKey: notInPoolKey}, // a worker's sandbox is not kept
 	"Start.Worker.Stderr":     {poolKey: notInPoolKey},
 	"Start.WorkDir":           {poolKey: notInPoolKey},
+	"Start.SampleMemory":      {poolKey: notInPoolKey},
 	"Start.CpuMhz":            {poolKey: inPoolKey},
 	"Start.MemoryBytes":       {poolKey: inPoolKey},
 	"Start.Pids":              {poolKey: inPoolKey},
