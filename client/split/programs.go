@@ -46,6 +46,8 @@ const (
 var (
 	// systemDirs belong to the operating system, which differs between nodes. Of their files only the task's command is hashed.
 	systemDirs = []string{"/bin", "/sbin", "/lib", "/lib64", "/usr/bin", "/usr/sbin", "/usr/lib", "/usr/libexec", "/dev", "/proc", "/sys"}
+	// commonDirs are named for scratch space or as a prefix, not for their content. Directories below them may hold data.
+	commonDirs = []string{"/", "/tmp", "/var/tmp", "/etc", "/usr", "/usr/local", "/usr/local/bin"}
 	shells     = []string{"sh", "bash", "dash", "env"}
 	scriptExts = []string{
 		".awk", ".bash", ".cjs", ".jar", ".jl", ".jq", ".js", ".lua", ".mjs",
@@ -91,6 +93,7 @@ type programScanner struct {
 	hashed     map[string]bool
 	mayWrite   map[string]bool // paths in variables and output options
 	skipped    []string        // files that did not count where they were first named
+	namedDirs  []string        // directories that the task may read
 	scripts    []script        // not searched yet
 	readIndex  bool
 	modifiedMs int64
@@ -157,7 +160,11 @@ func (p *programScanner) find(ctx context.Context) error {
 		}
 		searched = append(searched, p.scripts[0])
 	}
-	return p.searchExpanded(ctx, searched)
+	err := p.searchExpanded(ctx, searched)
+	for _, dir := range p.namedDirs { // last, so that they do not displace other warnings
+		p.warn(untrackedWarning, dir)
+	}
+	return err
 }
 
 // lookupEnv returns a variable that the task sets or inherits.
@@ -276,6 +283,9 @@ func (p *programScanner) search(ctx context.Context, s script) error {
 				(fileRole == roleData || fileRole == roleMayWrite || fileRole == roleProgram && s.path == "" && path.IsAbs(word)) {
 				p.warnPattern(name)
 			}
+			if s.path == "" && path.IsAbs(word) && !p.mayWrite[word] && previous != "cd" && !p.hashed[path.Join(name, "__main__.py")] {
+				p.noteDir(name)
+			}
 			if p.checked[name] && path.IsAbs(word) && name != "/" && len(dirs) < maxSearchDirs && !slices.Contains(dirs, name) {
 				dirs = append(dirs, name)
 			}
@@ -295,6 +305,14 @@ func (p *programScanner) addModuleDir(dir string) {
 
 func isSystemPath(name string) bool {
 	return slices.ContainsFunc(systemDirs, func(dir string) bool { return sheaf.PathWithin(name, dir) })
+}
+
+// noteDir notes a path that the job names if it is a directory with data. It is not hashed, because it may have any number of files.
+func (p *programScanner) noteDir(name string) {
+	if p.checked[name] && !isMounted(p.job, name) && !slices.Contains(slices.Concat(commonDirs, p.path, p.moduleDirs, p.namedDirs), name) &&
+		len(p.namedDirs) < maxProgramWarnings {
+		p.namedDirs = append(p.namedDirs, name)
+	}
 }
 
 // warnRelative warns about a file or glob that the task names after a cd, unless it is hashed.
