@@ -101,6 +101,18 @@ func (f *fixture) wantResume(want, message string) {
 
 const both = "a.txt b.txt "
 
+// TestAppendedTwice: a changed item appends a second time, which gets a note. A new item gets none.
+func TestAppendedTwice(t *testing.T) {
+	f := newFixture(t, "sh", "-c", "cat {} >>all")
+	f.run(All, func(item string) { f.write("all", item) })
+	f.write("c.txt", "c")
+	if f.wantResume("c.txt ", ""); strings.Contains(f.messages, "append") {
+		t.Errorf("got %q, want no note for a new item", f.messages)
+	}
+	f.write("b.txt", "changed")
+	f.wantResume("b.txt ", `1 file that tasks append to: "all"`)
+}
+
 func TestCode(t *testing.T) {
 	const script = "#!/bin/sh\n"
 	for _, c := range []struct {

@@ -353,6 +353,8 @@ func (r *revision) report() {
 	r.notes = r.overwritten.appendTo(r.notes, "repeating %s whose output has changed since", "task")
 	r.notes = r.derived.appendTo(r.notes, "repeating %s whose other files have changed", "item")
 	r.notes = r.shared.appendTo(r.notes, ignoredFormat, "file")
+	twice := r.appendedTwice()
+	r.notes = twice.appendTo(r.notes, repeatedFormat, "file")
 	others := r.changedOthers()
 	r.notes = others.appendTo(r.notes, othersFormat, "other file")
 	r.notes = r.named.tooLarge.appendTo(r.notes, tooLargeFormat, "path")
