@@ -237,7 +237,7 @@ func (t *uploads) receive(e api.Ended, commitOut func() ([]string, error)) (outp
 		}
 		return nil, err
 	}
-	results, err := t.stageOut(e.Partition, out)
+	results, unseen, err := t.stageOut(e.Partition, out)
 	if err != nil {
 		return nil, err
 	}
@@ -246,6 +246,9 @@ func (t *uploads) receive(e api.Ended, commitOut func() ([]string, error)) (outp
 	}
 	for _, name := range results {
 		t.tree.NoteResult(name)
+	}
+	for _, name := range unseen {
+		t.receiver.NoteReplacedOut(name)
 	}
 	if deleted, err := t.tree.Path(string(d.changes.FirstDeleted)); err == nil && !strings.HasPrefix(deleted, remotePiecesDir+"/") {
 		t.deleted, t.oneDelete = t.deleted+d.changes.Deleted, deleted
@@ -290,35 +293,39 @@ func (t *uploads) listFiles(d *download) (files []project.Returned, err error) {
 	return files, err
 }
 
-// stageOut lays out the {out} of a partition as a local task would have, and returns the names that its files will get.
-func (t *uploads) stageOut(partition int, files []project.Returned) (names []string, err error) {
+// stageOut lays out the {out} of a partition as a local task would have, and returns the names that its files will get. unseen has
+// those where the user has a file that the task has not seen.
+func (t *uploads) stageOut(partition int, files []project.Returned) (names, unseen []string, err error) {
 	if !t.command.UsesOut() {
-		return nil, nil
+		return nil, nil, nil
 	}
 	dir, err := t.openOutStaging(partition)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	links, root := map[string]bool{}, t.out.Hidden(strconv.Itoa(partition))
 	for _, f := range files {
 		name, _ := cutOut(f.Path)
 		for parent := path.Dir(name); parent != "."; parent = path.Dir(parent) {
 			if links[parent] {
-				return nil, fmt.Errorf("the task returned %q, which is below one of its links", name)
+				return nil, nil, fmt.Errorf("the task returned %q, which is below one of its links", name)
 			}
 		}
 		staged := filepath.Join(dir, filepath.FromSlash(name))
 		final := filepath.ToSlash(strings.TrimPrefix(staged, root)[1:])
 		if _, taken := t.out.Owner(final); !taken && t.tree.ChangedSinceStart(t.out.Path(final)) { // the commit reports a taken one
-			return nil, &project.KeptError{Path: t.out.Path(final), Reason: project.ChangedReason}
+			return nil, nil, &project.KeptError{Path: t.out.Path(final), Reason: project.ChangedReason}
 		}
 		if links[name] = f.Link != ""; f.Link != "" && !path.IsAbs(f.Link) && !filepath.IsLocal(path.Join(path.Dir(name), f.Link)) {
 			f.Link = t.tree.LinkTo(path.Join(path.Dir(f.Path), f.Link), filepath.Dir(staged))
 		}
+		if t.tree.IsUnseenWork(t.out.Path(final), f) {
+			unseen = append(unseen, t.out.Path(final))
+		}
 		if err := f.Place(staged); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		names = append(names, t.out.Path(final))
 	}
-	return names, nil
+	return names, unseen, nil
 }

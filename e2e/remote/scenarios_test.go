@@ -44,6 +44,13 @@ var scenarios = []struct {
 		want: "1 ./.gitignore ./a.in ./sub/.sheafignore ./y\n2 ./.gitignore ./b.in ./sub/.sheafignore ./y\n2\nA=1\nroot"},
 	{name: "returned earlier", script: `echo 'ls | xargs; echo $1 > $1.out' > s; touch a b
 		for i in 1 2; do remote a b -- sh s {}; done; remote -- ls`, want: "a s\nb s\na s\nb s\na\na.out\nb\nb.out\ns\n"},
+	{name: "replaced out", script: `echo 1 | tee a > b; r() { remote a b -o out "$@" -- cp {} {out} 2>&1 | grep -o 'did not see: [^;]*'; }
+		r; echo 2 | tee a > b; echo mine >> out/a; r; echo mine >> out/b; r -with out`, want: "did not see: \"out/a\"\n"},
+	{name: "renamed result", script: `echo out/ > .gitignore; touch a; r() { remote "$@" -- true 2>&1 | grep -o 'but not [^;]*'; }
+		remote a -o out/new -- cp {} {out}; r; cp -r out/new out/old; r; r -with out`, want: "but not \"out/old/a\"\n"},
+	{name: "written anew",
+		script: `mkdir ck; echo 'echo x >> ck/$1' > s; r() { remote -sweep x=1,2 -- sh s {x} 2>&1 | grep -o 'anew: [^;]*'; }
+		r; git init -q --template=; git add ck/1; r; cat ck/* | xargs`, want: "anew: \"ck/2\"\nx x x\n"},
 	{name: "large results", script: `echo 'seq $1 >> big' > add; remote -- sh add 1000; truncate -s 104857000 fill
 		remote -- sh add 5 2>&1 | grep -c 'results of earlier runs stay\|did not travel'; wc -l < big`, want: "2\n1000\n"},
 	{name: "another item", script: `echo 1 > a; echo 2 > b; echo 'echo 3 >> b' > add

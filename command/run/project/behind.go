@@ -15,22 +15,35 @@ import (
 // These bound the search of ignored directories, which may hold all the user's data.
 const maxIgnoredDirs, maxIgnoredEntries = 200, 10_000
 
-// result is a file that an earlier run has returned.
+// result is a file that an earlier run has returned, or may have returned under another name.
 type result struct {
 	path string
 	info fs.FileInfo
+	// group is the uppermost ignored directory of the file, or else a glob of its directory and extension. It is "" unless the file is
+	// ignored.
+	group string
 }
 
-// addTracked adds the files that Git tracks although .gitignore matches them. Without Git there are none.
-func (w *walker) addTracked() error {
-	if !w.ignoredAny || !hasMarker(w.rules.top, []string{".git"}) {
+// tracked returns the paths that Git tracks and that options of `git ls-files` select. Without Git there are none.
+func (w *walker) tracked(options ...string) (paths []string) {
+	if !hasMarker(w.rules.top, []string{".git"}) {
 		return nil
 	}
-	cmd := exec.Command("git", "ls-files", "-z", "--cached", "--ignored", "--exclude-standard")
+	cmd := exec.Command("git", append([]string{"ls-files", "-z", "--cached"}, options...)...)
 	cmd.Dir = w.local(w.root)
 	out, _ := cmd.Output()
 	for name := range strings.FieldsFuncSeq(string(out), func(r rune) bool { return r == 0 }) {
-		p := w.path(path.Join(w.root, name))
+		paths = append(paths, w.path(path.Join(w.root, name)))
+	}
+	return paths
+}
+
+// addTracked adds the files that Git tracks although .gitignore matches them.
+func (w *walker) addTracked() error {
+	if !w.ignoredAny {
+		return nil
+	}
+	for _, p := range w.tracked("--ignored", "--exclude-standard") {
 		info, err := os.Lstat(w.local(p))
 		for dir := p; err == nil && dir != w.root && !isAncestor(dir); dir = path.Dir(dir) {
 			if w.omitted[dir] || dir != p && isToolDir(w.local(dir)) {
@@ -78,10 +91,18 @@ func (w *walker) searchIgnored() {
 // noteIgnored notes an entry that the rules exclude.
 func (w *walker) noteIgnored(p string, info fs.FileInfo) {
 	w.ignoredAny = true
+	group, below := w.groups[path.Dir(p)]
+	if !below && info.IsDir() {
+		group = p
+	} else if !below {
+		group = path.Join(path.Dir(p), "*"+path.Ext(p))
+	}
 	if info.IsDir() && !isToolDir(w.local(p)) && !isSecret(w.local(p), info) {
-		w.ignoredDirs = append(w.ignoredDirs, p)
+		w.ignoredDirs, w.groups[p] = append(w.ignoredDirs, p), group
 	} else if !info.IsDir() && w.history.hasPath(p) && !w.rules.forbids(w.local(p), false) {
-		w.results = append(w.results, result{p, info})
+		w.results = append(w.results, result{p, info, group})
+	} else if !info.IsDir() && !w.history.isEmpty() {
+		w.ignoredFiles = append(w.ignoredFiles, result{p, info, group})
 	}
 }
 
@@ -90,19 +111,45 @@ func (w *walker) addResults() error {
 	slices.SortFunc(w.results, func(a, b result) int {
 		return cmp.Or(cmp.Compare(a.info.Size(), b.info.Size()), cmp.Compare(a.path, b.path))
 	})
+	tracked, travels := map[string]bool{}, map[string]bool{}
+	if slices.ContainsFunc(w.results, func(r result) bool { return w.isRepeated(r.path, r.info) }) {
+		for _, p := range w.tracked() {
+			tracked[p] = true
+		}
+	}
 	for _, r := range w.results {
-		if _, known := w.entries[r.path]; known || w.isRepeated(r.path, r.info) {
+		if _, known := w.entries[r.path]; known || w.isRepeated(r.path, r.info) && !tracked[r.path] {
 			continue
 		}
 		if w.rules.limited && (len(w.added) >= maxFiles || w.bytes+r.info.Size() > maxBytes) {
 			if !w.targets[r.path] {
 				w.leftResults.add(r.path)
 			}
-		} else if err := w.addIncluded(r.path, r.info); err != nil {
+			continue
+		}
+		if err := w.addIncluded(r.path, r.info); err != nil {
 			return err
+		}
+		travels[r.group] = true
+	}
+	for _, f := range w.ignoredFiles {
+		name := w.local(f.path)
+		if travels[f.group] && !w.targets[f.path] && !w.isStream(f.info) && !w.rules.forbids(name, false) && !isSecret(name, f.info) {
+			w.besideResults = append(w.besideResults, f.path)
 		}
 	}
 	return nil
+}
+
+// IsUnseenWork reports whether a returned file would replace other content that no task has seen and no run has returned.
+func (t *Tree) IsUnseenWork(name string, f Returned) bool {
+	p := t.path(name)
+	info, err := os.Lstat(name)
+	if _, sent := t.entries[p]; sent || err != nil || info.IsDir() {
+		return false
+	}
+	_, isResult := t.history.find(p, info)
+	return !isResult && !f.equals(name)
 }
 
 // NoteResult notes a file that a task has returned through {out}.

@@ -85,6 +85,7 @@ type Receiver struct {
 	origins                       map[xxh3.Uint128]origin // by the hash of the path
 	toolDirs                      map[string]bool         // whether a directory stayed behind as a whole, because of its kind
 	dropped, merged, unseen, kept examples
+	rewritten, replacedOut        examples
 }
 
 // NewReceiver returns the receiver of the files that the tasks of a complete tree return.
@@ -258,8 +259,8 @@ func (r *Receiver) Move(task Task, files []Returned) error {
 		name := t.local(f.Path)
 		before, err := os.Lstat(name)
 		_, sent := t.entries[f.Path]
-		isResult, author := !sent, task.Author
-		if sent && err == nil {
+		existed, isResult, author := err == nil, !sent, task.Author
+		if sent && existed {
 			_, isResult = t.history.find(f.Path, before)
 		}
 		if sent && !t.targets[f.Path] { // it may contain what others have written
@@ -273,6 +274,11 @@ func (r *Receiver) Move(task Task, files []Returned) error {
 		}
 		o := origin{content: f.content(), partition: int32(task.Partition), isLink: f.Link != ""}
 		r.origins[xxh3.HashString128(f.Path)], r.origins[xxh3.HashString128(f.destination)] = o, o
+		if existed && !sent && !t.targets[f.Path] {
+			if earlier, _ := t.history.find(f.Path, before); earlier.sameWork(task.Author) {
+				r.rewritten.add(f.Path)
+			}
+		}
 		if after, err := os.Lstat(name); err == nil && isResult {
 			t.history.add(f.Path, after, author)
 		}
@@ -358,12 +364,19 @@ func (r *Receiver) NoteKept(p string) {
 	}
 }
 
-// Warnings describes the files that were not moved into place although their partitions have succeeded.
+// NoteReplacedOut notes a file for which IsUnseenWork was true, and that {out} has replaced.
+func (r *Receiver) NoteReplacedOut(name string) { r.replacedOut.add(name) }
+
+// Warnings describes the files that were not moved into place although their partitions have succeeded, or that were replaced unseen.
 func (r *Receiver) Warnings() []string {
 	list := r.merged.appendTo(nil, "several tasks returned the same content for %s, and you have it once\n"+
 		"no task sees what another one appends: print to stdout, or write one file for each item")
 	list = r.unseen.appendTo(list, "tasks did not see %s, and returned the content that you already have\n"+
 		"if they append to these files, send them with -with PATH")
+	list = r.rewritten.appendTo(list, "tasks did not see what this command returned earlier, and wrote it anew: %s; "+
+		"to continue from such files, send them with -with PATH")
+	list = r.replacedOut.appendTo(list, "{out} replaced files of yours that tasks did not see: %s; "+
+		"if tasks read such files, send them with -with PATH")
 	list = r.kept.appendTo(list, "files that a worker wrote before it was ready do not come back, such as %s\n"+
 		"write results to {out} or to a new file for each item, and logs to stderr")
 	return r.dropped.appendTo(list, "what tasks wrote to %s did not come back, because they did not see these directories")

@@ -56,7 +56,7 @@ func (t *Tree) AddProject(dir string, limited bool) error {
 	if p = t.follow(p, false); levelsUp(p) > 0 {
 		t.outside[p] = true
 	}
-	w := walker{Tree: t, root: p, layer: Private}
+	w := walker{Tree: t, root: p, layer: Private, groups: map[string]string{}}
 	if w.rules, err = newRules(t.local(p), limited); err != nil {
 		return sendError(p, err)
 	}
@@ -212,6 +212,14 @@ func (t *Tree) Warnings() (list []string) {
 		"send their targets with -with PATH, or list them in .sheafignore")
 	list = t.leftResults.appendTo(list, "results of earlier runs stay on this machine, because the project would be too large: %s\n"+
 		"send those that tasks read with -with PATH, or list them in .sheafignore")
+	var beside examples
+	for _, p := range t.besideResults {
+		if _, sent := t.entries[p]; !sent {
+			beside.add(p)
+		}
+	}
+	list = beside.appendTo(list, "ignored files travel only in part: tasks see earlier results, but not %s; "+
+		"send them with -with PATH, or list them in .sheafignore")
 	list = t.special.appendTo(list, "sockets, pipes and devices stay on this machine: %s")
 	list = t.environments.appendTo(list, "environments stay on this machine: %s\n"+
 		"add -python or -conda FILE, and name the program without its directory")

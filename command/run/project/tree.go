@@ -61,6 +61,8 @@ type Tree struct {
 	repeated map[Author]bool
 	siblings map[string]map[string][]string // files that do not travel, by directory and by name without extension
 
+	besideResults []string // ignored files in a group with results that travel
+
 	leftResults, secrets, links, special, environments, absolute examples // what stays behind
 }
 

@@ -26,9 +26,11 @@ type walker struct {
 	ancestors []fs.FileInfo // the directories that are being read
 
 	// A project's walk leaves these for its end.
-	results     []result
-	ignoredDirs []string
-	ignoredAny  bool
+	results      []result
+	ignoredDirs  []string
+	ignoredAny   bool
+	ignoredFiles []result          // those that no run has returned
+	groups       map[string]string // of ignoredDirs, see result
 }
 
 // errTooMany ends the walk of a project that is far too large.
@@ -110,7 +112,7 @@ func (w *walker) addChild(p string, e fs.DirEntry) error {
 			return nil
 		}
 		if _, isResult := w.history.find(p, info); isResult {
-			w.results = append(w.results, result{p, info})
+			w.results = append(w.results, result{path: p, info: info})
 			return nil
 		}
 	}
