@@ -130,6 +130,8 @@ tls {
 	eu.Start()
 	us.Start()
 	eu.MustRun("job", "run", "-q", "-exec", "-name", "j", "--", "true")
+	harness.Command{Env: eu.Env(), Stdin: "pool \"p\" {\n max = 1\n node {\n cores = 1\n memory = \"1GiB\"\n }\n}\n"}.
+		MustRun(t, "pool", "apply", "-")
 
 	var dashboard struct {
 		Panels []struct {

@@ -92,6 +92,9 @@ func (f *federation) createObjects(t *testing.T) (values map[string]string, weak
 		if _, err := c.PutSecret(ctx, "default", name, api.SecretPut{Value: []byte("x")}); err != nil {
 			return nil, err
 		}
+		if err := c.PutPool(ctx, sheaf.Pool{Name: name, Node: sheaf.PoolNode{Cores: 1, Memory: 1 << 30, Class: name}}); err != nil {
+			return nil, err
+		}
 		nodes, _, err := c.Nodes(ctx, api.Read{})
 		return nodes, err
 	})
@@ -100,7 +103,7 @@ func (f *federation) createObjects(t *testing.T) (values map[string]string, weak
 	}
 	return map[string]string{
 		"job": name, "n": "0", "partition": "0", "path": "out/done", "node": string(nodes[0].ID), "profile": "goroutine",
-		"name": name, "namespace": "default", "secret": name, "accessor": accessor,
+		"name": name, "namespace": "default", "secret": name, "pool": name, "accessor": accessor,
 	}, weak
 }
 
