@@ -74,6 +74,9 @@ func (a *Agent) ClientDir() string { return a.clients[0].Dir() }
 // Busy reports whether the agent's first client has a task that has not exited.
 func (a *Agent) Busy(ctx context.Context) bool { return a.clients[0].Busy(ctx) }
 
+// Flush makes the agent's first client start no more tasks, and waits until the results of those that have exited are committed.
+func (a *Agent) Flush(ctx context.Context) { a.clients[0].Flush(ctx) }
+
 // OpenOutput opens a file of an attempt's output that the agent's first client keeps.
 func (a *Agent) OpenOutput(run sheaf.RunID, partition int, attempt uint32, output, path string) (*os.File, error) {
 	return a.clients[0].OpenOutput(run, partition, attempt, output, path)

@@ -16,6 +16,7 @@ type clientNode interface {
 	Cluster() string
 	Dir() string
 	Busy(context.Context) bool
+	Flush(context.Context)
 	OpenOutput(run sheaf.RunID, partition int, attempt uint32, output, path string) (*os.File, error)
 	RestoreCheckpoint(ctx context.Context, run sheaf.RunID, partition int, attempt uint32, digest [32]byte, dir string) error
 }

@@ -91,3 +91,10 @@ func (c *Client) Busy(ctx context.Context) bool {
 	usage, err := running.worker.Usage(ctx)
 	return err == nil && usage.Running > 0
 }
+
+// Flush makes the client start no more tasks, and waits until the servers have the results of those that have exited, or ctx is done.
+func (c *Client) Flush(ctx context.Context) {
+	if running := c.running.Load(); running != nil {
+		running.worker.Flush(ctx)
+	}
+}

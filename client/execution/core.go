@@ -50,6 +50,7 @@ type Core struct {
 	lease           time.Time // nothing begins after this time
 	awaitingWelcome bool      // from Hello until Welcome nothing begins, so that the listing stays true
 	rejecting       bool      // the node accepts no work at present
+	flushing        bool      // nothing begins any more, and results are not batched
 	backlogged      bool      // too many results wait to be pushed
 	ratesUpdated    time.Time // when rates were last updated
 	rate            rate

@@ -9,7 +9,7 @@ import (
 
 // schedule starts waiting executions while there is capacity. Each step picks the run that uses least of the node for its weight.
 func (c *Core) schedule(now time.Time) {
-	if c.awaitingWelcome || c.rejecting || now.After(c.lease) {
+	if c.awaitingWelcome || c.rejecting || c.flushing || now.After(c.lease) {
 		return
 	}
 	for _, r := range c.active {

@@ -21,6 +21,18 @@ func (c *Core) SetBatchDelay(d time.Duration) {
 	}
 }
 
+// Flush ends the batching of results and the beginning of executions for good. It reports whether an exited task has no verdict yet.
+func (c *Core) Flush() (pending bool) {
+	c.flushing = true
+	for e := range c.live {
+		pending = pending || e.Phase > Running
+	}
+	for _, r := range c.runs {
+		pending = pending || len(r.unacked) > 0
+	}
+	return pending
+}
+
 // sendSoon queues a result to be sent with others of its run. A result that is not a success is sent without
 // delay.
 func (c *Core) sendSoon(r *Run, res *Result) {
@@ -41,7 +53,7 @@ func (c *Core) sendDue(now time.Time) {
 	for _, r := range c.unsent {
 		switch {
 		case len(r.unsent) == 0: // they were sent another way
-		case now.Sub(r.lastSent) < c.batchDelay && (r.waiting() > 0 || len(r.unacked) > len(r.unsent)):
+		case !c.flushing && now.Sub(r.lastSent) < c.batchDelay && (r.waiting() > 0 || len(r.unacked) > len(r.unsent)):
 			keep = append(keep, r)
 		default:
 			c.fx.Send = append(c.fx.Send, r.unsent...)

@@ -26,6 +26,9 @@ const interruptGrace = 3 * time.Second
 // cleanupGrace is how long stopped tasks may take to exit. It fits into interruptGrace. cleanupPoll is how often they are checked.
 const cleanupGrace, cleanupPoll = 2 * time.Second, 5 * time.Millisecond
 
+// flushTimeout limits the wait for results before a run is stopped. It fits into interruptGrace together with cleanupGrace.
+const flushTimeout = 900 * time.Millisecond
+
 // maxRunAge disables the retention by age. The owner of a data directory decides when its outputs are obsolete.
 const maxRunAge = "876000h"
 
@@ -56,7 +59,15 @@ type Agent struct {
 	Checkpoints func(sheaf.RunID) iter.Seq2[int, agent.RestoreFunc]
 
 	busy      func(context.Context) bool
+	flush     func(context.Context)
 	saveGrace time.Duration
+}
+
+// Flush commits the results of the tasks that have exited, which stopping their run would discard. No task of any run starts afterwards.
+func (a *Agent) Flush(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, flushTimeout)
+	defer cancel()
+	a.flush(ctx)
 }
 
 // AwaitTasks gives the tasks of a stopped run time to clean up after SIGTERM, as gzip does. Stopping the agent kills them.
@@ -109,7 +120,8 @@ func Run(ctx context.Context, job *sheaf.Job, opts Options, use func(*Agent) err
 	client, err := api.New(api.Config{Address: a.HTTPAddress()})
 	if err == nil {
 		err = exit.WithGrace(ctx, interruptGrace+saveGrace(job), nil, func() error {
-			return use(&Agent{client, a.HTTPAddress(), a.OpenOutput, a.ServePipe, a.ServeTransient, a.Checkpoints, a.Busy, saveGrace(job)})
+			return use(&Agent{client, a.HTTPAddress(), a.OpenOutput, a.ServePipe, a.ServeTransient, a.Checkpoints, a.Busy, a.Flush,
+				saveGrace(job)})
 		})
 		client.Close()
 	}

@@ -84,6 +84,9 @@ func (c *collector) follow(ctx context.Context, s submission) error {
 func stopWhenDone(ctx context.Context, s submission) (followCtx context.Context, release func()) {
 	followCtx, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	unregister := context.AfterFunc(ctx, func() {
+		if s.beforeStop != nil {
+			s.beforeStop(followCtx)
+		}
 		if _, err := s.client.Stop(followCtx, s.id); err != nil && sheaf.ClassOf(err) != sheaf.Conflict { // it may have ended
 			cancel(fmt.Errorf("stop the run: %w", err))
 		}

@@ -47,6 +47,7 @@ func (a *sharedAgent) start(ctx context.Context, t localTarget, job *sheaf.Job) 
 	go func() {
 		defer close(stopped)
 		err = t.run(ctx, job, func(_ context.Context, s submission) error {
+			s.beforeStop = nil // other runs continue on this agent
 			submitted <- s
 			<-closed
 			return nil

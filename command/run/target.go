@@ -40,6 +40,8 @@ type submission struct {
 	id     string
 	// beforeLongLog, if set, is called before a long log is copied.
 	beforeLongLog func()
+	// beforeStop, if set, is called before the run is stopped.
+	beforeStop func(context.Context)
 
 	// These are nil if tasks write directly to their places.
 	prefetch func(context.Context, []api.Ended)
@@ -123,7 +125,7 @@ func (t localTarget) run(ctx context.Context, job *sheaf.Job, follow func(contex
 			state.SaveLast(reply.Run, a.Address)
 		}
 		defer a.AwaitTasks(ctx)
-		return follow(ctx, submission{client: a.Client, id: string(reply.Run.ID), beforeLongLog: untune})
+		return follow(ctx, submission{client: a.Client, id: string(reply.Run.ID), beforeLongLog: untune, beforeStop: a.Flush})
 	})
 }
 

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/sheaf-run/agent/e2e/harness"
@@ -334,5 +335,23 @@ func TestWhileRunningAndKilled(t *testing.T) {
 	info, err := os.Stat(filepath.Join(p.root, ".local/state/sheaf"))
 	if p.check(err); info.Mode().Perm() != 0o700 {
 		t.Errorf("got mode %v of the state directory, want 0700", info.Mode())
+	}
+}
+
+// TestInterruptKeepsExitedTasks: tasks that have succeeded just before Ctrl-C do not run again, although more were waiting behind them.
+func TestInterruptKeepsExitedTasks(t *testing.T) {
+	t.Parallel()
+	const line = `agent run '*.txt' -j 1 -resume -- '[ {#} != "$BLOCK" ] || { touch ../blocked; exec sleep 600; }; sed -i s/^/x/ {}'`
+	p := newProject(t, map[string]string{"a.txt": "a", "b.txt": "b", "c.txt": "c", "d.txt": "d", "e.txt": "e"})
+	cmd := p.command(line, "BLOCK=4")
+	process, err := harness.StartProcess(cmd, filepath.Join(p.root, "log"))
+	p.check(err)
+	defer process.Kill()
+	harness.WaitFor(t, "the task blocks", func() bool { return p.exists("../blocked") || !process.Running() })
+	p.check(cmd.Process.Signal(syscall.SIGINT))
+	harness.WaitFor(t, "the command exits", func() bool { return !process.Running() })
+	p.mustRun(line)
+	if got, want := p.mustRun("cat *.txt").Stdout, "xaxbxcxdxe"; got != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
