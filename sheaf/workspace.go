@@ -80,9 +80,10 @@ type WorkspaceLink struct {
 }
 
 // IsCache reports whether a directory with this name is the cache of a tool. Caches are never part of a workspace's output.
+// .cache is none of them: people keep files of their own there.
 func IsCache(name string) bool {
 	switch name {
-	case "__pycache__", ".pytest_cache", ".mypy_cache", ".ruff_cache", ".ipynb_checkpoints", ".cache":
+	case "__pycache__", ".pytest_cache", ".mypy_cache", ".ruff_cache", ".ipynb_checkpoints":
 		return true
 	}
 	return false

@@ -72,6 +72,9 @@ var scenarios = []struct {
 			s/cp .*out)"/echo >\&5; cat idx\/t .cache\/t cfg gone d\/* > res\/$(basename $(field items)) 2> \/dev\/null; true/' w
 		remote -worker -j1 'd/*' -- sh w 2>&1 | grep -c 'before it was ready'; cat res/* | xargs`,
 		want: "1\nbuilt built new 1 built built new 2\n"},
+	{name: "own cache", script: `echo 1 > m; remote -- 'mkdir .cache; mv m .cache; echo 2 > m'; cat .cache/m m`, want: "1\n2\n"},
+	{name: "deleted meanwhile", script: `echo 1 > a; remote a -env SIGNALS -- '` + gate + `; echo 2 >> {}' > ../err 2>&1 &
+		await '[ -e $SIGNALS/started ]'; rm a; touch $SIGNALS/go; wait; grep -c 'deleted or renamed' ../err`, want: "1\n"},
 	{name: "too large",
 		script: `mkdir data src; truncate -s 101M data/x; touch src/f; remote -- true 2>&1 | grep -o '"data/" (1 file\|-project DIR'
 		remote -project src -- find . -type f`, want: "\"data/\" (1 file\n-project DIR\n./src/f\n"},

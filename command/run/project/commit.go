@@ -81,11 +81,11 @@ type origin struct {
 
 // Receiver moves returned files into place. Its methods must not be called concurrently.
 type Receiver struct {
-	tree                          *Tree
-	origins                       map[xxh3.Uint128]origin // by the hash of the path
-	toolDirs                      map[string]bool         // whether a directory stayed behind as a whole, because of its kind
-	dropped, merged, unseen, kept examples
-	rewritten, replacedOut        examples
+	tree                             *Tree
+	origins                          map[xxh3.Uint128]origin // by the hash of the path
+	toolDirs                         map[string]bool         // whether a directory stayed behind as a whole, because of its kind
+	dropped, merged, unseen, kept    examples
+	rewritten, replacedOut, restored examples
 }
 
 // NewReceiver returns the receiver of the files that the tasks of a complete tree return.
@@ -180,6 +180,9 @@ func (r *Receiver) check(f Returned, author Author, seen bool) (move bool, err e
 	}
 	info, err := os.Lstat(t.local(f.Path))
 	if errors.Is(err, fs.ErrNotExist) {
+		if seen && !f.isDir() {
+			r.restored.add(f.Path)
+		}
 		return true, nil
 	} else if errors.Is(err, syscall.ENOTDIR) {
 		return false, &KeptError{path.Dir(f.Path), "the task has made a directory in the place of a file; give it another name"}
@@ -377,6 +380,7 @@ func (r *Receiver) Warnings() []string {
 		"to continue from such files, send them with -with PATH")
 	list = r.replacedOut.appendTo(list, "{out} replaced files of yours that tasks did not see: %s; "+
 		"if tasks read such files, send them with -with PATH")
+	list = r.restored.appendTo(list, "tasks returned files that you have deleted or renamed since the submission: %s")
 	list = r.kept.appendTo(list, "files that a worker wrote before it was ready do not come back, such as %s\n"+
 		"write results to {out} or to a new file for each item, and logs to stderr")
 	return r.dropped.appendTo(list, "what tasks wrote to %s did not come back, because they did not see these directories")
