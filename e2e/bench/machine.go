@@ -75,9 +75,9 @@ func readField(path, key string) string {
 	return ""
 }
 
-// maxDisk bounds the disk space of a part, in bytes. A million results and the commands' logs need a sixteenth of it;
+// maxDisk bounds the disk space of a part, in bytes. The uploads and their copies need 5 GiB;
 // more is a leak that must not fill the machine's disk.
-const maxDisk = 4 << 30
+const maxDisk = 6 << 30
 
 // diskCheckInterval is how often the written bytes are counted.
 const diskCheckInterval = 2 * time.Second

@@ -35,7 +35,7 @@ func (b *bench) onSlurm(ctx context.Context) error {
 		return err
 	}
 	defer cluster.Stop()
-	cost, err := s.measure(ctx, fmt.Sprintf("seq %d | %s $agent run -on slurm -nodes 2 -sbatch '-c 2' -advertise 127.0.0.1 -- /bin/true",
+	cost, err := s.measure(ctx, fmt.Sprintf("seq %d | %s $agent run -on slurm -nodes 2 -sbatch '-c 2' -advertise 127.0.0.1 -- true {}",
 		tasks, cluster.Env))
 	if err != nil {
 		return err

@@ -44,7 +44,7 @@ func (b *bench) ssh(ctx context.Context) error {
 		return float64(n) / cost.wall.Seconds(), err
 	}
 	var rates [4]float64
-	const ours = "../agent run -on ssh:h1,h2 -- true"
+	const ours = "../agent run -on ssh:h1,h2 -- true {}" // without a placeholder it would run once
 	n, peer := b.scaled(sshTasks), b.scaled(sshPeerTasks)
 	for i, c := range []struct {
 		n    int
