@@ -13,7 +13,8 @@ const (
 	Commands = 5 // tasks in place, batches of items, and the other job settings that [ForJob] lists
 	Travel   = 6 // uploads, and tasks with a workspace, a setup or a worker
 	Pools    = 7 // transient clients, join tokens, pools and checkpoints
+	Teams    = 8 // quotas, usage, submitters and sign-in
 )
 
 // Newest is the highest level that this version supports.
-const Newest = Pools
+const Newest = Teams
