@@ -39,6 +39,7 @@ type RunStub struct {
 	Submitted  time.Time       `json:"submitted"`
 	Started    *time.Time      `json:"started,omitempty"`
 	Ended      *time.Time      `json:"ended,omitempty"`
+	Stuck      string          `json:"stuck,omitempty"` // why nothing of it runs; only in lists with the active runs first
 }
 
 // RunSummary is a run with its progress.
@@ -83,6 +84,7 @@ type ErrorGroup struct {
 	Partitions Ranges `json:"partitions"`
 	Count      int    `json:"count"`
 	Example    string `json:"example,omitempty"` // last lines of one partition's stderr
+	Cause      string `json:"cause,omitempty"`   // the line of Example that names the error, such as an exception
 	// ExamplePartition is the partition that Message and Example are from. Without it, they describe the group.
 	ExamplePartition *int `json:"example_partition,omitempty"`
 	// Inputs names the files of the group's first partitions, for callers who may read outputs.
