@@ -16,18 +16,18 @@ type BootstrapRequest struct {
 // NewToken is a token with its secret. The secret cannot be read again.
 type NewToken struct {
 	sheaf.Token
-	Secret string `json:"secret"`
+	Secret string `json:"secret"` // what callers send as the token
 	// Missing lists the regions that do not have a global token yet, because they cannot be reached or are slow.
 	Missing []string `json:"missing,omitempty"`
 }
 
 // TokenRequest describes a new token.
 type TokenRequest struct {
-	Name     string          `json:"name,omitempty"`
-	Type     sheaf.TokenType `json:"type"`
-	Policies []string        `json:"policies,omitempty"`
-	TTL      sheaf.Duration  `json:"ttl,omitempty"`    // 0 means no expiry
-	Global   bool            `json:"global,omitempty"` // valid in every region of the federation
+	Name     string          `json:"name,omitempty"`     // for people
+	Type     sheaf.TokenType `json:"type"`               // a management token may do everything
+	Policies []string        `json:"policies,omitempty"` // names of a client token's policies
+	TTL      sheaf.Duration  `json:"ttl,omitempty"`      // 0 means no expiry
+	Global   bool            `json:"global,omitempty"`   // valid in every region of the federation
 }
 
 // ACLAuthority describes where access rules are written: policies, namespaces and global tokens.
@@ -36,32 +36,32 @@ type ACLAuthority struct {
 	Here   bool   `json:"here"`   // it is the responding region
 	// Follows means that the rules of that region apply here. If not, this region writes its own.
 	Follows     bool            `json:"follows"`
-	Problem     string          `json:"problem,omitempty"` // why it does not follow, or is behind
-	Hint        string          `json:"hint,omitempty"`
-	Differences []ACLDifference `json:"differences,omitempty"`
+	Problem     string          `json:"problem,omitempty"`     // why it does not follow, or is behind
+	Hint        string          `json:"hint,omitempty"`        // how to fix the problem
+	Differences []ACLDifference `json:"differences,omitempty"` // what keeps it from following
 }
 
 // ACLDifference is a policy or namespace that keeps a region from following the authoritative one.
 type ACLDifference struct {
-	Kind string `json:"kind"` // policy or namespace
-	Name string `json:"name"`
-	Why  string `json:"why"`
+	Kind string `json:"kind"` // "policy" or "namespace"
+	Name string `json:"name"` // of the policy or namespace
+	Why  string `json:"why"`  // how it differs
 }
 
 // PolicyRequest is a policy's content.
 type PolicyRequest struct {
-	Description string `json:"description,omitempty"`
-	Rules       string `json:"rules"` // HCL
+	Description string `json:"description,omitempty"` // for people
+	Rules       string `json:"rules"`                 // HCL
 }
 
 // NamespaceRequest holds the settings of a namespace.
 type NamespaceRequest struct {
-	Description string `json:"description,omitempty"`
+	Description string `json:"description,omitempty"` // for people
 }
 
 // Changed holds the log index of a change.
 type Changed struct {
-	Index uint64 `json:"index"`
+	Index uint64 `json:"index"` // of the log entry
 }
 
 // ACLSelf describes the caller. Without a Token the caller is anonymous.

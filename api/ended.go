@@ -12,27 +12,27 @@ import (
 
 // Ended describes a partition that has ended: it succeeded, was reused, or failed and has no attempt left.
 type Ended struct {
-	Partition  int                  `json:"partition"`
-	State      sheaf.PartitionState `json:"state"`
-	Attempt    uint32               `json:"attempt"`
-	ExitCode   int                  `json:"exit_code"`         // -1 if there is none
-	Failure    string               `json:"failure,omitempty"` // a [sheaf.FailureKind], such as "exit", "timeout" or "memory"
-	Reason     string               `json:"reason,omitempty"`  // the failure for people; only with logs
-	Started    time.Time            `json:"started,omitzero"`
-	DurationMs int64                `json:"duration_ms,omitempty"`
-	CPUMs      int64                `json:"cpu_ms,omitempty"`
-	PeakMem    int64                `json:"peak_memory_bytes,omitempty"`
+	Partition  int                  `json:"partition"`                   // its number, from 0
+	State      sheaf.PartitionState `json:"state"`                       // in which it ended
+	Attempt    uint32               `json:"attempt"`                     // the last attempt's number
+	ExitCode   int                  `json:"exit_code"`                   // -1 if there is none
+	Failure    string               `json:"failure,omitempty"`           // a [sheaf.FailureKind], such as "exit", "timeout" or "memory"
+	Reason     string               `json:"reason,omitempty"`            // the failure for people; only with logs
+	Started    time.Time            `json:"started,omitzero"`            // when that attempt began
+	DurationMs int64                `json:"duration_ms,omitempty"`       // its wall time
+	CPUMs      int64                `json:"cpu_ms,omitempty"`            // its CPU time
+	PeakMem    int64                `json:"peak_memory_bytes,omitempty"` // its highest use of memory
 
 	Stdout []byte `json:"stdout,omitempty"` // base64
-	Stderr []byte `json:"stderr,omitempty"`
+	Stderr []byte `json:"stderr,omitempty"` // base64; only with logs
 	// More means that Stdout and Stderr are only the beginnings of the logs. [Client.Log] reads the rest from those offsets.
 	More bool `json:"more,omitempty"`
 }
 
 // EndedLine is a line of the stream of ended partitions. One without partitions shows that the connection works.
 type EndedLine struct {
-	Partitions []Ended `json:"partitions,omitempty"`
-	Done       bool    `json:"done,omitempty"` // the last line: all partitions were sent, or the run has ended
+	Partitions []Ended `json:"partitions,omitempty"` // those that have ended since the previous line
+	Done       bool    `json:"done,omitempty"`       // the last line: all partitions were sent, or the run has ended
 }
 
 // EndedOptions are the options of [Client.Ended].

@@ -14,13 +14,13 @@ import (
 type EventLine struct {
 	Index  uint64        `json:"index"`            // pass it as After to resume; one line has all events of a log entry
 	Events []sheaf.Event `json:"events,omitempty"` // in log order
-	Gap    *EventGap     `json:"gap,omitempty"`    // setIfNotEmpty if events before this line are missing
+	Gap    *EventGap     `json:"gap,omitempty"`    // set if events before this line are missing
 }
 
 // EventGap reports that the server no longer has the events of the log entries after After, up to Until.
 type EventGap struct {
-	After uint64 `json:"after"`
-	Until uint64 `json:"until"`
+	After uint64 `json:"after"` // index of the last entry before the gap
+	Until uint64 `json:"until"` // index of the last entry in it
 }
 
 // EventOptions select events.
@@ -60,10 +60,10 @@ type MonitorOptions struct {
 
 // LogLine is a record of an agent's log. A line without a message is a heartbeat.
 type LogLine struct {
-	Time    string            `json:"time,omitempty"` // RFC 3339, with milliseconds
-	Level   string            `json:"level,omitempty"`
-	Message string            `json:"msg,omitempty"`
-	Attrs   map[string]string `json:"attrs,omitempty"`
+	Time    string            `json:"time,omitempty"`    // RFC 3339, with milliseconds
+	Level   string            `json:"level,omitempty"`   // the severity
+	Message string            `json:"msg,omitempty"`     // what happened
+	Attrs   map[string]string `json:"attrs,omitempty"`   // further values of the record
 	Dropped uint64            `json:"dropped,omitempty"` // preceding records dropped, because the reader was too slow
 }
 

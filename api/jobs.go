@@ -53,8 +53,8 @@ func (c *Client) Runs(ctx context.Context, r Read) ([]sheaf.RunStub, Meta, error
 
 // RunTotals counts runs. Statuses without runs are absent.
 type RunTotals struct {
-	Total   int                     `json:"total"`
-	Status  map[sheaf.RunStatus]int `json:"status"`
+	Total   int                     `json:"total"`    // all runs
+	Status  map[sheaf.RunStatus]int `json:"status"`   // runs by status
 	LastDay map[sheaf.RunStatus]int `json:"last_day"` // runs that ended within the last 24 hours
 }
 

@@ -10,7 +10,7 @@ import (
 
 // JoinTokenRequest describes a token with which transient clients join a pool.
 type JoinTokenRequest struct {
-	Pool       string         `json:"pool"`
+	Pool       string         `json:"pool"`                 // name of the pool that its clients join
 	Namespaces []string       `json:"namespaces,omitempty"` // whose runs its clients execute; default: "default"
 	TTL        sheaf.Duration `json:"ttl,omitempty"`        // how long clients may join; default: 24h
 	// Servers are the RPC addresses (host:port) that its clients dial; default: those of all servers.

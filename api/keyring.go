@@ -7,23 +7,23 @@ import (
 
 // Keyring lists the gossip keys of the region's agents. It identifies keys by ID; agents never reveal the keys.
 type Keyring struct {
-	Members  int              `json:"members"`  // agents that were queried
-	Answered int              `json:"answered"` // agents that responded
-	Keys     []GossipKey      `json:"keys"`
-	Failed   []KeyringFailure `json:"failed,omitempty"`
+	Members  int              `json:"members"`          // agents that were queried
+	Answered int              `json:"answered"`         // agents that responded
+	Keys     []GossipKey      `json:"keys"`             // that any agent has
+	Failed   []KeyringFailure `json:"failed,omitempty"` // agents that returned an error or nothing
 }
 
 // GossipKey is one gossip key and its use in the region.
 type GossipKey struct {
-	ID        string `json:"id"`
+	ID        string `json:"id"`        // identifies the key without revealing it
 	Installed int    `json:"installed"` // number of agents that have it
 	Primary   int    `json:"primary"`   // number of agents that encrypt with it
 }
 
 // KeyringFailure is an agent that failed to respond or to make the change.
 type KeyringFailure struct {
-	Member string `json:"member"`
-	Error  string `json:"error"`
+	Member string `json:"member"` // name of the agent
+	Error  string `json:"error"`  // why it failed
 }
 
 // The steps of a key rotation, in order.
@@ -35,8 +35,8 @@ const (
 
 // KeyringChange is one step of a rotation, on all agents.
 type KeyringChange struct {
-	Operation string `json:"operation" enum:"install,use,remove"`
-	Key       string `json:"key" maxLength:"64"` // base64; the ID is enough for use and remove
+	Operation string `json:"operation" enum:"install,use,remove"` // what to do with the key
+	Key       string `json:"key" maxLength:"64"`                  // base64; the ID is enough for use and remove
 }
 
 // Keyring returns the gossip keys of all agents of the region.

@@ -14,42 +14,42 @@ import (
 
 // Server is one server of the region.
 type Server struct {
-	ID      string `json:"id"`
-	Name    string `json:"name,omitempty"` // of its agent; empty if gossip does not know it
-	Version string `json:"version,omitempty"`
-	Address string `json:"address"` // host:port of its RPC listener
-	HTTP    string `json:"http,omitempty"`
-	Leader  bool   `json:"leader"`
-	Voter   bool   `json:"voter"`
-	Alive   bool   `json:"alive"` // according to gossip
+	ID      string `json:"id"`                // in the raft configuration
+	Name    string `json:"name,omitempty"`    // of its agent; empty if gossip does not know it
+	Version string `json:"version,omitempty"` // of its program
+	Address string `json:"address"`           // host:port of its RPC listener
+	HTTP    string `json:"http,omitempty"`    // address of its API
+	Leader  bool   `json:"leader"`            // it is the leader
+	Voter   bool   `json:"voter"`             // it counts for the quorum
+	Alive   bool   `json:"alive"`             // according to gossip
 
 	Health *ServerHealth `json:"health,omitempty"` // as the leader sees it; nil for a stale read
 }
 
 // ServerHealth is the health of a server.
 type ServerHealth struct {
-	Healthy     bool           `json:"healthy"`
+	Healthy     bool           `json:"healthy"`      // it meets autopilot's limits
 	StableSince time.Time      `json:"stable_since"` // time of the last change of Healthy
 	LastContact sheaf.Duration `json:"last_contact"` // time since it heard from the leader; negative if never
-	LastTerm    uint64         `json:"last_term"`
-	LastIndex   uint64         `json:"last_index"`
+	LastTerm    uint64         `json:"last_term"`    // of its newest log entry
+	LastIndex   uint64         `json:"last_index"`   // of its newest log entry
 }
 
 // RemovePeer names a server to remove from the raft configuration.
 type RemovePeer struct {
-	ID    string `json:"id" maxLength:"128"`
-	Force bool   `json:"force,omitempty"` // remove it even if gossip reports it alive
+	ID    string `json:"id" maxLength:"128"` // of the server
+	Force bool   `json:"force,omitempty"`    // remove it even if gossip reports it alive
 }
 
 // TransferLeadership names the voter that becomes leader. Without an ID it is the most up-to-date voter.
 type TransferLeadership struct {
-	ID string `json:"id,omitempty" maxLength:"128"`
+	ID string `json:"id,omitempty" maxLength:"128"` // of the server
 }
 
 // AutopilotConfig holds autopilot's settings and the index at which they were set. Index 0 means the defaults.
 type AutopilotConfig struct {
 	sheaf.Autopilot
-	ModifyIndex uint64 `json:"modify_index"`
+	ModifyIndex uint64 `json:"modify_index"` // of the last change; a write names the one that it has read
 }
 
 // AutopilotState is the health of the servers.
@@ -57,7 +57,7 @@ type AutopilotState struct {
 	Healthy          bool     `json:"healthy"`           // all voters are healthy
 	FailureTolerance int      `json:"failure_tolerance"` // servers that may fail without losing the quorum
 	Leader           string   `json:"leader"`            // ID
-	Servers          []Server `json:"servers"`
+	Servers          []Server `json:"servers"`           // with their health
 }
 
 // SnapshotInfo describes a saved snapshot.
@@ -82,23 +82,23 @@ type SnapshotTable struct {
 
 // RestoredSnapshot describes a snapshot that was restored.
 type RestoredSnapshot struct {
-	Index uint64 `json:"index"`
-	Runs  int    `json:"runs"`
-	Nodes int    `json:"nodes"`
+	Index uint64 `json:"index"` // of the log after the restore
+	Runs  int    `json:"runs"`  // number of restored runs
+	Nodes int    `json:"nodes"` // number of restored nodes
 }
 
 // Levels has the level of the log's format, and the servers that block the newest one.
 type Levels struct {
-	Level  int         `json:"level"`
+	Level  int         `json:"level"`  // at which the log is written
 	Newest int         `json:"newest"` // that the leader's version supports
-	Waits  []LevelWait `json:"waits"`
+	Waits  []LevelWait `json:"waits"`  // the servers that block the newest level
 }
 
 // LevelWait is a server that blocks the newest level.
 type LevelWait struct {
 	Server
 	Supports int    `json:"supports"` // the highest level that it supports, as far as is known
-	Reason   string `json:"reason"`
+	Reason   string `json:"reason"`   // why it blocks
 }
 
 // Levels returns the level of the log's format, and what holds it back. While a server of 0.1.0 leads, that

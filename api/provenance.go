@@ -18,51 +18,51 @@ type ProvenanceLine struct {
 
 // ProvenanceFile is a file or directory of a result, with its origin.
 type ProvenanceFile struct {
-	Run        sheaf.RunID  `json:"run"`
-	Job        string       `json:"job"`
-	Output     string       `json:"output"`          // empty for the tasks' stdout and stderr, which have no size here
-	Merge      string       `json:"merge"`           // how the output was merged
-	Path       string       `json:"path"`            // relative to the output
-	Files      int          `json:"files,omitempty"` // of a directory: number of files below it
-	Size       int64        `json:"size"`
+	Run        sheaf.RunID  `json:"run"`              // whose result has it
+	Job        string       `json:"job"`              // name of the run's job
+	Output     string       `json:"output"`           // empty for the tasks' stdout and stderr, which have no size here
+	Merge      string       `json:"merge"`            // how the output was merged
+	Path       string       `json:"path"`             // relative to the output
+	Files      int          `json:"files,omitempty"`  // of a directory: number of files below it
+	Size       int64        `json:"size"`             // in bytes
 	SHA256     string       `json:"sha256,omitempty"` // of a file with one part; otherwise each part has its own
-	Link       string       `json:"link,omitempty"`
-	Parts      int          `json:"parts"`          // total number; the reply may have fewer
-	Partitions sheaf.Ranges `json:"partitions"`     // the partitions that wrote them
-	More       bool         `json:"more,omitempty"` // there are more ranges than the reply has
+	Link       string       `json:"link,omitempty"`   // the target, if it is a symbolic link
+	Parts      int          `json:"parts"`            // total number; the reply may have fewer
+	Partitions sheaf.Ranges `json:"partitions"`       // the partitions that wrote them
+	More       bool         `json:"more,omitempty"`   // there are more ranges than the reply has
 	// The task that ran. It is the same for all parts.
-	Task   string         `json:"task"`
-	Driver string         `json:"driver"`
-	Config map[string]any `json:"config,omitempty"`
+	Task   string         `json:"task"`                   // name of the task that ran; the same for all parts
+	Driver string         `json:"driver"`                 // of the task
+	Config map[string]any `json:"config,omitempty"`       // the driver's arguments
 	Image  string         `json:"image_digest,omitempty"` // of the image or module
 	Setup  string         `json:"setup_digest,omitempty"` // of the setup's command and files
 }
 
 // ProvenancePart is one partition's contribution to a file, or to the files below a directory.
 type ProvenancePart struct {
-	Partition int           `json:"partition"`
-	Attempt   uint32        `json:"attempt"`
-	Node      sheaf.NodeID  `json:"node"` // where its output was stored at the merge
-	NodeName  string        `json:"node_name,omitempty"`
-	MadeBy    *sheaf.MadeBy `json:"made_by,omitempty"` // of a reused output; the attempt is that run's
-	Started   *time.Time    `json:"started,omitempty"`
-	Ended     *time.Time    `json:"ended,omitempty"`
-	Offset    int64         `json:"offset,omitempty"` // of a file: where the part begins
-	Files     int           `json:"files,omitempty"`  // of a directory: number of files with data from this partition
-	Path      string        `json:"path,omitempty"`   // in the partition's own output, if it differs
-	Size      int64         `json:"size"`
-	SHA256    string        `json:"sha256,omitempty"`
-	Key       string        `json:"key,omitempty"` // of its group
-	Atoms     []Atom        `json:"atoms,omitempty"`
+	Partition int           `json:"partition"`             // its number, from 0
+	Attempt   uint32        `json:"attempt"`               // whose output was committed
+	Node      sheaf.NodeID  `json:"node"`                  // where its output was stored at the merge
+	NodeName  string        `json:"node_name,omitempty"`   // name of that node
+	MadeBy    *sheaf.MadeBy `json:"made_by,omitempty"`     // of a reused output; the attempt is that run's
+	Started   *time.Time    `json:"started,omitempty"`     // when the attempt began
+	Ended     *time.Time    `json:"ended,omitempty"`       // when it ended
+	Offset    int64         `json:"offset,omitempty"`      // of a file: where the part begins
+	Files     int           `json:"files,omitempty"`       // of a directory: number of files with data from this partition
+	Path      string        `json:"path,omitempty"`        // in the partition's own output, if it differs
+	Size      int64         `json:"size"`                  // in bytes
+	SHA256    string        `json:"sha256,omitempty"`      // of the partition's file, in hex
+	Key       string        `json:"key,omitempty"`         // of its group
+	Atoms     []Atom        `json:"atoms,omitempty"`       // what the partition read
 	AtomsAll  int           `json:"atoms_total,omitempty"` // number of atoms that it read; the reply may name fewer
 }
 
 // Atom is a file or directory that a partition read.
 type Atom struct {
-	Path     string `json:"path"`
-	Input    string `json:"input,omitempty"`
-	Size     int64  `json:"size"`
-	Dir      bool   `json:"dir,omitempty"`
+	Path     string `json:"path"`               // as the task sees it
+	Input    string `json:"input,omitempty"`    // name of its input
+	Size     int64  `json:"size"`               // in bytes
+	Dir      bool   `json:"dir,omitempty"`      // it is a directory
 	Identity string `json:"identity,omitempty"` // of the content, according to its source
 }
 
@@ -104,9 +104,9 @@ func (c *Client) Provenance(ctx context.Context, run, path string, o ProvenanceO
 
 // PartitionInputs lists the first atoms of a partition's shard.
 type PartitionInputs struct {
-	Atoms []Atom `json:"atoms"`
-	Total int    `json:"total"` // of all its atoms, like Bytes
-	Bytes int64  `json:"bytes"`
+	Atoms []Atom `json:"atoms"` // in the order of the shard
+	Total int    `json:"total"` // number of all its atoms
+	Bytes int64  `json:"bytes"` // size of all its atoms
 }
 
 // PartitionInputs returns the files and directories that a partition reads.

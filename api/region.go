@@ -23,20 +23,20 @@ type Region struct {
 	// RoundTripMs is the duration of a short exchange, in milliseconds; 0 if it is unknown.
 	RoundTripMs float64        `json:"round_trip_ms,omitempty"`
 	Heard       *time.Time     `json:"last_heard,omitempty"` // when it last responded; nil if it never did
-	Servers     []RegionServer `json:"servers"`
-	Problem     string         `json:"problem,omitempty"` // a conflict about its name, or why it rejects this region
+	Servers     []RegionServer `json:"servers"`              // those that are known
+	Problem     string         `json:"problem,omitempty"`    // a conflict about its name, or why it rejects this region
 	// NotAccepted is the reason why the responding region accepts no work from this one until an operator accepts its state.
 	NotAccepted string `json:"not_accepted,omitempty"`
 }
 
 // RegionRequest names a region.
 type RegionRequest struct {
-	Region string `json:"region"`
+	Region string `json:"region"` // its name in the federation
 }
 
 // RegionRemoval removes a region.
 type RegionRemoval struct {
-	Region string `json:"region"`
+	Region string `json:"region"`            // its name in the federation
 	DryRun bool   `json:"dry_run,omitempty"` // change nothing, and only return the claims
 }
 
@@ -68,11 +68,11 @@ func (c *Client) ForgetRegion(ctx context.Context, region string) error {
 
 // RegionServer is a server of a region.
 type RegionServer struct {
-	Name      string `json:"name"`
-	Address   string `json:"address"` // for other servers
-	Version   string `json:"version"`
-	Leader    bool   `json:"leader"`
-	Reachable bool   `json:"reachable"`
+	Name      string `json:"name"`      // of its agent
+	Address   string `json:"address"`   // for other servers
+	Version   string `json:"version"`   // of its program
+	Leader    bool   `json:"leader"`    // it leads its region
+	Reachable bool   `json:"reachable"` // requests get through
 }
 
 // Regions lists the names of the regions that the agent knows.

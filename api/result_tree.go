@@ -9,20 +9,20 @@ import (
 
 // Folder is a page of a directory of a run's merged result. The totals cover all pages.
 type Folder struct {
-	Entries []FolderEntry `json:"entries"`
-	Names   int           `json:"names"` // entries of the directory
-	Files   int           `json:"files"` // below it, at any depth
-	Size    int64         `json:"size"`
+	Entries []FolderEntry `json:"entries"` // of this page
+	Names   int           `json:"names"`   // entries of the directory
+	Files   int           `json:"files"`   // below it, at any depth
+	Size    int64         `json:"size"`    // bytes below it
 }
 
 // FolderEntry is a file, link or directory.
 type FolderEntry struct {
-	Name    string `json:"name"`    // for people: bytes that are not UTF-8 are replaced
-	Escaped string `json:"escaped"` // the exact name, escaped for a query
-	Dir     bool   `json:"dir,omitempty"`
-	Link    string `json:"link,omitempty"`
-	Files   int    `json:"files"`
-	Size    int64  `json:"size"`
+	Name    string `json:"name"`           // for people: bytes that are not UTF-8 are replaced
+	Escaped string `json:"escaped"`        // the exact name, escaped for a query
+	Dir     bool   `json:"dir,omitempty"`  // it is a directory
+	Link    string `json:"link,omitempty"` // the target, if it is a symbolic link
+	Files   int    `json:"files"`          // number of files at or below it
+	Size    int64  `json:"size"`           // their bytes
 }
 
 // Folder lists a directory of a run's merged result. The path begins with the name of an output; "" lists the outputs.

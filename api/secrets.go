@@ -18,7 +18,7 @@ type SecretPut struct {
 
 // SecretsResealed has the number of secrets that were sealed with an older key.
 type SecretsResealed struct {
-	Resealed int `json:"resealed"`
+	Resealed int `json:"resealed"` // secrets that now use the newest key
 }
 
 func secretPath(name string) string { return "/v1/secret/" + url.PathEscape(name) }

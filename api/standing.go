@@ -15,7 +15,7 @@ type StandingRequest struct {
 
 // StandingChange pauses or resumes the schedule of a standing job.
 type StandingChange struct {
-	Paused bool `json:"paused"`
+	Paused bool `json:"paused"` // true pauses, and false resumes
 }
 
 // StandingStart starts a run of a standing job.

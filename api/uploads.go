@@ -13,19 +13,19 @@ import (
 // Pack names a piece of an upload.
 type Pack struct {
 	SHA256 string `json:"sha256"` // hex
-	Size   int64  `json:"size"`
+	Size   int64  `json:"size"`   // in bytes
 }
 
 // UploadRequest lists the packs of an upload, each once.
 type UploadRequest struct {
-	Packs   []Pack `json:"packs"`
+	Packs   []Pack `json:"packs"`   // indexes first
 	Indexes int    `json:"indexes"` // how many of the first packs are indexes, which list the files in order
 }
 
 // UploadReply has the source URL of an upload, or else the packs that must be sent first.
 type UploadReply struct {
-	URL     string        `json:"url,omitempty"`
-	Missing []MissingPack `json:"missing,omitempty"`
+	URL     string        `json:"url,omitempty"`     // for the source of an input
+	Missing []MissingPack `json:"missing,omitempty"` // packs to send before repeating the request
 }
 
 // MissingPack is a pack to send.

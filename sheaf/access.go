@@ -10,9 +10,9 @@ const AnonymousPolicy = "anonymous"
 
 // Namespace separates jobs, so that access to them can be granted separately.
 type Namespace struct {
-	Name        string `json:"name"`
-	Description string `json:"description,omitempty"`
-	Modified    uint64 `json:"modified,omitempty"` // index of the last change
+	Name        string `json:"name"`                  // unique in the cluster
+	Description string `json:"description,omitempty"` // for people
+	Modified    uint64 `json:"modified,omitempty"`    // index of the last change
 	// Closed means that the authoritative region has deleted the namespace, and this region still has runs or secrets in it. It
 	// takes no new jobs.
 	Closed bool `json:"closed,omitempty"`
@@ -20,10 +20,10 @@ type Namespace struct {
 
 // Policy is a named list of permissions.
 type Policy struct {
-	Name        string `json:"name"`
-	Description string `json:"description,omitempty"`
-	Rules       string `json:"rules,omitempty"` // HCL; omitted in lists
-	Modified    uint64 `json:"modified,omitempty"`
+	Name        string `json:"name"`                  // by which tokens refer to it
+	Description string `json:"description,omitempty"` // for people
+	Rules       string `json:"rules,omitempty"`       // HCL; omitted in lists
+	Modified    uint64 `json:"modified,omitempty"`    // index of the last change
 }
 
 // TokenType is the scope of a token.
@@ -37,11 +37,11 @@ const (
 
 // Token is a token without its secret. The accessor identifies it and grants nothing.
 type Token struct {
-	Accessor string     `json:"accessor"`
-	Name     string     `json:"name,omitempty"`
-	Type     TokenType  `json:"type"`
-	Policies []string   `json:"policies,omitempty"`
-	Global   bool       `json:"global,omitempty"` // valid in every region of the federation, not only in its own
-	Created  time.Time  `json:"created"`
-	Expires  *time.Time `json:"expires,omitempty"` // nil: never
+	Accessor string     `json:"accessor"`           // public ID
+	Name     string     `json:"name,omitempty"`     // for people
+	Type     TokenType  `json:"type"`               // a management token may do everything
+	Policies []string   `json:"policies,omitempty"` // names of its policies
+	Global   bool       `json:"global,omitempty"`   // valid in every region of the federation, not only in its own
+	Created  time.Time  `json:"created"`            // time of creation
+	Expires  *time.Time `json:"expires,omitempty"`  // nil: never
 }

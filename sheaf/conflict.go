@@ -8,7 +8,7 @@ import (
 
 // OutputConflict names two partitions whose outputs cannot be merged with the job's settings.
 type OutputConflict struct {
-	Output     string `json:"output"`
+	Output     string `json:"output"`              // name of the output
 	Path       string `json:"path"`                // relative to the output; bytes
 	Partitions [2]int `json:"partitions"`          // ascending
 	Directory  bool   `json:"directory,omitempty"` // the path is a file in one partition and a directory in the other

@@ -17,10 +17,10 @@ const (
 // Evaluation is the leader's task of checking a run and placing its partitions. A run has at most one evaluation, and
 // none if it needs nothing.
 type Evaluation struct {
-	Run       RunID            `json:"run"`
-	Namespace string           `json:"namespace"`
-	Priority  int              `json:"priority"`
-	Status    EvaluationStatus `json:"status"`
+	Run       RunID            `json:"run"`                // to check
+	Namespace string           `json:"namespace"`          // of the run
+	Priority  int              `json:"priority"`           // of the run
+	Status    EvaluationStatus `json:"status"`             // what it waits for
 	Failures  int              `json:"failures,omitempty"` // consecutive
 	Cause     string           `json:"cause,omitempty"`    // of the last failure
 	Due       *time.Time       `json:"due,omitempty"`      // time of the next attempt

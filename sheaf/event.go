@@ -26,9 +26,9 @@ var Topics = []Topic{TopicRun, TopicPartition, TopicNode, TopicServer, TopicOper
 type Event struct {
 	Index uint64    `json:"index"` // of the entry
 	Time  time.Time `json:"time"`  // cluster time at the entry
-	Topic Topic     `json:"topic"`
-	Type  string    `json:"type"` // such as "RunStatusChanged"
-	Key   string    `json:"key"`  // ID or name of the subject
+	Topic Topic     `json:"topic"` // kind of the subject
+	Type  string    `json:"type"`  // such as "RunStatusChanged"
+	Key   string    `json:"key"`   // ID or name of the subject
 
 	Namespace  string `json:"namespace"`  // of the run; "" if there is none
 	Job        string `json:"job"`        // of the run
@@ -38,8 +38,8 @@ type Event struct {
 	Status     string `json:"status"`     // new status
 	Count      int    `json:"count"`      // number of partitions
 	Partitions Ranges `json:"partitions"` // the partitions; if More is set, only the first of them
-	More       bool   `json:"more"`
-	Reason     string `json:"reason"`
+	More       bool   `json:"more"`       // Partitions is incomplete
+	Reason     string `json:"reason"`     // why it happened
 	// By names the token or certificate of the user who requested the change. It is empty if nobody did, and on servers that did
 	// not serve the request.
 	By string `json:"by"`

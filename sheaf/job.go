@@ -7,41 +7,41 @@ import "time"
 //
 // A new field, at any depth, needs a row in jobspec/fields_table_test.go.
 type Job struct {
-	Name        string            `json:"name"`
-	Type        string            `json:"type"` // JobBatch or JobOps
-	Region      string            `json:"region,omitempty"`
-	Namespace   string            `json:"namespace"`
-	Datacenters []string          `json:"datacenters"`
-	Priority    int               `json:"priority"`        // 1..100
-	Count       int               `json:"count,omitempty"` // 1..MaxPartitions; 0 where Split is set
-	Timeout     Duration          `json:"timeout,omitempty"`
-	Reuse       bool              `json:"reuse,omitempty"`
-	Isolation   string            `json:"isolation"` // IsolationPartition or IsolationRun
-	Backups     bool              `json:"backups"`   // a slow partition may get a second attempt, on another node
-	Meta        map[string]string `json:"meta,omitempty"`
-	Compat      []string          `json:"compat,omitempty"`
-	After       []string          `json:"after,omitempty"`
-	Inputs      []Input           `json:"inputs,omitempty"`
+	Name        string            `json:"name"`              // runs of one name share history and reuse
+	Type        string            `json:"type"`              // JobBatch or JobOps
+	Region      string            `json:"region,omitempty"`  // to which the command line submits it
+	Namespace   string            `json:"namespace"`         // of the job, its results and its secrets; default: "default"
+	Datacenters []string          `json:"datacenters"`       // where it may run, with wildcards; default: all
+	Priority    int               `json:"priority"`          // 1..100; default: 50
+	Count       int               `json:"count,omitempty"`   // number of partitions without a split; default: 1
+	Timeout     Duration          `json:"timeout,omitempty"` // of the whole run
+	Reuse       bool              `json:"reuse,omitempty"`   // run only what has changed since earlier runs
+	Isolation   string            `json:"isolation"`         // IsolationPartition or IsolationRun
+	Backups     bool              `json:"backups"`           // a slow partition may get a second attempt, on another node
+	Meta        map[string]string `json:"meta,omitempty"`    // free text that stays with the job
+	Compat      []string          `json:"compat,omitempty"`  // with "bacalhau", tasks also get its variables
+	After       []string          `json:"after,omitempty"`   // jobs or runs that must succeed first
+	Inputs      []Input           `json:"inputs,omitempty"`  // files that tasks read
 	Split       *Split            `json:"split,omitempty"`
 	Parallelism *Parallelism      `json:"parallelism,omitempty"`
 	Task        Task              `json:"task"`
-	Outputs     []Output          `json:"outputs,omitempty"`
+	Outputs     []Output          `json:"outputs,omitempty"` // directories that tasks write
 	Retry       Retry             `json:"retry"`
 	Failure     Failure           `json:"failure"`
-	Constraints []Constraint      `json:"constraints,omitempty"`
-	Affinities  []Affinity        `json:"affinities,omitempty"`
+	Constraints []Constraint      `json:"constraints,omitempty"` // that a node must meet
+	Affinities  []Affinity        `json:"affinities,omitempty"`  // that make nodes preferred
 	Publish     *Publish          `json:"publish,omitempty"`
 	Reduce      *Reduce           `json:"reduce,omitempty"`
 	Multiregion *Multiregion      `json:"multiregion,omitempty"`
 	Periodic    *Periodic         `json:"periodic,omitempty"`
 	Trigger     *Trigger          `json:"trigger,omitempty"`
-	Parameters  []JobParameter    `json:"parameters,omitempty"`
+	Parameters  []JobParameter    `json:"parameters,omitempty"` // values that each start can set
 	// Templated means that strings outside the tasks may contain ${param.…} and ${schedule.…}, which the next start fills in.
 	Templated   bool       `json:"templated,omitempty"`
 	ScheduledAt *time.Time `json:"scheduled_at,omitempty"` // in the job of a run: the time that ${schedule.…} stood for
 	// finished runs of this job that retention leaves; 0: the servers' retention alone decides
 	Keep   int      `json:"keep,omitempty"`
-	Notify []Notify `json:"notify,omitempty"`
+	Notify []Notify `json:"notify,omitempty"` // receivers of the events of its runs
 }
 
 // Splits reports whether the partitions come from a listing of the inputs. This is the case with a split, and with
@@ -81,7 +81,7 @@ const MaxLargest = 1024
 
 // Input is a named source of files, with the path at which tasks see them.
 type Input struct {
-	Name   string `json:"name"`
+	Name   string `json:"name"`             // unique in the job
 	Source string `json:"source"`           // a URL
 	Mount  string `json:"mount"`            // absolute, clean, no trailing slash
 	Region string `json:"region,omitempty"` // the only region that reads it; "" means that every region can
@@ -94,13 +94,13 @@ type Input struct {
 
 // Parallelism limits the number of concurrent executions of a run. Exactly one field is set.
 type Parallelism struct {
-	Constant    int     `json:"constant,omitempty"`
+	Constant    int     `json:"constant,omitempty"`    // in the whole cluster
 	Coefficient float64 `json:"coefficient,omitempty"` // times the number of eligible nodes, rounded down, at least 1
 }
 
 // Output is a directory that a task writes to.
 type Output struct {
-	Name       string `json:"name"`
+	Name       string `json:"name"`             // unique in the job
 	Path       string `json:"path"`             // absolute, clean; or WorkingDir
 	Merge      string `json:"merge"`            // MergeUnion, MergeConcat or MergeNone
 	OnConflict string `json:"on_conflict"`      // ConflictError, ConflictRename or ConflictLast
@@ -112,10 +112,10 @@ const WorkingDir = "."
 
 // Retry says how often and after what delay a failed partition is retried.
 type Retry struct {
-	Attempts  int      `json:"attempts"` // total number of attempts, 1..100
-	Delay     Duration `json:"delay"`
-	Backoff   string   `json:"backoff"`
-	MaxDelay  Duration `json:"max_delay"`
+	Attempts  int      `json:"attempts"`   // total number of attempts, 1..100
+	Delay     Duration `json:"delay"`      // before the second attempt; default: 1s
+	Backoff   string   `json:"backoff"`    // BackoffExponential or BackoffConstant
+	MaxDelay  Duration `json:"max_delay"`  // the longest delay; default: 1m
 	OtherNode bool     `json:"other_node"` // prefer a node on which it has not failed
 	// MaxMemory, if set, is the limit up to which the task's memory is doubled for partitions that were killed for memory.
 	MaxMemory Size `json:"max_memory,omitempty"`
@@ -125,7 +125,7 @@ type Retry struct {
 type Failure struct {
 	Tolerate  Threshold    `json:"tolerate"`             // the run fails if more partitions fail
 	StopAfter *Threshold   `json:"stop_after,omitempty"` // cancel the rest if more partitions fail
-	OnExit    []ExitPolicy `json:"on_exit,omitempty"`
+	OnExit    []ExitPolicy `json:"on_exit,omitempty"`    // what certain exit codes mean
 	// KeepOutput keeps the outputs of failed attempts for a day.
 	KeepOutput bool `json:"keep_output,omitempty"`
 }
@@ -133,7 +133,7 @@ type Failure struct {
 // ExitPolicy assigns an action to exit codes.
 type ExitPolicy struct {
 	Codes  []int  `json:"codes"`  // 0..255
-	Action string `json:"action"` // one of the Action constants
+	Action string `json:"action"` // ActionRetry, ActionFailPartition, ActionFailJob or ActionIgnore
 }
 
 // Actions of an ExitPolicy.
@@ -147,8 +147,8 @@ const (
 // Constraint is a condition that a node must meet.
 type Constraint struct {
 	Attribute string `json:"attribute"` // "${node.…}"
-	Operator  string `json:"operator"`
-	Value     string `json:"value"`
+	Operator  string `json:"operator"`  // = (default), !=, <, <=, >, >=, regexp or set_contains
+	Value     string `json:"value"`     // that the attribute is compared with
 }
 
 // Affinity is a preference for nodes that meet a condition.
@@ -159,14 +159,14 @@ type Affinity struct {
 
 // Publish is the destination of the merged result.
 type Publish struct {
-	To string `json:"to"`
+	To string `json:"to"` // an s3://, file:// or car:// URL
 }
 
 // Reduce is a task over the merged outputs.
 type Reduce struct {
-	Name    string   `json:"name"`
+	Name    string   `json:"name"` // for people
 	Task    Task     `json:"task"`
-	Outputs []Output `json:"outputs,omitempty"`
+	Outputs []Output `json:"outputs,omitempty"` // directories that its task writes
 }
 
 // Reducing returns the job that the reduce runs as: the reduce's task and outputs, one partition, and the merged
@@ -201,28 +201,28 @@ func (j *Job) Results() []Output {
 
 // Periodic runs a job on a schedule.
 type Periodic struct {
-	Cron            string `json:"cron"`
-	TimeZone        string `json:"time_zone,omitempty"`
+	Cron            string `json:"cron"`                       // the schedule, as a cron expression
+	TimeZone        string `json:"time_zone,omitempty"`        // of the schedule, such as "Europe/Berlin"
 	ProhibitOverlap bool   `json:"prohibit_overlap,omitempty"` // the same as OverlapSkip
-	Overlap         string `json:"overlap,omitempty"`
-	CatchUp         string `json:"catch_up,omitempty"`
+	Overlap         string `json:"overlap,omitempty"`          // OverlapAllow, OverlapSkip or OverlapReplace: if an earlier run is active
+	CatchUp         string `json:"catch_up,omitempty"`         // CatchUpNone, CatchUpLast or CatchUpAll: which missed starts are made
 }
 
 // Trigger runs a job when its inputs change.
 type Trigger struct {
-	OnChange []string `json:"on_change"` // names of inputs; the others are read but start nothing
-	Poll     Duration `json:"poll"`
+	OnChange []string `json:"on_change"`        // names of inputs; the others are read but start nothing
+	Poll     Duration `json:"poll"`             // interval between checks; default: 1m
 	Settle   Duration `json:"settle,omitempty"` // the data must stay the same for this long, but a start waits at most ten times as long
 	When     string   `json:"when,omitempty"`   // path of a marker file in each input: only writing it starts a run
 }
 
 // JobParameter is a value that each start of a job can set. The job reads it as ${param.NAME}.
 type JobParameter struct {
-	Name        string  `json:"name"`
-	Default     *string `json:"default,omitempty"` // nil: each start must set it. It may contain ${schedule.…}
-	Description string  `json:"description,omitempty"`
-	Value       *string `json:"value,omitempty"`  // that a start sets; in the job of a run also the default
-	SetBy       string  `json:"set_by,omitempty"` // in the job of a run: SetByStart or SetByDefault
+	Name        string  `json:"name"`                  // unique in the job
+	Default     *string `json:"default,omitempty"`     // nil: each start must set it. It may contain ${schedule.…}
+	Description string  `json:"description,omitempty"` // for people
+	Value       *string `json:"value,omitempty"`       // that a start sets; in the job of a run also the default
+	SetBy       string  `json:"set_by,omitempty"`      // in the job of a run: SetByStart or SetByDefault
 }
 
 // Values of JobParameter.SetBy: where the value comes from.
@@ -235,5 +235,5 @@ const (
 type Notify struct {
 	URLSecret string   `json:"url_secret"`           // the secret with the URL
 	KeySecret string   `json:"key_secret,omitempty"` // the secret with the key that signs the body
-	On        []string `json:"on"`                   // NotifyFailed, …
+	On        []string `json:"on"`                   // events: NotifySucceeded, NotifyFailed, NotifyRecovered, NotifyLate
 }

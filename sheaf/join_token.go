@@ -13,12 +13,12 @@ const (
 
 // JoinToken describes a token with which transient clients join a pool. It does not contain the secret.
 type JoinToken struct {
-	ID         string    `json:"id"`
-	Pool       string    `json:"pool"`
+	ID         string    `json:"id"`         // public; names it for revocation
+	Pool       string    `json:"pool"`       // that its clients join
 	Namespaces []string  `json:"namespaces"` // whose runs its clients execute
-	Created    time.Time `json:"created"`
-	Expires    time.Time `json:"expires"` // no client joins afterwards; those that have joined stay
-	Nodes      int       `json:"nodes"`   // ready nodes that have joined with it
+	Created    time.Time `json:"created"`    // time of creation
+	Expires    time.Time `json:"expires"`    // no client joins afterwards; those that have joined stay
+	Nodes      int       `json:"nodes"`      // ready nodes that have joined with it
 }
 
 // CheckPoolName returns an error if name is not valid for a pool.

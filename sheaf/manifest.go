@@ -60,26 +60,26 @@ func (s Shard) Bytes() int64 {
 
 // File is an entry of an output manifest.
 type File struct {
-	Output   string    `json:"output"` // name of the output; "" for the run's stdout and stderr
-	Path     string    `json:"path"`   // relative to the output; bytes
-	Size     int64     `json:"size"`
+	Output   string    `json:"output"`            // name of the output; "" for the run's stdout and stderr
+	Path     string    `json:"path"`              // relative to the output; bytes
+	Size     int64     `json:"size"`              // in bytes
 	SHA256   string    `json:"sha256"`            // hex
 	Mode     uint32    `json:"mode"`              // permission bits
 	Modified time.Time `json:"modified,omitzero"` // in UTC; zero for links, and in manifests of earlier versions
-	Link     string    `json:"link,omitempty"`
+	Link     string    `json:"link,omitempty"`    // the target, if it is a symbolic link
 	// Header has the first lines of a file in an output with a header, and NoNewline says that its last line does not
 	// end. In merged manifests, Header has the lines that parts with an Offset leave out.
-	Header    string `json:"header,omitempty"` // bytes
-	NoNewline bool   `json:"no_newline,omitempty"`
-	Parts     []Part `json:"parts,omitempty"` // the files with its bytes, in order; in merged manifests only
+	Header    string `json:"header,omitempty"`     // bytes
+	NoNewline bool   `json:"no_newline,omitempty"` // its last line does not end
+	Parts     []Part `json:"parts,omitempty"`      // the files with its bytes, in order; in merged manifests only
 }
 
 // Part is a piece of a merged file: one file of one partition, whole or without its header. [Part.Open] reads it, and
 // [File.Hash] verifies it.
 type Part struct {
-	Partition int    `json:"partition"`
-	Attempt   uint32 `json:"attempt"`
-	Node      NodeID `json:"node,omitempty"`
+	Partition int    `json:"partition"`         // that wrote it
+	Attempt   uint32 `json:"attempt"`           // whose output was committed
+	Node      NodeID `json:"node,omitempty"`    // that stored it at the merge
 	Path      string `json:"path,omitempty"`    // in the partition's output, if it differs from the file's path
 	Size      int64  `json:"size"`              // in the merged file
 	SHA256    string `json:"sha256"`            // of the partition's whole file; of no bytes if Size is 0

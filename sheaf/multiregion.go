@@ -21,14 +21,14 @@ func IsRegionNode(id NodeID) bool { return strings.HasPrefix(string(id), regionN
 
 // Multiregion distributes a run over regions of a federation.
 type Multiregion struct {
-	Regions     []RegionCount `json:"regions"`
-	Unreachable string        `json:"unreachable"`     // one of the Unreachable constants
+	Regions     []RegionCount `json:"regions"`         // that run partitions
+	Unreachable string        `json:"unreachable"`     // UnreachableFail, UnreachableWait, UnreachableMove or UnreachableSkip
 	Grace       Duration      `json:"grace,omitempty"` // how long a region may be silent before Unreachable applies
 }
 
 // RegionCount is the share of a region.
 type RegionCount struct {
-	Name  string `json:"name"`
+	Name  string `json:"name"`            // in the federation
 	Count int    `json:"count,omitempty"` // 0 in all of them: partitions go where there is capacity
 }
 

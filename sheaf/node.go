@@ -13,21 +13,21 @@ const (
 
 // Node is a client as the servers see it.
 type Node struct {
-	ID         NodeID            `json:"id"`
-	Name       string            `json:"name"`
-	Region     string            `json:"region"`
-	Datacenter string            `json:"datacenter"`
-	Class      string            `json:"class,omitempty"`
-	Address    string            `json:"address"` // host:port of its RPC listener
-	Status     NodeStatus        `json:"status"`
-	Eligible   bool              `json:"eligible"`
-	Session    uint64            `json:"session"`   // increases with every registration
-	Resources  Resources         `json:"resources"` // available to executions in total
-	Attributes map[string]string `json:"attributes,omitempty"`
-	Drivers    []NodeDriver      `json:"drivers"`
-	Sources    []NodeSource      `json:"sources,omitempty"`
-	Registered time.Time         `json:"registered"`
-	Drain      *NodeDrain        `json:"drain,omitempty"` // nil unless the node is or was drained
+	ID         NodeID            `json:"id"`                   // stays the same across restarts
+	Name       string            `json:"name"`                 // of its agent
+	Region     string            `json:"region"`               // as configured
+	Datacenter string            `json:"datacenter"`           // as configured
+	Class      string            `json:"class,omitempty"`      // as configured, for constraints
+	Address    string            `json:"address"`              // host:port of its RPC listener
+	Status     NodeStatus        `json:"status"`               // whether it is connected
+	Eligible   bool              `json:"eligible"`             // it gets new work
+	Session    uint64            `json:"session"`              // increases with every registration
+	Resources  Resources         `json:"resources"`            // available to executions in total
+	Attributes map[string]string `json:"attributes,omitempty"` // for constraints
+	Drivers    []NodeDriver      `json:"drivers"`              // that it offers
+	Sources    []NodeSource      `json:"sources,omitempty"`    // that it can read
+	Registered time.Time         `json:"registered"`           // time of its registration
+	Drain      *NodeDrain        `json:"drain,omitempty"`      // nil unless the node is or was drained
 	// Transient is nil for a lasting client.
 	Transient *NodeTransient `json:"transient,omitempty"`
 	// Avoided explains why the scheduler currently prefers other nodes; "" if it does not. It is not part of the
@@ -41,7 +41,7 @@ type Node struct {
 
 // NodeTransient describes a client that joined with a token and expects to disappear. It stores no results.
 type NodeTransient struct {
-	Pool       string     `json:"pool"`
+	Pool       string     `json:"pool"`            // that it has joined
 	Namespaces []string   `json:"namespaces"`      // it gets work only of these
 	Token      string     `json:"token"`           // ID of the join token; not its secret
 	Until      *time.Time `json:"until,omitempty"` // end of its allocation; nil if unknown
@@ -50,7 +50,7 @@ type NodeTransient struct {
 // NodeDrain is the drain of a node. The node gets no new work, running executions continue until the deadline, and
 // committed outputs move to other nodes.
 type NodeDrain struct {
-	Began    time.Time  `json:"began"`
+	Began    time.Time  `json:"began"`              // when the drain was requested
 	Deadline *time.Time `json:"deadline,omitempty"` // when running executions are moved elsewhere; nil: never
 	Done     *time.Time `json:"done,omitempty"`     // when the node became empty
 }
@@ -65,16 +65,16 @@ type DrainProgress struct {
 
 // NodeDriver is a task driver on a node.
 type NodeDriver struct {
-	Name       string            `json:"name"`
-	Healthy    bool              `json:"healthy"`
-	Reason     string            `json:"reason,omitempty"` // why it is not healthy
-	Attributes map[string]string `json:"attributes,omitempty"`
+	Name       string            `json:"name"`                 // such as "exec"
+	Healthy    bool              `json:"healthy"`              // it can run tasks
+	Reason     string            `json:"reason,omitempty"`     // why it is not healthy
+	Attributes map[string]string `json:"attributes,omitempty"` // for constraints
 }
 
 // NodeSource is a kind of source that a node can read. There is one entry for each readable directory ("file"), bucket
 // pattern ("s3") and host pattern ("https").
 type NodeSource struct {
-	Scheme string `json:"scheme"`
+	Scheme string `json:"scheme"`           // of the URLs, such as "s3"
 	Root   string `json:"root,omitempty"`   // "file": the directory, where "/" allows any; "s3", "https": a pattern of buckets or hosts
 	Shared bool   `json:"shared,omitempty"` // every client with this directory sees the same files
 	// Writable allows results to be published there.

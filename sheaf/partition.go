@@ -50,38 +50,38 @@ func (s PartitionState) Terminal() bool { return s >= PartitionSucceeded }
 
 // PartitionCounts has the number of a run's partitions in each state. They add up to Total.
 type PartitionCounts struct {
-	Total     int `json:"total"`
-	Pending   int `json:"pending"`
-	Assigned  int `json:"assigned"`
-	Running   int `json:"running"`
-	Succeeded int `json:"succeeded"`
-	Failed    int `json:"failed"`
-	Cancelled int `json:"cancelled"`
-	Reused    int `json:"reused"`
+	Total     int `json:"total"`     // 0 until a split has ended
+	Pending   int `json:"pending"`   // wait for a node
+	Assigned  int `json:"assigned"`  // wait on their node
+	Running   int `json:"running"`   // have a running task
+	Succeeded int `json:"succeeded"` // have a committed output
+	Failed    int `json:"failed"`    // have no attempt left
+	Cancelled int `json:"cancelled"` // were stopped with the run
+	Reused    int `json:"reused"`    // have the output of an earlier run
 }
 
 // Partition is a partition as the API returns it.
 type Partition struct {
-	Index    int            `json:"index"`
-	Row      NamedValues    `json:"row,omitempty"`   // its row or combination, if the job has such
-	Batch    []NamedValues  `json:"batch,omitempty"` // all rows of its batch, if they were requested
-	State    PartitionState `json:"state"`
-	Attempt  uint32         `json:"attempt"`  // of the latest execution; 0 if there was none
-	Failures int            `json:"failures"` // attempts that count against retry.attempts
-	Losses   int            `json:"losses"`   // in this generation
-	Node     NodeID         `json:"node,omitempty"`
-	ExitCode *int           `json:"exit_code,omitempty"`
-	Reason   string         `json:"reason,omitempty"` // why it failed, or why it waits
-	Started  *time.Time     `json:"started,omitempty"`
-	Ended    *time.Time     `json:"ended,omitempty"`
-	CPUMs    int64          `json:"cpu_ms,omitempty"`
-	PeakMem  int64          `json:"peak_memory_bytes,omitempty"`
-	Output   string         `json:"output_digest,omitempty"` // sha256 of the output manifest, hex
-	MadeBy   *MadeBy        `json:"made_by,omitempty"`       // the source of a reused output
+	Index    int            `json:"index"`                       // its number, from 0
+	Row      NamedValues    `json:"row,omitempty"`               // its row or combination, if the job has such
+	Batch    []NamedValues  `json:"batch,omitempty"`             // all rows of its batch, if they were requested
+	State    PartitionState `json:"state"`                       // in the run's current generation
+	Attempt  uint32         `json:"attempt"`                     // of the latest execution; 0 if there was none
+	Failures int            `json:"failures"`                    // attempts that count against retry.attempts
+	Losses   int            `json:"losses"`                      // in this generation
+	Node     NodeID         `json:"node,omitempty"`              // of the latest attempt
+	ExitCode *int           `json:"exit_code,omitempty"`         // of the latest attempt
+	Reason   string         `json:"reason,omitempty"`            // why it failed, or why it waits
+	Started  *time.Time     `json:"started,omitempty"`           // when that attempt began
+	Ended    *time.Time     `json:"ended,omitempty"`             // when it ended
+	CPUMs    int64          `json:"cpu_ms,omitempty"`            // its CPU time
+	PeakMem  int64          `json:"peak_memory_bytes,omitempty"` // its highest use of memory
+	Output   string         `json:"output_digest,omitempty"`     // sha256 of the output manifest, hex
+	MadeBy   *MadeBy        `json:"made_by,omitempty"`           // the source of a reused output
 }
 
 // MadeBy identifies the partition of an earlier run whose output was reused.
 type MadeBy struct {
-	Run       RunID `json:"run"`
-	Partition int   `json:"partition"`
+	Run       RunID `json:"run"`       // that executed it
+	Partition int   `json:"partition"` // its number in that run
 }

@@ -42,7 +42,7 @@ const (
 
 // Pool describes transient clients of one kind, so that the leader can tell how many of them the waiting work needs.
 type Pool struct {
-	Name       string   `json:"name"`
+	Name       string   `json:"name"`                 // as in the path
 	Max        int      `json:"max"`                  // nodes; 0 suspends the pool
 	Namespaces []string `json:"namespaces,omitempty"` // whose work counts; default: "default"
 	Lifetime   Duration `json:"lifetime,omitempty"`   // of a node; 0: unlimited
@@ -54,39 +54,39 @@ type Pool struct {
 
 // PoolNode is the template of a pool's nodes.
 type PoolNode struct {
-	Cores      int               `json:"cores"`
-	Memory     Size              `json:"memory"`
-	Disk       Size              `json:"disk,omitempty"` // 0: enough for any task
-	Devices    []PoolDevice      `json:"devices,omitempty"`
+	Cores      int               `json:"cores"`                // of each node
+	Memory     Size              `json:"memory"`               // of each node
+	Disk       Size              `json:"disk,omitempty"`       // 0: enough for any task
+	Devices    []PoolDevice      `json:"devices,omitempty"`    // of each node
 	Drivers    []string          `json:"drivers,omitempty"`    // default: exec and wasm
 	Datacenter string            `json:"datacenter,omitempty"` // default: dc1
-	Class      string            `json:"class,omitempty"`
-	Attributes map[string]string `json:"attributes,omitempty"`
-	Sources    []string          `json:"sources,omitempty"` // such as file:///shared, s3://logs-* and https://*.example.org
+	Class      string            `json:"class,omitempty"`      // for constraints
+	Attributes map[string]string `json:"attributes,omitempty"` // for constraints
+	Sources    []string          `json:"sources,omitempty"`    // such as file:///shared, s3://logs-* and https://*.example.org
 }
 
 // PoolDevice is a number of equal devices of a template.
 type PoolDevice struct {
-	Kind   string `json:"kind"`
-	Count  int    `json:"count"`
-	Model  string `json:"model,omitempty"`
+	Kind   string `json:"kind"`             // such as "nvidia.com/gpu"
+	Count  int    `json:"count"`            // on each node
+	Model  string `json:"model,omitempty"`  // name of the model
 	Memory Size   `json:"memory,omitempty"` // of each
 }
 
 // PoolLauncher configures `agent pool run`. Servers only store it.
 type PoolLauncher struct {
-	Kind string `json:"kind"`
+	Kind string `json:"kind"` // LauncherCommand, LauncherSlurm or LauncherSSH
 	// Config is the configuration file of the clients; default: one that follows the template.
 	Config string `json:"config,omitempty"`
 
 	// Start, List and Cancel are the shell scripts of the kind "command".
 	Start  string `json:"start,omitempty"`
-	List   string `json:"list,omitempty"`
-	Cancel string `json:"cancel,omitempty"`
+	List   string `json:"list,omitempty"`   // the script that lists launches
+	Cancel string `json:"cancel,omitempty"` // the script that cancels one
 
 	// Sbatch holds further arguments of sbatch, and Dir is a directory that the compute nodes share, for the kind "slurm".
 	Sbatch []string `json:"sbatch,omitempty"`
-	Dir    string   `json:"dir,omitempty"`
+	Dir    string   `json:"dir,omitempty"` // shared by the compute nodes
 
 	// Hosts are the machines of the kind "ssh". Each runs one node.
 	Hosts []string `json:"hosts,omitempty"`
@@ -98,37 +98,37 @@ type PoolStatus struct {
 	Version uint64 `json:"version"` // increases whenever the pool is applied
 	// Group labels the launches of this pool of this cluster. It is a valid name in Slurm, Kubernetes and clouds.
 	Group    string          `json:"group"`
-	Desired  int             `json:"desired"` // total number of nodes that the pool should have
-	Needed   int             `json:"needed"`  // the same without the limit of Max
-	Nodes    []PoolMember    `json:"nodes"`   // those that are ready
-	Excluded []ExcludedRun   `json:"excluded,omitempty"`
-	Report   *LauncherReport `json:"report,omitempty"` // nil if no launcher is running
-	Summary  string          `json:"summary"`          // what is being started, or why nothing is
+	Desired  int             `json:"desired"`            // total number of nodes that the pool should have
+	Needed   int             `json:"needed"`             // the same without the limit of Max
+	Nodes    []PoolMember    `json:"nodes"`              // those that are ready
+	Excluded []ExcludedRun   `json:"excluded,omitempty"` // runs whose work does not count
+	Report   *LauncherReport `json:"report,omitempty"`   // nil if no launcher is running
+	Summary  string          `json:"summary"`            // what is being started, or why nothing is
 }
 
 // PoolMember is a ready node of a pool.
 type PoolMember struct {
-	Name   string `json:"name"`
-	Launch string `json:"launch,omitempty"`
+	Name   string `json:"name"`             // of the node
+	Launch string `json:"launch,omitempty"` // ID of the launch that started it
 	// Mismatch explains why the node can take none of the work that counts for its pool, although the template can.
 	Mismatch string `json:"mismatch,omitempty"`
 }
 
 // ExcludedRun is a run of a pool's namespaces whose waiting work does not count for it.
 type ExcludedRun struct {
-	Run       RunID  `json:"run"`
-	Namespace string `json:"namespace"`
-	Reason    string `json:"reason"`
+	Run       RunID  `json:"run"`       // its ID
+	Namespace string `json:"namespace"` // of the run
+	Reason    string `json:"reason"`    // why it does not count
 }
 
 // LauncherReport is what a launcher tells the leader about itself.
 type LauncherReport struct {
-	Queued   int    `json:"queued"`
-	Starting int    `json:"starting"`           // launches that run, and have not joined yet
-	Failures int    `json:"failures,omitempty"` // in a row
-	Paused   bool   `json:"paused,omitempty"`   // after too many failures
-	Stopped  bool   `json:"stopped,omitempty"`  // this is its last report
-	Message  string `json:"message,omitempty" maxLength:"4096"`
+	Queued   int    `json:"queued"`                             // launches that wait to run
+	Starting int    `json:"starting"`                           // launches that run, and have not joined yet
+	Failures int    `json:"failures,omitempty"`                 // in a row
+	Paused   bool   `json:"paused,omitempty"`                   // after too many failures
+	Stopped  bool   `json:"stopped,omitempty"`                  // this is its last report
+	Message  string `json:"message,omitempty" maxLength:"4096"` // for people
 }
 
 // WithDefaults returns the pool with its defaults filled in.

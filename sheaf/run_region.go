@@ -12,10 +12,10 @@ type RunRegion struct {
 	// Answers reports whether the region is connected to the home, and SilentSince when it was last heard from if it is
 	// not. Only the home's leader knows it.
 	Answers     bool       `json:"answers"`
-	SilentSince *time.Time `json:"silent_since,omitempty"`
-	Slots       int        `json:"slots,omitempty"`    // how many partitions it runs concurrently; 0 if unknown
-	GivenUp     bool       `json:"given_up,omitempty"` // the run gives it no more partitions
-	Problem     string     `json:"problem,omitempty"`  // why it gets no partitions at present, or no more
+	SilentSince *time.Time `json:"silent_since,omitempty"` // when it was last heard from, unless it answers
+	Slots       int        `json:"slots,omitempty"`        // how many partitions it runs concurrently; 0 if unknown
+	GivenUp     bool       `json:"given_up,omitempty"`     // the run gives it no more partitions
+	Problem     string     `json:"problem,omitempty"`      // why it gets no partitions at present, or no more
 }
 
 // NameOfNode returns the display name of a node: "region eu" for the ID of a region, and the ID itself for others.

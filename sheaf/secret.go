@@ -53,19 +53,19 @@ func (s Secret) LogValue() slog.Value { return slog.StringValue(redacted) }
 
 // TaskSecret makes a secret available to a task, as a variable or as a file. Exactly one of Env and File is set.
 type TaskSecret struct {
-	Name string `json:"name"`
+	Name string `json:"name"`           // of a secret in the job's namespace
 	Env  string `json:"env,omitempty"`  // name of the variable
 	File string `json:"file,omitempty"` // absolute, clean; its directory contains only secrets
 }
 
 // SecretStub is the metadata of a secret, without its value.
 type SecretStub struct {
-	Namespace string    `json:"namespace"`
-	Name      string    `json:"name"`
-	Jobs      []string  `json:"jobs"`    // name patterns of the jobs that may use it; "*" allows all jobs
-	Version   uint64    `json:"version"` // increases with each change of the value and is never reused
-	Created   time.Time `json:"created"`
-	Updated   time.Time `json:"updated"`
+	Namespace string    `json:"namespace"` // whose jobs may use it
+	Name      string    `json:"name"`      // unique in the namespace
+	Jobs      []string  `json:"jobs"`      // name patterns of the jobs that may use it; "*" allows all jobs
+	Version   uint64    `json:"version"`   // increases with each change of the value and is never reused
+	Created   time.Time `json:"created"`   // time of creation
+	Updated   time.Time `json:"updated"`   // time of the last change
 }
 
 // GrantedTo reports whether the patterns allow a job of the secret's namespace to use it.

@@ -3,16 +3,16 @@ package sheaf
 // Split is the rule that divides the input files into partitions. A BatchSize of 0 means unlimited: the default (1, or
 // unlimited if MaxBytes or GroupBy is set) is already filled in.
 type Split struct {
-	BasePath   string `json:"base_path,omitempty"` // absolute, clean; "" means the language's default
-	Glob       string `json:"glob,omitempty"`
-	Match      string `json:"match,omitempty"` // MatchAny, MatchFiles, MatchDirs, or "" to let the glob decide
-	BatchSize  int    `json:"batch_size,omitempty"`
-	MaxBytes   Size   `json:"max_bytes,omitempty"`
-	Partitions int    `json:"partitions,omitempty"`
-	Stable     bool   `json:"stable,omitempty"`
-	GroupBy    string `json:"group_by,omitempty"` // RE2; with Rows or Sweep, the name of a column
-	GroupRest  string `json:"group_rest,omitempty"`
-	AllowEmpty bool   `json:"allow_empty,omitempty"`
+	BasePath   string `json:"base_path,omitempty"`   // absolute, clean; "" means the language's default
+	Glob       string `json:"glob,omitempty"`        // which files and directories to read
+	Match      string `json:"match,omitempty"`       // MatchAny, MatchFiles, MatchDirs, or "" to let the glob decide
+	BatchSize  int    `json:"batch_size,omitempty"`  // items per partition
+	MaxBytes   Size   `json:"max_bytes,omitempty"`   // per partition; a larger file gets its own
+	Partitions int    `json:"partitions,omitempty"`  // this many, of nearly equal bytes
+	Stable     bool   `json:"stable,omitempty"`      // batches hardly change when files come and go
+	GroupBy    string `json:"group_by,omitempty"`    // RE2; with Rows or Sweep, the name of a column
+	GroupRest  string `json:"group_rest,omitempty"`  // GroupRestError, GroupRestKeep or GroupRestDrop: paths without a group
+	AllowEmpty bool   `json:"allow_empty,omitempty"` // succeed if nothing matches
 
 	Combine *Combine `json:"combine,omitempty"` // replaces Glob and BasePath
 
@@ -26,7 +26,7 @@ type Split struct {
 
 	// Separator and Quotes set the dialect of the table in Rows, or of CSV records. If empty, they are detected.
 	Separator string `json:"separator,omitempty"` // one ASCII character
-	Quotes    string `json:"quotes,omitempty"`
+	Quotes    string `json:"quotes,omitempty"`    // QuotesDouble, QuotesBackslash, QuotesEscape or QuotesNone
 }
 
 // Values of Split.Quotes: how a table writes values that contain separators, line ends or quotes.
@@ -55,8 +55,8 @@ type Rows struct {
 
 	// Values is set in a submission. The servers keep the rows apart from the job, with their number and digest.
 	Values [][]string `json:"values,omitempty"`
-	Count  int        `json:"count,omitempty"`
-	Digest string     `json:"digest,omitempty"`
+	Count  int        `json:"count,omitempty"`  // number of rows; set by the servers
+	Digest string     `json:"digest,omitempty"` // of the rows; set by the servers
 
 	// Packed replaces Values in a table that was read from a file, because Values needs 16 more bytes for each value. Each
 	// block is a JSON array of rows without its outer brackets, and Count is the number of all rows. Package api sends
@@ -66,8 +66,8 @@ type Rows struct {
 
 // Parameter is a name with the values that a sweep combines. A value "a..b" stands for all integers from a to b.
 type Parameter struct {
-	Name   string   `json:"name"`
-	Values []string `json:"values"`
+	Name   string   `json:"name"`   // tasks read it as ${row.NAME}
+	Values []string `json:"values"` // one for each combination
 }
 
 // Values of Split.Match and Split.GroupRest.
@@ -84,16 +84,16 @@ const (
 // Combine joins several inputs into tuples. Kind is "cross", "union", "join", "group", or "over" for a leaf. Only
 // leaves have Over.
 type Combine struct {
-	Kind string    `json:"kind"`
-	Of   []Combine `json:"of,omitempty"`
+	Kind string    `json:"kind"`         // "cross", "union", "join", "group" or "over"
+	Of   []Combine `json:"of,omitempty"` // the operands
 	Over *Over     `json:"over,omitempty"`
 }
 
 // Over is the part of one input in a combination.
 type Over struct {
-	Input string `json:"input"`
-	Glob  string `json:"glob,omitempty"` // relative to the input's mount
-	Match string `json:"match,omitempty"`
-	Key   string `json:"key,omitempty"` // RE2, for join and group
-	Outer bool   `json:"outer,omitempty"`
+	Input string `json:"input"`           // its name
+	Glob  string `json:"glob,omitempty"`  // relative to the input's mount
+	Match string `json:"match,omitempty"` // MatchAny, MatchFiles or MatchDirs
+	Key   string `json:"key,omitempty"`   // RE2, for join and group
+	Outer bool   `json:"outer,omitempty"` // in a join, keep keys that this input does not have
 }

@@ -7,15 +7,15 @@ import (
 
 // Standing is a job that the cluster keeps and runs on a schedule, or when its data change.
 type Standing struct {
-	Namespace string     `json:"namespace"`
-	Name      string     `json:"name"`
-	Version   uint64     `json:"version"` // index of the last change of the job
-	Paused    bool       `json:"paused,omitempty"`
-	Cron      string     `json:"cron,omitempty"`
-	TimeZone  string     `json:"time_zone,omitempty"`
-	Next      *time.Time `json:"next,omitempty"` // the next start on schedule; nil while paused
-	Run       *RunStub   `json:"run,omitempty"`  // the latest run that it started
-	Skipped   []Skipped  `json:"skipped,omitempty"`
+	Namespace string     `json:"namespace"`           // of the job
+	Name      string     `json:"name"`                // of the job
+	Version   uint64     `json:"version"`             // index of the last change of the job
+	Paused    bool       `json:"paused,omitempty"`    // it starts no runs by itself
+	Cron      string     `json:"cron,omitempty"`      // its schedule
+	TimeZone  string     `json:"time_zone,omitempty"` // of the schedule
+	Next      *time.Time `json:"next,omitempty"`      // the next start on schedule; nil while paused
+	Run       *RunStub   `json:"run,omitempty"`       // the latest run that it started
+	Skipped   []Skipped  `json:"skipped,omitempty"`   // recent starts that created no run
 	// Job is the job as submitted; only when a single job is read.
 	Job *Job `json:"job,omitempty"`
 	// Undelivered explains why its receivers did not get notifications; only when a single job is read.
@@ -24,7 +24,7 @@ type Standing struct {
 	Delayed string `json:"delayed,omitempty"`
 	// StartedBy describes what started the latest run.
 	StartedBy *StartedBy      `json:"started_by,omitempty"`
-	Inputs    []StandingInput `json:"inputs,omitempty"`
+	Inputs    []StandingInput `json:"inputs,omitempty"`    // of the job
 	OnChange  []string        `json:"on_change,omitempty"` // names of the inputs that start a run when their data change
 	Reads     []string        `json:"reads,omitempty"`     // names of the jobs whose results are inputs
 	Watch     *Watch          `json:"watch,omitempty"`     // of a job with a trigger
@@ -34,8 +34,8 @@ type Standing struct {
 
 // StandingInput is an input of a standing job.
 type StandingInput struct {
-	Name   string `json:"name"`
-	Source string `json:"source"`
+	Name   string `json:"name"`   // of the input
+	Source string `json:"source"` // its URL
 }
 
 // Watch describes the leader's latest poll of the data of a job with a trigger.
@@ -48,8 +48,8 @@ type Watch struct {
 
 // Skipped is a start that created no run.
 type Skipped struct {
-	Due    time.Time `json:"due"`
-	Reason string    `json:"reason"`
+	Due    time.Time `json:"due"`    // the scheduled time
+	Reason string    `json:"reason"` // why it was skipped
 }
 
 // StartedBy describes why a standing job started a run.

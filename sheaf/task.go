@@ -2,18 +2,18 @@ package sheaf
 
 // Task is the program that runs for each partition.
 type Task struct {
-	Name   string `json:"name"`
-	Driver string `json:"driver"`
+	Name   string `json:"name"`   // for people
+	Driver string `json:"driver"` // "exec", "wasm", "containerd", or another that the nodes have
 	// according to the driver's ConfigSchema: string, []any of string, map of string, float64, bool
 	Config      map[string]any    `json:"config,omitempty"`
-	Env         map[string]string `json:"env,omitempty"`
-	Secrets     []TaskSecret      `json:"secrets,omitempty"`
-	Files       []JobFile         `json:"files,omitempty"`   // embedded in the job
-	Timeout     Duration          `json:"timeout,omitempty"` // of one attempt; 0 means none
-	KillSignal  string            `json:"kill_signal,omitempty"`
-	KillTimeout Duration          `json:"kill_timeout"`
-	Checkpoint  bool              `json:"checkpoint,omitempty"` // see CheckpointVariable
-	Network     string            `json:"network"`
+	Env         map[string]string `json:"env,omitempty"`         // variables of the task
+	Secrets     []TaskSecret      `json:"secrets,omitempty"`     // that it may read
+	Files       []JobFile         `json:"files,omitempty"`       // embedded in the job
+	Timeout     Duration          `json:"timeout,omitempty"`     // of one attempt; 0 means none
+	KillSignal  string            `json:"kill_signal,omitempty"` // asks it to stop; default: SIGTERM
+	KillTimeout Duration          `json:"kill_timeout"`          // after which it is killed; default: 5s
+	Checkpoint  bool              `json:"checkpoint,omitempty"`  // see CheckpointVariable
+	Network     string            `json:"network"`               // NetworkNone, NetworkHost or NetworkBridge
 	Resources   Resources         `json:"resources"`
 
 	Workspace *Workspace `json:"workspace,omitempty"`
@@ -23,23 +23,23 @@ type Task struct {
 
 // JobFile is a file that is embedded in the job. The task finds it in its working directory.
 type JobFile struct {
-	Path       string `json:"path"` // relative, clean
-	Data       []byte `json:"data"`
-	Executable bool   `json:"executable,omitempty"`
-	Template   bool   `json:"template,omitempty"` // a start fills in ${param.…} and ${schedule.…}
+	Path       string `json:"path"`                 // relative, clean
+	Data       []byte `json:"data"`                 // the content, in base64
+	Executable bool   `json:"executable,omitempty"` // it can be run
+	Template   bool   `json:"template,omitempty"`   // a start fills in ${param.…} and ${schedule.…}
 	// Source is the URL of an upload that has the content at Path, instead of Data. SHA256 is then the content's digest, in hex.
 	Source string `json:"source,omitempty"`
-	SHA256 string `json:"sha256,omitempty"`
+	SHA256 string `json:"sha256,omitempty"` // of the content of Source
 }
 
 // Resources are the resources that one execution needs, or that a node has.
 type Resources struct {
-	CPU     int      `json:"cpu"`             // MHz
-	Cores   int      `json:"cores,omitempty"` // as many cores of the node; replaces CPU
-	Memory  Size     `json:"memory"`
-	Disk    Size     `json:"disk"` // in addition to the shard's bytes
-	Pids    int      `json:"pids"`
-	Devices []Device `json:"devices,omitempty"`
+	CPU     int      `json:"cpu"`               // MHz
+	Cores   int      `json:"cores,omitempty"`   // as many cores of the node; replaces CPU
+	Memory  Size     `json:"memory"`            // default of a task: 128MiB
+	Disk    Size     `json:"disk"`              // in addition to the shard's bytes
+	Pids    int      `json:"pids"`              // processes and threads
+	Devices []Device `json:"devices,omitempty"` // such as GPUs
 	// Unlimited names the resources that are only reserved, and that a task may exceed: "memory", "disk" or "pids".
 	Unlimited []string `json:"unlimited,omitempty"`
 }
@@ -64,8 +64,8 @@ const WorkDirArgument = "work_dir"
 
 // Device requests a number of devices of a kind.
 type Device struct {
-	Name   string `json:"name"` // "nvidia.com/gpu"
-	Count  int    `json:"count"`
+	Name   string `json:"name"`             // "nvidia.com/gpu"
+	Count  int    `json:"count"`            // for each task
 	Memory string `json:"memory,omitempty"` // condition on the memory of each, such as ">= 40GiB"
 	Model  string `json:"model,omitempty"`  // part of the model's name
 	Mixed  bool   `json:"mixed,omitempty"`  // they may be of different models

@@ -3,7 +3,7 @@ package sheaf
 // Usage compares what the partitions of a run used with what they requested. It counts the last attempt of each partition that
 // has succeeded or failed.
 type Usage struct {
-	Partitions    int   `json:"partitions"`
+	Partitions    int   `json:"partitions"`        // number of partitions that are counted
 	Killed        int   `json:"killed,omitempty"`  // partitions that failed for memory
 	PeakMem       int64 `json:"peak_memory_bytes"` // the highest of all partitions; 0 if the driver does not measure it
 	PeakPartition int   `json:"peak_partition"`    // the partition that used PeakMem

@@ -12,8 +12,8 @@ type Worker struct {
 
 	// These templates replace the default values of the request's fields with the same names.
 	Items []string          `json:"items,omitempty"`
-	Row   map[string]string `json:"row,omitempty"`
-	Out   string            `json:"out,omitempty"`
+	Row   map[string]string `json:"row,omitempty"` // templates for the row of a request
+	Out   string            `json:"out,omitempty"` // template for the output path of a request
 }
 
 // The variables with the paths of a worker's FIFOs.

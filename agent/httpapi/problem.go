@@ -20,13 +20,13 @@ import (
 // Problem is the body of every error response, application/problem+json (RFC 9457), with the additional members code,
 // field, limit and hint.
 type Problem struct {
-	Title  string      `json:"title"`
-	Status int         `json:"status"`
-	Code   sheaf.Class `json:"code"`
-	Detail string      `json:"detail"`
-	Field  string      `json:"field,omitempty"`
-	Limit  string      `json:"limit,omitempty"`
-	Hint   string      `json:"hint,omitempty"`
+	Title  string      `json:"title"`           // the text of the HTTP status
+	Status int         `json:"status"`          // the HTTP status
+	Code   sheaf.Class `json:"code"`            // stable, for programs
+	Detail string      `json:"detail"`          // what failed, for people
+	Field  string      `json:"field,omitempty"` // the option, argument or JSON path at fault
+	Limit  string      `json:"limit,omitempty"` // the limit that was exceeded, with its unit
+	Hint   string      `json:"hint,omitempty"`  // how to fix it
 }
 
 // Error returns the detail.
