@@ -8,8 +8,8 @@ import (
 	"github.com/sheaf-run/agent/server/consensus"
 )
 
-// requesters records who requested the commands that this server is writing to the log. The log itself does not record it, so only the
-// events of this server have it.
+// requesters records who requested the commands that this server is writing to the log. The log names only the submitters of runs, so
+// only the events of this server have it.
 type requesters struct {
 	seed  maphash.Seed
 	mu    sync.Mutex
@@ -22,7 +22,8 @@ func newRequesters() *requesters {
 
 type requesterKey struct{}
 
-// WithRequester returns a context for changes that a user requests. The name appears in the events of this server.
+// WithRequester returns a context for changes that a user requests. The name appears in the events of this server, and is the
+// submitter of new runs.
 func WithRequester(ctx context.Context, name string) context.Context {
 	return context.WithValue(ctx, requesterKey{}, name)
 }

@@ -130,7 +130,7 @@ func (s *Server) SubmitWith(ctx context.Context, id sheaf.RunID, job sheaf.Job, 
 	if err != nil {
 		return RunResult{}, fmt.Errorf("encode the job: %w", err)
 	}
-	c := &fsm.RegisterJob{Run: string(id), JobJson: b, Held: opts.Paused, Rerun: opts.Rerun}
+	c := &fsm.RegisterJob{Run: string(id), JobJson: b, Held: opts.Paused, Rerun: opts.Rerun, Submitter: s.submitter(ctx)}
 	if job.Multiregion != nil {
 		c.Home = s.federationName()
 	}

@@ -33,8 +33,9 @@ func (s *Server) PutStanding(ctx context.Context, job sheaf.Job) (sheaf.Standing
 	if err != nil {
 		return sheaf.Standing{}, fmt.Errorf("encode the job: %w", err)
 	}
-	standing, err := s.writeStanding(ctx,
-		&fsm.WriteStanding{What: fsm.WriteStanding_WHAT_PUT, Namespace: job.Namespace, Name: job.Name, JobJson: b, NextMs: next})
+	standing, err := s.writeStanding(ctx, &fsm.WriteStanding{
+		What: fsm.WriteStanding_WHAT_PUT, Namespace: job.Namespace, Name: job.Name, JobJson: b, NextMs: next, Submitter: s.submitter(ctx),
+	})
 	return standing, s.nameHome(&job, err)
 }
 
@@ -130,7 +131,7 @@ func (s *Server) StartStanding(ctx context.Context, namespace, name string, opts
 	}
 	reply, done, err := s.change(ctx, id, &fsm.StartStanding{
 		Namespace: namespace, Name: name, Version: x.Version, Run: string(id), JobJson: b, Home: s.federationName(), Data: data,
-		Held: opts.Hold, Rerun: opts.Rerun,
+		Held: opts.Hold, Rerun: opts.Rerun, Submitter: s.submitter(ctx),
 	})
 	done.Created = err == nil && !reply.Existing
 	return done, err

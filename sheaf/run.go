@@ -40,6 +40,9 @@ type RunStub struct {
 	Started    *time.Time      `json:"started,omitempty"`
 	Ended      *time.Time      `json:"ended,omitempty"`
 	Stuck      string          `json:"stuck,omitempty"` // why nothing of it runs; only in lists with the active runs first
+
+	Submitter string       `json:"submitter,omitempty"` // name of the caller's token or certificate
+	Totals    *UsageTotals `json:"totals,omitempty"`    // of all attempts; absent if the run was submitted below level 8
 }
 
 // RunSummary is a run with its progress.

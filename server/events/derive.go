@@ -44,6 +44,7 @@ var tableHandlers = map[string]func(*deriver, state.Change){
 	"uploads":     nil, // uploads, pools and join tokens have no topic
 	"pools":       nil,
 	"join_tokens": nil,
+	"usage":       nil,
 }
 
 // nameOnly returns a function for rows whose events contain only the row's name.

@@ -22,8 +22,9 @@ type endFree struct{}
 
 // endLoss ends an attempt and counts a loss.
 type endLoss struct {
-	reason  string
-	stopped bool // in order, by its client
+	reason   string
+	stopped  bool // in order, by its client
+	reported bool // in a result, which has been charged
 }
 
 // endFailure ends an attempt through the fault of its program or its client.
@@ -52,6 +53,7 @@ func (s *step) endAttempt(r *state.RunTxn, i int, attempt uint32, n *state.Node,
 	if r.Backups > 0 {
 		other = s.Backup(r.ID, uint32(i))
 	}
+	chargeLoss(r, ending)
 	policy := ""
 	switch ending := ending.(type) {
 	case endFree:
@@ -193,6 +195,7 @@ func (s *step) endExec(r *state.RunTxn, k wire.Kind, ending attemptEnd) {
 		e, name = &row.Merge, "merging"
 	case wire.Kind_KIND_REDUCE:
 		e, name = &row.Reduce.Exec, "reduce "+strconv.Quote(r.Job.Reduce.Name)
+		chargeLoss(r, ending)
 	}
 	switch ending := ending.(type) {
 	case endFree:

@@ -987,6 +987,7 @@ type WriteStanding struct {
 	Name          string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
 	JobJson       []byte                 `protobuf:"bytes,4,opt,name=job_json,json=jobJson,proto3" json:"job_json,omitempty"` // sheaf.Job, complete, with its periodic block
 	NextMs        int64                  `protobuf:"varint,5,opt,name=next_ms,json=nextMs,proto3" json:"next_ms,omitempty"`   // for a new schedule, and to resume: the next start, Unix milliseconds
+	Submitter     string                 `protobuf:"bytes,20,opt,name=submitter,proto3" json:"submitter,omitempty"`           // level 8: of the job, and so of the runs that start on schedule or because of a change
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1056,6 +1057,13 @@ func (x *WriteStanding) GetNextMs() int64 {
 	return 0
 }
 
+func (x *WriteStanding) GetSubmitter() string {
+	if x != nil {
+		return x.Submitter
+	}
+	return ""
+}
+
 // StartStanding starts a run of a standing job, or records why not. A start on schedule counts only if it is due, so that it
 // happens once. Servers never compute a schedule: versions of the time zone database differ.
 type StartStanding struct {
@@ -1076,10 +1084,11 @@ type StartStanding struct {
 	Data    []*InputDigest `protobuf:"bytes,11,rep,name=data,proto3" json:"data,omitempty"`
 	Changed bool           `protobuf:"varint,12,opt,name=changed,proto3" json:"changed,omitempty"` // the start is because of a change
 	// The fields below need level 4.
-	Held          bool     `protobuf:"varint,13,opt,name=held,proto3" json:"held,omitempty"`     // as in RegisterJob
-	Rerun         bool     `protobuf:"varint,14,opt,name=rerun,proto3" json:"rerun,omitempty"`   // as in RegisterJob
-	Failed        bool     `protobuf:"varint,15,opt,name=failed,proto3" json:"failed,omitempty"` // skip is an error, such as an input that cannot be read
-	Reads         []string `protobuf:"bytes,16,rep,name=reads,proto3" json:"reads,omitempty"`    // of a change without a run: the runs whose results need none, or get none because of skip
+	Held          bool     `protobuf:"varint,13,opt,name=held,proto3" json:"held,omitempty"`          // as in RegisterJob
+	Rerun         bool     `protobuf:"varint,14,opt,name=rerun,proto3" json:"rerun,omitempty"`        // as in RegisterJob
+	Failed        bool     `protobuf:"varint,15,opt,name=failed,proto3" json:"failed,omitempty"`      // skip is an error, such as an input that cannot be read
+	Reads         []string `protobuf:"bytes,16,rep,name=reads,proto3" json:"reads,omitempty"`         // of a change without a run: the runs whose results need none, or get none because of skip
+	Submitter     string   `protobuf:"bytes,20,opt,name=submitter,proto3" json:"submitter,omitempty"` // level 8: of a start by request
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1224,6 +1233,13 @@ func (x *StartStanding) GetReads() []string {
 		return x.Reads
 	}
 	return nil
+}
+
+func (x *StartStanding) GetSubmitter() string {
+	if x != nil {
+		return x.Submitter
+	}
+	return ""
 }
 
 type InputDigest struct {
@@ -1792,6 +1808,7 @@ type RegisterJob struct {
 	Rerun         bool                   `protobuf:"varint,4,opt,name=rerun,proto3" json:"rerun,omitempty"`                   // take nothing over, although the job has reuse
 	Home          string                 `protobuf:"bytes,5,opt,name=home,proto3" json:"home,omitempty"`                      // of a job with multiregion: the name of this region in the federation
 	Share         *Share                 `protobuf:"bytes,6,opt,name=share,proto3" json:"share,omitempty"`                    // the run belongs to another region, which assigns partitions of it to this one
+	Submitter     string                 `protobuf:"bytes,20,opt,name=submitter,proto3" json:"submitter,omitempty"`           // level 8: name of the caller
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1866,6 +1883,13 @@ func (x *RegisterJob) GetShare() *Share {
 		return x.Share
 	}
 	return nil
+}
+
+func (x *RegisterJob) GetSubmitter() string {
+	if x != nil {
+		return x.Submitter
+	}
+	return ""
 }
 
 // Share identifies a run of another region, its home.
@@ -4787,19 +4811,20 @@ const file_command_proto_rawDesc = "" +
 	"\aindexes\x18\x03 \x01(\rR\aindexes\x1a%\n" +
 	"\x06Expire\x12\x1b\n" +
 	"\tbefore_ms\x18\x01 \x01(\x03R\bbeforeMsB\x06\n" +
-	"\x04step\"\xf3\x01\n" +
+	"\x04step\"\x91\x02\n" +
 	"\rWriteStanding\x124\n" +
 	"\x04what\x18\x01 \x01(\x0e2 .sheaf.fsm.v1.WriteStanding.WhatR\x04what\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x03 \x01(\tR\x04name\x12\x19\n" +
 	"\bjob_json\x18\x04 \x01(\fR\ajobJson\x12\x17\n" +
-	"\anext_ms\x18\x05 \x01(\x03R\x06nextMs\"F\n" +
+	"\anext_ms\x18\x05 \x01(\x03R\x06nextMs\x12\x1c\n" +
+	"\tsubmitter\x18\x14 \x01(\tR\tsubmitter\"F\n" +
 	"\x04What\x12\f\n" +
 	"\bWHAT_PUT\x10\x00\x12\x0e\n" +
 	"\n" +
 	"WHAT_PAUSE\x10\x01\x12\x0f\n" +
 	"\vWHAT_RESUME\x10\x02\x12\x0f\n" +
-	"\vWHAT_DELETE\x10\x03\"\x9a\x03\n" +
+	"\vWHAT_DELETE\x10\x03\"\xb8\x03\n" +
 	"\rStartStanding\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -4817,7 +4842,8 @@ const file_command_proto_rawDesc = "" +
 	"\x04held\x18\r \x01(\bR\x04held\x12\x14\n" +
 	"\x05rerun\x18\x0e \x01(\bR\x05rerun\x12\x16\n" +
 	"\x06failed\x18\x0f \x01(\bR\x06failed\x12\x14\n" +
-	"\x05reads\x18\x10 \x03(\tR\x05reads\";\n" +
+	"\x05reads\x18\x10 \x03(\tR\x05reads\x12\x1c\n" +
+	"\tsubmitter\x18\x14 \x01(\tR\tsubmitter\";\n" +
 	"\vInputDigest\x12\x14\n" +
 	"\x05input\x18\x01 \x01(\tR\x05input\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\fR\x06digest\"g\n" +
@@ -4858,14 +4884,15 @@ const file_command_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\asession\x18\x02 \x01(\x04R\asession\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x12\n" +
-	"\x04left\x18\x04 \x01(\bR\x04left\"\xa3\x01\n" +
+	"\x04left\x18\x04 \x01(\bR\x04left\"\xc1\x01\n" +
 	"\vRegisterJob\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x19\n" +
 	"\bjob_json\x18\x02 \x01(\fR\ajobJson\x12\x12\n" +
 	"\x04held\x18\x03 \x01(\bR\x04held\x12\x14\n" +
 	"\x05rerun\x18\x04 \x01(\bR\x05rerun\x12\x12\n" +
 	"\x04home\x18\x05 \x01(\tR\x04home\x12)\n" +
-	"\x05share\x18\x06 \x01(\v2\x13.sheaf.fsm.v1.ShareR\x05share\"\xcd\x01\n" +
+	"\x05share\x18\x06 \x01(\v2\x13.sheaf.fsm.v1.ShareR\x05share\x12\x1c\n" +
+	"\tsubmitter\x18\x14 \x01(\tR\tsubmitter\"\xcd\x01\n" +
 	"\x05Share\x12\x12\n" +
 	"\x04home\x18\x01 \x01(\tR\x04home\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x14\n" +

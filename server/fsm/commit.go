@@ -27,6 +27,8 @@ type batch struct {
 	currentSession bool           // the session is the holder's current one
 	messages       map[int]string // messages, by item; only looked up, never ranged over
 	stderrs        map[int]string // stderr
+
+	used sheaf.UsageTotals // by the attempts at partitions
 }
 
 func (s *step) commit(x *wire.Results) *wire.Answers {
@@ -61,6 +63,7 @@ func (s *step) commit(x *wire.Results) *wire.Answers {
 		}
 	}
 	if b.r != nil {
+		b.r.Charge(b.used.WithReserved(b.r.Job.Task.Resources)) // before the memory can grow
 		s.advance(b.r)
 	}
 	return a
@@ -103,6 +106,7 @@ func (s *step) commitOne(b *batch, i int) wire.Verdict {
 	if b.needsPush(i) {
 		return wire.Verdict_VERDICT_PUSH
 	}
+	b.measure(i, &b.used)
 	if outcome == sheaf.OutcomeLost {
 		var ending attemptEnd = s.clientLoss(b, i)
 		if s.saveCheckpoint(b, i) {
@@ -131,6 +135,7 @@ func (s *step) commitOne(b *batch, i int) wire.Verdict {
 	if r.Backups > 0 {
 		if other := s.Backup(r.ID, uint32(p)); other != nil {
 			s.DeleteBackup(r, other)
+			b.used.Stopped++
 		}
 	}
 	s.dropCarryover(r, p)
@@ -185,6 +190,9 @@ func (s *step) commitExec(b *batch, kind wire.Kind, i int) wire.Verdict {
 		return wire.Verdict_VERDICT_RESEND
 	case b.needsPush(i):
 		return wire.Verdict_VERDICT_PUSH
+	}
+	if kind == wire.Kind_KIND_REDUCE {
+		b.chargeReduce(i)
 	}
 	if kind == wire.Kind_KIND_REDUCE &&
 		(outcome == sheaf.OutcomeSucceeded || outcome == sheaf.OutcomeFailed && exitAction(r.Job, b.failure(i)) == sheaf.ActionIgnore) {

@@ -56,6 +56,7 @@ func (s *step) sealResult(c *SealResult) error {
 		Sealed: true, Attempt: k.MergeAttempt, Node: n.Number, Digest: table.Digest(k.Digest), Files: k.Files, Bytes: k.Bytes,
 		Published: kept.Published, Car: kept.Car, Superseded: kept.Superseded,
 	}
+	chargeResult(r)
 	s.reply.Verdict = wire.Verdict_VERDICT_COMMITTED
 	if r.Publishes() {
 		row.Result.Publishing, row.DeadlineMs = true, 0

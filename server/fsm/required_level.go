@@ -82,6 +82,9 @@ func (c *RetryRun) level() (uint32, string) {
 }
 
 func (c *RegisterJob) level() (uint32, string) {
+	if c.Submitter != "" {
+		return level.Teams, "submitters"
+	}
 	if required, feature := jobJSONLevel(c.JobJson); required > level.Regions {
 		return required, feature
 	}
@@ -92,6 +95,9 @@ func (c *RegisterJob) level() (uint32, string) {
 }
 
 func (c *WriteStanding) level() (uint32, string) {
+	if c.Submitter != "" {
+		return level.Teams, "submitters"
+	}
 	if required, feature := jobJSONLevel(c.JobJson); required > level.Regions {
 		return required, feature
 	}
@@ -99,6 +105,9 @@ func (c *WriteStanding) level() (uint32, string) {
 }
 
 func (c *StartStanding) level() (uint32, string) {
+	if c.Submitter != "" {
+		return level.Teams, "submitters"
+	}
 	switch required, feature := jobJSONLevel(c.JobJson); {
 	case c.Held || c.Rerun:
 		return level.Recovery, "starts of standing jobs with -hold or -rerun"

@@ -82,7 +82,9 @@ func (s *step) registerJob(c *RegisterJob) error {
 	if err := s.useUploads(job); err != nil {
 		return err
 	}
+	r.Submitter = c.Submitter
 	row := s.InsertRun(r)
+	row.Charge(sheaf.UsageTotals{Runs: 1})
 	if reason := s.failedDependency(r.WaitsFor); reason != "" {
 		s.stop(row, state.StopAfterRun, reason)
 	}
@@ -97,6 +99,7 @@ func (s *step) cancelRun(c *CancelRun) error {
 		return s.runNotFound(c.Run)
 	}
 	if !r.Status.Terminal() && !r.Result.Publishing {
+		chargeStop(r)
 		r.Change().Stop = state.StopCancelled
 		s.finish(r, sheaf.RunCancelled, "")
 	}
@@ -200,6 +203,7 @@ func (s *step) stop(r *state.RunTxn, reason state.StopReason, message string) {
 	if r.Stop != state.StopNone || r.Status.Terminal() || r.Result.Publishing {
 		return
 	}
+	chargeStop(r)
 	row := r.Change()
 	row.Stop = reason
 	row.Split.Drop()

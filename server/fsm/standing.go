@@ -88,7 +88,8 @@ func (s *step) putStanding(old *state.Standing, c *WriteStanding) error {
 	if cycle := s.triggerCycle(job); triggered && cycle != nil {
 		return cycleError(cycle)
 	}
-	x := &state.Standing{Namespace: c.Namespace, Name: c.Name, JobJSON: c.JobJson, Version: s.Index(), NextMs: c.NextMs}
+	x := &state.Standing{Namespace: c.Namespace, Name: c.Name, JobJSON: c.JobJson, Version: s.Index(), NextMs: c.NextMs,
+		Submitter: c.Submitter}
 	if old != nil {
 		if bytes.Equal(old.JobJSON, c.JobJson) {
 			s.reply.Existing = true
@@ -252,10 +253,10 @@ func (s *step) startRun(x *state.Standing, c *StartStanding) (skip string, err e
 			return "", errSameData
 		}
 	}
-	live := s.LiveRunsStartedBy(x)
+	live, submitter := s.LiveRunsStartedBy(x), x.Submitter
 	switch {
 	case c.DueMs == 0 && !c.Changed:
-		live = nil
+		live, submitter = nil, c.Submitter
 	case len(live) == 0:
 	case c.Changed || c.LateMs > 0:
 		return "", errEarlierRunActive
@@ -271,7 +272,8 @@ func (s *step) startRun(x *state.Standing, c *StartStanding) (skip string, err e
 	if s.Peek(sheaf.RunID(c.Run)) != nil {
 		return "", sheaf.Conflict.New("run " + c.Run + " exists already").WithField("id")
 	}
-	if err := s.registerJob(&RegisterJob{Run: c.Run, JobJson: c.JobJson, Home: c.Home, Held: c.Held, Rerun: c.Rerun}); err != nil {
+	run := &RegisterJob{Run: c.Run, JobJson: c.JobJson, Home: c.Home, Held: c.Held, Rerun: c.Rerun, Submitter: submitter}
+	if err := s.registerJob(run); err != nil {
 		return "", err
 	}
 	s.Run(sheaf.RunID(c.Run)).Change().Standing = started

@@ -83,6 +83,7 @@ func (b *batch) committedVerdict(node uint32) wire.Verdict {
 // clientLoss returns how an attempt ends that a client reports as lost. A client reports a stop in order as a loss by a signal.
 func (s *step) clientLoss(b *batch, i int) endLoss {
 	loss := s.lostOnClient(b.messages[i])
+	loss.reported = true
 	loss.stopped = s.Level() >= level.Pools && sheaf.FailureKind(b.Failure[i]) == sheaf.FailSignal
 	return loss
 }

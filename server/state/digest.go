@@ -64,6 +64,9 @@ func (s *Snapshot) Digest() string {
 	for x := range s.JoinTokens() {
 		row(x)
 	}
+	for x := range s.DailyUsage() {
+		row(x)
+	}
 	sum := h.Sum128().Bytes()
 	return hex.EncodeToString(sum[:])
 }

@@ -40,6 +40,7 @@ const (
 	kindUpload       = 42
 	kindJoinToken    = 50
 	kindPool         = 55
+	kindUsage        = 60
 	kindEnd          = 255
 )
 

@@ -94,6 +94,11 @@ func (s *Snapshot) sections(f *frameWriter, chunks ChunkStore) error {
 			return err
 		}
 	}
+	for x := range s.DailyUsage() {
+		if err := f.json(kindUsage, x); err != nil {
+			return err
+		}
+	}
 	if err := s.accessSections(f); err != nil {
 		return err
 	}
@@ -213,6 +218,8 @@ func (l *loader) load(kind byte, data []byte) error {
 		return insert(l.mem, tablePools, data, new(Pool))
 	case kindJoinToken:
 		return insert(l.mem, tableJoinTokens, data, new(JoinToken))
+	case kindUsage:
+		return insert(l.mem, tableUsage, data, new(DailyUsage))
 	case kindPolicy:
 		return insert(l.mem, tablePolicies, data, new(Policy))
 	case kindToken:

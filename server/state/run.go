@@ -70,6 +70,10 @@ type Run struct {
 	// runs.
 	Nodes []uint32 `json:"nodes,omitempty"`
 
+	// Submitter names the caller who submitted the run, or its standing job. Totals changes by [RunTxn.Charge].
+	Submitter string            `json:"submitter,omitempty"`
+	Totals    sheaf.UsageTotals `json:"totals,omitzero"`
+
 	SubmittedMs int64 `json:"submitted"`          // cluster time in Unix ms, like all times here
 	StartedMs   int64 `json:"started,omitempty"`  // first placement
 	EndedMs     int64 `json:"ended,omitempty"`    // 0 until terminal

@@ -26,6 +26,7 @@ const (
 	tableStanding      = "standing"
 	tableNotifications = "notices"
 	tableUploads       = "uploads"
+	tableUsage         = "usage"
 
 	byID     = "id"
 	byLive   = "live"   // unfinished runs, in order of creation
@@ -143,6 +144,7 @@ func newDB() *memdb.MemDB {
 		tableUploads: table(tableUploads,
 			index(byID, keyFunc[*Upload](func(u *Upload) ([]byte, bool) { return nameKey(u.URL), true }), false),
 		),
+		tableUsage: table(tableUsage, index(byID, keyFunc[*DailyUsage]((*DailyUsage).key), false)),
 		tableSecrets: table(tableSecrets,
 			index(byID, keyFunc[*Secret](func(x *Secret) ([]byte, bool) { return secretKey(x.Namespace, x.Name), true }), false),
 		),

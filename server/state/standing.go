@@ -29,6 +29,8 @@ type Standing struct {
 	FailedMs     int64         `json:"failed,omitempty"`     // when a start failed, in cluster time; 0 once the job has recovered
 	Unreadable   bool          `json:"unreadable,omitempty"` // that start failed because its trigger could not read the inputs
 	PausedNextMs int64         `json:"pausedNext,omitempty"` // while paused: the first start on schedule that is skipped
+
+	Submitter string `json:"submitter,omitempty"` // from level 8 on: who stored this version
 }
 
 // InputDigest identifies the data of an input.

@@ -37,6 +37,8 @@ type meta struct {
 
 	// Notifications counts the notifications of jobs.
 	Notifications notificationCounts `json:"notices,omitzero"`
+	// Usage counts the daily sums.
+	Usage usageCounts `json:"usage,omitzero"`
 
 	Operator *Operator `json:"operator,omitempty"` // nil until set
 	// ACLBootstrap is the index at which the first management token was created; 0 if there was none.

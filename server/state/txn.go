@@ -65,6 +65,7 @@ func (t *Txn) Abort() {
 // Commit makes the change the newest state and wakes its watchers.
 func (t *Txn) Commit() {
 	for _, r := range t.order {
+		t.addDailyUsage(r)
 		if changed := r.edit != nil && r.edit.Changed(); changed {
 			r.edit.Stamp(t.meta.Index)
 			r.Partitions = r.edit.Table()
@@ -256,6 +257,8 @@ type RunTxn struct {
 	dirty      bool
 	ownsErrors bool   // Errors is our own copy
 	level      uint32 // of the log
+
+	charged sheaf.UsageTotals // in this transaction
 }
 
 // Change returns the row for writing.

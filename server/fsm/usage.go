@@ -1,0 +1,53 @@
+package fsm
+
+import (
+	"math"
+
+	"github.com/sheaf-run/agent/server/state"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// measure adds item i to totals. Call it once the item has passed the fence: the attempt ends with it, so it cannot count again.
+func (b *batch) measure(i int, totals *sheaf.UsageTotals) {
+	switch outcome := sheaf.Outcome(b.Outcome[i]); {
+	case outcome == sheaf.OutcomeFailed && sheaf.FailureKind(b.Failure[i]) == sheaf.FailPrepare: // it never started
+	case outcome == sheaf.OutcomeLost && b.DurationMs[i] == 0: // unlike one that was stopped in order
+		totals.Lost++
+	default:
+		totals.Attempts++
+		totals.DurationMs += int64(b.DurationMs[i])
+		totals.CPUMs += int64(b.CpuMs[i])
+		totals.PeakMem = max(totals.PeakMem, int64(b.PeakMemoryKib[i])<<10)
+	}
+}
+
+// chargeReduce charges item i, an attempt at the reduce that has passed the fence.
+func (b *batch) chargeReduce(i int) {
+	var used sheaf.UsageTotals
+	b.measure(i, &used)
+	b.r.Charge(used.WithReserved(b.r.Job.Reduce.Task.Resources))
+}
+
+// chargeLoss counts an attempt at a task that is lost without a result.
+func chargeLoss(r *state.RunTxn, ending attemptEnd) {
+	if loss, ok := ending.(endLoss); ok && !loss.reported {
+		r.Charge(sheaf.UsageTotals{Lost: 1})
+	}
+}
+
+// chargeStop counts the valid attempts of a run that is about to stop. Their results will not pass the fence.
+func chargeStop(r *state.RunTxn) {
+	stopped := int64(r.InFlight())
+	if r.Reduce.Active {
+		stopped++
+	}
+	r.Charge(sheaf.UsageTotals{Stopped: stopped})
+}
+
+// chargeResult charges the bytes by which a sealed result exceeds those of earlier generations. A run that has reused all its outputs
+// stores none.
+func chargeResult(r *state.RunTxn) {
+	if r.Totals.Attempts > 0 {
+		r.Charge(sheaf.UsageTotals{StoredBytes: max(int64(min(r.Result.Bytes, math.MaxInt64))-r.Totals.StoredBytes, 0)})
+	}
+}
