@@ -198,7 +198,6 @@ func (t *slot) start(e *execution, feed *feeder) (*child, error) {
 		return nil, err
 	}
 	t.session.guard.record(t.number, c.pid, e.start.GetEnv())
-	t.raiseOOMScores(c.pid)
 	e.setPid(c.pid, foreground, runtime != nil)
 	if t.group == nil && (t.session.driver.Local != nil || e.start.GetSampleMemory()) {
 		var limit int64
@@ -206,6 +205,8 @@ func (t *slot) start(e *execution, feed *feeder) (*child, error) {
 			limit = e.start.GetMemoryBytes()
 		}
 		c.sampler = startSampler(e, t.orphans, c.pid, limit)
+	} else {
+		t.raiseOOMScores(c.pid)
 	}
 	return c, nil
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/signal"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -25,7 +24,6 @@ import (
 // these belongs to a finished execution if all running programs are younger than the orphan.
 type orphanReaper struct {
 	mu      sync.Mutex // locked while processes are reaped or killed, so that their pids are not reused
-	signals chan os.Signal
 	closing chan struct{}
 	done    chan struct{}
 }
@@ -33,25 +31,26 @@ type orphanReaper struct {
 // killTimeout bounds the wait for a killed process: it may be waiting for a disk or a network.
 const killTimeout = 10 * time.Second
 
-// reapInterval is the minimum time between two searches for exited orphans: zombies may stay that long while programs run.
-const reapInterval = 100 * time.Millisecond
+// reapInterval is the time between two searches for exited orphans: zombies may stay that long while programs run. Waiting for SIGCHLD
+// instead would wake another thread whenever a program exits.
+const reapInterval = 250 * time.Millisecond
 
 func newOrphanReaper() (*orphanReaper, error) {
 	if err := unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0); err != nil {
 		return nil, fmt.Errorf("become the parent of orphans: %w", err)
 	}
-	s := &orphanReaper{signals: make(chan os.Signal, 1), closing: make(chan struct{}), done: make(chan struct{})}
-	signal.Notify(s.signals, syscall.SIGCHLD)
+	s := &orphanReaper{closing: make(chan struct{}), done: make(chan struct{})}
 	go func() {
 		defer close(s.done)
-		for range s.signals {
+		for ticks := time.Tick(reapInterval); ; {
+			select {
+			case <-ticks:
+			case <-s.closing:
+				return
+			}
 			s.mu.Lock()
 			s.reap() // long programs may start thousands of short helpers
 			s.mu.Unlock()
-			select { // each program's exit is a signal too
-			case <-time.After(reapInterval):
-			case <-s.closing:
-			}
 		}
 	}()
 	return s, nil
@@ -60,9 +59,7 @@ func newOrphanReaper() (*orphanReaper, error) {
 // close terminates all remaining orphans.
 func (s *orphanReaper) close() {
 	s.killAndWait(orphanMatcher{all: true})
-	signal.Stop(s.signals)
 	close(s.closing)
-	close(s.signals)
 	<-s.done
 }
 

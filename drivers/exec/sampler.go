@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/sheaf-run/agent/drivers/oomscore"
 	"github.com/sheaf-run/agent/drivers/proctree"
 )
 
@@ -24,7 +25,8 @@ const (
 )
 
 // sampler measures the memory of an execution on machines without cgroups, and kills it over its limit. It counts anonymous and
-// shared memory, but no mapped files: the kernel can reclaim those.
+// shared memory, but no mapped files: the kernel can reclaim those. It also raises the OOM scores of the processes that it finds, so
+// programs that end before the first sample do not pay for that.
 type sampler struct {
 	execution *execution
 	orphans   *orphanReaper // may be nil
@@ -34,6 +36,7 @@ type sampler struct {
 	mu       sync.Mutex
 	timer    *time.Timer // nil once stopped
 	interval time.Duration
+	raised   []int // the processes of the last sample
 	peak     int64
 	exceeded bool
 }
@@ -66,6 +69,12 @@ func (s *sampler) sample() {
 	for _, orphan := range s.orphans.inSession(s.pid) {
 		pids = append(pids, proctree.List(orphan)...)
 	}
+	for _, pid := range pids {
+		if !slices.Contains(s.raised, pid) {
+			_ = oomscore.Raise(pid) // fails if it has exited
+		}
+	}
+	s.raised = slices.Clone(pids)
 	used := sumFields(pids, "status", "RssAnon:", "RssShmem:")
 	if used > s.peak && len(pids) > 1 { // forks share pages; counting them once is slow
 		if exact := sumFields(slices.DeleteFunc(pids, sharesParentMemory), "smaps_rollup", "Pss_Anon:", "Pss_Shmem:"); exact > 0 {
