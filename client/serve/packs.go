@@ -2,6 +2,7 @@ package serve
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -96,14 +97,19 @@ func receivePack(stream packStream, first *wire.PackPiece, name string) error {
 	if err != nil {
 		return err
 	}
-	defer f.Close()
+	w := newDirectWriter(f)
+	return cmp.Or(copyPack(w, stream, first), w.finish(), f.Close())
+}
+
+func copyPack(w io.Writer, stream packStream, first *wire.PackPiece) error {
 	sum, size := sha256.New(), uint64(0)
 	for piece := first; ; {
 		if size += uint64(len(piece.GetData())); size > min(first.GetSize(), sheaf.MaxPackBytes) {
 			break
 		}
 		sum.Write(piece.GetData())
-		if _, err := f.Write(piece.GetData()); err != nil {
+		_, err := w.Write(piece.GetData())
+		if err != nil {
 			return err
 		}
 		if piece, err = stream.Recv(); errors.Is(err, io.EOF) {
@@ -116,5 +122,5 @@ func receivePack(stream packStream, first *wire.PackPiece, name string) error {
 		return sheaf.Conflict.Errorf("the pack has %d bytes with the digest %x, not %d with %x",
 			size, got, first.GetSize(), first.GetSha256())
 	}
-	return f.Close()
+	return nil
 }
