@@ -19,29 +19,34 @@ import (
 
 // Stat returns the entry of a file or directory.
 func (s *Source) Stat(ctx context.Context, rel string) (sheaf.Entry, error) {
+	_, e, err := s.lookup(ctx, rel)
+	return e, err
+}
+
+// lookup returns the entry at a path and, unless that is a directory, the file that holds its content.
+func (s *Source) lookup(ctx context.Context, rel string) (*sheaf.File, sheaf.Entry, error) {
 	if err := source.CheckPath(rel); err != nil {
-		return sheaf.Entry{}, err
+		return nil, sheaf.Entry{}, err
 	}
 	f, idx, err := s.open(ctx)
 	if err != nil {
-		return sheaf.Entry{}, err
+		return nil, sheaf.Entry{}, err
 	}
 	meta, err := idx.find(f, rel)
 	if err != nil {
-		return sheaf.Entry{}, err
+		return nil, sheaf.Entry{}, err
 	}
 	if meta != nil {
-		_, e, err := idx.entry(f, meta)
-		return e, err
+		return idx.entry(f, meta)
 	}
 	dir, err := idx.isDir(f, rel)
 	if err == nil && !dir {
 		err = notFoundError(rel)
 	}
 	if err != nil {
-		return sheaf.Entry{}, err
+		return nil, sheaf.Entry{}, err
 	}
-	return sheaf.Entry{Path: rel, Kind: sheaf.EntryDir}, nil
+	return nil, sheaf.Entry{Path: rel, Kind: sheaf.EntryDir}, nil
 }
 
 func notFoundError(rel string) error {

@@ -117,7 +117,7 @@ func buildIndex(ctx context.Context, f *os.File, output string) (index, error) {
 		return idx, err
 	}
 	head = append(append([]byte(`{"output":`), head...), ',')
-	lines := newLineScanner(f)
+	lines := newLineScanner(f, new(lineBuffer))
 	last, n, offset := "", 0, int64(0)
 	for lines.Scan() {
 		line := lines.Bytes()
@@ -160,11 +160,16 @@ func buildIndex(ctx context.Context, f *os.File, output string) (index, error) {
 	return idx, lines.Err()
 }
 
-func newLineScanner(r io.Reader) *bufio.Scanner {
+func newLineScanner(r io.Reader, buffer *lineBuffer) *bufio.Scanner {
 	lines := bufio.NewScanner(r)
-	lines.Buffer(make([]byte, 0, 16<<10), maxLine)
+	lines.Buffer(buffer[:0], maxLine)
 	return lines
 }
+
+// lineBuffer holds a block of usual lines.
+type lineBuffer = [16 << 10]byte
+
+var lineBuffers = sync.Pool{New: func() any { return new(lineBuffer) }}
 
 // scanFrom passes files to next, starting at path or the first file after it, until next returns false.
 func (idx *index) scanFrom(f *os.File, path string, next func(*sheaf.File) (more bool, err error)) error {
@@ -176,7 +181,9 @@ func (idx *index) scanFrom(f *os.File, path string, next func(*sheaf.File) (more
 		return nil
 	}
 	offset := idx.blocks[i].offset
-	lines := newLineScanner(io.NewSectionReader(f, offset, idx.end-offset))
+	buffer := lineBuffers.Get().(*lineBuffer)
+	defer lineBuffers.Put(buffer)
+	lines := newLineScanner(io.NewSectionReader(f, offset, idx.end-offset), buffer)
 	for lines.Scan() {
 		if p, ok := plainPath(lines.Bytes()); ok && string(p) < path {
 			continue

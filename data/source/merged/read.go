@@ -15,20 +15,9 @@ import (
 
 // Open opens a file. Its parts are read from their own locations.
 func (s *Source) Open(ctx context.Context, rel, identity string) (source.File, error) {
-	e, err := s.Stat(ctx, rel)
+	meta, e, err := s.lookup(ctx, rel)
 	if err == nil {
 		err = source.CheckFile(e, identity, "run the job again")
-	}
-	if err != nil {
-		return nil, err
-	}
-	f, idx, err := s.open(ctx)
-	if err != nil {
-		return nil, err
-	}
-	meta, err := idx.find(f, rel)
-	if err == nil {
-		meta, _, err = idx.entry(f, meta)
 	}
 	if err != nil {
 		return nil, err
