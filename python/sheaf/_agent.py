@@ -44,6 +44,13 @@ def flags(options: Mapping[str, Any]) -> list[str]:
     return result
 
 
+def keywords(text: str) -> str:
+    """Returns a message with keyword arguments in the place of the flags that limit a task."""
+    def keyword(match: re.Match[str]) -> str:
+        return ("jobs" if match[1] == "j" else match[1].replace("-", "_")) + (f'="{match[2]}"' if match[2] else "=")
+    return re.sub(r"(?<!\S)-(timeout|memory|max-memory|j)\b(?:[ =](\d[\w.]*\w))?", keyword, text)
+
+
 def _text(value: object) -> str:
     return str(value).lower() if isinstance(value, bool) else str(value)
 

@@ -6,6 +6,7 @@ import contextlib
 import itertools
 import os
 import pickle
+import sys
 import threading
 import types
 from collections import deque
@@ -17,6 +18,7 @@ from . import _worker
 from ._errors import SheafError, short
 from ._scratch import main_classes
 from ._session import Event, Session, load_error, unloadable, unpicklable
+from ._state import Survey, is_own
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -48,6 +50,54 @@ class Executor(concurrent.futures.Executor):
             if max_workers <= 0:
                 raise ValueError("max_workers must be greater than 0")
             options["jobs"] = max_workers
+        self._options, self._closed = options, False
+        self._lock = threading.RLock()
+        self._pools = [_Pool(options, None)]  # the last one takes calls
+
+    def submit(self, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> "Future[R]":
+        with self._lock:
+            pool = self._pools[-1]
+            if not self._closed and pool.is_outdated():
+                self._pools = [*(old for old in self._pools if old.thread.is_alive()), _Pool(self._options, pool.thread)]
+                pool.shutdown(wait=False)
+            return self._pools[-1].submit(fn, *args, **kwargs)
+
+    def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
+        with self._lock:
+            self._closed = True
+        for pool in self._pools:
+            pool.shutdown(wait=False, cancel_futures=cancel_futures)
+        if wait and all(pool.thread is not threading.current_thread() for pool in self._pools):
+            try:
+                self._pools[-1].thread.join()
+            except KeyboardInterrupt:
+                self._interrupt()
+                raise
+
+    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, traceback: types.TracebackType | None) -> None:
+        if isinstance(error, KeyboardInterrupt):
+            names = [name for pool in self._pools for name in pool.running()]
+            if names and not error.args:
+                error.args = (f"the calls are cancelled; {names[0]} was running",)
+            self._interrupt()
+        self.shutdown()
+
+    def _interrupt(self) -> None:
+        for pool in reversed(self._pools):
+            pool.interrupt()
+
+
+def _surroundings() -> object:
+    return os.getcwd(), dict(os.environ), list(sys.path), list(sys.argv)
+
+
+class _Pool:
+    """Workers that have the directory, the environment and the modules of one moment. They begin when the previous pool has ended."""
+
+    def __init__(self, options: dict[str, Any], previous: threading.Thread | None) -> None:
+        self._previous, self._surroundings = previous, _surroundings()
+        self._specs: dict[str, object] = {}  # of the user's modules; a reload replaces them
+        self.is_outdated()
         self._session = Session(options)
         try:
             self._session.start("calls")
@@ -62,9 +112,13 @@ class Executor(concurrent.futures.Executor):
         # These belong to the thread.
         self._requests: dict[int, _Request] = {}
         self._recent: dict[str, tuple[int, float]] = {}  # by function: its calls since the executor was last idle, and their duration
-        self._thread = threading.Thread(target=self._serve, name="sheaf.Executor", daemon=True)
-        self._thread.start()
+        self.thread = threading.Thread(target=self._serve, name="sheaf.Executor", daemon=True)
+        self.thread.start()
         atexit.register(self.shutdown)
+
+    def is_outdated(self) -> bool:
+        specs = ((name, module.__spec__) for name, module in sys.modules.copy().items() if is_own(module))
+        return self._surroundings != _surroundings() or any(self._specs.setdefault(name, spec) is not spec for name, spec in specs)
 
     def submit(self, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> "Future[R]":
         future: Future[R] = Future()
@@ -73,7 +127,8 @@ class Executor(concurrent.futures.Executor):
         data = b""
         try:
             keep = isinstance(fn, types.FunctionType) and not fn.__closure__
-            data = pickle.dumps((_worker.dumps(fn), keep, _worker.dumps((args, kwargs)), main_classes()))
+            survey = Survey()
+            data = pickle.dumps((survey.dump_function(fn), keep, survey.dumps((args, kwargs)), main_classes(), survey.variables()))
         except Exception as error:
             future.set_exception(unpicklable(name, error))
         with self._lock:
@@ -82,7 +137,7 @@ class Executor(concurrent.futures.Executor):
             if self._closed:
                 raise RuntimeError("cannot schedule new futures after shutdown")
             if data:
-                file = f"items/{next(self._numbers)}"
+                file = f"items/call-{next(self._numbers)}"
                 self._session.scratch.write(file, _worker.LENGTH.pack(len(data)) + data)
                 self._queue.append(_Call(future, function, name, file))
         self._wake()
@@ -95,22 +150,17 @@ class Executor(concurrent.futures.Executor):
         for call in calls:
             call.future.cancel()
         self._wake()
-        if wait and threading.current_thread() is not self._thread:
+        if wait:  # at exit
             try:
-                self._thread.join()
+                self.thread.join()
             except KeyboardInterrupt:
-                self._interrupt()
+                self.interrupt()
                 raise
 
-    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, traceback: types.TracebackType | None) -> None:
-        if isinstance(error, KeyboardInterrupt):
-            names = [call.name for request in list(self._requests.values()) for call in list(request.calls.values())]
-            if names and not error.args:
-                error.args = (f"the calls are cancelled; {names[0]} was running",)
-            self._interrupt()
-        self.shutdown()
+    def running(self) -> list[str]:
+        return [call.name for request in list(self._requests.values()) for call in list(request.calls.values())]
 
-    def _interrupt(self) -> None:
+    def interrupt(self) -> None:
         self.shutdown(wait=False, cancel_futures=True)
         self._session.stop()
 
@@ -120,6 +170,8 @@ class Executor(concurrent.futures.Executor):
     def _serve(self) -> None:
         reason = "the executor has stopped"
         try:
+            if self._previous:
+                self._previous.join()
             while True:
                 self._handle(self._session.events.get())
                 if not self._session.events.empty():

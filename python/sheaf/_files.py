@@ -3,16 +3,18 @@
 import contextlib
 import os
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
+from ._errors import short
 from ._session import Session
 
 
 class Files:
-    """The files that globs, paths or URLs name. Iterating lists local ones, in the order in which `map` takes them."""
+    """The files that globs, paths or URLs name. Local ones are listed once, when they are first iterated or mapped."""
 
     def __init__(self, patterns: list[str]) -> None:
         self.patterns = patterns
+        self._paths: list[str] | None = None if patterns else []
         self.are_urls = any(re.match(r"[a-z][a-z0-9+.-]*://", pattern) for pattern in patterns)
 
     def __repr__(self) -> str:
@@ -21,15 +23,22 @@ class Files:
     def __iter__(self) -> Iterator[str]:
         if self.are_urls:
             raise TypeError(f"cannot list {self!r}: only a run lists URLs")
+        if self._paths is not None:
+            return iter(self._paths)
         with contextlib.closing(Session({})) as session:
             session.start("files")
-            return iter(list_files(session, self))
+            return iter(self.paths(session))
+
+    def paths(self, session: Session) -> list[str]:
+        if self._paths is None:
+            self._paths = os.fsdecode(session.query(globs=self.patterns, list=True)).split("\0")[:-1]
+        return self._paths
 
 
-def list_files(session: Session, files: Files) -> list[str]:
-    return os.fsdecode(session.query(globs=files.patterns, list=True)).split("\0")[:-1] if files.patterns else []
-
-
-def files(*patterns: "str | os.PathLike[str]") -> Files:
+def files(*patterns: "str | os.PathLike[str] | Iterable[str | os.PathLike[str]]") -> Files:
     """Names files as items of `map`, as the arguments of `agent run` do. The function gets a path that it can open on its node."""
-    return Files([os.path.expanduser(pattern) for pattern in patterns])
+    flat = [p for group in patterns for p in (group if isinstance(group, Iterable) and not isinstance(group, (str, bytes)) else [group])]
+    for pattern in flat:
+        if not isinstance(pattern, (str, os.PathLike)):
+            raise TypeError(f"sheaf.files takes globs, paths and URLs, or lists of them, not {short(pattern)}")
+    return Files([os.path.expanduser(pattern) for pattern in flat])

@@ -9,6 +9,7 @@ from typing import Any
 from . import _worker
 from ._errors import short
 from ._session import Event, Session, unpicklable
+from ._state import Survey
 
 # Batches for each slot. The last ones then leave a slot idle for at most a percent or two of the time.
 _BATCHES_PER_SLOT = 64
@@ -53,13 +54,13 @@ class Values(Items):
 
     kind = "values"
 
-    def __init__(self, session: Session, values: Iterable[Any]) -> None:
+    def __init__(self, session: Session, values: Iterable[Any], survey: Survey) -> None:
         super().__init__(session)
-        self._path, self._offsets, self._batches = session.scratch.path("values"), array("Q", [0]), 0
+        self._path, self._offsets = session.scratch.path("values"), array("Q", [0])
         with open(self._path, "wb") as file:
             for index, value in enumerate(values):
                 try:
-                    data = _worker.dumps(value)
+                    data = survey.dumps(value)
                 except Exception as error:
                     raise unpicklable(f"item {index} ({short(value)})", error)
                 self._offsets.append(self._offsets[-1] + file.write(_worker.LENGTH.pack(len(data))) + file.write(data))
@@ -90,8 +91,9 @@ class Values(Items):
                     index, end = self.pending[end], end + 1
                     file.seek(offsets[index])
                     data += file.read(offsets[index + 1] - offsets[index])
-                self._batches += 1
-                paths.append(self.session.scratch.write(f"items/{self._batches}", data))
+                first, last = self.pending[start], self.pending[end - 1]  # messages quote the name
+                name = f"item-{first}" if first == last else f"items-{first}-to-{last}"
+                paths.append(self.session.scratch.write("items/" + name, data))
                 starts.append(end)
         return self.session.request(paths), lambda ended: range(starts[ended.get("first", 0)], starts[ended.get("first", 0) + 1])
 

@@ -11,9 +11,10 @@ from typing import TYPE_CHECKING, Any, Literal, TypeVar, overload
 
 from . import _worker
 from ._errors import Failure, SheafError, short
-from ._files import Files, list_files
+from ._files import Files
 from ._items import Items, Locator, Paths, URLs, Values
 from ._session import Event, Session, load_error, show, unloadable, unpicklable
+from ._state import Survey
 from ._worker import Record
 
 if TYPE_CHECKING:
@@ -92,6 +93,7 @@ class _Run:
         self.open: dict[int, Locator] = {}  # by the ID of the request
         self.ended: OrderedDict[int, tuple[range, Event]] = OrderedDict()  # by first position, until they are yielded
         self.error = ""
+        self.survey = Survey()
         self.store: "Store | None" = None
         self.keys: list[bytes] = []  # by index, with a store
         self.bar: Any = None
@@ -99,30 +101,37 @@ class _Run:
     def prepare(self, function: Any, items: Iterable[Any], resume: str | None, options: dict[str, Any]) -> None:
         session = self.session
         try:
-            session.scratch.write("lib/function", _worker.dumps(function))
+            pickled = self.survey.dump_function(function)
         except Exception as error:
             raise unpicklable(f"the function {short(function)}", error)
-        if not isinstance(items, Files):
-            self.items = Values(session, items)
+        values = None if isinstance(items, Files) else Values(session, items, self.survey)
+        variables = self.survey.variables()
+        session.scratch.write("lib/function", pickle.dumps(variables) + pickled)
+        if values is not None:
+            self.items = values
             session.start(Values.kind)
-        elif items.are_urls:
+        elif isinstance(items, Files) and not items.are_urls:
+            session.start(Paths.kind)
+            self.items = Paths(session, items.paths(session))
+        elif isinstance(items, Files):
             self.items = URLs(session, items.patterns)
             session.start(URLs.kind, resume is not None)
-        else:
-            session.start(Paths.kind)
-            self.items = Paths(session, list_files(session, items))
         self.items.pending = range(sys.maxsize if self.items.count is None else self.items.count)
         if resume is not None:
-            self.resume(function, [resume, self.items.kind, repr(items) if self.items.count is None else ""], options)
+            identity = [resume, self.items.kind, repr(items) if self.items.count is None else "", getattr(function, "__qualname__", "")]
+            state = [(owner, name, vars(self.survey.owners[owner])[name]) for owner, name, _ in variables]
+            self.resume([function, state], identity, options)
 
     def resume(self, function: Any, identity: list[str], options: dict[str, Any]) -> None:
         from . import _resume
         shared = options.get("with_") or []
         paths = [os.fspath(path) for path in (shared if isinstance(shared, (list, tuple)) else [shared])]
-        code = self.session.query(code=_resume.source_files(function) + paths) + _resume.digest(ascii(options.get("env")).encode())
-        self.store = _resume.Store([identity, _resume.identify(function, set())], code)
+        code = self.session.query(code=_resume.source_files(self.survey) + paths) + _resume.digest(ascii(options.get("env")).encode())
+        self.store = _resume.Store(identity, _resume.identify(function), code)
         if self.store.outdated:
             show("stderr", "the code has changed, so every item runs again\n")
+        elif self.store.other_function:
+            show("stderr", "the function or a value that it uses has changed, so every item runs again\n")
         finished = self.store.rows
         if self.items.count is None:  # the workers compare the content
             self.session.scratch.write("lib/finished", b"".join(_worker.LENGTH.pack(len(key)) + key for key in finished))

@@ -1,80 +1,100 @@
 """The results that `resume` keeps, in a database that only the user can read."""
 
 import contextlib
-import datetime
+import dis
 import enum
-import functools
+import glob
 import hashlib
-import inspect
+import io
 import os
 import sqlite3
 import sys
 import time
 import types
 from collections.abc import Iterable
-from typing import Any
+from typing import Any, TypeVar
 
+from . import _worker
 from ._errors import SheafError
 from ._scratch import is_installed
+from ._state import Survey, nested_code
 from ._worker import Record
 
 # Like the state of `agent run`.
 _MAX_UNUSED_SECONDS = 30 * 24 * 3600
 _LOCK_SECONDS = 60
+# Attributes of a class that Python fills in as it goes, or that depend on the line of the class.
+_INCIDENTAL = {"__dict__", "__weakref__", "__slotnames__", "__firstlineno__", "_abc_impl", "_value2member_map_"}
+_HEAP_TYPE = 1 << 9  # the flag of classes that are created at run time
 
 
-def _unwrap(function: object) -> object:
-    while isinstance(function, functools.partial):
-        function = function.func
-    return function if inspect.isroutine(function) or isinstance(function, type) else type(function)
+def source_files(survey: Survey) -> list[str]:
+    """Returns the user's script, and modules from each of the user's directories. The binary finds the other source files from these."""
+    paths = [getattr(module, "__file__", None) for module in (sys.modules["__main__"], *survey.owners.values())]
+    for entry in sys.path:
+        if not is_installed(entry):
+            paths += [entry] if os.path.isfile(entry) else []  # an archive
+            for pattern in "*.py", "*/*.py":
+                paths += sorted(glob.glob(os.path.join(glob.escape(entry), pattern)))[:1]
+    return sorted({os.path.abspath(path) for path in paths if path and not is_installed(path)})
 
 
-def source_files(function: object) -> list[str]:
-    """Returns the user's script and the module of the function. The binary finds the other source files from these."""
-    modules = sys.modules["__main__"], sys.modules.get(getattr(_unwrap(function), "__module__", ""))
-    return [path for module in modules if (path := getattr(module, "__file__", None)) and not is_installed(path)]
+def identify(value: Any) -> bytes:
+    """Returns a digest of all that a pickle would hold, without what differs between processes, such as line numbers and set order."""
+    pickler = _worker.pickler()(io.BytesIO())
+
+    def walk(value: Any, seen: dict[int, tuple[int, object]]) -> str:
+        kind = type(value)
+        if value is None or kind in (bool, float, complex, str, TypeVar):
+            return ascii(value)
+        if kind is int:
+            return hex(value)
+        if kind in (bytes, bytearray):
+            return kind.__name__ + digest(value).hex()
+        if id(value) in seen:
+            return f"@{seen[id(value)][0]}"
+        if kind not in (tuple, frozenset):  # whether equal ones are shared means nothing
+            seen[id(value)] = len(seen), value
+        if kind in (set, frozenset):
+            parts = sorted(walk(member, seen if type(member) in (str, int) else dict(seen)) for member in value)
+        else:
+            parts = [walk(part, seen) for part in _parts(value, pickler)]
+        return digest(ascii([kind.__name__, parts]).encode()).hex()
+
+    try:
+        return walk(value, {}).encode()
+    except Exception:  # such as a RecursionError. It then counts as changed.
+        return os.urandom(16)
 
 
-def identify(value: Any, seen: set[int]) -> object:
-    """Returns what tells a function from others with the same key, as far as that is equal in every process.
-
-    That is its code and the plain values that travel with it. Of other objects only the type counts.
-    """
-    if value is None or isinstance(value, (int, float, complex, str, bytes, os.PathLike, range, enum.Enum, datetime.date)):
-        return repr(value)
-    if id(value) in seen:
-        return ""
-    seen = seen | {id(value)}
-    name = [str(getattr(value, "__module__", "")), str(getattr(value, "__qualname__", ""))]
-    travels = name[0] == "__main__" or "<" in name[1]  # the others are imported from source files
-    parts: list[object]
-    if isinstance(value, (set, frozenset)):
-        return sorted(ascii(identify(member, seen)) for member in value)
-    elif isinstance(value, (list, tuple, dict)):
-        parts = list(value.items() if isinstance(value, dict) else value)
-    elif isinstance(value, functools.partial):
-        parts = [value.func, value.args, value.keywords]
-    elif isinstance(value, types.CodeType):
-        parts = [value.co_code, value.co_names, value.co_consts]
-    elif isinstance(value, (types.MethodType, staticmethod, classmethod)):
-        parts = [value.__func__, getattr(value, "__self__", None)]
-    elif isinstance(value, types.FunctionType) and travels:
-        used = {key: value.__globals__[key] for key in sorted(_names(value.__code__)) if key in value.__globals__}
-        parts = [value.__code__, value.__defaults__, value.__kwdefaults__, used]
-        for cell in value.__closure__ or ():
-            with contextlib.suppress(ValueError):  # it is empty
-                parts.append(cell.cell_contents)
-    elif isinstance(value, type) and travels:
-        parts = [value.__bases__, {key: v for key, v in vars(value).items() if not key.startswith("__") or callable(v)}]
-    elif isinstance(value, type) or inspect.isroutine(value):
-        return name
-    else:
-        parts = [type(value), getattr(value, "__dict__", None) if callable(value) or travels else None]
-    return name, [identify(part, seen) for part in parts]
-
-
-def _names(code: types.CodeType) -> set[str]:
-    return set(code.co_names).union(*(_names(inner) for inner in code.co_consts if isinstance(inner, types.CodeType)))
+def _parts(value: Any, pickler: Any) -> Iterable[object]:
+    kind = type(value)
+    if kind in (list, tuple, dict):
+        return list(value.items() if kind is dict else value)
+    if issubclass(kind, types.CodeType):
+        return [getattr(value, "co_" + name, None) for name in
+                ("code", "consts", "names", "varnames", "freevars", "argcount", "kwonlyargcount", "flags", "exceptiontable")]
+    if kind in (types.GetSetDescriptorType, types.MemberDescriptorType):
+        return [value.__name__]
+    if issubclass(kind, enum.Enum):
+        return [kind, value._name_, value._value_]
+    built_in = kind is type and not value.__flags__ & _HEAP_TYPE
+    if built_in or issubclass(kind, (type, types.FunctionType)) and pickler.reducer_override(value) is NotImplemented:  # it is imported
+        return [value.__module__, value.__qualname__]
+    if issubclass(kind, type):
+        return [value.__qualname__, kind, value.__bases__, {key: v for key, v in vars(value).items() if key not in _INCIDENTAL}]
+    if issubclass(kind, types.FunctionType):
+        names = {op.argval for code in nested_code(value.__code__) for op in dis.get_instructions(code)
+                 if op.opname in ("LOAD_GLOBAL", "LOAD_NAME")}
+        used = {name: value.__globals__[name] for name in sorted(names) if name in value.__globals__}
+        return [value.__qualname__, value.__code__, value.__defaults__, value.__kwdefaults__, value.__closure__, vars(value), used]
+    if (reduced := pickler.reducer_override(value)) is NotImplemented:
+        reduced = pickler.dispatch_table[kind](value) if kind in pickler.dispatch_table else value.__reduce_ex__(4)
+    if isinstance(reduced, str):
+        return [getattr(value, "__module__", None), reduced]
+    if issubclass(kind, (set, frozenset)):
+        return [kind, set(value), reduced[2:]]
+    return [*reduced[:3], *(list(items or ()) for items in reduced[3:5])]
 
 
 def digest(data: bytes) -> bytes:
@@ -84,12 +104,14 @@ def digest(data: bytes) -> bytes:
 class Store:
     """The records of the items that have succeeded under one key, for one function in one directory. Other code empties it."""
 
-    def __init__(self, identity: object, code: bytes) -> None:
+    def __init__(self, identity: object, function: bytes, code: bytes) -> None:
         state = os.path.join(os.environ.get("XDG_STATE_HOME") or os.path.expanduser("~/.local/state"), "sheaf-python")
         os.makedirs(state, 0o700, exist_ok=True)
         if sys.platform != "win32" and ((info := os.stat(state)).st_uid != os.getuid() or info.st_mode & 0o022):
             raise SheafError(f"cannot resume: others can write to {state}, and its results would be unpickled\nremove it")
-        path = os.path.join(state, digest(ascii([os.getcwd(), sys.version_info[:2], identity]).encode()).hex())
+        prefix = os.path.join(state, digest(ascii([os.getcwd(), sys.version_info[:2], identity]).encode()).hex())
+        path = f"{prefix}-{digest(function).hex()}"
+        self.other_function = not os.path.exists(path) and bool(glob.glob(glob.escape(prefix) + "-*"))
         for entry in os.scandir(state):
             with contextlib.suppress(OSError):
                 if time.time() - entry.stat().st_mtime > _MAX_UNUSED_SECONDS:

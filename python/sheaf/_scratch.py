@@ -5,6 +5,7 @@ import glob
 import json
 import os
 import shutil
+import subprocess
 import sys
 import tempfile
 import time
@@ -41,6 +42,11 @@ class Scratch:
         self.root = tempfile.mkdtemp(prefix=_PREFIX, dir=parent)
         self.name = self.root if local else os.path.basename(self.root)  # for tasks
         self._local, self._in_place = local, local or shared
+        # After kill -9 the watchdog removes the directory, once the binary, which inherits the pipe, has stopped the tasks.
+        self._watchdog = None if sys.platform == "win32" else subprocess.Popen(
+            ["/bin/sh", "-c", 'read _; command -p rm -rf "$0"', self.root], stdin=subprocess.PIPE, stdout=subprocess.DEVNULL,
+            stderr=subprocess.DEVNULL, start_new_session=True)
+        self.watchdog_fds = [self._watchdog.stdin.fileno()] if self._watchdog and self._watchdog.stdin else []
         self._lock = open(self.path(".gitignore"), "w")
         _try_lock(self._lock.fileno())
         print("*", file=self._lock, flush=True)
@@ -66,6 +72,7 @@ class Scratch:
         else:
             path = [os.path.relpath(entry or ".") for entry in sys.path if not is_installed(entry)]
         task.update(version="%d.%d" % sys.version_info[:2], path=path, main_classes=main_classes(), results=self.name + "/results")
+        task.update(argv=sys.argv, local=self._local)
         self.write("lib/task.json", json.dumps(task).encode())
         source, copy = os.path.dirname(cloudpickle.__file__), self.path("lib", "cloudpickle")
         if self._local:
@@ -78,6 +85,9 @@ class Scratch:
     def remove(self) -> None:
         self._lock.close()
         shutil.rmtree(self.root, ignore_errors=True)
+        if self._watchdog:
+            with self._watchdog:
+                self._watchdog.kill()
 
 
 def _try_lock(fd: int) -> bool:
@@ -92,7 +102,7 @@ def _try_lock(fd: int) -> bool:
 
 
 def _remove_orphans(parent: str) -> None:
-    """Removes the directories of killed interpreters."""
+    """Removes the directories whose watchdogs were killed too."""
     for path in glob.glob(os.path.join(glob.escape(parent), _PREFIX + "*")):
         with contextlib.suppress(OSError), open(os.path.join(path, ".gitignore"), "r+") as lock:
             if time.time() - os.fstat(lock.fileno()).st_mtime > _MIN_ORPHAN_SECONDS and _try_lock(lock.fileno()):

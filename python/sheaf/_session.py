@@ -9,6 +9,7 @@ import json
 import os
 import pickle
 import queue
+import re
 import subprocess
 import sys
 import threading
@@ -57,6 +58,7 @@ class Session:
         # Ctrl-C is for this process to handle. ssh may need the terminal for a password.
         self._process = subprocess.Popen([self._program, "run", "-feed", "-worker", *flags, "--", os.fspath(interpreter), worker],
                                          stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE,
+                                         pass_fds=self.scratch.watchdog_fds,
                                          env=_agent.environment(options), start_new_session=not self._on.startswith("ssh:"))
         for read in self._read_stderr, self._read_stdout:
             self._readers.append(threading.Thread(target=read, args=(self._process,), name="sheaf", daemon=True))
@@ -148,7 +150,8 @@ class Session:
 
     def crash(self, ended: Event, name: str) -> SheafError:
         """Returns the exception for a partition that has failed."""
-        error = _CRASHES.get(ended["failure"], CrashError)(f"{name}: {ended['error']}")
+        text = re.sub(f'"{re.escape(self.scratch.name)}/items/([^"]+)"', lambda match: match[1].replace("-", " "), ended["error"])
+        error = _CRASHES.get(ended["failure"], CrashError)(f"{name}: {_agent.keywords(text)}")
         if stderr := self.read_log(ended, "stderr", _MAX_QUOTED_BYTES):
             error.__cause__ = RemoteTraceback("the end of its stderr:\n" + stderr.decode(errors="replace").rstrip())
         return error

@@ -16,7 +16,8 @@ import os
 import pickle
 import struct
 import sys
-from typing import IO, Any, Iterator, NamedTuple
+import types
+from typing import IO, Any, Callable, Container, Iterator, NamedTuple
 
 LENGTH = struct.Struct("<Q")
 HEADER = struct.Struct("<BQQQB")  # the status, and the lengths of the other fields of a Record
@@ -27,6 +28,7 @@ FATAL = 2  # likewise, but no item can run
 SKIPPED = 3  # the caller has the record with this key
 
 _PLAIN = frozenset([type(None), bool, int, float, str, bytes])
+CACHED_FUNCTION: Any = type(functools.lru_cache(maxsize=1)(len))
 
 
 class Record(NamedTuple):
@@ -56,11 +58,98 @@ def result_name(run: str, partition: object, attempt: object) -> str:
     return f"{run}-{partition}-{attempt}"
 
 
-def dumps(value: object) -> bytes:
+def dumps(value: object, visit: Callable[[Any], None] | None = None, main_classes: Container[str] = ()) -> bytes:
     if type(value) in _PLAIN:
         return pickle.dumps(value, pickle.HIGHEST_PROTOCOL)
+    file = io.BytesIO()
+    pickler()(file, visit, main_classes).dump(value)
+    return file.getvalue()
+
+
+def resolve(name: str) -> Any:
+    import pkgutil
+    return pkgutil.resolve_name(name)
+
+
+def is_importable(value: Any) -> bool:
+    found = sys.modules.get(getattr(value, "__module__", ""))
+    for name in getattr(value, "__qualname__", "").split("."):
+        found = getattr(found, name, None)
+    return found is value and value.__module__ != "__main__"
+
+
+def global_generator(value: object) -> str:
+    """Returns the name of the generator behind functions such as random.random, if it is one."""
+    for module, name in ("random", "_inst"), ("numpy.random.mtrand", "_rand"):
+        if value is getattr(sys.modules.get(module), name, sys):
+            return f"{module}:{name}"
+    return ""
+
+
+@functools.lru_cache(maxsize=1)
+def pickler() -> Any:
+    """Returns cloudpickle's class, with remedies for what it rejects or alters."""
     import cloudpickle
-    return bytes(cloudpickle.dumps(value))
+
+    # Local functions travel by value, so the other side does not need this module.
+    def cache(function: Any, parameters: dict[str, Any]) -> Any:
+        return functools.lru_cache(**parameters)(function)
+
+    def exception(cls: Any, base: Any, args: tuple[Any, ...]) -> Any:
+        error = base.__new__(cls, *args)
+        base.__init__(error, *args)
+        return error
+
+    def by_name(name: str) -> Any:
+        import pkgutil
+        return pkgutil.resolve_name, (name,)
+
+    class Pickler(cloudpickle.CloudPickler):  # type: ignore[misc]
+        def __init__(self, file: IO[bytes], visit: Callable[[Any], None] | None = None, main_classes: Container[str] = ()) -> None:
+            super().__init__(file)
+            self.visit, self.main_classes = visit, main_classes
+
+        def reducer_override(self, obj: Any) -> Any:
+            kind = type(obj)
+            if self.visit:
+                self.visit(obj)
+            if issubclass(kind, type):
+                # The caller has these classes. Copies would replace their methods, or differ from those of a resumed script.
+                if obj.__module__ == "__main__" and obj.__qualname__ in self.main_classes:
+                    return by_name("__main__:" + obj.__qualname__)
+            elif kind is CACHED_FUNCTION and not is_importable(obj):
+                return cache, (obj.__wrapped__, obj.cache_parameters())
+            elif kind is functools.cached_property:  # without its lock
+                return kind, (obj.func,), {"attrname": obj.attrname}
+            elif kind.__name__ in ("Random", "RandomState") and global_generator(obj):  # each worker has seeded its own
+                return by_name(global_generator(obj))
+            elif issubclass(kind, BaseException) and isinstance(kind.__init__, types.FunctionType) and kind not in self.dispatch_table:
+                base: Any = next(base for base in kind.__mro__ if base.__module__ == "builtins")
+                if kind.__reduce__ is base.__reduce__ and kind.__reduce_ex__ is base.__reduce_ex__:
+                    # pickle would call __init__ with what that has passed on to its base.
+                    _, args, *state = obj.__reduce__()
+                    slots = {name: getattr(obj, name) for name in getattr(kind, "__slots__", ()) if name[0] != "_" and hasattr(obj, name)}
+                    return exception, (kind, base, args), {**(state[0] if state else {}), **slots}
+            return super().reducer_override(obj)
+
+    return Pickler
+
+
+def is_computed(owner: Any, name: str) -> bool:
+    """Reports whether the source of a module or class gives a variable anything but one literal."""
+    import ast
+    import inspect
+    import textwrap
+    try:
+        body: Any = ast.parse(textwrap.dedent(inspect.getsource(owner))).body
+        uses = [statement for statement in (body[0].body if isinstance(owner, type) else body)
+                if not isinstance(statement, (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef))
+                and any(isinstance(node, ast.Name) and node.id == name and isinstance(node.ctx, ast.Store) for node in ast.walk(statement))]
+        assignment, = uses
+        ast.literal_eval(assignment.value)
+    except (OSError, SyntaxError, TypeError, ValueError, AttributeError):
+        return True
+    return False
 
 
 class Tap(io.RawIOBase):
@@ -97,13 +186,15 @@ class Worker:
     def __init__(self, lib: str) -> None:
         with open(os.path.join(lib, "task.json")) as file:
             self.task = json.load(file)
-        self.lib, self.cwd = lib, os.getcwd()
+        self.lib, self.cwd, self.version = lib, os.getcwd(), "%d.%d" % sys.version_info[:2]
         self.main_classes = set(self.task["main_classes"])
         self.taps = Tap(1), Tap(2)
         sys.stdout, sys.stderr = (io.TextIOWrapper(tap, "utf-8", "backslashreplace", write_through=True)  # type: ignore[arg-type]
                                   for tap in self.taps)
         if hasattr(os, "register_at_fork"):
             os.register_at_fork(after_in_child=lambda: self.hold(False))
+        self.variables: dict[tuple[str, str], bytes] = {}  # the caller's last values
+        self.assigned: set[tuple[str, str]] = set()
         self.fatal: Record | None = None
         try:
             self.function = self.load()
@@ -111,46 +202,56 @@ class Worker:
             self.fatal = self.failure(FATAL, error)
 
     def load(self) -> Any:
-        ours, theirs = "%d.%d" % sys.version_info[:2], self.task["version"]
+        ours, theirs = self.version, self.task["version"]
         if ours != theirs:
             raise RuntimeError(f"the node has Python {ours} ({sys.executable}), but the caller has {theirs}\n"
                                f'name another with interpreter="python{theirs}", or install it with python=True and .python-version')
-        import cloudpickle
+        pickler()  # while the copy of cloudpickle comes first
         sys.path[:1] = [os.path.abspath(entry) for entry in self.task["path"]]
-        worker = self
-
-        class Pickler(cloudpickle.CloudPickler):  # type: ignore[misc]
-            def reducer_override(self, obj: object) -> Any:
-                # The caller has these classes. Copies would replace their methods, or differ from those of a resumed script.
-                if isinstance(obj, type) and obj.__module__ == "__main__" and obj.__qualname__ in worker.main_classes:
-                    import pkgutil
-                    return pkgutil.resolve_name, ("__main__:" + obj.__qualname__,)
-                return super().reducer_override(obj)
-
-        self.pickler = Pickler
+        sys.argv[:] = self.task["argv"]
         if self.task["kind"] == "calls":
             return self.call
         if self.task["kind"] == "urls" and self.task["resume"]:
             with open(os.path.join(self.lib, "finished"), "rb") as file:
                 self.finished = set(read_pickles(file))
         with open(os.path.join(self.lib, "function"), "rb") as file:
+            self.assign(pickle.load(file))
             function = pickle.load(file)
         return function() if makes_callables(function) else function
 
-    def call(self, call: tuple[bytes, bool, bytes, list[str]]) -> Any:
+    def assign(self, variables: list[tuple[str, str, bytes]]) -> None:
+        """Gives the user's modules the values that they have in the caller. What calls have stored there lasts until those change."""
+        for path, name, data in variables:
+            if self.variables.get((path, name)) == data:
+                continue
+            self.variables[path, name] = data
+            try:
+                owner, theirs = resolve(path), pickle.loads(data)
+            except (ImportError, AttributeError):  # the call will fail if it does need it
+                continue
+            if name in vars(owner):
+                ours = vars(owner)[name]
+                if is_same(ours, theirs, data):  # it may be compared by identity
+                    continue
+                if not self.task["local"] and is_computed(owner, name) and (path, name) not in self.assigned:  # perhaps from the machine
+                    if not (isinstance(ours, (str, os.PathLike)) and os.path.isabs(ours)):
+                        print(f"warning: {path.replace(':', '.')}.{name} differs from the caller's, and keeps the value that the import "
+                              "has computed on this node\nto use the caller's, pass it with functools.partial", file=sys.stderr)
+                    continue
+            setattr(owner, name, theirs)
+            self.assigned.add((path, name))
+
+    def call(self, call: tuple[bytes, bool, bytes, list[str], list[tuple[str, str, bytes]]]) -> Any:
         """Runs a call of an Executor."""
-        function, keep, arguments, main_classes = call
+        function, keep, arguments, main_classes, variables = call
+        self.assign(variables)
         self.main_classes = set(main_classes)
         args, kwargs = pickle.loads(arguments)
         loaded = load_and_keep(function) if keep else pickle.loads(function)
         return loaded(*args, **kwargs)
 
     def dumps(self, value: object) -> bytes:
-        if type(value) in _PLAIN:
-            return dumps(value)
-        file = io.BytesIO()
-        self.pickler(file).dump(value)
-        return file.getvalue()
+        return dumps(value, None, self.main_classes)
 
     def failure(self, status: int, error: BaseException) -> Record:
         import traceback
@@ -159,7 +260,7 @@ class Worker:
             frames = frames.tb_next
         text = "".join(traceback.format_exception(type(error), error, frames))
         try:
-            pickled = self.dumps(error)
+            pickled = self.dumps(error) if self.version == self.task["version"] else b""
         except Exception:
             pickled = b""  # the caller makes do with the text
         return Record(status, pickle.dumps((text, pickled), 4))
@@ -209,6 +310,14 @@ class Worker:
             for item in items:
                 self.run(item, request).write(results)
             self.hold(False)
+
+
+def is_same(ours: object, theirs: object, data: bytes) -> bool:
+    try:
+        pickled = dumps(ours)  # equal values may differ in the order of sets, and in which strings they share
+        return ours is theirs or pickled == data or dumps(pickle.loads(pickled)) == dumps(theirs)
+    except Exception:
+        return False
 
 
 def makes_callables(function: object) -> bool:

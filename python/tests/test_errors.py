@@ -36,9 +36,9 @@ def make_function():
     return work
 
 
-FAILURES = {"raise": (KeyError, 'raise KeyError("the key")|in work'), "odd": (sheaf.SheafError, "1 and 2"),
-            "segfault": (sheaf.CrashError, "SIGSEGV"), "exit": (sheaf.CrashError, "exit"), "memory": (sheaf.OutOfMemoryError, "-memory"),
-            "import": (ModuleNotFoundError, "python=True"), "lock": (pickle.PicklingError, "cannot pickle the result")}
+FAILURES = {"raise": ("KeyError", 'raise KeyError("the key")|in work'), "odd": ("Odd", "1 and 2"),
+            "segfault": ("CrashError", "SIGSEGV"), "exit": ("CrashError", "exit"), "memory": ("OutOfMemoryError", "memory="),
+            "import": ("ModuleNotFoundError", "python=True"), "lock": ("PicklingError", "cannot pickle the result")}
 
 
 def describe(error):
@@ -52,7 +52,7 @@ def test_failures_name_their_item(on):
     assert results[1::2] == items[1::2]
     for index, failure in list(enumerate(results))[::2]:
         kind, texts = FAILURES[items[index]]
-        assert (failure.index, failure.item, type(failure.error)) == (index, items[index], kind)
+        assert (failure.index, failure.item, type(failure.error).__name__) == (index, items[index], kind)
         assert f"item {index} ({items[index]!r})" in describe(failure.error)
         assert any(text in describe(failure.error) for text in texts.split("|"))
 
@@ -61,13 +61,13 @@ def test_failures_name_their_item(on):
 def test_earlier_results_come_before_the_exception(item):
     results = sheaf.map(make_function(), ["a", "b", item, "c"], batch_size=4)
     assert (next(results), next(results)) == ("a", "b")
-    with pytest.raises(FAILURES[item][0]):
+    with pytest.raises(KeyError if item == "raise" else sheaf.CrashError):
         next(results)
     assert processes() == []
 
 
 def test_timeout():
-    with pytest.raises(sheaf.TaskTimeoutError, match=r"item 0 \(1000\)"):
+    with pytest.raises(sheaf.TaskTimeoutError, match=r"(?s)item 0 \(1000\).* timeout="):
         list(sheaf.map(time.sleep, [1000], timeout=0.1))
 
 

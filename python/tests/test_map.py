@@ -101,8 +101,8 @@ def test_resume_tells_functions_apart():
         return [lambda x: x * 2, lambda x: x * 3, lambda x: x + 3, closure(2), closure(3), closure({"a", "b"}), closure([closure(2)]),
                 closure([closure(3)]), functools.partial(pow, 2), functools.partial(pow, 3), abs, str, Path, Path("a").joinpath]
 
-    first, second = ([ascii(identify(function, set())) for function in functions()] for _ in range(2))
-    assert first == second and len(set(first)) == len(first) and "0x" not in "".join(first)
+    first, second = ([identify(function) for function in functions()] for _ in range(2))
+    assert first == second and len(set(first)) == len(first)
 
 
 def test_resume_in_another_process():
@@ -162,9 +162,14 @@ def test_signal(call, number, work):
         assert processes() == []
     else:
         wait_until(lambda: not processes(), "end of the tasks")
-        orphan, = work.parent.glob("tmp/.sheaf-python-*")
-        os.utime(orphan / ".gitignore", (0, 0))
-        list(sheaf.map(str, []))  # removes it
+        assert list(work.parent.glob("tmp/.sheaf-python-*")) == []
+
+
+def test_orphaned_directory_is_removed(work):
+    write("../tmp/.sheaf-python-1/.gitignore")
+    os.utime("../tmp/.sheaf-python-1/.gitignore", (0, 0))
+    list(sheaf.map(str, []))
+    assert list(work.parent.glob("tmp/.sheaf-python-*")) == []
 
 
 def test_missing_binary(monkeypatch):
