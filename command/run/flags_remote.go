@@ -66,7 +66,7 @@ func (r *Runner) checkRemoteFlags() error {
 // warnIgnoredRemote warns about the flags that have no effect on the target.
 func (r *Runner) warnIgnoredRemote(c *cobra.Command) {
 	r.warnIgnoredSlurm(c)
-	if r.workerFlags.enabled && r.taskFlags.on != localName && !r.outputFlags.dryRun { // the run ends before its workers do
+	if r.workerFlags.enabled && !r.workerFlags.feed && r.taskFlags.on != localName && !r.outputFlags.dryRun { // the run ends first
 		r.UI.Hintf("what a worker prints or writes after its last reply is not returned: flush stdout and close files before each reply")
 	}
 	switch {
