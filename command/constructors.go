@@ -79,13 +79,15 @@ func withRun(ctx context.Context, e *env, name string, use apiFunc) error {
 var argumentNames = map[string]string{
 	"": "no arguments", "JOB": "one run", "JOB/PARTITION": "one partition", "JOB[/PARTITION]": "one run or partition",
 	"DIR": "one directory", "ID": "one ID", "KEY|ID": "one key", "NAME FILE": "a name and a file",
-	"JOB | -filter EXPRESSION": "one run, or -filter", shellNames: "one shell: bash, zsh, fish or powershell",
+	"JOB... | -filter EXPRESSION": "runs, or -filter", "JOB | -filter EXPRESSION": "one run, or -filter",
+	shellNames: "one shell: bash, zsh, fish or powershell",
 }
 
 // expectArgs checks the number of arguments against the placeholders of a usage line. It ignores alternatives after " | ".
 func expectArgs(placeholders string) cobra.PositionalArgs {
 	first, _, _ := strings.Cut(placeholders, " | ")
 	limit, optional := len(strings.Fields(first)), strings.HasPrefix(first, "[")
+	repeated := strings.HasSuffix(first, "...")
 	if optional {
 		placeholders = strings.Trim(placeholders, "[]")
 	}
@@ -97,7 +99,7 @@ func expectArgs(placeholders string) cobra.PositionalArgs {
 		if slices.Contains(args, "") { // usually an unset shell variable
 			return exit.Usagef("an argument of `%s` is empty\nusage: %s", c.CommandPath(), c.UseLine())
 		}
-		if len(args) > limit || len(args) < limit && !optional {
+		if len(args) > limit && !repeated || len(args) < limit && !optional {
 			return exit.Usagef("`%s` takes %s, %d given\nusage: %s", c.CommandPath(), expected, len(args), c.UseLine())
 		}
 		return nil

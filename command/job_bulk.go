@@ -24,7 +24,7 @@ const (
 	maxListedRuns = 10
 )
 
-// bulkChange applies a command to every run that matches -filter.
+// bulkChange applies a command to several named runs, or to every run that matches -filter.
 type bulkChange struct {
 	ui   *output.UI
 	conn *connection.Settings
@@ -47,10 +47,13 @@ func (b *bulkChange) extend(c *cobra.Command) *cobra.Command {
 	c.Flags().BoolVar(&b.yes, "yes", false, "do not ask for confirmation, with -filter")
 	acceptFilter(c, b.verb, "run")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		if !c.Flags().Changed("filter") {
-			return runSingle(c, args)
+		switch {
+		case c.Flags().Changed("filter"):
+			return b.run(c.Context())
+		case len(args) > 1:
+			return b.runNamed(c.Context(), args)
 		}
-		return b.run(c.Context())
+		return runSingle(c, args)
 	}
 	return c
 }
@@ -106,6 +109,30 @@ func (b *bulkChange) run(ctx context.Context) error {
 			return err
 		}
 	}
+	return b.apply(ctx, client, runs)
+}
+
+// runNamed changes the runs with these IDs or names.
+func (b *bulkChange) runNamed(ctx context.Context, names []string) error {
+	var runs []sheaf.RunStub
+	for _, name := range names {
+		if name == "last" { // it may be in another region or namespace than the others
+			return exit.Usagef("last cannot be combined with other runs\n%s it with a command of its own", b.verb)
+		}
+		if err := sheaf.CheckName("run", name); err != nil {
+			return err
+		}
+		runs = append(runs, sheaf.RunStub{ID: sheaf.RunID(name)})
+	}
+	client, err := b.conn.Client()
+	if err != nil {
+		return err
+	}
+	return b.apply(ctx, client, runs)
+}
+
+// apply changes runs, and prints those that it has changed.
+func (b *bulkChange) apply(ctx context.Context, client *api.Client, runs []sheaf.RunStub) error {
 	changed, errs := b.changeAll(ctx, client, runs)
 	if ok, err := b.ui.Encode(changed, runIDs(changed)...); ok {
 		return errors.Join(err, errs)
@@ -129,7 +156,7 @@ func (b *bulkChange) changeAll(ctx context.Context, client *api.Client, runs []s
 			switch {
 			case err == nil:
 				results[i] = &updated
-			case ctx.Err() == nil && sheaf.ClassOf(err) != sheaf.NotFound: // somebody else may have deleted it
+			case ctx.Err() == nil && (b.filter == "" || sheaf.ClassOf(err) != sheaf.NotFound): // a match may have been deleted since
 				errs = append(errs, fmt.Errorf("%s: %w", r.ID, err))
 			}
 			return nil

@@ -55,3 +55,38 @@ func TestBulkStopAndDelete(t *testing.T) {
 		t.Errorf("got %q, %v and changes %v, want only a-2 deleted", out, err, changed)
 	}
 }
+
+// TestWorkflowEngineCommands: an engine polls for one word, and cancels all its runs, of which retention may have deleted some.
+func TestWorkflowEngineCommands(t *testing.T) {
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if id := strings.Split(r.URL.Path, "/")[3]; id != "gone" {
+			fmt.Fprintf(w, `{"id":%q,"status":%[1]q}`, id)
+			return
+		}
+		w.WriteHeader(http.StatusNotFound)
+		_, _ = io.WriteString(w, `{"code":"not_found","detail":"no such run"}`)
+	}))
+	defer s.Close()
+	t.Setenv("SHEAF_TOKEN", "none")
+	for command, want := range map[string]struct {
+		out  string
+		code int
+	}{
+		"status -brief pending":       {"running\n", exit.OK},
+		"status -brief merging":       {"running\n", exit.OK},
+		"status -brief succeeded":     {"success\n", exit.OK},
+		"status -brief failed":        {"failed\n", exit.OK},
+		"status -brief cancelled":     {"failed\n", exit.OK},
+		"status -brief -watch failed": {"failed\n", exit.RunFailed},
+		"status -brief gone":          {"", exit.Usage},
+		"stop a b c":                  {"3 runs stopped\n", exit.OK},
+		"stop -q a gone c":            {"a\nc\n", exit.Usage},
+		"stop a last":                 {"", exit.Usage},
+		"stop":                        {"", exit.Usage},
+	} {
+		out, code, err := execute(t, strings.Fields("job "+command+" -address "+s.URL)...)
+		if out != want.out || code != want.code {
+			t.Errorf("job %s: got %q, exit code %d (%v), want %q and %d", command, out, code, err, want.out, want.code)
+		}
+	}
+}

@@ -107,11 +107,12 @@ func parsePartitions(list string) (sheaf.Ranges, error) {
 }
 
 func (e *env) jobStop() *cobra.Command {
-	c := e.changeCommand("stop JOB | -filter EXPRESSION", "Cancel runs",
+	c := e.changeCommand("stop JOB... | -filter EXPRESSION", "Cancel runs",
 		"Cancels a run: it stops running tasks and keeps committed outputs. Stopping a finished run is not an error.\n"+
+			"Of several runs it stops all that it can, even if one does not exist.\n"+
 			"With -filter it lists all unfinished runs that match, asks for confirmation, and cancels them.",
 		(*api.Client).Stop)
-	c.Example = "  agent job stop resize-4f2a\n  agent job stop -filter 'name == \"resize\"'"
+	c.Example = "  agent job stop resize-4f2a thumbs-91c0\n  agent job stop -filter 'name == \"resize\"'"
 	bulk := &bulkChange{
 		ui: e.ui, conn: e.conn, verb: "stop", pastTense: "stopped", skipReason: "have ended",
 		applies: func(s sheaf.RunStatus) bool { return !s.Terminal() },

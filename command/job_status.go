@@ -3,6 +3,7 @@ package command
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/spf13/cobra"
 
@@ -10,10 +11,11 @@ import (
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/progress"
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 func (e *env) jobStatus() *cobra.Command {
-	var watch bool
+	var watch, brief bool
 	c := e.runCommand("status [JOB]", "Show a run's progress",
 		"Shows a run's progress. JOB is an ID, a unique prefix of one, a job's name (its latest run), or last (default): the run "+
 			"that you submitted last.",
@@ -31,6 +33,10 @@ func (e *env) jobStatus() *cobra.Command {
 				}
 				outcome = exit.ForRun(s.RunStub)
 			}
+			if brief {
+				_, err := fmt.Fprintln(e.ui.Stdout, briefStatus(s.Status))
+				return errors.Join(err, outcome)
+			}
 			progress.FetchLogGaps(ctx, client, &s)
 			ok, err := e.ui.Encode(s, string(s.ID))
 			if !ok {
@@ -39,7 +45,24 @@ func (e *env) jobStatus() *cobra.Command {
 			return errors.Join(err, outcome)
 		})
 	c.Flags().BoolVar(&watch, "watch", false, "follow the run until it ends, and exit with its outcome")
+	c.Flags().BoolVar(&brief, "brief", false, "print one word, for workflow engines: running, success or failed")
+	c.PreRun = func(c *cobra.Command, _ []string) {
+		if brief {
+			e.ui.WarnIgnored(c, "with -brief", "json", "t", "q")
+		}
+	}
 	return c
+}
+
+// briefStatus returns the word that Snakemake expects for a status. A run that waits is running, and a cancelled one has failed.
+func briefStatus(s sheaf.RunStatus) string {
+	switch {
+	case !s.Terminal():
+		return "running"
+	case s == sheaf.RunSucceeded:
+		return "success"
+	}
+	return "failed"
 }
 
 func (e *env) jobWait() *cobra.Command {
