@@ -157,7 +157,7 @@ pool-test: system-packages ## test SSH, Slurm, Apptainer and Kubernetes at full 
 	$(AS_ROOT) e2e/pools/with-conda kube-apiserver 'kubernetes-server=1.34 kubernetes-client=1.34 etcd' \
 	  $(LONG_TEST) -tags $(TAGS),kubernetes -timeout 30m ./e2e/pools -run Kubernetes
 
-python-test: system-packages ## install the Python package from a wheel and from Git, and follow its page on every target and in Jupyter
+python-test: system-packages ## install the Python package from a wheel and from Git, and follow its page on every target and in Jupyter; run 500 jobs of Snakemake
 	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/python -long
 
 power-test: system-packages ## cut the power of a busy agent 50 times, on ext4 and xfs; takes minutes

@@ -19,6 +19,7 @@ contents:
   - {src: agent, dst: /usr/bin/agent}
   - {src: sheaf.service, dst: /usr/lib/systemd/system/sheaf.service}
   - {src: sheaf-server.conf, dst: /usr/share/sheaf/sheaf-server.conf}
+  - {src: "snakemake/*", dst: /usr/share/sheaf/snakemake/}
   - {dst: /etc/sheaf.d, type: dir, packager: deb, file_info: {mode: 0700}}
   - {src: sheaf.hcl, dst: /etc/sheaf.d/sheaf.hcl, type: config|noreplace}
   - {src: "man/*", dst: /usr/share/man/man1/}
@@ -35,6 +36,7 @@ overrides:
   deb:
     depends: [adduser, procps] # the unit reloads with /bin/kill
     recommends: [ca-certificates, containerd, runc]
+    suggests: [snakemake, python3] # for the profile
     scripts:
       postinstall: deb/postinst
       preremove: deb/prerm

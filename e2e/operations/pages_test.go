@@ -54,7 +54,8 @@ var pageSetups = map[string]pageSetup{
 		"Running a command on a cluster": "grep Page pdfs/2019/a.txt; grep ACGT bams/*; grep ACGT out/align/bams/all.bam",
 		"A shared file system":           `timeout 20 sh -c 'until [ $(wc -l < steps) = 2 ]; do sleep 0.1; done'`,
 	}},
-	"software": {agent: "agent dev"},
+	"software":  {agent: "agent dev"},
+	"workflows": {agent: "agent dev"},
 	"pools": {agent: "agent dev", swap: func(*site) [2]string { return [2]string{"-idle 5m", "-idle 1s"} },
 		after: map[string]string{"Standing pools": `timeout 20 sh -c 'until [ -e /run/squeue-called ]; do sleep 0.1; done'
 			systemctl is-active launcher; systemctl stop launcher`}},

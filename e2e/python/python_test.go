@@ -27,7 +27,7 @@ const debianPython = "/usr/bin/python3"
 const suiteTimeout = 10 * time.Minute
 
 func TestMain(m *testing.M) {
-	harness.Suite{Root: true, Tools: []string{debianPython, "git", "unshare", "setpriv", "nsenter", "ssh", "sshd"}}.Main(m)
+	harness.Suite{Root: true, Tools: []string{debianPython, "snakemake", "git", "unshare", "setpriv", "nsenter", "ssh", "sshd"}}.Main(m)
 }
 
 // installation is a Python that can import the package.
