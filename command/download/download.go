@@ -79,8 +79,8 @@ func (d *Downloader) Write(ctx context.Context, run, dir string, o Options) erro
 			return err
 		}
 		if table != nil {
-			defer table.stop()
-			src.Partitions, src.Table = table.observe(src.Partitions), table
+			defer table.Close()
+			src.Partitions, src.Table = observe(table, src.Partitions), table
 		}
 	}
 	if !o.Partial {

@@ -9,8 +9,8 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/progress"
-	"github.com/sheaf-run/agent/command/resulttable"
 	"github.com/sheaf-run/agent/command/run/project"
+	"github.com/sheaf-run/agent/internal/resulttable"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

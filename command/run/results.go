@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/sheaf-run/agent/command/resulttable"
 	"github.com/sheaf-run/agent/command/run/items"
+	"github.com/sheaf-run/agent/internal/resulttable"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

@@ -16,11 +16,11 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/output"
-	"github.com/sheaf-run/agent/command/resulttable"
 	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/outdir"
 	"github.com/sheaf-run/agent/command/statedir"
+	"github.com/sheaf-run/agent/internal/resulttable"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
