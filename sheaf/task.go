@@ -24,7 +24,7 @@ type Task struct {
 // JobFile is a file that is embedded in the job. The task finds it in its working directory.
 type JobFile struct {
 	Path       string `json:"path"`                 // relative, clean
-	Data       []byte `json:"data"`                 // the content, in base64
+	Data       []byte `json:"data"`                 // the content, in base64; required without Source
 	Executable bool   `json:"executable,omitempty"` // it can be run
 	Template   bool   `json:"template,omitempty"`   // a start fills in ${param.…} and ${schedule.…}
 	// Source is the URL of an upload that has the content at Path, instead of Data. SHA256 is then the content's digest, in hex.

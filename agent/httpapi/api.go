@@ -11,7 +11,6 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"reflect"
 	"strings"
 	"sync"
 	"time"
@@ -99,10 +98,10 @@ func New(conf Config) *API {
 	a.proxy = a.newProxy()
 	for _, e := range endpoints {
 		// Reflecting on the types of all endpoints would take a fifth of an agent's start, so each waits for its first request.
-		bound := sync.OnceValue(func() http.Handler { return a.bind(e).Adapter() })
+		bound := sync.OnceValue(func() http.Handler { return a.bind(parameterSchemas{newSchemas()}, e).Adapter() })
 		a.mux.HandleFunc(e.method+" "+e.path, func(w http.ResponseWriter, r *http.Request) { bound().ServeHTTP(w, r) })
 	}
-	a.document = sync.OnceValue(func() *huma.OpenAPI { return a.bind(endpoints...).OpenAPI() })
+	a.document = sync.OnceValue(a.buildDocument)
 	a.mux.Handle("GET "+ui.Root, ui.Handler())
 	a.mux.Handle("GET /{$}", http.RedirectHandler(ui.Root, http.StatusFound))
 	a.mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
@@ -134,40 +133,18 @@ func (a *API) newProxy() *proxy.Proxy {
 	return proxy.New(conf)
 }
 
-// bind returns a router with these endpoints and their descriptions.
-func (a *API) bind(list ...endpoint) huma.API {
-	hc := huma.DefaultConfig("Sheaf", "v1")
-	hc.DocsPath, hc.OpenAPIPath, hc.SchemasPath = "", "", ""
-	hc.CreateHooks, hc.Transformers = nil, nil
+// bind returns a router with these endpoints. schemas describes their types.
+func (a *API) bind(schemas huma.Registry, list ...endpoint) huma.API {
 	format := huma.DefaultJSONFormat
 	format.Unmarshal = decodeBody
-	hc.Formats = map[string]huma.Format{"application/json": format, "json": format}
-	h := humago.New(http.NewServeMux(), hc)
-	h.OpenAPI().Components.SecuritySchemes = map[string]*huma.SecurityScheme{
-		"token":  {Type: "apiKey", In: "header", Name: api.HeaderToken},
-		"bearer": {Type: "http", Scheme: "bearer"},
-	}
-	stringType := reflect.TypeFor[string]()
-	for _, t := range []reflect.Type{
-		reflect.TypeFor[sheaf.Duration](), reflect.TypeFor[sheaf.Size](), reflect.TypeFor[sheaf.Ranges](),
-		reflect.TypeFor[sheaf.PartitionState](),
-	} {
-		h.OpenAPI().Components.Schemas.RegisterTypeAlias(t, stringType)
-	}
-	h.OpenAPI().Components.Schemas.RegisterTypeAlias(reflect.TypeFor[sheaf.NamedValues](), reflect.TypeFor[map[string]string]())
-	h.OpenAPI().Components.Schemas.RegisterTypeAlias(reflect.TypeFor[sheaf.Threshold](), reflect.TypeFor[threshold]())
+	h := humago.New(http.NewServeMux(), huma.Config{
+		OpenAPI: &huma.OpenAPI{OpenAPI: "3.1.0", Components: &huma.Components{Schemas: schemas}},
+		Formats: map[string]huma.Format{"application/json": format, "json": format}, DefaultFormat: "application/json",
+	})
 	for _, e := range list {
 		e.bind(a, h, e)
 	}
 	return h
-}
-
-// threshold describes a sheaf.Threshold in the OpenAPI document: a number, or a percentage as a string.
-type threshold struct{}
-
-// Schema implements huma.SchemaProvider.
-func (threshold) Schema(huma.Registry) *huma.Schema {
-	return &huma.Schema{OneOf: []*huma.Schema{{Type: huma.TypeInteger}, {Type: huma.TypeString, Description: `a share, for example "5%"`}}}
 }
 
 // methods returns the methods that the endpoints at a request's path support.

@@ -185,16 +185,3 @@ func (a *API) rejectUnknownParams(hc huma.Context, next func(huma.Context)) {
 	}
 	next(hc)
 }
-
-func operationID(method, path string) string {
-	id := []byte(method)
-	for i := 0; i < len(path); i++ {
-		c := path[i]
-		if c >= 'a' && c <= 'z' || c >= '0' && c <= '9' {
-			id = append(id, c)
-		} else if id[len(id)-1] != '-' {
-			id = append(id, '-')
-		}
-	}
-	return string(id)
-}

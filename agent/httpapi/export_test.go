@@ -23,10 +23,7 @@ func Table() []Row {
 	}, Logger: slog.New(slog.DiscardHandler)})
 	var rows []Row
 	for _, e := range endpoints {
-		item := a.document().Paths[e.path]
-		op := map[string]*huma.Operation{"GET": item.Get, "PUT": item.Put, "POST": item.Post, "DELETE": item.Delete,
-			"PATCH": item.Patch}[e.method]
-		rows = append(rows, Row{e.method, e.path, e.capability, e.scope.name, op})
+		rows = append(rows, Row{e.method, e.path, e.capability, e.scope.name, documentedOperation(a.document(), e)})
 	}
 	return rows
 }

@@ -56,7 +56,7 @@ func (a *API) checkRequest(r *http.Request) error {
 	if r.ContentLength != 0 && r.Method != http.MethodGet {
 		kind, _, err := mime.ParseMediaType(r.Header.Get("Content-Type"))
 		_, endpoint := proxy.SplitRegion(r.URL)
-		if err == nil && kind == "application/octet-stream" && (endpoint.Path == "/v1/operator/snapshot" || endpoint.Path == packPath) {
+		if err == nil && kind == "application/octet-stream" && takesBytes(endpoint.Path) {
 			kind = "application/json" // the only bodies that are not JSON; a form cannot send this type either
 		}
 		if err != nil || kind != "application/json" {
@@ -68,6 +68,9 @@ func (a *API) checkRequest(r *http.Request) error {
 	}
 	return nil
 }
+
+// takesBytes reports whether the bodies that are sent to a path are bytes, not JSON.
+func takesBytes(path string) bool { return path == "/v1/operator/snapshot" || path == packPath }
 
 // unsupportedMediaError rejects a body because of a header, before reading any of it.
 func unsupportedMediaError(header, value, hint string) error {

@@ -29,9 +29,13 @@ type document struct {
 type operation struct {
 	OperationID string
 	Summary     string
-	Capability  string `json:"x-sheaf-capability"`
-	Security    []map[string][]string
-	Parameters  []struct {
+	Tags        []string
+	RequestBody struct {
+		Content map[string]struct{ Schema any }
+	}
+	Capability string `json:"x-sheaf-capability"`
+	Security   []map[string][]string
+	Parameters []struct {
 		Name, In string
 		Required bool
 		Schema   any

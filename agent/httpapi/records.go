@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/outputs"
+	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -30,7 +32,13 @@ func (a *API) records(w http.ResponseWriter, r *http.Request, in *struct {
 	}
 	headers.write(w)
 	out := newNDJSONWriter(w)
-	reader := outputs.RecordReader{Node: a.Server.Node, Logs: in.Logs, Failed: recordError,
+	return out.finish(a.eachRecord(r.Context(), snap, run, partitions, in.Logs, func(rec api.Record) error { return out.write(rec) }))
+}
+
+// eachRecord calls handle with the record of each partition that has succeeded or failed, or with each piece of a long one.
+func (a *API) eachRecord(ctx context.Context, snap *state.Snapshot, run *state.Run, partitions sheaf.Ranges, logs bool,
+	handle func(api.Record) error) error {
+	reader := outputs.RecordReader{Node: a.Server.Node, Logs: logs, Failed: recordError,
 		Each: func(i outputs.RecordRef, reply *wire.ReadRecordsReply) error {
 			rec := api.Record{Partition: i.Tag, Attempt: reply.Attempt, ExitCode: int(reply.ExitCode), Stdout: reply.Stdout,
 				Stderr: reply.Stderr, More: reply.More || reply.ManifestMore,
@@ -39,17 +47,17 @@ func (a *API) records(w http.ResponseWriter, r *http.Request, in *struct {
 			if rec.Files, err = parseManifest(reply.ManifestJson); err != nil {
 				return fmt.Errorf("read manifest of partition %d: %w", i.Tag, err)
 			}
-			return out.write(rec)
+			return handle(rec)
 		}}
 	reader.Lost = func(i outputs.RecordRef) error { // a failed partition is not run again when its node is lost
 		rec := api.Record{Partition: i.Tag, Attempt: i.Attempt, ExitCode: -1, LogsLost: true}
 		if code := snap.Partition(run, i.Tag).ExitCode; code != nil {
 			rec.ExitCode = *code
 		}
-		if in.Logs {
+		if logs {
 			rec.Stderr = lostLogs(i.Tag, i.Node)
 		}
-		return out.write(rec)
+		return handle(rec)
 	}
 	for _, x := range partitions {
 		for i := x.First; i <= x.Last; i++ {
@@ -60,12 +68,12 @@ func (a *API) records(w http.ResponseWriter, r *http.Request, in *struct {
 			producerRun, producerIndex := producer(run, p)
 			item := outputs.RecordRef{Node: p.Node, Run: producerRun, Partition: producerIndex, Attempt: p.Attempt, Tag: i,
 				Optional: p.State == sheaf.PartitionFailed}
-			if err := reader.Add(r.Context(), item); err != nil {
-				return out.finish(err)
+			if err := reader.Add(ctx, item); err != nil {
+				return err
 			}
 		}
 	}
-	return out.finish(reader.Flush(r.Context()))
+	return reader.Flush(ctx)
 }
 
 // recordError converts the error of a node that was queried for records.
