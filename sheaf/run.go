@@ -27,19 +27,19 @@ func (s RunStatus) Terminal() bool {
 
 // RunStub is a run as lists return it.
 type RunStub struct {
-	ID         RunID           `json:"id"`
-	Name       string          `json:"name"` // the job's
-	Namespace  string          `json:"namespace"`
-	Priority   int             `json:"priority"`
+	ID         RunID           `json:"id"`             // unique in the cluster
+	Name       string          `json:"name"`           // the job's
+	Namespace  string          `json:"namespace"`      // of its job
+	Priority   int             `json:"priority"`       // 1..100
 	Held       bool            `json:"held,omitempty"` // paused: nothing is placed until the run is released
-	Status     RunStatus       `json:"status"`
-	Generation int             `json:"generation"`
+	Status     RunStatus       `json:"status"`         // succeeded, failed and cancelled are final, until a retry
+	Generation int             `json:"generation"`     // increases with each retry of the run
 	Partitions PartitionCounts `json:"partitions"`
-	Error      string          `json:"error,omitempty"` // the root cause
-	Submitted  time.Time       `json:"submitted"`
-	Started    *time.Time      `json:"started,omitempty"`
-	Ended      *time.Time      `json:"ended,omitempty"`
-	Stuck      string          `json:"stuck,omitempty"` // why nothing of it runs; only in lists with the active runs first
+	Error      string          `json:"error,omitempty"`   // the root cause
+	Submitted  time.Time       `json:"submitted"`         // when it was created
+	Started    *time.Time      `json:"started,omitempty"` // time of its first placement
+	Ended      *time.Time      `json:"ended,omitempty"`   // when it reached a final status
+	Stuck      string          `json:"stuck,omitempty"`   // why nothing of it runs; only in lists with the active runs first
 
 	Submitter string       `json:"submitter,omitempty"` // name of the caller's token or certificate
 	Totals    *UsageTotals `json:"totals,omitempty"`    // of all attempts; absent if the run was submitted below level 8
@@ -48,9 +48,9 @@ type RunStub struct {
 // RunSummary is a run with its progress.
 type RunSummary struct {
 	RunStub
-	Rate         float64         `json:"rate"`              // partitions ended per second, recently
-	ETALow       *Duration       `json:"eta_low,omitempty"` // lower bound; absent if there is no estimate
-	ETAHigh      *Duration       `json:"eta_high,omitempty"`
+	Rate         float64         `json:"rate"`                    // partitions ended per second, recently
+	ETALow       *Duration       `json:"eta_low,omitempty"`       // lower bound; absent if there is no estimate
+	ETAHigh      *Duration       `json:"eta_high,omitempty"`      // upper bound of the remaining time
 	Bytes        int64           `json:"bytes,omitempty"`         // total size of the shards, if there is a split
 	Waiting      []string        `json:"waiting,omitempty"`       // the reasons why it waits, in words
 	Slowest      []Partition     `json:"slowest,omitempty"`       // longest running partitions, at most 3
@@ -75,19 +75,19 @@ type RunSummary struct {
 
 // LogGap has the number of bytes missing from a log, over all partitions: they printed more than the limit.
 type LogGap struct {
-	Log        string `json:"log"`     // "stdout" or "stderr"
-	Missing    int64  `json:"missing"` // bytes
-	Partitions Ranges `json:"partitions"`
+	Log        string `json:"log"`        // "stdout" or "stderr"
+	Missing    int64  `json:"missing"`    // bytes
+	Partitions Ranges `json:"partitions"` // whose logs have gaps
 }
 
 // ErrorGroup is a group of failures with the same cause.
 type ErrorGroup struct {
-	Message    string `json:"message"`
-	ExitCode   *int   `json:"exit_code,omitempty"`
-	Partitions Ranges `json:"partitions"`
-	Count      int    `json:"count"`
-	Example    string `json:"example,omitempty"` // last lines of one partition's stderr
-	Cause      string `json:"cause,omitempty"`   // the line of Example that names the error, such as an exception
+	Message    string `json:"message"`             // the cause
+	ExitCode   *int   `json:"exit_code,omitempty"` // absent if there is none
+	Partitions Ranges `json:"partitions"`          // that failed so
+	Count      int    `json:"count"`               // their number
+	Example    string `json:"example,omitempty"`   // last lines of one partition's stderr
+	Cause      string `json:"cause,omitempty"`     // the line of Example that names the error, such as an exception
 	// ExamplePartition is the partition that Message and Example are from. Without it, they describe the group.
 	ExamplePartition *int `json:"example_partition,omitempty"`
 	// Inputs names the files of the group's first partitions, for callers who may read outputs.
@@ -98,7 +98,7 @@ type ErrorGroup struct {
 
 // FailedInput names the files that a failed partition read.
 type FailedInput struct {
-	Partition int    `json:"partition"`
+	Partition int    `json:"partition"`      // its number, from 0
 	Path      string `json:"path"`           // of its first atom
 	More      int    `json:"more,omitempty"` // number of its other atoms
 }
