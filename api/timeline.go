@@ -9,9 +9,9 @@ import (
 )
 
 // Timeline shows when and where a run's partitions ran. It covers the latest attempt of each ended partition, by the clock
-// of its node. Small runs list every attempt; larger runs have counts per time bucket.
+// of its node, and the running ones, by the leader's. Small runs list every attempt; larger runs have counts per time bucket.
 type Timeline struct {
-	Start    *time.Time     `json:"start,omitempty"` // of the first attempt; absent until an attempt has ended
+	Start    *time.Time     `json:"start,omitempty"` // of the first attempt; absent until one has started
 	End      *time.Time     `json:"end,omitempty"`   // of the last
 	BucketMs int64          `json:"bucket_ms"`       // length of a bucket; 0 if lanes list their attempts
 	Lanes    []TimelineLane `json:"lanes"`           // by name of the node
@@ -19,13 +19,23 @@ type Timeline struct {
 	// SlowMs is three times the median duration, which is estimated for large runs. Slow counts the attempts that took longer.
 	SlowMs int64 `json:"slow_ms,omitempty"`
 	Slow   int   `json:"slow,omitempty"`
+
+	Idle         []TimelineGap `json:"idle,omitempty"`          // with fold: the periods without attempts, which all other times leave out
+	Throughput   []int         `json:"throughput,omitempty"`    // number of partitions that ended within each period of throughput_ms
+	ThroughputMs int64         `json:"throughput_ms,omitempty"` // length of a period of throughput
+}
+
+// TimelineGap is a period in which none of a timeline's attempts ran.
+type TimelineGap struct {
+	AtMs       int64 `json:"at_ms"`       // where it was left out, after the start of the timeline
+	DurationMs int64 `json:"duration_ms"` // its length
 }
 
 // TimelineLane is the part of one node.
 type TimelineLane struct {
 	Node    sheaf.NodeID  `json:"node"`
 	Name    string        `json:"name"`
-	Ended   int           `json:"ended"`             // attempts in the lane
+	Ended   int           `json:"ended"`             // ended attempts in the lane
 	Failed  int           `json:"failed"`            // of those
 	Now     int           `json:"now"`               // unfinished partitions that are assigned to the node
 	Tries   []TimelineTry `json:"tries,omitempty"`   // by start time
@@ -39,6 +49,7 @@ type TimelineTry struct {
 	StartMs    int64 `json:"start_ms"` // after Timeline.Start
 	DurationMs int64 `json:"duration_ms"`
 	Failed     bool  `json:"failed,omitempty"`
+	Running    bool  `json:"running,omitempty"` // it has not ended; its duration is that so far
 }
 
 // Timeline returns when and where a run's partitions ran. Runs with more than exact ended partitions come in buckets;

@@ -41,6 +41,7 @@ func (a *API) failureGroups(ctx context.Context, r *state.Run) ([]sheaf.ErrorGro
 		} else if err := a.addInputs(ctx, r, &g); err != nil {
 			return nil, err
 		}
+		g.Cause = state.CauseLine(g.Example)
 		groups = append(groups, g)
 	}
 	return groups, nil

@@ -187,18 +187,19 @@ func (a *API) listRuns(ctx context.Context, in *struct {
 	PageParams
 	RunsParams
 	Newest bool   `query:"newest" doc:"the newest run first, instead of by ID"`
+	Active bool   `query:"active_first" doc:"like newest, but first the runs on nodes, the waiting ones, and the last day's failures"`
 	IDs    string `query:"ids" maxLength:"16384" doc:"only the runs with these IDs, separated by commas; they are listed by ID"`
 }) (*Body[[]sheaf.RunStub], error) {
 	snap, headers, err := a.viewRuns(ctx, in.ReadParams, in.RunsParams)
 	if err != nil {
 		return nil, err
 	}
-	if in.Newest && in.IDs == "" {
-		page, next, err := a.newestRuns(ctx, in.RunsParams, in.PageParams)
+	if (in.Newest || in.Active) && in.IDs == "" {
+		page, next, err := a.newestRuns(ctx, in.RunsParams, in.PageParams, in.Active)
 		headers.NextToken = next
 		return &Body[[]sheaf.RunStub]{headers, page}, err
 	}
-	q := runlist.Query{Namespace: orDefault(in.Namespace), Name: in.Name}
+	q := runlist.Query{Namespace: orDefault(in.Namespace), Name: in.Name, Search: in.Search}
 	stubs := func(runs iter.Seq[*state.Run]) iter.Seq[sheaf.RunStub] {
 		return func(yield func(sheaf.RunStub) bool) {
 			for r := range runs {

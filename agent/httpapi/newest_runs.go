@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"math"
-	"slices"
 	"strconv"
 	"time"
 	"unique"
@@ -19,6 +18,7 @@ import (
 type RunsParams struct {
 	Namespace string `query:"namespace" maxLength:"64"`
 	Name      string `query:"name" maxLength:"64" doc:"name of the job"`
+	Search    string `query:"search" maxLength:"128" doc:"only runs whose ID or job name contains this, in any case"`
 	Status    string `query:"status" enum:"unfinished,succeeded,failed,cancelled" doc:"only runs with this status"`
 }
 
@@ -44,7 +44,7 @@ func (a *API) readRuns(ctx context.Context, p RunsParams, prefix, expression str
 	if err != nil {
 		return err
 	}
-	q := runlist.Query{Namespace: orDefault(p.Namespace), Name: p.Name, Prefix: prefix}
+	q := runlist.Query{Namespace: orDefault(p.Namespace), Name: p.Name, Prefix: prefix, Search: p.Search}
 	match := func(*state.Run) (bool, error) { return true, nil }
 	if filter != nil {
 		// A filter must not see runs that its caller may not read: its errors would reveal them.
@@ -78,36 +78,97 @@ type runKind struct {
 	status    unique.Handle[sheaf.RunStatus]
 }
 
-// newestRuns returns a page of runs, the newest first.
-func (a *API) newestRuns(ctx context.Context, runs RunsParams, p PageParams) (page []sheaf.RunStub, next string, err error) {
+// maxExplainedRuns is how many runs of a page are checked for being stuck. Each check runs the scheduler.
+const maxExplainedRuns = 25
+
+// runRank orders a list with the active runs first.
+type runRank uint64
+
+const (
+	rankPlaced runRank = iota
+	rankWaiting
+	rankFailed // within a day
+	rankOther
+	rankCount
+)
+
+var failedStatus = unique.Make(sheaf.RunFailed)
+
+func rankRun(e *runlist.Entry, yesterdayMs int64) runRank {
+	switch {
+	case e.EndedMs == 0 && e.Placed:
+		return rankPlaced
+	case e.EndedMs == 0:
+		return rankWaiting
+	case e.Status == failedStatus && e.EndedMs >= yesterdayMs:
+		return rankFailed
+	}
+	return rankOther
+}
+
+// yesterdayMs returns the time a day ago. The log's time does not advance while it is idle.
+func (a *API) yesterdayMs(snap *state.Snapshot) int64 {
+	return max(snap.TimeMs(), a.Server.AccessMs()) - (24 * time.Hour).Milliseconds()
+}
+
+// newestRuns returns a page of runs, the newest first. With activeFirst, that is the order within each rank.
+func (a *API) newestRuns(ctx context.Context, runs RunsParams, p PageParams, activeFirst bool) ([]sheaf.RunStub, string, error) {
 	key, err := p.from()
 	if err != nil {
 		return nil, "", err
 	}
-	from := uint64(math.MaxInt64)
+	ranks := uint64(1)
+	if activeFirst {
+		ranks = uint64(rankCount)
+	}
+	from, rank := uint64(math.MaxInt64), uint64(0)
 	if key != "" {
 		if from, err = strconv.ParseUint(key, 10, 63); err != nil {
 			return nil, "", errForeignPageToken
 		}
+		from, rank = from/ranks, from%ranks
 	}
-	page = []sheaf.RunStub{}
+	page, next := []sheaf.RunStub{}, ""
 	err = a.readRuns(ctx, runs, p.Prefix, p.Filter, func(snap *state.Snapshot, all []runlist.Entry) {
-		last, included := runKind{}, false
-		for _, e := range slices.Backward(all[:runlist.CountBefore(all, from+1)]) {
-			if k := (runKind{e.Namespace, e.Status}); k != last {
-				last, included = k, runs.includes(ctx, e.Namespace.Value(), e.Status.Value())
+		last, included, yesterday := runKind{}, false, a.yesterdayMs(snap)
+		for ; rank < ranks; rank, from = rank+1, math.MaxInt64 {
+			for i := runlist.CountBefore(all, from+1) - 1; i >= 0; i-- {
+				e := &all[i]
+				if activeFirst && rankRun(e, yesterday) != runRank(rank) {
+					continue
+				}
+				if k := (runKind{e.Namespace, e.Status}); k != last {
+					last, included = k, runs.includes(ctx, e.Namespace.Value(), e.Status.Value())
+				}
+				if !included {
+					continue
+				}
+				if len(page) == p.size() {
+					next = pageToken(strconv.FormatUint(e.Created*ranks+rank, 10))
+					return
+				}
+				page = append(page, a.stub(ctx, snap.Run(e.ID)))
 			}
-			if !included {
-				continue
-			}
-			if len(page) == p.size() {
-				next = pageToken(strconv.FormatUint(e.Created, 10))
-				return
-			}
-			page = append(page, a.stub(ctx, snap.Run(e.ID)))
 		}
 	})
+	if activeFirst {
+		a.explainStuck(page)
+	}
 	return page, next, err
+}
+
+// explainStuck adds the reason to unfinished runs that have neither running nor recently ended partitions.
+func (a *API) explainStuck(page []sheaf.RunStub) {
+	left := maxExplainedRuns
+	for i, r := range page {
+		if r.Status.Terminal() || r.Partitions.Running > 0 || left == 0 {
+			continue
+		}
+		left--
+		if p := a.Server.Progress(r.ID); p.Rate == 0 && len(p.Waiting) > 0 {
+			page[i].Stuck = p.Waiting[0]
+		}
+	}
 }
 
 // runTotals counts runs. Unlike a list it has no pages, so the counts are exact.
@@ -124,8 +185,7 @@ func (a *API) runTotals(ctx context.Context, in *struct {
 	type count struct{ all, lastDay int }
 	counts := map[runKind]*count{}
 	err = a.readRuns(ctx, in.RunsParams, in.Prefix, in.Filter, func(snap *state.Snapshot, all []runlist.Entry) {
-		// the log's time does not advance while it is idle
-		yesterday := max(snap.TimeMs(), a.Server.AccessMs()) - (24 * time.Hour).Milliseconds()
+		yesterday := a.yesterdayMs(snap)
 		var last runKind
 		var c *count
 		for i := range all {

@@ -50,3 +50,41 @@ func TestNewestRuns(t *testing.T) {
 		t.Errorf("the token of another list: got %d %s, want 400", code, body)
 	}
 }
+
+// TestActiveRunsFirst: finished runs pushed the ones that need a look off the first page.
+func TestActiveRunsFirst(t *testing.T) {
+	s := startAgent(t)
+	for _, body := range []string{
+		`{"id":"sleeps","job":{"name":"s","count":1,"task":{"name":"t","driver":"exec","config":{"command":"sleep","args":["600"]}}}}`,
+		`{"id":"held","hold":true,"job":` + mockJob("Resize-Photos", 1) + `}`,
+	} {
+		if code, _, reply := s.call("PUT", "/v1/jobs", body); code != 200 {
+			t.Fatalf("submit: got %d %s, want 200", code, reply)
+		}
+	}
+	s.runMockJob("older", 1)
+	s.runMockJob("newer", 1)
+	var got []string
+	for next := ""; next != "" || got == nil; {
+		code, h, body := s.call("GET", "/v1/jobs?active_first=true&per_page=1&next_token="+next, "")
+		var page []sheaf.RunStub
+		if err := json.Unmarshal([]byte(body), &page); err != nil || code != 200 || len(page) != 1 {
+			t.Fatalf("got %d %s, want one run", code, body)
+		}
+		if page[0].Held != strings.Contains(page[0].Stuck, "it is held") {
+			t.Errorf("got %s, want the reason only for the held run", body)
+		}
+		next, got = h.Get("X-Sheaf-NextToken"), append(got, string(page[0].ID))
+	}
+	if want := "sleeps held newer older"; strings.Join(got, " ") != want {
+		t.Errorf("got %v, want %s", got, want)
+	}
+	for path, want := range map[string]string{
+		"/v1/jobs/totals?search=ze-ph": `{"total":1,`, "/v1/jobs?search=EWE": `[{"id":"newer"`, "/v1/jobs?newest=true&search=x": `[]`,
+		"/v1/node/dev/work": `{"runs":[{"run":{"id":"sleeps"`, "/v1/job/held/jobspec": `job "Resize-Photos" {`,
+	} {
+		if code, _, body := s.call("GET", path, ""); code != 200 || !strings.HasPrefix(body, want) {
+			t.Errorf("GET %s: got %d %s, want %s…", path, code, body, want)
+		}
+	}
+}

@@ -3,12 +3,14 @@ package httpapi
 import (
 	"cmp"
 	"context"
+	"iter"
+	"math"
 	"slices"
 	"time"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/server"
 	"github.com/sheaf-run/agent/server/state"
-	"github.com/sheaf-run/agent/server/state/table"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -20,18 +22,50 @@ const (
 	maxSlowestAttempts = 10     // of a lane
 	medianSample       = 10_000 // durations from which the median is taken
 	slowFactor         = 3      // times the median
+	maxPeriods         = 60     // of the throughput
+	endsPerPeriod      = 3      // at least, on average, so that a small run's throughput is not noise
 )
 
 func (a *API) timeline(ctx context.Context, in *struct {
 	RunParams
 	ReadParams
-	Exact int `query:"exact" minimum:"0" maximum:"20000" doc:"list each ended partition if the run has at most this many; default: 2000"`
+	Exact int  `query:"exact" minimum:"0" maximum:"20000" doc:"list each attempt if the run has at most this many; default: 2000"`
+	Fold  bool `query:"fold" doc:"leave out the periods in which nothing ran, and list them in idle"`
 }) (*Body[api.Timeline], error) {
 	snap, r, headers, err := a.lookup(ctx, in.ReadParams, in.RunParams)
 	if err != nil {
 		return nil, err
 	}
-	return &Body[api.Timeline]{headers, buildTimeline(snap, r, cmp.Or(in.Exact, defaultExact))}, nil
+	attempts := timedAttempts(snap, r, a.Server.RunningAttempts(r), time.Now())
+	return &Body[api.Timeline]{headers, buildTimeline(snap, r, attempts, cmp.Or(in.Exact, defaultExact), in.Fold)}, nil
+}
+
+// timedAttempt is an attempt whose start is in Unix milliseconds.
+type timedAttempt struct {
+	api.TimelineTry
+	node uint32
+}
+
+// timedAttempts iterates over the running attempts of a run, and the latest attempts of its ended partitions.
+func timedAttempts(snap *state.Snapshot, r *state.Run, running []server.RunningAttempt, now time.Time) iter.Seq[timedAttempt] {
+	return func(yield func(timedAttempt) bool) {
+		for _, x := range running {
+			attempt := api.TimelineTry{Partition: x.Partition, StartMs: x.Since.UnixMilli(), Running: true}
+			attempt.DurationMs = max(now.UnixMilli()-attempt.StartMs, 0)
+			if n := snap.Node(x.Node); n != nil && !yield(timedAttempt{attempt, n.Number}) {
+				return
+			}
+		}
+		for _, s := range [...]sheaf.PartitionState{sheaf.PartitionSucceeded, sheaf.PartitionFailed} {
+			for i, row := range r.Partitions.In(s) {
+				attempt := api.TimelineTry{Partition: i, StartMs: row.StartedMs, DurationMs: int64(row.DurationMs),
+					Failed: s == sheaf.PartitionFailed}
+				if row.StartedMs > 0 && row.Node != 0 && !yield(timedAttempt{attempt, row.Node}) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // lane is a lane under construction.
@@ -40,44 +74,38 @@ type lane struct {
 	steps []int // by bucket: the change in the number of running executions
 }
 
-// buildTimeline builds the timeline of ended partitions in two passes: one finds its span, one fills it.
-func buildTimeline(snap *state.Snapshot, r *state.Run, exact int) api.Timeline {
+// buildTimeline passes over the attempts to find their span, then their gaps if it folds them, and then to fill the lanes.
+func buildTimeline(snap *state.Snapshot, r *state.Run, attempts iter.Seq[timedAttempt], exact int, fold bool) api.Timeline {
 	out := api.Timeline{Lanes: []api.TimelineLane{}}
 	if r.Partitions == nil {
 		return out
 	}
-	ended, start, end := 0, int64(0), int64(0)
-	forEachEnded := func(f func(i int, row table.Row)) {
-		for _, s := range [...]sheaf.PartitionState{sheaf.PartitionSucceeded, sheaf.PartitionFailed} {
-			for i, row := range r.Partitions.In(s) {
-				if row.StartedMs > 0 && row.Node != 0 {
-					f(i, row)
-				}
-			}
-		}
-	}
-	var sample []uint32
-	counts := r.Counts()
+	var sample []int64
+	var gaps idleGaps
+	total, start, end, counts := 0, int64(math.MaxInt64), int64(0), r.Counts()
 	stride := (counts.Succeeded+counts.Failed)/medianSample + 1
-	forEachEnded(func(_ int, row table.Row) {
-		if ended%stride == 0 {
-			sample = append(sample, row.DurationMs)
+	for x := range attempts {
+		if !x.Running && total%stride == 0 {
+			sample = append(sample, x.DurationMs)
 		}
-		if last := row.StartedMs + int64(row.DurationMs); ended == 0 {
-			start, end = row.StartedMs, last
-		} else {
-			start, end = min(start, row.StartedMs), max(end, last)
-		}
-		ended++
-	})
-	if ended > exact {
-		out.BucketMs = max(1, (end-start+timelineBuckets)/timelineBuckets)
+		total, start, end = total+1, min(start, x.StartMs), max(end, x.StartMs+x.DurationMs)
 	}
-	if ended > 0 {
-		first, last := time.UnixMilli(start).UTC(), time.UnixMilli(end).UTC()
-		out.Start, out.End = &first, &last
+	if total > 0 {
+		out.Start, out.End = new(time.UnixMilli(start).UTC()), new(time.UnixMilli(end).UTC())
+		if fold {
+			gaps = findIdleGaps(attempts, start, end)
+			out.Idle = gaps.describe(start)
+		}
+		length := gaps.fold(end) - start
+		if total > exact {
+			out.BucketMs = length/timelineBuckets + 1
+		}
+		out.ThroughputMs = length/int64(min(total/endsPerPeriod+1, maxPeriods)) + 1
+		out.Throughput = make([]int, length/out.ThroughputMs+1)
+	}
+	if len(sample) > 0 {
 		slices.Sort(sample)
-		out.SlowMs = slowFactor * int64(max(sample[len(sample)/2], 1))
+		out.SlowMs = slowFactor * max(sample[len(sample)/2], 1)
 	}
 	lanes := map[uint32]*lane{}
 	getLane := func(number uint32) *lane {
@@ -101,18 +129,21 @@ func buildTimeline(snap *state.Snapshot, r *state.Run, exact int) api.Timeline {
 			}
 		}
 	}
-	forEachEnded(func(i int, row table.Row) {
-		slow := int64(row.DurationMs) > out.SlowMs
+	for x := range attempts {
+		x.StartMs = gaps.fold(x.StartMs) - start
+		if !x.Running {
+			out.Throughput[(x.StartMs+x.DurationMs)/out.ThroughputMs]++
+		}
+		slow := out.SlowMs > 0 && x.DurationMs > out.SlowMs
 		if slow {
 			out.Slow++
 		}
-		l := getLane(row.Node)
-		if l == nil {
+		if l := getLane(x.node); l != nil {
+			l.add(x.TimelineTry, out.BucketMs, slow)
+		} else {
 			out.Others++
-			return
 		}
-		l.add(i, row, start, out.BucketMs, slow)
-	})
+	}
 	for _, l := range lanes {
 		out.Lanes = append(out.Lanes, l.done())
 	}
@@ -122,14 +153,13 @@ func buildTimeline(snap *state.Snapshot, r *state.Run, exact int) api.Timeline {
 	return out
 }
 
-func (l *lane) add(i int, row table.Row, start, bucketMs int64, slow bool) {
-	failed := row.State == sheaf.PartitionFailed
-	l.Ended++
-	if failed {
+func (l *lane) add(attempt api.TimelineTry, bucketMs int64, slow bool) {
+	if !attempt.Running {
+		l.Ended++
+	}
+	if attempt.Failed {
 		l.Failed++
 	}
-	from := row.StartedMs - start
-	attempt := api.TimelineTry{Partition: i, StartMs: from, DurationMs: int64(row.DurationMs), Failed: failed}
 	if bucketMs == 0 {
 		l.Tries = append(l.Tries, attempt)
 		return
@@ -143,8 +173,8 @@ func (l *lane) add(i int, row table.Row, start, bucketMs int64, slow bool) {
 	if l.steps == nil {
 		l.steps = make([]int, timelineBuckets+1)
 	}
-	l.steps[from/bucketMs]++
-	l.steps[(from+int64(row.DurationMs))/bucketMs+1]--
+	l.steps[attempt.StartMs/bucketMs]++
+	l.steps[(attempt.StartMs+attempt.DurationMs)/bucketMs+1]--
 }
 
 func (l *lane) done() api.TimelineLane {

@@ -5,8 +5,11 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 
+	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/server"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
@@ -68,26 +71,26 @@ func finishedRun(t *testing.T, n int) (*state.Snapshot, *state.Run) {
 
 func TestTimeline(t *testing.T) {
 	s, r := finishedRun(t, 5)
-	got := buildTimeline(s, r, 10)
+	got := endedTimeline(s, r, 10)
 	if got.Start.UnixMilli() != 1000 || got.End.UnixMilli() != 1050 || got.BucketMs != 0 || len(got.Lanes) != 2 {
 		t.Fatalf("got an unexpected timeline: %+v", got)
 	}
 	a, b := got.Lanes[0], got.Lanes[1]
-	if want := "[{0 0 10 false} {2 20 10 false} {4 40 10 true}]"; fmt.Sprint(a.Tries) != want || a.Name != "host-a" || a.Failed != 1 ||
-		a.Now != 0 {
+	if want := "[{0 0 10 false false} {2 20 10 false false} {4 40 10 true false}]"; fmt.Sprint(a.Tries) != want ||
+		a.Name != "host-a" || a.Failed != 1 || a.Now != 0 {
 		t.Errorf("got %+v, want %s", a, want)
 	}
 	if b.Ended != 2 || b.Now != 1 {
 		t.Errorf("got an unexpected timeline: %+v", b)
 	}
 
-	got = buildTimeline(s, r, 4)
+	got = endedTimeline(s, r, 4)
 	a, b = got.Lanes[0], got.Lanes[1]
 	if got.BucketMs != 1 || len(a.Busy) != timelineBuckets || a.Tries != nil || a.Busy[5] != 1 || a.Busy[15] != 0 || b.Busy[15] != 1 ||
 		slices.Max(a.Busy) != 1 {
 		t.Errorf("got an unexpected timeline: %+v", got)
 	}
-	if s, r = finishedRun(t, 0); buildTimeline(s, r, 4).Start != nil {
+	if s, r = finishedRun(t, 0); endedTimeline(s, r, 4).Start != nil {
 		t.Error("no ended partition: got a start, want none")
 	}
 }
@@ -95,7 +98,7 @@ func TestTimeline(t *testing.T) {
 // TestLongTimeline: the buckets contain everything, up to the last moment.
 func TestLongTimeline(t *testing.T) {
 	s, r := finishedRun(t, 1000)
-	got := buildTimeline(s, r, 100)
+	got := endedTimeline(s, r, 100)
 	for _, l := range got.Lanes {
 		if l.Ended != 500 || slices.Max(l.Busy) < 2 {
 			t.Errorf("got an unexpected timeline: %+v", l)
@@ -103,5 +106,32 @@ func TestLongTimeline(t *testing.T) {
 	}
 	if span := got.End.Sub(*got.Start).Milliseconds(); got.BucketMs*timelineBuckets < span || got.Others != 0 {
 		t.Errorf("got buckets of %d ms, want them to cover %d ms", got.BucketMs, span)
+	}
+}
+
+func endedTimeline(s *state.Snapshot, r *state.Run, exact int) api.Timeline {
+	return buildTimeline(s, r, timedAttempts(s, r, nil, time.Time{}), exact, false)
+}
+
+// TestTimelineOfRunningStraggler: the partition that held a run up was missing until it had ended. This one was retried a day after the
+// others, which folding leaves out.
+func TestTimelineOfRunningStraggler(t *testing.T) {
+	const day = 24 * 3600 * 1000
+	s, r := finishedRun(t, 5)
+	since := time.UnixMilli(1050 + day)
+	attempts := timedAttempts(s, r, []server.RunningAttempt{{Partition: 5, Node: "b", Since: since}}, since.Add(time.Second))
+	for _, fold := range []bool{false, true} {
+		want, idle := api.TimelineTry{Partition: 5, StartMs: 50 + day, DurationMs: 1000, Running: true}, []api.TimelineGap(nil)
+		if fold {
+			want.StartMs, idle = 50, []api.TimelineGap{{AtMs: 50, DurationMs: day}}
+		}
+		for _, exact := range []int{10, 1} {
+			got := buildTimeline(s, r, attempts, exact, fold)
+			b := got.Lanes[1]
+			if !slices.Contains(append(b.Tries, b.Slowest...), want) || b.Ended != 2 || got.Slow != 1 || !slices.Equal(got.Idle, idle) ||
+				!slices.Equal(got.Throughput, []int{5, 0, 0}) {
+				t.Errorf("fold %v, exact %d: got %+v, want the straggler %+v and the gaps %v", fold, exact, got, want, idle)
+			}
+		}
 	}
 }

@@ -28,6 +28,7 @@ type Query struct {
 	Namespace string // or state.AllNamespaces
 	Name      string // of the job; "" for any
 	Prefix    string // of the ID
+	Search    string // part of the ID or the job's name, in any case
 	Filter    string // identifies the Match function
 }
 
@@ -39,6 +40,7 @@ type Entry struct {
 	ID        sheaf.RunID
 	Created   uint64
 	EndedMs   int64
+	Placed    bool // it has executions on nodes
 	Namespace unique.Handle[string]
 	Status    unique.Handle[sheaf.RunStatus]
 }
@@ -141,7 +143,8 @@ func (l *list) update(ctx context.Context, snap *state.Snapshot, q Query, match 
 			return err
 		}
 		if ok {
-			updated = append(updated, Entry{r.ID, r.Created, r.EndedMs, unique.Make(r.Job.Namespace), unique.Make(r.Status)})
+			placed := r.InFlight() > 0 || r.Split.Active || r.Merge.Active || r.Reduce.Active
+			updated = append(updated, Entry{r.ID, r.Created, r.EndedMs, placed, unique.Make(r.Job.Namespace), unique.Make(r.Status)})
 		}
 		if q.Filter != "" && r.Counts().Assigned > 0 {
 			active = append(active, state.RunChange{ID: r.ID, Created: r.Created})
@@ -159,7 +162,12 @@ func (l *list) update(ctx context.Context, snap *state.Snapshot, q Query, match 
 // Selects reports whether a run belongs to the list if it passes the filter.
 func (q Query) Selects(r *state.Run) bool {
 	return r.Share == nil && !r.IsPack() && (q.Name == "" || r.Job.Name == q.Name) && strings.HasPrefix(string(r.ID), q.Prefix) &&
-		(q.Namespace == state.AllNamespaces || r.Job.Namespace == q.Namespace)
+		(q.Namespace == state.AllNamespaces || r.Job.Namespace == q.Namespace) &&
+		(q.Search == "" || containsFold(string(r.ID), q.Search) || containsFold(r.Job.Name, q.Search))
+}
+
+func containsFold(s, part string) bool {
+	return strings.Contains(strings.ToLower(s), strings.ToLower(part))
 }
 
 // replace removes the entries of changed runs and adds the updated ones, in place. Both are oldest first.

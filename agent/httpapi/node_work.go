@@ -1,0 +1,45 @@
+package httpapi
+
+import (
+	"context"
+	"slices"
+
+	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+func (a *API) nodeWork(ctx context.Context, in *NodeParam) (*Body[api.NodeWork], error) {
+	if err := a.verifyRead(ctx, false); err != nil {
+		return nil, err
+	}
+	snap := a.Server.Snapshot()
+	n, err := findNode(snap, in.Node)
+	if err != nil {
+		return nil, err
+	}
+	work := api.NodeWork{Runs: []api.NodeRun{}}
+	for r := range snap.LiveRuns() {
+		assigned := snap.AssignedOn(r, n.Number)
+		if assigned == 0 {
+			continue
+		}
+		var partitions []int
+		for _, x := range a.Server.RunningAttempts(r) {
+			if x.Node == n.ID {
+				partitions = append(partitions, x.Partition)
+			}
+		}
+		work.CPU += len(partitions) * n.CPUFor(r.Job.Task.Resources)
+		work.Memory += int64(len(partitions)) * int64(r.Job.Task.Resources.Memory)
+		if r.IsPack() || !aclFrom(ctx).Allows(ReadJobs, r.Job.Namespace) {
+			continue
+		}
+		running := sheaf.Ranges{}
+		slices.Sort(partitions)
+		for _, p := range partitions {
+			running = running.Add(p)
+		}
+		work.Runs = append(work.Runs, api.NodeRun{Run: a.stub(ctx, r), Assigned: assigned, Running: running})
+	}
+	return &Body[api.NodeWork]{Body: work}, nil
+}
