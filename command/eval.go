@@ -18,7 +18,7 @@ func (e *env) evalList() *cobra.Command {
 		row: func(eval sheaf.Evaluation) []string {
 			due := ""
 			if eval.Due != nil {
-				due = "in " + max(0, output.RoundDuration(time.Until(*eval.Due))).String()
+				due = "in " + output.Duration(time.Until(*eval.Due))
 			}
 			return []string{string(eval.Run), eval.Namespace, fmt.Sprint(eval.Priority), string(eval.Status), due,
 				fmt.Sprint(eval.Failures), eval.Cause}

@@ -35,7 +35,7 @@ func (e *env) jobList() *cobra.Command {
 		fetch:  (*api.Client).Runs,
 		header: []string{"ID", "STATUS", "DONE", "OF", "FAILED", "SUBMITTED"},
 		row: func(r sheaf.RunStub) []string {
-			return runRow(r, output.RunStatus(r), output.RoundDuration(time.Since(r.Submitted)).String()+" ago")
+			return runRow(r, output.RunStatus(r), output.Duration(time.Since(r.Submitted))+" ago")
 		},
 		id:         func(r sheaf.RunStub) string { return string(r.ID) },
 		namespaced: true,
@@ -69,7 +69,7 @@ func (e *env) jobHistory() *cobra.Command {
 			for _, r := range runs {
 				elapsed := ""
 				if r.Started != nil && r.Ended != nil {
-					elapsed = output.RoundDuration(r.Ended.Sub(*r.Started)).String()
+					elapsed = output.Duration(r.Ended.Sub(*r.Started))
 				}
 				rows = append(rows, runRow(r, string(r.Status), r.Submitted.Local().Format(time.DateTime), elapsed, r.Error))
 			}

@@ -20,7 +20,7 @@ const timelineWidth = 60
 func (e *env) jobTimeline() *cobra.Command {
 	return e.runCommand("timeline JOB", "Show when partitions ran on each node",
 		"Draws a line for each node: the taller a bar, the more partitions ran there at that time. It includes\n"+
-			"the latest attempt of each ended partition, and uses the nodes' clocks.",
+			"running partitions and the latest attempt of each ended one.",
 		func(ctx context.Context, client *api.Client, run string) error {
 			timeline, _, err := client.Timeline(ctx, run, 0, api.Read{})
 			if err != nil {
@@ -30,7 +30,7 @@ func (e *env) jobTimeline() *cobra.Command {
 				return err
 			}
 			if timeline.Start == nil {
-				e.ui.Hintf("no partition has ended yet")
+				e.ui.Hintf("no partition has started yet")
 				return nil
 			}
 			span := timeline.End.Sub(*timeline.Start)
@@ -41,7 +41,7 @@ func (e *env) jobTimeline() *cobra.Command {
 				peak = max(peak, slices.Max(counts[i]))
 			}
 			e.ui.Printf("%s to %s, %s; a full bar means %s at once\n", timeline.Start.Local().Format(time.DateTime),
-				timeline.End.Local().Format(time.TimeOnly), output.RoundDuration(span), output.Count(peak, "partition"))
+				timeline.End.Local().Format(time.TimeOnly), output.Duration(span), output.Count(peak, "partition"))
 			rows := [][]string{{"NODE", "ENDED", "FAILED", "NOW", ""}}
 			for i, lane := range timeline.Lanes {
 				rows = append(rows, []string{cmp.Or(lane.Name, output.NodeID(lane.Node)), strconv.Itoa(lane.Ended),

@@ -95,7 +95,7 @@ func partitionDuration(p sheaf.Partition) time.Duration {
 // formatElapsed returns how long a partition ran, or "" if it has not ended.
 func formatElapsed(p sheaf.Partition) string {
 	if d := partitionDuration(p); d > 0 {
-		return output.RoundDuration(d).String()
+		return output.Duration(d)
 	}
 	return ""
 }
@@ -105,7 +105,7 @@ func formatCPUTime(p sheaf.Partition) string {
 	if p.CPUMs == 0 {
 		return ""
 	}
-	return output.RoundDuration(time.Duration(p.CPUMs) * time.Millisecond).String()
+	return output.Duration(time.Duration(p.CPUMs) * time.Millisecond)
 }
 
 // formatPeakMemory returns the peak memory of a partition's last attempt, or "" if it is unknown.
@@ -180,9 +180,9 @@ func printAttempts(ui *output.UI, attempts api.TriesReply, runArgs string, index
 	rows := [][]string{{"TRY", "OUTCOME", "EXIT", "TOOK", "NODE", "LAST LINE OF STDERR"}}
 	for _, a := range attempts.Tries {
 		stderr := strings.TrimSpace(a.Stderr)
-		elapsed := output.RoundDuration(time.Duration(a.DurationMs) * time.Millisecond)
+		elapsed := output.Duration(time.Duration(a.DurationMs) * time.Millisecond)
 		rows = append(rows, []string{
-			fmt.Sprint(a.Attempt), a.Outcome, formatExitCode(a.ExitCode), elapsed.String(), a.NodeName,
+			fmt.Sprint(a.Attempt), a.Outcome, formatExitCode(a.ExitCode), elapsed, a.NodeName,
 			stderr[strings.LastIndexByte(stderr, '\n')+1:],
 		})
 	}

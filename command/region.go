@@ -66,7 +66,7 @@ func regionRow(r api.Region) []string {
 	case r.Heard == nil || len(r.Servers) == 0: // the connection may work only in the other direction
 		reachable = "no"
 	default:
-		reachable = "no, for " + output.RoundDuration(time.Since(*r.Heard)).Round(time.Second).String()
+		reachable = "no, for " + output.Duration(time.Since(*r.Heard))
 	}
 	if r.NotAccepted != "" {
 		reachable += ", not accepted"

@@ -13,7 +13,7 @@ import (
 func (e *env) top() *cobra.Command {
 	var filter string
 	c := e.apiCommand("top", "Watch runs, failures and nodes",
-		"Shows the runs, newest first, with failed standing jobs and the nodes, and keeps them up to date.\n"+
+		"Shows the runs, running, stuck and failed ones first, with standing jobs and nodes, and keeps them up to date.\n"+
 			"Without a terminal it prints them once.\n\nKeys:\n"+top.KeyHelp,
 		func(ctx context.Context, client *api.Client, _ string) error {
 			if e.ui.Structured() {
@@ -21,6 +21,6 @@ func (e *env) top() *cobra.Command {
 			}
 			return top.Run(ctx, e.ui, client, filter)
 		})
-	c.Flags().StringVar(&filter, "filter", "", "only runs whose ID begins with this `TEXT`, or that match it as an expression")
+	c.Flags().StringVar(&filter, "filter", "", "only runs whose ID or name contains this `TEXT`, or that match it as an expression")
 	return c
 }

@@ -47,17 +47,18 @@ func TestTop(t *testing.T) {
 			return strings.Contains(screen, want)
 		})
 	}
-	waitScreen("> working")
+	waitScreen("> broken") // before the newer run that succeeded
+	waitScreen("> working", "j")
 	a.MustRun("job", "run", "-id", "later", "-q", "--", "true")
 	waitScreen("3 runs")
-	waitScreen("> broken", "j") // the cursor stayed with its run
+	waitScreen("> later", "k") // the cursor stayed with its run
 	waitScreen("1 of 3 runs: failed", "f")
 	waitScreen("1 × partition 1: exit code 3", "Enter")
 	waitScreen("stderr\n\nno \\x1b[2Jgood", "Enter")
 	waitScreen("fine", "e")
 	waitScreen("1 × partition 1", "Escape")
 	waitScreen("1 of 3 runs: failed", "Escape")
-	waitScreen("1 of 3 runs: wor", "f", "/", "worq", "BSpace", "Enter")
+	waitScreen("1 of 3 runs: ork", "f", "/", "orkq", "BSpace", "Enter")
 	waitScreen("malformed filter", "/", " ==", "Enter")
 	waitScreen("later", "Escape")
 	waitScreen("Esc back", "n")

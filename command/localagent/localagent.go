@@ -44,6 +44,8 @@ type Options struct {
 	MoreJobs []*sheaf.Job
 	// NoDrivers keeps tasks from running, also those of the unfinished runs in DataDir.
 	NoDrivers bool
+	// HTTPPort is the port of the API; 0 picks a free one.
+	HTTPPort int
 }
 
 // Agent is a running temporary agent.
@@ -94,7 +96,7 @@ func Run(ctx context.Context, job *sheaf.Job, opts Options, use func(*Agent) err
 		serverDir = dir
 	}
 	log := slog.New(slog.NewTextHandler(opts.Log, &slog.HandlerOptions{Level: slog.LevelError}))
-	conf := agent.DevConfig("", agent.Ports{})
+	conf := agent.DevConfig("", agent.Ports{HTTP: opts.HTTPPort})
 	conf.Server.Retention = &agent.RetentionConfig{Age: maxRunAge}
 	if opts.NoDrivers {
 		conf.Client.Drivers = []string{}

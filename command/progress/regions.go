@@ -28,7 +28,7 @@ func regionLine(region sheaf.RunRegion, now time.Time) string {
 	}
 	switch {
 	case region.SilentSince != nil:
-		line += ", silent for " + max(now.Sub(*region.SilentSince), 0).Round(time.Second).String()
+		line += ", silent for " + output.Duration(now.Sub(*region.SilentSince).Round(time.Second))
 	case region.Slots > 0:
 		line += ", capacity for " + output.Comma(region.Slots)
 	}

@@ -27,7 +27,7 @@ func PrintOutcome(ui *output.UI, w io.Writer, s sheaf.RunSummary, runArgs string
 	}
 	elapsed := ""
 	if s.Ended != nil {
-		elapsed = " in " + output.RoundDuration(s.Ended.Sub(s.Submitted)).String()
+		elapsed = " in " + output.Duration(s.Ended.Sub(s.Submitted))
 	}
 	fmt.Fprintf(w, "%s %s%s: %s\n", s.ID, ui.Color(w, string(s.Status), style), elapsed, output.PartitionCounts(s.Partitions))
 	if s.Error != "" {
@@ -75,7 +75,7 @@ func PrintStatus(ui *output.UI, s sheaf.RunSummary, runArgs string) {
 	}
 	ui.Printf("%s  %s\n", s.ID, progressLine(s))
 	ui.Printf("submitted %s ago, priority %d, %s\n",
-		output.RoundDuration(time.Since(s.Submitted)), s.Priority, output.PartitionCounts(s.Partitions))
+		output.Duration(time.Since(s.Submitted)), s.Priority, output.PartitionCounts(s.Partitions))
 	printEach(w, "parameters:", FormatParameters(s.Parameters))
 	for _, line := range regionLines(s, len(s.Regions), time.Now()) {
 		ui.Println(line)
@@ -83,7 +83,7 @@ func PrintStatus(ui *output.UI, s sheaf.RunSummary, runArgs string) {
 	for _, p := range s.Slowest {
 		if p.Started != nil {
 			ui.Printf("slow: %s/%d running for %s on %s\n",
-				s.ID, p.Index, output.RoundDuration(time.Since(*p.Started)), sheaf.NameOfNode(p.Node))
+				s.ID, p.Index, output.Duration(time.Since(*p.Started)), sheaf.NameOfNode(p.Node))
 		}
 	}
 	if r := s.Reduce; r != nil {

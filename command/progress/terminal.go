@@ -138,7 +138,7 @@ func Lines(ui *output.UI, s sheaf.RunSummary, width int, now time.Time) []string
 	}
 	for _, p := range s.Slowest {
 		if p.Started != nil && now.Sub(*p.Started) >= slowThreshold {
-			add(fmt.Sprintf("  partition %d has run for %s", p.Index, now.Sub(*p.Started).Round(time.Second)))
+			add(fmt.Sprintf("  partition %d has run for %s", p.Index, output.Duration(now.Sub(*p.Started).Round(time.Second))))
 		}
 	}
 	return lines

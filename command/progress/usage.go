@@ -36,7 +36,7 @@ func printUsage(w io.Writer, u *sheaf.Usage) {
 		}
 		parts = append(parts, fmt.Sprintf("peak memory %s%s (partition %d)", sheaf.Size(u.PeakMem).Rounded(), limit, u.PeakPartition))
 	}
-	cpu := "CPU time " + output.RoundDuration(time.Duration(u.CPUMs)*time.Millisecond).String()
+	cpu := "CPU time " + output.Duration(time.Duration(u.CPUMs)*time.Millisecond)
 	if u.DurationMs > 0 {
 		cpu += fmt.Sprintf(" (%.1f cores per task)", float64(u.CPUMs)/float64(u.DurationMs))
 	}

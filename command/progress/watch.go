@@ -150,9 +150,9 @@ func formatETA(s sheaf.RunSummary) string {
 	case high == 0:
 		return ""
 	case low == high:
-		return fmt.Sprintf("%s left", high)
+		return output.Duration(high) + " left"
 	}
-	return fmt.Sprintf("%s to %s left", low, high)
+	return fmt.Sprintf("%s to %s left", output.Duration(low), output.Duration(high))
 }
 
 // ratesLine describes the running and failed partitions, the rate, and the remaining time.

@@ -142,7 +142,7 @@ func barText(p sheaf.PartitionCounts, elapsed time.Duration) string {
 		text += fmt.Sprintf(", %s failed", output.Comma(p.Failed))
 	}
 	if left := (elapsed / time.Duration(max(ended, 1)) * time.Duration(p.Total-p.Reused-ended)).Round(time.Second); ended > 0 && left > 0 {
-		text += fmt.Sprintf(", about %s left", left)
+		text += fmt.Sprintf(", about %s left", output.Duration(left))
 	}
 	return text
 }

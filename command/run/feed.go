@@ -56,7 +56,7 @@ type feedEvent struct {
 
 // feedConflicts are the flags that name items, or that concern the command's own outputs and outcome.
 var feedConflicts = []string{"n", "max-bytes", "group-by", "uneven", "0", "rows", "sweep", "pipe", "records", "o", "unordered", "tag",
-	"dry-run", "resume", "only-failed", "tolerate", "stop-after", "detach", "checkpoint", "json", "t"}
+	"dry-run", "resume", "only-failed", "tolerate", "stop-after", "detach", "checkpoint", "json", "t", "ui"}
 
 // feed runs the requests of a program concurrently, on one target and with the same workers.
 type feed struct {

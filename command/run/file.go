@@ -21,7 +21,8 @@ var (
 	// fileOnlyFlags apply only to `agent run FILE`.
 	fileOnlyFlags = []string{"only", "rerun", "var", "var-file", "param"}
 	// sharedFlags apply to a file and to a command. A file always resumes.
-	sharedFlags = []string{"o", "j", "on", "shared-fs", "dry-run", "resume", "json", "t", "q", "nodes", "walltime", "sbatch", "advertise"}
+	sharedFlags = []string{"o", "j", "on", "shared-fs", "dry-run", "resume", "json", "t", "q", "nodes", "walltime", "sbatch", "advertise",
+		"ui"}
 )
 
 // fileFlags are the flags for the jobs of a file.

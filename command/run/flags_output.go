@@ -8,6 +8,7 @@ type outputFlags struct {
 	unordered bool
 	tag       bool
 	dryRun    bool
+	page      bool
 }
 
 func (f *outputFlags) bind(flags *pflag.FlagSet) {
@@ -15,4 +16,5 @@ func (f *outputFlags) bind(flags *pflag.FlagSet) {
 	flags.BoolVar(&f.unordered, "unordered", false, "print the output of each task when it ends, not in the order of the items")
 	flags.BoolVar(&f.tag, "tag", false, "begin each line of output with its item and a tab")
 	flags.BoolVar(&f.dryRun, "dry-run", false, "print the commands that would run, and run nothing")
+	flags.BoolVar(&f.page, "ui", false, "print the address of the run's web page; in a terminal, serve it after the run until Ctrl-C")
 }

@@ -18,7 +18,7 @@ const KeyHelp = `  j k, arrows    move; also PgUp, PgDn, Home and End
   Enter          open the run, then the log of its first failed partition
   Esc            go back, or clear the filter
   f, u           only failed runs, only unfinished runs
-  /              filter by the beginning of the ID, or by an expression
+  /              filter by a part of the ID or name, or by an expression
   n              show all nodes
   ] [            next and previous page; in a log, partition
   e              in a log: switch between stdout and stderr

@@ -98,7 +98,10 @@ func (q query) fetch(ctx context.Context, c *api.Client) snapshot {
 	s := snapshot{query: q}
 	switch q.screen {
 	case runsScreen:
-		s.err = s.fetchRuns(ctx, c)
+		s.err = s.fetchRuns(ctx, c, "search", "active_first")
+		if e, ok := errors.AsType[*sheaf.Error](s.err); ok && (e.Field == "search" || e.Field == "active_first") {
+			s.err = s.fetchRuns(ctx, c, "prefix", "newest") // the leader is of version 0.2.0
+		}
 	case nodesScreen:
 		s.nodes, s.nodesMeta, s.err = c.Nodes(ctx, troubledFirst(pageSize, q.page))
 		s.next = s.nodesMeta.NextToken
@@ -115,7 +118,7 @@ func troubledFirst(n int, page string) api.Read {
 	return api.Read{Params: url.Values{"troubled_first": {"true"}, "per_page": {strconv.Itoa(n)}, "next_token": {page}}}
 }
 
-func (s *snapshot) fetchRuns(ctx context.Context, c *api.Client) (err error) {
+func (s *snapshot) fetchRuns(ctx context.Context, c *api.Client, searchParam, orderParam string) (err error) {
 	if s.totals, _, err = c.RunTotals(ctx, api.Read{}); err != nil {
 		return err
 	}
@@ -124,7 +127,7 @@ func (s *snapshot) fetchRuns(ctx context.Context, c *api.Client) (err error) {
 		params.Set("status", s.query.status)
 	}
 	if sheaf.CheckName("", s.query.search) == nil {
-		params.Set("prefix", s.query.search)
+		params.Set(searchParam, s.query.search)
 	} else if s.query.search != "" {
 		params.Set("filter", s.query.search)
 	}
@@ -134,7 +137,7 @@ func (s *snapshot) fetchRuns(ctx context.Context, c *api.Client) (err error) {
 			return err
 		}
 	}
-	params.Set("newest", "true")
+	params.Set(orderParam, "true")
 	params.Set("per_page", strconv.Itoa(pageSize))
 	params.Set("next_token", s.query.page)
 	var m api.Meta

@@ -63,7 +63,7 @@ func (m *model) footer() []string {
 		}
 	}
 	if m.filterInput != nil {
-		text := "ID or expression: " + output.Escape(*m.filterInput) + "█"
+		text := "Name or expression: " + output.Escape(*m.filterInput) + "█"
 		return append(lines, ansi.TruncateLeft(text, lipgloss.Width(text)-m.width, ""))
 	}
 	keys := [...]string{
@@ -148,7 +148,13 @@ func (m *model) status(r sheaf.RunStub) string {
 	case sheaf.RunCancelled:
 		return "⊘ cancelled"
 	}
-	return m.color("▸ "+output.Escape(output.RunStatus(r)), output.Yellow)
+	if r.Held {
+		return m.color("‖ paused", output.Yellow)
+	}
+	if r.Stuck != "" {
+		return m.color("! stuck", output.Yellow)
+	}
+	return m.color("▸ "+output.Escape(string(r.Status)), output.Yellow)
 }
 
 func (m *model) standingLines() []string {
@@ -161,7 +167,7 @@ func (m *model) standingLines() []string {
 		if job.Paused {
 			next = "paused"
 		} else if job.Next != nil {
-			next = "next in " + shortDuration(job.Next.Sub(m.data.fetchedAt))
+			next = "next in " + output.Duration(job.Next.Sub(m.data.fetchedAt).Round(time.Second))
 		}
 		rows = append(rows, []string{"  " + output.Escape(job.Name), last, next})
 	}
@@ -194,7 +200,7 @@ func (m *model) nodeLines() []string {
 
 // runLines returns the heading, and a line for each run.
 func (m *model) runLines() []string {
-	rows := [][]string{{"  RUN", "STATUS", "", "DONE", "FAILED", "AGE", ""}}
+	rows := [][]string{{"  RUN", "STATUS", "", "DONE", "FAILED", "TOOK", ""}}
 	for _, r := range m.data.runs {
 		id, p := output.Truncate(output.Escape(string(r.ID)), max(m.width/3, minIDWidth)), r.Partitions
 		if r.ID == m.selected {
@@ -202,23 +208,14 @@ func (m *model) runLines() []string {
 		} else {
 			id = "  " + id
 		}
+		took := "-"
+		if r.Started != nil {
+			took = output.Duration(cmp.Or(r.Ended, &m.data.fetchedAt).Sub(*r.Started))
+		}
 		rows = append(rows, []string{
 			id, m.status(r), progress.Bar(m.ui, m.ui.Stdout, p, barWidth), output.Comma(output.Done(p)) + "/" + output.Comma(p.Total),
-			output.Comma(p.Failed), shortDuration(m.data.fetchedAt.Sub(r.Submitted)), output.Escape(r.Error),
+			output.Comma(p.Failed), took, output.Escape(cmp.Or(r.Stuck, r.Error)),
 		})
 	}
 	return new(output.Columns).Align(rows)
-}
-
-// shortDuration formats a duration in its largest unit.
-func shortDuration(d time.Duration) string {
-	switch {
-	case d < time.Minute:
-		return fmt.Sprintf("%ds", max(d, 0)/time.Second)
-	case d < time.Hour:
-		return fmt.Sprintf("%dm", d/time.Minute)
-	case d < 48*time.Hour:
-		return fmt.Sprintf("%dh", d/time.Hour)
-	}
-	return fmt.Sprintf("%dd", d/(24*time.Hour))
 }

@@ -1,0 +1,90 @@
+package run
+
+import (
+	"context"
+	"fmt"
+	"net/url"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/localagent"
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/statedir"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// pagePath is where an agent serves the web page.
+const pagePath = "/ui/"
+
+// runWithPage is Run with -ui. Every agent serves the page, so it prints the address of the one that has the run.
+func (r *Runner) runWithPage(c *cobra.Command, args []string) error {
+	if r.outputFlags.dryRun {
+		r.UI.WarnIgnored(c, "with -dry-run", "ui")
+		return r.run(c, args)
+	}
+	if r.taskFlags.on == clusterName {
+		client, err := r.Conn.Client()
+		if err != nil {
+			return err
+		}
+		query := url.Values{}
+		for name, value := range map[string]string{"namespace": r.Conn.Config().Namespace, "region": r.Conn.Config().Region} {
+			if value != "" {
+				query.Set(name, value)
+			}
+		}
+		fmt.Fprintln(r.UI.Stderr, "page:", client.Address()+(&url.URL{Path: pagePath, RawQuery: query.Encode()}).String())
+		return r.run(c, args)
+	}
+	address, withAgent := "", r.WithAgent
+	r.WithAgent = func(ctx context.Context, job *sheaf.Job, opts localagent.Options, use func(*localagent.Agent) error) error {
+		return withAgent(ctx, job, opts, func(a *localagent.Agent) error {
+			address = a.Address
+			fmt.Fprintln(r.UI.Stderr, "page:", address+pagePath)
+			return use(a)
+		})
+	}
+	err := r.run(c, args)
+	r.WithAgent = withAgent
+	// A script, or the next command of a pipe, would wait forever.
+	if address == "" || c.Context().Err() != nil || !output.IsTerminal(r.UI.Stdout) || !output.IsTerminal(r.UI.Stderr) {
+		return err
+	}
+	if err != nil && err.Error() != "" {
+		r.UI.Error("error: ", err)
+		err = &exit.Error{Code: exit.Code(err)}
+	}
+	if problem := r.serveEndedRun(c.Context(), address); problem != nil && c.Context().Err() == nil {
+		r.UI.Warnf("the page has closed: %v", problem)
+	}
+	return err
+}
+
+// serveEndedRun starts the stopped agent again at its address, until ctx is done. It has no drivers, because nobody would collect the
+// outputs of a retry.
+func (r *Runner) serveEndedRun(ctx context.Context, address string) error {
+	last := statedir.FindLast()
+	if last == nil || last.Address != address {
+		return sheaf.NotFound.New("only the data of the last local run is kept")
+	}
+	dir, err := last.Open()
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	u, err := url.Parse(address)
+	if err != nil {
+		return err
+	}
+	opts := localagent.Options{DataDir: dir.AgentDir(), NoDrivers: true}
+	if opts.HTTPPort, err = strconv.Atoi(u.Port()); err != nil {
+		return err
+	}
+	return r.WithAgent(ctx, new(sheaf.Job), opts, func(a *localagent.Agent) error {
+		fmt.Fprintf(r.UI.Stderr, "page: %s%srun/%s stays open until Ctrl-C\n", a.Address, pagePath, last.Run)
+		<-ctx.Done()
+		return nil
+	})
+}
