@@ -47,7 +47,7 @@ type collector struct{ s *Server }
 func (c collector) Describe(out chan<- *prometheus.Desc) {
 	c.s.timings.Describe(out)
 	for _, d := range []*prometheus.Desc{metricLeader, metricIndex, metricLevel, metricNodes, metricRuns, metricAvoided,
-		metricDeadEvaluations, metricPoolDesired, metricPoolNodes,
+		metricDeadEvaluations, metricPoolDesired, metricPoolNodes, metricQuotaLimit, metricQuotaGuarantee, metricQuotaUsed,
 		metricResults, metricTolerance, metricVoters, metricContact, metricDrivers, metricNotifications, metricDropped} {
 		out <- d
 	}
@@ -98,6 +98,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 		return
 	}
 	gauge(metricLeader, 1)
+	collectQuotas(snap, out)
 	for _, p := range t.Evaluator.Pools(func(string) bool { return false }) {
 		gauge(metricPoolDesired, p.Desired, p.Name)
 		gauge(metricPoolNodes, len(p.Nodes), p.Name)
@@ -114,7 +115,8 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 		}
 	}
 	gauge(metricVoters, voters)
-	committed, failed := t.Tracker.Results()
+	committed, failed, preempted := t.Tracker.Results()
 	out <- prometheus.MustNewConstMetric(metricResults, prometheus.CounterValue, float64(committed), "committed")
 	out <- prometheus.MustNewConstMetric(metricResults, prometheus.CounterValue, float64(failed), "failed")
+	out <- prometheus.MustNewConstMetric(metricResults, prometheus.CounterValue, float64(preempted), "preempted")
 }

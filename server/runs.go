@@ -191,7 +191,7 @@ func (s *Server) Cancel(ctx context.Context, id sheaf.RunID) (RunResult, error) 
 
 // Change changes the scheduling of an active run.
 func (s *Server) Change(ctx context.Context, id sheaf.RunID, change RunChange) (RunResult, error) {
-	c := &fsm.ChangeRun{Run: string(id), Held: change.Paused}
+	c := &fsm.ChangeRun{Run: string(id), Held: change.Paused, Management: change.Management && s.Snapshot().Level() >= level.Teams}
 	for _, x := range []struct {
 		name  string
 		value *int

@@ -23,6 +23,8 @@ type RunChange struct {
 	Paused      *bool // paused: nothing more is placed; running executions continue
 	Priority    *int  // 1..100
 	Parallelism *int  // maximum number of concurrent executions; 0 means no limit
+	// Management is set if a management token sets Paused. Only such a token releases its hold.
+	Management bool
 }
 
 // RunResult is the result of a submission, or of another change to a run.

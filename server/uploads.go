@@ -54,6 +54,9 @@ func (s *Server) PutUpload(ctx context.Context, namespace string, packs []Pack, 
 		}
 	}
 	if len(missing) > 0 {
+		if err := checkUploadQuota(snap, namespace, packs); err != nil {
+			return "", nil, err
+		}
 		nodes, err := s.placePacks(ctx, snap, namespace, packs, missing)
 		return "", nodes, err
 	}
@@ -64,6 +67,20 @@ func (s *Server) PutUpload(ctx context.Context, namespace string, packs []Pack, 
 	_, err = s.write(ctx, &fsm.WriteUpload{Step: &fsm.WriteUpload_Put_{
 		Put: &fsm.WriteUpload_Put{Namespace: namespace, Packs: digests, Indexes: indexes}}})
 	return url, nil, err
+}
+
+// checkUploadQuota returns an error if the packs that a namespace does not have exceed its quota.
+func checkUploadQuota(snap *state.Snapshot, namespace string, packs []Pack) error {
+	var bytes int64
+	for _, p := range packs {
+		if r, _ := snap.Pack(namespace, p.Digest[:]); r == nil {
+			bytes += p.Size
+		}
+	}
+	if bytes == 0 {
+		return nil
+	}
+	return snap.CheckStored(namespace, bytes)
 }
 
 // canStore reports whether a node accepts packs.
@@ -158,8 +175,11 @@ func (s *Server) PutPack(ctx context.Context, namespace string, p Pack, node she
 		return err
 	}
 	run := "pack-" + rand.Text()
-	if _, err := s.write(ctx, &fsm.WriteUpload{Step: &fsm.WriteUpload_BeginPack_{
-		BeginPack: &fsm.WriteUpload_BeginPack{Run: run, Namespace: namespace, Sha256: p.Digest[:]}}}); err != nil {
+	begin := &fsm.WriteUpload_BeginPack{Run: run, Namespace: namespace, Sha256: p.Digest[:]}
+	if s.store.Snapshot().Level() >= level.Teams {
+		begin.Size = uint64(p.Size)
+	}
+	if _, err := s.write(ctx, &fsm.WriteUpload{Step: &fsm.WriteUpload_BeginPack_{BeginPack: begin}}); err != nil {
 		return err
 	}
 	reply, err := sendPack(ctx, conn, &wire.PackPiece{Run: run, Sha256: p.Digest[:], Size: uint64(p.Size)}, content)

@@ -15,23 +15,24 @@ type FailureKind uint8
 
 // The kinds. The log stores their numbers, so the order must not change.
 const (
-	FailNone    FailureKind = iota
-	FailExit                // the program ended non-zero
-	FailSignal              // a signal killed the program, or it trapped
-	FailTimeout             // exceeded the task's timeout
-	FailMemory              // exceeded its memory
-	FailPids                // exceeded its pids
-	FailDisk                // exceeded its disk
-	FailPrepare             // the image or module could not be prepared
-	FailStage               // its inputs could not be staged, or changed after the split
-	FailOutput              // its outputs could not be stored
-	FailDriver              // the driver rejected or failed to start it
-	FailLosses              // lost too often
-	FailRegion              // its region was unreachable for too long, or could not run it
+	FailNone      FailureKind = iota
+	FailExit                  // the program ended non-zero
+	FailSignal                // a signal killed the program, or it trapped
+	FailTimeout               // exceeded the task's timeout
+	FailMemory                // exceeded its memory
+	FailPids                  // exceeded its pids
+	FailDisk                  // exceeded its disk
+	FailPrepare               // the image or module could not be prepared
+	FailStage                 // its inputs could not be staged, or changed after the split
+	FailOutput                // its outputs could not be stored
+	FailDriver                // the driver rejected or failed to start it
+	FailLosses                // lost too often
+	FailRegion                // its region was unreachable for too long, or could not run it
+	FailPreempted             // stopped in order for the guarantee of another namespace; it costs nothing
 )
 
 var failureKindNames = [...]string{"", "exit", "signal", "timeout", "memory", "pids", "disk", "prepare", "stage", "output", "driver",
-	"losses", "region"}
+	"losses", "region", "preempted"}
 
 // String returns the name of the kind.
 func (k FailureKind) String() string {

@@ -1,8 +1,16 @@
 package fsm
 
 import (
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/sheaf"
 )
+
+func (c *ChangeRun) level() (uint32, string) {
+	if c.Management {
+		return level.Teams, "holds by management tokens"
+	}
+	return level.First, ""
+}
 
 // changeRun changes how a run is scheduled. Its current executions continue.
 func (s *step) changeRun(c *ChangeRun) error {
@@ -12,6 +20,9 @@ func (s *step) changeRun(c *ChangeRun) error {
 		return s.runNotFound(c.Run)
 	case r.Status.Terminal():
 		return sheaf.Conflict.Errorf("run %s is over: %s", c.Run, r.Status).WithHint("only an unfinished run can be changed")
+	case c.Held != nil && !*c.Held && r.Adjustments.Locked && !c.Management:
+		return sheaf.Denied.Errorf("run %s was held with a management token, and only such a token can release it", c.Run).
+			WithField("held").WithHint("ask an administrator")
 	case c.Priority != nil && (*c.Priority < 1 || *c.Priority > 100):
 		return sheaf.Invalid.Errorf("priority is %d", *c.Priority).WithField("priority").WithLimit("1 to 100")
 	case c.Parallelism != nil && *c.Parallelism > sheaf.MaxPartitions:
@@ -21,6 +32,7 @@ func (s *step) changeRun(c *ChangeRun) error {
 	adjustments := r.Adjustments
 	if c.Held != nil {
 		adjustments.Paused = *c.Held
+		adjustments.Locked = *c.Held && (c.Management || adjustments.Locked)
 	}
 	if c.Priority != nil {
 		adjustments.Priority = int(*c.Priority)

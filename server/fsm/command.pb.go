@@ -2887,6 +2887,7 @@ type ChangeRun struct {
 	Held          *bool                  `protobuf:"varint,2,opt,name=held,proto3,oneof" json:"held,omitempty"`               // paused: nothing more of it is placed
 	Priority      *uint32                `protobuf:"varint,3,opt,name=priority,proto3,oneof" json:"priority,omitempty"`       // 1..100
 	Parallelism   *uint32                `protobuf:"varint,4,opt,name=parallelism,proto3,oneof" json:"parallelism,omitempty"` // executions in flight, instead of the job's limit; 0 means no limit
+	Management    bool                   `protobuf:"varint,5,opt,name=management,proto3" json:"management,omitempty"`         // level 8: held is set by a management token, and only such a token releases its hold
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2947,6 +2948,13 @@ func (x *ChangeRun) GetParallelism() uint32 {
 		return *x.Parallelism
 	}
 	return 0
+}
+
+func (x *ChangeRun) GetManagement() bool {
+	if x != nil {
+		return x.Management
+	}
+	return false
 }
 
 // WriteSecret puts or deletes a secret. The log holds only its sealed value; the servers have the key, and the log
@@ -3035,13 +3043,14 @@ func (x *WriteSecret) GetVersion() uint64 {
 	return 0
 }
 
-// SetOperator replaces settings of the servers themselves, or a pool. Groups of settings that are not set keep their values.
+// SetOperator replaces settings of the servers themselves, a pool or a quota. Groups of settings that are not set keep their values.
 type SetOperator struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// If not 0, apply only if the entry at this index was the last to change the settings.
-	IfIndex       uint64     `protobuf:"varint,1,opt,name=if_index,json=ifIndex,proto3" json:"if_index,omitempty"`
-	Autopilot     *Autopilot `protobuf:"bytes,2,opt,name=autopilot,proto3" json:"autopilot,omitempty"`
-	Pool          *WritePool `protobuf:"bytes,3,opt,name=pool,proto3" json:"pool,omitempty"` // if set, the other fields are ignored
+	IfIndex       uint64      `protobuf:"varint,1,opt,name=if_index,json=ifIndex,proto3" json:"if_index,omitempty"`
+	Autopilot     *Autopilot  `protobuf:"bytes,2,opt,name=autopilot,proto3" json:"autopilot,omitempty"`
+	Pool          *WritePool  `protobuf:"bytes,3,opt,name=pool,proto3" json:"pool,omitempty"`   // if set, the other fields are ignored
+	Quota         *WriteQuota `protobuf:"bytes,4,opt,name=quota,proto3" json:"quota,omitempty"` // level 8; if set, the other fields are ignored
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3097,6 +3106,74 @@ func (x *SetOperator) GetPool() *WritePool {
 	return nil
 }
 
+func (x *SetOperator) GetQuota() *WriteQuota {
+	if x != nil {
+		return x.Quota
+	}
+	return nil
+}
+
+// WriteQuota replaces the quota of a namespace. One without amounts removes it.
+type WriteQuota struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Limit         []*WriteQuota_Amount   `protobuf:"bytes,2,rep,name=limit,proto3" json:"limit,omitempty"`
+	Guarantee     []*WriteQuota_Amount   `protobuf:"bytes,3,rep,name=guarantee,proto3" json:"guarantee,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WriteQuota) Reset() {
+	*x = WriteQuota{}
+	mi := &file_command_proto_msgTypes[33]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WriteQuota) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WriteQuota) ProtoMessage() {}
+
+func (x *WriteQuota) ProtoReflect() protoreflect.Message {
+	mi := &file_command_proto_msgTypes[33]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WriteQuota.ProtoReflect.Descriptor instead.
+func (*WriteQuota) Descriptor() ([]byte, []int) {
+	return file_command_proto_rawDescGZIP(), []int{33}
+}
+
+func (x *WriteQuota) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *WriteQuota) GetLimit() []*WriteQuota_Amount {
+	if x != nil {
+		return x.Limit
+	}
+	return nil
+}
+
+func (x *WriteQuota) GetGuarantee() []*WriteQuota_Amount {
+	if x != nil {
+		return x.Guarantee
+	}
+	return nil
+}
+
 type Autopilot struct {
 	state                  protoimpl.MessageState `protogen:"open.v1"`
 	CleanupDeadServers     bool                   `protobuf:"varint,1,opt,name=cleanup_dead_servers,json=cleanupDeadServers,proto3" json:"cleanup_dead_servers,omitempty"`
@@ -3111,7 +3188,7 @@ type Autopilot struct {
 
 func (x *Autopilot) Reset() {
 	*x = Autopilot{}
-	mi := &file_command_proto_msgTypes[33]
+	mi := &file_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3123,7 +3200,7 @@ func (x *Autopilot) String() string {
 func (*Autopilot) ProtoMessage() {}
 
 func (x *Autopilot) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[33]
+	mi := &file_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3136,7 +3213,7 @@ func (x *Autopilot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Autopilot.ProtoReflect.Descriptor instead.
 func (*Autopilot) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{33}
+	return file_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Autopilot) GetCleanupDeadServers() bool {
@@ -3198,7 +3275,7 @@ type ChangeNode struct {
 
 func (x *ChangeNode) Reset() {
 	*x = ChangeNode{}
-	mi := &file_command_proto_msgTypes[34]
+	mi := &file_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3210,7 +3287,7 @@ func (x *ChangeNode) String() string {
 func (*ChangeNode) ProtoMessage() {}
 
 func (x *ChangeNode) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[34]
+	mi := &file_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3223,7 +3300,7 @@ func (x *ChangeNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeNode.ProtoReflect.Descriptor instead.
 func (*ChangeNode) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{34}
+	return file_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ChangeNode) GetNode() string {
@@ -3318,7 +3395,7 @@ type MoveOutputs struct {
 
 func (x *MoveOutputs) Reset() {
 	*x = MoveOutputs{}
-	mi := &file_command_proto_msgTypes[35]
+	mi := &file_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3330,7 +3407,7 @@ func (x *MoveOutputs) String() string {
 func (*MoveOutputs) ProtoMessage() {}
 
 func (x *MoveOutputs) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[35]
+	mi := &file_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3343,7 +3420,7 @@ func (x *MoveOutputs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveOutputs.ProtoReflect.Descriptor instead.
 func (*MoveOutputs) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{35}
+	return file_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *MoveOutputs) GetOutputs() *wire.Executions {
@@ -3392,7 +3469,7 @@ type WriteACL struct {
 
 func (x *WriteACL) Reset() {
 	*x = WriteACL{}
-	mi := &file_command_proto_msgTypes[36]
+	mi := &file_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3404,7 +3481,7 @@ func (x *WriteACL) String() string {
 func (*WriteACL) ProtoMessage() {}
 
 func (x *WriteACL) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[36]
+	mi := &file_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3417,7 +3494,7 @@ func (x *WriteACL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteACL.ProtoReflect.Descriptor instead.
 func (*WriteACL) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{36}
+	return file_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *WriteACL) GetBootstrap() bool {
@@ -3480,7 +3557,7 @@ type ACLPolicy struct {
 
 func (x *ACLPolicy) Reset() {
 	*x = ACLPolicy{}
-	mi := &file_command_proto_msgTypes[37]
+	mi := &file_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3492,7 +3569,7 @@ func (x *ACLPolicy) String() string {
 func (*ACLPolicy) ProtoMessage() {}
 
 func (x *ACLPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[37]
+	mi := &file_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3505,7 +3582,7 @@ func (x *ACLPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ACLPolicy.ProtoReflect.Descriptor instead.
 func (*ACLPolicy) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{37}
+	return file_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ACLPolicy) GetName() string {
@@ -3544,7 +3621,7 @@ type ACLToken struct {
 
 func (x *ACLToken) Reset() {
 	*x = ACLToken{}
-	mi := &file_command_proto_msgTypes[38]
+	mi := &file_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3556,7 +3633,7 @@ func (x *ACLToken) String() string {
 func (*ACLToken) ProtoMessage() {}
 
 func (x *ACLToken) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[38]
+	mi := &file_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3569,7 +3646,7 @@ func (x *ACLToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ACLToken.ProtoReflect.Descriptor instead.
 func (*ACLToken) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{38}
+	return file_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ACLToken) GetAccessor() string {
@@ -3634,7 +3711,7 @@ type WriteNamespace struct {
 
 func (x *WriteNamespace) Reset() {
 	*x = WriteNamespace{}
-	mi := &file_command_proto_msgTypes[39]
+	mi := &file_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3646,7 +3723,7 @@ func (x *WriteNamespace) String() string {
 func (*WriteNamespace) ProtoMessage() {}
 
 func (x *WriteNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[39]
+	mi := &file_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3659,7 +3736,7 @@ func (x *WriteNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteNamespace.ProtoReflect.Descriptor instead.
 func (*WriteNamespace) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{39}
+	return file_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *WriteNamespace) GetName() string {
@@ -3698,7 +3775,7 @@ type AdoptOutputs struct {
 
 func (x *AdoptOutputs) Reset() {
 	*x = AdoptOutputs{}
-	mi := &file_command_proto_msgTypes[40]
+	mi := &file_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3710,7 +3787,7 @@ func (x *AdoptOutputs) String() string {
 func (*AdoptOutputs) ProtoMessage() {}
 
 func (x *AdoptOutputs) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[40]
+	mi := &file_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3723,7 +3800,7 @@ func (x *AdoptOutputs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdoptOutputs.ProtoReflect.Descriptor instead.
 func (*AdoptOutputs) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{40}
+	return file_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *AdoptOutputs) GetRun() string {
@@ -3772,7 +3849,7 @@ type NoteConflict struct {
 
 func (x *NoteConflict) Reset() {
 	*x = NoteConflict{}
-	mi := &file_command_proto_msgTypes[41]
+	mi := &file_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3784,7 +3861,7 @@ func (x *NoteConflict) String() string {
 func (*NoteConflict) ProtoMessage() {}
 
 func (x *NoteConflict) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[41]
+	mi := &file_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3797,7 +3874,7 @@ func (x *NoteConflict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteConflict.ProtoReflect.Descriptor instead.
 func (*NoteConflict) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{41}
+	return file_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *NoteConflict) GetRun() string {
@@ -3866,7 +3943,7 @@ type RaiseLevel struct {
 
 func (x *RaiseLevel) Reset() {
 	*x = RaiseLevel{}
-	mi := &file_command_proto_msgTypes[42]
+	mi := &file_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3878,7 +3955,7 @@ func (x *RaiseLevel) String() string {
 func (*RaiseLevel) ProtoMessage() {}
 
 func (x *RaiseLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[42]
+	mi := &file_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3891,7 +3968,7 @@ func (x *RaiseLevel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseLevel.ProtoReflect.Descriptor instead.
 func (*RaiseLevel) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{42}
+	return file_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *RaiseLevel) GetLevel() uint32 {
@@ -3919,7 +3996,7 @@ type FollowAccess struct {
 
 func (x *FollowAccess) Reset() {
 	*x = FollowAccess{}
-	mi := &file_command_proto_msgTypes[43]
+	mi := &file_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3931,7 +4008,7 @@ func (x *FollowAccess) String() string {
 func (*FollowAccess) ProtoMessage() {}
 
 func (x *FollowAccess) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[43]
+	mi := &file_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3944,7 +4021,7 @@ func (x *FollowAccess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowAccess.ProtoReflect.Descriptor instead.
 func (*FollowAccess) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{43}
+	return file_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *FollowAccess) GetCluster() string {
@@ -3992,7 +4069,7 @@ type ChangeShare struct {
 
 func (x *ChangeShare) Reset() {
 	*x = ChangeShare{}
-	mi := &file_command_proto_msgTypes[44]
+	mi := &file_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4004,7 +4081,7 @@ func (x *ChangeShare) String() string {
 func (*ChangeShare) ProtoMessage() {}
 
 func (x *ChangeShare) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[44]
+	mi := &file_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4017,7 +4094,7 @@ func (x *ChangeShare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeShare.ProtoReflect.Descriptor instead.
 func (*ChangeShare) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{44}
+	return file_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ChangeShare) GetRun() string {
@@ -4083,7 +4160,7 @@ type RegionSilent struct {
 
 func (x *RegionSilent) Reset() {
 	*x = RegionSilent{}
-	mi := &file_command_proto_msgTypes[45]
+	mi := &file_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4095,7 +4172,7 @@ func (x *RegionSilent) String() string {
 func (*RegionSilent) ProtoMessage() {}
 
 func (x *RegionSilent) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[45]
+	mi := &file_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4108,7 +4185,7 @@ func (x *RegionSilent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegionSilent.ProtoReflect.Descriptor instead.
 func (*RegionSilent) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{45}
+	return file_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *RegionSilent) GetRun() string {
@@ -4150,7 +4227,7 @@ type RemoveRegion struct {
 
 func (x *RemoveRegion) Reset() {
 	*x = RemoveRegion{}
-	mi := &file_command_proto_msgTypes[46]
+	mi := &file_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4162,7 +4239,7 @@ func (x *RemoveRegion) String() string {
 func (*RemoveRegion) ProtoMessage() {}
 
 func (x *RemoveRegion) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[46]
+	mi := &file_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4175,7 +4252,7 @@ func (x *RemoveRegion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRegion.ProtoReflect.Descriptor instead.
 func (*RemoveRegion) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{46}
+	return file_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *RemoveRegion) GetRegion() string {
@@ -4197,7 +4274,7 @@ type AcceptRegion struct {
 
 func (x *AcceptRegion) Reset() {
 	*x = AcceptRegion{}
-	mi := &file_command_proto_msgTypes[47]
+	mi := &file_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4209,7 +4286,7 @@ func (x *AcceptRegion) String() string {
 func (*AcceptRegion) ProtoMessage() {}
 
 func (x *AcceptRegion) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[47]
+	mi := &file_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4222,7 +4299,7 @@ func (x *AcceptRegion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptRegion.ProtoReflect.Descriptor instead.
 func (*AcceptRegion) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{47}
+	return file_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *AcceptRegion) GetRegion() string {
@@ -4252,13 +4329,14 @@ type WriteUpload_BeginPack struct {
 	Run           string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
 	Namespace     string                 `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	Sha256        []byte                 `protobuf:"bytes,3,opt,name=sha256,proto3" json:"sha256,omitempty"`
+	Size          uint64                 `protobuf:"varint,4,opt,name=size,proto3" json:"size,omitempty"` // level 8
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *WriteUpload_BeginPack) Reset() {
 	*x = WriteUpload_BeginPack{}
-	mi := &file_command_proto_msgTypes[48]
+	mi := &file_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4270,7 +4348,7 @@ func (x *WriteUpload_BeginPack) String() string {
 func (*WriteUpload_BeginPack) ProtoMessage() {}
 
 func (x *WriteUpload_BeginPack) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[48]
+	mi := &file_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4307,6 +4385,13 @@ func (x *WriteUpload_BeginPack) GetSha256() []byte {
 	return nil
 }
 
+func (x *WriteUpload_BeginPack) GetSize() uint64 {
+	if x != nil {
+		return x.Size
+	}
+	return 0
+}
+
 // CommitPack records that a node stores the pack.
 type WriteUpload_CommitPack struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -4319,7 +4404,7 @@ type WriteUpload_CommitPack struct {
 
 func (x *WriteUpload_CommitPack) Reset() {
 	*x = WriteUpload_CommitPack{}
-	mi := &file_command_proto_msgTypes[49]
+	mi := &file_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4331,7 +4416,7 @@ func (x *WriteUpload_CommitPack) String() string {
 func (*WriteUpload_CommitPack) ProtoMessage() {}
 
 func (x *WriteUpload_CommitPack) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[49]
+	mi := &file_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4380,7 +4465,7 @@ type WriteUpload_Put struct {
 
 func (x *WriteUpload_Put) Reset() {
 	*x = WriteUpload_Put{}
-	mi := &file_command_proto_msgTypes[50]
+	mi := &file_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4392,7 +4477,7 @@ func (x *WriteUpload_Put) String() string {
 func (*WriteUpload_Put) ProtoMessage() {}
 
 func (x *WriteUpload_Put) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[50]
+	mi := &file_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4439,7 +4524,7 @@ type WriteUpload_Expire struct {
 
 func (x *WriteUpload_Expire) Reset() {
 	*x = WriteUpload_Expire{}
-	mi := &file_command_proto_msgTypes[51]
+	mi := &file_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4451,7 +4536,7 @@ func (x *WriteUpload_Expire) String() string {
 func (*WriteUpload_Expire) ProtoMessage() {}
 
 func (x *WriteUpload_Expire) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[51]
+	mi := &file_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4474,6 +4559,58 @@ func (x *WriteUpload_Expire) GetBeforeMs() int64 {
 	return 0
 }
 
+type WriteQuota_Amount struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Resource      string                 `protobuf:"bytes,1,opt,name=resource,proto3" json:"resource,omitempty"` // a key of state.Amounts
+	Amount        int64                  `protobuf:"varint,2,opt,name=amount,proto3" json:"amount,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WriteQuota_Amount) Reset() {
+	*x = WriteQuota_Amount{}
+	mi := &file_command_proto_msgTypes[53]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WriteQuota_Amount) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WriteQuota_Amount) ProtoMessage() {}
+
+func (x *WriteQuota_Amount) ProtoReflect() protoreflect.Message {
+	mi := &file_command_proto_msgTypes[53]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WriteQuota_Amount.ProtoReflect.Descriptor instead.
+func (*WriteQuota_Amount) Descriptor() ([]byte, []int) {
+	return file_command_proto_rawDescGZIP(), []int{33, 0}
+}
+
+func (x *WriteQuota_Amount) GetResource() string {
+	if x != nil {
+		return x.Resource
+	}
+	return ""
+}
+
+func (x *WriteQuota_Amount) GetAmount() int64 {
+	if x != nil {
+		return x.Amount
+	}
+	return 0
+}
+
 // Drain stops placements on the node. Its executions continue until the deadline, and its outputs move to other
 // nodes.
 type ChangeNode_Drain struct {
@@ -4485,7 +4622,7 @@ type ChangeNode_Drain struct {
 
 func (x *ChangeNode_Drain) Reset() {
 	*x = ChangeNode_Drain{}
-	mi := &file_command_proto_msgTypes[52]
+	mi := &file_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4497,7 +4634,7 @@ func (x *ChangeNode_Drain) String() string {
 func (*ChangeNode_Drain) ProtoMessage() {}
 
 func (x *ChangeNode_Drain) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[52]
+	mi := &file_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4510,7 +4647,7 @@ func (x *ChangeNode_Drain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeNode_Drain.ProtoReflect.Descriptor instead.
 func (*ChangeNode_Drain) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{34, 0}
+	return file_command_proto_rawDescGZIP(), []int{35, 0}
 }
 
 func (x *ChangeNode_Drain) GetDeadlineMs() int64 {
@@ -4530,7 +4667,7 @@ type ChangeNode_EndDrain struct {
 
 func (x *ChangeNode_EndDrain) Reset() {
 	*x = ChangeNode_EndDrain{}
-	mi := &file_command_proto_msgTypes[53]
+	mi := &file_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4542,7 +4679,7 @@ func (x *ChangeNode_EndDrain) String() string {
 func (*ChangeNode_EndDrain) ProtoMessage() {}
 
 func (x *ChangeNode_EndDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[53]
+	mi := &file_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4555,7 +4692,7 @@ func (x *ChangeNode_EndDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeNode_EndDrain.ProtoReflect.Descriptor instead.
 func (*ChangeNode_EndDrain) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{34, 1}
+	return file_command_proto_rawDescGZIP(), []int{35, 1}
 }
 
 func (x *ChangeNode_EndDrain) GetCancel() bool {
@@ -4575,7 +4712,7 @@ type ChangeNode_Purge struct {
 
 func (x *ChangeNode_Purge) Reset() {
 	*x = ChangeNode_Purge{}
-	mi := &file_command_proto_msgTypes[54]
+	mi := &file_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4587,7 +4724,7 @@ func (x *ChangeNode_Purge) String() string {
 func (*ChangeNode_Purge) ProtoMessage() {}
 
 func (x *ChangeNode_Purge) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[54]
+	mi := &file_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4600,7 +4737,7 @@ func (x *ChangeNode_Purge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeNode_Purge.ProtoReflect.Descriptor instead.
 func (*ChangeNode_Purge) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{34, 2}
+	return file_command_proto_rawDescGZIP(), []int{35, 2}
 }
 
 func (x *ChangeNode_Purge) GetForce() bool {
@@ -4621,7 +4758,7 @@ type ChangeNode_Tell struct {
 
 func (x *ChangeNode_Tell) Reset() {
 	*x = ChangeNode_Tell{}
-	mi := &file_command_proto_msgTypes[55]
+	mi := &file_command_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4633,7 +4770,7 @@ func (x *ChangeNode_Tell) String() string {
 func (*ChangeNode_Tell) ProtoMessage() {}
 
 func (x *ChangeNode_Tell) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[55]
+	mi := &file_command_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4646,7 +4783,7 @@ func (x *ChangeNode_Tell) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeNode_Tell.ProtoReflect.Descriptor instead.
 func (*ChangeNode_Tell) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{34, 3}
+	return file_command_proto_rawDescGZIP(), []int{35, 3}
 }
 
 func (x *ChangeNode_Tell) GetAvoided() bool {
@@ -4677,7 +4814,7 @@ type AdoptOutputs_Source struct {
 
 func (x *AdoptOutputs_Source) Reset() {
 	*x = AdoptOutputs_Source{}
-	mi := &file_command_proto_msgTypes[56]
+	mi := &file_command_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4689,7 +4826,7 @@ func (x *AdoptOutputs_Source) String() string {
 func (*AdoptOutputs_Source) ProtoMessage() {}
 
 func (x *AdoptOutputs_Source) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[56]
+	mi := &file_command_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4702,7 +4839,7 @@ func (x *AdoptOutputs_Source) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdoptOutputs_Source.ProtoReflect.Descriptor instead.
 func (*AdoptOutputs_Source) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{40, 0}
+	return file_command_proto_rawDescGZIP(), []int{41, 0}
 }
 
 func (x *AdoptOutputs_Source) GetRun() string {
@@ -4788,18 +4925,19 @@ const file_command_proto_rawDesc = "" +
 	"\x0fconfirm_notices\x184 \x01(\v2\x1c.sheaf.fsm.v1.ConfirmNoticesH\x00R\x0econfirmNotices\x12H\n" +
 	"\x10write_join_token\x18F \x01(\v2\x1c.sheaf.fsm.v1.WriteJoinTokenH\x00R\x0ewriteJoinToken\x12>\n" +
 	"\fwrite_upload\x185 \x01(\v2\x19.sheaf.fsm.v1.WriteUploadH\x00R\vwriteUploadB\x06\n" +
-	"\x04body\"\xbd\x04\n" +
+	"\x04body\"\xd1\x04\n" +
 	"\vWriteUpload\x12D\n" +
 	"\n" +
 	"begin_pack\x18\x01 \x01(\v2#.sheaf.fsm.v1.WriteUpload.BeginPackH\x00R\tbeginPack\x12G\n" +
 	"\vcommit_pack\x18\x02 \x01(\v2$.sheaf.fsm.v1.WriteUpload.CommitPackH\x00R\n" +
 	"commitPack\x121\n" +
 	"\x03put\x18\x03 \x01(\v2\x1d.sheaf.fsm.v1.WriteUpload.PutH\x00R\x03put\x12:\n" +
-	"\x06expire\x18\x04 \x01(\v2 .sheaf.fsm.v1.WriteUpload.ExpireH\x00R\x06expire\x1aS\n" +
+	"\x06expire\x18\x04 \x01(\v2 .sheaf.fsm.v1.WriteUpload.ExpireH\x00R\x06expire\x1ag\n" +
 	"\tBeginPack\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x16\n" +
-	"\x06sha256\x18\x03 \x01(\fR\x06sha256\x1aW\n" +
+	"\x06sha256\x18\x03 \x01(\fR\x06sha256\x12\x12\n" +
+	"\x04size\x18\x04 \x01(\x04R\x04size\x1aW\n" +
 	"\n" +
 	"CommitPack\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x12\n" +
@@ -4969,12 +5107,15 @@ const file_command_proto_rawDesc = "" +
 	"\x04more\x18\x02 \x03(\tR\x04more\x12\x18\n" +
 	"\arelease\x18\x03 \x03(\tR\arelease\"\x1e\n" +
 	"\bReapRuns\x12\x12\n" +
-	"\x04runs\x18\x01 \x03(\tR\x04runs\"\xa4\x01\n" +
+	"\x04runs\x18\x01 \x03(\tR\x04runs\"\xc4\x01\n" +
 	"\tChangeRun\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x17\n" +
 	"\x04held\x18\x02 \x01(\bH\x00R\x04held\x88\x01\x01\x12\x1f\n" +
 	"\bpriority\x18\x03 \x01(\rH\x01R\bpriority\x88\x01\x01\x12%\n" +
-	"\vparallelism\x18\x04 \x01(\rH\x02R\vparallelism\x88\x01\x01B\a\n" +
+	"\vparallelism\x18\x04 \x01(\rH\x02R\vparallelism\x88\x01\x01\x12\x1e\n" +
+	"\n" +
+	"management\x18\x05 \x01(\bR\n" +
+	"managementB\a\n" +
 	"\x05_heldB\v\n" +
 	"\t_priorityB\x0e\n" +
 	"\f_parallelism\"\x81\x02\n" +
@@ -4990,11 +5131,20 @@ const file_command_proto_rawDesc = "" +
 	"\n" +
 	"WHAT_GRANT\x10\x01\x12\x0f\n" +
 	"\vWHAT_RESEAL\x10\x02\x12\x0f\n" +
-	"\vWHAT_DELETE\x10\x03\"\x8c\x01\n" +
+	"\vWHAT_DELETE\x10\x03\"\xbc\x01\n" +
 	"\vSetOperator\x12\x19\n" +
 	"\bif_index\x18\x01 \x01(\x04R\aifIndex\x125\n" +
 	"\tautopilot\x18\x02 \x01(\v2\x17.sheaf.fsm.v1.AutopilotR\tautopilot\x12+\n" +
-	"\x04pool\x18\x03 \x01(\v2\x17.sheaf.fsm.v1.WritePoolR\x04pool\"\xac\x02\n" +
+	"\x04pool\x18\x03 \x01(\v2\x17.sheaf.fsm.v1.WritePoolR\x04pool\x12.\n" +
+	"\x05quota\x18\x04 \x01(\v2\x18.sheaf.fsm.v1.WriteQuotaR\x05quota\"\xde\x01\n" +
+	"\n" +
+	"WriteQuota\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x125\n" +
+	"\x05limit\x18\x02 \x03(\v2\x1f.sheaf.fsm.v1.WriteQuota.AmountR\x05limit\x12=\n" +
+	"\tguarantee\x18\x03 \x03(\v2\x1f.sheaf.fsm.v1.WriteQuota.AmountR\tguarantee\x1a<\n" +
+	"\x06Amount\x12\x1a\n" +
+	"\bresource\x18\x01 \x01(\tR\bresource\x12\x16\n" +
+	"\x06amount\x18\x02 \x01(\x03R\x06amount\"\xac\x02\n" +
 	"\tAutopilot\x120\n" +
 	"\x14cleanup_dead_servers\x18\x01 \x01(\bR\x12cleanupDeadServers\x12/\n" +
 	"\x14dead_server_after_ms\x18\x02 \x01(\x04R\x11deadServerAfterMs\x129\n" +
@@ -5115,7 +5265,7 @@ func file_command_proto_rawDescGZIP() []byte {
 }
 
 var file_command_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_command_proto_msgTypes = make([]protoimpl.MessageInfo, 57)
+var file_command_proto_msgTypes = make([]protoimpl.MessageInfo, 59)
 var file_command_proto_goTypes = []any{
 	(WriteStanding_What)(0),        // 0: sheaf.fsm.v1.WriteStanding.What
 	(RetryRun_Which)(0),            // 1: sheaf.fsm.v1.RetryRun.Which
@@ -5153,37 +5303,39 @@ var file_command_proto_goTypes = []any{
 	(*ChangeRun)(nil),              // 33: sheaf.fsm.v1.ChangeRun
 	(*WriteSecret)(nil),            // 34: sheaf.fsm.v1.WriteSecret
 	(*SetOperator)(nil),            // 35: sheaf.fsm.v1.SetOperator
-	(*Autopilot)(nil),              // 36: sheaf.fsm.v1.Autopilot
-	(*ChangeNode)(nil),             // 37: sheaf.fsm.v1.ChangeNode
-	(*MoveOutputs)(nil),            // 38: sheaf.fsm.v1.MoveOutputs
-	(*WriteACL)(nil),               // 39: sheaf.fsm.v1.WriteACL
-	(*ACLPolicy)(nil),              // 40: sheaf.fsm.v1.ACLPolicy
-	(*ACLToken)(nil),               // 41: sheaf.fsm.v1.ACLToken
-	(*WriteNamespace)(nil),         // 42: sheaf.fsm.v1.WriteNamespace
-	(*AdoptOutputs)(nil),           // 43: sheaf.fsm.v1.AdoptOutputs
-	(*NoteConflict)(nil),           // 44: sheaf.fsm.v1.NoteConflict
-	(*RaiseLevel)(nil),             // 45: sheaf.fsm.v1.RaiseLevel
-	(*FollowAccess)(nil),           // 46: sheaf.fsm.v1.FollowAccess
-	(*ChangeShare)(nil),            // 47: sheaf.fsm.v1.ChangeShare
-	(*RegionSilent)(nil),           // 48: sheaf.fsm.v1.RegionSilent
-	(*RemoveRegion)(nil),           // 49: sheaf.fsm.v1.RemoveRegion
-	(*AcceptRegion)(nil),           // 50: sheaf.fsm.v1.AcceptRegion
-	(*WriteUpload_BeginPack)(nil),  // 51: sheaf.fsm.v1.WriteUpload.BeginPack
-	(*WriteUpload_CommitPack)(nil), // 52: sheaf.fsm.v1.WriteUpload.CommitPack
-	(*WriteUpload_Put)(nil),        // 53: sheaf.fsm.v1.WriteUpload.Put
-	(*WriteUpload_Expire)(nil),     // 54: sheaf.fsm.v1.WriteUpload.Expire
-	(*ChangeNode_Drain)(nil),       // 55: sheaf.fsm.v1.ChangeNode.Drain
-	(*ChangeNode_EndDrain)(nil),    // 56: sheaf.fsm.v1.ChangeNode.EndDrain
-	(*ChangeNode_Purge)(nil),       // 57: sheaf.fsm.v1.ChangeNode.Purge
-	(*ChangeNode_Tell)(nil),        // 58: sheaf.fsm.v1.ChangeNode.Tell
-	(*AdoptOutputs_Source)(nil),    // 59: sheaf.fsm.v1.AdoptOutputs.Source
-	(*wire.ManifestChunk)(nil),     // 60: sheaf.wire.v1.ManifestChunk
-	(*wire.ManifestSeal)(nil),      // 61: sheaf.wire.v1.ManifestSeal
-	(wire.Kind)(0),                 // 62: sheaf.wire.v1.Kind
-	(*wire.Results)(nil),           // 63: sheaf.wire.v1.Results
-	(*wire.Executions)(nil),        // 64: sheaf.wire.v1.Executions
-	(*wire.SealResultRequest)(nil), // 65: sheaf.wire.v1.SealResultRequest
-	(*wire.AccessChanges)(nil),     // 66: sheaf.wire.v1.AccessChanges
+	(*WriteQuota)(nil),             // 36: sheaf.fsm.v1.WriteQuota
+	(*Autopilot)(nil),              // 37: sheaf.fsm.v1.Autopilot
+	(*ChangeNode)(nil),             // 38: sheaf.fsm.v1.ChangeNode
+	(*MoveOutputs)(nil),            // 39: sheaf.fsm.v1.MoveOutputs
+	(*WriteACL)(nil),               // 40: sheaf.fsm.v1.WriteACL
+	(*ACLPolicy)(nil),              // 41: sheaf.fsm.v1.ACLPolicy
+	(*ACLToken)(nil),               // 42: sheaf.fsm.v1.ACLToken
+	(*WriteNamespace)(nil),         // 43: sheaf.fsm.v1.WriteNamespace
+	(*AdoptOutputs)(nil),           // 44: sheaf.fsm.v1.AdoptOutputs
+	(*NoteConflict)(nil),           // 45: sheaf.fsm.v1.NoteConflict
+	(*RaiseLevel)(nil),             // 46: sheaf.fsm.v1.RaiseLevel
+	(*FollowAccess)(nil),           // 47: sheaf.fsm.v1.FollowAccess
+	(*ChangeShare)(nil),            // 48: sheaf.fsm.v1.ChangeShare
+	(*RegionSilent)(nil),           // 49: sheaf.fsm.v1.RegionSilent
+	(*RemoveRegion)(nil),           // 50: sheaf.fsm.v1.RemoveRegion
+	(*AcceptRegion)(nil),           // 51: sheaf.fsm.v1.AcceptRegion
+	(*WriteUpload_BeginPack)(nil),  // 52: sheaf.fsm.v1.WriteUpload.BeginPack
+	(*WriteUpload_CommitPack)(nil), // 53: sheaf.fsm.v1.WriteUpload.CommitPack
+	(*WriteUpload_Put)(nil),        // 54: sheaf.fsm.v1.WriteUpload.Put
+	(*WriteUpload_Expire)(nil),     // 55: sheaf.fsm.v1.WriteUpload.Expire
+	(*WriteQuota_Amount)(nil),      // 56: sheaf.fsm.v1.WriteQuota.Amount
+	(*ChangeNode_Drain)(nil),       // 57: sheaf.fsm.v1.ChangeNode.Drain
+	(*ChangeNode_EndDrain)(nil),    // 58: sheaf.fsm.v1.ChangeNode.EndDrain
+	(*ChangeNode_Purge)(nil),       // 59: sheaf.fsm.v1.ChangeNode.Purge
+	(*ChangeNode_Tell)(nil),        // 60: sheaf.fsm.v1.ChangeNode.Tell
+	(*AdoptOutputs_Source)(nil),    // 61: sheaf.fsm.v1.AdoptOutputs.Source
+	(*wire.ManifestChunk)(nil),     // 62: sheaf.wire.v1.ManifestChunk
+	(*wire.ManifestSeal)(nil),      // 63: sheaf.wire.v1.ManifestSeal
+	(wire.Kind)(0),                 // 64: sheaf.wire.v1.Kind
+	(*wire.Results)(nil),           // 65: sheaf.wire.v1.Results
+	(*wire.Executions)(nil),        // 66: sheaf.wire.v1.Executions
+	(*wire.SealResultRequest)(nil), // 67: sheaf.wire.v1.SealResultRequest
+	(*wire.AccessChanges)(nil),     // 68: sheaf.wire.v1.AccessChanges
 }
 var file_command_proto_depIdxs = []int32{
 	10, // 0: sheaf.fsm.v1.Command.bootstrap:type_name -> sheaf.fsm.v1.Bootstrap
@@ -5208,64 +5360,67 @@ var file_command_proto_depIdxs = []int32{
 	33, // 19: sheaf.fsm.v1.Command.change_run:type_name -> sheaf.fsm.v1.ChangeRun
 	34, // 20: sheaf.fsm.v1.Command.write_secret:type_name -> sheaf.fsm.v1.WriteSecret
 	35, // 21: sheaf.fsm.v1.Command.set_operator:type_name -> sheaf.fsm.v1.SetOperator
-	37, // 22: sheaf.fsm.v1.Command.change_node:type_name -> sheaf.fsm.v1.ChangeNode
-	38, // 23: sheaf.fsm.v1.Command.move_outputs:type_name -> sheaf.fsm.v1.MoveOutputs
-	39, // 24: sheaf.fsm.v1.Command.write_acl:type_name -> sheaf.fsm.v1.WriteACL
-	42, // 25: sheaf.fsm.v1.Command.write_namespace:type_name -> sheaf.fsm.v1.WriteNamespace
-	43, // 26: sheaf.fsm.v1.Command.adopt_outputs:type_name -> sheaf.fsm.v1.AdoptOutputs
-	44, // 27: sheaf.fsm.v1.Command.note_conflict:type_name -> sheaf.fsm.v1.NoteConflict
-	45, // 28: sheaf.fsm.v1.Command.raise_level:type_name -> sheaf.fsm.v1.RaiseLevel
-	46, // 29: sheaf.fsm.v1.Command.follow_access:type_name -> sheaf.fsm.v1.FollowAccess
-	47, // 30: sheaf.fsm.v1.Command.change_share:type_name -> sheaf.fsm.v1.ChangeShare
-	48, // 31: sheaf.fsm.v1.Command.region_silent:type_name -> sheaf.fsm.v1.RegionSilent
-	49, // 32: sheaf.fsm.v1.Command.remove_region:type_name -> sheaf.fsm.v1.RemoveRegion
-	50, // 33: sheaf.fsm.v1.Command.accept_region:type_name -> sheaf.fsm.v1.AcceptRegion
+	38, // 22: sheaf.fsm.v1.Command.change_node:type_name -> sheaf.fsm.v1.ChangeNode
+	39, // 23: sheaf.fsm.v1.Command.move_outputs:type_name -> sheaf.fsm.v1.MoveOutputs
+	40, // 24: sheaf.fsm.v1.Command.write_acl:type_name -> sheaf.fsm.v1.WriteACL
+	43, // 25: sheaf.fsm.v1.Command.write_namespace:type_name -> sheaf.fsm.v1.WriteNamespace
+	44, // 26: sheaf.fsm.v1.Command.adopt_outputs:type_name -> sheaf.fsm.v1.AdoptOutputs
+	45, // 27: sheaf.fsm.v1.Command.note_conflict:type_name -> sheaf.fsm.v1.NoteConflict
+	46, // 28: sheaf.fsm.v1.Command.raise_level:type_name -> sheaf.fsm.v1.RaiseLevel
+	47, // 29: sheaf.fsm.v1.Command.follow_access:type_name -> sheaf.fsm.v1.FollowAccess
+	48, // 30: sheaf.fsm.v1.Command.change_share:type_name -> sheaf.fsm.v1.ChangeShare
+	49, // 31: sheaf.fsm.v1.Command.region_silent:type_name -> sheaf.fsm.v1.RegionSilent
+	50, // 32: sheaf.fsm.v1.Command.remove_region:type_name -> sheaf.fsm.v1.RemoveRegion
+	51, // 33: sheaf.fsm.v1.Command.accept_region:type_name -> sheaf.fsm.v1.AcceptRegion
 	5,  // 34: sheaf.fsm.v1.Command.write_standing:type_name -> sheaf.fsm.v1.WriteStanding
 	6,  // 35: sheaf.fsm.v1.Command.start_standing:type_name -> sheaf.fsm.v1.StartStanding
 	8,  // 36: sheaf.fsm.v1.Command.confirm_notices:type_name -> sheaf.fsm.v1.ConfirmNotices
 	12, // 37: sheaf.fsm.v1.Command.write_join_token:type_name -> sheaf.fsm.v1.WriteJoinToken
 	4,  // 38: sheaf.fsm.v1.Command.write_upload:type_name -> sheaf.fsm.v1.WriteUpload
-	51, // 39: sheaf.fsm.v1.WriteUpload.begin_pack:type_name -> sheaf.fsm.v1.WriteUpload.BeginPack
-	52, // 40: sheaf.fsm.v1.WriteUpload.commit_pack:type_name -> sheaf.fsm.v1.WriteUpload.CommitPack
-	53, // 41: sheaf.fsm.v1.WriteUpload.put:type_name -> sheaf.fsm.v1.WriteUpload.Put
-	54, // 42: sheaf.fsm.v1.WriteUpload.expire:type_name -> sheaf.fsm.v1.WriteUpload.Expire
+	52, // 39: sheaf.fsm.v1.WriteUpload.begin_pack:type_name -> sheaf.fsm.v1.WriteUpload.BeginPack
+	53, // 40: sheaf.fsm.v1.WriteUpload.commit_pack:type_name -> sheaf.fsm.v1.WriteUpload.CommitPack
+	54, // 41: sheaf.fsm.v1.WriteUpload.put:type_name -> sheaf.fsm.v1.WriteUpload.Put
+	55, // 42: sheaf.fsm.v1.WriteUpload.expire:type_name -> sheaf.fsm.v1.WriteUpload.Expire
 	0,  // 43: sheaf.fsm.v1.WriteStanding.what:type_name -> sheaf.fsm.v1.WriteStanding.What
 	7,  // 44: sheaf.fsm.v1.StartStanding.data:type_name -> sheaf.fsm.v1.InputDigest
 	9,  // 45: sheaf.fsm.v1.ConfirmNotices.problems:type_name -> sheaf.fsm.v1.NoticeProblem
 	17, // 46: sheaf.fsm.v1.RegisterJob.share:type_name -> sheaf.fsm.v1.Share
-	60, // 47: sheaf.fsm.v1.PutChunk.chunk:type_name -> sheaf.wire.v1.ManifestChunk
-	61, // 48: sheaf.fsm.v1.SealManifest.seal:type_name -> sheaf.wire.v1.ManifestSeal
+	62, // 47: sheaf.fsm.v1.PutChunk.chunk:type_name -> sheaf.wire.v1.ManifestChunk
+	63, // 48: sheaf.fsm.v1.SealManifest.seal:type_name -> sheaf.wire.v1.ManifestSeal
 	21, // 49: sheaf.fsm.v1.ApplyPlan.placements:type_name -> sheaf.fsm.v1.Placement
-	62, // 50: sheaf.fsm.v1.Placement.kind:type_name -> sheaf.wire.v1.Kind
-	63, // 51: sheaf.fsm.v1.CommitPartitions.results:type_name -> sheaf.wire.v1.Results
-	64, // 52: sheaf.fsm.v1.Release.free:type_name -> sheaf.wire.v1.Executions
-	64, // 53: sheaf.fsm.v1.Release.lost:type_name -> sheaf.wire.v1.Executions
+	64, // 50: sheaf.fsm.v1.Placement.kind:type_name -> sheaf.wire.v1.Kind
+	65, // 51: sheaf.fsm.v1.CommitPartitions.results:type_name -> sheaf.wire.v1.Results
+	66, // 52: sheaf.fsm.v1.Release.free:type_name -> sheaf.wire.v1.Executions
+	66, // 53: sheaf.fsm.v1.Release.lost:type_name -> sheaf.wire.v1.Executions
 	1,  // 54: sheaf.fsm.v1.RetryRun.which:type_name -> sheaf.fsm.v1.RetryRun.Which
-	64, // 55: sheaf.fsm.v1.InvalidateOutput.outputs:type_name -> sheaf.wire.v1.Executions
-	65, // 56: sheaf.fsm.v1.SealResult.request:type_name -> sheaf.wire.v1.SealResultRequest
-	62, // 57: sheaf.fsm.v1.SetImageDigest.kind:type_name -> sheaf.wire.v1.Kind
-	62, // 58: sheaf.fsm.v1.NodePrepareFailed.kind:type_name -> sheaf.wire.v1.Kind
+	66, // 55: sheaf.fsm.v1.InvalidateOutput.outputs:type_name -> sheaf.wire.v1.Executions
+	67, // 56: sheaf.fsm.v1.SealResult.request:type_name -> sheaf.wire.v1.SealResultRequest
+	64, // 57: sheaf.fsm.v1.SetImageDigest.kind:type_name -> sheaf.wire.v1.Kind
+	64, // 58: sheaf.fsm.v1.NodePrepareFailed.kind:type_name -> sheaf.wire.v1.Kind
 	2,  // 59: sheaf.fsm.v1.WriteSecret.what:type_name -> sheaf.fsm.v1.WriteSecret.What
-	36, // 60: sheaf.fsm.v1.SetOperator.autopilot:type_name -> sheaf.fsm.v1.Autopilot
+	37, // 60: sheaf.fsm.v1.SetOperator.autopilot:type_name -> sheaf.fsm.v1.Autopilot
 	13, // 61: sheaf.fsm.v1.SetOperator.pool:type_name -> sheaf.fsm.v1.WritePool
-	55, // 62: sheaf.fsm.v1.ChangeNode.drain:type_name -> sheaf.fsm.v1.ChangeNode.Drain
-	56, // 63: sheaf.fsm.v1.ChangeNode.end_drain:type_name -> sheaf.fsm.v1.ChangeNode.EndDrain
-	57, // 64: sheaf.fsm.v1.ChangeNode.purge:type_name -> sheaf.fsm.v1.ChangeNode.Purge
-	58, // 65: sheaf.fsm.v1.ChangeNode.tell:type_name -> sheaf.fsm.v1.ChangeNode.Tell
-	64, // 66: sheaf.fsm.v1.MoveOutputs.outputs:type_name -> sheaf.wire.v1.Executions
-	40, // 67: sheaf.fsm.v1.WriteACL.put_policies:type_name -> sheaf.fsm.v1.ACLPolicy
-	41, // 68: sheaf.fsm.v1.WriteACL.put_tokens:type_name -> sheaf.fsm.v1.ACLToken
-	59, // 69: sheaf.fsm.v1.AdoptOutputs.sources:type_name -> sheaf.fsm.v1.AdoptOutputs.Source
-	66, // 70: sheaf.fsm.v1.FollowAccess.changes:type_name -> sheaf.wire.v1.AccessChanges
-	64, // 71: sheaf.fsm.v1.ChangeShare.assign:type_name -> sheaf.wire.v1.Executions
-	64, // 72: sheaf.fsm.v1.ChangeShare.drop:type_name -> sheaf.wire.v1.Executions
-	60, // 73: sheaf.fsm.v1.ChangeShare.chunk:type_name -> sheaf.wire.v1.ManifestChunk
-	61, // 74: sheaf.fsm.v1.ChangeShare.seal:type_name -> sheaf.wire.v1.ManifestSeal
-	75, // [75:75] is the sub-list for method output_type
-	75, // [75:75] is the sub-list for method input_type
-	75, // [75:75] is the sub-list for extension type_name
-	75, // [75:75] is the sub-list for extension extendee
-	0,  // [0:75] is the sub-list for field type_name
+	36, // 62: sheaf.fsm.v1.SetOperator.quota:type_name -> sheaf.fsm.v1.WriteQuota
+	56, // 63: sheaf.fsm.v1.WriteQuota.limit:type_name -> sheaf.fsm.v1.WriteQuota.Amount
+	56, // 64: sheaf.fsm.v1.WriteQuota.guarantee:type_name -> sheaf.fsm.v1.WriteQuota.Amount
+	57, // 65: sheaf.fsm.v1.ChangeNode.drain:type_name -> sheaf.fsm.v1.ChangeNode.Drain
+	58, // 66: sheaf.fsm.v1.ChangeNode.end_drain:type_name -> sheaf.fsm.v1.ChangeNode.EndDrain
+	59, // 67: sheaf.fsm.v1.ChangeNode.purge:type_name -> sheaf.fsm.v1.ChangeNode.Purge
+	60, // 68: sheaf.fsm.v1.ChangeNode.tell:type_name -> sheaf.fsm.v1.ChangeNode.Tell
+	66, // 69: sheaf.fsm.v1.MoveOutputs.outputs:type_name -> sheaf.wire.v1.Executions
+	41, // 70: sheaf.fsm.v1.WriteACL.put_policies:type_name -> sheaf.fsm.v1.ACLPolicy
+	42, // 71: sheaf.fsm.v1.WriteACL.put_tokens:type_name -> sheaf.fsm.v1.ACLToken
+	61, // 72: sheaf.fsm.v1.AdoptOutputs.sources:type_name -> sheaf.fsm.v1.AdoptOutputs.Source
+	68, // 73: sheaf.fsm.v1.FollowAccess.changes:type_name -> sheaf.wire.v1.AccessChanges
+	66, // 74: sheaf.fsm.v1.ChangeShare.assign:type_name -> sheaf.wire.v1.Executions
+	66, // 75: sheaf.fsm.v1.ChangeShare.drop:type_name -> sheaf.wire.v1.Executions
+	62, // 76: sheaf.fsm.v1.ChangeShare.chunk:type_name -> sheaf.wire.v1.ManifestChunk
+	63, // 77: sheaf.fsm.v1.ChangeShare.seal:type_name -> sheaf.wire.v1.ManifestSeal
+	78, // [78:78] is the sub-list for method output_type
+	78, // [78:78] is the sub-list for method input_type
+	78, // [78:78] is the sub-list for extension type_name
+	78, // [78:78] is the sub-list for extension extendee
+	0,  // [0:78] is the sub-list for field type_name
 }
 
 func init() { file_command_proto_init() }
@@ -5321,7 +5476,7 @@ func file_command_proto_init() {
 		(*WriteUpload_Expire_)(nil),
 	}
 	file_command_proto_msgTypes[30].OneofWrappers = []any{}
-	file_command_proto_msgTypes[34].OneofWrappers = []any{
+	file_command_proto_msgTypes[35].OneofWrappers = []any{
 		(*ChangeNode_Drain_)(nil),
 		(*ChangeNode_EndDrain_)(nil),
 		(*ChangeNode_Purge_)(nil),
@@ -5333,7 +5488,7 @@ func file_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_command_proto_rawDesc), len(file_command_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   57,
+			NumMessages:   59,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

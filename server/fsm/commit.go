@@ -109,7 +109,7 @@ func (s *step) commitOne(b *batch, i int) wire.Verdict {
 	b.measure(i, &b.used)
 	if outcome == sheaf.OutcomeLost {
 		var ending attemptEnd = s.clientLoss(b, i)
-		if s.saveCheckpoint(b, i) {
+		if s.saveCheckpoint(b, i) || s.preempted(b, i) {
 			ending = endFree{}
 		}
 		s.endAttempt(r, p, attempt, b.node, ending)
@@ -201,7 +201,11 @@ func (s *step) commitExec(b *batch, kind wire.Kind, i int) wire.Verdict {
 	}
 	switch outcome {
 	case sheaf.OutcomeLost:
-		s.endExec(r, kind, s.clientLoss(b, i))
+		var ending attemptEnd = s.clientLoss(b, i)
+		if s.preempted(b, i) {
+			ending = endFree{}
+		}
+		s.endExec(r, kind, ending)
 	case sheaf.OutcomeSucceeded:
 		s.endExec(r, kind, &endFailure{kind: sheaf.FailDriver, exitCode: -1, message: s.text(textNotSealed)})
 	default:

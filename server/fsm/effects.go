@@ -62,6 +62,7 @@ func (c *ApplyPlan) effects(e *Effects)      { e.Placements = c.Placements }
 func (c *SealManifest) effects(e *Effects)   { e.addRun(c.Seal.GetRun()) }
 func (c *SealResult) effects(e *Effects)     { e.addRun(c.Request.GetRun()) }
 func (c *WriteNamespace) effects(e *Effects) { e.DeletesAnyRun = c.Delete }
+func (c *SetOperator) effects(e *Effects)    { e.Nodes = c.Quota != nil }
 func (c *WriteStanding) effects(e *Effects)  { e.Standing = c }
 
 func (c *PutChunk) effects(e *Effects) {

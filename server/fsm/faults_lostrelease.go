@@ -9,4 +9,5 @@ const (
 	faultNoEpoch     = false
 	faultLostRelease = true
 	faultNoPush      = false
+	faultStaleQuota  = false
 )

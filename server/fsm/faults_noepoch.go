@@ -9,4 +9,5 @@ const (
 	faultNoEpoch     = true
 	faultLostRelease = false
 	faultNoPush      = false
+	faultStaleQuota  = false
 )

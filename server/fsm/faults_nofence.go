@@ -9,4 +9,5 @@ const (
 	faultNoEpoch     = false
 	faultLostRelease = false
 	faultNoPush      = false
+	faultStaleQuota  = false
 )

@@ -1,4 +1,4 @@
-//go:build !planted_nofence && !planted_doublecount && !planted_lostrelease && !planted_noepoch && !planted_nopush
+//go:build !planted_nofence && !planted_doublecount && !planted_lostrelease && !planted_noepoch && !planted_nopush && !planted_stalequota
 
 package fsm
 
@@ -9,4 +9,5 @@ const (
 	faultNoEpoch     = false
 	faultLostRelease = false
 	faultNoPush      = false
+	faultStaleQuota  = false
 )

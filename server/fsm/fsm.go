@@ -128,6 +128,8 @@ type step struct {
 	*state.Txn
 	reply         Reply
 	feasibleCount map[sheaf.RunID]int // number of nodes that can take a run, by run
+	// quotaUsed is what namespaces with a limit use, with the placements so far.
+	quotaUsed map[string]state.Amounts
 	// lastInvalidated is the run that last invalidated an output.
 	lastInvalidated *state.RunTxn
 }

@@ -18,6 +18,9 @@ func (s *step) largestMemory(job *sheaf.Job) (largest sheaf.Size) {
 // nextMemory returns the memory that a run's tasks get when it grows, or 0 if it cannot grow.
 func (s *step) nextMemory(r *state.RunTxn) sheaf.Size {
 	current, limit := r.Job.Task.Resources.Memory, r.Job.Retry.MaxMemory
+	if quota, ok := s.Quota(r.Job.Namespace).Limit[state.Memory]; ok {
+		limit = min(limit, sheaf.Size(quota))
+	}
 	if limit <= current {
 		return 0
 	}
@@ -84,6 +87,9 @@ func (s *step) retryMemory(r *state.RunTxn, size sheaf.Size) error {
 	case largest > 0 && size > largest:
 		return sheaf.Invalid.Errorf("no node has %s of memory (largest: %s)", size.Rounded(), largest.Rounded()).WithField("memory").
 			WithHint("request less memory, or add a larger node")
+	}
+	if err := s.Quota(r.Job.Namespace).CheckTask(r.Job.Namespace, sheaf.Resources{Memory: size}); err != nil {
+		return err
 	}
 	r.Change().SetMemory(size)
 	return nil

@@ -9,6 +9,9 @@ import (
 
 // setOperator replaces the settings that the command contains.
 func (s *step) setOperator(c *SetOperator) error {
+	if c.Quota != nil {
+		return s.writeQuota(c.Quota)
+	}
 	if c.Pool != nil {
 		return s.writePool(c.Pool)
 	}

@@ -141,7 +141,7 @@ func (s *step) placeMerge(r *state.RunTxn, n *state.Node) PlacementResult {
 
 func (s *step) placePartitions(r *state.RunTxn, n *state.Node, p *Placement) PlacementResult {
 	t, now, spare := r.Table(), s.TimeMs(), s.spareParallelism(r)
-	placed, e := PlacementResult{}, newExecutions(r)
+	placed, e, reserve := PlacementResult{}, newExecutions(r), s.reserveQuota(r, n)
 	for i, first := range p.First {
 		end := placed.clip(t.Len(), first, p.Count[i])
 		for partition := int(first); partition < end; partition++ {
@@ -166,6 +166,10 @@ func (s *step) placePartitions(r *state.RunTxn, n *state.Node, p *Placement) Pla
 				placed.reject("partition %d was placed too often", partition)
 				continue
 			}
+			if !reserve() {
+				placed.reject(textLimitReached)
+				continue
+			}
 			spare--
 			row.Fence = s.nextAttempt(r, row.Fence)
 			row.Attempt, row.Node = row.Fence, n.Number
@@ -182,7 +186,7 @@ func (s *step) placePartitions(r *state.RunTxn, n *state.Node, p *Placement) Pla
 
 func (s *step) placeBackups(r *state.RunTxn, n *state.Node, p *Placement) PlacementResult {
 	t, spare := r.Table(), s.spareParallelism(r)
-	placed, e := PlacementResult{}, newExecutions(r)
+	placed, e, reserve := PlacementResult{}, newExecutions(r), s.reserveQuota(r, n)
 	for i, first := range p.First {
 		end := placed.clip(t.Len(), first, p.Count[i])
 		for partition := int(first); partition < end; partition++ {
@@ -208,6 +212,9 @@ func (s *step) placeBackups(r *state.RunTxn, n *state.Node, p *Placement) Placem
 				continue
 			case spare == 0:
 				placed.reject("the run has reached its parallelism limit")
+				continue
+			case !reserve():
+				placed.reject(textLimitReached)
 				continue
 			}
 			spare--

@@ -10,6 +10,9 @@ import (
 )
 
 func (c *SetOperator) level() (uint32, string) {
+	if c.Quota != nil {
+		return level.Teams, "quotas"
+	}
 	if c.Pool != nil {
 		return level.Pools, "pools"
 	}

@@ -34,6 +34,9 @@ func (s *step) placeReduce(r *state.RunTxn, n *state.Node) PlacementResult {
 	if r.Status != sheaf.RunReducing || !r.Reduce.Ready(s.TimeMs()) {
 		return PlacementResult{Rejected: 1, Reason: "the run needs no reduce now"}
 	}
+	if reserve := s.reserveQuota(r, n); !reserve() {
+		return PlacementResult{Rejected: 1, Reason: textLimitReached}
+	}
 	row := r.Change()
 	row.Reduce.Place(n.Number)
 	return PlacementResult{Executions: state.SingleExecution(row, wire.Kind_KIND_REDUCE, row.Reduce.Attempt)}

@@ -50,6 +50,9 @@ func (s *step) registerJob(c *RegisterJob) error {
 		return sheaf.Conflict.Errorf("namespace %q was deleted in the authoritative region, and takes no new jobs", job.Namespace).
 			WithField("namespace").WithHint("`agent namespace apply` creates it again, with the runs and secrets that it still has here")
 	}
+	if err := s.checkQuota(job, c.Share != nil); err != nil {
+		return err
+	}
 	r := &state.Run{ID: id, Job: job, JobJSON: c.JobJson, Status: sheaf.RunPending, Generation: 1, SubmittedMs: s.TimeMs()}
 	switch {
 	case job.Type == sheaf.JobOps:

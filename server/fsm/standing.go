@@ -82,6 +82,9 @@ func (s *step) putStanding(old *state.Standing, c *WriteStanding) error {
 	if name := s.MissingSecret(job); name != "" {
 		return secretNotFound(c.Namespace, name, job.Name)
 	}
+	if err := s.Quota(c.Namespace).CheckJob(job, false); err != nil {
+		return err
+	}
 	if err := s.useUploads(job); err != nil {
 		return err
 	}

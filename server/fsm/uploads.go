@@ -15,7 +15,12 @@ import (
 // uploadURL finds the uploads in a standing job, including those that are defaults of parameters.
 var uploadURL = regexp.MustCompile(`upload://[\w.-]+/[0-9a-f]{64}`)
 
-func (*WriteUpload) level() (uint32, string) { return level.Travel, "uploads" }
+func (c *WriteUpload) level() (uint32, string) {
+	if c.GetBeginPack().GetSize() > 0 {
+		return level.Teams, "sizes of uploads"
+	}
+	return level.Travel, "uploads"
+}
 
 func (c *WriteUpload) effects(e *Effects) {
 	e.addRun(c.GetBeginPack().GetRun())
@@ -57,12 +62,16 @@ func (s *step) beginPack(c *WriteUpload_BeginPack) error {
 	if err := s.checkOpenNamespace(c.Namespace); err != nil {
 		return err
 	}
+	if err := s.CheckStored(c.Namespace, int64(c.Size)); err != nil && !s.HasPack(c.Namespace, c.Sha256) {
+		return err
+	}
 	// The JSON is written out here, since that of a whole job changes between versions.
 	r := &state.Run{ID: id, Job: new(sheaf.Job), Status: sheaf.RunSucceeded, Generation: 1, SubmittedMs: s.TimeMs(), EndedMs: s.TimeMs(),
 		JobJSON: fmt.Appendf(nil, `{"name":%q,"namespace":%q,"count":1}`, state.PackName(c.Sha256), c.Namespace)}
 	if err := json.Unmarshal(r.JobJSON, r.Job); err != nil {
 		return sheaf.Invalid.New("the job of the pack cannot be read").WithCause(err)
 	}
+	r.Manifest.Bytes = c.Size
 	s.InsertRun(r)
 	return nil
 }

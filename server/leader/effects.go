@@ -70,6 +70,10 @@ func (t *Term) followUp(e *fsm.Effects, reply *fsm.Reply, mayEnd []*state.Run) {
 	if e.Kills {
 		t.Hub.CheckKills()
 	}
+	if len(snap.Quotas()) > 0 {
+		t.Evaluator.Limiter.Wake()
+		t.Evaluator.Preemptor.Wake()
+	}
 	if t.Links != nil {
 		t.Links.StateChanged()
 	}

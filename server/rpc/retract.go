@@ -18,6 +18,11 @@ func (h *Hub) RunChanged(run sheaf.RunID) {
 	}
 }
 
+// Guarantee notifies a node of the executions there that guarantees cover, so that it preempts others for them.
+func (h *Hub) Guarantee(node sheaf.NodeID, g *wire.Guarantees) {
+	h.notify(node, &wire.FromServer{Body: &wire.FromServer_Guarantees{Guarantees: g}})
+}
+
 // Retract retracts up to limit executions of a run that a node has not started. It frees unsent executions immediately. For the others it
 // sends a request to the client, and frees them when the client confirms. Without an open session it retracts only the unsent ones.
 func (h *Hub) Retract(ctx context.Context, node sheaf.NodeID, run sheaf.RunID, limit int) error {

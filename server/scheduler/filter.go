@@ -59,6 +59,9 @@ func filter(r *Request) ([]candidate, Explanation) {
 		}
 		c := candidate{Node: n, preference: required.Preference(n.Node)}
 		c.slots, c.limit = slots(n, r.Job)
+		if n.Claimed {
+			c.preference += n.Load + claimWeight
+		}
 		candidates = append(candidates, c)
 	}
 	candidates = applyPin(r, candidates, inputs, &rejected)
@@ -66,6 +69,9 @@ func filter(r *Request) ([]candidate, Explanation) {
 	return candidates, Explanation{Nodes: len(r.Nodes), Feasible: len(candidates), Reasons: rejected.reasons(),
 		Preferred: slices.Concat(penalizeFailing(candidates), penalizeBusyDevices(r, candidates), preferLocal(r, candidates))}
 }
+
+// claimWeight puts a claimed node before all others: it outweighs their affinities, its own penalties and its lookahead.
+const claimWeight = 8
 
 // localityWeight is the weight of the run's data on a node, next to the job's own affinities. It is small: work should go
 // to a node that has to fetch the data rather than wait for a full one.

@@ -33,6 +33,8 @@ type Node struct {
 	TimeLeft time.Duration
 	// Region is set if the node represents another region. Its own servers decide which of its nodes suit the job.
 	Region bool
+	// Claimed is set if the node has capacity for the run's guarantee, and needs work for it. It is filled first.
+	Claimed bool
 
 	Assigned    int     // valid executions of this run there
 	Load        float64 // executions of all runs there, as a share of its capacity

@@ -258,8 +258,13 @@ func (t *Txn) PutNamespace(n *Namespace) {
 	must(t.mem.Insert(tableNamespaces, n))
 }
 
-// DeleteNamespace removes a namespace.
-func (t *Txn) DeleteNamespace(n *Namespace) { must(t.mem.Delete(tableNamespaces, n)) }
+// DeleteNamespace removes a namespace with its quota.
+func (t *Txn) DeleteNamespace(n *Namespace) {
+	must(t.mem.Delete(tableNamespaces, n))
+	if n.Name != sheaf.DefaultNamespace { // it exists without its row
+		t.SetQuota(n.Name, Quota{})
+	}
+}
 
 // RunsIn returns the IDs of the runs in a namespace, by job and age.
 func (t *Txn) RunsIn(namespace string) []sheaf.RunID {

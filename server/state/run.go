@@ -117,6 +117,8 @@ type Adjustments struct {
 	Paused      bool `json:"held,omitempty"` // paused: nothing more of it is placed
 	Priority    int  `json:"priority,omitempty"`
 	Parallelism *int `json:"parallelism,omitempty"` // 0 for no limit
+	// Locked is set if a management token has paused the run. Only such a token resumes it.
+	Locked bool `json:"locked,omitempty"`
 }
 
 // Reduce is the execution of a run's reduce, with its result.

@@ -40,6 +40,9 @@ type meta struct {
 	// Usage counts the daily sums.
 	Usage usageCounts `json:"usage,omitzero"`
 
+	// Quotas has the quotas by namespace. A change replaces the map.
+	Quotas map[string]Quota `json:"quotas,omitempty"`
+
 	Operator *Operator `json:"operator,omitempty"` // nil until set
 	// ACLBootstrap is the index at which the first management token was created; 0 if there was none.
 	ACLBootstrap uint64 `json:"aclBootstrap,omitempty"`

@@ -13,6 +13,7 @@ import (
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/server/match"
 	"github.com/sheaf-run/agent/server/scheduler"
+	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -43,6 +44,7 @@ type Cluster struct {
 	Work      []Work
 	HasHolder bool // a lasting client accepts results
 	LogLevel  uint32
+	Quotas    map[string]state.Quota // by namespace
 }
 
 // Pool is the demand for one pool.
@@ -72,11 +74,13 @@ type calculator struct {
 	Cluster
 	pools map[string]*Pool
 	used  map[sheaf.NodeID]float64 // share of each node outside of the pools
+	// reserved is what the executions that run, or that count for a node, take of the quota of each namespace.
+	reserved map[string]state.Amounts
 }
 
 // Compute returns the demand by the name of the pool.
 func Compute(cluster Cluster) map[string]*Pool {
-	c := calculator{cluster, map[string]*Pool{}, map[sheaf.NodeID]float64{}}
+	c := calculator{cluster, map[string]*Pool{}, map[sheaf.NodeID]float64{}, map[string]state.Amounts{}}
 	for _, p := range c.Pools {
 		c.pools[p.Name] = &Pool{Counted: map[sheaf.RunID]bool{}, Excluded: map[sheaf.RunID]string{}, Mismatch: map[sheaf.NodeID]string{},
 			spec: p, template: Template(p, c.LogLevel), useful: map[sheaf.NodeID]bool{}}
@@ -121,9 +125,26 @@ func (c *calculator) addRunning(w Work) (running int) {
 		} else if w.Kind != scheduler.Split { // a split takes no slot
 			count = c.take(id, slots, count)
 		}
+		c.reserve(w, count)
 		running += count
 	}
 	return running
+}
+
+// reserve counts executions against the limit of their namespace, and returns how many of them fit.
+func (c *calculator) reserve(w Work, count int) int {
+	namespace := w.Job.Namespace
+	limit := c.Quotas[namespace].Limit
+	if len(limit) == 0 || w.Kind == scheduler.Split {
+		return count
+	}
+	if c.reserved[namespace] == nil {
+		c.reserved[namespace] = state.Amounts{}
+	}
+	need := state.Reservation(w.Job.Task.Resources)
+	spare, _ := limit.Spare(c.reserved[namespace], need)
+	c.reserved[namespace].Add(need, min(count, spare))
+	return min(count, spare)
 }
 
 // take places up to count executions in the free part of a node, and returns how many fit.
@@ -172,6 +193,10 @@ func (c *calculator) addWaiting(w Work, running int) {
 			c.exclude(w, fmt.Sprintf("its parallelism of %d is reached", limit))
 			return
 		}
+	}
+	if waiting = c.reserve(w, waiting); waiting == 0 {
+		c.exclude(w, fmt.Sprintf("the quota of namespace %q allows no more", w.Job.Namespace))
+		return
 	}
 	for _, id := range others {
 		if w.Kind == scheduler.Split {

@@ -47,7 +47,7 @@ func (m *Monitor) Ended(results *wire.Results, answers *wire.Answers, now time.T
 				m.ledger.PartitionSucceeded(run, results.Partition[i], node, now)
 			}
 		case wire.Verdict_VERDICT_RECORDED:
-			if len(results.Failure) <= i {
+			if len(results.Failure) <= i || sheaf.FailureKind(results.Failure[i]) == sheaf.FailPreempted {
 				continue
 			}
 			kind := sheaf.FailureKind(results.Failure[i])

@@ -45,6 +45,9 @@ type Evaluator struct {
 	Health  *nodehealth.Monitor
 	Regions *multiregion.Monitor
 	Lister  *multiregion.Lister
+	// Limiter and Preemptor apply the quotas.
+	Limiter   *Limiter
+	Preemptor *Preemptor
 	// Suspected reports whether a node may be dead, so that it gets no work.
 	Suspected func(sheaf.NodeID) bool
 	// OutputsGrace is how long a merge waits for nodes that are down. It only appears in explanations.
@@ -114,11 +117,21 @@ func (e *Evaluator) evaluate(ctx context.Context, id sheaf.RunID) (placed int, e
 			nextMs = p.NotBeforeMs
 		}
 	}
-	req, kind, ok := e.request(snap, r, need, nowMs)
+	spare := e.Limiter.headroom(snap, r)
+	if spare == 0 {
+		e.Limiter.Wake() // the run may have more to place than at the last division, after a delay or with faster nodes
+	}
+	req, kind, ok := e.request(snap, r, need, nowMs, spare)
 	if !ok {
 		return 0, nil
 	}
 	plan := multiregion.Schedule(snap, r, req)
+	if r.Spread != nil && kind == wire.Kind_KIND_PARTITION && limited(snap, r) {
+		var trimmed bool
+		if plan.Placements, trimmed = trimLocal(plan.Placements, spare); trimmed && spare > 0 {
+			e.Broker.Enqueue(id, weight(r)) // other regions may take the rest
+		}
+	}
 	if retryMs := nowMs + plan.RetryAfter.Milliseconds() + 1; plan.RetryAfter > 0 && (nextMs == 0 || retryMs < nextMs) {
 		nextMs = retryMs
 	}
@@ -131,15 +144,18 @@ func (e *Evaluator) evaluate(ctx context.Context, id sheaf.RunID) (placed int, e
 		e.Broker.EnqueueAfter(id, weight(r), rejectedDelay)
 	}
 	if requested := req.Ready.Len(); kind == wire.Kind_KIND_PARTITION && requested > 0 && plan.Unplaced == 0 && need.Ready > requested &&
-		(requested == maxReady || requested < headroom(snap, r) && r.Nodes == nil) {
+		(requested == maxReady || requested < min(spare, headroom(snap, r)) && r.Nodes == nil) {
 		// More partitions are ready than one evaluation considers, or these were only the largest ones.
 		e.Broker.Enqueue(id, weight(r))
 	}
 	return result.Placed, nil
 }
 
-// request builds the request to the scheduler, and reports whether the run needs anything placed.
-func (e *Evaluator) request(snap *state.Snapshot, r *state.Run, need state.Need, nowMs int64) (scheduler.Request, wire.Kind, bool) {
+// request builds the request to the scheduler, and reports whether the run needs anything placed. spare is how many executions its
+// quota allows in this region.
+func (e *Evaluator) request(
+	snap *state.Snapshot, r *state.Run, need state.Need, nowMs int64, spare int,
+) (scheduler.Request, wire.Kind, bool) {
 	req := scheduler.Request{Job: r.LocalJob(), Pin: pinnedNode(snap, r)}
 	kind := wire.Kind_KIND_PARTITION
 	// A merge or reduce waits until the nodes and regions are back, or package recovery has the outputs recomputed.
@@ -161,11 +177,14 @@ func (e *Evaluator) request(snap *state.Snapshot, r *state.Run, need state.Need,
 		}
 	case need.Reduce:
 		req.Job, req.Kind, kind = r.Job.Reducing(), scheduler.Reduce, wire.Kind_KIND_REDUCE
-		if outputsUnavailable() {
+		if spare == 0 || outputsUnavailable() {
 			return req, kind, false
 		}
 	case need.Ready > 0:
 		limit := headroom(snap, r)
+		if r.Spread == nil {
+			limit = min(limit, spare)
+		}
 		if limit == 0 {
 			return req, kind, false // the end of an execution triggers another evaluation
 		}
@@ -180,6 +199,12 @@ func (e *Evaluator) request(snap *state.Snapshot, r *state.Run, need state.Need,
 		return req, kind, false
 	}
 	req.Nodes = e.describeNodes(snap, req.Job, r, nowMs)
+	for i := range req.Nodes {
+		if n := &req.Nodes[i]; spare == 0 && !n.Region {
+			n.RejectReason = "the quota of the namespace is used up in this region"
+		}
+	}
+	e.Preemptor.steer(r.ID, &req)
 	return req, kind, true
 }
 

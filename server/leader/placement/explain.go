@@ -27,6 +27,9 @@ func (e *Evaluator) Explain(snap *state.Snapshot, r *state.Run) (explanation sch
 	addf := func(format string, args ...any) { waits = append(waits, fmt.Sprintf(format, args...)) }
 	if r.Paused() {
 		addf("it is held: `agent job release %s` resumes it", r.ID)
+		if r.Adjustments.Locked {
+			waits[0] += ", with a management token only"
+		}
 	}
 	if len(r.WaitsFor) > 0 {
 		addf("it comes after runs that have not succeeded yet: %s", describeDependencies(snap, r))
@@ -48,9 +51,14 @@ func (e *Evaluator) Explain(snap *state.Snapshot, r *state.Run) (explanation sch
 	if limit := parallelism(snap, r); limit > 0 && need.Ready > 0 && r.InFlight() >= limit {
 		addf("%d of its executions are under way, and its parallelism allows %d", r.InFlight(), limit)
 	}
+	if need.Ready > 0 || need.Reduce {
+		if reason := e.Limiter.waitReason(snap, r); reason != "" {
+			waits = append(waits, reason)
+		}
+	}
 	waits = slices.Concat(waits, e.throttleWaits(snap, r), e.pushWaits(snap, r), e.Lister.WaitReasons(snap, r),
 		e.Regions.WaitReasons(snap, r))
-	if req, _, ok := e.request(snap, r, need, nowMs); ok {
+	if req, _, ok := e.request(snap, r, need, nowMs, sheaf.MaxPartitions); ok {
 		plan := multiregion.Schedule(snap, r, req)
 		explanation = plan.Explanation
 		switch {

@@ -97,7 +97,7 @@ func (e *Evaluator) Infeasible(run sheaf.RunID) string {
 	}
 	nowMs := e.Clock.NowMs()
 	need := r.Need(nowMs)
-	req, _, ok := e.request(snap, r, need, nowMs)
+	req, _, ok := e.request(snap, r, need, nowMs, sheaf.MaxPartitions)
 	if !ok || need.Ready == 0 {
 		return ""
 	}
@@ -117,6 +117,9 @@ func (e *Evaluator) Blocked(run sheaf.RunID) string {
 	r := snap.Run(run)
 	if r == nil {
 		return ""
+	}
+	if err := snap.Quota(r.Job.Namespace).CheckJob(r.Job, true); err != nil { // it was lowered after the share was accepted
+		return err.Error()
 	}
 	req := scheduler.Request{Job: r.Job, Pin: pinnedNode(snap, r), Nodes: e.describeNodes(snap, r.Job, r, e.Clock.NowMs())}
 	if x := scheduler.Schedule(req).Explanation; !x.Placeable() && isTransient(x) {

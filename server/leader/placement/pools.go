@@ -66,7 +66,8 @@ func (e *Evaluator) demand(snap *state.Snapshot) (*state.Snapshot, map[string]*d
 }
 
 func (e *Evaluator) describeCluster(snap *state.Snapshot) demand.Cluster {
-	c := demand.Cluster{Nodes: map[sheaf.NodeID]*sheaf.Node{}, HasHolder: len(e.Holders(snap)) > 0, LogLevel: snap.Level()}
+	c := demand.Cluster{Nodes: map[sheaf.NodeID]*sheaf.Node{}, HasHolder: len(e.Holders(snap)) > 0, LogLevel: snap.Level(),
+		Quotas: snap.Quotas()}
 	for p := range snap.Pools() {
 		c.Pools = append(c.Pools, p.Pool)
 	}

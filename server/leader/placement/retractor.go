@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 
+	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/control"
 	"github.com/sheaf-run/agent/server/match"
 	"github.com/sheaf-run/agent/server/multiregion"
@@ -11,33 +12,38 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// Hub is the part of the clients' sessions that a Retractor uses.
+// Hub is the part of the clients' sessions that a Retractor and a Preemptor use.
 type Hub interface {
 	Retract(ctx context.Context, node sheaf.NodeID, run sheaf.RunID, limit int) error
+	Guarantee(node sheaf.NodeID, g *wire.Guarantees)
+	Connected(node sheaf.NodeID) bool
 }
 
-// Retractor takes back work that has not started: all of a paused run, the excess of other runs over their parallelism, and work on
-// nodes that have lost its devices or in regions without a usable node. Retracting more than necessary is harmless, since the work is
-// placed again.
+// Retractor takes back work that has not started: all of a paused run, the excess of other runs over their parallelism or quota, and
+// work on nodes that have lost its devices or in regions without a usable node. Retracting more than necessary is harmless, since the
+// work is placed again.
 type Retractor struct {
 	control.Loop
 	hub     Hub
 	regions *multiregion.Monitor
 
 	mu      sync.Mutex
-	pending map[sheaf.RunID]bool
+	pending map[sheaf.RunID]int // with the executions above its quota
 }
 
 // NewRetractor returns the retractor of a term.
 func NewRetractor(env control.Env, hub Hub, regions *multiregion.Monitor) *Retractor {
-	return &Retractor{Loop: control.NewLoop(env), hub: hub, regions: regions, pending: map[sheaf.RunID]bool{}}
+	return &Retractor{Loop: control.NewLoop(env), hub: hub, regions: regions, pending: map[sheaf.RunID]int{}}
 }
 
 // Check requests a check of a run.
-func (t *Retractor) Check(run sheaf.RunID) {
+func (t *Retractor) Check(run sheaf.RunID) { t.Trim(run, 0) }
+
+// Trim is like Check, for a run with so many executions above its quota.
+func (t *Retractor) Trim(run sheaf.RunID, executions int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.pending[run] = true
+	t.pending[run] = max(t.pending[run], executions)
 	t.Wake()
 }
 
@@ -64,16 +70,16 @@ func (t *Retractor) Run(ctx context.Context) error {
 	for control.Await(ctx, 0, t.Woken(), nil) == nil {
 		t.mu.Lock()
 		runs := t.pending
-		t.pending = map[sheaf.RunID]bool{}
+		t.pending = map[sheaf.RunID]int{}
 		t.mu.Unlock()
-		for id := range runs {
-			t.retract(ctx, id)
+		for id, aboveQuota := range runs {
+			t.retract(ctx, id, aboveQuota)
 		}
 	}
 	return ctx.Err()
 }
 
-func (t *Retractor) retract(ctx context.Context, id sheaf.RunID) {
+func (t *Retractor) retract(ctx context.Context, id sheaf.RunID, aboveQuota int) {
 	snap := t.Snapshot()
 	r := snap.Run(id)
 	if r == nil || r.Status.Terminal() {
@@ -85,6 +91,9 @@ func (t *Retractor) retract(ctx context.Context, id sheaf.RunID) {
 			continue
 		}
 		limit := min(excess(r), int(c.Assigned))
+		if n.Remote == "" {
+			limit = max(limit, min(aboveQuota, int(c.Assigned)))
+		}
 		if code, _ := match.CheckDevices(&n.Node, r.Job.Task.Resources.Devices, snap.Level()); code != "" && n.Remote == "" {
 			limit = int(c.Assigned)
 		}

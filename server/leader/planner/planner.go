@@ -175,6 +175,7 @@ func (p *Planner) split(fragments []fragment, s *submission) []fragment {
 	snap := p.snapshot()
 	before := len(fragments)
 	run := snap.Run(s.plan.Run)
+	limitReached := run != nil && reachedLimit(snap, run, s.plan.Kind)
 	for _, x := range s.plan.Placements {
 		reason := ""
 		node := snap.Node(x.Node)
@@ -183,6 +184,8 @@ func (p *Planner) split(fragments []fragment, s *submission) []fragment {
 			reason = "the run is over"
 		case node == nil || !node.Placeable() || node.Session != x.Session:
 			reason = fmt.Sprintf("node %s no longer takes placements", x.Node)
+		case limitReached && node.Remote == "":
+			reason = "the quota of the namespace is used up"
 		}
 		if reason != "" {
 			s.result.Rejected += max(1, x.Partitions.Len())
@@ -201,6 +204,17 @@ func (p *Planner) split(fragments []fragment, s *submission) []fragment {
 		close(s.done)
 	}
 	return fragments
+}
+
+// reachedLimit reports whether the quota of a run's namespace allows no more executions of a kind.
+func reachedLimit(snap *state.Snapshot, r *state.Run, kind wire.Kind) bool {
+	limit := snap.Quota(r.Job.Namespace).Limit
+	if len(limit) == 0 || kind == wire.Kind_KIND_SPLIT || kind == wire.Kind_KIND_MERGE {
+		return false
+	}
+	_, need := snap.Reserved(r)
+	spare, _ := limit.Spare(snap.Used(r.Job.Namespace), need)
+	return spare == 0
 }
 
 // splitLongRanges splits ranges that are too long for one command.

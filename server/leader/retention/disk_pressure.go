@@ -1,7 +1,10 @@
 package retention
 
 import (
+	"cmp"
 	"context"
+	"maps"
+	"slices"
 
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/state"
@@ -21,7 +24,7 @@ func (r *Reaper) ReportDiskPressure(node sheaf.NodeID, report *wire.Crowded) {
 	r.Wake()
 }
 
-// relieveDiskPressure deletes the oldest runs of nodes whose disks are too full, as many as necessary. The node reports how much it
+// relieveDiskPressure deletes runs of nodes whose disks are too full, as many as necessary. The node reports how much it
 // stores of each run; the log decides whether it stores anything of it at all.
 func (r *Reaper) relieveDiskPressure(ctx context.Context) error {
 	r.mu.Lock()
@@ -44,7 +47,12 @@ func (r *Reaper) relieveDiskPressure(ctx context.Context) error {
 		if report.Bytes == 0 && report.Files == 0 {
 			continue
 		}
-		runs := r.history.takeToFree(r.Clock.NowMs(), report, batchSize, func(id sheaf.RunID) bool { return storedOn(snap.Run(id), n) })
+		runs := r.history.takeToFree(r.Clock.NowMs(), report, batchSize, func(id sheaf.RunID) (string, bool) {
+			if run := snap.Run(id); run != nil {
+				return run.Job.Namespace, storedOn(run, n)
+			}
+			return "", false
+		})
 		if len(runs) == 0 {
 			r.Logger.Error("a node's disk is too full, and no finished run can be deleted there",
 				"node", n.Name, "bytes", report.Bytes, "files", report.Files)
@@ -77,25 +85,53 @@ func storedOn(r *state.Run, n *state.Node) bool {
 	return false
 }
 
-// takeToFree takes the oldest finished runs that are stored on a node, until they free the space that it needs or there are limit of
-// them. It takes none that is younger than MinAge, and subtracts their usage from need.
-func (h *history) takeToFree(nowMs int64, need *wire.Crowded, limit int, stored func(sheaf.RunID) bool) (runs []sheaf.RunID) {
-	usages := make(map[sheaf.RunID]*wire.Kept, len(need.Runs))
+// takeToFree takes finished runs that are stored on a node, until they free the space that it needs or there are limit of them, and
+// subtracts their usage from need. Each is the oldest of the namespace that stores the most there, among those that have such a run. It
+// stops at one that is younger than MinAge, so that others do not lose theirs instead. lookup returns the namespace of a run, and whether
+// the log places anything of it on the node.
+func (h *history) takeToFree(nowMs int64, need *wire.Crowded, limit int, lookup func(sheaf.RunID) (string, bool)) (runs []sheaf.RunID) {
+	usages, totals := make(map[sheaf.RunID]*wire.Kept, len(need.Runs)), map[string]*wire.Crowded{}
 	for _, usage := range need.Runs {
 		usages[sheaf.RunID(usage.Run)] = usage
+		namespace, _ := lookup(sheaf.RunID(usage.Run))
+		totals[namespace] = &wire.Crowded{Bytes: totals[namespace].GetBytes() + usage.Bytes, Files: totals[namespace].GetFiles() + usage.Files}
+	}
+	size := func(namespace string) uint64 {
+		if need.Bytes == 0 {
+			return totals[namespace].Files
+		}
+		return totals[namespace].Bytes
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	candidates := map[string][]finishedRun{} // oldest first
 	for _, f := range h.order {
-		if need.Bytes == 0 && need.Files == 0 || len(runs) == limit || h.gap.Age(nowMs, f.endedMs) < h.MinAge {
-			break
+		if usages[f.id] == nil || h.stale(f) {
+			continue
+		}
+		if namespace, stored := lookup(f.id); stored {
+			candidates[namespace] = append(candidates[namespace], f)
+		}
+	}
+	for (need.Bytes > 0 || need.Files > 0) && len(runs) < limit && len(candidates) > 0 {
+		namespace := slices.MaxFunc(slices.Sorted(maps.Keys(candidates)), func(a, b string) int {
+			return cmp.Or(cmp.Compare(size(a), size(b)), cmp.Compare(candidates[b][0].endedMs, candidates[a][0].endedMs))
+		})
+		f := candidates[namespace][0]
+		if candidates[namespace] = candidates[namespace][1:]; len(candidates[namespace]) == 0 {
+			delete(candidates, namespace)
 		}
 		usage := usages[f.id]
-		if helps := min(need.Bytes, usage.GetBytes()) > 0 || min(need.Files, usage.GetFiles()) > 0; helps && !h.stale(f) && stored(f.id) {
-			delete(h.endedMs, f.id)
-			runs = append(runs, f.id)
-			subtract(need, usage)
+		if min(need.Bytes, usage.Bytes) == 0 && min(need.Files, usage.Files) == 0 {
+			continue
 		}
+		if h.gap.Age(nowMs, f.endedMs) < h.MinAge {
+			break
+		}
+		delete(h.endedMs, f.id)
+		runs = append(runs, f.id)
+		subtract(need, usage)
+		subtract(totals[namespace], usage)
 	}
 	return runs
 }

@@ -2,6 +2,7 @@ package retention
 
 import (
 	"bytes"
+	"maps"
 	"slices"
 	"time"
 
@@ -40,10 +41,13 @@ func (r *Reaper) JobSubmitted(jobJSON []byte) {
 
 // takeExpired takes the next batch of expired runs from the history.
 func (r *Reaper) takeExpired() ([]sheaf.RunID, time.Duration) {
-	if !r.anyKeep.Load() {
+	snap, anyKeep, namespaces := r.Snapshot(), r.anyKeep.Load(), 0
+	for range snap.Namespaces() {
+		namespaces++
+	}
+	if !anyKeep && namespaces == 1 {
 		return r.history.takeExpired(r.Clock.NowMs(), batchSize)
 	}
-	snap := r.Snapshot()
 	keeps := map[jobKey]int{}
 	return r.history.takeExpiredByJob(r.Clock.NowMs(), batchSize, func(id sheaf.RunID) (jobKey, int) {
 		run := snap.Run(id)
@@ -52,7 +56,7 @@ func (r *Reaper) takeExpired() ([]sheaf.RunID, time.Duration) {
 		}
 		job := jobKey{run.Job.Namespace, run.Job.Name}
 		keep, ok := keeps[job]
-		if !ok {
+		if !ok && anyKeep {
 			keep = snap.Keep(job.namespace, job.name)
 			keeps[job] = keep
 		}
@@ -60,29 +64,53 @@ func (r *Reaper) takeExpired() ([]sheaf.RunID, time.Duration) {
 	})
 }
 
-// takeExpiredByJob is like takeExpired when some jobs have keep: the newest runs of such a job stay however old they are, and its other
-// runs expire. They do not count towards MaxRuns. lookup returns the job of a run and its keep, or 0.
+// surplus returns the runs beyond limit. Each is the oldest of the namespace that has the most. runs lists the indexes of each
+// namespace's runs, oldest first.
+func surplus(runs map[string][]int, limit int) map[int]bool {
+	lists, total := slices.Collect(maps.Values(runs)), 0
+	for _, list := range lists {
+		total += len(list)
+	}
+	taken := map[int]bool{}
+	for ; total > limit; total-- {
+		largest := 0
+		for i, list := range lists {
+			if other := lists[largest]; len(list) > len(other) || len(list) == len(other) && len(list) > 0 && list[0] < other[0] {
+				largest = i
+			}
+		}
+		taken[lists[largest][0]], lists[largest] = true, lists[largest][1:]
+	}
+	return taken
+}
+
+// takeExpiredByJob is like takeExpired for several namespaces, or when some jobs have keep: the newest runs of such a job stay however old
+// they are, and its other runs expire. They do not count towards MaxRuns. lookup returns the job of a run and its keep, or 0.
 func (h *history) takeExpiredByJob(
 	nowMs int64, limit int, lookup func(sheaf.RunID) (jobKey, int),
 ) (runs []sheaf.RunID, next time.Duration) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.order = slices.DeleteFunc(h.order, h.stale)
-	jobs, maxRuns, count := make([]jobKey, len(h.order)), map[jobKey]int{{}: h.MaxRuns}, map[jobKey]int{}
+	jobs, maxRuns, count := make([]jobKey, len(h.order)), map[jobKey]int{}, map[jobKey]int{}
+	byNamespace := map[string][]int{} // the runs that count towards MaxRuns
 	for i, f := range h.order {
 		if job, keep := lookup(f.id); keep > 0 {
 			jobs[i], maxRuns[job] = job, keep
+			count[job]++
+		} else if h.gap.Age(nowMs, f.endedMs) < h.MaxAge {
+			byNamespace[job.namespace] = append(byNamespace[job.namespace], i)
 		}
-		count[jobs[i]]++
 	}
+	beyondMaxRuns := surplus(byNamespace, h.MaxRuns)
 	for i, f := range h.order {
 		job, ttl := jobs[i], h.MaxAge
-		switch hasKeep, tooMany := job != (jobKey{}), count[job] > maxRuns[job]; {
-		case hasKeep && tooMany:
+		switch hasKeep := job != (jobKey{}); {
+		case hasKeep && count[job] > maxRuns[job]:
 			ttl = h.MinAge
 		case hasKeep:
 			continue
-		case tooMany:
+		case beyondMaxRuns[i]:
 			ttl = min(ttl, h.MinAge)
 		}
 		if left := ttl - h.gap.Age(nowMs, f.endedMs); left > 0 {

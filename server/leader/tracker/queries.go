@@ -14,11 +14,11 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// Results returns how many results got a verdict in this term: committed ones, and failed or lost ones.
-func (t *Tracker) Results() (committed, failed uint64) {
+// Results returns how many results got a verdict in this term: committed ones, and failed or lost ones, and preempted ones.
+func (t *Tracker) Results() (committed, failed, preempted uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.committed, t.failed
+	return t.committed, t.failed, t.preempted
 }
 
 // Rejection returns why a node takes no work at present, or "".
@@ -82,6 +82,24 @@ type Attempt struct {
 	Attempt   uint32
 	Node      sheaf.NodeID
 	Since     time.Time
+}
+
+// Attempts returns the attempts of a run that were reported as running, with its backups, in no order.
+func (t *Tracker) Attempts(run sheaf.RunID) (attempts []Attempt) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	r := t.runs[run]
+	if r == nil {
+		return nil
+	}
+	for _, executions := range []map[uint32]execution{r.running, r.backups} {
+		for p, x := range executions {
+			if !x.since.IsZero() {
+				attempts = append(attempts, Attempt{int(p), x.attempt, x.node, x.since})
+			}
+		}
+	}
+	return attempts
 }
 
 // Progress returns the measurements of a run.

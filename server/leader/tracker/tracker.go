@@ -31,6 +31,7 @@ type Tracker struct {
 	runs              map[sheaf.RunID]*runStats
 	nodes             map[sheaf.NodeID]nodeReport
 	committed, failed uint64 // results in this term
+	preempted         uint64
 }
 
 // nodeReport is the latest heartbeat of a node.
@@ -152,7 +153,11 @@ func (t *Tracker) Ended(results *wire.Results, answers *wire.Answers, now time.T
 				n.samples++
 			}
 		case wire.Verdict_VERDICT_RECORDED:
-			failed++
+			if len(results.Failure) > i && sheaf.FailureKind(results.Failure[i]) == sheaf.FailPreempted {
+				t.preempted++
+			} else {
+				failed++
+			}
 		}
 	}
 	t.committed += uint64(committed)

@@ -164,6 +164,7 @@ func (l *Ledger) Opened(spec *wire.RunSpec, s *fsm.Share, err error) {
 // after the commands of Assign, which may resume a share that had ended.
 func (l *Ledger) Adjust(snap *state.Snapshot, run sheaf.RunID) []*fsm.Command {
 	r, want := l.share(snap, run), l.adjustments[run]
+	want.Paused = want.Paused || r != nil && r.Adjustments.Locked // by an administrator of this region
 	if r == nil || r.Status.Terminal() || want.Priority == 0 || want.Priority == r.Priority() && want.Paused == r.Paused() {
 		return nil
 	}

@@ -1,0 +1,271 @@
+package state
+
+import (
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+
+	"github.com/hashicorp/go-memdb"
+
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// The keys of [Amounts], besides the kinds of devices.
+const (
+	Cores  = "cores" // in thousandths
+	Memory = "memory"
+	Stored = "stored"
+)
+
+// Amounts has an amount for some resources. As a limit, it leaves the others unlimited.
+type Amounts map[string]int64
+
+// NewAmounts converts amounts from their API form.
+func NewAmounts(q sheaf.QuotaAmounts) Amounts {
+	a := Amounts{}
+	if q.Cores != nil {
+		a[Cores] = int64(math.Round(*q.Cores * 1000))
+	}
+	if q.Memory != nil {
+		a[Memory] = int64(*q.Memory)
+	}
+	if q.Stored != nil {
+		a[Stored] = int64(*q.Stored)
+	}
+	for kind, n := range q.Devices {
+		a[kind] = int64(n)
+	}
+	return a
+}
+
+// Public returns the API form of the amounts.
+func (a Amounts) Public() (q sheaf.QuotaAmounts) {
+	q.Devices = map[string]int{}
+	for resource, n := range a {
+		cores, size := float64(n)/1000, sheaf.Size(n)
+		switch resource {
+		case Cores:
+			q.Cores = &cores
+		case Memory:
+			q.Memory = &size
+		case Stored:
+			q.Stored = &size
+		default:
+			q.Devices[resource] = int(n)
+		}
+	}
+	return q
+}
+
+// Reservation returns what one execution counts against a quota.
+func Reservation(r sheaf.Resources) Amounts {
+	a := Amounts{Cores: r.Millicores(), Memory: int64(r.Memory)}
+	for _, d := range r.Devices {
+		a[d.Kind()] += int64(d.Count)
+	}
+	return a
+}
+
+// Add adds n times need to a.
+func (a Amounts) Add(need Amounts, n int) {
+	for resource, amount := range need {
+		a[resource] += amount * int64(n)
+	}
+}
+
+// Spare returns how many more executions with a need fit into the limit a besides used, and the resource that allows the fewest.
+func (a Amounts) Spare(used, need Amounts) (n int, scarce string) {
+	n = sheaf.MaxPartitions
+	for resource, limit := range a {
+		if need[resource] <= 0 {
+			continue
+		}
+		if fit := max(limit-used[resource], 0) / need[resource]; fit < int64(n) || fit == int64(n) && resource < scarce {
+			n, scarce = int(fit), resource
+		}
+	}
+	return n, scarce
+}
+
+// Describe returns the amount of a resource in words, such as "2.5 cores".
+func (a Amounts) Describe(resource string) string {
+	switch n := a[resource]; {
+	case resource == Cores && n == 1000:
+		return "1 core"
+	case resource == Cores:
+		return strconv.FormatFloat(float64(n)/1000, 'f', -1, 64) + " cores"
+	case resource == Memory:
+		return sheaf.Size(n).Rounded() + " of memory"
+	case resource == Stored:
+		return sheaf.Size(n).Rounded()
+	default:
+		return fmt.Sprintf("%d %s", n, resource)
+	}
+}
+
+// Quota is the quota of a namespace. Its maps never change.
+type Quota struct {
+	Limit     Amounts `json:"limit,omitempty"`
+	Guarantee Amounts `json:"guarantee,omitempty"`
+}
+
+// Quota returns the quota of a namespace. It is empty if there is none.
+func (s *Snapshot) Quota(namespace string) Quota { return s.meta.Quotas[namespace] }
+
+// Quotas returns all quotas by namespace. The caller must not change the map.
+func (s *Snapshot) Quotas() map[string]Quota { return s.meta.Quotas }
+
+// Quota is like [Snapshot.Quota], within the transaction.
+func (t *Txn) Quota(namespace string) Quota { return t.meta.Quotas[namespace] }
+
+// SetQuota replaces the quota of a namespace. An empty one removes it.
+func (t *Txn) SetQuota(namespace string, q Quota) {
+	quotas := map[string]Quota{namespace: q}
+	for name, other := range t.meta.Quotas {
+		if name != namespace {
+			quotas[name] = other
+		}
+	}
+	if len(q.Limit)+len(q.Guarantee) == 0 {
+		delete(quotas, namespace)
+	}
+	t.meta.Quotas = quotas
+	t.touch(touchedRuns + AllNamespaces) // readers of quotas watch the runs, for their use
+}
+
+// Reserved returns how many executions of a run count against its quota, and what each counts. Splits and merges reserve nothing, and
+// work in another region counts there.
+func (s *Snapshot) Reserved(r *Run) (int, Amounts) { return reserved(s.db.Txn(false), r) }
+
+func reserved(mem *memdb.Txn, r *Run) (int, Amounts) {
+	if r.Status == sheaf.RunReducing {
+		if r.Reduce.Active {
+			return 1, Reservation(r.Job.Reduce.Task.Resources)
+		}
+		return 0, Reservation(r.Job.Reduce.Task.Resources)
+	}
+	n := r.InFlight()
+	if r.Spread != nil && n > 0 {
+		remote := func(number uint32) bool {
+			row, err := mem.First(tableNodes, byNumber, numberKey(number))
+			must(err)
+			node, _ := row.(*Node)
+			return node != nil && node.Remote != ""
+		}
+		for _, c := range r.NodeCounts() {
+			if remote(c.Node) {
+				n -= int(c.Assigned)
+			}
+		}
+		eachRow(mem, tableBackups, byID, nameKey(r.ID), func(b *Backup) {
+			if remote(b.Node) {
+				n--
+			}
+		})
+	}
+	return n, Reservation(r.Job.Task.Resources)
+}
+
+// Used returns what the assigned executions of a namespace reserve.
+func (s *Snapshot) Used(namespace string) Amounts { return used(s.db.Txn(false), namespace) }
+
+// Used is like [Snapshot.Used], before this entry.
+func (t *Txn) Used(namespace string) Amounts { return used(t.mem, namespace) }
+
+func used(mem *memdb.Txn, namespace string) Amounts {
+	sum := Amounts{Cores: 0, Memory: 0}
+	eachRow(mem, tableRuns, byLive, nil, func(r *Run) {
+		if r.Job.Namespace == namespace && (r.Reduce.Active || r.InFlight() > 0) {
+			n, need := reserved(mem, r)
+			sum.Add(need, n)
+		}
+	})
+	return sum
+}
+
+// StoredBytes returns the size of the sealed results and the uploads of a namespace.
+func (s *Snapshot) StoredBytes(namespace string) int64 {
+	return storedBytes(s.db.Txn(false), namespace)
+}
+
+func storedBytes(mem *memdb.Txn, namespace string) (sum int64) {
+	packs := map[string]uint64{} // one that was stored twice counts once
+	eachRow(mem, tableRuns, byJob, nameKey(namespace), func(r *Run) {
+		if r.Result.Sealed {
+			sum += int64(r.Result.Bytes)
+		} else if r.IsPack() && r.Partitions != nil && len(r.Lost) == 0 {
+			packs[r.Job.Name] = r.Manifest.Bytes
+		}
+	})
+	for _, size := range packs {
+		sum += int64(size)
+	}
+	return sum
+}
+
+func eachRow[T any](mem *memdb.Txn, table, index string, prefix []byte, visit func(T)) {
+	it, err := mem.Get(table, index+"_prefix", prefix)
+	must(err)
+	for row := it.Next(); row != nil; row = it.Next() {
+		visit(row.(T))
+	}
+}
+
+// CheckStored returns an error if the limit of a namespace has no space for so many more bytes.
+func (s *Snapshot) CheckStored(namespace string, bytes int64) error {
+	return s.Quota(namespace).checkStored(s.db.Txn(false), namespace, bytes)
+}
+
+// CheckStored is like [Snapshot.CheckStored], within the transaction.
+func (t *Txn) CheckStored(namespace string, bytes int64) error {
+	return t.Quota(namespace).checkStored(t.mem, namespace, bytes)
+}
+
+func (q Quota) checkStored(mem *memdb.Txn, namespace string, bytes int64) error {
+	limit, ok := q.Limit[Stored]
+	if !ok {
+		return nil
+	}
+	stored := storedBytes(mem, namespace)
+	if stored < limit && bytes <= limit-stored {
+		return nil
+	}
+	message := fmt.Sprintf("namespace %q stores %s, and its quota allows %s", namespace, sheaf.Size(stored).Rounded(),
+		q.Limit.Describe(Stored))
+	if bytes > 0 {
+		message = fmt.Sprintf("cannot upload %s: %s", sheaf.Size(bytes).Rounded(), message)
+	}
+	return sheaf.TooLarge.New(message).WithField("namespace").
+		WithHint("delete finished runs with `agent job delete`, or ask an administrator for a higher limit")
+}
+
+// CheckTask returns an error if a single execution exceeds the limit of its namespace.
+func (q Quota) CheckTask(namespace string, r sheaf.Resources) error {
+	if len(q.Limit) == 0 {
+		return nil
+	}
+	need := Reservation(r)
+	if n, resource := q.Limit.Spare(nil, need); n == 0 {
+		return sheaf.Invalid.Errorf("one execution needs %s, and the quota of namespace %q allows %s", need.Describe(resource), namespace,
+			q.Limit.Describe(resource)).WithField("resources").WithHint("request less, or ask an administrator for a higher limit")
+	}
+	return nil
+}
+
+// CheckJob returns an error if this region's part of a job can never run within the limit. share is set if another region is its home.
+func (q Quota) CheckJob(job *sheaf.Job, share bool) error {
+	if share || job.Multiregion == nil { // otherwise other regions may run the partitions
+		if err := q.CheckTask(job.Namespace, job.Task.Resources); err != nil {
+			return err
+		}
+	}
+	if job.Reduce != nil && !share {
+		return q.CheckTask(job.Namespace, job.Reduce.Task.Resources)
+	}
+	return nil
+}
+
+// Resources returns the resources that have an amount, by name.
+func (a Amounts) Resources() []string { return slices.Sorted(maps.Keys(a)) }
