@@ -18,7 +18,7 @@ type Timeline struct {
 	Others   int            `json:"others"`          // attempts on nodes beyond the maximum number of lanes
 	// SlowMs is three times the median duration, which is estimated for large runs. Slow counts the attempts that took longer.
 	SlowMs int64 `json:"slow_ms,omitempty"`
-	Slow   int   `json:"slow,omitempty"`
+	Slow   int   `json:"slow,omitempty"` // number of attempts that took longer than SlowMs
 
 	Idle         []TimelineGap `json:"idle,omitempty"`          // with fold: the periods without attempts, which all other times leave out
 	Throughput   []int         `json:"throughput,omitempty"`    // number of partitions that ended within each period of throughput_ms
@@ -33,8 +33,8 @@ type TimelineGap struct {
 
 // TimelineLane is the part of one node.
 type TimelineLane struct {
-	Node    sheaf.NodeID  `json:"node"`
-	Name    string        `json:"name"`
+	Node    sheaf.NodeID  `json:"node"`              // its ID
+	Name    string        `json:"name"`              // of the node
 	Ended   int           `json:"ended"`             // ended attempts in the lane
 	Failed  int           `json:"failed"`            // of those
 	Now     int           `json:"now"`               // unfinished partitions that are assigned to the node
@@ -45,10 +45,10 @@ type TimelineLane struct {
 
 // TimelineTry is an attempt of a partition.
 type TimelineTry struct {
-	Partition  int   `json:"partition"`
-	StartMs    int64 `json:"start_ms"` // after Timeline.Start
-	DurationMs int64 `json:"duration_ms"`
-	Failed     bool  `json:"failed,omitempty"`
+	Partition  int   `json:"partition"`         // its number, from 0
+	StartMs    int64 `json:"start_ms"`          // after Timeline.Start
+	DurationMs int64 `json:"duration_ms"`       // wall time
+	Failed     bool  `json:"failed,omitempty"`  // the attempt did not succeed
 	Running    bool  `json:"running,omitempty"` // it has not ended; its duration is that so far
 }
 

@@ -27,6 +27,9 @@ var (
 var parameterDocs = map[string]string{
 	"job": "ID of a run, a unique prefix of it, or the name of a job for its latest run", "namespace": "name of the namespace",
 	"n": "number of the partition, from 0", "partition": "number of the partition, from 0", "node": "ID or name of the node",
+	"name": "name of the object", "pool": "name of the pool", "secret": "name of the secret", "accessor": "accessor of the token",
+	"join_token": "ID of the join token", "profile": "cpu, or a profile of the Go runtime such as heap",
+	"sha256": "digest of the pack, in hex", "size": "bytes of the pack", api.HeaderToken: "a token", "Authorization": "Bearer, and a token",
 }
 
 // buildDocument returns the OpenAPI document. It reflects on every type of the API, so it waits for the first request.

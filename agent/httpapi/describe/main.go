@@ -130,7 +130,7 @@ func (s source) describe(all map[string]description, name string, spec *ast.Type
 	}
 	if len(keys) > 0 || len(s.values[name]) > 0 {
 		summary, _, _ := strings.Cut(spec.Doc.Text(), "\n\n")
-		all[name] = description{s.translate(pkg, summary, nil), s.values[name]}
+		all[name] = description{s.translate(pkg, summary, keys), s.values[name]}
 	}
 	for field, comment := range comments {
 		d := description{Text: s.translate(pkg, comment, keys)}
