@@ -97,7 +97,8 @@ class _Pool:
     def __init__(self, options: dict[str, Any], previous: threading.Thread | None) -> None:
         self._previous, self._surroundings = previous, _surroundings()
         self._specs: dict[str, object] = {}  # of the user's modules; a reload replaces them
-        self.is_outdated()
+        self._module_count = 0
+        self.is_outdated()  # notes the modules
         self._session = Session(options)
         try:
             self._session.start("calls")
@@ -117,8 +118,11 @@ class _Pool:
         atexit.register(self.shutdown)
 
     def is_outdated(self) -> bool:
-        specs = ((name, module.__spec__) for name, module in sys.modules.copy().items() if is_own(module))
-        return self._surroundings != _surroundings() or any(self._specs.setdefault(name, spec) is not spec for name, spec in specs)
+        if len(sys.modules) != self._module_count:  # searching them takes longer than a call
+            self._module_count = len(sys.modules)
+            self._specs = {name: module.__spec__ for name, module in sys.modules.copy().items() if is_own(module)} | self._specs
+        reloaded = any(getattr(sys.modules.get(name), "__spec__", spec) is not spec for name, spec in self._specs.items())
+        return reloaded or self._surroundings != _surroundings()
 
     def submit(self, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> "Future[R]":
         future: Future[R] = Future()

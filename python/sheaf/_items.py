@@ -84,8 +84,8 @@ class Values(Items):
         paths, starts = [], [positions.start]
         with open(self._path, "rb") as file:
             while (start := starts[-1]) < positions.stop:
-                # Automatic batches begin small, so that the first results come early.
-                limit = batch_size or min(size, 1 + (start - positions.start) // self.session.slots)
+                # Automatic batches begin small, so that results come early, and end small, so that slots finish together.
+                limit = batch_size or min(size, 1 + min(start - positions.start, (positions.stop - start) // 2) // self.session.slots)
                 data, end = bytearray(), start
                 while end < min(start + limit, positions.stop) and (batch_size or len(data) < _MAX_BATCH_BYTES):
                     index, end = self.pending[end], end + 1

@@ -71,6 +71,16 @@ def test_timeout():
         list(sheaf.map(time.sleep, [1000], timeout=0.1))
 
 
+def test_conflict_names_the_items(on):
+    def write_log(item):
+        with open("log", "w") as file:
+            file.write(item)
+
+    errors = [str(failure.error) for failure in sheaf.map(write_log, "ab", on=on, errors="return") if failure]
+    in_place = on in ("local", "slurm")
+    assert ["item 0" in error and "item 1" in error and ".sheaf" not in error for error in errors] == ([] if in_place else [True])
+
+
 def test_retries():
     def flaky(item):
         if not os.path.exists(item):
