@@ -117,6 +117,9 @@ def pickler() -> Any:
                 # The caller has these classes. Copies would replace their methods, or differ from those of a resumed script.
                 if obj.__module__ == "__main__" and obj.__qualname__ in self.main_classes:
                     return by_name("__main__:" + obj.__qualname__)
+                if vars(obj).get("__orig_bases__") == (NamedTuple,) and not is_importable(obj):  # cloudpickle 2.2.0 takes that for its base
+                    create, args, *rest = super().reducer_override(obj)
+                    return (create, tuple(obj.__bases__ if i == 2 else arg for i, arg in enumerate(args)), *rest)
             elif kind is CACHED_FUNCTION and not is_importable(obj):
                 return cache, (obj.__wrapped__, obj.cache_parameters())
             elif kind is functools.cached_property:  # without its lock
@@ -226,20 +229,23 @@ class Worker:
                 continue
             self.variables[path, name] = data
             try:
-                owner, theirs = resolve(path), pickle.loads(data)
-            except (ImportError, AttributeError):  # the call will fail if it does need it
+                owner = resolve(path)
+            except Exception:  # the call will fail if it does need the module
                 continue
-            if name in vars(owner):
-                ours = vars(owner)[name]
-                if is_same(ours, theirs, data):  # it may be compared by identity
-                    continue
-                if not self.task["local"] and is_computed(owner, name) and (path, name) not in self.assigned:  # perhaps from the machine
-                    if not (isinstance(ours, (str, os.PathLike)) and os.path.isabs(ours)):
-                        print(f"warning: {path.replace(':', '.')}.{name} differs from the caller's, and keeps the value that the import "
-                              "has computed on this node\nto use the caller's, pass it with functools.partial", file=sys.stderr)
-                    continue
-            setattr(owner, name, theirs)
-            self.assigned.add((path, name))
+            try:
+                if name in vars(owner) and (path, name) not in self.assigned:
+                    ours = vars(owner)[name]
+                    if is_same(ours, data):  # it may be compared by identity
+                        continue
+                    if not self.task["local"] and is_computed(owner, name):  # perhaps from the machine
+                        if isinstance(ours, (str, os.PathLike)) and os.path.isabs(ours):
+                            continue
+                        raise ValueError("the import has computed another on this node")
+                setattr(owner, name, pickle.loads(data))
+                self.assigned.add((path, name))
+            except Exception as error:
+                print(f"warning: {path.replace(':', '.')}.{name} does not have the caller's value: {error}\n"
+                      "if it must, pass it with functools.partial", file=sys.stderr)
 
     def call(self, call: tuple[bytes, bool, bytes, list[str], list[tuple[str, str, bytes]]]) -> Any:
         """Runs a call of an Executor."""
@@ -312,10 +318,21 @@ class Worker:
             self.hold(False)
 
 
-def is_same(ours: object, theirs: object, data: bytes) -> bool:
+def is_same(ours: object, data: bytes) -> bool:
+    """Reports whether a value equals a pickled one, whose sets may have another order, and which may share other strings."""
+    class Portable(pickler()):  # type: ignore[misc]
+        def persistent_id(self, obj: object) -> object:  # functions hold the path of their module
+            return os.path.basename(obj) if isinstance(obj, str) and obj.endswith(".py") and os.path.isabs(obj) else None
+
+    def portable(pickled: bytes) -> bytes:
+        file = io.BytesIO()
+        Portable(file).dump(pickle.loads(pickled))
+        return file.getvalue()
+
     try:
-        pickled = dumps(ours)  # equal values may differ in the order of sets, and in which strings they share
-        return ours is theirs or pickled == data or dumps(pickle.loads(pickled)) == dumps(theirs)
+        if (pickled := dumps(ours)) == data:
+            return True
+        return bool(ours == pickle.loads(data)) if isinstance(ours, (set, frozenset)) else portable(pickled) == portable(data)
     except Exception:
         return False
 

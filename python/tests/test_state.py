@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 import sheaf
-from conftest import run_script, write
+from conftest import run_script, start_script, write
 from sheaf._resume import identify
 
 # Cells of a notebook that define f, with two values for @@.
@@ -79,23 +79,33 @@ def test_script_state(on):
                 return N, K, OPTIONS, Model.rate, x is MISSING, os.path.samefile(HERE, ".")
         """)
     run_script(f"""
-        import functools, sys, sheaf
+        import functools, sys, typing, sheaf
         sys.argv.append("5")
         import cfg
         @functools.lru_cache
         def fib(n):
             return n if n < 2 else fib(n - 1) + fib(n - 2)
+        class Pair(typing.NamedTuple):
+            big: int
+            state: tuple
         class Work:
             @functools.cached_property
             def big(self):
                 return fib(80)
             def __call__(self, x):
-                return self.big, cfg.get()
+                return Pair(self.big, cfg.get())
         for cfg.K in 7, 8:
             cfg.OPTIONS["a"] = cfg.Model.rate = 3
             got = list(sheaf.map(Work, [0], on={on!r}, resume="v1"))
             assert got == [Work()(0)], got
         """)
+
+
+def test_computed_variable(on):
+    write("machine.py", "import os\nPID = os.getpid()\ndef get(x): return PID")
+    process = start_script(f"import sheaf, machine; print(*sheaf.map(machine.get, [0], on={on!r}))")
+    stdout, stderr = process.communicate()
+    assert (int(stdout) == process.pid, "machine.PID does not have the caller's value" in stderr) == (on == "local", on != "local")
 
 
 def test_executor_follows_the_caller(monkeypatch, work):
