@@ -3,6 +3,7 @@ package consensus
 import (
 	"context"
 	"errors"
+	"reflect"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -88,8 +89,9 @@ func (n *Node) NotLeader() error {
 	return class.New(msg).WithCause(&LeaderError{address}).WithHint("try again in a moment")
 }
 
-// await waits for the result of a raft operation, until ctx ends.
+// await waits for the result of a raft operation, until ctx ends or raft has shut down.
 func (n *Node) await(ctx context.Context, f raft.Future) error {
+	failAtShutdown(f, n.stopped)
 	err := ctx.Err()
 	if err == nil {
 		if ctx.Done() == nil {
@@ -113,6 +115,16 @@ func (n *Node) await(ctx context.Context, f raft.Future) error {
 		return timeoutError(err)
 	}
 	return sheaf.Unavailable.New("the servers could not agree").WithCause(err).WithHint("it may have been done: asking again is safe")
+}
+
+// failAtShutdown makes a future fail once stopped is closed. Raft never responds to those that are in one of its buffered channels when it
+// shuts down. Its futures have a field for this, which it sets only for a few kinds, and their types are not exported.
+func failAtShutdown(f raft.Future, stopped chan struct{}) {
+	if v := reflect.ValueOf(f); v.Kind() == reflect.Pointer {
+		if field := v.Elem().FieldByName("ShutdownCh"); field.CanSet() && field.IsNil() {
+			field.Set(reflect.ValueOf(stopped))
+		}
+	}
 }
 
 func timeoutError(err error) error {

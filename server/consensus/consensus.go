@@ -69,11 +69,12 @@ type Peer struct {
 // Node is this server's membership in the cluster. Its methods may be called concurrently. Until Run has opened the
 // log they return Unavailable.
 type Node struct {
-	config Config
-	raft   atomic.Pointer[raft.Raft]
-	store  *checkedStore
-	snaps  raft.SnapshotStore
-	failed chan error // of size 1: the first fatal error
+	config  Config
+	raft    atomic.Pointer[raft.Raft]
+	store   *checkedStore
+	snaps   raft.SnapshotStore
+	failed  chan error    // of size 1: the first fatal error
+	stopped chan struct{} // closed when raft has shut down
 
 	cluster      atomic.Pointer[string]
 	caughtUp     atomic.Bool
@@ -97,7 +98,7 @@ func New(c Config) (*Node, error) {
 		c.Dial = wire.Dialer{}.Raft
 	}
 	n := &Node{config: c, failed: make(chan error, 1), snapshotDue: make(chan struct{}, 1), changed: make(chan struct{}),
-		exclusiveOps: make(chan func())}
+		exclusiveOps: make(chan func()), stopped: make(chan struct{})}
 	n.cluster.Store(&c.Identity.Cluster)
 	return n, nil
 }
@@ -141,6 +142,7 @@ func (n *Node) Run(ctx context.Context) error {
 		transport.Close()
 		return fmt.Errorf("start raft: %w", err)
 	}
+	defer close(n.stopped)
 	n.raft.Store(r)
 
 	g, gctx := errgroup.WithContext(ctx)
