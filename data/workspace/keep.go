@@ -36,7 +36,7 @@ func (t *Tree) Keep(ctx context.Context) error {
 			t.kept[p] = true
 			return fs.SkipDir
 		case now.isDir() && o == nil:
-			t.keptDirs[p], t.placed[p] = true, placed{state: now}
+			t.keptDirs[p], t.placed[p] = true, treeEntry{state: now}
 			t.bytes -= t.own[p].bytes
 			delete(t.own, p)
 			delete(t.stale, p)

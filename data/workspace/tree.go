@@ -22,9 +22,9 @@ type Tree struct {
 	dir      string
 	template *Template
 	watcher  *watcher
-	placed   map[string]placed // the template's entries
-	own      map[string]placed // the partition's entries, which hide those
-	stale    map[string]bool   // paths that Reset restores or removes
+	placed   map[string]treeEntry // the template's entries
+	own      map[string]treeEntry // the partition's entries, which hide those
+	stale    map[string]bool      // paths that Reset restores or removes
 	bytes    int64
 
 	// See Keep.
@@ -32,8 +32,8 @@ type Tree struct {
 	keptExamples   [][]byte
 }
 
-// placed is an entry as the task finds it.
-type placed struct {
+// treeEntry is an entry as the task finds it.
+type treeEntry struct {
 	state
 	bytes    int64  // on disk
 	identity string // of a private file
@@ -41,8 +41,9 @@ type placed struct {
 
 // New creates a tree at dir, which must not exist. After an error nothing is left of it.
 func New(ctx context.Context, dir string, template *Template) (*Tree, error) {
-	t := &Tree{dir: dir, template: template, watcher: newWatcher(len(template.order)), placed: make(map[string]placed, len(template.order)),
-		own: map[string]placed{}, stale: map[string]bool{}, kept: map[string]bool{}, keptDirs: map[string]bool{}}
+	t := &Tree{dir: dir, template: template, watcher: newWatcher(len(template.order)),
+		placed: make(map[string]treeEntry, len(template.order)),
+		own:    map[string]treeEntry{}, stale: map[string]bool{}, kept: map[string]bool{}, keptDirs: map[string]bool{}}
 	for _, p := range template.order {
 		if err := errors.Join(ctx.Err(), t.place(p)); err != nil {
 			return nil, errors.Join(err, t.Remove())
@@ -80,7 +81,7 @@ func (t *Tree) place(p string) error {
 }
 
 // record stores the state of an entry. It makes a private file writable, and so old that a write changes its time.
-func (t *Tree) record(in map[string]placed, p string, private bool) error {
+func (t *Tree) record(in map[string]treeEntry, p string, private bool) error {
 	host := t.host(p)
 	st, err := lstat(host)
 	if err != nil {
@@ -117,7 +118,7 @@ func (t *Tree) record(in map[string]placed, p string, private bool) error {
 		}
 	}
 	t.bytes += st.Blocks*512 - in[p].bytes
-	in[p] = placed{newState(st), st.Blocks * 512, identity}
+	in[p] = treeEntry{newState(st), st.Blocks * 512, identity}
 	return nil
 }
 
@@ -202,7 +203,7 @@ func (t *Tree) ensureDir(p string) (string, error) {
 }
 
 // lookup returns the entry that the task has found at p.
-func (t *Tree) lookup(p string) (placed, bool) {
+func (t *Tree) lookup(p string) (treeEntry, bool) {
 	if e, ok := t.own[p]; ok {
 		return e, true
 	}
@@ -241,6 +242,6 @@ func (t *Tree) Reset() error {
 	for _, e := range t.own {
 		t.bytes -= e.bytes
 	}
-	t.own, t.stale = map[string]placed{}, map[string]bool{}
+	t.own, t.stale = map[string]treeEntry{}, map[string]bool{}
 	return nil
 }

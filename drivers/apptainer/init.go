@@ -26,7 +26,7 @@ const (
 )
 
 // task is the program of a container. Apptainer itself would add variables, evaluate the image's scripts, and replace bytes that are not
-// UTF-8. Its failures could not be told from the exit code 255.
+// UTF-8. Its failures could not be distinguished from the exit code 255.
 type task struct {
 	Argv, Env []string
 	Dir       string
