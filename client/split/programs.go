@@ -161,6 +161,9 @@ func (p *programScanner) find(ctx context.Context) error {
 		searched = append(searched, p.scripts[0])
 	}
 	err := p.searchExpanded(ctx, searched)
+	for _, s := range p.scripts { // all of them, after searchExpanded
+		p.noteVariableDirs(s)
+	}
 	for _, dir := range p.namedDirs { // last, so that they do not displace other warnings
 		p.warn(untrackedWarning, dir)
 	}
@@ -209,6 +212,7 @@ func (p *programScanner) search(ctx context.Context, s script) error {
 		p.addModuleDir(dirs[0])
 	}
 	p.addModulePath(s)
+	p.addFunctions(s)
 	var workDir string // after the last cd
 	for i := 1; i < len(s.words); i++ {
 		switch word, previous := s.words[i], s.words[i-1]; {

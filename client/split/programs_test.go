@@ -1,6 +1,7 @@
 package split
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -165,4 +166,31 @@ func FuzzWords(f *testing.F) {
 			}
 		}
 	})
+}
+
+// TestInheritedCode: a task reaches code through an exported function, and through a variable that only its script names.
+func TestInheritedCode(t *testing.T) {
+	dir, lib := t.TempDir(), t.TempDir()
+	if err := os.WriteFile(dir+"/main.py", []byte("sys.path.append(os.environ['MY_LIB'])\n"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	fingerprint := func(step, other string) (sum [32]byte, warning string) {
+		job := &sheaf.Job{Task: sheaf.Task{Driver: "exec", Config: map[string]any{"command": "bash", "args": []any{"-c", "step"}}}}
+		f, warnings, err := Fingerprinter(t.Context(), job, source.Config{TaskEnv: []string{"MY_LIB=" + lib, "UNUSED=" + t.TempDir(),
+			"BASH_FUNC_step%%=() { python3 " + dir + "/main.py " + step + "; }", "BASH_FUNC_other%%=() { " + other + "; }"}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return f.Programs, strings.Join(warnings, "\n")
+	}
+	first, warning := fingerprint("1", "a")
+	if want := fmt.Sprintf(untrackedWarning, lib); warning != want {
+		t.Errorf("got the warnings %q, want %q", warning, want)
+	}
+	if got, _ := fingerprint("1", "b"); got != first {
+		t.Error("got another fingerprint after a change to an unused function, want the same")
+	}
+	if got, _ := fingerprint("2", "a"); got == first {
+		t.Error("got the same fingerprint after a change to the function, want another")
+	}
 }

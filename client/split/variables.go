@@ -1,7 +1,9 @@
 package split
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"os"
 	"path"
 	"regexp"
@@ -20,7 +22,11 @@ var (
 	// taskVariables have other values in a task than in the environment that it inherits, or are searched separately.
 	taskVariables = []string{"PWD", "OLDPWD", "TMPDIR", "PATH", "_"}
 	// bracedPath matches an absolute path with alternatives, as in /ref.{fa,fai} and /r{1..2}, after the character before it.
-	bracedPath  = regexp.MustCompile(`(?:^|[\s=<("])/(?:\\[ ()&]|[^\s;|&()<>'"])*\{[^\s{}]*(?:,|\.\.)[^\s;|&()<>'"]*`)
+	bracedPath = regexp.MustCompile(`(?:^|[\s=<("])/(?:\\[ ()&]|[^\s;|&()<>'"])*\{[^\s{}]*(?:,|\.\.)[^\s;|&()<>'"]*`)
+	// variableName matches a word, and what makes it the start of a longer path, as in "$A"/b.
+	variableName = regexp.MustCompile(`(\w+)(\}?"?/)?`)
+	// modulePaths are the variables in which interpreters other than Python find modules.
+	modulePaths = map[string]string{"perl": "PERL5LIB", "ruby": "RUBYLIB", "node": "NODE_PATH", "julia": "JULIA_LOAD_PATH"}
 	pathEscaper = strings.NewReplacer(" ", `\ `, "(", `\(`, ")", `\)`, "&", `\&`)
 )
 
@@ -45,6 +51,42 @@ func (p *programScanner) searchExpanded(ctx context.Context, searched []script) 
 		}
 	}
 	return nil
+}
+
+// addFunctions hashes the inherited functions of bash that a script names, and queues them as scripts.
+func (p *programScanner) addFunctions(s script) {
+	for _, assignment := range slices.Sorted(slices.Values(p.sources.TaskEnv)) {
+		variable, body, _ := strings.Cut(assignment, "=")
+		name, isFunction := strings.CutPrefix(strings.TrimSuffix(variable, "%%"), "BASH_FUNC_")
+		if isFunction && !p.hashed[variable] && slices.Contains(s.words, name) {
+			p.hashed[variable] = true
+			_, _ = fmt.Fprintf(p.sum, "%q\n", assignment) // never fails
+			p.scripts = append(p.scripts, script{content: body, words: words(body)})
+		}
+	}
+}
+
+// noteVariableDirs notes the directories in the inherited variables that a script names in any language, or that its interpreter reads.
+// The search cannot follow them.
+func (p *programScanner) noteVariableDirs(s script) {
+	if p.sources.TaskEnv == nil {
+		return
+	}
+	seen := map[string]bool{"HOME": true}
+	for _, m := range variableName.FindAllStringSubmatch(s.content, -1) {
+		name := cmp.Or(modulePaths[m[1]], m[1])
+		if _, own := p.job.Task.Env[name]; own || m[2] != "" || seen[name] || slices.Contains(taskVariables, name) {
+			continue
+		}
+		seen[name] = true
+		value, _ := p.lookupEnv(name)
+		for _, dir := range absoluteDirs(value) {
+			if info, err := os.Stat(dir); err == nil && info.IsDir() && !isSystemPath(dir) {
+				p.checked[path.Clean(dir)] = true
+				p.noteDir(path.Clean(dir))
+			}
+		}
+	}
 }
 
 // expandBraces replaces absolute paths with braces by their alternatives, for the tasks of a shell. For others it only warns, because

@@ -38,7 +38,7 @@ var (
 	packageDirs    = []string{"node_modules", "__pycache__", "site-packages"}
 	packageMarkers = []string{"pyvenv.cfg", "conda-meta", "CACHEDIR.TAG"}
 	// modulePaths are variables that name directories with modules.
-	modulePaths = []string{"PYTHONPATH", "PERL5LIB", "RUBYLIB"}
+	modulePaths = []string{"PYTHONPATH", "PERL5LIB", "RUBYLIB", "NODE_PATH", "JULIA_LOAD_PATH", "MATLABPATH", "AWKPATH", "CLASSPATH"}
 	// The words of a script, with and without regard to quotes. ">" is a word too.
 	wordPatterns = []*regexp.Regexp{
 		regexp.MustCompile(`>|"[^"]*"|'[^']*'|(?:\\.|[^\s;|&()<>'"=` + "`" + `])+`),
@@ -64,6 +64,11 @@ type codeSearch struct {
 	functions map[string]string // the bodies of the exported functions of bash that it calls
 	complete  bool              // all directories were searched for source files
 	tooLarge  examples          // directories and globs that are not compared
+
+	unnamed []string        // the names of environmentCode that were not found yet
+	readers map[string]bool // the source files that were searched for them
+	visited map[string]bool // directories
+	budget  int             // what is left of maxEntries
 
 	listOthers bool
 	others     []string        // files that are neither items nor source files
@@ -94,8 +99,11 @@ func findCode(code Code, plan Plan, listOthers bool) *codeSearch {
 		}
 		slices.Sort(s.items)
 	}
-	s.searchScripts()
-	s.complete = s.searchDirs()
+	s.unnamed, s.readers, s.visited, s.budget = s.environmentCode(), map[string]bool{}, map[string]bool{}, maxEntries
+	for more := true; more; more = s.addEnvironmentCode() {
+		s.searchScripts()
+		s.complete = s.searchDirs()
+	}
 	for _, word := range slices.Sorted(maps.Keys(s.words)) {
 		// . and * have many meanings
 		if strings.ContainsFunc(word, func(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) }) {
@@ -237,15 +245,14 @@ func readHead(path string) []byte {
 
 // searchDirs adds the source files, and reports whether it stayed within its limit.
 func (s *codeSearch) searchDirs() (complete bool) {
-	visited := map[string]bool{s.realCwd: true} // it is searched as ".", where items and -o are recognized
+	s.visited[s.realCwd] = true // it is searched as ".", where items and -o are recognized
 	if s.code.OutDir != "" && s.clean(s.code.OutDir) != "." {
-		visited[s.clean(s.code.OutDir)] = true
+		s.visited[s.clean(s.code.OutDir)] = true
 	}
-	budget := maxEntries
-	for ; len(s.dirs) > 0 && budget > 0; s.dirs = s.dirs[1:] {
-		if dir := s.dirs[0]; !visited[dir] {
-			visited[dir] = true
-			budget -= s.searchDir(dir)
+	for ; len(s.dirs) > 0 && s.budget > 0; s.dirs = s.dirs[1:] {
+		if dir := s.dirs[0]; !s.visited[dir] {
+			s.visited[dir] = true
+			s.budget -= s.searchDir(dir)
 		}
 	}
 	return len(s.dirs) == 0

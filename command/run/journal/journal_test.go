@@ -296,3 +296,25 @@ func FuzzDecodeEntry(f *testing.F) {
 		}
 	})
 }
+
+// TestCodeInTheEnvironment: a script reaches code through a variable or an exported function that the command does not name.
+func TestCodeInTheEnvironment(t *testing.T) {
+	f := newFixture(t, "bash", "run.sh")
+	lib, unused := t.TempDir(), t.TempDir()
+	t.Setenv("MY_LIB", lib)
+	t.Setenv("MY_LI", unused)
+	t.Setenv("BASH_FUNC_step%%", "() { python main.py; }")
+	t.Setenv("BASH_FUNC_other%%", "() { true; }")
+	f.write("run.sh", "step")
+	f.write("util.py", "sys.path.append(os.environ['MY_LIB'])")
+	f.write(lib+"/deep/model.py", "1")
+	f.write(unused+"/model.py", "1")
+	f.run(All, nil)
+	f.write(unused+"/model.py", "2")
+	t.Setenv("BASH_FUNC_other%%", "() { false; }")
+	f.wantResume("", "2 of 2 items done")
+	f.write(lib+"/deep/model.py", "2")
+	f.wantResume(both, `model.py" was modified`)
+	t.Setenv("BASH_FUNC_step%%", "() { python main.py -v; }")
+	f.wantResume(both, "the function step() is different")
+}

@@ -1,0 +1,89 @@
+package journal
+
+import (
+	"bytes"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// maxEnvironmentReaders bounds the source files that are searched for the names of variables and functions, since each is read once more.
+const maxEnvironmentReaders = 1000
+
+// sessionVariables name directories that are no place for a program's own modules, or that are searched separately.
+var sessionVariables = []string{"HOME", "PWD", "OLDPWD", "PATH", "TMPDIR", "TMP", "TEMP"}
+
+// environmentCode returns the names by which a program may reach code: exported functions of bash, and variables with directories.
+func (s *codeSearch) environmentCode() (names []string) {
+	for _, assignment := range slices.Concat(os.Environ(), s.code.Env) {
+		name, value, _ := strings.Cut(assignment, "=")
+		if function, ok := strings.CutPrefix(name, "BASH_FUNC_"); ok {
+			names = append(names, strings.TrimSuffix(function, "%%"))
+		} else if name != "" && !slices.Contains(sessionVariables, name) && !strings.HasPrefix(name, "XDG_") &&
+			slices.ContainsFunc(filepath.SplitList(value), isDir) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// addEnvironmentCode adds the functions and the directories of the variables that the command or a source file names, in any language.
+// It reports whether there were any, so that the search has to continue.
+func (s *codeSearch) addEnvironmentCode() (added bool) {
+	search := func(text []byte, isScript bool) {
+		s.unnamed = slices.DeleteFunc(s.unnamed, func(name string) bool {
+			isFunction := s.getenv("BASH_FUNC_"+name+"%%") != ""
+			if isFunction && !isScript || !containsWord(text, name) {
+				return false
+			}
+			if added = true; isFunction {
+				s.addWord(name)
+				return true
+			}
+			for _, dir := range filepath.SplitList(s.getenv(name)) {
+				if isDir(dir) && s.isListable(dir) {
+					s.addModuleDir(dir)
+				}
+			}
+			return true
+		})
+	}
+	search([]byte(strings.Join(slices.Concat(s.code.Command, slices.Collect(maps.Values(s.functions))), "\n")), true)
+	paths := slices.Sorted(maps.Keys(s.roles))
+	slices.SortStableFunc(paths, func(a, b string) int { return int(s.roles[b] - s.roles[a]) }) // those that the command names first
+	for _, path := range paths {
+		role := s.roles[path]
+		if len(s.unnamed) == 0 || len(s.readers) >= maxEnvironmentReaders {
+			break
+		}
+		if s.readers[path] || role != roleSource && role != roleProgram {
+			continue
+		}
+		s.readers[path] = true
+		if info, err := os.Stat(path); err == nil && info.Size() <= maxScriptBytes && s.resolve(path) != "" {
+			if text, _ := os.ReadFile(path); bytes.IndexByte(text, 0) < 0 { // after an error, tasks cannot read it either
+				search(text, role == roleProgram || slices.Contains(s.scripts, path) || containsWord(text, "bash"))
+			}
+		}
+	}
+	return added
+}
+
+// containsWord reports whether text has a name that is not part of a longer one.
+func containsWord(text []byte, name string) bool {
+	isLetter := func(i int) bool {
+		return i >= 0 && i < len(text) && (text[i] == '_' || text[i] >= '0' && text[i] <= '9' || text[i]|0x20 >= 'a' && text[i]|0x20 <= 'z')
+	}
+	for start := 0; start < len(text); start++ {
+		i := bytes.Index(text[start:], []byte(name))
+		if i < 0 {
+			break
+		}
+		if start += i; !isLetter(start-1) && !isLetter(start+len(name)) {
+			return true
+		}
+	}
+	return false
+}
