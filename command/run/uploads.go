@@ -110,6 +110,10 @@ func (t *uploads) describe(ctx context.Context, spec *flagjob.InPlace) (configur
 func (t *uploads) openHistory() {
 	if state, err := statedir.Open("returned"); err == nil {
 		defer state.Close()
+		if index, err := statedir.OpenShared("directories"); err == nil {
+			project.FollowRename(state.Path, index.Path)
+			index.Close()
+		}
 		t.history, _ = project.OpenHistory(state.Path)
 	}
 }

@@ -52,6 +52,9 @@ func Open(key ...string) (*Dir, error) {
 	return create(hex.EncodeToString(sum[:12]))
 }
 
+// OpenShared is like Open, for state that belongs to no working directory. name is a valid file name.
+func OpenShared(name string) (*Dir, error) { return create(name) }
+
 // OpenTemporary returns an empty directory that is kept only as long as it has the last run.
 func OpenTemporary() (*Dir, error) {
 	return create(fmt.Sprintf("%s%d-%d", temporaryPrefix, os.Getpid(), time.Now().UnixNano()))

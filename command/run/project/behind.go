@@ -99,7 +99,7 @@ func (w *walker) noteIgnored(p string, info fs.FileInfo) {
 	}
 	if info.IsDir() && !isToolDir(w.local(p)) && !isSecret(w.local(p), info) {
 		w.ignoredDirs, w.groups[p] = append(w.ignoredDirs, p), group
-	} else if !info.IsDir() && w.history.hasPath(p) && !w.rules.forbids(w.local(p), false) {
+	} else if !info.IsDir() && (w.history.hasPath(p) || w.history.wasRenamed(p, info)) && !w.rules.forbids(w.local(p), false) {
 		w.results = append(w.results, result{p, info, group})
 	} else if !info.IsDir() && !w.history.isEmpty() {
 		w.ignoredFiles = append(w.ignoredFiles, result{p, info, group})

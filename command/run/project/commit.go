@@ -116,6 +116,10 @@ func (r *Receiver) Check(task Task, files []Returned) (moves []Returned, err err
 	}
 	writers := map[string]string{} // by destination
 	for _, f := range files {
+		if dir := r.tree.entries[path.Dir(f.Path)]; f.Link != "" && dir.followed && dir.mode.IsDir() { // as from ln -sfn
+			return nil, &KeptError{path.Dir(f.Path), "it has arrived as a directory, in which the task has created a link; " +
+				"send its target with -with"}
+		}
 		keep, err := r.checkParents(f.Path, links)
 		if keep && err == nil && !f.isDir() {
 			f.destination = r.tree.destination(f)

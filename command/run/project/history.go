@@ -2,6 +2,7 @@ package project
 
 import (
 	"encoding/binary"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -18,8 +19,8 @@ const (
 )
 
 // History remembers which files the runs in a directory have returned. Each record is a hash of a file's path, size and modification
-// time, and its author, so a file that the user edits has no author. A second record has only the path. Commands append to it concurrently.
-// A nil History is empty.
+// time, and its author, so a file that the user edits has no author. A second record has only the path, and a third identifies the file
+// after a rename. Commands append to it concurrently. A nil History is empty.
 type History struct {
 	records map[uint64]Author
 	file    *os.File
@@ -44,6 +45,24 @@ func (t *Tree) Author(command, values []string) Author {
 
 // sameWork reports whether two authors have the same command and items, even if the items have changed.
 func (a Author) sameWork(other Author) bool { return a != 0 && a>>versionBits == other>>versionBits }
+
+// FollowRename gives the state directory dir the history that the working directory had under another name. index is a directory that
+// all working directories share. Errors are ignored, as in add.
+func FollowRename(dir, index string) {
+	info, err := os.Stat(".")
+	if err != nil || inode(info) == 0 {
+		return
+	}
+	cwd, _ := os.Getwd()
+	note := filepath.Join(index, fmt.Sprint(inode(info)))
+	data, _ := os.ReadFile(note)
+	if oldDir, oldCwd, ok := strings.Cut(string(data), "\x00"); ok && oldDir != dir {
+		if old, err := os.Stat(oldCwd); err != nil || inode(old) != inode(info) { // otherwise it is on another file system
+			_ = os.Link(filepath.Join(oldDir, historyFile), filepath.Join(dir, historyFile))
+		}
+	}
+	_ = os.WriteFile(note, []byte(dir+"\x00"+cwd), 0o600)
+}
 
 // OpenHistory reads the history in a directory, which the caller has locked for the duration of the call.
 func OpenHistory(dir string) (*History, error) {
@@ -72,6 +91,19 @@ func record(p string, info fs.FileInfo) uint64 {
 	return xxh3.HashStringSeed(p, uint64(info.ModTime().UnixNano())^uint64(info.Size())<<32)
 }
 
+// identity is the record of a file under any name.
+func identity(info fs.FileInfo) uint64 { return record(fmt.Sprint("\x00", inode(info)), info) }
+
+// wasRenamed reports whether a run has returned a file under another path. If so, it counts as returned at this one from now on.
+func (h *History) wasRenamed(p string, info fs.FileInfo) (found bool) {
+	if !h.isEmpty() {
+		if _, found = h.records[identity(info)]; found {
+			h.add(p, info, 0)
+		}
+	}
+	return found
+}
+
 func (h *History) isEmpty() bool { return h == nil || len(h.records) == 0 }
 
 // hasPath reports whether a run has returned a file at a path, whatever has happened to it since.
@@ -92,7 +124,7 @@ func (h *History) find(p string, info fs.FileInfo) (author Author, found bool) {
 func (h *History) add(p string, info fs.FileInfo, author Author) {
 	if h != nil {
 		data := binary.LittleEndian.AppendUint64(nil, record(p, info))
-		for _, n := range []uint64{uint64(author), xxh3.HashString(p), 0} {
+		for _, n := range []uint64{uint64(author), xxh3.HashString(p), 0, identity(info), 0} {
 			data = binary.LittleEndian.AppendUint64(data, n)
 		}
 		_, _ = h.file.Write(data) // without it, the file counts as the user's

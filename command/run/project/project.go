@@ -220,6 +220,8 @@ func (t *Tree) Warnings() (list []string) {
 	}
 	list = beside.appendTo(list, "ignored files travel only in part: tasks see earlier results, but not %s; "+
 		"send them with -with PATH, or list them in .sheafignore")
+	list = t.copiedLinks.appendTo(list, "links to directories arrive as copies, and tasks write to their present targets: %s\n"+
+		"if tasks remove or retarget them, send their targets with -with PATH")
 	list = t.special.appendTo(list, "sockets, pipes and devices stay on this machine: %s")
 	list = t.environments.appendTo(list, "environments stay on this machine: %s\n"+
 		"add -python or -conda FILE, and name the program without its directory")

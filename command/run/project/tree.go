@@ -61,6 +61,10 @@ type Tree struct {
 	repeated map[Author]bool
 	siblings map[string]map[string][]string // files that do not travel, by directory and by name without extension
 
+	linkedFiles int // of the directories that links of items lead to
+	linkedBytes int64
+	copiedLinks examples // links that arrive as directories
+
 	besideResults []string // ignored files in a group with results that travel
 
 	leftResults, secrets, links, special, environments, absolute examples // what stays behind

@@ -132,7 +132,7 @@ func (w *walker) addIncluded(p string, info fs.FileInfo) error {
 		if info = w.resolve(p, info); info == nil {
 			return nil
 		}
-		if info.IsDir() && (w.layer != Own || w.entries[p].isLink()) {
+		if info.IsDir() && (w.layer != Own || w.entries[p].isLink() || w.reserveLinked(p)) {
 			if to := w.follow(p, false); isAncestor(to) {
 				return nil
 			} else if to != p {
@@ -141,6 +141,7 @@ func (w *walker) addIncluded(p string, info fs.FileInfo) error {
 		}
 		if info.IsDir() {
 			w.realDirs[p] = p
+			w.copiedLinks.add(p)
 		}
 	}
 	if isSecret(w.local(p), info) {
@@ -148,6 +149,38 @@ func (w *walker) addIncluded(p string, info fs.FileInfo) error {
 		return nil
 	}
 	return w.add(p, info, isLink && info.Mode()&fs.ModeSymlink == 0)
+}
+
+// reserveLinked reports whether all tasks can get a writable copy of the directory that a link of an item leads to, and counts it.
+func (w *walker) reserveLinked(p string) bool {
+	to, _ := w.target(p)
+	if e, known := w.entries[to]; known || to == "" || isAncestor(to) {
+		return known && e.layer != Own
+	}
+	var files int
+	var bytes int64
+	err := filepath.WalkDir(w.local(to), func(name string, e fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		info, err := os.Stat(name)
+		if err != nil {
+			return err
+		}
+		if files++; !info.IsDir() {
+			bytes += info.Size()
+		}
+		below := w.literalPath(name)
+		if w.entries[below].layer == Own || w.omitted[below] || info.IsDir() != e.IsDir() || bytes > maxPrivateBytes ||
+			w.linkedFiles+files > maxFiles || w.linkedBytes+bytes > maxBytes {
+			return errTooMany
+		}
+		return nil
+	})
+	if err == nil {
+		w.linkedFiles, w.linkedBytes = w.linkedFiles+files, w.linkedBytes+bytes
+	}
+	return err == nil
 }
 
 // addLinked adds the directory that a link leads to. It is no part of an item, so all tasks get it.
