@@ -78,6 +78,7 @@ func Join(ctx context.Context, opts JoinOptions) error {
 	t.Node, t.Pool = reply.Node, reply.Pool
 	cc.Name, cc.Region, cc.Transient, cc.Discovery, cc.Joined = reply.Name, token.Region, t, t, nil
 	cc.Allocation, t.SharedSignal = fingerprint.SlurmAllocation(os.Getenv), os.Getenv("SLURM_JOB_ID") != ""
+	t.Supervised = os.Getenv("INVOCATION_ID") != "" && pipe == nil // systemd sets it
 	margin := allocationMargin
 	if opts.InPlace {
 		margin = inPlaceMargin

@@ -21,6 +21,8 @@ type ChangeRequest struct {
 	Held        *bool `json:"held,omitempty"`
 	Priority    *int  `json:"priority,omitempty"`    // 1..100
 	Parallelism *int  `json:"parallelism,omitempty"` // maximum number of concurrent executions; 0 means no limit
+	// Evict stops the running tasks of a held run in order, at no cost of attempts. Those that have exited still commit their results.
+	Evict bool `json:"evict,omitempty"`
 }
 
 // SubmitReply has the ID of the run, and reports whether this request created it.

@@ -287,7 +287,7 @@ func (c *Client) Run(ctx context.Context) (err error) {
 		Destinations: c.publishConfig(throttle), TempDir: c.scratchDir(), PrefetchBytes: c.cfg.CacheBytes / 4,
 		Environments: environments, SetupHost: c.setupHost(),
 		CachedBytes: fileCache.BytesByOrigin,
-		Paused:      throttle.Paused, SharedSignal: c.cfg.Transient != nil && c.cfg.Transient.SharedSignal,
+		Paused:      throttle.Paused, SharedSignal: c.cfg.Transient.mayShareSignal(),
 		Peer: peers.node, PeerAt: peers.atAddress, Transient: c.cfg.Transient != nil, Keys: keys, Logger: c.cfg.Logger,
 	})
 	h := &handler{Worker: w, client: c, fingerprint: fp, devices: inventory}

@@ -50,6 +50,8 @@ type Transient struct {
 	// SharedSignal says that SIGTERM reaches its tasks too, as under Slurm. They then get no grace: whatever their exit code, they were
 	// stopped and have not succeeded.
 	SharedSignal bool
+	// Supervised says that SIGTERM may or may not reach its tasks, as under systemd, where KillMode decides.
+	Supervised bool
 	// Abort makes it kill its tasks and stop when it is closed. It may be nil.
 	Abort <-chan struct{}
 	// AbortGrace is how long the tasks may then take to exit after their kill_signal.
@@ -164,13 +166,22 @@ func (c *Client) awaitLeave(ctx context.Context, interrupted <-chan struct{}, w 
 	defer tick.Stop()
 	var graceEnd time.Time // zero until it leaves
 	busy, grace, evicted, signalled := started, t.Grace, false, false
+	watch := t.watchSignals(log)
+	defer watch.close()
 	for {
 		select {
 		case <-tick.C:
+		case <-watch.continued:
+			w.ExpectSignal()
+		case <-watch.canaryExited:
+			watch.canaryExited, signalled, grace = nil, true, 0
+			w.Evict()
 		case <-interrupted:
 			if interrupted, signalled = nil, true; t.SharedSignal {
 				w.Evict()
 				grace = 0
+			} else if t.Supervised { // systemd signals the main process first
+				w.ExpectSignal()
 			}
 		case <-t.Abort:
 			stopTasks(ctx, w, t.AbortGrace)
@@ -202,7 +213,7 @@ func (c *Client) awaitLeave(ctx context.Context, interrupted <-chan struct{}, w 
 		case !a.Unfinished || evicted && evictionFailed(a, graceEnd, now):
 			t.leaving.Store(true)
 			return nil
-		case !evicted && now.After(graceEnd):
+		case !evicted && (grace == 0 || now.After(graceEnd)):
 			log.Info("stopping the tasks that have not finished within the grace period")
 			evicted = true
 			w.Evict()

@@ -165,6 +165,49 @@ func TestTransientClients(t *testing.T) {
 		}
 	})
 
+	// The signals arrive in the order of each supervisor. The task exits with 0 before the last one.
+	for run, variable := range map[string]string{"slurm": "SLURM_JOB_ID=1", "systemd": "INVOCATION_ID=1"} {
+		shared.Subtest("a task that traps the SIGTERM of "+run+" has not succeeded", func(t *testing.T) {
+			client := harness.SpawnTransient(t, func(cmd *exec.Cmd) {
+				cmd.Stdin, cmd.Env = strings.NewReader(token), append(cmd.Env, variable)
+			}, "-token-file", "-", "-grace", "10m").WaitReady()
+			c.Submit(run, outputJob(run, "",
+				`[ $SHEAF_ATTEMPT != 1 ] || { trap 'exit 0' TERM; echo pid=$$; while :; do sleep 0.02; done; }`))
+			var pid int
+			harness.WaitFor(t, "the task runs", func() bool {
+				_, line, _ := strings.Cut(cli.Run("job", "logs", run+"/0").Stdout, "pid=")
+				_, err := fmt.Sscan(line, &pid)
+				return err == nil
+			})
+			_ = syscall.Kill(client.PID(), map[string]syscall.Signal{"slurm": syscall.SIGCONT, "systemd": syscall.SIGTERM}[run])
+			_ = syscall.Kill(pid, syscall.SIGTERM)
+			harness.WaitFor(t, "the task has exited", func() bool { return syscall.Kill(pid, 0) != nil })
+			c.Partition(run, 0) // a round trip, in which the client would usually report
+			threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", client.PID()))
+			for _, name := range threads {
+				children, _ := os.ReadFile(name) // the thread may have ended
+				for child := range strings.FieldsSeq(string(children)) {
+					if comm, _ := os.ReadFile("/proc/" + child + "/comm"); string(comm) == "cat\n" {
+						_, _ = fmt.Sscan(child, &pid)
+						_ = syscall.Kill(pid, syscall.SIGTERM)
+					}
+				}
+			}
+			if run == "slurm" {
+				_ = syscall.Kill(client.PID(), syscall.SIGTERM)
+			}
+			client.WaitExit(0, "leaving")
+			client = harness.Join(t, token)
+			c.WaitSuccess(run)
+			if p := c.Partition(run, 0); p.Attempt == 1 || p.Failures != 0 {
+				t.Errorf("got %+v, want a second attempt and no failure", p)
+			}
+			if err := client.Stop(); err != nil {
+				t.Fatal(err)
+			}
+		})
+	}
+
 	shared.Subtest("a task outlasts the grace period, a vanished client and a revoked one", func(t *testing.T) {
 		client := harness.Join(t, token, "-grace", "0s")
 		open := startGated(t, "moves")

@@ -15,11 +15,18 @@ func (a *API) changeRun(ctx context.Context, in *struct {
 	Body api.ChangeRequest
 }) (*Body[sheaf.RunStub], error) {
 	c := server.RunChange{Paused: in.Body.Held, Priority: in.Body.Priority, Parallelism: in.Body.Parallelism}
+	if in.Body.Evict && (c.Paused == nil || !*c.Paused) {
+		return nil, sheaf.Invalid.New("evicted tasks would start again immediately").WithField("evict").WithHint("set held to true")
+	}
 	if c == (server.RunChange{}) {
 		return nil, sheaf.Invalid.New("the request changes nothing").WithField("priority, parallelism, held").
 			WithHint("set priority, parallelism or held")
 	}
-	return a.change(ctx, in.RunParams, c)
+	reply, err := a.change(ctx, in.RunParams, c)
+	if err == nil && in.Body.Evict {
+		err = a.Server.Evict(reply.Body.ID)
+	}
+	return reply, err
 }
 
 func (a *API) change(ctx context.Context, in RunParams, c server.RunChange) (*Body[sheaf.RunStub], error) {

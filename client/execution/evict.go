@@ -6,21 +6,26 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// Evict stops all executions in order, because the node is going away; see [Core.EvictRun].
+// Evict stops all executions in order, because the node is going away. Unlike [Core.EvictRun], it includes held ones.
 func (c *Core) Evict(now time.Time) {
 	for _, r := range c.runs {
-		c.EvictRun(r, now)
+		for _, e := range r.live {
+			c.EvictExecution(e, now)
+		}
 	}
 }
 
 // EvictRun stops the executions of a run in order. Each is reported as stopped however its task exits, with its checkpoint if it has one.
+// Held ones have exited by themselves, and keep their results.
 func (c *Core) EvictRun(r *Run, now time.Time) {
 	for _, e := range r.live {
-		c.EvictExecution(e, now)
+		if !e.Held {
+			c.EvictExecution(e, now)
+		}
 	}
 }
 
-// EvictExecution is like [Core.EvictRun], for one execution.
+// EvictExecution is like [Core.Evict], for one execution.
 func (c *Core) EvictExecution(e *Execution, now time.Time) {
 	if e.Phase == Staging || e.Phase == Running && !e.Exited {
 		c.stop(e, StopEvicted, now)

@@ -21,7 +21,7 @@ func (c *Core) SetBatchDelay(d time.Duration) {
 	}
 }
 
-// Flush ends the batching of results and the beginning of executions for good. It reports whether an exited task has no verdict yet.
+// Flush permanently stops batching results and starting executions. It reports whether an exited task has no verdict yet.
 func (c *Core) Flush() (pending bool) {
 	c.flushing = true
 	for e := range c.live {

@@ -18,7 +18,7 @@ type task struct {
 	manifest  []byte // encoded manifest of its outputs
 	leftovers bool   // it left files that are not kept
 
-	restored restored // its checkpoint
+	restored checkpointOrigin // its checkpoint
 
 	logs      *store.Logs
 	printed   int               // bytes that the loop has written to its logs

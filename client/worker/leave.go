@@ -22,7 +22,12 @@ func (w *Worker) Activity(ctx context.Context) (a execution.Activity, err error)
 // Evict stops the running tasks in order, so that they continue on other nodes.
 func (w *Worker) Evict() { w.post(func() { w.core.Evict(w.now) }) }
 
+// ExpectSignal delays the exits of tasks for a while, because SIGTERM may be on its way to them and to the client.
+func (w *Worker) ExpectSignal() { w.post(func() { w.signalExpectedUntil = w.now.Add(signalNotice) }) }
+
 const (
+	// signalNotice is how long after ExpectSignal the signal may take to reach all processes, on a node that is overloaded.
+	signalNotice = 3 * time.Second
 	// terminationWindow is how far apart SIGTERM may reach a task and its client.
 	terminationWindow = time.Second
 	// minExitHold is the time that a client needs to act on a signal that has reached it together with its tasks.
@@ -48,13 +53,17 @@ func (w *Worker) holdTerminated(x *execution.Execution, ev *driverpb.Exited) boo
 		hold = min(max(time.Duration(ev.GetDurationMs())*time.Millisecond/exitHoldDuty, minExitHold), terminationWindow)
 	}
 	w.core.Hold(x, !killed)
-	time.AfterFunc(hold, func() {
-		w.post(func() {
-			if killed && w.shutdown != nil {
-				w.core.EvictExecution(x, w.now)
-			}
-			w.handleExit(ev)
-		})
-	})
+	var release func()
+	release = func() {
+		if x.Stop == execution.StopNone && w.now.Before(w.signalExpectedUntil) {
+			time.AfterFunc(minExitHold, func() { w.post(release) })
+			return
+		}
+		if killed && w.shutdown != nil {
+			w.core.EvictExecution(x, w.now)
+		}
+		w.handleExit(ev)
+	}
+	time.AfterFunc(hold, func() { w.post(release) })
 	return true
 }

@@ -40,6 +40,7 @@ type logWriter struct {
 	logs        *store.Logs
 	masks       *[2]*secret.Masker
 	set         *secret.Set
+	collects    bool  // the collection of outputs follows, which may add a note and finalizes the logs
 	size        int   // bytes written
 	stdoutErr   error // why some of stdout was not stored
 
@@ -104,7 +105,8 @@ func (w *Worker) endLogs(x *execution.Execution, onDone func()) {
 
 func (w *Worker) newLogWriter(x *execution.Execution, t *task) *logWriter {
 	d := runState(x.Run)
-	p := &logWriter{w: w, x: x, id: x.ID, logs: t.logs, masks: &t.masks, set: d.secrets.set, size: t.printed}
+	p := &logWriter{w: w, x: x, id: x.ID, logs: t.logs, masks: &t.masks, set: d.secrets.set, size: t.printed,
+		collects: x.Run.Stages}
 	taskDriver := d.driverState.driver
 	p.acknowledge = func(bytes int) { acknowledge(taskDriver, p.id, bytes) }
 	if x.Worker != nil {
@@ -174,10 +176,16 @@ func (p *logWriter) run(ctx context.Context) {
 			p.write(ctx, i == 1, m.Flush())
 		}
 	}
+	if !p.collects {
+		p.finalize()
+	}
+	onDone()
+}
+
+func (p *logWriter) finalize() {
 	if err := p.logs.Finalize(); err != nil {
 		p.w.log.Warn("cannot finalize logs", "execution", p.id, "error", err)
 	}
-	onDone()
 }
 
 // acknowledge allows an execution to print the given number of bytes more.

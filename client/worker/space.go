@@ -3,6 +3,9 @@ package worker
 import (
 	"context"
 	"errors"
+	"fmt"
+	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -73,7 +76,7 @@ func (w *Worker) stage(x *execution.Execution) {
 	}
 	spawn(func() {
 		space, err := w.cfg.Spaces.Create(ctx, req)
-		var from restored
+		var from checkpointOrigin
 		if err == nil && restores {
 			if from, err = w.restoreCheckpoint(ctx, req, space); err != nil {
 				err = errors.Join(err, w.cfg.Spaces.Release(space, false))
@@ -121,6 +124,10 @@ func (w *Worker) collect(x *execution.Execution) {
 	inWorkspace := wanted && x.Worker != nil && x.Run.Workspace
 	ctx, exited := w.ctx, x.Result.Outcome != sheaf.OutcomeLost
 	saves := savesCheckpoint(x) && t.space != nil
+	var logs *logWriter // one that has written everything
+	if x.Exited {
+		logs = t.logWriter
+	}
 	w.goDisk(func() {
 		h := collectResult{}
 		if t.space != nil && exited { // also after a failure, so that the next execution can use the workspace
@@ -142,6 +149,10 @@ func (w *Worker) collect(x *execution.Execution) {
 				w.log.Warn("cannot delete output", "execution", x.ID, "error", err)
 			}
 		}
+		if logs != nil {
+			_, _ = logs.logs.Write(true, h.note) // only a note
+			logs.finalize()
+		}
 		var unsaved error
 		if saves {
 			h.manifest, h.digest, unsaved = saveCheckpoint(ctx, d.store, storeKey(x.Partition, x.Attempt), t, limit)
@@ -162,6 +173,9 @@ func (w *Worker) collect(x *execution.Execution) {
 			if unsaved != nil {
 				text := x.Result.Text
 				text.Message = execution.Clip(text.Message+"; its checkpoint cannot be saved: "+unsaved.Error(), execution.MaxMessage)
+			}
+			if h.note != nil && logs == nil && w.openLogs(x, t) {
+				_, _ = t.logs.Write(true, h.note) // the log is in memory
 			}
 			t.manifest, t.leftovers = h.manifest, t.leftovers || h.leftovers
 			w.core.Collected(x, h.digest)
@@ -188,9 +202,21 @@ func (w *Worker) forgetSpaces(run sheaf.RunID) {
 type collectResult struct {
 	manifest  []byte
 	digest    [32]byte
-	leftovers bool // the task wrote files to its inputs, which are not kept
+	leftovers bool   // the task wrote files to its inputs, which are not kept
+	note      []byte // for its stderr
 	kind      sheaf.FailureKind
 	err       error
+}
+
+// emptyDirNote returns a line about the first empty directory of the outputs, or nil. Those that had the job's files do not count.
+func emptyDirNote(dirs []sheaf.File, files []sheaf.JobFile) []byte {
+	for _, dir := range dirs {
+		if !slices.ContainsFunc(files, func(f sheaf.JobFile) bool { return strings.HasPrefix(f.Path, dir.Path) }) {
+			return fmt.Appendf(nil, "[… output %q does not keep empty directories such as %q: write a file into them …]\n",
+				dir.Output, output.Clip(dir.Path))
+		}
+	}
+	return nil
 }
 
 func collect(ctx context.Context, space *sandbox.Space, files []sheaf.JobFile, wanted bool, limit int64) collectResult {
@@ -215,7 +241,7 @@ func collect(ctx context.Context, space *sandbox.Space, files []sheaf.JobFile, w
 		return collectResult{kind: kind, err: err}
 	}
 	b := m.Encode()
-	return collectResult{manifest: b, digest: output.Digest(b)}
+	return collectResult{manifest: b, digest: output.Digest(b), note: emptyDirNote(m.EmptyDirs, files)}
 }
 
 // diskWatch is the state of measuring disk use; one pass runs at a time.

@@ -29,38 +29,38 @@ const (
 	restoreDelay    = time.Second
 )
 
-// restored describes the checkpoint with which an execution starts.
-type restored struct {
+// checkpointOrigin describes the checkpoint with which an execution starts.
+type checkpointOrigin struct {
 	attempt uint32 // that saved it; 0 if it starts without one
 	lost    string // why it starts without one, although one was saved
 }
 
 // restoreCheckpoint creates the checkpoint directory of an attempt, with the partition's latest checkpoint in it.
-func (w *Worker) restoreCheckpoint(ctx context.Context, req sandbox.Request, space *sandbox.Space) (restored, error) {
+func (w *Worker) restoreCheckpoint(ctx context.Context, req sandbox.Request, space *sandbox.Space) (checkpointOrigin, error) {
 	space.MountCheckpoint()
 	if req.Attempt == 1 {
-		return restored{}, space.ResetCheckpoint()
+		return checkpointOrigin{}, space.ResetCheckpoint()
 	}
 	var unreadable uint32 // the checkpoint that could not be read; a newer one may have replaced it meanwhile
 	var err error
 	for range restoreAttempts {
 		if err := space.ResetCheckpoint(); err != nil {
-			return restored{}, err
+			return checkpointOrigin{}, err
 		}
 		found, findErr := w.findCheckpoint(ctx, req)
 		switch {
 		case findErr != nil:
 			err = findErr
 		case found.Attempt == 0:
-			return restored{}, nil
+			return checkpointOrigin{}, nil
 		case found.Holder == "":
-			return restored{lost: fmt.Sprintf("the checkpoint of attempt %d is on a node that is down", found.Attempt)}, nil
+			return checkpointOrigin{lost: fmt.Sprintf("the checkpoint of attempt %d is on a node that is down", found.Attempt)}, nil
 		case found.Attempt == unreadable:
-			return restored{lost: fmt.Sprintf("the checkpoint of attempt %d cannot be read: %s",
+			return checkpointOrigin{lost: fmt.Sprintf("the checkpoint of attempt %d cannot be read: %s",
 				found.Attempt, status.Convert(err).Message())}, nil
 		default:
 			if err = w.copyCheckpoint(ctx, req, found, space.CheckpointDir()); err == nil || isNoSpace(err) {
-				return restored{attempt: found.Attempt}, err
+				return checkpointOrigin{attempt: found.Attempt}, err
 			}
 			if class, code := sheaf.ClassOf(err), status.Code(err); class == sheaf.Invalid || class == sheaf.NotFound ||
 				code == codes.NotFound || code == codes.DataLoss {
@@ -72,7 +72,7 @@ func (w *Worker) restoreCheckpoint(ctx context.Context, req sandbox.Request, spa
 			break
 		}
 	}
-	return restored{}, fmt.Errorf("its checkpoint cannot be read: %w", err)
+	return checkpointOrigin{}, fmt.Errorf("its checkpoint cannot be read: %w", err)
 }
 
 func (w *Worker) findCheckpoint(ctx context.Context, req sandbox.Request) (*wire.FindCheckpointResponse, error) {

@@ -89,7 +89,7 @@ type Config struct {
 	OnLateOutput func(stdout, stderr []byte, lost int)
 	// Transient makes the worker push its results to other nodes, instead of storing them.
 	Transient bool
-	// SharedSignal is that of client.Transient.
+	// SharedSignal says that a SIGTERM for the client may reach its tasks too.
 	SharedSignal bool
 	// Keys are updated from the leader's messages.
 	Keys   *datatoken.Keys
@@ -118,6 +118,8 @@ type Worker struct {
 
 	transfers chan struct{} // semaphore for the batches being copied
 	searches  chan struct{} // semaphore for the one running check of expected outputs
+
+	signalExpectedUntil time.Time // see ExpectSignal; owned by the loop
 
 	// Owned by the loop.
 	ctx          context.Context // of Run

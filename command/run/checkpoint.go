@@ -17,15 +17,24 @@ import (
 // checkpointGrace is how long a task with -checkpoint may take to save its state after SIGTERM. It is the default of Kubernetes and Slurm.
 const checkpointGrace = 30 * time.Second
 
+// lockScript holds a lock beside the checkpoint directory for as long as any process of an attempt lives. An attempt on a node that was
+// declared lost may still be writing: its client kills it after 45 s, and NFS drops the locks of a dead node after 90 s.
+const lockScript = `l=$SHEAF_CHECKPOINT_DIR.lock; exec 7>>"$l"; flock -n 7; case $? in 0) ;;
+1) echo "waiting for an earlier attempt that still uses the checkpoint" >&2
+  flock -w 300 7 || { echo "the checkpoint is still in use; if no attempt runs, remove $l" >&2; exit 75; } ;;
+*) echo "cannot lock the checkpoint: an earlier attempt may still write to it" >&2 ;;
+esac; `
+
 // localCheckpoints is the directory in which the checkpoints of a local run stay, beside its journal. Tasks write to them directly, so that
 // they survive kill -9. The number of a partition differs between runs, so tasks get the path with the key, which they may save:
 //
-//	KEY/checkpoint     of the task with that journal.TaskKey
-//	run/PARTITION      a link to KEY, for this run
+//	KEY/checkpoint       of the task with that journal.TaskKey
+//	KEY/checkpoint.lock  see lockScript
+//	run/PARTITION        a link to KEY, for this run
 type localCheckpoints string
 
-// keepCheckpoints makes the checkpoints of a local job outlive its run, if that can be resumed.
-func (r *Runner) keepCheckpoints(job *sheaf.Job, shell *localagent.Shell) error {
+// useLocalCheckpoints makes the checkpoints of a local job outlive its run, if that can be resumed.
+func (r *Runner) useLocalCheckpoints(job *sheaf.Job, shell *localagent.Shell) error {
 	if r.journal == nil || r.plan == nil {
 		if job.Task.Checkpoint && job.Retry.Attempts == 1 && job.Retry.MaxMemory == 0 {
 			r.UI.Warnf("-checkpoint has no effect: this run cannot be resumed\nname items before --, or add -retries")

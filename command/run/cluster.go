@@ -33,6 +33,10 @@ const (
 	unfinishedFile = "unfinished"
 	// stopTimeout bounds the request that stops a run, which continues after Ctrl-C.
 	stopTimeout = 10 * time.Second
+	// flushTimeout bounds the wait for results before a run is stopped. Tasks that ignore SIGTERM delay Ctrl-C by that much.
+	flushTimeout = 5 * time.Second
+	// baseFlushPoll and maxFlushPoll bound the backoff of that wait. Each request is a log entry.
+	baseFlushPoll, maxFlushPoll = 20 * time.Millisecond, 500 * time.Millisecond
 	// waitingDelay is the interval at which a run that has not started is checked for the reason.
 	waitingDelay = 5 * time.Second
 )
@@ -242,7 +246,7 @@ func (t *clusterTarget) run(ctx context.Context, job *sheaf.Job, follow func(con
 		if t.remoteFlags.detach {
 			return t.printDetached(reply.Run)
 		}
-		s := submission{client: t.client, id: string(id)}
+		s := submission{client: t.client, id: string(id), beforeStop: func(ctx context.Context) { t.flush(ctx, string(id)) }}
 		t.transport.attach(&s)
 		waitCtx, cancel := context.WithCancel(ctx)
 		defer cancel()
@@ -277,6 +281,22 @@ func (r *Runner) uploadProgress(label string) func(upload.Progress) {
 		return nil
 	}
 	return upload.Printer(r.UI.Stderr, label)
+}
+
+// flush stops the tasks of a run in order, and waits for the results of those that have exited. Stopping the run would discard them.
+func (t *clusterTarget) flush(ctx context.Context, id string) {
+	ctx, cancel := context.WithTimeout(ctx, flushTimeout)
+	defer cancel()
+	for polls := 0; ; polls++ {
+		run, err := t.client.Change(ctx, id, api.ChangeRequest{Held: new(true), Evict: true})
+		if err == nil && run.Partitions.Assigned+run.Partitions.Running == 0 || sheaf.ClassOf(err) == sheaf.Conflict { // or it has ended
+			return
+		}
+		if err != nil || wait.Sleep(ctx, wait.Backoff(baseFlushPoll, maxFlushPoll, polls)) != nil {
+			t.UI.Warnf("some tasks have not reported their end: if they have just succeeded, their results are discarded")
+			return
+		}
+	}
 }
 
 // stop stops a run, unless it has ended or does not exist.

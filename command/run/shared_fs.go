@@ -62,13 +62,15 @@ func (t sharedFS) writePieces(ctx context.Context) (names []string, err error) {
 // usualUmask is that of the nodes' tasks.
 const usualUmask = 0o022
 
-// wrap returns a command that sets the caller's umask, creates directories and opens stdin before it becomes argv. All are templates.
+// wrap returns a command that sets the caller's umask, creates directories, opens stdin and locks a shared checkpoint before it
+// becomes argv. All are templates.
 func (t sharedFS) wrap(argv, dirs []string, stdin string) []string {
 	if t.workerFlags.enabled { // the client creates the directory for a worker
 		dirs, stdin = nil, ""
 	}
 	setsUmask := callerUmask != usualUmask && t.temporary == nil // the clients of a temporary cluster inherit it
-	if len(dirs) == 0 && stdin == "" && !setsUmask {
+	locks := t.taskFlags.on == slurmName && t.failureFlags.checkpoint && t.journal != nil && t.plan != nil && !t.workerFlags.enabled
+	if len(dirs) == 0 && stdin == "" && !setsUmask && !locks {
 		return argv
 	}
 	shell, script, args := "sh", `exec "$@"`, dirs
@@ -83,6 +85,9 @@ func (t sharedFS) wrap(argv, dirs []string, stdin string) []string {
 	}
 	if setsUmask {
 		script = fmt.Sprintf("umask %03o && %s", callerUmask, script)
+	}
+	if locks {
+		script = sheaf.EscapeTemplate(lockScript) + script
 	}
 	return slices.Concat([]string{shell, "-c", script, shell}, args, argv)
 }

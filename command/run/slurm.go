@@ -99,7 +99,7 @@ func (t slurmTarget) concurrency() int {
 func (t slurmTarget) run(ctx context.Context, job *sheaf.Job, follow func(context.Context, submission) error) error {
 	if t.journal != nil && t.plan != nil {
 		var shell localagent.Shell
-		err := t.keepCheckpoints(job, &shell)
+		err := t.useLocalCheckpoints(job, &shell)
 		for partition := 0; err == nil && shell.BeforeAttempt != nil && partition < t.plan.Len(); partition++ {
 			err = shell.BeforeAttempt(partition)
 		}
@@ -315,7 +315,7 @@ func (s *slurmSupply) launcher() launch.Launcher {
 	return s.sbatch
 }
 
-// Start implements launch.Launcher. Jobs are submitted one at a time, so that a limit on their number is told from an invalid request.
+// Start implements launch.Launcher. Jobs are submitted one at a time, to distinguish a limit on their number from an invalid request.
 func (s *slurmSupply) Start(ctx context.Context) (string, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

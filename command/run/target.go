@@ -30,7 +30,7 @@ type target interface {
 	concurrency() int
 	// describe completes the description of the plan's job, and makes its files available. configure finishes the job.
 	describe(ctx context.Context, spec *flagjob.InPlace) (configure func(*sheaf.Job), err error)
-	// run submits a job and calls follow. When it returns, no local task is running, and remote ones were told to stop.
+	// run submits a job and calls follow. When it returns, no local task is running, and remote ones are being stopped.
 	run(ctx context.Context, job *sheaf.Job, follow func(context.Context, submission) error) error
 }
 
@@ -97,7 +97,7 @@ func (t localTarget) run(ctx context.Context, job *sheaf.Job, follow func(contex
 	shell.OnLateOutput = late.add
 	defer t.printLate(&late)
 	t.providePieces(ctx, shell)
-	if err := t.keepCheckpoints(job, shell); err != nil {
+	if err := t.useLocalCheckpoints(job, shell); err != nil {
 		return err
 	}
 	opts := localagent.Options{Shell: shell}

@@ -38,6 +38,8 @@ const (
 
 	readBuffer = 128 << 10 // bytes per read; with more, sha256 dominates the cost
 	nameBatch  = 1024      // directory entries per read
+	// maxEmptyDirs is how many empty directories are listed. It leaves room for those of the job's own files.
+	maxEmptyDirs = 100
 )
 
 // Dir is an output directory of an attempt.
@@ -58,7 +60,7 @@ type Limits struct {
 
 // Collect lists and hashes the files in an attempt's output directories. It follows no links. It keeps a link whose
 // target is in the same output. A link that points outside or is dangling is an error that names it, as is a FIFO,
-// socket or device. Empty directories are ignored. Collect checks the limits before it reads a file, so a huge sparse
+// socket or device. Empty directories are omitted. Collect checks the limits before it reads a file, so a huge sparse
 // file costs nothing.
 //
 // Errors of class Invalid and TooLarge are the task's fault.
@@ -116,11 +118,14 @@ func (h *collector) walk(fd int, prefix string, depth int) error {
 		return sheaf.TooLarge.Errorf("directory %q is nested too deep", Clip(prefix)).WithLimit(strconv.Itoa(MaxDepth) + " levels").
 			WithHint("nest directories less deeply")
 	}
-	for {
+	for first := true; ; first = false {
 		if err := h.ctx.Err(); err != nil {
 			return err
 		}
 		entries, err := dir.ReadDir(nameBatch)
+		if first && len(entries) == 0 && depth > 0 && len(h.manifest.EmptyDirs) < maxEmptyDirs {
+			h.manifest.EmptyDirs = append(h.manifest.EmptyDirs, sheaf.File{Output: h.dir.Name, Path: prefix})
+		}
 		for _, e := range entries {
 			if err := h.addEntry(fd, prefix+e.Name(), e, depth); err != nil && !h.skips(err) {
 				return err

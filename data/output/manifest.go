@@ -18,6 +18,8 @@ const MaxPath = 4095
 type Manifest struct {
 	Files []sheaf.File
 	Bytes int64 // total size
+	// EmptyDirs are the first few directories that Collect has omitted, without Size and Mode. They are not encoded.
+	EmptyDirs []sheaf.File
 }
 
 // Compare orders files bytewise by output, then path.

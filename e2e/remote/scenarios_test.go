@@ -48,6 +48,13 @@ var scenarios = []struct {
 		r; echo 2 | tee a > b; echo mine >> out/a; r; echo mine >> out/b; r -with out`, want: "did not see: \"out/a\"\n"},
 	{name: "renamed result", script: `echo out/ > .gitignore; touch a; r() { remote "$@" -- true 2>&1 | grep -o 'but not [^;]*'; }
 		remote a -o out/new -- cp {} {out}; r; cp -r out/new out/old; r; r -with out`, want: "but not \"out/old/a\"\n"},
+	{name: "renamed directories", script: `mkdir p; cd p; echo '*.n' > .gitignore; echo 'cat */*.n' > s; touch a
+		remote a -o new -- 'echo 1 > {out}.n'; mv new old; remote -- sh s; echo 2 >> old/a.n; mv ../p ../q; cd ../q; remote -- sh s`,
+		want: "1\n1\n2\n"},
+	{name: "link of an item", script: `mkdir -p s/a s/b old; echo old > old/m; ln -s ../../old s/a/l; ln -s ../a s/b/l
+		remote s/a -- 'mkdir {}/new; ln -sfn new {}/l; echo new > {}/l/m'; cat old/m s/a/new/m; readlink s/a/l
+		remote s/a s/b -- '[ {#} = 1 ] || ln -sfn x {}/l' 2>&1 | grep -c 'arrive as copies\|arrived as a directory'; ls s/a`,
+		want: "old\nnew\nnew\n2\nl\nnew\n"},
 	{name: "written anew",
 		script: `mkdir ck; echo 'echo x >> ck/$1' > s; r() { remote -sweep x=1,2 -- sh s {x} 2>&1 | grep -o 'anew: [^;]*'; }
 		r; git init -q --template=; git add ck/1; r; cat ck/* | xargs`, want: "anew: \"ck/2\"\nx x x\n"},
@@ -107,6 +114,14 @@ var scenarios = []struct {
 		remote -only-failed a b -- 'grep 1 {} | tee {}.out'; ls`, want: "1\n1\n11\na\nb\nb.out\n"},
 	{name: "ctrl-c", script: holdThird + `kill -INT %1; wait %1; echo $?; ls -A out; touch $SIGNALS/go
 		remote -resume "${args[@]}"; sort $SIGNALS/ran | xargs`, want: "130\n1.in\n2.in\n1\n2\n3\n1.in 2.in 3.in 3.in\n"},
+	// Each node has a queue behind its tasks, so it batches their results.
+	{name: "ctrl-c after a success", script: `set -m; touch {10..49}.in
+		args=('*.in' -env SIGNALS -- 'd=$(printenv SIGNALS); [ $(cat $d/ran | wc -l) -lt 12 ] || { ` + gate + `; }
+			echo $$ {} >> $d/ran'); touch $SIGNALS/ran
+		agent run -on cluster "${args[@]}" 2> ../err & await '[ -e $SIGNALS/started ]'
+		while read pid item; do kill -0 $pid || echo $item; done < $SIGNALS/ran > ../exited
+		kill -INT %1; wait %1; echo $?; touch $SIGNALS/go; remote -resume "${args[@]}"
+		grep -oFf ../exited $SIGNALS/ran | sort | uniq -c | awk '{print $1}' | uniq`, want: "130\n1\n"},
 	{name: "kill -9", script: holdThird + `kill -KILL %1; wait %1; killed=$(agent job status -q last); rm $SIGNALS/started
 		remote -resume "${args[@]}" > ../second & await '[ -e $SIGNALS/started ]'
 		agent job status -t '{{.status}}' $killed; touch $SIGNALS/go; wait
@@ -137,6 +152,16 @@ END
 		agent run p.hcl -o here; remote p.hcl -o there; diff -r -x '.*' -x manifest.json here there
 		echo c > in/2; remote p.hcl -dry-run | grep -o '1 of 2'`,
 		want: "A\nB\nA\nB\n1 of 2\n"},
+
+	{name: "empty directories", script: `cat > p.hcl <<'END'
+job "j" {
+  count = 3
+  output "o" {}
+  shell = "mkdir -p o/d$SHEAF_PARTITION_INDEX; case $SHEAF_PARTITION_INDEX in 1) seq 99999;; 2) touch o/d2/f;; esac"
+}
+END
+		remote p.hcl 2>&1 | grep -o 'empty directories such as [^:]*'`,
+		want: "empty directories such as \"d0/\"\nempty directories such as \"d1/\"\n"},
 
 	{name: "srun", shared: true, script: `echo in | remote -shared-fs -- 'cat > got; [ $PWD = '$PWD' ] && exit 7'; echo $?; cat got; ls -A`,
 		want: "7\nin\ngot\n"},

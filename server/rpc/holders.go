@@ -172,3 +172,19 @@ func (h *Hub) Evict(ctx context.Context, node sheaf.NodeID, overdue time.Duratio
 	}
 	return h.free(ctx, n, free)
 }
+
+// EvictRun makes the nodes of this region stop the executions of a run in order. It misses those that are not delivered yet.
+func (h *Hub) EvictRun(run sheaf.RunID) {
+	snap := h.Snapshot()
+	r := snap.Run(run)
+	if r == nil {
+		return
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for id, s := range h.sessions {
+		if n := snap.Node(id); n != nil && s.open && s.region == "" && snap.AssignedOn(r, n.Number) > 0 {
+			s.enqueue(&wire.FromServer{Body: &wire.FromServer_Evict{Evict: &wire.Evict{Run: string(run)}}})
+		}
+	}
+}
