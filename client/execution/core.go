@@ -54,7 +54,8 @@ type Core struct {
 	backlogged      bool      // too many results wait to be pushed
 	ratesUpdated    time.Time // when rates were last updated
 	rate            rate
-	minPass         float64 // the minimum pass of the runs that began recently: new runs start here
+	minPass         float64   // the minimum pass of the runs that began recently: new runs start here
+	guaranteedUntil time.Time // Run.guaranteed applies before this time
 
 	fx Effects
 }

@@ -32,14 +32,18 @@ func (c *Core) EvictExecution(e *Execution, now time.Time) {
 	}
 }
 
-// evict makes r the result of a stop in order. The servers recognize it as a loss by a signal.
-func (r *Result) evict() {
+// evict makes r the result of e's stop in order. The servers recognize it as a loss by a signal, or by preemption.
+func (r *Result) evict(e *Execution) {
+	if e.preempted {
+		r.fail(sheaf.OutcomeLost, sheaf.FailPreempted, "its capacity is guaranteed to other work")
+		return
+	}
 	r.fail(sheaf.OutcomeLost, sheaf.FailSignal, "stopped before it had finished")
 }
 
 // Stopped reports whether r is the result of a stop in order.
 func (r *Result) Stopped() bool {
-	return r.Outcome == sheaf.OutcomeLost && r.Failure == sheaf.FailSignal
+	return r.Outcome == sheaf.OutcomeLost && (r.Failure == sheaf.FailSignal || r.Failure == sheaf.FailPreempted)
 }
 
 // Reject replaces a result whose outputs cannot be stored by a failure.

@@ -31,7 +31,7 @@ func (c *Core) cancelUnstarted(e *Execution) {
 	e.Result = newResult(e)
 	e.Result.fail(sheaf.OutcomeFailed, sheaf.FailNone, "cancelled before it started")
 	if e.Stop == StopEvicted {
-		e.Result.evict()
+		e.Result.evict(e)
 	}
 	c.finish(e)
 }
@@ -42,7 +42,7 @@ func (c *Core) StageFailed(e *Execution, kind sheaf.FailureKind, msg string) {
 	e.Result = newResult(e)
 	e.Result.fail(sheaf.OutcomeFailed, kind, msg)
 	if e.Stop == StopEvicted {
-		e.Result.evict()
+		e.Result.evict(e)
 	}
 	c.store(e)
 }

@@ -37,7 +37,7 @@ const (
 	StopTimeout
 	StopDisk
 	StopStdout  // its stdout cannot be kept
-	StopEvicted // its node is going away
+	StopEvicted // its node is going away, or it is preempted
 	StopKilled  // superseded or cancelled
 )
 
@@ -71,6 +71,7 @@ type Execution struct {
 	stdoutErr    string // why its stdout cannot be kept
 	busy         bool   // the split or merge is running
 	reported     bool   // reported to the servers as running
+	preempted    bool   // evicted for a guarantee
 	holdsDisk    bool
 	holdsCompute bool
 	share        float64 // of the node, that it counts for its run

@@ -24,7 +24,7 @@ func fillResult(e *Execution, x *driverpb.Exited, r *Result) {
 		r.StartedMs = e.Started.UnixMilli()
 	}
 	if e.Stop == StopEvicted || e.Stop == StopKilled && e.Run.Checkpoint {
-		r.evict()
+		r.evict(e)
 		return
 	}
 	kind, msg := failureCause(e, x)

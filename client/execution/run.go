@@ -60,6 +60,8 @@ type Run struct {
 	builtins        map[builtinKey]*Execution // splits and merges, from assignment to ack
 
 	used           float64   // the sum of its live executions' dominant shares
+	holding        int       // its live executions that reserve more than disk
+	guaranteed     int       // it goes first while holding is less; see [Core.Guarantee]
 	pass           float64   // executions begun, divided by the weight: breaks ties between runs of equal use
 	blockedSince   time.Time // since when its next partition has not fitted
 	noDevicesSince time.Time // since when its next partition has waited for devices
@@ -101,6 +103,11 @@ func (r *Run) remove(e *Execution) {
 	if r.liveByPartition[e.Partition]--; r.liveByPartition[e.Partition] <= 0 {
 		delete(r.liveByPartition, e.Partition)
 	}
+}
+
+// nextIsReady reports whether a waiting partition can begin once it fits.
+func (r *Run) nextIsReady() bool {
+	return r.bringForward() && (len(r.window) > 0 && r.window[0].shard != nil || len(r.window) == 0 && !r.Shards)
 }
 
 // bringForward moves a partition without a running attempt to the front, and reports whether there is one: two attempts at a

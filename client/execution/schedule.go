@@ -49,12 +49,12 @@ func (c *Core) openGate(r *Run) {
 // choose returns the run whose next partition begins, nil if none can. A partition that has not fitted for longer than
 // starvationTimeout blocks the others, so that small ones never starve a large one.
 func (c *Core) choose(now time.Time) *Run {
+	if r, waits := c.chooseGuaranteed(now); waits {
+		return r
+	}
 	var best, starved *Run
 	for _, r := range c.active {
-		if r.gate != gateOpen || r.waiting() == 0 {
-			continue
-		}
-		if !r.bringForward() || len(r.window) > 0 && r.window[0].shard == nil || len(r.window) == 0 && r.Shards {
+		if r.gate != gateOpen || r.waiting() == 0 || !r.nextIsReady() {
 			continue
 		}
 		need := c.nextNeed(r)
@@ -156,6 +156,7 @@ func (c *Core) reserve(e *Execution) {
 	e.holdsCompute, e.holdsDisk = true, true
 	e.share = c.dominantShare(e.Run, e.Need)
 	e.Run.used += e.share
+	e.Run.holding++
 	if e.Run.WorkerKey != "" {
 		c.bindWorker(e)
 		return
@@ -188,6 +189,7 @@ func (c *Core) release(e *Execution, disk bool) {
 			c.devices.release(e.Devices)
 		}
 		r := e.Run
+		r.holding--
 		if r.used -= e.share; r.used < 1e-9 {
 			r.used = 0
 		}

@@ -125,7 +125,10 @@ func (c *Core) evictWorker(now time.Time) {
 // isOwed reports whether a run that does not fit has a better claim than an idle worker. A new worker must load again, so equal
 // claims take long turns.
 func (c *Core) isOwed(r *Run, w *Worker, now time.Time) bool {
-	if w.run.waiting() == 0 || w.run.WorkerKey != w.key {
+	if c.hasGuarantee(w.run, now) && w.run.WorkerKey == w.key {
+		return false
+	}
+	if w.run.waiting() == 0 || w.run.WorkerKey != w.key || c.hasGuarantee(r, now) {
 		return true
 	}
 	withOneMore := func(r *Run) float64 { return (r.used + c.dominantShare(r, r.Need)) / float64(r.Weight) }

@@ -99,6 +99,8 @@ func (w *Worker) receive(m *wire.FromServer) {
 		w.discard(b.Discard)
 	case *wire.FromServer_Evict:
 		w.evict(sheaf.RunID(b.Evict.GetRun()))
+	case *wire.FromServer_Guarantees:
+		w.core.Guarantee(b.Guarantees, w.now)
 	case *wire.FromServer_Lease:
 		w.upstream.lease = time.Duration(b.Lease.GetLeaseMs()) * time.Millisecond
 		w.core.Lease(w.now.Add(w.upstream.lease))

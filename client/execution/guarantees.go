@@ -1,0 +1,149 @@
+package execution
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// guaranteeTimeout is how long guaranteed executions go first. The leader repeats its message well within it, while they still wait.
+const guaranteeTimeout = 3 * time.Second
+
+// Guarantee makes space for the waiting executions that g covers, and begins them before all others. Executions beyond the numbers in g
+// are borrowed. The youngest of them are stopped in order, and only if that lets a guaranteed one begin. Repeating g stops no more.
+func (c *Core) Guarantee(g *wire.Guarantees, now time.Time) {
+	covered := map[*Run]int{}
+	var owners []*Run
+	for _, x := range g.GetRuns() {
+		if r := c.runs[RunKey(sheaf.RunID(x.GetRun()), x.GetKind())]; r != nil {
+			covered[r] = int(x.GetExecutions())
+			owners = append(owners, r)
+		}
+	}
+	for _, r := range c.runs {
+		r.guaranteed = 0
+	}
+	if c.awaitingWelcome || c.rejecting || c.flushing || c.backlogged {
+		return
+	}
+	c.guaranteedUntil = now.Add(guaranteeTimeout)
+	free, staying := c.projectCapacity()
+	running := map[*Run]int{}
+	var borrowed []*Execution
+	for _, e := range staying {
+		if running[e.Run]++; running[e.Run] > covered[e.Run] {
+			borrowed = append(borrowed, e)
+		}
+	}
+	slices.Reverse(borrowed)
+	for _, r := range owners {
+		for range min(covered[r]-running[r], r.waiting()) {
+			if r.gate != gateOpen {
+				break
+			}
+			victims, ok := free.admit(r, c.nextNeed(r), borrowed)
+			if !ok {
+				break
+			}
+			for _, e := range victims {
+				e.preempted = true
+				c.EvictExecution(e, now)
+			}
+			borrowed = slices.DeleteFunc(borrowed, func(e *Execution) bool { return e.preempted })
+			running[r]++
+			r.guaranteed = running[r]
+		}
+	}
+}
+
+// capacity is a copy of the node's reservations.
+type capacity struct {
+	account Accountant
+	devices deviceAllocator
+}
+
+// projectCapacity returns the reservations once the executions that are ending and the idle workers are gone, and the other executions,
+// oldest first.
+func (c *Core) projectCapacity() (*capacity, []*Execution) {
+	free := &capacity{c.account, deviceAllocator{c.devices.all, maps.Clone(c.devices.held)}}
+	var staying []*Execution
+	for e := range c.live {
+		switch {
+		case e.holdsCompute && e.Phase <= Running && e.Stop == StopNone && !e.Exited && !e.Held:
+			staying = append(staying, e)
+		case e.holdsCompute:
+			free.release(e.Need, e.Devices)
+		case e.holdsDisk:
+			free.account.releaseDisk(e.Need.Disk)
+		}
+	}
+	for _, w := range c.workers {
+		if !w.busy {
+			free.release(w.need, w.devices)
+		}
+	}
+	slices.SortFunc(staying, func(a, b *Execution) int {
+		return cmp.Or(a.Begun.Compare(b.Begun), cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.ID, b.ID))
+	})
+	return free, staying
+}
+
+func (f *capacity) reserve(n Need, devices []string) {
+	f.account.Reserve(n)
+	f.devices.reserve(devices)
+}
+
+func (f *capacity) release(n Need, devices []string) {
+	f.account.Release(n)
+	f.devices.release(devices)
+}
+
+// admit reserves one execution of r, in place of the first of the borrowed ones that it needs gone. If all of them are not enough, it
+// changes nothing.
+func (f *capacity) admit(r *Run, need Need, borrowed []*Execution) (victims []*Execution, ok bool) {
+	devices := func() []string { return f.devices.pick(r.Limits.Devices, r.DeviceRule, false) }
+	fits := func() bool { return f.account.Fits(need) && (len(r.Limits.Devices) == 0 || devices() != nil) }
+	n := 0
+	for ; n < len(borrowed) && !fits(); n++ {
+		f.release(borrowed[n].Need, borrowed[n].Devices)
+	}
+	ok = fits()
+	for _, e := range slices.Backward(borrowed[:n]) { // some may hold nothing that r needs
+		if f.reserve(e.Need, e.Devices); ok && !fits() {
+			f.release(e.Need, e.Devices)
+			victims = append(victims, e)
+		}
+	}
+	if ok {
+		f.reserve(need, devices())
+	}
+	return victims, ok
+}
+
+// hasGuarantee reports whether the next execution of r goes before those of other runs.
+func (c *Core) hasGuarantee(r *Run, now time.Time) bool {
+	return r.guaranteed > r.holding && r.gate == gateOpen && r.waiting() > 0 && now.Before(c.guaranteedUntil)
+}
+
+// chooseGuaranteed returns a run whose next execution is guaranteed and can begin. While one waits, no other may take the space that is
+// being freed for it.
+func (c *Core) chooseGuaranteed(now time.Time) (next *Run, waits bool) {
+	if !now.Before(c.guaranteedUntil) {
+		return nil, false
+	}
+	for _, r := range c.active {
+		if !c.hasGuarantee(r, now) {
+			continue
+		}
+		waits = true
+		if need := c.nextNeed(r); r.nextIsReady() && (c.idleWorker(r) != nil && c.account.fitsDisk(need) ||
+			c.account.Fits(need) && (len(r.Limits.Devices) == 0 || c.devices.pick(r.Limits.Devices, r.DeviceRule, false) != nil)) {
+			return r, true
+		}
+	}
+	return nil, waits
+}

@@ -1,0 +1,71 @@
+package execution
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+func TestGuarantee(t *testing.T) {
+	gpu := func(s *Spec) { s.Limits.Devices = []sheaf.Device{{Name: "x/gpu", Count: 1}} }
+	for name, tt := range map[string]struct {
+		cpu     int64 // of the owner's tasks; the node has 4
+		gpu     bool
+		covered map[string]uint32
+		want    string // the runs that are stopped; r3 is the youngest, and r1 has the only GPU
+	}{
+		"the youngest":             {cpu: 1, covered: map[string]uint32{"owner": 2}, want: "[r2 r3]"},
+		"several for one":          {cpu: 3, covered: map[string]uint32{"owner": 1}, want: "[r1 r2 r3]"},
+		"guaranteed work stays":    {cpu: 1, covered: map[string]uint32{"owner": 1, "r3": 1}, want: "[r2]"},
+		"only what frees a device": {cpu: 1, gpu: true, covered: map[string]uint32{"owner": 2}, want: "[r1]"},
+		"nothing in vain":          {cpu: 4, covered: map[string]uint32{"owner": 1, "r0": 1}, want: "[]"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := New(NewAccountant(Need{CPU: 4}, 0))
+			c.Welcome(&wire.Welcome{LeaseMs: 60_000}, t0)
+			c.SetDevices([]Device{{Names: []string{"x/gpu=0"}, NodeDevice: sheaf.NodeDevice{Kind: "x/gpu", Count: 1}}})
+			now := t0
+			add := func(id string, cpu int64, hasGPU bool, count uint32) {
+				s := spec(id)
+				if s.Need.CPU = cpu; hasGPU {
+					gpu(&s)
+				}
+				now = now.Add(time.Millisecond)
+				addPreparedRun(c, s, count, now)
+				effects(c, now)
+			}
+			for i := range 4 {
+				add(fmt.Sprint("r", i), 1, i == 1, 1)
+			}
+			add("another", 1, false, 9) // it would come before the owner
+			add("owner", tt.cpu, tt.gpu, 9)
+			g := &wire.Guarantees{}
+			for run, n := range tt.covered {
+				g.Runs = append(g.Runs, &wire.Guarantees_Run{Run: run, Executions: n})
+			}
+			c.Guarantee(g, now)
+			c.Guarantee(g, now)
+			victims, stopped := effects(c, now).Stop, []string{}
+			for _, e := range victims {
+				stopped = append(stopped, string(e.Run.ID))
+			}
+			if slices.Sort(stopped); fmt.Sprint(stopped) != tt.want {
+				t.Fatalf("got %v stopped, want %s", stopped, tt.want)
+			}
+			var started []*Execution
+			for _, e := range victims {
+				if exit(c, e); !e.Result.Stopped() || e.Result.Failure != sheaf.FailPreempted {
+					t.Errorf("got the result %+v, want a preemption", e.Result)
+				}
+				started = append(started, effects(c, now).Start...)
+			}
+			if len(victims) > 0 && len(started) == 0 || slices.ContainsFunc(started, func(e *Execution) bool { return e.Run.ID != "owner" }) {
+				t.Errorf("got %d starts, want some, and only of the owner", len(started))
+			}
+		})
+	}
+}
