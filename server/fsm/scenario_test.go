@@ -270,8 +270,11 @@ func jobJSON(t *testing.T, options []string) []byte {
 		case "reuse":
 			job[k] = true
 		case "reduce":
-			job[k] = map[string]any{"name": "sum", "task": map[string]any{"name": "s", "driver": "mock"},
-				"outputs": []any{map[string]any{"name": "p", "path": "/p"}}}
+			task := map[string]any{"name": "s", "driver": "mock"}
+			if resources, ok := job["task"].(map[string]any)["resources"]; ok {
+				task["resources"] = resources
+			}
+			job[k] = map[string]any{"name": "sum", "task": task, "outputs": []any{map[string]any{"name": "p", "path": "/p"}}}
 		case "regions":
 			regions := []any{}
 			for _, x := range strings.Split(v, ",") {
@@ -306,6 +309,8 @@ func jobJSON(t *testing.T, options []string) []byte {
 			job["split"].(map[string]any)[k] = true
 		case "publish":
 			job["publish"] = map[string]any{"to": "s3://b/p"}
+		case "cores":
+			job["task"].(map[string]any)["resources"] = map[string]any{k: number(v)}
 		case "checkpoint":
 			job["task"].(map[string]any)["checkpoint"] = true
 		case "outputs":

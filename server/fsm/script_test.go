@@ -32,7 +32,8 @@ import (
 //	sealed R N ATTEMPT [TEXT [CID]]  seal the result · published R N ATTEMPT [TEXT]
 //	secret put|grant|reseal|delete NAMESPACE NAME [SEALED] [JOB…]  grant takes no value
 //	prepare-failed R N [invalid] · image R DIGEST · delete R · reap R
-//	change R [held=true|false] [priority=N] [parallelism=N]
+//	change R [held=true|false] [priority=N] [parallelism=N] [management]
+//	quota NAMESPACE RESOURCE=N · job R cores=N · result R N 0@1=preempted   a limit, in thousandths for cores
 //	autopilot MIN_QUORUM [INDEX]   other settings have their defaults, but cleanup is off
 //	adopt R ATTEMPT [more] SOURCE:0-2=4 …  partitions 0-2 of R from 4-6 of SOURCE; without more it is complete
 //	conflict R OUTPUT PATH 0 1 [other]  between the committed outputs of the two partitions, or other outputs
@@ -285,6 +286,9 @@ func (s *script) command(f []string, arg func(int) string) *fsm.Command {
 		return &fsm.Command{Body: &fsm.Command_DeleteRun{DeleteRun: &fsm.DeleteRun{Run: arg(1), More: f[min(2, len(f)):]}}}
 	case "reap":
 		return &fsm.Command{Body: &fsm.Command_ReapRuns{ReapRuns: &fsm.ReapRuns{Runs: f[1:]}}}
+	case "quota":
+		resource, amount, _ := strings.Cut(arg(2), "=")
+		return fsm.NewCommand(fsm.NewWriteQuota(arg(1), state.Quota{Limit: state.Amounts{resource: int64(number(amount))}}))
 	case "autopilot":
 		a := sheaf.DefaultAutopilot()
 		a.CleanupDeadServers, a.MinQuorum = false, number(arg(1))
@@ -297,6 +301,10 @@ func (s *script) command(f []string, arg func(int) string) *fsm.Command {
 		c := &fsm.ChangeRun{Run: arg(1)}
 		for _, x := range f[2:] {
 			name, value, _ := strings.Cut(x, "=")
+			if name == "management" {
+				c.Management = true
+				continue
+			}
 			if name == "held" {
 				held := value == "true"
 				c.Held = &held
@@ -413,6 +421,8 @@ func (s *script) results(f []string) *wire.Results {
 			o, exit = sheaf.OutcomeLost, -1
 		case "stopped":
 			o, failure, exit, digest = sheaf.OutcomeLost, sheaf.FailSignal, -1, [32]byte{}
+		case "preempted":
+			o, failure, exit, digest = sheaf.OutcomeLost, sheaf.FailPreempted, -1, [32]byte{}
 		case "exit":
 			o, failure, exit = sheaf.OutcomeFailed, sheaf.FailExit, int32(number(code))
 		case "prepare":

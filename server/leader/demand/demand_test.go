@@ -8,6 +8,7 @@ import (
 
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/server/scheduler"
+	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -35,6 +36,7 @@ func TestCompute(t *testing.T) {
 		nodes    []*sheaf.Node
 		runs     []run
 		noHolder bool
+		quota    int64  // cores
 		a, b     int    // needed nodes of 4 and of 16 cores
 		reason   string // of pool a against the last run
 		mismatch bool
@@ -45,6 +47,8 @@ func TestCompute(t *testing.T) {
 		"first that matches": {runs: []run{{Work: Work{Ready: 3}, cores: 8}}, b: 2, reason: "needs 8 cores"},
 		"fits no template":   {runs: []run{{Work: Work{Ready: 3}, cores: 32}}, reason: "needs 32 cores"},
 		"parallelism":        {runs: []run{{Work: Work{Ready: 99}, limit: 5}}, a: 2},
+		"quota":              {runs: []run{{Work: Work{Ready: 3}}, {Work: Work{Ready: 99}}}, quota: 5, a: 2},
+		"quota reached":      {nodes: lasting, runs: []run{{Work: Work{Ready: 9, Assigned: assigned{"l": 2}}}}, quota: 2, reason: "quota"},
 		"lasting has room":   {nodes: lasting, runs: []run{{Work: Work{Ready: 2}}}, reason: "have room"},
 		"room is used once":  {nodes: lasting, runs: []run{{Work: Work{Ready: 2}}, {Work: Work{Ready: 4}}}, a: 1},
 		"later run runs":     {nodes: lasting, runs: []run{{Work: Work{Ready: 1}}, {Work: Work{Assigned: assigned{"l": 2}}}}, a: 1},
@@ -66,6 +70,9 @@ func TestCompute(t *testing.T) {
 	} {
 		c := Cluster{Pools: []sheaf.Pool{pool("a", 4), pool("b", 16)}, Nodes: map[sheaf.NodeID]*sheaf.Node{}, HasHolder: !tt.noHolder,
 			LogLevel: level.Pools}
+		if tt.quota > 0 {
+			c.Quotas = map[string]state.Quota{sheaf.DefaultNamespace: {Limit: state.Amounts{state.Cores: tt.quota * 1000}}}
+		}
 		var nodes []scheduler.Node
 		for _, n := range tt.nodes {
 			c.Nodes[n.ID], nodes = n, append(nodes, scheduler.Node{Node: n, Joined: true})
