@@ -113,6 +113,9 @@ func toAPIAttempt(n *state.Node, t *wire.Try) api.Try {
 		out.Reason = cmp.Or(out.Reason, sheaf.FailureKind(t.Failure).String())
 	case sheaf.OutcomeLost:
 		out.Outcome = "lost"
+		if sheaf.FailureKind(t.Failure) == sheaf.FailPreempted {
+			out.Outcome, out.ExitCode = "preempted", nil
+		}
 	}
 	return out
 }

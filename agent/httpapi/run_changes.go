@@ -34,6 +34,8 @@ func (a *API) change(ctx context.Context, in RunParams, c server.RunChange) (*Bo
 	if err != nil {
 		return nil, err
 	}
+	// Without ACLs everybody may release any hold, so none needs protection.
+	c.Management = c.Paused != nil && aclFrom(ctx).IsManagement() && (a.ACL || !*c.Paused)
 	got, err := a.Server.Change(ctx, r.ID, c)
 	if err != nil {
 		return nil, err
