@@ -18,7 +18,7 @@ type SubmitRequest struct {
 
 // ChangeRequest changes the scheduling of an active run. nil fields do not change.
 type ChangeRequest struct {
-	Held        *bool `json:"held,omitempty"`
+	Held        *bool `json:"held,omitempty"`        // true pauses the run, and false resumes it
 	Priority    *int  `json:"priority,omitempty"`    // 1..100
 	Parallelism *int  `json:"parallelism,omitempty"` // maximum number of concurrent executions; 0 means no limit
 	// Evict stops the running tasks of a held run in order, at no cost of attempts. Those that have exited still commit their results.
@@ -28,15 +28,15 @@ type ChangeRequest struct {
 // SubmitReply has the ID of the run, and reports whether this request created it.
 type SubmitReply struct {
 	Run     sheaf.RunStub `json:"run"`
-	Created bool          `json:"created"`
+	Created bool          `json:"created"`           // false if a run with this ID and job existed
 	Index   uint64        `json:"index"`             // of its log entry
 	Warning string        `json:"warning,omitempty"` // a likely error that does not prevent the run
 }
 
 // ParseRequest contains a jobspec to parse.
 type ParseRequest struct {
-	HCL  string            `json:"hcl"`
-	Vars map[string]string `json:"vars,omitempty"`
+	HCL  string            `json:"hcl"`            // text of the jobspec
+	Vars map[string]string `json:"vars,omitempty"` // values of its variables
 }
 
 // Run is a run with its job.
@@ -44,17 +44,17 @@ type Run struct {
 	sheaf.RunStub
 	Job      sheaf.Job `json:"job"`
 	Image    string    `json:"image_digest,omitempty"` // of the image or module, once resolved
-	Warnings []string  `json:"warnings,omitempty"`
+	Warnings []string  `json:"warnings,omitempty"`     // likely errors that do not stop it
 	// Regions describes the part of each region in a run over several regions.
 	Regions []sheaf.RunRegion `json:"regions,omitempty"`
 }
 
 // RetryRequest selects partitions to run again. Exactly one of Failed, Lost and Partitions is set.
 type RetryRequest struct {
-	Failed     bool         `json:"failed,omitempty"`
-	Lost       bool         `json:"lost,omitempty"`
-	Partitions sheaf.Ranges `json:"partitions,omitempty"`
-	Memory     sheaf.Size   `json:"memory,omitempty"` // if set, the memory of each task from now on
+	Failed     bool         `json:"failed,omitempty"`     // the failed and cancelled partitions
+	Lost       bool         `json:"lost,omitempty"`       // those whose outputs were lost
+	Partitions sheaf.Ranges `json:"partitions,omitempty"` // these
+	Memory     sheaf.Size   `json:"memory,omitempty"`     // if set, the memory of each task from now on
 }
 
 // Reason is one cause of a delay or of a state.
@@ -69,8 +69,8 @@ type Reason struct {
 // Explanation gives the reasons for the state of a run or partition.
 type Explanation struct {
 	Subject string   `json:"subject"` // "run" or "partition N"
-	State   string   `json:"state"`
-	Reasons []Reason `json:"reasons"`
+	State   string   `json:"state"`   // status of the run, or state of the partition
+	Reasons []Reason `json:"reasons"` // why it is in that state
 }
 
 // PreviewRequest previews the split of a job's inputs.
@@ -88,15 +88,15 @@ const PreferMinimal = "return=minimal"
 
 // PreviewLine is a line of the reply: a partition, or in the last line the total.
 type PreviewLine struct {
-	Partition json.RawMessage `json:"partition,omitempty"`
+	Partition json.RawMessage `json:"partition,omitempty"` // its index and the files that it would read
 	Diff      *DiffLine       `json:"diff,omitempty"`
 	Total     *PreviewTotal   `json:"total,omitempty"`
 }
 
 // DiffLine describes what would happen to a range of partitions.
 type DiffLine struct {
-	First   int         `json:"first"`
-	Last    int         `json:"last"`
+	First   int         `json:"first"`             // first partition of the range
+	Last    int         `json:"last"`              // last partition of the range
 	From    sheaf.RunID `json:"from,omitempty"`    // the run whose outputs they would reuse; if empty, they run
 	MadeAs  int         `json:"made_as,omitempty"` // the partition of that run that corresponds to First
 	Reasons []string    `json:"reasons,omitempty"` // why they would run
@@ -104,19 +104,19 @@ type DiffLine struct {
 
 // PreviewTotal summarizes a preview.
 type PreviewTotal struct {
-	Partitions    int      `json:"partitions"`
-	Atoms         int64    `json:"atoms"`
-	Bytes         int64    `json:"bytes"`
-	SmallestBytes int64    `json:"smallest_bytes"`
-	LargestBytes  int64    `json:"largest_bytes"`
-	Listed        int64    `json:"listed"`
-	Warnings      []string `json:"warnings,omitempty"`
+	Partitions    int      `json:"partitions"`         // number of partitions
+	Atoms         int64    `json:"atoms"`              // files and directories in all of them
+	Bytes         int64    `json:"bytes"`              // their size
+	SmallestBytes int64    `json:"smallest_bytes"`     // size of the smallest partition
+	LargestBytes  int64    `json:"largest_bytes"`      // size of the largest partition
+	Listed        int64    `json:"listed"`             // entries that the split has listed
+	Warnings      []string `json:"warnings,omitempty"` // from the split
 }
 
 // PlanReply lists what would delay or prevent a run of the job.
 type PlanReply struct {
-	Eligible  int      `json:"eligible_nodes"`
-	Obstacles []Reason `json:"obstacles,omitempty"`
+	Eligible  int      `json:"eligible_nodes"`      // number of nodes that can run the job
+	Obstacles []Reason `json:"obstacles,omitempty"` // why other nodes cannot
 	// Reads lists the runs whose results the job would read, in the order of its inputs.
 	Reads []sheaf.RunID `json:"reads,omitempty"`
 	// Warnings lists likely errors that do not prevent the job from running.
@@ -130,34 +130,34 @@ type PlanReply struct {
 
 // PlanRegion is the part of a region in the plan of a job over several.
 type PlanRegion struct {
-	Name    string `json:"name"`
+	Name    string `json:"name"`           // in the federation
 	Home    bool   `json:"home,omitempty"` // it would decide about the run
-	Answers bool   `json:"answers"`
+	Answers bool   `json:"answers"`        // it has responded
 	// Partitions is how many the region would get. If the regions have no fixed numbers, that depends on where there is
 	// room, and Estimated is set. It is 0 if a split makes the partitions.
 	Partitions int      `json:"partitions"`
-	Estimated  bool     `json:"estimated,omitempty"`
-	Eligible   int      `json:"eligible_nodes"`
-	Slots      int      `json:"slots,omitempty"` // how many partitions its nodes run concurrently
-	Obstacles  []Reason `json:"obstacles,omitempty"`
-	Problem    string   `json:"problem,omitempty"` // why it would get no partitions
+	Estimated  bool     `json:"estimated,omitempty"` // Partitions is an estimate
+	Eligible   int      `json:"eligible_nodes"`      // number of its nodes that can run the job
+	Slots      int      `json:"slots,omitempty"`     // how many partitions its nodes run concurrently
+	Obstacles  []Reason `json:"obstacles,omitempty"` // why other nodes cannot
+	Problem    string   `json:"problem,omitempty"`   // why it would get no partitions
 }
 
 // Record is the stored record of a partition's latest ended execution. In a stream, Files, Stdout and Stderr of one
 // record may be split over several lines: More means that the next line continues this record.
 type Record struct {
-	Partition int          `json:"partition"`
-	Attempt   uint32       `json:"attempt"`
-	ExitCode  int          `json:"exit_code"`
-	Files     []sheaf.File `json:"files,omitempty"`
+	Partition int          `json:"partition"`        // its number, from 0
+	Attempt   uint32       `json:"attempt"`          // that the record is of
+	ExitCode  int          `json:"exit_code"`        // -1 if there is none
+	Files     []sheaf.File `json:"files,omitempty"`  // of its outputs
 	Stdout    []byte       `json:"stdout,omitempty"` // base64
-	Stderr    []byte       `json:"stderr,omitempty"`
-	More      bool         `json:"more,omitempty"`
+	Stderr    []byte       `json:"stderr,omitempty"` // base64
+	More      bool         `json:"more,omitempty"`   // the next line continues this record
 
 	// StdoutMissing and StderrMissing are the numbers of bytes dropped from the logs, because the partition printed
 	// more than the limit. Only the first line of a record has them.
 	StdoutMissing int64 `json:"stdout_missing,omitempty"`
-	StderrMissing int64 `json:"stderr_missing,omitempty"`
+	StderrMissing int64 `json:"stderr_missing,omitempty"` // bytes dropped from stderr
 
 	// LogsLost means that the partition failed, and that its node no longer provides the logs. Stderr has a line that says so.
 	LogsLost bool `json:"logs_lost,omitempty"`
@@ -165,73 +165,73 @@ type Record struct {
 
 // TriesReply lists the ended attempts at a partition, as recorded by the nodes, latest first.
 type TriesReply struct {
-	Tries []Try `json:"tries"`
+	Tries []Try `json:"tries"` // latest first
 	// Silent is the number of nodes that did not respond. Attempts that ended there are missing.
 	Silent int `json:"silent_nodes,omitempty"`
 }
 
 // Try is an ended attempt at a partition.
 type Try struct {
-	Attempt    uint32       `json:"attempt"`
-	Generation uint32       `json:"generation"`
-	Node       sheaf.NodeID `json:"node"`
-	NodeName   string       `json:"node_name,omitempty"`
-	Outcome    string       `json:"outcome"` // succeeded, failed or lost
-	ExitCode   *int         `json:"exit_code,omitempty"`
-	Reason     string       `json:"reason,omitempty"`
-	Stderr     string       `json:"stderr,omitempty"` // its last lines, unless the attempt succeeded
-	Started    time.Time    `json:"started"`
-	DurationMs int64        `json:"duration_ms"`
+	Attempt    uint32       `json:"attempt"`              // its number, from 1
+	Generation uint32       `json:"generation"`           // of the run
+	Node       sheaf.NodeID `json:"node"`                 // on which it ran
+	NodeName   string       `json:"node_name,omitempty"`  // name of that node
+	Outcome    string       `json:"outcome"`              // "succeeded", "failed" or "lost"
+	ExitCode   *int         `json:"exit_code,omitempty"`  // absent if there is none
+	Reason     string       `json:"reason,omitempty"`     // why it did not succeed
+	Stderr     string       `json:"stderr,omitempty"`     // its last lines, unless the attempt succeeded
+	Started    time.Time    `json:"started"`              // when it began
+	DurationMs int64        `json:"duration_ms"`          // wall time
 	KeptFiles  int          `json:"kept_files,omitempty"` // of a failed attempt's output, see [Client.FailedOutputs]
 }
 
 // FailedOutput lists files of a failed attempt's output, which its node keeps for a day. In a stream, several lines may
 // list files of the same attempt.
 type FailedOutput struct {
-	Partition int          `json:"partition"`
-	Attempt   uint32       `json:"attempt"`
-	Node      sheaf.NodeID `json:"node,omitempty"`
-	Files     []sheaf.File `json:"files,omitempty"`
+	Partition int          `json:"partition"`       // its number, from 0
+	Attempt   uint32       `json:"attempt"`         // that failed
+	Node      sheaf.NodeID `json:"node,omitempty"`  // that keeps the files
+	Files     []sheaf.File `json:"files,omitempty"` // that the attempt wrote
 	// Silent is the number of nodes that did not respond, in a last line of its own.
 	Silent int `json:"silent,omitempty"`
 }
 
 // ErrorsReply has a run's failures, grouped by message.
 type ErrorsReply struct {
-	Groups []sheaf.ErrorGroup `json:"groups"`
+	Groups []sheaf.ErrorGroup `json:"groups"` // one for each cause
 }
 
 // Self describes an agent.
 type Self struct {
-	Version    string       `json:"version"`
-	Region     string       `json:"region"`
-	Datacenter string       `json:"datacenter"`
-	Name       string       `json:"name"`
-	Server     bool         `json:"server"`
-	Client     bool         `json:"client"`
-	NodeID     sheaf.NodeID `json:"node_id,omitempty"`
-	Dev        bool         `json:"dev"`
-	Started    time.Time    `json:"started"`
+	Version    string       `json:"version"`           // of its program
+	Region     string       `json:"region"`            // as configured
+	Datacenter string       `json:"datacenter"`        // as configured
+	Name       string       `json:"name"`              // of the agent
+	Server     bool         `json:"server"`            // it is a server
+	Client     bool         `json:"client"`            // it is a client
+	NodeID     sheaf.NodeID `json:"node_id,omitempty"` // of a client
+	Dev        bool         `json:"dev"`               // it was started by `agent dev`
+	Started    time.Time    `json:"started"`           // when its process began
 }
 
 // Member is an agent in the gossip pool.
 type Member struct {
-	Name    string            `json:"name"`
-	Address string            `json:"address"` // of gossip
-	RPC     string            `json:"rpc,omitempty"`
-	Role    string            `json:"role"` // "server", "client" or "server,client"
-	Status  string            `json:"status"`
-	Leader  bool              `json:"leader,omitempty"`
-	Tags    map[string]string `json:"tags,omitempty"`
+	Name    string            `json:"name"`                // of the agent
+	Address string            `json:"address"`             // of gossip
+	RPC     string            `json:"rpc,omitempty"`       // host:port of its RPC listener
+	Role    string            `json:"role"`                // "server", "client" or "server,client"
+	Status  string            `json:"status" enum:"alive"` // agents that have failed or left are not listed
+	Leader  bool              `json:"leader,omitempty"`    // it is the leader
+	Tags    map[string]string `json:"tags,omitempty"`      // its region, version and HTTP address
 }
 
 // Health reports whether an agent can do its work, with the reasons if it cannot.
 type Health struct {
-	Live    bool     `json:"live"`
-	Ready   bool     `json:"ready"`
-	Reasons []string `json:"reasons,omitempty"`
-	Region  string   `json:"region,omitempty"` // of the agent, by its name in the federation
-	ACL     bool     `json:"acl,omitempty"`    // callers need tokens
+	Live    bool     `json:"live"`              // the process responds
+	Ready   bool     `json:"ready"`             // it can do its work
+	Reasons []string `json:"reasons,omitempty"` // why it is not ready
+	Region  string   `json:"region,omitempty"`  // of the agent, by its name in the federation
+	ACL     bool     `json:"acl,omitempty"`     // callers need tokens
 }
 
 // State identifies the state that a server has applied from the log.
@@ -250,5 +250,5 @@ type DrainRequest struct {
 
 // EligibilityRequest sets whether a node gets new work.
 type EligibilityRequest struct {
-	Eligible bool `json:"eligible"`
+	Eligible bool `json:"eligible"` // false keeps new work away
 }

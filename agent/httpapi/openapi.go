@@ -35,7 +35,8 @@ var parameterDocs = map[string]string{
 // buildDocument returns the OpenAPI document. It reflects on every type of the API, so it waits for the first request.
 func (a *API) buildDocument() *huma.OpenAPI {
 	schemas := newSchemas()
-	doc := a.bind(schemas, endpoints...).OpenAPI()
+	router := a.bind(schemas, endpoints...)
+	doc := router.OpenAPI()
 	doc.Info = &huma.Info{Title: "Sheaf", Version: "v1", Description: "Runs data-parallel batch jobs. Every agent serves this API."}
 	doc.Components.SecuritySchemes = map[string]*huma.SecurityScheme{
 		"token":  {Type: "apiKey", In: "header", Name: api.HeaderToken},
@@ -59,8 +60,8 @@ func (a *API) buildDocument() *huma.OpenAPI {
 			}
 			op.RequestBody.Content = content(sample)
 		} else if takesBytes(e.path) && e.maxBody > 0 {
-			op.RequestBody = &huma.RequestBody{Required: true,
-				Content: map[string]*huma.MediaType{"application/octet-stream": {Schema: &huma.Schema{Type: huma.TypeString, Format: "binary"}}}}
+			binary := &huma.MediaType{Schema: rawResponse{}.schema(router)}
+			op.RequestBody = &huma.RequestBody{Required: true, Content: map[string]*huma.MediaType{"application/octet-stream": binary}}
 		}
 		if op.RequestBody != nil {
 			for _, media := range op.RequestBody.Content {
@@ -74,13 +75,16 @@ func (a *API) buildDocument() *huma.OpenAPI {
 
 func documentedOperation(doc *huma.OpenAPI, e endpoint) *huma.Operation {
 	item := doc.Paths[e.path]
-	return map[string]*huma.Operation{"GET": item.Get, "PUT": item.Put, "POST": item.Post, "DELETE": item.Delete, "PATCH": item.Patch}[e.method]
+	return map[string]*huma.Operation{
+		"GET": item.Get, "PUT": item.Put, "POST": item.Post, "DELETE": item.Delete, "PATCH": item.Patch,
+	}[e.method]
 }
 
 // operationNames has the names that do not follow from their routes.
 var operationNames = map[string]string{
-	"PUT /v1/jobs": "submitJob", "POST /v1/jobs/parse": "parseJob", "POST /v1/jobs/plan": "planJob", "POST /v1/inputs/preview": "previewJob",
-	"GET /v1/standing": "listStanding", "POST /v1/join-tokens": "createJoinToken", "POST /v1/acl/tokens": "createAclToken",
+	"PUT /v1/jobs": "submitJob", "POST /v1/jobs/parse": "parseJob", "POST /v1/jobs/plan": "planJob",
+	"POST /v1/inputs/preview": "previewJob",
+	"GET /v1/standing":        "listStanding", "POST /v1/join-tokens": "createJoinToken", "POST /v1/acl/tokens": "createAclToken",
 	"POST /v1/node/{node}/eligibility": "setNodeEligibility", "POST /v1/operator/keyring": "changeOperatorKeyring",
 	"POST /v1/agent/forget-region": "forgetRegion", "POST /v1/regions/accept": "acceptRegion", "POST /v1/regions/remove": "removeRegion",
 	"POST /v1/operator/raft/remove-peer": "removeRaftPeer", "POST /v1/operator/raft/transfer-leadership": "transferLeadership",
