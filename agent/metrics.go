@@ -37,7 +37,7 @@ type stateCollector struct{ server stateServer }
 
 // Describe implements prometheus.Collector.
 func (stateCollector) Describe(out chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{metricRuns, metricPartitions, metricRunning, metricReady, metricRate} {
+	for _, d := range append(usageDescs(), metricRuns, metricPartitions, metricRunning, metricReady, metricRate) {
 		out <- d
 	}
 }
@@ -85,6 +85,7 @@ func (c stateCollector) Collect(out chan<- prometheus.Metric) {
 	gauge(metricRunning, float64(running))
 	gauge(metricReady, float64(ready))
 	gauge(metricRate, rate)
+	collectUsage(c.server.Snapshot(), out)
 }
 
 // readyExecutions returns how many executions of an unfinished run wait for a node.

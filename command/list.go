@@ -31,6 +31,8 @@ type list[T any] struct {
 	order      func(a, b T) int // if set, it sorts a table that has all pages
 	emptyHint  string           // if set, it replaces an empty table
 
+	table func(rows [][]string) error // if set, it prints the table
+
 	page pageFlags
 	ui   *output.UI
 	conn *connection.Settings
@@ -202,6 +204,9 @@ func (l list[T]) print(ctx context.Context, client *api.Client, value any, items
 	}
 	if conf.Region == connection.All {
 		prependColumn("REGION", func(x regional[T]) string { return x.region })
+	}
+	if l.table != nil {
+		return l.table(rows)
 	}
 	return l.ui.Table(rows)
 }

@@ -74,7 +74,7 @@ func report(ui *output.UI, err error) int {
 func (e *env) root() *cobra.Command {
 	root := newGroup("agent", "Run data-parallel batch work on many machines",
 		e.run(), e.dev(), e.start(), e.format(), e.showVersion(), completionCommand(e.ui), manualCommand(e.version),
-		e.events(), e.monitor(), e.top(),
+		e.events(), e.monitor(), e.top(), e.usage(), e.login(),
 		newGroup("job", "Manage jobs and their runs",
 			e.jobInit(), e.jobValidate(), e.jobPlan(), e.jobRun(), e.jobStatus(), e.jobList(), e.jobInspect(),
 			e.jobStop(), e.jobHold(), e.jobRelease(), e.jobUpdate(), e.jobDelete(), e.jobRetry(), e.jobWait(),

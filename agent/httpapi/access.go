@@ -110,7 +110,7 @@ func (c *caller) missingCapabilityError(capability Capability, namespace string)
 	}
 	if c.anonymous {
 		return sheaf.NoIdentity.Errorf("the request needs a token with %s%s", capability, suffix).WithField(api.HeaderToken).
-			WithHint("set SHEAF_TOKEN or -token; an administrator can create a token with `agent acl token create`")
+			WithHint("run `agent login`, or set SHEAF_TOKEN or -token; an administrator can create a token with `agent acl token create`")
 	}
 	return sheaf.Denied.Errorf("the token lacks %s%s", capability, suffix).WithField(api.HeaderToken).
 		WithHint("`agent acl token self` shows what it may do")

@@ -22,6 +22,7 @@ import (
 	"github.com/sheaf-run/agent/agent/audit"
 	"github.com/sheaf-run/agent/agent/httpapi/proxy"
 	"github.com/sheaf-run/agent/agent/monitor"
+	"github.com/sheaf-run/agent/agent/signin"
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/internal/gossip"
 	"github.com/sheaf-run/agent/jobspec"
@@ -44,6 +45,8 @@ type Config struct {
 	Logger  *slog.Logger
 	// ACL requires callers to present tokens. Without it, everyone may do everything.
 	ACL bool
+	// Providers are those that users may sign in with.
+	Providers []*signin.Provider
 	// Audit records a request that changes something or was rejected; nil records none.
 	Audit func(audit.Record)
 	// Admit returns an error for an untrusted connection; nil trusts all. Without ACL, the API rejects all requests on untrusted

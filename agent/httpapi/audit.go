@@ -41,6 +41,7 @@ type auditEntry struct {
 	sender    func() sender
 	endpoint  *endpoint // nil until the request has reached one
 	forwarded bool      // another agent has responded, and records the request
+	pending   bool      // a poll for a sign-in that has no outcome yet
 }
 
 type auditEntryKey struct{}
@@ -66,7 +67,7 @@ func (a *API) auditMiddleware(next http.Handler) http.Handler {
 		out := &statusRecorder{ResponseWriter: w}
 		next.ServeHTTP(out, r.WithContext(context.WithValue(r.Context(), auditEntryKey{}, j)))
 		out.defaultStatus() // if the handler wrote nothing, the status is 200
-		if a.Audit == nil || j.forwarded {
+		if a.Audit == nil || j.forwarded || j.pending {
 			return
 		}
 		rejected := out.status == http.StatusUnauthorized || out.status == http.StatusForbidden

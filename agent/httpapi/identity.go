@@ -72,7 +72,7 @@ func (a *API) identify(ctx context.Context, secret string) (*caller, error) {
 	}
 	if t.Expired(a.Server.AccessMs()) {
 		return nil, sheaf.NoIdentity.New("the token expired at " + time.UnixMilli(t.ExpiresMs).UTC().Format(time.RFC3339)).
-			WithField(api.HeaderToken).WithHint("an administrator can create a new one with `agent acl token create`")
+			WithField(api.HeaderToken).WithHint("run `agent login`, or have an administrator run `agent acl token create`")
 	}
 	token := t.Public()
 	if t.Management {
@@ -83,7 +83,7 @@ func (a *API) identify(ctx context.Context, secret string) (*caller, error) {
 
 func unknownToken() error {
 	return sheaf.NoIdentity.New("the token is not known").WithField(api.HeaderToken).
-		WithHint("it may be deleted or belong to another cluster: " +
+		WithHint("it may have expired (run `agent login`), be deleted or belong to another cluster: " +
 			"check SHEAF_TOKEN, -token and the token file in the configuration directory")
 }
 

@@ -1,6 +1,7 @@
 package connection
 
 import (
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -45,4 +46,46 @@ func readTokenFile() (string, error) {
 		return "", exit.Usagef("others can read %s (mode %o): create another token, and run `chmod 600` on the file", path, mode)
 	}
 	return strings.TrimSpace(string(userfile.ToUTF8(token))), nil
+}
+
+// loginDigests returns the path of the file with the digests of the last two tokens that SaveLogin has saved.
+func loginDigests() string { return configFile("token.login") }
+
+func tokenDigest(secret string) string { return fmt.Sprintf("%x\n", sha256.Sum256([]byte(secret))) }
+
+// CheckLoginFile returns an error unless SaveLogin may replace TokenFile. A token that the user has put there may be the only copy.
+func CheckLoginFile() error {
+	const remedy = "export SHEAF_TOKEN=$(agent login -q)"
+	if TokenFile() == "" {
+		return exit.Usagef("there is no configuration directory to save the token in\nset HOME, or run: %s", remedy)
+	}
+	old, err := readTokenFile()
+	if err != nil || old == "" {
+		return err
+	}
+	if digests, _ := os.ReadFile(loginDigests()); !strings.Contains(string(digests), tokenDigest(old)) { // it may be missing
+		return exit.Usagef("%s has a token that is not from `agent login`\nmove the file away, or run: %s", TokenFile(), remedy)
+	}
+	return nil
+}
+
+// SaveLogin saves the token of a sign-in in TokenFile.
+func SaveLogin(secret string) error {
+	if err := CheckLoginFile(); err != nil {
+		return err
+	}
+	if err := os.MkdirAll(filepath.Dir(TokenFile()), 0o700); err != nil {
+		return fmt.Errorf("save the token: %w", err)
+	}
+	old, _ := readTokenFile() // checked above; it stays if this is interrupted
+	for _, file := range [][2]string{{loginDigests(), tokenDigest(old) + tokenDigest(secret)}, {TokenFile(), secret + "\n"}} {
+		err := userfile.Replace(file[0], 0o600, "token", func([]byte) bool { return true }, func(f *os.File) error {
+			_, err := f.WriteString(file[1])
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }

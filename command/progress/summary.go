@@ -70,6 +70,7 @@ func PrintStatus(ui *output.UI, s sheaf.RunSummary, runArgs string) {
 	if s.Status.Terminal() {
 		PrintOutcome(ui, w, s, runArgs)
 		printUsage(w, s.Usage)
+		printTotals(w, s.RunStub)
 		printEach(w, "parameters:", FormatParameters(s.Parameters))
 		return
 	}
@@ -106,6 +107,7 @@ func PrintStatus(ui *output.UI, s sheaf.RunSummary, runArgs string) {
 			output.Count(s.Unreached, "output"))
 	}
 	printUsage(w, s.Usage)
+	printTotals(w, s.RunStub)
 	PrintLogGaps(w, s)
 	printFailures(ui, w, s)
 	if u := s.Usage; u != nil && u.Killed > 0 && u.MaxMemory > u.Memory {

@@ -9,9 +9,12 @@ import (
 
 // measure adds item i to totals. Call it once the item has passed the fence: the attempt ends with it, so it cannot count again.
 func (b *batch) measure(i int, totals *sheaf.UsageTotals) {
-	switch outcome := sheaf.Outcome(b.Outcome[i]); {
-	case outcome == sheaf.OutcomeFailed && sheaf.FailureKind(b.Failure[i]) == sheaf.FailPrepare: // it never started
-	case outcome == sheaf.OutcomeLost && b.DurationMs[i] == 0: // unlike one that was stopped in order
+	outcome, failure := sheaf.Outcome(b.Outcome[i]), sheaf.FailureKind(b.Failure[i])
+	switch unmeasured := outcome == sheaf.OutcomeLost && b.DurationMs[i] == 0; {
+	case outcome == sheaf.OutcomeFailed && failure == sheaf.FailPrepare: // it never started
+	case unmeasured && (failure == sheaf.FailSignal || failure == sheaf.FailPreempted): // stopped in order, before it started
+		totals.Stopped++
+	case unmeasured:
 		totals.Lost++
 	default:
 		totals.Attempts++

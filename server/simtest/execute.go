@@ -163,9 +163,8 @@ func appendResult(x *wire.Results, r result, now int64) {
 	x.Failure = append(x.Failure, byte(r.kind))
 	x.ExitCode = append(x.ExitCode, r.code)
 	x.StartedMs = append(x.StartedMs, now)
-	x.DurationMs = append(x.DurationMs, 5)
-	x.CpuMs = append(x.CpuMs, 3)
-	x.PeakMemoryKib = append(x.PeakMemoryKib, 100)
+	duration, cpu, peak := record(r.partition, r.attempt, r.outcome)
+	x.DurationMs, x.CpuMs, x.PeakMemoryKib = append(x.DurationMs, duration), append(x.CpuMs, cpu), append(x.PeakMemoryKib, peak)
 	x.Digest = append(x.Digest, r.digest[:]...)
 }
 

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"slices"
 
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/dispatch"
 	"github.com/sheaf-run/agent/server/fsm"
@@ -53,7 +52,7 @@ func (w *world) elect() {
 		l.propose(fsm.NewCommand(&fsm.Bootstrap{ClusterId: "c1", Region: "here"}), nil)
 	}
 	if w.hasPools() {
-		l.propose(fsm.NewCommand(&fsm.RaiseLevel{Level: level.Pools}), nil)
+		l.propose(fsm.NewCommand(&fsm.RaiseLevel{Level: w.maxLevel}), nil)
 	}
 	for _, name := range namespaces {
 		if w.snap().Namespace(name) == nil {

@@ -23,6 +23,7 @@ type oracle struct {
 	// succeeded has the runs that ever succeeded. nodes has the partition of an ops run that each node executes.
 	succeeded map[string]bool
 	nodes     map[string]map[string]uint32
+	usage     usageModel
 }
 
 // shadowRun is a run in the model.
@@ -135,6 +136,7 @@ func (o *oracle) applied(c *fsm.Command, r fsm.Reply, before, after *state.Snaps
 			delete(o.sessions, string(n.ID))
 		}
 	}
+	o.checkUsage(c, r, before, after)
 	o.w.out.Unblocked += len(r.Freed)
 	for run := range after.Runs() {
 		if run.Modified == after.Index() {

@@ -54,6 +54,7 @@ type Outcome struct {
 	Pushed      int // results that a holder reported, and that counted
 	Saved       int // checkpoints
 	Restores    int // leaders that started from a snapshot
+	Charged     int // runs with usage
 	Digest      string
 	Log         [][]byte // the entries, in order
 	History     *history // for the linearizability check

@@ -52,6 +52,7 @@ func TestSeeds(t *testing.T) {
 		all.Vanished += out.Vanished
 		all.Pushed += out.Pushed
 		all.Saved += out.Saved
+		all.Charged += out.Charged
 	}
 	t.Logf(
 		"%d seeds: %d commands, %d commits, %d merges, %d crashes, %d duplicates, %d losses, %d backups, "+
@@ -68,7 +69,8 @@ func TestSeeds(t *testing.T) {
 			"changes": all.Changes, "bounded placements": all.Bounded, "placements on given nodes": all.Ops,
 			"unblocked runs": all.Unblocked,
 			"reused outputs": all.Reused, "unchanged results": all.Unchanged, "results published": all.Published,
-			"publications inherited": all.Inherited, "pushed results": all.Pushed, "checkpoints": all.Saved} {
+			"publications inherited": all.Inherited, "pushed results": all.Pushed, "checkpoints": all.Saved,
+			"runs with usage": all.Charged} {
 			if n == 0 {
 				t.Errorf("got no %s in any seed, want some", label)
 			}

@@ -253,7 +253,7 @@ func (u *user) put(r *submission, other bool) {
 	}
 	answered := false
 	l.propose(fsm.NewCommand(&fsm.RegisterJob{Run: id, JobJson: body, Held: r.held,
-		Rerun: r.rerun}), func(rep fsm.Reply) {
+		Rerun: r.rerun, Submitter: w.submitter(id)}), func(rep fsm.Reply) {
 		answered = true
 		r := u.find(id)
 		if other && r.acked && rep.Err == nil {

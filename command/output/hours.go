@@ -1,0 +1,14 @@
+package output
+
+import "fmt"
+
+// Hours formats reserved hours with two decimals. Only nothing is shown as 0.
+func Hours(h float64) string {
+	switch {
+	case h == 0:
+		return "0"
+	case h < 0.01:
+		return "<0.01"
+	}
+	return fmt.Sprintf("%.2f", h)
+}
