@@ -37,3 +37,13 @@ func (c *Client) Folder(ctx context.Context, run, path string, r Read) (Folder, 
 func (c *Client) MergedFile(ctx context.Context, run, path string) (io.ReadCloser, error) {
 	return c.open(ctx, runPath(run, "merged"), url.Values{"path": {path}})
 }
+
+// Stdout opens what the partitions of a finished run have printed, in their order.
+func (c *Client) Stdout(ctx context.Context, run string) (io.ReadCloser, error) {
+	return c.open(ctx, runPath(run, "stdout"), url.Values{})
+}
+
+// ResultsCSV opens the table of outcomes of a finished run over rows or a sweep.
+func (c *Client) ResultsCSV(ctx context.Context, run string) (io.ReadCloser, error) {
+	return c.open(ctx, runPath(run, "results.csv"), url.Values{})
+}
