@@ -6,7 +6,9 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"os/signal"
 	"sync"
+	"syscall"
 	"time"
 
 	goplugin "github.com/hashicorp/go-plugin"
@@ -26,7 +28,11 @@ const (
 
 // Serve runs this process as the plugin of driver d with the given name. It returns when the host releases
 // the process and the executions of d have ended. slog's default logger then writes to the host's log.
+//
+// The process survives SIGTERM. Slurm and systemd send it to all processes of a job, and the host still needs the driver to stop its
+// tasks in order.
 func Serve(name string, d drivers.Driver) {
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGTERM) // tasks would inherit an ignored signal
 	slog.SetDefault(guestLogger(name, os.Stderr))
 	g := &guest{driver: d}
 	host := os.Getppid()

@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/signal"
 	"runtime"
+	"syscall"
 
 	"golang.org/x/sys/unix"
 )
@@ -27,6 +29,7 @@ const readBuffer = 64 << 10
 // its pipes, one at a time, until the pipe closes. It returns the exit code. It ignores the arguments, which
 // only mark the process.
 func WorkerMain(_ ...string) int {
+	signal.Ignore(syscall.SIGTERM) // like its driver: a signal for a whole Slurm job is no failure of the task
 	if err := runWorker(); err != nil {
 		fmt.Fprintln(os.Stderr, "wasm worker:", err)
 		return 1

@@ -91,5 +91,23 @@ func TestSlurmLauncher(t *testing.T) {
 	}
 	harness.WriteFile(t, gate, "")
 	s.WaitSuccess("work")
+
+	// scancel signals the driver's process too. The task still has its time to save.
+	started := filepath.Join(s.home, "started")
+	s.Submit("saves", fmt.Sprintf(`job "saves" {
+  count = 1
+  task "t" {
+    driver     = "exec"
+    checkpoint = true
+    config {
+      command = "sh"
+      args    = ["-c", %q, %q]
+    }
+  }
+}`, `cd $SHEAF_CHECKPOINT_DIR; [ -e $0 ] && exec cat state
+		trap 'trap "" TERM; sleep 0.5; echo saved > state; exit 143' TERM; touch $0; while :; do sleep 1 & wait; done`, started))
+	harness.WaitFor(t, "the task starts", func() bool { _, err := os.Stat(started); return err == nil })
+	run("scancel", queue()...)
+	s.WaitSuccess("saves")
 	harness.WaitFor(t, "the pool is back at zero", func() bool { return len(queue()) == 0 && len(s.pool("hpc").Nodes) == 0 })
 }
