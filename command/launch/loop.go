@@ -3,6 +3,7 @@ package launch
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -145,6 +146,9 @@ func (l *Loop) serverError(ctx context.Context, err error, first bool) error {
 func (l *Loop) cancel(ctx context.Context, names []string) {
 	for _, name := range names {
 		err := l.launcher.Cancel(ctx, name)
+		if errors.Is(ctx.Err(), context.Canceled) { // the loop is stopping
+			return
+		}
 		l.ledger.observeCancel(time.Now(), name, err)
 	}
 }

@@ -33,7 +33,7 @@ func launchEnv() []string {
 	})
 }
 
-// runProgram runs a program with further variables, and returns its stdout. An error has the end of its stderr. The output goes to
+// runProgram runs a program with the variables env, and returns its stdout. An error has the end of its stderr. The output goes to
 // files, so that a process that it leaves in the background neither delays it nor dies of a closed pipe.
 func runProgram(ctx context.Context, stdin string, env []string, name string, args ...string) (string, error) {
 	var files [2]*os.File
@@ -50,7 +50,7 @@ func runProgram(ctx context.Context, stdin string, env []string, name string, ar
 	}
 	cmd := exec.CommandContext(ctx, name, args...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr, cmd.WaitDelay = strings.NewReader(stdin), files[0], files[1], stdinDelay
-	cmd.Env = append(launchEnv(), env...)
+	cmd.Env = env
 	if err := cmd.Run(); err != nil && !errors.Is(err, exec.ErrWaitDelay) {
 		if message := fileTail(files[1], strings.TrimSpace(stdin)); message != "" {
 			return "", fmt.Errorf("%w: %s", err, message)

@@ -69,7 +69,8 @@ func (s *Slurm) script(launch string) string {
 	}
 	return `#!/bin/bash
 visible() { [ -e "$1" ] || { echo "node $SLURMD_NODENAME does not see $1: use a file system that the compute nodes share" >&2; exit 1; }; }
-` + probe.String() + `export SLURM_JOB_END_TIME="${SLURM_JOB_END_TIME:-$(SLURM_TIME_FORMAT=%s squeue -h -j "$SLURM_JOB_ID" -o %e)}"
+` + probe.String() + `end_time() { unset "${!SQUEUE_@}"; SLURM_TIME_FORMAT=%s squeue -h -j "$SLURM_JOB_ID" -o %e; }
+export SLURM_JOB_END_TIME="${SLURM_JOB_END_TIME:-$(end_time)}"
 exec ` + strings.Join(words, " ") + " -launch " + launch + "\n"
 }
 
@@ -111,13 +112,13 @@ func (s *Slurm) Start(ctx context.Context) (string, error) {
 	if err := s.writeFiles(ctx); err != nil {
 		return "", err
 	}
-	out, err := runProgram(ctx, s.script(`"$SLURM_JOB_ID"`), nil, "sbatch", s.sbatchArgs()...)
+	out, err := runProgram(ctx, s.script(`"$SLURM_JOB_ID"`), sbatchEnv(), "sbatch", s.sbatchArgs()...)
 	if err != nil {
 		return "", fmt.Errorf("sbatch: %w", err)
 	}
 	match := jobID.FindStringSubmatch(out)
 	if match == nil {
-		return "", fmt.Errorf("sbatch printed no job ID: %s", lastLines(out))
+		return "", fmt.Errorf("sbatch printed no job ID, as with -Q, --quiet or --test-only: got %q", lastLines(out))
 	}
 	return match[1], nil
 }
@@ -128,10 +129,10 @@ var permanentReason = regexp.MustCompile(
 
 // List implements Launcher.
 func (s *Slurm) List(ctx context.Context) (list []Launch, err error) {
-	out, err := runProgram(ctx, "", nil, "squeue", "--noheader", "--all", fmt.Sprintf("--user=%d", os.Getuid()), "--name="+s.Group,
+	out, err := control(ctx, "squeue", "--noheader", "--all", fmt.Sprintf("--user=%d", os.Getuid()), "--name="+s.Group,
 		"--states=all", "--format=%i %T %r")
 	if err != nil {
-		return nil, fmt.Errorf("squeue: %w", err)
+		return nil, err
 	}
 	for line := range strings.Lines(out) {
 		if f := strings.Fields(line); len(f) >= 3 && jobID.MatchString(f[0]) {
@@ -185,8 +186,6 @@ func (s *Slurm) describe(id, state, reason string) Launch {
 
 // Cancel implements Launcher.
 func (s *Slurm) Cancel(ctx context.Context, name string) error {
-	if _, err := runProgram(ctx, "", nil, "scancel", "--state=PENDING", name); err != nil {
-		return fmt.Errorf("scancel: %w", err)
-	}
-	return nil
+	_, err := control(ctx, "scancel", "--state=PENDING", name)
+	return err
 }

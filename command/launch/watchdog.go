@@ -11,7 +11,7 @@ import (
 // $1 and so on, and its output is discarded. finish runs it now, and waits for it; it may be called more than once.
 func StartWatchdog(script string, args ...string) (finish func() error, err error) {
 	cmd := exec.Command("sh", slices.Concat([]string{"-c", "trap '' HUP INT TERM; read -r line; " + script, "sheaf-watchdog"}, args)...)
-	cmd.Dir = "/"
+	cmd.Dir, cmd.Env = "/", controlEnv() // it may call scancel
 	detach(cmd)
 	pipe, err := cmd.StdinPipe()
 	if err == nil {
