@@ -3,6 +3,7 @@ package run
 import (
 	"cmp"
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -32,6 +33,8 @@ var reservedSbatch = []struct{ short, long, remedy string }{
 	{"-e", "--error", "this command prints the output of the tasks"},
 	{"-D", "--chdir", "tasks run in your directory"},
 	{"-W", "--wait", "this command waits for the tasks"},
+	{"-Q", "--quiet", "it hides the IDs of the jobs: for fewer messages, add -q before --"},
+	{"--test-only", "--test-only", "it submits nothing: to see the commands, add -dry-run"},
 	{"-M", "--clusters", "export SLURM_CLUSTERS instead"},
 	{"--wrap", "--wrap", "write the command after --"},
 }
@@ -52,7 +55,7 @@ type slurmFlags struct {
 func (f *slurmFlags) bind(flags *pflag.FlagSet) {
 	f.set = flags
 	flags.IntVar(&f.nodes, "nodes", 0, "with -on slurm: hold up to `N` allocations of one node each; default: -j, or else 10")
-	flags.DurationVar(&f.walltime, "walltime", 0,
+	flags.Var((*walltime)(&f.walltime), "walltime",
 		"with -on slurm: the `DURATION` of each allocation, such as 2h, after which it is replaced; default: that of the partition")
 	flags.StringArrayVar(&f.sbatchText, "sbatch", nil, "with -on slurm: further `OPTIONS` of sbatch, such as '-p short -c 16'")
 	flags.StringVar(&f.advertise, "advertise", "",
@@ -101,7 +104,7 @@ func (f *slurmFlags) parseSbatch() error {
 	}
 	for _, o := range reservedSbatch {
 		if _, ok := f.sbatchOption(o.short, o.long); ok {
-			return exit.Usagef("-sbatch cannot have %s\n%s", o.long, o.remedy)
+			return exit.Usagef("-sbatch cannot have %s\n%s", strings.Join(slices.Compact([]string{o.long, o.short}), " or "), o.remedy)
 		}
 	}
 	if _, ok := f.sbatchOption("-t", "--time"); ok && f.walltime > 0 {
