@@ -4,8 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 
 	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/launch"
 	"github.com/sheaf-run/agent/command/resultdir"
 	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/command/run/outdir"
@@ -45,7 +47,21 @@ func (r *Runner) openOutDir() error {
 		return exit.Usagef("write to -o %q: %v", dir, err)
 	}
 	r.out = out
+	r.removeAfterKill(out)
 	return nil
+}
+
+// removeScript removes the directory $1. It does so again, because a task that was starting may have created its {out} meanwhile.
+const removeScript = `for delay in 0 2; do sleep $delay; [ -e "$1" ] || exit 0; chmod -R u+rwX "$1"; rm -rf "$1"; done`
+
+// removeAfterKill has the hidden files of dir removed if a command with a temporary cluster is killed.
+func (r *Runner) removeAfterKill(dir *outdir.Dir) {
+	if r.taskFlags.on != slurmName && !strings.HasPrefix(r.taskFlags.on, sshPrefix) {
+		return
+	}
+	if finish, err := launch.StartWatchdog(removeScript, dir.Hidden("")); err == nil { // otherwise the next run removes them
+		dir.OnClose = func() { _ = finish() }
+	}
 }
 
 func (r *Runner) closeOutDir() {

@@ -85,7 +85,7 @@ func (r *Runner) listPieces(ctx context.Context, args, command []string) (*items
 	f := &r.pieceFlags
 	o := pieces.Options{Pipe: f.pipe, Kind: f.kind, MaxBytes: int64(r.itemFlags.maxBytes), Header: f.header,
 		Settings: r.itemFlags.table.Settings, Tasks: cmp.Or(r.taskFlags.jobs, r.target.concurrency()), Stdin: r.UI.Stdin,
-		Shared: r.remoteFlags.sharedFS && r.taskFlags.on != localName && !r.outputFlags.dryRun}
+		Shared: r.remoteFlags.sharedFS && r.taskFlags.on != localName && !r.outputFlags.dryRun, OnTemp: r.removeAfterKill}
 	if list.Kind == items.Staged {
 		return list, cutURLs(list, args[0], o)
 	}

@@ -68,7 +68,8 @@ var scenarios = []struct {
 		`agent run -on ssh:h1 "${third[@]}" > first & await_third; kill -INT %1; wait $!; echo $?; ls -A out; touch $S/go
 		agent run -on ssh:h1 -resume "${third[@]}"; xargs < $S/ran`, "130\n1.in\n2.in\n1\n2\n3\n1.in 2.in 3.in 3.in\n"},
 	{"kill -9", []string{noexecHome}, `agent run -on ssh:h1,local "${third[@]}" > first & await_third; kill -KILL %1; wait $!
-		while [ -n "$(ls ../tmp)" ]; do sleep 0.02; done; touch $S/go; agent run -on ssh:local -resume "${third[@]}"; xargs < $S/ran
+		while [ -n "$(ls ../tmp; find . -name '.sheaf-out-*')" ]; do sleep 0.02; done
+		touch $S/go; agent run -on ssh:local -resume "${third[@]}"; xargs < $S/ran
 		rm $S/*; agent run -on ssh:h1 -env S -- "$gate" & await '[ -e $S/started-h1 ]'; kill -KILL $!`, "1\n2\n3\n1.in 2.in 3.in 3.in\n"},
 	{"a host dies", []string{"", ""}, `agent run -on ssh:h1,h2 -sweep x=1..4 -cores $(nproc) -env S -- "$gate; echo {x}" 2> ../err &
 		await '[ -e $S/started-h1 ]'; halt h1; await 'grep -q "lost host h1" ../err'; touch $S/go; wait $!; echo $?; rm $S/*

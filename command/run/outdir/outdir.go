@@ -29,6 +29,9 @@ const (
 
 // Dir is an output directory. Prepare and Discard may be called concurrently for different partitions; other methods may not.
 type Dir struct {
+	// OnClose, if set, is called when Close has removed the staging directory.
+	OnClose func()
+
 	path       string // as the user typed it
 	staging    string
 	absStaging string // Prepare runs on the threads that start tasks, which have their own working directories
@@ -95,7 +98,11 @@ func (d *Dir) Close() error {
 		return nil
 	}
 	defer func() { _, d.lock = d.lock.Close(), nil }() // the file is empty
-	return removeAll(d.staging)
+	err := removeAll(d.staging)
+	if err == nil && d.OnClose != nil {
+		d.OnClose()
+	}
+	return err
 }
 
 // Path returns the final path of a name that is relative to the directory.

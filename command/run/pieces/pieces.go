@@ -52,6 +52,8 @@ type Options struct {
 	Stdin io.Reader // cut if the list has no files
 
 	EarlierBytes int64 // the size of the pieces of the run that this one continues, or 0
+
+	OnTemp func(*outdir.Dir) // if set, it gets the temporary directory of shared pieces
 }
 
 // Set holds the pieces of a run. Its methods may be called concurrently for different items.
@@ -89,6 +91,9 @@ func (s *Set) cut(ctx context.Context) error {
 		s.temp = outdir.New(".")
 		if err := s.temp.Open(); err != nil {
 			return fmt.Errorf("create a directory for the pieces: %w", err)
+		}
+		if s.options.OnTemp != nil {
+			s.options.OnTemp(s.temp)
 		}
 		s.dir = s.temp.Hidden("pieces")
 		return cmp.Or(s.temp.Share(), s.listPieces(maxBytes))
