@@ -34,6 +34,8 @@ type Follower struct {
 
 	Unordered bool // deliver output as partitions end, not by index
 	Live      bool // deliver the output of the first unfinished partition while it runs; only for runs without retries
+	// HoldStdout limits Live to stderr. A partition that loses its node runs again, and would repeat its stdout.
+	HoldStdout bool
 
 	// Prefetch, if set, receives several ended partitions before Ended receives each of them. It may be called during Output.
 	Prefetch func(context.Context, []api.Ended)
@@ -282,7 +284,9 @@ func (f *Follower) runLive(ctx context.Context, fail context.CancelCauseFunc) {
 			partitionCtx, stop := context.WithCancel(ctx)
 			f.stopLive = stop
 			for stream := range 2 {
-				followers.Go(func() { f.followLive(partitionCtx, partition, stream, fail) })
+				if stream == 1 || !f.HoldStdout {
+					followers.Go(func() { f.followLive(partitionCtx, partition, stream, fail) })
+				}
 			}
 		}
 		previous = f.next

@@ -27,6 +27,7 @@ type collector struct {
 	printing               int
 	tag                    string
 	stdoutLine, stderrLine resulttable.LastLine
+	stdoutBegun            bool
 	replayBuffer           []byte
 
 	// After Ctrl-C, finish may run while follow is blocked on stdout. So mu is never held during a write to the console.
@@ -34,6 +35,7 @@ type collector struct {
 	finished     bool
 	counts       sheaf.PartitionCounts
 	failures     failures
+	attempts     attempts
 	commitErrors map[int]error // of partitions that are not printed yet
 	stdoutErr    error
 	table        *resultTable // nil without results.csv
@@ -49,6 +51,7 @@ func (r *Runner) newCollector() *collector {
 	if r.hasTable() {
 		c.table = newResultTable(r.list.Len())
 	}
+	c.attempts.restored = r.findRestored()
 	c.countFinished()
 	return c
 }
@@ -65,7 +68,7 @@ func (c *collector) follow(ctx context.Context, s submission) error {
 		defer c.console.showBar(ctx)()
 	}
 	f := progress.Follower{Client: s.client, Run: s.id, Unordered: c.outputFlags.unordered && !c.once(),
-		Live: c.failureFlags.retries == 0 && c.taskFlags.maxMemory == 0,
+		Live: c.failureFlags.retries == 0 && c.taskFlags.maxMemory == 0, HoldStdout: c.holdsStdout(),
 		Ended: func(e api.Ended) error {
 			return c.ended(followCtx, s, e)
 		}, Output: c.output, Printed: c.printed, Prefetch: s.prefetch, BeforeLongLog: s.beforeLongLog}
@@ -102,6 +105,7 @@ func (c *collector) ended(ctx context.Context, s submission, e api.Ended) error 
 		return context.Canceled
 	}
 	c.last = e
+	c.noteAttempts(e)
 	c.finishPiece(e.Partition)
 	if e.State == sheaf.PartitionFailed {
 		c.counts.Failed++
@@ -137,6 +141,7 @@ func (c *collector) commit(s submission, e api.Ended) ([]string, error) {
 func (c *collector) output(partition int, stderr bool, data []byte) error {
 	c.beginOutput(partition)
 	c.replayBefore(partition)
+	c.stdoutBegun = c.stdoutBegun || !stderr
 	switch {
 	case stderr:
 		_, _ = c.stderrLine.Write(data) // it never fails
@@ -163,7 +168,7 @@ func (c *collector) endOutput() {
 	if !c.once() {
 		c.checkStdout(c.console.endLines(c.outputFlags.tag))
 	}
-	c.tag, c.stdoutLine, c.stderrLine = "", resulttable.LastLine{}, resulttable.LastLine{}
+	c.tag, c.stdoutBegun, c.stdoutLine, c.stderrLine = "", false, resulttable.LastLine{}, resulttable.LastLine{}
 }
 
 // checkStdout stops the run if a write to stdout has failed. The partitions that have finished by then are still committed.

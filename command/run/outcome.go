@@ -48,6 +48,7 @@ func (c *collector) finish(ctx context.Context, runErr error) error {
 		runErr = errors.Join(runErr, c.writeResults(c.table))
 	}
 	c.UI.WarnEscaped(c.summary.Warnings...)
+	c.warnAttempts()
 	if !c.once() {
 		c.printSummary(interrupted)
 	}

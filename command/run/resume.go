@@ -204,7 +204,11 @@ func (c *collector) record(ctx context.Context, s submission, e api.Ended, outpu
 	if c.journal == nil {
 		return
 	}
-	c.journal.Record(c.plan.Items(e.Partition), outputs, func(w io.Writer) error {
+	record := c.journal.Record
+	if c.continues(e) {
+		record = c.journal.RecordContinued
+	}
+	record(c.plan.Items(e.Partition), outputs, func(w io.Writer) error {
 		if _, err := w.Write(e.Stdout); err != nil || !e.More {
 			return err
 		}

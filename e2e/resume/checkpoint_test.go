@@ -3,6 +3,7 @@ package resume
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -20,10 +21,11 @@ if [ "$1" = "$BLOCK" ]; then touch ../blocked; while :; do sleep 0.05; done; fi
 `
 	const line = `agent run -sweep x=a,b -j 1 -checkpoint -resume -- sh task.sh {x}`
 	p := newProject(t, map[string]string{"task.sh": task})
-	expect := func(want string) {
+	expect := func(want string, warns bool) {
 		t.Helper()
-		if got := p.mustRun(line).Stdout; got != want {
-			t.Errorf("got %q, want %q", got, want)
+		got := p.mustRun(line)
+		if got.Stdout != want || strings.Contains(got.Stderr, "stdout may be incomplete: 1 task, such as") != warns {
+			t.Errorf("got %q and %q, want %q; want a warning: %v", got.Stdout, got.Stderr, want, warns)
 		}
 	}
 	cmd := p.command(line, "BLOCK=b")
@@ -36,12 +38,13 @@ if [ "$1" = "$BLOCK" ]; then touch ../blocked; while :; do sleep 0.05; done; fi
 	})
 	p.check(cmd.Process.Signal(syscall.SIGINT))
 	harness.WaitFor(t, "the command exits", func() bool { return !process.Running() })
-	expect("a\nbsb\n")
+	expect("a\nbsb\n", true)
+	expect("a\nbsb\n", true) // from the journal
 
 	p.write("task.sh", task+"# changed\n")
 	p.run(line, "FAIL=a")
 	p.write("task.sh", task+"# changed again\n")
-	expect("a\nb\n")
+	expect("a\nb\n", false)
 
 	const files = `agent run 'in/*' -checkpoint -resume -- 's=$SHEAF_CHECKPOINT_DIR/s; cat {} >> $s; [ -z "$FAIL" ] && cat $s'`
 	p.write("in/changed", "old ")

@@ -50,6 +50,7 @@ type success struct {
 	Signature uint64 // of its first unit
 	Void      bool   // it no longer counts, and is kept only for the names of its items and outputs
 	Outdated  bool   // the code has changed since
+	Continued bool   // it started from a checkpoint, so Stdout may lack its beginning
 	Stdout    extent
 	Outputs   []string
 	Written   stamp // of the outputs
@@ -204,7 +205,7 @@ func (f *codeFile) fields(c *codec) {
 func (s *success) fields(c *codec) {
 	c.hash(&s.Signature)
 	c.bool(&s.Void)
-	c.bool(&s.Outdated)
+	c.bools(&s.Outdated, &s.Continued)
 	c.int(&s.Stdout.Offset)
 	c.int(&s.Stdout.Size)
 	c.hash(&s.Stdout.Sum)

@@ -189,10 +189,20 @@ func (h *history) close() {
 // Record notes that the task of some units has succeeded. outputs are the names of its files below Code.OutDir, and stdout writes its
 // stdout. If the journal cannot be written, the run continues with a warning.
 func (j *Journal) Record(units []int32, outputs []string, stdout func(io.Writer) error) {
+	j.record(units, outputs, stdout, false)
+}
+
+// RecordContinued is like Record, for a task that has continued from a checkpoint.
+func (j *Journal) RecordContinued(units []int32, outputs []string, stdout func(io.Writer) error) {
+	j.record(units, outputs, stdout, true)
+}
+
+func (j *Journal) record(units []int32, outputs []string, stdout func(io.Writer) error, continued bool) {
 	if j.file == nil {
 		return
 	}
-	s := success{Signature: j.signature(int(units[0])), Outputs: outputs, Written: j.stampOutputs(outputs, stamp{})}
+	s := success{Signature: j.signature(int(units[0])), Outputs: outputs, Written: j.stampOutputs(outputs, stamp{}),
+		Continued: continued}
 	for _, unit := range units {
 		for i, end := j.plan.Range(int(unit)); i < end; i++ {
 			files := statFiles(j.plan.Paths(i), j.plan.Files)

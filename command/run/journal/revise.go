@@ -79,6 +79,9 @@ func (r *revision) revise(s *success) {
 	if s.Stdout.Size > 0 {
 		r.stdout.replays = append(r.stdout.replays, replay{int32(first), int32(len(kept)), s.Stdout.Offset, s.Stdout.Size})
 	}
+	if s.Continued {
+		r.stdout.continued = append(r.stdout.continued, first)
+	}
 	r.void(&success{Members: dropped})
 	s.Members = kept
 	r.finished++

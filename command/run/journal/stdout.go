@@ -26,6 +26,8 @@ type stdoutStore struct {
 	current extent   // being written
 	replays []replay // by item
 	reader  *bufio.Reader
+
+	continued []int // the first item of each finished task that had continued from a checkpoint
 }
 
 // replay is stdout of an earlier run, which is printed in the place of an item.
@@ -129,6 +131,14 @@ func (s *stdoutStore) close() {
 	if s.file != nil {
 		_ = s.file.Close() // the checksums notice what was lost
 	}
+}
+
+// Continued returns how many finished tasks of earlier runs had continued from a checkpoint, and an item of one.
+func (j *Journal) Continued() (tasks, item int) {
+	if tasks = len(j.stdout.continued); tasks > 0 {
+		item = j.stdout.continued[0]
+	}
+	return tasks, item
 }
 
 // Replay calls emit, in the order of the list, for each finished task that printed something, has not been replayed, and begins before an

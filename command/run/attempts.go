@@ -1,0 +1,80 @@
+package run
+
+import (
+	"os"
+	"path/filepath"
+
+	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/output"
+)
+
+// attempts tracks the tasks whose stdout is not that of one whole execution. The stdout of a task is that of its last attempt: that of
+// earlier ones may be lost with their node, and nothing shows how much of it their checkpoint covers.
+type attempts struct {
+	restored  map[int]bool // partitions that start with the checkpoint of an earlier command
+	continued int          // tasks of this run that may have continued from a checkpoint
+	example   int          // the first of those partitions
+	repeated  bool         // a task ran again after some of its stdout was printed
+}
+
+// findRestored returns the partitions that have a checkpoint. It must be called before any task starts.
+func (r *Runner) findRestored() map[int]bool {
+	if !r.failureFlags.checkpoint || r.journal == nil || r.plan == nil || r.journal.StartsOver() {
+		return nil
+	}
+	restored := map[int]bool{}
+	for partition := range r.plan.Len() {
+		dir := filepath.Join(r.state.Path, "checkpoints", r.journal.TaskKey(r.plan.Items(partition)), "checkpoint")
+		if entries, _ := os.ReadDir(dir); len(entries) > 0 { // most have none
+			restored[partition] = true
+		}
+	}
+	return restored
+}
+
+// holdsStdout reports whether stdout is printed only when its task has ended, because the task runs again if its node is lost.
+func (r *Runner) holdsStdout() bool {
+	return !r.once() && r.taskFlags.on != localName && r.taskFlags.on != containerd
+}
+
+// continues reports whether the last attempt of a partition may have started from a checkpoint.
+func (c *collector) continues(e api.Ended) bool {
+	return c.failureFlags.checkpoint && (e.Attempt > 1 || c.attempts.restored[e.Partition])
+}
+
+// noteAttempts must be called for an ended partition before the rest of its output is printed.
+func (c *collector) noteAttempts(e api.Ended) {
+	a := &c.attempts
+	if c.continues(e) {
+		if a.continued++; a.continued == 1 {
+			a.example = e.Partition
+		}
+	}
+	a.repeated = a.repeated || e.Attempt > 1 && c.printing == e.Partition && c.stdoutBegun
+}
+
+// warnAttempts warns about stdout that has gaps or repeats. It includes the tasks that -resume has printed again.
+func (c *collector) warnAttempts() {
+	if c.attempts.repeated {
+		c.UI.Warnf("stdout may repeat lines: a task ran again after some of its output was printed\n" +
+			"to print only the last attempt, add -retries 1")
+	}
+	count, example := 0, ""
+	if c.journal != nil {
+		if n, member := c.journal.Continued(); n > 0 {
+			count, example = n, c.list.TaskName(member, 1)
+		}
+	}
+	if count += c.attempts.continued; count == 0 {
+		return
+	}
+	tasks := output.Count(count, "task")
+	if !c.once() {
+		if example == "" {
+			example = c.label(c.attempts.example)
+		}
+		tasks += ", such as " + output.Escape(output.Shorten(example, maxMessageBytes)) + ","
+	}
+	c.UI.Warnf("stdout may be incomplete: %s continued from a checkpoint, and only the last attempt is printed\n"+
+		"to keep all output, append it to a file in $SHEAF_CHECKPOINT_DIR, and print that at the end", tasks)
+}
