@@ -207,7 +207,7 @@ func (t *clusterTarget) adapt(job *sheaf.Job, env map[string]string) {
 // forwardedEnv returns the caller's variables that remote tasks get.
 func (r *Runner) forwardedEnv() (map[string]string, error) {
 	env := map[string]string{}
-	if r.taskFlags.on == slurmName { // its clients have them all
+	if r.taskFlags.on == slurmName && r.setupFlags.image.driver == "" { // its clients have them all, but not their containers
 		return env, nil
 	}
 	for _, variable := range os.Environ() {
@@ -365,6 +365,7 @@ func (t *clusterTarget) openScratch() (*outdir.Dir, error) {
 		return nil, fmt.Errorf("create a temporary directory: %w", err)
 	}
 	t.scratch = dir
+	t.removeAfterKill(dir)
 	return dir, nil
 }
 

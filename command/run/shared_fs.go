@@ -74,7 +74,7 @@ func (t sharedFS) wrap(argv, dirs []string, stdin string) []string {
 		return argv
 	}
 	shell, script, args := "sh", `exec "$@"`, dirs
-	if len(t.command.Functions()) > 0 || t.taskFlags.on == slurmName { // other shells drop them
+	if len(t.command.Functions()) > 0 || t.taskFlags.on == slurmName && t.setupFlags.image.driver == "" { // other shells drop them
 		shell = "bash"
 	}
 	if stdin != "" {

@@ -59,11 +59,16 @@ func TestApptainerOnOldKernel(t *testing.T) {
 	u.checkFiles()
 }
 
-func TestApptainerOnSSH(t *testing.T) { newImageUser(t, nobody).checkFiles("-on", "ssh:local") }
+func TestApptainerOnSSH(t *testing.T) {
+	u := newImageUser(t, nobody)
+	u.checkFiles("-on", "ssh:local")
+	u.want("3\n", "-on", "ssh:local", "-pipe", "lines", "--", "wc", "-l")
+}
 
 func TestApptainerOnSlurm(t *testing.T) {
 	slurm := slurmtest.StartIsolated(t, 1, 2)
 	u := newImageUser(t, nobody, slurm.Env)
 	u.wrap = slurm.Enter
 	u.checkFiles("-on", "slurm", "-nodes", "1")
+	u.want("3\n", "-on", "slurm", "-nodes", "1", "-pipe", "lines", "--", "wc", "-l")
 }
