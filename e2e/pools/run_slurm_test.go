@@ -22,7 +22,7 @@ slurm() { agent run -on slurm "$@"; }
 await() { until eval "$1"; do sleep 0.1; done; }
 queue() { squeue -h -a -A $SBATCH_ACCOUNT -o %i "$@"; }
 processes() { grep -lsxzF "MARK=$TMPDIR" /proc/[0-9]*/environ; }
-left() { queue; processes; ls -A "$TMPDIR"; ls -A | grep sheaf; }
+left() { queue; processes; ls -A "$TMPDIR"; find . -name '.sheaf*'; }
 clean() { await '[ -z "$(unset MARK; left)" ]'; echo clean; }
 fails() { "${@:2}" 2> ~/stderr; echo "exit $?"; grep -qE -- "$1" ~/stderr || cat ~/stderr; }
 export MARK=$TMPDIR
@@ -45,7 +45,8 @@ var slurmScenarios = []struct {
 			scontrol write batch_script $SLURM_JOB_ID - | grep $SECRET; exit 7'; clean`},
 	{name: "request", want: "3 556M 5:00 short\n", script: `
 		slurm -walltime 5m -memory 100MiB -sbatch "-p 'short' -c3" -- 'squeue -h -j $SLURM_JOB_ID -o "%C %m %l %P"'`},
-	{name: "invalid requests", want: "exit 5\nexit 5\nclean\n", script: `
+	{name: "invalid requests", want: "exit 2\nexit 5\nexit 5\nclean\n", script: `
+		fails 'cannot have --quiet or -Q' slurm -sbatch -Q -- true
 		fails 'invalid partition specified: nowhere' slurm -sbatch '-p nowhere' -- true
 		fails PartitionTimeLimit slurm -sbatch '-p short' -walltime 1h -- true; clean`},
 	// The namespace has no route to this address.
@@ -59,10 +60,22 @@ var slurmScenarios = []struct {
 		kill -INT -$!; wait $!; echo $?; clean
 		slurm -q x -checkpoint -resume -- "$count" 2> ../stderr; cut -d' ' -f1 starts`},
 	{name: "kill", want: "clean\nclean\n", script: `
-		agent run -on slurm -- 'touch started; sleep 600' & await '[ -e started ]'; disown; kill -9 $!; clean
-		agent run -on slurm -q -sbatch '-p closed' -- true & await '[ -n "$(queue)" ]'; disown; kill -9 $!; clean`},
-	{name: "preempted", want: "0\n0\n7\n2\n", script: `
-		slurm -q x -checkpoint -- "$count" & await '[ -e started ]'; scancel $(queue); wait $!; echo $?
+		agent run -on slurm x -o out -- 'touch started {out}; sleep 600' & await '[ -e started ]'; disown; kill -9 $!; clean
+		SCANCEL_PARTITION=all agent run -on slurm -q -sbatch '-p closed' -- true &
+		await '[ -n "$(queue)" ]'; disown; kill -9 $!; clean`},
+	{name: "defaults of the user", want: "1 true\nexit 5\nclean\n", script: `
+		run=(env SCANCEL_INTERACTIVE=true SQUEUE_PARTITION=closed SBATCH_WAIT=1 SBATCH_ARRAY_INX=1-2 agent run -on slurm)
+		"${run[@]}" -- 'echo ${SLURM_ARRAY_TASK_COUNT:-1} $SCANCEL_INTERACTIVE'
+		fails PartitionTimeLimit "${run[@]}" -sbatch '-p short' -walltime 01:00:00 -- true; grep warning ~/stderr; clean`},
+	// Stderr is live, so stdout would have been printed by the time that it arrives.
+	{name: "stdout of a replaced job", want: "a\nb\na\na\n1\n", script: `
+		task='echo $0; [ -e again ] || { sleep 0.3; echo waiting >&2; while :; do sleep 1 & wait; done; }'
+		replace() { await 'grep -qs waiting ~/err'; touch again; scancel $(queue); wait $!; }
+		slurm -q -nodes 1 -sbatch -c2 -sweep v=a,b -- sh -c "${task/\$0/{v\}}" 2> ~/err & replace; grep warning ~/err; rm again ~/err
+		slurm -q -- sh -c "$task" a 2> ~/err & replace; grep -c 'stdout may repeat' ~/err`},
+	{name: "preempted", want: "0\n1\n0\n7\n2\n", script: `
+		slurm -q x -checkpoint -- "$count" 2> ~/err & await '[ -e started ]'; scancel $(queue); wait $!; echo $?
+		grep -c 'stdout may be incomplete: 1 task, such as x,' ~/err
 		cut -d' ' -f1 starts; cut -d' ' -f2 starts | uniq | wc -l`},
 	// The script holds the lock, as an attempt on a node that was declared lost would.
 	{name: "checkpoint in use", want: "exit 3\nold\nnew\n", script: `
@@ -72,7 +85,7 @@ var slurmScenarios = []struct {
 		slurm -q x -checkpoint -only-failed -- "$task" 2> ~/err 8>&- & await 'grep -q "waiting for an earlier" ~/err'
 		echo old >> $dir/log; flock -u 8; wait $!`},
 	{name: "walltime", long: true, want: "0\n7\n2\nclean\n", script: `
-		slurm -q x -checkpoint -walltime 1m -- "$count"; cut -d' ' -f1 starts; cut -d' ' -f2 starts | uniq | wc -l; clean`},
+		slurm -q x -checkpoint -walltime 1m -- "$count" 2> ~/err; cut -d' ' -f1 starts; cut -d' ' -f2 starts | uniq | wc -l; clean`},
 	// The tasks wait for each other, so they need all four cores.
 	{name: "inside an allocation", want: "n1 1\nn1 1\nn2 1\nn2 1\nclean\n", script: `
 		seq 4 > items; echo 'touch $1.up; until [ $(ls *.up | wc -l) = 4 ]; do sleep 0.1; done
