@@ -57,6 +57,9 @@ func decodeJSONAt(src Source, start int, drivers map[string]sheaf.ConfigSchema) 
 		job.Templated = true
 	}
 	applyDefaults(job, r.isSet)
+	for i := range job.Affinities { // 0 is a valid weight, so [Defaults] cannot do this
+		setDefault(r.isSet, fmt.Sprintf("affinities[%d].weight", i), &job.Affinities[i].Weight, defaultWeight)
+	}
 	d.resolve(job)
 	for _, x := range d.diags {
 		r.report(x.Problem.Field, x.Problem)
