@@ -27,7 +27,7 @@ var requiredFields = map[string]string{
 	"SubmitRequest": "job", "StandingRequest": "job", "PreviewRequest": "job", "ParseRequest": "hcl",
 	"Job": "name task", "Task": "name driver", "Input": "name source mount", "Output": "name path", "JobFile": "path",
 	"Device": "name count", "TaskSecret": "name", "Setup": "command", "Reduce": "name task", "Publish": "to",
-	"Constraint": "attribute", "Affinity": "attribute weight", "ExitPolicy": "codes action",
+	"Constraint": "attribute", "Affinity": "attribute", "ExitPolicy": "codes action",
 	"Rows": "columns", "Parameter": "name values", "Combine": "kind", "Over": "input",
 	"Multiregion": "regions", "RegionCount": "name", "Periodic": "cron", "Trigger": "on_change", "JobParameter": "name",
 	"Notify": "url_secret on",
