@@ -340,6 +340,9 @@ func (a *API) retry(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, err
 	}
+	if err := checkDrivers(ctx, r.Job); err != nil {
+		return nil, err
+	}
 	var kind server.RetryKind
 	kinds := 0
 	for k, set := range map[server.RetryKind]bool{server.RetryFailed: in.Body.Failed, server.RetryLost: in.Body.Lost,

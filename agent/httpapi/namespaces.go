@@ -115,7 +115,7 @@ func (a *API) checkJobNamespace(ctx context.Context, job *sheaf.Job) error {
 	if snap := a.Server.Snapshot(); snap.Namespace(name) == nil {
 		return a.unknownNamespaceError(ctx, snap, name)
 	}
-	return nil
+	return checkDrivers(ctx, job)
 }
 
 func orDefault(namespace string) string { return cmp.Or(namespace, sheaf.DefaultNamespace) }

@@ -142,6 +142,9 @@ func (a *API) startStanding(ctx context.Context, in *struct {
 		return nil, err
 	}
 	check := func(job *sheaf.Job) error {
+		if err := checkDrivers(ctx, job); err != nil {
+			return err
+		}
 		// The stored job was checked for its author. Parameters may add results to read.
 		if x := a.Server.Snapshot().Standing(namespace, in.Name); x == nil || !sameSources(x.Job(), job) {
 			if err := mayReadResults(ctx, job); err != nil {

@@ -55,6 +55,8 @@ type rule struct {
 	pattern string
 	deny    bool
 	grants  map[Capability]bool
+
+	denyExec bool // no tasks of drivers that run as a user of the node
 }
 
 // Management allows everything. Every caller has it if ACLs are disabled.
@@ -78,6 +80,15 @@ func (a *ACL) Allows(c Capability, namespace string) bool {
 		}
 	}
 	return false
+}
+
+// DeniesExec reports whether the caller must not run programs in a namespace with the drivers exec and apptainer.
+func (a *ACL) DeniesExec(namespace string) bool {
+	if a == nil {
+		return true
+	}
+	i := slices.IndexFunc(a.rules, func(r rule) bool { return match(r.pattern, namespace) })
+	return i >= 0 && a.rules[i].denyExec
 }
 
 // AllowsSomewhere reports whether the caller has a capability globally or in any namespace, even one that does not

@@ -29,6 +29,11 @@ type Policy struct {
 	namespaces []rule
 }
 
+// DeniesExec reports whether a block has exec = "deny".
+func (p *Policy) DeniesExec() bool {
+	return slices.ContainsFunc(p.namespaces, func(r rule) bool { return r.denyExec })
+}
+
 // levels maps the values of `policy = "…"` to capabilities, by block. Each level includes those below it.
 var levels = map[string]map[string][]Capability{
 	"namespace": {
@@ -211,9 +216,20 @@ func decodeBlock(name string, b *hclsyntax.Block, known map[string][]Capability)
 						suggest(string(c), append(capabilityNames(known["write"]), "deny")))
 				}
 			}
+		case "exec":
+			if b.Type != "namespace" {
+				return r, errorAt(&a.NameRange, name, fmt.Sprintf(`block %s has no argument "exec"`, b.Type),
+					"move it to a namespace block")
+			}
+			if r.denyExec = v.RawEquals(cty.StringVal("deny")); !r.denyExec {
+				return r, errorAt(&pos, name, `exec must be "deny"`, "omit it to allow the drivers exec and apptainer")
+			}
 		default:
-			return r, errorAt(&a.NameRange, name, fmt.Sprintf("block %s has no argument %q", b.Type, a.Name),
-				suggest(a.Name, []string{"policy", "capabilities"}))
+			known := []string{"policy", "capabilities"}
+			if b.Type == "namespace" {
+				known = append(known, "exec")
+			}
+			return r, errorAt(&a.NameRange, name, fmt.Sprintf("block %s has no argument %q", b.Type, a.Name), suggest(a.Name, known))
 		}
 	}
 	return r, nil
@@ -283,7 +299,7 @@ func Join(policies ...*Policy) *ACL {
 				m = &rule{pattern: r.pattern, grants: map[Capability]bool{}}
 				byPattern[r.pattern] = m
 			}
-			m.deny = m.deny || r.deny
+			m.deny, m.denyExec = m.deny || r.deny, m.denyExec || r.denyExec
 			maps.Copy(m.grants, r.grants)
 		}
 	}
