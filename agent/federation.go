@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,10 +12,12 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/sheaf-run/agent/agent/audit"
 	"github.com/sheaf-run/agent/agent/httpapi"
 	"github.com/sheaf-run/agent/internal/federation"
 	"github.com/sheaf-run/agent/internal/gossip"
 	"github.com/sheaf-run/agent/internal/pki"
+	"github.com/sheaf-run/agent/server/multiregion/link"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -25,6 +28,9 @@ type FederationConfig struct {
 	Authoritative string   `hcl:"authoritative,optional"` // region whose access rules apply everywhere; Name
 	CA            string   `hcl:"ca,optional"`            // file with the CAs of the other regions
 	KeyFile       string   `hcl:"key_file,optional"`      // file with the federation's gossip keys, one a line
+
+	// Accept has the namespaces in which each region may send work to this one; default: all regions in all namespaces.
+	Accept map[string]sheaf.NamespacePatterns `hcl:"accept,optional"`
 }
 
 // maxFederationKeys limits the gossip keys, because every foreign packet is tried with all of them.
@@ -49,6 +55,15 @@ func (c Config) checkFederation() error {
 	if f.Name == defaultRegion {
 		return sheaf.Invalid.Errorf("federation name %q is ambiguous: every cluster calls itself that by default", f.Name).
 			WithField("federation.name").WithHint("choose a name that no other region has")
+	}
+	for region, namespaces := range f.Accept {
+		if region != "*" && sheaf.CheckName("region", region) != nil {
+			return sheaf.Invalid.Errorf("%q is not the name of a region", region).WithField("federation.accept").
+				WithHint(`write a name, or "*" for all other regions`)
+		}
+		if err := namespaces.Check("federation.accept." + region); err != nil {
+			return err
+		}
 	}
 	_, err := f.keys()
 	return err
@@ -115,14 +130,32 @@ func (a *Agent) buildFederation() error {
 		return err
 	}
 	a.server.Federate(a.federation)
+	a.server.SetAdmission(link.Admission{Accept: c.Accept, Audit: a.auditShare})
+	if c.Accept == nil {
+		a.log.Warn("every region of the federation may run tasks here, with this region's secrets",
+			"remedy", `list regions and their namespaces in the federation block, as in accept = { "*" = ["*"] }`)
+	}
 	a.registry.MustRegister(a.federation.Metrics())
 	return nil
+}
+
+// auditShare records that another region has sent a run.
+func (a *Agent) auditShare(home, namespace string, run sheaf.RunID, rejection error) {
+	if a.audit == nil {
+		return
+	}
+	r := audit.Record{Result: audit.Done, Status: http.StatusOK, Region: a.conf.Federation.Name, From: home, Agent: a.conf.Name,
+		Method: "SHARE", Endpoint: "federation", Kind: "run", Object: string(run), Namespace: namespace}
+	if rejection != nil {
+		r.Result, r.Status, r.Code = audit.Rejected, http.StatusForbidden, string(sheaf.ClassOf(rejection))
+	}
+	a.audit.Write(r)
 }
 
 // serveRegions lets other regions use the API.
 func (a *Agent) serveRegions(httpAPI *httpapi.API) {
 	if a.federation != nil {
-		a.federation.Serve(httpAPI.RegionHandler())
+		a.federation.Serve(httpAPI.WithSharePlans(httpAPI.RegionHandler()))
 	}
 }
 

@@ -29,8 +29,8 @@ func (s *Server) surveyForRegion(ctx context.Context, region string, req *wire.S
 	if err := json.Unmarshal(req.JobJson, job); err != nil {
 		return nil, sheaf.Invalid.New("the job cannot be read").WithCause(err).WithField("job")
 	}
-	if n := s.store.Snapshot().Namespace(job.Namespace); n == nil || n.Closed {
-		return nil, sheaf.Invalid.Errorf("there is no namespace %q", job.Namespace).WithField("namespace")
+	if err := s.CheckShare(region, job.Namespace); err != nil {
+		return nil, err
 	}
 	return t.Triggers.SurveyForRegion(ctx, job, req)
 }

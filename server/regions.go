@@ -28,6 +28,7 @@ const replicationTimeout = 3 * time.Second
 type federationState struct {
 	federation *federation.Federation // nil without one
 	peers      link.Federation        // the same; an untyped nil without one
+	admission  link.Admission
 
 	// One of these is set while this server leads a region of a federation.
 	publisher atomic.Pointer[aclsync.Publisher]
@@ -39,6 +40,20 @@ func (s *Server) Federate(f *federation.Federation) {
 	s.regions.federation, s.regions.peers = f, f
 	wire.RegisterRegionsServer(f, regionService{server: s})
 	wire.RegisterNodesServer(f, &relay.Region{Snapshot: s.store.Snapshot, Node: s.Node})
+}
+
+// SetAdmission sets which regions may send work to this one. By default all may. Call it before Run.
+func (s *Server) SetAdmission(a link.Admission) { s.regions.admission = a }
+
+// CheckShare returns an error if another region may not send work in a namespace.
+func (s *Server) CheckShare(home, namespace string) error {
+	if err := s.regions.admission.Check(home, namespace); err != nil {
+		return err
+	}
+	if n := s.store.Snapshot().Namespace(namespace); n == nil || n.Closed {
+		return sheaf.Invalid.Errorf("there is no namespace %q", namespace).WithField("namespace")
+	}
+	return nil
 }
 
 // connectRegion returns the connection to the outputs of another region.

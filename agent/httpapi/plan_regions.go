@@ -1,22 +1,25 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"sync"
 	"time"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/internal/federation"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 // planTimeout bounds how long a region may take to plan its share of a job.
 const planTimeout = 4 * time.Second
 
-// planRegions plans a job over several regions. Each region plans its own share, with the caller's token.
+// planRegions plans a job over several regions. Each region plans its own share.
 func (a *API) planRegions(ctx context.Context, job *sheaf.Job) (*Body[api.PlanReply], error) {
 	if a.Regions == nil {
 		return nil, sheaf.Invalid.New("this region belongs to no federation").WithField("multiregion").
@@ -111,13 +114,56 @@ func (a *API) planInRegion(ctx context.Context, r *api.PlanRegion, share *sheaf.
 	if err != nil {
 		return api.PlanReply{}, fmt.Errorf("encode the share of region %q: %w", r.Name, err)
 	}
-	resp, err := a.proxy.CallRegion(ctx, r.Name, http.MethodPost, "/v1/jobs/plan", accessFrom(ctx).secret, nil, body)
+	var reply api.PlanReply
+	resp, err := a.proxy.CallRegion(ctx, r.Name, http.MethodPost, sharePlanPath, "", nil, body)
+	if err != nil || resp.Decode(&reply) == nil {
+		return reply, err
+	}
+	// Regions up to 0.2.0 plan only for a token.
+	if resp, err = a.proxy.CallRegion(ctx, r.Name, http.MethodPost, "/v1/jobs/plan", accessFrom(ctx).secret, nil, body); err == nil {
+		err = resp.Decode(&reply)
+	}
+	return reply, err
+}
+
+// sharePlanPath is where a region plans a share for another one. Like running it, that needs no token. So it is only served on the
+// federation's port, and is not below /v1/, where agents forward the requests of users.
+const sharePlanPath = "/federation/plan"
+
+// WithSharePlans adds the planning of shares to the handler for other regions.
+func (a *API) WithSharePlans(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		home, ok := federation.Caller(r.Context())
+		if !ok || r.Method != http.MethodPost || r.URL.Path != sharePlanPath {
+			next.ServeHTTP(w, r)
+			return
+		}
+		reply, err := a.planForRegion(home, http.MaxBytesReader(w, r.Body, maxJobBody))
+		if err != nil {
+			writeProblem(w, a.log, err)
+			return
+		}
+		w.Header().Set("Content-Type", "application/json")
+		_ = json.NewEncoder(w).Encode(reply) // the home has given up
+	})
+}
+
+func (a *API) planForRegion(home string, body io.Reader) (api.PlanReply, error) {
+	if !a.Server.IsLeader() {
+		return api.PlanReply{}, sheaf.Unavailable.New("the leader is changing").WithHint(sheaf.HintTryAgain)
+	}
+	raw, err := io.ReadAll(body)
+	if err != nil {
+		return api.PlanReply{}, sheaf.Invalid.New("the job cannot be read").WithCause(err)
+	}
+	share, err := a.ReadJob(raw)
 	if err != nil {
 		return api.PlanReply{}, err
 	}
-	var reply api.PlanReply
-	err = resp.Decode(&reply)
-	return reply, err
+	if reason := a.shareRejection(home, share); reason != "" {
+		return api.PlanReply{Refuses: reason}, nil
+	}
+	return a.planLocal(share)
 }
 
 // estimateShares spreads partitions over the regions in proportion to their free slots.
@@ -145,7 +191,7 @@ func (a *API) shareRejection(home string, share *sheaf.Job) string {
 	if err := a.Server.RegionRejection(home); err != nil {
 		return err.Error()
 	}
-	if err := a.Server.CheckMultiregionLevel(); err != nil {
+	if err := cmp.Or(a.Server.CheckShare(home, share.Namespace), a.Server.CheckMultiregionLevel()); err != nil {
 		return err.Error()
 	}
 	if name := a.Server.Snapshot().MissingSecret(share); name != "" {

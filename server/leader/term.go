@@ -50,6 +50,7 @@ type Config struct {
 	Anchor *clock.Anchor
 	// Federation is nil if the region belongs to none.
 	Federation link.Federation
+	Admission  link.Admission
 
 	// NewClusterID returns an ID for a cluster that has none.
 	NewClusterID func() string
@@ -145,7 +146,8 @@ func New(c Config) *Term {
 	t.Schedules = standing.NewScheduler(env, t.Triggers, c.PeerClocks, t.Tracker.HasRunning)
 	t.deadlines = &deadlineTimer{Loop: control.NewLoop(env)}
 	if c.Federation != nil {
-		t.Links = link.New(link.Config{Federation: c.Federation, Log: t, Store: c.Store, Placement: t.Evaluator, Logger: c.Logger})
+		t.Links = link.New(link.Config{Federation: c.Federation, Log: t, Store: c.Store, Placement: t.Evaluator, Admission: c.Admission,
+			Logger: c.Logger})
 		t.components = []component{t.Links, t.lister}
 	}
 	t.Recovery = recovery.New(env, t.Hub, t.Regions, t.Links, c.OutputsGrace)

@@ -47,6 +47,7 @@ type Config struct {
 	Log        control.Applier
 	Store      *state.Store
 	Placement  Placement
+	Admission  Admission
 	Logger     *slog.Logger
 }
 

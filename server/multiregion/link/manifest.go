@@ -105,8 +105,9 @@ func (l *Links) List(ctx context.Context, home string, req *wire.ListInputsReque
 	id := listingID(home, req)
 	origin := &fsm.Share{Home: home, Cluster: req.Cluster, Epoch: req.Epoch, Created: req.Created, Lists: req.Run,
 		First: req.FirstPartition}
-	if err := l.apply(ctx,
-		fsm.NewCommand(&fsm.RegisterJob{Run: id, JobJson: req.JobJson, Share: origin})); err != nil {
+	if err := l.admit(home, sheaf.RunID(req.Run), sheaf.RunID(id), req.JobJson, func() error {
+		return l.apply(ctx, fsm.NewCommand(&fsm.RegisterJob{Run: id, JobJson: req.JobJson, Share: origin}))
+	}); err != nil {
 		if l.Store.Snapshot().Tombstone(sheaf.RunID(id)) != nil {
 			return errListingGone
 		}

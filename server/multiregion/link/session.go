@@ -1,6 +1,7 @@
 package link
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -211,15 +212,20 @@ func (s *session) open(ctx context.Context, home state.Home, spec *wire.RunSpec)
 	s.mu.Lock()
 	c := s.ledger.Open(spec, origin)
 	s.mu.Unlock()
-	reply, err := s.Log.Apply(ctx, c)
-	if class := sheaf.ClassOf(err); class == sheaf.Conflict || class == sheaf.TooLarge {
-		reply.Err, err = err, nil // rejected before it was logged, for example because the level is too low
-	}
-	if err != nil {
-		return fmt.Errorf("begin a share of run %s: %w", spec.Run, err)
+	var logErr error
+	rejection := s.admit(home.Region, sheaf.RunID(spec.Run), sheaf.RunID(spec.Run), spec.JobJson, func() error {
+		reply, err := s.Log.Apply(ctx, c)
+		// These classes are rejections before the command was logged, for example because the level is too low.
+		if class := sheaf.ClassOf(err); class != sheaf.Conflict && class != sheaf.TooLarge {
+			logErr = err
+		}
+		return cmp.Or(err, reply.Err)
+	})
+	if logErr != nil {
+		return fmt.Errorf("begin a share of run %s: %w", spec.Run, logErr)
 	}
 	s.mu.Lock()
-	s.ledger.Opened(spec, origin, reply.Err)
+	s.ledger.Opened(spec, origin, rejection)
 	s.mu.Unlock()
 	s.wake()
 	wait.Notify(s.heartbeatDue)
