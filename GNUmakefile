@@ -66,7 +66,7 @@ test: build test-tools ## install what the tests need, then run all of them; use
 # The packages that test-quick leaves to test. In the others, a file whose tests need root has the build constraint !quick.
 NEED_ROOT  := agent agent/audit client client/scratch data/output data/output/store data/stage internal/peeruid \
               drivers/cgroup drivers/containerd drivers/exec e2e e2e/cluster e2e/operations e2e/pools e2e/power e2e/python e2e/regions \
-              e2e/remote \
+              e2e/isolation e2e/remote \
               e2e/upload
 NEED_TOOLS := data/publish e2e/parallel
 SLOW       := drivers/wasm server server/simtest/regions e2e/bench e2e/tails e2e/upgrade e2e/run e2e/resume e2e/pipelines

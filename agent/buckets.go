@@ -61,7 +61,7 @@ func (c S3Config) bucket() (s3.Bucket, error) {
 		return sheaf.Invalid.New(msg).WithField(field).WithHint(hint)
 	}
 	b := s3.Bucket{Pattern: c.Pattern, Endpoint: c.Endpoint, Region: c.Region, PathStyle: c.PathStyle, Anonymous: c.Anonymous,
-		Writable: c.Writable}
+		Writable: c.Writable, Namespaces: c.Namespaces}
 	b.RequesterPays, b.Encryption, b.KMSKey = c.RequesterPays, c.ServerSideEncryption, c.KMSKeyID
 	if err := b.Check(); err != nil {
 		return b, invalid(err.Msg, err.Hint)

@@ -180,9 +180,13 @@ func (a *Agent) clientConfig(i int, name, address string, dialer wire.Dialer) (c
 	}
 	conf.Drivers = append(conf.Drivers, plugins...)
 	for _, r := range cc.FileRoots {
-		conf.FileRoots = append(conf.FileRoots, client.FileRoot{Path: r.Path, Shared: r.Shared, Writable: r.Writable})
+		conf.FileRoots = append(conf.FileRoots,
+			client.FileRoot{Path: r.Path, Shared: r.Shared, Writable: r.Writable, Namespaces: r.Namespaces})
 	}
 	if err := cc.GC.apply(&conf.DiskLimits.Disk, &conf.DiskLimits.Inodes, &conf.GCInterval); err != nil {
+		return client.Config{}, err
+	}
+	if err := a.conf.isolation(&conf); err != nil {
 		return client.Config{}, err
 	}
 	err = cc.sources(&conf)

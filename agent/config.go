@@ -54,6 +54,8 @@ type Config struct {
 	Audit  *AuditConfig  `hcl:"audit,block"`
 
 	Federation *FederationConfig `hcl:"federation,block"`
+
+	files []string // from which it was read
 }
 
 // Ports are the ports of an agent. A port missing in a file gets its default; 0 in code picks any free port.
@@ -122,10 +124,16 @@ type ClientConfig struct {
 	DeviceDirs []string          `hcl:"device_dirs,optional"` // CDI specifications, besides /etc/cdi and /var/run/cdi
 	Slots      int               `hcl:"slots,optional"`       // fixed number of concurrent executions, for benchmarks
 	Containerd *ContainerdConfig `hcl:"containerd,block"`
+	Exec       *ExecConfig       `hcl:"exec,block"`
 	PluginDir  string            `hcl:"plugin_dir,optional"` // directory of the plugins' programs
 	Plugins    []PluginConfig    `hcl:"plugin,block"`
 
 	DrainOnShutdown string `hcl:"drain_on_shutdown,optional"` // deadline of a drain before the client stops
+}
+
+// ExecConfig configures the exec driver.
+type ExecConfig struct {
+	Users string `hcl:"users,optional"` // range of user IDs, from which each namespace gets one
 }
 
 // ACLConfig configures access control for the API.
@@ -138,6 +146,8 @@ type FileRoot struct {
 	Path     string `hcl:"path,label"`
 	Shared   bool   `hcl:"shared,optional"`   // every client that lists it sees the same files
 	Writable bool   `hcl:"writable,optional"` // runs may publish results there
+
+	Namespaces sheaf.NamespacePatterns `hcl:"namespaces,optional"` // that may use it; default: all
 }
 
 // S3Config configures access to the buckets that match a pattern: with credentials, or anonymously.
@@ -158,6 +168,8 @@ type S3Config struct {
 	RequesterPays        bool   `hcl:"requester_pays,optional"`         // accept the charges of Requester Pays buckets
 	ServerSideEncryption string `hcl:"server_side_encryption,optional"` // of uploads: "AES256", "aws:kms" or "aws:kms:dsse"
 	KMSKeyID             string `hcl:"kms_key_id,optional"`             // for "aws:kms"
+
+	Namespaces sheaf.NamespacePatterns `hcl:"namespaces,optional"` // that may use it; default: all
 }
 
 // HTTPSConfig lets jobs read from the hosts that match a pattern.
@@ -166,6 +178,8 @@ type HTTPSConfig struct {
 	Private    bool   `hcl:"private,optional"`     // allows hosts at loopback and private addresses
 	CAFile     string `hcl:"ca_file,optional"`     // trusted CAs, in PEM; default: the system's
 	HeaderFile string `hcl:"header_file,optional"` // lines of "Name: value" for every request, such as Authorization
+
+	Namespaces sheaf.NamespacePatterns `hcl:"namespaces,optional"` // that may use it; default: all
 }
 
 // IPFSConfig lets jobs read from IPFS.
@@ -193,6 +207,7 @@ type ContainerdConfig struct {
 
 // LoadConfig reads files and directories, in order. Errors name file, line and column.
 func LoadConfig(paths []string) (Config, error) {
+	var conf Config
 	var bodies []hcl.Body
 	parser := hclparse.NewParser()
 	for _, path := range paths {
@@ -205,10 +220,9 @@ func LoadConfig(paths []string) (Config, error) {
 			if diags.HasErrors() {
 				return Config{}, configError(parser, diags)
 			}
-			bodies = append(bodies, parsed.Body)
+			bodies, conf.files = append(bodies, parsed.Body), append(conf.files, f)
 		}
 	}
-	var conf Config
 	for _, body := range bodies {
 		var file Config
 		if diags := gohcl.DecodeBody(body, configContext, &file); diags.HasErrors() {
@@ -276,6 +290,7 @@ func (c Config) merge(o Config) Config {
 			o.Client.FileRoots = append(c.Client.FileRoots, o.Client.FileRoots...)
 			o.Client.S3 = append(c.Client.S3, o.Client.S3...)
 			o.Client.HTTPS = append(c.Client.HTTPS, o.Client.HTTPS...)
+			o.Client.Exec = cmp.Or(o.Client.Exec, c.Client.Exec) // a file that adds a file root must not end the isolation
 		}
 		c.Client = o.Client
 	}
@@ -368,6 +383,9 @@ func (c Config) check() error {
 				WithHint("write an absolute path")
 		}
 	}
+	if err := c.Client.checkNamespaces(); err != nil {
+		return err
+	}
 	if err := c.TLS.check(); err != nil {
 		return err
 	}
@@ -378,6 +396,27 @@ func (c Config) check() error {
 		return err
 	}
 	return c.checkExposure()
+}
+
+// checkNamespaces checks the namespaces of file roots, buckets and hosts.
+func (c *ClientConfig) checkNamespaces() (err error) {
+	check := func(block, label string, patterns sheaf.NamespacePatterns) {
+		field := fmt.Sprintf("client.%s %q.namespaces", block, label)
+		if err = cmp.Or(err, patterns.Check(field)); err == nil && patterns != nil && len(patterns) == 0 {
+			err = sheaf.Invalid.New("the list of namespaces is empty").WithField(field).
+				WithHint("omit it to allow all, or remove the block")
+		}
+	}
+	for _, r := range c.FileRoots {
+		check("file_root", r.Path, r.Namespaces)
+	}
+	for _, b := range c.S3 {
+		check("s3", b.Pattern, b.Namespaces)
+	}
+	for _, h := range c.HTTPS {
+		check("https", h.Pattern, h.Namespaces)
+	}
+	return err
 }
 
 func (r *ResourcesConfig) resources(field string) (sheaf.Resources, error) {

@@ -16,7 +16,7 @@ import (
 // host reads the files that the block names.
 func (c HTTPSConfig) host() (https.Host, error) {
 	field := fmt.Sprintf("client.https %q", c.Pattern)
-	h := https.Host{Pattern: c.Pattern, Private: c.Private}
+	h := https.Host{Pattern: c.Pattern, Private: c.Private, Namespaces: c.Namespaces}
 	if c.CAFile != "" {
 		data, err := os.ReadFile(c.CAFile)
 		if err != nil {

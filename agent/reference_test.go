@@ -13,6 +13,9 @@ import (
 // which is empty for the outermost.
 func arguments(block string, settings reflect.Type) (list, blocks []string) {
 	for i := range settings.NumField() {
+		if !settings.Field(i).IsExported() {
+			continue
+		}
 		name, kind, _ := strings.Cut(settings.Field(i).Tag.Get("hcl"), ",")
 		path := strings.TrimPrefix(block+"."+name, ".")
 		switch kind {

@@ -254,6 +254,10 @@ func (c *Client) Run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	isolation, err := c.isolation()
+	if err != nil {
+		return err
+	}
 	limits := c.enforceLimits(ctx)
 	fp, err := fingerprint.Measure(fingerprint.Options{DataDir: c.dir, Override: c.cfg.Resources, Reserve: c.cfg.Reserve, Limits: limits,
 		Extra: c.cfg.Attributes, Allocation: c.cfg.Allocation})
@@ -285,7 +289,7 @@ func (c *Client) Run(ctx context.Context) (err error) {
 		DriverDir: filepath.Join(c.dir, "drivers"),
 		Store:     st, Checkpoint: c.checkpoint, Spaces: spaces, Secrets: secret.NewFiles(string(c.id)), Sources: sources,
 		Destinations: c.publishConfig(throttle), TempDir: c.scratchDir(), PrefetchBytes: c.cfg.CacheBytes / 4,
-		Environments: environments, SetupHost: c.setupHost(),
+		Environments: environments, SetupHost: c.setupHost(), Isolation: isolation,
 		CachedBytes: fileCache.BytesByOrigin,
 		Paused:      throttle.Paused, SharedSignal: c.cfg.Transient.mayShareSignal(),
 		Peer: peers.node, PeerAt: peers.atAddress, Transient: c.cfg.Transient != nil, Keys: keys, Logger: c.cfg.Logger,
@@ -336,7 +340,10 @@ func (c *Client) Run(ctx context.Context) (err error) {
 		return w.Run(ctx, func(drivers []sheaf.NodeDriver) {
 			h.setDrivers(drivers)
 			s.Renew() // before the first session may start, which has these drivers already
-			once.Do(func() { close(ready) })
+			once.Do(func() {
+				c.warnExposed(drivers)
+				close(ready)
+			})
 		})
 	})
 	g.Go(func() error {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/sheaf-run/agent/client/diskgc"
 	"github.com/sheaf-run/agent/client/fingerprint"
+	"github.com/sheaf-run/agent/client/users"
 	"github.com/sheaf-run/agent/data/source/https"
 	"github.com/sheaf-run/agent/data/source/s3"
 	"github.com/sheaf-run/agent/internal/launcher"
@@ -48,6 +49,8 @@ type FileRoot struct {
 	Path     string // absolute; "/" allows any
 	Shared   bool   // every client that lists it sees the same files
 	Writable bool   // results may be published there
+
+	Namespaces sheaf.NamespacePatterns // that may use it
 }
 
 // Config configures a client. Zero fields take the defaults named.
@@ -83,6 +86,12 @@ type Config struct {
 	// DeviceDirs are directories with CDI specifications of this node's devices. Later ones take precedence. Two clients on
 	// one machine must not have the same.
 	DeviceDirs []string
+
+	// Isolate hides the client's directory and Private from jobs, as far as the machine allows.
+	Isolate bool
+	Private []string // absolute paths of the agent's files and directories
+	// Users are the IDs from which each namespace gets a user for its exec tasks. They imply Isolate.
+	Users users.Range
 
 	Attributes map[string]string // added to the fingerprint's
 	Drivers    []Driver
@@ -172,5 +181,5 @@ func (c Config) withDefaults() (Config, error) {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
-	return c, nil
+	return c, c.checkUsers()
 }

@@ -1,8 +1,11 @@
 package client
 
 import (
+	"context"
+	"io"
 	"path/filepath"
 	"slices"
+	"sync"
 
 	"github.com/sheaf-run/agent/client/results"
 	"github.com/sheaf-run/agent/data/cache"
@@ -17,58 +20,110 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
+// offer is what a node offers to jobs.
+type offer struct {
+	roots   []FileRoot
+	except  []string // see source.Root
+	buckets []s3.Bucket
+	hosts   []https.Host
+	scope   string // of the cache
+}
+
+// offer returns all that is configured. Its buckets record in throttle the services that throttle this node.
+func (c *Client) offer(throttle *httpio.Throttle) offer {
+	o := offer{roots: c.cfg.FileRoots, except: c.hidden(), buckets: slices.Clone(c.cfg.Buckets), hosts: c.cfg.Web}
+	for i := range o.buckets {
+		o.buckets[i].Throttle = throttle
+	}
+	return o
+}
+
+// forNamespace returns the part that a namespace may use. It gets its own copies in the cache: a digest must not give it a file that it
+// could not fetch.
+func (o offer) forNamespace(namespace string) offer {
+	part := offer{except: slices.Clone(o.except), scope: "namespace " + namespace}
+	part.roots = slices.DeleteFunc(slices.Clone(o.roots), func(r FileRoot) bool { return !r.Namespaces.Match(namespace) })
+	part.buckets = slices.DeleteFunc(slices.Clone(o.buckets), func(b s3.Bucket) bool { return !b.Namespaces.Match(namespace) })
+	part.hosts = slices.DeleteFunc(slices.Clone(o.hosts), func(h https.Host) bool { return !h.Namespaces.Match(namespace) })
+	for _, r := range o.roots {
+		if !slices.ContainsFunc(part.roots, func(own FileRoot) bool { return filepath.Clean(own.Path) == filepath.Clean(r.Path) }) {
+			part.except = append(part.except, r.Path)
+		}
+	}
+	return part
+}
+
 // sources configures the sources that jobs may read on this node, and sets c.nodeSources. Data from other machines goes through
 // the cache. results opens the results of other runs. throttle records the hosts that throttle this node.
 func (c *Client) sources(results *results.Reader, throttle *httpio.Throttle) (source.Config, *cache.Cache, error) {
-	s := source.Config{StagingDir: c.dir}
+	fileCache, err := cache.Open(c.cacheDir(), c.cfg.CacheBytes)
+	if err != nil {
+		return source.Config{}, nil, err
+	}
+	results.Cache = fileCache
+	all := c.offer(throttle)
+	s, roots, err := c.provide(all, results, throttle)
+	c.nodeSources = roots
+	if err != nil || all.except == nil && !slices.ContainsFunc(roots, func(r sheaf.NodeSource) bool { return r.Namespaces != nil }) {
+		return s, fileCache, err
+	}
+	var configs sync.Map // by namespace; they keep connections
+	return source.Config{PerNamespace: func(namespace string) source.Config {
+		s, ok := configs.Load(namespace)
+		if !ok {
+			part, _, _ := c.provide(all.forNamespace(namespace), results, throttle) // the whole was valid
+			s, _ = configs.LoadOrStore(namespace, part)
+		}
+		return s.(source.Config)
+	}}, fileCache, nil
+}
+
+func (c *Client) cacheDir() string { return filepath.Join(c.dir, "cache") }
+
+// provide returns the sources of an offer, and their description for the servers.
+func (c *Client) provide(o offer, results *results.Reader, throttle *httpio.Throttle) (s source.Config, all []sheaf.NodeSource, err error) {
+	s.StagingDir = c.dir
 	if c.cfg.Shell != nil {
 		s.TaskEnv = c.cfg.Shell.Env
 	}
-	for _, r := range c.cfg.FileRoots {
-		s.Files = append(s.Files, source.Root{Path: r.Path})
-		c.nodeSources = append(c.nodeSources, sheaf.NodeSource{Scheme: "file", Root: r.Path, Shared: r.Shared, Writable: r.Writable})
-		if r.Writable {
-			c.nodeSources = append(c.nodeSources, sheaf.NodeSource{Scheme: "car", Root: r.Path, Shared: r.Shared, Writable: true})
+	for _, r := range o.roots {
+		s.Files = append(s.Files, source.Root{Path: r.Path, Except: o.except})
+		root := sheaf.NodeSource{Scheme: "file", Root: r.Path, Shared: r.Shared, Writable: r.Writable, Namespaces: r.Namespaces}
+		if all = append(all, root); r.Writable {
+			root.Scheme = "car"
+			all = append(all, root)
 		}
 	}
-	dir := filepath.Join(c.dir, "cache")
-	fileCache, err := cache.Open(dir, c.cfg.CacheBytes)
-	if err != nil {
-		return s, nil, err
-	}
 	settings := map[string]any{
-		"s3":    c.buckets(throttle),
-		"https": https.Options{Hosts: c.cfg.Web, Cache: fileCache, Limits: archive.Limits{Bytes: c.cfg.CacheBytes, Dir: dir}},
-		"ipfs":  c.cfg.Gateways,
+		"s3": o.buckets,
+		"https": https.Options{Hosts: o.hosts, Cache: scopedCache{results.Cache, o.scope},
+			Limits: archive.Limits{Bytes: c.cfg.CacheBytes, Dir: c.cacheDir()}},
+		"ipfs": c.cfg.Gateways,
 	}
-	s.Others = map[string]source.Opener{"job": withCache(fileCache, results.Open), "upload": results.OpenUpload}
+	s.Others = map[string]source.Opener{"job": withCache(results.Cache, o.scope, results.Open), "upload": results.OpenUpload}
 	for _, scheme := range schemes.All {
 		if provide := builtin.Providers[scheme.Name]; provide != nil {
 			open, roots, err := provide(source.Env{Files: s.Files, Throttle: throttle, Settings: settings[scheme.Name]})
 			if err != nil {
 				return s, nil, err
 			}
-			s.Others[scheme.Name], c.nodeSources = withCache(fileCache, open), append(c.nodeSources, roots...)
+			s.Others[scheme.Name], all = withCache(results.Cache, o.scope, open), append(all, roots...)
 		}
 	}
-	c.nodeSources = append(c.nodeSources, sheaf.NodeSource{Scheme: "job", Shared: true}, sheaf.NodeSource{Scheme: "upload", Shared: true})
-	results.Cache = fileCache
-	return s, fileCache, nil
-}
-
-// buckets returns the configured buckets. They record in throttle the services that throttle this node.
-func (c *Client) buckets(throttle *httpio.Throttle) []s3.Bucket {
-	all := slices.Clone(c.cfg.Buckets)
-	for i := range all {
-		all[i].Throttle = throttle
-	}
-	return all
+	return s, append(all, sheaf.NodeSource{Scheme: "job", Shared: true}, sheaf.NodeSource{Scheme: "upload", Shared: true}), nil
 }
 
 // publishConfig configures where this node may publish results.
 func (c *Client) publishConfig(throttle *httpio.Throttle) publish.Config {
-	p := publish.Config{Buckets: c.buckets(throttle)}
-	for _, r := range c.cfg.FileRoots {
+	all := c.offer(throttle)
+	p := all.destinations()
+	p.PerNamespace = func(namespace string) publish.Config { return all.forNamespace(namespace).destinations() }
+	return p
+}
+
+func (o offer) destinations() publish.Config {
+	p := publish.Config{Buckets: o.buckets, Except: o.except}
+	for _, r := range o.roots {
 		if r.Writable {
 			p.Dirs = append(p.Dirs, r.Path)
 		}
@@ -76,13 +131,24 @@ func (c *Client) publishConfig(throttle *httpio.Throttle) publish.Config {
 	return p
 }
 
+// scopedCache shares created files only within a scope.
+type scopedCache struct {
+	cache *cache.Cache
+	scope string
+}
+
+// GetOrCreate implements [https.Cache].
+func (c scopedCache) GetOrCreate(ctx context.Context, name string, create func(context.Context, io.Writer) error) (string, func(), error) {
+	return c.cache.GetOrCreate(ctx, c.scope+name, create)
+}
+
 // withCache opens sources whose files go through a cache.
-func withCache(c *cache.Cache, open source.Opener) source.Opener {
+func withCache(c *cache.Cache, scope string, open source.Opener) source.Opener {
 	return func(rawURL string) (source.Source, error) {
 		s, err := open(rawURL)
 		if err != nil {
 			return nil, err
 		}
-		return &cache.Source{Source: s, URL: rawURL, Cache: c}, nil
+		return &cache.Source{Source: s, URL: rawURL, Scope: scope, Cache: c}, nil
 	}
 }

@@ -15,6 +15,9 @@
 #  enabled = true
 #  file_root "/srv" {
 #  }
+#  exec {
+#    users = "200000-200999" # if drivers lists exec: each namespace runs its programs as one of these users
+#  }
 #}
 #
 #tls {

@@ -107,6 +107,7 @@ type Request struct {
 	Workspace *sheaf.Workspace // from [Task.Workspace]
 	// Owner, if set, gets the same workspace each time, and nobody else gets it until [Root.ReleaseOwner].
 	Owner string
+	User  uint32 // of the task; 0 if it is the client's, or the driver chooses it
 	// Gather, if set, creates the inputs in a directory of the space.
 	Gather func(ctx context.Context, dir string) ([]stage.Input, error)
 }
@@ -132,6 +133,9 @@ type Space struct {
 	owner          string
 	stdin          *stage.Tree // the workspace's
 }
+
+// gatheredDir is the directory of a space for [Request.Gather].
+const gatheredDir = "merged"
 
 // ErrOutputs marks a Make that failed at the output directories, and not at the inputs.
 var ErrOutputs = errors.New("create the output directories")
@@ -166,7 +170,7 @@ func (r *Root) create(ctx context.Context, s *Space, q Request) error {
 	}
 	if q.Gather != nil {
 		var err error
-		if q.Inputs, err = q.Gather(ctx, filepath.Join(s.dir, "merged")); err != nil {
+		if q.Inputs, err = q.Gather(ctx, filepath.Join(s.dir, gatheredDir)); err != nil {
 			return err
 		}
 	}
@@ -226,7 +230,7 @@ func (r *Root) create(ctx context.Context, s *Space, q Request) error {
 		}
 		s.Outputs = dirs
 	}
-	return nil
+	return s.chown(q.User)
 }
 
 // Reattach returns the space of an execution that an earlier process started.

@@ -102,6 +102,7 @@ func (t *sharedTree) stageWorkspace(ctx context.Context, q Request, inputs []sta
 	}
 	if err == nil {
 		t.workspaces.template, err = workspace.NewTemplate(hosts[w.Project], hosts[w.Shared], w.Dir)
+		t.workspaces.template.Owner = q.User
 	}
 	shard, inputs := withoutWorkspace(w, q.Broadcasts, inputs)
 	return shard, inputs, err

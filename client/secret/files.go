@@ -39,6 +39,9 @@ func NewFiles(owner string) *Files {
 	return &Files{}
 }
 
+// Dir returns the directory, or "" if the node has no memory file system.
+func (f *Files) Dir() string { return f.dir }
+
 // inMemory returns an error unless dir is on a memory file system.
 func inMemory(dir string) error {
 	var st unix.Statfs_t

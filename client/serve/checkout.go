@@ -27,7 +27,8 @@ func (n *Nodes) Checkout(req *wire.CheckoutRequest, stream grpc.ServerStreamingS
 		return toStatus(sheaf.Invalid.New("the partition cannot be read").WithCause(err))
 	}
 	w := bufio.NewWriterSize(pieceWriter{stream}, pieceLen)
-	if err := packer.Write(withGrants(ctx, req), w, &partition, req.GetChunks(), s.Sources, s.TempDir); err != nil {
+	sources := s.Sources.For(partition.Job.Namespace)
+	if err := packer.Write(withGrants(ctx, req), w, &partition, req.GetChunks(), sources, s.TempDir); err != nil {
 		return toStatus(err)
 	}
 	return w.Flush()

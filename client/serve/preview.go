@@ -37,11 +37,11 @@ func (n *Nodes) Preview(req *wire.PreviewRequest, stream grpc.ServerStreamingSer
 		manifest = shard.NewWriter(func(c shard.Chunk) error {
 			return stream.Send(&wire.PreviewReply{Body: &wire.PreviewReply_Chunk{Chunk: c.Data}})
 		})
-		if manifest.Prints, _, err = split.Fingerprinter(ctx, job, s.Sources); err != nil {
+		if manifest.Prints, _, err = split.Fingerprinter(ctx, job, s.Sources.For(job.Namespace)); err != nil {
 			return toStatus(err)
 		}
 	}
-	stats, err := split.List(ctx, job, split.InlineRows(job, req.GetRows()), s.Sources, func(v *shard.View) error {
+	stats, err := split.List(ctx, job, split.InlineRows(job, req.GetRows()), s.Sources.For(job.Namespace), func(v *shard.View) error {
 		if manifest != nil {
 			return manifest.Add(v)
 		}

@@ -6,7 +6,6 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -48,7 +47,12 @@ func touch(lock *os.File) {
 
 // readVariables reads the variables that a setup has left for its tasks. Of those with one name, the last counts.
 func readVariables(dir string) (variables []string, err error) {
-	f, err := os.OpenFile(filepath.Join(dir, variablesFile), os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	root, err := os.OpenRoot(dir) // a link must not lead to a file that only the agent may read
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = root.Close() }()
+	f, err := root.OpenFile(variablesFile, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	} else if err != nil {

@@ -130,7 +130,7 @@ func (w *Worker) start(x *execution.Execution) {
 	}
 	c := &startCommand{}
 	s := &c.start
-	s.Execution, s.Handle, s.Share = x.ID, d.handle, d.poolKey
+	s.Execution, s.Handle, s.Share, s.User = x.ID, d.handle, d.poolKey, d.user
 	index := x.Partition
 	if x.Kind == wire.Kind_KIND_REDUCE {
 		index = 0 // the only one
@@ -148,6 +148,8 @@ func (w *Worker) start(x *execution.Execution) {
 		}
 		if root := t.space.WorkspaceDir(); root != "" && d.job.Task.Driver != "exec" {
 			s.Mounts = append(slices.Clip(s.Mounts), &driverpb.Mount{Source: root, Target: drivers.WorkspaceMount})
+		} else if root != "" && d.isolated {
+			expose(s, root)
 		}
 		if d.driverState.hostPaths {
 			sandbox.HostPaths(s.Env, s.Mounts)

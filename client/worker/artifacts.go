@@ -37,7 +37,7 @@ func (w *Worker) fetchArtifacts(ctx context.Context, job *sheaf.Job, config []by
 		return b, fmt.Errorf("read the task's config: %w", err)
 	}
 	for _, f := range files {
-		host, release, err := fetchOne(ctx, f.URL, w.cfg.Sources)
+		host, release, err := fetchOne(ctx, f.URL, w.cfg.Sources.For(job.Namespace))
 		if err != nil {
 			b.releaseAll()
 			return b, fmt.Errorf("fetch the %s: %w", f.Argument, err)

@@ -55,7 +55,7 @@ func (w *Worker) runBuiltin(ctx context.Context, cancel context.CancelFunc, x *e
 	case wire.Kind_KIND_SPLIT:
 		u := &split.Upload{
 			Run: x.Run.ID, Attempt: x.Attempt, Node: w.cfg.Node.NodeID, Job: d.job,
-			Sources: w.cfg.Sources, Dir: w.cfg.TempDir, Leader: w.session.Leader, Image: d.spec.GetImageDigest(),
+			Sources: w.cfg.Sources.For(d.job.Namespace), Dir: w.cfg.TempDir, Leader: w.session.Leader, Image: d.spec.GetImageDigest(),
 			First: int(d.spec.GetFirstPartition()),
 		}
 		if s := d.job.Split; s != nil && s.Rows != nil {
@@ -83,8 +83,8 @@ func (w *Worker) runBuiltin(ctx context.Context, cancel context.CancelFunc, x *e
 func (w *Worker) newMerge(x *execution.Execution, d *runData) *merge.Merge {
 	return &merge.Merge{
 		Run: x.Run.BaseID(), Generation: x.Generation, Attempt: x.Attempt, Reduce: x.Kind == wire.Kind_KIND_REDUCE, Node: w.cfg.Node.NodeID,
-		Job: d.job, Dir: w.cfg.TempDir, Store: d.store, Leader: w.session.Leader, Peer: w.cfg.Peer, Destinations: w.cfg.Destinations,
-		Logger: w.log, Stores: w.cfg.Store.Run, ReportMissing: w.ReportMissing,
+		Job: d.job, Dir: w.cfg.TempDir, Store: d.store, Leader: w.session.Leader, Peer: w.cfg.Peer,
+		Destinations: w.cfg.Destinations.For(d.job.Namespace), Logger: w.log, Stores: w.cfg.Store.Run, ReportMissing: w.ReportMissing,
 	}
 }
 

@@ -70,7 +70,7 @@ func (in *inputs) open(job *sheaf.Job, from source.Config) ([]stage.Input, error
 	var list []stage.Input
 	var sources []source.Source
 	for _, i := range job.Inputs {
-		src, err := source.Open(i.Source, from)
+		src, err := source.Open(i.Source, from.For(job.Namespace))
 		if err != nil {
 			for _, s := range sources {
 				err = errors.Join(err, s.Close())

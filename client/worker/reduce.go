@@ -46,6 +46,7 @@ func (w *Worker) addReduce(id sheaf.RunID) *execution.Run {
 	if d.driverState == nil {
 		d.taskErr = sheaf.Unavailable.Errorf("this node has no driver %q", job.Task.Driver)
 	}
+	w.isolate(d)
 	return r
 }
 

@@ -49,6 +49,8 @@ type runData struct {
 	files          []*driverpb.Mount  // the job's, in the working directory; from the last preparation
 	environment    *setup.Environment // from the last preparation; nil without a setup
 	readingSecrets bool               // its secrets are being read to mask logs
+	isolated       bool               // see [Isolation.Enabled]
+	user           uint32             // of its tasks; 0 is the client's
 	reduce         bool               // the run is the reduce of a run
 }
 
@@ -97,6 +99,7 @@ func (w *Worker) addRun(spec *wire.RunSpec) (*execution.Run, error) {
 	if d.driverState == nil {
 		d.taskErr = sheaf.Unavailable.Errorf("this node has no driver %q", job.Task.Driver)
 	}
+	w.isolate(d)
 	reprepare := d.digest != "" && spec.GetImageDigest() != "" && spec.GetImageDigest() != d.digest
 	return w.core.AddRun(coreSpec(spec, job), reprepare), nil
 }
@@ -163,11 +166,11 @@ func (w *Worker) prepare(r *execution.Run) {
 		MemoryBytes: int64(d.job.Task.Resources.Memory), Network: d.job.Task.Network,
 		ReportsWarning: d.spec.GetLevel() >= level.Recovery && !d.spec.GetShare(), // a share's warnings stay in its region
 	}
-	ctx, call, job := w.ctx, d.prepareCalls, d.job
+	ctx, call, job, user := w.ctx, d.prepareCalls, d.job, d.user
 	w.jobs.Go(func() {
 		loaded, err := w.prepareSecrets(ctx, r, job)
 		if err == nil {
-			job, err = results.WithTaskFiles(ctx, job, w.cfg.Sources)
+			job, err = results.WithTaskFiles(ctx, job, w.cfg.Sources.For(job.Namespace))
 		}
 		var files []*driverpb.Mount
 		if err == nil {
@@ -175,7 +178,7 @@ func (w *Worker) prepare(r *execution.Run) {
 		}
 		var environment *setup.Environment
 		if err == nil {
-			environment, err = w.acquireEnvironment(ctx, r, job, files)
+			environment, err = w.acquireEnvironment(ctx, r, job, user, files)
 		}
 		var resp *driverpb.PrepareResponse
 		if err == nil {

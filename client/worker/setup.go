@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/client/execution"
+	"github.com/sheaf-run/agent/client/sandbox"
 	"github.com/sheaf-run/agent/client/setup"
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/drivers/plugin"
@@ -27,7 +28,7 @@ type build struct {
 }
 
 // acquireEnvironment returns the environment of a run's task, or nil if it has no setup. It runs off the loop.
-func (w *Worker) acquireEnvironment(ctx context.Context, r *execution.Run, job *sheaf.Job,
+func (w *Worker) acquireEnvironment(ctx context.Context, r *execution.Run, job *sheaf.Job, user uint32,
 	files []*driverpb.Mount) (*setup.Environment, error) {
 	if job.Task.Setup == nil {
 		return nil, nil
@@ -36,10 +37,19 @@ func (w *Worker) acquireEnvironment(ctx context.Context, r *execution.Run, job *
 	defer cancel()
 	w.post(func() { w.setupCancels[&cancel] = r })
 	defer w.post(func() { delete(w.setupCancels, &cancel) })
-	digest := job.Task.SetupDigest()
-	env, err := w.cfg.Environments.Acquire(ctx, job.Namespace, digest, func(ctx context.Context, dir, scratch string) error {
+	digest, owner := job.Task.SetupDigest(), job.Namespace
+	if user != 0 { // it may be unable to read what another user has built
+		owner = fmt.Sprint(owner, " ", user)
+	}
+	env, err := w.cfg.Environments.Acquire(ctx, owner, digest, func(ctx context.Context, dir, scratch string) error {
 		start, err := w.cfg.SetupHost.Start("setup-"+rand.Text(), &job.Task, files, dir, scratch)
 		if err != nil {
+			return err
+		}
+		if start.User = user; w.cfg.Isolation.Enabled {
+			expose(start, dir, scratch)
+		}
+		if err := sandbox.Chown(user, dir, scratch); err != nil {
 			return err
 		}
 		w.log.Info("building an environment", "run", r.ID, "digest", digest, "directory", dir)

@@ -25,7 +25,7 @@ func (w *Worker) spaceRequest(r *execution.Run, partition, attempt uint32, shard
 	in := w.ensureInputs(d)
 	req := sandbox.Request{
 		Run: r.BaseID(), Partition: partition, Attempt: attempt, Store: d.store,
-		Outputs: d.job.Outputs, Whole: true, Stager: in.stager, Reusable: r.Kind() != wire.Kind_KIND_REDUCE,
+		Outputs: d.job.Outputs, Whole: true, Stager: in.stager, Reusable: r.Kind() != wire.Kind_KIND_REDUCE, User: d.user,
 	}
 	req.Shard, req.Broadcasts = in.whole.CutBroadcasts(d.job)
 	var own sheaf.Shard
@@ -78,7 +78,10 @@ func (w *Worker) stage(x *execution.Execution) {
 		space, err := w.cfg.Spaces.Create(ctx, req)
 		var from checkpointOrigin
 		if err == nil && restores {
-			if from, err = w.restoreCheckpoint(ctx, req, space); err != nil {
+			if from, err = w.restoreCheckpoint(ctx, req, space); err == nil {
+				err = sandbox.Chown(req.User, space.CheckpointDir())
+			}
+			if err != nil {
 				err = errors.Join(err, w.cfg.Spaces.Release(space, false))
 			}
 		}

@@ -70,6 +70,7 @@ type Config struct {
 	Secrets      *secret.Files
 	Environments *setup.Store
 	SetupHost    setup.Host
+	Isolation    Isolation
 	Sources      source.Config
 	Destinations publish.Config
 	TempDir      string // for spools

@@ -67,6 +67,9 @@ func (w *Worker) startProcess(slot *workerSlot, x *execution.Execution, s *drive
 	p := &workerProcess{slot: slot, run: x.Run, driver: d.driverState.driver, digest: d.digest, start: s, mounts: s.Mounts,
 		env: map[string]bool{}, requests: make(chan *workerRequest, 1), started: make(chan string, 1), gone: make(chan struct{})}
 	if err = slot.space.Create(ensureTask(x).space, s.Mounts); err == nil {
+		err = slot.space.Chown(ensureTask(x).space, d.user)
+	}
+	if err == nil {
 		p.conn, err = workerproc.Listen(dir)
 	}
 	if err != nil {
@@ -76,9 +79,11 @@ func (w *Worker) startProcess(slot *workerSlot, x *execution.Execution, s *drive
 	s.Share = s.Execution // in a kept container, no process copies the program's output
 	s.Worker = &driverpb.Worker{Stdout: filepath.Join(dir, workerproc.StdoutPath), Stderr: filepath.Join(dir, workerproc.StderrPath)}
 	protocol := filepath.Join(dir, workerproc.ProtocolDir)
-	if !d.driverState.hostPaths && (len(s.Mounts) > 0 || d.job.Task.Driver != "exec") {
+	if !d.driverState.hostPaths && (len(s.Mounts) > 0 || d.job.Task.Driver != "exec" || d.isolated) {
 		s.Mounts = append(slices.Clip(s.Mounts), &driverpb.Mount{Source: protocol, Target: protocolMount, ReadOnly: true})
 		protocol = protocolMount
+	} else if d.isolated {
+		expose(s, dir)
 	}
 	s.Env = slices.DeleteFunc(s.Env, d.task.Varies)
 	for _, v := range s.Env {

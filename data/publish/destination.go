@@ -60,7 +60,19 @@ const maxSmall = 64 << 10
 // Config describes where this machine may write.
 type Config struct {
 	Dirs    []string // for file:// URLs, absolute; "/" allows any
+	Except  []string // see source.Root
 	Buckets []s3.Bucket
+
+	// PerNamespace, if set, returns the part that the jobs of a namespace may use.
+	PerNamespace func(namespace string) Config
+}
+
+// For returns the configuration for the jobs of a namespace.
+func (c Config) For(namespace string) Config {
+	if c.PerNamespace == nil {
+		return c
+	}
+	return c.PerNamespace(namespace)
 }
 
 // Open opens the destination at a URL.

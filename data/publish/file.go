@@ -10,12 +10,14 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"path/filepath"
 	"strings"
 	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/data/sparse"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -31,8 +33,12 @@ type dirDestination struct {
 }
 
 func (c Config) openDir(p string, packed bool) (Destination, error) {
+	var excepted error
 	for _, allowed := range c.Dirs {
 		if !sheaf.PathWithin(p, path.Clean(allowed)) {
+			continue
+		}
+		if excepted = (source.Root{Path: allowed, Except: c.Except}).CheckExceptions(resolveExisting(p)); excepted != nil {
 			continue
 		}
 		top, err := os.OpenRoot(allowed)
@@ -53,8 +59,19 @@ func (c Config) openDir(p string, packed bool) (Destination, error) {
 		}
 		return &dirDestination{root: root, packed: packed, dirs: map[string]bool{".": true}}, nil
 	}
+	if excepted != nil {
+		return nil, excepted
+	}
 	return nil, sheaf.Denied.Errorf("the configuration of this client does not allow writing to %s", p).WithField("publish.to").
 		WithHintf("add file_root %q { writable = true } to its client block", p)
+}
+
+// resolveExisting resolves the links in the part of an absolute path that exists.
+func resolveExisting(p string) string {
+	if resolved, err := filepath.EvalSymlinks(p); err == nil || p == "/" {
+		return resolved
+	}
+	return path.Join(resolveExisting(path.Dir(p)), path.Base(p))
 }
 
 // mkdirDurably creates a directory with its parents below top, and syncs their names.

@@ -88,10 +88,16 @@ func openFile(path string, cfg Config) (Source, error) {
 		if !cfg.allows(path) {
 			return nil, deniedError(path)
 		}
+		if err := cfg.checkExceptions(path); err != nil {
+			return nil, err
+		}
 		return nil, wrapFSError("open source "+strconv.Quote(path), "source", err)
 	}
 	if !cfg.allows(realPath) {
 		return nil, deniedError(path)
+	}
+	if err := cfg.checkExceptions(realPath); err != nil {
+		return nil, err
 	}
 	info, err := os.Lstat(realPath)
 	if err != nil {
@@ -119,6 +125,38 @@ func (c Config) allows(path string) bool {
 		realPath, err := filepath.EvalSymlinks(r.Path)
 		return err == nil && sheaf.PathWithin(path, realPath) // a missing root contains nothing
 	})
+}
+
+// checkExceptions returns an error if no root offers all of a path that [Config.allows].
+func (c Config) checkExceptions(path string) (err error) {
+	for _, r := range c.Files {
+		if (Config{Files: []Root{r}}).allows(path) {
+			if err = r.CheckExceptions(path); err == nil {
+				return nil
+			}
+		}
+	}
+	return err
+}
+
+// CheckExceptions returns an error if a path of the root, with links resolved, is within one of its exceptions or contains one.
+func (r Root) CheckExceptions(path string) error {
+	for _, except := range r.Except {
+		except, err := filepath.EvalSymlinks(except)
+		if err != nil {
+			continue // a missing path contains nothing
+		}
+		if root, _ := filepath.EvalSymlinks(r.Path); sheaf.PathWithin(root, except) {
+			continue
+		}
+		if sheaf.PathWithin(path, except) {
+			return sheaf.Denied.Errorf("%q belongs to the agent or to other namespaces", path).WithHint("name another directory")
+		}
+		if sheaf.PathWithin(except, path) {
+			return sheaf.Denied.Errorf("%q contains files of the agent or of other namespaces", path).WithHint("name a directory below it")
+		}
+	}
+	return nil
 }
 
 func deniedError(path string) error {

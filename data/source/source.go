@@ -116,6 +116,17 @@ type Config struct {
 
 	// Others has the openers of all other schemes.
 	Others map[string]Opener
+
+	// PerNamespace, if set, returns the configuration for the jobs of a namespace. This one then allows nothing.
+	PerNamespace func(namespace string) Config
+}
+
+// For returns the configuration for the jobs of a namespace.
+func (c Config) For(namespace string) Config {
+	if c.PerNamespace == nil {
+		return c
+	}
+	return c.PerNamespace(namespace)
 }
 
 // Opener opens the source at a URL of one scheme.
@@ -124,4 +135,6 @@ type Opener func(rawURL string) (Source, error)
 // Root is a directory that jobs may read, with all files below it.
 type Root struct {
 	Path string // absolute; "/" allows any
+	// Except are paths that the root does not offer, unless it is itself within them.
+	Except []string
 }

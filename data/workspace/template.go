@@ -32,6 +32,9 @@ const maxModesBytes = 256 << 20
 
 // Template lists the entries of a tree. It does not change, so trees may use it concurrently.
 type Template struct {
+	// Owner is the user and group ID that gets the private entries of trees; 0 is this process's. Set it before the first tree.
+	Owner uint32
+
 	entries map[string]*original // by path; the root is "."
 	order   []string             // parents first, and the project before shared files
 	modes   map[string]uint32    // of private copies, if they are not the usual ones

@@ -83,6 +83,11 @@ func (t *Tree) place(p string) error {
 // record stores the state of an entry. It makes a private file writable, and so old that a write changes its time.
 func (t *Tree) record(in map[string]treeEntry, p string, private bool) error {
 	host := t.host(p)
+	if owner := int(t.template.Owner); owner != 0 && private {
+		if err := os.Lchown(host, owner, owner); err != nil {
+			return err
+		}
+	}
 	st, err := lstat(host)
 	if err != nil {
 		return err

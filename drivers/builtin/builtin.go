@@ -74,7 +74,11 @@ func PluginMain(args []string) (handled bool, exitCode int) {
 		fmt.Fprintln(os.Stderr, "agent plugin:", err)
 		return true, 2
 	}
-	if args[1] == "exec" {
+	if e, ok := d.(*exec.Driver); ok {
+		if err := e.LoadIsolation(); err != nil {
+			fmt.Fprintln(os.Stderr, "agent plugin:", err)
+			return true, 2
+		}
 		launcher.Tune()
 	}
 	plugin.Serve(args[1], d)

@@ -1,6 +1,6 @@
 // Package exec is the task driver for plain programs. As root it runs each execution in a cgroup with its
 // limits, and in a mount namespace (view.go) with its inputs and outputs at their paths. An unprivileged driver has neither, and its
-// programs find their files through variables.
+// programs find their files through variables. An [Isolation] hides the agent's files, and may give programs users of their own.
 //
 // An execution's processes end with it, whatever they do to escape: they are killed through their cgroup or,
 // unprivileged, as descendants of this process (orphans.go). They also end with the driver, and Recover ends
@@ -78,7 +78,8 @@ type Driver struct {
 	// Runtime, if set before the first use, starts the programs.
 	Runtime Runtime
 
-	views *viewCache // nil if this process cannot mount
+	views     *viewCache // nil if this process cannot mount
+	isolation *Isolation // nil without one
 
 	mu        sync.Mutex
 	area      *cgroup.Area // nil before the first use, or if there is none
@@ -158,7 +159,11 @@ func (d *Driver) Fingerprint(context.Context) (*driverpb.FingerprintResponse, er
 	if len(missing) > 0 {
 		attrs["driver.exec.missing"] = strings.Join(missing, "; ")
 	}
-	return &driverpb.FingerprintResponse{Name: "exec", Healthy: true, Attributes: attrs}, nil
+	r := &driverpb.FingerprintResponse{Name: "exec", Healthy: true, Attributes: attrs}
+	if d.isolation != nil {
+		d.describeIsolation(r)
+	}
+	return r, nil
 }
 
 // Prepare checks the config. It cannot check that the command exists: the command may come with the inputs.

@@ -45,7 +45,7 @@ func (t *slot) follow(e *execution, c *child, x *driverpb.Exited) {
 	if c.sampler != nil {
 		x.PeakMemoryBytes, x.OutOfMemory = c.sampler.stop()
 	}
-	c.orphansLeft = !t.killLeftovers(e, c)
+	c.orphansLeft = !t.killLeftovers(e, c) || c.orphansLeft
 	e.window.Open()
 	lateBytes := 0
 	for deadline := time.Now().Add(pipeDrainTimeout); c.pipes != [2]int{-1, -1} && lateBytes < maxLateBytes; {

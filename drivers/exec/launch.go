@@ -37,6 +37,8 @@ type child struct {
 	foreground  bool     // it is in this process's session and group
 	command     *Command // nil without a Runtime
 	sampler     *sampler // nil with cgroups, and outside a local agent
+
+	finished chan struct{} // releases the thread that forked it; nil if that is the slot's
 }
 
 // hasUncollectedFiles reports whether the program left files that nobody collects in its working directory. clean means that the
@@ -136,6 +138,12 @@ func (t *slot) start(e *execution, feed *feeder) (*child, error) {
 			return nil, err
 		}
 	}
+	hostDir, isolated := dir, t.session.driver.isolation != nil
+	if isolated {
+		if dir, mounts, err = t.isolate(e.start, dir, inPlace, mounts); err != nil {
+			return nil, err
+		}
+	}
 	defaults := t.defaultEnv
 	if t.hostNS >= 0 {
 		files, err := detachFiles(in.Files)
@@ -151,11 +159,13 @@ func (t *slot) start(e *execution, feed *feeder) (*child, error) {
 		if len(mounts) > 0 && t.tmp != nil {
 			dir, defaults = t.resolveInView(dir)
 		}
-		if err := attachFiles(dir, files); err != nil {
+		if err := t.asUser(func() error { return attachFiles(dir, files) }); err != nil {
 			return nil, err
 		}
-	} else if err := copyFiles(dir, in.Files); err != nil {
-		return nil, err
+	} else if !t.usesLandlock() {
+		if err := copyFiles(dir, in.Files); err != nil {
+			return nil, err
+		}
 	}
 	var out, errs [2]int
 	if err := unix.Pipe2(out[:], unix.O_CLOEXEC); err != nil {
@@ -181,6 +191,9 @@ func (t *slot) start(e *execution, feed *feeder) (*child, error) {
 	attr := &syscall.ProcAttr{Dir: dir, Files: []uintptr{stdin.Fd(), uintptr(stdout), uintptr(stderr)}, Sys: sys}
 	if runtime != nil {
 		err = c.forkRuntime(runtime, Launch{Start: e.start, Dir: dir, Tmp: t.tmp.path, Stdio: attr.Files}, attr)
+	} else if isolated {
+		err = t.forkIsolated(e.start, c, attr, cfg, defaults)
+		c.dir = hostDir
 	} else {
 		err = c.fork(e.start, cfg, shell, defaults, attr)
 	}

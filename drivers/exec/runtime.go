@@ -59,4 +59,7 @@ func (c *child) finish(x *driverpb.Exited) {
 	if c.command != nil {
 		c.command.Finish(x)
 	}
+	if c.finished != nil {
+		close(c.finished)
+	}
 }

@@ -139,6 +139,7 @@ const (
 type scratchDir struct {
 	path        string
 	mode        uint32
+	owner       uint32      // user and group; 0 is this process's
 	dir         int         // open; -1 if there is none
 	cleanStat   unix.Stat_t // its state when it was last known to be as new
 	lastChecked time.Time   // time of the last check
@@ -200,7 +201,10 @@ func (s *scratchDir) recreate() error {
 	dir, err := unix.Open(s.path, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err == nil {
 		s.dir, s.lastChecked = dir, time.Now()
-		err = errors.Join(unix.Fchmod(dir, s.mode), unix.Fstat(dir, &s.cleanStat)) // independent of the umask
+		if s.owner != 0 {
+			err = unix.Fchown(dir, int(s.owner), int(s.owner))
+		}
+		err = errors.Join(err, unix.Fchmod(dir, s.mode), unix.Fstat(dir, &s.cleanStat)) // independent of the umask
 	}
 	if err != nil {
 		return fmt.Errorf("open %s: %w", s.path, err)

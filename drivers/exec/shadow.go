@@ -19,8 +19,8 @@ const maxShadowed = 2000
 
 // createTemplate creates a mount namespace in which every point exists, and returns it open. It creates nothing
 // on the host: if a point is missing in a directory, a directory in memory replaces the original one. It
-// contains the host's entries, mounted one by one, and the point.
-func createTemplate(points []mountPoint) (ns int, err error) {
+// contains the host's entries, mounted one by one, and the point. isolation may be nil.
+func createTemplate(points []mountPoint, isolation *Isolation) (ns int, err error) {
 	ns = -1
 	mount.OffMainThread(func() {
 		if err = unix.Unshare(unix.CLONE_FS | unix.CLONE_NEWNS); err != nil {
@@ -31,6 +31,9 @@ func createTemplate(points []mountPoint) (ns int, err error) {
 		// host.
 		if err = unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, ""); err != nil {
 			err = fmt.Errorf("disable mount propagation to the host: %w", err)
+			return
+		}
+		if err = isolation.mask(points); err != nil {
 			return
 		}
 		if err = shadowRoot(points); err != nil {

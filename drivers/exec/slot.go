@@ -36,6 +36,8 @@ type slot struct {
 	tmp        *scratchDir // nil before the first execution, like the next two
 	work       *scratchDir
 	defaultEnv []string // environment variables
+	restricted bool     // by [Isolation.restrictThread]
+	user       uint32   // of its programs; 0 is this process's
 
 	configJSON []byte // of the last execution
 	parsed     *config
@@ -163,7 +165,7 @@ func (t *slot) resolveInView(dir string) (string, []string) {
 	if dir == t.work.path && !t.work.pathMatches(&t.work.cleanStat) {
 		dir = "/"
 	}
-	if t.tmp.pathMatches(&t.tmp.cleanStat) {
+	if t.user != 0 || t.tmp.pathMatches(&t.tmp.cleanStat) {
 		return dir, t.defaultEnv
 	}
 	return dir, defaultEnv("")

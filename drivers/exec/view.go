@@ -24,12 +24,17 @@ import (
 // fully unmount them.
 const templateTTL = 10 * time.Second
 
+// maxTemplates bounds the kept templates. With an isolation, each workspace and each environment has its own.
+const maxTemplates = 256
+
 // viewCache creates views. Its methods may be called concurrently.
 type viewCache struct {
-	canMount func() bool // whether this process may mount
+	canMount  func() bool // whether this process may mount
+	isolation *Isolation  // nil without one
 
 	mu         sync.Mutex
 	mountinfo  int            // reports changes of the host's mounts; -1 before the first template
+	identities string         // of the hidden paths when the namespaces were created
 	generation int            // how often the namespaces were dropped
 	templates  map[string]int // mount namespace by the key of its mount points
 	idle       []*cachedView  // oldest first
@@ -42,7 +47,7 @@ func newViewCache() *viewCache {
 		if os.Geteuid() != 0 || !hasMountAPI() {
 			return false
 		}
-		fd, err := createTemplate(nil)
+		fd, err := createTemplate(nil, nil)
 		if err != nil {
 			return false
 		}
@@ -94,6 +99,9 @@ func (v *viewCache) enter(host int, mounts []*driverpb.Mount) (leave func(), err
 	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
 		return leave, fmt.Errorf("copy the mount namespace: %w", err)
 	}
+	if v.isolation != nil && v.isolation.Users {
+		return leave, attachForUser(points, trees)
+	}
 	for i, p := range points {
 		if err := attach(trees[i], p.target); err != nil {
 			return leave, fmt.Errorf("mount %s: %w", p.target, err)
@@ -129,8 +137,11 @@ func (v *viewCache) template(points []mountPoint) (int, error) {
 	v.resetExpiry()
 	fd, ok := v.templates[key.String()]
 	if !ok {
+		if len(v.templates) >= maxTemplates {
+			v.clear()
+		}
 		var err error
-		if fd, err = createTemplate(points); err != nil {
+		if fd, err = createTemplate(points, v.isolation); err != nil {
 			return -1, fmt.Errorf("create mount points: %w", err)
 		}
 		v.templates[key.String()] = fd
@@ -147,7 +158,7 @@ func (v *viewCache) resetExpiry() {
 	}
 }
 
-// refresh drops the namespaces if the host's mounts have changed since they were created.
+// refresh drops the namespaces if the host's mounts or the hidden paths have changed since they were created.
 func (v *viewCache) refresh() error {
 	if v.mountinfo < 0 {
 		fd, err := openMountinfo("/proc/self/mountinfo")
@@ -158,6 +169,12 @@ func (v *viewCache) refresh() error {
 	}
 	if mountsChanged(v.mountinfo) {
 		v.clear()
+	}
+	if v.isolation != nil {
+		if now := v.isolation.identities(); now != v.identities {
+			v.identities = now
+			v.clear()
+		}
 	}
 	return nil
 }

@@ -36,6 +36,9 @@ func (t *slot) enterView(run string, mounts []*driverpb.Mount, extraMounts bool)
 	if len(mounts) == 0 {
 		run = ""
 	}
+	if t.user != 0 { // a deleted run's ID may be used again in another namespace
+		key = fmt.Sprint(t.user, key)
+	}
 	cached, state := views.take(run, key)
 	if cached != nil {
 		if cached.reenter(mounts) == nil {

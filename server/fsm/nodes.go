@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
@@ -42,6 +43,11 @@ func (s *step) registerNode(c *RegisterNode) error {
 	n.Remote = c.Region
 	if n.Transient != nil {
 		restrictSources(n)
+	}
+	for i := range n.Sources {
+		if s.Level() < level.Teams { // earlier servers drop them; the client still enforces them
+			n.Sources[i].Namespaces = nil
+		}
 	}
 	n.Status, n.Session, n.Eligible = sheaf.NodeReady, 1, true
 	n.Registered = time.UnixMilli(s.TimeMs()).UTC()

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/url"
 	"path"
+	"slices"
 
 	"github.com/sheaf-run/agent/internal/schemes"
 	"github.com/sheaf-run/agent/sheaf"
@@ -13,6 +14,7 @@ import (
 // Input is an input of a job, or a file that its task's driver needs, as something that a node must be able to read.
 type Input struct {
 	Label, Scheme, Host, Path string
+	Namespace                 string // of the job
 }
 
 // Inputs returns the inputs of a job, in order. The input of a reduce has no source: any client gets it from the
@@ -23,20 +25,20 @@ func Inputs(j *sheaf.Job) []Input {
 		if i.Source == "" {
 			continue
 		}
-		inputs = append(inputs, newRead(fmt.Sprintf("input %q", i.Name), i.Source))
+		inputs = append(inputs, newRead(fmt.Sprintf("input %q", i.Name), i.Source, j.Namespace))
 	}
 	return inputs
 }
 
 // newRead returns the requirement for reading a URL. A node that may read a file may also read it as a CAR file.
-func newRead(label, rawURL string) Input {
-	x := newInput(label, rawURL)
+func newRead(label, rawURL, namespace string) Input {
+	x := newInput(label, rawURL, namespace)
 	x.Scheme = cmp.Or(schemes.Lookup(x.Scheme).ReadAs, x.Scheme)
 	return x
 }
 
-func newInput(label, rawURL string) Input {
-	x := Input{Label: label}
+func newInput(label, rawURL, namespace string) Input {
+	x := Input{Label: label, Namespace: namespace}
 	if u, err := url.Parse(rawURL); err == nil {
 		x.Scheme, x.Host, x.Path = u.Scheme, schemes.Lookup(u.Scheme).Root.Host(u), path.Clean("/"+u.Path)
 	}
@@ -44,16 +46,19 @@ func newInput(label, rawURL string) Input {
 }
 
 // CheckDestination returns why a node cannot publish below a URL. The code is empty if it can.
-func CheckDestination(n *sheaf.Node, destination string) (Code, string) {
-	if _, ok := Destination(n, destination); ok {
+func CheckDestination(n *sheaf.Node, destination, namespace string) (Code, string) {
+	if _, ok := Destination(n, destination, namespace); ok {
 		return "", ""
+	}
+	if newInput("result", destination, namespace).reserved(n) {
+		return NoDestination, fmt.Sprintf("may not write to %s for namespace %q", destination, namespace)
 	}
 	return NoDestination, fmt.Sprintf("may not write to %s: nothing in its configuration allows it", destination)
 }
 
 // Destination returns the writable source of a node that contains a URL.
-func Destination(n *sheaf.Node, destination string) (best sheaf.NodeSource, ok bool) {
-	return newInput("result", destination).find(n, func(s sheaf.NodeSource) bool { return s.Writable })
+func Destination(n *sheaf.Node, destination, namespace string) (best sheaf.NodeSource, ok bool) {
+	return newInput("result", destination, namespace).find(n, func(s sheaf.NodeSource) bool { return s.Writable })
 }
 
 // Source returns the source from which the node reads the input. If several directories contain a file, it prefers
@@ -62,9 +67,23 @@ func (x Input) Source(n *sheaf.Node) (best sheaf.NodeSource, ok bool) {
 	return x.find(n, func(sheaf.NodeSource) bool { return true })
 }
 
+func (x Input) within(s sheaf.NodeSource) bool {
+	return s.Scheme == x.Scheme && schemes.Lookup(x.Scheme).Root.Contains(s.Root, x.Host, x.Path)
+}
+
+// reserved reports whether a node offers the input to other namespaces.
+func (x Input) reserved(n *sheaf.Node) bool {
+	return slices.ContainsFunc(n.Sources, func(s sheaf.NodeSource) bool { return x.within(s) && !s.Namespaces.Match(x.Namespace) })
+}
+
+// reservedReason is why a node cannot read a reserved input.
+func (x Input) reservedReason() string {
+	return fmt.Sprintf("may not read %s for namespace %q: its configuration names other namespaces", x.Label, x.Namespace)
+}
+
 func (x Input) find(n *sheaf.Node, filter func(sheaf.NodeSource) bool) (best sheaf.NodeSource, ok bool) {
 	for _, s := range n.Sources {
-		if s.Scheme != x.Scheme || !filter(s) || !schemes.Lookup(x.Scheme).Root.Contains(s.Root, x.Host, x.Path) {
+		if !filter(s) || !x.within(s) || !s.Namespaces.Match(x.Namespace) {
 			continue
 		}
 		if !ok || s.Shared {

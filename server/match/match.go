@@ -48,7 +48,7 @@ type Requirement struct {
 func ForJob(job *sheaf.Job) *Requirement {
 	r := &Requirement{job: job, inputs: Inputs(job)}
 	for _, f := range sheaf.TaskFiles(&job.Task) {
-		r.files = append(r.files, newRead("the "+f.Argument, f.URL))
+		r.files = append(r.files, newRead("the "+f.Argument, f.URL, job.Namespace))
 	}
 	r.anyDatacenter = len(job.Datacenters) == 0 || slices.Contains(job.Datacenters, "*")
 	for _, c := range job.Constraints {
@@ -83,6 +83,9 @@ func (r *Requirement) Check(n *sheaf.Node, logLevel uint32) (Code, string) {
 	}
 	for _, x := range r.inputs {
 		if _, ok := x.Source(n); !ok {
+			if x.reserved(n) {
+				return NoSource, x.reservedReason()
+			}
 			if x.Scheme == "file" {
 				return NoSource, fmt.Sprintf("may not read %s of %s: no directory in its configuration contains it "+
 					"(-upload sends it from your machine)", x.Path, x.Label)
@@ -93,6 +96,9 @@ func (r *Requirement) Check(n *sheaf.Node, logLevel uint32) (Code, string) {
 	for _, x := range r.files {
 		if _, ok := x.Source(n); ok {
 			continue
+		}
+		if x.reserved(n) {
+			return NoFile, x.reservedReason()
 		}
 		if x.Scheme == "file" {
 			return NoFile, fmt.Sprintf("may not read %s for %s: no directory in its configuration contains it", x.Path, x.Label)

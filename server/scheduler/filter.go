@@ -163,10 +163,10 @@ func rejectTransient(r *Request, n *Node) (Code, string) {
 
 // rejectPublisher returns why a node cannot publish the result.
 func rejectPublisher(r *Request, n *Node) (Code, string) {
-	if code, reason := match.CheckDestination(n.Node, r.Publish); code != "" {
+	if code, reason := match.CheckDestination(n.Node, r.Publish, r.Job.Namespace); code != "" {
 		return code, reason
 	}
-	if s, _ := match.Destination(n.Node, r.Publish); !s.Shared && r.Writer != "" && n.ID != r.Writer {
+	if s, _ := match.Destination(n.Node, r.Publish, r.Job.Namespace); !s.Shared && r.Writer != "" && n.ID != r.Writer {
 		return Pinned, fmt.Sprintf("the result was written by node %s, in a directory that is not shared", r.Writer)
 	}
 	return "", ""

@@ -30,6 +30,8 @@ type Host struct {
 	Proxy   bool              // use the proxy of the environment; one at a private address needs Private
 	CAs     []byte            // PEM certificates, trusted instead of the system's
 	Headers map[string]string // sent with each request, only to these hosts
+
+	Namespaces sheaf.NamespacePatterns // only advertised: the caller selects the hosts of a namespace
 }
 
 // Cache stores files created from downloads. The Cache of data/cache is one.
@@ -57,7 +59,7 @@ func Provide(env source.Env) (source.Opener, []sheaf.NodeSource, error) {
 	o.Throttle = env.Throttle
 	var roots []sheaf.NodeSource
 	for _, h := range o.Hosts {
-		roots = append(roots, sheaf.NodeSource{Scheme: "https", Root: h.Pattern, Shared: true})
+		roots = append(roots, sheaf.NodeSource{Scheme: "https", Root: h.Pattern, Shared: true, Namespaces: h.Namespaces})
 	}
 	open, err := Opener(o)
 	return open, roots, err

@@ -43,6 +43,8 @@ type Bucket struct {
 	Throttle    *httpio.Throttle         // tracks rate-limited services; nil retries without it
 	Writable    bool                     // runs may publish results there
 
+	Namespaces sheaf.NamespacePatterns // only advertised: the caller selects the buckets of a namespace
+
 	user bool // the settings are the user's own, not those of a configuration
 }
 
@@ -56,7 +58,7 @@ func Provide(env source.Env) (source.Opener, []sheaf.NodeSource, error) {
 	buckets, _ := env.Settings.([]Bucket)
 	var roots []sheaf.NodeSource
 	for _, b := range buckets {
-		roots = append(roots, sheaf.NodeSource{Scheme: "s3", Root: b.Pattern, Shared: true, Writable: b.Writable})
+		roots = append(roots, sheaf.NodeSource{Scheme: "s3", Root: b.Pattern, Shared: true, Writable: b.Writable, Namespaces: b.Namespaces})
 	}
 	return Opener(buckets), roots, nil
 }

@@ -1,0 +1,76 @@
+package client
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+
+	"github.com/sheaf-run/agent/client/secret"
+	"github.com/sheaf-run/agent/client/users"
+	"github.com/sheaf-run/agent/client/worker"
+	"github.com/sheaf-run/agent/drivers/apptainer"
+	"github.com/sheaf-run/agent/drivers/exec"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// hasUsers reports whether each namespace has its own user.
+func (c Config) hasUsers() bool { return c.Users != users.Range{} }
+
+// checkUsers returns an error if the users of namespaces would not take effect.
+func (c Config) checkUsers() error {
+	i := slices.IndexFunc(c.Drivers, func(d Driver) bool { return d.Name == "exec" })
+	switch {
+	case !c.hasUsers() || i < 0:
+	case os.Geteuid() != 0:
+		return sheaf.Invalid.New("only root can run tasks as other users").WithField("client.exec.users").
+			WithHint("start the agent as root, or remove users")
+	case c.Drivers[i].InProcess:
+		return sheaf.Invalid.New("tasks in place run as the user who started them").WithField("client.exec.users").WithHint("remove users")
+	}
+	return nil
+}
+
+// hidden returns the paths that jobs must not reach, the client's directory first, or nil if the client does not isolate tasks.
+func (c *Client) hidden() []string {
+	if !c.cfg.Isolate && !c.cfg.hasUsers() {
+		return nil
+	}
+	paths := append([]string{c.dir}, c.cfg.Private...)
+	// With Landlock, hiding a directory in /dev/shm would keep programs from creating shared memory.
+	if dir := secret.NewFiles(string(c.id)).Dir(); dir != "" && (os.Geteuid() == 0 || !strings.HasPrefix(dir, "/dev/shm/")) {
+		paths = append(paths, dir)
+	}
+	return paths
+}
+
+// isolation prepares the isolation of exec tasks, and adds it to the variables of their driver. No driver may have started yet.
+func (c *Client) isolation() (i worker.Isolation, err error) {
+	k := slices.IndexFunc(c.cfg.Drivers, func(d Driver) bool { return d.Name == "exec" && !d.InProcess })
+	hidden := c.hidden()
+	if k < 0 || hidden == nil {
+		return i, nil
+	}
+	c.cfg.Drivers = slices.Clone(c.cfg.Drivers)
+	d := &c.cfg.Drivers[k]
+	d.Env = append(slices.Clip(d.Env), exec.Isolation{Hidden: hidden, Users: c.cfg.hasUsers()}.Setting())
+	if i.Enabled = true; c.cfg.hasUsers() {
+		syscall.Umask(syscall.Umask(0o022) & 0o022) // other users must be able to read what is staged for them
+		i.Users, err = users.Open(filepath.Join(c.dir, "users.json"), c.cfg.Users)
+	}
+	return i, err
+}
+
+// warnExposed logs what the drivers cannot hide.
+func (c *Client) warnExposed(drivers []sheaf.NodeDriver) {
+	for _, d := range drivers {
+		if exposed := d.Attributes[exec.ExposedAttribute]; exposed != "" {
+			c.cfg.Logger.Warn("namespaces are not isolated from each other's exec tasks", "reason", exposed,
+				"remedy", `run the agent as root with exec { users = "200000-200999" }, or set exec = "deny" in policies`)
+		}
+		if d.Name == apptainer.Name && c.hidden() != nil {
+			c.cfg.Logger.Warn("apptainer tasks run as the agent's user, and can mount its files", "remedy", `set exec = "deny" in policies`)
+		}
+	}
+}

@@ -1,0 +1,2 @@
+// Package isolation tests that teams on one cluster cannot reach each other's work, or the agent's files.
+package isolation
