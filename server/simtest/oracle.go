@@ -23,6 +23,7 @@ type oracle struct {
 	// succeeded has the runs that ever succeeded. nodes has the partition of an ops run that each node executes.
 	succeeded map[string]bool
 	nodes     map[string]map[string]uint32
+	used      map[[2]string]int64 // by namespace and resource, after the last command
 	usage     usageModel
 }
 
@@ -142,6 +143,9 @@ func (o *oracle) applied(c *fsm.Command, r fsm.Reply, before, after *state.Snaps
 		if run.Modified == after.Index() {
 			o.compare(before, after, run)
 		}
+	}
+	if o.w.hasQuotas() {
+		o.checkQuotas(after)
 	}
 }
 

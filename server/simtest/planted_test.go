@@ -13,6 +13,7 @@ func TestPlantedFaultsAreFound(t *testing.T) {
 		{"planted_nofence", "may not commit"},
 		{"planted_doublecount", "different ones were reported"},
 		{"planted_nopush", "counts before a lasting client has it"},
+		{"planted_stalequota", "exceeds its limit"},
 		{"planted_lostrelease", "after 300 s without faults"},
 	} {
 		t.Run(c.tag, func(t *testing.T) {

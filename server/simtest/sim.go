@@ -44,6 +44,7 @@ type Outcome struct {
 	Invalidated int // outputs that were invalidated
 	Changes     int // to the scheduling of runs
 	Bounded     int // placements of runs with a limit
+	Limited     int // placements in namespaces with a limit
 	Ops         int // placements of runs for given nodes
 	Reused      int // partitions reused from earlier runs
 	Unchanged   int // merges that reused the result of an earlier run
@@ -152,6 +153,9 @@ func (w *world) begin() {
 	}
 	w.user.start()
 	w.faults()
+	if w.hasQuotas() {
+		w.changeQuotas()
+	}
 	if w.hasPools() {
 		w.launch()
 		w.drainBriefly()

@@ -42,6 +42,7 @@ func TestSeeds(t *testing.T) {
 		all.Restores += out.Restores
 		all.Changes += out.Changes
 		all.Bounded += out.Bounded
+		all.Limited += out.Limited
 		all.Ops += out.Ops
 		all.Grown += out.Grown
 		all.Unblocked += out.Unblocked
@@ -61,13 +62,14 @@ func TestSeeds(t *testing.T) {
 		n, all.Commands, all.Commits, all.Merges, all.Crashes, all.Duplicates, all.Losses, all.Backups, all.Retracted, all.Retries,
 		all.Invalidated, all.Restores, all.Changes, all.Bounded, all.Ops, all.Unblocked, all.Reused, all.Unchanged, all.Published,
 		all.Inherited)
-	t.Logf("%d transient clients, %d pushed results, %d checkpoints", all.Vanished, all.Pushed, all.Saved)
+	t.Logf("%d transient clients, %d pushed results, %d checkpoints, %d placements under a limit", all.Vanished, all.Pushed, all.Saved,
+		all.Limited)
 	if *seed < 0 {
 		for label, n := range map[string]int{"commits": all.Commits, "merges": all.Merges, "reduces": all.Reduces, "losses": all.Losses,
 			"backups": all.Backups, "retractions": all.Retracted, "retries": all.Retries, "invalidations": all.Invalidated,
 			"restores": all.Restores, "growth of memory": all.Grown,
 			"changes": all.Changes, "bounded placements": all.Bounded, "placements on given nodes": all.Ops,
-			"unblocked runs": all.Unblocked,
+			"unblocked runs": all.Unblocked, "placements under a limit": all.Limited,
 			"reused outputs": all.Reused, "unchanged results": all.Unchanged, "results published": all.Published,
 			"publications inherited": all.Inherited, "pushed results": all.Pushed, "checkpoints": all.Saved,
 			"runs with usage": all.Charged} {
