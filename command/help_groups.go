@@ -23,7 +23,7 @@ func (g helpGroup) has(name string) bool { return slices.Contains(strings.Fields
 // commandGroups groups the commands of the root. The last group takes all that the others do not name.
 var commandGroups = []helpGroup{
 	{"Everyday commands:", "run job partition input fmt top usage login version"},
-	{"Cluster commands:", "dev start node pool server region standing secret namespace events monitor eval"},
+	{"Cluster commands:", "dev start node pool server region standing secret namespace quota events monitor eval"},
 	{"Administration commands:", ""},
 }
 

@@ -92,6 +92,7 @@ func (e *env) root() *cobra.Command {
 		newGroup("secret", "Manage the secrets that tasks use",
 			e.secretPut(), e.secretList(), e.secretDelete(), e.secretKeygen(), e.secretReseal()),
 		newGroup("namespace", "Manage namespaces", e.namespaceList(), e.namespaceApply(), e.namespaceDelete()),
+		quotaCommands(e),
 		newGroup("acl", "Manage tokens and policies", e.aclBootstrap(), e.aclAuthority(),
 			newGroup("policy", "Manage the permissions of tokens", e.policyApply(), e.policyList(), e.policyShow(), e.policyDelete()),
 			newGroup("token", "Manage tokens", e.tokenCreate(), e.tokenList(), e.tokenShow(), e.tokenDelete(), e.tokenSelf())),

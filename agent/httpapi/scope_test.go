@@ -32,6 +32,7 @@ var requestBodies = map[string]string{
 	"PUT /v1/standing":               `{"job":` + hiddenStanding + `}`,
 	"PATCH /v1/standing/{name}":      `{"paused":true}`,
 	"POST /v1/standing/{name}/start": `{}`,
+	"PUT /v1/quota/{namespace}":      `{"limit":{"cores":1000}}`,
 	"PUT /v1/secret/{secret}":        `{"value":"eA=="}`,
 	"PATCH /v1/job/{job}":            `{"priority":60}`,
 	"POST /v1/job/{job}/retry":       `{"failed":true}`,
