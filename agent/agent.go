@@ -261,6 +261,9 @@ func (a *Agent) buildHTTP() (*http.Server, error) {
 		Log: a.monitor, Limits: limits, Hosts: a.hosts(),
 		ACL: a.conf.ACL != nil && a.conf.ACL.Enabled, Server: a.server,
 	}
+	if conf.Providers, err = a.conf.signInProviders(); err != nil {
+		return nil, err
+	}
 	if a.private != nil {
 		conf.Admit = checkOwner
 	}

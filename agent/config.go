@@ -138,7 +138,8 @@ type ExecConfig struct {
 
 // ACLConfig configures access control for the API.
 type ACLConfig struct {
-	Enabled bool `hcl:"enabled,optional"`
+	Enabled bool         `hcl:"enabled,optional"`
+	OIDC    []OIDCConfig `hcl:"oidc,block"`
 }
 
 // FileRoot is a directory that jobs may read.
@@ -266,7 +267,7 @@ func configError(parser *hclparse.Parser, diags hcl.Diagnostics) error {
 }
 
 // merge returns c overridden by a later file: its settings and blocks replace earlier ones; file roots, addresses to
-// join, and S3 and HTTPS blocks accumulate.
+// join, and S3, HTTPS and OIDC blocks accumulate.
 func (c Config) merge(o Config) Config {
 	c.Name = cmp.Or(o.Name, c.Name)
 	c.Region = cmp.Or(o.Region, c.Region)
@@ -281,6 +282,9 @@ func (c Config) merge(o Config) Config {
 	c.Server = cmp.Or(o.Server, c.Server)
 	c.TLS = cmp.Or(o.TLS, c.TLS)
 	c.HTTP = cmp.Or(o.HTTP, c.HTTP)
+	if c.ACL != nil && o.ACL != nil {
+		o.ACL.OIDC = append(c.ACL.OIDC, o.ACL.OIDC...)
+	}
 	c.ACL = cmp.Or(o.ACL, c.ACL)
 	c.Audit = cmp.Or(o.Audit, c.Audit)
 	c.Gossip = cmp.Or(o.Gossip, c.Gossip)
@@ -393,6 +397,9 @@ func (c Config) check() error {
 		return err
 	}
 	if err := c.checkFederation(); err != nil {
+		return err
+	}
+	if _, err := c.signInProviders(); err != nil {
 		return err
 	}
 	return c.checkExposure()

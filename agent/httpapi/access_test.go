@@ -176,8 +176,9 @@ func (s *testAgent) testEndpointACLs(t *testing.T) {
 		}
 	}
 	slices.Sort(open)
-	if want := []string{"GET /livez", "GET /readyz", "GET /v1/acl/self", "GET /v1/agent/health", "GET /v1/openapi.json", "GET /v1/regions",
-		"POST /v1/acl/bootstrap"}; !slices.Equal(open, want) {
+	if want := []string{"GET /livez", "GET /readyz", "GET /v1/acl/providers", "GET /v1/acl/self", "GET /v1/agent/health",
+		"GET /v1/openapi.json", "GET /v1/regions", "POST /v1/acl/bootstrap", "POST /v1/acl/login",
+		"POST /v1/acl/login/device"}; !slices.Equal(open, want) {
 		t.Errorf("got open endpoints %v, want %v", open, want)
 	}
 	if seen < 30 {

@@ -41,7 +41,7 @@ type auditEntry struct {
 	sender    func() sender
 	endpoint  *endpoint // nil until the request has reached one
 	forwarded bool      // another agent has responded, and records the request
-	pending   bool      // a poll for a sign-in that has no outcome yet
+	pending   bool      // a request of a sign-in that has no outcome yet
 }
 
 type auditEntryKey struct{}

@@ -65,6 +65,7 @@ func (a *API) startLogin(ctx context.Context, in *struct{ Body api.DeviceRequest
 		return nil, err
 	}
 	code, err := p.StartDevice(ctx)
+	auditEntryFrom(ctx).pending = err == nil // anybody could fill the audit log with these
 	return &Body[api.DeviceCode]{Body: code}, err
 }
 

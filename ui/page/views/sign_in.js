@@ -3,7 +3,7 @@ import { h, show } from '../element.js';
 import { problemText } from '../problem.js';
 import { APIError, read, send } from '../request.js';
 import { navigate, href } from '../router.js';
-import { signIn } from '../session.js';
+import { signIn, token } from '../session.js';
 
 /** Added to the interval of polls when the provider demands it, as in RFC 8628. */
 const slowDownMs = 5000;
@@ -50,6 +50,7 @@ export async function view({ root, query, signal }) {
     const current = AbortSignal.any([signal, attempt.signal]);
     show(status);
     show(problem);
+    const before = token();
     try {
       signIn(await getSecret(current));
       await read('/acl/self');
@@ -57,7 +58,7 @@ export async function view({ root, query, signal }) {
       navigate(back?.startsWith('/ui/') ? back : href('/'));
     } catch (error) {
       if (current.aborted) return;
-      signIn('');
+      signIn(before);
       show(output, problemText(error));
     }
   }
