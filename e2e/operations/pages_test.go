@@ -66,7 +66,8 @@ var pageSetups = map[string]pageSetup{
 	"scheduling": {example: true, before: map[string]string{"Scheduling": "agent job run -exec -name thumbnails -- true"}},
 	"agent":      {},
 	"page":       {agent: "agent dev"},
-	"api":        {agent: "agent dev", before: map[string]string{"The HTTP API": "agent job run -detach -exec -name thumbs -- sleep 600"}},
+	"api": {agent: "agent dev",
+		after: map[string]string{"The HTTP API": "grep -x 25 stdout && grep -x 3,succeeded,0,9 results.csv && grep -x 16 4.txt"}},
 	"standing-jobs": {example: true,
 		before: map[string]string{
 			"Standing jobs": "mkdir -p /srv/shop/orders; echo 1,2 | tee /srv/shop/orders/a.csv > /srv/shop/orders/b.csv",
