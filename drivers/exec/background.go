@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/sheaf-run/agent/drivers/proctree"
 )
 
 const (
@@ -25,15 +27,18 @@ func (t *slot) awaitBackground(e *execution, c *child) syscall.Signal {
 	begin, reported := time.Now(), false
 	for interval := time.Millisecond; ; interval = min(2*interval, maxBackgroundPoll) {
 		t.poll(e, c, 0)
-		if c.pipes == [2]int{-1, -1} && len(t.background(e, c)) == 0 {
-			return 0
+		pids := t.background(e, c)
+		if len(pids) == 0 {
+			if c.session = 0; c.pipes == [2]int{-1, -1} {
+				return 0
+			}
 		}
 		if signal := e.stopSignal(); signal != 0 {
 			return signal
 		}
 		if !reported && time.Since(begin) > backgroundNoticeDelay {
 			reported = true
-			t.sendLog(e, c, true, []byte(backgroundNotice(t.background(e, c))))
+			t.sendLog(e, c, true, []byte(backgroundNotice(pids)))
 		}
 		t.poll(e, c, int(interval.Milliseconds()))
 	}
@@ -41,30 +46,35 @@ func (t *slot) awaitBackground(e *execution, c *child) syscall.Signal {
 
 // background returns processes in the session of a program that has exited. Daemons, such as gpg-agent, have left it.
 func (t *slot) background(e *execution, c *child) []int {
-	session := c.pid
+	session := c.session
 	if c.foreground {
 		session, _ = unix.Getsid(0)
+	} else if session == 0 {
+		return nil
 	}
 	if t.group != nil {
 		if t.group.Alone() {
 			return nil
 		}
+		// A process that is gone counts once more, because its children may be missing from the list.
 		return slices.DeleteFunc(t.group.Processes(), func(pid int) bool {
 			id, err := unix.Getsid(pid)
-			return err != nil || id != session || pid == os.Getpid()
+			return err == nil && id != session || pid == os.Getpid()
 		})
 	}
-	// Exited orphans count once more, because their children may be missing from this list.
-	orphans := t.orphans.inSession(session)
-	if c.foreground {
-		return slices.DeleteFunc(orphans, func(pid int) bool { return !hasEnv(pid, "SHEAF_EXECUTION_ID="+e.start.GetExecution()+"\x00") })
-	}
-	if len(orphans) > 0 {
-		t.orphans.mu.Lock()
-		defer t.orphans.mu.Unlock()
-		t.orphans.reap()
-	}
-	return orphans
+	return t.orphans.find(func(orphan int) []int {
+		switch startTime := statField(orphan, statStartTime); {
+		case startTime != 0 && startTime < c.since:
+			return nil
+		case hasSession(orphan, orphan): // it may have forked before it left the session
+			return slices.DeleteFunc(proctree.List(orphan), func(pid int) bool { return !hasSession(pid, session) || hasExited(pid) })
+		case !hasSession(orphan, session):
+			return nil
+		case c.foreground && hasEnv(orphan, "SHEAF_EXECUTION_ID=") && !hasEnv(orphan, "SHEAF_EXECUTION_ID="+e.start.GetExecution()+"\x00"):
+			return nil // one without the variable counts: it may have cleared it, or be in the middle of exec or exit
+		}
+		return []int{orphan}
+	})
 }
 
 func backgroundNotice(pids []int) string {

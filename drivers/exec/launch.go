@@ -24,6 +24,8 @@ import (
 // child is a started program.
 type child struct {
 	pid         int
+	session     int     // its pid; 0 once the session was found empty, because the ID may then be reused
+	since       uint64  // the earliest start time of its processes; 0 with cgroups
 	pidfd       int     // or its substitute from openExitFD
 	pipes       [2]int  // stdout, stderr; -1 at their end
 	writers     [2]int  // their other ends, open until the program has exited: that then wakes the slot once, not three times
@@ -186,6 +188,9 @@ func (t *slot) start(e *execution, feed *feeder) (*child, error) {
 		t.group.Attach(sys)
 	}
 	t.session.guard.record(t.number, 0, e.start.GetEnv())
+	if t.group == nil {
+		c.since = protect(e)
+	}
 	c.startTime = time.Now()
 	stdout, stderr := logs.Or(out[1], errs[1])
 	attr := &syscall.ProcAttr{Dir: dir, Files: []uintptr{stdin.Fd(), uintptr(stdout), uintptr(stderr)}, Sys: sys}
@@ -204,12 +209,14 @@ func (t *slot) start(e *execution, feed *feeder) (*child, error) {
 		}
 	}
 	if err != nil {
+		unprotect(e)
 		closeFD(out[0])
 		closeFD(errs[0])
 		c.closeWriters()
 		c.finish(&driverpb.Exited{NotStarted: true})
 		return nil, err
 	}
+	c.session = c.pid
 	t.session.guard.record(t.number, c.pid, e.start.GetEnv())
 	e.setPid(c.pid, foreground, runtime != nil)
 	if t.group == nil && (t.session.driver.Local != nil || e.start.GetSampleMemory()) {

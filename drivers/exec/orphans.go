@@ -21,11 +21,54 @@ import (
 // orphanReaper terminates leftover processes of programs on machines without cgroups. The kernel makes this process the
 // parent of all orphans below it. An orphan belongs to an execution if it is in the execution's session, if
 // its environment names the execution, or if it works in the execution's directory. An orphan without any of
-// these belongs to a finished execution if all running programs are younger than the orphan.
+// these belongs to a finished execution if all unfinished ones are younger than the orphan.
 type orphanReaper struct {
-	mu      sync.Mutex // locked while processes are reaped or killed, so that their pids are not reused
 	closing chan struct{}
 	done    chan struct{}
+}
+
+// reapMu is locked while orphans are listed, reaped or killed: their pids must not be reused, and the kernel's list skips entries if
+// others are removed meanwhile. All drivers of a process have the same orphans.
+var reapMu sync.Mutex
+
+// unfinished has the executions without a cgroup, from before their fork until their background processes have ended. The value is the
+// earliest start time of their processes.
+var unfinished = struct {
+	sync.Mutex
+	since map[*execution]uint64
+}{since: map[*execution]uint64{}}
+
+// procTick is the unit of the times in /proc.
+const procTick = 10 * time.Millisecond
+
+// protect keeps other executions from killing the processes that e is about to start, and returns their earliest start time.
+func protect(e *execution) uint64 {
+	var now unix.Timespec
+	_ = unix.ClockGettime(unix.CLOCK_BOOTTIME, &now) // 0 would protect all
+	since := uint64(now.Nano() / int64(procTick))
+	unfinished.Lock()
+	defer unfinished.Unlock()
+	unfinished.since[e] = since
+	return since
+}
+
+func unprotect(e *execution) {
+	unfinished.Lock()
+	defer unfinished.Unlock()
+	delete(unfinished.since, e)
+}
+
+// isProtected reports whether a process may belong to an unfinished execution.
+func isProtected(pid int) bool {
+	startTime := statField(pid, statStartTime)
+	unfinished.Lock()
+	defer unfinished.Unlock()
+	for _, since := range unfinished.since {
+		if since <= startTime {
+			return true
+		}
+	}
+	return false
 }
 
 // killTimeout bounds the wait for a killed process: it may be waiting for a disk or a network.
@@ -48,17 +91,17 @@ func newOrphanReaper() (*orphanReaper, error) {
 			case <-s.closing:
 				return
 			}
-			s.mu.Lock()
+			reapMu.Lock()
 			s.reap() // long programs may start thousands of short helpers
-			s.mu.Unlock()
+			reapMu.Unlock()
 		}
 	}()
 	return s, nil
 }
 
-// close terminates all remaining orphans.
+// close terminates the remaining orphans, except for those of another driver's executions.
 func (s *orphanReaper) close() {
-	s.killAndWait(orphanMatcher{all: true})
+	s.killAndWait(orphanMatcher{})
 	close(s.closing)
 	<-s.done
 }
@@ -81,19 +124,55 @@ func (s *orphanReaper) inSession(session int) []int {
 	if s == nil {
 		return nil
 	}
-	return slices.DeleteFunc(proctree.Orphans(), func(pid int) bool {
-		id, err := unix.Getsid(pid)
-		return err != nil || id != session
-	})
+	return slices.DeleteFunc(proctree.Orphans(), func(pid int) bool { return !hasSession(pid, session) })
+}
+
+func hasSession(pid, session int) bool {
+	id, err := unix.Getsid(pid)
+	return err == nil && id == session
+}
+
+// find returns the first processes that a function finds for a running orphan. An orphan may exit during the search and leave new ones, so
+// the result is empty only after a list without those. s may be nil.
+func (s *orphanReaper) find(processes func(orphan int) []int) []int {
+	if s == nil {
+		return nil
+	}
+	reapMu.Lock()
+	defer reapMu.Unlock()
+	seen := map[int]bool{}
+	for count := -1; count < len(seen); {
+		count = len(seen)
+		for _, pid := range proctree.Orphans() {
+			if seen[pid] {
+				continue
+			}
+			if seen[pid] = true; hasExited(pid) || proctree.IsHelper(pid) {
+				continue
+			}
+			if found := processes(pid); len(found) > 0 {
+				return found
+			}
+		}
+	}
+	return nil
+}
+
+// hasExited reports whether all threads of a process have exited.
+func hasExited(pid int) bool {
+	stat, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
+	if err != nil {
+		return errors.Is(syscall.Kill(pid, 0), syscall.ESRCH) // /proc may hide other users' processes
+	}
+	return bytes.HasPrefix(stat[bytes.LastIndexByte(stat, ')')+1:], []byte(" Z")) && statField(pid, statThreads) <= 1
 }
 
 // orphanMatcher identifies the processes of one execution.
 type orphanMatcher struct {
-	program    int // its pid, which is also its session's ID
+	session    int // 0 if it is known to be empty
 	variables  []string
 	dir        string // its working directory at the start; "" if others share it
 	foreground bool   // it ran in this process's session
-	all        bool   // no execution is running
 }
 
 // killAndWait kills an execution's leftover processes and waits until they are gone.
@@ -122,8 +201,8 @@ func (s *orphanReaper) killAndWait(m orphanMatcher) {
 
 // kill kills an execution's orphans and all their descendants. It returns the orphans as pidfds.
 func (s *orphanReaper) kill(m orphanMatcher) (pidfds []int) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	reapMu.Lock()
+	defer reapMu.Unlock()
 	orphans := s.reap()
 	if m.foreground {
 		ownSession, _ := unix.Getsid(0)
@@ -141,31 +220,12 @@ func (s *orphanReaper) kill(m orphanMatcher) (pidfds []int) {
 	return pidfds
 }
 
-// matches reports whether an orphan belongs to the execution, which has ended.
-func (m orphanMatcher) matches(orphan int) bool {
-	if session, err := unix.Getsid(orphan); err == nil && session == m.program {
-		return true
-	}
-	if m.all || m.hasVariable(orphan) || cwdUnder(orphan, m.dir) {
-		return true
-	}
-	self, startTime := os.Getpid(), statField(orphan, statStartTime)
-	threads, err := os.ReadDir("/proc/self/task")
-	if err != nil {
-		return false
-	}
-	for _, t := range threads {
-		tid, _ := strconv.Atoi(t.Name())
-		if tid == self {
-			continue // its children are the orphans
-		}
-		for _, running := range proctree.Children(self, tid) {
-			if running != m.program && !proctree.IsHelper(running) && statField(running, statStartTime) <= startTime {
-				return false
-			}
-		}
-	}
-	return true
+// matches reports whether an orphan belongs to the execution, which has ended, or to no unfinished one.
+func (m orphanMatcher) matches(orphan int) bool { return m.owns(orphan) || !isProtected(orphan) }
+
+// owns reports whether an orphan has a sign of the execution.
+func (m orphanMatcher) owns(orphan int) bool {
+	return m.session != 0 && hasSession(orphan, m.session) || m.hasVariable(orphan) || cwdUnder(orphan, m.dir)
 }
 
 // hasVariable reports whether a process was started with a variable that names the execution.
@@ -187,6 +247,7 @@ func processEnv(pid int) []byte {
 // Fields of proc_pid_stat(5).
 const (
 	statParent    = 4
+	statThreads   = 20
 	statStartTime = 22 // in clock ticks since the machine's boot
 )
 

@@ -127,11 +127,13 @@ func (t *slot) killLeftovers(e *execution, c *child) bool {
 	if t.group != nil {
 		return t.group.Kill()
 	}
-	_ = syscall.Kill(-c.pid, syscall.SIGKILL) // usually none are left
+	if unprotect(e); c.session != 0 {
+		_ = syscall.Kill(-c.session, syscall.SIGKILL) // usually none are left
+	}
 	if t.orphans == nil {
 		return true
 	}
-	m := orphanMatcher{program: c.pid, variables: []string{"SHEAF_EXECUTION_ID=" + e.start.GetExecution()}, foreground: c.foreground}
+	m := orphanMatcher{session: c.session, variables: []string{"SHEAF_EXECUTION_ID=" + e.start.GetExecution()}, foreground: c.foreground}
 	if t.tmp != nil {
 		m.variables = append(m.variables, "TMPDIR="+t.tmp.path)
 	}
