@@ -293,7 +293,9 @@ func (t *clusterTarget) flush(ctx context.Context, id string) {
 			return
 		}
 		if err != nil || wait.Sleep(ctx, wait.Backoff(baseFlushPoll, maxFlushPoll, polls)) != nil {
-			t.UI.Warnf("some tasks have not reported their end: if they have just succeeded, their results are discarded")
+			if !errors.Is(ctx.Err(), context.Canceled) { // the collector cancels it when it has seen the end of the run
+				t.UI.Warnf("some tasks have not reported their end: if they have just succeeded, their results are discarded")
+			}
 			return
 		}
 	}
