@@ -132,7 +132,7 @@ class _Pool:
         try:
             keep = isinstance(fn, types.FunctionType) and not fn.__closure__
             survey = Survey()
-            data = pickle.dumps((survey.dump_function(fn), keep, survey.dumps((args, kwargs)), main_classes(), survey.variables()))
+            data = pickle.dumps((survey.dump_function(fn), keep, survey.dumps((args, kwargs)), main_classes(), survey.state()))
         except Exception as error:
             future.set_exception(unpicklable(name, error))
         with self._lock:

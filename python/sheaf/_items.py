@@ -54,8 +54,9 @@ class Values(Items):
 
     kind = "values"
 
-    def __init__(self, session: Session, values: Iterable[Any], survey: Survey) -> None:
+    def __init__(self, session: Session, values: Iterable[Any], survey: Survey, resume: bool) -> None:
         super().__init__(session)
+        self._stamps: dict[int, bytes] = {}  # of the files that an item names
         self._path, self._offsets = session.scratch.path("values"), array("Q", [0])
         with open(self._path, "wb") as file:
             for index, value in enumerate(values):
@@ -63,6 +64,8 @@ class Values(Items):
                     data = survey.dumps(value)
                 except Exception as error:
                     raise unpicklable(f"item {index} ({short(value)})", error)
+                if resume and (stamps := b"".join(map(_stamps, _named_files(value)))):
+                    self._stamps[index] = stamps
                 self._offsets.append(self._offsets[-1] + file.write(_worker.LENGTH.pack(len(data))) + file.write(data))
         self.count = len(self._offsets) - 1
 
@@ -77,7 +80,8 @@ class Values(Items):
 
     def identities(self) -> Iterator[bytes]:
         with open(self._path, "rb") as file:
-            yield from _worker.read_pickles(file)
+            for index, data in enumerate(_worker.read_pickles(file)):
+                yield data + self._stamps.get(index, b"")
 
     def send(self, positions: range, batch_size: int | None) -> tuple[int, Locator]:
         size, offsets = batch_size or self.automatic_size(len(positions)), self._offsets
@@ -111,14 +115,26 @@ class Paths(Items):
         return self._paths[index]
 
     def identities(self) -> Iterator[bytes]:
-        for path in self._paths:
-            below = sorted(os.path.join(parent, name) for parent, _, names in os.walk(path) for name in names)
-            yield ascii([(name, *_stamp(name)) for name in [path, *below]]).encode()
+        return map(_stamps, self._paths)
 
     def send(self, positions: range, batch_size: int | None) -> tuple[int, Locator]:
         paths = (self._paths[self.pending[position]] for position in positions)
         number = self.session.request(paths, n=batch_size or self.automatic_size(len(positions)))
         return number, lambda ended: positions[ended.get("first", 0):][:ended["count"]]
+
+
+def _named_files(value: object, depth: int = 2) -> Iterator[str]:
+    """Returns the paths in an item, and the strings that name files."""
+    if isinstance(value, os.PathLike) and os.path.exists(value) or isinstance(value, str) and os.path.isfile(value):
+        yield os.fsdecode(value)
+    elif depth and isinstance(value, (tuple, list, dict)):
+        for member in value.values() if isinstance(value, dict) else value:
+            yield from _named_files(member, depth - 1)
+
+
+def _stamps(path: str) -> bytes:
+    below = sorted(os.path.join(parent, name) for parent, _, names in os.walk(path) for name in names)
+    return ascii([(name, *_stamp(name)) for name in [path, *below]]).encode()
 
 
 def _stamp(path: str) -> tuple[int, ...]:

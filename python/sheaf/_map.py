@@ -104,9 +104,8 @@ class _Run:
             pickled = self.survey.dump_function(function)
         except Exception as error:
             raise unpicklable(f"the function {short(function)}", error)
-        values = None if isinstance(items, Files) else Values(session, items, self.survey)
-        variables = self.survey.variables()
-        session.scratch.write("lib/function", pickle.dumps(variables) + pickled)
+        values = None if isinstance(items, Files) else Values(session, items, self.survey, resume is not None)
+        session.scratch.write("lib/function", pickle.dumps(self.survey.state()) + pickled)
         if values is not None:
             self.items = values
             session.start(Values.kind)
@@ -119,7 +118,7 @@ class _Run:
         self.items.pending = range(sys.maxsize if self.items.count is None else self.items.count)
         if resume is not None:
             identity = [resume, self.items.kind, repr(items) if self.items.count is None else "", getattr(function, "__qualname__", "")]
-            state = [(owner, name, vars(self.survey.owners[owner])[name]) for owner, name, _ in variables]
+            state = [(*key, self.survey.values[key]) for key in sorted(self.survey.values)]
             self.resume([function, state], identity, options)
 
     def resume(self, function: Any, identity: list[str], options: dict[str, Any]) -> None:

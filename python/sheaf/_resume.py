@@ -83,6 +83,8 @@ def _parts(value: Any, pickler: Any) -> Iterable[object]:
         return [value.__module__, value.__qualname__]
     if issubclass(kind, type):
         return [value.__qualname__, kind, value.__bases__, {key: v for key, v in vars(value).items() if key not in _INCIDENTAL}]
+    if _worker.is_dispatcher(value):
+        return list(value.registry.items())
     if issubclass(kind, types.FunctionType):
         names = {op.argval for code in nested_code(value.__code__) for op in dis.get_instructions(code)
                  if op.opname in ("LOAD_GLOBAL", "LOAD_NAME")}

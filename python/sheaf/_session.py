@@ -53,7 +53,7 @@ class Session:
         options = self._options
         own = (self.local or self._shared) and not options.get("python") and not options.get("conda")
         interpreter = options.pop("interpreter", None) or (sys.executable if own else "python3")
-        worker = self.scratch.add_worker(kind=kind, resume=resume, retries=int(options.get("retries") or 0))
+        worker = self.scratch.add_worker(kind=kind, resume=resume, cwd=os.getcwd(), retries=int(options.get("retries") or 0))
         flags = _agent.flags(options) + ([] if self.local or self._shared else ["-with", os.path.dirname(worker)])
         # Ctrl-C is for this process to handle. ssh may need the terminal for a password.
         self._process = subprocess.Popen([self._program, "run", "-feed", "-worker", *flags, "--", os.fspath(interpreter), worker],

@@ -17,7 +17,7 @@ import pickle
 import struct
 import sys
 import types
-from typing import IO, Any, Callable, Container, Iterator, NamedTuple
+from typing import IO, Any, Callable, Container, Iterator, List, NamedTuple, Tuple
 
 LENGTH = struct.Struct("<Q")
 HEADER = struct.Struct("<BQQQB")  # the status, and the lengths of the other fields of a Record
@@ -27,7 +27,15 @@ RAISED = 1  # it is the pickle of the traceback and of the exception's pickle
 FATAL = 2  # likewise, but no item can run
 SKIPPED = 3  # the caller has the record with this key
 
+# What a worker does with a piece of the caller's state, if its own differs. It warns about whatever it cannot assign.
+ASSIGN = 0
+COMPARE = 1
+OUTLINE = 2  # compare only outlines
+State = List[Tuple[str, str, int, bytes]]  # the owner, the name, one of those, and the pickle
+
 _PLAIN = frozenset([type(None), bool, int, float, str, bytes])
+_EMPTY_CELL = types.CellType() if sys.version_info >= (3, 8) else None
+FUNCTION: Any = types.FunctionType
 CACHED_FUNCTION: Any = type(functools.lru_cache(maxsize=1)(len))
 
 
@@ -86,6 +94,69 @@ def global_generator(value: object) -> str:
     return ""
 
 
+def is_dispatcher(value: object) -> bool:
+    """Reports whether functools.singledispatch has made it."""
+    return isinstance(value, types.FunctionType) and value.__globals__ is vars(functools) and "registry" in vars(value)
+
+
+def unwrap(member: Any) -> Any:
+    """Returns the function of a method or a property, and anything else as it is."""
+    for kind, name in (staticmethod, "__func__"), (classmethod, "__func__"), (property, "fget"), (functools.cached_property, "func"):
+        if issubclass(type(member), kind):
+            return getattr(member, name)
+    return member
+
+
+def read(owner: Any, name: str) -> Any:
+    """Returns a piece of the state of a module, a class or a function."""
+    if name == "__subclasses__":
+        return type.__subclasses__(owner)
+    if name == "__dict__":
+        return sorted(key for key in vars(owner) if key[0] != "_")
+    if name == "__code__":
+        return outline(owner)
+    if name == "__closure__":
+        return [outline(cell.cell_contents) for cell in owner.__closure__ if cell != _EMPTY_CELL]
+    if name in ("__defaults__", "__kwdefaults__"):
+        return getattr(owner, name)
+    if name == "getcontext()":
+        context = owner.getcontext().copy()
+        context.clear_flags()
+        return context
+    return dict(owner.registry) if name == "registry" and is_dispatcher(owner) else vars(owner)[name]
+
+
+def write(owner: Any, name: str, value: Any) -> None:
+    if name == "getcontext()":
+        owner.setcontext(value)
+    elif name == "registry" and is_dispatcher(owner):
+        for kind, function in value.items():
+            if outline(owner.registry.get(kind)) != outline(function) or getattr(function, "__module__", "") == "__main__":
+                owner.register(kind, function)
+    else:
+        setattr(owner, name, value)
+
+
+def outline(value: Any, depth: int = 2) -> object:
+    """Describes what has no pickle to compare: a function by its origin, and an object by its class and its public contents."""
+    value = unwrap(value)
+    kind = type(value)
+    if kind in _PLAIN:
+        return value
+    if kind is FUNCTION:
+        return os.path.basename(value.__code__.co_filename), value.__code__.co_name
+    if not depth or issubclass(kind, (type, types.ModuleType, io.IOBase)):
+        return kind.__name__
+    if issubclass(kind, (list, tuple)):
+        return [outline(member, depth - 1) for member in value]
+    if issubclass(kind, dict):
+        return [(outline(key, 0), outline(member, depth - 1)) for key, member in value.items()]
+    try:
+        return kind.__name__, outline({key: v for key, v in object.__getattribute__(value, "__dict__").items() if key[0] != "_"}, depth)
+    except AttributeError:
+        return kind.__name__
+
+
 @functools.lru_cache(maxsize=1)
 def pickler() -> Any:
     """Returns cloudpickle's class, with remedies for what it rejects or alters."""
@@ -99,6 +170,15 @@ def pickler() -> Any:
         error = base.__new__(cls, *args)
         base.__init__(error, *args)
         return error
+
+    def register(dispatcher: Any, registry: dict[type, Any]) -> None:
+        for kind, function in registry.items():
+            dispatcher.register(kind, function)
+
+    def create_once(create: Any, *args: Any) -> Any:
+        """cloudpickle creates a class before it finds that it has it already. Its bases would see both."""
+        known = create.__globals__.get("_DYNAMIC_CLASS_TRACKER_BY_ID", {}).get(args[-2])
+        return create(*args) if known is None else known
 
     def by_name(name: str) -> Any:
         import pkgutil
@@ -120,8 +200,15 @@ def pickler() -> Any:
                 if vars(obj).get("__orig_bases__") == (NamedTuple,) and not is_importable(obj):  # cloudpickle 2.2.0 takes that for its base
                     create, args, *rest = super().reducer_override(obj)
                     return (create, tuple(obj.__bases__ if i == 2 else arg for i, arg in enumerate(args)), *rest)
+                if obj.__module__ == "__main__" and any(base.__module__ != "builtins" for base in obj.__bases__):
+                    create, args, *rest = super().reducer_override(obj)
+                    return (create_once, (create, *args), *rest)
+            elif kind is FUNCTION and is_dispatcher(obj) and not is_importable(obj):
+                return functools.singledispatch, (obj.__wrapped__,), dict(obj.registry), None, None, register
             elif kind is CACHED_FUNCTION and not is_importable(obj):
                 return cache, (obj.__wrapped__, obj.cache_parameters())
+            elif obj is sys.stdout or obj is sys.stderr:
+                return by_name("sys:stdout" if obj is sys.stdout else "sys:stderr")
             elif kind is functools.cached_property:  # without its lock
                 return kind, (obj.func,), {"attrname": obj.attrname}
             elif kind.__name__ in ("Random", "RandomState") and global_generator(obj):  # each worker has seeded its own
@@ -139,17 +226,17 @@ def pickler() -> Any:
 
 
 def is_computed(owner: Any, name: str) -> bool:
-    """Reports whether the source of a module or class gives a variable anything but one literal."""
+    """Reports whether the source of a module or class gives a variable anything but one literal or one definition."""
     import ast
     import inspect
     import textwrap
     try:
         body: Any = ast.parse(textwrap.dedent(inspect.getsource(owner))).body
-        uses = [statement for statement in (body[0].body if isinstance(owner, type) else body)
-                if not isinstance(statement, (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef))
-                and any(isinstance(node, ast.Name) and node.id == name and isinstance(node.ctx, ast.Store) for node in ast.walk(statement))]
-        assignment, = uses
-        ast.literal_eval(assignment.value)
+        use, = (part for part in (body[0].body if isinstance(owner, type) else body)
+                if getattr(part, "name", None) == name or not hasattr(part, "name")
+                and any(isinstance(node, ast.Name) and node.id == name and isinstance(node.ctx, ast.Store) for node in ast.walk(part)))
+        if not hasattr(use, "name"):
+            ast.literal_eval(use.value)
     except (OSError, SyntaxError, TypeError, ValueError, AttributeError):
         return True
     return False
@@ -198,6 +285,8 @@ class Worker:
             os.register_at_fork(after_in_child=lambda: self.hold(False))
         self.variables: dict[tuple[str, str], bytes] = {}  # the caller's last values
         self.assigned: set[tuple[str, str]] = set()
+        self.classes: list[type] = []  # their bases do not keep them alive
+        self.roots = [] if self.task["local"] else project_roots(self.cwd, self.task["cwd"])
         self.fatal: Record | None = None
         try:
             self.function = self.load()
@@ -222,9 +311,9 @@ class Worker:
             function = pickle.load(file)
         return function() if makes_callables(function) else function
 
-    def assign(self, variables: list[tuple[str, str, bytes]]) -> None:
-        """Gives the user's modules the values that they have in the caller. What calls have stored there lasts until those change."""
-        for path, name, data in variables:
+    def assign(self, state: State) -> None:
+        """Gives the user's modules the state that they have in the caller. What calls have stored there lasts until that changes."""
+        for path, name, action, data in state:
             if self.variables.get((path, name)) == data:
                 continue
             self.variables[path, name] = data
@@ -233,21 +322,32 @@ class Worker:
             except Exception:  # the call will fail if it does need the module
                 continue
             try:
-                if name in vars(owner) and (path, name) not in self.assigned:
-                    ours = vars(owner)[name]
-                    if is_same(ours, data):  # it may be compared by identity
+                if (path, name) not in self.assigned or action != ASSIGN:
+                    if self.has(owner, name, action, data):  # it may be compared by identity
                         continue
-                    if not self.task["local"] and is_computed(owner, name):  # perhaps from the machine
-                        if isinstance(ours, (str, os.PathLike)) and os.path.isabs(ours):
-                            continue
-                        raise ValueError("the import has computed another on this node")
-                setattr(owner, name, pickle.loads(data))
+                    if action != ASSIGN:
+                        raise ValueError("it cannot be sent")
+                    if not self.task["local"] and name in vars(owner) and not is_dispatcher(owner) and is_computed(owner, name):
+                        raise ValueError("it is not sent, since it may depend on the machine")
+                write(owner, name, pickle.loads(data))
                 self.assigned.add((path, name))
             except Exception as error:
-                print(f"warning: {path.replace(':', '.')}.{name} does not have the caller's value: {error}\n"
-                      "if it must, pass it with functools.partial", file=sys.stderr)
+                print(f"warning: {path.replace(':', '.')}.{name} does not have the caller's value, but that of a new import: {error}\n"
+                      "if you have changed it, do that in the module or the function, or pass it with functools.partial", file=sys.stderr)
 
-    def call(self, call: tuple[bytes, bool, bytes, list[str], list[tuple[str, str, bytes]]]) -> Any:
+    def has(self, owner: Any, name: str, action: int, data: bytes) -> bool:
+        """Reports whether a piece of state equals the caller's, apart from the order of sets and the place of the project."""
+        theirs = pickle.loads(data)  # first, since that creates the script's classes, which may register themselves
+        self.classes += theirs if name == "__subclasses__" else []
+        try:
+            ours = outline(read(owner, name)) if action == OUTLINE else read(owner, name)
+            if (pickled := dumps(ours)) == data:
+                return True
+            return portable(pickle.loads(pickled), self.roots) == portable(theirs, self.roots)
+        except Exception:
+            return False
+
+    def call(self, call: tuple[bytes, bool, bytes, list[str], State]) -> Any:
         """Runs a call of an Executor."""
         function, keep, arguments, main_classes, variables = call
         self.assign(variables)
@@ -318,23 +418,34 @@ class Worker:
             self.hold(False)
 
 
-def is_same(ours: object, data: bytes) -> bool:
-    """Reports whether a value equals a pickled one, whose sets may have another order, and which may share other strings."""
+def project_roots(*directories: str) -> list[tuple[str, str]]:
+    """Returns the working directories of both sides and their parents, each with its relative path, the longest first."""
+    roots = [(os.path.normpath(os.path.join(cwd, up)), up) for cwd in directories for up in (".", "..", "../..")]
+    return sorted(roots, key=lambda root: -len(root[0]))
+
+
+def portable(value: object, roots: list[tuple[str, str]]) -> bytes:
+    """Returns bytes that depend on neither the place of the project, the order of sets, nor which strings are shared."""
+    import pathlib
+
+    if type(value) is int or type(value) is str and value[:1] != "/":  # most members of sets
+        return ascii(value).encode()
+
     class Portable(pickler()):  # type: ignore[misc]
-        def persistent_id(self, obj: object) -> object:  # functions hold the path of their module
-            return os.path.basename(obj) if isinstance(obj, str) and obj.endswith(".py") and os.path.isabs(obj) else None
+        def persistent_id(self, obj: object) -> object:
+            if isinstance(obj, (set, frozenset)):
+                return type(obj).__name__, sorted(portable(member, roots) for member in obj)
+            if not isinstance(obj, (str, pathlib.PurePath)) or type(obj).__module__ not in ("builtins", "pathlib", "pathlib._local"):
+                return None
+            text = str(obj)
+            if text.startswith("/") and text.endswith(".py"):  # functions hold the path of their module
+                text = os.path.basename(text)
+            text = next((f"\0{up}{text[len(root):]}" for root, up in roots if (text + "/").startswith(root + "/")), text)
+            return sys.intern(type(obj).__name__ + text)
 
-    def portable(pickled: bytes) -> bytes:
-        file = io.BytesIO()
-        Portable(file).dump(pickle.loads(pickled))
-        return file.getvalue()
-
-    try:
-        if (pickled := dumps(ours)) == data:
-            return True
-        return bool(ours == pickle.loads(data)) if isinstance(ours, (set, frozenset)) else portable(pickled) == portable(data)
-    except Exception:
-        return False
+    file = io.BytesIO()
+    Portable(file).dump(value)
+    return file.getvalue()
 
 
 def makes_callables(function: object) -> bool:

@@ -138,6 +138,19 @@ def test_random_numbers():
             sheaf.map(lambda x: generator.random(), []).close()
 
 
+def test_resume_sees_files_that_values_name():
+    def read(item):
+        return Path(item[0] if isinstance(item, tuple) else item).read_text(), os.urandom(8)
+
+    items = [Path("a"), "a", (Path("a"), "\0"), Path("b")]
+    write("a", "1")
+    write("b", "1")
+    first = list(sheaf.map(read, items, resume="v1"))
+    write("a", "22")
+    second = list(sheaf.map(read, items, resume="v1"))
+    assert ([text for text, _ in second], second[3]) == (["22", "22", "22", "1"], first[3])
+
+
 def test_files_are_listed_once():
     write("b.txt")
     write("c.txt")

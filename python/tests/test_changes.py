@@ -1,0 +1,120 @@
+"""Whatever a script changes in a module, a call gives the result of a plain loop, or a warning names the change."""
+
+import ast
+
+from conftest import start_script, write
+
+MODULE = """
+    import abc, collections, contextlib, dataclasses, enum, functools, logging, os, pathlib, re, sqlite3, sys, threading, typing
+    DATA, TEXT = pathlib.Path(__file__).parent / "data", os.path.abspath("text")
+    LOCKED = {"lock": threading.Lock(), "n": 1}
+    HIDDEN = 1
+    class Model:
+        name = "old"
+        gone = 1
+        def score(self): return 1
+        def wrapped(self): return 1
+        @classmethod
+        def make(cls, k=1): return k
+        def __len__(self): return 1
+        @property
+        def size(self): return 1
+    class Step:
+        by_name = {}
+        def __init_subclass__(cls): Step.by_name[cls.__name__] = cls
+    class Listed:
+        every = []
+        def __init_subclass__(cls): Listed.every.append(cls)
+    @functools.singledispatch
+    def show(x): return "base"
+    def scale(k=1): return k
+    def keyword(*, k=1): return k
+    def count(): return count.n
+    count.n = 1
+    def helper(): return 1
+    def counted(function):
+        calls = 0
+        @functools.wraps(function)
+        def wrapper():
+            nonlocal calls
+            calls += 1
+            return calls
+        return wrapper
+    @counted
+    def tick(): pass
+
+    # The script changes none of these.
+    HERE, LOG, DB, WORD = pathlib.Path(__file__).parent, logging.getLogger(__name__), sqlite3.connect(":memory:"), re.compile("a")
+    PATHS, MISSING, TABLE = {"in": HERE / "in", "out": os.path.abspath("out"), "etc": "/etc"}, object(), {"f": lambda: WORD.pattern}
+    Color, Pair = enum.Enum("Color", "RED BLUE"), collections.namedtuple("Pair", "a b")
+    class Row(typing.NamedTuple):
+        n: int = 0
+    @dataclasses.dataclass(frozen=True)
+    class Options(abc.ABC):
+        tags: list = dataclasses.field(default_factory=list)
+        kinds: typing.ClassVar = {"a", "b", "c"}
+        @classmethod
+        def make(cls, where=HERE, x=MISSING, among=frozenset("abcdef")): return cls() if DB and x is MISSING else None
+        @functools.cached_property
+        def path(self): return PATHS
+        def __repr__(self): return super().__repr__()
+    @functools.singledispatch
+    def kind(x): return 0
+    @kind.register
+    def _(x: int): return bool(DB and HERE)
+    @contextlib.contextmanager
+    def opened(where=HERE, among={"en": set("the quick brown fox jumps")}, out=sys.stdout): yield LOG.name
+    def unchanged():
+        with opened() as name:
+            return name, Options.make().tags, Color.RED.name, Pair(1, 2).a, Row().n, kind(1), TABLE["f"]()
+    """
+
+# The change, an expression that sees it, and the name in the warning: on any target, and with `on`.
+CHANGES = [
+    ("", "lib.unchanged()", "", ""),
+    ("lib.DATA = pathlib.Path('/abs/other')", "str(lib.DATA)", "", "lib.DATA"),
+    ("lib.TEXT = '/abs/other'", "lib.TEXT", "", "lib.TEXT"),
+    ("lib.LOCKED['n'] = 2", "lib.LOCKED['n']", "lib.LOCKED", ""),
+    ("lib.HIDDEN = 2", "getattr(lib, 'HID' + 'den'.upper())", "", ""),
+    ("lib.helper = lambda: 2", "lib.helper()", "", ""),
+    ("lib.Model.name = 'new'", "vars(lib.Model)['name']", "", ""),
+    ("del lib.Model.gone", "hasattr(lib.Model, 'gone')", "lib.Model.__dict__", ""),
+    ("lib.Model.score = lambda self: 2", "lib.Model().score()", "", ""),
+    ("lib.Model.__len__ = lambda self: 2", "len(lib.Model())", "", ""),
+    ("lib.Model.size = property(lambda self: 2)", "lib.Model().size", "", ""),
+    ("lib.Model.wrapped = functools.wraps(lib.Model.wrapped)(lambda self: 2)", "lib.Model().wrapped()", "lib.Model.wrapped.__code__", ""),
+    ("lib.scale.__defaults__ = (2,)", "lib.scale()", "lib.scale.__defaults__", ""),
+    ("lib.Model.make.__func__.__defaults__ = (2,)", "lib.Model.make()", "lib.Model.make.__func__.__defaults__", ""),
+    ("lib.keyword.__kwdefaults__['k'] = 2", "lib.keyword()", "lib.keyword.__kwdefaults__", ""),
+    ("lib.count.n = 2", "lib.count()", "", "lib.count.n"),
+    ("lib.tick()", "lib.tick()", "lib.tick.__closure__", ""),
+    ("lib.show.register(int, lambda x: 'int')", "lib.show(1)", "", ""),
+    ("class One(lib.Step):\n def run(self): return 1", "[c().run() for c in lib.Step.__subclasses__()], list(lib.Step.by_name)", "", ""),
+    ("class Two(lib.Listed): pass", "[c is Two for c in lib.Listed.every]", "", ""),
+    ("own = functools.singledispatch(lambda x: own(0) + 1)\nown.register(int, lambda x: 1)", "own('')", "", ""),
+    ("decimal.getcontext().prec = 50", "str(decimal.Decimal(1) / 3)", "", ""),
+]
+
+
+def test_script_changes(on):
+    write("lib.py", MODULE)
+    process = start_script("\n".join([
+        "import decimal, functools, pathlib, sheaf, lib", *(change for change, *_ in CHANGES),
+        "def f(x): return [" + ", ".join(f"({expression})" for _, expression, *_ in CHANGES) + "]",
+        f"print([*sheaf.map(f, [0], on={on!r}), f(0)])"]))
+    stdout, stderr = process.communicate()
+    assert process.returncode == 0, stderr
+    names = [anywhere or (remote if on != "local" else "") for *_, anywhere, remote in CHANGES]
+    assert {line.split()[1] for line in stderr.splitlines() if line.startswith("warning: ")} == set(names) - {""}, stderr
+    assert [(row, got, want) for row, name, got, want in zip(CHANGES, names, *ast.literal_eval(stdout)) if got != want and not name] == []
+
+
+def test_script_that_succeeds_is_quiet(on):
+    process = start_script(f"import sheaf\nfor _ in range(8): print(*sheaf.map(abs, [-1], on={on!r}))")
+    stdout, stderr = process.communicate()
+    assert stdout == "1\n" * 8 and "warning" not in stderr, stderr
+
+
+def test_unpicklable_variable_is_named():
+    process = start_script("import sheaf, threading\nLOCK = threading.Lock()\ndef g(): return LOCK\nsheaf.map(lambda x: g(), [0])")
+    assert "it uses LOCK: cannot pickle" in process.communicate()[1]
