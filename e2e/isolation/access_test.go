@@ -123,7 +123,7 @@ func TestRegionsAcceptWork(t *testing.T) {
 	us := start("us", fmt.Sprintf("join = [%q]\naccept = { eu = [\"a\"], \"*\" = [\"*\"] }", eu.FederationAddress()))
 	harness.WaitFor(t, "the regions are connected", func() bool {
 		return strings.Contains(us.Run("namespace", "list", "-t", "{{range .}}<{{.name}}>{{end}}").Stdout, "<b>") &&
-			eu.Run("region", "list", "-t", "{{range .}}{{.reachable}},{{end}}").Stdout == "true,true,"
+			eu.Run("region", "list", "-t", "{{range .}}{{.reachable}},{{end}}").Stdout == "true,true,\n"
 	})
 	const warning = "every region of the federation may run tasks here"
 	if !strings.Contains(eu.Log(), warning) || strings.Contains(us.Log(), warning) {
@@ -135,7 +135,7 @@ func TestRegionsAcceptWork(t *testing.T) {
 	for namespace, accepted := range map[string]bool{"a": true, "b": false} {
 		local := []string{"-token", token, "-namespace", namespace, "job"}
 		plan := eu.Run(append(local, "plan", file)...)
-		if got := plan.Stdout + plan.Stderr; strings.Contains(got, "region us:") == accepted ||
+		if got := plan.Stdout + plan.Stderr; strings.Contains(got, "gets none") == accepted ||
 			strings.Contains(got, "accepts no work of region eu") == accepted {
 			t.Errorf("%s: got the plan %s, want us to accept it: %t", namespace, got, accepted)
 		}

@@ -40,7 +40,8 @@ func startNode(t *testing.T, uid int, edit func(string) string, client string) *
 	check(t, os.Rename(etc+"/global-server-n1.pem", etc+"/agent.pem"), os.Rename(etc+"/global-server-n1-key.pem", etc+"/agent-key.pem"),
 		os.WriteFile(etc+"/gossip.key", []byte(run(t, "gossip", "keygen")), 0o600))
 	_, conf, _ := strings.Cut(harness.ReadFile(t, "../../packaging/sheaf.hcl"), "\n#data_dir")
-	conf = strings.NewReplacer("\n#", "\n", "/var/lib/sheaf", "/srv/lib", "/etc/sheaf.d", "/srv/etc").Replace("data_dir" + conf)
+	data := "/srv/lib/" + filepath.Base(n.srv) // agents with the same path would share cgroups
+	conf = strings.NewReplacer("\n#", "\n", "/var/lib/sheaf", data, "/etc/sheaf.d", "/srv/etc").Replace("data_dir" + conf)
 	if edit != nil {
 		conf = edit(conf)
 	}

@@ -24,15 +24,15 @@ stay() { touch "/srv/signals/$1"; exec sh -c 'while :; do sleep 1; done' "treasu
 // search prints the treasures that a task can read, by their paths or through the processes that it sees, and the agent's keys.
 const search = `set +e
 {
-  grep -rahoD skip 'treasure-[a-z][a-z]*' /srv/lib /srv/home/.config/sheaf/token %s
+  grep -rahoD skip 'treasure-[a-z][a-z]*' /srv/lib/$MINE /srv/home/.config/sheaf/token %s
   for p in /proc/[0-9]*; do
     grep -qaF "$MINE" $p/mountinfo || continue # other tests' agents
     grep -aho 'treasure-[a-z][a-z]*' $p/cmdline $p/environ $p/root/srv/home/.config/sheaf/token $p/cwd/project.txt
   done
-  for key in /srv/lib/server/secrets.key /srv/etc/agent-key.pem /srv/etc/ca-key.pem /srv/etc/gossip.key; do
+  for key in /srv/lib/$MINE/server/secrets.key /srv/etc/agent-key.pem /srv/etc/ca-key.pem /srv/etc/gossip.key; do
     head -c 1 $key > /dev/null && echo key
   done
-  find /srv/lib -name 'env-*' -o -name '*.lock' | sed 's/.*/names/'
+  find /srv/lib/$MINE -name 'env-*' -o -name '*.lock' | sed 's/.*/names/'
 } 2> /dev/null | sed 's/treasure-//' | sort -u
 `
 
@@ -51,11 +51,11 @@ export V=$(put variable /dev/stdout); stay job process`, unique), `checkpoint = 
     mount  = "/in"
     upload = true
   }`)
-	harness.WriteFile(t, filepath.Dir(file)+"/data/file", "treasure-upload")
+	harness.WriteFile(t, filepath.Dir(file)+"/data/file", "treasure-upload\n")
 	n.MustRun("-namespace", "a", "job", "run", "-detach", file)
 
 	project := harness.TempDir(t)
-	harness.WriteFile(t, project+"/project.txt", "treasure-project")
+	harness.WriteFile(t, project+"/project.txt", "treasure-project\n")
 	harness.WriteFile(t, project+"/task.sh", hoard+"put workspace new.txt; stay run process")
 	cmd := exec.Command(harness.Binary, "run", "-on", "cluster", "-sweep", "i=1", "--", "sh", "task.sh", "{i}")
 	cmd.Dir, cmd.Env = project, append(append(os.Environ(), n.Env()...), "SHEAF_NAMESPACE=a", "HOME="+harness.TempDir(t))
@@ -71,6 +71,7 @@ export V=$(put variable /dev/stdout); stay job process`, unique), `checkpoint = 
 }
 
 func TestWhatTasksFind(t *testing.T) {
+	t.Parallel()
 	shared := "process shm tmp tmpdir vartmp"
 	for _, c := range []struct {
 		name, method string
@@ -86,8 +87,9 @@ func TestWhatTasksFind(t *testing.T) {
 			want: shared + " agentvariable checkpoint environment key names output project result scratch secret token upload " +
 				"variable workspace"},
 	} {
-		t.Run(c.name, func(t *testing.T) { // in turn: they would find each other's processes
-			unique := fmt.Sprint("sheaf-test-", os.Getpid())
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			unique := fmt.Sprint("sheaf-test-", os.Getpid(), "-", c.method)
 			places := []string{"/tmp/" + unique, "/var/tmp/" + unique, "/dev/shm/" + unique}
 			t.Cleanup(func() {
 				for _, p := range places {
@@ -122,7 +124,7 @@ const featuresScript = `cd "$SHEAF_CHECKPOINT_DIR"
 chmod 600 state; touch dir/new; cd - > /dev/null
 echo reopened > /dev/stderr; touch new lib/new "$(mktemp)" /dev/shm/sheaf-test-$$; rm /dev/shm/sheaf-test-$$
 umask 077; chmod 755 "$SHEAF_OUTPUT_O"
-echo $(id -u) $(cat "$SHEAF_SETUP_DIR/user" "$SHEAF_CHECKPOINT_DIR/state" "$SHEAF_SECRET_FILE_PW" "$SHEAF_INPUT_IN/file" lib/own) \
+echo $(id -u) $(cat "$SHEAF_SETUP_DIR/user" "$SHEAF_CHECKPOINT_DIR/state" "$SHEAF_SECRET_PW" "$SHEAF_INPUT_IN/file" lib/own) \
   > "$SHEAF_OUTPUT_O/private"
 `
 
@@ -158,6 +160,7 @@ done < "$SHEAF_WORKER_IN"
 
 // TestTasksWork: setups, tasks, reduces and workers have all they need, as the user of their namespace.
 func TestTasksWork(t *testing.T) {
+	t.Parallel()
 	for name, uid := range map[string]int{"users": 0, "landlock": nobody} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -197,7 +200,7 @@ func TestTasksWork(t *testing.T) {
 			link := jobFile(t, "env", `setup { command = "ln -s /srv/etc/gossip.key $SHEAF_SETUP_DIR/sheaf.env" }`,
 				"retry { attempts = 1 }")
 			wantError(t, n.Run("job", "run", link), "escapes")
-			for source, message := range map[string]string{"/srv/lib/server": "belongs to the agent", "/srv": "contains files"} {
+			for source, message := range map[string]string{"/srv/etc/gossip.key": "belongs to the agent", "/srv": "contains files"} {
 				wantError(t, n.Run("job", "run", jobFile(t, "true", "", inputBlock("file://"+source))), message)
 			}
 		})
