@@ -122,7 +122,9 @@ func (c *Client) publishConfig(throttle *httpio.Throttle) publish.Config {
 }
 
 func (o offer) destinations() publish.Config {
-	p := publish.Config{Buckets: o.buckets, Except: o.except}
+	p := publish.Config{Buckets: o.buckets, CheckPath: func(dir, path string) error {
+		return source.Root{Path: dir, Except: o.except}.CheckExceptions(path)
+	}}
 	for _, r := range o.roots {
 		if r.Writable {
 			p.Dirs = append(p.Dirs, r.Path)

@@ -60,9 +60,10 @@ const maxSmall = 64 << 10
 // Config describes where this machine may write.
 type Config struct {
 	Dirs    []string // for file:// URLs, absolute; "/" allows any
-	Except  []string // see source.Root
 	Buckets []s3.Bucket
 
+	// CheckPath, if set, returns an error if a path in one of Dirs, with links resolved, is not offered.
+	CheckPath func(dir, path string) error
 	// PerNamespace, if set, returns the part that the jobs of a namespace may use.
 	PerNamespace func(namespace string) Config
 }

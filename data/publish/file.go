@@ -17,7 +17,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/data/sparse"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -38,8 +37,10 @@ func (c Config) openDir(p string, packed bool) (Destination, error) {
 		if !sheaf.PathWithin(p, path.Clean(allowed)) {
 			continue
 		}
-		if excepted = (source.Root{Path: allowed, Except: c.Except}).CheckExceptions(resolveExisting(p)); excepted != nil {
-			continue
+		if c.CheckPath != nil {
+			if excepted = c.CheckPath(allowed, resolveExisting(p)); excepted != nil {
+				continue
+			}
 		}
 		top, err := os.OpenRoot(allowed)
 		if err != nil {
