@@ -156,7 +156,7 @@ func transientConfig(c Config) (Config, error) {
 	fields := reflect.ValueOf(c)
 	for i := range fields.NumField() {
 		name, _, _ := strings.Cut(fields.Type().Field(i).Tag.Get("hcl"), ",")
-		if !fields.Field(i).IsZero() && name != "client" && name != "datacenter" && name != "log_level" {
+		if !fields.Field(i).IsZero() && name != "" && name != "client" && name != "datacenter" && name != "log_level" {
 			return c, sheaf.Invalid.Errorf("a transient client has no setting %q", name).WithField(name).
 				WithHint("keep only client, datacenter and log_level; the token names the cluster, and TMPDIR the scratch directory")
 		}
