@@ -128,7 +128,7 @@ func (a *API) earlierAttemptReasons(ctx context.Context, snap *state.Snapshot, r
 		if t.KeptFiles > 0 {
 			keptAttempts = append(keptAttempts, fmt.Sprint(t.Attempt))
 		}
-		if t.Attempt == p.Attempt || t.Outcome == "succeeded" {
+		if t.Attempt == p.Attempt && t.Outcome != "preempted" || t.Outcome == "succeeded" {
 			continue
 		}
 		msg := fmt.Sprintf("attempt %d %s: %s", t.Attempt, t.Outcome, t.Reason)

@@ -107,6 +107,9 @@ func (a *API) submit(ctx context.Context, in *struct {
 		return reply, err
 	}
 	got, err := a.submitFilled(ctx, id, job, server.SubmitOptions{Paused: in.Body.Hold, Rerun: in.Body.Rerun, Rows: table})
+	if err == nil {
+		err = a.protectHold(ctx, got)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -132,6 +135,9 @@ func (a *API) plan(ctx context.Context, in *struct {
 		return nil, err
 	}
 	if job, err = a.fillNow(job); err != nil {
+		return nil, err
+	}
+	if err := a.quotaRejection(job, accessFrom(ctx).region != ""); err != nil {
 		return nil, err
 	}
 	warnings := standingWarnings(a.Server.Snapshot(), job)

@@ -62,6 +62,11 @@ func (a *API) deleteQuota(ctx context.Context, in *NamespaceParams) (*struct{}, 
 	return nil, a.Server.PutQuota(ctx, in.Namespace, sheaf.Quota{})
 }
 
+// mayBePreempted reports whether an attempt at a partition may have been preempted. The state does not count them.
+func mayBePreempted(snap *state.Snapshot, p sheaf.Partition) bool {
+	return len(snap.Quotas()) > 0 && (p.Attempt > 1 || p.Attempt == 1 && p.State == sheaf.PartitionPending)
+}
+
 // quotaRejection returns the error with which the quota of its namespace would reject a job, or nil. share is set if another region is
 // its home.
 func (a *API) quotaRejection(job *sheaf.Job, share bool) error {

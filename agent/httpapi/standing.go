@@ -155,6 +155,9 @@ func (a *API) startStanding(ctx context.Context, in *struct {
 	}
 	opts := server.StandingStart{ID: id, Params: in.Body.Params, Hold: in.Body.Hold, Rerun: in.Body.Rerun, Check: check}
 	got, err := a.Server.StartStanding(ctx, namespace, in.Name, opts)
+	if err == nil {
+		err = a.protectHold(ctx, got)
+	}
 	return &Body[api.SubmitReply]{Body: api.SubmitReply{Run: a.visibleRun(ctx, got.Run), Created: got.Created, Index: got.Index}}, err
 }
 
