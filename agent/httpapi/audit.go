@@ -228,7 +228,7 @@ func (j *auditEntry) setChange(in, out any) {
 	case submitBody:
 		j.setObject("run", string(b.ID), j.Namespace)
 	case api.ChangeRequest, api.RetryRequest, api.DrainRequest, api.EligibilityRequest, api.AutopilotConfig, api.TokenRequest,
-		api.JoinTokenRequest:
+		api.JoinTokenRequest, sheaf.Quota:
 		change = b
 	case api.KeyringChange:
 		change = map[string]string{"operation": b.Operation}

@@ -6,8 +6,6 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/prometheus/client_golang/prometheus/promhttp"
-
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
@@ -78,11 +76,6 @@ func (a *API) peers(_ context.Context, _ *struct{}) (*Body[[]string], error) {
 		}
 	}
 	return &Body[[]string]{Body: out}, nil
-}
-
-func (a *API) metrics(w http.ResponseWriter, r *http.Request, _ *struct{}) error {
-	promhttp.HandlerFor(a.Metrics, promhttp.HandlerOpts{}).ServeHTTP(w, r)
-	return nil
 }
 
 func (a *API) openAPI(w http.ResponseWriter, _ *http.Request, _ *struct{}) error {

@@ -35,15 +35,15 @@ func (a *API) getQuota(ctx context.Context, in *struct {
 	NamespaceParams
 	ReadParams
 }) (*Body[sheaf.QuotaStatus], error) {
-	if err := checkNamespace(ctx, in.Namespace); err != nil {
-		return nil, err
-	}
 	snap, headers, err := a.snapshotForRead(ctx, in.ReadParams, watchQuotas)
 	if err != nil {
 		return nil, err
 	}
-	if snap.Namespace(in.Namespace) == nil {
+	if snap.Namespace(in.Namespace) == nil || !aclFrom(ctx).CanSee(in.Namespace) {
 		return nil, a.unknownNamespaceError(ctx, snap, in.Namespace)
+	}
+	if err := checkNamespace(ctx, in.Namespace); err != nil {
+		return nil, err
 	}
 	return &Body[sheaf.QuotaStatus]{headers, server.QuotaStatus(snap, in.Namespace)}, nil
 }
