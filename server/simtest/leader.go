@@ -54,9 +54,6 @@ func (w *world) elect() {
 	if w.hasPools() {
 		l.propose(fsm.NewCommand(&fsm.RaiseLevel{Level: w.maxLevel}), nil)
 	}
-	if w.hasQuotas() {
-		l.propose(fsm.NewCommand(&fsm.RaiseLevel{Level: level.Teams}), nil)
-	}
 	for _, name := range namespaces {
 		if w.snap().Namespace(name) == nil {
 			l.propose(fsm.NewCommand(&fsm.WriteNamespace{Name: name}), nil)

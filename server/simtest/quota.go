@@ -7,7 +7,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// hasQuotas reports whether the namespaces of this seed have limits.
+// hasQuotas reports whether the namespaces of this seed have limits. These seeds have pools too, and so the newest level.
 func (w *world) hasQuotas() bool { return w.maxLevel >= level.Teams && w.out.Seed%5 == 0 }
 
 // changeQuotas raises, lowers and removes limits until the faults end. Each admits any single task. The simulated leader ignores them,
