@@ -141,10 +141,12 @@ func (a *API) startStanding(ctx context.Context, in *struct {
 	if err := sheaf.CheckName("id", string(id)); err != nil {
 		return nil, err
 	}
-	check := func(job *sheaf.Job) error {
-		if err := checkDrivers(ctx, job); err != nil {
-			return err
+	if x := a.Server.Snapshot().Standing(namespace, in.Name); x != nil {
+		if err := checkDrivers(ctx, x.Job()); err != nil {
+			return nil, err
 		}
+	}
+	check := func(job *sheaf.Job) error {
 		// The stored job was checked for its author. Parameters may add results to read.
 		if x := a.Server.Snapshot().Standing(namespace, in.Name); x == nil || !sameSources(x.Job(), job) {
 			if err := mayReadResults(ctx, job); err != nil {
