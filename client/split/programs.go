@@ -72,14 +72,29 @@ func Fingerprinter(ctx context.Context, job *sheaf.Job, sources source.Config) (
 	if job.Task.Driver != "exec" {
 		return f, nil, nil
 	}
-	p := &programScanner{job: job, sources: sources, sum: sha256.New(), checked: map[string]bool{}, hashed: map[string]bool{},
-		mayWrite: map[string]bool{}}
+	p := newProgramScanner(job, sources)
 	if err := p.find(ctx); err != nil {
 		return nil, nil, err
 	}
 	f.Programs, f.ProgramsReadIndex = [sha256.Size]byte(p.sum.Sum(nil)), p.readIndex
 	f.ProgramsModifiedMs = p.modifiedMs
 	return f, p.warnings, nil
+}
+
+// ComparedFiles returns the files of this machine that Fingerprinter would hash for a job whose tasks inherit env.
+func ComparedFiles(ctx context.Context, job *sheaf.Job, env []string) ([]string, error) {
+	if job.Task.Driver != "exec" {
+		return nil, nil
+	}
+	p := newProgramScanner(job, source.Config{TaskEnv: env})
+	p.listOnly = true
+	err := p.find(ctx)
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(p.hashed)), func(name string) bool { return !path.IsAbs(name) }), err
+}
+
+func newProgramScanner(job *sheaf.Job, sources source.Config) *programScanner {
+	return &programScanner{job: job, sources: sources, sum: sha256.New(), checked: map[string]bool{}, hashed: map[string]bool{},
+		mayWrite: map[string]bool{}}
 }
 
 // programScanner finds and hashes the programs of a task.
@@ -95,6 +110,7 @@ type programScanner struct {
 	skipped    []string        // files that did not count where they were first named
 	namedDirs  []string        // directories that the task may read
 	scripts    []script        // not searched yet
+	listOnly   bool            // the digest is not needed
 	readIndex  bool
 	modifiedMs int64
 	warnings   []string
@@ -285,7 +301,9 @@ func (p *programScanner) search(ctx context.Context, s script) error {
 			}
 			if previous != ">" &&
 				(fileRole == roleData || fileRole == roleMayWrite || fileRole == roleProgram && s.path == "" && path.IsAbs(word)) {
-				p.warnPattern(name)
+				if p.warnPattern(name); name == path.Clean(word) {
+					p.warnPrefix(name)
+				}
 			}
 			if s.path == "" && path.IsAbs(word) && !p.mayWrite[word] && previous != "cd" && !p.hashed[path.Join(name, "__main__.py")] {
 				p.noteDir(name)
@@ -340,6 +358,24 @@ func (p *programScanner) warnPattern(name string) {
 	dir := path.Dir(name[:i])
 	if info, err := os.Stat(dir); err == nil && info.IsDir() && dir != "/" { // /[0-9]/ is more likely a regular expression
 		p.warn(untrackedWarning, name)
+	}
+}
+
+// warnPrefix warns if a path names no file, but begins the names of some. The task then completes it, as in /ref_"$1", "/ref_%s" and the
+// index of an aligner.
+func (p *programScanner) warnPrefix(name string) {
+	prefix := name[:strings.IndexAny(name+"%", "%{")]
+	dir, base := path.Split(prefix)
+	if _, err := os.Lstat(name); err == nil || dir == "/" || strings.ContainsAny(name, "*?[$") || isMounted(p.job, name) ||
+		base == "" && slices.Contains(commonDirs, path.Clean(dir)) || strings.Count(name, "{") > strings.Count(name, "}") { // or {a,b}
+		return
+	}
+	entries, _ := os.ReadDir(dir) // the task cannot read it either
+	if slices.ContainsFunc(entries, func(e os.DirEntry) bool {
+		rest, ok := strings.CutPrefix(e.Name(), base)
+		return ok && !p.hashed[dir+e.Name()] && !strings.HasPrefix(rest, " ") // a quoted path was cut at its space
+	}) {
+		p.warn(untrackedWarning, prefix+"*")
 	}
 }
 
@@ -426,7 +462,9 @@ func (p *programScanner) hash(ctx context.Context, name string, fileRole role, m
 		return err
 	}
 	program := fileRole == roleProgram || bytes.HasPrefix(head, []byte("\x7fELF")) || bytes.HasPrefix(head, []byte("#!"))
-	if !program && len(head) == maxScriptBytes { // it may have any size, so it is identified like a file of an input
+	if p.listOnly {
+		err = io.EOF
+	} else if !program && len(head) == maxScriptBytes { // it may have any size, so it is identified like a file of an input
 		stamp, err := p.sources.StampFile(ctx, f)
 		_, _ = fmt.Fprintln(p.sum, stamp, modified.UnixNano()) // never fails
 		return err

@@ -58,7 +58,12 @@ func (l *Local) Run(ctx context.Context) error {
 		if err := os.WriteFile(marker, nil, 0o600); err != nil {
 			return err
 		}
-		runs, err := p.runLocal(ctx, func(run sheaf.RunStub) { state.SaveLast(run, agent.Address) })
+		var runs []sheaf.RunSummary
+		err := p.watchEdits(ctx, state.Path)
+		if err == nil {
+			runs, err = p.runLocal(ctx, func(run sheaf.RunStub) { state.SaveLast(run, agent.Address) })
+			err = errors.Join(err, p.endEdits(state.Path, runs))
+		}
 		if ctx.Err() != nil {
 			return exit.Errorf(exit.Interrupted, "interrupted: finished partitions are kept\nrun the same command again to continue")
 		}
@@ -103,6 +108,9 @@ func (l *Local) open(ctx context.Context, use func(*Pipeline, *statedir.Dir, *lo
 			}
 		}
 		p := &Pipeline{UI: l.UI, Client: agent.Client, Jobs: l.jobs, Rerun: l.Rerun, Local: true}
+		if err := p.loadEdits(state.Path); err != nil {
+			return err
+		}
 		return use(p, state, agent)
 	}
 	if err = l.stopUnfinished(ctx, state); err == nil {

@@ -84,7 +84,7 @@ func (p *Pipeline) diff(ctx context.Context, job sheaf.Job, r *jobPlan) error {
 		if line.From == "" && r.Run == 0 {
 			r.Reason = strings.Join(line.Reasons, "; ")
 		}
-		if line.From == "" || !job.Reuse || p.Rerun {
+		if line.From == "" || !job.Reuse || p.reruns(job.Name) {
 			r.Run += line.Last - line.First + 1
 		}
 		return nil

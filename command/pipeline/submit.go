@@ -30,6 +30,8 @@ type Pipeline struct {
 	Local bool
 
 	Runs []sheaf.RunStub // of Jobs, set by Submit
+
+	edits map[string]editWatch // by job; only if Local
 }
 
 // Prepare selects the jobs of -only, sets their parameters, and warns about likely errors.
@@ -75,7 +77,7 @@ func Select(jobs []*sheaf.Job, names []string) ([]*sheaf.Job, error) {
 func (p *Pipeline) Submit(ctx context.Context, hold bool, send func(api.SubmitRequest) (api.SubmitReply, error)) error {
 	var sent []sheaf.RunID
 	for _, job := range p.Jobs {
-		req := api.SubmitRequest{ID: sheaf.NewRunID(job.Name), Hold: true, Rerun: p.Rerun, Job: p.pin(job)}
+		req := api.SubmitRequest{ID: sheaf.NewRunID(job.Name), Hold: true, Rerun: p.reruns(job.Name), Job: p.pin(job)}
 		err := p.checkPlacement(ctx, req.Job)
 		if err == nil {
 			var reply api.SubmitReply
