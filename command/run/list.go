@@ -6,12 +6,17 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"strconv"
+	"strings"
 
 	"golang.org/x/term"
 
+	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/cmdline"
 	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/command/userfile"
+	"github.com/sheaf-run/agent/data/dialect"
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 // listItems lists the items that the arguments before "--" and the flags name, or else those on stdin if the command uses any.
@@ -33,6 +38,7 @@ func (r *Runner) listItems(ctx context.Context, args, command []string) (list *i
 		if o.Rows, err = r.Builder.ReadRows(ctx, f.rows, f.table); err != nil {
 			return nil, err
 		}
+		r.noteHeader(o.Rows)
 	case len(args) == 0 && len(o.Sweep) == 0 && !isTerminal(r.UI.Stdin) &&
 		(f.needItems() || r.workerFlags.enabled || cmdline.HasPlaceholder(words...)):
 		r.fromStdin, o.Stdin = true, r.UI.Stdin
@@ -48,6 +54,28 @@ func (r *Runner) listItems(ctx context.Context, args, command []string) (list *i
 		r.UI.Warn("standard input has no items, so nothing runs")
 	}
 	return list, nil
+}
+
+// noteHeader tells that the first line of a table is no row, unless the command uses its names or it stands above numbers.
+func (r *Runner) noteHeader(table *sheaf.Rows) {
+	f := &r.itemFlags
+	if f.table.NoHeader || r.workerFlags.enabled || !dialect.IsTable(f.rows) && f.table.Separator == "" && f.table.Quotes == "" {
+		return
+	}
+	isNumber := func(s string) bool {
+		_, err := strconv.ParseFloat(strings.TrimSpace(s), 64)
+		return err == nil
+	}
+	for row := range table.All() {
+		for i, name := range table.Columns {
+			if !isNumber(name) && (slices.Contains(f.table.Names, name) || isNumber(row[i])) {
+				return
+			}
+		}
+		break
+	}
+	r.UI.Hintf("the first line of %q names the columns and gets no task: %q; if it has values, add -no-header", f.rows,
+		output.Shorten(strings.Join(table.Columns, ","), maxMessageBytes))
 }
 
 func isTerminal(stdin io.Reader) bool {

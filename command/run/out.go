@@ -3,11 +3,13 @@ package run
 import (
 	"errors"
 	"fmt"
+	"iter"
 	"os"
 	"strings"
 
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/launch"
+	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/resultdir"
 	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/command/run/outdir"
@@ -54,12 +56,20 @@ func (r *Runner) openOutDir() error {
 // removeScript removes the directory $1. It does so again, because a task that was starting may have created its {out} meanwhile.
 const removeScript = `for delay in 0 2; do sleep $delay; [ -e "$1" ] || exit 0; chmod -R u+rwX "$1"; rm -rf "$1"; done`
 
+// removeEmptyScript is removeScript for a directory to which tasks may have moved their items: it stays if they have written anything.
+const removeEmptyScript = `for delay in 0 2; do sleep $delay; [ -e "$1" ] || exit 0; find "$1" -mindepth 1 -type d -empty -delete; done
+find "$1" -mindepth 1 -type d | grep -q . || rm -rf "$1"`
+
 // removeAfterKill has the hidden files of dir removed if a command with a temporary cluster is killed.
 func (r *Runner) removeAfterKill(dir *outdir.Dir) {
 	if r.taskFlags.on != slurmName && !strings.HasPrefix(r.taskFlags.on, sshPrefix) {
 		return
 	}
-	if finish, err := launch.StartWatchdog(removeScript, dir.Hidden("")); err == nil { // otherwise the next run removes them
+	script := removeScript
+	if dir == r.out && !r.uploadsFiles() {
+		script = removeEmptyScript
+	}
+	if finish, err := launch.StartWatchdog(script, dir.Hidden("")); err == nil { // otherwise the next run removes them
 		dir.OnClose = func() { _ = finish() }
 	}
 }
@@ -71,6 +81,51 @@ func (r *Runner) closeOutDir() {
 	if err := r.out.Close(); err != nil {
 		r.UI.Warnf("cannot remove unfinished outputs: %v\nthe next run with this -o removes them", err)
 	}
+	r.noteRestored(r.out.Restored())
+}
+
+// recoverOutDir gets back the items that the tasks of a killed run had moved to {out}, before the items are listed. It returns a function
+// that warns about the outputs which were kept instead, by any run.
+func (r *Runner) recoverOutDir() (warnKept func()) {
+	dir := r.outputFlags.dir
+	if dir == "" || r.outputFlags.dryRun {
+		return func() {}
+	}
+	r.noteRestored(outdir.Recover(dir))
+	return func() {
+		for _, kept := range outdir.Kept(dir) {
+			r.UI.Warnf("unfinished tasks moved or deleted their input, so their {out} is kept in %q\n"+
+				"it may have the only copy: take what you need, and remove the directory", kept)
+		}
+	}
+}
+
+func (r *Runner) noteRestored(paths []string) {
+	if len(paths) > 0 {
+		r.UI.Hintf("moved %s back from the {out} of unfinished tasks, such as %q", output.Count(len(paths), "item"), paths[0])
+	}
+}
+
+// recordItems tells the directory of -o which files each task may move there.
+func (r *Runner) recordItems() error {
+	if r.plan == nil || !r.command.UsesOut() || r.once() || r.list.Kind == items.Pieces {
+		return nil
+	}
+	err := r.out.RecordItems(r.plan.Len(), func(partition int) iter.Seq[string] {
+		return func(yield func(string) bool) {
+			for member := range r.plan.Members(partition) {
+				for _, value := range r.list.Values(member) {
+					if !yield(value) {
+						return
+					}
+				}
+			}
+		}
+	})
+	if err != nil {
+		return fmt.Errorf("write to -o %q: %w", r.outputFlags.dir, err)
+	}
+	return nil
 }
 
 // prepareOut gives an attempt an empty place for its {out}.

@@ -120,6 +120,7 @@ func (r *Runner) run(c *cobra.Command, args []string) error {
 	}
 	defer r.closeJournal()
 	defer r.closePieces()
+	defer r.recoverOutDir()()
 	if r.list, err = r.listItems(ctx, args[:dash], args[dash:]); err != nil {
 		return err
 	}
@@ -191,6 +192,10 @@ func (r *Runner) execute(ctx context.Context) (err error) {
 	if err := r.planItems(); err != nil {
 		return err
 	}
+	if err := r.recordItems(); err != nil {
+		return err
+	}
+	warnShared := r.watchSharedPaths()
 	c := r.newCollector()
 	if r.plan == nil || r.plan.Len() > 0 {
 		var job *sheaf.Job
@@ -205,5 +210,6 @@ func (r *Runner) execute(ctx context.Context) (err error) {
 	}
 	c.endReplay(ctx)
 	r.warnStalePieces()
+	warnShared()
 	return c.finish(ctx, err)
 }

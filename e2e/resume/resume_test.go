@@ -295,17 +295,19 @@ func TestSteps(t *testing.T) {
 			{line: "(agent partition checkout last/1 ../debug) >&2 && ! ../debug/run.sh", calls: "b.txt", stdout: "<b.txt>\n"},
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			p := newProject(t, map[string]string{"task": task, "a.txt": "a", "b.txt": "b", "c.txt": "c"})
-			for _, s := range steps {
-				got := p.run(s.line)
-				if got.Code != s.code || !slices.Equal(got.calls, strings.Fields(s.calls)) || !strings.Contains(got.Stderr, s.stderr) ||
-					s.stdout != "" && got.Stdout != s.stdout {
-					t.Fatalf("got %+v, want %+v", got, s)
-				}
-			}
-		})
+		t.Run(name, func(t *testing.T) { runSteps(t, steps) })
+	}
+}
+
+func runSteps(t *testing.T, steps []step) {
+	t.Parallel()
+	p := newProject(t, map[string]string{"task": task, "a.txt": "a", "b.txt": "b", "c.txt": "c"})
+	for _, s := range steps {
+		got := p.run(s.line)
+		if got.Code != s.code || !slices.Equal(got.calls, strings.Fields(s.calls)) || !strings.Contains(got.Stderr, s.stderr) ||
+			s.stdout != "" && got.Stdout != s.stdout {
+			t.Fatalf("got %+v, want %+v", got, s)
+		}
 	}
 }
 

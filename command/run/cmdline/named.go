@@ -18,25 +18,7 @@ import (
 // NamedPaths returns a function that lists the paths that the command may derive from a member, such as {.}.meta and ref/{n}_*.fa, as
 // globs. All members have equally many, unless they are commands. Paths with {out} are left out.
 func (c *Command) NamedPaths() func(member int) []string {
-	var paths []word
-	seen := map[string]bool{}
-	for _, w := range c.words(c.typed) {
-		candidates := c.splitPaths(w)
-		if c.script == nil || w.String() != c.typed[c.script.index].String() {
-			candidates = append(candidates, w)
-		} else {
-			candidates = append(candidates, c.expandPaths()...)
-		}
-		for _, path := range candidates {
-			if len(path) == 1 && path[0].isPath() && c.list.Kind != items.Files && c.list.Kind != items.Pieces {
-				path = word{path[0], {text: "/."}} // the value may name a directory
-			}
-			if path.hasPlaceholder() && (len(path) > 1 || !path[0].isPath()) &&
-				!slices.ContainsFunc(path, func(p part) bool { return p.source == fromOut }) && !seen[path.String()] {
-				paths, seen[path.String()] = append(paths, path), true
-			}
-		}
-	}
+	paths := c.namedWords()
 	column, hasCommands := c.commandColumn()
 	return func(member int) (names []string) {
 		if hasCommands {
@@ -58,6 +40,30 @@ func (c *Command) NamedPaths() func(member int) []string {
 		}
 		return names
 	}
+}
+
+// namedWords returns the words of NamedPaths with their placeholders.
+func (c *Command) namedWords() []word {
+	var paths []word
+	seen := map[string]bool{}
+	for _, w := range c.words(c.typed) {
+		candidates := c.splitPaths(w)
+		if c.script == nil || w.String() != c.typed[c.script.index].String() {
+			candidates = append(candidates, w)
+		} else {
+			candidates = append(candidates, c.expandPaths()...)
+		}
+		for _, path := range candidates {
+			if len(path) == 1 && path[0].isPath() && c.list.Kind != items.Files && c.list.Kind != items.Pieces {
+				path = word{path[0], {text: "/."}} // the value may name a directory
+			}
+			if path.hasPlaceholder() && (len(path) > 1 || !path[0].isPath()) &&
+				!slices.ContainsFunc(path, func(p part) bool { return p.source == fromOut }) && !seen[path.String()] {
+				paths, seen[path.String()] = append(paths, path), true
+			}
+		}
+	}
+	return paths
 }
 
 // treeReader matches the start of a command that reads the directory which follows.

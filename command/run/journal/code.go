@@ -33,6 +33,7 @@ const (
 	roleFunction             // an exported function of bash; its path is its name before ()
 	roleColumns              // the names of the columns, in order; its path is columnsPath
 	roleAppended             // no code, but a target of >>; its path follows appendedPrefix, and Stamp.Content is its size
+	roleProduct              // no code either; see productPrefix
 )
 
 // columnsPath is no path of a file.

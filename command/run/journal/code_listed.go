@@ -14,8 +14,12 @@ const maxListed = 2000
 // tooLargeFormat is the note about directories and globs beyond maxListed.
 const tooLargeFormat = "not comparing %s with too many files; use -with if tasks read them"
 
-// addListed adds the files of the directory or glob that a word of the command names.
-func (s *codeSearch) addListed(word string) {
+// coveringFormat is the note about directories and globs whose items are not compared as code.
+const coveringFormat = "items changed in %s that the command names; if each task reads them all, add -with PATH or run without -resume"
+
+// addListed adds the files of the directory or glob that a word of the command names. Items count only if it surely reads them: their
+// directory is often named as a root or a destination.
+func (s *codeSearch) addListed(word string, readsItems bool) {
 	roots := []string{word}
 	if !isDir(word) {
 		if !strings.ContainsAny(word, "*?[") {
@@ -24,6 +28,7 @@ func (s *codeSearch) addListed(word string) {
 		roots, _ = filepath.Glob(word) // an invalid one is no glob
 	}
 	var found []string
+	var items []string
 	entries := 0
 	for _, root := range roots {
 		if root = s.clean(root); word != "." && (!s.isListable(root) || word[0] == '*' && root[0] == '.') {
@@ -38,6 +43,9 @@ func (s *codeSearch) addListed(word string) {
 			}
 			hidden := path != root && (e.Name()[0] == '.' || slices.Contains(packageDirs, e.Name()))
 			if path = filepath.Clean(path); hidden || s.isItem(path) || s.isOut(path) {
+				if !hidden && s.isItem(path) && len(items) <= maxListed {
+					items, readsItems = append(items, path), readsItems && !e.IsDir()
+				}
 				if e.IsDir() {
 					return fs.SkipDir
 				}
@@ -53,6 +61,11 @@ func (s *codeSearch) addListed(word string) {
 			s.tooLarge.add(word)
 			return
 		}
+	}
+	if readsItems && len(items) <= maxListed {
+		found = append(found, items...)
+	} else if len(items) > 0 {
+		s.covering.add(word)
 	}
 	for _, path := range found {
 		if _, known := s.roles[path]; !known && isInput(path) {

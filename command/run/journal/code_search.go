@@ -64,6 +64,7 @@ type codeSearch struct {
 	functions map[string]string // the bodies of the exported functions of bash that it calls
 	complete  bool              // all directories were searched for source files
 	tooLarge  examples          // directories and globs that are not compared
+	covering  examples          // those with items that are not compared as code
 
 	unnamed []string        // the names of environmentCode that were not found yet
 	readers map[string]bool // the source files that were searched for them
@@ -107,11 +108,11 @@ func findCode(code Code, plan Plan, listOthers bool) *codeSearch {
 	for _, word := range slices.Sorted(maps.Keys(s.words)) {
 		// . and * have many meanings
 		if strings.ContainsFunc(word, func(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) }) {
-			s.addListed(word)
+			s.addListed(word, !isDir(word))
 		}
 	}
 	for _, word := range plan.WorkDir {
-		s.addListed(word)
+		s.addListed(word, true)
 	}
 	return s
 }

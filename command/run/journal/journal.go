@@ -79,6 +79,9 @@ type Journal struct {
 	stdout     stdoutStore
 	outputs    map[uint64]bool // hashes of the outputs that count; nil if no others can exist
 
+	seeksProducts bool   // there may be some that are not recorded
+	killed        period // the earlier run, if it did not end
+
 	file          *os.File // nil if nothing more can be recorded
 	buf           []byte
 	stopHeartbeat func()
@@ -269,16 +272,19 @@ func (j *Journal) Close() {
 	if j.stopHeartbeat != nil {
 		j.stopHeartbeat()
 	}
+	now := time.Now()
+	j.recordProducts()
 	j.watchCode(true)
 	j.checkSources(true)
 	for _, warning := range j.sources.warnings() {
 		j.opts.Warn(warning)
 	}
-	end := endTime(time.Now().UnixNano())
+	end := endTime(now.UnixNano())
 	if j.append(&end); j.file != nil {
 		if err := j.file.Close(); err != nil {
 			j.opts.Warn(fmt.Sprintf("cannot record finished items, so -resume may run them again: %v", err))
 		}
+		awaitFileClock(now, filepath.Join(j.dir, journalFile)) // what the user writes next is not of this run
 	}
 	j.earlier.close()
 	j.stdout.close()

@@ -60,6 +60,11 @@ func (r *revision) revise(s *success) {
 	}
 	r.outdated = r.outdated || s.Outdated
 	done := r.doneMembers(s, items)
+	for i, m := range s.Members {
+		if items[i] >= 0 && !done[i] && m.isEdited() && statFiles([]string{m.Name}, true).stamp.Visible == m.Stamp.Visible {
+			r.twice.add(m.Name)
+		}
+	}
 	if !slices.Contains(done, true) {
 		r.void(s)
 		return
@@ -69,7 +74,9 @@ func (r *revision) revise(s *success) {
 	for i, m := range s.Members {
 		if done[i] {
 			kept, r.states[items[i]], first = append(kept, m), Done, min(first, items[i])
-			if m.Modified && !m.isDeleted() {
+			if m.isEdited() && s.Outdated && r.opts.Mode == Resume {
+				r.held.add(m.Name)
+			} else if m.isEdited() {
 				r.modified.add(m.Name)
 			}
 		} else {
@@ -85,6 +92,7 @@ func (r *revision) revise(s *success) {
 	r.void(&success{Members: dropped})
 	s.Members = kept
 	r.finished++
+	r.keepOutputs(s)
 	r.addOutputs(s.Outputs)
 	for _, name := range s.Outputs {
 		r.opts.KeepOutput(name)
@@ -95,10 +103,13 @@ func (r *revision) revise(s *success) {
 // doneMembers returns which members of a success need not run again. If there are any, it adopts the stdout.
 func (r *revision) doneMembers(s *success, items []int) []bool {
 	done, deleted := make([]bool, len(items)), make([]bool, len(items))
-	valid := r.opts.Mode == OnlyFailed || !s.Outdated && r.hasOutputs(s)
+	// Other code is no reason to edit a file twice: its original is gone. In a directory, tasks more likely add their outputs.
+	inPlace := s.Outdated && len(s.Outputs) == 0 &&
+		slices.ContainsFunc(s.Members, func(m member) bool { return m.isEdited() && !isDir(m.Name) })
+	valid := r.opts.Mode == OnlyFailed || (!s.Outdated || inPlace) && r.hasOutputs(s)
 	for i := range s.Members {
 		m := &s.Members[i]
-		done[i] = items[i] >= 0 && valid && r.isUnchanged(m, items[i])
+		done[i] = items[i] >= 0 && valid && (!inPlace || m.Modified || r.opts.Mode == OnlyFailed) && r.isUnchanged(m, items[i])
 		deleted[i] = items[i] >= 0 && m.isDeleted() && r.restored[m.Name]
 	}
 	valid = slices.Contains(done, true) && r.stillCounts(s, items, done)
@@ -150,7 +161,7 @@ func (r *revision) isUnchanged(m *member, item int) bool {
 		return false
 	}
 	m.Stamp = now
-	return m.isDeleted() || r.hasSameNamed(m, item)
+	return m.isDeleted() || r.hasSameNamed(m, item) && r.hasProducts(m)
 }
 
 // stillCounts reports whether a success counts for its unchanged members. Nobody knows which part of a task's stdout and outputs belongs
@@ -183,10 +194,12 @@ func (s *success) modifiedItems() bool {
 
 func (m *member) isDeleted() bool { return m.Modified && m.Stamp.Visible == 0 }
 
+func (m *member) isEdited() bool { return m.Modified && m.Stamp.Visible != 0 }
+
 // keepUnlisted handles a success whose items this run does not have. They may come back, as when the shell expands another glob. By then
 // another task may have replaced their outputs.
 func (r *revision) keepUnlisted(s *success) {
-	needed := slices.ContainsFunc(s.Members, func(m member) bool { return m.Modified && !m.isDeleted() })
+	needed := slices.ContainsFunc(s.Members, func(m member) bool { return m.isEdited() })
 	switch {
 	case r.opts.Mode == All && !needed && len(s.Outputs) == 0:
 	case len(s.Outputs) > 0 || s.Stdout.Size != 0 && !needed:

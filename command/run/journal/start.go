@@ -90,7 +90,7 @@ func (j *Journal) label(name string) string {
 // Start decides which items are done, reports that, and replaces the journal by one that has only what still counts.
 func (j *Journal) Start(plan Plan) error {
 	j.plan, j.states, j.printed = plan, make([]State, plan.Items), j.earlier.stdoutBytes > 0
-	r := revision{Journal: j}
+	r := revision{Journal: j, products: j.earlier.loadProducts()}
 	r.indexItems()
 	if err := r.skipUnknown(); err != nil {
 		return err
@@ -109,6 +109,10 @@ func (j *Journal) Start(plan Plan) error {
 	}
 	slices.SortFunc(j.stdout.replays, func(a, b replay) int { return int(a.item - b.item) })
 	r.report()
+	if h := &j.earlier; h.file != nil && !h.ended {
+		j.killed = h.Runs[len(h.Runs)-1]
+	}
+	j.seeksProducts = j.killed != period{} || slices.Contains(j.states, Pending)
 	j.earlier.close()
 	if !r.hasLeftovers {
 		j.outputs = nil
@@ -132,8 +136,10 @@ type revision struct {
 	outdated, hasLeftovers       bool
 	lostStdout, cannotRunAgain   examples
 	overwritten, shared, derived examples
-	truncated                    examples
-	voided                       map[uint64]bool // hashes of the outputs of void successes
+	truncated, missing           examples
+	held, twice                  examples            // items that their tasks have changed, and that do not and do run again
+	products                     map[string][]string // by item
+	voided                       map[uint64]bool     // hashes of the outputs of void successes
 }
 
 type indexEntry struct {
@@ -358,11 +364,22 @@ func (r *revision) report() {
 	others := r.changedOthers()
 	r.notes = others.appendTo(r.notes, othersFormat, "other file")
 	r.notes = r.named.tooLarge.appendTo(r.notes, tooLargeFormat, "path")
+	if r.finished > 0 && r.named.search.covering.count > 0 && r.hasChangedItem() {
+		r.notes = r.named.search.covering.appendTo(r.notes, coveringFormat, "path")
+	}
 	for _, note := range r.notes {
 		r.opts.Notify(note)
 	}
 	r.NoteModified()
 	r.warnings = r.cannotRunAgain.appendTo(r.warnings, "cannot repeat %s that tasks deleted", "item")
+	r.warnings = r.held.appendTo(r.warnings,
+		"not repeating %s that their tasks have already changed; to apply the new code, touch them or run without -resume", "item")
+	r.warnings = r.twice.appendTo(r.warnings, "repeating %s that their tasks have already changed", "item")
+	remedy := "run without -resume"
+	if r.opts.Mode == OnlyFailed {
+		remedy = "use -resume"
+	}
+	r.warnings = r.missing.appendTo(r.warnings, "cannot find %s of finished items; to write them again, "+remedy, "output")
 	if r.finished > 0 {
 		r.warnings = r.truncated.appendTo(r.warnings, truncatedFormat, "file")
 	}
@@ -371,6 +388,16 @@ func (r *revision) report() {
 	}
 	r.warnFiles(r.suspects(), "repeating %s that changed during the earlier run; tasks that did not finish may have modified them", "item",
 		"modified", "to list them: xargs -0 ls -d")
+}
+
+// hasChangedItem reports whether an item that runs is newer than the oldest success.
+func (r *revision) hasChangedItem() bool {
+	for i, state := range r.states {
+		if state == Pending && statFiles(r.plan.Paths(i), r.plan.Files).changed > r.earlier.Since {
+			return true
+		}
+	}
+	return false
 }
 
 // suspects returns the items without a success that were modified during the earlier run. Nobody knows whether their tasks were complete.

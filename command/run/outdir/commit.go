@@ -27,8 +27,10 @@ type commit struct {
 func (d *Dir) Commit(partition int, name string) (files []string, err error) {
 	c := commit{dir: d, partition: partition, root: d.Staging(partition), name: name}
 	defer func() {
-		if err != nil || c.leavesDirs || !d.recycle(partition) {
+		if err != nil {
 			d.Discard(partition)
+		} else if c.leavesDirs || !d.recycle(partition) {
+			_ = removeAll(c.root) // Close reports what stays
 		}
 	}()
 	if _, err := c.scan("", true); err != nil {

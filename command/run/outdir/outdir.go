@@ -38,6 +38,7 @@ type Dir struct {
 	lock       *os.File
 	spares     chan int      // committed partitions whose staging directories are as new
 	dirMode    atomic.Uint32 // of a new staging directory
+	rescuer    rescuer
 	owners
 }
 
@@ -51,15 +52,7 @@ func (d *Dir) Open() error {
 	if err := os.MkdirAll(d.path, 0o777); err != nil {
 		return err
 	}
-	entries, err := os.ReadDir(d.path)
-	if err != nil {
-		return err
-	}
-	for _, e := range entries {
-		if e.IsDir() && strings.HasPrefix(e.Name(), StagingPrefix) {
-			removeAbandoned(join(d.path, e.Name()))
-		}
-	}
+	d.rescuer.restored = Recover(d.path)
 	for range maxCreateAttempts {
 		created, err := os.MkdirTemp(d.path, StagingPrefix)
 		if err != nil {
@@ -69,6 +62,7 @@ func (d *Dir) Open() error {
 		if d.absStaging = resolve(d.staging); d.absStaging == "" {
 			continue
 		}
+		d.rescuer.staging = d.absStaging
 		if d.lock, err = lock(join(d.staging, lockName)); !errors.Is(err, errLocked) && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
@@ -85,20 +79,13 @@ func (d *Dir) Share() error {
 	return os.Chmod(d.staging, info.Mode())
 }
 
-// removeAbandoned removes a staging directory unless its run is alive. What it cannot remove is left to the next run.
-func removeAbandoned(dir string) {
-	if f, err := lock(join(dir, lockName)); err == nil {
-		_, _ = removeAll(dir), f.Close()
-	}
-}
-
-// Close removes the staging directory, with everything that was not committed.
+// Close removes the staging directory, with everything that was not committed and has none of the user's files.
 func (d *Dir) Close() error {
 	if d.lock == nil {
 		return nil
 	}
 	defer func() { _, d.lock = d.lock.Close(), nil }() // the file is empty
-	err := removeAll(d.staging)
+	err := d.rescuer.discardAll()
 	if err == nil && d.OnClose != nil {
 		d.OnClose()
 	}
@@ -119,9 +106,12 @@ func (d *Dir) Prepare(partition int, dirs ...string) error {
 	root := join(d.absStaging, strconv.Itoa(partition))
 	err := d.create(root)
 	if errors.Is(err, fs.ErrExist) { // an earlier attempt failed
-		if err = removeAll(root); err == nil {
+		if err = d.rescuer.discard(partition); err == nil {
 			err = os.Mkdir(root, 0o777)
 		}
+	}
+	if err == nil {
+		err = d.rescuer.checkRetry(partition)
 	}
 	for _, dir := range dirs {
 		if err == nil && dir != "." {
@@ -163,18 +153,22 @@ func (d *Dir) recycle(partition int) bool {
 }
 
 // Discard removes what a failed partition has written. Close reports what it cannot remove.
-func (d *Dir) Discard(partition int) { _ = removeAll(d.Staging(partition)) }
+func (d *Dir) Discard(partition int) { _ = d.rescuer.discard(partition) }
 
 // WriteFile writes a file of the run itself, such as the table of results. It appears only once it is complete.
 func (d *Dir) WriteFile(name string, write func(*os.File) error) error {
+	if err := d.writeHidden(name, write); err != nil {
+		return err
+	}
+	return os.Rename(join(d.staging, name), d.Path(name))
+}
+
+func (d *Dir) writeHidden(name string, write func(*os.File) error) error {
 	f, err := os.Create(join(d.staging, name))
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(write(f), f.Close()); err != nil {
-		return err
-	}
-	return os.Rename(f.Name(), d.Path(name))
+	return errors.Join(write(f), f.Close())
 }
 
 // join joins paths without cleaning them: link/.. is not the directory that contains the link.

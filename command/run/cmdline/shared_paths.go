@@ -1,0 +1,58 @@
+package cmdline
+
+import (
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/zeebo/xxh3"
+
+	"github.com/sheaf-run/agent/command/run/items"
+	"github.com/sheaf-run/agent/internal/shellscript"
+)
+
+// maxSharedPaths bounds the results of SharedPaths for one word of the command.
+const maxSharedPaths = 1000
+
+// SharedPath is a path that the tasks of two items name.
+type SharedPath struct {
+	Path          string
+	First, Second int // the items
+}
+
+// SharedPaths returns the paths that the command derives from several items, such as res/{/}, and its fixed targets of > if there are
+// several tasks. Those that it appends to are left out.
+func (c *Command) SharedPaths(plan *items.Plan) (shared []SharedPath) {
+	compact := strings.NewReplacer(" ", "", `"`, "", "'", "")
+	command := compact.Replace(strings.Join(c.Typed(), ""))
+	counts := func(text string) bool {
+		text = compact.Replace(text)
+		return !strings.HasPrefix(text, "/dev/") && !strings.Contains(command, ">>"+text) && !strings.Contains(command, "tee-a"+text)
+	}
+	if c.script != nil && plan.Len() > 1 {
+		for _, field := range shellscript.Fields(c.typed[c.script.index].String(), c.getenv) {
+			if field.Written && !field.Appended && counts(field.Text) {
+				shared = append(shared, SharedPath{field.Text, int(plan.Items(0)[0]), int(plan.Items(1)[0])})
+			}
+		}
+	}
+	isUnique := func(p part) bool { return p.source == fromNumber || p.isPath() && c.list.Kind == items.Files }
+	for _, w := range c.namedWords() {
+		if slices.ContainsFunc(w, isUnique) || !counts(strings.TrimSuffix(w.String(), "/.")) {
+			continue
+		}
+		owners, limit := map[uint64]int32{}, len(shared)+maxSharedPaths // -1 once a path is in shared
+		for item := 0; item < c.list.Len() && len(shared) < limit; item++ {
+			for member, end := c.list.Members(item); member < end; member++ {
+				path := filepath.Clean(c.expand(w, position{item: item, member: member, shown: true}))
+				hash := xxh3.HashString(path)
+				if owner, taken := owners[hash]; !taken {
+					owners[hash] = int32(item)
+				} else if owner >= 0 && int(owner) != item {
+					shared, owners[hash] = append(shared, SharedPath{path, int(owner), item}), -1
+				}
+			}
+		}
+	}
+	return shared
+}

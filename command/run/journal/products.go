@@ -1,0 +1,131 @@
+package journal
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"unicode"
+)
+
+// A product is an output that the command need not name, such as that of gzip -k: it was written during a run, and its name begins with
+// the stem of an item.
+
+const (
+	// productPrefix precedes the name of an item, a NUL and the path of its product.
+	productPrefix = "\x00product"
+	// maxProducts bounds the items whose products are searched, and the products.
+	maxProducts = 20_000
+	// maxOwners is the number of items with one stem beyond which the stem explains nothing.
+	maxOwners = 8
+)
+
+func productEntry(item, path string) *codeFile {
+	return &codeFile{Path: productPrefix + item + "\x00" + path, Role: roleProduct, Generated: true}
+}
+
+// recordProducts searches beside the items, in the working directory, and in the directories that the command names.
+func (j *Journal) recordProducts() {
+	if j.file == nil || !j.plan.Files || !j.seeksProducts {
+		return
+	}
+	s := j.named.search
+	type key struct{ dir, stem string } // dir is "" for any
+	owners, dirs := map[key][]string{}, map[string]bool{}
+	for i := range min(j.plan.Items, maxProducts) {
+		path := s.clean(j.plan.Name(i))
+		dir := filepath.Dir(path)
+		dirs[dir] = false
+		for stem := filepath.Base(path); stem != ""; stem = stem[:max(strings.LastIndexByte(stem, '.'), 0)] {
+			for _, k := range []key{{dir, stem}, {"", stem}} {
+				owners[k] = append(owners[k], j.plan.Name(i))
+			}
+		}
+	}
+	dirs["."] = true // it may have the products of any item
+	for word := range s.words {
+		if isDir(word) && s.isListable(s.clean(word)) {
+			dirs[s.clean(word)] = true
+		}
+	}
+	found := 0
+	for dir, general := range dirs {
+		entries, _ := os.ReadDir(dir) // tasks cannot read it either
+		for _, e := range entries {
+			var items []string
+			isSeparator := func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) }
+			for stem := e.Name(); stem != "" && items == nil; stem = stem[:max(strings.LastIndexFunc(stem, isSeparator), 0)] {
+				if items = owners[key{dir, stem}]; items == nil && general {
+					items = owners[key{"", stem}]
+				}
+			}
+			path := filepath.Join(dir, e.Name())
+			if items == nil || len(items) > maxOwners || found >= maxProducts || s.isItem(path) || s.isOut(path) {
+				continue
+			}
+			info, err := e.Info()
+			if err != nil {
+				continue
+			}
+			_, changed := inodeState(info)
+			if (changed > j.started || j.killed.has(changed)) && (e.IsDir() || isInput(path)) {
+				found++
+				for _, item := range items {
+					j.append(productEntry(item, path))
+				}
+			}
+		}
+	}
+}
+
+// loadProducts returns the products of earlier runs by their items.
+func (h *history) loadProducts() map[string][]string {
+	products := map[string][]string{}
+	for key, f := range h.code {
+		if f.Role == roleProduct {
+			item, path, _ := strings.Cut(strings.TrimPrefix(key, productPrefix), "\x00")
+			products[item] = append(products[item], path)
+		}
+	}
+	return products
+}
+
+// hasProducts reports whether an item need not run again for the sake of its products. They are not worth modifying it twice.
+func (r *revision) hasProducts(m *member) bool {
+	i := slices.IndexFunc(r.products[m.Name], isGone)
+	if i >= 0 && !m.Modified {
+		r.derived.add(r.products[m.Name][i])
+	}
+	return i < 0 || m.Modified
+}
+
+// keepOutputs carries the products of a success that still counts over to this run, and notes which of all its outputs are gone.
+func (r *revision) keepOutputs(s *success) {
+	var paths []string
+	for _, m := range s.Members {
+		for _, path := range r.products[m.Name] {
+			if paths = append(paths, path); r.opts.Mode == OnlyFailed || !isGone(path) {
+				r.put(productEntry(m.Name, path))
+			}
+		}
+		for _, f := range m.Named {
+			if r.opts.Mode != OnlyFailed || !f.Written || f.Count != 1 {
+				continue
+			}
+			if globs := r.namedGlobs(r.find(m.Name, m.Repeat)); f.Index < int64(len(globs)) && !strings.ContainsAny(globs[f.Index], "*?[") {
+				paths = append(paths, filepath.Clean(unescape(globs[f.Index])))
+			}
+		}
+	}
+	if r.opts.Mode == OnlyFailed {
+		for _, name := range s.Outputs {
+			paths = append(paths, r.outputPath(name))
+		}
+	}
+	slices.Sort(paths)
+	for _, path := range slices.Compact(paths) {
+		if isGone(path) {
+			r.missing.add(path)
+		}
+	}
+}

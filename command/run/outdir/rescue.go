@@ -1,0 +1,244 @@
+package outdir
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"iter"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+)
+
+// A task may move its item to {out}, or delete it once {out} has its content. The staging directory then has the only copy.
+
+const (
+	// KeptPrefix begins the name of a directory with the outputs of unfinished tasks that must not be removed.
+	KeptPrefix = ".sheaf-kept-"
+	// itemsName is the file in a staging directory with a line for each partition, which has its items in itemFormat. It is on disk
+	// because the next run cleans up after kill -9.
+	itemsName  = "items"
+	itemFormat = "%q %d %d %d "
+)
+
+// attemptName matches the directories that tasks write to, and captures their partition.
+var attemptName = regexp.MustCompile(`^(?:attempt-)?(\d+)(?:-\d+)?$`)
+
+// identity is what a file keeps when it is renamed, and loses when it is written.
+type identity struct {
+	inode          uint64
+	size, modified int64
+}
+
+func identify(info fs.FileInfo) identity {
+	return identity{inode(info), info.Size(), info.ModTime().UnixNano()}
+}
+
+// RecordItems notes which of the paths of each partition exist, before any task starts.
+func (d *Dir) RecordItems(partitions int, paths func(partition int) iter.Seq[string]) error {
+	wd, err := os.Getwd()
+	if err != nil {
+		return err
+	}
+	return d.writeHidden(itemsName, func(f *os.File) error {
+		w := bufio.NewWriter(f)
+		for partition := range partitions {
+			for path := range paths(partition) {
+				path = strings.TrimRight(path, "/")
+				if info, err := os.Lstat(path); err == nil {
+					if !filepath.IsAbs(path) {
+						path = join(wd, path)
+					}
+					id := identify(info)
+					_, _ = fmt.Fprintf(w, itemFormat, path, id.inode, id.size, id.modified) // Flush returns the error
+				}
+			}
+			_ = w.WriteByte('\n') // likewise
+		}
+		return w.Flush()
+	})
+}
+
+// rescuer removes what the unfinished tasks of one run have written, unless the user's files would be lost with it.
+type rescuer struct {
+	staging string // absolute
+
+	mu       sync.Mutex
+	ends     []int64 // of the lines of itemsName; read on first use
+	kept     map[int]string
+	restored []string
+}
+
+// goneItems returns the items of a partition that no longer exist.
+func (r *rescuer) goneItems(partition int) (map[string]identity, error) {
+	f, err := os.Open(join(r.staging, itemsName))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	defer func() { _ = f.Close() }() // only read
+	if r.ends == nil {
+		ends := []int64{0}
+		for lines := bufio.NewReader(f); err == nil; {
+			var line []byte
+			line, err = lines.ReadBytes('\n')
+			ends = append(ends, ends[len(ends)-1]+int64(len(line)))
+		}
+		if !errors.Is(err, io.EOF) {
+			return nil, err
+		}
+		r.ends = ends
+	}
+	gone := map[string]identity{}
+	if partition+1 >= len(r.ends) {
+		return gone, nil
+	}
+	for line := bufio.NewReader(io.NewSectionReader(f, r.ends[partition], r.ends[partition+1]-r.ends[partition])); ; {
+		var path string
+		var id identity
+		if n, _ := fmt.Fscanf(line, itemFormat, &path, &id.inode, &id.size, &id.modified); n < 4 { // the end of the line
+			return gone, nil
+		}
+		if _, err := os.Lstat(path); err != nil {
+			gone[path] = id
+		}
+	}
+}
+
+// rescue takes the user's files out of the directory of an attempt. Unchanged items move back. If another item is gone, or a file is
+// older than the run, the whole directory moves aside. Unless there is an error, what is left can be removed.
+func (r *rescuer) rescue(name string, partition int) error {
+	root := join(r.staging, name)
+	if entries, err := os.ReadDir(root); len(entries) == 0 && (err == nil || errors.Is(err, fs.ErrNotExist)) {
+		return nil
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	gone, err := r.goneItems(partition)
+	if err != nil {
+		return err
+	}
+	items := map[identity]string{}
+	for path, id := range gone {
+		items[id] = path
+	}
+	began, _ := birth(r.staging)
+	hasFiles, hasOlder := false, false
+	_ = filepath.WalkDir(root, func(path string, e fs.DirEntry, err error) error {
+		if err != nil {
+			hasFiles = true // nobody knows
+			return nil      //nolint:nilerr // the other entries still count
+		}
+		if info, err := e.Info(); err == nil && inode(info) != 0 {
+			if item, ok := items[identify(info)]; ok && rename(path, item) == nil {
+				delete(gone, item)
+				delete(items, identify(info))
+				if r.restored = append(r.restored, item); e.IsDir() {
+					return fs.SkipDir
+				}
+				return nil
+			}
+		}
+		if !e.IsDir() {
+			born, linked := birth(path)
+			hasFiles, hasOlder = true, hasOlder || born != 0 && born < began && !linked
+		}
+		return nil
+	})
+	if !hasOlder && (!hasFiles || len(gone) == 0) {
+		return nil
+	}
+	parent, base := filepath.Split(r.staging)
+	dir := parent + KeptPrefix + strings.TrimPrefix(base, StagingPrefix)
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	if r.kept == nil {
+		r.kept = map[int]string{}
+	}
+	r.kept[partition] = join(dir, name)
+	return rename(root, join(dir, name))
+}
+
+// discard removes the staging directory of a partition.
+func (r *rescuer) discard(partition int) error {
+	if err := r.rescue(strconv.Itoa(partition), partition); err != nil {
+		return err
+	}
+	return removeAll(join(r.staging, strconv.Itoa(partition)))
+}
+
+// checkRetry returns an error if an earlier attempt at a partition has taken files that are not back.
+func (r *rescuer) checkRetry(partition int) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if dir, ok := r.kept[partition]; ok {
+		return fmt.Errorf("not retried: the failed attempt moved or deleted its input; its {out} is in %s", dir)
+	}
+	return nil
+}
+
+// discardAll removes the staging directory of the run.
+func (r *rescuer) discardAll() error {
+	entries, err := os.ReadDir(r.staging)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	for _, e := range entries {
+		if m := attemptName.FindStringSubmatch(e.Name()); m != nil && e.IsDir() {
+			partition, _ := strconv.Atoi(m[1]) // they are digits
+			if err := r.rescue(e.Name(), partition); err != nil {
+				return err
+			}
+		}
+	}
+	return removeAll(r.staging)
+}
+
+// Recover removes the staging directories of runs that have died, and returns the items that it moved back. What it cannot remove is left
+// to the next run.
+func Recover(dir string) (restored []string) {
+	for _, path := range withPrefix(dir, StagingPrefix) {
+		if f, err := lock(join(path, lockName)); err == nil {
+			if r := (&rescuer{staging: resolve(path)}); r.staging != "" {
+				_ = r.discardAll()
+				restored = append(restored, r.restored...)
+			}
+			_ = f.Close() // it is empty
+		}
+	}
+	return restored
+}
+
+// Restored returns the items that were moved back from the outputs of unfinished tasks.
+func (d *Dir) Restored() []string {
+	d.rescuer.mu.Lock()
+	defer d.rescuer.mu.Unlock()
+	return slices.Clone(d.rescuer.restored)
+}
+
+// Kept returns the directories in which any run has kept the outputs of unfinished tasks.
+func Kept(dir string) []string { return withPrefix(dir, KeptPrefix) }
+
+func withPrefix(dir, prefix string) (paths []string) {
+	f, err := os.Open(dir)
+	if err != nil {
+		return nil
+	}
+	defer func() { _ = f.Close() }() // only read
+	entries, _ := f.ReadDir(-1)      // the next run finds the others
+	for _, e := range entries {
+		if e.IsDir() && strings.HasPrefix(e.Name(), prefix) {
+			paths = append(paths, join(dir, e.Name()))
+		}
+	}
+	slices.Sort(paths)
+	return paths
+}

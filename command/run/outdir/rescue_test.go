@@ -1,0 +1,30 @@
+package outdir
+
+import (
+	"iter"
+	"maps"
+	"slices"
+	"testing"
+)
+
+// TestRescueFromSharedAttempts: on a shared file system, each attempt has a directory of its own until the run ends.
+func TestRescueFromSharedAttempts(t *testing.T) {
+	t.Chdir(t.TempDir())
+	shell(t, ".", `mkdir in; echo 1 >"in/a $(printf '\377')"; echo 2 >in/b; echo 3 >in/c; echo 4 >in/d`)
+	d := open(t, "out")
+	items := [][]string{{"in/d"}, {"no file", "in/a \xff", "in/b"}, {"in/c"}}
+	if err := d.RecordItems(len(items), func(partition int) iter.Seq[string] { return slices.Values(items[partition]) }); err != nil {
+		t.Fatal(err)
+	}
+	shell(t, d.Hidden(""), `mkdir attempt-0-1 attempt-1-1 attempt-2-3; cp ../../in/d attempt-0-1
+		mv ../../in/a* ../../in/b attempt-1-1; cp ../../in/c attempt-2-3; rm ../../in/c`)
+	if err := d.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if restored := d.Restored(); len(restored) != 2 {
+		t.Errorf("got %q restored, want a and b", restored)
+	}
+	if kept := Kept("out"); len(kept) != 1 || !maps.Equal(tree(t, kept[0]), map[string]string{"attempt-2-3/c": "3"}) {
+		t.Errorf("got %q kept, want one directory with only c", kept)
+	}
+}

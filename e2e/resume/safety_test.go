@@ -1,0 +1,93 @@
+package resume
+
+import "testing"
+
+// TestNothingIsLostSilently: items, and results that a run cannot keep right, are never lost without a message.
+func TestNothingIsLostSilently(t *testing.T) {
+	const all = "a.txt b.txt c.txt"
+	const killed = `agent run '*.txt' -j 1 -o o -resume -- 'mv {} {out}; [ -e ok ] || { kill -9 $PPID; exit 1; }'`
+	const allPairs = `agent run '*.txt' -resume -- 'echo {} $(cat *.txt)'`
+	const zipping = `agent run '*.txt' -resume -- 'gzip -kf {}; ./task {}'`
+	const editing = `agent run '*.txt' -resume -- sed -i s/^/X/`
+	const writing = ` -- './task {} >{out} && cp {} {.}.copy'`
+	const countWarnings = ` 2>&1 | grep -c 'warning\|no-header'`
+	const pipeline = `printf 'job "a" {\n split { glob = "*.txt" }\n input "in" { source = "in" }\n ` +
+		`shell = "cat %s/ref; [ -z \\"$EDIT\\" ] || echo 2 >\\"$(echo $EDIT | rev)\\""\n}\n' "$PWD" >p.hcl; `
+	for name, steps := range map[string][]step{
+		"a moved item comes back": {
+			{line: `agent run '*.txt' -n 2 -o o -- 'mv {} {out}; false'`, code: 3, stderr: "moved 3 items back"},
+			{line: `agent run -sweep f=a.txt -o rows -- 'mv {f} {out}; false'`, code: 3, stderr: "moved 1 item back"},
+			{line: `mkdir d; mv c.txt d; agent run d/ -o o -- 'mv {} {out}; false'`, code: 3, stderr: "moved 1 item back"},
+			{line: `cat a.txt b.txt d/c.txt; ls -A o`, stdout: "abc"},
+		},
+		"a retry gets the moved item": {
+			{line: `(agent run a.txt -retries 1 -o o -- 'mv {} {out} && ! mkdir once'); cat o/a.txt`, stdout: "a"},
+		},
+		"the only copy is kept": {
+			{line: `agent run a.txt -retries 2 -o o -- './task {}; mv {} {out}; echo x >>{out}; false'`, calls: "a.txt", code: 3,
+				stderr: "is kept in"},
+			{line: `agent run b.txt -o o -- 'gzip <{} >{out}.gz; rm {}; false'`, code: 3, stderr: "is kept in"},
+			{line: `cat o/.sheaf-kept-*/0/a.txt; zcat o/.sheaf-kept-*/0/b.txt.gz`, stdout: "ax\nb"},
+			{line: `agent run c.txt -o o -- cp {} {out}`, stderr: "is kept in"},
+		},
+		"a moved item whose output is rejected": {
+			{line: `mkdir -p o/a.txt; agent run a.txt -o o -- mv {} {out}`, code: 3},
+			{line: `cat a.txt`, stdout: "a"},
+		},
+		"an ordinary failure keeps nothing": {
+			{line: `(agent run '*.txt' -o o -- 'cp -p {} {out}; ln {} {out}.2; false'); ls -A o | wc -l`, stdout: "0\n"},
+		},
+		"a moved item after kill -9": {
+			{line: `(` + killed + `); touch ok; ls *.txt`, stdout: "b.txt\nc.txt\n"},
+			{line: killed, stderr: "moved 1 item back"},
+			{line: `cat o/*`, stdout: "abc"},
+		},
+		"two tasks write one file": {
+			{line: `mkdir x res; cp a.txt x; agent run '**/*.txt' -- 'cat {} >res/{/}'`, stderr: `"res/a.txt" for "a.txt" and "x/a.txt"`},
+			{line: `agent run a.txt x/a.txt -- cp -p {} res/{/.}.up`, stderr: `"res/a.up"`},
+			{line: `agent run '*.txt' -- 'cat {} >all'`, stderr: `"all"`},
+			{line: `agent run a.txt x/a.txt -- 'cat {} res/{/} >>res/{/}.all 2>>err; echo {} >/dev/null'` + countWarnings,
+				stdout: "0\n", code: 1},
+		},
+		"a glob covers the items": {
+			{line: allPairs},
+			{line: allPairs, stderr: "3 of 3"},
+			{line: `printf Z >a.txt; ` + allPairs, stdout: "a.txt Zbc\nb.txt Zbc\nc.txt Zbc\n"},
+			{line: `rm c.txt; ` + allPairs, stdout: "a.txt Zb\nb.txt Zb\n"},
+			{line: `mkdir in; mv *.txt in; agent run 'in/*' -resume -- ls in {}`},
+			{line: `echo >>in/a.txt; agent run 'in/*' -resume -- ls in {}`, stderr: "if each task reads them all"},
+		},
+		"only failed without the outputs": {
+			{line: `echo bad >b.txt; agent run '*.txt' -o o` + writing, calls: all, code: 3},
+			{line: `echo >b.txt; rm o/a.txt c.copy; agent run '*.txt' -o o -only-failed` + writing, calls: "b.txt",
+				stderr: `use -resume: "`},
+			{line: `agent run '*.txt' -o o -only-failed` + writing, stderr: "cannot find 2 outputs"},
+		},
+		"an output that the command does not name": {
+			{line: zipping, calls: all},
+			{line: zipping},
+			{line: `rm a.txt.gz; ` + zipping, calls: "a.txt", stderr: `"a.txt.gz"`},
+			{line: `agent run '*.txt' -resume -- gzip -f`},
+			{line: `rm b.txt.gz; agent run '*.txt' -resume -- gzip -f`, stderr: "cannot find 1 output"},
+		},
+		"an edit is not applied twice": {
+			{line: editing},
+			{line: `touch other.py; ` + editing, stderr: "not repeating 3 items"},
+			{line: `touch a.txt; ` + editing, stderr: "not repeating 2 items"},
+			{line: `cat *.txt`, stdout: "XXaXbXc"},
+		},
+		"a table without a header": {
+			{line: `printf 'Smith,J\nDoe,K\n' >n.csv; agent run -rows n.csv -- echo {}`, stderr: "add -no-header"},
+			{line: `agent run -rows n.csv -- echo {Smith}` + countWarnings, stdout: "0\n", code: 1},
+			{line: `printf 'name,age\nDoe,1\n' >n.csv; agent run -rows n.csv -- echo {}` + countWarnings, stdout: "0\n", code: 1},
+		},
+		"a pipeline's file is edited and restored": {
+			{line: `mkdir in; mv *.txt in; echo 1 >ref; ` + pipeline + `EDIT=$(echo $PWD/ref | rev) agent run p.hcl -j 1`,
+				stderr: "changed during the run"},
+			{line: `echo 1 >ref; EDIT= agent run p.hcl`, stdout: "1\n1\n1\n", stderr: "reuses nothing"},
+			{line: `EDIT= agent run p.hcl`, stdout: "1\n1\n1\n", stderr: "3 reused"},
+		},
+	} {
+		t.Run(name, func(t *testing.T) { runSteps(t, steps) })
+	}
+}
