@@ -94,7 +94,7 @@ func (r *Runner) recoverOutDir() (warnKept func()) {
 	r.noteRestored(outdir.Recover(dir))
 	return func() {
 		for _, kept := range outdir.Kept(dir) {
-			r.UI.Warnf("unfinished tasks moved or deleted their input, so their {out} is kept in %q\n"+
+			r.UI.Warnf("the input of unfinished tasks was moved or deleted, so their {out} is kept in %q\n"+
 				"it may have the only copy: take what you need, and remove the directory", kept)
 		}
 	}

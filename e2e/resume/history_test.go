@@ -117,6 +117,9 @@ func (h *history) play() {
 		removal, _, _ = strings.Cut(removal, "\n")
 		h.mustRun(removal)
 	}
+	if h.deleted && strings.Contains(got.Stderr, "is kept in") { // after kill -9, nobody knows that no task deleted the item
+		h.mustRun("rm -r out/.sheaf-kept-*")
+	}
 	fresh := newProject(h.t, h.inputs)
 	want := fresh.mustRun(h.withFlags(""))
 	if got.Stdout != want.Stdout {

@@ -2,6 +2,7 @@ package cmdline
 
 import (
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -13,6 +14,9 @@ import (
 
 // maxSharedPaths bounds the results of SharedPaths for one word of the command.
 const maxSharedPaths = 1000
+
+// condition matches a script in which only some tasks may reach a redirection.
+var condition = regexp.MustCompile(`\|\||\]\s*&&|\b(if|case|test)\s`)
 
 // SharedPath is a path that the tasks of two items name.
 type SharedPath struct {
@@ -29,7 +33,7 @@ func (c *Command) SharedPaths(plan *items.Plan) (shared []SharedPath) {
 		text = compact.Replace(text)
 		return !strings.HasPrefix(text, "/dev/") && !strings.Contains(command, ">>"+text) && !strings.Contains(command, "tee-a"+text)
 	}
-	if c.script != nil && plan.Len() > 1 {
+	if c.script != nil && plan.Len() > 1 && !condition.MatchString(c.typed[c.script.index].String()) {
 		for _, field := range shellscript.Fields(c.typed[c.script.index].String(), c.getenv) {
 			if field.Written && !field.Appended && counts(field.Text) {
 				shared = append(shared, SharedPath{field.Text, int(plan.Items(0)[0]), int(plan.Items(1)[0])})
