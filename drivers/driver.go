@@ -33,3 +33,6 @@ type Driver interface {
 	// After ctx is done the caller may stop receiving events. At most one Execute runs at a time.
 	Execute(ctx context.Context, commands <-chan *driverpb.Command, events chan<- *driverpb.Event) error
 }
+
+// LeftoversNotice goes to the stderr of an execution that has succeeded, if the driver kills processes that it has left.
+const LeftoversNotice = "warning: the command has exited, and the processes that it left were killed: their files may be incomplete\n"

@@ -3,6 +3,7 @@ package sheaf
 import (
 	"fmt"
 	"slices"
+	"strings"
 )
 
 // Workspace makes a task start in a private copy of a directory tree. The roots of up to three inputs are laid over each other: items
@@ -54,8 +55,26 @@ type WorkspaceChanges struct {
 	Links        []WorkspaceLink `json:"links,omitempty"`         // new or changed
 
 	Replaced [][]byte        `json:"replaced,omitempty"`  // files of the output that took the place of another, as with sed -i
-	DirModes []WorkspaceMode `json:"dir_modes,omitempty"` // new directories that not everybody may read
+	DirModes []WorkspaceMode `json:"dir_modes,omitempty"` // new directories that lack a permission of 0755
 	Kept     [][]byte        `json:"kept,omitempty"`      // some of the files that a worker wrote at its start; no output has them
+
+	ChangedDirs []WorkspaceMode `json:"changed_dirs,omitempty"` // 0755 with the changes to the permissions of a directory that existed
+	Journals    [][]byte        `json:"journals,omitempty"`     // deleted files that are the journal of a changed one; not in Deleted
+	Above       []byte          `json:"above,omitempty"`        // one of the paths that the task has created above the root
+}
+
+// JournalSuffixes make the names of the files that databases such as SQLite and DuckDB keep beside their main file. A database is
+// consistent only together with them.
+var JournalSuffixes = []string{"-wal", "-shm", "-journal", ".wal"}
+
+// JournalOf returns the path of the database whose journal would have a path, or "".
+func JournalOf(path string) string {
+	for _, suffix := range JournalSuffixes {
+		if database, ok := strings.CutSuffix(path, suffix); ok {
+			return database
+		}
+	}
+	return ""
 }
 
 // WorkspaceModesFile is a file in the root of a workspace's project that has a list of [WorkspaceMode] as JSON. It gives private copies

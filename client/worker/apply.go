@@ -164,6 +164,7 @@ func (w *Worker) start(x *execution.Execution) {
 	res := d.job.Task.Resources.Limits()
 	s.CpuMhz, s.MemoryBytes, s.Pids, s.Network = int64(res.CPU), int64(res.Memory), int64(res.Pids), d.job.Task.Network
 	s.SampleMemory = res.Memory > 0 && samplesMemory(&d.job.Task)
+	s.AwaitBackground = isShellCommand(&d.job.Task)
 	if len(x.Devices) > 0 {
 		s.Share = "" // an idle sandbox would keep the devices
 		var err error
@@ -183,9 +184,12 @@ func (w *Worker) start(x *execution.Execution) {
 
 // samplesMemory reports whether the memory limit of a task holds without cgroups too. That is so for the tasks of `agent run`. Others
 // may rely on exceeding their default limit on such nodes.
-func samplesMemory(t *sheaf.Task) bool {
+func samplesMemory(t *sheaf.Task) bool { return isShellCommand(t) || len(t.Resources.Unlimited) > 0 }
+
+// isShellCommand reports whether a task runs as those of `agent run` do: in place, or in a workspace.
+func isShellCommand(t *sheaf.Task) bool {
 	_, inPlace := t.Config[sheaf.WorkDirArgument]
-	return inPlace || t.Workspace != nil || len(t.Resources.Unlimited) > 0
+	return inPlace || t.Workspace != nil
 }
 
 // stop queues the command that stops x.

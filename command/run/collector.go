@@ -1,6 +1,7 @@
 package run
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -28,6 +29,7 @@ type collector struct {
 	tag                    string
 	stdoutLine, stderrLine resulttable.LastLine
 	stdoutBegun            bool
+	stdoutEndsLine         bool
 	replayBuffer           []byte
 
 	// After Ctrl-C, finish may run while follow is blocked on stdout. So mu is never held during a write to the console.
@@ -38,6 +40,7 @@ type collector struct {
 	attempts     attempts
 	commitErrors map[int]error // of partitions that are not printed yet
 	stdoutErr    error
+	mayBuffer    bool         // the stdout of a successful partition was empty, or ended within a line
 	table        *resultTable // nil without results.csv
 	last         api.Ended    // the last partition that has ended
 	summary      sheaf.RunSummary
@@ -141,7 +144,9 @@ func (c *collector) commit(s submission, e api.Ended) ([]string, error) {
 func (c *collector) output(partition int, stderr bool, data []byte) error {
 	c.beginOutput(partition)
 	c.replayBefore(partition)
-	c.stdoutBegun = c.stdoutBegun || !stderr
+	if !stderr {
+		c.stdoutBegun, c.stdoutEndsLine = true, bytes.HasSuffix(data, []byte("\n"))
+	}
 	switch {
 	case stderr:
 		_, _ = c.stderrLine.Write(data) // it never fails
@@ -186,10 +191,12 @@ func (c *collector) checkStdout(err error) {
 func (c *collector) printed(e api.Ended) error {
 	c.beginOutput(e.Partition)
 	lastLine, message := c.stdoutLine.String(), c.stderrLine.String()
+	flushed := c.stdoutBegun && c.stdoutEndsLine
 	c.endOutput()
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.mayBuffer = c.mayBuffer || !flushed && e.State != sheaf.PartitionFailed
 	if err := c.commitErrors[e.Partition]; err != nil {
 		e.State = sheaf.PartitionFailed
 		c.failures.add(failure{partition: e.Partition, label: c.label(e.Partition), cause: errOutput.Error(), message: err.Error()})

@@ -216,8 +216,14 @@ func (t *uploads) receive(e api.Ended, commitOut func() ([]string, error)) (outp
 	if err != nil {
 		return nil, err
 	}
+	if above := string(d.changes.Above); above != "" {
+		return nil, &project.KeptError{Path: path.Join(t.tree.RootPath(), above), Reason: project.OutsideReason}
+	}
 	var out, returned []project.Returned
 	for _, f := range files {
+		if err := t.receiver.UnlockCopy(&f); err != nil {
+			return nil, err
+		}
 		if _, isOut := cutOut(f.Path); isOut && t.command.UsesOut() {
 			out = append(out, f)
 		} else if f.Path != "" && f.Path != remoteOutDir {
@@ -229,6 +235,11 @@ func (t *uploads) receive(e api.Ended, commitOut func() ([]string, error)) (outp
 		task = t.tasks[e.Partition]
 		for member := range t.plan.Members(e.Partition) {
 			d.stale = d.stale || t.list.Kind != items.Pieces && slices.ContainsFunc(t.list.Values(member), t.tree.Changed)
+		}
+	}
+	for _, name := range d.changes.Journals {
+		if p, err := t.tree.Path(string(name)); err == nil {
+			task.DeletedJournals = append(task.DeletedJournals, p)
 		}
 	}
 	if returned, err = t.receiver.Check(task, returned); err != nil {
@@ -258,7 +269,18 @@ func (t *uploads) receive(e api.Ended, commitOut func() ([]string, error)) (outp
 			t.receiver.NoteKept(p)
 		}
 	}
-	return outputs, t.receiver.Move(task, returned)
+	if err := t.receiver.Move(task, returned); err != nil {
+		return outputs, err
+	}
+	for i, dir := range slices.Concat(d.changes.DirModes, d.changes.ChangedDirs) {
+		if i < len(d.changes.DirModes) { // Move has created it, with all permissions for the owner
+			dir.Mode = dir.Mode&0o700 | 0o055
+		}
+		if p, pathErr := t.tree.Path(string(dir.Path)); pathErr == nil {
+			err = errors.Join(err, t.receiver.ChangeDirMode(p, fs.FileMode(dir.Mode).Perm()))
+		}
+	}
+	return outputs, err
 }
 
 // listFiles returns the directories of a partition that have their own permissions, its files, its empty directories and its links.

@@ -66,9 +66,6 @@ func (r *Runner) checkRemoteFlags() error {
 // warnIgnoredRemote warns about the flags that have no effect on the target.
 func (r *Runner) warnIgnoredRemote(c *cobra.Command) {
 	r.warnIgnoredSlurm(c)
-	if r.workerFlags.enabled && !r.workerFlags.feed && r.taskFlags.on != localName && !r.outputFlags.dryRun { // the run ends first
-		r.UI.Hintf("what a worker prints or writes after its last reply is not returned: flush stdout and close files before each reply")
-	}
 	switch {
 	case r.taskFlags.on == localName:
 		r.UI.WarnIgnored(c, "without -on: tasks run in your directory", "project", "shared-fs")

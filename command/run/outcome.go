@@ -49,6 +49,10 @@ func (c *collector) finish(ctx context.Context, runErr error) error {
 	}
 	c.UI.WarnEscaped(c.summary.Warnings...)
 	c.warnAttempts()
+	if c.mayBuffer && c.workerFlags.enabled && !c.workerFlags.feed && c.taskFlags.on != localName { // the run ends before its workers
+		c.UI.Hintf("a worker replied without a whole line on stdout, and what it prints or writes after its last reply is not returned: " +
+			"flush stdout and close files before each reply")
+	}
 	if !c.once() {
 		c.printSummary(interrupted)
 	}

@@ -176,6 +176,14 @@ func (t *uploads) selectFiles(ctx context.Context) (own [][]string, err error) {
 		}
 	}
 	t.completeOwn(own)
+	words := make([]string, len(fixed))
+	for i, name := range fixed {
+		words[i] = name.Text
+	}
+	tree.CheckScripts(words, len(t.tasks) > 1)
+	for _, word := range t.command.WorkDirWords() {
+		tree.CheckVisible(word, true, len(t.tasks) > 1)
+	}
 	return own, nil
 }
 
@@ -247,6 +255,9 @@ func (t *uploads) addGenerated(ctx context.Context, split *sheaf.Split, w *sheaf
 func (t *uploads) close() {
 	t.history.Close()
 	if t.receiver != nil {
+		if err := t.receiver.Finish(); err != nil {
+			t.UI.Warnf("directories did not get the permissions that tasks gave them: %v", err)
+		}
 		t.UI.Warn(t.receiver.Warnings()...)
 	}
 	if t.deleted > 0 {

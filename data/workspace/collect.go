@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/sheaf-run/agent/data/rmtree"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -39,6 +40,12 @@ func (t *Tree) Collect(ctx context.Context, out string) error {
 	c := &comparison{Tree: t, ctx: ctx, missing: map[string]bool{}, changes: sheaf.WorkspaceChanges{Kept: t.keptExamples}}
 	if err := c.compare(); err != nil {
 		return err
+	}
+	for _, p := range t.createdAbove() {
+		c.changes.Above = []byte(p)
+		if err := rmtree.Tree(t.host(p)); err != nil {
+			return err
+		}
 	}
 	for _, f := range c.files {
 		if err := errors.Join(ctx.Err(), c.move(f, path.Join(out, f.path))); err != nil {
@@ -87,7 +94,11 @@ func (c *comparison) compare() error {
 			continue
 		}
 		c.markStale(p)
-		if e, _ := c.lookup(p); !e.isDir() {
+		e, _ := c.lookup(p)
+		if database := sheaf.JournalOf(p); database != "" && !e.isDir() &&
+			slices.ContainsFunc(c.files, func(f changedFile) bool { return f.path == database }) {
+			c.changes.Journals = append(c.changes.Journals, []byte(p))
+		} else if !e.isDir() {
 			if c.changes.Deleted++; c.changes.Deleted == 1 || p < string(c.changes.FirstDeleted) {
 				c.changes.FirstDeleted = []byte(p)
 			}
@@ -148,9 +159,12 @@ func (c *comparison) visitDir(p string, now state, known bool) (bool, error) {
 		delete(c.missing, p)
 		before, _ := c.lookup(p)
 		mode = before.mode & 0o7777
+		if added, removed := now.mode&^mode&0o777, mode&^now.mode&0o777; added|removed != 0 {
+			c.changes.ChangedDirs = append(c.changes.ChangedDirs, sheaf.WorkspaceMode{Path: []byte(p), Mode: (dirMode | added) &^ removed})
+		}
 	} else if c.markStale(p); sheaf.IsCache(path.Base(p)) {
 		return false, nil
-	} else if now.mode&0o055 != 0o055 {
+	} else if now.mode&dirMode != dirMode {
 		c.changes.DirModes = append(c.changes.DirModes, sheaf.WorkspaceMode{Path: []byte(p), Mode: now.mode & 0o777})
 	}
 	if now.mode&0o7777 != mode { // also lets files be moved out of it
@@ -210,12 +224,15 @@ func (c *comparison) move(f changedFile, to string) error {
 }
 
 func writeChanges(changes *sheaf.WorkspaceChanges, to string) error {
-	if changes.Deleted+len(changes.Dirs)+len(changes.Links)+len(changes.Replaced)+len(changes.DirModes)+len(changes.Kept) == 0 {
+	if changes.Deleted+len(changes.Dirs)+len(changes.Links)+len(changes.Replaced)+len(changes.DirModes)+len(changes.Kept)+
+		len(changes.ChangedDirs)+len(changes.Journals)+len(changes.Above) == 0 {
 		return nil
 	}
 	slices.SortFunc(changes.Dirs, bytes.Compare)
 	slices.SortFunc(changes.Links, func(a, b sheaf.WorkspaceLink) int { return bytes.Compare(a.Path, b.Path) })
 	slices.SortFunc(changes.Replaced, bytes.Compare)
+	slices.SortFunc(changes.Journals, bytes.Compare)
+	slices.SortFunc(changes.ChangedDirs, func(a, b sheaf.WorkspaceMode) int { return bytes.Compare(a.Path, b.Path) })
 	slices.SortFunc(changes.DirModes, func(a, b sheaf.WorkspaceMode) int { return bytes.Compare(a.Path, b.Path) })
 	data, err := json.Marshal(changes)
 	if err != nil {

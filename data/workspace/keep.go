@@ -18,6 +18,9 @@ const maxKeptExamples = 3
 // Keep makes the changes so far last as long as the tree, for a process that serves many partitions. The files that it has written or
 // deleted are neither collected nor restored, whatever happens to them later. Directories remain, and new files in them are collected.
 func (t *Tree) Keep(ctx context.Context) error {
+	for _, p := range t.createdAbove() {
+		t.keptAbove[p] = true
+	}
 	found := map[string]bool{}
 	err := filepath.WalkDir(t.dir, func(host string, _ fs.DirEntry, err error) error {
 		if err != nil || ctx.Err() != nil {

@@ -161,7 +161,7 @@ func (t *Template) readModes(host string) error {
 		return sheaf.Invalid.Errorf("read %s of the project: %v", sheaf.WorkspaceModesFile, err).WithField("task.workspace")
 	}
 	for _, m := range list {
-		if t.modes[string(m.Path)] = m.Mode&0o755 | 0o600; m.Item {
+		if t.modes[string(m.Path)] = m.Mode&0o755 | 0o400; m.Item {
 			t.itemLinks[string(m.Path)] = string(m.Link)
 		} else if len(m.Link) > 0 {
 			t.links = append(t.links, m)

@@ -19,6 +19,7 @@ const clockTick = 20 * time.Millisecond
 
 // Tree is a private copy of a template. Its methods must not be called concurrently.
 type Tree struct {
+	top      string // has dir at rootPath
 	dir      string
 	template *Template
 	watcher  *watcher
@@ -28,8 +29,8 @@ type Tree struct {
 	bytes    int64
 
 	// See Keep.
-	kept, keptDirs map[string]bool
-	keptExamples   [][]byte
+	kept, keptDirs, keptAbove map[string]bool
+	keptExamples              [][]byte
 }
 
 // treeEntry is an entry as the task finds it.
@@ -39,9 +40,13 @@ type treeEntry struct {
 	identity string // of a private file
 }
 
-// New creates a tree at dir, which must not exist. After an error nothing is left of it.
+// New creates a tree in dir, which must not exist. After an error nothing is left of it.
 func New(ctx context.Context, dir string, template *Template) (*Tree, error) {
-	t := &Tree{dir: dir, template: template, watcher: newWatcher(len(template.order)),
+	root := path.Join(dir, rootPath)
+	if err := os.MkdirAll(path.Dir(root), dirMode); err != nil {
+		return nil, errors.Join(err, rmtree.Tree(dir))
+	}
+	t := &Tree{top: dir, dir: root, keptAbove: map[string]bool{}, template: template, watcher: newWatcher(len(template.order)),
 		placed: make(map[string]treeEntry, len(template.order)),
 		own:    map[string]treeEntry{}, stale: map[string]bool{}, kept: map[string]bool{}, keptDirs: map[string]bool{}}
 	for _, p := range template.order {
@@ -62,7 +67,7 @@ func (t *Tree) Bytes() int64 { return t.bytes }
 // Remove deletes the tree.
 func (t *Tree) Remove() error {
 	t.watcher.close()
-	return rmtree.Tree(t.dir)
+	return rmtree.Tree(t.top)
 }
 
 func (t *Tree) host(p string) string { return path.Join(t.dir, p) }
@@ -80,7 +85,7 @@ func (t *Tree) place(p string) error {
 	return o.checkShared(p) // later changes cause events
 }
 
-// record stores the state of an entry. It makes a private file writable, and so old that a write changes its time.
+// record stores the state of an entry. It gives a private file its permissions, and makes it so old that a write changes its time.
 func (t *Tree) record(in map[string]treeEntry, p string, private bool) error {
 	host := t.host(p)
 	if owner := int(t.template.Owner); owner != 0 && private {

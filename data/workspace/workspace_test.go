@@ -254,6 +254,18 @@ func TestUnusualTasks(t *testing.T) {
 	}
 }
 
+// TestWrittenAbove: what a task writes above the root is reported, and the next task does not find it.
+func TestWrittenAbove(t *testing.T) {
+	tree := newTree(t, newTemplate(t, 0))
+	for _, test := range [][2]string{{"mkdir ../res; cp c ../res", "../res"}, {"cp c ../../c", "../../c"}, {"true", ""}} {
+		shell(t, tree.dir, test[0])
+		if _, changes := collect(t, tree); string(changes.Above) != test[1] {
+			t.Errorf("%s: got %q, want %q", test[0], changes.Above, test[1])
+		}
+		must(t, tree.Reset())
+	}
+}
+
 // TestSharedFileChanged: no tree that may have seen the change has an output.
 func TestSharedFileChanged(t *testing.T) {
 	for _, padding := range []int{0, maxScannedEntries} {

@@ -78,7 +78,7 @@ func (w *worker) runProgram(j *job) {
 	stdout, stderr := e.logs.Or(out[1], errs[1])
 	err := w.conn.Start(&supervisor.Program{
 		Args: w.template.args(conf), Env: append(env, w.deviceEnv...), Dir: e.dir,
-		UID: user.UID, GID: user.GID, Groups: user.AdditionalGids,
+		UID: user.UID, GID: user.GID, Groups: user.AdditionalGids, AwaitBackground: e.start.GetAwaitBackground() && e.logs == nil,
 	}, stdout, stderr)
 	e.logs.Close() // so that the client sees their end
 	closeAll(out[1], errs[1])
@@ -97,6 +97,10 @@ func (w *worker) runProgram(j *job) {
 		j.failStart(f.startErr)
 	case errors.Is(err, supervisor.ErrUnread) && !f.started:
 	default:
+		if err == nil && f.end.Killed && f.end.Status == 0 && e.logs == nil {
+			w.session.emit(&driverpb.Event{Body: &driverpb.Event_Log{Log: &driverpb.Log{Execution: e.id, Stderr: true,
+				Data: []byte(drivers.LeftoversNotice)}}})
+		}
 		j.exited = f.report(err)
 		j.exitedCleanly = err == nil
 		j.reusable = err == nil && f.residue() == ""

@@ -28,6 +28,7 @@ type session struct {
 type execution struct {
 	id        string
 	container string          // its own container; "" if it runs in a pooled one
+	single    bool            // its pooled container serves no other execution
 	group     string          // the container's cgroup
 	start     *driverpb.Start // nil if it was recovered
 	dir       string          // its working directory in the container
@@ -75,6 +76,9 @@ func (s *session) handleCommand(c *driverpb.Command) {
 	switch body := c.GetBody().(type) {
 	case *driverpb.Command_Start:
 		e := &execution{id: body.Start.GetExecution(), start: body.Start, stop: newStopRequest()}
+		if e.single = body.Start.GetShare() == "" && body.Start.GetAwaitBackground(); e.single { // only a supervisor waits
+			body.Start.Share = e.id
+		}
 		if body.Start.GetShare() != "" {
 			s.run(e, s.runPooled)
 			return

@@ -317,9 +317,9 @@ func (s *session) runPooled(e *execution) *driverpb.Exited {
 		<-j.done
 		closeMounts(mounts)
 		switch {
-		case j.reusable && e.logs == nil:
+		case j.reusable && e.logs == nil && !e.single:
 			s.release(w)
-		case j.exitedCleanly && e.logs == nil: // the devices of a worker are free only without its container
+		case j.exitedCleanly && e.logs == nil && !e.single: // the devices of a worker are free only without its container
 			s.mu.Lock()
 			s.retire(w)
 			s.mu.Unlock()

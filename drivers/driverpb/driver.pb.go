@@ -612,10 +612,12 @@ type Start struct {
 	Stdin    *Stdin   `protobuf:"bytes,20,opt,name=stdin,proto3" json:"stdin,omitempty"`     // absent: it is empty. Only the exec driver gets it
 	Worker   *Worker  `protobuf:"bytes,21,opt,name=worker,proto3" json:"worker,omitempty"`   // only for a driver with the attribute driver.NAME.workers
 	// Without cgroups, the driver should enforce memory_bytes by sampling. Otherwise the task may exceed it there.
-	SampleMemory  bool   `protobuf:"varint,22,opt,name=sample_memory,json=sampleMemory,proto3" json:"sample_memory,omitempty"`
-	User          uint32 `protobuf:"varint,23,opt,name=user,proto3" json:"user,omitempty"` // the program's user and group ID; 0: the driver's. Only the exec driver gets it
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	SampleMemory bool   `protobuf:"varint,22,opt,name=sample_memory,json=sampleMemory,proto3" json:"sample_memory,omitempty"`
+	User         uint32 `protobuf:"varint,23,opt,name=user,proto3" json:"user,omitempty"` // the program's user and group ID; 0: the driver's. Only the exec driver gets it
+	// The execution ends only when the processes in the program's session have exited too. It has no effect on a worker.
+	AwaitBackground bool `protobuf:"varint,24,opt,name=await_background,json=awaitBackground,proto3" json:"await_background,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Start) Reset() {
@@ -765,6 +767,13 @@ func (x *Start) GetUser() uint32 {
 		return x.User
 	}
 	return 0
+}
+
+func (x *Start) GetAwaitBackground() bool {
+	if x != nil {
+		return x.AwaitBackground
+	}
+	return false
 }
 
 // Worker marks an execution as a worker: a program that handles many partitions, which the client gives it directly. The driver
@@ -1745,7 +1754,7 @@ const file_driver_proto_rawDesc = "" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x16\n" +
 	"\x06target\x18\x02 \x01(\tR\x06target\x12\x1b\n" +
 	"\tread_only\x18\x03 \x01(\bR\breadOnly\x12\x16\n" +
-	"\x06secret\x18\x04 \x01(\bR\x06secret\"\xa4\x04\n" +
+	"\x06secret\x18\x04 \x01(\bR\x06secret\"\xcf\x04\n" +
 	"\x05Start\x12\x1c\n" +
 	"\texecution\x18\x01 \x01(\tR\texecution\x12\x16\n" +
 	"\x06handle\x18\x02 \x01(\tR\x06handle\x12\x1f\n" +
@@ -1765,7 +1774,8 @@ const file_driver_proto_rawDesc = "" +
 	"\x05stdin\x18\x14 \x01(\v2\x16.sheaf.driver.v1.StdinR\x05stdin\x12/\n" +
 	"\x06worker\x18\x15 \x01(\v2\x17.sheaf.driver.v1.WorkerR\x06worker\x12#\n" +
 	"\rsample_memory\x18\x16 \x01(\bR\fsampleMemory\x12\x12\n" +
-	"\x04user\x18\x17 \x01(\rR\x04user\"8\n" +
+	"\x04user\x18\x17 \x01(\rR\x04user\x12)\n" +
+	"\x10await_background\x18\x18 \x01(\bR\x0fawaitBackground\"8\n" +
 	"\x06Worker\x12\x16\n" +
 	"\x06stdout\x18\x01 \x01(\tR\x06stdout\x12\x16\n" +
 	"\x06stderr\x18\x02 \x01(\tR\x06stderr\"P\n" +

@@ -67,7 +67,9 @@ func (t *slot) background(e *execution, c *child) []int {
 		case startTime != 0 && startTime < c.since:
 			return nil
 		case hasSession(orphan, orphan): // it may have forked before it left the session
-			return slices.DeleteFunc(proctree.List(orphan), func(pid int) bool { return !hasSession(pid, session) || hasExited(pid) })
+			return slices.DeleteFunc(proctree.List(orphan), func(pid int) bool {
+				return !hasSession(pid, session) || proctree.HasExited(pid)
+			})
 		case !hasSession(orphan, session):
 			return nil
 		case c.foreground && hasEnv(orphan, "SHEAF_EXECUTION_ID=") && !hasEnv(orphan, "SHEAF_EXECUTION_ID="+e.start.GetExecution()+"\x00"):

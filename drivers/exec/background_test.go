@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/sheaf-run/agent/drivers"
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/drivers/drivertest"
 	"github.com/sheaf-run/agent/drivers/exec"
@@ -72,6 +73,25 @@ func TestOrphansInRelay(t *testing.T) {
 		s.Wait(fmt.Sprintf("r.%d.1", i))
 		if _, err := os.Stat(filepath.Join(dir, fmt.Sprint(i))); err != nil {
 			t.Error(err)
+		}
+	}
+}
+
+func TestOrphansAreReported(t *testing.T) {
+	s := open(t)
+	for i, test := range []struct {
+		script, stdout, stderr string
+		await                  bool
+	}{
+		{script: "sleep 1000 &", stderr: drivers.LeftoversNotice},
+		{script: "sleep 1000 & exit 1"},
+		{script: "true & wait"},
+		{script: "(" + afterShell + "echo late) &", await: true, stdout: "late\n"},
+	} {
+		start := shell(t, fmt.Sprintf("r.%d.1", i), test.script)
+		start.AwaitBackground = test.await
+		if r := s.Run(start); string(r.Stdout) != test.stdout || string(r.Stderr) != test.stderr {
+			t.Errorf("%s: got %q and %q, want %q and %q", test.script, r.Stdout, r.Stderr, test.stdout, test.stderr)
 		}
 	}
 }

@@ -37,13 +37,16 @@ func (t *slot) follow(e *execution, c *child, x *driverpb.Exited) {
 	closeFD(c.pidfd)
 	c.pidfd = -1
 	status, usage, err := e.wait(c.pid)
-	if c.inPlace && t.session.driver.shell() != nil && e.start.GetWorker() == nil {
+	if (c.inPlace || e.start.GetAwaitBackground()) && e.start.GetWorker() == nil {
 		if signal := t.awaitBackground(e, c); signal != 0 && status == 0 {
 			status = syscall.WaitStatus(signal) // its files may be incomplete, so it has not succeeded
 		}
 	}
 	if c.sampler != nil {
 		x.PeakMemoryBytes, x.OutOfMemory = c.sampler.stop()
+	}
+	if err == nil && status == 0 && e.start.GetWorker() == nil && t.hasLeftovers(e, c) {
+		defer t.sendLog(e, c, true, []byte(drivers.LeftoversNotice))
 	}
 	c.orphansLeft = !t.killLeftovers(e, c) || c.orphansLeft
 	e.window.Open()

@@ -147,7 +147,7 @@ func (s *orphanReaper) find(processes func(orphan int) []int) []int {
 			if seen[pid] {
 				continue
 			}
-			if seen[pid] = true; hasExited(pid) || proctree.IsHelper(pid) {
+			if seen[pid] = true; proctree.HasExited(pid) || proctree.IsHelper(pid) {
 				continue
 			}
 			if found := processes(pid); len(found) > 0 {
@@ -156,15 +156,6 @@ func (s *orphanReaper) find(processes func(orphan int) []int) []int {
 		}
 	}
 	return nil
-}
-
-// hasExited reports whether all threads of a process have exited.
-func hasExited(pid int) bool {
-	stat, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
-	if err != nil {
-		return errors.Is(syscall.Kill(pid, 0), syscall.ESRCH) // /proc may hide other users' processes
-	}
-	return bytes.HasPrefix(stat[bytes.LastIndexByte(stat, ')')+1:], []byte(" Z")) && statField(pid, statThreads) <= 1
 }
 
 // orphanMatcher identifies the processes of one execution.
@@ -247,7 +238,6 @@ func processEnv(pid int) []byte {
 // Fields of proc_pid_stat(5).
 const (
 	statParent    = 4
-	statThreads   = 20
 	statStartTime = 22 // in clock ticks since the machine's boot
 )
 

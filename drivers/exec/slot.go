@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"slices"
 	"syscall"
 	"time"
 
@@ -130,9 +131,27 @@ func (t *slot) killLeftovers(e *execution, c *child) bool {
 	if unprotect(e); c.session != 0 {
 		_ = syscall.Kill(-c.session, syscall.SIGKILL) // usually none are left
 	}
-	if t.orphans == nil {
-		return true
+	if t.orphans != nil {
+		t.orphans.killAndWait(t.matcher(e, c))
 	}
+	return true
+}
+
+// hasLeftovers reports whether processes of the execution still run.
+func (t *slot) hasLeftovers(e *execution, c *child) bool {
+	if t.group != nil {
+		return !t.group.Alone() && slices.ContainsFunc(t.group.Processes(), func(pid int) bool { return pid != os.Getpid() })
+	}
+	found := t.orphans.find(func(orphan int) []int {
+		if t.matcher(e, c).owns(orphan) {
+			return []int{orphan}
+		}
+		return nil
+	})
+	return len(found) > 0
+}
+
+func (t *slot) matcher(e *execution, c *child) orphanMatcher {
 	m := orphanMatcher{session: c.session, variables: []string{"SHEAF_EXECUTION_ID=" + e.start.GetExecution()}, foreground: c.foreground}
 	if t.tmp != nil {
 		m.variables = append(m.variables, "TMPDIR="+t.tmp.path)
@@ -140,8 +159,7 @@ func (t *slot) killLeftovers(e *execution, c *child) bool {
 	if !c.inPlace { // other executions work there too
 		m.dir = c.dir
 	}
-	t.orphans.killAndWait(m)
-	return true
+	return m
 }
 
 // prepareDirs prepares the execution's own directories, and returns its working directory, which the client may

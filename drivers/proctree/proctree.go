@@ -78,3 +78,12 @@ func parsePIDs(list []byte) []int {
 	}
 	return pids
 }
+
+// HasExited reports whether all threads of a process have exited. It may still be a zombie.
+func HasExited(pid int) bool {
+	status, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/status")
+	if err != nil {
+		return errors.Is(syscall.Kill(pid, 0), syscall.ESRCH) // /proc may hide other users' processes
+	}
+	return strings.Contains(string(status), "\nState:\tZ") && strings.Contains(string(status), "\nThreads:\t1\n")
+}

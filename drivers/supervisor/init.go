@@ -148,6 +148,11 @@ func (s *initProcess) run(body []byte) error {
 		return err
 	}
 	_ = unix.Close(pidfd)
+	if p.AwaitBackground {
+		if err := s.awaitBackground(f); err != nil {
+			return err
+		}
+	}
 	end, err := f.drain()
 	if err != nil {
 		return err
@@ -192,21 +197,12 @@ func (s *initProcess) watch(pidfd int, f *processTree) error {
 			return err
 		}
 		if fds[1].Revents != 0 {
-			if err := s.reader.fill(s.socket); err != nil {
+			signals, err := s.readSignals()
+			if err != nil {
 				return err
 			}
-			for {
-				kind, body, ok, err := s.reader.next()
-				if err != nil {
-					return err
-				}
-				if !ok {
-					break
-				}
-				if kind != frameSignal || len(body) != 1 {
-					return errFrame
-				}
-				_ = unix.PidfdSendSignal(pidfd, syscall.Signal(body[0]), nil, 0) // an exited program needs none
+			for _, f.signal = range signals {
+				_ = unix.PidfdSendSignal(pidfd, f.signal, nil, 0) // an exited program needs none
 			}
 		}
 		if fds[0].Revents != 0 || f.reaped {
@@ -222,11 +218,29 @@ func (s *initProcess) watch(pidfd int, f *processTree) error {
 	}
 }
 
+// readSignals reads from the socket once, and returns the signals that the driver has sent.
+func (s *initProcess) readSignals() (signals []syscall.Signal, err error) {
+	if err := s.reader.fill(s.socket); err != nil {
+		return nil, err
+	}
+	for {
+		kind, body, ok, err := s.reader.next()
+		if err != nil || !ok {
+			return signals, err
+		}
+		if kind != frameSignal || len(body) != 1 {
+			return nil, errFrame
+		}
+		signals = append(signals, syscall.Signal(body[0]))
+	}
+}
+
 // processTree is a program with all its descendants. As PID 1 the supervisor is the parent of all orphans, so
 // if it has no children, no process is left.
 type processTree struct {
 	program int
-	reaped  bool // the program has been waited for
+	reaped  bool           // the program has been waited for
+	signal  syscall.Signal // the last one from the driver
 	end     End
 }
 
@@ -281,7 +295,7 @@ func (f *processTree) drain() (*End, error) {
 		case err != nil:
 			return nil, err
 		case pid == 0: // some descendants are still running
-			f.end.Left = "processes"
+			f.end.Left, f.end.Killed = "processes", true
 		}
 		if f.end.Left != "" {
 			_ = unix.Kill(-1, unix.SIGKILL) // repeat it: they may have forked

@@ -63,6 +63,8 @@ type Program struct {
 	UID    uint32     `json:"uid"`
 	GID    uint32     `json:"gid"`
 	Groups []uint32   `json:"groups,omitempty"`
+	// AwaitBackground delays the end until the processes in the program's session have exited too.
+	AwaitBackground bool `json:"await_background,omitempty"`
 }
 
 // End is the result of a program. None of its processes is left.
@@ -71,6 +73,7 @@ type End struct {
 	CPU    time.Duration `json:"cpu"`     // of all its processes
 	MaxRSS int64         `json:"max_rss"` // bytes, of the largest of its processes
 	Left   string        `json:"left"`    // traces that the next program could notice; "" for none
+	Killed bool          `json:"killed"`  // it left processes
 }
 
 // Candidates returns the possible paths of a command, from the PATH of its environment. A command with a

@@ -27,6 +27,9 @@ while read -r line <&3; do cp "$(field items)" "$(field out)"; echo "{\"id\":\"$
 END
 `
 
+// background creates an item, and the command $c, whose background process writes {out} after the shell has exited.
+const background = `echo 1 > a; c='cat {} > >(exec > {out} 2>&1; while kill -0 $$ 2>/dev/null; do sleep 0.02; done; sleep 0.1; cat)'; `
+
 // scenarios have a script, and what it prints on stdout. Those with shared run in a directory that the nodes see.
 var scenarios = []struct {
 	name, script, want string
@@ -67,7 +70,7 @@ var scenarios = []struct {
 	{name: "forbidden sibling", script: `echo '*.log' > .sheafignore; echo old | tee a.txt > a.log; echo 'echo new >> a.log' > add
 		remote a.txt -- sh add 2>&1 | grep -c 'did not travel'; cat a.log`, want: "1\nold\n"},
 	{name: "read-only", script: `echo old > ../raw; chmod 444 ../raw; ln -s ../raw a
-		remote a -- 'echo new >> {}' 2>&1 | grep -c 'is read-only'; cat a`, want: "1\nold\n"},
+		remote a -- 'echo new >> {}' 2>&1 | grep -c -m1 'Permission denied'; cat a`, want: "1\nold\n"},
 	{name: "file to directory", script: `echo old > a; remote a -- 'rm {}; mkdir {}; touch {}/x' 2>&1 | grep -c 'place of a file'; cat a`,
 		want: "1\nold\n"},
 	{name: "link to directory", script: `mkdir r; echo old > r/m; ln -s r l
@@ -100,6 +103,30 @@ var scenarios = []struct {
 	{name: "unseen directory",
 		script: `mkdir .git; echo old > .git/HEAD; remote -- 'mkdir -p .git; echo new > .git/$(echo HEAD)' 2>&1 | grep -c 'not come back'
 		cat .git/HEAD`, want: "1\nold\n"},
+	{name: "background", script: background + `remote a -o o -- "$c"; cat o/a`, want: "1\n"},
+	{name: "background in place", shared: true, script: background + `remote -shared-fs a -o o -- "$c"; cat o/a`, want: "1\n"},
+	{name: "written above", script: `mkdir -p q/p; cd q/p; touch a; echo 'd=$(printf %s . .); mkdir -p $d/res; cp $1 $d/res/' > s
+		remote a -- sh s {}; echo $?; mkdir ../res; remote a -with ../res -- sh s {}; ls ../res`,
+		want: "3\na\n"},
+	{name: "home", script: `echo ': ~/r/x' > s.sh; touch a; r() { remote a -- "$1" 2>&1 | grep -c 'nothing comes back'; }
+		r 'sh s.sh {}'; r ': {} ~/new/x'; r 'ln -s $PWD/{} l'; readlink l`, want: "1\n1\n0\na\n"},
+	{name: "journals", script: `echo 'cat $1-wal >> $1; rm $1-wal' > s; new() { echo 1 > db; echo 2 > db-wal; }
+		echo '*-wal' > .gitignore
+		new; remote -- sh s db 2>&1; cat db*; new; remote db -- sh s {}; cat db*
+		new; remote -- 'sh s $(echo bd | rev)' 2>&1; cat db*
+		new; echo db-wal > .sheafignore; remote -- 'echo 3 >> $(echo bd | rev)' 2>&1 | grep -c -m1 'its journal'`,
+		want: "1\n2\n1\n2\n1\n2\n1\n"},
+	{name: "changed permissions", script: `mkdir d ref; echo 1 | tee d/a r > w; chmod 444 r w; remote -- chmod -R go-rwx d
+		remote r -- chmod u+w; remote w -- 'chmod u+w {}; echo 2 > {}'; remote -- 'mkdir n; touch n/f; chmod -R a-w n'
+		echo ref > .gitignore; head -c 17M /dev/zero > ref/g; remote -- cp -r ref c
+		stat -c %a d d/a r w n c/g | xargs; cat w; chmod u+w n`,
+		want: "700 600 644 644 555 644\n2\n"},
+	{name: "named by a script", script: `mkdir d; touch d/a d/b my.cfg new.cfg; echo '*.cfg' > .gitignore
+		echo 'ls d | wc -l; [ -f my.cfg ]; : > new.cfg' > s.sh
+		r() { remote 'd/*' "$@" -- sh s.sh {} 2>&1 | grep -o 'scripts name.*'; }; r; r -with d -with my.cfg`,
+		want: "scripts name: \"d\", \"my.cfg\"\n"},
+	{name: "flushing worker", script: worker + `r() { remote a b -o o -worker -- sh w 2>&1 | grep -c 'last reply'; }
+		r; sed -i 's/; do cp/; do echo x; cp/' w; r`, want: "1\n0\n"},
 	{name: "deletions", script: `touch a b; remote a b -- gzip 2>&1 | grep -o 'deleted 2 files'; ls`,
 		want: "deleted 2 files\na\na.gz\nb\nb.gz\n"},
 	{name: "retries", script: `echo 1 > a; remote a -retries 1 -- 'echo 2 >> {}; [ $SHEAF_ATTEMPT = 2 ]'; cat a`, want: "1\n2\n"},

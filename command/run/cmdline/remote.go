@@ -70,6 +70,10 @@ func (c *Command) Names() (fixed []Name, ofMember func(member int) []Name) {
 
 // pathWords returns arguments and their words, each once.
 func (c *Command) pathWords(args []word) (list []pathWord) {
+	args = slices.Clone(args)
+	for i, w := range args { // the task has its own working directory
+		args[i] = replaceLiterals(w, "$PWD", ".", "${PWD}", ".", "$(pwd)", ".", "`pwd`", ".")
+	}
 	seen := map[string]bool{}
 	add := func(overwritten bool, words ...word) {
 		for _, w := range words {

@@ -43,6 +43,11 @@ func (t *Tree) addForAll(p string, layer Layer) error {
 	if p = t.follow(p, true); isAncestor(p) {
 		return nil
 	}
+	for _, journal := range t.journalsOf(p) {
+		if err := t.addForAll(journal, layer); err != nil {
+			return err
+		}
+	}
 	w := walker{Tree: t, root: p, layer: layer}
 	if err := w.walk(); err != nil || w.bytes <= maxPrivateBytes {
 		return err
@@ -104,6 +109,10 @@ func (t *Tree) addParent(word string) bool {
 	dir, _ := filepath.Split(word)
 	if dir == "" {
 		return word != ""
+	}
+	if t.isInHome(word) { // its directory need not exist yet
+		t.absolute.add(word)
+		return false
 	}
 	if !t.dirs[t.path(dir)] {
 		if info, err := os.Stat(dir); err != nil || !info.IsDir() {

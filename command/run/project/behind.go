@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/command/run/outdir"
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 // These bound the search of ignored directories, which may hold all the user's data.
@@ -91,6 +92,9 @@ func (w *walker) searchIgnored() {
 // noteIgnored notes an entry that the rules exclude.
 func (w *walker) noteIgnored(p string, info fs.FileInfo) {
 	w.ignoredAny = true
+	if sheaf.JournalOf(p) != "" {
+		w.journals = append(w.journals, p)
+	}
 	group, below := w.groups[path.Dir(p)]
 	if !below && info.IsDir() {
 		group = p
@@ -182,9 +186,15 @@ func (t *Tree) AddSiblings(item string, limit int) (own []string) {
 			}
 		}
 	}
+	for _, p := range t.journalsOf(dir + name) {
+		if added, _ := t.AddItem(p); len(own) < limit { // Check notices one that is missing
+			own = append(own, added...)
+		}
+	}
 	for _, p := range slices.Compact(slices.Concat(t.siblings[dir][stem(name)], t.siblings[dir][name])) {
 		info, err := os.Lstat(t.local(p))
-		if err != nil || len(own) >= limit || info.Size() > maxPrivateBytes || t.isRepeated(p, info) || t.isStream(info) ||
+		if err != nil || len(own) >= limit || slices.Contains(own, p) || info.Size() > maxPrivateBytes ||
+			t.isRepeated(p, info) || t.isStream(info) ||
 			isSecret(t.local(p), info) || slices.ContainsFunc(t.rules, func(r *rules) bool { return r.forbids(t.local(p), false) }) {
 			continue
 		}

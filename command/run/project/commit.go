@@ -36,6 +36,8 @@ type Task struct {
 	Partition int
 	Author    Author
 	Own       []string // the paths that it has requested
+
+	DeletedJournals []string // of the databases that it has changed
 }
 
 // saw reports whether a task has found a path in its directory. own has the paths of Task.Own.
@@ -65,6 +67,9 @@ func (e *ConflictError) Error() string {
 // ChangedReason is the reason of a KeptError for a file that the user has changed.
 const ChangedReason = "it has changed since the run was submitted"
 
+// OutsideReason is the reason of a KeptError for a path that tasks may not return.
+const OutsideReason = "it is outside the working directory, and the command names nothing there; name the directory with -with"
+
 const replacedLinkReason = "the task has made a directory in the place of a link; remove the link first"
 
 // KeptError means that a returned file would destroy something that its task has not seen.
@@ -86,11 +91,15 @@ type Receiver struct {
 	toolDirs                         map[string]bool         // whether a directory stayed behind as a whole, because of its kind
 	dropped, merged, unseen, kept    examples
 	rewritten, replacedOut, restored examples
+
+	sharedBySize map[int64][]string     // the writable files that tasks get read-only; nil before the first use
+	lockedDirs   map[string]fs.FileMode // the permissions that Finish takes from the owner
 }
 
 // NewReceiver returns the receiver of the files that the tasks of a complete tree return.
 func (t *Tree) NewReceiver() *Receiver {
-	r := &Receiver{tree: t, origins: map[xxh3.Uint128]origin{}, toolDirs: map[string]bool{}}
+	r := &Receiver{tree: t, origins: map[xxh3.Uint128]origin{}, toolDirs: map[string]bool{},
+		lockedDirs: map[string]fs.FileMode{}}
 	for p := range t.entries {
 		for dir := path.Dir(p); !isAncestor(dir); dir = path.Dir(dir) {
 			if _, known := r.toolDirs[dir]; known {
@@ -132,6 +141,9 @@ func (r *Receiver) Check(task Task, files []Returned) (moves []Returned, err err
 		if keep && err == nil {
 			keep, err = r.check(f, task.Author, r.tree.saw(own, f.Path))
 		}
+		if keep && err == nil && f.Staged != "" {
+			err = r.checkJournals(f.Path, own)
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -167,8 +179,7 @@ func (r *Receiver) checkParents(p string, links map[string]bool) (bool, error) {
 		}
 	}
 	if !allowed {
-		return false,
-			&KeptError{p, "it is outside the working directory, and the command names nothing there; name the directory with -with"}
+		return false, &KeptError{p, OutsideReason}
 	}
 	return true, nil
 }
@@ -216,7 +227,8 @@ func (r *Receiver) check(f Returned, author Author, seen bool) (move bool, err e
 			return false, nil
 		}
 		return false, &KeptError{f.Path, reason}
-	case f.Staged != "" && !f.Replaced && err == nil && target.Mode().IsRegular() && !canOpen(t.local(f.Path), os.O_WRONLY):
+	case f.Staged != "" && !f.Replaced && err == nil && target.Mode().IsRegular() && !canOpen(t.local(f.Path), os.O_WRONLY) &&
+		(!seen || f.Mode&^t.entries[f.Path].remoteMode()&0o200 == 0): // unless the task has made it writable
 		reason = "it is read-only, and the task has written to it; make it writable"
 	}
 	if reason != "" && !f.equals(t.local(f.Path)) {
@@ -290,7 +302,7 @@ func (r *Receiver) Move(task Task, files []Returned) error {
 			t.history.add(f.Path, after, author)
 		}
 	}
-	return nil
+	return r.removeJournals(task, files)
 }
 
 // replace is Place for a path that may exist. As in a task, a file keeps its permissions, and is written through a link unless the task

@@ -71,7 +71,10 @@ func (t *Tree) AddProject(dir string, limited bool) error {
 		return err
 	}
 	w.searchIgnored()
-	return w.addResults()
+	if err := w.addResults(); err != nil {
+		return err
+	}
+	return t.addIgnoredJournals()
 }
 
 // checkSize returns an error that names the largest entries if the project exceeds a limit.
@@ -222,6 +225,8 @@ func (t *Tree) Warnings() (list []string) {
 		"send them with -with PATH, or list them in .sheafignore")
 	list = t.copiedLinks.appendTo(list, "links to directories arrive as copies, and tasks write to their present targets: %s\n"+
 		"if tasks remove or retarget them, send their targets with -with PATH")
+	list = t.unseenByScripts.appendTo(list, "tasks do not see all that the command or its scripts name: %s\n"+
+		"a task gets only its own items, and no ignored files: send the rest with -with PATH")
 	list = t.special.appendTo(list, "sockets, pipes and devices stay on this machine: %s")
 	list = t.environments.appendTo(list, "environments stay on this machine: %s\n"+
 		"add -python or -conda FILE, and name the program without its directory")

@@ -67,7 +67,9 @@ type Tree struct {
 
 	besideResults []string // ignored files in a group with results that travel
 
-	leftResults, secrets, links, special, environments, absolute examples // what stays behind
+	journals []string // ignored files with the name of a journal
+
+	leftResults, unseenByScripts, secrets, links, special, environments, absolute examples // what stays behind
 }
 
 // New returns an empty tree for the working directory. history may be nil.
@@ -186,7 +188,10 @@ func (t *Tree) WorkDir() string {
 func (t *Tree) Name(p string) string { return path.Join(t.WorkDir(), p) }
 
 // Root returns the root of the tree on this machine.
-func (t *Tree) Root() string { return t.local(strings.Repeat("../", t.up)) }
+func (t *Tree) Root() string { return t.local(t.RootPath()) }
+
+// RootPath returns the path of the root.
+func (t *Tree) RootPath() string { return strings.Repeat("../", t.up) }
 
 // Path returns the path of a name below the root, which a node has sent.
 func (t *Tree) Path(name string) (string, error) {
@@ -231,21 +236,25 @@ func (t *Tree) Files(layer Layer) (files []upload.File) {
 
 // remoteMode returns the permissions of a task's copy of a file.
 func (e entry) remoteMode() fs.FileMode {
+	mode, private := fs.FileMode(0o644), e.mode.IsRegular() && e.layer != Shared
 	switch {
-	case e.mode.IsRegular() && e.mode&0o004 == 0 && e.layer != Shared:
-		return e.mode&0o750 | 0o600
+	case private && e.mode&0o004 == 0:
+		mode = e.mode&0o750 | 0o600
 	case e.mode&0o100 != 0 && !e.isLink():
-		return 0o755
+		mode = 0o755
 	}
-	return 0o644
+	if private && e.mode&0o200 == 0 {
+		mode &^= 0o200
+	}
+	return mode
 }
 
-// appendModes appends the list of the links and of the files that not everybody may read, if there are any.
+// appendModes appends the list of the links and of the files that are private or read-only, if there are any.
 func (t *Tree) appendModes(files []upload.File) []upload.File {
 	var modes []sheaf.WorkspaceMode
 	workDir := t.WorkDir()
 	for p, e := range t.entries {
-		if mode, link := e.remoteMode(), t.linkText(p, e); mode&0o004 == 0 || link != "" {
+		if mode, link := e.remoteMode(), t.linkText(p, e); mode&0o204 != 0o204 || link != "" {
 			modes = append(modes, sheaf.WorkspaceMode{Path: []byte(path.Join(workDir, p)), Mode: uint32(mode), Link: []byte(link),
 				Item: link != "" && e.layer == Own})
 		}
