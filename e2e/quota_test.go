@@ -1,0 +1,98 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// TestQuotas: the long tasks of one team blocked all others, and a team could release the hold of an administrator.
+func TestQuotas(t *testing.T) {
+	t.Parallel()
+	c := harness.StartCluster(t, harness.ClusterConfig{Servers: 1, Clients: 2, ACL: true,
+		ClientSettings: "drivers = [\"exec\"]\nresources {\ncpu = 2000\n}"})
+	admin, dir := c.Servers[0], harness.TempDir(t)
+	for _, name := range []string{"big", "small"} {
+		admin.MustRun("namespace", "apply", name)
+	}
+	write(t, filepath.Join(dir, "policy.hcl"), `namespace "small" { policy = "write" }`)
+	admin.MustRun("acl", "policy", "apply", "small", filepath.Join(dir, "policy.hcl"))
+	token := strings.TrimSpace(admin.MustRun("acl", "token", "create", "-policy", "small", "-t", "{{.secret}}"))
+	team := harness.Command{Env: append(admin.Env(), "SHEAF_TOKEN="+token, "SHEAF_NAMESPACE=small")}
+	wantText := func(got harness.Result, ok bool, want string) {
+		t.Helper()
+		if got.Code == 0 != ok || !strings.Contains(got.Stdout+got.Stderr, want) {
+			t.Errorf("got %+v, want success %v and %q", got, ok, want)
+		}
+	}
+	harness.WaitFor(t, "the level allows quotas", func() bool {
+		return admin.Run("quota", "apply", "small", "-limit", "cores=3,stored=1MiB", "-guarantee", "cores=2").Code == 0
+	})
+	wantText(team.Run("quota", "delete", "small"), false, "manage-namespaces")
+	wantText(team.Run("quota", "status", "big"), false, `there is no namespace "big"`)
+
+	// A task marks its start and runs until its gate opens. On SIGTERM it saves a checkpoint, but only SIGKILL ends it.
+	job := func(name, namespace string, count, cpu int) string {
+		hcl := checkpointJob(name, fmt.Sprintf("namespace = %q\ncount = %d\nbackups = false\nretry {\nattempts = 1\n}", namespace, count),
+			`trap 'printf s >> $dir/steps' TERM; printf . >> $dir/steps; touch `+dir+`/`+name+`-$SHEAF_PARTITION_INDEX-$SHEAF_ATTEMPT; `+
+				`until [ -e `+dir+`/open-`+name+` ]; do sleep 0.1; done; cp $dir/steps $SHEAF_OUTPUT_OUT/$SHEAF_PARTITION_INDEX`)
+		path := filepath.Join(dir, "job-"+name+".hcl")
+		write(t, path, strings.Replace(hcl, "driver =", fmt.Sprintf("kill_timeout = \"1s\"\nresources {\ncpu = %d\n}\ndriver =", cpu), 1))
+		return path
+	}
+	starts := func(name string) int {
+		marks, _ := filepath.Glob(filepath.Join(dir, name+"-*"))
+		return len(marks)
+	}
+	wantText(team.Run("job", "run", "-detach", job("huge", "small", 1, 4000)), false, `the quota of namespace "small" allows 3 cores`)
+
+	admin.MustRun("job", "run", "-detach", "-id", "fill", job("fill", "big", 6, 1000))
+	harness.WaitFor(t, "one team fills the cluster", func() bool { return starts("fill") == 4 })
+	begin := time.Now()
+	team.MustRun(t, "job", "run", "-detach", "-id", "own", job("own", "small", 5, 1000))
+	harness.WaitFor(t, "the other team gets its guarantee", func() bool { return starts("own") >= 2 })
+	t.Logf("the guarantee took %v, with a kill_timeout of 1s", time.Since(begin))
+	wantText(team.Run("job", "explain", "own"), true, `it waits for the quota of namespace "small": the limit is 3 cores`)
+	wantText(team.Run("quota", "list"), true, "3 of 3")
+	wantText(team.Run("quota", "list", "-t", "{{len .}} namespace"), true, "1 namespace")
+
+	admin.MustRun("job", "hold", "-namespace", "small", "own")
+	wantText(team.Run("job", "release", "own"), false, "management token")
+	admin.MustRun("job", "release", "-namespace", "small", "own")
+	if got := starts("own"); got != 2 {
+		t.Errorf("got %d tasks in the full cluster, want the 2 of the guarantee", got)
+	}
+
+	write(t, filepath.Join(dir, "open-fill"), "")
+	admin.MustRun("job", "wait", "-namespace", "big", "fill")
+	admin.MustRun("job", "results", "-namespace", "big", "-o", filepath.Join(dir, "results"), "fill")
+	files, _ := filepath.Glob(filepath.Join(dir, "results", "outputs", "out", "*"))
+	var steps []string
+	for _, file := range files {
+		content, _ := os.ReadFile(file)
+		steps = append(steps, string(content))
+	}
+	if slices.Sort(steps); strings.Join(steps, " ") != ". . . . .s. .s." {
+		t.Errorf("got the steps %q, want 6 results, and 2 that continued from the checkpoint of a preemption", steps)
+	}
+	write(t, filepath.Join(dir, "open-own"), "")
+	team.MustRun(t, "job", "wait", "own")
+
+	var status sheaf.QuotaStatus
+	admin.RunJSON(&status, "quota", "status", "-json", "small")
+	if *status.Used.Cores != 0 || *status.Used.Stored != 5 {
+		t.Errorf("got %v cores and %v in use, want 0 and the 5 bytes of the result", *status.Used.Cores, *status.Used.Stored)
+	}
+	admin.MustRun("quota", "apply", "small", "-limit", "stored=5B")
+	wantText(team.Run("job", "run", "-detach", job("late", "small", 1, 1000)), false, `namespace "small" stores 5B`)
+	wantText(team.Run("input", "upload", filepath.Join(dir, "results")), false, "cannot upload")
+	team.MustRun(t, "job", "delete", "own")
+	team.MustRun(t, "job", "run", "-detach", "-hold", job("late", "small", 1, 1000))
+}
