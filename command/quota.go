@@ -79,7 +79,8 @@ func parseQuotaAmounts(flag string, values []string) (sheaf.QuotaAmounts, error)
 			want = "a whole number"
 			a.Devices[resource], err = strconv.Atoi(amount)
 		default:
-			return a, exit.Usagef("-%s %q: unknown resource\nuse cores, memory, stored or a kind of device, as in nvidia.com/gpu=2", flag, item)
+			return a, exit.Usagef("-%s %q: unknown resource\nuse cores, memory, stored or a kind of device, as in nvidia.com/gpu=2",
+				flag, item)
 		}
 		if err != nil {
 			return a, exit.Usagef("-%s %q: the amount must be %s", flag, item, want)
@@ -169,7 +170,8 @@ func quotaStatus(e *env) *cobra.Command {
 }
 
 func quotaDelete(e *env) *cobra.Command {
-	return e.apiCommand("delete NAMESPACE", "Remove the quota of a namespace", "Removes the limits and guarantees of a namespace in one region.",
+	return e.apiCommand("delete NAMESPACE", "Remove the quota of a namespace",
+		"Removes the limits and guarantees of a namespace in one region.",
 		func(ctx context.Context, client *api.Client, namespace string) error {
 			return client.DeleteQuota(ctx, namespace)
 		})

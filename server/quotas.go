@@ -17,7 +17,8 @@ func (s *Server) PutQuota(ctx context.Context, namespace string, q sheaf.Quota) 
 	if err := q.Validate(); err != nil {
 		return err
 	}
-	_, err := s.write(ctx, fsm.NewWriteQuota(namespace, state.Quota{Limit: state.NewAmounts(q.Limit), Guarantee: state.NewAmounts(q.Guarantee)}))
+	quota := state.Quota{Limit: state.NewAmounts(q.Limit), Guarantee: state.NewAmounts(q.Guarantee)}
+	_, err := s.write(ctx, fsm.NewWriteQuota(namespace, quota))
 	return err
 }
 

@@ -68,7 +68,8 @@ func (q Quota) Validate() error {
 func (a QuotaAmounts) validate(field string) error {
 	switch {
 	case a.Cores != nil && *a.Cores != 0 && !(*a.Cores >= 0.001 && *a.Cores <= maxQuotaCount):
-		return Invalid.Errorf("invalid number of cores %v", *a.Cores).WithField(field+".cores").WithLimitf("0, or 0.001 to %d", maxQuotaCount)
+		return Invalid.Errorf("invalid number of cores %v", *a.Cores).WithField(field+".cores").
+			WithLimitf("0, or 0.001 to %d", maxQuotaCount)
 	case a.Memory != nil && *a.Memory < 0, a.Stored != nil && *a.Stored < 0:
 		return Invalid.New("a size is negative").WithField(field)
 	case len(a.Devices) > maxQuotaDeviceKinds:

@@ -63,7 +63,8 @@ func TestGuarantee(t *testing.T) {
 				}
 				started = append(started, effects(c, now).Start...)
 			}
-			if len(victims) > 0 && len(started) == 0 || slices.ContainsFunc(started, func(e *Execution) bool { return e.Run.ID != "owner" }) {
+			if len(victims) > 0 && len(started) == 0 ||
+				slices.ContainsFunc(started, func(e *Execution) bool { return e.Run.ID != "owner" }) {
 				t.Errorf("got %d starts, want some, and only of the owner", len(started))
 			}
 		})

@@ -122,7 +122,8 @@ func (p *Preemptor) describe(snap *state.Snapshot, r *state.Run) *quota.Run {
 			}
 		}
 		for _, a := range p.evaluator.Tracker.Attempts(r.ID) {
-			if n := snap.Node(a.Node); n != nil && n.Remote == "" && snap.Valid(r, wire.Kind_KIND_PARTITION, a.Partition, a.Attempt, n.Number) {
+			n := snap.Node(a.Node)
+			if n != nil && n.Remote == "" && snap.Valid(r, wire.Kind_KIND_PARTITION, a.Partition, a.Attempt, n.Number) {
 				x.Running = append(x.Running, quota.Execution{Node: a.Node, Since: a.Since})
 				if r.Partitions.Row(a.Partition).Attempt == a.Attempt { // not a backup
 					x.Queued[a.Node]--

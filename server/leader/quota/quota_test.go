@@ -58,8 +58,8 @@ func TestClaim(t *testing.T) {
 		}
 		return r
 	}
-	quotas := map[string]state.Quota{"one": {Guarantee: state.Amounts{state.Cores: 1000}}, "two": {Guarantee: state.Amounts{state.Cores: 2000}},
-		"gpu": {Guarantee: state.Amounts{"x/gpu": 1}}}
+	quotas := map[string]state.Quota{"one": {Guarantee: state.Amounts{state.Cores: 1000}},
+		"two": {Guarantee: state.Amounts{state.Cores: 2000}}, "gpu": {Guarantee: state.Amounts{"x/gpu": 1}}}
 	for name, tt := range map[string]struct {
 		owner, other *Run
 		want         string

@@ -94,7 +94,8 @@ func (h *history) takeToFree(nowMs int64, need *wire.Crowded, limit int, lookup 
 	for _, usage := range need.Runs {
 		usages[sheaf.RunID(usage.Run)] = usage
 		namespace, _ := lookup(sheaf.RunID(usage.Run))
-		totals[namespace] = &wire.Crowded{Bytes: totals[namespace].GetBytes() + usage.Bytes, Files: totals[namespace].GetFiles() + usage.Files}
+		total := totals[namespace]
+		totals[namespace] = &wire.Crowded{Bytes: total.GetBytes() + usage.Bytes, Files: total.GetFiles() + usage.Files}
 	}
 	size := func(namespace string) uint64 {
 		if need.Bytes == 0 {
