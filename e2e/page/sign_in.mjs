@@ -32,7 +32,7 @@ async function answerPage(page, user) {
   if (SCREENSHOTS) await page.screenshot({ path: `${SCREENSHOTS}/sign-in-code.png` });
   await page.evaluate(axe);
   assert.deepEqual((await page.evaluate(() => window.axe.run(document))).violations.map((v) => v.id), []);
-  await answer(await link.getAttribute('href'), await page.locator('h2 code').textContent(), user);
+  await answer(await link.getAttribute('href'), await page.locator('form [aria-live] code').textContent(), user);
 }
 
 const page = await open('/ui/pipelines?namespace=lab');

@@ -22,7 +22,7 @@ async function awaitApproval(provider, status, signal) {
   const post = async (/** @type {string} */ path, /** @type {object} */ body) => (await send('POST', path, { body: { provider, ...body }, signal })).json();
   const code = await post('/acl/login/device', {});
   show(status, h('p', {}, h('a', { href: code.url, target: '_blank', rel: 'noopener noreferrer' }, `Open ${provider} in a new tab`), ' and confirm this code:'),
-    h('h2', {}, h('code', {}, code.user_code)), h('p', { class: 'quiet' }, 'This page then continues by itself.'));
+    h('p', {}, h('code', { style: { fontSize: '1.6rem' } }, code.user_code)), h('p', { class: 'quiet' }, 'This page then continues by itself.'));
   status.querySelector('a')?.focus();
   for (let interval = toMs(code.interval), expiry = Date.now() + toMs(code.expires_in); Date.now() < expiry;) {
     await new Promise((resolve) => { setTimeout(resolve, interval); });
