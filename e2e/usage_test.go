@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"fmt"
+	"os/exec"
 	"reflect"
 	"strings"
 	"testing"
@@ -78,6 +79,13 @@ func TestUsage(t *testing.T) {
 	}
 	if got := strings.Fields(a.MustRun("usage")); fmt.Sprint(got[0], got[13], got[14]) != "NAMESPACEdefault1" {
 		t.Errorf("got table %q, want the default namespace with one run first", got)
+	}
+	write(t, dir+"/lab.hcl", "namespace \"lab\" {\n policy = \"read\"\n}\nagent {\n policy = \"read\"\n}\n")
+	a.MustRun("acl", "policy", "apply", "lab", dir+"/lab.hcl")
+	metrics, err := exec.Command("curl", "-fs", "-H", api.HeaderToken+": "+secret, a.Address+"/v1/metrics").Output()
+	if got := string(metrics); !strings.Contains(got, `sheaf_usage_attempts_total{namespace="lab"} 6`) ||
+		strings.Contains(got, `namespace="default"`) {
+		t.Errorf("got metrics %s (%v), want only the usage of the token's namespace", got, err)
 	}
 	if r := team.Run("usage", "-namespace", "default"); r.Code == 0 || !strings.Contains(r.Stderr, "lacks read-jobs") {
 		t.Errorf("got %q and %q for another namespace, want a rejection", r.Stdout, r.Stderr)
