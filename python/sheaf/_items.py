@@ -1,7 +1,9 @@
 """The three kinds of items of `map`. Each sends ranges of `pending`, the indices of the items that have to run."""
 
+import functools
 import os
 import pickle
+import types
 from array import array
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any
@@ -64,7 +66,7 @@ class Values(Items):
                     data = survey.dumps(value)
                 except Exception as error:
                     raise unpicklable(f"item {index} ({short(value)})", error)
-                if resume and (stamps := b"".join(map(_stamps, _named_files(value)))):
+                if resume and (stamps := b"".join(map(_stamps, named_files(value)))):
                     self._stamps[index] = stamps
                 self._offsets.append(self._offsets[-1] + file.write(_worker.LENGTH.pack(len(data))) + file.write(data))
         self.count = len(self._offsets) - 1
@@ -123,13 +125,38 @@ class Paths(Items):
         return number, lambda ended: positions[ended.get("first", 0):][:ended["count"]]
 
 
-def _named_files(value: object, depth: int = 2) -> Iterator[str]:
-    """Returns the paths in an item, and the strings that name files."""
-    if isinstance(value, os.PathLike) and os.path.exists(value) or isinstance(value, str) and os.path.isfile(value):
-        yield os.fsdecode(value)
-    elif depth and isinstance(value, (tuple, list, dict)):
-        for member in value.values() if isinstance(value, dict) else value:
-            yield from _named_files(member, depth - 1)
+def named_files(value: object) -> list[str]:
+    """Returns the paths anywhere in a value that exist, and the strings that name files."""
+    found: dict[str, bool] = {}
+
+    def note(part: Any) -> int | None:
+        if isinstance(part, os.PathLike):
+            found[os.fsdecode(part)] = os.path.exists(part)
+        elif isinstance(part, str):
+            found[str(part)] = found.get(part) or os.path.isfile(part)
+        elif type(part).__module__.startswith(("numpy", "pandas")) and getattr(getattr(part, "dtype", None), "kind", "f") in "OUTV" \
+                and hasattr(part, "tolist"):  # its pickle may hold strings as bytes
+            found.update(dict.fromkeys(named_files(part.tolist()), True))
+        else:
+            return None
+        return 0
+
+    if note(value) is None and not isinstance(value, (int, float, bytes, type(None))):
+        _finder()(types.SimpleNamespace(write=id), note).dump(value)
+    return sorted(path for path, exists in found.items() if exists)
+
+
+@functools.lru_cache(maxsize=1)
+def _finder() -> Any:
+    class Finder(_worker.pickler()):  # type: ignore[misc]
+        def __init__(self, file: object, note: Callable[[Any], int | None]) -> None:
+            self.note = note
+            super().__init__(file)
+
+        def persistent_id(self, part: object) -> int | None:
+            return self.note(part)
+
+    return Finder
 
 
 def _stamps(path: str) -> bytes:

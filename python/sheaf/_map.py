@@ -131,6 +131,8 @@ class _Run:
             show("stderr", "the code has changed, so every item runs again\n")
         elif self.store.other_function:
             show("stderr", "the function or a value that it uses has changed, so every item runs again\n")
+        elif self.store.incomplete:
+            show("stderr", f"items whose results name files that are gone run again: {self.store.incomplete:,}\n")
         finished = self.store.rows
         if self.items.count is None:  # the workers compare the content
             self.session.scratch.write("lib/finished", b"".join(_worker.LENGTH.pack(len(key)) + key for key in finished))

@@ -7,6 +7,7 @@ import glob
 import hashlib
 import io
 import os
+import pickle
 import sqlite3
 import sys
 import time
@@ -16,13 +17,17 @@ from typing import Any, TypeVar
 
 from . import _worker
 from ._errors import SheafError
+from ._items import named_files
 from ._scratch import is_installed
-from ._state import Survey, nested_code
+from ._source import nested_code
+from ._state import Survey
 from ._worker import Record
 
 # Like the state of `agent run`.
 _MAX_UNUSED_SECONDS = 30 * 24 * 3600
 _LOCK_SECONDS = 60
+# Larger results are not searched for the names of files.
+_MAX_SEARCHED_BYTES = 64 << 10
 # Attributes of a class that Python fills in as it goes, or that depend on the line of the class.
 _INCIDENTAL = {"__dict__", "__weakref__", "__slotnames__", "__firstlineno__", "_abc_impl", "_value2member_map_"}
 _HEAP_TYPE = 1 << 9  # the flag of classes that are created at run time
@@ -103,6 +108,13 @@ def digest(data: bytes) -> bytes:
     return hashlib.sha256(data).digest()[:16]
 
 
+def _files(record: Record) -> list[str]:
+    try:
+        return named_files(pickle.loads(record.payload)) if len(record.payload) <= _MAX_SEARCHED_BYTES else []
+    except Exception:  # that is reported at the item's turn
+        return []
+
+
 class Store:
     """The records of the items that have succeeded under one key, for one function in one directory. Other code empties it."""
 
@@ -125,6 +137,11 @@ class Store:
             # An index of random keys would be rewritten by every commit, so it is kept in memory.
             self._db.execute("CREATE TABLE IF NOT EXISTS results (key, code, payload, stdout, stderr)")
             self.outdated = self._db.execute("DELETE FROM results WHERE code != ?", (code,)).rowcount
+            self._db.execute("CREATE TABLE IF NOT EXISTS files (key, path)")  # those that results name
+            gone = {key for key, name in self._db.execute("SELECT key, path FROM files") if not os.path.exists(name)}
+            self._db.create_function("gone", 1, gone.__contains__)
+            self.incomplete = self._db.execute("DELETE FROM results WHERE gone(key)").rowcount if gone else 0
+            self._db.execute("DELETE FROM files WHERE key NOT IN (SELECT key FROM results)")
         os.utime(path)
         self.rows: dict[bytes, int] = dict(self._db.execute("SELECT key, rowid FROM results WHERE code = ?", (code,)))  # of earlier runs
 
@@ -140,6 +157,7 @@ class Store:
             for key, record in records:
                 with contextlib.suppress(sqlite3.DataError, OverflowError):  # beyond 1 GB; it runs again
                     self._db.execute("INSERT INTO results VALUES (?, ?, ?, ?, ?)", (key, self._code, *record[1:4]))
+                    self._db.executemany("INSERT INTO files VALUES (?, ?)", ((key, os.fsencode(name)) for name in _files(record)))
 
     def close(self) -> None:
         self._db.close()

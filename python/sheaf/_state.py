@@ -2,8 +2,11 @@
 
 import contextlib
 import functools
+import importlib.util
+import inspect
 import io
 import pickle
+import re
 import sys
 import types
 import warnings
@@ -11,12 +14,17 @@ from typing import Any
 
 from . import _worker
 from ._scratch import is_installed
-from ._worker import ASSIGN, COMPARE, OUTLINE
+from ._source import nested_code, shape, source, uses
+from ._worker import ASSIGN, COMPARE, OUTLINE, SETTINGS
 
 # A larger variable is most likely a model or a table that the import loads. An Executor pickles the variables for each call.
 _MAX_VARIABLE_BYTES = 4 << 20
 _GENERATORS = {"Random", "Generator", "RandomState", "BitGenerator"}  # of random and numpy.random
-_REFLECTION = {"getattr", "globals", "vars", "__dict__"}  # with these, code can use a variable without naming it
+_IMPORTERS = {"import_module", "__import__", "resolve_name", "exec_module", "run_module", "run_path"}
+_ARGV_READERS = {"argv", "parse_args", "parse_known_args", "parse_intermixed_args", "docopt"}
+_KERNEL_FILE = re.compile(r"kernel.*\.json$")  # Jupyter's argument
+
+_configured = {"decimal", "logging", "warnings"}  # the modules whose settings travel. Workers may have to import them for that.
 
 
 @functools.lru_cache(maxsize=None)
@@ -53,6 +61,8 @@ class Survey:
         self._names: set[str] = set()  # all that the code mentions
         self._seen: dict[int, object] = {}
         self._generator = False
+        self._reflects = False  # the code may use variables that it does not name
+        self._open = False  # it imports code that this process has not loaded, and that may use anything
 
     def dumps(self, value: object) -> bytes:
         return _worker.dumps(value, self._visit)
@@ -78,22 +88,41 @@ class Survey:
     def state(self) -> _worker.State:
         """Returns each piece of state that the code may use."""
         found: dict[tuple[str, str], tuple[int, bytes]] = {}
-        while todo := [(path, name) for path, owner in self.owners.items() for name in self._pieces(owner) if (path, name) not in found]:
+        while todo := [piece for piece in self._all_pieces() if piece not in found]:
             for path, name in todo:
                 found[path, name] = self._dump_piece(path, name)
-        if decimal := sys.modules.get("decimal"):
-            context = _worker.read(decimal, "getcontext()")
-            found["decimal", "getcontext()"] = ASSIGN, _worker.dumps(context)
-            if repr(context) != repr(decimal.Context()):
-                self.values["decimal", "getcontext()"] = repr(context)
+        for path in "decimal", "logging", "numpy", "pandas", "warnings":
+            if not (module := sys.modules.get(path)):
+                continue
+            try:
+                settings = _worker.read(module, SETTINGS)
+                if changes := _changes(module, settings):
+                    self.values[path, SETTINGS] = changes
+                    _configured.add(path)
+                if path in _configured:
+                    found[path, SETTINGS] = ASSIGN, _worker.dumps(settings)
+            except Exception as error:  # another version may keep them elsewhere
+                warnings.warn(f"workers do not get the settings of {path}: {error!r}\nmake them in the function", RuntimeWarning)
+        sources = filter(None, (source(owner) for owner in self.owners.values() if is_own(owner)))
+        if self._open or _ARGV_READERS & self._names.union(*(file.names for file in sources)):
+            self.values["sys", "argv"] = [word for word in sys.argv[1:] if not _KERNEL_FILE.search(word)]
         # Subclasses come first, since creating them may change the rest.
         return sorted(((*key, *piece) for key, piece in found.items() if piece[1]), key=lambda p: (p[1] != "__subclasses__", p))
+
+    def _all_pieces(self) -> list[tuple[str, str]]:
+        for module in filter(is_own, list(sys.modules.values()) if self._open else ()):
+            self._visit(module)
+            self._names.update(name for name in vars(module) if name[0] != "_")
+        return [(path, name) for path, owner in self.owners.items() for name in self._pieces(owner)]
 
     def _pieces(self, owner: Any) -> list[str]:
         """Returns names for _worker.read."""
         space, module = vars(owner), isinstance(owner, types.ModuleType)
-        names = [name for name in self._names.intersection(space) if not name.startswith("__")]
-        if not module or self._names & _REFLECTION:
+        if type(owner) is _worker.CACHED_FUNCTION:
+            return ["cached()"]
+        known = space.keys() | file.variables if module and (file := source(owner)) else space  # the script may have deleted some
+        names = [name for name in self._names.intersection(known) if not name.startswith("__")]
+        if not module or self._reflects or self._open:
             names += [name for name, value in space.items()
                       if name[0] != "_" and not callable(value) and not issubclass(type(value), types.ModuleType)]
         if isinstance(owner, type):
@@ -109,7 +138,7 @@ class Survey:
         """The pickle is empty for what is left to the import."""
         owner, file, self._generator = self.owners[path], _LimitedFile(), False
         value = _worker.read(owner, name)
-        action = COMPARE if name.startswith("__") and (name == "__dict__" or name not in vars(owner)) else ASSIGN
+        action = ASSIGN if name in vars(owner) and name != "__dict__" else COMPARE
         if isinstance(owner, type) and hasattr(type(value), "__get__"):
             method = _worker.unwrap(value)
             if type(method) is not _worker.FUNCTION or _module_of(method) is not sys.modules["__main__"]:
@@ -117,11 +146,14 @@ class Survey:
         try:
             _worker.pickler()(file, self._visit).dump(value)
         except _TooLarge:
+            if name == "cached()":
+                return action, b""
             warnings.warn(f"{path.replace(':', '.')}.{name} has more than {_MAX_VARIABLE_BYTES >> 20} MiB, so workers use the value that "
                           "their import gives it\nif you have changed it, pass it with functools.partial", RuntimeWarning)
             return action, b""
         except Exception:  # such as a lock or a connection. A private one is most likely created at its first use.
-            return OUTLINE, b"" if name[0] == "_" and action == ASSIGN else _worker.dumps(_worker.outline(value))
+            private = name[0] == "_" and action == ASSIGN and not _worker.is_contextual(value)
+            return OUTLINE, b"" if private else _worker.dumps(_worker.outline(value))
         if self._generator:
             return action, b""
         if action == ASSIGN or name == "__subclasses__":
@@ -138,7 +170,10 @@ class Survey:
         elif issubclass(kind, type):
             self._visit_class(value)
         elif kind is _worker.CACHED_FUNCTION:
-            self._visit(value.__wrapped__)
+            self._visit(function := value.__wrapped__)
+            if (type(function) is _worker.FUNCTION and value.cache_info().currsize
+                    and is_own(_module_of(function)) and _worker.is_importable(value) and _takes_nothing(function)):
+                self.owners[f"{value.__module__}:{value.__qualname__}"] = value
         elif str(kind.__module__).startswith(("random", "numpy.random")) and not _worker.global_generator(value):
             self._generator |= any(base.__name__ in _GENERATORS for base in kind.__mro__)
 
@@ -159,19 +194,39 @@ class Survey:
         if is_own(module) or module in (None, sys.modules["__main__"]):
             self._visit(module)
             for code in nested_code(function.__code__):
-                self._names.update(code.co_names)
-                for name in code.co_names:  # the function may import it
-                    self._visit(sys.modules.get(name))
+                names, reflects, imports = uses(code)
+                self._names |= names
+                self._reflects |= reflects
+                self._open |= bool(names & _IMPORTERS)
+                for name, members in imports:
+                    with contextlib.suppress(ImportError, ValueError):  # the call fails too, if it gets there
+                        self._visit_import(importlib.util.resolve_name(name, function.__globals__.get("__package__")), members)
+        if module and is_own(module) and function.__code__.co_filename == module.__file__:
+            if (file := source(module)) and shape(function.__code__) not in file.shapes:
+                warnings.warn(f"{module.__file__} was edited after its import, and workers run the new code\n"
+                              "reload the module, or restart Python", RuntimeWarning)
         for cell in function.__closure__ or ():  # a decorator has the user's function there
             with contextlib.suppress(ValueError):  # it is empty
                 if callable(cell.cell_contents):
                     self._visit(cell.cell_contents)
+
+    def _visit_import(self, name: str, members: tuple[str, ...]) -> None:
+        top, module = name.partition(".")[0], sys.modules.get(name)
+        self._visit(module)
+        self._visit(sys.modules.get(top))
+        if top in sys.modules:
+            self._open |= is_own(sys.modules[top]) and (module is None or any(member not in vars(module) for member in members))
+        elif spec := importlib.util.find_spec(top):
+            self._open |= any(map(_is_own_file, spec.submodule_search_locations or [spec.origin or "built-in"]))
 
     def _visit_class(self, cls: type) -> None:
         for base in cls.__mro__:
             if self._is_new(base) and is_own(sys.modules.get(base.__module__)):
                 if _worker.is_importable(base):
                     self.owners[f"{base.__module__}:{base.__qualname__}"] = base
+                    for name, member in vars(base).items():
+                        if type(member) is functools.singledispatchmethod:
+                            self.owners[f"{base.__module__}:{base.__qualname__}.{name}.register.__self__.dispatcher"] = member.dispatcher
                 for member in map(_worker.unwrap, list(vars(base).values())):
                     if callable(member):
                         self._visit(member)
@@ -182,5 +237,18 @@ def _module_of(function: types.FunctionType) -> types.ModuleType | None:
     return sys.modules.get(function.__globals__.get("__name__", ""))
 
 
-def nested_code(code: types.CodeType) -> list[types.CodeType]:
-    return [code, *(nested for inner in code.co_consts if isinstance(inner, types.CodeType) for nested in nested_code(inner))]
+def _takes_nothing(function: types.FunctionType) -> bool:
+    code = function.__code__
+    return not (code.co_argcount or code.co_kwonlyargcount or code.co_flags & (inspect.CO_VARARGS | inspect.CO_VARKEYWORDS))
+
+
+def _changes(module: Any, settings: Any) -> object:
+    """Returns those settings of a module that are not its defaults, and may affect results."""
+    match module.__name__:
+        case "decimal":
+            return repr(settings) != repr(module.Context()) and repr(settings)
+        case "numpy":
+            return settings != {"divide": "warn", "over": "warn", "under": "ignore", "invalid": "warn"} and settings
+        case "warnings":
+            return [rule for rule in settings if rule[0] == "error"]
+    return module.__name__ == "pandas" and settings

@@ -32,6 +32,7 @@ ASSIGN = 0
 COMPARE = 1
 OUTLINE = 2  # compare only outlines
 State = List[Tuple[str, str, int, bytes]]  # the owner, the name, one of those, and the pickle
+SETTINGS = "settings()"  # the name of the state of some modules that are not the user's
 
 _PLAIN = frozenset([type(None), bool, int, float, str, bytes])
 _EMPTY_CELL = types.CellType() if sys.version_info >= (3, 8) else None
@@ -119,22 +120,77 @@ def read(owner: Any, name: str) -> Any:
         return [outline(cell.cell_contents) for cell in owner.__closure__ if cell != _EMPTY_CELL]
     if name in ("__defaults__", "__kwdefaults__"):
         return getattr(owner, name)
-    if name == "getcontext()":
-        context = owner.getcontext().copy()
+    if name == "cached()":
+        return owner()
+    if name == SETTINGS:
+        return read_settings(owner)
+    return dict(owner.registry) if name == "registry" and is_dispatcher(owner) else vars(owner).get(name, "\0deleted")
+
+
+def read_settings(module: Any) -> Any:
+    if module.__name__ == "decimal":
+        context = module.getcontext().copy()
         context.clear_flags()
         return context
-    return dict(owner.registry) if name == "registry" and is_dispatcher(owner) else vars(owner)[name]
+    if module.__name__ == "numpy":
+        return module.geterr()
+    if module.__name__ == "warnings":  # packages add filters for their own categories, which would import them
+        return [rule for rule in module.filters if rule[0] == "error" or rule[2].__module__ == "builtins"]
+    if module.__name__ == "pandas":
+        config = module._config.config
+        return {key: value for key, option in config._registered_options.items()
+                if (value := functools.reduce(dict.__getitem__, key.split("."), config._global_config)) != option.defval}
+    loggers = {name: logger for name, logger in [("", module.root), *module.root.manager.loggerDict.items()] if hasattr(logger, "level")}
+    handlers = [handler for logger in loggers.values() for handler in logger.handlers if not isinstance(handler, module.NullHandler)]
+    formatter = next((handler.formatter for handler in handlers if type(handler.formatter) is module.Formatter), None)
+    return ({name: logger.level for name, logger in loggers.items() if logger.level}, module.root.manager.disable,
+            min((handler.level for handler in handlers), default=module.WARNING), formatter)
+
+
+def write_settings(module: Any, value: Any) -> None:
+    if module.__name__ == "decimal":
+        module.setcontext(value)
+    elif module.__name__ == "numpy":
+        module.seterr(**value)
+    elif module.__name__ == "warnings":
+        others = [rule for rule in module.filters if rule not in read_settings(module)]
+        module.resetwarnings()
+        module.filters.extend(value + others)
+    elif module.__name__ == "pandas":
+        for key in read_settings(module):
+            module.reset_option(key)
+        for key, option in value.items():
+            module.set_option(key, option)
+    else:  # records that find no handler here go to stderr
+        levels, disabled, lowest, formatter = value
+        for name, level in {"": 0, **levels}.items():
+            module.getLogger(name).setLevel(level)
+        module.disable(disabled)
+        module.lastResort.setLevel(lowest)
+        module.lastResort.setFormatter(formatter)
 
 
 def write(owner: Any, name: str, value: Any) -> None:
-    if name == "getcontext()":
-        owner.setcontext(value)
+    if name == SETTINGS:
+        write_settings(owner, value)
     elif name == "registry" and is_dispatcher(owner):
         for kind, function in value.items():
             if outline(owner.registry.get(kind)) != outline(function) or getattr(function, "__module__", "") == "__main__":
                 owner.register(kind, function)
     else:
         setattr(owner, name, value)
+
+
+def is_contextual(value: object) -> bool:
+    """Reports whether it is a ContextVar or a threading.local."""
+    return any(base.__module__ in ("_contextvars", "_thread") and base.__name__ in ("ContextVar", "_local") for base in type(value).__mro__)
+
+
+def can_pickle(value: object) -> bool:
+    try:
+        return bool(dumps(value))
+    except Exception:
+        return False
 
 
 def outline(value: Any, depth: int = 2) -> object:
@@ -147,6 +203,9 @@ def outline(value: Any, depth: int = 2) -> object:
         return os.path.basename(value.__code__.co_filename), value.__code__.co_name
     if not depth or issubclass(kind, (type, types.ModuleType, io.IOBase)):
         return kind.__name__
+    if is_contextual(value):  # without connections and the like, which each thread creates at their first use
+        held = vars(value) if hasattr(value, "__dict__") else {"": value.get(None)}
+        return outline({key: member for key, member in held.items() if member is not None and can_pickle(member)}, depth + 1)
     if issubclass(kind, (list, tuple)):
         return [outline(member, depth - 1) for member in value]
     if issubclass(kind, dict):
@@ -307,9 +366,15 @@ class Worker:
             with open(os.path.join(self.lib, "finished"), "rb") as file:
                 self.finished = set(read_pickles(file))
         with open(os.path.join(self.lib, "function"), "rb") as file:
-            self.assign(pickle.load(file))
-            function = pickle.load(file)
+            function = self.load_with(pickle.load(file), lambda: pickle.load(file))
         return function() if makes_callables(function) else function
+
+    def load_with(self, state: State, load: Callable[[], Any]) -> Any:
+        """Settings come after the imports, as in most scripts: those may fail if warnings are errors."""
+        self.assign([piece for piece in state if piece[1] != SETTINGS])
+        loaded = load()
+        self.assign([piece for piece in state if piece[1] == SETTINGS])
+        return loaded
 
     def assign(self, state: State) -> None:
         """Gives the user's modules the state that they have in the caller. What calls have stored there lasts until that changes."""
@@ -332,7 +397,8 @@ class Worker:
                 write(owner, name, pickle.loads(data))
                 self.assigned.add((path, name))
             except Exception as error:
-                print(f"warning: {path.replace(':', '.')}.{name} does not have the caller's value, but that of a new import: {error}\n"
+                label = f"{path.replace(':', '.')}.{name}".replace(".cached()", "()").replace(".register.__self__.dispatcher", "")
+                print(f"warning: {label} does not have the caller's value, but that of a new import: {error}\n"
                       "if you have changed it, do that in the module or the function, or pass it with functools.partial", file=sys.stderr)
 
     def has(self, owner: Any, name: str, action: int, data: bytes) -> bool:
@@ -350,10 +416,9 @@ class Worker:
     def call(self, call: tuple[bytes, bool, bytes, list[str], State]) -> Any:
         """Runs a call of an Executor."""
         function, keep, arguments, main_classes, variables = call
-        self.assign(variables)
         self.main_classes = set(main_classes)
-        args, kwargs = pickle.loads(arguments)
-        loaded = load_and_keep(function) if keep else pickle.loads(function)
+        (args, kwargs), loaded = self.load_with(
+            variables, lambda: (pickle.loads(arguments), load_and_keep(function) if keep else pickle.loads(function)))
         return loaded(*args, **kwargs)
 
     def dumps(self, value: object) -> bytes:

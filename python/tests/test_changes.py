@@ -2,13 +2,20 @@
 
 import ast
 
-from conftest import start_script, write
+from conftest import run_script, start_script, write
 
 MODULE = """
+    import contextvars, types
     import abc, collections, contextlib, dataclasses, enum, functools, logging, os, pathlib, re, sqlite3, sys, threading, typing
     DATA, TEXT = pathlib.Path(__file__).parent / "data", os.path.abspath("text")
     LOCKED = {"lock": threading.Lock(), "n": 1}
-    HIDDEN = 1
+    HIDDEN = GONE = 1
+    _USER, _LOCAL = contextvars.ContextVar("user", default="a"), threading.local()
+    @functools.lru_cache
+    def settings(): return types.SimpleNamespace(rate=1)
+    class Printer:
+        @functools.singledispatchmethod
+        def show(self, x): return "base"
     class Model:
         name = "old"
         gone = 1
@@ -64,14 +71,22 @@ MODULE = """
     def _(x: int): return bool(DB and HERE)
     @contextlib.contextmanager
     def opened(where=HERE, among={"en": set("the quick brown fox jumps")}, out=sys.stdout): yield LOG.name
+    _THREAD = threading.local()
+    @functools.cache
+    def connect():
+        _THREAD.db = sqlite3.connect(":memory:")
+        return _THREAD.db
+    if __name__ == "__main__":
+        name = "main"
     def unchanged():
+        connect()
         with opened() as name:
             return name, Options.make().tags, Color.RED.name, Pair(1, 2).a, Row().n, kind(1), TABLE["f"]()
     """
 
 # The change, an expression that sees it, and the name in the warning: on any target, and with `on`.
 CHANGES = [
-    ("", "lib.unchanged()", "", ""),
+    ("lib.connect()", "lib.unchanged()", "", ""),
     ("lib.DATA = pathlib.Path('/abs/other')", "str(lib.DATA)", "", "lib.DATA"),
     ("lib.TEXT = '/abs/other'", "lib.TEXT", "", "lib.TEXT"),
     ("lib.LOCKED['n'] = 2", "lib.LOCKED['n']", "lib.LOCKED", ""),
@@ -92,6 +107,11 @@ CHANGES = [
     ("class One(lib.Step):\n def run(self): return 1", "[c().run() for c in lib.Step.__subclasses__()], list(lib.Step.by_name)", "", ""),
     ("class Two(lib.Listed): pass", "[c is Two for c in lib.Listed.every]", "", ""),
     ("own = functools.singledispatch(lambda x: own(0) + 1)\nown.register(int, lambda x: 1)", "own('')", "", ""),
+    ("del lib.GONE", "hasattr(lib, 'GONE')", "lib.GONE", ""),
+    ("lib.settings().rate = 2", "lib.settings().rate", "lib.settings()", ""),
+    ("lib._USER.set('b')", "lib._USER.get()", "lib._USER", ""),
+    ("lib._LOCAL.n = 2", "getattr(lib._LOCAL, 'n', 1)", "lib._LOCAL", ""),
+    ("lib.Printer.show.register(int, lambda self, x: 'int')", "lib.Printer().show(1)", "", ""),
     ("decimal.getcontext().prec = 50", "str(decimal.Decimal(1) / 3)", "", ""),
 ]
 
@@ -107,6 +127,56 @@ def test_script_changes(on):
     names = [anywhere or (remote if on != "local" else "") for *_, anywhere, remote in CHANGES]
     assert {line.split()[1] for line in stderr.splitlines() if line.startswith("warning: ")} == set(names) - {""}, stderr
     assert [(row, got, want) for row, name, got, want in zip(CHANGES, names, *ast.literal_eval(stdout)) if got != want and not name] == []
+
+
+def test_modules_that_the_function_imports(on):
+    write("config.py", "RATE = 1")
+    write("step.py", "import config\ndef run(): return config.RATE")
+    assert run_script(f"""
+        import importlib, sheaf, config
+        config.RATE = 5
+        def lazy(name):
+            import step
+            return step.run()
+        for f in lazy, lambda name: importlib.import_module(name).run():
+            print(*sheaf.map(f, ["step"], on={on!r}))
+        """) == "5\n5\n"
+
+
+def test_script_with_literal_getattr_is_quiet(on):
+    write("config.py", "import os\nRATE, PID = 1, os.getpid()")
+    process = start_script(f"""
+        import os, sheaf, config
+        print(*sheaf.map(lambda x: getattr(config, "RATE", 0), [0], on={on!r}))
+        """)
+    stdout, stderr = process.communicate()
+    assert stdout == "1\n" and "warning" not in stderr, stderr
+
+
+def test_edited_module():
+    write("lib.py", "def f(x): return 1\ndef g(x): return 1")
+    process = start_script("""
+        import sheaf, sys, lib
+        open("lib.py", "w").write("\\ndef f(x): return 1\\ndef g(x): return 100")
+        for function in lib.f, lib.g:
+            print(*sheaf.map(function, [0]), file=sys.stderr)
+        """)
+    stderr = process.communicate()[1]
+    assert stderr.startswith("1\n") and "lib.py was edited after its import" in stderr, stderr
+
+
+def test_settings():
+    process = start_script("""
+        import logging, warnings, numpy, pandas, sheaf
+        logging.basicConfig(level=logging.INFO, filename="log", format="<%(message)s>")
+        numpy.seterr(divide="raise")
+        pandas.set_option("display.precision", 2)
+        warnings.simplefilter("error", UserWarning)
+        calls = [lambda: logging.getLogger("x").info("seen"), lambda: numpy.ones(1) / 0, lambda: warnings.warn("w"),
+                 lambda: pandas.get_option("display.precision")]
+        print(*(repr(getattr(r, "error", r))[:11] for r in sheaf.map(lambda f: f(), calls, errors="return", jobs=1)))
+        """)
+    assert process.communicate() == ("None FloatingPoi UserWarning 2\n", "<seen>\n")
 
 
 def test_script_that_succeeds_is_quiet(on):

@@ -1,5 +1,6 @@
 """A call sees what it would see in the caller, and a resumed map equals a fresh one."""
 
+import argparse
 import errno
 import functools
 import importlib
@@ -149,6 +150,29 @@ def test_resume_sees_files_that_values_name():
     write("a", "22")
     second = list(sheaf.map(read, items, resume="v1"))
     assert ([text for text, _ in second], second[3]) == (["22", "22", "22", "1"], first[3])
+
+
+def test_resume_sees_files_in_rows_and_results():
+    import pandas
+
+    def copy(row):
+        write(f"{row.path}.out", Path(row.path).read_text())
+        return {"out": Path(f"{row.path}.out")}
+
+    rows = [argparse.Namespace(path="a"), pandas.Series({"path": "b"})]
+    for text in "1", "22", None:
+        for name in "ab":
+            write(name, text) if text else os.remove(name + ".out")
+        assert [result["out"].read_text() for result in sheaf.map(copy, rows, resume="v1")] == [text or "22"] * 2
+
+
+def test_resume_sees_arguments_that_are_read(monkeypatch):
+    def results(*argv):
+        monkeypatch.setattr("sys.argv", ["main.py", *argv])
+        return [next(sheaf.map(f, [0], resume=key)) for key, f in (("a", lambda x: sys.argv[1]), ("b", lambda x: os.urandom(8)))]
+
+    first = results("1")
+    assert results("2") == ["2", first[1]]
 
 
 def test_files_are_listed_once():

@@ -1,0 +1,68 @@
+"""What the user's code says, without running it."""
+
+import dis
+import functools
+import importlib.machinery
+import os
+import re
+import types
+from typing import NamedTuple
+
+_REFLECTION = {"getattr", "globals", "vars", "__dict__"}  # with these, code can use a variable without naming it
+# The instructions after getattr in getattr(a.b, "name") and getattr(a.b, "name", default).
+_LITERAL_GETATTR = re.compile(r"(PUSH_NULL )?LOAD_\w+ (LOAD_ATTR )*LOAD_CONST (LOAD_(CONST|SMALL_INT|FAST\w*|GLOBAL) )?(PRE)?CALL")
+
+
+class Uses(NamedTuple):
+    names: set[str]
+    reflects: bool
+    imports: list[tuple[str, tuple[str, ...]]]  # the module, with its leading dots, and what is imported from it
+
+
+class Source(NamedTuple):
+    """The file of a module, as it is now."""
+    shapes: set[object]
+    names: set[str]  # that its top level mentions
+    variables: set[str]  # that it assigns
+
+
+def nested_code(code: types.CodeType) -> list[types.CodeType]:
+    return [code, *(nested for inner in code.co_consts if isinstance(inner, types.CodeType) for nested in nested_code(inner))]
+
+
+@functools.lru_cache(maxsize=4096)
+def uses(code: types.CodeType) -> Uses:
+    ops = [op for op in dis.get_instructions(code) if op.opname != "EXTENDED_ARG"]
+    names = set(code.co_names)
+    reflects = any(op.argval != "getattr" or not _LITERAL_GETATTR.match(" ".join(later.opname for later in ops[i + 1:i + 9]))
+                   for i, op in enumerate(ops) if op.opcode in dis.hasname and op.argval in _REFLECTION)
+    if names & {"getattr", "hasattr", *_REFLECTION}:
+        names.update(value for value in code.co_consts if isinstance(value, str))
+    return Uses(names, reflects, [("." * ops[i - 2].argval + op.argval, ops[i - 1].argval or ())
+                                  for i, op in enumerate(ops) if op.opname == "IMPORT_NAME"])
+
+
+@functools.lru_cache(maxsize=4096)
+def shape(code: types.CodeType) -> object:
+    """Returns what does not depend on the place of the code in its file."""
+    return code.co_name, code.co_code, code.co_names, tuple(
+        shape(value) if isinstance(value, types.CodeType) else value if value == value else "nan" for value in code.co_consts)
+
+
+def source(module: object) -> Source | None:
+    loader = getattr(module, "__loader__", None)
+    if type(loader) is not importlib.machinery.SourceFileLoader:  # others may rewrite the code
+        return None
+    try:
+        info = os.stat(loader.path)
+        return _compile(loader.path, info.st_size, info.st_mtime_ns)
+    except (OSError, SyntaxError, ValueError):  # the workers report that
+        return None
+
+
+@functools.lru_cache(maxsize=1024)
+def _compile(path: str, *version: int) -> Source:
+    with open(path, "rb") as file:
+        code = compile(file.read(), path, "exec", dont_inherit=True)
+    return Source(set(map(shape, nested_code(code))), set(code.co_names),
+                  {op.argval for op in dis.get_instructions(code) if op.opname in ("STORE_NAME", "STORE_GLOBAL")})
