@@ -38,15 +38,22 @@ func (c *Command) taskPath(value string, at position) string {
 	return value
 }
 
+// nodePython matches an interpreter that is plainly meant to be the node's.
+var nodePython = regexp.MustCompile(`^/\S*/(python|pypy)[\d.]*$`)
+
 // Names returns the words of the command that are the same for all members, and a function that lists the others, except for {} and {out}.
 func (c *Command) Names() (fixed []Name, ofMember func(member int) []Name) {
 	words := c.words(c.typed)
+	for i := range len(c.env) { // no shell expands their values
+		words[len(c.typed)+i] = replaceLiterals(words[len(c.typed)+i], "$", " ")
+	}
 	for _, body := range c.Functions() {
 		words = append(words, literalWord(body))
 	}
 	var varying []pathWord
 	for _, p := range c.pathWords(words) {
 		switch {
+		case p.String() == c.typed[0].String() && nodePython.MatchString(p.String()):
 		case !p.hasPlaceholder():
 			fixed = append(fixed, c.name(p, position{}))
 		case c.list.Kind == items.Staged, slices.ContainsFunc(p.word, func(p part) bool { return p.source == fromOut }):
