@@ -1,11 +1,13 @@
 package run
 
 import (
-	"os"
+	"fmt"
 	"path/filepath"
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/run/journal"
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 // attempts tracks the tasks whose stdout is not that of one whole execution. The stdout of a task is that of its last attempt: that of
@@ -15,22 +17,34 @@ type attempts struct {
 	continued int          // tasks of this run that may have continued from a checkpoint
 	example   int          // the first of those partitions
 	repeated  bool         // a task ran again after some of its stdout was printed
+
+	files *journal.Checkpoints // nil if checkpoints do not outlive the run
 }
 
-// findRestored returns the partitions that have a checkpoint. It must be called before any task starts.
-func (r *Runner) findRestored() map[int]bool {
-	if !r.failureFlags.checkpoint || r.journal == nil || r.plan == nil || r.journal.StartsOver() {
+// reviseCheckpoints removes the stale checkpoints, and finds the partitions that have one. It must be called before any task starts.
+func (c *collector) reviseCheckpoints() (err error) {
+	if !c.failureFlags.checkpoint || c.journal == nil || c.plan == nil {
 		return nil
 	}
-	restored := map[int]bool{}
-	for partition := range r.plan.Len() {
-		dir := filepath.Join(r.state.Path, "checkpoints", r.journal.TaskKey(r.plan.Items(partition)), "checkpoint")
-		if entries, _ := os.ReadDir(dir); len(entries) > 0 { // most have none
-			restored[partition] = true
+	a := &c.attempts
+	if a.files, err = c.journal.Checkpoints(); err != nil {
+		return fmt.Errorf("compare the files of checkpoints: %w", err)
+	}
+	a.restored = map[int]bool{}
+	for partition := range c.plan.Len() {
+		units := c.plan.Items(partition)
+		key := c.journal.TaskKey(units)
+		if kept, err := a.files.Revise(units, key, filepath.Join(c.state.Path, "checkpoints", key, "checkpoint")); err != nil {
+			return fmt.Errorf("remove a stale checkpoint: %w", err)
+		} else if kept {
+			a.restored[partition] = true
 		}
 	}
-	return restored
+	return a.files.Save()
 }
+
+// seesCheckpoints reports whether this process looks into the checkpoint directory before each attempt.
+func (r *Runner) seesCheckpoints() bool { return r.checkpoints != "" && r.taskFlags.on == localName }
 
 // holdsStdout reports whether stdout is printed only when its task has ended, because the task runs again if its node is lost.
 func (r *Runner) holdsStdout() bool {
@@ -39,12 +53,20 @@ func (r *Runner) holdsStdout() bool {
 
 // continues reports whether the last attempt of a partition may have started from a checkpoint.
 func (c *collector) continues(e api.Ended) bool {
+	if c.seesCheckpoints() {
+		return c.checkpoints.continued(e.Partition)
+	}
 	return c.failureFlags.checkpoint && (e.Attempt > 1 || c.attempts.restored[e.Partition])
 }
 
 // noteAttempts must be called for an ended partition before the rest of its output is printed.
 func (c *collector) noteAttempts(e api.Ended) {
 	a := &c.attempts
+	if a.files != nil && e.State == sheaf.PartitionFailed {
+		if err := a.files.Failed(c.plan.Items(e.Partition)); err != nil {
+			c.UI.Warnf("cannot record the files of a checkpoint: %v", err)
+		}
+	}
 	if c.continues(e) {
 		if a.continued++; a.continued == 1 {
 			a.example = e.Partition
@@ -74,6 +96,9 @@ func (c *collector) warnAttempts() {
 			example = c.label(c.attempts.example)
 		}
 		tasks += ", such as " + output.Escape(output.Shorten(example, maxMessageBytes)) + ","
+	}
+	if !c.seesCheckpoints() {
+		tasks += " may have"
 	}
 	c.UI.Warnf("stdout may be incomplete: %s continued from a checkpoint, and only the last attempt is printed\n"+
 		"to keep all output, append it to a file in $SHEAF_CHECKPOINT_DIR, and print that at the end", tasks)

@@ -31,6 +31,7 @@ esac; `
 //	KEY/checkpoint       of the task with that journal.TaskKey
 //	KEY/checkpoint.lock  see lockScript
 //	run/PARTITION        a link to KEY, for this run
+//	run/PARTITION.kept   exists if an attempt of this run has found a checkpoint
 type localCheckpoints string
 
 // useLocalCheckpoints makes the checkpoints of a local job outlive its run, if that can be resumed.
@@ -99,10 +100,18 @@ func (d localCheckpoints) prepare(partition int, key string) error {
 	if err == nil || errors.Is(err, fs.ErrExist) {
 		err = os.MkdirAll(filepath.Join(link, "checkpoint"), 0o700)
 	}
+	if entries, _ := os.ReadDir(filepath.Join(link, "checkpoint")); err == nil && len(entries) > 0 {
+		err = os.WriteFile(link+".kept", nil, 0o600)
+	}
 	if err != nil {
 		return fmt.Errorf("create its checkpoint directory: %w", err)
 	}
 	return nil
+}
+
+func (d localCheckpoints) continued(partition int) bool {
+	_, err := os.Stat(d.link(strconv.Itoa(partition) + ".kept"))
+	return err == nil
 }
 
 // remove removes the checkpoint of a partition that has succeeded. d may be empty. What remains after an error goes with the journal.

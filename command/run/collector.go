@@ -54,7 +54,6 @@ func (r *Runner) newCollector() *collector {
 	if r.hasTable() {
 		c.table = newResultTable(r.list.Len())
 	}
-	c.attempts.restored = r.findRestored()
 	c.countFinished()
 	return c
 }

@@ -197,6 +197,9 @@ func (r *Runner) execute(ctx context.Context) (err error) {
 	}
 	warnShared := r.watchSharedPaths()
 	c := r.newCollector()
+	if err := c.reviseCheckpoints(); err != nil {
+		return err
+	}
 	if r.plan == nil || r.plan.Len() > 0 {
 		var job *sheaf.Job
 		if job, err = r.buildJob(ctx); err != nil {

@@ -55,3 +55,19 @@ if [ "$1" = "$BLOCK" ]; then touch ../blocked; while :; do sleep 0.05; done; fi
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+// TestCheckpointsAndDerivedFiles: an edit of a file that the command derives from an item discards the checkpoint, and a log does not.
+func TestCheckpointsAndDerivedFiles(t *testing.T) {
+	t.Parallel()
+	const line = `agent run '*.in' -checkpoint -resume -- ` +
+		`'s=$SHEAF_CHECKPOINT_DIR/s; cat {.}.conf >> $s; echo >> {.}.log; [ -z "$FAIL" ] && cat $s'`
+	p := newProject(t, map[string]string{"a.in": "", "a.conf": "old ", "b.in": "", "b.conf": "same ", "b.log": ""})
+	p.run(line, "FAIL=1")
+	p.write("a.conf", "newer ")
+	if got, want := p.mustRun(line).Stdout, "newer same same "; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	if got := p.run(`agent run a.in -checkpoint -retries 1 -- false`).Stderr; strings.Contains(got, "continued") {
+		t.Errorf("got %q, want no mention of a checkpoint that was never saved", got)
+	}
+}
