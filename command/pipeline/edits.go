@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/sheaf-run/agent/agent"
+	"github.com/sheaf-run/agent/command/localagent"
 	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -19,7 +19,7 @@ import (
 const editsFile = "edits.json"
 
 // editWatch notices that a program or data file of a job changes while it runs. Reuse compares their content at the start, so it would
-// take the results for good once that content is back.
+// trust the results once that content is back.
 type editWatch struct {
 	Versions map[string]uint64 `json:"versions,omitempty"` // by path
 	Edited   string            `json:"edited,omitempty"`   // a file that changed during a run; it stays until the job has run again
@@ -69,7 +69,7 @@ func (p *Pipeline) watchEdits(ctx context.Context, dir string) error {
 		if !job.Reuse {
 			continue
 		}
-		paths, err := agent.ComparedFiles(ctx, job, os.Environ())
+		paths, err := localagent.ComparedFiles(ctx, job)
 		if err != nil {
 			return err
 		}
