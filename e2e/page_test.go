@@ -15,21 +15,26 @@ import (
 // TestPage drives the web page in a browser, against three servers that require tokens. e2e/page/tour.mjs has the steps.
 func TestPage(t *testing.T) {
 	c := startTrio(t, true)
-	policy := filepath.Join(t.TempDir(), "reader.hcl")
-	write(t, policy, "namespace \"default\" {\n policy = \"read\"\n}\n")
-	c.mustRetry(c.Servers[0], "acl", "policy", "apply", "reader", policy)
-	r := c.Servers[0].Run("acl", "token", "create", "-policy", "reader", "-json")
-	var reader struct{ Secret string }
-	if err := json.Unmarshal([]byte(r.Stdout), &reader); err != nil || reader.Secret == "" {
-		t.Fatalf("create a read-only token: %s%s", r.Stdout, r.Stderr)
+	c.mustRetry(c.Servers[0], "namespace", "apply", "lab")
+	token := func(namespace, level string) string {
+		policy := filepath.Join(t.TempDir(), "policy.hcl")
+		write(t, policy, fmt.Sprintf("namespace %q {\n policy = %q\n}\n", namespace, level))
+		c.mustRetry(c.Servers[0], "acl", "policy", "apply", level, policy)
+		r := c.Servers[0].Run("acl", "token", "create", "-policy", level, "-json")
+		var created struct{ Secret string }
+		if err := json.Unmarshal([]byte(r.Stdout), &created); err != nil || created.Secret == "" {
+			t.Fatalf("create a token: %s%s", r.Stdout, r.Stderr)
+		}
+		return created.Secret
 	}
 
 	fixed := filepath.Join(t.TempDir(), "fixed")
 	createPageRuns(c, fixed)
 
 	cmd := exec.CommandContext(t.Context(), "node", "page/tour.mjs")
-	cmd.Env = append(os.Environ(), "AGENT="+harness.Binary, "PAGE="+c.Servers[1].Address, "TOKEN="+c.Token, "READER="+reader.Secret,
-		"FIXED="+fixed, "PICTURES="+os.Getenv("SHEAF_PICTURES"), "SCREENSHOTS="+os.Getenv("SHEAF_LOOKS"))
+	cmd.Env = append(os.Environ(), "AGENT="+harness.Binary, "PAGE="+c.Servers[1].Address, "TOKEN="+c.Token, "FIXED="+fixed,
+		"READER="+token("default", "read"), "MEMBER="+token("lab", "write"),
+		"PICTURES="+os.Getenv("SHEAF_PICTURES"), "SCREENSHOTS="+os.Getenv("SHEAF_LOOKS"))
 	out, err := cmd.CombinedOutput()
 	t.Log(strings.TrimSpace(string(out)))
 	if err != nil {
@@ -40,7 +45,8 @@ func TestPage(t *testing.T) {
 // createPageRuns creates the runs and standing jobs that the tour visits. Some fail until the file fixed exists.
 func createPageRuns(c *trio, fixed string) {
 	t, a := c.T, c.Servers[0]
-	c.mustRetry(a, "namespace", "apply", "lab")
+	c.mustRetry(a, "quota", "apply", "-limit", "cores=64", "lab")
+	c.mustRetry(a, "pool", "apply", jobspec(t, "pool \"spot\" {\n max = 5\n node {\n cores = 8\n memory = \"32GiB\"\n }\n}\n"))
 	const (
 		out    = "output \"out\" {\n path = \"/out\"\n}\n"
 		yearly = "periodic {\n cron = \"30 2 29 2 *\"\n}\n"
@@ -72,10 +78,13 @@ func createPageRuns(c *trio, fixed string) {
 		echo '<svg xmlns="http://www.w3.org/2000/svg" width="9" height="9"/>' > dot.svg; }`,
 		"output \"files\" {\n path = \"/files\"\n}\noutput \"all\" {\n path = \"/all\"\n merge = \"concat\"\n header = 1\n}\n")))
 	thumbnails := shellJob("thumbnails", 1, `f=$(ls /photos); [ -e `+fixed+` ] || case $SHEAF_PARTITION_INDEX in
-		3) echo "cannot decode <i>$f</i>" >&2; exit 3;; 4[012]) echo "$f is truncated" >&2; exit 4;; 7) sleep 2;; *) sleep 0.03;; esac`,
+		3) echo "cannot decode <i>$f</i>" >&2; exit 3;; 7) sleep 2;;
+		4[012]) { seq -f 'decoding tile %g' 12; echo "OSError: $f is truncated"; } >&2; exit 4;; *) sleep 0.03;; esac`,
 		readerJob("photos")+once+"split {\n glob = \"/*.heic\"\n batch_size = 1\n}\n")
 	if r := a.Run("job", "run", "-id", "thumbnails-1",
 		jobspec(t, strings.Replace(thumbnails, "count = 1", "", 1))); !strings.Contains(r.Stderr, "116 succeeded, 4 failed") {
 		t.Fatal(r.Stderr)
 	}
+	c.mustRetry(a, "job", "run", "-id", "train-1", "-exec", "-sweep", "seed=1..3", "--", "sh", "-c",
+		`set -- 9 10 -1; shift $SHEAF_PARTITION_INDEX; printf '{"score": %s}\n' $1`)
 }

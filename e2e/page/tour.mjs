@@ -1,5 +1,5 @@
 // Uses the web page as users do: by keyboard, by mouse, on a phone, in dark mode, and read-only. page_test.go creates
-// the runs. AGENT is the program, READER a token, and FIXED a file that makes the failing jobs work. The manual's
+// the runs. AGENT is the program, READER and MEMBER tokens, and FIXED a file that makes the failing jobs work. The manual's
 // pictures go to the directory PICTURES, and one of each view to SCREENSHOTS.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
@@ -7,7 +7,7 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
 import { PAGE, TOKEN, browser, open, profile, pageErrors } from './browser.mjs';
 
-const { AGENT, READER, FIXED, PICTURES, SCREENSHOTS } = process.env;
+const { AGENT, READER, MEMBER, FIXED, PICTURES, SCREENSHOTS } = process.env;
 const axe = await readFile(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
 
 /** Runs a line in a shell that has the command agent. */
@@ -55,23 +55,27 @@ async function confirm(page, touches, command, verb) {
   await button(page, verb).waitFor({ state: 'detached' });
 }
 
-async function downloaded(page) {
-  const [saved] = await Promise.all([page.waitForEvent('download'), press(button(dialog(page), 'Download'))]);
+async function downloaded(page, trigger = button(dialog(page), 'Download')) {
+  const [saved] = await Promise.all([page.waitForEvent('download'), press(trigger)]);
   return readFile(await saved.path(), 'utf8');
 }
 
 /** Each view and panel, with a text that it has once it is complete. */
 const views = {
   jobs: ['/ui/', '4 standing jobs', 'tables-1'],
-  run: ['/ui/run/thumbnails', 'Retry it…'],
+  run: ['/ui/run/thumbnails', 'Retry it…', 'three times the median', 'requested'],
   partitions: ['/ui/run/thumbnails/partitions?by=bytes', '120 partitions', 'under 1.0 KiB'],
   story: ['/ui/run/thumbnails/partitions?partition=3', '1 input', 'ended attempt'],
   log: ['/ui/run/thumbnails?log=3&stream=stderr', /^1 line$/],
   timeline: ['/ui/run/thumbnails/timeline', 'Stragglers'],
   results: ['/ui/run/tables/results?folder=files', '7 files'],
+  sweep: ['/ui/run/train-1/results', '3 rows'],
   preview: ['/ui/run/tables/results?folder=all&file=all.csv', 'Made by 5 partitions', 'square'],
   pipelines: ['/ui/pipelines', '2 pipelines'],
-  cluster: ['/ui/cluster', '1 node', 'may fail'],
+  cluster: ['/ui/cluster', '1 node', 'may fail', '0 of at most 5'],
+  standing: ['/ui/standing/backup', 'at 02:30 on day 29 of February', '1 run, 1 failed'],
+  node: ['/ui/node/client-1', 'Reserved memory'],
+  usage: ['/ui/usage', 'The last 30 days', '0 of 64'],
   new: ['/ui/new', 'Check and plan'],
   'sign-in': ['/ui/sign-in', 'It stays in this tab'],
 };
@@ -83,20 +87,64 @@ async function visit(page, [path, ...texts]) {
 
 const steps = {
   async 'every view is accessible, in the light, in the dark and on a phone'() {
-    const found = [];
-    for (const [kind, how] of Object.entries({ light: {}, dark: { dark: true }, phone: { width: 390, height: 800 } })) {
-      const page = await (await profile(how)).newPage();
-      for (const [name, view] of Object.entries(views)) {
-        await visit(page, view);
-        await page.evaluate(axe);
-        const { violations } = await page.evaluate(() => window.axe.run(document, { resultTypes: ['violations'] }));
+    const found = [], page = await (await profile()).newPage();
+    await page.addInitScript(axe);
+    for (const [name, view] of Object.entries(views)) {
+      await visit(page, view);
+      for (const [kind, colorScheme, width] of [['dark', 'dark', 1200], ['phone', 'light', 390], ['light', 'light', 1200]]) {
+        await page.emulateMedia({ colorScheme });
+        await page.setViewportSize({ width, height: 800 });
+        const runOnly = kind === 'dark' ? ['color-contrast', 'link-in-text-block'] : undefined; // only the colours differ
+        const { violations } = await page.evaluate((options) => window.axe.run(document, options), { resultTypes: ['violations'], runOnly });
         found.push(...violations.map((v) => `${name}, ${kind}: ${v.id}: ${v.nodes[0].html}`), ...await page.getByRole('alert').allTextContents());
         if (await page.evaluate(() => document.documentElement.scrollWidth > window.innerWidth)) found.push(`${name}, ${kind}: wider than the window`);
         await picture(page, SCREENSHOTS, `${name}-${kind}`);
       }
-      await page.context().close();
     }
     assert.deepEqual(found, []);
+  },
+
+  async 'durations and sizes are written as the command line writes them, and schedules in words'() {
+    const { durations, sizes } = JSON.parse(await readFile(new URL('../../command/output/testdata/formats.json', import.meta.url), 'utf8'));
+    const schedules = {
+      '@daily': 'at 00:00 every day', '30 2 * * mon-fri': 'at 02:30 on Monday to Friday', '*/15 8-17 * * *': 'every 15 minutes from 08:00 to 17:59',
+      '5 */6 * * *': 'every 6 hours at minute 5', '0 6,18 L * *': 'at 06:00 and 18:00 on the last day of each month', '0 0 * jan 6,7': 'at 00:00 on Saturday and Sunday in January',
+      '0 0 1 * 1': 'at 00:00 on day 1 of each month, and on Monday', '*/7 * * * *': '*/7 * * * *', '0 0 */2 * 1': '0 0 */2 * 1',
+    };
+    const page = await open('/ui/sign-in');
+    for (const [module, name, want] of [['format', 'duration', durations], ['format', 'size', sizes], ['cron', 'cronWords', schedules]]) {
+      assert.deepEqual(await page.evaluate(async ([m, f, keys]) => {
+        const format = (await import(`/ui/${m}.js`))[f];
+        return Object.fromEntries(keys.map((key) => [key, format(m === 'cron' ? key : Number(key))]));
+      }, [module, name, Object.keys(want)]), want);
+    }
+  },
+
+  async 'what failed, why it is slow and what it cost are within two clicks of Jobs'() {
+    const page = await open('/ui/'), part = (name) => page.getByRole('region', { name, exact: true });
+    await waitForText(part('Runs').getByRole('row').nth(1), 'thumbnails-1'); // before the newer run that succeeded
+    await link(page, 'thumbnails-1').click();
+    await page.getByRole('heading', { name: 'OSError: IMG_0040.heic is truncated' }).waitFor();
+    await link(page.getByRole('article').first(), '/photos/IMG_0042.heic').waitFor();
+    assert.ok(await page.getByRole('article').first().locator('pre').evaluate((e) => e.scrollTop > 0 && e.scrollTop + e.clientHeight >= e.scrollHeight - 1), 'stderr shows its end');
+    await waitForText(part('Speed'), /Partition 7: [\d.]+s on client-1/);
+    for (const text of [/CPU time[\d.]+m?s/, /Core-hours0\.\d+/, /iB of \d+ MiB requested/, '120 ended attempts']) await waitForText(part('Cost'), text);
+    await waitForText(part('Job'), 'job://photos');
+    await button(page, 'Show the jobspec').click();
+    await waitForText(part('Job'), 'job "thumbnails" {');
+    await link(page, 'Usage').click();
+    await waitForText(part('By namespace').getByRole('row').filter({ hasText: 'default' }), /^[\d.]+m?s$/);
+    await waitForText(part('In use now, and quotas').getByRole('row').filter({ hasText: 'lab' }), '0 of 64');
+  },
+
+  async 'a sweep is sorted by a metric'() {
+    const page = await open('/ui/run/train-1/results'), column = () => page.locator('.sheet td:first-child').allTextContents();
+    await press(button(page, 'score'));
+    assert.deepEqual(await column(), ['3', '1', '2']); // -1, 9, 10
+    await press(button(page, 'score'));
+    await page.reload();
+    await waitForText(page, '3 rows');
+    assert.deepEqual(await column(), ['2', '1', '3']);
   },
 
   // Agents reject such names for jobs and nodes, so their responses are rewritten.
@@ -107,7 +155,7 @@ const steps = {
       const response = await route.fetch();
       await route.fulfill({ response, body: (await response.text()).replace(/"(client-1|server-1|backup)"/g, `"$1${odd}"`) });
     });
-    for (const name of ['jobs', 'partitions', 'story', 'timeline', 'preview', 'pipelines', 'cluster']) {
+    for (const name of ['jobs', 'partitions', 'story', 'timeline', 'preview', 'pipelines', 'cluster', 'node']) {
       await visit(page, [...views[name], shown]);
       assert.equal(await page.locator('img[src=x]').count(), 0, name);
     }
@@ -133,6 +181,8 @@ const steps = {
     await page.getByRole('alert').waitFor();
     await page.getByLabel('Token').fill(TOKEN);
     await page.keyboard.press('Enter');
+    await waitForText(page, 'Stragglers');
+    await picture(page, PICTURES, 'timeline');
     await press(link(page, 'Partition 7'));
     await waitForText(dialog(page), 'IMG_0007');
     await page.goBack();
@@ -140,6 +190,14 @@ const steps = {
     await press(button(page, 'Sign out'));
     await page.getByLabel('Token').waitFor();
     assert.equal(await page.evaluate(() => sessionStorage.getItem('sheaf-token')), null);
+  },
+
+  async 'a token starts in its own namespace'() {
+    const page = await open('/ui/sign-in', { token: '' });
+    await page.getByLabel('Token').fill(MEMBER);
+    await page.keyboard.press('Enter');
+    await waitForText(page, 'No runs yet');
+    assert.equal(page.url(), PAGE + '/ui/?namespace=lab');
   },
 
   async 'a token for reading sees that it may not act'() {
@@ -177,6 +235,7 @@ const steps = {
     await picture(page, PICTURES, 'jobs');
     await link(page, 'thumbnails-1').click(); // 1
     await waitForText(page.getByRole('article'), 'cannot decode <i>IMG_0003.heic</i>');
+    await waitForText(page, 'requested');
     await picture(page, PICTURES, 'failure');
     await writeFile(FIXED, '');
     await button(page, 'Retry it…').click(); // 2
@@ -232,10 +291,10 @@ const steps = {
     for (const text of [/^1 of \d+ runs$/, '4 standing jobs']) await waitForText(page, text);
     await press(button(page, 'Forget the filter <b>five'));
     await link(page, '<b>five').waitFor({ state: 'detached' });
-    await page.keyboard.type('jjjjj\n'); // past the standing jobs
+    await page.keyboard.type('j\n');
     await waitForText(page, 'Overview');
-    for (const [keys, text] of [['2', /^5 partitions$/], ['3', 'in all'], ['4', 'files/'], ['f', 'No partition has failed'], ['1', 'Submitted'],
-      ['gp', '2 pipelines'], ['gc', 'may fail'], ['gn', 'Check and plan'], ['gj', 'failed in 24 h'], ['?', 'save the filter']]) {
+    for (const [keys, text] of [['2', /^5 partitions$/], ['3', 'at work'], ['4', 'files/'], ['f', 'No partition has failed'], ['1', '8 files, '],
+      ['gp', '2 pipelines'], ['gc', 'may fail'], ['gu', 'By submitter'], ['gn', 'Check and plan'], ['gj', 'failed in 24h'], ['?', 'save the filter']]) {
       await page.keyboard.type(keys);
       await waitForText(page, text);
     }
@@ -244,9 +303,15 @@ const steps = {
   async 'results are browsed and read'() {
     const page = await open('/ui/run/tables/results');
     await press(link(page, 'files/'));
+    await page.waitForFunction(() => document.querySelector('.gallery img')?.naturalWidth === 9);
+    assert.match(await downloaded(page, button(page, 'Download as ZIP')), /^PK.*files\/dot\.svg.*<svg /s);
     await press(button(page, `<b>2 & 'q".csv`));
     for (const name of ['<img src=x onerror=window.hacked=2>', 'a, b']) await page.getByRole('cell', { name }).waitFor();
     assert.equal(await downloaded(page), 'name,value\n<img src=x onerror=window.hacked=2>,"a, b"\n');
+    await page.keyboard.press('ArrowRight');
+    await waitForText(dialog(page), 'window.hacked=3');
+    await press(button(dialog(page), 'Previous'));
+    await waitForText(dialog(page), 'window.hacked=2');
     await page.keyboard.press('Escape');
     await press(button(page, 'caf\ufffd\\n\\x1b%41+#.txt'));
     await page.reload();
@@ -275,8 +340,12 @@ const steps = {
     await press(button(page, 'Run…'));
     await confirm(page, '2 partitions would run', /agent job run -namespace lab -$/, 'Run');
     await waitForText(page, '1 running');
+    await page.goto(PAGE + '/ui/node/client-1');
+    await waitForText(row(page, 'typed-'), '1 running');
     await page.goto(PAGE + '/ui/?namespace=*');
     await press(page.getByRole('link', { name: /^typed-/ }));
+    await press(link(page, 'Timeline'));
+    await page.locator('.try.running').waitFor();
     await press(button(page, 'Logs'));
     await waitForText(dialog(page), 'begun');
     await writeFile(FIXED + '.more', '');
@@ -291,7 +360,7 @@ const steps = {
   },
 
   async 'standing jobs are paused and started, and new runs wait behind a button'() {
-    const page = await open('/ui/?search=backup');
+    const page = await open('/ui/?search=ACKU');
     await waitForText(page, /^1 of \d+ runs$/);
     for (const verb of ['Pause', 'Resume']) {
       await press(button(row(page, 'Start…'), verb + '…')); // the failed job comes first
@@ -315,6 +384,9 @@ const steps = {
     await waitForText(page, '1 needs a look');
     shell('agent job run -id waiting-1 -detach -- true');
     await waitForText(page.getByRole('listitem').filter({ hasText: 'waiting-1' }), 'eligible');
+    await page.keyboard.type('gj');
+    await page.getByRole('row').nth(1).filter({ hasText: /stuck.*waiting-1.*eligible/ }).waitFor();
+    await page.goBack();
     await press(button(page, 'Give it work…'));
     await confirm(page, 'may be placed', /node eligibility -enable /, 'Give it work');
     await press(button(page, 'Drain…'));

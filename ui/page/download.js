@@ -23,8 +23,8 @@ export async function firstBytes(response, limit, progress) {
  * A button that saves a response as a file, and shows its progress.
  * @param {() => string} name @param {() => Promise<Response>} request @param {(problem: unknown) => void} onError
  */
-export function downloadButton(name, request, onError) {
-  const button = h('button', {}, 'Download');
+export function downloadButton(name, request, onError, text = 'Download') {
+  const button = h('button', {}, text);
   button.onclick = async () => {
     if (button.ariaBusy) return;
     button.ariaBusy = 'true';
@@ -38,7 +38,7 @@ export function downloadButton(name, request, onError) {
     } catch (problem) {
       onError(problem);
     }
-    button.textContent = 'Download';
+    button.textContent = text;
     button.ariaBusy = null;
   };
   return button;

@@ -1,8 +1,11 @@
 // Formats numbers, times and states for display.
 
 const integerFormat = new Intl.NumberFormat('en-US');
+const measureFormat = new Intl.NumberFormat('en-US', { maximumSignificantDigits: 3 });
 const fullTimeFormat = new Intl.DateTimeFormat(undefined, { dateStyle: 'medium', timeStyle: 'medium' });
 const shortTimeFormat = new Intl.DateTimeFormat(undefined, { weekday: 'short', hour: '2-digit', minute: '2-digit' });
+/** @type {Record<string, number>} */
+const unitMs = { ms: 1, s: 1e3, m: 60e3, h: 3600e3, d: 86400e3 };
 
 /** @param {number} n */
 export function number(n) { return integerFormat.format(n); }
@@ -10,48 +13,57 @@ export function number(n) { return integerFormat.format(n); }
 /** @param {number} n @param {string} one @param {string} [many] */
 export function pluralize(n, one, many = one + 's') { return number(n) + ' ' + (n === 1 ? one : many); }
 
-/** @param {number} bytes */
+/** Formats a measure with three significant digits, or more before the point. @param {number} n */
+export function amount(n) { return n >= 100 ? number(Math.round(n)) : measureFormat.format(n); }
+
+/** Formats a size like the command line. @param {number} bytes */
 export function size(bytes) {
-  if (bytes < 1024) return pluralize(bytes, 'byte');
-  const units = ['KiB', 'MiB', 'GiB', 'TiB', 'PiB'];
+  if (bytes < 1024) return Math.round(bytes) + ' B';
+  const units = ['KiB', 'MiB', 'GiB', 'TiB', 'PiB', 'EiB'];
   let n = bytes / 1024, unit = 0;
-  for (; n >= 1024 && unit < units.length - 1; unit++) n /= 1024;
-  return (n < 10 ? n.toFixed(1) : Math.round(n)) + ' ' + units[unit];
+  for (; n >= 1024; unit++) n /= 1024;
+  return (n < 9.95 ? (Math.round(n * 10) / 10).toFixed(1) : Math.round(n)) + ' ' + units[unit];
 }
 
 /** The number of bytes in text such as "512MiB". @param {string} text */
 export function parseBytes(text) {
-  const unit = ['KiB', 'MiB', 'GiB', 'TiB', 'PiB'].indexOf(text.replace(/^[\d.]+/, '')) + 1;
+  const unit = ['KiB', 'MiB', 'GiB', 'TiB', 'PiB', 'EiB'].indexOf(text.replace(/^[\d.]+/, '')) + 1;
   return Number.parseFloat(text) * 1024 ** unit;
 }
 
-/** @param {number} ms */
+/** Formats a duration like the command line: at most two units, rounded down. @param {number} ms */
 export function duration(ms) {
-  if (ms < 1000) return Math.max(0, Math.round(ms)) + ' ms';
-  const s = ms / 1000;
-  if (s < 60) return (s < 10 ? s.toFixed(1) : Math.floor(s)) + ' s';
-  if (s < 3600) return Math.floor(s / 60) + ' min ' + Math.floor(s % 60) + ' s';
-  if (s < 86400) return Math.floor(s / 3600) + ' h ' + Math.floor(s % 3600 / 60) + ' min';
-  return Math.floor(s / 86400) + ' d ' + Math.floor(s % 86400 / 3600) + ' h';
+  if (ms < 1000) return ms < 1 ? '0s' : Math.floor(ms) + 'ms';
+  if (ms < 60e3) return (ms < 10e3 ? Math.floor(ms / 100) / 10 : Math.floor(ms / 1000)) + 's';
+  const [large, small] = ms < 3600e3 ? 'ms' : ms < 86400e3 ? 'hm' : 'dh', rest = Math.floor(ms % unitMs[large] / unitMs[small]);
+  return Math.floor(ms / unitMs[large]) + large + (rest ? rest + small : '');
+}
+
+/** The milliseconds in text such as "1m30s". @param {string} text */
+export function parseDuration(text) { return [...text.matchAll(/([\d.]+)(ms|[hms])/g)].reduce((ms, [, n, unit]) => ms + Number(n) * unitMs[unit], 0); }
+
+/** Returns the reserved core-, GiB- and device-hours. @param {import('./types').UsageTotals} totals */
+export function reserved(totals) {
+  return { cores: totals.millicore_ms / 1000 / unitMs.h, memory: totals.memory_mib_ms / 1024 / unitMs.h, devices: totals.device_ms / unitMs.h };
 }
 
 /** @param {string} time */
 export function fullTime(time) { return fullTimeFormat.format(new Date(time)); }
 
-/** Formats a time relative to now: "5 min ago", "in 2 h", "Mon 02:30". @param {string} time @param {number} [now] */
+/** Formats a time relative to now: "5m ago", "in 2h", "Mon 02:30". @param {string} time @param {number} [now] */
 export function relativeTime(time, now = Date.now()) {
   const date = new Date(time), delta = date.getTime() - now;
   const distance = Math.abs(delta);
   if (distance > 7 * 86400e3) return date.toLocaleDateString(undefined, { dateStyle: 'medium' });
   if (distance > 20 * 3600e3) return shortTimeFormat.format(date);
-  const span = distance < 60e3 ? Math.round(distance / 1000) + ' s' : distance < 3600e3 ? Math.round(distance / 60e3) + ' min' : Math.round(distance / 3600e3) + ' h';
+  const span = duration(distance - distance % (distance < unitMs.m ? unitMs.s : unitMs.m));
   return delta > 0 ? 'in ' + span : span + ' ago';
 }
 
 /** A shape for each state, so that colours are never the only difference. @type {Record<string, string>} */
 export const shapes = {
   pending: '○', assigned: '◔', splitting: '◔', running: '▶', reducing: '▶', merging: '▶', succeeded: '✓', failed: '✕', cancelled: '⊘', reused: '↺',
-  ready: '✓', down: '✕', paused: '‖',
+  ready: '✓', down: '✕', paused: '‖', stuck: '!',
 };
 
 /** Whether a run has ended. @param {string} status */
@@ -81,3 +93,10 @@ export function escapeControl(text) {
 
 /** Escapes the tabs and line ends of a name. @param {string} name */
 export function oneLine(name) { return name.replaceAll('\n', '\\n').replaceAll('\t', '\\t'); }
+
+/** Splits a log into lines as a terminal shows them: without colours, and with only the last state of a progress bar. @param {string} text */
+export function terminalLines(text) {
+  // eslint-disable-next-line no-control-regex
+  const plain = text.replace(/\x1b\[[0-9;?]*[ -/]*[@-~]|\x1b\][^\x07\x1b]*(?:\x07|\x1b\\)/g, '').replace(/\n$/, '');
+  return plain ? plain.split('\n').map((line) => line.split('\r').findLast(Boolean) ?? '') : [];
+}

@@ -24,6 +24,25 @@ export async function loadPermissions() {
   return true;
 }
 
+/** How many namespaces are checked for the token's own. */
+const maxCandidates = 20;
+
+/**
+ * Returns the namespace that a token starts in, or "" for the default one: the first in which it may submit, or else one that it
+ * may read.
+ */
+export async function ownNamespace() {
+  if (!token() || hasCapability('submit-jobs')) return '';
+  try {
+    const names = /** @type {{ name: string }[]} */ ((await read('/namespaces', { per_page: maxCandidates })).data).map((n) => n.name).filter((n) => n !== 'default');
+    const granted = await Promise.all(names.map(async (namespace) => /** @type {string[]} */ ((await read('/acl/self', { namespace })).data.capabilities)));
+    const first = (/** @type {string} */ capability) => names.find((_, i) => granted[i].includes(capability)) ?? '';
+    return first('submit-jobs') || (hasCapability('read-jobs') ? '' : first('read-jobs'));
+  } catch { // the view reports why the token can read nothing
+    return '';
+  }
+}
+
 /** @param {string} capability */
 export function hasCapability(capability) { return capabilities?.has(capability) ?? true; }
 

@@ -1,6 +1,7 @@
 // States, times, links and facts, as all views show them.
 import { h } from './element.js';
 import { link } from './router.js';
+import { setting } from './session.js';
 import { fullTime, number, oneLine, shapes, size, relativeTime } from './format.js';
 
 /** @param {string} state @param {string} [text] */
@@ -27,8 +28,14 @@ export function progress(counts) {
     counts.running > 0 && ` · ${number(counts.running)} running`));
 }
 
-/** @param {{ id: string, namespace: string }} run */
-export function runLink(run, text = run.id) { return link('/run/' + encodeURIComponent(run.id), text, '', { namespace: run.namespace === 'default' ? '' : run.namespace }); }
+/** Names the default namespace only if the address names one. @param {string} name */
+function namespaceQuery(name) { return { namespace: name === 'default' && !setting('namespace') ? '' : name }; }
+
+/** @param {{ id: string, namespace: string }} run @param {import('./element.js').Child} text */
+export function runLink(run, text = run.id) { return link('/run/' + encodeURIComponent(run.id), text, '', namespaceQuery(run.namespace)); }
+
+/** @param {{ name: string, namespace: string }} job */
+export function standingLink({ name, namespace }) { return link('/standing/' + encodeURIComponent(name), name, '', namespaceQuery(namespace)); }
 
 /** @param {{ id: string }} run @param {import('./element.js').Child} text @param {Record<string, string>} query */
 export function partitionsLink(run, text, query) { return link(`/run/${encodeURIComponent(run.id)}/partitions`, text, '', query); }
@@ -37,6 +44,12 @@ export function partitionsLink(run, text, query) { return link(`/run/${encodeURI
 export function facts(all) {
   return h('dl', { class: 'facts' }, all.filter(([, value]) => value).map(([name, value]) => h('div', { 'data-key': name }, h('dt', {}, name), h('dd', {}, value))));
 }
+
+/** Like facts, in large type. @param {[string, string][]} all */
+export function figures(all) { return h('div', { class: 'large' }, facts(all)); }
+
+/** A titled part of a view. @param {string} title @param {...import('./element.js').Child} content */
+export function panel(title, ...content) { return h('section', { class: 'panel', 'aria-label': title }, h('h2', {}, title), content); }
 
 /** Lists the first inputs of a partition. @param {{ path: string, size: number }[]} atoms @param {number} total */
 export function atomList(atoms, total) {

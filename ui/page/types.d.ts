@@ -7,13 +7,32 @@ export interface Counts extends Record<PartitionState, number> { total: number }
 
 export interface RunStub {
   id: string; name: string; namespace: string; priority: number; held?: boolean; status: RunStatus; generation: number;
-  partitions: Counts; error?: string; submitted: string; started?: string; ended?: string;
+  partitions: Counts; error?: string; submitted: string; started?: string; ended?: string; stuck?: string;
+  submitter?: string; totals?: UsageTotals;
+}
+
+export interface UsageTotals {
+  runs: number; attempts: number; lost_attempts: number; stopped_attempts: number; cpu_ms: number; millicore_ms: number;
+  memory_mib_ms: number; device_ms: number; peak_memory_bytes: number; stored_bytes: number;
+}
+export interface UsageSum extends UsageTotals { day?: string; namespace?: string; submitter?: string }
+
+export interface Amounts { cores?: number; memory?: string; devices?: Record<string, number>; stored?: string }
+export interface Quota { namespace: string; limit: Amounts; guarantee: Amounts; used: Amounts; warnings?: string[] }
+
+export interface Job {
+  task: {
+    driver: string; config?: { command?: string; args?: string[]; image?: string; module?: string };
+    resources: { cpu: number; cores?: number; memory: string; devices?: { name: string; count: number }[] };
+  };
+  inputs?: { source: string; mount: string }[]; outputs?: { path: string }[]; split?: { glob?: string; sweep?: { name: string; values: string[] }[] };
+  parameters?: { name: string; value?: string; default?: string }[];
 }
 
 export interface Totals { total: number; status: Partial<Record<RunStatus, number>>; last_day: Partial<Record<RunStatus, number>> }
 
 export interface ErrorGroup {
-  message: string; exit_code?: number; partitions: string; count: number; example?: string; example_partition?: number;
+  message: string; exit_code?: number; partitions: string; count: number; example?: string; cause?: string; example_partition?: number;
   row?: Record<string, string>; inputs?: { partition: number; path: string; more?: number }[];
 }
 
@@ -23,7 +42,7 @@ export interface Summary extends RunStub {
   rate: number; eta_low?: string; eta_high?: string; bytes?: number; waiting?: string[]; slowest?: Partition[]; backups?: number;
   failures?: ErrorGroup[]; warnings?: string[]; conflict?: { message?: string; output: string; partitions: [number, number] };
   unreached?: number; result_sha?: string; published?: string; published_cid?: string; reduce?: Partition;
-  regions?: Region[]; parameters?: { name: string; value?: string }[];
+  regions?: Region[];
 }
 
 export interface Partition {
@@ -39,18 +58,21 @@ export interface Attempt {
 
 export interface Explanation { subject: string; state: string; reasons: { what: string; name?: string; nodes?: number }[] }
 
-export interface Timeline { start?: string; end?: string; bucket_ms: number; others: number; slow_ms: number; slow?: number; lanes: Lane[] }
+export interface Timeline {
+  start?: string; end?: string; bucket_ms: number; others: number; slow_ms?: number; slow?: number; lanes: Lane[];
+  idle?: { at_ms: number; duration_ms: number }[]; throughput?: number[]; throughput_ms?: number;
+}
 export interface Lane {
   node: string; name: string; ended: number; failed: number; now: number; busy?: number[];
   tries?: TimelineAttempt[]; slowest?: TimelineAttempt[];
 }
-export interface TimelineAttempt { partition: number; start_ms: number; duration_ms: number; failed?: boolean }
+export interface TimelineAttempt { partition: number; start_ms: number; duration_ms: number; failed?: boolean; running?: boolean }
 
 export interface Entry { name: string; escaped: string; dir?: boolean; link?: string; files: number; size: number }
 
 export interface Standing {
   namespace: string; name: string; version: number; paused?: boolean; cron?: string; time_zone?: string; next?: string; run?: RunStub;
-  skipped?: { due: string; reason: string }[]; reads?: string[]; on_change?: string[]; delayed?: string;
+  skipped?: { due: string; reason: string }[]; reads?: string[]; on_change?: string[]; delayed?: string; undelivered?: string; job?: Job;
   inputs?: { name: string; source: string }[]; watch?: { looked?: string; next?: string; changed?: string; problem?: string };
 }
 
@@ -58,7 +80,13 @@ export interface Node {
   id: string; name: string; region: string; datacenter: string; class?: string; address: string; status: 'ready' | 'down'; eligible: boolean;
   resources: { cpu?: number; memory?: string; disk?: string }; attributes?: Record<string, string>;
   drivers: { name: string; healthy: boolean; reason?: string }[]; drain?: { began: string; deadline?: string; done?: string }; avoided?: string;
-  refuses?: string; load?: number;
+  refuses?: string; load?: number; registered: string; transient?: { pool: string; until?: string };
+}
+export interface NodeWork { cpu: number; memory_bytes: number; runs: { run: RunStub; assigned: number; running: string }[] }
+
+export interface Pool {
+  name: string; max: number; desired: number; summary: string; node: { cores: number; memory: string }; nodes: { name: string }[];
+  report?: { queued: number; starting: number; failures?: number; paused?: boolean; message?: string };
 }
 
 export interface Server { id: string; name?: string; version?: string; address: string; leader: boolean; voter: boolean; alive: boolean; health?: { healthy: boolean; last_contact: string } }

@@ -1,5 +1,6 @@
-// Nodes, servers and regions: how full they are, and why they reject work.
+// Nodes, pools, servers and regions: how full they are, and why they reject work.
 import { actionButton } from '../action.js';
+import { meter } from '../chart.js';
 import { command } from '../command.js';
 import { h, show } from '../element.js';
 import { poll } from '../poll.js';
@@ -7,8 +8,8 @@ import { Pager, table } from '../list.js';
 import { read, runPath, send } from '../request.js';
 import { missingCapabilityMessage, hasCapability } from '../permissions.js';
 import { link } from '../router.js';
-import { badge, runLink } from '../status.js';
-import { parseBytes, pluralize, number, oneLine, size } from '../format.js';
+import { badge, panel, runLink } from '../status.js';
+import { duration, parseBytes, pluralize, number, oneLine, size } from '../format.js';
 
 /** @typedef {import('../types').Node} Node */
 /** @typedef {import('../action.js').Action} Action */
@@ -24,7 +25,7 @@ export function view({ root, query, signal }) {
   /** @param {string} title @param {string} capability @param {HTMLElement[]} content @param {Parameters<typeof poll>[2]} load */
   function section(title, capability, content, load) {
     const problem = h('div');
-    root.append(h('section', { 'aria-label': title }, h('h2', {}, title), problem, hasCapability(capability) ? content : h('p', { class: 'quiet' }, missingCapabilityMessage(capability))));
+    root.append(panel(title, problem, hasCapability(capability) ? content : h('p', { class: 'quiet' }, missingCapabilityMessage(capability))));
     return hasCapability(capability) ? poll(signal, problem, load) : () => {};
   }
   root.append(h('h1', {}, 'Cluster'));
@@ -34,6 +35,12 @@ export function view({ root, query, signal }) {
     const { data, next, total, troubled } = await read('/nodes', { troubled_first: true, per_page: perPage, next_token: pager.token }, pollSignal);
     nodes.fill(data.map(nodeRow), 'No client has joined yet.');
     pager.update(next, pluralize(total, 'node') + (troubled ? `; ${pluralize(troubled, 'needs', 'need')} a look` : ''));
+  });
+
+  const pools = table('Pools', ['Pool', 'Wanted', 'Queued', 'Running', 'State']);
+  section('Pools', 'read-nodes', [pools.element], async (pollSignal) => {
+    pools.fill((await read('/pools', {}, pollSignal)).data.map(poolRow), 'There are no pools. A pool starts nodes when work waits for them.');
+    return slowInterval;
   });
 
   const waiting = h('div');
@@ -73,23 +80,48 @@ function regionRow(r) {
   const reason = r.problem || r.not_accepted;
   return h('tr', { 'data-key': r.name }, h('td', {}, r.name, r.here && h('b', {}, ' this one')),
     h('td', {}, r.reachable ? badge('ready', 'reachable') : badge('down', 'unreachable'), reason && h('span', { class: 'why', title: reason }, reason)),
-    h('td', { 'data-label': 'servers' }, r.servers.length), h('td', {}, r.round_trip_ms ? `${Math.round(r.round_trip_ms)} ms` : '–'));
+    h('td', { 'data-label': 'servers' }, r.servers.length), h('td', {}, r.round_trip_ms ? duration(Math.max(r.round_trip_ms, 1)) : '–'));
+}
+
+/** @param {import('../types').Pool} p */
+function poolRow(p) {
+  const { report } = p, problem = report?.paused || report?.failures;
+  return h('tr', { 'data-key': p.name }, h('td', {}, h('b', {}, p.name), h('small', { class: 'quiet nowrap' }, `${pluralize(p.node.cores, 'core')} · ${size(parseBytes(p.node.memory))}`)),
+    h('td', { 'data-label': 'wanted' }, number(p.desired)), h('td', { 'data-label': 'queued' }, report ? number(report.queued + report.starting) : '–'),
+    h('td', { 'data-label': 'running' }, meter(p.nodes.length, p.max, `${number(p.nodes.length)} of at most ${number(p.max)}`)),
+    h('td', { class: 'broad' }, p.summary, problem && report.message ? h('span', { class: 'why', title: report.message }, report.message) : null));
+}
+
+/** @param {Node} n */
+function isDraining(n) { return Boolean(n.drain && !n.drain.done); }
+
+/** @param {Node} n */
+export function nodeState(n) {
+  const reason = n.refuses || n.avoided && 'avoided: ' + n.avoided;
+  return [n.status === 'down' ? badge('down') : isDraining(n) ? badge('running', 'draining') : n.eligible && !n.refuses ? badge('ready') : badge('paused', 'no new work'),
+    reason && h('span', { class: 'why', title: reason }, reason)];
+}
+
+/** @param {Node} n */
+export function loadMeter({ load = 0 }) { return meter(load, 1, load >= 1 ? 'full' : load ? `${Math.ceil(load * 100)} %` : 'idle'); }
+
+/** @param {Node} n */
+export function nodeActions(n) {
+  const draining = isDraining(n);
+  return [!draining && actionButton(n.eligible ? 'No new work' : 'Give it work', 'write-nodes', () => eligibility(n), { 'data-key': 'eligibility' }),
+    n.status === 'ready' && actionButton(draining ? 'Cancel drain' : 'Drain', 'write-nodes', () => drain(n, draining), { 'data-key': 'drain' })];
 }
 
 /** @param {Node} n */
 function nodeRow(n) {
-  const draining = Boolean(n.drain && !n.drain.done), load = Math.min(n.load ?? 0, 1), reason = n.refuses || n.avoided && 'avoided: ' + n.avoided;
-  const state = n.status === 'down' ? badge('down') : draining ? badge('running', 'draining') : n.eligible && !n.refuses ? badge('ready') : badge('paused', 'no new work');
+  const cores = Number(n.attributes?.['cpu.cores']);
   return h('tr', { 'data-key': n.id },
-    h('td', {}, h('b', {}, oneLine(n.name)), h('small', { class: 'quiet' }, n.address)),
-    h('td', {}, state, reason && h('span', { class: 'why', title: reason }, reason)),
-    h('td', {}, h('span', { class: 'progress' }, h('span', { class: 'bar' }, load > 0 && h('span', { class: 'running', style: { width: load * 100 + '%' } })),
-      h('span', { class: 'nowrap' }, load === 1 ? 'full' : load ? `${Math.ceil(load * 100)} %` : 'idle'))),
-    h('td', {}, [n.resources.cpu && `${number(n.resources.cpu)} MHz`, n.resources.memory && size(parseBytes(n.resources.memory))].filter(Boolean).join(' · ')),
+    h('td', { class: 'subject' }, link('/node/' + encodeURIComponent(n.id), oneLine(n.name)), n.transient && h('span', { class: 'tag' }, n.transient.pool), h('small', { class: 'quiet nowrap' }, n.address)),
+    h('td', {}, nodeState(n)), h('td', {}, loadMeter(n)),
+    h('td', { class: 'nowrap' }, [cores ? pluralize(cores, 'core') : n.resources.cpu && `${number(n.resources.cpu)} MHz`, n.resources.memory && size(parseBytes(n.resources.memory))].filter(Boolean).join(' · ')),
     h('td', {}, n.drivers.filter((d) => d.healthy).map((d) => d.name).join(', '),
       n.drivers.filter((d) => !d.healthy).map((d) => h('span', { class: 'why', title: d.reason }, `✕ ${d.name}: ${d.reason}`))),
-    h('td', { class: 'buttons' }, !draining && actionButton(n.eligible ? 'No new work' : 'Give it work', 'write-nodes', () => eligibility(n), { 'data-key': 'eligibility' }),
-      n.status === 'ready' && actionButton(draining ? 'Cancel drain' : 'Drain', 'write-nodes', () => drain(n, draining), { 'data-key': 'drain' })));
+    h('td', { class: 'buttons' }, nodeActions(n)));
 }
 
 /** @param {Node} n @returns {Action} */

@@ -1,4 +1,4 @@
-// The first view: whether jobs work, the standing ones, and all runs, newest first.
+// The first view: the runs, with running, stuck and failed ones first, and the standing jobs.
 import { h, show } from '../element.js';
 import { poll } from '../poll.js';
 import { onKeys } from '../keys.js';
@@ -6,18 +6,18 @@ import { Pager, searchField, table } from '../list.js';
 import { read } from '../request.js';
 import { updateQuery } from '../router.js';
 import { savedFilters } from '../saved_filters.js';
-import { badge, progress, runLink, time } from '../status.js';
-import { pluralize, duration, number, isTerminal } from '../format.js';
+import { pluralize, number, isTerminal } from '../format.js';
+import { runColumns, runRow } from './run_row.js';
 import { standingJobs } from './standing.js';
 
 /** @typedef {import('../types').RunStub} RunStub */
 /** @typedef {import('../types').Totals} Totals */
 
-const perPage = 50;
+const perPage = 25;
 const statuses = ['', 'unfinished', 'failed', 'succeeded', 'cancelled'];
 
-/** A word matches the prefix of IDs, which begin with the job's name. Anything else is an expression. @param {string} text */
-function asQuery(text) { return /^[\w.-]*$/.test(text) ? { prefix: text } : { filter: text }; }
+/** A word matches within IDs and names. Anything else is an expression. @param {string} text */
+function asQuery(text) { return /^[\w.-]*$/.test(text) ? { search: text } : { filter: text }; }
 
 /** Counts the runs that a status selects. @param {Totals} totals @param {string} statusFilter */
 function countRuns(totals, statusFilter) {
@@ -38,12 +38,12 @@ export function view(context) {
 
   const tiles = h('div', { class: 'tiles' }), problem = h('div'), fresh = h('span');
   const pager = new Pager(query, 'page', relist);
-  const search = searchField(context, 'Search runs', 'Name, or an expression: partitions.failed > 0', () => pager.reset());
+  const search = searchField(context, 'Search runs', 'Part of a name, or an expression: partitions.failed > 0', () => pager.reset());
   const saved = savedFilters(() => ({ only: statusFilter, search: search.value.trim() }));
   const buttons = h('span', { class: 'choice', role: 'group', 'aria-label': 'Which runs' });
-  const list = table('Runs', ['Status', 'Run', 'Partitions', 'Submitted', 'Took']);
-  root.append(h('h1', {}, 'Jobs'), tiles, standingJobs(context), h('section', { 'aria-label': 'Runs' }, h('div', { class: 'head' }, h('h2', {}, 'Runs'), fresh),
-    h('div', { class: 'tools' }, buttons, search, saved.button), saved.list, problem, list.element, pager.element));
+  const list = table('Runs', runColumns);
+  root.append(h('h1', {}, 'Jobs'), tiles, h('section', { class: 'panel', 'aria-label': 'Runs' }, h('div', { class: 'head' }, h('h2', {}, 'Runs'), fresh),
+    h('div', { class: 'tools' }, buttons, search, saved.button), saved.list, problem, list.element, pager.element), standingJobs(context));
 
   /** @param {string} status */
   function choose(status) {
@@ -56,8 +56,8 @@ export function view(context) {
   function showTiles(all) {
     const tile = (/** @type {string} */ status, /** @type {number} */ n, /** @type {string} */ text) =>
       h('button', { class: 'tile ' + (n ? status : ''), onclick: () => choose(status) }, h('b', {}, number(n)), ' ', text);
-    show(tiles, tile('failed', all.last_day.failed ?? 0, 'failed in 24 h'), tile('succeeded', all.last_day.succeeded ?? 0, 'succeeded in 24 h'),
-      tile('unfinished', countRuns(all, 'unfinished'), 'unfinished'));
+    show(tiles, tile('unfinished', countRuns(all, 'unfinished'), 'unfinished'), tile('failed', all.last_day.failed ?? 0, 'failed in 24h'),
+      tile('succeeded', all.last_day.succeeded ?? 0, 'succeeded in 24h'));
   }
 
   /** Updates each row in its place, even if its run has left the page. @param {RunStub[]} page @param {AbortSignal} pollSignal */
@@ -72,25 +72,18 @@ export function view(context) {
     if (!rows.length && !pager.element.firstChild) list.fill([], 'Reading the runs…');
     const searchText = new URLSearchParams(location.search).get('search') ?? '', searchQuery = asQuery(searchText);
     const [page, all, matching] = await Promise.all([
-      read('/jobs', { ...searchQuery, status: statusFilter, newest: true, per_page: perPage, next_token: pager.token }, pollSignal),
+      read('/jobs', { ...searchQuery, status: statusFilter, active_first: true, per_page: perPage, next_token: pager.token }, pollSignal),
       read('/jobs/totals', {}, pollSignal).then((totals) => { showTiles(totals.data); return totals; }), // a new expression takes longer
       searchText ? read('/jobs/totals', searchQuery, pollSignal) : null]);
     if (rows.length) await update(page.data, pollSignal); else [rows, next] = [page.data, page.next];
-    const added = /** @type {RunStub[]} */ (page.data).filter((p) => !rows.some((r) => r.id === p.id)).length;
+    // A run that has ended makes room for an older one, which is not new.
+    const newest = Math.max(...rows.map((r) => Date.parse(r.submitted)));
+    const added = /** @type {RunStub[]} */ (page.data).filter((p) => !rows.some((r) => r.id === p.id) && (p.status !== 'succeeded' || Date.parse(p.submitted) >= newest)).length;
     show(fresh, added > 0 && h('button', { class: 'main', onclick: relist }, `Show ${added === perPage ? added + ' or more new runs' : pluralize(added, 'new run')}`));
-    list.fill(rows.map(row), statusFilter || searchText ? 'No run matches.' : ['No runs yet. In a terminal: ', h('code', {}, 'agent job run -count 3 -- echo hello')]);
+    list.fill(rows.map(runRow), statusFilter || searchText ? 'No run matches.' : ['No runs yet. In a terminal: ', h('code', {}, 'agent job run -count 3 -- echo hello')]);
     pager.update(next, (statusFilter || searchText ? `${number(countRuns((matching ?? all).data, statusFilter))} of ` : '') + pluralize(all.data.total, 'run'));
   });
   onKeys('f', 'show only failed runs', () => choose(statusFilter === 'failed' ? '' : 'failed'), signal);
   onKeys('n', 'show new runs', relist, signal);
   onKeys('s', 'save the filter', () => saved.button.click(), signal);
-}
-
-/** @param {RunStub & { deleted?: boolean }} r */
-function row(r) {
-  const took = r.started ? duration((r.ended ? Date.parse(r.ended) : Date.now()) - Date.parse(r.started)) : '–';
-  return h('tr', { 'data-key': r.id },
-    h('td', {}, r.deleted ? badge('cancelled', 'deleted') : [badge(r.status), r.held && !isTerminal(r.status) && badge('paused')]),
-    h('td', {}, runLink(r), r.namespace !== 'default' && h('span', { class: 'quiet' }, ' ' + r.namespace), r.error && h('span', { class: 'why', title: r.error }, r.error)),
-    h('td', { class: 'broad' }, progress(r.partitions)), h('td', {}, time(r.submitted)), h('td', { class: 'nowrap', 'data-label': 'took' }, took));
 }

@@ -7,19 +7,12 @@ import { poll } from '../poll.js';
 import { problemText } from '../problem.js';
 import { read, runPath, send, textChunks } from '../request.js';
 import { updateQuery } from '../router.js';
-import { pluralize, number } from '../format.js';
+import { pluralize, number, terminalLines } from '../format.js';
 
 /** @typedef {import('../types').RunStub} RunStub */
 
 /** How many lines and characters stay in the page. A download has the earlier ones. */
 const maxLines = 5000, maxCharacters = 1 << 20;
-
-/** Splits a log into lines as a terminal shows them: without colours, and with only the last state of a progress bar. @param {string} text */
-function terminalLines(text) {
-  // eslint-disable-next-line no-control-regex
-  const plain = text.replace(/\x1b\[[0-9;?]*[ -/]*[@-~]|\x1b\][^\x07\x1b]*(?:\x07|\x1b\\)/g, '').replace(/\n$/, '');
-  return plain ? plain.split('\n').map((line) => line.split('\r').findLast(Boolean) ?? '') : [];
-}
 
 /** Returns the first partition in a state, from a number on. @param {RunStub} run @param {string} state @returns {Promise<number | undefined>} */
 async function firstIn(run, state, from = 0) {

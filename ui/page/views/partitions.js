@@ -46,7 +46,7 @@ export async function view(context) {
     if (first === last) openDetails(latest, first, signal); else choose(state, `${first}-${last}`);
   });
   grid.select(parseRanges(select));
-  root.append(legend, h('div', { class: 'beside' }, element, h('div', {}, selectionBar, problem, list.element, pager.element)));
+  root.append(h('div', { class: 'panel' }, legend, h('div', { class: 'beside' }, element, h('div', {}, selectionBar, problem, list.element, pager.element))));
 
   /** @param {import('../types').Summary} run */
   function showChoice(run) {

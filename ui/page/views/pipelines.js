@@ -4,7 +4,7 @@ import { poll } from '../poll.js';
 import { layOut } from '../graph.js';
 import { Pager, searchField } from '../list.js';
 import { read } from '../request.js';
-import { badge, runLink } from '../status.js';
+import { badge, standingLink } from '../status.js';
 import { pluralize, relativeTime } from '../format.js';
 import { obstacle, outcome, starts } from './standing.js';
 
@@ -12,7 +12,7 @@ import { obstacle, outcome, starts } from './standing.js';
 
 const perPage = 20;
 /** The size of a card and the gaps between cards, in pixels. */
-const width = 280, height = 124, columnGap = 56, rowGap = 24;
+const width = 340, height = 136, columnGap = 56, rowGap = 24;
 
 /** @param {import('../types').ViewContext} context */
 export function view(context) {
@@ -67,7 +67,7 @@ function arrow(from, to) {
 function card(x, position) {
   const reads = x.inputs?.length && 'reads ' + x.inputs.map((i) => i.source).join(', ');
   return h('div', { class: 'card ' + (x.run?.status ?? ''), 'data-key': x.name, style: { left: position.x + 'px', top: position.y + 'px', width: width + 'px', height: height + 'px' } },
-    h('b', { title: x.name }, x.run ? runLink(x.run, x.name) : x.name),
+    h('b', { title: x.name }, standingLink(x)),
     h('div', {}, outcome(x), x.paused && badge('paused')),
-    [x.next ? `next ${relativeTime(x.next)} (${starts(x)})` : starts(x), reads].map((text) => text ? h('small', { class: 'quiet', title: text }, text) : null), obstacle(x));
+    [starts(x), x.next && 'next ' + relativeTime(x.next), reads].map((text) => text ? h('small', { class: 'quiet', title: text }, text) : null), obstacle(x));
 }

@@ -5,32 +5,59 @@ import { downloadButton, firstBytes, maxDownloadBytes } from '../download.js';
 import { h, show } from '../element.js';
 import { problemText } from '../problem.js';
 import { lines, runPath, send } from '../request.js';
+import { updateQuery } from '../router.js';
+import { parseTable, sheet } from '../sheet.js';
 import { atomList, partitionsLink } from '../status.js';
 import { pluralize, number, oneLine, size } from '../format.js';
+
+/** @typedef {import('../types').Entry} Entry */
 
 /** How much of a file is shown as text, and the largest picture, in bytes. */
 const maxTextBytes = 64 << 10, maxImageBytes = 20 << 20;
 /** How many rows and columns of a table are shown, and how many partitions and inputs of a file's origin. */
 const maxRows = 100, maxColumns = 100, maxOrigins = 10;
 
-/** @param {{ id: string }} run @param {import('../types').Entry} file @param {string} escaped Its path. @param {AbortSignal} view */
-export function openPreview(run, file, escaped, view) {
-  const content = h('div', {}, h('p', { class: 'quiet' }, 'Loading…')), origin = h('div'), problem = h('div');
-  const failed = (/** @type {unknown} */ error) => show(problem, problemText(error));
-  /** @type {() => Promise<Response>} */
-  const request = () => send('GET', runPath(run, 'merged'), { query: { path: { escaped } }, signal });
-  const { signal } = openPanel({ title: oneLine(file.name), kind: 'wide', address: { file: file.escaped }, view },
-    h('p', { class: 'actions' }, size(file.size),
-      file.size <= maxDownloadBytes ? downloadButton(() => file.name, request, failed) : h('span', { class: 'quiet' }, `Files over ${size(maxDownloadBytes)} need the command.`),
-      copyButton(() => command('job results', ['-o', 'result', run.id]))),
-    problem, content, origin);
-  request().then((response) => renderContent(file, response, signal)).catch(problemText).then((elements) => show(content, elements));
-  renderOrigin(run, escaped, signal).catch(problemText).then((elements) => show(origin, elements));
+/** @param {string} name */
+export function isPicture(name) { return /\.(png|jpe?g|gif|webp|avif|svg|bmp)$/i.test(name); }
+
+/**
+ * Shows one of some files. Buttons and the arrow keys lead to the others.
+ * @param {{ id: string }} run @param {Entry[]} files @param {number} index @param {(e: Entry) => string} path Escaped. @param {AbortSignal} view
+ */
+export function openPreview(run, files, index, path, view) {
+  const body = h('div'), position = h('span', { class: 'quiet' }), tools = h('span', { class: 'actions' });
+  const step = (/** @type {number} */ by) => select((index + by + files.length) % files.length);
+  const panel = openPanel({ title: '', kind: 'wide', address: { file: '' }, view }, h('div', { class: 'head' }, tools,
+    files.length > 1 && h('span', { class: 'actions' }, position, h('button', { onclick: () => step(-1) }, 'Previous'), h('button', { onclick: () => step(1) }, 'Next'))), body);
+  panel.dialog.addEventListener('keydown', (event) => {
+    const by = { ArrowLeft: -1, ArrowRight: 1 }[event.key];
+    if (by && !event.altKey && !body.contains(document.activeElement)) step(by); // a table scrolls with them
+  });
+  let current = new AbortController();
+
+  /** @param {number} i */
+  function select(i) {
+    current.abort();
+    [index, current] = [i, new AbortController()];
+    const file = files[i], signal = AbortSignal.any([panel.signal, current.signal]);
+    const content = h('div', {}, h('p', { class: 'quiet' }, 'Loading…')), origin = h('div'), problem = h('div');
+    const request = () => send('GET', runPath(run, 'merged'), { query: { path: { escaped: path(file) } }, signal });
+    updateQuery({ file: file.escaped });
+    show(/** @type {Element} */ (panel.dialog.querySelector('h2')), oneLine(file.name));
+    show(position, `${i + 1} of ${files.length}`);
+    tools.replaceChildren(size(file.size), file.size <= maxDownloadBytes ? downloadButton(() => file.name, request, (error) => show(problem, problemText(error)))
+      : h('span', { class: 'quiet' }, `Files over ${size(maxDownloadBytes)} need the command.`), copyButton(() => command('job results', ['-o', 'result', run.id])));
+    body.replaceChildren(problem, content, origin);
+    if (!panel.dialog.contains(document.activeElement)) panel.dialog.querySelector('button')?.focus();
+    request().then((response) => renderContent(file, response, signal)).catch(problemText).then((elements) => content.replaceChildren(h('div', {}, elements)));
+    renderOrigin(run, path(file), signal).catch(problemText).then((elements) => show(origin, elements));
+  }
+  select(index);
 }
 
 /** @param {import('../types').Entry} file @param {Response} response @param {AbortSignal} signal */
 async function renderContent({ name, size: bytes }, response, signal) {
-  if (/\.(png|jpe?g|gif|webp|avif|svg|bmp)$/i.test(name) && bytes <= maxImageBytes) {
+  if (isPicture(name) && bytes <= maxImageBytes) {
     return h('img', { src: await pictureURL(name, await response.blob(), signal), alt: name, class: 'picture' });
   }
   const text = decode(new Uint8Array(await (await firstBytes(response, maxTextBytes)).arrayBuffer())).replace(/\r\n?/g, '\n');
@@ -43,7 +70,7 @@ async function renderContent({ name, size: bytes }, response, signal) {
  * A blob's URL has the page's origin, and a person may open it in a tab, where SVG runs its scripts. A data URL has no origin.
  * @param {string} name @param {Blob} bytes @param {AbortSignal} signal @returns {Promise<string>}
  */
-async function pictureURL(name, bytes, signal) {
+export async function pictureURL(name, bytes, signal) {
   if (/\.svg$/i.test(name)) {
     const reader = new FileReader();
     await new Promise((resolve, reject) => {
@@ -88,31 +115,8 @@ async function renderOrigin(run, escaped, signal) {
 function renderTable(text, truncated) {
   const [all] = [',', '\t', ';'].map((comma) => parseTable(text, comma)).sort((a, b) => (b[0]?.length ?? 0) - (a[0]?.length ?? 0));
   if (truncated && all.length > 1) all.pop(); // it may be incomplete
-  const [heading = [], ...rows] = all.slice(0, maxRows + 1).map((r) => r.slice(0, maxColumns));
-  return [h('div', { class: 'scroll', tabindex: 0 }, h('table', { class: 'sheet' }, h('thead', {}, h('tr', {}, heading.map((c) => h(c ? 'th' : 'td', {}, c)))),
-    h('tbody', {}, rows.map((r) => h('tr', {}, r.map((c) => h('td', {}, c))))))),
-  h('p', { class: 'quiet' }, (truncated || all.length > maxRows + 1) && `The first ${pluralize(rows.length, 'row')}. `,
+  const [heading = [], ...rows] = all.map((r) => r.slice(0, maxColumns));
+  return [sheet(heading, rows, maxRows), h('p', { class: 'quiet' }, rows.length > maxRows && `The first ${maxRows} of ${pluralize(rows.length, 'row')}. `,
+    truncated && `Rows and sorting cover the first ${size(maxTextBytes)} of the file. `,
     all.some((r) => r.length > maxColumns) && `The first ${number(maxColumns)} columns.`)];
-}
-
-/** Splits a table into cells: quotes may hold commas and newlines. @param {string} text @param {string} comma */
-function parseTable(text, comma) {
-  /** @type {string[][]} */
-  const rows = [[]];
-  let cell = '', quoted = false;
-  for (let i = 0; i < text.length; i++) {
-    const c = text[i];
-    if (quoted) {
-      if (c !== '"') cell += c;
-      else if (text[i + 1] === '"') cell += text[++i];
-      else quoted = false;
-    } else if (c === '"' && !cell) quoted = true;
-    else if (c === comma || c === '\n') {
-      rows[rows.length - 1].push(cell);
-      cell = '';
-      if (c === '\n') rows.push([]);
-    } else cell += c;
-  }
-  if (cell) rows[rows.length - 1].push(cell);
-  return rows.filter((r) => r.length);
 }

@@ -1,13 +1,19 @@
-// The merged result of a run as folders.
+// The merged result of a run as folders, and the outcomes of a sweep.
 import { command, copyButton } from '../command.js';
-import { h } from '../element.js';
+import { downloadButton, maxDownloadBytes } from '../download.js';
+import { h, show } from '../element.js';
+import { hasCapability } from '../permissions.js';
+import { problemText } from '../problem.js';
 import { poll } from '../poll.js';
 import { Pager, searchField, table } from '../list.js';
-import { read, runPath } from '../request.js';
+import { read, runPath, send } from '../request.js';
 import { link } from '../router.js';
+import { panel } from '../status.js';
 import { pluralize, oneLine, isTerminal, size } from '../format.js';
-import { openPreview } from './preview.js';
+import { isPicture, openPreview } from './preview.js';
 import { head } from './run_head.js';
+import { sweepTable } from './sweep.js';
+import { thumbnails } from './thumbnails.js';
 
 /** @typedef {import('../types').Entry} Entry */
 
@@ -28,22 +34,42 @@ export async function view(context) {
     reload();
   });
   const search = searchField(context, 'Search this folder', 'Beginning of a name', () => pager.reset());
-  root.append(h('p', { class: 'pre' }, link(basePath, 'result'), parts.map((p, i) => [' / ', link(basePath, unescapeName(p), '', { folder: parts.slice(0, i + 1).join('/') })])),
-    h('div', { class: 'tools' }, search, copyButton(() => command('job results', ['-o', 'result', latest.run.id]))), problem, list.element, pager.element);
-  const open = (/** @type {Entry} */ e) => openPreview(latest.run, e, entryPath(e.escaped), signal);
+  const gallery = h('div'), downloadProblem = h('div');
+  const archive = downloadButton(() => `${[latest.run.id, ...parts.slice(-1).map(unescapeName)].join('-')}.zip`,
+    () => send('GET', runPath(latest.run, 'archive'), { query: { path: { escaped: parts.join('/') } }, signal }), (error) => show(downloadProblem, problemText(error)), 'Download as ZIP');
+  archive.hidden = true;
+  if (!parts.length && hasCapability('read-outputs')) root.append(sweepTable(latest, signal));
+  root.append(panel('Files', h('p', { class: 'pre' }, link(basePath, 'result'), parts.map((p, i) => [' / ', link(basePath, unescapeName(p), '', { folder: parts.slice(0, i + 1).join('/') })])),
+    h('div', { class: 'tools' }, search, archive, copyButton(() => command('job results', ['-o', 'result', latest.run.id]))), downloadProblem, problem, list.element, gallery, pager.element));
+  /** The files of the page, in the order in which it shows them. @type {Entry[]} */
+  let files = [];
+  let pictureReads = new AbortController();
+  const filePath = (/** @type {Entry} */ e) => entryPath(e.escaped);
+  const open = (/** @type {Entry} */ e) => openPreview(latest.run, files, files.indexOf(e), filePath, signal);
 
   const reload = poll(signal, problem, async (pollSignal) => {
     const { run } = latest;
     if (!run.result_sha) {
       list.fill([], isTerminal(run.status) ? 'This run has no merged files. "Logs" shows the text that it printed.' : 'The result appears here when the run has ended.');
       pager.update('', '');
+      [list.element.hidden, archive.hidden] = [false, true];
+      gallery.replaceChildren();
     } else if (shown !== run.result_sha) {
       if (!list.inUse()) list.fill([], 'Reading the list of files…');
       const { data, next } = await read(runPath(run, 'folder'), { path: { escaped: parts.join('/') }, prefix: search.value.trim(), next_token: pager.token }, pollSignal);
       const entries = /** @type {Entry[]} */ (data.entries);
-      list.fill(entries.map(row), 'No files here.');
+      const pictures = entries.filter((e) => !e.dir && !e.link && isPicture(e.name)), others = entries.filter((e) => !pictures.includes(e));
+      files = others.filter((e) => !e.dir && !e.link).concat(pictures);
+      list.fill(others.map(row), 'No files here.');
+      list.element.hidden = !others.length && pictures.length > 0;
+      pictureReads.abort();
+      pictureReads = new AbortController();
+      gallery.replaceChildren(pictures.length ? thumbnails(run, pictures, filePath, open, AbortSignal.any([signal, pictureReads.signal])) : '');
+      archive.hidden = !data.files || Boolean(search.value.trim());
+      archive.disabled = data.size > maxDownloadBytes;
+      archive.title = archive.disabled ? `Folders over ${size(maxDownloadBytes)} need the command.` : '';
       pager.update(next, `${data.names === data.files ? '' : pluralize(data.names, 'name') + ' with '}${pluralize(data.files, 'file')}, ${size(data.size)}`);
-      entries.filter((e) => e.escaped === linked).forEach(open);
+      files.filter((e) => e.escaped === linked).forEach(open);
       linked = null;
     }
     shown = run.result_sha ?? '';

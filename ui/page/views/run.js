@@ -1,53 +1,110 @@
-// A run's progress, its obstacles, its regions, and its failures, grouped by message.
+// The overview of a run: what failed, how fast it is, what it costs, and what it runs.
+import { meter } from '../chart.js';
 import { h, show } from '../element.js';
-import { requireCapability } from '../permissions.js';
+import { hasCapability } from '../permissions.js';
+import { poll } from '../poll.js';
+import { problemText } from '../problem.js';
+import { read, runPath, send } from '../request.js';
 import { link } from '../router.js';
-import { badge, barOrder, facts, partitionsLink, progress, time } from '../status.js';
-import { countPartitions, pluralize, duration, number, isTerminal, rowText, size } from '../format.js';
-import { openLog } from './log.js';
-import { retryButton } from './run_actions.js';
+import { badge, barOrder, facts, figures, panel, partitionsLink, progress, time } from '../status.js';
+import { amount, duration, isTerminal, number, parseBytes, parseDuration, pluralize, reserved, size } from '../format.js';
+import { jobFacts } from './job_facts.js';
+import { failures } from './run_failures.js';
 import { head } from './run_head.js';
+import { pollTimeline, stragglers, workMs } from './timeline.js';
 
 /** @typedef {import('../types').Summary} Summary */
-/** @typedef {import('../element.js').Child} Child */
+/** @typedef {import('../types').Job} Job */
+
+/** How many stragglers the overview lists. */
+const maxStragglers = 3;
 
 /** @param {import('../types').ViewContext} context */
-export function view(context) {
-  const { root, signal, query, params } = context;
-  const content = h('div');
-  void head(context, '', (run) => {
-    const groups = run.failures ?? [];
-    const failures = section('Failures', groups.map((g) => group(run, g, signal)));
-    const errors = [run.error, run.conflict && (run.conflict.message ?? 'Outputs conflict.')].map((text) => text && h('p', { class: 'problem pre' }, text));
+export async function view(context) {
+  const { root, signal, query, params } = context, base = '/run/' + encodeURIComponent(params.run);
+  const notes = h('div'), failed = failures(signal), details = h('div'), jobProblem = h('div'), timelineProblem = h('div');
+  /** @type {Job | undefined} */
+  let job;
+  /** @type {import('../types').Timeline | undefined} */
+  let timeline;
+  let result = '', jobspec = '', readFor = '';
+
+  /** @param {Summary} run */
+  function draw(run) {
+    show(notes, [run.error, run.conflict && (run.conflict.message ?? 'Outputs conflict.')].map((text) => text && h('p', { class: 'problem pre' }, text)),
+      run.waiting?.map((w) => h('p', { class: 'note' }, h('b', {}, 'Waiting: '), w)), run.warnings?.map((w) => h('p', { class: 'note warning' }, w)));
+    failed.update(run);
     if (query.get('only')) {
-      show(content, errors, failures || h('p', {}, 'No partition has failed.'), link('/run/' + encodeURIComponent(params.run), 'Show everything'));
+      show(details, !run.failures?.length && h('p', {}, 'No partition has failed.'), link(base, 'Show everything'));
       return;
     }
-    show(content, errors, facts(runFacts(run)), failures, section('Regions', (run.regions ?? []).map(region)),
-      section('Notes', [...(run.waiting ?? []).map((w) => h('p', { class: 'note' }, w)), ...(run.warnings ?? []).map((w) => h('p', { class: 'note warning' }, w))]),
-      section('Longest running', (run.slowest ?? []).map((p) => h('p', {}, partitionsLink(run, `Partition ${p.index}`, { partition: String(p.index) }), ', started ', time(p.started)))));
+    show(details, h('div', { class: 'panels' }, panel('Speed', speed(run, timeline), link(base + '/timeline', 'Show the timeline')), panel('Cost', cost(run, job))),
+      run.regions && panel('Regions', run.regions.map(region)),
+      panel('Run', facts(runFacts(run, result && link(base + '/results', result)))),
+      job && panel('Job', jobFacts(job), jobspec ? h('pre', { class: 'log', tabindex: 0, 'data-key': 'jobspec' }, jobspec) : h('button', { onclick: () => readJobspec(run) }, 'Show the jobspec')));
+  }
+
+  /** @param {Summary} run */
+  function readJobspec(run) {
+    send('GET', runPath(run, 'jobspec'), { signal }).then((response) => response.text()).then((text) => {
+      jobspec = text;
+      draw(latest.run);
+    }, (error) => show(jobProblem, problemText(error)));
+  }
+
+  const summary = head(context, '', draw);
+  root.append(notes, failed.element, timelineProblem, details, jobProblem);
+  const latest = await summary;
+  if (query.get('only')) return;
+  pollTimeline(signal, timelineProblem, latest, { exact: 1 }, (data) => {
+    timeline = data;
+    draw(latest.run);
   });
-  root.append(content);
+  poll(signal, jobProblem, async (pollSignal) => {
+    const { run } = latest, version = `${run.generation} ${run.result_sha}`; // a retry may raise the memory
+    if (version === readFor) return 500;
+    job = (await read(runPath(run), {}, pollSignal)).data.job;
+    result = '';
+    draw(latest.run);
+    if (run.result_sha && hasCapability('read-outputs')) {
+      result = await read(runPath(run, 'folder'), {}, pollSignal).then(({ data }) => `${pluralize(data.files, 'file')}, ${size(data.size)}`, () => 'not readable');
+      draw(latest.run);
+    }
+    readFor = version;
+    return 500;
+  });
 }
 
-/** @param {string} title @param {Child[]} items */
-function section(title, items) { return items.length > 0 && h('section', { 'aria-label': title, 'data-key': title }, h('h2', {}, title), items); }
+/** @param {Summary} run @param {import('../types').Timeline | undefined} t */
+function speed(run, t) {
+  const active = !isTerminal(run.status), [low, high] = [run.eta_low, run.eta_high].map((eta) => eta && duration(parseDuration(eta)));
+  const idle = t?.idle?.reduce((sum, gap) => sum + gap.duration_ms, 0), firstStart = t?.start ?? run.started ?? run.ended;
+  const attempts = run.totals ? run.totals.attempts + run.totals.lost_attempts - run.partitions.succeeded - run.partitions.failed : 0;
+  return [
+    figures([['At work', t?.start ? duration(workMs(t)) : '–'], ['Median partition', t?.slow_ms ? duration(t.slow_ms / 3) : '–'],
+      active ? ['Ends in', low === high ? low || '–' : `${low} to ${high}`] : ['Nodes', t ? number(t.lanes.length) + (t.others ? '+' : '') : '–']]),
+    facts([
+      [idle || run.generation > 1 ? 'Before the work' : 'Waited to start', duration((firstStart ? Date.parse(firstStart) : Date.now()) - Date.parse(run.submitted))],
+      ['Idle in between', idle && duration(idle)], ['Rate', active && run.rate > 0 && `${amount(run.rate)} partitions a second`],
+      ['Repeated', attempts > 0 && pluralize(attempts, 'attempt')],
+      ['Backups', run.backups && pluralize(run.backups, 'slow partition') + ' with a second attempt']]),
+    t?.slow ? stragglers(t, run, maxStragglers) : run.slowest && [h('p', { class: 'quiet' }, 'Running the longest:'),
+      h('ul', {}, run.slowest.map((p) => h('li', {}, partitionsLink(run, `Partition ${p.index}`, { partition: String(p.index) }), ', started ', time(p.started))))]];
+}
 
-/** @param {Summary} run @param {import('../types').ErrorGroup} g @param {AbortSignal} signal */
-function group(run, g, signal) {
-  const first = Number.parseInt(g.partitions, 10), named = countPartitions(g.partitions);
-  const exampleSource = g.example_partition === undefined ? 'one of them' : `partition ${g.example_partition}`;
-  return h('article', { class: 'failure', 'data-key': `${g.message} ${g.example_partition}` },
-    h('h3', {}, `${pluralize(g.count, 'partition')}: `, h('span', { class: 'pre' }, g.message),
-      g.exit_code !== undefined && !g.message.includes('exit code') && h('span', { class: 'quiet' }, ` (exit code ${g.exit_code})`)),
-    g.row && h('p', { class: 'quiet' }, `Partition ${first}: ` + rowText(g.row)),
-    g.inputs && h('p', { class: 'quiet' }, 'Input: ', g.inputs.map((x) => x.path + (x.more ? ` (and ${number(x.more)} more)` : '')).join(', '),
-      g.count > g.inputs.length && ', …'),
-    g.example && [g.count > 1 && h('small', { class: 'quiet' }, `The end of stderr of ${exampleSource}:`), h('pre', { tabindex: 0 }, g.example)],
-    named < g.count && h('p', { class: 'quiet' }, `The group names ${number(named)} of them. "Retry failed" takes all.`),
-    named > 0 && h('p', { class: 'actions' }, retryButton(g.count === 1 ? 'Retry it' : 'Retry these', run, g.partitions, { class: 'main' }),
-      h('button', { onclick: () => openLog(run, first, true, signal), ...requireCapability('read-outputs') }, `Log of partition ${first}`),
-      partitionsLink(run, g.count === 1 ? 'Show it' : 'Show them', { select: g.partitions })));
+/** @param {Summary} run @param {Job | undefined} job */
+function cost({ totals }, job) {
+  if (!totals) return h('p', { class: 'quiet' }, 'The usage of this run is not recorded: it began before all servers were upgraded.');
+  const hours = reserved(totals), peak = totals.peak_memory_bytes, requested = parseBytes(job?.task.resources.memory ?? '0');
+  const unfinished = totals.lost_attempts + totals.stopped_attempts;
+  return [
+    figures([['CPU time', duration(totals.cpu_ms)], ['Core-hours', amount(hours.cores)], hours.devices ? ['Device-hours', amount(hours.devices)] : ['GiB-hours', amount(hours.memory)]]),
+    facts([
+      ['Peak memory', peak && (requested ? meter(peak, requested, `${size(peak)} of ${size(requested)} requested`) : size(peak))],
+      ['CPU use', hours.cores && meter(totals.cpu_ms, totals.millicore_ms / 1000, `${number(Math.round(1e5 * totals.cpu_ms / totals.millicore_ms))} % of the reserved cores`)],
+      ['GiB-hours', hours.devices && amount(hours.memory)], ['Stored', totals.stored_bytes && size(totals.stored_bytes)]]),
+    h('p', { class: 'quiet' }, `Of ${pluralize(totals.attempts, 'ended attempt')}. Hours count what they reserved.`,
+      unfinished > 0 && ` Not counted: ${pluralize(unfinished, 'lost or stopped attempt')}.`)];
 }
 
 /** @param {import('../types').Region} r */
@@ -58,21 +115,16 @@ function region(r) {
     h('div', {}, progress(r.partitions), problem && h('span', { class: 'why' }, problem)));
 }
 
-/** @param {Summary} run @returns {[string, Child][]} */
-function runFacts(run) {
-  const active = !isTerminal(run.status);
+/** @param {Summary} run @param {import('../element.js').Child} result @returns {[string, import('../element.js').Child][]} */
+function runFacts(run, result) {
   return [
     ['Partitions', run.partitions.total > 0 && barOrder.filter((s) => run.partitions[s]).map((s) => partitionsLink(run, badge(s, `${number(run.partitions[s])} ${s}`), { state: s }))],
-    ['Submitted', time(run.submitted)],
-    ['Took', run.started && run.ended && duration(Date.parse(run.ended) - Date.parse(run.started))],
-    ['Rate', active && run.rate > 0 && `${run.rate < 10 ? run.rate.toFixed(1) : number(Math.round(run.rate))} partitions a second`],
-    ['Ends in', active && (run.eta_high === run.eta_low ? run.eta_low : `${run.eta_low} to ${run.eta_high}`)],
+    ['Submitted', [time(run.submitted), run.submitter && ' by ' + run.submitter]],
+    ['Ended', run.ended && time(run.ended)],
     ['Input', run.bytes && size(run.bytes)],
-    ['Parameters', run.parameters?.map((p) => `${p.name}=${p.value}`).join(' ')],
+    ['Result', result],
     ['Reduce', run.reduce && partitionsLink(run, badge(run.reduce.state), { partition: String(run.reduce.index) })],
-    ['Backups', run.backups && pluralize(run.backups, 'slow partition') + ' with a second attempt'],
     ['Unreachable', run.unreached && pluralize(run.unreached, 'output')],
     ['Published', run.published && h('code', {}, run.published)],
-    ['Result', run.result_sha && h('code', { title: run.result_sha }, run.result_sha.slice(0, 16) + '…')],
   ];
 }

@@ -5,10 +5,11 @@ import { onKeys } from '../keys.js';
 import { read, runPath } from '../request.js';
 import { requireCapability } from '../permissions.js';
 import { navigate, href } from '../router.js';
-import { badge, progress } from '../status.js';
+import { progress } from '../status.js';
 import { isTerminal } from '../format.js';
 import { openFirstLog, openLog } from './log.js';
 import { runActions } from './run_actions.js';
+import { runBadge } from './run_row.js';
 
 /** @typedef {import('../types').Summary} Summary */
 
@@ -39,7 +40,7 @@ export function head({ root, params, query, signal }, activeTab, onSummary) {
     const run = /** @type {Summary} */ (data);
     show(title, run.id);
     document.title = run.id + ' · Sheaf';
-    show(state, badge(run.status), run.held && !isTerminal(run.status) && badge('paused'), progress(run.partitions));
+    show(state, runBadge({ ...run, stuck: run.partitions.running || run.rate ? '' : run.waiting?.[0] }), progress(run.partitions));
     show(actions, run.partitions.total > 0 && h('button', { id: 'logs', onclick: () => openFirstLog(run, signal), ...requireCapability('read-outputs') }, 'Logs'), runActions(run));
     if (!latest && query.has('log')) { // after the view's own panels, so that it is on top
       setTimeout(() => signal.aborted || openLog(run, Number(query.get('log')), query.get('stream') === 'stderr', signal));

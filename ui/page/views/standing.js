@@ -1,11 +1,12 @@
 // Standing jobs with their last outcome and next start, the failed ones first.
 import { actionButton } from '../action.js';
 import { command } from '../command.js';
+import { cronWords } from '../cron.js';
 import { h } from '../element.js';
 import { poll } from '../poll.js';
 import { Pager, table } from '../list.js';
 import { read, send } from '../request.js';
-import { badge, runLink, time } from '../status.js';
+import { badge, runLink, standingLink, time } from '../status.js';
 import { pluralize, number } from '../format.js';
 
 /** @typedef {import('../types').Standing} Standing */
@@ -17,7 +18,7 @@ const perPage = 10;
 export function standingJobs({ query, signal }) {
   const list = table('Standing jobs', ['Last outcome', 'Job', 'Starts', 'Next start', '']), problem = h('div');
   const pager = new Pager(query, 'standing', () => reload());
-  const section = h('section', { 'aria-label': 'Standing jobs', hidden: true }, h('h2', {}, 'Standing jobs'), problem, list.element, pager.element);
+  const section = h('section', { class: 'panel', 'aria-label': 'Standing jobs', hidden: true }, h('h2', {}, 'Standing jobs'), problem, list.element, pager.element);
   const reload = poll(signal, problem, async (pollSignal) => {
     const { data, next, total, troubled } = await read('/standing', { troubled_first: true, per_page: perPage, next_token: pager.token }, pollSignal);
     section.hidden = !total;
@@ -29,11 +30,11 @@ export function standingJobs({ query, signal }) {
 }
 
 /** @param {Standing} x */
-export function outcome(x) { return x.run ? badge(x.run.status) : badge('pending', 'no run'); }
+export function outcome(x) { return x.run ? runLink(x.run, badge(x.run.status)) : badge('pending', 'no run'); }
 
 /** @param {Standing} x */
 export function starts(x) {
-  return [x.cron && `${x.cron} ${x.time_zone ?? ''}`.trim(), x.on_change?.length && `when ${x.on_change.join(' or ')} changes`].filter(Boolean).join(', ');
+  return [x.cron && `${cronWords(x.cron)} (${x.time_zone || 'UTC'})`, x.on_change?.length && `when ${x.on_change.join(' or ')} changes`].filter(Boolean).join(', ');
 }
 
 /** Explains why a job does not start as it should. @param {Standing} x */
@@ -46,9 +47,14 @@ export function obstacle(x) {
 /** @param {Standing} x */
 function row(x) {
   return h('tr', { 'data-key': x.namespace + '/' + x.name }, h('td', {}, outcome(x)),
-    h('td', {}, x.run ? runLink(x.run, x.name) : x.name, x.namespace !== 'default' && h('span', { class: 'quiet' }, ' ' + x.namespace), obstacle(x)),
+    h('td', { class: 'subject' }, standingLink(x), x.namespace !== 'default' && h('span', { class: 'tag' }, x.namespace), obstacle(x)),
     h('td', {}, starts(x)), h('td', { 'data-label': 'next' }, x.paused ? badge('paused') : time(x.next)),
-    h('td', { class: 'buttons' }, actionButton('Start', 'submit-jobs', () => start(x)), actionButton(x.paused ? 'Resume' : 'Pause', 'submit-jobs', () => pause(x), { 'data-key': 'pause' })));
+    h('td', { class: 'buttons' }, standingActions(x)));
+}
+
+/** @param {Standing} x */
+export function standingActions(x) {
+  return [actionButton('Start', 'submit-jobs', () => start(x)), actionButton(x.paused ? 'Resume' : 'Pause', 'submit-jobs', () => pause(x), { 'data-key': 'pause' })];
 }
 
 /** @param {Standing} x @returns {Promise<Action>} */

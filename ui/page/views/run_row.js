@@ -1,0 +1,25 @@
+// A run as a row of a table.
+import { h } from '../element.js';
+import { badge, progress, runLink, time } from '../status.js';
+import { duration, isTerminal } from '../format.js';
+
+/** @typedef {import('../types').RunStub} RunStub */
+
+export const runColumns = ['Status', 'Run', 'Partitions', 'Submitted', 'Took', 'CPU time'];
+
+/** Returns the milliseconds from the start of a run to its end, or to now. @param {RunStub} r */
+export function elapsed(r) { return r.started ? (r.ended ? Date.parse(r.ended) : Date.now()) - Date.parse(r.started) : 0; }
+
+/** The status of a run, as `agent top` has it. @param {RunStub} r */
+export function runBadge(r) { return badge(isTerminal(r.status) ? r.status : r.held ? 'paused' : r.stuck ? 'stuck' : r.status); }
+
+/** @param {RunStub & { deleted?: boolean }} r */
+export function runRow(r) {
+  const reason = r.stuck || r.error;
+  return h('tr', { 'data-key': r.id }, h('td', {}, r.deleted ? badge('cancelled', 'deleted') : runBadge(r)),
+    h('td', { class: 'subject' }, runLink(r), r.namespace !== 'default' && h('span', { class: 'tag' }, r.namespace),
+      reason && h('span', { class: r.stuck ? 'why waits' : 'why', title: reason }, reason)),
+    h('td', { class: 'broad' }, progress(r.partitions)), h('td', {}, time(r.submitted)),
+    h('td', { class: 'nowrap', 'data-label': r.started && 'took' }, r.started && duration(elapsed(r))),
+    h('td', { class: 'nowrap', 'data-label': r.totals?.attempts ? 'CPU' : null }, Boolean(r.totals?.attempts) && duration(r.totals?.cpu_ms ?? 0)));
+}

@@ -1,0 +1,37 @@
+// The outcomes of a sweep or of rows, with the metrics that the tasks printed.
+import { downloadButton, firstBytes } from '../download.js';
+import { h, show } from '../element.js';
+import { poll } from '../poll.js';
+import { problemText } from '../problem.js';
+import { read, runPath, send } from '../request.js';
+import { updateQuery } from '../router.js';
+import { parseTable, sheet } from '../sheet.js';
+import { panel } from '../status.js';
+import { isTerminal, number, pluralize, size } from '../format.js';
+
+/** How much of the table is read and sorted, in bytes, and how many rows of that are shown. */
+const maxBytes = 4 << 20, maxRows = 200;
+
+/** Returns an element that stays empty for other jobs. @param {{ run: import('../types').Summary }} latest @param {AbortSignal} signal */
+export function sweepTable(latest, signal) {
+  const problem = h('div'), content = h('div');
+  const request = () => send('GET', runPath(latest.run, 'results.csv'), { signal });
+  let shown = '';
+  poll(signal, problem, async (pollSignal) => {
+    const { run } = latest;
+    if (!isTerminal(run.status) || run.ended === shown) return 500;
+    const { split } = (await read(runPath(run), {}, pollSignal)).data.job;
+    if (!split?.sweep && !split?.rows) return Infinity;
+    const bytes = await firstBytes(await request(), maxBytes + 1), truncated = bytes.size > maxBytes;
+    const [heading = [], ...rows] = parseTable(await bytes.text(), ',');
+    if (truncated) rows.pop(); // it may be incomplete
+    content.replaceChildren(panel('Outcomes',
+      sheet(heading, rows, maxRows, { sort: new URLSearchParams(location.search).get('sort') ?? '', onSort: (sort) => updateQuery({ sort }) }),
+      h('p', { class: 'tools' }, h('span', { class: 'quiet' }, rows.length > maxRows && `The first ${number(maxRows)} of `, pluralize(rows.length, 'row'),
+        truncated && `. Sorting covers only these, the first ${size(maxBytes)} of the table.`),
+      downloadButton(() => 'results.csv', request, (error) => show(problem, problemText(error)), 'Download results.csv'))));
+    shown = run.ended ?? '';
+    return 500;
+  });
+  return h('div', {}, problem, content);
+}
