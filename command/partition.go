@@ -113,7 +113,7 @@ func formatPeakMemory(p sheaf.Partition) string {
 	if p.PeakMem == 0 {
 		return ""
 	}
-	return sheaf.Size(p.PeakMem).Rounded()
+	return output.Bytes(p.PeakMem)
 }
 
 func formatExitCode(code *int) string {

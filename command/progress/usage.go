@@ -32,9 +32,9 @@ func printUsage(w io.Writer, u *sheaf.Usage) {
 	if u.PeakMem > 0 {
 		limit := ""
 		if u.Memory > 0 {
-			limit = " of " + u.Memory.Rounded()
+			limit = " of " + output.Bytes(int64(u.Memory))
 		}
-		parts = append(parts, fmt.Sprintf("peak memory %s%s (partition %d)", sheaf.Size(u.PeakMem).Rounded(), limit, u.PeakPartition))
+		parts = append(parts, fmt.Sprintf("peak memory %s%s (partition %d)", output.Bytes(u.PeakMem), limit, u.PeakPartition))
 	}
 	cpu := "CPU time " + output.Duration(time.Duration(u.CPUMs)*time.Millisecond)
 	if u.DurationMs > 0 {
