@@ -78,13 +78,14 @@ export async function view(context) {
 /** @param {Summary} run @param {import('../types').Timeline | undefined} t */
 function speed(run, t) {
   const active = !isTerminal(run.status), [low, high] = [run.eta_low, run.eta_high].map((eta) => eta && duration(parseDuration(eta)));
-  const idle = t?.idle?.reduce((sum, gap) => sum + gap.duration_ms, 0), firstStart = t?.start ?? run.started ?? run.ended;
   const attempts = run.totals ? run.totals.attempts + run.totals.lost_attempts - run.partitions.succeeded - run.partitions.failed : 0;
+  const idle = t?.idle?.reduce((sum, gap) => sum + gap.duration_ms, 0);
+  const firstStart = attempts > 0 ? run.started : t?.start ?? run.started ?? run.ended; // the timeline lacks earlier attempts
   return [
     figures([['At work', t?.start ? duration(workMs(t)) : '–'], ['Median partition', t?.slow_ms ? duration(t.slow_ms / 3) : '–'],
       active ? ['Ends in', low === high ? low || '–' : `${low} to ${high}`] : ['Nodes', t ? number(t.lanes.length) + (t.others ? '+' : '') : '–']]),
     facts([
-      [idle || run.generation > 1 ? 'Before the work' : 'Waited to start', duration((firstStart ? Date.parse(firstStart) : Date.now()) - Date.parse(run.submitted))],
+      ['Waited to start', duration((firstStart ? Date.parse(firstStart) : Date.now()) - Date.parse(run.submitted))],
       ['Idle in between', idle && duration(idle)], ['Rate', active && run.rate > 0 && `${amount(run.rate)} partitions a second`],
       ['Repeated', attempts > 0 && pluralize(attempts, 'attempt')],
       ['Backups', run.backups && pluralize(run.backups, 'slow partition') + ' with a second attempt']]),
