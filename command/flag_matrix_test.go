@@ -116,6 +116,8 @@ var expectedNoOps = regexp.MustCompile(strings.Join([]string{
 	`^job (logs -f|status -watch) `,          // the run has ended
 	`^job results -parti(al|tion) .*-failed`, // there are no failed attempts
 	`^run -(unordered|q) `,                   // the tasks end in order, and there is no terminal
+	// -ui prints an address to stderr; see TestRunServesPage in e2e.
+	`^run -ui (data/|-- )`,
 	// -with shows in the next run with -resume, and -resume needs an earlier run.
 	`^run (-with more data/|-resume -dry-run )`,
 	// -q only silences hints here.
