@@ -111,7 +111,7 @@ func poolRun(e *env) *cobra.Command {
 			if tokenFile != "" && len(servers) > 0 {
 				return exit.Usagef("-server has no effect with -token-file: the token has the addresses")
 			}
-			token, err := tokenFromFile(e, tokenFile)
+			token, err := tokenFromFile(e, client, tokenFile)
 			if err != nil {
 				return err
 			}
@@ -152,19 +152,23 @@ func poolRun(e *env) *cobra.Command {
 }
 
 // tokenFromFile returns a function that reads a join token from a file, which may be replaced meanwhile. Without a file it returns nil.
-func tokenFromFile(e *env, file string) (func(context.Context) (string, error), error) {
+func tokenFromFile(e *env, client *api.Client, file string) (func(context.Context) (string, error), error) {
 	if file == "" {
 		return nil, nil
 	} else if file == "-" {
 		return nil, exit.Usagef("-token-file: a launcher reads the token for each launch\nsave it in a file")
 	}
-	return func(context.Context) (string, error) {
+	return func(ctx context.Context) (string, error) {
 		content, err := userfile.Read(file, e.ui.Stdin, tunnel.MaxToken)
 		if err != nil {
 			return "", exit.Usagef("-token-file: %v", redactToken(err, file))
 		}
 		token := strings.TrimSpace(string(userfile.ToUTF8(content)))
-		_, err = tunnel.ParseToken(token)
+		parsed, err := tunnel.ParseToken(token)
+		if err == nil && launch.TokenEnded(ctx, client, parsed.ID) {
+			return "", exit.Errorf(exit.Failure,
+				"the join token in %q was revoked or has expired: write a new one there with `agent pool token`", file)
+		}
 		return token, err
 	}, nil
 }

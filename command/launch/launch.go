@@ -10,13 +10,11 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/hashicorp/hcl/v2/hclwrite"
 	"github.com/zclconf/go-cty/cty"
 
-	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -96,24 +94,4 @@ func clientConfig(p sheaf.Pool) string {
 		}
 	}
 	return b.String() + "}\n"
-}
-
-// Tokens returns a function for [Node.Token] that creates a token when it is first called, and another one when half of that one's
-// lifetime has passed. req must have a TTL.
-func Tokens(client *api.Client, req api.JoinTokenRequest) func(context.Context) (string, error) {
-	var mu sync.Mutex
-	var token string
-	var renewal time.Time
-	return func(ctx context.Context) (string, error) {
-		mu.Lock()
-		defer mu.Unlock()
-		if time.Now().After(renewal) {
-			created, err := client.CreateJoinToken(ctx, req)
-			if err != nil {
-				return "", fmt.Errorf("create a join token: %w", err)
-			}
-			token, renewal = created.Token, time.Now().Round(0).Add(time.Duration(req.TTL)/2) // wall time, which includes a suspend
-		}
-		return token, nil
-	}
 }

@@ -85,6 +85,37 @@ func TestRunStartsPoolFromZero(t *testing.T) {
 	})
 }
 
+// TestRevokedToken: a launcher replaces a token of its own, and rejects one from a file.
+func TestRevokedToken(t *testing.T) {
+	t.Parallel()
+	s := startSite(t)
+	s.apply("spot", "max = 1\n"+localLauncher, `class = "spot"`)
+	file := filepath.Join(s.home, "token")
+	harness.WriteFile(t, file, s.agent.MustRun("pool", "token", "spot"))
+	launcher := s.launch("spot")
+	waitLog(t, launcher, "supplying pool")
+	for id := range strings.FieldsSeq(s.agent.MustRun("pool", "tokens", "-q")) {
+		s.agent.MustRun("pool", "revoke", id)
+	}
+	s.submit("work", "spot", 1, "true")
+	harness.WaitFor(t, "the launch has an outcome", func() bool {
+		return strings.Contains(launcher.Log(), "failed") || strings.Contains(launcher.Log(), "joined")
+	})
+	if got := launcher.Log(); strings.Contains(got, "failed") {
+		t.Fatalf("got\n%s\nwant no failed launch", got)
+	}
+	s.WaitSuccess("work")
+	launcher.Kill()
+
+	cmd := exec.Command(harness.Binary, "pool", "run", "spot", "-token-file", file)
+	cmd.Env = s.env
+	waitLog(t, harness.StartDaemon(t, cmd), "was revoked or has expired: write a new one there")
+	harness.WaitFor(t, "the client has exited", func() bool {
+		states, _ := filepath.Glob(filepath.Join(s.home, "*.state"))
+		return len(states) > 0 && !strings.Contains(harness.ReadFile(t, states[0]), "running")
+	})
+}
+
 func (s *site) metrics() string {
 	req, _ := http.NewRequestWithContext(s.T.Context(), http.MethodGet, s.agent.Address+"/v1/metrics", nil)
 	req.Header.Set("X-Sheaf-Token", s.Token)
