@@ -23,3 +23,6 @@ func (a *Agent) Checkpoints(run sheaf.RunID) iter.Seq2[int, RestoreFunc] {
 		}
 	}
 }
+
+// GotCheckpoints reports whether a transient client may have saved a checkpoint at any time. The agent must be as for Checkpoints.
+func (a *Agent) GotCheckpoints() bool { return a.clients[0].GotCheckpoints() }

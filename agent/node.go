@@ -19,6 +19,7 @@ type clientNode interface {
 	Flush(context.Context)
 	OpenOutput(run sheaf.RunID, partition int, attempt uint32, output, path string) (*os.File, error)
 	RestoreCheckpoint(ctx context.Context, run sheaf.RunID, partition int, attempt uint32, digest [32]byte, dir string) error
+	GotCheckpoints() bool
 }
 
 // errNeedsLinux is the error for running tasks on another system.

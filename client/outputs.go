@@ -30,6 +30,12 @@ func (c *Client) RestoreCheckpoint(ctx context.Context, run sheaf.RunID, partiti
 	return saved.Restore(ctx, dir)
 }
 
+// GotCheckpoints reports whether a transient client may have pushed a checkpoint to this client, while Run is running.
+func (c *Client) GotCheckpoints() bool {
+	w := c.running.Load()
+	return w != nil && w.worker.GotCheckpoints()
+}
+
 func (c *Client) storedRun(run sheaf.RunID) (*store.Run, error) {
 	w := c.running.Load()
 	if w == nil {

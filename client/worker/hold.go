@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/sheaf-run/agent/client/execution"
@@ -29,6 +30,8 @@ type holder struct {
 	// recovered is closed once the outputs that an earlier process left without a verdict are settled. One of them may be the start of
 	// a push, and its deletion must not meet the repetition.
 	recovered chan struct{}
+	// unfinished is set once an attempt that has not succeeded was pushed.
+	unfinished atomic.Bool
 
 	// Owned by the loop.
 	recovering int // results of an earlier process without a verdict; -1 once there are none
@@ -67,6 +70,9 @@ func (w *Worker) Hold(ctx context.Context, r *transfer.Receiver) (*wire.PushRepl
 	if err != nil {
 		return nil, err
 	}
+	if slices.ContainsFunc(r.Results.Outcome, func(o byte) bool { return sheaf.Outcome(o) != sheaf.OutcomeSucceeded }) {
+		w.holder.unfinished.Store(true)
+	}
 	written, err := w.receivePush(ctx, r)
 	reply := &wire.PushReply{}
 	if err != nil {
@@ -96,6 +102,9 @@ func (w *Worker) Hold(ctx context.Context, r *transfer.Receiver) (*wire.PushRepl
 		return nil, ctx.Err()
 	}
 }
+
+// GotCheckpoints reports whether a transient client may have pushed a checkpoint to this process.
+func (w *Worker) GotCheckpoints() bool { return w.holder.unfinished.Load() }
 
 func (w *Worker) receivePush(ctx context.Context, r *transfer.Receiver) (written []bool, err error) {
 	select {

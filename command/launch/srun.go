@@ -18,6 +18,9 @@ import (
 // stepTimeout is how long srun may take to end its step after SIGTERM.
 const stepTimeout = 5 * time.Second
 
+// ErrAllocationEnded is the error of [Srun.Start] once the allocation was cancelled or has reached its time limit.
+var ErrAllocationEnded = errors.New("the allocation has ended")
+
 // Allocation is the Slurm job in which this process runs.
 type Allocation struct {
 	ID   string
@@ -46,6 +49,16 @@ func CurrentAllocation() (*Allocation, error) {
 	return a, nil
 }
 
+// ended reports whether Slurm confirms that the allocation is over.
+func (a *Allocation) ended(ctx context.Context) bool {
+	out, err := control(ctx, "squeue", "--noheader", "--all", "--states=all", "--jobs="+a.ID, "--format=%T")
+	if err != nil {
+		return strings.Contains(err.Error(), "Invalid job id") // it is forgotten
+	}
+	return slices.Contains([]string{"COMPLETING", "COMPLETED", "CANCELLED", "FAILED", "TIMEOUT", "NODE_FAIL", "PREEMPTED", "DEADLINE",
+		"OUT_OF_MEMORY"}, strings.TrimSpace(out))
+}
+
 // Srun is the launcher that starts one job step on each node of an allocation. Close must follow.
 type Srun struct {
 	Slurm      *Slurm // describes the clients
@@ -69,6 +82,9 @@ func (s *Srun) Start(ctx context.Context) (string, error) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if slices.ContainsFunc(s.steps, func(x *step) bool { return x.State != Running }) && s.Allocation.ended(ctx) {
+		return "", ErrAllocationEnded
+	}
 	node := s.freeNode()
 	if node < 0 {
 		return "", errors.New("each node of the allocation has a client")

@@ -59,6 +59,8 @@ type Agent struct {
 	ServeTransient func(context.Context, net.Listener) error
 	// Checkpoints returns the checkpoints of a run, by partition.
 	Checkpoints func(sheaf.RunID) iter.Seq2[int, agent.RestoreFunc]
+	// GotCheckpoints reports whether a transient client may have saved one at any time.
+	GotCheckpoints func() bool
 
 	busy      func(context.Context) bool
 	flush     func(context.Context)
@@ -122,8 +124,8 @@ func Run(ctx context.Context, job *sheaf.Job, opts Options, use func(*Agent) err
 	client, err := api.New(api.Config{Address: a.HTTPAddress()})
 	if err == nil {
 		err = exit.WithGrace(ctx, interruptGrace+saveGrace(job), nil, func() error {
-			return use(&Agent{client, a.HTTPAddress(), a.OpenOutput, a.ServePipe, a.ServeTransient, a.Checkpoints, a.Busy, a.Flush,
-				saveGrace(job)})
+			return use(&Agent{client, a.HTTPAddress(), a.OpenOutput, a.ServePipe, a.ServeTransient, a.Checkpoints, a.GotCheckpoints,
+				a.Busy, a.Flush, saveGrace(job)})
 		})
 		client.Close()
 	}

@@ -43,8 +43,10 @@ func (c *collector) reviseCheckpoints() (err error) {
 	return a.files.Save()
 }
 
-// seesCheckpoints reports whether this process looks into the checkpoint directory before each attempt.
-func (r *Runner) seesCheckpoints() bool { return r.checkpoints != "" && r.taskFlags.on == localName }
+// seesCheckpoints reports whether this process or a script looks into the checkpoint directory before each attempt.
+func (r *Runner) seesCheckpoints() bool {
+	return r.checkpoints != "" && r.taskFlags.on == localName || r.sharesCheckpoints() && !r.workerFlags.enabled
+}
 
 // holdsStdout reports whether stdout is printed only when its task has ended, because the task runs again if its node is lost.
 func (r *Runner) holdsStdout() bool {
@@ -56,7 +58,8 @@ func (c *collector) continues(e api.Ended) bool {
 	if c.seesCheckpoints() {
 		return c.checkpoints.continued(e.Partition)
 	}
-	return c.failureFlags.checkpoint && (e.Attempt > 1 || c.attempts.restored[e.Partition])
+	saved := e.Attempt > 1 && (c.anySaved == nil || c.anySaved()) // earlier attempts may have been lost, or only queued
+	return c.failureFlags.checkpoint && (saved || c.checkpoints != "" && c.attempts.restored[e.Partition])
 }
 
 // noteAttempts must be called for an ended partition before the rest of its output is printed.

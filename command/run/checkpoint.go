@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/command/localagent"
+	"github.com/sheaf-run/agent/command/statedir"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -73,7 +74,7 @@ func (r *Runner) openCheckpoints(enabled bool) error {
 	if r.journal.StartsOver() {
 		stale = string(dir)
 	}
-	if err := os.RemoveAll(stale); err != nil {
+	if err := statedir.RemoveAll(stale); err != nil {
 		return fmt.Errorf("remove the checkpoints of the earlier run: %w", err)
 	}
 	if !enabled {
@@ -121,7 +122,7 @@ func (d localCheckpoints) remove(partition int) {
 	}
 	link := d.link(strconv.Itoa(partition))
 	if target, err := os.Readlink(link); err == nil {
-		_ = os.RemoveAll(filepath.Join(string(d), filepath.Base(target)))
+		_ = statedir.RemoveAll(filepath.Join(string(d), filepath.Base(target)))
 		_ = os.Remove(link)
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"strconv"
 
 	"github.com/sheaf-run/agent/command/flagjob"
+	"github.com/sheaf-run/agent/command/statedir"
 	"github.com/sheaf-run/agent/command/upload"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -139,7 +140,7 @@ func (t *uploads) fetchCheckpoints(ctx context.Context, run sheaf.RunID) {
 	for partition, restore := range t.temporary.agent.Checkpoints(run) {
 		dir := t.checkpointDir(partition)
 		next, old := dir+".next", dir+".old"
-		err := errors.Join(os.RemoveAll(next), os.RemoveAll(old), os.Mkdir(next, 0o700))
+		err := errors.Join(statedir.RemoveAll(next), statedir.RemoveAll(old), os.Mkdir(next, 0o700))
 		if err == nil {
 			err = restore(ctx, next)
 		}
@@ -148,7 +149,7 @@ func (t *uploads) fetchCheckpoints(ctx context.Context, run sheaf.RunID) {
 				err = os.Rename(next, dir)
 			}
 		}
-		if err = errors.Join(err, os.RemoveAll(next), os.RemoveAll(old)); err != nil {
+		if err = errors.Join(err, statedir.RemoveAll(next), statedir.RemoveAll(old)); err != nil {
 			t.UI.Warnf("cannot keep the latest checkpoint of %q: %v", t.label(partition), err)
 		}
 	}

@@ -225,6 +225,11 @@ func (r *Runner) forwardedEnv() (map[string]string, error) {
 }
 
 func (t *clusterTarget) run(ctx context.Context, job *sheaf.Job, follow func(context.Context, submission) error) (err error) {
+	if t.remoteFlags.sharedFS {
+		if err := t.shareCheckpoints(job); err != nil {
+			return err
+		}
+	}
 	id := sheaf.NewRunID(job.Name)
 	t.findURLs = newURLFinder(ctx, t.client, string(id))
 	if err := upload.Resolve(ctx, t.client, job, t.uploadProgress); err != nil {
@@ -252,6 +257,9 @@ func (t *clusterTarget) run(ctx context.Context, job *sheaf.Job, follow func(con
 		defer cancel()
 		go t.explainWaiting(waitCtx, s.id)
 		err = t.temporary.whileSupplied(ctx, func(ctx context.Context) error { return follow(ctx, s) })
+	}
+	if t.sharesCheckpoints() {
+		t.temporary.stopNodes() // stopped tasks save theirs
 	}
 	if t.temporary != nil { // its runs end with it
 		return err

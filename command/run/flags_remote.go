@@ -32,8 +32,12 @@ func (r *Runner) uploadsFiles() bool { return r.taskFlags.on != localName && !r.
 // checkRemoteFlags rejects the combinations that would lose results.
 func (r *Runner) checkRemoteFlags() error {
 	if r.taskFlags.on == clusterName && r.failureFlags.checkpoint && (r.resumeFlags.resume || r.resumeFlags.onlyFailed) {
-		r.UI.Warnf("tasks start without the checkpoints of earlier runs on the cluster: those pass only between the attempts of one run\n" +
-			"add -retries to continue after a failure")
+		runs := "earlier runs on the cluster: those"
+		if r.remoteFlags.sharedFS { // nothing is sent
+			runs = "earlier runs: on a cluster they"
+		}
+		r.UI.Warnf("tasks start without the checkpoints of %s pass only between the attempts of one run\n"+
+			"add -retries to continue after a failure", runs)
 	}
 	f := &r.remoteFlags
 	for _, dir := range f.projects {

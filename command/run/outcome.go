@@ -38,7 +38,7 @@ func (c *collector) finish(ctx context.Context, runErr error) error {
 	defer c.mu.Unlock()
 	c.finished = true
 	interrupted := ctx.Err() != nil && (runErr != nil || c.unfinished() > 0 || c.once() && c.counts.Failed > 0)
-	if runErr != nil && !interrupted && c.counts.Succeeded+c.counts.Failed == 0 {
+	if runErr != nil && !interrupted && c.counts.Succeeded+c.counts.Failed == 0 && !c.hasCheckpoints() {
 		return runErr
 	}
 	if interrupted {

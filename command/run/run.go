@@ -61,6 +61,7 @@ type Runner struct {
 	plan        *items.Plan      // the job's partitions; nil for a staged list
 	out         *outdir.Dir      // nil without -o
 	checkpoints localCheckpoints // empty unless they are kept on this machine
+	anySaved    func() bool      // whether an attempt of this run may have saved a checkpoint; nil if that is unknown
 	findURLs    urlFinder        // set when the job is submitted
 }
 

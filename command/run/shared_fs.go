@@ -69,7 +69,7 @@ func (t sharedFS) wrap(argv, dirs []string, stdin string) []string {
 		dirs, stdin = nil, ""
 	}
 	setsUmask := callerUmask != usualUmask && t.temporary == nil // the clients of a temporary cluster inherit it
-	locks := t.taskFlags.on == slurmName && t.failureFlags.checkpoint && t.journal != nil && t.plan != nil && !t.workerFlags.enabled
+	locks := t.sharesCheckpoints() && !t.workerFlags.enabled
 	if len(dirs) == 0 && stdin == "" && !setsUmask && !locks {
 		return argv
 	}
@@ -87,7 +87,7 @@ func (t sharedFS) wrap(argv, dirs []string, stdin string) []string {
 		script = fmt.Sprintf("umask %03o && %s", callerUmask, script)
 	}
 	if locks {
-		script = sheaf.EscapeTemplate(lockScript) + script
+		script = sharedCheckpointScript() + script
 	}
 	return slices.Concat([]string{shell, "-c", script, shell}, args, argv)
 }

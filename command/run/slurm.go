@@ -3,6 +3,7 @@ package run
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -71,6 +72,8 @@ type slurmSupply struct {
 	sbatch *launch.Slurm
 	srun   *launch.Srun // nil outside an allocation
 
+	fail context.CancelCauseFunc // ends serve
+
 	mu        sync.Mutex // serializes Start
 	submitted atomic.Int64
 
@@ -95,18 +98,7 @@ func (t slurmTarget) concurrency() int {
 	return max(p.Max*(p.Node.Cores/t.taskFlags.cores), 1)
 }
 
-// run keeps the checkpoints beside the journal, as a local run does. They then survive a node that fails, and reach -resume.
 func (t slurmTarget) run(ctx context.Context, job *sheaf.Job, follow func(context.Context, submission) error) error {
-	if t.journal != nil && t.plan != nil {
-		var shell localagent.Shell
-		err := t.useLocalCheckpoints(job, &shell)
-		for partition := 0; err == nil && shell.BeforeAttempt != nil && partition < t.plan.Len(); partition++ {
-			err = shell.BeforeAttempt(partition)
-		}
-		if err != nil {
-			return err
-		}
-	}
 	defer t.Linger(ctx)()
 	defer t.temporary.stopNodes() // the tasks write to directories that are removed next
 	return t.clusterTarget.run(ctx, job, follow)
@@ -292,6 +284,7 @@ func (s *slurmSupply) serve(ctx context.Context, a *localagent.Agent, listener n
 	serving, stop := context.WithCancel(context.WithoutCancel(ctx))
 	launching, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
+	s.fail = fail
 	var served sync.WaitGroup
 	served.Go(func() { fail(a.ServeTransient(serving, listener)) })
 	defer served.Wait()
@@ -322,6 +315,9 @@ func (s *slurmSupply) Start(ctx context.Context) (string, error) {
 	name, err := s.launcher().Start(ctx)
 	if err == nil {
 		s.submitted.Add(1)
+	} else if errors.Is(err, launch.ErrAllocationEnded) {
+		s.fail(exit.Errorf(exit.Unplaced, "-on slurm: Slurm job %s, in which this command runs, has ended\n"+
+			"start another one, or unset SLURM_JOB_ID to submit jobs", output.Escape(s.srun.Allocation.ID)))
 	}
 	return name, err
 }

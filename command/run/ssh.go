@@ -63,6 +63,9 @@ func (r *Runner) newSSHTarget(list string) (target, error) {
 
 func (s *sshHosts) supply(ctx context.Context, a *localagent.Agent, ready func()) error {
 	s.client, s.connector.Serve = a.Client, a.ServePipe
+	if !s.remoteFlags.sharedFS {
+		s.anySaved = a.GotCheckpoints
+	}
 	s.node = launch.Node{Args: []string{"-grace", "0s"},
 		Token: launch.Tokens(a.Client, api.JoinTokenRequest{Pool: "ssh", TTL: sheaf.Duration(sshTokenTTL)})}
 	conns, err := s.connectAll(ctx)
@@ -152,6 +155,9 @@ func (s *sshHosts) keep(ctx context.Context, host string, conn *launch.Connectio
 			if conn.Err() == nil { // somebody wants the machine back
 				return exitReason(conn)
 			}
+			if ctx.Err() == nil {
+				s.warnBroken(host)
+			}
 			conn, err = s.connect(ctx, host, false)
 		case <-ctx.Done():
 			if s.failureFlags.checkpoint {
@@ -163,6 +169,17 @@ func (s *sshHosts) keep(ctx context.Context, host string, conn *launch.Connectio
 		}
 	}
 	return err
+}
+
+// warnBroken says what a broken connection costs.
+func (s *sshHosts) warnBroken(host string) {
+	loss := "start again"
+	if s.failureFlags.checkpoint && s.remoteFlags.sharedFS {
+		loss = "run again"
+	} else if s.failureFlags.checkpoint {
+		loss = "start again without what they have added to their checkpoints, which are saved only when a task exits"
+	}
+	s.UI.Warnf("the connection to %s broke: the tasks that ran there %s", output.Escape(host), loss)
 }
 
 func exitReason(conn *launch.Connection) error {

@@ -86,6 +86,14 @@ var slurmScenarios = []struct {
 		echo old >> $dir/log; flock -u 8; wait $!`},
 	{name: "walltime", long: true, want: "0\n7\n2\nclean\n", script: `
 		slurm -q x -checkpoint -walltime 1m -- "$count" 2> ~/err; cut -d' ' -f1 starts; cut -d' ' -f2 starts | uniq | wc -l; clean`},
+	{name: "replaced before its first checkpoint", want: "0\n", script: `
+		slurm -q x -checkpoint -- '[ -e started ] && exit; : > started; while :; do sleep 1 & wait; done; : {}' 2> ~/err &
+		await '[ -e started ]'; scancel $(queue); wait $!; echo $?; grep continued ~/err`},
+	{name: "the allocation is cancelled", want: "5\n2\n0\n7\n", script: `
+		id=$(salloc --no-shell 2>&1 | sed -n 's/.*Granted job allocation //p')
+		SLURM_JOB_ID=$id SLURM_JOB_CPUS_PER_NODE=1 slurm x -checkpoint -- "$count" 2> ~/err & await '[ -e started ]'; scancel $id
+		wait $!; echo $?; grep -c "job $id, in which\|^to continue" ~/err
+		slurm -q x -checkpoint -resume -- "$count" 2> ~/err; cut -d' ' -f1 starts`},
 	// The tasks wait for each other, so they need all four cores.
 	{name: "inside an allocation", want: "n1 1\nn1 1\nn2 1\nn2 1\nclean\n", script: `
 		seq 4 > items; echo 'touch $1.up; until [ $(ls *.up | wc -l) = 4 ]; do sleep 0.1; done

@@ -75,10 +75,11 @@ var scenarios = []struct {
 		await '[ -e $S/started-h1 ]'; halt h1; await 'grep -q "lost host h1" ../err'; touch $S/go; wait $!; echo $?; rm $S/*
 		agent run -on ssh:h2 "${third[@]}" > first 2> ../err & await_third; halt h2; wait $!; echo $?
 		grep -c 'no other is left\|-resume' ../err; ls out; cat ../err >&2`, "1\n2\n3\n4\n0\n1\n2\n1.in\n2.in\n"},
-	{"checkpoint passes to another host", []string{"", ""}, `agent run -on ssh:h1,h2 1.in -checkpoint -env S -- sh train > ../hosts &
+	{"checkpoint passes to another host", []string{"", ""}, `exec 2> ../err
+		agent run -on ssh:h1,h2 1.in -checkpoint -env S -- sh train > ../hosts &
 		await 'ls $S/started-* &> /dev/null'; host=$(ls $S | grep started); touch $S/go; stop_client ${host#*-}; wait $!; echo $?
-		sort ../hosts`,
-		"0\nh1\nh2\n"},
+		sort ../hosts; grep -c 'continued from' ../err`,
+		"0\nh1\nh2\n1\n"},
 	{"checkpoint keeps metadata", []string{""}, `cat > keep <<'END'
 cd $SHEAF_CHECKPOINT_DIR; [ -e f ] && { ls -A; stat -c '%a %.9Y' d f; cat latest; exit; }
 mkdir -m 750 d; echo 5 > f; chmod 600 f; touch -d @1000.123456789 d f; ln -s $PWD/f latest; exit 1
@@ -89,6 +90,19 @@ END
 	{"checkpoint passes to -resume", []string{"", ""}, `args=(1.in -checkpoint -resume -env S -- sh train)
 		for h in h1 h2; do agent run -on ssh:$h "${args[@]}" & await '[ -e $S/started-'$h' ]'; kill -INT %%; wait $!; done
 		touch $S/go; agent run -on ssh:h1 "${args[@]}"; find ../home -name hosts`, "h1\nh2\nh1\n"},
+	// The hosts do not see the usual state directory.
+	{"checkpoint on a shared file system", []string{""}, `cp train $S; touch $S/x; cd $S
+		run=(agent run -on ssh:h1 -shared-fs x -checkpoint -env S)
+		"${run[@]}" -- sh train 2> ~/err; grep -c 'cannot write to.*XDG_STATE_HOME' ~/err | sed 's/^[1-9]$/told/'
+		export XDG_STATE_HOME=$S/state
+		"${run[@]}" -- sh train & await '[ -e started-h1 ]'; kill -INT %%; wait $!
+		touch go; "${run[@]}" -resume -- sh train 2> ~/err; grep -c 'such as x, continued' ~/err
+		task='cd $SHEAF_CHECKPOINT_DIR; cat "$(cat path)" || echo new; echo old > f; echo $PWD/f > path
+			mkdir -p d/e; chmod 555 d; : {}; false'
+		for flag in -q -only-failed -q; do "${run[@]}" $flag -- "$task"; done`, "told\nh1\nh1\n1\nnew\nold\nnew\n"},
+	{"the connection breaks", []string{""}, `agent run -on ssh:h1 1.in -checkpoint -env S -- "$gate; : {}" 2> ../err &
+		await '[ -e $S/started-h1 ]'; rm $S/started-h1; kill -KILL $(pgrep -P $! -x ssh); await '[ -e $S/started-h1 ]'; touch $S/go; wait $!
+		echo $?; grep -c 'broke: .* start again without' ../err; grep continued ../err`, "0\n1\n"},
 	{"standing pool", []string{"", ""}, `agent dev -clients 1 -data-dir ../dev -http-port 0 -rpc-port 0 -gossip-port 0 &> ../log &
 		await 'grep -qs "^ready at" ../log'; export SHEAF_ADDR=$(sed -n 's/^ready at \([^ ]*\).*/\1/p' ../log)
 		agent pool apply - > /dev/null <<'END'

@@ -11,6 +11,8 @@ import (
 	"slices"
 
 	"github.com/zeebo/xxh3"
+
+	"github.com/sheaf-run/agent/command/statedir"
 )
 
 // derivedFile has a line of JSON for each derivedState. A later one replaces an earlier one with its key.
@@ -108,7 +110,7 @@ func (c *Checkpoints) Revise(units []int32, key, dir string) (bool, error) {
 			}
 		default:
 			c.removed.add(unescape(glob))
-			if err := os.RemoveAll(dir); err != nil {
+			if err := statedir.RemoveAll(dir); err != nil {
 				return false, err
 			}
 			kept = false
