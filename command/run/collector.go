@@ -108,6 +108,7 @@ func (c *collector) ended(ctx context.Context, s submission, e api.Ended) error 
 	}
 	c.last = e
 	c.noteAttempts(e)
+	c.noteRetry(e)
 	c.finishPiece(e.Partition)
 	if e.State == sheaf.PartitionFailed {
 		c.counts.Failed++

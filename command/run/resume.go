@@ -174,8 +174,8 @@ func (r *Runner) planItems() error {
 func (r *Runner) journalPlan() journal.Plan {
 	l := r.list
 	p := journal.Plan{Units: l.Len(), Range: l.Members, Files: l.Kind == items.Files, Paths: l.Values, Named: r.command.NamedPaths(),
-		WorkDir: r.command.WorkDirWords(),
-		Groups:  l.Grouped() || l.Numbered(), Batches: l.Batched() && !l.Numbered(),
+		WorkDir: r.command.WorkDirWords(), Targets: r.command.Targets(), Commands: r.command.IsCommandList(), Sweep: l.Kind == items.Sweep,
+		Groups: l.Grouped() || l.Numbered(), Batches: l.Batched() && !l.Numbered(),
 		Name: func(member int) string { return strings.Join(l.Values(member), "\x00") }}
 	if l.Kind == items.Pieces {
 		p.Name, p.Paths, p.PieceBytes = l.ID, l.Files, r.pieces.MaxBytes
@@ -219,6 +219,13 @@ func (c *collector) record(ctx context.Context, s submission, e api.Ended, outpu
 		_, err = io.Copy(w, rest)
 		return errors.Join(err, rest.Close())
 	})
+}
+
+// noteRetry notes a partition that had several attempts, unless each had its own copy of the files.
+func (c *collector) noteRetry(e api.Ended) {
+	if e.Attempt > 1 && c.journal != nil && !c.uploadsFiles() {
+		c.journal.NoteRetry(c.plan.Items(e.Partition))
+	}
 }
 
 // endReplay prints the stdout of the finished items after the last partition, unless the run was stopped.

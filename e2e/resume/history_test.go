@@ -36,6 +36,8 @@ case $mode in
 file) echo "$version" >"$out"; pause "$@"; cat "$@" >>"$out"; echo end >>"$out" ;;
 dir) for f; do echo "$version" >"$out/${f##*/}"; done; pause "$@"; for f; do { cat "$f"; echo end; } >>"$out/${f##*/}"; done ;;
 beside) echo "$version" >"${1%.txt}.small.txt"; pause "$@"; cat "$1" >>"${1%.txt}.small.txt" ;;
+copy) cp "$1" "$1.copy"; pause "$@" ;;
+pause) pause "$@"; exit ;;
 *) pause "$@" ;;
 esac
 for f; do
@@ -55,6 +57,12 @@ type scenario struct {
 	destructive bool
 	// parts means that tasks read further files that are named after their items.
 	parts bool
+	// reverts means that items change and change back.
+	reverts bool
+	// product is the extension of an output that the command does not name.
+	product string
+	// appends means that tasks append to all.log, which may differ from that of a run from nothing after a warning.
+	appends bool
 }
 
 var scenarios = []scenario{
@@ -71,6 +79,14 @@ var scenarios = []scenario{
 		parts: true},
 	{name: "modify", line: `agent run FLAGS 'in/**/*.txt' -- ./work.sh modify - {}`, destructive: true},
 	{name: "consume", line: `agent run FLAGS 'in/**/*.txt' -- ./work.sh consume - {}`, destructive: true},
+	{name: "appends", line: `agent run FLAGS 'in/**/*.txt' -- 'cat {} >>all.log; ./work.sh print - {}'`, appends: true},
+	{name: "products", line: `agent run FLAGS 'in/**/*.txt' -- ./work.sh copy - {}`, product: ".copy"},
+	{name: "values", reverts: true,
+		line: `(echo name,v; for f in in/*/*.txt; do echo "${f%.txt},$(cat "$f")"; done) >../rows.csv; ` +
+			`agent run FLAGS -rows ../rows.csv -- 'echo {v} >{name}.v; ./work.sh pause - "$(printf %s.txt {name})"'`},
+	{name: "commands", reverts: true,
+		line: `(for f in in/*/*.txt; do printf 'cat %q >%q.s; ./work.sh print - %q\n' "$f" "$f" "$f"; done; ` +
+			`printf cat; printf ' %q.s' in/*/*.txt; echo ' >all'; echo 'cat all >final') >../list; agent run FLAGS -j 1 -- {} <../list`},
 }
 
 // TestHistories: after any history of interrupts, kills, failures and edits, -resume leaves the result of a run from nothing.
@@ -98,6 +114,7 @@ type history struct {
 	edits   int
 	started bool
 	deleted bool
+	warned  bool // that results may be doubled
 }
 
 func (h *history) play() {
@@ -110,6 +127,9 @@ func (h *history) play() {
 			if h.edit(); h.parts {
 				h.editPart()
 			}
+		}
+		if h.reverts || h.product != "" {
+			h.editAndRestore()
 		}
 	}
 	got := h.mustRun(h.withFlags("-resume"))
@@ -126,6 +146,12 @@ func (h *history) play() {
 		h.t.Errorf("got stdout\n%s\nwant\n%s", got.Stdout, want.Stdout)
 	}
 	gotTree, wantTree := h.tree(), fresh.tree()
+	if h.appends {
+		lines := func(tree map[string]string) []string { return slices.Sorted(strings.Lines(tree["all.log"])) }
+		if h.observe(got.Stderr); h.warned || h.deleted || slices.Equal(lines(gotTree), lines(wantTree)) {
+			gotTree["all.log"] = wantTree["all.log"]
+		}
+	}
 	for name, content := range wantTree {
 		if gotTree[name] != content {
 			h.t.Errorf("%s: got %q, want %q", name, gotTree[name], content)
@@ -205,6 +231,23 @@ func (h *history) edit() {
 	}
 }
 
+// editAndRestore empties the product of an item, or else changes the item for one run.
+func (h *history) editAndRestore() {
+	item := h.pickItem()
+	if h.product != "" {
+		h.write(item+h.product, "")
+		return
+	}
+	content := h.inputs[item]
+	h.set(item, h.content())
+	h.mustRun(h.withFlags("-resume"))
+	h.set(item, content)
+}
+
+func (h *history) observe(stderr string) {
+	h.warned = h.warned || strings.Contains(stderr, "results twice")
+}
+
 // editPart writes or deletes a file that the task of an item finds by a glob.
 func (h *history) editPart() {
 	item := h.pickItem()
@@ -226,11 +269,12 @@ func (h *history) attempt() {
 	item := h.pickItem()
 	switch h.random.IntN(6) {
 	case 0:
-		if got := h.run(h.withFlags(flags)); got.Code != 0 && (!h.deleted || !strings.Contains(got.Stderr, "the list lacks")) {
+		got := h.run(h.withFlags(flags))
+		if h.observe(got.Stderr); got.Code != 0 && (!h.deleted || !strings.Contains(got.Stderr, "the list lacks")) {
 			h.t.Fatalf("got exit code %d, want 0", got.Code)
 		}
 	case 1:
-		h.run(h.withFlags(flags), "FAIL="+item)
+		h.observe(h.run(h.withFlags(flags), "FAIL="+item).Stderr)
 	case 2, 3:
 		h.interrupt(flags, item, syscall.SIGINT)
 	default:
@@ -261,5 +305,6 @@ func (h *history) interrupt(flags, item string, signal syscall.Signal) {
 	})
 	_ = cmd.Process.Signal(signal) // it may have ended
 	harness.WaitFor(h.t, "the command to exit", func() bool { return !process.Running() })
+	h.observe(process.Log())
 	h.t.Logf("$ %s, %s at %s: %s\n%s", h.withFlags(flags), signal, item, process.State(), process.Log())
 }

@@ -148,7 +148,7 @@ func TestSteps(t *testing.T) {
 		},
 		"files that the command does not name": {
 			{line: `echo >conf; echo >old; ` + derived, calls: all},
-			{line: `echo 1 >conf; echo >a.meta; ` + derived, calls: "a.txt", stderr: "1 other file changed"},
+			{line: `echo 1 | tee conf new >a.meta; ` + derived, calls: "a.txt", stderr: "1 other file changed"},
 			{line: derived, stderr: `without -resume: "conf"` + "\n"},
 			{line: strings.Replace(derived, " -resume", "", 1), calls: all},
 			{line: derived + ` 2>&1 | grep -c 'other file'`, stdout: "0\n", code: 1},
@@ -249,9 +249,9 @@ func TestSteps(t *testing.T) {
 				stderr: "g()"},
 		},
 		"an item changes during its task": {
-			{line: `agent run a.txt -- './task {}; echo >>{}'`, calls: "a.txt", stderr: "1 finished item changed"},
-			{line: `agent run a.txt -resume -- './task {}; echo >>{}'`, stderr: "1 finished item changed"},
-			{line: `touch a.txt; agent run a.txt -resume -- './task {}; echo >>{}'`, calls: "a.txt"},
+			{line: `agent run a.txt -- './task {}; sed -i p {}'`, calls: "a.txt", stderr: "1 finished item changed"},
+			{line: `agent run a.txt -resume -- './task {}; sed -i p {}' 2>&1 | grep -c changed`, stdout: "0\n", code: 1},
+			{line: `touch a.txt; agent run a.txt -resume -- './task {}; sed -i p {}'`, calls: "a.txt"},
 		},
 		"code edited during a run and restored": {
 			{line: `touch m.py; EDIT=1 ` + editing, calls: all, stderr: "1 source file changed during the run"},
@@ -265,8 +265,8 @@ func TestSteps(t *testing.T) {
 			{line: `agent run a.txt -resume -- './task {}; echo >m.tmp; mv m.tmp m.py'`, stderr: "1 of 1"},
 		},
 		"a named file changes during its task": {
-			{line: `touch a.meta; agent run a.txt -- 'echo | tee {.}.meta {.}.new'`},
-			{line: `agent run a.txt -resume -- 'echo | tee {.}.meta {.}.new'`, stderr: `without -resume: "a.meta"` + "\n"},
+			{line: `touch a.meta; agent run a.txt -- 'touch {.}.meta {.}.new'`},
+			{line: `agent run a.txt -resume -- 'touch {.}.meta {.}.new'`, stderr: `without -resume: "a.meta"` + "\n"},
 		},
 		"only failed rows that have moved": {
 			{line: `printf 'v\nx\n2\n' >r.csv; agent run -rows r.csv -o o -- 'expr {v} + 1 >{out}'`, code: 3},

@@ -1,6 +1,9 @@
 package resume
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 // TestNothingIsLostSilently: items, and results that a run cannot keep right, are never lost without a message.
 func TestNothingIsLostSilently(t *testing.T) {
@@ -13,6 +16,12 @@ func TestNothingIsLostSilently(t *testing.T) {
 	const countWarnings = ` 2>&1 | grep -c 'warning\|no-header'`
 	const pipeline = `printf 'job "a" {\n split { glob = "*.txt" }\n input "in" { source = "in" }\n ` +
 		`shell = "cat %s/ref; [ -z \\"$EDIT\\" ] || echo 2 >\\"$(echo $EDIT | rev)\\""\n}\n' "$PWD" >p.hcl; `
+	const retried = ` -- 'echo {} >>all; [ -e ok ]'`
+	const importing = `agent run '*.txt' -j 1 -resume -- dd if={} of=db oflag=append conv=notrunc status=none`
+	const chain = `printf 'sort -o s a.txt\ncat s >t\ncat t >>u\n./task b.txt\n' | agent run -j 1 -resume -- {}`
+	const copying = ` -resume -o o -- './task {}; cp {} {out}'`
+	const indexed = `agent run a.txt -resume -- ./task ../idx/g {}`
+	const silent = ` 2>&1 | grep -v "$CALLS" | grep -c 'warning\|changed'`
 	for name, steps := range map[string][]step{
 		"a moved item comes back": {
 			{line: `agent run '*.txt' -n 2 -o o -- 'mv {} {out}; false'`, code: 3, stderr: "moved 3 items back"},
@@ -75,6 +84,47 @@ func TestNothingIsLostSilently(t *testing.T) {
 			{line: `touch other.py; ` + editing, stderr: "not repeating 3 items"},
 			{line: `touch a.txt; ` + editing, stderr: "not repeating 2 items"},
 			{line: `cat *.txt`, stdout: "XXaXbXc"},
+		},
+		"a task appends again": {
+			{line: `agent run a.txt -retries 1` + retried, code: 3, stderr: `to be sure: "all"`},
+			{line: `touch ok; agent run a.txt -only-failed` + retried, stderr: `to be sure: "all"`},
+			{line: `agent run a.txt b.txt -resume` + retried + silent, stdout: "0\n", code: 1},
+			{line: `echo 'echo 1 >>x; false' | agent run -- {}`, code: 3},
+			{line: `agent run -only-failed -- {}`, code: 3, stderr: `to be sure: "x"`},
+		},
+		"a database is filled again": {
+			{line: `echo >db; ` + importing},
+			{line: importing + ` 2>&1 | grep -c warning`, stdout: "0\n", code: 1},
+			{line: `echo index >>db; ` + importing, stderr: `to be sure: "db"`},
+			{line: `rm -r db ~/.local; ` + importing},
+			{line: `touch a.txt; ` + importing, stderr: `to be sure: "db"`},
+		},
+		"a value changes back": {
+			{line: `for v in 2 7 2 2; do (agent run -sweep n=b -sweep v=$v -resume -- 'echo {v} >{n}.v'); cat b.v; done`,
+				stdout: "2\n7\n2\n2\n"},
+			{line: `for v in 2 7 2; do (agent run -sweep v=$v -resume -- 'echo {v} >v'); cat v; done`, stdout: "2\n7\n2\n"},
+			{line: `for v in 2 7 2; do echo "echo $v >w" | agent run -resume -- {}; cat w; done`, stdout: "2\n7\n2\n"},
+		},
+		"commands read the files of earlier ones": {
+			{line: chain, calls: "b.txt"},
+			{line: `echo 5 >a.txt; ` + chain + `; cat t`, stdout: "<b.txt>\n5\n", stderr: `to be sure: "u"`},
+			{line: chain, stderr: "4 of 4"},
+		},
+		"an index that is named by its prefix": {
+			{line: `mkdir ../idx; echo 1 >../idx/g.1; ` + indexed, calls: "../idx/g a.txt"},
+			{line: `echo 2 >../idx/g.1; ` + indexed, calls: "../idx/g a.txt", stderr: `g.1" was modified`},
+		},
+		"a subset of the items": {
+			{line: `agent run *.txt` + copying, calls: all},
+			{line: `agent run a.txt` + copying + silent, stdout: "0\n", code: 1},
+			{line: `echo >o/c.txt; agent run *.txt` + copying, calls: "c.txt", stdout: "<a.txt>\n<b.txt>\n<c.txt>\n"},
+			{line: `agent run a.txt` + strings.TrimPrefix(copying, " -resume") + silent, calls: "a.txt", stdout: "0\n", code: 1},
+			{line: `rm b.txt; agent run a.txt` + copying, stderr: `would not: "o/b.txt"` + "\n"},
+			{line: `for v in 1,2 1 1,2; do (agent run -sweep v=$v -resume -o s -- 'echo >{out}'); done 2>&1 | grep -c 'warning\| 0 to run'`,
+				stdout: "2\n"},
+		},
+		"tasks write into their directories": {
+			{line: `mkdir x y; agent run '*/' -resume -- 'echo >{}/res'` + silent, stdout: "0\n", code: 1},
 		},
 		"a table without a header": {
 			{line: `printf 'Smith,J\nDoe,K\n' >n.csv; agent run -rows n.csv -- echo {}`, stderr: "add -no-header"},

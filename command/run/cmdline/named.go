@@ -51,7 +51,7 @@ func (c *Command) namedWords() []word {
 		if c.script == nil || w.String() != c.typed[c.script.index].String() {
 			candidates = append(candidates, w)
 		} else {
-			candidates = append(candidates, c.expandPaths()...)
+			candidates = append(candidates, c.expandPaths(nil)...)
 		}
 		for _, path := range candidates {
 			if len(path) == 1 && path[0].isPath() && c.list.Kind != items.Files && c.list.Kind != items.Pieces {

@@ -15,7 +15,7 @@ import (
 const firstMarker = '\U000F0000'
 
 // expandPaths returns the words of the command's script as the shell expands them, with their placeholders.
-func (c *Command) expandPaths() (paths []word) {
+func (c *Command) expandPaths(keep func(shellscript.Field) bool) (paths []word) {
 	if c.script == nil {
 		return nil
 	}
@@ -27,6 +27,9 @@ func (c *Command) expandPaths() (paths []word) {
 		text += p.text
 	}
 	for _, field := range shellscript.Fields(text, c.getenv) {
+		if keep != nil && !keep(field) {
+			continue
+		}
 		var path word
 		done := 0
 		for at, r := range field.Text {

@@ -12,8 +12,6 @@ const (
 	appendedPrefix = "\x00>>"
 	// truncatedFormat is the warning about such files. Repeating everything would be wrong for a log, and for tasks that modify items.
 	truncatedFormat = "finished items appended to %s now deleted or shorter; to get their part back, run without -resume or -only-failed"
-	// repeatedFormat is the note about such files when finished items run again.
-	repeatedFormat = "finished items run again, and their earlier part stays in %s that tasks append to"
 )
 
 // noteAppended notes a word of a script if it is the target of >>.
@@ -41,20 +39,6 @@ func (j *Journal) scanAppended() (truncated examples) {
 		}
 	}
 	return truncated
-}
-
-// appendedTwice returns the files with content that tasks append to, if an item that had a success runs again.
-func (r *revision) appendedTwice() (files examples) {
-	repeats := false
-	for i, seen := range r.seen {
-		repeats = repeats || seen && r.states[i] == Pending
-	}
-	for _, f := range r.appended {
-		if repeats && f.Stamp.Content > 0 {
-			files.add(f.Path[len(appendedPrefix):])
-		}
-	}
-	return files
 }
 
 // watchAppended records the sizes of those files at the end of the run, and when they first have content, in case it is killed.

@@ -34,6 +34,7 @@ const (
 	roleColumns              // the names of the columns, in order; its path is columnsPath
 	roleAppended             // no code, but a target of >>; its path follows appendedPrefix, and Stamp.Content is its size
 	roleProduct              // no code either; see productPrefix
+	roleShared               // no code either; see sharedPrefix
 )
 
 // columnsPath is no path of a file.
@@ -54,7 +55,7 @@ type codeFile struct {
 // scanCode finds and stamps the code, and describes how it differs from that of the earlier run, or returns "".
 func (j *Journal) scanCode() (change string) {
 	h := &j.earlier
-	search := findCode(j.opts.Code, j.plan, j.opts.Mode == Resume)
+	search := findCode(j.opts.Code, j.plan, true)
 	roles := search.roles
 	j.named = namedFinder{search: search, listings: map[string][]string{}, sets: map[string]namedSet{}}
 	j.notes = search.tooLarge.appendTo(j.notes, tooLargeFormat, "path")

@@ -74,6 +74,13 @@ func (s *codeSearch) addListed(word string, readsItems bool) {
 	}
 }
 
+// addPrefixed adds the files that a path without a file of its own is the prefix of, as ../idx/g is of the index ../idx/g.1.bt2.
+func (s *codeSearch) addPrefixed(word string) {
+	if dir, base := filepath.Split(word); dir != "" && base != "" && !strings.ContainsAny(word, `*?[{`) && isGone(word) {
+		s.addListed(word+".*", false)
+	}
+}
+
 // isListable reports whether a path can be an input as a whole, unlike the directories around the project and those of the system.
 func (s *codeSearch) isListable(path string) bool {
 	abs, err := filepath.Abs(path)

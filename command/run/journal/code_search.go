@@ -109,6 +109,7 @@ func findCode(code Code, plan Plan, listOthers bool) *codeSearch {
 		// . and * have many meanings
 		if strings.ContainsFunc(word, func(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) }) {
 			s.addListed(word, !isDir(word))
+			s.addPrefixed(word)
 		}
 	}
 	for _, word := range plan.WorkDir {

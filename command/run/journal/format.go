@@ -25,6 +25,7 @@ const (
 	kindSuccess // a success
 	kindEnd     // the time at which the run ended
 	kindCheck   // a codeCheck
+	kindOthers  // otherFiles
 )
 
 var (
@@ -50,6 +51,7 @@ type success struct {
 	Signature uint64 // of its first unit
 	Void      bool   // it no longer counts, and is kept only for the names of its items and outputs
 	Outdated  bool   // the code has changed since
+	Unlisted  bool   // a run without its items has followed since its files were compared
 	Continued bool   // it started from a checkpoint, so Stdout may lack its beginning
 	Stdout    extent
 	Outputs   []string
@@ -173,6 +175,15 @@ func (*success) kind() byte   { return kindSuccess }
 func (*endTime) kind() byte   { return kindEnd }
 func (*codeCheck) kind() byte { return kindCheck }
 
+func (*otherFiles) kind() byte { return kindOthers }
+
+func (o *otherFiles) fields(c *codec) {
+	list(c, (*[]otherFile)(o), func(f *otherFile) {
+		c.hash(&f.Key)
+		c.int(&f.Since)
+	})
+}
+
 func (k *codeCheck) fields(c *codec) {
 	c.bool(&k.Valid)
 	list(c, &k.Edited, c.string)
@@ -205,7 +216,7 @@ func (f *codeFile) fields(c *codec) {
 func (s *success) fields(c *codec) {
 	c.hash(&s.Signature)
 	c.bool(&s.Void)
-	c.bools(&s.Outdated, &s.Continued)
+	c.bools(&s.Outdated, &s.Continued, &s.Unlisted)
 	c.int(&s.Stdout.Offset)
 	c.int(&s.Stdout.Size)
 	c.hash(&s.Stdout.Sum)
@@ -291,6 +302,8 @@ func decodeEntry(body []byte) entry {
 		e = new(endTime)
 	case kindCheck:
 		e = new(codeCheck)
+	case kindOthers:
+		e = new(otherFiles)
 	default:
 		return nil
 	}

@@ -13,6 +13,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -73,6 +74,8 @@ type Journal struct {
 	code       []*codeFile
 	watched    []*codeFile // the part of code that tasks may write to
 	appended   []*codeFile // the targets of >>
+	sharing    sharedFiles
+	editsItems bool // the tasks of earlier runs changed several items, and left none as it was
 	sources    sourceWatch
 	named      namedFinder
 	existed    map[namedKey]bool // named files that existed before their tasks; false for those that tasks wrote earlier
@@ -94,6 +97,7 @@ type history struct {
 	size        int64
 	code        map[string]*codeFile
 	stdoutBytes int64
+	others      otherFiles
 
 	successes, checked int      // all, and those that are known to have run with unchanged source files
 	edited             []string // the source files that changed during the run
@@ -148,6 +152,8 @@ func (h *history) load(path string) error {
 				if h.edited = append(h.edited, e.Edited...); e.Valid {
 					h.checked = h.successes
 				}
+			case *otherFiles:
+				h.others = *e
 			case *endTime:
 				end, h.ended = int64(*e), true
 			}
@@ -210,7 +216,7 @@ func (j *Journal) record(units []int32, outputs []string, stdout func(io.Writer)
 		for i, end := j.plan.Range(int(unit)); i < end; i++ {
 			files := statFiles(j.plan.Paths(i), j.plan.Files)
 			modified := j.plan.Files && (files.changed > j.started || files.stamp.Visible == 0 && isGone(j.plan.Name(i)))
-			if modified && files.stamp.Visible != 0 {
+			if modified && files.stamp.Visible != 0 && !j.editsItems && !j.redirectsToItem(i) {
 				j.modified.add(j.plan.Name(i))
 			}
 			s.Members = append(s.Members, member{j.plan.Name(i), j.repeats[int32(i)], modified, files.read(stamp{}, modified),
@@ -219,9 +225,20 @@ func (j *Journal) record(units []int32, outputs []string, stdout func(io.Writer)
 	}
 	s.Stdout = j.stdout.add(stdout)
 	j.addOutputs(outputs)
+	j.sharing.hasSuccess = true
 	j.watchCode(false)
 	j.append(&s)
 	j.checkSources(false)
+}
+
+// redirectsToItem reports whether the command shows that the task of an item writes to it.
+func (j *Journal) redirectsToItem(item int) bool {
+	for path := range j.targets(item) {
+		if isWithin(path, j.named.search.clean(j.plan.Name(item))) {
+			return true
+		}
+	}
+	return false
 }
 
 // NoteModified tells which finished items changed during their run. Nobody knows whether their tasks did that, or read an older version.
@@ -275,6 +292,7 @@ func (j *Journal) Close() {
 	now := time.Now()
 	j.recordProducts()
 	j.watchCode(true)
+	j.recordShared()
 	j.checkSources(true)
 	for _, warning := range j.sources.warnings() {
 		j.opts.Warn(warning)
@@ -294,11 +312,18 @@ func (j *Journal) Close() {
 type examples struct {
 	count int
 	names []string
+	more  bool // there are other names
 }
 
 func (e *examples) add(name string) {
-	if e.count++; e.count <= maxExamples {
-		e.names = append(e.names, strconv.Quote(strings.ReplaceAll(name, "\x00", " ")))
+	if e.count++; e.more {
+		return
+	}
+	if name = strconv.Quote(strings.ReplaceAll(name, "\x00", " ")); slices.Contains(e.names, name) {
+		return
+	}
+	if e.more = len(e.names) == maxExamples; !e.more {
+		e.names = append(e.names, name)
 	}
 }
 
@@ -308,7 +333,7 @@ func (e *examples) appendTo(messages []string, format, noun string) []string {
 		return messages
 	}
 	message := fmt.Sprintf(format, output.Count(e.count, noun)) + ": " + strings.Join(e.names, ", ")
-	if e.count > maxExamples {
+	if e.more {
 		message += ", …"
 	}
 	return append(messages, message)

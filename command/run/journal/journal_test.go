@@ -110,7 +110,7 @@ func TestAppendedTwice(t *testing.T) {
 		t.Errorf("got %q, want no note for a new item", f.messages)
 	}
 	f.write("b.txt", "changed")
-	f.wantResume("b.txt ", `1 file that tasks append to: "all"`)
+	f.wantResume("b.txt ", `to be sure: "all"`)
 }
 
 func TestCode(t *testing.T) {

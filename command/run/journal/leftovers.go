@@ -51,9 +51,18 @@ func (j *Journal) WarnLeftovers() {
 	failed := map[uint64]int{} // by the hash of a name: how many such items have no success
 	h.visit(func(name string) { failed[xxh3.HashString(name)]++ }, func(s *success) {
 		for _, m := range s.Members {
-			if !s.Void {
+			if _, listed := failed[xxh3.HashString(m.Name)]; listed && !s.Void {
 				failed[xxh3.HashString(m.Name)]--
 			}
+		}
+	})
+	isOmitted := func(m member) bool {
+		_, listed := failed[xxh3.HashString(m.Name)]
+		return !listed && j.isOmitted(m.Name)
+	}
+	h.visit(nil, func(s *success) {
+		if len(s.Outputs) > 0 && slices.ContainsFunc(s.Members, isOmitted) {
+			j.addOutputs(s.Outputs)
 		}
 	})
 	var leftovers []string

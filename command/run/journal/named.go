@@ -173,7 +173,9 @@ func (j *Journal) findExisting() {
 			key := namedKey{int32(item), int32(i)}
 			if _, isOutput := j.existed[key]; !isOutput && !pattern.HasMeta(glob, 0) && isInput(unescape(glob)) &&
 				!slices.Contains(j.plan.Paths(item), unescape(glob)) {
-				j.existed[key] = true
+				if _, isTarget := j.targets(item)[j.named.search.clean(unescape(glob))]; !isTarget {
+					j.existed[key] = true
+				}
 			}
 		}
 	}
@@ -192,21 +194,43 @@ func (j *Journal) stampNamed(item int) (named []namedFile) {
 }
 
 // hasSameNamed compares the files that the command derives from an item with their state after its task, and refreshes their stamps.
-func (r *revision) hasSameNamed(m *member, item int) bool {
-	for i, glob := range r.namedGlobs(item) {
+// Tasks of the same list may share a file. But if the item was unlisted meanwhile, another task has replaced its result.
+func (r *revision) hasSameNamed(m *member, item int, unlisted bool) bool {
+	if path, ok := r.dependents[item]; ok {
+		r.derived.add(path)
+		return false
+	}
+	var targets map[string]bool
+	if unlisted {
+		targets = r.targets(item)
+	}
+	globs := r.namedGlobs(item)
+	for path, appends := range targets { // those without placeholders have no stamp
+		isNamed := slices.ContainsFunc(globs, func(glob string) bool { return r.named.search.clean(unescape(glob)) == path })
+		if !isNamed && !appends && !r.plan.Files && fileSize(path) > 0 {
+			r.derived.add(path)
+			return false
+		}
+	}
+	for i, glob := range globs {
 		old := &namedFile{}
 		if k := slices.IndexFunc(m.Named, func(f namedFile) bool { return f.Index == int64(i) }); k >= 0 {
 			old = &m.Named[k]
 		}
 		s := r.named.find(glob)
 		now := s.read(old.Stamp)
+		mayShare := !unlisted || s.several && r.plan.Files || targets[r.named.search.clean(unescape(glob))]
 		switch {
 		case now.Content == old.Stamp.Content && old.Edited:
 			r.shared.add(unescape(glob))
 		case now.Content == old.Stamp.Content, s.entries > maxListed:
 		case old.Written && m.Modified: // an output is not worth modifying the item twice
-		case old.Written && s.count >= old.Count && slices.ContainsFunc(r.earlier.Runs, func(p period) bool { return p.has(s.changed) }):
+		case old.Written && mayShare && s.count >= old.Count &&
+			slices.ContainsFunc(r.earlier.Runs, func(p period) bool { return p.has(s.changed) }):
 			r.shared.add(unescape(glob)) // later tasks wrote to it too, as to a log
+		case isDir(unescape(glob)):
+			r.derived.add(filepath.Join(unescape(glob), "*"))
+			return false
 		default:
 			r.derived.add(unescape(glob))
 			return false

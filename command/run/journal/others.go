@@ -1,39 +1,98 @@
 package journal
 
 import (
+	"cmp"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"time"
+
+	"github.com/zeebo/xxh3"
 )
 
 const (
 	// maxOthers bounds the files that are checked for changes although the command does not name them. The nearest come first.
 	maxOthers = 20_000
+	// maxStreamChecks is how many of them are checked for being the stdout or stderr of the run.
+	maxStreamChecks = 1000
 	// pipelineStart is how long before this process the other commands of its pipeline may have emptied their output files.
 	pipelineStart = 5 * time.Second
 	// othersFormat is the note about changed files that are not compared.
 	othersFormat = "%s changed since the finished items ran; if tasks read them, add -with PATH or run without -resume"
 )
 
-// findChangedOthers notes which of the files that are neither items nor code have changed since the oldest success, and not during a run.
+// otherFiles lists the files, neither items nor code, that existed when tasks ran. Later ones are mostly built from the results.
+type otherFiles []otherFile
+
+type otherFile struct {
+	Key   uint64 // see otherKeys
+	Since int64  // the start of the first run whose tasks could read it
+}
+
+// otherKeys identifies a file, and its kind: a program may read all files of a subdirectory that have one extension.
+func otherKeys(path string) []uint64 {
+	keys := []uint64{xxh3.HashString(path)}
+	if dir := filepath.Dir(path); dir != "." {
+		keys = append(keys, xxh3.HashString(dir+"\x00"+filepath.Ext(path)))
+	}
+	return keys
+}
+
+func (o otherFiles) index() map[uint64]int64 {
+	since := make(map[uint64]int64, len(o))
+	for _, f := range o {
+		since[f.Key] = f.Since
+	}
+	return since
+}
+
+// listOthers returns the other files that the finished and the pending tasks may read.
+func (r *revision) listOthers() *otherFiles {
+	var files otherFiles
+	earlier, added, runs := r.earlier.others.index(), map[uint64]bool{}, slices.Contains(r.states, Pending)
+	for i, path := range r.named.search.others {
+		if i < maxStreamChecks && !isInput(path) {
+			continue
+		}
+		for _, key := range otherKeys(path) {
+			since, known := earlier[key]
+			if !known || r.startsOver {
+				since = r.started
+			}
+			if (known || runs) && !added[key] {
+				files, added[key] = append(files, otherFile{key, since}), true
+			}
+		}
+	}
+	return &files
+}
+
+// findChangedOthers notes which of the other files have changed since tasks could first read them, and not during a run.
 // No search finds all that a program reads, so only the user can tell whether they matter.
 func (j *Journal) findChangedOthers() {
 	s, h := j.named.search, &j.earlier
 	stdin, _ := os.Stdin.Stat() // it may be the list; SameFile accepts nil
 	s.changed = map[string]bool{}
+	known := h.others.index()
 	for _, path := range s.others {
+		var since int64
+		for _, key := range otherKeys(path) {
+			since = cmp.Or(since, known[key])
+		}
+		if since == 0 {
+			continue
+		}
 		info, err := os.Stat(path)
 		if _, isCode := s.roles[path]; isCode || err != nil {
 			continue
 		}
 		_, changed := inodeState(info)
-		if changed > h.Since && !slices.ContainsFunc(h.Runs, func(p period) bool { return p.has(changed) }) && isInput(path) &&
+		if changed > since && !slices.ContainsFunc(h.Runs, func(p period) bool { return p.has(changed) }) && isInput(path) &&
 			!os.SameFile(info, stdin) && (info.Size() > 0 || time.Since(time.Unix(0, changed)) > pipelineStart) {
 			s.changed[path] = true
 		}
 	}
-	s.others = nil
 	s.markCompared(j.opts.Code.Rows)
 }
 

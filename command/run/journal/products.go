@@ -20,8 +20,22 @@ const (
 	maxOwners = 8
 )
 
-func productEntry(item, path string) *codeFile {
-	return &codeFile{Path: productPrefix + item + "\x00" + path, Role: roleProduct, Generated: true}
+// product is a product in its state at the end of its run.
+type product struct {
+	path    string
+	visible uint64 // see stamp; 0 for a directory
+}
+
+func statProduct(path string) product {
+	return product{path, statFiles([]string{path}, false).stamp.Visible}
+}
+
+func (p product) entry(item string) *codeFile {
+	return &codeFile{Path: productPrefix + item + "\x00" + p.path, Role: roleProduct, Generated: true, Stamp: stamp{Visible: p.visible}}
+}
+
+func (p product) hasChanged() bool {
+	return statProduct(p.path) != p || p.visible == 0 && isGone(p.path)
 }
 
 // recordProducts searches beside the items, in the working directory, and in the directories that the command names.
@@ -70,8 +84,9 @@ func (j *Journal) recordProducts() {
 			_, changed := inodeState(info)
 			if (changed > j.started || j.killed.has(changed)) && (e.IsDir() || isInput(path)) {
 				found++
+				p := statProduct(path)
 				for _, item := range items {
-					j.append(productEntry(item, path))
+					j.append(p.entry(item))
 				}
 			}
 		}
@@ -79,12 +94,12 @@ func (j *Journal) recordProducts() {
 }
 
 // loadProducts returns the products of earlier runs by their items.
-func (h *history) loadProducts() map[string][]string {
-	products := map[string][]string{}
+func (h *history) loadProducts() map[string][]product {
+	products := map[string][]product{}
 	for key, f := range h.code {
 		if f.Role == roleProduct {
 			item, path, _ := strings.Cut(strings.TrimPrefix(key, productPrefix), "\x00")
-			products[item] = append(products[item], path)
+			products[item] = append(products[item], product{path, f.Stamp.Visible})
 		}
 	}
 	return products
@@ -92,9 +107,9 @@ func (h *history) loadProducts() map[string][]string {
 
 // hasProducts reports whether an item need not run again for the sake of its products. They are not worth modifying it twice.
 func (r *revision) hasProducts(m *member) bool {
-	i := slices.IndexFunc(r.products[m.Name], isGone)
+	i := slices.IndexFunc(r.products[m.Name], product.hasChanged)
 	if i >= 0 && !m.Modified {
-		r.derived.add(r.products[m.Name][i])
+		r.derived.add(r.products[m.Name][i].path)
 	}
 	return i < 0 || m.Modified
 }
@@ -103,9 +118,9 @@ func (r *revision) hasProducts(m *member) bool {
 func (r *revision) keepOutputs(s *success) {
 	var paths []string
 	for _, m := range s.Members {
-		for _, path := range r.products[m.Name] {
-			if paths = append(paths, path); r.opts.Mode == OnlyFailed || !isGone(path) {
-				r.put(productEntry(m.Name, path))
+		for _, p := range r.products[m.Name] {
+			if paths = append(paths, p.path); r.opts.Mode == OnlyFailed || !isGone(p.path) {
+				r.put(p.entry(m.Name))
 			}
 		}
 		for _, f := range m.Named {

@@ -30,10 +30,10 @@ func (r *revision) reviseAll() {
 	}
 	r.earlier.visit(nil, func(s *success) {
 		if s.Void {
-			if r.opts.Mode == All {
-				s.Members = r.listedMembers(s) // whatever the tasks of the others wrote is an item now
-			}
 			s.Outputs = slices.DeleteFunc(s.Outputs, func(path string) bool { return !r.isLeftover(path) })
+			if r.opts.Mode == All {
+				s.Members = r.neededMembers(s)
+			}
 			r.void(s)
 		}
 	})
@@ -55,7 +55,7 @@ func (r *revision) revise(s *success) {
 		return
 	}
 	if r.opts.Mode == All {
-		r.void(&success{Outputs: s.Outputs, Members: r.listedMembers(s)})
+		r.void(&success{Outputs: s.Outputs, Members: r.neededMembers(s)})
 		return
 	}
 	r.outdated = r.outdated || s.Outdated
@@ -74,9 +74,12 @@ func (r *revision) revise(s *success) {
 	for i, m := range s.Members {
 		if done[i] {
 			kept, r.states[items[i]], first = append(kept, m), Done, min(first, items[i])
+			if r.keptMembers++; m.isEdited() {
+				r.keptEdits++
+			}
 			if m.isEdited() && s.Outdated && r.opts.Mode == Resume {
 				r.held.add(m.Name)
-			} else if m.isEdited() {
+			} else if m.isEdited() && !r.earlier.ended { // otherwise that run has reported it
 				r.modified.add(m.Name)
 			}
 		} else {
@@ -90,7 +93,7 @@ func (r *revision) revise(s *success) {
 		r.stdout.continued = append(r.stdout.continued, first)
 	}
 	r.void(&success{Members: dropped})
-	s.Members = kept
+	s.Members, s.Unlisted = kept, s.Unlisted && r.opts.Mode == OnlyFailed
 	r.finished++
 	r.keepOutputs(s)
 	r.addOutputs(s.Outputs)
@@ -109,7 +112,7 @@ func (r *revision) doneMembers(s *success, items []int) []bool {
 	valid := r.opts.Mode == OnlyFailed || (!s.Outdated || inPlace) && r.hasOutputs(s)
 	for i := range s.Members {
 		m := &s.Members[i]
-		done[i] = items[i] >= 0 && valid && (!inPlace || m.Modified || r.opts.Mode == OnlyFailed) && r.isUnchanged(m, items[i])
+		done[i] = items[i] >= 0 && valid && (!inPlace || m.Modified || r.opts.Mode == OnlyFailed) && r.isUnchanged(s, m, items[i])
 		deleted[i] = items[i] >= 0 && m.isDeleted() && r.restored[m.Name]
 	}
 	valid = slices.Contains(done, true) && r.stillCounts(s, items, done)
@@ -148,7 +151,7 @@ func (r *revision) hasOutputs(s *success) bool {
 }
 
 // isUnchanged compares an item with its state after its task, and refreshes the stamp.
-func (r *revision) isUnchanged(m *member, item int) bool {
+func (r *revision) isUnchanged(s *success, m *member, item int) bool {
 	if r.opts.Mode == OnlyFailed && r.plan.PieceBytes == 0 { // pieces of two versions of a file must not be mixed
 		return true
 	}
@@ -161,7 +164,7 @@ func (r *revision) isUnchanged(m *member, item int) bool {
 		return false
 	}
 	m.Stamp = now
-	return m.isDeleted() || r.hasSameNamed(m, item) && r.hasProducts(m)
+	return m.isDeleted() || r.hasSameNamed(m, item, s.Unlisted) && r.hasProducts(m)
 }
 
 // stillCounts reports whether a success counts for its unchanged members. Nobody knows which part of a task's stdout and outputs belongs
@@ -200,19 +203,33 @@ func (m *member) isEdited() bool { return m.Modified && m.Stamp.Visible != 0 }
 // another task may have replaced their outputs.
 func (r *revision) keepUnlisted(s *success) {
 	needed := slices.ContainsFunc(s.Members, func(m member) bool { return m.isEdited() })
+	omitted := r.opts.Mode != All && !slices.ContainsFunc(s.Members, func(m member) bool { return !r.isOmitted(m.Name) })
+	fits := s.Stdout.Size == 0 || omitted && r.stdout.limit-s.Stdout.Size > maxStdoutBytes/2 // the rest is for listed items
 	switch {
 	case r.opts.Mode == All && !needed && len(s.Outputs) == 0:
-	case len(s.Outputs) > 0 || s.Stdout.Size != 0 && !needed:
+	case len(s.Outputs) > 0 && !omitted, !fits && !needed:
 		r.void(s)
 	case r.unlisted < maxUnlisted:
 		r.unlisted++
-		s.Stdout = r.stdout.adopt(s.Stdout)
+		s.Stdout, s.Unlisted = r.stdout.adopt(s.Stdout), true
+		for _, m := range s.Members {
+			for _, p := range r.products[m.Name] {
+				r.put(p.entry(m.Name))
+			}
+		}
 		r.put(s)
 	}
 }
 
-func (r *revision) listedMembers(s *success) []member {
-	return slices.DeleteFunc(slices.Clone(s.Members), func(m member) bool { return r.find(m.Name, 0) < 0 })
+// isOmitted reports whether an item that the list lacks is only left out of this run, so that its outputs are still good. Those of a row
+// are not: they have its number.
+func (j *Journal) isOmitted(name string) bool { return j.plan.Sweep || j.plan.Files && !isGone(name) }
+
+// neededMembers returns the members that a run of everything must know. Whatever the tasks of the others wrote is an item now.
+func (r *revision) neededMembers(s *success) []member {
+	return slices.DeleteFunc(slices.Clone(s.Members), func(m member) bool {
+		return r.find(m.Name, 0) < 0 && (len(s.Outputs) == 0 || !r.isOmitted(m.Name))
+	})
 }
 
 // void keeps the names of a success's outputs with the items that they belong to, and those of its unlisted items, which explain the files
@@ -226,7 +243,7 @@ func (r *revision) void(s *success) {
 	}
 	hasUnlisted := false
 	for _, m := range s.Members {
-		if listed := r.find(m.Name, 0) >= 0; listed && len(v.Outputs) > 0 || !listed && r.plan.Files {
+		if listed := r.find(m.Name, 0) >= 0; (listed || r.plan.Sweep) && len(v.Outputs) > 0 || !listed && r.plan.Files {
 			v.Members, hasUnlisted = append(v.Members, member{Name: m.Name}), hasUnlisted || !listed
 		}
 	}

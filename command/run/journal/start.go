@@ -15,6 +15,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/internal/shellscript"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -35,6 +36,8 @@ type Plan struct {
 	Paths func(item int) []string
 	// Named returns the paths that the command derives from an item, as globs. It may be nil.
 	Named func(item int) []string
+	// Targets returns the files to which the task of an item redirects output. It may be nil.
+	Targets func(item int) []shellscript.Field
 	// Columns has the names of the values of an item, if the items are rows.
 	Columns []string
 	// WorkDir has the words, such as * and ., by which the command reads the working directory.
@@ -44,9 +47,11 @@ type Plan struct {
 	// Key returns what else the command line of a unit depends on, such as its number or {out}. Mostly that is "".
 	Key func(unit int) string
 
-	Files   bool // the items are files or directories, and their names are their paths
-	Groups  bool // the units are groups
-	Batches bool // the units are single items, and a task gets any number of them
+	Files    bool // the items are files or directories, and their names are their paths
+	Groups   bool // the units are groups
+	Sweep    bool // the items are combinations, and {out} is named after their values
+	Commands bool // the items are scripts, which may read the files of earlier ones
+	Batches  bool // the units are single items, and a task gets any number of them
 
 	// PieceBytes is the size at which files were cut, if the items are pieces. Their names then end with a NUL and their place.
 	PieceBytes int64
@@ -100,10 +105,12 @@ func (j *Journal) Start(plan Plan) error {
 	}
 	r.changed = j.scanCode()
 	r.truncated = j.scanAppended()
+	j.scanShared()
 	j.startsOver = j.opts.Mode == All || r.changed != "" || j.earlier.file == nil
 	if j.opts.Mode == Resume && !j.startsOver {
 		j.findChangedOthers()
 	}
+	r.findDependents()
 	if err := r.write(); err != nil {
 		return fmt.Errorf("write the state of the run: %w", err)
 	}
@@ -137,9 +144,11 @@ type revision struct {
 	lostStdout, cannotRunAgain   examples
 	overwritten, shared, derived examples
 	truncated, missing           examples
-	held, twice                  examples            // items that their tasks have changed, and that do not and do run again
-	products                     map[string][]string // by item
-	voided                       map[uint64]bool     // hashes of the outputs of void successes
+	held, twice                  examples             // items that their tasks have changed, and that do not and do run again
+	products                     map[string][]product // by item
+	dependents                   map[int]string       // by item: a file of it that an earlier command will write
+	keptMembers, keptEdits       int                  // finished items, and those of them that their tasks have changed
+	voided                       map[uint64]bool      // hashes of the outputs of void successes
 }
 
 type indexEntry struct {
@@ -313,6 +322,7 @@ func (r *revision) write() (err error) {
 	}
 	r.put(&codeFile{})
 	r.reviseAll()
+	r.put(r.listOthers())
 	r.put(&codeCheck{Valid: true})
 	if r.opts.DryRun {
 		return nil
@@ -359,8 +369,6 @@ func (r *revision) report() {
 	r.notes = r.overwritten.appendTo(r.notes, "repeating %s whose output has changed since", "task")
 	r.notes = r.derived.appendTo(r.notes, "repeating %s whose other files have changed", "item")
 	r.notes = r.shared.appendTo(r.notes, ignoredFormat, "file")
-	twice := r.appendedTwice()
-	r.notes = twice.appendTo(r.notes, repeatedFormat, "file")
 	others := r.changedOthers()
 	r.notes = others.appendTo(r.notes, othersFormat, "other file")
 	r.notes = r.named.tooLarge.appendTo(r.notes, tooLargeFormat, "path")
@@ -369,6 +377,9 @@ func (r *revision) report() {
 	}
 	for _, note := range r.notes {
 		r.opts.Notify(note)
+	}
+	if r.editsItems = r.keptEdits > 1 && r.keptEdits == r.keptMembers; r.editsItems {
+		r.modified = examples{}
 	}
 	r.NoteModified()
 	r.warnings = r.cannotRunAgain.appendTo(r.warnings, "cannot repeat %s that tasks deleted", "item")
@@ -386,6 +397,7 @@ func (r *revision) report() {
 	for _, warning := range r.warnings {
 		r.opts.Warn(warning)
 	}
+	r.warnRepeated()
 	r.warnFiles(r.suspects(), "repeating %s that changed during the earlier run; tasks that did not finish may have modified them", "item",
 		"modified", "to list them: xargs -0 ls -d")
 }
