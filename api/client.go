@@ -68,7 +68,7 @@ func FromEnvironment() Config {
 
 // Client talks to one agent, and to the next one of its addresses if that does not respond.
 type Client struct {
-	agents  []*url.URL
+	agents  *[]*url.URL  // a pointer keeps the type comparable
 	current atomic.Int32 // index of the agent in use
 	conf    Config
 	http    *http.Client
@@ -96,7 +96,7 @@ func New(conf Config) (*Client, error) {
 	if len(agents) > 1 {
 		dialer.Timeout = failoverDialTimeout
 	}
-	return &Client{agents: agents, conf: conf, http: &http.Client{Transport: &http.Transport{
+	return &Client{agents: &agents, conf: conf, http: &http.Client{Transport: &http.Transport{
 		DialContext: dialer.DialContext, MaxIdleConnsPerHost: 16, DisableCompression: true,
 		TLSClientConfig: tlsConfig, TLSHandshakeTimeout: 10 * time.Second,
 	}}}, nil

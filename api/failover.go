@@ -55,7 +55,7 @@ func (c Config) parseAddresses() ([]*url.URL, error) {
 }
 
 // currentURL returns the URL of the agent that the client uses at present.
-func (c *Client) currentURL() *url.URL { return c.agents[c.current.Load()] }
+func (c *Client) currentURL() *url.URL { return (*c.agents)[c.current.Load()] }
 
 // payload is a request's body.
 type payload struct {
@@ -132,10 +132,10 @@ func (c *Client) doWithFailover(ctx context.Context, method, path string, q url.
 	}
 	var errs []error
 	first := c.current.Load()
-	for i := range int32(len(c.agents)) {
-		current := (first + i) % int32(len(c.agents))
-		last := i == int32(len(c.agents))-1
-		resp, err := c.roundTrip(ctx, c.agents[current], method, path, q, content.open(last), header)
+	for i := range int32(len(*c.agents)) {
+		current := (first + i) % int32(len(*c.agents))
+		last := i == int32(len(*c.agents))-1
+		resp, err := c.roundTrip(ctx, (*c.agents)[current], method, path, q, content.open(last), header)
 		if err == nil {
 			c.current.CompareAndSwap(first, current)
 			return resp, nil
@@ -146,7 +146,7 @@ func (c *Client) doWithFailover(ctx context.Context, method, path string, q url.
 		retry := canRetry(method, content, err)
 		var apiErr *sheaf.Error
 		if !errors.As(err, &apiErr) {
-			err = c.connectionError(c.agents[current].Host, err)
+			err = c.connectionError((*c.agents)[current].Host, err)
 		}
 		if !retry {
 			return nil, err

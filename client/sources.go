@@ -64,7 +64,7 @@ func (c *Client) sources(results *results.Reader, throttle *httpio.Throttle) (so
 	all := c.offer(throttle)
 	s, roots, err := c.provide(all, results, throttle)
 	c.nodeSources = roots
-	if err != nil || all.except == nil && !slices.ContainsFunc(roots, func(r sheaf.NodeSource) bool { return r.Namespaces != nil }) {
+	if err != nil || all.except == nil && !slices.ContainsFunc(roots, func(r sheaf.NodeSource) bool { return r.Namespaces != "" }) {
 		return s, fileCache, err
 	}
 	var configs sync.Map // by namespace; they keep connections
@@ -88,7 +88,7 @@ func (c *Client) provide(o offer, results *results.Reader, throttle *httpio.Thro
 	}
 	for _, r := range o.roots {
 		s.Files = append(s.Files, source.Root{Path: r.Path, Except: o.except})
-		root := sheaf.NodeSource{Scheme: "file", Root: r.Path, Shared: r.Shared, Writable: r.Writable, Namespaces: r.Namespaces}
+		root := sheaf.NodeSource{Scheme: "file", Root: r.Path, Shared: r.Shared, Writable: r.Writable, Namespaces: r.Namespaces.Join()}
 		if all = append(all, root); r.Writable {
 			root.Scheme = "car"
 			all = append(all, root)

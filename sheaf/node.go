@@ -79,6 +79,6 @@ type NodeSource struct {
 	Shared bool   `json:"shared,omitempty"` // every client with this directory sees the same files
 	// Writable allows results to be published there.
 	Writable bool `json:"writable,omitempty"`
-	// Namespaces are the patterns of the namespaces that may use it. Without any, all may.
-	Namespaces NamespacePatterns `json:"namespaces,omitempty"`
+	// Namespaces are the patterns of the namespaces that may use it, separated by commas. Without any, all may.
+	Namespaces string `json:"namespaces,omitempty"`
 }

@@ -28,10 +28,12 @@ var releaseCommits = map[string]string{"0.1.0": "b77c366", "0.2.0": "97760dd"}
 var removedInRelease = []string{
 	"drivers/builtin.Names", "drivers/builtin.Schemas", "drivers/containerd.Schema", "drivers/exec.Schema", "drivers/mock.Schema",
 	"drivers/wasm.Schema", "drivers/supervisor.Empty",
+	"sheaf.Partition==", "sheaf.Split==", // 0.2.0 exports slices in them
 }
 
 // TestPublicAPIKeepsReleasedNames fails if a name that a release exported is gone, because programs written against that
-// release would no longer compile. It does not compare types or signatures.
+// release would no longer compile. So it does if a type is no longer comparable.
+// It does not compare types or signatures otherwise.
 func TestPublicAPIKeepsReleasedNames(t *testing.T) {
 	root, _ := tracked(t)
 	current := exportedNames(t, os.DirFS(root))
@@ -48,7 +50,12 @@ func TestPublicAPIKeepsReleasedNames(t *testing.T) {
 			t.Fatalf("%s: got %d bytes and error %v, want the names of the release", file, len(released), err)
 		}
 		for name := range strings.FieldsSeq(string(released)) {
-			if _, ok := slices.BinarySearch(current, name); !ok && !slices.Contains(removedInRelease, name) {
+			if _, ok := slices.BinarySearch(current, name); ok || slices.Contains(removedInRelease, name) {
+				continue
+			}
+			if typ, ok := strings.CutSuffix(name, comparableSuffix); ok {
+				t.Errorf("%s was comparable in %s and is not: give it no slice, map or function", typ, version)
+			} else {
 				t.Errorf("%s was exported in %s and is missing: restore it, marked as deprecated if it has a successor", name, version)
 			}
 		}
@@ -73,6 +80,8 @@ func commitFS(t *testing.T, root, commit string) fs.FS {
 func exportedNames(t *testing.T, tree fs.FS) []string {
 	t.Helper()
 	var names []string
+	var exportedTypes [][2]string // directory and name
+	types := typeTable{}
 	visit := func(name string, entry fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
@@ -90,6 +99,9 @@ func exportedNames(t *testing.T, tree fs.FS) []string {
 		if err != nil || file.Name.Name == "main" {
 			return err
 		}
+		for _, typ := range types.add(path.Dir(name), file) {
+			exportedTypes = append(exportedTypes, [2]string{path.Dir(name), typ})
+		}
 		for _, parts := range declaredNames(file) {
 			if !slices.ContainsFunc(parts, func(part string) bool { return !token.IsExported(part) }) {
 				names = append(names, path.Dir(name)+"."+strings.Join(parts, "."))
@@ -100,6 +112,11 @@ func exportedNames(t *testing.T, tree fs.FS) []string {
 	for _, dir := range publicPackages {
 		if err := fs.WalkDir(tree, dir, visit); err != nil {
 			t.Fatal(err)
+		}
+	}
+	for _, typ := range exportedTypes {
+		if types.isComparable(path.Base(typ[0]), ast.NewIdent(typ[1])) {
+			names = append(names, typ[0]+"."+typ[1]+comparableSuffix)
 		}
 	}
 	slices.Sort(names)

@@ -45,8 +45,8 @@ func (s *step) registerNode(c *RegisterNode) error {
 		restrictSources(n)
 	}
 	for i := range n.Sources {
-		if s.Level() < level.Teams { // earlier servers drop them; the client still enforces them
-			n.Sources[i].Namespaces = nil
+		if s.Level() < level.Teams { // earlier servers drop them; the client enforces them, and registers again later
+			n.Sources[i].Namespaces = ""
 		}
 	}
 	n.Status, n.Session, n.Eligible = sheaf.NodeReady, 1, true

@@ -73,7 +73,7 @@ func (x Input) within(s sheaf.NodeSource) bool {
 
 // reserved reports whether a node offers the input to other namespaces.
 func (x Input) reserved(n *sheaf.Node) bool {
-	return slices.ContainsFunc(n.Sources, func(s sheaf.NodeSource) bool { return x.within(s) && !s.Namespaces.Match(x.Namespace) })
+	return slices.ContainsFunc(n.Sources, func(s sheaf.NodeSource) bool { return x.within(s) && !s.Allows(x.Namespace) })
 }
 
 // reservedReason is why a node cannot read a reserved input.
@@ -83,7 +83,7 @@ func (x Input) reservedReason() string {
 
 func (x Input) find(n *sheaf.Node, filter func(sheaf.NodeSource) bool) (best sheaf.NodeSource, ok bool) {
 	for _, s := range n.Sources {
-		if !filter(s) || !x.within(s) || !s.Namespaces.Match(x.Namespace) {
+		if !filter(s) || !x.within(s) || !s.Allows(x.Namespace) {
 			continue
 		}
 		if !ok || s.Shared {

@@ -59,7 +59,7 @@ func Provide(env source.Env) (source.Opener, []sheaf.NodeSource, error) {
 	o.Throttle = env.Throttle
 	var roots []sheaf.NodeSource
 	for _, h := range o.Hosts {
-		roots = append(roots, sheaf.NodeSource{Scheme: "https", Root: h.Pattern, Shared: true, Namespaces: h.Namespaces})
+		roots = append(roots, sheaf.NodeSource{Scheme: "https", Root: h.Pattern, Shared: true, Namespaces: h.Namespaces.Join()})
 	}
 	open, err := Opener(o)
 	return open, roots, err

@@ -58,7 +58,8 @@ func Provide(env source.Env) (source.Opener, []sheaf.NodeSource, error) {
 	buckets, _ := env.Settings.([]Bucket)
 	var roots []sheaf.NodeSource
 	for _, b := range buckets {
-		roots = append(roots, sheaf.NodeSource{Scheme: "s3", Root: b.Pattern, Shared: true, Writable: b.Writable, Namespaces: b.Namespaces})
+		roots = append(roots,
+			sheaf.NodeSource{Scheme: "s3", Root: b.Pattern, Shared: true, Writable: b.Writable, Namespaces: b.Namespaces.Join()})
 	}
 	return Opener(buckets), roots, nil
 }
