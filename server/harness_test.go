@@ -140,6 +140,8 @@ type fakeClient struct {
 	region  string    // of its cluster; default "test"
 	legacy  bool      // of 0.1.0, which does not report its level
 	keys    *pki.Keys // nil without TLS
+	// namespaces may use its file root.
+	namespaces string
 	// decide returns the outcome; 0 means that the execution never ends.
 	decide      func(execution) sheaf.Outcome
 	durationMs  uint32 // duration in ms that it reports for each execution; 0 means 1
@@ -273,7 +275,8 @@ func (f *fakeClient) describe(name, address string) []byte {
 	b, err := json.Marshal(sheaf.Node{
 		ID: sheaf.NodeID(f.id), Name: name, Region: cmp.Or(f.region, "test"), Datacenter: "dc1", Address: address, Attributes: attributes,
 		Resources: sheaf.Resources{CPU: 1000, Memory: 1 << 30, Disk: 1 << 30, Pids: 1000},
-		Drivers:   []sheaf.NodeDriver{{Name: "mock", Healthy: true}}, Sources: []sheaf.NodeSource{{Scheme: "file", Root: "/", Shared: true},
+		Drivers:   []sheaf.NodeDriver{{Name: "mock", Healthy: true}},
+		Sources: []sheaf.NodeSource{{Scheme: "file", Root: "/", Shared: true, Namespaces: f.namespaces},
 			{Scheme: "job", Shared: true}, {Scheme: "https", Root: "*", Shared: true}},
 	})
 	if err != nil {

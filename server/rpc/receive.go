@@ -118,6 +118,9 @@ func (s *session) handleHeartbeat(ctx context.Context, p *wire.Pulse) error {
 		GatherMs: uint32(batchDelay(sessions).Milliseconds())}
 	s.mu.Unlock()
 	s.wake()
+	if err := s.checkIncomplete(); err != nil {
+		return err
+	}
 	return s.fenceCopy(ctx)
 }
 

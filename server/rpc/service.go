@@ -98,6 +98,7 @@ func (s *Service) register(ctx context.Context, req *wire.RegisterRequest) (*wir
 			"name", n.Name)
 		h.requireOutputCheck(n.ID)
 	}
+	h.recordIncomplete(&n)
 	h.Renew(n.ID, now)
 	h.CloseOutdated(n.ID)
 	return &wire.RegisterResponse{Session: reply.Session, ClusterId: cluster.ID}, nil
