@@ -69,6 +69,13 @@ func (c *Client) warnExposed(drivers []sheaf.NodeDriver) {
 			c.cfg.Logger.Warn("namespaces are not isolated from each other's exec tasks", "reason", exposed,
 				"remedy", `run the agent as root with exec { users = "200000-200999" }, or set exec = "deny" in policies`)
 		}
+		if d.Attributes["driver.exec.isolation"] == "landlock" {
+			if dirs := (exec.Isolation{Hidden: c.hidden()}).ClosedDirs(); len(dirs) > 0 {
+				c.cfg.Logger.Warn("exec tasks cannot list these directories or create files directly in them", "directories", dirs,
+					"reason", "they contain files of the agent, which Landlock hides", "hidden", c.hidden(),
+					"remedy", "move the hidden files elsewhere, create what tasks need beforehand, or run the agent as root")
+			}
+		}
 		if d.Name == apptainer.Name && c.hidden() != nil {
 			c.cfg.Logger.Warn("apptainer tasks run as the agent's user, and can mount its files", "remedy", `set exec = "deny" in policies`)
 		}

@@ -34,6 +34,21 @@ func (t *slot) usesLandlock() bool {
 	return t.session.driver.isolation != nil && t.hostNS < 0 && hasLandlock()
 }
 
+// ClosedDirs returns the directories in which this process can create entries, but programs under Landlock cannot.
+func (i Isolation) ClosedDirs() (dirs []string) {
+	hidden := resolvePaths(i.Hidden)
+	for _, dir := range hidden {
+		for dir != "/" {
+			dir = filepath.Dir(dir)
+			if !slices.ContainsFunc(hidden, func(h string) bool { return sheaf.PathWithin(dir, h) }) && unix.Access(dir, unix.W_OK) == nil {
+				dirs = append(dirs, dir)
+			}
+		}
+	}
+	slices.Sort(dirs)
+	return slices.Compact(dirs)
+}
+
 // fileAccess are the kinds of access that apply to a file. The others apply only to directories.
 const fileAccess = landlock.AccessFSExecute | landlock.AccessFSWriteFile | landlock.AccessFSReadFile | landlock.AccessFSTruncate
 

@@ -114,6 +114,10 @@ func TestWhatTasksFind(t *testing.T) {
 			if attrs["driver.exec.isolation"] != c.method || (attrs["driver.exec.exposed"] != "") != exposed || warned != exposed {
 				t.Errorf("got the attributes %v and a warning: %t, want the method %q and a report: %t", attrs, warned, c.method, exposed)
 			}
+			_, closed, _ := strings.Cut(n.Log(), "exec tasks cannot list these directories")
+			if closed, _, _ = strings.Cut(closed, "reason"); strings.Contains(closed, "/srv/home") != (c.method == "landlock") {
+				t.Errorf("got the closed directories %q, want the home directory only with Landlock", closed)
+			}
 		})
 	}
 }
