@@ -4,8 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
+
+	"github.com/sheaf-run/agent/data/beneath"
 )
 
 // Chown gives trees to the user of a task, unless that is 0. No task may be using them. A missing tree is not an error.
@@ -14,12 +15,7 @@ func Chown(user uint32, trees ...string) error {
 		return nil
 	}
 	for _, tree := range trees {
-		err := filepath.WalkDir(tree, func(path string, _ fs.DirEntry, err error) error {
-			if err != nil {
-				return err
-			}
-			return os.Lchown(path, int(user), int(user))
-		})
+		err := beneath.Walk(tree, func(e beneath.Entry, _ fs.FileMode) error { return e.Chown(user) })
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("give a directory to user %d: %w", user, err)
 		}

@@ -19,11 +19,11 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/sheaf-run/agent/data/beneath"
 	"github.com/sheaf-run/agent/data/rmtree"
 	"github.com/sheaf-run/agent/internal/durable"
 	"github.com/sheaf-run/agent/internal/wait"
@@ -174,22 +174,22 @@ func create(ctx context.Context, home string, build BuildFunc) (m marker, err er
 
 // seal makes a tree read-only and durable, and returns its size.
 func seal(dir string) (bytes int64, err error) {
-	err = filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
-		if err != nil || d.Type() == fs.ModeSymlink {
-			return err
+	err = beneath.Walk(dir, func(e beneath.Entry, kind fs.FileMode) error {
+		if kind == fs.ModeSymlink {
+			return nil
 		}
-		info, err := d.Info()
+		st, err := e.Lstat()
 		if err != nil {
 			return err
 		}
-		bytes += info.Size()
-		if st, ok := info.Sys().(*syscall.Stat_t); ok && !d.IsDir() && st.Nlink > 1 { // it may also be a file of the user
+		bytes += st.Size
+		if !kind.IsDir() && st.Nlink > 1 { // it may also be a file of the user
 			return nil
 		}
-		if path == dir { // tasks may change their user
-			return os.Chmod(path, 0o555)
+		if e.Path == dir { // tasks may change their user
+			return e.Chmod(0o555)
 		}
-		return os.Chmod(path, info.Mode()&^0o222)
+		return e.Chmod(st.Mode & 0o7555)
 	})
 	if err != nil {
 		return 0, err

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"syscall"
 	"time"
 
@@ -75,12 +76,17 @@ func (w *metadataWriter) addDir(ctx context.Context, dir string, depth int) erro
 	if depth > output.MaxDepth { // output.Collect reports it
 		return nil
 	}
-	entries, err := os.ReadDir(filepath.Join(w.root.Name(), dir))
-	if err := errors.Join(err, ctx.Err()); err != nil {
+	f, err := w.root.OpenFile(dir, os.O_RDONLY|unix.O_DIRECTORY, 0)
+	if err != nil {
 		return err
 	}
-	for _, e := range entries {
-		if name := path.Join(dir, e.Name()); name != metadataFile {
+	names, err := f.Readdirnames(-1)
+	if err := errors.Join(err, f.Close(), ctx.Err()); err != nil {
+		return err
+	}
+	slices.Sort(names)
+	for _, name := range names {
+		if name := path.Join(dir, name); name != metadataFile {
 			if err := w.add(ctx, name, depth); err != nil {
 				return err
 			}

@@ -3,10 +3,11 @@ package workerproc
 import (
 	"errors"
 	"io/fs"
-	"path/filepath"
 	"slices"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/sheaf-run/agent/data/beneath"
 )
 
 // leasesNeedServer lists the file systems that deny a lease for other reasons than a writer.
@@ -14,9 +15,9 @@ var leasesNeedServer = []uint32{unix.NFS_SUPER_MAGIC, unix.CIFS_SUPER_MAGIC, uni
 
 // FindOpenFile returns a file at or below a path that any process has open for writing, or "".
 func FindOpenFile(root string) (found string) {
-	_ = filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error { // what cannot be read is reported when it is collected
-		if err == nil && d.Type().IsRegular() && hasWriter(path) {
-			found = path
+	_ = beneath.Walk(root, func(e beneath.Entry, kind fs.FileMode) error { // what cannot be read is reported when it is collected
+		if kind.IsRegular() && hasWriter(e) {
+			found = e.Path
 			return fs.SkipAll
 		}
 		return nil
@@ -25,8 +26,8 @@ func FindOpenFile(root string) (found string) {
 }
 
 // hasWriter asks for a read lease, which the kernel denies while a file is open or mapped for writing.
-func hasWriter(path string) bool {
-	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
+func hasWriter(e beneath.Entry) bool {
+	fd, err := e.Open(unix.O_RDONLY, 0)
 	if err != nil {
 		return false
 	}

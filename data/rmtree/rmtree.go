@@ -26,6 +26,14 @@ func Tree(path string) error {
 	return os.RemoveAll(path)
 }
 
+// At is like [Tree] for a name in an open directory.
+func At(dir int, name string) error {
+	if remove(dir, name, true) == nil {
+		return nil
+	}
+	return Tree("/proc/self/fd/" + strconv.Itoa(dir) + "/" + name)
+}
+
 // makeWritable gives the owner all permissions on a directory and its subdirectories, as far as allowed: the deletion reports the
 // rest. It does not follow links, which may point out of the tree.
 func makeWritable(parent int, name string) {

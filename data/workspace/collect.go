@@ -8,14 +8,13 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"os"
 	"path"
 	"path/filepath"
 	"slices"
 
 	"golang.org/x/sys/unix"
 
-	"github.com/sheaf-run/agent/data/rmtree"
+	"github.com/sheaf-run/agent/data/beneath"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -37,22 +36,28 @@ type changedFile struct {
 // Collect moves the new and changed files into the directory out, and writes [sheaf.WorkspaceChangesFile] there if there are other
 // changes. After an error the tree must be removed.
 func (t *Tree) Collect(ctx context.Context, out string) error {
+	defer t.root.Forget()
 	c := &comparison{Tree: t, ctx: ctx, missing: map[string]bool{}, changes: sheaf.WorkspaceChanges{Kept: t.keptExamples}}
 	if err := c.compare(); err != nil {
 		return err
 	}
 	for _, p := range t.createdAbove() {
 		c.changes.Above = []byte(p)
-		if err := rmtree.Tree(t.host(p)); err != nil {
+		if err := t.remove(p); err != nil {
 			return err
 		}
 	}
+	to, err := beneath.OpenRoot(out) // it belongs to the task's user, too
+	if err != nil {
+		return err
+	}
+	defer to.Close()
 	for _, f := range c.files {
-		if err := errors.Join(ctx.Err(), c.move(f, path.Join(out, f.path))); err != nil {
+		if err := errors.Join(ctx.Err(), c.move(f, to.Create(f.path, dirMode))); err != nil {
 			return fmt.Errorf("collect %q: %w", f.path, err)
 		}
 	}
-	return writeChanges(&c.changes, path.Join(out, sheaf.WorkspaceChangesFile))
+	return writeChanges(&c.changes, to.At(sheaf.WorkspaceChangesFile))
 }
 
 // selectPaths returns the paths from which to compare, and sets missing to the known entries at and below them.
@@ -112,7 +117,7 @@ func (c *comparison) visit(p string) (bool, error) {
 	if c.kept[p] {
 		return true, nil
 	}
-	st, err := lstat(c.host(p))
+	st, err := c.at(p).Lstat()
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	} else if err != nil {
@@ -139,7 +144,7 @@ func (c *comparison) visit(p string) (bool, error) {
 		return false, sheaf.Invalid.Errorf("the task has written a file at %q, which is reserved", p).WithHint("choose another name")
 	case now.kind() == unix.S_IFREG:
 		c.files = append(c.files, changedFile{p, now, st.Nlink > 1})
-		if known && (before.inode != now.inode || before.identity != identify(c.host(p))) {
+		if known && (before.inode != now.inode || before.identity != identify(c.at(p))) {
 			c.changes.Replaced = append(c.changes.Replaced, []byte(p))
 		}
 	case now.kind() == unix.S_IFLNK:
@@ -168,20 +173,20 @@ func (c *comparison) visitDir(p string, now state, known bool) (bool, error) {
 		c.changes.DirModes = append(c.changes.DirModes, sheaf.WorkspaceMode{Path: []byte(p), Mode: now.mode & 0o777})
 	}
 	if now.mode&0o7777 != mode { // also lets files be moved out of it
-		if err := unix.Chmod(c.host(p), mode); err != nil {
-			return false, &fs.PathError{Op: "chmod", Path: p, Err: err}
+		if err := c.at(p).Chmod(mode); err != nil {
+			return false, err
 		}
 	}
 	if c.isDir(p) { // it may be a new one
-		c.watcher.add(p, c.host(p), unix.S_IFDIR)
+		c.watcher.add(p, c.at(p), unix.S_IFDIR)
 	}
-	entries, err := os.ReadDir(c.host(p))
+	names, err := c.at(p).Names()
 	if err != nil {
 		return false, err
 	}
 	empty := true
-	for _, e := range entries {
-		counts, err := c.visit(path.Join(p, e.Name()))
+	for _, name := range names {
+		counts, err := c.visit(path.Join(p, name))
 		if err != nil {
 			return false, err
 		}
@@ -194,7 +199,7 @@ func (c *comparison) visitDir(p string, now state, known bool) (bool, error) {
 }
 
 func (c *comparison) addLink(p string) error {
-	target, err := os.Readlink(c.host(p))
+	target, err := c.at(p).Readlink()
 	if err != nil {
 		return err
 	}
@@ -211,19 +216,16 @@ func (c *comparison) addLink(p string) error {
 	return nil
 }
 
-func (c *comparison) move(f changedFile, to string) error {
-	if err := os.MkdirAll(path.Dir(to), dirMode); err != nil {
-		return err
-	}
+func (c *comparison) move(f changedFile, to beneath.Entry) error {
 	if !f.linked {
-		if err := unix.Rename(c.host(f.path), to); !errors.Is(err, unix.EXDEV) {
+		if err := c.at(f.path).Rename(to); !errors.Is(err, unix.EXDEV) {
 			return err
 		}
 	}
-	return copyFile(c.host(f.path), to, f.state.mode&0o777, f.state.mtime)
+	return copyFile(c.at(f.path), to, f.state.mode&0o777, f.state.mtime)
 }
 
-func writeChanges(changes *sheaf.WorkspaceChanges, to string) error {
+func writeChanges(changes *sheaf.WorkspaceChanges, to beneath.Entry) error {
 	if changes.Deleted+len(changes.Dirs)+len(changes.Links)+len(changes.Replaced)+len(changes.DirModes)+len(changes.Kept)+
 		len(changes.ChangedDirs)+len(changes.Journals)+len(changes.Above) == 0 {
 		return nil
@@ -238,5 +240,10 @@ func writeChanges(changes *sheaf.WorkspaceChanges, to string) error {
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(to, data, 0o644)
+	f, err := to.OpenFile(unix.O_WRONLY|unix.O_CREAT|unix.O_TRUNC, 0o644)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(data)
+	return errors.Join(err, f.Close())
 }

@@ -1,14 +1,13 @@
 package workspace
 
 import (
-	"cmp"
 	"context"
 	"io/fs"
 	"path"
-	"path/filepath"
 	"slices"
 	"strings"
 
+	"github.com/sheaf-run/agent/data/beneath"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -18,19 +17,20 @@ const maxKeptExamples = 3
 // Keep makes the changes so far last as long as the tree, for a process that serves many partitions. The files that it has written or
 // deleted are neither collected nor restored, whatever happens to them later. Directories remain, and new files in them are collected.
 func (t *Tree) Keep(ctx context.Context) error {
+	defer t.root.Forget()
 	for _, p := range t.createdAbove() {
 		t.keptAbove[p] = true
 	}
 	found := map[string]bool{}
-	err := filepath.WalkDir(t.dir, func(host string, _ fs.DirEntry, err error) error {
-		if err != nil || ctx.Err() != nil {
-			return cmp.Or(err, ctx.Err())
+	err := beneath.Walk(t.dir, func(e beneath.Entry, _ fs.FileMode) error { // only the agent can write to the parent
+		if err := ctx.Err(); err != nil {
+			return err
 		}
-		st, err := lstat(host)
+		st, err := e.Lstat()
 		if err != nil {
 			return err
 		}
-		p, now := path.Clean("./"+host[len(t.dir):]), newState(st)
+		p, now := path.Clean("./"+e.Path[len(t.dir):]), newState(st)
 		before, known := t.lookup(p)
 		_, own := t.own[p]
 		o := t.template.entries[p]
@@ -43,7 +43,7 @@ func (t *Tree) Keep(ctx context.Context) error {
 			t.bytes -= t.own[p].bytes
 			delete(t.own, p)
 			delete(t.stale, p)
-			t.watcher.add(p, host, now.kind())
+			t.watcher.add(p, e, now.kind())
 		case own:
 			t.markStale(p) // its directory no longer stands for it
 		case t.isDir(p), t.kept[p], known && (before.state == now || o.shared && before.sameContent(now)):

@@ -16,10 +16,10 @@ import (
 	"path"
 	"path/filepath"
 	"strings"
-	"time"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/sheaf-run/agent/data/beneath"
 	"github.com/sheaf-run/agent/data/sparse"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -72,21 +72,18 @@ func (s state) sameContent(other state) bool {
 }
 
 // identify tells a file from a later one that has its inode number, which file systems reuse immediately.
-func identify(host string) string {
-	if handle, _, err := unix.NameToHandleAt(unix.AT_FDCWD, host, 0); err == nil {
-		return string(handle.Bytes())
-	}
-	var st unix.Statx_t
-	_ = unix.Statx(unix.AT_FDCWD, host, unix.AT_SYMLINK_NOFOLLOW, unix.STATX_BTIME, &st) // otherwise only the number tells
-	return fmt.Sprint(st.Btime.Sec, st.Btime.Nsec)
-}
-
-func lstat(host string) (*unix.Stat_t, error) {
-	var st unix.Stat_t
-	if err := unix.Lstat(host, &st); err != nil {
-		return nil, &fs.PathError{Op: "stat", Path: host, Err: err}
-	}
-	return &st, nil
+func identify(e beneath.Entry) (identity string) {
+	_ = e.Do("identify", func(dir int, name string) error { // otherwise only the number tells
+		if handle, _, err := unix.NameToHandleAt(dir, name, 0); err == nil {
+			identity = string(handle.Bytes())
+			return nil
+		}
+		var st unix.Statx_t
+		err := unix.Statx(dir, name, unix.AT_SYMLINK_NOFOLLOW, unix.STATX_BTIME, &st)
+		identity = fmt.Sprint(st.Btime.Sec, st.Btime.Nsec)
+		return err
+	})
+	return identity
 }
 
 // NewTemplate lists two directories, either of which may be "". Trees get copies of the files in project, and hard links to those in
@@ -136,7 +133,7 @@ func (t *Template) addTree(root string, shared bool) error {
 		if !shared && host == path.Join(root, sheaf.WorkspaceModesFile) {
 			return t.readModes(host)
 		}
-		st, err := lstat(host)
+		st, err := beneath.Trusted(host).Lstat()
 		if err != nil {
 			return err
 		}
@@ -202,24 +199,24 @@ func (o *original) checkShared(p string) error {
 	if o == nil || !o.shared {
 		return nil
 	}
-	if st, err := lstat(o.host); err == nil && o.state.sameContent(newState(st)) {
+	if st, err := beneath.Trusted(o.host).Lstat(); err == nil && o.state.sameContent(newState(st)) {
 		return nil
 	}
 	return sheaf.Conflict.Errorf("a task has changed %q, which all tasks share", p).WithCause(ErrSharedChanged).
 		WithHint("let tasks change a copy of it")
 }
 
-// create puts the entry at a path of the host.
-func (o *original) create(host string) error {
+// create puts the entry into a tree.
+func (o *original) create(e beneath.Entry) error {
 	switch {
 	case o.state.isDir():
-		return os.Mkdir(host, dirMode)
+		return e.Mkdir(dirMode)
 	case o.target != "":
-		return os.Symlink(o.target, host)
+		return e.Symlink(o.target)
 	case o.shared:
-		return os.Link(o.host, host)
+		return e.Do("link", func(dir int, name string) error { return unix.Linkat(unix.AT_FDCWD, o.host, dir, name, 0) })
 	}
-	return copyFile(o.host, host, writableMode(o.state.mode), o.state.mtime)
+	return copyFile(beneath.Trusted(o.host), e, writableMode(o.state.mode), o.state.mtime)
 }
 
 const dirMode = 0o755
@@ -233,30 +230,30 @@ func writableMode(mode uint32) uint32 {
 }
 
 // copyFile copies a regular file, and keeps its holes.
-func copyFile(from, to string, mode uint32, mtime int64) error {
-	in, err := unix.Open(from, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
+func copyFile(from, to beneath.Entry, mode uint32, mtime int64) error {
+	in, err := from.Open(unix.O_RDONLY, 0)
 	if err != nil {
-		return &fs.PathError{Op: "open", Path: from, Err: err}
+		return err
 	}
-	src := os.NewFile(uintptr(in), from)
+	src := os.NewFile(uintptr(in), from.Path)
 	defer src.Close()
 	var st unix.Stat_t
 	if err := unix.Fstat(in, &st); err != nil {
-		return &fs.PathError{Op: "stat", Path: from, Err: err}
+		return &fs.PathError{Op: "stat", Path: from.Path, Err: err}
 	}
-	out, err := unix.Open(to, unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL|unix.O_CLOEXEC, mode)
+	out, err := to.Open(unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL, mode)
 	if err != nil {
-		return &fs.PathError{Op: "create", Path: to, Err: err}
+		return err
 	}
-	dst := os.NewFile(uintptr(out), to)
+	dst := os.NewFile(uintptr(out), to.Path)
 	if w := (sparse.Writer{File: dst}); st.Blocks*512 < st.Size {
 		_, err = io.Copy(&w, src)
 		err = errors.Join(err, w.Flush())
 	} else {
 		_, err = io.CopyN(dst, src, st.Size) // shares the blocks if the file system can
 	}
-	if err := errors.Join(err, unix.Fchmod(out, mode), dst.Close(), os.Chtimes(to, time.Time{}, time.Unix(0, mtime))); err != nil {
-		return fmt.Errorf("copy %s: %w", from, err)
+	if err := errors.Join(err, unix.Fchmod(out, mode), dst.Close(), to.SetModTime(mtime)); err != nil {
+		return fmt.Errorf("copy %s: %w", from.Path, err)
 	}
 	return nil
 }

@@ -3,6 +3,7 @@ package workspace
 import (
 	"context"
 	"errors"
+	"io/fs"
 	"maps"
 	"os"
 	"path"
@@ -11,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/sheaf-run/agent/data/beneath"
 	"github.com/sheaf-run/agent/data/rmtree"
 )
 
@@ -21,6 +23,7 @@ const clockTick = 20 * time.Millisecond
 type Tree struct {
 	top      string // has dir at rootPath
 	dir      string
+	root     *beneath.Root // of top. Processes of the task's user may change the tree at any time
 	template *Template
 	watcher  *watcher
 	placed   map[string]treeEntry // the template's entries
@@ -46,7 +49,12 @@ func New(ctx context.Context, dir string, template *Template) (*Tree, error) {
 	if err := os.MkdirAll(path.Dir(root), dirMode); err != nil {
 		return nil, errors.Join(err, rmtree.Tree(dir))
 	}
-	t := &Tree{top: dir, dir: root, keptAbove: map[string]bool{}, template: template, watcher: newWatcher(len(template.order)),
+	top, err := beneath.OpenRoot(dir)
+	if err != nil {
+		return nil, errors.Join(err, rmtree.Tree(dir))
+	}
+	defer top.Forget()
+	t := &Tree{top: dir, dir: root, root: top, keptAbove: map[string]bool{}, template: template, watcher: newWatcher(len(template.order)),
 		placed: make(map[string]treeEntry, len(template.order)),
 		own:    map[string]treeEntry{}, stale: map[string]bool{}, kept: map[string]bool{}, keptDirs: map[string]bool{}}
 	for _, p := range template.order {
@@ -67,63 +75,72 @@ func (t *Tree) Bytes() int64 { return t.bytes }
 // Remove deletes the tree.
 func (t *Tree) Remove() error {
 	t.watcher.close()
+	t.root.Close()
 	return rmtree.Tree(t.top)
 }
 
-func (t *Tree) host(p string) string { return path.Join(t.dir, p) }
+// at returns an entry, which is valid until the next call.
+func (t *Tree) at(p string) beneath.Entry { return t.root.At(path.Join(rootPath, p)) }
+
+// remove deletes an entry with its content, if it exists.
+func (t *Tree) remove(p string) error {
+	if err := t.at(p).Do("remove", rmtree.At); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
 
 // place creates an entry of the template.
 func (t *Tree) place(p string) error {
 	o := t.template.entries[p]
-	if err := o.create(t.host(p)); err != nil {
+	if err := o.create(t.at(p)); err != nil {
 		return err
 	}
 	if err := t.record(t.placed, p, !o.shared); err != nil {
 		return err
 	}
-	t.watcher.add(p, t.host(p), o.state.kind())
+	t.watcher.add(p, t.at(p), o.state.kind())
 	return o.checkShared(p) // later changes cause events
 }
 
 // record stores the state of an entry. It gives a private file its permissions, and makes it so old that a write changes its time.
 func (t *Tree) record(in map[string]treeEntry, p string, private bool) error {
-	host := t.host(p)
-	if owner := int(t.template.Owner); owner != 0 && private {
-		if err := os.Lchown(host, owner, owner); err != nil {
+	e := t.at(p)
+	if owner := t.template.Owner; owner != 0 && private {
+		if err := e.Chown(owner); err != nil {
 			return err
 		}
 	}
-	st, err := lstat(host)
+	st, err := e.Lstat()
 	if err != nil {
 		return err
 	}
 	identity := ""
 	if private && st.Mode&unix.S_IFMT == unix.S_IFREG {
-		identity = identify(host)
+		identity = identify(e)
 		mode, chmod := t.template.modes[p]
 		if !chmod {
 			mode, chmod = writableMode(st.Mode), st.Mode&0o200 == 0
 		}
 		recent := time.Since(time.Unix(st.Mtim.Unix())).Abs() < clockTick
 		if recent {
-			err = os.Chtimes(host, time.Time{}, time.Now().Add(-clockTick))
+			err = e.SetModTime(time.Now().Add(-clockTick).UnixNano())
 		}
 		if chmod {
-			err = errors.Join(err, unix.Chmod(host, mode))
+			err = errors.Join(err, e.Chmod(mode))
 		}
 		if err == nil && (recent || chmod) {
-			st, err = lstat(host)
+			st, err = e.Lstat()
 		}
 		if err != nil {
 			return err
 		}
 	}
 	if st.Mode&unix.S_IFMT == unix.S_IFLNK { // a link that replaces it may get its inode
-		old := unix.NsecToTimeval(time.Now().Add(-clockTick).UnixNano())
-		if err := unix.Lutimes(host, []unix.Timeval{old, old}); err != nil {
-			return &os.PathError{Op: "set the time of", Path: p, Err: err}
+		if err := e.SetModTime(time.Now().Add(-clockTick).UnixNano()); err != nil {
+			return err
 		}
-		if st, err = lstat(host); err != nil {
+		if st, err = e.Lstat(); err != nil {
 			return err
 		}
 	}
@@ -134,6 +151,7 @@ func (t *Tree) record(in map[string]treeEntry, p string, private bool) error {
 
 // Add moves the content of a directory into the tree for one partition. It must be on the same file system.
 func (t *Tree) Add(from string) error {
+	defer t.root.Forget()
 	if err := t.merge(from, "."); err != nil {
 		return err
 	}
@@ -145,7 +163,7 @@ func (t *Tree) Add(from string) error {
 		if _, known := t.lookup(path.Join(path.Dir(p), target)); !known {
 			continue
 		}
-		if err := errors.Join(os.Remove(t.host(p)), os.Symlink(target, t.host(p)), t.record(t.own, p, true)); err != nil {
+		if err := errors.Join(t.remove(p), t.at(p).Symlink(target), t.record(t.own, p, true)); err != nil {
 			return err
 		}
 	}
@@ -169,7 +187,7 @@ func (t *Tree) merge(from, dir string) error {
 		default:
 			delete(t.kept, p)
 			t.markStale(p)
-			if err = os.Rename(host, t.host(p)); err == nil {
+			if err = beneath.Trusted(host).Rename(t.at(p)); err == nil {
 				err = t.record(t.own, p, true)
 			}
 		}
@@ -182,6 +200,7 @@ func (t *Tree) merge(from, dir string) error {
 
 // Mkdir creates a directory and its parents for one partition. dir is clean, and within the tree.
 func (t *Tree) Mkdir(dir string) error {
+	defer t.root.Forget()
 	_, err := t.mkdir(dir)
 	return err
 }
@@ -206,7 +225,7 @@ func (t *Tree) ensureDir(p string) (string, error) {
 		return "", kindConflict(p)
 	}
 	t.markStale(p)
-	if err := os.Mkdir(t.host(p), dirMode); err != nil {
+	if err := t.at(p).Mkdir(dirMode); err != nil {
 		return "", err
 	}
 	return p, t.record(t.own, p, true)
@@ -231,6 +250,7 @@ func (t *Tree) markStale(p string) {
 // Reset makes the tree equal to its template again, after [Tree.Collect] has succeeded or if no task has run. After an error the tree
 // must be removed.
 func (t *Tree) Reset() error {
+	defer t.root.Forget()
 	stale := slices.Sorted(maps.Keys(t.stale)) // parents first, except for the root
 	if i := slices.Index(stale, "."); i > 0 {
 		stale = slices.Insert(slices.Delete(stale, i, i+1), 0, ".")
@@ -240,7 +260,7 @@ func (t *Tree) Reset() error {
 			delete(t.keptDirs, p)
 			delete(t.placed, p)
 		}
-		if err := rmtree.Tree(t.host(p)); err != nil {
+		if err := t.remove(p); err != nil {
 			return err
 		}
 		if t.template.entries[p] != nil {

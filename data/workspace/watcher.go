@@ -7,6 +7,8 @@ import (
 	"path"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/sheaf-run/agent/data/beneath"
 )
 
 const (
@@ -40,12 +42,19 @@ func newWatcher(entries int) *watcher {
 }
 
 // add watches an entry, in place of the one that had its path. If that fails, the watcher gives up.
-func (w *watcher) add(p, host string, kind uint32) {
+func (w *watcher) add(p string, e beneath.Entry, kind uint32) {
 	old, replaces := w.watches[p]
 	if w.fd < 0 || kind == unix.S_IFLNK || kind == unix.S_IFREG && !replaces && len(w.watches) >= maxFileWatches {
 		return
 	}
-	wd, err := unix.InotifyAddWatch(w.fd, host, watchedEvents)
+	var wd int
+	err := e.Do("watch", func(dir int, name string) (err error) {
+		if dir != unix.AT_FDCWD {
+			name = beneath.ProcPath(dir) + "/" + name
+		}
+		wd, err = unix.InotifyAddWatch(w.fd, name, watchedEvents)
+		return err
+	})
 	if err != nil {
 		w.close()
 		return

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/sheaf-run/agent/data/beneath"
 	"github.com/sheaf-run/agent/internal/durable"
 )
 
@@ -155,19 +156,16 @@ func (s *Store) fullSync(name string, f *os.File) error {
 // syncTree calls step for the files below base, then for the directories. A missing tree is not an error: it was
 // deleted because its record was acked as superseded.
 func syncTree(base string, step func(string, *os.File) error) error {
-	err := filepath.WalkDir(base, func(name string, e fs.DirEntry, err error) error {
-		if err != nil {
-			return err
-		}
-		if !e.Type().IsRegular() && !e.IsDir() {
+	err := beneath.Walk(base, func(e beneath.Entry, kind fs.FileMode) error {
+		if !kind.IsRegular() && !kind.IsDir() {
 			return nil
 		}
-		f, err := os.OpenFile(name, os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
+		f, err := e.OpenFile(unix.O_RDONLY, 0)
 		if err != nil {
 			return err
 		}
 		defer f.Close()
-		return step(name, f)
+		return step(e.Path, f)
 	})
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
