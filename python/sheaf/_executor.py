@@ -105,6 +105,7 @@ class _Pool:
         except BaseException:
             self._session.close()
             raise
+        self._generators: dict[int | None, object] = {}
         self._numbers = itertools.count()
         self._lock = threading.Lock()  # for the next three
         self._queue: deque[_Call] = deque()
@@ -131,8 +132,8 @@ class _Pool:
         data = b""
         try:
             keep = isinstance(fn, types.FunctionType) and not fn.__closure__
-            survey = Survey()
-            data = pickle.dumps((survey.dump_function(fn), keep, survey.dumps((args, kwargs)), main_classes(), survey.state()))
+            survey = Survey(self._generators)
+            data = pickle.dumps((survey.dump_function(fn), keep, survey.dump_item((args, kwargs)), main_classes(), survey.state()))
         except Exception as error:
             future.set_exception(unpicklable(name, error))
         with self._lock:

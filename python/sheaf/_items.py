@@ -3,7 +3,6 @@
 import functools
 import os
 import pickle
-import types
 from array import array
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any
@@ -19,6 +18,8 @@ _BATCHES_PER_SLOT = 64
 _MIN_REMOTE_SLOTS = 16
 # A crash repeats its batch, and a worker holds one in memory.
 _MAX_BATCH_ITEMS, _MAX_BATCH_BYTES = 1000, 8 << 20
+# The classes and the directories that items have in common are examined once.
+_MAX_CACHED = 1024
 
 # Returns the positions in `pending` of the items of a partition.
 Locator = Callable[[Event], range]
@@ -36,7 +37,7 @@ class Items:
         raise NotImplementedError
 
     def identities(self) -> Iterator[bytes]:
-        """Returns, for each item, bytes that change when it does."""
+        """Returns a digest of each item, followed by one of the files that it names."""
         return iter(())
 
     def send(self, positions: range, batch_size: int | None) -> tuple[int, Locator]:
@@ -58,16 +59,20 @@ class Values(Items):
 
     def __init__(self, session: Session, values: Iterable[Any], survey: Survey, resume: bool) -> None:
         super().__init__(session)
-        self._stamps: dict[int, bytes] = {}  # of the files that an item names
+        self._identities: list[bytes] = []
+        if resume:
+            from . import _resume
+            stamps, identify_class = functools.lru_cache(_MAX_CACHED)(_resume.stamps), functools.lru_cache(_MAX_CACHED)(_resume.identify)
         self._path, self._offsets = session.scratch.path("values"), array("Q", [0])
         with open(self._path, "wb") as file:
             for index, value in enumerate(values):
                 try:
-                    data = survey.dumps(value)
+                    data = survey.dump_item(value)
                 except Exception as error:
                     raise unpicklable(f"item {index} ({short(value)})", error)
-                if resume and (stamps := b"".join(map(_stamps, named_files(value)))):
-                    self._stamps[index] = stamps
+                if resume:
+                    files = b"".join(map(stamps, _resume.named_files(value)))
+                    self._identities.append(_resume.identify(value, identify_class, data) + (files and _resume.digest(files)))
                 self._offsets.append(self._offsets[-1] + file.write(_worker.LENGTH.pack(len(data))) + file.write(data))
         self.count = len(self._offsets) - 1
 
@@ -81,9 +86,7 @@ class Values(Items):
             return f"<cannot unpickle: {error}>"
 
     def identities(self) -> Iterator[bytes]:
-        with open(self._path, "rb") as file:
-            for index, data in enumerate(_worker.read_pickles(file)):
-                yield data + self._stamps.get(index, b"")
+        return iter(self._identities)
 
     def send(self, positions: range, batch_size: int | None) -> tuple[int, Locator]:
         size, offsets = batch_size or self.automatic_size(len(positions)), self._offsets
@@ -117,59 +120,13 @@ class Paths(Items):
         return self._paths[index]
 
     def identities(self) -> Iterator[bytes]:
-        return map(_stamps, self._paths)
+        from . import _resume
+        return (_resume.digest(os.fsencode(path)) + _resume.stamps(path) for path in self._paths)
 
     def send(self, positions: range, batch_size: int | None) -> tuple[int, Locator]:
         paths = (self._paths[self.pending[position]] for position in positions)
         number = self.session.request(paths, n=batch_size or self.automatic_size(len(positions)))
         return number, lambda ended: positions[ended.get("first", 0):][:ended["count"]]
-
-
-def named_files(value: object) -> list[str]:
-    """Returns the paths anywhere in a value that exist, and the strings that name files."""
-    found: dict[str, bool] = {}
-
-    def note(part: Any) -> int | None:
-        if isinstance(part, os.PathLike):
-            found[os.fsdecode(part)] = os.path.exists(part)
-        elif isinstance(part, str):
-            found[str(part)] = found.get(part) or os.path.isfile(part)
-        elif type(part).__module__.startswith(("numpy", "pandas")) and getattr(getattr(part, "dtype", None), "kind", "f") in "OUTV" \
-                and hasattr(part, "tolist"):  # its pickle may hold strings as bytes
-            found.update(dict.fromkeys(named_files(part.tolist()), True))
-        else:
-            return None
-        return 0
-
-    if note(value) is None and not isinstance(value, (int, float, bytes, type(None))):
-        _finder()(types.SimpleNamespace(write=id), note).dump(value)
-    return sorted(path for path, exists in found.items() if exists)
-
-
-@functools.lru_cache(maxsize=1)
-def _finder() -> Any:
-    class Finder(_worker.pickler()):  # type: ignore[misc]
-        def __init__(self, file: object, note: Callable[[Any], int | None]) -> None:
-            self.note = note
-            super().__init__(file)
-
-        def persistent_id(self, part: object) -> int | None:
-            return self.note(part)
-
-    return Finder
-
-
-def _stamps(path: str) -> bytes:
-    below = sorted(os.path.join(parent, name) for parent, _, names in os.walk(path) for name in names)
-    return ascii([(name, *_stamp(name)) for name in [path, *below]]).encode()
-
-
-def _stamp(path: str) -> tuple[int, ...]:
-    try:
-        info = os.stat(path)
-    except OSError:
-        return ()
-    return info.st_size, info.st_mtime_ns
 
 
 class URLs(Items):

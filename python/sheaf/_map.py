@@ -126,23 +126,25 @@ class _Run:
         shared = options.get("with_") or []
         paths = [os.fspath(path) for path in (shared if isinstance(shared, (list, tuple)) else [shared])]
         code = self.session.query(code=_resume.source_files(self.survey) + paths) + _resume.digest(ascii(options.get("env")).encode())
-        self.store = _resume.Store(identity, _resume.identify(function), code)
+        self.store = _resume.Store(identity, code + _resume.identify(function))
         if self.store.outdated:
-            show("stderr", "the code has changed, so every item runs again\n")
-        elif self.store.other_function:
-            show("stderr", "the function or a value that it uses has changed, so every item runs again\n")
+            show("stderr", f"the code or a value that it uses has changed since the last map with resume={identity[0]!r}, "
+                           "so every item runs again\n")
         elif self.store.incomplete:
-            show("stderr", f"items whose results name files that are gone run again: {self.store.incomplete:,}\n")
+            show("stderr", f"items whose outputs are changed or gone run again: {self.store.incomplete:,}\n")
         finished = self.store.rows
         if self.items.count is None:  # the workers compare the content
             self.session.scratch.write("lib/finished", b"".join(_worker.LENGTH.pack(len(key)) + key for key in finished))
             return
         seen: Counter[bytes] = Counter()  # equal items have results of their own
-        for item in self.items.identities():
-            key = _resume.digest(item)
+        for key in self.items.identities():
             seen[key] += 1
             self.keys.append(key if seen[key] == 1 else key + b"%d" % seen[key])
         self.items.pending = array("Q", (index for index, key in enumerate(self.keys) if key not in finished))
+        size = _resume.DIGEST_BYTES
+        known = {key[:size] for key in finished if len(key) >= 2 * size}
+        if changed := sum(len(self.keys[index]) == 2 * size and self.keys[index][:size] in known for index in self.items.pending):
+            show("stderr", f"items that name files or directories that have changed run again: {changed:,}\n")
 
     def start(self, batch_size: int | None, progress: bool | None) -> None:
         count = self.items.count
@@ -175,13 +177,14 @@ class _Run:
         if self.bar is not None:
             self.bar.update(len(positions))
 
-    def successes(self, positions: range, event: Event) -> Iterator[tuple[bytes, Record]]:
+    def successes(self, positions: range, event: Event) -> Iterator[tuple[bytes, Record, object]]:
         for position, record in zip(positions, self.session.records(event)):
             if record.status == _worker.RETURNED:
                 if len(positions) == 1:
                     stdout, stderr = (self.session.read_log(event, stream, _MAX_KEPT_LOG_BYTES) for stream in ("stdout", "stderr"))
                     record = record._replace(stdout=stdout, stderr=stderr)
-                yield record.key or self.keys[self.items.pending[position]], record
+                index = self.items.pending[position]
+                yield record.key or self.keys[index], record, self.items.item(index) if isinstance(self.items, Values) else None
 
     def wait(self, position: int | None) -> tuple[range, Event] | None:
         """Returns the partition that begins at a position, or else any. It is None after the last one."""
@@ -247,7 +250,7 @@ class _Run:
             if outcome.stdout or outcome.stderr:
                 with self.printing():
                     show("stdout", outcome.stdout.decode(errors="replace"))
-                    show("stderr", outcome.stderr.decode(errors="replace"))
+                    self.session.show("stderr", outcome.stderr.decode(errors="replace"))
             if outcome.status == _worker.FATAL:
                 raise load_error(outcome, "the start of the worker for " + self.items.name(index))
             if outcome.status == _worker.RAISED:

@@ -3,21 +3,23 @@
 import contextlib
 import dis
 import enum
+import functools
 import glob
 import hashlib
 import io
 import os
 import pickle
 import sqlite3
+import stat
 import sys
 import time
 import types
-from collections.abc import Iterable
+from collections import Counter
+from collections.abc import Callable, Iterable
 from typing import Any, TypeVar
 
 from . import _worker
 from ._errors import SheafError
-from ._items import named_files
 from ._scratch import is_installed
 from ._source import nested_code
 from ._state import Survey
@@ -28,6 +30,8 @@ _MAX_UNUSED_SECONDS = 30 * 24 * 3600
 _LOCK_SECONDS = 60
 # Larger results are not searched for the names of files.
 _MAX_SEARCHED_BYTES = 64 << 10
+_MAX_PATH_LENGTH = 4096
+DIGEST_BYTES = 16
 # Attributes of a class that Python fills in as it goes, or that depend on the line of the class.
 _INCIDENTAL = {"__dict__", "__weakref__", "__slotnames__", "__firstlineno__", "_abc_impl", "_value2member_map_"}
 _HEAP_TYPE = 1 << 9  # the flag of classes that are created at run time
@@ -44,7 +48,7 @@ def source_files(survey: Survey) -> list[str]:
     return sorted({os.path.abspath(path) for path in paths if path and not is_installed(path)})
 
 
-def identify(value: Any) -> bytes:
+def identify(value: Any, identify_class: Callable[[type], bytes] | None = None, pickled: bytes = b"") -> bytes:
     """Returns a digest of all that a pickle would hold, without what differs between processes, such as line numbers and set order."""
     pickler = _worker.pickler()(io.BytesIO())
 
@@ -56,6 +60,8 @@ def identify(value: Any) -> bytes:
             return hex(value)
         if kind in (bytes, bytearray):
             return kind.__name__ + digest(value).hex()
+        if identify_class and issubclass(kind, type):
+            return identify_class(value).hex()
         if id(value) in seen:
             return f"@{seen[id(value)][0]}"
         if kind not in (tuple, frozenset):  # whether equal ones are shared means nothing
@@ -67,9 +73,9 @@ def identify(value: Any) -> bytes:
         return digest(ascii([kind.__name__, parts]).encode()).hex()
 
     try:
-        return walk(value, {}).encode()
-    except Exception:  # such as a RecursionError. It then counts as changed.
-        return os.urandom(16)
+        return digest(walk(value, {}).encode())
+    except Exception:  # such as a RecursionError. Without a pickle, it then counts as changed.
+        return digest(pickled or os.urandom(DIGEST_BYTES))
 
 
 def _parts(value: Any, pickler: Any) -> Iterable[object]:
@@ -87,7 +93,10 @@ def _parts(value: Any, pickler: Any) -> Iterable[object]:
     if built_in or issubclass(kind, (type, types.FunctionType)) and pickler.reducer_override(value) is NotImplemented:  # it is imported
         return [value.__module__, value.__qualname__]
     if issubclass(kind, type):
-        return [value.__qualname__, kind, value.__bases__, {key: v for key, v in vars(value).items() if key not in _INCIDENTAL}]
+        members = {key: member for key, member in vars(value).items() if key not in _INCIDENTAL}
+        if "__dataclass_fields__" in members and str(value.__doc__).startswith(value.__name__ + "("):
+            del members["__doc__"]  # it is generated from the defaults, with their addresses and set order
+        return [value.__qualname__, kind, value.__bases__, members]
     if _worker.is_dispatcher(value):
         return list(value.registry.items())
     if issubclass(kind, types.FunctionType):
@@ -105,40 +114,95 @@ def _parts(value: Any, pickler: Any) -> Iterable[object]:
 
 
 def digest(data: bytes) -> bytes:
-    return hashlib.sha256(data).digest()[:16]
+    return hashlib.sha256(data).digest()[:DIGEST_BYTES]
 
 
-def _files(record: Record) -> list[str]:
+def named_files(value: object) -> list[str]:
+    """Returns the files and directories that exist, and that a path or a string anywhere in a value names."""
+    found: set[str] = set()
+    texts: Counter[str] = Counter()  # without the names of fields, since "data" or "out" often is a directory by chance
+    dicts: dict[int, object] = {}
+
+    def note(part: Any) -> int | None:
+        if isinstance(part, os.PathLike):
+            found.add(os.fsdecode(part))
+        elif isinstance(part, (str, bytes)):
+            if len(part) <= _MAX_PATH_LENGTH:
+                texts[os.fsdecode(part)] += 1
+        elif isinstance(part, dict) and id(part) not in dicts:
+            dicts[id(part)] = part
+            texts.subtract(key for key in part if isinstance(key, str) and key.isidentifier())
+            return None
+        elif type(part).__module__.startswith(("numpy", "pandas")) and getattr(getattr(part, "dtype", None), "kind", "f") in "OSUTV" \
+                and hasattr(part, "tolist"):  # its pickle may hold strings as bytes
+            found.update(named_files(part.tolist()))
+        elif not isinstance(part, type):
+            return None
+        return 0
+
+    if not isinstance(value, (int, float, type(None))) and (isinstance(value, dict) or note(value) is None):
+        _finder()(types.SimpleNamespace(write=id), note).dump(value)
+    found.update(text for text, count in texts.items() if text.strip("./~") and (count > 0 or os.path.isfile(text)))
+    return sorted(filter(os.path.exists, {os.path.expanduser(path) if path.startswith("~/") else str(path) for path in found}))
+
+
+@functools.lru_cache(maxsize=1)
+def _finder() -> Any:
+    class Finder(_worker.pickler()):  # type: ignore[misc]
+        def __init__(self, file: object, note: Callable[[Any], int | None]) -> None:
+            self.note = note
+            super().__init__(file)
+
+        def persistent_id(self, part: object) -> int | None:
+            return self.note(part)
+
+    return Finder
+
+
+def stamps(path: str) -> bytes:
+    """Returns a digest that changes with a file, or with anything in a directory."""
+    return digest(ascii([(name, _stamp(name)) for name in _tree(path)]).encode())
+
+
+def _tree(path: str) -> list[str]:
+    return [path, *sorted(os.path.join(parent, name) for parent, directories, files in os.walk(path) for name in directories + files)]
+
+
+def _stamp(path: str | bytes) -> str:
     try:
-        return named_files(pickle.loads(record.payload)) if len(record.payload) <= _MAX_SEARCHED_BYTES else []
-    except Exception:  # that is reported at the item's turn
-        return []
+        info = os.stat(path)
+    except OSError:
+        return ""
+    return "directory" if stat.S_ISDIR(info.st_mode) else f"{info.st_size} {info.st_mtime_ns}"
 
 
 class Store:
-    """The records of the items that have succeeded under one key, for one function in one directory. Other code empties it."""
+    """The records of the items that have succeeded under one key, for one function in one directory. Other code empties it.
 
-    def __init__(self, identity: object, function: bytes, code: bytes) -> None:
+    It cannot keep several versions: their results may stand for the same output files, which hold what ran last.
+    """
+
+    def __init__(self, identity: object, code: bytes) -> None:
         state = os.path.join(os.environ.get("XDG_STATE_HOME") or os.path.expanduser("~/.local/state"), "sheaf-python")
         os.makedirs(state, 0o700, exist_ok=True)
         if sys.platform != "win32" and ((info := os.stat(state)).st_uid != os.getuid() or info.st_mode & 0o022):
             raise SheafError(f"cannot resume: others can write to {state}, and its results would be unpickled\nremove it")
-        prefix = os.path.join(state, digest(ascii([os.getcwd(), sys.version_info[:2], identity]).encode()).hex())
-        path = f"{prefix}-{digest(function).hex()}"
-        self.other_function = not os.path.exists(path) and bool(glob.glob(glob.escape(prefix) + "-*"))
+        path = os.path.join(state, digest(ascii([os.getcwd(), sys.version_info[:2], identity]).encode()).hex())
         for entry in os.scandir(state):
             with contextlib.suppress(OSError):
                 if time.time() - entry.stat().st_mtime > _MAX_UNUSED_SECONDS:
                     os.remove(entry)
         self._code = code
+        self._directories: set[str] = set()
         self._db = sqlite3.connect(path, timeout=_LOCK_SECONDS, check_same_thread=False)
         with self._db:
             self._db.execute("PRAGMA synchronous = NORMAL")
             # An index of random keys would be rewritten by every commit, so it is kept in memory.
             self._db.execute("CREATE TABLE IF NOT EXISTS results (key, code, payload, stdout, stderr)")
             self.outdated = self._db.execute("DELETE FROM results WHERE code != ?", (code,)).rowcount
-            self._db.execute("CREATE TABLE IF NOT EXISTS files (key, path)")  # those that results name
-            gone = {key for key, name in self._db.execute("SELECT key, path FROM files") if not os.path.exists(name)}
+            self._db.execute("CREATE TABLE IF NOT EXISTS files (key, path, stamp)")  # those that results name, and without a stamp, items
+            gone = {key for key, name, stamp in self._db.execute("SELECT key, path, stamp FROM files")
+                    if (_stamp(name) != stamp if stamp else not os.path.exists(name))}
             self._db.create_function("gone", 1, gone.__contains__)
             self.incomplete = self._db.execute("DELETE FROM results WHERE gone(key)").rowcount if gone else 0
             self._db.execute("DELETE FROM files WHERE key NOT IN (SELECT key FROM results)")
@@ -149,15 +213,28 @@ class Store:
         row = self._db.execute("SELECT payload, stdout, stderr FROM results WHERE rowid = ? AND key = ? AND code = ?",
                                (self.rows[key], key, self._code)).fetchone()
         if row is None:
-            raise SheafError("cannot resume: a program with other code has replaced the results of this key meanwhile")
+            raise SheafError("cannot resume: a map with other code has replaced the results of this key meanwhile\n"
+                             "give each map its own key")
         return Record(0, *row)
 
-    def put(self, records: Iterable[tuple[bytes, Record]]) -> None:
+    def put(self, records: Iterable[tuple[bytes, Record, object]]) -> None:
         with self._db:
-            for key, record in records:
+            for key, record, item in records:
                 with contextlib.suppress(sqlite3.DataError, OverflowError):  # beyond 1 GB; it runs again
                     self._db.execute("INSERT INTO results VALUES (?, ?, ?, ?, ?)", (key, self._code, *record[1:4]))
-                    self._db.executemany("INSERT INTO files VALUES (?, ?)", ((key, os.fsencode(name)) for name in _files(record)))
+                    # An item may name an output. Once that is removed, the item has the same key as before its call.
+                    files = dict.fromkeys(named_files(item), "") | {name: _stamp(name) for name in self._files(record)}
+                    self._db.executemany("INSERT INTO files VALUES (?, ?, ?)", ((key, os.fsencode(name), files[name]) for name in files))
+
+    def _files(self, record: Record) -> list[str]:
+        """Returns the files that a result names. Those of a directory that many results name count only for the first."""
+        try:
+            paths = named_files(pickle.loads(record.payload)) if len(record.payload) <= _MAX_SEARCHED_BYTES else []
+        except Exception:  # that is reported at the item's turn
+            return []
+        files = [name for path in paths for name in ([path] if path in self._directories else _tree(path))]
+        self._directories.update(filter(os.path.isdir, paths))
+        return files
 
     def close(self) -> None:
         self._db.close()

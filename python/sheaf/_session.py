@@ -26,6 +26,7 @@ Event = dict[str, Any]
 # The end of a crashed task's stderr that its exception quotes.
 _MAX_QUOTED_BYTES = 2000
 _CRASHES = {"memory": OutOfMemoryError, "timeout": TaskTimeoutError, "return": SheafError}
+_WORKER_WARNING = re.compile(f"warning: .*\n({re.escape(_worker.STATE_HINT)}|{re.escape(_worker.PATH_HINT)})\n")
 
 
 class Session:
@@ -40,6 +41,7 @@ class Session:
         self.events: "queue.SimpleQueue[Event]" = queue.SimpleQueue()
         self.slots = 1
         self._ids = itertools.count(1)
+        self._warnings: set[str] = set()
         self._pid = os.getpid()
         self._process: subprocess.Popen[bytes] | None = None
         self._readers: list[threading.Thread] = []
@@ -136,7 +138,16 @@ class Session:
         for stream in "stdout", "stderr":
             with contextlib.suppress(FileNotFoundError), open(self._log(ended, stream), "rb") as log:
                 for text in codecs.iterdecode(iter(lambda: log.read(1 << 16), b""), "utf-8", "replace"):
-                    show(stream, text)
+                    self.show(stream, text)
+
+    def show(self, stream: str, text: str) -> None:
+        """Prints the output of a task, without the warnings that another worker has given."""
+        def once(match: re.Match[str]) -> str:
+            repeated = match[0] in self._warnings
+            self._warnings.add(match[0])
+            return "" if repeated else match[0]
+
+        show(stream, _WORKER_WARNING.sub(once, text) if stream == "stderr" else text)
 
     def has_logs(self, ended: Event) -> bool:
         return any(os.path.exists(self._log(ended, stream)) for stream in ("stdout", "stderr"))

@@ -20,6 +20,8 @@ from ._worker import ASSIGN, COMPARE, OUTLINE, SETTINGS
 # A larger variable is most likely a model or a table that the import loads. An Executor pickles the variables for each call.
 _MAX_VARIABLE_BYTES = 4 << 20
 _GENERATORS = {"Random", "Generator", "RandomState", "BitGenerator"}  # of random and numpy.random
+_MAX_GENERATORS = 10_000  # that are kept to find those that items share
+_SEED_HINT = "pass another seed with each item, and create the generator from it in the function"
 _IMPORTERS = {"import_module", "__import__", "resolve_name", "exec_module", "run_module", "run_path"}
 _ARGV_READERS = {"argv", "parse_args", "parse_known_args", "parse_intermixed_args", "docopt"}
 _KERNEL_FILE = re.compile(r"kernel.*\.json$")  # Jupyter's argument
@@ -55,12 +57,13 @@ class _LimitedFile(io.BytesIO):
 class Survey:
     """Pickles values, and follows their code into the user's modules."""
 
-    def __init__(self) -> None:
+    def __init__(self, earlier: dict[int | None, object] | None = None) -> None:
+        self._earlier = {} if earlier is None else earlier  # the random generators of earlier items, by ID
         self.owners: dict[str, Any] = {}  # the modules, their classes and their functions, by names for pkgutil.resolve_name
         self.values: dict[tuple[str, str], object] = {}  # the state that travels
         self._names: set[str] = set()  # all that the code mentions
         self._seen: dict[int, object] = {}
-        self._generator = False
+        self._generators: list[object] = []  # in the last pickle
         self._reflects = False  # the code may use variables that it does not name
         self._open = False  # it imports code that this process has not loaded, and that may use anything
 
@@ -68,21 +71,32 @@ class Survey:
         return _worker.dumps(value, self._visit)
 
     def dump_function(self, function: object) -> bytes:
-        self._generator = False
+        self._generators = []
         try:
             data = self.dumps(function)
         except Exception as error:
             script = vars(sys.modules["__main__"])
             for name in sorted(self._names.intersection(script), key=lambda name: (callable(script[name]), name)):
                 try:
-                    _worker.dumps(script[name])
+                    Survey().dumps(script[name])
                 except Exception as cause:
                     if str(cause) == str(error):
                         raise pickle.PicklingError(f"it uses {name}: {error}") from error
             raise
-        if self._generator:
-            warnings.warn("the function uses a random generator, whose copies in the workers all yield the same numbers\n"
-                          "create it in the function, or pass a seed or a generator with each item", RuntimeWarning)
+        if self._generators:
+            _warn(f"the function uses {_describe(self._generators[0], function)}, whose copies in the workers all yield the same numbers\n"
+                  + _SEED_HINT)
+        return data
+
+    def dump_item(self, item: object) -> bytes:
+        self._generators = []
+        data = self.dumps(item)
+        if self._generators and None not in self._earlier:
+            if shared := [generator for generator in self._generators if id(generator) in self._earlier]:
+                self._earlier[None] = None  # one warning is enough
+                _warn(f"several items or calls have {_describe(shared[0], item)}, whose copies all yield the same numbers\n{_SEED_HINT}")
+            if len(self._earlier) < _MAX_GENERATORS:
+                self._earlier.update((id(generator), generator) for generator in self._generators)
         return data
 
     def state(self) -> _worker.State:
@@ -102,7 +116,7 @@ class Survey:
                 if path in _configured:
                     found[path, SETTINGS] = ASSIGN, _worker.dumps(settings)
             except Exception as error:  # another version may keep them elsewhere
-                warnings.warn(f"workers do not get the settings of {path}: {error!r}\nmake them in the function", RuntimeWarning)
+                _warn(f"workers do not get the settings of {path}: {error!r}\nmake them in the function")
         sources = filter(None, (source(owner) for owner in self.owners.values() if is_own(owner)))
         if self._open or _ARGV_READERS & self._names.union(*(file.names for file in sources)):
             self.values["sys", "argv"] = [word for word in sys.argv[1:] if not _KERNEL_FILE.search(word)]
@@ -136,7 +150,7 @@ class Survey:
 
     def _dump_piece(self, path: str, name: str) -> tuple[int, bytes]:
         """The pickle is empty for what is left to the import."""
-        owner, file, self._generator = self.owners[path], _LimitedFile(), False
+        owner, file, self._generators = self.owners[path], _LimitedFile(), []
         value = _worker.read(owner, name)
         action = ASSIGN if name in vars(owner) and name != "__dict__" else COMPARE
         if isinstance(owner, type) and hasattr(type(value), "__get__"):
@@ -148,13 +162,15 @@ class Survey:
         except _TooLarge:
             if name == "cached()":
                 return action, b""
-            warnings.warn(f"{path.replace(':', '.')}.{name} has more than {_MAX_VARIABLE_BYTES >> 20} MiB, so workers use the value that "
-                          "their import gives it\nif you have changed it, pass it with functools.partial", RuntimeWarning)
+            _warn(f"{path.replace(':', '.')}.{name} has more than {_MAX_VARIABLE_BYTES >> 20} MiB, so workers use the value that "
+                  "their import gives it\nif you have changed it, pass it with functools.partial")
             return action, b""
         except Exception:  # such as a lock or a connection. A private one is most likely created at its first use.
             private = name[0] == "_" and action == ASSIGN and not _worker.is_contextual(value)
             return OUTLINE, b"" if private else _worker.dumps(_worker.outline(value))
-        if self._generator:
+        if self._generators:
+            _warn(f"{path.replace(':', '.')}.{name} has a random generator, which each worker creates anew: if it is seeded, "
+                  f"all yield the same numbers\n{_SEED_HINT}")
             return action, b""
         if action == ASSIGN or name == "__subclasses__":
             self.values[path, name] = value
@@ -175,7 +191,9 @@ class Survey:
                     and is_own(_module_of(function)) and _worker.is_importable(value) and _takes_nothing(function)):
                 self.owners[f"{value.__module__}:{value.__qualname__}"] = value
         elif str(kind.__module__).startswith(("random", "numpy.random")) and not _worker.global_generator(value):
-            self._generator |= any(base.__name__ in _GENERATORS for base in kind.__mro__)
+            self._generators += [value] if any(base.__name__ in _GENERATORS for base in kind.__mro__) else []
+        elif str(kind.__module__).startswith("tqdm.") and any(base.__name__ == "tqdm" for base in kind.__mro__) and "fp" in vars(value):
+            raise pickle.PicklingError("workers cannot update a progress bar\nupdate it in the loop over the results, or use progress=True")
 
     def _is_new(self, value: object) -> bool:
         new = id(value) not in self._seen
@@ -203,8 +221,8 @@ class Survey:
                         self._visit_import(importlib.util.resolve_name(name, function.__globals__.get("__package__")), members)
         if module and is_own(module) and function.__code__.co_filename == module.__file__:
             if (file := source(module)) and shape(function.__code__) not in file.shapes:
-                warnings.warn(f"{module.__file__} was edited after its import, and workers run the new code\n"
-                              "reload the module, or restart Python", RuntimeWarning)
+                _warn(f"{module.__file__} was edited after its import, and workers run the new code\n"
+                      "reload the module, or restart Python")
         for cell in function.__closure__ or ():  # a decorator has the user's function there
             with contextlib.suppress(ValueError):  # it is empty
                 if callable(cell.cell_contents):
@@ -230,6 +248,28 @@ class Survey:
                 for member in map(_worker.unwrap, list(vars(base).values())):
                     if callable(member):
                         self._visit(member)
+
+
+def _warn(text: str) -> None:
+    """Warns at the line of the user's call."""
+    frame, level = sys._getframe(), 1
+    while frame.f_back and frame.f_globals.get("__package__") == __package__:
+        frame, level = frame.f_back, level + 1
+    warnings.warn(text, RuntimeWarning, level)
+
+
+def _describe(generator: object, value: object) -> str:
+    """Names the variable or the attribute that holds a generator within a value."""
+    parts: list[Any] = []
+    _worker.dumps(value, parts.append)
+    for part in parts:
+        with contextlib.suppress(TypeError, ValueError):  # it has no attributes, or an empty cell
+            function = type(part) is _worker.FUNCTION
+            for name, member in ({**part.__globals__, **inspect.getclosurevars(part).nonlocals} if function else vars(part)).items():
+                if member is generator:
+                    owner = "" if function else (part if isinstance(part, type) else type(part)).__name__ + "."
+                    return f"the random generator {owner}{name}"
+    return "one random generator"
 
 
 def _module_of(function: types.FunctionType) -> types.ModuleType | None:

@@ -34,6 +34,10 @@ OUTLINE = 2  # compare only outlines
 State = List[Tuple[str, str, int, bytes]]  # the owner, the name, one of those, and the pickle
 SETTINGS = "settings()"  # the name of the state of some modules that are not the user's
 
+# The caller knows the warnings of workers by these.
+STATE_HINT = "if you have changed it, do that in the module or the function, or pass it with functools.partial"
+PATH_HINT = "return a relative path, without resolve() or abspath()"
+
 _PLAIN = frozenset([type(None), bool, int, float, str, bytes])
 _EMPTY_CELL = types.CellType() if sys.version_info >= (3, 8) else None
 FUNCTION: Any = types.FunctionType
@@ -398,8 +402,8 @@ class Worker:
                 self.assigned.add((path, name))
             except Exception as error:
                 label = f"{path.replace(':', '.')}.{name}".replace(".cached()", "()").replace(".register.__self__.dispatcher", "")
-                print(f"warning: {label} does not have the caller's value, but that of a new import: {error}\n"
-                      "if you have changed it, do that in the module or the function, or pass it with functools.partial", file=sys.stderr)
+                print(f"warning: {label} does not have the caller's value, but that of a new import: {error}\n{STATE_HINT}",
+                      file=sys.stderr)
 
     def has(self, owner: Any, name: str, action: int, data: bytes) -> bool:
         """Reports whether a piece of state equals the caller's, apart from the order of sets and the place of the project."""
@@ -423,6 +427,16 @@ class Worker:
 
     def dumps(self, value: object) -> bytes:
         return dumps(value, None, self.main_classes)
+
+    def dump_result(self, value: object) -> bytes:
+        if self.task["local"] or self.cwd == self.task["cwd"]:
+            return self.dumps(value)
+        from pathlib import PurePath
+        paths: list[bytes] = []  # a pickle may hold them in parts
+        data = dumps(value, lambda part: paths.append(os.fsencode(part)) if isinstance(part, PurePath) else None, self.main_classes)
+        if any(os.fsencode(self.cwd + os.sep) in text for text in (data, *paths)):
+            print(f"warning: results hold absolute paths of a node's workspace, which is temporary\n{PATH_HINT}", file=sys.stderr)
+        return data
 
     def failure(self, status: int, error: BaseException) -> Record:
         import traceback
@@ -448,7 +462,7 @@ class Worker:
         except BaseException as error:
             return self.failure(RAISED, error)
         try:
-            return Record(RETURNED, self.dumps(value))
+            return Record(RETURNED, self.dump_result(value))
         except Exception as error:
             return self.failure(RAISED, pickle.PicklingError(f"cannot pickle the result, a {type(value).__name__}: {error}"))
 

@@ -125,7 +125,7 @@ def test_script_changes(on):
     stdout, stderr = process.communicate()
     assert process.returncode == 0, stderr
     names = [anywhere or (remote if on != "local" else "") for *_, anywhere, remote in CHANGES]
-    assert {line.split()[1] for line in stderr.splitlines() if line.startswith("warning: ")} == set(names) - {""}, stderr
+    assert {line.split()[1] for line in stderr.splitlines() if line.startswith("warning: ")} - {"results"} == set(names) - {""}, stderr
     assert [(row, got, want) for row, name, got, want in zip(CHANGES, names, *ast.literal_eval(stdout)) if got != want and not name] == []
 
 
@@ -188,3 +188,23 @@ def test_script_that_succeeds_is_quiet(on):
 def test_unpicklable_variable_is_named():
     process = start_script("import sheaf, threading\nLOCK = threading.Lock()\ndef g(): return LOCK\nsheaf.map(lambda x: g(), [0])")
     assert "it uses LOCK: cannot pickle" in process.communicate()[1]
+
+
+def test_progress_bar_is_named():
+    process = start_script("import sheaf, tqdm\nbar = tqdm.tqdm()\nlist(sheaf.map(lambda x: bar.update(), [0]))")
+    assert "it uses bar: workers cannot update a progress bar" in process.communicate()[1]
+
+
+def test_workers_warn_once():
+    write("lib.py", "def f(x, k=1): return k")
+    process = start_script("""
+        import glob, os, time, sheaf, lib
+        lib.f.__defaults__ = (2,)
+        def meet(x):
+            open(f"{x}.here", "w").close()
+            while len(glob.glob("*.here")) < 2:
+                time.sleep(0.01)
+            return lib.f(x)
+        list(sheaf.map(meet, [0, 1], jobs=2))
+        """)
+    assert process.communicate()[1].count("warning: lib.f.__defaults__") == 1

@@ -7,6 +7,7 @@ import importlib
 import os
 import random
 import sys
+import warnings
 from pathlib import Path
 
 import pytest
@@ -202,3 +203,21 @@ def test_exceptions_come_back_unchanged():
     for want, failure in zip(errors, sheaf.map(fail, errors, errors="return"), strict=True):
         vars(failure.error).pop("__notes__", None)
         assert (type(failure.error), str(failure.error), vars(failure.error)) == (type(want), str(want), vars(want))
+
+
+def test_shared_generators_are_named(monkeypatch, work):
+    write("seeded.py", "import random\nRNG = random.Random(0)\ndef draw(x): return RNG.random()")
+    monkeypatch.syspath_prepend(work)
+    model = argparse.Namespace(rng=random.Random(0))
+    for function, items, name in [(lambda x: model, [], "Namespace.rng"), (len, [(i, model.rng) for i in range(3)], "several items"),
+                                  (importlib.import_module("seeded").draw, [], "seeded.RNG")]:
+        with pytest.warns(RuntimeWarning, match=name) as caught:
+            sheaf.map(function, items).close()
+        assert [warning.filename for warning in caught] == [__file__]
+    del sys.modules["seeded"]
+    with pytest.warns(RuntimeWarning, match="several items or calls"), sheaf.Executor(1) as pool:
+        for _ in range(2):
+            pool.submit(id, model)
+    with warnings.catch_warnings():
+        warnings.simplefilter("error", RuntimeWarning)
+        sheaf.map(id, (random.Random(seed) for seed in range(9))).close()

@@ -1,0 +1,86 @@
+"""A resumed map equals a fresh one, and runs only what it has to."""
+
+import os
+import subprocess
+import sys
+import types
+from pathlib import Path
+
+import pytest
+
+import sheaf
+from conftest import write
+
+
+def test_earlier_version_runs_again():
+    for text in "232":
+        list(sheaf.map(lambda x: Path("out").write_text(text), [0], resume="v1"))
+        assert Path("out").read_text() == text
+
+
+def test_removed_output_of_an_item():
+    for _ in range(2):
+        list(sheaf.map(lambda name: Path(name).write_text("x"), ["out"], resume="v1"))
+        os.remove("out")
+
+
+def test_outputs_are_compared(on):
+    def work(name):
+        os.makedirs("out/directory", exist_ok=True)
+        Path("out", name).write_text("whole")
+        return os.path.join("out", name.partition("/")[0]), os.urandom(8)
+
+    names = ["file", "directory/file", "intact"]
+    first = list(sheaf.map(work, names, resume="v1", on=on))
+    for name in names[:2]:
+        write("out/" + name)
+    second = list(sheaf.map(work, names, resume="v1", on=on))
+    assert [Path("out", name).read_text() for name in names] == ["whole"] * 3 and second[2] == first[2]
+
+
+def test_names_of_inputs(monkeypatch, work, capsys):
+    monkeypatch.setenv("HOME", str(work))
+    changing = ["data", "~/data/a", Path("~/data/a"), b"data/a", {"data": "data"}, {"data/a": 1}]
+    others = [{"data": 1}, types.SimpleNamespace(data=1), "/", ("a", ".")]
+    results = []
+    for text in "1", "22":
+        write("data/a", text)
+        results.append(list(sheaf.map(lambda x: os.urandom(8), changing + others, resume="v1")))
+    assert [a != b for a, b in zip(*results)] == [True] * len(changing) + [False] * len(others)
+    assert f"have changed run again: {len(changing)}\n" in capsys.readouterr().err
+
+
+def test_items_of_the_script(monkeypatch):
+    write("main.py", """
+        import dataclasses, enum, os, sheaf, typing
+        class Mode(enum.Enum):
+            A = 1
+        def g(): pass
+        @dataclasses.dataclass
+        class Point:
+            n: int
+            tags: frozenset = frozenset("abcdef")
+            step: object = g
+        class Row(typing.NamedTuple):
+            point: Point
+        items = [Mode.A, Point(1), Row(Point(2)), set("abcdef"), Point(int(os.environ["PYTHONHASHSEED"]) + 10)]
+        print(*sheaf.map(lambda x: Point and os.urandom(8).hex(), items, resume="v1"))
+        """)
+    results = []
+    for seed in "12":
+        monkeypatch.setenv("PYTHONHASHSEED", seed)
+        process = subprocess.run([sys.executable, "main.py"], capture_output=True, text=True)
+        assert process.stderr == ""
+        results.append(process.stdout.split())
+    assert [a == b for a, b in zip(*results)] == [True] * 4 + [False]
+
+
+@pytest.mark.parametrize("kind", [str, Path])
+def test_absolute_result(on, kind, capsys):
+    def work(name):
+        Path(name).write_text("x")
+        return kind(os.path.abspath(name))
+
+    exist = all([os.path.exists(path) for path in sheaf.map(work, "ab", on=on)])
+    warnings = capsys.readouterr().err.count("absolute paths of a node's workspace")
+    assert warnings == 1 or (exist and not warnings)
