@@ -21,7 +21,8 @@ func TestOIDCConfigErrors(t *testing.T) {
 		acl := &ACLConfig{Enabled: true, OIDC: []OIDCConfig{{Name: "p", Issuer: "https://id.example.com", Audiences: []string{"sheaf"},
 			Rules: []OIDCRule{{Claims: map[string]string{"sub": "*"}, Policies: []string{"read"}}}}}}
 		change(acl, &acl.OIDC[0])
-		if _, err := (Config{ACL: acl, Server: &ServerConfig{Enabled: true}}).Finalize(); err == nil || !strings.Contains(err.Error(), want) {
+		_, err := (Config{ACL: acl, Server: &ServerConfig{Enabled: true}}).Finalize()
+		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got error %v, want one with %q", err, want)
 		}
 	}

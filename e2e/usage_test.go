@@ -25,7 +25,8 @@ func TestUsage(t *testing.T) {
 	a.MustRun("job", "run", "-exec", "-name", "admin", "--", "true")
 
 	// Partition 0 succeeds, 1 at its second attempt, and 2 at its third, after a retry of the run.
-	job := jobspec(t, shellJob("j", 3, "echo four > $SHEAF_OUTPUT_OUT/$SHEAF_PARTITION_INDEX; [ $SHEAF_ATTEMPT -gt $SHEAF_PARTITION_INDEX ]",
+	job := jobspec(t, shellJob("j", 3,
+		"echo four > $SHEAF_OUTPUT_OUT/$SHEAF_PARTITION_INDEX; [ $SHEAF_ATTEMPT -gt $SHEAF_PARTITION_INDEX ]",
 		"retry {\n attempts = 2\n delay = \"1ms\"\n}\noutput \"out\" {\n path = \"/out\"\n}\n"))
 	if r := team.Run("job", "run", "-id", "r", job); !strings.Contains(r.Stderr, "2 succeeded, 1 failed") {
 		t.Fatalf("got %s, want one failed partition", r.Stderr)

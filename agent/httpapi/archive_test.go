@@ -11,7 +11,8 @@ import (
 // TestArchive: an archive has exactly the files of its directory, with joined parts, modes and links.
 func TestArchive(t *testing.T) {
 	s := startAgent(t)
-	const script = `cd $SHEAF_OUTPUT_OUT; umask 022; echo $SHEAF_PARTITION_INDEX > $SHEAF_OUTPUT_ALL/n; [ $SHEAF_PARTITION_INDEX = 0 ] || exit 0
+	const script = `cd $SHEAF_OUTPUT_OUT; umask 022; echo $SHEAF_PARTITION_INDEX > $SHEAF_OUTPUT_ALL/n
+[ $SHEAF_PARTITION_INDEX = 0 ] || exit 0
 		mkdir -p a/b ab; echo x > a/b/x; chmod 755 a/b/x; ln -s b/x a/link; : > ab/empty`
 	s.runJob("r", fmt.Sprintf(`{"name":"r","count":2,"task":{"name":"t","driver":"exec","config":{"command":"sh","args":["-c",%q]}},
 		"outputs":[{"name":"out","path":"/out"},{"name":"all","path":"/all","merge":"concat"}]}`, script))

@@ -51,7 +51,8 @@ func TestUsageIsPartial(t *testing.T) {
 	for u := range s.snap().DailyUsage() {
 		sum.Add(u.Totals)
 	}
-	if got := s.snap().Run("r").Stub().Totals; got != nil || sum.Attempts != 1 || sum.Runs != 0 || s.snap().Run("s").Counts().Succeeded != 1 {
+	if got := s.snap().Run("r").Stub().Totals; got != nil || sum.Attempts != 1 || sum.Runs != 0 ||
+		s.snap().Run("s").Counts().Succeeded != 1 {
 		t.Errorf("got totals %+v and sums %+v, want none and one attempt", got, sum)
 	}
 }
