@@ -116,7 +116,11 @@ func (x *result) open(ctx context.Context, f *sheaf.File, p sheaf.Part, offset, 
 
 // openFile reads a partition's file from an offset on, here or on the node that has it.
 func (x *result) openFile(ctx context.Context, f *sheaf.File, p sheaf.Part, offset, length int64) (io.ReadCloser, error) {
-	r, err := withRetry(ctx, func(refresh bool) (io.ReadCloser, error) {
+	timeout := unreachableTimeout
+	if f == packFile {
+		timeout = uploadTimeout
+	}
+	r, err := retryFor(ctx, timeout, func(refresh bool) (io.ReadCloser, error) {
 		loc, err := x.locate(ctx, p.Partition, refresh)
 		if err != nil {
 			return nil, err

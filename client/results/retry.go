@@ -16,6 +16,8 @@ const (
 	// unreachableTimeout is how long a read retries an unreachable node. A restart takes seconds, and must not cost the reading
 	// partition an attempt.
 	unreachableTimeout = 20 * time.Second
+	// uploadTimeout replaces it for uploads. Once the servers have declared the node lost, `agent run` sends its packs again.
+	uploadTimeout = time.Minute
 	// retryDelay is the delay between two attempts.
 	retryDelay = 250 * time.Millisecond
 )
@@ -40,8 +42,12 @@ func isUnreachable(err error) bool { return errors.As(err, new(unreachableError)
 // withRetry retries a read: immediately after the first failure, since outputs move, and then while a node is unreachable, up to
 // unreachableTimeout. refresh is set if cached locations may be stale.
 func withRetry[T any](ctx context.Context, read func(refresh bool) (T, error)) (T, error) {
+	return retryFor(ctx, unreachableTimeout, read)
+}
+
+func retryFor[T any](ctx context.Context, timeout time.Duration, read func(refresh bool) (T, error)) (T, error) {
 	got, err := read(false)
-	for deadline := time.Now().Add(unreachableTimeout); err != nil && ctx.Err() == nil; {
+	for deadline := time.Now().Add(timeout); err != nil && ctx.Err() == nil; {
 		if got, err = read(true); !isUnreachable(err) || time.Now().After(deadline) {
 			break
 		}

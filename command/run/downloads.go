@@ -269,6 +269,9 @@ func (t *uploads) receive(e api.Ended, commitOut func() ([]string, error)) (outp
 			t.receiver.NoteKept(p)
 		}
 	}
+	for _, f := range returned {
+		t.keeper.Preserve(f.Path)
+	}
 	if err := t.receiver.Move(task, returned); err != nil {
 		return outputs, err
 	}

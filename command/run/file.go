@@ -13,7 +13,6 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/pipeline"
-	"github.com/sheaf-run/agent/command/upload"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -115,9 +114,14 @@ func (t *clusterTarget) runPipeline(ctx context.Context, file string) error {
 	if t.client, err = t.connect(ctx); err != nil {
 		return err
 	}
+	keeper := t.newKeeper(ctx)
+	defer keeper.Close()
 	for _, job := range jobs {
 		t.adapt(job, env)
-		if err := upload.Resolve(ctx, t.client, job, t.uploadProgress); err != nil {
+	}
+	t.warnPipelineVariables(jobs)
+	for _, job := range jobs {
+		if err := keeper.Resolve(ctx, job, t.uploadProgress); err != nil {
 			return err
 		}
 	}

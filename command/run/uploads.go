@@ -3,6 +3,7 @@ package run
 import (
 	"context"
 	"io"
+	"maps"
 	"path"
 	"path/filepath"
 	"slices"
@@ -33,6 +34,7 @@ type uploads struct {
 	*clusterTarget
 	tree     *project.Tree
 	history  *project.History
+	keeper   *upload.Keeper
 	receiver *project.Receiver
 	tasks    []project.Task // by partition; empty for a command without items
 
@@ -70,6 +72,7 @@ func (t *uploads) describe(ctx context.Context, spec *flagjob.InPlace) (configur
 	}
 	t.UI.Warn(t.tree.Warnings()...)
 	t.receiver = t.tree.NewReceiver()
+	t.receiver.SetCommand(t.command.Typed())
 	if err := t.describeCommand(spec); err != nil {
 		return nil, err
 	}
@@ -85,6 +88,7 @@ func (t *uploads) describe(ctx context.Context, spec *flagjob.InPlace) (configur
 	if err != nil {
 		return nil, err
 	}
+	t.keeper = t.newKeeper(ctx)
 	for _, layer := range []struct {
 		name  string
 		input *string
@@ -94,7 +98,7 @@ func (t *uploads) describe(ctx context.Context, spec *flagjob.InPlace) (configur
 		if len(layer.files) == 0 {
 			continue
 		}
-		sent, err := upload.Send(ctx, t.client, upload.Tree{Root: t.tree.Root(), Files: layer.files},
+		sent, err := t.keeper.Send(ctx, upload.Tree{Root: t.tree.Root(), Files: layer.files},
 			t.uploadProgress("the "+layer.name+" files"))
 		if err != nil {
 			return nil, err
@@ -104,6 +108,14 @@ func (t *uploads) describe(ctx context.Context, spec *flagjob.InPlace) (configur
 			Broadcast: layer.input != &w.Items})
 	}
 	return func(job *sheaf.Job) { useWorkspace(job, w) }, nil
+}
+
+// newKeeper returns what sends the files of a run, and sends them again if their node is lost.
+func (t *clusterTarget) newKeeper(ctx context.Context) *upload.Keeper {
+	return upload.NewKeeper(ctx, t.client, func(err error) {
+		t.UI.Warnf("a node with uploaded files is lost, and they cannot be sent again: %s\n"+
+			"tasks that need them fail unless it returns; then repeat the command", output.Escape(err.Error()))
+	})
 }
 
 // openHistory opens the list of the files that earlier runs have returned. Without it, they travel.
@@ -184,7 +196,27 @@ func (t *uploads) selectFiles(ctx context.Context) (own [][]string, err error) {
 	for _, word := range t.command.WorkDirWords() {
 		tree.CheckVisible(word, true, len(t.tasks) > 1)
 	}
+	if t.list.Kind == items.Files && t.command.ListsItemDir() {
+		t.checkItemDirs()
+	}
 	return own, nil
+}
+
+// checkItemDirs notes the directories of items in which a task does not see all files.
+func (t *uploads) checkItemDirs() {
+	first, several := map[string]int{}, map[string]bool{}
+	for partition := range t.tasks {
+		for member := range t.plan.Members(partition) {
+			dir := path.Dir(t.tree.Relative(t.list.Values(member)[0]))
+			if _, known := first[dir]; !known {
+				first[dir] = partition
+			}
+			several[dir] = first[dir] != partition
+		}
+	}
+	for _, dir := range slices.Sorted(maps.Keys(several)) {
+		t.tree.CheckVisible(dir, true, several[dir])
+	}
 }
 
 // completeOwn adds the files that are named after each member to its paths, and notes what each task sees.
@@ -253,6 +285,7 @@ func (t *uploads) addGenerated(ctx context.Context, split *sheaf.Split, w *sheaf
 }
 
 func (t *uploads) close() {
+	t.keeper.Close()
 	t.history.Close()
 	if t.receiver != nil {
 		if err := t.receiver.Finish(); err != nil {

@@ -22,13 +22,14 @@ import (
 type jobSender struct {
 	client   *api.Client
 	progress func(label string) func(Progress) // may be nil
+	upload   func(context.Context, *api.Client, Tree, func(Progress)) (Result, error)
 }
 
 func newJobSender(client *api.Client, job *sheaf.Job, progress func(string) func(Progress)) jobSender {
 	if job.Namespace != sheaf.DefaultNamespace && job.Namespace != "" {
 		client = client.InNamespace(job.Namespace)
 	}
-	return jobSender{client, progress}
+	return jobSender{client, progress, Send}
 }
 
 func (s jobSender) send(ctx context.Context, label string, tree Tree) (string, error) {
@@ -36,14 +37,17 @@ func (s jobSender) send(ctx context.Context, label string, tree Tree) (string, e
 	if s.progress != nil {
 		onProgress = s.progress(label)
 	}
-	result, err := Send(ctx, s.client, tree, onProgress)
+	result, err := s.upload(ctx, s.client, tree, onProgress)
 	return result.URL, err
 }
 
 // Resolve uploads what a job needs from this machine, and makes the job refer to the uploads: its inputs with Upload, and the
 // files of its tasks that do not fit in a job. progress may be nil.
 func Resolve(ctx context.Context, client *api.Client, job *sheaf.Job, progress func(label string) func(Progress)) error {
-	s := newJobSender(client, job, progress)
+	return newJobSender(client, job, progress).resolve(ctx, job)
+}
+
+func (s jobSender) resolve(ctx context.Context, job *sheaf.Job) error {
 	for i := range job.Inputs {
 		in := &job.Inputs[i]
 		if !in.Upload {
@@ -110,8 +114,11 @@ func LocalPrograms(job *sheaf.Job) (sources []string) {
 
 // ResolvePrograms uploads the [LocalPrograms] of a job, and makes it refer to the uploads. Their URLs depend only on their
 // contents, so that outputs are reused.
-func ResolvePrograms(ctx context.Context, client *api.Client, job *sheaf.Job, progress func(label string) func(Progress)) (err error) {
-	s := newJobSender(client, job, progress)
+func ResolvePrograms(ctx context.Context, client *api.Client, job *sheaf.Job, progress func(label string) func(Progress)) error {
+	return newJobSender(client, job, progress).resolvePrograms(ctx, job)
+}
+
+func (s jobSender) resolvePrograms(ctx context.Context, job *sheaf.Job) (err error) {
 	eachProgram(job, func(source string, replace func(string)) {
 		if err != nil {
 			return

@@ -58,6 +58,9 @@ type sender struct {
 	origins origins
 	noTimes bool
 	cache   *statCache
+	groups  []*group
+	// originals is that of the Keeper, once the upload is complete.
+	originals map[string]*io.SectionReader
 
 	mu         sync.Mutex
 	onProgress func(Progress)
@@ -67,8 +70,16 @@ type sender struct {
 
 // Send uploads a tree to the client's namespace. onProgress may be nil; its calls do not overlap.
 func Send(ctx context.Context, client *api.Client, tree Tree, onProgress func(Progress)) (Result, error) {
-	s := &sender{client: client, noTimes: tree.NoTimes, cache: openStatCache(), onProgress: onProgress}
+	s := newSender(client, tree, onProgress)
 	defer s.cache.close()
+	return s.send(ctx, tree)
+}
+
+func newSender(client *api.Client, tree Tree, onProgress func(Progress)) *sender {
+	return &sender{client: client, noTimes: tree.NoTimes, cache: openStatCache(), onProgress: onProgress}
+}
+
+func (s *sender) send(ctx context.Context, tree Tree) (Result, error) {
 	for reads := 1; ; reads++ {
 		url, err := s.attempt(ctx, tree)
 		changed, ok := errors.AsType[*changedError](err)
@@ -87,11 +98,10 @@ func (s *sender) attempt(ctx context.Context, tree Tree) (url string, err error)
 	if s.origins, err = tree.origins(); err != nil {
 		return "", err
 	}
-	groups, err := s.scan(ctx)
-	if err != nil {
+	if s.groups, err = s.scan(ctx); err != nil {
 		return "", err
 	}
-	return s.transfer(ctx, groups)
+	return s.transfer(ctx, s.groups)
 }
 
 func (s *sender) report(change func(*Progress)) {
@@ -233,7 +243,7 @@ func (s *sender) sendPack(ctx context.Context, p api.Pack, from packSource, node
 		first := sections[0].member
 		err = &changedError{cmp.Or(first.origin.localPath(first.Path), first.Path)}
 	}
-	if _, changed := errors.AsType[*changedError](err); changed {
+	if _, changed := errors.AsType[*changedError](err); changed && s.originals == nil { // a Keeper needs it for the other packs
 		_ = os.Remove(from.group.file) // the stat cache must not repeat it
 	}
 	return err
@@ -246,12 +256,24 @@ func (s *sender) sections(index *pack.Index, n int) (sections []section) {
 		for _, p := range e.Parts {
 			if p.Pack == n {
 				sections = append(sections,
-					section{member: &member{Entry: e, origin: s.origins.find(e.Path)}, offset: offset, size: p.Size})
+					section{member: &member{Entry: e, origin: s.origin(e.Path)}, offset: offset, size: p.Size})
 			}
 			offset += p.Size
 		}
 	}
 	return sections
+}
+
+// origin returns where the content of an entry is now.
+func (s *sender) origin(name string) *origin {
+	o := s.origins.find(name)
+	original := s.originals[o.localPath(name)]
+	if original == nil {
+		return o
+	}
+	return &origin{File: File{Path: name, Open: func() (io.ReadCloser, error) {
+		return io.NopCloser(io.NewSectionReader(original, 0, original.Size())), nil
+	}}}
 }
 
 func writeSections(ctx context.Context, to io.Writer, sections []section) error {

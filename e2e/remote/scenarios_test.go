@@ -49,8 +49,9 @@ var scenarios = []struct {
 		for i in 1 2; do remote a b -- sh s {}; done; remote -- ls`, want: "a s\nb s\na s\nb s\na\na.out\nb\nb.out\ns\n"},
 	{name: "replaced out", script: `echo 1 | tee a > b; r() { remote a b -o out "$@" -- cp {} {out} 2>&1 | grep -o 'did not see: [^;]*'; }
 		r; echo 2 | tee a > b; echo mine >> out/a; r; echo mine >> out/b; r -with out`, want: "did not see: \"out/a\"\n"},
-	{name: "renamed result", script: `echo out/ > .gitignore; touch a; r() { remote "$@" -- true 2>&1 | grep -o 'but not [^;]*'; }
-		remote a -o out/new -- cp {} {out}; r; cp -r out/new out/old; r; r -with out`, want: "but not \"out/old/a\"\n"},
+	{name: "renamed result", script: `echo out/ > .gitignore; touch a; r() { remote "$@" -- true 2>&1 | grep -o 'ignored files: [^;]*'; }
+		remote a -o out/new -- cp {} {out}; r; cp -r out/new out/old; r; r -with out`,
+		want: "ignored files: \"out/old/a\"\n"},
 	{name: "renamed directories", script: `mkdir p; cd p; echo '*.n' > .gitignore; echo 'cat */*.n' > s; touch a
 		remote a -o new -- 'echo 1 > {out}.n'; mv new old; remote -- sh s; echo 2 >> old/a.n; mv ../p ../q; cd ../q; remote -- sh s`,
 		want: "1\n1\n2\n"},
@@ -97,7 +98,8 @@ var scenarios = []struct {
 		await '[ -e $SIGNALS/started ]'; echo mine | tee 1 new out/3 > /dev/null; touch $SIGNALS/go; wait $!; echo $?
 		cat 1 new out/*; grep -c '3 of 4 failed' ../err`, want: "3\nmine\nmine\nmine\nx\n1\n"},
 	{name: "changed item", script: `echo old > a; remote a -env SIGNALS -- '` + gate + `; cat {}' & await '[ -e $SIGNALS/started ]'
-		echo newer > a; touch $SIGNALS/go; wait; remote a -resume -env SIGNALS -- '` + gate + `; cat {}'`, want: "old\nnewer\n"},
+		echo newer > a; touch $SIGNALS/go; wait; remote a -resume -env SIGNALS -- '` + gate + `; cat {}' 2> ../err
+		grep -c 'may have modified' ../err`, want: "old\nnewer\n0\n"},
 	{name: "unseen file", script: `echo '*.db' > .gitignore; echo old > my.db; echo 'echo new >> my.db' > add
 		remote -- sh add 2>&1 | grep -c 'did not travel'; remote -with my.db -- sh add; cat my.db`, want: "1\nold\nnew\n"},
 	{name: "unseen directory",
@@ -123,8 +125,17 @@ var scenarios = []struct {
 		want: "700 600 644 644 555 644\n2\n"},
 	{name: "named by a script", script: `mkdir d; touch d/a d/b my.cfg new.cfg; echo '*.cfg' > .gitignore
 		echo 'ls d | wc -l; [ -f my.cfg ]; : > new.cfg' > s.sh
-		r() { remote 'd/*' "$@" -- sh s.sh {} 2>&1 | grep -o 'scripts name.*'; }; r; r -with d -with my.cfg`,
-		want: "scripts name: \"d\", \"my.cfg\"\n"},
+		r() { remote 'd/*' "$@" -- sh s.sh {} 2>&1 | grep -o 'scripts name.*\|ignored files[^;]*'; }
+		r; r -with d -with my.cfg -with new.cfg`,
+		want: "ignored files: \"my.cfg\", \"new.cfg\"\nscripts name: \"d\"\n"},
+	{name: "directory of the item", script: `mkdir d e; touch d/a d/b e/a; echo ': "d/a"' > s.sh
+		r() { remote "$@" 2>&1 | grep -o 'scripts name.*'; }; r '?/*' -- 'ls {//} | wc -l'; r 'd/*' -- 'sh s.sh {//}; ls > /dev/null'`,
+		want: "scripts name: \"d\"\n"},
+	{name: "named variables", script: `export A=1 AB=2 B=3 C=4 D=5; mkdir m; echo 'os.getenv("B"), os.getenv("HOME"), AB' > m/c.py
+		r() { remote "$@" 2>&1 | grep -o 'add -env.*'; }; r -- 'echo ${A} $ABC'; r -env A -env B=0 -- 'echo $A'
+		echo 'job "j" { shell = "echo $C $D" }' > p.hcl; r p.hcl -env D`, want: "add -env A -env B\nadd -env C\n"},
+	{name: "same result", script: `mkdir o; echo 'cat v > o/$1' > s.sh; echo 1 > v
+		r() { remote -sweep x=1,2 -- sh s.sh {x} 2>&1 | grep -c anew; }; r; r; echo 2 > v; r`, want: "0\n0\n1\n"},
 	{name: "flushing worker", script: worker + `r() { remote a b -o o -worker -- sh w 2>&1 | grep -c 'last reply'; }
 		r; sed -i 's/; do cp/; do echo x; cp/' w; r`, want: "1\n0\n"},
 	{name: "deletions", script: `touch a b; remote a b -- gzip 2>&1 | grep -o 'deleted 2 files'; ls`,

@@ -128,6 +128,23 @@ func (c *Command) name(w pathWord, at position) Name {
 	return n
 }
 
+var itemDirWord = regexp.MustCompile(`(-C +)?["']?\{//\}`)
+
+// ListsItemDir reports whether the command reads the directory of its item, as `ls {//}` does.
+func (c *Command) ListsItemDir() bool {
+	args := c.Typed()
+	if call, ok := shellscript.FindShell(args); ok {
+		args = args[call.Script : call.Script+1]
+	}
+	for part := range strings.FieldsFuncSeq(strings.Join(args, " "), func(r rune) bool { return strings.ContainsRune("\n;|&()`", r) }) {
+		part, _, _ = strings.Cut(strings.TrimSpace(part), ">")
+		if m := itemDirWord.FindStringSubmatch(part); m != nil && m[1] == "" && treeReader.MatchString(part) {
+			return true
+		}
+	}
+	return false
+}
+
 var functionCall = regexp.MustCompile(`\w[\w.:-]*`)
 
 // Functions returns the variables with the exported functions of bash that the command calls, directly or not.

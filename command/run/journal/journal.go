@@ -47,6 +47,8 @@ type Options struct {
 	Mode   Mode
 	Code   Code
 	DryRun bool // nothing is written
+	// EarlierOnCopies says that the tasks of the earlier run worked on copies, so those that did not finish have changed nothing.
+	EarlierOnCopies bool
 	// KeepOutput is called by Start with the name of each output of a finished item.
 	KeepOutput func(name string)
 	// Notify prints a line about what runs and why, and Warn one about a result that may not be what the user expects.

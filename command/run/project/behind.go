@@ -20,9 +20,6 @@ const maxIgnoredDirs, maxIgnoredEntries = 200, 10_000
 type result struct {
 	path string
 	info fs.FileInfo
-	// group is the uppermost ignored directory of the file, or else a glob of its directory and extension. It is "" unless the file is
-	// ignored.
-	group string
 }
 
 // tracked returns the paths that Git tracks and that options of `git ls-files` select. Without Git there are none.
@@ -64,8 +61,14 @@ func (w *walker) addTracked() error {
 // searchIgnored adds the ignored directories without their content, the upper ones first, and finds the results in them.
 func (w *walker) searchIgnored() {
 	left := maxIgnoredEntries
-	for i := 0; i < min(len(w.ignoredDirs), maxIgnoredDirs); i++ {
+	for i := 0; i < len(w.ignoredDirs); i++ {
 		dir := w.ignoredDirs[i]
+		if info, err := os.Lstat(w.local(dir)); err == nil && (i >= maxIgnoredDirs || left == 0) && !w.parents[dir] {
+			w.noteBehind(dir, w.groups[dir], info)
+		}
+		if i >= maxIgnoredDirs {
+			continue
+		}
 		f, err := os.Open(w.local(dir))
 		if err != nil {
 			continue
@@ -79,7 +82,7 @@ func (w *walker) searchIgnored() {
 		left -= len(list)
 		for _, e := range list {
 			p := path.Join(dir, e.Name())
-			if w.omitted[p] || strings.HasPrefix(e.Name(), outdir.StagingPrefix) || !e.IsDir() && w.history.isEmpty() {
+			if w.omitted[p] || strings.HasPrefix(e.Name(), outdir.StagingPrefix) {
 				continue
 			}
 			if info, err := e.Info(); err == nil {
@@ -95,18 +98,15 @@ func (w *walker) noteIgnored(p string, info fs.FileInfo) {
 	if sheaf.JournalOf(p) != "" {
 		w.journals = append(w.journals, p)
 	}
-	group, below := w.groups[path.Dir(p)]
-	if !below && info.IsDir() {
-		group = p
-	} else if !below {
-		group = path.Join(path.Dir(p), "*"+path.Ext(p))
-	}
-	if info.IsDir() && !isToolDir(w.local(p)) && !isSecret(w.local(p), info) {
+	group, name := cmp.Or(w.groups[path.Dir(p)], p), w.local(p)
+	switch {
+	case info.IsDir() && isToolDir(name):
+	case info.IsDir() && !isSecret(name, info):
 		w.ignoredDirs, w.groups[p] = append(w.ignoredDirs, p), group
-	} else if !info.IsDir() && (w.history.hasPath(p) || w.history.wasRenamed(p, info)) && !w.rules.forbids(w.local(p), false) {
-		w.results = append(w.results, result{p, info, group})
-	} else if !info.IsDir() && !w.history.isEmpty() {
-		w.ignoredFiles = append(w.ignoredFiles, result{p, info, group})
+	case !info.IsDir() && (w.history.hasPath(p) || w.history.wasRenamed(p, info)) && !w.rules.forbids(name, false):
+		w.results = append(w.results, result{p, info})
+	default:
+		w.noteBehind(p, group, info)
 	}
 }
 
@@ -115,7 +115,7 @@ func (w *walker) addResults() error {
 	slices.SortFunc(w.results, func(a, b result) int {
 		return cmp.Or(cmp.Compare(a.info.Size(), b.info.Size()), cmp.Compare(a.path, b.path))
 	})
-	tracked, travels := map[string]bool{}, map[string]bool{}
+	tracked := map[string]bool{}
 	if slices.ContainsFunc(w.results, func(r result) bool { return w.isRepeated(r.path, r.info) }) {
 		for _, p := range w.tracked() {
 			tracked[p] = true
@@ -133,13 +133,6 @@ func (w *walker) addResults() error {
 		}
 		if err := w.addIncluded(r.path, r.info); err != nil {
 			return err
-		}
-		travels[r.group] = true
-	}
-	for _, f := range w.ignoredFiles {
-		name := w.local(f.path)
-		if travels[f.group] && !w.targets[f.path] && !w.isStream(f.info) && !w.rules.forbids(name, false) && !isSecret(name, f.info) {
-			w.besideResults = append(w.besideResults, f.path)
 		}
 	}
 	return nil

@@ -11,6 +11,10 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
 	"syscall"
 
 	"github.com/zeebo/xxh3"
@@ -92,6 +96,9 @@ type Receiver struct {
 	dropped, merged, unseen, kept    examples
 	rewritten, replacedOut, restored examples
 
+	command   []string
+	mayAppend func() bool // whether the command or a script appends to any file
+
 	sharedBySize map[int64][]string     // the writable files that tasks get read-only; nil before the first use
 	lockedDirs   map[string]fs.FileMode // the permissions that Finish takes from the owner
 }
@@ -100,6 +107,9 @@ type Receiver struct {
 func (t *Tree) NewReceiver() *Receiver {
 	r := &Receiver{tree: t, origins: map[xxh3.Uint128]origin{}, toolDirs: map[string]bool{},
 		lockedDirs: map[string]fs.FileMode{}}
+	r.mayAppend = sync.OnceValue(func() bool {
+		return appendIdiom.MatchString(strings.Join(r.command, " ")) || slices.ContainsFunc(t.Scripts(), appendIdiom.MatchString)
+	})
 	for p := range t.entries {
 		for dir := path.Dir(p); !isAncestor(dir); dir = path.Dir(dir) {
 			if _, known := r.toolDirs[dir]; known {
@@ -110,6 +120,12 @@ func (t *Tree) NewReceiver() *Receiver {
 	}
 	return r
 }
+
+// appendIdiom matches the usual ways to append to a file.
+var appendIdiom = regexp.MustCompile(`>>|\btee +(-\w*a|--append)|[,=] *["']a[bt+]*["']|(?i:append *= *T|O_APPEND|appendFile)`)
+
+// SetCommand sets the words of the command, for Warnings.
+func (r *Receiver) SetCommand(words []string) { r.command = words }
 
 // Check returns the files of a partition that Move has to move, or an error if any of them must not be. A file is replaced only if the
 // task has seen it, if the command truncates it, or if the same command has written all of it for the same items.
@@ -285,6 +301,12 @@ func (r *Receiver) Move(task Task, files []Returned) error {
 		if sent && !t.targets[f.Path] { // it may contain what others have written
 			author = 0
 		}
+		if existed && !sent && !t.targets[f.Path] && !f.isDir() {
+			// The same content is no loss, unless it was meant to be added.
+			if earlier, _ := t.history.find(f.Path, before); earlier.sameWork(task.Author) && (r.mayAppend() || !f.equals(name)) {
+				r.rewritten.add(f.Path)
+			}
+		}
 		if err := t.replace(f); err != nil {
 			return fmt.Errorf("move %q into place: %w", f.Path, err)
 		}
@@ -293,11 +315,6 @@ func (r *Receiver) Move(task Task, files []Returned) error {
 		}
 		o := origin{content: f.content(), partition: int32(task.Partition), isLink: f.Link != ""}
 		r.origins[xxh3.HashString128(f.Path)], r.origins[xxh3.HashString128(f.destination)] = o, o
-		if existed && !sent && !t.targets[f.Path] {
-			if earlier, _ := t.history.find(f.Path, before); earlier.sameWork(task.Author) {
-				r.rewritten.add(f.Path)
-			}
-		}
 		if after, err := os.Lstat(name); err == nil && isResult {
 			t.history.add(f.Path, after, author)
 		}

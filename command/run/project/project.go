@@ -60,7 +60,7 @@ func (t *Tree) AddProject(dir string, limited bool) error {
 	if w.rules, err = newRules(t.local(p), limited); err != nil {
 		return sendError(p, err)
 	}
-	t.rules = append(t.rules, w.rules)
+	t.rules, t.roots = append(t.rules, w.rules), append(t.roots, p)
 	if err = w.walk(); err == nil {
 		err = w.addTracked()
 	}
@@ -215,18 +215,12 @@ func (t *Tree) Warnings() (list []string) {
 		"send their targets with -with PATH, or list them in .sheafignore")
 	list = t.leftResults.appendTo(list, "results of earlier runs stay on this machine, because the project would be too large: %s\n"+
 		"send those that tasks read with -with PATH, or list them in .sheafignore")
-	var beside examples
-	for _, p := range t.besideResults {
-		if _, sent := t.entries[p]; !sent {
-			beside.add(p)
-		}
-	}
-	list = beside.appendTo(list, "ignored files travel only in part: tasks see earlier results, but not %s; "+
-		"send them with -with PATH, or list them in .sheafignore")
+	ignored := t.ignoredBehind()
+	list = ignored.appendTo(list, "tasks do not see ignored files: %s; send them with -with PATH, or list them in .sheafignore")
 	list = t.copiedLinks.appendTo(list, "links to directories arrive as copies, and tasks write to their present targets: %s\n"+
 		"if tasks remove or retarget them, send their targets with -with PATH")
 	list = t.unseenByScripts.appendTo(list, "tasks do not see all that the command or its scripts name: %s\n"+
-		"a task gets only its own items, and no ignored files: send the rest with -with PATH")
+		"a task gets only the project and its own items: send the rest with -with PATH")
 	list = t.special.appendTo(list, "sockets, pipes and devices stay on this machine: %s")
 	list = t.environments.appendTo(list, "environments stay on this machine: %s\n"+
 		"add -python or -conda FILE, and name the program without its directory")

@@ -132,3 +132,19 @@ func TestReturnedPathsAreConfined(t *testing.T) {
 		}
 	}
 }
+
+func TestIgnoredFilesAreNamed(t *testing.T) {
+	t.Chdir(t.TempDir())
+	create(t, map[string]string{".gitignore": "*\n", ".sheafignore": "quiet\n", "local.ini": "the largest", "gen/a": "1", "gen/sub/b": "2",
+		"one/file": "1", "quiet/f": "", "v/pyvenv.cfg": "", "m/__pycache__/m.pyc": "", ".DS_Store": "", "in/item": "", "out/old": "",
+		"given": "", "log": ""})
+	tree := newTree(t)
+	for _, name := range []string{"in/item", "out"} {
+		tree.Omit(name)
+	}
+	tree.AddTarget("log")
+	must(t, errors.Join(tree.AddWith("given"), tree.AddWith(".gitignore"), tree.AddWith(".sheafignore"), tree.AddProject(".", true)))
+	if got, want := tree.Warnings(), `ignored files: "local.ini", "one/file", "gen/";`; len(got) != 1 || !strings.Contains(got[0], want) {
+		t.Errorf("got %q, want one warning with %q", got, want)
+	}
+}

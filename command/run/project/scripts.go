@@ -1,6 +1,7 @@
 package project
 
 import (
+	"cmp"
 	"os"
 	"path"
 	"path/filepath"
@@ -12,8 +13,11 @@ import (
 // These bound the search of scripts, and of a directory that one lists.
 const maxScripts, maxScriptBytes, maxListedEntries = 64, 256 << 10, 1000
 
+// These bound Scripts, which every run calls.
+const maxProjectScripts, maxProjectScriptBytes = 1000, 4 << 20
+
 var (
-	scriptExts = []string{".sh", ".bash", ".py", ".r", ".pl", ".rb", ".js", ".jl", ".lua", ".php"}
+	scriptExts = []string{".sh", ".bash", ".py", ".r", ".pl", ".rb", ".js", ".jl", ".lua", ".php", ".mk", ".ts", ".mjs", ".awk"}
 	shellStart = regexp.MustCompile(`^#!.*\b(ba|da|k|z)?sh\b`)
 	// scriptWord matches a word, after the redirection or the quote that precedes it.
 	scriptWord = regexp.MustCompile(`(>* *)(["']?)([\pL\pN_./~*?${}@+%-]+)`)
@@ -21,6 +25,57 @@ var (
 	lister     = regexp.MustCompile(
 		`\b(ls|find|du|tree|tar|zip|rsync|cp -[a-z]*[rRa]|grep -[a-z]*[rR]\w*|listdir|scandir|iterdir|walk|r?glob|readdir\w*|list\.files)\b`)
 )
+
+// IsScript reports whether a file is a script or a makefile.
+func IsScript(name, text string) bool {
+	ext := strings.ToLower(path.Ext(name))
+	return slices.Contains(scriptExts, ext) || ext == "" && (strings.HasPrefix(text, "#!") || strings.HasSuffix(name, "akefile"))
+}
+
+// ReadScript returns the text of a script, or "" for any other name.
+func ReadScript(name string) string {
+	if !IsScript(name, "#!") {
+		return ""
+	}
+	if text := readText(name); IsScript(name, text) {
+		return text
+	}
+	return ""
+}
+
+// readText returns the content of a regular file that is small enough for a script.
+func readText(name string) string {
+	if info, err := os.Stat(name); err != nil || !info.Mode().IsRegular() || info.Size() > maxScriptBytes {
+		return ""
+	}
+	data, _ := os.ReadFile(name) // the upload or the task reports errors
+	return string(data)
+}
+
+// Scripts returns the texts of the scripts that all tasks get, the upper ones first. Call it when the tree is complete.
+func (t *Tree) Scripts() []string {
+	if t.scripts != nil {
+		return t.scripts
+	}
+	var paths []string
+	for p, e := range t.entries {
+		if e.layer != Own && e.mode.IsRegular() && !t.named[p] && (IsScript(p, "") || e.mode&0o100 != 0) {
+			paths = append(paths, p)
+		}
+	}
+	slices.SortFunc(paths, func(a, b string) int {
+		return cmp.Or(cmp.Compare(strings.Count(a, "/"), strings.Count(b, "/")), cmp.Compare(a, b))
+	})
+	t.scripts = []string{}
+	for p := range t.named {
+		t.scripts = append(t.scripts, readText(t.local(p)))
+	}
+	for i, size := 0, 0; i < min(len(paths), maxProjectScripts) && size < maxProjectScriptBytes; i++ {
+		t.scripts = append(t.scripts, ReadScript(t.local(paths[i])))
+		size += len(t.scripts[i])
+	}
+	return t.scripts
+}
 
 // isInHome reports whether a name is an absolute path below the user's home directory.
 func (t *Tree) isInHome(name string) bool {
@@ -34,15 +89,15 @@ func (t *Tree) CheckScripts(words []string, several bool) {
 	seen, count := map[string]bool{}, 0
 	for ; len(words) > 0 && count < maxScripts; words = words[1:] {
 		p := path.Clean(filepath.ToSlash(words[0]))
-		e, sent := t.entries[p]
-		ext := strings.ToLower(path.Ext(p))
-		if !sent || seen[p] || !e.mode.IsRegular() || e.size > maxScriptBytes || !slices.Contains(scriptExts, ext) && ext != "" {
+		if _, sent := t.entries[p]; !sent || seen[p] {
 			continue
 		}
 		seen[p] = true
-		data, _ := os.ReadFile(t.local(p)) // the upload reports errors
-		text := string(data)
-		if ext == "" && !strings.HasPrefix(text, "#!") {
+		text, ext := ReadScript(t.local(p)), strings.ToLower(path.Ext(p))
+		if len(t.named) < maxScripts && (text != "" || ext == "") { // as in `sh run`
+			t.named[p] = true
+		}
+		if text == "" {
 			continue
 		}
 		count++
@@ -78,7 +133,8 @@ func (t *Tree) CheckVisible(word string, lists, several bool) {
 			}
 			_ = f.Close() // only read
 		}
-		if t.isUnseen(p, several) || slices.ContainsFunc(children, func(child string) bool {
+		// The name of one item is nearly always an example or a default.
+		if (name != word || !t.omitted[p]) && t.isUnseen(p, several) || slices.ContainsFunc(children, func(child string) bool {
 			return child[0] != '.' && t.isUnseen(path.Join(p, child), several)
 		}) {
 			t.unseenByScripts.add(word)
@@ -87,13 +143,14 @@ func (t *Tree) CheckVisible(word string, lists, several bool) {
 	}
 }
 
-// isUnseen reports whether some task lacks a file or directory that the user has, and that no run has returned.
+// isUnseen reports whether some task lacks a file or directory that the user has, and that no run has returned. What a project
+// excludes does not count: it has its own warnings.
 func (t *Tree) isUnseen(p string, several bool) bool {
 	if e, sent := t.entries[p]; sent {
 		return e.layer == Own && several && !e.mode.IsDir()
 	}
 	info, err := os.Lstat(t.local(p))
-	if err != nil || isAncestor(p) || t.targets[p] || t.isStream(info) {
+	if err != nil || isAncestor(p) || t.targets[p] || t.isStream(info) || t.isExcluded(p) {
 		return false
 	}
 	if info.IsDir() {
@@ -101,4 +158,17 @@ func (t *Tree) isUnseen(p string, several bool) bool {
 	}
 	_, isResult := t.history.find(p, info)
 	return !isResult
+}
+
+// isExcluded reports whether a path that does not travel is in a project, and is neither an item nor in -o.
+func (t *Tree) isExcluded(p string) bool {
+	for ; !t.omitted[p]; p = path.Dir(p) {
+		if slices.Contains(t.roots, p) {
+			return true
+		}
+		if isAncestor(p) {
+			return slices.ContainsFunc(t.roots, func(root string) bool { return isAncestor(root) && levelsUp(root) > levelsUp(p) })
+		}
+	}
+	return false
 }

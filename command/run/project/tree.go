@@ -65,7 +65,10 @@ type Tree struct {
 	linkedBytes int64
 	copiedLinks examples // links that arrive as directories
 
-	besideResults []string // ignored files in a group with results that travel
+	roots   []string // the directories of the projects
+	ignored []ignoredEntry
+	named   map[string]bool // the files that CheckScripts has come across, and that may be scripts
+	scripts []string        // see Scripts; nil before its first call
 
 	journals []string // ignored files with the name of a journal
 
@@ -76,7 +79,7 @@ type Tree struct {
 func New(history *History) (*Tree, error) {
 	t := &Tree{started: time.Now(), history: history, entries: map[string]entry{}, omitted: map[string]bool{}, parents: map[string]bool{},
 		dirs: map[string]bool{}, targets: map[string]bool{}, outside: map[string]bool{}, repeated: map[Author]bool{},
-		siblings: map[string]map[string][]string{}, realDirs: map[string]string{}}
+		siblings: map[string]map[string][]string{}, realDirs: map[string]string{}, named: map[string]bool{}}
 	var err error
 	if t.typedDir, err = os.Getwd(); err == nil {
 		t.workDir, err = filepath.EvalSymlinks(t.typedDir)

@@ -26,11 +26,10 @@ type walker struct {
 	ancestors []fs.FileInfo // the directories that are being read
 
 	// A project's walk leaves these for its end.
-	results      []result
-	ignoredDirs  []string
-	ignoredAny   bool
-	ignoredFiles []result          // those that no run has returned
-	groups       map[string]string // of ignoredDirs, see result
+	results     []result
+	ignoredDirs []string
+	ignoredAny  bool
+	groups      map[string]string // the uppermost ignored directory of each of ignoredDirs
 }
 
 // errTooMany ends the walk of a project that is far too large.

@@ -1,0 +1,110 @@
+package run
+
+import (
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/run/project"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// maxNamedVariables is how many variables a warning names.
+const maxNamedVariables = 5
+
+var (
+	variableName = regexp.MustCompile(`^[A-Za-z_]\w*$`)
+	// ambientVariable matches the variables that describe a machine or a login, and that nodes have values of their own for.
+	ambientVariable = regexp.MustCompile(`^(_|PATH|HOME|USER(NAME)?|LOGNAME|SHELL|SHLVL|(OLD)?PWD|TE?MP(DIR)?|(COLOR)?TERM|HOST(NAME)?|` +
+		`DISPLAY|EDITOR|VISUAL|PAGER|LINES|COLUMNS|MAIL|PS\d|VIRTUAL_ENV|LANG|TZ|(LC|SHEAF|XDG|SSH|CONDA|SLURM)_\w*)$`)
+	// variableLead matches what precedes the name of a variable that is read without quotes.
+	variableLead = regexp.MustCompile(`(\$[{(]?|\benv\.|ENV\{|printenv )$`)
+)
+
+// warnCommandVariables is warnVariables for the job of a command.
+func (t *clusterTarget) warnCommandVariables(job *sheaf.Job) {
+	var scripts []string
+	if u, ok := t.transport.(*uploads); ok {
+		scripts = u.tree.Scripts()
+	} else {
+		fixed, _ := t.command.Names()
+		for _, name := range fixed {
+			scripts = append(scripts, project.ReadScript(name.Text))
+		}
+	}
+	texts := slices.Concat(t.command.Typed(), scripts)
+	for _, body := range t.command.Functions() {
+		texts = append(texts, body)
+	}
+	t.warnVariables(missingVariables(texts, job.Task.Env))
+}
+
+// warnPipelineVariables is warnVariables for the jobs of a file. On this machine, their exec tasks have the caller's variables.
+func (t *clusterTarget) warnPipelineVariables(jobs []*sheaf.Job) {
+	var names []string
+	for _, job := range jobs {
+		for _, task := range job.Tasks() {
+			if task.Driver != "exec" {
+				continue
+			}
+			texts := []string{fmt.Sprint(task.Config)}
+			for _, f := range task.Files {
+				if text := string(f.Data); project.IsScript(f.Path, text) {
+					texts = append(texts, text)
+				}
+			}
+			names = append(names, missingVariables(texts, task.Env)...)
+		}
+	}
+	t.warnVariables(names)
+}
+
+// warnVariables warns about variables that tasks would have on this machine. They may be secret, so they are never sent unasked.
+func (t *clusterTarget) warnVariables(names []string) {
+	if t.taskFlags.on == slurmName && t.setupFlags.image.driver == "" { // its clients have them all
+		return
+	}
+	slices.Sort(names)
+	names = slices.DeleteFunc(slices.Compact(names), func(name string) bool { return slices.Contains(t.taskFlags.envText, name) })
+	if len(names) == 0 {
+		return
+	}
+	more := ""
+	if len(names) > maxNamedVariables {
+		names, more = names[:maxNamedVariables], " and "+output.Comma(len(names)-maxNamedVariables)+" more"
+	}
+	t.UI.Warnf("tasks do not get variables that you have set and that their code names: %s%s\nto send your values, add -env %s",
+		strings.Join(names, ", "), more, strings.Join(names, " -env "))
+}
+
+// missingVariables returns the caller's variables that the texts name, and that env does not have.
+func missingVariables(texts []string, env map[string]string) (names []string) {
+	for _, variable := range os.Environ() {
+		name, _, _ := strings.Cut(variable, "=")
+		if _, has := env[name]; !has && variableName.MatchString(name) && !ambientVariable.MatchString(name) &&
+			slices.ContainsFunc(texts, func(text string) bool { return namesVariable(text, name) }) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// namesVariable reports whether a text has a name as a whole string, or as shells, make, JavaScript and Perl read a variable.
+func namesVariable(text, name string) bool {
+	for end := 0; ; {
+		i := strings.Index(text[end:], name)
+		if i < 0 {
+			return false
+		}
+		start := end + i
+		end = start + len(name)
+		before, next := text[max(start-len(" printenv "), 0):start], text[end:min(end+1, len(text))]
+		if (next == `"` || next == "'") && strings.HasSuffix(before, next) ||
+			(next == "" || !variableName.MatchString("_"+next)) && variableLead.MatchString(before) {
+			return true
+		}
+	}
+}

@@ -1,0 +1,36 @@
+package remote
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/sheaf-run/agent/e2e/harness"
+)
+
+// TestLostUpload kills the node that stores the upload, after a result has replaced an item that shares its pack with the others.
+func TestLostUpload(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, nobody)
+	dir, done := s.newDir(t, s.home), make(chan string, 1)
+	go func() {
+		stdout, stderr := s.shell(t, dir, `for i in {10..29}; do echo $i > $i.in; done
+			remote '*.in' -j1 -env SIGNALS -- '[ {} = 10.in ] || { `+gate+`; }; echo x >> {}' 2> ../err &
+			await 'grep -q x 10.in'; touch ../replaced; await '[ -e ../killed ]'; touch $SIGNALS/go; wait $!; echo $?
+			cat *.in | wc -l; grep -c lost ../err; cat ../err >&2`)
+		t.Log(stderr)
+		done <- stdout
+	}()
+	harness.WaitFor(t, "an item is replaced", func() bool { _, err := os.Stat(filepath.Join(dir, "replaced")); return err == nil })
+	killed := 0
+	for _, a := range s.Clients {
+		if packs, _ := filepath.Glob(filepath.Join(a.DataDir, "client/store/runs/pack-*")); len(packs) > 0 {
+			a.Kill()
+			killed++
+		}
+	}
+	harness.WriteFile(t, filepath.Join(dir, "killed"), "")
+	if got, want := <-done, "0\n40\n0\n"; got != want || killed != 1 {
+		t.Errorf("got %q after the loss of %d nodes, want %q after that of one", got, killed, want)
+	}
+}
