@@ -278,6 +278,7 @@ func (c *Client) Run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	sources = withUsers(sources, isolation.Users)
 	keys, environments := &datatoken.Keys{}, c.environments(fp.Attributes)
 	shell := cmp.Or(c.cfg.Shell, &launcher.Shell{})
 	w := worker.New(worker.Config{

@@ -128,7 +128,7 @@ func (t *sharedTree) stage(ctx context.Context, q Request, inputs []stage.Input)
 			return err
 		}
 	}
-	tree, err := (&stage.Stager{Links: q.Stager.Links}).Stage(ctx, t.dir, q.Broadcasts, inputs)
+	tree, err := (&stage.Stager{Links: q.Stager.Links, Unprivileged: q.Stager.Unprivileged}).Stage(ctx, t.dir, q.Broadcasts, inputs)
 	if err != nil {
 		return err
 	}

@@ -192,7 +192,7 @@ func (r *Root) create(ctx context.Context, s *Space, q Request) error {
 	if len(q.Inputs) > 0 {
 		var err error
 		if q.Whole {
-			s.tree, err = q.Stager.Whole(q.Inputs)
+			s.tree, err = q.Stager.Whole(ctx, q.Inputs)
 		}
 		if !q.Whole || sheaf.ClassOf(err) == sheaf.Unsupported {
 			s.tree, err = q.Stager.Stage(ctx, s.dir, q.Shard, q.Inputs)

@@ -37,6 +37,7 @@ func (w *Worker) ensureInputs(d *runData) *inputs {
 		return d.inputs
 	}
 	in := &inputs{stager: &stage.Stager{Links: !d.driverState.hostPaths, ShardMount: sandbox.ShardMount}, whole: shard.Whole(d.job.Inputs)}
+	in.stager.Unprivileged = d.user != 0
 	if d.job.Split != nil && d.job.Split.Columns() == nil {
 		in.stager.Stdin = d.job.Split.Stdin && !d.reduce
 		in.stager.ShardFile = func(to io.Writer, s sheaf.Shard) error {

@@ -21,6 +21,7 @@ type fileSource struct {
 	singleTarget  string // the name of a single file in real
 	dir           rootDir
 	config        Config
+	access        access
 }
 
 // Close closes the root directory.
@@ -104,6 +105,9 @@ func (s *fileSource) Open(_ context.Context, path, identity string) (File, error
 	}
 	if err != nil {
 		return nil, wrapFSError(step, "", err)
+	}
+	if err := s.checkOpened(f); err != nil {
+		return nil, errors.Join(err, f.Close())
 	}
 	st, err := fstat(f)
 	switch {

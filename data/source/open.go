@@ -113,6 +113,9 @@ func openFile(path string, cfg Config) (Source, error) {
 		return nil, sheaf.Invalid.Errorf("source %s is neither a directory nor a file", strconv.Quote(path)).WithField("source").
 			WithHint("name a directory, or one file")
 	}
+	if err := s.restrict(realPath); err != nil {
+		return nil, err
+	}
 	if s.dir, err = openRoot(s.realPath); err != nil {
 		return nil, wrapFSError("open source "+strconv.Quote(path), "source", err)
 	}

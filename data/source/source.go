@@ -117,6 +117,9 @@ type Config struct {
 	// Others has the openers of all other schemes.
 	Others map[string]Opener
 
+	// User, if set, returns the user whose permissions restrict file:// sources.
+	User func() (uint32, error)
+
 	// PerNamespace, if set, returns the configuration for the jobs of a namespace. This one then allows nothing.
 	PerNamespace func(namespace string) Config
 }

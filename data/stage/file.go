@@ -50,6 +50,11 @@ func (l *layout) stageFile(input *inputDir, rel, path, identity string) (fileSta
 	if input.srcFD == noDir {
 		return l.stageLinkTarget(input, rel, path, identity)
 	}
+	if input.root != "" {
+		if err := input.in.checkFile(filepath.Join(input.root, rel)); err != nil {
+			return fileState{}, err
+		}
+	}
 	if !l.links || !input.canLink {
 		return l.copy(input, input.srcFD, name, rel, path, identity)
 	}
@@ -104,6 +109,9 @@ func (l *layout) stageLinkTarget(input *inputDir, rel, path, identity string) (f
 	host, ok := input.in.Source.Local(rel)
 	if !ok {
 		return fileState{}, unstageableError(path, "link that leads out of the source or to a missing file")
+	}
+	if err := input.in.checkFile(host); err != nil {
+		return fileState{}, err
 	}
 	return l.stageHostFile(input, host, rel, path, identity)
 }

@@ -69,6 +69,8 @@ type Stager struct {
 	// Links allows hard links to the original files, and inputs mounted from their original location. Set it only if
 	// the task's mounts are guaranteed to be read-only.
 	Links bool
+	// Unprivileged means that the task runs as the user of its restricted sources, so that the kernel checks what it reads in a mount.
+	Unprivileged bool
 	// ShardFile, if set, writes the shard as the task's SHEAF_SHARD_FILE.
 	ShardFile func(w io.Writer, shard sheaf.Shard) error
 	// ShardMount is the directory for the shard file in the task's tree, if ShardFile is set.
@@ -111,8 +113,8 @@ func (s *Stager) Stage(ctx context.Context, dir string, shard sheaf.Shard, input
 	if len(shard.Data) == 0 {
 		return &Tree{}, nil
 	}
-	l := &layout{ctx: ctx, links: s.Links, stdin: s.Stdin, tree: &Tree{dir: dir}, inputs: make([]*inputDir, len(inputs)), hostDirFD: noDir,
-		fetched: map[string]fetchedFile{}}
+	l := &layout{ctx: ctx, links: s.Links, unprivileged: s.Unprivileged, stdin: s.Stdin, tree: &Tree{dir: dir},
+		inputs: make([]*inputDir, len(inputs)), hostDirFD: noDir, fetched: map[string]fetchedFile{}}
 	err := l.stage(shard, inputs)
 	if err == nil && s.ShardFile != nil {
 		err = s.writeShard(l.tree, shard)
@@ -127,12 +129,15 @@ func (s *Stager) Stage(ctx context.Context, dir string, shard sheaf.Shard, input
 // Whole returns the tree of a run without a split if links are allowed: every input at its original location,
 // read-only, with nothing created on disk. If links are not allowed, or an input has no local root (a single file),
 // the error has class Unsupported: stage the shard of data/shard's Whole instead, which copies.
-func (s *Stager) Whole(inputs []Input) (*Tree, error) {
+func (s *Stager) Whole(ctx context.Context, inputs []Input) (*Tree, error) {
 	t := &Tree{}
 	for _, in := range inputs {
 		root, ok := in.Source.Local("")
 		if !ok || !s.Links {
 			return nil, sheaf.Unsupported.Errorf("input %q cannot be mounted directly", in.Name).WithField("input." + in.Name)
+		}
+		if err := in.checkMount(ctx, s.Unprivileged); err != nil {
+			return nil, err
 		}
 		t.Mounts = append(t.Mounts, Mount{Host: root, Target: in.Mount, ReadOnly: true})
 	}
@@ -176,15 +181,16 @@ func truncateHere(f *os.File) error {
 
 // layout is a shard being staged.
 type layout struct {
-	ctx       context.Context
-	links     bool
-	stdin     bool
-	tree      *Tree
-	inputs    []*inputDir
-	files     int
-	hostDir   string // the directory of this host that hostDirFD is open for
-	hostDirFD int
-	fetched   map[string]fetchedFile // fetched files that are not staged yet, by path in the tree
+	ctx          context.Context
+	links        bool
+	unprivileged bool
+	stdin        bool
+	tree         *Tree
+	inputs       []*inputDir
+	files        int
+	hostDir      string // the directory of this host that hostDirFD is open for
+	hostDirFD    int
+	fetched      map[string]fetchedFile // fetched files that are not staged yet, by path in the tree
 }
 
 func (l *layout) stage(sh sheaf.Shard, inputs []Input) error {
@@ -286,6 +292,9 @@ func (l *layout) stageAtom(inputs []sheaf.Input, a *sheaf.Atom) error {
 				return err
 			}
 		case loc.Rel == "" && l.links:
+			if err := input.in.checkMount(l.ctx, l.unprivileged); err != nil {
+				return err
+			}
 			input.mountRoot = true
 			if err := h.addTree(l.ctx, input, ""); err != nil {
 				return err

@@ -254,10 +254,10 @@ func TestWholeTreeIsOneMount(t *testing.T) {
 		}
 	}
 	must(t, tree.Remove())
-	if _, err := (&Stager{}).Whole(inputs); sheaf.ClassOf(err) != sheaf.Unsupported {
+	if _, err := (&Stager{}).Whole(t.Context(), inputs); sheaf.ClassOf(err) != sheaf.Unsupported {
 		t.Errorf("whole without links: got %v, want Unsupported", err)
 	}
-	if tree, err = (&Stager{Links: true}).Whole(inputs); err != nil || len(tree.Mounts) != 2 || tree.Remove() != nil {
+	if tree, err = (&Stager{Links: true}).Whole(t.Context(), inputs); err != nil || len(tree.Mounts) != 2 || tree.Remove() != nil {
 		t.Errorf("Whole: got %v, %v, want 2 mounts", tree, err)
 	}
 }

@@ -31,6 +31,9 @@ func (l *layout) stageStdin(input *inputDir, rel string, a *sheaf.Atom) (err err
 	}
 	rel = joinPath(dir, piece.File)
 	if host, ok := input.in.Source.Local(rel); ok && piece.Compression == "" && strings.HasPrefix(piece.Identity, "stat:") {
+		if err := input.in.checkFile(host); err != nil {
+			return err
+		}
 		l.tree.Stdin = &Stdin{Host: host, Header: piece.Header, Offset: piece.Offset, Length: piece.Length,
 			path: input.treePath(rel), identity: piece.Identity}
 		return l.tree.Stdin.verify()

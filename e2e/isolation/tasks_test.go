@@ -200,6 +200,16 @@ func TestTasksWork(t *testing.T) {
 				t.Errorf("got a worker of user %q, want %s", got, user)
 			}
 
+			if uid == 0 { // the agent could read what the user may not
+				harness.WriteFile(t, n.srv+"/data/private/file", "")
+				if err := os.Chmod(n.srv+"/data/private", 0o700); err != nil {
+					t.Fatal(err)
+				}
+				for _, scheme := range []string{"file", "car"} {
+					wantError(t, n.Run("job", "run", jobFile(t, "true", "", inputBlock(scheme+":///srv/data/private/file"))), "may not read")
+				}
+			}
+
 			// The agent reads sheaf.env for a setup, and stages inputs for a job. Neither must give away its files.
 			link := jobFile(t, "env", `setup { command = "ln -s /srv/etc/gossip.key $SHEAF_SETUP_DIR/sheaf.env" }`,
 				"retry { attempts = 1 }")

@@ -1,0 +1,36 @@
+package source
+
+import (
+	"errors"
+	"runtime"
+
+	"golang.org/x/sys/unix"
+)
+
+// checkAsUser asks the kernel whether a user, with only the group of the same number, may read rel below root.
+func checkAsUser(user uint32, root, rel string) error {
+	dir, err := unix.Open(root, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = unix.Close(dir) }()
+	// The calls below affect only this thread.
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	groups, err := unix.Getgroups()
+	if err == nil {
+		err = unix.Setgroups(nil)
+	}
+	if err != nil {
+		return err
+	}
+	gid, _ := unix.SetfsgidRetGid(int(user))
+	uid, _ := unix.SetfsuidRetUid(int(user))
+	err = unix.Faccessat2(dir, rel, unix.R_OK, unix.AT_EACCESS|unix.AT_SYMLINK_NOFOLLOW)
+	// These calls report no errors, only the previous ID.
+	was, _ := unix.SetfsuidRetUid(uid)
+	if _ = unix.Setfsgid(gid); was != int(user) {
+		err = errors.New("the agent cannot act as another user")
+	}
+	return errors.Join(err, unix.Setgroups(groups))
+}
