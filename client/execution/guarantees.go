@@ -147,3 +147,14 @@ func (c *Core) chooseGuaranteed(now time.Time) (next *Run, waits bool) {
 	}
 	return nil, waits
 }
+
+// MaxPreemptionGrace is how long a preempted task may take to exit, however long its kill_timeout is: another team waits for it.
+const MaxPreemptionGrace = time.Minute
+
+// Grace returns the time between the signal and the kill of e, whose task asks for killTimeout.
+func (e *Execution) Grace(killTimeout time.Duration) time.Duration {
+	if e.preempted {
+		return min(killTimeout, MaxPreemptionGrace)
+	}
+	return killTimeout
+}

@@ -56,6 +56,11 @@ func TestGuarantee(t *testing.T) {
 			if slices.Sort(stopped); fmt.Sprint(stopped) != tt.want {
 				t.Fatalf("got %v stopped, want %s", stopped, tt.want)
 			}
+			for e := range c.live {
+				if capped := e.Grace(time.Hour) == MaxPreemptionGrace; capped != slices.Contains(victims, e) || e.Grace(1) != 1 {
+					t.Errorf("run %s: got the grace %v, want a cap only for preempted tasks", e.Run.ID, e.Grace(time.Hour))
+				}
+			}
 			var started []*Execution
 			for _, e := range victims {
 				if exit(c, e); !e.Result.Stopped() || e.Result.Failure != sheaf.FailPreempted {

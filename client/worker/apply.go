@@ -203,7 +203,7 @@ func (w *Worker) stop(x *execution.Execution) {
 		return
 	}
 	d.driverState.batch = append(d.driverState.batch, &driverpb.Command{Body: &driverpb.Command_Stop{Stop: &driverpb.Stop{
-		Execution: x.ID, Signal: d.job.Task.KillSignal, GraceMs: d.grace().Milliseconds(),
+		Execution: x.ID, Signal: d.job.Task.KillSignal, GraceMs: x.Grace(d.grace()).Milliseconds(),
 	}}})
 }
 

@@ -209,7 +209,7 @@ func (w *Worker) stopInWorker(x *execution.Execution) {
 	} else if p := slot.process; p != nil {
 		t.window.Open()
 		p.endRequests()
-		p.signal(d.job.Task.KillSignal, d.grace())
+		p.signal(d.job.Task.KillSignal, x.Grace(d.grace()))
 	}
 }
 

@@ -257,7 +257,7 @@ func (c *child) fork(start *driverpb.Start, cfg *config, shell *launcher.Shell, 
 		c.pid, err = syscall.ForkExec("/bin/sh", append([]string{"sh", program}, cfg.Args...), attr)
 	}
 	if err != nil {
-		return startError(cfg.Command, program, c.dir, err)
+		return startError(cfg.Command, program, c.dir, attr.Sys.Credential != nil, err)
 	}
 	return nil
 }

@@ -12,6 +12,8 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 // lookPath finds the program in the calling thread's view of the file system. The job's own files are in dir,
@@ -82,11 +84,15 @@ func isText(program, dir string) bool {
 }
 
 // startError explains why a program did not start.
-func startError(command, program, dir string, err error) error {
+func startError(command, program, dir string, privateTmp bool, err error) error {
 	switch {
 	case errors.Is(err, syscall.ENOENT):
 		var st unix.Stat_t
 		if unix.Stat(dir, &st) != nil {
+			if privateTmp && (sheaf.PathWithin(dir, "/tmp") || sheaf.PathWithin(dir, "/var/tmp")) {
+				return fmt.Errorf("start command %q: its working directory %s does not exist for it, because tasks on this node have a "+
+					"private /tmp and /var/tmp: work in another directory", command, dir)
+			}
 			return fmt.Errorf("start command %q: its working directory %s does not exist", command, dir)
 		}
 		line, _, _ := bytes.Cut(readHeader(program, dir), []byte("\n"))

@@ -50,7 +50,7 @@ func (c *child) forkRuntime(runtime Runtime, l Launch, attr *syscall.ProcAttr) (
 	program := c.command.Argv[0]
 	attr.Env, attr.Files = c.command.Env, c.command.Files
 	if c.pid, err = syscall.ForkExec(program, c.command.Argv, attr); err != nil {
-		return startError(program, program, c.dir, err)
+		return startError(program, program, c.dir, false, err)
 	}
 	return nil
 }
