@@ -176,7 +176,8 @@ type Try struct {
 	Generation uint32       `json:"generation"`           // of the run
 	Node       sheaf.NodeID `json:"node"`                 // on which it ran
 	NodeName   string       `json:"node_name,omitempty"`  // name of that node
-	Outcome    string       `json:"outcome"`              // "succeeded", "failed", "lost" or "preempted"
+	Outcome    string       `json:"outcome"`              // "succeeded", "failed", "lost", "stopped" or "preempted"
+	RanOn      sheaf.NodeID `json:"ran_on,omitempty"`     // the transient client that ran it, if node only stores it
 	ExitCode   *int         `json:"exit_code,omitempty"`  // absent if there is none
 	Reason     string       `json:"reason,omitempty"`     // why it did not succeed
 	Stderr     string       `json:"stderr,omitempty"`     // its last lines, unless the attempt succeeded

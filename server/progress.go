@@ -150,8 +150,10 @@ func summarizePartition(snap *state.Snapshot, r *state.Run, p sheaf.Partition) [
 			}
 		}
 	case sheaf.PartitionSucceeded:
-		if p.Node != "" {
+		if sheaf.IsRegionNode(p.Node) {
 			lines = append(lines, fmt.Sprintf("attempt %d on %s was committed", p.Attempt, sheaf.OnNode(p.Node)))
+		} else if p.Node != "" { // another node may have run it
+			lines = append(lines, fmt.Sprintf("attempt %d was committed, and is stored on %s", p.Attempt, sheaf.OnNode(p.Node)))
 		}
 	case sheaf.PartitionFailed:
 		if p.Reason == sheaf.FailExit.String() && p.ExitCode != nil {

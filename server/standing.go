@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/standing/periodic"
 	"github.com/sheaf-run/agent/sheaf"
@@ -56,9 +57,11 @@ func (s *Server) nextStart(ctx context.Context, job *sheaf.Job) (int64, error) {
 	return next.UnixMilli(), err
 }
 
-// PauseStanding stops the schedule of a standing job, or resumes it. Starts that were due in between are not caught up.
-func (s *Server) PauseStanding(ctx context.Context, namespace, name string, paused bool) (sheaf.Standing, error) {
-	c := &fsm.WriteStanding{What: fsm.WriteStanding_WHAT_PAUSE, Namespace: namespace, Name: name}
+// PauseStanding stops the schedule of a standing job, or resumes it. Starts that were due in between are not caught up. If management
+// is set for a pause, it must be set to resume.
+func (s *Server) PauseStanding(ctx context.Context, namespace, name string, paused, management bool) (sheaf.Standing, error) {
+	c := &fsm.WriteStanding{What: fsm.WriteStanding_WHAT_PAUSE, Namespace: namespace, Name: name,
+		Management: management && s.Snapshot().Level() >= level.Teams}
 	if x := s.store.Snapshot().Standing(namespace, name); x != nil && !paused {
 		next, err := s.nextStart(ctx, x.Job())
 		if err != nil {

@@ -90,6 +90,14 @@ func canStore(n *state.Node) bool {
 	})
 }
 
+// excludesAllNodes reports whether there are nodes, and none would accept packs even if it were ready. Waiting does not help then.
+func excludesAllNodes(snap *state.Snapshot) bool {
+	nodes := slices.Collect(snap.Nodes())
+	return len(nodes) > 0 && !slices.ContainsFunc(nodes, func(n *state.Node) bool {
+		return n.Transient == nil && (n.Status != sheaf.NodeReady || n.Placeable())
+	})
+}
+
 // nodeSpace is a node and its free bytes.
 type nodeSpace struct {
 	node  sheaf.NodeID
@@ -132,6 +140,10 @@ func (s *Server) placePacks(ctx context.Context, snap *state.Snapshot, namespace
 // order of nodes, so that the versions of a directory stay together.
 func (s *Server) findSpace(ctx context.Context, snap *state.Snapshot, namespace string, needed int64) (spaces []nodeSpace, err error) {
 	candidates := slices.DeleteFunc(slices.Collect(snap.Nodes()), func(n *state.Node) bool { return !canStore(n) })
+	if len(candidates) == 0 && excludesAllNodes(snap) {
+		return nil, sheaf.Conflict.New("no node can store uploads: all are ineligible, draining or transient").
+			WithHint("see `agent node list`; `agent node eligibility -enable NODE` admits one")
+	}
 	rank := func(n *state.Node) []byte {
 		sum := sha256.Sum256([]byte(namespace + "/" + string(n.ID)))
 		return sum[:]

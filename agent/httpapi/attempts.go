@@ -77,10 +77,11 @@ func (a *API) attempts(ctx context.Context, snap *state.Snapshot, r *state.Run, 
 		}
 		return 0
 	}
-	slices.SortFunc(out.Tries, func(a, b api.Try) int {
+	slices.SortStableFunc(out.Tries, func(a, b api.Try) int {
 		return cmp.Or(cmp.Compare(b.Attempt, a.Attempt), cmp.Compare(transient(a), transient(b)), cmp.Compare(a.Node, b.Node))
 	})
-	out.Tries = slices.CompactFunc(out.Tries, func(a, b api.Try) bool { return a.Attempt == b.Attempt })
+	// A region repeats what it has preempted under the same number.
+	out.Tries = slices.CompactFunc(out.Tries, func(a, b api.Try) bool { return a.Attempt == b.Attempt && !sheaf.IsRegionNode(a.Node) })
 	return out
 }
 
@@ -100,7 +101,7 @@ func (a *API) readAttempts(ctx context.Context, n *state.Node, req *wire.ReadTri
 func toAPIAttempt(n *state.Node, t *wire.Try) api.Try {
 	out := api.Try{
 		Attempt: t.Attempt, Generation: t.Generation, Node: n.ID, NodeName: displayName(n), Outcome: "succeeded", Reason: t.Message,
-		Stderr:  t.Stderr,
+		Stderr: t.Stderr, RanOn: sheaf.NodeID(t.Executor),
 		Started: time.UnixMilli(t.StartedMs).UTC(), DurationMs: int64(t.DurationMs), KeptFiles: int(t.KeptFiles),
 	}
 	if t.ExitCode >= 0 {
@@ -112,9 +113,14 @@ func toAPIAttempt(n *state.Node, t *wire.Try) api.Try {
 		out.Outcome = "failed"
 		out.Reason = cmp.Or(out.Reason, sheaf.FailureKind(t.Failure).String())
 	case sheaf.OutcomeLost:
-		out.Outcome = "lost"
-		if sheaf.FailureKind(t.Failure) == sheaf.FailPreempted {
-			out.Outcome, out.ExitCode = "preempted", nil
+		out.Outcome, out.ExitCode = "lost", nil // how the task took its signal says nothing
+		switch kind := sheaf.FailureKind(t.Failure); kind {
+		case sheaf.FailPreempted:
+			out.Outcome = "preempted"
+		case sheaf.FailSignal:
+			out.Outcome, out.Reason = "stopped", "it was interrupted before it had finished"
+		default:
+			out.Reason = cmp.Or(out.Reason, kind.String())
 		}
 	}
 	return out
@@ -125,17 +131,24 @@ func (a *API) earlierAttemptReasons(ctx context.Context, snap *state.Snapshot, r
 	var list []api.Reason
 	var keptAttempts []string
 	for _, t := range a.attempts(ctx, snap, r, p).Tries {
+		node, name := t.Node, t.NodeName
+		if t.RanOn != "" {
+			node, name = t.RanOn, nodeName(snap, t.RanOn)
+		}
+		if t.Outcome == "succeeded" && t.RanOn != "" {
+			list = append(list, api.Reason{What: fmt.Sprintf("attempt %d ran on this transient client", t.Attempt), Node: node, Name: name})
+		}
 		if t.KeptFiles > 0 {
 			keptAttempts = append(keptAttempts, fmt.Sprint(t.Attempt))
 		}
-		if t.Attempt == p.Attempt && t.Outcome != "preempted" || t.Outcome == "succeeded" {
+		if t.Attempt == p.Attempt && t.Outcome != "preempted" && t.Outcome != "stopped" || t.Outcome == "succeeded" {
 			continue
 		}
 		msg := fmt.Sprintf("attempt %d %s: %s", t.Attempt, t.Outcome, t.Reason)
 		if t.ExitCode != nil {
 			msg = fmt.Sprintf("attempt %d %s with exit code %d", t.Attempt, t.Outcome, *t.ExitCode)
 		}
-		list = append(list, api.Reason{What: state.AppendCause(msg, state.CauseLine(t.Stderr)), Node: t.Node, Name: t.NodeName})
+		list = append(list, api.Reason{What: state.AppendCause(msg, state.CauseLine(t.Stderr)), Node: node, Name: name})
 	}
 	if len(keptAttempts) > 0 {
 		slices.Reverse(keptAttempts)

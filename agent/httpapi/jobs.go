@@ -170,6 +170,8 @@ func (a *API) planLocal(job *sheaf.Job) (api.PlanReply, error) {
 		Warnings: missingMounts(job, a.Server.Snapshot())}
 	out.Warnings = append(out.Warnings, missingAttributes(job, a.Server.Snapshot())...)
 	out.Warnings = append(out.Warnings, a.Server.InputWarnings(a.Server.Snapshot(), reads, true)...)
+	spare, _ := a.Server.Snapshot().Quota(job.Namespace).Limit.Spare(nil, state.Reservation(job.Task.Resources))
+	out.Slots = min(out.Slots, spare)
 	if got.Nodes == 0 {
 		out.Obstacles = append(out.Obstacles, api.Reason{What: "the cluster has no nodes yet"})
 	}

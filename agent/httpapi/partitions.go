@@ -206,7 +206,7 @@ func (a *API) explain(ctx context.Context, in *struct {
 			}
 			out.Reasons = append(out.Reasons, api.Reason{What: msg, Node: p.Node, Name: nodeName(snap, p.Node)})
 		}
-		if p.Failures+p.Losses > 0 || mayBePreempted(snap, p) {
+		if p.Failures+p.Losses > 0 || p.Attempt > 0 && p.MadeBy == nil { // the state counts no preemptions or stops
 			out.Reasons = append(out.Reasons, a.earlierAttemptReasons(ctx, snap, r, p)...)
 		}
 	}

@@ -108,6 +108,9 @@ func (a *API) planShare(ctx context.Context, job *sheaf.Job, r *api.PlanRegion) 
 
 func (a *API) planInRegion(ctx context.Context, r *api.PlanRegion, share *sheaf.Job) (api.PlanReply, error) {
 	if r.Home {
+		if err := a.quotaRejection(share, true); err != nil {
+			return api.PlanReply{}, err
+		}
 		return a.planLocal(share)
 	}
 	body, err := json.Marshal(share)
@@ -196,6 +199,9 @@ func (a *API) shareRejection(home string, share *sheaf.Job) string {
 	}
 	if name := a.Server.Snapshot().MissingSecret(share); name != "" {
 		return fmt.Sprintf("it has no secret %q for this job", name)
+	}
+	if err := a.quotaRejection(share, true); err != nil {
+		return err.Error()
 	}
 	return ""
 }

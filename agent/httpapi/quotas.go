@@ -39,11 +39,8 @@ func (a *API) getQuota(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	if snap.Namespace(in.Namespace) == nil || !aclFrom(ctx).CanSee(in.Namespace) {
+	if snap.Namespace(in.Namespace) == nil || !aclFrom(ctx).Allows(ReadJobs, in.Namespace) {
 		return nil, a.unknownNamespaceError(ctx, snap, in.Namespace)
-	}
-	if err := checkNamespace(ctx, in.Namespace); err != nil {
-		return nil, err
 	}
 	return &Body[sheaf.QuotaStatus]{headers, server.QuotaStatus(snap, in.Namespace)}, nil
 }
@@ -60,11 +57,6 @@ func (a *API) putQuota(ctx context.Context, in *struct {
 
 func (a *API) deleteQuota(ctx context.Context, in *NamespaceParams) (*struct{}, error) {
 	return nil, a.Server.PutQuota(ctx, in.Namespace, sheaf.Quota{})
-}
-
-// mayBePreempted reports whether an attempt at a partition may have been preempted. The state does not count them.
-func mayBePreempted(snap *state.Snapshot, p sheaf.Partition) bool {
-	return len(snap.Quotas()) > 0 && (p.Attempt > 1 || p.Attempt == 1 && p.State == sheaf.PartitionPending)
 }
 
 // quotaRejection returns the error with which the quota of its namespace would reject a job, or nil. share is set if another region is

@@ -119,7 +119,8 @@ func (a *API) pauseStanding(ctx context.Context, in *struct {
 	if err := checkNamespace(ctx, namespace); err != nil {
 		return nil, err
 	}
-	x, err := a.Server.PauseStanding(ctx, namespace, in.Name, in.Body.Paused)
+	management := aclFrom(ctx).IsManagement() && (a.ACL || !in.Body.Paused)
+	x, err := a.Server.PauseStanding(ctx, namespace, in.Name, in.Body.Paused, management)
 	return &Body[sheaf.Standing]{Body: a.visibleStanding(ctx, x)}, err
 }
 

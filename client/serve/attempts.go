@@ -32,7 +32,7 @@ func (n *Nodes) ReadTries(ctx context.Context, req *wire.ReadTriesRequest) (*wir
 	for _, rec := range records {
 		t := &wire.Try{
 			Attempt: rec.Attempt, Generation: rec.Generation, Outcome: uint32(rec.Outcome), Failure: uint32(rec.Failure),
-			ExitCode:  rec.ExitCode,
+			ExitCode: rec.ExitCode, Executor: rec.Executor,
 			StartedMs: rec.Started.UnixMilli(), DurationMs: uint32(rec.Duration.Milliseconds()), Message: rec.Message,
 		}
 		if rec.Outcome != sheaf.OutcomeSucceeded {

@@ -81,6 +81,7 @@ func receive(s *store.Store, results *wire.Results, data []byte) ([]bool, error)
 // TestPushedCopyIsEqual: the copy has the same files and logs, with the same gap. A repeated push writes only what was deleted meanwhile.
 func TestPushedCopyIsEqual(t *testing.T) {
 	results, data, from := samplePush(t, strings.Repeat("a long line of stderr\n", 20_000))
+	results.Node = "transient"
 	s, to := newPushStore(t)
 	for i, want := range []bool{true, false, true} {
 		written, err := receive(s, results, data)
@@ -91,6 +92,9 @@ func TestPushedCopyIsEqual(t *testing.T) {
 		sent, _ := from.Record(3, 2)
 		if !bytes.Equal(pushData(t, to), data) || got.Stderr != sent.Stderr || got.Stderr.Dropped == 0 {
 			t.Fatalf("push %d: got another copy, with stderr %+v, want the same, with %+v", i, got.Stderr, sent.Stderr)
+		}
+		if got.Executor != "transient" {
+			t.Errorf("push %d: got the executor %q, want the node that pushed", i, got.Executor)
 		}
 		if i == 1 {
 			noError(t, to.DeleteFiles(pushedKey))

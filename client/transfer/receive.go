@@ -81,7 +81,7 @@ func (r *Receiver) attempt(i int) (written bool, err error) {
 		Partition: k.Partition, Attempt: k.Attempt, Generation: x.Generation, Outcome: sheaf.Outcome(x.Outcome[i]),
 		Failure: sheaf.FailureKind(x.Failure[i]), ExitCode: x.ExitCode[i], Started: time.UnixMilli(x.StartedMs[i]),
 		Duration: time.Duration(x.DurationMs[i]) * time.Millisecond, CPU: time.Duration(x.CpuMs[i]) * time.Millisecond,
-		PeakMemory: int64(x.PeakMemoryKib[i]) << 10, Digest: [32]byte(x.Digest[32*i:]),
+		PeakMemory: int64(x.PeakMemoryKib[i]) << 10, Digest: [32]byte(x.Digest[32*i:]), Executor: x.Node,
 	}
 	for _, t := range x.Text {
 		if int(t.Item) == i {

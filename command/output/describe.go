@@ -51,6 +51,9 @@ func NodeLabel(name string, id sheaf.NodeID) string {
 	if sheaf.IsRegionNode(id) {
 		return sheaf.NameOfNode(id)
 	}
+	if name == "" { // it has left
+		return fmt.Sprintf("node %.8s", id)
+	}
 	return fmt.Sprintf("node %s (%.8s)", Escape(name), id)
 }
 

@@ -12,7 +12,7 @@ func (r *Results) RanOn() string { return cmp.Or(r.Executor, r.Node) }
 // Slice returns the items lo to hi of r. It shares their columns.
 func (r *Results) Slice(lo, hi int) *Results {
 	p := &Results{
-		Run: r.Run, Generation: r.Generation, Kind: r.Kind, Node: r.Node, Session: r.Session, Executor: r.Executor,
+		Run: r.Run, Generation: r.Generation, Kind: r.Kind, Node: r.Node, Session: r.Session, Executor: r.Executor, Restarts: r.Restarts,
 		Partition: r.Partition[lo:hi], Attempt: r.Attempt[lo:hi], Outcome: r.Outcome[lo:hi], Failure: r.Failure[lo:hi],
 		ExitCode: r.ExitCode[lo:hi], StartedMs: r.StartedMs[lo:hi], DurationMs: r.DurationMs[lo:hi],
 		CpuMs: r.CpuMs[lo:hi], PeakMemoryKib: r.PeakMemoryKib[lo:hi], Digest: r.Digest[32*lo : 32*hi],

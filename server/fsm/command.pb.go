@@ -988,6 +988,7 @@ type WriteStanding struct {
 	JobJson       []byte                 `protobuf:"bytes,4,opt,name=job_json,json=jobJson,proto3" json:"job_json,omitempty"` // sheaf.Job, complete, with its periodic block
 	NextMs        int64                  `protobuf:"varint,5,opt,name=next_ms,json=nextMs,proto3" json:"next_ms,omitempty"`   // for a new schedule, and to resume: the next start, Unix milliseconds
 	Submitter     string                 `protobuf:"bytes,20,opt,name=submitter,proto3" json:"submitter,omitempty"`           // level 8: of the job, and so of the runs that start on schedule or because of a change
+	Management    bool                   `protobuf:"varint,21,opt,name=management,proto3" json:"management,omitempty"`        // level 8: a management token pauses or resumes
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1062,6 +1063,13 @@ func (x *WriteStanding) GetSubmitter() string {
 		return x.Submitter
 	}
 	return ""
+}
+
+func (x *WriteStanding) GetManagement() bool {
+	if x != nil {
+		return x.Management
+	}
+	return false
 }
 
 // StartStanding starts a run of a standing job, or records why not. A start on schedule counts only if it is due, so that it
@@ -4949,14 +4957,17 @@ const file_command_proto_rawDesc = "" +
 	"\aindexes\x18\x03 \x01(\rR\aindexes\x1a%\n" +
 	"\x06Expire\x12\x1b\n" +
 	"\tbefore_ms\x18\x01 \x01(\x03R\bbeforeMsB\x06\n" +
-	"\x04step\"\x91\x02\n" +
+	"\x04step\"\xb1\x02\n" +
 	"\rWriteStanding\x124\n" +
 	"\x04what\x18\x01 \x01(\x0e2 .sheaf.fsm.v1.WriteStanding.WhatR\x04what\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x03 \x01(\tR\x04name\x12\x19\n" +
 	"\bjob_json\x18\x04 \x01(\fR\ajobJson\x12\x17\n" +
 	"\anext_ms\x18\x05 \x01(\x03R\x06nextMs\x12\x1c\n" +
-	"\tsubmitter\x18\x14 \x01(\tR\tsubmitter\"F\n" +
+	"\tsubmitter\x18\x14 \x01(\tR\tsubmitter\x12\x1e\n" +
+	"\n" +
+	"management\x18\x15 \x01(\bR\n" +
+	"management\"F\n" +
 	"\x04What\x12\f\n" +
 	"\bWHAT_PUT\x10\x00\x12\x0e\n" +
 	"\n" +

@@ -63,6 +63,7 @@ func (s *step) commit(x *wire.Results) *wire.Answers {
 		}
 	}
 	if b.r != nil {
+		s.addRestarts(b)
 		b.r.Charge(b.used.WithReserved(b.r.Job.Task.Resources)) // before the memory can grow
 		s.advance(b.r)
 	}
@@ -111,6 +112,7 @@ func (s *step) commitOne(b *batch, i int) wire.Verdict {
 		var ending attemptEnd = s.clientLoss(b, i)
 		if s.saveCheckpoint(b, i) || s.preempted(b, i) {
 			ending = endFree{}
+			s.recordRestart(b, i)
 		}
 		s.endAttempt(r, p, attempt, b.node, ending)
 		return wire.Verdict_VERDICT_RECORDED

@@ -29,6 +29,9 @@ func (*FollowAccess) level() (uint32, string)   { return level.Regions, "shared 
 func (*ConfirmNotices) level() (uint32, string) { return level.Starts, "notifications" }
 
 func (c *CommitPartitions) level() (uint32, string) {
+	if slices.ContainsFunc(c.Results, func(r *wire.Results) bool { return r.Restarts != nil }) {
+		return level.Teams, "usage in other regions"
+	}
 	if slices.ContainsFunc(c.Results, func(r *wire.Results) bool { return r.Executor != "" }) {
 		return level.Pools, "transient clients"
 	}
@@ -95,6 +98,9 @@ func (c *RegisterJob) level() (uint32, string) {
 }
 
 func (c *WriteStanding) level() (uint32, string) {
+	if c.Management {
+		return level.Teams, "pauses by management tokens"
+	}
 	if c.Submitter != "" {
 		return level.Teams, "submitters"
 	}

@@ -39,15 +39,19 @@ func (s *step) writeStanding(c *WriteStanding) error {
 		if s.Level() >= level.Recovery && !x.Paused {
 			x.PausedNextMs = x.NextMs
 		}
-		x.Paused, x.NextMs = true, 0
+		x.Paused, x.NextMs, x.Locked = true, 0, x.Locked || c.Management
 	case WriteStanding_WHAT_RESUME:
 		if !x.Paused {
 			return nil
 		}
+		if x.Locked && !c.Management {
+			return sheaf.Denied.Errorf("standing job %q was paused with a management token, and only such a token can resume it", c.Name).
+				WithField("paused").WithHint("ask an administrator")
+		}
 		if x.PausedNextMs > 0 && x.PausedNextMs < c.NextMs {
 			x.Skip(x.PausedNextMs, "the job was paused at this start and all later ones until it was resumed")
 		}
-		x.Paused, x.NextMs, x.PausedNextMs = false, c.NextMs, 0
+		x.Paused, x.Locked, x.NextMs, x.PausedNextMs = false, false, c.NextMs, 0
 	case WriteStanding_WHAT_DELETE:
 		s.DeleteStanding(old)
 		return nil
@@ -98,7 +102,7 @@ func (s *step) putStanding(old *state.Standing, c *WriteStanding) error {
 			s.reply.Existing = true
 			return nil
 		}
-		x.Run, x.Skipped, x.Paused, x.Data = old.Run, old.Skipped, old.Paused, old.Data
+		x.Run, x.Skipped, x.Paused, x.Locked, x.Data = old.Run, old.Skipped, old.Paused, old.Locked, old.Data
 		if x.Paused {
 			x.NextMs = 0
 		}

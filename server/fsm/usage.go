@@ -1,8 +1,10 @@
 package fsm
 
 import (
+	"maps"
 	"math"
 
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -29,6 +31,42 @@ func (b *batch) chargeReduce(i int) {
 	var used sheaf.UsageTotals
 	b.measure(i, &used)
 	b.r.Charge(used.WithReserved(b.r.Job.Reduce.Task.Resources))
+}
+
+// recordRestart adds item i to the restarts of a share. The home gets no result of it.
+func (s *step) recordRestart(b *batch, i int) {
+	if b.r.Share != nil && s.Level() >= level.Teams {
+		sum := b.r.Restarts[""]
+		b.measure(i, &sum)
+		setRestarts(b.r, "", sum)
+	}
+}
+
+// addRestarts adds to the batch's usage what its region has restarted since its last report.
+func (s *step) addRestarts(b *batch) {
+	x := b.Restarts
+	if x == nil || s.Level() < level.Teams || !b.currentSession || b.holder.Remote == "" {
+		return
+	}
+	sum := sheaf.UsageTotals{Attempts: x.Attempts, Stopped: x.Stopped, DurationMs: x.DurationMs, CPUMs: x.CpuMs, PeakMem: x.PeakMemoryBytes}
+	old := b.r.Restarts[b.holder.Remote]
+	if sum == old || min(sum.Attempts, sum.Stopped, sum.DurationMs, sum.CPUMs) < 0 {
+		return
+	}
+	added := sheaf.UsageTotals{Attempts: sum.Attempts - old.Attempts, Stopped: sum.Stopped - old.Stopped,
+		DurationMs: sum.DurationMs - old.DurationMs, CPUMs: sum.CPUMs - old.CPUMs, PeakMem: sum.PeakMem}
+	if min(added.Attempts, added.Stopped, added.DurationMs, added.CPUMs) < 0 { // the region has a new share
+		added = sum
+	}
+	b.used.Add(added)
+	setRestarts(b.r, b.holder.Remote, sum)
+}
+
+func setRestarts(r *state.RunTxn, region string, sum sheaf.UsageTotals) {
+	restarts := map[string]sheaf.UsageTotals{}
+	maps.Copy(restarts, r.Restarts)
+	restarts[region] = sum
+	r.Change().Restarts = restarts
 }
 
 // chargeLoss counts an attempt at a task that is lost without a result.

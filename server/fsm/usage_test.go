@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
@@ -130,5 +131,43 @@ func TestReservedUsage(t *testing.T) {
 	u.Add(sheaf.UsageTotals{DurationMs: math.MaxInt64 / 2}.WithReserved(need))
 	if u.MemoryMiBMs != math.MaxInt64 {
 		t.Errorf("got %d after an overflow, want the highest int64", u.MemoryMiBMs)
+	}
+}
+
+// TestRestartsCountOnce: the home charges what a region has restarted since its last report, and believes no client.
+func TestRestartsCountOnce(t *testing.T) {
+	s := scriptWithUsage(t, "region eu c-eu; job r count=5 regions=eu:4,us:1 home=us; place r region.eu 0-3; place r n 4")
+	for _, tt := range []struct {
+		line           string
+		restarts, want int64
+	}{{"region.eu 0@1=ok", 2, 3}, {"region.eu 0@1=ok", 2, 3}, {"region.eu 1@1=ok", 3, 5}, {"region.eu 2@1=ok", 1, 7}, {"n 4@1=ok", 9, 8}} {
+		f := strings.Fields("result r " + tt.line)
+		c := s.command(f, func(i int) string { return append(f, "", "", "")[i] })
+		c.GetCommitPartitions().Results[0].Restarts = &wire.Restarts{Attempts: tt.restarts, DurationMs: 10 * tt.restarts}
+		s.apply(c)
+		if got := s.snap().Run("r").Totals; got.Attempts != tt.want || got.DurationMs != 10*tt.want {
+			t.Errorf("%s with %d restarts: got %+v, want %d attempts of 10 ms", tt.line, tt.restarts, got, tt.want)
+		}
+	}
+}
+
+func TestPauseByManagement(t *testing.T) {
+	s := scriptWithUsage(t, "standing put nightly 2000000")
+	for _, tt := range []struct {
+		line               string
+		management, paused bool
+	}{
+		{"pause nightly", true, true}, {"resume nightly 3000000", false, true}, {"pause nightly", false, true},
+		{"put nightly 2000000 replace", false, true}, {"resume nightly 3000000", false, true}, {"resume nightly 3000000", true, false},
+		{"pause nightly", false, true}, {"resume nightly 3000000", false, false},
+	} {
+		f := strings.Fields("standing " + tt.line)
+		c := s.writeStanding(func(i int) string { return append(f, "", "", "")[i] })
+		c.GetWriteStanding().Management = tt.management
+		err := s.apply(c).Err
+		got := s.snap().Standing(sheaf.DefaultNamespace, "nightly").Paused
+		if got != tt.paused || (err != nil) != (got && f[1] == "resume") {
+			t.Errorf("%+v: got paused %v and the error %v", tt, got, err)
+		}
 	}
 }

@@ -73,6 +73,9 @@ type Run struct {
 	// Submitter names the caller who submitted the run, or its standing job. Totals changes by [RunTxn.Charge].
 	Submitter string            `json:"submitter,omitempty"`
 	Totals    sheaf.UsageTotals `json:"totals,omitzero"`
+	// Restarts sums up the attempts that a region has repeated by itself: in a share under the key "", and at home under the region's
+	// name, as far as they are charged. The map never changes.
+	Restarts map[string]sheaf.UsageTotals `json:"restarts,omitempty"`
 
 	SubmittedMs int64 `json:"submitted"`          // cluster time in Unix ms, like all times here
 	StartedMs   int64 `json:"started,omitempty"`  // first placement

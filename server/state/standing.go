@@ -31,6 +31,7 @@ type Standing struct {
 	PausedNextMs int64         `json:"pausedNext,omitempty"` // while paused: the first start on schedule that is skipped
 
 	Submitter string `json:"submitter,omitempty"` // from level 8 on: who stored this version
+	Locked    bool   `json:"locked,omitempty"`    // from level 8 on: only a management token may resume it
 }
 
 // InputDigest identifies the data of an input.

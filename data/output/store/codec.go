@@ -92,6 +92,7 @@ const (
 	flagStderr
 	flagStdoutFile
 	flagStderrFile
+	flagExecutor
 	flagsEnd
 )
 
@@ -120,6 +121,9 @@ func appendRecord(b []byte, r *Record, stdout, stderr *logPart) []byte {
 	if stderr.file {
 		flags |= flagStderrFile
 	}
+	if r.Executor != "" {
+		flags |= flagExecutor
+	}
 	b = append(b, flags, byte(r.Outcome), byte(r.Failure))
 	for _, v := range [...]uint64{uint64(r.Partition), uint64(r.Attempt), uint64(r.Generation), uint64(r.Duration.Milliseconds()),
 		uint64(r.CPU.Milliseconds()), uint64(r.PeakMemory >> 10)} {
@@ -132,6 +136,9 @@ func appendRecord(b []byte, r *Record, stdout, stderr *logPart) []byte {
 	}
 	b = binary.AppendVarint(b, startedMs)
 	b = appendBytes(b, []byte(r.Message[:min(len(r.Message), MaxMessage)]))
+	if flags&flagExecutor != 0 {
+		b = appendBytes(b, []byte(r.Executor))
+	}
 	if flags&flagManifest != 0 {
 		b = appendBytes(b, r.Manifest)
 	}
@@ -191,6 +198,9 @@ func decodePayload(b []byte) (d decodedRecord, err error) {
 		r.Started = time.UnixMilli(ms)
 	}
 	r.Message = string(c.bytes())
+	if flags&flagExecutor != 0 {
+		r.Executor = string(c.bytes())
+	}
 	if flags&flagManifest != 0 {
 		r.Manifest = c.bytes()
 	}
@@ -208,7 +218,7 @@ func decodePayload(b []byte) (d decodedRecord, err error) {
 		d.stderr = c.log(flags&flagStderrFile != 0)
 	}
 	invalid := flags >= flagsEnd || flags&flagStdoutFile != 0 && flags&flagStdout == 0 ||
-		flags&flagStderrFile != 0 && flags&flagStderr == 0 ||
+		flags&flagStderrFile != 0 && flags&flagStderr == 0 || flags&flagExecutor != 0 && r.Executor == "" ||
 		flags&flagManifest != 0 && len(r.Manifest) == 0 || len(r.Message) > MaxMessage || r.Attempt == 0 || int64(r.ExitCode) != exit
 	if c.bad || invalid || len(c.b) != 0 {
 		return decodedRecord{}, errPayload

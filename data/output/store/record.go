@@ -20,6 +20,7 @@ type Record struct {
 	CPU        time.Duration // stored in whole milliseconds
 	PeakMemory int64         // bytes, stored in whole KiB
 	Message    string        // reason of a failure; truncated to MaxMessage bytes
+	Executor   string        // the transient client that ran the attempt, if it was pushed
 
 	Manifest []byte            // of the outputs, from output.Manifest.Encode; empty without files
 	Digest   [sha256.Size]byte // of Manifest; zeros unless the attempt succeeded or saved a checkpoint

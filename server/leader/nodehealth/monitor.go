@@ -65,8 +65,12 @@ func (m *Monitor) Ended(results *wire.Results, answers *wire.Answers, now time.T
 	}
 }
 
-// PrepareFailed records that a run could not be prepared on a node.
+// PrepareFailed records that a run could not be prepared on a node. A region that rejects a run follows its rules for that
+// namespace, such as a quota or a secret, which says nothing about other runs.
 func (m *Monitor) PrepareFailed(run sheaf.RunID, node sheaf.NodeID) {
+	if sheaf.IsRegionNode(node) {
+		return
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.ledger.PrepareFailed(run, node, time.Now())

@@ -58,6 +58,7 @@ func TestFailuresOutlastTheirRun(t *testing.T) {
 	m.NodeLost("a")
 	for range 9 {
 		m.PrepareFailed("s", "d")
+		m.PrepareFailed("s", "region.us") // for example by the quota of one namespace
 		m.Forget("s")
 	}
 	got := m.Avoided()

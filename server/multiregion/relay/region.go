@@ -3,9 +3,11 @@
 package relay
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"sync"
 	"time"
 
@@ -166,14 +168,21 @@ func proxyStream[T any](node sheaf.NodeID, dst grpc.ServerStreamingServer[T],
 
 // ReadTries implements wire.NodesServer.
 func (r *Region) ReadTries(ctx context.Context, req *wire.ReadTriesRequest) (*wire.ReadTriesReply, error) {
-	ended, err := r.endedAttempts(ctx, req)
+	ended, err := r.allAttempts(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	reply := &wire.ReadTriesReply{}
-	for atHome, x := range ended {
-		x.try.Attempt = atHome
-		reply.Tries = append(reply.Tries, x.try)
+	// Homes up to 0.2.0 keep the first of those with the same number.
+	slices.SortFunc(ended, func(a, b endedAttempt) int { return cmp.Compare(b.try.Attempt, a.try.Attempt) })
+	reply, previous := &wire.ReadTriesReply{}, uint32(0)
+	for _, x := range ended {
+		local := x.try.Attempt
+		last := wire.AtHome(local) != wire.AtHome(previous)
+		if last || local != previous && sheaf.FailureKind(x.try.Failure) == sheaf.FailPreempted {
+			x.try.Attempt = wire.AtHome(local)
+			reply.Tries = append(reply.Tries, x.try)
+		}
+		previous = local
 	}
 	return reply, nil
 }
@@ -184,9 +193,20 @@ type endedAttempt struct {
 	try  *wire.Try
 }
 
-// endedAttempts returns the last execution of each attempt of the home at a partition, by that attempt. It queries all nodes, because the
-// log has only the latest attempt.
+// endedAttempts returns the last execution of each attempt of the home at a partition, by that attempt.
 func (r *Region) endedAttempts(ctx context.Context, req *wire.ReadTriesRequest) (map[uint32]endedAttempt, error) {
+	all, err := r.allAttempts(ctx, req)
+	latest := map[uint32]endedAttempt{}
+	for _, x := range all {
+		if home := wire.AtHome(x.try.Attempt); x.try.Attempt > latest[home].try.GetAttempt() {
+			latest[home] = x
+		}
+	}
+	return latest, err
+}
+
+// allAttempts queries all nodes for the ended attempts at a partition, because the log has only the latest one.
+func (r *Region) allAttempts(ctx context.Context, req *wire.ReadTriesRequest) (all []endedAttempt, err error) {
 	snap, _, err := r.lookupShare(ctx, req.Run)
 	if err != nil {
 		return nil, err
@@ -194,7 +214,6 @@ func (r *Region) endedAttempts(ctx context.Context, req *wire.ReadTriesRequest) 
 	ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
 	defer cancel()
 	var mu sync.Mutex
-	latest := map[uint32]endedAttempt{}
 	var g errgroup.Group
 	g.SetLimit(maxConcurrentNodes)
 	for n := range snap.Nodes() {
@@ -210,15 +229,13 @@ func (r *Region) endedAttempts(ctx context.Context, req *wire.ReadTriesRequest) 
 			mu.Lock()
 			defer mu.Unlock()
 			for _, t := range reply.Tries {
-				if home := wire.AtHome(t.Attempt); t.Attempt > latest[home].try.GetAttempt() {
-					latest[home] = endedAttempt{n.ID, t}
-				}
+				all = append(all, endedAttempt{n.ID, t})
 			}
 			return nil
 		})
 	}
 	_ = g.Wait()
-	return latest, nil
+	return all, nil
 }
 
 // ReadGaps implements wire.NodesServer.

@@ -303,6 +303,10 @@ func (l *Ledger) Ended(snap *state.Snapshot, run sheaf.RunID) *wire.Results {
 	if len(res.Partition) == 0 {
 		return nil
 	}
+	if u, ok := r.Restarts[""]; ok {
+		res.Restarts = &wire.Restarts{Attempts: u.Attempts, Stopped: u.Stopped, DurationMs: u.DurationMs, CpuMs: u.CPUMs,
+			PeakMemoryBytes: u.PeakMem}
+	}
 	return res
 }
 
