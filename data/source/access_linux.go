@@ -28,8 +28,8 @@ func checkAsUser(user uint32, root, rel string) error {
 	uid, _ := unix.SetfsuidRetUid(int(user))
 	err = unix.Faccessat2(dir, rel, unix.R_OK, unix.AT_EACCESS|unix.AT_SYMLINK_NOFOLLOW)
 	// These calls report no errors, only the previous ID.
-	was, _ := unix.SetfsuidRetUid(uid)
-	if _ = unix.Setfsgid(gid); was != int(user) {
+	actual, _ := unix.SetfsuidRetUid(uid)
+	if _ = unix.Setfsgid(gid); actual != int(user) {
 		err = errors.New("the agent cannot act as another user")
 	}
 	return errors.Join(err, unix.Setgroups(groups))
