@@ -3,6 +3,8 @@ package run
 import (
 	"fmt"
 	"path/filepath"
+	"slices"
+	"strings"
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/output"
@@ -10,11 +12,11 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// attempts tracks the tasks whose stdout is not that of one whole execution. The stdout of a task is that of its last attempt: that of
-// earlier ones may be lost with their node, and nothing shows how much of it their checkpoint covers.
+// attempts tracks the tasks whose results are not those of one whole execution. A task has the stdout and outputs of its last attempt:
+// those of earlier ones may be lost with their node, and nothing shows how much of them their checkpoint covers.
 type attempts struct {
 	restored  map[int]bool // partitions that start with the checkpoint of an earlier command
-	continued int          // tasks of this run that may have continued from a checkpoint
+	continued int          // tasks of this run that have succeeded, and may have continued from a checkpoint
 	example   int          // the first of those partitions
 	repeated  bool         // a task ran again after some of its stdout was printed
 
@@ -70,7 +72,7 @@ func (c *collector) noteAttempts(e api.Ended) {
 			c.UI.Warnf("cannot record the files of a checkpoint: %v", err)
 		}
 	}
-	if c.continues(e) {
+	if e.State == sheaf.PartitionSucceeded && c.continues(e) {
 		if a.continued++; a.continued == 1 {
 			a.example = e.Partition
 		}
@@ -78,7 +80,18 @@ func (c *collector) noteAttempts(e api.Ended) {
 	a.repeated = a.repeated || e.Attempt > 1 && c.printing == e.Partition && c.stdoutBegun
 }
 
-// warnAttempts warns about stdout that has gaps or repeats. It includes the tasks that -resume has printed again.
+// runWarnings returns the warnings of the run, except the one about checkpoints that warnAttempts gives with the name of an item.
+func (c *collector) runWarnings() []string {
+	warnings := c.summary.Warnings
+	if c.lateWarnings != nil {
+		warnings = c.lateWarnings
+	}
+	return slices.DeleteFunc(slices.Clone(warnings), func(w string) bool {
+		return c.attempts.continued > 0 && strings.Contains(w, "$"+sheaf.CheckpointVariable)
+	})
+}
+
+// warnAttempts warns about results with gaps or repeats. It includes the tasks that -resume has printed again.
 func (c *collector) warnAttempts() {
 	if c.attempts.repeated {
 		c.UI.Warnf("stdout may repeat lines: a task ran again after some of its output was printed\n" +
@@ -103,6 +116,6 @@ func (c *collector) warnAttempts() {
 	if !c.seesCheckpoints() {
 		tasks += " may have"
 	}
-	c.UI.Warnf("stdout may be incomplete: %s continued from a checkpoint, and only the last attempt is printed\n"+
-		"to keep all output, append it to a file in $SHEAF_CHECKPOINT_DIR, and print that at the end", tasks)
+	c.UI.Warnf("stdout and outputs may be incomplete: %s continued from a checkpoint, and only what the last attempt wrote is kept\n"+
+		"to keep everything, write it under $SHEAF_CHECKPOINT_DIR, and move or print it at the end", tasks)
 }

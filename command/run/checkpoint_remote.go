@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/flagjob"
 	"github.com/sheaf-run/agent/command/statedir"
 	"github.com/sheaf-run/agent/command/upload"
@@ -134,6 +135,9 @@ func archiveEntry(w *tar.Writer, dir, name string, info fs.FileInfo) error {
 // fetchCheckpoints keeps the checkpoints of a run that has ended, before its temporary cluster goes. Stopped tasks save theirs first.
 func (t *uploads) fetchCheckpoints(ctx context.Context, run sheaf.RunID) {
 	t.temporary.stopNodes()
+	if summary, _, err := t.client.Summary(ctx, string(run), api.Read{}); err == nil { // it names checkpoints that cannot be saved
+		t.lateWarnings = summary.Warnings
+	}
 	for partition := range t.plan.Len() {
 		_ = os.Remove(t.checkpointArchive(partition)) // otherwise the next run removes it
 	}

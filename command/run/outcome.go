@@ -47,7 +47,7 @@ func (c *collector) finish(ctx context.Context, runErr error) error {
 	if c.table != nil {
 		runErr = errors.Join(runErr, c.writeResults(c.table))
 	}
-	c.UI.WarnEscaped(c.summary.Warnings...)
+	c.UI.WarnEscaped(c.runWarnings()...)
 	c.warnAttempts()
 	if c.mayBuffer && c.workerFlags.enabled && !c.workerFlags.feed && c.taskFlags.on != localName { // the run ends before its workers
 		c.UI.Hintf("a worker replied without a whole line on stdout, and what it prints or writes after its last reply is not returned: " +

@@ -62,7 +62,9 @@ type Runner struct {
 	out         *outdir.Dir      // nil without -o
 	checkpoints localCheckpoints // empty unless they are kept on this machine
 	anySaved    func() bool      // whether an attempt of this run may have saved a checkpoint; nil if that is unknown
-	findURLs    urlFinder        // set when the job is submitted
+
+	lateWarnings []string  // those of the run after its stopped tasks have exited, if that was awaited
+	findURLs     urlFinder // set when the job is submitted
 }
 
 // Bind adds the flags.

@@ -343,7 +343,7 @@ func (s *slurmSupply) observe(e launch.Event) error {
 		if s.joined++; s.joined == s.limit+1 && !s.failureFlags.checkpoint {
 			s.UI.Hintf(
 				"a Slurm job has ended and was replaced; its unfinished tasks start again\n" +
-					"for long tasks, raise -walltime or use -checkpoint")
+					"to let them continue, use -checkpoint; if the job has reached its time limit, raise -walltime")
 		}
 	case launch.EventWaiting:
 		if s.joined == 0 && e.Message != s.reason {

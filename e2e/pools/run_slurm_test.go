@@ -75,7 +75,7 @@ var slurmScenarios = []struct {
 		slurm -q -- sh -c "$task" a 2> ~/err & replace; grep -c 'stdout may repeat' ~/err`},
 	{name: "preempted", want: "0\n1\n0\n7\n2\n", script: `
 		slurm -q x -checkpoint -- "$count" 2> ~/err & await '[ -e started ]'; scancel $(queue); wait $!; echo $?
-		grep -c 'stdout may be incomplete: 1 task, such as x,' ~/err
+		grep -c 'stdout and outputs may be incomplete: 1 task, such as x,' ~/err
 		cut -d' ' -f1 starts; cut -d' ' -f2 starts | uniq | wc -l`},
 	// The script holds the lock, as an attempt on a node that was declared lost would.
 	{name: "checkpoint in use", want: "exit 3\nold\nnew\n", script: `

@@ -24,7 +24,7 @@ if [ "$1" = "$BLOCK" ]; then touch ../blocked; while :; do sleep 0.05; done; fi
 	expect := func(want string, warns bool) {
 		t.Helper()
 		got := p.mustRun(line)
-		if got.Stdout != want || strings.Contains(got.Stderr, "stdout may be incomplete: 1 task, such as") != warns {
+		if got.Stdout != want || strings.Contains(got.Stderr, "outputs may be incomplete: 1 task, such as") != warns {
 			t.Errorf("got %q and %q, want %q; want a warning: %v", got.Stdout, got.Stderr, want, warns)
 		}
 	}
@@ -53,6 +53,23 @@ if [ "$1" = "$BLOCK" ]; then touch ../blocked; while :; do sleep 0.05; done; fi
 	p.write("in/changed", "newer ")
 	if got, want := p.mustRun(files).Stdout, "newer same same "; got != want {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// TestCheckpointsAndSettings: before any item has finished, a changed file is named, and a new value of -env NAME discards the checkpoint.
+func TestCheckpointsAndSettings(t *testing.T) {
+	t.Parallel()
+	const line = `agent run a.in -env V -checkpoint -resume -- 's=$SHEAF_CHECKPOINT_DIR/s; echo $V >> $s; [ -z "$FAIL" ] && cat $s {}'`
+	p := newProject(t, map[string]string{"a.in": "", "params.cfg": "old"})
+	p.run(line, "V=1", "FAIL=1")
+	p.write("params.cfg", "newer")
+	if got := p.run(line, "V=1", "FAIL=1").Stderr; !strings.Contains(got, "params.cfg") || strings.Contains(got, "incomplete") {
+		t.Errorf("got %q, want a reminder of params.cfg, and no warning about the results of a task that failed", got)
+	}
+	for _, value := range []string{"2", "3"} {
+		if got := p.run(line, "V="+value); got.Stdout != value+"\n" || !strings.Contains(got.Stderr, "-env V is different") {
+			t.Errorf("V=%s: got %q and %q, want a task that starts from nothing", value, got.Stdout, got.Stderr)
+		}
 	}
 }
 

@@ -90,6 +90,9 @@ END
 	{"checkpoint passes to -resume", []string{"", ""}, `args=(1.in -checkpoint -resume -env S -- sh train)
 		for h in h1 h2; do agent run -on ssh:$h "${args[@]}" & await '[ -e $S/started-'$h' ]'; kill -INT %%; wait $!; done
 		touch $S/go; agent run -on ssh:h1 "${args[@]}"; find ../home -name hosts`, "h1\nh2\nh1\n"},
+	{"checkpoint cannot be saved", []string{""}, `task='ln -s /bin/sh $SHEAF_CHECKPOINT_DIR/outside; : {}; '
+		agent run -on ssh:h1 1.in -checkpoint -env S -- "$task$gate" 2> ../err & await '[ -e $S/started-h1 ]'; kill -INT %%; wait $!
+		grep -c 'stopped task cannot be saved: partition 0: .*outside' ../err`, "1\n"},
 	// The hosts do not see the usual state directory.
 	{"checkpoint on a shared file system", []string{""}, `cp train $S; touch $S/x; cd $S
 		run=(agent run -on ssh:h1 -shared-fs x -checkpoint -env S)

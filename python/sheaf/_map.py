@@ -125,7 +125,10 @@ class _Run:
         from . import _resume
         shared = options.get("with_") or []
         paths = [os.fspath(path) for path in (shared if isinstance(shared, (list, tuple)) else [shared])]
-        code = self.session.query(code=_resume.source_files(self.survey) + paths) + _resume.digest(ascii(options.get("env")).encode())
+        env = options.get("env")
+        if isinstance(env, (str, list, tuple)):  # a name alone stands for its present value
+            env = [f"{v}={os.environ[v]}" if v in os.environ else v for v in ([env] if isinstance(env, str) else env)]
+        code = self.session.query(code=_resume.source_files(self.survey) + paths) + _resume.digest(ascii(env).encode())
         self.store = _resume.Store(identity, code + _resume.identify(function))
         if self.store.outdated:
             show("stderr", f"the code or a value that it uses has changed since the last map with resume={identity[0]!r}, "

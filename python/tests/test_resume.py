@@ -18,6 +18,12 @@ def test_earlier_version_runs_again():
         assert Path("out").read_text() == text
 
 
+def test_value_of_a_named_variable(monkeypatch):
+    for value in "12":
+        monkeypatch.setenv("V", value)
+        assert list(sheaf.map(lambda x: os.getenv("V"), [0], resume="v1", env=["V"])) == [value]
+
+
 def test_removed_output_of_an_item():
     for _ in range(2):
         list(sheaf.map(lambda name: Path(name).write_text("x"), ["out"], resume="v1"))

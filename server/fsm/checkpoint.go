@@ -1,13 +1,38 @@
 package fsm
 
 import (
+	"fmt"
+	"slices"
+	"strings"
+
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/server/state/table"
+	"github.com/sheaf-run/agent/sheaf"
 )
+
+const (
+	// unsavedReason precedes the reason in the message of a result whose checkpoint the client could not save.
+	unsavedReason = "; its checkpoint cannot be saved: "
+
+	unsavedWarning   = "the checkpoint of a stopped task cannot be saved"
+	continuedWarning = "stdout and outputs may be incomplete"
+)
+
+// warnOnce adds a warning to those of a run, unless it has one of that kind. Checkpoints and this rule came with the same level.
+func warnOnce(r *state.RunTxn, kind, detail string) {
+	if !slices.ContainsFunc(r.Manifest.Warnings, func(w string) bool { return strings.HasPrefix(w, kind) }) {
+		r.Change().Manifest.Warnings = append(slices.Clip(r.Manifest.Warnings), kind+": "+detail)
+	}
+}
 
 // saveCheckpoint records the checkpoint of item i, an attempt that has failed or was stopped, unless it or a later one has saved one.
 // It reports whether the checkpoint differs from the previous one.
 func (s *step) saveCheckpoint(b *batch, i int) (advanced bool) {
+	if b.r.Job.Task.Checkpoint && sheaf.Outcome(b.Outcome[i]) == sheaf.OutcomeLost { // the message of a failure is kept anyway
+		if _, reason, ok := strings.Cut(b.messages[i], unsavedReason); ok {
+			warnOnce(b.r, unsavedWarning, fmt.Sprintf("partition %d: %s", b.Partition[i], reason))
+		}
+	}
 	if !b.r.Job.Task.Checkpoint || b.digest(i) == (table.Digest{}) || b.holder.Remote != "" {
 		return false
 	}
@@ -34,7 +59,12 @@ func (s *step) holdsCheckpoint(b *batch, i int) bool {
 // dropCarryover forgets the checkpoint and the interruptions of a partition that has succeeded.
 func (s *step) dropCarryover(r *state.RunTxn, partition int) {
 	if r.Carryovers > 0 {
-		s.discardCheckpoint(s.Carryover(r, uint32(partition)))
+		c := s.Carryover(r, uint32(partition))
+		if c.Checkpoint.Attempt > 0 {
+			warnOnce(r, continuedWarning, fmt.Sprintf("tasks such as partition %d continued from a checkpoint, and only what their last "+
+				"attempt wrote is kept; write under $%s, and move or print that at the end", partition, sheaf.CheckpointVariable))
+		}
+		s.discardCheckpoint(c)
 		s.DeleteCarryover(r, uint32(partition))
 	}
 }

@@ -2,11 +2,29 @@ package fsm_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/sheaf"
 )
+
+// TestWarningAfterCheckpoint: a run warns once, and only of partitions that have succeeded after a checkpoint.
+func TestWarningAfterCheckpoint(t *testing.T) {
+	s := newScript(t)
+	for _, line := range []string{"bootstrap c1 here", "level 7", "job r count=3 checkpoint", "node n boot=a"} {
+		s.line(line)
+	}
+	for p, stop := range []string{"stopped", "stopped+a", "stopped+b"} {
+		s.line(fmt.Sprintf("place r n %d", p))
+		s.line(fmt.Sprintf("result r n %d@1=%s", p, stop))
+		s.line(fmt.Sprintf("place r n %d", p))
+		s.line(fmt.Sprintf("result r n %d@2=ok", p))
+	}
+	if got := s.snap().Run("r").Warnings(); len(got) != 1 || !strings.Contains(got[0], "partition 1 continued from a checkpoint") {
+		t.Errorf("got %q, want one warning about partition 1", got)
+	}
+}
 
 // TestInterruptionsHaveTheirOwnBound: each way to be interrupted fails a partition at the hundredth time, and a retry starts a new count.
 func TestInterruptionsHaveTheirOwnBound(t *testing.T) {

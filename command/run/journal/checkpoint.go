@@ -59,6 +59,7 @@ type Checkpoints struct {
 	runs   []period // the earlier ones
 
 	removed, doubtful examples
+	anyKept           bool
 }
 
 // Checkpoints begins the revision of checkpoints: call Revise for each task and then Save, before any task starts.
@@ -120,12 +121,17 @@ func (c *Checkpoints) Revise(units []int32, key, dir string) (bool, error) {
 	if len(now.Paths) > 0 {
 		c.states[key] = now
 	}
+	c.anyKept = c.anyKept || kept
 	return kept, nil
 }
 
 // Save records the state of the files, and reports what Revise has found.
 func (c *Checkpoints) Save() error {
 	notes := c.removed.appendTo(nil, "discarded the checkpoint of %s whose other files have changed", "task")
+	if c.anyKept && c.j.finished == 0 { // otherwise Start has named them
+		others := c.j.uncomparedChanges()
+		notes = others.appendTo(notes, checkpointOthersFormat, "other file")
+	}
 	for _, note := range c.doubtful.appendTo(notes, "checkpoints are kept although %s changed during their run; touch any that you edited",
 		"file") {
 		c.j.opts.Notify(note)

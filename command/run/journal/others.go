@@ -20,6 +20,8 @@ const (
 	pipelineStart = 5 * time.Second
 	// othersFormat is the note about changed files that are not compared.
 	othersFormat = "%s changed since the finished items ran; if tasks read them, add -with PATH or run without -resume"
+	// checkpointOthersFormat replaces it if no item has finished.
+	checkpointOthersFormat = "%s changed since tasks wrote their checkpoints; if tasks read them, add -with PATH or run without -resume"
 )
 
 // otherFiles lists the files, neither items nor code, that existed when tasks ran. Later ones are mostly built from the results.
@@ -105,14 +107,19 @@ func (s *codeSearch) markCompared(paths ...string) {
 
 // changedOthers returns the changed files that belong to no item, if any item is skipped.
 func (r *revision) changedOthers() (found examples) {
-	s := r.named.search
 	if r.finished == 0 {
 		return found
 	}
-	for i := 0; i < r.plan.Items && len(s.changed) > 0; i++ {
-		if s.markCompared(r.plan.Paths(i)...); r.states[i] == Pending { // the revision has compared those of the others
-			for _, glob := range r.namedGlobs(i) {
-				r.named.find(glob)
+	return r.uncomparedChanges()
+}
+
+// uncomparedChanges returns the changed files that belong to no item.
+func (j *Journal) uncomparedChanges() (found examples) {
+	s := j.named.search
+	for i := 0; i < j.plan.Items && len(s.changed) > 0; i++ {
+		if s.markCompared(j.plan.Paths(i)...); j.states[i] == Pending { // the revision has compared those of the others
+			for _, glob := range j.namedGlobs(i) {
+				j.named.find(glob)
 			}
 		}
 	}
