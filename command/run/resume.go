@@ -99,6 +99,11 @@ func (r *Runner) openJournal(args, command []string) (err error) {
 	}
 	code := journal.Code{Command: command, With: slices.Concat(r.resumeFlags.with, r.setupFlags.paths), OutDir: r.outputFlags.dir,
 		Rows: r.itemFlags.rows}
+	for _, name := range r.taskFlags.envText { // an assignment is no name of a variable, and those below take precedence
+		if value, set := os.LookupEnv(name); set {
+			code.Env = append(code.Env, name+"="+value)
+		}
+	}
 	for name, value := range r.taskFlags.env {
 		code.Env = append(code.Env, name+"="+value)
 	}

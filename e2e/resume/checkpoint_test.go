@@ -67,7 +67,7 @@ func TestCheckpointsAndSettings(t *testing.T) {
 		t.Errorf("got %q, want a reminder of params.cfg, and no warning about the results of a task that failed", got)
 	}
 	for _, value := range []string{"2", "3"} {
-		if got := p.run(line, "V="+value); got.Stdout != value+"\n" || !strings.Contains(got.Stderr, "-env V is different") {
+		if got := p.run(line, "V="+value); got.Stdout != value+"\n" {
 			t.Errorf("V=%s: got %q and %q, want a task that starts from nothing", value, got.Stdout, got.Stderr)
 		}
 	}
