@@ -30,7 +30,7 @@ type holder struct {
 	// recovered is closed once the outputs that an earlier process left without a verdict are settled. One of them may be the start of
 	// a push, and its deletion must not meet the repetition.
 	recovered chan struct{}
-	// unfinished is set once an attempt that has not succeeded was pushed.
+	// unfinished is set once an attempt that has not succeeded was pushed with a checkpoint.
 	unfinished atomic.Bool
 
 	// Owned by the loop.
@@ -70,8 +70,10 @@ func (w *Worker) Hold(ctx context.Context, r *transfer.Receiver) (*wire.PushRepl
 	if err != nil {
 		return nil, err
 	}
-	if slices.ContainsFunc(r.Results.Outcome, func(o byte) bool { return sheaf.Outcome(o) != sheaf.OutcomeSucceeded }) {
-		w.holder.unfinished.Store(true)
+	for i, outcome := range r.Results.Outcome {
+		if sheaf.Outcome(outcome) != sheaf.OutcomeSucceeded && [32]byte(r.Results.Digest[32*i:]) != [32]byte{} {
+			w.holder.unfinished.Store(true)
+		}
 	}
 	written, err := w.receivePush(ctx, r)
 	reply := &wire.PushReply{}
