@@ -2,7 +2,9 @@ package run
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
+	"fmt"
 	"io"
 	"math"
 	"os"
@@ -99,9 +101,10 @@ func (r *Runner) openJournal(args, command []string) (err error) {
 	}
 	code := journal.Code{Command: command, With: slices.Concat(r.resumeFlags.with, r.setupFlags.paths), OutDir: r.outputFlags.dir,
 		Rows: r.itemFlags.rows}
-	for _, name := range r.taskFlags.envText { // an assignment is no name of a variable, and those below take precedence
+	for _, name := range r.taskFlags.envText { // no variable has the name NAME=VALUE
 		if value, set := os.LookupEnv(name); set {
-			code.Env = append(code.Env, name+"="+value)
+			// As a digest, because a directory that it names is no code. Under another name, because the search reads the variable.
+			code.Env = append(code.Env, fmt.Sprintf("%s (inherited)=%x", name, sha256.Sum256([]byte(value))))
 		}
 	}
 	for name, value := range r.taskFlags.env {
