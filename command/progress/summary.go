@@ -69,7 +69,7 @@ func PrintStatus(ui *output.UI, s sheaf.RunSummary, runArgs string) {
 	w := ui.Stdout
 	if s.Status.Terminal() {
 		PrintOutcome(ui, w, s, runArgs)
-		printUsage(w, s.Usage)
+		printUsage(w, s)
 		printTotals(w, s.RunStub)
 		printEach(w, "parameters:", FormatParameters(s.Parameters))
 		return
@@ -106,7 +106,7 @@ func PrintStatus(ui *output.UI, s sheaf.RunSummary, runArgs string) {
 		ui.Printf("%s on nodes that are down: the run waits for them before it merges, or makes them again\n",
 			output.Count(s.Unreached, "output"))
 	}
-	printUsage(w, s.Usage)
+	printUsage(w, s)
 	printTotals(w, s.RunStub)
 	PrintLogGaps(w, s)
 	printFailures(ui, w, s)

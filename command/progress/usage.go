@@ -23,18 +23,36 @@ const (
 	growthFactor = 8
 )
 
+// highestPeak returns the peak memory of any attempt. s.Usage has only the last attempt of each partition.
+func highestPeak(s sheaf.RunSummary) (peak int64) {
+	if s.Usage != nil {
+		peak = s.Usage.PeakMem
+	}
+	if s.Totals != nil {
+		peak = max(peak, s.Totals.PeakMem)
+	}
+	return peak
+}
+
 // printUsage prints the peak memory and CPU time of a run.
-func printUsage(w io.Writer, u *sheaf.Usage) {
-	if u == nil || u.PeakMem == 0 && u.CPUMs == 0 {
+func printUsage(w io.Writer, s sheaf.RunSummary) {
+	u, peak := s.Usage, highestPeak(s)
+	if u == nil && peak > 0 {
+		fmt.Fprintln(w, "used: peak memory", output.Bytes(peak))
+	}
+	if u == nil || peak == 0 && u.CPUMs == 0 {
 		return
 	}
 	var parts []string
-	if u.PeakMem > 0 {
-		limit := ""
+	if peak > 0 {
+		limit, by := "", fmt.Sprint("partition ", u.PeakPartition)
+		if peak > u.PeakMem {
+			by = "the highest of any attempt"
+		}
 		if u.Memory > 0 {
 			limit = " of " + output.Bytes(int64(u.Memory))
 		}
-		parts = append(parts, fmt.Sprintf("peak memory %s%s (partition %d)", output.Bytes(u.PeakMem), limit, u.PeakPartition))
+		parts = append(parts, fmt.Sprintf("peak memory %s%s (%s)", output.Bytes(peak), limit, by))
 	}
 	cpu := "CPU time " + output.Duration(time.Duration(u.CPUMs)*time.Millisecond)
 	if u.DurationMs > 0 {
@@ -49,7 +67,7 @@ func usageHints(ui *output.UI, s sheaf.RunSummary, runArgs string) (hints []stri
 	if u == nil {
 		return nil
 	}
-	peak, memory := sheaf.Size(u.PeakMem), func(size sheaf.Size) string { return ui.Setting("resources.memory", size.String()) }
+	peak, memory := sheaf.Size(highestPeak(s)), func(size sheaf.Size) string { return ui.Setting("resources.memory", size.String()) }
 	switch {
 	case u.Memory == 0:
 	case u.Killed > 0:
@@ -61,9 +79,9 @@ func usageHints(ui *output.UI, s sheaf.RunSummary, runArgs string) (hints []stri
 	case u.Memory >= wasteFactor*peak && u.Memory-peak >= minWaste:
 		hints = append(hints, fmt.Sprintf("tasks used at most %s of %s: with %s, more of them fit on a node",
 			peak.Rounded(), u.Memory.Rounded(), memory(headroom(peak))))
-	case peak*100 >= u.Memory*tightPercent:
+	case sheaf.Size(u.PeakMem)*100 >= u.Memory*tightPercent:
 		hints = append(hints, fmt.Sprintf("partition %d used %s of %s, which may include cached files: %s leaves room for larger inputs",
-			u.PeakPartition, peak.Rounded(), u.Memory.Rounded(), memory(2*u.Memory)))
+			u.PeakPartition, sheaf.Size(u.PeakMem).Rounded(), u.Memory.Rounded(), memory(2*u.Memory)))
 	}
 	if u.Cores == 0 || u.DurationMs < int64(u.Partitions)*minTaskMs || u.CPUMs == 0 || s.Status != sheaf.RunSucceeded {
 		return hints

@@ -35,3 +35,13 @@ func TestUsageHints(t *testing.T) {
 		}
 	}
 }
+
+func TestPeakOfEarlierAttempt(t *testing.T) {
+	s := sheaf.RunSummary{Usage: &sheaf.Usage{PeakMem: 512 << 10}}
+	s.Totals = &sheaf.UsageTotals{PeakMem: 90 << 20}
+	var got strings.Builder
+	printUsage(&got, s)
+	if want := "peak memory 90 MiB (the highest of any attempt)"; !strings.Contains(got.String(), want) {
+		t.Errorf("got %q, want %q", got.String(), want)
+	}
+}
