@@ -23,7 +23,7 @@ func (a *API) stdout(w http.ResponseWriter, r *http.Request, in *RunRead) error 
 	})
 }
 
-// resultsCSV sends the table of outcomes that `agent job results` writes.
+// resultsCSV sends the table of outcomes, with a column for each key of the last lines as in that of `agent run`.
 func (a *API) resultsCSV(w http.ResponseWriter, r *http.Request, in *RunRead) error {
 	return a.sendFinished(w, r, in, "text/csv; charset=utf-8", func(body *startedWriter, snap *state.Snapshot, run *state.Run) error {
 		columns := run.Job.Split.Columns()
@@ -33,22 +33,34 @@ func (a *API) resultsCSV(w http.ResponseWriter, r *http.Request, in *RunRead) er
 		}
 		table := resulttable.New(columns, a.partitionsWithRows(r.Context(), snap, run))
 		defer table.Close()
-		if err := table.Begin(body); err != nil {
-			return err
-		}
-		var last resulttable.LastLine
-		err := a.eachRecord(r.Context(), snap, run, allPartitions(run), true, func(rec api.Record) error {
-			if _, err := last.Write(rec.Stdout); err != nil || rec.More {
-				return err
-			}
-			line := last.String()
-			last = resulttable.LastLine{}
-			return table.WriteUpTo(rec.Partition, line)
+		// The header needs all keys. Reading the logs twice saves keeping a line of each partition.
+		err := a.eachLastLine(r.Context(), snap, run, func(_ int, line string) error {
+			table.Keys.Add(line)
+			return nil
 		})
 		if err != nil {
 			return err
 		}
+		if err := table.Begin(body); err != nil {
+			return err
+		}
+		if err := a.eachLastLine(r.Context(), snap, run, table.WriteUpTo); err != nil {
+			return err
+		}
 		return table.End()
+	})
+}
+
+// eachLastLine calls use with the last line of each partition's stdout, in their order.
+func (a *API) eachLastLine(ctx context.Context, snap *state.Snapshot, run *state.Run, use func(partition int, line string) error) error {
+	var last resulttable.LastLine
+	return a.eachRecord(ctx, snap, run, allPartitions(run), true, func(rec api.Record) error {
+		if _, err := last.Write(rec.Stdout); err != nil || rec.More {
+			return err
+		}
+		line := last.String()
+		last = resulttable.LastLine{}
+		return use(rec.Partition, line)
 	})
 }
 

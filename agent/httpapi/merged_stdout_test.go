@@ -25,6 +25,16 @@ func TestStdoutAndResultsCSV(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 
+	const metrics = `{"name":"j","namespace":"red","split":{"sweep":[{"name":"n","values":["text","{\"n\":7,\"status\":NaN}"]}]},
+		"task":{"name":"t","driver":"exec","config":{"command":"echo","args":["${row.n}"]}}}`
+	s.eventually(t, "PUT", "/v1/jobs", `{"id":"metrics","job":`+metrics+`}`, `"created"`)
+	s.eventually(t, "GET", "/v1/job/metrics?namespace=red", "", `"status":"succeeded"`)
+	want = "n,status,exit_code,result_n,result_status,last_line\ntext,succeeded,0,,,text\n" +
+		`"{""n"":7,""status"":NaN}",succeeded,0,7,NaN,` + "\n"
+	if _, got := s.callFully("GET", "/v1/job/metrics/results.csv?namespace=red", "", firstSecret); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+
 	watcher := s.grant("watcher", `namespace "red" { capabilities = ["read-jobs", "submit-jobs"] }`)
 	for _, file := range []string{"stdout", "results.csv"} {
 		if status, got := s.callFully("GET", "/v1/job/held/"+file+"?namespace=red", "", firstSecret); status != http.StatusConflict {

@@ -19,7 +19,10 @@ func PageSize(split *sheaf.Split) int {
 
 // Table writes the table of a run while the logs of its partitions are read, in their order.
 type Table struct {
-	header  []string
+	// Keys get columns of their own. They are added before Begin.
+	Keys Keys
+
+	columns []string
 	rows    *Writer
 	next    func() (sheaf.Partition, error, bool)
 	stop    func()
@@ -28,7 +31,7 @@ type Table struct {
 
 // New returns the table of partitions, which are in order and have their rows. Close must follow.
 func New(columns []string, partitions iter.Seq2[sheaf.Partition, error]) *Table {
-	t := &Table{header: Header(columns, nil)}
+	t := &Table{columns: columns}
 	t.next, t.stop = iter.Pull2(partitions)
 	return t
 }
@@ -39,7 +42,7 @@ func (t *Table) Close() { t.stop() }
 // Begin writes the header to w, which also gets the rows.
 func (t *Table) Begin(w io.Writer) error {
 	t.rows = NewWriter(w)
-	return t.rows.Write(t.header)
+	return t.rows.Write(Header(t.columns, t.Keys.Names))
 }
 
 // WriteUpTo writes the rows up to a partition. The partitions before it have printed nothing.
@@ -71,6 +74,7 @@ func (t *Table) writePartition(p *sheaf.Partition, lastLine string) error {
 	if p.ExitCode != nil {
 		code = strconv.Itoa(*p.ExitCode)
 	}
+	outcome := append([]string{p.State.String(), code}, t.Keys.Cells(lastLine)...)
 	rows := p.Batch
 	if len(rows) == 0 {
 		rows = []sheaf.NamedValues{p.Row}
@@ -80,7 +84,7 @@ func (t *Table) writePartition(p *sheaf.Partition, lastLine string) error {
 		for _, v := range row {
 			cells = append(cells, v.Value)
 		}
-		if err := t.rows.Write(append(cells, p.State.String(), code, lastLine)); err != nil {
+		if err := t.rows.Write(append(cells, outcome...)); err != nil {
 			return err
 		}
 	}
