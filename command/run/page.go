@@ -2,9 +2,11 @@ package run
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"net/url"
 	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -15,8 +17,13 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// pagePath is where an agent serves the web page.
-const pagePath = "/ui/"
+const (
+	// pagePath is where an agent serves the web page.
+	pagePath = "/ui/"
+	// pageMeta is the key in a job's meta that the page reads, and maxPageMeta limits its value.
+	pageMeta    = "agent_run"
+	maxPageMeta = 4 << 10
+)
 
 // runWithPage is Run with -ui. Every agent serves the page, so it prints the address of the one that has the run.
 func (r *Runner) runWithPage(c *cobra.Command, args []string) error {
@@ -40,6 +47,7 @@ func (r *Runner) runWithPage(c *cobra.Command, args []string) error {
 	}
 	address, withAgent := "", r.WithAgent
 	r.WithAgent = func(ctx context.Context, job *sheaf.Job, opts localagent.Options, use func(*localagent.Agent) error) error {
+		r.describeForPage(job)
 		return withAgent(ctx, job, opts, func(a *localagent.Agent) error {
 			address = a.Address
 			fmt.Fprintln(r.UI.Stderr, "page:", address+pagePath)
@@ -60,6 +68,23 @@ func (r *Runner) runWithPage(c *cobra.Command, args []string) error {
 		r.UI.Warnf("the page has closed: %v", problem)
 	}
 	return err
+}
+
+// describeForPage records in a job what the user has typed, which the page shows in place of the job's internals.
+func (r *Runner) describeForPage(job *sheaf.Job) {
+	if r.command == nil || job == nil {
+		return
+	}
+	typed := map[string]any{"columns": r.command.ColumnTitles(), "command": r.command.Typed(), "out": r.outputFlags.dir,
+		"no_memory": r.taskFlags.on == localName && r.taskFlags.memory == 0}
+	text, _ := json.Marshal(typed) // strings
+	if len(text) > maxPageMeta {
+		text = []byte("{}")
+	}
+	if job.Meta == nil {
+		job.Meta = map[string]string{}
+	}
+	job.Meta[pageMeta] = strings.ReplaceAll(string(text), "$", `\u0024`) // meta is a template
 }
 
 // serveEndedRun starts the stopped agent again at its address, until ctx is done. It has no drivers, because nobody would collect the

@@ -137,6 +137,12 @@ const steps = {
     await waitForText(part('In use now, and quotas').getByRole('row').filter({ hasText: 'lab' }), '0 of 64');
   },
 
+  async 'a token that is no longer known leads to the sign-in'() {
+    const page = await open('/ui/run/train-1', { token: 'gone' });
+    await page.getByRole('link', { name: 'Sign in again' }).waitFor();
+    assert.doesNotMatch(await page.getByRole('alert').innerText(), /agent login/);
+  },
+
   async 'a sweep is sorted by a metric'() {
     const page = await open('/ui/run/train-1/results'), column = () => page.locator('.sheet td:first-child').allTextContents();
     await press(button(page, 'score'));

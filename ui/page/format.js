@@ -80,8 +80,16 @@ export function parseRanges(ranges) {
 /** The number of partitions in text such as "3,7-9". @param {string} ranges */
 export function countPartitions(ranges) { return parseRanges(ranges).reduce((n, s) => n + s.last - s.first + 1, 0); }
 
-/** @param {Record<string, string>} row */
-export function rowText(row) { return oneLine(Object.entries(row).map(([k, v]) => `${k}=${v}`).join(' ')); }
+/** Returns the names and values of a row that the user knows. @param {import('./types').RunStub} run @param {Record<string, string>} [row] @returns {[string, string][]} */
+export function rowEntries({ typed }, row = {}) {
+  return typed ? Object.entries(typed.columns ?? {}).flatMap(([column, name]) => column in row ? [[name, row[column]]] : []) : Object.entries(row);
+}
+
+/** Returns how many ended attempts are not the last of their partition. @param {import('./types').RunStub} run */
+export function repeatedAttempts({ totals, partitions }) { return totals ? totals.attempts + totals.lost_attempts - partitions.succeeded - partitions.failed : 0; }
+
+/** @param {import('./types').RunStub} run @param {Record<string, string>} [row] */
+export function rowText(run, row) { return oneLine(rowEntries(run, row).map(([k, v]) => `${k}=${v}`).join(' ')); }
 
 /** Escapes control characters and bidirectional overrides. Tabs and line ends stay. @param {string} text */
 export function escapeControl(text) {

@@ -9,10 +9,15 @@ export interface RunStub {
   id: string; name: string; namespace: string; priority: number; held?: boolean; status: RunStatus; generation: number;
   partitions: Counts; error?: string; submitted: string; started?: string; ended?: string; stuck?: string;
   submitter?: string; totals?: UsageTotals;
+  /** Added by the page, from the job's meta. */
+  typed?: Typed;
 }
 
+/** What the user gave to `agent run -ui`. The columns map those of the job's rows to the user's names. */
+export interface Typed { command?: string[]; columns?: Record<string, string>; out?: string; no_memory?: boolean }
+
 export interface UsageTotals {
-  runs: number; attempts: number; lost_attempts: number; stopped_attempts: number; cpu_ms: number; millicore_ms: number;
+  runs: number; attempts: number; lost_attempts: number; stopped_attempts: number; duration_ms: number; cpu_ms: number; millicore_ms: number;
   memory_mib_ms: number; device_ms: number; peak_memory_bytes: number; stored_bytes: number;
 }
 export interface UsageSum extends UsageTotals { day?: string; namespace?: string; submitter?: string }

@@ -6,7 +6,7 @@ import { poll } from '../poll.js';
 import { read, runPath } from '../request.js';
 import { missingCapabilityMessage, hasCapability, requireCapability } from '../permissions.js';
 import { atomList, badge, facts, partitionsLink, time } from '../status.js';
-import { pluralize, duration, oneLine, size } from '../format.js';
+import { pluralize, duration, oneLine, size, rowEntries } from '../format.js';
 import { openLog } from './log.js';
 import { retryButton } from './run_actions.js';
 
@@ -33,7 +33,7 @@ export function openDetails(latest, n, view) {
     show(top, h('p', {}, badge(p.state), h('span', { class: 'pre' }, ' ' + reason(p))),
       h('p', { class: 'actions' }, h('button', { class: 'main', onclick: () => openLog(run, n, p.state === 'failed', view), ...requireCapability('read-outputs') }, 'Log'),
         (p.state === 'failed' || p.state === 'cancelled') && retryButton('Retry it', run, String(n)), copyButton(() => command('job explain', [`${run.id}/${n}`]))),
-      facts([...Object.entries(p.row ?? {}), ['Peak memory', p.peak_memory_bytes && size(p.peak_memory_bytes)], ['CPU time', p.cpu_ms && duration(p.cpu_ms)],
+      facts([...rowEntries(run, p.row), ['Peak memory', p.peak_memory_bytes && size(p.peak_memory_bytes)], ['CPU time', p.cpu_ms && duration(p.cpu_ms)],
         ['Output made by', p.made_by && partitionsLink({ id: p.made_by.run }, `partition ${p.made_by.partition} of ${p.made_by.run}`, { partition: String(p.made_by.partition) })],
         ['Output digest', p.output_digest && h('code', { title: p.output_digest }, p.output_digest.slice(0, 16) + '…')]]),
       explanation.reasons.length > 0 && h('ul', { class: 'note' }, explanation.reasons.map((r) => h('li', {}, r.what, r.name && ` (${oneLine(r.name)})`))));

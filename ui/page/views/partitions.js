@@ -84,7 +84,7 @@ export async function view(context) {
   /** @param {Partition} p */
   function row(p) {
     return h('tr', { 'data-key': p.index },
-      h('td', {}, h('button', { class: 'open', onclick: () => openDetails(latest, p.index, signal) }, p.index), p.row && h('span', { class: 'quiet' }, ' ' + rowText(p.row))),
+      h('td', {}, h('button', { class: 'open', onclick: () => openDetails(latest, p.index, signal) }, p.index), p.row && h('span', { class: 'quiet' }, ' ' + rowText(latest.run, p.row))),
       h('td', {}, badge(p.state), reason(p) && h('span', { class: 'why' }, reason(p))),
       h('td', { class: 'nowrap' }, p.started && p.ended ? duration(Date.parse(p.ended) - Date.parse(p.started)) : '–'),
       h('td', { title: p.node }, p.node ? oneLine(nodeNames.get(p.node) ?? p.node) : '–'), h('td', { 'data-label': 'attempt' }, p.attempt));

@@ -39,6 +39,12 @@ export async function view(context) {
     () => send('GET', runPath(latest.run, 'archive'), { query: { path: { escaped: parts.join('/') } }, signal }), (error) => show(downloadProblem, problemText(error)), 'Download as ZIP');
   archive.hidden = true;
   if (!parts.length && hasCapability('read-outputs')) root.append(sweepTable(latest, signal));
+  const { typed } = latest.run;
+  if (typed) {
+    root.append(panel('Files', h('p', {}, typed.out ? ['The command writes them to ', h('code', {}, oneLine(typed.out)), ', the directory of -o.'] : 'Tasks write them in place.',
+      ' For rows and sweeps, -o also gets results.csv.')));
+    return;
+  }
   root.append(panel('Files', h('p', { class: 'pre' }, link(basePath, 'result'), parts.map((p, i) => [' / ', link(basePath, unescapeName(p), '', { folder: parts.slice(0, i + 1).join('/') })])),
     h('div', { class: 'tools' }, search, archive, copyButton(() => command('job results', ['-o', 'result', latest.run.id]))), downloadProblem, problem, list.element, gallery, pager.element));
   /** The files of the page, in the order in which it shows them. @type {Entry[]} */
@@ -56,7 +62,11 @@ export async function view(context) {
       gallery.replaceChildren();
     } else if (shown !== run.result_sha) {
       if (!list.inUse()) list.fill([], 'Reading the list of files…');
-      const { data, next } = await read(runPath(run, 'folder'), { path: { escaped: parts.join('/') }, prefix: search.value.trim(), next_token: pager.token }, pollSignal);
+      const { data, next } = await read(runPath(run, 'folder'), { path: { escaped: parts.join('/') }, prefix: search.value.trim(), next_token: pager.token }, pollSignal)
+        .catch((error) => {
+          if (!pollSignal.aborted) list.element.hidden = true;
+          throw error;
+        });
       const entries = /** @type {Entry[]} */ (data.entries);
       const pictures = entries.filter((e) => !e.dir && !e.link && isPicture(e.name)), others = entries.filter((e) => !pictures.includes(e));
       files = others.filter((e) => !e.dir && !e.link).concat(pictures);

@@ -7,8 +7,9 @@ import { problemText } from '../problem.js';
 import { read, runPath, send } from '../request.js';
 import { link } from '../router.js';
 import { badge, barOrder, facts, figures, panel, partitionsLink, progress, time } from '../status.js';
-import { amount, duration, isTerminal, number, parseBytes, parseDuration, pluralize, reserved, size } from '../format.js';
+import { amount, duration, isTerminal, number, parseBytes, parseDuration, pluralize, repeatedAttempts, reserved, size } from '../format.js';
 import { jobFacts } from './job_facts.js';
+import { resumeHint } from './run_actions.js';
 import { failures } from './run_failures.js';
 import { head } from './run_head.js';
 import { pollTimeline, stragglers, workMs } from './timeline.js';
@@ -32,6 +33,7 @@ export async function view(context) {
   /** @param {Summary} run */
   function draw(run) {
     show(notes, [run.error, run.conflict && (run.conflict.message ?? 'Outputs conflict.')].map((text) => text && h('p', { class: 'problem pre' }, text)),
+      run.typed && isTerminal(run.status) && run.status !== 'succeeded' && h('p', { class: 'note' }, resumeHint),
       run.waiting?.map((w) => h('p', { class: 'note' }, h('b', {}, 'Waiting: '), w)), run.warnings?.map((w) => h('p', { class: 'note warning' }, w)));
     failed.update(run);
     if (query.get('only')) {
@@ -41,7 +43,7 @@ export async function view(context) {
     show(details, h('div', { class: 'panels' }, panel('Speed', speed(run, timeline), link(base + '/timeline', 'Show the timeline')), panel('Cost', cost(run, job))),
       run.regions && panel('Regions', run.regions.map(region)),
       panel('Run', facts(runFacts(run, result && link(base + '/results', result)))),
-      job && panel('Job', jobFacts(job), jobspec ? h('pre', { class: 'log', tabindex: 0, 'data-key': 'jobspec' }, jobspec) : h('button', { onclick: () => readJobspec(run) }, 'Show the jobspec')));
+      job && panel('Job', jobFacts(job, [], run.typed), jobspec ? h('pre', { class: 'log', tabindex: 0, 'data-key': 'jobspec' }, jobspec) : h('button', { onclick: () => readJobspec(run) }, 'Show the jobspec')));
   }
 
   /** @param {Summary} run */
@@ -78,11 +80,12 @@ export async function view(context) {
 /** @param {Summary} run @param {import('../types').Timeline | undefined} t */
 function speed(run, t) {
   const active = !isTerminal(run.status), [low, high] = [run.eta_low, run.eta_high].map((eta) => eta && duration(parseDuration(eta)));
-  const attempts = run.totals ? run.totals.attempts + run.totals.lost_attempts - run.partitions.succeeded - run.partitions.failed : 0;
-  const idle = t?.idle?.reduce((sum, gap) => sum + gap.duration_ms, 0);
+  const attempts = repeatedAttempts(run);
+  const idle = attempts <= 0 && t?.idle?.reduce((sum, gap) => sum + gap.duration_ms, 0);
   const firstStart = attempts > 0 ? run.started : t?.start ?? run.started ?? run.ended; // the timeline lacks earlier attempts
   return [
-    figures([['At work', t?.start ? duration(workMs(t)) : '–'], ['Median partition', t?.slow_ms ? duration(t.slow_ms / 3) : '–'],
+    figures([attempts > 0 ? ['Sum of all attempts', duration(run.totals?.duration_ms ?? 0)] : ['At work', t?.start ? duration(workMs(t)) : '–'],
+      ['Median partition', t?.slow_ms ? duration(t.slow_ms / 3) : '–'],
       active ? ['Ends in', low === high ? low || '–' : `${low} to ${high}`] : ['Nodes', t ? number(t.lanes.length) + (t.others ? '+' : '') : '–']]),
     facts([
       ['Waited to start', duration((firstStart ? Date.parse(firstStart) : Date.now()) - Date.parse(run.submitted))],
@@ -94,16 +97,16 @@ function speed(run, t) {
 }
 
 /** @param {Summary} run @param {Job | undefined} job */
-function cost({ totals }, job) {
+function cost({ totals, typed }, job) {
   if (!totals) return h('p', { class: 'quiet' }, 'The usage of this run is not recorded: it began before all servers were upgraded.');
-  const hours = reserved(totals), peak = totals.peak_memory_bytes, requested = parseBytes(job?.task.resources.memory ?? '0');
+  const hours = reserved(totals), peak = totals.peak_memory_bytes, requested = !typed?.no_memory && parseBytes(job?.task.resources.memory ?? '0');
   const unfinished = totals.lost_attempts + totals.stopped_attempts;
   return [
-    figures([['CPU time', duration(totals.cpu_ms)], ['Core-hours', amount(hours.cores)], hours.devices ? ['Device-hours', amount(hours.devices)] : ['GiB-hours', amount(hours.memory)]]),
+    figures([['CPU time', duration(totals.cpu_ms)], ['Core-hours', amount(hours.cores)], hours.devices ? ['Device-hours', amount(hours.devices)] : ['GiB-hours', typed?.no_memory ? '–' : amount(hours.memory)]]),
     facts([
       ['Peak memory', peak && (requested ? meter(peak, requested, `${size(peak)} of ${size(requested)} requested`) : size(peak))],
       ['CPU use', hours.cores && meter(totals.cpu_ms, totals.millicore_ms / 1000, `${number(Math.round(1e5 * totals.cpu_ms / totals.millicore_ms))} % of the reserved cores`)],
-      ['GiB-hours', hours.devices && amount(hours.memory)], ['Stored', totals.stored_bytes && size(totals.stored_bytes)]]),
+      ['GiB-hours', hours.devices && !typed?.no_memory && amount(hours.memory)], ['Stored', totals.stored_bytes && size(totals.stored_bytes)]]),
     h('p', { class: 'quiet' }, `Of ${pluralize(totals.attempts, 'ended attempt')}. Hours count what they reserved.`,
       unfinished > 0 && ` Not counted: ${pluralize(unfinished, 'lost or stopped attempt')}.`)];
 }

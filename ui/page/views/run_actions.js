@@ -9,6 +9,9 @@ import { countPartitions, pluralize, isTerminal, parseRanges } from '../format.j
 /** @typedef {import('../types').RunStub} RunStub */
 /** @typedef {import('../action.js').Action} Action */
 
+/** Nothing runs tasks or collects their outputs after `agent run` has ended. */
+export const resumeHint = 'To retry, run the command again with -resume.';
+
 /** @param {RunStub} run */
 export function runActions(run) {
   const retry = retryButton(run.partitions.failed ? 'Retry failed' : 'Retry cancelled', run, '', { id: 'retry' });
@@ -32,7 +35,7 @@ export function retryButton(text, run, ranges, attributes) {
       command: () => command('job retry', [...partitions ? ['-partition', partitions] : ['-failed'], run.id]),
       run: () => send('POST', runPath(run, 'retry'), { body: partitions ? { partitions } : { failed: true } }),
     };
-  }, attributes);
+  }, { ...attributes, ...run.typed && isTerminal(run.status) && { disabled: true, title: resumeHint } });
 }
 
 /** Returns the failed and cancelled partitions among some. @param {RunStub} run @param {string} partitions */

@@ -26,12 +26,12 @@ export function failures(signal) {
     for (const p of unread) rows.set(p, '');
     if (unread.length) {
       read(runPath(run, 'partitions'), { partitions: unread.join(',') }, signal).then(({ data }) => {
-        for (const p of data) rows.set(p.index, rowText(p.row ?? {}));
+        for (const p of data) rows.set(p.index, rowText(run, p.row));
         update(run);
       }, () => unread.forEach((p) => rows.delete(p))); // the next update tries again
     }
     const known = new Set(element.querySelectorAll('pre'));
-    show(element, groups.length > 0 && h('h2', {}, run.partitions.failed ? 'Failures' : 'Failed attempts'), groups.map((g) => card(run, g, items(g, rows), signal)));
+    show(element, groups.length > 0 && h('h2', {}, run.partitions.failed ? 'Failures' : 'Failed attempts'), groups.map((g) => card(run, g, items(run, g, rows), signal)));
     for (const stderr of element.querySelectorAll('pre')) if (!known.has(stderr)) stderr.scrollTop = stderr.scrollHeight;
   }
   return { element, update };
@@ -43,11 +43,11 @@ function firstPartitions(g) {
     .flatMap(({ first, last }) => Array.from({ length: Math.min(last - first + 1, maxItems) }, (_, i) => first + i)).slice(0, maxItems);
 }
 
-/** Names the first partitions of a group by their files or rows. @param {ErrorGroup} g @param {Map<number, string>} rows */
-function items(g, rows) {
+/** Names the first partitions of a group by their files or rows. @param {Summary} run @param {ErrorGroup} g @param {Map<number, string>} rows */
+function items(run, g, rows) {
   return firstPartitions(g).map((partition, i) => {
     const input = g.inputs?.find((x) => x.partition === partition);
-    const name = input ? oneLine(input.path) + (input.more ? ` and ${number(input.more)} more` : '') : rows.get(partition) || i === 0 && g.row && rowText(g.row);
+    const name = input ? oneLine(input.path) + (input.more ? ` and ${number(input.more)} more` : '') : rows.get(partition) || i === 0 && g.row && rowText(run, g.row);
     return { partition, name: name || `partition ${partition}` };
   });
 }

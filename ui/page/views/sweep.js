@@ -11,26 +11,21 @@ import { isTerminal, number, pluralize, size } from '../format.js';
 
 /** How much of the table is read and sorted, in bytes, and how many rows of that are shown. */
 const maxBytes = 4 << 20, maxRows = 200;
-/** More keys than these are not metrics, and stay in their lines. */
-const maxMetrics = 100;
 
-/** Returns the values of a JSON object as text, or null for another line. @param {string} line */
-function parseMetrics(line) {
-  try {
-    const exact = JSON.parse(line, /** @param {{ source?: string }} [context] */ (_, value, context) => typeof value === 'number' ? context?.source ?? value : value); // all digits
-    return line.trimStart().startsWith('{') ? new Map(Object.entries(JSON.parse(line)).map(([key, value]) => [key, typeof value === 'object' ? JSON.stringify(value) : String(exact[key])])) : null;
-  } catch {
-    return null;
-  }
-}
-
-/** Gives each key of the last lines a column, as `agent run` does. @param {string[][]} table Its last column is last_line. */
-function withMetrics([heading = [], ...rows]) {
-  const last = heading.length - 1, metrics = rows.map((r) => parseMetrics(r[last] ?? '')), keys = [...new Set(metrics.flatMap((m) => [...m?.keys() ?? []]))];
-  if (keys.length > maxMetrics) return [heading, ...rows];
-  const otherLines = rows.some((r, i) => r[last] && !metrics[i]);
-  return [[...heading.slice(0, last), ...keys, ...otherLines ? [heading[last]] : []],
-    ...rows.map((r, i) => [...r.slice(0, last), ...keys.map((key) => metrics[i]?.get(key) ?? ''), ...otherLines ? [metrics[i] ? '' : r[last]] : []])];
+/**
+ * Drops the last lines if there are none. For `agent run`, it also gives the job's columns the user's names, or drops them.
+ * @param {string[][]} table @param {import('../types').Typed} [typed]
+ */
+function forDisplay([heading = [], ...rows], typed) {
+  const names = typed?.columns ?? {}, own = typed ? heading.indexOf('status') : 0, taken = new Set([...Object.values(names), ...heading.slice(own)]);
+  const titles = heading.map((title, i) => {
+    if (i < own) return names[title];
+    if (i === heading.length - 1 && !rows.some((r) => r[i])) return undefined;
+    if (!Object.values(names).includes(title)) return title;
+    while (taken.has(title)) title = (i < own + 2 ? 'run_' : 'result_') + title;
+    return title;
+  });
+  return [titles.filter((title) => title !== undefined), ...rows.map((r) => r.filter((_, i) => titles[i] !== undefined))];
 }
 
 /** Returns an element that stays empty for other jobs. @param {{ run: import('../types').Summary }} latest @param {AbortSignal} signal */
@@ -44,13 +39,13 @@ export function sweepTable(latest, signal) {
     const { split } = (await read(runPath(run), {}, pollSignal)).data.job;
     if (!split?.sweep && !split?.rows) return Infinity;
     const bytes = await firstBytes(await request(), maxBytes + 1), truncated = bytes.size > maxBytes;
-    const [heading = [], ...rows] = withMetrics(parseTable(await bytes.text(), ','));
+    const [heading = [], ...rows] = forDisplay(parseTable(await bytes.text(), ','), run.typed);
     if (truncated) rows.pop(); // it may be incomplete
     content.replaceChildren(panel('Outcomes',
       sheet(heading, rows, maxRows, { sort: new URLSearchParams(location.search).get('sort') ?? '', onSort: (sort) => updateQuery({ sort }) }),
       h('p', { class: 'tools' }, h('span', { class: 'quiet' }, rows.length > maxRows && `The first ${number(maxRows)} of `, pluralize(rows.length, 'row'),
         truncated && `. Sorting covers only these, the first ${size(maxBytes)} of the table.`),
-      downloadButton(() => 'results.csv', request, (error) => show(problem, problemText(error)), 'Download results.csv'))));
+      !run.typed && downloadButton(() => 'results.csv', request, (error) => show(problem, problemText(error)), 'Download results.csv'))));
     shown = run.ended ?? '';
     return 500;
   });

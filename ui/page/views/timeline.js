@@ -5,7 +5,7 @@ import { poll } from '../poll.js';
 import { read, runPath } from '../request.js';
 import { navigate, href } from '../router.js';
 import { panel, partitionsLink } from '../status.js';
-import { amount, pluralize, duration, fullTime, isTerminal, number, oneLine } from '../format.js';
+import { amount, pluralize, duration, fullTime, isTerminal, number, oneLine, repeatedAttempts } from '../format.js';
 import { head } from './run_head.js';
 
 /** @typedef {import('../types').Timeline} Timeline */
@@ -56,7 +56,7 @@ export function stragglers(t, run, limit) {
 /** @param {import('../types').TimelineAttempt} attempt @param {Timeline} t */
 function isSlow(attempt, t) { return attempt.duration_ms > (t.slow_ms ?? Infinity); }
 
-/** @param {Timeline} t @param {{ id: string }} run */
+/** @param {Timeline} t @param {import('../types').Summary} run */
 function drawing(t, run) {
   if (!t.start) return h('p', { class: 'quiet' }, 'No partition has started yet.');
   const length = Math.max(1, workMs(t)), { idle = [], throughput = [], throughput_ms: period = 1 } = t;
@@ -65,6 +65,7 @@ function drawing(t, run) {
   const key = (/** @type {string} */ kind, /** @type {string} */ text) => h('span', {}, h('i', { class: kind }), text);
   return [
     panel(`${duration(length)} at work`, h('p', { class: 'quiet' }, `From ${fullTime(t.start)}. `,
+      repeatedAttempts(run) > 0 && `Not shown: ${pluralize(repeatedAttempts(run), 'earlier attempt')}, which may have run in periods that look idle. `,
       idle.length > 0 && `${pluralize(idle.length, 'idle period')} folded: ${longest.map((g) => `${duration(g.duration_ms)} at ${duration(g.at_ms)}`).join(', ')}${idle.length > longest.length ? ', …' : '.'} `,
       t.bucket_ms > 0 && `The height of a lane shows how many partitions ran within ${duration(t.bucket_ms)}. `, t.others > 0 && `Not drawn: ${pluralize(t.others, 'attempt')} on further nodes.`),
     throughput.some(Boolean) && h('div', { class: 'lane' }, h('span', { class: 'name' }, 'Throughput'), columnChart({
