@@ -33,3 +33,14 @@ func (l levelRaiser) Run(ctx context.Context) error {
 		}
 	}
 }
+
+// raiseLevelTo raises the level if all servers support the required one, and reports whether it did. In a new cluster, the first
+// submission can arrive before the levelRaiser has run.
+func (t *Term) raiseLevelTo(ctx context.Context, required uint32) bool {
+	supported, _ := t.config.SupportedLevel(ctx)
+	if supported < required {
+		return false
+	}
+	_, err := t.Propose(ctx, &fsm.RaiseLevel{Level: supported})
+	return err == nil
+}

@@ -23,7 +23,7 @@ type Consensus interface {
 func (t *Term) Apply(ctx context.Context, c *fsm.Command) (fsm.Reply, error) {
 	snap := t.Snapshot()
 	if snap.Level() < level.Newest { // finding the required level decodes the job
-		if required, feature := c.RequiredLevel(); required > snap.Level() {
+		if required, feature := c.RequiredLevel(); required > snap.Level() && !t.raiseLevelTo(ctx, required) {
 			return fsm.Reply{}, t.config.LevelError(feature, required)
 		}
 	}

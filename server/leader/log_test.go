@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/server/clock"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/state"
@@ -32,6 +33,9 @@ func (*memoryLog) Barrier(context.Context) error      { return nil }
 func newTerm(c Config) *Term {
 	c.Logger, c.Anchor = slog.New(slog.DiscardHandler), new(clock.Anchor)
 	c.LevelError = func(feature string, _ uint32) error { return sheaf.Conflict.New(feature) }
+	if c.SupportedLevel == nil {
+		c.SupportedLevel = func(context.Context) (uint32, <-chan struct{}) { return level.First, nil }
+	}
 	return New(c)
 }
 
@@ -104,5 +108,15 @@ func TestLevelIsCheckedBeforeLogging(t *testing.T) {
 	term := newMemoryTerm()
 	if _, err := term.Propose(t.Context(), &fsm.FollowAccess{}); sheaf.ClassOf(err) != sheaf.Conflict || term.Snapshot().Index() != 0 {
 		t.Errorf("got %v and index %d, want a conflict and no entry", err, term.Snapshot().Index())
+	}
+}
+
+func TestLevelRisesForTheFirstCommand(t *testing.T) {
+	term := newMemoryTerm()
+	term.config.SupportedLevel = func(context.Context) (uint32, <-chan struct{}) { return level.Newest, nil }
+	mustPropose(t, term, &fsm.Bootstrap{ClusterId: "c"})
+	_, _ = term.Propose(t.Context(), &fsm.FollowAccess{}) // the state machine may reject it
+	if got := term.Snapshot().Level(); got != level.Newest {
+		t.Errorf("got level %d, want %d", got, level.Newest)
 	}
 }
