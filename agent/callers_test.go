@@ -228,8 +228,9 @@ func TestEveryEndpointByCertificateAndToken(t *testing.T) {
 		}
 	}
 	slices.Sort(open)
-	if want := []string{"get /livez", "get /readyz", "get /v1/acl/self", "get /v1/agent/health", "get /v1/openapi.json", "get /v1/regions",
-		"post /v1/acl/bootstrap"}; !slices.Equal(open, want) {
+	if want := []string{"get /livez", "get /readyz", "get /v1/acl/providers", "get /v1/acl/self", "get /v1/agent/health",
+		"get /v1/openapi.json", "get /v1/regions", "post /v1/acl/bootstrap", "post /v1/acl/login",
+		"post /v1/acl/login/device"}; !slices.Equal(open, want) {
 		t.Errorf("got open endpoints %v, want %v", open, want)
 	}
 	if len(described.Paths) < 40 {

@@ -11,9 +11,6 @@ import (
 
 // TestModesApplyToTheUser: no way of staging gives a user a file in another's directory.
 func TestModesApplyToTheUser(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("only root can act as other users")
-	}
 	const owner, other = 200610, 200611
 	root := filepath.Join(t.TempDir(), "hidden", "root")
 	writeFile(t, root+"/private/sub/x", "secret\n")
