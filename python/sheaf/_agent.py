@@ -10,6 +10,10 @@ from typing import Any
 
 from ._errors import SheafError
 
+_ADVICE = {"add -python or -conda FILE": "add python=True or conda=FILE",
+           "write results to {out} or to a new file for each item, and logs to stderr":
+           "return results from the call or write a new file in each call, and print logs",
+           "print to stdout, or write one file": "return the data, or write one file"}
 _RENAMED = {"jobs": "j", "with_": "with", "variables": "var", "params": "param"}
 
 
@@ -38,17 +42,24 @@ def flags(options: Mapping[str, Any]) -> list[str]:
         elif name in ("memory", "max_memory") and isinstance(value, int):
             value = f"{value}B"
         elif isinstance(value, Mapping):
-            value = [f"{key}={_text(v)}" for key, v in value.items()]
+            value = [f"{key}={_text(v)}" for key, v in value.items() if v is not None]
         flag = "-" + _RENAMED.get(name, name.replace("_", "-"))
         result += [f"{flag}={_text(v)}" for v in (value if isinstance(value, (list, tuple)) else [value])]
     return result
+
+
+def advice(text: str) -> str:
+    """Returns a message with the remedies of Python in the place of those of the command line."""
+    for theirs, ours in _ADVICE.items():
+        text = text.replace(theirs, ours)
+    return re.sub(r"(?<!\S)-(with|project) (PATH|DIR)\b", lambda match: f"{match[1].replace('with', 'with_')}={match[2]}", text)
 
 
 def keywords(text: str) -> str:
     """Returns a message with keyword arguments in the place of the flags that limit a task."""
     def keyword(match: re.Match[str]) -> str:
         return ("jobs" if match[1] == "j" else match[1].replace("-", "_")) + (f'="{match[2]}"' if match[2] else "=")
-    return re.sub(r"(?<!\S)-(timeout|memory|max-memory|j)\b(?:[ =](\d[\w.]*\w))?", keyword, text)
+    return re.sub(r"(?<!\S)-(timeout|memory|max-memory|j)\b(?:[ =](\d[\w.]*\w))?", keyword, advice(text))
 
 
 def _text(value: object) -> str:

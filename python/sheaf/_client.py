@@ -6,7 +6,7 @@ import os
 import re
 import subprocess
 import tempfile
-from collections.abc import Generator, Mapping
+from collections.abc import Collection, Generator, Mapping
 from datetime import datetime
 from pathlib import Path
 from typing import Any, TypeVar
@@ -146,7 +146,7 @@ class Client:
     def submit(self, jobspec: "str | os.PathLike[str]", *, variables: Mapping[str, object] | None = None,
                params: Mapping[str, object] | None = None, **options: Any) -> Run:
         """Submits a file with one job. `options` are flags of `agent job run`, such as upload=True."""
-        values = {name: json.dumps(v) if isinstance(v, (list, tuple, dict)) else v for name, v in (variables or {}).items()}
+        values = {name: _variable(value) for name, value in (variables or {}).items()}
         reply = json.loads(self._call("job", "run", os.path.abspath(jobspec), detach=True, json=True, variables=values, params=params,
                                       **options))
         if not isinstance(reply, dict) or "partitions" not in reply:
@@ -177,6 +177,23 @@ class Client:
                     process.kill()
             stderr.seek(0)
             _check(process.returncode, stderr.read())
+
+
+def _variable(value: Any) -> object:
+    """Returns a collection in the syntax of HCL, with nothing that is evaluated, and anything else as it is."""
+    def plain(part: Any) -> Any:
+        if isinstance(part, Mapping):
+            return {plain(key): plain(member) for key, member in part.items()}
+        if hasattr(part, "tolist"):  # of numpy and pandas
+            part = part.tolist()
+        if isinstance(part, (bytes, os.PathLike)):
+            return os.fsdecode(part)
+        return [plain(member) for member in part] if isinstance(part, Collection) and not isinstance(part, str) else part
+
+    if not isinstance(value := plain(value), (list, dict)):
+        return value
+    escapes = {"$": r"\u0024", "%": r"\u0025", r"\b": r"\u0008", r"\f": r"\u000c"}
+    return re.sub(r"\\.|[$%](?=[$%]*\{)", lambda match: escapes.get(match[0], match[0]), json.dumps(value, ensure_ascii=False, default=str))
 
 
 def _check(code: int, stderr: bytes) -> None:

@@ -134,6 +134,7 @@ class _Pool:
             keep = isinstance(fn, types.FunctionType) and not fn.__closure__
             survey = Survey(self._generators)
             data = pickle.dumps((survey.dump_function(fn), keep, survey.dump_item((args, kwargs)), main_classes(), survey.state()))
+            self._session.check_variables(survey.variables)
         except Exception as error:
             future.set_exception(unpicklable(name, error))
         with self._lock:

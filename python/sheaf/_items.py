@@ -18,7 +18,7 @@ _BATCHES_PER_SLOT = 64
 _MIN_REMOTE_SLOTS = 16
 # A crash repeats its batch, and a worker holds one in memory.
 _MAX_BATCH_ITEMS, _MAX_BATCH_BYTES = 1000, 8 << 20
-# The classes and the directories that items have in common are examined once.
+# The classes that items have in common are examined once.
 _MAX_CACHED = 1024
 
 # Returns the positions in `pending` of the items of a partition.
@@ -36,8 +36,8 @@ class Items:
     def item(self, index: int) -> Any:
         raise NotImplementedError
 
-    def identities(self) -> Iterator[bytes]:
-        """Returns a digest of each item, followed by one of the files that it names."""
+    def identities(self) -> Iterator[tuple[bytes, list[str]]]:
+        """Returns a digest of each item, and the files that it names."""
         return iter(())
 
     def send(self, positions: range, batch_size: int | None) -> tuple[int, Locator]:
@@ -59,10 +59,10 @@ class Values(Items):
 
     def __init__(self, session: Session, values: Iterable[Any], survey: Survey, resume: bool) -> None:
         super().__init__(session)
-        self._identities: list[bytes] = []
+        self._identities: list[tuple[bytes, list[str]]] = []
         if resume:
             from . import _resume
-            stamps, identify_class = functools.lru_cache(_MAX_CACHED)(_resume.stamps), functools.lru_cache(_MAX_CACHED)(_resume.identify)
+            identify_class = functools.lru_cache(_MAX_CACHED)(_resume.identify)
         self._path, self._offsets = session.scratch.path("values"), array("Q", [0])
         with open(self._path, "wb") as file:
             for index, value in enumerate(values):
@@ -71,8 +71,7 @@ class Values(Items):
                 except Exception as error:
                     raise unpicklable(f"item {index} ({short(value)})", error)
                 if resume:
-                    files = b"".join(map(stamps, _resume.named_files(value)))
-                    self._identities.append(_resume.identify(value, identify_class, data) + (files and _resume.digest(files)))
+                    self._identities.append((_resume.identify(value, identify_class, data), _resume.named_files(value)))
                 self._offsets.append(self._offsets[-1] + file.write(_worker.LENGTH.pack(len(data))) + file.write(data))
         self.count = len(self._offsets) - 1
 
@@ -85,8 +84,9 @@ class Values(Items):
         except Exception as error:
             return f"<cannot unpickle: {error}>"
 
-    def identities(self) -> Iterator[bytes]:
-        return iter(self._identities)
+    def identities(self) -> Iterator[tuple[bytes, list[str]]]:
+        identities, self._identities = self._identities, []
+        return iter(identities)
 
     def send(self, positions: range, batch_size: int | None) -> tuple[int, Locator]:
         size, offsets = batch_size or self.automatic_size(len(positions)), self._offsets
@@ -119,9 +119,9 @@ class Paths(Items):
     def item(self, index: int) -> str:
         return self._paths[index]
 
-    def identities(self) -> Iterator[bytes]:
+    def identities(self) -> Iterator[tuple[bytes, list[str]]]:
         from . import _resume
-        return (_resume.digest(os.fsencode(path)) + _resume.stamps(path) for path in self._paths)
+        return ((_resume.digest(os.fsencode(path)), [path]) for path in self._paths)
 
     def send(self, positions: range, batch_size: int | None) -> tuple[int, Locator]:
         paths = (self._paths[self.pending[position]] for position in positions)

@@ -4,12 +4,13 @@ import contextlib
 import os
 import pickle
 import sys
+import weakref
 from array import array
 from collections import Counter, OrderedDict
 from collections.abc import Callable, Generator, Iterable, Iterator
 from typing import TYPE_CHECKING, Any, Literal, TypeVar, overload
 
-from . import _worker
+from . import _variables, _worker
 from ._errors import Failure, SheafError, short
 from ._files import Files
 from ._items import Items, Locator, Paths, URLs, Values
@@ -18,12 +19,13 @@ from ._state import Survey
 from ._worker import Record
 
 if TYPE_CHECKING:
-    from ._resume import Store
+    from ._resume import Stamps, Store
 
 R = TypeVar("R")
 
 # The end of an item's prints that `resume` keeps.
 _MAX_KEPT_LOG_BYTES = 1 << 20
+_UNUSED = "warning: nothing has iterated over a sheaf.map, so its run is cancelled\nto wait for all calls, write list(sheaf.map(...))\n"
 
 
 @overload
@@ -75,11 +77,15 @@ def map(function: Any, items: Iterable[Any], /, *, ordered: bool = True, errors:
         with contextlib.closing(_Run(Session(options), errors == "return")) as run:
             run.prepare(function, items, resume, options)
             run.start(batch_size, progress)
-            yield None
+            try:
+                yield None
+            finally:
+                unused.detach()
             yield from run.results(ordered)
 
     results = run()
     next(results)  # from here on, closing it cleans up
+    unused = weakref.finalize(results, show, "stderr", _UNUSED)  # it is called before a dropped generator is closed
     return results
 
 
@@ -87,6 +93,7 @@ class _Run:
     """The state of a call of `map`. An index counts all items, and a position only those that have to run."""
 
     items: Items
+    stamps: "Stamps"  # with a store
 
     def __init__(self, session: Session, return_errors: bool) -> None:
         self.session, self.return_errors = session, return_errors
@@ -106,6 +113,7 @@ class _Run:
             raise unpicklable(f"the function {short(function)}", error)
         values = None if isinstance(items, Files) else Values(session, items, self.survey, resume is not None)
         session.scratch.write("lib/function", pickle.dumps(self.survey.state()) + pickled)
+        session.check_variables(self.survey.variables)
         if values is not None:
             self.items = values
             session.start(Values.kind)
@@ -125,32 +133,42 @@ class _Run:
         from . import _resume
         shared = options.get("with_") or []
         paths = [os.fspath(path) for path in (shared if isinstance(shared, (list, tuple)) else [shared])]
-        env = options.get("env")
-        if isinstance(env, (str, list, tuple)):  # a name alone stands for its present value
-            env = [f"{v}={os.environ[v]}" if v in os.environ else v for v in ([env] if isinstance(env, str) else env)]
-        code = self.session.query(code=_resume.source_files(self.survey) + paths) + _resume.digest(ascii(env).encode())
-        self.store = _resume.Store(identity, code + _resume.identify(function))
+        env = options.get("env") or []
+        named = [] if isinstance(env, dict) else [os.environ.get(name) for name in ([env] if isinstance(env, str) else env)]
+        variables = _resume.digest(ascii([env, named, _variables.changed(options)]).encode())
+        code = self.session.query(code=_resume.source_files(self.survey) + paths) + variables
+        self.stamps, self.store = _resume.Stamps(), _resume.Store(identity, code + _resume.identify(function))
         if self.store.outdated:
             show("stderr", f"the code or a value that it uses has changed since the last map with resume={identity[0]!r}, "
                            "so every item runs again\n")
-        elif self.store.incomplete:
-            show("stderr", f"items whose outputs are changed or gone run again: {self.store.incomplete:,}\n")
-        finished = self.store.rows
+        finished, gone = self.store.rows, self.store.gone
         if self.items.count is None:  # the workers compare the content
+            if gone:
+                show("stderr", "items whose outputs are changed or gone run again\n")
             self.session.scratch.write("lib/finished", b"".join(_worker.LENGTH.pack(len(key)) + key for key in finished))
             return
         seen: Counter[bytes] = Counter()  # equal items have results of their own
-        for key in self.items.identities():
+        for index, (key, files) in enumerate(self.items.identities()):
+            key += self.stamps.before(index, files)
             seen[key] += 1
             self.keys.append(key if seen[key] == 1 else key + b"%d" % seen[key])
         self.items.pending = array("Q", (index for index, key in enumerate(self.keys) if key not in finished))
+        self.stamps.owners = {path: index for path, index in self.stamps.owners.items() if self.keys[index] not in finished}
+        if kept := [self.items.item(index) for index, key in enumerate(self.keys) if key in self.store.kept and key in finished]:
+            show("stderr", f"warning: files that other code has edited in place do not run again, and keep its results: {short(kept)}\n"
+                           "touch them to apply the new code\n")
+        if incomplete := sum(key in gone for key in self.keys):
+            show("stderr", f"items whose outputs are changed or gone run again: {incomplete:,}\n")
         size = _resume.DIGEST_BYTES
-        known = {key[:size] for key in finished if len(key) >= 2 * size}
-        if changed := sum(len(self.keys[index]) == 2 * size and self.keys[index][:size] in known for index in self.items.pending):
+        known = {key[:size] for key in (*finished, *gone) if len(key) >= 2 * size}
+        pending = (self.keys[index] for index in self.items.pending)
+        if changed := sum(len(key) == 2 * size and key[:size] in known and key not in gone for key in pending):
             show("stderr", f"items that name files or directories that have changed run again: {changed:,}\n")
 
     def start(self, batch_size: int | None, progress: bool | None) -> None:
         count = self.items.count
+        if self.store and self.stamps.owners and self.session.in_place:  # a stopped batch would lose track of the files that it has edited
+            batch_size = batch_size or 1
         if self.items.pending:
             self.send(range(len(self.items.pending)), batch_size)
         if progress or progress is None and ("ipykernel" in sys.modules or sys.stderr and sys.stderr.isatty()):
@@ -180,14 +198,27 @@ class _Run:
         if self.bar is not None:
             self.bar.update(len(positions))
 
-    def successes(self, positions: range, event: Event) -> Iterator[tuple[bytes, Record, object]]:
+    def successes(self, positions: range, event: Event) -> Iterator[tuple[bytes, Record, list[str], bool]]:
+        from ._resume import DIGEST_BYTES, named_files
         for position, record in zip(positions, self.session.records(event)):
             if record.status == _worker.RETURNED:
                 if len(positions) == 1:
                     stdout, stderr = (self.session.read_log(event, stream, _MAX_KEPT_LOG_BYTES) for stream in ("stdout", "stderr"))
                     record = record._replace(stdout=stdout, stderr=stderr)
-                index = self.items.pending[position]
-                yield record.key or self.keys[index], record, self.items.item(index) if isinstance(self.items, Values) else None
+                if isinstance(self.items, URLs):
+                    yield record.key, record, [], False
+                    continue
+                index, edits = self.items.pending[position], len(self.stamps.edited)
+                item, key = self.items.item(index), self.keys[index]
+                if record.key == _worker.UNTOUCHED:  # any change is the user's
+                    self.stamps.owners.pop(item, None)
+                    yield key, record, [], False
+                    continue
+                files = named_files(item) if isinstance(self.items, Values) else [item]
+                repetition = key[len(key) - len(key) % DIGEST_BYTES:]
+                key = key[:DIGEST_BYTES] + self.stamps.after(index, files) + repetition
+                edited = len(self.stamps.edited) > edits and isinstance(item, (str, os.PathLike)) and os.path.isfile(files[0])
+                yield key, record, files if isinstance(self.items, Values) else [], edited
 
     def wait(self, position: int | None) -> tuple[range, Event] | None:
         """Returns the partition that begins at a position, or else any. It is None after the last one."""
@@ -282,3 +313,9 @@ class _Run:
                 self.session.stop()
                 while not self.session.events.empty():  # keep what has finished
                     self.receive(closing=True)
+                if edited := self.stamps.edited:
+                    show("stderr", f"files of finished items changed during the run: {short(edited)}; "
+                                   "if not by their calls, touch them before you resume\n")
+                if half_done := self.stamps.half_done():
+                    show("stderr", f"warning: files of unfinished items changed during the run: {short(half_done)}\n"
+                                   "they will run again as they are now; restore them if that would do harm\n")

@@ -176,6 +176,38 @@ def _stamp(path: str | bytes) -> str:
     return "directory" if stat.S_ISDIR(info.st_mode) else f"{info.st_size} {info.st_mtime_ns}"
 
 
+class Stamps:
+    """The files that items name. One that a single item names counts as it is after the call, which may have edited it."""
+
+    def __init__(self) -> None:
+        self._before: dict[str, bytes] = {}
+        self.owners: dict[str, int] = {}  # the index of that item, until it has succeeded
+        self.edited: list[str] = []
+
+    def before(self, index: int, paths: list[str]) -> bytes:
+        for path in paths:
+            if path in self._before:
+                self.owners.pop(path, None)
+            else:
+                self._before[path], self.owners[path] = stamps(path), index
+        return digest(b"".join(self._before[path] for path in paths)) if paths else b""
+
+    def after(self, index: int, paths: list[str]) -> bytes:
+        for path in paths:
+            if path not in self._before:
+                self._before[path] = stamps(path)
+            elif self.owners.get(path) == index:
+                del self.owners[path]
+                if (now := stamps(path)) != self._before[path]:
+                    self._before[path] = now
+                    self.edited.append(path)
+        return digest(b"".join(self._before[path] for path in paths)) if paths else b""
+
+    def half_done(self) -> list[str]:
+        """Returns the changed files of the items that have not succeeded."""
+        return [path for path in self.owners if os.path.exists(path) and stamps(path) != self._before[path]]
+
+
 class Store:
     """The records of the items that have succeeded under one key, for one function in one directory. Other code empties it.
 
@@ -199,13 +231,19 @@ class Store:
             self._db.execute("PRAGMA synchronous = NORMAL")
             # An index of random keys would be rewritten by every commit, so it is kept in memory.
             self._db.execute("CREATE TABLE IF NOT EXISTS results (key, code, payload, stdout, stderr)")
+            # Other code would edit these files a second time.
+            self._db.execute("CREATE TABLE IF NOT EXISTS edited (key, code)")
+            self._db.execute("UPDATE results SET code = ?1 WHERE code != ?1 AND key IN (SELECT key FROM edited)", (code,))
+            self.kept = {key for key, in self._db.execute("SELECT key FROM edited WHERE code != ?", (code,))}
             self.outdated = self._db.execute("DELETE FROM results WHERE code != ?", (code,)).rowcount
             self._db.execute("CREATE TABLE IF NOT EXISTS files (key, path, stamp)")  # those that results name, and without a stamp, items
-            gone = {key for key, name, stamp in self._db.execute("SELECT key, path, stamp FROM files")
-                    if (_stamp(name) != stamp if stamp else not os.path.exists(name))}
-            self._db.create_function("gone", 1, gone.__contains__)
-            self.incomplete = self._db.execute("DELETE FROM results WHERE gone(key)").rowcount if gone else 0
-            self._db.execute("DELETE FROM files WHERE key NOT IN (SELECT key FROM results)")
+            self.gone = {key for key, name, stamp in self._db.execute("SELECT key, path, stamp FROM files")
+                         if (_stamp(name) != stamp if stamp else not os.path.exists(name))}
+            self._db.create_function("gone", 1, self.gone.__contains__)
+            if self.gone:
+                self._db.execute("DELETE FROM results WHERE gone(key)")
+            for table in "files", "edited":
+                self._db.execute(f"DELETE FROM {table} WHERE key NOT IN (SELECT key FROM results)")
         os.utime(path)
         self.rows: dict[bytes, int] = dict(self._db.execute("SELECT key, rowid FROM results WHERE code = ?", (code,)))  # of earlier runs
 
@@ -217,13 +255,15 @@ class Store:
                              "give each map its own key")
         return Record(0, *row)
 
-    def put(self, records: Iterable[tuple[bytes, Record, object]]) -> None:
+    def put(self, records: Iterable[tuple[bytes, Record, list[str], bool]]) -> None:
+        """Keeps records, each with the files of its item, and whether the item is a file that its call has edited."""
         with self._db:
-            for key, record, item in records:
+            for key, record, paths, edited in records:
                 with contextlib.suppress(sqlite3.DataError, OverflowError):  # beyond 1 GB; it runs again
                     self._db.execute("INSERT INTO results VALUES (?, ?, ?, ?, ?)", (key, self._code, *record[1:4]))
-                    # An item may name an output. Once that is removed, the item has the same key as before its call.
-                    files = dict.fromkeys(named_files(item), "") | {name: _stamp(name) for name in self._files(record)}
+                    if edited:
+                        self._db.execute("INSERT INTO edited VALUES (?, ?)", (key, self._code))
+                    files = dict.fromkeys(paths, "") | {name: _stamp(name) for name in self._files(record)}
                     self._db.executemany("INSERT INTO files VALUES (?, ?, ?)", ((key, os.fsencode(name), files[name]) for name in files))
 
     def _files(self, record: Record) -> list[str]:

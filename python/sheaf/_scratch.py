@@ -50,6 +50,7 @@ class Scratch:
         self._lock = open(self.path(".gitignore"), "w")
         _try_lock(self._lock.fileno())
         print("*", file=self._lock, flush=True)
+        self.write(".sheafignore", b"*\n")  # no warning names these files
         for name in "lib", "items", "results", "logs":
             os.mkdir(self.path(name))
         if shared and not local:  # the agent's user may write where it may in the working directory

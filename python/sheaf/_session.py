@@ -16,7 +16,7 @@ import threading
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, NoReturn
 
-from . import _agent, _worker
+from . import _agent, _variables, _worker
 from ._errors import CrashError, OutOfMemoryError, RemoteTraceback, SheafError, TaskTimeoutError
 from ._scratch import Scratch
 from ._worker import Record
@@ -38,6 +38,7 @@ class Session:
         self._on = str(options.get("on") or "local")
         self.local = self._on == "local"
         self._shared = bool(options.get("shared_fs")) or self._on.startswith("slurm")
+        self.in_place = self.local or self._shared
         self.events: "queue.SimpleQueue[Event]" = queue.SimpleQueue()
         self.slots = 1
         self._ids = itertools.count(1)
@@ -55,7 +56,8 @@ class Session:
         options = self._options
         own = (self.local or self._shared) and not options.get("python") and not options.get("conda")
         interpreter = options.pop("interpreter", None) or (sys.executable if own else "python3")
-        worker = self.scratch.add_worker(kind=kind, resume=resume, cwd=os.getcwd(), retries=int(options.get("retries") or 0))
+        worker = self.scratch.add_worker(kind=kind, resume=resume, cwd=os.getcwd(), retries=int(options.get("retries") or 0),
+                                         variables=_variables.changed(options))
         flags = _agent.flags(options) + ([] if self.local or self._shared else ["-with", os.path.dirname(worker)])
         # Ctrl-C is for this process to handle. ssh may need the terminal for a password.
         self._process = subprocess.Popen([self._program, "run", "-feed", "-worker", *flags, "--", os.fspath(interpreter), worker],
@@ -76,12 +78,23 @@ class Session:
     def _read_stderr(self, process: "subprocess.Popen[bytes]") -> None:
         assert process.stderr
         with process.stderr:
-            for line in process.stderr:
+            repeated = False
+            for line in (_agent.advice(data.decode(errors="replace")) for data in process.stderr):
                 with self._stderr_lock:
-                    if self._held is None:
-                        show("stderr", line.decode(errors="replace"))
-                    else:
-                        self._held.append(line.decode(errors="replace"))
+                    if self._held is not None:
+                        self._held.append(line)
+                    elif line not in self._warnings or not (repeated or line.startswith("warning: ")):  # each run repeats them
+                        show("stderr", line)
+                    repeated = line.startswith("warning: ") and line in self._warnings
+                    self._warnings.add(line)
+
+    def check_variables(self, names: Iterable[str]) -> None:
+        """Warns of inherited variables that the code may read. They may be secret, so they are not sent unasked."""
+        if self._options.get("image") or not self.local and not self._on.startswith("slurm"):
+            if missing := [name for name in _variables.left_behind(names, self._options) if name not in self._warnings]:
+                self._warnings.update(missing)
+                show("stderr", f"warning: workers do not get these environment variables: {', '.join(missing)}; "
+                               f"send them with env={missing}\n")
 
     def _read_stdout(self, process: "subprocess.Popen[bytes]") -> None:
         assert process.stdout
@@ -102,7 +115,7 @@ class Session:
         self.events.put({"type": "exit", "id": 0, "error": error})
 
     def fail(self, event: Event) -> NoReturn:
-        raise SheafError(event["error"])
+        raise SheafError(_agent.advice(event["error"]))
 
     def request(self, paths: Iterable[str] | None = None, **fields: Any) -> int:
         """Sends a request, and returns the ID that its events have."""
@@ -217,6 +230,8 @@ def load_error(record: Record, name: str) -> BaseException:
     hint = ""
     if isinstance(error, ModuleNotFoundError):
         hint = '\ninstall it on the nodes with python=True or conda="environment.yml"; send your own modules with project=[".", DIR]'
+    elif isinstance(error, pickle.PicklingError) and re.search(r"(on|as) __main__\b", str(error)):
+        hint = "\nworkers do not run your script, so pickle and multiprocessing cannot find what it defines; move that to a module"
     error.__cause__ = RemoteTraceback(f"{name} failed:\n{text.rstrip()}{hint}")
     if hasattr(error, "add_note") and not isinstance(error, SheafError):
         error.add_note(f"in {name}{hint}")

@@ -17,6 +17,8 @@ class Uses(NamedTuple):
     names: set[str]
     reflects: bool
     imports: list[tuple[str, tuple[str, ...]]]  # the module, with its leading dots, and what is imported from it
+    seeded: set[str]  # the variables whose method `seed` it calls
+    assigned: set[str]  # global variables
 
 
 class Source(NamedTuple):
@@ -39,7 +41,10 @@ def uses(code: types.CodeType) -> Uses:
     if names & {"getattr", "hasattr", *_REFLECTION}:
         names.update(value for value in code.co_consts if isinstance(value, str))
     return Uses(names, reflects, [("." * ops[i - 2].argval + op.argval, ops[i - 1].argval or ())
-                                  for i, op in enumerate(ops) if op.opname == "IMPORT_NAME"])
+                                  for i, op in enumerate(ops) if op.opname == "IMPORT_NAME"],
+                {op.argval for op, after in zip(ops, ops[1:]) if op.opname in ("LOAD_GLOBAL", "LOAD_DEREF") and after.argval == "seed"
+                 and after.opname in ("LOAD_ATTR", "LOAD_METHOD")},
+                {op.argval for op in ops if op.opname == "STORE_GLOBAL"})
 
 
 @functools.lru_cache(maxsize=4096)

@@ -62,6 +62,9 @@ class Survey:
         self.owners: dict[str, Any] = {}  # the modules, their classes and their functions, by names for pkgutil.resolve_name
         self.values: dict[tuple[str, str], object] = {}  # the state that travels
         self._names: set[str] = set()  # all that the code mentions
+        self.variables: set[str] = set()  # of the environment, that it may read
+        self._seeded: set[int] = set()  # the IDs of the generators that it seeds
+        self._assigned: set[tuple[str, str]] = set()  # the variables of modules that it sets
         self._seen: dict[int, object] = {}
         self._generators: list[object] = []  # in the last pickle
         self._reflects = False  # the code may use variables that it does not name
@@ -83,10 +86,13 @@ class Survey:
                     if str(cause) == str(error):
                         raise pickle.PicklingError(f"it uses {name}: {error}") from error
             raise
-        if self._generators:
-            _warn(f"the function uses {_describe(self._generators[0], function)}, whose copies in the workers all yield the same numbers\n"
+        if unseeded := self._unseeded():
+            _warn(f"the function uses {_describe(unseeded[0], function)}, whose copies in the workers all yield the same numbers\n"
                   + _SEED_HINT)
         return data
+
+    def _unseeded(self) -> list[object]:
+        return [generator for generator in self._generators if id(generator) not in self._seeded]
 
     def dump_item(self, item: object) -> bytes:
         self._generators = []
@@ -160,7 +166,7 @@ class Survey:
         try:
             _worker.pickler()(file, self._visit).dump(value)
         except _TooLarge:
-            if name == "cached()":
+            if name == "cached()" or (path, name) in self._assigned:  # each worker loads its own
                 return action, b""
             _warn(f"{path.replace(':', '.')}.{name} has more than {_MAX_VARIABLE_BYTES >> 20} MiB, so workers use the value that "
                   "their import gives it\nif you have changed it, pass it with functools.partial")
@@ -168,9 +174,10 @@ class Survey:
         except Exception:  # such as a lock or a connection. A private one is most likely created at its first use.
             private = name[0] == "_" and action == ASSIGN and not _worker.is_contextual(value)
             return OUTLINE, b"" if private else _worker.dumps(_worker.outline(value))
-        if self._generators:
+        if self._unseeded():
             _warn(f"{path.replace(':', '.')}.{name} has a random generator, which each worker creates anew: if it is seeded, "
                   f"all yield the same numbers\n{_SEED_HINT}")
+        if self._generators:
             return action, b""
         if action == ASSIGN or name == "__subclasses__":
             self.values[path, name] = value
@@ -212,7 +219,14 @@ class Survey:
         if is_own(module) or module in (None, sys.modules["__main__"]):
             self._visit(module)
             for code in nested_code(function.__code__):
-                names, reflects, imports = uses(code)
+                names, reflects, imports, seeded, assigned = uses(code)
+                self._assigned.update((function.__globals__.get("__name__", ""), name) for name in assigned)
+                if seeded:
+                    with contextlib.suppress(ValueError):  # a cell is empty
+                        scope = {**function.__globals__, **inspect.getclosurevars(function).nonlocals}
+                        self._seeded.update(id(scope[name]) for name in seeded if name in scope)
+                if names & {"environ", "getenv"}:
+                    self.variables.update(value for value in code.co_consts if isinstance(value, str))
                 self._names |= names
                 self._reflects |= reflects
                 self._open |= bool(names & _IMPORTERS)

@@ -26,6 +26,7 @@ RETURNED = 0  # the payload is the pickle of the result
 RAISED = 1  # it is the pickle of the traceback and of the exception's pickle
 FATAL = 2  # likewise, but no item can run
 SKIPPED = 3  # the caller has the record with this key
+UNTOUCHED = b"="  # the key of a file that is after its call as it was before
 
 # What a worker does with a piece of the caller's state, if its own differs. It warns about whatever it cannot assign.
 ASSIGN = 0
@@ -361,6 +362,11 @@ class Worker:
         if ours != theirs:
             raise RuntimeError(f"the node has Python {ours} ({sys.executable}), but the caller has {theirs}\n"
                                f'name another with interpreter="python{theirs}", or install it with python=True and .python-version')
+        for name, value in self.task["variables"].items():
+            if value is None:
+                os.environ.pop(name, None)
+            else:
+                os.environ[name] = value
         pickler()  # while the copy of cloudpickle comes first
         sys.path[:1] = [os.path.abspath(entry) for entry in self.task["path"]]
         sys.argv[:] = self.task["argv"]
@@ -474,11 +480,15 @@ class Worker:
             key = content_key(str(item), request["inputs"])
             if key in self.finished:
                 return Record(SKIPPED, b"", key=key)
+        path = os.path.join(self.cwd, item) if self.task["kind"] == "files" and isinstance(item, str) else ""
+        before = version(path)
         for _ in range(self.task["retries"] + 1):
             record = self.attempt(item)
             stdout, stderr = self.taps[0].take(), self.taps[1].take()
             if record.status == RETURNED:
                 break
+        if before and before == version(path):
+            key = UNTOUCHED
         return Record(record.status, record.payload, stdout, stderr, key)
 
     def handle(self, request: dict[str, Any]) -> None:
@@ -538,6 +548,11 @@ def makes_callables(function: object) -> bool:
 def load_and_keep(function: bytes) -> Any:
     """Loads a function whose globals last from call to call, like those of a module."""
     return pickle.loads(function)
+
+
+def version(path: str) -> tuple[int, float] | None:
+    """Returns the size and the modification time, if it is a file."""
+    return (os.path.getsize(path), os.path.getmtime(path)) if path and os.path.isfile(path) else None
 
 
 def content_key(path: str, inputs: dict[str, str]) -> bytes:

@@ -38,3 +38,23 @@ def test_client_failures(monkeypatch):
     with pytest.raises(sheaf.SheafError, match="token"):
         sheaf.Client().runs()
     assert list(sheaf.map(abs, [-1], on="cluster", token=token)) == [1]
+
+
+def test_client_keeps_text():
+    import numpy
+    write("echo.hcl", """
+        variable "word" { default = "default" }
+        variable "words" { type = list(string) }
+        job "echo" {
+          task "t" {
+            driver = "exec"
+            config {
+              command = "echo"
+              args    = concat([var.word], var.words)
+            }
+          }
+        }
+        """)
+    words = ["${1+1}", "${HOME}", "$${a}", "%{if}", "é😀", '\\b"\b', numpy.int64(1)]
+    run = sheaf.Client().submit("echo.hcl", variables={"word": None, "words": words}).wait()
+    assert run.logs(0) == " ".join(["default", *map(str, words)]) + "\n"

@@ -1,0 +1,40 @@
+"""The environment variables that this process has changed. They are part of the script, unlike those that it has inherited."""
+
+import contextlib
+import os
+import re
+from collections.abc import Iterable, Mapping
+from typing import Any
+
+# These describe this machine or this process, or are set by Jupyter, pytest and OpenCV.
+_OF_THE_MACHINE = re.compile(r"(SHEAF|XDG|LD|DYLD|QT|JPY|PYTEST|PYDEVD)_.*|.*_VISIBLE_DEVICES|(PYTHON)?PATH|HOME|USER|PWD|TMPDIR|"
+                             r"TERM|(GIT_)?PAGER|CLICOLOR(_FORCE)?|FORCE_COLOR|MPLBACKEND|LC_CTYPE")
+_ALWAYS_SENT = re.compile("LANG|LC_.*|TZ")
+
+
+def _at_start() -> dict[str, str]:
+    # A process title may have overwritten the file, which then is not a list of assignments.
+    with contextlib.suppress(OSError, ValueError), open("/proc/self/environ", "rb") as file:
+        return dict(entry.split("=", 1) for entry in os.fsdecode(file.read()).split("\0")[:-1])
+    return dict(os.environ)
+
+
+_INHERITED = _at_start()
+
+
+def _others(names: Iterable[str], options: Mapping[str, Any]) -> list[str]:
+    """Returns the names that are neither the machine's nor in the option `env`."""
+    env = options.get("env") or ()
+    given = {entry.partition("=")[0] for entry in ([env] if isinstance(env, str) else env)}
+    return sorted(name for name in names if name not in given and not _OF_THE_MACHINE.fullmatch(name))
+
+
+def changed(options: Mapping[str, Any]) -> dict[str, str | None]:
+    """Returns the variables that differ from those at the start. A deleted one is None."""
+    return {name: os.environ.get(name) for name in _others({name for name, _ in os.environ.items() ^ _INHERITED.items()}, options)}
+
+
+def left_behind(names: Iterable[str], options: Mapping[str, Any]) -> list[str]:
+    """Returns those of the names that are variables here, but not on other machines."""
+    return [name for name in _others(names, options)
+            if name in _INHERITED and os.environ.get(name) == _INHERITED[name] and not _ALWAYS_SENT.fullmatch(name)]

@@ -1,0 +1,84 @@
+"""Where a map differs from a loop it says so, and only there."""
+
+import importlib
+import os
+import random
+import sys
+import warnings
+
+import sheaf
+from conftest import run_script, start_script, write
+
+
+def test_script_variables(on, monkeypatch):
+    for mode in "fast", "exact":
+        monkeypatch.setenv("SOURCE", mode)
+        assert run_script(f"""
+            import os
+            os.environ["MODE"] = os.environ["SOURCE"]
+            import sheaf
+            print(*sheaf.map(os.getenv, ["MODE"], on={on!r}, resume="v1"))
+            """) == mode + "\n"
+
+
+def test_named_variable_is_compared(monkeypatch):
+    for mode in "fast", "exact":
+        monkeypatch.setenv("MODE", mode)
+        assert run_script("import os, sheaf; print(*sheaf.map(os.getenv, ['MODE'], env=['MODE'], resume='v1'))") == mode + "\n"
+
+
+def test_what_stays_behind_is_named(on, monkeypatch):
+    monkeypatch.setenv("MODE", "fast")
+    write(".gitignore", "stop.txt")
+    write("stop.txt")
+    stdout, stderr = start_script(f"""
+        import os, sheaf
+        with sheaf.Executor(on={on!r}) as pool:
+            for _ in range(2):
+                found = pool.submit(lambda: (os.path.exists("stop.txt"), os.getenv("MODE"))).result()
+        print(*found)
+        """).communicate()
+    assert stderr.count('ignored files: "stop.txt"; send them with with_=PATH') == stdout.count("False"), stderr
+    assert stderr.count("env=['MODE']") == stdout.count("None") and len(stdout.split()) == 2, stderr
+
+
+def test_unused_map(capsys):
+    sheaf.map(abs, [1]).close()
+    next(sheaf.map(abs, [1, 2]))
+    assert capsys.readouterr().err == ""
+    sheaf.map(abs, [1])
+    assert "list(sheaf.map(...))" in capsys.readouterr().err
+
+
+def test_pool_in_a_worker():
+    _, stderr = start_script("""
+        import multiprocessing, sheaf
+        def square(x): return x * x
+        def work(x):
+            with multiprocessing.Pool(1) as pool:
+                return pool.map(square, [x])
+        list(sheaf.map(work, [1]))
+        """).communicate()
+    assert "move that to a module" in stderr
+
+
+def test_no_false_warnings(monkeypatch):
+    write("lazy.py", """
+        _MODEL = None
+        def get(x):
+            global _MODEL
+            _MODEL = _MODEL or bytes(5 << 20)
+            return _MODEL[x]
+        """)
+    monkeypatch.syspath_prepend(os.getcwd())
+    get, rng = importlib.import_module("lazy").get, random.Random()
+
+    def work(x):
+        rng.seed(x)
+        return rng.random(), get(x)
+
+    want = [work(1), work(2)]
+    with warnings.catch_warnings():
+        warnings.simplefilter("error", RuntimeWarning)
+        assert list(sheaf.map(work, [1, 2])) == want
+    del sys.modules["lazy"]
