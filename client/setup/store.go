@@ -2,9 +2,9 @@
 //
 // All state is on disk, so that several agents can share a directory. For each key there is:
 //
-//	KEY.lock     flocked: shared while the environment is in use, exclusive to build or remove it; its time is the last use
-//	KEY/env-N/   the environment
-//	KEY/built    names env-N; written last, after a sync
+//	KEY.lock        flocked: shared while the environment is in use, exclusive to build or remove it; its time is the last use
+//	KEY/env-N/env/  the environment; its setup may write to env-N, because installers remove the directory and create it again
+//	KEY/built       names env-N/env; written last, after a sync
 //
 // Each build has a new N, so an installer that outlived a killed agent cannot write into the next build.
 package setup
@@ -33,6 +33,8 @@ import (
 const (
 	lockSuffix = ".lock"
 	markerName = "built"
+	// environmentName is the name of an environment in its parent.
+	environmentName = "env"
 	// lockPoll is the interval of attempts to lock. A blocking flock could not be cancelled.
 	lockPoll = 50 * time.Millisecond
 )
@@ -51,7 +53,7 @@ type marker struct {
 	Bytes int64  `json:"bytes"`
 }
 
-// BuildFunc fills dir. scratch is an empty directory that is removed afterwards.
+// BuildFunc fills dir, or replaces it: its parent has nothing else. scratch is an empty directory that is removed afterwards.
 type BuildFunc func(ctx context.Context, dir, scratch string) error
 
 // Acquire returns the environment of a namespace's setup, and calls build if there is none. The caller must release it.
@@ -147,8 +149,12 @@ func create(ctx context.Context, home string, build BuildFunc) (m marker, err er
 	if err := os.MkdirAll(home, 0o711); err != nil {
 		return m, err
 	}
-	dir, err := os.MkdirTemp(home, "env-")
+	parent, err := os.MkdirTemp(home, "env-")
 	if err != nil {
+		return m, err
+	}
+	dir := filepath.Join(parent, environmentName)
+	if err := os.Mkdir(dir, 0o700); err != nil {
 		return m, err
 	}
 	scratch, err := os.MkdirTemp(home, "tmp-")
@@ -158,10 +164,13 @@ func create(ctx context.Context, home string, build BuildFunc) (m marker, err er
 	if err := errors.Join(build(ctx, dir, scratch), rmtree.Tree(scratch)); err != nil {
 		return m, err
 	}
+	if err := reclaim(parent); err != nil {
+		return m, err
+	}
 	if _, err := readVariables(dir); err != nil {
 		return m, err
 	}
-	m.Name = filepath.Base(dir)
+	m.Name = filepath.Join(filepath.Base(parent), environmentName)
 	if m.Bytes, err = seal(dir); err != nil {
 		return m, fmt.Errorf("make the environment read-only: %w", err)
 	}
@@ -170,6 +179,25 @@ func create(ctx context.Context, home string, build BuildFunc) (m marker, err er
 		return m, err
 	}
 	return m, durable.WriteFile(filepath.Join(home, markerName), data)
+}
+
+// reclaim takes the parent of an environment back from its setup, and leaves only the environment in it. That must be a directory: the
+// agent would follow a link, and give its target to tasks.
+func reclaim(parent string) error {
+	if err := errors.Join(os.Lchown(parent, os.Geteuid(), -1), os.Chmod(parent, 0o711)); err != nil {
+		return err
+	}
+	if info, err := os.Lstat(filepath.Join(parent, environmentName)); err != nil || !info.IsDir() {
+		return fmt.Errorf("$%s is no longer a directory; a setup that removes it must create it again, and not as a link",
+			sheaf.SetupDirVariable)
+	}
+	entries, err := os.ReadDir(parent)
+	for _, e := range entries {
+		if e.Name() != environmentName {
+			err = errors.Join(err, rmtree.Tree(filepath.Join(parent, e.Name())))
+		}
+	}
+	return err
 }
 
 // seal makes a tree read-only and durable, and returns its size.

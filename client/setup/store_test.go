@@ -69,8 +69,8 @@ func TestBuildsOncePerKey(t *testing.T) {
 // TestDamagedEnvironmentIsBuiltAgain covers the states that a crash, a user or an upgrade of the system can leave.
 func TestDamagedEnvironmentIsBuiltAgain(t *testing.T) {
 	for name, damage := range map[string]func(dir string) error{
-		"no marker":    func(dir string) error { return os.Remove(filepath.Join(dir, "..", markerName)) },
-		"empty marker": func(dir string) error { return os.Truncate(filepath.Join(dir, "..", markerName), 0) },
+		"no marker":    func(dir string) error { return os.Remove(filepath.Join(dir, "../..", markerName)) },
+		"empty marker": func(dir string) error { return os.Truncate(filepath.Join(dir, "../..", markerName), 0) },
 		"deleted":      rmtree.Tree,
 		"no interpreter": func(dir string) error {
 			return errors.Join(os.Chmod(dir, 0o755), os.Mkdir(dir+"/bin", 0o755), os.Symlink("gone", dir+"/bin/python"))
@@ -104,6 +104,32 @@ func TestFailedBuildLeavesNothing(t *testing.T) {
 		if files, _ := os.ReadDir(s.Dir); !strings.Contains(fmt.Sprint(err), want) || len(files) > 0 {
 			t.Errorf("got %v and files %v, want an error with %q and no files", err, files, want)
 		}
+	}
+}
+
+func TestSetupReplacesItsDirectory(t *testing.T) {
+	s := newTestStore(t)
+	acquire := func(replace func(dir string) error) (*Environment, error) {
+		return s.Acquire(t.Context(), "a", "1", func(_ context.Context, dir, _ string) error {
+			return errors.Join(os.Remove(dir), os.WriteFile(dir+".lock", nil, 0o644), replace(dir))
+		})
+	}
+	for name, replace := range map[string]func(string) error{
+		"nothing": func(string) error { return nil },
+		"a file":  func(dir string) error { return os.WriteFile(dir, nil, 0o644) },
+		"a link":  func(dir string) error { return os.Symlink(t.TempDir(), dir) },
+	} {
+		if _, err := acquire(replace); !strings.Contains(fmt.Sprint(err), "no longer a directory") {
+			t.Errorf("%s: got %v, want it refused", name, err)
+		}
+	}
+	env, err := acquire(func(dir string) error { return os.Mkdir(dir, 0o755) })
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer env.Release()
+	if files, err := os.ReadDir(filepath.Dir(env.Dir)); err != nil || len(files) != 1 {
+		t.Errorf("got %v, %v, want only the environment in its parent", files, err)
 	}
 }
 

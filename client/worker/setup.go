@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -47,9 +48,9 @@ func (w *Worker) acquireEnvironment(ctx context.Context, r *execution.Run, job *
 			return err
 		}
 		if start.User = user; w.cfg.Isolation.Enabled {
-			expose(start, dir, scratch)
+			expose(start, filepath.Dir(dir), scratch)
 		}
-		if err := sandbox.Chown(user, dir, scratch); err != nil {
+		if err := sandbox.Chown(user, filepath.Dir(dir), scratch); err != nil {
 			return err
 		}
 		w.log.Info("building an environment", "run", r.ID, "digest", digest, "directory", dir)

@@ -36,7 +36,8 @@ const search = `set +e
 } 2> /dev/null | sed 's/treasure-//' | sort -u
 `
 
-// fill leaves treasures of namespace a in all places that its work has on a node. unique names those in shared directories.
+// fill leaves treasures of namespace a in all places that its work has on a node. unique names those in shared directories. The setup
+// removes its directory and creates it again, as uv and micromamba do.
 func (n *node) fill(t *testing.T, unique string) {
 	harness.Command{Env: n.Env(), Stdin: "treasure-secret"}.MustRun(t, "-namespace", "a", "secret", "put", "pw")
 	n.run("a", jobFile(t, hoard+`put result "$SHEAF_OUTPUT_O/file"`, "", `output "o" { path = "/o" }`))
@@ -45,7 +46,7 @@ func (n *node) fill(t *testing.T, unique string) {
 put tmp /tmp/%[1]s; put vartmp /var/tmp/%[1]s; put shm /dev/shm/%[1]s; put tmpdir "$TMPDIR/file"
 export V=$(put variable /dev/stdout); stay job process`, unique), `checkpoint = true
     secret "pw" {}
-    setup { command = "printf 'treasure-%s' environment > $SHEAF_SETUP_DIR/file" }`, `output "o" { path = "/o" }
+    setup { command = "d=$SHEAF_SETUP_DIR; rmdir $d; mkdir $d; printf 'treasure-%s' environment > $d/file" }`, `output "o" { path = "/o" }
   input "in" {
     source = "data"
     mount  = "/in"
