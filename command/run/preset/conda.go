@@ -18,9 +18,9 @@ done
 export HOME="$PWD/.sheaf-home" MAMBA_ROOT_PREFIX="$PWD/.sheaf-home/mamba" CONDA_PKGS_DIRS="$PWD/.sheaf-home/mamba/pkgs"
 rmdir "$SHEAF_SETUP_DIR"
 micromamba create --yes --always-copy --prefix "$SHEAF_SETUP_DIR" --file %s >/dev/null
-env -i PATH="$PATH" HOME="$HOME" micromamba run --prefix "$SHEAF_SETUP_DIR" env > .sheaf-variables
+env -i PATH="$PATH" HOME="$HOME" TMPDIR="${TMPDIR:-/tmp}" micromamba run --prefix "$SHEAF_SETUP_DIR" env > .sheaf-variables
 grep -E '^[A-Za-z][A-Za-z0-9_]*=' .sheaf-variables |
-  grep -vE '^(PATH|HOME|PWD|OLDPWD|SHLVL|PS1|LC_ALL|MAMBA_.*|SHEAF_.*)=' > "$SHEAF_SETUP_DIR/sheaf.env"
+  grep -vE '^(PATH|HOME|TMPDIR|PWD|OLDPWD|SHLVL|PS1|LC_ALL|MAMBA_.*|SHEAF_.*)=' > "$SHEAF_SETUP_DIR/sheaf.env"
 echo PYTHONNOUSERSITE=1 >> "$SHEAF_SETUP_DIR/sheaf.env"
 `
 
