@@ -63,6 +63,8 @@ type scenario struct {
 	product string
 	// appends means that tasks append to all.log, which may differ from that of a run from nothing after a warning.
 	appends bool
+	// unnamed means that nothing links the outputs in res to their items. They may differ after a warning that names one.
+	unnamed bool
 }
 
 var scenarios = []scenario{
@@ -87,6 +89,11 @@ var scenarios = []scenario{
 	{name: "commands", reverts: true,
 		line: `(for f in in/*/*.txt; do printf 'cat %q >%q.s; ./work.sh print - %q\n' "$f" "$f" "$f"; done; ` +
 			`printf cat; printf ' %q.s' in/*/*.txt; echo ' >all'; echo 'cat all >final') >../list; agent run FLAGS -j 1 -- {} <../list`},
+	{name: "unnamed", unnamed: true,
+		line: `mkdir -p res; agent run FLAGS 'in/**/*.txt' -- './work.sh print - {} && cat {} >"res/r$(basename {} .txt)"'`},
+	{name: "unnamed values", unnamed: true, reverts: true,
+		line: `mkdir -p res; (echo name,v; for f in in/*/*.txt; do echo "${f%.txt},$(cat "$f")"; done) >../rows.csv; ` +
+			`agent run FLAGS -rows ../rows.csv -- './work.sh pause - "$(printf %s.txt {name})" && echo {v} >"res/r$(basename {name})"'`},
 }
 
 // TestHistories: after any history of interrupts, kills, failures and edits, -resume leaves the result of a run from nothing.
@@ -132,7 +139,15 @@ func (h *history) play() {
 			h.editAndRestore()
 		}
 	}
+	if h.unnamed && !h.reverts {
+		h.mustRun(h.withFlags("-resume"))
+		item := h.pickItem()
+		h.check(os.Remove(h.path("res/r" + strings.TrimSuffix(filepath.Base(item), ".txt"))))
+	}
 	got := h.mustRun(h.withFlags("-resume"))
+	if h.unnamed && strings.Contains(got.Stderr, `will not be made again`) && strings.Contains(got.Stderr, `"res/r`) {
+		got = h.mustRun(h.withFlags(""))
+	}
 	if _, removal, found := strings.Cut(got.Stderr, "to remove them: "); found {
 		removal, _, _ = strings.Cut(removal, "\n")
 		h.mustRun(removal)

@@ -28,7 +28,7 @@ func (j *Journal) Amend(found []string) (amended []string, gone map[string]bool,
 		listed[xxh3.HashString(n)] = false
 	}
 	var missing []string
-	overlaps := len(found) == 0
+	overlaps, usesOut := len(found) == 0, false
 	absent := map[string]bool{}
 	j.restored = map[string]bool{}
 	h.visit(func(n string) {
@@ -38,6 +38,7 @@ func (j *Journal) Amend(found []string) (amended []string, gone map[string]bool,
 			missing, absent[n] = append(missing, n), true
 		}
 	}, func(s *success) {
+		usesOut = usesOut || len(s.Outputs) > 0 && filepath.Clean(j.opts.Code.OutDir) != "."
 		for _, m := range s.Members {
 			known := absent[m.Name] || listed[xxh3.HashString(m.Name)]
 			if known && h.Files && !s.Void && (m.isDeleted() || j.opts.Mode == OnlyFailed) && isGone(m.Name) {
@@ -58,7 +59,7 @@ func (j *Journal) Amend(found []string) (amended []string, gone map[string]bool,
 		}
 	}
 	j.notes = deleted.appendTo(j.notes, "cannot find %s of the earlier run; any files that their tasks wrote remain", "item")
-	skipped := j.skipNew(found, listed)
+	skipped := j.skipNew(found, listed, usesOut)
 	if len(skipped) == 0 && len(absent) == 0 {
 		return found, j.restored, nil
 	}
@@ -89,8 +90,8 @@ func isGone(path string) bool {
 	return errors.Is(err, fs.ErrNotExist)
 }
 
-// skipNew returns the new items that must not run.
-func (j *Journal) skipNew(found []string, listed map[uint64]bool) map[int]bool {
+// skipNew returns the new items that must not run. Tasks that write to {out} are not taken for the writers of any.
+func (j *Journal) skipNew(found []string, listed map[uint64]bool, usesOut bool) map[int]bool {
 	skipped := map[int]bool{}
 	var written, unrelated, added examples
 	origins := j.origins()
@@ -101,7 +102,7 @@ func (j *Journal) skipNew(found []string, listed map[uint64]bool) map[int]bool {
 			skipped[i] = true
 			added.add(n)
 		case !j.earlier.changedDuringRun(n):
-		case origins.explain(n):
+		case !usesOut && origins.explain(n):
 			skipped[i] = true
 			written.add(n)
 		case !origins.has(n):
@@ -109,7 +110,8 @@ func (j *Journal) skipNew(found []string, listed map[uint64]bool) map[int]bool {
 		}
 	}
 	j.notes = added.appendTo(j.notes, unknownFormat, "item")
-	j.notes = written.appendTo(j.notes, "skipping %s that tasks of an earlier run wrote; touch one to make it an item", "file")
+	j.notes = written.appendTo(j.notes,
+		"skipping %s that tasks probably wrote (named after an item, and new during a run); touch one to make it an item", "file")
 	j.warnings = unrelated.appendTo(j.warnings, "%s appeared during an earlier run; if tasks wrote them, use a narrower glob", "new item")
 	return skipped
 }

@@ -84,8 +84,13 @@ func (s *codeSearch) addPrefixed(word string) {
 // isListable reports whether a path can be an input as a whole, unlike the directories around the project and those of the system.
 func (s *codeSearch) isListable(path string) bool {
 	abs, err := filepath.Abs(path)
-	return err == nil && !isWithin(s.cwd, abs) && !isWithin(abs, "/dev", "/proc", "/sys") &&
-		!slices.Contains([]string{"/", "/tmp", "/var/tmp", "/bin", "/usr/bin", filepath.Clean(os.TempDir())}, abs)
+	return err == nil && !isWithin(s.cwd, abs) && !isCommon(abs)
+}
+
+// isCommon reports whether an absolute path is a directory that all programs use.
+func isCommon(path string) bool {
+	return isWithin(path, "/dev", "/proc", "/sys") ||
+		slices.Contains([]string{"/", "/tmp", "/var/tmp", "/bin", "/usr/bin", filepath.Clean(os.TempDir())}, path)
 }
 
 func (s *codeSearch) isOut(path string) bool {

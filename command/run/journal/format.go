@@ -26,6 +26,7 @@ const (
 	kindEnd     // the time at which the run ended
 	kindCheck   // a codeCheck
 	kindOthers  // otherFiles
+	kindWritten // writtenFiles
 )
 
 var (
@@ -57,6 +58,7 @@ type success struct {
 	Outputs   []string
 	Written   stamp // of the outputs
 	Members   []member
+	Run       int64 // the start of its run; 0 in older journals
 }
 
 // extent is a part of the file that has the stdout. A Size of -1 means that the stdout was not kept.
@@ -177,6 +179,18 @@ func (*codeCheck) kind() byte { return kindCheck }
 
 func (*otherFiles) kind() byte { return kindOthers }
 
+func (*writtenFiles) kind() byte { return kindWritten }
+
+func (w *writtenFiles) fields(c *codec) {
+	c.int(&w.Run)
+	c.bool(&w.Partial)
+	list(c, &w.Files, func(f *writtenFile) {
+		c.string(&f.Path)
+		c.hash(&f.Visible)
+		c.int(&f.By)
+	})
+}
+
 func (o *otherFiles) fields(c *codec) {
 	list(c, (*[]otherFile)(o), func(f *otherFile) {
 		c.hash(&f.Key)
@@ -234,6 +248,9 @@ func (s *success) fields(c *codec) {
 			f.Stamp.fields(c)
 		})
 	})
+	if !c.decoding || len(c.buf) > 0 {
+		c.int(&s.Run)
+	}
 }
 
 func (s *stamp) fields(c *codec) {
@@ -304,6 +321,8 @@ func decodeEntry(body []byte) entry {
 		e = new(codeCheck)
 	case kindOthers:
 		e = new(otherFiles)
+	case kindWritten:
+		e = new(writtenFiles)
 	default:
 		return nil
 	}

@@ -79,10 +79,15 @@ type Journal struct {
 	sharing    sharedFiles
 	editsItems bool // the tasks of earlier runs changed several items, and left none as it was
 	sources    sourceWatch
+	written    writtenWatch
+	dirChanges dirChanges
 	named      namedFinder
 	existed    map[namedKey]bool // named files that existed before their tasks; false for those that tasks wrote earlier
 	stdout     stdoutStore
 	outputs    map[uint64]bool // hashes of the outputs that count; nil if no others can exist
+
+	foreign  map[string]string // by the name of an output: the item that it belongs to, which this run leaves out
+	replaced examples          // those outputs that this run has written
 
 	seeksProducts bool   // there may be some that are not recorded
 	killed        period // the earlier run, if it did not end
@@ -100,6 +105,7 @@ type history struct {
 	code        map[string]*codeFile
 	stdoutBytes int64
 	others      otherFiles
+	written     map[int64]*writtenFiles // by run
 
 	successes, checked int      // all, and those that are known to have run with unchanged source files
 	edited             []string // the source files that changed during the run
@@ -139,6 +145,7 @@ func (h *history) load(path string) error {
 	info, err := f.Stat()
 	if err == nil {
 		end, h.code = info.ModTime().Add(killSlack).UnixNano(), map[string]*codeFile{}
+		h.written = map[int64]*writtenFiles{}
 		h.size, err = readEntries(f, info.Size(), func(e entry) {
 			switch e := e.(type) {
 			case *header:
@@ -156,6 +163,8 @@ func (h *history) load(path string) error {
 				}
 			case *otherFiles:
 				h.others = *e
+			case *writtenFiles:
+				h.written[e.Run] = e
 			case *endTime:
 				end, h.ended = int64(*e), true
 			}
@@ -213,13 +222,13 @@ func (j *Journal) record(units []int32, outputs []string, stdout func(io.Writer)
 		return
 	}
 	s := success{Signature: j.signature(int(units[0])), Outputs: outputs, Written: j.stampOutputs(outputs, stamp{}),
-		Continued: continued}
+		Continued: continued, Run: j.started}
 	for _, unit := range units {
 		for i, end := j.plan.Range(int(unit)); i < end; i++ {
 			files := statFiles(j.plan.Paths(i), j.plan.Files)
 			modified := j.plan.Files && (files.changed > j.started || files.stamp.Visible == 0 && isGone(j.plan.Name(i)))
-			if modified && files.stamp.Visible != 0 && !j.editsItems && !j.redirectsToItem(i) {
-				j.modified.add(j.plan.Name(i))
+			if j.written.edits = j.written.edits || modified; modified && files.stamp.Visible != 0 {
+				j.noteChanged(i, &files)
 			}
 			s.Members = append(s.Members, member{j.plan.Name(i), j.repeats[int32(i)], modified, files.read(stamp{}, modified),
 				j.stampNamed(i)})
@@ -227,29 +236,11 @@ func (j *Journal) record(units []int32, outputs []string, stdout func(io.Writer)
 	}
 	s.Stdout = j.stdout.add(stdout)
 	j.addOutputs(outputs)
+	j.noteReplaced(&s)
 	j.sharing.hasSuccess = true
 	j.watchCode(false)
 	j.append(&s)
 	j.checkSources(false)
-}
-
-// redirectsToItem reports whether the command shows that the task of an item writes to it.
-func (j *Journal) redirectsToItem(item int) bool {
-	for path := range j.targets(item) {
-		if isWithin(path, j.named.search.clean(j.plan.Name(item))) {
-			return true
-		}
-	}
-	return false
-}
-
-// NoteModified tells which finished items changed during their run. Nobody knows whether their tasks did that, or read an older version.
-func (j *Journal) NoteModified() {
-	for _, note := range j.modified.appendTo(nil, "%s changed during the run; if not by their tasks, touch them and use -resume",
-		"finished item") {
-		j.opts.Notify(note)
-	}
-	j.modified = examples{}
 }
 
 func (j *Journal) append(e entry) {
@@ -292,7 +283,8 @@ func (j *Journal) Close() {
 		j.stopHeartbeat()
 	}
 	now := time.Now()
-	j.recordProducts()
+	j.recordWritten(now, j.recordProducts())
+	j.warnReplaced()
 	j.watchCode(true)
 	j.recordShared()
 	j.checkSources(true)

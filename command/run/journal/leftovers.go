@@ -34,6 +34,55 @@ func (j *Journal) addOutputs(paths []string) {
 	}
 }
 
+// noteForeign notes the outputs of a success whose files this run leaves out. Below -o, the paths of other items may be the same now,
+// because they begin at the common directory of the list.
+func (r *revision) noteForeign(s *success) {
+	if !r.plan.Files || len(s.Outputs) == 0 || len(s.Members) == 0 {
+		return
+	}
+	item := s.Members[0].Name
+	omitted := !slices.ContainsFunc(s.Members, func(m member) bool { return r.find(m.Name, 0) >= 0 }) && r.isOmitted(item)
+	for _, name := range s.Outputs {
+		if delete(r.foreign, name); omitted && !r.isOutputGone(name) {
+			r.foreign[name] = item
+		}
+	}
+}
+
+// noteReplaced notes the outputs of a new success that belonged to another item.
+func (j *Journal) noteReplaced(s *success) {
+	for _, name := range s.Outputs {
+		item, found := j.foreign[name]
+		if !found {
+			continue
+		}
+		other, _ := os.Stat(item) // SameFile accepts nil
+		if !slices.ContainsFunc(s.Members, func(m member) bool {
+			own, _ := os.Stat(m.Name)
+			return os.SameFile(own, other)
+		}) {
+			j.replaced.add(j.outputPath(name) + " of " + item)
+		}
+	}
+}
+
+func (j *Journal) warnReplaced() {
+	for _, warning := range j.replaced.appendTo(nil,
+		"replaced %s of other items; to keep all, run on all items together, or use another -o for each list", "output") {
+		j.opts.Warn(warning)
+	}
+}
+
+// hasMovedUp reports whether an output was written again at a shorter path, as in a run on a subdirectory. A run on all items needs it.
+func (j *Journal) hasMovedUp(path string) bool {
+	for i := range len(path) {
+		if os.IsPathSeparator(path[i]) && j.outputs[xxh3.HashString(path[i+1:])] {
+			return true
+		}
+	}
+	return false
+}
+
 // isLeftover reports whether an output of a void success still exists, and no success that counts has written it.
 func (j *Journal) isLeftover(path string) bool {
 	return !j.outputs[xxh3.HashString(path)] && !j.isOutputGone(path)
@@ -75,7 +124,7 @@ func (j *Journal) WarnLeftovers() {
 			}
 			if j.addOutputs([]string{path}); hasFailed {
 				earlier.add(j.outputPath(path))
-			} else {
+			} else if len(j.foreign) == 0 || len(s.Members) == 0 || isGone(s.Members[0].Name) || !j.hasMovedUp(path) {
 				leftovers = append(leftovers, j.outputPath(path))
 			}
 		}

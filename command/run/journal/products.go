@@ -39,9 +39,11 @@ func (p product) hasChanged() bool {
 }
 
 // recordProducts searches beside the items, in the working directory, and in the directories that the command names.
-func (j *Journal) recordProducts() {
+// It returns their paths.
+func (j *Journal) recordProducts() map[string]bool {
+	found := map[string]bool{}
 	if j.file == nil || !j.plan.Files || !j.seeksProducts {
-		return
+		return found
 	}
 	s := j.named.search
 	type key struct{ dir, stem string } // dir is "" for any
@@ -62,7 +64,6 @@ func (j *Journal) recordProducts() {
 			dirs[s.clean(word)] = true
 		}
 	}
-	found := 0
 	for dir, general := range dirs {
 		entries, _ := os.ReadDir(dir) // tasks cannot read it either
 		for _, e := range entries {
@@ -74,7 +75,7 @@ func (j *Journal) recordProducts() {
 				}
 			}
 			path := filepath.Join(dir, e.Name())
-			if items == nil || len(items) > maxOwners || found >= maxProducts || s.isItem(path) || s.isOut(path) {
+			if items == nil || len(items) > maxOwners || len(found) >= maxProducts || s.isItem(path) || s.isOut(path) {
 				continue
 			}
 			info, err := e.Info()
@@ -83,7 +84,7 @@ func (j *Journal) recordProducts() {
 			}
 			_, changed := inodeState(info)
 			if (changed > j.started || j.killed.has(changed)) && (e.IsDir() || isInput(path)) {
-				found++
+				found[path] = true
 				p := statProduct(path)
 				for _, item := range items {
 					j.append(p.entry(item))
@@ -91,6 +92,7 @@ func (j *Journal) recordProducts() {
 			}
 		}
 	}
+	return found
 }
 
 // loadProducts returns the products of earlier runs by their items.

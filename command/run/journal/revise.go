@@ -12,6 +12,7 @@ const maxUnlisted = 1 << 20
 // reviseAll decides which successes of the earlier run still count, and writes what is needed of them.
 func (r *revision) reviseAll() {
 	r.outputs, r.voided = map[uint64]bool{}, map[uint64]bool{}
+	r.foreign, r.written.runs = map[string]string{}, map[int64]runItems{}
 	hasVoid, position := false, 0
 	r.earlier.visit(func(name string) {
 		if r.opts.Mode != All { // a task that did not succeed may have written files too
@@ -21,6 +22,7 @@ func (r *revision) reviseAll() {
 		if position++; r.earlier.mixed && position > r.earlier.checked {
 			s.Outdated = true
 		}
+		r.noteForeign(s)
 		if hasVoid = hasVoid || s.Void; !s.Void {
 			r.revise(s)
 		}
@@ -93,6 +95,7 @@ func (r *revision) revise(s *success) {
 		r.stdout.continued = append(r.stdout.continued, first)
 	}
 	r.void(&success{Members: dropped})
+	r.written.note(s, true)
 	s.Members, s.Unlisted = kept, s.Unlisted && r.opts.Mode == OnlyFailed
 	r.finished++
 	r.keepOutputs(s)
@@ -110,6 +113,9 @@ func (r *revision) doneMembers(s *success, items []int) []bool {
 	inPlace := s.Outdated && len(s.Outputs) == 0 &&
 		slices.ContainsFunc(s.Members, func(m member) bool { return m.isEdited() && !isDir(m.Name) })
 	valid := r.opts.Mode == OnlyFailed || (!s.Outdated || inPlace) && r.hasOutputs(s)
+	if valid && r.opts.Mode == Resume && len(items) == 1 && r.plan.Key(r.unit(items[0])) != "" && !r.plan.Batches && !s.modifiedItems() {
+		valid = r.isSameUnit(s, items) // with another {#}, the command names the files of another item
+	}
 	for i := range s.Members {
 		m := &s.Members[i]
 		done[i] = items[i] >= 0 && valid && (!inPlace || m.Modified || r.opts.Mode == OnlyFailed) && r.isUnchanged(s, m, items[i])
@@ -211,6 +217,7 @@ func (r *revision) keepUnlisted(s *success) {
 		r.void(s)
 	case r.unlisted < maxUnlisted:
 		r.unlisted++
+		r.written.note(s, false)
 		s.Stdout, s.Unlisted = r.stdout.adopt(s.Stdout), true
 		for _, m := range s.Members {
 			for _, p := range r.products[m.Name] {

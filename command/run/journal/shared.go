@@ -98,7 +98,7 @@ func (j *Journal) NoteRetry(units []int32) {
 
 // noteRepeat notes the files to which the task of an item appends again.
 func (j *Journal) noteRepeat(item int) {
-	j.sharing.repeats = true
+	j.sharing.repeats, j.written.repeats = true, true
 	for path, appends := range j.targets(item) {
 		if _, known := j.sharing.atRisk[path]; appends && !known && fileSize(path) > 0 {
 			j.sharing.atRisk[path] = false

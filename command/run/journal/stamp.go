@@ -36,9 +36,10 @@ type fileSet struct {
 }
 
 type setFile struct {
-	path  string
-	size  int64
-	inode uint64
+	path    string
+	size    int64
+	inode   uint64
+	changed int64
 }
 
 // statFiles finds the regular files among paths and, with trees, in the directories among them.
@@ -74,7 +75,7 @@ func statFiles(paths []string, trees bool) fileSet {
 func (s *fileSet) add(path string, info fs.FileInfo) {
 	number, changed := inodeState(info)
 	inode := mix(number, uint64(changed))
-	s.files, s.changed = append(s.files, setFile{path, info.Size(), inode}), max(s.changed, changed)
+	s.files, s.changed = append(s.files, setFile{path, info.Size(), inode, changed}), max(s.changed, changed)
 	s.stamp.Visible = mix(s.stamp.Visible, xxh3.HashString(path), uint64(info.Size()), uint64(info.ModTime().UnixNano()))
 	s.stamp.Inode = mix(s.stamp.Inode, inode)
 }

@@ -104,6 +104,7 @@ func (j *Journal) Start(plan Plan) error {
 		return err
 	}
 	r.changed = j.scanCode()
+	j.listBesideItems()
 	r.truncated = j.scanAppended()
 	j.scanShared()
 	j.startsOver = j.opts.Mode == All || r.changed != "" || j.earlier.file == nil
@@ -322,6 +323,7 @@ func (r *revision) write() (err error) {
 	}
 	r.put(&codeFile{})
 	r.reviseAll()
+	r.reviseWritten()
 	r.put(r.listOthers())
 	r.put(&codeCheck{Valid: true})
 	if r.opts.DryRun {
