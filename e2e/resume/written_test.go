@@ -24,7 +24,7 @@ func TestWrittenFiles(t *testing.T) {
 		"deleted": {lines: []string{grep("error"), "cp d/a.log d/c.log; " + grep("error"), "rm res/xa; echo >>d/a.log; " + grep("error"),
 			"rm res/xb; " + grep("error")}, want: stale + `"res/xb"` + "\n"},
 		"begun anew":      {lines: []string{grep("error"), "rm log; cp d/a.log d/c.log; " + grep("error")}, want: stale + `"log"`},
-		"another command": {lines: []string{grep("error"), grep("warn"), grep("error")}, want: stale + `"res/xa", "res/xb"`},
+		"another command": {lines: []string{grep("error"), grep("warn"), grep("error")}, want: stale + `"log", "res/xa", "res/xb"`},
 		"sweep":           {lines: []string{sweep("10"), sweep("20"), sweep("20"), sweep("10")}, want: stale + `"res/m1", "res/m2"`},
 		"outside":         {lines: []string{outside, "rm ../ext/aaa; " + outside}, want: stale + `"../ext/aaa"`},
 		"mate":            {lines: []string{"touch ../ext/a_{1,2}.fq; " + mate, "echo >../ext/a_2.fq; " + mate}, want: `"../ext/a_2.fq"`},
