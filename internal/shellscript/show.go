@@ -25,6 +25,9 @@ func (s *Script) Show(values func(Word) []string, quote func(string) string) (te
 			continue
 		}
 		list := values(e.value)
+		if strings.Contains(s.text, "<<") && strings.Contains(strings.Join(list, ""), "\n") { // a line could end a here-document
+			return "", false
+		}
 		switch e.style {
 		case asArgument, asNextArgument:
 			for k, v := range list {
