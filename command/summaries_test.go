@@ -9,9 +9,9 @@ import (
 
 // verbs begin the summaries of commands. A new command may need another.
 const verbs = " Accept Add Adopt Back Cancel Change Check Collect Configure Convert Copy Create Delete Download Drain Draw" +
-	" Explain Find Follow Force Forget Format Give Inspect Install Join Leave Let List Maintain Make" +
+	" Explain Find Follow Force Forget Format Give Inspect Install Join Leave Let Limit List Maintain Make" +
 	" Manage Move Pack Pause Preview Print Re-encrypt Recover Remove Replace Reset Restart Restore Resume" +
-	" Retry Revoke Rotate Run Save Say Seal Set Show Start Stop Store Submit Switch Take Transfer Verify Wait" +
+	" Retry Revoke Rotate Run Save Say Seal Set Show Sign Start Stop Store Submit Switch Take Transfer Verify Wait" +
 	" Watch Write "
 
 func TestSummaries(t *testing.T) {

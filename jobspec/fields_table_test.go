@@ -237,6 +237,8 @@ var fieldDecisions = map[string]decision{
 	"Start.Worker.Stderr":     {poolKey: notInPoolKey},
 	"Start.WorkDir":           {poolKey: notInPoolKey},
 	"Start.SampleMemory":      {poolKey: notInPoolKey},
+	"Start.User":              {poolKey: notInPoolKey}, // only exec gets it, which keeps no sandbox
+	"Start.AwaitBackground":   {poolKey: notInPoolKey}, // applied per execution
 	"Start.CpuMhz":            {poolKey: inPoolKey},
 	"Start.MemoryBytes":       {poolKey: inPoolKey},
 	"Start.Pids":              {poolKey: inPoolKey},
