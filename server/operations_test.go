@@ -137,6 +137,17 @@ var runOperations = map[string]func(*site){
 		s.must(s.home.Change(s.t.Context(), "r", server.RunChange{Paused: ptr(false)}))
 		s.home.awaitStatus(s.t, "r", sheaf.RunSucceeded)
 	},
+	"Management": func(s *site) {
+		s.submitHanging()
+		s.must(s.home.Change(s.t.Context(), "r", server.RunChange{Paused: ptr(true), Management: true}))
+		s.worker.awaitRun(s.t, "r", "the queue is back", func(r *state.Run) bool { return r.Paused() && r.Counts().Assigned == 0 })
+		if _, err := s.home.Change(s.t.Context(), "r", server.RunChange{Paused: ptr(false)}); sheaf.ClassOf(err) != sheaf.Denied {
+			s.t.Errorf("release without a management token: got %v, want it denied", err)
+		}
+		s.outcome.Store(uint32(sheaf.OutcomeSucceeded))
+		s.must(s.home.Change(s.t.Context(), "r", server.RunChange{Paused: ptr(false), Management: true}))
+		s.home.awaitStatus(s.t, "r", sheaf.RunSucceeded)
+	},
 	"Parallelism": func(s *site) {
 		s.outcome.Store(0)
 		s.must(s.home.SubmitWith(s.t.Context(), "r", s.job(), server.SubmitOptions{Paused: true}))
