@@ -193,10 +193,11 @@ func (t *uploads) selectFiles(ctx context.Context) (own [][]string, err error) {
 		words[i] = name.Text
 	}
 	tree.CheckScripts(words, len(t.tasks) > 1)
+	tree.CheckLine(strings.Join(t.command.Typed(), " "), len(t.tasks) > 1)
 	for _, word := range t.command.WorkDirWords() {
 		tree.CheckVisible(word, true, len(t.tasks) > 1)
 	}
-	if t.list.Kind == items.Files && t.command.ListsItemDir() {
+	if t.list.Kind == items.Files && (t.command.ListsItemDir() || tree.ListsParent()) {
 		t.checkItemDirs()
 	}
 	return own, nil

@@ -28,7 +28,9 @@ var (
 func (t *clusterTarget) warnCommandVariables(job *sheaf.Job) {
 	var scripts []string
 	if u, ok := t.transport.(*uploads); ok {
-		scripts = u.tree.Scripts()
+		if u.tree.RunsCode() {
+			scripts = u.tree.Scripts()
+		}
 	} else {
 		fixed, _ := t.command.Names()
 		for _, name := range fixed {
@@ -92,9 +94,10 @@ func missingVariables(texts []string, env map[string]string) (names []string) {
 	return names
 }
 
-// namesVariable reports whether a text has a name as a whole string, or as shells, make, JavaScript and Perl read a variable.
+// namesVariable reports whether a text has a name as a whole string, or as shells, make, JavaScript and Perl read a variable. It does
+// not count if a shell reads what the text has assigned.
 func namesVariable(text, name string) bool {
-	for end := 0; ; {
+	for end, assigned := 0, false; ; {
 		i := strings.Index(text[end:], name)
 		if i < 0 {
 			return false
@@ -102,9 +105,19 @@ func namesVariable(text, name string) bool {
 		start := end + i
 		end = start + len(name)
 		before, next := text[max(start-len(" printenv "), 0):start], text[end:min(end+1, len(text))]
-		if (next == `"` || next == "'") && strings.HasSuffix(before, next) ||
-			(next == "" || !variableName.MatchString("_"+next)) && variableLead.MatchString(before) {
+		if (next == `"` || next == "'") && strings.HasSuffix(before, next) {
 			return true
 		}
+		if (next == "" || !variableName.MatchString("_"+next)) && variableLead.MatchString(before) {
+			if assigned = assigned || assignsVariable(text[:start], name); !assigned {
+				return true
+			}
+		}
 	}
+}
+
+// assignsVariable reports whether a script has a whole statement that sets a variable. An indented one probably has a condition.
+func assignsVariable(text, name string) bool {
+	return regexp.MustCompile(`(?m)^([^\s#].*; *)?(export |readonly )?` + name + `=("[^"\n]*"|'[^'\n]*'|\$\(.*\)|[^\s;])* *[;\n]`).
+		MatchString(text)
 }

@@ -132,7 +132,8 @@ var scenarios = []struct {
 		r() { remote "$@" 2>&1 | grep -o 'scripts name.*'; }; r '?/*' -- 'ls {//} | wc -l'; r 'd/*' -- 'sh s.sh {//}; ls > /dev/null'`,
 		want: "scripts name: \"d\"\n"},
 	{name: "named variables", script: `export A=1 AB=2 B=3 C=4 D=5; mkdir m; echo 'os.getenv("B"), os.getenv("HOME"), AB' > m/c.py
-		r() { remote "$@" 2>&1 | grep -o 'add -env.*'; }; r -- 'echo ${A} $ABC'; r -env A -env B=0 -- 'echo $A'
+		r() { remote "$@" 2>&1 | grep -o 'add -env.*'; }; r -- 'echo ${A} $ABC pytest'; r -env A -- 'D=1; echo $A $D'
+		r -env A -env B=0 -- 'echo $A pytest'
 		echo 'job "j" { shell = "echo $C $D" }' > p.hcl; r p.hcl -env D`, want: "add -env A -env B\nadd -env C\n"},
 	{name: "same result", script: `mkdir o; echo 'cat v > o/$1' > s.sh; echo 1 > v
 		r() { remote -sweep x=1,2 -- sh s.sh {x} 2>&1 | grep -c anew; }; r; r; echo 2 > v; r`, want: "0\n0\n1\n"},

@@ -221,6 +221,8 @@ func (t *Tree) Warnings() (list []string) {
 		"if tasks remove or retarget them, send their targets with -with PATH")
 	list = t.unseenByScripts.appendTo(list, "tasks do not see all that the command or its scripts name: %s\n"+
 		"a task gets only the project and its own items: send the rest with -with PATH")
+	list = t.usedToolDirs.appendTo(list, "the command or its scripts use directories that stay on this machine: %s\n"+
+		"send them with -with PATH, or list them in .sheafignore")
 	list = t.special.appendTo(list, "sockets, pipes and devices stay on this machine: %s")
 	list = t.environments.appendTo(list, "environments stay on this machine: %s\n"+
 		"add -python or -conda FILE, and name the program without its directory")

@@ -84,8 +84,13 @@ func (t *Tree) isInHome(name string) bool {
 }
 
 // CheckScripts notes for Warnings what tasks do not find although the scripts among the words of the command name it, or the scripts
-// that those name. several says that tasks have different items. Call it when the tree is complete.
+// that those name or import. several says that tasks have different items. Call it when the tree is complete.
 func (t *Tree) CheckScripts(words []string, several bool) {
+	for _, word := range words {
+		t.runsCode = t.runsCode || runner.MatchString(path.Base(word))
+		t.checkToolDir(path.Clean(filepath.ToSlash(word)))
+	}
+	words = slices.Concat(words, impliedScripts(words))
 	seen, count := map[string]bool{}, 0
 	for ; len(words) > 0 && count < maxScripts; words = words[1:] {
 		p := path.Clean(filepath.ToSlash(words[0]))
@@ -95,16 +100,20 @@ func (t *Tree) CheckScripts(words []string, several bool) {
 		seen[p] = true
 		text, ext := ReadScript(t.local(p)), strings.ToLower(path.Ext(p))
 		if len(t.named) < maxScripts && (text != "" || ext == "") { // as in `sh run`
-			t.named[p] = true
+			t.named[p], t.runsCode = true, t.runsCode || !t.entries[p].mode.IsDir()
 		}
 		if text == "" {
 			continue
 		}
 		count++
-		isShell := ext == ".sh" || ext == ".bash" || shellStart.MatchString(text)
+		isShell := ext == ".sh" || ext == ".bash" || ext == ".mk" || strings.HasSuffix(p, "akefile") || shellStart.MatchString(text)
 		for line := range strings.Lines(text) {
-			if line = strings.TrimSpace(line); strings.HasPrefix(line, "#") || strings.HasPrefix(line, "//") {
+			if line = strings.TrimSpace(line); strings.HasPrefix(line, "#") || strings.HasPrefix(line, "//") || removal.MatchString(line) {
 				continue
+			}
+			t.CheckLine(line, several)
+			if words = append(words, t.checkImports(line, path.Dir(p))...); isShell {
+				words = append(words, impliedScripts(strings.Fields(line))...)
 			}
 			lists := lister.MatchString(line)
 			for _, m := range scriptWord.FindAllStringSubmatch(line, -1) {
@@ -127,6 +136,9 @@ func (t *Tree) CheckVisible(word string, lists, several bool) {
 	names, _ := filepath.Glob(word) // a malformed one names nothing
 	for _, name := range names[:min(len(names), maxListedEntries)] {
 		p, children := t.path(name), []string(nil)
+		if name == word { // unlike those of shells, these globs match hidden names
+			t.checkToolDir(p)
+		}
 		if f, err := os.Open(name + "/."); err == nil { // only a directory
 			if lists {
 				children, _ = f.Readdirnames(maxListedEntries) // as much as can be read

@@ -70,9 +70,11 @@ type Tree struct {
 	named   map[string]bool // the files that CheckScripts has come across, and that may be scripts
 	scripts []string        // see Scripts; nil before its first call
 
+	runsCode, listsParent bool // see RunsCode and ListsParent
+
 	journals []string // ignored files with the name of a journal
 
-	leftResults, unseenByScripts, secrets, links, special, environments, absolute examples // what stays behind
+	leftResults, unseenByScripts, usedToolDirs, secrets, links, special, environments, absolute examples // what stays behind
 }
 
 // New returns an empty tree for the working directory. history may be nil.

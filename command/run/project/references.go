@@ -1,0 +1,123 @@
+package project
+
+import (
+	"os"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+var (
+	makefiles = []string{"GNUmakefile", "makefile", "Makefile"}
+	// runner matches the programs that find code in the project without being told its name.
+	runner = regexp.MustCompile(`^(g?make|python[\d.]*|pytest|tox|nox|uv|poetry|pixi|node|np[mx]|yarn|pnpm|bun|deno|R|Rscript|julia|perl|` +
+		`ruby|rake|bundle|just|snakemake|nextflow|dvc|jupyter|papermill|quarto|cmake|ninja|cargo|go)$`)
+	pythonImport = regexp.MustCompile(`^(?:from +(\.*)([\w.]*) +)?import +([\w., (]+)`)
+	nodeImport   = regexp.MustCompile(`\b(?:require|import|from)[ (]*["']([^"']+)["']`)
+	// repositoryUse matches the calls of Git that need a repository, in a shell or as a list of strings.
+	repositoryUse = regexp.MustCompile(`\bgit["', ]+(--?[\w-]+["', ]+)*(describe|rev-(parse|list)|(short)?log|status|diff|show|` +
+		`ls-(files|tree)|tag|branch|blame|grep|archive|symbolic-ref|cat-file|add|commit)\b`)
+	findHere = regexp.MustCompile(`\bfind +\./?(\s|$)`)
+	// parentOf matches how languages get the directory of a file, and ownPath how a script names itself.
+	parentOf = regexp.MustCompile(`\bdirname\b|\.parent\b|%/\*\}`)
+	ownPath  = regexp.MustCompile(`\$\{?0|BASH_SOURCE|__file__|__FILE__`)
+	removal  = regexp.MustCompile(`^[@-]*rm [^;&|]*$`)
+)
+
+// RunsCode reports whether the command may run code of the project. Call it after CheckScripts.
+func (t *Tree) RunsCode() bool { return t.runsCode }
+
+// ListsParent reports whether the command or a script lists the directory of a file, probably its item. Call it after CheckScripts.
+func (t *Tree) ListsParent() bool { return t.listsParent }
+
+// impliedScripts returns the paths that the programs among the words may read by convention.
+func impliedScripts(words []string) (paths []string) {
+	for i, word := range words {
+		switch name := path.Base(word); {
+		case name == "make" || name == "gmake":
+			paths = append(paths, makefiles...)
+		case strings.HasPrefix(name, "python"): // with -m
+			for _, module := range words[i+1:] {
+				paths = append(paths, modulePaths(module, ".", "src")...)
+			}
+		}
+	}
+	return paths
+}
+
+// modulePaths returns the files that a Python module may have below some directories.
+func modulePaths(module string, dirs ...string) (paths []string) {
+	for _, dir := range dirs {
+		p := path.Join(dir, strings.ReplaceAll(module, ".", "/"))
+		paths = append(paths, p+".py", p+"/__init__.py", p+"/__main__.py")
+	}
+	return paths
+}
+
+// checkImports returns the files that a line of a script in dir may import, and notes packages that stay behind.
+func (t *Tree) checkImports(line, dir string) (paths []string) {
+	for _, m := range nodeImport.FindAllStringSubmatch(line, -1) {
+		if p := path.Join(dir, m[1]); m[1][0] == '.' {
+			paths = append(paths, p, p+".js", p+".ts", p+"/index.js")
+		} else {
+			t.checkToolDir(path.Join("node_modules", m[1]))
+		}
+	}
+	m := pythonImport.FindStringSubmatch(line)
+	if m == nil {
+		return paths
+	}
+	dirs := []string{dir, ".", "src"}
+	if m[1] != "" {
+		dirs = []string{path.Join(dir, strings.Repeat("../", len(m[1])-1))}
+	}
+	for name := range strings.FieldsFuncSeq(m[3], func(r rune) bool { return strings.ContainsRune(", (", r) }) {
+		paths = append(paths, modulePaths(m[2]+"."+name, dirs...)...)
+	}
+	if m[2] != "" {
+		paths = append(paths, modulePaths(m[2], dirs...)...)
+	}
+	return paths
+}
+
+// CheckLine notes what a command, or a line of a script, uses without naming it. several says that tasks have different items.
+func (t *Tree) CheckLine(line string, several bool) {
+	t.listsParent = t.listsParent || lister.MatchString(line) && parentOf.MatchString(line) && !ownPath.MatchString(line)
+	if several && findHere.MatchString(line) && t.hasOwnFiles() {
+		t.unseenByScripts.add(".")
+	}
+	if !repositoryUse.MatchString(line) {
+		return
+	}
+	for up := range t.depth() + 1 {
+		if dir := strings.Repeat("../", up); hasMarker(t.local(dir), []string{".git"}) {
+			t.checkToolDir(dir + ".git")
+			return
+		}
+	}
+}
+
+// hasOwnFiles reports whether only some tasks get a file in or below the working directory.
+func (t *Tree) hasOwnFiles() bool {
+	for p, e := range t.entries {
+		if e.layer == Own && levelsUp(p) == 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// checkToolDir notes for Warnings if a path exists, but stays behind with one of toolDirs.
+func (t *Tree) checkToolDir(p string) {
+	names := strings.Split(p, "/")
+	i := slices.IndexFunc(names, func(name string) bool { return slices.Contains(toolDirs, name) })
+	if _, sent := t.entries[p]; sent || i < 0 || t.targets[p] {
+		return
+	}
+	dir := path.Join(names[:i+1]...)
+	if _, err := os.Lstat(t.local(p)); err == nil &&
+		!slices.ContainsFunc(t.rules, func(r *rules) bool { return r.forbids(t.local(dir), true) }) {
+		t.usedToolDirs.add(dir)
+	}
+}
