@@ -185,7 +185,7 @@ bench-peers: ## install the Debian packages that make bench compares with
 
 bench: build bench-peers ## measure performance against targets, limits and peers; takes minutes
 	$(GO) run ./e2e/bench -agent bin/agent -plot docs/bench.svg \
-	  -only start,latency,wasm,exec,peers,mock,sizes,fair,runs,local,run,python,project,pool,slurm,upload,pipe,results,growth,remote,prefixes,objects,placement,files,containers,tails
+	  -only start,latency,wasm,exec,peers,mock,sizes,fair,runs,local,run,workers,python,project,pool,ssh,slurm,upload,pipe,results,push,growth,remote,prefixes,objects,placement,files,containers,tails
 
 bench-scale: build $(PAGE_TOOLS) ## measure with a thousand clients, a million files and ten million partitions
 	$(GO) run ./e2e/bench -agent bin/agent -only split,fleet,failover,submit,table,standing,page,reuse
