@@ -2,6 +2,7 @@ package run
 
 import (
 	"os"
+	"path/filepath"
 	"slices"
 
 	"github.com/sheaf-run/agent/command/output"
@@ -16,13 +17,19 @@ func (r *Runner) watchSharedPaths() (warn func()) {
 		return func() {}
 	}
 	shared, before := r.command.SharedPaths(r.plan), map[string]uint64{}
+	dirs := map[string]uint64{} // a scratch file leaves a trace only in its directory
 	for _, s := range shared {
-		before[s.Path] = journal.Version(s.Path)
+		if before[s.Path] = journal.Version(s.Path); s.Scratch {
+			dirs[s.Path] = journal.Version(filepath.Dir(s.Path))
+		}
 	}
 	return func() {
 		written := slices.DeleteFunc(shared, func(s cmdline.SharedPath) bool {
 			version, first := before[s.Path]
 			delete(before, s.Path)
+			if first && s.Scratch && r.taskFlags.jobs != 1 && !r.uploadsFiles() && journal.Version(filepath.Dir(s.Path)) != dirs[s.Path] {
+				return false
+			}
 			info, err := os.Stat(s.Path)
 			return !first || err != nil || !info.Mode().IsRegular() || info.Size() == 0 || // a lock is empty
 				journal.Version(s.Path) == version

@@ -18,10 +18,25 @@ const maxSharedPaths = 1000
 // condition matches a script in which only some tasks may reach a redirection.
 var condition = regexp.MustCompile(`\|\||\]\s*&&|\b(if|case|test)\s`)
 
+var (
+	// isolation matches a script whose tasks may each have their own directory, or take turns.
+	isolation = regexp.MustCompile(`\b(cd|pushd|flock)\b`)
+	removal   = regexp.MustCompile(`\brm\s([^;|&()\n]*)`)
+)
+
+// isScratch reports whether a script removes a path that is the same file for all tasks.
+func isScratch(script, path string) bool {
+	return !strings.Contains(path, "{") && !isolation.MatchString(script) &&
+		slices.ContainsFunc(removal.FindAllStringSubmatch(script, -1), func(m []string) bool {
+			return slices.ContainsFunc(strings.Fields(m[1]), func(arg string) bool { return strings.Trim(arg, `"'`) == path })
+		})
+}
+
 // SharedPath is a path that the tasks of two items name.
 type SharedPath struct {
 	Path          string
-	First, Second int // the items
+	First, Second int  // the items
+	Scratch       bool // each task writes it with > and removes it
 }
 
 // SharedPaths returns the paths that the command derives from several items, such as res/{/}, and its fixed targets of > if there are
@@ -36,7 +51,8 @@ func (c *Command) SharedPaths(plan *items.Plan) (shared []SharedPath) {
 	if c.script != nil && plan.Len() > 1 && !condition.MatchString(c.typed[c.script.index].String()) {
 		for _, field := range shellscript.Fields(c.typed[c.script.index].String(), c.getenv) {
 			if field.Written && !field.Appended && counts(field.Text) {
-				shared = append(shared, SharedPath{field.Text, int(plan.Items(0)[0]), int(plan.Items(1)[0])})
+				shared = append(shared, SharedPath{field.Text, int(plan.Items(0)[0]), int(plan.Items(1)[0]),
+					isScratch(c.typed[c.script.index].String(), field.Text)})
 			}
 		}
 	}
@@ -53,7 +69,7 @@ func (c *Command) SharedPaths(plan *items.Plan) (shared []SharedPath) {
 				if owner, taken := owners[hash]; !taken {
 					owners[hash] = int32(item)
 				} else if owner >= 0 && int(owner) != item {
-					shared, owners[hash] = append(shared, SharedPath{path, int(owner), item}), -1
+					shared, owners[hash] = append(shared, SharedPath{path, int(owner), item, false}), -1
 				}
 			}
 		}

@@ -34,7 +34,7 @@ const (
 	roleColumns              // the names of the columns, in order; its path is columnsPath
 	roleAppended             // no code, but a target of >>; its path follows appendedPrefix, and Stamp.Content is its size
 	roleProduct              // no code either; see productPrefix
-	roleShared               // no code either; see sharedPrefix
+	roleShared               // no code either; see sharedPrefix and rewrittenPrefix
 )
 
 // columnsPath is no path of a file.
@@ -69,6 +69,7 @@ func (j *Journal) scanCode() (change string) {
 	for _, path := range slices.Sorted(maps.Keys(roles)) {
 		old := cmp.Or(h.code[path], &codeFile{})
 		files := statFiles([]string{path}, roles[path] == roleWith)
+		j.noteUnfollowed(&files)
 		f := &codeFile{Path: path, Role: roles[path], Generated: old.Generated}
 		f.Stamp = files.read(old.Stamp, f.Role == roleSource || f.Role == roleProgram)
 		j.code = append(j.code, f)

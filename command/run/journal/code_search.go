@@ -188,6 +188,9 @@ func (s *codeSearch) addWord(word string) {
 		s.addFile(word[2:], true)
 	}
 	s.addFile(word, true)
+	if i := strings.LastIndexByte(word, '['); i > 0 && strings.HasSuffix(word, "]") { // as in ImageMagick's logo.png[4x4]
+		s.addFile(word[:i], true)
+	}
 	if path := s.lookPath(word); path != "" {
 		s.addFile(path, false)
 	}

@@ -287,6 +287,7 @@ func (j *Journal) Close() {
 	j.warnReplaced()
 	j.watchCode(true)
 	j.recordShared()
+	j.recordRewritten()
 	j.checkSources(true)
 	for _, warning := range j.sources.warnings() {
 		j.opts.Warn(warning)

@@ -18,6 +18,7 @@ type fixture struct {
 	glob     string
 	limit    int64
 	messages string
+	lines    []string // a list of commands, instead of the glob
 }
 
 func newFixture(t *testing.T, command ...string) *fixture {
@@ -61,11 +62,15 @@ func (f *fixture) run(mode Mode, task func(item string)) (ran, stdout string) {
 	f.check(err)
 	j.stdout.limit = f.limit
 	list, _ := filepath.Glob(f.glob)
+	if f.lines != nil {
+		list = f.lines
+	}
 	list, _, err = j.Amend(list)
 	f.check(err)
-	f.check(j.Start(Plan{Items: len(list), Units: len(list), Files: true, Name: func(i int) string { return list[i] },
+	f.check(j.Start(Plan{Items: len(list), Units: len(list), Files: f.lines == nil, Name: func(i int) string { return list[i] },
 		Paths: func(i int) []string { return list[i : i+1] }, Range: func(i int) (int, int) { return i, i + 1 },
-		Key: func(int) string { return "" }}))
+		Key: func(int) string { return "" }, Commands: f.lines != nil,
+		Named: func(i int) []string { return strings.Fields(list[i])[1:] }}))
 	f.waitUntil(j.started)
 	var out bytes.Buffer
 	for i, item := range list {

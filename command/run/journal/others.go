@@ -96,6 +96,7 @@ func (j *Journal) findChangedOthers() {
 		}
 	}
 	s.markCompared(j.opts.Code.Rows)
+	s.markCompared(s.appended...)
 }
 
 // markCompared notes that changes to files are noticed in another way.

@@ -162,7 +162,7 @@ func (r *revision) isUnchanged(s *success, m *member, item int) bool {
 		return true
 	}
 	files := statFiles(r.plan.Paths(item), r.plan.Files)
-	if files.stamp.Visible != m.Stamp.Visible {
+	if r.noteUnfollowed(&files); files.stamp.Visible != m.Stamp.Visible {
 		return false
 	}
 	now := files.read(m.Stamp, m.Modified)

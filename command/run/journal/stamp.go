@@ -5,7 +5,6 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"sync"
 	"time"
 
@@ -19,6 +18,8 @@ const (
 	// write may leave the change time as it is.
 	fineTick   = 20 * time.Millisecond
 	coarseTick = 2 * time.Second
+	// sqlitePage divides the size of every SQLite database.
+	sqlitePage = 512
 )
 
 // stamp is the state of some files. It is zero if none exists. See "Stamps" in RATIONALE.md.
@@ -33,6 +34,8 @@ type fileSet struct {
 	files   []setFile
 	changed int64 // the latest change time
 	stamp   stamp // without Content
+
+	unfollowed []string // links to directories with too many files
 }
 
 type setFile struct {
@@ -50,16 +53,10 @@ func statFiles(paths []string, trees bool) fileSet {
 		case err != nil:
 		case info.Mode().IsRegular():
 			s.add(path, info)
+			s.addWriteAheadLog(path, info.Size())
 		case info.IsDir() && trees:
 			s.stamp.Visible = mix(s.stamp.Visible) // an empty directory exists too
-			_ = filepath.WalkDir(path+string(filepath.Separator), func(name string, e fs.DirEntry, err error) error {
-				if err == nil && !e.IsDir() {
-					if info, err := os.Stat(name); err == nil && info.Mode().IsRegular() {
-						s.add(name, info)
-					}
-				}
-				return nil // tasks cannot read it either
-			})
+			s.addTree(path)
 		}
 	}
 	tick := fineTick
@@ -78,6 +75,18 @@ func (s *fileSet) add(path string, info fs.FileInfo) {
 	s.files, s.changed = append(s.files, setFile{path, info.Size(), inode, changed}), max(s.changed, changed)
 	s.stamp.Visible = mix(s.stamp.Visible, xxh3.HashString(path), uint64(info.Size()), uint64(info.ModTime().UnixNano()))
 	s.stamp.Inode = mix(s.stamp.Inode, inode)
+}
+
+// addWriteAheadLog adds the file in which an open SQLite database has its latest changes. Readers leave an empty one.
+func (s *fileSet) addWriteAheadLog(path string, size int64) {
+	if size == 0 || size%sqlitePage != 0 {
+		return
+	}
+	if info, err := os.Stat(path + "-wal"); err == nil && info.Mode().IsRegular() && info.Size() > 0 {
+		changed := max(s.changed, info.ModTime().UnixNano()) // a reader that is root sets the owner, and so the change time
+		s.add(path+"-wal", info)
+		s.changed = changed
+	}
 }
 
 // read returns the complete stamp. It reads large files only if whole is set, and none if they are provably as in known.
