@@ -54,8 +54,8 @@ type writtenWatch struct {
 }
 
 func (w *writtenWatch) note(s *success, done bool) {
-	was := w.runs[s.Run]
-	w.runs[s.Run] = runItems{was.done || done, was.returned || done && s.Unlisted, was.unlisted || !done}
+	old := w.runs[s.Run]
+	w.runs[s.Run] = runItems{old.done || done, old.returned || done && s.Unlisted, old.unlisted || !done}
 }
 
 func (f *writtenFile) isStale() bool { return f.By == 0 && f.seen != f.Visible }
