@@ -52,6 +52,7 @@ def advice(text: str) -> str:
     """Returns a message with the remedies of Python in the place of those of the command line."""
     for theirs, ours in _ADVICE.items():
         text = text.replace(theirs, ours)
+    text = re.sub(r"(?<= with )-with\b(?! PATH| DIR)", "with_=", text)
     return re.sub(r"(?<!\S)-(with|project) (PATH|DIR)\b", lambda match: f"{match[1].replace('with', 'with_')}={match[2]}", text)
 
 

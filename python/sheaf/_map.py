@@ -104,6 +104,7 @@ class _Run:
         self.store: "Store | None" = None
         self.keys: list[bytes] = []  # by index, with a store
         self.bar: Any = None
+        self.unedited = 0  # the items that have succeeded without a change to their files
 
     def prepare(self, function: Any, items: Iterable[Any], resume: str | None, options: dict[str, Any]) -> None:
         session = self.session
@@ -141,6 +142,9 @@ class _Run:
         if self.store.outdated:
             show("stderr", f"the code or a value that it uses has changed since the last map with resume={identity[0]!r}, "
                            "so every item runs again\n")
+        if stale := self.store.watch(function):
+            show("stderr", f"warning: files that the function names have changed, but finished items do not run again: {short(stale)}\n"
+                           "if it reads them, change the key of resume, or name them in with_\n")
         finished, gone = self.store.rows, self.store.gone
         if self.items.count is None:  # the workers compare the content
             if gone:
@@ -212,11 +216,13 @@ class _Run:
                 item, key = self.items.item(index), self.keys[index]
                 if record.key == _worker.UNTOUCHED:  # any change is the user's
                     self.stamps.owners.pop(item, None)
+                    self.unedited += 1
                     yield key, record, [], False
                     continue
                 files = named_files(item) if isinstance(self.items, Values) else [item]
                 repetition = key[len(key) - len(key) % DIGEST_BYTES:]
                 key = key[:DIGEST_BYTES] + self.stamps.after(index, files) + repetition
+                self.unedited += len(self.stamps.edited) == edits
                 edited = len(self.stamps.edited) > edits and isinstance(item, (str, os.PathLike)) and os.path.isfile(files[0])
                 yield key, record, files if isinstance(self.items, Values) else [], edited
 
@@ -313,7 +319,7 @@ class _Run:
                 self.session.stop()
                 while not self.session.events.empty():  # keep what has finished
                     self.receive(closing=True)
-                if edited := self.stamps.edited:
+                if self.unedited and (edited := self.stamps.edited):  # if all have changed, the calls did that
                     show("stderr", f"files of finished items changed during the run: {short(edited)}; "
                                    "if not by their calls, touch them before you resume\n")
                 if half_done := self.stamps.half_done():

@@ -226,6 +226,8 @@ class Store:
                     os.remove(entry)
         self._code = code
         self._directories: set[str] = set()
+        self._watched: dict[str, str] = {}  # the stamps of the function's files at the start
+        self._first = True  # nothing has been put yet
         self._db = sqlite3.connect(path, timeout=_LOCK_SECONDS, check_same_thread=False)
         with self._db:
             self._db.execute("PRAGMA synchronous = NORMAL")
@@ -247,6 +249,26 @@ class Store:
         os.utime(path)
         self.rows: dict[bytes, int] = dict(self._db.execute("SELECT key, rowid FROM results WHERE code = ?", (code,)))  # of earlier runs
 
+    def watch(self, function: object) -> list[str]:
+        """Returns the files that the function names, and that have changed since the first of the kept results.
+
+        They do not discard results: options often hold the path of an output that the script writes after the map.
+        """
+        with contextlib.suppress(Exception):  # such as a RecursionError
+            self._watched = {path: _stamp(path) for path in named_files(function) if os.path.isfile(path) and not path.endswith(".py")}
+        with self._db:
+            self._db.execute("CREATE TABLE IF NOT EXISTS watched (path PRIMARY KEY, stamp)")  # without a stamp, calls write it
+            if not self.rows:
+                self._db.execute("DELETE FROM watched")
+            self._db.executemany("INSERT OR IGNORE INTO watched VALUES (?, ?)",
+                                 ((os.fsencode(path), stamp) for path, stamp in self._watched.items()))
+        earlier = {os.fsdecode(path): stamp for path, stamp in self._db.execute("SELECT path, stamp FROM watched")}
+        return [path for path, stamp in self._watched.items() if earlier.get(path) not in (None, stamp)]
+
+    def _note_written(self) -> None:
+        self._db.executemany("UPDATE watched SET stamp = NULL WHERE path = ?",
+                             ([os.fsencode(path)] for path, stamp in self._watched.items() if _stamp(path) != stamp))
+
     def get(self, key: bytes) -> Record:
         row = self._db.execute("SELECT payload, stdout, stderr FROM results WHERE rowid = ? AND key = ? AND code = ?",
                                (self.rows[key], key, self._code)).fetchone()
@@ -258,6 +280,9 @@ class Store:
     def put(self, records: Iterable[tuple[bytes, Record, list[str], bool]]) -> None:
         """Keeps records, each with the files of its item, and whether the item is a file that its call has edited."""
         with self._db:
+            if self._first:  # the run may be killed before close
+                self._first = False
+                self._note_written()
             for key, record, paths, edited in records:
                 with contextlib.suppress(sqlite3.DataError, OverflowError):  # beyond 1 GB; it runs again
                     self._db.execute("INSERT INTO results VALUES (?, ?, ?, ?, ?)", (key, self._code, *record[1:4]))
@@ -277,4 +302,5 @@ class Store:
         return files
 
     def close(self) -> None:
-        self._db.close()
+        with contextlib.closing(self._db), self._db:
+            self._note_written()

@@ -26,7 +26,8 @@ Event = dict[str, Any]
 # The end of a crashed task's stderr that its exception quotes.
 _MAX_QUOTED_BYTES = 2000
 _CRASHES = {"memory": OutOfMemoryError, "timeout": TaskTimeoutError, "return": SheafError}
-_WORKER_WARNING = re.compile(f"warning: .*\n({re.escape(_worker.STATE_HINT)}|{re.escape(_worker.PATH_HINT)})\n")
+_WORKER_HINTS = _worker.STATE_HINT, _worker.PATH_HINT, _worker.RETURN_HINT
+_WORKER_WARNING = re.compile(f"warning: .*\n({'|'.join(map(re.escape, _WORKER_HINTS))})\n")
 
 
 class Session:

@@ -22,6 +22,8 @@ _MAX_VARIABLE_BYTES = 4 << 20
 _GENERATORS = {"Random", "Generator", "RandomState", "BitGenerator"}  # of random and numpy.random
 _MAX_GENERATORS = 10_000  # that are kept to find those that items share
 _SEED_HINT = "pass another seed with each item, and create the generator from it in the function"
+_APPLIERS = {"predict", "predict_proba", "predict_log_proba", "decision_function", "score", "transform"}  # of scikit-learn
+_DRAWERS = re.compile(r"(^|_)fit|sample|random_state|cross_val")
 _IMPORTERS = {"import_module", "__import__", "resolve_name", "exec_module", "run_module", "run_path"}
 _ARGV_READERS = {"argv", "parse_args", "parse_known_args", "parse_intermixed_args", "docopt"}
 _KERNEL_FILE = re.compile(r"kernel.*\.json$")  # Jupyter's argument
@@ -64,6 +66,7 @@ class Survey:
         self._names: set[str] = set()  # all that the code mentions
         self.variables: set[str] = set()  # of the environment, that it may read
         self._seeded: set[int] = set()  # the IDs of the generators that it seeds
+        self._of_models: set[int] = set()  # the IDs of the attributes of scikit-learn's objects
         self._assigned: set[tuple[str, str]] = set()  # the variables of modules that it sets
         self._seen: dict[int, object] = {}
         self._generators: list[object] = []  # in the last pickle
@@ -92,7 +95,12 @@ class Survey:
         return data
 
     def _unseeded(self) -> list[object]:
-        return [generator for generator in self._generators if id(generator) not in self._seeded]
+        return [generator for generator in self._generators if id(generator) not in self._seeded and not self._is_idle(generator)]
+
+    def _is_idle(self, generator: object) -> bool:
+        """Reports whether it belongs to a model that the code only applies, which draws no numbers."""
+        return (id(generator) in self._of_models and bool(self._names & _APPLIERS) and not any(map(_DRAWERS.search, self._names))
+                and not any(name[0] != "_" and name in self._names for name in dir(generator)))
 
     def dump_item(self, item: object) -> bytes:
         self._generators = []
@@ -199,6 +207,8 @@ class Survey:
                 self.owners[f"{value.__module__}:{value.__qualname__}"] = value
         elif str(kind.__module__).startswith(("random", "numpy.random")) and not _worker.global_generator(value):
             self._generators += [value] if any(base.__name__ in _GENERATORS for base in kind.__mro__) else []
+        elif str(kind.__module__).startswith("sklearn.") and not kind.__module__.startswith(("sklearn.dummy", "sklearn.impute")):
+            self._of_models.update(map(id, getattr(value, "__dict__", {}).values()))
         elif str(kind.__module__).startswith("tqdm.") and any(base.__name__ == "tqdm" for base in kind.__mro__) and "fp" in vars(value):
             raise pickle.PicklingError("workers cannot update a progress bar\nupdate it in the loop over the results, or use progress=True")
 

@@ -8,6 +8,7 @@ A batch is a file of pickles, each after its length. Each attempt at a partition
 
 from __future__ import annotations
 
+import dis
 import faulthandler
 import functools
 import io
@@ -37,6 +38,7 @@ SETTINGS = "settings()"  # the name of the state of some modules that are not th
 
 # The caller knows the warnings of workers by these.
 STATE_HINT = "if you have changed it, do that in the module or the function, or pass it with functools.partial"
+RETURN_HINT = "changes to variables never come back: return the values"
 PATH_HINT = "return a relative path, without resolve() or abspath()"
 
 _PLAIN = frozenset([type(None), bool, int, float, str, bytes])
@@ -352,8 +354,10 @@ class Worker:
         self.classes: list[type] = []  # their bases do not keep them alive
         self.roots = [] if self.task["local"] else project_roots(self.cwd, self.task["cwd"])
         self.fatal: Record | None = None
+        self.collectors: list[tuple[str, Any, int]] = []  # until a call returns something
         try:
             self.function = self.load()
+            self.collectors = [] if self.task["kind"] == "calls" else collectors(self.function)
         except BaseException as error:
             self.fatal = self.failure(FATAL, error)
 
@@ -467,6 +471,7 @@ class Worker:
             value = self.function(item if isinstance(item, str) else pickle.loads(item))
         except BaseException as error:
             return self.failure(RAISED, error)
+        self.collectors = self.collectors if value is None else []
         try:
             return Record(RETURNED, self.dump_result(value))
         except Exception as error:
@@ -505,6 +510,20 @@ class Worker:
             for item in items:
                 self.run(item, request).write(results)
             self.hold(False)
+        for variable, value, size in self.collectors:
+            if len(value) > size:  # the caller shows it once
+                print(f"warning: the function adds to {variable}, but only to the worker's copy\n{RETURN_HINT}", file=sys.stderr)
+
+
+def collectors(function: Any) -> list[tuple[str, Any, int]]:
+    """Returns the lists, dictionaries and sets that a function names once, with their sizes. It would name a cache again to read it."""
+    if type(function) is not FUNCTION:
+        return collectors(function.func) if isinstance(function, functools.partial) else []
+    code, cells = function.__code__, function.__closure__ or ()
+    scope = {**function.__globals__, **{name: cell.cell_contents for name, cell in zip(code.co_freevars, cells) if cell != _EMPTY_CELL}}
+    names = [op.argval for op in dis.get_instructions(code) if op.opname in ("LOAD_GLOBAL", "LOAD_DEREF")]
+    return [(name, scope[name], len(scope[name])) for name in names
+            if names.count(name) == 1 and name not in code.co_cellvars and issubclass(type(scope.get(name)), (list, dict, set))]
 
 
 def project_roots(*directories: str) -> list[tuple[str, str]]:

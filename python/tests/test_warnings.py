@@ -1,0 +1,71 @@
+"""Warnings that appear when they apply, and only then."""
+
+import functools
+import random
+import warnings
+from pathlib import Path
+
+import pytest
+
+import sheaf
+from conftest import write
+from sheaf import _agent
+from sheaf._state import Survey
+
+
+def test_changed_file_of_the_function(capsys):
+    def scale(x, rate, log):
+        log.write_text(log.read_text() + "x")
+        return x * int(rate.read_text())
+
+    def run(key, items):
+        results = list(sheaf.map(functools.partial(scale, rate=Path("rate"), log=Path("log")), items, resume=key, jobs=1))
+        return results, capsys.readouterr().err
+
+    write("rate", "1")
+    write("log")
+    assert run("v1", [1]) == ([1], "")
+    assert run("v1", [1, 2]) == ([1, 2], "")
+    assert Path("log").read_text() == "xx"
+    write("rate", "100")
+    for _ in range(2):
+        assert "do not run again: ['rate']" in run("v1", [1, 2])[1]
+    assert run("v2", [1, 2]) == ([100, 200], "")
+
+
+def test_filled_variable(capsys):
+    squares = {}
+
+    def fill(x):
+        squares[x] = x * x
+
+    def cache(x):
+        if x not in squares:
+            squares[x] = x * x
+
+    for function, want in (fill, 1), (cache, 0), (lambda x: squares.setdefault(x, x), 0):
+        list(sheaf.map(function, range(4), jobs=2))
+        assert capsys.readouterr().err.count("adds to squares") == want
+
+
+def test_generator_of_a_model():
+    model = type("Model", (), {"__module__": "sklearn.example"})()
+    model._random_state = rng = random.Random(0)
+    with warnings.catch_warnings():
+        warnings.simplefilter("error")
+        Survey().dump_function(lambda x: model.predict(x))
+    for function in lambda x: model.fit(x).predict(x), lambda x: model.predict(rng.random()):
+        with pytest.warns(RuntimeWarning, match="same numbers"):
+            Survey().dump_function(function)
+
+
+@pytest.mark.parametrize("edited, want", [("ab", False), ("a", True)])
+def test_note_about_edited_items(edited, want, capsys):
+    for name in "ab":
+        write(name)
+    list(sheaf.map(lambda path: path in edited and Path(path).write_text("x"), sheaf.files("a", "b"), resume="v1"))
+    assert ("touch them before you resume" in capsys.readouterr().err) == want
+
+
+def test_advice_names_the_keyword():
+    assert _agent.advice("send it with -with, or with -with PATH") == "send it with with_=, or with with_=PATH"
