@@ -151,6 +151,7 @@ remote-test: system-packages ## compare 1,000 random commands on this machine an
 
 pool-test: system-packages ## test SSH, Slurm, Apptainer and Kubernetes at full length; needs micromamba
 	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/pools ./e2e/ssh -long
+	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e -run TestResultsOutliveTransientClients -long
 	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/operations -run '(TestRecipes|TestOneLiners)/^(ssh|slurm)$$' -long
 	$(AS_ROOT) e2e/pools/with-conda apptainer apptainer $(LONG_TEST) -tags $(TAGS),apptainer -timeout 30m ./drivers/apptainer
 	$(AS_ROOT) e2e/pools/with-conda apptainer apptainer $(LONG_TEST) -tags $(TAGS),apptainer -timeout 30m ./e2e/pools -run Apptainer

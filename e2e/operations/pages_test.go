@@ -51,6 +51,7 @@ var pageSetups = map[string]pageSetup{
 			printf %s team:drowssap | agent secret put registry -job load`}},
 	"uploads": {agent: "agent dev"},
 	"usage":   {agent: "agent dev"},
+	"quotas":  {agent: "agent dev"},
 	"travel": {agent: "agent dev", swap: func(*site) [2]string { return [2]string{"-cores 8", "-cores 1"} }, after: map[string]string{
 		"Running a command on a cluster": "grep Page pdfs/2019/a.txt; grep ACGT bams/*; grep ACGT out/align/bams/all.bam",
 		"A shared file system":           `timeout 20 sh -c 'until [ $(wc -l < steps) = 2 ]; do sleep 0.1; done'`,
