@@ -68,8 +68,6 @@ func (f *slurmFlags) check(timeout time.Duration) (err error) {
 		return exit.Usagef("-nodes %d: must be 1 to %d", f.nodes, sheaf.MaxPoolNodes)
 	case f.set.Changed("walltime") && f.walltime < time.Minute:
 		return exit.Usagef("-walltime %v: must be at least 1m", f.walltime)
-	case f.walltime > 0 && timeout >= f.walltime:
-		return exit.Usagef("-timeout %v does not fit into -walltime %v, so no task would start\nraise -walltime", timeout, f.walltime)
 	}
 	if f.allocation, err = launch.CurrentAllocation(); err != nil {
 		return exit.Usagef("%v\nto submit new jobs, unset SLURM_JOB_ID", err)
@@ -77,7 +75,23 @@ func (f *slurmFlags) check(timeout time.Duration) (err error) {
 	if err := f.parseAdvertise(); err != nil {
 		return err
 	}
-	return f.parseSbatch()
+	if err := f.parseSbatch(); err != nil {
+		return err
+	}
+	return f.checkTimeout(timeout)
+}
+
+// checkTimeout rejects a timeout for which no job would have enough time left.
+func (f *slurmFlags) checkTimeout(timeout time.Duration) error {
+	limit, name := walltime(f.walltime), "-walltime"
+	if text, ok := f.sbatchOption("-t", "--time"); ok && limit.Set(text) == nil { // sbatch judges the others
+		name = "sbatch's --time"
+	}
+	if longest := limit.longestTimeout(); f.allocation == nil && limit > 0 && timeout > longest {
+		return exit.Usagef("-timeout %v does not fit into %s %v, less the time that a job needs to start and stop\n"+
+			"raise %[2]s, or lower -timeout to %[4]v", timeout, name, time.Duration(limit), longest)
+	}
+	return nil
 }
 
 func (f *slurmFlags) parseAdvertise() (err error) {

@@ -7,6 +7,13 @@ import (
 	"time"
 )
 
+const (
+	// stopMargin is how long before the end of a Slurm job its client stops the tasks, at most: inPlaceMargin in package agent.
+	stopMargin = 45 * time.Second
+	// startMargin is allowed for a client to start and join.
+	startMargin = 5 * time.Second
+)
+
 // slurmTime matches the formats of sbatch --time. The days are bounded so that they fit into a duration.
 var slurmTime = regexp.MustCompile(`^(?:(\d{1,4})-)?(\d{1,6}(?::\d{1,6}){0,2})$`)
 
@@ -20,6 +27,12 @@ func (w *walltime) String() string {
 		return "0" // so that the help shows no default
 	}
 	return time.Duration(*w).String()
+}
+
+// longestTimeout returns the longest timeout of a task that a new job with this limit accepts.
+func (w *walltime) longestTimeout() time.Duration {
+	limit := (time.Duration(*w) + time.Minute - 1).Truncate(time.Minute) // Slurm rounds up
+	return min(time.Duration(*w), limit-min(stopMargin, limit/4)) - startMargin
 }
 
 func (w *walltime) Set(text string) error {

@@ -1,6 +1,7 @@
 package run
 
 import (
+	"strings"
 	"testing"
 	"time"
 )
@@ -16,6 +17,21 @@ func TestWalltime(t *testing.T) {
 		var w walltime
 		if err := w.Set(text); (err != nil) != (want == invalid) || err == nil && time.Duration(w) != want {
 			t.Errorf("%q: got %v and %v, want %v", text, time.Duration(w), err, want)
+		}
+	}
+}
+
+func TestTimeoutFitsWalltime(t *testing.T) {
+	for longest, f := range map[time.Duration]slurmFlags{
+		40 * time.Second:           {walltime: time.Minute},
+		85 * time.Second:           {walltime: 100 * time.Second},
+		time.Hour - 50*time.Second: {sbatch: []string{"--time=1:00:00"}},
+	} {
+		if err := f.checkTimeout(longest); err != nil {
+			t.Errorf("%v: %v", longest, err)
+		}
+		if err := f.checkTimeout(longest + time.Second); err == nil || !strings.HasSuffix(err.Error(), "-timeout to "+longest.String()) {
+			t.Errorf("more than %v: got %v", longest, err)
 		}
 	}
 }
