@@ -94,7 +94,7 @@ func (c *temporaryCluster) start(ctx context.Context) (*api.Client, error) {
 	case <-ready:
 		return c.agent.Client, nil
 	case <-ctx.Done():
-		return nil, ctx.Err()
+		return nil, &exit.Error{Code: exit.Code(ctx.Err())}
 	case <-supplied.Done():
 		return nil, context.Cause(supplied)
 	}
