@@ -390,7 +390,7 @@ func (c *Client) inProcessDrivers() map[string]func() drivers.Driver {
 					a := apptainer.New()
 					a.CacheDir, e, driver = c.cfg.ImageDir, a.Driver, a
 				}
-				e.Local = &exec.Local{Shell: c.cfg.Shell, Guard: []string{d.Command[0], "plugin", exec.GuardName}}
+				e.Local, e.Guard = &exec.Local{Shell: c.cfg.Shell}, d.Command[0]
 				if c.tempDir != nil { // the temporary files of tasks belong on the same disk
 					e.TempDir = filepath.Dir(c.dir)
 				}
@@ -420,6 +420,9 @@ func (c *Client) plugins() []plugin.Config {
 		}
 		if d.Options != nil {
 			env = append(env, plugin.Setting(d.Options))
+		}
+		if c.cfg.Transient != nil && slices.Equal(d.Command[1:], []string{"plugin", "exec"}) { // no later client ends its tasks
+			d.Command = append(slices.Clip(d.Command), exec.GuardName)
 		}
 		list = append(list, plugin.Config{Name: d.Name, Command: d.Command, Env: env, SocketDir: c.scratchDir(), Checksum: d.Checksum,
 			MTLS: d.Checksum != nil, Log: c.cfg.Logger})

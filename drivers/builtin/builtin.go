@@ -52,7 +52,7 @@ func New(name string) (drivers.Driver, error) {
 
 // PluginMain runs this process as a driver's plugin if args, the command line without the program's name, are
 // "plugin NAME". main calls it first. It returns the exit code when the agent that started the process
-// releases it.
+// releases it. "plugin exec exec-guard" also starts the guard, which kills the tasks if the driver is killed.
 func PluginMain(args []string) (handled bool, exitCode int) {
 	if len(args) < 2 || args[0] != "plugin" {
 		return false, 0
@@ -78,6 +78,9 @@ func PluginMain(args []string) (handled bool, exitCode int) {
 		if err := e.LoadIsolation(); err != nil {
 			fmt.Fprintln(os.Stderr, "agent plugin:", err)
 			return true, 2
+		}
+		if len(args) > 2 && args[2] == exec.GuardName {
+			e.Guard = os.Args[0]
 		}
 		launcher.Tune()
 	}

@@ -20,7 +20,7 @@ const afterShell = `while kill -0 $$ 2>/dev/null; do sleep 0.01; done; `
 func openLocal(t *testing.T) *drivertest.Session {
 	t.Helper()
 	d := exec.New()
-	d.Local = &exec.Local{Shell: &launcher.Shell{Env: os.Environ()}, Guard: []string{"cat"}}
+	d.Local, d.Guard = &exec.Local{Shell: &launcher.Shell{Env: os.Environ()}}, "true"
 	if _, err := d.Recover(t.Context(), &driverpb.RecoverRequest{StateDir: t.TempDir()}); err != nil {
 		t.Fatal(err)
 	}

@@ -4,7 +4,7 @@
 //
 // An execution's processes end with it, whatever they do to escape: they are killed through their cgroup or,
 // unprivileged, as descendants of this process (orphans.go). They also end with the driver, and Recover ends
-// the leftovers of a killed driver. In a local agent, a guard process (guard.go) does that.
+// the leftovers of a killed driver. In a local agent or a transient client, a guard process (guard.go) does that.
 //
 // Launching is the hot path. Each running execution has a thread (slot.go) that lives in a cgroup, forks the
 // program, reads its pipes and waits for it. Launching creates no file, no goroutine and no cgroup.
@@ -56,7 +56,6 @@ func parseConfig(data []byte) (*config, error) {
 // Local configures a driver that shares its process with a local agent.
 type Local struct {
 	Shell *launcher.Shell // may be nil
-	Guard []string        // a command that calls [GuardMain]; no agent will clean up after this one
 }
 
 // shell returns the caller's settings, or nil.
@@ -74,6 +73,9 @@ type Driver struct {
 
 	// Local is set if the driver runs in the process of a local agent.
 	Local *Local
+
+	// Guard is the agent's binary, which calls [GuardMain]. It is set if no agent will clean up after this one.
+	Guard string
 
 	// Runtime, if set before the first use, starts the programs.
 	Runtime Runtime

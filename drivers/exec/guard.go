@@ -88,7 +88,7 @@ func (g *guard) close() {
 	_ = errors.Join(g.pipe.Close(), g.table.Close(), g.wait())
 }
 
-// GuardMain is the main function of the process that [Local.Guard] starts. It returns the exit code.
+// GuardMain is the main function of the process that [Driver.Guard] starts. It returns the exit code.
 func GuardMain() int {
 	if n, _ := os.Stdin.Read(make([]byte, 1)); n > 0 {
 		return 0

@@ -33,7 +33,7 @@ type session struct {
 	closed    bool
 	slots     sync.WaitGroup
 	orphans   *orphanReaper // nil before the first slot without a cgroup
-	guard     *guard        // nil outside a local agent
+	guard     *guard        // nil without Driver.Guard
 	callerDir string        // the working directory of a local agent's caller
 }
 
@@ -56,9 +56,9 @@ func (d *Driver) Execute(ctx context.Context, commands <-chan *driverpb.Command,
 	if d.shell() != nil {
 		s.callerDir, _ = os.Getwd() // if it was deleted, tasks that need it fail
 	}
-	if d.Local != nil {
+	if d.Guard != "" {
 		var err error
-		if s.guard, err = startGuard(d.Local.Guard); err != nil {
+		if s.guard, err = startGuard([]string{d.Guard, "plugin", GuardName}); err != nil {
 			slog.Warn("tasks may outlive a killed agent", "error", err)
 		}
 	}
