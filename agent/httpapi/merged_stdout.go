@@ -28,7 +28,7 @@ func (a *API) resultsCSV(w http.ResponseWriter, r *http.Request, in *RunRead) er
 	return a.sendFinished(w, r, in, "text/csv; charset=utf-8", func(body *startedWriter, snap *state.Snapshot, run *state.Run) error {
 		columns := run.Job.Split.Columns()
 		if columns == nil {
-			return sheaf.NotFound.Errorf("run %s has no results.csv: its job has neither rows nor a sweep", run.ID).WithField("job").
+			return sheaf.Invalid.Errorf("run %s has no results.csv: its job has neither rows nor a sweep", run.ID).WithField("job").
 				WithHintf("/v1/job/%s/partitions lists the outcomes", run.ID)
 		}
 		table := resulttable.New(columns, a.partitionsWithRows(r.Context(), snap, run))

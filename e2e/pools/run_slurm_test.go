@@ -60,7 +60,7 @@ var slurmScenarios = []struct {
 		kill -INT -$!; wait $!; echo $?; clean
 		slurm -q x -checkpoint -resume -- "$count" 2> ../stderr; cut -d' ' -f1 starts`},
 	{name: "kill", want: "clean\nclean\n", script: `
-		agent run -on slurm x -o out -- 'touch started {out}; sleep 600' & await '[ -e started ]'; disown; kill -9 $!; clean
+		agent run -on slurm x -o out -- 'touch started; sleep 600; touch {out}' & await '[ -e started ]'; disown; kill -9 $!; clean
 		SCANCEL_PARTITION=all agent run -on slurm -q -sbatch '-p closed' -- true &
 		await '[ -n "$(queue)" ]'; disown; kill -9 $!; clean`},
 	{name: "defaults of the user", want: "1 true\nexit 5\nclean\n", script: `
