@@ -15,6 +15,7 @@ from ._errors import Failure, SheafError, short
 from ._files import Files
 from ._items import Items, Locator, Paths, URLs, Values
 from ._session import Event, Session, load_error, show, unloadable, unpicklable
+from ._source import filled
 from ._state import Survey
 from ._worker import Record
 
@@ -112,6 +113,8 @@ class _Run:
             pickled = self.survey.dump_function(function)
         except Exception as error:
             raise unpicklable(f"the function {short(function)}", error)
+        for name in filled(function):
+            show("stderr", f"warning: the function stores into {name}, but only into the worker's copy\n{_worker.RETURN_HINT}\n")
         values = None if isinstance(items, Files) else Values(session, items, self.survey, resume is not None)
         session.scratch.write("lib/function", pickle.dumps(self.survey.state()) + pickled)
         session.check_variables(self.survey.variables)
@@ -142,20 +145,20 @@ class _Run:
         if self.store.outdated:
             show("stderr", f"the code or a value that it uses has changed since the last map with resume={identity[0]!r}, "
                            "so every item runs again\n")
-        if stale := self.store.watch(function):
+        finished, gone = self.store.rows, self.store.gone
+        seen: Counter[bytes] = Counter()  # equal items have results of their own
+        for index, (key, files) in enumerate(() if self.items.count is None else self.items.identities()):
+            key += self.stamps.before(index, files)
+            seen[key] += 1
+            self.keys.append(key if seen[key] == 1 else key + b"%d" % seen[key])
+        if stale := self.store.watch(function, ((self.items.item(index), key in finished) for index, key in enumerate(self.keys))):
             show("stderr", f"warning: files that the function names have changed, but finished items do not run again: {short(stale)}\n"
                            "if it reads them, change the key of resume, or name them in with_\n")
-        finished, gone = self.store.rows, self.store.gone
         if self.items.count is None:  # the workers compare the content
             if gone:
                 show("stderr", "items whose outputs are changed or gone run again\n")
             self.session.scratch.write("lib/finished", b"".join(_worker.LENGTH.pack(len(key)) + key for key in finished))
             return
-        seen: Counter[bytes] = Counter()  # equal items have results of their own
-        for index, (key, files) in enumerate(self.items.identities()):
-            key += self.stamps.before(index, files)
-            seen[key] += 1
-            self.keys.append(key if seen[key] == 1 else key + b"%d" % seen[key])
         self.items.pending = array("Q", (index for index, key in enumerate(self.keys) if key not in finished))
         self.stamps.owners = {path: index for path, index in self.stamps.owners.items() if self.keys[index] not in finished}
         if kept := [self.items.item(index) for index, key in enumerate(self.keys) if key in self.store.kept and key in finished]:

@@ -7,6 +7,7 @@ import functools
 import glob
 import hashlib
 import io
+import itertools
 import os
 import pickle
 import sqlite3
@@ -30,6 +31,8 @@ _MAX_UNUSED_SECONDS = 30 * 24 * 3600
 _LOCK_SECONDS = 60
 # Larger results are not searched for the names of files.
 _MAX_SEARCHED_BYTES = 64 << 10
+# The pairs of an item and a directory of the function that are tried as paths.
+_MAX_JOINED_PATHS = 100_000
 _MAX_PATH_LENGTH = 4096
 DIGEST_BYTES = 16
 # Attributes of a class that Python fills in as it goes, or that depend on the line of the class.
@@ -249,17 +252,29 @@ class Store:
         os.utime(path)
         self.rows: dict[bytes, int] = dict(self._db.execute("SELECT key, rowid FROM results WHERE code = ?", (code,)))  # of earlier runs
 
-    def watch(self, function: object) -> list[str]:
+    def watch(self, function: object, items: Iterable[tuple[object, bool]]) -> list[str]:
         """Returns the files that the function names, and that have changed since the first of the kept results.
 
+        These include DIRECTORY/ITEM for the directories that it names. Each item comes with whether it is finished.
         They do not discard results: options often hold the path of an output that the script writes after the map.
         """
+        joined: dict[str, bool] = {}
         with contextlib.suppress(Exception):  # such as a RecursionError
-            self._watched = {path: _stamp(path) for path in named_files(function) if os.path.isfile(path) and not path.endswith(".py")}
+            paths = named_files(function)
+            self._watched = {path: _stamp(path) for path in paths if os.path.isfile(path) and not path.endswith(".py")}
+            if directories := list(filter(os.path.isdir, paths)):
+                for item, finished in itertools.islice(items, _MAX_JOINED_PATHS // len(directories)):
+                    if not isinstance(item, (str, os.PathLike)):  # the others may be slow to unpickle
+                        break
+                    if not os.path.isabs(name := os.fsdecode(item)):
+                        files = filter(os.path.isfile, (os.path.join(directory, name) for directory in directories))
+                        joined.update((path, finished) for path in files if path not in self._watched)
+                self._watched.update((path, _stamp(path)) for path in joined)
         with self._db:
             self._db.execute("CREATE TABLE IF NOT EXISTS watched (path PRIMARY KEY, stamp)")  # without a stamp, calls write it
             if not self.rows:
                 self._db.execute("DELETE FROM watched")
+            self._db.executemany("DELETE FROM watched WHERE path = ?", ([os.fsencode(path)] for path in joined if not joined[path]))
             self._db.executemany("INSERT OR IGNORE INTO watched VALUES (?, ?)",
                                  ((os.fsencode(path), stamp) for path, stamp in self._watched.items()))
         earlier = {os.fsdecode(path): stamp for path, stamp in self._db.execute("SELECT path, stamp FROM watched")}

@@ -71,3 +71,34 @@ def _compile(path: str, *version: int) -> Source:
         code = compile(file.read(), path, "exec", dont_inherit=True)
     return Source(set(map(shape, nested_code(code))), set(code.co_names),
                   {op.argval for op in dis.get_instructions(code) if op.opname in ("STORE_NAME", "STORE_GLOBAL")})
+
+
+def filled(function: object) -> list[str]:
+    """Returns the arrays, tables and lists that a function without results names only once, to assign to elements."""
+    if not isinstance(function, types.FunctionType):
+        return filled(function.func) if isinstance(function, functools.partial) else []
+    code, ops = function.__code__, [op for op in dis.get_instructions(function) if op.opname != "EXTENDED_ARG"]
+    returned = [before if op.opname == "RETURN_VALUE" else op for before, op in zip(ops, ops[1:])
+                if op.opname in ("RETURN_VALUE", "RETURN_CONST")]
+    if any(op.opcode not in dis.hasconst or code.co_consts[op.arg or 0] is not None for op in returned):
+        return []
+    scope, empty = dict(function.__globals__), types.CellType()
+    for name, cell in zip(code.co_freevars, function.__closure__ or ()):
+        scope[name] = None if cell == empty else cell.cell_contents
+    loads = "LOAD_GLOBAL", "LOAD_DEREF"
+    names = [op.argval for inner in nested_code(code) for op in dis.get_instructions(inner) if op.opname in loads]
+    return [op.argval for i, op in enumerate(ops)
+            if op.opname in loads and names.count(op.argval) == 1 and op.argval not in code.co_cellvars
+            and type(scope.get(op.argval)).__name__ in ("ndarray", "DataFrame", "Series", "list") and _assigns_element(ops[i:])]
+
+
+def _assigns_element(ops: list[dis.Instruction]) -> bool:
+    """Reports whether what the first instruction loads is the x of `x[i] = y`, `x.loc[i] = y` or `x[i] += y`."""
+    depth = 1  # of the stack, from x on
+    for before, op in zip(ops, ops[1:]):
+        if operands := {"STORE_SUBSCR": 2, "STORE_SLICE": 3}.get(op.opname):
+            return depth == operands + before.opname.startswith(("SWAP", "ROT_"))
+        depth += dis.stack_effect(op.opcode, op.arg, jump=False)
+        if depth < 1:
+            break
+    return False

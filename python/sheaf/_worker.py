@@ -392,6 +392,7 @@ class Worker:
 
     def assign(self, state: State) -> None:
         """Gives the user's modules the state that they have in the caller. What calls have stored there lasts until that changes."""
+        warned: dict[object, str] = {}  # modules import objects from each other
         for path, name, action, data in state:
             if self.variables.get((path, name)) == data:
                 continue
@@ -412,8 +413,8 @@ class Worker:
                 self.assigned.add((path, name))
             except Exception as error:
                 label = f"{path.replace(':', '.')}.{name}".replace(".cached()", "()").replace(".register.__self__.dispatcher", "")
-                print(f"warning: {label} does not have the caller's value, but that of a new import: {error}\n{STATE_HINT}",
-                      file=sys.stderr)
+                text = f"warning: {label} does not have the caller's value, but that of a new import: {error}\n{STATE_HINT}\n"
+                sys.stderr.write(text if warned.setdefault((name, data, id(vars(owner).get(name, owner))), path) == path else "")
 
     def has(self, owner: Any, name: str, action: int, data: bytes) -> bool:
         """Reports whether a piece of state equals the caller's, apart from the order of sets and the place of the project."""
@@ -492,8 +493,7 @@ class Worker:
             stdout, stderr = self.taps[0].take(), self.taps[1].take()
             if record.status == RETURNED:
                 break
-        if before and before == version(path):
-            key = UNTOUCHED
+        key = UNTOUCHED if before and before == version(path) else key
         return Record(record.status, record.payload, stdout, stderr, key)
 
     def handle(self, request: dict[str, Any]) -> None:

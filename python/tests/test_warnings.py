@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 import sheaf
-from conftest import write
+from conftest import start_script, write
 from sheaf import _agent
 from sheaf._state import Survey
 
@@ -46,6 +46,56 @@ def test_filled_variable(capsys):
     for function, want in (fill, 1), (cache, 0), (lambda x: squares.setdefault(x, x), 0):
         list(sheaf.map(function, range(4), jobs=2))
         assert capsys.readouterr().err.count("adds to squares") == want
+
+
+def test_filled_elements(capsys):
+    out = [0, 0]
+
+    def fill(i):
+        out[i] = 1
+
+    def add(i):
+        out[i] += 1
+
+    def read(i):
+        own = {}
+        own[i] = out[i]
+
+    def index(i):
+        own = {}
+        own[out[i]] = i
+
+    def returns(i):
+        out[i] = 1
+        return i
+
+    for function, want in (fill, 1), (add, 1), (read, 0), (index, 0), (returns, 0):
+        list(sheaf.map(function, range(2)))
+        assert capsys.readouterr().err.count("stores into out") == want, function
+
+
+def test_changed_file_in_a_directory_of_the_function(capsys):
+    def copy(name):
+        return Path("out", name).write_text(str(int(Path("in", name).read_text())))
+
+    def run():
+        list(sheaf.map(copy, ["a", "b"], resume="v1", errors="return"))
+        return capsys.readouterr().err
+
+    for name, text in ("in/a", "1"), ("in/b", "bad"), ("out/a", ""):
+        write(name, text)
+    assert run() == ""
+    write("in/b", "2")
+    assert run() == run() == ""
+    write("in/a", "100")
+    assert "do not run again: ['in/a']" in run()
+
+
+def test_one_warning_for_an_imported_object():
+    write("config.py", "import threading, types\nsettings = types.SimpleNamespace(rate=1, lock=threading.Lock())")
+    write("core.py", "import config\nfrom config import settings\ndef rate(x): return settings.rate, config.settings.rate")
+    script = "import core, sheaf\ncore.settings.rate = 2\nlist(sheaf.map(core.rate, [1]))"
+    assert start_script(script).communicate()[1].count("settings does not have the caller's value") == 1
 
 
 def test_generator_of_a_model():
