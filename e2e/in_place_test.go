@@ -90,7 +90,8 @@ func TestTasksInPlace(t *testing.T) {
 	// Partition 2 starts only after partition 0 has ended.
 	write(t, filepath.Join(cmd.Dir, "task.sh"), `case $SHEAF_PARTITION_INDEX in
 		0) until [ -e helper ]; do sleep 0.01; done ;;
-		1) (setsid sleep 600 & echo $! >h; mv h helper); until [ -e third ]; do sleep 0.01; done; kill -0 $(cat helper) && pwd ;;
+		1) (setsid sleep 600 >/dev/null 2>&1 & echo $! >h; mv h helper)
+			until [ -e third ]; do sleep 0.01; done; kill -0 $(cat helper) && pwd ;;
 		2) touch third ;;
 		esac`)
 	write(t, filepath.Join(cmd.Dir, "job.hcl"), fmt.Sprintf(`job "j" {
