@@ -207,7 +207,8 @@ func TestTasksWork(t *testing.T) {
 					t.Fatal(err)
 				}
 				for _, scheme := range []string{"file", "car"} {
-					wantError(t, n.Run("job", "run", jobFile(t, "true", "", inputBlock(scheme+":///srv/data/private/file"))), "may not read")
+					job := jobFile(t, "true", "", inputBlock(scheme+":///srv/data/private/file"))
+					wantError(t, n.Run("job", "run", job), "may not read")
 				}
 			}
 

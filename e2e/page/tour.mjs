@@ -377,9 +377,10 @@ const steps = {
     await confirm(page, 'one run now', /standing start -param 'disk=it'\\''s b' backup$/, 'Start');
     await button(page, 'Show 1 new run').waitFor();
     assert.equal(await page.getByRole('link', { name: /^backup-/ }).count(), 1);
+    const earlier = await page.getByRole('link', { name: /^backup-/ }).innerText(); // it has failed, so it may stay first
     await page.keyboard.press('n');
     await page.getByRole('link', { name: /^backup-/ }).nth(1).waitFor();
-    await press(page.getByRole('link', { name: /^backup-/ }).first());
+    await press(page.getByRole('link', { name: /^backup-/ }).filter({ hasNotText: earlier }));
     await waitForText(page, "disk=it's b");
   },
 

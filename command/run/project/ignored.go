@@ -28,7 +28,8 @@ type ignoredEntry struct {
 // noteBehind notes for Warnings an ignored entry that no run has returned, unless the user evidently does not want it to travel.
 func (w *walker) noteBehind(p, group string, info fs.FileInfo) {
 	name := path.Base(p)
-	if litterName.MatchString(name) || litterName.MatchString(path.Base(group)) || sheaf.IsCache(name) || w.targets[p] || w.isStream(info) ||
+	if litterName.MatchString(name) || litterName.MatchString(path.Base(group)) || sheaf.IsCache(name) ||
+		w.targets[p] || w.isStream(info) ||
 		w.rules.forbids(w.local(p), info.IsDir()) {
 		return
 	}

@@ -23,7 +23,8 @@ var (
 	scriptWord = regexp.MustCompile(`(>* *)(["']?)([\pL\pN_./~*?${}@+%-]+)`)
 	homePrefix = regexp.MustCompile(`^(~|\$HOME|\$\{HOME\})/`)
 	lister     = regexp.MustCompile(
-		`\b(ls|find|du|tree|tar|zip|rsync|cp -[a-z]*[rRa]|grep -[a-z]*[rR]\w*|listdir|scandir|iterdir|walk|r?glob|readdir\w*|list\.files)\b`)
+		`\b(ls|find|du|tree|tar|zip|rsync|cp -[a-z]*[rRa]|grep -[a-z]*[rR]\w*|` +
+			`listdir|scandir|iterdir|walk|r?glob|readdir\w*|list\.files)\b`)
 )
 
 // IsScript reports whether a file is a script or a makefile.
