@@ -96,13 +96,13 @@ END
 	// The hosts do not see the usual state directory.
 	{"checkpoint on a shared file system", []string{""}, `cp train $S; touch $S/x; cd $S
 		run=(agent run -on ssh:h1 -shared-fs x -checkpoint -env S)
-		"${run[@]}" -- sh train 2> ~/err; grep -c 'cannot write to.*XDG_STATE_HOME' ~/err | sed 's/^[1-9]$/told/'
+		"${run[@]}" -- sh train 2> ~/err; grep -c 'cannot write to.*XDG_STATE_HOME' ~/err | sed 's/^[1-9]$/reported/'
 		export XDG_STATE_HOME=$S/state
 		"${run[@]}" -- sh train & await '[ -e started-h1 ]'; kill -INT %%; wait $!
 		touch go; "${run[@]}" -resume -- sh train 2> ~/err; grep -c 'such as x, continued' ~/err
 		task='cd $SHEAF_CHECKPOINT_DIR; cat "$(cat path)" || echo new; echo old > f; echo $PWD/f > path
 			mkdir -p d/e; chmod 555 d; : {}; false'
-		for flag in -q -only-failed -q; do "${run[@]}" $flag -- "$task"; done`, "told\nh1\nh1\n1\nnew\nold\nnew\n"},
+		for flag in -q -only-failed -q; do "${run[@]}" $flag -- "$task"; done`, "reported\nh1\nh1\n1\nnew\nold\nnew\n"},
 	{"the connection breaks", []string{""}, `agent run -on ssh:h1 1.in -checkpoint -env S -- "$gate; : {}" 2> ../err &
 		await '[ -e $S/started-h1 ]'; rm $S/started-h1; kill -KILL $(pgrep -P $! -x ssh); await '[ -e $S/started-h1 ]'; touch $S/go; wait $!
 		echo $?; grep -c 'broke: .* start again without' ../err; grep continued ../err`, "0\n1\n"},

@@ -116,8 +116,8 @@ func (r *revision) hasProducts(m *member) bool {
 	return i < 0 || m.Modified
 }
 
-// keepOutputs carries the products of a success that still counts over to this run, and notes which of all its outputs are gone.
-func (r *revision) keepOutputs(s *success) {
+// carryOutputs carries the products of a success that still counts over to this run, and notes which of all its outputs are gone.
+func (r *revision) carryOutputs(s *success) {
 	var paths []string
 	for _, m := range s.Members {
 		for _, p := range r.products[m.Name] {

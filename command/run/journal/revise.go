@@ -98,7 +98,7 @@ func (r *revision) revise(s *success) {
 	r.written.note(s, true)
 	s.Members, s.Unlisted = kept, s.Unlisted && r.opts.Mode == OnlyFailed
 	r.finished++
-	r.keepOutputs(s)
+	r.carryOutputs(s)
 	r.addOutputs(s.Outputs)
 	for _, name := range s.Outputs {
 		r.opts.KeepOutput(name)

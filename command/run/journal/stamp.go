@@ -124,7 +124,7 @@ func awaitFileClock(t time.Time, probe string) {
 		if os.Chtimes(probe, now, now) != nil || statFiles([]string{probe}, false).changed > t.UnixNano() {
 			return
 		}
-		time.Sleep(time.Millisecond)
+		time.Sleep(time.Millisecond) // nothing signals a tick of that clock
 	}
 }
 

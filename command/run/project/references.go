@@ -10,7 +10,7 @@ import (
 
 var (
 	makefiles = []string{"GNUmakefile", "makefile", "Makefile"}
-	// runner matches the programs that find code in the project without being told its name.
+	// runner matches the programs that find code in the project that the command does not name.
 	runner = regexp.MustCompile(`^(g?make|python[\d.]*|pytest|tox|nox|uv|poetry|pixi|node|np[mx]|yarn|pnpm|bun|deno|R|Rscript|julia|perl|` +
 		`ruby|rake|bundle|just|snakemake|nextflow|dvc|jupyter|papermill|quarto|cmake|ninja|cargo|go)$`)
 	pythonImport = regexp.MustCompile(`^(?:from +(\.*)([\w.]*) +)?import +([\w., (]+)`)
