@@ -96,3 +96,26 @@ func TestQuotas(t *testing.T) {
 	team.MustRun(t, "job", "delete", "own")
 	team.MustRun(t, "job", "run", "-detach", "-hold", job("late", "small", 1, 1000))
 }
+
+// TestQueuedWorkMovesToIdleNodes: an execution waited behind the long task of another run, for as long as that ran, beside an idle node.
+func TestQueuedWorkMovesToIdleNodes(t *testing.T) {
+	t.Parallel()
+	c := harness.StartCluster(t, harness.ClusterConfig{Servers: 1, Clients: 2,
+		ClientSettings: "drivers = [\"exec\"]\nresources {\ncpu = 1000\n}"})
+	cli, dir := c.Servers[0], harness.TempDir(t)
+	submit := func(id, script string) {
+		hcl := strings.Replace(shellJob(id, 2, script, "backups = false"), "driver =", "resources {\ncpu = 1000\n}\ndriver =", 1)
+		cli.MustRun("job", "run", "-detach", "-id", id, jobspec(t, hcl))
+	}
+	submit("long", `cd `+dir+`; touch started-$SHEAF_PARTITION_INDEX; until [ -e open-$SHEAF_PARTITION_INDEX ]; do sleep 0.05; done`)
+	harness.WaitFor(t, "the first run fills both nodes", func() bool {
+		marks, _ := filepath.Glob(filepath.Join(dir, "started-*"))
+		return len(marks) == 2
+	})
+	submit("short", "true")
+	harness.WaitFor(t, "the second run is queued on both", func() bool { return cli.Status("short").Partitions.Assigned == 2 })
+	write(t, filepath.Join(dir, "open-0"), "")
+	harness.WaitFor(t, "it ends on the idle node", func() bool { return cli.Status("short").Status == sheaf.RunSucceeded })
+	write(t, filepath.Join(dir, "open-1"), "")
+	cli.MustRun("job", "wait", "long")
+}

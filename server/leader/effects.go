@@ -67,6 +67,9 @@ func (t *Term) followUp(e *fsm.Effects, reply *fsm.Reply, mayEnd []*state.Run) {
 			t.deadlines.observe(r)
 		}
 	}
+	if len(e.Placements) > 0 {
+		t.balancer.Wake()
+	}
 	if e.Kills {
 		t.Hub.CheckKills()
 	}

@@ -95,6 +95,7 @@ type Term struct {
 	Links     *link.Links // nil outside of a federation
 
 	retractor *placement.Retractor
+	balancer  *placement.Balancer
 	tails     *tail.Controller
 	retention *retention.Reaper
 	adopter   *reuse.Adopter
@@ -136,6 +137,7 @@ func New(c Config) *Term {
 	}
 	t.retractor = placement.NewRetractor(env, t.Hub, t.Regions)
 	t.Evaluator.Limiter, t.Evaluator.Preemptor = placement.NewLimiter(t.Evaluator, t.retractor), placement.NewPreemptor(t.Evaluator, t.Hub)
+	t.balancer = placement.NewBalancer(t.Evaluator, t.Hub)
 	t.tails = tail.New(env, t.Hub, t.Tracker, t.Evaluator, plans)
 	t.Drainer = drain.New(env, t.Hub, t.Liveness.Suspected)
 	t.Conflicts = conflict.NewDetector(env, c.Node)
@@ -153,7 +155,7 @@ func New(c Config) *Term {
 	t.Recovery = recovery.New(env, t.Hub, t.Regions, t.Links, c.OutputsGrace)
 	t.components = append(t.components,
 		t.Hub, plans, t.Liveness, t.Health, t.Regions, t.Evaluator, t.retractor, t.tails, t.Drainer, t.Conflicts, t.retention, t.adopter,
-		t.Triggers, t.Schedules, t.deadlines, t.Recovery, t.Evaluator.Limiter, t.Evaluator.Preemptor,
+		t.Triggers, t.Schedules, t.deadlines, t.Recovery, t.Evaluator.Limiter, t.Evaluator.Preemptor, t.balancer,
 		notify.NewDispatcher(env, c.Post), tokenReaper{env}, &nodeReaper{control.NewLoop(env)}, levelRaiser{env, c.SupportedLevel},
 	)
 	return t
