@@ -73,7 +73,9 @@ func (p *Preemptor) claim(ctx context.Context, snap *state.Snapshot) (active boo
 	}
 	var reduces, runs []*quota.Run // clients do not report running reduces, so these claim first
 	for _, r := range byPriority(live) {
-		if x := p.describe(snap, r); x.Reduce {
+		x := p.describe(snap, r)
+		x.Continue((*p.claims.Load())[r.ID])
+		if x.Reduce {
 			reduces = append(reduces, x)
 		} else {
 			runs = append(runs, x)

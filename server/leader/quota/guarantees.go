@@ -26,6 +26,19 @@ type Run struct {
 	Covered map[sheaf.NodeID]int
 	// Claimed is set by Claim: those of Covered that do not run yet. Where they exceed Queued, work has to move.
 	Claimed map[sheaf.NodeID]int
+
+	promised map[sheaf.NodeID]int // Covered of the previous pass, on the nodes that it claimed
+}
+
+// Continue makes r keep the claims of the same run in the previous pass, if any. These nodes may be stopping executions for it already.
+func (r *Run) Continue(previous *Run) {
+	if previous == nil || previous.Reduce != r.Reduce {
+		return
+	}
+	r.promised = map[sheaf.NodeID]int{}
+	for node := range previous.Claimed {
+		r.promised[node] = previous.Covered[node]
+	}
 }
 
 // Execution is a running execution.
@@ -140,19 +153,19 @@ func Claim(quotas map[string]state.Quota, nodes []*sheaf.Node, runs []*Run) {
 	}
 }
 
-// claim finds nodes for owed executions, and returns how many get none. Free capacity comes before that of borrowed executions, youngest
-// first, and in both cases the nodes on which the run is queued come before the others. It clears the borrowed ones that it has used.
+// claim finds nodes for owed executions, and returns how many get none. The claims of the previous pass come first. Then free capacity
+// comes before that of borrowed executions, youngest first, and in both cases the nodes on which the run is queued come before the
+// others. It clears the borrowed ones that it has used.
 func (r *Run) claim(owed int, use map[sheaf.NodeID]*nodeUse, borrowed []runningExecution) int {
 	slots := r.Slots()
-	usable := func(node sheaf.NodeID, move bool) int {
-		switch {
-		case slots[node] == 0 || use[node] == nil:
+	anywhere := func(node sheaf.NodeID) int {
+		if slots[node] == 0 || use[node] == nil {
 			return 0
-		case move:
-			return owed
 		}
-		return min(owed, r.Queued[node]-r.Claimed[node])
+		return owed
 	}
+	queued := func(node sheaf.NodeID) int { return min(anywhere(node), r.Queued[node]-r.Claimed[node]) }
+	promised := func(node sheaf.NodeID) int { return min(queued(node), r.promised[node]-r.Covered[node]) }
 	take := func(node sheaf.NodeID, limit int) {
 		if n := min(limit, use[node].spare(r, slots[node])); n > 0 {
 			use[node].add(r, n)
@@ -161,26 +174,28 @@ func (r *Run) claim(owed int, use map[sheaf.NodeID]*nodeUse, borrowed []runningE
 			owed -= n
 		}
 	}
-	takeFree := func(move bool) {
+	takeFree := func(usable func(sheaf.NodeID) int) {
 		for _, node := range slices.Sorted(maps.Keys(slots)) {
-			if limit := usable(node, move); limit > 0 {
+			if limit := usable(node); limit > 0 {
 				take(node, limit)
 			}
 		}
 	}
-	takeBorrowed := func(move bool) {
+	takeBorrowed := func(usable func(sheaf.NodeID) int) {
 		for i, x := range borrowed {
-			if limit := usable(x.Node, move); limit > 0 && x.run != nil {
+			if limit := usable(x.Node); limit > 0 && x.run != nil {
 				use[x.Node].add(x.run, -1)
 				borrowed[i].run = nil
 				take(x.Node, limit)
 			}
 		}
 	}
-	takeFree(false)
-	takeFree(true)
-	takeBorrowed(false)
-	takeFree(true) // a large borrowed execution may have left more than was queued there
-	takeBorrowed(true)
+	takeFree(promised)
+	takeBorrowed(promised)
+	takeFree(queued)
+	takeFree(anywhere)
+	takeBorrowed(queued)
+	takeFree(anywhere) // a large borrowed execution may have left more than was queued there
+	takeBorrowed(anywhere)
 	return owed
 }
