@@ -27,6 +27,9 @@ const (
 	maxChildRequest  = 4 * MaxSource   // source, variables and schemas
 )
 
+// exitCPULimit is the exit code of a child that has used up its CPU time. Go's runtime exits with 2 when memory or stack run out.
+const exitCPULimit = 3
+
 // childRequest is the input of a child.
 type childRequest struct {
 	Source  Source
@@ -116,7 +119,8 @@ func runChild(ctx context.Context, src Source, opts Options, limit int) ([]*shea
 	switch {
 	case ctx.Err() != nil:
 		return nil, nil, fmt.Errorf("evaluate %s: %w", src.Name, context.Cause(ctx))
-	case timeoutCtx.Err() != nil, errors.As(err, &exit) && cmd.ProcessState.UserTime()+cmd.ProcessState.SystemTime() >= childCPULimit:
+	case timeoutCtx.Err() != nil,
+		errors.As(err, &exit) && (exit.ExitCode() == exitCPULimit || exit.UserTime()+exit.SystemTime() >= childCPULimit):
 		return nil, nil, Diagnostics{limitDiagnostic(src, "evaluating the jobspec takes too long", childCPULimit.String())}
 	case stdout.full:
 		return nil, nil, Diagnostics{limitDiagnostic(src, "the jobspec makes a job that is too large", fmt.Sprintf("%d bytes", MaxJob))}

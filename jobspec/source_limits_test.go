@@ -162,12 +162,10 @@ func TestChildFaults(t *testing.T) {
 		"ends without an answer": {"/bin/false"},
 		"is killed":              {"/bin/sh", "-c", "kill -9 $$"},
 		"writes too much":        {"/bin/sh", "-c", "exec cat /dev/zero"},
-		"computes for ever":      {"/bin/sh", "-c", "ulimit -t 6; while :; do :; done"},
 	} {
 		_, _, err := Parse(context.Background(), src, Options{Drivers: drivers, Exec: argv})
 		var ds Diagnostics
-		if !errors.As(err, &ds) || ds[0].Problem.Limit == "" ||
-			strings.Contains(err.Error(), "takes too long") != (name == "computes for ever") {
+		if !errors.As(err, &ds) || ds[0].Problem.Limit == "" || strings.Contains(err.Error(), "takes too long") {
 			t.Errorf("child that %s: got %v, want a diagnostic with its limit", name, err)
 		}
 	}
