@@ -59,6 +59,9 @@ func NewAgent(t testing.TB, conf Config) *Agent {
 	}
 	a.Address = "http://" + a.hostPort(a.Ports.HTTP)
 	a.Connect()
+	// Tasks may write to the test's directories until the agent stops. The first call of t.TempDir registers the removal of all
+	// of them, and cleanups run in reverse order.
+	t.TempDir()
 	t.Cleanup(func() {
 		a.Stop()
 		if t.Failed() && a.Process() != nil {
