@@ -368,7 +368,8 @@ func (f *fakeClient) receive(m *wire.FromServer, out chan<- *wire.FromClient) {
 				MergeAttempt: b.Expected.MergeAttempt, Reason: "the disk is empty"}}}
 		}
 	case *wire.FromServer_End:
-		f.update(func() { f.ended[sheaf.RunID(b.End.Run)] = b.End.Delete })
+		run := sheaf.RunID(b.End.Run)
+		f.update(func() { f.ended[run] = f.ended[run] || b.End.Delete }) // the end of a run may follow its deletion
 	case *wire.FromServer_Lease:
 		f.update(func() {})
 	}

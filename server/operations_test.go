@@ -322,6 +322,20 @@ func TestRunsEndWithoutTheirRegion(t *testing.T) {
 	}
 }
 
+// A region that missed the end of a run, and heard only of its deletion, kept its share and the outputs for ever.
+func TestDeletionEndsAShare(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, true)
+	s.submitHanging()
+	s.client.disconnect()
+	s.worker.shutdown()
+	s.must(s.home.Cancel(t.Context(), "r"))
+	s.await(sheaf.RunCancelled)
+	s.must(s.home.Delete(t.Context(), "r"))
+	s.worker.start(s.home)
+	await(t, "the share is deleted", func() bool { return s.worker.Snapshot().Run("r") == nil })
+}
+
 // A region that responded but had no usable client kept its partitions for ever.
 func TestPartitionsLeaveRegionWithoutUsableClients(t *testing.T) {
 	t.Parallel()

@@ -188,9 +188,7 @@ func (s *session) handle(ctx context.Context, home state.Home, m *wire.FromServe
 		}
 		return s.send(&wire.FromClient{Body: &wire.FromClient_TakenBack{TakenBack: retracted}})
 	case *wire.FromServer_End:
-		if err := s.applyAll(ctx, func(snap *state.Snapshot) []*fsm.Command {
-			return s.ledger.End(snap, b.End, sheaf.RunStatus(b.End.Status))
-		}); err != nil {
+		if err := s.applyAll(ctx, func(snap *state.Snapshot) []*fsm.Command { return s.ledger.End(snap, b.End) }); err != nil {
 			return err
 		}
 		if b.End.Delete || b.End.Unknown {

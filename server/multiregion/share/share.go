@@ -5,6 +5,7 @@
 package share
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -246,7 +247,7 @@ func (l *Ledger) Retract(snap *state.Snapshot, t *wire.TakeBack) (*wire.TakenBac
 
 // End returns the commands for the end of a run, or for its deletion. A run that the home does not know is deleted too:
 // an operator has accepted the state of the home.
-func (l *Ledger) End(snap *state.Snapshot, end *wire.RunEnd, status sheaf.RunStatus) []*fsm.Command {
+func (l *Ledger) End(snap *state.Snapshot, end *wire.RunEnd) []*fsm.Command {
 	var commands []*fsm.Command
 	for r := range snap.Runs() {
 		if r.Share != nil && r.Share.Home == l.home && string(r.Share.Lists) == end.Run {
@@ -257,6 +258,8 @@ func (l *Ledger) End(snap *state.Snapshot, end *wire.RunEnd, status sheaf.RunSta
 		delete(l.shares, r.ID)
 		delete(l.adjustments, r.ID)
 		delete(l.unreported, r.ID)
+		// A home that no longer has the run sends no status. The share may have missed the end, and must end before it is deleted.
+		status := cmp.Or(sheaf.RunStatus(end.Status), sheaf.RunCancelled)
 		commands = append(commands, Finish(r, status, end.Delete || end.Unknown)...)
 	}
 	return commands

@@ -130,7 +130,9 @@ func (s *session) pump() {
 			s.deleted(run, &wire.RunEnd{Run: string(run), Delete: deleted, Unknown: !deleted})
 			continue
 		}
-		s.down(func() { s.handle(s.book.End(s.worker.snap(), &wire.RunEnd{Run: string(run)}, r.Status)) })
+		s.down(func() {
+			s.handle(s.book.End(s.worker.snap(), &wire.RunEnd{Run: string(run), Status: string(r.Status)}))
+		})
 	}
 	for run := range s.stored {
 		if _, known := s.specs[run]; !known && snap.Tombstone(run) != nil && snap.Run(run) == nil {
@@ -158,7 +160,7 @@ func (s *session) pump() {
 // deleted has the worker delete a run. It confirms that once it has nothing left.
 func (s *session) deleted(run sheaf.RunID, end *wire.RunEnd) {
 	s.down(func() {
-		s.handle(s.book.End(s.worker.snap(), end, sheaf.RunCancelled))
+		s.handle(s.book.End(s.worker.snap(), end))
 		s.reaped[run] = true
 	})
 }
