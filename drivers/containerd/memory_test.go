@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -97,18 +98,23 @@ func TestKilledBeforeTheAgent(t *testing.T) {
 	}
 	t.Cleanup(func() { score(before) })
 	n, _ := open(t, containerd.New(), t.TempDir(), busybox(t, ""))
+	var separate []string // removed in the background, after their exit was reported
 	for _, agent := range []int{0, 300} {
 		score(agent)
 		start := n.sh("cat /proc/self/oom_score_adj /proc/1/oom_score_adj")
 		if r := n.session.Run(start); string(r.Stdout) != strings.Repeat(strconv.Itoa(agent+500)+"\n", 2) {
 			t.Errorf("agent score %d: got %q for the task and its PID 1, want 500 more", agent, r.Stdout)
 		}
+		separate = append(separate, containerID(n, start))
 		shared := n.pooled("cat /proc/self/oom_score_adj")
 		shared.Share = strconv.Itoa(agent)
 		if r := n.session.Run(shared); string(r.Stdout) != strconv.Itoa(agent+500)+"\n" {
 			t.Errorf("agent score %d: got %q in a pooled container, want 500 more", agent, r.Stdout)
 		}
 		for _, id := range pooledContainers(n) {
+			if slices.Contains(separate, id) {
+				continue
+			}
 			if got := oomScore(t, strconv.Itoa(containerPid(t, daemon, id))); got <= agent {
 				t.Errorf("got supervisor score %d, want more than the agent's %d", got, agent)
 			}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -49,10 +50,13 @@ func TestSnapshotter(t *testing.T) {
 	second.count = 1
 	wantExit(t, second.session.Run(second.pooled("exit 3")), 3)
 	conn, ctx := dial(t, daemon)
-	for _, id := range pooledContainers(second) {
-		if c, err := conn.ContainerService().Get(ctx, id); err != nil || c.Snapshotter != "native" {
-			t.Errorf("new container: got snapshotter %q, %v, want native", c.Snapshotter, err)
-		}
+	// The earlier container is removed in the background, after its exit was reported.
+	ids := slices.DeleteFunc(pooledContainers(second), func(id string) bool { return id == containerID(n, start) })
+	if len(ids) != 1 {
+		t.Fatalf("got new containers %q, want one", ids)
+	}
+	if c, err := conn.ContainerService().Get(ctx, ids[0]); err != nil || c.Snapshotter != "native" {
+		t.Errorf("new container: got snapshotter %q, %v, want native", c.Snapshotter, err)
 	}
 	if err := second.session.Close(); err != nil {
 		t.Fatal(err)
