@@ -15,10 +15,16 @@ export CGO_ENABLED ?= 0
 export GOFLAGS := $(strip $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath)
 # `make lint` vets the tests.
 TEST_FLAGS := -tags $(TAGS) -ldflags=-w -vet=off -timeout 30m
+# The seed of all property tests; 0 draws a new one. Go's test cache does not see it.
+export RAPID_SEED ?= 1
+ifneq ($(RAPID_SEED),1)
+TEST_FLAGS += -count 1
+endif
 
 # Tests that mount file systems and start containers run as root, which has a build cache of its own.
 ifneq ($(shell id -u),0)
-AS_ROOT = sudo env PATH="$$PATH" GOFLAGS="$$GOFLAGS" CGO_ENABLED=$(CGO_ENABLED) GOMODCACHE="$$($(GO) env GOMODCACHE)"
+AS_ROOT = sudo env PATH="$$PATH" GOFLAGS="$$GOFLAGS" CGO_ENABLED=$(CGO_ENABLED) GOMODCACHE="$$($(GO) env GOMODCACHE)" \
+  RAPID_SEED=$(RAPID_SEED)
 endif
 LONG_TEST = $(GO) test -tags $(TAGS) -count 1 -v
 

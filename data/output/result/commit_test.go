@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"io/fs"
@@ -277,10 +276,6 @@ func (m *dirModel) edit(t *rapid.T) {
 // TestDirectoryHistory guards against results that replaced the user's files, failed runs that erased a result, and interrupted
 // downloads that mixed two runs.
 func TestDirectoryHistory(t *testing.T) {
-	if seed := flag.Lookup("rapid.seed"); seed.Value.String() == "0" {
-		seed.Value.Set("1")
-		defer seed.Value.Set("0")
-	}
 	base, n := t.TempDir(), 0
 	rapid.Check(t, func(t *rapid.T) {
 		n++
