@@ -131,13 +131,13 @@ simtest: ## simulate the protocol with 10,000 seeds and five planted faults, and
 	$(GO) test ./server/standing/periodic -count 1 -timeout 1h -v -run TestYearInAllZones -year
 
 e2e-single: system-packages ## compare the drivers, with one partition per file; takes minutes
-	$(AS_ROOT) SHEAF_BATCH_SIZES=1 $(LONG_TEST) -timeout 60m -run TestDriversAgree ./e2e
+	$(AS_ROOT) SHEAF_BATCH_SIZES=1 $(LONG_TEST) -timeout 60m -run TestDriversAgree ./e2e -long
 
 e2e-buckets: system-packages $(TOOLS)/versitygw ## run 20,000 objects through each driver and publish them; takes minutes
-	$(AS_ROOT) SHEAF_OBJECTS=20000 $(LONG_TEST) -timeout 60m -run 'TestPublish' ./e2e
+	$(AS_ROOT) SHEAF_OBJECTS=20000 $(LONG_TEST) -timeout 60m -run 'TestPublish' ./e2e -long
 
 e2e-table: system-packages $(TOOLS)/versitygw ## split a table of 5 GiB; takes minutes and 16 GB of disk
-	$(AS_ROOT) SHEAF_TABLE_MIB=5120 $(LONG_TEST) -timeout 120m -run 'TestHugeTable' ./e2e
+	$(AS_ROOT) SHEAF_TABLE_MIB=5120 $(LONG_TEST) -timeout 120m -run 'TestHugeTable' ./e2e -long
 
 recipes-test: ## follow docs/recipes.md with the real programs, from Debian and conda-forge; needs micromamba
 	$(AS_ROOT) e2e/operations/with-real-programs $(LONG_TEST) -timeout 30m ./e2e/operations -run 'TestRecipes|TestOneLiners'

@@ -367,7 +367,7 @@ func TestPublisherIsKilled(t *testing.T) {
 	var publisher string
 	select {
 	case publisher = <-reached:
-	case <-time.After(10 * harness.Timeout):
+	case <-time.After(harness.CommandTimeout()):
 		t.Fatalf("nothing is being published: %s", server.Run("job", "explain", "killed").Stdout)
 	}
 	found := strings.Join(listFiles(t, filepath.Join(g.dir, "results", "killed")), "\n")

@@ -7,17 +7,25 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+	"syscall"
 	"testing"
+	"time"
 )
 
-// commandTimeout bounds one command, which may wait for a whole run.
-const commandTimeout = 7 * Timeout
+// CommandTimeout bounds one command, which may wait for a whole run. Without -long, a test that hangs can fail and be repeated
+// twice within the 30 minutes of its package.
+func CommandTimeout() time.Duration { return Scale(5*time.Minute, 30*time.Minute) }
+
+// pipeTimeout bounds the wait for the output of a command that has ended: a process that it started may hold its pipes.
+const pipeTimeout = 30 * time.Second
 
 // Result is the outcome of a command.
 type Result struct {
 	Args           []string
 	Stdout, Stderr string
 	Code           int // -1 if the command did not start, or was killed
+
+	hung bool // it was stopped after CommandTimeout
 }
 
 // Output returns stdout, and an error with all output unless the exit code is 0.
@@ -36,8 +44,10 @@ type Command struct {
 }
 
 // Run runs the command with these arguments.
-func (c Command) Run(args ...string) Result {
-	ctx, cancel := context.WithTimeout(context.Background(), commandTimeout)
+func (c Command) Run(args ...string) Result { return c.run(CommandTimeout(), args) }
+
+func (c Command) run(timeout time.Duration, args []string) Result {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	if c.Binary == "" {
 		c.Binary = Binary
@@ -48,10 +58,17 @@ func (c Command) Run(args ...string) Result {
 	if c.Stdin != "" {
 		cmd.Stdin = strings.NewReader(c.Stdin)
 	}
-	if err := cmd.Run(); cmd.ProcessState.ExitCode() < 0 {
+	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGQUIT) } // it prints its stacks
+	cmd.WaitDelay = pipeTimeout
+	err := cmd.Run()
+	code, hung := cmd.ProcessState.ExitCode(), ctx.Err() != nil
+	if hung {
+		code, err = -1, fmt.Errorf("still running after %s", timeout)
+	}
+	if code < 0 {
 		fmt.Fprintln(&stderr, err)
 	}
-	return Result{Args: args, Stdout: stdout.String(), Stderr: stderr.String(), Code: cmd.ProcessState.ExitCode()}
+	return Result{Args: args, Stdout: stdout.String(), Stderr: stderr.String(), Code: code, hung: hung}
 }
 
 // MustRun is Run for a command that must succeed. It returns stdout.
@@ -74,8 +91,15 @@ func (a *Agent) Env() []string {
 		"XDG_CACHE_HOME=" + a.dir}
 }
 
-// Run runs a command against the agent.
-func (a *Agent) Run(args ...string) Result { return Command{Env: a.Env()}.Run(args...) }
+// Run runs a command against the agent. A command that hangs fails the test, even one that expects an error.
+func (a *Agent) Run(args ...string) Result {
+	a.T.Helper()
+	r := Command{Env: a.Env()}.Run(args...)
+	if r.hung {
+		a.T.Errorf("agent %s:\n%s", strings.Join(args, " "), r.Stderr)
+	}
+	return r
+}
 
 // MustRun is Run for a command that must succeed. It returns stdout.
 func (a *Agent) MustRun(args ...string) string {

@@ -122,7 +122,7 @@ set -eu
 
 // output runs commands in a machine's session, and returns their output.
 func (s *site) output(name, commands string) (string, error) {
-	ctx, stop := context.WithTimeout(context.Background(), 5*harness.Timeout)
+	ctx, stop := context.WithTimeout(context.Background(), harness.CommandTimeout())
 	defer stop()
 	cmd := exec.CommandContext(ctx, "nsenter", "--target", strconv.Itoa(s.pid), "--mount", "--pid", "--net", "--",
 		filepath.Join(s.tools, "ssh"), name, fmt.Sprintf(session, commands))
@@ -131,7 +131,7 @@ func (s *site) output(name, commands string) (string, error) {
 	cmd.WaitDelay = harness.Timeout // time to read the remaining output; agents do not hold it open
 	err := cmd.Run()
 	if ctx.Err() != nil {
-		err = errors.Join(err, fmt.Errorf("it takes longer than %s", 5*harness.Timeout))
+		err = errors.Join(err, fmt.Errorf("it takes longer than %s", harness.CommandTimeout()))
 	}
 	return out.String(), err
 }
