@@ -18,7 +18,7 @@ from . import _worker
 from ._errors import SheafError, short
 from ._scratch import main_classes
 from ._session import Event, Session, load_error, unloadable, unpicklable
-from ._state import Survey, is_own
+from ._state import Survey, is_own, lost_writes
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -132,9 +132,11 @@ class _Pool:
         data = b""
         try:
             keep = isinstance(fn, types.FunctionType) and not fn.__closure__
-            survey = Survey(self._generators)
+            survey = Survey(self._generators, self._session.local)
             data = pickle.dumps((survey.dump_function(fn), keep, survey.dump_item((args, kwargs)), main_classes(), survey.state()))
             self._session.check_variables(survey.variables)
+            if warning := lost_writes(fn, *args, **kwargs):
+                self._session.show("stderr", warning)
         except Exception as error:
             future.set_exception(unpicklable(name, error))
         with self._lock:

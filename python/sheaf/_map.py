@@ -15,8 +15,7 @@ from ._errors import Failure, SheafError, short
 from ._files import Files
 from ._items import Items, Locator, Paths, URLs, Values
 from ._session import Event, Session, load_error, show, unloadable, unpicklable
-from ._source import filled
-from ._state import Survey
+from ._state import Survey, lost_writes
 from ._worker import Record
 
 if TYPE_CHECKING:
@@ -101,7 +100,7 @@ class _Run:
         self.open: dict[int, Locator] = {}  # by the ID of the request
         self.ended: OrderedDict[int, tuple[range, Event]] = OrderedDict()  # by first position, until they are yielded
         self.error = ""
-        self.survey = Survey()
+        self.survey = Survey(local=session.local)
         self.store: "Store | None" = None
         self.keys: list[bytes] = []  # by index, with a store
         self.bar: Any = None
@@ -113,8 +112,7 @@ class _Run:
             pickled = self.survey.dump_function(function)
         except Exception as error:
             raise unpicklable(f"the function {short(function)}", error)
-        for name in filled(function):
-            show("stderr", f"warning: the function stores into {name}, but only into the worker's copy\n{_worker.RETURN_HINT}\n")
+        show("stderr", lost_writes(function))
         values = None if isinstance(items, Files) else Values(session, items, self.survey, resume is not None)
         session.scratch.write("lib/function", pickle.dumps(self.survey.state()) + pickled)
         session.check_variables(self.survey.variables)
@@ -140,6 +138,7 @@ class _Run:
         env = options.get("env") or []
         named = [] if isinstance(env, dict) else [os.environ.get(name) for name in ([env] if isinstance(env, str) else env)]
         variables = _resume.digest(ascii([env, named, _variables.changed(options)]).encode())
+        variables += b"".join(map(_resume.stamps, sorted(self.survey.mapped)))  # a new one lacks what finished calls have written
         code = self.session.query(code=_resume.source_files(self.survey) + paths) + variables
         self.stamps, self.store = _resume.Stamps(), _resume.Store(identity, code + _resume.identify(function))
         if self.store.outdated:
@@ -151,7 +150,8 @@ class _Run:
             key += self.stamps.before(index, files)
             seen[key] += 1
             self.keys.append(key if seen[key] == 1 else key + b"%d" % seen[key])
-        if stale := self.store.watch(function, ((self.items.item(index), key in finished) for index, key in enumerate(self.keys))):
+        items = ((self.items.item(index), key in finished) for index, key in enumerate(self.keys))
+        if stale := self.store.watch([function, self.survey.literals()], items):
             show("stderr", f"warning: files that the function names have changed, but finished items do not run again: {short(stale)}\n"
                            "if it reads them, change the key of resume, or name them in with_\n")
         if self.items.count is None:  # the workers compare the content
@@ -200,7 +200,7 @@ class _Run:
                 self.send(positions, 1)
             return
         if self.store and "failure" not in event:
-            self.store.put(self.successes(positions, event))
+            self.store.put(self.successes(positions, event), self.session.imported)
         self.ended[positions.start] = positions, event
         if self.bar is not None:
             self.bar.update(len(positions))
@@ -208,7 +208,7 @@ class _Run:
     def successes(self, positions: range, event: Event) -> Iterator[tuple[bytes, Record, list[str], bool]]:
         from ._resume import DIGEST_BYTES, named_files
         for position, record in zip(positions, self.session.records(event)):
-            if record.status == _worker.RETURNED:
+            if record.status == _worker.RETURNED and not self.session.mixed:
                 if len(positions) == 1:
                     stdout, stderr = (self.session.read_log(event, stream, _MAX_KEPT_LOG_BYTES) for stream in ("stdout", "stderr"))
                     record = record._replace(stdout=stdout, stderr=stderr)

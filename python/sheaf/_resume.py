@@ -21,7 +21,8 @@ from typing import Any, TypeVar
 
 from . import _worker
 from ._errors import SheafError
-from ._scratch import is_installed
+from ._imports import content, is_installed
+from ._pickler import spelled_globals
 from ._source import nested_code
 from ._state import Survey
 from ._worker import Record
@@ -105,7 +106,7 @@ def _parts(value: Any, pickler: Any) -> Iterable[object]:
     if issubclass(kind, types.FunctionType):
         names = {op.argval for code in nested_code(value.__code__) for op in dis.get_instructions(code)
                  if op.opname in ("LOAD_GLOBAL", "LOAD_NAME")}
-        used = {name: value.__globals__[name] for name in sorted(names) if name in value.__globals__}
+        used = {name: value.__globals__[name] for name in sorted(names) if name in value.__globals__} | spelled_globals(value)
         return [value.__qualname__, value.__code__, value.__defaults__, value.__kwdefaults__, value.__closure__, vars(value), used]
     if (reduced := pickler.reducer_override(value)) is NotImplemented:
         reduced = pickler.dispatch_table[kind](value) if kind in pickler.dispatch_table else value.__reduce_ex__(4)
@@ -238,6 +239,12 @@ class Store:
             self._db.execute("CREATE TABLE IF NOT EXISTS results (key, code, payload, stdout, stderr)")
             # Other code would edit these files a second time.
             self._db.execute("CREATE TABLE IF NOT EXISTS edited (key, code)")
+            # The source files that workers have imported. Those that are gone were most likely generated.
+            self._db.execute("CREATE TABLE IF NOT EXISTS imported (path PRIMARY KEY, content)")
+            if any(content(name) not in (old, b"") for name, old in self._db.execute("SELECT * FROM imported").fetchall()):
+                for table in "results", "edited":
+                    self._db.execute(f"UPDATE {table} SET code = x''")
+            self._db.execute("DELETE FROM imported WHERE NOT EXISTS (SELECT 1 FROM results WHERE code = ?)", (code,))
             self._db.execute("UPDATE results SET code = ?1 WHERE code != ?1 AND key IN (SELECT key FROM edited)", (code,))
             self.kept = {key for key, in self._db.execute("SELECT key FROM edited WHERE code != ?", (code,))}
             self.outdated = self._db.execute("DELETE FROM results WHERE code != ?", (code,)).rowcount
@@ -292,8 +299,8 @@ class Store:
                              "give each map its own key")
         return Record(0, *row)
 
-    def put(self, records: Iterable[tuple[bytes, Record, list[str], bool]]) -> None:
-        """Keeps records, each with the files of its item, and whether the item is a file that its call has edited."""
+    def put(self, records: Iterable[tuple[bytes, Record, list[str], bool]], imported: dict[str, bytes]) -> None:
+        """Keeps records, each with the files of its item, and whether the item is a file that its call has edited. It empties imported."""
         with self._db:
             if self._first:  # the run may be killed before close
                 self._first = False
@@ -305,6 +312,9 @@ class Store:
                         self._db.execute("INSERT INTO edited VALUES (?, ?)", (key, self._code))
                     files = dict.fromkeys(paths, "") | {name: _stamp(name) for name in self._files(record)}
                     self._db.executemany("INSERT INTO files VALUES (?, ?, ?)", ((key, os.fsencode(name), files[name]) for name in files))
+            while imported:
+                path, version = imported.popitem()
+                self._db.execute("INSERT OR IGNORE INTO imported VALUES (?, ?)", (os.fsencode(path), version))
 
     def _files(self, record: Record) -> list[str]:
         """Returns the files that a result names. Those of a directory that many results name count only for the first."""

@@ -13,7 +13,8 @@ from typing import Any
 
 import cloudpickle
 
-from . import _worker
+from . import _imports, _worker
+from ._imports import is_installed
 
 _PREFIX = ".sheaf-python-"
 # An unlocked directory that is younger may be about to be locked.
@@ -24,13 +25,6 @@ def main_classes() -> list[str]:
     """Returns the names of the classes that the script or notebook defines."""
     values = list(vars(sys.modules["__main__"]).items())
     return [name for name, value in values if issubclass(type(value), type) and value.__qualname__ == name]
-
-
-def is_installed(path: str) -> bool:
-    """Reports whether a path belongs to Python or to an installed package, and not to the user's project."""
-    parts = os.path.abspath(path).split(os.sep)
-    standard = os.path.dirname(os.__file__)
-    return "site-packages" in parts or "dist-packages" in parts or path.startswith(standard) or not os.path.exists(path or ".")
 
 
 class Scratch:
@@ -73,13 +67,14 @@ class Scratch:
         else:
             path = [os.path.relpath(entry or ".") for entry in sys.path if not is_installed(entry)]
         task.update(version="%d.%d" % sys.version_info[:2], path=path, main_classes=main_classes(), results=self.name + "/results")
-        task.update(argv=sys.argv, local=self._local)
+        task.update(argv=sys.argv, local=self._local, in_place=self._in_place)
         self.write("lib/task.json", json.dumps(task).encode())
         source, copy = os.path.dirname(cloudpickle.__file__), self.path("lib", "cloudpickle")
         if self._local:
             os.symlink(source, copy)
         else:
             shutil.copytree(source, copy, ignore=shutil.ignore_patterns("__pycache__"))
+        shutil.copyfile(_imports.__file__, self.path("lib", "sheaf_imports.py"))
         with open(_worker.__file__, "rb") as file:
             return self.write("lib/sheaf-worker.py", file.read())
 

@@ -18,7 +18,9 @@ from typing import Any, NoReturn
 
 from . import _agent, _variables, _worker
 from ._errors import CrashError, OutOfMemoryError, RemoteTraceback, SheafError, TaskTimeoutError
+from ._imports import content
 from ._scratch import Scratch
+from ._state import is_own
 from ._worker import Record
 
 Event = dict[str, Any]
@@ -28,6 +30,8 @@ _MAX_QUOTED_BYTES = 2000
 _CRASHES = {"memory": OutOfMemoryError, "timeout": TaskTimeoutError, "return": SheafError}
 _WORKER_HINTS = _worker.STATE_HINT, _worker.PATH_HINT, _worker.RETURN_HINT
 _WORKER_WARNING = re.compile(f"warning: .*\n({'|'.join(map(re.escape, _WORKER_HINTS))})\n")
+# These reasons say only that the tasks are on their nodes, and about to start.
+_NO_REASON = re.compile("waiting: .*(not reported as running|its lookahead allow)")
 
 
 class Session:
@@ -49,6 +53,12 @@ class Session:
         self._readers: list[threading.Thread] = []
         self._stdin_lock, self._stderr_lock = threading.Lock(), threading.Lock()
         self._held: list[str] | None = []  # stderr until the binary is ready
+        self._cwd = os.getcwd()
+        files = (object.__getattribute__(module, "__dict__").get("__file__") for module in sys.modules.copy().values() if is_own(module))
+        self._versions = {os.path.abspath(path): content(path) for path in files if path}  # the first of each source file
+        self._reports: set[bytes] = set()
+        self.imported: dict[str, bytes] = {}  # by the workers, until a store takes them
+        self.mixed = False  # a worker has imported another version
         self.scratch = Scratch(self.local, self._shared)
         atexit.register(self.close)
 
@@ -81,6 +91,8 @@ class Session:
         with process.stderr:
             repeated = False
             for line in (_agent.advice(data.decode(errors="replace")) for data in process.stderr):
+                if _NO_REASON.match(line):
+                    continue
                 with self._stderr_lock:
                     if self._held is not None:
                         self._held.append(line)
@@ -146,7 +158,24 @@ class Session:
     def records(self, ended: Event) -> Iterator[Record]:
         """Returns the records of a partition that has succeeded."""
         with open(self._results(ended), "rb") as file:
-            yield from _worker.read_records(file)
+            for header in iter(lambda: file.read(_worker.HEADER.size), b""):
+                status, *sizes = _worker.HEADER.unpack(header)
+                record = Record(status, *map(file.read, sizes))
+                if status != _worker.IMPORTED:
+                    yield record
+                elif record.payload not in self._reports:
+                    self._reports.add(record.payload)
+                    self._compare(pickle.loads(record.payload))
+
+    def _compare(self, imported: list[tuple[str, bytes]]) -> None:
+        for name, version in imported:
+            path = os.path.normpath(os.path.join(self._cwd, name))
+            self.imported[path] = self._versions.setdefault(path, version)
+            if self.imported[path] != version and path not in self._warnings:
+                self.mixed = True
+                self._warnings.add(path)
+                show("stderr", f"warning: {path} was edited during the run, and a worker has imported the new code\n"
+                               "results may come from either version, and resume keeps no more of them; run it again\n")
 
     def show_logs(self, ended: Event) -> None:
         for stream in "stdout", "stderr":

@@ -6,11 +6,13 @@ import importlib.machinery
 import os
 import re
 import types
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 _REFLECTION = {"getattr", "globals", "vars", "__dict__"}  # with these, code can use a variable without naming it
 # The instructions after getattr in getattr(a.b, "name") and getattr(a.b, "name", default).
 _LITERAL_GETATTR = re.compile(r"(PUSH_NULL )?LOAD_\w+ (LOAD_ATTR )*LOAD_CONST (LOAD_(CONST|SMALL_INT|FAST\w*|GLOBAL) )?(PRE)?CALL")
+_EVALUATORS = {"eval", "exec", "globals", "evaluate"}  # with these, any word of a string may be a variable
+_ADDERS = {"append", "extend", "add", "update"}
 
 
 class Uses(NamedTuple):
@@ -26,16 +28,35 @@ class Source(NamedTuple):
     shapes: set[object]
     names: set[str]  # that its top level mentions
     variables: set[str]  # that it assigns
+    texts: set[str]  # the strings of its top level
 
 
 def nested_code(code: types.CodeType) -> list[types.CodeType]:
     return [code, *(nested for inner in code.co_consts if isinstance(inner, types.CodeType) for nested in nested_code(inner))]
 
 
+def strings(constants: Any) -> set[str]:
+    if isinstance(constants, (tuple, frozenset)):
+        return set().union(*map(strings, constants))
+    return {constants} if isinstance(constants, str) else set()
+
+
+@functools.lru_cache(maxsize=4096)
+def spelled(code: types.CodeType) -> list[str]:
+    """Returns the variables that strings may name, as in eval("a"), query("x > @a") and the formula "y ~ a(x)".
+
+    Other words do not count: print("start") would send the time of the start, which prevents resuming.
+    """
+    codes = nested_code(code)
+    evaluates = any(_EVALUATORS.intersection(inner.co_names) for inner in codes)
+    return sorted({name for inner in codes for text in strings(inner.co_consts)
+                   for name in re.findall(r"\w+" if evaluates or " ~ " in text else r"(?<!\w)@(\w+)", text) if name[:2] != "__"})
+
+
 @functools.lru_cache(maxsize=4096)
 def uses(code: types.CodeType) -> Uses:
     ops = [op for op in dis.get_instructions(code) if op.opname != "EXTENDED_ARG"]
-    names = set(code.co_names)
+    names = {*code.co_names, *spelled(code)}
     reflects = any(op.argval != "getattr" or not _LITERAL_GETATTR.match(" ".join(later.opname for later in ops[i + 1:i + 9]))
                    for i, op in enumerate(ops) if op.opcode in dis.hasname and op.argval in _REFLECTION)
     if names & {"getattr", "hasattr", *_REFLECTION}:
@@ -70,31 +91,54 @@ def _compile(path: str, *version: int) -> Source:
     with open(path, "rb") as file:
         code = compile(file.read(), path, "exec", dont_inherit=True)
     return Source(set(map(shape, nested_code(code))), set(code.co_names),
-                  {op.argval for op in dis.get_instructions(code) if op.opname in ("STORE_NAME", "STORE_GLOBAL")})
+                  {op.argval for op in dis.get_instructions(code) if op.opname in ("STORE_NAME", "STORE_GLOBAL")}, strings(code.co_consts))
 
 
-def filled(function: object) -> list[str]:
-    """Returns the arrays, tables and lists that a function without results names only once, to assign to elements."""
-    if not isinstance(function, types.FunctionType):
-        return filled(function.func) if isinstance(function, functools.partial) else []
-    code, ops = function.__code__, [op for op in dis.get_instructions(function) if op.opname != "EXTENDED_ARG"]
+def filled(function: object, /, *args: object, **kwargs: object) -> dict[str, object]:
+    """Returns the variables and the arguments that a function without results names only once, to store into them."""
+    if isinstance(function, functools.partial):
+        return filled(function.func, *function.args, *args, **{**function.keywords, **kwargs})
+    if isinstance(function, types.MethodType):
+        return filled(function.__func__, function.__self__, *args, **kwargs)
+    if not isinstance(function, types.FunctionType) or not (names := _stored_into(code := function.__code__)):
+        return {}
+    scope, empty = {name: function.__globals__.get(name) for name in names if name in code.co_names}, types.CellType()
+    scope.update((name, cell.cell_contents) for name, cell in zip(code.co_freevars, function.__closure__ or ()) if cell != empty)
+    # Workers see for themselves whether such variables grow.
+    scope = {name: value for name, value in scope.items() if names.get(name) and not isinstance(value, dict)}
+    scope.update(zip(code.co_varnames[:code.co_argcount], args), **kwargs)
+    return {name: scope[name] for name in names
+            if isinstance(scope.get(name), (list, dict, set)) or type(scope.get(name)).__name__ in ("ndarray", "DataFrame", "Series")}
+
+
+@functools.lru_cache(maxsize=4096)
+def _stored_into(code: types.CodeType) -> dict[str, bool]:
+    """Each name comes with whether the code assigns to an element, rather than calls a method that adds one."""
+    ops = [op for op in dis.get_instructions(code) if op.opname != "EXTENDED_ARG"]
     returned = [before if op.opname == "RETURN_VALUE" else op for before, op in zip(ops, ops[1:])
                 if op.opname in ("RETURN_VALUE", "RETURN_CONST")]
     if any(op.opcode not in dis.hasconst or code.co_consts[op.arg or 0] is not None for op in returned):
-        return []
-    scope, empty = dict(function.__globals__), types.CellType()
-    for name, cell in zip(code.co_freevars, function.__closure__ or ()):
-        scope[name] = None if cell == empty else cell.cell_contents
-    loads = "LOAD_GLOBAL", "LOAD_DEREF"
-    names = [op.argval for inner in nested_code(code) for op in dis.get_instructions(inner) if op.opname in loads]
-    return [op.argval for i, op in enumerate(ops)
-            if op.opname in loads and names.count(op.argval) == 1 and op.argval not in code.co_cellvars
-            and type(scope.get(op.argval)).__name__ in ("ndarray", "DataFrame", "Series", "list") and _assigns_element(ops[i:])]
+        return {}
+    names = [name for op in ops for name in _loaded(op)]
+    names += [op.argval for inner in nested_code(code)[1:] for op in dis.get_instructions(inner)
+              if op.opname in ("LOAD_GLOBAL", "LOAD_DEREF")]
+    return {name: assigns for i, op in enumerate(ops) for depth, name in enumerate(reversed(_loaded(op)), 1)
+            if names.count(name) == 1 and name not in code.co_cellvars
+            and ((assigns := _assigns_element(ops[i:], depth)) or depth == 1 and _adds(ops[i + 1]))}
 
 
-def _assigns_element(ops: list[dis.Instruction]) -> bool:
-    """Reports whether what the first instruction loads is the x of `x[i] = y`, `x.loc[i] = y` or `x[i] += y`."""
-    depth = 1  # of the stack, from x on
+def _adds(op: dis.Instruction) -> bool:
+    return op.opname in ("LOAD_ATTR", "LOAD_METHOD") and op.argval in _ADDERS
+
+
+def _loaded(op: dis.Instruction) -> tuple[str, ...]:
+    """Since Python 3.13, an instruction may load two variables, or store one and load another."""
+    count = len(re.findall("LOAD_(GLOBAL|DEREF|FAST)", op.opname))
+    return () if not count else op.argval[-count:] if isinstance(op.argval, tuple) else (op.argval,)
+
+
+def _assigns_element(ops: list[dis.Instruction], depth: int) -> bool:
+    """Reports whether what the first instruction leaves at a depth of the stack is the x of `x[i] = y`, `x.loc[i] = y` or `x[i] += y`."""
     for before, op in zip(ops, ops[1:]):
         if operands := {"STORE_SUBSCR": 2, "STORE_SLICE": 3}.get(op.opname):
             return depth == operands + before.opname.startswith(("SWAP", "ROT_"))

@@ -5,6 +5,7 @@ import functools
 import importlib.util
 import inspect
 import io
+import os
 import pickle
 import re
 import sys
@@ -12,9 +13,9 @@ import types
 import warnings
 from typing import Any
 
-from . import _worker
-from ._scratch import is_installed
-from ._source import nested_code, shape, source, uses
+from . import _pickler, _worker
+from ._imports import is_installed
+from ._source import filled, nested_code, shape, source, strings, uses
 from ._worker import ASSIGN, COMPARE, OUTLINE, SETTINGS
 
 # A larger variable is most likely a model or a table that the import loads. An Executor pickles the variables for each call.
@@ -59,7 +60,9 @@ class _LimitedFile(io.BytesIO):
 class Survey:
     """Pickles values, and follows their code into the user's modules."""
 
-    def __init__(self, earlier: dict[int | None, object] | None = None) -> None:
+    def __init__(self, earlier: dict[int | None, object] | None = None, local: bool = False) -> None:
+        self._local = local
+        self.mapped: set[str] = set()  # the files that calls may write through a numpy.memmap
         self._earlier = {} if earlier is None else earlier  # the random generators of earlier items, by ID
         self.owners: dict[str, Any] = {}  # the modules, their classes and their functions, by names for pkgutil.resolve_name
         self.values: dict[tuple[str, str], object] = {}  # the state that travels
@@ -74,7 +77,36 @@ class Survey:
         self._open = False  # it imports code that this process has not loaded, and that may use anything
 
     def dumps(self, value: object) -> bytes:
-        return _worker.dumps(value, self._visit)
+        if type(value) in _worker.PLAIN:
+            return _worker.dumps(value)
+        self._dump(value, file := io.BytesIO())
+        return file.getvalue()
+
+    def _dump(self, value: object, file: io.BytesIO) -> None:
+        pickler = _pickler.pickler()(file, self._visit)
+        pickler.share = self._share
+        pickler.dump(value)
+
+    def _share(self, array: object, root: Any) -> Any:
+        """Machines would overwrite each other's pages, even on a shared file system."""
+        if self._local and (reduced := _pickler.by_file(array, root)):
+            self.mapped.add(os.fspath(root.filename))
+            return reduced
+        _warn(f"workers get a copy of the numpy.memmap of {root.filename or 'a file without a name'}, so what they write to it is lost\n"
+              'return the values; if they only read it, open it with mode="r"')
+
+    def literals(self) -> list[object]:
+        """Returns the strings and paths of the code that it has met, with defaults and attributes of classes."""
+        found: list[object] = [file.texts for owner in self.owners.values() if is_own(owner) and (file := source(owner))]
+        values: list[object] = []
+        for seen in self._seen.values():
+            if isinstance(seen, type) and seen.__module__ == "__main__":
+                values += vars(seen).values()
+            elif isinstance(seen, types.FunctionType) and (is_own(_module_of(seen)) or seen.__module__ == "__main__"):
+                found += [strings(code.co_consts) for code in nested_code(seen.__code__)]
+                values += [*(seen.__defaults__ or ()), *(seen.__kwdefaults__ or {}).values()]
+                values += [seen.__globals__.get(name) for code in nested_code(seen.__code__) for name in code.co_names]
+        return found + [value for value in values if isinstance(value, (str, os.PathLike))]
 
     def dump_function(self, function: object) -> bytes:
         self._generators = []
@@ -172,7 +204,7 @@ class Survey:
             if type(method) is not _worker.FUNCTION or _module_of(method) is not sys.modules["__main__"]:
                 return OUTLINE, _worker.dumps(_worker.outline(value, 0)) if type(method) is _worker.FUNCTION else b""
         try:
-            _worker.pickler()(file, self._visit).dump(value)
+            self._dump(value, file)
         except _TooLarge:
             if name == "cached()" or (path, name) in self._assigned:  # each worker loads its own
                 return action, b""
@@ -272,6 +304,12 @@ class Survey:
                 for member in map(_worker.unwrap, list(vars(base).values())):
                     if callable(member):
                         self._visit(member)
+
+
+def lost_writes(function: object, /, *args: object, **kwargs: object) -> str:
+    """Returns warnings for what a call only fills."""
+    return "".join(f"warning: the function stores into {name}, but only into the worker's copy\n{_worker.RETURN_HINT}\n"
+                   for name, value in filled(function, *args, **kwargs).items() if _pickler.mapping(value) is None)
 
 
 def _warn(text: str) -> None:

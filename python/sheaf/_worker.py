@@ -27,6 +27,7 @@ RETURNED = 0  # the payload is the pickle of the result
 RAISED = 1  # it is the pickle of the traceback and of the exception's pickle
 FATAL = 2  # likewise, but no item can run
 SKIPPED = 3  # the caller has the record with this key
+IMPORTED = 4  # of no item: the pickle of the source files that the worker has imported so far
 UNTOUCHED = b"="  # the key of a file that is after its call as it was before
 
 # What a worker does with a piece of the caller's state, if its own differs. It warns about whatever it cannot assign.
@@ -41,7 +42,7 @@ STATE_HINT = "if you have changed it, do that in the module or the function, or 
 RETURN_HINT = "changes to variables never come back: return the values"
 PATH_HINT = "return a relative path, without resolve() or abspath()"
 
-_PLAIN = frozenset([type(None), bool, int, float, str, bytes])
+PLAIN = frozenset([type(None), bool, int, float, str, bytes])
 _EMPTY_CELL = types.CellType() if sys.version_info >= (3, 8) else None
 FUNCTION: Any = types.FunctionType
 CACHED_FUNCTION: Any = type(functools.lru_cache(maxsize=1)(len))
@@ -59,12 +60,6 @@ class Record(NamedTuple):
         file.writelines(self[1:])
 
 
-def read_records(file: IO[bytes]) -> Iterator[Record]:
-    for header in iter(lambda: file.read(HEADER.size), b""):
-        status, payload, stdout, stderr, key = HEADER.unpack(header)
-        yield Record(status, file.read(payload), file.read(stdout), file.read(stderr), file.read(key))
-
-
 def read_pickles(file: IO[bytes]) -> Iterator[bytes]:
     for header in iter(lambda: file.read(LENGTH.size), b""):
         yield file.read(LENGTH.unpack(header)[0])
@@ -75,7 +70,7 @@ def result_name(run: str, partition: object, attempt: object) -> str:
 
 
 def dumps(value: object, visit: Callable[[Any], None] | None = None, main_classes: Container[str] = ()) -> bytes:
-    if type(value) in _PLAIN:
+    if type(value) in PLAIN:
         return pickle.dumps(value, pickle.HIGHEST_PROTOCOL)
     file = io.BytesIO()
     pickler()(file, visit, main_classes).dump(value)
@@ -204,7 +199,7 @@ def outline(value: Any, depth: int = 2) -> object:
     """Describes what has no pickle to compare: a function by its origin, and an object by its class and its public contents."""
     value = unwrap(value)
     kind = type(value)
-    if kind in _PLAIN:
+    if kind in PLAIN:
         return value
     if kind is FUNCTION:
         return os.path.basename(value.__code__.co_filename), value.__code__.co_name
@@ -354,6 +349,7 @@ class Worker:
         self.classes: list[type] = []  # their bases do not keep them alive
         self.roots = [] if self.task["local"] else project_roots(self.cwd, self.task["cwd"])
         self.fatal: Record | None = None
+        self.imported: dict[tuple[str, bytes], None] = {}
         self.collectors: list[tuple[str, Any, int]] = []  # until a call returns something
         try:
             self.function = self.load()
@@ -372,6 +368,7 @@ class Worker:
             else:
                 os.environ[name] = value
         pickler()  # while the copy of cloudpickle comes first
+        __import__("sheaf_imports").watch(self.imported, "" if self.task["in_place"] else self.cwd)
         sys.path[:1] = [os.path.abspath(entry) for entry in self.task["path"]]
         sys.argv[:] = self.task["argv"]
         if self.task["kind"] == "calls":
@@ -436,12 +433,9 @@ class Worker:
             variables, lambda: (pickle.loads(arguments), load_and_keep(function) if keep else pickle.loads(function)))
         return loaded(*args, **kwargs)
 
-    def dumps(self, value: object) -> bytes:
-        return dumps(value, None, self.main_classes)
-
     def dump_result(self, value: object) -> bytes:
         if self.task["local"] or self.cwd == self.task["cwd"]:
-            return self.dumps(value)
+            return dumps(value, None, self.main_classes)
         from pathlib import PurePath
         paths: list[bytes] = []  # a pickle may hold them in parts
         data = dumps(value, lambda part: paths.append(os.fsencode(part)) if isinstance(part, PurePath) else None, self.main_classes)
@@ -456,7 +450,7 @@ class Worker:
             frames = frames.tb_next
         text = "".join(traceback.format_exception(type(error), error, frames))
         try:
-            pickled = self.dumps(error) if self.version == self.task["version"] else b""
+            pickled = dumps(error, None, self.main_classes) if self.version == self.task["version"] else b""
         except Exception:
             pickled = b""  # the caller makes do with the text
         return Record(status, pickle.dumps((text, pickled), 4))
@@ -507,8 +501,11 @@ class Worker:
         os.makedirs(self.task["results"], exist_ok=True)
         with open(os.path.join(self.task["results"], name), "wb") as results:
             self.hold(len(items) > 1)  # the log of a single item survives a crash
-            for item in items:
-                self.run(item, request).write(results)
+            reported = 0
+            for record in (self.run(item, request) for item in items):
+                if reported < (reported := len(self.imported)):
+                    Record(IMPORTED, pickle.dumps(list(self.imported))).write(results)
+                record.write(results)
             self.hold(False)
         for variable, value, size in self.collectors:
             if len(value) > size:  # the caller shows it once

@@ -1,0 +1,115 @@
+"""What a call uses beyond the variables that its code names: source files, data files, mapped files and names in strings."""
+
+import functools
+import io
+import types
+
+import numpy
+import pytest
+
+import sheaf
+from conftest import run_script, start_script, write
+from sheaf._session import Session
+from sheaf._state import lost_writes
+
+
+def test_module_edited_during_a_map():
+    source = """
+        import os
+        def f(x):
+            if x == 1 and os.path.exists("edit"):
+                os.replace("edit", "lib.py")
+                os._exit(1)
+            return %r
+        """
+    script = "import lib, sheaf\nprint(*(r for r in sheaf.map(lib.f, range(3), jobs=1, errors='return', resume='v1') if type(r) is str))"
+    write("lib.py", source % "old")
+    write("edit", source % "newer")
+    assert start_script(script).communicate()[1].count("lib.py was edited during the run") == 1
+    write("lib.py", source % "old")
+    assert run_script(script) == "old old old\n"
+
+
+def test_module_that_only_workers_import():
+    def work(x):
+        import os
+        import sys
+        sys.path.insert(0, "../ext")
+        import net
+        return net.V, os.urandom(8)
+
+    results = []
+    for value in 1, 1, 22, 22:
+        write("../ext/net.py", f"V = {value}")
+        results += sheaf.map(work, [0], resume="v1")
+    assert results[0] == results[1] and results[2] == results[3] and results[2][0] == 22
+
+
+def test_paths_in_the_code():
+    write("lib.py", "open('top')\ndef f(path='default'): return open(path), open('literal')")
+    names = "top", "default", "literal", "attribute", "init", "keyword", "global"
+    for text in "1", "22":
+        for name in names:
+            write(name, text)
+        stderr = start_script("""
+            import lib, sheaf
+            PATH = "global"
+            class Model:
+                path = "attribute"
+                def __init__(self, *, path="keyword"): lib.f(), open("init"), open(PATH)
+                def __call__(self, x): return x
+            sheaf._map.short = str
+            list(sheaf.map(Model, [0], resume="v1"))
+            """).communicate()[1]
+    assert f"do not run again: {sorted(names)}" in stderr
+
+
+def test_names_in_strings(on):
+    assert run_script(f"""
+        import threading, sheaf
+        A, B, C, LOCK, start = 1, 2, 3, threading.Lock(), 4
+        def query(text): return __import__("sys")._getframe(1).f_globals.get(text.strip("@"))
+        def f(x): return eval("A + x"), globals().get("B"), "f LOCK"
+        print(*sheaf.map(lambda x: (f(x), query("@C"), query("start")), [1], on={on!r}))
+        """) == "((2, 2, 'f LOCK'), 3, None)\n"
+
+
+def fill(i, out):
+    out[i] = i + 1
+
+
+def test_memmap_is_shared(capsys):
+    for _ in range(2):  # the second file is as empty as the first was
+        out = numpy.memmap("out", "i4", "w+", offset=12, shape=(3, 4))
+        list(sheaf.map(functools.partial(lambda i, out: out.__setitem__(i, i + 1) or out.flush(), out=out[::-1, 1]), range(3), resume="v1"))
+        assert out[:, 1].tolist() == [3, 2, 1]
+    with sheaf.Executor() as pool:
+        pool.submit(fill, 3, numpy.asarray(out)[2]).result()
+        pool.submit(fill, 0, numpy.memmap("out", "i4", "c")).result()
+    assert numpy.fromfile("out", "i4").tolist() == [0, 0, 0, 0, 3, 0, 0, 0, 2, 0, 0, 0, 1, 0, 4]
+    assert "stores into" not in capsys.readouterr().err
+
+
+def test_memmap_is_copied_to_other_machines():
+    with pytest.warns(RuntimeWarning, match="what they write to it is lost"):
+        sheaf._state.Survey(local=False).dumps(numpy.memmap("out", "i4", "w+", shape=2))
+
+
+def test_filled_argument(capsys):
+    def add(out, i):
+        out.append(i)
+
+    for function in functools.partial(fill, out=numpy.zeros(2)), functools.partial(fill, out={}), functools.partial(add, []):
+        assert "stores into out" in lost_writes(function)
+    with sheaf.Executor() as pool:
+        list(pool.map(fill, range(2), [numpy.zeros(2)] * 2))
+    assert capsys.readouterr().err.count("stores into out") == 1
+
+
+def test_only_real_reasons_to_wait_are_shown(capsys):
+    session = Session({})
+    session._held = None
+    session._read_stderr(types.SimpleNamespace(stderr=io.BytesIO(
+        b"waiting: 1 executions are on nodes but not reported as running: they are queued\nwaiting: there is no node yet\n")))
+    session.close()
+    assert capsys.readouterr().err == "waiting: there is no node yet\n"
