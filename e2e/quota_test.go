@@ -95,6 +95,11 @@ func TestQuotas(t *testing.T) {
 	wantText(team.Run("input", "upload", filepath.Join(dir, "results")), false, "cannot upload")
 	team.MustRun(t, "job", "delete", "own")
 	team.MustRun(t, "job", "run", "-detach", "-hold", job("late", "small", 1, 1000))
+
+	admin.MustRun("quota", "apply", "small", "-limit", "stored=1MiB")
+	team.MustRun(t, "input", "upload", filepath.Join(dir, "results"))
+	admin.MustRun("quota", "apply", "small", "-limit", "stored=5B")
+	wantText(team.Run("job", "run", "-detach", job("late", "small", 1, 1000)), false, "in unused uploads, which expire by 2")
 }
 
 // TestQueuedWorkMovesToIdleNodes: an execution waited behind the long task of another run, for as long as that ran, beside an idle node.

@@ -13,7 +13,6 @@ import (
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/fsm"
-	"github.com/sheaf-run/agent/server/leader/retention"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -61,7 +60,7 @@ func (s *Server) PutUpload(ctx context.Context, namespace string, packs []Pack, 
 		return "", nodes, err
 	}
 	url := state.NewUpload(namespace, digests, indexes).URL
-	if u := snap.Upload(url); u != nil && t.Clock.NowMs()-u.UsedMs < retention.UploadInterval.Milliseconds() {
+	if u := snap.Upload(url); u != nil && t.Clock.NowMs()-u.UsedMs < state.UploadInterval.Milliseconds() {
 		return url, nil, nil
 	}
 	_, err = s.write(ctx, &fsm.WriteUpload{Step: &fsm.WriteUpload_Put_{

@@ -185,60 +185,12 @@ func used(mem *memdb.Txn, namespace string) Amounts {
 	return sum
 }
 
-// StoredBytes returns the size of the sealed results and the uploads of a namespace.
-func (s *Snapshot) StoredBytes(namespace string) int64 {
-	return storedBytes(s.db.Txn(false), namespace)
-}
-
-func storedBytes(mem *memdb.Txn, namespace string) (sum int64) {
-	packs := map[string]uint64{} // one that was stored twice counts once
-	eachRow(mem, tableRuns, byJob, nameKey(namespace), func(r *Run) {
-		if r.Result.Sealed {
-			sum += int64(r.Result.Bytes)
-		} else if r.IsPack() && r.Partitions != nil && len(r.Lost) == 0 {
-			packs[r.Job.Name] = r.Manifest.Bytes
-		}
-	})
-	for _, size := range packs {
-		sum += int64(size)
-	}
-	return sum
-}
-
 func eachRow[T any](mem *memdb.Txn, table, index string, prefix []byte, visit func(T)) {
 	it, err := mem.Get(table, index+"_prefix", prefix)
 	must(err)
 	for row := it.Next(); row != nil; row = it.Next() {
 		visit(row.(T))
 	}
-}
-
-// CheckStored returns an error if the limit of a namespace has no space for so many more bytes.
-func (s *Snapshot) CheckStored(namespace string, bytes int64) error {
-	return s.Quota(namespace).checkStored(s.db.Txn(false), namespace, bytes)
-}
-
-// CheckStored is like [Snapshot.CheckStored], within the transaction.
-func (t *Txn) CheckStored(namespace string, bytes int64) error {
-	return t.Quota(namespace).checkStored(t.mem, namespace, bytes)
-}
-
-func (q Quota) checkStored(mem *memdb.Txn, namespace string, bytes int64) error {
-	limit, ok := q.Limit[Stored]
-	if !ok {
-		return nil
-	}
-	stored := storedBytes(mem, namespace)
-	if stored < limit && bytes <= limit-stored {
-		return nil
-	}
-	message := fmt.Sprintf("namespace %q stores %s, and its quota allows %s", namespace, sheaf.Size(stored).Rounded(),
-		q.Limit.Describe(Stored))
-	if bytes > 0 {
-		message = fmt.Sprintf("cannot upload %s: %s", sheaf.Size(bytes).Rounded(), message)
-	}
-	return sheaf.TooLarge.New(message).WithField("namespace").
-		WithHint("delete finished runs with `agent job delete`, or ask an administrator for a higher limit")
 }
 
 // CheckTask returns an error if a single execution exceeds the limit of its namespace.

@@ -5,13 +5,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/server/fsm"
-)
-
-const (
-	// UploadInterval is the time between two passes over the uploads, and so the precision of their last use.
-	UploadInterval = time.Hour
-	// uploadTTL keeps an upload for at least a day after the last reference to it has gone.
-	uploadTTL = 24*time.Hour + UploadInterval
+	"github.com/sheaf-run/agent/server/state"
 )
 
 // expireUploads has the log delete unused uploads if a pass is due, and returns the time until the next.
@@ -19,16 +13,16 @@ func (r *Reaper) expireUploads(ctx context.Context) (time.Duration, error) {
 	if !r.anyPacks.Load() {
 		return 0, nil
 	}
-	if left := UploadInterval - time.Since(r.uploadsExpired); left > 0 {
+	if left := state.UploadInterval - time.Since(r.uploadsExpired); left > 0 {
 		return left, nil
 	}
 	now := r.Clock.NowMs()
-	before := now - uploadTTL.Milliseconds()
-	before -= (uploadTTL - r.history.gap.Age(now, before)).Milliseconds() // time that does not count
+	before := now - state.UploadTTL.Milliseconds()
+	before -= (state.UploadTTL - r.history.gap.Age(now, before)).Milliseconds() // time that does not count
 	if _, err := r.Propose(ctx,
 		&fsm.WriteUpload{Step: &fsm.WriteUpload_Expire_{Expire: &fsm.WriteUpload_Expire{BeforeMs: before}}}); err != nil {
 		return 0, err
 	}
 	r.uploadsExpired = time.Now()
-	return UploadInterval, nil
+	return state.UploadInterval, nil
 }
