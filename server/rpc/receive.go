@@ -78,7 +78,7 @@ func (s *session) handleResults(ctx context.Context, r *wire.Results) error {
 	if err := r.Check(); err != nil {
 		return err
 	}
-	if len(r.Partition) == 0 {
+	if len(r.Partition) == 0 && (r.Restarts == nil || !sheaf.IsRegionNode(s.node)) {
 		return nil
 	}
 	if p := s.lateDigests[preparedKey{r.Run, r.Kind}]; p != nil {

@@ -34,6 +34,7 @@ type Ledger struct {
 	unsentRejections map[sheaf.RunID]bool              // rejected runs that must be reported to the home, perhaps again
 
 	adjustments map[sheaf.RunID]state.Adjustments // how the home schedules the runs in shares
+	restarts    map[sheaf.RunID]sheaf.UsageTotals // as last reported, for the runs in unreported
 }
 
 // NewLedger starts a session with a home region. node is the row of this region there.
@@ -41,6 +42,7 @@ func NewLedger(home string, node sheaf.NodeID, session uint64) *Ledger {
 	return &Ledger{
 		home: home, node: node, session: session, unreported: map[sheaf.RunID]map[uint32]uint32{}, shares: map[sheaf.RunID]uint64{},
 		rejections: map[sheaf.RunID]string{}, unsentRejections: map[sheaf.RunID]bool{}, adjustments: map[sheaf.RunID]state.Adjustments{},
+		restarts: map[sheaf.RunID]sheaf.UsageTotals{},
 	}
 }
 
@@ -257,7 +259,7 @@ func (l *Ledger) End(snap *state.Snapshot, end *wire.RunEnd) []*fsm.Command {
 	if r := l.share(snap, sheaf.RunID(end.Run)); r != nil && r.Share.Lists == "" {
 		delete(l.shares, r.ID)
 		delete(l.adjustments, r.ID)
-		delete(l.unreported, r.ID)
+		clear(l.unreported[r.ID]) // Ended forgets the run, once it has reported the last restarts
 		// A home that no longer has the run sends no status. The share may have missed the end, and must end before it is deleted.
 		status := cmp.Or(sheaf.RunStatus(end.Status), sheaf.RunCancelled)
 		commands = append(commands, Finish(r, status, end.Delete || end.Unknown)...)
@@ -279,13 +281,18 @@ func Finish(r *state.Run, status sheaf.RunStatus, remove bool) []*fsm.Command {
 	return commands
 }
 
-// Runs returns the runs with unreported executions, by ID.
+// Runs returns the runs that may have something to report, by ID.
 func (l *Ledger) Runs() []sheaf.RunID { return slices.Sorted(maps.Keys(l.unreported)) }
 
-// Ended returns results of a run that have not been reported, at most MaxResults, and counts them as reported.
+// Ended returns results of a run that have not been reported, at most MaxResults, and counts them as reported. New restarts
+// are reported even without a result, since the run may be stopped before it has one.
 func (l *Ledger) Ended(snap *state.Snapshot, run sheaf.RunID) *wire.Results {
 	r, unreported := l.share(snap, run), l.unreported[run]
-	if r == nil || len(unreported) == 0 {
+	if r == nil || r.Status.Terminal() && len(unreported) == 0 {
+		defer delete(l.unreported, run)
+		defer delete(l.restarts, run)
+	}
+	if r == nil {
 		return nil
 	}
 	res := &wire.Results{Run: string(run), Generation: r.Generation, Node: string(l.node), Session: l.session}
@@ -303,10 +310,11 @@ func (l *Ledger) Ended(snap *state.Snapshot, run sheaf.RunID) *wire.Results {
 			break
 		}
 	}
-	if len(res.Partition) == 0 {
+	if len(res.Partition) == 0 && r.Restarts[""] == l.restarts[run] {
 		return nil
 	}
 	if u, ok := r.Restarts[""]; ok {
+		l.restarts[run] = u
 		res.Restarts = &wire.Restarts{Attempts: u.Attempts, Stopped: u.Stopped, DurationMs: u.DurationMs, CpuMs: u.CPUMs,
 			PeakMemoryBytes: u.PeakMem}
 	}
@@ -323,7 +331,7 @@ func (l *Ledger) Reject(run sheaf.RunID, reason string) {
 func (l *Ledger) Rejections(snap *state.Snapshot) []*wire.PrepareResult {
 	for run := range l.unreported {
 		if r := l.share(snap, run); r != nil && r.Stop == state.StopPrepare && len(l.unreported[run]) > 0 {
-			delete(l.unreported, run)
+			clear(l.unreported[run])
 			l.rejections[run], l.unsentRejections[run] = r.Error, true
 		}
 	}

@@ -123,21 +123,36 @@ func TestRejectedShare(t *testing.T) {
 	}
 }
 
-// TestRestartsAreReported: the home learns the usage of attempts that the region has preempted and repeated.
+// TestRestartsAreReported: the home learns the usage of attempts that the region has preempted, even if the run ends without a result.
 func TestRestartsAreReported(t *testing.T) {
 	r := newRegion(t)
 	if err := r.open("r", 1); err != nil {
 		t.Fatal(err)
 	}
 	r.apply(r.book.Assign(r.snap(), allPartitions("r", 1))...)
-	for _, end := range [][2]byte{{byte(sheaf.OutcomeLost), byte(sheaf.FailPreempted)}, {byte(sheaf.OutcomeSucceeded), 0}} {
+	for n := int64(1); n <= 2; n++ {
 		placement := &fsm.Placement{Run: "r", Node: "n", Session: 1, First: []uint32{0}, Count: []uint32{1}}
 		placed := r.apply(fsm.NewCommand(&fsm.ApplyPlan{Placements: []*fsm.Placement{placement}})).Placed[0]
 		r.apply(fsm.NewCommand(&fsm.CommitPartitions{Results: []*wire.Results{{Run: "r", Generation: 1, Node: "n", Session: 1,
-			Partition: []uint32{0}, Attempt: placed.Executions.Attempt, Outcome: end[:1], Failure: end[1:], ExitCode: []int32{0},
+			Partition: []uint32{0}, Attempt: placed.Executions.Attempt, Outcome: []byte{byte(sheaf.OutcomeLost)},
+			Failure: []byte{byte(sheaf.FailPreempted)}, ExitCode: []int32{0},
 			StartedMs: []int64{1}, DurationMs: []uint32{7}, CpuMs: []uint32{3}, PeakMemoryKib: []uint32{1}, Digest: make([]byte, 32)}}}))
+		if n == 2 {
+			r.apply(r.book.End(r.snap(), &wire.RunEnd{Run: "r", Status: string(sheaf.RunCancelled)})...)
+		}
+		var reports []*wire.Restarts
+		for range 2 {
+			for _, run := range r.book.Runs() {
+				if x := r.book.Ended(r.snap(), run); x != nil {
+					reports = append(reports, x.Restarts)
+				}
+			}
+		}
+		if len(reports) != 1 || reports[0].GetAttempts() != n || reports[0].GetDurationMs() != 7*n || reports[0].GetCpuMs() != 3*n {
+			t.Errorf("got the reports %v, want one with %d restarts of 7 ms and 3 ms of CPU time each", reports, n)
+		}
 	}
-	if got := r.book.Ended(r.snap(), "r").GetRestarts(); got.GetAttempts() != 1 || got.GetDurationMs() != 7 || got.GetCpuMs() != 3 {
-		t.Errorf("got the restarts %v, want one of 7 ms with 3 ms of CPU time", got)
+	if got := r.book.Runs(); len(got) > 0 {
+		t.Errorf("got the runs %v after their end, want none", got)
 	}
 }
