@@ -24,6 +24,7 @@ type Limiter struct {
 	evaluator *Evaluator
 	retractor *Retractor
 	allowed   atomic.Pointer[map[sheaf.RunID]int] // executions that runs may have assigned in this region
+	turns     map[string]quota.Turn               // by namespace; only Run uses it
 }
 
 // NewLimiter returns the limiter of a term.
@@ -37,8 +38,8 @@ func NewLimiter(e *Evaluator, retractor *Retractor) *Limiter {
 func (l *Limiter) Run(ctx context.Context) error {
 	return l.Reconcile(ctx, "cannot divide quotas", func(ctx context.Context) (time.Duration, error) {
 		start := time.Now()
-		l.divide(l.Snapshot())
-		return 0, wait.Sleep(ctx, loadTTLFactor*time.Since(start))
+		next := l.divide(l.Snapshot(), start)
+		return next, wait.Sleep(ctx, loadTTLFactor*time.Since(start))
 	})
 }
 
@@ -59,7 +60,8 @@ func byPriority(runs []*state.Run) []*state.Run {
 	return runs
 }
 
-func (l *Limiter) divide(snap *state.Snapshot) {
+// divide returns the time until a reservation starts or ends, or 0.
+func (l *Limiter) divide(snap *state.Snapshot, now time.Time) (next time.Duration) {
 	byNamespace := map[string][]*state.Run{}
 	if len(snap.Quotas()) > 0 {
 		for r := range snap.LiveRuns() {
@@ -68,20 +70,23 @@ func (l *Limiter) divide(snap *state.Snapshot) {
 			}
 		}
 	}
-	allowed := map[sheaf.RunID]int{}
+	allowed, turns := map[sheaf.RunID]int{}, map[string]quota.Turn{}
 	var due []*state.Run
 	for namespace, runs := range byNamespace {
 		limit, used := snap.Quota(namespace).Limit, snap.Used(namespace)
 		demands := make([]quota.Demand, len(runs))
 		for i, r := range byPriority(runs) {
 			assigned, need := snap.Reserved(r)
-			demands[i] = quota.Demand{Need: need, Weight: r.Priority(), Executions: func() int {
+			demands[i] = quota.Demand{Run: r.ID, Assigned: assigned, Need: need, Weight: r.Priority(), Executions: func() int {
 				maximum, _ := limit.Spare(nil, need)
 				return assigned + l.placeable(snap, r, maximum-assigned)
 			}}
 		}
 		exceeded := slices.ContainsFunc(limit.Resources(), func(resource string) bool { return used[resource] > limit[resource] })
-		for i, n := range quota.Divide(limit, demands) {
+		turn := l.turns[namespace]
+		parts, change := turn.Divide(limit, demands, now)
+		turns[namespace], next = turn, scheduler.Sooner(next, change)
+		for i, n := range parts {
 			r := runs[i]
 			allowed[r.ID] = n
 			assigned, need := snap.Reserved(r)
@@ -92,10 +97,12 @@ func (l *Limiter) divide(snap *state.Snapshot) {
 			}
 		}
 	}
+	l.turns = turns
 	l.allowed.Store(&allowed)
 	for _, r := range due {
 		l.evaluator.Broker.Enqueue(r.ID, weight(r))
 	}
+	return next
 }
 
 // placeable returns how many more executions of a run the nodes of this region take now, up to limit.

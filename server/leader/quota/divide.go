@@ -6,6 +6,7 @@ import (
 	"container/heap"
 
 	"github.com/sheaf-run/agent/server/state"
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 // batchDivisor makes a run's allowance grow by a sixteenth at a time, so that a large limit takes few steps.
@@ -13,8 +14,10 @@ const batchDivisor = 16
 
 // Demand is the work of a run for [Divide].
 type Demand struct {
-	Need   state.Amounts // of one execution
-	Weight int           // positive
+	Run      sheaf.RunID
+	Assigned int           // executions that it has now
+	Need     state.Amounts // of one execution
+	Weight   int           // positive
 	// Executions returns how many the run could have assigned without a limit. It is called at most once.
 	Executions func() int
 }
