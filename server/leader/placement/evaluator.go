@@ -53,8 +53,9 @@ type Evaluator struct {
 	// OutputsGrace is how long a merge waits for nodes that are down. It only appears in explanations.
 	OutputsGrace time.Duration
 
-	loads loadCache
-	pools poolCache
+	loads     loadCache
+	pools     poolCache
+	shortages shortageCache
 }
 
 // Enqueue requests an evaluation of a run if it needs work placed, now or at a known time.

@@ -80,7 +80,9 @@ func (e *Evaluator) Explain(snap *state.Snapshot, r *state.Run) (explanation sch
 		req := scheduler.Request{Job: r.LocalJob(), Nodes: e.describeNodes(snap, r.LocalJob(), r, nowMs)}
 		explanation.Preferred = scheduler.Schedule(req).Explanation.Preferred
 	}
-	if n := r.InFlight(); n > 0 && nowMs-r.StartedMs > startupMs && !e.Tracker.HasRunning(r.ID) {
+	if reason := e.guaranteeShortage(snap, r); reason != "" {
+		waits = append(waits, reason)
+	} else if n := r.InFlight(); n > 0 && nowMs-r.StartedMs > startupMs && !e.Tracker.HasRunning(r.ID) {
 		addf("%d executions are on nodes but not reported as running: they are queued, being prepared, or very short", n)
 	}
 	return explanation, waits
