@@ -256,6 +256,13 @@ func (c *child) fork(start *driverpb.Start, cfg *config, shell *launcher.Shell, 
 	if errors.Is(err, syscall.ENOEXEC) && isText(program, c.dir) { // shells run such scripts themselves
 		c.pid, err = syscall.ForkExec("/bin/sh", append([]string{"sh", program}, cfg.Args...), attr)
 	}
+	if errors.Is(err, syscall.EACCES) {
+		// The child enters its directory first, as the task's user. So without a program, only that can be denied.
+		if _, dirErr := syscall.ForkExec("", []string{""}, attr); errors.Is(dirErr, syscall.EACCES) {
+			return fmt.Errorf("this node cannot enter the working directory %s: give the user of its tasks access to it and its parents, "+
+				"or let `agent run` send the files, without -shared-fs", c.dir)
+		}
+	}
 	if err != nil {
 		return startError(cfg.Command, program, c.dir, attr.Sys.Credential != nil, err)
 	}
