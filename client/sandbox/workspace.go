@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/sheaf-run/agent/data/beneath"
 	"github.com/sheaf-run/agent/data/stage"
 	"github.com/sheaf-run/agent/data/workspace"
 	"github.com/sheaf-run/agent/drivers/driverpb"
@@ -242,6 +243,14 @@ func (s *Space) KeepWorkspace(ctx context.Context) error {
 		return nil
 	}
 	return s.shared.workspaces.check(s.workspace.Keep(ctx))
+}
+
+// FindOpenInWorkspace is [workspace.Tree.FindOpen] for the space's workspace, if it has one.
+func (s *Space) FindOpenInWorkspace(hasWriter func(beneath.Entry) bool) string {
+	if s.workspace == nil {
+		return ""
+	}
+	return s.workspace.FindOpen(hasWriter)
 }
 
 // CollectWorkspace moves the changes in the space's workspace, if it has one, to its output, and frees the workspace. The program must

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -134,10 +135,14 @@ func (w *Worker) collect(x *execution.Execution) {
 	w.goDisk(func() {
 		h := collectResult{}
 		if t.space != nil && exited { // also after a failure, so that the next execution can use the workspace
+			var open error
+			if inWorkspace {
+				open = checkProjectClosed(t.space)
+			}
 			if err := t.space.CollectWorkspace(ctx); err != nil && wanted {
 				h = collectResult{kind: sheaf.FailOutput, err: errors.New(withHint(err))}
 			} else if inWorkspace {
-				if err := checkWorkspaceClosed(t.space); err != nil {
+				if err := cmp.Or(open, checkWorkspaceClosed(t.space)); err != nil {
 					h = collectResult{kind: sheaf.FailOutput, err: err}
 					w.post(func() { w.killProcess(w.slotFor(x).process) })
 				}

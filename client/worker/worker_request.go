@@ -167,8 +167,19 @@ func checkOutClosed(out string) (err error) {
 // checkClosed returns an error if a file at or below a path is open for writing. It names the file relative to dir.
 func checkClosed(dir, path string) error {
 	if file := workerproc.FindOpenFile(path); file != "" {
-		return fmt.Errorf("output file %q was still open for writing at the worker's reply: close it first",
-			strings.TrimPrefix(file, dir+"/"))
+		return stillOpen(strings.TrimPrefix(file, dir+"/"))
+	}
+	return nil
+}
+
+func stillOpen(name string) error {
+	return fmt.Errorf("output file %q was still open for writing at the worker's reply: close it first", name)
+}
+
+// checkProjectClosed is checkClosed for the files that a worker has found in its workspace, before that is collected.
+func checkProjectClosed(s *sandbox.Space) error {
+	if file := s.FindOpenInWorkspace(workerproc.HasWriter); file != "" {
+		return stillOpen(file)
 	}
 	return nil
 }

@@ -16,7 +16,7 @@ var leasesNeedServer = []uint32{unix.NFS_SUPER_MAGIC, unix.CIFS_SUPER_MAGIC, uni
 // FindOpenFile returns a file at or below a path that any process has open for writing, or "".
 func FindOpenFile(root string) (found string) {
 	_ = beneath.Walk(root, func(e beneath.Entry, kind fs.FileMode) error { // what cannot be read is reported when it is collected
-		if kind.IsRegular() && hasWriter(e) {
+		if kind.IsRegular() && HasWriter(e) {
 			found = e.Path
 			return fs.SkipAll
 		}
@@ -25,8 +25,8 @@ func FindOpenFile(root string) (found string) {
 	return found
 }
 
-// hasWriter asks for a read lease, which the kernel denies while a file is open or mapped for writing.
-func hasWriter(e beneath.Entry) bool {
+// HasWriter reports whether a file has a writer. It asks for a read lease, which the kernel denies while a file is open or mapped for writing.
+func HasWriter(e beneath.Entry) bool {
 	fd, err := e.Open(unix.O_RDONLY, 0)
 	if err != nil {
 		return false

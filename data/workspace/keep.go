@@ -21,6 +21,7 @@ func (t *Tree) Keep(ctx context.Context) error {
 	for _, p := range t.createdAbove() {
 		t.keptAbove[p] = true
 	}
+	t.watcher.opens, t.watcher.opened = true, nil
 	found := map[string]bool{}
 	err := beneath.Walk(t.dir, func(e beneath.Entry, _ fs.FileMode) error { // only the agent can write to the parent
 		if err := ctx.Err(); err != nil {
@@ -34,6 +35,9 @@ func (t *Tree) Keep(ctx context.Context) error {
 		before, known := t.lookup(p)
 		_, own := t.own[p]
 		o := t.template.entries[p]
+		if now.isDir() && t.isDir(p) {
+			t.watcher.add(p, e, now.kind()) // for FindOpen
+		}
 		switch found[p] = true; {
 		case now.isDir() && (t.kept[p] || !known && sheaf.IsCache(path.Base(p))):
 			t.kept[p] = true

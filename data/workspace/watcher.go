@@ -28,10 +28,15 @@ type watcher struct {
 	paths   map[int32]string
 	watches map[string]int32
 	buf     []byte
+
+	changed  map[string]bool // since the last drain
+	overflow bool            // likewise
+	opens    bool            // new watches of directories report which files are opened
+	opened   map[string]bool // nil if any file may have been
 }
 
 func newWatcher(entries int) *watcher {
-	w := &watcher{fd: -1}
+	w := &watcher{fd: -1, changed: map[string]bool{}}
 	if entries <= maxScannedEntries {
 		return w
 	}
@@ -47,12 +52,15 @@ func (w *watcher) add(p string, e beneath.Entry, kind uint32) {
 	if w.fd < 0 || kind == unix.S_IFLNK || kind == unix.S_IFREG && !replaces && len(w.watches) >= maxFileWatches {
 		return
 	}
-	var wd int
+	wd, events := 0, uint32(watchedEvents)
+	if w.opens && kind == unix.S_IFDIR {
+		events |= unix.IN_OPEN
+	}
 	err := e.Do("watch", func(dir int, name string) (err error) {
 		if dir != unix.AT_FDCWD {
 			name = beneath.ProcPath(dir) + "/" + name
 		}
-		wd, err = unix.InotifyAddWatch(w.fd, name, watchedEvents)
+		wd, err = unix.InotifyAddWatch(w.fd, name, events)
 		return err
 	})
 	if err != nil {
@@ -68,22 +76,37 @@ func (w *watcher) add(p string, e beneath.Entry, kind uint32) {
 
 // drain returns the paths with events since the last call. If complete is false, any path may have changed.
 func (w *watcher) drain() (paths map[string]bool, complete bool) {
-	paths, complete = map[string]bool{}, true
+	w.read()
+	paths, complete = w.changed, w.fd >= 0 && !w.overflow
+	w.changed, w.overflow = map[string]bool{}, false
+	return paths, complete
+}
+
+// read notes the events that have arrived.
+func (w *watcher) read() {
 	for w.fd >= 0 {
 		n, err := unix.Read(w.fd, w.buf)
 		if err != nil {
-			return paths, complete && errors.Is(err, unix.EAGAIN)
+			if !errors.Is(err, unix.EAGAIN) {
+				w.overflow, w.opened = true, nil
+			}
+			return
 		}
 		for b := w.buf[:n]; len(b) > 0; {
 			wd, mask := int32(binary.NativeEndian.Uint32(b)), binary.NativeEndian.Uint32(b[4:])
 			end := unix.SizeofInotifyEvent + int(binary.NativeEndian.Uint32(b[12:]))
-			if p, ok := w.paths[wd]; ok {
-				paths[path.Join(p, string(bytes.TrimRight(b[unix.SizeofInotifyEvent:end], "\x00")))] = true
+			dir, known := w.paths[wd]
+			switch p := path.Join(dir, string(bytes.TrimRight(b[unix.SizeofInotifyEvent:end], "\x00"))); {
+			case mask&unix.IN_Q_OVERFLOW != 0:
+				w.overflow, w.opened = true, nil
+			case known && mask&unix.IN_OPEN == 0:
+				w.changed[p] = true
+			case known && w.opened != nil:
+				w.opened[p] = true
 			}
-			complete, b = complete && mask&unix.IN_Q_OVERFLOW == 0, b[end:]
+			b = b[end:]
 		}
 	}
-	return paths, false
 }
 
 func (w *watcher) close() {
