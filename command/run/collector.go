@@ -40,7 +40,8 @@ type collector struct {
 	attempts     attempts
 	commitErrors map[int]error // of partitions that are not printed yet
 	stdoutErr    error
-	mayBuffer    bool         // the stdout of a successful partition was empty, or ended within a line
+	mayBuffer    bool         // the stdout of a successful partition ended within a line
+	anyStdout    bool         // a partition has printed to it
 	table        *resultTable // nil without results.csv
 	last         api.Ended    // the last partition that has ended
 	summary      sheaf.RunSummary
@@ -191,12 +192,13 @@ func (c *collector) checkStdout(err error) {
 func (c *collector) printed(e api.Ended) error {
 	c.beginOutput(e.Partition)
 	lastLine, message := c.stdoutLine.String(), c.stderrLine.String()
-	flushed := c.stdoutBegun && c.stdoutEndsLine
+	begun, endsLine := c.stdoutBegun, c.stdoutEndsLine
 	c.endOutput()
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.mayBuffer = c.mayBuffer || !flushed && e.State != sheaf.PartitionFailed
+	c.mayBuffer = c.mayBuffer || begun && !endsLine && e.State != sheaf.PartitionFailed
+	c.anyStdout = c.anyStdout || begun
 	if err := c.commitErrors[e.Partition]; err != nil {
 		e.State = sheaf.PartitionFailed
 		c.failures.add(failure{partition: e.Partition, label: c.label(e.Partition), cause: errOutput.Error(), message: err.Error()})

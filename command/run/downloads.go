@@ -230,6 +230,7 @@ func (t *uploads) receive(e api.Ended, commitOut func() ([]string, error)) (outp
 			returned = append(returned, f)
 		}
 	}
+	t.anyFile = t.anyFile || len(returned) > 0 || slices.ContainsFunc(out, func(f project.Returned) bool { return f.Staged != "" })
 	task := project.Task{Partition: e.Partition}
 	if e.Partition < len(t.tasks) {
 		task = t.tasks[e.Partition]

@@ -49,10 +49,7 @@ func (c *collector) finish(ctx context.Context, runErr error) error {
 	}
 	c.UI.WarnEscaped(c.runWarnings()...)
 	c.warnAttempts()
-	if c.mayBuffer && c.workerFlags.enabled && !c.workerFlags.feed && c.taskFlags.on != localName { // the run ends before its workers
-		c.UI.Hintf("a worker replied without a whole line on stdout, and what it prints or writes after its last reply is not returned: " +
-			"flush stdout and close files before each reply")
-	}
+	c.hintLateResults()
 	if !c.once() {
 		c.printSummary(interrupted)
 	}
@@ -74,6 +71,20 @@ func (c *collector) finish(ctx context.Context, runErr error) error {
 		return &exit.Error{Code: exit.RunFailed}
 	}
 	return nil
+}
+
+// hintLateResults says that what a remote worker produces after its last reply is lost, if there is a sign of that. The run ends before
+// its workers, so nobody knows.
+func (c *collector) hintLateResults() {
+	if !c.workerFlags.enabled || c.workerFlags.feed || c.taskFlags.on == localName {
+		return
+	}
+	const lost = ", and what a worker prints or writes after its last reply is not returned: flush stdout and close files before each reply"
+	if c.mayBuffer {
+		c.UI.Hintf("the stdout of a task ended within a line" + lost)
+	} else if u := c.sender(); u != nil && !u.anyFile && !c.anyStdout && c.counts.Succeeded > 0 {
+		c.UI.Hintf("no task returned a file or printed to stdout" + lost)
+	}
 }
 
 // total returns the number of partitions. For a staged list, only the run knows it.

@@ -169,7 +169,7 @@ func (r *Runner) planItems() error {
 		return nil
 	}
 	if r.journal != nil {
-		if err := r.journal.Start(r.journalPlan()); err != nil && r.resumeFlags.mode() != journal.All {
+		if err := r.startJournal(); err != nil && r.resumeFlags.mode() != journal.All {
 			return err
 		} else if err != nil {
 			r.UI.Warnf("this run cannot be resumed: %v", err)

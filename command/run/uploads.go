@@ -41,6 +41,7 @@ type uploads struct {
 	downloads map[int]*download // of the partitions that are not committed yet
 	deleted   int
 	oneDelete string // an example
+	anyFile   bool   // a task has returned one
 }
 
 // useWorkspace makes the tasks of a job start in a workspace instead of the caller's directory.
@@ -71,6 +72,7 @@ func (t *uploads) describe(ctx context.Context, spec *flagjob.InPlace) (configur
 		return nil, err
 	}
 	t.UI.Warn(t.tree.Warnings()...)
+	t.recordUnseen()
 	t.receiver = t.tree.NewReceiver()
 	t.receiver.SetCommand(t.command.Typed())
 	if err := t.describeCommand(spec); err != nil {
@@ -192,7 +194,7 @@ func (t *uploads) selectFiles(ctx context.Context) (own [][]string, err error) {
 	for i, name := range fixed {
 		words[i] = name.Text
 	}
-	tree.CheckScripts(words, len(t.tasks) > 1)
+	tree.CheckScripts(words, len(t.tasks) > 1, t.resumeFlags.with...)
 	tree.CheckLine(strings.Join(t.command.Typed(), " "), len(t.tasks) > 1)
 	for _, word := range t.command.WorkDirWords() {
 		tree.CheckVisible(word, true, len(t.tasks) > 1)

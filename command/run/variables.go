@@ -66,7 +66,7 @@ func (t *clusterTarget) warnPipelineVariables(jobs []*sheaf.Job) {
 
 // warnVariables warns about variables that tasks would have on this machine. They may be secret, so they are never sent unasked.
 func (t *clusterTarget) warnVariables(names []string) {
-	if t.taskFlags.on == slurmName && t.setupFlags.image.driver == "" { // its clients have them all
+	if t.inheritsVariables() {
 		return
 	}
 	slices.Sort(names)
@@ -74,6 +74,7 @@ func (t *clusterTarget) warnVariables(names []string) {
 	if len(names) == 0 {
 		return
 	}
+	t.updateConditions(func(c *conditions) { c.Variables = append(c.Variables, names...) })
 	more := ""
 	if len(names) > maxNamedVariables {
 		names, more = names[:maxNamedVariables], " and "+output.Comma(len(names)-maxNamedVariables)+" more"

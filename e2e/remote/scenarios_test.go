@@ -138,7 +138,21 @@ var scenarios = []struct {
 	{name: "same result", script: `mkdir o; echo 'cat v > o/$1' > s.sh; echo 1 > v
 		r() { remote -sweep x=1,2 -- sh s.sh {x} 2>&1 | grep -c anew; }; r; r; echo 2 > v; r`, want: "0\n0\n1\n"},
 	{name: "flushing worker", script: worker + `r() { remote a b -o o -worker -- sh w 2>&1 | grep -c 'last reply'; }
-		r; sed -i 's/; do cp/; do echo x; cp/' w; r`, want: "1\n0\n"},
+		r; sed -i 's/; do cp/; do printf x; cp/' w; r; sed -i 's/printf x; cp/true/' w; r`, want: "0\n1\n1\n"},
+	{name: "open project file", script: worker + `touch log f{1..40}; r() { remote a b -o o -j1 -worker -- sh $1 2>&1; }
+		sed '1i exec 5>> log' w > early; sed 's/; do cp/; do [ $(field items) = a ] || exec 5>> log; cp/' w > late
+		r early | grep -o '. of 2 failed'; r late | grep -o '. of 2 failed\|"log" was still open' | uniq`,
+		want: "2 of 2 failed\n1 of 2 failed\n\"log\" was still open\n"},
+	{name: "seen later", script: `touch a b; echo R=5 > cfg; echo cfg > .gitignore; echo '[ ! -f cfg ] || . ./cfg; echo ${R:-1}' > s.sh
+		r() { agent run -on "$@" a b -resume -- sh s.sh 2> ../err | xargs; grep -o '. to run\|ran with [^,;]*' ../err; }
+		r cluster; r cluster; r local; r cluster; rm a b; touch a b; r cluster; echo '!cfg' > .sheafignore; r cluster
+		rm cfg a b; touch a b; export R=7; r cluster; echo x >> .sheafignore; r cluster; r local`,
+		want: "1 1\n2 to run\n1 1\n0 to run\n5 5\n2 to run\n5 5\n0 to run\nran with -on local\n1 1\n2 to run\n5 5\n2 to run\n" +
+			"1 1\n2 to run\n1 1\n0 to run\nran with other ignore rules or another -project\n7 7\n2 to run\n"},
+	{name: "edited meanwhile", script: `touch a; mkdir d; for f in conf d/conf; do rm -f $SIGNALS/*; echo 1 | tee conf > d/conf
+		r() { remote a -env SIGNALS "$@" -- '` + gate + `; cat {} conf d/*' 2>&1; }; r > ../out &
+		await '[ -e $SIGNALS/started ]'; echo 2 > $f; touch $SIGNALS/go; wait; r -resume | grep -c 'was modified\|^2$\|add to\|ignoring'
+		done`, want: "2\n2\n"},
 	{name: "deletions", script: `touch a b; remote a b -- gzip 2>&1 | grep -o 'deleted 2 files'; ls`,
 		want: "deleted 2 files\na\na.gz\nb\nb.gz\n"},
 	{name: "retries", script: `echo 1 > a; remote a -retries 1 -- 'echo 2 >> {}; [ $SHEAF_ATTEMPT = 2 ]'; cat a`, want: "1\n2\n"},

@@ -81,14 +81,14 @@ func (j *Journal) scanCode() (change string) {
 		case mayBeOutput && h.changedDuringRun(path) && (old.Path == "" || f.Role == roleSource && (f.Generated || origins.explain(path))):
 			f.Generated = true
 		case f.Role == roleListed && old.Path == "" && origins.has(path): // it was an item
-		case f.Role == roleListed && h.Runs[len(h.Runs)-1].has(files.changed):
+		case f.Role == roleListed && (!j.opts.EarlierOnCopies || old.Path == "") && h.Runs[len(h.Runs)-1].has(files.changed):
 			ignored.add(path)
 		case old.Path != "":
 			changes = append(changes, strconv.Quote(path)+" was modified")
 		case f.Role != roleSource || files.changed > h.Runs[len(h.Runs)-1].Start: // an older file was an item, or beyond the limits
 			changes = append(changes, strconv.Quote(path)+" is new")
 		}
-		if f.Role == roleData && !f.Generated {
+		if (f.Role == roleData || f.Role == roleListed && j.plan.Returned != nil) && !f.Generated {
 			j.watched = append(j.watched, f)
 		} else if f.Role == roleSource || f.Role == roleProgram {
 			sources[path] = files
@@ -140,16 +140,21 @@ func (j *Journal) scanCode() (change string) {
 	return fmt.Sprintf("%s, and %d more", changes[0], len(changes)-1)
 }
 
+// mayHaveWritten reports whether a change of a file during this run may be that of a task. Otherwise it is the user's.
+func (j *Journal) mayHaveWritten(path string) bool {
+	return j.plan.Returned == nil || j.plan.Returned(path)
+}
+
 // watchCode notes the data files that have changed since the run began, such as a log that the command names. When the run has ended, it
 // notes their state, so that a later change counts.
 func (j *Journal) watchCode(ended bool) {
 	j.watchAppended(ended)
 	for _, f := range j.watched {
-		if f.Written && !ended {
+		if (f.Written || f.Role == roleListed) && !ended {
 			continue
 		}
 		files := statFiles([]string{f.Path}, false)
-		if !f.Written && files.stamp.Visible == f.Stamp.Visible && files.changed <= j.started {
+		if !f.Written && files.stamp.Visible == f.Stamp.Visible && files.changed <= j.started || !j.mayHaveWritten(f.Path) {
 			continue
 		}
 		if f.Written, f.Stamp = true, (stamp{}); ended {

@@ -89,6 +89,7 @@ type Journal struct {
 	foreign  map[string]string // by the name of an output: the item that it belongs to, which this run leaves out
 	replaced examples          // those outputs that this run has written
 
+	outdatedAll   bool   // see Outdated
 	seeksProducts bool   // there may be some that are not recorded
 	killed        period // the earlier run, if it did not end
 

@@ -78,7 +78,7 @@ func (j *Journal) recordShared() {
 			isWithin(path, "/dev", "/proc", "/sys") {
 			continue
 		}
-		written := statFiles([]string{path}, false).changed > j.started
+		written := statFiles([]string{path}, false).changed > j.started && j.mayHaveWritten(path)
 		if written != j.sharing.written[path] && (written || j.sharing.hasSuccess) {
 			j.sharing.written[path] = written
 			j.append(sharedEntry(path, written))

@@ -47,6 +47,11 @@ type Plan struct {
 	// Key returns what else the command line of a unit depends on, such as its number or {out}. Mostly that is "".
 	Key func(unit int) string
 
+	// Changed, unless it is "", is a reason besides the code why finished items no longer count.
+	Changed string
+	// Returned reports whether a task of this run has written a file. It is nil if tasks work in place, so that nobody knows.
+	Returned func(path string) bool
+
 	Files    bool // the items are files or directories, and their names are their paths
 	Groups   bool // the units are groups
 	Sweep    bool // the items are combinations, and {out} is named after their values
@@ -103,7 +108,8 @@ func (j *Journal) Start(plan Plan) error {
 	if err := r.checkNumbers(); err != nil {
 		return err
 	}
-	r.changed = j.scanCode()
+	r.changed = cmp.Or(j.scanCode(), plan.Changed)
+	j.outdatedAll = r.changed != "" && j.opts.Mode != OnlyFailed || j.earlier.file == nil
 	j.listBesideItems()
 	r.truncated = j.scanAppended()
 	j.scanShared()
@@ -432,6 +438,9 @@ func (r *revision) suspects() (found []string) {
 	slices.Sort(found)
 	return slices.Compact(found)
 }
+
+// Outdated reports whether no success of earlier runs counts any more, also for items that this run does not list.
+func (j *Journal) Outdated() bool { return j.outdatedAll }
 
 // FinishedTasks returns the number of tasks that the items which are done have had.
 func (j *Journal) FinishedTasks() int { return j.finished }

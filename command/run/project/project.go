@@ -15,6 +15,7 @@ import (
 	"strings"
 
 	"github.com/git-pkgs/gitignore"
+	"github.com/zeebo/xxh3"
 
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/sheaf"
@@ -114,6 +115,7 @@ type rules struct {
 	own     *gitignore.Matcher // only .sheafignore
 	top     string             // the patterns are relative to it
 	limited bool
+	digests []uint64 // of the ignore files
 }
 
 // newRules returns the rules that a directory inherits from its repository. One that is ignored as a whole inherits none.
@@ -131,6 +133,7 @@ func newRules(dir string, limited bool) (*rules, error) {
 	r.matcher, r.own = gitignore.New(""), gitignore.New("")
 	if data, err := os.ReadFile(filepath.Join(r.top, ".git", "info", "exclude")); err == nil { // .git may be a file
 		r.matcher.AddPatterns(data, "")
+		r.digests = append(r.digests, xxh3.Hash(data))
 	}
 	for _, ancestor := range slices.Backward(ancestors) {
 		if err := r.load(ancestor); err != nil {
@@ -157,6 +160,7 @@ func (r *rules) load(dir string) error {
 		if err != nil {
 			return fmt.Errorf("read %s: %w", name, errors.Unwrap(err))
 		}
+		r.digests = append(r.digests, xxh3.HashString(r.relative(dir)+"/"+name+"\x00"+string(data)))
 		data = bytes.TrimPrefix(data, []byte("\uFEFF"))
 		if r.matcher.AddPatterns(data, r.relative(dir)); name == ownIgnoreFile {
 			r.own.AddPatterns(data, r.relative(dir))
@@ -221,6 +225,8 @@ func (t *Tree) Warnings() (list []string) {
 		"if tasks remove or retarget them, send their targets with -with PATH")
 	list = t.unseenByScripts.appendTo(list, "tasks do not see all that the command or its scripts name: %s\n"+
 		"a task gets only the project and its own items: send the rest with -with PATH")
+	list = t.unseenByData.appendTo(list, "tasks do not see all paths that are named in %s\n"+
+		"a task gets only the project and its own items: send the rest with -with PATH")
 	list = t.usedToolDirs.appendTo(list, "the command or its scripts use directories that stay on this machine: %s\n"+
 		"send them with -with PATH, or list them in .sheafignore")
 	list = t.special.appendTo(list, "sockets, pipes and devices stay on this machine: %s")
@@ -234,14 +240,18 @@ func (t *Tree) Warnings() (list []string) {
 type examples struct {
 	count int
 	names []string
+	all   []string // without quotes, up to maxIgnoredEntries
 }
 
 func (e *examples) add(name string) {
-	if name = strconv.Quote(name); slices.Contains(e.names, name) {
+	if slices.Contains(e.names, strconv.Quote(name)) {
 		return
 	}
+	if len(e.all) < maxIgnoredEntries {
+		e.all = append(e.all, name)
+	}
 	if e.count++; e.count <= maxExamples {
-		e.names = append(e.names, name)
+		e.names = append(e.names, strconv.Quote(name))
 	}
 }
 

@@ -84,8 +84,11 @@ func (t *Tree) checkImports(line, dir string) (paths []string) {
 // CheckLine notes what a command, or a line of a script, uses without naming it. several says that tasks have different items.
 func (t *Tree) CheckLine(line string, several bool) {
 	t.listsParent = t.listsParent || lister.MatchString(line) && parentOf.MatchString(line) && !ownPath.MatchString(line)
-	if several && findHere.MatchString(line) && t.hasOwnFiles() {
-		t.unseenByScripts.add(".")
+	if several && findHere.MatchString(line) {
+		if p := t.ownFile(); p != "" {
+			t.unseenByScripts.add(".")
+			t.unseen = append(t.unseen, p)
+		}
 	}
 	if !repositoryUse.MatchString(line) {
 		return
@@ -98,14 +101,14 @@ func (t *Tree) CheckLine(line string, several bool) {
 	}
 }
 
-// hasOwnFiles reports whether only some tasks get a file in or below the working directory.
-func (t *Tree) hasOwnFiles() bool {
+// ownFile returns a file in or below the working directory that only some tasks get, or "".
+func (t *Tree) ownFile() string {
 	for p, e := range t.entries {
 		if e.layer == Own && levelsUp(p) == 0 {
-			return true
+			return p
 		}
 	}
-	return false
+	return ""
 }
 
 // checkToolDir notes for Warnings if a path exists, but stays behind with one of toolDirs.

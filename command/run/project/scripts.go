@@ -84,9 +84,23 @@ func (t *Tree) isInHome(name string) bool {
 	return err == nil && filepath.IsAbs(name) && strings.HasPrefix(name, filepath.Clean(home)+string(filepath.Separator))
 }
 
+// isUsersPath reports whether a word is an absolute path in the home directory or the working directory, which nodes rarely have.
+func (t *Tree) isUsersPath(word string) bool {
+	return homePrefix.MatchString(word) || t.isInHome(word) || t.depth() > 0 &&
+		(strings.HasPrefix(word+"/", filepath.ToSlash(t.workDir)+"/") || strings.HasPrefix(word+"/", filepath.ToSlash(t.typedDir)+"/"))
+}
+
+// isRelativeWord reports whether a word may be a relative path or glob.
+func isRelativeWord(word string) bool {
+	return !strings.ContainsAny(word, "${") && strings.Trim(word, "*?./") != "" && !path.IsAbs(word)
+}
+
 // CheckScripts notes for Warnings what tasks do not find although the scripts among the words of the command name it, or the scripts
-// that those name or import. several says that tasks have different items. Call it when the tree is complete.
-func (t *Tree) CheckScripts(words []string, several bool) {
+// that those name or import, or the data files that any of them or with name. several says that tasks have different items. Call it when
+// the tree is complete.
+func (t *Tree) CheckScripts(words []string, several bool, with ...string) {
+	var data []string
+	anyLists := false
 	for _, word := range words {
 		t.runsCode = t.runsCode || runner.MatchString(path.Base(word))
 		t.checkToolDir(path.Clean(filepath.ToSlash(word)))
@@ -104,6 +118,7 @@ func (t *Tree) CheckScripts(words []string, several bool) {
 			t.named[p], t.runsCode = true, t.runsCode || !t.entries[p].mode.IsDir()
 		}
 		if text == "" {
+			data = append(data, p)
 			continue
 		}
 		count++
@@ -117,23 +132,37 @@ func (t *Tree) CheckScripts(words []string, several bool) {
 				words = append(words, impliedScripts(strings.Fields(line))...)
 			}
 			lists := lister.MatchString(line)
+			anyLists = anyLists || lists
 			for _, m := range scriptWord.FindAllStringSubmatch(line, -1) {
 				truncated, quoted, word := strings.TrimSpace(m[1]) == ">", m[2] != "", m[3]
 				switch {
 				case !isShell && !quoted:
-				case homePrefix.MatchString(word) || t.isInHome(word):
+				case t.isUsersPath(word):
 					t.absolute.add(word)
-				case !truncated && !strings.ContainsAny(word, "${") && strings.Trim(word, "*?./") != "" && !path.IsAbs(word):
+				case !truncated && isRelativeWord(word):
 					words = append(words, word)
 					t.CheckVisible(word, lists, several)
 				}
 			}
 		}
 	}
+	for _, name := range with {
+		if p := t.path(name); !seen[p] {
+			data = append(data, p)
+		}
+	}
+	t.checkDataFiles(data, anyLists, several)
 }
 
 // CheckVisible notes for Warnings if a task may miss a file that a name or glob matches. If lists, so do the files in a directory count.
 func (t *Tree) CheckVisible(word string, lists, several bool) {
+	if t.misses(word, lists, several) {
+		t.unseenByScripts.add(word)
+	}
+}
+
+// misses reports what CheckVisible notes, and adds such a file to unseen.
+func (t *Tree) misses(word string, lists, several bool) bool {
 	names, _ := filepath.Glob(word) // a malformed one names nothing
 	for _, name := range names[:min(len(names), maxListedEntries)] {
 		p, children := t.path(name), []string(nil)
@@ -147,13 +176,18 @@ func (t *Tree) CheckVisible(word string, lists, several bool) {
 			_ = f.Close() // only read
 		}
 		// The name of one item is nearly always an example or a default.
-		if (name != word || !t.omitted[p]) && t.isUnseen(p, several) || slices.ContainsFunc(children, func(child string) bool {
-			return child[0] != '.' && t.isUnseen(path.Join(p, child), several)
-		}) {
-			t.unseenByScripts.add(word)
-			return
+		if (name != word || !t.omitted[p]) && t.isUnseen(p, several) {
+			t.unseen = append(t.unseen, p)
+			return true
+		}
+		for _, child := range children {
+			if child[0] != '.' && t.isUnseen(path.Join(p, child), several) {
+				t.unseen = append(t.unseen, path.Join(p, child))
+				return true
+			}
 		}
 	}
+	return false
 }
 
 // isUnseen reports whether some task lacks a file or directory that the user has, and that no run has returned. What a project

@@ -72,6 +72,9 @@ type Tree struct {
 
 	runsCode, listsParent bool // see RunsCode and ListsParent
 
+	unseen       []string // a path for each word of unseenByScripts, and for each file of unseenByData
+	unseenByData examples
+
 	journals []string // ignored files with the name of a journal
 
 	leftResults, unseenByScripts, usedToolDirs, secrets, links, special, environments, absolute examples // what stays behind

@@ -1,0 +1,62 @@
+package project
+
+import (
+	"path"
+	"path/filepath"
+	"strings"
+)
+
+// maxDataWords bounds the words of a data file that are looked up as relative paths.
+const maxDataWords = 1000
+
+// checkDataFiles is CheckScripts for the small text files among some paths, such as settings and lists. lists says that the code
+// lists directories.
+func (t *Tree) checkDataFiles(paths []string, lists, several bool) {
+	count := 0
+	for _, p := range paths {
+		if count == maxScripts {
+			return
+		}
+		if !t.SendsToAll(p) || t.targets[p] {
+			continue
+		}
+		if text := readText(t.local(p)); text != "" && !strings.Contains(text, "\x00") {
+			if count++; t.namesUnseen(text, lists, several) {
+				t.unseenByData.add(p)
+			}
+		}
+	}
+}
+
+// namesUnseen reports whether a text has the relative path of something that a task lacks. It notes absolute ones for Warnings.
+func (t *Tree) namesUnseen(text string, lists, several bool) bool {
+	seen, known := map[string]bool{}, len(t.unseen)
+	var items []string
+	for line := range strings.Lines(text) {
+		if line = strings.TrimSpace(line); strings.HasPrefix(line, "#") {
+			continue
+		}
+		words := []string{line} // in a list, it may have spaces
+		for _, m := range scriptWord.FindAllStringSubmatch(line, -1) {
+			words = append(words, m[3])
+		}
+		for i, word := range words {
+			switch {
+			case i > 0 && t.isUsersPath(word):
+				t.absolute.add(word)
+			case !isRelativeWord(word) || seen[word] || len(seen) == maxDataWords:
+			default:
+				seen[word] = true
+				if p := path.Clean(filepath.ToSlash(word)); t.omitted[p] && t.isUnseen(p, several) {
+					items = append(items, p)
+				} else if len(t.unseen) == known {
+					t.misses(word, lists, several)
+				}
+			}
+		}
+	}
+	if len(items) > 1 { // the name of one is nearly always an example or a default
+		t.unseen = append(t.unseen, items[0])
+	}
+	return len(t.unseen) > known
+}

@@ -1,0 +1,57 @@
+package project
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/zeebo/xxh3"
+)
+
+// Unseen returns the paths behind Warnings: those that tasks lack, and would have on this machine.
+func (t *Tree) Unseen() []string {
+	paths := slices.Concat(t.unseen, t.secrets.all, t.links.all, t.leftResults.all, t.usedToolDirs.all, t.absolute.all)
+	for _, e := range t.ignored {
+		paths = append(paths, e.path)
+	}
+	return slices.DeleteFunc(paths, t.SendsToAll)
+}
+
+// SendsToAll reports whether every task gets a path.
+func (t *Tree) SendsToAll(p string) bool {
+	e, sent := t.entries[p]
+	return sent && e.layer != Own
+}
+
+// Exists reports whether this machine has a path of Unseen.
+func Exists(p string) bool {
+	if prefix := homePrefix.FindString(p); prefix != "" {
+		home, _ := os.UserHomeDir() // without one, Stat fails
+		p = filepath.Join(home, p[len(prefix):])
+	}
+	if _, err := os.Stat(p); err == nil {
+		return true
+	}
+	names, _ := filepath.Glob(p) // a malformed one names nothing
+	return len(names) > 0 && names[0] != p
+}
+
+// RulesDigest identifies the projects and their ignore files.
+func (t *Tree) RulesDigest() string {
+	text := fmt.Sprintf("%q", t.roots)
+	for _, r := range t.rules {
+		text += fmt.Sprint(r.digests)
+	}
+	return fmt.Sprintf("%x", xxh3.HashString(text))
+}
+
+// Returned reports whether a task of this run has returned a file.
+func (r *Receiver) Returned(name string) bool {
+	p := r.tree.path(name)
+	target, _ := filepath.EvalSymlinks(r.tree.local(p)) // "" if it is gone
+	return slices.ContainsFunc([]string{p, target, r.tree.literalPath(target)}, func(key string) bool {
+		_, ok := r.origins[xxh3.HashString128(key)]
+		return ok
+	})
+}
