@@ -25,7 +25,7 @@ func FindOpenFile(root string) (found string) {
 	return found
 }
 
-// HasWriter reports whether a file has a writer. It asks for a read lease, which the kernel denies while a file is open or mapped for writing.
+// HasWriter reports whether a file is open or mapped for writing. The kernel then denies a read lease.
 func HasWriter(e beneath.Entry) bool {
 	fd, err := e.Open(unix.O_RDONLY, 0)
 	if err != nil {
