@@ -507,7 +507,23 @@ func (p *programScanner) variables(name string, content []byte) {
 	}
 }
 
-func (p *programScanner) warn(format string, args ...any) {
+// inVersionManager reports whether a path belongs to pyenv, rbenv, asdf or the like, whose shims are in the task's PATH.
+func (p *programScanner) inVersionManager(name string) bool {
+	return slices.ContainsFunc(p.path, func(dir string) bool {
+		root, base := path.Split(path.Clean(dir))
+		return base == "shims" && strings.HasPrefix(name, root) && slices.ContainsFunc([]string{"versions", "installs"}, func(sub string) bool {
+			_, err := os.Stat(root + sub)
+			return err == nil
+		})
+	})
+}
+
+// warn adds a warning about a path, unless only a version manager uses that.
+func (p *programScanner) warn(format, name string, args ...any) {
+	if p.inVersionManager(name) {
+		return
+	}
+	args = append([]any{name}, args...)
 	if w := fmt.Sprintf(format, args...); len(p.warnings) < maxProgramWarnings && !slices.Contains(p.warnings, w) {
 		p.warnings = append(p.warnings, w)
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/sheaf-run/agent/command/flagjob"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/plan"
+	"github.com/sheaf-run/agent/command/resultdir"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -35,15 +37,32 @@ type Pipeline struct {
 }
 
 // Prepare selects the jobs of -only, sets their parameters, and warns about likely errors.
-func Prepare(b *flagjob.Builder, jobs []*sheaf.Job, only []string) ([]*sheaf.Job, error) {
-	jobs, err := Select(jobs, only)
+func Prepare(b *flagjob.Builder, all []*sheaf.Job, only []string) ([]*sheaf.Job, error) {
+	jobs, err := Select(all, only)
 	if err != nil {
 		return nil, err
 	}
+	warnOmitted(b.UI, all, jobs, b.ResultDir)
 	for _, job := range jobs {
 		b.WarnJob(job)
 	}
 	return b.Params.ApplyAll(jobs)
+}
+
+// warnOmitted warns about the outputs in dir of the jobs that need a selected one, directly or not, and are not selected.
+func warnOmitted(ui *output.UI, all, selected []*sheaf.Job, dir string) {
+	affected := map[string]bool{}
+	for _, job := range all {
+		if slices.Contains(selected, job) {
+			affected[job.Name] = true
+			continue
+		}
+		needs := slices.DeleteFunc(slices.Clone(jobspec.Dependencies(job)), func(name string) bool { return !affected[name] })
+		affected[job.Name] = len(needs) > 0
+		if old := filepath.Join(dir, job.Name); dir != "" && len(needs) > 0 && resultdir.FilesUnder(old, old) != nil {
+			ui.Warnf("%s may be out of date: -only leaves out job %q, which needs %q\nto update it, run without -only", old, job.Name, needs[0])
+		}
+	}
 }
 
 // Select returns the named jobs and those that they need. Without names it returns all.

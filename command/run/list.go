@@ -46,12 +46,25 @@ func (r *Runner) listItems(ctx context.Context, args, command []string) (list *i
 	if err := r.prepareResume(&o, command); err != nil {
 		return nil, err
 	}
-	if list, err = items.Read(ctx, o); err != nil {
+	if list, err = r.readItems(ctx, o); err != nil {
+		return nil, err
+	}
+	if o.Stdin != nil && list.Len() == 0 {
+		r.UI.Warn("standard input has no items, so nothing runs")
+	}
+	return list, nil
+}
+
+// readItems lists the items, and reports those that it leaves out.
+func (r *Runner) readItems(ctx context.Context, o items.Options) (*items.List, error) {
+	o.Streams = []io.Writer{r.UI.Stdout, r.UI.Stderr}
+	list, err := items.Read(ctx, o)
+	if err != nil {
 		return nil, err
 	}
 	r.UI.Warn(list.Warnings...)
-	if o.Stdin != nil && list.Len() == 0 {
-		r.UI.Warn("standard input has no items, so nothing runs")
+	for _, note := range list.Notes {
+		r.UI.Hintf("%s", note)
 	}
 	return list, nil
 }

@@ -1,10 +1,13 @@
 package run
 
 import (
+	"bytes"
+	"encoding/csv"
 	"errors"
 	"fmt"
 	"iter"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/sheaf-run/agent/command/exit"
@@ -12,7 +15,9 @@ import (
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/resultdir"
 	"github.com/sheaf-run/agent/command/run/items"
+	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/outdir"
+	"github.com/sheaf-run/agent/internal/resulttable"
 )
 
 // hasTable reports whether the run writes results.csv.
@@ -146,6 +151,9 @@ func (r *Runner) commitOut(partition int) ([]string, error) {
 		name = r.plan.Out(partition)
 	}
 	files, err := r.out.Commit(partition, name)
+	if err == nil {
+		r.emptyOuts.add(partition, len(files) == 0)
+	}
 	conflict, ok := errors.AsType[*outdir.ConflictError](err)
 	if !ok {
 		return files, err
@@ -161,7 +169,67 @@ func (r *Runner) commitOut(partition int) ([]string, error) {
 	return nil, fmt.Errorf("two tasks write %q: the other one is that of %q", conflict.Path, r.label(conflict.Owner))
 }
 
-// writeResults writes results.csv.
+// emptyOuts counts the successful tasks, and those of them that left no file in {out}.
+type emptyOuts struct{ tasks, empty, example int }
+
+func (e *emptyOuts) add(partition int, empty bool) {
+	if e.tasks++; empty {
+		if e.empty++; e.empty == 1 || partition < e.example {
+			e.example = partition
+		}
+	}
+}
+
+// warnEmptyOuts reports tasks whose results may have gone elsewhere. If others have results, the command is more likely a filter.
+func (c *collector) warnEmptyOuts() {
+	c.mu.Lock()
+	e := c.emptyOuts
+	c.mu.Unlock()
+	switch {
+	case e.empty == 0 || !c.command.WritesOut():
+	case e.empty < e.tasks:
+		c.UI.Hintf("%s succeeded without a file in {out}, such as that of %q", output.Count(e.empty, "task"), c.label(e.example))
+	case c.uploadsFiles() || c.command.NeedsRelativeOut():
+		c.UI.Warnf("%s succeeded without a file in {out}\n{out} is a relative path here: before a cd, save it with o=$(realpath {out})",
+			output.Count(e.empty, "task"))
+	default:
+		c.UI.Warnf("%s succeeded without a file in {out}\ncheck where the command writes its results", output.Count(e.empty, "task"))
+	}
+}
+
+// warnAppendedOuts warns about files that >> {out} seems to extend, but replaces.
+func (r *Runner) warnAppendedOuts() {
+	if r.plan == nil || !r.command.UsesOut() {
+		return
+	}
+	files := slices.DeleteFunc(r.command.AppendedOuts(r.plan), func(path string) bool {
+		info, err := os.Stat(path)
+		return err != nil || !info.Mode().IsRegular() || info.Size() == 0
+	})
+	if len(files) > 0 {
+		r.UI.Warnf("{out} starts empty, so appending to it replaces %s, such as %q\n"+
+			"to keep their content, append to a path without {out}; if you mean to replace them, write > first",
+			output.Count(len(files), "existing file"), files[0])
+	}
+}
+
+// writeResults writes results.csv. A resumed sweep keeps the rows of the combinations that it leaves out.
 func (r *Runner) writeResults(table *resultTable) error {
-	return r.out.WriteFile(resultsName, func(f *os.File) error { return table.write(f, r.list) })
+	write := func(f *os.File) error { return table.write(f, r.list) }
+	if r.list.Kind != items.Sweep || r.resumeFlags.mode() == journal.All {
+		return r.out.WriteFile(resultsName, write)
+	}
+	earlier, _ := os.ReadFile(r.out.Path(resultsName)) // there may be none
+	var current bytes.Buffer
+	if err := table.write(&current, r.list); err != nil {
+		return err
+	}
+	if rows, others := resulttable.Merge(bytes.NewReader(earlier), &current, len(r.list.Columns)); others > 0 {
+		write = func(f *os.File) error { return csv.NewWriter(f).WriteAll(rows) }
+		if r.journal.StartsOver() {
+			r.UI.Warnf("%s keeps %s of other combinations, which ran with other code\nto update them, resume the whole sweep",
+				r.out.Path(resultsName), output.Count(others, "row"))
+		}
+	}
+	return r.out.WriteFile(resultsName, write)
 }

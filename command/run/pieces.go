@@ -9,6 +9,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/localagent"
+	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/command/run/pieces"
 	"github.com/sheaf-run/agent/data/records"
@@ -32,7 +33,7 @@ func (f *pieceFlags) bind(flags *pflag.FlagSet) {
 	flags.BoolVar(&f.pipe, "pipe", false, "cut the files, or stdin, between records, and give each task a piece on its stdin")
 	flags.StringVar(&f.kind, "records", "",
 		"cut between records of this `KIND`: lines, csv, jsonl, fasta, fastq or parquet; without -pipe, {} is the piece")
-	flags.IntVar(&f.headerLines, "header", 0, "begin each piece with the first `N` lines of its file; default: 1 for CSV")
+	flags.IntVar(&f.headerLines, "header", 0, "begin each piece with the first `N` lines of its file; default: 1 for CSV and TSV")
 }
 
 // isSet reports whether the items are pieces.
@@ -77,17 +78,19 @@ func (r *Runner) listPieces(ctx context.Context, args, command []string) (*items
 		return nil, exit.Usagef("-pipe and -records need something to cut\nname files before --, or pipe data into the command")
 	}
 	r.fromStdin = len(args) == 0
-	list, err := items.Read(ctx, items.Options{Args: args, OutDir: r.outputFlags.dir})
+	list, err := r.readItems(ctx, items.Options{Args: args, OutDir: r.outputFlags.dir})
 	if err != nil {
 		return nil, err
 	}
-	r.UI.Warn(list.Warnings...)
 	f := &r.pieceFlags
 	o := pieces.Options{Pipe: f.pipe, Kind: f.kind, MaxBytes: int64(r.itemFlags.maxBytes), Header: f.header,
 		Settings: r.itemFlags.table.Settings, Tasks: cmp.Or(r.taskFlags.jobs, r.target.concurrency()), Stdin: r.UI.Stdin,
 		Shared: r.remoteFlags.sharedFS && r.taskFlags.on != localName && !r.outputFlags.dryRun, OnTemp: r.removeAfterKill}
 	if list.Kind == items.Staged {
-		return list, cutURLs(list, args[0], o)
+		if err = cutURLs(list, args[0], o); err == nil && o.Header == nil && list.Split.Header > 0 {
+			r.UI.Hintf("each piece begins with the first line of its file; if that is no header, add -no-header")
+		}
+		return list, err
 	}
 	if err := r.openJournal(args, command); err != nil {
 		return nil, err
@@ -97,6 +100,10 @@ func (r *Runner) listPieces(ctx context.Context, args, command []string) (*items
 		return nil, err
 	}
 	r.UI.Warn(r.pieces.Warnings...)
+	if name, line := r.pieces.DoubtfulHeader(ctx); name != "" {
+		r.UI.Warnf("the first line of %q is repeated in each piece: %q; if it is no header, add -no-header, or else -header 1", name,
+			output.Shorten(line, maxMessageBytes))
+	}
 	if list.Len() == 0 {
 		r.UI.Warn("the input is empty, so nothing runs")
 	}

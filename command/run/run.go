@@ -63,7 +63,8 @@ type Runner struct {
 	checkpoints localCheckpoints // empty unless they are kept on this machine
 	anySaved    func() bool      // whether an attempt of this run may have saved a checkpoint; nil if that is unknown
 
-	lateWarnings []string  // those of the run after its stopped tasks have exited, if that was awaited
+	lateWarnings []string // those of the run after its stopped tasks have exited, if that was awaited
+	emptyOuts    emptyOuts
 	findURLs     urlFinder // set when the job is submitted
 }
 
@@ -138,6 +139,7 @@ func (r *Runner) run(c *cobra.Command, args []string) error {
 		if err := r.planItems(); err != nil {
 			return err
 		}
+		r.warnAppendedOuts()
 		return r.printCommands()
 	}
 	defer r.warnUnreadStdin()
@@ -198,6 +200,7 @@ func (r *Runner) execute(ctx context.Context) (err error) {
 	if err := r.recordItems(); err != nil {
 		return err
 	}
+	r.warnAppendedOuts()
 	warnShared := r.watchSharedPaths()
 	c := r.newCollector()
 	if err := c.reviseCheckpoints(); err != nil {
@@ -216,6 +219,10 @@ func (r *Runner) execute(ctx context.Context) (err error) {
 	}
 	c.endReplay(ctx)
 	r.warnStalePieces()
+	c.warnEmptyOuts()
+	if ctx.Err() == nil { // otherwise the collector may still use the journal
+		r.journal.WarnOldTargets()
+	}
 	warnShared()
 	return c.finish(ctx, err)
 }

@@ -24,7 +24,7 @@ func TestShellHabits(t *testing.T) {
 		{"table of any name", `agent run -rows <(printf 'id,n\n1,2\n') -- echo {n}; printf 'id\n3\n' | agent run -rows - -- echo {id}
 			echo '{"id": 4}' | agent run -rows - -- echo {id}; printf 'a b\tc\n5,5\t6\n' | agent run -rows - -- echo '{a b}'`,
 			"2\n3\n4\n5,5\n"},
-		{"literal braces", `for c in 'p {seed}' 'p {%}' 'p {= s/a/b/ =}' 'jq {seed}' 'p ${seed} %{seed}'; do
+		{"literal braces", `for c in 'p x{seed}' 'p {%}' 'p {= s/a/b/ =}' 'jq {seed}' 'p ${seed} %{seed}'; do
 			agent run -dry-run -sweep x=1 -- "$c {x}" 2>&1 | grep -c ^warning; done`, "1\n1\n1\n0\n0\n"},
 		{"colons", `agent run -- echo {} ::: a b ::: c 2>&1 | grep -o 'agent run -sweep.*'`,
 			"agent run -sweep v1=a,b -sweep v2=c -- echo {}\n"},

@@ -3,6 +3,7 @@
 package cmdline
 
 import (
+	"cmp"
 	"fmt"
 	"os/exec"
 	"slices"
@@ -51,13 +52,15 @@ func Parse(args []string, list *items.List, o Options) (*Command, error) {
 	for name, value := range o.Env {
 		c.env[name] = s.scan(value)
 	}
+	assignments := args
 	args = c.cutAssignments(s, args)
+	assignments = assignments[:len(assignments)-len(args)]
 	for _, arg := range args {
 		c.typed = append(c.typed, s.scan(arg))
 	}
 	c.warnings, c.hint = s.warnings, bracesHint(c.typed)
-	if s.err != nil {
-		return nil, s.err
+	if err := cmp.Or(s.err, s.checkUnfilled(args), s.checkUnfilled(assignments)); err != nil {
+		return nil, err
 	}
 	if o.Worker {
 		if err := c.setRequest(s); err != nil {

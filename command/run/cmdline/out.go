@@ -54,6 +54,23 @@ func findOuts(w word, inScript bool) (uses []outUse) {
 // UsesOut reports whether the command has {out}.
 func (c *Command) UsesOut() bool { return c.usesOut }
 
+// WritesOut reports whether the command has the path of {out}, and not only its name.
+func (c *Command) WritesOut() bool { return len(c.outs) > 0 }
+
+// NeedsRelativeOut reports whether the command puts a directory before {out}, as in $PWD/{out}.
+func (c *Command) NeedsRelativeOut() bool {
+	for _, w := range c.words(c.typed) {
+		for i := 1; i < len(w); i++ {
+			before := unquoter.Replace(w[i-1].text)
+			if w[i].source == fromOut && w[i].modifier != modifier.Name && w[i].modifier != modifier.NameStem &&
+				strings.HasSuffix(before, "/") && !strings.HasSuffix(before, "://") {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // OutDirs returns the directories below -o that must exist when a partition starts: the parent of {out}, and {out} itself if a
 // slash follows it. "." is -o itself.
 func (c *Command) OutDirs(plan *items.Plan, partition int) []string {

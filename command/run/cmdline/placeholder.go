@@ -81,8 +81,8 @@ func newScanner(l *items.List, command string) *scanner {
 
 // HasPlaceholder reports whether a command would use lines of stdin as items.
 func HasPlaceholder(args ...string) bool {
-	s := &scanner{columns: []string{"1"}, grouped: true}
-	return slices.ContainsFunc(args, func(arg string) bool { return s.scan(arg).hasPlaceholder() })
+	s := &scanner{columns: []string{"1"}, grouped: true, hasCode: braceLanguages.MatchString(strings.Join(args, " "))}
+	return slices.ContainsFunc(args, func(arg string) bool { return s.scan(arg).hasPlaceholder() }) || s.checkUnfilled(args) != nil
 }
 
 // scan splits an argument into literals and placeholders.

@@ -52,6 +52,9 @@ func (l *List) readArgs(ctx context.Context) error {
 	if len(l.options.Args) > 1 || strings.Contains(l.options.Args[0], "{") || strings.Count(l.options.Args[0], "**") > 1 {
 		l.dropDuplicates()
 	}
+	if err := l.dropStreams(); err != nil {
+		return err
+	}
 	if l.options.Amend != nil {
 		if err := l.amendFiles(args, unmatched); err != nil {
 			return err
@@ -204,6 +207,9 @@ func (l *List) detectFiles(ctx context.Context) error {
 	l.Kind, l.skips = Files, slices.Repeat([]uint16{listedPath}, len(l.values))
 	for m, path := range l.values {
 		l.values[m] = GuardDash(path)
+	}
+	if err := l.dropStreams(); err != nil {
+		return err
 	}
 	out, err := l.resolveOutDir()
 	if err != nil {

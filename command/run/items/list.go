@@ -40,8 +40,9 @@ type Options struct {
 	MaxBytes  int64 // -max-bytes: of the files of a batch, or of its values if they are not files
 	GroupBy   string
 	Uneven    bool
-	OutDir    string    // -o
-	Amend     AmendFunc // optional
+	OutDir    string      // -o
+	Amend     AmendFunc   // optional
+	Streams   []io.Writer // stdout and stderr, whose files are no items
 }
 
 // List holds the items of a run. An item has one member, or several if it is a group. A member has a value in each column.
@@ -49,6 +50,7 @@ type List struct {
 	Kind     Kind
 	Columns  []string // of rows and sweeps; files and lines have one column, "1"
 	Warnings []string
+	Notes    []string
 
 	// Inputs and Split find the items of a Staged list.
 	Inputs []sheaf.Input

@@ -1,0 +1,39 @@
+package items
+
+import (
+	"fmt"
+	"io/fs"
+	"os"
+	"slices"
+
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// dropStreams leaves out the files that the run prints to. A task would read the output of other tasks, or its own without end.
+func (l *List) dropStreams() error {
+	var streams []fs.FileInfo
+	for _, w := range l.options.Streams {
+		if f, ok := w.(*os.File); ok {
+			if info, err := f.Stat(); err == nil && info.Mode().IsRegular() {
+				streams = append(streams, info)
+			}
+		}
+	}
+	if len(streams) == 0 {
+		return nil
+	}
+	n, dropped := 0, ""
+	for m, path := range l.values {
+		if info, err := os.Stat(path); err == nil && slices.ContainsFunc(streams, func(s fs.FileInfo) bool { return os.SameFile(s, info) }) {
+			dropped, l.Notes = path, append(l.Notes, fmt.Sprintf("skipped %q: the output of this run goes to it", path))
+			continue
+		}
+		l.values[n], l.skips[n] = path, l.skips[m]
+		n++
+	}
+	if l.values, l.skips = l.values[:n], l.skips[:n]; n == 0 && dropped != "" && l.options.Amend == nil {
+		return sheaf.Invalid.Errorf("%q is the only item, but the output of this run goes to it", dropped).
+			WithHint("redirect the output to another file")
+	}
+	return nil
+}

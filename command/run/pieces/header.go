@@ -1,0 +1,64 @@
+package pieces
+
+import (
+	"context"
+	"io"
+	"regexp"
+	"strings"
+
+	"github.com/sheaf-run/agent/data/records"
+)
+
+// headBytes is how much of a file is read to judge its first line.
+const headBytes = 64 << 10
+
+var (
+	anySeparator = regexp.MustCompile(`[,;|\t]`)
+	number       = regexp.MustCompile(`^[-+]?(\d+\.?\d*|\.\d+)([eE][-+]?\d+)?$`)
+	missingValue = regexp.MustCompile(`(?i)^(|\.|-|na|n/a|nan|null|none)$`)
+)
+
+// DoubtfulHeader returns a file whose first line is repeated in its pieces by default and may be a record, and that line.
+func (s *Set) DoubtfulHeader(ctx context.Context) (name, line string) {
+	for _, f := range s.files {
+		if s.options.Header != nil || f.header == 0 || len(f.pieces) < 2 {
+			continue
+		}
+		in, err := f.open()
+		if err != nil {
+			continue // its tasks report it
+		}
+		var head headWriter
+		_, _ = records.Write(ctx, &head, f.source(in), &f.pieces[0]), f.release(in) // likewise; a full head ends the copy
+		if lines := strings.SplitN(string(head), "\n", 3); len(lines) < 2 || !isHeader(lines[0], lines[1]) {
+			return f.name, strings.TrimSpace(lines[0])
+		}
+	}
+	return "", ""
+}
+
+// isHeader reports whether a record has numbers, and the line before it has names and no numbers in their places.
+func isHeader(line, record string) (named bool) {
+	const padding = "\" \r"
+	names, values := anySeparator.Split(line, -1), anySeparator.Split(record, -1)
+	for i := range min(len(names), len(values)) {
+		if name := strings.Trim(names[i], padding); number.MatchString(strings.Trim(values[i], padding)) {
+			if number.MatchString(name) {
+				return false
+			}
+			named = named || !missingValue.MatchString(name)
+		}
+	}
+	return named
+}
+
+// headWriter keeps the first headBytes.
+type headWriter []byte
+
+func (w *headWriter) Write(b []byte) (int, error) {
+	n := min(len(b), headBytes-len(*w))
+	if *w = append(*w, b[:n]...); n < len(b) {
+		return n, io.ErrShortWrite
+	}
+	return n, nil
+}
