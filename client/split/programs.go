@@ -511,10 +511,11 @@ func (p *programScanner) variables(name string, content []byte) {
 func (p *programScanner) inVersionManager(name string) bool {
 	return slices.ContainsFunc(p.path, func(dir string) bool {
 		root, base := path.Split(path.Clean(dir))
-		return base == "shims" && strings.HasPrefix(name, root) && slices.ContainsFunc([]string{"versions", "installs"}, func(sub string) bool {
-			_, err := os.Stat(root + sub)
-			return err == nil
-		})
+		return base == "shims" && sheaf.PathWithin(name, path.Clean(root)) &&
+			slices.ContainsFunc([]string{"versions", "installs"}, func(sub string) bool {
+				_, err := os.Stat(root + sub)
+				return err == nil
+			})
 	})
 }
 
