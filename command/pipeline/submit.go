@@ -60,7 +60,8 @@ func warnOmitted(ui *output.UI, all, selected []*sheaf.Job, dir string) {
 		needs := slices.DeleteFunc(slices.Clone(jobspec.Dependencies(job)), func(name string) bool { return !affected[name] })
 		affected[job.Name] = len(needs) > 0
 		if old := filepath.Join(dir, job.Name); dir != "" && len(needs) > 0 && resultdir.FilesUnder(old, old) != nil {
-			ui.Warnf("%s may be out of date: -only leaves out job %q, which needs %q\nto update it, run without -only", old, job.Name, needs[0])
+			ui.Warnf("%s may be out of date: -only leaves out job %q, which needs %q\nto update it, run without -only",
+				old, job.Name, needs[0])
 		}
 	}
 }

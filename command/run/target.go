@@ -78,8 +78,8 @@ func (t localTarget) concurrency() int { return localagent.Cores() / t.taskFlags
 func (t localTarget) describe(_ context.Context, spec *flagjob.InPlace) (func(*sheaf.Job), error) {
 	if t.plan == nil && t.out != nil {
 		t.command.SetOutDir(sheaf.EscapeTemplate(t.outLink("")) + "${partition.index}")
-	} else if t.command.UsesOut() && !t.command.NeedsRelativeOut() { // absolute, so that it works after cd
-		t.command.SetOutDir(sheaf.EscapeTemplate(t.out.Hidden("")) + "/${partition.index}")
+	} else if t.command.UsesOut() && !t.command.NeedsRelativeOut() {
+		t.out.UseAbsolutePaths()
 	}
 	configure := func(job *sheaf.Job) {
 		job.Task.Resources = localagent.ShellResources(t.taskFlags.cores, t.taskFlags.memory)

@@ -27,6 +27,7 @@ func TestNoSilentSurprises(t *testing.T) {
 		{"pipeline", `mkdir -p ../env/{shims,versions}; e=$(realpath ../env); PATH=$e/shims:$PATH
 			printf '#!/bin/sh\n: %s/versions/* %s\n' $e $e >$e/shims/tool; chmod +x $e/shims/tool
 			printf 'job "%s" {\n after = [%s]\n shell = "tool; echo >o/f"\n output "o" {}\n}\n' s '' m '"s"' >p.hcl
-			agent run p.hcl -o out 2>&1 | grep -c warning; agent run p.hcl -o out -only s 2>&1 | grep -c 'out/m may be out of date'`, "0\n1\n"},
+			agent run p.hcl -o out 2>&1 | grep -c warning
+			agent run p.hcl -o out -only s 2>&1 | grep -c 'out/m may be out of date'`, "0\n1\n"},
 	})
 }

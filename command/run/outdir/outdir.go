@@ -98,6 +98,9 @@ func (d *Dir) Path(name string) string { return join(d.path, name) }
 // Staging returns the directory that stands for the output directory while a partition runs. It is valid after Open.
 func (d *Dir) Staging(partition int) string { return join(d.staging, strconv.Itoa(partition)) }
 
+// UseAbsolutePaths makes Staging return paths that work in any working directory. It is valid after Open.
+func (d *Dir) UseAbsolutePaths() { d.staging = d.absStaging }
+
 // Hidden returns the absolute path of a name beside the staging directories, which Close removes. It is valid after Open.
 func (d *Dir) Hidden(name string) string { return join(d.absStaging, name) }
 
