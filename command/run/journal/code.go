@@ -95,6 +95,7 @@ func (j *Journal) scanCode() (change string) {
 		}
 	}
 	j.watchSources(sources, origins)
+	changes = append(changes, j.scanInherited()...)
 	variables := map[string]string{}
 	for _, assignment := range j.opts.Code.Env {
 		name, value, _ := strings.Cut(assignment, "=")
