@@ -274,11 +274,10 @@ func (c *Client) Run(ctx context.Context) (err error) {
 	defer peers.close()
 	resultReader := &results.Reader{Node: c.id, Peer: peers.node, Stores: st.Run}
 	throttle := &httpio.Throttle{}
-	sources, fileCache, err := c.sources(resultReader, throttle)
+	sources, fileCache, err := c.sources(resultReader, throttle, isolation.Users)
 	if err != nil {
 		return err
 	}
-	sources = withUsers(sources, isolation.Users)
 	keys, environments := &datatoken.Keys{}, c.environments(fp.Attributes)
 	shell := cmp.Or(c.cfg.Shell, &launcher.Shell{})
 	w := worker.New(worker.Config{

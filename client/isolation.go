@@ -22,7 +22,11 @@ func (c Config) hasUsers() bool { return c.Users != users.Range{} }
 func (c Config) checkUsers() error {
 	i := slices.IndexFunc(c.Drivers, func(d Driver) bool { return d.Name == "exec" })
 	switch {
-	case !c.hasUsers() || i < 0:
+	case !c.hasUsers():
+	case slices.ContainsFunc(c.Drivers, func(d Driver) bool { return d.Name == apptainer.Name }):
+		return sheaf.Invalid.New("the driver apptainer cannot run tasks as other users, so they could read all namespaces' files").
+			WithField("client.exec.users").WithHint("set client.drivers to a list without apptainer; containerd runs the same images")
+	case i < 0:
 	case os.Geteuid() != 0:
 		return sheaf.Invalid.New("only root can run tasks as other users").WithField("client.exec.users").
 			WithHint("start the agent as root, or remove users")

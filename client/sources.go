@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/sheaf-run/agent/client/results"
+	"github.com/sheaf-run/agent/client/users"
 	"github.com/sheaf-run/agent/data/cache"
 	"github.com/sheaf-run/agent/data/publish"
 	"github.com/sheaf-run/agent/data/source"
@@ -26,7 +27,8 @@ type offer struct {
 	except  []string // see source.Root
 	buckets []s3.Bucket
 	hosts   []https.Host
-	scope   string // of the cache
+	scope   string                 // of the cache
+	user    func() (uint32, error) // see source.Config
 }
 
 // offer returns all that is configured. Its buckets record in throttle the services that throttle this node.
@@ -54,8 +56,9 @@ func (o offer) forNamespace(namespace string) offer {
 }
 
 // sources configures the sources that jobs may read on this node, and sets c.nodeSources. Data from other machines goes through
-// the cache. results opens the results of other runs. throttle records the hosts that throttle this node.
-func (c *Client) sources(results *results.Reader, throttle *httpio.Throttle) (source.Config, *cache.Cache, error) {
+// the cache. results opens the results of other runs. throttle records the hosts that throttle this node. With a table,
+// a namespace gets only the local files that its user may read, whatever the driver.
+func (c *Client) sources(results *results.Reader, throttle *httpio.Throttle, table *users.Table) (source.Config, *cache.Cache, error) {
 	fileCache, err := cache.Open(c.cacheDir(), c.cfg.CacheBytes)
 	if err != nil {
 		return source.Config{}, nil, err
@@ -71,7 +74,11 @@ func (c *Client) sources(results *results.Reader, throttle *httpio.Throttle) (so
 	return source.Config{PerNamespace: func(namespace string) source.Config {
 		s, ok := configs.Load(namespace)
 		if !ok {
-			part, _, _ := c.provide(all.forNamespace(namespace), results, throttle) // the whole was valid
+			own := all.forNamespace(namespace)
+			if table != nil {
+				own.user = func() (uint32, error) { return table.ID(namespace) }
+			}
+			part, _, _ := c.provide(own, results, throttle) // the whole was valid
 			s, _ = configs.LoadOrStore(namespace, part)
 		}
 		return s.(source.Config)
@@ -82,7 +89,7 @@ func (c *Client) cacheDir() string { return filepath.Join(c.dir, "cache") }
 
 // provide returns the sources of an offer, and their description for the servers.
 func (c *Client) provide(o offer, results *results.Reader, throttle *httpio.Throttle) (s source.Config, all []sheaf.NodeSource, err error) {
-	s.StagingDir = c.dir
+	s.StagingDir, s.User = c.dir, o.user
 	if c.cfg.Shell != nil {
 		s.TaskEnv = c.cfg.Shell.Env
 	}
@@ -103,7 +110,7 @@ func (c *Client) provide(o offer, results *results.Reader, throttle *httpio.Thro
 	s.Others = map[string]source.Opener{"job": withCache(results.Cache, o.scope, results.Open), "upload": results.OpenUpload}
 	for _, scheme := range schemes.All {
 		if provide := builtin.Providers[scheme.Name]; provide != nil {
-			open, roots, err := provide(source.Env{Files: s.Files, Throttle: throttle, Settings: settings[scheme.Name]})
+			open, roots, err := provide(source.Env{Files: s.Files, User: s.User, Throttle: throttle, Settings: settings[scheme.Name]})
 			if err != nil {
 				return s, nil, err
 			}

@@ -16,6 +16,8 @@ import (
 // Restricted is a Source that the agent reads for a user with fewer permissions. Open checks them itself; whoever uses the paths of
 // Local must ask.
 type Restricted interface {
+	// HasUser reports whether there is such a user. If not, the checks always succeed.
+	HasUser() bool
 	// CheckFile returns an error of class Denied if the user may not read a host path in the source. It does not follow a link.
 	CheckFile(host string) error
 	// CheckTree is like CheckFile, for everything in the source. Once it has succeeded, it does not look again.
@@ -49,6 +51,9 @@ func (s *fileSource) restrict(realPath string) (err error) {
 	}
 	return s.CheckFile(realPath)
 }
+
+// HasUser implements [Restricted].
+func (s *fileSource) HasUser() bool { return s.access.user != 0 }
 
 // CheckFile implements [Restricted].
 func (s *fileSource) CheckFile(host string) error {

@@ -11,7 +11,8 @@ type Provider func(Env) (Opener, []sheaf.NodeSource, error)
 
 // Env is what a node offers to a [Provider].
 type Env struct {
-	Files    []Root           // the local directories that jobs may read
-	Throttle *httpio.Throttle // shared by all schemes
-	Settings any              // of this scheme, in a type that its package defines; nil if there are none
+	Files    []Root                 // the local directories that jobs may read
+	User     func() (uint32, error) // see [Config]
+	Throttle *httpio.Throttle       // shared by all schemes
+	Settings any                    // of this scheme, in a type that its package defines; nil if there are none
 }

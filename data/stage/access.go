@@ -6,6 +6,12 @@ import (
 	"github.com/sheaf-run/agent/data/source"
 )
 
+// hasUser reports whether the input is read for a user with fewer permissions than the agent.
+func (in Input) hasUser() bool {
+	r, ok := in.Source.(source.Restricted)
+	return ok && r.HasUser()
+}
+
 // checkFile returns an error if the input's user may not read a file of this host. In the tree, its directories no longer protect it.
 func (in Input) checkFile(host string) error {
 	if r, ok := in.Source.(source.Restricted); ok {

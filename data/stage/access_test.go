@@ -9,6 +9,28 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
+// TestStdinOfUserIsFixed: the user cannot redirect the standard input between the staging and the start.
+func TestStdinOfUserIsFixed(t *testing.T) {
+	root, private := t.TempDir(), t.TempDir()
+	writeFile(t, root+"/dir/x", "public\n")
+	writeFile(t, private+"/x", "secret\n")
+	must(t, os.Chmod(root, 0o755))
+	src, err := source.Open(root, source.Config{Files: []source.Root{{Path: root}}, User: func() (uint32, error) { return 200610, nil }})
+	must(t, err)
+	defer src.Close()
+	entry, err := src.Stat(t.Context(), "dir/x")
+	must(t, err)
+	atom := sheaf.Atom{Input: "in", Path: "/in/dir/x", Size: entry.Size, Identity: entry.Identity()}
+	tree, err := (&Stager{Stdin: true}).Stage(t.Context(), t.TempDir(), sheaf.Shard{Data: []sheaf.Datum{{Atoms: []sheaf.Atom{atom}}}},
+		[]Input{{Name: "in", Mount: "/in", Source: src}})
+	must(t, err)
+	must(t, os.RemoveAll(root+"/dir"))
+	must(t, os.Symlink(private, root+"/dir"))
+	if got, err := os.ReadFile(tree.Stdin.Host); string(got) != "public\n" {
+		t.Errorf("got %q and %v, want the file that was checked", got, err)
+	}
+}
+
 // TestModesApplyToTheUser: no way of staging gives a user a file in another's directory.
 func TestModesApplyToTheUser(t *testing.T) {
 	const owner, other = 200610, 200611

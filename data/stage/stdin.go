@@ -20,7 +20,8 @@ type Stdin struct {
 	path, identity string // of the original file; empty if Host is a copy
 }
 
-// stageStdin provides a piece or a whole file as standard input. It copies only what is remote or compressed.
+// stageStdin provides a piece or a whole file as standard input. It copies what is remote or compressed, and what is read for a user:
+// the driver opens Host with the agent's permissions, and that user may have replaced a directory with a link by then.
 func (l *layout) stageStdin(input *inputDir, rel string, a *sheaf.Atom) (err error) {
 	dir, name := splitPath(rel)
 	piece := sheaf.Piece{File: name, Identity: a.Identity, Length: a.Size}
@@ -30,10 +31,8 @@ func (l *layout) stageStdin(input *inputDir, rel string, a *sheaf.Atom) (err err
 		}
 	}
 	rel = joinPath(dir, piece.File)
-	if host, ok := input.in.Source.Local(rel); ok && piece.Compression == "" && strings.HasPrefix(piece.Identity, "stat:") {
-		if err := input.in.checkFile(host); err != nil {
-			return err
-		}
+	host, local := input.in.Source.Local(rel)
+	if local && !input.in.hasUser() && piece.Compression == "" && strings.HasPrefix(piece.Identity, "stat:") {
 		l.tree.Stdin = &Stdin{Host: host, Header: piece.Header, Offset: piece.Offset, Length: piece.Length,
 			path: input.treePath(rel), identity: piece.Identity}
 		return l.tree.Stdin.verify()

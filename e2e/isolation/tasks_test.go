@@ -212,6 +212,12 @@ func TestTasksWork(t *testing.T) {
 				}
 			}
 
+			harness.WriteFile(t, n.srv+"/data/lines/a", "piped\n")
+			split := inputBlock("file:///srv/data/lines") + "split {\n glob = \"/*\"\n records = \"lines\"\n stdin = true\n}"
+			if got := n.run("a", jobFile(t, "cat", "", split)); got != "piped\n" {
+				t.Errorf("got the standard input %q, want the file", got)
+			}
+
 			// The agent reads sheaf.env for a setup, and stages inputs for a job. Neither must give away its files.
 			link := jobFile(t, "env", `setup { command = "ln -s /srv/etc/gossip.key $SHEAF_SETUP_DIR/sheaf.env" }`,
 				"retry { attempts = 1 }")
@@ -230,12 +236,15 @@ func inputBlock(source string) string {
 func TestUsersNeedRoot(t *testing.T) {
 	t.Parallel()
 	dir := harness.TempDir(t)
-	for users, message := range map[string]string{"200000-200999": "only root can", "0-10": "invalid range", "200000": "invalid range"} {
+	for _, c := range []struct{ driver, users, message string }{
+		{"exec", "200000-200999", "only root can"}, {"exec", "0-10", "invalid range"}, {"exec", "200000", "invalid range"},
+		{"apptainer", "200000-200999", "apptainer cannot run tasks as other users"},
+	} {
 		harness.WriteFile(t, dir+"/agent.hcl", fmt.Sprintf("data_dir = %q\nports {\n http = %d\n rpc = %d\n gossip = %d\n}\n",
 			dir+"/data", harness.FreePort(t), harness.FreePort(t), harness.FreePort(t))+
-			harness.ServerBlock()+harness.ClientBlock(`drivers = ["exec"]`, fmt.Sprintf("exec { users = %q }", users)))
+			harness.ServerBlock()+harness.ClientBlock(fmt.Sprintf(`drivers = [%q]`, c.driver), fmt.Sprintf("exec { users = %q }", c.users)))
 		check(t, os.Chmod(dir, 0o777), os.Chmod(dir+"/agent.hcl", 0o644))
 		r := harness.Command{Binary: "setpriv"}.Run("--reuid", fmt.Sprint(nobody), harness.Binary, "start", "-config", dir)
-		wantError(t, r, message)
+		wantError(t, r, c.message)
 	}
 }

@@ -33,12 +33,14 @@ const maxHeaderBytes = 1 << 20
 
 // Provide is the [source.Provider] of car://. It advertises no roots: those of file:// apply.
 func Provide(env source.Env) (source.Opener, []sheaf.NodeSource, error) {
-	return Opener(env.Files), nil, nil
+	return opener(source.Config{Files: env.Files, User: env.User}), nil, nil
 }
 
 // Opener opens car:///PATH, the files of a CAR file in one of the directories. If the file has several roots, or only
 // a part is wanted, a fragment selects it: #CID, #/path or #CID/path.
-func Opener(roots []source.Root) source.Opener {
+func Opener(roots []source.Root) source.Opener { return opener(source.Config{Files: roots}) }
+
+func opener(files source.Config) source.Opener {
 	return func(rawURL string) (source.Source, error) {
 		u, err := url.Parse(rawURL)
 		if err != nil || u.Scheme != "car" || u.Host != "" && u.Host != "localhost" || u.RawQuery != "" || !strings.HasPrefix(u.Path, "/") {
@@ -55,7 +57,7 @@ func Opener(roots []source.Root) source.Opener {
 			return nil, source.InvalidURL(rawURL, "has a path after # that is not clean", "write it without .. and double slashes")
 		}
 		c.subPath = subPath
-		c.dir, err = source.Open(sheaf.FileURL(u.Path), source.Config{Files: roots})
+		c.dir, err = source.Open(sheaf.FileURL(u.Path), files)
 		if err != nil {
 			return nil, err
 		}
