@@ -72,9 +72,10 @@ func (s *Server) PauseStanding(ctx context.Context, namespace, name string, paus
 	return s.writeStanding(ctx, c)
 }
 
-// DeleteStanding deletes a standing job. Its runs stay.
-func (s *Server) DeleteStanding(ctx context.Context, namespace, name string) error {
-	_, err := s.writeStanding(ctx, &fsm.WriteStanding{What: fsm.WriteStanding_WHAT_DELETE, Namespace: namespace, Name: name})
+// DeleteStanding deletes a standing job. Its runs stay. If management was set for its pause, it must be set here.
+func (s *Server) DeleteStanding(ctx context.Context, namespace, name string, management bool) error {
+	_, err := s.writeStanding(ctx, &fsm.WriteStanding{What: fsm.WriteStanding_WHAT_DELETE, Namespace: namespace, Name: name,
+		Management: management && s.Snapshot().Level() >= level.Teams})
 	return err
 }
 

@@ -177,5 +177,5 @@ func (a *API) deleteStanding(ctx context.Context, in *StandingParams) (*struct{}
 	if err := checkNamespace(ctx, namespace); err != nil {
 		return nil, err
 	}
-	return nil, a.Server.DeleteStanding(ctx, namespace, in.Name)
+	return nil, a.Server.DeleteStanding(ctx, namespace, in.Name, aclFrom(ctx).IsManagement())
 }

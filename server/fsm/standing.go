@@ -53,6 +53,10 @@ func (s *step) writeStanding(c *WriteStanding) error {
 		}
 		x.Paused, x.Locked, x.NextMs, x.PausedNextMs = false, false, c.NextMs, 0
 	case WriteStanding_WHAT_DELETE:
+		if x.Locked && !c.Management { // a new job of that name would not be paused
+			return sheaf.Denied.Errorf("standing job %q was paused with a management token, and only such a token can delete it", c.Name).
+				WithField("name").WithHint("ask an administrator")
+		}
 		s.DeleteStanding(old)
 		return nil
 	default:
