@@ -24,7 +24,7 @@ func (e *env) usage() *cobra.Command {
 		"Sums up the attempts of all runs, also deleted ones, in the namespaces that your token can read, or in -namespace.\n\n"+
 			"  agent usage -by namespace -since 30d\n"+
 			"  agent usage -by day,submitter -since 2026-11-01 -until 2026-11-30 -csv\n\n"+
-			"Hours are reserved resources times wall time. Lost and stopped attempts have no result, and are only counted.",
+			"Hours are reserved resources times wall time. Lost attempts have no result, and are only counted.",
 		func(c *cobra.Command, _ []string) error {
 			if asCSV && e.ui.Structured() {
 				return exit.Usagef("-csv cannot be combined with -json, -t or -q")

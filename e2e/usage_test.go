@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"fmt"
+	"os"
 	"os/exec"
 	"reflect"
 	"strings"
@@ -58,6 +59,16 @@ func TestUsage(t *testing.T) {
 	if got := team.MustRun(t, "job", "status", "r"); !strings.Contains(got, "submitter: =1+1\ntotal: 6 attempts") {
 		t.Errorf("got status %q, want the submitter and the totals", got)
 	}
+	stopped := dir + "/started"
+	a.MustRun("job", "run", "-detach", "-id", "stopped", jobspec(t, shellJob("s", 1, "sleep 0.01; touch "+stopped+"; sleep 600", "")))
+	harness.WaitFor(t, "the task runs", func() bool { _, err := os.Stat(stopped); return err == nil })
+	a.MustRun("job", "stop", "stopped")
+	harness.WaitFor(t, "the stopped task has used time", func() bool { return a.Status("stopped").Totals.DurationMs > 0 })
+	reply, err := a.API.Tries(t.Context(), "stopped", 0)
+	if got := a.Status("stopped").Totals; err != nil || len(reply.Tries) != 1 || got.Stopped != 1 || got.MillicoreMs == 0 ||
+		got.DurationMs != reply.Tries[0].DurationMs {
+		t.Errorf("got %+v for the attempts %+v (%v), want the time of one stopped attempt", got, reply.Tries, err)
+	}
 	check := func(when string) {
 		t.Helper()
 		var got []sheaf.UsageSum
@@ -78,8 +89,8 @@ func TestUsage(t *testing.T) {
 		!strings.Contains(got, "\n'=1+1,1,6,0,0,") {
 		t.Errorf("got CSV %q, want a header and an escaped name", got)
 	}
-	if got := strings.Fields(a.MustRun("usage")); fmt.Sprint(got[0], got[13], got[14]) != "NAMESPACEdefault1" {
-		t.Errorf("got table %q, want the default namespace with one run first", got)
+	if got := strings.Fields(a.MustRun("usage")); fmt.Sprint(got[0], got[13], got[14]) != "NAMESPACEdefault2" {
+		t.Errorf("got table %q, want the default namespace with two runs first", got)
 	}
 	write(t, dir+"/lab.hcl", "namespace \"lab\" {\n policy = \"read\"\n}\nagent {\n policy = \"read\"\n}\n")
 	a.MustRun("acl", "policy", "apply", "lab", dir+"/lab.hcl")

@@ -14,7 +14,7 @@ const (
 // UsageTotals sums up the attempts at the tasks of one or more runs. Sums stop at the highest int64.
 type UsageTotals struct {
 	Runs     int64 `json:"runs"`     // submitted runs
-	Attempts int64 `json:"attempts"` // attempts with a result; only they are in the sums
+	Attempts int64 `json:"attempts"` // attempts with a result
 	// Lost counts the attempts that ended without a result, because their node or driver failed.
 	Lost int64 `json:"lost_attempts"`
 	// Stopped counts the attempts that were queued or running on a node when their run stopped, or when another attempt succeeded.

@@ -122,14 +122,16 @@ func (c *Core) CollectFailed(e *Execution, kind sheaf.FailureKind, msg string) {
 func (c *Core) store(e *Execution) {
 	e.transition(Storing)
 	c.storing++
-	e.Result.Unwanted = e.Stop == StopKilled && !(e.Result.Stopped() && e.Result.Digest != [32]byte{})
+	// The servers want the checkpoint of a killed execution, and its time if its run was stopped.
+	wanted := e.Result.Digest != [32]byte{} || e.Run.finished && !e.Run.deleted && e.Result.DurationMs > 0
+	e.Result.Unwanted = e.Stop == StopKilled && !(e.Result.Stopped() && wanted)
 	e.Shard = nil
 	c.release(e, false)
 	c.fx.Store = append(c.fx.Store, e)
 }
 
 // Stored reports that the record of e is durable. Its result is sent soon, and again until it is acked,
-// unless e was killed.
+// unless it is unwanted.
 func (c *Core) Stored(e *Execution) {
 	e.transition(Durable)
 	c.storing--

@@ -24,8 +24,11 @@ func printTotals(w io.Writer, run sheaf.RunStub) {
 	if u.StoredBytes > 0 {
 		line += ", stored " + output.Bytes(u.StoredBytes)
 	}
-	if n := u.Lost + u.Stopped; n > 0 {
-		line += "; without " + output.Count(n, "lost or stopped attempt")
+	if u.Stopped > 0 {
+		line += "; with " + output.Count(u.Stopped, "stopped attempt")
+	}
+	if u.Lost > 0 {
+		line += "; without " + output.Count(u.Lost, "lost attempt")
 	}
 	printEach(w, "total:", line)
 }

@@ -84,6 +84,7 @@ func (s *step) commitOne(b *batch, i int) wire.Verdict {
 	}
 	outcome := sheaf.Outcome(b.Outcome[i])
 	if r.Stopping() {
+		s.measureStopped(b, i, row)
 		if outcome == sheaf.OutcomeLost && b.node != nil && b.currentSession && r.MaySaveAfterStop(row, attempt, b.node.Number) &&
 			!b.needsPush(i) {
 			s.saveCheckpoint(b, i)

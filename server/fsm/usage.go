@@ -6,6 +6,7 @@ import (
 
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/server/state"
+	"github.com/sheaf-run/agent/server/state/table"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -24,6 +25,21 @@ func (b *batch) measure(i int, totals *sheaf.UsageTotals) {
 		totals.CPUMs += int64(b.CpuMs[i])
 		totals.PeakMem = max(totals.PeakMem, int64(b.PeakMemoryKib[i])<<10)
 	}
+}
+
+// measureStopped adds the time of item i if its run's stop has masked that attempt, which [chargeStop] has counted. The row keeps the
+// measurements, so that they count once: the placement has cleared its StartedMs.
+func (s *step) measureStopped(b *batch, i int, row table.Row) {
+	var used sheaf.UsageTotals
+	b.measure(i, &used)
+	if s.Level() < level.Teams || b.node == nil || used.DurationMs == 0 || row.State != sheaf.PartitionAssigned ||
+		row.Attempt != b.Attempt[i] || row.Node != b.node.Number || row.StartedMs != 0 {
+		return
+	}
+	row.StartedMs, row.DurationMs, row.CPUMs, row.PeakKiB = max(b.StartedMs[i], 1), b.DurationMs[i], b.CpuMs[i], b.PeakMemoryKib[i]
+	b.r.Table().Set(int(b.Partition[i]), row)
+	used.Attempts = 0
+	b.used.Add(used)
 }
 
 // chargeReduce charges item i, an attempt at the reduce that has passed the fence.
@@ -76,7 +92,7 @@ func chargeLoss(r *state.RunTxn, ending attemptEnd) {
 	}
 }
 
-// chargeStop counts the valid attempts of a run that is about to stop. Their results will not pass the fence.
+// chargeStop counts the valid attempts of a run that is about to stop. Their results add only their time.
 func chargeStop(r *state.RunTxn) {
 	stopped := int64(r.InFlight())
 	if r.Reduce.Active {

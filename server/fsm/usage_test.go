@@ -22,7 +22,7 @@ func scriptWithUsage(t *testing.T, lines string) *script {
 
 // TestUsageCountsAttempts covers the ways in which an attempt ends. Each result of a script has 10 ms.
 func TestUsageCountsAttempts(t *testing.T) {
-	for lines, want := range map[string][3]int64{ // with a result, lost, stopped
+	for lines, want := range map[string][4]int64{ // with a result, lost, stopped, stopped with their time
 		"result r n 0@1=ok; result r n 0@1=ok":                     {1, 0, 0},
 		"result r n 0@1=exit:1; result r n 0@1=exit:1":             {1, 0, 0},
 		"result r n 0@1=stopped":                                   {1, 0, 0},
@@ -30,12 +30,15 @@ func TestUsageCountsAttempts(t *testing.T) {
 		"free n r 0@1":                                             {0, 0, 0},
 		"gone n r 0@1":                                             {0, 1, 0},
 		"lost n; result r n 0@1=ok":                                {0, 2, 0},
-		"cancel r; cancel r; result r n 0@1=ok":                    {0, 0, 2},
+		"cancel r; cancel r; result r n 0@1=ok":                    {0, 0, 2, 1},
+		"cancel r; result r n 0@1=stopped; result r n 0@1=stopped": {0, 0, 2, 1},
+		"cancel r; result r m 0@1=stopped; result r n 0@2=stopped": {0, 0, 2, 0},
+		"result r n 0@1=exit:1; cancel r; result r n 0@1=exit:1":   {1, 0, 1, 0},
 		"result r n 0@1=exit:2":                                    {1, 0, 1},
 		"place r m 0 backup; result r m 0@2=ok; result r n 0@1=ok": {1, 0, 1},
 	} {
 		u := scriptWithUsage(t, "job r count=2 exit=2:fail_job; place r n 0-1; "+lines).snap().Run("r").Totals
-		if got := [3]int64{u.Attempts, u.Lost, u.Stopped}; got != want || u.DurationMs != 10*want[0] {
+		if got := [4]int64{u.Attempts, u.Lost, u.Stopped, u.DurationMs/10 - u.Attempts}; got != want {
 			t.Errorf("%s: got %v in %d ms, want %v", lines, got, u.DurationMs, want)
 		}
 	}
@@ -160,13 +163,15 @@ func TestPauseByManagement(t *testing.T) {
 		{"pause nightly", true, true}, {"resume nightly 3000000", false, true}, {"pause nightly", false, true},
 		{"put nightly 2000000 replace", false, true}, {"resume nightly 3000000", false, true}, {"resume nightly 3000000", true, false},
 		{"pause nightly", false, true}, {"resume nightly 3000000", false, false},
+		{"pause nightly", true, true}, {"delete nightly", false, true}, {"delete nightly", true, false},
 	} {
 		f := strings.Fields("standing " + tt.line)
 		c := s.writeStanding(func(i int) string { return append(f, "", "", "")[i] })
 		c.GetWriteStanding().Management = tt.management
 		err := s.apply(c).Err
-		got := s.snap().Standing(sheaf.DefaultNamespace, "nightly").Paused
-		if got != tt.paused || (err != nil) != (got && f[1] == "resume") {
+		x := s.snap().Standing(sheaf.DefaultNamespace, "nightly")
+		got := x != nil && x.Paused
+		if got != tt.paused || (err != nil) != (got && (f[1] == "resume" || f[1] == "delete")) {
 			t.Errorf("%+v: got paused %v and the error %v", tt, got, err)
 		}
 	}

@@ -48,7 +48,7 @@ func (o *oracle) checkUsage(c *fsm.Command, reply fsm.Reply, before, after *stat
 		m.add(after.Run(id), sheaf.UsageTotals{Runs: 1})
 	}
 	for i, x := range c.GetCommitPartitions().GetResults() {
-		m.accept(x, reply.Answers[i], before)
+		m.accept(x, reply.Answers[i], before, after)
 	}
 	for run := range after.Runs() {
 		if got, want := measured(run.Totals), m.runs[run.ID]; got != want {
@@ -71,11 +71,19 @@ func (o *oracle) checkUsage(c *fsm.Command, reply fsm.Reply, before, after *stat
 }
 
 // accept adds the records of results that count, each when it is first accepted.
-func (m *usageModel) accept(x *wire.Results, a *wire.Answers, before *state.Snapshot) {
+func (m *usageModel) accept(x *wire.Results, a *wire.Answers, before, after *state.Snapshot) {
 	run := before.Run(sheaf.RunID(x.Run))
 	for i, v := range a.Verdict {
 		e, outcome := execution{x.Run, x.Kind, x.Partition[i], x.Attempt[i]}, sheaf.Outcome(x.Outcome[i])
-		if v := wire.Verdict(v); v != wire.Verdict_VERDICT_COMMITTED && v != wire.Verdict_VERDICT_RECORDED || m.counted[e] ||
+		v, attempts := wire.Verdict(v), int64(1)
+		counts := v == wire.Verdict_VERDICT_COMMITTED || v == wire.Verdict_VERDICT_RECORDED
+		if v == wire.Verdict_VERDICT_CANCELLED && x.Kind == wire.Kind_KIND_PARTITION && before.Level() >= level.Teams {
+			row := after.Run(run.ID).Partitions.Row(int(e.partition))
+			n := before.Node(sheaf.NodeID(cmp.Or(x.Executor, x.Node)))
+			known := n != nil && n.Number == row.Node && before.Node(sheaf.NodeID(x.Node)) != nil // not purged since
+			counts, attempts = known && row.State == sheaf.PartitionAssigned && row.Attempt == e.attempt, 0 // the stop has counted it
+		}
+		if !counts || m.counted[e] ||
 			x.Kind == wire.Kind_KIND_SPLIT || x.Kind == wire.Kind_KIND_MERGE || sheaf.FailureKind(x.Failure[i]) == sheaf.FailPrepare {
 			continue
 		}
@@ -88,7 +96,7 @@ func (m *usageModel) accept(x *wire.Results, a *wire.Answers, before *state.Snap
 		if x.Kind == wire.Kind_KIND_REDUCE {
 			need = run.Job.Reduce.Task.Resources
 		}
-		m.add(run, sheaf.UsageTotals{Attempts: 1, DurationMs: ms, CPUMs: int64(cpu), PeakMem: int64(peak) << 10,
+		m.add(run, sheaf.UsageTotals{Attempts: attempts, DurationMs: ms, CPUMs: int64(cpu), PeakMem: int64(peak) << 10,
 			MillicoreMs: ms * need.Millicores(), MemoryMiBMs: ms * int64(need.Memory>>20)})
 	}
 }

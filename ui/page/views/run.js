@@ -100,15 +100,15 @@ function speed(run, t) {
 function cost({ totals, typed }, job) {
   if (!totals) return h('p', { class: 'quiet' }, 'The usage of this run is not recorded: it began before all servers were upgraded.');
   const hours = reserved(totals), peak = totals.peak_memory_bytes, requested = !typed?.no_memory && parseBytes(job?.task.resources.memory ?? '0');
-  const unfinished = totals.lost_attempts + totals.stopped_attempts;
+  const { lost_attempts: lost, stopped_attempts: stopped } = totals;
   return [
     figures([['CPU time', duration(totals.cpu_ms)], ['Core-hours', amount(hours.cores)], hours.devices ? ['Device-hours', amount(hours.devices)] : ['GiB-hours', typed?.no_memory ? '–' : amount(hours.memory)]]),
     facts([
       ['Peak memory', peak && (requested ? meter(peak, requested, `${size(peak)} of ${size(requested)} requested`) : size(peak))],
       ['CPU use', hours.cores && meter(totals.cpu_ms, totals.millicore_ms / 1000, `${number(Math.round(1e5 * totals.cpu_ms / totals.millicore_ms))} % of the reserved cores`)],
       ['GiB-hours', hours.devices && !typed?.no_memory && amount(hours.memory)], ['Stored', totals.stored_bytes && size(totals.stored_bytes)]]),
-    h('p', { class: 'quiet' }, `Of ${pluralize(totals.attempts, 'ended attempt')}. Hours count what they reserved.`,
-      unfinished > 0 && ` Not counted: ${pluralize(unfinished, 'lost or stopped attempt')}.`)];
+    h('p', { class: 'quiet' }, `Of ${pluralize(totals.attempts, 'ended attempt')}${stopped ? ` and ${number(stopped)} stopped` : ''}. Hours count what they reserved.`,
+      lost > 0 && ` Not counted: ${pluralize(lost, 'lost attempt')}.`)];
 }
 
 /** @param {import('../types').Region} r */
