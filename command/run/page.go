@@ -47,7 +47,6 @@ func (r *Runner) runWithPage(c *cobra.Command, args []string) error {
 	}
 	address, withAgent := "", r.WithAgent
 	r.WithAgent = func(ctx context.Context, job *sheaf.Job, opts localagent.Options, use func(*localagent.Agent) error) error {
-		r.describeForPage(job)
 		return withAgent(ctx, job, opts, func(a *localagent.Agent) error {
 			address = a.Address
 			fmt.Fprintln(r.UI.Stderr, "page:", address+pagePath)
@@ -72,11 +71,11 @@ func (r *Runner) runWithPage(c *cobra.Command, args []string) error {
 
 // describeForPage records in a job what the user has typed, which the page shows in place of the job's internals.
 func (r *Runner) describeForPage(job *sheaf.Job) {
-	if r.command == nil || job == nil {
+	if !r.outputFlags.page || r.remoteFlags.detach { // after -detach, nothing is written to -o
 		return
 	}
 	typed := map[string]any{"columns": r.command.ColumnTitles(), "command": r.command.Typed(), "out": r.outputFlags.dir,
-		"no_memory": r.taskFlags.on == localName && r.taskFlags.memory == 0}
+		"no_memory": r.taskFlags.on == localName && r.taskFlags.memory == 0, "cluster": r.taskFlags.on == clusterName}
 	text, _ := json.Marshal(typed) // strings
 	if len(text) > maxPageMeta {
 		text = []byte("{}")

@@ -14,7 +14,7 @@ export interface RunStub {
 }
 
 /** What the user gave to `agent run -ui`. The columns map those of the job's rows to the user's names. */
-export interface Typed { command?: string[]; columns?: Record<string, string>; out?: string; no_memory?: boolean }
+export interface Typed { command?: string[]; columns?: Record<string, string>; out?: string; no_memory?: boolean; cluster?: boolean }
 
 export interface UsageTotals {
   runs: number; attempts: number; lost_attempts: number; stopped_attempts: number; duration_ms: number; cpu_ms: number; millicore_ms: number;

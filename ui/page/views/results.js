@@ -40,7 +40,7 @@ export async function view(context) {
   archive.hidden = true;
   if (!parts.length && hasCapability('read-outputs')) root.append(sweepTable(latest, signal));
   const { typed } = latest.run;
-  if (typed) {
+  if (typed && !typed.cluster) {
     root.append(panel('Files', h('p', {}, typed.out ? ['The command writes them to ', h('code', {}, oneLine(typed.out)), ', the directory of -o.'] : 'Tasks write them in place.',
       ' For rows and sweeps, -o also gets results.csv.')));
     return;
