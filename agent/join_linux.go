@@ -23,8 +23,6 @@ const (
 	joinTimeout = 5 * time.Second
 	// allocationMargin is the time between the end of the grace period and the end of a Slurm allocation, for checkpoints and pushes.
 	allocationMargin = 10 * time.Second
-	// inPlaceMargin replaces it for `agent run`, which gives tasks 30 s to save their checkpoints.
-	inPlaceMargin = 45 * time.Second
 )
 
 // Join runs a transient client until it has left. When ctx is done, it leaves in order.
@@ -61,7 +59,7 @@ func Join(ctx context.Context, opts JoinOptions) error {
 		t.Dialer, err = tunnel.NewDialer(token, pipe)
 	}
 	if err == nil && opts.InPlace && pipe == nil {
-		t.Abort, t.AbortGrace = t.Dialer.Tether(), inPlaceMargin
+		t.Abort, t.AbortGrace = t.Dialer.Tether(), launcher.StopMargin
 	}
 	var reply tunnel.Reply
 	if err == nil {
@@ -81,7 +79,7 @@ func Join(ctx context.Context, opts JoinOptions) error {
 	t.Supervised = os.Getenv("INVOCATION_ID") != "" && pipe == nil // systemd sets it
 	margin := allocationMargin
 	if opts.InPlace {
-		margin = inPlaceMargin
+		margin = launcher.StopMargin
 		runInPlace(&cc)
 	}
 	if end := cc.Allocation.End; !end.IsZero() { // half of a short allocation is left for starting tasks
@@ -164,7 +162,9 @@ func transientConfig(c Config) (Config, error) {
 	cc := *cmp.Or(c.Client, &ClientConfig{})
 	c.Name, c.Client, cc.Enabled = "transient", &cc, true
 	if cc.Drivers == nil {
-		cc.Drivers = withApptainer("exec", "wasm", "containerd")
+		if cc.Drivers = []string{"exec", "wasm", "containerd"}; cc.Exec == nil || cc.Exec.Users == "" {
+			cc.Drivers = withApptainer(cc.Drivers...)
+		}
 	}
 	for _, r := range cc.FileRoots {
 		if !r.Shared {

@@ -5,14 +5,12 @@ import (
 	"regexp"
 	"strings"
 	"time"
+
+	"github.com/sheaf-run/agent/internal/launcher"
 )
 
-const (
-	// stopMargin is how long before the end of a Slurm job its client stops the tasks, at most: inPlaceMargin in package agent.
-	stopMargin = 45 * time.Second
-	// startMargin is allowed for a client to start and join.
-	startMargin = 5 * time.Second
-)
+// startMargin is allowed for a client to start and join.
+const startMargin = 5 * time.Second
 
 // slurmTime matches the formats of sbatch --time. The days are bounded so that they fit into a duration.
 var slurmTime = regexp.MustCompile(`^(?:(\d{1,4})-)?(\d{1,6}(?::\d{1,6}){0,2})$`)
@@ -32,7 +30,7 @@ func (w *walltime) String() string {
 // longestTimeout returns the longest timeout of a task that a new job with this limit accepts.
 func (w *walltime) longestTimeout() time.Duration {
 	limit := (time.Duration(*w) + time.Minute - 1).Truncate(time.Minute) // Slurm rounds up
-	return min(time.Duration(*w), limit-min(stopMargin, limit/4)) - startMargin
+	return min(time.Duration(*w), limit-min(launcher.StopMargin, limit/4)) - startMargin
 }
 
 func (w *walltime) Set(text string) error {

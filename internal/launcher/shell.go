@@ -1,9 +1,16 @@
 package launcher
 
-import "os"
+import (
+	"os"
+	"time"
+)
 
 // DefaultPath is the PATH of exec tasks that neither set nor inherit one.
 const DefaultPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+
+// StopMargin is how long before the end of a Slurm job a client of `agent run` stops its tasks, at most. They have 30 s to save their
+// checkpoints.
+const StopMargin = 45 * time.Second
 
 // Shell makes the exec tasks of a local agent behave like commands of its caller's shell. They are children of the agent's
 // process, so they also have its umask, resource limits and priority.
