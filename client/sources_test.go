@@ -9,7 +9,7 @@ import (
 )
 
 func TestEverySchemeHasOpener(t *testing.T) {
-	sources, _, err := (&Client{dir: t.TempDir()}).sources(&results.Reader{}, &httpio.Throttle{})
+	sources, _, err := (&Client{dir: t.TempDir()}).sources(&results.Reader{}, &httpio.Throttle{}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
