@@ -80,7 +80,7 @@ func (m *usageModel) accept(x *wire.Results, a *wire.Answers, before, after *sta
 		if v == wire.Verdict_VERDICT_CANCELLED && x.Kind == wire.Kind_KIND_PARTITION && before.Level() >= level.Teams {
 			row := after.Run(run.ID).Partitions.Row(int(e.partition))
 			n := before.Node(sheaf.NodeID(cmp.Or(x.Executor, x.Node)))
-			known := n != nil && n.Number == row.Node && before.Node(sheaf.NodeID(x.Node)) != nil // not purged since
+			known := n != nil && n.Number == row.Node && before.Node(sheaf.NodeID(x.Node)) != nil           // not purged since
 			counts, attempts = known && row.State == sheaf.PartitionAssigned && row.Attempt == e.attempt, 0 // the stop has counted it
 		}
 		if !counts || m.counted[e] ||
