@@ -29,6 +29,9 @@ func (e *env) usage() *cobra.Command {
 			if asCSV && e.ui.Structured() {
 				return exit.Usagef("-csv cannot be combined with -json, -t or -q")
 			}
+			if namespace := e.conn.Config().Namespace; namespace != "" && namespace != connection.All {
+				e.ui.Hintf("only namespace %q, from -namespace or SHEAF_NAMESPACE; -namespace '*' shows all that you can read", namespace)
+			}
 			l := e.usageList(q, asCSV)
 			if e.conn.Config().Region == connection.All {
 				return l.printAllRegions(c.Context())
