@@ -68,8 +68,8 @@ func (e *env) jobHistory() *cobra.Command {
 			rows := [][]string{{"ID", "STATUS", "DONE", "OF", "FAILED", "SUBMITTED", "TOOK", "ERROR"}}
 			for _, r := range runs {
 				elapsed := ""
-				if r.Started != nil && r.Ended != nil {
-					elapsed = output.Duration(r.Ended.Sub(*r.Started))
+				if r.Ended != nil {
+					elapsed = output.Took(r, *r.Ended)
 				}
 				rows = append(rows, runRow(r, string(r.Status), r.Submitted.Local().Format(time.DateTime), elapsed, r.Error))
 			}

@@ -30,7 +30,7 @@ func (e *env) jobTimeline() *cobra.Command {
 				return err
 			}
 			if timeline.Start == nil {
-				e.ui.Hintf("no partition has started yet")
+				e.ui.Hintf("no partition is running or has run to its end")
 				return nil
 			}
 			span := timeline.End.Sub(*timeline.Start)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -17,6 +18,18 @@ func RunStatus(s sheaf.RunStub) string {
 		return string(s.Status) + " (held)"
 	}
 	return string(s.Status)
+}
+
+// Took returns the time from a run's first placement to its end, or to now. It is marked if it includes the wait for a retry.
+func Took(s sheaf.RunStub, now time.Time) string {
+	if s.Started == nil {
+		return ""
+	}
+	took := Duration(cmp.Or(s.Ended, &now).Sub(*s.Started))
+	if s.Generation > 1 {
+		took += " (retried)"
+	}
+	return took
 }
 
 // Done returns the number of partitions that have a result. Failed and cancelled ones have ended, but are not done.

@@ -27,11 +27,15 @@ func PrintOutcome(ui *output.UI, w io.Writer, s sheaf.RunSummary, runArgs string
 	}
 	elapsed := ""
 	if s.Ended != nil {
-		elapsed = " in " + output.Duration(s.Ended.Sub(s.Submitted))
+		elapsed = " in " + output.Duration(s.Ended.Sub(*cmp.Or(s.Started, &s.Submitted)))
 	}
 	fmt.Fprintf(w, "%s %s%s: %s\n", s.ID, ui.Color(w, string(s.Status), style), elapsed, output.PartitionCounts(s.Partitions))
 	if s.Error != "" {
 		fmt.Fprintln(w, output.Indent(ui.NameFlags(s.Error), "  "))
+	}
+	if s.Generation > 1 && s.Totals != nil {
+		fmt.Fprintf(w, "  the time includes the wait for a retry; the sum of all attempts is %s\n",
+			output.Duration(time.Duration(s.Totals.DurationMs)*time.Millisecond))
 	}
 	printEach(w, " ", regionLines(s, len(s.Regions), time.Now())...)
 	printEach(w, "published:", s.Published)

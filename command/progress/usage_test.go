@@ -3,6 +3,7 @@ package progress
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/sheaf"
@@ -43,5 +44,20 @@ func TestPeakOfEarlierAttempt(t *testing.T) {
 	printUsage(&got, s)
 	if want := "peak memory 90 MiB (the highest of any attempt)"; !strings.Contains(got.String(), want) {
 		t.Errorf("got %q, want %q", got.String(), want)
+	}
+}
+
+func TestOutcomeAndListsAgreeOnTime(t *testing.T) {
+	at := func(ms int64) *time.Time { return new(time.UnixMilli(ms)) }
+	for generation, want := range map[int]string{1: "223ms", 2: "223ms (retried)"} {
+		run := sheaf.RunStub{Generation: generation, Submitted: *at(0), Started: at(9), Ended: at(232), Totals: &sheaf.UsageTotals{}}
+		if got := output.Took(run, *at(999)); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+		var b strings.Builder
+		PrintOutcome(&output.UI{}, &b, sheaf.RunSummary{RunStub: run}, "")
+		if got := b.String(); !strings.Contains(got, " in 223ms:") || strings.Contains(got, "wait for a retry") != (generation > 1) {
+			t.Errorf("generation %d: got %q, want 223ms, and a note only after a retry", generation, got)
+		}
 	}
 }

@@ -208,10 +208,7 @@ func (m *model) runLines() []string {
 		} else {
 			id = "  " + id
 		}
-		took := "-"
-		if r.Started != nil {
-			took = output.Duration(cmp.Or(r.Ended, &m.data.fetchedAt).Sub(*r.Started))
-		}
+		took := cmp.Or(output.Took(r, m.data.fetchedAt), "-")
 		rows = append(rows, []string{
 			id, m.status(r), progress.Bar(m.ui, m.ui.Stdout, p, barWidth), output.Comma(output.Done(p)) + "/" + output.Comma(p.Total),
 			output.Comma(p.Failed), took, output.Escape(cmp.Or(r.Stuck, r.Error)),

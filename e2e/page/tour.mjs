@@ -69,7 +69,7 @@ const views = {
   log: ['/ui/run/thumbnails?log=3&stream=stderr', /^1 line$/],
   timeline: ['/ui/run/thumbnails/timeline', 'Stragglers'],
   results: ['/ui/run/tables/results?folder=files', '7 files'],
-  sweep: ['/ui/run/train-1/results', '3 rows'],
+  sweep: ['/ui/run/train-1/results', '4 rows'],
   preview: ['/ui/run/tables/results?folder=all&file=all.csv', 'Made by 5 partitions', 'square'],
   pipelines: ['/ui/pipelines', '2 pipelines'],
   cluster: ['/ui/cluster', '1 node', 'may fail', '0 of at most 5'],
@@ -128,7 +128,7 @@ const steps = {
     await link(page.getByRole('article').first(), '/photos/IMG_0042.heic').waitFor();
     assert.ok(await page.getByRole('article').first().locator('pre').evaluate((e) => e.scrollTop > 0 && e.scrollTop + e.clientHeight >= e.scrollHeight - 1), 'stderr shows its end');
     await waitForText(part('Speed'), /Partition 7: [\d.]+s on client-1/);
-    for (const text of [/CPU time[\d.]+m?s/, /Core-hours0\.\d+/, /iB of \d+ MiB requested/, '120 ended attempts']) await waitForText(part('Cost'), text);
+    for (const text of [/CPU time[\d.]+m?s/, /Core-hours0\.\d+/, /iB of \d+ MiB requested/, /\d\.\d cores per task, [\d.]+ reserved/, '120 ended attempts']) await waitForText(part('Cost'), text);
     await waitForText(part('Job'), 'job://photos');
     await button(page, 'Show the jobspec').click();
     await waitForText(part('Job'), 'job "thumbnails" {');
@@ -146,11 +146,11 @@ const steps = {
   async 'a sweep is sorted by a metric'() {
     const page = await open('/ui/run/train-1/results'), column = () => page.locator('.sheet td:first-child').allTextContents();
     await press(button(page, 'score'));
-    assert.deepEqual(await column(), ['3', '1', '2']); // -1, 9, 10
+    assert.deepEqual(await column(), ['3', '1', '2', '4']); // -1, 9, 10, NaN
     await press(button(page, 'score'));
     await page.reload();
-    await waitForText(page, '3 rows');
-    assert.deepEqual(await column(), ['2', '1', '3']);
+    await waitForText(page, '4 rows');
+    assert.deepEqual(await column(), ['2', '1', '3', '4']);
   },
 
   // Agents reject such names for jobs and nodes, so their responses are rewritten.
@@ -223,6 +223,7 @@ const steps = {
     await waitForText(page, 'Partition 3 failed');
     await page.keyboard.press('Enter');
     for (const text of ['cannot decode', '/photos/IMG_0003.heic']) await waitForText(dialog(page), text);
+    assert.doesNotMatch(await dialog(page).innerText(), /attempt 1 e/, 'only the list has the attempt');
     await picture(page, PICTURES, 'partition');
     assert.equal(await offeredCommand(page), 'agent job explain thumbnails-1/3');
     await press(button(dialog(page), 'Log'));
@@ -283,6 +284,13 @@ const steps = {
       const canvas = document.querySelector('canvas'), { data } = canvas.getContext('2d').getImageData(0, 0, canvas.width, canvas.height);
       return !data.some((red, i) => i % 4 === 0 && red > 190 && data[i + 1] < 70);
     });
+    await page.keyboard.press('3');
+    await waitForText(page, 'Not shown: 4 earlier attempts');
+    assert.doesNotMatch(await page.locator('main').innerText(), /idle/);
+    await page.keyboard.press('1');
+    await press(link(page, '4 attempts'));
+    await waitForText(page, 'The repeated ones of 120');
+    assert.deepEqual(await page.locator('td .open').allTextContents(), ['3', '40', '41', '42']);
   },
 
   async 'the keyboard reaches every view, and saves a filter'() {
@@ -361,6 +369,10 @@ const steps = {
     for (const [verb, touches, name] of [['Pause', '1 waiting partition will not', 'hold'], ['Resume', 'may start again', 'release'], ['Stop', '2 unfinished partitions', 'stop'], ['Delete', 'its 2 partitions', 'delete']]) {
       await press(button(page, verb + '…'));
       await confirm(page, touches, new RegExp(`^agent job ${name} -namespace lab typed-`), verb);
+      if (verb !== 'Stop') continue;
+      await press(link(page, 'Overview'));
+      await waitForText(page.getByRole('region', { name: 'Speed' }), /^Took$/);
+      assert.doesNotMatch(await page.getByRole('region', { name: 'Speed' }).innerText(), /Nodes|At work/);
     }
     await waitForText(page, 'No runs yet');
   },
@@ -390,7 +402,8 @@ const steps = {
     await confirm(page, 'Running partitions go on', /node eligibility -disable /, 'Stop new work');
     await waitForText(page, '1 needs a look');
     shell('agent job run -id waiting-1 -detach -- true');
-    await waitForText(page.getByRole('listitem').filter({ hasText: 'waiting-1' }), 'eligible');
+    const other = await open('/ui/cluster?namespace=lab');
+    await waitForText(other.getByRole('listitem').filter({ hasText: 'waiting-1' }), 'eligible');
     await page.keyboard.type('gj');
     await page.getByRole('row').nth(1).filter({ hasText: /stuck.*waiting-1.*eligible/ }).waitFor();
     await page.goBack();
@@ -410,6 +423,11 @@ const steps = {
     await waitForText(page, 'may be out of date');
     await page.context().setOffline(false);
     await page.getByRole('alert').waitFor({ state: 'detached' });
+    for (const hint of ['wait for an election, or read with ?stale=true (-stale)', 'it may have been done: asking again is safe']) {
+      await page.route(/\/summary/, (route) => route.fulfill({ status: 503, json: { detail: 'no leader', hint } }));
+      await page.reload();
+      await waitForText(page.getByRole('alert'), 'until a majority of the servers responds');
+    }
   },
 };
 

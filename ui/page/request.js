@@ -50,6 +50,10 @@ export async function send(method, path, { query, body, signal, headers = {} } =
   /** @type {Partial<Problem>} */
   let problem = {};
   try { problem = await response.json(); } catch { /* not the agent: a proxy in between */ }
+  // These hints are for programs. Views repeat their reads by themselves.
+  if (problem.hint?.includes('?stale') || method === 'GET' && problem.hint?.includes('may have been done')) {
+    problem.hint = method === 'GET' ? 'This page may be out of date until a majority of the servers responds.' : 'Try again once a majority of the servers responds.';
+  }
   throw new APIError(problem, response.status);
 }
 

@@ -34,6 +34,9 @@ function namespaceQuery(name) { return { namespace: name === 'default' && !setti
 /** @param {{ id: string, namespace: string }} run @param {import('./element.js').Child} text */
 export function runLink(run, text = run.id) { return link('/run/' + encodeURIComponent(run.id), text, '', namespaceQuery(run.namespace)); }
 
+/** @param {{ namespace: string }} owner */
+export function namespaceTag({ namespace }) { return namespace !== 'default' && h('span', { class: 'tag' }, namespace); }
+
 /** @param {{ name: string, namespace: string }} job */
 export function standingLink({ name, namespace }) { return link('/standing/' + encodeURIComponent(name), name, '', namespaceQuery(namespace)); }
 

@@ -6,9 +6,9 @@ import { h, show } from '../element.js';
 import { poll } from '../poll.js';
 import { Pager, table } from '../list.js';
 import { read, runPath, send } from '../request.js';
-import { missingCapabilityMessage, hasCapability } from '../permissions.js';
+import { aclEnabled, missingCapabilityMessage, hasCapability } from '../permissions.js';
 import { link } from '../router.js';
-import { badge, panel, runLink } from '../status.js';
+import { badge, namespaceTag, panel, runLink } from '../status.js';
 import { duration, parseBytes, pluralize, number, oneLine, size } from '../format.js';
 
 /** @typedef {import('../types').Node} Node */
@@ -43,14 +43,17 @@ export function view({ root, query, signal }) {
     return slowInterval;
   });
 
-  const waiting = h('div');
-  section('Runs that wait', 'read-jobs', [waiting], async (pollSignal) => {
-    const { data, next } = await read('/jobs', { status: 'unfinished', filter: unplaced, newest: true, per_page: maxExplained }, pollSignal);
+  // Nodes serve all namespaces, so neither the chosen one nor the token's capabilities there matter.
+  const waiting = h('div'), waitingProblem = h('div');
+  root.append(panel('Runs that wait', waitingProblem, waiting));
+  poll(signal, waitingProblem, async (pollSignal) => {
+    const { data, next } = await read('/jobs', { namespace: '*', status: 'unfinished', filter: unplaced, newest: true, per_page: maxExplained }, pollSignal);
     const items = await Promise.all(/** @type {import('../types').RunStub[]} */ (data).map(async (run) => {
       const reason = /** @type {import('../types').Explanation} */ ((await read(runPath(run, 'explain'), { namespace: run.namespace }, pollSignal)).data);
-      return h('li', { 'data-key': run.id }, runLink(run), ': ', reason.reasons.filter((r) => !r.name).map((r) => r.what).join('; '));
+      return h('li', { 'data-key': run.id }, runLink(run), namespaceTag(run), ': ', reason.reasons.filter((r) => !r.name).map((r) => r.what).join('; '));
     }));
-    show(waiting, items.length ? h('ul', { class: 'pre' }, items) : h('p', { class: 'quiet' }, 'None.'), next && link('/', 'Show all that wait', '', { only: 'unfinished', search: unplaced }));
+    show(waiting, items.length ? h('ul', { class: 'pre' }, items) : h('p', { class: 'quiet' }, aclEnabled() ? 'None in the namespaces that you may read.' : 'None.'),
+      next && link('/', 'Show all that wait', '', { namespace: '*', only: 'unfinished', search: unplaced }));
     return slowInterval;
   });
 

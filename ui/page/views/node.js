@@ -4,7 +4,7 @@ import { h, show } from '../element.js';
 import { table } from '../list.js';
 import { poll } from '../poll.js';
 import { read } from '../request.js';
-import { facts, panel, progress, runLink, time } from '../status.js';
+import { facts, namespaceTag, panel, progress, runLink, time } from '../status.js';
 import { countPartitions, fullTime, number, oneLine, parseBytes, size } from '../format.js';
 import { loadMeter, nodeActions, nodeState } from './cluster.js';
 
@@ -25,7 +25,7 @@ export function view({ root, params, signal }) {
       ['Reserved memory', meter(use.memory_bytes, memory, `${size(use.memory_bytes)} of ${size(memory)}`)]])));
     if (!work.inUse() || !work.element.querySelector('a')) {
       work.fill(use.runs.map(({ run, assigned, running }) => h('tr', { 'data-key': run.id },
-        h('td', { class: 'subject' }, runLink(run), run.namespace !== 'default' && h('span', { class: 'tag' }, run.namespace)),
+        h('td', { class: 'subject' }, runLink(run), namespaceTag(run)),
         h('td', { 'data-label': 'running' }, number(countPartitions(running))), h('td', { 'data-label': 'queued' }, number(Math.max(0, assigned - countPartitions(running)))),
         h('td', { class: 'broad' }, progress(run.partitions)))), n.load ? 'Its work belongs to namespaces that you may not read.' : 'Nothing runs here.');
     }

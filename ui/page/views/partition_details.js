@@ -20,8 +20,8 @@ export function reason(p) {
 
 /** @param {{ run: import('../types').Summary }} latest @param {number} n @param {AbortSignal} view */
 export function openDetails(latest, n, view) {
-  const problem = h('div'), top = h('div', {}, h('p', { class: 'quiet' }, 'Loading…')), attempts = h('div'), inputs = h('div'), inputsProblem = h('div');
-  const { signal } = openPanel({ title: `Partition ${n}`, kind: 'drawer', address: { partition: String(n) }, view }, problem, top, attempts, inputs, inputsProblem);
+  const problem = h('div'), top = h('div', {}, h('p', { class: 'quiet' }, 'Loading…')), reasons = h('div'), attempts = h('div'), inputs = h('div'), inputsProblem = h('div');
+  const { signal } = openPanel({ title: `Partition ${n}`, kind: 'drawer', address: { partition: String(n) }, view }, problem, top, reasons, attempts, inputs, inputsProblem);
   const path = `/partition/${encodeURIComponent(latest.run.id)}/${n}`;
 
   let seen = '';
@@ -35,9 +35,12 @@ export function openDetails(latest, n, view) {
         (p.state === 'failed' || p.state === 'cancelled') && retryButton('Retry it', run, String(n)), copyButton(() => command('job explain', [`${run.id}/${n}`]))),
       facts([...rowEntries(run, p.row), ['Peak memory', p.peak_memory_bytes && size(p.peak_memory_bytes)], ['CPU time', p.cpu_ms && duration(p.cpu_ms)],
         ['Output made by', p.made_by && partitionsLink({ id: p.made_by.run }, `partition ${p.made_by.partition} of ${p.made_by.run}`, { partition: String(p.made_by.partition) })],
-        ['Output digest', p.output_digest && h('code', { title: p.output_digest }, p.output_digest.slice(0, 16) + '…')]]),
-      explanation.reasons.length > 0 && h('ul', { class: 'note' }, explanation.reasons.map((r) => h('li', {}, r.what, r.name && ` (${oneLine(r.name)})`))));
+        ['Output digest', p.output_digest && h('code', { title: p.output_digest }, p.output_digest.slice(0, 16) + '…')]]));
     const { tries, silent_nodes: silent } = (await read(path + '/tries', {}, pollSignal)).data;
+    // The list of attempts has how each one ended.
+    const listed = /** @type {import('../types').Attempt[]} */ (tries).flatMap((t) => ['ended', 'exited', t.outcome].map((verb) => `attempt ${t.attempt} ${verb}`));
+    const others = explanation.reasons.filter((r) => !listed.some((start) => r.what.startsWith(start)));
+    show(reasons, others.length > 0 && h('ul', { class: 'note' }, others.map((r) => h('li', {}, r.what, r.name && ` (${oneLine(r.name)})`))));
     show(attempts, h('h3', {}, pluralize(tries.length, 'ended attempt')), tries.map(attempt),
       silent && h('p', { class: 'note warning' }, `${pluralize(silent, 'node')} did not answer. Attempts there are missing.`));
     seen = snapshot;

@@ -17,6 +17,8 @@ import { head } from './run_head.js';
 /** @typedef {import('../types').Partition} Partition */
 
 const perPage = 50;
+/** Selects the partitions that had an earlier attempt, or wait for another. */
+const repeatedFilter = 'attempt > 1 || state == "pending" && failures + losses > 0';
 
 /** Names of nodes by ID, where the token may read them. @type {Map<string, string>} */
 const nodeNames = new Map();
@@ -30,7 +32,7 @@ async function loadNodeNames(page) {
 /** @param {import('../types').ViewContext} context */
 export async function view(context) {
   const { root, query, signal } = context;
-  let state = states.find((s) => s === query.get('state')), select = query.get('select') ?? '';
+  let state = states.find((s) => s === query.get('state')), select = query.get('select') ?? '', repeated = query.has('repeated');
   /** The rows as shown, and the index at which they were read. @type {Partition[]} */
   let rows = [];
   let index = '', next = '';
@@ -53,13 +55,14 @@ export async function view(context) {
     show(legend, states.map((s) => h('button', { class: 'legend ' + s, 'aria-pressed': String(state === s), onclick: () => choose(state === s ? undefined : s, select) },
       badge(s), ' ', number(run.partitions[s]))));
     show(selectionBar, select && [h('code', {}, select.length > 40 ? select.slice(0, 40) + '…' : select),
-      h('button', { onclick: () => choose(state, '') }, 'Show all'), retryButton('Retry these', run, select)]);
+      h('button', { onclick: () => choose(state, '') }, 'Show all'), retryButton('Retry these', run, select)],
+      repeated && h('button', { onclick: () => choose(state, select) }, 'Show all'));
   }
 
   /** @param {typeof state} newState @param {string} ranges */
   function choose(newState, ranges) {
-    [state, select] = [newState, ranges];
-    updateQuery({ state: state ?? '', select });
+    [state, select, repeated] = [newState, ranges, false];
+    updateQuery({ state: state ?? '', select, repeated: '' });
     grid.select(parseRanges(select));
     showChoice(latest.run);
     pager.reset();
@@ -69,7 +72,7 @@ export async function view(context) {
     const { run } = latest;
     if (index === latest.index && isTerminal(run.status)) return 500;
     const pinned = rows.length > 0 && list.inUse(); // rows do not move under the mouse
-    const selection = pinned ? { partitions: rows.map((p) => p.index).join(',') } : { state, partitions: select, next_token: pager.token };
+    const selection = pinned ? { partitions: rows.map((p) => p.index).join(',') } : { state, partitions: select, filter: repeated && repeatedFilter, next_token: pager.token };
     const reply = await read(runPath(run, 'partitions'), { ...selection, per_page: perPage }, pollSignal);
     await loadNodeNames(reply.data);
     pollSignal.throwIfAborted();
@@ -77,7 +80,7 @@ export async function view(context) {
     if (!pinned) ({ index, next } = reply);
     list.fill(rows.map(row), 'No partition matches.');
     const total = pluralize(select ? countPartitions(select) : run.partitions[state ?? 'total'], 'partition');
-    pager.update(next, select && state ? `The ${state} ones of ${total}` : total);
+    pager.update(next, repeated ? `The repeated ones of ${total}` : select && state ? `The ${state} ones of ${total}` : total);
     return undefined;
   });
 

@@ -9,10 +9,11 @@ import { link } from '../router.js';
 import { badge, barOrder, facts, figures, panel, partitionsLink, progress, time } from '../status.js';
 import { amount, duration, isTerminal, number, parseBytes, parseDuration, pluralize, repeatedAttempts, reserved, size } from '../format.js';
 import { jobFacts } from './job_facts.js';
-import { resumeHint } from './run_actions.js';
+import { rerunHint } from './run_actions.js';
 import { failures } from './run_failures.js';
 import { head } from './run_head.js';
-import { pollTimeline, stragglers, workMs } from './timeline.js';
+import { elapsed } from './run_row.js';
+import { hasAllAttempts, pollTimeline, stragglers, workMs } from './timeline.js';
 
 /** @typedef {import('../types').Summary} Summary */
 /** @typedef {import('../types').Job} Job */
@@ -33,7 +34,7 @@ export async function view(context) {
   /** @param {Summary} run */
   function draw(run) {
     show(notes, [run.error, run.conflict && (run.conflict.message ?? 'Outputs conflict.')].map((text) => text && h('p', { class: 'problem pre' }, text)),
-      run.typed && isTerminal(run.status) && run.status !== 'succeeded' && h('p', { class: 'note' }, resumeHint),
+      run.typed && isTerminal(run.status) && run.status !== 'succeeded' && h('p', { class: 'note' }, rerunHint(run)),
       run.waiting?.map((w) => h('p', { class: 'note' }, h('b', {}, 'Waiting: '), w)), run.warnings?.map((w) => h('p', { class: 'note warning' }, w)));
     failed.update(run);
     if (query.get('only')) {
@@ -80,17 +81,18 @@ export async function view(context) {
 /** @param {Summary} run @param {import('../types').Timeline | undefined} t */
 function speed(run, t) {
   const active = !isTerminal(run.status), [low, high] = [run.eta_low, run.eta_high].map((eta) => eta && duration(parseDuration(eta)));
-  const attempts = repeatedAttempts(run);
-  const idle = attempts <= 0 && t?.idle?.reduce((sum, gap) => sum + gap.duration_ms, 0);
-  const firstStart = attempts > 0 ? run.started : t?.start ?? run.started ?? run.ended; // the timeline lacks earlier attempts
+  const attempts = repeatedAttempts(run), complete = hasAllAttempts(run);
+  const idle = complete && t?.idle?.reduce((sum, gap) => sum + gap.duration_ms, 0);
+  const firstStart = (complete ? t?.start : undefined) ?? run.started ?? run.ended;
   return [
-    figures([attempts > 0 ? ['Sum of all attempts', duration(run.totals?.duration_ms ?? 0)] : ['At work', t?.start ? duration(workMs(t)) : '–'],
-      ['Median partition', t?.slow_ms ? duration(t.slow_ms / 3) : '–'],
-      active ? ['Ends in', low === high ? low || '–' : `${low} to ${high}`] : ['Nodes', t ? number(t.lanes.length) + (t.others ? '+' : '') : '–']]),
+    figures([attempts > 0 ? ['Sum of all attempts', duration(run.totals?.duration_ms ?? 0)] : complete ? ['At work', t?.start ? duration(workMs(t)) : '–']
+      : [run.generation > 1 ? 'Took, with the wait for a retry' : 'Took', run.started ? duration(elapsed(run)) : ''],
+      ['Median partition', t?.slow_ms ? duration(t.slow_ms / 3) : active ? '–' : ''],
+      active ? ['Ends in', low === high ? low || '–' : `${low} to ${high}`] : ['Nodes', complete && t?.start ? number(t.lanes.length) + (t.others ? '+' : '') : '']]),
     facts([
       ['Waited to start', duration((firstStart ? Date.parse(firstStart) : Date.now()) - Date.parse(run.submitted))],
       ['Idle in between', idle && duration(idle)], ['Rate', active && run.rate > 0 && `${amount(run.rate)} partitions a second`],
-      ['Repeated', attempts > 0 && pluralize(attempts, 'attempt')],
+      ['Repeated', attempts > 0 && partitionsLink(run, pluralize(attempts, 'attempt'), { repeated: 'true' })],
       ['Backups', run.backups && pluralize(run.backups, 'slow partition') + ' with a second attempt']]),
     t?.slow ? stragglers(t, run, maxStragglers) : run.slowest && [h('p', { class: 'quiet' }, 'Running the longest:'),
       h('ul', {}, run.slowest.map((p) => h('li', {}, partitionsLink(run, `Partition ${p.index}`, { partition: String(p.index) }), ', started ', time(p.started))))]];
@@ -105,7 +107,8 @@ function cost({ totals, typed }, job) {
     figures([['CPU time', duration(totals.cpu_ms)], ['Core-hours', amount(hours.cores)], hours.devices ? ['Device-hours', amount(hours.devices)] : ['GiB-hours', typed?.no_memory ? '–' : amount(hours.memory)]]),
     facts([
       ['Peak memory', peak && (requested ? meter(peak, requested, `${size(peak)} of ${size(requested)} requested`) : size(peak))],
-      ['CPU use', hours.cores && meter(totals.cpu_ms, totals.millicore_ms / 1000, `${number(Math.round(1e5 * totals.cpu_ms / totals.millicore_ms))} % of the reserved cores`)],
+      ['CPU use', hours.cores && meter(totals.cpu_ms, totals.millicore_ms / 1000,
+        `${(totals.cpu_ms / totals.duration_ms).toFixed(1)} cores per task, ${amount(totals.millicore_ms / 1000 / totals.duration_ms)} reserved`)],
       ['GiB-hours', hours.devices && !typed?.no_memory && amount(hours.memory)], ['Stored', totals.stored_bytes && size(totals.stored_bytes)]]),
     h('p', { class: 'quiet' }, `Of ${pluralize(totals.attempts, 'ended attempt')}${stopped ? ` and ${number(stopped)} stopped` : ''}. Hours count what they reserved.`,
       lost > 0 && ` Not counted: ${pluralize(lost, 'lost attempt')}.`)];

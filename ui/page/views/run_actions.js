@@ -9,8 +9,8 @@ import { countPartitions, pluralize, isTerminal, parseRanges } from '../format.j
 /** @typedef {import('../types').RunStub} RunStub */
 /** @typedef {import('../action.js').Action} Action */
 
-/** Nothing runs tasks or collects their outputs after `agent run` has ended. */
-export const resumeHint = 'To retry, run the command again with -resume.';
+/** Nothing runs tasks or collects their outputs after `agent run` has ended. The flag is that of its summary. @param {RunStub} run */
+export function rerunHint({ partitions }) { return `To retry, run the command again with ${partitions.failed && !partitions.cancelled ? '-only-failed' : '-resume'}.`; }
 
 /** @param {RunStub} run */
 export function runActions(run) {
@@ -35,7 +35,7 @@ export function retryButton(text, run, ranges, attributes) {
       command: () => command('job retry', [...partitions ? ['-partition', partitions] : ['-failed'], run.id]),
       run: () => send('POST', runPath(run, 'retry'), { body: partitions ? { partitions } : { failed: true } }),
     };
-  }, { ...attributes, ...run.typed && isTerminal(run.status) && { disabled: true, title: resumeHint } });
+  }, { ...attributes, ...run.typed && isTerminal(run.status) && { disabled: true, title: rerunHint(run) } });
 }
 
 /** Returns the failed and cancelled partitions among some. @param {RunStub} run @param {string} partitions */

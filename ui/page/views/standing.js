@@ -6,7 +6,7 @@ import { h } from '../element.js';
 import { poll } from '../poll.js';
 import { Pager, table } from '../list.js';
 import { read, send } from '../request.js';
-import { badge, runLink, standingLink, time } from '../status.js';
+import { badge, namespaceTag, runLink, standingLink, time } from '../status.js';
 import { pluralize, number } from '../format.js';
 
 /** @typedef {import('../types').Standing} Standing */
@@ -47,7 +47,7 @@ export function obstacle(x) {
 /** @param {Standing} x */
 function row(x) {
   return h('tr', { 'data-key': x.namespace + '/' + x.name }, h('td', {}, outcome(x)),
-    h('td', { class: 'subject' }, standingLink(x), x.namespace !== 'default' && h('span', { class: 'tag' }, x.namespace), obstacle(x)),
+    h('td', { class: 'subject' }, standingLink(x), namespaceTag(x), obstacle(x)),
     h('td', {}, starts(x)), h('td', { 'data-label': 'next' }, x.paused ? badge('paused') : time(x.next)),
     h('td', { class: 'buttons' }, standingActions(x)));
 }

@@ -44,6 +44,9 @@ export function pollTimeline(signal, problem, latest, query, onTimeline) {
 /** Returns the length of a timeline without its idle periods. @param {Timeline} t */
 export function workMs({ start = '', end = '', idle = [] }) { return idle.reduce((ms, gap) => ms - gap.duration_ms, Date.parse(end) - Date.parse(start)); }
 
+/** Whether a timeline has all attempts of a run. It lacks repeated and stopped ones. @param {import('../types').RunStub} run */
+export function hasAllAttempts(run) { return repeatedAttempts(run) <= 0 && !(run.totals?.stopped_attempts ?? run.partitions.cancelled); }
+
 /** Lists the longest attempts. @param {Timeline} t @param {{ id: string }} run @param {number} limit */
 export function stragglers(t, run, limit) {
   const slow = t.lanes.flatMap((l) => (l.tries ?? l.slowest ?? []).filter((x) => isSlow(x, t)).map((x) => ({ ...x, node: l.name })));
@@ -58,15 +61,18 @@ function isSlow(attempt, t) { return attempt.duration_ms > (t.slow_ms ?? Infinit
 
 /** @param {Timeline} t @param {import('../types').Summary} run */
 function drawing(t, run) {
-  if (!t.start) return h('p', { class: 'quiet' }, 'No partition has started yet.');
+  const repeated = repeatedAttempts(run), stopped = run.totals?.stopped_attempts ?? 0, complete = hasAllAttempts(run), gap = complete ? 'idle period' : 'gap';
+  const missing = [repeated > 0 && ['Not shown: ', partitionsLink(run, pluralize(repeated, 'earlier attempt'), { repeated: 'true' }), '. '],
+    stopped > 0 && `Not shown: ${pluralize(stopped, 'stopped attempt')}. `];
+  if (!t.start) return h('p', { class: 'quiet' }, complete ? 'No partition has started yet.' : ['No partition is running or has run to its end. ', missing]);
   const length = Math.max(1, workMs(t)), { idle = [], throughput = [], throughput_ms: period = 1 } = t;
   const [unit, unitMs] = Math.max(...throughput) / period >= 1e-3 ? ['second', 1e3] : Math.max(...throughput) / period >= 1 / 60e3 ? ['minute', 60e3] : ['hour', 3600e3];
   const longest = idle.toSorted((a, b) => b.duration_ms - a.duration_ms).slice(0, maxGapsListed);
   const key = (/** @type {string} */ kind, /** @type {string} */ text) => h('span', {}, h('i', { class: kind }), text);
   return [
-    panel(`${duration(length)} at work`, h('p', { class: 'quiet' }, `From ${fullTime(t.start)}. `,
-      repeatedAttempts(run) > 0 && `Not shown: ${pluralize(repeatedAttempts(run), 'earlier attempt')}, which may have run in periods that look idle. `,
-      idle.length > 0 && `${pluralize(idle.length, 'idle period')} folded: ${longest.map((g) => `${duration(g.duration_ms)} at ${duration(g.at_ms)}`).join(', ')}${idle.length > longest.length ? ', …' : '.'} `,
+    panel(`${duration(length)} ${complete ? 'at work' : 'of the latest attempts'}`, h('p', { class: 'quiet' }, `From ${fullTime(t.start)}. `,
+      missing, !complete && 'Such attempts may have run before, between or after these. ',
+      idle.length > 0 && `${pluralize(idle.length, gap)} folded: ${longest.map((g) => `${duration(g.duration_ms)} at ${duration(g.at_ms)}`).join(', ')}${idle.length > longest.length ? ', …' : '.'} `,
       t.bucket_ms > 0 && `The height of a lane shows how many partitions ran within ${duration(t.bucket_ms)}. `, t.others > 0 && `Not drawn: ${pluralize(t.others, 'attempt')} on further nodes.`),
     throughput.some(Boolean) && h('div', { class: 'lane' }, h('span', { class: 'name' }, 'Throughput'), columnChart({
       label: 'Partitions ended', format: (n) => `${amount(n)} per ${unit}`,
@@ -74,7 +80,7 @@ function drawing(t, run) {
     })),
     h('div', { class: 'lane' }, h('span'), h('div', { class: 'axis quiet' }, [0, 1, 2, 3, 4].map((i) => h('span', {}, duration(length * i / 4))))),
     t.lanes.map((l) => lane(l, t, length, run)),
-    h('p', { class: 'scale quiet' }, key('succeeded', 'succeeded'), key('running', 'running'), key('failed', 'failed'), key('slow', 'straggler'), idle.length > 0 && key('idle', 'idle period'))),
+    h('p', { class: 'scale quiet' }, key('succeeded', 'succeeded'), key('running', 'running'), key('failed', 'failed'), key('slow', 'straggler'), idle.length > 0 && key('idle', gap))),
     t.slow && panel('Stragglers', stragglers(t, run, maxListed)),
   ];
 }
@@ -94,7 +100,7 @@ function lane(l, t, length, run) {
   });
   const height = Math.max(1, rows.length), limit = Math.max(1, ...l.busy ?? []);
   const area = l.busy && svg('path', { class: 'busy', d: `M0 ${height}` + l.busy.map((n) => `V${(height * (1 - n / limit)).toFixed(2)}h${t.bucket_ms}`).join('') + `V${height}` });
-  const folds = t.idle?.map((g) => svg('path', { class: 'fold', d: `M${g.at_ms} 0V${height}` }, svg('title', {}, 'idle for ' + duration(g.duration_ms))));
+  const folds = t.idle?.map((g) => svg('path', { class: 'fold', d: `M${g.at_ms} 0V${height}` }, svg('title', {}, 'folded: ' + duration(g.duration_ms))));
   return h('div', { class: 'lane', 'data-key': l.node }, h('span', { class: 'name' }, oneLine(l.name || l.node), h('small', { class: 'quiet' }, counts)),
     svg('svg', { role: 'img', 'aria-label': counts, viewBox: `0 0 ${length} ${height}`, preserveAspectRatio: 'none', width: '100%', height: Math.min(Math.max(44, height * 16), t.lanes.length > 4 ? 120 : 320) }, area, marks, folds));
 }
