@@ -402,6 +402,12 @@ func (a *Agent) runServer(ctx context.Context) error {
 }
 
 func (a *Agent) runClients(ctx context.Context) error {
+	if a.opts.Job != nil && a.server != nil { // it leads within milliseconds, and a client that comes too early backs off for longer
+		select {
+		case <-a.server.Ready():
+		case <-ctx.Done():
+		}
+	}
 	g, ctx := errgroup.WithContext(ctx)
 	for _, c := range a.clients {
 		g.Go(func() error { return c.Run(ctx) })
