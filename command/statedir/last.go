@@ -43,7 +43,8 @@ func (d *Dir) KeepAgentDir(dir string) {
 func (d *Dir) SaveLast(run sheaf.RunStub, address string) {
 	runs := filepath.Dir(d.Path)
 	if previous := readLast(runs); previous != nil && previous.Dir != filepath.Base(d.Path) && isTemporary(previous.Dir) {
-		d.superseded = filepath.Join(runs, previous.Dir)
+		// This mostly waits for the disk, so it happens while the tasks run.
+		defer d.removals.Go(func() { remove(filepath.Join(runs, previous.Dir)) })
 	}
 	data, _ := json.Marshal(Last{Run: run.ID, Namespace: run.Namespace, Address: address, Dir: filepath.Base(d.Path),
 		Submitted: time.Now()})

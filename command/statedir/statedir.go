@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/sheaf-run/agent/command/userfile"
@@ -33,9 +34,9 @@ var ErrLocked = errors.New("its state is locked")
 
 // Dir is the locked state directory of one command.
 type Dir struct {
-	Path       string
-	lock       *os.File
-	superseded string // a temporary directory that had the last run before this one
+	Path     string
+	lock     *os.File
+	removals sync.WaitGroup // of a temporary directory that had the last run before this one
 }
 
 // Open creates and locks the directory of a command in the working directory. The strings of key identify the command; only their
@@ -170,9 +171,7 @@ func isAt(f *os.File, path string) bool {
 func (d *Dir) Close() {
 	now := time.Now()
 	_ = os.Chtimes(d.lock.Name(), now, now) // otherwise its age counts from the start of the run
-	if d.superseded != "" {
-		remove(d.superseded)
-	}
+	d.removals.Wait()
 	d.prune(now, defaultLimits)
 	_ = d.lock.Close() // its content is only for messages
 	if isObsolete(d.Path) {
