@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 )
 
 // maxListed bounds the entries, other than items, of a directory or glob that the command names: each small file is read.
@@ -100,8 +101,16 @@ func (s *codeSearch) isOut(path string) bool {
 // isInput reports whether a path is a regular file to which the output of this process is not redirected.
 func isInput(path string) bool {
 	info, err := os.Stat(path)
-	return err == nil && info.Mode().IsRegular() && !slices.ContainsFunc([]*os.File{os.Stdout, os.Stderr}, func(f *os.File) bool {
-		stream, err := f.Stat()
-		return err == nil && os.SameFile(info, stream)
-	})
+	return err == nil && isInputFile(info)
 }
+
+func isInputFile(info fs.FileInfo) bool {
+	stdout, stderr := outputStreams()
+	return info.Mode().IsRegular() && !os.SameFile(info, stdout) && !os.SameFile(info, stderr)
+}
+
+var outputStreams = sync.OnceValues(func() (stdout, stderr fs.FileInfo) {
+	stdout, _ = os.Stdout.Stat() // SameFile accepts nil
+	stderr, _ = os.Stderr.Stat()
+	return stdout, stderr
+})

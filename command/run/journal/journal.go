@@ -244,11 +244,14 @@ func (j *Journal) record(units []int32, outputs []string, stdout func(io.Writer)
 	j.checkSources(false)
 }
 
-func (j *Journal) append(e entry) {
+func (j *Journal) append(entries ...entry) {
 	if j.file == nil {
 		return
 	}
-	j.buf = appendEntry(j.buf[:0], e)
+	j.buf = j.buf[:0]
+	for _, e := range entries {
+		j.buf = appendEntry(j.buf, e)
+	}
 	if _, err := j.file.Write(j.buf); err != nil {
 		j.opts.Warn(fmt.Sprintf("cannot record finished items, so -resume would run them again: %v", err))
 		_ = j.file.Close() // the error was reported

@@ -47,14 +47,16 @@ func (j *Journal) recordProducts() map[string]bool {
 	}
 	s := j.named.search
 	type key struct{ dir, stem string } // dir is "" for any
-	owners, dirs := map[key][]string{}, map[string]bool{}
-	for i := range min(j.plan.Items, maxProducts) {
-		path := s.clean(j.plan.Name(i))
+	count := min(j.plan.Items, maxProducts)
+	owners, dirs := make(map[key][]string, 4*count), map[string]bool{} // most names have two stems
+	for i := range count {
+		name := j.plan.Name(i)
+		path := s.clean(name)
 		dir := filepath.Dir(path)
 		dirs[dir] = false
 		for stem := filepath.Base(path); stem != ""; stem = stem[:max(strings.LastIndexByte(stem, '.'), 0)] {
 			for _, k := range []key{{dir, stem}, {"", stem}} {
-				owners[k] = append(owners[k], j.plan.Name(i))
+				owners[k] = append(owners[k], name)
 			}
 		}
 	}
@@ -64,6 +66,7 @@ func (j *Journal) recordProducts() map[string]bool {
 			dirs[s.clean(word)] = true
 		}
 	}
+	var records []entry
 	for dir, general := range dirs {
 		entries, _ := os.ReadDir(dir) // tasks cannot read it either
 		for _, e := range entries {
@@ -78,21 +81,34 @@ func (j *Journal) recordProducts() map[string]bool {
 			if items == nil || len(items) > maxOwners || len(found) >= maxProducts || s.isItem(path) || s.isOut(path) {
 				continue
 			}
-			info, err := e.Info()
-			if err != nil {
-				continue
-			}
-			_, changed := inodeState(info)
-			if (changed > j.started || j.killed.has(changed)) && (e.IsDir() || isInput(path)) {
+			if p, ok := j.newProduct(path); ok {
 				found[path] = true
-				p := statProduct(path)
 				for _, item := range items {
-					j.append(p.entry(item))
+					records = append(records, p.entry(item))
 				}
 			}
 		}
 	}
+	j.append(records...)
 	return found
+}
+
+// newProduct returns the file or directory at a path as a product, if it was written during this run or the killed one before it.
+func (j *Journal) newProduct(path string) (p product, ok bool) {
+	info, err := os.Lstat(path)
+	if err != nil {
+		return p, false
+	}
+	if _, changed := inodeState(info); changed <= j.started && !j.killed.has(changed) {
+		return p, false
+	}
+	if !info.Mode().IsRegular() {
+		return statProduct(path), info.IsDir() || isInput(path)
+	}
+	var files fileSet
+	files.add(path, info)
+	files.addWriteAheadLog(path, info.Size())
+	return product{path, files.stamp.Visible}, isInputFile(info)
 }
 
 // loadProducts returns the products of earlier runs by their items.
