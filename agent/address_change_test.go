@@ -138,7 +138,7 @@ func TestServerIDAfterPowerFailure(t *testing.T) {
 		t.Fatal(err)
 	}
 	dir := filepath.Join(conf.DataDir, "server")
-	if _, err := consensus.ReadIdentity(dir, want, "eu"); err != nil {
+	if _, err := consensus.ReadIdentity(nil, dir, want, "eu"); err != nil {
 		t.Fatal(err)
 	}
 	for name, lose := range map[string]func(path string) error{

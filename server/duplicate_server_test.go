@@ -57,7 +57,7 @@ func TestCopiedServer(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "in use by another agent") {
 		t.Errorf("second agent with the same directory: got %v, want an error that it is in use", err)
 	}
-	if _, err := consensus.ReadIdentity(dir, "b", "test"); err != nil {
+	if _, err := consensus.ReadIdentity(nil, dir, "b", "test"); err != nil {
 		t.Errorf("directory after the second agent: got %v, want it intact", err)
 	}
 	clone, _ := startMember(t, serverSpec{name: "clone", id: "b", join: join, dir: copied})
@@ -83,7 +83,7 @@ func TestCopiedServer(t *testing.T) {
 	if err := second.stop(); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := consensus.ReadIdentity(copied, "b", "test"); !errors.Is(err, consensus.ErrForeign) {
+	if _, err := consensus.ReadIdentity(nil, copied, "b", "test"); !errors.Is(err, consensus.ErrForeign) {
 		t.Errorf("copy while the original is down: got %v, want ErrForeign", err)
 	}
 	older, _ := startMember(t, serverSpec{name: "older", id: "b", join: join, dir: another})

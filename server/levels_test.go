@@ -98,7 +98,7 @@ func TestDirectoryOfANewerLevel(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "raft", "identity.json"), []byte(content), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	_, err := consensus.ReadIdentity(dir, "a", "test")
+	_, err := consensus.ReadIdentity(nil, dir, "a", "test")
 	if sheaf.ClassOf(err) != sheaf.Invalid || !strings.Contains(err.Error(),
 		fmt.Sprint("was written by a newer version: its format is 99, and this version reads up to ", 1+level.Newest)) {
 		t.Errorf("a directory of level 98: got %v, want Invalid", err)

@@ -14,7 +14,7 @@ import (
 // Recover makes the remaining servers a cluster again, using the data directory of a stopped server. See
 // consensus.Recover.
 func Recover(dataDir string, peers []consensus.Peer, log *slog.Logger) (consensus.Archive, error) {
-	chunks, err := state.OpenFileChunks(filepath.Join(dataDir, "manifests"))
+	chunks, err := state.OpenFileChunks(nil, filepath.Join(dataDir, "manifests"))
 	if err != nil {
 		return consensus.Archive{}, fmt.Errorf("open the shard manifests: %w", err)
 	}

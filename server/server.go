@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 
+	"github.com/sheaf-run/agent/internal/durable"
 	"github.com/sheaf-run/agent/internal/gossip"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/internal/wire"
@@ -144,10 +145,14 @@ func New(c Config) (*Server, error) {
 	identity := consensus.Identity{Server: c.ID, Region: c.Region}
 	var chunks state.ChunkStore = new(state.MemoryChunks)
 	if c.DataDir != "" {
-		if identity, err = consensus.ReadIdentity(c.DataDir, c.ID, c.Region); err != nil {
+		var disk *durable.Disk
+		if c.Temporary {
+			disk = durable.Temporary()
+		}
+		if identity, err = consensus.ReadIdentity(disk, c.DataDir, c.ID, c.Region); err != nil {
 			return nil, err
 		}
-		if chunks, err = state.OpenFileChunks(filepath.Join(c.DataDir, "manifests")); err != nil {
+		if chunks, err = state.OpenFileChunks(disk, filepath.Join(c.DataDir, "manifests")); err != nil {
 			return nil, fmt.Errorf("open the shard manifests: %w", err)
 		}
 	} else if identity.Server == "" {

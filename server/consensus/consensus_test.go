@@ -109,7 +109,7 @@ func identity(t *testing.T, dir, id string) consensus.Identity {
 	if dir == "" {
 		return consensus.Identity{Server: id, Region: "test"}
 	}
-	identity, err := consensus.ReadIdentity(dir, id, "test")
+	identity, err := consensus.ReadIdentity(nil, dir, id, "test")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -427,7 +427,7 @@ func TestRestartWithoutQuorum(t *testing.T) {
 
 func TestForeignDirectory(t *testing.T) {
 	dir := t.TempDir()
-	if _, err := consensus.ReadIdentity(dir, "one", "eu"); err != nil {
+	if _, err := consensus.ReadIdentity(nil, dir, "one", "eu"); err != nil {
 		t.Fatal(err)
 	}
 	path := filepath.Join(dir, "raft", "identity.json")
@@ -436,18 +436,18 @@ func TestForeignDirectory(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, c := range []struct{ id, region string }{{"one", "us"}, {"two", "eu"}} {
-		if _, err := consensus.ReadIdentity(dir, c.id, c.region); !errors.Is(err, consensus.ErrForeign) {
+		if _, err := consensus.ReadIdentity(nil, dir, c.id, c.region); !errors.Is(err, consensus.ErrForeign) {
 			t.Errorf("as %s in %s: got %v, want ErrForeign", c.id, c.region, err)
 		}
 	}
-	if identity, err := consensus.ReadIdentity(dir, "", "eu"); err != nil || identity.Server != "one" {
+	if identity, err := consensus.ReadIdentity(nil, dir, "", "eu"); err != nil || identity.Server != "one" {
 		t.Errorf("as the owner: got %+v (%v), want server one", identity, err)
 	}
 	newer := bytes.Replace(before, []byte(`"format":1`), []byte(`"format":99`), 1)
 	if err := os.WriteFile(path, newer, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := consensus.ReadIdentity(dir, "", "eu"); !errors.Is(err, consensus.ErrForeign) {
+	if _, err := consensus.ReadIdentity(nil, dir, "", "eu"); !errors.Is(err, consensus.ErrForeign) {
 		t.Errorf("newer format: got %v, want ErrForeign", err)
 	}
 	if after, _ := os.ReadFile(path); !bytes.Equal(after, newer) {

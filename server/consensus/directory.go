@@ -49,8 +49,8 @@ func NewID() string {
 
 // ReadIdentity returns the server's identity from a data directory, and creates one if there is none. If id is empty,
 // it uses the existing ID or a new one. The directory of another server or region, or of a newer version, is
-// ErrForeign and is left unchanged.
-func ReadIdentity(dataDir, id, region string) (Identity, error) {
+// ErrForeign and is left unchanged. A nil disk syncs a new identity.
+func ReadIdentity(disk *durable.Disk, dataDir, id, region string) (Identity, error) {
 	path := filepath.Join(dataDir, "raft", "identity.json")
 	data, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -61,7 +61,7 @@ func ReadIdentity(dataDir, id, region string) (Identity, error) {
 			id = NewID()
 		}
 		identity := Identity{Format: dirFormat(level.First), Server: id, Region: region}
-		return identity, identity.write(nil, dataDir)
+		return identity, identity.write(disk, dataDir)
 	}
 	if err != nil {
 		return Identity{}, fmt.Errorf("read the server's identity: %w", err)
@@ -170,7 +170,7 @@ func openLog(path string, noSync bool) (s store, err error) {
 		Path: path, NoSync: noSync,
 		// The list of free pages is rebuilt when the file is opened, instead of being written with every entry.
 		BoltOptions: &bbolt.Options{Timeout: lockTimeout, NoFreelistSync: true, FreelistType: bbolt.FreelistMapType,
-			InitialMmapSize: initialMmap},
+			InitialMmapSize: initialMmap, NoGrowSync: noSync},
 	})
 	if err != nil {
 		return nil, fmt.Errorf("open the raft log %s: %w", path, err)

@@ -123,7 +123,7 @@ func TestFirstHandshakeSetsCluster(t *testing.T) {
 			t.Errorf("handshake %d: got %v and cluster %q, want %+v", i, err, *n.cluster.Load(), c)
 		}
 	}
-	if identity, err := ReadIdentity(n.config.DataDir, "s", "r"); err != nil || identity.Cluster != first {
+	if identity, err := ReadIdentity(nil, n.config.DataDir, "s", "r"); err != nil || identity.Cluster != first {
 		t.Errorf("after a restart: got %+v (%v), want cluster %s", identity, err, first)
 	}
 }

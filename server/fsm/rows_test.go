@@ -20,7 +20,7 @@ func TestRowsInSnapshots(t *testing.T) {
 	if _, err := s.m.Image().WriteTo(&image); err != nil {
 		t.Fatal(err)
 	}
-	files, err := state.OpenFileChunks(t.TempDir())
+	files, err := state.OpenFileChunks(nil, t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}

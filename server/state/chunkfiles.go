@@ -21,9 +21,9 @@ type FileChunks struct {
 	dirty map[string]bool // files and directories written to since the last Sync
 }
 
-// OpenFileChunks uses dir, and creates it if it does not exist.
-func OpenFileChunks(dir string) (*FileChunks, error) {
-	if err := durable.MkdirAll(dir, 0o700); err != nil {
+// OpenFileChunks uses dir, and creates it if it does not exist. A nil disk syncs its name.
+func OpenFileChunks(disk *durable.Disk, dir string) (*FileChunks, error) {
+	if err := disk.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("create the manifest directory: %w", err)
 	}
 	return &FileChunks{dir: dir, dirty: map[string]bool{}}, nil

@@ -68,7 +68,7 @@ func image(t *testing.T, s *state.Store) []byte {
 
 func TestSnapshotRoundTrip(t *testing.T) {
 	s := newStore(t, &state.MemoryChunks{}, 3)
-	files, err := state.OpenFileChunks(filepath.Join(t.TempDir(), "manifests"))
+	files, err := state.OpenFileChunks(nil, filepath.Join(t.TempDir(), "manifests"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -137,7 +137,7 @@ func TestCorruptSnapshotsAreRejected(t *testing.T) {
 
 func TestChunksAreCheckedAgainstTheirDigest(t *testing.T) {
 	dir := t.TempDir()
-	files, err := state.OpenFileChunks(dir)
+	files, err := state.OpenFileChunks(nil, dir)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -169,7 +169,7 @@ func TestChunksAreCheckedAgainstTheirDigest(t *testing.T) {
 }
 
 func TestChunkStores(t *testing.T) {
-	files, err := state.OpenFileChunks(filepath.Join(t.TempDir(), "a"))
+	files, err := state.OpenFileChunks(nil, filepath.Join(t.TempDir(), "a"))
 	if err != nil {
 		t.Fatal(err)
 	}
