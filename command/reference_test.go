@@ -76,10 +76,14 @@ func describeAll(b *strings.Builder, group *cobra.Command) {
 	}
 }
 
+// indentedLines matches a table or an example in a help text. It becomes a paragraph of its own, so that its lines are not joined.
+var indentedLines = regexp.MustCompile(`(?m)(^  .*\n?)+`)
+
 // describe writes a command's usage, description, flags and examples.
 func describe(b *strings.Builder, c *cobra.Command) {
 	fmt.Fprintf(b, "\n### %s\n\n`%s %s`\n", c.CommandPath(), c.Parent().CommandPath(), c.Use)
-	for _, paragraph := range strings.Split(strings.ReplaceAll(c.Long, exit.Help, ""), "\n\n") {
+	long := indentedLines.ReplaceAllString(strings.ReplaceAll(c.Long, exit.Help, ""), "\n$0\n")
+	for _, paragraph := range strings.Split(long, "\n\n") {
 		paragraph = strings.Trim(paragraph, "\n")
 		switch {
 		case strings.HasPrefix(paragraph, "  ") && strings.Contains(paragraph, "agent "):
@@ -125,7 +129,7 @@ func flagTable(flags *pflag.FlagSet) string {
 }
 
 // literal matches flags, the "-" for stdin, and environment variables.
-var literal = regexp.MustCompile(`(^|[\s(])(-[a-z][a-z-]*|SHEAF_[A-Z_]+|- )`)
+var literal = regexp.MustCompile(`(^|[\s(])(-[a-z][a-z0-9-]*|SHEAF_[A-Z_]+|- )`)
 
 // markdown converts text of the help to Markdown, with literals as code.
 func markdown(text string) string {
