@@ -86,6 +86,9 @@ var slurmScenarios = []struct {
 		echo old >> $dir/log; flock -u 8; wait $!`},
 	{name: "walltime", long: true, want: "0\n7\n2\nclean\n", script: `
 		slurm -q x -checkpoint -walltime 1m -- "$count" 2> ~/err; cut -d' ' -f1 starts; cut -d' ' -f2 starts | uniq | wc -l; clean`},
+	// The variable acts like the default of a partition: the command does not know the limit.
+	{name: "no time for the timeout", want: "exit 5\nclean\n", script: `
+		SBATCH_TIMELIMIT=1 fails "leaves before the task's timeout of 50s" slurm x -timeout 50s -- true {}; clean`},
 	{name: "replaced before its first checkpoint", want: "0\n", script: `
 		slurm -q x -checkpoint -- '[ -e started ] && exit; : > started; while :; do sleep 1 & wait; done; : {}' 2> ~/err &
 		await '[ -e started ]'; scancel $(queue); wait $!; echo $?; grep continued ~/err`},

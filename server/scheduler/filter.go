@@ -152,10 +152,10 @@ func rejectNode(r *Request, n *Node, required *match.Requirement) (Code, string)
 // rejectTransient returns why a transient client cannot do work whose requirements it meets.
 func rejectTransient(r *Request, n *Node) (Code, string) {
 	switch {
-	case n.Transient == nil || r.Kind == Split:
+	case n.Transient == nil:
 	case r.Kind == Merge:
 		return Transient, "is transient, and merges no results"
-	case n.TimeLeft != 0 && time.Duration(r.Job.Task.Timeout) > n.TimeLeft:
+	case n.TimeLeft != 0 && time.Duration(r.Job.Task.Timeout) > n.TimeLeft: // a split too, or the node would seem useful to its pool
 		return Transient, fmt.Sprintf("leaves before the task's timeout of %v would pass", r.Job.Task.Timeout)
 	}
 	return "", ""
