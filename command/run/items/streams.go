@@ -24,7 +24,8 @@ func (l *List) dropStreams() error {
 	}
 	n, dropped := 0, ""
 	for m, path := range l.values {
-		if info, err := os.Stat(path); err == nil && slices.ContainsFunc(streams, func(s fs.FileInfo) bool { return os.SameFile(s, info) }) {
+		info, err := os.Stat(path)
+		if err == nil && slices.ContainsFunc(streams, func(s fs.FileInfo) bool { return os.SameFile(s, info) }) {
 			dropped, l.Notes = path, append(l.Notes, fmt.Sprintf("skipped %q: the output of this run goes to it", path))
 			continue
 		}
