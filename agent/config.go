@@ -133,7 +133,16 @@ type ClientConfig struct {
 
 // ExecConfig configures the exec driver.
 type ExecConfig struct {
-	Users string `hcl:"users,optional"` // range of user IDs, from which each namespace gets one
+	Users     string `hcl:"users,optional"`      // range of user IDs, from which each namespace gets one
+	HideFiles *bool  `hcl:"hide_files,optional"` // hide the agent's files from tasks; default: with ACLs, if that closes no directory
+}
+
+// over returns e with the settings of earlier that it lacks. Either may be nil.
+func (e *ExecConfig) over(earlier *ExecConfig) *ExecConfig {
+	if e == nil || earlier == nil {
+		return cmp.Or(e, earlier)
+	}
+	return &ExecConfig{Users: cmp.Or(e.Users, earlier.Users), HideFiles: cmp.Or(e.HideFiles, earlier.HideFiles)}
 }
 
 // ACLConfig configures access control for the API.
@@ -294,7 +303,7 @@ func (c Config) merge(o Config) Config {
 			o.Client.FileRoots = append(c.Client.FileRoots, o.Client.FileRoots...)
 			o.Client.S3 = append(c.Client.S3, o.Client.S3...)
 			o.Client.HTTPS = append(c.Client.HTTPS, o.Client.HTTPS...)
-			o.Client.Exec = cmp.Or(o.Client.Exec, c.Client.Exec) // a file that adds a file root must not end the isolation
+			o.Client.Exec = o.Client.Exec.over(c.Client.Exec) // a file that adds a file root must not end the isolation
 		}
 		c.Client = o.Client
 	}

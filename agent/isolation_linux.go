@@ -14,7 +14,10 @@ const packageConfigDir = "/etc/sheaf.d"
 
 // isolation sets what a client hides from jobs, and the users of its namespaces.
 func (c Config) isolation(dst *client.Config) (err error) {
-	dst.Isolate = c.ACL != nil && c.ACL.Enabled
+	if c.Client.Exec != nil {
+		dst.HideFiles = c.Client.Exec.HideFiles
+	}
+	dst.Isolate = c.ACL != nil && c.ACL.Enabled || dst.HideFiles != nil && *dst.HideFiles
 	if e := c.Client.Exec; e != nil && e.Users != "" {
 		if dst.Users, err = users.ParseRange(e.Users); err != nil {
 			return err

@@ -90,6 +90,8 @@ type Config struct {
 	// Isolate hides the client's directory and Private from jobs, as far as the machine allows.
 	Isolate bool
 	Private []string // absolute paths of the agent's files and directories
+	// HideFiles says whether Isolate applies to exec tasks. If nil it does, unless they could then no longer write to some directory.
+	HideFiles *bool
 	// Users are the IDs from which each namespace gets a user for its exec tasks. They imply Isolate.
 	Users users.Range
 

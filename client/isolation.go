@@ -23,6 +23,9 @@ func (c Config) checkUsers() error {
 	i := slices.IndexFunc(c.Drivers, func(d Driver) bool { return d.Name == "exec" })
 	switch {
 	case !c.hasUsers():
+	case c.HideFiles != nil && !*c.HideFiles:
+		return sheaf.Invalid.New("the users of namespaces never see the agent's files").WithField("client.exec.hide_files").
+			WithHint("remove hide_files or users")
 	case slices.ContainsFunc(c.Drivers, func(d Driver) bool { return d.Name == apptainer.Name }):
 		return sheaf.Invalid.New("the driver apptainer cannot run tasks as other users, so they could read all namespaces' files").
 			WithField("client.exec.users").WithHint("set client.drivers to a list without apptainer; containerd runs the same images")
@@ -56,6 +59,11 @@ func (c *Client) isolation() (i worker.Isolation, err error) {
 	if k < 0 || hidden == nil {
 		return i, nil
 	}
+	if reason := c.reasonNotToHide(); reason != "" {
+		c.cfg.Logger.Warn("exec tasks can read the agent's keys and the results of all namespaces", "reason", reason,
+			"remedy", `set exec { hide_files = true }, or run the agent as root with exec { users = "200000-200999" }`)
+		return i, nil
+	}
 	c.cfg.Drivers = slices.Clone(c.cfg.Drivers)
 	d := &c.cfg.Drivers[k]
 	d.Env = append(slices.Clip(d.Env), exec.Isolation{Hidden: hidden, Users: c.cfg.hasUsers()}.Setting())
@@ -64,6 +72,20 @@ func (c *Client) isolation() (i worker.Isolation, err error) {
 		i.Users, err = users.Open(filepath.Join(c.dir, "users.json"), c.cfg.Users)
 	}
 	return i, err
+}
+
+// reasonNotToHide returns why exec tasks keep their access to the agent's files, or "". Unless it is configured, hiding must not break
+// the jobs that a cluster ran before its upgrade.
+func (c *Client) reasonNotToHide() string {
+	switch hide := c.cfg.HideFiles; {
+	case hide != nil && !*hide:
+		return "hide_files is false"
+	case hide == nil && os.Geteuid() != 0:
+		if dirs := (exec.Isolation{Hidden: c.hidden()}).ClosedDirs(); len(dirs) > 0 {
+			return "without root, hiding them keeps tasks from creating files in " + strings.Join(dirs, ", ")
+		}
+	}
+	return ""
 }
 
 // warnExposed logs what the drivers cannot hide.

@@ -79,6 +79,11 @@ func withoutUsers(conf string) string {
 	return regexp.MustCompile(`(?m)^ *users =.*$`).ReplaceAllString(conf, "")
 }
 
+// hidingFiles is for an agent without root, whose home directory is a parent of its files.
+func hidingFiles(conf string) string {
+	return regexp.MustCompile(`(?m)^ *users =.*$`).ReplaceAllString(conf, "hide_files = true")
+}
+
 func check(t *testing.T, errs ...error) {
 	t.Helper()
 	for _, err := range errs {

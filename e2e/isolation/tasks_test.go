@@ -82,7 +82,7 @@ func TestWhatTasksFind(t *testing.T) {
 	}{
 		{name: "packages", method: "users"},
 		{name: "root with ACLs", method: "mounts", edit: withoutUsers, want: shared + " project variable"},
-		{name: "without root", method: "landlock", uid: nobody, edit: withoutUsers, want: shared + " secret"},
+		{name: "without root", method: "landlock", uid: nobody, edit: hidingFiles, want: shared + " secret"},
 		// This shows that the search works, and that nothing changes for such a cluster.
 		{name: "no ACLs", edit: func(conf string) string { return strings.Split(withoutUsers(conf), "acl {")[0] },
 			want: shared + " agentvariable checkpoint environment key names output project result scratch secret token upload " +
@@ -120,6 +120,18 @@ func TestWhatTasksFind(t *testing.T) {
 				t.Errorf("got the closed directories %q, want the home directory only with Landlock", closed)
 			}
 		})
+	}
+}
+
+// TestUpgradeKeepsDirectoriesOpen: with ACLs and without root, tasks could no longer create files in the home directory.
+func TestUpgradeKeepsDirectoriesOpen(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, nobody, withoutUsers, "")
+	if got := n.run("a", jobFile(t, "echo kept > /srv/home/new; cat /srv/home/new", "", "")); got != "kept\n" {
+		t.Errorf("got %q, want the content of a new file in the home directory", got)
+	}
+	if !strings.Contains(n.Log(), "exec tasks can read the agent's keys") {
+		t.Errorf("got no warning that nothing is hidden:\n%s", n.Log())
 	}
 }
 
@@ -171,7 +183,7 @@ func TestTasksWork(t *testing.T) {
 			t.Parallel()
 			edit, wantUser := func(conf string) string { return conf }, regexp.MustCompile(`^200\d\d\d$`)
 			if uid != 0 {
-				edit, wantUser = withoutUsers, regexp.MustCompile(`^65534$`)
+				edit, wantUser = hidingFiles, regexp.MustCompile(`^65534$`)
 			}
 			n := startNode(t, uid, edit, "")
 			harness.WriteFile(t, n.srv+"/data/file", " input\n")
