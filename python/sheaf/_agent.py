@@ -1,5 +1,6 @@
 """Finds the binary, and translates keyword arguments to its flags."""
 
+import difflib
 import os
 import re
 import shutil
@@ -15,6 +16,11 @@ _ADVICE = {"add -python or -conda FILE": "add python=True or conda=FILE",
            "return results from the call or write a new file in each call, and print logs",
            "print to stdout, or write one file": "return the data, or write one file"}
 _RENAMED = {"jobs": "j", "with_": "with", "variables": "var", "params": "param"}
+_COMMON = "jobs", "cores", "gpus", "memory", "max_memory", "env", "with_", "timeout", "retries", "interpreter"
+_SET_UP = "set up in the __init__ of a class for sheaf.map, or in a function of a module with functools.cache that each call uses"
+# The keywords of concurrent.futures, multiprocessing and joblib.
+_REMEDIES = {"initializer": _SET_UP, "initargs": _SET_UP, "chunksize": "sheaf.map has batch_size=N",
+             **dict.fromkeys(["n_jobs", "max_workers", "num_workers", "workers", "processes"], "write jobs=N")}
 
 
 def find() -> str:
@@ -43,9 +49,21 @@ def flags(options: Mapping[str, Any]) -> list[str]:
             value = f"{value}B"
         elif isinstance(value, Mapping):
             value = [f"{key}={_text(v)}" for key, v in value.items() if v is not None]
-        flag = "-" + _RENAMED.get(name, name.replace("_", "-"))
-        result += [f"{flag}={_text(v)}" for v in (value if isinstance(value, (list, tuple)) else [value])]
+        result += [f"{_flag(name)}={_text(v)}" for v in (value if isinstance(value, (list, tuple)) else [value])]
     return result
+
+
+def _flag(name: str) -> str:
+    return "-" + _RENAMED.get(name, name.replace("_", "-"))
+
+
+def check_keywords(error: str, options: Mapping[str, Any]) -> None:
+    """Raises a TypeError if the binary has not known the flag of an option."""
+    for name in options:
+        if re.match(rf"unknown flag: {re.escape(_flag(name))}(?![\w-])", error):
+            similar = [f"write {known}=" for known in difflib.get_close_matches(name, _COMMON, 1)]
+            remedy = _REMEDIES.get(name) or "".join(similar) or "see help(sheaf.map), and the flags in `agent run -help`"
+            raise TypeError(f"unexpected keyword argument {name!r}\n{remedy}")
 
 
 def advice(text: str) -> str:

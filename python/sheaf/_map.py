@@ -151,7 +151,7 @@ class _Run:
             seen[key] += 1
             self.keys.append(key if seen[key] == 1 else key + b"%d" % seen[key])
         items = ((self.items.item(index), key in finished) for index, key in enumerate(self.keys))
-        if stale := self.store.watch([function, self.survey.literals()], items):
+        if stale := self.store.watch([function, self.survey.literals()], items, self.stamps.known):
             show("stderr", f"warning: files that the function names have changed, but finished items do not run again: {short(stale)}\n"
                            "if it reads them, change the key of resume, or name them in with_\n")
         if self.items.count is None:  # the workers compare the content

@@ -13,6 +13,7 @@ import pickle
 import sqlite3
 import stat
 import sys
+import tempfile
 import time
 import types
 from collections import Counter
@@ -34,6 +35,8 @@ _LOCK_SECONDS = 60
 _MAX_SEARCHED_BYTES = 64 << 10
 # The pairs of an item and a directory of the function that are tried as paths.
 _MAX_JOINED_PATHS = 100_000
+# The entries of a directory of the function that are compared.
+_MAX_WALKED_ENTRIES = 10_000
 _MAX_PATH_LENGTH = 4096
 DIGEST_BYTES = 16
 # Attributes of a class that Python fills in as it goes, or that depend on the line of the class.
@@ -180,36 +183,51 @@ def _stamp(path: str | bytes) -> str:
     return "directory" if stat.S_ISDIR(info.st_mode) else f"{info.st_size} {info.st_mtime_ns}"
 
 
+def _watched_stamp(path: str) -> str:
+    """That of a directory covers its first files, without hidden ones and code. It is empty if there are none."""
+    if not os.path.isdir(path):
+        return _stamp(path)
+    found: list[tuple[str, str]] = []
+    left = _MAX_WALKED_ENTRIES
+    for parent, directories, files in os.walk(path):
+        directories[:] = sorted(name for name in directories if not name.startswith((".", "__pycache__")))
+        paths = (os.path.join(parent, name) for name in sorted(files)[:left] if name[0] != "." and not name.endswith(".py"))
+        found += [(name, _stamp(name)) for name in paths]
+        if (left := left - len(files) - 1) <= 0:
+            break
+    return digest(ascii(found).encode()).hex() if found else ""
+
+
 class Stamps:
     """The files that items name. One that a single item names counts as it is after the call, which may have edited it."""
 
     def __init__(self) -> None:
-        self._before: dict[str, bytes] = {}
+        self.known: dict[str, bytes] = {}
         self.owners: dict[str, int] = {}  # the index of that item, until it has succeeded
         self.edited: list[str] = []
 
     def before(self, index: int, paths: list[str]) -> bytes:
         for path in paths:
-            if path in self._before:
+            if path in self.known:
                 self.owners.pop(path, None)
             else:
-                self._before[path], self.owners[path] = stamps(path), index
-        return digest(b"".join(self._before[path] for path in paths)) if paths else b""
+                self.known[path], self.owners[path] = stamps(path), index
+        return digest(b"".join(self.known[path] for path in paths)) if paths else b""
 
     def after(self, index: int, paths: list[str]) -> bytes:
         for path in paths:
-            if path not in self._before:
-                self._before[path] = stamps(path)
+            if path not in self.known:
+                self.known[path] = stamps(path)
             elif self.owners.get(path) == index:
                 del self.owners[path]
-                if (now := stamps(path)) != self._before[path]:
-                    self._before[path] = now
+                if (now := stamps(path)) != self.known[path]:
+                    self.known[path] = now
                     self.edited.append(path)
-        return digest(b"".join(self._before[path] for path in paths)) if paths else b""
+        return digest(b"".join(self.known[path] for path in paths)) if paths else b""
 
     def half_done(self) -> list[str]:
         """Returns the changed files of the items that have not succeeded."""
-        return [path for path in self.owners if os.path.exists(path) and stamps(path) != self._before[path]]
+        return [path for path in self.owners if os.path.exists(path) and stamps(path) != self.known[path]]
 
 
 class Store:
@@ -259,10 +277,10 @@ class Store:
         os.utime(path)
         self.rows: dict[bytes, int] = dict(self._db.execute("SELECT key, rowid FROM results WHERE code = ?", (code,)))  # of earlier runs
 
-    def watch(self, function: object, items: Iterable[tuple[object, bool]]) -> list[str]:
-        """Returns the files that the function names, and that have changed since the first of the kept results.
+    def watch(self, function: object, items: Iterable[tuple[object, bool]], of_items: Iterable[str]) -> list[str]:
+        """Returns the files and directories that the function names, and that have changed since the first of the kept results.
 
-        These include DIRECTORY/ITEM for the directories that it names. Each item comes with whether it is finished.
+        Of a directory that holds items, only DIRECTORY/ITEM counts. Each item comes with whether it is finished.
         They do not discard results: options often hold the path of an output that the script writes after the map.
         """
         joined: dict[str, bool] = {}
@@ -277,19 +295,26 @@ class Store:
                         files = filter(os.path.isfile, (os.path.join(directory, name) for directory in directories))
                         joined.update((path, finished) for path in files if path not in self._watched)
                 self._watched.update((path, _stamp(path)) for path in joined)
+                parents = {os.path.dirname(path) for path in itertools.chain(joined, of_items)} | {".", tempfile.gettempdir()}
+                busy = {os.path.join(os.path.realpath(path), "") for path in parents}
+                for path in directories:
+                    prefix = os.path.join(os.path.realpath(path), "")
+                    if not any(other.startswith(prefix) for other in busy) and (stamp := _watched_stamp(path)):
+                        self._watched[path] = stamp
         with self._db:
             self._db.execute("CREATE TABLE IF NOT EXISTS watched (path PRIMARY KEY, stamp)")  # without a stamp, calls write it
             if not self.rows:
                 self._db.execute("DELETE FROM watched")
             self._db.executemany("DELETE FROM watched WHERE path = ?", ([os.fsencode(path)] for path in joined if not joined[path]))
             self._db.executemany("INSERT OR IGNORE INTO watched VALUES (?, ?)",
-                                 ((os.fsencode(path), stamp) for path, stamp in self._watched.items()))
+                                 ((os.fsencode(path), None if self.rows and os.path.isdir(path) else stamp)  # earlier calls have filled it
+                                  for path, stamp in self._watched.items()))
         earlier = {os.fsdecode(path): stamp for path, stamp in self._db.execute("SELECT path, stamp FROM watched")}
         return [path for path, stamp in self._watched.items() if earlier.get(path) not in (None, stamp)]
 
     def _note_written(self) -> None:
         self._db.executemany("UPDATE watched SET stamp = NULL WHERE path = ?",
-                             ([os.fsencode(path)] for path, stamp in self._watched.items() if _stamp(path) != stamp))
+                             ([os.fsencode(path)] for path, stamp in self._watched.items() if _watched_stamp(path) != stamp))
 
     def get(self, key: bytes) -> Record:
         row = self._db.execute("SELECT payload, stdout, stderr FROM results WHERE rowid = ? AND key = ? AND code = ?",

@@ -70,6 +70,7 @@ class Session:
         worker = self.scratch.add_worker(kind=kind, resume=resume, cwd=os.getcwd(), retries=int(options.get("retries") or 0),
                                          variables=_variables.changed(options))
         flags = _agent.flags(options) + ([] if self.local or self._shared else ["-with", os.path.dirname(worker)])
+        flags += _variables.hash_seed(options)
         # Ctrl-C is for this process to handle. ssh may need the terminal for a password.
         self._process = subprocess.Popen([self._program, "run", "-feed", "-worker", *flags, "--", os.fspath(interpreter), worker],
                                          stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE,
@@ -80,6 +81,7 @@ class Session:
             self._readers[-1].start()
         event = self.events.get()
         if event["type"] != "ready":
+            _agent.check_keywords(event["error"], options)
             self.fail(event)
         self.slots = event.get("slots", 1)
         with self._stderr_lock:

@@ -2,6 +2,7 @@
 
 import contextlib
 import functools
+import glob
 import importlib.util
 import inspect
 import io
@@ -13,7 +14,7 @@ import types
 import warnings
 from typing import Any
 
-from . import _pickler, _worker
+from . import _pickler, _settings, _worker
 from ._imports import is_installed
 from ._source import filled, nested_code, shape, source, strings, uses
 from ._worker import ASSIGN, COMPARE, OUTLINE, SETTINGS
@@ -34,7 +35,17 @@ _configured = {"decimal", "logging", "warnings"}  # the modules whose settings t
 
 @functools.lru_cache(maxsize=None)
 def _is_own_file(path: str) -> bool:
-    return not is_installed(path)
+    return not is_installed(path) and not any(os.path.abspath(path) in _recorded(os.path.abspath(entry)) for entry in sys.path)
+
+
+@functools.lru_cache(maxsize=None)
+def _recorded(directory: str) -> set[str]:
+    """Returns the files that `pip install --target` has put in a directory, and their directories."""
+    files: set[str] = set()
+    for record in () if is_installed(directory) else glob.glob(os.path.join(glob.escape(directory), "*.dist-info", "RECORD")):
+        with contextlib.suppress(OSError), open(record, encoding="utf-8", errors="replace") as lines:
+            files.update(os.path.normpath(os.path.join(directory, line.partition(",")[0])) for line in lines)
+    return files | {os.path.dirname(file) for file in files} - {directory}
 
 
 def is_own(module: object) -> bool:
@@ -151,7 +162,7 @@ class Survey:
         while todo := [piece for piece in self._all_pieces() if piece not in found]:
             for path, name in todo:
                 found[path, name] = self._dump_piece(path, name)
-        for path in "decimal", "logging", "numpy", "pandas", "warnings":
+        for path in _settings.MODULES:
             if not (module := sys.modules.get(path)):
                 continue
             try:
@@ -353,4 +364,4 @@ def _changes(module: Any, settings: Any) -> object:
             return settings != {"divide": "warn", "over": "warn", "under": "ignore", "invalid": "warn"} and settings
         case "warnings":
             return [rule for rule in settings if rule[0] == "error"]
-    return module.__name__ == "pandas" and settings
+    return module.__name__ != "logging" and settings

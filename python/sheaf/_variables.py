@@ -9,7 +9,7 @@ from typing import Any
 # These describe this machine or this process, or are set by Jupyter, pytest and OpenCV.
 _OF_THE_MACHINE = re.compile(r"(SHEAF|XDG|LD|DYLD|QT|JPY|PYTEST|PYDEVD)_.*|.*_VISIBLE_DEVICES|(PYTHON)?PATH|HOME|USER|PWD|TMPDIR|"
                              r"TERM|(GIT_)?PAGER|CLICOLOR(_FORCE)?|FORCE_COLOR|MPLBACKEND|LC_CTYPE")
-_ALWAYS_SENT = re.compile("LANG|LC_.*|TZ")
+_ALWAYS_SENT = re.compile("LANG|LC_.*|TZ|PYTHONHASHSEED")
 
 
 def _at_start() -> dict[str, str]:
@@ -32,6 +32,11 @@ def _others(names: Iterable[str], options: Mapping[str, Any]) -> list[str]:
 def changed(options: Mapping[str, Any]) -> dict[str, str | None]:
     """Returns the variables that differ from those at the start. A deleted one is None."""
     return {name: os.environ.get(name) for name in _others({name for name, _ in os.environ.items() ^ _INHERITED.items()}, options)}
+
+
+def hash_seed(options: Mapping[str, Any]) -> list[str]:
+    """Returns the flag that makes all workers of all runs agree on hash(str), and so on the order of sets."""
+    return [f"-env={name}={os.environ.get(name) or 0}" for name in _others(["PYTHONHASHSEED"], options)]
 
 
 def left_behind(names: Iterable[str], options: Mapping[str, Any]) -> list[str]:

@@ -11,6 +11,7 @@ from __future__ import annotations
 import dis
 import faulthandler
 import functools
+import importlib
 import io
 import json
 import os
@@ -19,6 +20,8 @@ import struct
 import sys
 import types
 from typing import IO, Any, Callable, Container, Iterator, List, NamedTuple, Tuple
+
+settings = importlib.import_module(f"{__package__}._settings" if __package__ else "sheaf_settings")
 
 LENGTH = struct.Struct("<Q")
 HEADER = struct.Struct("<BQQQB")  # the status, and the lengths of the other fields of a Record
@@ -125,56 +128,13 @@ def read(owner: Any, name: str) -> Any:
     if name == "cached()":
         return owner()
     if name == SETTINGS:
-        return read_settings(owner)
+        return settings.read(owner)
     return dict(owner.registry) if name == "registry" and is_dispatcher(owner) else vars(owner).get(name, "\0deleted")
-
-
-def read_settings(module: Any) -> Any:
-    if module.__name__ == "decimal":
-        context = module.getcontext().copy()
-        context.clear_flags()
-        return context
-    if module.__name__ == "numpy":
-        return module.geterr()
-    if module.__name__ == "warnings":  # packages add filters for their own categories, which would import them
-        return [rule for rule in module.filters if rule[0] == "error" or rule[2].__module__ == "builtins"]
-    if module.__name__ == "pandas":
-        config = module._config.config
-        return {key: value for key, option in config._registered_options.items()
-                if (value := functools.reduce(dict.__getitem__, key.split("."), config._global_config)) != option.defval}
-    loggers = {name: logger for name, logger in [("", module.root), *module.root.manager.loggerDict.items()] if hasattr(logger, "level")}
-    handlers = [handler for logger in loggers.values() for handler in logger.handlers if not isinstance(handler, module.NullHandler)]
-    formatter = next((handler.formatter for handler in handlers if type(handler.formatter) is module.Formatter), None)
-    return ({name: logger.level for name, logger in loggers.items() if logger.level}, module.root.manager.disable,
-            min((handler.level for handler in handlers), default=module.WARNING), formatter)
-
-
-def write_settings(module: Any, value: Any) -> None:
-    if module.__name__ == "decimal":
-        module.setcontext(value)
-    elif module.__name__ == "numpy":
-        module.seterr(**value)
-    elif module.__name__ == "warnings":
-        others = [rule for rule in module.filters if rule not in read_settings(module)]
-        module.resetwarnings()
-        module.filters.extend(value + others)
-    elif module.__name__ == "pandas":
-        for key in read_settings(module):
-            module.reset_option(key)
-        for key, option in value.items():
-            module.set_option(key, option)
-    else:  # records that find no handler here go to stderr
-        levels, disabled, lowest, formatter = value
-        for name, level in {"": 0, **levels}.items():
-            module.getLogger(name).setLevel(level)
-        module.disable(disabled)
-        module.lastResort.setLevel(lowest)
-        module.lastResort.setFormatter(formatter)
 
 
 def write(owner: Any, name: str, value: Any) -> None:
     if name == SETTINGS:
-        write_settings(owner, value)
+        settings.write(owner, value)
     elif name == "registry" and is_dispatcher(owner):
         for kind, function in value.items():
             if outline(owner.registry.get(kind)) != outline(function) or getattr(function, "__module__", "") == "__main__":
@@ -353,6 +313,7 @@ class Worker:
         self.collectors: list[tuple[str, Any, int]] = []  # until a call returns something
         try:
             self.function = self.load()
+            settings.separate_generators()
             self.collectors = [] if self.task["kind"] == "calls" else collectors(self.function)
         except BaseException as error:
             self.fatal = self.failure(FATAL, error)

@@ -136,7 +136,7 @@ def test_crash_at_the_start():
 
 
 @pytest.mark.parametrize("items, options, message", [
-    ([1], dict(memry="1G"), "memry"), ([1], dict(on="moon"), "moon"), ([1], dict(o="out"), "-o cannot"),
+    ([1], dict(on="moon"), "moon"), ([1], dict(o="out"), "-o cannot"),
     ([1], dict(gpus=99), "gpu"), ([1], dict(interpreter="python0"), "python0"), (sheaf.files("*.none"), {}, r"\*.none")])
 def test_invalid_options(items, options, message):
     with pytest.raises(sheaf.SheafError, match="(?i)" + message):

@@ -1,0 +1,93 @@
+"""What libraries keep for the whole process. A worker has a copy of this module, which therefore needs only the standard library."""
+
+from __future__ import annotations
+
+import functools
+import sys
+from importlib.machinery import SourceFileLoader
+from typing import Any
+
+MODULES = "decimal", "logging", "numpy", "pandas", "sklearn", "torch", "warnings"
+
+
+def read(module: Any) -> Any:
+    if module.__name__ == "decimal":
+        context = module.getcontext().copy()
+        context.clear_flags()
+        return context
+    if module.__name__ == "numpy":
+        return module.geterr()
+    if module.__name__ == "sklearn":
+        return {key: value for key, value in module.get_config().items() if value != module._config._global_config.get(key)}
+    if module.__name__ == "torch":
+        return None if module.get_default_dtype() == module.float32 else module.get_default_dtype()
+    if module.__name__ == "warnings":  # packages add filters for their own categories, which would import them
+        return [rule for rule in module.filters if rule[0] == "error" or rule[2].__module__ == "builtins"]
+    if module.__name__ == "pandas":
+        config = module._config.config
+        return {key: value for key, option in config._registered_options.items()
+                if (value := functools.reduce(dict.__getitem__, key.split("."), config._global_config)) != option.defval}
+    loggers = {name: logger for name, logger in [("", module.root), *module.root.manager.loggerDict.items()] if hasattr(logger, "level")}
+    handlers = [handler for logger in loggers.values() for handler in logger.handlers if not isinstance(handler, module.NullHandler)]
+    formatter = next((handler.formatter for handler in handlers if type(handler.formatter) is module.Formatter), None)
+    return ({name: logger.level for name, logger in loggers.items() if logger.level}, module.root.manager.disable,
+            min((handler.level for handler in handlers), default=module.WARNING), formatter)
+
+
+def write(module: Any, value: Any) -> None:
+    if module.__name__ == "decimal":
+        module.setcontext(value)
+    elif module.__name__ == "numpy":
+        module.seterr(**value)
+    elif module.__name__ == "sklearn":
+        module.set_config(**{**module._config._global_config, **value})
+    elif module.__name__ == "torch":
+        module.set_default_dtype(value or module.float32)
+    elif module.__name__ == "warnings":
+        others = [rule for rule in module.filters if rule not in read(module)]
+        module.resetwarnings()
+        module.filters.extend(value + others)
+    elif module.__name__ == "pandas":
+        for key in read(module):
+            module.reset_option(key)
+        for key, option in value.items():
+            module.set_option(key, option)
+    else:  # records that find no handler here go to stderr
+        levels, disabled, lowest, formatter = value
+        for name, level in {"": 0, **levels}.items():
+            module.getLogger(name).setLevel(level)
+        module.disable(disabled)
+        module.lastResort.setLevel(lowest)
+        module.lastResort.setFormatter(formatter)
+
+
+def separate_generators() -> None:
+    """Gives calls new seeds for random and numpy.random. Later imports go on with the present states, which calls never see."""
+    aside: dict[str, Any] = {}
+    importing: list[object] = []
+    exec_module = SourceFileLoader.exec_module
+
+    def swap() -> None:
+        for name, getter, setter in ("random", "getstate", "setstate"), ("numpy.random", "get_state", "set_state"):
+            module: Any = sys.modules.get(name)
+            if hasattr(module, setter):
+                state = getattr(module, getter)()
+                try:
+                    getattr(module, setter)(aside[name])
+                except (KeyError, ValueError):  # it is new, or has another algorithm now
+                    module.seed()
+                aside[name] = state
+
+    def executing(loader: SourceFileLoader, module: Any) -> None:
+        if importing:
+            return exec_module(loader, module)
+        importing.append(module)
+        try:
+            swap()
+            exec_module(loader, module)
+        finally:
+            swap()
+            importing.pop()
+
+    swap()
+    setattr(SourceFileLoader, "exec_module", executing)

@@ -1,0 +1,96 @@
+"""What all workers have in common, and what each has for itself."""
+
+import functools
+import os
+import random
+import shutil
+from pathlib import Path
+
+import cloudpickle
+import pytest
+
+import sheaf
+from conftest import run_script, start_script, write
+
+
+def test_seeds():
+    write("seeds.py", "import random\nrandom.seed(1)")
+    write("weights.py", "import random\nW = random.random()")
+    run_script("""
+        import random, sheaf
+        class Model:
+            def __init__(self):
+                import seeds
+                self.w = random.random()
+            def __call__(self, _):
+                return self.w, random.random()
+        def lazy(seed):
+            if seed:
+                random.seed(seed)
+            import seeds, weights
+            return weights.W, random.random()
+        for function in Model, lazy:
+            (w1, x1), (w2, x2) = *sheaf.map(function, [0]), *sheaf.map(function, [0])
+            assert w1 == w2 == random.Random(1).random() and x1 != x2, function
+        assert next(sheaf.map(lazy, [7]))[1] == random.Random(7).random()
+        """)
+
+
+def test_hash_seed(on, monkeypatch):
+    monkeypatch.delenv("PYTHONHASHSEED", raising=False)
+    assert list(sheaf.map(hash, ["a"], on=on)) == list(sheaf.map(hash, ["a"], on=on))
+    assert list(sheaf.map(os.getenv, ["PYTHONHASHSEED"], on=on, env={"PYTHONHASHSEED": 5})) == ["5"]
+
+
+def test_settings_of_libraries():
+    write("site-packages/torch.py", """
+        float32 = dtype = "float32"
+        def get_default_dtype(): return dtype
+        def set_default_dtype(value): globals()["dtype"] = value
+        """)
+    assert run_script("""
+        import sys, sheaf
+        sys.path.insert(0, "site-packages")
+        import torch
+        torch.set_default_dtype("float64")
+        print(*sheaf.map(lambda _: torch.get_default_dtype(), [0]))
+        """) == "float64\n"
+
+
+def test_changed_directory_of_the_function(capsys):
+    def work(x, model, out, here):
+        (out / f"{x}.txt").write_text((model / "deep/w").read_text() + str(random.random()))
+
+    def run(*items):
+        list(sheaf.map(functools.partial(work, model=Path("model"), out=Path("out"), here=Path(".")), items, resume="v1"))
+        write("out/summary", str(items))
+        return capsys.readouterr().err
+
+    write("model/deep/w", "1")
+    write("out/old")
+    assert run(1) == run(1, 2) == run(2) == ""
+    write("model/deep/w", "100")
+    assert "do not run again: ['model']" in run(1)
+
+
+def test_unknown_keyword():
+    with pytest.raises(TypeError, match="'n_jobs'\nwrite jobs=N"):
+        sheaf.map(abs, [1], n_jobs=2)
+    with pytest.raises(TypeError, match="'memry'\nwrite memory="):
+        sheaf.map(abs, [1], memry="1G")
+    with pytest.raises(TypeError, match="'initializer'\nset up"):
+        sheaf.Executor(2, initializer=print)
+
+
+def test_package_in_a_target_directory():
+    shutil.copytree(os.path.dirname(cloudpickle.__file__), "lib/cloudpickle")
+    write("lib/cloudpickle-1.dist-info/RECORD", "".join(f"cloudpickle/{name},,\n" for name in os.listdir("lib/cloudpickle")))
+    write("lib/mine.py")
+    assert start_script("""
+        import sys
+        sys.path.insert(0, "lib")
+        import cloudpickle, mine, sheaf
+        class Double:
+            def __call__(self, x): return 2 * x
+        print(*sheaf.map(Double, [1]), *map(sheaf._state.is_own, [cloudpickle, mine]))
+        """).communicate() == ("2 False True\n", "")
