@@ -229,6 +229,7 @@ func (p *programScanner) search(ctx context.Context, s script) error {
 	}
 	p.addModulePath(s)
 	p.addFunctions(s)
+	p.addVariables(s)
 	var workDir string // after the last cd
 	for i := 1; i < len(s.words); i++ {
 		switch word, previous := s.words[i], s.words[i-1]; {

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sheaf-run/agent/internal/envvar"
 	"github.com/sheaf-run/agent/internal/shellscript"
 )
 
@@ -62,6 +63,19 @@ func (p *programScanner) addFunctions(s script) {
 			p.hashed[variable] = true
 			_, _ = fmt.Fprintf(p.sum, "%q\n", assignment) // never fails
 			p.scripts = append(p.scripts, script{content: body, words: words(body)})
+		}
+	}
+}
+
+// addVariables hashes the inherited variables that the job or one of its functions spells out.
+func (p *programScanner) addVariables(s script) {
+	if p.sources.TaskEnv == nil || s.path != "" || s.expanded {
+		return
+	}
+	for _, name := range envvar.Compared(s.content) {
+		_, own := p.job.Task.Env[name]
+		if value, set := p.lookupEnv(name); set && !own {
+			_, _ = fmt.Fprintf(p.sum, "$%s=%q\n", name, value) // never fails
 		}
 	}
 }

@@ -59,10 +59,12 @@ func (l *Local) Run(ctx context.Context) error {
 			return err
 		}
 		var runs []sheaf.RunSummary
+		reportVariables := p.watchVariables(state.Path)
 		err := p.watchEdits(ctx, state.Path)
 		if err == nil {
 			runs, err = p.runLocal(ctx, func(run sheaf.RunStub) { state.SaveLast(run, agent.Address) })
 			err = errors.Join(err, p.endEdits(state.Path, runs))
+			reportVariables(runs)
 		}
 		if ctx.Err() != nil {
 			return exit.Errorf(exit.Interrupted, "interrupted: finished partitions are kept\nrun the same command again to continue")

@@ -82,6 +82,8 @@ func (p *Pipeline) Finish(ctx context.Context, conn *connection.Settings, runs [
 		job, runArgs := p.Jobs[i], ""
 		if !p.Local {
 			runArgs = conn.RunArgs(s.ID)
+		} else {
+			s.Error = explainLink(job, s.Error)
 		}
 		needs := jobspec.Dependencies(job)
 		if j := slices.IndexFunc(unfinished, func(name string) bool { return slices.Contains(needs, name) }); j >= 0 {

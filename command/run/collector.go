@@ -49,6 +49,7 @@ type collector struct {
 
 func (r *Runner) newCollector() *collector {
 	c := &collector{Runner: r, console: newConsole(r.UI), commitErrors: map[int]error{}}
+	r.hiddenPath = &hiddenPath{}
 	if r.plan != nil {
 		c.counts.Total = r.plan.Len()
 	}
@@ -147,6 +148,9 @@ func (c *collector) output(partition int, stderr bool, data []byte) error {
 	c.replayBefore(partition)
 	if !stderr {
 		c.stdoutBegun, c.stdoutEndsLine = true, bytes.HasSuffix(data, []byte("\n"))
+		if c.command.WritesOut() {
+			c.hiddenPath.checkStdout(data)
+		}
 	}
 	switch {
 	case stderr:

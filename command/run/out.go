@@ -1,8 +1,6 @@
 package run
 
 import (
-	"bytes"
-	"encoding/csv"
 	"errors"
 	"fmt"
 	"iter"
@@ -15,9 +13,7 @@ import (
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/resultdir"
 	"github.com/sheaf-run/agent/command/run/items"
-	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/outdir"
-	"github.com/sheaf-run/agent/internal/resulttable"
 )
 
 // hasTable reports whether the run writes results.csv.
@@ -153,6 +149,7 @@ func (r *Runner) commitOut(partition int) ([]string, error) {
 	files, err := r.out.Commit(partition, name)
 	if err == nil {
 		r.emptyOuts.add(partition, len(files) == 0)
+		r.hiddenPath.checkFiles(r.out, files)
 	}
 	conflict, ok := errors.AsType[*outdir.ConflictError](err)
 	if !ok {
@@ -211,25 +208,4 @@ func (r *Runner) warnAppendedOuts() {
 			"to keep their content, append to a path without {out}; if you mean to replace them, write > first",
 			output.Count(len(files), "existing file"), files[0])
 	}
-}
-
-// writeResults writes results.csv. A resumed sweep keeps the rows of the combinations that it leaves out.
-func (r *Runner) writeResults(table *resultTable) error {
-	write := func(f *os.File) error { return table.write(f, r.list) }
-	if r.list.Kind != items.Sweep || r.resumeFlags.mode() == journal.All {
-		return r.out.WriteFile(resultsName, write)
-	}
-	earlier, _ := os.ReadFile(r.out.Path(resultsName)) // there may be none
-	var current bytes.Buffer
-	if err := table.write(&current, r.list); err != nil {
-		return err
-	}
-	if rows, others := resulttable.Merge(bytes.NewReader(earlier), &current, len(r.list.Columns)); others > 0 {
-		write = func(f *os.File) error { return csv.NewWriter(f).WriteAll(rows) }
-		if r.journal.StartsOver() {
-			r.UI.Warnf("%s keeps %s of other combinations, which ran with other code\nto update them, resume the whole sweep",
-				r.out.Path(resultsName), output.Count(others, "row"))
-		}
-	}
-	return r.out.WriteFile(resultsName, write)
 }

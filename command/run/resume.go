@@ -189,7 +189,7 @@ func (r *Runner) planItems() error {
 // journalPlan describes the list to the journal, whose items are the list's members and whose units are the list's items.
 func (r *Runner) journalPlan() journal.Plan {
 	l := r.list
-	p := journal.Plan{Units: l.Len(), Range: l.Members, Files: l.Kind == items.Files, Paths: l.Values, Named: r.command.NamedPaths(),
+	p := journal.Plan{Units: l.Len(), Range: l.Members, Files: l.Kind == items.Files, Paths: l.Values, Named: r.command.NamedFiles(),
 		WorkDir: r.command.WorkDirWords(), Targets: r.command.Targets(), Commands: r.command.IsCommandList(), Sweep: l.Kind == items.Sweep,
 		Groups: l.Grouped() || l.Numbered(), Batches: l.Batched() && !l.Numbered(),
 		Name: func(member int) string { return strings.Join(l.Values(member), "\x00") }}

@@ -65,6 +65,7 @@ type Runner struct {
 
 	lateWarnings []string // those of the run after its stopped tasks have exited, if that was awaited
 	emptyOuts    emptyOuts
+	hiddenPath   *hiddenPath
 	findURLs     urlFinder // set when the job is submitted
 }
 
@@ -220,6 +221,7 @@ func (r *Runner) execute(ctx context.Context) (err error) {
 	c.endReplay(ctx)
 	r.warnStalePieces()
 	c.warnEmptyOuts()
+	r.hiddenPath.warn(r.UI)
 	if ctx.Err() == nil { // otherwise the collector may still use the journal
 		r.journal.WarnOldTargets()
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/project"
+	"github.com/sheaf-run/agent/internal/envvar"
 )
 
 // conditionsFile in the state directory has the conditions of the finished items.
@@ -23,6 +24,9 @@ type conditions struct {
 	Rules     []string // see project.Tree.RulesDigest
 	Files     [][]byte // as bytes, because names need not be UTF-8
 	Variables []string
+
+	Inherited *envvar.Snapshot // the variables of the oldest of them
+	Table     []byte           // the digest of the last results.csv
 }
 
 // targetKind returns the flags that choose the target, without its hosts.
@@ -83,7 +87,16 @@ func (r *Runner) startJournal() error {
 			r.UI.Hintf("finished items ran with other ignore rules or another -project" + remedy)
 		}
 	}
+	if r.journal.FinishedTasks() > 0 && r.inheritsVariables() {
+		if names := earlier.Inherited.Changed(os.Environ(), r.taskFlags.env); len(names) > 0 {
+			r.UI.Hintf("variables have changed since finished items ran: %s; if that changes their results, run everything again, "+
+				"and add -env NAME to have -resume compare one", output.Escape(strings.Join(names, ", ")))
+		}
+	}
 	r.updateConditions(func(c *conditions) {
+		if c.Inherited == nil || r.journal.FinishedTasks() == 0 {
+			c.Inherited = envvar.Take(os.Environ())
+		}
 		if r.journal.Outdated() { // otherwise even a run of everything keeps the items that it does not list
 			c.Files, c.Variables = nil, nil
 		}
@@ -134,7 +147,7 @@ func (r *Runner) readConditions() (c conditions) {
 	return c
 }
 
-// updateConditions changes the conditions, if the run can be resumed. Call it before the first task starts.
+// updateConditions changes the conditions, if the run can be resumed. Record what tasks lack before the first one starts.
 func (r *Runner) updateConditions(change func(*conditions)) {
 	if r.journal == nil || r.outputFlags.dryRun {
 		return

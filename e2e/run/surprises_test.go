@@ -22,6 +22,19 @@ func TestNoSilentSurprises(t *testing.T) {
 			r a b c; rm b; r a`, "\"b.out\"\n"},
 		{"variable", `r() { agent run 'in/sub/*' -resume -- 'echo ${P:-0} $SSH_TTY; : {}'; }; r; P=1 r; P=1 SSH_TTY=x r; P=2 r`,
 			"0\n1\n1\n2\n"},
+		{"other variables", `r() { agent run 'in/sub/*' -resume -- 'echo $((N*4)) $A_TOKEN; : {}' 2>err; grep -o 'ran: [^;]*' err; }
+			N=1 A_TOKEN=a r; N=2 A_TOKEN=a r; N=2 A_TOKEN=b X=1 r`, "4 a\n8 a\n8 a\nran: A_TOKEN, X\n"},
+		{"pipeline variables", `echo 'job "a" { shell = "echo $T" }' >p.hcl; r() { agent run p.hcl 2>err; grep -o 'ran: [^;]*' err; }
+			T=1 r; T=2 r; T=2 X=1 r`, "1\n2\n2\nran: X\n"},
+		{"files in cells", `mkdir ../i; printf 'p,l\n../i/g,"../i/a,../i/b"\n' >s.csv; touch ../i/{g.1,a,b}
+			for f in a g.1 b other; do echo >>../i/$f; agent run -rows s.csv -resume -- ': {p} {l}; echo >>../n'; wc -l <../n; done`,
+			"1\n2\n3\n3\n"},
+		{"foreign table", `mkdir o; echo mine >o/results.csv; for c in 1 1,2 3; do agent run -sweep C=$c -o o -- echo {C} >&2; done
+			tail -qn1 o/kept-*/results.csv`, "mine\n2,succeeded,0,2\n"},
+		{"hidden path", `for c in 'md5sum {out} >{out}.md5' 'cd {out//} && md5sum {out/} >{out/}.md5'; do
+			agent run 'in/sub/*' -o o -- "cp {} {out}; $c" 2>&1 | grep -c temporary; done; cd o; md5sum -c *.md5`, "1\n0\nz.txt: OK\n"},
+		{"binary pieces", `tar czf a.tgz in; agent run a.tgz -pipe -- true 2>&1 | grep -c 'tar is a binary'
+			agent run a.tgz -pipe -records lines -- wc -c >&2; echo $?`, "1\n0\n"},
 		{"own stdout", `agent run 'in/sub/*' -j 1 -- cat {} >in/sub/zz; find in/sub -type f | agent run -- cat {} >>in/sub/zz
 			cat in/sub/zz`, "5\n5\n"},
 		{"pipeline", `mkdir -p ../env/{shims,versions}; e=$(realpath ../env); PATH=$e/shims:$PATH

@@ -41,3 +41,14 @@ func FuzzNamedPaths(f *testing.F) {
 		}
 	})
 }
+
+func TestValueGlobs(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for value, want := range map[string]string{
+		"idx/hg": "idx/hg.*", "a.fq,b.fq": "a.fq b.fq", "raw/*.fq": "raw/*.fq", "a.fq": "", "0.1,0.2": "", "a, b": "", "https://h/a?b": "",
+	} {
+		if got := strings.Join(appendValueGlobs(nil, []string{value}), " "); got != want {
+			t.Errorf("%s: got %q, want %q", value, got, want)
+		}
+	}
+}

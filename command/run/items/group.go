@@ -72,7 +72,7 @@ func (l *List) checkCaptures(re *regexp.Regexp, item int) error {
 	return nil
 }
 
-// checkEven returns an error that names the groups of unusual size.
+// checkEven returns an error that names groups of each size, if they differ.
 func (l *List) checkEven() error {
 	counts, usual := map[int]int{}, 0
 	for i := range l.keys {
@@ -85,15 +85,23 @@ func (l *List) checkEven() error {
 	if len(counts) <= 1 {
 		return nil
 	}
-	var named []string
-	for i := 0; i < len(l.keys) && len(named) < maxNamed; i++ {
-		if first, end := l.Members(i); end-first != usual {
-			named = append(named, fmt.Sprintf("%q has %d %q", l.keys[i], end-first, l.values[first:min(end, first+maxNamed)]))
+	var common, named []string // either kind may be the incomplete one
+	for i := range l.keys {
+		first, end := l.Members(i)
+		list, limit := &named, maxNamed
+		if end-first == usual {
+			list, limit = &common, 1
 		}
+		if len(*list) < limit {
+			*list = append(*list, fmt.Sprintf("%q has %d %q", l.keys[i], end-first, l.values[first:min(end, first+maxNamed)]))
+		}
+	}
+	if counts[usual] > 1 {
+		common = append(common, fmt.Sprintf("like %d more", counts[usual]-1))
 	}
 	if rest := len(l.keys) - counts[usual] - len(named); rest > 0 {
 		named = append(named, fmt.Sprintf("and %d more groups differ", rest))
 	}
-	return sheaf.Invalid.Errorf("the usual size of a group is %d, but %s", usual, strings.Join(named, ", ")).
+	return sheaf.Invalid.Errorf("groups differ in size: %s, while %s", strings.Join(common, ", "), strings.Join(named, ", ")).
 		WithHint("add the missing files, or add -uneven if the groups may differ in size")
 }

@@ -112,7 +112,8 @@ func (j *Journal) skipNew(found []string, listed map[uint64]bool, usesOut bool) 
 	j.notes = added.appendTo(j.notes, unknownFormat, "item")
 	j.notes = written.appendTo(j.notes,
 		"skipping %s that tasks probably wrote (named after an item, and new during a run); touch one to make it an item", "file")
-	j.warnings = unrelated.appendTo(j.warnings, "%s appeared during an earlier run; if tasks wrote them, use a narrower glob", "new item")
+	j.warnings = unrelated.appendTo(j.warnings,
+		"%s appeared during an earlier run or just after it; if tasks wrote them, use a narrower glob", "new item")
 	return skipped
 }
 

@@ -4,30 +4,24 @@ import (
 	"crypto/sha256"
 	"maps"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/zeebo/xxh3"
+
+	"github.com/sheaf-run/agent/internal/envvar"
 )
 
 // inheritedPrefix precedes the name of an inherited variable that the command spells out.
 const inheritedPrefix = "\x00$"
-
-var (
-	variableUse = regexp.MustCompile(`\$(?:\{#?)?([A-Za-z_]\w*)`)
-	// volatileVariable matches the variables that differ between logins, shells or tasks.
-	volatileVariable = regexp.MustCompile(`^(_|S?RANDOM|PPID|SECONDS|LINENO|SHLVL|PATH|(OLD)?PWD|TE?MP(DIR)?|(COLOR)?TERM|HOST(NAME)?|` +
-		`DISPLAY|LINES|COLUMNS|TMUX(_PANE)?|STY|CUDA_VISIBLE_DEVICES|(BASH|EPOCH)\w*|(SHEAF|SSH|SLURM|PBS|LSB|XDG|DBUS)_\w*)$`)
-)
 
 // scanInherited stamps the inherited variables that the command spells out, set or not, and describes those that have changed. One that the
 // earlier run did not record has not changed.
 func (j *Journal) scanInherited() (changes []string) {
 	names := map[string]bool{}
 	add := func(text string) {
-		for _, match := range variableUse.FindAllStringSubmatch(text, -1) {
-			names[match[1]] = true
+		for _, name := range envvar.Compared(text) {
+			names[name] = true
 		}
 	}
 	for _, text := range slices.AppendSeq(slices.Clone(j.opts.Code.Command), maps.Values(j.named.search.functions)) {
@@ -40,9 +34,6 @@ func (j *Journal) scanInherited() (changes []string) {
 		delete(names, assignment[:strings.IndexAny(assignment+"=", " =")])
 	}
 	for _, name := range slices.Sorted(maps.Keys(names)) {
-		if volatileVariable.MatchString(name) {
-			continue
-		}
 		f := &codeFile{Path: inheritedPrefix + name, Role: roleVariable, Generated: true}
 		if value, set := os.LookupEnv(name); set {
 			sum := sha256.Sum256([]byte(value)) // it may be a secret

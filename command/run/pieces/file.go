@@ -177,6 +177,11 @@ func (f *file) inspect(ctx context.Context, o *Options, files int) error {
 		if f.kind, err = records.DetectKind(ctx, src); err != nil {
 			return err
 		}
+		if f.kind == sheaf.RecordsLines {
+			if err := rejectBinary(ctx, src); err != nil {
+				return err
+			}
+		}
 	}
 	if err := f.applyOptions(o); err != nil {
 		return err

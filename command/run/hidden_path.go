@@ -1,0 +1,57 @@
+package run
+
+import (
+	"bytes"
+	"os"
+	"strconv"
+	"sync/atomic"
+
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/run/outdir"
+)
+
+// These limit the search for the hidden path, so that its cost does not grow with the run.
+const (
+	maxSearchedTasks  = 3
+	maxSearchedFiles  = 16 // of each task
+	maxSearchedBytes  = 64 << 10
+	maxSearchedChunks = 16 // of stdout
+)
+
+// hiddenPath finds results that contain the temporary path of {out}, as checksum files do.
+type hiddenPath struct {
+	tasks, chunks atomic.Int64
+	found         atomic.Pointer[string]
+}
+
+// check searches text for the name with which the hidden directory begins on every target.
+func (h *hiddenPath) check(where string, data []byte) {
+	if bytes.Contains(data, []byte(remoteOutDir)) && bytes.IndexByte(data, 0) < 0 {
+		h.found.CompareAndSwap(nil, &where)
+	}
+}
+
+func (h *hiddenPath) checkStdout(data []byte) {
+	if h.chunks.Add(1) <= maxSearchedChunks {
+		h.check("stdout", data)
+	}
+}
+
+func (h *hiddenPath) checkFiles(dir *outdir.Dir, names []string) {
+	if h.tasks.Add(1) > maxSearchedTasks {
+		return
+	}
+	for _, name := range names[:min(len(names), maxSearchedFiles)] {
+		if info, err := os.Lstat(dir.Path(name)); err == nil && info.Mode().IsRegular() && info.Size() <= maxSearchedBytes {
+			data, _ := os.ReadFile(dir.Path(name)) // a task may write a file that cannot be read
+			h.check(strconv.Quote(dir.Path(name)), data)
+		}
+	}
+}
+
+func (h *hiddenPath) warn(ui *output.UI) {
+	if where := h.found.Load(); where != nil {
+		ui.Warnf("%s contains the temporary path of {out}, which no longer exists\n"+
+			"if that matters, use only the name, as in: cd {out//} && md5sum {out/}.gz > {out/}.md5", *where)
+	}
+}
