@@ -34,7 +34,8 @@ func (f *itemFlags) bind(flags *pflag.FlagSet) {
 	flags.BoolVar(&f.table.Null, "0", false, "items on stdin end with NUL bytes, as from find -print0")
 	flags.StringVar(&f.rows, "rows", "",
 		"run a task for each row of this `FILE`: CSV, TSV or JSON Lines, or one value per line in any other file and in - (stdin)")
-	flags.BoolVar(&f.table.NoHeader, "no-header", false, "with -rows, the first line has no names: the columns are called 1, 2 and so on")
+	flags.BoolVar(&f.table.NoHeader, "no-header", false,
+		"the first line is data: pieces of CSV and TSV do not repeat it, and the columns of -rows are called 1, 2 and so on")
 	flags.StringVar(&f.table.Separator, "separator", "",
 		"with -rows or pieces of CSV, the `CHARACTER` between values, or tab; default: detected")
 	flags.StringVar(&f.table.Quotes, "quotes", "",

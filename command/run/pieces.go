@@ -33,7 +33,7 @@ func (f *pieceFlags) bind(flags *pflag.FlagSet) {
 	flags.BoolVar(&f.pipe, "pipe", false, "cut the files, or stdin, between records, and give each task a piece on its stdin")
 	flags.StringVar(&f.kind, "records", "",
 		"cut between records of this `KIND`: lines, csv, jsonl, fasta, fastq or parquet; without -pipe, {} is the piece")
-	flags.IntVar(&f.headerLines, "header", 0, "begin each piece with the first `N` lines of its file; default: 1 for CSV")
+	flags.IntVar(&f.headerLines, "header", 0, "begin each piece with the first `N` lines of its file; default: 1 for CSV and TSV")
 }
 
 // isSet reports whether the items are pieces.
