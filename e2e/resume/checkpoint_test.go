@@ -77,7 +77,7 @@ func TestCheckpointsAndSettings(t *testing.T) {
 func TestCheckpointsAndDerivedFiles(t *testing.T) {
 	t.Parallel()
 	const line = `agent run '*.in' -checkpoint -resume -- ` +
-		`'s=$SHEAF_CHECKPOINT_DIR/s; cat {.}.conf >> $s; echo >> {.}.log; [ -z "$FAIL" ] && cat $s'`
+		`'s=$SHEAF_CHECKPOINT_DIR/s; cat {.}.conf >> $s; echo >> {.}.log; [ -z "$(printenv FAIL)" ] && cat $s'`
 	p := newProject(t, map[string]string{"a.in": "", "a.conf": "old ", "b.in": "", "b.conf": "same ", "b.log": ""})
 	p.run(line, "FAIL=1")
 	p.write("a.conf", "newer ")

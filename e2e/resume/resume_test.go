@@ -34,7 +34,7 @@ func TestSteps(t *testing.T) {
 	const globbed = `agent run '*.txt' -resume -- 'ls -R {.}_*.in {.}.d {.}.{fa,fq} 2>&1; ./task {}'`
 	const redirected = `agent run '*.txt' -resume -- './task {} >res/{/}; cat {} > {.}.up'`
 	const expanded = `agent run a.txt -resume -- 'cat r{1..1} "$(pwd)"/r2 ${C:-r3} $(pwd)/{.}.x{1..1}; ./task {}'`
-	const editing = `agent run '*.txt' -j 1 -resume -- './task {}; if [ {} = b.txt -a -n "$EDIT" ]; then echo >>m.py; fi'`
+	const editing = `agent run '*.txt' -j 1 -resume -- './task {}; if [ {} = b.txt -a -n "$(printenv EDIT)" ]; then echo >>m.py; fi'`
 	const flaky = `agent run '*.txt' -o out -- './task {} >{out}'`
 	const appending = `agent run '*.txt' -resume -- './task {} >>all 2>>err'`
 	const elsewhere = `(agent run a.txt -resume -- ./link); (PATH=~/p:$PATH agent run a.txt -resume -- env t); PATH=~/bin:$PATH; ` +
