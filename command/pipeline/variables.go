@@ -50,6 +50,8 @@ func (p *Pipeline) watchVariables(dir string) (report func([]sheaf.RunSummary)) 
 			p.UI.Hintf("variables have changed since the reused partitions ran: %s; if that changes their results, add -rerun",
 				output.Escape(strings.Join(slices.Compact(names), ", ")))
 		}
-		replace(func(i int) bool { return i < len(runs) && runs[i].Status == sheaf.RunSucceeded && runs[i].Partitions.Reused == 0 })
+		replace(func(i int) bool {
+			return i < len(runs) && runs[i].Status == sheaf.RunSucceeded && runs[i].Partitions.Reused == 0
+		})
 	}
 }
