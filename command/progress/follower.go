@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// maxHeldBytes bounds the logs that wait in memory for an earlier partition. Further ones are read again at their turn.
+	// maxHeldBytes bounds the logs that wait in memory for an earlier partition. Further ones are spooled, or read again at their turn.
 	maxHeldBytes = 64 << 20
 	// liveDelay is how long the first unfinished partition runs before its output is followed. Following costs more than a
 	// short task does.
@@ -47,6 +47,9 @@ type Follower struct {
 	Printed func(api.Ended) error
 	// BeforeLongLog, if set, is called before a long log is copied.
 	BeforeLongLog func()
+	// Spool, if set, returns the prefix of temporary files. Logs that do not fit in memory are saved there before Prefetch and Ended.
+	Spool       func() (prefix string, err error)
+	spoolPrefix string
 
 	mu        sync.Mutex // held during callbacks, and for the fields below
 	next      int        // the first partition that is not printed
@@ -85,7 +88,18 @@ func (f *Follower) Follow(parent context.Context) error {
 		delivered = true
 		return f.add(ctx, e)
 	}
-	err := f.stream(ctx, add)
+	secureAndAdd := func(e api.Ended) error {
+		if err := f.secure(ctx, &e); err != nil {
+			return err
+		}
+		return add(e)
+	}
+	var err error
+	if f.Prefetch == nil {
+		err = f.ended(ctx, secureAndAdd)
+	} else {
+		err = f.stream(ctx, add)
+	}
 	if sheaf.ClassOf(err) == sheaf.NotFound && !delivered { // the agent may be too old for the stream
 		err = pollEnded(ctx, f.Client, f.Run, add)
 	}
@@ -103,15 +117,12 @@ func (f *Follower) Follow(parent context.Context) error {
 
 // stream passes the ended partitions to add. Those that end while Prefetch runs form its next batch.
 func (f *Follower) stream(ctx context.Context, add func(api.Ended) error) error {
-	if f.Prefetch == nil {
-		return f.Client.Ended(ctx, f.Run, api.EndedOptions{Logs: true}, add)
-	}
 	group, ctx := errgroup.WithContext(ctx)
 	queue := make(chan api.Ended, maxBatch)
 	var streamErr error // the partitions before it are still delivered
 	group.Go(func() error {
 		defer close(queue)
-		streamErr = f.Client.Ended(ctx, f.Run, api.EndedOptions{Logs: true}, func(e api.Ended) error {
+		streamErr = f.ended(ctx, func(e api.Ended) error {
 			select {
 			case queue <- e:
 				return nil
@@ -126,6 +137,11 @@ func (f *Follower) stream(ctx context.Context, add func(api.Ended) error) error 
 			batch := []api.Ended{first}
 			for range len(queue) {
 				batch = append(batch, <-queue)
+			}
+			for i := range batch {
+				if err := f.secure(ctx, &batch[i]); err != nil {
+					return err
+				}
 			}
 			f.Prefetch(ctx, batch)
 			for _, e := range batch {
@@ -151,7 +167,7 @@ func (f *Follower) add(ctx context.Context, e api.Ended) error {
 		}
 	}
 	if !f.Unordered && e.Partition != f.next {
-		f.hold(e)
+		f.hold(ctx, e)
 		return nil
 	}
 	if err := f.print(ctx, e); err != nil || f.Unordered {
@@ -161,9 +177,12 @@ func (f *Follower) add(ctx context.Context, e api.Ended) error {
 	return f.printHeld(ctx)
 }
 
-func (f *Follower) hold(e api.Ended) {
+func (f *Follower) hold(ctx context.Context, e api.Ended) {
 	size := len(e.Stdout) + len(e.Stderr)
 	if size > 0 && f.heldBytes+size > maxHeldBytes {
+		if f.Spool != nil && !e.More {
+			_ = f.spool(ctx, e) // the node has them too
+		}
 		e.Stdout, e.Stderr, e.More, size = nil, nil, true, 0
 	}
 	h := &heldPartition{peakKiB: uint32(e.PeakMem >> 10), cpuMs: uint32(e.CPUMs), duration: uint32(e.DurationMs), attempt: e.Attempt,
@@ -225,6 +244,9 @@ func (f *Follower) print(ctx context.Context, e api.Ended) error {
 			}
 		}
 	}
+	if e.More {
+		f.unspool(e.Partition)
+	}
 	if f.Printed == nil {
 		return nil
 	}
@@ -238,11 +260,14 @@ func (f *Follower) copyLog(ctx context.Context, partition int, o api.LogOptions)
 	}
 	for progressAt := time.Now(); ; {
 		var outputErr error
-		err := f.readLog(ctx, partition, o, f.buf, func(data []byte) error {
-			outputErr = f.Output(partition, o.Stderr, data)
-			o.Offset, progressAt = o.Offset+int64(len(data)), time.Now()
-			return outputErr
-		})
+		body, err := f.OpenLog(ctx, partition, o)
+		if err == nil {
+			err = readChunks(body, partition, f.buf, func(data []byte) error {
+				outputErr = f.Output(partition, o.Stderr, data)
+				o.Offset, progressAt = o.Offset+int64(len(data)), time.Now()
+				return outputErr
+			})
+		}
 		if outputErr != nil || sheaf.ClassOf(err) != sheaf.Unavailable || time.Since(progressAt) > RetryTimeout {
 			return err
 		}
@@ -258,6 +283,11 @@ func (f *Follower) readLog(ctx context.Context, partition int, o api.LogOptions,
 	if err != nil {
 		return err
 	}
+	return readChunks(body, partition, buf, handle)
+}
+
+// readChunks passes an open log to handle, and closes it.
+func readChunks(body io.ReadCloser, partition int, buf []byte, handle func([]byte) error) error {
 	defer body.Close()
 	for {
 		n, err := body.Read(buf)

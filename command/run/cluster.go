@@ -256,6 +256,9 @@ func (t *clusterTarget) run(ctx context.Context, job *sheaf.Job, follow func(con
 			return t.printDetached(reply.Run)
 		}
 		s := submission{client: t.client, id: string(id), beforeStop: func(ctx context.Context) { t.flush(ctx, string(id)) }}
+		if t.holdsStdout() {
+			s.spool = t.spoolPrefix
+		}
 		t.transport.attach(&s)
 		waitCtx, cancel := context.WithCancel(ctx)
 		defer cancel()
@@ -384,6 +387,15 @@ func (t *clusterTarget) openScratch() (*outdir.Dir, error) {
 	t.scratch = dir
 	t.removeAfterKill(dir)
 	return dir, nil
+}
+
+// spoolPrefix returns how the names of the files begin in which logs wait for their turn.
+func (t *clusterTarget) spoolPrefix() (string, error) {
+	dir, err := t.openScratch()
+	if err != nil {
+		return "", err
+	}
+	return dir.Hidden("log-"), nil
 }
 
 func (t *clusterTarget) close() {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"sync"
 
 	"github.com/sheaf-run/agent/api"
@@ -23,6 +24,7 @@ type collector struct {
 	*Runner
 	console *console
 	stop    context.CancelCauseFunc // stops the run
+	openLog func(ctx context.Context, partition int, o api.LogOptions) (io.ReadCloser, error)
 
 	// These belong to the partition whose output is being printed.
 	printing               int
@@ -49,7 +51,7 @@ type collector struct {
 
 func (r *Runner) newCollector() *collector {
 	c := &collector{Runner: r, console: newConsole(r.UI), commitErrors: map[int]error{}}
-	r.hiddenPath = &hiddenPath{}
+	r.hiddenPath = &hiddenPath{out: r.command.WritesOut(), node: r.uploadsFiles()}
 	if r.plan != nil {
 		c.counts.Total = r.plan.Len()
 	}
@@ -75,7 +77,8 @@ func (c *collector) follow(ctx context.Context, s submission) error {
 		Live: c.failureFlags.retries == 0 && c.taskFlags.maxMemory == 0, HoldStdout: c.holdsStdout(),
 		Ended: func(e api.Ended) error {
 			return c.ended(followCtx, s, e)
-		}, Output: c.output, Printed: c.printed, Prefetch: s.prefetch, BeforeLongLog: s.beforeLongLog}
+		}, Output: c.output, Printed: c.printed, Prefetch: s.prefetch, BeforeLongLog: s.beforeLongLog, Spool: s.spool}
+	c.openLog = f.OpenLog
 	if err := f.Follow(followCtx); err != nil {
 		return err
 	}
@@ -126,7 +129,7 @@ func (c *collector) ended(ctx context.Context, s submission, e api.Ended) error 
 	} else {
 		c.counts.Succeeded++
 		if s.isStale == nil || !s.isStale(e.Partition) {
-			c.record(ctx, s, e, outputs)
+			c.record(ctx, e, outputs)
 		}
 		c.checkpoints.remove(e.Partition)
 	}
@@ -148,9 +151,7 @@ func (c *collector) output(partition int, stderr bool, data []byte) error {
 	c.replayBefore(partition)
 	if !stderr {
 		c.stdoutBegun, c.stdoutEndsLine = true, bytes.HasSuffix(data, []byte("\n"))
-		if c.command.WritesOut() {
-			c.hiddenPath.checkStdout(data)
-		}
+		c.hiddenPath.checkStdout(data)
 	}
 	switch {
 	case stderr:

@@ -69,8 +69,8 @@ func (t *uploads) prefetch(ctx context.Context, run string, batch []api.Ended) m
 		}); len(pending) == 0 {
 			break
 		}
-		s, _, err := t.client.Summary(ctx, run, api.Read{})
-		if err == nil && !s.Status.Terminal() {
+		s, running := progress.RepeatLost(ctx, t.client, run)
+		if running {
 			lastRunning = time.Now()
 		}
 		if s.Status == sheaf.RunCancelled || time.Since(lastRunning) > progress.RetryTimeout ||

@@ -188,6 +188,7 @@ func (f *feed) follow(ctx context.Context, r *Runner, id int, s submission) erro
 	defer release()
 	receiveErrors, failed := map[int]error{}, false
 	follower := progress.Follower{Client: s.client, Run: s.id, Unordered: true, Prefetch: s.prefetch, BeforeLongLog: s.beforeLongLog,
+		Spool: s.spool,
 		Ended: func(e api.Ended) error {
 			if e.State != sheaf.PartitionFailed && s.receive != nil {
 				_, receiveErrors[e.Partition] = s.receive(e, func() ([]string, error) { return nil, nil })

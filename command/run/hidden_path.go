@@ -3,6 +3,7 @@ package run
 import (
 	"bytes"
 	"os"
+	"regexp"
 	"strconv"
 	"sync/atomic"
 
@@ -18,15 +19,24 @@ const (
 	maxSearchedChunks = 16 // of stdout
 )
 
-// hiddenPath finds results that contain the temporary path of {out}, as checksum files do.
+// nodeDir matches the private directory of a task that works on copies.
+var nodeDir = regexp.MustCompile(`/work/[^/\s]+/[^/\s]+/workspaces/\d+/`)
+
+// hiddenPath finds results that contain the temporary path of {out}, as checksum files do, or the directory of a task on its node.
 type hiddenPath struct {
+	out, node     bool // which of them to search for
+	foundNode     atomic.Pointer[string]
 	tasks, chunks atomic.Int64
 	found         atomic.Pointer[string]
 }
 
 // check searches text for the name with which the hidden directory begins on every target.
 func (h *hiddenPath) check(where string, data []byte) {
-	if bytes.Contains(data, []byte(remoteOutDir)) && bytes.IndexByte(data, 0) < 0 {
+	switch {
+	case bytes.IndexByte(data, 0) >= 0:
+	case h.node && nodeDir.Match(data):
+		h.foundNode.CompareAndSwap(nil, &where)
+	case h.out && bytes.Contains(data, []byte(remoteOutDir)):
 		h.found.CompareAndSwap(nil, &where)
 	}
 }
@@ -50,6 +60,10 @@ func (h *hiddenPath) checkFiles(dir *outdir.Dir, names []string) {
 }
 
 func (h *hiddenPath) warn(ui *output.UI) {
+	if where := h.foundNode.Load(); where != nil {
+		ui.Warnf("%s contains the directory of a task on its node, which does not exist for you\n"+
+			"if that matters, write relative paths, as {} is, instead of those from realpath or $PWD", *where)
+	}
 	if where := h.found.Load(); where != nil {
 		ui.Warnf("%s contains the temporary path of {out}, which no longer exists\n"+
 			"if that matters, use only the name, as in: cd {out//} && md5sum {out/}.gz > {out/}.md5", *where)

@@ -29,7 +29,16 @@ func (r *Runner) describeFailure(e api.Ended) (cause, hint string) {
 	if e.ExitCode == brokenPipe && slices.Contains(r.command.Typed(), "pipefail") {
 		hint = "SIGPIPE: a reader such as head left the pipeline early; if that is intended, begin the script with set +o pipefail;"
 	}
+	if (e.ExitCode == notFound || strings.Contains(e.Reason, "is not in PATH")) && r.hasFixedPath() {
+		hint = "tasks get a fixed PATH, not yours: if the nodes have the program elsewhere, add -env PATH=DIR:/usr/bin:/bin"
+	}
 	return cmp.Or(e.Reason, fmt.Sprintf("exit code %d", e.ExitCode)), hint
+}
+
+// hasFixedPath reports whether tasks search only the system's directories of a node for programs.
+func (r *Runner) hasFixedPath() bool {
+	_, ownPath := r.command.Env()["PATH"]
+	return !r.inheritsVariables() && r.setupFlags.image.driver == "" && !ownPath && !slices.Contains(r.taskFlags.envText, "PATH")
 }
 
 // finish writes results.csv, prints the summary, and returns the outcome of the command. runErr is the error of the target.
@@ -100,6 +109,7 @@ func (c *collector) unfinished() int {
 func (c *collector) taskOutcome() error {
 	e := c.last
 	cause, hint := c.describeFailure(e)
+	message := strings.TrimSpace(output.Escape(cause) + "\n" + hint)
 	switch err := c.commitErrors[e.Partition]; {
 	case err != nil:
 		return &exit.Error{Code: exit.RunFailed, Err: err}
@@ -108,9 +118,9 @@ func (c *collector) taskOutcome() error {
 	case e.Failure == sheaf.FailTimeout.String():
 		return &exit.Error{Code: exit.TimedOut, Msg: cause}
 	case e.ExitCode > 0:
-		return &exit.Error{Code: e.ExitCode, Msg: output.Escape(cause)}
+		return &exit.Error{Code: e.ExitCode, Msg: message}
 	}
-	return &exit.Error{Code: exit.RunFailed, Msg: output.Escape(cause)}
+	return &exit.Error{Code: exit.RunFailed, Msg: message}
 }
 
 // printSummary prints what has failed or did not run, and the command that continues. A success is silent, except on a terminal.

@@ -216,7 +216,7 @@ func (r *Runner) journalPlan() journal.Plan {
 }
 
 // record notes the success of a partition whose outputs are in place.
-func (c *collector) record(ctx context.Context, s submission, e api.Ended, outputs []string) {
+func (c *collector) record(ctx context.Context, e api.Ended, outputs []string) {
 	if c.journal == nil {
 		return
 	}
@@ -228,7 +228,7 @@ func (c *collector) record(ctx context.Context, s submission, e api.Ended, outpu
 		if _, err := w.Write(e.Stdout); err != nil || !e.More {
 			return err
 		}
-		rest, err := s.client.Log(ctx, s.id, e.Partition, api.LogOptions{Attempt: e.Attempt, Offset: int64(len(e.Stdout))})
+		rest, err := c.openLog(ctx, e.Partition, api.LogOptions{Attempt: e.Attempt, Offset: int64(len(e.Stdout))})
 		if err != nil {
 			return err
 		}

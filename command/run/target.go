@@ -42,6 +42,8 @@ type submission struct {
 	beforeLongLog func()
 	// beforeStop, if set, is called before the run is stopped.
 	beforeStop func(context.Context)
+	// spool is set if nodes can be lost. See progress.Follower.
+	spool func() (prefix string, err error)
 
 	// These are nil if tasks write directly to their places.
 	prefetch func(context.Context, []api.Ended)

@@ -71,6 +71,9 @@ func (t *uploads) describe(ctx context.Context, spec *flagjob.InPlace) (configur
 	if err != nil {
 		return nil, err
 	}
+	if !t.workerFlags.feed { // a program makes many requests
+		t.UI.Hintf("%s", t.describeView())
+	}
 	t.UI.Warn(t.tree.Warnings()...)
 	t.recordUnseen()
 	t.receiver = t.tree.NewReceiver()

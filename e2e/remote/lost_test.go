@@ -3,6 +3,7 @@ package remote
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/sheaf-run/agent/e2e/harness"
@@ -31,6 +32,33 @@ func TestLostUpload(t *testing.T) {
 	}
 	harness.WriteFile(t, filepath.Join(dir, "killed"), "")
 	if got, want := <-done, "0\n40\n0\n"; got != want || killed != 1 {
+		t.Errorf("got %q after the loss of %d nodes, want %q after that of one", got, killed, want)
+	}
+}
+
+// TestLostLogs kills a node whose long logs wait for the first task.
+func TestLostLogs(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, nobody)
+	dir, done := s.newDir(t, s.home), make(chan string, 1)
+	go func() {
+		stdout, stderr := s.shell(t, dir, `remote -sweep i=1..2 -env SIGNALS -- '[ {i} != 1 ] || { `+gate+`; }
+				seq 30000; seq 20000 >&2; pwd -P > {i}.dir' > ../out 2> ../err &
+			await '[ -e 2.dir ]'; mv 2.dir ../dir; await '[ -e ../killed ]'; touch $SIGNALS/go; wait $!; echo $?
+			{ seq 30000; seq 30000; } | cmp - ../out 2>&1; grep -cx 20000 ../err; tail -3 ../err >&2`)
+		t.Log(stderr)
+		done <- stdout
+	}()
+	harness.WaitFor(t, "the second task has ended", func() bool { _, err := os.Stat(filepath.Join(dir, "dir")); return err == nil })
+	killed := 0
+	for _, a := range s.Clients {
+		if strings.HasPrefix(harness.ReadFile(t, filepath.Join(dir, "dir")), a.DataDir+"/") {
+			a.Kill()
+			killed++
+		}
+	}
+	harness.WriteFile(t, filepath.Join(dir, "killed"), "")
+	if got, want := <-done, "0\n2\n"; got != want || killed != 1 {
 		t.Errorf("got %q after the loss of %d nodes, want %q after that of one", got, killed, want)
 	}
 }

@@ -114,8 +114,8 @@ var scenarios = []struct {
 		r 'sh s.sh {}'; r ': {} ~/new/x'; r 'ln -s $PWD/{} l'; readlink l`, want: "1\n1\n0\na\n"},
 	{name: "journals", script: `echo 'cat $1-wal >> $1; rm $1-wal' > s; new() { echo 1 > db; echo 2 > db-wal; }
 		echo '*-wal' > .gitignore
-		new; remote -- sh s db 2>&1; cat db*; new; remote db -- sh s {}; cat db*
-		new; remote -- 'sh s $(echo bd | rev)' 2>&1; cat db*
+		new; remote -q -- sh s db 2>&1; cat db*; new; remote db -- sh s {}; cat db*
+		new; remote -q -- 'sh s $(echo bd | rev)' 2>&1; cat db*
 		new; echo db-wal > .sheafignore; remote -- 'echo 3 >> $(echo bd | rev)' 2>&1 | grep -c -m1 'its journal'`,
 		want: "1\n2\n1\n2\n1\n2\n1\n"},
 	{name: "changed permissions", script: `mkdir d ref; echo 1 | tee d/a r > w; chmod 444 r w; remote -- chmod -R go-rwx d
@@ -125,7 +125,7 @@ var scenarios = []struct {
 		want: "700 600 644 644 555 644\n2\n"},
 	{name: "named by a script", script: `mkdir d; touch d/a d/b my.cfg new.cfg; echo '*.cfg' > .gitignore
 		echo 'ls d | wc -l; [ -f my.cfg ]; : > new.cfg' > s.sh
-		r() { remote 'd/*' "$@" -- sh s.sh {} 2>&1 | grep -o 'scripts name.*\|ignored files[^;]*'; }
+		r() { remote 'd/*' "$@" -- sh s.sh {} 2>&1 | grep -o 'scripts name.*\|ignored files:[^;]*'; }
 		r; r -with d -with my.cfg -with new.cfg`,
 		want: "ignored files: \"my.cfg\", \"new.cfg\"\nscripts name: \"d\"\n"},
 	{name: "directory of the item", script: `mkdir d e; touch d/a d/b e/a; echo ': "d/a"' > s.sh
@@ -137,9 +137,9 @@ var scenarios = []struct {
 		echo 'job "j" { shell = "echo $C $D" }' > p.hcl; r p.hcl -env D`, want: "add -env A -env B\nadd -env C\n"},
 	{name: "same result", script: `mkdir o; echo 'cat v > o/$1' > s.sh; echo 1 > v
 		r() { remote -sweep x=1,2 -- sh s.sh {x} 2>&1 | grep -c anew; }; r; r; echo 2 > v; r`, want: "0\n0\n1\n"},
-	{name: "flushing worker", script: worker + `r() { remote a b -o o -worker -- sh w 2>&1 | grep -c 'last reply'; }
+	{name: "flushing worker", script: worker + `r() { remote a b -o o -worker -- sh w 2>&1 | grep -v "^tasks see" | grep -c 'last reply'; }
 		r; sed -i 's/; do cp/; do printf x; cp/' w; r; sed -i 's/printf x; cp/true/' w; r`, want: "0\n1\n1\n"},
-	{name: "open project file", script: worker + `touch log f{1..40}; r() { remote a b -o o -j1 -worker -- sh $1 2>&1; }
+	{name: "open project file", script: worker + `touch log f{1..40}; r() { remote a b -o o -j1 -worker -- sh $1 2>&1 | sed 1d; }
 		sed '1i exec 5>> log' w > early; sed 's/; do cp/; do [ $(field items) = a ] || exec 5>> log; cp/' w > late
 		r early | grep -o '. of 2 failed'; r late | grep -o '. of 2 failed\|"log" was still open' | uniq`,
 		want: "2 of 2 failed\n1 of 2 failed\n\"log\" was still open\n"},
@@ -150,9 +150,19 @@ var scenarios = []struct {
 		want: "1 1\n2 to run\n1 1\n0 to run\n5 5\n2 to run\n5 5\n0 to run\nran with -on local\n1 1\n2 to run\n5 5\n2 to run\n" +
 			"1 1\n2 to run\n1 1\n0 to run\nran with other ignore rules or another -project\n7 7\n2 to run\n"},
 	{name: "edited meanwhile", script: `touch a; mkdir d; for f in conf d/conf; do rm -f $SIGNALS/*; echo 1 | tee conf > d/conf
-		r() { remote a -env SIGNALS "$@" -- '` + gate + `; cat {} conf d/*' 2>&1; }; r > ../out &
+		r() { remote a -env SIGNALS "$@" -- '` + gate + `; cat {} conf d/*' 2>&1 | grep -v '^tasks see'; }; r > ../out &
 		await '[ -e $SIGNALS/started ]'; echo 2 > $f; touch $SIGNALS/go; wait; r -resume | grep -c 'was modified\|^2$\|add to\|ignoring'
 		done`, want: "2\n2\n"},
+	{name: "view", script: `touch a b junk; echo junk > .gitignore; echo 'ls o/* 2> /dev/null; true' > s.sh
+		r() { remote a b -o o "$@" -- 'sh s.sh; cp {} {out}' 2>&1 | grep -o '^tasks see.*\|scripts name.*'; }; r -q; r`,
+		want: "tasks see 2 project files and their own item, not the other items, o/ or 1 ignored file; -with PATH adds them\n" +
+			"scripts name: \"o/*\"\n"},
+	{name: "fixed PATH", script: `touch a; for c in absent 'true; absent'; do remote a -- "$c" 2>&1 | grep -c 'fixed PATH'; done
+		remote -- absent 2>&1 | grep -c 'fixed PATH'; remote -env PATH -- absent 2>&1 | grep -c 'fixed PATH'`, want: "1\n1\n1\n0\n"},
+	{name: "unfinished append", script: `echo 1 | tee a > b; r() { remote a b -resume -- 'echo x >> {}; [ {} = a ]' 2>&1 | grep -c twice; }
+		r; r; echo 2 >> a; r`, want: "0\n0\n1\n"},
+	{name: "path on the node", script: `touch a b; r() { remote a b "$@" 2>&1 | grep -c 'on its node'; }
+		r -- realpath {}; r -o o -- 'realpath {} > {out}'; r -- echo {}`, want: "1\n1\n0\n"},
 	{name: "deletions", script: `touch a b; remote a b -- gzip 2>&1 | grep -o 'deleted 2 files'; ls`,
 		want: "deleted 2 files\na\na.gz\nb\nb.gz\n"},
 	{name: "retries", script: `echo 1 > a; remote a -retries 1 -- 'echo 2 >> {}; [ $SHEAF_ATTEMPT = 2 ]'; cat a`, want: "1\n2\n"},

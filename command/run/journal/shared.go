@@ -115,16 +115,28 @@ func (r *revision) warnRepeated() {
 	again, replaced := slices.Clone(r.seen), false
 	r.earlier.visit(func(name string) {
 		i := r.find(name, 0)
-		if replaced = replaced || i < 0 && !r.plan.Files; i >= 0 {
+		if replaced = replaced || i < 0 && !r.plan.Files; i >= 0 && r.mayHaveResults(i) {
 			again[i] = true
 		}
-	}, nil)
+	}, func(s *success) {
+		for _, m := range s.Members {
+			if i := r.find(m.Name, 0); i >= 0 {
+				again[i] = true
+			}
+		}
+	})
 	for i, state := range r.states {
 		if state == Pending && (again[i] || replaced) {
 			r.noteRepeat(i)
 		}
 	}
 	r.warnDoubled()
+}
+
+// mayHaveResults reports whether the task of an item may have left results without a recorded success. One that worked on copies has
+// only if the user changed the item meanwhile.
+func (r *revision) mayHaveResults(item int) bool {
+	return !r.opts.EarlierOnCopies || r.earlier.Runs[len(r.earlier.Runs)-1].has(statFiles(r.plan.Paths(item), r.plan.Files).changed)
 }
 
 // warnDoubled names each file once in a run.

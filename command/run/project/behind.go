@@ -122,6 +122,7 @@ func (w *walker) addResults() error {
 		}
 	}
 	for _, r := range w.results {
+		w.Tree.results = append(w.Tree.results, r.path)
 		if _, known := w.entries[r.path]; known || w.isRepeated(r.path, r.info) && !tracked[r.path] {
 			continue
 		}

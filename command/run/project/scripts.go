@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/sheaf-run/agent/command/run/outdir"
 )
 
 // These bound the search of scripts, and of a directory that one lists.
@@ -166,6 +168,9 @@ func (t *Tree) misses(word string, lists, several bool) bool {
 	names, _ := filepath.Glob(word) // a malformed one names nothing
 	for _, name := range names[:min(len(names), maxListedEntries)] {
 		p, children := t.path(name), []string(nil)
+		if strings.HasPrefix(path.Base(p), outdir.StagingPrefix) { // of this run
+			continue
+		}
 		if name == word { // unlike those of shells, these globs match hidden names
 			t.checkToolDir(p)
 		}
@@ -176,13 +181,13 @@ func (t *Tree) misses(word string, lists, several bool) bool {
 			_ = f.Close() // only read
 		}
 		// The name of one item is nearly always an example or a default.
-		if (name != word || !t.omitted[p]) && t.isUnseen(p, several) {
+		if (name != word || !t.omitted[p]) && t.isUnseen(p, several) || name != word && path.Base(p)[0] != '.' && t.isOmittedBelow(p) {
 			t.unseen = append(t.unseen, p)
 			return true
 		}
 		for _, child := range children {
-			if child[0] != '.' && t.isUnseen(path.Join(p, child), several) {
-				t.unseen = append(t.unseen, path.Join(p, child))
+			if below := path.Join(p, child); child[0] != '.' && (t.isUnseen(below, several) || t.isOmittedBelow(below)) {
+				t.unseen = append(t.unseen, below)
 				return true
 			}
 		}

@@ -67,6 +67,7 @@ type Tree struct {
 
 	roots   []string // the directories of the projects
 	ignored []ignoredEntry
+	results []string        // what earlier runs have returned to the projects
 	named   map[string]bool // the files that CheckScripts has come across, and that may be scripts
 	scripts []string        // see Scripts; nil before its first call
 

@@ -3,6 +3,7 @@ package project
 import (
 	"fmt"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 
@@ -22,6 +23,51 @@ func (t *Tree) Unseen() []string {
 func (t *Tree) SendsToAll(p string) bool {
 	e, sent := t.entries[p]
 	return sent && e.layer != Own
+}
+
+// Counts returns how many files every task gets, and how many ignored files and results of earlier runs no task gets.
+func (t *Tree) Counts() (sent, ignored, results int) {
+	for _, e := range t.entries {
+		if e.layer != Own && !e.mode.IsDir() {
+			sent++
+		}
+	}
+	for _, e := range t.ignored {
+		if _, known := t.entries[e.path]; !known {
+			ignored++
+		}
+	}
+	for _, p := range t.results {
+		if _, known := t.entries[p]; !known {
+			results++
+		}
+	}
+	return sent, ignored, results
+}
+
+// HidesItems reports whether one of the tasks lacks an item, which may be one that does not run this time.
+func (t *Tree) HidesItems(tasks []Task) bool {
+	for p := range t.omitted {
+		if e, sent := t.entries[p]; sent && e.layer == Own && len(tasks) > 1 {
+			return true
+		} else if info, err := os.Stat(t.local(p)); !sent && err == nil && !info.IsDir() {
+			return true
+		}
+	}
+	return false
+}
+
+// isOmittedBelow reports whether a path stays behind with its directory, as those in -o do.
+func (t *Tree) isOmittedBelow(p string) bool {
+	if _, sent := t.entries[p]; sent {
+		return false
+	}
+	for dir := path.Dir(p); !isAncestor(dir) && dir != path.Dir(dir); dir = path.Dir(dir) {
+		if t.omitted[dir] {
+			return true
+		}
+	}
+	return false
 }
 
 // Exists reports whether this machine has a path of Unseen.

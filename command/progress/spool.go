@@ -1,0 +1,158 @@
+package progress
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"math"
+	"os"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/internal/wait"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// stallDelay is how long the stream of partitions is silent before the follower checks whether it waits for a lost node.
+const stallDelay = 3 * time.Second
+
+// spoolName returns the file that has a whole log of a partition until it is printed.
+func (f *Follower) spoolName(partition int, stderr bool) string {
+	return f.spoolPrefix + strconv.Itoa(partition) + "-" + strconv.FormatBool(stderr)
+}
+
+// spool saves the logs of a partition, so that they outlast its node. After an error they are read from the node at their turn.
+func (f *Follower) spool(ctx context.Context, e api.Ended) (err error) {
+	if f.spoolPrefix == "" {
+		if f.spoolPrefix, err = f.Spool(); err != nil {
+			return err
+		}
+	}
+	for i, head := range [2][]byte{e.Stdout, e.Stderr} {
+		if err := f.spoolLog(ctx, e, i == 1, head); err != nil {
+			f.unspool(e.Partition)
+			return err
+		}
+	}
+	return nil
+}
+
+func (f *Follower) spoolLog(ctx context.Context, e api.Ended, stderr bool, head []byte) error {
+	file, err := os.OpenFile(f.spoolName(e.Partition, stderr), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	write := func(data []byte) error {
+		_, err := file.Write(data)
+		return err
+	}
+	if err = write(head); err == nil && e.More {
+		o := api.LogOptions{Attempt: e.Attempt, Stderr: stderr, Offset: int64(len(head))}
+		var body io.ReadCloser
+		if body, err = f.Client.Log(ctx, f.Run, e.Partition, o); err == nil {
+			err = readChunks(body, e.Partition, make([]byte, logChunk), write)
+		}
+	}
+	return errors.Join(err, file.Close())
+}
+
+func (f *Follower) unspool(partition int) {
+	if f.spoolPrefix != "" {
+		_ = os.Remove(f.spoolName(partition, false)) // otherwise it goes with its directory
+		_ = os.Remove(f.spoolName(partition, true))
+	}
+}
+
+// secure spools long logs. If their node is lost first, it replaces e by the attempt that repeats the partition.
+func (f *Follower) secure(ctx context.Context, e *api.Ended) error {
+	for since := time.Now(); f.Spool != nil && e.More; {
+		err := f.spool(ctx, *e)
+		if _, local := errors.AsType[*fs.PathError](err); local ||
+			sheaf.ClassOf(err) != sheaf.Unavailable && sheaf.ClassOf(err) != sheaf.NotFound {
+			return nil
+		}
+		if e.State == sheaf.PartitionFailed { // it does not run again
+			e.More, e.Stderr = false, fmt.Appendf(e.Stderr, "\n[the rest of the logs of this failed task is missing: %v]\n", err)
+			return nil
+		}
+		s, running := RepeatLost(ctx, f.Client, f.Run)
+		if running {
+			since = time.Now()
+		} else if s.Status == sheaf.RunCancelled || time.Since(since) > RetryTimeout {
+			return err
+		}
+		if err := wait.Sleep(ctx, RetryDelay); err != nil {
+			return err
+		}
+		others := sheaf.Ranges{{First: 0, Last: e.Partition - 1}, {First: e.Partition + 1, Last: s.Partitions.Total - 1}} // or empty
+		_ = f.Client.Ended(ctx, f.Run, api.EndedOptions{Skip: others}, func(latest api.Ended) error {                     // the next round reports it
+			if latest.Partition == e.Partition && latest.Attempt != e.Attempt {
+				*e = latest
+				e.More = true
+			}
+			return nil
+		})
+	}
+	return nil
+}
+
+// RepeatLost has the partitions whose outputs are lost run again, and reports whether the run continues. By itself a run would wait
+// minutes for their node, and one that has ended would not repeat them. A run that was stopped, or is being stopped, stays so.
+func RepeatLost(ctx context.Context, client *api.Client, run string) (s sheaf.RunSummary, running bool) {
+	s, _, err := client.Summary(ctx, run, api.Read{})
+	if err != nil {
+		return s, false
+	}
+	running = !s.Status.Terminal()
+	if s.Held || s.Status == sheaf.RunCancelled || !running && countEnded(s) < s.Partitions.Total {
+		return s, running
+	}
+	_, err = client.Retry(ctx, run, api.RetryRequest{Lost: true}) // it fails until the node counts as down
+	return s, running || err == nil
+}
+
+func countEnded(s sheaf.RunSummary) int {
+	return s.Partitions.Succeeded + s.Partitions.Failed + s.Partitions.Reused
+}
+
+// ended streams the partitions with their logs. That stalls at one whose node is lost, so with Spool such a partition runs again.
+func (f *Follower) ended(ctx context.Context, each func(api.Ended) error) error {
+	var steps atomic.Int64 // two for each partition: it is odd during each
+	var watchdog sync.WaitGroup
+	defer watchdog.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	watchdog.Go(func() {
+		for before := int64(0); f.Spool != nil && wait.Sleep(ctx, stallDelay) == nil; before = steps.Load() {
+			if before%2 == 1 || steps.Load() != before {
+				continue
+			}
+			if s, _, err := f.Client.Summary(ctx, f.Run, api.Read{}); err == nil && int64(countEnded(s)) > steps.Load()/2 {
+				RepeatLost(ctx, f.Client, f.Run)
+			}
+		}
+	})
+	return f.Client.Ended(ctx, f.Run, api.EndedOptions{Logs: true}, func(e api.Ended) error {
+		steps.Add(1)
+		defer steps.Add(1)
+		return each(e)
+	})
+}
+
+// OpenLog opens a log of a partition that has ended, from the spool if it is there. Only the callbacks may call it.
+func (f *Follower) OpenLog(ctx context.Context, partition int, o api.LogOptions) (io.ReadCloser, error) {
+	if f.spoolPrefix != "" {
+		if file, err := os.Open(f.spoolName(partition, o.Stderr)); err == nil {
+			return struct {
+				io.Reader
+				io.Closer
+			}{io.NewSectionReader(file, o.Offset, math.MaxInt64-o.Offset), file}, nil
+		}
+	}
+	return f.Client.Log(ctx, f.Run, partition, o)
+}

@@ -1,0 +1,48 @@
+package run
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/run/items"
+)
+
+// describeView returns a line about what tasks see. Every run prints it, because no search of scripts finds computed paths.
+func (t *uploads) describeView() string {
+	sent, ignored, results := t.tree.Counts()
+	line, missing := "tasks see "+output.Count(sent, "project file"), []string(nil)
+	if t.list.Kind == items.Files {
+		if line += " and their own item"; t.list.Batched() || t.list.Grouped() {
+			line += "s"
+		}
+		if t.tree.HidesItems(t.tasks) {
+			missing = append(missing, "the other items")
+		}
+	}
+	if dir := t.outputFlags.dir; dir != "" && !t.tree.SendsToAll(filepath.ToSlash(filepath.Clean(t.tree.Relative(dir)))) {
+		if _, err := os.Stat(dir); err == nil {
+			missing = append(missing, output.Escape(filepath.Clean(dir))+"/")
+		}
+	}
+	if results > 0 {
+		missing = append(missing, output.Count(results, "earlier result"))
+	}
+	if ignored > 0 {
+		missing = append(missing, output.Count(ignored, "ignored file"))
+	}
+	switch last := len(missing) - 1; {
+	case last < 0:
+		line += "; -with PATH adds others"
+	case last == 0:
+		line += fmt.Sprintf(", not %s; -with PATH adds them", missing[0])
+	default:
+		line += fmt.Sprintf(", not %s or %s; -with PATH adds them", strings.Join(missing[:last], ", "), missing[last])
+	}
+	if t.workerFlags.enabled {
+		line += "; what a worker writes after its last reply is not returned"
+	}
+	return line
+}
