@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"runtime"
 	"slices"
+	"sync"
 	"syscall"
 	"time"
 
@@ -19,9 +21,9 @@ import (
 // readLen bounds one read of a program's output: a whole pipe.
 const readLen = 64 << 10
 
-// slot is a thread that runs one execution after another. In cgroup v1 the thread itself is in the slot's
-// group, so that its children start there. It has its own working directory and root. It exits with the slot,
-// so other goroutines never use it.
+// slot runs one execution after another. With cgroups or mounts it has a thread of its own. In cgroup v1 the thread
+// itself is in the slot's group, so that its children start there. It has its own working directory and root. It exits
+// with the slot, so other goroutines never use it.
 type slot struct {
 	session    *session
 	number     int             // within the session
@@ -50,19 +52,46 @@ func newSlot(s *session, number int) *slot {
 
 // run is the slot's main loop.
 func (t *slot) run() {
-	mount.OffMainThread(func() {
+	loop := func() {
 		t.setUp()
-		for e := range t.next {
-			if !t.execute(e) {
-				break
-			}
-		}
+		t.serve(<-t.next)
 		t.tearDown()
-	})
+	}
+	d := t.session.driver
+	if _, err := d.cgroups(); err == nil || d.views.canMount() {
+		mount.OffMainThread(loop)
+	} else {
+		loop()
+	}
+}
+
+// mainThread is the ID of the process's first thread. Its children count as orphans, so it must not start programs.
+var mainThread = os.Getpid()
+
+// serve runs e and the following executions. Each keeps one thread, whose exit would kill the program. A slot without a thread of its
+// own releases it in between, so that the same thread can run the goroutines that start the next execution.
+func (t *slot) serve(e *execution) {
+	for ; e != nil; e = <-t.next {
+		runtime.LockOSThread()
+		if unix.Gettid() == mainThread {
+			var rest sync.WaitGroup
+			rest.Go(func() { t.serve(e) }) // gets another thread, since this goroutine holds the first
+			rest.Wait()
+			runtime.UnlockOSThread()
+			return
+		}
+		t.mayBlock = launcher.ResetThread()
+		reusable := t.execute(e)
+		if t.mayBlock {
+			launcher.TuneThread()
+		}
+		if runtime.UnlockOSThread(); !reusable {
+			return
+		}
+	}
 }
 
 func (t *slot) setUp() {
-	t.mayBlock = launcher.ResetThread()
 	t.buf = make([]byte, readLen)
 	var err error
 	if t.waiter, err = newWaiter(); err != nil {

@@ -37,6 +37,9 @@ func ResetThread() bool {
 	return slack() == coarse && unix.Prctl(unix.PR_SET_TIMERSLACK, usual, 0, 0, 0) == nil
 }
 
+// TuneThread reverts a [ResetThread] that has reported true, before other goroutines use the thread.
+func TuneThread() { _ = unix.Prctl(unix.PR_SET_TIMERSLACK, coarse, 0, 0, 0) } // it worked for ResetThread
+
 func slack() int {
 	n, _ := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0) // 0 if a sandbox forbids it
 	return n
