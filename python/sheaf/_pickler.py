@@ -60,8 +60,11 @@ def by_file(array: Any, root: Any) -> Any:
 def pickler() -> Any:
     class Pickler(_worker.pickler()):  # type: ignore[misc]
         share: Any = None  # takes an array and its mapping, and may return a reduction
+        views: dict[int, Any] = {}  # reductions, by ID
 
         def reducer_override(self, obj: Any) -> Any:
+            if id(obj) in self.views:
+                return self.views[id(obj)]
             if self.share and (root := mapping(obj)) is not None and (reduced := self.share(obj, root)):
                 return reduced
             reduced = super().reducer_override(obj)

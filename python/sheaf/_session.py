@@ -28,7 +28,7 @@ Event = dict[str, Any]
 # The end of a crashed task's stderr that its exception quotes.
 _MAX_QUOTED_BYTES = 2000
 _CRASHES = {"memory": OutOfMemoryError, "timeout": TaskTimeoutError, "return": SheafError}
-_WORKER_HINTS = _worker.STATE_HINT, _worker.PATH_HINT, _worker.RETURN_HINT
+_WORKER_HINTS = _worker.STATE_HINT, _worker.PATH_HINT, _worker.RETURN_HINT, _worker.VIEW_HINT
 _WORKER_WARNING = re.compile(f"warning: .*\n({'|'.join(map(re.escape, _WORKER_HINTS))})\n")
 # These reasons say only that the tasks are on their nodes, and about to start.
 _NO_REASON = re.compile("waiting: .*(not reported as running|its lookahead allow)")

@@ -7,7 +7,9 @@ import sys
 from importlib.machinery import SourceFileLoader
 from typing import Any
 
-MODULES = "decimal", "logging", "numpy", "pandas", "sklearn", "torch", "warnings"
+MODULES = "decimal", "logging", "numpy", "pandas", "sklearn", "sys", "torch", "warnings"
+_PRINT_DEFAULTS = dict(edgeitems=3, threshold=1000, floatmode="maxprec", precision=8, suppress=False, linewidth=75, nanstr="nan",
+                       infstr="inf", sign="-", formatter=None, legacy=False)  # of numpy
 
 
 def read(module: Any) -> Any:
@@ -16,7 +18,9 @@ def read(module: Any) -> Any:
         context.clear_flags()
         return context
     if module.__name__ == "numpy":
-        return module.geterr()
+        return module.geterr(), {key: value for key, value in module.get_printoptions().items() if value != _PRINT_DEFAULTS.get(key)}
+    if module.__name__ == "sys":
+        return module.getrecursionlimit()
     if module.__name__ == "sklearn":
         return {key: value for key, value in module.get_config().items() if value != module._config._global_config.get(key)}
     if module.__name__ == "torch":
@@ -38,7 +42,10 @@ def write(module: Any, value: Any) -> None:
     if module.__name__ == "decimal":
         module.setcontext(value)
     elif module.__name__ == "numpy":
-        module.seterr(**value)
+        module.seterr(**value[0])
+        module.set_printoptions(**{**_PRINT_DEFAULTS, **value[1]})
+    elif module.__name__ == "sys":
+        module.setrecursionlimit(value)
     elif module.__name__ == "sklearn":
         module.set_config(**{**module._config._global_config, **value})
     elif module.__name__ == "torch":

@@ -14,10 +14,10 @@ import types
 import warnings
 from typing import Any
 
-from . import _pickler, _settings, _worker
+from . import _identity, _pickler, _settings, _worker
 from ._imports import is_installed
 from ._source import filled, nested_code, shape, source, strings, uses
-from ._worker import ASSIGN, COMPARE, OUTLINE, SETTINGS
+from ._worker import ASSIGN, COMPARE, DETACH, OUTLINE, SETTINGS
 
 # A larger variable is most likely a model or a table that the import loads. An Executor pickles the variables for each call.
 _MAX_VARIABLE_BYTES = 4 << 20
@@ -30,7 +30,7 @@ _IMPORTERS = {"import_module", "__import__", "resolve_name", "exec_module", "run
 _ARGV_READERS = {"argv", "parse_args", "parse_known_args", "parse_intermixed_args", "docopt"}
 _KERNEL_FILE = re.compile(r"kernel.*\.json$")  # Jupyter's argument
 
-_configured = {"decimal", "logging", "warnings"}  # the modules whose settings travel. Workers may have to import them for that.
+_configured = {"decimal", "logging", "sys", "warnings"}  # the modules whose settings travel. Workers may have to import them for that.
 
 
 @functools.lru_cache(maxsize=None)
@@ -54,7 +54,8 @@ def is_own(module: object) -> bool:
         return False
     variables = object.__getattribute__(module, "__dict__")  # this does not load a lazy module
     path = variables.get("__file__") or next(iter(variables.get("__path__") or ()), None)
-    return isinstance(path, str) and _is_own_file(path) and variables["__name__"].partition(".")[0] not in ("__main__", __package__)
+    return (isinstance(path, str) and _is_own_file(path)
+            and variables["__name__"].partition(".")[0] not in ("__main__", "cloudpickle", __package__))
 
 
 class _TooLarge(Exception):
@@ -84,19 +85,46 @@ class Survey:
         self._assigned: set[tuple[str, str]] = set()  # the variables of modules that it sets
         self._seen: dict[int, object] = {}
         self._generators: list[object] = []  # in the last pickle
+        self._arrays: dict[int, Any] = {}  # those of the last _dump_intact, by ID
         self._reflects = False  # the code may use variables that it does not name
         self._open = False  # it imports code that this process has not loaded, and that may use anything
 
     def dumps(self, value: object) -> bytes:
         if type(value) in _worker.PLAIN:
-            return _worker.dumps(value)
-        self._dump(value, file := io.BytesIO())
-        return file.getvalue()
-
-    def _dump(self, value: object, file: io.BytesIO) -> None:
-        pickler = _pickler.pickler()(file, self._visit)
+            return _identity.by_name(name) if value != value and (name := _identity.nan_name(value)) else _worker.dumps(value)
+        pickler = _pickler.pickler()(file := io.BytesIO(), self._visit)
         pickler.share = self._share
         pickler.dump(value)
+        return file.getvalue()
+
+    def _dump_intact(self, value: object, new_file: type[io.BytesIO]) -> bytes:
+        """Pickles a value, and does so again if that has lost identities."""
+        ndarray, arrays, frames = getattr(sys.modules.get("numpy"), "ndarray", None), {}, []
+
+        def visit(part: Any) -> None:
+            self._visit(part)
+            if type(part) is ndarray and part.size and not part.dtype.hasobject and _pickler.mapping(part) is None:
+                arrays[id(part)] = part
+            elif str(type(part).__module__).startswith("pandas"):
+                frames.append(part)
+
+        def dump(visit: Any, views: dict[int, Any], nans: bool) -> bytes:
+            base = _pickler.pickler()
+            pickler = (type("Pickler", (base,), {"persistent_id": staticmethod(_identity.nan_name)}) if nans else base)(
+                file := new_file(), visit)
+            pickler.share, pickler.views = self._share, views
+            pickler.dump(value)
+            return _identity.with_names(file.getvalue()) if nans else file.getvalue()
+
+        data = dump(visit, {}, False)
+        if frames and arrays:  # pandas may share memory only until a write, and its copies would not know that
+            _pickler.pickler()(types.SimpleNamespace(write=id), lambda part: arrays.pop(id(part), None)).dump(frames)
+        self._arrays = arrays
+        views, cut = _identity.views(arrays.values())
+        if cut:
+            _warn(f"workers get separate copies of arrays that share memory, as views of a far larger one\n{_worker.VIEW_HINT}")
+        nans = _identity.PICKLED_NAN in data
+        return dump(None, views, nans) if views or nans else data
 
     def _share(self, array: object, root: Any) -> Any:
         """Machines would overwrite each other's pages, even on a shared file system."""
@@ -122,7 +150,7 @@ class Survey:
     def dump_function(self, function: object) -> bytes:
         self._generators = []
         try:
-            data = self.dumps(function)
+            data = self._dump_intact(function, io.BytesIO)
         except Exception as error:
             script = vars(sys.modules["__main__"])
             for name in sorted(self._names.intersection(script), key=lambda name: (callable(script[name]), name)):
@@ -159,9 +187,18 @@ class Survey:
     def state(self) -> _worker.State:
         """Returns each piece of state that the code may use."""
         found: dict[tuple[str, str], tuple[int, bytes]] = {}
+        holders: dict[int, list[tuple[str, str]]] = {}  # the pieces with each of the arrays
+        arrays: dict[int, Any] = {}
         while todo := [piece for piece in self._all_pieces() if piece not in found]:
             for path, name in todo:
                 found[path, name] = self._dump_piece(path, name)
+                for key, array in self._arrays.items() if found[path, name][0] == ASSIGN else ():
+                    arrays[key] = array
+                    holders.setdefault(key, []).append((path, name))
+        for *_, group in _identity.overlapping(arrays.values()):
+            for one, other in _identity.sharing(group):
+                if holders[id(one)] != holders[id(other)]:
+                    found.update({piece: (DETACH, found[piece][1]) for piece in holders[id(one)] + holders[id(other)]})
         for path in _settings.MODULES:
             if not (module := sys.modules.get(path)):
                 continue
@@ -207,7 +244,7 @@ class Survey:
 
     def _dump_piece(self, path: str, name: str) -> tuple[int, bytes]:
         """The pickle is empty for what is left to the import."""
-        owner, file, self._generators = self.owners[path], _LimitedFile(), []
+        owner, self._generators, self._arrays = self.owners[path], [], {}
         value = _worker.read(owner, name)
         action = ASSIGN if name in vars(owner) and name != "__dict__" else COMPARE
         if isinstance(owner, type) and hasattr(type(value), "__get__"):
@@ -215,7 +252,7 @@ class Survey:
             if type(method) is not _worker.FUNCTION or _module_of(method) is not sys.modules["__main__"]:
                 return OUTLINE, _worker.dumps(_worker.outline(value, 0)) if type(method) is _worker.FUNCTION else b""
         try:
-            self._dump(value, file)
+            data = self._dump_intact(value, _LimitedFile)
         except _TooLarge:
             if name == "cached()" or (path, name) in self._assigned:  # each worker loads its own
                 return action, b""
@@ -232,7 +269,7 @@ class Survey:
             return action, b""
         if action == ASSIGN or name == "__subclasses__":
             self.values[path, name] = value
-        return action, file.getvalue()
+        return action, data
 
     def _visit(self, value: Any) -> None:
         kind = type(value)
@@ -361,7 +398,7 @@ def _changes(module: Any, settings: Any) -> object:
         case "decimal":
             return repr(settings) != repr(module.Context()) and repr(settings)
         case "numpy":
-            return settings != {"divide": "warn", "over": "warn", "under": "ignore", "invalid": "warn"} and settings
+            return settings != ({"divide": "warn", "over": "warn", "under": "ignore", "invalid": "warn"}, {}) and settings
         case "warnings":
             return [rule for rule in settings if rule[0] == "error"]
-    return module.__name__ != "logging" and settings
+    return module.__name__ not in ("logging", "sys") and settings

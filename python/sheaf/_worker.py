@@ -9,6 +9,7 @@ A batch is a file of pickles, each after its length. Each attempt at a partition
 from __future__ import annotations
 
 import dis
+import enum
 import faulthandler
 import functools
 import importlib
@@ -37,12 +38,14 @@ UNTOUCHED = b"="  # the key of a file that is after its call as it was before
 ASSIGN = 0
 COMPARE = 1
 OUTLINE = 2  # compare only outlines
+DETACH = 3  # assign, but warn: it shares memory with another piece
 State = List[Tuple[str, str, int, bytes]]  # the owner, the name, one of those, and the pickle
 SETTINGS = "settings()"  # the name of the state of some modules that are not the user's
 
 # The caller knows the warnings of workers by these.
 STATE_HINT = "if you have changed it, do that in the module or the function, or pass it with functools.partial"
 RETURN_HINT = "changes to variables never come back: return the values"
+VIEW_HINT = "if the function writes to them, create the views in it; if not, use .copy()"
 PATH_HINT = "return a relative path, without resolve() or abspath()"
 
 PLAIN = frozenset([type(None), bool, int, float, str, bytes])
@@ -205,6 +208,20 @@ def pickler() -> Any:
         import pkgutil
         return pkgutil.resolve_name, (name,)
 
+    def fill_enum(cls: Any, state: Any) -> None:
+        fill, rest, attributes = state
+        fill(cls, rest)
+        for name, member in cls.__members__.items():
+            vars(member).update(attributes[name])
+
+    def whole_enum(members: Any, create: Any, args: Any, state: Any, *rest: Any) -> Any:
+        """cloudpickle leaves out aliases, combined flags and the attributes of members."""
+        args = *args[:3], {name: member._value_ for name, member in members.items()}, *args[4:]
+        state = {name: value for name, value in state[0].items() if name not in members}, state[1]
+        attributes = {name: {key: value for key, value in vars(member).items() if not key[0] == key[-1] == "_"}
+                      for name, member in members.items()}
+        return create_once, (create, *args), (rest[-1], state, attributes), None, None, fill_enum
+
     class Pickler(cloudpickle.CloudPickler):  # type: ignore[misc]
         def __init__(self, file: IO[bytes], visit: Callable[[Any], None] | None = None, main_classes: Container[str] = ()) -> None:
             super().__init__(file)
@@ -218,6 +235,8 @@ def pickler() -> Any:
                 # The caller has these classes. Copies would replace their methods, or differ from those of a resumed script.
                 if obj.__module__ == "__main__" and obj.__qualname__ in self.main_classes:
                     return by_name("__main__:" + obj.__qualname__)
+                if issubclass(kind, enum.EnumMeta) and (reduced := super().reducer_override(obj)) is not NotImplemented:
+                    return whole_enum(obj.__members__, *reduced)
                 if vars(obj).get("__orig_bases__") == (NamedTuple,) and not is_importable(obj):  # cloudpickle 2.2.0 takes that for its base
                     create, args, *rest = super().reducer_override(obj)
                     return (create, tuple(obj.__bases__ if i == 2 else arg for i, arg in enumerate(args)), *rest)
@@ -228,6 +247,8 @@ def pickler() -> Any:
                 return functools.singledispatch, (obj.__wrapped__,), dict(obj.registry), None, None, register
             elif kind is CACHED_FUNCTION and not is_importable(obj):
                 return cache, (obj.__wrapped__, obj.cache_parameters())
+            elif kind.__module__ == "dataclasses" and (names := [k for k, v in vars(sys.modules["dataclasses"]).items() if v is obj]):
+                return by_name("dataclasses:" + names[0])  # a marker such as MISSING
             elif obj is sys.stdout or obj is sys.stderr:
                 return by_name("sys:stdout" if obj is sys.stdout else "sys:stderr")
             elif kind is functools.cached_property:  # without its lock
@@ -360,15 +381,18 @@ class Worker:
             except Exception:  # the call will fail if it does need the module
                 continue
             try:
-                if (path, name) not in self.assigned or action != ASSIGN:
+                if (path, name) not in self.assigned or action in (COMPARE, OUTLINE):
                     if self.has(owner, name, action, data):  # it may be compared by identity
                         continue
-                    if action != ASSIGN:
+                    if action in (COMPARE, OUTLINE):
                         raise ValueError("it cannot be sent")
                     if not self.task["local"] and name in vars(owner) and not is_dispatcher(owner) and is_computed(owner, name):
                         raise ValueError("it is not sent, since it may depend on the machine")
                 write(owner, name, pickle.loads(data))
                 self.assigned.add((path, name))
+                if action == DETACH:
+                    sys.stderr.write(f"warning: the copy of {path.replace(':', '.')}.{name} no longer shares memory with other variables\n"
+                                     f"{VIEW_HINT}\n")
             except Exception as error:
                 label = f"{path.replace(':', '.')}.{name}".replace(".cached()", "()").replace(".register.__self__.dispatcher", "")
                 text = f"warning: {label} does not have the caller's value, but that of a new import: {error}\n{STATE_HINT}\n"
@@ -382,7 +406,7 @@ class Worker:
             ours = outline(read(owner, name)) if action == OUTLINE else read(owner, name)
             if (pickled := dumps(ours)) == data:
                 return True
-            return portable(pickle.loads(pickled), self.roots) == portable(theirs, self.roots)
+            return portable(pickle.loads(pickled), self.roots) == portable(pickle.loads(dumps(theirs)), self.roots)
         except Exception:
             return False
 

@@ -84,13 +84,14 @@ def test_unknown_keyword():
 
 def test_package_in_a_target_directory():
     shutil.copytree(os.path.dirname(cloudpickle.__file__), "lib/cloudpickle")
-    write("lib/cloudpickle-1.dist-info/RECORD", "".join(f"cloudpickle/{name},,\n" for name in os.listdir("lib/cloudpickle")))
+    write("lib/theirs-1.dist-info/RECORD", "theirs.py,,\n")
+    write("lib/theirs.py")
     write("lib/mine.py")
     assert start_script("""
         import sys
         sys.path.insert(0, "lib")
-        import cloudpickle, mine, sheaf
+        import mine, sheaf, theirs
         class Double:
             def __call__(self, x): return 2 * x
-        print(*sheaf.map(Double, [1]), *map(sheaf._state.is_own, [cloudpickle, mine]))
+        print(*sheaf.map(Double, [1]), *map(sheaf._state.is_own, [theirs, mine]))
         """).communicate() == ("2 False True\n", "")
