@@ -63,8 +63,11 @@ func (s *scanner) checkBraces(before, content, after string) error {
 		return sheaf.Invalid.Errorf("{%s} has no value: each item has only %s", content, output.Count(len(s.columns), "column")).
 			WithHint(remedy + "; " + literal)
 	case whole && isTable && !s.hasCode && identifier.MatchString(name) && !slices.Contains(awkStatements, name):
-		return sheaf.Invalid.Errorf("unknown placeholder {%s}", content).
-			WithHint(fmt.Sprintf("the columns are %.200q; %s", s.columns, literal))
+		remedy := fmt.Sprintf("the columns are %.200q", s.columns)
+		if slices.Index(s.columns, "1") == 0 {
+			remedy += " (they have no names with -no-header or -0, or in a list of lines)"
+		}
+		return sheaf.Invalid.Errorf("unknown placeholder {%s}", content).WithHint(remedy + "; " + literal)
 	}
 	return nil
 }
