@@ -104,6 +104,10 @@ func (r *Runner) listPieces(ctx context.Context, args, command []string) (*items
 		r.UI.Warnf("the first line of %q is repeated in each piece: %q; if it is no header, add -no-header, or else -header 1", name,
 			output.Shorten(line, maxMessageBytes))
 	}
+	if name := r.pieces.TableCutAsLines(); name != "" {
+		r.UI.Warnf("%s looks like a table, but is cut as lines without a header; add -records csv to repeat its first line in each "+
+			"piece, or else -records lines", output.Escape(name))
+	}
 	if list.Len() == 0 {
 		r.UI.Warn("the input is empty, so nothing runs")
 	}

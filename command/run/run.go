@@ -134,6 +134,7 @@ func (r *Runner) run(c *cobra.Command, args []string) error {
 		return err
 	}
 	r.UI.Warn(r.command.Warnings()...)
+	r.noteUnsetVariables()
 	r.warnIgnored(c)
 	r.warnFilesTakenAsFlags(args[:dash])
 	if r.outputFlags.dryRun {

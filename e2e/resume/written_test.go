@@ -17,6 +17,10 @@ func TestWrittenFiles(t *testing.T) {
 	}
 	const mate = `agent run ../ext/*_1.fq -resume -- 'f={}; cat ${f/_1/_2}'`
 	const outside = `agent run d/a.log -resume -- split {} ../ext/{/.}`
+	const side = `agent run 'd/*.log' -resume -- 'cat ../ext/$(basename {} .log)'`
+	const byVariable = `M=../ext agent run 'd/*.log' -resume -- 'cat $M/{/.}'`
+	const moved = ` agent run 'd/*.log' -resume -- 'cat {} >$O/{/}'`
+	const table = ` | agent run -pipe -max-bytes 4K -- wc -l`
 	for name, c := range map[string]struct {
 		lines        []string
 		want, absent string
@@ -28,6 +32,11 @@ func TestWrittenFiles(t *testing.T) {
 		"sweep":           {lines: []string{sweep("10"), sweep("20"), sweep("20"), sweep("10")}, want: stale + `"res/m1", "res/m2"`},
 		"outside":         {lines: []string{outside, "rm ../ext/aaa; " + outside}, want: stale + `"../ext/aaa"`},
 		"mate":            {lines: []string{"touch ../ext/a_{1,2}.fq; " + mate, "echo >../ext/a_2.fq; " + mate}, want: `"../ext/a_2.fq"`},
+		"side file":       {lines: []string{"touch ../ext/{a,b}; " + side, "echo >../ext/a; " + side}, want: `-resume: "../ext/a"`},
+		"compared side file": {lines: []string{"touch ../ext/{a,b}; " + byVariable, "echo >../ext/a; " + byVariable},
+			want: "1 to run", absent: "other file changed"},
+		"another variable": {lines: []string{"O=res" + moved, "O=../ext" + moved}, want: "2 to run", absent: "to remove them"},
+		"table on stdin":   {lines: []string{"seq -f '{\"a\":%g,\"b\":1}' 2000" + table, "seq -f %g,1 2000" + table}, want: "-records csv"},
 		"subdirectory": {lines: []string{"find d -name '*.txt' | agent run" + cp, "find d/s -type f | agent run" + cp},
 			want: `"o/x.txt of d/x.txt"`, absent: "to remove them"},
 		"directory": {lines: []string{`agent run d/s -- 'cd {} && echo >out && touch x.txt'`},

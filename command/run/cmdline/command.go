@@ -38,7 +38,8 @@ type Command struct {
 	budget   items.Budget
 	makesOut bool // the script creates the directory {out} itself
 	warnings []string
-	hint     string // see FailureHint
+	hint     string   // see FailureHint
+	unset    []string // see UnsetVariables
 }
 
 // Parse reads a command and checks it against all items. It may turn the batches of the list into items, so the caller
@@ -58,7 +59,7 @@ func Parse(args []string, list *items.List, o Options) (*Command, error) {
 	for _, arg := range args {
 		c.typed = append(c.typed, s.scan(arg))
 	}
-	c.warnings, c.hint = s.warnings, bracesHint(c.typed)
+	c.warnings = s.warnings
 	if err := cmp.Or(s.err, s.checkUnfilled(args), s.checkUnfilled(assignments)); err != nil {
 		return nil, err
 	}
@@ -80,6 +81,7 @@ func Parse(args []string, list *items.List, o Options) (*Command, error) {
 			return nil, err
 		}
 	}
+	c.checkPrograms()
 	var typed []word
 	call, hasScript := shellscript.FindShell(c.Typed())
 	for i, w := range c.typed {

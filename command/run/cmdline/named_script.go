@@ -19,28 +19,35 @@ func (c *Command) expandPaths(keep func(shellscript.Field) bool) (paths []word) 
 	if c.script == nil {
 		return nil
 	}
-	script, text := c.typed[c.script.index], ""
-	for i, p := range script {
+	script := c.typed[c.script.index]
+	for _, field := range shellscript.Fields(script.marked(), c.getenv) {
+		if keep == nil || keep(field) {
+			paths = append(paths, script.unmark(field.Text))
+		}
+	}
+	return paths
+}
+
+// marked returns a script with a marker for each placeholder.
+func (w word) marked() (text string) {
+	for i, p := range w {
 		if p.source != literal {
 			p.text = string(firstMarker + rune(i))
 		}
 		text += p.text
 	}
-	for _, field := range shellscript.Fields(text, c.getenv) {
-		if keep != nil && !keep(field) {
-			continue
+	return text
+}
+
+// unmark reverses marked for a part of the script.
+func (w word) unmark(text string) (parts word) {
+	done := 0
+	for at, r := range text {
+		if i := int(r - firstMarker); i >= 0 && i < len(w) {
+			parts, done = append(parts, part{text: text[done:at]}, w[i]), at+len(string(r))
 		}
-		var path word
-		done := 0
-		for at, r := range field.Text {
-			if i := int(r - firstMarker); i >= 0 && i < len(script) {
-				path, done = append(path, part{text: field.Text[done:at]}, script[i]), at+len(string(r))
-			}
-		}
-		path = append(path, part{text: field.Text[done:]})
-		paths = append(paths, slices.DeleteFunc(path, func(p part) bool { return p.text == "" }))
 	}
-	return paths
+	return slices.DeleteFunc(append(parts, part{text: text[done:]}), func(p part) bool { return p.text == "" })
 }
 
 // commandColumn returns the column whose values are scripts, as in a list of commands.

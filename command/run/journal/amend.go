@@ -94,15 +94,22 @@ func isGone(path string) bool {
 func (j *Journal) skipNew(found []string, listed map[uint64]bool, usesOut bool) map[int]bool {
 	skipped := map[int]bool{}
 	var written, unrelated, added examples
-	origins := j.origins()
+	var appeared []int
 	for i, n := range found {
 		switch {
 		case listed[xxh3.HashString(n)]:
 		case j.opts.Mode == OnlyFailed:
 			skipped[i] = true
 			added.add(n)
-		case !j.earlier.changedDuringRun(n):
-		case !usesOut && origins.explain(n):
+		case j.earlier.changedDuringRun(n):
+			appeared = append(appeared, i)
+		}
+	}
+	origins := j.origins()
+	usual := !usesOut && origins.isUsual(found, appeared)
+	for _, i := range appeared {
+		switch n := found[i]; {
+		case !usesOut && origins.find(n, func(before, _, after string) bool { return usual || origins.spells(before, after) }):
 			skipped[i] = true
 			written.add(n)
 		case !origins.has(n):
@@ -130,7 +137,7 @@ func (h *history) changedDuringRun(path string) bool {
 
 func (p period) has(t int64) bool { return p.Start < t && t <= p.End }
 
-// origins recognizes the files that tasks name after their items. See "Files that tasks write" in RATIONALE.md.
+// origins recognizes the files that tasks name after their items.
 type origins struct {
 	history *history
 	command string
@@ -148,9 +155,8 @@ func (o *origins) has(path string) bool {
 		o.items, o.stems = map[string]bool{}, map[string][]string{}
 		add := func(item string) {
 			if item = filepath.Clean(item); !o.items[item] {
-				base := filepath.Base(item)
-				stem, _, _ := strings.Cut(base[1:], ".")
-				o.items[item], o.stems[base[:1]+stem] = true, append(o.stems[base[:1]+stem], filepath.Dir(item))
+				stem := stemOf(item)
+				o.items[item], o.stems[stem] = true, append(o.stems[stem], filepath.Dir(item))
 			}
 		}
 		o.history.visit(add, func(s *success) {
@@ -165,9 +171,51 @@ func (o *origins) has(path string) bool {
 	return o.items[filepath.Clean(path)]
 }
 
+func stemOf(path string) string {
+	base := filepath.Base(path)
+	stem, _, _ := strings.Cut(base[1:], ".")
+	return base[:1] + stem
+}
+
+// isUsual reports whether most finished items have got files like those that appeared. Otherwise those are inputs with similar names.
+func (o *origins) isUsual(found []string, appeared []int) bool {
+	writers, finished, extensions := map[string]bool{}, map[string]bool{}, map[string]bool{}
+	for _, i := range appeared {
+		o.find(found[i], func(_, stem, _ string) bool {
+			writers[stem], extensions[filepath.Ext(found[i])] = true, true
+			return false
+		})
+	}
+	if len(writers) == 0 {
+		return false
+	}
+	for item, products := range o.history.loadProducts() { // the user may have deleted some
+		if slices.ContainsFunc(products, func(p product) bool { return extensions[filepath.Ext(p.path)] && isGone(p.path) }) {
+			writers[stemOf(item)] = true
+		}
+	}
+	o.history.visit(nil, func(s *success) {
+		for _, m := range s.Members {
+			finished[stemOf(m.Name)] = true
+		}
+	})
+	return 2*len(writers) > len(finished)
+}
+
+// spells reports whether the command has a placeholder beside what a name has before or after the stem of an item.
+func (o *origins) spells(before, after string) bool {
+	after = strings.TrimSuffix(after, filepath.Ext(after))
+	return before != "" && strings.Contains(o.command, before+"{") || after != "" && strings.Contains(o.command, "}"+after)
+}
+
 // explain reports whether a path is named after an item: it, or a directory above it, has the item's stem as a word of its name, and is
 // beside the item or in a directory that the command names.
 func (o *origins) explain(path string) bool {
+	return o.find(path, func(_, _, _ string) bool { return true })
+}
+
+// find is explain for the divisions of a name that accept accepts.
+func (o *origins) find(path string, accept func(before, stem, after string) bool) bool {
 	if o.has(path) {
 		return false
 	}
@@ -181,7 +229,7 @@ func (o *origins) explain(path string) bool {
 		}
 		for _, start := range starts {
 			for _, end := range ends {
-				if start < end && o.writesTo(dir, o.stems[base[start:end]]) {
+				if start < end && o.writesTo(dir, o.stems[base[start:end]]) && accept(base[:start], base[start:end], base[end:]) {
 					return true
 				}
 			}

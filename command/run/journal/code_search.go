@@ -72,8 +72,9 @@ type codeSearch struct {
 	budget  int             // what is left of maxEntries
 
 	listOthers bool
-	others     []string        // files that are neither items nor source files
-	changed    map[string]bool // those of them that have changed unnoticed
+	others     []string          // files that are neither items nor source files
+	changed    map[string]string // those of them that have changed unnoticed, by realPath
+	realDirs   map[string]string // caches realPath
 }
 
 // findCode returns the finished search. With listOthers, it also lists the files that it passes.

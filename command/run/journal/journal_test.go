@@ -184,10 +184,11 @@ func TestFilesThatChangeDuringARun(t *testing.T) {
 		"a script that a task creates":  {"made.py", false, "", ""},
 		"a script that a task replaces": {"a.js", true, "", ""},
 		"an output beside its item":     {"small-a.txt", false, "", `skipping 1 file that tasks`},
+		"an item named like another":    {"a_2.txt", false, "a_2.txt ", "appeared during"},
 		"an item that arrives":          {"ab.txt", false, "ab.txt ", "appeared during"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := newFixture(t, "python", "main.py", "run.log")
+			f := newFixture(t, "python", "main.py", "run.log", "small-{}")
 			if c.exists {
 				f.write(c.file, "old")
 			}
@@ -251,6 +252,13 @@ func TestProductOfADeletedItem(t *testing.T) {
 	for range 3 {
 		f.wantResume("", "skipping 2 files")
 	}
+}
+
+func TestProductsRemainAfterOthersAreDeleted(t *testing.T) {
+	f := newFixture(t, "true")
+	f.run(All, func(item string) { f.write(stemOf(item)+"_2.txt", "") })
+	f.check(os.Remove("b_2.txt"))
+	f.wantResume("b.txt ", "skipping 1 file")
 }
 
 // No flipped bit makes a run wrong, or goes unreported.

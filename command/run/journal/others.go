@@ -75,7 +75,7 @@ func (r *revision) listOthers() *otherFiles {
 func (j *Journal) findChangedOthers() {
 	s, h := j.named.search, &j.earlier
 	stdin, _ := os.Stdin.Stat() // it may be the list; SameFile accepts nil
-	s.changed = map[string]bool{}
+	s.changed, s.realDirs = map[string]string{}, map[string]string{}
 	known := h.others.index()
 	for _, path := range s.others {
 		var since int64
@@ -92,7 +92,7 @@ func (j *Journal) findChangedOthers() {
 		_, changed := inodeState(info)
 		if changed > since && !slices.ContainsFunc(h.Runs, func(p period) bool { return p.has(changed) }) && isInput(path) &&
 			!os.SameFile(info, stdin) && (info.Size() > 0 || time.Since(time.Unix(0, changed)) > pipelineStart) {
-			s.changed[path] = true
+			s.changed[s.realPath(path)] = path
 		}
 	}
 	s.markCompared(j.opts.Code.Rows)
@@ -102,8 +102,24 @@ func (j *Journal) findChangedOthers() {
 // markCompared notes that changes to files are noticed in another way.
 func (s *codeSearch) markCompared(paths ...string) {
 	for i := 0; i < len(paths) && len(s.changed) > 0; i++ {
-		delete(s.changed, s.clean(paths[i]))
+		delete(s.changed, s.realPath(paths[i]))
 	}
+}
+
+// realPath returns the same for all paths to a name in a directory.
+func (s *codeSearch) realPath(path string) string {
+	dir, name := filepath.Split(s.clean(path))
+	resolved, ok := s.realDirs[dir]
+	if !ok {
+		if resolved = dir; !filepath.IsAbs(dir) {
+			resolved = s.cwd + string(filepath.Separator) + dir // Join would resolve .. without regard to links
+		}
+		if target, err := filepath.EvalSymlinks(resolved); err == nil {
+			resolved = target
+		}
+		s.realDirs[dir] = resolved
+	}
+	return filepath.Join(resolved, name)
 }
 
 // changedOthers returns the changed files that belong to no item, if any item is skipped.
@@ -124,7 +140,7 @@ func (j *Journal) uncomparedChanges() (found examples) {
 			}
 		}
 	}
-	for _, path := range slices.Sorted(maps.Keys(s.changed)) {
+	for _, path := range slices.Sorted(maps.Values(s.changed)) {
 		found.add(path)
 	}
 	return found

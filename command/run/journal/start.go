@@ -110,7 +110,7 @@ func (j *Journal) Start(plan Plan) error {
 	}
 	r.changed = cmp.Or(j.scanCode(), plan.Changed)
 	j.outdatedAll = r.changed != "" && j.opts.Mode != OnlyFailed || j.earlier.file == nil
-	j.listBesideItems()
+	j.listOutside()
 	r.truncated = j.scanAppended()
 	j.scanShared()
 	j.startsOver = j.opts.Mode == All || r.changed != "" || j.earlier.file == nil

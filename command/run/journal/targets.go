@@ -16,10 +16,11 @@ const targetsFile = "targets"
 type target struct {
 	Owner   string // the item, or the file that the piece is a part of
 	Version uint64
+	Values  uint64 // of the command's variables
 }
 
 // WarnOldTargets records the files to which tasks have redirected their output, and warns about those of earlier runs whose items are gone
-// or write to other files now. Call it when the tasks have ended. j may be nil.
+// or have other numbers now. Call it when the tasks have ended. j may be nil.
 func (j *Journal) WarnOldTargets() {
 	if j == nil || j.file == nil {
 		return
@@ -29,6 +30,13 @@ func (j *Journal) WarnOldTargets() {
 		clear(old)
 	}
 	known, listed := len(old), map[string]bool{}
+	var values uint64
+	for _, f := range j.code {
+		if f.Role == roleVariable {
+			values = mix(values, f.Stamp.Content)
+		}
+	}
+	numbered := j.plan.PieceBytes > 0 || j.plan.Units > 0 && j.plan.Key(0) != ""
 	for _, t := range old {
 		listed[t.Owner] = false
 	}
@@ -43,7 +51,7 @@ func (j *Journal) WarnOldTargets() {
 				continue
 			}
 			if isInput(path) && statFiles([]string{path}, false).changed > j.started {
-				t, recorded = target{owner, Version(path)}, !j.plan.Files || !isGone(owner) // its task may have deleted the item
+				t, recorded = target{owner, Version(path), values}, !j.plan.Files || !isGone(owner) // its task may have deleted the item
 			}
 			if recorded {
 				next[path] = t
@@ -53,7 +61,8 @@ func (j *Journal) WarnOldTargets() {
 	var leftovers []string
 	for _, path := range slices.Sorted(maps.Keys(old)) {
 		if t := old[path]; Version(path) == t.Version && len(next) < maxWritten {
-			if next[path] = t; listed[t.Owner] || j.isOwnerGone(t.Owner) {
+			// An item that writes elsewhere because a variable has changed has two results.
+			if next[path] = t; listed[t.Owner] && numbered && t.Values == values || !listed[t.Owner] && j.isOwnerGone(t.Owner) {
 				leftovers = append(leftovers, path)
 			}
 		}

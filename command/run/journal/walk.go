@@ -92,10 +92,12 @@ func (s *codeSearch) walk(dirs []string, skip map[string]bool, enter func(dir st
 	return true
 }
 
-// listBesideItems adds the files beside the items outside the working directory to the other files.
-func (j *Journal) listBesideItems() {
+// listOutside adds to the other files those outside the working directory: beside the items, and where paths of the command begin.
+func (j *Journal) listOutside() {
 	s := j.named.search
 	dirs, _ := j.itemDirs()
-	dirs = slices.DeleteFunc(dirs, func(dir string) bool { return s.visited[dir] || filepath.IsLocal(dir) })
+	dirs = slices.DeleteFunc(append(dirs, s.namedDirs()...), func(dir string) bool {
+		return s.visited[dir] || filepath.IsLocal(dir) || isCommon(dir)
+	})
 	s.walk(dirs, nil, func(string) bool { return false }, func(path string) { s.others = append(s.others, path) })
 }

@@ -1,16 +1,23 @@
 package pieces
 
 import (
+	"bytes"
 	"context"
+	"encoding/csv"
 	"io"
 	"regexp"
 	"strings"
 
 	"github.com/sheaf-run/agent/data/records"
+	"github.com/sheaf-run/agent/sheaf"
 )
 
-// headBytes is how much of a file is read to judge its first line.
-const headBytes = 64 << 10
+const (
+	// headBytes is how much of a file is read to judge its first line.
+	headBytes = 64 << 10
+	// tableRows is how many rows must have equally many fields for a stream to look like a table.
+	tableRows = 5
+)
 
 var (
 	anySeparator = regexp.MustCompile(`[,;|\t]`)
@@ -35,6 +42,33 @@ func (s *Set) DoubtfulHeader(ctx context.Context) (name, line string) {
 		}
 	}
 	return "", ""
+}
+
+// TableCutAsLines returns a stream that begins like a table, but is cut as lines because it has no name that tells its kind.
+func (s *Set) TableCutAsLines() (name string) {
+	for _, f := range s.files {
+		if s.options.Kind != "" || s.options.Header != nil || f.kind != sheaf.RecordsLines || len(f.pieces) < 2 ||
+			f.info != nil && f.info.Mode().IsRegular() {
+			continue
+		}
+		head := make([]byte, headBytes)
+		n, _ := f.spool.ReadAt(head, 0)                                                                       // its tasks report an error
+		if n > 0 && head[0] != '{' && head[0] != '[' && (isTable(head[:n], ',') || isTable(head[:n], '\t')) { // JSON has commas too
+			return f.name
+		}
+	}
+	return ""
+}
+
+func isTable(head []byte, separator rune) bool {
+	r := csv.NewReader(bytes.NewReader(head))
+	r.Comma, r.LazyQuotes = separator, true
+	for row := range tableRows {
+		if fields, err := r.Read(); err != nil || len(fields) < 2 {
+			return row >= 2 && r.InputOffset() == int64(len(head)) // wide rows fill the head
+		}
+	}
+	return true
 }
 
 // isHeader reports whether a record has numbers, and the line before it has names and no numbers in their places.

@@ -1,0 +1,85 @@
+package cmdline
+
+import (
+	"cmp"
+	"fmt"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"mvdan.cc/sh/v3/syntax"
+
+	"github.com/sheaf-run/agent/internal/modifier"
+	"github.com/sheaf-run/agent/internal/shellscript"
+)
+
+var (
+	// codeOptions has the last letters of the options after which an interpreter takes its program. With none, it is the first operand.
+	codeOptions = map[string]string{"awk": "", "gawk": "", "mawk": "", "nawk": "", "jq": "", "gojq": "", "python": "c", "perl": "eE",
+		"ruby": "e", "node": "ep", "Rscript": "e", "julia": "e", "lua": "e", "php": "r"}
+	// optionValues counts the arguments after the options of awk and jq.
+	optionValues = map[string]int{"-F": 1, "-v": 1, "-L": 1, "--indent": 1, "--arg": 2, "--argjson": 2, "--slurpfile": 2, "--rawfile": 2}
+	// programFile matches the options with which those read their program from a file.
+	programFile = regexp.MustCompile(`^(-[a-z]*f$|-f|--(from-)?file)`)
+)
+
+// checkPrograms finds what the command's own code may get otherwise than its author expects.
+func (c *Command) checkPrograms() {
+	calls, all := [][]word{c.typed}, slices.Concat(c.typed...)
+	if call, ok := shellscript.FindShell(c.Typed()); ok {
+		script := c.typed[call.Script]
+		text := script.marked()
+		if file, err := shellscript.Parse(text); err == nil { // otherwise the shell reports it
+			c.findUnset(file, text)
+			for n := range syntax.Preorder(file) {
+				if call, ok := n.(*syntax.CallExpr); ok {
+					var args []word
+					for _, w := range call.Args {
+						args = append(args, script.unmark(strings.Trim(text[w.Pos().Offset():w.End().Offset()], `'"`)))
+					}
+					calls = append(calls, args)
+				}
+			}
+		}
+	}
+	var code word
+	for _, args := range calls {
+		c.hint, code = cmp.Or(c.hint, bracesHint(args)), append(code, programText(args)...)
+	}
+	isFixed := func(p part) bool { return p.source == literal || p.source == fromOut || p.source == fromNumber }
+	if code = slices.DeleteFunc(code, isFixed); len(code) == len(slices.DeleteFunc(all, isFixed)) {
+		return // the program gets its item in no other way
+	}
+	for _, p := range code {
+		start := p.text + " is replaced by "
+		if p.modifier == modifier.None && len(c.warnings) < maxWarnings &&
+			!slices.ContainsFunc(c.warnings, func(w string) bool { return strings.HasPrefix(w, start) }) {
+			c.warnings = append(c.warnings, fmt.Sprintf("%sits value in the text of the program too\n"+
+				"for a literal %s write {%[2]s}; a value is safer as an argument", start, p.text))
+		}
+	}
+}
+
+// programText returns the argument that is the program of a known interpreter, or nil.
+func programText(args []word) word {
+	for at, arg := range args {
+		letters, known := codeOptions[strings.TrimRight(path.Base(arg.String()), "0123456789.")]
+		for i := at + 1; known && i < len(args); i++ {
+			switch text := args[i].String(); {
+			case len(text) < 2 || text[0] != '-':
+				if letters == "" {
+					return args[i]
+				}
+				return nil // a script, whose options follow
+			case letters == "" && programFile.MatchString(text):
+				return nil
+			case letters == "":
+				i += optionValues[text]
+			case i+1 < len(args) && !strings.ContainsAny(text[1:2], "-MI") && strings.Contains(letters, text[len(text)-1:]):
+				return args[i+1]
+			}
+		}
+	}
+	return nil
+}
