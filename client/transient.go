@@ -115,7 +115,6 @@ type relayedConn struct {
 // NewStream implements grpc.ClientConnInterface.
 func (c relayedConn) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string,
 	opts ...grpc.CallOption) (grpc.ClientStream, error) {
-	c.ResetConnectBackoff() // the caller has its own backoff, and usually has just heard from a new leader
 	return c.ClientConn.NewStream(metadata.AppendToOutgoingContext(ctx, wire.RelayToHeader, string(c.node)), desc, method, opts...)
 }
 

@@ -20,7 +20,7 @@ type Dialer struct {
 }
 
 // Server returns a connection to the server at address, "host:port". The first call connects; while the peer is
-// unreachable, calls fail immediately.
+// unreachable, each call tries to connect again, and fails within redialTimeout.
 func (d Dialer) Server(address string) (*grpc.ClientConn, error) {
 	return d.connect(address, d.verifyServer)
 }

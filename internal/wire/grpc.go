@@ -61,7 +61,8 @@ func ServerLimits() []grpc.ServerOption {
 
 // dial returns a connection that the first call opens.
 func dial(address string, creds credentials.TransportCredentials) (*grpc.ClientConn, error) {
-	return newClient(address, grpc.WithTransportCredentials(creds))
+	connect := func(ctx context.Context) (net.Conn, error) { return new(net.Dialer).DialContext(ctx, "tcp", address) }
+	return newClient(address, connect, grpc.WithTransportCredentials(creds))
 }
 
 // reconnectMax is the longest backoff between attempts to connect through a function: it knows where to connect, so an
@@ -73,14 +74,14 @@ const reconnectMax = 5 * time.Second
 func DialThrough(name string, connect func(context.Context) (net.Conn, error), options ...grpc.DialOption) (*grpc.ClientConn, error) {
 	backoffConfig := backoff.DefaultConfig
 	backoffConfig.BaseDelay, backoffConfig.MaxDelay = reconnectMax/50, reconnectMax
-	return newClient(name, append(options,
+	return newClient(name, connect, append(options,
 		grpc.WithTransportCredentials(insecure.NewCredentials()),
-		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return connect(ctx) }),
 		grpc.WithConnectParams(grpc.ConnectParams{Backoff: backoffConfig, MinConnectTimeout: handshakeTimeout}),
 	)...)
 }
 
-func newClient(address string, options ...grpc.DialOption) (*grpc.ClientConn, error) {
+func newClient(address string, connect func(context.Context) (net.Conn, error), options ...grpc.DialOption) (*grpc.ClientConn, error) {
+	options = append(options, (&redialer{connect: connect}).options()...)
 	conn, err := grpc.NewClient("passthrough:///"+address, append(options,
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(MaxMessage), grpc.MaxCallSendMsgSize(MaxMessage)),
 		grpc.WithInitialWindowSize(flowWindow),

@@ -31,8 +31,8 @@ func NewNodes(dialer wire.Dialer) *Nodes {
 	return &Nodes{dialer: dialer, conns: map[sheaf.NodeID]*nodeConn{}}
 }
 
-// Client returns the service of a node at its current address. The first call connects; while the node is unreachable, calls fail
-// immediately.
+// Client returns the service of a node at its current address. The first call connects; while the node is unreachable, each call
+// tries again and fails quickly.
 func (p *Nodes) Client(n *sheaf.Node) (wire.NodesClient, error) {
 	conn, err := p.Conn(n)
 	if err != nil {
