@@ -74,7 +74,7 @@ func (e *env) partitionList() *cobra.Command {
 func partitionRow(p sheaf.Partition) []string {
 	return []string{
 		strconv.Itoa(p.Index), p.State.String(), fmt.Sprint(p.Attempt), formatExitCode(p.ExitCode), output.NodeID(p.Node),
-		formatElapsed(p), formatCPUTime(p), formatPeakMemory(p), p.Reason,
+		formatElapsed(p), formatCPUTime(p), formatPeakMemory(p.PeakMem), p.Reason,
 	}
 }
 
@@ -108,12 +108,12 @@ func formatCPUTime(p sheaf.Partition) string {
 	return output.Duration(time.Duration(p.CPUMs) * time.Millisecond)
 }
 
-// formatPeakMemory returns the peak memory of a partition's last attempt, or "" if it is unknown.
-func formatPeakMemory(p sheaf.Partition) string {
-	if p.PeakMem == 0 {
+// formatPeakMemory returns a peak in bytes as text, or "" if it is unknown.
+func formatPeakMemory(peak int64) string {
+	if peak == 0 {
 		return ""
 	}
-	return output.Bytes(p.PeakMem)
+	return output.Bytes(peak)
 }
 
 func formatExitCode(code *int) string {
@@ -145,7 +145,7 @@ func (e *env) partitionStatus() *cobra.Command {
 			rows = appendField(rows, "reason", p.Reason)
 			rows = appendField(rows, "took", formatElapsed(p))
 			rows = appendField(rows, "cpu time", formatCPUTime(p))
-			rows = appendField(rows, "peak memory", formatPeakMemory(p))
+			rows = appendField(rows, "peak memory", formatPeakMemory(p.PeakMem))
 			if m := p.MadeBy; m != nil {
 				rows = appendField(rows, "output of",
 					fmt.Sprintf("partition %d of run %s, reused because its task and shard are the same", m.Partition, m.Run))

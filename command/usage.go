@@ -76,7 +76,7 @@ func (e *env) usageList(q api.UsageQuery, asCSV bool) list[sheaf.UsageSum] {
 	l.row = func(u sheaf.UsageSum) []string {
 		return append(keys(u), output.Comma(u.Runs), output.Comma(u.Attempts), output.Comma(u.Lost), output.Comma(u.Stopped),
 			output.Duration(time.Duration(u.CPUMs)*time.Millisecond), output.Hours(u.CoreHours()), output.Hours(u.GiBHours()),
-			output.Hours(u.DeviceHours()), output.Bytes(u.PeakMem), output.Bytes(u.StoredBytes))
+			output.Hours(u.DeviceHours()), formatPeakMemory(u.PeakMem), output.Bytes(u.StoredBytes))
 	}
 	l.emptyHint = "nothing was used on these days"
 	return l

@@ -158,12 +158,16 @@ func wantNeighborAlive(t *testing.T, b *fixture, neighbor string) {
 
 func testUsage(t *testing.T, b *fixture) {
 	const mib = 24
+	first := b.succeed(t, b.start(t, "exit", "0")).Exited
 	x := b.succeed(t, b.start(t, "grow", fmt.Sprint(mib))).Exited
 	if got := x.GetPeakMemoryBytes(); got < mib<<20 || got > b.Memory*2 {
 		t.Errorf("peak memory = %d, want at least %d and about its limit of %d at most", got, mib<<20, b.Memory)
 	}
-	small := b.succeed(t, b.start(t, "exit", "0")).Exited
-	if got := small.GetPeakMemoryBytes(); got <= 0 || got >= x.GetPeakMemoryBytes() {
+	// Some kernels cannot reset a cgroup's peak, so a lower one may be unknown.
+	if got := b.succeed(t, b.start(t, "exit", "0")).Exited.GetPeakMemoryBytes(); got < 0 || got >= x.GetPeakMemoryBytes() {
+		t.Errorf("peak memory of a small task after a large one = %d, want below %d", got, x.GetPeakMemoryBytes())
+	}
+	if got := first.GetPeakMemoryBytes(); got <= 0 || got >= x.GetPeakMemoryBytes() {
 		t.Errorf("peak memory of a small task = %d, want above 0 and below %d", got, x.GetPeakMemoryBytes())
 	}
 	spin := b.start(t, "spin")

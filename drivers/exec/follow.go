@@ -8,6 +8,7 @@ import (
 
 	"github.com/sheaf-run/agent/drivers"
 	"github.com/sheaf-run/agent/drivers/driverpb"
+	"github.com/sheaf-run/agent/drivers/proctree"
 )
 
 // pipeDrainTimeout is how long a pipe may stay open after the program and all its known descendants have exited.
@@ -164,9 +165,7 @@ func (c *child) close(i int) {
 
 func (t *slot) fillExited(e *execution, x *driverpb.Exited, status syscall.WaitStatus, usage *syscall.Rusage, err error) {
 	x.CpuMs = (usage.Utime.Nano() + usage.Stime.Nano() + int64(time.Millisecond) - 1) / int64(time.Millisecond)
-	if t.session.driver.Local == nil || t.group != nil || !maxrssInherited(usage) {
-		x.PeakMemoryBytes = max(x.PeakMemoryBytes, usage.Maxrss<<10)
-	}
+	x.PeakMemoryBytes = max(x.PeakMemoryBytes, proctree.ChildPeak(usage.Maxrss))
 	failed := true
 	switch {
 	case err != nil:
@@ -180,17 +179,11 @@ func (t *slot) fillExited(e *execution, x *driverpb.Exited, status syscall.WaitS
 	if t.group == nil {
 		return
 	}
-	if peak := t.group.Peak(); peak > 0 || maxrssInherited(usage) {
+	if peak := t.group.Peak(); peak > 0 {
 		x.PeakMemoryBytes = peak
 	}
 	now := t.group.Events()
 	x.OutOfMemory = now.OOMKills > t.lastEvents.OOMKills
 	x.OutOfPids = failed && now.PidsMax > t.lastEvents.PidsMax
 	t.lastEvents = now
-}
-
-// maxrssInherited reports whether the kernel's figure for a program's memory may be this process's, from which it was forked.
-func maxrssInherited(usage *syscall.Rusage) bool {
-	var defaults syscall.Rusage
-	return syscall.Getrusage(syscall.RUSAGE_SELF, &defaults) == nil && usage.Maxrss <= defaults.Maxrss
 }

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/sheaf-run/agent/drivers/proctree"
 )
 
 // initProcess is the supervisor, as PID 1 of its container. It has its own thread.
@@ -257,7 +259,7 @@ func (f *processTree) wait(options int) (int, error) {
 			return 0, err
 		}
 		f.end.CPU += time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
-		f.end.MaxRSS = max(f.end.MaxRSS, usage.Maxrss<<10)
+		f.end.MaxRSS = max(f.end.MaxRSS, proctree.ChildPeak(usage.Maxrss))
 		if pid == f.program {
 			f.end.Status, f.reaped = uint32(status), true
 		}

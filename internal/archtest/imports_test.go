@@ -49,7 +49,7 @@ var mayImport = map[string][]string{
 	"drivers/cgroup":     {"sheaf"},
 	"drivers/mount":      {"drivers/driverpb"},
 	"drivers/reaper":     {},
-	"drivers/supervisor": {"data/rmtree"},
+	"drivers/supervisor": {"data/rmtree", "drivers/proctree"},
 	"drivers/mock":       {"sheaf", "drivers", "drivers/driverpb"},
 	"drivers/exec": {"sheaf", "drivers", "drivers/driverpb", "drivers/cgroup", "drivers/oomscore", "drivers/proctree",
 		"drivers/mount", "data/rmtree", "internal/launcher"},
