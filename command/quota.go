@@ -126,11 +126,24 @@ func printQuota(ui *output.UI, q sheaf.QuotaStatus) error {
 	if ok, err := ui.Encode(q, q.Namespace); ok {
 		return err
 	}
-	rows := [][]string{{"RESOURCE", "USED", "GUARANTEE", "LIMIT"}}
+	rows := [][]string{{"RESOURCE", "ASSIGNED", "GUARANTEE", "LIMIT"}}
 	for _, row := range quotaRows(q) {
 		rows = append(rows, []string{row[0], row[1], cmp.Or(row[2], "-"), cmp.Or(row[3], "-")})
 	}
-	return ui.Table(rows)
+	err := ui.Table(rows)
+	ui.Hintf("cores, memory and devices count while their executions are assigned (running or queued)")
+	return err
+}
+
+// warnStoredLimit warns if the namespace of a standing job has reached its limit of stored bytes. Older servers have no quotas, and a
+// token need not be allowed to read them, so errors are ignored.
+func warnStoredLimit(ctx context.Context, ui *output.UI, client *api.Client, namespace string) {
+	q, err := client.Quota(ctx, namespace)
+	if err != nil || q.Limit.Stored == nil || q.Used.Stored == nil || *q.Used.Stored < *q.Limit.Stored {
+		return
+	}
+	ui.Warnf("the job skips its starts while namespace %q stores %s and its quota allows %s: delete finished runs with "+
+		"`agent job delete`, or ask an administrator for a higher limit", namespace, q.Used.Stored.Rounded(), q.Limit.Stored.Rounded())
 }
 
 func quotaList(e *env) *cobra.Command {

@@ -110,6 +110,7 @@ func (r *runner) submitStanding(c *cobra.Command, job *sheaf.Job) error {
 	if r.now {
 		return r.startStanding(c.Context(), client, standing)
 	}
+	warnStoredLimit(c.Context(), r.ui, client, standing.Namespace)
 	r.ui.WarnIgnored(c, "for a standing job without -now", "detach", "o", "flat", "id", "timeout", "hold", "rerun", "unordered")
 	if ok, err := r.ui.Encode(standing, standing.Name); ok {
 		return err

@@ -92,6 +92,8 @@ func TestQuotas(t *testing.T) {
 	}
 	admin.MustRun("quota", "apply", "small", "-limit", "stored=5B")
 	wantText(team.Run("job", "run", "-detach", job("late", "small", 1, 1000)), false, `namespace "small" stores 5B`)
+	standing := jobspec(t, shellJob("yearly", 1, "true", `periodic { cron = "0 0 1 1 *" }`))
+	wantText(team.Run("job", "run", standing), true, `warning: the job skips its starts while namespace "small" stores 5B`)
 	wantText(team.Run("input", "upload", filepath.Join(dir, "results")), false, "cannot upload")
 	team.MustRun(t, "job", "delete", "own")
 	team.MustRun(t, "job", "run", "-detach", "-hold", job("late", "small", 1, 1000))
@@ -100,6 +102,41 @@ func TestQuotas(t *testing.T) {
 	team.MustRun(t, "input", "upload", filepath.Join(dir, "results"))
 	admin.MustRun("quota", "apply", "small", "-limit", "stored=5B")
 	wantText(team.Run("job", "run", "-detach", job("late", "small", 1, 1000)), false, "in unused uploads, which expire by 2")
+}
+
+// TestStalledWorkGivesUpTheLimit: executions that were queued where they could not start held the whole limit beside idle cores.
+func TestStalledWorkGivesUpTheLimit(t *testing.T) {
+	t.Parallel()
+	c := harness.StartCluster(t, harness.ClusterConfig{Servers: 1, Clients: 1,
+		ClientSettings: "drivers = [\"exec\"]\nresources {\ncpu = 3000\n}"})
+	cli, dir := c.Servers[0], harness.TempDir(t)
+	cli.MustRun("namespace", "apply", "other")
+	harness.WaitFor(t, "the level allows quotas", func() bool { return cli.Run("quota", "apply", "default", "-limit", "cores=3").Code == 0 })
+	submit := func(id, namespace string, count, cpu int) {
+		script := fmt.Sprintf("cd %s; touch %s-$SHEAF_PARTITION_INDEX; until [ -e open-%[2]s ]; do sleep 0.1; done", dir, id)
+		hcl := shellJob(id, count, script, fmt.Sprintf("backups = false\nnamespace = %q", namespace))
+		hcl = strings.Replace(hcl, "driver =", fmt.Sprintf("resources {\ncpu = %d\n}\ndriver =", cpu), 1)
+		cli.MustRun("job", "run", "-detach", "-id", id, jobspec(t, hcl))
+	}
+	starts := func(id string) int {
+		marks, _ := filepath.Glob(filepath.Join(dir, id+"-*"))
+		return len(marks)
+	}
+	submit("long", "other", 1, 1000)
+	harness.WaitFor(t, "another team takes a core", func() bool { return starts("long") == 1 })
+	submit("big", "default", 2, 3000)
+	harness.WaitFor(t, "a queued execution has the whole limit", func() bool { return cli.Status("big").Partitions.Assigned == 1 })
+	want := "its runs have 3 cores assigned (running or queued): big (3 cores)"
+	if got := cli.MustRun("job", "explain", "big"); !strings.Contains(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	submit("small", "default", 4, 1000)
+	harness.WaitFor(t, "the small tasks use the idle cores", func() bool { return starts("small") == 2 })
+	for _, id := range []string{"long", "small", "big"} {
+		write(t, filepath.Join(dir, "open-"+id), "")
+	}
+	cli.MustRun("job", "wait", "small")
+	cli.MustRun("job", "wait", "big")
 }
 
 // TestQueuedWorkMovesToIdleNodes: an execution waited behind the long task of another run, for as long as that ran, beside an idle node.

@@ -20,7 +20,7 @@ const (
 )
 
 // Balancer retracts work that is queued behind the executions of other runs while another node is idle. Nothing says how long those
-// will take. Package tail moves work that is queued behind its own run.
+// will take. Package tail moves work that is queued behind its own run. The Balancer also reports stalled queues to the Limiter.
 type Balancer struct {
 	control.Loop
 	evaluator *Evaluator
@@ -34,9 +34,10 @@ type nodeQueue struct {
 	node uint32
 }
 
-// stall is a time in which a run commits nothing on a node that it shares.
+// stall is a time in which a run commits nothing on an overloaded node.
 type stall struct {
 	committed int
+	shared    bool // other runs have work there
 	since     time.Time
 	due       time.Time // of the next retraction
 }
@@ -46,7 +47,7 @@ func NewBalancer(e *Evaluator, hub Hub) *Balancer {
 	return &Balancer{Loop: control.NewLoop(e.Env), evaluator: e, hub: hub}
 }
 
-// Run balances until ctx is done. It sleeps until the next Wake if no overloaded node is shared.
+// Run balances until ctx is done. It sleeps until the next Wake if no overloaded node is shared or has work under a limit.
 func (b *Balancer) Run(ctx context.Context) error {
 	return b.Reconcile(ctx, "cannot move queued work", func(ctx context.Context) (time.Duration, error) {
 		start := time.Now()
@@ -64,17 +65,19 @@ func (b *Balancer) balance(ctx context.Context, snap *state.Snapshot, now time.T
 	loads, previous := Loads(snap), b.stalls
 	b.stalls = map[nodeQueue]stall{}
 	var stalled []*state.Run
+	holding := map[sheaf.RunID]bool{} // runs whose stalled queues count against a limit
 	for r := range snap.LiveRuns() {
 		if r.Stopping() || r.Paused() || r.Nodes != nil {
 			continue
 		}
-		due := false
+		due, hasLimit := false, limited(snap, r)
 		for _, c := range r.NodeCounts() {
 			n := snap.NodeByNumber(c.Node)
 			if n == nil || n.Remote != "" || c.Assigned == 0 {
 				continue
 			}
-			if own := float64(c.Assigned) / float64(slotCount(&n.Node, r.Job.Task.Resources)); loads[c.Node] <= max(1, own)+loadEpsilon {
+			shared := loads[c.Node] > float64(c.Assigned)/float64(slotCount(&n.Node, r.Job.Task.Resources))+loadEpsilon
+			if loads[c.Node] <= 1+loadEpsilon || !shared && !hasLimit {
 				continue
 			}
 			q := nodeQueue{r.ID, c.Node}
@@ -82,12 +85,17 @@ func (b *Balancer) balance(ctx context.Context, snap *state.Snapshot, now time.T
 			if !ok || s.committed != int(c.Committed) {
 				s = stall{committed: int(c.Committed), since: now, due: now.Add(stallTimeout)}
 			}
-			b.stalls[q], due = s, due || !now.Before(s.due)
+			s.shared = shared
+			b.stalls[q], due = s, due || shared && !now.Before(s.due)
+			if hasLimit && now.Sub(s.since) >= stallTimeout {
+				holding[r.ID] = true
+			}
 		}
 		if due {
 			stalled = append(stalled, r)
 		}
 	}
+	b.evaluator.Limiter.setStalled(holding)
 	if len(stalled) == 0 || !hasIdleNode(snap, loads) {
 		return nil
 	}
@@ -118,7 +126,7 @@ func (b *Balancer) move(ctx context.Context, snap *state.Snapshot, r *state.Run,
 	for _, c := range r.NodeCounts() {
 		q := nodeQueue{r.ID, c.Node}
 		s, ok := b.stalls[q]
-		if !ok || now.Before(s.due) {
+		if !ok || !s.shared || now.Before(s.due) {
 			continue
 		}
 		from := snap.NodeByNumber(c.Node)

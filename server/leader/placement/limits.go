@@ -5,6 +5,8 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -23,15 +25,24 @@ type Limiter struct {
 	control.Loop
 	evaluator *Evaluator
 	retractor *Retractor
-	allowed   atomic.Pointer[map[sheaf.RunID]int] // executions that runs may have assigned in this region
-	turns     map[string]quota.Turn               // by namespace; only Run uses it
+	allowed   atomic.Pointer[map[sheaf.RunID]int]  // executions that runs may have assigned in this region
+	stalled   atomic.Pointer[map[sheaf.RunID]bool] // runs that commit nothing on an overloaded node
+	dividers  map[string]quota.Divider             // by namespace; only Run uses it
 }
 
 // NewLimiter returns the limiter of a term.
 func NewLimiter(e *Evaluator, retractor *Retractor) *Limiter {
 	l := &Limiter{Loop: control.NewLoop(e.Env), evaluator: e, retractor: retractor}
 	l.allowed.Store(new(map[sheaf.RunID]int))
+	l.stalled.Store(new(map[sheaf.RunID]bool))
 	return l
+}
+
+// setStalled takes the result of a pass of the Balancer.
+func (l *Limiter) setStalled(runs map[sheaf.RunID]bool) {
+	if previous := l.stalled.Swap(&runs); len(runs)+len(*previous) > 0 {
+		l.Wake()
+	}
 }
 
 // Run divides the limits after each Wake, in at most a tenth of the time, until ctx is done.
@@ -70,7 +81,8 @@ func (l *Limiter) divide(snap *state.Snapshot, now time.Time) (next time.Duratio
 			}
 		}
 	}
-	allowed, turns := map[sheaf.RunID]int{}, map[string]quota.Turn{}
+	allowed, dividers, stalled := map[sheaf.RunID]int{}, map[string]quota.Divider{}, *l.stalled.Load()
+	space := sync.OnceValue(func() quota.Space { return l.space(snap) })
 	var due []*state.Run
 	for namespace, runs := range byNamespace {
 		limit, used := snap.Quota(namespace).Limit, snap.Used(namespace)
@@ -80,29 +92,75 @@ func (l *Limiter) divide(snap *state.Snapshot, now time.Time) (next time.Duratio
 			demands[i] = quota.Demand{Run: r.ID, Assigned: assigned, Need: need, Weight: r.Priority(), Executions: func() int {
 				maximum, _ := limit.Spare(nil, need)
 				return assigned + l.placeable(snap, r, maximum-assigned)
-			}}
+			}, Startable: sync.OnceValue(func() int { return l.startable(snap, r, space()) })}
 		}
-		exceeded := slices.ContainsFunc(limit.Resources(), func(resource string) bool { return used[resource] > limit[resource] })
-		turn := l.turns[namespace]
-		parts, change := turn.Divide(limit, demands, now)
-		turns[namespace], next = turn, scheduler.Sooner(next, change)
+		hasStalled := len(runs) > 1 && slices.ContainsFunc(runs, func(r *state.Run) bool { return stalled[r.ID] })
+		divider := l.dividers[namespace]
+		parts, change := divider.Divide(limit, demands, hasStalled, now)
+		dividers[namespace], next = divider, scheduler.Sooner(next, change)
+		wanted := state.Amounts{} // the use if every run had at least its part
+		for i, d := range demands {
+			wanted.Add(d.Need, max(d.Assigned, parts[i]))
+		}
 		for i, n := range parts {
 			r := runs[i]
 			allowed[r.ID] = n
 			assigned, need := snap.Reserved(r)
 			if spare, _ := limit.Spare(used, need); assigned < n && spare > 0 {
 				due = append(due, r)
-			} else if assigned > n && exceeded { // the limit was lowered
+			} else if assigned > n && exceeds(used, limit) { // the limit was lowered
 				l.retractor.Trim(r.ID, assigned-n)
+			} else if assigned > n && stalled[r.ID] && exceeds(wanted, limit) && assigned > demands[i].Startable() {
+				l.retractor.Trim(r.ID, assigned-max(n, demands[i].Startable()))
 			}
 		}
 	}
-	l.turns = turns
+	l.dividers = dividers
 	l.allowed.Store(&allowed)
 	for _, r := range due {
 		l.evaluator.Broker.Enqueue(r.ID, weight(r))
 	}
 	return next
+}
+
+func exceeds(used, limit state.Amounts) bool {
+	return slices.ContainsFunc(limit.Resources(), func(resource string) bool { return used[resource] > limit[resource] })
+}
+
+// space returns what the running executions of all namespaces leave.
+func (l *Limiter) space(snap *state.Snapshot) quota.Space {
+	var nodes []*sheaf.Node
+	for n := range snap.Nodes() {
+		nodes = append(nodes, &n.Node)
+	}
+	var runs []*quota.Run
+	for r := range snap.LiveRuns() {
+		if r.InFlight() == 0 && !r.Reduce.Active {
+			continue
+		}
+		x := l.evaluator.Preemptor.describe(snap, r)
+		if x.Reduce { // clients do not report running reduces
+			for node := range x.Queued {
+				x.Running = append(x.Running, quota.Execution{Node: node})
+			}
+		}
+		runs = append(runs, x)
+	}
+	return quota.NewSpace(snap.Quotas(), nodes, runs)
+}
+
+// startable returns how many executions of a run are running or could start. Reduces and the work of ops runs always count.
+func (l *Limiter) startable(snap *state.Snapshot, r *state.Run, space quota.Space) int {
+	if r.Status == sheaf.RunReducing || r.Nodes != nil {
+		return sheaf.MaxPartitions
+	}
+	x := l.evaluator.Preemptor.describe(snap, r)
+	x.Slots = func() map[sheaf.NodeID]int {
+		job := r.LocalJob()
+		nodes := l.evaluator.describeNodes(snap, job, r, l.Clock.NowMs())
+		return scheduler.BackupCandidates(scheduler.Request{Job: job, Pin: pinnedNode(snap, r), Nodes: nodes})
+	}
+	return space.Startable(x)
 }
 
 // placeable returns how many more executions of a run the nodes of this region take now, up to limit.
@@ -180,11 +238,35 @@ func (l *Limiter) waitReason(snap *state.Snapshot, r *state.Run) string {
 	}
 	switch spare, resource := q.Limit.Spare(used, need); {
 	case spare == 0:
-		return fmt.Sprintf("it waits for the quota of namespace %q: the limit is %s, its runs use %s, and one execution needs %s",
-			namespace, q.Limit.Describe(resource), used.Describe(resource), need.Describe(resource))
+		return fmt.Sprintf("it waits for the quota of namespace %q: the limit is %s, one execution needs %s, and its runs have %s "+
+			"assigned (running or queued): %s", namespace, q.Limit.Describe(resource), need.Describe(resource), used.Describe(resource),
+			describeHolders(snap, namespace, resource))
 	case l.headroom(snap, r) == 0 && l.placeable(snap, r, 1) > 0:
 		return fmt.Sprintf("it waits for the quota of namespace %q: the rest of the limit of %s goes to other runs first",
 			namespace, q.Limit.Describe(resource))
 	}
 	return ""
+}
+
+// describeHolders lists the runs of a namespace that have the most of a resource assigned.
+func describeHolders(snap *state.Snapshot, namespace, resource string) string {
+	var ids []sheaf.RunID
+	held := map[sheaf.RunID]int64{}
+	for r := range snap.LiveRuns() {
+		if r.Job.Namespace != namespace {
+			continue
+		}
+		if n, need := snap.Reserved(r); n > 0 && need[resource] > 0 {
+			ids, held[r.ID] = append(ids, r.ID), int64(n)*need[resource]
+		}
+	}
+	slices.SortStableFunc(ids, func(a, b sheaf.RunID) int { return cmp.Compare(held[b], held[a]) })
+	var names []string
+	for _, id := range ids[:min(len(ids), maxListed)] {
+		names = append(names, fmt.Sprintf("%s (%s)", id, state.Amounts{resource: held[id]}.Describe(resource)))
+	}
+	if more := len(ids) - len(names); more > 0 {
+		names = append(names, fmt.Sprintf("%d more", more))
+	}
+	return strings.Join(names, ", ")
 }

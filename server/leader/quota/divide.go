@@ -20,6 +20,8 @@ type Demand struct {
 	Weight   int           // positive
 	// Executions returns how many the run could have assigned without a limit. It is called at most once.
 	Executions func() int
+	// Startable returns how many of them run or could start now. Only a [Divider] calls it, and repeatedly.
+	Startable func() int
 }
 
 // Divide returns how many executions each run may have assigned. Runs get equal dominant shares of the limit for their weight, and what

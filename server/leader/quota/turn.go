@@ -43,17 +43,25 @@ func (t *Turn) Divide(limit state.Amounts, runs []Demand, now time.Time) (allowe
 	if t.run != runs[i].Run {
 		*t = Turn{runs[i].Run, now}
 	}
-	waited, start := now.Sub(t.since), firstReservation
+	reserved, next := reservation(now.Sub(t.since))
+	if !reserved {
+		return allowed, next
+	}
+	first := slices.IndexFunc(runs, func(r Demand) bool { return r.Weight == runs[i].Weight })
+	allowed = Divide(limit, slices.Concat(runs[:first], runs[i:i+1], runs[first:i], runs[i+1:]))
+	return slices.Concat(allowed[:first], allowed[first+1:i+1], allowed[first:first+1], allowed[i+1:]), next
+}
+
+// reservation reports whether a reservation is in effect after a wait, and returns the time until that changes.
+func reservation(waited time.Duration) (reserved bool, next time.Duration) {
+	start := firstReservation
 	for waited >= start+start/reservationDivisor {
 		start *= 2
 	}
 	if waited < start {
-		return allowed, start - waited
+		return false, start - waited
 	}
-	first := slices.IndexFunc(runs, func(r Demand) bool { return r.Weight == runs[i].Weight })
-	allowed = Divide(limit, slices.Concat(runs[:first], runs[i:i+1], runs[first:i], runs[i+1:]))
-	return slices.Concat(allowed[:first], allowed[first+1:i+1], allowed[first:first+1], allowed[i+1:]),
-		start + start/reservationDivisor - waited
+	return true, start + start/reservationDivisor - waited
 }
 
 // choose returns the index of the first run that smaller executions of its weight keep out, or -1. A run keeps its turn among its equals.
