@@ -102,6 +102,8 @@ class _Pool:
         self._session = Session(options)
         try:
             self._session.start("calls")
+            if not previous:
+                self._session.announce(files=False)
         except BaseException:
             self._session.close()
             raise

@@ -76,6 +76,8 @@ def map(function: Any, items: Iterable[Any], /, *, ordered: bool = True, errors:
     def run() -> Generator[Any, None, None]:
         with contextlib.closing(_Run(Session(options), errors == "return")) as run:
             run.prepare(function, items, resume, options)
+            if run.items.pending:
+                run.session.announce(isinstance(items, Files), progress)
             run.start(batch_size, progress)
             try:
                 yield None

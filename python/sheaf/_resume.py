@@ -38,6 +38,7 @@ _MAX_JOINED_PATHS = 100_000
 # The entries of a directory of the function that are compared.
 _MAX_WALKED_ENTRIES = 10_000
 _MAX_PATH_LENGTH = 4096
+_SQLITE_PAGE_BYTES = 512  # divides the size of every database
 DIGEST_BYTES = 16
 # Attributes of a class that Python fills in as it goes, or that depend on the line of the class.
 _INCIDENTAL = {"__dict__", "__weakref__", "__slotnames__", "__firstlineno__", "_abc_impl", "_value2member_map_"}
@@ -172,7 +173,18 @@ def stamps(path: str) -> bytes:
 
 
 def _tree(path: str) -> list[str]:
-    return [path, *sorted(os.path.join(parent, name) for parent, directories, files in os.walk(path) for name in directories + files)]
+    """It follows links to directories, but to each only once, and not to those that hold the link."""
+    names: list[str] = []
+    followed: set[str] = set()
+    for parent, directories, files in os.walk(path, followlinks=True):
+        names += [os.path.join(parent, name) for name in directories + files]
+        directories.sort()
+        for name in [name for name in directories if os.path.islink(os.path.join(parent, name))]:
+            target = os.path.join(os.path.realpath(os.path.join(parent, name)), "")
+            if target in followed or os.path.join(os.path.realpath(parent), "").startswith(target):
+                directories.remove(name)
+            followed.add(target)
+    return [path, *sorted(names)]
 
 
 def _stamp(path: str | bytes) -> str:
@@ -180,7 +192,11 @@ def _stamp(path: str | bytes) -> str:
         info = os.stat(path)
     except OSError:
         return ""
-    return "directory" if stat.S_ISDIR(info.st_mode) else f"{info.st_size} {info.st_mtime_ns}"
+    if stat.S_ISDIR(info.st_mode):
+        return "directory"
+    # An open SQLite database has its latest changes in another file. Readers leave an empty one.
+    log = _stamp(os.path.realpath(os.fsdecode(path)) + "-wal") if info.st_size and not info.st_size % _SQLITE_PAGE_BYTES else ""
+    return f"{info.st_size} {info.st_mtime_ns}" + ("" if log.startswith("0 ") else log)
 
 
 def _watched_stamp(path: str) -> str:
@@ -189,7 +205,7 @@ def _watched_stamp(path: str) -> str:
         return _stamp(path)
     found: list[tuple[str, str]] = []
     left = _MAX_WALKED_ENTRIES
-    for parent, directories, files in os.walk(path):
+    for parent, directories, files in os.walk(path, followlinks=True):
         directories[:] = sorted(name for name in directories if not name.startswith((".", "__pycache__")))
         paths = (os.path.join(parent, name) for name in sorted(files)[:left] if name[0] != "." and not name.endswith(".py"))
         found += [(name, _stamp(name)) for name in paths]

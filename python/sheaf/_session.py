@@ -4,6 +4,7 @@ import atexit
 import base64
 import codecs
 import contextlib
+import io
 import itertools
 import json
 import os
@@ -28,7 +29,7 @@ Event = dict[str, Any]
 # The end of a crashed task's stderr that its exception quotes.
 _MAX_QUOTED_BYTES = 2000
 _CRASHES = {"memory": OutOfMemoryError, "timeout": TaskTimeoutError, "return": SheafError}
-_WORKER_HINTS = _worker.STATE_HINT, _worker.PATH_HINT, _worker.RETURN_HINT, _worker.VIEW_HINT
+_WORKER_HINTS = _worker.STATE_HINT, _worker.PATH_HINT, _worker.RETURN_HINT, _worker.VIEW_HINT, _worker.settings.SCRIPT_HINT
 _WORKER_WARNING = re.compile(f"warning: .*\n({'|'.join(map(re.escape, _WORKER_HINTS))})\n")
 # These reasons say only that the tasks are on their nodes, and about to start.
 _NO_REASON = re.compile("waiting: .*(not reported as running|its lookahead allow)")
@@ -102,6 +103,21 @@ class Session:
                         show("stderr", line)
                     repeated = line.startswith("warning: ") and line in self._warnings
                     self._warnings.add(line)
+
+    def announce(self, files: bool, progress: bool | None = None) -> None:
+        """Says what workers will not see, and what their imports would destroy."""
+        if not self.in_place and progress is not False and not self._options.get("quiet"):
+            what = " and of their own items, not the other items or" if files else ", not"
+            show("stderr", f"tasks see copies of the project's files{what} ignored files, unless with_=PATH adds them\n")
+        for module in filter(is_own, sys.modules.copy().values()):
+            variables = object.__getattribute__(module, "__dict__")
+            for name, file in list(variables.items()):
+                if type(file).__name__ == "FileHandler":
+                    file = getattr(file, "stream", None)
+                if (issubclass(type(file), (io.TextIOWrapper, io.BufferedWriter, io.FileIO)) and "w" in getattr(file, "mode", "")
+                        and not file.closed and isinstance(file.name, (str, os.PathLike)) and os.path.isfile(file.name)):
+                    show("stderr", f"warning: {variables['__name__']}.{name} has {file.name} open for writing; if the import opens it, "
+                                   'each worker that imports the module empties it\nopen it in the script, or with mode "a"\n')
 
     def check_variables(self, names: Iterable[str]) -> None:
         """Warns of inherited variables that the code may read. They may be secret, so they are not sent unasked."""

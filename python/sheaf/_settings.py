@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import functools
+import pickle
 import sys
 from importlib.machinery import SourceFileLoader
 from typing import Any
 
 MODULES = "decimal", "logging", "numpy", "pandas", "sklearn", "sys", "torch", "warnings"
+SCRIPT_HINT = "workers do not run your script: do that in the function too, or in a module that it uses"
 _PRINT_DEFAULTS = dict(edgeitems=3, threshold=1000, floatmode="maxprec", precision=8, suppress=False, linewidth=75, nanstr="nan",
                        infstr="inf", sign="-", formatter=None, legacy=False)  # of numpy
 
@@ -66,6 +68,54 @@ def write(module: Any, value: Any) -> None:
         module.disable(disabled)
         module.lastResort.setLevel(lowest)
         module.lastResort.setFormatter(formatter)
+
+
+def follow(value: Any, steps: list[tuple[bool, Any]]) -> Any:
+    for item, key in steps:
+        value = value[key] if item else getattr(value, key)
+    return value
+
+
+class Script:
+    """Repeats the script's assignments to a package, or warns, once this process has imported that package."""
+
+    def __init__(self) -> None:
+        self.pending: list[tuple[str, str, list[tuple[bool, Any]], bytes]] = []  # the place, the origin, the steps and the pickle
+        self.busy = False
+        exec_module = SourceFileLoader.exec_module
+
+        def executing(loader: SourceFileLoader, module: Any) -> None:
+            if self.busy or not self.pending:
+                return exec_module(loader, module)
+            self.busy = True
+            try:
+                exec_module(loader, module)
+            finally:
+                self.busy = False
+            self.apply()
+
+        setattr(SourceFileLoader, "exec_module", executing)
+
+    def apply(self) -> None:
+        import pkgutil
+        self.busy = True
+        while due := next((entry for entry in self.pending if entry[1].partition(".")[0] in sys.modules), None):
+            self.pending.remove(due)
+            place, origin, steps, data = due
+            try:
+                if not data:
+                    raise ValueError("it cannot be copied")
+                item, key = steps[-1]
+                owner, value = follow(pkgutil.resolve_name(origin), steps[:-1]), pickle.loads(data)
+                owner.__setitem__(key, value) if item else setattr(owner, key, value)
+            except Exception as error:
+                sys.stderr.write(f"warning: {place} has no effect in workers: {error}\n{SCRIPT_HINT}\n")
+        self.busy = False
+
+
+@functools.lru_cache(maxsize=1)
+def script() -> Script:
+    return Script()
 
 
 def separate_generators() -> None:

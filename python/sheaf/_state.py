@@ -14,10 +14,10 @@ import types
 import warnings
 from typing import Any
 
-from . import _identity, _pickler, _settings, _worker
+from . import _identity, _pickler, _script, _settings, _worker
 from ._imports import is_installed
 from ._source import filled, nested_code, shape, source, strings, uses
-from ._worker import ASSIGN, COMPARE, DETACH, OUTLINE, SETTINGS
+from ._worker import ASSIGN, COMPARE, DETACH, OUTLINE, SCRIPT, SETTINGS
 
 # A larger variable is most likely a model or a table that the import loads. An Executor pickles the variables for each call.
 _MAX_VARIABLE_BYTES = 4 << 20
@@ -189,7 +189,9 @@ class Survey:
         found: dict[tuple[str, str], tuple[int, bytes]] = {}
         holders: dict[int, list[tuple[str, str]]] = {}  # the pieces with each of the arrays
         arrays: dict[int, Any] = {}
-        while todo := [piece for piece in self._all_pieces() if piece not in found]:
+        if script := self._dump_script():
+            found["__main__", SCRIPT] = ASSIGN, pickle.dumps(script)
+        while (todo := [piece for piece in self._all_pieces() if piece not in found]) or self._add_subclasses(found):
             for path, name in todo:
                 found[path, name] = self._dump_piece(path, name)
                 for key, array in self._arrays.items() if found[path, name][0] == ASSIGN else ():
@@ -216,6 +218,45 @@ class Survey:
             self.values["sys", "argv"] = [word for word in sys.argv[1:] if not _KERNEL_FILE.search(word)]
         # Subclasses come first, since creating them may change the rest.
         return sorted(((*key, *piece) for key, piece in found.items() if piece[1]), key=lambda p: (p[1] != "__subclasses__", p))
+
+    def _dump_script(self) -> list[object]:
+        """Returns the entries of _settings.Script. Those without a pickle give a warning."""
+        main, entries = vars(sys.modules["__main__"]), list[object]()
+        for line, text, variable, origin, steps, assigns in _script.statements(path := main.get("__file__") or ""):
+            data, package = b"", sys.modules.get(origin.partition(".")[0])
+            if not package or is_own(package) or variable not in main:
+                continue
+            if assigns:
+                try:
+                    owner = _settings.follow(main[variable], steps[:-1])
+                    value = vars(owner)[steps[-1][1]] if isinstance(owner, type) else _settings.follow(owner, steps[-1:])
+                except Exception:  # the statement has not run
+                    continue
+                with contextlib.suppress(Exception):
+                    data = self._dump_intact(value, _LimitedFile)
+                    self.values["__main__", text] = value
+            elif line > _script.current_line() or text.rpartition(".")[2] in self._names:  # the function does that too
+                continue
+            entries.append((f"{path}:{line}: {text}", origin, steps, data))
+        return entries
+
+    def _add_subclasses(self, found: dict[tuple[str, str], tuple[int, bytes]]) -> bool:
+        """Adds the script's classes that the code may find only through their bases, and reports whether there are new ones."""
+        key = "__main__", "__subclasses__"
+        if key[1] not in self._names:
+            return False
+        bases = [seen for seen in self._seen.values() if isinstance(seen, type)
+                 and str(seen.__module__).partition(".")[0] not in sys.stdlib_module_names - {"__main__"}]
+        classes: list[type] = [cls for base in bases for cls in type.__subclasses__(base) if cls.__module__ == "__main__"]
+        if classes == self.values.get(key, []):
+            return False
+        self.values[key] = classes
+        try:
+            found[key] = ASSIGN, self._dump_intact(classes, io.BytesIO)
+        except Exception as error:
+            _warn(f"in workers, __subclasses__ lacks classes of the script: {error}\nmove them to a module")
+            return False
+        return True
 
     def _all_pieces(self) -> list[tuple[str, str]]:
         for module in filter(is_own, list(sys.modules.values()) if self._open else ()):

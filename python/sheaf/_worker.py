@@ -41,6 +41,7 @@ OUTLINE = 2  # compare only outlines
 DETACH = 3  # assign, but warn: it shares memory with another piece
 State = List[Tuple[str, str, int, bytes]]  # the owner, the name, one of those, and the pickle
 SETTINGS = "settings()"  # the name of the state of some modules that are not the user's
+SCRIPT = "script()"  # of what the script does to packages
 
 # The caller knows the warnings of workers by these.
 STATE_HINT = "if you have changed it, do that in the module or the function, or pass it with functools.partial"
@@ -364,9 +365,9 @@ class Worker:
 
     def load_with(self, state: State, load: Callable[[], Any]) -> Any:
         """Settings come after the imports, as in most scripts: those may fail if warnings are errors."""
-        self.assign([piece for piece in state if piece[1] != SETTINGS])
+        self.assign([piece for piece in state if piece[1] not in (SETTINGS, SCRIPT)])
         loaded = load()
-        self.assign([piece for piece in state if piece[1] == SETTINGS])
+        self.assign([piece for piece in state if piece[1] in (SETTINGS, SCRIPT)])
         return loaded
 
     def assign(self, state: State) -> None:
@@ -376,6 +377,13 @@ class Worker:
             if self.variables.get((path, name)) == data:
                 continue
             self.variables[path, name] = data
+            if name == SCRIPT:
+                settings.script().pending = pickle.loads(data)
+                settings.script().apply()
+                continue
+            if path == "__main__":  # subclasses
+                self.classes += pickle.loads(data)
+                continue
             try:
                 owner = resolve(path)
             except Exception:  # the call will fail if it does need the module
