@@ -276,6 +276,7 @@ func (t *uploads) receive(e api.Ended, commitOut func() ([]string, error)) (outp
 	if err := t.receiver.Move(task, returned); err != nil {
 		return outputs, err
 	}
+	t.hiddenPath.checkReturned(returned)
 	for i, dir := range slices.Concat(d.changes.DirModes, d.changes.ChangedDirs) {
 		if i < len(d.changes.DirModes) { // Move has created it, with all permissions for the owner
 			dir.Mode = dir.Mode&0o700 | 0o055

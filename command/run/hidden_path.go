@@ -9,6 +9,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/outdir"
+	"github.com/sheaf-run/agent/command/run/project"
 )
 
 // These limit the search for the hidden path, so that its cost does not grow with the run.
@@ -24,10 +25,10 @@ var nodeDir = regexp.MustCompile(`/work/[^/\s]+/[^/\s]+/workspaces/\d+/`)
 
 // hiddenPath finds results that contain the temporary path of {out}, as checksum files do, or the directory of a task on its node.
 type hiddenPath struct {
-	out, node     bool // which of them to search for
-	foundNode     atomic.Pointer[string]
-	tasks, chunks atomic.Int64
-	found         atomic.Pointer[string]
+	out, node              bool // which of them to search for
+	foundNode              atomic.Pointer[string]
+	tasks, returns, chunks atomic.Int64
+	found                  atomic.Pointer[string]
 }
 
 // check searches text for the name with which the hidden directory begins on every target.
@@ -48,14 +49,26 @@ func (h *hiddenPath) checkStdout(data []byte) {
 }
 
 func (h *hiddenPath) checkFiles(dir *outdir.Dir, names []string) {
-	if h.tasks.Add(1) > maxSearchedTasks {
-		return
-	}
-	for _, name := range names[:min(len(names), maxSearchedFiles)] {
-		if info, err := os.Lstat(dir.Path(name)); err == nil && info.Mode().IsRegular() && info.Size() <= maxSearchedBytes {
-			data, _ := os.ReadFile(dir.Path(name)) // a task may write a file that cannot be read
-			h.check(strconv.Quote(dir.Path(name)), data)
+	if h.tasks.Add(1) <= maxSearchedTasks {
+		for _, name := range names[:min(len(names), maxSearchedFiles)] {
+			h.checkFile(dir.Path(name))
 		}
+	}
+}
+
+// checkReturned is checkFiles for the files that a task has returned beside {out}.
+func (h *hiddenPath) checkReturned(files []project.Returned) {
+	if h != nil && len(files) > 0 && h.returns.Add(1) <= maxSearchedTasks {
+		for _, f := range files[:min(len(files), maxSearchedFiles)] {
+			h.checkFile(f.Path)
+		}
+	}
+}
+
+func (h *hiddenPath) checkFile(name string) {
+	if info, err := os.Lstat(name); err == nil && info.Mode().IsRegular() && info.Size() <= maxSearchedBytes {
+		data, _ := os.ReadFile(name) // a task may write a file that cannot be read
+		h.check(strconv.Quote(name), data)
 	}
 }
 

@@ -91,8 +91,9 @@ func (c *collector) hintLateResults() {
 	const lost = ", and what a worker prints or writes after its last reply is not returned: flush stdout and close files before each reply"
 	if c.mayBuffer {
 		c.UI.Hintf("the stdout of a task ended within a line" + lost)
-	} else if u := c.sender(); u != nil && !u.anyFile && !c.anyStdout && c.counts.Succeeded > 0 {
-		c.UI.Hintf("no task returned a file or printed to stdout" + lost)
+	} else if u := c.sender(); u != nil && !u.anyFile && c.counts.Succeeded > 0 &&
+		(!c.anyStdout || c.command.UsesOut() || u.tree.WritesFiles()) {
+		c.UI.Warnf("no task returned a file" + lost)
 	}
 }
 

@@ -77,6 +77,7 @@ func (t *uploads) describe(ctx context.Context, spec *flagjob.InPlace) (configur
 	t.UI.Warn(t.tree.Warnings()...)
 	t.recordUnseen()
 	t.receiver = t.tree.NewReceiver()
+	t.receiver.InTurn = t.taskFlags.jobs == 1 && len(t.tasks) > 1
 	t.receiver.SetCommand(t.command.Typed())
 	if err := t.describeCommand(spec); err != nil {
 		return nil, err

@@ -49,7 +49,20 @@ func (t *clusterTarget) warnCommandVariables(job *sheaf.Job) {
 	for _, body := range t.command.Functions() {
 		texts = append(texts, body)
 	}
-	t.warnVariables(missingVariables(texts, job.Task.Env))
+	names := missingVariables(texts, job.Task.Env)
+	if t.setupFlags.image.driver == "" && !t.inheritsVariables() { // an image has its own tools
+		t.warnOwnPrograms(texts)
+		names = append(names, slices.DeleteFunc(implicitVariables(job.Task.Env), func(name string) bool {
+			return strings.Contains(strings.Join(t.command.Typed(), " "), name+"=")
+		})...)
+	}
+	for _, name := range t.taskFlags.envText {
+		if argument := t.envArgument(name); argument != name && name != "PATH" {
+			t.UI.Warnf("-env %s sends an absolute path in your directory, which means the files of the node\nwrite -env %s instead",
+				output.Escape(name), argument)
+		}
+	}
+	t.warnVariables(names, t.envArgument)
 }
 
 // warnPipelineVariables is warnVariables for the jobs of a file. On this machine, their exec tasks have the caller's variables.
@@ -69,11 +82,11 @@ func (t *clusterTarget) warnPipelineVariables(jobs []*sheaf.Job) {
 			names = append(names, missingVariables(texts, task.Env)...)
 		}
 	}
-	t.warnVariables(names)
+	t.warnVariables(names, func(name string) string { return name })
 }
 
 // warnVariables warns about variables that tasks would have on this machine. They may be secret, so they are never sent unasked.
-func (t *clusterTarget) warnVariables(names []string) {
+func (t *clusterTarget) warnVariables(names []string, argument func(name string) string) {
 	if t.inheritsVariables() {
 		return
 	}
@@ -87,8 +100,12 @@ func (t *clusterTarget) warnVariables(names []string) {
 	if len(names) > maxNamedVariables {
 		names, more = names[:maxNamedVariables], " and "+output.Comma(len(names)-maxNamedVariables)+" more"
 	}
-	t.UI.Warnf("tasks do not get variables that you have set and that their code names: %s%s\nto send your values, add -env %s",
-		strings.Join(names, ", "), more, strings.Join(names, " -env "))
+	arguments := make([]string, len(names))
+	for i, name := range names {
+		arguments[i] = argument(name)
+	}
+	t.UI.Warnf("tasks do not get variables that you have set and that they may read: %s%s\nto send your values, add -env %s",
+		strings.Join(names, ", "), more, strings.Join(arguments, " -env "))
 }
 
 // missingVariables returns the caller's variables that the texts name, and that env does not have.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/sheaf-run/agent/command/output"
@@ -27,21 +28,26 @@ func (t *uploads) describeView() string {
 			missing = append(missing, output.Escape(filepath.Clean(dir))+"/")
 		}
 	}
-	if results > 0 {
-		missing = append(missing, output.Count(results, "earlier result"))
+	if len(results) > 0 {
+		missing = append(missing, fmt.Sprintf("%s such as %q", output.Count(len(results), "earlier result"), slices.Min(results)))
 	}
 	if ignored > 0 {
 		missing = append(missing, output.Count(ignored, "ignored file"))
 	}
 	switch last := len(missing) - 1; {
 	case last < 0:
-		line += "; -with PATH adds others"
+		line += " (-with PATH adds others)"
 	case last == 0:
-		line += fmt.Sprintf(", not %s; -with PATH adds them", missing[0])
+		line += fmt.Sprintf(", not %s (-with PATH adds them)", missing[0])
 	default:
-		line += fmt.Sprintf(", not %s or %s; -with PATH adds them", strings.Join(missing[:last], ", "), missing[last])
+		line += fmt.Sprintf(", not %s or %s (-with PATH adds them)", strings.Join(missing[:last], ", "), missing[last])
 	}
-	if t.workerFlags.enabled {
+	if len(t.tasks) > 1 && len(missing) > 0 {
+		line += ", nor each other's files"
+	} else if len(t.tasks) > 1 {
+		line += ", not each other's files"
+	}
+	if line += "; ~ is the node's"; t.workerFlags.enabled {
 		line += "; what a worker writes after its last reply is not returned"
 	}
 	return line

@@ -138,7 +138,8 @@ var scenarios = []struct {
 	{name: "same result", script: `mkdir o; echo 'cat v > o/$1' > s.sh; echo 1 > v
 		r() { remote -sweep x=1,2 -- sh s.sh {x} 2>&1 | grep -c anew; }; r; r; echo 2 > v; r`, want: "0\n0\n1\n"},
 	{name: "flushing worker", script: worker + `r() { remote a b -o o -worker -- sh w 2>&1 | grep -v "^tasks see" | grep -c 'last reply'; }
-		r; sed -i 's/; do cp/; do printf x; cp/' w; r; sed -i 's/printf x; cp/true/' w; r`, want: "0\n1\n1\n"},
+		r; sed -i 's/; do cp/; do printf x; cp/' w; r; sed -i 's/printf x; cp/true/' w; r; sed -i 's/do true/do echo/' w; r`,
+		want: "0\n1\n1\n1\n"},
 	{name: "open project file", script: worker + `touch log f{1..40}; r() { remote a b -o o -j1 -worker -- sh $1 2>&1 | sed 1d; }
 		sed '1i exec 5>> log' w > early; sed 's/; do cp/; do [ $(field items) = a ] || exec 5>> log; cp/' w > late
 		r early | grep -o '. of 2 failed'; r late | grep -o '. of 2 failed\|"log" was still open' | uniq`,
@@ -155,14 +156,25 @@ var scenarios = []struct {
 		done`, want: "2\n2\n"},
 	{name: "view", script: `touch a b junk; echo junk > .gitignore; echo 'ls o/* 2> /dev/null; true' > s.sh
 		r() { remote a b -o o "$@" -- 'sh s.sh; cp {} {out}' 2>&1 | grep -o '^tasks see.*\|scripts name.*'; }; r -q; r`,
-		want: "tasks see 2 project files and their own item, not the other items, o/ or 1 ignored file; -with PATH adds them\n" +
-			"scripts name: \"o/*\"\n"},
+		want: "tasks see 2 project files and their own item, not the other items, o/ or 1 ignored file (-with PATH adds them), " +
+			"nor each other's files; ~ is the node's\nscripts name: \"o/*\"\n"},
 	{name: "fixed PATH", script: `touch a; for c in absent 'true; absent'; do remote a -- "$c" 2>&1 | grep -c 'fixed PATH'; done
 		remote -- absent 2>&1 | grep -c 'fixed PATH'; remote -env PATH -- absent 2>&1 | grep -c 'fixed PATH'`, want: "1\n1\n1\n0\n"},
 	{name: "unfinished append", script: `echo 1 | tee a > b; r() { remote a b -resume -- 'echo x >> {}; [ {} = a ]' 2>&1 | grep -c twice; }
 		r; r; echo 2 >> a; r`, want: "0\n0\n1\n"},
 	{name: "path on the node", script: `touch a b; r() { remote a b "$@" 2>&1 | grep -c 'on its node'; }
-		r -- realpath {}; r -o o -- 'realpath {} > {out}'; r -- echo {}`, want: "1\n1\n0\n"},
+		r -- realpath {}; r -o o -- 'realpath {} > {out}'; r -- echo {}; r -- 'realpath {} > {}.l'`, want: "1\n1\n0\n1\n"},
+	{name: "own programs", script: `mkdir bin lib; printf '#!/bin/sh\necho mine' > bin/sort; chmod +x bin/sort; touch a
+		PATH=$PWD/bin:$PATH; r() { remote a "$@" 2>&1 | grep -o -- 'export.*\|-env.*\|^mine'; }
+		r -- sort {}; r -env PATH=bin:/bin -- sort {}; r -- 'export PATH=$PWD/bin:$PATH; sort {}'; r -- bin/sort
+		export PYTHONHASHSEED=1 MY=$PWD/lib PYTHONUNBUFFERED=1; r -- true; r -env MY -env PYTHONHASHSEED -- true | tail -1
+		r -env MY=lib -env PYTHONHASHSEED -- true`,
+		want: "export PATH=$PWD/bin:$PATH;\nexport PATH=$PWD/bin:$PATH;\nmine\nmine\n" +
+			"-env MY=lib -env PYTHONHASHSEED\n-env MY=lib instead\n"},
+	{name: "in turn", script: `echo 'mkdir -p ck; cat ck/*; echo > ck/$1' > s.sh
+		for j in 1 2; do remote -j $j -sweep k=1,2 -- sh s.sh {k} 2>&1 | grep -o 'wrote to.*'; done`, want: "wrote to \"ck\"\n"},
+	{name: "same state", script: `touch a b; echo '[ -e $1.seen ] || echo new; echo > $1.seen' > s.sh
+		for i in 1 2; do remote a b -j1 -- sh s.sh {} 2>&1 | grep -o 'such as "[^"]*"\|anew'; done`, want: "such as \"a.seen\"\nanew\n"},
 	{name: "deletions", script: `touch a b; remote a b -- gzip 2>&1 | grep -o 'deleted 2 files'; ls`,
 		want: "deleted 2 files\na\na.gz\nb\nb.gz\n"},
 	{name: "retries", script: `echo 1 > a; remote a -retries 1 -- 'echo 2 >> {}; [ $SHEAF_ATTEMPT = 2 ]'; cat a`, want: "1\n2\n"},

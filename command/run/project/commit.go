@@ -90,11 +90,14 @@ type origin struct {
 
 // Receiver moves returned files into place. Its methods must not be called concurrently.
 type Receiver struct {
+	InTurn bool // several tasks run one after the other, so the user may expect them to see each other's files
+
 	tree                             *Tree
 	origins                          map[xxh3.Uint128]origin // by the hash of the path
 	toolDirs                         map[string]bool         // whether a directory stayed behind as a whole, because of its kind
 	dropped, merged, unseen, kept    examples
 	rewritten, replacedOut, restored examples
+	passedOn                         examples
 
 	command   []string
 	mayAppend func() bool // whether the command or a script appends to any file
@@ -302,8 +305,9 @@ func (r *Receiver) Move(task Task, files []Returned) error {
 			author = 0
 		}
 		if existed && !sent && !t.targets[f.Path] && !f.isDir() {
-			// The same content is no loss, unless it was meant to be added.
-			if earlier, _ := t.history.find(f.Path, before); earlier.sameWork(task.Author) && (r.mayAppend() || !f.equals(name)) {
+			// The same content is no loss, unless it was meant to be added or read.
+			if earlier, _ := t.history.find(f.Path, before); earlier.sameWork(task.Author) &&
+				(r.mayAppend() || t.mentions.mayRead(f.Path) || !f.equals(name)) {
 				r.rewritten.add(f.Path)
 			}
 		}
@@ -312,6 +316,9 @@ func (r *Receiver) Move(task Task, files []Returned) error {
 		}
 		if f.isDir() {
 			continue
+		}
+		if r.InTurn && r.passedOn.count == 0 && t.mentions.namesDir(path.Dir(f.Path)) {
+			r.passedOn.add(path.Dir(f.Path))
 		}
 		o := origin{content: f.content(), partition: int32(task.Partition), isLink: f.Link != ""}
 		r.origins[xxh3.HashString128(f.Path)], r.origins[xxh3.HashString128(f.destination)] = o, o
@@ -411,6 +418,8 @@ func (r *Receiver) Warnings() []string {
 		"if they append to these files, send them with -with PATH")
 	list = r.rewritten.appendTo(list, "tasks did not see what this command returned earlier, and wrote it anew: %s; "+
 		"to continue from such files, send them with -with PATH")
+	list = r.passedOn.appendTo(list, "even with -j 1, no task saw the files that earlier ones wrote to %s\n"+
+		"if tasks build on each other, run the steps in one task, or use -shared-fs")
 	list = r.replacedOut.appendTo(list, "{out} replaced files of yours that tasks did not see: %s; "+
 		"if tasks read such files, send them with -with PATH")
 	list = r.restored.appendTo(list, "tasks returned files that you have deleted or renamed since the submission: %s")

@@ -104,6 +104,7 @@ func (t *Tree) CheckScripts(words []string, several bool, with ...string) {
 	var data []string
 	anyLists := false
 	for _, word := range words {
+		t.mentions.addWord(word)
 		t.runsCode = t.runsCode || runner.MatchString(path.Base(word))
 		t.checkToolDir(path.Clean(filepath.ToSlash(word)))
 	}
@@ -130,6 +131,7 @@ func (t *Tree) CheckScripts(words []string, several bool, with ...string) {
 				continue
 			}
 			t.CheckLine(line, several)
+			t.mentions.addLine(line)
 			if words = append(words, t.checkImports(line, path.Dir(p))...); isShell {
 				words = append(words, impliedScripts(strings.Fields(line))...)
 			}
@@ -137,6 +139,9 @@ func (t *Tree) CheckScripts(words []string, several bool, with ...string) {
 			anyLists = anyLists || lists
 			for _, m := range scriptWord.FindAllStringSubmatch(line, -1) {
 				truncated, quoted, word := strings.TrimSpace(m[1]) == ">", m[2] != "", m[3]
+				if !truncated && (isShell || quoted) {
+					t.mentions.addWord(word)
+				}
 				switch {
 				case !isShell && !quoted:
 				case t.isUsersPath(word):

@@ -71,6 +71,8 @@ type Tree struct {
 	named   map[string]bool // the files that CheckScripts has come across, and that may be scripts
 	scripts []string        // see Scripts; nil before its first call
 
+	mentions mentions
+
 	runsCode, listsParent bool // see RunsCode and ListsParent
 
 	unseen       []string // a path for each word of unseenByScripts, and for each file of unseenByData
@@ -85,7 +87,8 @@ type Tree struct {
 func New(history *History) (*Tree, error) {
 	t := &Tree{started: time.Now(), history: history, entries: map[string]entry{}, omitted: map[string]bool{}, parents: map[string]bool{},
 		dirs: map[string]bool{}, targets: map[string]bool{}, outside: map[string]bool{}, repeated: map[Author]bool{},
-		siblings: map[string]map[string][]string{}, realDirs: map[string]string{}, named: map[string]bool{}}
+		siblings: map[string]map[string][]string{}, realDirs: map[string]string{}, named: map[string]bool{},
+		mentions: mentions{patterns: map[string]bool{}}}
 	var err error
 	if t.typedDir, err = os.Getwd(); err == nil {
 		t.workDir, err = filepath.EvalSymlinks(t.typedDir)

@@ -25,8 +25,8 @@ func (t *Tree) SendsToAll(p string) bool {
 	return sent && e.layer != Own
 }
 
-// Counts returns how many files every task gets, and how many ignored files and results of earlier runs no task gets.
-func (t *Tree) Counts() (sent, ignored, results int) {
+// Counts returns how many files every task gets, how many ignored files no task gets, and which results of earlier runs.
+func (t *Tree) Counts() (sent, ignored int, results []string) {
 	for _, e := range t.entries {
 		if e.layer != Own && !e.mode.IsDir() {
 			sent++
@@ -39,7 +39,7 @@ func (t *Tree) Counts() (sent, ignored, results int) {
 	}
 	for _, p := range t.results {
 		if _, known := t.entries[p]; !known {
-			results++
+			results = append(results, p)
 		}
 	}
 	return sent, ignored, results
