@@ -146,7 +146,7 @@ func (r *Runner) prepareResume(o *items.Options, command []string) error {
 	if err := r.openJournal(o.Args, command); err != nil || mode == journal.All {
 		return err
 	}
-	o.Amend = r.journal.Amend
+	o.Amend, o.Spent = r.journal.Amend, r.journal.Spent
 	return nil
 }
 
@@ -203,6 +203,7 @@ func (r *Runner) journalPlan() journal.Plan {
 		_, p.Items = l.Members(p.Units - 1)
 	}
 	usesNumber, usesOut := r.command.UsesNumber(), r.command.UsesOut()
+	p.Numbered = usesNumber || l.Numbered()
 	p.Key = func(item int) (key string) {
 		if usesOut {
 			key = l.Out(item)

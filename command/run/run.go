@@ -193,6 +193,7 @@ func (r *Runner) execute(ctx context.Context) (err error) {
 		return err
 	}
 	defer r.closeOutDir()
+	defer r.guardReplaced()()
 	if r.remoteFlags.detach {
 		r.closeJournal()
 	}

@@ -72,7 +72,15 @@ func (l *List) expand(ctx context.Context, glob string, out *outDir) error {
 		return nil
 	}
 	e := sheaf.Invalid.Errorf("%q matches nothing", glob)
+	literal := glob // up to the end of the last name with a bracket
+	if i := strings.LastIndexByte(glob, '['); i >= 0 {
+		name, _, _ := strings.Cut(glob[i:], "/")
+		literal = glob[:i] + name
+	}
 	switch {
+	case strings.Contains(literal, "[") && exists(literal):
+		return e.WithHint("[...] matches one of the characters within; for the brackets themselves, write " +
+			output.ShellQuote(strings.ReplaceAll(literal, "[", `\[`)+glob[len(literal):]))
 	case w.sawOut:
 		return e.WithHint("globs never match below -o: choose a directory for -o that does not contain the items")
 	case w.sawDir:

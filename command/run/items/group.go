@@ -21,16 +21,11 @@ func (l *List) group() error {
 	}
 	keys := make([]string, len(l.values))
 	for m, path := range l.values {
-		subject := path
-		if l.Kind == Files && strings.HasPrefix(path, "./-") {
-			subject = path[len("./"):]
-		}
-		match := re.FindStringSubmatch(subject)
-		if match == nil {
+		var ok bool
+		if keys[m], ok = groupKey(re, path, l.Kind == Files); !ok {
 			return sheaf.Invalid.Errorf("-group-by %q does not match %q", l.options.GroupBy, path).
 				WithHint("change the expression, or list only the files that it matches")
 		}
-		keys[m] = strings.Join(match[min(1, len(match)-1):], "_")
 	}
 	order := l.sortedMembers(func(m int32) string { return keys[m] })
 	values, position := make([]string, len(order)), make([]int32, len(order))
@@ -54,6 +49,17 @@ func (l *List) group() error {
 		return nil
 	}
 	return l.checkEven()
+}
+
+func groupKey(re *regexp.Regexp, value string, isFile bool) (key string, ok bool) {
+	if isFile && strings.HasPrefix(value, "./-") {
+		value = value[len("./"):]
+	}
+	match := re.FindStringSubmatch(value)
+	if match == nil {
+		return "", false
+	}
+	return strings.Join(match[min(1, len(match)-1):], "_"), true
 }
 
 // checkCaptures returns an error if different captures, such as a_b and c, and a and b_c, were joined to the key of one group.

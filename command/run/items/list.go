@@ -40,9 +40,12 @@ type Options struct {
 	MaxBytes  int64 // -max-bytes: of the files of a batch, or of its values if they are not files
 	GroupBy   string
 	Uneven    bool
-	OutDir    string      // -o
-	Amend     AmendFunc   // optional
-	Streams   []io.Writer // stdout and stderr, whose files are no items
+	OutDir    string    // -o
+	Amend     AmendFunc // optional
+
+	// Spent reports whether Amend has added a path whose task has deleted all its items. It may be nil.
+	Spent   func(path string) bool
+	Streams []io.Writer // stdout and stderr, whose files are no items
 }
 
 // List holds the items of a run. An item has one member, or several if it is a group. A member has a value in each column.

@@ -1,6 +1,7 @@
 package items
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -9,10 +10,29 @@ import (
 // that count as files although they no longer exist.
 type AmendFunc func(found []string) (amended []string, gone map[string]bool, err error)
 
+// amend applies Options.Amend. A group whose task has deleted all its files begins anew if it has others now.
+func (l *List) amend() (amended []string, gone map[string]bool, err error) {
+	amended, gone, err = l.options.Amend(l.values)
+	re, _ := regexp.Compile(l.options.GroupBy) // group reports the error
+	if len(gone) == 0 || l.options.GroupBy == "" || re == nil || l.options.Spent == nil {
+		return amended, gone, err
+	}
+	renewed := map[string]bool{}
+	for _, path := range amended {
+		if key, ok := groupKey(re, path, true); ok && !l.options.Spent(path) {
+			renewed[key] = true
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(amended), func(path string) bool {
+		key, _ := groupKey(re, path, true)
+		return renewed[key] && l.options.Spent(path)
+	}), gone, err
+}
+
 // amendFiles applies Options.Amend to the files of the arguments. unmatched has the errors of the arguments that name no file, by
 // index. They are dropped if tasks have deleted the argument's files.
 func (l *List) amendFiles(args []string, unmatched map[int]error) error {
-	amended, gone, err := l.options.Amend(l.values)
+	amended, gone, err := l.amend()
 	if err != nil {
 		return err
 	}
@@ -76,7 +96,7 @@ func (l *List) amendLines() (gone map[string]bool, err error) {
 			l.values[m] = GuardDash(path)
 		}
 	}
-	l.values, gone, err = l.options.Amend(l.values)
+	l.values, gone, err = l.amend()
 	return gone, err
 }
 

@@ -30,7 +30,8 @@ func (j *Journal) Amend(found []string) (amended []string, gone map[string]bool,
 	var missing []string
 	overlaps, usesOut := len(found) == 0, false
 	absent := map[string]bool{}
-	j.restored = map[string]bool{}
+	j.restored, j.spent = map[string]bool{}, map[string]bool{}
+	finished := map[string]bool{} // of the absent ones
 	h.visit(func(n string) {
 		if _, ok := listed[xxh3.HashString(n)]; ok {
 			listed[xxh3.HashString(n)], overlaps = true, true
@@ -39,26 +40,36 @@ func (j *Journal) Amend(found []string) (amended []string, gone map[string]bool,
 		}
 	}, func(s *success) {
 		usesOut = usesOut || len(s.Outputs) > 0 && filepath.Clean(j.opts.Code.OutDir) != "."
+		spent := !slices.ContainsFunc(s.Members, func(m member) bool { return !m.isDeleted() })
 		for _, m := range s.Members {
+			if absent[m.Name] && !s.Void {
+				finished[m.Name] = true
+			}
 			known := absent[m.Name] || listed[xxh3.HashString(m.Name)]
 			if known && h.Files && !s.Void && (m.isDeleted() || j.opts.Mode == OnlyFailed) && isGone(m.Name) {
-				j.restored[m.Name] = true
+				j.restored[m.Name], j.spent[m.Name] = true, spent
 			}
 		}
 	})
 	if j.opts.Mode == OnlyFailed && !overlaps && len(j.restored) == 0 { // as when the shell has expanded another glob
 		return nil, nil, noEarlierRun()
 	}
-	var deleted examples
+	var deleted, unfinished examples
 	for _, n := range missing {
 		if !j.restored[n] && h.Files && isGone(n) {
-			deleted.add(n)
+			if finished[n] {
+				deleted.add(n)
+			} else {
+				unfinished.add(n)
+			}
 			delete(absent, n)
 		} else if !j.restored[n] && j.opts.Mode != OnlyFailed {
 			delete(absent, n)
 		}
 	}
 	j.notes = deleted.appendTo(j.notes, "cannot find %s of the earlier run; any files that their tasks wrote remain", "item")
+	j.warnings = unfinished.appendTo(j.warnings,
+		"cannot find %s that the earlier run did not finish; their tasks may have moved or deleted them halfway", "item")
 	skipped := j.skipNew(found, listed, usesOut)
 	if len(skipped) == 0 && len(absent) == 0 {
 		return found, j.restored, nil

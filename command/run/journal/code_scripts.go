@@ -20,6 +20,8 @@ const (
 
 var (
 	shellShebang = regexp.MustCompile(`^#!.*\b(ba|da|k|z)?sh\b`)
+	// ownDir matches how a script finds its directory.
+	ownDir = regexp.MustCompile(`\$\(dirname (-- )?"?\$(0|\{0\}|BASH_SOURCE|\{BASH_SOURCE(\[0\])?\})"?\)`)
 	// systemDirs have no scripts of the user.
 	systemDirs = []string{"/usr", "/bin", "/sbin", "/lib", "/etc", "/nix", "/snap", "/dev", "/proc", "/sys"}
 )
@@ -104,8 +106,14 @@ func (s *codeSearch) searchScripts() {
 			continue
 		}
 		text, _ := os.ReadFile(s.scripts[i]) // tasks cannot read it either
-		sourced := false
-		for _, field := range shellscript.Fields(string(text), s.getenv) {
+		sourced, dir := false, filepath.Dir(s.scripts[i])
+		getenv := func(name string) string {
+			if name == "SHEAF_OWN_DIR" {
+				return dir
+			}
+			return s.getenv(name)
+		}
+		for _, field := range shellscript.Fields(ownDir.ReplaceAllLiteralString(string(text), "${SHEAF_OWN_DIR}"), getenv) {
 			if s.noteAppended(field); !field.Written && (sourced || !seen[field.Text]) {
 				s.addCalled(field.Text, sourced)
 				s.addCalled(s.lookPath(field.Text), sourced)

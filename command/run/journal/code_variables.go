@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"maps"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -15,11 +16,22 @@ import (
 // inheritedPrefix precedes the name of an inherited variable that the command spells out.
 const inheritedPrefix = "\x00$"
 
+var (
+	variableUse = regexp.MustCompile(`\$\{?([A-Za-z_]\w*)`)
+	// variableDir matches the start of a path such as "$O/res/$name".
+	variableDir = regexp.MustCompile(`\$\{?(\w+)\}?"?(/[\w./-]*)`)
+)
+
 // scanInherited stamps the inherited variables that the command spells out, set or not, and describes those that have changed. One that the
-// earlier run did not record has not changed.
+// earlier run did not record has not changed. Those of a login only get a note.
 func (j *Journal) scanInherited() (changes []string) {
-	names := map[string]bool{}
+	names := map[string]bool{} // false for those of a login
 	add := func(text string) {
+		for _, match := range variableUse.FindAllStringSubmatch(text, -1) {
+			if _, known := names[match[1]]; !known && envvar.Take(nil).Changed([]string{match[1] + "="}, nil) == nil {
+				names[match[1]] = match[1] == "HOST" // few shells export it, so it is the user's
+			}
+		}
 		for _, name := range envvar.Compared(text) {
 			names[name] = true
 		}
@@ -41,7 +53,11 @@ func (j *Journal) scanInherited() (changes []string) {
 		}
 		j.code = append(j.code, f)
 		if old := j.earlier.code[f.Path]; old != nil && old.Stamp != f.Stamp {
-			changes = append(changes, "$"+name+" is different")
+			if names[name] {
+				changes = append(changes, "$"+name+" is different")
+			} else {
+				j.notes = append(j.notes, "$"+name+" has changed since the earlier run; if results depend on it, add -env "+name)
+			}
 		}
 	}
 	return changes

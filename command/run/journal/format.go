@@ -54,6 +54,7 @@ type success struct {
 	Outdated  bool   // the code has changed since
 	Unlisted  bool   // a run without its items has followed since its files were compared
 	Continued bool   // it started from a checkpoint, so Stdout may lack its beginning
+	Partial   bool   // Stdout is also that of items that are no longer among Members
 	Stdout    extent
 	Outputs   []string
 	Written   stamp // of the outputs
@@ -230,7 +231,7 @@ func (f *codeFile) fields(c *codec) {
 func (s *success) fields(c *codec) {
 	c.hash(&s.Signature)
 	c.bool(&s.Void)
-	c.bools(&s.Outdated, &s.Continued, &s.Unlisted)
+	c.bools(&s.Outdated, &s.Continued, &s.Unlisted, &s.Partial)
 	c.int(&s.Stdout.Offset)
 	c.int(&s.Stdout.Size)
 	c.hash(&s.Stdout.Sum)

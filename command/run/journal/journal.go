@@ -62,6 +62,7 @@ type Journal struct {
 
 	earlier  history
 	restored map[string]bool // finished items that no longer exist, but are in the list
+	spent    map[string]bool // those of them whose tasks have deleted all their items
 	notes    []string        // follow the first line
 	warnings []string
 	modified examples // items that changed during the run in which they succeeded, and are not yet reported

@@ -116,6 +116,7 @@ func (j *Journal) WarnLeftovers() {
 	})
 	var leftovers []string
 	var earlier examples
+	hint := removalHint
 	h.visit(nil, func(s *success) {
 		hasFailed := slices.ContainsFunc(s.Members, func(m member) bool { return failed[xxh3.HashString(m.Name)] > 0 })
 		for _, path := range s.Outputs {
@@ -126,14 +127,16 @@ func (j *Journal) WarnLeftovers() {
 				earlier.add(j.outputPath(path))
 			} else if len(j.foreign) == 0 || len(s.Members) == 0 || isGone(s.Members[0].Name) || !j.hasMovedUp(path) {
 				leftovers = append(leftovers, j.outputPath(path))
+				if j.plan.Files && (len(s.Members) == 0 || slices.ContainsFunc(s.Members, func(m member) bool { return isGone(m.Name) })) {
+					hint = onlyCopyHint
+				}
 			}
 		}
 	})
 	for _, warning := range earlier.appendTo(nil, "items that failed still have %s from an earlier run", "output") {
 		j.opts.Warn(warning)
 	}
-	j.warnFiles(leftovers, "kept %s that earlier runs wrote, but that a new run on these items would not", "output",
-		"leftovers", "to remove them: xargs -0 rm -f")
+	j.warnFiles(leftovers, "kept %s that earlier runs wrote, but that a new run on these items would not", "output", "leftovers", hint)
 }
 
 // warnFiles warns about files, unless there are none. It saves all their paths under listName, as the stdin of the hint's command.

@@ -57,6 +57,9 @@ func (r *revision) revise(s *success) {
 		return
 	}
 	if r.opts.Mode == All {
+		if s.consumedItems() {
+			s.Outputs = nil // see void
+		}
 		r.void(&success{Outputs: s.Outputs, Members: r.neededMembers(s)})
 		return
 	}
@@ -89,6 +92,9 @@ func (r *revision) revise(s *success) {
 		}
 	}
 	if s.Stdout.Size > 0 {
+		if s.Partial = s.Partial || len(dropped) > 0; s.Partial {
+			r.staleStdout.add(kept[0].Name)
+		}
 		r.stdout.replays = append(r.stdout.replays, replay{int32(first), int32(len(kept)), s.Stdout.Offset, s.Stdout.Size})
 	}
 	if s.Continued {
@@ -240,11 +246,11 @@ func (r *revision) neededMembers(s *success) []member {
 }
 
 // void keeps the names of a success's outputs with the items that they belong to, and those of its unlisted items, which explain the files
-// that their tasks wrote.
+// that their tasks wrote. Outputs of consumed items are forgotten, so that they never count as leftovers.
 func (r *revision) void(s *success) {
-	v := success{Void: true}
+	v, consumed := success{Void: true}, s.consumedItems()
 	for _, name := range s.Outputs {
-		if hash := xxh3.HashString(name); !r.voided[hash] {
+		if hash := xxh3.HashString(name); !r.voided[hash] && !consumed {
 			v.Outputs, r.voided[hash] = append(v.Outputs, name), true
 		}
 	}

@@ -56,6 +56,7 @@ type Plan struct {
 	Groups   bool // the units are groups
 	Sweep    bool // the items are combinations, and {out} is named after their values
 	Commands bool // the items are scripts, which may read the files of earlier ones
+	Numbered bool // the command line has the number of the unit
 	Batches  bool // the units are single items, and a task gets any number of them
 
 	// PieceBytes is the size at which files were cut, if the items are pieces. Their names then end with a NUL and their place.
@@ -108,6 +109,9 @@ func (j *Journal) Start(plan Plan) error {
 	if err := r.checkNumbers(); err != nil {
 		return err
 	}
+	if err := r.checkConsumedNumbers(); err != nil {
+		return err
+	}
 	r.changed = cmp.Or(j.scanCode(), plan.Changed)
 	j.outdatedAll = r.changed != "" && j.opts.Mode != OnlyFailed || j.earlier.file == nil
 	j.listOutside()
@@ -150,6 +154,7 @@ type revision struct {
 	outdated, hasLeftovers       bool
 	lostStdout, cannotRunAgain   examples
 	overwritten, shared, derived examples
+	staleStdout                  examples
 	truncated, missing           examples
 	held, twice                  examples             // items that their tasks have changed, and that do not and do run again
 	products                     map[string][]product // by item
@@ -394,6 +399,8 @@ func (r *revision) report() {
 	r.warnings = r.held.appendTo(r.warnings,
 		"not repeating %s that their tasks have already changed; to apply the new code, touch them or run without -resume", "item")
 	r.warnings = r.twice.appendTo(r.warnings, "repeating %s that their tasks have already changed", "item")
+	r.warnings = r.staleStdout.appendTo(r.warnings, "stdout has old results of items that have since changed or left their batch; "+
+		"it comes from %s that cannot run again, because tasks changed or deleted the other items", "task")
 	remedy := "run without -resume"
 	if r.opts.Mode == OnlyFailed {
 		remedy = "use -resume"

@@ -59,11 +59,14 @@ func (j *Journal) WarnOldTargets() {
 		}
 	}
 	var leftovers []string
+	hint := removalHint
 	for _, path := range slices.Sorted(maps.Keys(old)) {
 		if t := old[path]; Version(path) == t.Version && len(next) < maxWritten {
 			// An item that writes elsewhere because a variable has changed has two results.
 			if next[path] = t; listed[t.Owner] && numbered && t.Values == values || !listed[t.Owner] && j.isOwnerGone(t.Owner) {
-				leftovers = append(leftovers, path)
+				if leftovers = append(leftovers, path); j.plan.Files && isGone(t.Owner) {
+					hint = onlyCopyHint
+				}
 			}
 		}
 	}
@@ -73,7 +76,7 @@ func (j *Journal) WarnOldTargets() {
 		_ = os.WriteFile(file, data.Bytes(), 0o600) // the journal reports a disk that fails
 	}
 	j.warnFiles(leftovers, "kept %s that earlier tasks redirected their output to, but that a new run on these items would not write",
-		"file", "old-targets", "to remove them: xargs -0 rm -f")
+		"file", "old-targets", hint)
 }
 
 func (j *Journal) targetOwner(item int) string {

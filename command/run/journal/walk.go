@@ -37,7 +37,13 @@ func (j *Journal) itemDirs() (dirs []string, complete bool) {
 
 // namedDirs returns the directories that the words of the command name, also as the beginning of a path that is not code.
 func (s *codeSearch) namedDirs() (dirs []string) {
-	for _, word := range slices.Sorted(maps.Keys(s.words)) {
+	words := slices.Sorted(maps.Keys(s.words))
+	for _, match := range variableDir.FindAllStringSubmatch(strings.Join(s.code.Command, " "), -1) {
+		if dir := s.getenv(match[1]); dir != "" {
+			words = append(words, dir+match[2])
+		}
+	}
+	for _, word := range words {
 		if _, isCode := s.roles[s.clean(word)]; isCode {
 			continue
 		}

@@ -18,6 +18,7 @@ type commit struct {
 	name      string // of its {out}
 
 	files      []string
+	replaced   []string // regular files that the output directory has already
 	moves      []string // files, and whole directories that the output directory does not have yet
 	leavesDirs bool     // the staging directory has directories, which may stay after the moves
 }
@@ -34,6 +35,9 @@ func (d *Dir) Commit(partition int, name string) (files []string, err error) {
 		}
 	}()
 	if _, err := c.scan("", true); err != nil {
+		return nil, err
+	}
+	if err := c.keepReplaced(); err != nil {
 		return nil, err
 	}
 	for _, file := range c.files {
@@ -71,7 +75,9 @@ func (c *commit) scan(dir string, exists bool) (written bool, err error) {
 			keep, err = c.scan(name, target != nil)
 			keep = keep || !strings.HasPrefix(c.name, name+"/")
 		default:
-			err = c.addFile(name, e.Type(), target != nil)
+			if err = c.addFile(name, e.Type(), target != nil); target != nil && target.Mode().IsRegular() {
+				c.replaced = append(c.replaced, name)
+			}
 		}
 		if err != nil {
 			return false, err

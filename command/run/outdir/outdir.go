@@ -31,6 +31,8 @@ const (
 type Dir struct {
 	// OnClose, if set, is called when Close has removed the staging directory.
 	OnClose func()
+	// KeepReplaced has commits keep the files that they replace, even if their tasks have consumed no item.
+	KeepReplaced bool
 
 	path       string // as the user typed it
 	staging    string

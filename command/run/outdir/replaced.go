@@ -1,0 +1,75 @@
+package outdir
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// replacedPrefix begins the name of a directory with the files that a run has replaced, and that may be the only copies.
+const replacedPrefix = ".sheaf-replaced-"
+
+// keepReplaced moves the files aside that the commit would replace with other content, if the task has consumed an item. Earlier tasks have
+// then most likely consumed theirs.
+func (c *commit) keepReplaced() error {
+	if len(c.replaced) == 0 {
+		return nil
+	}
+	d := c.dir
+	if !d.KeepReplaced {
+		d.rescuer.mu.Lock()
+		gone, err := d.rescuer.goneItems(c.partition)
+		d.rescuer.mu.Unlock()
+		if len(gone) == 0 {
+			return err
+		}
+	}
+	dir := d.Path(replacedPrefix + strings.TrimPrefix(filepath.Base(d.staging), StagingPrefix))
+	for _, name := range c.replaced {
+		if sameContent(d.Path(name), join(c.root, name)) {
+			continue
+		}
+		err := os.MkdirAll(join(dir, filepath.Dir(name)), 0o777)
+		if err == nil {
+			err = os.Rename(d.Path(name), join(dir, name))
+		}
+		if err != nil {
+			return fmt.Errorf("keep the earlier %q: %w", d.Path(name), err)
+		}
+	}
+	return nil
+}
+
+// sameContent reports whether two paths are regular files that are known to have the same content.
+func sameContent(a, b string) bool {
+	infoA, errA := os.Lstat(a)
+	infoB, errB := os.Lstat(b)
+	if errA != nil || errB != nil || !infoB.Mode().IsRegular() || infoA.Size() != infoB.Size() {
+		return false
+	}
+	sum := digest(a)
+	return sum != "" && sum == digest(b)
+}
+
+// digest returns "" if the file cannot be read.
+func digest(path string) string {
+	f, err := os.Open(path)
+	if err != nil {
+		return ""
+	}
+	defer func() { _ = f.Close() }() // only read
+	h := sha256.New()
+	if _, err := io.Copy(h, f); err != nil {
+		return ""
+	}
+	return string(h.Sum(nil))
+}
+
+// Replaced returns the directories in which any run has kept files that it replaced.
+func Replaced(dir string) []string {
+	return slices.DeleteFunc(withPrefix(dir, replacedPrefix), func(path string) bool { return os.Remove(path) == nil }) // if it is empty
+}

@@ -1,0 +1,47 @@
+package resume
+
+import (
+	"strings"
+	"testing"
+)
+
+// TestConsumedItems: what tasks have made from items that are gone is neither replaced silently nor offered for removal.
+func TestConsumedItems(t *testing.T) {
+	const (
+		move     = `agent run 'c/*' -o lib -- mv {} {out}; `
+		kept     = `cat lib/a lib/.sheaf-replaced-*/a`
+		numbered = `agent run 'c/*' -resume -- mv {} img{#}; `
+		batch    = `agent run 'c/*' -n 2 -resume -- 'cat {}; rm {}' >/dev/null; `
+		group    = `agent run 'c/*' -group-by '(c)/' -resume -- 'cat {} >>all && rm {}'; `
+		copying  = `agent run 'c/*' -o lib -- cp -n {} {out}; `
+		outside  = `O=$PWD/../ext agent run 'c/*' -resume -- 'b=$(basename {}); cat {} >"$O/$b.x"'; `
+		sourcing = `agent run c/a -resume -- ../bin/s; `
+	)
+	for name, c := range map[string]struct{ line, stdout, want, absent string }{
+		"same name":    {line: move + "echo 3 >c/a; " + move + kept, stdout: "3\n1\n", want: "kept in", absent: "to remove them"},
+		"same content": {line: move + "echo 1 >c/a; " + move + "ls -A lib", stdout: "a\nb\n", absent: "warning"},
+		"no clobber":   {line: copying + "echo 3 >c/a; " + copying + kept, stdout: "3\n1\n", want: "always a new path"},
+		"deleted":      {line: copying + "rm c/a; " + copying, want: "only copies; to remove them"},
+		"number taken": {line: numbered + "echo 3 >c/0; " + numbered + "cat img*", stdout: "1\n2\n", want: "would get the numbers"},
+		"number again": {line: numbered + "echo 3 >c/a; " + numbered + "cat img*", stdout: "1\n2\n", want: "would get the numbers"},
+		"next number":  {line: numbered + "echo 3 >c/c; " + numbered + "cat img*", stdout: "1\n2\n3\n"},
+		"batch":        {line: batch + "echo 3 >c/a; { " + batch + "} 2>/dev/null; " + batch, want: "stdout has old results"},
+		"group":        {line: group + "echo 3 >c/c; " + group + group + "cat all", stdout: "1\n2\n3\n", absent: "failed"},
+		"unfinished":   {line: `for i in 1 2; do agent run 'c/*' -resume -- 'grep -q 2 {} || ! rm {}'; done`, want: `halfway: "c/a"`},
+		"host":         {line: `for h in x y; do HOST=$h agent run c/a -resume -- 'echo $HOST; : {}'; done`, stdout: "x\ny\n"},
+		"display": {line: `for d in x y; do DISPLAY=$d agent run c/a -resume -- ': $DISPLAY {}'; done`,
+			want: "$DISPLAY has changed"},
+		"outside":  {line: "mkdir ../ext; " + outside + "rm ../ext/a.x; " + outside, want: `a.x"`},
+		"brackets": {line: `mkdir 'x [raw]'; agent run 'x [raw]/*' -- echo; true`, want: `'x \[raw]/*'`},
+		"sourced": {line: `mkdir ../bin ../l; printf '#!/bin/sh\n. "$(dirname "$0")/../l/c.sh"\n' >../bin/s; chmod +x ../bin/s; ` +
+			"echo echo x >../l/c.sh; " + sourcing + "echo echo y >../l/c.sh; " + sourcing, stdout: "x\ny\n"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			got := newProject(t, map[string]string{"c/a": "1\n", "c/b": "2\n"}).mustRun(`agent() { "$0" "$@"; }; ` + c.line)
+			if got.Stdout != c.stdout || !strings.Contains(got.Stderr, c.want) || c.absent != "" && strings.Contains(got.Stderr, c.absent) {
+				t.Errorf("got %q and %q, want %q and %q, and not %q", got.Stdout, got.Stderr, c.stdout, c.want, c.absent)
+			}
+		})
+	}
+}
