@@ -46,7 +46,7 @@ if [ "$1" = "$BLOCK" ]; then touch ../blocked; while :; do sleep 0.05; done; fi
 	p.write("task.sh", task+"# changed again\n")
 	expect("a\nb\n", false)
 
-	const files = `agent run 'in/*' -checkpoint -resume -- 's=$SHEAF_CHECKPOINT_DIR/s; cat {} >> $s; [ -z "$FAIL" ] && cat $s'`
+	const files = `agent run 'in/*' -checkpoint -resume -- 's=$SHEAF_CHECKPOINT_DIR/s; cat {} >> $s; ! printenv FAIL && cat $s'`
 	p.write("in/changed", "old ")
 	p.write("in/same", "same ")
 	p.run(files, "FAIL=1")
