@@ -294,8 +294,8 @@ class _Run:
                 outcome = self.store.get(outcome.key)
             if outcome.stdout or outcome.stderr:
                 with self.printing():
-                    show("stdout", outcome.stdout.decode(errors="replace"))
-                    self.session.show("stderr", outcome.stderr.decode(errors="replace"))
+                    show("stdout", outcome.stdout.decode(errors="surrogateescape"))
+                    self.session.show("stderr", outcome.stderr.decode(errors="surrogateescape"))
             if outcome.status == _worker.FATAL:
                 raise load_error(outcome, "the start of the worker for " + self.items.name(index))
             if outcome.status == _worker.RAISED:

@@ -10,6 +10,7 @@ import io
 import itertools
 import os
 import pickle
+import re
 import sqlite3
 import stat
 import sys
@@ -150,6 +151,10 @@ def named_files(value: object) -> list[str]:
 
     if not isinstance(value, (int, float, type(None))) and (isinstance(value, dict) or note(value) is None):
         _finder()(types.SimpleNamespace(write=id), note).dump(value)
+    for url in [text for text in texts if text.startswith("file:")]:
+        if match := re.match(r"file:(?://localhost|//)?(/(?!/)[^?#]*)", url):
+            from urllib.request import url2pathname
+            texts[url2pathname(match[1])] += 1
     found.update(text for text, count in texts.items() if text.strip("./~") and (count > 0 or os.path.isfile(text)))
     return sorted(filter(os.path.exists, {os.path.expanduser(path) if path.startswith("~/") else str(path) for path in found}))
 

@@ -15,6 +15,9 @@ _CONFIGURES = re.compile(r"(set|use|configure|enable|disable|register)($|_|[A-Z]
 _EXEMPT = re.compile(r"(sys|os|sheaf|multiprocessing|tqdm|numpy\.(seterr|set_printoptions)|pandas\.(options|set_option)"
                      r"|sklearn\.set_config|torch\.(set_default_dtype|multiprocessing))\b")
 _STANDARD_CALLS = "locale", "socket"  # the others, such as atexit.register, are not meant for workers
+# Calls that change a table of a package, also of the standard library. The methods are those of lists, sets and dictionaries.
+_EDITS_TABLE = re.compile(r"mimetypes\.(add_type|init)$"
+                          r"|(?!warnings\.)\w+\..+\.(append|extend|insert|remove|add|discard|update|setdefault)$")
 
 
 class Statement(NamedTuple):
@@ -24,6 +27,12 @@ class Statement(NamedTuple):
     origin: str  # its full name
     steps: list[tuple[bool, Any]]  # from there: whether it is an item, and the key or the attribute
     assigns: bool  # and so can be copied
+
+
+def call_names(text: str) -> set[str]:
+    """Returns the names that a function has if it makes the same call. Any function may append to something."""
+    *owners, name = text.split(".")
+    return {name, *owners[-1:]} if any(hasattr(kind, name) for kind in (list, set, dict)) else {name}
 
 
 def current_line() -> int:
@@ -89,6 +98,7 @@ def _statement(target: ast.expr, origins: dict[str, str], assigns: bool) -> Stat
         return None
     names = [*origins[node.id].split("."), *(name for item, name in steps if not item)]
     standard = names[0] in sys.stdlib_module_names and names[0] not in _STANDARD_CALLS
-    if _EXEMPT.match(".".join(names)) or not assigns and (standard or not _CONFIGURES.match(names[-1])):
+    configures = _EDITS_TABLE.match(full := ".".join(names)) or not standard and _CONFIGURES.match(names[-1])
+    if _EXEMPT.match(full) or not assigns and not configures:
         return None
     return Statement(target.lineno, ast.unparse(target), node.id, origins[node.id], steps, copied)

@@ -31,6 +31,7 @@ _MAX_QUOTED_BYTES = 2000
 _CRASHES = {"memory": OutOfMemoryError, "timeout": TaskTimeoutError, "return": SheafError}
 _WORKER_HINTS = _worker.STATE_HINT, _worker.PATH_HINT, _worker.RETURN_HINT, _worker.VIEW_HINT, _worker.settings.SCRIPT_HINT
 _WORKER_WARNING = re.compile(f"warning: .*\n({'|'.join(map(re.escape, _WORKER_HINTS))})\n")
+_ESCAPED_BYTE = re.compile("[\udc80-\udcff]")
 # These reasons say only that the tasks are on their nodes, and about to start.
 _NO_REASON = re.compile("waiting: .*(not reported as running|its lookahead allow)")
 
@@ -198,7 +199,7 @@ class Session:
     def show_logs(self, ended: Event) -> None:
         for stream in "stdout", "stderr":
             with contextlib.suppress(FileNotFoundError), open(self._log(ended, stream), "rb") as log:
-                for text in codecs.iterdecode(iter(lambda: log.read(1 << 16), b""), "utf-8", "replace"):
+                for text in codecs.iterdecode(iter(lambda: log.read(1 << 16), b""), "utf-8", "surrogateescape"):
                     self.show(stream, text)
 
     def show(self, stream: str, text: str) -> None:
@@ -258,8 +259,16 @@ class Session:
 
 
 def show(stream: str, text: str) -> None:
-    """Prints to sys.stdout or sys.stderr, which a notebook replaces."""
+    """Prints to sys.stdout or sys.stderr, which a notebook replaces. Bytes that surrogateescape has kept go to its buffer, if any."""
     if text and (file := getattr(sys, stream)):
+        if not text.isascii() and _ESCAPED_BYTE.search(text):
+            data = text.encode(errors="surrogateescape")
+            if buffer := getattr(file, "buffer", None):
+                file.flush()
+                buffer.write(data)
+                buffer.flush()
+                return
+            text = data.decode(errors="replace")
         try:
             file.write(text)
         except UnicodeEncodeError:

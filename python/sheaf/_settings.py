@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+import importlib
 import pickle
 import sys
 from importlib.machinery import SourceFileLoader
@@ -70,9 +71,12 @@ def write(module: Any, value: Any) -> None:
         module.lastResort.setFormatter(formatter)
 
 
-def follow(value: Any, steps: list[tuple[bool, Any]]) -> Any:
+def follow(value: Any, steps: list[tuple[bool, Any]], imports: bool = False) -> Any:
     for item, key in steps:
-        value = value[key] if item else getattr(value, key)
+        if imports and not item and isinstance(value, type(sys)) and not hasattr(value, key):  # a submodule that is not bound yet
+            value = importlib.import_module(f"{value.__name__}.{key}")
+        else:
+            value = value[key] if item else getattr(value, key)
     return value
 
 
@@ -106,7 +110,7 @@ class Script:
                 if not data:
                     raise ValueError("it cannot be copied")
                 item, key = steps[-1]
-                owner, value = follow(pkgutil.resolve_name(origin), steps[:-1]), pickle.loads(data)
+                owner, value = follow(pkgutil.resolve_name(origin), steps[:-1], imports=True), pickle.loads(data)
                 owner.__setitem__(key, value) if item else setattr(owner, key, value)
             except Exception as error:
                 sys.stderr.write(f"warning: {place} has no effect in workers: {error}\n{SCRIPT_HINT}\n")

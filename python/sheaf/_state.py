@@ -235,7 +235,7 @@ class Survey:
                 with contextlib.suppress(Exception):
                     data = self._dump_intact(value, _LimitedFile)
                     self.values["__main__", text] = value
-            elif line > _script.current_line() or text.rpartition(".")[2] in self._names:  # the function does that too
+            elif line > _script.current_line() or _script.call_names(text) <= self._names:  # the function does that too
                 continue
             entries.append((f"{path}:{line}: {text}", origin, steps, data))
         return entries

@@ -1,9 +1,12 @@
 """What the top level of a script or a module does, and what resume finds behind an item."""
 
 import contextlib
+import io
 import os
 import sqlite3
+import sys
 
+import pytest
 import sheaf
 from conftest import start_script, write
 
@@ -35,6 +38,48 @@ def test_settings_of_packages():
     assert stdout.count("(2, {'size': 3})") == 3, stderr
     places = [line.split("main.py:")[1].split(" has")[0] for line in stderr.splitlines() if line.startswith("warning")]
     assert places == ["6: early.set_threads", "10: early.register"] * 2
+
+
+def test_settings_of_the_standard_library():
+    stdout, stderr = start_script("""\
+        import argparse, http.client, mimetypes, sheaf, sys, urllib.parse
+        http.client._MAXHEADERS = 1000
+        mimetypes.add_type("application/warc", ".warc")
+        urllib.parse.uses_relative.append("s3")
+        sys.path.append("lib")
+        parser = argparse.ArgumentParser()
+        parser.add_argument("-n")
+        def read(x):
+            [].append(mimetypes.guess_type("a"))
+            return http.client._MAXHEADERS
+        with sheaf.Executor(1) as pool:
+            print(pool.submit(abs, 1).result(), pool.submit(read, 0).result())
+        """).communicate()
+    assert stdout == "1 1000\n", stderr
+    places = [line.split("main.py:")[1].split(" has")[0] for line in stderr.splitlines() if line.startswith("warning")]
+    assert sorted(places) == ["3: mimetypes.add_type", "4: urllib.parse.uses_relative.append"]
+
+
+@pytest.mark.parametrize("batch_size", [1, 2])
+@pytest.mark.parametrize("stream", ["stdout", "stderr"])
+def test_bytes_that_calls_write(stream, batch_size, monkeypatch):
+    def run(file):
+        monkeypatch.setattr(sys, stream, file)
+        for _ in sheaf.map(lambda data: getattr(sys, stream).buffer.write(data), [b"\xe9\r\n", b"\xc3\xa9\xc3"], jobs=1,
+                           batch_size=batch_size, resume="v1"):
+            file.write("|")
+        file.flush()
+        return file
+
+    for _ in "run", "resumed":
+        assert run(io.TextIOWrapper(io.BytesIO(), "utf-8")).buffer.getvalue() == b"\xe9\r\n|\xc3\xa9\xc3|"
+    assert run(io.StringIO()).getvalue() == "\ufffd\r\n|\xe9\ufffd|"
+
+
+def test_resume_with_a_file_url(work):
+    for text in "1", "22":
+        write("a b", text)
+        assert list(sheaf.map(lambda url: open(url[7:].replace("%20", " ")).read(), [(work / "a b").as_uri()], resume="v1")) == [text]
 
 
 def test_subclasses_of_the_script():
