@@ -420,7 +420,7 @@ func (c *Client) plugins() []plugin.Config {
 		if d.Options != nil {
 			env = append(env, plugin.Setting(d.Options))
 		}
-		if c.cfg.Transient != nil && slices.Equal(d.Command[1:], []string{"plugin", "exec"}) { // no later client ends its tasks
+		if slices.Equal(d.Command[1:], []string{"plugin", "exec"}) { // its tasks run again elsewhere before a later client ends them
 			d.Command = append(slices.Clip(d.Command), exec.GuardName)
 		}
 		list = append(list, plugin.Config{Name: d.Name, Command: d.Command, Env: env, SocketDir: c.scratchDir(), Checksum: d.Checksum,

@@ -105,6 +105,21 @@ func TestServerAndClient(t *testing.T) {
 	}
 }
 
+// TestChildrenEndWithTheAgent: the child of a task outlived a killed agent, and ran beside the next attempt on another node.
+func TestChildrenEndWithTheAgent(t *testing.T) {
+	t.Parallel()
+	a, dir := startCombined(t, execOnly), harness.TempDir(t)
+	script := `cd ` + dir + `; flock lock sh -c 'touch started; ` + waitForFile("gate") + `'; echo done`
+	a.MustRun("job", "run", "-detach", jobspec(t, shellJob("parent", 1, script, "")))
+	harness.WaitFor(t, "the child runs", func() bool { _, err := os.Stat(filepath.Join(dir, "started")); return err == nil })
+	a.Kill()
+	harness.WaitFor(t, "the child has ended", func() bool {
+		return harness.Command{Binary: "flock"}.Run("-n", filepath.Join(dir, "lock"), "true").Code == 0
+	})
+	write(t, filepath.Join(dir, "gate"), "")
+	a.Start() // removes the cgroups and mounts
+}
+
 // TestServerKilled: while the server is dead, its client's tasks keep running; nothing starts twice.
 func TestServerKilled(t *testing.T) {
 	inputDir := t.TempDir()

@@ -3,8 +3,8 @@
 // programs find their files through variables. An [Isolation] hides the agent's files, and may give programs users of their own.
 //
 // An execution's processes end with it, whatever they do to escape: they are killed through their cgroup or,
-// unprivileged, as descendants of this process (orphans.go). They also end with the driver, and Recover ends
-// the leftovers of a killed driver. In a local agent or a transient client, a guard process (guard.go) does that.
+// unprivileged, as descendants of this process (orphans.go). They also end with the driver. If that is killed,
+// a guard process (guard.go) ends them, and Recover ends what the guard has missed.
 //
 // Launching is the hot path. Each running execution has a thread (slot.go) that lives in a cgroup, forks the
 // program, reads its pipes and waits for it. Launching creates no file, no goroutine and no cgroup.
@@ -74,7 +74,7 @@ type Driver struct {
 	// Local is set if the driver runs in the process of a local agent.
 	Local *Local
 
-	// Guard is the agent's binary, which calls [GuardMain]. It is set if no agent will clean up after this one.
+	// Guard is the agent's binary, which calls [GuardMain]. Without it, only Recover ends the tasks of a killed driver.
 	Guard string
 
 	// Runtime, if set before the first use, starts the programs.

@@ -184,7 +184,7 @@ func (a *Agent) Stop() {
 	}
 }
 
-// Kill kills the agent with SIGKILL; its drivers and tasks live on. The agent must be running, or the test's fault would
+// Kill kills the agent with SIGKILL; its containers live on. The agent must be running, or the test's fault would
 // not happen.
 func (a *Agent) Kill() {
 	a.T.Helper()
