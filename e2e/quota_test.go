@@ -111,7 +111,9 @@ func TestStalledWorkGivesUpTheLimit(t *testing.T) {
 		ClientSettings: "drivers = [\"exec\"]\nresources {\ncpu = 3000\n}"})
 	cli, dir := c.Servers[0], harness.TempDir(t)
 	cli.MustRun("namespace", "apply", "other")
-	harness.WaitFor(t, "the level allows quotas", func() bool { return cli.Run("quota", "apply", "default", "-limit", "cores=3").Code == 0 })
+	harness.WaitFor(t, "the level allows quotas", func() bool {
+		return cli.Run("quota", "apply", "default", "-limit", "cores=3").Code == 0
+	})
 	submit := func(id, namespace string, count, cpu int) {
 		script := fmt.Sprintf("cd %s; touch %s-$SHEAF_PARTITION_INDEX; until [ -e open-%[2]s ]; do sleep 0.1; done", dir, id)
 		hcl := shellJob(id, count, script, fmt.Sprintf("backups = false\nnamespace = %q", namespace))

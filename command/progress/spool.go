@@ -90,7 +90,8 @@ func (f *Follower) secure(ctx context.Context, e *api.Ended) error {
 			return err
 		}
 		others := sheaf.Ranges{{First: 0, Last: e.Partition - 1}, {First: e.Partition + 1, Last: s.Partitions.Total - 1}} // or empty
-		_ = f.Client.Ended(ctx, f.Run, api.EndedOptions{Skip: others}, func(latest api.Ended) error {                     // the next round reports it
+		// The next round reports an error.
+		_ = f.Client.Ended(ctx, f.Run, api.EndedOptions{Skip: others}, func(latest api.Ended) error {
 			if latest.Partition == e.Partition && latest.Attempt != e.Attempt {
 				*e = latest
 				e.More = true

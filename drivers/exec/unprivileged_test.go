@@ -35,7 +35,8 @@ func TestUnprivileged(t *testing.T) {
 	for name, from := range map[string]string{"exec.test": self, "program": drivertest.Build(t, "linux", "")} {
 		copyProgram(t, from, filepath.Join(dir, name))
 	}
-	cmd := osexec.Command(filepath.Join(dir, "exec.test"), "-test.run", "^Test(Conformance|NothingIsLeftBehind|PeakIsNotTheDrivers|Orphans.*)$")
+	cmd := osexec.Command(filepath.Join(dir, "exec.test"),
+		"-test.run", "^Test(Conformance|NothingIsLeftBehind|PeakIsNotTheDrivers|Orphans.*)$")
 	cmd.Dir = dir
 	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "TMPDIR=" + dir, programVariable + "=" + filepath.Join(dir, "program")}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}

@@ -22,7 +22,8 @@ func TestPieces(t *testing.T) {
 			"h\n\"1\n\"\nh\n2\nh\n\"1\n\"\nh\n2\na.000000.csv\na.000001.csv\n1\n"},
 		{"fastq", fastq + `gzip < a.fq | agent run -pipe -max-bytes 1K -- 'grep -c ^@r'` + sum + `
 			gzip a.fq; cp a.fq.gz b.fq.gz; agent run '*.gz' -pipe -j2 -- wc -l`, "300 1\n1800\n1800\n"},
-		{"resume", `seq 4 > a; run() { agent run a -pipe -max-bytes 4B "$@" -- 'echo {/} >> ran; [ {#} = 1 -o "$(printenv OK)" = 1 ] && cat'; }
+		{"resume", `seq 4 > a
+			run() { agent run a -pipe -max-bytes 4B "$@" -- 'echo {/} >> ran; [ {#} = 1 -o "$(printenv OK)" = 1 ] && cat'; }
 			run -j1 2>err; grep -c '^ *a.000001$' err; export OK=1; run -resume; cat ran; seq 5 8 > a; run -resume`,
 			"1\n2\n1\n1\n2\n3\n4\na.000000\na.000001\na.000001\n5\n6\n7\n8\n"},
 		{"changed", `seq 4 > a; agent run a -pipe -- 'cat; echo >> a' 2>&1 | grep -c 'changed while'`, "1\n"},

@@ -201,7 +201,8 @@ func (q Quota) CheckTask(namespace string, r sheaf.Resources) error {
 	need := Reservation(r)
 	if n, resource := q.Limit.Spare(nil, need); n == 0 {
 		return sheaf.Invalid.Errorf("one execution needs %s, and the quota of namespace %q allows %s", need.Describe(resource), namespace,
-			q.Limit.Describe(resource)).WithField("resources").WithHint("request less, or ask an administrator for a higher limit")
+			q.Limit.Describe(resource)).WithField("resources").
+			WithHint("request less, in resources or with -cores, -memory or -gpus, or ask an administrator for a higher limit")
 	}
 	return nil
 }
