@@ -2,6 +2,7 @@ package project
 
 import (
 	"cmp"
+	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
@@ -33,6 +34,7 @@ type Returned struct {
 	Replaced bool // the task has put it in the place of the file that it found, instead of writing to that
 
 	destination string // Path with the links of this machine resolved; Check sets it
+	isNew       bool   // Check has found nothing at Path
 }
 
 // Task is the partition that returns files.
@@ -73,6 +75,9 @@ const ChangedReason = "it has changed since the run was submitted"
 
 // OutsideReason is the reason of a KeptError for a path that tasks may not return.
 const OutsideReason = "it is outside the working directory, and the command names nothing there; name the directory with -with"
+
+// TakenReason is the reason of a KeptError for a path that was free when the files of its task were checked.
+const TakenReason = "another file has just taken this name; if the file system ignores case, use names that differ in more than that"
 
 const replacedLinkReason = "the task has made a directory in the place of a link; remove the link first"
 
@@ -158,7 +163,7 @@ func (r *Receiver) Check(task Task, files []Returned) (moves []Returned, err err
 			writers[f.destination] = f.Path
 		}
 		if keep && err == nil {
-			keep, err = r.check(f, task.Author, r.tree.saw(own, f.Path))
+			keep, err = r.check(&f, task.Author, r.tree.saw(own, f.Path))
 		}
 		if keep && err == nil && f.Staged != "" {
 			err = r.checkJournals(f.Path, own)
@@ -203,7 +208,7 @@ func (r *Receiver) checkParents(p string, links map[string]bool) (bool, error) {
 	return true, nil
 }
 
-func (r *Receiver) check(f Returned, author Author, seen bool) (move bool, err error) {
+func (r *Receiver) check(f *Returned, author Author, seen bool) (move bool, err error) {
 	t := r.tree
 	if earlier, ok := r.origins[xxh3.HashString128(cmp.Or(f.destination, f.Path))]; ok {
 		if earlier.content != f.content() {
@@ -213,7 +218,7 @@ func (r *Receiver) check(f Returned, author Author, seen bool) (move bool, err e
 		return false, nil
 	}
 	info, err := os.Lstat(t.local(f.Path))
-	if errors.Is(err, fs.ErrNotExist) {
+	if f.isNew = errors.Is(err, fs.ErrNotExist); f.isNew {
 		if seen && !f.isDir() {
 			r.restored.add(f.Path)
 		}
@@ -298,6 +303,9 @@ func (r *Receiver) Move(task Task, files []Returned) error {
 		before, err := os.Lstat(name)
 		_, sent := t.entries[f.Path]
 		existed, isResult, author := err == nil, !sent, task.Author
+		if f.isNew && existed && !f.isDir() && !f.equals(name) {
+			return &KeptError{f.Path, TakenReason}
+		}
 		if sent && existed {
 			_, isResult = t.history.find(f.Path, before)
 		}
@@ -325,16 +333,24 @@ func (r *Receiver) Move(task Task, files []Returned) error {
 		if after, err := os.Lstat(name); err == nil && isResult {
 			t.history.add(f.Path, after, author)
 		}
+		if err := r.removeJournals(task, f.Path); err != nil { // before another move can fail
+			return err
+		}
 	}
-	return r.removeJournals(task, files)
+	return nil
 }
 
 // replace is Place for a path that may exist. As in a task, a file keeps its permissions, and is written through a link unless the task
 // has replaced that.
 func (t *Tree) replace(r Returned) error {
 	name := t.local(r.Path)
-	if r.Link != "" {
-		_ = os.Remove(name) // Place reports errors
+	if r.Link != "" { // the old file stays if no link can be created
+		temporary := filepath.Join(filepath.Dir(name), outdir.StagingPrefix+rand.Text())
+		defer func() { _ = os.Remove(temporary) }() // it is gone after the rename
+		if err := r.Place(temporary); err != nil {
+			return err
+		}
+		return os.Rename(temporary, name)
 	}
 	old, err := os.Stat(name)
 	if r.Staged == "" || err != nil {

@@ -54,11 +54,10 @@ func (r *Receiver) checkJournals(p string, own map[string]bool) error {
 	return nil
 }
 
-// removeJournals removes the journals that a task has deleted, if their databases are among the moved files.
-func (r *Receiver) removeJournals(task Task, moved []Returned) error {
+// removeJournals removes the journals of a moved file that its task has deleted.
+func (r *Receiver) removeJournals(task Task, moved string) error {
 	for _, p := range task.DeletedJournals {
-		if _, sent := r.tree.entries[p]; !sent || r.tree.Changed(p) ||
-			!slices.ContainsFunc(moved, func(f Returned) bool { return f.Path == sheaf.JournalOf(p) }) {
+		if _, sent := r.tree.entries[p]; !sent || sheaf.JournalOf(p) != moved || r.tree.Changed(p) {
 			continue
 		}
 		if err := os.Remove(r.tree.local(p)); err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -34,6 +34,7 @@ const (
 // entry is a file, directory or link that travels, as it was at the submission.
 type entry struct {
 	size, modified int64
+	changed        int64 // see ownChangeTime
 	mode           fs.FileMode
 	layer          Layer
 	followed       bool // it is the target of a link
@@ -288,5 +289,10 @@ func (t *Tree) Changed(name string) bool {
 		return false
 	}
 	info, err := os.Stat(t.local(p))
-	return err != nil || info.Size() != e.size || info.ModTime().UnixNano() != e.modified
+	if err != nil || info.Size() != e.size || info.ModTime().UnixNano() != e.modified {
+		return true
+	}
+	// An edit may keep both, as cp -p and editors of tags do. New permissions are no edit.
+	changed := ownChangeTime(info)
+	return changed != e.changed && changed != 0 && e.changed != 0 && info.Mode() == e.mode
 }

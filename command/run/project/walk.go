@@ -63,7 +63,8 @@ func (w *walker) add(p string, info fs.FileInfo, followed bool) error {
 		return nil
 	}
 	if e, known := w.entries[p]; !isAncestor(p) && (!known || e.layer == Own && w.layer == Shared) {
-		w.entries[p] = entry{size: info.Size(), modified: info.ModTime().UnixNano(), mode: info.Mode(), layer: w.layer, followed: followed}
+		w.entries[p] = entry{size: info.Size(), modified: info.ModTime().UnixNano(), changed: ownChangeTime(info), mode: info.Mode(),
+			layer: w.layer, followed: followed}
 		if w.added = append(w.added, p); info.Mode().IsRegular() {
 			w.bytes += info.Size()
 		}
