@@ -51,9 +51,7 @@ func (r *Runner) buildJob(ctx context.Context) (*sheaf.Job, error) {
 		job.Retry.MaxMemory = r.taskFlags.maxMemory
 		r.applyWorker(job)
 		r.describeForPage(job)
-		if t, ok := r.target.(remoteTarget); ok && !r.workerFlags.feed {
-			t.cluster().warnCommandVariables(job)
-		}
+		r.warnCommandVariables(job)
 	})
 }
 

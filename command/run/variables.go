@@ -2,6 +2,7 @@ package run
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"regexp"
 	"slices"
@@ -33,36 +34,33 @@ func (r *Runner) noteUnsetVariables() {
 }
 
 // warnCommandVariables is warnVariables for the job of a command.
-func (t *clusterTarget) warnCommandVariables(job *sheaf.Job) {
+func (r *Runner) warnCommandVariables(job *sheaf.Job) {
+	if r.inheritsVariables() || r.workerFlags.feed {
+		return
+	}
 	var scripts []string
-	if u, ok := t.transport.(*uploads); ok {
-		if u.tree.RunsCode() {
+	argument := func(name string) string { return name }
+	if u := r.sender(); u != nil {
+		if argument = u.envArgument; u.tree.RunsCode() {
 			scripts = u.tree.Scripts()
 		}
 	} else {
-		fixed, _ := t.command.Names()
+		fixed, _ := r.command.Names()
 		for _, name := range fixed {
 			scripts = append(scripts, project.ReadScript(name.Text))
 		}
 	}
-	texts := slices.Concat(t.command.Typed(), scripts)
-	for _, body := range t.command.Functions() {
-		texts = append(texts, body)
+	scripts = slices.AppendSeq(slices.Clip(scripts), maps.Values(r.command.Functions()))
+	if t, ok := r.target.(remoteTarget); ok && r.setupFlags.image.driver == "" { // an image has its own programs
+		t.cluster().warnOwnPrograms(slices.Concat(r.command.Typed(), scripts))
 	}
-	names := missingVariables(texts, job.Task.Env)
-	if t.setupFlags.image.driver == "" && !t.inheritsVariables() { // an image has its own tools
-		t.warnOwnPrograms(texts)
-		names = append(names, slices.DeleteFunc(implicitVariables(job.Task.Env), func(name string) bool {
-			return strings.Contains(strings.Join(t.command.Typed(), " "), name+"=")
-		})...)
-	}
-	for _, name := range t.taskFlags.envText {
-		if argument := t.envArgument(name); argument != name && name != "PATH" {
-			t.UI.Warnf("-env %s sends an absolute path in your directory, which means the files of the node\nwrite -env %s instead",
-				output.Escape(name), argument)
+	for _, name := range r.taskFlags.envText {
+		if relative := argument(name); relative != name && name != "PATH" {
+			r.UI.Warnf("-env %s sends an absolute path in your directory, which means the files of the node\nwrite -env %s instead",
+				output.Escape(name), relative)
 		}
 	}
-	t.warnVariables(names, t.envArgument)
+	r.warnVariables(missingVariables(r.command.Typed(), scripts, job.Task.Env), argument)
 }
 
 // warnPipelineVariables is warnVariables for the jobs of a file. On this machine, their exec tasks have the caller's variables.
@@ -73,29 +71,29 @@ func (t *clusterTarget) warnPipelineVariables(jobs []*sheaf.Job) {
 			if task.Driver != "exec" {
 				continue
 			}
-			texts := []string{fmt.Sprint(task.Config)}
+			var scripts []string
 			for _, f := range task.Files {
 				if text := string(f.Data); project.IsScript(f.Path, text) {
-					texts = append(texts, text)
+					scripts = append(scripts, text)
 				}
 			}
-			names = append(names, missingVariables(texts, task.Env)...)
+			names = append(names, missingVariables([]string{fmt.Sprint(task.Config)}, scripts, task.Env)...)
 		}
 	}
 	t.warnVariables(names, func(name string) string { return name })
 }
 
 // warnVariables warns about variables that tasks would have on this machine. They may be secret, so they are never sent unasked.
-func (t *clusterTarget) warnVariables(names []string, argument func(name string) string) {
-	if t.inheritsVariables() {
+func (r *Runner) warnVariables(names []string, argument func(name string) string) {
+	if r.inheritsVariables() {
 		return
 	}
 	slices.Sort(names)
-	names = slices.DeleteFunc(slices.Compact(names), func(name string) bool { return slices.Contains(t.taskFlags.envText, name) })
+	names = slices.DeleteFunc(slices.Compact(names), func(name string) bool { return slices.Contains(r.taskFlags.envText, name) })
 	if len(names) == 0 {
 		return
 	}
-	t.updateConditions(func(c *conditions) { c.Variables = append(c.Variables, names...) })
+	r.updateConditions(func(c *conditions) { c.Variables = append(c.Variables, names...) })
 	more := ""
 	if len(names) > maxNamedVariables {
 		names, more = names[:maxNamedVariables], " and "+output.Comma(len(names)-maxNamedVariables)+" more"
@@ -104,12 +102,14 @@ func (t *clusterTarget) warnVariables(names []string, argument func(name string)
 	for i, name := range names {
 		arguments[i] = argument(name)
 	}
-	t.UI.Warnf("tasks do not get variables that you have set and that they may read: %s%s\nto send your values, add -env %s",
+	r.UI.Warnf("tasks do not get variables that you have set and that they may read: %s%s\nto send your values, add -env %s",
 		strings.Join(names, ", "), more, strings.Join(arguments, " -env "))
 }
 
-// missingVariables returns the caller's variables that the texts name, and that env does not have.
-func missingVariables(texts []string, env map[string]string) (names []string) {
+// missingVariables returns the caller's variables that env does not have, and that a command, its scripts or their tools may read.
+func missingVariables(command, scripts []string, env map[string]string) []string {
+	line, texts := strings.Join(command, " "), slices.Concat(command, scripts)
+	names := slices.DeleteFunc(implicitVariables(env), func(name string) bool { return strings.Contains(line, name+"=") })
 	for _, variable := range os.Environ() {
 		name, _, _ := strings.Cut(variable, "=")
 		if _, has := env[name]; !has && variableName.MatchString(name) && !ambientVariable.MatchString(name) &&

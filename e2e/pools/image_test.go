@@ -37,7 +37,8 @@ func newImageUser(t *testing.T, uid int, env ...string) *imageUser {
 // run runs `agent run -image`, and returns its stdout and stderr.
 func (u *imageUser) run(args ...string) (string, error) {
 	cmd := exec.Command(harness.Binary, append([]string{"run", "-image", "docker-archive:../image.tar"}, args...)...)
-	cmd.Dir, cmd.Env = filepath.Join(u.home, "work"), append(u.env, "PATH="+os.Getenv("PATH"), "HOME="+u.home, "LEAK=1", "GIVEN=given")
+	cmd.Dir, cmd.Env = filepath.Join(u.home, "work"), append(u.env, "PATH="+os.Getenv("PATH"), "HOME="+u.home, "LEAK=1", "GIVEN=given",
+		"PERL5LIB=/opt")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uint32(u.uid), Gid: uint32(u.uid)}}
 	if u.wrap != nil {
 		cmd.SysProcAttr = nil
@@ -58,7 +59,8 @@ func (u *imageUser) want(output string, args ...string) {
 // checkFiles runs imageScript on two files, and checks what it has written.
 func (u *imageUser) checkFiles(flags ...string) {
 	u.t.Helper()
-	u.want("", append(flags, "-env", "GIVEN", "-with", "../ref.txt", "in/*.txt", "-o", "out", "--", "sh", "script", "{}", "{out}")...)
+	u.want("-env PERL5LIB",
+		append(flags, "-env", "GIVEN", "-with", "../ref.txt", "in/*.txt", "-o", "out", "--", "sh", "script", "{}", "{out}")...)
 	for name, want := range map[string]string{"out/a.txt": "one+ref", "out/b c.txt": "two+ref", "in/a.txt.done": "given\n"} {
 		info, err := os.Stat(filepath.Join(u.home, "work", name))
 		if err != nil {
