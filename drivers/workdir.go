@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 
 	"github.com/sheaf-run/agent/drivers/driverpb"
+	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -16,7 +17,7 @@ type WorkingDir struct {
 }
 
 // WorkspaceMount is the target of the mount with all of a workspace. Containers get it in addition to the working directory.
-const WorkspaceMount = "/run/sheaf-work"
+const WorkspaceMount = workdir.Mount
 
 // InWorkspace returns the path of the working directory below [WorkspaceMount], or "" if the mounts have no workspace.
 func (d WorkingDir) InWorkspace(mounts []*driverpb.Mount) string {

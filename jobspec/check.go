@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -28,6 +29,7 @@ func Check(job *sheaf.Job, drivers map[string]sheaf.ConfigSchema) error {
 type checker struct {
 	drivers          map[string]sheaf.ConfigSchema
 	jobSplit         *sheaf.Split // of the job
+	hasWorkspace     bool         // the job's task has one
 	errs             []*sheaf.Error
 	allowUnreadFiles bool       // files may have no data yet
 	fileSizes        []FileSize // of the tasks so far
@@ -154,7 +156,10 @@ func (c *checker) template(path, s string) {
 			c.itemReference(path, name)
 			return "", true
 		}
-		return "", sheaf.IsReference(name)
+		if name == workdir.Reference && (!c.hasWorkspace || strings.HasPrefix(path, "reduce.")) {
+			c.fail(path, "${"+name+"} needs a task with a workspace", "", "use $PWD in a shell")
+		}
+		return "", sheaf.IsReference(name) || name == workdir.Reference
 	})
 	if err != nil {
 		c.errs = append(c.errs, withField(path, err))

@@ -124,7 +124,7 @@ func (b *block) job(j *sheaf.Job) {
 
 // job checks an entire job.
 func (c *checker) job(j *sheaf.Job) {
-	c.jobSplit = j.Split
+	c.jobSplit, c.hasWorkspace = j.Split, j.Task.Workspace != nil
 	c.name("name", "job", j.Name)
 	if j.Type == "service" {
 		c.fail("type", `type "service" is not a kind of job here: a job ends`, "",

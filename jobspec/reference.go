@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/zclconf/go-cty/cty"
 
+	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -92,7 +93,7 @@ func (d *decoder) interpolation(path string, e hclsyntax.Expression, t *template
 		return d.template(path, e, t)
 	}
 	name, dotted := dottedName(ref.Traversal)
-	known, ok := append([]string{"node.attr.…"}, sheaf.References...), sheaf.IsReference(name)
+	known, ok := append([]string{"node.attr.…"}, sheaf.References...), sheaf.IsReference(name) || name == workdir.Reference
 	if row, isRow := rowReference(ref.Traversal); isRow {
 		name, dotted, ok = row, true, true
 	} else if strings.HasPrefix(name, "item.") {

@@ -26,7 +26,10 @@ func TestCheckWorkspace(t *testing.T) {
 		"needs files or stdin":       func(_ *sheaf.Job, w *sheaf.Workspace) { w.Files = nil },
 		"not a clean relative path":  func(_ *sheaf.Job, w *sheaf.Workspace) { w.Dir = "../a" },
 		"unknown run-time reference": func(_ *sheaf.Job, w *sheaf.Workspace) { w.Dirs = []string{"${row.other}"} },
-		"has a value for each item":  func(_ *sheaf.Job, w *sheaf.Workspace) { w.Stdin = "${row.path}" },
+		"needs a task with a workspace": func(j *sheaf.Job, _ *sheaf.Workspace) {
+			j.Task.Workspace, j.Task.Env = nil, map[string]string{"D": "${execution.dir}"}
+		},
+		"has a value for each item": func(_ *sheaf.Job, w *sheaf.Workspace) { w.Stdin = "${row.path}" },
 	} {
 		job := &sheaf.Job{Name: "j", Outputs: []sheaf.Output{{Name: "files", Path: sheaf.WorkingDir}},
 			Inputs: []sheaf.Input{{Name: "code", Source: "file:///c", Mount: "/c", Broadcast: true},

@@ -101,7 +101,11 @@ func describe(req *checkout.Request, own *sheaf.Shard) (*checkout.Manifest, *she
 		mounts = append(mounts, &driverpb.Mount{Source: checkout.Root + "/../" + checkout.WorkDir, Target: sheaf.WorkingDir})
 	}
 	id := string(sheaf.NewExecutionID(req.Run, req.Partition, req.Attempt))
-	raw, env := task.Expand(uint32(req.Partition), req.Attempt, id, task.Item(own, mounts))
+	item := task.Item(own, mounts)
+	if job.Task.Driver != "containerd" { // its script has no such path outside the container
+		item.WorkDir = checkout.Cwd
+	}
+	raw, env := task.Expand(uint32(req.Partition), req.Attempt, id, item)
 	sandbox.HostPaths(env, mounts)
 	var config struct {
 		Command, Image, Module string
@@ -113,7 +117,7 @@ func describe(req *checkout.Request, own *sheaf.Shard) (*checkout.Manifest, *she
 		return nil, nil, err
 	}
 	if job.Task.Worker != nil {
-		request := task.WorkerRequest(uint32(req.Partition), req.Attempt, id, own, mounts)
+		request := task.WorkerRequest(uint32(req.Partition), req.Attempt, id, item, own, mounts)
 		request.AddEnv(env, task.Varies)
 		m.Request = []byte(strings.NewReplacer(`\\`, `\\`, `\u0000`, checkout.Root).Replace(string(request.AppendLine(nil))))
 		env = append(slices.DeleteFunc(env, task.Varies), sheaf.WorkerInVariable+"=/dev/stdin", sheaf.WorkerOutVariable+"=/dev/stderr")

@@ -10,6 +10,9 @@ import (
 
 // Item is the item of a partition: a file, or the values of a row. Its zero value is for tasks without items.
 type Item struct {
+	// WorkDir is the working directory in a workspace, as the task sees it. "" stands for ".".
+	WorkDir string
+
 	path  string
 	name  string // a path that ends in its name; on the host, the root of an input has another
 	key   string

@@ -30,7 +30,7 @@ import (
 //	<run>/<partition>.<attempt>/scratch   the task's own
 //	<run>/files                           those that travel with the job
 //	<run>/broadcast-<n>/in0, …            the broadcast inputs
-//	<run>/broadcast-<n>/workspaces/<n>    copies of those that belong to a workspace
+//	<run>/broadcast-<n>/sheaf-work/<n>    copies of those that belong to a workspace
 //	+workers/<n>                          a [WorkerSpace]
 //	<run>/spare-<n>                       emptied, for the next execution
 type Root struct {

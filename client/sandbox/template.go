@@ -7,12 +7,13 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/internal/modifier"
+	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 // values are the values of run-time references in one execution.
 type values struct {
-	index, execution, attempt string
+	index, execution, attempt, workDir string
 
 	number  string // of the partition, from 1
 	item    Item   // the first of the partition
@@ -43,6 +44,7 @@ const (
 	refIndex
 	refExecution
 	refAttempt
+	refWorkDir
 	refNumber
 	refPath
 	refName
@@ -55,7 +57,8 @@ const (
 	refRepeat // an element of a JSON list, once for each item
 )
 
-var references = map[string]reference{"partition.index": refIndex, "execution.id": refExecution, "attempt": refAttempt}
+var references = map[string]reference{"partition.index": refIndex, "execution.id": refExecution, "attempt": refAttempt,
+	workdir.Reference: refWorkDir}
 
 var itemReferences = map[string]reference{
 	"item.number": refNumber, "item.path": refPath, "item.name": refName, "item.dir": refDir, "item.stem": refStem,
@@ -235,6 +238,8 @@ func (v *values) get(p part) string {
 		return v.execution
 	case refAttempt:
 		return v.attempt
+	case refWorkDir:
+		return v.workDir
 	case refNumber:
 		return v.number
 	case refPath:

@@ -79,10 +79,12 @@ func (t *Task) Varies(variable string) bool {
 	return t.request.varying[name]
 }
 
-// WorkerRequest returns the request for an execution. shard is without the broadcast inputs, and may be nil. mounts are those for Item.
-func (t *Task) WorkerRequest(partition, attempt uint32, id string, shard *sheaf.Shard, mounts []*driverpb.Mount) *workerproc.Request {
+// WorkerRequest returns the request for an execution. shard is without the broadcast inputs, and may be nil. item and mounts are those
+// of Item.
+func (t *Task) WorkerRequest(partition, attempt uint32, id string, item Item, shard *sheaf.Shard,
+	mounts []*driverpb.Mount) *workerproc.Request {
 	r, q := t.request, &workerproc.Request{ID: id}
-	v := new(t.values(partition, attempt, id, t.Item(shard, mounts)))
+	v := new(t.values(partition, attempt, id, item))
 	expand := func(c template) string { return string(c.appendTo(nil, v)) }
 	for i := range max(len(v.item.all), 1) {
 		if len(v.item.all) > 0 {

@@ -15,6 +15,7 @@ import (
 	"github.com/sheaf-run/agent/data/stage"
 	"github.com/sheaf-run/agent/data/workspace"
 	"github.com/sheaf-run/agent/drivers/driverpb"
+	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -98,7 +99,7 @@ func (t *sharedTree) stageWorkspace(ctx context.Context, q Request, inputs []sta
 		err = stage.Protect(hosts[w.Shared])
 	}
 	if err == nil {
-		t.workspaces.dir, t.workspaces.owned = filepath.Join(t.dir, "workspaces"), map[string]*workspace.Tree{}
+		t.workspaces.dir, t.workspaces.owned = filepath.Join(t.dir, workdir.Name), map[string]*workspace.Tree{}
 		err = os.Mkdir(t.workspaces.dir, 0o755)
 	}
 	if err == nil {

@@ -48,7 +48,9 @@ func (w *Worker) sendRequest(p *workerProcess, x *execution.Execution, s *driver
 	if d.spec.GetShare() {
 		attempt = wire.AtHome(attempt)
 	}
-	q := &workerRequest{Request: d.task.WorkerRequest(x.Partition, attempt, x.ID, shard, mounts), x: x, partition: int(x.Partition),
+	item := d.task.Item(shard, mounts)
+	item.WorkDir = workspaceWorkDir(d, x)
+	q := &workerRequest{Request: d.task.WorkerRequest(x.Partition, attempt, x.ID, item, shard, mounts), x: x, partition: int(x.Partition),
 		space: t.space, window: &t.window, first: p.handled == 0}
 	q.AddEnv(s.Env, d.task.Varies)
 	if dir, inPlace := d.job.Task.Config[sheaf.WorkDirArgument].(string); inPlace && d.job.Task.Worker.Out != "" {

@@ -51,6 +51,8 @@ func word(value string) string {
 	for _, part := range parts[1:] {
 		if rest, ok := strings.CutPrefix(checkout.Root+part, outMarker); ok {
 			quoted += `"$dir"/` + outDir + output.ShellQuote(rest)
+		} else if rest, ok := strings.CutPrefix(checkout.Root+part, checkout.Cwd); ok {
+			quoted += `"$work"` + output.ShellQuote(rest)
 		} else {
 			quoted += `"$root"` + output.ShellQuote(part)
 		}

@@ -1,7 +1,6 @@
 package run
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -31,7 +30,6 @@ type collector struct {
 	tag                    string
 	stdoutLine, stderrLine resulttable.LastLine
 	stdoutBegun            bool
-	stdoutEndsLine         bool
 	replayBuffer           []byte
 
 	// After Ctrl-C, finish may run while follow is blocked on stdout. So mu is never held during a write to the console.
@@ -42,8 +40,6 @@ type collector struct {
 	attempts     attempts
 	commitErrors map[int]error // of partitions that are not printed yet
 	stdoutErr    error
-	mayBuffer    bool         // the stdout of a successful partition ended within a line
-	anyStdout    bool         // a partition has printed to it
 	table        *resultTable // nil without results.csv
 	last         api.Ended    // the last partition that has ended
 	summary      sheaf.RunSummary
@@ -150,7 +146,7 @@ func (c *collector) output(partition int, stderr bool, data []byte) error {
 	c.beginOutput(partition)
 	c.replayBefore(partition)
 	if !stderr {
-		c.stdoutBegun, c.stdoutEndsLine = true, bytes.HasSuffix(data, []byte("\n"))
+		c.stdoutBegun = true
 		c.hiddenPath.checkStdout(data)
 	}
 	switch {
@@ -197,13 +193,10 @@ func (c *collector) checkStdout(err error) {
 func (c *collector) printed(e api.Ended) error {
 	c.beginOutput(e.Partition)
 	lastLine, message := c.stdoutLine.String(), c.stderrLine.String()
-	begun, endsLine := c.stdoutBegun, c.stdoutEndsLine
 	c.endOutput()
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.mayBuffer = c.mayBuffer || begun && !endsLine && e.State != sheaf.PartitionFailed
-	c.anyStdout = c.anyStdout || begun
 	if err := c.commitErrors[e.Partition]; err != nil {
 		e.State = sheaf.PartitionFailed
 		c.failures.add(failure{partition: e.Partition, label: c.label(e.Partition), cause: errOutput.Error(), message: err.Error()})

@@ -230,7 +230,6 @@ func (t *uploads) receive(e api.Ended, commitOut func() ([]string, error)) (outp
 			returned = append(returned, f)
 		}
 	}
-	t.anyFile = t.anyFile || len(returned) > 0 || slices.ContainsFunc(out, func(f project.Returned) bool { return f.Staged != "" })
 	task := project.Task{Partition: e.Partition}
 	if e.Partition < len(t.tasks) {
 		task = t.tasks[e.Partition]
@@ -262,7 +261,7 @@ func (t *uploads) receive(e api.Ended, commitOut func() ([]string, error)) (outp
 	for _, name := range unseen {
 		t.receiver.NoteReplacedOut(name)
 	}
-	if deleted, err := t.tree.Path(string(d.changes.FirstDeleted)); err == nil && !strings.HasPrefix(deleted, remotePiecesDir+"/") {
+	if deleted, err := t.tree.Path(string(d.changes.FirstDeleted)); err == nil {
 		t.deleted, t.oneDelete = t.deleted+d.changes.Deleted, deleted
 	}
 	for _, name := range d.changes.Kept {
@@ -330,7 +329,7 @@ func (t *uploads) stageOut(partition int, files []project.Returned) (names, unse
 	if err != nil {
 		return nil, nil, err
 	}
-	links, root := map[string]bool{}, t.out.Hidden(strconv.Itoa(partition))
+	links, root := map[string]bool{}, filepath.Clean(t.out.Hidden(strconv.Itoa(partition)))
 	for _, f := range files {
 		name, _ := cutOut(f.Path)
 		for parent := path.Dir(name); parent != "."; parent = path.Dir(parent) {
@@ -348,6 +347,9 @@ func (t *uploads) stageOut(partition int, files []project.Returned) (names, unse
 		}
 		if t.tree.IsUnseenWork(t.out.Path(final), f) {
 			unseen = append(unseen, t.out.Path(final))
+		}
+		if _, err := os.Lstat(staged); err == nil && f.Staged != "" {
+			return nil, nil, &project.KeptError{Path: t.out.Path(final), Reason: project.TakenReason}
 		}
 		if err := f.Place(staged); err != nil {
 			return nil, nil, err

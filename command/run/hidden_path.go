@@ -3,13 +3,13 @@ package run
 import (
 	"bytes"
 	"os"
-	"regexp"
 	"strconv"
 	"sync/atomic"
 
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/outdir"
 	"github.com/sheaf-run/agent/command/run/project"
+	"github.com/sheaf-run/agent/internal/workdir"
 )
 
 // These limit the search for the hidden path, so that its cost does not grow with the run.
@@ -19,9 +19,6 @@ const (
 	maxSearchedBytes  = 64 << 10
 	maxSearchedChunks = 16 // of stdout
 )
-
-// nodeDir matches the private directory of a task that works on copies.
-var nodeDir = regexp.MustCompile(`/work/[^/\s]+/[^/\s]+/workspaces/\d+/`)
 
 // hiddenPath finds results that contain the temporary path of {out}, as checksum files do, or the directory of a task on its node.
 type hiddenPath struct {
@@ -35,10 +32,10 @@ type hiddenPath struct {
 func (h *hiddenPath) check(where string, data []byte) {
 	switch {
 	case bytes.IndexByte(data, 0) >= 0:
-	case h.node && nodeDir.Match(data):
-		h.foundNode.CompareAndSwap(nil, &where)
-	case h.out && bytes.Contains(data, []byte(remoteOutDir)):
+	case h.out && bytes.Contains(data, []byte(remoteOutDir)): // first, because it is in the directory of the task
 		h.found.CompareAndSwap(nil, &where)
+	case h.node && bytes.Contains(data, []byte("/"+workdir.Name+"/")):
+		h.foundNode.CompareAndSwap(nil, &where)
 	}
 }
 

@@ -17,10 +17,25 @@ func (l *lateOutput) add(stdout, stderr []byte, lost int) {
 	l.stdout, l.stderr, l.lost = append(l.stdout, stdout...), append(l.stderr, stderr...), l.lost+lost
 }
 
+// noteLateOutput says what remote workers lose. Their run ends before they do, so nobody learns whether they have lost anything.
+func (t *clusterTarget) noteLateOutput() {
+	if !t.workerFlags.enabled || t.workerFlags.feed { // a program makes many requests
+		return
+	}
+	lost := "prints or writes"
+	if !t.uploadsFiles() {
+		lost = "prints or writes to {out}"
+	}
+	t.UI.Hintf("what a worker %s after its last reply is lost: flush stdout and close files before each reply", lost)
+}
+
 // printLate prints the late output, once the workers have ended.
 func (r *Runner) printLate(l *lateOutput) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if r.workerFlags.feed { // stdout has only events
+		l.stdout, l.stderr = nil, append(l.stdout, l.stderr...)
+	}
 	if len(l.stderr) > 0 {
 		_, _ = r.UI.Stderr.Write(l.stderr) // nowhere to report that
 	}

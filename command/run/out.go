@@ -186,7 +186,7 @@ func (c *collector) warnEmptyOuts() {
 	case e.empty == 0 || !c.command.WritesOut():
 	case e.empty < e.tasks:
 		c.UI.Hintf("%s succeeded without a file in {out}, such as that of %q", output.Count(e.empty, "task"), c.label(e.example))
-	case c.uploadsFiles() || c.command.NeedsRelativeOut():
+	case c.command.NeedsRelativeOut():
 		c.UI.Warnf("%s succeeded without a file in {out}\n{out} is a relative path here: before a cd, save it with o=$(realpath {out})",
 			output.Count(e.empty, "task"))
 	default:

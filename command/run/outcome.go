@@ -58,7 +58,6 @@ func (c *collector) finish(ctx context.Context, runErr error) error {
 	}
 	c.UI.WarnEscaped(c.runWarnings()...)
 	c.warnAttempts()
-	c.hintLateResults()
 	if !c.once() {
 		c.printSummary(interrupted)
 	}
@@ -80,21 +79,6 @@ func (c *collector) finish(ctx context.Context, runErr error) error {
 		return &exit.Error{Code: exit.RunFailed}
 	}
 	return nil
-}
-
-// hintLateResults says that what a remote worker produces after its last reply is lost, if there is a sign of that. The run ends before
-// its workers, so nobody knows.
-func (c *collector) hintLateResults() {
-	if !c.workerFlags.enabled || c.workerFlags.feed || c.taskFlags.on == localName {
-		return
-	}
-	const lost = ", and what a worker prints or writes after its last reply is not returned: flush stdout and close files before each reply"
-	if c.mayBuffer {
-		c.UI.Hintf("the stdout of a task ended within a line" + lost)
-	} else if u := c.sender(); u != nil && !u.anyFile && c.counts.Succeeded > 0 &&
-		(!c.anyStdout || c.command.UsesOut() || u.tree.WritesFiles()) {
-		c.UI.Warnf("no task returned a file" + lost)
-	}
 }
 
 // total returns the number of partitions. For a staged list, only the run knows it.

@@ -17,12 +17,13 @@ import (
 	"github.com/sheaf-run/agent/command/run/project"
 	"github.com/sheaf-run/agent/command/statedir"
 	"github.com/sheaf-run/agent/command/upload"
+	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 const (
 	// These directories exist only in the working directory of a remote task.
-	remoteOutDir, remotePiecesDir = ".sheaf-out", ".sheaf-pieces"
+	remoteOutDir, remotePiecesDir = workdir.ReservedPrefix + "out", workdir.ReservedPrefix + "pieces"
 	// changesOutput is the output with the new and changed files of a task.
 	changesOutput = "files"
 	// maxOwnPaths limits the columns that a member's paths add to every row. Further paths, as of a glob, go to all tasks.
@@ -41,7 +42,6 @@ type uploads struct {
 	downloads map[int]*download // of the partitions that are not committed yet
 	deleted   int
 	oneDelete string // an example
-	anyFile   bool   // a task has returned one
 }
 
 // useWorkspace makes the tasks of a job start in a workspace instead of the caller's directory.
@@ -66,7 +66,11 @@ func (t *uploads) describe(ctx context.Context, spec *flagjob.InPlace) (configur
 		}
 		return t.tree.Relative(name)
 	})
-	t.command.SetOutDir(remoteOutDir)
+	outDir := remoteOutDir
+	if !t.command.NeedsRelativeOut() { // as on this machine
+		outDir = "${" + workdir.Reference + "}/" + outDir
+	}
+	t.command.SetOutDir(outDir)
 	own, err := t.selectFiles(ctx)
 	if err != nil {
 		return nil, err

@@ -47,8 +47,5 @@ func (t *uploads) describeView() string {
 	} else if len(t.tasks) > 1 {
 		line += ", not each other's files"
 	}
-	if line += "; ~ is the node's"; t.workerFlags.enabled {
-		line += "; what a worker writes after its last reply is not returned"
-	}
-	return line
+	return line + "; ~ is the node's"
 }

@@ -11,10 +11,12 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/sheaf-run/agent/data/beneath"
+	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -91,6 +93,10 @@ func (c *comparison) compare() error {
 			return err
 		}
 	}
+	parents := map[string]bool{}
+	for p := range c.missing {
+		parents[path.Dir(p)] = true
+	}
 	for p := range c.missing {
 		if err := c.template.entries[p].checkShared(p); err != nil {
 			return err
@@ -103,7 +109,8 @@ func (c *comparison) compare() error {
 		if database := sheaf.JournalOf(p); database != "" && !e.isDir() &&
 			slices.ContainsFunc(c.files, func(f changedFile) bool { return f.path == database }) {
 			c.changes.Journals = append(c.changes.Journals, []byte(p))
-		} else if !e.isDir() {
+		} else if (!e.isDir() || !parents[p] && !c.keptDirs[p]) && !strings.Contains("/"+p, "/"+workdir.ReservedPrefix) {
+			// A directory counts only if it was empty.
 			if c.changes.Deleted++; c.changes.Deleted == 1 || p < string(c.changes.FirstDeleted) {
 				c.changes.FirstDeleted = []byte(p)
 			}
@@ -204,12 +211,15 @@ func (c *comparison) addLink(p string) error {
 		return err
 	}
 	if path.IsAbs(target) {
-		root, err := filepath.EvalSymlinks(c.dir) // as the task sees it
-		if err == nil && sheaf.PathWithin(path.Clean(target), root) {
-			target, err = filepath.Rel(path.Join(root, path.Dir(p)), target)
-		}
+		resolved, err := filepath.EvalSymlinks(c.dir)
 		if err != nil {
 			return err
+		}
+		roots := []string{resolved, c.dir, workdir.Mount} // as the task may see it
+		if i := slices.IndexFunc(roots, func(root string) bool { return sheaf.PathWithin(path.Clean(target), root) }); i >= 0 {
+			if target, err = filepath.Rel(path.Join(roots[i], path.Dir(p)), target); err != nil {
+				return err
+			}
 		}
 	}
 	c.changes.Links = append(c.changes.Links, sheaf.WorkspaceLink{Path: []byte(p), Target: []byte(target)})

@@ -210,6 +210,10 @@ func checkOutput(t *testing.T, before, after, got map[string]string, changes she
 		if entry != directory && (after[p] == "" || after[p] == directory) {
 			deleted++
 		}
+		if entry == directory && after[p] != directory &&
+			!slices.ContainsFunc(slices.Collect(maps.Keys(before)), func(q string) bool { return path.Dir(q) == p }) {
+			deleted++
+		}
 	}
 	if changes.Deleted != deleted {
 		t.Errorf("got %d deletions, want %d", changes.Deleted, deleted)
@@ -225,6 +229,7 @@ func TestUnusualTasks(t *testing.T) {
 		`mv big/model m`:                                    "m",
 		`echo >big/x; mv -f big/x big/model`:                "big big/model",
 		`ln -s "$PWD/a/b" b/abs; [ -e b/abs ]`:              "b/abs",
+		`ln -s /run/sheaf-work/a/b b/abs`:                   "b/abs", // in a container
 		`touch -r c t; echo C >c; touch -r t c; rm t`:       "c",
 		`seq 20000 | xargs touch; echo >c; rm -f -- [0-9]*`: "c", // more events than the kernel queues
 	} {

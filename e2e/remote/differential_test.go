@@ -49,6 +49,7 @@ var (
 		`-o out -- cp {} {out}`,
 		`-o ../out -- 'cp {} {out.}.a; ln -sr tool {out.}.link'`,
 		`-o out -- 'cp {} {out}/copy; mkdir {out}/empty'`,
+		`-o out -- 'cat {} | (cd lib && cat > {out}.a && cat {out}.a)'`,
 		`-- 'grep -c 3 {}'`,
 		`-- 'echo {} {/} {//} {/.} {#}; chmod +x {}'`,
 	}

@@ -134,12 +134,29 @@ var scenarios = []struct {
 	{name: "named variables", script: `export A=1 AB=2 B=3 C=4 D=5; mkdir m; echo 'os.getenv("B"), os.getenv("HOME"), AB' > m/c.py
 		r() { remote "$@" 2>&1 | grep -o 'add -env.*'; }; r -- 'echo ${A} $ABC pytest'; r -env A -- 'D=1; echo $A $D'
 		r -env A -env B=0 -- 'echo $A pytest'
-		echo 'job "j" { shell = "echo $C $D" }' > p.hcl; r p.hcl -env D`, want: "add -env A -env B\nadd -env C\n"},
+		echo 'job "j" { shell = "echo $C $D" }' > p.hcl; r p.hcl -env D; PERL5LIB=/opt r p.hcl -env C -env D`,
+		want: "add -env A -env B\nadd -env C\nadd -env PERL5LIB\n"},
 	{name: "same result", script: `mkdir o; echo 'cat v > o/$1' > s.sh; echo 1 > v
 		r() { remote -sweep x=1,2 -- sh s.sh {x} 2>&1 | grep -c anew; }; r; r; echo 2 > v; r`, want: "0\n0\n1\n"},
-	{name: "flushing worker", script: worker + `r() { remote a b -o o -worker -- sh w 2>&1 | grep -v "^tasks see" | grep -c 'last reply'; }
-		r; sed -i 's/; do cp/; do printf x; cp/' w; r; sed -i 's/printf x; cp/true/' w; r; sed -i 's/do true/do echo/' w; r`,
-		want: "0\n1\n1\n1\n"},
+	{name: "late output", shared: true, script: worker + `r() { remote a b -o o "$@" 2>&1 | grep -o 'prints.*last reply is lost'; }
+		r -worker -- sh w; r -shared-fs -worker -- sh w; r -- cp {} {out}`,
+		want: "prints or writes after its last reply is lost\nprints or writes to {out} after its last reply is lost\n"},
+	{name: "out after cd", script: worker + `mkdir sub; echo 'cd sub; echo $1 > "${2-$O}"' > s; sed -i 's/; do cp/; do cd sub; cp/' w
+		sed -i 's|cp "|cp "../|; s|; done|; cd ..; done|' w; remote a -o 1 -- sh s 1 {out}; remote a -o 2 -env 'O={out}' -- sh s 2
+		remote URL/a -o 3 -- 'cd sub; echo 3 > {out}'; remote b -o 4 -worker -- sh w; remote a -o 5 -- 'echo 5 > $PWD/{out}'; cat [1-5]/*
+		remote a -o 6 -- 'sh s 6 {out}; false'; agent partition checkout last/0 d; sh d/run.sh; cat d/work/tree/.sheaf-out/a
+		remote a -o 7 -- 'echo {out} > {out}' 2>&1 | grep -o 'temporary path\|on its node'`,
+		want: "1\n2\n3\n2\n5\n6\ntemporary path\n"},
+	// Four workers wait for each other, so that one of the three nodes has two.
+	{name: "large model", script: worker + `head -c MODEL_SIZE /dev/urandom > model; mkdir d; touch d/{1..40}; loads=$SIGNALS/loads
+		sed -i '1i l=$(printenv SIGNALS)/loads; echo $SHEAF_NODE_NAME $(stat -Lc %i model) $PWD $(cksum < model) >> $l
+			1i until [ $(wc -l < $l) -ge 4 ]; do sleep 0.02; done' w
+		remote 'd/*' -worker -j 4 -env SIGNALS -with model -o o -- sh w; ls o | wc -l; cat $loads >&2
+		echo wrong content: $(grep -vc " $(cksum < model)$" $loads)
+		echo nodes with two copies: $(cut -d' ' -f1,2 $loads | sort -u | cut -d' ' -f1 | uniq -d)
+		echo slots with two loads: $(cut -d' ' -f1,3 $loads | sort | uniq -d)
+		echo nodes with more loads than slots: $(cut -d' ' -f1 $loads | sort | uniq -c | awk "\$1 > $(nproc)")`,
+		want: "40\nwrong content: 0\nnodes with two copies:\nslots with two loads:\nnodes with more loads than slots:\n"},
 	{name: "open project file", script: worker + `touch log f{1..40}; r() { remote a b -o o -j1 -worker -- sh $1 2>&1 | sed 1d; }
 		sed '1i exec 5>> log' w > early; sed 's/; do cp/; do [ $(field items) = a ] || exec 5>> log; cp/' w > late
 		r early | grep -o '. of 2 failed'; r late | grep -o '. of 2 failed\|"log" was still open' | uniq`,
@@ -177,6 +194,10 @@ var scenarios = []struct {
 		for i in 1 2; do remote a b -j1 -- sh s.sh {} 2>&1 | grep -o 'such as "[^"]*"\|anew'; done`, want: "such as \"a.seen\"\nanew\n"},
 	{name: "deletions", script: `touch a b; remote a b -- gzip 2>&1 | grep -o 'deleted 2 files'; ls`,
 		want: "deleted 2 files\na\na.gz\nb\nb.gz\n"},
+	{name: "other deletions", script: `mkdir empty; echo 1 | tee n > keep
+		r() { remote "$@" 2>&1 | grep -o 'deleted 1 file.*' | cut -d'"' -f2; }
+		r -- rmdir empty; r n -records lines -- 'rm {} keep'; r n -records lines -- rm {}
+		r n -o o -- 'rmdir {out}/'`, want: "empty\nkeep\n"},
 	{name: "retries", script: `echo 1 > a; remote a -retries 1 -- 'echo 2 >> {}; [ $SHEAF_ATTEMPT = 2 ]'; cat a`, want: "1\n2\n"},
 	{name: "total", script: `remote -sweep x=1..4 -j1 -env SIGNALS -- 'mkdir $SIGNALS/only; sleep 0.0{x}; rmdir $SIGNALS/only'
 		echo $?`,
@@ -261,7 +282,7 @@ END
 func (s *site) testScenarios(t *testing.T) {
 	parquet := filepath.Join(s.home, "t.parquet")
 	harness.WriteFile(t, parquet, harness.ReadFile(t, "../../data/parquet/testdata/duckdb.parquet"))
-	names := strings.NewReplacer("URL", s.url, "PARQUET", parquet)
+	names := strings.NewReplacer("URL", s.url, "PARQUET", parquet, "MODEL_SIZE", harness.Scale("17M", "1G"))
 	for _, c := range scenarios {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()

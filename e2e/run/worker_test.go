@@ -35,6 +35,9 @@ func TestWorker(t *testing.T) {
 			"1\n2\nloading\n"},
 		{"output after the last reply", `agent run -sweep x=1,2 -j1 -worker -- sh -c './w "echo \$item" | sed s/^/x/' 2>err
 			grep -c 'after its last reply' err`, "x1\nx2\n1\n"},
+		{"the same in a feed", `mkfifo requests; agent run -feed -worker -- sh -c './w true; echo late' <requests >events 2>err &
+			exec 5>requests; echo '{"id":1,"items":"YQA="}' >&5; await 'grep -q done events'; exec 5>&-; wait
+			grep -vc '^{' events; cat err`, "0\nlate\n"},
 		{"open file", `agent run -sweep x=1..3 -j1 -worker -o out -- ./w 'exec 5> $out.txt; [ $item = 2 ] || exec 5>&-' 2>err
 			ls out; grep -m1 -c 'x=2.txt" was still open' err`, "results.csv\nx=1.txt\nx=3.txt\n1\n"},
 		{"memory", `agent run -sweep x=1..3 -j1 -memory 32M -worker -- ./w '[ $item != 2 ] || tail /dev/zero; echo $item' 2>err | grep -v 2

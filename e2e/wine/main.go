@@ -79,6 +79,11 @@ func run(ctx context.Context, agent string) error {
 	for _, result := range []string{"run", "prefix/drive_c/" + longPath} {
 		failed = append(failed, check(filepath.Join(dir, result)))
 	}
+	for name, want := range returned {
+		if got, _ := os.ReadFile(filepath.Join(dir, name)); string(got) != want { // a missing file differs too
+			failed = append(failed, fmt.Errorf("%s: got %q, want %q", name, got, want))
+		}
+	}
 	return errors.Join(failed...)
 }
 

@@ -28,6 +28,14 @@ const job = `job "names" {
 // longPath is a directory whose path exceeds Windows' old limit of 260 characters.
 var longPath = strings.Repeat("a-folder-with-a-long-name/", 12) + "result"
 
+// onCluster returns the arguments of `agent run` with the directory up as its project.
+func onCluster(args ...string) []string {
+	return append([]string{"run", "-on", "cluster", "-project", "up"}, args...)
+}
+
+// returned has the files that those commands must leave.
+var returned = map[string]string{"up/sub/tool.txt": "uploaded\nagain\n", "res/deep/tool": "again\n"}
+
 // steps are commands in their order, with the expected exit code and a part of the output.
 var steps = []struct {
 	args []string
@@ -57,6 +65,12 @@ var steps = []struct {
 	{[]string{"input", "upload", "run"}, 0, "upload://default/"},
 	{[]string{"input", "upload", "run"}, 0, "sent 0 B"},
 	{[]string{"job", "run", "-unordered", "-upload", "-input", `.\up:/in`, "--", "sh", "-c", "$SHEAF_INPUT_INPUT/sub/tool"}, 0, "uploaded"},
+	{onCluster("up/sub/*", "-o", `res\deep`, "--", "./{} | tee {}.txt; cd up; echo out > {out}"), 0, "uploaded"},
+	{onCluster("up/sub/*l", "-o", `res\deep`, "-with", "up/sub/tool.txt", "--",
+		"cd up; echo again >> sub/tool.txt; echo again > {out}"), 0, "tasks see"},
+	{onCluster("up/sub/tool", "--", "echo 1 > Twin; echo 2 > twin; cat {}"), 3, "ignores case"},
+	{onCluster("up/sub/tool", "-o", "res", "--", "echo 1 > {out}.A; echo 2 > {out}.a"), 3, "ignores case"},
+	{onCluster("up/sub/tool", "--", "cp {} 'a:b'"), 3, "no valid path on this machine"},
 	{[]string{"completion", "powershell"}, 0, "Register-ArgumentCompleter"},
 	{[]string{"job", "run", "-exec", "-input", `C:\data:/in`, "--", "ls"}, 2, "clients run on Linux"},
 	{[]string{"job", "run", "-local", "job.hcl"}, 2, "clients need Linux"},

@@ -22,6 +22,9 @@ const (
 // can contain this byte.
 const Root = "\x00"
 
+// Cwd stands for the working directory in a workspace, like [Root].
+const Cwd = Root + "cwd"
+
 // TemporaryPiecesMeta is the key in a job's meta that marks pieces which the command line cut and provided. They end with the run.
 const TemporaryPiecesMeta = "temporary_pieces"
 

@@ -3,7 +3,6 @@ package project
 import (
 	"path"
 	"regexp"
-	"strings"
 )
 
 var (
@@ -11,19 +10,16 @@ var (
 	computedPart = regexp.MustCompile(`\$\{?\w*\}?|\{\w*\}|%[sd]`)
 	// probeIdiom matches the usual ways to read a file that may be missing, as saved state is at first.
 	probeIdiom = regexp.MustCompile(`\b(exists\w*|is_?file)\(|FileNotFoundError|(\[|\btest|\bif) +(! +)?-[efrs] |\bcat [^;|]*2> */dev/null`)
-	// writeIdiom matches how languages other than shells open a file for writing.
-	writeIdiom = regexp.MustCompile(`\bopen\(.*["'][wa]b?["']|\b(to_csv|to_parquet|write_text|write_bytes|writeFile\w*)\(`)
 )
 
 // mentions is what the command and the scripts of CheckScripts seem to do with files.
 type mentions struct {
-	patterns       map[string]bool // the words that may be read, as globs
-	probes, writes bool
+	patterns map[string]bool // the words that may be read, as globs
+	probes   bool
 }
 
 func (m *mentions) addLine(line string) {
 	m.probes = m.probes || probeIdiom.MatchString(line)
-	m.writes = m.writes || writeIdiom.MatchString(line) && !strings.Contains(line, "SHEAF_WORKER")
 }
 
 func (m *mentions) addWord(word string) {
@@ -56,9 +52,6 @@ func (m *mentions) mayRead(p string) bool {
 	}
 	return false
 }
-
-// WritesFiles reports whether a script of the command visibly writes a file. Call it after CheckScripts.
-func (t *Tree) WritesFiles() bool { return t.mentions.writes }
 
 // IsEnvironment reports whether a directory is a virtualenv or a conda environment.
 func IsEnvironment(dir string) bool { return hasMarker(dir, environmentMarkers) }

@@ -1,0 +1,13 @@
+// Package workdir has the names by which clients, drivers and `agent run` know the workspace of a task.
+package workdir
+
+const (
+	// Reference is the run-time reference to the absolute path of the working directory. Only tasks with a workspace have it.
+	Reference = "execution.dir"
+	// Name is a directory in the absolute path of every workspace, on a node and in a container.
+	Name = "sheaf-work"
+	// Mount is the root of the workspace in a container.
+	Mount = "/run/" + Name
+	// ReservedPrefix begins the names in a workspace that are not the user's, such as the directory of {out}.
+	ReservedPrefix = ".sheaf-"
+)
