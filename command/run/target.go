@@ -125,6 +125,9 @@ func (t localTarget) run(ctx context.Context, job *sheaf.Job, follow func(contex
 		if err != nil {
 			return err
 		}
+		if job.Split.Rows != nil {
+			job.Split.Rows.Packed = nil // the agent has its own copy, which is compressed
+		}
 		if state != nil {
 			state.SaveLast(reply.Run, a.Address)
 		}

@@ -59,8 +59,8 @@ func (s *codeSearch) namedDirs() (dirs []string) {
 }
 
 // walk visits the files in some directories, the nearest first, and in the subdirectories that enter accepts. It skips items, -o, hidden
-// files, packages and those of skip, and reports whether it stayed within maxOthers.
-func (s *codeSearch) walk(dirs []string, skip map[string]bool, enter func(dir string) bool, visit func(path string)) (complete bool) {
+// files, packages and what skip accepts, and reports whether it stayed within maxOthers.
+func (s *codeSearch) walk(dirs []string, skip, enter func(path string) bool, visit func(path string)) (complete bool) {
 	seen, budget := map[string]bool{}, maxOthers
 	for ; len(dirs) > 0; dirs = dirs[1:] {
 		dir := dirs[0]
@@ -78,7 +78,7 @@ func (s *codeSearch) walk(dirs []string, skip map[string]bool, enter func(dir st
 			entries, err = f.ReadDir(namesPerEntry)
 			for _, e := range entries {
 				path := filepath.Join(dir, e.Name())
-				if e.Name()[0] == '.' || slices.Contains(packageDirs, e.Name()) || skip[path] || s.isItem(path) {
+				if e.Name()[0] == '.' || slices.Contains(packageDirs, e.Name()) || skip(path) || s.isItem(path) {
 					continue
 				}
 				if budget--; budget < 0 {
@@ -105,5 +105,6 @@ func (j *Journal) listOutside() {
 	dirs = slices.DeleteFunc(append(dirs, s.namedDirs()...), func(dir string) bool {
 		return s.visited[dir] || filepath.IsLocal(dir) || isCommon(dir)
 	})
-	s.walk(dirs, nil, func(string) bool { return false }, func(path string) { s.others = append(s.others, path) })
+	none := func(string) bool { return false }
+	s.walk(dirs, none, none, func(path string) { s.others = append(s.others, path) })
 }

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/zeebo/xxh3"
 )
 
 // Nobody knows which task wrote a file such as res/$(basename {}). So each run records the files that were written while it ran, and a run
@@ -68,16 +70,22 @@ func (j *Journal) findWritten(p period, compared map[string]bool) *writtenFiles 
 		return dir != state &&
 			(filepath.IsLocal(dir) && dir != s.clean(os.TempDir()) || s.isListable(dir) && s.isListable(filepath.Dir(dir)))
 	}
+	var named []uint64 // hashes: as a map, the paths of a million items would take 100 MB
 	for item := 0; item < j.plan.Items && !j.written.edits; item++ {
 		for _, glob := range j.namedGlobs(item) {
-			compared[s.clean(unescape(glob))] = true
+			named = append(named, xxh3.HashString(s.clean(unescape(glob))))
 		}
+	}
+	slices.Sort(named)
+	skip := func(path string) bool {
+		_, isNamed := slices.BinarySearch(named, xxh3.HashString(path))
+		return isNamed || compared[path]
 	}
 	for _, match := range stderrTarget.FindAllStringSubmatch(strings.Join(j.opts.Code.Command, " "), -1) {
 		compared[s.clean(s.expand(match[1]))] = true
 	}
 	itemDirs, complete := j.itemDirs()
-	w.Partial = !s.walk(slices.Concat([]string{"."}, s.namedDirs(), itemDirs), compared, enter, func(path string) {
+	w.Partial = !s.walk(slices.Concat([]string{"."}, s.namedDirs(), itemDirs), skip, enter, func(path string) {
 		if slices.Contains(s.appended, path) || s.roles[path] == roleProgram {
 			return
 		}
