@@ -27,7 +27,7 @@ var (
 func implicitVariables(own map[string]string) []string {
 	return slices.DeleteFunc(envvar.Take(nil).Changed(os.Environ(), own), func(name string) bool { // none of a login
 		_, inProject := relativePaths(os.Getenv(name))
-		return os.Getenv(name) == "" || !variableName.MatchString(name) || ambientVariable.MatchString(name) ||
+		return os.Getenv(name) == "" || !variableName.MatchString(name) || envvar.IsAmbient(name) ||
 			!inProject && !toolVariable.MatchString(name)
 	})
 }

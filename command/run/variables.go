@@ -10,6 +10,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/project"
+	"github.com/sheaf-run/agent/internal/envvar"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -18,9 +19,6 @@ const maxNamedVariables = 5
 
 var (
 	variableName = regexp.MustCompile(`^[A-Za-z_]\w*$`)
-	// ambientVariable matches the variables that describe a machine or a login, and that nodes have values of their own for.
-	ambientVariable = regexp.MustCompile(`^(_|PATH|HOME|USER(NAME)?|LOGNAME|SHELL|SHLVL|(OLD)?PWD|TE?MP(DIR)?|(COLOR)?TERM|HOST(NAME)?|` +
-		`DISPLAY|EDITOR|VISUAL|PAGER|LINES|COLUMNS|MAIL|PS\d|VIRTUAL_ENV|LANG|TZ|(LC|SHEAF|XDG|SSH|CONDA|SLURM)_\w*)$`)
 	// variableLead matches what precedes the name of a variable that is read without quotes.
 	variableLead = regexp.MustCompile(`(\$[{(]?|\benv\.|ENV\{|printenv )$`)
 )
@@ -112,7 +110,7 @@ func missingVariables(command, scripts []string, env map[string]string) []string
 	names := slices.DeleteFunc(implicitVariables(env), func(name string) bool { return strings.Contains(line, name+"=") })
 	for _, variable := range os.Environ() {
 		name, _, _ := strings.Cut(variable, "=")
-		if _, has := env[name]; !has && variableName.MatchString(name) && !ambientVariable.MatchString(name) &&
+		if _, has := env[name]; !has && variableName.MatchString(name) && !envvar.IsAmbient(name) &&
 			slices.ContainsFunc(texts, func(text string) bool { return namesVariable(text, name) }) {
 			names = append(names, name)
 		}

@@ -1,5 +1,5 @@
-// Package envvar decides which inherited variables affect the reuse of results. Those that a command spells out are compared. A change of
-// any other is only reported.
+// Package envvar knows the variables that belong to a login or a machine, and decides which inherited variables affect the reuse of
+// results. Those that a command spells out are compared. A change of any other is only reported.
 package envvar
 
 import (
@@ -16,20 +16,31 @@ func lazy(expr string) func() *regexp.Regexp {
 	return sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(expr) })
 }
 
+const shellSettings = `PS\d|SHELL|MAIL|EDITOR|VISUAL|PAGER`
+
 var (
 	// use matches $A and ${A}, with an index or offset; the start of arithmetic; and the other places where bash reads bare names.
 	use = lazy(`\$\{[#!]?\w+(?:\[[^\]]*\]|:[^-=?+}][^}]*)?|\$\w+|\(\(|\$\[[^\]]*|` +
 		`\blet\s[^;&|\n]*|\w* +-(?:eq|ne|[lg][te]) +\w*`)
 	word = lazy(`\b[A-Za-z_]\w*`)
 	// volatile matches the variables that differ between logins, shells or tasks.
-	volatile = lazy(`^(_|S?RANDOM|PPID|SECONDS|LINENO|SHLVL|PATH|(OLD)?PWD|TE?MP(DIR)?|(COLOR)?TERM|HOST(NAME)?|` +
-		`DISPLAY|LINES|COLUMNS|TMUX(_PANE)?|STY|CUDA_VISIBLE_DEVICES|(BASH|EPOCH).*|(SHEAF|SSH|SLURM|PBS|LSB|XDG|DBUS)_\w*)$`)
+	volatile = lazy(`^(_|S?RANDOM|PPID|SECONDS|LINENO|SHLVL|PATH|(OLD)?PWD|TE?MP(DIR)?|(COLOR)?TERM|HOSTNAME|` +
+		`DISPLAY|LINES|COLUMNS|TMUX(_PANE)?|STY|CUDA_VISIBLE_DEVICES|BASH(_.*|PID|OPTS)?|EPOCH(SECONDS|REALTIME)|` +
+		`(SHEAF|SSH|SLURM|PBS|LSB|XDG|DBUS)_\w*)$`)
 	// session matches those of terminals, desktops and service managers. They count only if a command spells them out.
-	session = lazy(`^(_.*|PS\d|SHELL|MAIL|EDITOR|VISUAL|PAGER|LESS\w*|LS_?COLORS|TERMCAP|WINDOW(ID)?|XAUTHORITY|KRB5CCNAME|MOTD_SHOWN|` +
+	session = lazy(`^(` + shellSettings + `|_.*|HOST|LESS\w*|LS_?COLORS|TERMCAP|WINDOW(ID)?|XAUTHORITY|KRB5CCNAME|MOTD_SHOWN|` +
 		`INVOCATION_ID|JOURNAL_STREAM|HIST(SIZE|FILE|CONTROL)|\w*SESSION(_?ID|_MANAGER)?|` +
 		`(TERM|LC_TERMINAL|ITERM|KITTY|KONSOLE|GNOME|VTE|WEZTERM|ALACRITTY|WAYLAND|WSL|VSCODE|ZELLIJ|GPG|SUDO|SYSTEMD|DIRENV|XPC)(_\w*)?)$`)
+	// machine matches the others that each machine or installation has its own values for.
+	machine    = lazy(`^(` + shellSettings + `|HOME|USER(NAME)?|LOGNAME|VIRTUAL_ENV|LANG|TZ|(LC|CONDA)_\w*)$`)
 	credential = lazy(`(?i)(TOKEN|SECRET|PASSW(OR)?D|PASSPHRASE|CREDENTIALS?|APIKEY|(^|_)(KEY|PASS|AUTH))(_|$)`)
 )
+
+// IsLogin reports whether a variable may differ between two logins of a user, although nobody has changed it.
+func IsLogin(name string) bool { return volatile().MatchString(name) || session().MatchString(name) }
+
+// IsAmbient reports whether a variable describes the place where a task runs, and is no parameter even if a script reads it.
+func IsAmbient(name string) bool { return volatile().MatchString(name) || machine().MatchString(name) }
 
 // Compared returns the variables that a script spells out, except for volatile ones and credentials: a rotated token repeats no work.
 func Compared(script string) (names []string) {
@@ -87,7 +98,7 @@ func (s *Snapshot) Changed(env []string, own map[string]string) (names []string)
 	for _, hashes := range []map[string]string{s.Hashes, now.Hashes} {
 		for name := range hashes {
 			_, set := own[name]
-			if !set && s.Hashes[name] != now.Hashes[name] && !volatile().MatchString(name) && !session().MatchString(name) {
+			if !set && s.Hashes[name] != now.Hashes[name] && !IsLogin(name) {
 				names = append(names, name)
 			}
 		}

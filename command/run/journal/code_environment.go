@@ -7,13 +7,12 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/sheaf-run/agent/internal/envvar"
 )
 
 // maxEnvironmentReaders bounds the source files that are searched for the names of variables and functions, since each is read once more.
 const maxEnvironmentReaders = 1000
-
-// sessionVariables name directories that are no place for a program's own modules, or that are searched separately.
-var sessionVariables = []string{"HOME", "PWD", "OLDPWD", "PATH", "TMPDIR", "TMP", "TEMP"}
 
 // environmentCode returns the names by which a program may reach code: exported functions of bash, and variables with directories.
 func (s *codeSearch) environmentCode() (names []string) {
@@ -21,8 +20,7 @@ func (s *codeSearch) environmentCode() (names []string) {
 		name, value, _ := strings.Cut(assignment, "=")
 		if function, ok := strings.CutPrefix(name, "BASH_FUNC_"); ok {
 			names = append(names, strings.TrimSuffix(function, "%%"))
-		} else if name != "" && !slices.Contains(sessionVariables, name) && !strings.HasPrefix(name, "XDG_") &&
-			slices.ContainsFunc(filepath.SplitList(value), isDir) {
+		} else if name != "" && !envvar.IsAmbient(name) && slices.ContainsFunc(filepath.SplitList(value), isDir) {
 			names = append(names, name)
 		}
 	}

@@ -28,8 +28,8 @@ func (j *Journal) scanInherited() (changes []string) {
 	names := map[string]bool{} // false for those of a login
 	add := func(text string) {
 		for _, match := range variableUse.FindAllStringSubmatch(text, -1) {
-			if _, known := names[match[1]]; !known && envvar.Take(nil).Changed([]string{match[1] + "="}, nil) == nil {
-				names[match[1]] = match[1] == "HOST" // few shells export it, so it is the user's
+			if _, known := names[match[1]]; !known && envvar.IsLogin(match[1]) {
+				names[match[1]] = false
 			}
 		}
 		for _, name := range envvar.Compared(text) {
