@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -29,12 +30,14 @@ func explainLink(job *sheaf.Job, message string) string {
 		if err != nil {
 			continue
 		}
-		cwd, _ := os.Getwd() // without it, the path stays absolute
-		if short, err := filepath.Rel(cwd, link); err == nil && filepath.IsLocal(short) {
-			link = short
+		dir := filepath.Clean(source.Path)
+		cwd, _ := os.Getwd() // without it, the paths stay absolute
+		if short, err := filepath.Rel(cwd, dir); err == nil && filepath.IsLocal(short) && short != "." {
+			dir, link = short, short+link[len(dir):]
 		}
 		return fmt.Sprintf("%q is a link to %q, which is outside input %q; set its source to the directory with the files themselves, "+
-			"or to a copy with hard links: cp -rlL DIR COPY", link, target, in.Name)
+			"or to a copy: cp -RLp %s %s (within one file system, add -l to use no space)", link, target, in.Name,
+			output.ShellQuote(dir), output.ShellQuote(dir+".copy"))
 	}
 	return message
 }
