@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/command/localagent"
+	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/statedir"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -73,6 +74,9 @@ func (r *Runner) openCheckpoints(enabled bool) error {
 	stale := dir.link("")
 	if r.journal.StartsOver() {
 		stale = string(dir)
+		if saved, _ := fs.Glob(os.DirFS(stale), "*/checkpoint/*"); len(saved) > 0 && r.resumeFlags.mode() != journal.All {
+			r.UI.Hintf("discarded the checkpoints of the earlier run: its tasks start from nothing")
+		}
 	}
 	if err := statedir.RemoveAll(stale); err != nil {
 		return fmt.Errorf("remove the checkpoints of the earlier run: %w", err)

@@ -164,7 +164,8 @@ func (r *Runner) closeJournal() {
 func (r *Runner) planItems() error {
 	if r.list.Kind == items.Staged {
 		if r.closeJournal(); r.resumeFlags.mode() != journal.All {
-			return exit.Usagef("-resume and -only-failed do not work with URLs\nomit the flag to run everything")
+			return exit.Usagef("-resume and -only-failed do not work with URLs\n" +
+				"omit the flag, or make the bucket or each file an input of a jobspec: `agent run FILE` runs only what changed")
 		}
 		return nil
 	}
@@ -251,11 +252,15 @@ func (c *collector) endReplay(ctx context.Context) {
 	complete := ctx.Err() == nil && c.stdoutErr == nil && c.unfinished() == 0
 	c.mu.Unlock()
 	if complete && c.journal != nil {
-		output.IgnoreSIGPIPE()
+		if output.IgnoreSIGPIPE(); c.stop == nil { // nothing had to run, but stdout may still fail
+			c.stop = func(error) {}
+		}
 		c.replayBefore(c.plan.Len())
 		c.journal.WarnLeftovers()
 	}
 	if c.journal != nil {
+		c.mu.Lock() // after Ctrl-C, a partition may still be recorded
+		defer c.mu.Unlock()
 		c.journal.NoteModified()
 	}
 }

@@ -59,7 +59,7 @@ if [ "$1" = "$BLOCK" ]; then touch ../blocked; while :; do sleep 0.05; done; fi
 // TestCheckpointsAndSettings: before any item has finished, a changed file is named, and a new value of -env NAME discards the checkpoint.
 func TestCheckpointsAndSettings(t *testing.T) {
 	t.Parallel()
-	const line = `agent run a.in -env V -checkpoint -resume -- 's=$SHEAF_CHECKPOINT_DIR/s; echo $V >> $s; [ -z "$FAIL" ] && cat $s {}'`
+	const line = `agent run a.in -env V -checkpoint -resume -- 's=$SHEAF_CHECKPOINT_DIR/s; echo $V >> $s; ! printenv FAIL && cat $s {}'`
 	p := newProject(t, map[string]string{"a.in": "", "params.cfg": "old"})
 	p.run(line, "V=1", "FAIL=1")
 	p.write("params.cfg", "newer")
@@ -67,8 +67,9 @@ func TestCheckpointsAndSettings(t *testing.T) {
 		t.Errorf("got %q, want a reminder of params.cfg, and no warning about the results of a task that failed", got)
 	}
 	for _, value := range []string{"2", "3"} {
-		if got := p.run(line, "V="+value); got.Stdout != value+"\n" {
-			t.Errorf("V=%s: got %q and %q, want a task that starts from nothing", value, got.Stdout, got.Stderr)
+		if got := p.run(line, "V="+value); got.Stdout != value+"\n" || !strings.Contains(got.Stderr, "-env V") ||
+			strings.Contains(got.Stderr, "discarded the checkpoints") != (value == "2") {
+			t.Errorf("V=%s: got %q and %q, want a task that starts from nothing, and the reason", value, got.Stdout, got.Stderr)
 		}
 	}
 }

@@ -15,11 +15,17 @@ func TestConsumedItems(t *testing.T) {
 		group    = `agent run 'c/*' -group-by '(c)/' -resume -- 'cat {} >>all && rm {}'; `
 		copying  = `agent run 'c/*' -o lib -- cp -n {} {out}; `
 		outside  = `O=$PWD/../ext agent run 'c/*' -resume -- 'b=$(basename {}); cat {} >"$O/$b.x"'; `
+		emptying = `agent run 'c/*' -o lib -resume -env V=$V -- 'cat {} >{out}; : >{}'; `
 		sourcing = `agent run c/a -resume -- ../bin/s; `
 	)
 	for name, c := range map[string]struct{ line, stdout, want, absent string }{
-		"same name":    {line: move + "echo 3 >c/a; " + move + kept, stdout: "3\n1\n", want: "kept in", absent: "to remove them"},
-		"same content": {line: move + "echo 1 >c/a; " + move + "ls -A lib", stdout: "a\nb\n", absent: "warning"},
+		"same name":         {line: move + "echo 3 >c/a; " + move + kept, stdout: "3\n1\n", want: "kept in", absent: "to remove them"},
+		"same content":      {line: move + "echo 1 >c/a; " + move + "ls -A lib", stdout: "a\nb\n", absent: "warning"},
+		"emptied":           {line: emptying + "echo 3 >c/a; " + emptying + kept, stdout: "3\n1\n", want: "kept in"},
+		"emptied, new code": {line: emptying + "V=2; " + emptying + "cat lib/*", stdout: "1\n2\n", want: "cannot repeat 2 items"},
+		"emptied, failed":   {line: `agent run c/a -o lib -- 'cat {} >{out}; : >{}; false'; cat lib/.sheaf-kept-*/0/a`, stdout: "1\n"},
+		"full stdout": {line: `for f in null full; do agent run 'c/*' -resume -- cat >/dev/$f; echo $?; done`, stdout: "0\n1\n",
+			want: "write to standard output"},
 		"no clobber":   {line: copying + "echo 3 >c/a; " + copying + kept, stdout: "3\n1\n", want: "always a new path"},
 		"deleted":      {line: copying + "rm c/a; " + copying, want: "only copies; to remove them"},
 		"number taken": {line: numbered + "echo 3 >c/0; " + numbered + "cat img*", stdout: "1\n2\n", want: "would get the numbers"},

@@ -21,10 +21,10 @@ const derivedFile = "checkpoint-files"
 // StartsOver reports whether nothing that tasks of the earlier run have left may be used: that was not requested, or the code has changed.
 func (j *Journal) StartsOver() bool { return j.startsOver }
 
-// TaskKey identifies the task of some units by its command line and the present state of its items' files. Unlike the other methods it
-// may be called concurrently.
+// TaskKey identifies the task of some units by its command line and the present state of its items' files. It changes when a run starts
+// over, even if that run dies before it has removed anything. Unlike the other methods it may be called concurrently.
 func (j *Journal) TaskKey(units []int32) string {
-	sum := xxh3.New()
+	sum := xxh3.NewSeed(uint64(j.since))
 	for _, unit := range units {
 		_, _ = fmt.Fprintf(sum, "%q", j.plan.Key(int(unit)))
 		for i, end := j.plan.Range(int(unit)); i < end; i++ {
@@ -97,7 +97,7 @@ func (s *namedSet) version() uint64 { return mix(s.stamp.Visible, uint64(s.chang
 // Revise removes the checkpoint directory of a task if it is stale, and reports whether the task has a checkpoint then.
 func (c *Checkpoints) Revise(units []int32, key, dir string) (bool, error) {
 	entries, _ := os.ReadDir(dir) // most have none
-	old, now, kept := c.states[key].Paths, derivedState{Key: key}, len(entries) > 0 && !c.j.startsOver
+	old, now, kept := c.states[key].Paths, derivedState{Key: key}, len(entries) > 0
 	for i, glob := range c.globs(units) {
 		s := c.finder.find(glob)
 		path := derivedPath{Stamp: s.version(), Existed: s.count > 0}

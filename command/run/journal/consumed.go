@@ -1,12 +1,13 @@
 package journal
 
 import (
+	"os"
 	"slices"
 
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// What a task has made from an item that it moved or deleted may be the only copy.
+// What a task has made from an item that it moved, deleted or emptied may be the only copy.
 
 const (
 	removalHint  = "to remove them: xargs -0 rm -f"
@@ -14,7 +15,19 @@ const (
 )
 
 func (s *success) consumedItems() bool {
-	return slices.ContainsFunc(s.Members, func(m member) bool { return m.isDeleted() })
+	return slices.ContainsFunc(s.Members, func(m member) bool { return m.isConsumed() })
+}
+
+func (m *member) isConsumed() bool { return m.isDeleted() || m.Emptied }
+
+func (j *Journal) isEmptied(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.Mode().IsRegular() && info.Size() == 0 && info.ModTime().UnixNano() > j.started
+}
+
+// staysConsumed reports whether the task of an item has consumed it, and nothing has taken its place.
+func (j *Journal) staysConsumed(m *member) bool {
+	return m.isDeleted() && j.restored[m.Name] || m.Emptied && statFiles([]string{m.Name}, false).stamp.Visible == m.Stamp.Visible
 }
 
 // Spent reports whether Amend has restored a path whose task has deleted all its items.
@@ -34,11 +47,11 @@ func (r *revision) checkConsumedNumbers() error {
 		first := r.find(s.Members[0].Name, s.Members[0].Repeat)
 		moved := first < 0 || r.signature(r.unit(first)) != s.Signature
 		for _, m := range s.Members {
-			listed := r.find(m.Name, m.Repeat) >= 0
-			if listed && (!m.isDeleted() || r.restored[m.Name]) {
+			listed, replaced := r.find(m.Name, m.Repeat) >= 0, m.isConsumed() && !r.staysConsumed(&m)
+			if listed && !replaced {
 				finished++
 			}
-			if listed && m.isDeleted() && (moved || !r.restored[m.Name]) {
+			if listed && (replaced || moved && m.isConsumed()) {
 				taken.add(m.Name)
 			}
 		}

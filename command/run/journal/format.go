@@ -12,7 +12,7 @@ import (
 // kind and its fields. A run writes a new journal under another name, renames it, and then only appends. So kill -9 can
 // leave nothing worse than an incomplete last entry.
 const (
-	magic       = "sheaf journal 1\n"
+	magic       = "sheaf journal 2\n"
 	frameBytes  = 12
 	bufferBytes = 256 << 10
 )
@@ -59,7 +59,7 @@ type success struct {
 	Outputs   []string
 	Written   stamp // of the outputs
 	Members   []member
-	Run       int64 // the start of its run; 0 in older journals
+	Run       int64 // the start of its run
 }
 
 // extent is a part of the file that has the stdout. A Size of -1 means that the stdout was not kept.
@@ -71,10 +71,14 @@ type extent struct {
 // member is an item of a task, in its state after the task.
 type member struct {
 	Name     string
-	Repeat   int64 // how many earlier items of the list have the same name
-	Modified bool  // the task changed or deleted it
+	Repeat   int64  // how many earlier items of the list have the same name
+	Modified bool   // the task changed or deleted it
+	Emptied  bool   // it is a file that the task has written and left empty
+	Modes    uint64 // see fileSet
 	Stamp    stamp
 	Named    []namedFile // those of Plan.Named that exist
+
+	otherModes bool // its permissions differ at the start of the present run
 }
 
 // namedFile is a file, directory or glob that the command derives from an item, in its state after the task.
@@ -240,7 +244,8 @@ func (s *success) fields(c *codec) {
 	list(c, &s.Members, func(m *member) {
 		c.string(&m.Name)
 		c.int(&m.Repeat)
-		c.bool(&m.Modified)
+		c.bools(&m.Modified, &m.Emptied)
+		c.hash(&m.Modes)
 		m.Stamp.fields(c)
 		list(c, &m.Named, func(f *namedFile) {
 			c.int(&f.Index)
@@ -249,9 +254,7 @@ func (s *success) fields(c *codec) {
 			f.Stamp.fields(c)
 		})
 	})
-	if !c.decoding || len(c.buf) > 0 {
-		c.int(&s.Run)
-	}
+	c.int(&s.Run)
 }
 
 func (s *stamp) fields(c *codec) {

@@ -73,6 +73,7 @@ type Journal struct {
 	printed    bool            // tasks of the earlier run wrote to stdout
 	repeats    map[int32]int64 // member.Repeat by item, where it is not 0
 	started    int64
+	since      int64 // see header
 	startsOver bool
 	code       []*codeFile
 	watched    []*codeFile // the part of code that tasks may write to
@@ -232,8 +233,8 @@ func (j *Journal) record(units []int32, outputs []string, stdout func(io.Writer)
 			if j.written.edits = j.written.edits || modified; modified && files.stamp.Visible != 0 {
 				j.noteChanged(i, &files)
 			}
-			s.Members = append(s.Members, member{j.plan.Name(i), j.repeats[int32(i)], modified, files.read(stamp{}, modified),
-				j.stampNamed(i)})
+			s.Members = append(s.Members, member{Name: j.plan.Name(i), Repeat: j.repeats[int32(i)], Modified: modified, Modes: files.modes,
+				Emptied: modified && j.isEmptied(j.plan.Name(i)), Stamp: files.read(stamp{}, modified), Named: j.stampNamed(i)})
 		}
 	}
 	s.Stdout = j.stdout.add(stdout)

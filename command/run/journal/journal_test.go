@@ -207,13 +207,20 @@ func TestItemChanges(t *testing.T) {
 			f.run(All, func(item string) { f.write(item, content+"1") })
 			f.check(os.Chmod("a.txt", 0o600))
 			f.check(os.Link("b.txt", "backup"))
-			f.wantResume("", "")
+			f.wantResume("", "not repeating 1 item that")
 			f.write("a.txt", content+"2")
 			f.wantResume("a.txt ", "")
 			f.write("a.txt", content+"3")
 			f.wantResume("a.txt ", "")
 		})
 	}
+	t.Run("permissions", func(t *testing.T) {
+		f := newFixture(t, "true")
+		f.run(All, nil)
+		f.check(os.Chmod("a.txt", 0o600))
+		f.wantResume("a.txt ", "")
+		f.wantResume("", "")
+	})
 	t.Run("directory", func(t *testing.T) {
 		f := newFixture(t, "true")
 		f.glob = "d?"
@@ -330,4 +337,23 @@ func TestCodeInTheEnvironment(t *testing.T) {
 	f.wantResume(both, `model.py" was modified`)
 	t.Setenv("BASH_FUNC_step%%", "() { python main.py -v; }")
 	f.wantResume(both, "the function step() is different")
+}
+
+// TestTaskKey: a run that saw new code may die before it removes the old checkpoints. The next one must not find them.
+func TestTaskKey(t *testing.T) {
+	f := newFixture(t, "python", "main.py")
+	key := func() string {
+		j, err := Open(f.state, Options{Mode: Resume, Code: f.code, Notify: func(string) {}, Warn: func(string) {}})
+		f.check(err)
+		defer j.Close()
+		f.check(j.Start(Plan{Items: 1, Units: 1, Name: func(int) string { return "x" }, Paths: func(int) []string { return nil },
+			Range: func(int) (int, int) { return 0, 1 }, Key: func(int) string { return "" }}))
+		return j.TaskKey([]int32{0})
+	}
+	f.write("main.py", "old")
+	old, same := key(), key()
+	f.write("main.py", "newer")
+	if changed, again := key(), key(); old != same || changed == old || again != changed {
+		t.Errorf("got keys %s and %s, then %s and %s, want one for each version of the code", old, same, changed, again)
+	}
 }

@@ -82,7 +82,7 @@ func (r *revision) revise(s *success) {
 			if r.keptMembers++; m.isEdited() {
 				r.keptEdits++
 			}
-			if m.isEdited() && s.Outdated && r.opts.Mode == Resume {
+			if m.isEdited() && (s.Outdated || m.otherModes) && r.opts.Mode == Resume {
 				r.held.add(m.Name)
 			} else if m.isEdited() && !r.earlier.ended { // otherwise that run has reported it
 				r.modified.add(m.Name)
@@ -114,7 +114,7 @@ func (r *revision) revise(s *success) {
 
 // doneMembers returns which members of a success need not run again. If there are any, it adopts the stdout.
 func (r *revision) doneMembers(s *success, items []int) []bool {
-	done, deleted := make([]bool, len(items)), make([]bool, len(items))
+	done, consumed := make([]bool, len(items)), make([]bool, len(items))
 	// Other code is no reason to edit a file twice: its original is gone. In a directory, tasks more likely add their outputs.
 	inPlace := s.Outdated && len(s.Outputs) == 0 &&
 		slices.ContainsFunc(s.Members, func(m member) bool { return m.isEdited() && !isDir(m.Name) })
@@ -125,13 +125,13 @@ func (r *revision) doneMembers(s *success, items []int) []bool {
 	for i := range s.Members {
 		m := &s.Members[i]
 		done[i] = items[i] >= 0 && valid && (!inPlace || m.Modified || r.opts.Mode == OnlyFailed) && r.isUnchanged(s, m, items[i])
-		deleted[i] = items[i] >= 0 && m.isDeleted() && r.restored[m.Name]
+		consumed[i] = items[i] >= 0 && r.staysConsumed(m)
 	}
 	valid = slices.Contains(done, true) && r.stillCounts(s, items, done)
-	if r.plan.Groups && (slices.Contains(deleted, false) || !r.isSameUnit(s, items)) {
-		clear(deleted) // its task reports the missing files
+	if r.plan.Groups && (slices.Contains(consumed, false) || !r.isSameUnit(s, items)) {
+		clear(consumed) // its task reports the missing files
 	}
-	if valid || slices.Contains(deleted, true) {
+	if valid || slices.Contains(consumed, true) {
 		s.Stdout = r.stdout.adopt(s.Stdout)
 	}
 	if valid && s.Stdout.Size >= 0 {
@@ -141,11 +141,11 @@ func (r *revision) doneMembers(s *success, items []int) []bool {
 		r.lostStdout.add(r.label(s.Members[0].Name))
 	}
 	for i, m := range s.Members {
-		if deleted[i] {
+		if consumed[i] {
 			r.cannotRunAgain.add(m.Name)
 		}
 	}
-	return deleted
+	return consumed
 }
 
 // hasOutputs reports whether the outputs of a success are as its task left them, and refreshes their stamp.
@@ -176,7 +176,10 @@ func (r *revision) isUnchanged(s *success, m *member, item int) bool {
 		return false
 	}
 	m.Stamp = now
-	return m.isDeleted() || r.hasSameNamed(m, item, s.Unlisted) && r.hasProducts(m)
+	if m.otherModes = r.plan.Files && files.modes != m.Modes; m.otherModes && !m.Modified { // not worth modifying it twice
+		return false
+	}
+	return m.isConsumed() || r.hasSameNamed(m, item, s.Unlisted) && r.hasProducts(m)
 }
 
 // stillCounts reports whether a success counts for its unchanged members. Nobody knows which part of a task's stdout and outputs belongs
@@ -209,12 +212,12 @@ func (s *success) modifiedItems() bool {
 
 func (m *member) isDeleted() bool { return m.Modified && m.Stamp.Visible == 0 }
 
-func (m *member) isEdited() bool { return m.Modified && m.Stamp.Visible != 0 }
+func (m *member) isEdited() bool { return m.Modified && !m.isConsumed() }
 
 // keepUnlisted handles a success whose items this run does not have. They may come back, as when the shell expands another glob. By then
 // another task may have replaced their outputs.
 func (r *revision) keepUnlisted(s *success) {
-	needed := slices.ContainsFunc(s.Members, func(m member) bool { return m.isEdited() })
+	needed := slices.ContainsFunc(s.Members, func(m member) bool { return m.isEdited() || m.Emptied })
 	omitted := r.opts.Mode != All && !slices.ContainsFunc(s.Members, func(m member) bool { return !r.isOmitted(m.Name) })
 	fits := s.Stdout.Size == 0 || omitted && r.stdout.limit-s.Stdout.Size > maxStdoutBytes/2 // the rest is for listed items
 	switch {

@@ -32,8 +32,9 @@ type stamp struct {
 // fileSet is a list of regular files, as they were when it was built.
 type fileSet struct {
 	files   []setFile
-	changed int64 // the latest change time
-	stamp   stamp // without Content
+	changed int64  // the latest change time
+	stamp   stamp  // without Content
+	modes   uint64 // a hash of the permissions
 
 	unfollowed []string // links to directories with too many files
 }
@@ -55,7 +56,7 @@ func statFiles(paths []string, trees bool) fileSet {
 			s.add(path, info)
 			s.addWriteAheadLog(path, info.Size())
 		case info.IsDir() && trees:
-			s.stamp.Visible = mix(s.stamp.Visible) // an empty directory exists too
+			s.stamp.Visible, s.modes = mix(s.stamp.Visible), mix(s.modes, uint64(info.Mode())) // an empty directory exists too
 			s.addTree(path)
 		}
 	}
@@ -74,7 +75,7 @@ func (s *fileSet) add(path string, info fs.FileInfo) {
 	inode := mix(number, uint64(changed))
 	s.files, s.changed = append(s.files, setFile{path, info.Size(), inode, changed}), max(s.changed, changed)
 	s.stamp.Visible = mix(s.stamp.Visible, xxh3.HashString(path), uint64(info.Size()), uint64(info.ModTime().UnixNano()))
-	s.stamp.Inode = mix(s.stamp.Inode, inode)
+	s.stamp.Inode, s.modes = mix(s.stamp.Inode, inode), mix(s.modes, uint64(info.Mode()))
 }
 
 // addWriteAheadLog adds the file in which an open SQLite database has its latest changes. Readers leave an empty one.

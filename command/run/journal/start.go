@@ -113,6 +113,7 @@ func (j *Journal) Start(plan Plan) error {
 		return err
 	}
 	r.changed = cmp.Or(j.scanCode(), plan.Changed)
+	r.outdated = r.changed != ""
 	j.outdatedAll = r.changed != "" && j.opts.Mode != OnlyFailed || j.earlier.file == nil
 	j.listOutside()
 	r.truncated = j.scanAppended()
@@ -306,9 +307,10 @@ func (r *revision) write() (err error) {
 	}
 	r.started = time.Now().UnixNano()
 	next.Runs = append(next.Runs, period{Start: r.started})
-	if next.Since = h.Since; r.startsOver {
-		next.Since = r.started
+	if r.since = h.Since; r.startsOver {
+		r.since = r.started
 	}
+	next.Since = r.since
 	path := filepath.Join(r.dir, journalFile)
 	var f *os.File
 	if !r.opts.DryRun {
@@ -395,9 +397,9 @@ func (r *revision) report() {
 		r.modified = examples{}
 	}
 	r.NoteModified()
-	r.warnings = r.cannotRunAgain.appendTo(r.warnings, "cannot repeat %s that tasks deleted", "item")
+	r.warnings = r.cannotRunAgain.appendTo(r.warnings, "cannot repeat %s that tasks deleted or emptied", "item")
 	r.warnings = r.held.appendTo(r.warnings,
-		"not repeating %s that their tasks have already changed; to apply the new code, touch them or run without -resume", "item")
+		"not repeating %s that their tasks have already changed; to repeat them anyway, touch them or run without -resume", "item")
 	r.warnings = r.twice.appendTo(r.warnings, "repeating %s that their tasks have already changed", "item")
 	r.warnings = r.staleStdout.appendTo(r.warnings, "stdout has old results of items that have since changed or left their batch; "+
 		"it comes from %s that cannot run again, because tasks changed or deleted the other items", "task")

@@ -48,6 +48,9 @@ func (d *Dir) Commit(partition int, name string) (files []string, err error) {
 			return nil, fmt.Errorf("move output %q into place: %w", d.Path(move), errors.Unwrap(err))
 		}
 	}
+	for _, file := range c.replaced {
+		_ = os.Remove(join(c.root, file)) // a rename does nothing if both names are links to one file, as after ln {} {out}
+	}
 	return c.files, nil
 }
 

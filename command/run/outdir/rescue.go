@@ -16,7 +16,7 @@ import (
 	"sync"
 )
 
-// A task may move its item to {out}, or delete it once {out} has its content. The staging directory then has the only copy.
+// A task may move its item to {out}, or delete or empty it once {out} has its content. The staging directory then has the only copy.
 
 const (
 	// KeptPrefix begins the name of a directory with the outputs of unfinished tasks that must not be removed.
@@ -75,7 +75,7 @@ type rescuer struct {
 	restored []string
 }
 
-// goneItems returns the items of a partition that no longer exist.
+// goneItems returns the items of a partition that no longer exist, or that were written and are empty.
 func (r *rescuer) goneItems(partition int) (map[string]identity, error) {
 	f, err := os.Open(join(r.staging, itemsName))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -106,7 +106,7 @@ func (r *rescuer) goneItems(partition int) (map[string]identity, error) {
 		if n, _ := fmt.Fscanf(line, itemFormat, &path, &id.inode, &id.size, &id.modified); n < 4 { // the end of the line
 			return gone, nil
 		}
-		if _, err := os.Lstat(path); err != nil {
+		if info, err := os.Lstat(path); err != nil || info.Mode().IsRegular() && info.Size() == 0 && identify(info) != id {
 			gone[path] = id
 		}
 	}
@@ -180,7 +180,7 @@ func (r *rescuer) checkRetry(partition int) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if dir, ok := r.kept[partition]; ok {
-		return fmt.Errorf("not retried: the failed attempt moved or deleted its input; its {out} is in %s", dir)
+		return fmt.Errorf("not retried: the failed attempt moved, deleted or emptied its input; its {out} is in %s", dir)
 	}
 	return nil
 }

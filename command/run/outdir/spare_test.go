@@ -19,6 +19,7 @@ func TestReusedStagingIsAsNew(t *testing.T) {
 		func(string) error { return nil },
 		func(dir string) error { return os.MkdirAll(dir+"/a/b", 0o755) },
 		func(dir string) error { return os.MkdirAll(dir+"/a/c", 0o755) }, // a exists in the output directory
+		func(dir string) error { return os.Link(dir+"/3", d.Path("3")) }, // its output is a link to the file that it replaces
 		func(dir string) error { return os.Chmod(dir, 0o500) },
 		func(string) error { return nil },
 	} {
