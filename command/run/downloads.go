@@ -271,6 +271,7 @@ func (t *uploads) receive(e api.Ended, commitOut func() ([]string, error)) (outp
 	}
 	for _, f := range returned {
 		t.keeper.Preserve(f.Path)
+		t.nearPiece = t.nearPiece || strings.HasPrefix(f.Path, remotePiecesDir+"/")
 	}
 	if err := t.receiver.Move(task, returned); err != nil {
 		return outputs, err

@@ -42,6 +42,7 @@ type uploads struct {
 	downloads map[int]*download // of the partitions that are not committed yet
 	deleted   int
 	oneDelete string // an example
+	nearPiece bool   // a task has returned a file in remotePiecesDir
 }
 
 // useWorkspace makes the tasks of a job start in a workspace instead of the caller's directory.
@@ -303,6 +304,10 @@ func (t *uploads) close() {
 			t.UI.Warnf("directories did not get the permissions that tasks gave them: %v", err)
 		}
 		t.UI.Warn(t.receiver.Warnings()...)
+	}
+	if t.nearPiece {
+		t.UI.Warnf("the command wrote files next to its temporary pieces, in %s\nadd -o DIR, and name the output with {out}",
+			remotePiecesDir)
 	}
 	if t.deleted > 0 {
 		t.UI.Warnf("deletions do not come back: tasks deleted %s that you still have, such as %q",

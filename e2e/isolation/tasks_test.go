@@ -171,6 +171,7 @@ const workerScript = `echo '{"ready":1}' > "$SHEAF_WORKER_OUT"
 while read -r request; do
   id=$(echo "$request" | sed 's/.*"id":"\([^"]*\)".*/\1/')
   mkdir -p made; test -w sub/file; id -u > made/$(echo "$request" | sed 's/.*"i":"\([0-9]\)".*/\1/'); echo hello > /dev/stderr
+  (cd sub; : > "$(echo "$request" | sed 's/.*"out":"\([^"]*\)".*/\1/')")
   echo "{\"id\":\"$id\",\"exit_code\":0}" > "$SHEAF_WORKER_OUT"
 done < "$SHEAF_WORKER_IN"
 `
@@ -204,7 +205,8 @@ func TestTasksWork(t *testing.T) {
 			project := harness.TempDir(t)
 			harness.WriteFile(t, project+"/sub/file", "")
 			harness.WriteFile(t, project+"/worker.sh", workerScript)
-			cmd := exec.Command(harness.Binary, "run", "-on", "cluster", "-worker", "-sweep", "i=1..4", "--", "sh", "-e", "worker.sh")
+			cmd := exec.Command(harness.Binary, "run", "-on", "cluster", "-worker", "-sweep", "i=1..4", "-o", "o", "--",
+				"sh", "-e", "worker.sh")
 			cmd.Dir, cmd.Env = project, append(append(os.Environ(), n.Env()...), "SHEAF_NAMESPACE=a", "HOME="+harness.TempDir(t))
 			if output, err := cmd.CombinedOutput(); err != nil {
 				t.Fatalf("got %v from workers, want success\n%s", err, output)

@@ -198,6 +198,8 @@ var scenarios = []struct {
 		r() { remote "$@" 2>&1 | grep -o 'deleted 1 file.*' | cut -d'"' -f2; }
 		r -- rmdir empty; r n -records lines -- 'rm {} keep'; r n -records lines -- rm {}
 		r n -o o -- 'rmdir {out}/'`, want: "empty\nkeep\n"},
+	{name: "next to a piece", script: `seq 3 > n; remote n -records lines -- 'wc -l < {} > {}.c' 2>&1 | grep -c 'next to its temporary'
+		cat .sheaf-pieces/*/*`, want: "1\n3\n"},
 	{name: "retries", script: `echo 1 > a; remote a -retries 1 -- 'echo 2 >> {}; [ $SHEAF_ATTEMPT = 2 ]'; cat a`, want: "1\n2\n"},
 	{name: "total", script: `remote -sweep x=1..4 -j1 -env SIGNALS -- 'mkdir $SIGNALS/only; sleep 0.0{x}; rmdir $SIGNALS/only'
 		echo $?`,
