@@ -9,6 +9,7 @@ import pickle
 import sys
 import threading
 import types
+import weakref
 from collections import deque
 from collections.abc import Callable
 from concurrent.futures import BrokenExecutor, Future
@@ -53,12 +54,13 @@ class Executor(concurrent.futures.Executor):
         self._options, self._closed = options, False
         self._lock = threading.RLock()
         self._pools = [_Pool(options, None)]  # the last one takes calls
+        weakref.finalize(self, _release, self._pools)
 
     def submit(self, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> "Future[R]":
         with self._lock:
             pool = self._pools[-1]
             if not self._closed and pool.is_outdated():
-                self._pools = [*(old for old in self._pools if old.thread.is_alive()), _Pool(self._options, pool.thread)]
+                self._pools[:] = [*(old for old in self._pools if old.thread.is_alive()), _Pool(self._options, pool.thread)]
                 pool.shutdown(wait=False)
             return self._pools[-1].submit(fn, *args, **kwargs)
 
@@ -87,8 +89,13 @@ class Executor(concurrent.futures.Executor):
             pool.interrupt()
 
 
+def _release(pools: "list[_Pool]") -> None:
+    """Lets the workers of a dropped executor end after its calls."""
+    pools[-1].shutdown(wait=False)
+
+
 def _surroundings() -> object:
-    return os.getcwd(), dict(os.environ), list(sys.path), list(sys.argv)
+    return os.getpid(), os.getcwd(), dict(os.environ), list(sys.path), list(sys.argv)
 
 
 class _Pool:
@@ -109,7 +116,7 @@ class _Pool:
             raise
         self._generators: dict[int | None, object] = {}
         self._numbers = itertools.count()
-        self._lock = threading.Lock()  # for the next three
+        self._lock = threading.RLock()  # for the next three. The garbage collector may call shutdown in the thread that holds it.
         self._queue: deque[_Call] = deque()
         self._closed = False
         self._broken = ""
@@ -154,6 +161,8 @@ class _Pool:
         return future
 
     def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
+        if self._session.forked:
+            return
         with self._lock:
             self._closed = True
             calls = list(self._queue) if cancel_futures else []
@@ -172,7 +181,8 @@ class _Pool:
 
     def interrupt(self) -> None:
         self.shutdown(wait=False, cancel_futures=True)
-        self._session.stop()
+        if not self._session.forked:
+            self._session.stop()
 
     def _wake(self) -> None:
         self._session.events.put({"type": "wake"})

@@ -4,6 +4,7 @@ import contextlib
 import os
 import pickle
 import sys
+import threading
 import weakref
 from array import array
 from collections import Counter, OrderedDict
@@ -19,7 +20,8 @@ from ._state import Survey, lost_writes
 from ._worker import Record
 
 if TYPE_CHECKING:
-    from ._resume import Stamps, Store
+    from ._resume import Stamps
+    from ._store import Outcome, Store
 
 R = TypeVar("R")
 
@@ -120,9 +122,9 @@ class _Run:
         session.check_variables(self.survey.variables)
         if values is not None:
             self.items = values
-            session.start(Values.kind)
+            session.start(Values.kind, resume is not None)
         elif isinstance(items, Files) and not items.are_urls:
-            session.start(Paths.kind)
+            session.start(Paths.kind, resume is not None)
             self.items = Paths(session, items.paths(session))
         elif isinstance(items, Files):
             self.items = URLs(session, items.patterns)
@@ -134,7 +136,7 @@ class _Run:
             self.resume([function, state], identity, options)
 
     def resume(self, function: Any, identity: list[str], options: dict[str, Any]) -> None:
-        from . import _resume
+        from . import _resume, _store
         shared = options.get("with_") or []
         paths = [os.fspath(path) for path in (shared if isinstance(shared, (list, tuple)) else [shared])]
         env = options.get("env") or []
@@ -142,18 +144,22 @@ class _Run:
         variables = _resume.digest(ascii([env, named, _variables.changed(options)]).encode())
         variables += b"".join(map(_resume.stamps, sorted(self.survey.mapped)))  # a new one lacks what finished calls have written
         code = self.session.query(code=_resume.source_files(self.survey) + paths) + variables
-        self.stamps, self.store = _resume.Stamps(), _resume.Store(identity, code + _resume.identify(function))
+        settings = {package: _resume.identify(sorted(values.items())) for package, values in self.survey.settings.items()}
+        self.stamps = _resume.Stamps()
+        self.store = _store.Store(identity, code + _resume.identify(function), settings, self.session.in_place,
+                                  same_machine=self.session.local and not options.get("image"))
         if self.store.outdated:
             show("stderr", f"the code or a value that it uses has changed since the last map with resume={identity[0]!r}, "
                            "so every item runs again\n")
+        elif self.store.changed:
+            show("stderr", f"items that depend on files that have changed run again: {short(self.store.changed)}\n")
         finished, gone = self.store.rows, self.store.gone
         seen: Counter[bytes] = Counter()  # equal items have results of their own
         for index, (key, files) in enumerate(() if self.items.count is None else self.items.identities()):
             key += self.stamps.before(index, files)
             seen[key] += 1
             self.keys.append(key if seen[key] == 1 else key + b"%d" % seen[key])
-        items = ((self.items.item(index), key in finished) for index, key in enumerate(self.keys))
-        if stale := self.store.watch([function, self.survey.literals()], items, self.stamps.known):
+        if stale := self.store.watch([function, self.survey.literals()], self.stamps.known):
             show("stderr", f"warning: files that the function names have changed, but finished items do not run again: {short(stale)}\n"
                            "if it reads them, change the key of resume, or name them in with_\n")
         if self.items.count is None:  # the workers compare the content
@@ -190,6 +196,8 @@ class _Run:
 
     def receive(self, closing: bool = False) -> None:
         """Handles the next event."""
+        if self.session.forked:
+            raise SheafError("cannot take results in a forked child: the map belongs to its parent")
         event = self.session.events.get()
         if event["type"] != "ended":
             self.open.pop(event["id"], None)
@@ -202,34 +210,39 @@ class _Run:
                 self.send(positions, 1)
             return
         if self.store and "failure" not in event:
-            self.store.put(self.successes(positions, event), self.session.imported)
+            self.store.put(self.outcomes(positions, event), self.session.imported)
         self.ended[positions.start] = positions, event
         if self.bar is not None:
             self.bar.update(len(positions))
 
-    def successes(self, positions: range, event: Event) -> Iterator[tuple[bytes, Record, list[str], bool]]:
+    def outcomes(self, positions: range, event: Event) -> "Iterator[Outcome]":
         from ._resume import DIGEST_BYTES, named_files
+        if moved := os.getcwd() != self.session.cwd:  # items and results may name files by relative paths
+            self.session.warn_once("warning: resume keeps no results while this process is in another working directory\n"
+                                   "call os.chdir before the map or after its end\n")
         for position, record in zip(positions, self.session.records(event)):
-            if record.status == _worker.RETURNED and not self.session.mixed:
-                if len(positions) == 1:
-                    stdout, stderr = (self.session.read_log(event, stream, _MAX_KEPT_LOG_BYTES) for stream in ("stdout", "stderr"))
-                    record = record._replace(stdout=stdout, stderr=stderr)
-                if isinstance(self.items, URLs):
-                    yield record.key, record, [], False
-                    continue
-                index, edits = self.items.pending[position], len(self.stamps.edited)
-                item, key = self.items.item(index), self.keys[index]
-                if record.key == _worker.UNTOUCHED:  # any change is the user's
-                    self.stamps.owners.pop(item, None)
-                    self.unedited += 1
-                    yield key, record, [], False
-                    continue
-                files = named_files(item) if isinstance(self.items, Values) else [item]
-                repetition = key[len(key) - len(key) % DIGEST_BYTES:]
-                key = key[:DIGEST_BYTES] + self.stamps.after(index, files) + repetition
-                self.unedited += len(self.stamps.edited) == edits
-                edited = len(self.stamps.edited) > edits and isinstance(item, (str, os.PathLike)) and os.path.isfile(files[0])
-                yield key, record, files if isinstance(self.items, Values) else [], edited
+            if record.status != _worker.RETURNED or self.session.mixed or moved:
+                yield None, record, [], False
+                continue
+            if len(positions) == 1:
+                stdout, stderr = (self.session.read_log(event, stream, _MAX_KEPT_LOG_BYTES) for stream in ("stdout", "stderr"))
+                record = record._replace(stdout=stdout, stderr=stderr)
+            if isinstance(self.items, URLs):
+                yield record.key, record, [], False
+                continue
+            index, edits = self.items.pending[position], len(self.stamps.edited)
+            item, key = self.items.item(index), self.keys[index]
+            if record.key == _worker.UNTOUCHED:  # any change is the user's
+                self.stamps.owners.pop(item, None)
+                self.unedited += 1
+                yield key, record, [], False
+                continue
+            files = named_files(item) if isinstance(self.items, Values) else [item]
+            repetition = key[len(key) - len(key) % DIGEST_BYTES:]
+            key = key[:DIGEST_BYTES] + self.stamps.after(index, files) + repetition
+            self.unedited += len(self.stamps.edited) == edits
+            edited = len(self.stamps.edited) > edits and isinstance(item, (str, os.PathLike)) and os.path.isfile(files[0])
+            yield key, record, files if isinstance(self.items, Values) else [], edited
 
     def wait(self, position: int | None) -> tuple[range, Event] | None:
         """Returns the partition that begins at a position, or else any. It is None after the last one."""
@@ -315,6 +328,10 @@ class _Run:
         return contextlib.nullcontext() if self.bar is None else self.bar.external_write_mode()
 
     def close(self) -> None:
+        if self.session.forked:
+            return
+        if self.session.is_reader():  # the garbage collector has found the iterator
+            return threading.Thread(target=self.close, name="sheaf", daemon=False).start()
         with contextlib.ExitStack() as stack:
             stack.callback(self.session.close)
             if self.bar is not None:

@@ -1,45 +1,27 @@
-"""The results that `resume` keeps, in a database that only the user can read."""
+"""What `resume` compares: digests of code and values, and the files that they name."""
 
-import contextlib
 import dis
 import enum
 import functools
 import glob
 import hashlib
 import io
-import itertools
 import os
-import pickle
 import re
-import sqlite3
-import stat
 import sys
-import tempfile
-import time
 import types
 from collections import Counter
 from collections.abc import Callable, Iterable
 from typing import Any, TypeVar
 
 from . import _worker
-from ._errors import SheafError
-from ._imports import content, is_installed
+from ._imports import is_installed
 from ._pickler import spelled_globals
+from ._reads import stamp
 from ._source import nested_code
 from ._state import Survey
-from ._worker import Record
 
-# Like the state of `agent run`.
-_MAX_UNUSED_SECONDS = 30 * 24 * 3600
-_LOCK_SECONDS = 60
-# Larger results are not searched for the names of files.
-_MAX_SEARCHED_BYTES = 64 << 10
-# The pairs of an item and a directory of the function that are tried as paths.
-_MAX_JOINED_PATHS = 100_000
-# The entries of a directory of the function that are compared.
-_MAX_WALKED_ENTRIES = 10_000
 _MAX_PATH_LENGTH = 4096
-_SQLITE_PAGE_BYTES = 512  # divides the size of every database
 DIGEST_BYTES = 16
 # Attributes of a class that Python fills in as it goes, or that depend on the line of the class.
 _INCIDENTAL = {"__dict__", "__weakref__", "__slotnames__", "__firstlineno__", "_abc_impl", "_value2member_map_"}
@@ -174,10 +156,10 @@ def _finder() -> Any:
 
 def stamps(path: str) -> bytes:
     """Returns a digest that changes with a file, or with anything in a directory."""
-    return digest(ascii([(name, _stamp(name)) for name in _tree(path)]).encode())
+    return digest(ascii([(name, stamp(name)) for name in tree(path)]).encode())
 
 
-def _tree(path: str) -> list[str]:
+def tree(path: str) -> list[str]:
     """It follows links to directories, but to each only once, and not to those that hold the link."""
     names: list[str] = []
     followed: set[str] = set()
@@ -190,33 +172,6 @@ def _tree(path: str) -> list[str]:
                 directories.remove(name)
             followed.add(target)
     return [path, *sorted(names)]
-
-
-def _stamp(path: str | bytes) -> str:
-    try:
-        info = os.stat(path)
-    except OSError:
-        return ""
-    if stat.S_ISDIR(info.st_mode):
-        return "directory"
-    # An open SQLite database has its latest changes in another file. Readers leave an empty one.
-    log = _stamp(os.path.realpath(os.fsdecode(path)) + "-wal") if info.st_size and not info.st_size % _SQLITE_PAGE_BYTES else ""
-    return f"{info.st_size} {info.st_mtime_ns}" + ("" if log.startswith("0 ") else log)
-
-
-def _watched_stamp(path: str) -> str:
-    """That of a directory covers its first files, without hidden ones and code. It is empty if there are none."""
-    if not os.path.isdir(path):
-        return _stamp(path)
-    found: list[tuple[str, str]] = []
-    left = _MAX_WALKED_ENTRIES
-    for parent, directories, files in os.walk(path, followlinks=True):
-        directories[:] = sorted(name for name in directories if not name.startswith((".", "__pycache__")))
-        paths = (os.path.join(parent, name) for name in sorted(files)[:left] if name[0] != "." and not name.endswith(".py"))
-        found += [(name, _stamp(name)) for name in paths]
-        if (left := left - len(files) - 1) <= 0:
-            break
-    return digest(ascii(found).encode()).hex() if found else ""
 
 
 class Stamps:
@@ -249,129 +204,3 @@ class Stamps:
     def half_done(self) -> list[str]:
         """Returns the changed files of the items that have not succeeded."""
         return [path for path in self.owners if os.path.exists(path) and stamps(path) != self.known[path]]
-
-
-class Store:
-    """The records of the items that have succeeded under one key, for one function in one directory. Other code empties it.
-
-    It cannot keep several versions: their results may stand for the same output files, which hold what ran last.
-    """
-
-    def __init__(self, identity: object, code: bytes) -> None:
-        state = os.path.join(os.environ.get("XDG_STATE_HOME") or os.path.expanduser("~/.local/state"), "sheaf-python")
-        os.makedirs(state, 0o700, exist_ok=True)
-        if sys.platform != "win32" and ((info := os.stat(state)).st_uid != os.getuid() or info.st_mode & 0o022):
-            raise SheafError(f"cannot resume: others can write to {state}, and its results would be unpickled\nremove it")
-        path = os.path.join(state, digest(ascii([os.getcwd(), sys.version_info[:2], identity]).encode()).hex())
-        for entry in os.scandir(state):
-            with contextlib.suppress(OSError):
-                if time.time() - entry.stat().st_mtime > _MAX_UNUSED_SECONDS:
-                    os.remove(entry)
-        self._code = code
-        self._directories: set[str] = set()
-        self._watched: dict[str, str] = {}  # the stamps of the function's files at the start
-        self._first = True  # nothing has been put yet
-        self._db = sqlite3.connect(path, timeout=_LOCK_SECONDS, check_same_thread=False)
-        with self._db:
-            self._db.execute("PRAGMA synchronous = NORMAL")
-            # An index of random keys would be rewritten by every commit, so it is kept in memory.
-            self._db.execute("CREATE TABLE IF NOT EXISTS results (key, code, payload, stdout, stderr)")
-            # Other code would edit these files a second time.
-            self._db.execute("CREATE TABLE IF NOT EXISTS edited (key, code)")
-            # The source files that workers have imported. Those that are gone were most likely generated.
-            self._db.execute("CREATE TABLE IF NOT EXISTS imported (path PRIMARY KEY, content)")
-            if any(content(name) not in (old, b"") for name, old in self._db.execute("SELECT * FROM imported").fetchall()):
-                for table in "results", "edited":
-                    self._db.execute(f"UPDATE {table} SET code = x''")
-            self._db.execute("DELETE FROM imported WHERE NOT EXISTS (SELECT 1 FROM results WHERE code = ?)", (code,))
-            self._db.execute("UPDATE results SET code = ?1 WHERE code != ?1 AND key IN (SELECT key FROM edited)", (code,))
-            self.kept = {key for key, in self._db.execute("SELECT key FROM edited WHERE code != ?", (code,))}
-            self.outdated = self._db.execute("DELETE FROM results WHERE code != ?", (code,)).rowcount
-            self._db.execute("CREATE TABLE IF NOT EXISTS files (key, path, stamp)")  # those that results name, and without a stamp, items
-            self.gone = {key for key, name, stamp in self._db.execute("SELECT key, path, stamp FROM files")
-                         if (_stamp(name) != stamp if stamp else not os.path.exists(name))}
-            self._db.create_function("gone", 1, self.gone.__contains__)
-            if self.gone:
-                self._db.execute("DELETE FROM results WHERE gone(key)")
-            for table in "files", "edited":
-                self._db.execute(f"DELETE FROM {table} WHERE key NOT IN (SELECT key FROM results)")
-        os.utime(path)
-        self.rows: dict[bytes, int] = dict(self._db.execute("SELECT key, rowid FROM results WHERE code = ?", (code,)))  # of earlier runs
-
-    def watch(self, function: object, items: Iterable[tuple[object, bool]], of_items: Iterable[str]) -> list[str]:
-        """Returns the files and directories that the function names, and that have changed since the first of the kept results.
-
-        Of a directory that holds items, only DIRECTORY/ITEM counts. Each item comes with whether it is finished.
-        They do not discard results: options often hold the path of an output that the script writes after the map.
-        """
-        joined: dict[str, bool] = {}
-        with contextlib.suppress(Exception):  # such as a RecursionError
-            paths = named_files(function)
-            self._watched = {path: _stamp(path) for path in paths if os.path.isfile(path) and not path.endswith(".py")}
-            if directories := list(filter(os.path.isdir, paths)):
-                for item, finished in itertools.islice(items, _MAX_JOINED_PATHS // len(directories)):
-                    if not isinstance(item, (str, os.PathLike)):  # the others may be slow to unpickle
-                        break
-                    if not os.path.isabs(name := os.fsdecode(item)):
-                        files = filter(os.path.isfile, (os.path.join(directory, name) for directory in directories))
-                        joined.update((path, finished) for path in files if path not in self._watched)
-                self._watched.update((path, _stamp(path)) for path in joined)
-                parents = {os.path.dirname(path) for path in itertools.chain(joined, of_items)} | {".", tempfile.gettempdir()}
-                busy = {os.path.join(os.path.realpath(path), "") for path in parents}
-                for path in directories:
-                    prefix = os.path.join(os.path.realpath(path), "")
-                    if not any(other.startswith(prefix) for other in busy) and (stamp := _watched_stamp(path)):
-                        self._watched[path] = stamp
-        with self._db:
-            self._db.execute("CREATE TABLE IF NOT EXISTS watched (path PRIMARY KEY, stamp)")  # without a stamp, calls write it
-            if not self.rows:
-                self._db.execute("DELETE FROM watched")
-            self._db.executemany("DELETE FROM watched WHERE path = ?", ([os.fsencode(path)] for path in joined if not joined[path]))
-            self._db.executemany("INSERT OR IGNORE INTO watched VALUES (?, ?)",
-                                 ((os.fsencode(path), None if self.rows and os.path.isdir(path) else stamp)  # earlier calls have filled it
-                                  for path, stamp in self._watched.items()))
-        earlier = {os.fsdecode(path): stamp for path, stamp in self._db.execute("SELECT path, stamp FROM watched")}
-        return [path for path, stamp in self._watched.items() if earlier.get(path) not in (None, stamp)]
-
-    def _note_written(self) -> None:
-        self._db.executemany("UPDATE watched SET stamp = NULL WHERE path = ?",
-                             ([os.fsencode(path)] for path, stamp in self._watched.items() if _watched_stamp(path) != stamp))
-
-    def get(self, key: bytes) -> Record:
-        row = self._db.execute("SELECT payload, stdout, stderr FROM results WHERE rowid = ? AND key = ? AND code = ?",
-                               (self.rows[key], key, self._code)).fetchone()
-        if row is None:
-            raise SheafError("cannot resume: a map with other code has replaced the results of this key meanwhile\n"
-                             "give each map its own key")
-        return Record(0, *row)
-
-    def put(self, records: Iterable[tuple[bytes, Record, list[str], bool]], imported: dict[str, bytes]) -> None:
-        """Keeps records, each with the files of its item, and whether the item is a file that its call has edited. It empties imported."""
-        with self._db:
-            if self._first:  # the run may be killed before close
-                self._first = False
-                self._note_written()
-            for key, record, paths, edited in records:
-                with contextlib.suppress(sqlite3.DataError, OverflowError):  # beyond 1 GB; it runs again
-                    self._db.execute("INSERT INTO results VALUES (?, ?, ?, ?, ?)", (key, self._code, *record[1:4]))
-                    if edited:
-                        self._db.execute("INSERT INTO edited VALUES (?, ?)", (key, self._code))
-                    files = dict.fromkeys(paths, "") | {name: _stamp(name) for name in self._files(record)}
-                    self._db.executemany("INSERT INTO files VALUES (?, ?, ?)", ((key, os.fsencode(name), files[name]) for name in files))
-            while imported:
-                path, version = imported.popitem()
-                self._db.execute("INSERT OR IGNORE INTO imported VALUES (?, ?)", (os.fsencode(path), version))
-
-    def _files(self, record: Record) -> list[str]:
-        """Returns the files that a result names. Those of a directory that many results name count only for the first."""
-        try:
-            paths = named_files(pickle.loads(record.payload)) if len(record.payload) <= _MAX_SEARCHED_BYTES else []
-        except Exception:  # that is reported at the item's turn
-            return []
-        files = [name for path in paths for name in ([path] if path in self._directories else _tree(path))]
-        self._directories.update(filter(os.path.isdir, paths))
-        return files
-
-    def close(self) -> None:
-        with contextlib.closing(self._db), self._db:
-            self._note_written()

@@ -13,7 +13,7 @@ from typing import Any
 
 import cloudpickle
 
-from . import _imports, _settings, _worker
+from . import _imports, _reads, _settings, _worker
 from ._imports import is_installed
 
 _PREFIX = ".sheaf-python-"
@@ -74,8 +74,8 @@ class Scratch:
             os.symlink(source, copy)
         else:
             shutil.copytree(source, copy, ignore=shutil.ignore_patterns("__pycache__"))
-        shutil.copyfile(_imports.__file__, self.path("lib", "sheaf_imports.py"))
-        shutil.copyfile(_settings.__file__, self.path("lib", "sheaf_settings.py"))
+        for name, module in ("imports", _imports.__file__), ("reads", _reads.__file__), ("settings", _settings.__file__):
+            shutil.copyfile(module, self.path("lib", f"sheaf_{name}.py"))
         with open(_worker.__file__, "rb") as file:
             return self.write("lib/sheaf-worker.py", file.read())
 

@@ -1,15 +1,20 @@
-"""What the top level of the script does to packages. Workers do not run it."""
+"""What the script, the cells of a notebook and the user's modules do to packages. Workers repeat only the imports."""
 
 import ast
+import contextlib
 import functools
+import os
 import re
 import sys
 import threading
-from collections.abc import Iterator
+from collections import defaultdict
+from collections.abc import Iterable, Iterator
 from typing import Any, NamedTuple
 
 from ._imports import is_installed
 
+# Parsing this much takes about half a second, once. More is most likely a library that is installed in editable mode.
+_MAX_SOURCE_BYTES = 1 << 20
 _CONFIGURES = re.compile(r"(set|use|configure|enable|disable|register)($|_|[A-Z])|(update|rc|setlocale|setdefaulttimeout|seterrcall)$")
 # These travel in other ways, or concern only this process.
 _EXEMPT = re.compile(r"(sys|os|sheaf|multiprocessing|tqdm|numpy\.(seterr|set_printoptions)|pandas\.(options|set_option)"
@@ -18,71 +23,179 @@ _STANDARD_CALLS = "locale", "socket"  # the others, such as atexit.register, are
 # Calls that change a table of a package, also of the standard library. The methods are those of lists, sets and dictionaries.
 _EDITS_TABLE = re.compile(r"mimetypes\.(add_type|init)$"
                           r"|(?!warnings\.)\w+\..+\.(append|extend|insert|remove|add|discard|update|setdefault)$")
+_FUNCTIONS = ast.FunctionDef, ast.AsyncFunctionDef
+_MAIN, _TOP = "__main__", "<module>"
+# What a call may run: a name, and the module that defines it or else one of these.
+_Callee = tuple[str, str]
+_IMPORTED, _METHOD = "*", "."
+
+
+class _Block:
+    """The body of a function, or the top level of a file or a cell."""
+
+    def __init__(self, module: str, file: str, node: Any) -> None:
+        self.module, self.file, self.node, self.name = module, file, node, getattr(node, "name", _TOP)
+        self.nodes = list(self._descend(node))
+
+    def _descend(self, node: ast.AST) -> Iterator[ast.AST]:
+        for child in ast.iter_child_nodes(node):
+            guard = isinstance(child, ast.If) and self.module != _MAIN and ast.unparse(child.test) == "__name__ == '__main__'"
+            if not isinstance(child, ast.expr) and not guard:
+                yield child
+                if not isinstance(child, _FUNCTIONS):
+                    yield from self._descend(child)
+
+    @functools.cached_property
+    def calls(self) -> list[ast.Call]:
+        found, todo = [], [child for node in self.nodes for child in ast.iter_child_nodes(node) if isinstance(child, ast.expr)]
+        while todo:
+            if isinstance(node := todo.pop(), ast.Call):
+                found.append(node)
+            if not isinstance(node, ast.Lambda):
+                todo += ast.iter_child_nodes(node)  # type: ignore[arg-type]
+        return found
 
 
 class Statement(NamedTuple):
+    block: _Block
     line: int
     text: str
-    variable: str  # that an import has bound
-    origin: str  # its full name
+    origin: str  # the full name of the variable, which an import has bound
     steps: list[tuple[bool, Any]]  # from there: whether it is an item, and the key or the attribute
     assigns: bool  # and so can be copied
+    names: set[str]  # that a function has if it does the same
 
 
-def call_names(text: str) -> set[str]:
-    """Returns the names that a function has if it makes the same call. Any function may append to something."""
-    *owners, name = text.split(".")
-    return {name, *owners[-1:]} if any(hasattr(kind, name) for kind in (list, set, dict)) else {name}
+class _Program:
+    def __init__(self, files: Iterable[tuple[str, str, str | bytes]]) -> None:
+        self.blocks = [block for file in files for block in _parse(*file)]
+        self._origins: defaultdict[str, dict[str, str]] = defaultdict(dict)  # by module, the full names of what it imports
+        self._callees: defaultdict[_Callee, list[_Block | _Callee]] = defaultdict(list)
+        self._modules = {block.module.rpartition(".")[2] for block in self.blocks}
+        by_node, methods = {block.node: block for block in self.blocks}, set[ast.AST]()
+        for block, node in ((block, node) for block in self.blocks for node in block.nodes):
+            origins = self._origins[block.module]
+            runs: list[_Block | _Callee] = []
+            if isinstance(node, ast.Import):
+                origins.update((alias.asname, alias.name) if alias.asname else (top := alias.name.partition(".")[0], top)
+                               for alias in node.names)
+            elif isinstance(node, ast.ImportFrom):
+                package = block.module if node.level else node.module  # of a relative one, only the first part matters
+                origins.update((alias.asname or alias.name, f"{package}.{alias.name}") for alias in node.names)
+            elif isinstance(node, ast.ClassDef):
+                methods.update(node.body)
+                runs += [by_node[part] for part in node.body if isinstance(part, _FUNCTIONS) and part.name == "__init__"]
+                runs += [self._callee(block.module, base) for base in node.bases]
+            elif isinstance(node, _FUNCTIONS) and node.name != "__init__":
+                runs.append(by_node[node])
+            if runs:
+                for scope in [_METHOD] if node in methods else [_MAIN] if block.module == _MAIN else [block.module, _IMPORTED]:
+                    self._callees[scope, getattr(node, "name")] += runs
+        own = {module.partition(".")[0] for module in self._origins}
+        found = (_statement(block, target, self._origins[block.module], assigns)
+                 for block in self.blocks for node in block.nodes for target, assigns in _targets(node))
+        self.statements = [statement for statement in found if statement and statement.origin.partition(".")[0] not in own]
+
+    def _callee(self, module: str, node: ast.expr) -> _Callee:
+        def name(node: ast.expr) -> str:
+            full = self._origins[module].get(node.id, node.id) if isinstance(node, ast.Name) else getattr(node, "attr", "")
+            return str(full).rpartition(".")[2]
+
+        if isinstance(node, ast.Attribute):
+            return _IMPORTED if name(node.value) in self._modules else _METHOD, node.attr
+        return (module, node.id) if isinstance(node, ast.Name) and (module, node.id) in self._callees else (_IMPORTED, name(node))
+
+    def reach(self, roots: Iterable[_Block], lines: dict[_Block, int]) -> set[_Block | _Callee]:
+        """Returns the blocks with those that they call. Running ones count up to their lines."""
+        reached: set[_Block | _Callee] = set()
+        todo: list[_Block | _Callee] = list(roots)
+        while todo:
+            if (step := todo.pop()) not in reached:
+                reached.add(step)
+                if isinstance(step, _Block):
+                    todo += [self._callee(step.module, call.func) for call in step.calls if call.lineno <= lines.get(step, call.lineno)]
+                else:
+                    todo += self._callees.get(step, ())
+        return reached
 
 
-def current_line() -> int:
-    """Returns the line that the top level has reached."""
-    frame, line = sys._current_frames().get(threading.main_thread().ident or 0), sys.maxsize
-    while frame:
-        if frame.f_globals is vars(sys.modules["__main__"]) and frame.f_code.co_name == "<module>":
-            line = frame.f_lineno
-        frame = frame.f_back
-    return line
+def statements(modules: Iterable[str]) -> list[tuple[Statement, tuple[str, ...] | None]]:
+    """Returns the assignments to packages, and the calls that look like configuration.
 
-
-@functools.lru_cache(maxsize=1)
-def statements(path: str) -> list[Statement]:
-    """Returns the assignments to what the script imports, and the calls that look like configuration."""
-    try:
-        with open(path, "rb") as file:
-            nodes = [] if is_installed(path) else list(_top_level(ast.parse(file.read())))
-    except (OSError, SyntaxError, ValueError):  # a notebook, or an archive
+    Each comes with None if nothing shows that it has run, or else with the modules whose import runs it, if nothing else does.
+    """
+    files: list[tuple[str, str, str | bytes]] = []
+    left = _MAX_SOURCE_BYTES
+    for name in _MAIN, *sorted(modules, key=lambda name: name.count(".")):
+        with contextlib.suppress(OSError, KeyError):  # a notebook, or an archive
+            path = object.__getattribute__(sys.modules[name], "__dict__")["__file__"] or ""
+            if path.endswith(".py") if name != _MAIN else not is_installed(path):
+                if (info := os.stat(path)).st_size <= left and os.path.isfile(path):
+                    left -= info.st_size
+                    files.append((name, path, _read(path, info.st_size, info.st_mtime_ns)))
+    cells = vars(sys.modules[_MAIN]).get("_ih")  # of IPython
+    files += [(_MAIN, f"In[{number}]", cell) for number, cell in enumerate(cells if isinstance(cells, list) else ())]
+    if not (program := _program(tuple(files))).statements:
         return []
-    origins: dict[str, str] = {}
-    found: list[Statement | None] = []
-    for node in nodes:
-        if isinstance(node, ast.Import):
-            origins.update((alias.asname, alias.name) if alias.asname else (top := alias.name.partition(".")[0], top)
-                           for alias in node.names)
-        elif isinstance(node, ast.ImportFrom) and not node.level:
-            origins.update((alias.asname or alias.name, f"{node.module}.{alias.name}") for alias in node.names)
-        elif isinstance(node, (ast.Assign, ast.AugAssign, ast.AnnAssign)):
-            targets = node.targets if isinstance(node, ast.Assign) else [node.target]
-            found += [_statement(part, origins, True) for target in targets for part in getattr(target, "elts", [target])
-                      if not isinstance(part, ast.Name)]
-        else:
-            calls = [node.value] if isinstance(node, ast.Expr) and isinstance(node.value, ast.Call) else getattr(node, "decorator_list", [])
-            for call in calls:
-                while isinstance(call, ast.Call):
-                    call = call.func
-                found.append(_statement(call, origins, False))
-    return list(filter(None, found))
+    running = []
+    for frame in sys._current_frames().get(threading.main_thread().ident or 0), sys._getframe():
+        while frame:
+            name = str(frame.f_globals.get("__name__"))
+            if name != _MAIN or frame.f_globals is vars(sys.modules[_MAIN]):  # the launcher of a notebook has that name too
+                running.append((name, frame.f_code.co_name, frame.f_lineno or 0))
+            frame = frame.f_back
+    return _progress(program, tuple(running))
 
 
-def _top_level(node: ast.AST) -> Iterator[ast.AST]:
-    for child in ast.iter_child_nodes(node):
-        if not isinstance(child, ast.expr):
-            yield child
-            if not isinstance(child, (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef)):
-                yield from _top_level(child)
+_program = functools.lru_cache(maxsize=1)(_Program)
 
 
-def _statement(target: ast.expr, origins: dict[str, str], assigns: bool) -> Statement | None:
+@functools.lru_cache(maxsize=16)
+def _progress(program: _Program, running: tuple[tuple[str, str, int], ...]) -> list[tuple[Statement, tuple[str, ...] | None]]:
+    tops = [block for block in program.blocks if block.name == _TOP]
+    last = {block.module: block for block in tops}  # the earlier cells have ended
+    lines = {block: line for module, name, line in running for block in program.blocks if (block.module, block.name) == (module, name)
+             and (block is last[module] or name != _TOP and block.node.lineno <= line <= block.node.end_lineno)}
+    by_script = program.reach([*lines, *(block for block in tops if block.module == _MAIN)], lines)
+    by_import = {block.module: program.reach([block], lines) for block in tops if block.module != _MAIN}
+
+    def runners(statement: Statement) -> tuple[str, ...] | None:
+        if statement.line > lines.get(statement.block, statement.line):
+            return None
+        return () if statement.block in by_script else tuple(name for name in by_import if statement.block in by_import[name]) or None
+
+    return [(statement, runners(statement)) for statement in program.statements]
+
+
+@functools.lru_cache(maxsize=1024)
+def _read(path: str, *version: int) -> bytes:
+    with open(path, "rb") as file:
+        return file.read()
+
+
+@functools.lru_cache(maxsize=4096)
+def _parse(module: str, file: str, text: str | bytes) -> list[_Block]:
+    try:
+        blocks = [_Block(module, file, ast.parse(text, file))]
+        for block in blocks:  # it grows
+            blocks += [_Block(module, file, node) for node in block.nodes if isinstance(node, _FUNCTIONS)]
+    except (SyntaxError, ValueError, RecursionError):
+        return []
+    return blocks
+
+
+def _targets(node: ast.AST) -> Iterator[tuple[ast.expr, bool]]:
+    """Returns what a statement assigns to, with True, and what it calls for its effect, with False."""
+    if isinstance(node, (ast.Assign, ast.AugAssign, ast.AnnAssign)):
+        for target in node.targets if isinstance(node, ast.Assign) else [node.target]:
+            yield from ((part, True) for part in getattr(target, "elts", [target]) if not isinstance(part, ast.Name))
+    for call in [node.value] if isinstance(node, ast.Expr) and isinstance(node.value, ast.Call) else getattr(node, "decorator_list", []):
+        while isinstance(call, ast.Call):
+            call = call.func
+        yield call, False
+
+
+def _statement(block: _Block, target: ast.expr, origins: dict[str, str], assigns: bool) -> Statement | None:
     node: Any = target
     copied = assigns
     steps: list[tuple[bool, Any]] = []
@@ -96,9 +209,11 @@ def _statement(target: ast.expr, origins: dict[str, str], assigns: bool) -> Stat
         node = node.value
     if not isinstance(node, ast.Name) or node.id not in origins:
         return None
-    names = [*origins[node.id].split("."), *(name for item, name in steps if not item)]
+    attributes = [name for item, name in steps if not item]
+    names = [*origins[node.id].split("."), *attributes]
     standard = names[0] in sys.stdlib_module_names and names[0] not in _STANDARD_CALLS
     configures = _EDITS_TABLE.match(full := ".".join(names)) or not standard and _CONFIGURES.match(names[-1])
     if _EXEMPT.match(full) or not assigns and not configures:
         return None
-    return Statement(target.lineno, ast.unparse(target), node.id, origins[node.id], steps, copied)
+    common = any(hasattr(kind, names[-1]) for kind in (list, set, dict))  # any function may append to something
+    return Statement(block, target.lineno, ast.unparse(target), origins[node.id], steps, copied, set([node.id, *attributes][-1 - common:]))

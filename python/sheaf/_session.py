@@ -14,10 +14,12 @@ import re
 import subprocess
 import sys
 import threading
+import time
+import weakref
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, NoReturn
 
-from . import _agent, _variables, _worker
+from . import _agent, _reads, _variables, _worker
 from ._errors import CrashError, OutOfMemoryError, RemoteTraceback, SheafError, TaskTimeoutError
 from ._imports import content
 from ._scratch import Scratch
@@ -28,6 +30,8 @@ Event = dict[str, Any]
 
 # The end of a crashed task's stderr that its exception quotes.
 _MAX_QUOTED_BYTES = 2000
+# If each item misses a file of its own, the first ones show that.
+_MAX_NAMED_ABSENT = 3
 _CRASHES = {"memory": OutOfMemoryError, "timeout": TaskTimeoutError, "return": SheafError}
 _WORKER_HINTS = _worker.STATE_HINT, _worker.PATH_HINT, _worker.RETURN_HINT, _worker.VIEW_HINT, _worker.settings.SCRIPT_HINT
 _WORKER_WARNING = re.compile(f"warning: .*\n({'|'.join(map(re.escape, _WORKER_HINTS))})\n")
@@ -50,19 +54,22 @@ class Session:
         self.slots = 1
         self._ids = itertools.count(1)
         self._warnings: set[str] = set()
-        self._pid = os.getpid()
+        self._absent: set[str] = set()  # the files that stayed behind, and that calls wanted
+        self._started = time.time()
+        self.forked = False  # this process is a child of the one that has the session
         self._process: subprocess.Popen[bytes] | None = None
         self._readers: list[threading.Thread] = []
         self._stdin_lock, self._stderr_lock = threading.Lock(), threading.Lock()
         self._held: list[str] | None = []  # stderr until the binary is ready
-        self._cwd = os.getcwd()
+        self.cwd = os.getcwd()
         files = (object.__getattribute__(module, "__dict__").get("__file__") for module in sys.modules.copy().values() if is_own(module))
         self._versions = {os.path.abspath(path): content(path) for path in files if path}  # the first of each source file
         self._reports: set[bytes] = set()
-        self.imported: dict[str, bytes] = {}  # by the workers, until a store takes them
+        self.imported: dict[str, bytes] = {}  # by the workers, until a store takes them. Packages have no digest.
         self.mixed = False  # a worker has imported another version
         self.scratch = Scratch(self.local, self._shared)
         atexit.register(self.close)
+        _sessions.add(self)
 
     def start(self, kind: str, resume: bool = False) -> None:
         """Starts the binary, and returns when it takes requests."""
@@ -181,20 +188,36 @@ class Session:
                 status, *sizes = _worker.HEADER.unpack(header)
                 record = Record(status, *map(file.read, sizes))
                 if status != _worker.IMPORTED:
+                    if record.reads and not self.in_place:
+                        self._check_absent(pickle.loads(record.reads)[0])
                     yield record
                 elif record.payload not in self._reports:
                     self._reports.add(record.payload)
-                    self._compare(pickle.loads(record.payload))
+                    self._compare(*pickle.loads(record.payload))
 
-    def _compare(self, imported: list[tuple[str, bytes]]) -> None:
+    def _check_absent(self, read: list[tuple[str, str]]) -> None:
+        for name in [name for name, version in read if version in _reads.ABSENT and name not in self._absent]:
+            with contextlib.suppress(OSError):
+                older = os.stat(path := os.path.join(self.cwd, name)).st_ctime <= self._started  # so no task has returned it
+                if older and len(self._absent) < _MAX_NAMED_ABSENT and _reads.version(path, True) not in _reads.ABSENT:
+                    self._absent.add(name)
+                    remedy = "use a relative path, and send it with with_" if os.path.isabs(name) else f"send it with with_={name!r}"
+                    show("stderr", f"warning: a call has looked for {name!r}, which is here, but missing or empty on its node\n{remedy}\n")
+
+    def _compare(self, imported: list[tuple[str, bytes]], packages: list[str]) -> None:
+        self.imported.update(dict.fromkeys(packages, b""))
         for name, version in imported:
-            path = os.path.normpath(os.path.join(self._cwd, name))
+            path = os.path.normpath(os.path.join(self.cwd, name))
             self.imported[path] = self._versions.setdefault(path, version)
-            if self.imported[path] != version and path not in self._warnings:
+            if self.imported[path] != version:
                 self.mixed = True
-                self._warnings.add(path)
-                show("stderr", f"warning: {path} was edited during the run, and a worker has imported the new code\n"
+                self.warn_once(f"warning: {path} was edited during the run, and a worker has imported the new code\n"
                                "results may come from either version, and resume keeps no more of them; run it again\n")
+
+    def warn_once(self, text: str) -> None:
+        if text not in self._warnings:
+            self._warnings.add(text)
+            show("stderr", text)
 
     def show_logs(self, ended: Event) -> None:
         for stream in "stdout", "stderr":
@@ -238,24 +261,49 @@ class Session:
     def stop(self) -> None:
         """Stops all runs, and waits until their tasks are gone."""
         if process := self._process:
-            self.request(stop=True)  # a forked child may hold the pipe open
+            self.request(stop=True)  # a child that a library has forked may hold the pipe open
             with self._stdin_lock, contextlib.suppress(OSError):
                 assert process.stdin
                 process.stdin.close()
             if self._held is not None:  # it reads no requests yet
                 process.terminate()
             process.wait()
-            if self._readers and self._readers[-1] is not threading.current_thread():  # the garbage collector may call this there
+            if self._readers:
                 self._readers[-1].join()
 
+    def is_reader(self) -> bool:
+        """Reports whether this thread must not wait for the binary, which may be waiting for it."""
+        return threading.current_thread() in self._readers
+
+    def disown(self) -> None:
+        """In a forked child, releases the pipes whose end means that the parent is gone."""
+        self.forked = True
+        stdin = self._process and self._process.stdin
+        with open(os.devnull, "wb") as null:
+            for fd in self.scratch.watchdog_fds + ([stdin.fileno()] if stdin and not stdin.closed else []):
+                os.dup2(null.fileno(), fd, inheritable=False)
+
     def close(self) -> None:
-        if os.getpid() != self._pid:
+        if self.forked:
             return
+        _sessions.discard(self)
         atexit.unregister(self.close)
         try:
             self.stop()
         finally:
             self.scratch.remove()
+
+
+_sessions: "weakref.WeakSet[Session]" = weakref.WeakSet()  # the open ones
+
+
+def _after_fork() -> None:
+    while _sessions:
+        _sessions.pop().disown()
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_after_fork)
 
 
 def show(stream: str, text: str) -> None:

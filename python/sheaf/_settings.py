@@ -10,7 +10,7 @@ from importlib.machinery import SourceFileLoader
 from typing import Any
 
 MODULES = "decimal", "logging", "numpy", "pandas", "sklearn", "sys", "torch", "warnings"
-SCRIPT_HINT = "workers do not run your script: do that in the function too, or in a module that it uses"
+SCRIPT_HINT = "workers do not run that line: do it in the function too, or at the top of a module that it uses"
 _PRINT_DEFAULTS = dict(edgeitems=3, threshold=1000, floatmode="maxprec", precision=8, suppress=False, linewidth=75, nanstr="nan",
                        infstr="inf", sign="-", formatter=None, legacy=False)  # of numpy
 
@@ -81,10 +81,11 @@ def follow(value: Any, steps: list[tuple[bool, Any]], imports: bool = False) -> 
 
 
 class Script:
-    """Repeats the script's assignments to a package, or warns, once this process has imported that package."""
+    """Repeats the caller's assignments to a package, or warns, once this process has imported that package."""
 
     def __init__(self) -> None:
-        self.pending: list[tuple[str, str, list[tuple[bool, Any]], bytes]] = []  # the place, the origin, the steps and the pickle
+        # The place, the origin, the steps, the pickle, and the modules whose import does it anyway.
+        self.pending: list[tuple[str, str, list[tuple[bool, Any]], bytes, tuple[str, ...]]] = []
         self.busy = False
         exec_module = SourceFileLoader.exec_module
 
@@ -100,12 +101,15 @@ class Script:
 
         setattr(SourceFileLoader, "exec_module", executing)
 
-    def apply(self) -> None:
+    def apply(self, after_calls: bool = False) -> None:
         import pkgutil
         self.busy = True
-        while due := next((entry for entry in self.pending if entry[1].partition(".")[0] in sys.modules), None):
+        while due := next((entry for entry in self.pending if entry[1].partition(".")[0] in sys.modules
+                           and (entry[3] or not entry[4] or after_calls)), None):  # a call may yet import one of the modules
             self.pending.remove(due)
-            place, origin, steps, data = due
+            place, origin, steps, data, modules = due
+            if any(name in sys.modules for name in modules):
+                continue
             try:
                 if not data:
                     raise ValueError("it cannot be copied")

@@ -58,6 +58,11 @@ def is_own(module: object) -> bool:
             and variables["__name__"].partition(".")[0] not in ("__main__", "cloudpickle", __package__))
 
 
+@functools.lru_cache(maxsize=1)
+def _own_modules(names: tuple[str, ...]) -> list[str]:
+    return [name for name in names if is_own(sys.modules.get(name))]
+
+
 class _TooLarge(Exception):
     pass
 
@@ -78,7 +83,9 @@ class Survey:
         self._earlier = {} if earlier is None else earlier  # the random generators of earlier items, by ID
         self.owners: dict[str, Any] = {}  # the modules, their classes and their functions, by names for pkgutil.resolve_name
         self.values: dict[tuple[str, str], object] = {}  # the state that travels
+        self.settings: dict[str, dict[str, object]] = {}  # the values that the user's code has assigned to each package
         self._names: set[str] = set()  # all that the code mentions
+        self._entries: set[str] = set()  # the names of the function, and of bound methods
         self.variables: set[str] = set()  # of the environment, that it may read
         self._seeded: set[int] = set()  # the IDs of the generators that it seeds
         self._of_models: set[int] = set()  # the IDs of the attributes of scikit-learn's objects
@@ -149,6 +156,7 @@ class Survey:
 
     def dump_function(self, function: object) -> bytes:
         self._generators = []
+        self._entries.add(str(getattr(function.func if isinstance(function, functools.partial) else function, "__name__", "")))
         try:
             data = self._dump_intact(function, io.BytesIO)
         except Exception as error:
@@ -189,14 +197,16 @@ class Survey:
         found: dict[tuple[str, str], tuple[int, bytes]] = {}
         holders: dict[int, list[tuple[str, str]]] = {}  # the pieces with each of the arrays
         arrays: dict[int, Any] = {}
-        if script := self._dump_script():
-            found["__main__", SCRIPT] = ASSIGN, pickle.dumps(script)
+        script = self._dump_script()
         while (todo := [piece for piece in self._all_pieces() if piece not in found]) or self._add_subclasses(found):
             for path, name in todo:
                 found[path, name] = self._dump_piece(path, name)
                 for key, array in self._arrays.items() if found[path, name][0] == ASSIGN else ():
                     arrays[key] = array
                     holders.setdefault(key, []).append((path, name))
+        called = self._called() if any(names for names, _ in script) else set()
+        if entries := [entry for names, entry in script if not names or not names <= called]:
+            found["__main__", SCRIPT] = ASSIGN, pickle.dumps(entries)
         for *_, group in _identity.overlapping(arrays.values()):
             for one, other in _identity.sharing(group):
                 if holders[id(one)] != holders[id(other)]:
@@ -219,26 +229,44 @@ class Survey:
         # Subclasses come first, since creating them may change the rest.
         return sorted(((*key, *piece) for key, piece in found.items() if piece[1]), key=lambda p: (p[1] != "__subclasses__", p))
 
-    def _dump_script(self) -> list[object]:
-        """Returns the entries of _settings.Script. Those without a pickle give a warning."""
-        main, entries = vars(sys.modules["__main__"]), list[object]()
-        for line, text, variable, origin, steps, assigns in _script.statements(path := main.get("__file__") or ""):
-            data, package = b"", sys.modules.get(origin.partition(".")[0])
-            if not package or is_own(package) or variable not in main:
+    def _dump_script(self) -> list[tuple[set[str], object]]:
+        """Returns the entries of _settings.Script. Those without a pickle give a warning, unless the call has the names that come with it.
+
+        The present value is the right one whether or not its assignment has run.
+        """
+        entries: dict[object, tuple[set[str], object]] = {}
+        for statement, modules in _script.statements(_own_modules(tuple(sys.modules))):
+            (top, *inner), steps, data = statement.origin.split("."), statement.steps, b""
+            if not (package := sys.modules.get(top)) or is_own(package):
                 continue
-            if assigns:
+            if statement.assigns:
                 try:
-                    owner = _settings.follow(main[variable], steps[:-1])
+                    origin = sys.modules.get(statement.origin) or functools.reduce(getattr, inner, package)
+                    owner = _settings.follow(origin, steps[:-1])
                     value = vars(owner)[steps[-1][1]] if isinstance(owner, type) else _settings.follow(owner, steps[-1:])
                 except Exception:  # the statement has not run
                     continue
                 with contextlib.suppress(Exception):
                     data = self._dump_intact(value, _LimitedFile)
-                    self.values["__main__", text] = value
-            elif line > _script.current_line() or _script.call_names(text) <= self._names:  # the function does that too
-                continue
-            entries.append((f"{path}:{line}: {text}", origin, steps, data))
-        return entries
+                    self.settings.setdefault(top, {})[statement.text] = value
+            if data or modules is not None:
+                entry = f"{statement.block.file}:{statement.line}: {statement.text}", statement.origin, steps, data, modules or ()
+                entries[statement.origin, statement.text, modules or ()] = set() if data else statement.names, entry
+        return list(entries.values())
+
+    def _called(self) -> set[str]:
+        """Returns the names in the code that a call may run. An object brings along other methods too, such as its __init__."""
+        names, size = set(self._entries), -1
+        while size < (size := len(names)):
+            for seen in self._seen.values():
+                if isinstance(seen, type) and seen.__name__ in names:
+                    names.update(f"{base.__qualname__}.__init__" for base in seen.__mro__)
+                elif isinstance(seen, types.FunctionType) and (seen.__module__ == "__main__" or is_own(_module_of(seen))):
+                    owner, _, name = seen.__qualname__.rpartition(".")
+                    implicit = not owner or owner.endswith(">") or name.startswith(("__", "<")) and name != "__init__"
+                    if implicit or name in names or seen.__qualname__ in names:
+                        names.update(*(code.co_names + code.co_freevars for code in nested_code(seen.__code__)))
+        return names
 
     def _add_subclasses(self, found: dict[tuple[str, str], tuple[int, bytes]]) -> bool:
         """Adds the script's classes that the code may find only through their bases, and reports whether there are new ones."""
@@ -316,6 +344,8 @@ class Survey:
         kind = type(value)
         if issubclass(kind, types.FunctionType):
             self._visit_function(value)
+        elif issubclass(kind, types.MethodType):
+            self._entries.add(getattr(value, "__name__", ""))
         elif issubclass(kind, types.ModuleType):
             if is_own(value):
                 self.owners[value.__name__] = value

@@ -22,16 +22,16 @@ import sys
 import types
 from typing import IO, Any, Callable, Container, Iterator, List, NamedTuple, Tuple
 
-settings = importlib.import_module(f"{__package__}._settings" if __package__ else "sheaf_settings")
+reads, settings = (importlib.import_module(f"{__package__}._{name}" if __package__ else f"sheaf_{name}") for name in ("reads", "settings"))
 
 LENGTH = struct.Struct("<Q")
-HEADER = struct.Struct("<BQQQB")  # the status, and the lengths of the other fields of a Record
+HEADER = struct.Struct("<BQQQBQ")  # the status, and the lengths of the other fields of a Record
 
 RETURNED = 0  # the payload is the pickle of the result
 RAISED = 1  # it is the pickle of the traceback and of the exception's pickle
 FATAL = 2  # likewise, but no item can run
 SKIPPED = 3  # the caller has the record with this key
-IMPORTED = 4  # of no item: the pickle of the source files that the worker has imported so far
+IMPORTED = 4  # of no item: the pickle of the source files and the packages that the worker has imported so far
 UNTOUCHED = b"="  # the key of a file that is after its call as it was before
 
 # What a worker does with a piece of the caller's state, if its own differs. It warns about whatever it cannot assign.
@@ -41,7 +41,7 @@ OUTLINE = 2  # compare only outlines
 DETACH = 3  # assign, but warn: it shares memory with another piece
 State = List[Tuple[str, str, int, bytes]]  # the owner, the name, one of those, and the pickle
 SETTINGS = "settings()"  # the name of the state of some modules that are not the user's
-SCRIPT = "script()"  # of what the script does to packages
+SCRIPT = "script()"  # of what the user's code does to packages
 
 # The caller knows the warnings of workers by these.
 STATE_HINT = "if you have changed it, do that in the module or the function, or pass it with functools.partial"
@@ -61,9 +61,10 @@ class Record(NamedTuple):
     stdout: bytes = b""
     stderr: bytes = b""
     key: bytes = b""  # for resuming, if only the worker knows it
+    reads: bytes = b""  # the report of a Watcher
 
     def write(self, file: IO[bytes]) -> None:
-        file.write(HEADER.pack(self.status, len(self.payload), len(self.stdout), len(self.stderr), len(self.key)))
+        file.write(HEADER.pack(self.status, len(self.payload), len(self.stdout), len(self.stderr), len(self.key), len(self.reads)))
         file.writelines(self[1:])
 
 
@@ -333,12 +334,14 @@ class Worker:
         self.fatal: Record | None = None
         self.imported: dict[tuple[str, bytes], None] = {}
         self.collectors: list[tuple[str, Any, int]] = []  # until a call returns something
+        self.pid, self.imports = os.getpid(), (0, b"")  # the number of modules, and the payload of IMPORTED
+        self.watcher: Any = None
         try:
             self.function = self.load()
             settings.separate_generators()
             self.collectors = [] if self.task["kind"] == "calls" else collectors(self.function)
         except BaseException as error:
-            self.fatal = self.failure(FATAL, error)
+            self.fatal = self.failure(FATAL, error)._replace(reads=self.watcher.report(False) if self.watcher else b"")
 
     def load(self) -> Any:
         ours, theirs = self.version, self.task["version"]
@@ -352,6 +355,8 @@ class Worker:
                 os.environ[name] = value
         pickler()  # while the copy of cloudpickle comes first
         __import__("sheaf_imports").watch(self.imported, "" if self.task["in_place"] else self.cwd)
+        if self.task["resume"] or not self.task["in_place"]:
+            self.watcher = reads.Watcher(os.path.dirname(self.lib), self.task["in_place"], self.task["resume"])
         sys.path[:1] = [os.path.abspath(entry) for entry in self.task["path"]]
         sys.argv[:] = self.task["argv"]
         if self.task["kind"] == "calls":
@@ -458,7 +463,14 @@ class Worker:
                 os.chdir(self.cwd)
             value = self.function(item if isinstance(item, str) else pickle.loads(item))
         except BaseException as error:
+            if os.getpid() != self.pid:  # a child of os.fork must not go on with the batch
+                if isinstance(error, SystemExit) and (error.code is None or isinstance(error.code, int)):
+                    os._exit(error.code or 0)
+                sys.excepthook(type(error), error, error.__traceback__)
+                os._exit(1)
             return self.failure(RAISED, error)
+        if os.getpid() != self.pid:
+            os._exit(0)
         self.collectors = self.collectors if value is None else []
         try:
             return Record(RETURNED, self.dump_result(value))
@@ -470,18 +482,21 @@ class Worker:
             return self.fatal
         key = b""
         if self.task["kind"] == "urls" and self.task["resume"]:
-            key = content_key(str(item), request["inputs"])
+            key = reads.content_key(str(item), request["inputs"])
             if key in self.finished:
                 return Record(SKIPPED, b"", key=key)
-        path = os.path.join(self.cwd, item) if self.task["kind"] == "files" and isinstance(item, str) else ""
-        before = version(path)
+        path = os.path.abspath(os.path.join(self.cwd, item)) if isinstance(item, str) else ""
+        before = reads.stamp(path) if self.task["kind"] == "files" and os.path.isfile(path) else ""
+        if self.watcher:
+            self.watcher.item = path
         for _ in range(self.task["retries"] + 1):
             record = self.attempt(item)
             stdout, stderr = self.taps[0].take(), self.taps[1].take()
             if record.status == RETURNED:
                 break
-        key = UNTOUCHED if before and before == version(path) else key
-        return Record(record.status, record.payload, stdout, stderr, key)
+        key = UNTOUCHED if before and before == reads.stamp(path) else key
+        report = self.watcher.report(record.status == RETURNED) if self.watcher else b""
+        return Record(record.status, record.payload, stdout, stderr, key, report)
 
     def handle(self, request: dict[str, Any]) -> None:
         os.chdir(self.cwd)
@@ -494,12 +509,19 @@ class Worker:
         os.makedirs(self.task["results"], exist_ok=True)
         with open(os.path.join(self.task["results"], name), "wb") as results:
             self.hold(len(items) > 1)  # the log of a single item survives a crash
-            reported = 0
+            if self.watcher:
+                self.watcher.begin_batch()
+            reported = b""
             for record in (self.run(item, request) for item in items):
-                if reported < (reported := len(self.imported)):
-                    Record(IMPORTED, pickle.dumps(list(self.imported))).write(results)
+                if self.imports[0] != (count := len(self.imported) + len(sys.modules)):
+                    packages = [name for name in map(str, list(sys.modules)) if "." not in name] if self.task["resume"] else []
+                    self.imports = count, pickle.dumps((list(self.imported), packages))
+                if reported is not (reported := self.imports[1]):
+                    Record(IMPORTED, reported).write(results)
                 record.write(results)
             self.hold(False)
+        if ("__main__", SCRIPT) in self.variables:
+            settings.script().apply(after_calls=True)
         for variable, value, size in self.collectors:
             if len(value) > size:  # the caller shows it once
                 print(f"warning: the function adds to {variable}, but only to the worker's copy\n{RETURN_HINT}", file=sys.stderr)
@@ -557,22 +579,6 @@ def makes_callables(function: object) -> bool:
 def load_and_keep(function: bytes) -> Any:
     """Loads a function whose globals last from call to call, like those of a module."""
     return pickle.loads(function)
-
-
-def version(path: str) -> tuple[int, float] | None:
-    """Returns the size and the modification time, if it is a file."""
-    return (os.path.getsize(path), os.path.getmtime(path)) if path and os.path.isfile(path) else None
-
-
-def content_key(path: str, inputs: dict[str, str]) -> bytes:
-    """Returns a digest of the local copy of a URL, and of its path within its input."""
-    import hashlib
-    names = [f"{name}/{os.path.relpath(path, root)}" for name, root in sorted(inputs.items()) if (path + "/").startswith(root + "/")]
-    digest = hashlib.sha256(os.fsencode(names[0] if names else path) + b"\0")
-    with open(path, "rb") as file:
-        for chunk in iter(lambda: file.read(1 << 20), b""):
-            digest.update(chunk)
-    return digest.digest()
 
 
 def main() -> None:

@@ -24,6 +24,8 @@ def test_notebook(work, monkeypatch):
         assert cell("print(list(sheaf.map(Scale, [1, 2], resume='v1')))") == "at 1\nat 2\n[3, 6]\n"
         cell("class Scale:\n    def __call__(self, x):\n        return x * 5")
         assert cell("print(list(sheaf.map(Scale, [1, 2], resume='v1')))") == "[5, 10]\n"
+        cell("import http.client\nhttp.client._MAXHEADERS = 7")
+        assert cell("print(*sheaf.map(lambda x: http.client._MAXHEADERS, [0]))") == "7\n"
         client.execute("list(sheaf.map(os.system, ['touch started; sleep 1000']))")
         wait_until((work / "started").exists, "start")
         manager.interrupt_kernel()

@@ -70,7 +70,9 @@ def test_class_is_instantiated_once_for_each_worker():
 @pytest.mark.parametrize("ordered", [True, False])
 def test_resume(ordered):
     def run(items, failing=(), key="v1"):
-        write("failing", " ".join(failing))
+        shutil.rmtree("failing", ignore_errors=True)
+        for name in failing:
+            write("failing/" + name)
         write("calls")
         results = sheaf.map(work, items, resume=key, errors="return", batch_size=3, ordered=ordered)
         results = ["!" + r.item if isinstance(r, sheaf.Failure) else r for r in results]
@@ -80,7 +82,7 @@ def test_resume(ordered):
     def work(x):
         with open("calls", "a") as calls:
             calls.write(x)
-        if x in Path("failing").read_text():
+        if Path("failing", x).exists():
             raise ValueError
         return 2 * x
 

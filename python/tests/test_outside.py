@@ -46,7 +46,8 @@ def test_module_that_only_workers_import():
 
 
 def test_paths_in_the_code():
-    write("lib.py", "open('top')\ndef f(path='default'): return open(path), open('literal')")
+    """os.stat stands for a library in C."""
+    write("lib.py", "from os import stat\nstat('top')\ndef f(path='default'): return stat(path), stat('literal')")
     names = "top", "default", "literal", "attribute", "init", "keyword", "global"
     for text in "1", "22":
         for name in names:
@@ -56,7 +57,7 @@ def test_paths_in_the_code():
             PATH = "global"
             class Model:
                 path = "attribute"
-                def __init__(self, *, path="keyword"): lib.f(), open("init"), open(PATH)
+                def __init__(self, *, path="keyword"): lib.f(), lib.stat("init"), lib.stat(PATH)
                 def __call__(self, x): return x
             sheaf._map.short = str
             list(sheaf.map(Model, [0], resume="v1"))

@@ -28,9 +28,9 @@ def test_changed_file_of_the_function(capsys):
     assert run("v1", [1, 2]) == ([1, 2], "")
     assert Path("log").read_text() == "xx"
     write("rate", "100")
-    for _ in range(2):
-        assert "do not run again: ['rate']" in run("v1", [1, 2])[1]
-    assert run("v2", [1, 2]) == ([100, 200], "")
+    assert run("v1", [1, 2]) == ([100, 200], "items that depend on files that have changed run again: ['rate']\n")
+    assert run("v1", [1, 2]) == ([100, 200], "")
+    assert Path("log").read_text() == "xxxx"
 
 
 def test_filled_variable(capsys):
@@ -88,7 +88,7 @@ def test_changed_file_in_a_directory_of_the_function(capsys):
     write("in/b", "2")
     assert run() == run() == ""
     write("in/a", "100")
-    assert "do not run again: ['in/a']" in run()
+    assert (run(), Path("out/a").read_text()) == ("items that depend on files that have changed run again: ['in/a']\n", "100")
 
 
 def test_one_warning_for_an_imported_object():

@@ -59,7 +59,7 @@ def test_settings_of_libraries():
 
 def test_changed_directory_of_the_function(capsys):
     def work(x, model, out, here):
-        (out / f"{x}.txt").write_text((model / "deep/w").read_text() + str(random.random()))
+        (out / f"{x}.txt").write_text(str((model / "deep/w").stat().st_size + random.random()))  # as a library in C, it is not seen to read
 
     def run(*items):
         list(sheaf.map(functools.partial(work, model=Path("model"), out=Path("out"), here=Path(".")), items, resume="v1"))
@@ -69,8 +69,10 @@ def test_changed_directory_of_the_function(capsys):
     write("model/deep/w", "1")
     write("out/old")
     assert run(1) == run(1, 2) == run(2) == ""
+    write("model/new")
+    assert run(1) == ""
     write("model/deep/w", "100")
-    assert "do not run again: ['model']" in run(1)
+    assert "do not run again: ['model/deep/w']" in run(1)
 
 
 def test_unknown_keyword():

@@ -1,0 +1,238 @@
+"""The results that `resume` keeps, in a database that only the user can read."""
+
+import contextlib
+import functools
+import os
+import pickle
+import sqlite3
+import sys
+import tempfile
+import time
+from collections.abc import Container, Iterable
+
+from ._errors import SheafError
+from ._imports import content
+from ._reads import CONTENT, LIVE, stamp, version
+from ._resume import digest, named_files, tree
+from ._worker import Record
+
+# Like the state of `agent run`.
+_MAX_UNUSED_SECONDS = 30 * 24 * 3600
+_LOCK_SECONDS = 60
+# Larger results are not searched for the names of files.
+_MAX_SEARCHED_BYTES = 64 << 10
+# The entries of a directory of the function that are compared.
+_MAX_WALKED_ENTRIES = 10_000
+_NO_SETTINGS = b"none"
+
+_TABLES = (
+    "results (key, code, payload, stdout, stderr)",  # an index of random keys would be rewritten by every commit, so it is kept in memory
+    "edited (key, code)",  # other code would edit these files a second time
+    "imported (path PRIMARY KEY, content)",  # by workers: source files, and packages with their settings
+    "files (key, path, stamp)",  # those that results name, and without a stamp, those that items name
+    "reads (key, path, version)",  # without a key, all items depend on it; without a version, calls write it
+    "named (path PRIMARY KEY, stamp)",  # by the function; without a stamp, calls write it or are seen to read it
+)
+
+# The key, unless the record is not to be kept; the files of its item; and whether the item is a file that its call has edited.
+Outcome = tuple[bytes | None, Record, list[str], bool]
+
+
+class Store:
+    """The records of the items that have succeeded under one key, for one function in one directory. Other code empties it.
+
+    It cannot keep several versions: their results may stand for the same output files, which hold what ran last.
+    """
+
+    def __init__(self, identity: object, code: bytes, settings: dict[str, bytes], in_place: bool, same_machine: bool) -> None:
+        state = os.path.join(os.environ.get("XDG_STATE_HOME") or os.path.expanduser("~/.local/state"), "sheaf-python")
+        os.makedirs(state, 0o700, exist_ok=True)
+        if sys.platform != "win32" and ((info := os.stat(state)).st_uid != os.getuid() or info.st_mode & 0o022):
+            raise SheafError(f"cannot resume: others can write to {state}, and its results would be unpickled\nremove it")
+        self._code, self._settings, self._cwd = code, settings, os.getcwd()
+        self._in_place, self._same_machine = in_place, same_machine
+        path = os.path.join(state, digest(ascii([self._cwd, sys.version_info[:2], identity]).encode()).hex())
+        for entry in os.scandir(state):
+            with contextlib.suppress(OSError):
+                if time.time() - entry.stat().st_mtime > _MAX_UNUSED_SECONDS:
+                    os.remove(entry)
+        self._directories: set[str] = set()
+        self._named: dict[str, dict[str, str]] = {}  # the files of each path that the function names, with their stamps at the start
+        self._unseen: set[str] = set()  # those files
+        self._of_items: Iterable[str] = ()
+        self._live: dict[str, str] = {}  # the first version in this run of each directory and database that calls have read
+        self._common: set[tuple[str, str | None]] = set()  # the rows of `reads` without a key that this run has committed
+        self._local_version = functools.lru_cache(_MAX_WALKED_ENTRIES)(version)
+        self._first = True  # nothing has been put yet
+        self._db = db = sqlite3.connect(path, timeout=_LOCK_SECONDS, check_same_thread=False)
+        with db:
+            db.execute("PRAGMA synchronous = NORMAL")
+            db.execute("BEGIN IMMEDIATE")
+            for table in _TABLES:
+                db.execute("CREATE TABLE IF NOT EXISTS " + table)
+            # Source files that are gone were most likely generated.
+            if any(self._imported(os.fsdecode(name)) not in (old, b"") for name, old in db.execute("SELECT * FROM imported").fetchall()):
+                self._invalidate("1")
+            self.outdated, = db.execute("SELECT count(*) FROM results WHERE code != ? AND key NOT IN (SELECT key FROM edited)",
+                                        (code,)).fetchone()
+            self.changed = self._compare_reads()
+            if not db.execute("SELECT 1 FROM results WHERE code = ?", (code,)).fetchone():
+                db.execute("DELETE FROM imported")
+                db.execute("DELETE FROM reads")
+            db.execute("UPDATE results SET code = ?1 WHERE code != ?1 AND key IN (SELECT key FROM edited)", (code,))
+            self.kept = {key for key, in db.execute("SELECT key FROM edited WHERE code != ?", (code,))}
+            db.execute("DELETE FROM results WHERE code != ?", (code,))
+            self.gone = {key for key, name, old in db.execute("SELECT key, path, stamp FROM files")
+                         if (stamp(name) != old if old else not os.path.exists(name))}
+            db.create_function("gone", 1, self.gone.__contains__)
+            if self.gone:
+                db.execute("DELETE FROM results WHERE gone(key)")
+            for table in "files", "edited", "reads":
+                db.execute(f"DELETE FROM {table} WHERE key NOT IN (SELECT key FROM results)")
+        os.utime(path)
+        self.rows: dict[bytes, int] = dict(db.execute("SELECT key, rowid FROM results WHERE code = ?", (code,)))  # of earlier runs
+
+    def _imported(self, name: str) -> bytes:
+        return content(name) if os.path.isabs(name) else self._settings.get(name, _NO_SETTINGS)
+
+    def _invalidate(self, condition: str) -> None:
+        for table in "results", "edited":
+            self._db.execute(f"UPDATE {table} SET code = x'' WHERE {condition}")
+
+    def _compare_reads(self) -> list[str]:
+        """Invalidates the results that depend on files that have changed, and returns those."""
+        rows = self._db.execute("SELECT DISTINCT path, version FROM reads WHERE path NOT IN (SELECT path FROM reads WHERE version IS NULL)")
+        changed = {(path, old) for path, old in rows if version(os.fsdecode(path), old.startswith(LIVE)) != old}
+        if changed:
+            self._db.create_function("changed", 2, lambda *row: row in changed)
+            stale = "FROM reads WHERE changed(path, version)"
+            self._invalidate(f"EXISTS (SELECT 1 {stale} AND reads.key IS NULL) OR key IN (SELECT key {stale})")
+            self._db.execute("DELETE " + stale)
+        return self._shown(os.fsdecode(path) for path, _ in changed)
+
+    def _shown(self, paths: Iterable[str]) -> list[str]:
+        return sorted({path.removeprefix(os.path.join(self._cwd, "")) for path in paths})
+
+    def _absolute(self, path: str) -> str:
+        return os.path.normpath(os.path.join(self._cwd, path))
+
+    @functools.cached_property
+    def _item_paths(self) -> set[str]:
+        return set(map(self._absolute, self._of_items))
+
+    def watch(self, function: object, of_items: Iterable[str]) -> list[str]:
+        """Returns the changed files that the function names, itself or by their directory, and that no call was seen to read.
+
+        A library in C or a child process may read them. They do not discard results: the script may write them after the map.
+        """
+        self._of_items = of_items
+        with contextlib.suppress(Exception):  # such as a RecursionError
+            self._named = {root: _snapshot(root) for root in map(self._absolute, named_files(function))
+                           if not any(_is_within(busy, {root}) for busy in (self._cwd, tempfile.gettempdir()))}
+        files = {path: now for found in self._named.values() for path, now in found.items() if not _is_within(path, self._item_paths)}
+        self._unseen = set(files)
+        # A directory that is new here was filled by the calls of an earlier run.
+        files.update((root, "" if self.rows else "directory") for root in self._named if os.path.isdir(root))
+        with self._db:
+            if not self.rows:
+                self._db.execute("DELETE FROM named")
+            self._db.executemany("INSERT OR IGNORE INTO named VALUES (?, ?)", ((os.fsencode(path), now) for path, now in files.items()))
+        earlier = {os.fsdecode(path): old for path, old in self._db.execute("SELECT * FROM named WHERE stamp != ''")}
+        roots = earlier.keys() & self._named
+        return self._shown(path for path, old in earlier.items()
+                           if _is_within(path, roots) and stamp(path) != old and not _is_within(path, self._item_paths))
+
+    def _forget(self, paths: Iterable[str]) -> None:
+        self._db.executemany("UPDATE named SET stamp = '' WHERE path = ?", ([os.fsencode(path)] for path in paths))
+
+    def _note_written(self) -> None:
+        """What has changed during the run counts as an output."""
+        self._forget(root for root, files in self._named.items() if _snapshot(root) != files)
+        self._insert_reads(None, [(path, None) for path, first in self._live.items() if version(path, True) != first])
+
+    def get(self, key: bytes) -> Record:
+        row = self._db.execute("SELECT payload, stdout, stderr FROM results WHERE rowid = ? AND key = ? AND code = ?",
+                               (self.rows[key], key, self._code)).fetchone()
+        if row is None:
+            raise SheafError("cannot resume: a map with other code has replaced the results of this key meanwhile\n"
+                             "give each map its own key")
+        return Record(0, *row)
+
+    def put(self, outcomes: Iterable[Outcome], imported: dict[str, bytes]) -> None:
+        """Keeps the records of a batch, and empties imported. After Ctrl-C in here, the next call makes up for what all items share."""
+        common: set[tuple[str, str | None]] = set()
+        with self._db:
+            for key, record, paths, edited in outcomes:
+                own = self._take_reads(record.reads, paths, common) if record.reads else []
+                if key is None:
+                    continue
+                with contextlib.suppress(sqlite3.DataError, OverflowError):  # beyond 1 GB; it runs again
+                    self._db.execute("INSERT INTO results VALUES (?, ?, ?, ?, ?)", (key, self._code, *record[1:4]))
+                    if edited:
+                        self._db.execute("INSERT INTO edited VALUES (?, ?)", (key, self._code))
+                    files = dict.fromkeys(paths, "") | {name: stamp(name) for name in self._files(record)}
+                    self._db.executemany("INSERT INTO files VALUES (?, ?, ?)", ((key, os.fsencode(name), files[name]) for name in files))
+                    self._insert_reads(key, own)
+            self._insert_reads(None, common - self._common)
+            self._db.executemany("INSERT OR IGNORE INTO imported VALUES (?, ?)",
+                                 ((os.fsencode(name), imported[name] or self._imported(name)) for name in imported))
+            if self._first:  # the run may be killed before close
+                self._note_written()
+        self._first = False
+        self._common |= common
+        imported.clear()
+
+    def _take_reads(self, report: bytes, of_item: list[str], common: set[tuple[str, str | None]]) -> list[tuple[str, str]]:
+        """Returns the files that only this item depends on, and adds the rows for all items. Those of items are compared anyway."""
+        own, shared, written = pickle.loads(report)
+        own, shared = ([self._locate(*row) for row in rows] for rows in (own, shared))
+        item_paths = set(map(self._absolute, of_item))
+        if seen := self._unseen.intersection(path for path, _ in own):
+            self._forget(seen)
+        own = [row for row in own if not _is_within(row[0], item_paths)]
+        common.update(row for row in shared if not _is_within(row[0], self._item_paths))
+        common.update((self._absolute(name), None) for name in written)
+        common.update((path, None) for path, now in own + shared if now.startswith(LIVE) and self._live.setdefault(path, now) != now)
+        return list(own)
+
+    def _locate(self, name: str, theirs: str) -> tuple[str, str]:
+        """Returns the path and the version here of what a call has read. A node has files of its own, and copies have other times."""
+        path = self._absolute(name)
+        of_project = not os.path.isabs(name) or _is_within(path, {self._cwd})
+        valid = self._same_machine or of_project and (self._in_place or theirs.startswith(CONTENT))
+        return path, theirs if valid else self._local_version(path, theirs.startswith(LIVE))
+
+    def _insert_reads(self, key: bytes | None, rows: Iterable[tuple[str, str | None]]) -> None:
+        if rows:
+            self._db.executemany("INSERT INTO reads VALUES (?, ?, ?)", ((key, os.fsencode(path), now) for path, now in rows))
+
+    def _files(self, record: Record) -> list[str]:
+        """Returns the files that a result names. Those of a directory that many results name count only for the first."""
+        try:
+            paths = named_files(pickle.loads(record.payload)) if len(record.payload) <= _MAX_SEARCHED_BYTES else []
+        except Exception:  # that is reported at the item's turn
+            return []
+        files = [name for path in paths for name in ([path] if path in self._directories else tree(path))]
+        self._directories.update(filter(os.path.isdir, paths))
+        return files
+
+    def close(self) -> None:
+        with contextlib.closing(self._db), self._db:
+            self._note_written()
+
+
+def _is_within(path: str, roots: Container[str]) -> bool:
+    while roots and path not in roots and path != (parent := os.path.dirname(path)):
+        path = parent
+    return path in roots
+
+
+def _snapshot(root: str) -> dict[str, str]:
+    """Returns the stamp of a file, or those of the first files of a directory, without hidden ones and code."""
+    paths, left = [root] if os.path.isfile(root) else [], _MAX_WALKED_ENTRIES
+    for parent, directories, files in os.walk(root, followlinks=True):
+        directories[:] = sorted(name for name in directories if not name.startswith((".", "__pycache__")))
+        paths += [os.path.join(parent, name) for name in sorted(files)[:left] if name[0] != "."]
+        if (left := left - len(files) - 1) <= 0:
+            break
+    return {path: stamp(path) for path in paths if not path.endswith(".py")}

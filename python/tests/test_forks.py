@@ -1,0 +1,82 @@
+"""Forked children, and iterators and executors that are left to the garbage collector."""
+
+import json
+import os
+import sys
+import types
+from pathlib import Path
+
+import sheaf
+from conftest import processes, run_script, start_script, wait_until, write
+
+
+def test_child_of_a_call():
+    def work(x):
+        if not (pid := os.fork()):
+            return sys.exit(x) if x else None
+        return os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
+
+    assert list(sheaf.map(work, range(4), batch_size=4, timeout=20)) == [0, 1, 2, 3]
+
+
+def test_child_of_the_caller():
+    assert run_script("""
+        import os, sheaf, sys, time
+        def work(x):
+            while x and not os.path.exists("go"):
+                time.sleep(0.01)
+            return x
+        results, pool = sheaf.map(work, range(3), resume="v1"), sheaf.Executor(1)
+        next(results)
+        if not os.fork():
+            print(pool.submit(abs, -5).result(20))
+            try:
+                next(results)
+            except sheaf.SheafError as error:
+                print("forked" in str(error))
+            sys.exit()
+        os.wait()
+        open("go", "w").close()
+        print(*results, pool.submit(abs, -6).result())
+        """) == "5\nTrue\n1 2 6\n"
+
+
+def test_child_keeps_no_tasks_alive():
+    process = start_script("""
+        import os, sheaf, time
+        results = sheaf.map(os.system, ["touch started; sleep 1000"])
+        if os.fork():
+            open("forked", "w").close()
+        while not os.path.exists("go"):
+            time.sleep(0.01)
+        os._exit(0)
+        """)
+    try:
+        wait_until(lambda: Path("started").exists() and Path("forked").exists(), "start")
+        process.kill()
+        wait_until(lambda: all(b"main.py" in command for command in processes()), "end of the tasks")
+    finally:
+        write("go")
+        process.communicate()
+
+
+def test_iterator_that_the_reader_collects(monkeypatch):
+    def loads(line):
+        if held and b'"stdout"' in line:  # more output follows than a pipe holds
+            held.clear()
+        return json.loads(line)
+
+    held = []
+    monkeypatch.setattr("sheaf._session.json", types.SimpleNamespace(dumps=json.dumps, loads=loads))
+    results = sheaf.map(lambda x: x and os.system("until [ -e go ]; do sleep 0.01; done; seq 500000"), range(2))
+    next(results)
+    held.append(results)
+    del results
+    write("go")
+    wait_until(lambda: not processes(), "end of the run")
+
+
+def test_dropped_executor():
+    future = sheaf.Executor(1).submit(abs, -1)
+    assert future.result() == 1
+    wait_until(lambda: not processes(), "end of the workers")

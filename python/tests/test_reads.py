@@ -1,0 +1,127 @@
+"""The files that calls open by computed paths."""
+
+import contextlib
+import functools
+import os
+import sqlite3
+import subprocess
+import tempfile
+from pathlib import Path
+
+import sheaf
+from conftest import write
+
+
+def resumer(function, items, **options):
+    """Returns a function that resumes a map, and returns its results and the items that have run."""
+    def run():
+        results = list(sheaf.map(function, items, resume="v1", jobs=1, **options))
+        ran = [item for item, result in zip(items, results) if result[1] not in seen]
+        seen.update(token for _, token in results)
+        return [value for value, _ in results], "".join(map(str, ran))
+
+    seen = set()
+    return run
+
+
+def test_files_of_each_call_and_of_all(on, capsys):
+    class Work:
+        def __init__(self):
+            self.unit = Path("conf" + ".txt").read_text()
+
+        def __call__(self, item):
+            return Path(f"{item}.meta").read_text() + self.unit, os.urandom(8)
+
+    for name in "a.meta", "b.meta", "c.meta", "conf.txt":
+        write(name, name[0])
+    run = resumer(Work, "abc", on=on)
+    assert run() == (["ac", "bc", "cc"], "abc")
+    write("b.meta", "B")
+    write("conf.txt", "c")  # the same content
+    assert run() == (["ac", "Bc", "cc"], "b")
+    assert "changed run again: ['b.meta']" in capsys.readouterr().err
+    write("conf.txt", "C")
+    assert run() == (["aC", "BC", "cC"], "abc")
+
+
+def test_cached_file_counts_for_later_calls():
+    @functools.cache
+    def table(name):
+        return Path(name + ".txt").read_text()
+
+    write("x.txt", "1")
+    write("y.txt", "2" * 300_000)
+    run = resumer(lambda i: (table("xxyy"[i])[:1], os.urandom(8)), range(4))
+    assert run() == (list("1122"), "0123")
+    write("y.txt", "3" * 300_001)
+    assert run() == (list("1133"), "0123")
+
+
+def test_listing_database_and_missing_file():
+    def work(item):
+        with contextlib.suppress(FileNotFoundError):
+            open(f"{item}.option").close()
+        return (len(os.listdir(f"{item}.d")), len(sqlite3.connect(f"{item}.db").execute("SELECT * FROM t").fetchall())), os.urandom(8)
+
+    def execute(name, statement):
+        with contextlib.closing(sqlite3.connect(name)) as db:
+            db.executescript(statement)
+
+    for item in "abcd":
+        os.mkdir(item + ".d")
+        execute(item + ".db", "CREATE TABLE t (a)")
+    run = resumer(work, "abcd")
+    run()
+    write("a.d/new")
+    execute("b.db", "INSERT INTO t VALUES (1)")
+    write("c.option")
+    assert run() == ([(1, 0), (0, 1), (0, 0), (0, 0)], "abc")
+
+
+def test_outputs_do_not_count(capsys):
+    def work(item):
+        os.listdir("out")
+        with contextlib.suppress(FileNotFoundError):
+            Path("count").read_text()
+        Path("count.new").write_text(item)
+        os.replace("count.new", "count")
+        with contextlib.closing(sqlite3.connect("log.db")) as db:
+            db.executescript("CREATE TABLE IF NOT EXISTS t (a); INSERT INTO t VALUES (1)")
+        with tempfile.TemporaryDirectory() as directory:
+            subprocess.run(["touch", directory + "/made", "out/" + item])
+            return Path(directory, "made").read_text() + Path("out", item).read_text(), os.urandom(8)
+
+    os.mkdir("out")
+    run = resumer(work, "ab")
+    assert (run()[1], run()[1], capsys.readouterr().err) == ("ab", "", "")
+
+
+def test_edit_in_place_is_not_repeated_for_a_changed_file(capsys):
+    write("a", "a")
+    for suffix in "122":
+        write("suffix.txt", suffix)
+        list(sheaf.map(lambda path: path.write_text(path.read_text() + Path("suffix" + ".txt").read_text()), [Path("a")], resume="v1"))
+    assert (Path("a").read_text(), capsys.readouterr().err.count("touch them")) == ("a1", 2)
+
+
+def test_what_a_call_misses(on, capsys):
+    def work(name):
+        try:
+            return bool(os.listdir(name) if name == "dir" else Path(name).read_text())
+        except FileNotFoundError:
+            return False
+
+    write(".gitignore", "file\ndir/")
+    for name in "file", "dir/a", "sent":
+        write(name, "x")
+    names = ["file", "dir", "sent", "nowhere"]
+    missed = [name for name, found in zip(names[:-1], list(sheaf.map(work, names, on=on))) if not found]
+    warned = [line.split("'")[1] for line in capsys.readouterr().err.splitlines() if "a call has looked for" in line]
+    assert warned == missed == ([] if on in ("local", "slurm") else ["file", "dir"])
+
+
+def test_other_working_directory(capsys, monkeypatch):
+    os.mkdir("below")
+    results = sheaf.map(lambda name: Path(name).touch() or name, ["a"], resume="v1")
+    monkeypatch.chdir("below")
+    assert list(results) == ["a"] and "resume keeps no results" in capsys.readouterr().err
