@@ -86,3 +86,27 @@ func TestModesApplyToTheUser(t *testing.T) {
 		must(t, src.Close())
 	}
 }
+
+// TestReplacedDirectoryIsRejected: a source is checked once for a run. A link that replaced it, or its parent, led out of the roots.
+func TestReplacedDirectoryIsRejected(t *testing.T) {
+	for _, replaced := range []string{"/a", "/a/in"} {
+		root, outside := t.TempDir(), t.TempDir()
+		writeFile(t, root+"/a/in/x", "public\n")
+		writeFile(t, outside+"/a/in/x", "secret\n")
+		src, err := source.Open(root+"/a/in", source.Config{Files: []source.Root{{Path: root}}})
+		must(t, err)
+		must(t, os.Rename(root+replaced, root+"/moved"))
+		must(t, os.Symlink(outside+replaced, root+replaced))
+		inputs := []Input{{Name: "in", Mount: "/in", Source: src}}
+		if _, err := (&Stager{Links: true}).Whole(t.Context(), inputs); sheaf.ClassOf(err) != sheaf.Conflict {
+			t.Errorf("%s, mounted: got %v, want a conflict", replaced, err)
+		}
+		all := sheaf.Shard{Data: []sheaf.Datum{{Atoms: []sheaf.Atom{{Input: "in", Path: "/in", Dir: true}}}}}
+		for _, s := range []Stager{{}, {Links: true}} {
+			if _, err := s.Stage(t.Context(), t.TempDir(), all, inputs); sheaf.ClassOf(err) != sheaf.Conflict {
+				t.Errorf("%s, links %t: got %v, want a conflict", replaced, s.Links, err)
+			}
+		}
+		must(t, src.Close())
+	}
+}

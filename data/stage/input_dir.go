@@ -40,8 +40,8 @@ func newInputDir(in Input, host string) (*inputDir, error) {
 	var err error
 	if root, ok := in.Source.Local(""); ok {
 		input.root = root
-		if input.rootFD, err = unix.Open(root, unix.O_PATH|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0); err != nil {
-			return nil, fmt.Errorf("open input %q: %w", in.Name, &os.PathError{Op: "open", Path: root, Err: err})
+		if input.rootFD, err = in.openRoot(root); err != nil {
+			return nil, err
 		}
 	}
 	const flags = unix.O_PATH | unix.O_DIRECTORY | unix.O_NOFOLLOW | unix.O_CLOEXEC

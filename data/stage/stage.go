@@ -136,6 +136,11 @@ func (s *Stager) Whole(ctx context.Context, inputs []Input) (*Tree, error) {
 		if !ok || !s.Links {
 			return nil, sheaf.Unsupported.Errorf("input %q cannot be mounted directly", in.Name).WithField("input." + in.Name)
 		}
+		fd, err := in.openRoot(root)
+		if err != nil {
+			return nil, err
+		}
+		closeDir(fd)
 		if err := in.checkMount(ctx, s.Unprivileged); err != nil {
 			return nil, err
 		}
