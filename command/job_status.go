@@ -40,7 +40,7 @@ func (e *env) jobStatus() *cobra.Command {
 			progress.FetchLogGaps(ctx, client, &s)
 			ok, err := e.ui.Encode(s, string(s.ID))
 			if !ok {
-				progress.PrintStatus(e.ui, s, e.conn.RunArgs(s.ID))
+				progress.PrintStatus(e.ui, s, e.conn.RunArgs(s.ID), nodeLabeler(ctx, client))
 			}
 			return errors.Join(err, outcome)
 		})
@@ -52,6 +52,18 @@ func (e *env) jobStatus() *cobra.Command {
 		}
 	}
 	return c
+}
+
+// nodeLabeler returns a function that names a node. A token need not be allowed to read nodes, so after an error it shows only IDs.
+func nodeLabeler(ctx context.Context, client *api.Client) func(sheaf.NodeID) string {
+	var err error
+	return func(id sheaf.NodeID) string {
+		var n sheaf.Node
+		if err == nil && !sheaf.IsRegionNode(id) {
+			n, _, err = client.Node(ctx, string(id), api.Read{})
+		}
+		return output.NodeLabel(n.Name, id)
+	}
 }
 
 // briefStatus returns the word that Snakemake expects for a status. A run that waits is running, and a cancelled one has failed.

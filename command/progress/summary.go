@@ -68,8 +68,11 @@ func PrintOutcome(ui *output.UI, w io.Writer, s sheaf.RunSummary, runArgs string
 	}
 }
 
-// PrintStatus prints the state of a run to stdout. runArgs is as for PrintOutcome.
-func PrintStatus(ui *output.UI, s sheaf.RunSummary, runArgs string) {
+// longRunning is how long a partition must have run before a status lists it among the longest.
+const longRunning = 10 * time.Second
+
+// PrintStatus prints the state of a run to stdout. runArgs is as for PrintOutcome. nodeLabel returns how to name a node.
+func PrintStatus(ui *output.UI, s sheaf.RunSummary, runArgs string, nodeLabel func(sheaf.NodeID) string) {
 	w := ui.Stdout
 	if s.Status.Terminal() {
 		PrintOutcome(ui, w, s, runArgs)
@@ -86,15 +89,14 @@ func PrintStatus(ui *output.UI, s sheaf.RunSummary, runArgs string) {
 		ui.Println(line)
 	}
 	for _, p := range s.Slowest {
-		if p.Started != nil {
-			ui.Printf("slow: %s/%d running for %s on %s\n",
-				s.ID, p.Index, output.Duration(time.Since(*p.Started)), sheaf.NameOfNode(p.Node))
+		if p.Started != nil && time.Since(*p.Started) >= longRunning {
+			ui.Printf("longest: %s/%d running for %s on %s\n", s.ID, p.Index, output.Duration(time.Since(*p.Started)), nodeLabel(p.Node))
 		}
 	}
 	if r := s.Reduce; r != nil {
 		ui.Printf("reduce: %s, attempt %d", r.State, r.Attempt)
 		if r.Node != "" {
-			ui.Printf(" on %s", sheaf.NameOfNode(r.Node))
+			ui.Printf(" on %s", nodeLabel(r.Node))
 		}
 		ui.Println()
 	}
