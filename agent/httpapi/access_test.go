@@ -284,6 +284,13 @@ func TestNamespacesAreIsolated(t *testing.T) {
 	if _, err := red.Namespace(ctx, "blue"); sheaf.ClassOf(err) != sheaf.NotFound {
 		t.Errorf("namespace blue as red: got %v, want not found", err)
 	}
+	for _, name := range []string{"blue", "green"} { // only blue exists
+		want := fmt.Sprintf(`there is no namespace \"%s\" that the token may read`, name)
+		if status, _, body := s.callAs("GET", "/v1/quota/"+name, "", redToken); status != http.StatusNotFound ||
+			!strings.Contains(body, want) || !strings.Contains(body, "known: red; `agent acl token self`") {
+			t.Errorf("quota of %s as red: got %d %s, want 404 and a hint about the token", name, status, body)
+		}
+	}
 	// A caller that may only read the run is told that it lacks the capability.
 	status, _, body := s.callAs("POST", "/v1/job/red-1/stop?namespace=red", "{}", readerToken)
 	if status != http.StatusForbidden || !strings.Contains(body, "submit-jobs") {

@@ -91,7 +91,8 @@ func (a *API) deleteNamespace(ctx context.Context, in *NamespaceParams) (*struct
 	return nil, err
 }
 
-// unknownNamespaceError returns the error for a namespace that does not exist. It lists those that the caller may see.
+// unknownNamespaceError returns the error for a namespace that does not exist, or that the caller may not read. In that case it is the same
+// whether the namespace exists or not. It lists those that the caller may see.
 func (a *API) unknownNamespaceError(ctx context.Context, snap *state.Snapshot, name string) error {
 	var known []string
 	for n := range snap.Namespaces() {
@@ -101,6 +102,10 @@ func (a *API) unknownNamespaceError(ctx context.Context, snap *state.Snapshot, n
 	}
 	if len(known) > maxListedNamespaces {
 		known = append(known[:maxListedNamespaces], fmt.Sprintf("and %d more", len(known)-maxListedNamespaces))
+	}
+	if checkNamespace(ctx, name) != nil {
+		return sheaf.NotFound.Errorf("there is no namespace %q that the token may read", name).WithField("namespace").
+			WithHint("known: " + cmp.Or(strings.Join(known, ", "), "none") + "; `agent acl token self` shows what the token may do")
 	}
 	return sheaf.NotFound.Errorf("there is no namespace %q", name).WithField("namespace").
 		WithHint("known: " + strings.Join(known, ", ") + "; `agent namespace apply` creates one")
