@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/server/leader"
+	"github.com/sheaf-run/agent/server/scheduler"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -25,7 +26,12 @@ func (s *Server) Progress(id sheaf.RunID) Progress {
 func computeProgress(t *leader.Term, snap *state.Snapshot, r *state.Run) Progress {
 	m := t.Tracker.Progress(r.ID, time.Now())
 	p := Progress{Rate: m.Rate, Running: m.Running}
-	_, p.Waiting = t.Evaluator.Explain(snap, r)
+	var nodes scheduler.Explanation
+	nodes, p.Waiting = t.Evaluator.Explain(snap, r)
+	// A run that has only just been placed does not wait yet.
+	if running := m.Running.Len(); r.Counts().Assigned > running && running+len(p.Waiting) > 0 {
+		p.Waiting = append(p.Waiting, describeAvoided(snap, nodes)...)
+	}
 	for _, x := range m.Slowest {
 		if r.Partitions == nil || x.Partition >= r.Partitions.Len() {
 			continue
@@ -44,6 +50,21 @@ func computeProgress(t *leader.Term, snap *state.Snapshot, r *state.Run) Progres
 		p.ETA, p.ETALow, p.ETAHigh = true, roundETA(low), roundETA(high)
 	}
 	return p
+}
+
+// maxAvoidedListed is how many avoided nodes the progress of a run names.
+const maxAvoidedListed = 3
+
+// describeAvoided says why nodes get less of a run's work, which may be queued on others while they are idle.
+func describeAvoided(snap *state.Snapshot, e scheduler.Explanation) (lines []string) {
+	for _, reason := range e.Preferred {
+		for _, id := range reason.Nodes {
+			if n := snap.Node(id); reason.Code == scheduler.Failing && n != nil && n.Remote == "" && len(lines) < maxAvoidedListed {
+				lines = append(lines, "node "+n.Name+": "+reason.Text)
+			}
+		}
+	}
+	return lines
 }
 
 // incompleteConflictsWarning is the warning for a run with more outputs than the leader compares during the run.
