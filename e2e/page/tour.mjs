@@ -416,6 +416,16 @@ const steps = {
     await waitForText(row(page, 'client-1'), 'ready');
   },
 
+  async 'a run that a limit holds back in part waits, too'() {
+    shell('agent quota apply default -limit cores=1; agent job run -id limited-1 -detach -cores 1 -count 2 -- sleep 600');
+    try {
+      const page = await open('/ui/cluster');
+      await waitForText(page.getByRole('listitem').filter({ hasText: 'limited-1' }), /waits for the quota.*limited-1 \(1 core/);
+    } finally {
+      shell('agent job stop limited-1; agent quota delete default');
+    }
+  },
+
   async 'the page says when it is out of date, and recovers'() {
     const page = await open('/ui/run/tables');
     await waitForText(page, '5 of 5');

@@ -17,8 +17,8 @@ import { duration, parseBytes, pluralize, number, oneLine, size } from '../forma
 const perPage = 50;
 /** Milliseconds between reads of things that seldom change. */
 const slowInterval = 5000;
-/** The runs of which no partition is on a node, and how many of them are explained. */
-const unplaced = 'partitions.assigned + partitions.running == 0', maxExplained = 5;
+/** The runs that have partitions to place, or none on a node, and how many of them are explained. */
+const unplaced = 'partitions.pending > 0 || partitions.assigned + partitions.running == 0', maxExplained = 5;
 
 /** @param {import('../types').ViewContext} place */
 export function view({ root, query, signal }) {
