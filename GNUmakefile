@@ -146,10 +146,10 @@ windows-test: build ## run the Windows command line under Wine, against a local 
 	@./e2e/wine/install
 	$(GO) run ./e2e/wine -agent bin/agent
 
-cluster-test: system-packages ## test three servers and five clients under every fault; takes an hour or two
+cluster-test: system-packages ## test three servers and five clients under every fault; takes about an hour
 	$(AS_ROOT) $(LONG_TEST) -timeout 4h ./e2e/cluster -long -logs $(CURDIR)/bin/logs
 
-region-test: system-packages ## test three regions 80 ms apart under partitions, delays and kills; takes minutes
+region-test: system-packages ## test three regions 80 ms apart under partitions, delays and kills; takes about half an hour
 	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/regions -long -logs $(CURDIR)/bin/logs
 
 remote-test: system-packages ## compare 1,000 random commands on this machine and with -on cluster; takes minutes
