@@ -34,6 +34,7 @@ type Builder struct {
 	files fileFlags
 	vars  variableFlags
 
+	dir         *specDir // of the jobspec, if its scripts are searched
 	unsentFiles []string // named by the job's arguments, but not sent with it
 	fileHints   []string // about the job's program
 }

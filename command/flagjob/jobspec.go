@@ -88,6 +88,11 @@ func (b *Builder) LoadAll(ctx context.Context, path string, local bool) ([]*shea
 		return nil, FormatDiagnostics(err)
 	}
 	b.flags.jobspec = &src
+	if b.dir = nil; local || slices.ContainsFunc(jobs, hasShell) {
+		if b.dir, err = b.newSpecDir(src, jobs, local); err != nil {
+			return nil, exit.Usagef("%v", err)
+		}
+	}
 	for _, job := range jobs {
 		if err := b.readJobFiles(ctx, job, src, opts); err != nil && len(jobs) > 1 {
 			return nil, exit.Errorf(exit.Code(err), "job %q: %s", job.Name, output.WithHint(err))
@@ -97,6 +102,8 @@ func (b *Builder) LoadAll(ctx context.Context, path string, local bool) ([]*shea
 	}
 	return jobs, nil
 }
+
+func hasShell(job *sheaf.Job) bool { return slices.ContainsFunc(jobTasks(job), jobspec.IsShell) }
 
 // readJobFiles adds the files next to a jobspec that its job refers to.
 func (b *Builder) readJobFiles(ctx context.Context, job *sheaf.Job, src jobspec.Source, opts jobspec.Options) error {

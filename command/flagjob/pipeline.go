@@ -60,62 +60,66 @@ var (
 	pythonImport = regexp.MustCompile(`(?:\bfrom\s+([\w.]+)\s+)?\bimport\s+(\([^)]*\)|[\w., ]+)|\s-m\s+([\w.]+)`)
 )
 
-// attachScriptFiles adds the files next to a jobspec that the arguments of a task name, and those that its scripts name or import in
-// turn. The task finds them under their relative paths, and reuse compares them.
+// attachScriptFiles adds the files next to a jobspec that the arguments of a task name, and those that these name or import in turn. The
+// task finds them under their relative paths, and reuse compares them.
 func (b *Builder) attachScriptFiles(j *sheaf.Job, t *sheaf.Task, src jobspec.Source) error {
-	skip := []string{filepath.Base(src.Name)} // editing one job must not affect the others
-	if jobspec.IsShell(t) {
-		for _, in := range j.Inputs {
-			skip = append(skip, in.Name)
-		}
-		for _, out := range j.Outputs {
-			skip = append(skip, out.Name)
-		}
-	}
+	skip := append(linkNames(j, t), filepath.Base(src.Name)) // editing one job must not affect the others
 	args, _ := t.Config["args"].([]any)
-	names := namedPaths(".", fmt.Sprintln(args...))
-	var globs, created []string
-	addGlobs := func(dir, text string) {
-		g, c := scriptGlobs(dir, text)
-		globs, created = append(globs, g...), append(created, c...)
-	}
+	refs := references{root: src.Dir}
+	refs.addCode(".", strings.Join(taskArgv(t), " "), callChain)
 	for _, arg := range args {
-		names = append(names, path.Clean(fmt.Sprint(arg)))
-		addGlobs(".", strings.ReplaceAll(fmt.Sprint(arg), "$${", "${"))
+		refs.addScript(".", strings.ReplaceAll(fmt.Sprint(arg), "$${", "${"), true)
 	}
-	results := relativeDir(src.Dir, b.ResultDir)
-	skipped := func(name string) bool { // by a glob
-		within := func(dir string) bool { return sheaf.PathWithin("/"+name, "/"+dir) }
-		return slices.ContainsFunc(skip, within) || slices.ContainsFunc(created, within) || results != "" && within(results)
+	refs.names = namedPaths(".", fmt.Sprintln(args...))
+	for _, arg := range args {
+		refs.names = append(refs.names, path.Clean(fmt.Sprint(arg)))
 	}
 	warn := func(name string) {
-		b.UI.Warnf("job %q names %s, which cannot be sent with it\nmake it an input, or write its absolute path", j.Name, name)
-		skip = append(skip, name)
+		b.UI.Warnf("job %q names %s, which cannot be sent with it\nmake it an input, or write its absolute path",
+			j.Name, output.Escape(name))
+	}
+	tried, warned := map[string]bool{}, false
+	tryGlob := func(glob string, guess bool) {
+		skipped := func(name string) bool {
+			return enclosing(skip, name) != "" || refs.creates(name, guess) || b.dir.withholds(j, name, glob, guess)
+		}
+		key := fmt.Sprint(guess, glob)
+		switch {
+		case tried[key] || !filepath.IsLocal(glob) || glob == "." || skipped(glob) || attachGlob(t, src.Dir, glob, skipped):
+		case !guess:
+			warn(glob)
+			skip = append(skip, glob)
+		case !warned: // a table may name thousands
+			warn(glob)
+			warned = true
+		}
+		tried[key] = true
 	}
 	var linked linkedScripts
 	for scanned := 0; ; {
 		for ; scanned < len(t.Files); scanned++ {
 			if f := t.Files[scanned]; bytes.HasPrefix(f.Data, []byte("#!")) || isScript(filepath.Join(src.Dir, f.Path)) {
 				linked.add(src.Dir, f.Path)
-				names = append(names, namedPaths(path.Dir(f.Path), string(f.Data))...)
-				if ext := path.Ext(f.Path); ext == ".sh" || ext == ".bash" || shellScript.Match(f.Data) {
-					addGlobs(path.Dir(f.Path), string(f.Data))
-				}
+				refs.addScript(path.Dir(f.Path), string(f.Data), isShellScript(f))
+			} else if mayNameFiles(f.Path, f.Data) && !b.dir.IsSecret(f.Path) {
+				refs.addText(path.Dir(f.Path), string(f.Data))
 			}
 		}
-		if len(names) == 0 { // globs and directories get the space that single files leave
-			if len(globs) == 0 {
+		if len(refs.names) == 0 { // globs and directories get the space that single files leave, and guesses come last
+			switch {
+			case len(refs.globs) > 0:
+				tryGlob(refs.globs[0], false)
+				refs.globs = refs.globs[1:]
+			case len(refs.guesses) > 0:
+				tryGlob(refs.guesses[0], true)
+				refs.guesses = refs.guesses[1:]
+			default:
 				return nil
-			}
-			glob := globs[0]
-			globs = slices.DeleteFunc(globs, func(other string) bool { return other == glob })
-			if filepath.IsLocal(glob) && glob != "." && !skipped(glob) && !attachGlob(t, src.Dir, glob, skipped) {
-				warn(glob)
 			}
 			continue
 		}
-		name := names[0]
-		names = names[1:]
+		name := refs.names[0]
+		refs.names = refs.names[1:]
 		top, _, _ := strings.Cut(name, "/")
 		if !filepath.IsLocal(name) || slices.Contains(skip, top) || slices.Contains(skip, name) ||
 			slices.ContainsFunc(t.Files, func(f sheaf.JobFile) bool { return f.Path == name }) {
@@ -129,6 +133,7 @@ func (b *Builder) attachScriptFiles(j *sheaf.Job, t *sheaf.Task, src jobspec.Sou
 		case err != nil || !info.Mode().IsRegular():
 		case info.Size() > jobspec.MaxFileBytes || inVirtualEnv(hostPath):
 			warn(name)
+			skip = append(skip, name)
 		default:
 			files, err := readFiles(hostPath, name)
 			if err != nil {
@@ -137,6 +142,11 @@ func (b *Builder) attachScriptFiles(j *sheaf.Job, t *sheaf.Task, src jobspec.Sou
 			t.Files = append(t.Files, files[0])
 		}
 	}
+}
+
+func isShellScript(f sheaf.JobFile) bool {
+	ext := path.Ext(f.Path)
+	return ext == ".sh" || ext == ".bash" || shellScript.Match(f.Data)
 }
 
 // namedPaths returns the paths that a script in dir may refer to, as files or as Python modules.

@@ -17,7 +17,7 @@ import (
 func TestScriptFilesAreAttached(t *testing.T) {
 	dir := t.TempDir()
 	for name, content := range map[string]string{
-		"p.hcl": "", "unused.py": "", "my table.txt": "unused.py",
+		"p.hcl": "", "unused.py": "", "my table.txt": "unused",
 		"src/main.py":         "# see p.hcl; nothing is unused\nimport os, helper\nfrom pkg.sub import (\n  a,\n)\n",
 		"src/helper.py":       "import main",
 		"src/pkg/__init__.py": "", "src/pkg/b.py": "", "src/pkg/sub/a.py": "from ..b import x",
@@ -32,9 +32,7 @@ func TestScriptFilesAreAttached(t *testing.T) {
 	}
 	job := &sheaf.Job{Task: sheaf.Task{Driver: "exec", Config: map[string]any{"args": []any{"-c", "python ./src/main.py <'my table.txt'"}}}}
 	b := &Builder{UI: &output.UI{Stderr: io.Discard}}
-	if err := b.attachScriptFiles(job, &job.Task, jobspec.Source{Name: "p.hcl", Dir: dir}); err != nil {
-		t.Fatal(err)
-	}
+	attach(t, b, dir, job)
 	var got []string
 	for _, f := range job.Task.Files {
 		got = append(got, f.Path)
@@ -77,9 +75,7 @@ func TestGlobsAndDirectoriesAreAttached(t *testing.T) {
 		var stderr strings.Builder
 		job := &sheaf.Job{Task: sheaf.Task{Driver: "exec", Config: map[string]any{"args": []any{"-c", script}}}}
 		b := &Builder{UI: &output.UI{Stderr: &stderr}, ResultDir: filepath.Join(dir, "out")}
-		if err := b.attachScriptFiles(job, &job.Task, jobspec.Source{Name: "p.hcl", Dir: dir}); err != nil {
-			t.Fatal(err)
-		}
+		attach(t, b, dir, job)
 		var got []string
 		for _, f := range job.Task.Files {
 			got = append(got, f.Path)
@@ -90,5 +86,17 @@ func TestGlobsAndDirectoriesAreAttached(t *testing.T) {
 		if strings.Join(got, " ") != want {
 			t.Errorf("%s: got %q, want %q", script, got, want)
 		}
+	}
+}
+
+func attach(t *testing.T, b *Builder, dir string, job *sheaf.Job) {
+	t.Helper()
+	src := jobspec.Source{Name: "p.hcl", Dir: dir}
+	var err error
+	if b.dir, err = b.newSpecDir(src, []*sheaf.Job{job}, true); err == nil {
+		err = b.attachScriptFiles(job, &job.Task, src)
+	}
+	if err != nil {
+		t.Fatal(err)
 	}
 }

@@ -115,7 +115,7 @@ func attachGlob(t *sheaf.Task, dir, glob string, skipped func(name string) bool)
 				files, size = append(files, f), size+len(f.Data)
 			}
 		}
-		if len(files) > jobspec.MaxFiles || size > jobspec.MaxFileBytes {
+		if len(files) > len(t.Files) && (len(files) > jobspec.MaxFiles || size > jobspec.MaxFileBytes) {
 			return fs.ErrInvalid
 		}
 		return nil

@@ -195,6 +195,7 @@ func (b *Builder) WarnJob(job *sheaf.Job) {
 	}
 	for _, t := range jobTasks(job) {
 		warnings = append(warnings, scriptWarnings(job, t, values, displayName)...)
+		warnings = append(warnings, linkWarnings(job, t)...)
 	}
 	b.UI.Warn(warnings...)
 }

@@ -36,7 +36,7 @@ type Pipeline struct {
 	edits map[string]editWatch // by job; only if Local
 }
 
-// Prepare selects the jobs of -only, sets their parameters, and warns about likely errors.
+// Prepare selects the jobs of -only, sets their parameters, and reports likely errors and the files that tasks do not see.
 func Prepare(b *flagjob.Builder, all []*sheaf.Job, only []string) ([]*sheaf.Job, error) {
 	jobs, err := Select(all, only)
 	if err != nil {
@@ -46,6 +46,7 @@ func Prepare(b *flagjob.Builder, all []*sheaf.Job, only []string) ([]*sheaf.Job,
 	for _, job := range jobs {
 		b.WarnJob(job)
 	}
+	b.HintUnseen(jobs)
 	return b.Params.ApplyAll(jobs)
 }
 

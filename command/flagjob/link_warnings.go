@@ -1,0 +1,100 @@
+package flagjob
+
+import (
+	"fmt"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"mvdan.cc/sh/v3/syntax"
+
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// treeProgram is a program that takes a symbolic link to a directory for a file. The patterns match its arguments, each after a space.
+type treeProgram struct {
+	affected, follows *regexp.Regexp
+	flag              string
+	hasTarget         bool // as its last argument, where a link is followed
+}
+
+var treePrograms = map[string]treeProgram{
+	"find":  {regexp.MustCompile(``), regexp.MustCompile(` -([LH]|follow)\b`), "-L", false},
+	"du":    {regexp.MustCompile(``), regexp.MustCompile(` -\w*[LHD]| --dereference`), "-L", false},
+	"ls":    {regexp.MustCompile(` -\w*l`), regexp.MustCompile(` -\w*[LHd]| --dereference`), "-L", false},
+	"cp":    {regexp.MustCompile(` -\w*[rRa]| --(recursive|archive)`), regexp.MustCompile(` -\w*[LH]| --dereference`), "-L", true},
+	"rsync": {regexp.MustCompile(``), regexp.MustCompile(` -\w*[Lk]| --copy-(dir|unsafe-)?links`), "-L", true},
+	"tar": {regexp.MustCompile(`(^ | -)[a-zA-Z]*[cru]| --(create|append|update)`),
+		regexp.MustCompile(`(^ | -)[a-zA-Z]*h| --dereference| -C| --directory`), "-h", false},
+}
+
+// linkWarnings warns about commands in the shell scripts of a task that get an input or output as a link which they do not follow.
+func linkWarnings(job *sheaf.Job, t *sheaf.Task) (warnings []string) {
+	links := linkNames(job, t)
+	if len(links) == 0 {
+		return nil
+	}
+	scripts := []string{strings.ReplaceAll(taskArgv(t)[2], "$${", "${")}
+	for _, f := range t.Files {
+		if isShellScript(f) {
+			scripts = append(scripts, string(f.Data))
+		}
+	}
+	for _, text := range scripts {
+		file, err := syntax.NewParser().Parse(strings.NewReader(text), "")
+		if err != nil {
+			continue
+		}
+		moved := false // to another directory
+		syntax.Walk(file, func(n syntax.Node) bool {
+			call, ok := n.(*syntax.CallExpr)
+			if !ok || len(call.Args) == 0 {
+				return true
+			}
+			var args []string
+			for _, w := range call.Args {
+				args = append(args, wordGlob(text, w.Parts, "", false))
+			}
+			name := path.Base(args[0])
+			moved = moved || name == "cd" || name == "pushd"
+			if p, ok := treePrograms[name]; ok {
+				if link := p.unfollowed(name, args[1:], links, !moved); link != "" {
+					warnings = append(warnings, fmt.Sprintf("job %q: %s does not see the files in %q, which is a symbolic link\n"+
+						"add %s to %s", job.Name, name, link, p.flag, name))
+				}
+			}
+			return true
+		})
+	}
+	slices.Sort(warnings)
+	return slices.Compact(warnings)
+}
+
+// unfollowed returns the first of links that a call reads without following it, or "". In the working directory, "." contains them all.
+func (p treeProgram) unfollowed(program string, args, links []string, inWorkDir bool) string {
+	line := " " + strings.Join(args, " ")
+	if !p.affected.MatchString(line) || p.follows.MatchString(line) {
+		return ""
+	}
+	if p.hasTarget && len(args) > 0 {
+		args = args[:len(args)-1]
+	}
+	if program == "find" { // its expression follows the paths
+		if i := slices.IndexFunc(args, func(arg string) bool { return strings.HasPrefix(arg, "-") }); i >= 0 {
+			args = args[:i]
+		}
+		if len(args) == 0 {
+			args = []string{"."}
+		}
+	}
+	for _, arg := range args {
+		if name := strings.TrimPrefix(arg, "./"); slices.Contains(links, name) {
+			return name
+		}
+		if (arg == "." || arg == "./") && inWorkDir && program != "ls" {
+			return links[0]
+		}
+	}
+	return ""
+}

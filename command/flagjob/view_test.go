@@ -1,0 +1,103 @@
+package flagjob
+
+import (
+	"maps"
+	"net/url"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// shellJob returns a job with the input "in", whose source is raw in dir.
+func shellJob(dir, name, script string) *sheaf.Job {
+	source := url.URL{Scheme: "file", Path: filepath.ToSlash(filepath.Join(dir, "raw"))}
+	return &sheaf.Job{Name: name, Inputs: []sheaf.Input{{Name: "in", Source: source.String()}}, Outputs: []sheaf.Output{{Name: "res"}},
+		Task: sheaf.Task{Driver: "exec", Config: map[string]any{"command": "bash", "args": []any{"-c", script, "sheaf-shell"}}}}
+}
+
+// TestTextsNameFiles: what scripts in other languages and settings name is sent, and nothing else.
+func TestTextsNameFiles(t *testing.T) {
+	tree := map[string]string{"conf/a.json": "", "conf/x.ini": "", "conf/.env": "", "top.json": "", ".env": "", ".Rprofile": "",
+		"out/1": "", "res/1": "", "scratch/1": "", ".sheafignore": "scratch", "README.md": "top.json", "my dir/a": "", "a=b": "",
+		".aws/config": "", "lib/m.py": "", "lib/__pycache__/m.pyc": "", "raw/1": ""}
+	const both = "conf/a.json conf/x.ini"
+	for _, c := range [][3]string{
+		{"s.py", `glob.glob("conf/*.json")`, "conf/a.json"},
+		{"s.py", `os.path.join("conf", "x.ini")`, "conf/x.ini"},
+		{"s.py", `os.path.join(here, 'conf', name)`, both},
+		{"s.py", `Path("conf").glob("*.json")`, "conf/a.json"},
+		{"s.py", `Path("conf") / "x.ini"`, "conf/x.ini"},
+		{"s.py", `open(f"conf/{name}.ini")`, "conf/x.ini"},
+		{"s.py", `sys.path.insert(0, "lib")`, "lib/m.py"},
+		{"s.py", "x = conf # the conf\nd['conf'] = {'lib': re.compile('[a-z]*'), 1: '.', 2: '*'}", ""},
+		{"s.py", `os.makedirs("conf"); os.listdir("conf")`, ""},
+		{"s.py", `f("out", "raw", "res", "scratch", "in", ".e*", ".aws", "*.hcl")`, ""},
+		{"s.py", "# see README.md", "README.md"},
+		{"s.R", "#!/usr/bin/env Rscript\nlist.files(\"conf\")", ".Rprofile " + both},
+		{"s.sh", `python3 -c 'print(glob("conf/*.ini"))'`, "conf/x.ini"},
+		{"s.sh", "ls conf", both},
+		{"s.sh", "mkdir -p conf # conf/", both},
+		{"s.sh", "true # 'my dir/' a=b .aws/ conf/.env", ".aws/config a=b conf/.env my dir/a"},
+		{"c.yml", "stop: conf/x.ini\nkeys: .env\nreads: raw/1\nlib: 1", "conf/x.ini"},
+		{"c.yml", "dirs:\n  - conf\n", both},
+		{"c.json", `{"lib": "conf/*.ini"}`, "conf/x.ini"},
+	} {
+		files := maps.Clone(tree)
+		files[c[0]], files["p.hcl"] = c[1], ""
+		dir := writeTree(t, files)
+		var stderr strings.Builder
+		job := shellJob(dir, "a", "tool "+c[0])
+		attach(t, &Builder{UI: &output.UI{Stderr: &stderr}, ResultDir: filepath.Join(dir, "out")}, dir, job)
+		var got []string
+		for _, f := range job.Task.Files[1:] {
+			got = append(got, f.Path)
+		}
+		if slices.Sort(got); strings.Join(got, " ")+stderr.String() != c[2] {
+			t.Errorf("%s: got %q %s, want %q", c[1], got, &stderr, c[2])
+		}
+	}
+}
+
+func TestHintUnseen(t *testing.T) {
+	dir := writeTree(t, map[string]string{"p.hcl": "", ".git/HEAD": "", ".gitignore": "z.yml", ".sheafignore": "*.log", "x.log": "",
+		"raw/1": "", "o/out/1": "", "a.txt": "", "d/1": "", "d/2": "", "z.yml": "", ".env": "", "s.py": `listdir("raw")`})
+	const remedy = "; to send one, name it in a comment of the job's shell: # NAME\n"
+	for scripts, want := range map[string]string{
+		"true":                            "tasks do not see .env, z.yml, d/, a.txt and 1 more" + remedy,
+		"cat d/1 a.txt s.py .env z.yml":   "tasks do not see raw/, d/2" + remedy,
+		"# .env z.yml d/ a.txt s.py raw/": "",
+		"cat .env z.yml|cat .env d a.txt": "tasks do not see s.py\nsome jobs do not see z.yml (b), d/ (a), a.txt (a)" + remedy,
+	} {
+		var stderr strings.Builder
+		b := &Builder{UI: &output.UI{Stderr: &stderr}, ResultDir: filepath.Join(dir, "o/out")}
+		var jobs []*sheaf.Job
+		for i, script := range strings.Split(scripts, "|") {
+			jobs = append(jobs, shellJob(dir, "ab"[i:i+1], script))
+			attach(t, b, dir, jobs[i])
+		}
+		if b.HintUnseen(jobs); stderr.String() != want {
+			t.Errorf("%s: got %q, want %q", scripts, &stderr, want)
+		}
+	}
+}
+
+func TestLinkWarnings(t *testing.T) {
+	for want, scripts := range [][]string{
+		{"find -L in -type f", "find in/ -type f", "find x -name in", "cp -rL in x", "cp -r x res", "cp -r in/. x", "tar chf x in",
+			"du -sL in", "tar xf x -C res", "tar -cf x -C in .", "rsync -aL in x", "rsync -a x res", "ls in",
+			"cd in; find . -type f", "echo find in"},
+		{"find in -type f | wc -l", `n=$(find "./in")`, "find . -name x", "find -type f", "cp -r in x", "cp -a res x", "tar cf x in",
+			"tar -czf x res", "du -sh in", "rsync -a in x", "ls -l in"},
+	} {
+		for _, script := range scripts {
+			job := shellJob("/", "a", script)
+			if got := linkWarnings(job, &job.Task); len(got) != want {
+				t.Errorf("%s: got %q, want %d warnings", script, got, want)
+			}
+		}
+	}
+}

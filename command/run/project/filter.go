@@ -1,0 +1,36 @@
+package project
+
+import (
+	"os"
+	"path/filepath"
+)
+
+// Filter applies the rules of a project to single paths, for callers that choose files themselves. Paths are slash-separated and relative
+// to its directory.
+type Filter struct {
+	dir   string
+	rules *rules
+}
+
+// NewFilter reads the ignore files of an absolute directory, and those that it inherits from its repository.
+func NewFilter(dir string) (*Filter, error) {
+	r, err := newRules(dir, false)
+	if err == nil {
+		err = r.load(dir)
+	}
+	return &Filter{dir, r}, err
+}
+
+// Ignores reports whether .sheafignore lists a path, or whether it is a directory of version control, an environment or a cache.
+func (f *Filter) Ignores(p string, isDir bool) bool {
+	name := filepath.Join(f.dir, filepath.FromSlash(p))
+	return f.rules.forbids(name, isDir) || isDir && isToolDir(name)
+}
+
+// IsSecret reports whether a path, or the target of its link, has variables or private keys.
+func (f *Filter) IsSecret(p string) bool {
+	name := filepath.Join(f.dir, filepath.FromSlash(p))
+	target, _ := filepath.EvalSymlinks(name) // Stat fails if this does
+	info, err := os.Stat(target)
+	return err == nil && (isSecret(name, info) || isSecret(target, info))
+}

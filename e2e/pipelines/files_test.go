@@ -1,0 +1,43 @@
+package pipelines
+
+import (
+	"strings"
+	"testing"
+)
+
+// TestFilesNextToTheJobspec: a task gets what its settings name, the run reports the rest, and the remedies work.
+func TestFilesNextToTheJobspec(t *testing.T) {
+	t.Parallel()
+	p := newProject(t)
+	files := map[string]string{"c.yml": "words: conf/*.txt\n", "conf/a.txt": "a", ".toolrc": "b", "more/c": "c", "in/1": ""}
+	for name, content := range files {
+		p.write(name, content)
+	}
+	run := func(flag, comment string, wants ...string) string {
+		t.Helper()
+		p.write("p.hcl", `job "a" {
+  input "in" { source = "in" }
+  shell = <<-EOT
+    echo a >> "$RAN"; x=rc y=re
+    echo "got $(cat $(cut -c8- c.yml) .tool$x mo$y/c 2>/dev/null) $(find `+flag+` in -type f | wc -l)." `+comment+`
+  EOT
+}`)
+		out := p.run("state", 0, "run", "p.hcl")
+		for _, want := range wants {
+			if !strings.Contains(out, want) {
+				t.Errorf("got\n%s\nwant %q", out, want)
+			}
+		}
+		return out
+	}
+	run("", "", "got a 0.", "tasks do not see .toolrc, more/;", "add -L to find")
+	p.ran()
+	p.write("conf/unrelated", "")
+	run("", "", "got a 0.", "tasks do not see .toolrc, more/, conf/unrelated;")
+	if got := p.ran(); len(got) > 0 {
+		t.Errorf("got runs of %q after an unrelated edit, want none", got)
+	}
+	if out := run("-L", "# .toolrc more/ conf/", "got abc 1."); strings.Contains(out, "not see") {
+		t.Errorf("got\n%s\nwant no unseen files", out)
+	}
+}
