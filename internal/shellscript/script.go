@@ -68,6 +68,7 @@ type Script struct {
 	Singles      []Word // the value of each variable, by number from 1
 	Lists        []Word // a value for each member
 	Integers     []Part // placeholders in arithmetic: the caller must check that their values are integers
+	Executed     []Part // placeholders after an -exec of find: the caller must check that find does not interpret their values
 	RepeatedUses []Word // further uses of a value for each member, by one command
 
 	options Options

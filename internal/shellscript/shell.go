@@ -49,6 +49,17 @@ func FindShell(args []string) (Call, bool) {
 	return Call{}, false
 }
 
+// ExecStart returns the index of the first argument after an -exec of find, or the number of arguments.
+func ExecStart(args []string) int {
+	found := false
+	for i, arg := range args {
+		if found = found || path.Base(arg) == "find"; found && slices.Contains([]string{"-exec", "-execdir", "-ok", "-okdir"}, arg) {
+			return i + 1
+		}
+	}
+	return len(args)
+}
+
 // scriptIndex returns the index of the script among the arguments of a shell, or -1 if it has no -c.
 func scriptIndex(args []string) int {
 	i, hasScript := 0, false

@@ -342,6 +342,9 @@ func (v *visitor) call(c *syntax.CallExpr, in scope) {
 	if call, ok := FindOtherShell(args[first:]); ok && hasMarker(v.source(c.Args[first+call.Script])) {
 		v.fail(OtherShellError(call.Name))
 	}
+	for _, w := range c.Args[ExecStart(args):] {
+		v.eachMarker(v.source(w), func(_, _ int, p Word) { v.shell.script.Executed = append(v.shell.script.Executed, p...) })
+	}
 	v.parts(c.Args[0].Parts, in)
 	rest := c.Args[1:]
 	call, ok := FindShell(args)

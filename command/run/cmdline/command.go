@@ -93,7 +93,7 @@ func Parse(args []string, list *items.List, o Options) (*Command, error) {
 	}
 	c.typed = typed
 	for _, step := range []func() error{c.rewriteScript, c.checkSingleValues, c.callFunction, c.setBudget, c.checkOut,
-		c.checkPositions, c.checkIntegers, c.setColumns} {
+		c.checkPositions, c.checkIntegers, c.checkExecuted, c.setColumns} {
 		if err := step(); err != nil {
 			return nil, err
 		}

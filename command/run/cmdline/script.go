@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/internal/shellscript"
@@ -123,6 +124,32 @@ func (c *Command) checkIntegers() error {
 		if problem != "" {
 			return sheaf.Invalid.Errorf("the script evaluates %s as a number, but %s is not an integer", p.text, problem).
 				WithHint(fmt.Sprintf(`for fractions use awk -v x=%s; for the key of an array, assign it first: k=%[1]s`, p.text))
+		}
+	}
+	return nil
+}
+
+// checkExecuted returns an error if find would interpret a value after its -exec: ; and + end the command, and {} becomes a path.
+func (c *Command) checkExecuted() error {
+	parts := slices.Concat(c.typed[shellscript.ExecStart(c.Typed()):]...)
+	if c.script != nil {
+		parts = append(parts, c.script.word(c.script.Executed)...)
+	}
+	for _, p := range parts {
+		if p.source == literal || c.list.Kind == items.Staged {
+			continue
+		}
+		columns := slices.Concat(c.splitRow(word{p})...)
+		for item := range c.list.Len() {
+			for member, end := c.list.Members(item); member < end; member++ {
+				for _, column := range columns {
+					v := c.value(column, position{item: item, member: member, outDir: c.list.OutDir(), shown: true})
+					if v == ";" || v == "+" || strings.Contains(v, "{}") {
+						return sheaf.Invalid.Errorf("%s is %.60q for an item, which find would interpret after -exec", p.text, v).
+							WithHint(fmt.Sprintf(`pass it in a variable, as in: v=%s find … -exec sh -c '… "$v"' \;`, p.text))
+					}
+				}
+			}
 		}
 	}
 	return nil

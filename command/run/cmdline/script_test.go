@@ -3,6 +3,7 @@ package cmdline
 import (
 	"os"
 	"os/exec"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -106,6 +107,14 @@ func TestScriptsInRealShells(t *testing.T) {
 			want = "namex" + strconv.Itoa(1+len(o.Rows.Values)) + want
 		}
 		cmd, err := parse(outer, o, args...)
+		if strings.Contains(script, "find . ") && slices.ContainsFunc(o.Rows.Values, func(row []string) bool {
+			return row[0] == ";" || strings.Contains(row[0], "{}")
+		}) {
+			if err == nil || !strings.Contains(err.Error(), "after -exec") {
+				t.Fatalf("%q: got %v, want an error about find", script, err)
+			}
+			return
+		}
 		if err != nil {
 			t.Fatalf("%q: %v", script, err)
 		}
@@ -119,6 +128,23 @@ func TestScriptsInRealShells(t *testing.T) {
 			}
 		}
 	})
+}
+
+// TestValuesAfterExec: find took an item for the end of its command, and replaced the braces in another.
+func TestValuesAfterExec(t *testing.T) {
+	for value, rejected := range map[string]bool{";": true, "+": true, "a{}b": true, "a;": false} {
+		for _, args := range [][]string{
+			{`find . -exec sh -c 'echo {}' \;`}, {`find . -execdir echo "{}" \;`},
+			{"find", ".", "-exec", "sh", "-c", "echo {}", ";"}, {"find", ".", "-ok", "echo", "{}", ";"},
+		} {
+			if _, err := parse(t, table("1", "a", value), args...); (err != nil) != rejected {
+				t.Errorf("%q with %q: got %v, want an error: %t", args, value, err, rejected)
+			}
+		}
+		if _, err := parse(t, table("1", "a", value), `v={} find . -exec sh -c 'echo "$v"' \;`); err != nil {
+			t.Errorf("%q in a variable: got %v, want no error", value, err)
+		}
+	}
 }
 
 // FuzzScript checks that any script is rejected, or rewritten to a valid one without markers.

@@ -123,7 +123,7 @@ func (j *Journal) skipNew(found []string, listed map[uint64]bool, usesOut bool) 
 		case !usesOut && origins.find(n, func(before, _, after string) bool { return usual || origins.spells(before, after) }):
 			skipped[i] = true
 			written.add(n)
-		case !origins.has(n):
+		case !origins.has(n) && (!usesOut || j.earlier.ended || origins.explain(n)): // the end of a killed run is a guess
 			unrelated.add(n)
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/sheaf-run/agent/internal/envvar"
 )
 
-// maxEnvironmentReaders bounds the source files that are searched for the names of variables and functions, since each is read once more.
+// maxEnvironmentReaders bounds the source files that are searched for paths, variables and functions, since each is read once more.
 const maxEnvironmentReaders = 1000
 
 // environmentCode returns the names by which a program may reach code: exported functions of bash, and variables with directories.
@@ -28,7 +28,7 @@ func (s *codeSearch) environmentCode() (names []string) {
 }
 
 // addEnvironmentCode adds the functions and the directories of the variables that the command or a source file names, in any language.
-// It reports whether there were any, so that the search has to continue.
+// It also adds the paths that source files name. It reports whether there were any, so that the search has to continue.
 func (s *codeSearch) addEnvironmentCode() (added bool) {
 	search := func(text []byte, isScript bool) {
 		s.unnamed = slices.DeleteFunc(s.unnamed, func(name string) bool {
@@ -53,7 +53,7 @@ func (s *codeSearch) addEnvironmentCode() (added bool) {
 	slices.SortStableFunc(paths, func(a, b string) int { return int(s.roles[b] - s.roles[a]) }) // those that the command names first
 	for _, path := range paths {
 		role := s.roles[path]
-		if len(s.unnamed) == 0 || len(s.readers) >= maxEnvironmentReaders {
+		if len(s.readers) >= maxEnvironmentReaders {
 			break
 		}
 		if s.readers[path] || role != roleSource && role != roleProgram {
@@ -63,10 +63,11 @@ func (s *codeSearch) addEnvironmentCode() (added bool) {
 		if info, err := os.Stat(path); err == nil && info.Size() <= maxScriptBytes && s.resolve(path) != "" {
 			if text, _ := os.ReadFile(path); bytes.IndexByte(text, 0) < 0 { // after an error, tasks cannot read it either
 				search(text, role == roleProgram || slices.Contains(s.scripts, path) || containsWord(text, "bash"))
+				s.addOutsidePaths(path, string(text))
 			}
 		}
 	}
-	return added
+	return added || len(s.roles) > len(paths) || len(s.dirs) > 0 && s.budget > 0
 }
 
 // containsWord reports whether text has a name that is not part of a longer one.

@@ -16,12 +16,16 @@ const (
 	// maxScripts and maxScriptBytes bound the shell scripts that are searched for other scripts: each word costs a search of PATH.
 	maxScripts     = 64
 	maxScriptBytes = 256 << 10
+	// maxScriptPaths bounds the paths in scripts of any language that are looked up.
+	maxScriptPaths = 5000
 )
 
 var (
 	shellShebang = regexp.MustCompile(`^#!.*\b(ba|da|k|z)?sh\b`)
 	// ownDir matches how a script finds its directory.
 	ownDir = regexp.MustCompile(`\$\(dirname (-- )?"?\$(0|\{0\}|BASH_SOURCE|\{BASH_SOURCE(\[0\])?\})"?\)`)
+	// outsidePath matches a word that may be a path outside the working directory. It may follow the script's directory, as in "/../lib".
+	outsidePath = regexp.MustCompile(`^(?:\.?/)?(\.\.(?:/.*)?)$|^(~/.+|/[^/]+/.+)$`)
 	// systemDirs have no scripts of the user.
 	systemDirs = []string{"/usr", "/bin", "/sbin", "/lib", "/etc", "/nix", "/snap", "/dev", "/proc", "/sys"}
 )
@@ -42,9 +46,6 @@ func (s *codeSearch) lookPath(word string) string {
 
 // resolve returns a path without links, relative if it is below the working directory, or "" if it is not the user's own.
 func (s *codeSearch) resolve(path string) string {
-	if s.realCwd == "" {
-		s.realCwd, _ = filepath.EvalSymlinks(s.cwd) // without it, relative paths stay relative
-	}
 	if !filepath.IsAbs(path) {
 		path = filepath.Join(s.realCwd, path)
 	}
@@ -135,5 +136,42 @@ func (s *codeSearch) addCalled(path string, sourced bool) {
 		s.roles[path] = roleSource
 		s.addModuleDir(filepath.Dir(path))
 		s.followScript(path, head)
+	}
+}
+
+// addOutsidePaths adds the scripts and directories outside the working directory that a script in any language names. A relative path may
+// begin at the working directory or at that of the script.
+func (s *codeSearch) addOutsidePaths(script, text string) {
+	isQuote := func(r rune) bool { return r == '"' || r == '\'' || r == '\n' }
+	for quoted := range strings.FieldsFuncSeq(text, isQuote) {
+		if quoted != ".." && !strings.Contains(quoted, "/") {
+			continue
+		}
+		words := strings.FieldsFunc(quoted, func(r rune) bool { return strings.ContainsRune(" \t\r`()[]{}<>,;:=", r) })
+		for _, word := range append(words, quoted) {
+			if word == "" || !strings.Contains("./~", word[:1]) || word == ".." && quoted != word {
+				continue
+			}
+			if match := outsidePath.FindStringSubmatch(word); match != nil && match[1] != "" {
+				s.addOutsidePath(filepath.Join(filepath.Dir(script), match[1]), true)
+				s.addOutsidePath(match[1], false)
+			} else if match != nil {
+				s.addOutsidePath(s.expand(word), false)
+			}
+		}
+	}
+}
+
+// addOutsidePath adds a script, or the directory that a path names or is in. Only with above may that contain the working directory.
+func (s *codeSearch) addOutsidePath(path string, above bool) {
+	if path = s.clean(path); s.paths[path] && !above || len(s.paths) >= maxScriptPaths || isWithin(path, systemDirs...) {
+		return
+	}
+	if s.paths[path] = true; !isDir(path) {
+		s.addCalled(path, false)
+		path, above = filepath.Dir(path), false
+	}
+	if !filepath.IsLocal(path) && (above || s.isListable(path)) && !s.isOut(path) && !slices.Contains(s.dirs, s.alias(path)) {
+		s.addModuleDir(path)
 	}
 }

@@ -56,7 +56,7 @@ type codeSearch struct {
 	items  []uint64 // sorted hashes of their paths
 	probes int
 
-	realCwd  string   // without links; set by resolve
+	realCwd  string   // without links
 	scripts  []string // of shells, to be searched for other scripts
 	appended []string // the targets of >>
 
@@ -68,11 +68,13 @@ type codeSearch struct {
 
 	unnamed []string        // the names of environmentCode that were not found yet
 	readers map[string]bool // the source files that were searched for them
+	paths   map[string]bool // those in source files that were looked up
 	visited map[string]bool // directories
 	budget  int             // what is left of maxEntries
 
 	listOthers bool
 	others     []string          // files that are neither items nor source files
+	hidden     []string          // hidden directories, which have other files but no code
 	changed    map[string]string // those of them that have changed unnoticed, by realPath
 	realDirs   map[string]string // caches realPath
 }
@@ -80,8 +82,9 @@ type codeSearch struct {
 // findCode returns the finished search. With listOthers, it also lists the files that it passes.
 func findCode(code Code, plan Plan, listOthers bool) *codeSearch {
 	s := &codeSearch{code: code, roles: map[string]role{}, dirs: []string{"."}, words: map[string]bool{}, functions: map[string]string{}}
-	s.listOthers = listOthers
-	s.cwd, _ = os.Getwd() // without it, absolute paths stay absolute
+	s.listOthers, s.paths = listOthers, map[string]bool{}
+	s.cwd, _ = os.Getwd()                       // without it, absolute paths stay absolute
+	s.realCwd, _ = filepath.EvalSymlinks(s.cwd) // without it, relative paths stay relative
 	for _, arg := range append(slices.Clone(code.Command), code.Env...) {
 		s.addWord(arg)
 		s.addScript(arg)
@@ -256,12 +259,26 @@ func (s *codeSearch) searchDirs() (complete bool) {
 		s.visited[s.clean(s.code.OutDir)] = true
 	}
 	for ; len(s.dirs) > 0 && s.budget > 0; s.dirs = s.dirs[1:] {
-		if dir := s.dirs[0]; !s.visited[dir] {
+		if dir := s.dirs[0]; !s.visited[dir] && !s.visited[s.alias(dir)] {
 			s.visited[dir] = true
 			s.budget -= s.searchDir(dir)
 		}
 	}
 	return len(s.dirs) == 0
+}
+
+// alias returns the relative form of an absolute path outside the working directory, and the reverse. Items and -o may have either.
+func (s *codeSearch) alias(path string) string {
+	if filepath.IsLocal(path) {
+		return path
+	}
+	if !filepath.IsAbs(path) {
+		return filepath.Join(s.realCwd, path)
+	}
+	if relative, err := filepath.Rel(s.realCwd, path); err == nil {
+		return relative
+	}
+	return path
 }
 
 // searchDir adds the source files and subdirectories of a directory, and returns what that cost.
@@ -272,6 +289,7 @@ func (s *codeSearch) searchDir(dir string) (cost int) {
 	}
 	defer func() { _ = f.Close() }() // only read
 	var candidates []fs.DirEntry
+	alias := s.alias(dir)
 	for err == nil {
 		var entries []fs.DirEntry
 		entries, err = f.ReadDir(namesPerEntry)
@@ -279,10 +297,10 @@ func (s *codeSearch) searchDir(dir string) (cost int) {
 			if dir != "." && slices.Contains(packageMarkers, e.Name()) {
 				return cost + 1
 			}
-			if s.isItem(filepath.Join(dir, e.Name())) {
+			if s.isItem(filepath.Join(dir, e.Name())) || alias != dir && s.isItem(filepath.Join(alias, e.Name())) {
 				continue
 			}
-			if cost++; e.Name()[0] != '.' && (cost <= maxEntries || e.IsDir() || hasSourceExt(e.Name())) {
+			if cost++; !isToolState(e.Name()) && (cost <= maxEntries || e.IsDir() || hasSourceExt(e.Name())) {
 				candidates = append(candidates, e)
 			}
 		}
@@ -293,9 +311,15 @@ func (s *codeSearch) searchDir(dir string) (cost int) {
 		if _, known := s.roles[path]; known || slices.Contains(packageDirs, e.Name()) {
 			continue
 		}
-		if e.IsDir() || e.Type() == fs.ModeSymlink && dir == "." && isDir(path) { // deeper links may form cycles
+		if _, known := s.roles[filepath.Join(alias, e.Name())]; known {
+			continue
+		}
+		hidden := e.Name()[0] == '.'
+		if hidden && e.IsDir() {
+			s.hidden = append(s.hidden, path)
+		} else if !hidden && (e.IsDir() || e.Type() == fs.ModeSymlink && dir == "." && isDir(path)) { // deeper links may form cycles
 			s.dirs = append(s.dirs, path)
-		} else if s.isSource(path) {
+		} else if !hidden && s.isSource(path) {
 			s.roles[path] = roleSource
 		} else if s.listOthers && len(s.others) < maxOthers {
 			s.others = append(s.others, path)

@@ -27,6 +27,7 @@ const (
 	kindCheck   // a codeCheck
 	kindOthers  // otherFiles
 	kindWritten // writtenFiles
+	kindPaths   // otherPaths; it replaces an earlier one
 )
 
 var (
@@ -184,6 +185,10 @@ func (*codeCheck) kind() byte { return kindCheck }
 
 func (*otherFiles) kind() byte { return kindOthers }
 
+func (*otherPaths) kind() byte { return kindPaths }
+
+func (p *otherPaths) fields(c *codec) { list(c, (*[]string)(p), c.string) }
+
 func (*writtenFiles) kind() byte { return kindWritten }
 
 func (w *writtenFiles) fields(c *codec) {
@@ -325,6 +330,8 @@ func decodeEntry(body []byte) entry {
 		e = new(codeCheck)
 	case kindOthers:
 		e = new(otherFiles)
+	case kindPaths:
+		e = new(otherPaths)
 	case kindWritten:
 		e = new(writtenFiles)
 	default:

@@ -91,6 +91,9 @@ type Journal struct {
 	foreign  map[string]string // by the name of an output: the item that it belongs to, which this run leaves out
 	replaced examples          // those outputs that this run has written
 
+	otherPaths, deletedOthers otherPaths // those that exist at the start, and those that are gone
+	earlierRuns               []period
+
 	outdatedAll   bool   // see Outdated
 	seeksProducts bool   // there may be some that are not recorded
 	killed        period // the earlier run, if it did not end
@@ -108,6 +111,7 @@ type history struct {
 	code        map[string]*codeFile
 	stdoutBytes int64
 	others      otherFiles
+	otherPaths  otherPaths
 	written     map[int64]*writtenFiles // by run
 
 	successes, checked int      // all, and those that are known to have run with unchanged source files
@@ -166,6 +170,8 @@ func (h *history) load(path string) error {
 				}
 			case *otherFiles:
 				h.others = *e
+			case *otherPaths:
+				h.otherPaths = *e
 			case *writtenFiles:
 				h.written[e.Run] = e
 			case *endTime:
@@ -291,6 +297,7 @@ func (j *Journal) Close() {
 	now := time.Now()
 	j.recordWritten(now, j.recordProducts())
 	j.warnReplaced()
+	j.forgetDeletedOthers()
 	j.watchCode(true)
 	j.recordShared()
 	j.recordRewritten()

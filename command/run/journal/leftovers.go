@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,6 +16,12 @@ func (j *Journal) outputPath(name string) string { return filepath.Join(j.opts.C
 func (j *Journal) isOutputGone(name string) bool {
 	_, err := os.Lstat(j.outputPath(name))
 	return err != nil
+}
+
+// WrittenEarlier reports whether a file last changed during an earlier run of this command. It is valid after Start, also concurrently.
+func (j *Journal) WrittenEarlier(info fs.FileInfo) bool {
+	_, changed := inodeState(info)
+	return slices.ContainsFunc(j.earlierRuns, func(p period) bool { return p.has(changed) })
 }
 
 func (j *Journal) stampOutputs(names []string, known stamp) stamp {

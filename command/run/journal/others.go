@@ -70,7 +70,48 @@ func (r *revision) listOthers() *otherFiles {
 	return &files
 }
 
-// findChangedOthers notes which of the other files have changed since tasks could first read them, and not during a run.
+// otherPaths names the other files that no run has written, to notice when they are deleted.
+type otherPaths []string
+
+// listOtherPaths returns those of the earlier runs that still count, and those that the pending tasks may read.
+func (r *revision) listOtherPaths() *otherPaths {
+	s, seen := r.named.search, map[string]bool{}
+	var paths otherPaths
+	if !r.startsOver {
+		paths = r.earlier.otherPaths
+	}
+	if !slices.Contains(r.states, Pending) {
+		return &paths
+	}
+	for _, path := range paths {
+		if seen[path] = true; isGone(path) {
+			r.deletedOthers = append(r.deletedOthers, path)
+		} else {
+			r.otherPaths = append(r.otherPaths, path)
+		}
+	}
+	for _, path := range s.others {
+		if _, isCode := s.roles[path]; isCode || seen[path] || len(seen) >= 2*maxOthers {
+			continue
+		}
+		if info, err := os.Stat(path); err == nil && isInputFile(info) && !r.WrittenEarlier(info) {
+			r.otherPaths, seen[path] = append(r.otherPaths, path), true
+		}
+	}
+	paths = slices.Concat(r.deletedOthers, r.otherPaths)
+	return &paths
+}
+
+// forgetDeletedOthers drops the files that have disappeared during this run, since tasks may have deleted them.
+func (j *Journal) forgetDeletedOthers() {
+	before := len(j.otherPaths)
+	if paths := slices.DeleteFunc(j.otherPaths, isGone); len(paths) < before {
+		paths = append(paths, j.deletedOthers...)
+		j.append(&paths)
+	}
+}
+
+// findChangedOthers notes which of the other files have changed or disappeared since tasks could first read them, outside a run.
 // No search finds all that a program reads, so only the user can tell whether they matter.
 func (j *Journal) findChangedOthers() {
 	s, h := j.named.search, &j.earlier
@@ -92,6 +133,11 @@ func (j *Journal) findChangedOthers() {
 		_, changed := inodeState(info)
 		if changed > since && !slices.ContainsFunc(h.Runs, func(p period) bool { return p.has(changed) }) && isInput(path) &&
 			!os.SameFile(info, stdin) && (info.Size() > 0 || time.Since(time.Unix(0, changed)) > pipelineStart) {
+			s.changed[s.realPath(path)] = path
+		}
+	}
+	for _, path := range h.otherPaths {
+		if isGone(path) {
 			s.changed[s.realPath(path)] = path
 		}
 	}
@@ -137,6 +183,7 @@ func (j *Journal) uncomparedChanges() (found examples) {
 		if s.markCompared(j.plan.Paths(i)...); j.states[i] == Pending { // the revision has compared those of the others
 			for _, glob := range j.namedGlobs(i) {
 				j.named.find(glob)
+				s.markCompared(unescape(glob)) // it may be gone
 			}
 		}
 	}

@@ -101,6 +101,7 @@ func (j *Journal) label(name string) string {
 // Start decides which items are done, reports that, and replaces the journal by one that has only what still counts.
 func (j *Journal) Start(plan Plan) error {
 	j.plan, j.states, j.printed = plan, make([]State, plan.Items), j.earlier.stdoutBytes > 0
+	j.earlierRuns = j.earlier.Runs
 	r := revision{Journal: j, products: j.earlier.loadProducts()}
 	r.indexItems()
 	if err := r.skipUnknown(); err != nil {
@@ -338,6 +339,7 @@ func (r *revision) write() (err error) {
 	r.reviseAll()
 	r.reviseWritten()
 	r.put(r.listOthers())
+	r.put(r.listOtherPaths())
 	r.put(&codeCheck{Valid: true})
 	if r.opts.DryRun {
 		return nil

@@ -5,12 +5,19 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 )
 
 // maxItemDirs bounds the directories of items that are searched for other files.
 const maxItemDirs = 2000
+
+// toolState matches the hidden names under which version control, editors and other tools keep their state.
+var toolState = regexp.MustCompile(`(?i)^\.(git|hg|svn|jj|bzr|dvc|venv|tox|nox|pixi|direnv|snakemake|idea|vscode|Rproj\.user|DS_Store|` +
+	`coverage|viminfo|lesshst|(sheaf-|nextflow|nfs|#|~|_).*|.*(cache|history|_checkpoints|\.sw[a-p]))$`)
+
+func isToolState(name string) bool { return name[0] == '.' && toolState.MatchString(name) }
 
 // itemDirs returns the directories of the first items, except for those that all programs write to. complete means that any further
 // ones are probably below the working directory.
@@ -58,8 +65,8 @@ func (s *codeSearch) namedDirs() (dirs []string) {
 	return dirs
 }
 
-// walk visits the files in some directories, the nearest first, and in the subdirectories that enter accepts. It skips items, -o, hidden
-// files, packages and what skip accepts, and reports whether it stayed within maxOthers.
+// walk visits the files in some directories, the nearest first, and in the subdirectories that enter accepts. It skips items, -o, the
+// state of tools, packages and what skip accepts, and reports whether it stayed within maxOthers.
 func (s *codeSearch) walk(dirs []string, skip, enter func(path string) bool, visit func(path string)) (complete bool) {
 	seen, budget := map[string]bool{}, maxOthers
 	for ; len(dirs) > 0; dirs = dirs[1:] {
@@ -78,7 +85,7 @@ func (s *codeSearch) walk(dirs []string, skip, enter func(path string) bool, vis
 			entries, err = f.ReadDir(namesPerEntry)
 			for _, e := range entries {
 				path := filepath.Join(dir, e.Name())
-				if e.Name()[0] == '.' || slices.Contains(packageDirs, e.Name()) || skip(path) || s.isItem(path) {
+				if isToolState(e.Name()) || slices.Contains(packageDirs, e.Name()) || skip(path) || s.isItem(path) {
 					continue
 				}
 				if budget--; budget < 0 {
@@ -99,6 +106,7 @@ func (s *codeSearch) walk(dirs []string, skip, enter func(path string) bool, vis
 }
 
 // listOutside adds to the other files those outside the working directory: beside the items, and where paths of the command begin.
+// Those in hidden directories and in the rest of the Git work tree follow, as far as there is room.
 func (j *Journal) listOutside() {
 	s := j.named.search
 	dirs, _ := j.itemDirs()
@@ -107,4 +115,34 @@ func (j *Journal) listOutside() {
 	})
 	none := func(string) bool { return false }
 	s.walk(dirs, none, none, func(path string) { s.others = append(s.others, path) })
+
+	home, state := s.getenv("HOME"), filepath.Dir(filepath.Dir(j.dir))
+	isForeign := func(dir string) bool {
+		abs := dir
+		if !filepath.IsAbs(dir) {
+			abs = filepath.Join(s.realCwd, dir)
+		}
+		return s.visited[dir] || s.visited[abs] || s.isOut(abs) || abs == state ||
+			filepath.Dir(abs) == home && filepath.Base(abs)[0] == '.' ||
+			!filepath.IsAbs(dir) && s.alias(s.alias(dir)) != dir // it leads back down to the working directory
+	}
+	s.walk(slices.DeleteFunc(append(s.hidden, s.workTreeDirs(home)...), isForeign),
+		func(path string) bool { return s.isItem(s.alias(path)) },
+		func(dir string) bool { return len(s.others) < maxOthers && !isForeign(dir) },
+		func(path string) {
+			if len(s.others) < maxOthers {
+				s.others = append(s.others, path)
+			}
+		})
+}
+
+// workTreeDirs returns the directories above the working directory, up to the root of its Git work tree. A home is no project.
+func (s *codeSearch) workTreeDirs(home string) (dirs []string) {
+	for dir := s.realCwd; dir != home && dir != filepath.Dir(dir) && !isCommon(dir); dir = filepath.Dir(dir) {
+		if !isGone(filepath.Join(dir, ".git")) {
+			return dirs
+		}
+		dirs = append(dirs, s.alias(filepath.Dir(dir)))
+	}
+	return nil
 }

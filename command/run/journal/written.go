@@ -79,7 +79,7 @@ func (j *Journal) findWritten(p period, compared map[string]bool) *writtenFiles 
 	slices.Sort(named)
 	skip := func(path string) bool {
 		_, isNamed := slices.BinarySearch(named, xxh3.HashString(path))
-		return isNamed || compared[path]
+		return isNamed || compared[path] || filepath.Base(path)[0] == '.'
 	}
 	for _, match := range stderrTarget.FindAllStringSubmatch(strings.Join(j.opts.Code.Command, " "), -1) {
 		compared[s.clean(s.expand(match[1]))] = true

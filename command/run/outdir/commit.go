@@ -19,6 +19,7 @@ type commit struct {
 
 	files      []string
 	replaced   []string // regular files that the output directory has already
+	lost       []string // those of them that are neither earlier results nor kept
 	moves      []string // files, and whole directories that the output directory does not have yet
 	leavesDirs bool     // the staging directory has directories, which may stay after the moves
 }
@@ -51,6 +52,7 @@ func (d *Dir) Commit(partition int, name string) (files []string, err error) {
 	for _, file := range c.replaced {
 		_ = os.Remove(join(c.root, file)) // a rename does nothing if both names are links to one file, as after ln {} {out}
 	}
+	d.lost.add(c.lost)
 	return c.files, nil
 }
 
@@ -79,7 +81,9 @@ func (c *commit) scan(dir string, exists bool) (written bool, err error) {
 			keep = keep || !strings.HasPrefix(c.name, name+"/")
 		default:
 			if err = c.addFile(name, e.Type(), target != nil); target != nil && target.Mode().IsRegular() {
-				c.replaced = append(c.replaced, name)
+				if c.replaced = append(c.replaced, name); c.dir.IsResult == nil || !c.dir.IsResult(target) {
+					c.lost = append(c.lost, name)
+				}
 			}
 		}
 		if err != nil {

@@ -33,6 +33,8 @@ type Dir struct {
 	OnClose func()
 	// KeepReplaced has commits keep the files that they replace, even if their tasks have consumed no item.
 	KeepReplaced bool
+	// IsResult, if set, reports whether an existing file is an unchanged result of the same command.
+	IsResult func(fs.FileInfo) bool
 
 	path       string // as the user typed it
 	staging    string
@@ -41,6 +43,7 @@ type Dir struct {
 	spares     chan int      // committed partitions whose staging directories are as new
 	dirMode    atomic.Uint32 // of a new staging directory
 	rescuer    rescuer
+	lost       lostFiles
 	owners
 }
 

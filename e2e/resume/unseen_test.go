@@ -1,0 +1,60 @@
+package resume
+
+import (
+	"strings"
+	"testing"
+)
+
+// TestUnseenFiles: files that the command does not name, or that its tasks cannot see, changed without a word.
+func TestUnseenFiles(t *testing.T) {
+	const (
+		cat     = `agent run 'c/*' -resume -- cat; `
+		awk     = `agent run c/a -resume -- awk -f f.awk; `
+		copying = `agent run 'c/*' -o o -- cp {} {out}; `
+		waiting = `run 'c/*' -resume -o o -- 'cp {} {out}; [ {/} != w ] || cat ../fifo'`
+		kept    = `cat o/.sheaf-replaced-*/a`
+	)
+	library := func(path string) string {
+		return `mkdir ../lib; echo x >../lib/u.py; echo '{ getline k <("` + path + `" "/u.py"); print k }' >f.awk; ` +
+			awk + "echo y >../lib/u.py; " + awk
+	}
+	guarded := func(test string) string {
+		return `mkdir o; echo mine >o/a; agent run c/a -o o -- '` + test + ` || cp {} {out}'; `
+	}
+	for name, c := range map[string]struct{ line, stdout, want, absent string }{
+		"library":          {line: library("../lib"), stdout: "x\ny\n", want: `u.py" was modified`},
+		"absolute library": {line: library(`'"${PWD%/*}"'/lib`), stdout: "x\ny\n", want: `u.py" was modified`},
+		"items in a library": {line: `mkdir ../l; echo 1 | tee ../l/a.sql >../l/b.sql; echo '1 # ../l' >f.awk; ` +
+			`for i in 2 3; do echo $i >../l/b.sql; agent run '../l/*' -resume -- awk -f f.awk; done`,
+			stdout: "1\n2\n1\n3\n", want: "1 to run", absent: "other file"},
+		"work tree": {line: "mkdir .git lib sub; mv c sub; cd sub; echo >../lib/u.py; " + cat + "echo 1 >../lib/u.py; " + cat,
+			stdout: "1\n2\n1\n2\n", want: `1 other file changed since the finished items ran; if tasks read them, add -with PATH or ` +
+				`run without -resume: "../lib/u.py"`},
+		"hidden": {line: "mkdir .git .conf .cache; w() { echo $1 | tee .env .conf/x .git/x >.cache/x; }; w 1; " + cat + "w 2; " + cat,
+			stdout: "1\n2\n1\n2\n", want: `-resume: ".conf/x", ".env"` + "\n"},
+		"deleted": {line: "echo >x; " + cat + "rm x; echo 3 >c/c; { " + cat + "} 2>/dev/null; " + cat,
+			stdout: "1\n2\n1\n2\n3\n1\n2\n3\n", want: `-resume: "x"`},
+		"deleted by a task": {line: `echo >x.t; echo 'rm -f ?.t' >s.sh; for i in 1 2; do agent run c/a -resume -- sh s.sh; done`,
+			want: "0 to run", absent: "other file"},
+		"added around a kill": {line: "agent " + waiting + `; mkfifo ../fifo; echo >c/w; "$0" ` + waiting +
+			" & exec 3>../fifo; echo >c/new; kill -9 $!; wait; exec 3>&-; rm c/w; agent " + waiting,
+			want: "1 to run", absent: "narrower glob"},
+		"edited output": {line: copying + "echo mine >o/b; " + copying,
+			want: `replaced 1 existing file in -o, such as "o/b"; tasks do not`},
+		"repeated":       {line: copying + copying, absent: "replaced"},
+		"other command":  {line: copying + `agent run 'c/*' -o o -- tar rf {out} {}`, want: "replaced 2 existing files"},
+		"test -e":        {line: guarded(`[ -e {out} ]`) + kept, stdout: "mine\n", want: "use -resume", absent: "existing file in"},
+		"test -f":        {line: guarded(`mkdir -p {out//}; test -f "{out}"`) + kept, stdout: "mine\n"},
+		"test -s":        {line: guarded(`[[ -s {} && -s {out}.x ]]`) + kept, stdout: "mine\n"},
+		"test -nt":       {line: guarded(`[ {out} -nt {} ]`) + kept, stdout: "mine\n"},
+		"test of result": {line: guarded(`cp {} {out}; [ -s {out} ]`), want: "replaced 1 existing file", absent: "warning"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			got := newProject(t, map[string]string{"c/a": "1\n", "c/b": "2\n"}).mustRun(`agent() { "$0" "$@"; }; ` + c.line)
+			if got.Stdout != c.stdout || !strings.Contains(got.Stderr, c.want) || c.absent != "" && strings.Contains(got.Stderr, c.absent) {
+				t.Errorf("got %q and %q, want %q and %q, and not %q", got.Stdout, got.Stderr, c.stdout, c.want, c.absent)
+			}
+		})
+	}
+}
