@@ -72,6 +72,7 @@ func TestQuotas(t *testing.T) {
 
 	write(t, filepath.Join(dir, "open-fill"), "")
 	admin.MustRun("job", "wait", "-namespace", "big", "fill")
+	wantText(admin.Run("job", "status", "-namespace", "big", "fill"), true, "total: 8 attempts (2 preempted)")
 	admin.MustRun("job", "results", "-namespace", "big", "-o", filepath.Join(dir, "results"), "fill")
 	files, _ := filepath.Glob(filepath.Join(dir, "results", "outputs", "out", "*"))
 	var steps []string

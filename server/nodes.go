@@ -56,8 +56,10 @@ func (s *Server) Avoided() map[sheaf.NodeID]string {
 // less work.
 func (s *Server) DescribeNodes(snap *state.Snapshot) func(*state.Node) sheaf.Node {
 	t, avoided, loads := s.term.Load(), s.Avoided(), placement.Loads(snap)
+	bottlenecks := placement.Bottlenecks(snap)
 	return func(n *state.Node) sheaf.Node {
 		node := n.Node
+		node.Bottleneck = bottlenecks[n.Number]
 		node.Avoided, node.Refuses, node.Load = avoided[n.ID], "", loads[n.Number]
 		if t != nil {
 			node.Refuses = t.Tracker.Rejection(n.ID)

@@ -283,3 +283,18 @@ func TestThrottlingIsExplained(t *testing.T) {
 		t.Errorf("run with local files: got %+v, %v; want no throttling", e, err)
 	}
 }
+
+// TestFullNodeNamesItsBottleneck: a node with idle cores was only called full.
+func TestFullNodeNamesItsBottleneck(t *testing.T) {
+	h := startHost(t, "", "")
+	newFakeClient(t, h, "a", never).connect(nil)
+	h.submit(t, "small", job())
+	h.submit(t, "large", job(func(j *sheaf.Job) { j.Task.Resources.Memory = 1 << 30 }))
+	for _, id := range []sheaf.RunID{"small", "large"} {
+		h.awaitRun(t, id, "it is placed", func(r *state.Run) bool { return r.Counts().Assigned == 1 })
+	}
+	snap := h.Snapshot()
+	if n := h.DescribeNodes(snap)(snap.Node("a")); n.Load < 1 || n.Bottleneck != "memory" {
+		t.Errorf("got the load %v by %q, want at least 1 by memory", n.Load, n.Bottleneck)
+	}
+}

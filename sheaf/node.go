@@ -37,6 +37,8 @@ type Node struct {
 	Refuses string `json:"refuses,omitempty"`
 	// Load is the work that is assigned to the node, as a share of its capacity. Above 1, partitions wait there.
 	Load float64 `json:"load,omitempty"`
+	// Bottleneck is the resource that causes most of the load: cpu, memory, disk, pids or a kind of device.
+	Bottleneck string `json:"bottleneck,omitempty"`
 }
 
 // NodeTransient describes a client that joined with a token and expects to disappear. It stores no results.

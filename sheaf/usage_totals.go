@@ -15,6 +15,8 @@ const (
 type UsageTotals struct {
 	Runs     int64 `json:"runs"`     // submitted runs
 	Attempts int64 `json:"attempts"` // attempts with a result
+	// Preempted counts those of the attempts that were stopped for the guarantee of another namespace.
+	Preempted int64 `json:"preempted_attempts,omitempty"`
 	// Lost counts the attempts that ended without a result, because their node or driver failed.
 	Lost int64 `json:"lost_attempts"`
 	// Stopped counts the attempts that were queued or running on a node when their run stopped, or when another attempt succeeded.
@@ -33,6 +35,7 @@ func (u *UsageTotals) Add(x UsageTotals) {
 	add := func(sum *int64, n int64) { *sum += min(n, math.MaxInt64-*sum) }
 	add(&u.Runs, x.Runs)
 	add(&u.Attempts, x.Attempts)
+	add(&u.Preempted, x.Preempted)
 	add(&u.Lost, x.Lost)
 	add(&u.Stopped, x.Stopped)
 	add(&u.DurationMs, x.DurationMs)

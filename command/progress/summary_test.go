@@ -21,3 +21,11 @@ func TestStatusListsLongPartitions(t *testing.T) {
 		t.Errorf("got %q, want only partition 3, with its node", got)
 	}
 }
+
+func TestTotalsNamePreemptions(t *testing.T) {
+	var got strings.Builder
+	printTotals(&got, sheaf.RunStub{Totals: &sheaf.UsageTotals{Attempts: 8, Preempted: 2}})
+	if want := "total: 8 attempts (2 preempted), "; !strings.HasPrefix(got.String(), want) {
+		t.Errorf("got %q, want %q", got.String(), want)
+	}
+}

@@ -16,7 +16,11 @@ func printTotals(w io.Writer, run sheaf.RunStub) {
 	if u == nil || u.Attempts+u.Lost+u.Stopped == 0 {
 		return
 	}
-	line := fmt.Sprintf("%s, CPU time %s, reserved %s core-hours, %s GiB-hours", output.Count(u.Attempts, "attempt"),
+	attempts := output.Count(u.Attempts, "attempt")
+	if u.Preempted > 0 {
+		attempts += " (" + output.Comma(u.Preempted) + " preempted)"
+	}
+	line := fmt.Sprintf("%s, CPU time %s, reserved %s core-hours, %s GiB-hours", attempts,
 		output.Duration(time.Duration(u.CPUMs)*time.Millisecond), output.Hours(u.CoreHours()), output.Hours(u.GiBHours()))
 	if u.DeviceMs > 0 {
 		line += ", " + output.Hours(u.DeviceHours()) + " device-hours"

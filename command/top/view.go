@@ -191,9 +191,13 @@ func (m *model) nodeLines() []string {
 		load := min(n.Load, 1)
 		filled := int(math.Ceil(load * barWidth))
 		bar := strings.Repeat("█", filled) + m.color(strings.Repeat("·", barWidth-filled), output.Dim)
+		note := cmp.Or(n.Refuses, n.Avoided)
+		if note == "" && load == 1 && n.Bottleneck != "" {
+			note = "full: " + n.Bottleneck
+		}
 		rows = append(rows,
 			[]string{"  " + output.Escape(n.Name), output.Escape(output.NodeStatus(n)), fmt.Sprintf("%s %3.0f %%", bar, 100*load),
-				output.Escape(cmp.Or(n.Refuses, n.Avoided))})
+				output.Escape(note)})
 	}
 	return new(output.Columns).Align(rows)
 }

@@ -471,6 +471,7 @@ type Restarts struct {
 	DurationMs      int64                  `protobuf:"varint,3,opt,name=duration_ms,json=durationMs,proto3" json:"duration_ms,omitempty"`
 	CpuMs           int64                  `protobuf:"varint,4,opt,name=cpu_ms,json=cpuMs,proto3" json:"cpu_ms,omitempty"`
 	PeakMemoryBytes int64                  `protobuf:"varint,5,opt,name=peak_memory_bytes,json=peakMemoryBytes,proto3" json:"peak_memory_bytes,omitempty"`
+	Preempted       int64                  `protobuf:"varint,6,opt,name=preempted,proto3" json:"preempted,omitempty"` // of the attempts
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -536,6 +537,13 @@ func (x *Restarts) GetCpuMs() int64 {
 func (x *Restarts) GetPeakMemoryBytes() int64 {
 	if x != nil {
 		return x.PeakMemoryBytes
+	}
+	return 0
+}
+
+func (x *Restarts) GetPreempted() int64 {
+	if x != nil {
+		return x.Preempted
 	}
 	return 0
 }
@@ -7688,14 +7696,15 @@ const file_wire_proto_rawDesc = "" +
 	"\x06digest\x18\x0f \x01(\fR\x06digest\x12'\n" +
 	"\x04text\x18\x10 \x03(\v2\x13.sheaf.wire.v1.TextR\x04text\x12\x1a\n" +
 	"\bexecutor\x18\x11 \x01(\tR\bexecutor\x123\n" +
-	"\brestarts\x18\x12 \x01(\v2\x17.sheaf.wire.v1.RestartsR\brestarts\"\xa4\x01\n" +
+	"\brestarts\x18\x12 \x01(\v2\x17.sheaf.wire.v1.RestartsR\brestarts\"\xc2\x01\n" +
 	"\bRestarts\x12\x1a\n" +
 	"\battempts\x18\x01 \x01(\x03R\battempts\x12\x18\n" +
 	"\astopped\x18\x02 \x01(\x03R\astopped\x12\x1f\n" +
 	"\vduration_ms\x18\x03 \x01(\x03R\n" +
 	"durationMs\x12\x15\n" +
 	"\x06cpu_ms\x18\x04 \x01(\x03R\x05cpuMs\x12*\n" +
-	"\x11peak_memory_bytes\x18\x05 \x01(\x03R\x0fpeakMemoryBytes\"L\n" +
+	"\x11peak_memory_bytes\x18\x05 \x01(\x03R\x0fpeakMemoryBytes\x12\x1c\n" +
+	"\tpreempted\x18\x06 \x01(\x03R\tpreempted\"L\n" +
 	"\x04Text\x12\x12\n" +
 	"\x04item\x18\x01 \x01(\rR\x04item\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x16\n" +

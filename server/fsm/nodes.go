@@ -53,7 +53,7 @@ func (s *step) registerNode(c *RegisterNode) error {
 	n.Registered = time.UnixMilli(s.TimeMs()).UTC()
 	n.BootID = c.BootId
 	n.Joined = true
-	n.Drain, n.Avoided, n.Refuses, n.Load = nil, "", "", 0
+	n.Drain, n.Avoided, n.Refuses, n.Load, n.Bottleneck = nil, "", "", 0, ""
 	if other := s.nameConflict(n); other != nil {
 		return sheaf.Conflict.Errorf("another node is called %s: %s at %s", n.Name, other.ID, other.Address).WithField("name").
 			WithHint("give this node another name, or stop the other one and wait until it is down")

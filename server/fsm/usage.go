@@ -21,6 +21,9 @@ func (b *batch) measure(i int, totals *sheaf.UsageTotals) {
 		totals.Lost++
 	default:
 		totals.Attempts++
+		if outcome == sheaf.OutcomeLost && failure == sheaf.FailPreempted {
+			totals.Preempted++
+		}
 		totals.DurationMs += int64(b.DurationMs[i])
 		totals.CPUMs += int64(b.CpuMs[i])
 		totals.PeakMem = max(totals.PeakMem, int64(b.PeakMemoryKib[i])<<10)
@@ -38,7 +41,7 @@ func (s *step) measureStopped(b *batch, i int, row table.Row) {
 	}
 	row.StartedMs, row.DurationMs, row.CPUMs, row.PeakKiB = max(b.StartedMs[i], 1), b.DurationMs[i], b.CpuMs[i], b.PeakMemoryKib[i]
 	b.r.Table().Set(int(b.Partition[i]), row)
-	used.Attempts = 0
+	used.Attempts, used.Preempted = 0, 0
 	b.used.Add(used)
 }
 
@@ -64,14 +67,15 @@ func (s *step) addRestarts(b *batch) {
 	if x == nil || s.Level() < level.Teams || !b.currentSession || b.holder.Remote == "" {
 		return
 	}
-	sum := sheaf.UsageTotals{Attempts: x.Attempts, Stopped: x.Stopped, DurationMs: x.DurationMs, CPUMs: x.CpuMs, PeakMem: x.PeakMemoryBytes}
+	sum := sheaf.UsageTotals{Attempts: x.Attempts, Preempted: x.Preempted, Stopped: x.Stopped, DurationMs: x.DurationMs, CPUMs: x.CpuMs,
+		PeakMem: x.PeakMemoryBytes}
 	old := b.r.Restarts[b.holder.Remote]
-	if sum == old || min(sum.Attempts, sum.Stopped, sum.DurationMs, sum.CPUMs) < 0 {
+	if sum == old || min(sum.Attempts, sum.Preempted, sum.Stopped, sum.DurationMs, sum.CPUMs) < 0 {
 		return
 	}
-	added := sheaf.UsageTotals{Attempts: sum.Attempts - old.Attempts, Stopped: sum.Stopped - old.Stopped,
-		DurationMs: sum.DurationMs - old.DurationMs, CPUMs: sum.CPUMs - old.CPUMs, PeakMem: sum.PeakMem}
-	if min(added.Attempts, added.Stopped, added.DurationMs, added.CPUMs) < 0 { // the region has a new share
+	added := sheaf.UsageTotals{Attempts: sum.Attempts - old.Attempts, Preempted: sum.Preempted - old.Preempted,
+		Stopped: sum.Stopped - old.Stopped, DurationMs: sum.DurationMs - old.DurationMs, CPUMs: sum.CPUMs - old.CPUMs, PeakMem: sum.PeakMem}
+	if min(added.Attempts, added.Preempted, added.Stopped, added.DurationMs, added.CPUMs) < 0 { // the region has a new share
 		added = sum
 	}
 	b.used.Add(added)

@@ -44,6 +44,20 @@ func TestUsageCountsAttempts(t *testing.T) {
 	}
 }
 
+// TestUsageCountsPreemptions: preempted attempts looked like failed ones.
+func TestUsageCountsPreemptions(t *testing.T) {
+	for lines, want := range map[string][2]int64{ // attempts, and the preempted ones among them
+		"result r n 0@1=preempted; result r n 0@1=preempted; result r n 1@1=exit:1": {2, 1},
+		"result r n 0@1=stopped":             {1, 0},
+		"cancel r; result r n 0@1=preempted": {0, 0},
+	} {
+		u := scriptWithUsage(t, "job r count=2; place r n 0-1; "+lines).snap().Run("r").Totals
+		if got := [2]int64{u.Attempts, u.Preempted}; got != want {
+			t.Errorf("%s: got %v, want %v", lines, got, want)
+		}
+	}
+}
+
 // TestUsageIsPartial: a run from before level 8 shows no totals, and a share is charged only in its home region.
 func TestUsageIsPartial(t *testing.T) {
 	s := newScript(t)

@@ -18,7 +18,7 @@ export interface Typed { command?: string[]; columns?: Record<string, string>; o
 
 export interface UsageTotals {
   runs: number; attempts: number; lost_attempts: number; stopped_attempts: number; duration_ms: number; cpu_ms: number; millicore_ms: number;
-  memory_mib_ms: number; device_ms: number; peak_memory_bytes: number; stored_bytes: number;
+  memory_mib_ms: number; device_ms: number; peak_memory_bytes: number; stored_bytes: number; preempted_attempts?: number;
 }
 export interface UsageSum extends UsageTotals { day?: string; namespace?: string; submitter?: string }
 
@@ -85,7 +85,7 @@ export interface Node {
   id: string; name: string; region: string; datacenter: string; class?: string; address: string; status: 'ready' | 'down'; eligible: boolean;
   resources: { cpu?: number; memory?: string; disk?: string }; attributes?: Record<string, string>;
   drivers: { name: string; healthy: boolean; reason?: string }[]; drain?: { began: string; deadline?: string; done?: string }; avoided?: string;
-  refuses?: string; load?: number; registered: string; transient?: { pool: string; until?: string };
+  refuses?: string; load?: number; bottleneck?: string; registered: string; transient?: { pool: string; until?: string };
 }
 export interface NodeWork { cpu: number; memory_bytes: number; runs: { run: RunStub; assigned: number; running: string }[] }
 

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/server/match"
 	"github.com/sheaf-run/agent/server/scheduler"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
@@ -81,4 +82,27 @@ func Loads(snap *state.Snapshot) map[uint32]float64 {
 		}
 	}
 	return loads
+}
+
+// Bottlenecks returns the resource that causes most of each node's load, by node number. A run counts for the one that limits its slots.
+func Bottlenecks(snap *state.Snapshot) map[uint32]string {
+	type use struct {
+		node     uint32
+		resource string
+	}
+	loads, bottlenecks := map[use]float64{}, map[uint32]string{}
+	for r := range snap.LiveRuns() {
+		for _, c := range r.NodeCounts() {
+			n := snap.NodeByNumber(c.Node)
+			if n == nil || c.Assigned == 0 || r.Stopping() {
+				continue
+			}
+			slots, resource := match.Slots(&n.Node, r.Job.Task.Resources)
+			key := use{c.Node, resource}
+			if loads[key] += float64(c.Assigned) / float64(slots); loads[key] > loads[use{c.Node, bottlenecks[c.Node]}] {
+				bottlenecks[c.Node] = resource
+			}
+		}
+	}
+	return bottlenecks
 }

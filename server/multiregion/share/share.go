@@ -316,7 +316,7 @@ func (l *Ledger) Ended(snap *state.Snapshot, run sheaf.RunID) *wire.Results {
 	if u, ok := r.Restarts[""]; ok {
 		l.restarts[run] = u
 		res.Restarts = &wire.Restarts{Attempts: u.Attempts, Stopped: u.Stopped, DurationMs: u.DurationMs, CpuMs: u.CPUMs,
-			PeakMemoryBytes: u.PeakMem}
+			PeakMemoryBytes: u.PeakMem, Preempted: u.Preempted}
 	}
 	return res
 }

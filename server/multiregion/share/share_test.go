@@ -148,7 +148,8 @@ func TestRestartsAreReported(t *testing.T) {
 				}
 			}
 		}
-		if len(reports) != 1 || reports[0].GetAttempts() != n || reports[0].GetDurationMs() != 7*n || reports[0].GetCpuMs() != 3*n {
+		if len(reports) != 1 || reports[0].GetAttempts() != n || reports[0].GetPreempted() != n ||
+			reports[0].GetDurationMs() != 7*n || reports[0].GetCpuMs() != 3*n {
 			t.Errorf("got the reports %v, want one with %d restarts of 7 ms and 3 ms of CPU time each", reports, n)
 		}
 	}

@@ -106,7 +106,7 @@ export function nodeState(n) {
 }
 
 /** @param {Node} n */
-export function loadMeter({ load = 0 }) { return meter(load, 1, load >= 1 ? 'full' : load ? `${Math.ceil(load * 100)} %` : 'idle'); }
+export function loadMeter({ load = 0, bottleneck }) { return meter(load, 1, load >= 1 ? 'full' + (bottleneck ? ': ' + bottleneck : '') : load ? `${Math.ceil(load * 100)} %` : 'idle'); }
 
 /** @param {Node} n */
 export function nodeActions(n) {

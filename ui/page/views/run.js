@@ -102,7 +102,7 @@ function speed(run, t) {
 function cost({ totals, typed }, job) {
   if (!totals) return h('p', { class: 'quiet' }, 'The usage of this run is not recorded: it began before all servers were upgraded.');
   const hours = reserved(totals), peak = totals.peak_memory_bytes, requested = !typed?.no_memory && parseBytes(job?.task.resources.memory ?? '0');
-  const { lost_attempts: lost, stopped_attempts: stopped } = totals;
+  const { lost_attempts: lost, stopped_attempts: stopped, preempted_attempts: preempted } = totals;
   return [
     figures([['CPU time', duration(totals.cpu_ms)], ['Core-hours', amount(hours.cores)], hours.devices ? ['Device-hours', amount(hours.devices)] : ['GiB-hours', typed?.no_memory ? '–' : amount(hours.memory)]]),
     facts([
@@ -110,7 +110,7 @@ function cost({ totals, typed }, job) {
       ['CPU use', hours.cores && meter(totals.cpu_ms, totals.millicore_ms / 1000,
         `${(totals.cpu_ms / totals.duration_ms).toFixed(1)} cores per task, ${amount(totals.millicore_ms / 1000 / totals.duration_ms)} reserved`)],
       ['GiB-hours', hours.devices && !typed?.no_memory && amount(hours.memory)], ['Stored', totals.stored_bytes && size(totals.stored_bytes)]]),
-    h('p', { class: 'quiet' }, `Of ${pluralize(totals.attempts, 'ended attempt')}${stopped ? ` and ${number(stopped)} stopped` : ''}. Hours count what they reserved.`,
+    h('p', { class: 'quiet' }, `Of ${pluralize(totals.attempts, 'ended attempt')}${preempted ? ` (${number(preempted)} preempted)` : ''}${stopped ? ` and ${number(stopped)} stopped` : ''}. Hours count what they reserved.`,
       lost > 0 && ` Not counted: ${pluralize(lost, 'lost attempt')}.`)];
 }
 
