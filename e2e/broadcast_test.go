@@ -2,10 +2,12 @@ package e2e
 
 import (
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/sheaf-run/agent/drivers/containerd/containerdtest"
 	"github.com/sheaf-run/agent/e2e/harness"
@@ -49,5 +51,23 @@ func TestBroadcast(t *testing.T) {
 	stdout, stderr, err = runUnprivileged(t, dir, append(local, flags(change+`; [ $1$SHEAF_ATTEMPT != 01 ] || echo kept`)...)...)
 	if want := strings.Repeat("ACGT", 4); err != nil || stdout != want {
 		t.Errorf("after a change: got %q, %v, want %q\n%s", stdout, err, want, stderr)
+	}
+}
+
+// TestReplacedBroadcast: between two tasks, a link replaces the parent of a broadcast input. The other directory has the same names,
+// sizes and times, so only its path shows the change.
+func TestReplacedBroadcast(t *testing.T) {
+	dir := harness.TempDir(t)
+	for name, content := range map[string]string{"in/0": "", "in/1": "", "a/ref/x": "public", "other/ref/x": "secret"} {
+		write(t, filepath.Join(dir, name), content)
+		if err := os.Chtimes(filepath.Join(dir, name), time.Time{}, time.Unix(1e9, 0)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	const script = `cat $SHEAF_INPUT_REF/x >>$1/seen; [ -L $1/a ] || { mv $1/a $1/moved; ln -s other $1/a; }`
+	r := harness.Run("job", "run", "-local", "-exec", "-j", "1", "-with", dir+"/a/ref", "-input", dir+"/in:/in", "-each", "--",
+		"sh", "-c", script, "sh", dir, "{/}")
+	if seen := read(t, dir, "seen"); seen != "public" || !strings.Contains(r.Stderr, "was replaced during the run") {
+		t.Errorf("tasks read %q, want only the first directory, and an error that it was replaced:\n%s", seen, r.Stderr)
 	}
 }

@@ -8,8 +8,11 @@ import (
 	"io/fs"
 	"os"
 	"path"
-	"path/filepath"
 	"time"
+
+	"github.com/sheaf-run/agent/data/beneath"
+	"github.com/sheaf-run/agent/data/stage"
+	"github.com/sheaf-run/agent/drivers/mount"
 )
 
 // archive writes entries without owners. Its format keeps names of any bytes and times in nanoseconds.
@@ -39,18 +42,24 @@ func (a *archive) addBytes(name string, data []byte, executable bool) error {
 }
 
 // addTree adds a staged directory. It adds links as links, and reads nothing outside of the directory.
-func (a *archive) addTree(name, host string) error {
+func (a *archive) addTree(m stage.Mount) error {
+	name, host := m.Target, m.Host
+	if m.NoSymlinks {
+		dir, err := mount.OpenNoSymlinks(host)
+		if err != nil {
+			return err
+		}
+		defer func() { _ = dir.Close() }() // only read
+		host = beneath.ProcPath(int(dir.Fd())) + "/"
+	}
 	root, err := os.OpenRoot(host)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = root.Close() }() // only read
-	return filepath.WalkDir(host, func(file string, d fs.DirEntry, err error) error {
-		if err != nil {
-			return err
-		}
-		rel := "." + file[len(host):]
-		switch entry := path.Join(name, rel); d.Type() {
+	return beneath.Walk(host, func(e beneath.Entry, kind fs.FileMode) error {
+		rel := path.Join(".", e.Path[len(host):])
+		switch entry := path.Join(name, rel); kind {
 		case fs.ModeDir:
 			return a.addDir(entry)
 		case fs.ModeSymlink:

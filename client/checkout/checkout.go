@@ -236,7 +236,7 @@ func writeArchive(a *archive, m *checkout.Manifest, job *sheaf.Job, own *sheaf.S
 		return err
 	}
 	for _, mount := range mounts {
-		if err := a.addTree(mount.Target, mount.Host); err != nil {
+		if err := a.addTree(mount); err != nil {
 			return err
 		}
 	}

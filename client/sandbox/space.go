@@ -180,7 +180,7 @@ func (r *Root) create(ctx context.Context, s *Space, q Request) error {
 			return err
 		}
 		for _, m := range s.shared.mounts {
-			s.Mounts = append(s.Mounts, &driverpb.Mount{Source: m.Host, Target: m.Target, ReadOnly: true})
+			s.Mounts = append(s.Mounts, &driverpb.Mount{Source: m.Host, Target: m.Target, ReadOnly: true, NoSymlinks: m.NoSymlinks})
 		}
 	}
 	if q.Workspace != nil {
@@ -202,7 +202,7 @@ func (r *Root) create(ctx context.Context, s *Space, q Request) error {
 			return err
 		}
 		for _, m := range s.tree.Mounts {
-			s.Mounts = append(s.Mounts, &driverpb.Mount{Source: m.Host, Target: m.Target, ReadOnly: true})
+			s.Mounts = append(s.Mounts, &driverpb.Mount{Source: m.Host, Target: m.Target, ReadOnly: true, NoSymlinks: m.NoSymlinks})
 		}
 		if in := s.tree.Stdin; in != nil {
 			s.Stdin = &driverpb.Stdin{Path: []byte(in.Host), Header: in.Header, Offset: in.Offset, Length: in.Length}

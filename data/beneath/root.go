@@ -78,6 +78,20 @@ func (r *Root) Create(p string, parentMode uint32) Entry {
 
 const dirFlags = unix.O_PATH | unix.O_DIRECTORY | unix.O_CLOEXEC
 
+// OpenDir opens the directory at an absolute, clean path with O_PATH. It fails with ENOTDIR if any part of the path is a link.
+func OpenDir(host string) (int, error) {
+	fd, err := unix.Openat2(unix.AT_FDCWD, host, &unix.OpenHow{Flags: dirFlags, Resolve: unix.RESOLVE_NO_SYMLINKS})
+	if err == nil {
+		return fd, nil
+	}
+	root, err := unix.Open("/", dirFlags, 0)
+	if err != nil {
+		return -1, err
+	}
+	defer func() { _ = unix.Close(root) }()
+	return openEach(root, path.Clean("."+host)) // as in openDir
+}
+
 func openDir(root int, p string) (int, error) {
 	fd, err := unix.Openat2(root, p, &unix.OpenHow{Flags: dirFlags, Resolve: unix.RESOLVE_BENEATH | unix.RESOLVE_NO_SYMLINKS})
 	if err == nil || errors.Is(err, unix.ENOENT) {

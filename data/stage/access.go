@@ -36,6 +36,12 @@ func (in Input) openRoot(root string) (fd int, err error) {
 	return fd, nil
 }
 
+// rootMount returns the mount of an input from its original location.
+func (in Input) rootMount(root string) Mount {
+	_, checked := in.Source.(source.Restricted)
+	return Mount{Host: root, Target: in.Mount, ReadOnly: true, NoSymlinks: checked}
+}
+
 // checkFile returns an error if the input's user may not read a file of this host. In the tree, its directories no longer protect it.
 func (in Input) checkFile(host string) error {
 	if r, ok := in.Source.(source.Restricted); ok {

@@ -87,6 +87,8 @@ type Mount struct {
 	Host     string
 	Target   string
 	ReadOnly bool
+	// NoSymlinks means that Host is the original directory of a local input. A link in its path is new, and may lead anywhere.
+	NoSymlinks bool
 }
 
 // Tree is a shard that was staged.
@@ -144,7 +146,7 @@ func (s *Stager) Whole(ctx context.Context, inputs []Input) (*Tree, error) {
 		if err := in.checkMount(ctx, s.Unprivileged); err != nil {
 			return nil, err
 		}
-		t.Mounts = append(t.Mounts, Mount{Host: root, Target: in.Mount, ReadOnly: true})
+		t.Mounts = append(t.Mounts, in.rootMount(root))
 	}
 	return t, nil
 }
@@ -223,11 +225,11 @@ func (l *layout) stage(sh sheaf.Shard, inputs []Input) error {
 		}
 	}
 	for _, input := range l.inputs {
-		host := input.host
+		m := Mount{Host: input.host, Target: input.in.Mount, ReadOnly: true}
 		if input.mountRoot {
-			host = input.root
+			m = input.in.rootMount(input.root)
 		}
-		l.tree.Mounts = append(l.tree.Mounts, Mount{Host: host, Target: input.in.Mount, ReadOnly: true})
+		l.tree.Mounts = append(l.tree.Mounts, m)
 	}
 	return nil
 }

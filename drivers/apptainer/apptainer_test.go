@@ -107,7 +107,7 @@ func TestConformance(t *testing.T) {
 			"no reference":         config(t, "UPPER CASE"),
 			"a relative host path": fmt.Appendf(nil, `{"image":%q,"host_paths":["data"]}`, image),
 		},
-		Can:   drivertest.Capabilities{Program: true, Signals: true, Mounts: true, WorkDir: true},
+		Can:   drivertest.Capabilities{Program: true, Signals: true, Mounts: true, WorkDir: true, NoSymlinks: true},
 		Short: 40,
 		Env:   []string{"HOME"},
 	})

@@ -17,6 +17,7 @@ import (
 	"github.com/sheaf-run/agent/drivers"
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/drivers/exec"
+	"github.com/sheaf-run/agent/drivers/mount"
 	"github.com/sheaf-run/agent/internal/launcher"
 )
 
@@ -68,6 +69,13 @@ func (r runtime) Command(l exec.Launch) (*exec.Command, error) {
 	for _, m := range mounts {
 		if p := m.GetSource() + m.GetTarget(); !utf8.ValidString(p) || strings.Contains(p, "\r") {
 			return nil, fmt.Errorf("apptainer cannot mount %q: the path is not UTF-8, or has a carriage return", m.GetSource())
+		}
+		if m.GetNoSymlinks() { // a race remains, but host_paths lets a job mount any directory anyway
+			source, err := mount.OpenNoSymlinks(m.GetSource())
+			if err != nil {
+				return nil, fmt.Errorf("mount %s: %w", m.GetTarget(), err)
+			}
+			_ = source.Close() // read-only
 		}
 		spec := "type=bind," + quote("source="+m.GetSource()) + "," + quote("destination="+m.GetTarget())
 		if m.GetReadOnly() {

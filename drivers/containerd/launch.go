@@ -102,6 +102,11 @@ func (s *session) createOnce(ctx context.Context, conn *client.Client, e *execut
 	if err != nil {
 		return pipes{}, err
 	}
+	sources, err := openSources(e.start.GetMounts())
+	defer closeSources(sources)
+	if err != nil {
+		return pipes{}, err
+	}
 	owner, dir := s.driver.ownerAndPipeDir()
 	spec, err := t.newSpec(conf, e, dir)
 	if err != nil {
@@ -130,7 +135,9 @@ func (s *session) createOnce(ctx context.Context, conn *client.Client, e *execut
 	if err != nil {
 		return pipes{}, errgrpc.ToNative(err)
 	}
-	err = checkCommand(created.GetPid(), spec.Process, t.args(conf)[0])
+	if err = checkMounts(created.GetPid(), sources); err == nil {
+		err = checkCommand(created.GetPid(), spec.Process, t.args(conf)[0])
+	}
 	if e.stop.requestedSignal() != 0 {
 		err = errStopped
 	}

@@ -97,7 +97,8 @@ func subject(t *testing.T) drivertest.Subject {
 			"a malformed name":    []byte(`{"image":"UPPER CASE"}`),
 			"an unknown argument": []byte(`{"image":"a","nope":1}`),
 		},
-		Can:   drivertest.Capabilities{Program: true, Signals: true, Mounts: true, WorkDir: true, Memory: true, Pids: true, Peak: true},
+		Can: drivertest.Capabilities{Program: true, Signals: true, Mounts: true, WorkDir: true, Memory: true, Pids: true, Peak: true,
+			NoSymlinks: true},
 		Short: 40,
 		Env:   []string{"PATH", "HOSTNAME", "HOME"},
 	}

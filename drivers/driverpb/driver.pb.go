@@ -527,7 +527,10 @@ type Mount struct {
 	ReadOnly bool   `protobuf:"varint,3,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`
 	// The mount holds secrets. Only the task's user may read them; if that is not the driver's user, the driver makes it
 	// their owner. They must not be stored anywhere that survives a reboot.
-	Secret        bool `protobuf:"varint,4,opt,name=secret,proto3" json:"secret,omitempty"`
+	Secret bool `protobuf:"varint,4,opt,name=secret,proto3" json:"secret,omitempty"`
+	// The source is a directory that others may rename, and the client has checked its path, which had no symbolic links.
+	// If it has one now, the execution must not start. A check before a mount by name is not enough: it leaves a race.
+	NoSymlinks    bool `protobuf:"varint,5,opt,name=no_symlinks,json=noSymlinks,proto3" json:"no_symlinks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -586,6 +589,13 @@ func (x *Mount) GetReadOnly() bool {
 func (x *Mount) GetSecret() bool {
 	if x != nil {
 		return x.Secret
+	}
+	return false
+}
+
+func (x *Mount) GetNoSymlinks() bool {
+	if x != nil {
+		return x.NoSymlinks
 	}
 	return false
 }
@@ -1749,12 +1759,14 @@ const file_driver_proto_rawDesc = "" +
 	"\texecution\x18\x01 \x01(\tR\texecution\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\fR\x05state\"+\n" +
 	"\x0fRecoverResponse\x12\x18\n" +
-	"\arunning\x18\x01 \x03(\tR\arunning\"l\n" +
+	"\arunning\x18\x01 \x03(\tR\arunning\"\x8d\x01\n" +
 	"\x05Mount\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x16\n" +
 	"\x06target\x18\x02 \x01(\tR\x06target\x12\x1b\n" +
 	"\tread_only\x18\x03 \x01(\bR\breadOnly\x12\x16\n" +
-	"\x06secret\x18\x04 \x01(\bR\x06secret\"\xcf\x04\n" +
+	"\x06secret\x18\x04 \x01(\bR\x06secret\x12\x1f\n" +
+	"\vno_symlinks\x18\x05 \x01(\bR\n" +
+	"noSymlinks\"\xcf\x04\n" +
 	"\x05Start\x12\x1c\n" +
 	"\texecution\x18\x01 \x01(\tR\texecution\x12\x16\n" +
 	"\x06handle\x18\x02 \x01(\tR\x06handle\x12\x1f\n" +

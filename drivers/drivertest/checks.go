@@ -18,6 +18,7 @@ import (
 func needsProgram(c Capabilities) bool          { return c.Program }
 func needsSignals(c Capabilities) bool          { return c.Program && c.Signals }
 func needsMounts(c Capabilities) bool           { return c.Program && c.Mounts }
+func needsNoSymlinks(c Capabilities) bool       { return needsMounts(c) && c.NoSymlinks }
 func needsWorkDir(c Capabilities) bool          { return c.Program && c.WorkDir }
 func needsMemory(c Capabilities) bool           { return c.Program && c.Memory }
 func needsMemoryAndSignals(c Capabilities) bool { return c.Program && c.Memory && c.Signals }
@@ -48,6 +49,7 @@ func checks() []check {
 		{"orphans are killed", needsSignals, testOrphans},
 		{"temporary files are its own", needsSignals, testTempFiles},
 		{"inputs are read-only and its own", needsMounts, testInputs},
+		{"an input that became a link is rejected", needsNoSymlinks, testReplacedInput},
 		{"hostile file names", needsMounts, testHostileNames},
 		{"outputs can be written", needsMounts, testOutputs},
 		{"files of the job are in its working directory", needsWorkDir, testJobFiles},

@@ -1,6 +1,7 @@
 package drivertest
 
 import (
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -88,6 +89,37 @@ func testInputs(t *testing.T, b *fixture) {
 	if _, err := os.Lstat("/sheaf-suite"); err == nil {
 		t.Error("a mount point was created on the host")
 	}
+}
+
+// testReplacedInput replaces an input's directory, or its parent, with a link between two tasks.
+func testReplacedInput(t *testing.T, b *fixture) {
+	for _, replaced := range []string{"/a", "/a/in"} {
+		root, err := filepath.EvalSymlinks(writeTree(t, map[string]string{"a/in/x": "checked"}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		other := writeTree(t, map[string]string{"a/in/x": "other"})
+		cat := func() *driverpb.Start {
+			start := b.start(t, "cat", "/in/x")
+			start.Mounts = []*driverpb.Mount{{Source: root + "/a/in", Target: "/in", ReadOnly: true, NoSymlinks: true}}
+			return start
+		}
+		wantOut(t, b.succeed(t, cat()), "checked")
+		if err := errors.Join(os.Rename(root+replaced, root+"/moved"), os.Symlink(other+replaced, root+replaced)); err != nil {
+			t.Fatal(err)
+		}
+		if r := b.session.Run(cat()); !r.Exited.GetNotStarted() || !strings.Contains(r.Exited.GetError(), "was replaced") {
+			t.Errorf("%s: got %v and stdout %q, want an error that the directory was replaced", replaced, r.Exited, r.Stdout)
+		}
+	}
+	// The client's own directories may be reached through links.
+	link := filepath.Join(t.TempDir(), "link")
+	if err := os.Symlink(writeTree(t, map[string]string{"in/x": "staged"}), link); err != nil {
+		t.Fatal(err)
+	}
+	start := b.start(t, "cat", "/in/x")
+	start.Mounts = []*driverpb.Mount{{Source: link + "/in", Target: "/in", ReadOnly: true}}
+	wantOut(t, b.succeed(t, start), "staged")
 }
 
 func testHostileNames(t *testing.T, b *fixture) {

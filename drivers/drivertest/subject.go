@@ -53,4 +53,6 @@ type Capabilities struct {
 	Pids    bool // pids limit enforced and reported as out_of_pids
 	Peak    bool // cpu_ms and peak_memory_bytes are measured
 	Survive bool // an execution outlives the driver's process and Recover re-attaches to it
+
+	NoSymlinks bool // a mount with no_symlinks is rejected if the path of its source has a link
 }

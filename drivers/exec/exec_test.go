@@ -53,7 +53,8 @@ func TestConformance(t *testing.T) {
 			"a NUL byte":            []byte("{\"command\":\"x\\u0000y\"}"),
 			"a number":              []byte(`{"command":1}`),
 		},
-		Can: drivertest.Capabilities{Program: true, Signals: true, Mounts: root, WorkDir: true, Memory: root, Pids: root, Peak: root},
+		Can: drivertest.Capabilities{Program: true, Signals: true, Mounts: root, WorkDir: true, Memory: root, Pids: root, Peak: root,
+			NoSymlinks: true},
 		Env: []string{"HOME", "LOGNAME", "TMPDIR", "USER"},
 	})
 }

@@ -30,15 +30,24 @@ func Hold(m *driverpb.Mount, below Below) (fd int, file bool, err error) {
 	if t := m.GetTarget(); !filepath.IsAbs(t) || filepath.Clean(t) != t || t == "/" || strings.IndexByte(t, 0) >= 0 {
 		return -1, false, errors.New("not an absolute, clean path below the root")
 	}
+	dir, name, emptyPath := unix.AT_FDCWD, m.GetSource(), 0
+	if m.GetNoSymlinks() {
+		source, err := OpenNoSymlinks(name)
+		if err != nil {
+			return -1, false, err
+		}
+		defer source.Close()
+		dir, name, emptyPath = int(source.Fd()), "", unix.AT_EMPTY_PATH
+	}
 	var st unix.Stat_t
-	if err := unix.Stat(m.GetSource(), &st); err != nil {
+	if err := unix.Fstatat(dir, name, &st, emptyPath); err != nil {
 		return -1, false, fmt.Errorf("source %s: %w", m.GetSource(), err)
 	}
 	recursive := uint(0)
 	if below {
 		recursive = unix.AT_RECURSIVE
 	}
-	fd, err = unix.OpenTree(unix.AT_FDCWD, m.GetSource(), unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC|recursive)
+	fd, err = unix.OpenTree(dir, name, unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC|recursive|uint(emptyPath))
 	if err != nil {
 		return -1, false, fmt.Errorf("source %s: %w", m.GetSource(), err)
 	}

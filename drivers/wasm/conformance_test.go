@@ -54,7 +54,7 @@ func TestConformance(t *testing.T) {
 			"a missing module":  moduleConfig(t, filepath.Join(t.TempDir(), "none.wasm")),
 			"a text file":       moduleConfig(t, writeFile(t, "text.wasm", []byte("hello"))),
 		},
-		Can: drivertest.Capabilities{Program: true, Mounts: true, WorkDir: true, Memory: true, Peak: true},
+		Can: drivertest.Capabilities{Program: true, Mounts: true, WorkDir: true, Memory: true, Peak: true, NoSymlinks: true},
 		// wazero needs milliseconds to start a Go program.
 		Short: 300,
 	})

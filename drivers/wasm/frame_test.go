@@ -13,7 +13,7 @@ func TestFrameRoundTrip(t *testing.T) {
 	w := readyMessage{thread: 1 << 20}
 	m := moduleRef{digest: "d", dir: "/d"}
 	l := loadResult{fault: &fault{"invalid", "m", "h", "l"}, minMemory: 5}
-	r := runMessage{module: m, memory: 1 << 40, args: []string{"", "é"}, env: []string{"A=b"}, mounts: []mount{{"/s", "/t", true}}}
+	r := runMessage{module: m, memory: 1 << 40, args: []string{"", "é"}, env: []string{"A=b"}, mounts: []mount{{"/s", "/t", true, true}}}
 	e := exitMessage{code: -1, notStarted: true, trapped: true, outOfMem: true, message: "m", cpuNs: 1, wallNs: 2, startedMs: 3, peak: 4}
 	var b []byte
 	b = appendFrame(b, kindSetup, s.append)
@@ -82,7 +82,7 @@ func TestPeekLogNeedsWholeFrame(t *testing.T) {
 // FuzzFrames feeds arbitrary bytes to the decoders of driver and worker. They must reject or decode them in
 // bounded memory, and a decoded value must encode to the same bytes.
 func FuzzFrames(f *testing.F) {
-	r := runMessage{module: moduleRef{"d", "/d"}, args: []string{"a"}, mounts: []mount{{"/s", "/t", true}}}
+	r := runMessage{module: moduleRef{"d", "/d"}, args: []string{"a"}, mounts: []mount{{"/s", "/t", true, true}}}
 	e := exitMessage{code: 3, message: "m"}
 	l := loadResult{fault: &fault{class: "invalid"}}
 	f.Add(appendFrame(appendFrame(nil, kindRun, r.append), kindExit, e.append))

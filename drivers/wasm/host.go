@@ -107,7 +107,7 @@ func notStarted(err error) exitMessage {
 func openTree(mounts []mount) (*guestfs.FS, error) {
 	list := make([]guestfs.Mount, len(mounts))
 	for i, m := range mounts {
-		list[i] = guestfs.Mount{Source: m.source, Target: m.target, ReadOnly: m.readOnly}
+		list[i] = guestfs.Mount{Source: m.source, Target: m.target, ReadOnly: m.readOnly, NoSymlinks: m.noSymlinks}
 	}
 	return guestfs.New(list)
 }

@@ -43,6 +43,7 @@ type runMessage struct {
 type mount struct {
 	source, target string
 	readOnly       bool
+	noSymlinks     bool
 }
 
 // The first byte of a log frame names its stream.
@@ -123,7 +124,8 @@ func (r *runMessage) append(b []byte) []byte {
 	b = appendStrings(b, r.env)
 	b = binary.AppendUvarint(b, uint64(len(r.mounts)))
 	for _, m := range r.mounts {
-		b = appendBool(appendString(appendString(b, m.source), m.target), m.readOnly)
+		b = appendString(appendString(b, m.source), m.target)
+		b = appendBool(appendBool(b, m.readOnly), m.noSymlinks)
 	}
 	return b
 }
@@ -136,7 +138,7 @@ func decodeRun(body []byte, last *runMessage) (r runMessage, err error) {
 	r.memory = d.uint()
 	r.args, r.env = d.internStrings(last.args), d.internStrings(last.env)
 	for n := d.count(); n > 0 && !d.bad; n-- {
-		r.mounts = append(r.mounts, mount{source: d.string(), target: d.string(), readOnly: d.bool()})
+		r.mounts = append(r.mounts, mount{source: d.string(), target: d.string(), readOnly: d.bool(), noSymlinks: d.bool()})
 	}
 	return r, d.end()
 }

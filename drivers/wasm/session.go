@@ -100,7 +100,7 @@ func (s *session) start(start *driverpb.Start) {
 		return
 	}
 	for _, m := range mounts {
-		e.run.mounts = append(e.run.mounts, mount{source: m.Source, target: m.Target, readOnly: m.ReadOnly})
+		e.run.mounts = append(e.run.mounts, mount{source: m.Source, target: m.Target, readOnly: m.ReadOnly, noSymlinks: m.NoSymlinks})
 	}
 	if dir.Output != "" { // a guest's working directory is the root
 		e.run.mounts = append(e.run.mounts, mount{source: dir.Output, target: "/"})

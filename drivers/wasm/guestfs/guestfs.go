@@ -21,6 +21,8 @@ import (
 
 	experimentalsys "github.com/tetratelabs/wazero/experimental/sys"
 	"github.com/tetratelabs/wazero/sys"
+
+	"github.com/sheaf-run/agent/drivers/mount"
 )
 
 // Mount shows a file or directory of the host at a path of the guest.
@@ -28,6 +30,8 @@ type Mount struct {
 	Source   string // absolute, on the host
 	Target   string // absolute, in the guest
 	ReadOnly bool
+
+	NoSymlinks bool // Source must be a directory, and its path must have no links
 }
 
 // FS is the tree. It implements wazero's file system interface.
@@ -106,6 +110,9 @@ func (f *FS) mount(m Mount, parents map[string]*os.Root) error {
 	}
 	n.readOnly = m.ReadOnly
 	switch {
+	case m.NoSymlinks:
+		n.base = "."
+		n.root, err = openRootNoSymlinks(m.Source)
 	case info.IsDir():
 		n.base = "."
 		n.root, err = os.OpenRoot(m.Source)
@@ -120,6 +127,31 @@ func (f *FS) mount(m Mount, parents map[string]*os.Root) error {
 		err = fmt.Errorf("it is neither a file nor a directory (%s)", info.Mode().Type())
 	}
 	return err
+}
+
+// openRootNoSymlinks opens a directory whose path has no links. An os.Root can only be opened by name, so it is compared afterwards.
+func openRootNoSymlinks(source string) (*os.Root, error) {
+	dir, err := mount.OpenNoSymlinks(source)
+	if err != nil {
+		return nil, err
+	}
+	defer dir.Close()
+	want, err := dir.Stat()
+	if err != nil {
+		return nil, err
+	}
+	root, err := os.OpenRoot(source)
+	if err != nil {
+		return nil, err
+	}
+	got, err := root.Stat(".")
+	if err == nil && !os.SameFile(got, want) {
+		err = mount.ReplacedError(source)
+	}
+	if err != nil {
+		return nil, errors.Join(err, root.Close())
+	}
+	return root, nil
 }
 
 func (n *node) child(name string) *node {
