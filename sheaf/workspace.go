@@ -55,10 +55,13 @@ type WorkspaceChanges struct {
 	Links        []WorkspaceLink `json:"links,omitempty"`         // new or changed
 
 	Replaced [][]byte        `json:"replaced,omitempty"`  // files of the output that took the place of another, as with sed -i
-	DirModes []WorkspaceMode `json:"dir_modes,omitempty"` // new directories that lack a permission of 0755
-	Kept     [][]byte        `json:"kept,omitempty"`      // some of the files that a worker wrote at its start; no output has them
+	DirModes []WorkspaceMode `json:"dir_modes,omitempty"` // new directories that do not have the usual permissions
+	Kept     [][]byte        `json:"kept,omitempty"`      // some of the paths that a worker wrote at its start; no output has them
+	Special  []byte          `json:"special,omitempty"`   // one of the FIFOs and sockets that the task has left
 
-	ChangedDirs []WorkspaceMode `json:"changed_dirs,omitempty"` // 0755 with the changes to the permissions of a directory that existed
+	ChangedDirs []WorkspaceMode `json:"changed_dirs,omitempty"` // directories that existed, and have other permissions now
+	Unreadable  []WorkspaceMode `json:"unreadable,omitempty"`   // files that are readable only for the sake of the output
+	DirTimes    []WorkspaceMode `json:"dir_times,omitempty"`    // without Mode; only if there is a [WorkspaceModesFile]
 	Journals    [][]byte        `json:"journals,omitempty"`     // deleted files that are the journal of a changed one; not in Deleted
 	Above       []byte          `json:"above,omitempty"`        // one of the paths that the task has created above the root
 }
@@ -77,14 +80,20 @@ func JournalOf(path string) string {
 	return ""
 }
 
-// WorkspaceModesFile is a file in the root of a workspace's project that has a list of [WorkspaceMode] as JSON. It gives private copies
-// other permissions than 0644 or 0755, which an input cannot. Tasks do not see it.
+// WorkspaceModesFile is a file in the root of a workspace's project that has [WorkspaceModes] as JSON. Tasks do not see it.
 const WorkspaceModesFile = ".sheaf-modes.json"
 
-// WorkspaceMode has the permissions of a file or directory.
+// WorkspaceModes has the attributes that an input cannot give to a workspace.
+type WorkspaceModes struct {
+	Umask uint32          `json:"umask"` // unlisted entries have the permissions 0666 or 0777 without it
+	Paths []WorkspaceMode `json:"paths"`
+}
+
+// WorkspaceMode has the attributes of a file, directory or link.
 type WorkspaceMode struct {
-	Path []byte `json:"path"`
-	Mode uint32 `json:"mode"`
+	Path     []byte `json:"path"`
+	Mode     uint32 `json:"mode"`
+	Modified int64  `json:"modified,omitempty"` // of a directory or link, in nanoseconds since 1970
 
 	// Only in [WorkspaceModesFile]: Link makes Path a symbolic link with this target. With Item, that applies only to partitions that
 	// get a file at Path, and have the target too.
@@ -96,6 +105,8 @@ type WorkspaceMode struct {
 type WorkspaceLink struct {
 	Path   []byte `json:"path"`
 	Target []byte `json:"target"`
+
+	Modified int64 `json:"modified,omitempty"` // in nanoseconds since 1970; only if there is a [WorkspaceModesFile]
 }
 
 // IsCache reports whether a directory with this name is the cache of a tool. Caches are never part of a workspace's output.

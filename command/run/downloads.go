@@ -42,6 +42,7 @@ type download struct {
 	changes sheaf.WorkspaceChanges
 	files   []project.Returned // those of {out} too
 	errs    []error            // by file, or of the whole partition
+	outDir  string             // where remoteOutDir is below -o
 	stale   bool               // the user has changed one of its items since it was sent
 }
 
@@ -158,7 +159,7 @@ func (t *uploads) start(ctx context.Context, group *errgroup.Group, run string, 
 		if d.errs[i] == nil && f.Link == "" {
 			file.Staged = dir.Hidden(fmt.Sprintf("file-%d-%d", d.record.Partition, i))
 			group.Go(func() error {
-				d.errs[i] = saveFile(file.Staged, f, open)
+				d.errs[i] = saveFile(file.Staged, f, t.setsUmask(), open)
 				return nil
 			})
 		}
@@ -166,15 +167,18 @@ func (t *uploads) start(ctx context.Context, group *errgroup.Group, run string, 
 	}
 }
 
-// saveFile downloads a file. It gets the caller's umask in place of the usual one of a node.
-func saveFile(name string, f sheaf.File, open func(offset int64) (io.ReadCloser, error)) error {
+// saveFile downloads a file. Unless its permissions are exact, it gets the caller's umask in place of the usual one of a node.
+func saveFile(name string, f sheaf.File, exact bool, open func(offset int64) (io.ReadCloser, error)) error {
 	mode := fs.FileMode(f.Mode).Perm()
-	if mode == 0o644 || mode == 0o755 {
-		mode |= 0o022
+	if !exact && (mode == 0o644 || mode == 0o755) {
+		mode = (mode | usualUmask) &^ fs.FileMode(callerUmask)
 	}
 	out, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
 	if err != nil {
 		return err
+	}
+	if mode&fs.FileMode(callerUmask) != 0 {
+		_ = out.Chmod(mode) // not every file system has permissions
 	}
 	if err := errors.Join(copyFile(out, f, f.Size, open), out.Close()); err != nil {
 		return fmt.Errorf("download %q: %w", f.Path, err)
@@ -248,7 +252,7 @@ func (t *uploads) receive(e api.Ended, commitOut func() ([]string, error)) (outp
 		}
 		return nil, err
 	}
-	results, unseen, err := t.stageOut(e.Partition, out)
+	results, unseen, err := t.stageOut(d, e.Partition, out)
 	if err != nil {
 		return nil, err
 	}
@@ -269,23 +273,22 @@ func (t *uploads) receive(e api.Ended, commitOut func() ([]string, error)) (outp
 			t.receiver.NoteKept(p)
 		}
 	}
+	if p, err := t.tree.Path(string(d.changes.Special)); err == nil {
+		t.receiver.NoteSpecial(strings.Replace(p, remoteOutDir, "{out}", 1))
+	}
 	for _, f := range returned {
 		t.keeper.Preserve(f.Path)
 		t.nearPiece = t.nearPiece || strings.HasPrefix(f.Path, remotePiecesDir+"/")
+	}
+	if err := t.setDirModes(d, d.changes.ChangedDirs); err != nil { // first, because the task may have made one writable
+		return outputs, err
 	}
 	if err := t.receiver.Move(task, returned); err != nil {
 		return outputs, err
 	}
 	t.hiddenPath.checkReturned(returned)
-	for i, dir := range slices.Concat(d.changes.DirModes, d.changes.ChangedDirs) {
-		if i < len(d.changes.DirModes) { // Move has created it, with all permissions for the owner
-			dir.Mode = dir.Mode&0o700 | 0o055
-		}
-		if p, pathErr := t.tree.Path(string(dir.Path)); pathErr == nil {
-			err = errors.Join(err, t.receiver.ChangeDirMode(p, fs.FileMode(dir.Mode).Perm()))
-		}
-	}
-	return outputs, err
+	t.setDirTimes(d)
+	return outputs, t.setDirModes(d, d.changes.DirModes)
 }
 
 // listFiles returns the directories of a partition that have their own permissions, its files, its empty directories and its links.
@@ -307,8 +310,15 @@ func (t *uploads) listFiles(d *download) (files []project.Returned, err error) {
 	for _, name := range d.changes.Replaced {
 		replaced[string(name)] = true
 	}
+	unreadable := map[string]bool{}
+	for _, m := range d.changes.Unreadable {
+		unreadable[string(m.Path)] = true
+	}
 	for i, f := range d.files {
-		f.Replaced = replaced[d.record.Files[i].Path]
+		if f.Replaced = replaced[d.record.Files[i].Path]; f.Staged != "" && unreadable[d.record.Files[i].Path] {
+			f.Mode &^= 0o400
+			err = errors.Join(err, os.Chmod(f.Staged, f.Mode))
+		}
 		files = append(files, f)
 	}
 	for _, dir := range d.changes.Dirs {
@@ -316,13 +326,14 @@ func (t *uploads) listFiles(d *download) (files []project.Returned, err error) {
 	}
 	for _, link := range d.changes.Links {
 		add(link.Path, link.Target)
+		files[len(files)-1].Modified = link.Modified
 	}
 	return files, err
 }
 
 // stageOut lays out the {out} of a partition as a local task would have, and returns the names that its files will get. unseen has
 // those where the user has a file that the task has not seen.
-func (t *uploads) stageOut(partition int, files []project.Returned) (names, unseen []string, err error) {
+func (t *uploads) stageOut(d *download, partition int, files []project.Returned) (names, unseen []string, err error) {
 	if !t.command.UsesOut() {
 		return nil, nil, nil
 	}
@@ -331,6 +342,7 @@ func (t *uploads) stageOut(partition int, files []project.Returned) (names, unse
 		return nil, nil, err
 	}
 	links, root := map[string]bool{}, filepath.Clean(t.out.Hidden(strconv.Itoa(partition)))
+	d.outDir = filepath.ToSlash(strings.TrimPrefix(dir, root))
 	for _, f := range files {
 		name, _ := cutOut(f.Path)
 		for parent := path.Dir(name); parent != "."; parent = path.Dir(parent) {

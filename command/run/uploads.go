@@ -83,7 +83,6 @@ func (t *uploads) describe(ctx context.Context, spec *flagjob.InPlace) (configur
 	t.recordUnseen()
 	t.receiver = t.tree.NewReceiver()
 	t.receiver.InTurn = t.taskFlags.jobs == 1 && len(t.tasks) > 1
-	t.receiver.SetCommand(t.command.Typed())
 	if err := t.describeCommand(spec); err != nil {
 		return nil, err
 	}
@@ -99,6 +98,7 @@ func (t *uploads) describe(ctx context.Context, spec *flagjob.InPlace) (configur
 	if err != nil {
 		return nil, err
 	}
+	spec.Argv = t.applyUmask(spec.Argv)
 	t.keeper = t.newKeeper(ctx)
 	for _, layer := range []struct {
 		name  string

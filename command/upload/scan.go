@@ -79,8 +79,11 @@ func (s *sender) scan(ctx context.Context) ([]*group, error) {
 		g.Go(func() error { return sc.scanGroup(groupCtx, next, list) })
 	}
 	err := s.origins.walk(s.cache.dir, func(o *origin, name string) error {
+		if o.Apart && len(members) > 0 {
+			flush()
+		}
 		members = append(members, member{Entry: pack.Entry{Path: name}, origin: o})
-		if xxh3.HashString(name)%groupEntries == 0 || len(members) == pack.MaxEntries {
+		if o.Apart || xxh3.HashString(name)%groupEntries == 0 || len(members) == pack.MaxEntries {
 			flush()
 		}
 		return groupCtx.Err()

@@ -33,6 +33,8 @@ type File struct {
 	Open func() (io.ReadCloser, error)
 	Size int64
 	Exec bool
+
+	Apart bool // it changes often, so it shares no pack and no index with other files
 }
 
 // origin is a listed File, or the whole root.

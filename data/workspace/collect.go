@@ -27,6 +27,8 @@ type comparison struct {
 	missing map[string]bool // entries that the task has found, and that the comparison has not met yet
 	files   []changedFile
 	changes sheaf.WorkspaceChanges
+
+	impliedTime bool // the last of changes.DirTimes is that of a change of entries
 }
 
 type changedFile struct {
@@ -39,10 +41,12 @@ type changedFile struct {
 // changes. After an error the tree must be removed.
 func (t *Tree) Collect(ctx context.Context, out string) error {
 	defer t.root.Forget()
-	c := &comparison{Tree: t, ctx: ctx, missing: map[string]bool{}, changes: sheaf.WorkspaceChanges{Kept: t.keptExamples}}
+	c := &comparison{Tree: t, ctx: ctx, missing: map[string]bool{}}
 	if err := c.compare(); err != nil {
 		return err
 	}
+	c.changes.Kept = c.keptPaths()
+	c.omitImpliedTime()
 	for _, p := range t.createdAbove() {
 		c.changes.Above = []byte(p)
 		if err := t.remove(p); err != nil {
@@ -63,8 +67,8 @@ func (t *Tree) Collect(ctx context.Context, out string) error {
 }
 
 // selectPaths returns the paths from which to compare, and sets missing to the known entries at and below them.
-func (c *comparison) selectPaths() map[string]bool {
-	paths, complete := c.watcher.drain()
+func (c *comparison) selectPaths() (map[string]bool, error) {
+	paths, touched, complete := c.watcher.drain()
 	for p := range paths {
 		// If a directory itself has changed, the paths of other events may be wrong, or lead through a link.
 		complete = complete && !c.isDir(p)
@@ -76,7 +80,7 @@ func (c *comparison) selectPaths() map[string]bool {
 		for p := range c.placed {
 			c.missing[p] = true
 		}
-		return map[string]bool{".": true}
+		return map[string]bool{".": true}, nil
 	}
 	maps.Copy(paths, c.stale) // the partition's own entries have no watches
 	for p := range paths {
@@ -84,11 +88,15 @@ func (c *comparison) selectPaths() map[string]bool {
 			c.missing[p] = true
 		}
 	}
-	return paths
+	return paths, c.compareDirs(touched, paths)
 }
 
 func (c *comparison) compare() error {
-	for p := range c.selectPaths() {
+	paths, err := c.selectPaths()
+	if err != nil {
+		return err
+	}
+	for p := range paths {
 		if _, err := c.visit(p); err != nil {
 			return err
 		}
@@ -98,7 +106,7 @@ func (c *comparison) compare() error {
 		parents[path.Dir(p)] = true
 	}
 	for p := range c.missing {
-		if err := c.template.entries[p].checkShared(p); err != nil {
+		if err := c.template.entries[p].checkShared(); err != nil {
 			return err
 		}
 		if c.kept[p] {
@@ -136,7 +144,7 @@ func (c *comparison) visit(p string) (bool, error) {
 		return c.visitDir(p, now, known && before.isDir())
 	}
 	o := c.template.entries[p]
-	if err := o.checkShared(p); err != nil {
+	if err := o.checkShared(); err != nil {
 		return false, err
 	}
 	if known && !before.isDir() {
@@ -150,13 +158,25 @@ func (c *comparison) visit(p string) (bool, error) {
 	case p == "." || p == sheaf.WorkspaceChangesFile:
 		return false, sheaf.Invalid.Errorf("the task has written a file at %q, which is reserved", p).WithHint("choose another name")
 	case now.kind() == unix.S_IFREG:
+		if !known {
+			now.mode &^= c.template.excessMode()
+		}
+		if now.mode&0o400 == 0 {
+			c.changes.Unreadable = append(c.changes.Unreadable, sheaf.WorkspaceMode{Path: []byte(p), Mode: now.mode & 0o777})
+		}
+		if now.mode |= 0o400; now.mode != st.Mode && (st.Nlink == 1 || st.Mode&0o400 == 0) { // others are copied
+			if err := c.at(p).Chmod(now.mode & 0o777); err != nil {
+				return false, err
+			}
+		}
 		c.files = append(c.files, changedFile{p, now, st.Nlink > 1})
 		if known && (before.inode != now.inode || before.identity != identify(c.at(p))) {
 			c.changes.Replaced = append(c.changes.Replaced, []byte(p))
 		}
 	case now.kind() == unix.S_IFLNK:
-		return true, c.addLink(p)
+		return true, c.addLink(p, now)
 	default: // FIFOs and sockets have no content
+		c.changes.Special = []byte(p)
 		return false, nil
 	}
 	return true, nil
@@ -166,23 +186,13 @@ func (c *comparison) visitDir(p string, now state, known bool) (bool, error) {
 	if err := c.ctx.Err(); err != nil {
 		return false, err
 	}
-	mode := uint32(dirMode)
 	if known {
 		delete(c.missing, p)
-		before, _ := c.lookup(p)
-		mode = before.mode & 0o7777
-		if added, removed := now.mode&^mode&0o777, mode&^now.mode&0o777; added|removed != 0 {
-			c.changes.ChangedDirs = append(c.changes.ChangedDirs, sheaf.WorkspaceMode{Path: []byte(p), Mode: (dirMode | added) &^ removed})
-		}
 	} else if c.markStale(p); sheaf.IsCache(path.Base(p)) {
 		return false, nil
-	} else if now.mode&dirMode != dirMode {
-		c.changes.DirModes = append(c.changes.DirModes, sheaf.WorkspaceMode{Path: []byte(p), Mode: now.mode & 0o777})
 	}
-	if now.mode&0o7777 != mode { // also lets files be moved out of it
-		if err := c.at(p).Chmod(mode); err != nil {
-			return false, err
-		}
+	if err := c.compareDir(p, now, known, true); err != nil {
+		return false, err
 	}
 	if c.isDir(p) { // it may be a new one
 		c.watcher.add(p, c.at(p), unix.S_IFDIR)
@@ -205,7 +215,7 @@ func (c *comparison) visitDir(p string, now state, known bool) (bool, error) {
 	return true, nil
 }
 
-func (c *comparison) addLink(p string) error {
+func (c *comparison) addLink(p string, now state) error {
 	target, err := c.at(p).Readlink()
 	if err != nil {
 		return err
@@ -222,7 +232,11 @@ func (c *comparison) addLink(p string) error {
 			}
 		}
 	}
-	c.changes.Links = append(c.changes.Links, sheaf.WorkspaceLink{Path: []byte(p), Target: []byte(target)})
+	link := sheaf.WorkspaceLink{Path: []byte(p), Target: []byte(target)}
+	if c.template.hasTimes {
+		link.Modified = now.mtime
+	}
+	c.changes.Links = append(c.changes.Links, link)
 	return nil
 }
 
@@ -237,15 +251,17 @@ func (c *comparison) move(f changedFile, to beneath.Entry) error {
 
 func writeChanges(changes *sheaf.WorkspaceChanges, to beneath.Entry) error {
 	if changes.Deleted+len(changes.Dirs)+len(changes.Links)+len(changes.Replaced)+len(changes.DirModes)+len(changes.Kept)+
-		len(changes.ChangedDirs)+len(changes.Journals)+len(changes.Above) == 0 {
+		len(changes.ChangedDirs)+len(changes.Journals)+len(changes.Above)+len(changes.Special)+len(changes.Unreadable)+
+		len(changes.DirTimes) == 0 {
 		return nil
 	}
 	slices.SortFunc(changes.Dirs, bytes.Compare)
 	slices.SortFunc(changes.Links, func(a, b sheaf.WorkspaceLink) int { return bytes.Compare(a.Path, b.Path) })
 	slices.SortFunc(changes.Replaced, bytes.Compare)
 	slices.SortFunc(changes.Journals, bytes.Compare)
-	slices.SortFunc(changes.ChangedDirs, func(a, b sheaf.WorkspaceMode) int { return bytes.Compare(a.Path, b.Path) })
-	slices.SortFunc(changes.DirModes, func(a, b sheaf.WorkspaceMode) int { return bytes.Compare(a.Path, b.Path) })
+	for _, list := range [][]sheaf.WorkspaceMode{changes.ChangedDirs, changes.DirModes, changes.Unreadable, changes.DirTimes} {
+		slices.SortFunc(list, func(a, b sheaf.WorkspaceMode) int { return bytes.Compare(a.Path, b.Path) })
+	}
 	data, err := json.Marshal(changes)
 	if err != nil {
 		return err

@@ -14,6 +14,9 @@ import (
 // maxKeptExamples is how many kept files each output names.
 const maxKeptExamples = 3
 
+// maxAddedDirs bounds the directories that each collection checks for keptPaths.
+const maxAddedDirs = 32
+
 // Keep makes the changes so far last as long as the tree, for a process that serves many partitions. The files that it has written or
 // deleted are neither collected nor restored, whatever happens to them later. Directories remain, and new files in them are collected.
 func (t *Tree) Keep(ctx context.Context) error {
@@ -43,6 +46,9 @@ func (t *Tree) Keep(ctx context.Context) error {
 			t.kept[p] = true
 			return fs.SkipDir
 		case now.isDir() && o == nil:
+			if !known && len(t.addedDirs) < maxAddedDirs {
+				t.addedDirs = append(t.addedDirs, p)
+			}
 			t.keptDirs[p], t.placed[p] = true, treeEntry{state: now}
 			t.bytes -= t.own[p].bytes
 			delete(t.own, p)
@@ -60,7 +66,7 @@ func (t *Tree) Keep(ctx context.Context) error {
 				return fs.SkipDir
 			}
 		}
-		return o.checkShared(p)
+		return o.checkShared()
 	})
 	for p := range t.placed {
 		if !found[p] {
@@ -68,6 +74,17 @@ func (t *Tree) Keep(ctx context.Context) error {
 		}
 	}
 	return err
+}
+
+// keptPaths returns examples of what Keep has withheld: files, and directories to which the task has added nothing.
+func (c *comparison) keptPaths() [][]byte {
+	paths := slices.Clip(c.keptExamples)
+	for _, p := range c.addedDirs {
+		if names, err := c.at(p).Names(); err == nil && len(names) == 0 {
+			paths = append(paths, []byte(p))
+		}
+	}
+	return paths
 }
 
 // isDir reports whether p is a directory that outlasts the partition.

@@ -12,7 +12,7 @@ import (
 // sqliteMagic begins a SQLite database.
 const sqliteMagic = "SQLite format 3\x00"
 
-// FindOpen returns the path of a file that the task has found in the tree and that is open for writing, or "". Data for it may still
+// FindOpen returns the name of a file that the task has found in the tree and that is open for writing, or "". Data for it may still
 // be in a buffer, so that [Tree.Collect] sees no change. After [Tree.Keep], calls but the first check only what was opened meanwhile.
 func (t *Tree) FindOpen(hasWriter func(beneath.Entry) bool) string {
 	defer t.root.Forget()
@@ -29,7 +29,7 @@ func (t *Tree) FindOpen(hasWriter func(beneath.Entry) bool) string {
 		e, known := t.lookup(p)
 		if o := t.template.entries[p]; known && e.kind() == unix.S_IFREG && (o == nil || !o.shared) && hasWriter(t.at(p)) &&
 			!isDatabase(t.at(p)) {
-			return p
+			return t.template.display(p)
 		}
 	}
 	if w.read(); w.opens { // without the events of this check

@@ -36,8 +36,13 @@ type Template struct {
 	Owner uint32
 
 	entries map[string]*original // by path; the root is "."
-	order   []string             // parents first, and the project before shared files
-	modes   map[string]uint32    // of private copies, if they are not the usual ones
+	workDir string
+	order   []string // parents first, and the project before shared files
+
+	// These are from [sheaf.WorkspaceModesFile].
+	listed   map[string]sheaf.WorkspaceMode
+	umask    uint32
+	hasTimes bool // there is such a file
 
 	links     []sheaf.WorkspaceMode // that every tree has
 	itemLinks map[string]string     // targets, by the path of the item
@@ -46,6 +51,7 @@ type Template struct {
 // original is an entry of a template.
 type original struct {
 	host   string
+	name   string // of a shared file, for messages
 	state  state
 	target string // of a link
 	shared bool   // a file that trees link to
@@ -89,7 +95,8 @@ func identify(e beneath.Entry) (identity string) {
 // NewTemplate lists two directories, either of which may be "". Trees get copies of the files in project, and hard links to those in
 // shared, which hide the former. workDir is a directory that every tree has.
 func NewTemplate(project, shared, workDir string) (*Template, error) {
-	t := &Template{entries: map[string]*original{}, modes: map[string]uint32{}, itemLinks: map[string]string{}}
+	t := &Template{entries: map[string]*original{}, listed: map[string]sheaf.WorkspaceMode{}, umask: usualUmask,
+		itemLinks: map[string]string{}, workDir: path.Clean(workDir)}
 	err := t.addDirs(".")
 	if err == nil && project != "" {
 		err = t.addTree(project, false)
@@ -153,12 +160,13 @@ func (t *Template) readModes(host string) error {
 		return err
 	}
 	defer f.Close()
-	var list []sheaf.WorkspaceMode
+	var list sheaf.WorkspaceModes
 	if err := json.NewDecoder(io.LimitReader(f, maxModesBytes)).Decode(&list); err != nil {
 		return sheaf.Invalid.Errorf("read %s of the project: %v", sheaf.WorkspaceModesFile, err).WithField("task.workspace")
 	}
-	for _, m := range list {
-		if t.modes[string(m.Path)] = m.Mode&0o755 | 0o400; m.Item {
+	t.umask, t.hasTimes = list.Umask&0o777, true
+	for _, m := range list.Paths {
+		if t.listed[string(m.Path)] = m; m.Item {
 			t.itemLinks[string(m.Path)] = string(m.Link)
 		} else if len(m.Link) > 0 {
 			t.links = append(t.links, m)
@@ -173,8 +181,18 @@ func (t *Template) add(p string, o *original) error {
 	} else if earlier.state.isDir() != o.state.isDir() {
 		return kindConflict(p)
 	}
-	t.entries[p] = o
+	if t.entries[p] = o; o.shared {
+		o.name = t.display(p)
+	}
 	return nil
+}
+
+// display returns a path as a task names it.
+func (t *Template) display(p string) string {
+	if name, err := filepath.Rel(t.workDir, p); err == nil {
+		return name
+	}
+	return p
 }
 
 func kindConflict(p string) error {
@@ -195,14 +213,14 @@ func (t *Template) resolve(p string) string {
 }
 
 // checkShared returns an error if a shared file is no longer as it was listed.
-func (o *original) checkShared(p string) error {
+func (o *original) checkShared() error {
 	if o == nil || !o.shared {
 		return nil
 	}
 	if st, err := beneath.Trusted(o.host).Lstat(); err == nil && o.state.sameContent(newState(st)) {
 		return nil
 	}
-	return sheaf.Conflict.Errorf("a task has changed %q, which all tasks share", p).WithCause(ErrSharedChanged).
+	return sheaf.Conflict.Errorf("a task has changed %q, which all tasks share", o.name).WithCause(ErrSharedChanged).
 		WithHint("let tasks change a copy of it")
 }
 
@@ -219,7 +237,33 @@ func (o *original) create(e beneath.Entry) error {
 	return copyFile(beneath.Trusted(o.host), e, writableMode(o.state.mode), o.state.mtime)
 }
 
-const dirMode = 0o755
+const dirMode, usualUmask = 0o755, 0o022
+
+// agentUmask is what tasks inherit. It is read at the start, because reading it changes it for a moment.
+var agentUmask = func() uint32 {
+	mask := unix.Umask(0o077)
+	unix.Umask(mask)
+	return uint32(mask)
+}()
+
+// mode returns the permissions of a private entry. actual shows whether it is executable.
+func (t *Template) mode(p string, actual uint32) uint32 {
+	if m, ok := t.listed[p]; ok {
+		return m.Mode&0o777 | 0o400
+	}
+	if actual&0o111 != 0 {
+		return 0o777&^t.umask | 0o400
+	}
+	return 0o666&^t.umask | 0o400
+}
+
+// excessMode returns the permissions that new entries may have only because of the agent's umask. Tasks set any but the usual one.
+func (t *Template) excessMode() uint32 {
+	if t.umask != usualUmask {
+		return 0
+	}
+	return usualUmask &^ agentUmask
+}
 
 // writableMode returns the permissions of a private copy. Those of the original may be a cache's.
 func writableMode(mode uint32) uint32 {

@@ -1,6 +1,7 @@
 package workspace
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -31,9 +32,12 @@ type Tree struct {
 	stale    map[string]bool      // paths that Reset restores or removes
 	bytes    int64
 
+	unsettled map[string]bool // see openDir
+
 	// See Keep.
 	kept, keptDirs, keptAbove map[string]bool
 	keptExamples              [][]byte
+	addedDirs                 []string // those of keptDirs that the process has created
 }
 
 // treeEntry is an entry as the task finds it.
@@ -46,7 +50,7 @@ type treeEntry struct {
 // New creates a tree in dir, which must not exist. After an error nothing is left of it.
 func New(ctx context.Context, dir string, template *Template) (*Tree, error) {
 	root := path.Join(dir, rootPath)
-	if err := os.MkdirAll(path.Dir(root), dirMode); err != nil {
+	if err := errors.Join(os.MkdirAll(path.Dir(root), dirMode), protect(dir, template.Owner)); err != nil {
 		return nil, errors.Join(err, rmtree.Tree(dir))
 	}
 	top, err := beneath.OpenRoot(dir)
@@ -56,14 +60,26 @@ func New(ctx context.Context, dir string, template *Template) (*Tree, error) {
 	defer top.Forget()
 	t := &Tree{top: dir, dir: root, root: top, keptAbove: map[string]bool{}, template: template, watcher: newWatcher(len(template.order)),
 		placed: make(map[string]treeEntry, len(template.order)),
-		own:    map[string]treeEntry{}, stale: map[string]bool{}, kept: map[string]bool{}, keptDirs: map[string]bool{}}
+		own:    map[string]treeEntry{}, stale: map[string]bool{}, kept: map[string]bool{}, keptDirs: map[string]bool{},
+		unsettled: map[string]bool{}}
 	for _, p := range template.order {
 		if err := errors.Join(ctx.Err(), t.place(p)); err != nil {
 			return nil, errors.Join(err, t.Remove())
 		}
 	}
+	if err := t.settle(); err != nil {
+		return nil, errors.Join(err, t.Remove())
+	}
 	t.watcher.drain() // no task has run yet
 	return t, nil
+}
+
+// protect keeps the node's other users out of a tree, whose entries may be writable by all. Only the agent can write to dir.
+func protect(dir string, owner uint32) error {
+	if owner == 0 {
+		return os.Chmod(dir, 0o700)
+	}
+	return errors.Join(os.Chown(dir, -1, int(owner)), os.Chmod(dir, 0o750))
 }
 
 // Dir returns the root of the tree.
@@ -100,7 +116,7 @@ func (t *Tree) place(p string) error {
 		return err
 	}
 	t.watcher.add(p, t.at(p), o.state.kind())
-	return o.checkShared(p) // later changes cause events
+	return o.checkShared() // later changes cause events
 }
 
 // record stores the state of an entry. It gives a private file its permissions, and makes it so old that a write changes its time.
@@ -118,10 +134,8 @@ func (t *Tree) record(in map[string]treeEntry, p string, private bool) error {
 	identity := ""
 	if private && st.Mode&unix.S_IFMT == unix.S_IFREG {
 		identity = identify(e)
-		mode, chmod := t.template.modes[p]
-		if !chmod {
-			mode, chmod = writableMode(st.Mode), st.Mode&0o200 == 0
-		}
+		mode := t.template.mode(p, st.Mode)
+		chmod := st.Mode&0o7777 != mode
 		recent := time.Since(time.Unix(st.Mtim.Unix())).Abs() < clockTick
 		if recent {
 			err = e.SetModTime(time.Now().Add(-clockTick).UnixNano())
@@ -136,8 +150,11 @@ func (t *Tree) record(in map[string]treeEntry, p string, private bool) error {
 			return err
 		}
 	}
+	if st.Mode&unix.S_IFMT == unix.S_IFDIR {
+		t.unsettled[p] = true
+	}
 	if st.Mode&unix.S_IFMT == unix.S_IFLNK { // a link that replaces it may get its inode
-		if err := e.SetModTime(time.Now().Add(-clockTick).UnixNano()); err != nil {
+		if err := e.SetModTime(cmp.Or(t.template.listed[p].Modified, time.Now().Add(-clockTick).UnixNano())); err != nil {
 			return err
 		}
 		if st, err = e.Lstat(); err != nil {
@@ -167,7 +184,7 @@ func (t *Tree) Add(from string) error {
 			return err
 		}
 	}
-	return nil
+	return t.settle()
 }
 
 func (t *Tree) merge(from, dir string) error {
@@ -187,7 +204,7 @@ func (t *Tree) merge(from, dir string) error {
 		default:
 			delete(t.kept, p)
 			t.markStale(p)
-			if err = beneath.Trusted(host).Rename(t.at(p)); err == nil {
+			if err = errors.Join(t.openDir(dir), beneath.Trusted(host).Rename(t.at(p))); err == nil {
 				err = t.record(t.own, p, true)
 			}
 		}
@@ -201,8 +218,10 @@ func (t *Tree) merge(from, dir string) error {
 // Mkdir creates a directory and its parents for one partition. dir is clean, and within the tree.
 func (t *Tree) Mkdir(dir string) error {
 	defer t.root.Forget()
-	_, err := t.mkdir(dir)
-	return err
+	if _, err := t.mkdir(dir); err != nil {
+		return err
+	}
+	return t.settle()
 }
 
 func (t *Tree) mkdir(dir string) (string, error) {
@@ -225,7 +244,7 @@ func (t *Tree) ensureDir(p string) (string, error) {
 		return "", kindConflict(p)
 	}
 	t.markStale(p)
-	if err := t.at(p).Mkdir(dirMode); err != nil {
+	if err := errors.Join(t.openDir(path.Dir(p)), t.at(p).Mkdir(dirMode)); err != nil {
 		return "", err
 	}
 	return p, t.record(t.own, p, true)
@@ -260,6 +279,11 @@ func (t *Tree) Reset() error {
 			delete(t.keptDirs, p)
 			delete(t.placed, p)
 		}
+		if p != "." {
+			if err := t.openDir(path.Dir(p)); err != nil {
+				return err
+			}
+		}
 		if err := t.remove(p); err != nil {
 			return err
 		}
@@ -273,5 +297,5 @@ func (t *Tree) Reset() error {
 		t.bytes -= e.bytes
 	}
 	t.own, t.stale = map[string]treeEntry{}, map[string]bool{}
-	return nil
+	return t.settle()
 }

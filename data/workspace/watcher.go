@@ -30,13 +30,14 @@ type watcher struct {
 	buf     []byte
 
 	changed  map[string]bool // since the last drain
+	touched  map[string]bool // likewise, directories whose attributes have
 	overflow bool            // likewise
 	opens    bool            // new watches of directories report which files are opened
 	opened   map[string]bool // nil if any file may have been
 }
 
 func newWatcher(entries int) *watcher {
-	w := &watcher{fd: -1, changed: map[string]bool{}}
+	w := &watcher{fd: -1, changed: map[string]bool{}, touched: map[string]bool{}}
 	if entries <= maxScannedEntries {
 		return w
 	}
@@ -74,12 +75,13 @@ func (w *watcher) add(p string, e beneath.Entry, kind uint32) {
 	w.paths[int32(wd)], w.watches[p] = p, int32(wd)
 }
 
-// drain returns the paths with events since the last call. If complete is false, any path may have changed.
-func (w *watcher) drain() (paths map[string]bool, complete bool) {
+// drain returns the paths with events since the last call. touched has the directories with events that concern only their attributes.
+// If complete is false, any path may have changed.
+func (w *watcher) drain() (paths, touched map[string]bool, complete bool) {
 	w.read()
-	paths, complete = w.changed, w.fd >= 0 && !w.overflow
-	w.changed, w.overflow = map[string]bool{}, false
-	return paths, complete
+	paths, touched, complete = w.changed, w.touched, w.fd >= 0 && !w.overflow
+	w.changed, w.touched, w.overflow = map[string]bool{}, map[string]bool{}, false
+	return paths, touched, complete
 }
 
 // read notes the events that have arrived.
@@ -99,6 +101,8 @@ func (w *watcher) read() {
 			switch p := path.Join(dir, string(bytes.TrimRight(b[unix.SizeofInotifyEvent:end], "\x00"))); {
 			case mask&unix.IN_Q_OVERFLOW != 0:
 				w.overflow, w.opened = true, nil
+			case known && mask&^(unix.IN_ATTRIB|unix.IN_MODIFY) == unix.IN_ISDIR: // setting only the modification time counts as a write
+				w.touched[p] = true
 			case known && mask&unix.IN_OPEN == 0:
 				w.changed[p] = true
 			case known && w.opened != nil:

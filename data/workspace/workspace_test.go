@@ -259,6 +259,31 @@ func TestUnusualTasks(t *testing.T) {
 	}
 }
 
+// TestDirectoryAttributes: each task finds the listed mode and time, and restoring them does not make the next one compare everything.
+func TestDirectoryAttributes(t *testing.T) {
+	const modified = 1e18
+	template := newTemplate(t, maxScannedEntries)
+	template.hasTimes, template.listed["b"] = true, sheaf.WorkspaceMode{Mode: 0o577, Modified: modified}
+	tree := newTree(t, template)
+	for _, test := range []struct {
+		script       string
+		modes, times int
+	}{{"true", 0, 0}, {"chmod 700 b; rm b/a", 1, 1}, {"touch -m -d @5 b", 0, 1}, {"echo >b/a", 0, 0}, {"true", 0, 0}} {
+		info, err := os.Stat(tree.dir + "/b")
+		if must(t, err); info.Mode().Perm() != 0o577 || info.ModTime().UnixNano() != modified {
+			t.Errorf("before %s: got %v and %v, want those of the list", test.script, info.Mode(), info.ModTime())
+		}
+		shell(t, tree.dir, test.script)
+		if tree.watcher.read(); tree.watcher.changed["b"] {
+			t.Errorf("%s: got an event that causes a full comparison, want none", test.script)
+		}
+		if _, changes := collect(t, tree); len(changes.ChangedDirs) != test.modes || len(changes.DirTimes) != test.times {
+			t.Errorf("%s: got %+v, want %d modes and %d times", test.script, changes, test.modes, test.times)
+		}
+		must(t, tree.Reset())
+	}
+}
+
 // TestWrittenAbove: what a task writes above the root is reported, and the next task does not find it.
 func TestWrittenAbove(t *testing.T) {
 	tree := newTree(t, newTemplate(t, 0))

@@ -4,6 +4,9 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"regexp"
+	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -52,6 +55,9 @@ var (
 		`-o out -- 'cat {} | (cd lib && cat > {out}.a && cat {out}.a)'`,
 		`-- 'grep -c 3 {}'`,
 		`-- 'echo {} {/} {//} {/.} {#}; chmod +x {}'`,
+		`-- 'stat -c "%n %a %y" {} {//}/ attr attr/* attr/*/*; stat -c %a .; basename "$PWD"; umask'`,
+		`-- 'chmod MODE {}; touch -d TIME {}; cp -a attr {.}.copy; mkdir -m MODE {.}.new; touch -d TIME {.}.new'`,
+		`-o out -- 'cp -a attr {out}; echo > {out}/new; chmod MODE {out}/new; touch -d TIME {out}'`,
 	}
 	commands = []string{
 		`-- wc -c`,
@@ -74,25 +80,52 @@ var (
 		`gzip < big.csv | agent run ON -pipe -max-bytes 2K -o out -- 'wc -l > {out}'`,
 		`agent run ON big.csv -records csv -max-bytes 2K -- 'wc -l < {} > {.}.count'`,
 		`agent run ON -- 'sort -r | tee sorted; ./tool ignored/named' < big.csv`,
+		`agent run ON -- 'ls -t attr; chmod u+w attr/[df]1; echo > attr/f1; echo > attr/d1/new; chmod MODE attr/f1 attr/d1/new
+			chmod go-w attr/f2; chmod +x attr/d2/f; chmod MODE attr/d1; touch -d TIME attr/d2; touch -hd TIME attr/link'`,
+		`agent run ON -- 'basename "$(pwd -P)"; [ "$(basename "$(cd ..; pwd -P)")" = "$(cat ../sibling/.parent)" ] && echo same
+			echo >> lib/helper; rm $(mktemp -p new)'`,
 	}
 )
+
+// drawn matches the words that stand for random values. MODE has any permissions; MODE600 has at least those.
+var drawn = regexp.MustCompile(`MODE([0-7]{3})?|TIME`)
+
+// attributes gives the tree old times, and adds entries with any permissions that let their owner read them.
+const attributes = `mkdir -p attr/d{1,2}; touch attr/f{1,2} attr/d{1,2}/f; ln -s f1 attr/link
+	find .. -mindepth 1 -exec touch -hd TIME {} +; touch .; chmod MODE700 . DIR/ DIR/sub attr
+	touch -d TIME attr/d1 DIR/sub; touch -d TIME attr/d2; touch -d TIME attr/f1; touch -hd TIME attr/link
+	chmod MODE400 attr/f1 attr/d2/f; chmod MODE400 attr/f2 attr/d1/f; chmod MODE500 attr/d1; chmod MODE500 attr/d2`
+
+// draw replaces the matches of drawn.
+func draw(r *rand.Rand, script string) string {
+	return drawn.ReplaceAllStringFunc(script, func(word string) string {
+		if word == "TIME" {
+			return fmt.Sprintf("@%d.%09d", 1+r.IntN(1e9), r.IntN(1e9))
+		}
+		required, _ := strconv.ParseInt(word[len("MODE"):], 8, 0) // 0 without digits
+		return fmt.Sprintf("%03o", int(required)|r.IntN(0o1000))
+	})
+}
 
 // randomScript returns a script that creates a tree, runs a command with ON among its flags, and lists the tree.
 func randomScript(seed int) string {
 	r := rand.New(rand.NewPCG(uint64(seed), 0))
 	pick := func(list []string) string { return list[r.IntN(len(list))] }
 	place := places[r.IntN(len(places))]
-	lines := []string{place.setup, `mkdir -p lib new ignored ../sibling DIR/sub/deep DIR/'d e'
+	workDir := pick(slices.DeleteFunc(slices.Clone(stems), func(s string) bool { return strings.Contains(s, `\xff`) })) // jobs are UTF-8
+	lines := []string{"cd ..; mv work ./" + workDir + "; cd ./" + workDir + "; umask " + pick([]string{"022", "022", "002", "077", "027"}),
+		place.setup, `mkdir -p lib new ignored ../sibling DIR/sub/deep DIR/'d e'
 		printf 'ignored/\n*.meta\n' >> .gitignore; echo named > ignored/named; echo sibling > ../sibling/file
 		echo 'show() { cksum "$@"; }' > lib/helper; ln -s helper lib/link
 		printf '#!/bin/sh\n. lib/$(echo helper); show "$@"' > tool; chmod +x tool
 		printf 'file,name\nlib/helper,name\nignored/named,name\n' > rows.csv; { echo a,b; seq -f '%g,x' 1000; } > big.csv
-		export GREETING=hello; shout() { cat "$@" | tr a-z A-Z; }; export -f shout`}
+		export GREETING=hello; shout() { cat "$@" | tr a-z A-Z; }; export -f shout
+		basename "$(cd ..; pwd -P)" > ../sibling/.parent`}
 	for i := range 2 + r.IntN(5) {
 		name := "DIR/" + pick(dirs[:min(i+1, len(dirs))]) + pick(stems) + fmt.Sprint(10*i+r.IntN(3))
 		lines = append(lines, fmt.Sprintf("seq -f 'line %%g' %d > %s.txt; echo %d > %[2]s.meta", []int{0, 2, 5, 30000}[r.IntN(4)], name, i))
-		if r.IntN(4) == 0 {
-			lines = append(lines, "chmod 600 "+name+".txt")
+		if r.IntN(2) == 0 {
+			lines = append(lines, "chmod MODE600 "+name+".txt")
 		}
 	}
 	// Consecutive seeds go through all commands.
@@ -109,12 +142,15 @@ func randomScript(seed int) string {
 	default:
 		command = wholeCommands[n-len(singleCommands)-len(commands)]
 	}
-	lines = append(lines, command+"; echo exit code $?", `cd ..; rm -rf home work/__pycache__
-		find . -printf '%p %y %m %l\n' | sort; find . -type f -exec cksum {} + | sort`)
-	return strings.ReplaceAll(strings.Join(lines, "\n"), "DIR", place.dir)
+	lines = append(lines, attributes, command+"; echo exit code $?",
+		`rm -rf __pycache__; touch .; cd ..; rm -rf home tmp; : > sibling/.parent
+		find . -printf '%p %y %m %l' \( -newermt 2020-01-01 -o -printf ' %T@' \) -printf '\n' | sort
+		find . -type f -exec cksum {} + | sort`)
+	return strings.ReplaceAll(draw(r, strings.Join(lines, "\n")), "DIR", place.dir)
 }
 
-// testDifferential runs random commands on random trees, here and on the cluster. Stdout, exit code and tree must be the same.
+// testDifferential runs random commands on random trees, here and on the cluster. Stdout, exit code and tree must be the same,
+// with all permissions and all times that are not of today.
 func (s *site) testDifferential(t *testing.T) {
 	all := len(singleCommands) + len(commands) + len(wholeCommands)
 	count := harness.Scale(all, 20*all)

@@ -83,6 +83,16 @@ var scenarios = []struct {
 			s/cp .*out)"/echo >\&5; cat idx\/t .cache\/t cfg gone d\/* > res\/$(basename $(field items)) 2> \/dev\/null; true/' w
 		remote -worker -j1 'd/*' -- sh w 2>&1 | grep -c 'before it was ready'; cat res/* | xargs`,
 		want: "1\nbuilt built new 1 built built new 2\n"},
+	{name: "empty directory of a worker", script: worker + `sed -i '1i mkdir -p empty' w
+		remote a b -worker -o o -- sh w 2>&1 | grep -o 'was ready.*'`, want: "was ready does not come back, such as \"empty\"\n"},
+	{name: "pipe", script: `remote -- mkfifo p 2>&1 | grep -o 'do not come back.*'`, want: "do not come back: \"p\"\n"},
+	{name: "item in a script", script: `touch a.json config.json; echo 'cat config.json' > s.sh
+		remote '*.json' -- sh s.sh {} 2>&1 | grep -o 'scripts name.*'`, want: "scripts name: \"config.json\"\n"},
+	{name: "edited items", script: `mkdir d; echo 1 | tee a b > d/f; echo 'sed -i p $(find $1 -type f)' > s.sh
+		remote a b d -- sh s.sh {} 2>&1 | grep -c 'changed during'; cat a d/f`, want: "0\n1\n1\n1\n1\n"},
+	{name: "writable by all", script: `echo 1 > f; chmod 777 . f
+		remote -- 'stat -c %a f . $(dirname $(dirname $(dirname $PWD))); chmod 600 f'; stat -c %a f`,
+		want: "777\n777\n700\n600\n"},
 	{name: "own cache", script: `echo 1 > m; remote -- 'mkdir .cache; mv m .cache; echo 2 > m'; cat .cache/m m`, want: "1\n2\n"},
 	{name: "deleted meanwhile", script: `echo 1 > a; remote a -env SIGNALS -- '` + gate + `; echo 2 >> {}' > ../err 2>&1 &
 		await '[ -e $SIGNALS/started ]'; rm a; touch $SIGNALS/go; wait; grep -c 'deleted or renamed' ../err`, want: "1\n"},
@@ -128,7 +138,7 @@ var scenarios = []struct {
 		r() { remote 'd/*' "$@" -- sh s.sh {} 2>&1 | grep -o 'scripts name.*\|ignored files:[^;]*'; }
 		r; r -with d -with my.cfg -with new.cfg`,
 		want: "ignored files: \"my.cfg\", \"new.cfg\"\nscripts name: \"d\"\n"},
-	{name: "directory of the item", script: `mkdir d e; touch d/a d/b e/a; echo ': "d/a"' > s.sh
+	{name: "directory of the item", script: `mkdir d e; touch d/a d/b e/a; echo : > s.sh
 		r() { remote "$@" 2>&1 | grep -o 'scripts name.*'; }; r '?/*' -- 'ls {//} | wc -l'; r 'd/*' -- 'sh s.sh {//}; ls > /dev/null'`,
 		want: "scripts name: \"d\"\n"},
 	{name: "named variables", script: `export A=1 AB=2 B=3 C=4 D=5; mkdir m; echo 'os.getenv("B"), os.getenv("HOME"), AB' > m/c.py
@@ -137,14 +147,14 @@ var scenarios = []struct {
 		echo 'job "j" { shell = "echo $C $D" }' > p.hcl; r p.hcl -env D; PERL5LIB=/opt r p.hcl -env C -env D`,
 		want: "add -env A -env B\nadd -env C\nadd -env PERL5LIB\n"},
 	{name: "same result", script: `mkdir o; echo 'cat v > o/$1' > s.sh; echo 1 > v
-		r() { remote -sweep x=1,2 -- sh s.sh {x} 2>&1 | grep -c anew; }; r; r; echo 2 > v; r`, want: "0\n0\n1\n"},
+		r() { remote -sweep x=1,2 -- sh s.sh {x} 2>&1 | grep -c anew; }; r; r; echo 2 > v; r`, want: "0\n1\n1\n"},
 	{name: "late output", shared: true, script: worker + `r() { remote a b -o o "$@" 2>&1 | grep -o 'prints.*last reply is lost'; }
 		r -worker -- sh w; r -shared-fs -worker -- sh w; r -- cp {} {out}`,
 		want: "prints or writes after its last reply is lost\nprints or writes to {out} after its last reply is lost\n"},
 	{name: "out after cd", script: worker + `mkdir sub; echo 'cd sub; echo $1 > "${2-$O}"' > s; sed -i 's/; do cp/; do cd sub; cp/' w
 		sed -i 's|cp "|cp "../|; s|; done|; cd ..; done|' w; remote a -o 1 -- sh s 1 {out}; remote a -o 2 -env 'O={out}' -- sh s 2
 		remote URL/a -o 3 -- 'cd sub; echo 3 > {out}'; remote b -o 4 -worker -- sh w; remote a -o 5 -- 'echo 5 > $PWD/{out}'; cat [1-5]/*
-		remote a -o 6 -- 'sh s 6 {out}; false'; agent partition checkout last/0 d; sh d/run.sh; cat d/work/tree/.sheaf-out/a
+		remote a -o 6 -- 'sh s 6 {out}; false'; agent partition checkout last/0 d; sh d/run.sh; cat d/work/tree/work/.sheaf-out/a
 		remote a -o 7 -- 'echo {out} > {out}' 2>&1 | grep -o 'temporary path\|on its node'`,
 		want: "1\n2\n3\n2\n5\n6\ntemporary path\n"},
 	// Four workers wait for each other, so that one of the three nodes has two.

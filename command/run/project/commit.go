@@ -9,14 +9,13 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
-	"strings"
-	"sync"
 	"syscall"
+	"time"
 
 	"github.com/zeebo/xxh3"
 
@@ -30,6 +29,8 @@ type Returned struct {
 	SHA256 string // of the file
 	Mode   fs.FileMode
 	Link   string
+
+	Modified int64 // of the link, in nanoseconds since 1970; 0 is now
 
 	Replaced bool // the task has put it in the place of the file that it found, instead of writing to that
 
@@ -100,24 +101,20 @@ type Receiver struct {
 	tree                             *Tree
 	origins                          map[xxh3.Uint128]origin // by the hash of the path
 	toolDirs                         map[string]bool         // whether a directory stayed behind as a whole, because of its kind
-	dropped, merged, unseen, kept    examples
+	dropped, merged, unseen, special examples
 	rewritten, replacedOut, restored examples
 	passedOn                         examples
-
-	command   []string
-	mayAppend func() bool // whether the command or a script appends to any file
+	kept                             map[string]bool
 
 	sharedBySize map[int64][]string     // the writable files that tasks get read-only; nil before the first use
-	lockedDirs   map[string]fs.FileMode // the permissions that Finish takes from the owner
+	lockedDirs   map[string]fs.FileMode // the permissions that Finish takes from the owner, by name
+	dirTimes     map[string]time.Time   // see SetDirTime
 }
 
 // NewReceiver returns the receiver of the files that the tasks of a complete tree return.
 func (t *Tree) NewReceiver() *Receiver {
 	r := &Receiver{tree: t, origins: map[xxh3.Uint128]origin{}, toolDirs: map[string]bool{},
-		lockedDirs: map[string]fs.FileMode{}}
-	r.mayAppend = sync.OnceValue(func() bool {
-		return appendIdiom.MatchString(strings.Join(r.command, " ")) || slices.ContainsFunc(t.Scripts(), appendIdiom.MatchString)
-	})
+		kept: map[string]bool{}, lockedDirs: map[string]fs.FileMode{}, dirTimes: map[string]time.Time{}}
 	for p := range t.entries {
 		for dir := path.Dir(p); !isAncestor(dir); dir = path.Dir(dir) {
 			if _, known := r.toolDirs[dir]; known {
@@ -128,12 +125,6 @@ func (t *Tree) NewReceiver() *Receiver {
 	}
 	return r
 }
-
-// appendIdiom matches the usual ways to append to a file.
-var appendIdiom = regexp.MustCompile(`>>|\btee +(-\w*a|--append)|[,=] *["']a[bt+]*["']|(?i:append *= *T|O_APPEND|appendFile)`)
-
-// SetCommand sets the words of the command, for Warnings.
-func (r *Receiver) SetCommand(words []string) { r.command = words }
 
 // Check returns the files of a partition that Move has to move, or an error if any of them must not be. A file is replaced only if the
 // task has seen it, if the command truncates it, or if the same command has written all of it for the same items.
@@ -252,7 +243,7 @@ func (r *Receiver) check(f *Returned, author Author, seen bool) (move bool, err 
 		}
 		return false, &KeptError{f.Path, reason}
 	case f.Staged != "" && !f.Replaced && err == nil && target.Mode().IsRegular() && !canOpen(t.local(f.Path), os.O_WRONLY) &&
-		(!seen || f.Mode&^t.entries[f.Path].remoteMode()&0o200 == 0): // unless the task has made it writable
+		(!seen || f.Mode&^t.startMode(f.Path, target)&0o200 == 0): // unless the task has made it writable
 		reason = "it is read-only, and the task has written to it; make it writable"
 	}
 	if reason != "" && !f.equals(t.local(f.Path)) {
@@ -313,9 +304,7 @@ func (r *Receiver) Move(task Task, files []Returned) error {
 			author = 0
 		}
 		if existed && !sent && !t.targets[f.Path] && !f.isDir() {
-			// The same content is no loss, unless it was meant to be added or read.
-			if earlier, _ := t.history.find(f.Path, before); earlier.sameWork(task.Author) &&
-				(r.mayAppend() || t.mentions.mayRead(f.Path) || !f.equals(name)) {
+			if earlier, _ := t.history.find(f.Path, before); earlier.sameWork(task.Author) { // even the same content may be meant twice
 				r.rewritten.add(f.Path)
 			}
 		}
@@ -344,6 +333,10 @@ func (r *Receiver) Move(task Task, files []Returned) error {
 // has replaced that.
 func (t *Tree) replace(r Returned) error {
 	name := t.local(r.Path)
+	if r.Link != "" && r.Modified != 0 && r.equals(name) { // a new link would change the time of its directory
+		_ = setLinkTime(name, r.Modified) // as in Place
+		return nil
+	}
 	if r.Link != "" { // the old file stays if no link can be created
 		temporary := filepath.Join(filepath.Dir(name), outdir.StagingPrefix+rand.Text())
 		defer func() { _ = os.Remove(temporary) }() // it is gone after the rename
@@ -360,18 +353,30 @@ func (t *Tree) replace(r Returned) error {
 		if name, err = filepath.EvalSymlinks(name); err != nil {
 			return err
 		}
+		defer openParent(name)()
 	}
-	// Only what the task has changed is applied.
-	start := fs.FileMode(0o644)
-	if e, sent := t.entries[r.Path]; sent {
-		e.mode = old.Mode()
-		start = e.remoteMode()
+	mode := r.Mode
+	if mode == t.startMode(r.Path, old) {
+		mode = old.Mode().Perm()
 	}
-	mode := (old.Mode().Perm() | r.Mode&^start) &^ (start &^ r.Mode)
 	if err := os.Chmod(r.Staged, mode); err != nil {
 		return err
 	}
 	return r.Place(name)
+}
+
+// startMode returns the permissions that a task's file has unless the task changes them. local is the file of this machine.
+func (t *Tree) startMode(p string, local fs.FileInfo) fs.FileMode {
+	switch e, sent := t.entries[p]; {
+	case !sent:
+		return t.usualMode(0)
+	case e.isLink():
+		return remoteMode(local.Mode())
+	case e.layer == Shared:
+		return t.usualMode(e.mode)
+	default:
+		return remoteMode(e.mode)
+	}
 }
 
 // Place creates the file, link or directory under a name of this machine.
@@ -384,7 +389,11 @@ func (r Returned) Place(name string) error {
 		return err
 	}
 	if r.Link != "" {
-		return os.Symlink(r.Link, name)
+		if err := os.Symlink(r.Link, name); err != nil || r.Modified == 0 {
+			return err
+		}
+		_ = setLinkTime(name, r.Modified) // not every file system has one
+		return nil
 	}
 	err := os.Rename(r.Staged, name)
 	if errors.Is(err, syscall.EXDEV) {
@@ -416,12 +425,15 @@ func copyAcross(from, to string) error {
 	return os.Rename(out.Name(), to)
 }
 
-// NoteKept notes a file that a worker has written at its start.
+// NoteKept notes a file or an empty directory that a worker has created at its start.
 func (r *Receiver) NoteKept(p string) {
-	if r.kept.count < maxExamples { // every partition names them again
-		r.kept.add(p)
+	if len(r.kept) < maxIgnoredEntries {
+		r.kept[p] = true
 	}
 }
+
+// NoteSpecial notes a FIFO or a socket that a task has left.
+func (r *Receiver) NoteSpecial(p string) { r.special.add(p) }
 
 // NoteReplacedOut notes a file for which IsUnseenWork was true, and that {out} has replaced.
 func (r *Receiver) NoteReplacedOut(name string) { r.replacedOut.add(name) }
@@ -432,14 +444,20 @@ func (r *Receiver) Warnings() []string {
 		"no task sees what another one appends: print to stdout, or write one file for each item")
 	list = r.unseen.appendTo(list, "tasks did not see %s, and returned the content that you already have\n"+
 		"if they append to these files, send them with -with PATH")
-	list = r.rewritten.appendTo(list, "tasks did not see what this command returned earlier, and wrote it anew: %s; "+
-		"to continue from such files, send them with -with PATH")
+	list = r.rewritten.appendTo(list, "tasks did not see their earlier results, and wrote them anew: %s; to continue, add -with PATH")
 	list = r.passedOn.appendTo(list, "even with -j 1, no task saw the files that earlier ones wrote to %s\n"+
 		"if tasks build on each other, run the steps in one task, or use -shared-fs")
 	list = r.replacedOut.appendTo(list, "{out} replaced files of yours that tasks did not see: %s; "+
 		"if tasks read such files, send them with -with PATH")
 	list = r.restored.appendTo(list, "tasks returned files that you have deleted or renamed since the submission: %s")
-	list = r.kept.appendTo(list, "files that a worker wrote before it was ready do not come back, such as %s\n"+
+	list = r.special.appendTo(list, "sockets and pipes that tasks created do not come back: %s")
+	var kept examples
+	for _, p := range slices.Sorted(maps.Keys(r.kept)) {
+		if info, err := os.Stat(r.tree.local(p)); err != nil || !info.IsDir() { // another task may have returned files there
+			kept.add(p)
+		}
+	}
+	list = kept.appendTo(list, "what a worker wrote before it was ready does not come back, such as %s\n"+
 		"write results to {out} or to a new file for each item, and logs to stderr")
 	return r.dropped.appendTo(list, "what tasks wrote to %s did not come back, because they did not see these directories")
 }

@@ -1,10 +1,6 @@
 package project
 
-import (
-	"path"
-	"path/filepath"
-	"strings"
-)
+import "strings"
 
 // maxDataWords bounds the words of a data file that are looked up as relative paths.
 const maxDataWords = 1000
@@ -31,7 +27,6 @@ func (t *Tree) checkDataFiles(paths []string, lists, several bool) {
 // namesUnseen reports whether a text has the relative path of something that a task lacks. It notes absolute ones for Warnings.
 func (t *Tree) namesUnseen(text string, lists, several bool) bool {
 	seen, known := map[string]bool{}, len(t.unseen)
-	var items []string
 	for line := range strings.Lines(text) {
 		if line = strings.TrimSpace(line); strings.HasPrefix(line, "#") {
 			continue
@@ -46,17 +41,11 @@ func (t *Tree) namesUnseen(text string, lists, several bool) bool {
 				t.absolute.add(word)
 			case !isRelativeWord(word) || seen[word] || len(seen) == maxDataWords:
 			default:
-				seen[word] = true
-				if p := path.Clean(filepath.ToSlash(word)); t.omitted[p] && t.isUnseen(p, several) {
-					items = append(items, p)
-				} else if len(t.unseen) == known {
+				if seen[word] = true; len(t.unseen) == known {
 					t.misses(word, lists, several)
 				}
 			}
 		}
-	}
-	if len(items) > 1 { // the name of one is nearly always an example or a default
-		t.unseen = append(t.unseen, items[0])
 	}
 	return len(t.unseen) > known
 }

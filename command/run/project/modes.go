@@ -6,39 +6,77 @@ import (
 	"maps"
 	"os"
 	"path"
+	"path/filepath"
 	"slices"
+	"time"
 )
 
-const (
-	// remoteDirMode has the permissions with which directories arrive.
-	remoteDirMode = 0o755
-	// maxComparedFiles bounds the files that are read to find the original of a copy with another name.
-	maxComparedFiles = 4
-)
+// maxComparedFiles bounds the files that are read to find the original of a copy with another name.
+const maxComparedFiles = 4
 
-// ChangeDirMode applies what a task has changed in the permissions of a directory. The owner keeps access until Finish, because other
-// tasks may return files there.
-func (r *Receiver) ChangeDirMode(p string, mode fs.FileMode) error {
-	name := r.tree.local(p)
+// LocalDir returns the name of a directory on this machine, or "" if tasks must not change it.
+func (r *Receiver) LocalDir(p string) string {
+	t := r.tree
+	if !t.outside[p] && !t.entries[p].mode.IsDir() {
+		if allowed, _ := r.checkParents(p, nil); !allowed || r.toolDirs[p] {
+			return ""
+		}
+	}
+	if t.entries[p].followed {
+		name, _ := filepath.EvalSymlinks(t.local(p)) // "" if it is gone
+		return name
+	}
+	return t.local(p)
+}
+
+// SetDirMode sets the permissions of a directory. The owner keeps access until Finish, because other tasks may return files there.
+func (r *Receiver) SetDirMode(name string, mode fs.FileMode) error {
 	info, err := os.Lstat(name)
-	if err != nil || !info.IsDir() || r.toolDirs[p] || levelsUp(p) > 0 && !r.tree.outside[p] && !r.tree.entries[p].mode.IsDir() {
+	if err != nil || !info.IsDir() {
 		return nil //nolint:nilerr // the directory exists only for the task
 	}
 	if locked := 0o700 &^ mode; locked != 0 {
-		r.lockedDirs[p] |= locked
+		r.lockedDirs[name] = locked
 	}
-	changed := (info.Mode() | mode&^remoteDirMode) &^ (0o055 &^ mode)
-	if changed == info.Mode() {
+	if mode |= info.Mode()&^fs.ModePerm | 0o700; mode == info.Mode() {
 		return nil
 	}
-	return os.Chmod(name, changed)
+	return os.Chmod(name, mode)
+}
+
+// SetDirTime sets the time of a directory to the latest one that a task has left.
+func (r *Receiver) SetDirTime(name string, modified time.Time) {
+	if info, err := os.Lstat(name); err != nil || !info.IsDir() {
+		return
+	}
+	if other, ok := r.dirTimes[name]; ok && other.After(modified) {
+		modified = other
+	}
+	r.dirTimes[name] = modified
+	_ = os.Chtimes(name, time.Time{}, modified) // only its owner can, for a local task too
+}
+
+// openParent lets a returned file be renamed over one that its task has written to. A write needs no permission for the directory, and
+// does not change its time. Only the owner can change these, so errors are left to the rename.
+func openParent(name string) (restore func()) {
+	dir := filepath.Dir(name)
+	info, err := os.Stat(dir)
+	if err != nil {
+		return func() {}
+	}
+	opened := info.Mode()&0o200 == 0 && os.Chmod(dir, info.Mode()|0o200) == nil
+	return func() {
+		if _ = os.Chtimes(dir, time.Time{}, info.ModTime()); opened {
+			_ = os.Chmod(dir, info.Mode())
+		}
+	}
 }
 
 // Finish takes those permissions from the owner of directories that tasks have taken.
 func (r *Receiver) Finish() (err error) {
-	for _, p := range slices.Backward(slices.Sorted(maps.Keys(r.lockedDirs))) {
-		if info, statErr := os.Lstat(r.tree.local(p)); statErr == nil && info.IsDir() {
-			err = errors.Join(err, os.Chmod(r.tree.local(p), info.Mode()&^r.lockedDirs[p]))
+	for _, name := range slices.Backward(slices.Sorted(maps.Keys(r.lockedDirs))) {
+		if info, statErr := os.Lstat(name); statErr == nil && info.IsDir() {
+			err = errors.Join(err, os.Chmod(name, info.Mode()&^r.lockedDirs[name]))
 		}
 	}
 	return err

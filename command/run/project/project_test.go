@@ -42,8 +42,8 @@ func newTree(t fataler) *Tree {
 // names returns the files of a layer, without directories.
 func names(tree *Tree, layer Layer) (list []string) {
 	for _, f := range tree.Files(layer) {
-		if !f.Shallow {
-			list = append(list, f.Path)
+		if !f.Shallow && f.Open == nil {
+			list = append(list, strings.TrimPrefix(f.Path, tree.WorkDir()+"/"))
 		}
 	}
 	slices.Sort(list)
@@ -123,7 +123,7 @@ func TestReturnedPathsAreConfined(t *testing.T) {
 	must(t, err)
 	for name, want := range map[string]bool{"w/new": true, "data/sub/new": true, "other": false, "../x": false, "/etc/x": false,
 		"w/../../x": false, "w/link/x": false} {
-		p, err := tree.Path(name)
+		p, err := tree.Path(path.Dir(tree.WorkDir()) + "/" + name)
 		if err == nil {
 			_, err = tree.NewReceiver().Check(Task{}, []Returned{{Path: "link", Link: path.Join("..", "..")}, {Path: p, Staged: "staged"}})
 		}

@@ -12,14 +12,14 @@ func TestWhatCodeUses(t *testing.T) {
 		"lib/u.py": "from . import v", "find.sh": "find . -type f",
 		"lib/v.py": `glob("data/*.csv")`, "parent.py": "p.parent.glob(x)", "own.sh": "ls $(dirname $0)",
 		"list.txt": "data/1.csv\ndata/2.csv\n", "list.py": `open("list.txt")`, "one.ini": "in = data/1.csv", "dir.ini": "in = data",
-		"walk.py": "os.walk(d)", "home.json": `{"dir":"~/data"}`,
+		"item.py": `open("data/1.csv")`, "walk.py": "os.walk(d)", "home.json": `{"dir":"~/data"}`,
 		"git.py": `run(["git", "describe"])`, "cache.py": `open(".cache/w")`, "a.js": `require("opt"); require("fs")`})
 	for command, want := range map[string]string{"make": `"data/*.csv" code`, "python3 f.py": `"data/*.csv" code`,
 		"python3 -m f": `"data/*.csv" code`, "python3 parent.py": "parent code", "sh own.sh": "code", "sh find.sh": `"." code`,
 		"python3 git.py": `".git" code`, "git describe": `".git"`, "git clone x": "", "python3 cache.py": `".cache" code`,
 		"ls .cache": `".cache"`, "node a.js": `"node_modules" code`, "wc -l": "", "pytest": "code",
-		"python3 list.py": `"list.txt" code`, "cat list.txt": `"list.txt"`, "cat one.ini dir.ini": "", "cat home.json": `"~/data"`,
-		"python3 walk.py dir.ini": `"dir.ini" code`} {
+		"python3 list.py": `"list.txt" code`, "cat list.txt": `"list.txt"`, "cat one.ini dir.ini": `"one.ini"`, "cat home.json": `"~/data"`,
+		"python3 walk.py dir.ini": `"dir.ini" code`, "python3 item.py": `"data/1.csv" code`} {
 		tree := newTree(t)
 		for _, item := range []string{"data/1.csv", "data/2.csv"} {
 			tree.Omit(item)

@@ -131,7 +131,6 @@ func (t *Tree) CheckScripts(words []string, several bool, with ...string) {
 				continue
 			}
 			t.CheckLine(line, several)
-			t.mentions.addLine(line)
 			if words = append(words, t.checkImports(line, path.Dir(p))...); isShell {
 				words = append(words, impliedScripts(strings.Fields(line))...)
 			}
@@ -185,8 +184,7 @@ func (t *Tree) misses(word string, lists, several bool) bool {
 			}
 			_ = f.Close() // only read
 		}
-		// The name of one item is nearly always an example or a default.
-		if (name != word || !t.omitted[p]) && t.isUnseen(p, several) || name != word && path.Base(p)[0] != '.' && t.isOmittedBelow(p) {
+		if t.isUnseen(p, several) || name != word && path.Base(p)[0] != '.' && t.isOmittedBelow(p) {
 			t.unseen = append(t.unseen, p)
 			return true
 		}

@@ -1,21 +1,18 @@
 // Package project decides which of the caller's files a remote task of `agent run` sees, and moves the files that tasks return into place.
 //
 // Files are known by their path: slash-separated, clean and relative to the working directory. A path may begin with "..", so the tree
-// that travels has its root as far above the working directory as its paths reach.
+// that travels has its root above all that its paths reach.
 package project
 
 import (
-	"bytes"
-	"encoding/json"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/sheaf-run/agent/command/upload"
 	"github.com/sheaf-run/agent/sheaf"
@@ -43,9 +40,11 @@ type entry struct {
 // Tree is the files that travel. Call its methods in this order: AddWith and AddNamed, then AddOwn and Omit, then Repeat and AddProject,
 // then AddSiblings, then Files.
 type Tree struct {
+	Umask fs.FileMode // of the tasks
+
 	workDir  string // absolute, without links
 	typedDir string // the same as the shell spells it
-	up       int    // how many directories the root is above workDir
+	up       int    // how many directories above workDir travel
 	started  time.Time
 
 	entries map[string]entry
@@ -86,7 +85,8 @@ type Tree struct {
 
 // New returns an empty tree for the working directory. history may be nil.
 func New(history *History) (*Tree, error) {
-	t := &Tree{started: time.Now(), history: history, entries: map[string]entry{}, omitted: map[string]bool{}, parents: map[string]bool{},
+	t := &Tree{Umask: usualUmask, started: time.Now(), history: history,
+		entries: map[string]entry{}, omitted: map[string]bool{}, parents: map[string]bool{},
 		dirs: map[string]bool{}, targets: map[string]bool{}, outside: map[string]bool{}, repeated: map[Author]bool{},
 		siblings: map[string]map[string][]string{}, realDirs: map[string]string{}, named: map[string]bool{},
 		mentions: mentions{patterns: map[string]bool{}}}
@@ -191,10 +191,19 @@ func (t *Tree) reach(name string) (string, error) {
 	return p, nil
 }
 
+// rootLevels returns how many directories the root is above workDir. It contains the uppermost one that travels, so that this keeps its
+// name, unless a job cannot have that.
+func (t *Tree) rootLevels() int {
+	if names := t.workDirNames(); t.up < len(names) && utf8.ValidString(names[len(names)-1-t.up]) {
+		return t.up + 1
+	}
+	return t.up
+}
+
 // WorkDir returns the working directory below the root, or "" if it is the root.
 func (t *Tree) WorkDir() string {
 	names := t.workDirNames()
-	return strings.Join(names[len(names)-t.up:], "/")
+	return strings.Join(names[len(names)-t.rootLevels():], "/")
 }
 
 // Name returns the name of a path below the root.
@@ -204,14 +213,14 @@ func (t *Tree) Name(p string) string { return path.Join(t.WorkDir(), p) }
 func (t *Tree) Root() string { return t.local(t.RootPath()) }
 
 // RootPath returns the path of the root.
-func (t *Tree) RootPath() string { return strings.Repeat("../", t.up) }
+func (t *Tree) RootPath() string { return strings.Repeat("../", t.rootLevels()) }
 
 // Path returns the path of a name below the root, which a node has sent.
 func (t *Tree) Path(name string) (string, error) {
 	if !filepath.IsLocal(name) || path.Clean(name) != filepath.ToSlash(name) {
 		return "", fmt.Errorf("the task returned %q, which is no valid path on this machine", name)
 	}
-	return t.literalPath(strings.Repeat("../", t.up) + name), nil
+	return t.literalPath(t.RootPath() + name), nil
 }
 
 // LinkTo returns the target that leads a link in a directory of this machine to a path.
@@ -242,43 +251,9 @@ func (t *Tree) Files(layer Layer) (files []upload.File) {
 		}
 	}
 	if layer == Private {
-		files = t.appendModes(files)
+		files = append(files, t.modesFile())
 	}
 	return files
-}
-
-// remoteMode returns the permissions of a task's copy of a file.
-func (e entry) remoteMode() fs.FileMode {
-	mode, private := fs.FileMode(0o644), e.mode.IsRegular() && e.layer != Shared
-	switch {
-	case private && e.mode&0o004 == 0:
-		mode = e.mode&0o750 | 0o600
-	case e.mode&0o100 != 0 && !e.isLink():
-		mode = 0o755
-	}
-	if private && e.mode&0o200 == 0 {
-		mode &^= 0o200
-	}
-	return mode
-}
-
-// appendModes appends the list of the links and of the files that are private or read-only, if there are any.
-func (t *Tree) appendModes(files []upload.File) []upload.File {
-	var modes []sheaf.WorkspaceMode
-	workDir := t.WorkDir()
-	for p, e := range t.entries {
-		if mode, link := e.remoteMode(), t.linkText(p, e); mode&0o204 != 0o204 || link != "" {
-			modes = append(modes, sheaf.WorkspaceMode{Path: []byte(path.Join(workDir, p)), Mode: uint32(mode), Link: []byte(link),
-				Item: link != "" && e.layer == Own})
-		}
-	}
-	if len(modes) == 0 {
-		return files
-	}
-	slices.SortFunc(modes, func(a, b sheaf.WorkspaceMode) int { return bytes.Compare(a.Path, b.Path) })
-	data, _ := json.Marshal(modes) // bytes and numbers
-	return append(files, upload.File{Path: sheaf.WorkspaceModesFile, Size: int64(len(data)),
-		Open: func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(data)), nil }})
 }
 
 // Changed reports whether a file that was sent has changed on this machine since.

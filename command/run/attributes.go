@@ -1,0 +1,68 @@
+package run
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// setsUmask reports whether tasks have the caller's umask. An image may have no shell that could set it.
+func (t *uploads) setsUmask() bool {
+	return callerUmask == usualUmask || t.setupFlags.image.driver == ""
+}
+
+// applyUmask returns a command that sets the caller's umask, if that is necessary and possible, before it becomes argv.
+func (t *uploads) applyUmask(argv []string) []string {
+	if callerUmask == usualUmask || !t.setsUmask() {
+		return argv
+	}
+	shell := "sh"
+	if len(t.command.Functions()) > 0 { // other shells drop them
+		shell = "bash"
+	}
+	t.tree.Umask = fs.FileMode(callerUmask)
+	return slices.Concat([]string{shell, "-c", fmt.Sprintf(`umask %03o && exec "$@"`, callerUmask), shell}, argv)
+}
+
+// setDirModes gives directories the permissions that a task has given them.
+func (t *uploads) setDirModes(d *download, dirs []sheaf.WorkspaceMode) (err error) {
+	for _, dir := range dirs {
+		if name := t.localDir(d, dir.Path); name != "" {
+			err = errors.Join(err, t.receiver.SetDirMode(name, fs.FileMode(dir.Mode).Perm()))
+		}
+	}
+	return err
+}
+
+// setDirTimes gives directories the times that they had after a task.
+func (t *uploads) setDirTimes(d *download) {
+	for _, dir := range d.changes.DirTimes {
+		if name := t.localDir(d, dir.Path); name != "" {
+			t.receiver.SetDirTime(name, time.Unix(0, dir.Modified))
+		}
+	}
+}
+
+// localDir returns the name that a directory of a task has on this machine, or "" if the task must not change it.
+func (t *uploads) localDir(d *download, remote []byte) string {
+	p, err := t.tree.Path(string(remote))
+	if err != nil {
+		return ""
+	}
+	name, isOut := cutOut(p)
+	if !isOut || !t.command.UsesOut() {
+		return t.receiver.LocalDir(p)
+	}
+	root, err := filepath.EvalSymlinks(t.outputFlags.dir)
+	name = filepath.Join(root, filepath.FromSlash(path.Join(d.outDir, name)))
+	if resolved, _ := filepath.EvalSymlinks(name); err != nil || resolved != name { // a link may lead anywhere
+		return ""
+	}
+	return name
+}

@@ -1,0 +1,5 @@
+//go:build !unix
+
+package project
+
+func setLinkTime(string, int64) error { return nil }
