@@ -52,6 +52,8 @@ type feedEvent struct {
 	Error     string   `json:"error,omitempty"`
 	Data      []byte   `json:"data,omitempty"`
 	Slots     int      `json:"slots,omitempty"`
+
+	Files map[string]uint64 `json:"files,omitempty"` // the digest of each file that is code
 }
 
 // feedConflicts are the flags that name items, or that concern the command's own outputs and outcome.
@@ -149,7 +151,7 @@ func (f *feed) send(e feedEvent) error {
 // handle serves one request, and completes the event that ends it.
 func (f *feed) handle(ctx context.Context, req feedRequest, done *feedEvent) (err error) {
 	if req.Code != nil {
-		done.Data = journal.CodeDigest(journal.Code{Command: req.Code, With: slices.Concat(req.Code, f.setupFlags.paths)})
+		done.Data, done.Files = journal.CodeDigest(journal.Code{Command: req.Code, With: slices.Concat(req.Code, f.setupFlags.paths)})
 		return nil
 	}
 	r, release := f.fork(req.Jobs)

@@ -79,7 +79,8 @@ func (i installation) onTargets(t *testing.T, all bool) {
 		if all {
 			return []string{"--on", on, "-k", strings.TrimSuffix(on, ":h1")}
 		}
-		return []string{"--on", on, "-k", "test_script or test_crash_fails_only or test_files_of_each_call or test_what_a_call_misses"}
+		return []string{"--on", on, "-k", "test_script or test_crash_fails_only or test_files_of_each_call or test_what_a_call_misses" +
+			" or test_written_files or test_inherited_variables"}
 	}
 	t.Run("cluster", func(t *testing.T) {
 		t.Parallel()

@@ -59,7 +59,8 @@ class Values(Items):
 
     def __init__(self, session: Session, values: Iterable[Any], survey: Survey, resume: bool) -> None:
         super().__init__(session)
-        self._identities: list[tuple[bytes, list[str]]] = []
+        self._digests = bytearray()  # objects for each item would take ten times as much
+        self._named: dict[int, list[str]] = {}
         if resume:
             from . import _resume
             identify_class = functools.lru_cache(_MAX_CACHED)(_resume.identify)
@@ -71,7 +72,9 @@ class Values(Items):
                 except Exception as error:
                     raise unpicklable(f"item {index} ({short(value)})", error)
                 if resume:
-                    self._identities.append((_resume.identify(value, identify_class, data), _resume.named_files(value)))
+                    self._digests += _resume.identify(value, identify_class, data)
+                    if files := _resume.named_files(value):
+                        self._named[index] = files
                 self._offsets.append(self._offsets[-1] + file.write(_worker.LENGTH.pack(len(data))) + file.write(data))
         self.count = len(self._offsets) - 1
 
@@ -85,8 +88,10 @@ class Values(Items):
             return f"<cannot unpickle: {error}>"
 
     def identities(self) -> Iterator[tuple[bytes, list[str]]]:
-        identities, self._identities = self._identities, []
-        return iter(identities)
+        from ._resume import DIGEST_BYTES
+        digests, self._digests = self._digests, bytearray()
+        for index, start in enumerate(range(0, len(digests), DIGEST_BYTES)):
+            yield bytes(digests[start:start + DIGEST_BYTES]), self._named.pop(index, [])
 
     def send(self, positions: range, batch_size: int | None) -> tuple[int, Locator]:
         size, offsets = batch_size or self.automatic_size(len(positions)), self._offsets

@@ -27,6 +27,7 @@ R = TypeVar("R")
 
 # The end of an item's prints that `resume` keeps.
 _MAX_KEPT_LOG_BYTES = 1 << 20
+_UNSEEN = "what their child processes read is not compared, except files that the commands name"
 _UNUSED = "warning: nothing has iterated over a sheaf.map, so its run is cancelled\nto wait for all calls, write list(sheaf.map(...))\n"
 
 
@@ -132,25 +133,34 @@ class _Run:
         self.items.pending = range(sys.maxsize if self.items.count is None else self.items.count)
         if resume is not None:
             identity = [resume, self.items.kind, repr(items) if self.items.count is None else "", getattr(function, "__qualname__", "")]
-            state = [(*key, self.survey.values[key]) for key in sorted(self.survey.values)]
-            self.resume([function, state], identity, options)
+            self.resume(function, identity, options)
 
-    def resume(self, function: Any, identity: list[str], options: dict[str, Any]) -> None:
-        from . import _resume, _store
+    def code(self, function: Any, options: dict[str, Any]) -> tuple[bytes, dict[str, bytes]]:
+        """Returns a digest of what all items depend on, and digests of its parts by their names for the user."""
+        from ._resume import digest, identify, plain_globals, source_files, stamps
         shared = options.get("with_") or []
         paths = [os.fspath(path) for path in (shared if isinstance(shared, (list, tuple)) else [shared])]
         env = options.get("env") or []
         named = [] if isinstance(env, dict) else [os.environ.get(name) for name in ([env] if isinstance(env, str) else env)]
-        variables = _resume.digest(ascii([env, named, _variables.changed(options)]).encode())
-        variables += b"".join(map(_resume.stamps, sorted(self.survey.mapped)))  # a new one lacks what finished calls have written
-        code = self.session.query(code=_resume.source_files(self.survey) + paths) + variables
+        parts = {f"{path.replace(':', '.')}.{name}": identify(value) for (path, name), value in self.survey.values.items()}
+        parts |= {"$" + name: identify(value) for name, value in _variables.changed(options).items()}
+        parts |= {path: stamps(path) for path in self.survey.mapped}  # a new one lacks what finished calls have written
+        parts |= {"env": digest(ascii([env, named]).encode()), "": identify(function)}
+        sources = self.session.ask(code=source_files(self.survey) + paths)
+        code = digest(ascii([sources["data"], sorted(parts.items())]).encode())
+        parts |= {name: identify(value) for name, value in plain_globals(function).items()}
+        return code, parts | {path: b"%d" % content for path, content in sources.get("files", {}).items()}
+
+    def resume(self, function: Any, identity: list[str], options: dict[str, Any]) -> None:
+        from . import _resume, _store
         settings = {package: _resume.identify(sorted(values.items())) for package, values in self.survey.settings.items()}
+        settings |= {"$" + name: _resume.digest(os.fsencode(value)) for name, value in _variables.compared(options).items()}
         self.stamps = _resume.Stamps()
-        self.store = _store.Store(identity, code + _resume.identify(function), settings, self.session.in_place,
+        self.store = _store.Store(identity, *self.code(function, options), settings, self.session.in_place,
                                   same_machine=self.session.local and not options.get("image"))
         if self.store.outdated:
             show("stderr", f"the code or a value that it uses has changed since the last map with resume={identity[0]!r}, "
-                           "so every item runs again\n")
+                           f"so every item runs again{': ' + short(self.store.causes) if self.store.causes else ''}\n")
         elif self.store.changed:
             show("stderr", f"items that depend on files that have changed run again: {short(self.store.changed)}\n")
         finished, gone = self.store.rows, self.store.gone
@@ -159,16 +169,21 @@ class _Run:
             key += self.stamps.before(index, files)
             seen[key] += 1
             self.keys.append(key if seen[key] == 1 else key + b"%d" % seen[key])
-        if stale := self.store.watch([function, self.survey.literals()], self.stamps.known):
+        del seen
+        if stale := self.store.watch([function, list(self.survey.values.values()), self.survey.literals()], self.stamps.known):
             show("stderr", f"warning: files that the function names have changed, but finished items do not run again: {short(stale)}\n"
                            "if it reads them, change the key of resume, or name them in with_\n")
         if self.items.count is None:  # the workers compare the content
             if gone:
                 show("stderr", "items whose outputs are changed or gone run again\n")
+            if finished and self.store.has_processes:
+                show("stderr", f"finished items are resumed; {_UNSEEN}\n")
             self.session.scratch.write("lib/finished", b"".join(_worker.LENGTH.pack(len(key)) + key for key in finished))
             return
         self.items.pending = array("Q", (index for index, key in enumerate(self.keys) if key not in finished))
         self.stamps.owners = {path: index for path, index in self.stamps.owners.items() if self.keys[index] not in finished}
+        if (resumed := len(self.keys) - len(self.items.pending)) and self.store.has_processes:
+            show("stderr", f"{resumed:,} of {len(self.keys):,} items are resumed; {_UNSEEN}\n")
         if kept := [self.items.item(index) for index, key in enumerate(self.keys) if key in self.store.kept and key in finished]:
             show("stderr", f"warning: files that other code has edited in place do not run again, and keep its results: {short(kept)}\n"
                            "touch them to apply the new code\n")
@@ -337,7 +352,7 @@ class _Run:
             if self.bar is not None:
                 stack.callback(self.bar.close)
             if self.store:
-                stack.callback(self.store.close)
+                stack.callback(self.store.close, self.keys)
                 self.session.stop()
                 while not self.session.events.empty():  # keep what has finished
                     self.receive(closing=True)

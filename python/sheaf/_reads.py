@@ -1,4 +1,4 @@
-"""The files that calls read. A worker has a copy of this module, which therefore needs only the standard library."""
+"""What calls observe and produce. A worker has a copy of this module, which therefore needs only the standard library."""
 
 from __future__ import annotations
 
@@ -6,15 +6,25 @@ import functools
 import hashlib
 import os
 import pickle
+import re
+import shlex
 import stat
 import sys
 from types import FrameType
-from typing import Any
+from typing import Any, Callable, Iterator
 
 # A version is empty for a missing file, and else its stamp, unless it begins with one of these.
 CONTENT = "#"  # the digest of a small file, which a script may write anew before each map
 LIVE = "*"  # a directory or a database. Nothing shows whether calls write to it, so a change during the run counts as theirs.
-ABSENT = "", LIVE
+# What a call has learned without opening it. Directories and links have no times here: those change all the time.
+EXISTS, LINK, ACCESS, SIZE, METADATA = CHECKS = "?", "@", "!", "+", "="
+ABSENT = "", LIVE, *CHECKS
+
+# How a call has written a file.
+REPLACED, APPENDED, REMOVED = "w", "a", ""
+# These functions of os have no audit event.
+WRAPPED = "stat", "lstat", "readlink", "access"
+PROCESS = "a process"  # stands among the variables, whose names begin with "$", if a call has started one
 
 _MAX_HASHED_BYTES = 256 << 10  # that takes less than a millisecond
 _MAX_CACHED_VERSIONS = 4096
@@ -22,8 +32,17 @@ _MAX_CACHED_VERSIONS = 4096
 _MAX_FILES_OF_A_PLACE = 10_000
 # Up to this many common files are reported with each batch, since the caller may never get the first one.
 _MAX_REPEATED = 100
+_MAX_REMEMBERED_PATHS = 100_000
+_MAX_ABSENT_VARIABLES = 1000
+_MAX_COMMAND_LENGTH = 128 << 10  # of one argument
 _SQLITE_PAGE_BYTES = 512  # divides the size of every database
-_EVENTS = frozenset(["open", "os.listdir", "os.scandir", "sqlite3.connect", "os.rename", "os.remove"])
+_COMMANDS = {"subprocess.Popen": 1, "os.system": 0, "os.posix_spawn": 1, "os.spawn": 2}  # with the place of the arguments
+_FORKS = "os.fork", "os.forkpty"
+_TEMPORARY = "tempfile.mkstemp", "tempfile.mkdtemp"
+_EVENTS = frozenset(["open", "os.listdir", "os.scandir", "sqlite3.connect", "os.rename", "os.remove", *_COMMANDS, *_FORKS, *_TEMPORARY])
+# These modules call os.stat for their callers, who learn only what kind of file it is, unless they have called one of these functions.
+_PATH_MODULES = frozenset(["os", "genericpath", "posixpath", "ntpath", "pathlib", "pathlib._abc", "pathlib._local", "glob", "shutil"])
+_REVEALED = {"getsize": SIZE, **dict.fromkeys(["", "stat", "lstat", "getmtime", "getctime", "getatime"], METADATA)}
 _IMPORTERS = "importlib", "pkg_resources", "sheaf_imports"
 _SYSTEM = "/dev", "/proc", "/sys", "/etc", "/usr", "/lib", "/run/user", "/System", "/Library"
 
@@ -41,8 +60,30 @@ def stamp(path: str | bytes) -> str:
     return f"{info.st_size} {info.st_mtime_ns}" + ("" if log.startswith("0 ") else log)
 
 
-def version(path: str, live: bool) -> str:
+def kind_of(old: str) -> str:
+    """Returns the argument of `version` that has given a version."""
+    return old[:1] if old[:1] in ABSENT else ""
+
+
+def _check(path: str, kind: str) -> str:
+    try:
+        info = os.lstat(path) if kind == LINK else os.stat(path)
+        if stat.S_ISLNK(info.st_mode):
+            return "link " + ascii(os.readlink(path))
+    except OSError:
+        return ""
+    if kind == ACCESS:
+        return ascii([os.access(path, mode) for mode in (os.R_OK, os.W_OK, os.X_OK)])
+    if kind in (SIZE, METADATA) and stat.S_ISREG(info.st_mode):
+        return f"{info.st_size}" if kind == SIZE else f"{info.st_size} {info.st_mtime_ns} {info.st_mode}"
+    return stat.filemode(info.st_mode)[0]
+
+
+def version(path: str, kind: str) -> str:
     """It does not open a database: closing that would release the locks of this process."""
+    if kind in CHECKS:
+        return kind + _check(path, kind)
+    live = kind == LIVE
     try:
         if live and os.path.isdir(path):
             names = sorted(name for name in os.listdir(path) if not name.startswith((".", "__pycache__")))
@@ -52,7 +93,7 @@ def version(path: str, live: bool) -> str:
                 return CONTENT + hashlib.sha256(file.read()).hexdigest()[:32]
     except OSError:
         pass
-    return LIVE * live + stamp(path)
+    return kind + stamp(path)
 
 
 def content_key(path: str, inputs: dict[str, str]) -> bytes:
@@ -65,8 +106,83 @@ def content_key(path: str, inputs: dict[str, str]) -> bytes:
     return digest.digest()
 
 
+def _words(command: Any) -> set[str]:
+    """Returns what may be the names of files in the arguments of a process, any of which may be a script for a shell."""
+    words: set[str] = set()
+    for argument in map(os.fsdecode, [command] if isinstance(command, (str, bytes, os.PathLike)) else command):
+        if len(argument) <= _MAX_COMMAND_LENGTH:
+            words.update([argument, argument.partition("=")[2]], re.split(r"""[\s=<>|;&()`'"]+""", argument))
+            if re.search(r"""['"\\]""", argument):
+                lexer = shlex.shlex(argument, posix=True, punctuation_chars=True)
+                lexer.whitespace_split = True
+                try:
+                    words.update(part for word in lexer for part in (word, word.partition("=")[2]))
+                except ValueError:  # it is not for a shell
+                    pass
+    return {word for word in words if word and "\0" not in word}
+
+
+class _Wrapper:
+    """Stands for a function of os. Like that, it does not become a method in a class, and is pickled by its name."""
+
+    def __init__(self, function: Any, note: Callable[[str, Any, bool, FrameType], None]) -> None:
+        functools.update_wrapper(self, function)
+        self.__module__, self._function, self._note = "os", function, note
+
+    def __call__(self, *args: Any, **kwargs: Any) -> Any:
+        try:
+            path = args[0] if args else kwargs.get("path", 0)
+            if not isinstance(path, int) and (kwargs.get("dir_fd") is None or os.path.isabs(path)):
+                self._note(self._function.__name__, path, kwargs.get("follow_symlinks", True), sys._getframe(1))
+        except (OSError, TypeError, ValueError):  # the function says what is wrong
+            pass
+        return self._function(*args, **kwargs)
+
+    def __reduce__(self) -> str:
+        return str(self._function.__name__)
+
+
+def _wrap_checks(note: Callable[[str, Any, bool, FrameType], None]) -> None:
+    # In Python 3.10 and 3.13, these classes hold the functions since their import.
+    holders = [getattr(sys.modules.get(module), cls, None) for module, cls in (("pathlib", "_NormalAccessor"), ("glob", "_StringGlobber"))]
+    for name in WRAPPED:
+        wrapper = _Wrapper(function := getattr(os, name), note)
+        for holder in os, *holders:
+            if getattr(holder, name, None) is function:
+                setattr(holder, name, wrapper)
+        for supported in os.supports_dir_fd, os.supports_fd, os.supports_follow_symlinks, os.supports_effective_ids:
+            if function in supported:
+                supported.add(wrapper)
+
+
+def _wrap_environment(variables: dict[str, bool]) -> None:
+    """From now on adds each variable that is looked up by its name, with whether it was missing. A copy of them all does not count."""
+    cls: Any = type(os.environ)
+    get, iterate = cls.__getitem__, cls.__iter__
+    listed: dict[object, object] = {}  # the very strings that iteration has yielded
+
+    def __iter__(self: Any) -> Iterator[Any]:
+        for name in iterate(self):
+            if len(name) > 1:  # shorter ones are shared with the code
+                listed[name] = name
+            yield name
+
+    def __getitem__(self: Any, name: Any) -> Any:
+        try:
+            value = get(self, name)
+        except KeyError:
+            if len(variables) < _MAX_ABSENT_VARIABLES:
+                variables.setdefault("$" + os.fsdecode(name), True)
+            raise
+        if listed.get(name) is not name:
+            variables.setdefault("$" + os.fsdecode(name), False)
+        return value
+
+    cls.__iter__, cls.__getitem__ = __iter__, __getitem__
+
+
 class Watcher:
-    """Sees what Python opens and lists in this process. Unless it has to `compare`, it looks only for what is absent.
+    """Sees what Python opens, lists, checks and writes in this process. Unless it has to `compare`, it looks only for what is absent.
 
     A call may use what an earlier one has read and kept. It then does not pass the place in the code that has read it. So the files
     of a place are common to all calls as soon as one succeeds without passing it. That includes those of imports and of __init__.
@@ -77,13 +193,16 @@ class Watcher:
         self._cwd, self._in_place, self._compare = os.path.join(os.getcwd(), ""), in_place, compare
         roots = scratch, sys.prefix, sys.base_prefix, *_SYSTEM
         self._ignored = [*(os.path.join(root, "") for root in roots), os.path.expanduser(os.path.join("~", "."))]
-        self._version = functools.lru_cache(_MAX_CACHED_VERSIONS)(lambda path, live, *_: version(path, live))
+        self._version = functools.lru_cache(_MAX_CACHED_VERSIONS)(lambda path, kind, *_: version(path, kind))
         # Of the present call:
-        self._read: dict[str, str] = {}  # the versions
-        self._written: set[str] = set()
-        self._passed: dict[object, set[str]] = {}  # the files of each place
+        self._read: dict[tuple[str, str], str] = {}  # the versions, by name and kind
+        self._written: dict[str, str] = {}
+        self._exposed: dict[str, str] = {}  # the stamps of the files that it may read or write: the end of the call shows which
+        self._temporary: set[str] = set()
+        self._passed: dict[object, set[tuple[str, str]]] = {}  # the files of each place
         # Of all calls:
-        self._places: dict[object, dict[str, str]] = {}
+        self.variables: dict[str, bool] = {}  # of the environment, with whether each was missing
+        self._places: dict[object, dict[tuple[str, str], str]] = {}
         self._common: set[tuple[str, str]] = set()
         self._unreported: set[tuple[str, str]] = set()
         self._ever_read: set[int] = set()  # hashes of paths
@@ -96,64 +215,125 @@ class Watcher:
                     pass
 
         sys.addaudithook(hook)
+        _wrap_checks(self._note_check)
+        _wrap_environment(self.variables)
 
     def _name(self, spelled: Any) -> str:
         """Returns the path for the caller, which is relative for a copy, or nothing if it is not the user's."""
         path = os.path.abspath(spelled := os.fsdecode(spelled))
         near = not os.path.isabs(spelled) or path.startswith(self._cwd if self._in_place else os.path.dirname(self._cwd[:-1]) + os.sep)
         if path == self.item or "site-packages" in path or "dist-packages" in path or any(
-                path.startswith(root) and not (near and self._cwd.startswith(root)) for root in self._ignored):
+                (path + os.sep).startswith(root) and not (near and self._cwd.startswith(root)) for root in self._ignored):
             return ""
         return os.path.relpath(path, self._cwd) if near and not self._in_place else path
 
     def _note(self, event: str, args: tuple[Any, ...], caller: FrameType) -> None:
+        if event in _COMMANDS or event in _FORKS:
+            self.variables[PROCESS] = False
+            cwd = os.fsdecode(event == "subprocess.Popen" and args[2] or "")
+            for word in _words(args[_COMMANDS[event]]) if self._compare and event in _COMMANDS else ():
+                self._expose(os.path.join(cwd, word), caller)
+            return
         module, spelled, live = str(caller.f_globals.get("__name__")), args[0] or ".", event != "open"
         if module == __name__ or module.startswith(_IMPORTERS) and (live or ".py" in os.path.basename(os.fsdecode(spelled))):
             return
-        if event in ("os.rename", "os.remove") or event == "open" and args[2] & (os.O_WRONLY | os.O_RDWR):
-            self._written.update(map(self._name, args[:2 if event == "os.rename" else 1]))
+        if event in _TEMPORARY:
+            self._temporary.add(self._name(spelled))
+        elif event in ("os.rename", "os.remove"):
+            self._written[self._name(spelled)] = REMOVED
+            if event == "os.rename":
+                self._written[self._name(args[1])] = REPLACED
+        elif event == "open" and args[2] & os.O_RDWR and not args[2] & (os.O_TRUNC | os.O_EXCL | os.O_APPEND) and os.path.isfile(spelled):
+            self._expose(spelled, caller)
+        elif event == "open" and args[2] & (os.O_WRONLY | os.O_RDWR):
+            self._written[self._name(spelled)] = APPENDED if args[2] & os.O_APPEND else REPLACED
+        elif event == "sqlite3.connect" and (text := os.fsdecode(spelled)).startswith("file:"):
+            self._observe(self._name(text[len("file:"):].partition("?")[0].replace("///", "/")), LIVE, caller)
+        elif live or args[1] is not None or os.path.isfile(spelled):  # the path of os.open may be relative to a descriptor
+            self._observe(self._name(spelled), LIVE * live, caller)
+
+    def _note_check(self, function: str, spelled: Any, follows: bool, caller: FrameType) -> None:
+        entry = ""  # the function of the standard library that was called
+        while caller.f_back and caller.f_globals.get("__name__") in _PATH_MODULES:
+            entry, caller = caller.f_code.co_name, caller.f_back
+        module = str(caller.f_globals.get("__name__"))
+        if module in (__name__, "linecache", "tempfile") or module.startswith(_IMPORTERS) or entry in ("makedirs", "mkdir"):
             return
-        if event == "sqlite3.connect" and (text := os.fsdecode(spelled)).startswith("file:"):
-            spelled = text[len("file:"):].partition("?")[0].replace("///", "/")
-        # The path of os.open may be relative to a descriptor, as in shutil.rmtree.
-        if not (name := self._name(spelled)) or event == "open" and args[1] is None and not os.path.isfile(spelled):
+        if not spelled or self._cwd.startswith(os.path.join(os.path.abspath(os.fsdecode(spelled)), "")):  # these always exist
             return
-        if name not in self._read:
+        name, follows = self._name(spelled), follows and function in ("stat", "access")
+        if not follows:
+            self._observe(name, LINK, caller)
+        if function == "access":
+            self._observe(name, ACCESS, caller)
+        elif follows or function != "readlink" and entry in _REVEALED:
+            self._observe(name, _REVEALED.get(entry, EXISTS), caller)
+
+    def _expose(self, spelled: Any, caller: FrameType) -> None:
+        if (name := self._name(spelled)) and not os.path.isdir(spelled):
+            if self._exposed.setdefault(name, stamp(spelled)):
+                self._observe(name, "", caller)
+
+    def _observe(self, name: str, kind: str, caller: FrameType) -> None:
+        if not name:
+            return
+        if (key := (name, kind)) not in self._read:
+            path = os.path.join(self._cwd, name)
             try:
-                info = os.stat(path := os.path.join(self._cwd, name))
+                info = os.lstat(path) if kind == LINK else os.stat(path)
             except OSError:
-                self._read[name] = LIVE * live
+                self._read[key] = kind
             else:
-                if live or self._compare:
-                    self._read[name] = self._version(path, live, info.st_size, info.st_mtime_ns)
+                if kind == LIVE or self._compare:
+                    self._read[key] = version(path, kind) if kind in CHECKS else self._version(path, kind, info.st_size, info.st_mtime_ns)
         if self._compare:
             place = []
             frame: FrameType | None = caller
             while frame:
                 place.append((frame.f_code.co_name, frame.f_lineno))
                 frame = frame.f_back
-            self._passed.setdefault(tuple(place), set()).add(name)
-            self._ever_read.add(hash(name))
+            self._passed.setdefault(tuple(place), set()).add(key)
 
     def begin_batch(self) -> None:
+        # What the imports and __init__ have written is the output of no item.
+        self._written = dict.fromkeys(self._written.copy(), REMOVED)
+        self._ignored += [os.path.join(os.path.normpath(os.path.join(self._cwd, name)), "") for name in self._temporary.copy() if name]
+        self._temporary = set()
         if len(self._common) <= _MAX_REPEATED:
             self._unreported = set(self._common)
 
     def report(self, succeeded: bool) -> bytes:
-        """Ends a call. The pickle has the pairs of path and version that it has read, common ones, and the paths that calls also write."""
-        if not (self._read or self._written or self._places or self._unreported):
+        """Ends a call. The pickle has the pairs of path and version that it has observed, common ones, the paths that other calls have
+        observed and this one has changed, and its outputs with how it has written them.
+        """
+        if not (self._read or self._written or self._exposed or self._places or self._unreported):
             return b""
-        read, written, passed = self._read, self._written, self._passed
-        self._read, self._written, self._passed = {}, set(), {}
-        # What has appeared or vanished meanwhile is the work of a library or a child process. Threads may still add to the dictionaries.
-        own = {name: old for name, old in read.copy().items() if name not in written
-               and (old == LIVE or bool(old) == os.path.exists(os.path.join(self._cwd, name)))}
-        for place, names in passed.copy().items():
+        # Threads may still add to the dictionaries.
+        read, written, exposed, passed = self._read.copy(), self._written.copy(), self._exposed.copy(), self._passed
+        temporary = tuple(name + os.sep for name in self._temporary.copy() if name)
+        self._read, self._written, self._exposed, self._temporary, self._passed = {}, {}, {}, set(), {}
+        for name, old in exposed.items():
+            if stamp(os.path.join(self._cwd, name)) != old:
+                written.setdefault(name, REPLACED)
+        # What has appeared or vanished meanwhile is the work of a library or a child process.
+        own = {}
+        for (name, kind), old in read.items():
+            if old == LIVE or (old != kind) == (os.path.lexists if kind == LINK else os.path.exists)(os.path.join(self._cwd, name)):
+                own[name, kind] = old
+            elif old == kind:
+                written.setdefault(name, APPENDED)
+        own = {key: old for key, old in own.items() if key[0] not in written and not (key[0] + os.sep).startswith(temporary)}
+        for place, keys in passed.copy().items():
             if len(kept := self._places.setdefault(place, {})) < _MAX_FILES_OF_A_PLACE:
-                kept.update((name, own[name]) for name in names.copy() if name in own)
+                kept.update((key, own[key]) for key in keys.copy() if key in own)
         for place in self._places.keys() - passed.keys() if succeeded else ():
-            self._unreported |= (new := set(self._places.pop(place).items()) - self._common)
+            self._unreported |= (new := {(name, old) for (name, _), old in self._places.pop(place).items()} - self._common)
             self._common |= new
         common, self._unreported = self._unreported, set()
-        outputs = [name for name in written.copy() if hash(name) in self._ever_read]
-        return pickle.dumps((list(own.items()), list(common), outputs)) if own or common or outputs else b""
+        changed = [name for name in written if hash(name) in self._ever_read]
+        if self._compare and len(self._ever_read) < _MAX_REMEMBERED_PATHS:
+            self._ever_read.update(hash(name) for name, _ in own)
+        outputs = [(name, how) for name, how in written.items() if self._compare and name and how != REMOVED
+                   and not (name + os.sep).startswith(temporary) and os.path.isfile(os.path.join(self._cwd, name))]
+        parts = [(name, old) for (name, _), old in own.items()], list(common), changed, outputs
+        return pickle.dumps(parts) if any(parts) else b""

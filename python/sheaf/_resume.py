@@ -91,10 +91,8 @@ def _parts(value: Any, pickler: Any) -> Iterable[object]:
     if _worker.is_dispatcher(value):
         return list(value.registry.items())
     if issubclass(kind, types.FunctionType):
-        names = {op.argval for code in nested_code(value.__code__) for op in dis.get_instructions(code)
-                 if op.opname in ("LOAD_GLOBAL", "LOAD_NAME")}
-        used = {name: value.__globals__[name] for name in sorted(names) if name in value.__globals__} | spelled_globals(value)
-        return [value.__qualname__, value.__code__, value.__defaults__, value.__kwdefaults__, value.__closure__, vars(value), used]
+        return [value.__qualname__, value.__code__, value.__defaults__, value.__kwdefaults__, value.__closure__, vars(value),
+                _globals(value)]
     if (reduced := pickler.reducer_override(value)) is NotImplemented:
         reduced = pickler.dispatch_table[kind](value) if kind in pickler.dispatch_table else value.__reduce_ex__(4)
     if isinstance(reduced, str):
@@ -102,6 +100,21 @@ def _parts(value: Any, pickler: Any) -> Iterable[object]:
     if issubclass(kind, (set, frozenset)):
         return [kind, set(value), reduced[2:]]
     return [*reduced[:3], *(list(items or ()) for items in reduced[3:5])]
+
+
+def plain_globals(function: object) -> dict[str, object]:
+    """Returns the numbers, strings and paths that a function of the script names."""
+    if isinstance(function, functools.partial):
+        return plain_globals(function.func)
+    if not isinstance(function, types.FunctionType) or function.__module__ != "__main__":
+        return {}
+    return {name: value for name, value in _globals(function).items() if type(value) in _worker.PLAIN or isinstance(value, os.PathLike)}
+
+
+def _globals(function: types.FunctionType) -> dict[str, object]:
+    names = {op.argval for code in nested_code(function.__code__) for op in dis.get_instructions(code)
+             if op.opname in ("LOAD_GLOBAL", "LOAD_NAME")}
+    return {name: function.__globals__[name] for name in sorted(names) if name in function.__globals__} | spelled_globals(function)
 
 
 def digest(data: bytes) -> bytes:

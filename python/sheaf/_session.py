@@ -65,7 +65,7 @@ class Session:
         files = (object.__getattribute__(module, "__dict__").get("__file__") for module in sys.modules.copy().values() if is_own(module))
         self._versions = {os.path.abspath(path): content(path) for path in files if path}  # the first of each source file
         self._reports: set[bytes] = set()
-        self.imported: dict[str, bytes] = {}  # by the workers, until a store takes them. Packages have no digest.
+        self.imported: dict[str, bytes] = {}  # by the workers, until a store takes them. Packages and variables have no digest.
         self.mixed = False  # a worker has imported another version
         self.scratch = Scratch(self.local, self._shared)
         atexit.register(self.close)
@@ -169,11 +169,14 @@ class Session:
 
     def query(self, **fields: Any) -> bytes:
         """Returns the data of a request that runs nothing. No other request may be open."""
+        return base64.b64decode(self.ask(**fields).get("data", ""))
+
+    def ask(self, **fields: Any) -> Event:
         self.request(**fields)
         event = self.events.get()
         if "error" in event:
             self.fail(event)
-        return base64.b64decode(event.get("data", ""))
+        return event
 
     def _log(self, event: Event, stream: str) -> str:
         return self.scratch.path("logs", f"{event['id']}-{event['partition']}.{stream}")
@@ -199,13 +202,14 @@ class Session:
         for name in [name for name, version in read if version in _reads.ABSENT and name not in self._absent]:
             with contextlib.suppress(OSError):
                 older = os.stat(path := os.path.join(self.cwd, name)).st_ctime <= self._started  # so no task has returned it
-                if older and len(self._absent) < _MAX_NAMED_ABSENT and _reads.version(path, True) not in _reads.ABSENT:
+                if older and len(self._absent) < _MAX_NAMED_ABSENT and _reads.version(path, _reads.LIVE) not in _reads.ABSENT:
                     self._absent.add(name)
                     remedy = "use a relative path, and send it with with_" if os.path.isabs(name) else f"send it with with_={name!r}"
                     show("stderr", f"warning: a call has looked for {name!r}, which is here, but missing or empty on its node\n{remedy}\n")
 
-    def _compare(self, imported: list[tuple[str, bytes]], packages: list[str]) -> None:
-        self.imported.update(dict.fromkeys(packages, b""))
+    def _compare(self, imported: list[tuple[str, bytes]], packages: list[str], variables: dict[str, bool]) -> None:
+        self.imported.update(dict.fromkeys([*packages, *variables], b""))
+        self.check_variables(name[1:] for name, missed in variables.items() if missed and not _variables.is_of_login(name[1:]))
         for name, version in imported:
             path = os.path.normpath(os.path.join(self.cwd, name))
             self.imported[path] = self._versions.setdefault(path, version)

@@ -69,6 +69,18 @@ def uses(code: types.CodeType) -> Uses:
 
 
 @functools.lru_cache(maxsize=4096)
+def used_whole(code: types.CodeType) -> set[str]:
+    """Returns the variables and attributes that the code uses as values, and not only to get one of their attributes."""
+    ops = [op for op in dis.get_instructions(code) if op.opname not in ("EXTENDED_ARG", "PUSH_NULL")]
+    names: set[str] = set()
+    for before, op, after in zip(ops[-1:] + ops, ops, ops[1:]):
+        loaded = (op.argval,) if op.opname == "LOAD_ATTR" else _loaded(op)
+        selects = after.opname in ("LOAD_ATTR", "LOAD_METHOD", "STORE_ATTR") or before.argval in ("getattr", "hasattr")
+        names.update(loaded[:-1] if selects else loaded)
+    return names
+
+
+@functools.lru_cache(maxsize=4096)
 def shape(code: types.CodeType) -> object:
     """Returns what does not depend on the place of the code in its file."""
     return code.co_name, code.co_code, code.co_names, tuple(

@@ -16,7 +16,7 @@ from typing import Any
 
 from . import _identity, _pickler, _script, _settings, _worker
 from ._imports import is_installed
-from ._source import filled, nested_code, shape, source, strings, uses
+from ._source import filled, nested_code, shape, source, strings, used_whole, uses
 from ._worker import ASSIGN, COMPARE, DETACH, OUTLINE, SCRIPT, SETTINGS
 
 # A larger variable is most likely a model or a table that the import loads. An Executor pickles the variables for each call.
@@ -93,6 +93,9 @@ class Survey:
         self._seen: dict[int, object] = {}
         self._generators: list[object] = []  # in the last pickle
         self._arrays: dict[int, Any] = {}  # those of the last _dump_intact, by ID
+        self._whole: set[str] = set()  # the names that the code uses as values
+        self._aliases: dict[str, set[str]] = {}  # the variables that hold each module
+        self._held: set[str] = set()  # the modules within pickles
         self._reflects = False  # the code may use variables that it does not name
         self._open = False  # it imports code that this process has not loaded, and that may use anything
 
@@ -288,7 +291,7 @@ class Survey:
 
     def _all_pieces(self) -> list[tuple[str, str]]:
         for module in filter(is_own, list(sys.modules.values()) if self._open else ()):
-            self._visit(module)
+            self._add_module(module)
             self._names.update(name for name in vars(module) if name[0] != "_")
         return [(path, name) for path, owner in self.owners.items() for name in self._pieces(owner)]
 
@@ -299,7 +302,7 @@ class Survey:
             return ["cached()"]
         known = space.keys() | file.variables if module and (file := source(owner)) else space  # the script may have deleted some
         names = [name for name in self._names.intersection(known) if not name.startswith("__")]
-        if not module or self._reflects or self._open:
+        if not module or self._reflects or self._open or self._is_value(owner.__name__):
             names += [name for name, value in space.items()
                       if name[0] != "_" and not callable(value) and not issubclass(type(value), types.ModuleType)]
         if isinstance(owner, type):
@@ -310,6 +313,15 @@ class Survey:
             names += [name for name in ("__code__", "__defaults__", "__kwdefaults__") if getattr(owner, name)]
             names += ["__closure__"] if owner.__closure__ and is_own(_module_of(owner)) else []
         return list(dict.fromkeys(names))
+
+    def _is_value(self, module: str) -> bool:
+        """Reports whether the code hands a module on, or gets it as a value, so that any of its variables may be read."""
+        names = {module.rpartition(".")[2], *self._aliases.get(module, ())}
+        return bool(names & self._whole) or module in self._held and module not in self._aliases and not names & self._names
+
+    def _add_module(self, module: Any) -> None:
+        if is_own(module):
+            self.owners[module.__name__] = module
 
     def _dump_piece(self, path: str, name: str) -> tuple[int, bytes]:
         """The pickle is empty for what is left to the import."""
@@ -349,6 +361,7 @@ class Survey:
         elif issubclass(kind, types.ModuleType):
             if is_own(value):
                 self.owners[value.__name__] = value
+                self._held.add(value.__name__)
         elif issubclass(kind, type):
             self._visit_class(value)
         elif kind is _worker.CACHED_FUNCTION:
@@ -378,8 +391,14 @@ class Survey:
                     if _worker.resolve(path := f"{function.__module__}:{function.__qualname__}{suffix}") is function:
                         self.owners[path] = function
         if is_own(module) or module in (None, sys.modules["__main__"]):
-            self._visit(module)
+            self._add_module(module)
+            cells = zip(function.__code__.co_freevars, function.__closure__ or ())
+            closure = {name: cell.cell_contents for name, cell in cells if cell != _worker.EMPTY_CELL}
             for code in nested_code(function.__code__):
+                self._whole |= used_whole(code)
+                for name in code.co_names + code.co_freevars:
+                    if is_own(held := closure.get(name, function.__globals__.get(name))):
+                        self._aliases.setdefault(held.__name__, set()).add(name)
                 names, reflects, imports, seeded, assigned = uses(code)
                 self._assigned.update((function.__globals__.get("__name__", ""), name) for name in assigned)
                 if seeded:
@@ -405,8 +424,8 @@ class Survey:
 
     def _visit_import(self, name: str, members: tuple[str, ...]) -> None:
         top, module = name.partition(".")[0], sys.modules.get(name)
-        self._visit(module)
-        self._visit(sys.modules.get(top))
+        self._add_module(module)
+        self._add_module(sys.modules.get(top))
         if top in sys.modules:
             self._open |= is_own(sys.modules[top]) and (module is None or any(member not in vars(module) for member in members))
         elif spec := importlib.util.find_spec(top):

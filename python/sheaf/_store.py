@@ -12,7 +12,7 @@ from collections.abc import Container, Iterable
 
 from ._errors import SheafError
 from ._imports import content
-from ._reads import CONTENT, LIVE, stamp, version
+from ._reads import APPENDED, CHECKS, CONTENT, LIVE, PROCESS, kind_of, stamp, version
 from ._resume import digest, named_files, tree
 from ._worker import Record
 
@@ -28,14 +28,17 @@ _NO_SETTINGS = b"none"
 _TABLES = (
     "results (key, code, payload, stdout, stderr)",  # an index of random keys would be rewritten by every commit, so it is kept in memory
     "edited (key, code)",  # other code would edit these files a second time
-    "imported (path PRIMARY KEY, content)",  # by workers: source files, and packages with their settings
+    "imported (path PRIMARY KEY, content)",  # by workers: source files, packages with their settings, and environment variables
     "files (key, path, stamp)",  # those that results name, and without a stamp, those that items name
     "reads (key, path, version)",  # without a key, all items depend on it; without a version, calls write it
+    "writes (key, path, stamp, run)",  # without a stamp, others write it too; with an empty one, it only has to exist
+    "parts (name PRIMARY KEY, digest)",  # of the code, to tell what has changed
     "named (path PRIMARY KEY, stamp)",  # by the function; without a stamp, calls write it or are seen to read it
 )
 
 # The key, unless the record is not to be kept; the files of its item; and whether the item is a file that its call has edited.
 Outcome = tuple[bytes | None, Record, list[str], bool]
+_Pairs = list[tuple[str, str]]
 
 
 class Store:
@@ -44,7 +47,8 @@ class Store:
     It cannot keep several versions: their results may stand for the same output files, which hold what ran last.
     """
 
-    def __init__(self, identity: object, code: bytes, settings: dict[str, bytes], in_place: bool, same_machine: bool) -> None:
+    def __init__(self, identity: object, code: bytes, parts: dict[str, bytes], settings: dict[str, bytes], in_place: bool,
+                 same_machine: bool) -> None:
         state = os.path.join(os.environ.get("XDG_STATE_HOME") or os.path.expanduser("~/.local/state"), "sheaf-python")
         os.makedirs(state, 0o700, exist_ok=True)
         if sys.platform != "win32" and ((info := os.stat(state)).st_uid != os.getuid() or info.st_mode & 0o022):
@@ -63,6 +67,7 @@ class Store:
         self._live: dict[str, str] = {}  # the first version in this run of each directory and database that calls have read
         self._common: set[tuple[str, str | None]] = set()  # the rows of `reads` without a key that this run has committed
         self._local_version = functools.lru_cache(_MAX_WALKED_ENTRIES)(version)
+        self._run = time.time_ns()
         self._first = True  # nothing has been put yet
         self._db = db = sqlite3.connect(path, timeout=_LOCK_SECONDS, check_same_thread=False)
         with db:
@@ -71,23 +76,28 @@ class Store:
             for table in _TABLES:
                 db.execute("CREATE TABLE IF NOT EXISTS " + table)
             # Source files that are gone were most likely generated.
-            if any(self._imported(os.fsdecode(name)) not in (old, b"") for name, old in db.execute("SELECT * FROM imported").fetchall()):
+            used = {os.fsdecode(name): old for name, old in db.execute("SELECT * FROM imported")}
+            if causes := [name for name, old in used.items() if self._imported(name) not in (old, b"")]:
                 self._invalidate("1")
+            self.causes = self._shown(causes + self._replace_parts(parts))
             self.outdated, = db.execute("SELECT count(*) FROM results WHERE code != ? AND key NOT IN (SELECT key FROM edited)",
                                         (code,)).fetchone()
             self.changed = self._compare_reads()
             if not db.execute("SELECT 1 FROM results WHERE code = ?", (code,)).fetchone():
                 db.execute("DELETE FROM imported")
                 db.execute("DELETE FROM reads")
+                used.clear()
+            self.has_processes = PROCESS in used
             db.execute("UPDATE results SET code = ?1 WHERE code != ?1 AND key IN (SELECT key FROM edited)", (code,))
             self.kept = {key for key, in db.execute("SELECT key FROM edited WHERE code != ?", (code,))}
             db.execute("DELETE FROM results WHERE code != ?", (code,))
-            self.gone = {key for key, name, old in db.execute("SELECT key, path, stamp FROM files")
-                         if (stamp(name) != old if old else not os.path.exists(name))}
+            db.execute("UPDATE writes SET stamp = NULL WHERE path IN (SELECT path FROM writes GROUP BY path, run HAVING count(*) > 1)")
+            outputs = db.execute("SELECT key, path, stamp FROM files UNION ALL SELECT key, path, stamp FROM writes WHERE stamp NOT NULL")
+            self.gone = {key for key, name, old in outputs if _differs(name, old)}
             db.create_function("gone", 1, self.gone.__contains__)
             if self.gone:
                 db.execute("DELETE FROM results WHERE gone(key)")
-            for table in "files", "edited", "reads":
+            for table in "files", "edited", "reads", "writes":
                 db.execute(f"DELETE FROM {table} WHERE key NOT IN (SELECT key FROM results)")
         os.utime(path)
         self.rows: dict[bytes, int] = dict(db.execute("SELECT key, rowid FROM results WHERE code = ?", (code,)))  # of earlier runs
@@ -95,14 +105,23 @@ class Store:
     def _imported(self, name: str) -> bytes:
         return content(name) if os.path.isabs(name) else self._settings.get(name, _NO_SETTINGS)
 
+    def _replace_parts(self, parts: dict[str, bytes]) -> list[str]:
+        """Returns the names of those that have changed."""
+        new = {os.fsencode(name): part for name, part in parts.items()}
+        if changed := {name for name, _ in new.items() ^ set(self._db.execute("SELECT * FROM parts"))}:
+            self._db.execute("DELETE FROM parts")
+            self._db.executemany("INSERT INTO parts VALUES (?, ?)", new.items())
+        return [os.fsdecode(name) for name in changed if name]
+
     def _invalidate(self, condition: str) -> None:
         for table in "results", "edited":
             self._db.execute(f"UPDATE {table} SET code = x'' WHERE {condition}")
 
     def _compare_reads(self) -> list[str]:
         """Invalidates the results that depend on files that have changed, and returns those."""
-        rows = self._db.execute("SELECT DISTINCT path, version FROM reads WHERE path NOT IN (SELECT path FROM reads WHERE version IS NULL)")
-        changed = {(path, old) for path, old in rows if version(os.fsdecode(path), old.startswith(LIVE)) != old}
+        rows = self._db.execute("SELECT DISTINCT path, version FROM reads "
+                                "WHERE path NOT IN (SELECT path FROM reads WHERE version IS NULL UNION SELECT path FROM writes)")
+        changed = {(path, old) for path, old in rows if version(os.fsdecode(path), kind_of(old)) != old}
         if changed:
             self._db.create_function("changed", 2, lambda *row: row in changed)
             stale = "FROM reads WHERE changed(path, version)"
@@ -139,8 +158,9 @@ class Store:
             self._db.executemany("INSERT OR IGNORE INTO named VALUES (?, ?)", ((os.fsencode(path), now) for path, now in files.items()))
         earlier = {os.fsdecode(path): old for path, old in self._db.execute("SELECT * FROM named WHERE stamp != ''")}
         roots = earlier.keys() & self._named
-        return self._shown(path for path, old in earlier.items()
-                           if _is_within(path, roots) and stamp(path) != old and not _is_within(path, self._item_paths))
+        stale = self._shown(path for path, old in earlier.items()
+                            if _is_within(path, roots) and stamp(path) != old and not _is_within(path, self._item_paths))
+        return sorted(set(stale) - set(self.changed))
 
     def _forget(self, paths: Iterable[str]) -> None:
         self._db.executemany("UPDATE named SET stamp = '' WHERE path = ?", ([os.fsencode(path)] for path in paths))
@@ -148,7 +168,7 @@ class Store:
     def _note_written(self) -> None:
         """What has changed during the run counts as an output."""
         self._forget(root for root, files in self._named.items() if _snapshot(root) != files)
-        self._insert_reads(None, [(path, None) for path, first in self._live.items() if version(path, True) != first])
+        self._insert_reads(None, [(path, None) for path, first in self._live.items() if version(path, LIVE) != first])
 
     def get(self, key: bytes) -> Record:
         row = self._db.execute("SELECT payload, stdout, stderr FROM results WHERE rowid = ? AND key = ? AND code = ?",
@@ -163,7 +183,7 @@ class Store:
         common: set[tuple[str, str | None]] = set()
         with self._db:
             for key, record, paths, edited in outcomes:
-                own = self._take_reads(record.reads, paths, common) if record.reads else []
+                own, outputs = self._take_reads(record.reads, paths, common) if record.reads else ([], [])
                 if key is None:
                     continue
                 with contextlib.suppress(sqlite3.DataError, OverflowError):  # beyond 1 GB; it runs again
@@ -173,6 +193,10 @@ class Store:
                     files = dict.fromkeys(paths, "") | {name: stamp(name) for name in self._files(record)}
                     self._db.executemany("INSERT INTO files VALUES (?, ?, ?)", ((key, os.fsencode(name), files[name]) for name in files))
                     self._insert_reads(key, own)
+                    for path, how in outputs:
+                        if now := stamp(path):  # else it has stayed on its node. Calls of any run may share a log.
+                            row = ("", 0) if how == APPENDED else (now, self._run)
+                            self._db.execute("INSERT INTO writes VALUES (?, ?, ?, ?)", (key, os.fsencode(path), *row))
             self._insert_reads(None, common - self._common)
             self._db.executemany("INSERT OR IGNORE INTO imported VALUES (?, ?)",
                                  ((os.fsencode(name), imported[name] or self._imported(name)) for name in imported))
@@ -182,25 +206,25 @@ class Store:
         self._common |= common
         imported.clear()
 
-    def _take_reads(self, report: bytes, of_item: list[str], common: set[tuple[str, str | None]]) -> list[tuple[str, str]]:
-        """Returns the files that only this item depends on, and adds the rows for all items. Those of items are compared anyway."""
-        own, shared, written = pickle.loads(report)
+    def _take_reads(self, report: bytes, of_item: list[str], common: set[tuple[str, str | None]]) -> tuple[_Pairs, _Pairs]:
+        """Returns what only this item depends on, and its outputs, and adds the rows for all items. Items are compared anyway."""
+        own, shared, written, outputs = pickle.loads(report)
         own, shared = ([self._locate(*row) for row in rows] for rows in (own, shared))
         item_paths = set(map(self._absolute, of_item))
-        if seen := self._unseen.intersection(path for path, _ in own):
+        if seen := self._unseen.intersection(path for path, now in own if kind_of(now) not in CHECKS):
             self._forget(seen)
         own = [row for row in own if not _is_within(row[0], item_paths)]
         common.update(row for row in shared if not _is_within(row[0], self._item_paths))
         common.update((self._absolute(name), None) for name in written)
         common.update((path, None) for path, now in own + shared if now.startswith(LIVE) and self._live.setdefault(path, now) != now)
-        return list(own)
+        return own, [(path, how) for name, how in outputs if not _is_within(path := self._absolute(name), item_paths)]
 
     def _locate(self, name: str, theirs: str) -> tuple[str, str]:
         """Returns the path and the version here of what a call has read. A node has files of its own, and copies have other times."""
         path = self._absolute(name)
         of_project = not os.path.isabs(name) or _is_within(path, {self._cwd})
         valid = self._same_machine or of_project and (self._in_place or theirs.startswith(CONTENT))
-        return path, theirs if valid else self._local_version(path, theirs.startswith(LIVE))
+        return path, theirs if valid else self._local_version(path, kind_of(theirs))
 
     def _insert_reads(self, key: bytes | None, rows: Iterable[tuple[str, str | None]]) -> None:
         if rows:
@@ -216,9 +240,18 @@ class Store:
         self._directories.update(filter(os.path.isdir, paths))
         return files
 
-    def close(self) -> None:
+    def close(self, keys: list[bytes]) -> None:
+        """An output of one of these items that has changed during the run is shared, or temporary. Items of URLs have no keys."""
         with contextlib.closing(self._db), self._db:
             self._note_written()
+            present = functools.cache(lambda: set(keys))
+            self._db.create_function("shared", 3, lambda key, path, old: _differs(path, old) and (
+                key not in self.rows or not keys or key in present()))
+            self._db.execute("UPDATE writes SET stamp = NULL WHERE stamp NOT NULL AND shared(key, path, stamp)")
+
+
+def _differs(path: bytes, old: str) -> bool:
+    return stamp(path) != old if old else not os.path.exists(path)
 
 
 def _is_within(path: str, roots: Container[str]) -> bool:

@@ -9,6 +9,11 @@ from typing import Any
 # These describe this machine or this process, or are set by Jupyter, pytest and OpenCV.
 _OF_THE_MACHINE = re.compile(r"(SHEAF|XDG|LD|DYLD|QT|JPY|PYTEST|PYDEVD)_.*|.*_VISIBLE_DEVICES|(PYTHON)?PATH|HOME|USER|PWD|TMPDIR|"
                              r"TERM|(GIT_)?PAGER|CLICOLOR(_FORCE)?|FORCE_COLOR|MPLBACKEND|LC_CTYPE")
+# Libraries look at these, which differ from one login to the next.
+_OF_THE_LOGIN = re.compile(r"(SSH|DBUS|SLURM|SUDO|TERM|TMUX|VSCODE|CONDA|WAYLAND|GPG)_.*|PYTHON.*|_|DISPLAY|XAUTHORITY|SHELL|SHLVL|OLDPWD|"
+                           r"LOGNAME|USERNAME|HOSTNAME|MAIL|TE?MP|TMUX|STY|WINDOWID|COLUMNS|LINES|COLORTERM|NO_COLOR|VIRTUAL_ENV|"
+                           r"KRB5CCNAME|INVOCATION_ID|JOURNAL_STREAM")
+_EXPIRING = re.compile("AWS_(ACCESS_KEY_ID|SECRET_ACCESS_KEY|SESSION_TOKEN|CREDENTIAL_EXPIRATION)")
 _ALWAYS_SENT = re.compile("LANG|LC_.*|TZ|PYTHONHASHSEED")
 
 
@@ -32,6 +37,15 @@ def _others(names: Iterable[str], options: Mapping[str, Any]) -> list[str]:
 def changed(options: Mapping[str, Any]) -> dict[str, str | None]:
     """Returns the variables that differ from those at the start. A deleted one is None."""
     return {name: os.environ.get(name) for name in _others({name for name, _ in os.environ.items() ^ _INHERITED.items()}, options)}
+
+
+def compared(options: Mapping[str, Any]) -> dict[str, str]:
+    """Returns the variables on which results depend if calls read them."""
+    return {name: os.environ[name] for name in _others(os.environ, options) if not (is_of_login(name) or _EXPIRING.fullmatch(name))}
+
+
+def is_of_login(name: str) -> bool:
+    return bool(_OF_THE_LOGIN.fullmatch(name))
 
 
 def hash_seed(options: Mapping[str, Any]) -> list[str]:

@@ -31,7 +31,7 @@ RETURNED = 0  # the payload is the pickle of the result
 RAISED = 1  # it is the pickle of the traceback and of the exception's pickle
 FATAL = 2  # likewise, but no item can run
 SKIPPED = 3  # the caller has the record with this key
-IMPORTED = 4  # of no item: the pickle of the source files and the packages that the worker has imported so far
+IMPORTED = 4  # of no item: the pickle of the source files, the packages and the variables that the worker has used so far
 UNTOUCHED = b"="  # the key of a file that is after its call as it was before
 
 # What a worker does with a piece of the caller's state, if its own differs. It warns about whatever it cannot assign.
@@ -50,7 +50,7 @@ VIEW_HINT = "if the function writes to them, create the views in it; if not, use
 PATH_HINT = "return a relative path, without resolve() or abspath()"
 
 PLAIN = frozenset([type(None), bool, int, float, str, bytes])
-_EMPTY_CELL = types.CellType() if sys.version_info >= (3, 8) else None
+EMPTY_CELL = types.CellType() if sys.version_info >= (3, 8) else None
 FUNCTION: Any = types.FunctionType
 CACHED_FUNCTION: Any = type(functools.lru_cache(maxsize=1)(len))
 
@@ -127,7 +127,7 @@ def read(owner: Any, name: str) -> Any:
     if name == "__code__":
         return outline(owner)
     if name == "__closure__":
-        return [outline(cell.cell_contents) for cell in owner.__closure__ if cell != _EMPTY_CELL]
+        return [outline(cell.cell_contents) for cell in owner.__closure__ if cell != EMPTY_CELL]
     if name in ("__defaults__", "__kwdefaults__"):
         return getattr(owner, name)
     if name == "cached()":
@@ -253,6 +253,8 @@ def pickler() -> Any:
                 return by_name("dataclasses:" + names[0])  # a marker such as MISSING
             elif obj is sys.stdout or obj is sys.stderr:
                 return by_name("sys:stdout" if obj is sys.stdout else "sys:stderr")
+            elif kind is type(len) and obj.__module__ == os.name and obj.__name__ in reads.WRAPPED:
+                return by_name("os:" + obj.__name__)
             elif kind is functools.cached_property:  # without its lock
                 return kind, (obj.func,), {"attrname": obj.attrname}
             elif kind.__name__ in ("Random", "RandomState") and global_generator(obj):  # each worker has seeded its own
@@ -486,9 +488,9 @@ class Worker:
             if key in self.finished:
                 return Record(SKIPPED, b"", key=key)
         path = os.path.abspath(os.path.join(self.cwd, item)) if isinstance(item, str) else ""
-        before = reads.stamp(path) if self.task["kind"] == "files" and os.path.isfile(path) else ""
         if self.watcher:
             self.watcher.item = path
+        before = reads.stamp(path) if self.task["kind"] == "files" and os.path.isfile(path) else ""
         for _ in range(self.task["retries"] + 1):
             record = self.attempt(item)
             stdout, stderr = self.taps[0].take(), self.taps[1].take()
@@ -511,11 +513,11 @@ class Worker:
             self.hold(len(items) > 1)  # the log of a single item survives a crash
             if self.watcher:
                 self.watcher.begin_batch()
-            reported = b""
+            reported, variables = b"", self.watcher.variables if self.watcher else {}
             for record in (self.run(item, request) for item in items):
-                if self.imports[0] != (count := len(self.imported) + len(sys.modules)):
+                if self.imports[0] != (count := len(self.imported) + len(sys.modules) + len(variables)):
                     packages = [name for name in map(str, list(sys.modules)) if "." not in name] if self.task["resume"] else []
-                    self.imports = count, pickle.dumps((list(self.imported), packages))
+                    self.imports = count, pickle.dumps((list(self.imported), packages, variables.copy()))
                 if reported is not (reported := self.imports[1]):
                     Record(IMPORTED, reported).write(results)
                 record.write(results)
@@ -532,7 +534,7 @@ def collectors(function: Any) -> list[tuple[str, Any, int]]:
     if type(function) is not FUNCTION:
         return collectors(function.func) if isinstance(function, functools.partial) else []
     code, cells = function.__code__, function.__closure__ or ()
-    scope = {**function.__globals__, **{name: cell.cell_contents for name, cell in zip(code.co_freevars, cells) if cell != _EMPTY_CELL}}
+    scope = {**function.__globals__, **{name: cell.cell_contents for name, cell in zip(code.co_freevars, cells) if cell != EMPTY_CELL}}
     names = [op.argval for op in dis.get_instructions(code) if op.opname in ("LOAD_GLOBAL", "LOAD_DEREF")]
     return [(name, scope[name], len(scope[name])) for name in names
             if names.count(name) == 1 and name not in code.co_cellvars and issubclass(type(scope.get(name)), (list, dict, set))]

@@ -46,8 +46,8 @@ def test_module_that_only_workers_import():
 
 
 def test_paths_in_the_code():
-    """os.stat stands for a library in C."""
-    write("lib.py", "from os import stat\nstat('top')\ndef f(path='default'): return stat(path), stat('literal')")
+    """posix.stat stands for a library in C."""
+    write("lib.py", "from posix import stat\nstat('top')\ndef f(path='default'): return stat(path), stat('literal')")
     names = "top", "default", "literal", "attribute", "init", "keyword", "global"
     for text in "1", "22":
         for name in names:

@@ -93,7 +93,7 @@ def test_outputs_do_not_count(capsys):
 
     os.mkdir("out")
     run = resumer(work, "ab")
-    assert (run()[1], run()[1], capsys.readouterr().err) == ("ab", "", "")
+    assert (run()[1], run()[1], capsys.readouterr().err.partition(";")[0]) == ("ab", "", "2 of 2 items are resumed")
 
 
 def test_edit_in_place_is_not_repeated_for_a_changed_file(capsys):
@@ -107,17 +107,17 @@ def test_edit_in_place_is_not_repeated_for_a_changed_file(capsys):
 def test_what_a_call_misses(on, capsys):
     def work(name):
         try:
-            return bool(os.listdir(name) if name == "dir" else Path(name).read_text())
+            return bool(os.listdir(name) if name == "dir" else Path(name).exists() if name == "flag" else Path(name).read_text())
         except FileNotFoundError:
             return False
 
-    write(".gitignore", "file\ndir/")
-    for name in "file", "dir/a", "sent":
+    write(".gitignore", "file\ndir/\nflag")
+    for name in "file", "dir/a", "flag", "sent":
         write(name, "x")
-    names = ["file", "dir", "sent", "nowhere"]
+    names = ["file", "dir", "flag", "sent", "nowhere"]
     missed = [name for name, found in zip(names[:-1], list(sheaf.map(work, names, on=on))) if not found]
     warned = [line.split("'")[1] for line in capsys.readouterr().err.splitlines() if "a call has looked for" in line]
-    assert warned == missed == ([] if on in ("local", "slurm") else ["file", "dir"])
+    assert warned == missed == ([] if on in ("local", "slurm") else ["file", "dir", "flag"])
 
 
 def test_other_working_directory(capsys, monkeypatch):

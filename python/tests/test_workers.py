@@ -2,6 +2,7 @@
 
 import functools
 import os
+import posix
 import random
 import shutil
 from pathlib import Path
@@ -59,7 +60,7 @@ def test_settings_of_libraries():
 
 def test_changed_directory_of_the_function(capsys):
     def work(x, model, out, here):
-        (out / f"{x}.txt").write_text(str((model / "deep/w").stat().st_size + random.random()))  # as a library in C, it is not seen to read
+        (out / f"{x}.txt").write_text(str(posix.stat(model / "deep/w").st_size + random.random()))  # unseen, like a library in C
 
     def run(*items):
         list(sheaf.map(functools.partial(work, model=Path("model"), out=Path("out"), here=Path(".")), items, resume="v1"))

@@ -1,0 +1,172 @@
+"""What calls learn without opening a file, and what they produce."""
+
+import operator
+import os
+import pickle
+import shutil
+import subprocess
+import sys
+import tempfile
+from os import readlink
+from pathlib import Path
+
+import sheaf
+from conftest import run_script, write
+from test_reads import resumer
+
+
+def test_checks_and_links():
+    checks = {
+        "a": lambda: Path("sidecar").exists(),
+        "b": lambda: os.path.getsize("sized"),
+        "c": lambda: Path("timed").stat().st_mtime,
+        "d": lambda: os.access("tool", os.X_OK),
+        "e": lambda: [path.name for path in Path("runs").glob("*.csv")],
+        "f": lambda: Path("current/value").resolve().read_text(),
+        "g": lambda: readlink("current"),
+        "h": lambda: Path("timed").is_file() and os.path.isdir(os.path.realpath("one")) and bool(os.stat("one")),
+    }
+    for name in "sized", "timed", "tool", "one/value", "two/value":
+        write(name, name[:3])
+    os.symlink("one", "current")
+    run = resumer(lambda item: (checks[item](), os.urandom(8)), "abcdefgh", batch_size=1)
+    run()
+    assert run()[1] == ""
+    for name in "sidecar", "sized", "runs/x.csv", "one/more":
+        write(name)
+    os.utime("timed", (5, 5))
+    os.chmod("tool", 0o755)
+    os.remove("current")
+    os.symlink("two", "current")
+    assert run()[0] == [True, 0, 5, True, ["x.csv"], "two", "two", True]
+
+
+def test_checks_see_only_their_answers():
+    def work(item):
+        os.makedirs("out", exist_ok=True)
+        if not (output := Path("out", item).resolve()).exists():
+            output.touch()
+        return (Path(item + ".in").exists(), Path("input").is_file() and bool(os.stat("dir"))), os.urandom(8)
+
+    write("input")
+    os.mkdir("dir")
+    run = resumer(work, "ab")
+    run()
+    for name in "input", "dir/new", "out/new", "b.in":
+        write(name, "new")
+    assert run() == ([(False, True), (True, True)], "b")
+
+
+def test_wrapped_functions_behave_as_before():
+    def work(_):
+        holder = type("Holder", (), {"stat": os.stat})()
+        fd = os.open(".", os.O_RDONLY)
+        return (holder.stat(fd) == os.stat(path=".", dir_fd=fd), os.stat in os.supports_dir_fd,
+                pickle.loads(pickle.dumps(os.stat)) is os.stat, os.lstat)
+
+    assert list(sheaf.map(work, [0], resume="v1")) == [(True, True, True, os.lstat)]
+
+
+def test_written_files(on):
+    def work(item):
+        os.makedirs("out", exist_ok=True)
+        with tempfile.NamedTemporaryFile("w", dir="out", delete=False) as file:
+            file.write(item)
+        os.replace(file.name, f"out/{item}.txt")
+        return None, os.urandom(8)
+
+    run = resumer(work, "abc", on=on)
+    assert (run()[1], run()[1]) == ("abc", "")
+    os.remove("out/a.txt")
+    write("out/c.txt", "edited")
+    assert (run()[1], Path("out/c.txt").read_text(), run()[1]) == ("ac", "c", "")
+
+
+def test_shared_and_temporary_files_are_no_outputs():
+    def work(item):
+        with open("log", "a") as log:
+            log.write(item)
+        Path("last").write_text(item)
+        Path(tempfile.mkdtemp(dir="left"), "file").touch()
+        return None, os.urandom(8)
+
+    os.mkdir("left")
+    items = ["a", "b"]
+    run = resumer(work, items)
+    run()
+    items.append("c")
+    assert run()[1] == "c"
+    os.remove("log")
+    shutil.rmtree("left")
+    assert run()[1] == ""
+
+
+def test_mode_for_updates_reads():
+    def work(item):
+        with open(item + ".txt", "r+") as file:
+            return (file.read(), item == "b" and file.write("!"))[0], os.urandom(8)
+
+    write("a.txt", "1")
+    write("b.txt", "1")
+    run = resumer(work, "ab")
+    run()
+    write("a.txt", "2")
+    assert run() == (["2", "1"], "a")
+
+
+def test_words_of_commands(capsys):
+    def work(item):
+        command = f"cat '{item} in' >{item}.out; echo >>log"
+        subprocess.run(["sh", "-c", command]) if item == "a" else os.system(command)
+        return None, os.urandom(8)
+
+    for item in "abcd":
+        write(item + " in", "1")
+    run = resumer(work, "abcd")
+    assert (run()[1], run()[1]) == ("abcd", "")
+    assert "4 of 4 items are resumed; what their child processes read is not compared" in capsys.readouterr().err
+    write("d in", "2")
+    os.remove("c.out")
+    assert (run()[1], Path("d.out").read_text()) == ("cd", "2")
+
+
+def test_inherited_variables(on):
+    write("main.py", f"""
+        import os, sheaf
+        def work(name):
+            return os.environ.copy() and os.getenv("SSH_TTY", "")[:0] + os.getenv(name, "none"), os.urandom(8).hex()
+        print(*list(sheaf.map(work, ["RATE"], resume="v1", on={on!r}))[0])
+        """)
+
+    def run(**env):
+        process = subprocess.run([sys.executable, "main.py"], env=os.environ | env, capture_output=True, text=True, check=True)
+        return process.stdout.split(), process.stderr
+
+    first = run(SSH_TTY="1", OTHER="1")[0]
+    assert run(SSH_TTY="2", OTHER="2")[0] == first
+    (value, _), stderr = run(RATE="2")
+    assert "every item runs again: ['$RATE']" in stderr
+    assert (value, "env=['RATE']" in stderr) == (("2", False) if on in ("local", "slurm") else ("none", True))
+
+
+def test_module_as_a_value():
+    write("cfg.py", "RATE = 1")
+    write("work.py", """
+        import cfg as settings, operator
+        def text(_): return "{c.RATE}".format(c=settings)
+        def local(_):
+            import cfg
+            return operator.attrgetter("RATE")(cfg)
+        """)
+    assert run_script("""
+        import cfg, functools, sheaf, work
+        cfg.RATE = 2
+        print([list(sheaf.map(f, [0]))[0] for f in (work.text, work.local, functools.partial("{0.RATE}".format, cfg))])
+        """) == "['2', 2, '2']\n"
+
+
+def test_changed_code_is_named(capsys):
+    for content in "12":
+        write("table.txt", content)
+        list(sheaf.map(operator.neg, [1], resume="v1", with_="table.txt"))
+    assert "every item runs again: ['table.txt']" in capsys.readouterr().err
