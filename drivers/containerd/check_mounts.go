@@ -41,15 +41,23 @@ func closeSources(sources []checkedSource) {
 	}
 }
 
+// isVisible reports whether the driver sees the container with this PID 1. Outside containerd's PID namespace, the number is unused or
+// belongs to a process beside the driver.
+func isVisible(pid uint32) bool {
+	root, err := os.Stat(fmt.Sprintf("/proc/%d/root", pid))
+	if err != nil {
+		return !errors.Is(err, os.ErrNotExist)
+	}
+	own, err := os.Stat("/")
+	return err != nil || !os.SameFile(root, own)
+}
+
 // checkMounts checks that the created container with this PID 1 has the sources at their targets. Links in the image may lead a target
 // to another mount than its own. So each target must be the root of a different mount: then none is left that could show other files.
 func checkMounts(pid uint32, sources []checkedSource) error {
-	if len(sources) == 0 {
-		return nil
-	}
 	root, err := unix.Open(fmt.Sprintf("/proc/%d/root", pid), unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
-		return fmt.Errorf("check the mounts of the container: process %d: %w: run the agent in the PID namespace of containerd", pid, err)
+		return fmt.Errorf("check the mounts of the container: process %d: %w", pid, err)
 	}
 	defer unix.Close(root)
 	seen := map[uint64]bool{}

@@ -7,6 +7,15 @@ import (
 	"github.com/sheaf-run/agent/drivers/driverpb"
 )
 
+// TestOtherPIDNamespace: a number from containerd may mean nothing here, or a process that is no container.
+func TestOtherPIDNamespace(t *testing.T) {
+	for _, pid := range []uint32{uint32(os.Getpid()), 1 << 30} {
+		if isVisible(pid) {
+			t.Errorf("process %d is taken for a container", pid)
+		}
+	}
+}
+
 // TestCheckMounts: the runtime may have mounted another directory than the driver opened. This process stands for the container.
 func TestCheckMounts(t *testing.T) {
 	proc := &driverpb.Mount{Source: "/proc", Target: "/proc", NoSymlinks: true}

@@ -135,7 +135,10 @@ func (s *session) createOnce(ctx context.Context, conn *client.Client, e *execut
 	if err != nil {
 		return pipes{}, errgrpc.ToNative(err)
 	}
-	if err = checkMounts(created.GetPid(), sources); err == nil {
+	if len(sources) > 0 && isVisible(created.GetPid()) {
+		err = checkMounts(created.GetPid(), sources)
+	}
+	if err == nil {
 		err = checkCommand(created.GetPid(), spec.Process, t.args(conf)[0])
 	}
 	if e.stop.requestedSignal() != 0 {
