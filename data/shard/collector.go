@@ -142,9 +142,11 @@ func (c *collector) match(e *sheaf.Entry, nfc bool) {
 	} else {
 		a.Size, a.MTime, a.Tag, a.Stamp = e.Size, e.MTime, e.Tag, entryStamp(e)
 		c.diag.recordUsed(e)
-		if isAppleDouble(e.Path) {
-			c.diag.macOS.add(e.Path)
-		}
+	}
+	if !a.Dir && isAppleDouble(e.Path) {
+		c.diag.macOS.add(e.Path)
+	} else if c.rule.isHidden(e) {
+		c.diag.hidden.add(e.Path)
 	}
 	c.matched++
 	c.queue = append(c.queue, a)

@@ -2,6 +2,7 @@ package shard
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/sheaf-run/agent/sheaf"
@@ -47,6 +48,7 @@ type diagnostics struct {
 	otherKind     sample // matched, but of a kind that the rule excludes
 	normalized    sample // matched only in NFC form
 	macOS         sample // matched macOS metadata
+	hidden        sample // see isHidden
 	archived      sample // matched, or inside a matched directory, and in an archive storage class
 	nestedMatches sample // matches inside a matched directory
 	nestingDir    string // the first of these directories
@@ -83,6 +85,29 @@ func isAppleDouble(file string) bool {
 	return strings.HasPrefix(file[strings.LastIndexByte(file, '/')+1:], "._")
 }
 
+// isHidden reports whether a match has a name with a leading dot that neither its mount, the base nor the glob spells out.
+func (r *Rule) isHidden(e *sheaf.Entry) bool {
+	if !strings.Contains(e.Path, "/.") {
+		return false
+	}
+	start := len(r.base)
+	if e.Input >= 0 {
+		start = max(start, len(r.inputs[e.Input].Mount))
+	}
+	for name := range strings.SplitSeq(e.Path[min(start, len(e.Path)):], "/") {
+		spells := func(s segment) bool {
+			_, literal := s.literals[name]
+			return literal || s.match(name) &&
+				slices.ContainsFunc(s.wildcards, func(w wildcard) bool { return strings.HasPrefix(w.prefix+w.glob, ".") })
+		}
+		if strings.HasPrefix(name, ".") &&
+			!slices.ContainsFunc(r.glob.patterns, func(p []segment) bool { return slices.ContainsFunc(p, spells) }) {
+			return true
+		}
+	}
+	return false
+}
+
 func (s *diagnostics) recordNested(path, dir string) {
 	if s.nestedMatches.add(path); s.nestingDir == "" {
 		s.nestingDir = strings.Clone(dir)
@@ -113,6 +138,8 @@ func (s *diagnostics) warnings(numDropped int64) []string {
 		pluralize(s.normalized.n, "path was matched", "paths were matched"), &s.normalized)
 	add(s.macOS.n, "%s macOS metadata, not data: %s; a glob such as /**/[!.]* excludes them",
 		pluralize(s.macOS.n, "matched file is", "matched files are"), &s.macOS)
+	add(s.hidden.n, "%s hidden or in a hidden directory: %s; to exclude them, write [!.]* for * in the glob, "+
+		"and {,[!.]*/,[!.]*/[!.]*/} for **/ (up to 2 levels)", pluralize(s.hidden.n, "match is", "matches are"), &s.hidden)
 	add(s.archived.n, "%s archived and cannot be read unless restored: %s; use aws s3api restore-object, or a glob that excludes them",
 		pluralize(s.archived.n, "object is", "objects are"), &s.archived)
 	if s.rule.warnOfDirs {
