@@ -179,6 +179,7 @@ func (p *programScanner) find(ctx context.Context) error {
 	err := p.searchExpanded(ctx, searched)
 	for _, s := range p.scripts { // all of them, after searchExpanded
 		p.noteVariableDirs(s)
+		p.noteEditableDirs(s)
 	}
 	for _, dir := range p.namedDirs { // last, so that they do not displace other warnings
 		p.warn(untrackedWarning, dir)

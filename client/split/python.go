@@ -5,12 +5,16 @@ import (
 	"path"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
+
+	"github.com/sheaf-run/agent/internal/pysite"
 )
 
 var (
 	// importStatement matches "import a.b, c as d" and "from ..a import b, c", also with the names in parentheses.
 	importStatement = regexp.MustCompile(`(?m)(?:^|[;:"'])\s*(?:from\s+([\w.]+)\s+)?import\s+(\((?:[^)#]|#.*)*\)|[\w.,* \t]+)`)
+	pythonProgram   = regexp.MustCompile(`(^|/)python[0-9.]*$`)
 	moduleName      = regexp.MustCompile(`[\w.]+`)
 	// dynamicImport matches import_module("a.b") and __import__("a").
 	dynamicImport = regexp.MustCompile(`(?:import_module|__import__)\(\s*["']([\w.]+)["']`)
@@ -31,6 +35,25 @@ func (p *programScanner) addModulePath(s script) {
 	for _, m := range modulePath.FindAllStringSubmatch(s.content, -1) {
 		for _, dir := range absoluteDirs(m[1] + m[2] + m[3]) {
 			p.addModuleDir(path.Clean(dir))
+		}
+	}
+}
+
+// noteEditableDirs notes the editable installs of each Python that a script of a local run calls.
+func (p *programScanner) noteEditableDirs(s script) {
+	if p.sources.TaskEnv == nil {
+		return
+	}
+	getenv := func(name string) string {
+		value, _ := p.lookupEnv(name)
+		return value
+	}
+	for _, word := range slices.Compact(slices.Sorted(slices.Values(s.words))) {
+		if pythonProgram.MatchString(word) {
+			for _, dir := range append(pysite.EnvironmentDirs(p.resolve(word)), pysite.UserDirs(getenv)...) {
+				p.checked[dir] = true
+				p.noteDir(dir)
+			}
 		}
 	}
 }

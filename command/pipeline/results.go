@@ -78,8 +78,10 @@ func (p *Pipeline) Finish(ctx context.Context, conn *connection.Settings, runs [
 	if ok, printErr := p.UI.Encode(runs, ids...); ok {
 		return errors.Join(err, printErr, outcome)
 	}
+	reused := false
 	for i, s := range runs {
 		job, runArgs := p.Jobs[i], ""
+		reused = reused || s.Partitions.Reused > 0 && job.Task.Driver == "exec"
 		if !p.Local {
 			runArgs = conn.RunArgs(s.ID)
 		} else {
@@ -98,6 +100,9 @@ func (p *Pipeline) Finish(ctx context.Context, conn *connection.Settings, runs [
 		if old := filepath.Join(dir, job.Name); dir != "" && resultdir.FilesUnder(old, old) != nil {
 			p.UI.Warnf("%s is out of date: it has the outputs of an earlier run", old)
 		}
+	}
+	if reused {
+		p.UI.Hintf("installed packages and files that a job does not name are not compared; -rerun runs everything again")
 	}
 	return errors.Join(err, outcome)
 }

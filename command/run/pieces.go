@@ -3,7 +3,11 @@ package run
 import (
 	"cmp"
 	"context"
+	"os"
+	"path/filepath"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/spf13/pflag"
 
@@ -166,12 +170,31 @@ func (r *Runner) closePieces() {
 	}
 }
 
-// warnStalePieces warns about outputs of an earlier run that had more pieces: a glob over -o would count their records twice.
+// warnStalePieces warns about outputs of an earlier run that had more pieces or batches: a glob over -o would count records twice.
 func (r *Runner) warnStalePieces() {
-	if r.pieces == nil || !r.command.UsesOut() {
-		return
+	var name, noun string
+	switch {
+	case !r.command.UsesOut():
+	case r.pieces != nil:
+		name, noun = r.pieces.StaleOutput(r.outputFlags.dir), "pieces"
+	case r.list.Numbered() && r.list.Len() > 0 && r.list.Out(0) != "":
+		name, noun = r.staleBatch(), "batches"
 	}
-	if name := r.pieces.StaleOutput(r.outputFlags.dir); name != "" {
-		r.UI.Warnf("%q is left from a run with more pieces, so -o has some records twice\nempty the directory, and run again", name)
+	if name != "" {
+		r.UI.Warnf("%q is left from a run with more %s, so -o has some records twice\nremove the old outputs, and run again", name, noun)
 	}
+}
+
+// staleBatch returns an output with the number after that of the last batch, or "". A resumed run reports its own leftovers.
+func (r *Runner) staleBatch() string {
+	entries, _ := os.ReadDir(r.outputFlags.dir) // a missing directory has none
+	for _, e := range entries {
+		if strings.TrimSuffix(e.Name(), strings.TrimLeft(e.Name(), "0123456789")) != strconv.Itoa(r.list.Len()+1) {
+			continue
+		}
+		if info, err := e.Info(); err == nil && (!r.resumeFlags.resume || !r.journal.WrittenEarlier(info)) {
+			return filepath.Join(r.outputFlags.dir, e.Name())
+		}
+	}
+	return ""
 }

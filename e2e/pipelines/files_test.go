@@ -41,3 +41,24 @@ func TestFilesNextToTheJobspec(t *testing.T) {
 		t.Errorf("got\n%s\nwant no unseen files", out)
 	}
 }
+
+// TestLimitsOfReuse: a run names an editable install and hidden matches, and says what reuse does not compare.
+func TestLimitsOfReuse(t *testing.T) {
+	t.Parallel()
+	p := newProject(t)
+	for name, content := range map[string]string{"bin/python": "#!/bin/sh\n", "pyvenv.cfg": "", "src/u.py": "", "in/.d/a.csv": "",
+		"lib/python3/site-packages/u.pth": p.dir + "/src\n", "p.hcl": `job "a" {
+  input "in" { source = "in" }
+  split { glob = "**/*.csv" }
+  shell = "python"
+}`} {
+		p.write(name, content)
+	}
+	for _, reused := range []bool{false, true} {
+		out := p.run("state", 0, "run", "p.hcl")
+		if !strings.Contains(out, `does not notice changes to "`+p.dir+`/src"`) || !strings.Contains(out, "1 match is hidden") ||
+			strings.Contains(out, "are not compared; -rerun") != reused {
+			t.Errorf("got\n%s\nwant warnings about src and .d, and the limit of reuse: %t", out, reused)
+		}
+	}
+}

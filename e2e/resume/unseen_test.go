@@ -39,6 +39,11 @@ func TestUnseenFiles(t *testing.T) {
 		"added around a kill": {line: "agent " + waiting + `; mkfifo ../fifo; echo >c/w; "$0" ` + waiting +
 			" & exec 3>../fifo; echo >c/new; kill -9 $!; wait; exec 3>&-; rm c/w; agent " + waiting,
 			want: "1 to run", absent: "narrower glob"},
+		"limit":       {line: cat + cat, stdout: "1\n2\n1\n2\n", want: "0 to run\ninstalled packages and most files"},
+		"quiet limit": {line: cat + `agent run 'c/*' -q -resume -- cat`, stdout: "1\n2\n1\n2\n", absent: "not compared"},
+		"fewer batches": {line: `mv c/a c/1; mv c/b c/2; for n in 1 2; do agent run 'c/*' -n $n -resume -o o -- 'cat {} >{out}.txt'; done`,
+			want: `"o/2.txt" is left from a run with more batches`},
+		"same batches": {line: `for i in 1 2; do agent run 'c/*' -n 2 -o o -- 'cat {} >{out}.txt'; done`, absent: "is left"},
 		"edited output": {line: copying + "echo mine >o/b; " + copying,
 			want: `replaced 1 existing file in -o, such as "o/b"; tasks do not`},
 		"repeated":       {line: copying + copying, absent: "replaced"},

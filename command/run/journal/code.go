@@ -35,6 +35,7 @@ const (
 	roleAppended             // no code, but a target of >>; its path follows appendedPrefix, and Stamp.Content is its size
 	roleProduct              // no code either; see productPrefix
 	roleShared               // no code either; see sharedPrefix and rewrittenPrefix
+	roleFound                // a result of the search of PATH; see programPrefix
 )
 
 // columnsPath is no path of a file.
@@ -132,9 +133,9 @@ func (j *Journal) scanCode() (change string) {
 		}
 	}
 	j.notes = ignored.appendTo(j.notes, ignoredFormat, "file")
-	switch len(changes) {
+	switch program := j.scanPrograms(search); len(changes) {
 	case 0:
-		return ""
+		return program
 	case 1:
 		return changes[0]
 	}

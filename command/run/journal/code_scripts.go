@@ -38,6 +38,9 @@ func (s *codeSearch) lookPath(word string) string {
 	for _, dir := range filepath.SplitList(s.getenv("PATH")) {
 		path := filepath.Join(dir, word)
 		if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() && info.Mode()&0o111 != 0 {
+			if realDir, err := filepath.EvalSymlinks(s.clean(dir)); err == nil { // /bin and /usr/bin may be the same
+				return filepath.Join(realDir, word)
+			}
 			return path
 		}
 	}
@@ -117,7 +120,7 @@ func (s *codeSearch) searchScripts() {
 		for _, field := range shellscript.Fields(ownDir.ReplaceAllLiteralString(string(text), "${SHEAF_OWN_DIR}"), getenv) {
 			if s.noteAppended(field); !field.Written && (sourced || !seen[field.Text]) {
 				s.addCalled(field.Text, sourced)
-				s.addCalled(s.lookPath(field.Text), sourced)
+				s.addCalled(s.findProgram(field.Text), sourced)
 			}
 			seen[field.Text], sourced = true, field.Text == "." || field.Text == "source"
 		}
@@ -127,6 +130,7 @@ func (s *codeSearch) searchScripts() {
 // addCalled adds a file that a shell script names, if it is a script of the user. One that it sources may have any name, as .env.
 func (s *codeSearch) addCalled(path string, sourced bool) {
 	path = s.clean(path)
+	s.addEditable(path)
 	info, err := os.Stat(path)
 	if _, known := s.roles[path]; known || err != nil || !info.Mode().IsRegular() || info.Size() > maxSourceBytes || s.isItem(path) ||
 		s.isOut(path) || s.resolve(path) == "" || filepath.Dir(path) == filepath.Clean(os.TempDir()) {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/sheaf-run/agent/internal/pysite"
 	"github.com/sheaf-run/agent/internal/shellscript"
 )
 
@@ -60,6 +61,9 @@ type codeSearch struct {
 	scripts  []string // of shells, to be searched for other scripts
 	appended []string // the targets of >>
 
+	programs     map[string]string // the paths of the names that were found in PATH
+	environments map[string]bool   // the directories of programs that were checked for editable installs
+
 	words     map[string]bool   // of the command
 	functions map[string]string // the bodies of the exported functions of bash that it calls
 	complete  bool              // all directories were searched for source files
@@ -83,6 +87,7 @@ type codeSearch struct {
 func findCode(code Code, plan Plan, listOthers bool) *codeSearch {
 	s := &codeSearch{code: code, roles: map[string]role{}, dirs: []string{"."}, words: map[string]bool{}, functions: map[string]string{}}
 	s.listOthers, s.paths = listOthers, map[string]bool{}
+	s.programs, s.environments = map[string]string{}, map[string]bool{}
 	s.cwd, _ = os.Getwd()                       // without it, absolute paths stay absolute
 	s.realCwd, _ = filepath.EvalSymlinks(s.cwd) // without it, relative paths stay relative
 	for _, arg := range append(slices.Clone(code.Command), code.Env...) {
@@ -96,6 +101,11 @@ func findCode(code Code, plan Plan, listOthers bool) *codeSearch {
 		for _, dir := range filepath.SplitList(s.getenv(name)) {
 			s.dirs = append(s.dirs, s.clean(dir))
 		}
+	}
+	s.addEditable(s.lookPath("python"))
+	s.addEditable(s.lookPath("python3"))
+	for _, dir := range pysite.UserDirs(s.getenv) {
+		s.addModuleDir(dir)
 	}
 	if plan.Files {
 		s.items = make([]uint64, plan.Items)
@@ -195,7 +205,7 @@ func (s *codeSearch) addWord(word string) {
 	if i := strings.LastIndexByte(word, '['); i > 0 && strings.HasSuffix(word, "]") { // as in ImageMagick's logo.png[4x4]
 		s.addFile(word[:i], true)
 	}
-	if path := s.lookPath(word); path != "" {
+	if path := s.findProgram(word); path != "" {
 		s.addFile(path, false)
 	}
 }
@@ -208,6 +218,7 @@ func (s *codeSearch) addFile(path string, byPath bool) {
 		s.code.OutDir != "" && s.clean(s.code.OutDir) != "." && isWithin(path, s.clean(s.code.OutDir)) && !hasSourceExt(path) {
 		return
 	}
+	s.addEditable(path)
 	head := readHead(path)
 	shebang, isScript := bytes.CutPrefix(head, []byte("#!"))
 	isScript = isScript || hasSourceExt(path)

@@ -382,6 +382,9 @@ func (r *revision) report() {
 		line += ": the code changed (" + change + ")"
 	}
 	r.opts.Notify(line)
+	if r.opts.Mode == Resume && counts[Done] > 0 {
+		r.opts.Notify("installed packages and most files that the command does not name are not compared; -with PATH adds one")
+	}
 	r.notes = r.lostStdout.appendTo(r.notes, "repeating %s whose stdout was not kept (the limit is 1 GiB per run)", "task")
 	r.notes = r.overwritten.appendTo(r.notes, "repeating %s whose output has changed since", "task")
 	r.notes = r.derived.appendTo(r.notes, "repeating %s whose other files have changed", "item")

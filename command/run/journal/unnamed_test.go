@@ -85,7 +85,7 @@ func TestNoAdviceToCompareAnAppendedFile(t *testing.T) {
 	f.write("all", "head")
 	f.run(All, func(string) { f.write("all", "head and rows") })
 	f.write("all", "head")
-	if f.wantResume("", "deleted or shorter"); strings.Contains(f.messages, "-with") {
+	if f.wantResume("", "deleted or shorter"); strings.Contains(f.messages, "add -with") {
 		t.Errorf("got %q, want no advice to use -with", f.messages)
 	}
 }
