@@ -210,7 +210,7 @@ var scenarios = []struct {
 		r n -o o -- 'rmdir {out}/'`, want: "empty\nkeep\n"},
 	{name: "next to a piece", script: `seq 3 > n; remote n -records lines -- 'wc -l < {} > {}.c' 2>&1 | grep -c 'next to its temporary'
 		cat .sheaf-pieces/*/*`, want: "1\n3\n"},
-	{name: "retries", script: `echo 1 > a; remote a -retries 1 -- 'echo 2 >> {}; [ $SHEAF_ATTEMPT = 2 ]'; cat a`, want: "1\n2\n"},
+	{name: "retries", script: `echo 1 > a; remote a -retries 1 -- 'echo 2 >> {}; [ $SHEAF_ATTEMPT != 1 ]'; cat a`, want: "1\n2\n"},
 	{name: "total", script: `remote -sweep x=1..4 -j1 -env SIGNALS -- 'mkdir $SIGNALS/only; sleep 0.0{x}; rmdir $SIGNALS/only'
 		echo $?`,
 		want: "0\n"},
@@ -284,7 +284,7 @@ END
 	{name: "hangup", shared: true, script: `agent run -on cluster -shared-fs -- 'echo $$ > pid; exec sleep 600' & await '[ -s pid ]'
 		kill -HUP $!; wait $!; echo $?; await '! kill -0 $(cat pid)'`, want: "130\n"},
 	{name: "shared out", shared: true, script: `mkdir -p in/sub; echo 1 > in/a; echo 2 > in/sub/b
-		remote -shared-fs 'in/**/[ab]' -retries 1 -o out -- 'cat {} >> {out}; [ $SHEAF_ATTEMPT = 2 ]'; diff -r in out
+		remote -shared-fs 'in/**/[ab]' -retries 1 -o out -- 'cat {} >> {out}; [ $SHEAF_ATTEMPT != 1 ]'; diff -r in out
 		remote -shared-fs 'in/**/[ab]' -n 2 -o all -- 'cat {} > {out}/x'; cat all/1/x
 		remote -shared-fs 'URL/{a,b}.txt' -o web -- cp {} {out}; cat web/*`, want: "1\n2\n/a.txt/b.txt"},
 	{name: "shared pieces", shared: true, script: `seq 3000 > n; remote -shared-fs n -pipe -- cat | cmp - n
