@@ -23,7 +23,7 @@ const (
 )
 
 // hiddenOutDir matches a value up to the end of a partition's hidden directory; see package outdir.
-var hiddenOutDir = regexp.MustCompile(`(?s)^.*\.sheaf-out-\d+/\d+`)
+var hiddenOutDir = regexp.MustCompile(`(?s)^.*\.sheaf-out-\d+/(up/(?:[^/]+/){0,2}\d+-sheaf-task|\d+)`)
 
 // prepareInPlace completes the checkout of a task that ran in the user's directory. The node has not staged its files, so they are read
 // here, with the user's permissions.

@@ -51,11 +51,11 @@ func (t *uploads) setDirTimes(d *download) {
 
 // localDir returns the name that a directory of a task has on this machine, or "" if the task must not change it.
 func (t *uploads) localDir(d *download, remote []byte) string {
-	p, err := t.tree.Path(string(remote))
+	p, err := t.returnedPath(string(remote))
 	if err != nil {
 		return ""
 	}
-	name, isOut := cutOut(p)
+	name, isOut := t.cutOut(p)
 	if !isOut || !t.command.UsesOut() {
 		return t.receiver.LocalDir(p)
 	}

@@ -74,7 +74,7 @@ func (r *Runner) outDirTemplates(split *sheaf.Split, dir string) []string {
 // openOutStaging prepares the staging directory of a partition that ran elsewhere, and returns where the directory of its {out} belongs.
 func (r *Runner) openOutStaging(partition int) (string, error) {
 	if err := r.prepareOut(partition); err != nil || r.plan != nil {
-		return r.out.Hidden(strconv.Itoa(partition)), err
+		return r.out.AbsStaging(partition), err
 	}
 	return filepath.EvalSymlinks(r.outLink(strconv.Itoa(partition)))
 }

@@ -15,7 +15,6 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -152,8 +151,8 @@ func (t *uploads) start(ctx context.Context, group *errgroup.Group, run string, 
 			continue
 		}
 		file, dir := project.Returned{SHA256: f.SHA256, Mode: fs.FileMode(f.Mode).Perm(), Link: f.Link}, t.out
-		file.Path, d.errs[i] = t.tree.Path(f.Path)
-		if _, isOut := cutOut(file.Path); d.errs[i] == nil && (!isOut || dir == nil) {
+		file.Path, d.errs[i] = t.returnedPath(f.Path)
+		if _, isOut := t.cutOut(file.Path); d.errs[i] == nil && (!isOut || dir == nil) {
 			dir, d.errs[i] = t.openScratch()
 		}
 		if d.errs[i] == nil && f.Link == "" {
@@ -209,9 +208,6 @@ func copyFile(w io.Writer, f sheaf.File, limit int64, open func(offset int64) (i
 	return nil
 }
 
-// cutOut returns the name of a path below the remote directory of {out}.
-func cutOut(p string) (string, bool) { return strings.CutPrefix(p, remoteOutDir+"/") }
-
 // receive moves the files of a partition into place: all of them, or none if one would destroy something.
 func (t *uploads) receive(e api.Ended, commitOut func() ([]string, error)) (outputs []string, err error) {
 	d := t.downloads[e.Partition]
@@ -228,9 +224,9 @@ func (t *uploads) receive(e api.Ended, commitOut func() ([]string, error)) (outp
 		if err := t.receiver.UnlockCopy(&f); err != nil {
 			return nil, err
 		}
-		if _, isOut := cutOut(f.Path); isOut && t.command.UsesOut() {
+		if _, isOut := t.cutOut(f.Path); isOut && t.command.UsesOut() {
 			out = append(out, f)
-		} else if f.Path != "" && f.Path != remoteOutDir {
+		} else if f.Path != "" && f.Path != t.remoteOut {
 			returned = append(returned, f)
 		}
 	}
@@ -274,7 +270,7 @@ func (t *uploads) receive(e api.Ended, commitOut func() ([]string, error)) (outp
 		}
 	}
 	if p, err := t.tree.Path(string(d.changes.Special)); err == nil {
-		t.receiver.NoteSpecial(strings.Replace(p, remoteOutDir, "{out}", 1))
+		t.receiver.NoteSpecial(strings.Replace(p, t.remoteOut, "{out}", 1))
 	}
 	for _, f := range returned {
 		t.keeper.Preserve(f.Path)
@@ -299,7 +295,7 @@ func (t *uploads) listFiles(d *download) (files []project.Returned, err error) {
 		}
 	}
 	add := func(name, link []byte) {
-		p, pathErr := t.tree.Path(string(name))
+		p, pathErr := t.returnedPath(string(name))
 		files, err = append(files, project.Returned{Path: p, Link: string(link)}), errors.Join(err, pathErr)
 	}
 	for _, dir := range d.changes.DirModes {
@@ -341,10 +337,10 @@ func (t *uploads) stageOut(d *download, partition int, files []project.Returned)
 	if err != nil {
 		return nil, nil, err
 	}
-	links, root := map[string]bool{}, filepath.Clean(t.out.Hidden(strconv.Itoa(partition)))
+	links, root := map[string]bool{}, filepath.Clean(t.out.AbsStaging(partition))
 	d.outDir = filepath.ToSlash(strings.TrimPrefix(dir, root))
 	for _, f := range files {
-		name, _ := cutOut(f.Path)
+		name, _ := t.cutOut(f.Path)
 		for parent := path.Dir(name); parent != "."; parent = path.Dir(parent) {
 			if links[parent] {
 				return nil, nil, fmt.Errorf("the task returned %q, which is below one of its links", name)

@@ -46,7 +46,12 @@ func (r *Runner) openOutDir() error {
 		}
 		out.Reserve(resultsName, outdir.Table)
 	}
-	if err := out.Open(); err != nil {
+	open := out.Open
+	if r.command.UsesOut() {
+		out.LinkAll = r.command.ClimbsFromOut()
+		open = func() error { return out.OpenForTasks(r.taskFlags.on != localName || r.setupFlags.image.driver != "") }
+	}
+	if err := open(); err != nil {
 		return exit.Usagef("write to -o %q: %v", dir, err)
 	}
 	r.out = out
@@ -58,8 +63,9 @@ func (r *Runner) openOutDir() error {
 const removeScript = `for delay in 0 2; do sleep $delay; [ -e "$1" ] || exit 0; chmod -R u+rwX "$1"; rm -rf "$1"; done`
 
 // removeEmptyScript is removeScript for a directory to which tasks may have moved their items: it stays if they have written anything.
-const removeEmptyScript = `for delay in 0 2; do sleep $delay; [ -e "$1" ] || exit 0; find "$1" -mindepth 1 -type d -empty -delete; done
-find "$1" -mindepth 1 -type d | grep -q . || rm -rf "$1"`
+const removeEmptyScript = `for delay in 0 2; do sleep $delay; [ -e "$1" ] || exit 0
+find "$1" -mindepth 2 '(' -lname '*` + outdir.LinkMark + `*' -o -type d -empty ')' -delete; done
+cd "$1" && ! find . -mindepth 1 | grep -Eqv '^\./` + outdir.OwnNames + `$' && rm -rf "$1"`
 
 // removeAfterKill has the hidden files of dir removed if a command with a temporary cluster is killed.
 func (r *Runner) removeAfterKill(dir *outdir.Dir) {
@@ -83,6 +89,14 @@ func (r *Runner) closeOutDir() {
 		r.UI.Warnf("cannot remove unfinished outputs: %v\nthe next run with this -o removes them", err)
 	}
 	r.noteRestored(r.out.Restored())
+	placed, unchanged := r.out.Above()
+	if len(placed) > 0 {
+		r.UI.Hintf("moved %s that tasks wrote above {out} into place, such as %q", output.Count(len(placed), "path"), placed[0])
+	}
+	if len(unchanged) > 0 {
+		r.UI.Warnf("tasks moved or removed %s above {out}, but that changed only a link, so %q is still there\n"+
+			"name such files without {out}", output.Count(len(unchanged), "path"), unchanged[0])
+	}
 }
 
 // recoverOutDir gets back the items that the tasks of a killed run had moved to {out}, before the items are listed. It returns a function
@@ -97,6 +111,11 @@ func (r *Runner) recoverOutDir() (warnKept func()) {
 		for _, kept := range outdir.Kept(dir) {
 			r.UI.Warnf("the input of unfinished tasks was moved or deleted, so their {out} is kept in %q\n"+
 				"it may have the only copy: take what you need, and remove the directory", kept)
+		}
+		for _, kept := range outdir.KeptAbove(dir) {
+			r.UI.Warnf("files that tasks wrote outside {out} could not be put in place, so they are kept in %q, such as %q\n"+
+				"they may be the only copies: move them, and remove the directory; to avoid this, name them without {out}",
+				kept, strings.TrimPrefix(outdir.FirstFile(kept), kept+"/"))
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/flagjob"
+	"github.com/sheaf-run/agent/command/run/outdir"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -23,7 +24,7 @@ func (t sharedFS) describe(ctx context.Context, spec *flagjob.InPlace) (configur
 		if err := t.out.Share(); err != nil {
 			return nil, err
 		}
-		outDir = sheaf.EscapeTemplate(t.out.Hidden("attempt-")) + "${partition.index}-${attempt}"
+		outDir = sheaf.EscapeTemplate(t.out.AttemptPrefix()) + "${partition.index}-${attempt}" + outdir.TaskSuffix
 		t.command.SetOutDir(outDir)
 	}
 	stdin, err := t.spoolStdin(ctx)
@@ -99,7 +100,7 @@ func (t sharedFS) attach(s *submission) {
 		}
 		dir, err := t.openOutStaging(e.Partition)
 		if err == nil {
-			attempt := t.out.Hidden("attempt-" + strconv.Itoa(e.Partition) + "-" + strconv.Itoa(int(e.Attempt)))
+			attempt := t.out.AttemptPrefix() + strconv.Itoa(e.Partition) + "-" + strconv.Itoa(int(e.Attempt)) + outdir.TaskSuffix
 			err = errors.Join(os.RemoveAll(dir), os.Rename(attempt, dir))
 		}
 		if err != nil {

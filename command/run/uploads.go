@@ -39,6 +39,9 @@ type uploads struct {
 	receiver *project.Receiver
 	tasks    []project.Task // by partition; empty for a command without items
 
+	remoteOut string // the directory that stands for -o in a task
+	localOut  string // -o, if remoteOut is beside it
+
 	downloads map[int]*download // of the partitions that are not committed yet
 	deleted   int
 	oneDelete string // an example
@@ -67,7 +70,8 @@ func (t *uploads) describe(ctx context.Context, spec *flagjob.InPlace) (configur
 		}
 		return t.tree.Relative(name)
 	})
-	outDir := remoteOutDir
+	t.placeRemoteOut()
+	outDir := sheaf.EscapeTemplate(t.remoteOut)
 	if !t.command.NeedsRelativeOut() { // as on this machine
 		outDir = "${" + workdir.Reference + "}/" + outDir
 	}
@@ -86,7 +90,7 @@ func (t *uploads) describe(ctx context.Context, spec *flagjob.InPlace) (configur
 	if err := t.describeCommand(spec); err != nil {
 		return nil, err
 	}
-	w := &sheaf.Workspace{Dir: t.tree.WorkDir(), Dirs: t.outDirTemplates(spec.Split, remoteOutDir)}
+	w := &sheaf.Workspace{Dir: t.tree.WorkDir(), Dirs: t.outDirTemplates(spec.Split, sheaf.EscapeTemplate(t.remoteOut))}
 	for _, column := range addColumns(spec.Split, "file", own) {
 		w.Files = append(w.Files, "${"+sheaf.RowReference(column)+"}")
 	}

@@ -54,7 +54,7 @@ func (r *Runner) prepareURLOut(partition int) error {
 	if err := r.out.Prepare(partition, dirs...); err != nil {
 		return err
 	}
-	err = os.Symlink(path.Join(path.Base(r.out.Staging(partition)), dirs[0]), r.outLink(strconv.Itoa(partition)))
+	err = os.Symlink(path.Join(r.out.AbsStaging(partition), dirs[0]), r.outLink(strconv.Itoa(partition)))
 	if os.IsExist(err) { // from an earlier attempt
 		return nil
 	}

@@ -1,6 +1,7 @@
 package cmdline
 
 import (
+	"errors"
 	"path"
 	"regexp"
 	"slices"
@@ -56,6 +57,11 @@ func (c *Command) UsesOut() bool { return c.usesOut }
 
 // WritesOut reports whether the command has the path of {out}, and not only its name.
 func (c *Command) WritesOut() bool { return len(c.outs) > 0 }
+
+// ClimbsFromOut reports whether the command has a path such as {out//}/../logs.
+func (c *Command) ClimbsFromOut() bool { return slices.ContainsFunc(c.outs, outUse.climbs) }
+
+func (u outUse) climbs() bool { return strings.Contains(u.suffix.String()+"/", "/../") }
 
 // NeedsRelativeOut reports whether the command puts a directory before {out}, as in $PWD/{out}.
 func (c *Command) NeedsRelativeOut() bool {
@@ -176,6 +182,9 @@ func (c *Command) checkOut() error {
 			member, _ := l.Members(item)
 			return path.Clean(use.modifier.Apply(l.Out(item)) + c.expand(use.suffix, position{item: item, member: member}))
 		}, shared)
+		if e, ok := errors.AsType[*sheaf.Error](err); ok && use.climbs() {
+			return e.WithHint("name a file that tasks share without {out}, or give each task a name of its own")
+		}
 		if err != nil {
 			return err
 		}

@@ -120,36 +120,9 @@ func (c *commit) addFile(name string, mode fs.FileMode, replaces bool) error {
 	}
 	c.files = append(c.files, name)
 	if mode&fs.ModeSymlink != 0 {
-		return c.relink(name)
+		return c.dir.rescuer.relink(filepath.Join(c.dir.AbsStaging(c.partition), name))
 	}
 	return nil
-}
-
-// relink corrects a link that the move would break: a relative one that leads out of the staging directory, as from ln -sr, or an
-// absolute one that leads into it.
-func (c *commit) relink(name string) error {
-	link := join(c.root, name)
-	target, err := os.Readlink(link)
-	if err != nil || resolve(link) == "" {
-		return err
-	}
-	root, final := resolve(c.root), resolve(c.dir.path)
-	if filepath.IsAbs(target) {
-		inside, err := filepath.Rel(root, resolve(link))
-		if err != nil || !filepath.IsLocal(inside) {
-			return nil //nolint:nilerr // the link leads elsewhere
-		}
-		target = filepath.Join(final, inside)
-	} else {
-		if filepath.IsLocal(filepath.Join(filepath.Dir(name), target)) {
-			return nil
-		}
-		if target, err = filepath.Rel(filepath.Join(final, filepath.Dir(name)),
-			filepath.Join(root, filepath.Dir(name), target)); err != nil {
-			return err
-		}
-	}
-	return errors.Join(os.Remove(link), os.Symlink(target, link))
 }
 
 // rename also moves read-only directories, and files out of them.

@@ -33,11 +33,15 @@ type Dir struct {
 	OnClose func()
 	// KeepReplaced has commits keep the files that they replace, even if their tasks have consumed no item.
 	KeepReplaced bool
+	// LinkAll has OpenForTasks link to the entries of all parents, and not only of those below the working directory. It is not the
+	// default, because zip -r or scp -r of the directory would follow the links into the user's home.
+	LinkAll bool
 	// IsResult, if set, reports whether an existing file is an unchanged result of the same command.
 	IsResult func(fs.FileInfo) bool
 
 	path       string // as the user typed it
 	staging    string
+	tasks      string // has the staging directories of partitions
 	absStaging string // Prepare runs on the threads that start tasks, which have their own working directories
 	lock       *os.File
 	spares     chan int      // committed partitions whose staging directories are as new
@@ -67,7 +71,7 @@ func (d *Dir) Open() error {
 		if d.absStaging = resolve(d.staging); d.absStaging == "" {
 			continue
 		}
-		d.rescuer.staging = d.absStaging
+		d.rescuer.staging, d.rescuer.mirror = d.absStaging, newMirror(d.absStaging)
 		if d.lock, err = lock(join(d.staging, lockName)); !errors.Is(err, errLocked) && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
@@ -81,16 +85,25 @@ func (d *Dir) Share() error {
 	if err != nil {
 		return err
 	}
-	return os.Chmod(d.staging, info.Mode())
+	for _, dir := range append(d.rescuer.levels(), d.staging) {
+		err = errors.Join(err, os.Chmod(dir, info.Mode()))
+	}
+	return err
 }
 
-// Close removes the staging directory, with everything that was not committed and has none of the user's files.
+// Close removes the staging directory, with everything that was not committed and has none of the user's files. What tasks
+// have written above the directory moves into place.
 func (d *Dir) Close() error {
 	if d.lock == nil {
 		return nil
 	}
 	defer func() { _, d.lock = d.lock.Close(), nil }() // the file is empty
-	err := d.rescuer.discardAll()
+	committed := map[string]bool{}
+	for len(d.spares) > 0 {
+		spare := d.AbsStaging(<-d.spares)
+		committed[filepath.Base(spare)] = os.Remove(spare) != nil // a process that outlived its task has written there
+	}
+	err := d.rescuer.discardAll(true, committed)
 	if err == nil && d.OnClose != nil {
 		d.OnClose()
 	}
@@ -100,18 +113,26 @@ func (d *Dir) Close() error {
 // Path returns the final path of a name that is relative to the directory.
 func (d *Dir) Path(name string) string { return join(d.path, name) }
 
-// Staging returns the directory that stands for the output directory while a partition runs. It is valid after Open.
-func (d *Dir) Staging(partition int) string { return join(d.staging, strconv.Itoa(partition)) }
+// Staging returns the directory that stands for the output directory while a partition runs. It is valid after OpenForTasks.
+func (d *Dir) Staging(partition int) string { return join(d.tasks, stagingName(partition)) }
+
+// AbsStaging is Staging as an absolute path without links.
+func (d *Dir) AbsStaging(partition int) string { return join(d.rescuer.tasks, stagingName(partition)) }
+
+// AttemptPrefix begins the absolute path of a directory for one attempt. PARTITION-ATTEMPT and TaskSuffix must follow.
+func (d *Dir) AttemptPrefix() string { return join(d.rescuer.tasks, "attempt-") }
+
+func stagingName(partition int) string { return strconv.Itoa(partition) + TaskSuffix }
 
 // UseAbsolutePaths makes Staging return paths that work in any working directory. It is valid after Open.
-func (d *Dir) UseAbsolutePaths() { d.staging = d.absStaging }
+func (d *Dir) UseAbsolutePaths() { d.tasks = d.rescuer.tasks }
 
-// Hidden returns the absolute path of a name beside the staging directories, which Close removes. It is valid after Open.
+// Hidden returns the absolute path of a name that Close removes. It is valid after Open. After OpenForTasks, OwnNames must match it.
 func (d *Dir) Hidden(name string) string { return join(d.absStaging, name) }
 
 // Prepare gives an attempt at a partition an empty staging directory with these directories below it.
 func (d *Dir) Prepare(partition int, dirs ...string) error {
-	root := join(d.absStaging, strconv.Itoa(partition))
+	root := d.AbsStaging(partition)
 	err := d.create(root)
 	if errors.Is(err, fs.ErrExist) { // an earlier attempt failed
 		if err = d.rescuer.discard(partition); err == nil {
@@ -133,7 +154,7 @@ func (d *Dir) Prepare(partition int, dirs ...string) error {
 func (d *Dir) create(root string) error {
 	select {
 	case spare := <-d.spares:
-		if os.Rename(d.Hidden(strconv.Itoa(spare)), root) == nil { // fails if root exists; Close then removes the spare
+		if os.Rename(d.AbsStaging(spare), root) == nil { // fails if root exists; Close then removes the spare
 			return nil
 		}
 	default:

@@ -45,7 +45,7 @@ func tree(t *testing.T, dir string) map[string]string {
 func open(t *testing.T, path string) *Dir {
 	t.Helper()
 	d := New(path)
-	if err := d.Open(); err != nil {
+	if err := d.OpenForTasks(false); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = d.Close() })
@@ -74,7 +74,7 @@ func TestCommit(t *testing.T) {
 		"replace and keep": {"mkdir -p a/b/x; echo 0 >a/b/x/1; echo 0 >a/b/x/2", "mkdir a/b/x; echo 1 >a/b/x/1",
 			files{"a/b/x/1": "1", "a/b/x/2": "0"}, ""},
 		"read-only":     {"mkdir -p a/b/x", "mkdir a/b/x; echo 1 >a/b/x/1; chmod 500 a/b/x", files{"a/b/x/1": "1"}, ""},
-		"relative link": {"echo 0 >../in", "ln -sr ../../../in a/b/x", files{"a/b/x": "0"}, ""},
+		"relative link": {"echo 0 >../in", "ln -sr ../in a/b/x", files{"a/b/x": "0"}, ""},
 		"absolute link": {"", "echo 1 >y; ln -s $PWD/y a/b/x", files{"a/b/x": "1", "y": "1"}, ""},
 		"file on dir":   {"mkdir -p a/b/x", "echo 1 >a/b/a; echo 1 >a/b/x", files{"a/b/x": "/"}, "a directory of that name"},
 		"dir on file":   {"echo 0 >a", "echo 1 >a/b/x", files{"a": "0"}, "a file of that name"},

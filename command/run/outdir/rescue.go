@@ -27,8 +27,8 @@ const (
 	itemFormat = "%q %d %d %d "
 )
 
-// attemptName matches the directories that tasks write to, and captures their partition.
-var attemptName = regexp.MustCompile(`^(?:attempt-)?(\d+)(?:-\d+)?$`)
+// attemptName matches the directories that tasks write to, and captures their partition. Release 0.2.0 has no suffix.
+var attemptName = regexp.MustCompile(`^(?:attempt-)?(\d+)(?:-\d+)?(` + TaskSuffix + `)?$`)
 
 // identity is what a file keeps when it is renamed, and loses when it is written.
 type identity struct {
@@ -68,6 +68,7 @@ func (d *Dir) RecordItems(partitions int, paths func(partition int) iter.Seq[str
 // rescuer removes what the unfinished tasks of one run have written, unless the user's files would be lost with it.
 type rescuer struct {
 	staging string // absolute
+	mirror
 
 	mu       sync.Mutex
 	ends     []int64 // of the lines of itemsName; read on first use
@@ -114,8 +115,7 @@ func (r *rescuer) goneItems(partition int) (map[string]identity, error) {
 
 // rescue takes the user's files out of the directory of an attempt. Unchanged items move back. If another item is gone, or a file is
 // older than the run, the whole directory moves aside. Unless there is an error, what is left can be removed.
-func (r *rescuer) rescue(name string, partition int) error {
-	root := join(r.staging, name)
+func (r *rescuer) rescue(root string, partition int) error {
 	if entries, err := os.ReadDir(root); len(entries) == 0 && (err == nil || errors.Is(err, fs.ErrNotExist)) {
 		return nil
 	}
@@ -163,16 +163,20 @@ func (r *rescuer) rescue(name string, partition int) error {
 	if r.kept == nil {
 		r.kept = map[int]string{}
 	}
-	r.kept[partition] = join(dir, name)
-	return rename(root, join(dir, name))
+	r.kept[partition] = join(dir, strings.TrimSuffix(filepath.Base(root), TaskSuffix))
+	return rename(root, r.kept[partition])
 }
 
 // discard removes the staging directory of a partition.
 func (r *rescuer) discard(partition int) error {
-	if err := r.rescue(strconv.Itoa(partition), partition); err != nil {
+	return r.discardAttempt(join(r.tasks, stagingName(partition)), partition)
+}
+
+func (r *rescuer) discardAttempt(root string, partition int) error {
+	if err := r.rescue(root, partition); err != nil {
 		return err
 	}
-	return removeAll(join(r.staging, strconv.Itoa(partition)))
+	return removeAll(root)
 }
 
 // checkRetry returns an error if an earlier attempt at a partition has taken files that are not back.
@@ -185,19 +189,27 @@ func (r *rescuer) checkRetry(partition int) error {
 	return nil
 }
 
-// discardAll removes the staging directory of the run.
-func (r *rescuer) discardAll() error {
-	entries, err := os.ReadDir(r.staging)
+// discardAll removes the staging directory of the run. place is that of clear. committed has the names of directories whose tasks have
+// succeeded.
+func (r *rescuer) discardAll(place bool, committed map[string]bool) error {
+	dir, suffix := r.tasks, TaskSuffix
+	if _, err := os.Lstat(r.root); err != nil {
+		dir, suffix = r.staging, ""
+	}
+	entries, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	for _, e := range entries {
-		if m := attemptName.FindStringSubmatch(e.Name()); m != nil && e.IsDir() {
+		if m := attemptName.FindStringSubmatch(e.Name()); m != nil && m[2] == suffix && e.IsDir() && !committed[e.Name()] {
 			partition, _ := strconv.Atoi(m[1]) // they are digits
-			if err := r.rescue(e.Name(), partition); err != nil {
+			if err := r.discardAttempt(join(dir, e.Name()), partition); err != nil {
 				return err
 			}
 		}
+	}
+	if err := r.clear(place); err != nil {
+		return err
 	}
 	return removeAll(r.staging)
 }
@@ -208,7 +220,8 @@ func Recover(dir string) (restored []string) {
 	for _, path := range withPrefix(dir, StagingPrefix) {
 		if f, err := lock(join(path, lockName)); err == nil {
 			if r := (&rescuer{staging: resolve(path)}); r.staging != "" {
-				_ = r.discardAll()
+				r.mirror = newMirror(r.staging)
+				_ = r.discardAll(false, nil)
 				restored = append(restored, r.restored...)
 			}
 			_ = f.Close() // it is empty

@@ -16,8 +16,8 @@ func TestRescueFromSharedAttempts(t *testing.T) {
 	if err := d.RecordItems(len(items), func(partition int) iter.Seq[string] { return slices.Values(items[partition]) }); err != nil {
 		t.Fatal(err)
 	}
-	shell(t, d.Hidden(""), `mkdir attempt-0-1 attempt-1-1 attempt-2-3; cp ../../in/d attempt-0-1
-		mv ../../in/a* ../../in/b attempt-1-1; cp ../../in/c attempt-2-3; rm ../../in/c`)
+	shell(t, ".", "a="+d.AttemptPrefix()+" z="+TaskSuffix+`; mkdir ${a}0-1$z ${a}1-1$z ${a}2-3$z; cp in/d ${a}0-1$z
+		mv in/a* in/b ${a}1-1$z; cp in/c ${a}2-3$z; rm in/c`)
 	if err := d.Close(); err != nil {
 		t.Fatal(err)
 	}

@@ -10,7 +10,7 @@ import (
 // TestReusedStagingIsAsNew: whatever the previous task did to its staging directory, the next one gets an empty one that it can write.
 func TestReusedStagingIsAsNew(t *testing.T) {
 	d := New(t.TempDir())
-	if err := d.Open(); err != nil {
+	if err := d.OpenForTasks(false); err != nil {
 		t.Fatal(err)
 	}
 	defer d.Close()
