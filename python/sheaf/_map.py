@@ -27,7 +27,7 @@ R = TypeVar("R")
 
 # The end of an item's prints that `resume` keeps.
 _MAX_KEPT_LOG_BYTES = 1 << 20
-_UNSEEN = "what their child processes read is not compared, except files that the commands name"
+_UNSEEN = "not compared: installed packages, and what C libraries, SQL or child processes open"
 _UNUSED = "warning: nothing has iterated over a sheaf.map, so its run is cancelled\nto wait for all calls, write list(sheaf.map(...))\n"
 
 
@@ -61,6 +61,7 @@ def map(function: Any, items: Iterable[Any], /, *, ordered: bool = True, errors:
     batch_size: the items that a worker gets at a time; automatic by default.
     resume:     a key. Items that have succeeded under it, with the same source files, do not run again.
     progress:   shows a progress bar; by default on a terminal and in a notebook.
+    quiet:      True is like progress=False, which also hides the notes on what tasks see and on resumed items.
     options:    flags of `agent run`, such as on="slurm", jobs=8, gpus=1, memory="8G", retries=2, timeout=60 and python=True.
     """
     if not callable(function):
@@ -76,11 +77,14 @@ def map(function: Any, items: Iterable[Any], /, *, ordered: bool = True, errors:
     if batch_size is None and options.get("timeout"):  # it limits a batch
         batch_size = 1
 
+    if options.get("quiet"):
+        progress = False
+
     def run() -> Generator[Any, None, None]:
-        with contextlib.closing(_Run(Session(options), errors == "return")) as run:
+        with contextlib.closing(_Run(Session({**options, "progress": progress}), errors == "return")) as run:
             run.prepare(function, items, resume, options)
             if run.items.pending:
-                run.session.announce(isinstance(items, Files), progress)
+                run.session.announce(isinstance(items, Files))
             run.start(batch_size, progress)
             try:
                 yield None
@@ -176,13 +180,13 @@ class _Run:
         if self.items.count is None:  # the workers compare the content
             if gone:
                 show("stderr", "items whose outputs are changed or gone run again\n")
-            if finished and self.store.has_processes:
-                show("stderr", f"finished items are resumed; {_UNSEEN}\n")
+            if finished and not self.session.quiet:
+                show("stderr", f"up to {len(finished):,} items are resumed; {_UNSEEN}\n")
             self.session.scratch.write("lib/finished", b"".join(_worker.LENGTH.pack(len(key)) + key for key in finished))
             return
         self.items.pending = array("Q", (index for index, key in enumerate(self.keys) if key not in finished))
         self.stamps.owners = {path: index for path, index in self.stamps.owners.items() if self.keys[index] not in finished}
-        if (resumed := len(self.keys) - len(self.items.pending)) and self.store.has_processes:
+        if (resumed := len(self.keys) - len(self.items.pending)) and not self.session.quiet:
             show("stderr", f"{resumed:,} of {len(self.keys):,} items are resumed; {_UNSEEN}\n")
         if kept := [self.items.item(index) for index, key in enumerate(self.keys) if key in self.store.kept and key in finished]:
             show("stderr", f"warning: files that other code has edited in place do not run again, and keep its results: {short(kept)}\n"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import functools
 import hashlib
+import itertools
 import os
 import pickle
 import re
@@ -24,7 +25,6 @@ ABSENT = "", LIVE, *CHECKS
 REPLACED, APPENDED, REMOVED = "w", "a", ""
 # These functions of os have no audit event.
 WRAPPED = "stat", "lstat", "readlink", "access"
-PROCESS = "a process"  # stands among the variables, whose names begin with "$", if a call has started one
 
 _MAX_HASHED_BYTES = 256 << 10  # that takes less than a millisecond
 _MAX_CACHED_VERSIONS = 4096
@@ -37,14 +37,17 @@ _MAX_ABSENT_VARIABLES = 1000
 _MAX_COMMAND_LENGTH = 128 << 10  # of one argument
 _SQLITE_PAGE_BYTES = 512  # divides the size of every database
 _COMMANDS = {"subprocess.Popen": 1, "os.system": 0, "os.posix_spawn": 1, "os.spawn": 2}  # with the place of the arguments
-_FORKS = "os.fork", "os.forkpty"
 _TEMPORARY = "tempfile.mkstemp", "tempfile.mkdtemp"
-_EVENTS = frozenset(["open", "os.listdir", "os.scandir", "sqlite3.connect", "os.rename", "os.remove", *_COMMANDS, *_FORKS, *_TEMPORARY])
+_EVENTS = frozenset(["open", "os.listdir", "os.scandir", "sqlite3.connect", "os.rename", "os.remove", *_COMMANDS, *_TEMPORARY])
 # These modules call os.stat for their callers, who learn only what kind of file it is, unless they have called one of these functions.
 _PATH_MODULES = frozenset(["os", "genericpath", "posixpath", "ntpath", "pathlib", "pathlib._abc", "pathlib._local", "glob", "shutil"])
 _REVEALED = {"getsize": SIZE, **dict.fromkeys(["", "stat", "lstat", "getmtime", "getctime", "getatime"], METADATA)}
 _IMPORTERS = "importlib", "pkg_resources", "sheaf_imports"
 _SYSTEM = "/dev", "/proc", "/sys", "/etc", "/usr", "/lib", "/run/user", "/System", "/Library"
+# Below the home directory: caches, and credentials, which are renewed all the time.
+_OF_TOOLS = ".cache", ".aws", ".azure", ".config/gcloud", ".docker", ".kube", ".netrc", ".ssh"
+_CACHED_FUNCTION: Any = type(functools.lru_cache(maxsize=1)(len))
+_MAX_ITEM_PARTS = 100  # that are searched for the names of files
 
 
 def stamp(path: str | bytes) -> str:
@@ -122,6 +125,20 @@ def _words(command: Any) -> set[str]:
     return {word for word in words if word and "\0" not in word}
 
 
+def _is_derived(name: str, item: object) -> bool:
+    """Reports whether a path has a number of an item as a word, or one of its strings without directory and extension."""
+    parts = [item]
+    for part in parts:  # it grows
+        if isinstance(part, (str, os.PathLike)) or type(part) is int and part.bit_length() <= 64:
+            stem = os.path.splitext(os.path.basename(str(part)[-255:]))[0]
+            if stem and stem in name and re.search(rf"(?<![^\W_])0*{re.escape(stem)}(?![^\W_])", name):
+                return True
+        else:
+            members = part if isinstance(part, (tuple, list, dict)) else vars(part) if type(part).__dictoffset__ else ()
+            parts += itertools.islice(members.values() if isinstance(members, dict) else members, _MAX_ITEM_PARTS - len(parts))
+    return False
+
+
 class _Wrapper:
     """Stands for a function of os. Like that, it does not become a method in a class, and is pickled by its name."""
 
@@ -186,23 +203,26 @@ class Watcher:
 
     A call may use what an earlier one has read and kept. It then does not pass the place in the code that has read it. So the files
     of a place are common to all calls as soon as one succeeds without passing it. That includes those of imports and of __init__.
+    A function with a cache of functools is a place too, whose files are common after a hit. Where a call reads several files at one
+    place, later ones may pass it for only some, so those that are not named after the item are common at once.
     """
 
     def __init__(self, scratch: str, in_place: bool, compare: bool) -> None:
         self.item = ""  # the file of the present call, which the caller compares anyway
         self._cwd, self._in_place, self._compare = os.path.join(os.getcwd(), ""), in_place, compare
-        roots = scratch, sys.prefix, sys.base_prefix, *_SYSTEM
-        self._ignored = [*(os.path.join(root, "") for root in roots), os.path.expanduser(os.path.join("~", "."))]
+        roots = scratch, sys.prefix, sys.base_prefix, *_SYSTEM, *(os.path.expanduser("~/" + name) for name in _OF_TOOLS)
+        self._ignored = [os.path.join(os.path.normpath(root), "") for root in (*roots, os.environ.get("XDG_CACHE_HOME") or scratch)]
         self._version = functools.lru_cache(_MAX_CACHED_VERSIONS)(lambda path, kind, *_: version(path, kind))
         # Of the present call:
+        self.value: object = None  # its item
         self._read: dict[tuple[str, str], str] = {}  # the versions, by name and kind
         self._written: dict[str, str] = {}
         self._exposed: dict[str, str] = {}  # the stamps of the files that it may read or write: the end of the call shows which
         self._temporary: set[str] = set()
-        self._passed: dict[object, set[tuple[str, str]]] = {}  # the files of each place
+        self._passed: dict[Any, set[tuple[str, str]]] = {}  # the files of each place
         # Of all calls:
         self.variables: dict[str, bool] = {}  # of the environment, with whether each was missing
-        self._places: dict[object, dict[tuple[str, str], str]] = {}
+        self._places: dict[Any, dict[tuple[str, str], str]] = {}
         self._common: set[tuple[str, str]] = set()
         self._unreported: set[tuple[str, str]] = set()
         self._ever_read: set[int] = set()  # hashes of paths
@@ -228,10 +248,9 @@ class Watcher:
         return os.path.relpath(path, self._cwd) if near and not self._in_place else path
 
     def _note(self, event: str, args: tuple[Any, ...], caller: FrameType) -> None:
-        if event in _COMMANDS or event in _FORKS:
-            self.variables[PROCESS] = False
+        if event in _COMMANDS:
             cwd = os.fsdecode(event == "subprocess.Popen" and args[2] or "")
-            for word in _words(args[_COMMANDS[event]]) if self._compare and event in _COMMANDS else ():
+            for word in _words(args[_COMMANDS[event]]) if self._compare else ():
                 self._expose(os.path.join(cwd, word), caller)
             return
         module, spelled, live = str(caller.f_globals.get("__name__")), args[0] or ".", event != "open"
@@ -243,12 +262,13 @@ class Watcher:
             self._written[self._name(spelled)] = REMOVED
             if event == "os.rename":
                 self._written[self._name(args[1])] = REPLACED
-        elif event == "open" and args[2] & os.O_RDWR and not args[2] & (os.O_TRUNC | os.O_EXCL | os.O_APPEND) and os.path.isfile(spelled):
+        elif event == "open" and args[2] & os.O_RDWR and not args[2] & (os.O_TRUNC | os.O_EXCL) and os.path.isfile(spelled):
             self._expose(spelled, caller)
         elif event == "open" and args[2] & (os.O_WRONLY | os.O_RDWR):
-            self._written[self._name(spelled)] = APPENDED if args[2] & os.O_APPEND else REPLACED
-        elif event == "sqlite3.connect" and (text := os.fsdecode(spelled)).startswith("file:"):
-            self._observe(self._name(text[len("file:"):].partition("?")[0].replace("///", "/")), LIVE, caller)
+            self._written[self._name(spelled)] = APPENDED if args[2] & os.O_APPEND and not args[2] & os.O_RDWR else REPLACED
+        elif event == "sqlite3.connect" and (uri := re.match(rb"file:(?://[^/]*)?([^?#]*)", os.fsencode(spelled))):
+            path = re.sub(rb"%([0-9a-fA-F]{2})", lambda escape: bytes([int(escape[1], 16)]), uri[1])
+            self._observe(self._name(path), LIVE, caller)
         elif live or args[1] is not None or os.path.isfile(spelled):  # the path of os.open may be relative to a descriptor
             self._observe(self._name(spelled), LIVE * live, caller)
 
@@ -291,6 +311,8 @@ class Watcher:
             frame: FrameType | None = caller
             while frame:
                 place.append((frame.f_code.co_name, frame.f_lineno))
+                if type(cache := frame.f_globals.get(frame.f_code.co_name)) is _CACHED_FUNCTION:
+                    self._passed.setdefault(cache, set()).add(key)
                 frame = frame.f_back
             self._passed.setdefault(tuple(place), set()).add(key)
 
@@ -323,12 +345,17 @@ class Watcher:
             elif old == kind:
                 written.setdefault(name, APPENDED)
         own = {key: old for key, old in own.items() if key[0] not in written and not (key[0] + os.sep).startswith(temporary)}
+        shared: set[tuple[str, str]] = set()
         for place, keys in passed.copy().items():
             if len(kept := self._places.setdefault(place, {})) < _MAX_FILES_OF_A_PLACE:
                 kept.update((key, own[key]) for key in keys.copy() if key in own)
-        for place in self._places.keys() - passed.keys() if succeeded else ():
-            self._unreported |= (new := {(name, old) for (name, _), old in self._places.pop(place).items()} - self._common)
-            self._common |= new
+            if len(files := [key for key in keys.copy() if key in own and key[1] not in CHECKS]) > 1:
+                shared.update((key[0], own[key]) for key in files if not _is_derived(key[0].removeprefix(self._cwd), self.value))
+        for place in list(self._places):
+            if succeeded and place not in passed or type(place) is _CACHED_FUNCTION and place.cache_info().hits:
+                shared.update((name, old) for (name, _), old in self._places.pop(place).items())
+        self._unreported |= shared - self._common
+        self._common |= shared
         common, self._unreported = self._unreported, set()
         changed = [name for name in written if hash(name) in self._ever_read]
         if self._compare and len(self._ever_read) < _MAX_REMEMBERED_PATHS:

@@ -35,7 +35,8 @@ def source_files(survey: Survey) -> list[str]:
         if not is_installed(entry):
             paths += [entry] if os.path.isfile(entry) else []  # an archive
             for pattern in "*.py", "*/*.py":
-                paths += sorted(glob.glob(os.path.join(glob.escape(entry), pattern)))[:1]
+                paths += sorted(path for path in glob.glob(os.path.join(glob.escape(entry), pattern))
+                                if os.path.dirname(os.path.abspath(path)) != os.path.dirname(os.path.abspath(__file__)))[:1]
     return sorted({os.path.abspath(path) for path in paths if path and not is_installed(path)})
 
 

@@ -15,14 +15,19 @@ from ._imports import is_installed
 
 # Parsing this much takes about half a second, once. More is most likely a library that is installed in editable mode.
 _MAX_SOURCE_BYTES = 1 << 20
-_CONFIGURES = re.compile(r"(set|use|configure|enable|disable|register)($|_|[A-Z])|(update|rc|setlocale|setdefaulttimeout|seterrcall)$")
+# A call whose result is discarded may be a setting, unless it is known to be none. These names count even among actions.
+_CONFIGURES = re.compile(r"(set|use|configure|enable|disable|register|switch)($|_|[A-Z])|(update|rc|rcdefaults|seterrcall|setbufsize)$")
+_ACTION = re.compile(r"(im)?(p?print|write|save|show|plot|draw|dump|display|export|(down|up)load|assert|check|validate|raise|to_|run|exit)"
+                     r"|(log(_(metric|param|artifact)s?)?|debug|info|warn(ing)?|error|exception|critical|success|s?echo|sleep|wait|main"
+                     r"|mkdir|remove|copy|move|close|flush|loads?|load_dotenv|urlretrieve|get|post|put|clear_output|empty_cache)$")
+_MODULES_OF_ACTIONS = re.compile(r"(numpy|matplotlib\.pyplot|pylab|seaborn|cv2|torch\.nn|sklearn\.(metrics|tree))\.")
 # These travel in other ways, or concern only this process.
-_EXEMPT = re.compile(r"(sys|os|sheaf|multiprocessing|tqdm|numpy\.(seterr|set_printoptions)|pandas\.(options|set_option)"
+_EXEMPT = re.compile(r"(sys|os|sheaf|multiprocessing|tqdm|numpy\.(seterr|set_printoptions)|pandas\.(options|(re)?set_option)"
                      r"|sklearn\.set_config|torch\.(set_default_dtype|multiprocessing))\b")
-_STANDARD_CALLS = "locale", "socket"  # the others, such as atexit.register, are not meant for workers
-# Calls that change a table of a package, also of the standard library. The methods are those of lists, sets and dictionaries.
-_EDITS_TABLE = re.compile(r"mimetypes\.(add_type|init)$"
-                          r"|(?!warnings\.)\w+\..+\.(append|extend|insert|remove|add|discard|update|setdefault)$")
+_EXEMPT_CALLS = re.compile(r"(asyncio|atexit|bisect|concurrent|decimal\.setcontext|faulthandler|gc|heapq|importlib|logging|pathlib|random"
+                           r"|shutil|signal|subprocess|threading|time|traceback|tracemalloc|warnings)\b")
+# Calls that change a table of a package. The methods are those of lists, sets and dictionaries.
+_EDITS_TABLE = re.compile(r"\w+\..+\.(append|extend|insert|remove|add|discard|update|setdefault)$")
 _FUNCTIONS = ast.FunctionDef, ast.AsyncFunctionDef
 _MAIN, _TOP = "__main__", "<module>"
 # What a call may run: a name, and the module that defines it or else one of these.
@@ -92,7 +97,7 @@ class _Program:
                 for scope in [_METHOD] if node in methods else [_MAIN] if block.module == _MAIN else [block.module, _IMPORTED]:
                     self._callees[scope, getattr(node, "name")] += runs
         own = {module.partition(".")[0] for module in self._origins}
-        found = (_statement(block, target, self._origins[block.module], assigns)
+        found = (_statement(block, target, self._origins[block.module], assigns, isinstance(node, ast.Expr))
                  for block in self.blocks for node in block.nodes for target, assigns in _targets(node))
         self.statements = [statement for statement in found if statement and statement.origin.partition(".")[0] not in own]
 
@@ -120,7 +125,7 @@ class _Program:
 
 
 def statements(modules: Iterable[str]) -> list[tuple[Statement, tuple[str, ...] | None]]:
-    """Returns the assignments to packages, and the calls that look like configuration.
+    """Returns the assignments to packages, and the calls that may be settings.
 
     Each comes with None if nothing shows that it has run, or else with the modules whose import runs it, if nothing else does.
     """
@@ -195,7 +200,17 @@ def _targets(node: ast.AST) -> Iterator[tuple[ast.expr, bool]]:
         yield call, False
 
 
-def _statement(block: _Block, target: ast.expr, origins: dict[str, str], assigns: bool) -> Statement | None:
+def _may_configure(full: str, discards: bool) -> bool:
+    """Judges a call by its full name. That of a decorator has a result, so it must look like a setting."""
+    name = full.rpartition(".")[2]
+    if _EXEMPT_CALLS.match(full):
+        return False
+    if _CONFIGURES.match(name) or _EDITS_TABLE.match(full):
+        return True
+    return discards and not _ACTION.match(name) and not _MODULES_OF_ACTIONS.match(full)
+
+
+def _statement(block: _Block, target: ast.expr, origins: dict[str, str], assigns: bool, discards: bool) -> Statement | None:
     node: Any = target
     copied = assigns
     steps: list[tuple[bool, Any]] = []
@@ -211,9 +226,7 @@ def _statement(block: _Block, target: ast.expr, origins: dict[str, str], assigns
         return None
     attributes = [name for item, name in steps if not item]
     names = [*origins[node.id].split("."), *attributes]
-    standard = names[0] in sys.stdlib_module_names and names[0] not in _STANDARD_CALLS
-    configures = _EDITS_TABLE.match(full := ".".join(names)) or not standard and _CONFIGURES.match(names[-1])
-    if _EXEMPT.match(full) or not assigns and not configures:
+    if _EXEMPT.match(full := ".".join(names)) or not assigns and not _may_configure(full, discards):
         return None
     common = any(hasattr(kind, names[-1]) for kind in (list, set, dict))  # any function may append to something
     return Statement(block, target.lineno, ast.unparse(target), origins[node.id], steps, copied, set([node.id, *attributes][-1 - common:]))

@@ -45,6 +45,7 @@ class Session:
 
     def __init__(self, options: Mapping[str, Any]) -> None:
         self._options = dict(options)
+        self.quiet = any([self._options.pop("quiet", False), self._options.pop("progress", None) is False])
         self._program = _agent.find()
         self._on = str(options.get("on") or "local")
         self.local = self._on == "local"
@@ -112,9 +113,9 @@ class Session:
                     repeated = line.startswith("warning: ") and line in self._warnings
                     self._warnings.add(line)
 
-    def announce(self, files: bool, progress: bool | None = None) -> None:
+    def announce(self, files: bool) -> None:
         """Says what workers will not see, and what their imports would destroy."""
-        if not self.in_place and progress is not False and not self._options.get("quiet"):
+        if not self.in_place and not self.quiet:
             what = " and of their own items, not the other items or" if files else ", not"
             show("stderr", f"tasks see copies of the project's files{what} ignored files, unless with_=PATH adds them\n")
         for module in filter(is_own, sys.modules.copy().values()):

@@ -12,7 +12,7 @@ from collections.abc import Container, Iterable
 
 from ._errors import SheafError
 from ._imports import content
-from ._reads import APPENDED, CHECKS, CONTENT, LIVE, PROCESS, kind_of, stamp, version
+from ._reads import APPENDED, CHECKS, CONTENT, LIVE, kind_of, stamp, version
 from ._resume import digest, named_files, tree
 from ._worker import Record
 
@@ -32,6 +32,7 @@ _TABLES = (
     "files (key, path, stamp)",  # those that results name, and without a stamp, those that items name
     "reads (key, path, version)",  # without a key, all items depend on it; without a version, calls write it
     "writes (key, path, stamp, run)",  # without a stamp, others write it too; with an empty one, it only has to exist
+    "ended (path, stamp)",  # the files that some calls write and others read, at the end of the last run
     "parts (name PRIMARY KEY, digest)",  # of the code, to tell what has changed
     "named (path PRIMARY KEY, stamp)",  # by the function; without a stamp, calls write it or are seen to read it
 )
@@ -86,8 +87,6 @@ class Store:
             if not db.execute("SELECT 1 FROM results WHERE code = ?", (code,)).fetchone():
                 db.execute("DELETE FROM imported")
                 db.execute("DELETE FROM reads")
-                used.clear()
-            self.has_processes = PROCESS in used
             db.execute("UPDATE results SET code = ?1 WHERE code != ?1 AND key IN (SELECT key FROM edited)", (code,))
             self.kept = {key for key, in db.execute("SELECT key FROM edited WHERE code != ?", (code,))}
             db.execute("DELETE FROM results WHERE code != ?", (code,))
@@ -122,12 +121,21 @@ class Store:
         rows = self._db.execute("SELECT DISTINCT path, version FROM reads "
                                 "WHERE path NOT IN (SELECT path FROM reads WHERE version IS NULL UNION SELECT path FROM writes)")
         changed = {(path, old) for path, old in rows if version(os.fsdecode(path), kind_of(old)) != old}
+        left = self._db.execute("SELECT * FROM ended UNION SELECT path, stamp FROM writes WHERE stamp != ''")
+        if edited := {path for path, old in left if stamp(path) != old}:
+            changed.update(row for row in self._reads_of_written() if row[0] in edited)
+        self._db.execute("DELETE FROM ended")
         if changed:
             self._db.create_function("changed", 2, lambda *row: row in changed)
             stale = "FROM reads WHERE changed(path, version)"
             self._invalidate(f"EXISTS (SELECT 1 {stale} AND reads.key IS NULL) OR key IN (SELECT key {stale})")
             self._db.execute("DELETE " + stale)
         return self._shown(os.fsdecode(path) for path, _ in changed)
+
+    def _reads_of_written(self) -> list[tuple[bytes, str]]:
+        rows = self._db.execute("SELECT DISTINCT path, version FROM reads WHERE version NOT NULL "
+                                "AND path IN (SELECT path FROM reads WHERE version IS NULL UNION SELECT path FROM writes)")
+        return [(path, old) for path, old in rows if not kind_of(old)]
 
     def _shown(self, paths: Iterable[str]) -> list[str]:
         return sorted({path.removeprefix(os.path.join(self._cwd, "")) for path in paths})
@@ -244,6 +252,7 @@ class Store:
         """An output of one of these items that has changed during the run is shared, or temporary. Items of URLs have no keys."""
         with contextlib.closing(self._db), self._db:
             self._note_written()
+            self._db.executemany("INSERT INTO ended VALUES (?, ?)", [(path, stamp(path)) for path in dict(self._reads_of_written())])
             present = functools.cache(lambda: set(keys))
             self._db.create_function("shared", 3, lambda key, path, old: _differs(path, old) and (
                 key not in self.rows or not keys or key in present()))

@@ -463,7 +463,10 @@ class Worker:
         try:
             if isinstance(item, str):  # it may be relative
                 os.chdir(self.cwd)
-            value = self.function(item if isinstance(item, str) else pickle.loads(item))
+            value = item if isinstance(item, str) else pickle.loads(item)
+            if self.task["resume"]:
+                self.watcher.value = value
+            value = self.function(value)
         except BaseException as error:
             if os.getpid() != self.pid:  # a child of os.fork must not go on with the batch
                 if isinstance(error, SystemExit) and (error.code is None or isinstance(error.code, int)):

@@ -1,10 +1,12 @@
 """The examples of the manual, with each target in place of on="cluster"."""
 
+import inspect
 import re
 from pathlib import Path
 
 import pytest
 
+import sheaf
 from conftest import run_script, write
 
 DOCS = Path(__file__).parents[2] / "docs"
@@ -53,3 +55,15 @@ def test_client_example(name):
 def test_recipes_are_short():
     lengths = [code.count("\n") for name, code in EXAMPLES.items() if name.startswith("recipes")]
     assert len(lengths) == 2 and max(lengths) < 10
+
+
+def test_named_keywords_are_accepted():
+    text = (DOCS / "python.md").read_text().partition("## Client")[0]
+    rows = re.search(r"(?s)\| Argument \|.*?\n\n", text)[0].splitlines()
+    names = set(re.findall(r"`([a-z_]+)=", text) + re.findall(r"`([a-z_]+)", " ".join(row.split("|")[1] for row in rows if row)))
+    assert {"quiet", "with_", "timeout"} <= names
+    names -= inspect.signature(sheaf.map).parameters.keys()
+    # Flags are parsed in their order, so the last one is the first that is unknown.
+    values = dict.fromkeys(sorted(names), 1) | {"on": "local", "env": "A=1", "memory": "1G", "max_memory": "1G", "interpreter": "python3"}
+    with pytest.raises(TypeError, match="unexpected keyword argument 'unknown'"):
+        sheaf.map(abs, [1], **values, unknown=1)

@@ -124,7 +124,7 @@ def test_words_of_commands(capsys):
         write(item + " in", "1")
     run = resumer(work, "abcd")
     assert (run()[1], run()[1]) == ("abcd", "")
-    assert "4 of 4 items are resumed; what their child processes read is not compared" in capsys.readouterr().err
+    assert "4 of 4 items are resumed; not compared: " in capsys.readouterr().err
     write("d in", "2")
     os.remove("c.out")
     assert (run()[1], Path("d.out").read_text()) == ("cd", "2")

@@ -8,8 +8,10 @@ import subprocess
 import tempfile
 from pathlib import Path
 
+import pytest
+
 import sheaf
-from conftest import write
+from conftest import run_script, write
 
 
 def resumer(function, items, **options):
@@ -125,3 +127,70 @@ def test_other_working_directory(capsys, monkeypatch):
     results = sheaf.map(lambda name: Path(name).touch() or name, ["a"], resume="v1")
     monkeypatch.chdir("below")
     assert list(results) == ["a"] and "resume keeps no results" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("cache", [functools.cache, lambda load: lambda name, kept={}: kept.get(name) or kept.setdefault(name, load(name))])
+def test_one_cache_for_own_and_shared_files(cache):
+    load = cache(lambda name: Path(name).read_text())
+    for name in "a.in", "b.in", "unit.in":
+        write(name, "1")
+    run = resumer(lambda item: (load(item + ".in") + load("unit" + ".in"), os.urandom(8)), "ab")
+    run()
+    write("b.in", "2")
+    assert run() == (["11", "21"], "b")
+    write("unit.in", "3")
+    assert run() == (["13", "23"], "ab")
+
+
+def test_cached_file_of_another_item():
+    write("lib.py", "import functools\n@functools.cache\ndef load(n): return open(f'{n}.in').read()")
+    script = "import lib, sheaf; print(*sheaf.map(lambda n: lib.load(n) + lib.load(max(n - 1, 0)), range(3), resume='v1', jobs=1))"
+    for n in range(3):
+        write(f"{n}.in", "a")
+    run_script(script)
+    write("1.in", "b")
+    assert run_script(script) == "aa ba ab\n"
+
+
+def test_file_that_one_call_writes_for_all():
+    def work(item):
+        if not (path := Path("down" + "load")).exists():
+            path.write_text("1")
+        return path.read_text(), os.urandom(8)
+
+    run = resumer(work, "abc")
+    assert (run()[1], run()[1]) == ("abc", "")
+    write("download", "22")
+    assert (run(), run()[1]) == ((["22"] * 3, "abc"), "")
+
+
+def test_uris_appending_and_hidden_files_of_the_home(tmp_path, monkeypatch):
+    def work(item):
+        with open(item + ".log", "a+") as log, contextlib.closing(sqlite3.connect(Path(f"é {item}").resolve().as_uri(), uri=True)) as db:
+            log.seek(0)
+            texts = [(Path.home() / directory / item).read_text() for directory in (".config", ".cache")]
+            return log.read() + texts[0] + str(*db.execute("PRAGMA user_version").fetchone()), os.urandom(8)
+
+    def set_version(item, number):
+        with contextlib.closing(sqlite3.connect(f"é {item}")) as db:
+            db.execute(f"PRAGMA user_version = {number}")
+
+    monkeypatch.setenv("HOME", str(home := tmp_path / "home"))
+    for item in "abcd":
+        set_version(item, 1)
+        write(home / ".config" / item)
+        write(home / ".cache" / item)
+    run = resumer(work, "abcd")
+    run()
+    set_version("a", 2)
+    for path in "b.log", home / ".config/c", home / ".cache/d":
+        write(path, "x")
+    assert run() == (["2", "x1", "x1", "1"], "abc")
+
+
+def test_resuming_is_never_silent(capsys):
+    lines = []
+    for options in {}, {}, {"quiet": True}, {"progress": False}:
+        assert list(sheaf.map(abs, [-1, -2], resume="v1", **options)) == [1, 2]
+        lines.append(capsys.readouterr().err.partition(":")[0])
+    assert lines == ["", "2 of 2 items are resumed; not compared", "", ""]

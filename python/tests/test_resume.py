@@ -76,7 +76,7 @@ def test_items_of_the_script(monkeypatch):
     for seed in "12":
         monkeypatch.setenv("PYTHONHASHSEED", seed)
         process = subprocess.run([sys.executable, "main.py"], capture_output=True, text=True)
-        assert process.stderr == ""
+        assert process.stderr.partition(";")[0] == ("" if seed == "1" else "4 of 5 items are resumed")
         results.append(process.stdout.split())
     assert [a == b for a, b in zip(*results)] == [True] * 4 + [False]
 

@@ -96,3 +96,18 @@ def test_resume_compares_the_packages_that_workers_import():
         run(2, 8), run(2, 9), run(3, 9)
         """).split()
     assert results[0] == results[1] and [result[0] for result in results] == ["2", "2", "3"]
+
+
+def test_any_discarded_call_may_be_a_setting():
+    write("site-packages/loader.py", "class Safe:\n    def add_constructor(): pass\ndef tweak(): pass\ndef save_all(): pass")
+    assert run("""\
+        import calendar, csv, json, loader, logging, random, shutil, sqlite3, time, warnings
+        calendar.setfirstweekday(6)
+        sqlite3.register_adapter(bool, str)
+        csv.register_dialect("excel", delimiter=";")
+        loader.Safe.add_constructor()
+        loader.tweak()
+        loader.save_all(); json.dump(1, sys.stdout); logging.basicConfig(); random.shuffle([]); time.sleep(0); warnings.simplefilter("once")
+        list(sheaf.map(lambda x: bool([calendar, csv, json, loader, logging, random, shutil, sqlite3, time, warnings]), [0]))
+        """)[1] == ["main.py:3: calendar.setfirstweekday", "main.py:4: sqlite3.register_adapter", "main.py:5: csv.register_dialect",
+                    "main.py:6: loader.Safe.add_constructor", "main.py:7: loader.tweak"]
