@@ -66,7 +66,7 @@ def test_bytes_that_calls_write(stream, batch_size, monkeypatch):
     def run(file):
         monkeypatch.setattr(sys, stream, file)
         for _ in sheaf.map(lambda data: getattr(sys, stream).buffer.write(data), [b"\xe9\r\n", b"\xc3\xa9\xc3"], jobs=1,
-                           batch_size=batch_size, resume="v1"):
+                           batch_size=batch_size, resume="v1", quiet=True):
             file.write("|")
         file.flush()
         return file

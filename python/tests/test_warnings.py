@@ -19,7 +19,7 @@ def test_changed_file_of_the_function(capsys):
         return x * int(rate.read_text())
 
     def run(key, items):
-        results = list(sheaf.map(functools.partial(scale, rate=Path("rate"), log=Path("log")), items, resume=key, jobs=1))
+        results = list(sheaf.map(functools.partial(scale, rate=Path("rate"), log=Path("log")), items, resume=key, quiet=True, jobs=1))
         return results, capsys.readouterr().err
 
     write("rate", "1")
@@ -79,7 +79,7 @@ def test_changed_file_in_a_directory_of_the_function(capsys):
         return Path("out", name).write_text(str(int(Path("in", name).read_text())))
 
     def run():
-        list(sheaf.map(copy, ["a", "b"], resume="v1", errors="return"))
+        list(sheaf.map(copy, ["a", "b"], resume="v1", quiet=True, errors="return"))
         return capsys.readouterr().err
 
     for name, text in ("in/a", "1"), ("in/b", "bad"), ("out/a", ""):

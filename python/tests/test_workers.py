@@ -63,7 +63,7 @@ def test_changed_directory_of_the_function(capsys):
         (out / f"{x}.txt").write_text(str(posix.stat(model / "deep/w").st_size + random.random()))  # unseen, like a library in C
 
     def run(*items):
-        list(sheaf.map(functools.partial(work, model=Path("model"), out=Path("out"), here=Path(".")), items, resume="v1"))
+        list(sheaf.map(functools.partial(work, model=Path("model"), out=Path("out"), here=Path(".")), items, resume="v1", quiet=True))
         write("out/summary", str(items))
         return capsys.readouterr().err
 
