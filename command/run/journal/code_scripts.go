@@ -148,34 +148,49 @@ func (s *codeSearch) addCalled(path string, sourced bool) {
 func (s *codeSearch) addOutsidePaths(script, text string) {
 	isQuote := func(r rune) bool { return r == '"' || r == '\'' || r == '\n' }
 	for quoted := range strings.FieldsFuncSeq(text, isQuote) {
-		if quoted != ".." && !strings.Contains(quoted, "/") {
+		if !strings.Contains(quoted, "/") {
 			continue
 		}
 		words := strings.FieldsFunc(quoted, func(r rune) bool { return strings.ContainsRune(" \t\r`()[]{}<>,;:=", r) })
 		for _, word := range append(words, quoted) {
-			if word == "" || !strings.Contains("./~", word[:1]) || word == ".." && quoted != word {
+			if word == "" || !strings.Contains("./~", word[:1]) {
 				continue
 			}
 			if match := outsidePath.FindStringSubmatch(word); match != nil && match[1] != "" {
-				s.addOutsidePath(filepath.Join(filepath.Dir(script), match[1]), true)
-				s.addOutsidePath(match[1], false)
+				s.addOutsidePath(filepath.Join(filepath.Dir(script), match[1]), script)
+				s.addOutsidePath(match[1], script)
 			} else if match != nil {
-				s.addOutsidePath(s.expand(word), false)
+				s.addOutsidePath(s.expand(word), script)
 			}
 		}
 	}
 }
 
-// addOutsidePath adds a script, or the directory that a path names or is in. Only with above may that contain the working directory.
-func (s *codeSearch) addOutsidePath(path string, above bool) {
-	if path = s.clean(path); s.paths[path] && !above || len(s.paths) >= maxScriptPaths || isWithin(path, systemDirs...) {
+// addOutsidePath adds a script, or the directory that a path of a script names or is in.
+func (s *codeSearch) addOutsidePath(path, script string) {
+	if path = s.clean(path); s.paths[path] || len(s.paths) >= maxScriptPaths || isWithin(path, systemDirs...) {
 		return
 	}
 	if s.paths[path] = true; !isDir(path) {
 		s.addCalled(path, false)
-		path, above = filepath.Dir(path), false
+		path = filepath.Dir(path)
 	}
-	if !filepath.IsLocal(path) && (above || s.isListable(path)) && !s.isOut(path) && !slices.Contains(s.dirs, s.alias(path)) {
+	if !filepath.IsLocal(path) && !s.isWide(path, script) && !s.isOut(path) && !slices.Contains(s.dirs, s.alias(path)) {
 		s.addModuleDir(path)
 	}
+}
+
+// isWide reports whether a directory is or contains the working, the home or a temporary directory, or that of a script. Such a one is
+// full of unrelated scripts.
+func (s *codeSearch) isWide(dir, script string) bool {
+	realPath := func(path string) string {
+		if !filepath.IsAbs(path) {
+			path = filepath.Join(s.realCwd, path)
+		}
+		path, _ = filepath.EvalSymlinks(path) // a missing one is empty
+		return path
+	}
+	dir = realPath(dir)
+	return dir == "" || slices.ContainsFunc([]string{".", filepath.Dir(script), s.getenv("HOME"), os.TempDir(), "/tmp", "/var/tmp"},
+		func(inner string) bool { return isWithin(realPath(inner), dir) })
 }

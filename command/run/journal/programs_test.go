@@ -57,3 +57,24 @@ func TestEditableInstalls(t *testing.T) {
 		})
 	}
 }
+
+func TestWideDirectoriesAreNotFollowed(t *testing.T) {
+	f := newFixture(t, "python ../tools/bin/main.py")
+	parent, err := filepath.Abs("..")
+	f.check(err)
+	t.Setenv("HOME", filepath.Join(parent, "home"))
+	t.Setenv("TMPDIR", filepath.Join(parent, "tmp"))
+	f.write("../tools/bin/main.py", `"..", "../..", "/tmp", "../tmp", "../home", "~/notes.txt", "../tools", "../lib", "`+parent+`"`)
+	f.write("../lib/u.py", "1")
+	edit := func(text string) {
+		for _, dir := range []string{"..", "../other", "../tmp", "../home", "../tools"} {
+			f.write(dir+"/x.py", text)
+		}
+	}
+	edit("1")
+	f.run(All, nil)
+	edit("2")
+	f.wantResume("", "")
+	f.write("../lib/u.py", "2")
+	f.wantResume(both, `u.py" was modified`)
+}
