@@ -17,7 +17,8 @@ from ._imports import is_installed
 _MAX_SOURCE_BYTES = 1 << 20
 # A call whose result is discarded may be a setting, unless it is known to be none. These names count even among actions.
 _CONFIGURES = re.compile(r"(set|use|configure|enable|disable|register|switch)($|_|[A-Z])|(update|rc|rcdefaults|seterrcall|setbufsize)$")
-_ACTION = re.compile(r"(im|safe_)?(p?print|write|save|show|plot|draw|dump|display|export|(down|up)load|assert|check|validate|raise|to_|run|exit)"
+_ACTION = re.compile(r"(im|safe_)?(p?print|write|save|show|plot|draw|dump|display|export|(down|up)load|assert|check|validate)"
+                     r"|raise|to_|run|exit"
                      r"|(log(_(metric|param|artifact)s?)?|debug|info|warn(ing)?|error|exception|critical|success|s?echo|sleep|wait|main"
                      r"|mkdir|remove|copy|move|open|close|flush|loads?|load_dotenv|urlretrieve|get|post|put|clear_output|empty_cache)$")
 _MODULES_OF_ACTIONS = re.compile(r"(numpy|pandas|matplotlib\.pyplot|pylab|seaborn|cv2|torch\.nn|sklearn\.(metrics|tree))\.")

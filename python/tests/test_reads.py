@@ -136,10 +136,10 @@ def test_one_cache_for_own_and_shared_files(cache):
         write(name, "1")
     run = resumer(lambda item: (load(item + ".in") + load("unit" + ".in"), os.urandom(8)), "ab")
     run()
-    write("b.in", "2")
-    assert run() == (["11", "21"], "b")
     write("unit.in", "3")
-    assert run() == (["13", "23"], "ab")
+    assert run() == (["13", "13"], "ab")
+    write("b.in", "2")
+    assert run() == (["13", "23"], "b")
 
 
 def test_cached_file_of_another_item():
