@@ -22,11 +22,11 @@ func (t *clusterTarget) noteLateOutput() {
 	if !t.workerFlags.enabled || t.workerFlags.feed { // a program makes many requests
 		return
 	}
-	lost := "prints or writes"
+	lost, gone := "prints or writes", "; files written for one request are gone in the next"
 	if !t.uploadsFiles() {
-		lost = "prints or writes to {out}"
+		lost, gone = "prints or writes to {out}", ""
 	}
-	t.UI.Hintf("what a worker %s after its last reply is lost: flush stdout and close files before each reply", lost)
+	t.UI.Hintf("what a worker %s after its last reply is lost: flush stdout and close files before each reply%s", lost, gone)
 }
 
 // printLate prints the late output, once the workers have ended.

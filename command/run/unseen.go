@@ -64,9 +64,7 @@ func (r *Runner) startJournal() error {
 			}
 		}
 	}
-	if u := r.sender(); u != nil {
-		plan.Returned = func(name string) bool { return u.receiver != nil && u.receiver.Returned(name) }
-	}
+	plan.OnCopies = r.sender() != nil
 	if i := slices.IndexFunc(earlier.Files, func(name []byte) bool { return sees(string(name)) }); i >= 0 {
 		plan.Changed = fmt.Sprintf("earlier tasks did not see %q", earlier.Files[i])
 	}
@@ -130,8 +128,11 @@ func (r *Runner) previewTree() *project.Tree {
 	return u.tree
 }
 
-// recordUnseen adds to the conditions what the tasks of this run lack.
+// recordUnseen adds to the conditions what the tasks of this run lack, and has the journal learn what they return.
 func (t *uploads) recordUnseen() {
+	if t.journal != nil {
+		t.tree.OnReturn = t.journal.NoteReturn
+	}
 	t.updateConditions(func(c *conditions) {
 		c.Rules = append(c.Rules, t.tree.RulesDigest())
 		for _, name := range t.tree.Unseen() {

@@ -47,5 +47,24 @@ func (t *uploads) describeView() string {
 	} else if len(t.tasks) > 1 {
 		line += ", not each other's files"
 	}
-	return line + "; ~ is the node's"
+	return line + "; " + t.describeOutside()
+}
+
+// describeOutside says what tasks see of the rest of this machine.
+func (t *uploads) describeOutside() string {
+	text := "nothing outside this directory"
+	sent, hasItems, copies := t.tree.Outside()
+	if sent {
+		text = "nothing else outside this directory"
+	}
+	if root := t.tree.WorkTree(); root != "" {
+		text += " (-project " + root + " sends the repository)"
+	}
+	if hasItems {
+		text += ", even beside the items"
+	}
+	if copies {
+		text += "; items that are links arrive as copies"
+	}
+	return text + "; ~ is the node's"
 }

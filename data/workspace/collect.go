@@ -190,6 +190,8 @@ func (c *comparison) visitDir(p string, now state, known bool) (bool, error) {
 		delete(c.missing, p)
 	} else if c.markStale(p); sheaf.IsCache(path.Base(p)) {
 		return false, nil
+	} else if c.lasting && len(c.keptDirs)+len(c.newDirs) < maxKeptDirs && !strings.Contains("/"+p, "/"+workdir.ReservedPrefix) {
+		c.newDirs = append(c.newDirs, newDir{p, now.mode})
 	}
 	if err := c.compareDir(p, now, known, true); err != nil {
 		return false, err

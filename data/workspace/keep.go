@@ -2,6 +2,7 @@ package workspace
 
 import (
 	"context"
+	"errors"
 	"io/fs"
 	"path"
 	"slices"
@@ -17,10 +18,39 @@ const maxKeptExamples = 3
 // maxAddedDirs bounds the directories that each collection checks for keptPaths.
 const maxAddedDirs = 32
 
+// maxKeptDirs bounds the directories that a process keeps from its partitions, since it may create some for each.
+const maxKeptDirs = 256
+
+// newDir is a directory that a process has created for a partition.
+type newDir struct {
+	path string
+	mode uint32
+}
+
+// keepNewDirs creates the new directories again, empty, unless they were in one that only their partition had.
+func (t *Tree) keepNewDirs() error {
+	dirs := t.newDirs
+	t.newDirs = nil
+	for _, d := range dirs {
+		if _, known := t.placed[d.path]; known || !t.isDir(path.Dir(d.path)) {
+			continue
+		}
+		if err := errors.Join(t.openDir(path.Dir(d.path)), t.at(d.path).Mkdir(dirMode), t.record(t.placed, d.path, true)); err != nil {
+			return err
+		}
+		e := t.placed[d.path]
+		e.mode = d.mode
+		t.placed[d.path], t.keptDirs[d.path] = e, true
+		t.watcher.add(d.path, t.at(d.path), e.kind())
+	}
+	return nil
+}
+
 // Keep makes the changes so far last as long as the tree, for a process that serves many partitions. The files that it has written or
 // deleted are neither collected nor restored, whatever happens to them later. Directories remain, and new files in them are collected.
 func (t *Tree) Keep(ctx context.Context) error {
 	defer t.root.Forget()
+	t.lasting = true
 	for _, p := range t.createdAbove() {
 		t.keptAbove[p] = true
 	}

@@ -38,6 +38,8 @@ type Tree struct {
 	kept, keptDirs, keptAbove map[string]bool
 	keptExamples              [][]byte
 	addedDirs                 []string // those of keptDirs that the process has created
+	lasting                   bool     // Keep was called
+	newDirs                   []newDir // that Reset creates again, parents first
 }
 
 // treeEntry is an entry as the task finds it.
@@ -297,5 +299,5 @@ func (t *Tree) Reset() error {
 		t.bytes -= e.bytes
 	}
 	t.own, t.stale = map[string]treeEntry{}, map[string]bool{}
-	return t.settle()
+	return errors.Join(t.keepNewDirs(), t.settle())
 }

@@ -40,10 +40,37 @@ var historySteps = []string{
 	`echo mine | tee -a data/b.txt >> data/b.log`,
 }
 
+// meanwhile defines a function that runs a command for the items a and b, and resumes it twice. On the cluster, the user makes a change
+// while b runs, and may send a signal. The result must be that of a change after the run.
+const meanwhile = `meanwhile() ( set -m; mkdir $1; cd $1; change=$2 signal=$3; args=("$4" -j 1 -env SIGNALS -resume --)
+	args+=('case {} in */b*) ` + gate + `;; esac; echo {}; '"$5"); shift 5; rm -f $SIGNALS/*
+	mkdir -p s/a s/b in ref big; echo old | tee s/{a,b}/{1,2} {in,big}/{a,b}{.txt,.meta,_1.p} ref/{1,2}.r c.ini big/{1..70} > /dev/null
+	echo 'cat c.ini' > conf.sh; [ $# != 0 ] || touch $SIGNALS/go
+	agent run "$@" "${args[@]}" > $SIGNALS/out & await '[ -e $SIGNALS/started -a -s $SIGNALS/out ]'
+	[ $# != 0 ] || wait; eval "$change"; [ $# = 0 -o $signal = none ] || { kill -$signal $!; wait; }; touch $SIGNALS/go; wait
+	agent run "$@" "${args[@]}" 2> $SIGNALS/err > $SIGNALS/out; grep -o 'other file changed.*' $SIGNALS/err || cat $SIGNALS/out
+	agent run "$@" "${args[@]}" 2>&1 | grep -o '. to run' )
+`
+
+// changes have what the user does meanwhile, the items, and the command.
+var changes = [][3]string{
+	{`echo new | tee s/a/3 > s/b/3`, `s/*/`, `cat {}/*`},
+	{`rm s/?/2`, `s/*/`, `cat {}/[0-9] | tee {}/all`},
+	{`echo new | tee s/a/1 > s/b/1`, `s/*/`, `cat {}/[0-9]; ln -sfn ../../ref {}/ref`},
+	{`echo new > ref/3.r`, `in/*.txt`, `cat ref/*.r`},
+	{`echo new | tee in/a_2.p > in/b_2.p`, `in/*.txt`, `cat {.}_*.p`},
+	{`echo new | tee big/a_2.p > big/b_2.p`, `big/*.txt`, `cat {.}_*.p`},
+	{`echo new | tee in/a.meta > in/b.meta`, `in/*.txt`, `cat {.}.meta | tee {.}.out`},
+	{`rm in/?.meta`, `in/*.txt`, `cat {.}.meta || true`},
+	{`echo new > c.ini`, `in/*.txt`, `sh conf.sh`},
+	{`echo new > in/a.2.txt`, `in/*.txt`, `cat {}`},
+	{`true`, `s/*/`, `mkdir -p {}/d; echo 1 > {}/d/new; ln -sfn ../../ref {}/ref`},
+}
+
 // testHistories is testDifferential for several commands in one directory.
 func (s *site) testHistories(t *testing.T) {
 	const length = 4
-	for i := range harness.Scale((len(historySteps)+1)/2, 10*len(historySteps)) {
+	for i := range harness.Scale(max((len(historySteps)+1)/2, len(changes)), 10*len(historySteps)) {
 		seed := *firstSeed + i
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
@@ -55,6 +82,11 @@ func (s *site) testHistories(t *testing.T) {
 					n = r.IntN(len(historySteps))
 				}
 				script += strings.ReplaceAll(historySteps[n%len(historySteps)], "STEP", fmt.Sprint(step)) + " || echo failed\n"
+			}
+			script += meanwhile
+			for n, signal := range []string{"none", []string{"KILL", "INT"}[(seed+seed/len(changes))%2]} {
+				c := changes[seed%len(changes)]
+				script += fmt.Sprintf("meanwhile ../m%d '%s' %s '%s' '%s' ON \n", n, c[0], signal, c[1], c[2])
 			}
 			script += `cd ..; rm -rf home work/.git; find . -printf '%p %y %m %l\n' | sort; find . -type f -exec cksum {} + | sort`
 			want, stderr := s.shell(t, s.newDir(t, s.home), strings.ReplaceAll(script, " ON ", " "))

@@ -56,6 +56,7 @@ func TestWithoutRoot(t *testing.T) {
 	s := newSite(t, nobody)
 	t.Run("differential", s.testDifferential)
 	t.Run("histories", s.testHistories)
+	t.Run("notices", s.testNotices)
 	t.Run("scenarios", s.testScenarios)
 }
 

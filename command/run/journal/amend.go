@@ -135,15 +135,17 @@ func (j *Journal) skipNew(found []string, listed map[uint64]bool, usesOut bool) 
 	return skipped
 }
 
-// changedDuringRun reports whether a file was last written while this command ran. Some programs set the modification time of their
-// output, and chmod sets the change time.
+// changedDuringRun reports whether a file was last written while this command ran, and maybe by a task. Some programs set the
+// modification time of their output, and chmod sets the change time.
 func (h *history) changedDuringRun(path string) bool {
 	info, err := os.Stat(path)
 	if err != nil {
 		return false
 	}
 	_, changed := inodeState(info)
-	return slices.ContainsFunc(h.Runs, func(p period) bool { return p.has(changed) || p.has(info.ModTime().UnixNano()) })
+	return slices.ContainsFunc(h.Runs, func(p period) bool {
+		return (p.has(changed) || p.has(info.ModTime().UnixNano())) && (!h.copies.runs[p.Start] || h.copies.returnedAt(path) != 0)
+	})
 }
 
 func (p period) has(t int64) bool { return p.Start < t && t <= p.End }

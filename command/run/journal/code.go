@@ -74,22 +74,23 @@ func (j *Journal) scanCode() (change string) {
 		f := &codeFile{Path: path, Role: roles[path], Generated: old.Generated}
 		f.Stamp = files.read(old.Stamp, f.Role == roleSource || f.Role == roleProgram)
 		j.code = append(j.code, f)
+		byUser := j.copies.byUser(h.Runs, path, files.changed)
 		switch mayBeOutput := f.Role == roleSource || f.Role == roleData || f.Role == roleListed; {
 		case h.file == nil, (f.Role == roleData || f.Role == roleListed) && f.Generated:
-		case old.Written && (old.Stamp == stamp{} || old.Stamp.Content == f.Stamp.Content):
+		case old.Written && !byUser && (old.Stamp == stamp{} || old.Stamp.Content == f.Stamp.Content):
 			ignored.add(path)
 		case old.Path != "" && old.Stamp.Content == f.Stamp.Content:
 		case mayBeOutput && h.changedDuringRun(path) && (old.Path == "" || f.Role == roleSource && (f.Generated || origins.explain(path))):
 			f.Generated = true
 		case f.Role == roleListed && old.Path == "" && origins.has(path): // it was an item
-		case f.Role == roleListed && (!j.opts.EarlierOnCopies || old.Path == "") && h.Runs[len(h.Runs)-1].has(files.changed):
+		case f.Role == roleListed && !byUser && h.Runs[len(h.Runs)-1].has(files.changed):
 			ignored.add(path)
 		case old.Path != "":
 			changes = append(changes, strconv.Quote(path)+" was modified")
 		case f.Role != roleSource || files.changed > h.Runs[len(h.Runs)-1].Start: // an older file was an item, or beyond the limits
 			changes = append(changes, strconv.Quote(path)+" is new")
 		}
-		if (f.Role == roleData || f.Role == roleListed && j.plan.Returned != nil) && !f.Generated {
+		if (f.Role == roleData || f.Role == roleListed && j.plan.OnCopies) && !f.Generated {
 			j.watched = append(j.watched, f)
 		} else if f.Role == roleSource || f.Role == roleProgram {
 			sources[path] = files
@@ -144,7 +145,7 @@ func (j *Journal) scanCode() (change string) {
 
 // mayHaveWritten reports whether a change of a file during this run may be that of a task. Otherwise it is the user's.
 func (j *Journal) mayHaveWritten(path string) bool {
-	return j.plan.Returned == nil || j.plan.Returned(path)
+	return !j.plan.OnCopies || j.copies.returnedAt(path) > j.started
 }
 
 // watchCode notes the data files that have changed since the run began, such as a log that the command names. When the run has ended, it

@@ -28,6 +28,7 @@ const (
 	kindOthers  // otherFiles
 	kindWritten // writtenFiles
 	kindPaths   // otherPaths; it replaces an earlier one
+	kindReturns // returns
 )
 
 var (
@@ -185,6 +186,16 @@ func (*codeCheck) kind() byte { return kindCheck }
 
 func (*otherFiles) kind() byte { return kindOthers }
 
+func (*returns) kind() byte { return kindReturns }
+
+func (r *returns) fields(c *codec) {
+	list(c, &r.Runs, c.int)
+	list(c, &r.Files, func(f *returnedFile) {
+		c.hash(&f.Key)
+		c.int(&f.Changed)
+	})
+}
+
 func (*otherPaths) kind() byte { return kindPaths }
 
 func (p *otherPaths) fields(c *codec) { list(c, (*[]string)(p), c.string) }
@@ -332,6 +343,8 @@ func decodeEntry(body []byte) entry {
 		e = new(otherFiles)
 	case kindPaths:
 		e = new(otherPaths)
+	case kindReturns:
+		e = new(returns)
 	case kindWritten:
 		e = new(writtenFiles)
 	default:

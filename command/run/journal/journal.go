@@ -94,6 +94,11 @@ type Journal struct {
 	otherPaths, deletedOthers otherPaths // those that exist at the start, and those that are gone
 	earlierRuns               []period
 
+	copies       *copies
+	returnedDirs map[string]bool // those that NoteReturn has noted
+	submitted    submission
+	overtaken    examples // items whose tasks have succeeded with files that the user has changed since
+
 	outdatedAll   bool   // see Outdated
 	seeksProducts bool   // there may be some that are not recorded
 	killed        period // the earlier run, if it did not end
@@ -113,6 +118,7 @@ type history struct {
 	others      otherFiles
 	otherPaths  otherPaths
 	written     map[int64]*writtenFiles // by run
+	copies      *copies
 
 	successes, checked int      // all, and those that are known to have run with unchanged source files
 	edited             []string // the source files that changed during the run
@@ -123,6 +129,8 @@ type history struct {
 // Open reads the journal in a directory, which the caller has locked. The part of it that is corrupt is discarded with a warning.
 func Open(dir string, opts Options) (*Journal, error) {
 	j := &Journal{opts: opts, dir: dir, existed: map[namedKey]bool{}, stdout: stdoutStore{limit: maxStdoutBytes}}
+	j.copies, j.returnedDirs = new(copies), map[string]bool{}
+	j.earlier.copies = j.copies
 	path := filepath.Join(dir, journalFile)
 	switch err := j.earlier.load(path); {
 	case err == nil, errors.Is(err, fs.ErrNotExist):
@@ -174,6 +182,8 @@ func (h *history) load(path string) error {
 				h.otherPaths = *e
 			case *writtenFiles:
 				h.written[e.Run] = e
+			case *returns:
+				h.copies.add(e)
 			case *endTime:
 				end, h.ended = int64(*e), true
 			}
@@ -235,8 +245,12 @@ func (j *Journal) record(units []int32, outputs []string, stdout func(io.Writer)
 	for _, unit := range units {
 		for i, end := j.plan.Range(int(unit)); i < end; i++ {
 			files := statFiles(j.plan.Paths(i), j.plan.Files)
+			if j.plan.OnCopies && j.changedSinceSubmission(i, files.files) {
+				j.overtaken.add(j.label(j.plan.Name(i)))
+				return
+			}
 			modified := j.plan.Files && (files.changed > j.started || files.stamp.Visible == 0 && isGone(j.plan.Name(i)))
-			if j.written.edits = j.written.edits || modified; modified && files.stamp.Visible != 0 {
+			if j.written.edits = j.written.edits || modified; modified && files.stamp.Visible != 0 && !j.plan.OnCopies {
 				j.noteChanged(i, &files)
 			}
 			s.Members = append(s.Members, member{Name: j.plan.Name(i), Repeat: j.repeats[int32(i)], Modified: modified, Modes: files.modes,

@@ -14,12 +14,12 @@ type dirChanges struct {
 	count int                 // of the paths; no items are added beyond maxOthers
 }
 
-// noteChanged notes an item that changed during the run, unless its task has returned it, or the command shows that it writes there.
+// noteChanged notes an item that changed during the run, unless the command shows that it writes there.
 func (j *Journal) noteChanged(item int, files *fileSet) {
 	s, targets := j.named.search, j.targets(item)
 	name := s.clean(j.plan.Name(item))
 	if !isDir(name) {
-		if _, isTarget := targets[name]; !isTarget && !j.editsItems && !j.wasReturned(name) {
+		if _, isTarget := targets[name]; !isTarget && !j.editsItems {
 			j.modified.add(j.plan.Name(item))
 		}
 		return
@@ -38,16 +38,12 @@ func (j *Journal) noteChanged(item int, files *fileSet) {
 		path := s.clean(f.path)
 		inside := strings.TrimPrefix(path, name+string(filepath.Separator))
 		_, isTarget := targets[path]
-		if _, afterCd := targets[inside]; isTarget || afterCd || j.wasReturned(path) {
+		if _, afterCd := targets[inside]; isTarget || afterCd {
 			continue
 		}
 		key := strings.ReplaceAll("/"+inside, "/"+filepath.Base(name)+".", "/{}.")
 		d.files[key], d.count = append(d.files[key], path), d.count+1
 	}
-}
-
-func (j *Journal) wasReturned(path string) bool {
-	return j.plan.Returned != nil && j.plan.Returned(path)
 }
 
 // NoteModified tells which finished items changed during their run. Nobody knows whether their tasks did that, or read an older version.
@@ -63,8 +59,9 @@ func (j *Journal) NoteModified() {
 	}
 	notes := j.modified.appendTo(nil, "%s changed during the run; if not by their tasks, touch them and use -resume", "finished item")
 	notes = files.appendTo(notes, "%s in finished items changed during the run; if not by their tasks, touch them and use -resume", "file")
+	notes = j.overtaken.appendTo(notes, "files of %s changed after the submission; -resume repeats their tasks", "item")
 	for _, note := range notes {
 		j.opts.Notify(note)
 	}
-	j.modified, j.dirChanges = examples{}, dirChanges{}
+	j.modified, j.overtaken, j.dirChanges = examples{}, examples{}, dirChanges{}
 }

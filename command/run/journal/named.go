@@ -17,10 +17,11 @@ const maxReread = 64
 // namedSet is what a glob of Plan.Named stands for.
 type namedSet struct {
 	fileSet
-	several bool  // it is a directory or has wildcards, so its files are not read
-	stale   bool  // tasks may have changed it since it was listed
-	count   int64 // of its files
-	entries int   // that were visited, other than items
+	all     []setFile // files, also if there are several
+	several bool      // it is a directory or has wildcards, so its files are not read
+	stale   bool      // tasks may have changed it since it was listed
+	count   int64     // of its files
+	entries int       // that were visited, other than items
 }
 
 // namedFinder expands the globs of Plan.Named.
@@ -54,7 +55,7 @@ func (n *namedFinder) find(glob string) namedSet {
 	} else if len(files) > 0 {
 		s.fileSet = statFiles(files, false)
 	}
-	s.count = int64(len(s.files))
+	s.all, s.count = s.files, int64(len(s.files))
 	for _, f := range s.files {
 		n.search.markCompared(f.path)
 	}
@@ -195,7 +196,8 @@ func (j *Journal) stampNamed(item int) (named []namedFile) {
 
 // hasSameNamed compares the files that the command derives from an item with their state after its task, and refreshes their stamps.
 // Tasks of the same list may share a file. But if the item was unlisted meanwhile, another task has replaced its result.
-func (r *revision) hasSameNamed(m *member, item int, unlisted bool) bool {
+func (r *revision) hasSameNamed(m *member, item int, earlier *success) bool {
+	unlisted := earlier.Unlisted
 	if path, ok := r.dependents[item]; ok {
 		r.derived.add(path)
 		return false
@@ -220,12 +222,13 @@ func (r *revision) hasSameNamed(m *member, item int, unlisted bool) bool {
 		s := r.named.find(glob)
 		now := s.read(old.Stamp)
 		mayShare := !unlisted || s.several && r.plan.Files || targets[r.named.search.clean(unescape(glob))]
+		byUser := now.Content != old.Stamp.Content && r.hasUserChange(glob, s.all, earlier.Run)
 		switch {
 		case now.Content == old.Stamp.Content && old.Edited:
 			r.shared.add(unescape(glob))
 		case now.Content == old.Stamp.Content, s.entries > maxListed:
-		case old.Written && m.Modified: // an output is not worth modifying the item twice
-		case old.Written && mayShare && s.count >= old.Count &&
+		case old.Written && m.Modified && (!byUser || !s.several): // an output is not worth modifying the item twice
+		case old.Written && mayShare && !byUser && s.count >= old.Count &&
 			slices.ContainsFunc(r.earlier.Runs, func(p period) bool { return p.has(s.changed) }):
 			r.shared.add(unescape(glob)) // later tasks wrote to it too, as to a log
 		case isDir(unescape(glob)):

@@ -105,13 +105,15 @@ func (r *revision) listOtherPaths() *otherPaths {
 // forgetDeletedOthers drops the files that have disappeared during this run, since tasks may have deleted them.
 func (j *Journal) forgetDeletedOthers() {
 	before := len(j.otherPaths)
-	if paths := slices.DeleteFunc(j.otherPaths, isGone); len(paths) < before {
+	if paths := slices.DeleteFunc(j.otherPaths, func(path string) bool {
+		return isGone(path) && j.mayHaveWritten(path)
+	}); len(paths) < before {
 		paths = append(paths, j.deletedOthers...)
 		j.append(&paths)
 	}
 }
 
-// findChangedOthers notes which of the other files have changed or disappeared since tasks could first read them, outside a run.
+// findChangedOthers notes which of the other files have changed or disappeared since tasks could first read them, not by tasks.
 // No search finds all that a program reads, so only the user can tell whether they matter.
 func (j *Journal) findChangedOthers() {
 	s, h := j.named.search, &j.earlier
@@ -131,7 +133,8 @@ func (j *Journal) findChangedOthers() {
 			continue
 		}
 		_, changed := inodeState(info)
-		if changed > since && !slices.ContainsFunc(h.Runs, func(p period) bool { return p.has(changed) }) && isInput(path) &&
+		inRun := slices.ContainsFunc(h.Runs, func(p period) bool { return p.has(changed) })
+		if changed > since && (!inRun || j.byUser(path, changed)) && isInput(path) &&
 			!os.SameFile(info, stdin) && (info.Size() > 0 || time.Since(time.Unix(0, changed)) > pipelineStart) {
 			s.changed[s.realPath(path)] = path
 		}

@@ -99,7 +99,7 @@ func (j *Journal) newProduct(path string) (p product, ok bool) {
 	if err != nil {
 		return p, false
 	}
-	if _, changed := inodeState(info); changed <= j.started && !j.killed.has(changed) {
+	if _, changed := inodeState(info); changed <= j.started && !j.killed.has(changed) || j.byUser(path, changed) {
 		return p, false
 	}
 	if !info.Mode().IsRegular() {

@@ -179,7 +179,7 @@ func (r *revision) isUnchanged(s *success, m *member, item int) bool {
 	if m.otherModes = r.plan.Files && files.modes != m.Modes; m.otherModes && !m.Modified { // not worth modifying it twice
 		return false
 	}
-	return m.isConsumed() || r.hasSameNamed(m, item, s.Unlisted) && r.hasProducts(m)
+	return m.isConsumed() || r.hasSameNamed(m, item, s) && r.hasProducts(m)
 }
 
 // stillCounts reports whether a success counts for its unchanged members. Nobody knows which part of a task's stdout and outputs belongs

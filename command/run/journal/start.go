@@ -49,8 +49,8 @@ type Plan struct {
 
 	// Changed, unless it is "", is a reason besides the code why finished items no longer count.
 	Changed string
-	// Returned reports whether a task of this run has written a file. It is nil if tasks work in place, so that nobody knows.
-	Returned func(path string) bool
+	// OnCopies says that tasks work on copies, and that NoteReturn is called for all that they change.
+	OnCopies bool
 
 	Files    bool // the items are files or directories, and their names are their paths
 	Groups   bool // the units are groups
@@ -102,7 +102,7 @@ func (j *Journal) label(name string) string {
 func (j *Journal) Start(plan Plan) error {
 	j.plan, j.states, j.printed = plan, make([]State, plan.Items), j.earlier.stdoutBytes > 0
 	j.earlierRuns = j.earlier.Runs
-	r := revision{Journal: j, products: j.earlier.loadProducts()}
+	r := revision{Journal: j, products: j.earlier.loadProducts(), userChanges: map[string]int64{}}
 	r.indexItems()
 	if err := r.skipUnknown(); err != nil {
 		return err
@@ -138,7 +138,9 @@ func (j *Journal) Start(plan Plan) error {
 		j.outputs = nil
 	}
 	if j.file != nil {
-		j.findExisting()
+		if j.findExisting(); plan.OnCopies {
+			j.noteSubmission()
+		}
 		j.stopHeartbeat = j.heartbeat()
 	}
 	return nil
@@ -162,6 +164,7 @@ type revision struct {
 	products                     map[string][]product // by item
 	dependents                   map[int]string       // by item: a file of it that an earlier command will write
 	keptMembers, keptEdits       int                  // finished items, and those of them that their tasks have changed
+	userChanges                  map[string]int64     // by large glob; see hasUserChange
 	voided                       map[uint64]bool      // hashes of the outputs of void successes
 }
 
@@ -322,6 +325,7 @@ func (r *revision) write() (err error) {
 		_, _ = r.out.WriteString(magic) // Flush returns the error
 	}
 	r.put(&next)
+	r.carryReturns(next.Runs)
 	var chunk names
 	for i := range r.plan.Items {
 		if r.states[i] != Skipped {

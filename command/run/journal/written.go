@@ -89,7 +89,7 @@ func (j *Journal) findWritten(p period, compared map[string]bool) *writtenFiles 
 		if slices.Contains(s.appended, path) || s.roles[path] == roleProgram {
 			return
 		}
-		if files := statFiles([]string{path}, false); p.has(files.changed) && isInput(path) {
+		if files := statFiles([]string{path}, false); p.has(files.changed) && isInput(path) && !j.byUser(path, files.changed) {
 			w.Files = append(w.Files, writtenFile{Path: path, Visible: files.stamp.Visible})
 		}
 	})

@@ -1,11 +1,13 @@
 package preset
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"unicode"
 
@@ -27,6 +29,8 @@ const (
 var (
 	// scriptHeader is the pattern of PEP 723.
 	scriptHeader = regexp.MustCompile(`(?m)^# /// script\n(#( .*)?\n)+# ///$`)
+	// findLinks matches the setting of uv that lists directories of packages.
+	findLinks = regexp.MustCompile(`(?m)^\s*(?:pip\.)?find-links\s*=\s*\[[^\]]*`)
 	// lockedSource matches a package of uv.lock, with the kind and location of its source.
 	lockedSource = regexp.MustCompile(`(?m)^name = "(.*)"\n(?:version = .*\n)?source = \{ (\w+) = "(.*?)"`)
 )
@@ -49,11 +53,30 @@ func Python(dir string, command []string) (*Preset, error) {
 		err = sheaf.Invalid.New("found no uv.lock, no requirements.txt, and no script with a `# /// script` header in the command").
 			WithHint("to list the packages of your environment, run: pip freeze > requirements.txt")
 	}
+	if err == nil && !slices.ContainsFunc(p.Files, func(f File) bool { return f.Path == "uv.lock" }) { // that has the locations
+		err = p.addFindLinks()
+	}
 	if err != nil {
 		return nil, err
 	}
 	p.script = uvSettings + p.script + activate
 	return p, p.addOptional(".python-version", "uv.toml")
+}
+
+// addFindLinks adds the directories of packages that the settings of uv name, and the file that has those.
+func (p *Preset) addFindLinks() error {
+	name := "uv.toml"
+	if !exists(filepath.Join(p.dir, name)) {
+		name = "pyproject.toml"
+	}
+	text, _ := p.read(name) // neither has to exist
+	lists := findLinks.FindAllString(comment.ReplaceAllString(text, ""), -1)
+	for _, quoted := range quotedString.FindAllString(strings.Join(lists, "\n"), -1) {
+		if err := cmp.Or(p.addOptional(name), p.addRequirement(".", "-f "+quoted)); err != nil {
+			return fmt.Errorf("find-links of %s: %w", filepath.Join(p.dir, name), err)
+		}
+	}
+	return nil
 }
 
 func exists(name string) bool {

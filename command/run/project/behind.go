@@ -101,6 +101,9 @@ func (w *walker) noteIgnored(p string, info fs.FileInfo) {
 	group, name := cmp.Or(w.groups[path.Dir(p)], p), w.local(p)
 	switch {
 	case info.IsDir() && isToolDir(name):
+		if !slices.Contains(toolDirs, info.Name()) && !hasMarker(name, environmentMarkers) { // only its tag says that it is a cache
+			w.noteBehind(p, group, info)
+		}
 	case info.IsDir() && !isSecret(name, info):
 		w.ignoredDirs, w.groups[p] = append(w.ignoredDirs, p), group
 	case !info.IsDir() && (w.history.hasPath(p) || w.history.wasRenamed(p, info)) && !w.rules.forbids(name, false):
@@ -152,6 +155,7 @@ func (t *Tree) IsUnseenWork(name string, f Returned) bool {
 
 // NoteResult notes a file that a task has returned through {out}.
 func (t *Tree) NoteResult(name string) {
+	t.OnReturn(name, true)
 	if info, err := os.Lstat(name); err == nil && !info.IsDir() {
 		t.history.add(t.path(name), info, 0)
 	}

@@ -308,10 +308,12 @@ func (r *Receiver) Move(task Task, files []Returned) error {
 				r.rewritten.add(f.Path)
 			}
 		}
+		written := t.local(cmp.Or(f.destination, f.Path))
+		t.OnReturn(written, false)
 		if err := t.replace(f); err != nil {
 			return fmt.Errorf("move %q into place: %w", f.Path, err)
 		}
-		if f.isDir() {
+		if t.OnReturn(written, true); f.isDir() {
 			continue
 		}
 		if r.InTurn && r.passedOn.count == 0 && t.mentions.namesDir(path.Dir(f.Path)) {

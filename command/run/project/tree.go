@@ -41,6 +41,8 @@ type entry struct {
 // then AddSiblings, then Files.
 type Tree struct {
 	Umask fs.FileMode // of the tasks
+	// OnReturn is called before a file of this machine is replaced for a task, and with moved after that or a deletion.
+	OnReturn func(name string, moved bool)
 
 	workDir  string // absolute, without links
 	typedDir string // the same as the shell spells it
@@ -85,7 +87,7 @@ type Tree struct {
 
 // New returns an empty tree for the working directory. history may be nil.
 func New(history *History) (*Tree, error) {
-	t := &Tree{Umask: usualUmask, started: time.Now(), history: history,
+	t := &Tree{Umask: usualUmask, started: time.Now(), history: history, OnReturn: func(string, bool) {},
 		entries: map[string]entry{}, omitted: map[string]bool{}, parents: map[string]bool{},
 		dirs: map[string]bool{}, targets: map[string]bool{}, outside: map[string]bool{}, repeated: map[Author]bool{},
 		siblings: map[string]map[string][]string{}, realDirs: map[string]string{}, named: map[string]bool{},

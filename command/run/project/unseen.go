@@ -92,12 +92,28 @@ func (t *Tree) RulesDigest() string {
 	return fmt.Sprintf("%x", xxh3.HashString(text))
 }
 
-// Returned reports whether a task of this run has returned a file.
-func (r *Receiver) Returned(name string) bool {
-	p := r.tree.path(name)
-	target, _ := filepath.EvalSymlinks(r.tree.local(p)) // "" if it is gone
-	return slices.ContainsFunc([]string{p, target, r.tree.literalPath(target)}, func(key string) bool {
-		_, ok := r.origins[xxh3.HashString128(key)]
-		return ok
-	})
+// Outside reports whether anything outside the working directory travels, whether an item does, and whether one is a link that arrives as
+// a copy.
+func (t *Tree) Outside() (sent, items, copies bool) {
+	for p, e := range t.entries {
+		isItem := e.layer == Own && t.omitted[p]
+		sent, items = sent || levelsUp(p) > 0, items || isItem && levelsUp(p) > 0
+		copies = copies || isItem && e.followed && t.linkText(p, e) == ""
+	}
+	return sent, items, copies
+}
+
+// WorkTree returns the path of the root of the Git work tree, if that is above the working directory and no project. A home is none.
+func (t *Tree) WorkTree() string {
+	home, _ := os.UserHomeDir() // "" is no directory
+	for p, up := ".", 0; up < t.depth() && t.local(p) != home; p, up = path.Join(p, ".."), up+1 {
+		if !hasMarker(t.local(p), []string{".git"}) {
+			continue
+		}
+		if up > 0 && !slices.Contains(t.roots, p) {
+			return p
+		}
+		break
+	}
+	return ""
 }

@@ -1,0 +1,28 @@
+package remote
+
+import "testing"
+
+// testNotices checks what a run says about the files that tasks lack, and what a worker keeps.
+func (s *site) testNotices(t *testing.T) {
+	const view = `r() { remote "$@" -- true {} 2>&1 | grep -o 'nothing .*outside.*\|ignored files: [^;]*'; }; `
+	for _, c := range []struct{ name, script, want string }{
+		{"repository", view + `git init -q --template=; mkdir -p a/b; cd a/b; touch i; r i; r i -project ../..`,
+			"nothing outside this directory (-project ../.. sends the repository); ~ is the node's\n" +
+				"nothing outside this directory; ~ is the node's\n"},
+		{"items elsewhere", view + `touch ../i; r ../i; ln -s ../i l; r l`,
+			"nothing else outside this directory, even beside the items; ~ is the node's\n" +
+				"nothing outside this directory; items that are links arrive as copies; ~ is the node's\n"},
+		{"tagged", view + `mkdir c .mypy_cache; touch i {c,.mypy_cache}/CACHEDIR.TAG; r i | grep ignored; r i -with c | grep -c ignored`,
+			"ignored files: \"c\"\n0\n"},
+		{"directory of a worker", worker + `echo 3 > c
+			sed -i 's,do cp "[^"]*" "[^"]*",do [ "$made" ] || mkdir -p res/in; made=1; ls res/in; cp $(field items) res/in/,' w
+			remote a b c -j 1 -worker -- sh w; cat res/in/*`, "1\n2\n3\n"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			if got, stderr := s.shell(t, s.newDir(t, s.home), c.script); got != c.want {
+				t.Errorf("got\n%s\nwant\n%s\nstderr:\n%s", got, c.want, stderr)
+			}
+		})
+	}
+}
