@@ -175,8 +175,12 @@ class _Run:
             self.keys.append(key if seen[key] == 1 else key + b"%d" % seen[key])
         del seen
         if stale := self.store.watch([function, list(self.survey.values.values()), self.survey.literals()], self.stamps.known):
-            show("stderr", f"warning: files that the function names have changed, but finished items do not run again: {short(stale)}\n"
+            show("stderr", "warning: files that the function names, or whose directory it names, have changed, "
+                           f"but finished items do not run again: {short(stale)}\n"
                            "if it reads them, change the key of resume, or name them in with_\n")
+        if lost := self.store.lost(finished if self.items.count is None else self.keys):
+            show("stderr", f"warning: files that resumed items have written to have changed, so their part may be missing: {short(lost)}\n"
+                           "to run all items again, change the key of resume\n")
         if self.items.count is None:  # the workers compare the content
             if gone:
                 show("stderr", "items whose outputs are changed or gone run again\n")

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import collections.abc
+import contextlib
 import functools
 import hashlib
 import itertools
@@ -11,7 +13,7 @@ import re
 import shlex
 import stat
 import sys
-from types import FrameType
+from types import CodeType, FrameType, FunctionType, MethodType, ModuleType, SimpleNamespace
 from typing import Any, Callable, Iterator
 
 # A version is empty for a missing file, and else its stamp, unless it begins with one of these.
@@ -35,7 +37,7 @@ _MAX_REPEATED = 100
 _MAX_REMEMBERED_PATHS = 100_000
 _MAX_ABSENT_VARIABLES = 1000
 _MAX_COMMAND_LENGTH = 128 << 10  # of one argument
-_SQLITE_PAGE_BYTES = 512  # divides the size of every database
+SQLITE_PAGE_BYTES = 512  # divides the size of every database
 _COMMANDS = {"subprocess.Popen": 1, "os.system": 0, "os.posix_spawn": 1, "os.spawn": 2}  # with the place of the arguments
 _TEMPORARY = "tempfile.mkstemp", "tempfile.mkdtemp"
 _EVENTS = frozenset(["open", "os.listdir", "os.scandir", "sqlite3.connect", "os.rename", "os.remove", *_COMMANDS, *_TEMPORARY])
@@ -48,6 +50,9 @@ _SYSTEM = "/dev", "/proc", "/sys", "/etc", "/usr", "/lib", "/run/user", "/System
 _OF_TOOLS = ".cache", ".aws", ".azure", ".config/gcloud", ".docker", ".kube", ".netrc", ".ssh"
 _CACHED_FUNCTION: Any = type(functools.lru_cache(maxsize=1)(len))
 _MAX_ITEM_PARTS = 100  # that are searched for the names of files
+# The search for caches: the objects that it visits, the members of a collection that it follows, and those that it compares.
+_MAX_VISITED, _MAX_FOLLOWED, _MAX_COMPARED = 500, 16, 256
+_COLLECTIONS = dict, list, set, collections.deque
 
 
 def stamp(path: str | bytes) -> str:
@@ -59,7 +64,7 @@ def stamp(path: str | bytes) -> str:
     if stat.S_ISDIR(info.st_mode):
         return "directory"
     # An open SQLite database has its latest changes in another file. Readers leave an empty one.
-    log = stamp(os.path.realpath(os.fsdecode(path)) + "-wal") if info.st_size and not info.st_size % _SQLITE_PAGE_BYTES else ""
+    log = stamp(os.path.realpath(os.fsdecode(path)) + "-wal") if info.st_size and not info.st_size % SQLITE_PAGE_BYTES else ""
     return f"{info.st_size} {info.st_mtime_ns}" + ("" if log.startswith("0 ") else log)
 
 
@@ -139,6 +144,66 @@ def _is_derived(name: str, item: object) -> bool:
     return False
 
 
+def _is_users(space: dict[str, Any]) -> bool:
+    """Judges a module by its variables."""
+    path = str(space.get("__file__") or os.__file__)
+    return space.get("__name__") == "__main__" or "-packages" not in path and not path.startswith(os.path.dirname(os.__file__) + os.sep)
+
+
+def _names(code: CodeType) -> list[str]:
+    return [*code.co_names, *(name for inner in code.co_consts if isinstance(inner, CodeType) for name in _names(inner))]
+
+
+def _holders(function: object) -> list[Any]:
+    """Returns the collections, variables and caches in which a function may keep something for later calls."""
+    import gc
+    found: list[Any] = []
+    todo: list[Any] = [function]
+    seen = {id(function)}
+    for value in itertools.islice(todo, _MAX_VISITED):  # it grows
+        kind = type(value)
+        parts: list[Any] = []
+        if kind is FunctionType:
+            parts = [*(value.__closure__ or ()), value.__defaults__, value.__kwdefaults__, vars(value)]
+            if _is_users(space := value.__globals__):
+                found.append(space)
+                parts += [space.get(name, sys.modules.get(name)) for name in _names(value.__code__)]
+        elif issubclass(kind, (*_COLLECTIONS, tuple)):
+            found += [] if issubclass(kind, tuple) else [value]
+            parts = list(itertools.islice(dict.values(value) if issubclass(kind, dict) else value, _MAX_FOLLOWED))
+        elif kind is _CACHED_FUNCTION:
+            parts = [inner := value.__wrapped__]
+            if type(inner) is not FunctionType or inner.__globals__.get(inner.__code__.co_name) is not value:  # else it is a place
+                found.append(value)
+        elif kind.__name__ == "cell" or kind in (functools.partial, MethodType, staticmethod, classmethod, property):
+            found += [value] if kind.__name__ == "cell" else []
+            parts = gc.get_referents(value)
+        elif kind is ModuleType:
+            if _is_users(space := vars(value)):
+                found.append(space)
+                parts = [member for name, member in space.items() if not name.startswith("__")]
+        elif (cls := value if issubclass(kind, type) else kind) is SimpleNamespace or issubclass(kind, collections.abc.MutableMapping) \
+                or _is_users(getattr(sys.modules.get(cls.__module__), "__dict__", {"__name__": "__main__"})):
+            found.append(space := getattr(value, "__dict__", {}))
+            parts = [*space.values(), *cls.__mro__]
+        for part in parts:
+            if id(part) not in seen and not isinstance(part, (str, bytes, int, float, type(None))):
+                seen.add(id(part))
+                todo.append(part)
+    return list({id(holder): holder for holder in found}.values())
+
+
+def _contents(holder: Any) -> object:
+    """Returns what changes when one of `_holders` gets a member."""
+    if type(holder) is _CACHED_FUNCTION:  # it counts a miss before the read, so the Watcher compares it between calls
+        return None
+    try:
+        members = holder.values() if hasattr(holder, "values") else holder if isinstance(holder, _COLLECTIONS) else [holder.cell_contents]
+        return len(members), *map(id, itertools.islice(members if isinstance(members, set) else reversed(members), _MAX_COMPARED))
+    except (RuntimeError, TypeError, ValueError):  # a thread is changing it, it has no order, or the cell is empty
+        return None
+
+
 class _Wrapper:
     """Stands for a function of os. Like that, it does not become a method in a class, and is pickled by its name."""
 
@@ -205,6 +270,7 @@ class Watcher:
     of a place are common to all calls as soon as one succeeds without passing it. That includes those of imports and of __init__.
     A function with a cache of functools is a place too, whose files are common after a hit. Where a call reads several files at one
     place, later ones may pass it for only some, so those that are not named after the item are common at once.
+    So are all files of a call that, after reading one, changes a collection or a variable that outlasts it.
     """
 
     def __init__(self, scratch: str, in_place: bool, compare: bool) -> None:
@@ -220,7 +286,12 @@ class Watcher:
         self._exposed: dict[str, str] = {}  # the stamps of the files that it may read or write: the end of the call shows which
         self._temporary: set[str] = set()
         self._passed: dict[Any, set[tuple[str, str]]] = {}  # the files of each place
+        self._before: list[object] | None = None  # the contents of the holders at its first read
         # Of all calls:
+        self.function: object = None
+        self._holders: list[Any] = []
+        self._misses = 0  # of the caches among them
+        self._readers = 0  # the calls that have read a file
         self.variables: dict[str, bool] = {}  # of the environment, with whether each was missing
         self._places: dict[Any, dict[tuple[str, str], str]] = {}
         self._common: set[tuple[str, str]] = set()
@@ -307,6 +378,12 @@ class Watcher:
                 if kind == LIVE or self._compare:
                     self._read[key] = version(path, kind) if kind in CHECKS else self._version(path, kind, info.st_size, info.st_mtime_ns)
         if self._compare:
+            if self._before is None and self.function is not None and kind not in CHECKS:
+                self._before, self._readers = [], self._readers + 1
+                if not self._readers & (self._readers - 1):  # ever more rarely, since calls mostly create their caches early
+                    with contextlib.suppress(Exception):  # objects of the user may raise anything
+                        self._holders = _holders(self.function)
+                self._before = list(map(_contents, self._holders))
             place = []
             frame: FrameType | None = caller
             while frame:
@@ -345,7 +422,10 @@ class Watcher:
             elif old == kind:
                 written.setdefault(name, APPENDED)
         own = {key: old for key, old in own.items() if key[0] not in written and not (key[0] + os.sep).startswith(temporary)}
-        shared: set[tuple[str, str]] = set()
+        before, self._before = self._before, None
+        misses, self._misses = self._misses, sum(cache.cache_info().misses for cache in self._holders if type(cache) is _CACHED_FUNCTION)
+        keeps = before is not None and (misses != self._misses or before != list(map(_contents, self._holders)))
+        shared = {(name, old) for (name, kind), old in own.items() if keeps and kind not in CHECKS}
         for place, keys in passed.copy().items():
             if len(kept := self._places.setdefault(place, {})) < _MAX_FILES_OF_A_PLACE:
                 kept.update((key, own[key]) for key in keys.copy() if key in own)

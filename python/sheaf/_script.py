@@ -27,6 +27,11 @@ _EXEMPT = re.compile(r"(sys|os|sheaf|multiprocessing|tqdm|numpy\.(seterr|set_pri
                      r"|sklearn\.set_config|torch\.(set_default_dtype|multiprocessing))\b")
 _EXEMPT_CALLS = re.compile(r"(asyncio|atexit|bisect|concurrent|decimal\.setcontext|faulthandler|gc|heapq|importlib|logging|pathlib|random"
                            r"|shutil|signal|subprocess|threading|time|traceback|tracemalloc|warnings)\b")
+# What `with` enters may be a setting, unless it is copied or a resource. So is what `as` names, unless it looks like a setting.
+_COPIED_CONTEXTS = re.compile(r"numpy\.(errstate|printoptions)|pandas\.option_context|sklearn\.config_context|decimal\.localcontext")
+_RESOURCES = re.compile(r"(contextlib|tempfile|filelock|rich|socket)\.|.*(open|connect(ion)?|lock|semaphore|file|pool|executor|session"
+                        r"|client|cluster|writer|progress_?bar|timer|profiler?|start_run)$", re.IGNORECASE)
+_SETTING_CONTEXTS = re.compile(r".*\.\w*(context|config|state|options|mode|limits)\w*$", re.IGNORECASE)
 # Calls that change a table of a package. The methods are those of lists, sets and dictionaries.
 _EDITS_TABLE = re.compile(r"\w+\..+\.(append|extend|insert|remove|add|discard|update|setdefault)$")
 _FUNCTIONS = ast.FunctionDef, ast.AsyncFunctionDef
@@ -70,6 +75,7 @@ class Statement(NamedTuple):
     steps: list[tuple[bool, Any]]  # from there: whether it is an item, and the key or the attribute
     assigns: bool  # and so can be copied
     names: set[str]  # that a function has if it does the same
+    end: int = 0  # the last line of a `with`, whose effect ends there
 
 
 class _Program:
@@ -98,7 +104,7 @@ class _Program:
                 for scope in [_METHOD] if node in methods else [_MAIN] if block.module == _MAIN else [block.module, _IMPORTED]:
                     self._callees[scope, getattr(node, "name")] += runs
         own = {module.partition(".")[0] for module in self._origins}
-        found = (_statement(block, target, self._origins[block.module], assigns, isinstance(node, ast.Expr))
+        found = (_statement(block, target, self._origins[block.module], assigns, node)
                  for block in self.blocks for node in block.nodes for target, assigns in _targets(node))
         self.statements = [statement for statement in found if statement and statement.origin.partition(".")[0] not in own]
 
@@ -166,6 +172,8 @@ def _progress(program: _Program, running: tuple[tuple[str, str, int], ...]) -> l
     by_import = {block.module: program.reach([block], lines) for block in tops if block.module != _MAIN}
 
     def runners(statement: Statement) -> tuple[str, ...] | None:
+        if statement.end and not statement.line <= lines.get(statement.block, 0) <= statement.end:
+            return None
         if statement.line > lines.get(statement.block, statement.line):
             return None
         return () if statement.block in by_script else tuple(name for name in by_import if statement.block in by_import[name]) or None
@@ -195,23 +203,28 @@ def _targets(node: ast.AST) -> Iterator[tuple[ast.expr, bool]]:
     if isinstance(node, (ast.Assign, ast.AugAssign, ast.AnnAssign)):
         for target in node.targets if isinstance(node, ast.Assign) else [node.target]:
             yield from ((part, True) for part in getattr(target, "elts", [target]) if not isinstance(part, ast.Name))
+    if isinstance(node, ast.With):
+        yield from ((item.context_expr.func, False) for item in node.items if isinstance(item.context_expr, ast.Call))
     for call in [node.value] if isinstance(node, ast.Expr) and isinstance(node.value, ast.Call) else getattr(node, "decorator_list", []):
         while isinstance(call, ast.Call):
             call = call.func
         yield call, False
 
 
-def _may_configure(full: str, discards: bool) -> bool:
+def _may_configure(full: str, target: ast.expr, parent: ast.AST) -> bool:
     """Judges a call by its full name. That of a decorator has a result, so it must look like a setting."""
     name = full.rpartition(".")[2]
     if _EXEMPT_CALLS.match(full):
         return False
+    if isinstance(parent, ast.With):
+        named = any(item.optional_vars and getattr(item.context_expr, "func", None) is target for item in parent.items)
+        return not (_COPIED_CONTEXTS.match(full) or _RESOURCES.match(full) or named and not _SETTING_CONTEXTS.match(full))
     if _CONFIGURES.match(name) or _EDITS_TABLE.match(full):
         return True
-    return discards and not _ACTION.match(name) and not _MODULES_OF_ACTIONS.match(full)
+    return isinstance(parent, ast.Expr) and not _ACTION.match(name) and not _MODULES_OF_ACTIONS.match(full)
 
 
-def _statement(block: _Block, target: ast.expr, origins: dict[str, str], assigns: bool, discards: bool) -> Statement | None:
+def _statement(block: _Block, target: ast.expr, origins: dict[str, str], assigns: bool, parent: ast.AST) -> Statement | None:
     node: Any = target
     copied = assigns
     steps: list[tuple[bool, Any]] = []
@@ -227,7 +240,8 @@ def _statement(block: _Block, target: ast.expr, origins: dict[str, str], assigns
         return None
     attributes = [name for item, name in steps if not item]
     names = [*origins[node.id].split("."), *attributes]
-    if _EXEMPT.match(full := ".".join(names)) or not assigns and not _may_configure(full, discards):
+    if _EXEMPT.match(full := ".".join(names)) or not assigns and not _may_configure(full, target, parent):
         return None
     common = any(hasattr(kind, names[-1]) for kind in (list, set, dict))  # any function may append to something
-    return Statement(block, target.lineno, ast.unparse(target), origins[node.id], steps, copied, set([node.id, *attributes][-1 - common:]))
+    return Statement(block, target.lineno, ast.unparse(target), origins[node.id], steps, copied, set([node.id, *attributes][-1 - common:]),
+                     (parent.end_lineno or 0) if isinstance(parent, ast.With) else 0)

@@ -2,6 +2,7 @@
 
 import contextlib
 import functools
+import gc
 import glob
 import importlib.util
 import inspect
@@ -367,7 +368,7 @@ class Survey:
         elif kind is _worker.CACHED_FUNCTION:
             self._visit(function := value.__wrapped__)
             if (type(function) is _worker.FUNCTION and value.cache_info().currsize
-                    and is_own(_module_of(function)) and _worker.is_importable(value) and _takes_nothing(function)):
+                    and is_own(_module_of(function)) and _worker.is_importable(value) and _has_plain_result(value)):
                 self.owners[f"{value.__module__}:{value.__qualname__}"] = value
         elif str(kind.__module__).startswith(("random", "numpy.random")) and not _worker.global_generator(value):
             self._generators += [value] if any(base.__name__ in _GENERATORS for base in kind.__mro__) else []
@@ -477,9 +478,9 @@ def _module_of(function: types.FunctionType) -> types.ModuleType | None:
     return sys.modules.get(function.__globals__.get("__name__", ""))
 
 
-def _takes_nothing(function: types.FunctionType) -> bool:
-    code = function.__code__
-    return not (code.co_argcount or code.co_kwonlyargcount or code.co_flags & (inspect.CO_VARARGS | inspect.CO_VARKEYWORDS))
+def _has_plain_result(cached: object) -> bool:
+    """Reports whether a cache of functools holds the result of a call without arguments, so that asking for it runs nothing."""
+    return any(type(part) is dict and () in part for part in gc.get_referents(cached))
 
 
 def _changes(module: Any, settings: Any) -> object:

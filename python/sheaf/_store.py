@@ -12,7 +12,7 @@ from collections.abc import Container, Iterable
 
 from ._errors import SheafError
 from ._imports import content
-from ._reads import APPENDED, CHECKS, CONTENT, LIVE, kind_of, stamp, version
+from ._reads import APPENDED, CHECKS, CONTENT, LIVE, SQLITE_PAGE_BYTES, kind_of, stamp, version
 from ._resume import digest, named_files, tree
 from ._worker import Record
 
@@ -24,6 +24,12 @@ _MAX_SEARCHED_BYTES = 64 << 10
 # The entries of a directory of the function that are compared.
 _MAX_WALKED_ENTRIES = 10_000
 _NO_SETTINGS = b"none"
+# Of the earlier part of a shared file, this much is compared at each end.
+_MARKED_BYTES = 4096
+_LOST = "lost"  # the mark of a shared file that has changed between runs. No later run brings back what it had.
+# The items with the files that they append to or that others write too, and with the databases that have changed during a run.
+_SHARERS = f"""SELECT key, path FROM writes WHERE stamp IS NULL OR stamp = '' UNION
+    SELECT key, path FROM reads WHERE version LIKE '{LIVE}%' AND path IN (SELECT path FROM reads WHERE version IS NULL)"""
 
 _TABLES = (
     "results (key, code, payload, stdout, stderr)",  # an index of random keys would be rewritten by every commit, so it is kept in memory
@@ -33,6 +39,7 @@ _TABLES = (
     "reads (key, path, version)",  # without a key, all items depend on it; without a version, calls write it
     "writes (key, path, stamp, run)",  # without a stamp, others write it too; with an empty one, it only has to exist
     "ended (path, stamp)",  # the files that some calls write and others read, at the end of the last run
+    "shared (path PRIMARY KEY, mark)",  # see _mark. One of _SHARERS that has no row only has to exist.
     "parts (name PRIMARY KEY, digest)",  # of the code, to tell what has changed
     "named (path PRIMARY KEY, stamp)",  # by the function; without a stamp, calls write it or are seen to read it
 )
@@ -69,6 +76,7 @@ class Store:
         self._common: set[tuple[str, str | None]] = set()  # the rows of `reads` without a key that this run has committed
         self._local_version = functools.lru_cache(_MAX_WALKED_ENTRIES)(version)
         self._run = time.time_ns()
+        self._appended: set[str] = set()  # in this run
         self._first = True  # nothing has been put yet
         self._db = db = sqlite3.connect(path, timeout=_LOCK_SECONDS, check_same_thread=False)
         with db:
@@ -98,6 +106,9 @@ class Store:
                 db.execute("DELETE FROM results WHERE gone(key)")
             for table in "files", "edited", "reads", "writes":
                 db.execute(f"DELETE FROM {table} WHERE key NOT IN (SELECT key FROM results)")
+            db.execute(f"DELETE FROM shared WHERE path NOT IN (SELECT path FROM ({_SHARERS}))")
+            marks = db.execute(f"SELECT DISTINCT path, mark FROM ({_SHARERS}) LEFT JOIN shared USING (path)").fetchall()
+            db.executemany("REPLACE INTO shared VALUES (?, ?)", [(name, _LOST) for name, mark in marks if not _has_kept(name, mark)])
         os.utime(path)
         self.rows: dict[bytes, int] = dict(db.execute("SELECT key, rowid FROM results WHERE code = ?", (code,)))  # of earlier runs
 
@@ -170,6 +181,16 @@ class Store:
                             if _is_within(path, roots) and stamp(path) != old and not _is_within(path, self._item_paths))
         return sorted(set(stale) - set(self.changed))
 
+    def lost(self, keys: Iterable[bytes]) -> list[str]:
+        """Returns the shared files that may lack what these items have written to them."""
+        rows = self._db.execute(f"SELECT key, path FROM ({_SHARERS}) JOIN shared USING (path) WHERE mark = ?", (_LOST,)).fetchall()
+        resumed = self.rows.keys() & keys if rows else set()
+        return self._shown(os.fsdecode(path) for key, path in rows if key in resumed or key is None and resumed)
+
+    def _remember(self, path: bytes, mark: str) -> None:
+        self._db.execute("INSERT INTO shared VALUES (?1, ?2) ON CONFLICT (path) DO UPDATE SET mark = ?2 WHERE mark != ?3",
+                         (path, mark, _LOST))
+
     def _forget(self, paths: Iterable[str]) -> None:
         self._db.executemany("UPDATE named SET stamp = '' WHERE path = ?", ([os.fsencode(path)] for path in paths))
 
@@ -190,6 +211,8 @@ class Store:
         """Keeps the records of a batch, and empties imported. After Ctrl-C in here, the next call makes up for what all items share."""
         common: set[tuple[str, str | None]] = set()
         with self._db:
+            if self._first:  # calls are changing these files, and the run may be killed before close
+                self._db.execute("DELETE FROM shared WHERE mark NOT IN ('', ?)", (_LOST,))
             for key, record, paths, edited in outcomes:
                 own, outputs = self._take_reads(record.reads, paths, common) if record.reads else ([], [])
                 if key is None:
@@ -205,6 +228,10 @@ class Store:
                         if now := stamp(path):  # else it has stayed on its node. Calls of any run may share a log.
                             row = ("", 0) if how == APPENDED else (now, self._run)
                             self._db.execute("INSERT INTO writes VALUES (?, ?, ?, ?)", (key, os.fsencode(path), *row))
+                            if how == APPENDED and path not in self._appended:
+                                self._appended.add(path)
+                                if (mark := _mark(os.fsencode(path))).startswith(CONTENT):
+                                    self._remember(os.fsencode(path), mark)
             self._insert_reads(None, common - self._common)
             self._db.executemany("INSERT OR IGNORE INTO imported VALUES (?, ?)",
                                  ((os.fsencode(name), imported[name] or self._imported(name)) for name in imported))
@@ -257,6 +284,30 @@ class Store:
             self._db.create_function("shared", 3, lambda key, path, old: _differs(path, old) and (
                 key not in self.rows or not keys or key in present()))
             self._db.execute("UPDATE writes SET stamp = NULL WHERE stamp NOT NULL AND shared(key, path, stamp)")
+            for path, in self._db.execute(f"SELECT DISTINCT path FROM ({_SHARERS})").fetchall():
+                self._remember(path, _mark(path))
+
+
+def _mark(path: bytes, size: int = -1) -> str:
+    """Returns the size and a digest of a file or of its beginning, or nothing if there is no file.
+
+    What may be a database has its stamp instead: closing it would release the locks of this process.
+    """
+    with contextlib.suppress(OSError):
+        if os.path.isfile(path):
+            if size < 0 and (size := os.path.getsize(path)) and not size % SQLITE_PAGE_BYTES:
+                return stamp(path)
+            with open(path, "rb") as file:
+                head = file.read(count := min(size, _MARKED_BYTES))
+                file.seek(size - count)
+                return f"{CONTENT}{size} {digest(head + file.read(count)).hex()}"
+    return ""
+
+
+def _has_kept(path: bytes, mark: str | None) -> bool:
+    if mark is None or mark.startswith(CONTENT + "0 "):
+        return os.path.exists(path)
+    return not mark or mark == (_mark(path, int(mark[1:].split()[0])) if mark.startswith(CONTENT) else stamp(path))
 
 
 def _differs(path: bytes, old: str) -> bool:

@@ -465,7 +465,7 @@ class Worker:
                 os.chdir(self.cwd)
             value = item if isinstance(item, str) else pickle.loads(item)
             if self.task["resume"]:
-                self.watcher.value = value
+                self.watcher.value, self.watcher.function = value, self.function
             value = self.function(value)
         except BaseException as error:
             if os.getpid() != self.pid:  # a child of os.fork must not go on with the batch

@@ -139,7 +139,54 @@ def test_one_cache_for_own_and_shared_files(cache):
     write("unit.in", "3")
     assert run() == (["13", "13"], "ab")
     write("b.in", "2")
-    assert run() == (["13", "23"], "b")
+    assert run() == (["13", "23"], "ab")  # the cache may have given it to others
+
+
+@pytest.mark.parametrize("items", ["range(4)", "[(0, 1), (1, 2), (2, 3), (3, 4)]"])
+def test_sliding_window_over_a_dictionary(items):
+    script = f"""
+        import sheaf
+        cache = {{}}
+        def load(i):
+            if i not in cache:
+                cache[i] = int(open(f"{{i}}.in").read())
+            return cache[i]
+        def work(item):
+            first, second = item if isinstance(item, tuple) else (item, item + 1)
+            return load(second) - load(first)
+        print(*sheaf.map(work, {items}, resume="v1", jobs=1))
+        """
+    for i in range(5):
+        write(f"{i}.in", str(10 * i))
+    assert run_script(script) == "10 10 10 10\n"
+    write("2.in", "25")
+    assert run_script(script) == "10 15 5 10\n"
+
+
+def test_shared_outputs_that_are_reset(capsys):
+    def work(item):
+        for name in "rows", "log", "gone":
+            with open(name + ".txt", "a") as file:
+                file.write(item)
+        execute("INSERT INTO t VALUES (1)")
+
+    def execute(statements):
+        with contextlib.closing(sqlite3.connect("out" + ".db")) as db:
+            db.executescript(statements)
+
+    def warned(items, key="v1"):
+        list(sheaf.map(work, items, resume=key, jobs=1))
+        return capsys.readouterr().err.partition("may be missing: ")[2].partition("\n")[0]
+
+    execute("CREATE TABLE t (a)")
+    assert warned("ab") == ""
+    write("log.txt", "ab and more")
+    assert warned("abc") == ""
+    write("rows.txt", "header")
+    os.remove("gone.txt")
+    execute("DELETE FROM t")
+    assert warned("abc") == warned("abc") == "['gone.txt', 'out.db', 'rows.txt']"
+    assert warned("d") == warned("abc", "v2") == ""
 
 
 def test_cached_file_of_another_item():

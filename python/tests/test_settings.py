@@ -111,3 +111,29 @@ def test_any_discarded_call_may_be_a_setting():
         list(sheaf.map(lambda x: bool([calendar, csv, json, loader, logging, random, shutil, sqlite3, time, warnings]), [0]))
         """)[1] == ["main.py:3: calendar.setfirstweekday", "main.py:4: sqlite3.register_adapter", "main.py:5: csv.register_dialect",
                     "main.py:6: loader.Safe.add_constructor", "main.py:7: loader.tweak"]
+
+
+def test_with_around_the_map():
+    write("site-packages/ctx.py", "from contextlib import nullcontext\nno_grad = ended = Lock = Store = nullcontext")
+    assert run("""\
+        import ctx, numpy, tempfile
+        with ctx.ended():
+            pass
+        with ctx.no_grad(), ctx.Lock(), ctx.Store() as store, tempfile.TemporaryDirectory(), numpy.errstate(all="raise"):
+            print(*sheaf.map(lambda x: ctx and tempfile and numpy.geterr()["over"], [0]))
+        list(sheaf.map(lambda x: bool(ctx), [0]))
+        """) == ("raise\n", ["main.py:5: ctx.no_grad"])
+
+
+def test_cached_function_with_defaults():
+    write("conf.py", """
+        import functools
+        @functools.lru_cache
+        def settings(name="app"): return {"scale": 1}
+        @functools.cache
+        def other(name="never"): print(name)
+        def work(x): return settings()["scale"] if x else other("x")
+        """)
+    stdout, stderr = start_script("import conf, sheaf; conf.settings()['scale'] = 5; conf.other('a'); list(sheaf.map(conf.work, [1]))"
+                                  ).communicate()
+    assert (stdout, re.findall(r"warning: (\S+) does not have", stderr)) == ("a\n", ["conf.settings()"])
