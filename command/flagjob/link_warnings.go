@@ -25,6 +25,8 @@ var treePrograms = map[string]treeProgram{
 	"ls":    {regexp.MustCompile(` -\w*l`), regexp.MustCompile(` -\w*[LHd]| --dereference`), "-L", false},
 	"cp":    {regexp.MustCompile(` -\w*[rRa]| --(recursive|archive)`), regexp.MustCompile(` -\w*[LH]| --dereference`), "-L", true},
 	"rsync": {regexp.MustCompile(``), regexp.MustCompile(` -\w*[Lk]| --copy-(dir|unsafe-)?links`), "-L", true},
+	"grep":  {regexp.MustCompile(` -[a-zA-Z]*r| --recursive`), regexp.MustCompile(` -[a-zA-Z]*R| --dereference`), "-R", false},
+	"rg":    {regexp.MustCompile(``), regexp.MustCompile(` -[a-zA-Z]*L| --(follow|version)`), "-L", false},
 	"tar": {regexp.MustCompile(`(^ | -)[a-zA-Z]*[cru]| --(create|append|update)`),
 		regexp.MustCompile(`(^ | -)[a-zA-Z]*h| --dereference| -C| --directory`), "-h", false},
 }
@@ -47,8 +49,16 @@ func linkWarnings(job *sheaf.Job, t *sheaf.Task) (warnings []string) {
 			continue
 		}
 		moved := false // to another directory
+		piped := map[*syntax.Stmt]bool{}
 		syntax.Walk(file, func(n syntax.Node) bool {
-			call, ok := n.(*syntax.CallExpr)
+			if pipe, ok := n.(*syntax.BinaryCmd); ok && (pipe.Op == syntax.Pipe || pipe.Op == syntax.PipeAll) {
+				piped[pipe.Y] = true
+			}
+			stmt, ok := n.(*syntax.Stmt)
+			if !ok {
+				return true
+			}
+			call, ok := stmt.Cmd.(*syntax.CallExpr)
 			if !ok || len(call.Args) == 0 {
 				return true
 			}
@@ -58,6 +68,9 @@ func linkWarnings(job *sheaf.Job, t *sheaf.Task) (warnings []string) {
 			}
 			name := path.Base(args[0])
 			moved = moved || name == "cd" || name == "pushd"
+			if name == "rg" && (piped[stmt] || slices.ContainsFunc(stmt.Redirs, isInput)) {
+				return true
+			}
 			if p, ok := treePrograms[name]; ok {
 				if link := p.unfollowed(name, args[1:], links, !moved); link != "" {
 					warnings = append(warnings, fmt.Sprintf("job %q: %s does not see the files in %q, which is a symbolic link\n"+
@@ -70,6 +83,8 @@ func linkWarnings(job *sheaf.Job, t *sheaf.Task) (warnings []string) {
 	slices.Sort(warnings)
 	return slices.Compact(warnings)
 }
+
+func isInput(r *syntax.Redirect) bool { return strings.HasPrefix(r.Op.String(), "<") }
 
 // unfollowed returns the first of links that a call reads without following it, or "". In the working directory, "." contains them all.
 func (p treeProgram) unfollowed(program string, args, links []string, inWorkDir bool) string {
@@ -88,8 +103,15 @@ func (p treeProgram) unfollowed(program string, args, links []string, inWorkDir 
 			args = []string{"."}
 		}
 	}
+	searches := program == "grep" || program == "rg" // they follow the links that they are given
+	if searches {
+		args = slices.DeleteFunc(args, func(arg string) bool { return strings.HasPrefix(arg, "-") })
+		if args = args[min(1, len(args)):]; len(args) == 0 { // the first is the pattern
+			args = []string{"."}
+		}
+	}
 	for _, arg := range args {
-		if name := strings.TrimPrefix(arg, "./"); slices.Contains(links, name) {
+		if name := strings.TrimPrefix(arg, "./"); slices.Contains(links, name) && !searches {
 			return name
 		}
 		if (arg == "." || arg == "./") && inWorkDir && program != "ls" {

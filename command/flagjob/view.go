@@ -184,6 +184,14 @@ func (b *Builder) HintUnseen(jobs []*sheaf.Job) {
 	if len(lines) > 0 {
 		b.UI.Hintf("%s; to send one, %s", strings.Join(lines, "\n"), remedy)
 	}
+	if slices.ContainsFunc(jobs, splitsInput) {
+		b.UI.Hintf("a task sees only its own files of a split input; for others, match them too and use group_by, or add a broadcast input")
+	}
+}
+
+func splitsInput(job *sheaf.Job) bool {
+	return job.Split != nil && (job.Split.Glob != "" || job.Split.Combine != nil) &&
+		slices.ContainsFunc(job.Inputs, func(in sheaf.Input) bool { return !in.Broadcast })
 }
 
 // listUnseen lists a few names, each with a note, and counts the others. Those that programs read without being told to come first.

@@ -85,13 +85,27 @@ func TestHintUnseen(t *testing.T) {
 	}
 }
 
+func TestHintSplit(t *testing.T) {
+	dir := t.TempDir()
+	for _, broadcast := range []bool{false, true} {
+		var stderr strings.Builder
+		b, job := &Builder{UI: &output.UI{Stderr: &stderr}}, shellJob(dir, "a", "true")
+		job.Split, job.Inputs[0].Broadcast = &sheaf.Split{Glob: "*.txt"}, broadcast
+		attach(t, b, dir, job)
+		if b.HintUnseen([]*sheaf.Job{job}); strings.Contains(stderr.String(), "only its own files") == broadcast {
+			t.Errorf("broadcast %v: got %q", broadcast, &stderr)
+		}
+	}
+}
+
 func TestLinkWarnings(t *testing.T) {
 	for want, scripts := range [][]string{
 		{"find -L in -type f", "find in/ -type f", "find x -name in", "cp -rL in x", "cp -r x res", "cp -r in/. x", "tar chf x in",
 			"du -sL in", "tar xf x -C res", "tar -cf x -C in .", "rsync -aL in x", "rsync -a x res", "ls in",
-			"cd in; find . -type f", "echo find in"},
+			"cd in; find . -type f", "echo find in", "grep -r x in", "grep -r . in", "grep -R x .", "grep x", `grep -r "$x" "$y"`,
+			"rg x in", "rg -L x", "cat y | rg x | wc", "rg x <y"},
 		{"find in -type f | wc -l", `n=$(find "./in")`, "find . -name x", "find -type f", "cp -r in x", "cp -a res x", "tar cf x in",
-			"tar -czf x res", "du -sh in", "rsync -a in x", "ls -l in"},
+			"tar -czf x res", "du -sh in", "rsync -a in x", "ls -l in", "grep -r x . || true", "grep -rn x", "rg x >y", "rg -i x ./ | wc"},
 	} {
 		for _, script := range scripts {
 			job := shellJob("/", "a", script)

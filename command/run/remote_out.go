@@ -13,6 +13,12 @@ func (t *uploads) placeRemoteOut() {
 	if !t.command.UsesOut() {
 		return
 	}
+	defer func() {
+		if t.localOut == "" && t.command.ClimbsFromOut() {
+			t.UI.Warnf("files that tasks write above -o %q come back to the working directory, not to the parent of -o\n"+
+				"use an -o below the working directory, with no link on the way to it", t.outputFlags.dir)
+		}
+	}()
 	out := path.Clean(t.tree.Relative(t.outputFlags.dir))
 	if out == "." || !filepath.IsLocal(out) {
 		return

@@ -36,6 +36,7 @@ func (r *Runner) guardReplaced() (warn func()) {
 		r.out.IsResult = r.journal.WrittenEarlier
 	}
 	command := strings.Join(r.command.Typed(), " ")
+	r.out.UsesStem = strings.Contains(command, "{out.}")
 	if r.out.KeepReplaced = noClobber.MatchString(command) || testsOutFirst(command); r.out.KeepReplaced {
 		r.UI.Warnf("{out} is always a new path, so tests such as -e and flags such as -n and --backup do not see the files in %q\n"+
 			"an existing file with other content is moved aside, with a warning; to skip finished items, use -resume", r.outputFlags.dir)
@@ -45,9 +46,29 @@ func (r *Runner) guardReplaced() (warn func()) {
 			r.UI.Hintf("replaced %s in -o, such as %q; tasks do not see the earlier files, because {out} starts empty",
 				output.Count(count, "existing file"), example)
 		}
+		if count, example := r.out.LostLinks(); count > 0 {
+			r.UI.Hintf("replaced %s in -o, such as %q; tasks do not see links there, so their targets are unchanged",
+				output.Count(count, "link"), example)
+		}
 		for _, dir := range outdir.Replaced(r.outputFlags.dir) {
 			r.UI.Warnf("outputs have replaced other files of the same name, which are kept in %q\n"+
 				"they may be the only copies: move them to where you want them", dir)
 		}
+	}
+}
+
+// noteLeft reports the earlier files at the {out} of tasks, which a shell loop would have seen or removed.
+func (r *Runner) noteLeft() {
+	if r.out == nil {
+		return
+	}
+	count, example := r.out.Left()
+	files := output.Count(count, "earlier file")
+	if count == outdir.MaxLeft {
+		files = "at least " + files
+	}
+	if count > 0 {
+		r.UI.Hintf("tasks did not see %s at their {out}, such as %q, because {out} starts empty\n"+
+			"such files remain; to read or remove them, name their real path", files, example)
 	}
 }

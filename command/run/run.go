@@ -226,6 +226,7 @@ func (r *Runner) execute(ctx context.Context) (err error) {
 	r.hiddenPath.warn(r.UI)
 	if ctx.Err() == nil { // otherwise the collector may still use the journal
 		r.journal.WarnOldTargets()
+		r.noteLeft()
 	}
 	warnShared()
 	return c.finish(ctx, err)

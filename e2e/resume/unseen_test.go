@@ -53,6 +53,18 @@ func TestUnseenFiles(t *testing.T) {
 		"test -s":        {line: guarded(`[[ -s {} && -s {out}.x ]]`) + kept, stdout: "mine\n"},
 		"test -nt":       {line: guarded(`[ {out} -nt {} ]`) + kept, stdout: "mine\n"},
 		"test of result": {line: guarded(`cp {} {out}; [ -s {out} ]`), want: "replaced 1 existing file", absent: "warning"},
+
+		"earlier step": {line: `agent run 'c/*' -o o -- 'cp {} {out}/m'; agent run 'c/*' -o o -- ls {out}/`,
+			want: `did not see 2 earlier files at their {out}, such as "o/a/m"`},
+		"leftover": {line: `mkdir -p o/b; touch o/b/{p,q} o/bb o/z; agent run 'c/*' -o o -- 'rm -rf {out}; mkdir {out}; cp {} {out}/p'`,
+			want: `did not see 1 earlier file at their {out}, such as "o/b/q"`},
+		"sibling":        {line: `mkdir o; touch o/a.ckpt o/b_001; ` + copying, want: "did not see 2 earlier files"},
+		"batches":        {line: `mkdir o; touch o/z; agent run 'c/*' -n 2 -o o -- cp {} {out}`, want: "did not see 1 earlier file "},
+		"own results":    {line: copying + copying, absent: "did not see"},
+		"reported once":  {line: `mkdir o; touch o/a.ckpt; { ` + copying + `} 2>/dev/null; ` + copying, absent: "did not see"},
+		"written beside": {line: `mkdir o; touch o/z; agent run 'c/*' -o o -- 'cp {} {out}; cp {} o/{/}.log'`, absent: "did not see"},
+		"link":           {line: `mkdir o; echo old >x; ln -s ../x o/a; ` + copying, want: `replaced 1 link in -o, such as "o/a"`},
+		"own links":      {line: `for i in 1 2; do agent run 'c/*' -o o -- ln -sr {} {out}; done`, absent: "replaced"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

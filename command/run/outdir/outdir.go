@@ -36,6 +36,8 @@ type Dir struct {
 	// LinkAll has OpenForTasks link to the entries of all parents, and not only of those below the working directory. It is not the
 	// default, because zip -r or scp -r of the directory would follow the links into the user's home.
 	LinkAll bool
+	// UsesStem means that tasks also write to {out} without its extension.
+	UsesStem bool
 	// IsResult, if set, reports whether an existing file is an unchanged result of the same command.
 	IsResult func(fs.FileInfo) bool
 
@@ -48,6 +50,8 @@ type Dir struct {
 	dirMode    atomic.Uint32 // of a new staging directory
 	rescuer    rescuer
 	lost       lostFiles
+	lostLinks  lostFiles
+	left       leftFiles
 	owners
 }
 

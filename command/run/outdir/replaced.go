@@ -100,3 +100,10 @@ func (d *Dir) Lost() (count int, example string) {
 	defer d.lost.mu.Unlock()
 	return d.lost.count, d.Path(d.lost.first)
 }
+
+// LostLinks is Lost for symbolic links.
+func (d *Dir) LostLinks() (count int, example string) {
+	d.lostLinks.mu.Lock()
+	defer d.lostLinks.mu.Unlock()
+	return d.lostLinks.count, d.Path(d.lostLinks.first)
+}
