@@ -89,7 +89,11 @@ func (d *Dir) Share() error {
 	if err != nil {
 		return err
 	}
-	for _, dir := range append(d.rescuer.levels(), d.staging) {
+	dirs := []string{d.staging}
+	if d.tasks != "" { // only OpenForTasks creates the mirror
+		dirs = append(dirs, d.rescuer.levels()...)
+	}
+	for _, dir := range dirs {
 		err = errors.Join(err, os.Chmod(dir, info.Mode()))
 	}
 	return err
