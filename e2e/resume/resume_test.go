@@ -148,7 +148,7 @@ func TestSteps(t *testing.T) {
 		},
 		"files that the command does not name": {
 			{line: `echo >conf; echo >old; ` + derived, calls: all},
-			{line: `echo 1 | tee conf new >a.meta; ` + derived, calls: "a.txt", stderr: "1 other file changed"},
+			{line: `echo 1 | tee conf new >a.meta; ` + derived, calls: "a.txt", stderr: "2 other files changed"},
 			{line: derived, stderr: `without -resume: "conf"` + "\n"},
 			{line: strings.Replace(derived, " -resume", "", 1), calls: all},
 			{line: derived + ` 2>&1 | grep -c 'other file'`, stdout: "0\n", code: 1},

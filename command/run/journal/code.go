@@ -16,7 +16,7 @@ type Code struct {
 	Command []string // as the user typed it
 	With    []string // paths that all tasks read
 	Env     []string // NAME=VALUE of the variables that flags set; only hashes are stored
-	OutDir  string   // has no code
+	OutDir  string   // -o; see isOwn
 	Rows    string   // the file that lists the items, if any
 }
 
@@ -56,7 +56,7 @@ type codeFile struct {
 // scanCode finds and stamps the code, and describes how it differs from that of the earlier run, or returns "".
 func (j *Journal) scanCode() (change string) {
 	h := &j.earlier
-	search := findCode(j.opts.Code, j.plan, true)
+	search := j.findCode()
 	roles := search.roles
 	j.named = namedFinder{search: search, listings: map[string][]string{}, sets: map[string]namedSet{}}
 	j.notes = search.tooLarge.appendTo(j.notes, tooLargeFormat, "path")

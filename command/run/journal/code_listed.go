@@ -43,7 +43,7 @@ func (s *codeSearch) addListed(word string, readsItems bool) {
 				return nil //nolint:nilerr // tasks cannot read it either
 			}
 			hidden := path != root && (e.Name()[0] == '.' || slices.Contains(packageDirs, e.Name()))
-			if path = filepath.Clean(path); hidden || s.isItem(path) || s.isOut(path) {
+			if path = filepath.Clean(path); hidden || s.isItem(path) || s.isOwn(path) {
 				if !hidden && s.isItem(path) && len(items) <= maxListed {
 					items, readsItems = append(items, path), readsItems && !e.IsDir()
 				}
@@ -95,7 +95,7 @@ func isCommon(path string) bool {
 }
 
 func (s *codeSearch) isOut(path string) bool {
-	return s.code.OutDir != "" && isWithin(path, s.clean(s.code.OutDir))
+	return s.out != "" && isWithin(path, s.out)
 }
 
 // isInput reports whether a path is a regular file to which the output of this process is not redirected.

@@ -55,7 +55,7 @@ func (j *Journal) scanPrograms(s *codeSearch) (change string) {
 		if differs(programPrefix+name, stamp{Content: xxh3.HashString(path)}) || otherPath && earlier[programPrefix+name] == nil {
 			change = strconv.Quote(name) + " is now " + strconv.Quote(path)
 		}
-		if _, known := s.roles[path]; !known && !s.isItem(path) && !s.isOut(path) {
+		if _, known := s.roles[path]; !known && !s.isItem(path) && !s.isOwn(path) {
 			files := statFiles([]string{path}, false)
 			if differs(binaryPrefix+path, files.read(cmp.Or(earlier[binaryPrefix+path], &codeFile{}).Stamp, true)) {
 				change = strconv.Quote(path) + " was modified"

@@ -133,7 +133,7 @@ func (s *codeSearch) addCalled(path string, sourced bool) {
 	s.addEditable(path)
 	info, err := os.Stat(path)
 	if _, known := s.roles[path]; known || err != nil || !info.Mode().IsRegular() || info.Size() > maxSourceBytes || s.isItem(path) ||
-		s.isOut(path) || s.resolve(path) == "" || filepath.Dir(path) == filepath.Clean(os.TempDir()) {
+		s.isOwn(path) || s.resolve(path) == "" || filepath.Dir(path) == filepath.Clean(os.TempDir()) {
 		return
 	}
 	if head := readHead(path); sourced || hasSourceExt(path) || bytes.HasPrefix(head, []byte("#!")) {

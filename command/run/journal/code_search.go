@@ -57,6 +57,13 @@ type codeSearch struct {
 	items  []uint64 // sorted hashes of their paths
 	probes int
 
+	out string    // -o, or ""
+	own *ownFiles // nil without a journal
+
+	used    map[string]bool // the scripts that were searched by addSpelled
+	spelled map[string]bool // their words
+	parents []string        // the directories above them, if they refer to those
+
 	realCwd  string   // without links
 	scripts  []string // of shells, to be searched for other scripts
 	appended []string // the targets of >>
@@ -83,13 +90,26 @@ type codeSearch struct {
 	realDirs   map[string]string // caches realPath
 }
 
-// findCode returns the finished search. With listOthers, it also lists the files that it passes.
-func findCode(code Code, plan Plan, listOthers bool) *codeSearch {
+func newCodeSearch(code Code) *codeSearch {
 	s := &codeSearch{code: code, roles: map[string]role{}, dirs: []string{"."}, words: map[string]bool{}, functions: map[string]string{}}
-	s.listOthers, s.paths = listOthers, map[string]bool{}
+	s.paths, s.used, s.spelled = map[string]bool{}, map[string]bool{}, map[string]bool{}
 	s.programs, s.environments = map[string]string{}, map[string]bool{}
 	s.cwd, _ = os.Getwd()                       // without it, absolute paths stay absolute
 	s.realCwd, _ = filepath.EvalSymlinks(s.cwd) // without it, relative paths stay relative
+	if code.OutDir != "" {
+		s.out = s.clean(code.OutDir)
+	}
+	return s
+}
+
+// findCode returns the finished search. With listOthers, it also lists the files that it passes.
+func findCode(code Code, plan Plan, listOthers bool) *codeSearch {
+	return newCodeSearch(code).search(plan, listOthers)
+}
+
+func (s *codeSearch) search(plan Plan, listOthers bool) *codeSearch {
+	code := s.code
+	s.listOthers = listOthers
 	for _, arg := range append(slices.Clone(code.Command), code.Env...) {
 		s.addWord(arg)
 		s.addScript(arg)
@@ -115,7 +135,7 @@ func findCode(code Code, plan Plan, listOthers bool) *codeSearch {
 		slices.Sort(s.items)
 	}
 	s.unnamed, s.readers, s.visited, s.budget = s.environmentCode(), map[string]bool{}, map[string]bool{}, maxEntries
-	for more := true; more; more = s.addEnvironmentCode() {
+	for more := true; more; more = s.addEnvironmentCode() || s.addImported() {
 		s.searchScripts()
 		s.complete = s.searchDirs()
 	}
@@ -129,6 +149,7 @@ func findCode(code Code, plan Plan, listOthers bool) *codeSearch {
 	for _, word := range plan.WorkDir {
 		s.addListed(word, true)
 	}
+	s.addSpelled()
 	return s
 }
 
@@ -215,7 +236,7 @@ func (s *codeSearch) addFile(path string, byPath bool) {
 	path = s.clean(path)
 	info, err := os.Stat(path)
 	if _, known := s.roles[path]; known || err != nil || !info.Mode().IsRegular() || isWithin(path, "/dev", "/proc", "/sys") ||
-		s.code.OutDir != "" && s.clean(s.code.OutDir) != "." && isWithin(path, s.clean(s.code.OutDir)) && !hasSourceExt(path) {
+		s.isOwn(path) && !hasSourceExt(path) {
 		return
 	}
 	s.addEditable(path)
@@ -266,9 +287,6 @@ func readHead(path string) []byte {
 // searchDirs adds the source files, and reports whether it stayed within its limit.
 func (s *codeSearch) searchDirs() (complete bool) {
 	s.visited[s.realCwd] = true // it is searched as ".", where items and -o are recognized
-	if s.code.OutDir != "" && s.clean(s.code.OutDir) != "." {
-		s.visited[s.clean(s.code.OutDir)] = true
-	}
 	for ; len(s.dirs) > 0 && s.budget > 0; s.dirs = s.dirs[1:] {
 		if dir := s.dirs[0]; !s.visited[dir] && !s.visited[s.alias(dir)] {
 			s.visited[dir] = true
@@ -300,7 +318,8 @@ func (s *codeSearch) searchDir(dir string) (cost int) {
 	}
 	defer func() { _ = f.Close() }() // only read
 	var candidates []fs.DirEntry
-	alias := s.alias(dir)
+	alias, isOut := s.alias(dir), s.isOutDir(dir) // it is searched only for a script in it, and without its subdirectories
+	isSkipped := func(path string) bool { return s.isItem(path) || (s.own != nil || isOut) && s.isOwn(path) }
 	for err == nil {
 		var entries []fs.DirEntry
 		entries, err = f.ReadDir(namesPerEntry)
@@ -308,7 +327,8 @@ func (s *codeSearch) searchDir(dir string) (cost int) {
 			if dir != "." && slices.Contains(packageMarkers, e.Name()) {
 				return cost + 1
 			}
-			if s.isItem(filepath.Join(dir, e.Name())) || alias != dir && s.isItem(filepath.Join(alias, e.Name())) {
+			if path := filepath.Join(dir, e.Name()); isSkipped(path) || e.IsDir() && (isOut || s.isOutDir(path)) ||
+				alias != dir && isSkipped(filepath.Join(alias, e.Name())) {
 				continue
 			}
 			if cost++; !isToolState(e.Name()) && (cost <= maxEntries || e.IsDir() || hasSourceExt(e.Name())) {

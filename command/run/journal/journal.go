@@ -249,7 +249,7 @@ func (j *Journal) record(units []int32, outputs []string, stdout func(io.Writer)
 				j.overtaken.add(j.label(j.plan.Name(i)))
 				return
 			}
-			modified := j.plan.Files && (files.changed > j.started || files.stamp.Visible == 0 && isGone(j.plan.Name(i)))
+			modified := j.plan.Files && (j.hasChanged(&files, outputs) || files.stamp.Visible == 0 && isGone(j.plan.Name(i)))
 			if j.written.edits = j.written.edits || modified; modified && files.stamp.Visible != 0 && !j.plan.OnCopies {
 				j.noteChanged(i, &files)
 			}

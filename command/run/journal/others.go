@@ -24,12 +24,12 @@ const (
 	checkpointOthersFormat = "%s changed since tasks wrote their checkpoints; if tasks read them, add -with PATH or run without -resume"
 )
 
-// otherFiles lists the files, neither items nor code, that existed when tasks ran. Later ones are mostly built from the results.
+// otherFiles lists the files, neither items nor code, that existed when tasks ran. Later ones are named only once.
 type otherFiles []otherFile
 
 type otherFile struct {
 	Key   uint64 // see otherKeys
-	Since int64  // the start of the first run whose tasks could read it
+	Since int64  // the start of the first run whose tasks could read it; 0 if it is only known not to be new
 }
 
 // otherKeys identifies a file, and its kind: a program may read all files of a subdirectory that have one extension.
@@ -54,15 +54,15 @@ func (r *revision) listOthers() *otherFiles {
 	var files otherFiles
 	earlier, added, runs := r.earlier.others.index(), map[uint64]bool{}, slices.Contains(r.states, Pending)
 	for i, path := range r.named.search.others {
-		if i < maxStreamChecks && !isInput(path) {
-			continue
-		}
-		for _, key := range otherKeys(path) {
-			since, known := earlier[key]
-			if !known || r.startsOver {
+		isStream := i < maxStreamChecks && !isInput(path)
+		for k, key := range otherKeys(path) {
+			since := earlier[key]
+			if isStream {
+				since = 0
+			} else if since == 0 && runs || since != 0 && r.startsOver {
 				since = r.started
 			}
-			if (known || runs) && !added[key] {
+			if (since != 0 || k == 0) && !added[key] {
 				files, added[key] = append(files, otherFile{key, since}), true
 			}
 		}
@@ -125,9 +125,10 @@ func (j *Journal) findChangedOthers() {
 		for _, key := range otherKeys(path) {
 			since = cmp.Or(since, known[key])
 		}
-		if since == 0 {
+		if _, seen := known[xxh3.HashString(path)]; since == 0 && seen {
 			continue
 		}
+		since = cmp.Or(since, h.Runs[len(h.Runs)-1].End) // it is new
 		info, err := os.Stat(path)
 		if _, isCode := s.roles[path]; isCode || err != nil {
 			continue

@@ -74,7 +74,7 @@ func (j *Journal) recordShared() {
 		if _, isTarget := targets[path]; isTarget {
 			continue
 		}
-		if role, known := s.roles[path]; known && role != roleData || s.isItem(path) || s.isOut(path) || !isInput(path) ||
+		if role, known := s.roles[path]; known && role != roleData || s.isItem(path) || s.isOwn(path) || !isInput(path) ||
 			isWithin(path, "/dev", "/proc", "/sys") {
 			continue
 		}

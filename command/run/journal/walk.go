@@ -106,7 +106,7 @@ func (s *codeSearch) walk(dirs []string, skip, enter func(path string) bool, vis
 }
 
 // listOutside adds to the other files those outside the working directory: beside the items, and where paths of the command begin.
-// Those in hidden directories and in the rest of the Git work tree follow, as far as there is room.
+// Those in hidden directories and in the rest of the Git work tree follow, as far as there is room, and then those in -o.
 func (j *Journal) listOutside() {
 	s := j.named.search
 	dirs, _ := j.itemDirs()
@@ -134,6 +134,7 @@ func (j *Journal) listOutside() {
 				s.others = append(s.others, path)
 			}
 		})
+	s.listBelowOut()
 }
 
 // workTreeDirs returns the directories above the working directory, up to the root of its Git work tree. A home is no project.

@@ -1,0 +1,84 @@
+package journal
+
+import (
+	"bytes"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/zeebo/xxh3"
+)
+
+var (
+	// spelledWord matches a comment line, or a word that may be a name or a path. quotedText matches a path with spaces too.
+	spelledWord = regexp.MustCompile(`(?m)^[ \t]*#.*|[^\s"'()<>,;:=|&` + "`" + `]+`)
+	quotedText  = regexp.MustCompile(`(?m)^[ \t]*#.*|"[^"\n]*"|'[^'\n]*'`)
+	// pythonImport matches the names of modules. parentPath matches how a script refers to the directory above it.
+	pythonImport = regexp.MustCompile(`(?m)(?:^|;)[ \t]*(?:from[ \t]+(\w+)|import[ \t]+([\w., ]+))`)
+	parentPath   = regexp.MustCompile(`["'/]\.\./?["']|pardir|\.parent\.parent|\.parents\[1\]|dirname\((os\.path\.)?dirname`)
+)
+
+// addImported searches the scripts that the command uses, and those whose names they have. The others may be for other steps. It adds
+// the modules that they import from the directory above, and reports whether it searched any.
+func (s *codeSearch) addImported() (more bool) {
+	for _, path := range slices.Sorted(maps.Keys(s.roles)) {
+		role := s.roles[path]
+		if s.used[path] || len(s.used) >= maxScripts ||
+			role != roleProgram && (role != roleSource || !s.spelled[stemOf(path)] && !slices.Contains(s.scripts, path)) {
+			continue
+		}
+		if s.used[path] = true; fileSize(path) > maxScriptBytes || s.resolve(path) == "" {
+			continue
+		}
+		text, _ := os.ReadFile(path) // tasks cannot read it either
+		if bytes.IndexByte(text, 0) >= 0 {
+			continue
+		}
+		more = true
+		for _, word := range slices.Concat(spelledWord.FindAll(text, -1), quotedText.FindAll(text, -1)) {
+			if word := strings.Trim(string(word), `"'`); word != "" && strings.TrimSpace(word + "x")[0] != '#' {
+				s.spelled[word], s.spelled[stemOf(word)], s.spelled[strings.TrimPrefix(filepath.Ext(word), ".")] = true, true, true
+			}
+		}
+		if parentPath.Match(text) {
+			s.parents = append(s.parents, "..", filepath.Join(filepath.Dir(path), ".."))
+		}
+		for _, match := range pythonImport.FindAllStringSubmatch(string(text), -1) {
+			for name := range strings.FieldsSeq(strings.ReplaceAll(match[1]+match[2], ",", " ")) {
+				s.addFromParents(stemOf(name))
+			}
+		}
+	}
+	return more
+}
+
+// addFromParents adds a module or package, but not the unrelated scripts beside it.
+func (s *codeSearch) addFromParents(name string) {
+	for _, dir := range s.parents {
+		path := s.clean(filepath.Join(dir, name))
+		if _, known := s.roles[path+".py"]; !known && !s.isItem(path+".py") && s.isSource(path+".py") {
+			s.roles[path+".py"] = roleSource
+		} else if isDir(path) {
+			s.addModuleDir(path)
+		}
+	}
+}
+
+// addSpelled adds the items and the files below -o that those scripts spell out, such as a control sample.
+func (s *codeSearch) addSpelled() {
+	for _, word := range slices.Sorted(maps.Keys(s.spelled)) {
+		if s.own == nil || !strings.ContainsAny(word, "./") {
+			continue
+		}
+		path := s.clean(word)
+		isControl, isBelow := s.isItem(path) && !s.own.items[xxh3.HashString(path)], s.isOut(path) && !s.isOwn(path) && !s.isItem(path)
+		if _, known := s.roles[path]; !known && (isControl || isBelow) && isInput(path) {
+			s.roles[path] = roleListed
+		} else if isBelow {
+			s.addListed(path, false)
+		}
+	}
+}
