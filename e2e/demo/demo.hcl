@@ -22,7 +22,7 @@ job "linecount" {
   }
 
   split {
-    glob       = "/**/*.go"
+    glob       = "/**/[!.]*.go"
     batch_size = var.batch_size
   }
 

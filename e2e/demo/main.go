@@ -92,7 +92,7 @@ func runAttached(cmd *exec.Cmd) error {
 func recount(source string) ([]byte, error) {
 	var paths []string
 	err := filepath.WalkDir(source, func(path string, d fs.DirEntry, err error) error {
-		if err == nil && d.Type().IsRegular() && strings.HasSuffix(path, ".go") {
+		if err == nil && d.Type().IsRegular() && strings.HasSuffix(path, ".go") && !strings.HasPrefix(d.Name(), ".") {
 			paths = append(paths, "/src"+strings.TrimPrefix(path, source))
 		}
 		return err
