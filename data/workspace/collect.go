@@ -20,6 +20,9 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
+// outDir is in the paths below the directory that has the {out} of `agent run`. All that a task puts there is a result, even a cache.
+const outDir = "/" + workdir.ReservedPrefix + "out/"
+
 // comparison finds what a task has changed in a tree.
 type comparison struct {
 	*Tree
@@ -46,6 +49,10 @@ func (t *Tree) Collect(ctx context.Context, out string) error {
 		return err
 	}
 	c.changes.Kept = c.keptPaths()
+	if c.changes.Deleted == 0 {
+		c.changes.FirstDeleted = t.firstKeptDeleted
+	}
+	c.changes.Deleted, t.keptDeleted = c.changes.Deleted+t.keptDeleted, 0
 	c.omitImpliedTime()
 	for _, p := range t.createdAbove() {
 		c.changes.Above = []byte(p)
@@ -188,7 +195,7 @@ func (c *comparison) visitDir(p string, now state, known bool) (bool, error) {
 	}
 	if known {
 		delete(c.missing, p)
-	} else if c.markStale(p); sheaf.IsCache(path.Base(p)) {
+	} else if c.markStale(p); sheaf.IsCache(path.Base(p)) && !strings.Contains("/"+p, outDir) {
 		return false, nil
 	} else if c.lasting && len(c.keptDirs)+len(c.newDirs) < maxKeptDirs && !strings.Contains("/"+p, "/"+workdir.ReservedPrefix) {
 		c.newDirs = append(c.newDirs, newDir{p, now.mode})
@@ -252,7 +259,7 @@ func (c *comparison) move(f changedFile, to beneath.Entry) error {
 }
 
 func writeChanges(changes *sheaf.WorkspaceChanges, to beneath.Entry) error {
-	if changes.Deleted+len(changes.Dirs)+len(changes.Links)+len(changes.Replaced)+len(changes.DirModes)+len(changes.Kept)+
+	if len(changes.FirstDeleted)+len(changes.Dirs)+len(changes.Links)+len(changes.Replaced)+len(changes.DirModes)+len(changes.Kept)+
 		len(changes.ChangedDirs)+len(changes.Journals)+len(changes.Above)+len(changes.Special)+len(changes.Unreadable)+
 		len(changes.DirTimes) == 0 {
 		return nil

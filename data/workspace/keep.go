@@ -98,12 +98,27 @@ func (t *Tree) Keep(ctx context.Context) error {
 		}
 		return o.checkShared()
 	})
+	t.keepDeletions(found)
+	return err
+}
+
+// keepDeletions keeps and counts the entries that were not found. A directory counts only if it was empty.
+func (t *Tree) keepDeletions(found map[string]bool) {
+	parents := map[string]bool{}
 	for p := range t.placed {
-		if !found[p] {
-			t.kept[p] = true
+		parents[path.Dir(p)] = true
+	}
+	for p := range t.placed {
+		if found[p] || t.kept[p] {
+			continue
+		}
+		if t.kept[p] = true; parents[p] || t.template.entries[p] == nil {
+			continue
+		}
+		if t.keptDeleted++; t.firstKeptDeleted == nil || p < string(t.firstKeptDeleted) {
+			t.firstKeptDeleted = []byte(p)
 		}
 	}
-	return err
 }
 
 // keptPaths returns examples of what Keep has withheld: files, and directories to which the task has added nothing.

@@ -37,6 +37,8 @@ type Tree struct {
 	// See Keep.
 	kept, keptDirs, keptAbove map[string]bool
 	keptExamples              [][]byte
+	keptDeleted               int      // what the process has deleted, until a collection has counted it
+	firstKeptDeleted          []byte   // which every collection names, because the output of any may be discarded
 	addedDirs                 []string // those of keptDirs that the process has created
 	lasting                   bool     // Keep was called
 	newDirs                   []newDir // that Reset creates again, parents first

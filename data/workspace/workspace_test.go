@@ -296,6 +296,31 @@ func TestWrittenAbove(t *testing.T) {
 	}
 }
 
+// TestChangesBeforeKeep: deletions count once, and every output names one.
+func TestChangesBeforeKeep(t *testing.T) {
+	for _, padding := range []int{0, maxScannedEntries} {
+		for script, want := range map[string]string{
+			"true":             `0 "" [] 0, 0 "" [] 0, `,
+			"rm -r a; mkdir a": `3 "a/a/a" [] 0, 0 "a/a/a" [] 0, `,
+			"mv c d":           `1 "c" [d] 0, 0 "c" [d] 0, `,
+			"chmod 600 a/b":    `0 "" [a/b] 0, 0 "" [a/b] 0, `,
+			"chmod 700 b":      `0 "" [] 1, 0 "" [] 0, `,
+		} {
+			tree, got := newTree(t, newTemplate(t, padding)), ""
+			shell(t, tree.dir, script)
+			must(t, tree.Keep(t.Context()))
+			for range 2 {
+				_, c := collect(t, tree)
+				got += fmt.Sprintf("%d %q %s %d, ", c.Deleted, c.FirstDeleted, c.Kept, len(c.ChangedDirs))
+				must(t, tree.Reset())
+			}
+			if got != want {
+				t.Errorf("padding %d, %s: got %s, want %s", padding, script, got, want)
+			}
+		}
+	}
+}
+
 // TestSharedFileChanged: no tree that may have seen the change has an output.
 func TestSharedFileChanged(t *testing.T) {
 	for _, padding := range []int{0, maxScannedEntries} {
