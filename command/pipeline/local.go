@@ -3,6 +3,7 @@ package pipeline
 import (
 	"context"
 	"errors"
+	"maps"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -32,6 +33,7 @@ type Local struct {
 	Dir   string // of -o
 	Cores int    // 0: all that the caller may use
 	Rerun bool
+	Env   map[string]string // of -env
 
 	file string       // identifies the state
 	all  []*sheaf.Job // of the file
@@ -44,8 +46,28 @@ func (l *Local) Load(ctx context.Context, b *flagjob.Builder, file string, only 
 	if l.all, err = b.LoadAll(ctx, file, true); err != nil {
 		return err
 	}
-	l.jobs, err = Prepare(b, l.all, only)
-	return err
+	if l.jobs, err = Prepare(b, l.all, only); err != nil || len(l.Env) == 0 {
+		return err
+	}
+	for _, job := range l.jobs {
+		AddEnv(job, l.Env)
+	}
+	return nil
+}
+
+// AddEnv gives the exec tasks of a job those of the variables that they do not set.
+func AddEnv(job *sheaf.Job, env map[string]string) {
+	for _, task := range job.Tasks() {
+		if task.Driver != "exec" {
+			continue
+		}
+		merged := map[string]string{}
+		for name, value := range env {
+			merged[name] = sheaf.EscapeTemplate(value)
+		}
+		maps.Copy(merged, task.Env)
+		task.Env = merged
+	}
 }
 
 // Run runs what has changed since the last time.

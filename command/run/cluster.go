@@ -19,6 +19,7 @@ import (
 	"github.com/sheaf-run/agent/command/flagjob"
 	"github.com/sheaf-run/agent/command/localagent"
 	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/pipeline"
 	"github.com/sheaf-run/agent/command/plan"
 	"github.com/sheaf-run/agent/command/run/outdir"
 	"github.com/sheaf-run/agent/command/upload"
@@ -194,17 +195,7 @@ func (t *clusterTarget) adapt(job *sheaf.Job, env map[string]string) {
 	if t.taskFlags.jobs > 0 {
 		job.Parallelism = &sheaf.Parallelism{Constant: t.taskFlags.jobs}
 	}
-	for _, task := range job.Tasks() {
-		if task.Driver != "exec" {
-			continue
-		}
-		merged := map[string]string{}
-		for name, value := range env {
-			merged[name] = sheaf.EscapeTemplate(value)
-		}
-		maps.Copy(merged, task.Env)
-		task.Env = merged
-	}
+	pipeline.AddEnv(job, env)
 }
 
 // forwardedEnv returns the caller's variables that remote tasks get.

@@ -21,7 +21,7 @@ var (
 	fileOnlyFlags = []string{"only", "rerun", "var", "var-file", "param"}
 	// sharedFlags apply to a file and to a command. A file always resumes.
 	sharedFlags = []string{"o", "j", "on", "shared-fs", "dry-run", "resume", "json", "t", "q", "nodes", "walltime", "sbatch", "advertise",
-		"ui"}
+		"ui", "env"}
 )
 
 // fileFlags are the flags for the jobs of a file.
@@ -57,8 +57,7 @@ func isJobspec(arg string) bool {
 // runFile runs the jobs of a jobspec.
 func (r *Runner) runFile(c *cobra.Command, file string) (err error) {
 	c.LocalNonPersistentFlags().VisitAll(func(f *pflag.Flag) {
-		if f.Changed && !slices.Contains(fileOnlyFlags, f.Name) && !slices.Contains(sharedFlags, f.Name) &&
-			(f.Name != "env" || r.taskFlags.on == localName) {
+		if f.Changed && !slices.Contains(fileOnlyFlags, f.Name) && !slices.Contains(sharedFlags, f.Name) {
 			err = exit.Usagef("-%s needs -- and a command\nfor the jobs of %s, set it in the file", f.Name, file)
 		}
 	})
@@ -74,8 +73,14 @@ func (r *Runner) runFile(c *cobra.Command, file string) (err error) {
 		return t.runPipeline(c.Context(), file)
 	}
 	r.warnIgnoredRemote(c)
+	env, err := r.forwardedEnv()
+	if err != nil {
+		return err
+	}
+	maps.DeleteFunc(env, func(name, _ string) bool { return !slices.Contains(r.taskFlags.envText, name) }) // the locale is inherited
+	maps.Copy(env, r.taskFlags.env)
 	l := &pipeline.Local{UI: r.UI, Conn: r.Conn, Start: r.WithAgent, Dir: r.outputFlags.dir, Cores: r.taskFlags.jobs,
-		Rerun: r.fileFlags.rerun}
+		Rerun: r.fileFlags.rerun, Env: env}
 	if err := l.Load(c.Context(), r.Builder, file, r.fileFlags.only); err != nil {
 		return err
 	}
@@ -119,6 +124,7 @@ func (t *clusterTarget) runPipeline(ctx context.Context, file string) error {
 	for _, job := range jobs {
 		t.adapt(job, env)
 	}
+	t.notePipelineView(jobs)
 	t.warnPipelineVariables(jobs)
 	for _, job := range jobs {
 		if err := keeper.Resolve(ctx, job, t.uploadProgress); err != nil {
@@ -139,4 +145,20 @@ func (t *clusterTarget) runPipeline(ctx context.Context, file string) error {
 			return reply, err
 		})
 	})
+}
+
+// notePipelineView says what the exec tasks of a file find otherwise than on this machine.
+func (t *clusterTarget) notePipelineView(jobs []*sheaf.Job) {
+	var execs, uploads bool
+	for _, job := range jobs {
+		if job.Task.Driver == "exec" {
+			execs, uploads = true, uploads || slices.ContainsFunc(job.Inputs, func(in sheaf.Input) bool { return in.Upload })
+		}
+	}
+	if uploads {
+		t.UI.Hintf("uploaded inputs have the mode 0444 or 0555, which cp and tar keep (use cp --no-preserve=mode, or chmod u+w the copy)")
+	}
+	if execs {
+		t.noteVariables(", and have the node's umask")
+	}
 }

@@ -19,6 +19,7 @@ import (
 type sharedFS struct{ *clusterTarget }
 
 func (t sharedFS) describe(ctx context.Context, spec *flagjob.InPlace) (configure func(*sheaf.Job), err error) {
+	t.noteVariables("")
 	outDir := ""
 	if t.command.UsesOut() {
 		if err := t.out.Share(); err != nil {

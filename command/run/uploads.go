@@ -83,6 +83,7 @@ func (t *uploads) describe(ctx context.Context, spec *flagjob.InPlace) (configur
 	if !t.workerFlags.feed { // a program makes many requests
 		t.UI.Hintf("%s", t.describeView())
 	}
+	t.noteVariables("")
 	t.UI.Warn(t.tree.Warnings()...)
 	t.recordUnseen()
 	t.receiver = t.tree.NewReceiver()

@@ -31,6 +31,13 @@ func (r *Runner) noteUnsetVariables() {
 	}
 }
 
+// noteVariables says what remote tasks inherit, because no search finds what libraries read. more continues the line.
+func (r *Runner) noteVariables(more string) {
+	if !r.inheritsVariables() && !r.workerFlags.feed {
+		r.UI.Hintf("tasks inherit only LANG, LC_* and TZ from your environment (-env NAME adds others)%s", more)
+	}
+}
+
 // warnCommandVariables is warnVariables for the job of a command.
 func (r *Runner) warnCommandVariables(job *sheaf.Job) {
 	if r.inheritsVariables() || r.workerFlags.feed {

@@ -85,6 +85,24 @@ var scenarios = []struct {
 		want: "1\nbuilt built new 1 built built new 2\n"},
 	{name: "empty directory of a worker", script: worker + `sed -i '1i mkdir -p empty' w
 		remote a b -worker -o o -- sh w 2>&1 | grep -o 'was ready.*'`, want: "was ready does not come back, such as \"empty\"\n"},
+	{name: "deletion by a worker", script: worker + `mkdir res; touch res/old; sed -i '1i rm -r res; mkdir res' w
+		remote a b -j1 -worker -o o -- sh w 2>&1 | grep -o 'tasks deleted.*'`,
+		want: "tasks deleted 1 file that you still have, such as \"res/old\"\n"},
+	{name: "caches in out", script: `touch a; mkdir d; c='mkdir -p __pycache__ {out}/__pycache__; touch __pycache__/m {out}/__pycache__/m'
+		for o in o d/o; do remote a -o $o -- "$c"; done; find . -name m | sort`, want: "./d/o/a/__pycache__/m\n./o/a/__pycache__/m\n"},
+	{name: "note on variables", shared: true,
+		script: `for f in -j=1 -shared-fs -q; do remote $f -- true 2>&1 | grep -c 'inherit only LANG'; done`, want: "1\n1\n0\n"},
+	{name: "modes in a pipeline", script: `mkdir in; echo a > in/a; cat > p.hcl <<'END'
+job "j" {
+  input "in" { source = "in" }
+  shell = "cp --no-preserve=mode in/a x; cp in/a y; chmod u+w y; echo b | tee -a x >> y; stat -Lc %a in/a; cat x y"
+}
+END
+		remote p.hcl 2> ../err | xargs; grep -o 'mode 0444\|node.s umask' ../err`, want: "444 a b a b\nmode 0444\nnode's umask\n"},
+	{name: "-env of a pipeline", script: `echo 'job "j" { shell = "env | grep ^APP_ | sort" }' > p.hcl
+		for on in local cluster; do for v in '1 1' '2 1' '2 ${x}'; do
+			APP_A=${v% *} agent run -on $on p.hcl -env APP_A -env "APP_B=${v#* }" | xargs; done; done`,
+		want: strings.Repeat("APP_A=1 APP_B=1\nAPP_A=2 APP_B=1\nAPP_A=2 APP_B=${x}\n", 2)},
 	{name: "pipe", script: `remote -- mkfifo p 2>&1 | grep -o 'do not come back.*'`, want: "do not come back: \"p\"\n"},
 	{name: "item in a script", script: `touch a.json config.json; echo 'cat config.json' > s.sh
 		remote '*.json' -- sh s.sh {} 2>&1 | grep -o 'scripts name.*'`, want: "scripts name: \"config.json\"\n"},
@@ -172,7 +190,7 @@ var scenarios = []struct {
 		echo slots with two loads: $(cut -d' ' -f1,3 $loads | sort | uniq -d)
 		echo nodes with more loads than slots: $(cut -d' ' -f1 $loads | sort | uniq -c | awk "\$1 > $(nproc)")`,
 		want: "40\nwrong content: 0\nnodes with two copies:\nslots with two loads:\nnodes with more loads than slots:\n"},
-	{name: "open project file", script: worker + `touch log f{1..40}; r() { remote a b -o o -j1 -worker -- sh $1 2>&1 | sed 1d; }
+	{name: "open project file", script: worker + `touch log f{1..40}; r() { remote a b -o o -j1 -worker -- sh $1 2>&1 | sed 1,2d; }
 		sed '1i exec 5>> log' w > early; sed 's/; do cp/; do [ $(field items) = a ] || exec 5>> log; cp/' w > late
 		r early | grep -o '. of 2 failed'; r late | grep -o '. of 2 failed\|"log" was still open' | uniq`,
 		want: "2 of 2 failed\n1 of 2 failed\n\"log\" was still open\n"},
@@ -197,7 +215,7 @@ var scenarios = []struct {
 	{name: "path on the node", script: `touch a b; r() { remote a b "$@" 2>&1 | grep -c 'on its node'; }
 		r -- realpath {}; r -o o -- 'realpath {} > {out}'; r -- echo {}; r -- 'realpath {} > {}.l'`, want: "1\n1\n0\n1\n"},
 	{name: "own programs", script: `mkdir bin lib; printf '#!/bin/sh\necho mine' > bin/sort; chmod +x bin/sort; touch a
-		PATH=$PWD/bin:$PATH; r() { remote a "$@" 2>&1 | grep -o -- 'export.*\|-env.*\|^mine'; }
+		PATH=$PWD/bin:$PATH; r() { remote a "$@" 2>&1 | grep -v '^tasks inherit' | grep -o -- 'export.*\|-env.*\|^mine'; }
 		r -- sort {}; r -env PATH=bin:/bin -- sort {}; r -- 'export PATH=$PWD/bin:$PATH; sort {}'; r -- bin/sort
 		export PYTHONHASHSEED=1 MY=$PWD/lib PYTHONUNBUFFERED=1; r -- true; r -env MY -env PYTHONHASHSEED -- true | tail -1
 		r -env MY=lib -env PYTHONHASHSEED -- true`,
