@@ -193,7 +193,8 @@ func (r *Runner) journalPlan() journal.Plan {
 	p := journal.Plan{Units: l.Len(), Range: l.Members, Files: l.Kind == items.Files, Paths: l.Values, Named: r.command.NamedFiles(),
 		WorkDir: r.command.WorkDirWords(), Targets: r.command.Targets(), Commands: r.command.IsCommandList(), Sweep: l.Kind == items.Sweep,
 		Groups: l.Grouped() || l.Numbered(), Batches: l.Batched() && !l.Numbered(),
-		Name: func(member int) string { return strings.Join(l.Values(member), "\x00") }}
+		BatchSize: fmt.Sprint(r.itemFlags.batchSize, int64(r.itemFlags.maxBytes)),
+		Name:      func(member int) string { return strings.Join(l.Values(member), "\x00") }}
 	if l.Kind == items.Pieces {
 		p.Name, p.Paths, p.PieceBytes = l.ID, l.Files, r.pieces.MaxBytes
 	}

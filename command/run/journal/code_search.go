@@ -87,6 +87,7 @@ type codeSearch struct {
 	others     []string          // files that are neither items nor source files
 	hidden     []string          // hidden directories, which have other files but no code
 	changed    map[string]string // those of them that have changed unnoticed, by realPath
+	during     examples          // those that used scripts name, and that changed during the earlier run
 	realDirs   map[string]string // caches realPath
 }
 
@@ -221,6 +222,9 @@ func (s *codeSearch) addWord(word string) {
 	}
 	if len(word) > 2 && word[0] == '-' { // as in -fscript.awk
 		s.addFile(word[2:], true)
+		for i := 3; i < len(word) && unicode.IsLetter(rune(word[i-1])) && strings.ContainsAny(word[i:], "./"); i++ { // as in -nf../s.sed
+			s.addFile(word[i:], true)
+		}
 	}
 	s.addFile(word, true)
 	if i := strings.LastIndexByte(word, '['); i > 0 && strings.HasSuffix(word, "]") { // as in ImageMagick's logo.png[4x4]
@@ -349,7 +353,9 @@ func (s *codeSearch) searchDir(dir string) (cost int) {
 		if hidden && e.IsDir() {
 			s.hidden = append(s.hidden, path)
 		} else if !hidden && (e.IsDir() || e.Type() == fs.ModeSymlink && dir == "." && isDir(path)) { // deeper links may form cycles
-			s.dirs = append(s.dirs, path)
+			if s.dirs = append(s.dirs, path); !e.IsDir() && s.listOthers && len(s.others) < maxOthers {
+				s.others = append(s.others, path)
+			}
 		} else if !hidden && s.isSource(path) {
 			s.roles[path] = roleSource
 		} else if s.listOthers && len(s.others) < maxOthers {

@@ -19,6 +19,8 @@ var (
 	// pythonImport matches the names of modules. parentPath matches how a script refers to the directory above it.
 	pythonImport = regexp.MustCompile(`(?m)(?:^|;)[ \t]*(?:from[ \t]+(\w+)|import[ \t]+([\w., ]+))`)
 	parentPath   = regexp.MustCompile(`["'/]\.\./?["']|pardir|\.parent\.parent|\.parents\[1\]|dirname\((os\.path\.)?dirname`)
+	// joinsPath matches a script that may build the path of a directory beside its own from words.
+	joinsPath = regexp.MustCompile(`\.\.|parent|dirname|pardir`)
 )
 
 // addImported searches the scripts that the command uses, and those whose names they have. The others may be for other steps. It adds
@@ -43,6 +45,7 @@ func (s *codeSearch) addImported() (more bool) {
 				s.spelled[word], s.spelled[stemOf(word)], s.spelled[strings.TrimPrefix(filepath.Ext(word), ".")] = true, true, true
 			}
 		}
+		s.addSiblings(path, text)
 		if parentPath.Match(text) {
 			s.parents = append(s.parents, "..", filepath.Join(filepath.Dir(path), ".."))
 		}
@@ -53,6 +56,22 @@ func (s *codeSearch) addImported() (more bool) {
 		}
 	}
 	return more
+}
+
+// addSiblings adds the directories beside that of a script which it may reach by a joined path, as in join("..", "lib").
+func (s *codeSearch) addSiblings(script string, text []byte) {
+	if !joinsPath.Match(text) {
+		return
+	}
+	for _, quoted := range quotedText.FindAllString(string(text), -1) {
+		name, _, _ := strings.Cut(strings.Trim(quoted, `"'/`), "/")
+		if name == "" || name[0] == '.' || quoted[0] != '"' && quoted[0] != '\'' {
+			continue
+		}
+		if dir := filepath.Join(filepath.Dir(script), "..", name); isDir(dir) {
+			s.addOutsidePath(dir, script)
+		}
+	}
 }
 
 // addFromParents adds a module or package, but not the unrelated scripts beside it.

@@ -57,6 +57,7 @@ type success struct {
 	Unlisted  bool   // a run without its items has followed since its files were compared
 	Continued bool   // it started from a checkpoint, so Stdout may lack its beginning
 	Partial   bool   // Stdout is also that of items that are no longer among Members
+	Resized   bool   // the size of batches has changed since
 	Stdout    extent
 	Outputs   []string
 	Written   stamp // of the outputs
@@ -251,7 +252,7 @@ func (f *codeFile) fields(c *codec) {
 func (s *success) fields(c *codec) {
 	c.hash(&s.Signature)
 	c.bool(&s.Void)
-	c.bools(&s.Outdated, &s.Continued, &s.Unlisted, &s.Partial)
+	c.bools(&s.Outdated, &s.Continued, &s.Unlisted, &s.Partial, &s.Resized)
 	c.int(&s.Stdout.Offset)
 	c.int(&s.Stdout.Size)
 	c.hash(&s.Stdout.Sum)

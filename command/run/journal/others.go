@@ -20,7 +20,9 @@ const (
 	pipelineStart = 5 * time.Second
 	// othersFormat is the note about changed files that are not compared.
 	othersFormat = "%s changed since the finished items ran; if tasks read them, add -with PATH or run without -resume"
-	// checkpointOthersFormat replaces it if no item has finished.
+	// duringFormat is the note about files that scripts name, and that changed while tasks ran.
+	duringFormat = "%s changed during the earlier run, by tasks or by you; if tasks read your edits, run without -resume"
+	// checkpointOthersFormat replaces othersFormat if no item has finished.
 	checkpointOthersFormat = "%s changed since tasks wrote their checkpoints; if tasks read them, add -with PATH or run without -resume"
 )
 
@@ -54,7 +56,7 @@ func (r *revision) listOthers() *otherFiles {
 	var files otherFiles
 	earlier, added, runs := r.earlier.others.index(), map[uint64]bool{}, slices.Contains(r.states, Pending)
 	for i, path := range r.named.search.others {
-		isStream := i < maxStreamChecks && !isInput(path)
+		isStream := i < maxStreamChecks && !isInput(path) && !isDir(path)
 		for k, key := range otherKeys(path) {
 			since := earlier[key]
 			if isStream {
@@ -119,7 +121,7 @@ func (j *Journal) findChangedOthers() {
 	s, h := j.named.search, &j.earlier
 	stdin, _ := os.Stdin.Stat() // it may be the list; SameFile accepts nil
 	s.changed, s.realDirs = map[string]string{}, map[string]string{}
-	known := h.others.index()
+	known, last := h.others.index(), h.Runs[len(h.Runs)-1]
 	for _, path := range s.others {
 		var since int64
 		for _, key := range otherKeys(path) {
@@ -128,16 +130,23 @@ func (j *Journal) findChangedOthers() {
 		if _, seen := known[xxh3.HashString(path)]; since == 0 && seen {
 			continue
 		}
-		since = cmp.Or(since, h.Runs[len(h.Runs)-1].End) // it is new
+		since = cmp.Or(since, last.End) // it is new
 		info, err := os.Stat(path)
 		if _, isCode := s.roles[path]; isCode || err != nil {
 			continue
 		}
+		isUnseen := func(changed int64) bool {
+			inRun := slices.ContainsFunc(h.Runs, func(p period) bool { return p.has(changed) })
+			return changed > since && (!inRun || j.byUser(path, changed))
+		}
 		_, changed := inodeState(info)
-		inRun := slices.ContainsFunc(h.Runs, func(p period) bool { return p.has(changed) })
-		if changed > since && (!inRun || j.byUser(path, changed)) && isInput(path) &&
-			!os.SameFile(info, stdin) && (info.Size() > 0 || time.Since(time.Unix(0, changed)) > pipelineStart) {
+		isFile := isInputFile(info) && !os.SameFile(info, stdin)
+		switch linked := linkChanged(path); {
+		case isFile && isUnseen(changed) && (info.Size() > 0 || time.Since(time.Unix(0, changed)) > pipelineStart),
+			(isFile || info.IsDir()) && isUnseen(linked):
 			s.changed[s.realPath(path)] = path
+		case isFile && known[xxh3.HashString(path)] != 0 && (last.has(changed) || last.has(linked)) && j.mayBeSettings(path):
+			s.during.add(path)
 		}
 	}
 	for _, path := range h.otherPaths {
@@ -147,6 +156,25 @@ func (j *Journal) findChangedOthers() {
 	}
 	s.markCompared(j.opts.Code.Rows)
 	s.markCompared(s.appended...)
+}
+
+// linkChanged returns the change time of a symbolic link itself, or 0 for another file.
+func linkChanged(path string) (changed int64) {
+	if info, err := os.Lstat(path); err == nil && info.Mode()&os.ModeSymlink != 0 {
+		_, changed = inodeState(info)
+	}
+	return changed
+}
+
+// mayBeSettings reports whether a used script names a file that changed during the earlier run, and nothing shows that tasks wrote it.
+func (j *Journal) mayBeSettings(path string) bool {
+	s, runs := j.named.search, j.earlier.Runs
+	if !s.spelled[path] && !s.spelled[filepath.Base(path)] || filepath.Ext(path) == ".log" || slices.Contains(s.appended, path) ||
+		j.plan.Items == 0 || j.copies.runs[runs[len(runs)-1].Start] {
+		return false
+	}
+	_, isTarget := j.targets(0)[path]
+	return !isTarget
 }
 
 // markCompared notes that changes to files are noticed in another way.

@@ -42,7 +42,7 @@ func (r *revision) reviseAll() {
 }
 
 func (r *revision) revise(s *success) {
-	s.Outdated = s.Outdated || r.changed != ""
+	s.Outdated, s.Resized = s.Outdated || r.changed != "", s.Resized || r.otherSize
 	items, listed := make([]int, len(s.Members)), false // -1 for those that the list does not have
 	for i, m := range s.Members {
 		if items[i] = r.find(m.Name, m.Repeat); items[i] >= 0 && r.states[items[i]] != Pending {
@@ -193,6 +193,9 @@ func (r *revision) stillCounts(s *success, items []int, unchanged []bool) bool {
 		return true
 	case !r.plan.Batches:
 		return all && r.isSameUnit(s, items)
+	case s.Resized && (s.Stdout.Size != 0 || len(s.Outputs) > 0):
+		r.resized.add(s.Members[0].Name)
+		return false
 	case s.Stdout.Size == 0:
 		return all || len(s.Outputs) == 0
 	}

@@ -13,6 +13,9 @@ const (
 	sharedPrefix = "\x00shared"
 	// doubledFormat is the warning.
 	doubledFormat = "tasks run again or have changed, so %s that they add to may have results twice; reset and run everything to be sure"
+	// maybeDoubledFormat replaces it for files of the second kind, which the user may have edited.
+	maybeDoubledFormat = "tasks run again or have changed, and %s changed while they ran; if they add to them, those may have " +
+		"results twice; reset and run everything to be sure"
 )
 
 // sharedFiles tracks the files that tasks add to.
@@ -146,21 +149,27 @@ func (j *Journal) warnDoubled() {
 		return
 	}
 	paths := slices.Concat(j.named.search.appended, slices.Collect(maps.Keys(s.atRisk)))
+	appended := len(paths)
 	for path, written := range s.written {
 		if written {
 			paths = append(paths, path)
 		}
 	}
-	slices.Sort(paths)
-	var files examples
-	for _, path := range paths {
-		if !s.atRisk[path] && fileSize(path) > 0 {
-			s.atRisk[path] = true
+	slices.Sort(paths[:appended])
+	slices.Sort(paths[appended:])
+	var files, doubtful examples
+	for i, path := range paths {
+		if s.atRisk[path] || fileSize(path) == 0 {
+			continue
+		}
+		if s.atRisk[path] = true; i < appended {
 			files.add(path)
+		} else {
+			doubtful.add(path)
 		}
 	}
 	s.repeats = false
-	for _, warning := range files.appendTo(nil, doubledFormat, "file") {
+	for _, warning := range doubtful.appendTo(files.appendTo(nil, doubledFormat, "file"), maybeDoubledFormat, "file") {
 		j.opts.Warn(warning)
 	}
 }

@@ -59,6 +59,8 @@ type Plan struct {
 	Numbered bool // the command line has the number of the unit
 	Batches  bool // the units are single items, and a task gets any number of them
 
+	// BatchSize identifies the limits of a batch.
+	BatchSize string
 	// PieceBytes is the size at which files were cut, if the items are pieces. Their names then end with a NUL and their place.
 	PieceBytes int64
 }
@@ -114,7 +116,7 @@ func (j *Journal) Start(plan Plan) error {
 		return err
 	}
 	r.changed = cmp.Or(j.scanCode(), plan.Changed)
-	r.outdated = r.changed != ""
+	r.outdated, r.otherSize = r.changed != "", j.scanBatchSize()
 	j.outdatedAll = r.changed != "" && j.opts.Mode != OnlyFailed || j.earlier.file == nil
 	j.listOutside()
 	r.truncated = j.scanAppended()
@@ -156,9 +158,10 @@ type revision struct {
 
 	unlisted                     int
 	outdated, hasLeftovers       bool
+	otherSize                    bool // of batches
 	lostStdout, cannotRunAgain   examples
 	overwritten, shared, derived examples
-	staleStdout                  examples
+	staleStdout, resized         examples
 	truncated, missing           examples
 	held, twice                  examples             // items that their tasks have changed, and that do not and do run again
 	products                     map[string][]product // by item
@@ -391,10 +394,14 @@ func (r *revision) report() {
 	}
 	r.notes = r.lostStdout.appendTo(r.notes, "repeating %s whose stdout was not kept (the limit is 1 GiB per run)", "task")
 	r.notes = r.overwritten.appendTo(r.notes, "repeating %s whose output has changed since", "task")
+	r.notes = r.resized.appendTo(r.notes, resizedFormat, "task")
 	r.notes = r.derived.appendTo(r.notes, "repeating %s whose other files have changed", "item")
 	r.notes = r.shared.appendTo(r.notes, ignoredFormat, "file")
 	others := r.changedOthers()
 	r.notes = others.appendTo(r.notes, othersFormat, "other file")
+	if r.finished > 0 {
+		r.notes = r.named.search.during.appendTo(r.notes, duringFormat, "file")
+	}
 	r.notes = r.named.tooLarge.appendTo(r.notes, tooLargeFormat, "path")
 	if r.finished > 0 && r.named.search.covering.count > 0 && r.hasChangedItem() {
 		r.notes = r.named.search.covering.appendTo(r.notes, coveringFormat, "path")

@@ -39,6 +39,7 @@ func (d *Dir) Commit(partition int, name string) (files []string, err error) {
 	if _, err := c.scan("", true); err != nil {
 		return nil, err
 	}
+	defer c.unlock()()
 	if err := c.keepReplaced(); err != nil {
 		return nil, err
 	}
