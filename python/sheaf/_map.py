@@ -163,9 +163,10 @@ class _Run:
         self.store = _store.Store(identity, *self.code(function, options), settings, self.session.in_place,
                                   same_machine=self.session.local and not options.get("image"))
         if self.store.outdated:
+            which = "every item without an edit in place" if self.store.kept else "every item"
             show("stderr", f"the code or a value that it uses has changed since the last map with resume={identity[0]!r}, "
-                           f"so every item runs again{': ' + short(self.store.causes) if self.store.causes else ''}\n")
-        elif self.store.changed:
+                           f"so {which} runs again{': ' + short(self.store.causes) if self.store.causes else ''}\n")
+        elif self.store.reruns:
             show("stderr", f"items that depend on files that have changed run again: {short(self.store.changed)}\n")
         finished, gone = self.store.rows, self.store.gone
         seen: Counter[bytes] = Counter()  # equal items have results of their own
@@ -193,8 +194,8 @@ class _Run:
         if (resumed := len(self.keys) - len(self.items.pending)) and not self.session.quiet:
             show("stderr", f"{resumed:,} of {len(self.keys):,} items are resumed; {_UNSEEN}\n")
         if kept := [self.items.item(index) for index, key in enumerate(self.keys) if key in self.store.kept and key in finished]:
-            show("stderr", f"warning: files that other code has edited in place do not run again, and keep its results: {short(kept)}\n"
-                           "touch them to apply the new code\n")
+            show("stderr", "warning: files that their calls have edited in place do not run again, although the code or what they have "
+                           f"read has changed: {short(kept)}\ntouch them to run them again\n")
         if incomplete := sum(key in gone for key in self.keys):
             show("stderr", f"items whose outputs are changed or gone run again: {incomplete:,}\n")
         size = _resume.DIGEST_BYTES

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import collections.abc
 import contextlib
+import fnmatch
 import functools
 import hashlib
 import itertools
@@ -24,7 +25,7 @@ EXISTS, LINK, ACCESS, SIZE, METADATA = CHECKS = "?", "@", "!", "+", "="
 ABSENT = "", LIVE, *CHECKS
 
 # How a call has written a file.
-REPLACED, APPENDED, REMOVED = "w", "a", ""
+REPLACED, APPENDED, AT_START = "w", "a", ""
 # These functions of os have no audit event.
 WRAPPED = "stat", "lstat", "readlink", "access"
 
@@ -36,11 +37,15 @@ _MAX_FILES_OF_A_PLACE = 10_000
 _MAX_REPEATED = 100
 _MAX_REMEMBERED_PATHS = 100_000
 _MAX_ABSENT_VARIABLES = 1000
+_MAX_ENTRIES = 10_000  # of a directory that is renamed or removed, and of a glob
 _MAX_COMMAND_LENGTH = 128 << 10  # of one argument
 SQLITE_PAGE_BYTES = 512  # divides the size of every database
 _COMMANDS = {"subprocess.Popen": 1, "os.system": 0, "os.posix_spawn": 1, "os.spawn": 2}  # with the place of the arguments
 _TEMPORARY = "tempfile.mkstemp", "tempfile.mkdtemp"
-_EVENTS = frozenset(["open", "os.listdir", "os.scandir", "sqlite3.connect", "os.rename", "os.remove", *_COMMANDS, *_TEMPORARY])
+# The events that change names, with the places of each path and of the descriptor of its directory.
+_NAMING = {"os.mkdir": [(0, 2)], "os.rmdir": [(0, 1)], "os.remove": [(0, 1)], "shutil.rmtree": [(0, 1)], "os.symlink": [(1, 2)],
+           "os.rename": [(0, 2), (1, 3)], "os.link": [(0, 2), (1, 3)], "os.truncate": [(0, 2)], "os.utime": [(0, 3)]}
+_EVENTS = frozenset(["open", "os.listdir", "os.scandir", "sqlite3.connect", *_NAMING, *_COMMANDS, *_TEMPORARY])
 # These modules call os.stat for their callers, who learn only what kind of file it is, unless they have called one of these functions.
 _PATH_MODULES = frozenset(["os", "genericpath", "posixpath", "ntpath", "pathlib", "pathlib._abc", "pathlib._local", "glob", "shutil"])
 _REVEALED = {"getsize": SIZE, **dict.fromkeys(["", "stat", "lstat", "getmtime", "getctime", "getatime"], METADATA)}
@@ -87,6 +92,20 @@ def _check(path: str, kind: str) -> str:
     return stat.filemode(info.st_mode)[0]
 
 
+def listing(path: str) -> list[str]:
+    return sorted(name for name in os.listdir(path) if not name.startswith((".", "__pycache__")))
+
+
+def _below(root: str) -> list[str]:
+    """Returns what to append to a path for itself and for each thing in it, without following links."""
+    found = [""]
+    for part in found:  # it grows
+        if len(found) < _MAX_ENTRIES and _check(root + part, LINK) == "d":
+            with contextlib.suppress(OSError):
+                found += [part + os.sep + name for name in os.listdir(root + part)[:_MAX_ENTRIES]]
+    return found
+
+
 def version(path: str, kind: str) -> str:
     """It does not open a database: closing that would release the locks of this process."""
     if kind in CHECKS:
@@ -94,7 +113,7 @@ def version(path: str, kind: str) -> str:
     live = kind == LIVE
     try:
         if live and os.path.isdir(path):
-            names = sorted(name for name in os.listdir(path) if not name.startswith((".", "__pycache__")))
+            names = listing(path)
             return LIVE + (hashlib.sha256(ascii(names).encode()).hexdigest()[:32] if names else "")
         if not live and stat.S_ISREG((info := os.stat(path)).st_mode) and info.st_size <= _MAX_HASHED_BYTES:
             with open(path, "rb", 0) as file:
@@ -114,10 +133,10 @@ def content_key(path: str, inputs: dict[str, str]) -> bytes:
     return digest.digest()
 
 
-def _words(command: Any) -> set[str]:
+def _words(arguments: list[str]) -> set[str]:
     """Returns what may be the names of files in the arguments of a process, any of which may be a script for a shell."""
     words: set[str] = set()
-    for argument in map(os.fsdecode, [command] if isinstance(command, (str, bytes, os.PathLike)) else command):
+    for argument in arguments:
         if len(argument) <= _MAX_COMMAND_LENGTH:
             words.update([argument, argument.partition("=")[2]], re.split(r"""[\s=<>|;&()`'"]+""", argument))
             if re.search(r"""['"\\]""", argument):
@@ -283,6 +302,7 @@ class Watcher:
         self.value: object = None  # its item
         self._read: dict[tuple[str, str], str] = {}  # the versions, by name and kind
         self._written: dict[str, str] = {}
+        self._entries: dict[str, str] = {}  # what was at each name before it tried to create or remove that
         self._exposed: dict[str, str] = {}  # the stamps of the files that it may read or write: the end of the call shows which
         self._temporary: set[str] = set()
         self._passed: dict[Any, set[tuple[str, str]]] = {}  # the files of each place
@@ -320,19 +340,16 @@ class Watcher:
 
     def _note(self, event: str, args: tuple[Any, ...], caller: FrameType) -> None:
         if event in _COMMANDS:
-            cwd = os.fsdecode(event == "subprocess.Popen" and args[2] or "")
-            for word in _words(args[_COMMANDS[event]]) if self._compare else ():
-                self._expose(os.path.join(cwd, word), caller)
+            if self._compare:
+                self._note_command(args[_COMMANDS[event]], os.fsdecode(event == "subprocess.Popen" and args[2] or ""), caller)
             return
         module, spelled, live = str(caller.f_globals.get("__name__")), args[0] or ".", event != "open"
         if module == __name__ or module.startswith(_IMPORTERS) and (live or ".py" in os.path.basename(os.fsdecode(spelled))):
             return
         if event in _TEMPORARY:
             self._temporary.add(self._name(spelled))
-        elif event in ("os.rename", "os.remove"):
-            self._written[self._name(spelled)] = REMOVED
-            if event == "os.rename":
-                self._written[self._name(args[1])] = REPLACED
+        elif event in _NAMING:
+            self._note_naming(event, args, caller)
         elif event == "open" and args[2] & os.O_RDWR and not args[2] & (os.O_TRUNC | os.O_EXCL) and os.path.isfile(spelled):
             self._expose(spelled, caller)
         elif event == "open" and args[2] & (os.O_WRONLY | os.O_RDWR):
@@ -342,6 +359,44 @@ class Watcher:
             self._observe(self._name(path), LIVE, caller)
         elif live or args[1] is not None or os.path.isfile(spelled):  # the path of os.open may be relative to a descriptor
             self._observe(self._name(spelled), LIVE * live, caller)
+            if event in ("os.listdir", "os.scandir"):  # an empty directory has the version of a missing one
+                self._observe(self._name(spelled), EXISTS, caller)
+
+    def _note_naming(self, event: str, args: tuple[Any, ...], caller: FrameType) -> None:
+        paths = []
+        for at, directory in _NAMING[event]:
+            path, descriptor = os.fsdecode(args[at]), args[directory] if directory < len(args) else None
+            if descriptor is not None and descriptor >= 0 and not os.path.isabs(path):
+                path = os.path.join(os.readlink(f"/proc/self/fd/{descriptor}"), path)
+            paths.append(os.path.normpath(path))
+        if event == "os.link":
+            self._observe(self._name(paths.pop(0)), "", caller)
+        for part in _below(paths[0]) if event in ("os.rename", "shutil.rmtree") and self._name(paths[-1]) + self._name(paths[0]) else [""]:
+            for path in paths:
+                if (name := self._name(path + part)) and name not in self._entries:
+                    self._entries[name] = version(path + part, LINK)
+            if event == "os.link" or event in ("os.rename", "os.truncate", "os.utime") and _check(paths[0] + part, LINK) == "-":
+                self._written[self._name(paths[-1] + part)] = REPLACED
+
+    def _note_command(self, command: Any, cwd: str, caller: FrameType) -> None:
+        """It does not parse the shell's language: a word counts in each directory that a `cd` names."""
+        arguments = list(map(os.fsdecode, [command] if isinstance(command, (str, bytes, os.PathLike)) else command))
+        text, directories = " ".join(arguments)[:_MAX_COMMAND_LENGTH], [cwd]
+        for target in re.findall(r"""\bcd\s+('[^']*'|"[^"]*"|[^\s;&|)]+)""", text):
+            directories += filter(os.path.isdir, dict.fromkeys(os.path.join(base, target.strip("'\"")) for base in (cwd, directories[-1])))
+        logs = re.findall(r">>\s*([^\s;&|)]+)", text)
+        for directory, word in itertools.product(directories, _words(arguments)):
+            parent, pattern = os.path.split(path := os.path.join(directory, word))
+            if word in logs and text.count(word) == logs.count(word):
+                self._written.setdefault(self._name(path), APPENDED)
+                continue
+            self._expose(path, caller)
+            if re.search(r"[*?[]", pattern) and os.path.isdir(parent or "."):
+                with contextlib.suppress(OSError):
+                    if (matches := fnmatch.filter(listing(parent or "."), pattern)) or os.sep in word:  # else it is hardly a glob
+                        self._observe(self._name(parent or "."), LIVE, caller)
+                    for match in matches[:_MAX_ENTRIES]:
+                        self._expose(os.path.join(parent, match), caller)
 
     def _note_check(self, function: str, spelled: Any, follows: bool, caller: FrameType) -> None:
         entry = ""  # the function of the standard library that was called
@@ -395,7 +450,8 @@ class Watcher:
 
     def begin_batch(self) -> None:
         # What the imports and __init__ have written is the output of no item.
-        self._written = dict.fromkeys(self._written.copy(), REMOVED)
+        self._written = dict.fromkeys([*self._written.copy(), *self._entries.copy()], AT_START)
+        self._entries = {}
         self._ignored += [os.path.join(os.path.normpath(os.path.join(self._cwd, name)), "") for name in self._temporary.copy() if name]
         self._temporary = set()
         if len(self._common) <= _MAX_REPEATED:
@@ -403,25 +459,28 @@ class Watcher:
 
     def report(self, succeeded: bool) -> bytes:
         """Ends a call. The pickle has the pairs of path and version that it has observed, common ones, the paths that other calls have
-        observed and this one has changed, and its outputs with how it has written them.
+        observed and this one has changed, its outputs with how it has written them, the pairs of the names that it has tried
+        to create or remove, and all names that it has changed.
         """
-        if not (self._read or self._written or self._exposed or self._places or self._unreported):
+        if not (self._read or self._written or self._entries or self._exposed or self._places or self._unreported):
             return b""
         # Threads may still add to the dictionaries.
         read, written, exposed, passed = self._read.copy(), self._written.copy(), self._exposed.copy(), self._passed
+        entries, self._entries = self._entries.copy(), {}
         temporary = tuple(name + os.sep for name in self._temporary.copy() if name)
         self._read, self._written, self._exposed, self._temporary, self._passed = {}, {}, {}, set(), {}
         for name, old in exposed.items():
             if stamp(os.path.join(self._cwd, name)) != old:
                 written.setdefault(name, REPLACED)
         # What has appeared or vanished meanwhile is the work of a library or a child process.
-        own = {}
+        made = {name for name, old in entries.items() if version(os.path.join(self._cwd, name), LINK) != old}
         for (name, kind), old in read.items():
-            if old == LIVE or (old != kind) == (os.path.lexists if kind == LINK else os.path.exists)(os.path.join(self._cwd, name)):
-                own[name, kind] = old
-            elif old == kind:
-                written.setdefault(name, APPENDED)
-        own = {key: old for key, old in own.items() if key[0] not in written and not (key[0] + os.sep).startswith(temporary)}
+            if old != LIVE and (old != kind) != (os.path.lexists if kind == LINK else os.path.exists)(os.path.join(self._cwd, name)):
+                made.add(name)
+                if old == kind and name not in entries:
+                    written.setdefault(name, APPENDED)
+        made = {name for name in (*made, *written) if name and not (name + os.sep).startswith(temporary)}
+        own = {key: old for key, old in read.items() if not (key[0] + os.sep).startswith(temporary)}
         before, self._before = self._before, None
         misses, self._misses = self._misses, sum(cache.cache_info().misses for cache in self._holders if type(cache) is _CACHED_FUNCTION)
         keeps = before is not None and (misses != self._misses or before != list(map(_contents, self._holders)))
@@ -437,10 +496,15 @@ class Watcher:
         self._unreported |= shared - self._common
         self._common |= shared
         common, self._unreported = self._unreported, set()
-        changed = [name for name in written if hash(name) in self._ever_read]
+        changed = [name for name in made if hash(name) in self._ever_read]
         if self._compare and len(self._ever_read) < _MAX_REMEMBERED_PATHS:
             self._ever_read.update(hash(name) for name, _ in own)
-        outputs = [(name, how) for name, how in written.items() if self._compare and name and how != REMOVED
-                   and not (name + os.sep).startswith(temporary) and os.path.isfile(os.path.join(self._cwd, name))]
-        parts = [(name, old) for (name, _), old in own.items()], list(common), changed, outputs
+        outputs = [(name, how) for name, how in written.items() if self._compare and name in made and how != AT_START
+                   and os.path.isfile(os.path.join(self._cwd, name))]
+        entries = {name: LINK for name in made if written.get(name) != AT_START} | entries
+        for name, how in outputs:
+            del entries[name]
+        tried = [(name, old) for name, old in entries.items() if self._compare and not (name + os.sep).startswith(temporary)]
+        observed = [(name, old) for (name, _), old in own.items() if self._compare or name not in made]
+        parts = observed, list(common), changed, outputs, tried, list(made) if self._compare else []
         return pickle.dumps(parts) if any(parts) else b""

@@ -193,14 +193,15 @@ class Session:
                 record = Record(status, *map(file.read, sizes))
                 if status != _worker.IMPORTED:
                     if record.reads and not self.in_place:
-                        self._check_absent(pickle.loads(record.reads)[0])
+                        read, *_, made = pickle.loads(record.reads)
+                        self._check_absent(read, set(made))
                     yield record
                 elif record.payload not in self._reports:
                     self._reports.add(record.payload)
                     self._compare(*pickle.loads(record.payload))
 
-    def _check_absent(self, read: list[tuple[str, str]]) -> None:
-        for name in [name for name, version in read if version in _reads.ABSENT and name not in self._absent]:
+    def _check_absent(self, read: list[tuple[str, str]], made: set[str]) -> None:
+        for name in dict.fromkeys(name for name, old in read if old in _reads.ABSENT and name not in self._absent and name not in made):
             with contextlib.suppress(OSError):
                 older = os.stat(path := os.path.join(self.cwd, name)).st_ctime <= self._started  # so no task has returned it
                 if older and len(self._absent) < _MAX_NAMED_ABSENT and _reads.version(path, _reads.LIVE) not in _reads.ABSENT:

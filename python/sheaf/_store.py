@@ -12,7 +12,7 @@ from collections.abc import Container, Iterable
 
 from ._errors import SheafError
 from ._imports import content
-from ._reads import APPENDED, CHECKS, CONTENT, LIVE, SQLITE_PAGE_BYTES, kind_of, stamp, version
+from ._reads import APPENDED, CHECKS, CONTENT, LINK, LIVE, SQLITE_PAGE_BYTES, kind_of, listing, stamp, version
 from ._resume import digest, named_files, tree
 from ._worker import Record
 
@@ -36,9 +36,9 @@ _TABLES = (
     "edited (key, code)",  # other code would edit these files a second time
     "imported (path PRIMARY KEY, content)",  # by workers: source files, packages with their settings, and environment variables
     "files (key, path, stamp)",  # those that results name, and without a stamp, those that items name
-    "reads (key, path, version)",  # without a key, all items depend on it; without a version, calls write it
+    "reads (key, path, version)",  # without a key, all items depend on it; without a version, that item or some call changes it
     "writes (key, path, stamp, run)",  # without a stamp, others write it too; with an empty one, it only has to exist
-    "ended (path, stamp)",  # the files that some calls write and others read, at the end of the last run
+    "final (path, kind, state, PRIMARY KEY (path, kind))",  # how calls have left what they both observe and change; see _state
     "shared (path PRIMARY KEY, mark)",  # see _mark. One of _SHARERS that has no row only has to exist.
     "parts (name PRIMARY KEY, digest)",  # of the code, to tell what has changed
     "named (path PRIMARY KEY, stamp)",  # by the function; without a stamp, calls write it or are seen to read it
@@ -47,6 +47,7 @@ _TABLES = (
 # The key, unless the record is not to be kept; the files of its item; and whether the item is a file that its call has edited.
 Outcome = tuple[bytes | None, Record, list[str], bool]
 _Pairs = list[tuple[str, str]]
+_Rows = list[tuple[bytes, str]]
 
 
 class Store:
@@ -92,6 +93,8 @@ class Store:
             self.outdated, = db.execute("SELECT count(*) FROM results WHERE code != ? AND key NOT IN (SELECT key FROM edited)",
                                         (code,)).fetchone()
             self.changed = self._compare_reads()
+            self.reruns, = db.execute("SELECT count(*) FROM results WHERE code != ? AND key NOT IN (SELECT key FROM edited)",
+                                      (code,)).fetchone()
             if not db.execute("SELECT 1 FROM results WHERE code = ?", (code,)).fetchone():
                 db.execute("DELETE FROM imported")
                 db.execute("DELETE FROM reads")
@@ -129,13 +132,23 @@ class Store:
 
     def _compare_reads(self) -> list[str]:
         """Invalidates the results that depend on files that have changed, and returns those."""
-        rows = self._db.execute("SELECT DISTINCT path, version FROM reads "
-                                "WHERE path NOT IN (SELECT path FROM reads WHERE version IS NULL UNION SELECT path FROM writes)")
-        changed = {(path, old) for path, old in rows if version(os.fsdecode(path), kind_of(old)) != old}
-        left = self._db.execute("SELECT * FROM ended UNION SELECT path, stamp FROM writes WHERE stamp != ''")
-        if edited := {path for path, old in left if stamp(path) != old}:
-            changed.update(row for row in self._reads_of_written() if row[0] in edited)
-        self._db.execute("DELETE FROM ended")
+        steady, moving = self._observations()
+        changed = {(path, old) for path, old in steady if version(os.fsdecode(path), kind_of(old)) != old}
+        final = {(path, kind): state for path, kind, state in self._db.execute("SELECT * FROM final")}
+        written, made = dict(self._db.execute("SELECT path, stamp FROM writes WHERE stamp != ''")), self._made()
+
+        @functools.cache
+        def differs(path: bytes, kind: str) -> bool:
+            if (old := final.get((path, kind))) is None:  # the run was killed, or it is a database
+                return kind != LIVE and path in written and stamp(path) != written[path]
+            if (now := _state(path, kind)) is None or kind != LIVE:
+                return bool(now != old)
+            return any(name and os.path.join(path, name) not in made for name in set(now.split(b"/")) ^ set(old.split(b"/")))
+
+        changed.update((path, old) for path, old in moving if differs(path, kind_of(old)))
+        # The rest stays in case this run is killed. Contents do not: unfinished calls may change them.
+        valid = {(path, kind) for path, old in moving if (kind := kind_of(old)) in (LINK, LIVE) and not differs(path, kind)}
+        self._db.executemany("DELETE FROM final WHERE path = ? AND kind = ?", final.keys() - valid)
         if changed:
             self._db.create_function("changed", 2, lambda *row: row in changed)
             stale = "FROM reads WHERE changed(path, version)"
@@ -143,10 +156,23 @@ class Store:
             self._db.execute("DELETE " + stale)
         return self._shown(os.fsdecode(path) for path, _ in changed)
 
-    def _reads_of_written(self) -> list[tuple[bytes, str]]:
-        rows = self._db.execute("SELECT DISTINCT path, version FROM reads WHERE version NOT NULL "
-                                "AND path IN (SELECT path FROM reads WHERE version IS NULL UNION SELECT path FROM writes)")
-        return [(path, old) for path, old in rows if not kind_of(old)]
+    def _made(self) -> set[bytes]:
+        """Returns the paths that finished calls have written, created or removed."""
+        rows = self._db.execute("SELECT path FROM reads WHERE version IS NULL AND key NOT NULL UNION SELECT path FROM writes")
+        return {path for path, in rows}
+
+    def _observations(self) -> tuple[_Rows, _Rows]:
+        """Returns the paths and versions of what calls do not change, and of what they do. The latter counts as the run has left it."""
+        made = self._made()
+        parents = {os.path.dirname(path) for path in made}
+        made.update(path for path, in self._db.execute("SELECT path FROM reads WHERE version IS NULL AND key IS NULL"))
+        rows: tuple[_Rows, _Rows] = [], []
+        for path, old in self._db.execute("SELECT DISTINCT path, version FROM reads WHERE version NOT NULL"):
+            rows[path in made or path in parents and kind_of(old) == LIVE].append((path, old))
+        return rows
+
+    def _leave(self, observed: Iterable[tuple[bytes, str]]) -> None:
+        self._db.executemany("REPLACE INTO final VALUES (?, ?, ?)", ((path, kind, _state(path, kind)) for path, kind in set(observed)))
 
     def _shown(self, paths: Iterable[str]) -> list[str]:
         return sorted({path.removeprefix(os.path.join(self._cwd, "")) for path in paths})
@@ -214,8 +240,9 @@ class Store:
             if self._first:  # calls are changing these files, and the run may be killed before close
                 self._db.execute("DELETE FROM shared WHERE mark NOT IN ('', ?)", (_LOST,))
             for key, record, paths, edited in outcomes:
-                own, outputs = self._take_reads(record.reads, paths, common) if record.reads else ([], [])
+                own, outputs, made = self._take_reads(record.reads, paths, common) if record.reads else ([], [], set())
                 if key is None:
+                    common.update((path, None) for path in made)
                     continue
                 with contextlib.suppress(sqlite3.DataError, OverflowError):  # beyond 1 GB; it runs again
                     self._db.execute("INSERT INTO results VALUES (?, ?, ?, ?, ?)", (key, self._code, *record[1:4]))
@@ -223,9 +250,12 @@ class Store:
                         self._db.execute("INSERT INTO edited VALUES (?, ?)", (key, self._code))
                     files = dict.fromkeys(paths, "") | {name: stamp(name) for name in self._files(record)}
                     self._db.executemany("INSERT INTO files VALUES (?, ?, ?)", ((key, os.fsencode(name), files[name]) for name in files))
-                    self._insert_reads(key, own)
+                    stamps = {path: stamp(path) for path, _ in outputs}
+                    own += [(path, LINK) for path, now in stamps.items() if not now]  # it has stayed on its node, or is removed
+                    self._insert_reads(key, [*own, *((path, None) for path in made if not stamps.get(path))])
+                    self._leave((os.fsencode(path), LINK) for path, old in own if path in made and kind_of(old) == LINK)
                     for path, how in outputs:
-                        if now := stamp(path):  # else it has stayed on its node. Calls of any run may share a log.
+                        if now := stamps[path]:  # calls of any run may share a log.
                             row = ("", 0) if how == APPENDED else (now, self._run)
                             self._db.execute("INSERT INTO writes VALUES (?, ?, ?, ?)", (key, os.fsencode(path), *row))
                             if how == APPENDED and path not in self._appended:
@@ -241,18 +271,20 @@ class Store:
         self._common |= common
         imported.clear()
 
-    def _take_reads(self, report: bytes, of_item: list[str], common: set[tuple[str, str | None]]) -> tuple[_Pairs, _Pairs]:
-        """Returns what only this item depends on, and its outputs, and adds the rows for all items. Items are compared anyway."""
-        own, shared, written, outputs = pickle.loads(report)
-        own, shared = ([self._locate(*row) for row in rows] for rows in (own, shared))
-        item_paths = set(map(self._absolute, of_item))
+    def _take_reads(self, report: bytes, of_item: list[str], common: set[tuple[str, str | None]]) -> tuple[_Pairs, _Pairs, set[str]]:
+        """Returns what only this item depends on, its outputs and all that it has changed, and adds the rows for all items."""
+        own, shared, written, outputs, tried, made = pickle.loads(report)
+        own, shared = ([self._locate(*row) for row in rows] for rows in (own + tried, shared))
+        item_paths = set(map(self._absolute, of_item))  # they are compared anyway
         if seen := self._unseen.intersection(path for path, now in own if kind_of(now) not in CHECKS):
             self._forget(seen)
         own = [row for row in own if not _is_within(row[0], item_paths)]
         common.update(row for row in shared if not _is_within(row[0], self._item_paths))
         common.update((self._absolute(name), None) for name in written)
+        self._leave((os.fsencode(path), LIVE) for path, now in own + shared if now.startswith(LIVE) and path not in self._live)
         common.update((path, None) for path, now in own + shared if now.startswith(LIVE) and self._live.setdefault(path, now) != now)
-        return own, [(path, how) for name, how in outputs if not _is_within(path := self._absolute(name), item_paths)]
+        outputs = [(path, how) for name, how in outputs if not _is_within(path := self._absolute(name), item_paths)]
+        return own, outputs, {path for path in map(self._absolute, made) if not _is_within(path, item_paths)}
 
     def _locate(self, name: str, theirs: str) -> tuple[str, str]:
         """Returns the path and the version here of what a call has read. A node has files of its own, and copies have other times."""
@@ -279,13 +311,26 @@ class Store:
         """An output of one of these items that has changed during the run is shared, or temporary. Items of URLs have no keys."""
         with contextlib.closing(self._db), self._db:
             self._note_written()
-            self._db.executemany("INSERT INTO ended VALUES (?, ?)", [(path, stamp(path)) for path in dict(self._reads_of_written())])
             present = functools.cache(lambda: set(keys))
             self._db.create_function("shared", 3, lambda key, path, old: _differs(path, old) and (
                 key not in self.rows or not keys or key in present()))
             self._db.execute("UPDATE writes SET stamp = NULL WHERE stamp NOT NULL AND shared(key, path, stamp)")
+            self._db.create_function("isfile", 1, os.path.isfile)
+            self._db.execute("INSERT INTO reads SELECT key, path, ?1 FROM writes WHERE stamp IS NULL AND NOT isfile(path) "
+                             "EXCEPT SELECT * FROM reads WHERE version = ?1", (LINK,))
+            self._leave((path, kind_of(old)) for path, old in self._observations()[1])
             for path, in self._db.execute(f"SELECT DISTINCT path FROM ({_SHARERS})").fetchall():
                 self._remember(path, _mark(path))
+
+
+def _state(path: bytes, kind: str) -> bytes | None:
+    """Returns the names in a directory, nothing for a database, which has a mark instead, and else the version."""
+    if kind != LIVE:
+        return version(os.fsdecode(path), kind).encode()
+    try:
+        return os.fsencode("/".join(listing(os.fsdecode(path))))
+    except OSError:
+        return None if os.path.isfile(path) else b""
 
 
 def _mark(path: bytes, size: int = -1) -> str:

@@ -20,7 +20,7 @@ def test_edits_in_place_are_not_repeated(items, capsys):
     assert run(2) == run(2) == ["400", "400"]
     write("b", "80")
     assert run(4) == ["400", "20"]
-    assert "touch them to apply the new code" in capsys.readouterr().err
+    assert "touch them to run them again" in capsys.readouterr().err
 
 
 def test_unfinished_edit_is_named(capsys):

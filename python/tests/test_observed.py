@@ -130,6 +130,31 @@ def test_words_of_commands(capsys):
     assert (run()[1], Path("d.out").read_text()) == ("cd", "2")
 
 
+def test_directories_and_globs_of_commands():
+    commands = {"a": "cd d && cat a.txt", "b": "cat d/b*.txt", "c": "cat e/*"}
+    for name in "d/a.txt", "d/b.txt", "e/1":
+        write(name, "1")
+    run = resumer(lambda item: (subprocess.getoutput(commands[item]), os.urandom(8)), "abc")
+    assert (run()[1], run()[1]) == ("abc", "")
+    for name in "d/a.txt", "d/b.txt", "e/2":
+        write(name, "2")
+    assert run() == (["2", "2", "12"], "abc")
+
+
+def test_listing_without_the_outputs_of_calls():
+    def work(item):
+        Path(f"d/{item}.total").write_text(str(count := len(list(Path("d").glob(item + "*.csv")))))
+        return count, os.urandom(8)
+
+    write("d/a1.csv")
+    run = resumer(work, "ab")
+    assert (run()[1], run()[1]) == ("ab", "")
+    os.remove("d/a.total")
+    assert run()[1] == "a"
+    write("d/b1.csv")
+    assert (run(), run()[1]) == (([1, 1], "ab"), "")
+
+
 def test_inherited_variables(on):
     write("main.py", f"""
         import os, sheaf

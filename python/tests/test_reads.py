@@ -103,7 +103,8 @@ def test_edit_in_place_is_not_repeated_for_a_changed_file(capsys):
     for suffix in "122":
         write("suffix.txt", suffix)
         list(sheaf.map(lambda path: path.write_text(path.read_text() + Path("suffix" + ".txt").read_text()), [Path("a")], resume="v1"))
-    assert (Path("a").read_text(), capsys.readouterr().err.count("touch them")) == ("a1", 2)
+    stderr = capsys.readouterr().err
+    assert (Path("a").read_text(), stderr.count("touch them"), "changed run again" in stderr) == ("a1", 2, False)
 
 
 def test_what_a_call_misses(on, capsys):
