@@ -349,7 +349,10 @@ class Watcher:
         if event in _TEMPORARY:
             self._temporary.add(self._name(spelled))
         elif event in _NAMING:
-            self._note_naming(event, args, caller)
+            if self._compare:
+                self._note_naming(event, args, caller)
+        elif event == "open" and module == "tempfile" and os.path.isdir(spelled):  # it passes the directory for the file
+            return
         elif event == "open" and args[2] & os.O_RDWR and not args[2] & (os.O_TRUNC | os.O_EXCL) and os.path.isfile(spelled):
             self._expose(spelled, caller)
         elif event == "open" and args[2] & (os.O_WRONLY | os.O_RDWR):

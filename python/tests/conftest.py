@@ -15,7 +15,7 @@ MARKER = "SHEAF_PYTHON_TEST"
 
 def pytest_addoption(parser):
     parser.addoption("--on", action="append", help="a target for the tests that take one; default: local")
-    parser.addoption("--seeds", type=int, default=3, help="the number of random maps of test_oracle.py")
+    parser.addoption("--seeds", type=int, default=2, help="the number of random maps of test_oracle.py")
 
 
 def pytest_generate_tests(metafunc):

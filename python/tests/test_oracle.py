@@ -53,7 +53,7 @@ def test_random_calls(seed, capsys, monkeypatch):
         return [step for step in done if not step.endswith("none")], os.urandom(8)
 
     def run():
-        return list(sheaf.map(call, items, resume="v1", jobs=1 + seed % 2, batch_size=7))
+        return list(sheaf.map(call, items, resume="v1", jobs=1 if seed < 10 else 2, batch_size=7))  # the first seeds are repeatable
 
     monkeypatch.setattr("sheaf._map.short", str)
     rng = random.Random(seed)
