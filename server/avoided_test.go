@@ -18,12 +18,12 @@ func TestProgressNamesAvoidedNodes(t *testing.T) {
 			return never(w)
 		}
 	}
-	good := newFakeClient(t, h, "good", firstRun(sheaf.OutcomeSucceeded)).connect(nil)
+	newFakeClient(t, h, "good", firstRun(sheaf.OutcomeSucceeded)).connect(nil)
 	newFakeClient(t, h, "bad", firstRun(sheaf.OutcomeFailed)).connect(nil)
 	h.submit(t, "first", job(count(200), func(j *sheaf.Job) { j.Retry.Attempts = 100 }))
 	h.awaitStatus(t, "first", sheaf.RunSucceeded)
 	h.submit(t, "r", job(count(1000)))
-	good.await("the progress names the node", func() bool {
+	await(t, "the progress names the node", func() bool {
 		return strings.Contains(strings.Join(h.Progress("r").Waiting, "\n"), "node bad: other nodes are preferred: of about")
 	})
 }
