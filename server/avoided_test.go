@@ -1,6 +1,7 @@
 package server_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -10,18 +11,24 @@ import (
 // TestProgressNamesAvoidedNodes: work was queued beside an idle node, and the status gave no reason.
 func TestProgressNamesAvoidedNodes(t *testing.T) {
 	h := startHost(t, "", "")
-	firstRun := func(outcome sheaf.Outcome) func(execution) sheaf.Outcome {
+	earlierRuns := func(outcome sheaf.Outcome) func(execution) sheaf.Outcome {
 		return func(w execution) sheaf.Outcome {
-			if w.run == "first" {
+			if w.run != "r" {
 				return outcome
 			}
 			return never(w)
 		}
 	}
-	newFakeClient(t, h, "good", firstRun(sheaf.OutcomeSucceeded)).connect(nil)
-	newFakeClient(t, h, "bad", firstRun(sheaf.OutcomeFailed)).connect(nil)
-	h.submit(t, "first", job(count(200), func(j *sheaf.Job) { j.Retry.Attempts = 100 }))
-	h.awaitStatus(t, "first", sheaf.RunSucceeded)
+	newFakeClient(t, h, "good", earlierRuns(sheaf.OutcomeSucceeded)).connect(nil)
+	newFakeClient(t, h, "bad", earlierRuns(sheaf.OutcomeFailed)).connect(nil)
+	runs := 0
+	await(t, "the bad node is avoided", func() bool { // it may get too little of one run
+		runs++
+		id := sheaf.RunID(fmt.Sprint("earlier-", runs))
+		h.submit(t, id, job(count(200), func(j *sheaf.Job) { j.Retry.Attempts = 100 }))
+		h.awaitStatus(t, id, sheaf.RunSucceeded)
+		return len(h.Avoided()) > 0
+	})
 	h.submit(t, "r", job(count(1000)))
 	await(t, "the progress names the node", func() bool {
 		return strings.Contains(strings.Join(h.Progress("r").Waiting, "\n"), "node bad: other nodes are preferred: of about")
