@@ -49,6 +49,7 @@ var scenarios = []struct {
 		for i in 1 2; do remote a b -- sh s {}; done; remote -- ls`, want: "a s\nb s\na s\nb s\na\na.out\nb\nb.out\ns\n"},
 	{name: "replaced out", script: `echo 1 | tee a > b; r() { remote a b -o out "$@" -- cp {} {out} 2>&1 | grep -o 'did not see: [^;]*'; }
 		r; echo 2 | tee a > b; echo mine >> out/a; r; echo mine >> out/b; r -with out`, want: "did not see: \"out/a\"\n"},
+	{name: "repeated out", script: `echo 1 > a; for i in 1 2; do remote a -o out -- cp {} {out}; echo $?; done`, want: "0\n0\n"},
 	{name: "renamed result", script: `echo out/ > .gitignore; touch a; r() { remote "$@" -- true 2>&1 | grep -o 'ignored files: [^;]*'; }
 		remote a -o out/new -- cp {} {out}; r; cp -r out/new out/old; r; r -with out`,
 		want: "ignored files: \"out/old/a\"\n"},

@@ -7,6 +7,7 @@
 package journal
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -160,7 +161,7 @@ func (h *history) load(path string) error {
 	info, err := f.Stat()
 	if err == nil {
 		end, h.code = info.ModTime().Add(killSlack).UnixNano(), map[string]*codeFile{}
-		h.written = map[int64]*writtenFiles{}
+		h.written, h.copies = map[int64]*writtenFiles{}, cmp.Or(h.copies, new(copies))
 		h.size, err = readEntries(f, info.Size(), func(e entry) {
 			switch e := e.(type) {
 			case *header:
