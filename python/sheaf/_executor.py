@@ -20,6 +20,7 @@ from ._errors import SheafError, short
 from ._scratch import main_classes
 from ._session import Event, Session, load_error, unloadable, unpicklable
 from ._state import Survey, is_own, lost_writes
+from ._undone import Copied
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -59,10 +60,13 @@ class Executor(concurrent.futures.Executor):
     def submit(self, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> "Future[R]":
         with self._lock:
             pool = self._pools[-1]
-            if not self._closed and pool.is_outdated():
+            future = None if not self._closed and pool.is_outdated() else pool.submit(fn, *args, **kwargs)
+            while future is None:
                 self._pools[:] = [*(old for old in self._pools if old.thread.is_alive()), _Pool(self._options, pool.thread)]
                 pool.shutdown(wait=False)
-            return self._pools[-1].submit(fn, *args, **kwargs)
+                pool = self._pools[-1]
+                future = pool.submit(fn, *args, **kwargs)
+            return future
 
     def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
         with self._lock:
@@ -115,6 +119,7 @@ class _Pool:
             self._session.close()
             raise
         self._generators: dict[int | None, object] = {}
+        self._copied = Copied()
         self._numbers = itertools.count()
         self._lock = threading.RLock()  # for the next three. The garbage collector may call shutdown in the thread that holds it.
         self._queue: deque[_Call] = deque()
@@ -134,7 +139,8 @@ class _Pool:
         reloaded = any(getattr(sys.modules.get(name), "__spec__", spec) is not spec for name, spec in self._specs.items())
         return reloaded or self._surroundings != _surroundings()
 
-    def submit(self, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> "Future[R]":
+    def submit(self, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> "Future[R] | None":
+        """Returns None if the workers may have state that the caller has undone."""
         future: Future[R] = Future()
         function = str(getattr(fn, "__qualname__", type(fn).__qualname__))
         name = f"{function}({', '.join([*map(short, args), *(f'{key}={short(value)}' for key, value in kwargs.items())])})"
@@ -142,7 +148,10 @@ class _Pool:
         try:
             keep = isinstance(fn, types.FunctionType) and not fn.__closure__
             survey = Survey(self._generators, self._session.local)
-            data = pickle.dumps((survey.dump_function(fn), keep, survey.dump_item((args, kwargs)), main_classes(), survey.state()))
+            call = survey.dump_function(fn), keep, survey.dump_item((args, kwargs)), main_classes(), survey.state()
+            if not self._closed and not self._copied.add(survey, call[-1]):
+                return None
+            data = pickle.dumps(call)
             self._session.check_variables(survey.variables)
             if warning := lost_writes(fn, *args, **kwargs):
                 self._session.show("stderr", warning)

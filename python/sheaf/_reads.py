@@ -53,6 +53,8 @@ _IMPORTERS = "importlib", "pkg_resources", "sheaf_imports"
 _SYSTEM = "/dev", "/proc", "/sys", "/etc", "/usr", "/lib", "/run/user", "/System", "/Library"
 # Below the home directory: caches, and credentials, which are renewed all the time.
 _OF_TOOLS = ".cache", ".aws", ".azure", ".config/gcloud", ".docker", ".kube", ".netrc", ".ssh"
+# What tools leave in a directory: Sheaf, Python, Git, the Finder, Jupyter, NFS, Vim and Emacs.
+_UNLISTED = re.compile(r"\.sheaf(-.*)?|__pycache__|\.git|\.DS_Store|\.ipynb_checkpoints|\.nfs[0-9a-f]+|\..*\.sw[a-px]|\.#.*")
 _CACHED_FUNCTION: Any = type(functools.lru_cache(maxsize=1)(len))
 _MAX_ITEM_PARTS = 100  # that are searched for the names of files
 # The search for caches: the objects that it visits, the members of a collection that it follows, and those that it compares.
@@ -93,7 +95,7 @@ def _check(path: str, kind: str) -> str:
 
 
 def listing(path: str) -> list[str]:
-    return sorted(name for name in os.listdir(path) if not name.startswith((".", "__pycache__")))
+    return sorted(name for name in os.listdir(path) if not _UNLISTED.fullmatch(name))
 
 
 def _below(root: str) -> list[str]:

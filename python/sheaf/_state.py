@@ -84,6 +84,7 @@ class Survey:
         self._earlier = {} if earlier is None else earlier  # the random generators of earlier items, by ID
         self.owners: dict[str, Any] = {}  # the modules, their classes and their functions, by names for pkgutil.resolve_name
         self.values: dict[tuple[str, str], object] = {}  # the state that travels
+        self.pieces: set[tuple[str, str]] = set()  # the state that the code may use, whether or not it travels
         self.settings: dict[str, dict[str, object]] = {}  # the values that the user's code has assigned to each package
         self._names: set[str] = set()  # all that the code mentions
         self._entries: set[str] = set()  # the names of the function, and of bound methods
@@ -208,6 +209,7 @@ class Survey:
                 for key, array in self._arrays.items() if found[path, name][0] == ASSIGN else ():
                     arrays[key] = array
                     holders.setdefault(key, []).append((path, name))
+        self.pieces = set(found)
         called = self._called() if any(names for names, _ in script) else set()
         if entries := [entry for names, entry in script if not names or not names <= called]:
             found["__main__", SCRIPT] = ASSIGN, pickle.dumps(entries)
@@ -230,8 +232,14 @@ class Survey:
         sources = filter(None, (source(owner) for owner in self.owners.values() if is_own(owner)))
         if self._open or _ARGV_READERS & self._names.union(*(file.names for file in sources)):
             self.values["sys", "argv"] = [word for word in sys.argv[1:] if not _KERNEL_FILE.search(word)]
-        # Subclasses come first, since creating them may change the rest.
-        return sorted(((*key, *piece) for key, piece in found.items() if piece[1]), key=lambda p: (p[1] != "__subclasses__", p))
+        # Subclasses come first, since creating them may change the rest. The names of a class are compared after the assignments.
+        return sorted(((*key, *piece) for key, piece in found.items() if piece[1]),
+                      key=lambda p: (p[1] != "__subclasses__", p[1] == "__dict__", p))
+
+    def local_classes(self) -> list[type]:
+        """Returns the classes that it has met and that workers cannot import."""
+        return [seen for seen in self._seen.values()
+                if isinstance(seen, type) and seen.__module__ != "builtins" and not _worker.is_importable(seen)]
 
     def _dump_script(self) -> list[tuple[set[str], object]]:
         """Returns the entries of _settings.Script. Those without a pickle give a warning, unless the call has the names that come with it.
