@@ -148,6 +148,8 @@ func TestRejected(t *testing.T) {
 		{outColumn, "p {out}", `column named "out"`},
 		{out("d/*"), "p {} > {out.}.txt", `"d/a.jpg" and "d/a.png" would both write "o/a.txt"`},
 		{out("d/*"), `p {} "{out.}.txt"`, `would both write "o/a.txt"`},
+		{out("d/*"), "p {} >> {out//}/all.log", "name its real path without {out}, or print to stdout"},
+		{out("d/*"), "p {} > {out//}/{/.}.txt", "keeps the whole name"},
 		{out("d/*.jpg", "e/*.jpg"), "p {out}", "write one glob"},
 		{out("d/*.jpg", "o/a.jpg"), "p {out}", `would replace the item "o/a.jpg"`},
 		{table("sample,n", "a,1"), "p {smaple/}", "did you mean {sample/}?"},

@@ -185,6 +185,11 @@ func (c *Command) checkOut() error {
 		if e, ok := errors.AsType[*sheaf.Error](err); ok && use.climbs() {
 			return e.WithHint("name a file that tasks share without {out}, or give each task a name of its own")
 		}
+		if e, ok := errors.AsType[*sheaf.Error](err); ok && use.modifier == modifier.Dir && !use.suffix.hasPlaceholder() &&
+			strings.Contains(e.Error(), "would both write") {
+			return e.WithHint("for a file that tasks share, name its real path without {out}, or print to stdout and redirect the run; " +
+				"otherwise write {out} without a modifier")
+		}
 		if err != nil {
 			return err
 		}
