@@ -57,7 +57,7 @@ func (r *Runner) guardReplaced() (warn func()) {
 	}
 }
 
-// noteLeft reports the earlier files at the {out} of tasks, which a shell loop would have seen or removed.
+// noteLeft reports the earlier files at or beside the {out} of tasks, which a shell loop would have seen or removed.
 func (r *Runner) noteLeft() {
 	if r.out == nil {
 		return
@@ -68,7 +68,7 @@ func (r *Runner) noteLeft() {
 		files = "at least " + files
 	}
 	if count > 0 {
-		r.UI.Hintf("tasks did not see %s at their {out}, such as %q, because {out} starts empty\n"+
+		r.UI.Hintf("tasks did not see %s at or beside their {out}, such as %q, because {out} starts empty\n"+
 			"such files remain; to read or remove them, name their real path", files, example)
 	}
 }

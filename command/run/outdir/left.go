@@ -4,6 +4,7 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"path/filepath"
 	"strings"
 	"time"
 )
@@ -15,6 +16,8 @@ const MaxLeft = 1000
 type leftFiles struct {
 	// outs is true for the {out} of each commit, and false for its parents. It is nil if the directory was empty at the start.
 	outs map[string]bool
+	// parents has the directories that directly contain an {out}.
+	parents map[string]bool
 	// repeated is the time of the newest result of the same command that a commit has replaced.
 	repeated time.Time
 }
@@ -23,7 +26,11 @@ func (d *Dir) noteOut(name string) {
 	if d.left.outs == nil {
 		return
 	}
+	if d.left.parents == nil {
+		d.left.parents = map[string]bool{}
+	}
 	name = path.Clean(name)
+	d.left.parents[path.Dir(name)] = true
 	if d.left.outs[name] = true; d.UsesStem {
 		d.left.outs[strings.TrimSuffix(name, path.Ext(name))] = true
 	}
@@ -44,13 +51,14 @@ func (l *leftFiles) atOut(name string) bool {
 	return l.outs[name]
 }
 
-// Left returns how many files from before the run remain at the {out} of committed partitions, and the path of one. It leaves out those
-// that an earlier run of the same command has reported. It is valid before Close.
+// Left returns how many files from before the run remain at or beside the {out} of committed partitions, and the path of one. It leaves
+// out those that an earlier run of the same command has reported. It is valid before Close.
 func (d *Dir) Left() (count int, example string) {
 	began, err := d.lock.Stat() // by the clock of the file system
 	if err != nil || len(d.left.outs) == 0 {
 		return 0, ""
 	}
+	beside := d.IsResult != nil && !d.hasSources()
 	var walk func(dir string, inOut bool)
 	walk = func(dir string, inOut bool) {
 		entries, _ := os.ReadDir(d.Path(dir)) // a task could not list it either
@@ -67,7 +75,7 @@ func (d *Dir) Left() (count int, example string) {
 			}
 			if isDir && (atOut || onPath) {
 				walk(name, atOut)
-			} else if atOut && d.isLeft(e, began.ModTime()) {
+			} else if (atOut || beside && d.left.parents[dir] && d.isForeign(e)) && d.isLeft(e, began.ModTime()) {
 				if count++; count == 1 {
 					example = d.Path(name)
 				}
@@ -76,6 +84,21 @@ func (d *Dir) Left() (count int, example string) {
 	}
 	walk(".", d.left.outs["."])
 	return count, example
+}
+
+// hasSources reports whether the directory contains items or the working directory, and so is expected to have other files than results.
+func (d *Dir) hasSources() bool {
+	rel, err := filepath.Rel(d.realPath, resolve("."))
+	return d.hasItems || err == nil && filepath.IsLocal(rel)
+}
+
+// isForeign reports whether an entry is a visible file with content that the command has not written.
+func (d *Dir) isForeign(e fs.DirEntry) bool {
+	if e.IsDir() || strings.HasPrefix(e.Name(), ".") {
+		return false
+	}
+	info, err := e.Info()
+	return err == nil && info.Size() > 0 && !d.IsResult(info)
 }
 
 func (d *Dir) isLeft(e fs.DirEntry, began time.Time) bool {

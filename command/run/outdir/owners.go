@@ -32,6 +32,7 @@ type owners struct {
 	byName   map[nameHash]int32
 	realPath string            // of the output directory; "" if it does not exist yet
 	realDirs map[string]string // of the directories of items
+	hasItems bool              // below the output directory
 }
 
 func newOwners(dir string) owners {
@@ -74,6 +75,7 @@ func (o *owners) Protect(item string) {
 func (o *owners) protectReal(path string) {
 	if name, err := filepath.Rel(o.realPath, path); err == nil && filepath.IsLocal(name) {
 		o.Reserve(filepath.ToSlash(name), Item)
+		o.hasItems = true
 	}
 }
 
