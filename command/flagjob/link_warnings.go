@@ -2,6 +2,7 @@ package flagjob
 
 import (
 	"fmt"
+	"maps"
 	"path"
 	"regexp"
 	"slices"
@@ -9,6 +10,7 @@ import (
 
 	"mvdan.cc/sh/v3/syntax"
 
+	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -82,6 +84,27 @@ func linkWarnings(job *sheaf.Job, t *sheaf.Task) (warnings []string) {
 	}
 	slices.Sort(warnings)
 	return slices.Compact(warnings)
+}
+
+// HintLinks says how the paths in the shell jobs of `agent run FILE` differ from a shell's. Every run prints it, because linkWarnings
+// cannot see into variables and programs.
+func (b *Builder) HintLinks(jobs []*sheaf.Job) {
+	if b.dir == nil || !b.dir.local {
+		return
+	}
+	var links, item string
+	for _, job := range jobs {
+		if !jobspec.IsShell(&job.Task) || len(job.Inputs) == 0 {
+			continue
+		}
+		links = "inputs and outputs are links: to search one, write NAME/ or find -L"
+		if splitsInput(job) && slices.Contains(slices.Collect(maps.Values(job.Task.Env)), "${item.path}") {
+			item = "; ${item.path} is a temporary absolute path: in results, use ${item.name}"
+		}
+	}
+	if links != "" {
+		b.UI.Hintf("%s%s", links, item)
+	}
 }
 
 func isInput(r *syntax.Redirect) bool { return strings.HasPrefix(r.Op.String(), "<") }

@@ -166,7 +166,7 @@ func (b *Builder) HintUnseen(jobs []*sheaf.Job) {
 	for name, jobNames := range missing {
 		if len(jobNames) == len(jobs) {
 			byAll = append(byAll, name)
-		} else {
+		} else if !sentAsScript(jobs, name) {
 			bySome = append(bySome, name)
 		}
 	}
@@ -187,6 +187,15 @@ func (b *Builder) HintUnseen(jobs []*sheaf.Job) {
 	if slices.ContainsFunc(jobs, splitsInput) {
 		b.UI.Hintf("a task sees only its own files of a split input; for others, match them too and use group_by, or add a broadcast input")
 	}
+}
+
+// sentAsScript reports whether a file is a script that one of the jobs has. The others are not expected to need it.
+func sentAsScript(jobs []*sheaf.Job, name string) bool {
+	return !settingsName.MatchString(path.Base(name)) && slices.ContainsFunc(jobs, func(job *sheaf.Job) bool {
+		return slices.ContainsFunc(job.Task.Files, func(f sheaf.JobFile) bool {
+			return f.Path == name && project.IsScript(name, string(f.Data))
+		})
+	})
 }
 
 func splitsInput(job *sheaf.Job) bool {

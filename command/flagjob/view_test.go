@@ -115,3 +115,17 @@ func TestLinkWarnings(t *testing.T) {
 		}
 	}
 }
+
+func TestHintUnseenScripts(t *testing.T) {
+	dir := writeTree(t, map[string]string{"s.py": "", "tool": "#!/bin/sh", "config.py": "", "a.txt": ""})
+	var stderr strings.Builder
+	b := &Builder{UI: &output.UI{Stderr: &stderr}}
+	jobs := []*sheaf.Job{shellJob(dir, "a", "./tool s.py config.py a.txt"), shellJob(dir, "b", "true")}
+	for _, job := range jobs {
+		attach(t, b, dir, job)
+	}
+	const want = "some jobs do not see config.py (b), a.txt (b);"
+	if b.HintUnseen(jobs); !strings.HasPrefix(stderr.String(), want) {
+		t.Errorf("got %q, want %q", &stderr, want)
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"time"
@@ -43,10 +44,12 @@ func Prepare(b *flagjob.Builder, all []*sheaf.Job, only []string) ([]*sheaf.Job,
 		return nil, err
 	}
 	warnOmitted(b.UI, all, jobs, b.ResultDir)
+	warnOrphans(b.UI, all, b.ResultDir)
 	for _, job := range jobs {
 		b.WarnJob(job)
 	}
 	b.HintUnseen(jobs)
+	b.HintLinks(jobs)
 	return b.Params.ApplyAll(jobs)
 }
 
@@ -63,6 +66,18 @@ func warnOmitted(ui *output.UI, all, selected []*sheaf.Job, dir string) {
 		if old := filepath.Join(dir, job.Name); dir != "" && len(needs) > 0 && resultdir.FilesUnder(old, old) != nil {
 			ui.Warnf("%s may be out of date: -only leaves out job %q, which needs %q\nto update it, run without -only",
 				old, job.Name, needs[0])
+		}
+	}
+}
+
+// warnOrphans warns about the result folders in dir that none of the jobs writes.
+func warnOrphans(ui *output.UI, all []*sheaf.Job, dir string) {
+	entries, _ := os.ReadDir(dir) // CheckDir reports errors
+	for _, e := range entries {
+		written := slices.ContainsFunc(all, func(job *sheaf.Job) bool { return job.Name == e.Name() && len(job.Results()) > 0 })
+		if old := filepath.Join(dir, e.Name()); e.IsDir() && !written && resultdir.FilesUnder(old, old) != nil {
+			ui.Warnf("%q has the outputs of an earlier run, and no job of this file updates it\n"+
+				"if its job was renamed or removed, delete it", old)
 		}
 	}
 }

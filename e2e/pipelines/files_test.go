@@ -62,3 +62,42 @@ func TestLimitsOfReuse(t *testing.T) {
 		}
 	}
 }
+
+// TestPathsAndOldFolders: a run says how paths differ from a shell's, and names the folder of a job that the file no longer has.
+func TestPathsAndOldFolders(t *testing.T) {
+	t.Parallel()
+	p := newProject(t)
+	p.write("in/a.txt", "a\n")
+	p.write("out/mine/x", "")
+	run := func(script, second string, args ...string) string {
+		t.Helper()
+		p.write("p.hcl", `job "a" {
+  input "in" { source = "in" }
+  split { glob = "*.txt" }
+  shell = "`+script+` > o/$(ls in)"
+  output "o" {}
+}
+job "`+second+`" {
+  input "o" { source = "job://a/o" }
+  shell = "find o/ -type f | cat - o/* > all/n"
+  output "all" {}
+}`)
+		return p.run("state", 0, append([]string{"run", "p.hcl", "-o", "out"}, args...)...)
+	}
+	const links, item, orphan = "inputs and outputs are links", "${item.path} is a temporary", "no job of this file updates it"
+	out := run("wc -l ${item.path}", "m")
+	if !strings.Contains(out, links) || !strings.Contains(out, item) || strings.Contains(out, orphan) {
+		t.Errorf("got\n%s\nwant %q and %q, and not %q", out, links, item, orphan)
+	}
+	const script = "wc -l in/${item.name}"
+	out = run(script, "m", "-only", "a")
+	if !strings.Contains(out, links) || strings.Contains(out, item) || strings.Contains(out, orphan) {
+		t.Errorf("got\n%s\nwant %q, and neither %q nor %q", out, links, item, orphan)
+	}
+	if out := run(script, "n"); !strings.Contains(out, `"out/m" has the outputs of an earlier run`) || strings.Count(out, orphan) != 1 {
+		t.Errorf("got\n%s\nwant a warning about out/m only", out)
+	}
+	if got, want := p.tree("out/n/all")["n"], "o/a.txt\n1 in/a.txt\n"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
