@@ -81,7 +81,9 @@ job %q {
 		t.Fatal(err)
 	}
 	harness.WaitFor(t, "the cards are gone", func() bool {
-		return !strings.Contains(a.MustRun("node", "list", "-json"), "example.com/card")
+		var nodes []sheaf.Node
+		a.RunJSON(&nodes, "node", "list", "-json")
+		return len(nodes[0].Devices()) == 0
 	})
 	run("third", 1)
 	if got := a.MustRun("job", "explain", "third"); !strings.Contains(got,
