@@ -21,6 +21,8 @@ const maxUnseenNames = 4
 
 var (
 	settingsName = regexp.MustCompile(`(?i)conf|settings|param|rc$|\.(env|ini|cfg|toml|ya?ml|json|properties)$`)
+	// parentPath matches the ways in which scripts go up from a directory: ../conf, join("..", "conf") and parent.parent.
+	parentPath = regexp.MustCompile(`(^|[^.])\.\./|["']\.\.["']|\.parent\.parent|\.parents\[`)
 	// toolFile matches the files of version control and of file managers.
 	toolFile = regexp.MustCompile(`^\.(git(|ignore|attributes|modules|keep|hub|lab-ci\.yml)|hgignore|sheafignore|DS_Store)$`)
 )
@@ -184,6 +186,9 @@ func (b *Builder) HintUnseen(jobs []*sheaf.Job) {
 	if len(lines) > 0 {
 		b.UI.Hintf("%s; to send one, %s", strings.Join(lines, "\n"), remedy)
 	}
+	if slices.ContainsFunc(jobs, namesParent) {
+		b.UI.Hintf("tasks see nothing above the jobspec's directory; for a file in ../, write its absolute path or make it an input")
+	}
 	if slices.ContainsFunc(jobs, splitsInput) {
 		b.UI.Hintf("a task sees only its own files of a split input; for others, match them too and use group_by, or add a broadcast input")
 	}
@@ -196,6 +201,12 @@ func sentAsScript(jobs []*sheaf.Job, name string) bool {
 			return f.Path == name && project.IsScript(name, string(f.Data))
 		})
 	})
+}
+
+// namesParent reports whether the command of a job, or a file that it is sent, has a path that goes up.
+func namesParent(job *sheaf.Job) bool {
+	return parentPath.MatchString(fmt.Sprint(job.Task.Config)) ||
+		slices.ContainsFunc(job.Task.Files, func(f sheaf.JobFile) bool { return parentPath.Match(f.Data) })
 }
 
 func splitsInput(job *sheaf.Job) bool {

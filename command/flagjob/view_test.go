@@ -85,6 +85,18 @@ func TestHintUnseen(t *testing.T) {
 	}
 }
 
+func TestHintParent(t *testing.T) {
+	dir := writeTree(t, map[string]string{"a.py": `read("../conf/x.ini")`, "b.R": `file.path("..", "conf")`, "c.py": `print("wait.../")`})
+	for script, want := range map[string]bool{"tool a.py": true, "tool b.R": true, "cat ../x": true, "tool c.py {1..3}": false} {
+		var stderr strings.Builder
+		b, job := &Builder{UI: &output.UI{Stderr: &stderr}}, shellJob(dir, "a", script)
+		attach(t, b, dir, job)
+		if b.HintUnseen([]*sheaf.Job{job}); strings.Contains(stderr.String(), "nothing above") != want {
+			t.Errorf("%s: got %q, want the line about ../: %t", script, &stderr, want)
+		}
+	}
+}
+
 func TestHintSplit(t *testing.T) {
 	dir := t.TempDir()
 	for _, broadcast := range []bool{false, true} {

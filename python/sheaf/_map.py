@@ -27,7 +27,7 @@ R = TypeVar("R")
 
 # The end of an item's prints that `resume` keeps.
 _MAX_KEPT_LOG_BYTES = 1 << 20
-_UNSEEN = "not compared: installed packages, and what C libraries, SQL or child processes open"
+_UNSEEN = "not compared: installed packages, and the files and variables that C libraries, SQL or child processes read"
 _UNUSED = "warning: nothing has iterated over a sheaf.map, so its run is cancelled\nto wait for all calls, write list(sheaf.map(...))\n"
 
 
@@ -148,6 +148,7 @@ class _Run:
         named = [] if isinstance(env, dict) else [os.environ.get(name) for name in ([env] if isinstance(env, str) else env)]
         parts = {f"{path.replace(':', '.')}.{name}": identify(value) for (path, name), value in self.survey.values.items()}
         parts |= {"$" + name: identify(value) for name, value in _variables.changed(options).items()}
+        parts["$TZ"] = identify(os.environ.get("TZ"))  # the C library reads it for datetime
         parts |= {path: stamps(path) for path in self.survey.mapped}  # a new one lacks what finished calls have written
         parts |= {"env": digest(ascii([env, named]).encode()), "": identify(function)}
         sources = self.session.ask(code=source_files(self.survey) + paths)

@@ -174,6 +174,15 @@ def test_inherited_variables(on):
     assert (value, "env=['RATE']" in stderr) == (("2", False) if on in ("local", "slurm") else ("none", True))
 
 
+def test_time_zone():
+    write("main.py", """
+        import datetime, sheaf
+        print(*sheaf.map(lambda day: datetime.datetime.fromisoformat(day).timestamp(), ["1970-01-02"], resume="v1"))
+        """)
+    for zone, want in (("UTC", "86400.0\n"), ("JST-9", "54000.0\n")):
+        assert subprocess.check_output([sys.executable, "main.py"], env=os.environ | {"TZ": zone}, text=True) == want
+
+
 def test_module_as_a_value():
     write("cfg.py", "RATE = 1")
     write("work.py", """
