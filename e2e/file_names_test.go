@@ -94,6 +94,7 @@ func sha256Tree(t *testing.T, dir string) map[string]string {
 // TestArbitraryFileNames: any tree of files with any legal names, read from every source and by every driver, comes back with the
 // digests that sha256sum prints. SHEAF_SEED selects other trees.
 func TestArbitraryFileNames(t *testing.T) {
+	t.Parallel()
 	const files = 40
 	digester := buildProgram(t, "./testdata/digester")
 	program := []byte(read(t, digester))

@@ -14,6 +14,7 @@ import (
 
 // TestPage drives the web page in a browser, against three servers that require tokens. e2e/page/tour.mjs has the steps.
 func TestPage(t *testing.T) {
+	t.Parallel()
 	c := startTrio(t, true)
 	c.mustRetry(c.Servers[0], "namespace", "apply", "lab")
 	token := func(namespace, level string) string {

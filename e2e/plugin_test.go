@@ -27,6 +27,7 @@ func writePlugin(t *testing.T, dir, name string, program []byte) string {
 // TestPlugins: a plugin with a listed checksum runs jobs. One with another checksum, and one that crashes, speaks another protocol or never
 // responds, is reported with the reason; everything else keeps working.
 func TestPlugins(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	program, err := os.ReadFile(buildProgram(t, "../drivers/plugin/example"))
 	if err != nil {

@@ -17,6 +17,7 @@ import (
 // TestLargeLogs: 100 MB of stdout from one partition and 70,000 files from another arrive byte for byte. If a stderr exceeds the limit, the
 // status, a warning and the manifest report how much is missing.
 func TestLargeLogs(t *testing.T) {
+	t.Parallel()
 	const lines, files, stderr = 6_250_000, 70_000, 12 << 20 // a line has 16 bytes
 	a := harness.StartDev(t)
 	out := filepath.Join(t.TempDir(), "result")
