@@ -21,6 +21,7 @@ import (
 	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/internal/launcher"
+	"github.com/sheaf-run/agent/internal/scriptscan"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -49,6 +50,7 @@ var (
 	// commonDirs are named for scratch space or as a prefix, not for their content. Directories below them may hold data.
 	commonDirs = []string{"/", "/tmp", "/var/tmp", "/etc", "/usr", "/usr/local", "/usr/local/bin"}
 	shells     = []string{"sh", "bash", "dash", "env"}
+	// scriptExts are fewer than those of scriptscan, because stored fingerprints depend on them.
 	scriptExts = []string{
 		".awk", ".bash", ".cjs", ".jar", ".jl", ".jq", ".js", ".lua", ".mjs",
 		".php", ".pl", ".py", ".pyz", ".r", ".rb", ".sed", ".sh", ".sql", ".ts",
@@ -153,7 +155,7 @@ func (p *programScanner) find(ctx context.Context) error {
 	}
 	scripts = append(append(scripts, command), args...)
 	for _, f := range t.Files {
-		if isScript(f.Data) && (f.Executable || hasScriptExt(f.Path)) {
+		if isText(f.Data) && (f.Executable || hasScriptExt(f.Path)) {
 			scripts = append(scripts, string(f.Data))
 		}
 	}
@@ -463,7 +465,7 @@ func (p *programScanner) hash(ctx context.Context, name string, fileRole role, m
 	if err != nil {
 		return err
 	}
-	program := fileRole == roleProgram || bytes.HasPrefix(head, []byte("\x7fELF")) || bytes.HasPrefix(head, []byte("#!"))
+	program := fileRole == roleProgram || scriptscan.IsExecutable(head)
 	if p.listOnly {
 		err = io.EOF
 	} else if !program && len(head) == maxScriptBytes { // it may have any size, so it is identified like a file of an input
@@ -482,7 +484,7 @@ func (p *programScanner) hash(ctx context.Context, name string, fileRole role, m
 		return err
 	}
 	p.sum.Write(sum.Sum(nil))
-	if program && isScript(head) {
+	if program && isText(head) {
 		p.scripts = append(p.scripts, script{path: name, content: string(head), words: words(string(head))})
 		p.variables(name, head)
 	}
@@ -549,7 +551,7 @@ func words(content string) []string {
 	return split
 }
 
-func isScript(content []byte) bool { return bytes.IndexByte(content, 0) < 0 }
+func isText(content []byte) bool { return bytes.IndexByte(content, 0) < 0 }
 
 func hasScriptExt(name string) bool {
 	return slices.Contains(scriptExts, strings.ToLower(path.Ext(name)))

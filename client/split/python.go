@@ -9,21 +9,13 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/internal/pysite"
+	"github.com/sheaf-run/agent/internal/scriptscan"
 )
 
 var (
-	// importStatement matches "import a.b, c as d" and "from ..a import b, c", also with the names in parentheses.
-	importStatement = regexp.MustCompile(`(?m)(?:^|[;:"'])\s*(?:from\s+([\w.]+)\s+)?import\s+(\((?:[^)#]|#.*)*\)|[\w.,* \t]+)`)
-	pythonProgram   = regexp.MustCompile(`(^|/)python[0-9.]*$`)
-	moduleName      = regexp.MustCompile(`[\w.]+`)
-	// dynamicImport matches import_module("a.b") and __import__("a").
-	dynamicImport = regexp.MustCompile(`(?:import_module|__import__)\(\s*["']([\w.]+)["']`)
-	// exportList matches the names in __all__, which "from a import *" imports from the directory of package a.
-	exportList = regexp.MustCompile(`__all__\s*\+?=\s*[\[(]((?:[^\])#]|#.*)*)`)
+	pythonProgram = regexp.MustCompile(`(^|/)python[0-9.]*$`)
 	// modulePath matches the directories in PYTHONPATH=/a:/b and sys.path.insert(0, "/a").
 	modulePath = regexp.MustCompile(`(?:PYTHONPATH=|sys\.path\.\w+\((?:\d+,\s*)?)(?:"([^"\n]*)"|'([^'\n]*)'|([^\s;]+))`)
-	// logicalLines removes what Python ignores: a byte order mark, and line ends after a backslash.
-	logicalLines = strings.NewReplacer("\ufeff", "", "\\\n", " ", "\\\r\n", " ")
 )
 
 // addModulePath adds the directories that a script puts on Python's search path. If the script is a link, Python searches
@@ -61,30 +53,9 @@ func (p *programScanner) noteEditableDirs(s script) {
 // addImports hashes the Python modules that a script in dir imports from there, from the PYTHONPATH, or from the directory of
 // another script. Installed packages are not searched.
 func (p *programScanner) addImports(ctx context.Context, dir, script string) error {
-	for _, m := range importStatement.FindAllStringSubmatch(logicalLines.Replace(script), -1) {
-		roots, parent := p.moduleDirs, strings.TrimLeft(m[1], ".")
-		if dots := len(m[1]) - len(parent); dots > 0 {
-			roots = []string{path.Join(dir, strings.Repeat("../", dots-1))}
-		}
-		for _, name := range moduleName.FindAllString(m[2], -1) {
-			if err := p.addModule(ctx, roots, parent+"."+name); err != nil {
-				return err
-			}
-		}
-		if err := p.addModule(ctx, roots, parent); err != nil { // from a import *
+	for _, i := range scriptscan.StableImports(script) {
+		if err := p.addModule(ctx, i.Roots(dir, p.moduleDirs...), i.Module); err != nil {
 			return err
-		}
-	}
-	for _, m := range dynamicImport.FindAllStringSubmatch(script, -1) {
-		if err := p.addModule(ctx, p.moduleDirs, m[1]); err != nil {
-			return err
-		}
-	}
-	for _, m := range exportList.FindAllStringSubmatch(script, -1) {
-		for _, name := range moduleName.FindAllString(m[1], -1) {
-			if err := p.addModule(ctx, []string{dir}, name); err != nil {
-				return err
-			}
 		}
 	}
 	return nil
@@ -95,7 +66,7 @@ func (p *programScanner) addModule(ctx context.Context, roots []string, module s
 	for _, dir := range roots {
 		for name := range strings.FieldsFuncSeq(module, func(r rune) bool { return r == '.' }) {
 			dir = path.Join(dir, name)
-			for _, file := range []string{dir + ".py", dir + "/__init__.py", dir + "/__main__.py"} {
+			for _, file := range scriptscan.ModuleFiles(dir) {
 				if err := p.add(ctx, file, roleProgram); err != nil {
 					return err
 				}

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/internal/envvar"
+	"github.com/sheaf-run/agent/internal/scriptscan"
 	"github.com/sheaf-run/agent/internal/shellscript"
 )
 
@@ -26,9 +27,7 @@ var (
 	bracedPath = regexp.MustCompile(`(?:^|[\s=<("])/(?:\\[ ()&]|[^\s;|&()<>'"])*\{[^\s{}]*(?:,|\.\.)[^\s;|&()<>'"]*`)
 	// variableName matches a word, and what makes it the start of a longer path, as in "$A"/b.
 	variableName = regexp.MustCompile(`(\w+)(\}?"?/)?`)
-	// modulePaths are the variables in which interpreters other than Python find modules.
-	modulePaths = map[string]string{"perl": "PERL5LIB", "ruby": "RUBYLIB", "node": "NODE_PATH", "julia": "JULIA_LOAD_PATH"}
-	pathEscaper = strings.NewReplacer(" ", `\ `, "(", `\(`, ")", `\)`, "&", `\&`)
+	pathEscaper  = strings.NewReplacer(" ", `\ `, "(", `\(`, ")", `\)`, "&", `\&`)
 )
 
 // searchExpanded searches scripts again with the values of their variables. It comes last, so that it changes the digest only if it finds
@@ -88,7 +87,7 @@ func (p *programScanner) noteVariableDirs(s script) {
 	}
 	seen := map[string]bool{"HOME": true}
 	for _, m := range variableName.FindAllStringSubmatch(s.content, -1) {
-		name := cmp.Or(modulePaths[m[1]], m[1])
+		name := cmp.Or(scriptscan.ModulePathVariables[m[1]], m[1])
 		if _, own := p.job.Task.Env[name]; own || m[2] != "" || seen[name] || slices.Contains(taskVariables, name) {
 			continue
 		}

@@ -18,6 +18,7 @@ import (
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/resultdir"
 	"github.com/sheaf-run/agent/command/userfile"
+	"github.com/sheaf-run/agent/internal/scriptscan"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -227,7 +228,8 @@ func (b *Builder) attachProgram(t *sheaf.Task, dir string) error {
 	return nil
 }
 
-// isScript reports whether a file that cannot be executed is a script, and not a jobspec.
+// isScript reports whether a file that cannot be executed is a script, and not a jobspec. It knows fewer languages than
+// scriptscan, because a job is sent even the secrets and ignored files that such a script names.
 func isScript(name string) bool {
 	magic, err := userfile.ReadFile(name, 2)
 	return string(magic) == "#!" ||
@@ -258,7 +260,7 @@ func isExecutable(hostPath string, info fs.FileInfo) bool {
 		return info.Mode()&0o111 != 0
 	}
 	magic, _ := userfile.ReadFile(hostPath, 4) // an unreadable file cannot be run
-	return bytes.HasPrefix(magic, []byte("#!")) || string(magic) == "\x7fELF"
+	return scriptscan.IsExecutable(magic)
 }
 
 // findUnsentFiles returns the files in dir that the arguments of a task name, but that are not sent with it. A word in a shell command

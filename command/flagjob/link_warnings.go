@@ -10,6 +10,8 @@ import (
 
 	"mvdan.cc/sh/v3/syntax"
 
+	"github.com/sheaf-run/agent/internal/scriptscan"
+	"github.com/sheaf-run/agent/internal/shellscript"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -41,12 +43,12 @@ func linkWarnings(job *sheaf.Job, t *sheaf.Task) (warnings []string) {
 	}
 	scripts := []string{strings.ReplaceAll(taskArgv(t)[2], "$${", "${")}
 	for _, f := range t.Files {
-		if isShellScript(f) {
-			scripts = append(scripts, string(f.Data))
+		if text := string(f.Data); scriptscan.IsShell(f.Path, text) {
+			scripts = append(scripts, text)
 		}
 	}
 	for _, text := range scripts {
-		file, err := syntax.NewParser().Parse(strings.NewReader(text), "")
+		file, err := shellscript.Parse(text)
 		if err != nil {
 			continue
 		}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/sheaf-run/agent/internal/pysite"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -73,8 +74,5 @@ func inVirtualEnv(program string) bool {
 		return false // a script names its interpreter, so a copy works
 	}
 	root := filepath.Dir(filepath.Dir(program))
-	return filepath.Base(root) == "node_modules" || slices.ContainsFunc([]string{"pyvenv.cfg", "conda-meta"}, func(marker string) bool {
-		_, err := os.Stat(filepath.Join(root, marker))
-		return err == nil
-	})
+	return filepath.Base(root) == "node_modules" || pysite.IsEnvironment(root)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/internal/scriptscan"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -54,10 +55,8 @@ var (
 	pathSuffix = regexp.MustCompile(`(?:[)}\x60]|\$\w+)"?/([^\s;|&()<>'"=:,{}\x60]+)`)
 	// shortOptions matches the letters that a path may be attached to, as in -fa.awk.
 	shortOptions = regexp.MustCompile(`^-[A-Za-z]{1,8}`)
-	// shellScript matches the start of a script for a shell.
-	shellScript = regexp.MustCompile(`^#!.*\b(ba|da|k|z)?sh\b`)
-	// pythonImport matches "import a, b.c", "from a import b", and the option "-m a.b".
-	pythonImport = regexp.MustCompile(`(?:\bfrom\s+([\w.]+)\s+)?\bimport\s+(\([^)]*\)|[\w., ]+)|\s-m\s+([\w.]+)`)
+	// moduleOption matches the module that Python runs.
+	moduleOption = regexp.MustCompile(`\s-m\s+([\w.]+)`)
 )
 
 // attachScriptFiles adds the files next to a jobspec that the arguments of a task name, and those that these name or import in turn. The
@@ -70,7 +69,7 @@ func (b *Builder) attachScriptFiles(j *sheaf.Job, t *sheaf.Task, src jobspec.Sou
 	for _, arg := range args {
 		refs.addScript(".", strings.ReplaceAll(fmt.Sprint(arg), "$${", "${"), true)
 	}
-	refs.names = namedPaths(".", fmt.Sprintln(args...))
+	refs.names = namedPaths(".", fmt.Sprintf(strings.Repeat("%v\n", len(args)), args...)) // code begins a line
 	for _, arg := range args {
 		refs.names = append(refs.names, path.Clean(fmt.Sprint(arg)))
 	}
@@ -100,7 +99,7 @@ func (b *Builder) attachScriptFiles(j *sheaf.Job, t *sheaf.Task, src jobspec.Sou
 		for ; scanned < len(t.Files); scanned++ {
 			if f := t.Files[scanned]; bytes.HasPrefix(f.Data, []byte("#!")) || isScript(filepath.Join(src.Dir, f.Path)) {
 				linked.add(src.Dir, f.Path)
-				refs.addScript(path.Dir(f.Path), string(f.Data), isShellScript(f))
+				refs.addScript(path.Dir(f.Path), string(f.Data), scriptscan.IsShell(f.Path, string(f.Data)))
 			} else if mayNameFiles(f.Path, f.Data) && !b.dir.IsSecret(f.Path) {
 				refs.addText(path.Dir(f.Path), string(f.Data))
 			}
@@ -144,11 +143,6 @@ func (b *Builder) attachScriptFiles(j *sheaf.Job, t *sheaf.Task, src jobspec.Sou
 	}
 }
 
-func isShellScript(f sheaf.JobFile) bool {
-	ext := path.Ext(f.Path)
-	return ext == ".sh" || ext == ".bash" || shellScript.Match(f.Data)
-}
-
 // namedPaths returns the paths that a script in dir may refer to, as files or as Python modules.
 func namedPaths(dir, text string) []string {
 	var words []string
@@ -162,14 +156,12 @@ func namedPaths(dir, text string) []string {
 	for _, m := range pathSuffix.FindAllStringSubmatch(text, -1) {
 		words = append(words, m[1])
 	}
-	for _, m := range pythonImport.FindAllStringSubmatch(text, -1) {
-		for _, name := range pathWord.FindAllString(m[2]+m[3], -1) {
-			module := strings.Repeat("../", max(0, len(m[1])-len(strings.TrimLeft(m[1], "."))-1))
-			for _, part := range strings.FieldsFunc(m[1]+"."+name, func(r rune) bool { return r == '.' }) {
-				module = path.Join(module, part)
-				words = append(words, module+".py", module+"/__init__.py", module+"/__main__.py")
-			}
-		}
+	imports := scriptscan.Imports(text)
+	for _, m := range moduleOption.FindAllStringSubmatch(text, -1) {
+		imports = append(imports, scriptscan.Import{Module: m[1]})
+	}
+	for _, i := range imports {
+		words = append(words, i.Files(".", ".")...)
 	}
 	var paths []string
 	for _, word := range words {

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/internal/scriptscan"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -184,7 +185,7 @@ func (p *placeholders) stdinWarning(job *sheaf.Job) []string {
 	if job.Task.Driver != "exec" || !p.active() {
 		return []string{"the pieces of -records are files, and standard input is empty\nname the piece in the command with {}"}
 	}
-	if slices.ContainsFunc(findScripts(argv), func(s script) bool { return s.shell && s.index+2 == len(argv) }) {
+	if slices.ContainsFunc(scriptscan.FindInline(argv), func(s scriptscan.Inline) bool { return s.Shell && s.Index+2 == len(argv) }) {
 		return nil // scriptWarnings reports it
 	}
 	return []string{fmt.Sprintf("%s gets each piece of -records as its last argument, and standard input is empty\n"+

@@ -12,6 +12,7 @@ import (
 	"github.com/bmatcuk/doublestar/v4"
 	"mvdan.cc/sh/v3/syntax"
 
+	"github.com/sheaf-run/agent/internal/shellscript"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -26,7 +27,7 @@ var (
 // scriptGlobs returns the words of a shell script in dir as globs, without those that it only prints or writes to, and the directories that
 // it creates. Other text has none.
 func scriptGlobs(dir, text string) (globs, created []string) {
-	file, err := syntax.NewParser().Parse(strings.NewReader(text), "")
+	file, err := shellscript.Parse(text)
 	if err != nil {
 		return nil, nil
 	}

@@ -2,81 +2,16 @@ package flagjob
 
 import (
 	"fmt"
-	"path"
 	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/sheaf-run/agent/command/resultdir"
 	"github.com/sheaf-run/agent/data/shard"
+	"github.com/sheaf-run/agent/internal/scriptscan"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
-
-// interpreter describes programs that take code as an argument.
-type interpreter struct {
-	program *regexp.Regexp
-	option  *regexp.Regexp // precedes the code; nil if the code is the first operand
-	shell   bool
-}
-
-var interpreters = []interpreter{
-	{regexp.MustCompile(`^(a|ba|da|z|k|mk|c|tc|fi)?sh$`), regexp.MustCompile(`^-[A-Za-z]*c[A-Za-z]*$`), true},
-	{regexp.MustCompile(`^(su|runuser|flock|script)$`), regexp.MustCompile(`^(-[a-z]*c|--command)$`), false},
-	{regexp.MustCompile(`^(python|pypy)[0-9.]*$`), regexp.MustCompile(`^-[A-Za-z]*c$`), false},
-	{regexp.MustCompile(`^(perl|ruby|node|Rscript|R|julia|lua)[0-9.]*$`), regexp.MustCompile(`^(-[A-Za-z]*[eE]|--eval)$`), false},
-	{regexp.MustCompile(`^php[0-9.]*$`), regexp.MustCompile(`^-r$`), false},
-	{regexp.MustCompile(`^[gmn]?awk$`), nil, false},
-}
-
-// optionsWithValue are the options of shells and awk whose value is the next argument.
-var optionsWithValue = regexp.MustCompile(`^([-+][A-Za-z]*[oO]|-F|--rcfile|--init-file)$`)
-
-// script is an argument that a program runs as code.
-type script struct {
-	program string
-	index   int
-	shell   bool
-}
-
-// findScripts finds the code in a command line, also behind wrappers such as env and timeout.
-func findScripts(argv []string) (found []script) {
-	for i, arg := range argv {
-		name := path.Base(arg)
-		for _, interp := range interpreters {
-			if !interp.program.MatchString(name) {
-				continue
-			}
-			if index := interp.codeIndex(argv[i+1:]); index >= 0 {
-				found = append(found, script{name, i + 1 + index, interp.shell})
-			}
-		}
-	}
-	return found
-}
-
-// codeIndex returns the index of the code in the interpreter's arguments, or -1.
-func (interp interpreter) codeIndex(args []string) int {
-	inline := interp.option == nil
-	for i := 0; i < len(args); i++ {
-		switch arg := args[i]; {
-		case interp.option == nil && arg == "-f":
-			return -1
-		case interp.option == nil && arg == "-v":
-			i++
-		case inline && !strings.HasPrefix(arg, "-") && !optionsWithValue.MatchString(arg):
-			return i
-		case interp.shell && !strings.HasPrefix(arg, "-") && !strings.HasPrefix(arg, "+"):
-			return -1 // a script file: the rest are its arguments
-		default:
-			inline = inline || interp.option.MatchString(arg)
-			if (interp.shell || interp.option == nil) && optionsWithValue.MatchString(arg) {
-				i++
-			}
-		}
-	}
-	return -1
-}
 
 // taskArgv returns the program and arguments of a task, as templates.
 func taskArgv(t *sheaf.Task) (argv []string) {
@@ -142,27 +77,27 @@ var (
 // the user wrote it.
 func scriptWarnings(job *sheaf.Job, t *sheaf.Task, params map[string]string, displayName func(ref string) string) (warnings []string) {
 	argv := taskArgv(t)
-	for _, s := range findScripts(argv) {
-		code := argv[s.index]
+	for _, s := range scriptscan.FindInline(argv) {
+		code := argv[s.Index]
 		refs, _ := sheaf.TemplateReferences(code) // the job was checked
 		commandList := len(refs) == 1 && code == "${"+refs[0]+"}"
 		slices.Sort(refs)
 		refs = slices.Compact(refs) // each may cost a pass over the table
 		if i := slices.IndexFunc(refs, func(ref string) bool { return !commandList && mayBeCode(job, ref, params) }); i >= 0 {
 			name := displayName(refs[i])
-			if s.shell {
+			if s.Shell {
 				warnings = append(warnings, fmt.Sprintf("%s becomes a part of the shell's script, "+
 					"where spaces, quotes and $ in its value are code\n"+
 					"pass it as an argument instead: sh -c '… \"$1\" …' sh %s", name, name))
 			} else {
 				warnings = append(warnings, fmt.Sprintf("%s becomes a part of the script of %s, where quotes in its value are code\n"+
-					"pass it as an argument or a variable instead", name, s.program))
+					"pass it as an argument or a variable instead", name, s.Program))
 			}
 		}
-		if !s.shell || s.index+1 == len(argv) {
+		if !s.Shell || s.Index+1 == len(argv) {
 			continue
 		}
-		next, _ := sheaf.TemplateReferences(argv[s.index+1])
+		next, _ := sheaf.TemplateReferences(argv[s.Index+1])
 		item := slices.IndexFunc(next, isItemReference)
 		usesMount := len(jobspec.NamedMounts(job)) > 0
 		if item >= 0 && !strings.Contains(code, "$0") && !strings.Contains(code, "${0") &&

@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/bmatcuk/doublestar/v4"
+
+	"github.com/sheaf-run/agent/internal/scriptscan"
 )
 
 const (
@@ -28,11 +30,9 @@ var (
 	callChain   = regexp.MustCompile(`\(f?()(` + chainPattern + `)()`)
 	// settingValue matches an unquoted value in YAML, INI and the like, or a line of a list.
 	settingValue = regexp.MustCompile(`(?m)(?:^[ \t-]*|[:=][ \t]*)([^\s:=#'"]+)[ \t\r]*(?:#.*)?$`)
-	// formatField matches what a program fills into a string.
-	formatField = regexp.MustCompile(`\$?\{[^{}]*\}|\$\w+|%\d*[sd]`)
-	createdDir  = regexp.MustCompile(`(?:mkdir|makedirs|dir[._]create)\(["']([^"'\n]+)["'][,)]|["']([^"'\n]+)["']\)\.mkdir\(`)
-	comment     = regexp.MustCompile(`(?m)(?:^|\s)(?:#|//|--) (.*)`)
-	commentWord = regexp.MustCompile(stringPattern + `|[^\s,]+`)
+	createdDir   = regexp.MustCompile(`(?:mkdir|makedirs|dir[._]create)\(["']([^"'\n]+)["'][,)]|["']([^"'\n]+)["']\)\.mkdir\(`)
+	comment      = regexp.MustCompile(`(?m)(?:^|\s)(?:#|//|--) (.*)`)
+	commentWord  = regexp.MustCompile(stringPattern + `|[^\s,]+`)
 	// proseName matches documentation, which names files that no task reads.
 	proseName = regexp.MustCompile(`(?i)^(readme|changelog|license)|\.(md|rst)$`)
 )
@@ -93,7 +93,7 @@ func valueGlobs(root, dir, value string) []string {
 // matchingGlob returns a value as a path with wildcards, if it matches a file below root. A field after a directory matches any name.
 func matchingGlob(root, value string) []string {
 	if top, rest, ok := strings.Cut(path.Clean(value), "/"); ok {
-		value = top + "/" + formatField.ReplaceAllString(rest, "*")
+		value = top + "/" + scriptscan.FieldsToGlob(rest)
 	}
 	if value = path.Clean(value); !filepath.IsLocal(value) || value == "." {
 		return nil

@@ -12,6 +12,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/project"
+	"github.com/sheaf-run/agent/internal/scriptscan"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -21,8 +22,6 @@ const maxUnseenNames = 4
 
 var (
 	settingsName = regexp.MustCompile(`(?i)conf|settings|param|rc$|\.(env|ini|cfg|toml|ya?ml|json|properties)$`)
-	// parentPath matches the ways in which scripts go up from a directory: ../conf, join("..", "conf") and parent.parent.
-	parentPath = regexp.MustCompile(`(^|[^.])\.\./|["']\.\.["']|\.parent\.parent|\.parents\[`)
 	// toolFile matches the files of version control and of file managers.
 	toolFile = regexp.MustCompile(`^\.(git(|ignore|attributes|modules|keep|hub|lab-ci\.yml)|hgignore|sheafignore|DS_Store)$`)
 )
@@ -198,15 +197,15 @@ func (b *Builder) HintUnseen(jobs []*sheaf.Job) {
 func sentAsScript(jobs []*sheaf.Job, name string) bool {
 	return !settingsName.MatchString(path.Base(name)) && slices.ContainsFunc(jobs, func(job *sheaf.Job) bool {
 		return slices.ContainsFunc(job.Task.Files, func(f sheaf.JobFile) bool {
-			return f.Path == name && project.IsScript(name, string(f.Data))
+			return f.Path == name && scriptscan.IsScript(name, string(f.Data))
 		})
 	})
 }
 
 // namesParent reports whether the command of a job, or a file that it is sent, has a path that goes up.
 func namesParent(job *sheaf.Job) bool {
-	return parentPath.MatchString(fmt.Sprint(job.Task.Config)) ||
-		slices.ContainsFunc(job.Task.Files, func(f sheaf.JobFile) bool { return parentPath.Match(f.Data) })
+	return scriptscan.NamesParent(fmt.Sprint(job.Task.Config)) ||
+		slices.ContainsFunc(job.Task.Files, func(f sheaf.JobFile) bool { return scriptscan.NamesParent(string(f.Data)) })
 }
 
 func splitsInput(job *sheaf.Job) bool {

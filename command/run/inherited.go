@@ -11,6 +11,7 @@ import (
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/project"
 	"github.com/sheaf-run/agent/internal/envvar"
+	"github.com/sheaf-run/agent/internal/pysite"
 )
 
 var (
@@ -72,7 +73,7 @@ func (t *clusterTarget) warnOwnPrograms(texts []string) {
 	}
 	for _, dir := range filepath.SplitList(os.Getenv("PATH")) {
 		relative, found := relativePaths(dir)
-		if !found && !filepath.IsLocal(dir) || project.IsEnvironment(filepath.Dir(dir)) { // that has its own hint
+		if !found && !filepath.IsLocal(dir) || pysite.IsEnvironment(filepath.Dir(dir)) { // that has its own hint
 			continue
 		}
 		remedy := "add -env PATH"

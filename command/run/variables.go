@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/command/output"
-	"github.com/sheaf-run/agent/command/run/project"
 	"github.com/sheaf-run/agent/internal/envvar"
+	"github.com/sheaf-run/agent/internal/scriptscan"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -52,7 +52,7 @@ func (r *Runner) warnCommandVariables(job *sheaf.Job) {
 	} else {
 		fixed, _ := r.command.Names()
 		for _, name := range fixed {
-			scripts = append(scripts, project.ReadScript(name.Text))
+			scripts = append(scripts, scriptscan.ReadScript(name.Text))
 		}
 	}
 	scripts = slices.AppendSeq(slices.Clip(scripts), maps.Values(r.command.Functions()))
@@ -78,7 +78,7 @@ func (t *clusterTarget) warnPipelineVariables(jobs []*sheaf.Job) {
 			}
 			var scripts []string
 			for _, f := range task.Files {
-				if text := string(f.Data); project.IsScript(f.Path, text) {
+				if text := string(f.Data); scriptscan.IsScript(f.Path, text) {
 					scripts = append(scripts, text)
 				}
 			}

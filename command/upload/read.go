@@ -1,7 +1,6 @@
 package upload
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -10,6 +9,8 @@ import (
 	"runtime"
 	"sync"
 	"time"
+
+	"github.com/sheaf-run/agent/internal/scriptscan"
 )
 
 // fileStat is what shows that a file has changed. It is zero for entries that are not local files, except for their size.
@@ -34,7 +35,7 @@ func (s fileStat) settled(now time.Time) bool {
 
 // looksExecutable reports whether the beginning of a file makes it executable. Only Windows needs this: it has no such permission.
 func looksExecutable(head []byte) bool {
-	return runtime.GOOS == "windows" && (bytes.HasPrefix(head, []byte("#!")) || bytes.HasPrefix(head, []byte("\x7fELF")))
+	return runtime.GOOS == "windows" && scriptscan.IsExecutable(head)
 }
 
 // bufferBytes is large enough to make system calls negligible, and small enough for a CPU's cache.

@@ -1,4 +1,4 @@
-// Package pysite finds the source directories of Python's editable installs, without running Python.
+// Package pysite recognizes Python's environments and finds the source directories of editable installs, without running Python.
 package pysite
 
 import (
@@ -17,13 +17,21 @@ var (
 	finderPath  = regexp.MustCompile(`'(/[^']+)'|"(/[^"]+)"`)
 )
 
+// EnvironmentMarkers are the entries that make a directory a virtualenv or a conda environment.
+var EnvironmentMarkers = []string{"pyvenv.cfg", "conda-meta"}
+
+// IsEnvironment reports whether a directory has one of EnvironmentMarkers.
+func IsEnvironment(dir string) bool {
+	return slices.ContainsFunc(EnvironmentMarkers, func(marker string) bool {
+		_, err := os.Lstat(filepath.Join(dir, marker))
+		return err == nil
+	})
+}
+
 // EnvironmentDirs returns the editable installs of the virtualenv or conda environment that a program belongs to, if there is one.
 func EnvironmentDirs(program string) []string {
 	bin := filepath.Dir(program)
-	if filepath.Base(bin) != "bin" || !slices.ContainsFunc([]string{"pyvenv.cfg", "conda-meta"}, func(marker string) bool {
-		_, err := os.Stat(filepath.Join(filepath.Dir(bin), marker))
-		return err == nil
-	}) {
+	if filepath.Base(bin) != "bin" || !IsEnvironment(filepath.Dir(bin)) {
 		return nil
 	}
 	return editableDirs(filepath.Dir(bin), "lib/*/site-packages")

@@ -41,7 +41,7 @@ func FindShell(args []string) (Call, bool) {
 		if !slices.Contains(posixShells, call.Name) {
 			continue
 		}
-		if n := scriptIndex(args[i+1:]); n >= 0 {
+		if n := ScriptIndex(args[i+1:]); n >= 0 {
 			call.Script = i + 1 + n
 			return call, true
 		}
@@ -60,8 +60,8 @@ func ExecStart(args []string) int {
 	return len(args)
 }
 
-// scriptIndex returns the index of the script among the arguments of a shell, or -1 if it has no -c.
-func scriptIndex(args []string) int {
+// ScriptIndex returns the index of the script among the arguments of a shell, or -1 if it has no -c.
+func ScriptIndex(args []string) int {
 	i, hasScript := 0, false
 	for i < len(args) && shellOption.MatchString(args[i]) {
 		option := args[i]

@@ -2,12 +2,11 @@ package cmdline
 
 import (
 	"slices"
-	"strings"
-	"unicode"
 
 	"mvdan.cc/sh/v3/pattern"
 
 	"github.com/sheaf-run/agent/command/run/items"
+	"github.com/sheaf-run/agent/internal/scriptscan"
 	"github.com/sheaf-run/agent/internal/shellscript"
 )
 
@@ -66,8 +65,7 @@ func (c *Command) commandColumn() (column int, ok bool) {
 // scriptPaths returns the paths that a script without placeholders names, as globs.
 func (c *Command) scriptPaths(script string) (globs []string) {
 	for _, field := range shellscript.Fields(script, c.getenv) {
-		// . and * have many meanings
-		if !strings.ContainsFunc(field.Text, func(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) }) {
+		if !scriptscan.HasName(field.Text) {
 			continue
 		}
 		if globs = append(globs, pattern.QuoteMeta(field.Text, 0)); pattern.HasMeta(field.Text, 0) {

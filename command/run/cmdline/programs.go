@@ -3,25 +3,14 @@ package cmdline
 import (
 	"cmp"
 	"fmt"
-	"path"
-	"regexp"
 	"slices"
 	"strings"
 
 	"mvdan.cc/sh/v3/syntax"
 
 	"github.com/sheaf-run/agent/internal/modifier"
+	"github.com/sheaf-run/agent/internal/scriptscan"
 	"github.com/sheaf-run/agent/internal/shellscript"
-)
-
-var (
-	// codeOptions has the last letters of the options after which an interpreter takes its program. With none, it is the first operand.
-	codeOptions = map[string]string{"awk": "", "gawk": "", "mawk": "", "nawk": "", "jq": "", "gojq": "", "python": "c", "perl": "eE",
-		"ruby": "e", "node": "ep", "Rscript": "e", "julia": "e", "lua": "e", "php": "r"}
-	// optionValues counts the arguments after the options of awk and jq.
-	optionValues = map[string]int{"-F": 1, "-v": 1, "-L": 1, "--indent": 1, "--arg": 2, "--argjson": 2, "--slurpfile": 2, "--rawfile": 2}
-	// programFile matches the options with which those read their program from a file.
-	programFile = regexp.MustCompile(`^(-[a-z]*f$|-f|--(from-)?file)`)
 )
 
 // checkPrograms finds what the command's own code may get otherwise than its author expects.
@@ -63,22 +52,9 @@ func (c *Command) checkPrograms() {
 
 // programText returns the argument that is the program of a known interpreter, or nil.
 func programText(args []word) word {
-	for at, arg := range args {
-		letters, known := codeOptions[strings.TrimRight(path.Base(arg.String()), "0123456789.")]
-		for i := at + 1; known && i < len(args); i++ {
-			switch text := args[i].String(); {
-			case len(text) < 2 || text[0] != '-':
-				if letters == "" {
-					return args[i]
-				}
-				return nil // a script, whose options follow
-			case letters == "" && programFile.MatchString(text):
-				return nil
-			case letters == "":
-				i += optionValues[text]
-			case i+1 < len(args) && !strings.ContainsAny(text[1:2], "-MI") && strings.Contains(letters, text[len(text)-1:]):
-				return args[i+1]
-			}
+	for _, code := range scriptscan.FindInline(wordStrings(args)) {
+		if !code.Shell && !code.AfterOperand {
+			return args[code.Index]
 		}
 	}
 	return nil

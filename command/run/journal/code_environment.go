@@ -1,7 +1,6 @@
 package journal
 
 import (
-	"bytes"
 	"maps"
 	"os"
 	"path/filepath"
@@ -30,7 +29,7 @@ func (s *codeSearch) environmentCode() (names []string) {
 // addEnvironmentCode adds the functions and the directories of the variables that the command or a source file names, in any language.
 // It also adds the paths that source files name. It reports whether there were any, so that the search has to continue.
 func (s *codeSearch) addEnvironmentCode() (added bool) {
-	search := func(text []byte, isScript bool) {
+	search := func(text string, isScript bool) {
 		s.unnamed = slices.DeleteFunc(s.unnamed, func(name string) bool {
 			isFunction := s.getenv("BASH_FUNC_"+name+"%%") != ""
 			if isFunction && !isScript || !containsWord(text, name) {
@@ -48,7 +47,7 @@ func (s *codeSearch) addEnvironmentCode() (added bool) {
 			return true
 		})
 	}
-	search([]byte(strings.Join(slices.Concat(s.code.Command, slices.Collect(maps.Values(s.functions))), "\n")), true)
+	search(strings.Join(slices.Concat(s.code.Command, slices.Collect(maps.Values(s.functions))), "\n"), true)
 	paths := slices.Sorted(maps.Keys(s.roles))
 	slices.SortStableFunc(paths, func(a, b string) int { return int(s.roles[b] - s.roles[a]) }) // those that the command names first
 	for _, path := range paths {
@@ -60,23 +59,21 @@ func (s *codeSearch) addEnvironmentCode() (added bool) {
 			continue
 		}
 		s.readers[path] = true
-		if info, err := os.Stat(path); err == nil && info.Size() <= maxScriptBytes && s.resolve(path) != "" {
-			if text, _ := os.ReadFile(path); bytes.IndexByte(text, 0) < 0 { // after an error, tasks cannot read it either
-				search(text, role == roleProgram || slices.Contains(s.scripts, path) || containsWord(text, "bash"))
-				s.addOutsidePaths(path, string(text))
-			}
+		if text := s.readSource(path); text != "" {
+			search(text, role == roleProgram || slices.Contains(s.scripts, path) || containsWord(text, "bash"))
+			s.addOutsidePaths(path, text)
 		}
 	}
 	return added || len(s.roles) > len(paths) || len(s.dirs) > 0 && s.budget > 0
 }
 
 // containsWord reports whether text has a name that is not part of a longer one.
-func containsWord(text []byte, name string) bool {
+func containsWord(text, name string) bool {
 	isLetter := func(i int) bool {
 		return i >= 0 && i < len(text) && (text[i] == '_' || text[i] >= '0' && text[i] <= '9' || text[i]|0x20 >= 'a' && text[i]|0x20 <= 'z')
 	}
 	for start := 0; start < len(text); start++ {
-		i := bytes.Index(text[start:], []byte(name))
+		i := strings.Index(text[start:], name)
 		if i < 0 {
 			break
 		}

@@ -9,19 +9,18 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sheaf-run/agent/internal/scriptscan"
 	"github.com/sheaf-run/agent/internal/shellscript"
 )
 
 const (
-	// maxScripts and maxScriptBytes bound the shell scripts that are searched for other scripts: each word costs a search of PATH.
-	maxScripts     = 64
-	maxScriptBytes = 256 << 10
+	// maxScripts bounds the shell scripts that are searched for other scripts: each word costs a search of PATH.
+	maxScripts = 64
 	// maxScriptPaths bounds the paths in scripts of any language that are looked up.
 	maxScriptPaths = 5000
 )
 
 var (
-	shellShebang = regexp.MustCompile(`^#!.*\b(ba|da|k|z)?sh\b`)
 	// ownDir matches how a script finds its directory.
 	ownDir = regexp.MustCompile(`\$\(dirname (-- )?"?\$(0|\{0\}|BASH_SOURCE|\{BASH_SOURCE(\[0\])?\})"?\)`)
 	// outsidePath matches a word that may be a path outside the working directory. It may follow the script's directory, as in "/../lib".
@@ -65,6 +64,17 @@ func (s *codeSearch) resolve(path string) string {
 	return path
 }
 
+// readSource returns the text of one of the user's own source files, or "".
+func (s *codeSearch) readSource(path string) string {
+	if s.resolve(path) == "" {
+		return ""
+	}
+	if text := scriptscan.ReadText(path); !strings.Contains(text, "\x00") {
+		return text
+	}
+	return ""
+}
+
 // isInstalled reports whether a path belongs to the system, a package, the programs of an environment, or a version manager.
 func isInstalled(path string) bool {
 	if isWithin(path, systemDirs...) {
@@ -72,10 +82,7 @@ func isInstalled(path string) bool {
 	}
 	for ; path != filepath.Dir(path); path = filepath.Dir(path) {
 		name := filepath.Base(path)
-		if name == "shims" || slices.Contains(packageDirs, name) ||
-			name == "bin" && slices.ContainsFunc(packageMarkers, func(m string) bool {
-				return !isGone(filepath.Join(filepath.Dir(path), m))
-			}) {
+		if name == "shims" || slices.Contains(packageDirs, name) || name == "bin" && hasPackageMarker(filepath.Dir(path)) {
 			return true
 		}
 	}
@@ -97,7 +104,7 @@ func (s *codeSearch) followScript(path string, head []byte) {
 			s.addModuleDir(filepath.Dir(target))
 		}
 	}
-	if ext := filepath.Ext(path); (ext == ".sh" || ext == ".bash" || shellShebang.Match(head)) && s.resolve(path) != "" {
+	if scriptscan.IsShell(path, string(head)) && s.resolve(path) != "" {
 		s.scripts = append(s.scripts, path)
 	}
 }
@@ -106,18 +113,14 @@ func (s *codeSearch) followScript(path string, head []byte) {
 func (s *codeSearch) searchScripts() {
 	seen := map[string]bool{}
 	for i := 0; i < min(len(s.scripts), maxScripts); i++ {
-		if info, err := os.Stat(s.scripts[i]); err != nil || info.Size() > maxScriptBytes {
-			continue
-		}
-		text, _ := os.ReadFile(s.scripts[i]) // tasks cannot read it either
-		sourced, dir := false, filepath.Dir(s.scripts[i])
+		text, sourced, dir := scriptscan.ReadText(s.scripts[i]), false, filepath.Dir(s.scripts[i])
 		getenv := func(name string) string {
 			if name == "SHEAF_OWN_DIR" {
 				return dir
 			}
 			return s.getenv(name)
 		}
-		for _, field := range shellscript.Fields(ownDir.ReplaceAllLiteralString(string(text), "${SHEAF_OWN_DIR}"), getenv) {
+		for _, field := range shellscript.Fields(ownDir.ReplaceAllLiteralString(text, "${SHEAF_OWN_DIR}"), getenv) {
 			if s.noteAppended(field); !field.Written && (sourced || !seen[field.Text]) {
 				s.addCalled(field.Text, sourced)
 				s.addCalled(s.findProgram(field.Text), sourced)
@@ -136,7 +139,7 @@ func (s *codeSearch) addCalled(path string, sourced bool) {
 		s.isOwn(path) || s.resolve(path) == "" || filepath.Dir(path) == filepath.Clean(os.TempDir()) {
 		return
 	}
-	if head := readHead(path); sourced || hasSourceExt(path) || bytes.HasPrefix(head, []byte("#!")) {
+	if head := readHead(path); sourced || scriptscan.HasCodeExt(path) || bytes.HasPrefix(head, []byte("#!")) {
 		s.roles[path] = roleSource
 		s.addModuleDir(filepath.Dir(path))
 		s.followScript(path, head)

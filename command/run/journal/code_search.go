@@ -15,6 +15,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/sheaf-run/agent/internal/pysite"
+	"github.com/sheaf-run/agent/internal/scriptscan"
 	"github.com/sheaf-run/agent/internal/shellscript"
 )
 
@@ -31,15 +32,9 @@ const (
 )
 
 var (
-	sourceExts = []string{
-		".awk", ".bash", ".cjs", ".go", ".groovy", ".jar", ".java", ".jl", ".jq", ".js", ".ksh", ".lua", ".m", ".mjs", ".php", ".pl",
-		".pm", ".py", ".pyx", ".pyz", ".r", ".rb", ".rmd", ".scala", ".sed", ".sh", ".so", ".sql", ".tcl", ".ts", ".zsh",
-	}
 	// packageDirs and directories with one of packageMarkers hold installed packages and caches.
 	packageDirs    = []string{"node_modules", "__pycache__", "site-packages"}
-	packageMarkers = []string{"pyvenv.cfg", "conda-meta", "CACHEDIR.TAG"}
-	// modulePaths are variables that name directories with modules.
-	modulePaths = []string{"PYTHONPATH", "PERL5LIB", "RUBYLIB", "NODE_PATH", "JULIA_LOAD_PATH", "MATLABPATH", "AWKPATH", "CLASSPATH"}
+	packageMarkers = append([]string{"CACHEDIR.TAG"}, pysite.EnvironmentMarkers...)
 	// The words of a script, with and without regard to quotes. ">" is a word too.
 	wordPatterns = []*regexp.Regexp{
 		regexp.MustCompile(`>|"[^"]*"|'[^']*'|(?:\\.|[^\s;|&()<>'"=` + "`" + `])+`),
@@ -118,7 +113,7 @@ func (s *codeSearch) search(plan Plan, listOthers bool) *codeSearch {
 	for _, path := range code.With {
 		s.roles[s.clean(path)] = roleWith
 	}
-	for _, name := range modulePaths {
+	for _, name := range append([]string{"PYTHONPATH"}, slices.Sorted(maps.Values(scriptscan.ModulePathVariables))...) {
 		for _, dir := range filepath.SplitList(s.getenv(name)) {
 			s.dirs = append(s.dirs, s.clean(dir))
 		}
@@ -141,8 +136,7 @@ func (s *codeSearch) search(plan Plan, listOthers bool) *codeSearch {
 		s.complete = s.searchDirs()
 	}
 	for _, word := range slices.Sorted(maps.Keys(s.words)) {
-		// . and * have many meanings
-		if strings.ContainsFunc(word, func(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) }) {
+		if scriptscan.HasName(word) {
 			s.addListed(word, !isDir(word))
 			s.addPrefixed(word)
 		}
@@ -240,14 +234,14 @@ func (s *codeSearch) addFile(path string, byPath bool) {
 	path = s.clean(path)
 	info, err := os.Stat(path)
 	if _, known := s.roles[path]; known || err != nil || !info.Mode().IsRegular() || isWithin(path, "/dev", "/proc", "/sys") ||
-		s.isOwn(path) && !hasSourceExt(path) {
+		s.isOwn(path) && !scriptscan.HasCodeExt(path) {
 		return
 	}
 	s.addEditable(path)
 	head := readHead(path)
 	shebang, isScript := bytes.CutPrefix(head, []byte("#!"))
-	isScript = isScript || hasSourceExt(path)
-	if s.roles[path] = roleData; isScript || bytes.HasPrefix(head, []byte("\x7fELF")) {
+	isScript = isScript || scriptscan.HasCodeExt(path)
+	if s.roles[path] = roleData; isScript || scriptscan.IsExecutable(head) {
 		s.roles[path] = roleProgram
 	}
 	if dir := filepath.Dir(path); isScript && byPath && !isWithin(dir, "/usr", "/bin") && dir != filepath.Clean(os.TempDir()) {
@@ -272,8 +266,8 @@ func isWithin(path string, dirs ...string) bool {
 	})
 }
 
-func hasSourceExt(path string) bool {
-	return slices.Contains(sourceExts, strings.ToLower(filepath.Ext(path)))
+func hasPackageMarker(dir string) bool {
+	return slices.ContainsFunc(packageMarkers, func(m string) bool { return !isGone(filepath.Join(dir, m)) })
 }
 
 // readHead returns the first bytes of a regular file.
@@ -335,7 +329,7 @@ func (s *codeSearch) searchDir(dir string) (cost int) {
 				alias != dir && isSkipped(filepath.Join(alias, e.Name())) {
 				continue
 			}
-			if cost++; !isToolState(e.Name()) && (cost <= maxEntries || e.IsDir() || hasSourceExt(e.Name())) {
+			if cost++; !isToolState(e.Name()) && (cost <= maxEntries || e.IsDir() || scriptscan.HasCodeExt(e.Name())) {
 				candidates = append(candidates, e)
 			}
 		}
@@ -371,7 +365,7 @@ func isDir(path string) bool {
 }
 
 func (s *codeSearch) isSource(path string) bool {
-	byExt := hasSourceExt(path)
+	byExt := scriptscan.HasCodeExt(path)
 	if !byExt {
 		if s.probes++; s.probes > maxProbes {
 			return false

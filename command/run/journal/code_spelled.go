@@ -1,24 +1,21 @@
 package journal
 
 import (
-	"bytes"
 	"maps"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/zeebo/xxh3"
+
+	"github.com/sheaf-run/agent/internal/scriptscan"
 )
 
 var (
 	// spelledWord matches a comment line, or a word that may be a name or a path. quotedText matches a path with spaces too.
 	spelledWord = regexp.MustCompile(`(?m)^[ \t]*#.*|[^\s"'()<>,;:=|&` + "`" + `]+`)
 	quotedText  = regexp.MustCompile(`(?m)^[ \t]*#.*|"[^"\n]*"|'[^'\n]*'`)
-	// pythonImport matches the names of modules. parentPath matches how a script refers to the directory above it.
-	pythonImport = regexp.MustCompile(`(?m)(?:^|;)[ \t]*(?:from[ \t]+(\w+)|import[ \t]+([\w., ]+))`)
-	parentPath   = regexp.MustCompile(`["'/]\.\./?["']|pardir|\.parent\.parent|\.parents\[1\]|dirname\((os\.path\.)?dirname`)
 	// joinsPath matches a script that may build the path of a directory beside its own from words.
 	joinsPath = regexp.MustCompile(`\.\.|parent|dirname|pardir`)
 )
@@ -32,26 +29,24 @@ func (s *codeSearch) addImported() (more bool) {
 			role != roleProgram && (role != roleSource || !s.spelled[stemOf(path)] && !slices.Contains(s.scripts, path)) {
 			continue
 		}
-		if s.used[path] = true; fileSize(path) > maxScriptBytes || s.resolve(path) == "" {
-			continue
-		}
-		text, _ := os.ReadFile(path) // tasks cannot read it either
-		if bytes.IndexByte(text, 0) >= 0 {
+		s.used[path] = true
+		text := s.readSource(path)
+		if text == "" {
 			continue
 		}
 		more = true
-		for _, word := range slices.Concat(spelledWord.FindAll(text, -1), quotedText.FindAll(text, -1)) {
-			if word := strings.Trim(string(word), `"'`); word != "" && strings.TrimSpace(word + "x")[0] != '#' {
+		for _, word := range slices.Concat(spelledWord.FindAllString(text, -1), quotedText.FindAllString(text, -1)) {
+			if word := strings.Trim(word, `"'`); word != "" && strings.TrimSpace(word + "x")[0] != '#' {
 				s.spelled[word], s.spelled[stemOf(word)], s.spelled[strings.TrimPrefix(filepath.Ext(word), ".")] = true, true, true
 			}
 		}
 		s.addSiblings(path, text)
-		if parentPath.Match(text) {
+		if scriptscan.NamesParent(text) {
 			s.parents = append(s.parents, "..", filepath.Join(filepath.Dir(path), ".."))
 		}
-		for _, match := range pythonImport.FindAllStringSubmatch(string(text), -1) {
-			for name := range strings.FieldsSeq(strings.ReplaceAll(match[1]+match[2], ",", " ")) {
-				s.addFromParents(stemOf(name))
+		for _, i := range scriptscan.Imports(text) {
+			if i.Level == 0 {
+				s.addFromParents(stemOf(i.Module))
 			}
 		}
 	}
@@ -59,11 +54,11 @@ func (s *codeSearch) addImported() (more bool) {
 }
 
 // addSiblings adds the directories beside that of a script which it may reach by a joined path, as in join("..", "lib").
-func (s *codeSearch) addSiblings(script string, text []byte) {
-	if !joinsPath.Match(text) {
+func (s *codeSearch) addSiblings(script, text string) {
+	if !joinsPath.MatchString(text) {
 		return
 	}
-	for _, quoted := range quotedText.FindAllString(string(text), -1) {
+	for _, quoted := range quotedText.FindAllString(text, -1) {
 		name, _, _ := strings.Cut(strings.Trim(quoted, `"'/`), "/")
 		if name == "" || name[0] == '.' || quoted[0] != '"' && quoted[0] != '\'' {
 			continue

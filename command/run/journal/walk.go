@@ -71,8 +71,7 @@ func (s *codeSearch) walk(dirs []string, skip, enter func(path string) bool, vis
 	seen, budget := map[string]bool{}, maxOthers
 	for ; len(dirs) > 0; dirs = dirs[1:] {
 		dir := dirs[0]
-		if seen[dir] || dir != "." && (s.isOut(dir) ||
-			slices.ContainsFunc(packageMarkers, func(m string) bool { return !isGone(filepath.Join(dir, m)) })) {
+		if seen[dir] || dir != "." && (s.isOut(dir) || hasPackageMarker(dir)) {
 			continue
 		}
 		seen[dir] = true

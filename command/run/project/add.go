@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sheaf-run/agent/internal/pysite"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -180,7 +181,7 @@ func (t *Tree) inEnvironment(p string) bool {
 	if name := path.Base(path.Dir(p)); name != "bin" && name != "Scripts" {
 		return false
 	}
-	return hasMarker(t.local(path.Dir(path.Dir(p))), environmentMarkers)
+	return pysite.IsEnvironment(t.local(path.Dir(path.Dir(p))))
 }
 
 // Omit leaves a file or directory out of the project. Tasks still find an empty directory.

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/command/run/outdir"
+	"github.com/sheaf-run/agent/internal/pysite"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -24,7 +25,7 @@ type result struct {
 
 // tracked returns the paths that Git tracks and that options of `git ls-files` select. Without Git there are none.
 func (w *walker) tracked(options ...string) (paths []string) {
-	if !hasMarker(w.rules.top, []string{".git"}) {
+	if !hasMarker(w.rules.top, ".git") {
 		return nil
 	}
 	cmd := exec.Command("git", append([]string{"ls-files", "-z", "--cached"}, options...)...)
@@ -101,7 +102,7 @@ func (w *walker) noteIgnored(p string, info fs.FileInfo) {
 	group, name := cmp.Or(w.groups[path.Dir(p)], p), w.local(p)
 	switch {
 	case info.IsDir() && isToolDir(name):
-		if !slices.Contains(toolDirs, info.Name()) && !hasMarker(name, environmentMarkers) { // only its tag says that it is a cache
+		if !slices.Contains(toolDirs, info.Name()) && !pysite.IsEnvironment(name) { // only its tag says that it is a cache
 			w.noteBehind(p, group, info)
 		}
 	case info.IsDir() && !isSecret(name, info):

@@ -1,6 +1,10 @@
 package project
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/sheaf-run/agent/internal/scriptscan"
+)
 
 // maxDataWords bounds the words of a data file that are looked up as relative paths.
 const maxDataWords = 1000
@@ -16,7 +20,7 @@ func (t *Tree) checkDataFiles(paths []string, lists, several bool) {
 		if !t.SendsToAll(p) || t.targets[p] {
 			continue
 		}
-		if text := readText(t.local(p)); text != "" && !strings.Contains(text, "\x00") {
+		if text := scriptscan.ReadText(t.local(p)); text != "" && !strings.Contains(text, "\x00") {
 			if count++; t.namesUnseen(text, lists, several) {
 				t.unseenByData.add(p)
 			}

@@ -2,11 +2,9 @@ package project
 
 import (
 	"path"
-	"regexp"
-)
 
-// computedPart matches a variable or a field of a format within a word.
-var computedPart = regexp.MustCompile(`\$\{?\w*\}?|\{\w*\}|%[sd]`)
+	"github.com/sheaf-run/agent/internal/scriptscan"
+)
 
 // mentions is what the command and the scripts of CheckScripts seem to do with files.
 type mentions struct {
@@ -14,7 +12,7 @@ type mentions struct {
 }
 
 func (m *mentions) addWord(word string) {
-	if word = computedPart.ReplaceAllString(word, "*"); isRelativeWord(word) {
+	if word = scriptscan.FieldsToGlob(word); isRelativeWord(word) {
 		m.patterns[path.Clean(word)] = true
 	}
 }
@@ -28,6 +26,3 @@ func (m *mentions) namesDir(dir string) bool {
 	}
 	return false
 }
-
-// IsEnvironment reports whether a directory is a virtualenv or a conda environment.
-func IsEnvironment(dir string) bool { return hasMarker(dir, environmentMarkers) }

@@ -18,6 +18,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/internal/pysite"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -37,9 +38,6 @@ const (
 var (
 	ignoreFiles = []string{".gitignore", ownIgnoreFile} // the later one overrides
 	toolDirs    = []string{".git", ".hg", ".svn", ".bzr", ".jj", "node_modules", ".cache"}
-	// A directory with one of these files is an environment, or a cache.
-	environmentMarkers = []string{"pyvenv.cfg", "conda-meta"}
-	cacheMarkers       = []string{"CACHEDIR.TAG"}
 
 	secretName = regexp.MustCompile(`^(\.env\..*|.*\.(env|p12|pfx|ppk)|\.(envrc|ssh|gnupg|aws|netrc|pgpass|git-credentials))$`)
 	sampleName = regexp.MustCompile(`example|sample|template`)
@@ -123,7 +121,7 @@ func newRules(dir string, limited bool) (*rules, error) {
 	own := &rules{matcher: gitignore.New(""), own: gitignore.New(""), top: dir, limited: limited}
 	r := *own
 	var ancestors []string
-	for !hasMarker(r.top, []string{".git"}) {
+	for !hasMarker(r.top, ".git") {
 		if filepath.Dir(r.top) == r.top {
 			return own, nil
 		}
@@ -188,14 +186,12 @@ func (r *rules) forbids(name string, isDir bool) bool {
 // isToolDir reports whether a directory belongs to version control, is an environment, or is a cache.
 func isToolDir(dir string) bool {
 	name := filepath.Base(dir)
-	return slices.Contains(toolDirs, name) || sheaf.IsCache(name) || hasMarker(dir, environmentMarkers) || hasMarker(dir, cacheMarkers)
+	return slices.Contains(toolDirs, name) || sheaf.IsCache(name) || pysite.IsEnvironment(dir) || hasMarker(dir, "CACHEDIR.TAG")
 }
 
-func hasMarker(dir string, markers []string) bool {
-	return slices.ContainsFunc(markers, func(marker string) bool {
-		_, err := os.Lstat(filepath.Join(dir, marker))
-		return err == nil
-	})
+func hasMarker(dir, marker string) bool {
+	_, err := os.Lstat(filepath.Join(dir, marker))
+	return err == nil
 }
 
 // isSecret reports whether a file or directory has variables or private keys.

@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/sheaf-run/agent/internal/scriptscan"
 )
 
 var (
@@ -13,8 +15,7 @@ var (
 	// runner matches the programs that find code in the project that the command does not name.
 	runner = regexp.MustCompile(`^(g?make|python[\d.]*|pytest|tox|nox|uv|poetry|pixi|node|np[mx]|yarn|pnpm|bun|deno|R|Rscript|julia|perl|` +
 		`ruby|rake|bundle|just|snakemake|nextflow|dvc|jupyter|papermill|quarto|cmake|ninja|cargo|go)$`)
-	pythonImport = regexp.MustCompile(`^(?:from +(\.*)([\w.]*) +)?import +([\w., (]+)`)
-	nodeImport   = regexp.MustCompile(`\b(?:require|import|from)[ (]*["']([^"']+)["']`)
+	nodeImport = regexp.MustCompile(`\b(?:require|import|from)[ (]*["']([^"']+)["']`)
 	// repositoryUse matches the calls of Git that need a repository, in a shell or as a list of strings.
 	repositoryUse = regexp.MustCompile(`\bgit["', ]+(--?[\w-]+["', ]+)*(describe|rev-(parse|list)|(short)?log|status|diff|show|` +
 		`ls-(files|tree)|tag|branch|blame|grep|archive|symbolic-ref|cat-file|add|commit)\b`)
@@ -39,44 +40,22 @@ func impliedScripts(words []string) (paths []string) {
 			paths = append(paths, makefiles...)
 		case strings.HasPrefix(name, "python"): // with -m
 			for _, module := range words[i+1:] {
-				paths = append(paths, modulePaths(module, ".", "src")...)
+				p := strings.ReplaceAll(module, ".", "/")
+				paths = append(append(paths, scriptscan.ModuleFiles(path.Join(".", p))...), scriptscan.ModuleFiles(path.Join("src", p))...)
 			}
 		}
 	}
 	return paths
 }
 
-// modulePaths returns the files that a Python module may have below some directories.
-func modulePaths(module string, dirs ...string) (paths []string) {
-	for _, dir := range dirs {
-		p := path.Join(dir, strings.ReplaceAll(module, ".", "/"))
-		paths = append(paths, p+".py", p+"/__init__.py", p+"/__main__.py")
-	}
-	return paths
-}
-
-// checkImports returns the files that a line of a script in dir may import, and notes packages that stay behind.
-func (t *Tree) checkImports(line, dir string) (paths []string) {
+// checkNodeImports returns the files that a line of JavaScript in dir may import, and notes packages that stay behind.
+func (t *Tree) checkNodeImports(line, dir string) (paths []string) {
 	for _, m := range nodeImport.FindAllStringSubmatch(line, -1) {
 		if p := path.Join(dir, m[1]); m[1][0] == '.' {
 			paths = append(paths, p, p+".js", p+".ts", p+"/index.js")
 		} else {
 			t.checkToolDir(path.Join("node_modules", m[1]))
 		}
-	}
-	m := pythonImport.FindStringSubmatch(line)
-	if m == nil {
-		return paths
-	}
-	dirs := []string{dir, ".", "src"}
-	if m[1] != "" {
-		dirs = []string{path.Join(dir, strings.Repeat("../", len(m[1])-1))}
-	}
-	for name := range strings.FieldsFuncSeq(m[3], func(r rune) bool { return strings.ContainsRune(", (", r) }) {
-		paths = append(paths, modulePaths(m[2]+"."+name, dirs...)...)
-	}
-	if m[2] != "" {
-		paths = append(paths, modulePaths(m[2], dirs...)...)
 	}
 	return paths
 }
@@ -94,7 +73,7 @@ func (t *Tree) CheckLine(line string, several bool) {
 		return
 	}
 	for up := range t.depth() + 1 {
-		if dir := strings.Repeat("../", up); hasMarker(t.local(dir), []string{".git"}) {
+		if dir := strings.Repeat("../", up); hasMarker(t.local(dir), ".git") {
 			t.checkToolDir(dir + ".git")
 			return
 		}

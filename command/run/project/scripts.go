@@ -10,17 +10,16 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/command/run/outdir"
+	"github.com/sheaf-run/agent/internal/scriptscan"
 )
 
 // These bound the search of scripts, and of a directory that one lists.
-const maxScripts, maxScriptBytes, maxListedEntries = 64, 256 << 10, 1000
+const maxScripts, maxListedEntries = 64, 1000
 
 // These bound Scripts, which every run calls.
 const maxProjectScripts, maxProjectScriptBytes = 1000, 4 << 20
 
 var (
-	scriptExts = []string{".sh", ".bash", ".py", ".r", ".pl", ".rb", ".js", ".jl", ".lua", ".php", ".mk", ".ts", ".mjs", ".awk"}
-	shellStart = regexp.MustCompile(`^#!.*\b(ba|da|k|z)?sh\b`)
 	// scriptWord matches a word, after the redirection or the quote that precedes it.
 	scriptWord = regexp.MustCompile(`(>* *)(["']?)([\pL\pN_./~*?${}@+%-]+)`)
 	homePrefix = regexp.MustCompile(`^(~|\$HOME|\$\{HOME\})/`)
@@ -29,32 +28,6 @@ var (
 			`listdir|scandir|iterdir|walk|r?glob|readdir\w*|list\.files)\b`)
 )
 
-// IsScript reports whether a file is a script or a makefile.
-func IsScript(name, text string) bool {
-	ext := strings.ToLower(path.Ext(name))
-	return slices.Contains(scriptExts, ext) || ext == "" && (strings.HasPrefix(text, "#!") || strings.HasSuffix(name, "akefile"))
-}
-
-// ReadScript returns the text of a script, or "" for any other name.
-func ReadScript(name string) string {
-	if !IsScript(name, "#!") {
-		return ""
-	}
-	if text := readText(name); IsScript(name, text) {
-		return text
-	}
-	return ""
-}
-
-// readText returns the content of a regular file that is small enough for a script.
-func readText(name string) string {
-	if info, err := os.Stat(name); err != nil || !info.Mode().IsRegular() || info.Size() > maxScriptBytes {
-		return ""
-	}
-	data, _ := os.ReadFile(name) // the upload or the task reports errors
-	return string(data)
-}
-
 // Scripts returns the texts of the scripts that all tasks get, the upper ones first. Call it when the tree is complete.
 func (t *Tree) Scripts() []string {
 	if t.scripts != nil {
@@ -62,7 +35,7 @@ func (t *Tree) Scripts() []string {
 	}
 	var paths []string
 	for p, e := range t.entries {
-		if e.layer != Own && e.mode.IsRegular() && !t.named[p] && (IsScript(p, "") || e.mode&0o100 != 0) {
+		if e.layer != Own && e.mode.IsRegular() && !t.named[p] && (scriptscan.IsScript(p, "") || e.mode&0o100 != 0) {
 			paths = append(paths, p)
 		}
 	}
@@ -71,10 +44,10 @@ func (t *Tree) Scripts() []string {
 	})
 	t.scripts = []string{}
 	for p := range t.named {
-		t.scripts = append(t.scripts, readText(t.local(p)))
+		t.scripts = append(t.scripts, scriptscan.ReadText(t.local(p)))
 	}
 	for i, size := 0, 0; i < min(len(paths), maxProjectScripts) && size < maxProjectScriptBytes; i++ {
-		t.scripts = append(t.scripts, ReadScript(t.local(paths[i])))
+		t.scripts = append(t.scripts, scriptscan.ReadScript(t.local(paths[i])))
 		size += len(t.scripts[i])
 	}
 	return t.scripts
@@ -116,7 +89,7 @@ func (t *Tree) CheckScripts(words []string, several bool, with ...string) {
 			continue
 		}
 		seen[p] = true
-		text, ext := ReadScript(t.local(p)), strings.ToLower(path.Ext(p))
+		text, ext := scriptscan.ReadScript(t.local(p)), strings.ToLower(path.Ext(p))
 		if len(t.named) < maxScripts && (text != "" || ext == "") { // as in `sh run`
 			t.named[p], t.runsCode = true, t.runsCode || !t.entries[p].mode.IsDir()
 		}
@@ -125,13 +98,16 @@ func (t *Tree) CheckScripts(words []string, several bool, with ...string) {
 			continue
 		}
 		count++
-		isShell := ext == ".sh" || ext == ".bash" || ext == ".mk" || strings.HasSuffix(p, "akefile") || shellStart.MatchString(text)
+		for _, i := range scriptscan.Imports(text) {
+			words = append(words, i.Files(path.Dir(p), path.Dir(p), ".", "src")...)
+		}
+		isShell := scriptscan.IsShell(p, text) || ext == ".mk" || strings.HasSuffix(p, "akefile")
 		for line := range strings.Lines(text) {
 			if line = strings.TrimSpace(line); strings.HasPrefix(line, "#") || strings.HasPrefix(line, "//") || removal.MatchString(line) {
 				continue
 			}
 			t.CheckLine(line, several)
-			if words = append(words, t.checkImports(line, path.Dir(p))...); isShell {
+			if words = append(words, t.checkNodeImports(line, path.Dir(p))...); isShell {
 				words = append(words, impliedScripts(strings.Fields(line))...)
 			}
 			lists := lister.MatchString(line)

@@ -107,7 +107,7 @@ func (t *Tree) Outside() (sent, items, copies bool) {
 func (t *Tree) WorkTree() string {
 	home, _ := os.UserHomeDir() // "" is no directory
 	for p, up := ".", 0; up < t.depth() && t.local(p) != home; p, up = path.Join(p, ".."), up+1 {
-		if !hasMarker(t.local(p), []string{".git"}) {
+		if !hasMarker(t.local(p), ".git") {
 			continue
 		}
 		if up > 0 && !slices.Contains(t.roots, p) {

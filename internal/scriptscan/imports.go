@@ -1,0 +1,85 @@
+package scriptscan
+
+import (
+	"path"
+	"regexp"
+	"strings"
+)
+
+// maxPackageDepth bounds the packages above a module, since the length of their paths is quadratic in it.
+const maxPackageDepth = 32
+
+var (
+	// importStatement matches "import a.b, c as d" and "from ..a import b, c", also with the names in parentheses.
+	importStatement = regexp.MustCompile(`(?m)(?:^|[;:"'])\s*(?:from\s+([\w.]+)\s+)?import\s+(\((?:[^)#]|#.*)*\)|[\w.,* \t]+)`)
+	moduleName      = regexp.MustCompile(`[\w.]+`)
+	// dynamicImport matches import_module("a.b") and __import__("a").
+	dynamicImport = regexp.MustCompile(`(?:import_module|__import__)\(\s*["']([\w.]+)["']`)
+	// exportList matches the names in __all__, which "from a import *" imports from the directory of package a.
+	exportList = regexp.MustCompile(`__all__\s*\+?=\s*[\[(]((?:[^\])#]|#.*)*)`)
+	// logicalLines removes what Python ignores: a byte order mark, and line ends after a backslash.
+	logicalLines = strings.NewReplacer("\ufeff", "", "\\\n", " ", "\\\r\n", " ")
+	importSpacer = strings.NewReplacer(" import*", " import *", " import(", " import (")
+)
+
+// ModulePathVariables has, by interpreter, the variable with the directories in which it finds modules. Python has PYTHONPATH.
+var ModulePathVariables = map[string]string{"awk": "AWKPATH", "java": "CLASSPATH", "julia": "JULIA_LOAD_PATH", "matlab": "MATLABPATH",
+	"node": "NODE_PATH", "perl": "PERL5LIB", "ruby": "RUBYLIB"}
+
+// Import is a name that may be a Python module.
+type Import struct {
+	Level  int    // the number of dots before a relative name
+	Module string // as in a.b
+}
+
+// Imports returns what Python code may import. The code may be embedded in other text.
+func Imports(text string) []Import { return StableImports(importSpacer.Replace(text)) }
+
+// StableImports is Imports without "from a import*" and "from a import(b)". Stored fingerprints depend on its results and their order.
+func StableImports(text string) (imports []Import) {
+	add := func(level int, module string) {
+		if module = strings.Trim(module, "."); module != "" {
+			imports = append(imports, Import{level, module})
+		}
+	}
+	for _, m := range importStatement.FindAllStringSubmatch(logicalLines.Replace(text), -1) {
+		level := len(m[1]) - len(strings.TrimLeft(m[1], "."))
+		for _, name := range moduleName.FindAllString(m[2], -1) {
+			add(level, m[1]+"."+name)
+		}
+		add(level, m[1]) // from a import *
+	}
+	for _, m := range dynamicImport.FindAllStringSubmatch(text, -1) {
+		add(0, m[1])
+	}
+	for _, m := range exportList.FindAllStringSubmatch(text, -1) {
+		for _, name := range moduleName.FindAllString(m[1], -1) {
+			add(1, name)
+		}
+	}
+	return imports
+}
+
+// Roots returns the directories in which Python looks for a module that a script in dir imports.
+func (i Import) Roots(dir string, searchPath ...string) []string {
+	if i.Level == 0 {
+		return searchPath
+	}
+	return []string{path.Join(dir, strings.Repeat("../", i.Level-1))}
+}
+
+// Files returns the files that the module and the packages above it may have below its Roots.
+func (i Import) Files(dir string, searchPath ...string) (files []string) {
+	for _, p := range i.Roots(dir, searchPath...) {
+		for _, name := range strings.SplitN(i.Module, ".", maxPackageDepth) {
+			p = path.Join(p, name)
+			files = append(files, ModuleFiles(p)...)
+		}
+	}
+	return files
+}
+
+// ModuleFiles returns the files that the module or package at a path may have.
+func ModuleFiles(p string) []string {
+	return []string{p + ".py", p + "/__init__.py", p + "/__main__.py"}
+}

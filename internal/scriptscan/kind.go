@@ -1,0 +1,65 @@
+// Package scriptscan recognizes users' scripts, and finds what they refer to without running them. Its results are guesses: callers check
+// them against the files that exist, and decide what follows. Package shellscript parses and expands the scripts of shells.
+package scriptscan
+
+import (
+	"os"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// maxTextBytes is the size of the largest file that ReadText reads. Larger ones are data or generated code.
+const maxTextBytes = 256 << 10
+
+var (
+	shellExts  = []string{".bash", ".ksh", ".sh", ".zsh"}
+	scriptExts = append([]string{".awk", ".cjs", ".jl", ".js", ".lua", ".mjs", ".mk", ".php", ".pl", ".pm", ".py", ".r", ".rb", ".ts"},
+		shellExts...)
+	// codeExts adds compiled code, and languages whose paths are not found among their strings.
+	codeExts = append([]string{".go", ".groovy", ".jar", ".java", ".jq", ".m", ".pyx", ".pyz", ".rmd", ".scala", ".sed", ".so", ".sql",
+		".tcl"}, scriptExts...)
+	shellShebang = regexp.MustCompile(`^#!.*\b(ba|da|k|z)?sh\b`)
+)
+
+func ext(name string) string { return strings.ToLower(path.Ext(name)) }
+
+// HasCodeExt reports whether a file's extension is that of code in any language, whether text or not.
+func HasCodeExt(name string) bool { return slices.Contains(codeExts, ext(name)) }
+
+// IsScript reports whether a file is a script or a makefile.
+func IsScript(name, text string) bool {
+	return slices.Contains(scriptExts, ext(name)) || ext(name) == "" && (strings.HasPrefix(text, "#!") || strings.HasSuffix(name, "akefile"))
+}
+
+// IsShell reports whether a file is a script for a POSIX shell.
+func IsShell(name, text string) bool {
+	return slices.Contains(shellExts, ext(name)) || shellShebang.MatchString(text)
+}
+
+// IsExecutable reports whether Linux can run a file that begins with head.
+func IsExecutable(head []byte) bool {
+	magic := string(head[:min(len(head), 4)])
+	return strings.HasPrefix(magic, "#!") || magic == "\x7fELF"
+}
+
+// ReadText returns the content of a regular file that is small enough for a script, or "". It may be binary.
+func ReadText(name string) string {
+	if info, err := os.Stat(name); err != nil || !info.Mode().IsRegular() || info.Size() > maxTextBytes {
+		return ""
+	}
+	data, _ := os.ReadFile(name) // the upload or the task reports errors
+	return string(data)
+}
+
+// ReadScript returns the text of a script, or "" for any other file.
+func ReadScript(name string) string {
+	if !IsScript(name, "#!") {
+		return ""
+	}
+	if text := ReadText(name); IsScript(name, text) {
+		return text
+	}
+	return ""
+}
