@@ -19,6 +19,7 @@ import (
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/flagjob"
 	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/treetest"
 	"github.com/sheaf-run/agent/drivers/schema"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
@@ -267,7 +268,7 @@ func comparableJob(job *sheaf.Job) string {
 // TestFlagsMeanTheSameWithJobspec: -max-bytes and -group-by were defeated by the jobspec's default batch size, and -collect
 // turned backups on.
 func TestFlagsMeanTheSameWithJobspec(t *testing.T) {
-	t.Chdir(writeTree(t, matrixFiles()))
+	t.Chdir(treetest.Write(t, matrixFiles()))
 	printed := func(args string) *sheaf.Job {
 		got := runCLI(t.Context(), strings.Fields("job run -print "+args)...)
 		job, err := readBack(got.out)
@@ -318,7 +319,7 @@ func TestExplicitDefaults(t *testing.T) {
 	files["explicit.hcl"] = strings.NewReplacer("batch_size = 10", "batch_size = 1", "  split {", "namespace = \"default\"\nsplit {").
 		Replace(splitJobspec)
 	files["implicit.hcl"] = strings.Replace(splitJobspec, "batch_size = 10", "", 1)
-	t.Chdir(writeTree(t, files))
+	t.Chdir(treetest.Write(t, files))
 	for file, set := range map[string]bool{
 		"explicit.hcl": true, "explicit.json": true, "run.json": true, "implicit.hcl": false, "glob.json": false,
 	} {

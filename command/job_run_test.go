@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/treetest"
 )
 
 // TestCommandOrJobspec: a command after -- is a program, unless it is the name of a jobspec.
@@ -155,7 +156,7 @@ func TestResultDirIsCheckedFirst(t *testing.T) {
 }
 
 func TestResultDirExpandsHome(t *testing.T) {
-	home := writeTree(t, map[string]string{"file": ""})
+	home := treetest.Write(t, map[string]string{"file": ""})
 	t.Setenv("HOME", home)
 	if got := runCLI(t.Context(), "job", "run", "-local", "-o=~/file", "--", "true"); !strings.Contains(got.err, home+"/file") {
 		t.Errorf("got %+v, want an error about %s/file", got, home)

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/treetest"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -45,7 +46,7 @@ func warningFiles() map[string]string {
 
 // TestEveryPlaceholderIsReplacedOrReported: placeholders that a split does not have reached the program as text.
 func TestEveryPlaceholderIsReplacedOrReported(t *testing.T) {
-	t.Chdir(writeTree(t, warningFiles()))
+	t.Chdir(treetest.Write(t, warningFiles()))
 	everywhere := []string{"{}", "{#}", "{/}", "{//}", "{.}", "{/.}", "${item.path}", "${row.name}", "${partition.index}", "${param.p}"}
 
 	withItems := []string{"{1}", "{3}", "{key}", "{%}", "{1/.}", "{2/}", "{1//}", "{name.}", "{+/}", "{= s/a/b/ =}"}
@@ -76,7 +77,7 @@ func TestEveryPlaceholderIsReplacedOrReported(t *testing.T) {
 
 // TestEveryReferenceIsFilledOrRejected: a reference is valid exactly for the splits that have a value for it.
 func TestEveryReferenceIsFilledOrRejected(t *testing.T) {
-	t.Chdir(writeTree(t, warningFiles()))
+	t.Chdir(treetest.Write(t, warningFiles()))
 	for split, flags := range splitFlags {
 		template := runCLI(t.Context(), strings.Fields("job run -print "+flags+" -env X=ENV -output o:/PATH -- echo ARG")...).out
 		job, err := readBack(template)
@@ -209,7 +210,7 @@ func csvQuote(s string) string { return `"` + strings.ReplaceAll(s, `"`, `""`) +
 // an environment's interpreter, which then lost its packages.
 func TestLocalRunsTheShellsPrograms(t *testing.T) {
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
-	dir := writeTree(t, map[string]string{
+	dir := treetest.Write(t, map[string]string{
 		"bin/uname*": "#!/bin/sh\necho mine\n", "interpreter*": "#!/bin/sh\necho $0\n",
 		".venv/pyvenv.cfg": "", ".venv/bin/python": "-> ../../interpreter",
 	})

@@ -19,6 +19,7 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/localagent"
+	"github.com/sheaf-run/agent/command/treetest"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -46,7 +47,7 @@ func startRecorder(t *testing.T, files map[string]string) *recorder {
 	t.Helper()
 	startDev(t)
 	t.Setenv("XDG_STATE_HOME", t.TempDir())
-	t.Chdir(writeTree(t, files))
+	t.Chdir(treetest.Write(t, files))
 	got := runCLI(t.Context(), "job", "run", "-json", "-id", finishedRun, writeFile(t, "finished.json", `{"name": "finished", "count": 2,
 		"task": {"name": "t", "driver": "exec", "config": {"command": "sh", "args": ["-c", "echo a; echo b; echo c >&2; echo d > f"]}},
 		"outputs": [{"name": "o", "path": ".", "merge": "none"}]}`))

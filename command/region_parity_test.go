@@ -5,11 +5,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/sheaf-run/agent/command/treetest"
 )
 
 // TestCommandsOverRegions: commands give the same answers as in one region, or report the difference. The home is us.
 func TestCommandsOverRegions(t *testing.T) {
-	dir := writeTree(t, map[string]string{"eu/1": "eu1\n", "eu/2": "eu2\n", "us/1": "us1\n"})
+	dir := treetest.Write(t, map[string]string{"eu/1": "eu1\n", "eu/2": "eu2\n", "us/1": "us1\n"})
 	config := map[string]string{}
 	for _, region := range []string{"eu", "us"} {
 		config[region] = fmt.Sprintf("client {\nenabled = true\ndrivers = [\"exec\"]\nfile_root %q { writable = true }\n}\n",

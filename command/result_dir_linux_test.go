@@ -8,12 +8,13 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/treetest"
 )
 
 // TestCommandsKeepTheUsersFiles guards against commands that replaced the user's files, erased a result, or read their own.
 func TestCommandsKeepTheUsersFiles(t *testing.T) {
 	startDev(t)
-	dir := writeTree(t,
+	dir := treetest.Write(t,
 		map[string]string{"mine/results.csv": "x\n1\n", "mine/notes": "mine", "p/data/a.txt": "1", "own/manifest.json": "{}"})
 	t.Chdir(dir)
 
@@ -92,7 +93,7 @@ func TestCommandsKeepTheUsersFiles(t *testing.T) {
 // TestInputWithinResult guards against a result that deleted the input of its own run.
 func TestInputWithinResult(t *testing.T) {
 	startDev(t)
-	t.Chdir(writeTree(t, map[string]string{"p/data/a.txt": "1", "p/outputs/files-of-mine/a.txt": "2"}))
+	t.Chdir(treetest.Write(t, map[string]string{"p/data/a.txt": "1", "p/outputs/files-of-mine/a.txt": "2"}))
 	wantExit(t, exit.OK, "", "job", "run", "-collect", "-o", "p", "--", "sh", "-c", "echo precious > a.txt")
 	if err := os.Symlink("p/outputs/files", "link"); err != nil {
 		t.Fatal(err)

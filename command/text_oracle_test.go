@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/treetest"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -38,7 +39,7 @@ func trickyStrings(seed uint64, n int) []string {
 // TestTextSurvivesPrinting: each text arrives in the job byte for byte, also after -print and back, or is rejected. Arguments
 // that were not UTF-8 arrived with U+FFFD.
 func TestTextSurvivesPrinting(t *testing.T) {
-	t.Chdir(writeTree(t, map[string]string{
+	t.Chdir(treetest.Write(t, map[string]string{
 		"p.json": `{"name": "j", "parameters": [{"name": "p"}], "task": {"name": "t", "driver": "exec", "config": {"command": "true"}}}`,
 	}))
 	literal := func(template any) string {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sheaf-run/agent/command/treetest"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -26,14 +27,14 @@ func describeFiles(files []sheaf.JobFile) string {
 }
 
 func TestAttachPath(t *testing.T) {
-	dir := writeTree(t, map[string]string{
+	dir := treetest.Write(t, map[string]string{
 		"run.sh*": "r", "lib/a": "a", "lib/sub/b": "b", "lib/.git/objects": "no", "lib/link": "-> ../run.sh", "lib/dir": "-> sub",
 		"loop/again": "-> .", "broken/link": "-> nowhere", "large/big": "b", "large/small": "s",
 	})
 	if err := os.Truncate(filepath.Join(dir, "large/big"), sheaf.MaxTaskFileBytes+1); err != nil {
 		t.Fatal(err)
 	}
-	other := writeTree(t, map[string]string{"x/y": "y"})
+	other := treetest.Write(t, map[string]string{"x/y": "y"})
 	for _, tt := range []struct{ path, want, wantErr string }{
 		{"run.sh", "run.sh=r*", ""},
 		{"./lib//a", "lib/a=a", ""},
@@ -59,7 +60,7 @@ func TestAttachPath(t *testing.T) {
 }
 
 func TestAttachNamedFiles(t *testing.T) {
-	dir := writeTree(t, map[string]string{
+	dir := treetest.Write(t, map[string]string{
 		"train.py*": "t", "bin/x*": "x", "sort*": "mine", "tool-of-mine*": "m", "plain.sh": "p", "crlf.sh*": "#!/bin/sh\r\n",
 		"data.csv": "d",
 		"large*":   strings.Repeat("x", jobspec.MaxFileBytes+1), "sub/job.hcl": "",
@@ -105,30 +106,4 @@ func TestAttachNamedFiles(t *testing.T) {
 				tt.command, got, job.Task.Config["command"], b.unsentFiles, err, tt)
 		}
 	}
-}
-
-// writeTree writes files into a new directory. Names that end in * are executable, and a content "-> x" creates a link.
-func writeTree(t *testing.T, files map[string]string) string {
-	t.Helper()
-	dir := t.TempDir()
-	for name, content := range files {
-		path := filepath.Join(dir, strings.TrimSuffix(name, "*"))
-		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-			t.Fatal(err)
-		}
-		if target, link := strings.CutPrefix(content, "-> "); link {
-			if err := os.Symlink(target, path); err != nil {
-				t.Fatal(err)
-			}
-			continue
-		}
-		mode := os.FileMode(0o644)
-		if strings.HasSuffix(name, "*") {
-			mode = 0o755
-		}
-		if err := os.WriteFile(path, []byte(content), mode); err != nil {
-			t.Fatal(err)
-		}
-	}
-	return dir
 }

@@ -2,34 +2,25 @@ package flagjob
 
 import (
 	"io"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/treetest"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 // TestScriptFilesAreAttached: a task gets what its arguments name and what that imports, and nothing else.
 func TestScriptFilesAreAttached(t *testing.T) {
-	dir := t.TempDir()
-	for name, content := range map[string]string{
+	dir := treetest.Write(t, map[string]string{
 		"p.hcl": "", "unused.py": "", "my table.txt": "unused",
 		"src/main.py":         "# see p.hcl; nothing is unused\nimport os, helper\nfrom pkg.sub import (\n  a,\n)\n",
 		"src/helper.py":       "import main",
 		"src/pkg/__init__.py": "", "src/pkg/b.py": "", "src/pkg/sub/a.py": "from ..b import x",
-	} {
-		path := filepath.Join(dir, name)
-		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(path, []byte(content), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
+	})
 	job := &sheaf.Job{Task: sheaf.Task{Driver: "exec", Config: map[string]any{"args": []any{"-c", "python ./src/main.py <'my table.txt'"}}}}
 	b := &Builder{UI: &output.UI{Stderr: io.Discard}}
 	attach(t, b, dir, job)
@@ -46,19 +37,11 @@ func TestScriptFilesAreAttached(t *testing.T) {
 
 // TestGlobsAndDirectoriesAreAttached: however a script names files, they are sent, or there is a warning.
 func TestGlobsAndDirectoriesAreAttached(t *testing.T) {
-	dir, half := t.TempDir(), strings.Repeat("x", jobspec.MaxFileBytes/2+1)
-	for name, content := range map[string]string{
+	half := strings.Repeat("x", jobspec.MaxFileBytes/2+1)
+	dir := treetest.Write(t, map[string]string{
 		"conf/a.cfg": "", "conf/b.txt": "", "p.awk": "", "lib/c.sh": "", "lib/r.sh": `. "$(dirname "$0")/c.sh"`,
 		"big/1": half, "big/2": half, "out/old": "",
-	} {
-		path := filepath.Join(dir, name)
-		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(path, []byte(content), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
+	})
 	for script, want := range map[string]string{
 		"for f in conf/*.cfg; do cat $f; done": "conf/a.cfg",
 		`cat "conf/$${x}.cfg"`:                 "conf/a.cfg",

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/treetest"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -48,7 +49,7 @@ func TestTextsNameFiles(t *testing.T) {
 	} {
 		files := maps.Clone(tree)
 		files[c[0]], files["p.hcl"] = c[1], ""
-		dir := writeTree(t, files)
+		dir := treetest.Write(t, files)
 		var stderr strings.Builder
 		job := shellJob(dir, "a", "tool "+c[0])
 		attach(t, &Builder{UI: &output.UI{Stderr: &stderr}, ResultDir: filepath.Join(dir, "out")}, dir, job)
@@ -63,7 +64,7 @@ func TestTextsNameFiles(t *testing.T) {
 }
 
 func TestHintUnseen(t *testing.T) {
-	dir := writeTree(t, map[string]string{"p.hcl": "", ".git/HEAD": "", ".gitignore": "z.yml", ".sheafignore": "*.log", "x.log": "",
+	dir := treetest.Write(t, map[string]string{"p.hcl": "", ".git/HEAD": "", ".gitignore": "z.yml", ".sheafignore": "*.log", "x.log": "",
 		"raw/1": "", "o/out/1": "", "a.txt": "", "d/1": "", "d/2": "", "z.yml": "", ".env": "", "s.py": `listdir("raw")`})
 	const remedy = "; to send one, name it in a comment of the job's shell: # NAME\n"
 	for scripts, want := range map[string]string{
@@ -86,7 +87,7 @@ func TestHintUnseen(t *testing.T) {
 }
 
 func TestHintParent(t *testing.T) {
-	dir := writeTree(t, map[string]string{"a.py": `read("../conf/x.ini")`, "b.R": `file.path("..", "conf")`, "c.py": `print("wait.../")`})
+	dir := treetest.Write(t, map[string]string{"a.py": `read("../conf/x.ini")`, "b.R": `file.path("..", "conf")`, "c.py": `print("wait.../")`})
 	for script, want := range map[string]bool{"tool a.py": true, "tool b.R": true, "cat ../x": true, "tool c.py {1..3}": false} {
 		var stderr strings.Builder
 		b, job := &Builder{UI: &output.UI{Stderr: &stderr}}, shellJob(dir, "a", script)
@@ -129,7 +130,7 @@ func TestLinkWarnings(t *testing.T) {
 }
 
 func TestHintUnseenScripts(t *testing.T) {
-	dir := writeTree(t, map[string]string{"s.py": "", "tool": "#!/bin/sh", "config.py": "", "a.txt": ""})
+	dir := treetest.Write(t, map[string]string{"s.py": "", "tool": "#!/bin/sh", "config.py": "", "a.txt": ""})
 	var stderr strings.Builder
 	b := &Builder{UI: &output.UI{Stderr: &stderr}}
 	jobs := []*sheaf.Job{shellJob(dir, "a", "./tool s.py config.py a.txt"), shellJob(dir, "b", "true")}

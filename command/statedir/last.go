@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/sheaf-run/agent/command/userfile"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -33,7 +34,7 @@ func (d *Dir) AgentDir() string { return filepath.Join(d.Path, "agent") }
 // KeepAgentDir moves the data directory of a stopped agent to AgentDir, unless it exceeds maxKeptBytes. It ignores errors, after which
 // the run's data counts as deleted.
 func (d *Dir) KeepAgentDir(dir string) {
-	if treeSize(dir) <= maxKeptBytes && exec.Command("mv", dir, d.AgentDir()).Run() != nil { // it may be on another file system
+	if userfile.TreeSize(dir) <= maxKeptBytes && exec.Command("mv", dir, d.AgentDir()).Run() != nil { // it may be on another file system
 		_ = RemoveAll(d.AgentDir())
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/sheaf-run/agent/command/userfile"
 )
 
 const (
@@ -32,7 +34,7 @@ var defaultLimits = limits{age: 30 * 24 * time.Hour, count: 1000, bytes: 10 << 3
 func (d *Dir) prune(now time.Time, limit limits) {
 	runs := filepath.Dir(d.Path)
 	marker := filepath.Join(runs, prunedFile)
-	if info, err := os.Stat(marker); err == nil && now.Sub(info.ModTime()).Abs() < pruneInterval && treeSize(d.Path) <= smallBytes {
+	if info, err := os.Stat(marker); err == nil && now.Sub(info.ModTime()).Abs() < pruneInterval && userfile.TreeSize(d.Path) <= smallBytes {
 		return
 	}
 	_ = os.WriteFile(marker, []byte("\n"), 0o600)
@@ -47,7 +49,7 @@ func (d *Dir) prune(now time.Time, limit limits) {
 	var total int64
 	for i, lock := range locks {
 		path := filepath.Join(runs, strings.TrimSuffix(lock.Name(), lockSuffix))
-		size := treeSize(path)
+		size := userfile.TreeSize(path)
 		exceeds := isObsolete(path) || now.Sub(lock.ModTime()) > limit.age || i >= limit.count ||
 			size > smallBytes && total+size > limit.bytes
 		if !exceeds || path == d.Path || !remove(path) {
@@ -82,16 +84,4 @@ func RemoveAll(path string) error {
 		return nil
 	})
 	return os.RemoveAll(path)
-}
-
-func treeSize(path string) (size int64) {
-	_ = filepath.WalkDir(path, func(_ string, e fs.DirEntry, err error) error {
-		if err == nil && e.Type().IsRegular() {
-			if info, err := e.Info(); err == nil {
-				size += info.Size()
-			}
-		}
-		return nil
-	})
-	return size
 }

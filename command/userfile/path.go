@@ -34,3 +34,16 @@ func RelativePath(dir, file string) (string, bool) {
 	treePath, ok := source.TreePath(sheaf.Input{Source: dir, Mount: "/"}, file)
 	return strings.TrimPrefix(treePath, "/"), ok
 }
+
+// RealPath returns an absolute path without links, or "" if it does not exist.
+func RealPath(path string) string {
+	if !filepath.IsAbs(path) {
+		cwd, err := os.Getwd()
+		if err != nil {
+			return ""
+		}
+		path = cwd + string(filepath.Separator) + path // Join would resolve .. without regard to links
+	}
+	path, _ = filepath.EvalSymlinks(path) // "" on errors
+	return path
+}

@@ -225,7 +225,7 @@ func (l *List) inspectFiles(ctx context.Context, out *outDir) error {
 			return err
 		}
 		if l.options.MaxBytes > 0 {
-			l.sizes = append(l.sizes, treeSize(path))
+			l.sizes = append(l.sizes, userfile.TreeSize(path))
 		}
 		if l.options.OutDir == "" || l.skips[m] != listedPath {
 			continue
@@ -242,23 +242,6 @@ func (l *List) inspectFiles(ctx context.Context, out *outDir) error {
 		}
 	}
 	return nil
-}
-
-// treeSize returns the bytes of a file, or of the files in a directory. What cannot be read counts as empty: its task reports it.
-func treeSize(path string) (size int64) {
-	info, err := os.Stat(path)
-	if err != nil {
-		return 0
-	} else if !info.IsDir() {
-		return info.Size()
-	}
-	_ = filepath.Walk(path+"/", func(_ string, info fs.FileInfo, err error) error {
-		if err == nil && info.Mode().IsRegular() {
-			size += info.Size()
-		}
-		return nil
-	})
-	return size
 }
 
 func (l *List) absolute(path string) string {

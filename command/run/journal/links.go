@@ -5,6 +5,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+
+	"github.com/sheaf-run/agent/command/userfile"
 )
 
 // addTree adds the files below a directory, and those behind its links to directories, as long as these have at most maxListed entries
@@ -50,7 +52,7 @@ type linkWalk struct {
 // follow lists the files behind a link, or the link itself if it leads to the system's directories, or back to above itself or one of
 // the links that led to it. from has the real directories of those.
 func (w *linkWalk) follow(link string, from []string) {
-	target, from := realPath(link), append(slices.Clip(from), realPath(filepath.Dir(link)))
+	target, from := userfile.RealPath(link), append(slices.Clip(from), userfile.RealPath(filepath.Dir(link)))
 	if target == "" || isCommon(target) || slices.ContainsFunc(from, func(dir string) bool { return isWithin(dir, target) }) {
 		w.found = append(w.found, link)
 		return
@@ -71,16 +73,6 @@ func (w *linkWalk) follow(link string, from []string) {
 		}
 		return nil
 	})
-}
-
-// realPath returns an absolute path without links, or "".
-func realPath(path string) string {
-	if !filepath.IsAbs(path) {
-		cwd, _ := os.Getwd()                           // without it, the budget ends cycles
-		path = cwd + string(filepath.Separator) + path // Join would resolve .. without regard to links
-	}
-	path, _ = filepath.EvalSymlinks(path)
-	return path
 }
 
 // noteUnfollowed notes the links whose files are not compared.

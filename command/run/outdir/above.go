@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+
+	"github.com/sheaf-run/agent/command/userfile"
 )
 
 // A path that a task derives from {out} may lead above the output directory. So the directories of the tasks are in a mirror of its
@@ -92,12 +94,12 @@ func (d *Dir) OpenForTasks(confined bool) error {
 	}
 	m := &d.rescuer.mirror
 	if d.tasks = join(d.staging, filepath.ToSlash(m.tasks[len(d.absStaging)+1:])); confined {
-		m.within = resolve(".")
+		m.within = userfile.RealPath(".")
 	}
 	if err := os.MkdirAll(m.tasks, 0o777); err != nil {
 		return errors.Join(err, d.Close())
 	}
-	wd := resolve(".")
+	wd := userfile.RealPath(".")
 	for _, level := range m.levels() {
 		dir := m.final(level)
 		if name, ok := below(wd, dir); !d.LinkAll && (!ok || name == ".") {
@@ -174,7 +176,7 @@ func (m *mirror) place(dir string) {
 		from := filepath.Join(dir, e.Name())
 		to := m.final(from)
 		_, err := os.Lstat(to)
-		_, allowed := below(m.within, resolve(filepath.Dir(to)))
+		_, allowed := below(m.within, userfile.RealPath(filepath.Dir(to)))
 		switch {
 		case dir == m.tasks && taskName.FindString(e.Name()) == e.Name(): // it was written after its commit
 		case err == nil && e.IsDir():
@@ -202,7 +204,7 @@ func (m *mirror) relink(link string) error {
 	if err != nil {
 		return err
 	}
-	dir, resolved := filepath.Dir(link), resolve(link)
+	dir, resolved := filepath.Dir(link), userfile.RealPath(link)
 	leadsTo := filepath.Join(dir, target)
 	_, inMirror := below(m.root, leadsTo)
 	switch clean := filepath.Clean(target); {

@@ -8,6 +8,9 @@ import (
 	"path"
 	"path/filepath"
 	"strings"
+
+	"github.com/sheaf-run/agent/command/statedir"
+	"github.com/sheaf-run/agent/command/userfile"
 )
 
 // commit is the plan for moving a partition's files.
@@ -33,7 +36,7 @@ func (d *Dir) Commit(partition int, name string) (files []string, err error) {
 		if err != nil {
 			d.Discard(partition)
 		} else if c.leavesDirs || !d.recycle(partition) {
-			_ = removeAll(c.root) // Close reports what stays
+			_ = statedir.RemoveAll(c.root) // Close reports what stays
 		}
 	}()
 	if _, err := c.scan("", true); err != nil {
@@ -129,7 +132,7 @@ func (c *commit) addFile(name string, mode fs.FileMode, replaces bool) error {
 	owner, taken := c.dir.Owner(name)
 	if !taken && replaces { // a link to a directory may give the file a second name
 		dir, base := filepath.Split(c.dir.Path(name))
-		if alias, err := filepath.Rel(c.dir.realPath, filepath.Join(resolve(dir), base)); err == nil {
+		if alias, err := filepath.Rel(c.dir.realPath, filepath.Join(userfile.RealPath(dir), base)); err == nil {
 			owner, taken = c.dir.Owner(filepath.ToSlash(alias))
 		}
 	}

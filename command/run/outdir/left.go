@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"github.com/sheaf-run/agent/command/userfile"
 )
 
 // MaxLeft limits the files that Left counts, and so its time in a large directory.
@@ -88,7 +90,7 @@ func (d *Dir) Left() (count int, example string) {
 
 // hasSources reports whether the directory contains items or the working directory, and so is expected to have other files than results.
 func (d *Dir) hasSources() bool {
-	rel, err := filepath.Rel(d.realPath, resolve("."))
+	rel, err := filepath.Rel(d.realPath, userfile.RealPath("."))
 	return d.hasItems || err == nil && filepath.IsLocal(rel)
 }
 

@@ -13,6 +13,8 @@ import (
 	"strconv"
 	"strings"
 	"sync/atomic"
+
+	"github.com/sheaf-run/agent/command/userfile"
 )
 
 const (
@@ -72,7 +74,7 @@ func (d *Dir) Open() error {
 			return err
 		}
 		d.staging = join(d.path, filepath.Base(created))
-		if d.absStaging = resolve(d.staging); d.absStaging == "" {
+		if d.absStaging = userfile.RealPath(d.staging); d.absStaging == "" {
 			continue
 		}
 		d.rescuer.staging, d.rescuer.mirror = d.absStaging, newMirror(d.absStaging)
@@ -214,18 +216,4 @@ func join(dir, name string) string {
 		return dir
 	}
 	return strings.TrimSuffix(dir, "/") + "/" + name
-}
-
-// removeAll also removes directories that a task has made read-only.
-func removeAll(path string) error {
-	if os.RemoveAll(path) == nil {
-		return nil
-	}
-	_ = filepath.WalkDir(path, func(p string, e fs.DirEntry, err error) error { // RemoveAll reports the errors
-		if err == nil && e.IsDir() {
-			_ = os.Chmod(p, 0o700)
-		}
-		return nil
-	})
-	return os.RemoveAll(path)
 }

@@ -6,6 +6,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"github.com/sheaf-run/agent/command/userfile"
 )
 
 // Owners of paths that are no partition of this run.
@@ -38,7 +40,7 @@ type owners struct {
 func newOwners(dir string) owners {
 	return owners{
 		seeds:  [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()},
-		byName: map[nameHash]int32{}, realPath: resolve(dir), realDirs: map[string]string{},
+		byName: map[nameHash]int32{}, realPath: userfile.RealPath(dir), realDirs: map[string]string{},
 	}
 }
 
@@ -63,12 +65,12 @@ func (o *owners) Protect(item string) {
 	dir, base := filepath.Split(item)
 	realDir, ok := o.realDirs[dir]
 	if !ok {
-		realDir = resolve(dir + ".")
+		realDir = userfile.RealPath(dir + ".")
 		o.realDirs[dir] = realDir
 	}
 	o.protectReal(filepath.Join(realDir, base))
 	if info, err := os.Lstat(item); err == nil && info.Mode()&fs.ModeSymlink != 0 {
-		o.protectReal(resolve(item))
+		o.protectReal(userfile.RealPath(item))
 	}
 }
 
@@ -77,17 +79,4 @@ func (o *owners) protectReal(path string) {
 		o.Reserve(filepath.ToSlash(name), Item)
 		o.hasItems = true
 	}
-}
-
-// resolve returns an absolute path without links, or "" if it does not exist.
-func resolve(path string) string {
-	if !filepath.IsAbs(path) {
-		wd, err := os.Getwd()
-		if err != nil {
-			return ""
-		}
-		path = join(wd, path)
-	}
-	resolved, _ := filepath.EvalSymlinks(path) // "" on errors
-	return resolved
 }

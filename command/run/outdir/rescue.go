@@ -14,6 +14,9 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+
+	"github.com/sheaf-run/agent/command/statedir"
+	"github.com/sheaf-run/agent/command/userfile"
 )
 
 // A task may move its item to {out}, or delete or empty it once {out} has its content. The staging directory then has the only copy.
@@ -37,7 +40,7 @@ type identity struct {
 }
 
 func identify(info fs.FileInfo) identity {
-	return identity{inode(info), info.Size(), info.ModTime().UnixNano()}
+	return identity{userfile.Inode(info), info.Size(), info.ModTime().UnixNano()}
 }
 
 // RecordItems notes which of the paths of each partition exist, before any task starts.
@@ -136,7 +139,7 @@ func (r *rescuer) rescue(root string, partition int) error {
 			hasFiles = true // nobody knows
 			return nil      //nolint:nilerr // the other entries still count
 		}
-		if info, err := e.Info(); err == nil && inode(info) != 0 {
+		if info, err := e.Info(); err == nil && userfile.Inode(info) != 0 {
 			if item, ok := items[identify(info)]; ok && rename(path, item) == nil {
 				delete(gone, item)
 				delete(items, identify(info))
@@ -176,7 +179,7 @@ func (r *rescuer) discardAttempt(root string, partition int) error {
 	if err := r.rescue(root, partition); err != nil {
 		return err
 	}
-	return removeAll(root)
+	return statedir.RemoveAll(root)
 }
 
 // checkRetry returns an error if an earlier attempt at a partition has taken files that are not back.
@@ -211,7 +214,7 @@ func (r *rescuer) discardAll(place bool, committed map[string]bool) error {
 	if err := r.clear(place); err != nil {
 		return err
 	}
-	return removeAll(r.staging)
+	return statedir.RemoveAll(r.staging)
 }
 
 // Recover removes the staging directories of runs that have died, and returns the items that it moved back. What it cannot remove is left
@@ -219,7 +222,7 @@ func (r *rescuer) discardAll(place bool, committed map[string]bool) error {
 func Recover(dir string) (restored []string) {
 	for _, path := range withPrefix(dir, StagingPrefix) {
 		if f, err := lock(join(path, lockName)); err == nil {
-			if r := (&rescuer{staging: resolve(path)}); r.staging != "" {
+			if r := (&rescuer{staging: userfile.RealPath(path)}); r.staging != "" {
 				r.mirror = newMirror(r.staging)
 				_ = r.discardAll(false, nil)
 				restored = append(restored, r.restored...)

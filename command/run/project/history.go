@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/zeebo/xxh3"
+
+	"github.com/sheaf-run/agent/command/userfile"
 )
 
 const (
@@ -50,14 +52,14 @@ func (a Author) sameWork(other Author) bool { return a != 0 && a>>versionBits ==
 // all working directories share. Errors are ignored, as in add.
 func FollowRename(dir, index string) {
 	info, err := os.Stat(".")
-	if err != nil || inode(info) == 0 {
+	if err != nil || userfile.Inode(info) == 0 {
 		return
 	}
 	cwd, _ := os.Getwd()
-	note := filepath.Join(index, fmt.Sprint(inode(info)))
+	note := filepath.Join(index, fmt.Sprint(userfile.Inode(info)))
 	data, _ := os.ReadFile(note)
 	if oldDir, oldCwd, ok := strings.Cut(string(data), "\x00"); ok && oldDir != dir {
-		if old, err := os.Stat(oldCwd); err != nil || inode(old) != inode(info) { // otherwise it is on another file system
+		if old, err := os.Stat(oldCwd); err != nil || userfile.Inode(old) != userfile.Inode(info) { // otherwise it is on another file system
 			_ = os.Link(filepath.Join(oldDir, historyFile), filepath.Join(dir, historyFile))
 		}
 	}
@@ -92,7 +94,7 @@ func record(p string, info fs.FileInfo) uint64 {
 }
 
 // identity is the record of a file under any name.
-func identity(info fs.FileInfo) uint64 { return record(fmt.Sprint("\x00", inode(info)), info) }
+func identity(info fs.FileInfo) uint64 { return record(fmt.Sprint("\x00", userfile.Inode(info)), info) }
 
 // wasRenamed reports whether a run has returned a file under another path. If so, it counts as returned at this one from now on.
 func (h *History) wasRenamed(p string, info fs.FileInfo) (found bool) {
