@@ -53,7 +53,7 @@ func (p *programScanner) noteEditableDirs(s script) {
 // addImports hashes the Python modules that a script in dir imports from there, from the PYTHONPATH, or from the directory of
 // another script. Installed packages are not searched.
 func (p *programScanner) addImports(ctx context.Context, dir, script string) error {
-	for _, i := range scriptscan.StableImports(script) {
+	for _, i := range scriptscan.Imports(script) {
 		if err := p.addModule(ctx, i.Roots(dir, p.moduleDirs...), i.Module); err != nil {
 			return err
 		}

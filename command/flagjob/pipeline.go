@@ -69,7 +69,7 @@ func (b *Builder) attachScriptFiles(j *sheaf.Job, t *sheaf.Task, src jobspec.Sou
 	for _, arg := range args {
 		refs.addScript(".", strings.ReplaceAll(fmt.Sprint(arg), "$${", "${"), true)
 	}
-	refs.names = namedPaths(".", fmt.Sprintf(strings.Repeat("%v\n", len(args)), args...)) // code begins a line
+	refs.names = namedPaths(".", fmt.Sprintln(args...))
 	for _, arg := range args {
 		refs.names = append(refs.names, path.Clean(fmt.Sprint(arg)))
 	}
@@ -156,7 +156,7 @@ func namedPaths(dir, text string) []string {
 	for _, m := range pathSuffix.FindAllStringSubmatch(text, -1) {
 		words = append(words, m[1])
 	}
-	imports := scriptscan.Imports(text)
+	imports := scriptscan.MentionedImports(text)
 	for _, m := range moduleOption.FindAllStringSubmatch(text, -1) {
 		imports = append(imports, scriptscan.Import{Module: m[1]})
 	}

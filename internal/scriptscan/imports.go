@@ -1,6 +1,7 @@
 package scriptscan
 
 import (
+	"fmt"
 	"path"
 	"regexp"
 	"strings"
@@ -9,9 +10,12 @@ import (
 // maxPackageDepth bounds the packages above a module, since the length of their paths is quadratic in it.
 const maxPackageDepth = 32
 
+// importPattern matches "import a.b, c as d" and "from ..a import b, c", also with the names in parentheses.
+const importPattern = `(?:from\s+([\w.]+)\s+)?import%s(\((?:[^)#]|#.*)*\)|[\w.,* \t]+)`
+
 var (
-	// importStatement matches "import a.b, c as d" and "from ..a import b, c", also with the names in parentheses.
-	importStatement = regexp.MustCompile(`(?m)(?:^|[;:"'])\s*(?:from\s+([\w.]+)\s+)?import\s+(\((?:[^)#]|#.*)*\)|[\w.,* \t]+)`)
+	importStatement = regexp.MustCompile(`(?m)(?:^|[;:"'])\s*` + fmt.Sprintf(importPattern, `\s+`))
+	importMention   = regexp.MustCompile(`\b` + fmt.Sprintf(importPattern, `\b\s*`))
 	moduleName      = regexp.MustCompile(`[\w.]+`)
 	// dynamicImport matches import_module("a.b") and __import__("a").
 	dynamicImport = regexp.MustCompile(`(?:import_module|__import__)\(\s*["']([\w.]+)["']`)
@@ -19,7 +23,6 @@ var (
 	exportList = regexp.MustCompile(`__all__\s*\+?=\s*[\[(]((?:[^\])#]|#.*)*)`)
 	// logicalLines removes what Python ignores: a byte order mark, and line ends after a backslash.
 	logicalLines = strings.NewReplacer("\ufeff", "", "\\\n", " ", "\\\r\n", " ")
-	importSpacer = strings.NewReplacer(" import*", " import *", " import(", " import (")
 )
 
 // ModulePathVariables has, by interpreter, the variable with the directories in which it finds modules. Python has PYTHONPATH.
@@ -32,17 +35,19 @@ type Import struct {
 	Module string // as in a.b
 }
 
-// Imports returns what Python code may import. The code may be embedded in other text.
-func Imports(text string) []Import { return StableImports(importSpacer.Replace(text)) }
+// Imports returns what the statements of Python code may import. Stored fingerprints depend on its results and their order.
+func Imports(text string) []Import { return findImports(importStatement, text) }
 
-// StableImports is Imports without "from a import*" and "from a import(b)". Stored fingerprints depend on its results and their order.
-func StableImports(text string) (imports []Import) {
+// MentionedImports is like Imports, but also finds those within a line, as in a comment, and those without a space: from a import*.
+func MentionedImports(text string) []Import { return findImports(importMention, text) }
+
+func findImports(statement *regexp.Regexp, text string) (imports []Import) {
 	add := func(level int, module string) {
 		if module = strings.Trim(module, "."); module != "" {
 			imports = append(imports, Import{level, module})
 		}
 	}
-	for _, m := range importStatement.FindAllStringSubmatch(logicalLines.Replace(text), -1) {
+	for _, m := range statement.FindAllStringSubmatch(logicalLines.Replace(text), -1) {
 		level := len(m[1]) - len(strings.TrimLeft(m[1], "."))
 		for _, name := range moduleName.FindAllString(m[2], -1) {
 			add(level, m[1]+"."+name)

@@ -31,8 +31,8 @@ func TestKinds(t *testing.T) {
 	}
 }
 
-// TestStableImports pins the results and their order: a change would invalidate stored fingerprints.
-func TestStableImports(t *testing.T) {
+// TestImports pins the results and their order: a change would invalidate stored fingerprints.
+func TestImports(t *testing.T) {
 	for text, want := range map[string]string{
 		"import a.b, c as d":                      "[{0 a.b} {0 c} {0 as} {0 d}]",
 		"from ..a import (\n b, # c)\n d)":        "[{2 a.b} {2 a.c} {2 a.d} {2 a}]",
@@ -41,7 +41,7 @@ func TestStableImports(t *testing.T) {
 		`python -c 'import a; from b import *'`:   "[{0 a} {0 b}]",
 		"# we import a\nfrom b import*\nimported": "[]",
 	} {
-		if got := fmt.Sprint(StableImports(text)); got != want {
+		if got := fmt.Sprint(Imports(text)); got != want {
 			t.Errorf("%q: got %s, want %s", text, got, want)
 		}
 	}
@@ -50,9 +50,10 @@ func TestStableImports(t *testing.T) {
 func TestImportFiles(t *testing.T) {
 	for text, want := range map[string]string{
 		"import a.b": "lib/a.py lib/a/b.py", "from a import*": "lib/a.py", "from .. import(a)": "src/a.py", "from .a import *": "src/p/a.py",
+		"ls # import a": "lib/a.py",
 	} {
 		var got []string
-		for _, i := range Imports(text) {
+		for _, i := range MentionedImports(text) {
 			got = append(got, slices.DeleteFunc(i.Files("src/p", "lib"), func(f string) bool { return strings.Contains(f, "__") })...)
 		}
 		if strings.Join(got, " ") != want {
@@ -95,7 +96,7 @@ func TestPaths(t *testing.T) {
 func FuzzImports(f *testing.F) {
 	f.Add("from ..a import (b, # c\n d)\nimport e..f as g; __all__ += ['.h']; __import__('..i')")
 	f.Fuzz(func(t *testing.T, text string) {
-		for _, i := range Imports(text) {
+		for _, i := range append(Imports(text), MentionedImports(text)...) {
 			if moduleName.FindString(i.Module) != i.Module || strings.Trim(i.Module, ".") != i.Module || i.Module == "" {
 				t.Fatalf("got the module %q, want a dotted name", i.Module)
 			}

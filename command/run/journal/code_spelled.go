@@ -44,7 +44,7 @@ func (s *codeSearch) addImported() (more bool) {
 		if scriptscan.NamesParent(text) {
 			s.parents = append(s.parents, "..", filepath.Join(filepath.Dir(path), ".."))
 		}
-		for _, i := range scriptscan.Imports(text) {
+		for _, i := range scriptscan.MentionedImports(text) {
 			if i.Level == 0 {
 				s.addFromParents(stemOf(i.Module))
 			}
