@@ -164,10 +164,13 @@ func (r *revision) hasOutputs(s *success) bool {
 
 // isUnchanged compares an item with its state after its task, and refreshes the stamp.
 func (r *revision) isUnchanged(s *success, m *member, item int) bool {
+	files := statFiles(r.plan.Paths(item), r.plan.Files)
 	if r.opts.Mode == OnlyFailed && r.plan.PieceBytes == 0 { // pieces of two versions of a file must not be mixed
+		if files.stamp.Visible != m.Stamp.Visible {
+			r.changedItems++
+		}
 		return true
 	}
-	files := statFiles(r.plan.Paths(item), r.plan.Files)
 	if r.noteUnfollowed(&files); files.stamp.Visible != m.Stamp.Visible {
 		return false
 	}

@@ -156,7 +156,7 @@ type revision struct {
 	changed string       // how the code has changed, if it has
 	out     *bufio.Writer
 
-	unlisted                     int
+	unlisted, changedItems       int
 	outdated, hasLeftovers       bool
 	otherSize                    bool // of batches
 	lostStdout, cannotRunAgain   examples
@@ -385,6 +385,8 @@ func (r *revision) report() {
 		line += ": no earlier run of this command in this directory is known"
 	case r.outdated && r.opts.Mode == OnlyFailed:
 		line += "; the code changed (" + change + "), but finished items run again only with -resume"
+	case r.changedItems > 0:
+		line += "; " + output.Count(r.changedItems, "item") + " changed, but finished items run again only with -resume"
 	case r.outdated:
 		line += ": the code changed (" + change + ")"
 	}
