@@ -61,7 +61,7 @@ func (s *codeSearch) addEnvironmentCode() (added bool) {
 		s.readers[path] = true
 		if text := s.readSource(path); text != "" {
 			search(text, role == roleProgram || slices.Contains(s.scripts, path) || containsWord(text, "bash"))
-			s.addOutsidePaths(path, text)
+			s.findOutsidePaths(path, text, s.addOutsidePath)
 		}
 	}
 	return added || len(s.roles) > len(paths) || len(s.dirs) > 0 && s.budget > 0

@@ -146,9 +146,9 @@ func (s *codeSearch) addCalled(path string, sourced bool) {
 	}
 }
 
-// addOutsidePaths adds the scripts and directories outside the working directory that a script in any language names. A relative path may
+// findOutsidePaths passes to add the paths outside the working directory that a script in any language names. A relative path may
 // begin at the working directory or at that of the script.
-func (s *codeSearch) addOutsidePaths(script, text string) {
+func (s *codeSearch) findOutsidePaths(script, text string, add func(path, script string)) {
 	isQuote := func(r rune) bool { return r == '"' || r == '\'' || r == '\n' }
 	for quoted := range strings.FieldsFuncSeq(text, isQuote) {
 		if !strings.Contains(quoted, "/") {
@@ -160,10 +160,10 @@ func (s *codeSearch) addOutsidePaths(script, text string) {
 				continue
 			}
 			if match := outsidePath.FindStringSubmatch(word); match != nil && match[1] != "" {
-				s.addOutsidePath(filepath.Join(filepath.Dir(script), match[1]), script)
-				s.addOutsidePath(match[1], script)
+				add(filepath.Join(filepath.Dir(script), match[1]), script)
+				add(match[1], script)
 			} else if match != nil {
-				s.addOutsidePath(s.expand(word), script)
+				add(s.expand(word), script)
 			}
 		}
 	}

@@ -10,8 +10,12 @@ import (
 	"strings"
 )
 
-// maxItemDirs bounds the directories of items that are searched for other files.
-const maxItemDirs = 2000
+const (
+	// maxItemDirs bounds the directories of items that are searched for other files.
+	maxItemDirs = 2000
+	// maxConfigs and maxConfigBytes bound the files that are searched for the paths of data. Larger ones are data themselves.
+	maxConfigs, maxConfigBytes = 64, 64 << 10
+)
 
 // toolState matches the hidden names under which version control, editors and other tools keep their state.
 var toolState = regexp.MustCompile(`(?i)^\.(git|hg|svn|jj|bzr|dvc|venv|tox|nox|pixi|direnv|snakemake|idea|vscode|Rproj\.user|DS_Store|` +
@@ -65,6 +69,32 @@ func (s *codeSearch) namedDirs() (dirs []string) {
 	return dirs
 }
 
+// listConfigured adds to the other files those outside the working directory that configurations and manifests name: small text files of
+// the command and of the first items. It returns the directories that they name. Unlike a script, they make nothing code.
+func (j *Journal) listConfigured() (dirs []string) {
+	s, seen := j.named.search, map[string]bool{}
+	files := slices.DeleteFunc(slices.Sorted(maps.Keys(s.roles)), func(path string) bool { return s.roles[path] != roleData })
+	for i := range min(j.plan.Items, maxConfigs) {
+		files = append(files, j.plan.Paths(i)...)
+	}
+	for _, file := range files[:min(len(files), maxConfigs)] {
+		if fileSize(file) > maxConfigBytes {
+			continue
+		}
+		s.findOutsidePaths(file, s.readSource(file), func(path, _ string) {
+			if path = s.clean(path); seen[path] || len(seen) >= maxScriptPaths || filepath.IsLocal(path) || isWithin(path, systemDirs...) {
+				return
+			}
+			if seen[path] = true; !isDir(path) && !isGone(path) {
+				s.others = append(s.others, path)
+			} else if isDir(path) && !s.isWide(path, file) {
+				dirs = append(dirs, path)
+			}
+		})
+	}
+	return dirs
+}
+
 // walk visits the files in some directories, the nearest first, and in the subdirectories that enter accepts. It skips items, -o, the
 // state of tools, packages and what skip accepts, and reports whether it stayed within maxOthers.
 func (s *codeSearch) walk(dirs []string, skip, enter func(path string) bool, visit func(path string)) (complete bool) {
@@ -109,7 +139,7 @@ func (s *codeSearch) walk(dirs []string, skip, enter func(path string) bool, vis
 func (j *Journal) listOutside() {
 	s := j.named.search
 	dirs, _ := j.itemDirs()
-	dirs = slices.DeleteFunc(append(dirs, s.namedDirs()...), func(dir string) bool {
+	dirs = slices.DeleteFunc(slices.Concat(dirs, s.namedDirs(), j.listConfigured()), func(dir string) bool {
 		return s.visited[dir] || filepath.IsLocal(dir) || isCommon(dir)
 	})
 	none := func(string) bool { return false }
