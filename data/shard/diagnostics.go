@@ -197,6 +197,10 @@ func (s *diagnostics) emptyError(numDropped int64) error {
 		e.Msg = fmt.Sprintf("%s matched nothing but %s, which %s not followed: %s",
 			s.pattern(), pluralize(s.dirLinks.n, "link to a directory", "links to directories"), isAre(s.dirLinks.n), &s.dirLinks)
 		e.Hint = "add the linked directory as an input of its own"
+	case s.escapingLinks.n > 0:
+		e.Msg = fmt.Sprintf("%s matched nothing, and %s not followed: %s", s.pattern(),
+			pluralize(s.escapingLinks.n, "link out of the source was", "links out of the source were"), &s.escapingLinks)
+		e.Hint = "correct the glob, or set the source to a copy without links: cp -RLp SOURCE COPY"
 	default:
 		e.Msg = fmt.Sprintf("%s matched nothing: %s", s.pattern(), listed)
 	}

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -22,6 +23,8 @@ type fileSource struct {
 	dir           rootDir
 	config        Config
 	access        access
+	findLinkOut   sync.Once
+	hasLinkOut    bool
 }
 
 // Close closes the root directory.
@@ -101,6 +104,8 @@ func (s *fileSource) Open(_ context.Context, path, identity string) (File, error
 		var inside string
 		if inside, err = s.resolve(name); err == nil {
 			f, err = s.dir.open(inside, readFlags, true)
+		} else if host, info := s.outsideFile(name); info != nil {
+			f, err = os.OpenFile(host, readFlags, 0)
 		}
 	}
 	if err != nil {
@@ -135,7 +140,8 @@ func (s *fileSource) Local(path string) (string, bool) {
 	}
 	inside, err := s.resolve(name)
 	if err != nil {
-		return "", false
+		host, info := s.outsideFile(name)
+		return host, info != nil
 	}
 	return filepath.Join(s.realPath, inside), true
 }

@@ -114,6 +114,10 @@ type Config struct {
 	// TaskEnv has the variables that exec tasks inherit on this node, as NAME=value. They say where a task's programs are.
 	TaskEnv []string
 
+	// FollowLinks has a link to a file outside its source stand for that file, if Files allows it. It is for a node without User, whose
+	// jobs are the caller's own.
+	FollowLinks bool
+
 	// Others has the openers of all other schemes.
 	Others map[string]Opener
 

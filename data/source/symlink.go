@@ -2,6 +2,8 @@ package source
 
 import (
 	"errors"
+	"io/fs"
+	"os"
 	"path/filepath"
 	"strings"
 
@@ -18,7 +20,7 @@ var (
 	errLoop = sheaf.Invalid.New("the link is part of a loop")
 )
 
-// followLink returns the state of a link's target, without reading outside the root.
+// followLink returns the state of a link's target. It reads outside the root only with [Config.FollowLinks].
 func (s *fileSource) followLink(name string) fileStat {
 	st, err := s.dir.stat(name)
 	if errors.Is(err, errOutside) {
@@ -30,6 +32,9 @@ func (s *fileSource) followLink(name string) fileStat {
 	}
 	switch {
 	case errors.Is(err, errEscape), errors.Is(err, errOutside):
+		if _, info := s.outsideFile(name); info != nil {
+			return newFileStat(info)
+		}
 		return fileStat{kind: sheaf.EntryEscape}
 	case err != nil:
 		return fileStat{kind: sheaf.EntryDangling}
@@ -37,6 +42,41 @@ func (s *fileSource) followLink(name string) fileStat {
 		st.kind = sheaf.EntryDirLink
 	}
 	return st
+}
+
+// outsideFile returns the file outside the root that name leads to, if [Config.FollowLinks] applies to it. Otherwise info is nil.
+func (s *fileSource) outsideFile(name string) (host string, info fs.FileInfo) {
+	if !s.config.FollowLinks || s.access.user != 0 {
+		return "", nil
+	}
+	host, err := filepath.EvalSymlinks(filepath.Join(s.realPath, name))
+	if err != nil || !s.config.allows(host) || s.config.checkExceptions(host) != nil {
+		return "", nil
+	}
+	if info, err = os.Lstat(host); err != nil || !info.Mode().IsRegular() {
+		return "", nil
+	}
+	return host, info
+}
+
+// FollowsLinkOut reports whether a file of the source is outside its root, so that a mount of the root would not have it. It looks once.
+func (s *fileSource) FollowsLinkOut() bool {
+	s.findLinkOut.Do(func() {
+		_ = filepath.WalkDir(s.realPath, func(host string, e fs.DirEntry, err error) error { // returns no error
+			if !s.config.FollowLinks || s.hasLinkOut {
+				return fs.SkipAll
+			}
+			if err == nil && e.Type() == fs.ModeSymlink {
+				name := strings.TrimPrefix(host[len(s.realPath):], "/")
+				if _, err := s.resolve(name); errors.Is(err, errEscape) {
+					_, info := s.outsideFile(name)
+					s.hasLinkOut = info != nil
+				}
+			}
+			return nil
+		})
+	})
+	return s.hasLinkOut
 }
 
 // resolve returns the path in the root that name leads to, with all links resolved. It reads only links inside the

@@ -9,7 +9,7 @@
 // it is staged, and again by [Tree.Verify] after the run.
 //
 // The package never reads outside a source: it opens directories name by name and rejects links among them. The
-// source itself resolves links to files.
+// source itself resolves links to files. If it follows one out of its root, that root is not mounted.
 //
 // The caller decides whether staging is needed: a shard without data creates nothing on disk.
 package stage
@@ -55,6 +55,12 @@ type Input struct {
 	Name   string
 	Mount  string // absolute, clean
 	Source Source
+}
+
+// followsLinkOut reports whether the input has files outside its root.
+func (in Input) followsLinkOut() bool {
+	s, ok := in.Source.(interface{ FollowsLinkOut() bool })
+	return ok && s.FollowsLinkOut()
 }
 
 func jobInputs(inputs []Input) (all []sheaf.Input) {
@@ -129,13 +135,13 @@ func (s *Stager) Stage(ctx context.Context, dir string, shard sheaf.Shard, input
 }
 
 // Whole returns the tree of a run without a split if links are allowed: every input at its original location,
-// read-only, with nothing created on disk. If links are not allowed, or an input has no local root (a single file),
+// read-only, with nothing created on disk. If links are not allowed, or an input has no root with all its files,
 // the error has class Unsupported: stage the shard of data/shard's Whole instead, which copies.
 func (s *Stager) Whole(ctx context.Context, inputs []Input) (*Tree, error) {
 	t := &Tree{}
 	for _, in := range inputs {
 		root, ok := in.Source.Local("")
-		if !ok || !s.Links {
+		if !ok || !s.Links || in.followsLinkOut() {
 			return nil, sheaf.Unsupported.Errorf("input %q cannot be mounted directly", in.Name).WithField("input." + in.Name)
 		}
 		fd, err := in.openRoot(root)
@@ -298,7 +304,7 @@ func (l *layout) stageAtom(inputs []sheaf.Input, a *sheaf.Atom) error {
 			if err := l.stageListing(input, loc.Rel, h); err != nil {
 				return err
 			}
-		case loc.Rel == "" && l.links:
+		case loc.Rel == "" && l.links && !input.in.followsLinkOut():
 			if err := input.in.checkMount(l.ctx, l.unprivileged); err != nil {
 				return err
 			}

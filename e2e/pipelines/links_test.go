@@ -8,15 +8,45 @@ import (
 	"testing"
 )
 
-// TestLinksOutOfAnInput: the error has a command that makes a source which works.
+// TestLinksToFiles: an input may consist of links to files elsewhere, whether it is split or not.
+func TestLinksToFiles(t *testing.T) {
+	t.Parallel()
+	p := newProject(t)
+	p.write("store/a", "old\n")
+	p.write("in/README", "")
+	if err := os.Symlink("../store/a", filepath.Join(p.dir, "in/a.fq")); err != nil {
+		t.Fatal(err)
+	}
+	p.write("p.hcl", `job "split" {
+ input "in" { source = "in" }
+ split { glob = "*.fq" }
+ shell = "sed s/^/split:/ ${item.path}"
+}
+job "whole" {
+ input "in" { source = "in" }
+ shell = "sed s/^/whole:/ in/a.fq"
+}`)
+	for _, content := range []string{"old", "new"} {
+		p.write("store/a", content+"\n")
+		if got := p.run("state", 0, "run", "p.hcl"); !strings.Contains(got, "split:"+content) || !strings.Contains(got, "whole:"+content) {
+			t.Errorf("got %q, want %q from both jobs", got, content)
+		}
+	}
+}
+
+// TestLinksOutOfAnInput: the error for a link to a directory has a command that makes a source which works.
 func TestLinksOutOfAnInput(t *testing.T) {
 	t.Parallel()
-	const jobspec = "job \"a\" {\n input \"in\" { source = \"SOURCE\" }\n split { glob = \"*.fq\" }\n shell = \"cat ${item.path}\"\n}\n"
+	const jobspec = "job \"a\" {\n input \"in\" { source = \"SOURCE\" }\n split { glob = \"s*\" }\n shell = \"cat ${item.path}/*\"\n}\n"
 	p := newProject(t)
 	p.write("store/a.fq", "ACGT\n")
 	p.write("my reads/README", "")
-	if err := os.Symlink("../store/a.fq", filepath.Join(p.dir, "my reads/a.fq")); err != nil {
+	if err := os.Symlink("../store", filepath.Join(p.dir, "my reads/s1")); err != nil {
 		t.Fatal(err)
+	}
+	p.write("p.hcl", strings.NewReplacer("SOURCE", "my reads", "s*", "*/*.fq").Replace(jobspec))
+	if got := p.run("state", 3, "run", "p.hcl"); !strings.Contains(got, "cp -RLp") {
+		t.Errorf("got %q for a glob through the link, want the same remedy", got)
 	}
 	p.write("p.hcl", strings.Replace(jobspec, "SOURCE", "my reads", 1))
 	message := p.run("state", 3, "run", "p.hcl")
