@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"sync"
+	"time"
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/output"
@@ -47,7 +48,7 @@ type collector struct {
 
 func (r *Runner) newCollector() *collector {
 	c := &collector{Runner: r, console: newConsole(r.UI), commitErrors: map[int]error{}}
-	r.hiddenPath = &hiddenPath{out: r.command.WritesOut(), node: r.uploadsFiles()}
+	r.hiddenPath = &hiddenPath{out: r.command.WritesOut(), node: r.uploadsFiles(), started: time.Now()}
 	if r.plan != nil {
 		c.counts.Total = r.plan.Len()
 	}
@@ -202,6 +203,9 @@ func (c *collector) printed(e api.Ended) error {
 		c.failures.add(failure{partition: e.Partition, label: c.label(e.Partition), cause: errOutput.Error(), message: err.Error()})
 	} else if e.State == sheaf.PartitionFailed {
 		cause, hint := c.describeFailure(e)
+		if c.command.WritesOut() && !c.command.NeedsRelativeOut() && joinedOut.MatchString(message) {
+			hint = joinedOutHint
+		}
 		c.failures.add(failure{partition: e.Partition, label: c.label(e.Partition), cause: cause, message: message, hint: hint})
 	}
 	if c.table != nil {

@@ -2,80 +2,199 @@ package run
 
 import (
 	"bytes"
+	"context"
+	"fmt"
+	"io"
 	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
 	"strconv"
+	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/outdir"
 	"github.com/sheaf-run/agent/command/run/project"
+	"github.com/sheaf-run/agent/data/source/archive"
 	"github.com/sheaf-run/agent/internal/workdir"
 )
 
 // These limit the search for the hidden path, so that its cost does not grow with the run.
 const (
 	maxSearchedTasks  = 3
-	maxSearchedFiles  = 16 // of each task
-	maxSearchedBytes  = 64 << 10
-	maxSearchedChunks = 16 // of stdout
+	maxEmptyTasks     = 100      // whose files are all empty, and that do not count
+	maxSearchedFiles  = 16       // of each task
+	maxSearchedBytes  = 64 << 10 // of the head, of the tail, and of the decompressed head
+	maxDecodedBytes   = 1 << 20  // of compressed data; bzip2 needs a whole block
+	maxSearchedChunks = 16       // of stdout
 )
 
-// hiddenPath finds results that contain the temporary path of {out}, as checksum files do, or the directory of a task on its node.
+const (
+	hiddenOutFormat = "%s contains the temporary path of {out}, which no longer exists\nif that matters, use only the name, as in: " +
+		"tar -C {out//} -czf {out}.tgz {out/}.d, or: cd {out//} && md5sum {out/}.gz > {out/}.md5"
+	hiddenLinkFormat = "%q is a link to the temporary path of {out}, which no longer exists\nlink to the real path below -o instead"
+	nodePathFormat   = "%s contains the directory of a task on its node, which does not exist for you\n" +
+		"if that matters, write relative paths, as {} is, instead of those from realpath or $PWD"
+	joinedOutHint = "{out} is an absolute path, but the program puts a directory before it: write ./{out}, which is relative if -o is"
+)
+
+var (
+	// recordedCommand matches the options of a command line, which formats such as BAM and VCF keep only as a record.
+	recordedCommand = regexp.MustCompile(` --?[A-Za-z][^\x00\n]*`)
+	// joinedOut matches the absolute path of {out} after another directory, in the message of a task.
+	joinedOut = regexp.MustCompile(`[^\s/:]//[^'"]*` + regexp.QuoteMeta(remoteOutDir))
+)
+
+// hiddenPath finds results that contain the temporary path of {out}, as checksum files and archives do, or the directory of a task on
+// its node.
 type hiddenPath struct {
-	out, node              bool // which of them to search for
-	foundNode              atomic.Pointer[string]
-	tasks, returns, chunks atomic.Int64
-	found                  atomic.Pointer[string]
+	out, node        bool // which of them to search for
+	started          time.Time
+	tasks, returns   searchedTasks
+	chunks           atomic.Int64
+	found, foundNode atomic.Pointer[string] // warnings
+	joined           atomic.Pointer[string] // a path that a task has returned, and that has {out} after another directory
 }
 
-// check searches text for the name with which the hidden directory begins on every target.
-func (h *hiddenPath) check(where string, data []byte) {
+// searchedTasks counts the tasks whose files were searched.
+type searchedTasks struct{ written, empty int }
+
+// hasHiddenName reports whether data has the name with which the hidden directory begins on every target, or that of its last level.
+func hasHiddenName(data []byte) bool {
+	return bytes.Contains(data, []byte(remoteOutDir)) || bytes.Contains(data, []byte(outdir.TaskSuffix))
+}
+
+// check searches the parts of some content in which formats keep names: its head, its tail and its decompressed head.
+func (h *hiddenPath) check(where string, r io.ReaderAt, size int64) {
+	var data bytes.Buffer
+	read := func(r io.Reader) { _, _ = io.CopyN(&data, r, maxSearchedBytes) } // what cannot be read is not searched
+	read(io.NewSectionReader(r, 0, size))
+	read(io.NewSectionReader(r, max(maxSearchedBytes, size-maxSearchedBytes), size))
+	if decoded := archive.OpenCompressed(context.Background(), io.NewSectionReader(r, 0, maxDecodedBytes)); decoded != nil {
+		read(decoded)
+		_ = decoded.Close() // only read
+	}
+	text := data.Bytes()
+	if size > maxSearchedBytes || bytes.IndexByte(text, 0) >= 0 {
+		text = recordedCommand.ReplaceAll(text, nil)
+	}
 	switch {
-	case bytes.IndexByte(data, 0) >= 0:
-	case h.out && bytes.Contains(data, []byte(remoteOutDir)): // first, because it is in the directory of the task
-		h.found.CompareAndSwap(nil, &where)
-	case h.node && bytes.Contains(data, []byte("/"+workdir.Name+"/")):
-		h.foundNode.CompareAndSwap(nil, &where)
+	case h.out && hasHiddenName(text): // first, because it is in the directory of the task
+		h.found.CompareAndSwap(nil, new(fmt.Sprintf(hiddenOutFormat, where)))
+	case h.node && bytes.Contains(text, []byte("/"+workdir.Name+"/")):
+		h.foundNode.CompareAndSwap(nil, new(fmt.Sprintf(nodePathFormat, where)))
 	}
 }
 
 func (h *hiddenPath) checkStdout(data []byte) {
-	if h.chunks.Add(1) <= maxSearchedChunks {
-		h.check("stdout", data)
+	if (h.out || h.node) && h.chunks.Add(1) <= maxSearchedChunks {
+		h.check("stdout", bytes.NewReader(data), int64(len(data)))
 	}
 }
 
-func (h *hiddenPath) checkFiles(dir *outdir.Dir, names []string) {
-	if h.tasks.Add(1) <= maxSearchedTasks {
-		for _, name := range names[:min(len(names), maxSearchedFiles)] {
-			h.checkFile(dir.Path(name))
+// checkTask searches the files of one of the first tasks. Those with a rare extension come first, as an archive does among its members.
+func (h *hiddenPath) checkTask(tasks *searchedTasks, list func() []string) {
+	if tasks.written == maxSearchedTasks || tasks.empty == maxEmptyTasks {
+		return
+	}
+	names, counts, written := list(), map[string]int{}, false
+	for _, name := range names {
+		counts[filepath.Ext(name)]++
+	}
+	slices.SortStableFunc(names, func(a, b string) int { return counts[filepath.Ext(a)] - counts[filepath.Ext(b)] })
+	for _, name := range names[:min(len(names), maxSearchedFiles)] {
+		written = h.checkFile(name) || written
+	}
+	if written {
+		tasks.written++
+	} else {
+		tasks.empty++
+	}
+}
+
+// checkOutputs searches the files of a partition below -o, and the others that its command names and that have changed.
+func (r *Runner) checkOutputs(partition int, files []string) {
+	if len(files) == 0 {
+		return
+	}
+	h := r.hiddenPath
+	h.checkTask(&h.tasks, func() (names []string) {
+		if r.plan != nil && !r.once() && !r.uploadsFiles() {
+			member, _ := r.list.Members(int(r.plan.Items(partition)[0]))
+			for _, glob := range r.command.NamedPaths()(member) {
+				matches, _ := filepath.Glob(glob) // an invalid one has none
+				names = append(names, matches[:min(len(matches), maxSearchedFiles)]...)
+			}
+			for _, target := range r.command.Targets()(member) {
+				names = append(names, target.Text)
+			}
 		}
-	}
+		names = slices.DeleteFunc(names, func(name string) bool {
+			info, err := os.Lstat(name)
+			return err != nil || info.ModTime().Before(h.started)
+		})
+		for _, name := range files {
+			names = append(names, r.out.Path(name))
+		}
+		return names
+	})
 }
 
-// checkReturned is checkFiles for the files that a task has returned beside {out}.
+// checkReturned searches the files that a task has returned beside {out}.
 func (h *hiddenPath) checkReturned(files []project.Returned) {
-	if h != nil && len(files) > 0 && h.returns.Add(1) <= maxSearchedTasks {
-		for _, f := range files[:min(len(files), maxSearchedFiles)] {
-			h.checkFile(f.Path)
-		}
+	if h == nil || len(files) == 0 {
+		return
 	}
+	h.checkTask(&h.returns, func() (names []string) {
+		for _, f := range files {
+			if before, _, found := strings.Cut(f.Path, "/"+remoteOutDir+"/"); found && strings.Contains(before, "/"+workdir.Name+"/") {
+				h.joined.CompareAndSwap(nil, &f.Path)
+			}
+			names = append(names, f.Path)
+		}
+		return names
+	})
 }
 
-func (h *hiddenPath) checkFile(name string) {
-	if info, err := os.Lstat(name); err == nil && info.Mode().IsRegular() && info.Size() <= maxSearchedBytes {
-		data, _ := os.ReadFile(name) // a task may write a file that cannot be read
-		h.check(strconv.Quote(name), data)
+// checkFile reports whether a file had anything to search.
+func (h *hiddenPath) checkFile(name string) bool {
+	if target, err := os.Readlink(name); err == nil && h.out && hasHiddenName([]byte(target)) {
+		h.found.CompareAndSwap(nil, new(fmt.Sprintf(hiddenLinkFormat, name)))
 	}
+	info, err := os.Lstat(name)
+	if err != nil || !info.Mode().IsRegular() || info.Size() == 0 {
+		return false
+	}
+	f, err := os.Open(name)
+	if err != nil { // a task may write a file that cannot be read
+		return false
+	}
+	defer func() { _ = f.Close() }() // only read
+	h.check(strconv.Quote(name), f, info.Size())
+	return true
 }
 
 func (h *hiddenPath) warn(ui *output.UI) {
-	if where := h.foundNode.Load(); where != nil {
-		ui.Warnf("%s contains the directory of a task on its node, which does not exist for you\n"+
-			"if that matters, write relative paths, as {} is, instead of those from realpath or $PWD", *where)
+	for _, warning := range []*string{h.foundNode.Load(), h.found.Load()} {
+		if warning != nil {
+			ui.Warnf("%s", *warning)
+		}
 	}
-	if where := h.found.Load(); where != nil {
-		ui.Warnf("%s contains the temporary path of {out}, which no longer exists\n"+
-			"if that matters, use only the name, as in: cd {out//} && md5sum {out/}.gz > {out/}.md5", *where)
+}
+
+// findJoinedOut returns a file that a program has written to "./" + {out}, or "".
+func (r *Runner) findJoinedOut() string {
+	if returned := r.hiddenPath.joined.Load(); returned != nil {
+		return *returned
 	}
+	dir := "." + r.out.Hidden("")
+	if cwd, _ := os.Getwd(); cwd == "/" {
+		return ""
+	}
+	if _, err := os.Lstat(dir); err != nil {
+		return ""
+	}
+	return outdir.FirstFile(dir)
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"iter"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -148,6 +149,14 @@ func (r *Runner) recordItems() error {
 	return nil
 }
 
+// forCommand returns an absolute path in the hidden directory of -o as the command needs it.
+func (r *Runner) forCommand(hidden string) string {
+	if !r.command.NeedsRelativeOut() || r.workerFlags.enabled {
+		return hidden
+	}
+	return r.out.Path(hidden[len(filepath.Dir(r.out.Hidden("")))+1:])
+}
+
 // prepareOut gives an attempt an empty place for its {out}.
 func (r *Runner) prepareOut(partition int) error {
 	if r.plan == nil {
@@ -168,7 +177,7 @@ func (r *Runner) commitOut(partition int) ([]string, error) {
 	files, err := r.out.Commit(partition, name)
 	if err == nil {
 		r.emptyOuts.add(partition, len(files) == 0)
-		r.hiddenPath.checkFiles(r.out, files)
+		r.checkOutputs(partition, files)
 	}
 	conflict, ok := errors.AsType[*outdir.ConflictError](err)
 	if !ok {
@@ -201,15 +210,24 @@ func (c *collector) warnEmptyOuts() {
 	c.mu.Lock()
 	e := c.emptyOuts
 	c.mu.Unlock()
-	switch {
-	case e.empty == 0 || !c.command.WritesOut():
+	if e.tasks == 0 || !c.command.WritesOut() {
+		return
+	}
+	if c.command.ArchivesOut() { // the search cannot look into every format
+		c.hiddenPath.found.CompareAndSwap(nil, new(fmt.Sprintf(hiddenOutFormat, "the command's archive")))
+	}
+	switch joined := c.findJoinedOut(); {
+	case joined != "":
+		c.UI.Warnf("tasks wrote their results outside -o, such as %q\n%s", joined, joinedOutHint)
+	case e.empty == 0:
 	case e.empty < e.tasks:
 		c.UI.Hintf("%s succeeded without a file in {out}, such as that of %q", output.Count(e.empty, "task"), c.label(e.example))
 	case c.command.NeedsRelativeOut():
 		c.UI.Warnf("%s succeeded without a file in {out}\n{out} is a relative path here: before a cd, save it with o=$(realpath {out})",
 			output.Count(e.empty, "task"))
 	default:
-		c.UI.Warnf("%s succeeded without a file in {out}\ncheck where the command writes its results", output.Count(e.empty, "task"))
+		c.UI.Warnf("%s succeeded without a file in {out}\ncheck where the command writes its results: {out} is an absolute path; "+
+			"if the program puts a directory before it, write ./{out}", output.Count(e.empty, "task"))
 	}
 }
 

@@ -25,7 +25,7 @@ func (t sharedFS) describe(ctx context.Context, spec *flagjob.InPlace) (configur
 		if err := t.out.Share(); err != nil {
 			return nil, err
 		}
-		outDir = sheaf.EscapeTemplate(t.out.AttemptPrefix()) + "${partition.index}-${attempt}" + outdir.TaskSuffix
+		outDir = sheaf.EscapeTemplate(t.forCommand(t.out.AttemptPrefix())) + "${partition.index}-${attempt}" + outdir.TaskSuffix
 		t.command.SetOutDir(outDir)
 	}
 	stdin, err := t.spoolStdin(ctx)

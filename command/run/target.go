@@ -79,7 +79,7 @@ func (t localTarget) concurrency() int { return localagent.Cores() / t.taskFlags
 
 func (t localTarget) describe(_ context.Context, spec *flagjob.InPlace) (func(*sheaf.Job), error) {
 	if t.plan == nil && t.out != nil {
-		t.command.SetOutDir(sheaf.EscapeTemplate(t.outLink("")) + "${partition.index}")
+		t.command.SetOutDir(sheaf.EscapeTemplate(t.forCommand(t.outLink(""))) + "${partition.index}")
 	} else if t.command.UsesOut() && !t.command.NeedsRelativeOut() {
 		t.out.UseAbsolutePaths()
 	}

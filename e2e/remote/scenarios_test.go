@@ -213,6 +213,10 @@ END
 		remote -- absent 2>&1 | grep -c 'fixed PATH'; remote -env PATH -- absent 2>&1 | grep -c 'fixed PATH'`, want: "1\n1\n1\n0\n"},
 	{name: "unfinished append", script: `echo 1 | tee a > b; r() { remote a b -resume -- 'echo x >> {}; [ {} = a ]' 2>&1 | grep -c twice; }
 		r; r; echo 2 >> a; r`, want: "0\n0\n1\n"},
+	{name: "out after a prefix", shared: true, script: `echo 1 > a; echo 'install -D $1 ./$2' > s; for f in '' -shared-fs; do
+		remote $f a -o o$f -- sh s {} {out} 2>&1 | grep -c 'outside -o'; remote $f a -o o$f -- sh s {} ./{out}; cat o$f/a
+		remote $f a -o o$f -- 'cp {} {out}; ln -s {out} {out}.l; o={out}; tar czf $o.tgz $o' 2>&1 | grep -c 'tgz.*temporary'; cat o$f/a.l
+		done`, want: "1\n1\n1\n1\n1\n1\n1\n1\n"},
 	{name: "path on the node", script: `touch a b; r() { remote a b "$@" 2>&1 | grep -c 'on its node'; }
 		r -- realpath {}; r -o o -- 'realpath {} > {out}'; r -- echo {}; r -- 'realpath {} > {}.l'`, want: "1\n1\n0\n1\n"},
 	{name: "own programs", script: `mkdir bin lib; printf '#!/bin/sh\necho mine' > bin/sort; chmod +x bin/sort; touch a

@@ -33,6 +33,24 @@ func TestNoSilentSurprises(t *testing.T) {
 			tail -qn1 o/kept-*/results.csv`, "mine\n2,succeeded,0,2\n"},
 		{"hidden path", `for c in 'md5sum {out} >{out}.md5' 'cd {out//} && md5sum {out/} >{out/}.md5'; do
 			agent run 'in/sub/*' -o o -- "cp {} {out}; $c" 2>&1 | grep -c temporary; done; cd o; md5sum -c *.md5`, "1\n0\nz.txt: OK\n"},
+		{"hidden path in archives", `r() { agent run 'in/sub/*' -o o -- "mkdir {out}.d; seq 30000 >{out}.d/n; $1" 2>&1 | grep -c temporary; }
+			r 'touch {out}.d/{1..20}.x; d={out}.d; tar cf {out}.tar $d'; for c in z j J; do r "d={out}.d; tar c${c}f {out}.t \$d"; done
+			r 'zip -qr {out}.zip {out}.d'; r 'tar c {out}.d | base64 >{out}'; r '(seq 30000; echo {out}) >{out}'
+			r ': 7z a -spf {out}.7z {out}.d'; r ': 7z a {out}.7z {out}.d'
+			r '(echo "CL:sort -o {out}"; seq 30000) | gzip >{out}.bam'; r 'tar -C {out//} -czf {out}.tgz {out/}.d'; tar tf o/*.tgz`,
+			"1\n1\n1\n1\n1\n1\n1\n1\n0\n0\n0\nz.txt.d/\nz.txt.d/n\n"},
+		{"hidden path elsewhere", `mkdir l; for c in 'ln -s {out} l/{}' 'md5sum {out} >>sums' '[ {} -lt 5 ] || echo {out} >{out}'; do
+			seq 5 | agent run -j 1 -o o -- ": >{out}; $c" 2>&1 | grep -o '".*" .* temporary'; done`,
+			"\"l/1\" is a link to the temporary\n\"sums\" contains the temporary\n\"o/5\" contains the temporary\n"},
+		{"out after a prefix", `echo 'cp $1 ./$2' >s; echo 'install -D $1 ./$2' >t
+			for c in 's {} {out}' 't {} {out}' 's {} ./{out}'; do
+			agent run 'in/sub/*' -o o -- sh $c 2>&1 | grep -c 'program puts.*is relative'; done
+			agent run "file://$PWD/in/sub/*" -o p -- sh s {} ./{out}; cat o/* p/*`, "1\n1\n0\n5\n5\n"},
+		{"only failed after a change", `echo >a; touch b; r() { agent run a b "$@" -- test -s {} 2>&1 | grep -o '; .* changed'; }
+			r; r -only-failed; echo >>a; r -only-failed`, "; 1 item changed\n"},
+		{"paths in a configuration", `mkdir ../{a,b,c}; touch ../{a,b,c}/{x,y}; printf 'ref: %s\ndir: ../b\n' $(realpath ../a/x) >c.yml
+			echo ../c/x >list; r() { agent run list -resume -- true c.yml {} 2>&1 | grep -o '[abc]/[xy]"'; }
+			r; r; echo 1 | tee ../{a,c}/{x,y} ../b/x >&2; r | sort`, "a/x\"\nb/x\"\nc/x\"\n"},
 		{"binary pieces", `tar czf a.tgz in; agent run a.tgz -pipe -- true 2>&1 | grep -c 'tar is a binary'
 			agent run a.tgz -pipe -records lines -- wc -c >&2; echo $?`, "1\n0\n"},
 		{"own stdout", `agent run 'in/sub/*' -j 1 -- cat {} >in/sub/zz; find in/sub -type f | agent run -- cat {} >>in/sub/zz
