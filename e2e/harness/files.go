@@ -15,8 +15,11 @@ const Module = "github.com/sheaf-run/agent"
 
 // Build builds a main package as file out, statically linked and with the tags of `make build`. env may select another
 // target, such as GOOS=wasip1. Errors contain the compiler's output.
-func Build(out, pkg string, env ...string) error {
-	cmd := exec.Command("go", "build", "-trimpath", "-tags", "hashicorpmetrics", "-ldflags=-w -buildid=", "-o", out, pkg)
+func Build(out, pkg string, env ...string) error { return build(out, pkg, env) }
+
+func build(out, pkg string, env []string, flags ...string) error {
+	cmd := exec.Command("go", "build", "-trimpath", "-tags", "hashicorpmetrics", "-ldflags=-w -buildid=", "-o", out)
+	cmd.Args = append(append(cmd.Args, flags...), pkg)
 	cmd.Env = append(append(os.Environ(), "CGO_ENABLED=0"), env...)
 	if output, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("build %s: %w\n%s", pkg, err, output)

@@ -47,7 +47,7 @@ type Suite struct {
 	Teardown     func() error  // runs after the last test
 }
 
-// Main builds the agent, runs the tests and exits. It fails if a process of the agent outlives them.
+// Main builds the agent, runs the tests and exits. It fails if a process of the agent crashes or outlives them.
 func (s Suite) Main(m *testing.M) {
 	if pid := os.Getenv(janitorEnv); pid != "" {
 		os.Exit(runJanitor(pid))
@@ -83,8 +83,9 @@ func (s Suite) run(m *testing.M) (code int, err error) {
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(Dir)) }()
 	Binary = filepath.Join(Dir, "agent")
+	checkCrashes, err := buildWithCrashLog(Binary, Module)
 	// Tasks and commands may run as other users.
-	if err := errors.Join(os.Chmod(Dir, 0o755), Build(Binary, Module)); err != nil {
+	if err := errors.Join(err, os.Chmod(Dir, 0o755)); err != nil {
 		return 0, err
 	}
 	if err := os.Setenv("XDG_STATE_HOME", filepath.Join(Dir, "state")); err != nil { // local runs write there
@@ -112,7 +113,7 @@ func (s Suite) run(m *testing.M) (code int, err error) {
 	if !Eventually(Timeout, func() bool { orphans = agentProcesses(); return orphans == "" }) {
 		err = errors.Join(err, fmt.Errorf("processes outlived their agents:\n%s", orphans))
 	}
-	return code, err
+	return code, errors.Join(err, checkCrashes())
 }
 
 func findTools(names ...string) error {
