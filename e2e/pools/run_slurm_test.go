@@ -82,7 +82,7 @@ var slurmScenarios = []struct {
 		task='d=$(printenv SHEAF_CHECKPOINT_DIR); h=$(printenv HOME); echo $d > $h/dir; : {}
 			[ -e $h/again ] && echo new >> $d/log && cat $d/log'
 		fails '' slurm -q x -checkpoint -- "$task"; dir=$(cat ~/dir); touch ~/again; exec 8> $dir.lock; flock 8
-		slurm -q x -checkpoint -only-failed -- "$task" 2> ~/err 8>&- & await 'grep -q "waiting for an earlier" ~/err'
+		slurm -q x -checkpoint -only-failed -- "$task" 2> ~/err 8>&- & await 'grep -qs "waiting for an earlier" ~/err'
 		echo old >> $dir/log; flock -u 8; wait $!`},
 	{name: "walltime", long: true, want: "0\n7\n2\nclean\n", script: `
 		slurm -q x -checkpoint -walltime 1m -- "$count" 2> ~/err; cut -d' ' -f1 starts; cut -d' ' -f2 starts | uniq | wc -l; clean`},
