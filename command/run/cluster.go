@@ -32,8 +32,6 @@ const (
 	clusterName = "cluster"
 	// unfinishedFile in the state directory has the ID of a remote run for as long as that may be running.
 	unfinishedFile = "unfinished"
-	// onCopiesFile there says that the tasks of the last run worked on copies, and that it has recorded all that they returned.
-	onCopiesFile = "on-copies"
 	// stopTimeout bounds the request that stops a run, which continues after Ctrl-C.
 	stopTimeout = 10 * time.Second
 	// flushTimeout bounds the wait for results before a run is stopped. Tasks that ignore SIGTERM delay Ctrl-C by that much.
@@ -256,9 +254,6 @@ func (t *clusterTarget) run(ctx context.Context, job *sheaf.Job, follow func(con
 		defer cancel()
 		go t.explainWaiting(waitCtx, s.id)
 		err = t.temporary.whileSupplied(ctx, func(ctx context.Context) error { return follow(ctx, s) })
-		if err == nil && t.state != nil && t.uploadsFiles() {
-			_ = os.WriteFile(filepath.Join(t.state.Path, onCopiesFile), nil, 0o600) // it only saves a warning
-		}
 	}
 	if t.sharesCheckpoints() {
 		t.temporary.stopNodes() // stopped tasks save theirs

@@ -113,16 +113,8 @@ func (r *Runner) openJournal(args, command []string) (err error) {
 	if image := r.setupFlags.image.image; image != "" {
 		code.Env = append(code.Env, "-image="+image)
 	}
-	marker := filepath.Join(r.state.Path, onCopiesFile)
-	_, markerErr := os.Stat(marker)
-	if markerErr == nil && !r.outputFlags.dryRun {
-		if err := os.Remove(marker); err != nil {
-			return err
-		}
-	}
 	r.journal, err = journal.Open(r.state.Path, journal.Options{Mode: mode, Code: code, DryRun: r.outputFlags.dryRun,
 		Notify: func(message string) { r.UI.Hintf("%s", output.Escape(message)) }, Warn: func(message string) { r.UI.WarnEscaped(message) },
-		EarlierOnCopies: markerErr == nil,
 		KeepOutput: func(name string) {
 			if r.out != nil {
 				r.out.Reserve(name, outdir.Earlier)

@@ -110,11 +110,16 @@ func (r *revision) carryReturns(runs []period) {
 	r.copies.add(&all)
 	for key, changed := range r.copies.files {
 		if all.Files = append(all.Files, returnedFile{key, changed}); len(all.Files) == namesPerEntry {
-			r.put(&all)
-			all = returns{}
+			r.put(&returns{Files: all.Files})
+			all.Files = nil
 		}
 	}
-	r.put(&all)
+	r.put(&all) // with the runs, so that it is not taken for the return of a task
+}
+
+// onlyFinishedWrote reports whether the earlier run worked on copies, and was not killed while it moved the files of a task into place.
+func (h *history) onlyFinishedWrote() bool {
+	return h.copies.runs[h.Runs[len(h.Runs)-1].Start] && (h.ended || !h.returning)
 }
 
 // submission has the files of the pending items as their tasks see them. The sender itself compares items that are single files.

@@ -48,8 +48,6 @@ type Options struct {
 	Mode   Mode
 	Code   Code
 	DryRun bool // nothing is written
-	// EarlierOnCopies says that the tasks of the earlier run worked on copies, so those that did not finish have changed nothing.
-	EarlierOnCopies bool
 	// KeepOutput is called by Start with the name of each output of a finished item.
 	KeepOutput func(name string)
 	// Notify prints a line about what runs and why, and Warn one about a result that may not be what the user expects.
@@ -124,6 +122,7 @@ type history struct {
 	successes, checked int      // all, and those that are known to have run with unchanged source files
 	edited             []string // the source files that changed during the run
 	ended              bool     // it was not killed
+	returning          bool     // files were returned after the last success
 	mixed              bool     // the successes after the checked ones may have run with other code
 }
 
@@ -172,7 +171,7 @@ func (h *history) load(path string) error {
 				}
 			case *success:
 				h.stdoutBytes += max(e.Stdout.Size, 0)
-				h.successes++
+				h.successes, h.returning = h.successes+1, false
 			case *codeCheck:
 				if h.edited = append(h.edited, e.Edited...); e.Valid {
 					h.checked = h.successes
@@ -185,6 +184,7 @@ func (h *history) load(path string) error {
 				h.written[e.Run] = e
 			case *returns:
 				h.copies.add(e)
+				h.returning = len(e.Runs) == 0
 			case *endTime:
 				end, h.ended = int64(*e), true
 			}

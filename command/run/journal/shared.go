@@ -139,7 +139,7 @@ func (r *revision) warnRepeated() {
 // mayHaveResults reports whether the task of an item may have left results without a recorded success. One that worked on copies has
 // only if the user changed the item meanwhile.
 func (r *revision) mayHaveResults(item int) bool {
-	return !r.opts.EarlierOnCopies || r.earlier.Runs[len(r.earlier.Runs)-1].has(statFiles(r.plan.Paths(item), r.plan.Files).changed)
+	return !r.earlier.onlyFinishedWrote() || r.earlier.Runs[len(r.earlier.Runs)-1].has(statFiles(r.plan.Paths(item), r.plan.Files).changed)
 }
 
 // warnDoubled names each file once in a run.

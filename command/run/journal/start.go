@@ -449,7 +449,7 @@ func (r *revision) hasChangedItem() bool {
 
 // suspects returns the items without a success that were modified during the earlier run. Nobody knows whether their tasks were complete.
 func (r *revision) suspects() (found []string) {
-	if r.plan.PieceBytes > 0 || r.earlier.file == nil || r.opts.EarlierOnCopies {
+	if r.plan.PieceBytes > 0 || r.earlier.file == nil || r.earlier.onlyFinishedWrote() {
 		return nil
 	}
 	last := r.earlier.Runs[len(r.earlier.Runs)-1]
