@@ -19,6 +19,7 @@ import (
 	"github.com/sheaf-run/agent/drivers"
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/internal/level"
+	"github.com/sheaf-run/agent/internal/shareddir"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -170,6 +171,9 @@ func (w *Worker) prepare(r *execution.Run) {
 	w.jobs.Go(func() {
 		loaded, err := w.prepareSecrets(ctx, r, job)
 		if err == nil {
+			err = w.checkSharedDirs(job, user)
+		}
+		if err == nil {
 			job, err = results.WithTaskFiles(ctx, job, w.cfg.Sources.For(job.Namespace))
 		}
 		var files []*driverpb.Mount
@@ -205,6 +209,15 @@ func (w *Worker) prepare(r *execution.Run) {
 			w.prepared(r, resp, err)
 		})
 	})
+}
+
+// checkSharedDirs returns an error if tasks of a user would not find the submitter's directories. It runs off the loop.
+func (w *Worker) checkSharedDirs(job *sheaf.Job, user uint32) error {
+	var private []string
+	if user != 0 {
+		private = []string{"/tmp", "/var/tmp", "/dev/shm"}
+	}
+	return shareddir.Check(job.Meta, w.cfg.Node.NodeName, private...)
 }
 
 // fetchAndPrepare fetches the files that the driver needs, and has it prepare the run.

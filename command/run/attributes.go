@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"time"
 
@@ -22,12 +23,19 @@ func (t *uploads) applyUmask(argv []string) []string {
 	if callerUmask == usualUmask || !t.setsUmask() {
 		return argv
 	}
-	shell := "sh"
-	if len(t.command.Functions()) > 0 { // other shells drop them
-		shell = "bash"
-	}
 	t.tree.Umask = fs.FileMode(callerUmask)
-	return slices.Concat([]string{shell, "-c", fmt.Sprintf(`umask %03o && exec "$@"`, callerUmask), shell}, argv)
+	return slices.Concat(t.shellCommand(fmt.Sprintf(`umask %03o && exec "$@"`, callerUmask)), argv)
+}
+
+// oddVariable matches a value of -env whose name is not one of a shell.
+var oddVariable = regexp.MustCompile(`^(\d|\w*[^\w=])`)
+
+// shellCommand returns the words that precede the arguments of a script, which becomes the task's command.
+func (r *Runner) shellCommand(script string) []string {
+	if len(r.command.Functions()) > 0 || r.inheritsVariables() || slices.ContainsFunc(r.taskFlags.envText, oddVariable.MatchString) {
+		return []string{"bash", "-c", script, "bash"} // other shells drop functions and such variables
+	}
+	return []string{"/bin/sh", "-c", script, "sh"} // -env PATH may not lead to it
 }
 
 // setDirModes gives directories the permissions that a task has given them.

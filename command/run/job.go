@@ -46,13 +46,20 @@ func (r *Runner) buildJob(ctx context.Context) (*sheaf.Job, error) {
 		job.Task.Resources.Devices = r.taskFlags.devices()
 		r.failureFlags.apply(job)
 		if r.pieces != nil && !r.uploadsFiles() {
-			job.Meta = map[string]string{checkout.TemporaryPiecesMeta: "true"}
+			setMeta(job, checkout.TemporaryPiecesMeta, "true")
 		}
 		job.Retry.MaxMemory = r.taskFlags.maxMemory
 		r.applyWorker(job)
 		r.describeForPage(job)
 		r.warnCommandVariables(job)
 	})
+}
+
+func setMeta(job *sheaf.Job, key, value string) {
+	if job.Meta == nil {
+		job.Meta = map[string]string{}
+	}
+	job.Meta[key] = value
 }
 
 // describeCommand sets the command of a job, and the rows with its values.

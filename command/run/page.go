@@ -80,10 +80,7 @@ func (r *Runner) describeForPage(job *sheaf.Job) {
 	if len(text) > maxPageMeta {
 		text = []byte("{}")
 	}
-	if job.Meta == nil {
-		job.Meta = map[string]string{}
-	}
-	job.Meta[pageMeta] = strings.ReplaceAll(string(text), "$", `\u0024`) // meta is a template
+	setMeta(job, pageMeta, strings.ReplaceAll(string(text), "$", `\u0024`)) // meta is a template
 }
 
 // serveEndedRun starts the stopped agent again at its address, until ctx is done. It has no drivers, because nobody would collect the

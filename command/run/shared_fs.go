@@ -4,13 +4,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
+	"sync"
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/flagjob"
 	"github.com/sheaf-run/agent/command/run/outdir"
+	"github.com/sheaf-run/agent/internal/shareddir"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -43,8 +47,22 @@ func (t sharedFS) describe(ctx context.Context, spec *flagjob.InPlace) (configur
 		stdin = t.addPartitionColumns(spec.Split, "stdin", "", func(partition int) []string { return pieces[partition : partition+1] })[0]
 	}
 	spec.Argv = t.wrap(spec.Argv, t.outDirTemplates(spec.Split, outDir), stdin)
-	return func(*sheaf.Job) {}, nil
+	dirs := make([]shareddir.Dir, 1, 2)
+	if dirs[0], err = workingDir(); err == nil && t.command.UsesOut() {
+		dirs = dirs[:2]
+		dirs[1], err = shareddir.Stat(filepath.Dir(t.out.Hidden("")))
+	}
+	return func(job *sheaf.Job) { setMeta(job, shareddir.Meta, shareddir.Encode(dirs...)) }, err
 }
+
+// workingDir is read once, because the runs of a feed share workers only if they have the same meta.
+var workingDir = sync.OnceValues(func() (shareddir.Dir, error) {
+	path, err := os.Getwd()
+	if err != nil {
+		return shareddir.Dir{}, fmt.Errorf("find the working directory: %w", err)
+	}
+	return shareddir.Stat(path)
+})
 
 // writePieces writes the piece of each partition to a file that the nodes see, and returns their names.
 func (t sharedFS) writePieces(ctx context.Context) (names []string, err error) {
@@ -72,13 +90,10 @@ func (t sharedFS) wrap(argv, dirs []string, stdin string) []string {
 	}
 	setsUmask := callerUmask != usualUmask && t.temporary == nil // the clients of a temporary cluster inherit it
 	locks := t.sharesCheckpoints() && !t.workerFlags.enabled
-	if len(dirs) == 0 && stdin == "" && !setsUmask && !locks {
+	if len(dirs) == 0 && stdin == "" && !locks && (!setsUmask || t.setupFlags.image.driver != "") { // an image may have no shell
 		return argv
 	}
-	shell, script, args := "sh", `exec "$@"`, dirs
-	if len(t.command.Functions()) > 0 || t.taskFlags.on == slurmName && t.setupFlags.image.driver == "" { // other shells drop them
-		shell = "bash"
-	}
+	script, args := `exec "$@"`, dirs
 	if stdin != "" {
 		script, args = `exec <"$1" && shift && `+script, append(args, stdin)
 	}
@@ -91,7 +106,7 @@ func (t sharedFS) wrap(argv, dirs []string, stdin string) []string {
 	if locks {
 		script = sharedCheckpointScript() + script
 	}
-	return slices.Concat([]string{shell, "-c", script, shell}, args, argv)
+	return slices.Concat(t.shellCommand(script), args, argv)
 }
 
 func (t sharedFS) attach(s *submission) {
@@ -104,7 +119,9 @@ func (t sharedFS) attach(s *submission) {
 			attempt := t.out.AttemptPrefix() + strconv.Itoa(e.Partition) + "-" + strconv.Itoa(int(e.Attempt)) + outdir.TaskSuffix
 			err = errors.Join(os.RemoveAll(dir), os.Rename(attempt, dir))
 		}
-		if err != nil {
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil, fmt.Errorf("the task's {out} is not in %q: use a directory for -o that the nodes share with you", t.outputFlags.dir)
+		} else if err != nil {
 			return nil, fmt.Errorf("take the {out} of the task from the shared file system: %w", err)
 		}
 		return commitOut()

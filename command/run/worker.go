@@ -30,9 +30,7 @@ func (r *Runner) applyWorker(job *sheaf.Job) {
 	if job.Task.Worker = r.command.Worker(); job.Task.Worker == nil {
 		return
 	}
-	if job.Meta == nil {
-		job.Meta = map[string]string{}
-	}
-	job.Meta[invocationMeta], job.Isolation = cmp.Or(r.workerFlags.invocation, rand.Text()), sheaf.IsolationRun
+	setMeta(job, invocationMeta, cmp.Or(r.workerFlags.invocation, rand.Text()))
+	job.Isolation = sheaf.IsolationRun
 	jobspec.Defaults(job)
 }

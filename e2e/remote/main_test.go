@@ -18,7 +18,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	harness.Suite{Root: true, Tools: []string{"bash", "git", "unshare", "setpriv"}}.Main(m)
+	harness.Suite{Root: true, Tools: []string{"bash", "git", "unshare", "nsenter", "setpriv"}}.Main(m)
 }
 
 const nobody = 65534
@@ -58,6 +58,7 @@ func TestWithoutRoot(t *testing.T) {
 	t.Run("histories", s.testHistories)
 	t.Run("notices", s.testNotices)
 	t.Run("scenarios", s.testScenarios)
+	t.Run("partly shared", s.testPartlyShared)
 }
 
 // prelude precedes each script. $SIGNALS is a directory that the tasks see too.

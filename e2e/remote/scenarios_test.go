@@ -2,7 +2,9 @@ package remote
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -30,10 +32,11 @@ END
 // background creates an item, and the command $c, whose background process writes {out} after the shell has exited.
 const background = `echo 1 > a; c='cat {} > >(exec > {out} 2>&1; while kill -0 $$ 2>/dev/null; do sleep 0.02; done; sleep 0.1; cat)'; `
 
-// scenarios have a script, and what it prints on stdout. Those with shared run in a directory that the nodes see.
+// scenarios have a script, and what it prints on stdout. Those with shared run in a directory that the nodes see. Those with
+// alone have the cluster to themselves: other runs would evict their idle workers.
 var scenarios = []struct {
 	name, script, want string
-	shared             bool
+	shared, alone      bool
 }{
 	{name: "hidden", script: `remote -- "ls $PWD" 2>&1 | grep -c 'absolute paths\|No such file'`, want: "2\n"},
 	{name: "variables", script: `A=1 B=2 TZ=UTC remote -env A -- 'echo $A ${B-no} $TZ $LC_ALL ${SHEAF_TOKEN-no}'`, want: "1 no UTC C no\n"},
@@ -182,7 +185,8 @@ END
 		remote a -o 7 -- 'echo {out} > {out}' 2>&1 | grep -o 'temporary path\|on its node'`,
 		want: "1\n2\n3\n2\n5\n6\ntemporary path\n"},
 	// Four workers wait for each other, so that one of the three nodes has two.
-	{name: "large model", script: worker + `head -c MODEL_SIZE /dev/urandom > model; mkdir d; touch d/{1..40}; loads=$SIGNALS/loads
+	{name: "large model", alone: true, script: worker + `head -c MODEL_SIZE /dev/urandom > model; mkdir d; touch d/{1..40}
+		loads=$SIGNALS/loads
 		sed -i '1i l=$(printenv SIGNALS)/loads; echo $SHEAF_NODE_NAME $(stat -Lc %i model) $PWD $(cksum < model) >> $l
 			1i until [ $(wc -l < $l) -ge 4 ]; do sleep 0.02; done' w
 		remote 'd/*' -worker -j 4 -env SIGNALS -with model -o o -- sh w; ls o | wc -l; cat $loads >&2
@@ -217,6 +221,10 @@ END
 		remote $f a -o o$f -- sh s {} {out} 2>&1 | grep -c 'outside -o'; remote $f a -o o$f -- sh s {} ./{out}; cat o$f/a
 		remote $f a -o o$f -- 'cp {} {out}; ln -s {out} {out}.l; o={out}; tar czf $o.tgz $o' 2>&1 | grep -c 'tgz.*temporary'; cat o$f/a.l
 		done`, want: "1\n1\n1\n1\n1\n1\n1\n1\n"},
+	{name: "killed append", script: `set -m; echo 1 | tee a > b
+		args=(a b -j1 -resume -env SIGNALS -- 'echo x >> {}; [ {} = a ] || { ` + gate + `; }; echo {}')
+		agent run -on cluster "${args[@]}" > ../out & await '[ -e $SIGNALS/started -a -s ../out ]'; kill -KILL %1; wait %1
+		touch $SIGNALS/go; remote "${args[@]}" 2>&1 | grep -c twice; cat a b | xargs`, want: "0\n1 x 1 x\n"},
 	{name: "path on the node", script: `touch a b; r() { remote a b "$@" 2>&1 | grep -c 'on its node'; }
 		r -- realpath {}; r -o o -- 'realpath {} > {out}'; r -- echo {}; r -- 'realpath {} > {}.l'`, want: "1\n1\n0\n1\n"},
 	{name: "own programs", script: `mkdir bin lib; printf '#!/bin/sh\necho mine' > bin/sort; chmod +x bin/sort; touch a
@@ -304,6 +312,16 @@ END
 	{name: "umask", shared: true,
 		script: `umask 077; echo 1 > a; remote -shared-fs a -o o -- 'cat {} > {out}; cat {} > b'; stat -c %a o/a b`,
 		want:   "600\n600\n"},
+	{name: "wrapped for the umask", shared: true, script: worker + `umask 027; for f in -q -shared-fs; do
+			remote $f -env PATH=/none -- /bin/sh -c umask; remote $f -env a.b=1 -- printenv a.b
+			for c in none /etc/passwd; do remote $f -- $c; echo $?; done; remote $f -- sh -c 'kill $$'; echo $?
+			remote $f a -worker -o o$f -- sh w; stat -c %a o$f/a; done | xargs`,
+		want: "0027 1 127 126 143 640 0027 1 127 126 143 640\n"},
+	{name: "not shared", shared: true, script: worker + `r() { remote -shared-fs -q "$@" 2> $SIGNALS/err; echo $?; e $SIGNALS/err; }
+		e() { grep -o -m1 'node client-. [a-z ]*"' $1 | cut -d' ' -f3-; }
+		r a -o HIDDEN/o -- cp {} {out}; r a -worker -o HIDDEN/o -- sh w; chmod 555 .; r -- cat a; chmod 755 .; cd UNSHARED
+		r -- touch $SIGNALS/ran; agent job wait $(remote -shared-fs -detach -- touch $SIGNALS/ran); echo $?; ls $SIGNALS`,
+		want: "3\ndoes not see \"\n3\ndoes not see \"\n1\n0\n3\nhas a different directory at \"\n3\nerr\n"},
 	{name: "sbatch", shared: true,
 		script: `id=$(remote -shared-fs -detach -env SIGNALS -- '` + gate + `; echo done > got'); ls; touch $SIGNALS/go
 		agent job wait $id; cat got; remote -detach -- true; echo $?`, want: "done\n2\n"},
@@ -322,10 +340,13 @@ END
 func (s *site) testScenarios(t *testing.T) {
 	parquet := filepath.Join(s.home, "t.parquet")
 	harness.WriteFile(t, parquet, harness.ReadFile(t, "../../data/parquet/testdata/duckdb.parquet"))
-	names := strings.NewReplacer("URL", s.url, "PARQUET", parquet, "MODEL_SIZE", harness.Scale("17M", "1G"))
+	names := strings.NewReplacer("URL", s.url, "PARQUET", parquet, "MODEL_SIZE", harness.Scale("17M", "1G"), "UNSHARED", s.home,
+		"HIDDEN", s.newDir(t, s.home))
 	for _, c := range scenarios {
 		t.Run(c.name, func(t *testing.T) {
-			t.Parallel()
+			if !c.alone {
+				t.Parallel()
+			}
 			parent := s.home
 			if c.shared {
 				parent = s.Shared
@@ -334,6 +355,24 @@ func (s *site) testScenarios(t *testing.T) {
 				t.Errorf("%s\ngot\n%s\nwant\n%s\nstderr:\n%s", c.script, got, c.want, stderr)
 			}
 		})
+	}
+}
+
+// testPartlyShared mounts another directory over the working directory on one node.
+func (s *site) testPartlyShared(t *testing.T) {
+	dir := s.newDir(t, s.Shared)
+	mount := exec.Command("nsenter", "-m", "-t", strconv.Itoa(s.Clients[0].Process().PID()), "mount", "--bind", s.newDir(t, s.Shared),
+		filepath.Join(dir, "work"))
+	s.shell(t, dir, "") // creates work
+	if out, err := mount.CombinedOutput(); err != nil {
+		t.Fatal(err, string(out))
+	}
+	got, stderr := s.shell(t, dir, `n=$((4 * $(nproc)))
+		remote -shared-fs -sweep x=1..$n -env SIGNALS -- 'mkdir $(printenv SIGNALS)/first 2>&- || { `+gate+`; }; touch {x}' &
+		await 'agent job status last 2>&1 | grep -q "different directory"'; touch $SIGNALS/go
+		wait $!; echo $?; seq $n | xargs cat && echo all`)
+	if want := "0\nall\n"; got != want || !strings.Contains(stderr, "warning: node client-1 has a different directory") {
+		t.Errorf("got %q and %q, want %q and a warning", got, stderr, want)
 	}
 }
 

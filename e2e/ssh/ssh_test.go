@@ -103,6 +103,8 @@ END
 		task='cd $SHEAF_CHECKPOINT_DIR; cat "$(cat path)" || echo new; echo old > f; echo $PWD/f > path
 			mkdir -p d/e; chmod 555 d; : {}; false'
 		for flag in -q -only-failed -q; do "${run[@]}" $flag -- "$task"; done`, "reported\nh1\nh1\n1\nnew\nold\nnew\n"},
+	{"not shared", []string{"mount -t tmpfs none /var/tmp"}, `cd /var/tmp; agent run -on ssh:h1 -shared-fs -- true 2> ~/err; echo $?
+		grep -c 'node .* has a different directory at "/var/tmp"' ~/err`, "3\n1\n"},
 	{"the connection breaks", []string{""}, `agent run -on ssh:h1 1.in -checkpoint -env S -- "$gate; : {}" 2> ../err &
 		await '[ -e $S/started-h1 ]'; rm $S/started-h1; kill -KILL $(pgrep -P $! -x ssh); await '[ -e $S/started-h1 ]'; touch $S/go; wait $!
 		echo $?; grep -c 'broke: .* start again without' ../err; grep continued ../err`, "0\n1\n"},

@@ -210,10 +210,11 @@ func (s *Snapshot) reduceUnreachable(r *Run) bool {
 	return r.Reduce.Lost || n == nil || n.Status == sheaf.NodeDown
 }
 
-// Warnings returns the warnings of a run: those of its split, and those about its images and its setup.
+// Warnings returns the warnings of a run: those of its split, and those about its images, its setup and its working directory.
 func (r *Run) Warnings() []string {
 	all := slices.Concat(shard.RegionWarnings(r.Job), r.Manifest.Warnings, []string{r.ImageWarning, r.ReduceImageWarning})
-	if r.Job.Task.Setup != nil && len(r.Prepare) > 0 && r.Counts().Succeeded > 0 { // otherwise it may become the run's error
+	needsNode := r.Job.Task.Setup != nil || r.Job.Task.Config[sheaf.WorkDirArgument] != nil
+	if needsNode && len(r.Prepare) > 0 && r.Counts().Succeeded > 0 { // otherwise it may become the run's error
 		lines := strings.Split(r.Prepare[0].Error, "\n") // a warning is one line, and an installer prints the cause last
 		all = append(all, strings.Join(slices.Delete(lines, 1, max(1, len(lines)-1)), ": "))
 	}
