@@ -89,7 +89,7 @@ var scenarios = []struct {
 		want: "1\nbuilt built new 1 built built new 2\n"},
 	{name: "empty directory of a worker", script: worker + `sed -i '1i mkdir -p empty' w
 		remote a b -worker -o o -- sh w 2>&1 | grep -o 'was ready.*'`, want: "was ready does not come back, such as \"empty\"\n"},
-	{name: "deletion by a worker", script: worker + `mkdir res; touch res/old; sed -i '1i rm -r res; mkdir res' w
+	{name: "deletion by a worker", alone: true, script: worker + `mkdir res; touch res/old; sed -i '1i rm -r res; mkdir res' w
 		remote a b -j1 -worker -o o -- sh w 2>&1 | grep -o 'tasks deleted.*'`,
 		want: "tasks deleted 1 file that you still have, such as \"res/old\"\n"},
 	{name: "caches in out", script: `touch a; mkdir d; c='mkdir -p __pycache__ {out}/__pycache__; touch __pycache__/m {out}/__pycache__/m'
