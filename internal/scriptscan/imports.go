@@ -1,7 +1,6 @@
 package scriptscan
 
 import (
-	"fmt"
 	"path"
 	"regexp"
 	"strings"
@@ -11,11 +10,11 @@ import (
 const maxPackageDepth = 32
 
 // importPattern matches "import a.b, c as d" and "from ..a import b, c", also with the names in parentheses.
-const importPattern = `(?:from\s+([\w.]+)\s+)?import%s(\((?:[^)#]|#.*)*\)|[\w.,* \t]+)`
+const importPattern = `(?:from\b\s*([\w.]+)\s*)?\bimport\b\s*(\((?:[^)#]|#.*)*\)|[\w.,* \t]+)`
 
 var (
-	importStatement = regexp.MustCompile(`(?m)(?:^|[;:"'])\s*` + fmt.Sprintf(importPattern, `\s+`))
-	importMention   = regexp.MustCompile(`\b` + fmt.Sprintf(importPattern, `\b\s*`))
+	importStatement = regexp.MustCompile(`(?m)(?:^|[;:"'])\s*` + importPattern)
+	importMention   = regexp.MustCompile(`\b` + importPattern)
 	moduleName      = regexp.MustCompile(`[\w.]+`)
 	// dynamicImport matches import_module("a.b") and __import__("a").
 	dynamicImport = regexp.MustCompile(`(?:import_module|__import__)\(\s*["']([\w.]+)["']`)
@@ -38,7 +37,7 @@ type Import struct {
 // Imports returns what the statements of Python code may import. Stored fingerprints depend on its results and their order.
 func Imports(text string) []Import { return findImports(importStatement, text) }
 
-// MentionedImports is like Imports, but also finds those within a line, as in a comment, and those without a space: from a import*.
+// MentionedImports is like Imports, but also finds those within a line, as in a comment.
 func MentionedImports(text string) []Import { return findImports(importMention, text) }
 
 func findImports(statement *regexp.Regexp, text string) (imports []Import) {

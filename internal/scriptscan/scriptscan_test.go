@@ -39,7 +39,8 @@ func TestImports(t *testing.T) {
 		"\ufeffimport a, \\\n b\nfrom . import c": "[{0 a} {0 b} {1 c}]",
 		"__all__ = ['a']\nimport_module('b.c')":   "[{0 b.c} {1 a}]",
 		`python -c 'import a; from b import *'`:   "[{0 a} {0 b}]",
-		"# we import a\nfrom b import*\nimported": "[]",
+		"# we import a\nfrom b import*\nimported": "[{0 b}]",
+		"from.a import(b)\nfrom .import c":        "[{1 a.b} {1 a} {1 c}]",
 	} {
 		if got := fmt.Sprint(Imports(text)); got != want {
 			t.Errorf("%q: got %s, want %s", text, got, want)
