@@ -108,7 +108,12 @@ func (p location) create() (*Dir, error) {
 			return nil, err
 		}
 		if lock, err := lockDir(path); err == nil {
-			return &Dir{Path: path, InRAM: p.inRAM, lock: lock}, nil
+			d := &Dir{Path: path, InRAM: p.inRAM, lock: lock}
+			// TMPDIR may be within a project, whose files travel.
+			if err := os.WriteFile(filepath.Join(path, ".sheafignore"), []byte("*\n"), 0o600); err != nil {
+				return nil, errors.Join(err, d.Remove())
+			}
+			return d, nil
 		} else if !errors.Is(err, errInUse) {
 			return nil, errors.Join(err, os.Remove(path))
 		}

@@ -129,3 +129,16 @@ func TestClear(t *testing.T) {
 		t.Errorf("after Remove: got %v, want ENOENT", err)
 	}
 }
+
+// TestStaysBehind: a project that holds TMPDIR does not send the directory to its tasks.
+func TestStaysBehind(t *testing.T) {
+	t.Setenv("TMPDIR", t.TempDir())
+	d, err := New()
+	if err != nil {
+		t.Fatal(err)
+	}
+	rules, err := os.ReadFile(filepath.Join(d.Path, ".sheafignore"))
+	if err := errors.Join(err, d.Remove()); err != nil || string(rules) != "*\n" {
+		t.Errorf(".sheafignore: got %q, %v; want *", rules, err)
+	}
+}
