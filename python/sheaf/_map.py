@@ -32,30 +32,32 @@ _UNUSED = "warning: nothing has iterated over a sheaf.map, so its run is cancell
 
 
 @overload
-def map(function: type, items: Iterable[Any], /, *, ordered: bool = ..., errors: Literal["raise", "return"] = ...,
+def map(function: type, items: Iterable[Any], /, *more: Iterable[Any], ordered: bool = ..., errors: Literal["raise", "return"] = ...,
         batch_size: int | None = ..., resume: str | None = ..., progress: bool | None = ..., **options: Any) -> Generator[Any, None, None]:
     ...
 
 
 @overload
-def map(function: Callable[[Any], R], items: Iterable[Any], /, *, ordered: bool = ..., errors: Literal["raise"] = ...,
+def map(function: Callable[..., R], items: Iterable[Any], /, *more: Iterable[Any], ordered: bool = ..., errors: Literal["raise"] = ...,
         batch_size: int | None = ..., resume: str | None = ..., progress: bool | None = ..., **options: Any) -> Generator[R, None, None]:
     ...
 
 
 @overload
-def map(function: Callable[[Any], R], items: Iterable[Any], /, *, ordered: bool = ..., errors: Literal["return"],
+def map(function: Callable[..., R], items: Iterable[Any], /, *more: Iterable[Any], ordered: bool = ..., errors: Literal["return"],
         batch_size: int | None = ..., resume: str | None = ..., progress: bool | None = ...,
         **options: Any) -> Generator[R | Failure, None, None]:
     ...
 
 
-def map(function: Any, items: Iterable[Any], /, *, ordered: bool = True, errors: str = "raise", batch_size: int | None = None,
-        resume: str | None = None, progress: bool | None = None, **options: Any) -> Generator[Any, None, None]:
+def map(function: Any, items: Iterable[Any], /, *more: Iterable[Any], ordered: bool = True, errors: str = "raise",
+        batch_size: int | None = None, resume: str | None = None, progress: bool | None = None,
+        **options: Any) -> Generator[Any, None, None]:
     """Calls a function on each item, and yields the results. Closing or dropping the iterator cancels the run.
 
     function:   takes one item. A class whose instances are callable is instantiated once for each worker.
     items:      picklable values, which are read first, or `sheaf.files(...)`.
+    more:       values for further arguments, as with the builtin. An item is then the tuple of the arguments.
     ordered:    False yields results as they finish.
     errors:     "return" yields a `Failure` for each item that fails, instead of raising its exception.
     batch_size: the items that a worker gets at a time; automatic by default.
@@ -66,6 +68,8 @@ def map(function: Any, items: Iterable[Any], /, *, ordered: bool = True, errors:
     """
     if not callable(function):
         raise TypeError(f"the first argument must be a function or a class, not {short(function)}")
+    if more and any(isinstance(values, Files) for values in (items, *more)):
+        raise TypeError("sheaf.files must be the only iterable; for the paths as values, whose files do not travel, write list(files)")
     if errors not in ("raise", "return"):
         raise ValueError(f'errors={errors!r}: write "raise" or "return"')
     if batch_size is not None and batch_size < 1:
@@ -82,7 +86,7 @@ def map(function: Any, items: Iterable[Any], /, *, ordered: bool = True, errors:
 
     def run() -> Generator[Any, None, None]:
         with contextlib.closing(_Run(Session({**options, "progress": progress}), errors == "return")) as run:
-            run.prepare(function, items, resume, options)
+            run.prepare(function, zip(items, *more) if more else items, bool(more), resume, options)
             if run.items.pending:
                 run.session.announce(isinstance(items, Files))
             run.start(batch_size, progress)
@@ -115,7 +119,7 @@ class _Run:
         self.bar: Any = None
         self.unedited = 0  # the items that have succeeded without a change to their files
 
-    def prepare(self, function: Any, items: Iterable[Any], resume: str | None, options: dict[str, Any]) -> None:
+    def prepare(self, function: Any, items: Iterable[Any], spread: bool, resume: str | None, options: dict[str, Any]) -> None:
         session = self.session
         try:
             pickled = self.survey.dump_function(function)
@@ -127,7 +131,7 @@ class _Run:
         session.check_variables(self.survey.variables)
         if values is not None:
             self.items = values
-            session.start(Values.kind, resume is not None)
+            session.start(Values.kind, resume is not None, spread)
         elif isinstance(items, Files) and not items.are_urls:
             session.start(Paths.kind, resume is not None)
             self.items = Paths(session, items.paths(session))
@@ -137,7 +141,7 @@ class _Run:
         self.items.pending = range(sys.maxsize if self.items.count is None else self.items.count)
         if resume is not None:
             identity = [resume, self.items.kind, repr(items) if self.items.count is None else "", getattr(function, "__qualname__", "")]
-            self.resume(function, identity, options)
+            self.resume(function, identity + ["spread"] * spread, options)
 
     def code(self, function: Any, options: dict[str, Any]) -> tuple[bytes, dict[str, bytes]]:
         """Returns a digest of what all items depend on, and digests of its parts by their names for the user."""
@@ -146,7 +150,8 @@ class _Run:
         paths = [os.fspath(path) for path in (shared if isinstance(shared, (list, tuple)) else [shared])]
         env = options.get("env") or []
         named = [] if isinstance(env, dict) else [os.environ.get(name) for name in ([env] if isinstance(env, str) else env)]
-        parts = {f"{path.replace(':', '.')}.{name}": identify(value) for (path, name), value in self.survey.values.items()}
+        parts = {f"{path.replace(':', '.')}.{name}": identify(value)
+                 for (path, name), value in (self.survey.values | self.survey.expected).items()}
         parts |= {"$" + name: identify(value) for name, value in _variables.changed(options).items()}
         parts["$TZ"] = identify(os.environ.get("TZ"))  # the C library reads it for datetime
         parts |= {path: stamps(path) for path in self.survey.mapped}  # a new one lacks what finished calls have written
@@ -159,7 +164,9 @@ class _Run:
     def resume(self, function: Any, identity: list[str], options: dict[str, Any]) -> None:
         from . import _resume, _store
         settings = {package: _resume.identify(sorted(values.items())) for package, values in self.survey.settings.items()}
-        settings |= {"$" + name: _resume.digest(os.fsencode(value)) for name, value in _variables.compared(options).items()}
+        variables, literals = _variables.compared(options), self.survey.literals()
+        settings |= {"$" + name: _resume.digest(os.fsencode(value)) for name, value in variables.items()}
+        settings[_worker.reads.ENVIRONMENT] = _resume.identify(_variables.spelled(variables, [self.survey.names, *literals]))
         self.stamps = _resume.Stamps()
         self.store = _store.Store(identity, *self.code(function, options), settings, self.session.in_place,
                                   same_machine=self.session.local and not options.get("image"))
@@ -176,7 +183,7 @@ class _Run:
             seen[key] += 1
             self.keys.append(key if seen[key] == 1 else key + b"%d" % seen[key])
         del seen
-        if stale := self.store.watch([function, list(self.survey.values.values()), self.survey.literals()], self.stamps.known):
+        if stale := self.store.watch([function, list(self.survey.values.values()), literals], self.stamps.known):
             show("stderr", "warning: files that the function names, or whose directory it names, have changed, "
                            f"but finished items do not run again: {short(stale)}\n"
                            "if it reads them, change the key of resume, or name them in with_\n")

@@ -21,8 +21,11 @@ from typing import Any, Callable, Iterator
 CONTENT = "#"  # the digest of a small file, which a script may write anew before each map
 LIVE = "*"  # a directory or a database. Nothing shows whether calls write to it, so a change during the run counts as theirs.
 # What a call has learned without opening it. Directories and links have no times here: those change all the time.
-EXISTS, LINK, ACCESS, SIZE, METADATA = CHECKS = "?", "@", "!", "+", "="
+# TREE has the stamps of all that is in a directory of a command. It does not count if it changes during a run.
+EXISTS, LINK, ACCESS, SIZE, METADATA, TREE = CHECKS = "?", "@", "!", "+", "=", "/"
 ABSENT = "", LIVE, *CHECKS
+
+ENVIRONMENT = "os.environ"  # stands among the variables for a copy or a listing of them all
 
 # How a call has written a file.
 REPLACED, APPENDED, AT_START = "w", "a", ""
@@ -37,7 +40,7 @@ _MAX_FILES_OF_A_PLACE = 10_000
 _MAX_REPEATED = 100
 _MAX_REMEMBERED_PATHS = 100_000
 _MAX_ABSENT_VARIABLES = 1000
-_MAX_ENTRIES = 10_000  # of a directory that is renamed or removed, and of a glob
+_MAX_ENTRIES = 10_000  # of a directory that is renamed, removed or in a command, and of a glob
 _MAX_COMMAND_LENGTH = 128 << 10  # of one argument
 SQLITE_PAGE_BYTES = 512  # divides the size of every database
 _COMMANDS = {"subprocess.Popen": 1, "os.system": 0, "os.posix_spawn": 1, "os.spawn": 2}  # with the place of the arguments
@@ -63,7 +66,7 @@ _COLLECTIONS = dict, list, set, collections.deque
 
 
 def stamp(path: str | bytes) -> str:
-    """Returns the size and the modification time."""
+    """Returns the size, the modification time and the inode, which tells apart files that swap names."""
     try:
         info = os.stat(path)
     except OSError:
@@ -72,7 +75,7 @@ def stamp(path: str | bytes) -> str:
         return "directory"
     # An open SQLite database has its latest changes in another file. Readers leave an empty one.
     log = stamp(os.path.realpath(os.fsdecode(path)) + "-wal") if info.st_size and not info.st_size % SQLITE_PAGE_BYTES else ""
-    return f"{info.st_size} {info.st_mtime_ns}" + ("" if log.startswith("0 ") else log)
+    return f"{info.st_size} {info.st_mtime_ns} {info.st_ino}" + ("" if log.startswith("0 ") else log)
 
 
 def kind_of(old: str) -> str:
@@ -87,6 +90,8 @@ def _check(path: str, kind: str) -> str:
             return "link " + ascii(os.readlink(path))
     except OSError:
         return ""
+    if kind == TREE:
+        return _digest([(part, stamp(path + part)) for part in _below(os.path.realpath(path), listing)])
     if kind == ACCESS:
         return ascii([os.access(path, mode) for mode in (os.R_OK, os.W_OK, os.X_OK)])
     if kind in (SIZE, METADATA) and stat.S_ISREG(info.st_mode):
@@ -94,17 +99,21 @@ def _check(path: str, kind: str) -> str:
     return stat.filemode(info.st_mode)[0]
 
 
+def _digest(value: object) -> str:
+    return hashlib.sha256(value if isinstance(value, bytes) else ascii(value).encode()).hexdigest()[:32]
+
+
 def listing(path: str) -> list[str]:
     return sorted(name for name in os.listdir(path) if not _UNLISTED.fullmatch(name))
 
 
-def _below(root: str) -> list[str]:
+def _below(root: str, names: Callable[[str], list[str]] = os.listdir) -> list[str]:
     """Returns what to append to a path for itself and for each thing in it, without following links."""
     found = [""]
     for part in found:  # it grows
         if len(found) < _MAX_ENTRIES and _check(root + part, LINK) == "d":
             with contextlib.suppress(OSError):
-                found += [part + os.sep + name for name in os.listdir(root + part)[:_MAX_ENTRIES]]
+                found += [part + os.sep + name for name in names(root + part)[:_MAX_ENTRIES]]
     return found
 
 
@@ -115,11 +124,10 @@ def version(path: str, kind: str) -> str:
     live = kind == LIVE
     try:
         if live and os.path.isdir(path):
-            names = listing(path)
-            return LIVE + (hashlib.sha256(ascii(names).encode()).hexdigest()[:32] if names else "")
+            return LIVE + (_digest(names) if (names := listing(path)) else "")
         if not live and stat.S_ISREG((info := os.stat(path)).st_mode) and info.st_size <= _MAX_HASHED_BYTES:
             with open(path, "rb", 0) as file:
-                return CONTENT + hashlib.sha256(file.read()).hexdigest()[:32]
+                return CONTENT + _digest(file.read())
     except OSError:
         pass
     return kind + stamp(path)
@@ -259,12 +267,13 @@ def _wrap_checks(note: Callable[[str, Any, bool, FrameType], None]) -> None:
 
 
 def _wrap_environment(variables: dict[str, bool]) -> None:
-    """From now on adds each variable that is looked up by its name, with whether it was missing. A copy of them all does not count."""
+    """From now on adds each variable that is looked up by its name, with whether it was missing, and ENVIRONMENT for a listing."""
     cls: Any = type(os.environ)
     get, iterate = cls.__getitem__, cls.__iter__
     listed: dict[object, object] = {}  # the very strings that iteration has yielded
 
     def __iter__(self: Any) -> Iterator[Any]:
+        variables[ENVIRONMENT] = False
         for name in iterate(self):
             if len(name) > 1:  # shorter ones are shared with the code
                 listed[name] = name
@@ -387,10 +396,11 @@ class Watcher:
         """It does not parse the shell's language: a word counts in each directory that a `cd` names."""
         arguments = list(map(os.fsdecode, [command] if isinstance(command, (str, bytes, os.PathLike)) else command))
         text, directories = " ".join(arguments)[:_MAX_COMMAND_LENGTH], [cwd]
-        for target in re.findall(r"""\bcd\s+('[^']*'|"[^"]*"|[^\s;&|)]+)""", text):
-            directories += filter(os.path.isdir, dict.fromkeys(os.path.join(base, target.strip("'\"")) for base in (cwd, directories[-1])))
+        targets = [target.strip("'\"") for target in re.findall(r"""\bcd\s+('[^']*'|"[^"]*"|[^\s;&|)]+)""", text)]
+        for target in targets:
+            directories += filter(os.path.isdir, dict.fromkeys(os.path.join(base, target) for base in (cwd, directories[-1])))
         logs = re.findall(r">>\s*([^\s;&|)]+)", text)
-        for directory, word in itertools.product(directories, _words(arguments)):
+        for directory, word in itertools.product(directories, _words(arguments).difference(targets)):
             parent, pattern = os.path.split(path := os.path.join(directory, word))
             if word in logs and text.count(word) == logs.count(word):
                 self._written.setdefault(self._name(path), APPENDED)
@@ -421,9 +431,11 @@ class Watcher:
             self._observe(name, _REVEALED.get(entry, EXISTS), caller)
 
     def _expose(self, spelled: Any, caller: FrameType) -> None:
-        if (name := self._name(spelled)) and not os.path.isdir(spelled):
-            if self._exposed.setdefault(name, stamp(spelled)):
-                self._observe(name, "", caller)
+        if os.path.isdir(spelled):  # those that hold the project or a temporary directory change all the time
+            if not any(root.startswith(os.path.join(os.path.abspath(spelled), "")) for root in (self._cwd, *self._ignored)):
+                self._observe(self._name(spelled), TREE, caller)
+        elif (name := self._name(spelled)) and self._exposed.setdefault(name, stamp(spelled)):
+            self._observe(name, "", caller)
 
     def _observe(self, name: str, kind: str, caller: FrameType) -> None:
         if not name:
@@ -436,7 +448,8 @@ class Watcher:
                 self._read[key] = kind
             else:
                 if kind == LIVE or self._compare:
-                    self._read[key] = version(path, kind) if kind in CHECKS else self._version(path, kind, info.st_size, info.st_mtime_ns)
+                    state = () if kind == TREE else (info.st_size, info.st_mtime_ns, info.st_ino)
+                    self._read[key] = version(path, kind) if kind in CHECKS and state else self._version(path, kind, *state)
         if self._compare:
             if self._before is None and self.function is not None and kind not in CHECKS:
                 self._before, self._readers = [], self._readers + 1

@@ -14,12 +14,12 @@ from collections import Counter
 from collections.abc import Callable, Iterable
 from typing import Any, TypeVar
 
-from . import _worker
+from . import _objects, _worker
 from ._imports import is_installed
 from ._pickler import spelled_globals
 from ._reads import stamp
 from ._source import nested_code
-from ._state import Survey
+from ._state import Survey, is_own
 
 _MAX_PATH_LENGTH = 4096
 DIGEST_BYTES = 16
@@ -30,7 +30,7 @@ _HEAP_TYPE = 1 << 9  # the flag of classes that are created at run time
 
 def source_files(survey: Survey) -> list[str]:
     """Returns the user's script, and modules from each of the user's directories. The binary finds the other source files from these."""
-    paths = [getattr(module, "__file__", None) for module in (sys.modules["__main__"], *survey.owners.values())]
+    paths = [getattr(module, "__file__", None) for module in (sys.modules["__main__"], *filter(is_own, survey.owners.values()))]
     for entry in sys.path:
         if not is_installed(entry):
             paths += [entry] if os.path.isfile(entry) else []  # an archive
@@ -80,7 +80,7 @@ def _parts(value: Any, pickler: Any) -> Iterable[object]:
     if kind in (types.GetSetDescriptorType, types.MemberDescriptorType):
         return [value.__name__]
     if issubclass(kind, enum.Enum):
-        return [kind, value._name_, value._value_]
+        return [kind, value._name_, value._value_, _objects.attributes(value)]
     built_in = kind is type and not value.__flags__ & _HEAP_TYPE
     if built_in or issubclass(kind, (type, types.FunctionType)) and pickler.reducer_override(value) is NotImplemented:  # it is imported
         return [value.__module__, value.__qualname__]
@@ -89,9 +89,7 @@ def _parts(value: Any, pickler: Any) -> Iterable[object]:
         if "__dataclass_fields__" in members and str(value.__doc__).startswith(value.__name__ + "("):
             del members["__doc__"]  # it is generated from the defaults, with their addresses and set order
         return [value.__qualname__, kind, value.__bases__, members]
-    if _worker.is_dispatcher(value):
-        return list(value.registry.items())
-    if issubclass(kind, types.FunctionType):
+    if issubclass(kind, types.FunctionType) and not _objects.is_dispatcher(value):
         return [value.__qualname__, value.__code__, value.__defaults__, value.__kwdefaults__, value.__closure__, vars(value),
                 _globals(value)]
     if (reduced := pickler.reducer_override(value)) is NotImplemented:

@@ -24,7 +24,7 @@ _ACTION = re.compile(r"(im|safe_)?(p?print|write|save|show|plot|draw|dump|displa
 _MODULES_OF_ACTIONS = re.compile(r"(numpy|pandas|matplotlib\.pyplot|pylab|seaborn|cv2|torch\.nn|sklearn\.(metrics|tree))\.")
 # These travel in other ways, or concern only this process.
 _EXEMPT = re.compile(r"(sys|os|sheaf|multiprocessing|tqdm|numpy\.(seterr|set_printoptions)|pandas\.(options|(re)?set_option)"
-                     r"|sklearn\.set_config|torch\.(set_default_dtype|multiprocessing))\b")
+                     r"|sklearn\.set_config|torch\.(set_default_dtype|multiprocessing)|csv\.field_size_limit|locale\.setlocale)\b")
 _EXEMPT_CALLS = re.compile(r"(asyncio|atexit|bisect|concurrent|decimal\.setcontext|faulthandler|gc|heapq|importlib|logging|pathlib|random"
                            r"|shutil|signal|subprocess|threading|time|traceback|tracemalloc|warnings)\b")
 # What `with` enters may be a setting, unless it is copied or a resource. So is what `as` names, unless it looks like a setting.
@@ -39,6 +39,8 @@ _MAIN, _TOP = "__main__", "<module>"
 # What a call may run: a name, and the module that defines it or else one of these.
 _Callee = tuple[str, str]
 _IMPORTED, _METHOD = "*", "."
+# The origin and the steps of a Statement. A computed key is an Ellipsis.
+_Path = tuple[str, list[tuple[bool, Any]]]
 
 
 class _Block:
@@ -104,9 +106,23 @@ class _Program:
                 for scope in [_METHOD] if node in methods else [_MAIN] if block.module == _MAIN else [block.module, _IMPORTED]:
                     self._callees[scope, getattr(node, "name")] += runs
         own = {module.partition(".")[0] for module in self._origins}
-        found = (_statement(block, target, self._origins[block.module], assigns, node)
-                 for block in self.blocks for node in block.nodes for target, assigns in _targets(node))
-        self.statements = [statement for statement in found if statement and statement.origin.partition(".")[0] not in own]
+        self.statements = [statement for statement in self._find() if statement and statement.origin.partition(".")[0] not in own]
+
+    def _find(self) -> Iterator[Statement | None]:
+        """A variable stands for a part of a package from `rc = plt.rcParams` until it gets another value."""
+        tops: dict[str, dict[str, _Path]] = {module: {name: (full, []) for name, full in origins.items()}
+                                             for module, origins in self._origins.items()}
+        for block in filter(lambda block: block.nodes, self.blocks):
+            scope = tops[block.module] if block.name == _TOP else tops[block.module].copy()
+            for node in block.nodes:
+                for target, assigns in _targets(node):
+                    if not assigns or not isinstance(target, ast.Name):
+                        yield _statement(block, target, scope, assigns, node)
+                    elif target.id not in self._origins[block.module]:
+                        path = _path(node.value, scope) if isinstance(node, (ast.Assign, ast.AnnAssign)) else None
+                        scope.pop(target.id, None)
+                        if path and (True, ...) not in path[1] and target in getattr(node, "targets", [target]):
+                            scope[target.id] = path
 
     def _callee(self, module: str, node: ast.expr) -> _Callee:
         def name(node: ast.expr) -> str:
@@ -198,50 +214,55 @@ def _parse(module: str, file: str, text: str | bytes) -> list[_Block]:
     return blocks
 
 
-def _targets(node: ast.AST) -> Iterator[tuple[ast.expr, bool]]:
-    """Returns what a statement assigns to, with True, and what it calls for its effect, with False."""
-    if isinstance(node, (ast.Assign, ast.AugAssign, ast.AnnAssign)):
-        for target in node.targets if isinstance(node, ast.Assign) else [node.target]:
-            yield from ((part, True) for part in getattr(target, "elts", [target]) if not isinstance(part, ast.Name))
+def _targets(node: Any) -> Iterator[tuple[ast.expr, bool]]:
+    """Returns what a statement calls, with False, and what it assigns to, with True."""
     if isinstance(node, ast.With):
         yield from ((item.context_expr.func, False) for item in node.items if isinstance(item.context_expr, ast.Call))
-    for call in [node.value] if isinstance(node, ast.Expr) and isinstance(node.value, ast.Call) else getattr(node, "decorator_list", []):
+    for call in [node.value] if isinstance(getattr(node, "value", None), ast.Call) else getattr(node, "decorator_list", []):
+        if isinstance(call, ast.Call) and getattr(call.func, "id", "") == "setattr" and len(call.args) == 3:
+            owner, key, _ = call.args
+            named = isinstance(key, ast.Constant) and isinstance(key.value, str)
+            target = ast.Attribute(owner, getattr(key, "value")) if named else ast.Subscript(ast.Attribute(owner, "__dict__"), key)
+            yield ast.copy_location(target, call), True
         while isinstance(call, ast.Call):
             call = call.func
         yield call, False
+    if isinstance(node, ast.arg):
+        yield ast.Name(node.arg), True
+    elif isinstance(node, (ast.Assign, ast.AugAssign, ast.AnnAssign, ast.For, ast.withitem)):
+        for whole in getattr(node, "targets", None) or [getattr(node, "target", None) or getattr(node, "optional_vars")]:
+            yield from ((part, True) for part in getattr(whole, "elts", [whole]) if part)
 
 
 def _may_configure(full: str, target: ast.expr, parent: ast.AST) -> bool:
-    """Judges a call by its full name. That of a decorator has a result, so it must look like a setting."""
+    """Judges a call by its full name. One whose result is used, as that of a decorator is, must look like a setting."""
     name = full.rpartition(".")[2]
     if _EXEMPT_CALLS.match(full):
         return False
     if isinstance(parent, ast.With):
         named = any(item.optional_vars and getattr(item.context_expr, "func", None) is target for item in parent.items)
         return not (_COPIED_CONTEXTS.match(full) or _RESOURCES.match(full) or named and not _SETTING_CONTEXTS.match(full))
-    if _CONFIGURES.match(name) or _EDITS_TABLE.match(full):
-        return True
-    return isinstance(parent, ast.Expr) and not _ACTION.match(name) and not _MODULES_OF_ACTIONS.match(full)
+    if not isinstance(parent, ast.Expr) and (hasattr(parent, "value") or not _EDITS_TABLE.match(full)):
+        return bool(_CONFIGURES.match(name)) and name not in ("update", "switch")
+    return bool(_CONFIGURES.match(name) or _EDITS_TABLE.match(full) or not _ACTION.match(name) and not _MODULES_OF_ACTIONS.match(full))
 
 
-def _statement(block: _Block, target: ast.expr, origins: dict[str, str], assigns: bool, parent: ast.AST) -> Statement | None:
-    node: Any = target
-    copied = assigns
-    steps: list[tuple[bool, Any]] = []
-    while isinstance(node, (ast.Attribute, ast.Subscript)):
-        if isinstance(node, ast.Attribute):
-            steps.insert(0, (False, node.attr))
-        elif isinstance(key := node.slice, ast.Constant):
-            steps.insert(0, (True, key.value))
-        else:  # the key is computed
-            copied = False
-        node = node.value
-    if not isinstance(node, ast.Name) or node.id not in origins:
+def _path(node: ast.expr | None, scope: dict[str, _Path]) -> _Path | None:
+    if not isinstance(node, (ast.Attribute, ast.Subscript)):
+        return scope.get(node.id) if isinstance(node, ast.Name) else None
+    step = (False, node.attr) if isinstance(node, ast.Attribute) else (True, node.slice.value if type(node.slice) is ast.Constant else ...)
+    return (path[0], [*path[1], step]) if (path := _path(node.value, scope)) else None
+
+
+def _statement(block: _Block, target: ast.expr, scope: dict[str, _Path], assigns: bool, parent: ast.AST) -> Statement | None:
+    if not (path := _path(target, scope)):
         return None
-    attributes = [name for item, name in steps if not item]
-    names = [*origins[node.id].split("."), *attributes]
-    if _EXEMPT.match(full := ".".join(names)) or not assigns and not _may_configure(full, target, parent):
+    origin, steps = path
+    full = ".".join([origin, *(name for item, name in steps if not item)])
+    if _EXEMPT.match(full) or not assigns and not _may_configure(full, target, parent):
         return None
-    common = any(hasattr(kind, names[-1]) for kind in (list, set, dict))  # any function may append to something
-    return Statement(block, target.lineno, ast.unparse(target), origins[node.id], steps, copied, set([node.id, *attributes][-1 - common:]),
+    text = ast.unparse(target)
+    common = any(hasattr(kind, full.rpartition(".")[2]) for kind in (list, set, dict))  # any function may append to something
+    return Statement(block, target.lineno, text, origin, steps, assigns and (True, ...) not in steps,
+                     set(re.sub(r"\[.*\]", "", text).split(".")[-1 - common:]),
                      (parent.end_lineno or 0) if isinstance(parent, ast.With) else 0)

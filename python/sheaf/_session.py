@@ -72,13 +72,13 @@ class Session:
         atexit.register(self.close)
         _sessions.add(self)
 
-    def start(self, kind: str, resume: bool = False) -> None:
+    def start(self, kind: str, resume: bool = False, spread: bool = False) -> None:
         """Starts the binary, and returns when it takes requests."""
         options = self._options
         own = (self.local or self._shared) and not options.get("python") and not options.get("conda")
         interpreter = options.pop("interpreter", None) or (sys.executable if own else "python3")
         worker = self.scratch.add_worker(kind=kind, resume=resume, cwd=os.getcwd(), retries=int(options.get("retries") or 0),
-                                         variables=_variables.changed(options))
+                                         spread=spread, variables=_variables.changed(options))
         flags = _agent.flags(options) + ([] if self.local or self._shared else ["-with", os.path.dirname(worker)])
         flags += _variables.hash_seed(options)
         # Ctrl-C is for this process to handle. ssh may need the terminal for a password.

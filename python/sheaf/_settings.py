@@ -4,18 +4,26 @@ from __future__ import annotations
 
 import functools
 import importlib
+import locale
 import pickle
 import sys
 from importlib.machinery import SourceFileLoader
 from typing import Any
 
-MODULES = "decimal", "logging", "numpy", "pandas", "sklearn", "sys", "torch", "warnings"
+MODULES = "csv", "decimal", "locale", "logging", "numpy", "pandas", "sklearn", "sys", "torch", "warnings"
 SCRIPT_HINT = "workers do not run that line: do it in the function too, or at the top of a module that it uses"
 _PRINT_DEFAULTS = dict(edgeitems=3, threshold=1000, floatmode="maxprec", precision=8, suppress=False, linewidth=75, nanstr="nan",
                        infstr="inf", sign="-", formatter=None, legacy=False)  # of numpy
+_CATEGORIES = [name for name in ("LC_COLLATE", "LC_CTYPE", "LC_MESSAGES", "LC_MONETARY", "LC_NUMERIC", "LC_TIME") if hasattr(locale, name)]
+_DEFAULTS = {"csv": 128 << 10, "locale": {**dict.fromkeys(_CATEGORIES, "C"), "LC_CTYPE": locale.setlocale(locale.LC_CTYPE)},
+             "numpy": ({"divide": "warn", "over": "warn", "under": "ignore", "invalid": "warn"}, {})}
 
 
 def read(module: Any) -> Any:
+    if module.__name__ == "csv":
+        return module.field_size_limit()
+    if module.__name__ == "locale":  # the numbers of the categories depend on the system
+        return {name: module.setlocale(getattr(module, name)) for name in _CATEGORIES}
     if module.__name__ == "decimal":
         context = module.getcontext().copy()
         context.clear_flags()
@@ -41,8 +49,22 @@ def read(module: Any) -> Any:
             min((handler.level for handler in handlers), default=module.WARNING), formatter)
 
 
-def write(module: Any, value: Any) -> None:
+def changes(module: Any, settings: Any) -> object:
+    """Returns those settings of a module that are not its defaults, and may affect results."""
     if module.__name__ == "decimal":
+        return repr(settings) != repr(module.Context()) and repr(settings)
+    if module.__name__ == "warnings":
+        return [rule for rule in settings if rule[0] == "error"]
+    return module.__name__ not in ("logging", "sys") and settings != _DEFAULTS.get(module.__name__) and settings
+
+
+def write(module: Any, value: Any) -> None:
+    if module.__name__ == "csv":
+        module.field_size_limit(value)
+    elif module.__name__ == "locale":
+        for name in value.keys() & _CATEGORIES:
+            module.setlocale(getattr(module, name), value[name])
+    elif module.__name__ == "decimal":
         module.setcontext(value)
     elif module.__name__ == "numpy":
         module.seterr(**value[0])

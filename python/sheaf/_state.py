@@ -1,8 +1,8 @@
 """What a call needs of this process besides its pickle: the state of the user's modules, which workers import anew."""
 
 import contextlib
+import enum
 import functools
-import gc
 import glob
 import importlib.util
 import inspect
@@ -15,10 +15,11 @@ import types
 import warnings
 from typing import Any
 
-from . import _identity, _pickler, _script, _settings, _worker
+from . import _identity, _objects, _pickler, _script, _settings, _worker
 from ._imports import is_installed
+from ._objects import path_of
 from ._source import filled, nested_code, shape, source, strings, used_whole, uses
-from ._worker import ASSIGN, COMPARE, DETACH, OUTLINE, SCRIPT, SETTINGS
+from ._worker import ASSIGN, CACHED, COMPARE, DETACH, OUTLINE, SCRIPT, SETTINGS
 
 # A larger variable is most likely a model or a table that the import loads. An Executor pickles the variables for each call.
 _MAX_VARIABLE_BYTES = 4 << 20
@@ -82,11 +83,12 @@ class Survey:
         self._local = local
         self.mapped: set[str] = set()  # the files that calls may write through a numpy.memmap
         self._earlier = {} if earlier is None else earlier  # the random generators of earlier items, by ID
-        self.owners: dict[str, Any] = {}  # the modules, their classes and their functions, by names for pkgutil.resolve_name
+        self.owners: dict[str, Any] = {}  # the modules, and what in them travels by its name, by names for pkgutil.resolve_name
         self.values: dict[tuple[str, str], object] = {}  # the state that travels
+        self.expected: dict[tuple[str, str], object] = {}  # the state that workers only compare with theirs
         self.pieces: set[tuple[str, str]] = set()  # the state that the code may use, whether or not it travels
         self.settings: dict[str, dict[str, object]] = {}  # the values that the user's code has assigned to each package
-        self._names: set[str] = set()  # all that the code mentions
+        self.names: set[str] = set()  # all that the code mentions
         self._entries: set[str] = set()  # the names of the function, and of bound methods
         self.variables: set[str] = set()  # of the environment, that it may read
         self._seeded: set[int] = set()  # the IDs of the generators that it seeds
@@ -166,7 +168,7 @@ class Survey:
             data = self._dump_intact(function, io.BytesIO)
         except Exception as error:
             script = vars(sys.modules["__main__"])
-            for name in sorted(self._names.intersection(script), key=lambda name: (callable(script[name]), name)):
+            for name in sorted(self.names.intersection(script), key=lambda name: (callable(script[name]), name)):
                 try:
                     Survey().dumps(script[name])
                 except Exception as cause:
@@ -183,8 +185,8 @@ class Survey:
 
     def _is_idle(self, generator: object) -> bool:
         """Reports whether it belongs to a model that the code only applies, which draws no numbers."""
-        return (id(generator) in self._of_models and bool(self._names & _APPLIERS) and not any(map(_DRAWERS.search, self._names))
-                and not any(name[0] != "_" and name in self._names for name in dir(generator)))
+        return (id(generator) in self._of_models and bool(self.names & _APPLIERS) and not any(map(_DRAWERS.search, self.names))
+                and not any(name[0] != "_" and name in self.names for name in dir(generator)))
 
     def dump_item(self, item: object) -> bytes:
         self._generators = []
@@ -222,7 +224,7 @@ class Survey:
                 continue
             try:
                 settings = _worker.read(module, SETTINGS)
-                if changes := _changes(module, settings):
+                if changes := _settings.changes(module, settings):
                     self.values[path, SETTINGS] = changes
                     _configured.add(path)
                 if path in _configured:
@@ -230,7 +232,7 @@ class Survey:
             except Exception as error:  # another version may keep them elsewhere
                 _warn(f"workers do not get the settings of {path}: {error!r}\nmake them in the function")
         sources = filter(None, (source(owner) for owner in self.owners.values() if is_own(owner)))
-        if self._open or _ARGV_READERS & self._names.union(*(file.names for file in sources)):
+        if self._open or _ARGV_READERS & self.names.union(*(file.names for file in sources)):
             self.values["sys", "argv"] = [word for word in sys.argv[1:] if not _KERNEL_FILE.search(word)]
         # Subclasses come first, since creating them may change the rest. The names of a class are compared after the assignments.
         return sorted(((*key, *piece) for key, piece in found.items() if piece[1]),
@@ -239,7 +241,7 @@ class Survey:
     def local_classes(self) -> list[type]:
         """Returns the classes that it has met and that workers cannot import."""
         return [seen for seen in self._seen.values()
-                if isinstance(seen, type) and seen.__module__ != "builtins" and not _worker.is_importable(seen)]
+                if isinstance(seen, type) and seen.__module__ != "builtins" and not _objects.is_importable(seen)]
 
     def _dump_script(self) -> list[tuple[set[str], object]]:
         """Returns the entries of _settings.Script. Those without a pickle give a warning, unless the call has the names that come with it.
@@ -260,10 +262,10 @@ class Survey:
                     continue
                 with contextlib.suppress(Exception):
                     data = self._dump_intact(value, _LimitedFile)
-                    self.settings.setdefault(top, {})[statement.text] = value
+                    self.settings.setdefault(top, {})[f"{statement.text} {steps}"] = value
             if data or modules is not None:
                 entry = f"{statement.block.file}:{statement.line}: {statement.text}", statement.origin, steps, data, modules or ()
-                entries[statement.origin, statement.text, modules or ()] = set() if data else statement.names, entry
+                entries[statement.origin, statement.text, ascii(steps), modules or ()] = set() if data else statement.names, entry
         return list(entries.values())
 
     def _called(self) -> set[str]:
@@ -283,7 +285,7 @@ class Survey:
     def _add_subclasses(self, found: dict[tuple[str, str], tuple[int, bytes]]) -> bool:
         """Adds the script's classes that the code may find only through their bases, and reports whether there are new ones."""
         key = "__main__", "__subclasses__"
-        if key[1] not in self._names:
+        if key[1] not in self.names:
             return False
         bases = [seen for seen in self._seen.values() if isinstance(seen, type)
                  and str(seen.__module__).partition(".")[0] not in sys.stdlib_module_names - {"__main__"}]
@@ -301,32 +303,34 @@ class Survey:
     def _all_pieces(self) -> list[tuple[str, str]]:
         for module in filter(is_own, list(sys.modules.values()) if self._open else ()):
             self._add_module(module)
-            self._names.update(name for name in vars(module) if name[0] != "_")
+            self.names.update(name for name in vars(module) if name[0] != "_")
         return [(path, name) for path, owner in self.owners.items() for name in self._pieces(owner)]
 
     def _pieces(self, owner: Any) -> list[str]:
         """Returns names for _worker.read."""
         space, module = vars(owner), isinstance(owner, types.ModuleType)
         if type(owner) is _worker.CACHED_FUNCTION:
-            return ["cached()"]
+            return [CACHED, *(self.names.intersection(_objects.attributes(owner)) if _objects.is_importable(owner) else ())]
         known = space.keys() | file.variables if module and (file := source(owner)) else space  # the script may have deleted some
-        names = [name for name in self._names.intersection(known) if not name.startswith("__")]
+        names = [name for name in self.names.intersection(known) if not name.startswith("__")]
         if not module or self._reflects or self._open or self._is_value(owner.__name__):
             names += [name for name, value in space.items()
                       if name[0] != "_" and not callable(value) and not issubclass(type(value), types.ModuleType)]
         if isinstance(owner, type):
-            names += [name for name, value in space.items() if type(_worker.unwrap(value)) is _worker.FUNCTION and "annotate" not in name]
-            names += ["__subclasses__"] if "__subclasses__" in self._names else []
+            names += [name for name, value in space.items() if type(_objects.unwrap(value)) is _worker.FUNCTION and "annotate" not in name]
+            names += ["__subclasses__"] if "__subclasses__" in self.names else []
             names += ["__dict__"]
-        elif not module:
+        elif type(owner) is _worker.FUNCTION:
             names += [name for name in ("__code__", "__defaults__", "__kwdefaults__") if getattr(owner, name)]
             names += ["__closure__"] if owner.__closure__ and is_own(_module_of(owner)) else []
+        elif not module:
+            names += _objects.attributes(owner).keys() & {"_value_"}
         return list(dict.fromkeys(names))
 
     def _is_value(self, module: str) -> bool:
         """Reports whether the code hands a module on, or gets it as a value, so that any of its variables may be read."""
         names = {module.rpartition(".")[2], *self._aliases.get(module, ())}
-        return bool(names & self._whole) or module in self._held and module not in self._aliases and not names & self._names
+        return bool(names & self._whole) or module in self._held and module not in self._aliases and not names & self.names
 
     def _add_module(self, module: Any) -> None:
         if is_own(module):
@@ -337,32 +341,37 @@ class Survey:
         owner, self._generators, self._arrays = self.owners[path], [], {}
         value = _worker.read(owner, name)
         action = ASSIGN if name in vars(owner) and name != "__dict__" else COMPARE
-        if isinstance(owner, type) and hasattr(type(value), "__get__"):
-            method = _worker.unwrap(value)
+        if name == CACHED and not value:
+            return action, b""
+        if isinstance(owner, type) and hasattr(type(value), "__get__") and not _holds_values(type(value)):
+            method = _objects.unwrap(value)
             if type(method) is not _worker.FUNCTION or _module_of(method) is not sys.modules["__main__"]:
-                return OUTLINE, _worker.dumps(_worker.outline(value, 0)) if type(method) is _worker.FUNCTION else b""
+                self.expected[path, name] = outline = _worker.outline(value, 0)
+                return OUTLINE, _worker.dumps(outline) if type(method) is _worker.FUNCTION else b""
         try:
             data = self._dump_intact(value, _LimitedFile)
         except _TooLarge:
-            if name == "cached()" or (path, name) in self._assigned:  # each worker loads its own
+            if name == CACHED or (path, name) in self._assigned:  # each worker loads its own
                 return action, b""
             _warn(f"{path.replace(':', '.')}.{name} has more than {_MAX_VARIABLE_BYTES >> 20} MiB, so workers use the value that "
                   "their import gives it\nif you have changed it, pass it with functools.partial")
             return action, b""
         except Exception:  # such as a lock or a connection. A private one is most likely created at its first use.
-            private = name[0] == "_" and action == ASSIGN and not _worker.is_contextual(value)
+            private = name[0] == "_" and action == ASSIGN and not _objects.is_contextual(value)
             return OUTLINE, b"" if private else _worker.dumps(_worker.outline(value))
-        if self._unseeded():
+        if self._unseeded() and (name != CACHED or "()" in value):
             _warn(f"{path.replace(':', '.')}.{name} has a random generator, which each worker creates anew: if it is seeded, "
                   f"all yield the same numbers\n{_SEED_HINT}")
         if self._generators:
             return action, b""
-        if action == ASSIGN or name == "__subclasses__":
-            self.values[path, name] = value
+        if name != CACHED:  # any trial call fills a cache
+            (self.values if action == ASSIGN or name == "__subclasses__" else self.expected)[path, name] = value
         return action, data
 
     def _visit(self, value: Any) -> None:
         kind = type(value)
+        if id(kind) not in self._seen and is_own(sys.modules.get(str(kind.__module__))):  # a pickle by name does not hold it
+            self._visit_class(kind)
         if issubclass(kind, types.FunctionType):
             self._visit_function(value)
         elif issubclass(kind, types.MethodType):
@@ -375,10 +384,9 @@ class Survey:
             self._visit_class(value)
         elif kind is _worker.CACHED_FUNCTION:
             self._visit(function := value.__wrapped__)
-            if (type(function) is _worker.FUNCTION and value.cache_info().currsize
-                    and is_own(_module_of(function)) and _worker.is_importable(value) and _has_plain_result(value)):
-                self.owners[f"{value.__module__}:{value.__qualname__}"] = value
-        elif str(kind.__module__).startswith(("random", "numpy.random")) and not _worker.global_generator(value):
+            if type(function) is _worker.FUNCTION and (function.__module__ == "__main__" or is_own(_module_of(function))):
+                self.owners[_objects.cache_path(value)] = value
+        elif str(kind.__module__).startswith(("random", "numpy.random")) and not _objects.global_generator(value):
             self._generators += [value] if any(base.__name__ in _GENERATORS for base in kind.__mro__) else []
         elif str(kind.__module__).startswith("sklearn.") and not kind.__module__.startswith(("sklearn.dummy", "sklearn.impute")):
             self._of_models.update(map(id, getattr(value, "__dict__", {}).values()))
@@ -395,9 +403,9 @@ class Survey:
         if not self._is_new(function):
             return
         if is_own(sys.modules.get(function.__module__)):
-            for suffix in "", ".__func__", ".__wrapped__":  # it may be a class method, or decorated
+            for suffix in "", ".__func__", ".__wrapped__", ".fget", ".fset":  # it may be a class method, decorated, or a property
                 with contextlib.suppress(AttributeError, ValueError):  # it is local
-                    if _worker.resolve(path := f"{function.__module__}:{function.__qualname__}{suffix}") is function:
+                    if _objects.resolve(path := path_of(function) + suffix) is function:
                         self.owners[path] = function
         if is_own(module) or module in (None, sys.modules["__main__"]):
             self._add_module(module)
@@ -416,7 +424,7 @@ class Survey:
                         self._seeded.update(id(scope[name]) for name in seeded if name in scope)
                 if names & {"environ", "getenv"}:
                     self.variables.update(value for value in code.co_consts if isinstance(value, str))
-                self._names |= names
+                self.names |= names
                 self._reflects |= reflects
                 self._open |= bool(names & _IMPORTERS)
                 for name, members in imports:
@@ -443,14 +451,20 @@ class Survey:
     def _visit_class(self, cls: type) -> None:
         for base in cls.__mro__:
             if self._is_new(base) and is_own(sys.modules.get(base.__module__)):
-                if _worker.is_importable(base):
-                    self.owners[f"{base.__module__}:{base.__qualname__}"] = base
-                    for name, member in vars(base).items():
+                if _objects.is_importable(base):
+                    self.owners[path := path_of(base)] = base
+                    members = {**vars(base), **vars(base).get("_member_map_", {})}
+                    for name, member in members.items():
                         if type(member) is functools.singledispatchmethod:
-                            self.owners[f"{base.__module__}:{base.__qualname__}.{name}.register.__self__.dispatcher"] = member.dispatcher
-                for member in map(_worker.unwrap, list(vars(base).values())):
-                    if callable(member):
-                        self._visit(member)
+                            self.owners[f"{path}.{name}.register.__self__.dispatcher"] = member.dispatcher
+                        elif name == "__new__" and type(new := _objects.unwrap(member)) is _worker.FUNCTION and not _module_of(new):
+                            self.owners[f"{path}.{name}"] = new  # namedtuple has generated it
+                    for prefix, space in (path + ".", members), (base.__module__ + ":", vars(sys.modules[base.__module__])):
+                        self.owners.update((prefix + name, held) for name, held in space.copy().items()
+                                           if type(held) is base and _is_reference(held) and self._is_new(held))
+                for member in list(vars(base).values()):
+                    for part in filter(callable, (member.fget, member.fset) if type(member) is property else [_objects.unwrap(member)]):
+                        self._visit(part)
 
 
 def lost_writes(function: object, /, *args: object, **kwargs: object) -> str:
@@ -486,18 +500,15 @@ def _module_of(function: types.FunctionType) -> types.ModuleType | None:
     return sys.modules.get(function.__globals__.get("__name__", ""))
 
 
-def _has_plain_result(cached: object) -> bool:
-    """Reports whether a cache of functools holds the result of a call without arguments, so that asking for it runs nothing."""
-    return any(type(part) is dict and () in part for part in gc.get_referents(cached))
+def _holds_values(kind: type) -> bool:
+    """Reports whether a descriptor is state like any other object, and not code."""
+    return kind in (functools.partial, functools.partialmethod) or is_own(sys.modules.get(kind.__module__))
 
 
-def _changes(module: Any, settings: Any) -> object:
-    """Returns those settings of a module that are not its defaults, and may affect results."""
-    match module.__name__:
-        case "decimal":
-            return repr(settings) != repr(module.Context()) and repr(settings)
-        case "numpy":
-            return settings != ({"divide": "warn", "over": "warn", "under": "ignore", "invalid": "warn"}, {}) and settings
-        case "warnings":
-            return [rule for rule in settings if rule[0] == "error"]
-    return module.__name__ not in ("logging", "sys") and settings
+def _is_reference(value: Any) -> bool:
+    """Reports whether an object has attributes, but its pickle says only where to find it."""
+    try:
+        reduced: Any = _objects.attributes(value) and value.__reduce_ex__(4)
+        return isinstance(reduced, str) or len(reduced) == 2 and (reduced[0] is not type(value) or isinstance(value, enum.Enum))
+    except Exception:
+        return False

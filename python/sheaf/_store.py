@@ -12,7 +12,7 @@ from collections.abc import Container, Iterable
 
 from ._errors import SheafError
 from ._imports import content
-from ._reads import APPENDED, CHECKS, CONTENT, LINK, LIVE, SQLITE_PAGE_BYTES, kind_of, listing, stamp, version
+from ._reads import APPENDED, CHECKS, CONTENT, LINK, LIVE, SQLITE_PAGE_BYTES, TREE, kind_of, listing, stamp, version
 from ._resume import digest, named_files, tree
 from ._worker import Record
 
@@ -73,7 +73,7 @@ class Store:
         self._named: dict[str, dict[str, str]] = {}  # the files of each path that the function names, with their stamps at the start
         self._unseen: set[str] = set()  # those files
         self._of_items: Iterable[str] = ()
-        self._live: dict[str, str] = {}  # the first version in this run of each directory and database that calls have read
+        self._live: dict[tuple[str, str], str] = {}  # by path and kind, the first version in this run of directories and databases
         self._common: set[tuple[str, str | None]] = set()  # the rows of `reads` without a key that this run has committed
         self._local_version = functools.lru_cache(_MAX_WALKED_ENTRIES)(version)
         self._run = time.time_ns()
@@ -223,7 +223,7 @@ class Store:
     def _note_written(self) -> None:
         """What has changed during the run counts as an output."""
         self._forget(root for root, files in self._named.items() if _snapshot(root) != files)
-        self._insert_reads(None, [(path, None) for path, first in self._live.items() if version(path, LIVE) != first])
+        self._insert_reads(None, [(path, None) for (path, kind), first in self._live.items() if version(path, kind) != first])
 
     def get(self, key: bytes) -> Record:
         row = self._db.execute("SELECT payload, stdout, stderr FROM results WHERE rowid = ? AND key = ? AND code = ?",
@@ -281,8 +281,13 @@ class Store:
         own = [row for row in own if not _is_within(row[0], item_paths)]
         common.update(row for row in shared if not _is_within(row[0], self._item_paths))
         common.update((self._absolute(name), None) for name in written)
-        self._leave((os.fsencode(path), LIVE) for path, now in own + shared if now.startswith(LIVE) and path not in self._live)
-        common.update((path, None) for path, now in own + shared if now.startswith(LIVE) and self._live.setdefault(path, now) != now)
+        for path, now in own + shared:
+            if (kind := kind_of(now)) in (LIVE, TREE):
+                if (path, kind) not in self._live:
+                    self._leave([(os.fsencode(path), kind)])
+                    self._forget(self._unseen.intersection(_snapshot(path)) if kind == TREE and self._unseen else ())
+                if self._live.setdefault((path, kind), now) != now:
+                    common.add((path, None))
         outputs = [(path, how) for name, how in outputs if not _is_within(path := self._absolute(name), item_paths)]
         return own, outputs, {path for path in map(self._absolute, made) if not _is_within(path, item_paths)}
 
@@ -324,9 +329,9 @@ class Store:
 
 
 def _state(path: bytes, kind: str) -> bytes | None:
-    """Returns the names in a directory, nothing for a database, which has a mark instead, and else the version."""
+    """Returns the names in a directory, nothing for a TREE or a database, which has a mark instead, and else the version."""
     if kind != LIVE:
-        return version(os.fsdecode(path), kind).encode()
+        return None if kind == TREE else version(os.fsdecode(path), kind).encode()
     try:
         return os.fsencode("/".join(listing(os.fsdecode(path))))
     except OSError:

@@ -7,7 +7,7 @@ import types
 import weakref
 from typing import Any
 
-from . import _worker
+from . import _objects, _worker
 from ._state import Survey
 
 _GONE = object()
@@ -61,5 +61,5 @@ def _overwrites(new: object, old: object) -> bool:
     """Reports whether a copy can replace the old value. The code of modules travels by its name, which may lead to a patch there."""
     if new is old or type(new) in (types.MethodType, types.BuiltinMethodType) and new == old:
         return True
-    code = _worker.unwrap(new)
+    code = _objects.unwrap(new)
     return new is not _GONE and (not callable(code) or getattr(code, "__module__", "") == "__main__")

@@ -8,13 +8,16 @@ A batch is a file of pickles, each after its length. Each attempt at a partition
 
 from __future__ import annotations
 
+import collections
 import dis
 import enum
 import faulthandler
 import functools
+import gc
 import importlib
 import io
 import json
+import operator
 import os
 import pickle
 import struct
@@ -22,7 +25,8 @@ import sys
 import types
 from typing import IO, Any, Callable, Container, Iterator, List, NamedTuple, Tuple
 
-reads, settings = (importlib.import_module(f"{__package__}._{name}" if __package__ else f"sheaf_{name}") for name in ("reads", "settings"))
+objects, reads, settings = (importlib.import_module(f"{__package__}._{name}" if __package__ else f"sheaf_{name}")
+                            for name in ("objects", "reads", "settings"))
 
 LENGTH = struct.Struct("<Q")
 HEADER = struct.Struct("<BQQQBQ")  # the status, and the lengths of the other fields of a Record
@@ -42,6 +46,7 @@ DETACH = 3  # assign, but warn: it shares memory with another piece
 State = List[Tuple[str, str, int, bytes]]  # the owner, the name, one of those, and the pickle
 SETTINGS = "settings()"  # the name of the state of some modules that are not the user's
 SCRIPT = "script()"  # of what the user's code does to packages
+CACHED = "cached()"  # of the results in a cache of functools
 
 # The caller knows the warnings of workers by these.
 STATE_HINT = "if you have changed it, do that in the module or the function, or pass it with functools.partial"
@@ -49,7 +54,7 @@ RETURN_HINT = "changes to variables never come back: return the values"
 VIEW_HINT = "if the function writes to them, create the views in it; if not, use .copy()"
 PATH_HINT = "return a relative path, without resolve() or abspath()"
 
-PLAIN = frozenset([type(None), bool, int, float, str, bytes])
+PLAIN = objects.PLAIN
 EMPTY_CELL = types.CellType() if sys.version_info >= (3, 8) else None
 FUNCTION: Any = types.FunctionType
 CACHED_FUNCTION: Any = type(functools.lru_cache(maxsize=1)(len))
@@ -85,39 +90,6 @@ def dumps(value: object, visit: Callable[[Any], None] | None = None, main_classe
     return file.getvalue()
 
 
-def resolve(name: str) -> Any:
-    import pkgutil
-    return pkgutil.resolve_name(name)
-
-
-def is_importable(value: Any) -> bool:
-    found = sys.modules.get(getattr(value, "__module__", ""))
-    for name in getattr(value, "__qualname__", "").split("."):
-        found = getattr(found, name, None)
-    return found is value and value.__module__ != "__main__"
-
-
-def global_generator(value: object) -> str:
-    """Returns the name of the generator behind functions such as random.random, if it is one."""
-    for module, name in ("random", "_inst"), ("numpy.random.mtrand", "_rand"):
-        if value is getattr(sys.modules.get(module), name, sys):
-            return f"{module}:{name}"
-    return ""
-
-
-def is_dispatcher(value: object) -> bool:
-    """Reports whether functools.singledispatch has made it."""
-    return isinstance(value, types.FunctionType) and value.__globals__ is vars(functools) and "registry" in vars(value)
-
-
-def unwrap(member: Any) -> Any:
-    """Returns the function of a method or a property, and anything else as it is."""
-    for kind, name in (staticmethod, "__func__"), (classmethod, "__func__"), (property, "fget"), (functools.cached_property, "func"):
-        if issubclass(type(member), kind):
-            return getattr(member, name)
-    return member
-
-
 def read(owner: Any, name: str) -> Any:
     """Returns a piece of the state of a module, a class or a function."""
     if name == "__subclasses__":
@@ -130,27 +102,22 @@ def read(owner: Any, name: str) -> Any:
         return [outline(cell.cell_contents) for cell in owner.__closure__ if cell != EMPTY_CELL]
     if name in ("__defaults__", "__kwdefaults__"):
         return getattr(owner, name)
-    if name == "cached()":
-        return owner()
+    if name == CACHED:
+        return objects.cached_results(owner)
     if name == SETTINGS:
         return settings.read(owner)
-    return dict(owner.registry) if name == "registry" and is_dispatcher(owner) else vars(owner).get(name, "\0deleted")
+    return dict(owner.registry) if name == "registry" and objects.is_dispatcher(owner) else vars(owner).get(name, "\0deleted")
 
 
 def write(owner: Any, name: str, value: Any) -> None:
     if name == SETTINGS:
         settings.write(owner, value)
-    elif name == "registry" and is_dispatcher(owner):
+    elif name == "registry" and objects.is_dispatcher(owner):
         for kind, function in value.items():
             if outline(owner.registry.get(kind)) != outline(function) or getattr(function, "__module__", "") == "__main__":
                 owner.register(kind, function)
     else:
         setattr(owner, name, value)
-
-
-def is_contextual(value: object) -> bool:
-    """Reports whether it is a ContextVar or a threading.local."""
-    return any(base.__module__ in ("_contextvars", "_thread") and base.__name__ in ("ContextVar", "_local") for base in type(value).__mro__)
 
 
 def can_pickle(value: object) -> bool:
@@ -162,7 +129,7 @@ def can_pickle(value: object) -> bool:
 
 def outline(value: Any, depth: int = 2) -> object:
     """Describes what has no pickle to compare: a function by its origin, and an object by its class and its public contents."""
-    value = unwrap(value)
+    value = objects.unwrap(value)
     kind = type(value)
     if kind in PLAIN:
         return value
@@ -170,7 +137,7 @@ def outline(value: Any, depth: int = 2) -> object:
         return os.path.basename(value.__code__.co_filename), value.__code__.co_name
     if not depth or issubclass(kind, (type, types.ModuleType, io.IOBase)):
         return kind.__name__
-    if is_contextual(value):  # without connections and the like, which each thread creates at their first use
+    if objects.is_contextual(value):  # without connections and the like, which each thread creates at their first use
         held = vars(value) if hasattr(value, "__dict__") else {"": value.get(None)}
         return outline({key: member for key, member in held.items() if member is not None and can_pickle(member)}, depth + 1)
     if issubclass(kind, (list, tuple)):
@@ -197,8 +164,9 @@ def pickler() -> Any:
         base.__init__(error, *args)
         return error
 
-    def register(dispatcher: Any, registry: dict[type, Any]) -> None:
-        for kind, function in registry.items():
+    def register(dispatcher: Any, state: Any) -> None:
+        vars(dispatcher).update(state[1])
+        for kind, function in state[0].items():
             dispatcher.register(kind, function)
 
     def create_once(create: Any, *args: Any) -> Any:
@@ -211,18 +179,17 @@ def pickler() -> Any:
         return pkgutil.resolve_name, (name,)
 
     def fill_enum(cls: Any, state: Any) -> None:
-        fill, rest, attributes = state
+        fill, rest, held = state
         fill(cls, rest)
         for name, member in cls.__members__.items():
-            vars(member).update(attributes[name])
+            vars(member).update(held[name])
 
     def whole_enum(members: Any, create: Any, args: Any, state: Any, *rest: Any) -> Any:
         """cloudpickle leaves out aliases, combined flags and the attributes of members."""
         args = *args[:3], {name: member._value_ for name, member in members.items()}, *args[4:]
         state = {name: value for name, value in state[0].items() if name not in members}, state[1]
-        attributes = {name: {key: value for key, value in vars(member).items() if not key[0] == key[-1] == "_"}
-                      for name, member in members.items()}
-        return create_once, (create, *args), (rest[-1], state, attributes), None, None, fill_enum
+        held = {name: objects.attributes(member) for name, member in members.items()}
+        return create_once, (create, *args), (rest[-1], state, held), None, None, fill_enum
 
     class Pickler(cloudpickle.CloudPickler):  # type: ignore[misc]
         def __init__(self, file: IO[bytes], visit: Callable[[Any], None] | None = None, main_classes: Container[str] = ()) -> None:
@@ -239,26 +206,33 @@ def pickler() -> Any:
                     return by_name("__main__:" + obj.__qualname__)
                 if issubclass(kind, enum.EnumMeta) and (reduced := super().reducer_override(obj)) is not NotImplemented:
                     return whole_enum(obj.__members__, *reduced)
-                if vars(obj).get("__orig_bases__") == (NamedTuple,) and not is_importable(obj):  # cloudpickle 2.2.0 takes that for its base
+                if vars(obj).get("__orig_bases__") == (NamedTuple,) and not objects.is_importable(obj):
+                    # cloudpickle 2.2.0 takes that for its base.
                     create, args, *rest = super().reducer_override(obj)
                     return (create, tuple(obj.__bases__ if i == 2 else arg for i, arg in enumerate(args)), *rest)
                 if obj.__module__ == "__main__" and any(base.__module__ != "builtins" for base in obj.__bases__):
                     create, args, *rest = super().reducer_override(obj)
                     return (create_once, (create, *args), *rest)
-            elif kind is FUNCTION and is_dispatcher(obj) and not is_importable(obj):
-                return functools.singledispatch, (obj.__wrapped__,), dict(obj.registry), None, None, register
-            elif kind is CACHED_FUNCTION and not is_importable(obj):
-                return cache, (obj.__wrapped__, obj.cache_parameters())
+            elif kind is FUNCTION and objects.is_dispatcher(obj) and not objects.is_importable(obj):
+                return functools.singledispatch, (obj.__wrapped__,), (dict(obj.registry), objects.attributes(obj)), None, None, register
+            elif kind is CACHED_FUNCTION and not objects.is_importable(obj):
+                return cache, (obj.__wrapped__, obj.cache_parameters()), objects.attributes(obj)
             elif kind.__module__ == "dataclasses" and (names := [k for k, v in vars(sys.modules["dataclasses"]).items() if v is obj]):
                 return by_name("dataclasses:" + names[0])  # a marker such as MISSING
             elif obj is sys.stdout or obj is sys.stderr:
                 return by_name("sys:stdout" if obj is sys.stdout else "sys:stderr")
             elif kind is type(len) and obj.__module__ == os.name and obj.__name__ in reads.WRAPPED:
                 return by_name("os:" + obj.__name__)
+            elif issubclass(kind, (collections.defaultdict, collections.Counter)) and getattr(obj, "__dict__", None):
+                if not isinstance(kind.__reduce__, FUNCTION) or kind.__reduce__.__module__ == "collections":  # it omits the attributes
+                    create, args, *rest = obj.__reduce__()
+                    return (create, args, vars(obj), *rest[1:])
+            elif issubclass(kind, enum.Enum) and type(obj._value_) not in PLAIN and obj._name_ in kind._member_map_:
+                return operator.getitem, (kind, obj._name_)  # its value may have changed
             elif kind is functools.cached_property:  # without its lock
                 return kind, (obj.func,), {"attrname": obj.attrname}
-            elif kind.__name__ in ("Random", "RandomState") and global_generator(obj):  # each worker has seeded its own
-                return by_name(global_generator(obj))
+            elif kind.__name__ in ("Random", "RandomState") and objects.global_generator(obj):  # each worker has seeded its own
+                return by_name(objects.global_generator(obj))
             elif issubclass(kind, BaseException) and isinstance(kind.__init__, types.FunctionType) and kind not in self.dispatch_table:
                 base: Any = next(base for base in kind.__mro__ if base.__module__ == "builtins")
                 if kind.__reduce__ is base.__reduce__ and kind.__reduce_ex__ is base.__reduce_ex__:
@@ -269,23 +243,6 @@ def pickler() -> Any:
             return super().reducer_override(obj)
 
     return Pickler
-
-
-def is_computed(owner: Any, name: str) -> bool:
-    """Reports whether the source of a module or class gives a variable anything but one literal or one definition."""
-    import ast
-    import inspect
-    import textwrap
-    try:
-        body: Any = ast.parse(textwrap.dedent(inspect.getsource(owner))).body
-        use, = (part for part in (body[0].body if isinstance(owner, type) else body)
-                if getattr(part, "name", None) == name or not hasattr(part, "name")
-                and any(isinstance(node, ast.Name) and node.id == name and isinstance(node.ctx, ast.Store) for node in ast.walk(part)))
-        if not hasattr(use, "name"):
-            ast.literal_eval(use.value)
-    except (OSError, SyntaxError, TypeError, ValueError, AttributeError):
-        return True
-    return False
 
 
 class Tap(io.RawIOBase):
@@ -331,6 +288,7 @@ class Worker:
             os.register_at_fork(after_in_child=lambda: self.hold(False))
         self.variables: dict[tuple[str, str], bytes] = {}  # the caller's last values
         self.assigned: set[tuple[str, str]] = set()
+        self.caches: dict[Any, tuple[int, dict[str, object]]] = {}  # the caller's results that are yet to be compared
         self.classes: list[type] = []  # their bases do not keep them alive
         self.roots = [] if self.task["local"] else project_roots(self.cwd, self.task["cwd"])
         self.fatal: Record | None = None
@@ -372,9 +330,9 @@ class Worker:
 
     def load_with(self, state: State, load: Callable[[], Any]) -> Any:
         """Settings come after the imports, as in most scripts: those may fail if warnings are errors."""
-        self.assign([piece for piece in state if piece[1] not in (SETTINGS, SCRIPT)])
+        self.assign([piece for piece in state if piece[1] not in (SETTINGS, SCRIPT, CACHED)])
         loaded = load()
-        self.assign([piece for piece in state if piece[1] in (SETTINGS, SCRIPT)])
+        self.assign([piece for piece in state if piece[1] in (SETTINGS, SCRIPT, CACHED)])
         return loaded
 
     def assign(self, state: State) -> None:
@@ -392,7 +350,10 @@ class Worker:
                 self.classes += pickle.loads(data)
                 continue
             try:
-                owner = resolve(path)
+                if name == CACHED:
+                    self.expect(path, action, data)
+                    continue
+                owner = objects.resolve(path)
             except Exception:  # the call will fail if it does need the module
                 continue
             try:
@@ -401,7 +362,7 @@ class Worker:
                         continue
                     if action in (COMPARE, OUTLINE):
                         raise ValueError("it cannot be sent")
-                    if not self.task["local"] and name in vars(owner) and not is_dispatcher(owner) and is_computed(owner, name):
+                    if not self.task["local"] and name in vars(owner) and objects.is_computed(owner, name):
                         raise ValueError("it is not sent, since it may depend on the machine")
                 write(owner, name, pickle.loads(data))
                 self.assigned.add((path, name))
@@ -409,19 +370,41 @@ class Worker:
                     sys.stderr.write(f"warning: the copy of {path.replace(':', '.')}.{name} no longer shares memory with other variables\n"
                                      f"{VIEW_HINT}\n")
             except Exception as error:
-                label = f"{path.replace(':', '.')}.{name}".replace(".cached()", "()").replace(".register.__self__.dispatcher", "")
-                text = f"warning: {label} does not have the caller's value, but that of a new import: {error}\n{STATE_HINT}\n"
-                sys.stderr.write(text if warned.setdefault((name, data, id(vars(owner).get(name, owner))), path) == path else "")
+                if warned.setdefault((name, data, id(vars(owner).get(name, owner))), path) == path:
+                    warn_of_state(f"{path}.{name}", error)
+
+    def expect(self, path: str, action: int, data: bytes) -> None:
+        """Notes the caller's results of a cached function. That may have no name here, like the functions of the script."""
+        module = objects.resolve(path.partition(":")[0])
+        found = [cached for cached in gc.get_objects() if type(cached) is CACHED_FUNCTION and hasattr(cached, "__wrapped__")
+                 and objects.cache_path(cached) == path]
+        for cached in found if len(found) == 1 or "<locals>" not in path else ():  # nothing tells those of a factory apart
+            self.caches[cached] = action, (theirs := dict(pickle.loads(data)))
+            if "()" in theirs and module.__name__ != "__main__":  # before calls can alter it
+                cached()
+        self.compare_caches()
+
+    def compare_caches(self) -> None:
+        """Compares only what this process has computed too, since any other call might take long or do harm."""
+        for cached, (action, theirs) in self.caches.items():
+            for call, ours in objects.cached_results(cached).items() if theirs else ():
+                if call in theirs and not self.equal(outline(ours, 1) if action == OUTLINE else ours, theirs.pop(call)):
+                    warn_of_state(objects.path_of(cached) + call, "it cannot be sent")
+                    theirs.clear()
 
     def has(self, owner: Any, name: str, action: int, data: bytes) -> bool:
-        """Reports whether a piece of state equals the caller's, apart from the order of sets and the place of the project."""
         theirs = pickle.loads(data)  # first, since that creates the script's classes, which may register themselves
         self.classes += theirs if name == "__subclasses__" else []
         try:
             ours = outline(read(owner, name)) if action == OUTLINE else read(owner, name)
-            if (pickled := dumps(ours)) == data:
-                return True
-            return portable(pickle.loads(pickled), self.roots) == portable(pickle.loads(dumps(theirs)), self.roots)
+            return dumps(ours) == data or self.equal(ours, theirs)
+        except Exception:
+            return False
+
+    def equal(self, *values: object) -> bool:
+        """It disregards the order of sets and the place of the project."""
+        try:
+            return len({portable(pickle.loads(dumps(value)), self.roots) for value in values}) == 1
         except Exception:
             return False
 
@@ -466,7 +449,7 @@ class Worker:
             value = item if isinstance(item, str) else pickle.loads(item)
             if self.task["resume"]:
                 self.watcher.value, self.watcher.function = value, self.function
-            value = self.function(value)
+            value = self.function(*value) if self.task["spread"] else self.function(value)
         except BaseException as error:
             if os.getpid() != self.pid:  # a child of os.fork must not go on with the batch
                 if isinstance(error, SystemExit) and (error.code is None or isinstance(error.code, int)):
@@ -525,11 +508,17 @@ class Worker:
                     Record(IMPORTED, reported).write(results)
                 record.write(results)
             self.hold(False)
+        self.compare_caches()
         if ("__main__", SCRIPT) in self.variables:
             settings.script().apply(after_calls=True)
         for variable, value, size in self.collectors:
             if len(value) > size:  # the caller shows it once
                 print(f"warning: the function adds to {variable}, but only to the worker's copy\n{RETURN_HINT}", file=sys.stderr)
+
+
+def warn_of_state(path: str, reason: object) -> None:
+    label = path.removeprefix("__main__:").replace(":", ".", 1).replace(".register.__self__.dispatcher", "")
+    sys.stderr.write(f"warning: {label} does not have the caller's value, but that of a new import: {reason}\n{STATE_HINT}\n")
 
 
 def collectors(function: Any) -> list[tuple[str, Any, int]]:

@@ -180,3 +180,11 @@ def test_missing_binary(monkeypatch):
     monkeypatch.setattr(shutil, "which", lambda *args, **kwargs: None)  # a wheel's is found without PATH
     with pytest.raises(sheaf.SheafError, match="install the wheel"):
         sheaf.map(str, [1])
+
+
+def test_several_iterables():
+    eight, failure = sheaf.map(pow, [2, 0, 7], iter([3, -1]), errors="return")
+    assert (eight, failure.item) == (8, (0, -1))
+    assert [list(sheaf.map(lambda *args: len(args), *items, resume="v1")) for items in ([[1], [2]], [[(1, 2)]])] == [[2], [1]]
+    with pytest.raises(TypeError, match=r"list\(files\)"):
+        sheaf.map(pow, sheaf.files("*"), [1])

@@ -204,3 +204,40 @@ def test_changed_code_is_named(capsys):
         write("table.txt", content)
         list(sheaf.map(operator.neg, [1], resume="v1", with_="table.txt"))
     assert "every item runs again: ['table.txt']" in capsys.readouterr().err
+
+
+def test_directory_of_a_command(capsys):
+    def work(item):
+        return subprocess.getoutput(f"grep -rh . logs/{item} | sort; cp logs/{item}/1 out; mktemp -p out >/dev/null"), os.urandom(8)
+
+    for name in "logs/a/1", "logs/a/deep/2", "logs/b/1", "logs/c/1", "out/1":
+        write(name, "1")
+    run = resumer(work, "abc")
+    assert (run()[1], run()[1]) == ("abc", "")
+    for name in "logs/a/deep/2", "logs/b/new", "out/summary":
+        write(name, "22")
+    assert (run(), run()[1]) == ((["1\n22", "1\n22", "1"], "ab"), "")
+    assert "warning" not in capsys.readouterr().err
+
+
+def test_copies_of_the_environment():
+    write("main.py", """
+        import os, sheaf
+        def work(_):
+            return dict(os.environ)["RATE"] + "".join(v for k, v in os.environ.items() if k.startswith("APP_")), os.urandom(8).hex()
+        print(*list(sheaf.map(work, [0], resume="v1"))[0])
+        """)
+    runs = [subprocess.check_output([sys.executable, "main.py"], env=os.environ | env, text=True).split()
+            for env in ({"RATE": "1"}, {"RATE": "1", "OTHER": "1"}, {"RATE": "2"}, {"RATE": "2", "APP_K": "3"})]
+    assert runs[0] == runs[1] and [value for value, _ in runs] == ["1", "1", "2", "23"]
+
+
+def test_files_that_swap_names():
+    for name in "ab":
+        write(name, name)
+        os.utime(name, (5, 5))
+    run = resumer(lambda name: (Path(name).read_text(), os.urandom(8)), "ab")
+    run()
+    for old, new in "ac", "ba", "cb":
+        os.rename(old, new)
+    assert run()[0] == ["b", "a"]

@@ -137,3 +137,33 @@ def test_cached_function_with_defaults():
     stdout, stderr = start_script("import conf, sheaf; conf.settings()['scale'] = 5; conf.other('a'); list(sheaf.map(conf.work, [1]))"
                                   ).communicate()
     assert (stdout, re.findall(r"warning: (\S+) does not have", stderr)) == ("a\n", ["conf.settings()"])
+
+
+def test_other_spellings():
+    assert run("""\
+        import pkg
+        def other(table): table["never"] = 1; table.tweak()
+        old = pkg.set_a()
+        setattr(pkg, "LIMIT", 2)
+        for name in ["LIMIT"]: setattr(pkg, name, 2)
+        table, configure = pkg.params, None
+        table = pkg.params
+        table["k"] = 3
+        configure = pkg.set_b
+        configure()
+        size = pkg.params.get("k")
+        table = []
+        table.append(other)
+        print(*sheaf.map(lambda x: (pkg.LIMIT, pkg.params), [0]))
+        """) == ("(2, {'k': 3})\n", ["main.py:11: configure", "main.py:4: pkg.set_a", "main.py:6: pkg.__dict__[name]"])
+
+
+def test_locale_and_csv():
+    assert run("""\
+        import csv, locale
+        def work(x): return csv.field_size_limit(), locale.setlocale(locale.LC_NUMERIC)
+        for limit, name in (5, "C"), (5, "C.UTF-8"), (6, "C.UTF-8"):
+            old = csv.field_size_limit(limit)
+            locale.setlocale(locale.LC_ALL, name)
+            print(*next(sheaf.map(work, [0], resume="v1")))
+        """) == ("5 C\n5 C.UTF-8\n6 C.UTF-8\n", [])

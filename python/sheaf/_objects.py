@@ -1,0 +1,105 @@
+"""Where objects are found, and what they hold. A worker has a copy of this module, which therefore needs only the standard library."""
+
+from __future__ import annotations
+
+import functools
+import gc
+import itertools
+import sys
+import types
+from typing import Any
+
+PLAIN = frozenset([type(None), bool, int, float, str, bytes])
+_OF_FUNCTOOLS = "cache_parameters", "register", "dispatch", "registry", "_clear_cache"
+_MAX_CACHED = 1000  # the entries of a cache that are compared
+
+
+def resolve(name: str) -> Any:
+    import pkgutil
+    return pkgutil.resolve_name(name)
+
+
+def path_of(value: object) -> str:
+    """Returns the name of a function or a class for resolve."""
+    return f"{getattr(value, '__module__', '')}:{getattr(value, '__qualname__', '')}"
+
+
+def is_importable(value: Any) -> bool:
+    found = sys.modules.get(getattr(value, "__module__", ""))
+    for name in getattr(value, "__qualname__", "").split("."):
+        found = getattr(found, name, None)
+    return found is value and value.__module__ != "__main__"
+
+
+def global_generator(value: object) -> str:
+    """Returns the name of the generator behind functions such as random.random, if it is one."""
+    for module, name in ("random", "_inst"), ("numpy.random.mtrand", "_rand"):
+        if value is getattr(sys.modules.get(module), name, sys):
+            return f"{module}:{name}"
+    return ""
+
+
+def is_dispatcher(value: object) -> bool:
+    """Reports whether functools.singledispatch has made it."""
+    return isinstance(value, types.FunctionType) and value.__globals__ is vars(functools) and "registry" in vars(value)
+
+
+def unwrap(member: Any) -> Any:
+    """Returns the function of a method or a property, and anything else as it is."""
+    for kind, name in (staticmethod, "__func__"), (classmethod, "__func__"), (property, "fget"), (functools.cached_property, "func"):
+        if issubclass(type(member), kind):
+            return getattr(member, name)
+    return member
+
+
+def cache_path(cached: Any) -> str:
+    """Returns the name of a cached function or, if workers cannot import it, that of its code with the line."""
+    code = getattr(cached.__wrapped__, "__code__", None)
+    return path_of(cached) if is_importable(cached) or not code else f"{path_of(cached.__wrapped__)}@{code.co_firstlineno}"
+
+
+def cached_results(cached: Any) -> dict[str, object]:
+    """Returns the results that can be altered, and that of a call without arguments, by the text of the arguments. It calls nothing."""
+    parts = gc.get_referents(cached)  # with a maxsize, the key and the result of each entry come before the table
+    table = next(part for part in reversed(parts) if type(part) is dict and part is not vars(cached))
+    entries = list(itertools.islice(table.items(), _MAX_CACHED))
+    if entries and cached.cache_parameters()["maxsize"]:
+        link = type(entries[0][1])
+        entries = [entry[:2] for entry in zip(parts, parts[1:], parts[2:3 * _MAX_CACHED + 2]) if entry[2] is link]
+    calls = ((key if type(key) is tuple else [key], result) for key, result in entries if type(result) not in PLAIN or key == ())
+    try:
+        texts = {f"({', '.join(repr(part) for part in key if type(part) is not object)})": result for key, result in calls}
+    except Exception:  # of a __repr__
+        return {}
+    return {text: result for text, result in texts.items() if " at 0x" not in text}
+
+
+def attributes(value: object) -> dict[str, object]:
+    """Returns the user's attributes of a member of an Enum, a singleton or a wrapper of functools, which its pickle lacks."""
+    given = _OF_FUNCTOOLS if hasattr(value, "__wrapped__") else ()
+    return {key: held for key, held in vars(value).items()
+            if key not in given and not key[0] == key[-1] == "_" or key == "_value_" and type(held) not in PLAIN}
+
+
+def is_contextual(value: object) -> bool:
+    """Reports whether it is a ContextVar or a threading.local."""
+    return any(base.__module__ in ("_contextvars", "_thread") and base.__name__ in ("ContextVar", "_local") for base in type(value).__mro__)
+
+
+def is_computed(owner: Any, name: str) -> bool:
+    """Reports whether the source of a module or class gives a variable anything but one literal or one definition."""
+    import ast
+    import inspect
+    import textwrap
+    if name == "registry" and is_dispatcher(owner):
+        return False
+    try:
+        body: Any = ast.parse(textwrap.dedent(inspect.getsource(owner))).body
+        use, = (part for part in (body[0].body if isinstance(owner, type) else body)
+                if getattr(part, "name", None) == name or not hasattr(part, "name")
+                and any(isinstance(node, ast.Name) and node.id == name and isinstance(node.ctx, ast.Store) for node in ast.walk(part)))
+        if not hasattr(use, "name"):
+            ast.literal_eval(use.value)
+    except (OSError, SyntaxError, TypeError, ValueError, AttributeError):
+        return True
+    return False
