@@ -87,7 +87,8 @@ func TestHintUnseen(t *testing.T) {
 }
 
 func TestHintParent(t *testing.T) {
-	dir := treetest.Write(t, map[string]string{"a.py": `read("../conf/x.ini")`, "b.R": `file.path("..", "conf")`, "c.py": `print("wait.../")`})
+	dir := treetest.Write(t, map[string]string{"a.py": `read("../conf/x.ini")`, "b.R": `file.path("..", "conf")`,
+		"c.py": `print("wait.../")`})
 	for script, want := range map[string]bool{"tool a.py": true, "tool b.R": true, "cat ../x": true, "tool c.py {1..3}": false} {
 		var stderr strings.Builder
 		b, job := &Builder{UI: &output.UI{Stderr: &stderr}}, shellJob(dir, "a", script)

@@ -34,7 +34,8 @@ var defaultLimits = limits{age: 30 * 24 * time.Hour, count: 1000, bytes: 10 << 3
 func (d *Dir) prune(now time.Time, limit limits) {
 	runs := filepath.Dir(d.Path)
 	marker := filepath.Join(runs, prunedFile)
-	if info, err := os.Stat(marker); err == nil && now.Sub(info.ModTime()).Abs() < pruneInterval && userfile.TreeSize(d.Path) <= smallBytes {
+	if info, err := os.Stat(marker); err == nil && now.Sub(info.ModTime()).Abs() < pruneInterval &&
+		userfile.TreeSize(d.Path) <= smallBytes {
 		return
 	}
 	_ = os.WriteFile(marker, []byte("\n"), 0o600)

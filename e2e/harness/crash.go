@@ -37,7 +37,8 @@ func buildWithCrashLog(out, pkg string) (check func() error, err error) {
 		return nil, fmt.Errorf("find %s: %w", pkg, err)
 	}
 	log, source, overlay := out+".crashes", out+".go", out+".json"
-	files, _ := json.Marshal(map[string]map[string]string{"Replace": {filepath.Join(strings.TrimSpace(string(dir)), "crash_log.go"): source}})
+	added := filepath.Join(strings.TrimSpace(string(dir)), "crash_log.go")
+	files, _ := json.Marshal(map[string]map[string]string{"Replace": {added: source}})
 	check = func() error {
 		crashes, err := os.ReadFile(log)
 		if len(crashes) > 0 {

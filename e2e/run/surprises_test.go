@@ -33,7 +33,8 @@ func TestNoSilentSurprises(t *testing.T) {
 			tail -qn1 o/kept-*/results.csv`, "mine\n2,succeeded,0,2\n"},
 		{"hidden path", `for c in 'md5sum {out} >{out}.md5' 'cd {out//} && md5sum {out/} >{out/}.md5'; do
 			agent run 'in/sub/*' -o o -- "cp {} {out}; $c" 2>&1 | grep -c temporary; done; cd o; md5sum -c *.md5`, "1\n0\nz.txt: OK\n"},
-		{"hidden path in archives", `r() { agent run 'in/sub/*' -o o -- "mkdir {out}.d; seq 30000 >{out}.d/n; $1" 2>&1 | grep -c temporary; }
+		{"hidden path in archives",
+			`r() { agent run 'in/sub/*' -o o -- "mkdir {out}.d; seq 30000 >{out}.d/n; $1" 2>&1 | grep -c temporary; }
 			r 'touch {out}.d/{1..20}.x; d={out}.d; tar cf {out}.tar $d'; for c in z j J; do r "d={out}.d; tar c${c}f {out}.t \$d"; done
 			r 'zip -qr {out}.zip {out}.d'; r 'tar c {out}.d | base64 >{out}'; r '(seq 30000; echo {out}) >{out}'
 			r ': 7z a -spf {out}.7z {out}.d'; r ': 7z a {out}.7z {out}.d'

@@ -30,7 +30,8 @@ func HasCodeExt(name string) bool { return slices.Contains(codeExts, ext(name)) 
 
 // IsScript reports whether a file is a script or a makefile.
 func IsScript(name, text string) bool {
-	return slices.Contains(scriptExts, ext(name)) || ext(name) == "" && (strings.HasPrefix(text, "#!") || strings.HasSuffix(name, "akefile"))
+	return slices.Contains(scriptExts, ext(name)) ||
+		ext(name) == "" && (strings.HasPrefix(text, "#!") || strings.HasSuffix(name, "akefile"))
 }
 
 // IsShell reports whether a file is a script for a POSIX shell.

@@ -50,8 +50,8 @@ func TestImports(t *testing.T) {
 
 func TestImportFiles(t *testing.T) {
 	for text, want := range map[string]string{
-		"import a.b": "lib/a.py lib/a/b.py", "from a import*": "lib/a.py", "from .. import(a)": "src/a.py", "from .a import *": "src/p/a.py",
-		"ls # import a": "lib/a.py",
+		"import a.b": "lib/a.py lib/a/b.py", "from a import*": "lib/a.py", "from .. import(a)": "src/a.py",
+		"from .a import *": "src/p/a.py", "ls # import a": "lib/a.py",
 	} {
 		var got []string
 		for _, i := range MentionedImports(text) {

@@ -59,7 +59,7 @@ func FollowRename(dir, index string) {
 	note := filepath.Join(index, fmt.Sprint(userfile.Inode(info)))
 	data, _ := os.ReadFile(note)
 	if oldDir, oldCwd, ok := strings.Cut(string(data), "\x00"); ok && oldDir != dir {
-		if old, err := os.Stat(oldCwd); err != nil || userfile.Inode(old) != userfile.Inode(info) { // otherwise it is on another file system
+		if old, err := os.Stat(oldCwd); err != nil || userfile.Inode(old) != userfile.Inode(info) { // else it is on another file system
 			_ = os.Link(filepath.Join(oldDir, historyFile), filepath.Join(dir, historyFile))
 		}
 	}
