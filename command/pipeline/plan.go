@@ -89,6 +89,7 @@ func (p *Pipeline) diff(ctx context.Context, job sheaf.Job, r *jobPlan) error {
 		}
 		return nil
 	})
+	p.UI.WarnEscaped(total.Warnings...)
 	if r.Partitions = total.Partitions; err != nil || r.Run > 0 {
 		return err
 	}

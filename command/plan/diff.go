@@ -33,6 +33,7 @@ func (p *Planner) Diff(ctx context.Context, job *sheaf.Job) error {
 	if err != nil {
 		return previewError(err)
 	}
+	p.UI.WarnEscaped(total.Warnings...)
 	r.Partitions = total.Partitions
 	if ok, err := p.UI.Encode(r, job.Name); ok {
 		return err

@@ -74,7 +74,7 @@ func (c *collector) add(e *sheaf.Entry) error {
 	}
 	if matched, nfc := c.matcher.match(e.Path); matched {
 		c.match(e, nfc)
-	} else if (e.Kind == sheaf.EntryDirLink || e.Kind == sheaf.EntryEscape) && c.rule.Descend(e.Path) {
+	} else if isUnfollowedLink(e.Kind) && c.rule.Descend(e.Path) {
 		c.diag.recordSkippedLink(e)
 	}
 	if len(c.open) == 0 {
@@ -106,6 +106,11 @@ func (c *collector) addToOpenDir(e *sheaf.Entry) {
 	}
 }
 
+// isUnfollowedLink reports whether a listing leaves out what is behind entries of a kind.
+func isUnfollowedLink(kind sheaf.EntryKind) bool {
+	return kind == sheaf.EntryDirLink || kind == sheaf.EntryEscape || kind == sheaf.EntryDangling
+}
+
 // acceptsKind reports whether entries of a kind can be atoms.
 func (c *collector) acceptsKind(kind sheaf.EntryKind) bool {
 	switch kind {
@@ -120,8 +125,8 @@ func (c *collector) acceptsKind(kind sheaf.EntryKind) bool {
 // match processes a matched entry outside all other atoms.
 func (c *collector) match(e *sheaf.Entry, nfc bool) {
 	switch {
-	case e.Kind == sheaf.EntryDirLink:
-		c.diag.dirLinks.add(e.Path)
+	case e.Kind == sheaf.EntryDirLink, isUnfollowedLink(e.Kind) && !c.rule.files: // its target may be a directory
+		c.diag.recordSkippedLink(e)
 		return
 	case e.Kind == sheaf.EntryDir && !c.rule.dirs:
 		c.diag.otherKind.add(e.Path)

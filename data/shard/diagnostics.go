@@ -45,6 +45,7 @@ type diagnostics struct {
 	dirs          sample
 	dirLinks      sample // links to directories that match or may contain matches; they are not followed
 	escapingLinks sample // links out of the source whose targets may match or contain matches
+	danglingLinks sample // likewise, but their targets are missing
 	otherKind     sample // matched, but of a kind that the rule excludes
 	normalized    sample // matched only in NFC form
 	macOS         sample // matched macOS metadata
@@ -70,11 +71,14 @@ func (s *diagnostics) recordUsed(e *sheaf.Entry) {
 	}
 }
 
-// recordSkippedLink records a link that does not match itself but may lead to a directory with matches.
+// recordSkippedLink records a link that may lead to a directory which matches or contains matches.
 func (s *diagnostics) recordSkippedLink(e *sheaf.Entry) {
-	if e.Kind == sheaf.EntryEscape {
+	switch e.Kind {
+	case sheaf.EntryEscape:
 		s.escapingLinks.add(e.Path)
-	} else {
+	case sheaf.EntryDangling:
+		s.danglingLinks.add(e.Path)
+	default:
 		s.dirLinks.add(e.Path)
 	}
 }
@@ -134,6 +138,8 @@ func (s *diagnostics) warnings(numDropped int64) []string {
 	add(s.dirLinks.n, "%s not followed: %s", pluralize(s.dirLinks.n, "link to a directory was", "links to directories were"), &s.dirLinks)
 	add(s.escapingLinks.n, "%s not followed: %s; make the target an input of its own, or copy it into this one",
 		pluralize(s.escapingLinks.n, "link out of the source was", "links out of the source were"), &s.escapingLinks)
+	add(s.danglingLinks.n, "%s skipped: %s; restore the target, or remove the link",
+		pluralize(s.danglingLinks.n, "dangling link was", "dangling links were"), &s.danglingLinks)
 	add(s.normalized.n, "%s by the composed (NFC) form of the name, not byte for byte: %s",
 		pluralize(s.normalized.n, "path was matched", "paths were matched"), &s.normalized)
 	add(s.macOS.n, "%s macOS metadata, not data: %s; a glob such as /**/[!.]* excludes them",
@@ -178,6 +184,18 @@ func (s *diagnostics) emptyError(numDropped int64) error {
 		e.Msg = fmt.Sprintf("%s matched %s, and group_by %q put none of them into a group",
 			s.pattern(), pluralize(numDropped, "path", "paths"), s.rule.groupBy)
 		e.Hint = `correct group_by, which sees paths below the base as in "/2022/a.jpg", or set group_rest = "keep"`
+	case s.dirLinks.n > 0:
+		e.Msg = fmt.Sprintf("%s matched nothing but %s, which %s not followed: %s",
+			s.pattern(), pluralize(s.dirLinks.n, "link to a directory", "links to directories"), isAre(s.dirLinks.n), &s.dirLinks)
+		e.Hint = "add the linked directory as an input of its own"
+	case s.escapingLinks.n > 0:
+		e.Msg = fmt.Sprintf("%s matched nothing, and %s not followed: %s", s.pattern(),
+			pluralize(s.escapingLinks.n, "link out of the source was", "links out of the source were"), &s.escapingLinks)
+		e.Hint = "correct the glob, or set the source to a copy without links: cp -RLp SOURCE COPY"
+	case s.danglingLinks.n > 0:
+		e.Msg = fmt.Sprintf("%s matched nothing, and %s skipped: %s", s.pattern(),
+			pluralize(s.danglingLinks.n, "dangling link was", "dangling links were"), &s.danglingLinks)
+		e.Hint = "restore the target, or correct the glob"
 	case s.otherKind.n > 0:
 		kind, other := "files", "directories"
 		if s.rule.dirs {
@@ -193,14 +211,6 @@ func (s *diagnostics) emptyError(numDropped int64) error {
 		if s.rule.glob.dirsOnly {
 			e.Hint = "leave out the slash at the end of the glob to take " + other
 		}
-	case s.dirLinks.n > 0:
-		e.Msg = fmt.Sprintf("%s matched nothing but %s, which %s not followed: %s",
-			s.pattern(), pluralize(s.dirLinks.n, "link to a directory", "links to directories"), isAre(s.dirLinks.n), &s.dirLinks)
-		e.Hint = "add the linked directory as an input of its own"
-	case s.escapingLinks.n > 0:
-		e.Msg = fmt.Sprintf("%s matched nothing, and %s not followed: %s", s.pattern(),
-			pluralize(s.escapingLinks.n, "link out of the source was", "links out of the source were"), &s.escapingLinks)
-		e.Hint = "correct the glob, or set the source to a copy without links: cp -RLp SOURCE COPY"
 	default:
 		e.Msg = fmt.Sprintf("%s matched nothing: %s", s.pattern(), listed)
 	}

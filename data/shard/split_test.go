@@ -254,6 +254,8 @@ func TestSplitRejects(t *testing.T) {
 			[]string{"takes directories only", `"/in/a.txt"`}},
 		{"only links to directories", sheaf.Split{Glob: "/l*"}, tree(0, "/in/l@dirlink"), "split.glob",
 			[]string{"link to a directory", `"/in/l"`}},
+		{"only links out of the source", sheaf.Split{Glob: "/*/"}, tree(0, "/in/README", "/in/l@escape"), "split.glob",
+			[]string{"link out of the source", `"/in/l"`}},
 		{"all dropped", sheaf.Split{Glob: "/*", GroupBy: "(9)", GroupRest: "drop"}, plain, "split.group_by",
 			[]string{"matched 3 paths", "none of them into a group"}},
 		{"in no group", sheaf.Split{Glob: "/**", GroupBy: "^/(d)/"}, plain, "split.group_by",

@@ -34,6 +34,23 @@ job "whole" {
 	}
 }
 
+// TestSkippedLinkIsNamed: a sample whose directory is gone must not vanish from a run or its plan without a word.
+func TestSkippedLinkIsNamed(t *testing.T) {
+	t.Parallel()
+	p := newProject(t)
+	p.write("in/s1/x", "1\n")
+	if err := os.Symlink("../unmounted/s2", filepath.Join(p.dir, "in/s2")); err != nil {
+		t.Fatal(err)
+	}
+	p.write("p.hcl", "job \"a\" {\n input \"in\" { source = \"in\" }\n split { glob = \"*/\" }\n shell = \"true\"\n}\n")
+	for _, args := range [][]string{{"run", "p.hcl", "-dry-run"}, {"input", "preview", "p.hcl"}, {"job", "plan", "-diff", "p.hcl"},
+		{"run", "p.hcl"}} {
+		if got := p.run("state", 0, args...); !strings.Contains(got, `"/in/s2"`) {
+			t.Errorf("%q: got %q, want a warning about the link", args, got)
+		}
+	}
+}
+
 // TestLinksOutOfAnInput: the error for a link to a directory has a command that makes a source which works.
 func TestLinksOutOfAnInput(t *testing.T) {
 	t.Parallel()
