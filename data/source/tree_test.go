@@ -258,8 +258,9 @@ func TestHostileTree(t *testing.T) {
 		t.Errorf("got %q, %+v, want %q, and the link with its target's identity", got, stats, want)
 	}
 	shards, stats, err = splitInputs(t.Context(), inputs, sheaf.Split{Glob: "/*/", BatchSize: 9})
-	if err != nil || len(shards) != 1 || len(stats.Warnings) != 1 || !strings.Contains(stats.Warnings[0], `"/in/d/round"`) {
-		t.Errorf("got %v, %+v, %v, want one shard and a warning about /in/d/round", shards, stats, err)
+	skipped := []string{`"/in/d/round"`, `"/in/escape"`, `"/in/dangling", "/in/loop"`}
+	if err != nil || len(shards) != 1 || !slices.EqualFunc(stats.Warnings, skipped, strings.Contains) {
+		t.Errorf("got %v, %+v, %v, want one shard and warnings about %s", shards, stats, err, skipped)
 	}
 }
 
