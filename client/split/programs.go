@@ -112,6 +112,7 @@ type programScanner struct {
 	skipped    []string        // files that did not count where they were first named
 	namedDirs  []string        // directories that the task may read
 	scripts    []script        // not searched yet
+	settings   []string        // configuration files that are not searched yet
 	listOnly   bool            // the digest is not needed
 	readIndex  bool
 	modifiedMs int64
@@ -158,6 +159,7 @@ func (p *programScanner) find(ctx context.Context) error {
 		if isText(f.Data) && (f.Executable || hasScriptExt(f.Path)) {
 			scripts = append(scripts, string(f.Data))
 		}
+		p.noteSettings(f.Path, f.Data)
 	}
 	var jobScript script
 	for _, content := range scripts {
@@ -179,6 +181,9 @@ func (p *programScanner) find(ctx context.Context) error {
 		searched = append(searched, p.scripts[0])
 	}
 	err := p.searchExpanded(ctx, searched)
+	if err == nil {
+		err = p.searchSettings(ctx)
+	}
 	for _, s := range p.scripts { // all of them, after searchExpanded
 		p.noteVariableDirs(s)
 		p.noteEditableDirs(s)
@@ -465,6 +470,7 @@ func (p *programScanner) hash(ctx context.Context, name string, fileRole role, m
 	if err != nil {
 		return err
 	}
+	p.noteSettings(name, head)
 	program := fileRole == roleProgram || scriptscan.IsExecutable(head)
 	if p.listOnly {
 		err = io.EOF
